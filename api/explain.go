@@ -40,11 +40,7 @@ func Explain(st Status, events []placement.Event, g GroupStatus) Explanation {
 	if story == nil { // it is no longer in the history
 		story = &placement.Event{Reason: g.Why, Time: g.Since}
 	}
-	if t := x.trouble(); t != nil && t.Verdict != placement.VerdictStarting && t.Since.After(story.Time) {
-		// the history tells it when it has lasted for a while, after everything else
-		story = &placement.Event{Seq: math.MaxUint64, Time: t.Since, Group: x.g.Name, Node: t.Node, Reason: placement.Reason{
-			Rule: placement.RuleObserved, Text: fmt.Sprintf("%s on %s: %s", t.Name, t.Node, t.Detail)}}
-	}
+	story = cmp.Or(x.untold(story), story)
 	word := story.Reason.Rule
 	if word == placement.RuleEscalation {
 		word = placement.Rule(story.Reason.Cause)
@@ -160,6 +156,31 @@ func (x explaining) story() *placement.Event {
 	return last
 }
 
+// untold is the trouble of the owner as an event, if the story is about something else; nil: it is not. The history
+// tells a trouble only when it has lasted for a while.
+func (x explaining) untold(story *placement.Event) *placement.Event {
+	t, m := x.trouble(), x.g.Move
+	if t == nil {
+		return nil
+	}
+	e := &placement.Event{Seq: math.MaxUint64, Time: t.Since, Group: x.g.Name, Node: t.Node, Reason: placement.Reason{
+		Rule: placement.RuleObserved, Text: fmt.Sprintf("%s on %s: %s", t.Name, t.Node, t.Detail)}}
+	over := story == x.g.Outage || m != nil && m.Done && story.Seq == m.Seq // all was online then
+	switch later := t.Since.After(story.Time); {
+	case t.Verdict == placement.VerdictStarting:
+		if !over || !later { // that start is a part of the story
+			return nil
+		}
+		e.Reason.Text = fmt.Sprintf("%s on %s was started again, and is not ready yet", t.Name, t.Node)
+	case later:
+	case over:
+		e.Time = time.Time{} // it still runs, and its state says nothing of when its probes began to fail
+	default:
+		return nil
+	}
+	return e
+}
+
 // newest is the newest event of that kind; nil: there is none.
 func (x explaining) newest(is func(e *placement.Event) bool) *placement.Event {
 	for i := len(x.events) - 1; i >= 0; i-- {
@@ -234,6 +255,8 @@ func (x explaining) outage(story *placement.Event) string {
 		return since(x.g.Since) + ", on purpose"
 	case x.g.State != "online" && x.g.State != "partial-online" && !x.g.served():
 		return since(x.failing()) + ", and it goes on"
+	case x.trouble() != nil && story.Reason.Cause == placement.CauseDown:
+		return "clients reach it, but may get errors, since before " + stamp(story.Time)
 	case x.trouble() != nil:
 		return "clients reach it, but may get errors"
 	case story.Reason.Rule == placement.RuleConflict:
@@ -246,7 +269,18 @@ func (x explaining) outage(story *placement.Event) string {
 		return "it ended at " + stamp(story.Time)
 	case x.g.Outage != nil:
 		return "it ended at " + stamp(x.g.Outage.Time) + ": " + x.g.Outage.Reason.Text
-	case m == nil || m.From == "" || m.To == "" || x.g.Why.Everywhere:
+	case m == nil || m.To == "" || x.g.Why.Everywhere:
+		return "none is in the history"
+	}
+	if e := x.unservedBefore(m); e != nil && (m.From == "" || m.Time.Sub(e.Time) > m.Unserved()) {
+		d := m.Time.Sub(e.Time)
+		if m.From == "" {
+			d += m.Unserved()
+		}
+		return fmt.Sprintf("at least %s, until it went to %s at %s; before that: %s", placement.Round(d), m.To,
+			stamp(m.Time), e.Reason.Text)
+	}
+	if m.From == "" {
 		return "none is in the history"
 	}
 	took := "not measured"
@@ -262,6 +296,32 @@ func (x explaining) outage(story *placement.Event) string {
 		return fmt.Sprintf("%s, at %s, when it was to leave %s and stayed", took, stamp(m.Time), m.From)
 	}
 	return fmt.Sprintf("%s, at %s, when it went from %s to %s", took, stamp(m.Time), m.From, m.To)
+}
+
+// unservedBefore is the oldest event since which the group was not served until a move; nil: the history has none.
+func (x explaining) unservedBefore(m *Move) (first *placement.Event) {
+	removed := map[string]*placement.Event{}
+	ownerless := m.From == ""
+	for i, e := range slices.Backward(x.events) {
+		switch {
+		case e.Seq >= m.Seq:
+		case e.Kind == string(placement.CmdRemoveNode):
+			removed[e.Node] = &x.events[i]
+		case e.Group != m.Group:
+		case e.Sign() == placement.SignEnd:
+			return first
+		case e.Moves() && ownerless:
+			if e.To != "" { // by force, which has no event of the group
+				return cmp.Or(first, removed[e.To])
+			}
+			first, ownerless = &x.events[i], false
+		case e.Moves(): // the end of what was before it is told late, or never
+			return first
+		case e.Sign() == placement.SignBad:
+			first = &x.events[i]
+		}
+	}
+	return first
 }
 
 // down is since when something of the group is not online on its owner; zero: all of it is.

@@ -62,7 +62,7 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			later.Time = night.Add(time.Hour)
 			return append(events, event(10, placement.CmdNote, "a", found), later)
 		}, "online on b; a can take it over", "failover: tomcat failed on a",
-			"tomcat on a did not answer: 9 threads wait; the rest is on a in /x.txt|tomcat on a: hung", "about 300ms", ""},
+			"tomcat on a failed its probes: 9 threads wait; the rest is on a in /x.txt|tomcat on a: hung", "about 300ms", ""},
 		"a witness is lost later": {func(st *Status, _ *GroupStatus, events []placement.Event) []placement.Event {
 			st.Nodes, st.Quorum.Alive = append(st.Nodes, NodeStatus{Name: "w", State: "down", Voter: true}), 2
 			return append(events, event(10, placement.CmdNodeSeen, "w", placement.Reason{Rule: "observed", Text: "w is lost"}))
@@ -103,7 +103,8 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			st.Config, g.Standbys[0] = 2, StandbyStatus{Node: "a", Why: "tomcat is unwell"}
 			return append(events, event(10, placement.CmdConfig, "", placement.Reason{Text: "configuration 2 applied",
 				Evidence: []string{"a port"}}))
-		}, "online on b, but tomcat is not well; no other node can take it over", "failover", "", "may get errors",
+		}, "online on b, but tomcat is not well; no other node can take it over", "observed: tomcat on b: status 500", "",
+			"may get errors",
 			"tomcat is not well on a either: look at what both need, as a database, or got, as a new version: status 500|" +
 				"if it began at 2026-03-01T03:00:10Z with configuration 2 applied (a port, ...): `hactl config rollback`"},
 		"a probe asks a port that is closed on both": {func(_ *Status, g *GroupStatus,
@@ -113,7 +114,7 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 				g.Resources[i].Detail = "the probe ajp" + health.NeverPassed + ": check its port"
 			}
 			return events
-		}, "online on b, but tomcat is not well", "failover", "", "may get errors",
+		}, "online on b, but tomcat is not well", "observed", "", "may get errors",
 			"tomcat on b: the probe ajp has never passed since it was configured: check its port"},
 		"it is in maintenance": {func(st *Status, g *GroupStatus, events []placement.Event) []placement.Event {
 			g.Resources[1].State, g.Resources[1].Detail = placement.StateFailed, "killed by SIGKILL"
@@ -131,6 +132,18 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			g.Resources[1].Since = night.Add(time.Minute)
 			return events
 		}, "online on b", "observed: tomcat on b: killed by SIGKILL", "", "", "killed by SIGKILL"},
+		"it starts again where it is": {func(_ *Status, g *GroupStatus, events []placement.Event) []placement.Event {
+			g.State = "pending"
+			g.Resources[1] = ResourceStatus{Name: "tomcat", Node: "b", State: placement.StateOnlinePending,
+				Verdict: placement.VerdictStarting, Since: night.Add(time.Minute)}
+			return events
+		}, "pending on b", "observed: tomcat on b was started again", "", "since 2026-03-01T03:01:00Z", "tomcat on b"},
+		"it starts where it has come to": {func(_ *Status, g *GroupStatus, events []placement.Event) []placement.Event {
+			g.State, g.Move.Done = "pending", false
+			g.Resources[1] = ResourceStatus{Name: "tomcat", Node: "b", State: placement.StateOnlinePending,
+				Verdict: placement.VerdictStarting, Since: night.Add(time.Millisecond)}
+			return events
+		}, "pending on b", "failover", "", "since 2026-03-01T03:00:00Z", "tomcat on b"},
 		"one of two that both serve has failed for a while": {func(_ *Status, g *GroupStatus,
 			events []placement.Event) []placement.Event {
 			g.Why.Everywhere = true
@@ -187,6 +200,40 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 				t.Errorf("seen: %q", x.Seen)
 			}
 		})
+	}
+}
+
+// What was before a change of owner belongs to its outage, as far as clients were not served then either.
+func TestAnOutageIsLongerThanTheMoveThatEndsIt(t *testing.T) {
+	before := func(minutes int, kind placement.CommandKind, from, to string, c placement.Cause) placement.Event {
+		return placement.Event{Seq: uint64(9 - minutes), Time: night.Add(-time.Duration(minutes) * time.Minute),
+			Kind: string(kind), Group: "web", From: from, To: to, Reason: placement.Reason{Cause: c, Text: string(kind)}}
+	}
+	came, down := before(8, placement.CmdAssign, "", "a", ""), before(5, placement.CmdNote, "", "", placement.CauseDown)
+	removed := before(2, placement.CmdRemoveNode, "", "", "")
+	removed.Group, removed.Node = "", "a"
+	for name, c := range map[string]struct {
+		from   string
+		events []placement.Event
+		want   string
+	}{
+		"it was down on its owner": {"a", []placement.Event{came, down},
+			"at least 5m0s, until it went to b at 2026-03-01T03:00:00Z; before that: note"},
+		"but that had ended": {"a", []placement.Event{came, down,
+			before(4, placement.CmdNote, "", "", placement.CauseOutage)}, "about 300ms"},
+		"it was down on an earlier owner": {"a", []placement.Event{down, before(4, placement.CmdTakeover, "b", "a", "")},
+			"about 300ms"},
+		"it was on no node": {"", []placement.Event{came, before(3, placement.CmdReleased, "a", "", "")},
+			"at least 3m0s, until it went to b at 2026-03-01T03:00:00Z; before that: released"},
+		"its owner was removed by force":     {"", []placement.Event{came, removed}, "at least 2m0s"},
+		"its owner was lost, and so removed": {"", []placement.Event{came, down, removed}, "at least 5m0s"},
+		"it is new":                          {"", nil, "none is in the history"},
+	} {
+		st, events := woken()
+		st.Groups[0].Move.From = c.from
+		if got := Explain(st, append(c.events, events...), st.Groups[0]).Outage; !strings.HasPrefix(got, c.want) {
+			t.Errorf("%s: %s", name, got)
+		}
 	}
 }
 

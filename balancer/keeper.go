@@ -356,6 +356,9 @@ func (k *Keeper) Shuns(node string) string {
 			}
 			k.mu.Lock()
 			defer k.mu.Unlock()
+			if k.Clock().Sub(k.waits["shuns "+node]) > 2*shunsMost { // that wait was about an earlier start
+				delete(k.waits, "shuns "+node)
+			}
 			if k.patient("shuns "+node, shunsMost) {
 				return fmt.Sprintf("%s does not send requests to %s again yet", s.URL, m.Name)
 			}

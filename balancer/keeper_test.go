@@ -490,6 +490,9 @@ func TestATomcatThatHTTPDAvoidsIsWaitedFor(t *testing.T) {
 	if why := s.Shuns("tomcat1"); why != "" {
 		t.Errorf("it waits for ever: %s", why)
 	}
+	if s.look(1, time.Hour); s.Shuns("tomcat1") == "" {
+		t.Error("at the next change it does not wait")
+	}
 }
 
 // In the night of an upgrade nobody may ask for a page. Then httpd does not find out that a Tomcat serves again.

@@ -109,7 +109,7 @@ func TestWhatFollows(t *testing.T) {
 		{"postgres dies", "db", "n2", 2 * s, 4 * s, "n2 starts postgres"},
 		{"postgres breaks", "db", "n1", 2 * s, 8 * s, "fails over to n1"},
 		{"postgres hangs", "db", "n2", time.Minute, time.Hour, "nothing detects that"},
-		{"n1 is drained", "web", "n2", ms, 200 * ms, "is being drained"},
+		{"n1 is drained", "web", "n2", ms, 200 * ms, "was drained"},
 		{"n1 dies, after 10s n1 returns, after 30s n2 dies", "web", "n1", 600 * ms, 3 * s, "n1 is back"},
 	} {
 		r := play(t, cluster(t), c.events)

@@ -71,7 +71,7 @@ func (s Step) Reason(node string) Reason {
 	case StepWords: // without the time: a service that ends again and again for one reason is recorded once
 		return Reason{Rule: RuleWords, Text: fmt.Sprintf("the last words of %s: %s", what, s.Why)}
 	case StepFound:
-		return Reason{Rule: RuleWords, Text: what + " did not answer: " + s.Why,
+		return Reason{Rule: RuleWords, Text: what + " failed its probes: " + s.Why,
 			Evidence: []string{"the rest is on " + node + " in " + s.File}}
 	case StepProbe:
 		return Reason{Rule: RuleEscalation, Cause: CauseProbe, Text: fmt.Sprintf("%s may be well: %s", what, s.Why),

@@ -44,14 +44,14 @@ func TestWhatWasFoundBelongsToOneTrouble(t *testing.T) {
 		got := strings.Join(c.e.Seen(c.others), "|")
 		want := c.e.Reason.Evidence[0]
 		if c.want {
-			want = "tomcat on a did not answer: 9 threads wait; the rest is on a in /x|hung"
+			want = "tomcat on a failed its probes: 9 threads wait; the rest is on a in /x|hung"
 		}
 		if got != want {
 			t.Errorf("%s: got %q, want %q", name, got, want)
 		}
 	}
 	const text = "tomcat: hung" + placement.Meanwhile + "9 threads wait"
-	if got := placement.Untold([]string{text}, []string{"did not answer: 9 threads wait; x"}); got[0] != "tomcat: hung" {
+	if got := placement.Untold([]string{text}, []string{"it failed: 9 threads wait; x"}); got[0] != "tomcat: hung" {
 		t.Errorf("said twice: %q", got)
 	}
 	if got := placement.Untold([]string{text}, []string{"another"}); got[0] != text {

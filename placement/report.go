@@ -33,7 +33,7 @@ type Report struct {
 	Enforcement
 	Groups map[string]GroupReport `json:"groups,omitempty"`
 
-	Leaderless Leaderless `json:"leaderless,omitzero"` // when it last knew no leader for long
+	Leaderless Leaderless `json:"leaderless,omitzero"` // it knew no leader for long, until just now
 
 	Steps []Step `json:"steps,omitempty"` // what followed stops that did not succeed; each until it is in the history
 

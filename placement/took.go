@@ -14,8 +14,8 @@ import (
 // its own part of it, and the rest is Network. Zero: not part of this change, or unknown.
 type Took struct {
 	// Detected is the time from the first sign to the detection. For a failed resource: from the first failed probe or
-	// the first event of the operating system to the report of its node, by that node's clock. For a lost node: from its
-	// last heartbeat to the end of its lease on every layer, by the leader's clock.
+	// the first event of the operating system to the report that was decided on, by that node's clock. For a lost node:
+	// from its last heartbeat to the end of its lease on every layer, by the leader's clock.
 	Detected time.Duration `json:"detected_ns,omitempty"`
 	Decided  time.Duration `json:"decided_ns,omitempty"` // the leader: from the report to the proposal
 	// the leader: until a quorum had the proposal and it was applied
@@ -38,6 +38,8 @@ type Took struct {
 // PhaseTimes is a node's own part of a change of owner, as it reports it.
 type PhaseTimes struct {
 	Epoch uint64 `json:"epoch,omitempty"` // that it released, or took
+	// the old owner: how long the group had not served when it saw the commit
+	Unserved time.Duration `json:"unserved_ns,omitempty"`
 	Took
 }
 

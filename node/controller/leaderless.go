@@ -22,6 +22,10 @@ const (
 // firstLook is how long a new agent may need to find or elect a leader, before that is reported as a fault.
 const firstLook = 10 * time.Second
 
+// toldFor is how long the end of a time without a leader is reported. A node that knew a leader meanwhile proves that
+// there was a majority. When that node is lost or removed later, the others must not tell their old story again.
+const toldFor = 15 * time.Second
+
 // Leaderless measures how long a node knows no leader. The exported fields are required.
 type Leaderless struct {
 	File  string    // in the data directory, named LeaderSeenFile
@@ -110,9 +114,9 @@ func (l *Leaderless) warn(what string, err error) {
 	}
 }
 
-// Newest is the last long time without a leader; the zero value: there was none.
+// Newest is the long time without a leader that has just ended; the zero value: there is none.
 func (l *Leaderless) Newest() placement.Leaderless {
-	if g := l.newest.Load(); g != nil {
+	if g := l.newest.Load(); g != nil && time.Since(g.Until).Abs() < toldFor {
 		return *g
 	}
 	return placement.Leaderless{}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"hacluster/internal/boottime"
+	"hacluster/placement"
 )
 
 // election is a Raft that knows a leader from some moment on.
@@ -62,6 +63,18 @@ func TestATimeWithoutALeaderOutlivesProcesses(t *testing.T) {
 		<-done
 		if got := l.Newest(); led && (!got.Off || got.Since.Sub(seen).Abs() > time.Second) {
 			t.Errorf("it says %+v, want since %v", got, seen.UTC())
+		}
+	}
+}
+
+// Two of three nodes knew no leader for a moment, and the third did. Its loss must not turn that into an outage.
+func TestAnOldTimeWithoutALeaderIsNotReported(t *testing.T) {
+	for ago, want := range map[time.Duration]bool{time.Second: true, time.Minute: false, -time.Minute: false} {
+		var l Leaderless
+		until := time.Now().Add(-ago)
+		l.newest.Store(&placement.Leaderless{Since: until.Add(-time.Second), Until: until})
+		if got := !l.Newest().Since.IsZero(); got != want {
+			t.Errorf("it ended %s ago: reported %v", ago, got)
 		}
 	}
 }

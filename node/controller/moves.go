@@ -14,6 +14,9 @@ import (
 // maxUntold bounds the finished records that wait for a command to carry them; the oldest are dropped first.
 const maxUntold = 256
 
+// brief is longer than a commit needs to reach a node.
+const brief = 250 * time.Millisecond
+
 // Moves measures the phases of each change of owner by the leader's clock. Between two messages of a node it takes that
 // node's own measurement (placement.PhaseTimes); the rest is network time. It begins anew with each term. Nothing waits
 // for it and no decision depends on it.
@@ -91,12 +94,22 @@ func (m *Moves) heard(node string, old, report placement.Report) {
 		case mv.kind == placement.CmdRelease && node == mv.from && r.Released >= mv.epoch && mv.heard.IsZero():
 			mv.heard = now
 			mv.took.Released = mv.leg(now, r.Phases.Epoch, r.Phases.Released)
+			mv.earlier(r.Phases)
 		case mv.kind != placement.CmdRelease && node == mv.to && r.Phases.Epoch == mv.epoch && r.Phases.Acquired > 0:
 			mv.leg(now, r.Phases.Epoch, r.Phases.Acquired+r.Phases.Announced+r.Phases.Online)
 			mv.took.Acquired, mv.took.Announced, mv.took.Online, mv.took.Tickled = r.Phases.Acquired, r.Phases.Announced,
 				r.Phases.Online, r.Phases.Tickled
 			m.finish(group, mv)
 		}
+	}
+}
+
+// earlier adds the time for which the old owner had not served before the report that this leader decided on: through
+// restarts, a maintenance, or the term of another leader. A brief rest is the way of the commit to that node.
+func (mv *move) earlier(told placement.PhaseTimes) {
+	rest := told.Unserved - mv.took.Detected - mv.took.Decided - mv.took.Committed
+	if told.Epoch == mv.epoch && rest >= brief {
+		mv.took.Detected += rest
 	}
 }
 

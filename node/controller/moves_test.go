@@ -95,6 +95,23 @@ func TestAPlannedMoveIsDivided(t *testing.T) {
 	}
 }
 
+// A service died in a maintenance, and the leader that fails it over was elected afterwards.
+func TestWhatAnOwnerWaitedIsAPartOfItsMove(t *testing.T) {
+	for unserved, want := range map[time.Duration]time.Duration{5500 * ms: 5500 * ms, 30 * ms: 12 * ms} {
+		w := newMover()
+		w.say("n1", placement.GroupReport{Problem: placement.Problem{Trouble: placement.TroubleFailing},
+			Phases: placement.PhaseTimes{Took: placement.Took{Detected: 7 * ms}}})
+		w.pass(1)
+		w.propose(placement.CmdRelease, placement.RuleFailover, 4)
+		w.pass(4)
+		e := w.commit(placement.CmdRelease, "n1", "n2", 4)
+		w.say("n1", placement.GroupReport{Released: 4, Phases: placement.PhaseTimes{Epoch: 4, Unserved: unserved}})
+		if got := w.Status(e, placement.PhaseTimes{}).Unserved(); got != want {
+			t.Errorf("the owner says %s: got %s, want %s", unserved, got, want)
+		}
+	}
+}
+
 func TestATakeoverIsDivided(t *testing.T) {
 	w := newMover()
 	w.Because("web", placement.RuleNodeLost, 300*ms, w.now)

@@ -30,6 +30,7 @@ type ownPart struct {
 	gives  bool      // it releases the group; else it acquires it
 	begun  time.Time // when the decision was seen here
 	failed time.Time // names the trouble that Detected belongs to
+	ill    time.Time // since when the group has not served here, as its owner; zero: it serves
 }
 
 // announcer is a driver that reports when its newest start had the resource reachable and announced, and how many
@@ -56,9 +57,14 @@ func (p *Phases) seen(e placement.Event) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.live {
-		p.of[e.Group] = &ownPart{PhaseTimes: placement.PhaseTimes{Epoch: e.Epoch}, gives: gives, begun: p.Clock()}
+	if !p.live {
+		return
 	}
+	o := &ownPart{PhaseTimes: placement.PhaseTimes{Epoch: e.Epoch}, gives: gives, begun: p.Clock()}
+	if before := p.of[e.Group]; gives && before != nil && !before.ill.IsZero() {
+		o.Unserved = o.begun.Sub(before.ill)
+	}
+	p.of[e.Group] = o
 }
 
 // Begin makes entries count from now on.
@@ -77,18 +83,23 @@ func (p *Phases) Report(report placement.Report, st placement.State, all []*Runn
 	if !p.live {
 		return
 	}
+	ill := map[string]placement.GroupPolicy{}
 	for _, g := range st.Policy.Groups {
 		r, ok := report.Groups[g.Name]
-		o := p.of[g.Name]
-		if !ok || o == nil && r.Trouble == placement.TroubleNone {
+		o, gs := p.of[g.Name], st.Groups[g.Name]
+		well := gs.Owner != p.Node || g.Well(gs, r)
+		if !ok || o == nil && r.Trouble == placement.TroubleNone && well {
 			continue
 		}
 		if o == nil {
 			o = &ownPart{}
 			p.of[g.Name] = o
 		}
-		gs, now := st.Groups[g.Name], p.Clock()
+		now := p.Clock()
 		o.detected(all, g.Name, r, now)
+		if o.ill = (time.Time{}); !well {
+			ill[g.Name] = g
+		}
 		switch {
 		case o.gives && o.Released == 0 && r.Released >= o.Epoch:
 			o.Released = now.Sub(o.begun)
@@ -99,6 +110,7 @@ func (p *Phases) Report(report placement.Report, st placement.State, all []*Runn
 		r.Phases = o.PhaseTimes
 		report.Groups[g.Name] = r
 	}
+	p.unserved(ill, all)
 }
 
 // detected is how long the detection of the reported failure took.
@@ -113,6 +125,22 @@ func (o *ownPart) detected(all []*Runner, group string, r placement.GroupReport,
 	}
 	if sign, failed := all[i].signs(); !failed.Equal(o.failed) && !sign.IsZero() {
 		o.failed, o.Detected = failed, max(1, now.Sub(sign))
+	}
+}
+
+// unserved notes since when the ill groups have not served. What their clients do not need does not count.
+func (p *Phases) unserved(ill map[string]placement.GroupPolicy, all []*Runner) {
+	for _, r := range all {
+		g := ill[r.Group]
+		if res, ok := g.Resource(r.Resource.Name); !ok || g.Aside(res) {
+			continue
+		}
+		r.mu.Lock()
+		since := r.machine.Unserved()
+		r.mu.Unlock()
+		if o := p.of[r.Group]; !since.IsZero() && (o.ill.IsZero() || since.Before(o.ill)) {
+			o.ill = since
+		}
 	}
 }
 
@@ -163,7 +191,7 @@ func (r *Runner) signs() (sign, trouble time.Time) {
 // The leader may judge by the same report that tells it of that time, so the report does not wait for its decision.
 func Starts(report placement.Report, st placement.State, all []*Runner) {
 	own := report.Leaderless
-	untold := own.Since.After(st.Dark.Since) && time.Since(own.Until) < time.Minute
+	untold := own.Since.After(st.Dark.Since)
 	for _, r := range all {
 		dark := st.Groups[r.Group].Dark
 		if dark == nil && untold {

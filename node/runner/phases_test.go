@@ -112,6 +112,31 @@ func TestAFailureIsMeasuredFromItsFirstSign(t *testing.T) {
 	}
 }
 
+// Only the owner knows for how long its group did not serve before it was moved: the leader may be a new one.
+func TestAnOwnerSaysHowLongItHadNotServed(t *testing.T) {
+	now := time.Unix(1000, 0)
+	p, _, service, tell, _ := lapped(&now)
+	p.Begin()
+	service.machine.Step(resource.Answered{Question: service.machine.Question(), Status: resources.Status{Failed: true}},
+		now, true)
+	failed := webReport(placement.StateOnline)
+	failed.Resources["app"] = placement.ResourceReport{State: placement.StateFailed}
+	release := placement.Event{Kind: string(placement.CmdRelease), Group: "web", From: "n2", To: "n1", Epoch: 5}
+	for want, reports := range map[time.Duration][]placement.GroupReport{
+		5 * time.Second: {failed},
+		0:               {failed, webReport(placement.StateOnline)},
+	} {
+		now = time.Unix(1005, 0)
+		for _, r := range reports {
+			tell(r)
+		}
+		p.seen(release)
+		if got := tell(placement.GroupReport{Released: 5}).Unserved; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
 // A frozen or unwell service has not failed: its node moves the group without killing it. That is a detection, too.
 func TestADetectionNeedsNoFailure(t *testing.T) {
 	for _, outcome := range []health.Outcome{health.Timeout, health.Wrong} {

@@ -110,7 +110,7 @@ func (ch *choice) refuseTarget(g placement.GroupPolicy, to string) *Refusal {
 // drain moves a group off a node that an administrator drains, with its open connections. Without force it stays
 // until another node can take it and is ready; false: it stays for now.
 func (d *decider) drain(g placement.GroupPolicy, gs placement.GroupState) bool {
-	node, text := d.s.Nodes[gs.Owner], gs.Owner+" is being drained"
+	node, text := d.s.Nodes[gs.Owner], gs.Owner+" was drained"
 	to, rejected := d.choose(g, gs.Owner, "it is to give the group up")
 	if i := slices.IndexFunc(rejected, func(r placement.Rejected) bool { return r.Node == node.To && !r.Unfit }); i >= 0 {
 		rejected[i] = placement.Rejected{Node: to, Why: "the drain is to " + node.To}

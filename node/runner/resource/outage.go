@@ -124,12 +124,8 @@ func (m *Machine) lasts() {
 	if o.since.IsZero() || o.open || !m.leased || m.failure == "" && m.status.Running && len(m.Probes) == 0 {
 		return
 	}
-	since := o.since
-	if since.Before(o.owned) {
-		since = o.owned
-	}
 	//safeguard:outage-open
-	if lasted := m.now.Sub(since); lasted >= lasting {
+	if lasted := m.now.Sub(m.Unserved()); lasted >= lasting {
 		o.open = true
 		why := o.why
 		if began, starts := restarted(m); starts {
@@ -164,6 +160,14 @@ func (m *Machine) Unended(now time.Time, restarts bool) Outage {
 		o.served = m.status.Since
 	}
 	return o
+}
+
+// Unserved is since when this node's clients have not been served, through all restarts; zero: they are.
+func (m *Machine) Unserved() time.Time {
+	if o := m.outage; !o.since.IsZero() && o.since.Before(o.owned) {
+		return o.owned
+	}
+	return m.outage.since
 }
 
 // end forgets that it did not serve.
