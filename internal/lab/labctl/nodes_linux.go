@@ -35,6 +35,7 @@ type playground struct {
 func nodes(ctx context.Context, args []string, stdout io.Writer) (err error) {
 	fs := flag.NewFlagSet("nodes", flag.ContinueOnError)
 	dir := fs.String("dir", "", "`folder` for a script per machine that runs commands there")
+	networks := fs.Int("networks", 1, "1, or 2 for a second one that joins the machines only")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -45,7 +46,8 @@ func nodes(ctx context.Context, args []string, stdout io.Writer) (err error) {
 	if p.base, err = lab.SystemdBase(ctx, lab.BaseOptions{Packages: lab.ServicePackages}); err != nil {
 		return err
 	}
-	if p.lab, err = lab.New(ctx, lab.Options{Name: "nodes", Nodes: fs.Args(), Client: true}); err != nil {
+	p.lab, err = lab.New(ctx, lab.Options{Name: "nodes", Nodes: fs.Args(), Client: true, Networks: *networks})
+	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, p.lab.Close()) }()
