@@ -168,7 +168,7 @@ func (x explaining) untold(story *placement.Event) *placement.Event {
 	over := story == x.g.Outage || m != nil && m.Done && story.Seq == m.Seq // all was online then
 	switch later := t.Since.After(story.Time); {
 	case t.Verdict == placement.VerdictStarting:
-		if !over || !later { // that start is a part of the story
+		if !over || !later || t.State != placement.StateOnlinePending { // a part of the story, or only its agent is new
 			return nil
 		}
 		e.Reason.Text = fmt.Sprintf("%s on %s was started again, and is not ready yet", t.Name, t.Node)
@@ -277,7 +277,11 @@ func (x explaining) outage(story *placement.Event) string {
 		if m.From == "" {
 			d += m.Unserved()
 		}
-		return fmt.Sprintf("at least %s, until it went to %s at %s; before that: %s", placement.Round(d), m.To,
+		purpose := ""
+		if e.Reason.Rule == placement.RuleOffline {
+			purpose = " on purpose"
+		}
+		return fmt.Sprintf("at least %s%s, until it went to %s at %s; before that: %s", placement.Round(d), purpose, m.To,
 			stamp(m.Time), e.Reason.Text)
 	}
 	if m.From == "" {

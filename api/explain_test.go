@@ -212,6 +212,8 @@ func TestAnOutageIsLongerThanTheMoveThatEndsIt(t *testing.T) {
 	came, down := before(8, placement.CmdAssign, "", "a", ""), before(5, placement.CmdNote, "", "", placement.CauseDown)
 	removed := before(2, placement.CmdRemoveNode, "", "", "")
 	removed.Group, removed.Node = "", "a"
+	offline := before(3, placement.CmdReleased, "a", "", "")
+	offline.Reason.Rule = placement.RuleOffline
 	for name, c := range map[string]struct {
 		from   string
 		events []placement.Event
@@ -227,6 +229,7 @@ func TestAnOutageIsLongerThanTheMoveThatEndsIt(t *testing.T) {
 			"at least 3m0s, until it went to b at 2026-03-01T03:00:00Z; before that: released"},
 		"its owner was removed by force":     {"", []placement.Event{came, removed}, "at least 2m0s"},
 		"its owner was lost, and so removed": {"", []placement.Event{came, down, removed}, "at least 5m0s"},
+		"it was offline":                     {"", []placement.Event{came, offline}, "at least 3m0s on purpose"},
 		"it is new":                          {"", nil, "none is in the history"},
 	} {
 		st, events := woken()

@@ -39,9 +39,15 @@ type Leaderless struct {
 	Long func() time.Duration // a shorter time is not reported
 	News func()               // called when Newest has changed; must not wait
 
-	newest atomic.Pointer[placement.Leaderless]
+	newest atomic.Pointer[ended]
 	met    atomic.Bool               // this process has known a leader
 	lost   atomic.Pointer[time.Time] // when it last knew one, by Clock; nil: it knows one
+}
+
+// ended is a time without a leader, and its end by Leaderless.Clock: the wall clock is often set after a boot.
+type ended struct {
+	placement.Leaderless
+	at time.Time
 }
 
 // Begins reports whether this process has known no leader yet, and is still within the time for that.
@@ -76,7 +82,7 @@ func (l *Leaderless) Loop(ctx context.Context) {
 		case known && !led:
 			if away := now.Sub(last); away >= l.Long() {
 				until := time.Now().UTC().Round(0)
-				l.newest.Store(&placement.Leaderless{Since: until.Add(-away), Until: until, Off: off, Why: why})
+				l.newest.Store(&ended{placement.Leaderless{Since: until.Add(-away), Until: until, Off: off, Why: why}, now})
 				l.News()
 			}
 			led = true
@@ -116,8 +122,8 @@ func (l *Leaderless) warn(what string, err error) {
 
 // Newest is the long time without a leader that has just ended; the zero value: there is none.
 func (l *Leaderless) Newest() placement.Leaderless {
-	if g := l.newest.Load(); g != nil && time.Since(g.Until).Abs() < toldFor {
-		return *g
+	if g := l.newest.Load(); g != nil && l.Clock().Sub(g.at) < toldFor {
+		return g.Leaderless
 	}
 	return placement.Leaderless{}
 }

@@ -69,10 +69,9 @@ func TestATimeWithoutALeaderOutlivesProcesses(t *testing.T) {
 
 // Two of three nodes knew no leader for a moment, and the third did. Its loss must not turn that into an outage.
 func TestAnOldTimeWithoutALeaderIsNotReported(t *testing.T) {
-	for ago, want := range map[time.Duration]bool{time.Second: true, time.Minute: false, -time.Minute: false} {
-		var l Leaderless
-		until := time.Now().Add(-ago)
-		l.newest.Store(&placement.Leaderless{Since: until.Add(-time.Second), Until: until})
+	for ago, want := range map[time.Duration]bool{time.Second: true, time.Minute: false} {
+		l := Leaderless{Clock: boottime.Now}
+		l.newest.Store(&ended{placement.Leaderless{Since: time.Unix(1000, 0)}, l.Clock().Add(-ago)})
 		if got := !l.Newest().Since.IsZero(); got != want {
 			t.Errorf("it ended %s ago: reported %v", ago, got)
 		}

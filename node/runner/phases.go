@@ -110,7 +110,7 @@ func (p *Phases) Report(report placement.Report, st placement.State, all []*Runn
 		r.Phases = o.PhaseTimes
 		report.Groups[g.Name] = r
 	}
-	p.unserved(ill, all)
+	p.unserved(ill, st, all)
 }
 
 // detected is how long the detection of the reported failure took.
@@ -129,10 +129,10 @@ func (o *ownPart) detected(all []*Runner, group string, r placement.GroupReport,
 }
 
 // unserved notes since when the ill groups have not served. What their clients do not need does not count.
-func (p *Phases) unserved(ill map[string]placement.GroupPolicy, all []*Runner) {
+func (p *Phases) unserved(ill map[string]placement.GroupPolicy, st placement.State, all []*Runner) {
 	for _, r := range all {
 		g := ill[r.Group]
-		if res, ok := g.Resource(r.Resource.Name); !ok || g.Aside(res) {
+		if res, ok := g.Resource(r.Resource.Name); !ok || g.Aside(res) || !g.Wanted(st.Groups[r.Group], res.Name) {
 			continue
 		}
 		r.mu.Lock()

@@ -19,7 +19,7 @@ func (h *history) leaderless() {
 	}
 	var dark placement.Dark
 	var evidence []string
-	off := true
+	off, voters := true, 0
 	for _, name := range slices.Sorted(maps.Keys(h.s.Nodes)) {
 		if !h.speaking(name) {
 			continue
@@ -34,10 +34,12 @@ func (h *history) leaderless() {
 		if dark.Until.IsZero() || u.Until.Before(dark.Until) {
 			dark.Until = u.Until
 		}
-		off = off && u.Off
+		if off = off && u.Off; slices.Contains(h.s.Voters.Names, name) {
+			voters++
+		}
 		evidence = append(evidence, fmt.Sprintf("%s: %s for %s", name, u.Why, placement.Round(u.Until.Sub(u.Since))))
 	}
-	if 2*len(evidence) <= len(h.s.Nodes) || !dark.Since.Before(dark.Until) || !dark.Since.After(h.s.Dark.Until) {
+	if 2*voters <= len(h.s.Voters.Names) || !dark.Since.Before(dark.Until) || !dark.Since.After(h.s.Dark.Until) {
 		return
 	}
 	if dark.Why = "there was no majority of the nodes"; off {

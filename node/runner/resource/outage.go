@@ -73,7 +73,7 @@ func (m *Machine) account() {
 			m.serves(up)
 		}
 	//safeguard:doubt-is-outage
-	case verdict == health.Healthy || doubted:
+	case verdict == health.Healthy || verdict == health.Degraded || doubted:
 		if m.took == 0 && !m.begun.IsZero() {
 			m.took = max(1, m.now.Sub(m.begun))
 		}

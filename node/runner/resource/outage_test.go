@@ -51,6 +51,18 @@ func TestAProbeThatHasNeverPassedIsNoOutage(t *testing.T) {
 	}
 }
 
+// A probe that warns has passed: clients are served.
+func TestAWarningIsNoOutage(t *testing.T) {
+	m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
+	m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
+	got := told(m, true, 22, func(_ int, now time.Time) Event {
+		return Probed{health.Result{Probe: "web", Outcome: health.Warn, At: now}}
+	})
+	if got != "" || !m.Unserved().IsZero() {
+		t.Errorf("told %q; unserved since %v", got, m.Unserved())
+	}
+}
+
 // Clients wait for a start after a failover, and a message about it may say that they are not served. So its end must
 // be told, too. Nobody is woken for a planned move.
 func TestALongStartAfterAFailoverIsAnOutage(t *testing.T) {
