@@ -144,8 +144,7 @@ func (x explaining) story() *placement.Event {
 			break
 		}
 		quarantined := slices.Contains(x.node(e.Node).Flags, FlagQuarantine)
-		told := !quarantined && m != nil && last.FailsOver() && m.From == e.Node && e.Time.Sub(m.Time) < time.Minute &&
-			!x.g.Why.Everywhere
+		told := !quarantined && x.ofFailover(e) && last.FailsOver()
 		subject := e.Kind + string(e.Reason.Rule) + e.Node
 		if e.Reason.Cause == placement.CauseReady {
 			ended[subject] = true
@@ -154,6 +153,12 @@ func (x explaining) story() *placement.Event {
 		}
 	}
 	return last
+}
+
+// ofFailover reports whether an event tells more about the node from which the group has just failed over.
+func (x explaining) ofFailover(e *placement.Event) bool {
+	m := x.g.Move
+	return m != nil && m.Reason.Failure() && m.From == e.Node && e.Time.Sub(m.Time) < time.Minute && !x.g.Why.Everywhere
 }
 
 // untold is the trouble of the owner as an event, if the story is about something else; nil: it is not. The history
@@ -263,7 +268,7 @@ func (x explaining) outage(story *placement.Event) string {
 		return "some clients reach the other machine instead"
 	case story.Reason.Rule == placement.RuleKeptOut:
 		return "clients may not reach it, since up to a minute before " + stamp(story.Time)
-	case m != nil && story.Seq > m.Seq && story != x.g.Outage:
+	case m != nil && story.Seq > m.Seq && story != x.g.Outage && !x.ofFailover(story):
 		return "none: it was served all the time"
 	case story == x.g.Outage:
 		return "it ended at " + stamp(story.Time)

@@ -72,6 +72,11 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			return append(events, event(10, placement.CmdNodeSeen, "w", placement.Reason{Rule: "observed", Text: "w is lost"}),
 				event(11, placement.CmdNodeSeen, "w", placement.Reason{Rule: "observed", Cause: placement.CauseReady}))
 		}, "online on b", "failover: tomcat failed on a", "tomcat on a: ended", "about 300ms", ""},
+		"the former owner is lost again and again": {func(st *Status, _ *GroupStatus,
+			events []placement.Event) []placement.Event {
+			st.Nodes[0].Flags = []string{FlagQuarantine}
+			return append(events, event(10, placement.CmdNodeSeen, "a", placement.Reason{Rule: "observed", Text: "3 times"}))
+		}, "online on b", "observed: 3 times", "", "about 300ms", "lost again and again"},
 		"the former owner is still unwell": {func(_ *Status, _ *GroupStatus, events []placement.Event) []placement.Event {
 			return append(events, event(10, placement.CmdNote, "a", placement.Reason{Rule: placement.RuleStandby,
 				Text: "a cannot take group web"}))

@@ -296,6 +296,13 @@ func (f Fold) Doubted() bool {
 	return doubted
 }
 
+// AnswersWrongly reports that a probe condemns the resource for a wrong answer, and not only for a late one.
+func (f Fold) AnswersWrongly() bool {
+	return slices.ContainsFunc(f.probes, func(p standing) bool {
+		return p.condemned && !f.busyAJP(p) && p.failing() && (p.last.Outcome != Timeout || p.doubtful())
+	})
+}
+
 // Recovers reports that each probe that condemns the resource passed the last time: it only needs more successes to
 // reach rise.
 func (f Fold) Recovers() bool {
@@ -505,18 +512,11 @@ func (p standing) why() string {
 	case p.last.Outcome == Timeout:
 		return fmt.Sprintf("%s did not answer, %d in a row (%d condemn)%s", p.name, p.fails, p.fall, detail(p.last.Detail))
 	case p.last.Outcome == Wrong || p.last.Outcome == Fail:
-		return fmt.Sprintf("%s%s%d in a row (%d condemn)%s", p.name, failed, p.fails, p.fall, detail(p.last.Detail))
+		return fmt.Sprintf("%s failed, %d in a row (%d condemn)%s", p.name, p.fails, p.fall, detail(p.last.Detail))
 	case p.last.Outcome == Warn:
 		return p.name + " warns" + detail(p.last.Detail)
 	}
 	return p.name + " passes" + detail(p.last.Detail)
-}
-
-const failed = " failed, "
-
-// AnswersWrongly reports whether the reason of the verdict Unwell is a wrong answer, and not only a late one.
-func AnswersWrongly(why string) bool {
-	return strings.Contains(why, failed) || strings.Contains(why, NeverPassed)
 }
 
 func join(groups ...[]string) string { return strings.Join(slices.Concat(groups...), "; ") }

@@ -385,6 +385,21 @@ func TestASlowServiceIsNotBlocked(t *testing.T) {
 	}
 }
 
+func TestAWrongAnswerIsNotALateOne(t *testing.T) {
+	for told, want := range map[string]bool{
+		"web pass wrong wrong wrong":       true,
+		"web pass wrong":                   false,
+		"web pass timeout timeout timeout": false,
+		"web timeout timeout timeout":      true, // it has never passed
+	} {
+		f, _ := story(NewFold([]Spec{spec("web", KindHTTP)}, time.Minute).Untried(func(string) bool { return true }),
+			"start", told)
+		if got := f.AnswersWrongly(); got != want {
+			t.Errorf("%s: %v", told, got)
+		}
+	}
+}
+
 // A probe that is new may be the one that is wrong. It moves the group to where it passes, and kills nothing.
 func TestAProbeThatNeverPassedKillsNothing(t *testing.T) {
 	web, proc := spec("web", KindHTTP), spec("proc", KindProcess)

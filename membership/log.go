@@ -4,23 +4,20 @@ import (
 	"context"
 	"log/slog"
 	"strings"
-	"sync"
 	"time"
-)
 
-const repeatAfter = 30 * time.Second
+	"hacluster/internal/seldom"
+)
 
 // logWriter passes memberlist's lines to slog. Any host can cause them with garbage on the port, so each kind of
 // warning is logged once in 30 s; everything else is for debugging.
 type logWriter struct {
-	log *slog.Logger
-
-	mu   sync.Mutex
-	last map[string]time.Time
+	log    *slog.Logger
+	seldom seldom.Filter
 }
 
 func newLogWriter(log *slog.Logger) *logWriter {
-	return &logWriter{log: log, last: map[string]time.Time{}}
+	return &logWriter{log: log}
 }
 
 // Write implements io.Writer; memberlist writes "[LEVEL] memberlist: text".
@@ -38,23 +35,9 @@ func (w *logWriter) Write(b []byte) (int, error) {
 	if i := strings.IndexAny(line, ":'"); i >= 0 { // the name of a node is in quotes
 		kind = strings.TrimSpace(line[:i])
 	}
-	if level >= slog.LevelWarn && w.repeated(kind) {
+	if level >= slog.LevelWarn && !w.seldom.Passes(kind, time.Now()) {
 		return len(b), nil
 	}
 	w.log.Log(context.Background(), level, "gossip: "+kind, "detail", line)
 	return len(b), nil
-}
-
-func (w *logWriter) repeated(kind string) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	now := time.Now()
-	if t, ok := w.last[kind]; ok && now.Sub(t) < repeatAfter {
-		return true
-	}
-	if len(w.last) > 256 {
-		clear(w.last)
-	}
-	w.last[kind] = now
-	return false
 }

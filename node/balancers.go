@@ -5,7 +5,6 @@ import (
 
 	"hacluster/balancer"
 	"hacluster/config"
-	"hacluster/health"
 	"hacluster/placement"
 )
 
@@ -37,8 +36,7 @@ func condition(c config.Cluster, port int, node string, r placement.Report,
 	}
 	for _, n := range c.Answering(port) {
 		res := r.Groups[n.Group].Resources[n.Resource]
-		wrong := res.Verdict == placement.VerdictUnwell && health.AnswersWrongly(res.Detail)
-		if (wrong || res.Verdict == placement.VerdictStarting) && spared.Of(n.Group, n.Resource, node) == nil {
+		if (res.Wrong || res.Verdict == placement.VerdictStarting) && spared.Of(n.Group, n.Resource, node) == nil {
 			return balancer.Unwell
 		}
 	}

@@ -43,24 +43,25 @@ resource = [
 	if err != nil {
 		t.Fatal(err)
 	}
-	const wrong, slow = "web failed, 3 in a row (3 condemn): status 404", "web did not answer in time, 3 in a row"
+	const wrong, slow = true, false
 	for name, k := range map[string]struct {
-		port                      int
-		resource, verdict, detail string
-		spared                    placement.Maintenances
-		want                      balancer.Condition
+		port              int
+		resource, verdict string
+		wrong             bool
+		spared            placement.Maintenances
+		want              balancer.Condition
 	}{
 		"wrong answers":          {8009, "tomcat", placement.VerdictUnwell, wrong, nil, balancer.Unwell},
-		"it starts":              {8009, "tomcat", placement.VerdictStarting, "", nil, balancer.Unwell},
+		"it starts":              {8009, "tomcat", placement.VerdictStarting, false, nil, balancer.Unwell},
 		"it is only slow":        {8009, "tomcat", placement.VerdictUnwell, slow, nil, balancer.Lost},
-		"httpd notices a hang":   {8009, "tomcat", placement.VerdictHung, "", nil, balancer.Lost},
+		"httpd notices a hang":   {8009, "tomcat", placement.VerdictHung, false, nil, balancer.Lost},
 		"another resource":       {8009, "httpd", placement.VerdictUnwell, wrong, nil, balancer.Lost},
 		"no probe asks the port": {8443, "tomcat", placement.VerdictUnwell, wrong, nil, balancer.Unknown},
 		"in maintenance": {8009, "tomcat", placement.VerdictUnwell, wrong,
 			placement.Maintenances{{Scope: placement.Scope{Group: "idm"}}}, balancer.Lost},
 	} {
 		r := placement.Report{Groups: map[string]placement.GroupReport{"idm": {
-			Resources: map[string]placement.ResourceReport{k.resource: {Verdict: k.verdict, Detail: k.detail}}}}}
+			Resources: map[string]placement.ResourceReport{k.resource: {Verdict: k.verdict, Wrong: k.wrong}}}}}
 		if got := condition(c, k.port, "tomcat1", r, k.spared); got != k.want {
 			t.Errorf("%s: %d, want %d", name, got, k.want)
 		}

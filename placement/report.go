@@ -136,6 +136,7 @@ const (
 type ResourceReport struct {
 	State   ResourceState `json:"state"`
 	Verdict string        `json:"verdict,omitempty"` // health verdict in words
+	Wrong   bool          `json:"wrong,omitempty"`   // it is unwell for wrong answers, and not only for late ones
 	Detail  string        `json:"detail,omitempty"`
 	Since   time.Time     `json:"since,omitzero"` // wall clock of the reporting node, for what people are told
 	// as Since: when it is started again, after a pause, or killed if it has not stopped by then

@@ -15,6 +15,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"hacluster/internal/sleep"
 )
 
 // Session is tried out: one Tomcat makes it, and another one is asked for it.
@@ -145,10 +147,7 @@ func outlives(ctx context.Context, base, app, from, to string,
 			fmt.Sprintf("whether sessions of %s outlive a move was not tried: %v", app, err)}
 	}
 	for _, wait := range copied {
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
-		}
+		sleep.For(ctx, wait)
 		if _, err = try(ctx, to, s); err == nil {
 			return Finding{"session", from, false, fmt.Sprintf("a session of %s was known to %s, too", app, to)}
 		}

@@ -158,11 +158,15 @@ func (v *renderVerb) cluster(ctx context.Context) (config.Cluster, []string, err
 		c, err := clusterOf(v.File, lease.Gate)
 		return c, c.Nodes, err
 	}
-	all, err := (&configVerb{env: v.env}).all(ctx)
+	st, err := v.status(ctx)
 	if err != nil {
 		return config.Cluster{}, nil, err
 	}
-	st, err := v.status(ctx)
+	if st.Config == 0 {
+		return config.Cluster{}, nil, refusef("name the file that you will apply: --file FILE",
+			"no configuration has been applied yet")
+	}
+	all, err := (&configVerb{env: v.env}).all(ctx)
 	if err != nil {
 		return config.Cluster{}, nil, err
 	}

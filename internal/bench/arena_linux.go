@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"hacluster/internal/lab"
+	"hacluster/internal/sleep"
 )
 
 // Nodes of every system, as in internal/drill: two that own, one that only votes where the system has votes.
@@ -121,10 +122,8 @@ func poll(ctx context.Context, limit time.Duration, ok func() bool) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for !ok() {
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, 10*time.Millisecond) {
 			return ctx.Err()
-		case <-time.After(10 * time.Millisecond):
 		}
 	}
 	return nil

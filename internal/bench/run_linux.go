@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"hacluster/internal/sleep"
 )
 
 // makers of the systems by name.
@@ -161,12 +163,8 @@ func over(ctx context.Context, s System, a *Arena, r Run) error {
 }
 
 func wait(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
+	sleep.For(ctx, d)
+	return ctx.Err()
 }
 
 // judge reads the instruments.

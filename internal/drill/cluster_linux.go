@@ -16,6 +16,7 @@ import (
 
 	"hacluster/api"
 	"hacluster/internal/lab"
+	"hacluster/internal/sleep"
 
 	"golang.org/x/sys/unix"
 )
@@ -447,10 +448,8 @@ func (c *Cluster) poll(ctx context.Context, what string, ok func() (bool, string
 			return nil
 		}
 		last = why
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, 20*time.Millisecond) {
 			return fmt.Errorf("waiting until %s: %s: %w", what, last, ctx.Err())
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"hacluster/internal/lab"
+	"hacluster/internal/sleep"
 )
 
 // Outcome is what clients and the observers saw of one fault.
@@ -137,10 +138,8 @@ func (c *Cluster) lastsBeyondLease(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	select {
-	case <-ctx.Done():
+	if !sleep.For(ctx, st.Timing.TakeoverWait(0)+time.Second) {
 		return ctx.Err()
-	case <-time.After(st.Timing.TakeoverWait(0) + time.Second):
 	}
 	return nil
 }

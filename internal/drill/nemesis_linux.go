@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"hacluster/api"
+	"hacluster/internal/sleep"
 )
 
 // Nemesis is a campaign of random real faults.
@@ -209,10 +210,7 @@ func (a *arena) strike(ctx context.Context, out *Round, since time.Time) error {
 	}
 	slices.SortStableFunc(line, func(x, y moment) int { return int(x.at - y.at) })
 	for _, m := range line {
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Until(since.Add(m.at))):
-		}
+		sleep.For(ctx, time.Until(since.Add(m.at)))
 		m.do() // also when it was interrupted: what began must end
 	}
 	beside.Wait()
@@ -246,10 +244,8 @@ func (a *arena) converge(ctx context.Context, settled bool) (why string) {
 		} else if why = a.amiss(ctx, settled); why == "" {
 			return ""
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, 30*time.Millisecond) {
 			return fmt.Sprintf("not within %s: %s", bound, why)
-		case <-time.After(30 * time.Millisecond):
 		}
 	}
 }

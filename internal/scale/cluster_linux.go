@@ -9,6 +9,7 @@ import (
 
 	"hacluster/api"
 	"hacluster/internal/drill"
+	"hacluster/internal/sleep"
 )
 
 // cluster is a running cluster of members only.
@@ -104,11 +105,9 @@ func (c *cluster) poll(ctx context.Context, what string, wrong func(api.Status) 
 				return nil
 			}
 		}
-		select {
-		case <-ctx.Done():
+		// the answer for a thousand groups is work for both sides
+		if !sleep.For(ctx, min(max(20*time.Millisecond, pollRest*time.Since(asked)), pollMost)) {
 			return fmt.Errorf("waiting until %s: %s: %w", what, last, errors.Join(ctx.Err(), err))
-		case <-time.After(min(max(20*time.Millisecond, pollRest*time.Since(asked)), pollMost)):
-			// the answer for a thousand groups is work for both sides
 		}
 	}
 }

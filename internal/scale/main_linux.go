@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"hacluster/internal/lab"
+	"hacluster/internal/sleep"
 )
 
 var (
@@ -128,10 +129,8 @@ func (cell *Cell) measure(ctx context.Context, bin string) (err error) {
 	if err := c.fill(ctx, cell.Groups); err != nil {
 		return err
 	}
-	select {
-	case <-ctx.Done():
+	if !sleep.For(ctx, *settle) {
 		return ctx.Err()
-	case <-time.After(*settle):
 	}
 	if err := c.rest(ctx, *span, cell); err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"hacluster/api"
+	"hacluster/internal/sleep"
 	"hacluster/placement"
 )
 
@@ -87,10 +88,8 @@ func (c *cluster) rest(ctx context.Context, span time.Duration, cell *Cell) erro
 		}
 	}
 	leader := st.Leader
-	select {
-	case <-ctx.Done():
+	if !sleep.For(ctx, span) {
 		return ctx.Err()
-	case <-time.After(span):
 	}
 	costs := map[string][]Cost{}
 	for _, name := range c.names {

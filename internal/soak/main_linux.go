@@ -26,6 +26,7 @@ import (
 	"hacluster/api"
 	"hacluster/internal/drill"
 	"hacluster/internal/lab"
+	"hacluster/internal/sleep"
 )
 
 var (
@@ -259,10 +260,7 @@ func (s *soak) pass(ctx context.Context, month []event) (out []entry) {
 
 func wait(d time.Duration) func(context.Context, *drill.Cluster, string) error {
 	return func(ctx context.Context, _ *drill.Cluster, _ string) error {
-		select {
-		case <-ctx.Done():
-		case <-time.After(d):
-		}
+		sleep.For(ctx, d)
 		return ctx.Err()
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"hacluster/fence"
+	"hacluster/internal/sleep"
 	"hacluster/placement"
 	"hacluster/placement/leader"
 	"hacluster/placement/leader/fenced"
@@ -39,9 +40,10 @@ func (c *Controller) Fence(node string, action placement.FenceAction,
 func (c *Controller) fence(o *fenced.Run, result chan<- fence.Report) {
 	x := &fencing{c: c, o: o, ctx: c.begun}
 	c.flight.Go(func() {
+		process := x.heard().Process
 		r := x.run()
 		if result != nil {
-			result <- r
+			result <- x.verified(r, process)
 		}
 	})
 }
@@ -77,6 +79,21 @@ func (x *fencing) run() fence.Report {
 		x.afterwards(r)
 	}
 	x.c.Kick()
+	return r
+}
+
+// verified withdraws a confirmation if the agent of before goes on sending heartbeats. An administrator fences a living
+// node to find a swapped cable.
+func (x *fencing) verified(r fence.Report, process string) fence.Report {
+	wait, ended := x.c.raft.State().Policy.SuspectAfter, x.c.cfg.Clock()
+	if !r.Confirmed || r.Action == fence.On || !sleep.For(x.ctx, wait) {
+		return r
+	}
+	if h := x.heard(); h.Process == process && h.At.Sub(ended) > wait/2 { // an earlier one may have been on its way
+		r.Confirmed = false
+		r.Reason += ", but the node still runs: look which machine the device has switched"
+		x.note(placement.RuleFenceFailed, fmt.Sprintf("fencing of node %s was %s", x.o.Node, r.Reason), r)
+	}
 	return r
 }
 

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -176,6 +177,30 @@ func TestAHeartbeatAfterTheFencingVoidsIt(t *testing.T) {
 	s.beats("b")
 	if got := s.owner(); got != "b" {
 		t.Errorf("%s took the group from b, which speaks", got)
+	}
+}
+
+// The device says that b is off. If b goes on, it was another machine, and the administrator must learn that.
+func TestAnAdministratorIsToldOfANodeThatSurvivesItsFencing(t *testing.T) {
+	for _, survives := range []bool{false, true} {
+		s := newStrip(t, "never")
+		s.owned()
+		result := make(chan fence.Report, 1)
+		if _, refusal, err := s.Fence("b", placement.FenceOff, result); refusal != nil || err != nil {
+			t.Fatal(refusal, err)
+		}
+		eventually.Succeeds(t, "it is over", func() error {
+			if s.pass(s.timing.Suspect); survives {
+				s.beats("b")
+			}
+			if len(result) == 0 {
+				return errors.New("not yet")
+			}
+			return nil
+		})
+		if r := <-result; r.Confirmed == survives || slices.Contains(s.rules(), placement.RuleFenceFailed) != survives {
+			t.Errorf("it survives: %v; confirmed: %v, %s; history: %v", survives, r.Confirmed, r.Reason, s.rules())
+		}
 	}
 }
 

@@ -148,15 +148,18 @@ func (d *Directory) Others() (out []string) {
 	return out
 }
 
-// Resolve finds a node's addresses: from the state, from gossip, and from the list of the join.
+// Resolve finds a node's addresses: from the state, from gossip, and from the kept list while the state is older.
 func (d *Directory) Resolve(node string) []string {
-	out := slices.Clone(d.State().Nodes[node].Addresses)
+	st := d.State()
+	out := slices.Clone(st.Nodes[node].Addresses)
 	for _, m := range d.Members() {
 		if m.Name == node {
 			out = append(out, m.Addresses...)
 		}
 	}
-	out = append(out, d.kept.Nodes[node].Addresses...)
+	if st.Index < d.kept.Index || len(st.Nodes[node].Addresses) == 0 {
+		out = append(out, d.kept.Nodes[node].Addresses...)
+	}
 	var unique []string
 	for _, a := range out {
 		if !slices.Contains(unique, a) {

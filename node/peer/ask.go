@@ -30,9 +30,7 @@ func Ask[Q, A any](ctx context.Context, l *Links, peer string, kind Kind[Q, A], 
 	if err != nil {
 		return answer, fmt.Errorf("encoding question: %w", err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	f, err := l.to(peer).call(ctx, frame{Kind: kind.Name, Body: body})
+	f, err := l.to(peer).call(ctx, frame{Kind: kind.Name, Body: body}, limit)
 	if err != nil {
 		return answer, err
 	}

@@ -7,6 +7,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // errLinkDown ends the calls in flight when their connection breaks.
@@ -18,8 +19,8 @@ type link struct {
 	dial func(ctx context.Context) (net.Conn, error) // required
 	back func(alpn string)                           // calls the peer, which asked for it; nil: such requests are ignored
 
-	dialing sync.Mutex // one attempt at a time; taken before mu
 	mu      sync.Mutex
+	dialing *attempt // one at a time; nil: none
 	conn    net.Conn
 	next    uint64
 	waiting map[uint64]chan frame
@@ -28,12 +29,15 @@ type link struct {
 	closed  bool
 }
 
-// call sends a question and waits for its answer.
-func (l *link) call(ctx context.Context, f frame) (frame, error) {
-	conn, err := l.connect(ctx)
+// call sends a question and waits for its answer, at most for limit.
+func (l *link) call(ctx context.Context, f frame, limit time.Duration) (frame, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	conn, err := l.connect(ctx, limit)
 	if err != nil {
 		return frame{}, err
 	}
+	sent := time.Now()
 	answer := make(chan frame, 1)
 	l.mu.Lock()
 	if l.conn != conn {
@@ -43,9 +47,7 @@ func (l *link) call(ctx context.Context, f frame) (frame, error) {
 	l.next++
 	f.ID = l.next
 	l.waiting[f.ID] = answer
-	if deadline, ok := ctx.Deadline(); ok {
-		conn.SetWriteDeadline(deadline)
-	}
+	conn.SetWriteDeadline(sent.Add(limit))
 	err = writeFrame(conn, f)
 	l.mu.Unlock()
 	if err != nil {
@@ -65,41 +67,73 @@ func (l *link) call(ctx context.Context, f frame) (frame, error) {
 		l.mu.Lock()
 		delete(l.waiting, f.ID)
 		l.mu.Unlock()
-		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		// a question that has spent its time waiting for the connection says nothing about it
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) && time.Since(sent) >= limit/2 {
 			l.broke(conn)
 		}
 		return frame{}, ctx.Err()
 	}
 }
 
-func (l *link) connect(ctx context.Context) (net.Conn, error) {
-	l.dialing.Lock()
-	defer l.dialing.Unlock()
-	l.mu.Lock()
-	conn, closed := l.conn, l.closed
-	l.mu.Unlock()
-	if closed {
-		return nil, net.ErrClosed
+// attempt is one dial.
+type attempt struct {
+	cancel context.CancelFunc
+	done   chan struct{}
+	err    error // once it is done
+}
+
+// connect waits for the connection. It makes one attempt of its own, when those of others have failed.
+func (l *link) connect(ctx context.Context, limit time.Duration) (net.Conn, error) {
+	for {
+		l.mu.Lock()
+		conn, closed := l.conn, l.closed
+		own := conn == nil && !closed && l.dialing == nil && ctx.Err() == nil
+		if own {
+			l.dialing = l.begin(limit)
+		}
+		a := l.dialing
+		l.mu.Unlock()
+		switch {
+		case closed:
+			return nil, net.ErrClosed
+		case conn != nil:
+			return conn, nil
+		case a == nil:
+			return nil, ctx.Err()
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-a.done:
+		}
+		if own && a.err != nil {
+			return nil, a.err
+		}
 	}
-	if conn != nil {
-		return conn, nil
-	}
-	if err := ctx.Err(); err != nil { // it has waited for other attempts
-		return nil, err
-	}
-	conn, err := l.dial(ctx)
-	if err != nil {
-		return nil, err
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.closed {
-		conn.Close()
-		return nil, net.ErrClosed
-	}
-	l.conn, l.waiting = conn, map[uint64]chan frame{}
-	l.readers.Go(func() { l.read(conn) })
-	return conn, nil
+}
+
+// begin dials for the whole limit, also when its caller gives up sooner. Heartbeats wait in a row, and each has only
+// the time left by which it is younger than the one before. That is too short to reach a distant peer, ever. The caller
+// holds mu.
+func (l *link) begin(limit time.Duration) *attempt {
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	a := &attempt{cancel: cancel, done: make(chan struct{})}
+	l.readers.Go(func() {
+		defer close(a.done)
+		defer cancel()
+		conn, err := l.dial(ctx)
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		switch l.dialing, a.err = nil, err; {
+		case err != nil:
+		case l.closed:
+			conn.Close()
+		default:
+			l.conn, l.waiting = conn, map[uint64]chan frame{}
+			l.readers.Go(func() { l.read(conn) })
+		}
+	})
+	return a
 }
 
 // read passes answers to their callers until the connection ends.
@@ -143,6 +177,9 @@ func (l *link) close() {
 	l.mu.Lock()
 	l.closed = true
 	conn := l.conn
+	if l.dialing != nil {
+		l.dialing.cancel()
+	}
 	l.mu.Unlock()
 	if conn != nil {
 		l.broke(conn)

@@ -9,6 +9,7 @@ import (
 	"net"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -31,9 +32,7 @@ func (f *far) dial(context.Context) (net.Conn, error) {
 
 // call is Ask with frames.
 func (l *Links) call(ctx context.Context, peer string, f frame, limit time.Duration) (frame, error) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	return l.to(peer).call(ctx, f)
+	return l.to(peer).call(ctx, f, limit)
 }
 
 // questions reads n questions of one connection.
@@ -58,7 +57,7 @@ func TestAnswersFindTheirQuestionsInAnyOrder(t *testing.T) {
 		var asking sync.WaitGroup
 		for i := 1; i <= 3; i++ {
 			asking.Go(func() {
-				a, err := l.call(t.Context(), frame{Kind: strconv.Itoa(i)})
+				a, err := l.call(t.Context(), frame{Kind: strconv.Itoa(i)}, time.Hour)
 				if err != nil || string(a.Body) != strconv.Itoa(i)+"00" {
 					t.Errorf("question %d: got %s, %v", i, a.Body, err)
 				}
@@ -103,10 +102,10 @@ func TestARefusalIsAnErrorAndKeepsTheConnection(t *testing.T) {
 				writeFrame(c, a)
 			}
 		}()
-		if _, err := l.call(t.Context(), frame{Kind: "hello"}); err == nil || err.Error() != "no" {
+		if _, err := l.call(t.Context(), frame{Kind: "hello"}, time.Hour); err == nil || err.Error() != "no" {
 			t.Errorf("got %v, want the refusal", err)
 		}
-		if a, err := l.call(t.Context(), frame{Kind: "hello"}); err != nil || string(a.Body) != "5" || f.dials != 1 {
+		if a, err := l.call(t.Context(), frame{Kind: "hello"}, time.Hour); err != nil || string(a.Body) != "5" || f.dials != 1 {
 			t.Errorf("after a refusal: %v, %v, %d connections", a, err, f.dials)
 		}
 	})
@@ -157,10 +156,10 @@ func TestACallThatIsGivenUpLeavesTheConnectionToTheOthers(t *testing.T) {
 		defer l.close()
 		ctx, cancel := context.WithCancel(t.Context())
 		given, kept := make(chan error), make(chan error)
-		go func() { _, err := l.call(ctx, frame{Kind: "hello"}); given <- err }()
+		go func() { _, err := l.call(ctx, frame{Kind: "hello"}, time.Hour); given <- err }()
 		c := <-f.conns
 		first := questions(t, c, 1)
-		go func() { _, err := l.call(t.Context(), frame{Kind: "hello"}); kept <- err }()
+		go func() { _, err := l.call(t.Context(), frame{Kind: "hello"}, time.Hour); kept <- err }()
 		second := questions(t, c, 1)
 		cancel()
 		if err := <-given; !errors.Is(err, context.Canceled) {
@@ -187,7 +186,7 @@ func TestABrokenConnectionEndsEveryCallOnIt(t *testing.T) {
 				defer l.close()
 				ends := make(chan error, 3)
 				for range 3 {
-					go func() { _, err := l.call(t.Context(), frame{Kind: "hello"}); ends <- err }()
+					go func() { _, err := l.call(t.Context(), frame{Kind: "hello"}, time.Hour); ends <- err }()
 				}
 				c := <-f.conns
 				questions(t, c, 3)
@@ -207,10 +206,9 @@ func TestAPeerThatDoesNotReadHoldsACallNoLongerThanItsTime(t *testing.T) {
 		f := newFar()
 		l := &link{dial: f.dial}
 		defer l.close()
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		if _, err := l.call(ctx, frame{Kind: "hello"}); err == nil {
-			t.Error("a question that nobody read was answered")
+		before := time.Now()
+		if _, err := l.call(t.Context(), frame{Kind: "hello"}, time.Second); err == nil || time.Since(before) > time.Second {
+			t.Errorf("a question that nobody read took %s: %v", time.Since(before), err)
 		}
 	})
 }
@@ -225,7 +223,7 @@ func TestADialThatFailsIsTriedAgainByTheNextCall(t *testing.T) {
 		return f.dial(ctx)
 	}}
 	defer l.close()
-	if _, err := l.call(t.Context(), frame{}); err == nil || err.Error() != "no route" {
+	if _, err := l.call(t.Context(), frame{}, time.Hour); err == nil || err.Error() != "no route" {
 		t.Fatalf("got %v", err)
 	}
 	fails = false
@@ -234,7 +232,7 @@ func TestADialThatFailsIsTriedAgainByTheNextCall(t *testing.T) {
 		m, _ := readFrame(bufio.NewReader(c), maxFrame)
 		writeFrame(c, frame{ID: m.ID})
 	}()
-	if _, err := l.call(t.Context(), frame{}); err != nil {
+	if _, err := l.call(t.Context(), frame{}, time.Hour); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -259,7 +257,7 @@ func TestCloseEndsCallsJoinsReadersAndRefusesNewOnes(t *testing.T) {
 				t.Errorf("got %v, want %v", err, errLinkDown)
 			}
 		}
-		if _, err := ls.to("peer0").call(t.Context(), frame{}); !errors.Is(err, net.ErrClosed) || f.dials != 2 {
+		if _, err := ls.to("peer0").call(t.Context(), frame{}, time.Hour); !errors.Is(err, net.ErrClosed) || f.dials != 2 {
 			t.Errorf("after close: %v, %d connections", err, f.dials)
 		}
 	})
@@ -268,13 +266,11 @@ func TestCloseEndsCallsJoinsReadersAndRefusesNewOnes(t *testing.T) {
 func TestCloseWhileDialingClosesWhatComesOfIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFar()
-		slow := make(chan struct{})
-		l := &link{dial: func(ctx context.Context) (net.Conn, error) { <-slow; return f.dial(ctx) }}
+		l := &link{dial: func(ctx context.Context) (net.Conn, error) { <-ctx.Done(); return f.dial(ctx) }}
 		end := make(chan error, 1)
-		go func() { _, err := l.call(t.Context(), frame{}); end <- err }()
+		go func() { _, err := l.call(t.Context(), frame{}, time.Hour); end <- err }()
 		synctest.Wait()
 		l.close()
-		close(slow)
 		if err := <-end; !errors.Is(err, net.ErrClosed) {
 			t.Errorf("got %v", err)
 		}
@@ -282,4 +278,51 @@ func TestCloseWhileDialingClosesWhatComesOfIt(t *testing.T) {
 			t.Error("the connection was left open")
 		}
 	})
+}
+
+// A witness is 80 ms away, and has not answered for a while. So heartbeats wait in a row when it is back.
+func TestADistantPeerIsReachedAgain(t *testing.T) {
+	const away, every, limit = 80 * time.Millisecond, 75 * time.Millisecond, 300 * time.Millisecond
+	for phase := time.Duration(0); phase < limit; phase += 10 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			back := time.Now().Add(time.Second + phase)
+			var all sync.WaitGroup
+			var dials, answers atomic.Int32
+			ls := &Links{Dial: func(ctx context.Context, _ string) (net.Conn, error) {
+				shaken := time.After(2 * away) // TCP and TLS
+				if time.Now().Before(back) {
+					shaken = nil
+				}
+				select {
+				case <-ctx.Done():
+					return nil, ctx.Err()
+				case <-shaken:
+				}
+				dials.Add(1)
+				near, other := net.Pipe()
+				all.Go(func() {
+					for r := bufio.NewReader(other); ; {
+						q, err := readFrame(r, maxFrame)
+						if err != nil {
+							return
+						}
+						all.Go(func() { time.Sleep(away); writeFrame(other, frame{ID: q.ID}) })
+					}
+				})
+				return near, nil
+			}}
+			for ; time.Since(back) < time.Second; time.Sleep(every) {
+				all.Go(func() {
+					if _, err := ls.call(t.Context(), "w", frame{Kind: "heartbeat"}, limit); err == nil {
+						answers.Add(1)
+					}
+				})
+			}
+			ls.Close()
+			all.Wait()
+			if dials.Load() != 1 || answers.Load() < 6 {
+				t.Errorf("back after %s: %d connections and %d answers in a second", phase, dials.Load(), answers.Load())
+			}
+		})
+	}
 }

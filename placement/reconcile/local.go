@@ -74,6 +74,7 @@ type Probed struct {
 	Verdict string
 	Proven  []string // marks of its probes that have passed since they were configured, here or elsewhere; sorted
 	Unwell  string   // it runs, but its probes fail: why; empty: they do not
+	Wrong   bool     // as placement.ResourceReport
 }
 
 // Failures are those of a resource on this node.

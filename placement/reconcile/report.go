@@ -29,7 +29,7 @@ func (r *reporter) tell() placement.GroupReport {
 	for _, res := range r.g.Resources {
 		lr := r.local[res.Name]
 		out.Resources[res.Name] = placement.ResourceReport{State: lr.State, Verdict: lr.Verdict, Detail: lr.Detail,
-			Since: lr.Wall, Next: r.next[res.Name], Restarts: r.lately(res, lr),
+			Wrong: lr.Wrong, Since: lr.Wall, Next: r.next[res.Name], Restarts: r.lately(res, lr),
 			Spared: lr.State == placement.StateFailed && r.wanted(res) && r.left(res.Name)}
 		if r.gs.LacksProven(res.Name, lr.Proven) {
 			if out.Proven == nil {

@@ -8,27 +8,24 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"hacluster/internal/seldom"
 )
 
 // Logger passes the library's warnings and errors to slog. The library repeats them several times a second while a
 // peer is away, so each message about each peer is logged once in 30 s.
 func Logger(log *slog.Logger) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "raft", Level: hclog.Off, Output: io.Discard})
-	l.RegisterSink(&sink{log: log, last: map[string]time.Time{}})
+	l.RegisterSink(&sink{log: log})
 	return l
 }
 
-const repeatAfter = 30 * time.Second
-
 type sink struct {
-	log *slog.Logger
-
-	mu   sync.Mutex
-	last map[string]time.Time // message and peer -> when it was logged
+	log    *slog.Logger
+	seldom seldom.Filter // by message and peer
 }
 
 // expected are warnings about normal events.
@@ -84,22 +81,8 @@ func (s *sink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 		}
 		attrs = append(attrs, name, v)
 	}
-	if l >= slog.LevelWarn && s.repeated(key) {
+	if l >= slog.LevelWarn && !s.seldom.Passes(key, time.Now()) {
 		return
 	}
 	s.log.Log(context.Background(), l, "raft: "+msg, attrs...)
-}
-
-func (s *sink) repeated(key string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	now := time.Now()
-	if t, ok := s.last[key]; ok && now.Sub(t) < repeatAfter {
-		return true
-	}
-	if len(s.last) > 256 {
-		clear(s.last)
-	}
-	s.last[key] = now
-	return false
 }

@@ -39,6 +39,10 @@ type watchdogCalls struct {
 
 var kernel = watchdogCalls{
 	open: func(path string) (int, error) { // O_NONBLOCK: what is no device must not hold up the start of had
+		var st unix.Stat_t
+		if err := unix.Stat(path, &st); err == nil && st.Mode&unix.S_IFMT != unix.S_IFCHR {
+			return -1, errors.New("it is no character device") // to disarm it would overwrite the first byte of a disk
+		}
 		return retryEINTR(func() (int, error) { return unix.Open(path, unix.O_WRONLY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0) })
 	},
 	ioctl: func(fd int, request uint, arg unsafe.Pointer) error {

@@ -171,7 +171,11 @@ func TestFileIsNoWatchdog(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(file, time.Second); !errors.Is(err, unix.ENOTTY) ||
+	_, err := Open(file, time.Second)
+	if written, _ := os.ReadFile(file); err == nil || len(written) > 0 {
+		t.Errorf("%q was written: %v", written, err)
+	}
+	if _, err := Open(os.DevNull, time.Second); !errors.Is(err, unix.ENOTTY) ||
 		!strings.Contains(err.Error(), "WDIOC_GETSUPPORT") {
 		t.Error(err)
 	}

@@ -107,7 +107,7 @@ func (p *playground) open(ctx context.Context, stdout io.Writer) error {
 	}
 	fmt.Fprintf(stdout, "%s COMMAND runs on a client of the same network\nfree for floating addresses: from %s on\n",
 		client, p.lab.VIP(0))
-	fmt.Fprintln(stdout, "input: cut NAME, on NAME (power); out NAME, in NAME (cable); end")
+	fmt.Fprintln(stdout, "input: cut NAME, on NAME (power); out NAME, in NAME (cable); far NAME, near NAME (40 ms); end")
 	return p.remember()
 }
 
@@ -149,6 +149,10 @@ func (p *playground) fault(ctx context.Context, line string) error {
 		return n.CableOut()
 	case "in":
 		return n.CableIn()
+	case "far":
+		return p.lab.DisturbNode(name, lab.Disturbance{Delay: 20 * time.Millisecond})
+	case "near":
+		return p.lab.DisturbNode(name, lab.Disturbance{})
 	}
 	return fmt.Errorf("no such fault: %q", verb)
 }

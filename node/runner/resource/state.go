@@ -219,7 +219,7 @@ func (m *Machine) Local(now time.Time) reconcile.Resource {
 // describe adds to a state the health of the resource, and the reasons.
 func (m *Machine) describe(lr *reconcile.Resource, verdict health.Verdict, why string) {
 	if m.status.Running && len(m.Probes) > 0 {
-		lr.Verdict = string(verdict)
+		lr.Verdict, lr.Wrong = string(verdict), verdict == health.Unwell && m.fold.AnswersWrongly()
 		if verdict != health.Healthy && m.failure == "" {
 			lr.Detail = why
 		}
