@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"hacluster/api"
+	"hacluster/internal/lab"
 )
 
 // Cases are ordinary faults under the configurations in testdata/cases, as an administrator writes them: what is not
@@ -273,4 +274,24 @@ func TestTheMembersDoNotReachEachOther(t *testing.T) {
 	}
 	r.must(r.Lab.Heal())
 	r.ready()
+}
+
+// TestAWitnessAtAnotherSite is 60 ms away. Each node finds it again after a cable was out, so that its vote is there
+// when the owner is lost.
+func TestAWitnessAtAnotherSite(t *testing.T) {
+	r := tried(t, "hot.toml")
+	r.must(r.Lab.DisturbNode("witness", lab.Disturbance{Delay: 30 * time.Millisecond}))
+	owner := r.owner()
+	for _, node := range []string{"witness", Other(owner)} {
+		r.served("the cable of "+node+" is out for a while", time.Second, func() {
+			r.must(r.Lab.Node(node).CableOut())
+			r.until(node+" is lost", func() (bool, string) {
+				out, _ := r.Hactl(r.ctx, owner, "events")
+				return strings.Contains(out, "node "+node+" is lost"), out
+			})
+			r.must(r.Lab.Node(node).CableIn())
+			r.ready()
+		})
+	}
+	r.served("the owner is lost", 2*time.Second, func() { r.must(r.Lab.Node(owner).PowerCut()) })
 }

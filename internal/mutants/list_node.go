@@ -83,6 +83,8 @@ var leaderMutants = []weakening{
 		"if false {", tests("raft", "TestNobodyTakesATermThatAWitnessMadeUp")},
 	{"witness-talks", "a member answers as many questions of a witness as the network carries",
 		"if err != nil {", tests("node/peer", "TestAPeerWithLittleToSayIsNotHeardOutOfTurn")},
+	{"new-connection-dropped", "the connection to a distant witness is dropped as soon as it is made",
+		"if errors.Is(ctx.Err(), context.DeadlineExceeded) {", tests("node/peer", "TestADistantPeerIsReachedAgain")},
 	{"witness-writes", "a member stores what no member has written",
 		"check := false", tests("raft", "TestNobodyTakesWhatAWitnessWrites")},
 }

@@ -68,6 +68,7 @@ func (l *link) call(ctx context.Context, f frame, limit time.Duration) (frame, e
 		delete(l.waiting, f.ID)
 		l.mu.Unlock()
 		// a question that has spent its time waiting for the connection says nothing about it
+		//safeguard:new-connection-dropped
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) && time.Since(sent) >= limit/2 {
 			l.broke(conn)
 		}
