@@ -141,8 +141,9 @@ func (v *rejoinVerb) run(ctx context.Context) error {
 	case err != nil:
 		return err
 	case r.storeErr == nil && !byToken:
-		return refusef("start it: `"+howto.Start("had")+"`. If the others refuse its certificate (it was removed, or "+
-			"they went on without it by `hactl quorum force`), run `hactl token --rejoin "+r.id.Name+"` there and use --token",
+		return refusef("if this machine was restored from a backup or a snapshot, or the others refuse its certificate (it "+
+			"was removed, or they went on without it by `hactl quorum force`), run `hactl token --rejoin "+r.id.Name+
+			"` there and use --token; else start it: `"+howto.Start("had")+"`",
 			"nothing is wrong here: %s", r.finding())
 	case r.cred == nil && !byToken:
 		return refusef("run `hactl token --rejoin "+r.id.Name+"` on another node and use --token",

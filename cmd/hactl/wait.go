@@ -226,14 +226,23 @@ func online(name string, before api.GroupStatus) goal {
 	}
 }
 
-// offline is reached when no node owns the group.
+// offline is reached when no node owns the group, and its services have stopped on the standbys, too.
 func offline(name string) goal {
 	return func(st api.Status) (string, bool, error) {
 		g, err := st.FindGroup(name)
 		if err != nil {
 			return "", false, err
 		}
-		return at(g), g.Phase == placement.PhaseUnowned && g.State == "offline", nil
+		if g.Phase != placement.PhaseUnowned || g.State != "offline" {
+			return at(g), false, nil
+		}
+		for _, r := range g.Resources {
+			switch r.State {
+			case placement.StateOnline, placement.StateOnlinePending, placement.StateOfflinePending:
+				return fmt.Sprintf("%s of group %s is %s on %s", r.Name, g.Name, r.State, r.Node), false, nil
+			}
+		}
+		return at(g), true, nil
 	}
 }
 

@@ -59,8 +59,10 @@ var (
 	})
 	restarting = group(func(g *api.GroupStatus) { g.State, g.Notes = "failed", nil })
 	recovered  = group(func(g *api.GroupStatus) { g.State, g.GaveUp = "online", false })
-	unowned    = group(func(g *api.GroupStatus) { g.Phase, g.Owner, g.State = placement.PhaseUnowned, "", "offline" })
-	takenAway  = group(func(g *api.GroupStatus) {
+	unowned    = group(func(g *api.GroupStatus) {
+		g.Phase, g.Owner, g.State, g.Resources = placement.PhaseUnowned, "", "offline", nil
+	})
+	takenAway = group(func(g *api.GroupStatus) {
 		g.Phase, g.Owner, g.State, g.Offline, g.Since = placement.PhaseUnowned, "", "offline", true, noon.Add(time.Second)
 	})
 	errAway = errors.New("the leader is away")
@@ -464,6 +466,18 @@ func TestAResumedNodeGetsBackWhatADrainMovedAway(t *testing.T) {
 		d := sit(t, w)
 		if code := d.hactl(bounded(t), "node", "resume", "n1", "--failback", c.flag); code != 0 || moves != c.moves {
 			t.Errorf("%s after %s: exit code %d, %d moves, want %d\n%s%s", c.flag, c.rule, code, moves, c.moves, d.Out, d.Err)
+		}
+	}
+}
+
+// Who takes a group offline to migrate its database must know that the standby has stopped, too.
+func TestAGroupIsOfflineWhenItsStandbysHaveStopped(t *testing.T) {
+	for state, want := range map[placement.ResourceState]bool{placement.StateOfflinePending: false,
+		placement.StateOnline: false, placement.StateOffline: true, placement.StateUnknown: true} {
+		st := api.Status{Groups: []api.GroupStatus{{Name: "web", State: "offline", Phase: placement.PhaseUnowned,
+			Resources: []api.ResourceStatus{{Name: "tomcat", Node: "n2", State: state}}}}}
+		if text, got, err := offline("web")(st); got != want || err != nil {
+			t.Errorf("%s: %v, %q, %v", state, got, text, err)
 		}
 	}
 }

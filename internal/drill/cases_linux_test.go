@@ -242,10 +242,11 @@ func TestAddressLeftOnTheStandby(t *testing.T) {
 	r.served("power cut", 3*time.Second, func() { r.must(r.Lab.Node(owner).PowerCut()) })
 }
 
-// TestTheMembersDoNotReachEachOther, but both reach the witness, which carries their messages. status names the link,
-// and a service that dies is failed over as ever, also when the owner leads.
+// TestTheMembersDoNotReachEachOther, but both reach the witness, which carries their messages and is 40 ms away. status
+// names the link, and a service that dies is failed over as ever, also when the owner leads.
 func TestTheMembersDoNotReachEachOther(t *testing.T) {
 	r := tried(t, "hot.toml")
+	r.must(r.Lab.DisturbNode("witness", lab.Disturbance{Delay: 20 * time.Millisecond}))
 	owner := r.owner()
 	r.served("the link between the members breaks", time.Second, func() {
 		r.must(r.Lab.Partition(owner, Other(owner)))

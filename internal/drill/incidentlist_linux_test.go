@@ -13,6 +13,16 @@ import (
 
 // incidents in the order of docs/incidents.md.
 var incidents = []incident{
+	// first: it is no outage, so `hactl why` would tell that of the one before
+	{name: "firewall",
+		says: []string{"do not get through", "none", "allow them in the firewall of tomcat1"},
+		what: "A firewall was loaded on tomcat1 that closes the ports of `had`.",
+		stage: func(r *incidentCluster) {
+			r.dropsNew(r.ctx, r.t, "tomcat1")
+			r.warned(":7400")
+		}, mend: func(r *incidentCluster) {
+			r.must(r.Lab.Node("tomcat1").Command(r.ctx, "nft", "delete", "table", "inet", "hostfw").Run())
+		}},
 	{name: "killed",
 		says: []string{"killed by SIGKILL", "when it went from tomcat1 to tomcat2", "nothing: all is well now"},
 		what: "Tomcat on tomcat1 was killed by `kill -9`.", stage: func(r *incidentCluster) {
@@ -156,15 +166,6 @@ var incidents = []incident{
 		what: "Somebody ran `hactl group offline web` and went home.", stage: func(r *incidentCluster) {
 			r.order("group", "offline", Group, "--wait")
 		}, mend: func(r *incidentCluster) { r.order("group", "online", Group, "--wait") }},
-	{name: "firewall",
-		says: []string{"do not get through", "none", "allow them in the firewall of tomcat1"},
-		what: "A firewall was loaded on tomcat1 that closes the ports of `had`.",
-		stage: func(r *incidentCluster) {
-			r.dropsNew(r.ctx, r.t, "tomcat1")
-			r.warned(":7400")
-		}, mend: func(r *incidentCluster) {
-			r.must(r.Lab.Node("tomcat1").Command(r.ctx, "nft", "delete", "table", "inet", "hostfw").Run())
-		}},
 	{name: "frozen",
 		says: []string{"received no heartbeat of tomcat1", "when it went from tomcat1 to tomcat2", "or its agent"},
 		what: "`had` on tomcat1 was frozen, with its supervisor.", stage: func(r *incidentCluster) {

@@ -127,6 +127,10 @@ func (r *incidentCluster) begins() {
 			return err == nil, fmt.Sprint(err)
 		})
 	}
+	r.until("the former trouble has ended", func() (bool, string) {
+		open := placement.State{Events: r.events("tomcat2")}.Unended()
+		return len(open) == 0, fmt.Sprint(open)
+	})
 	r.apart()
 }
 

@@ -112,7 +112,7 @@ var allowed = map[string][]string{
 	"placement":           {"lease", "placement/balancing"},
 	"lease":               {},
 	"drift":               {"internal/busy", "internal/secret", "internal/sleep"},
-	"traps":               {"internal/sleep", "balancer/httpd", "internal/busy", "internal/secret"},
+	"traps":               {"balancer/httpd", "internal/busy", "internal/secret", "internal/sleep"},
 	"console": {"api", "config", "forecast", "health", "internal/control", "internal/password", "internal/places",
 		"internal/sleep", "internal/wire", "placement"},
 	"internal/password":       {},

@@ -2,8 +2,10 @@ package peer
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -20,7 +22,7 @@ type link struct {
 	back func(alpn string)                           // calls the peer, which asked for it; nil: such requests are ignored
 
 	mu      sync.Mutex
-	dialing *attempt // one at a time; nil: none
+	dials   dials
 	conn    net.Conn
 	next    uint64
 	waiting map[uint64]chan frame
@@ -33,7 +35,7 @@ type link struct {
 func (l *link) call(ctx context.Context, f frame, limit time.Duration) (frame, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	conn, err := l.connect(ctx, limit)
+	conn, err := l.connect(ctx)
 	if err != nil {
 		return frame{}, err
 	}
@@ -76,62 +78,85 @@ func (l *link) call(ctx context.Context, f frame, limit time.Duration) (frame, e
 	}
 }
 
-// attempt is one dial.
-type attempt struct {
+// A dial does not end with the question that has begun it: a distant peer, or one behind a third node, needs longer
+// than a heartbeat waits. Dials overlap, because the kernel repeats a lost first packet only after a second.
+const (
+	dialTime  = time.Second
+	dialAgain = 50 * time.Millisecond
+)
+
+// dials are those under way. The first one that succeeds ends the others.
+type dials struct {
+	ctx    context.Context // nil: none was begun since
 	cancel context.CancelFunc
-	done   chan struct{}
-	err    error // once it is done
+	newest *attempt // nil: it has ended
 }
 
-// connect waits for the connection. It makes one attempt of its own, when those of others have failed.
-func (l *link) connect(ctx context.Context, limit time.Duration) (net.Conn, error) {
-	for {
+func (d *dials) end() {
+	if d.ctx != nil {
+		d.cancel()
+	}
+	*d = dials{}
+}
+
+// attempt is one dial.
+type attempt struct {
+	begun time.Time
+	done  chan struct{}
+	err   error // once it is done
+}
+
+// connect waits for the connection. It makes one attempt of its own, unless another one has just begun and succeeds.
+func (l *link) connect(ctx context.Context) (net.Conn, error) {
+	for own := (*attempt)(nil); ctx.Err() == nil; {
 		l.mu.Lock()
-		conn, closed := l.conn, l.closed
-		own := conn == nil && !closed && l.dialing == nil && ctx.Err() == nil
-		if own {
-			l.dialing = l.begin(limit)
+		conn, closed, a, tried := l.conn, l.closed, l.dials.newest, own != nil
+		if conn == nil && !closed && !tried && (a == nil || time.Since(a.begun) >= dialAgain) {
+			own = l.begin()
+			a = own
 		}
-		a := l.dialing
 		l.mu.Unlock()
 		switch {
 		case closed:
 			return nil, net.ErrClosed
 		case conn != nil:
 			return conn, nil
-		case a == nil:
-			return nil, ctx.Err()
+		case tried:
+			return nil, cmp.Or(own.err, errLinkDown)
 		}
 		select {
 		case <-ctx.Done():
-			return nil, ctx.Err()
 		case <-a.done:
 		}
-		if own && a.err != nil {
-			return nil, a.err
-		}
 	}
+	return nil, ctx.Err()
 }
 
-// begin dials for the whole limit, also when its caller gives up sooner. Heartbeats wait in a row, and each has only
-// the time left by which it is younger than the one before. That is too short to reach a distant peer, ever. The caller
-// holds mu.
-func (l *link) begin(limit time.Duration) *attempt {
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	a := &attempt{cancel: cancel, done: make(chan struct{})}
+// begin dials in the background. The caller holds mu.
+func (l *link) begin() *attempt {
+	if l.dials.ctx == nil {
+		l.dials.ctx, l.dials.cancel = context.WithCancel(context.Background())
+	}
+	ctx, cancel := context.WithTimeout(l.dials.ctx, dialTime)
+	a := &attempt{begun: time.Now(), done: make(chan struct{})}
+	l.dials.newest = a
 	l.readers.Go(func() {
 		defer close(a.done)
 		defer cancel()
 		conn, err := l.dial(ctx)
 		l.mu.Lock()
-		defer l.mu.Unlock()
-		switch l.dialing, a.err = nil, err; {
-		case err != nil:
-		case l.closed:
-			conn.Close()
-		default:
+		if a.err = err; l.dials.newest == a {
+			l.dials.newest = nil
+		}
+		first := err == nil && !l.closed && l.conn == nil
+		if first {
+			l.dials.end()
 			l.conn, l.waiting = conn, map[uint64]chan frame{}
 			l.readers.Go(func() { l.read(conn) })
+		}
+		l.mu.Unlock()
+		if err == nil && !first {
+			conn.Close()
 		}
 	})
 	return a
@@ -178,9 +203,7 @@ func (l *link) close() {
 	l.mu.Lock()
 	l.closed = true
 	conn := l.conn
-	if l.dialing != nil {
-		l.dialing.cancel()
-	}
+	l.dials.end()
 	l.mu.Unlock()
 	if conn != nil {
 		l.broke(conn)
@@ -214,8 +237,9 @@ type Links struct {
 	Dial Dial
 	Back func(peer, alpn string) // calls a peer that asked for it; nil: such requests are ignored
 
-	mu  sync.Mutex
-	all map[string]*link
+	mu     sync.Mutex
+	all    map[string]*link
+	closed bool
 }
 
 func (l *Links) to(peer string) *link {
@@ -225,7 +249,7 @@ func (l *Links) to(peer string) *link {
 		l.all = map[string]*link{}
 	}
 	if l.all[peer] == nil {
-		l.all[peer] = &link{dial: func(ctx context.Context) (net.Conn, error) { return l.Dial(ctx, peer) }}
+		l.all[peer] = &link{closed: l.closed, dial: func(ctx context.Context) (net.Conn, error) { return l.Dial(ctx, peer) }}
 		if l.Back != nil {
 			l.all[peer].back = func(alpn string) { l.Back(peer, alpn) }
 		}
@@ -244,8 +268,10 @@ func (l *Links) Conn(peer string) net.Conn {
 // Close ends all calls and connections. Later questions fail.
 func (l *Links) Close() {
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, one := range l.all {
+	l.closed = true
+	all := maps.Clone(l.all)
+	l.mu.Unlock() // a dial that is waited for may ask for Conn
+	for _, one := range all {
 		one.close()
 	}
 }

@@ -105,7 +105,8 @@ func TestARefusalIsAnErrorAndKeepsTheConnection(t *testing.T) {
 		if _, err := l.call(t.Context(), frame{Kind: "hello"}, time.Hour); err == nil || err.Error() != "no" {
 			t.Errorf("got %v, want the refusal", err)
 		}
-		if a, err := l.call(t.Context(), frame{Kind: "hello"}, time.Hour); err != nil || string(a.Body) != "5" || f.dials != 1 {
+		if a, err := l.call(t.Context(), frame{Kind: "hello"}, time.Hour); err != nil || string(a.Body) != "5" ||
+			f.dials != 1 {
 			t.Errorf("after a refusal: %v, %v, %d connections", a, err, f.dials)
 		}
 	})
@@ -280,16 +281,33 @@ func TestCloseWhileDialingClosesWhatComesOfIt(t *testing.T) {
 	})
 }
 
-// A witness is 80 ms away, and has not answered for a while. So heartbeats wait in a row when it is back.
+// A dial asks which other nodes are connected: they may carry it.
+func TestCloseWaitsForADialThatAsksForAConnection(t *testing.T) {
+	var ls Links
+	begun := make(chan struct{})
+	ls.Dial = func(ctx context.Context, _ string) (net.Conn, error) {
+		close(begun)
+		<-ctx.Done()
+		ls.Conn("carrier")
+		return nil, ctx.Err()
+	}
+	var asking sync.WaitGroup
+	asking.Go(func() { ls.call(t.Context(), "b", frame{}, time.Hour) })
+	<-begun
+	ls.Close()
+	asking.Wait()
+}
+
+// A witness is 80 ms away, and has not answered for a while. So heartbeats wait when it is back.
 func TestADistantPeerIsReachedAgain(t *testing.T) {
 	const away, every, limit = 80 * time.Millisecond, 75 * time.Millisecond, 300 * time.Millisecond
-	for phase := time.Duration(0); phase < limit; phase += 10 * time.Millisecond {
+	for _, trips := range []time.Duration{2, 3, 6} { // TCP and TLS; more by way of a third node
 		synctest.Test(t, func(t *testing.T) {
-			back := time.Now().Add(time.Second + phase)
+			back := time.Now().Add(time.Second + time.Millisecond)
 			var all sync.WaitGroup
-			var dials, answers atomic.Int32
+			var dials atomic.Int32
 			ls := &Links{Dial: func(ctx context.Context, _ string) (net.Conn, error) {
-				shaken := time.After(2 * away) // TCP and TLS
+				shaken := time.After(trips * away)
 				if time.Now().Before(back) {
 					shaken = nil
 				}
@@ -311,17 +329,19 @@ func TestADistantPeerIsReachedAgain(t *testing.T) {
 				})
 				return near, nil
 			}}
+			answers := make(chan time.Duration, 100)
 			for ; time.Since(back) < time.Second; time.Sleep(every) {
 				all.Go(func() {
 					if _, err := ls.call(t.Context(), "w", frame{Kind: "heartbeat"}, limit); err == nil {
-						answers.Add(1)
+						answers <- time.Since(back)
 					}
 				})
 			}
 			ls.Close()
 			all.Wait()
-			if dials.Load() != 1 || answers.Load() < 6 {
-				t.Errorf("back after %s: %d connections and %d answers in a second", phase, dials.Load(), answers.Load())
+			close(answers)
+			if first, some := <-answers; !some || first > every+(trips+1)*away || dials.Load() != 1 {
+				t.Errorf("%d round trips: %d connections, the first answer after %s", trips, dials.Load(), first)
 			}
 		})
 	}
