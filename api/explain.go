@@ -260,9 +260,10 @@ func (x explaining) outage(story *placement.Event) string {
 		return since(x.g.Since) + ", on purpose"
 	case x.g.State != "online" && x.g.State != "partial-online" && !x.g.served():
 		return since(x.failing()) + ", and it goes on"
-	case x.trouble() != nil && story.Reason.Cause == placement.CauseDown:
-		return "clients reach it, but may get errors, since before " + stamp(story.Time)
 	case x.trouble() != nil:
+		if u := (placement.State{Events: x.events}).Unended()[x.g.Name]; u.Sign() == placement.SignBad && !u.Moved {
+			return "clients reach it, but may get errors, since before " + stamp(u.Time)
+		}
 		return "clients reach it, but may get errors"
 	case story.Reason.Rule == placement.RuleConflict:
 		return "some clients reach the other machine instead"

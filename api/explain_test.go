@@ -121,6 +121,11 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			return events
 		}, "online on b, but tomcat is not well", "observed", "", "may get errors",
 			"tomcat on b: the probe ajp has never passed since it was configured: check its port"},
+		"both have been unwell for long": {func(_ *Status, g *GroupStatus, events []placement.Event) []placement.Event {
+			g.Resources[1].Verdict = placement.VerdictUnwell
+			return append(events, event(10, placement.CmdNote, "b", placement.Reason{Cause: placement.CauseDown}),
+				event(90, placement.CmdNote, "a", placement.Reason{Rule: placement.RuleStandby}))
+		}, "online on b", "standby", "", "may get errors, since before 2026-03-01T03:00:10Z", "tomcat on b"},
 		"it is in maintenance": {func(st *Status, g *GroupStatus, events []placement.Event) []placement.Event {
 			g.Resources[1].State, g.Resources[1].Detail = placement.StateFailed, "killed by SIGKILL"
 			st.Maintenance = placement.Maintenances{{Scope: placement.Scope{Node: "b"}}}

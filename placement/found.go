@@ -19,7 +19,7 @@ func (e Event) Seen(events []Event) []string {
 	for _, f := range slices.Backward(events) {
 		later := f.Time.Sub(e.Time)
 		switch {
-		case f.Group != e.Group, later > foundAfter, e.Moves() && later < -foundBefore:
+		case f.Group != e.Group, later > foundAfter, e.Moves() && (later < -foundBefore || !e.FailsOver()):
 		case f.Reason.Rule == RuleWords && len(f.Reason.Evidence) > 0 && cmp.Or(e.From, e.Node, f.Node) == f.Node:
 			out := []string{f.Reason.Text + "; " + f.Reason.Evidence[0]}
 			for _, s := range e.Reason.Evidence {

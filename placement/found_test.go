@@ -21,7 +21,9 @@ func TestWhatWasFoundBelongsToOneTrouble(t *testing.T) {
 			File: "/x"}.Reason("a")
 		return e
 	}
-	move := event(5, placement.CmdReleased, 0, "")
+	planned := event(5, placement.CmdReleased, 0, "")
+	move := planned
+	move.Reason.Rule = placement.RuleFailover
 	outage := event(5, placement.CmdNote, 0, placement.CauseOutage)
 	trouble := event(5, placement.CmdNote, 0, "")
 	for name, c := range map[string]struct {
@@ -31,6 +33,7 @@ func TestWhatWasFoundBelongsToOneTrouble(t *testing.T) {
 	}{
 		"soon after a move":             {move, []placement.Event{move, found(6, 2*time.Second)}, true},
 		"before a slow move":            {move, []placement.Event{found(4, -time.Minute), move}, true},
+		"before a planned move":         {planned, []placement.Event{found(4, -time.Minute), planned}, false},
 		"of a later trouble":            {move, []placement.Event{move, found(6, time.Hour)}, false},
 		"days before a move":            {move, []placement.Event{found(4, -48*time.Hour), move}, false},
 		"at the beginning of an outage": {outage, []placement.Event{found(4, -time.Hour), outage}, true},
