@@ -58,8 +58,8 @@ func (d *Dialer) connect(ctx context.Context, node, alpn string) (*Conn, error) 
 		return d.through(ctx, way, node, alpn)
 	})
 	// Who has little time never comes to the other ways if it waits for its own attempt first, so one that found no end
-	// counts as well.
-	if err == nil && way != wayDirect || err != nil && ctx.Err() != nil && !blocked {
+	// counts as well. One that was cancelled may have lost to another dial.
+	if err == nil && way != wayDirect || err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && !blocked {
 		d.mu.Lock()
 		if d.blocked == nil {
 			d.blocked = map[string]detour{}
@@ -90,6 +90,9 @@ type backKey struct{ node, alpn string }
 
 // Await has a node asked to call this one, by ask, and gives the connection that it then makes (CallBack).
 func (m *Mux) Await(ctx context.Context, node, alpn string, ask func() error) (*Conn, error) {
+	if ctx.Err() != nil { // another way has won
+		return nil, ctx.Err()
+	}
 	came, key := make(chan *Conn, 1), backKey{node, alpn}
 	m.mu.Lock()
 	m.awaited[key] = append(m.awaited[key], came)

@@ -39,6 +39,7 @@ type Dialer struct {
 	numbers   map[string]string       // address with a name -> the one with the IP that answered last
 	blocked   map[string]detour       // node -> how it was reached
 	unreached map[[2]string]time.Time // carrier and node -> when that failed
+	asked     map[[2]string]int       // carrier and node -> dials for leases under way
 }
 
 // Dial connects to a node. Its addresses are tried in order, beginning with the one that answered last, those that

@@ -18,6 +18,9 @@ const (
 	maxCarried = 64
 	// unreached is how long after a node was not reached from another one that is not tried again.
 	unreached = time.Second
+	// maxAsked bounds the dials for leases to one node that another one is asked to carry at a time. They overlap, and
+	// those to a frozen node would take all places of the carrier.
+	maxAsked = 2
 )
 
 // through connects to a node by way of another one.
@@ -28,6 +31,12 @@ func (d *Dialer) through(ctx context.Context, via, node, alpn string) (*Conn, er
 	d.mu.Unlock()
 	if !again {
 		return nil, fmt.Errorf("%s did not reach %s a moment ago", via, node)
+	}
+	if alpn == ALPNLease {
+		defer d.asks(way, -1)
+		if d.asks(way, 1) > maxAsked {
+			return nil, fmt.Errorf("%s is asked for %s already", via, node)
+		}
 	}
 	c, err := d.carried(ctx, via, node, alpn)
 	if err != nil && ctx.Err() != nil { // another way was faster, or the caller has no more time: that proves nothing
@@ -43,6 +52,17 @@ func (d *Dialer) through(ctx context.Context, via, node, alpn string) (*Conn, er
 		return nil, fmt.Errorf("by way of %s: %w", via, err)
 	}
 	return c, nil
+}
+
+// asks counts the dials by a way, and returns how many are under way.
+func (d *Dialer) asks(way [2]string, n int) int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.asked == nil {
+		d.asked = map[[2]string]int{}
+	}
+	d.asked[way] += n
+	return d.asked[way]
 }
 
 func (d *Dialer) carried(ctx context.Context, via, node, alpn string) (*Conn, error) {

@@ -108,3 +108,36 @@ func TestNobodyIsCarriedToStrangers(t *testing.T) {
 		t.Errorf("n3: %v, and its log: %s", err, &log)
 	}
 }
+
+// The kernel of a frozen node accepts connections, and each one takes a place of the carrier until its dial ends.
+func TestAFrozenNodeTakesFewPlacesOfACarrier(t *testing.T) {
+	w := newWorld(t)
+	n3, at3 := w.listen(Config{Credentials: w.creds("n3")})
+	frozen, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer frozen.Close()
+	n3.Carry(&Dialer{Resolve: func(string) []string { return []string{frozen.Addr().String()} }})
+	d := w.dialer("n2")
+	d.Resolve = func(string) []string { return []string{at3} }
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	ended := make(chan error)
+	for range maxAsked + 1 {
+		go func() {
+			_, err := d.through(ctx, "n3", "n1", ALPNLease)
+			ended <- err
+		}()
+	}
+	if err := <-ended; err == nil || !strings.Contains(err.Error(), "already") {
+		t.Errorf("one more than may be: %v", err)
+	}
+	cancel()
+	for range maxAsked {
+		<-ended
+	}
+	if left := d.asks([2]string{"n3", "n1"}, 0); left != 0 {
+		t.Errorf("%d are still counted", left)
+	}
+}
