@@ -83,8 +83,7 @@ func (v *nodeAdmin) failback(ctx context.Context) error {
 		return err
 	}
 	for _, g := range st.Groups {
-		m := g.Move
-		if m == nil || m.From != v.Node || m.Reason.Rule != placement.RuleDrain || g.Owner == v.Node || g.Offline {
+		if !drainedFrom(g, v.Node) || g.Owner == v.Node || g.Offline {
 			continue
 		}
 		if v.DryRun {
@@ -161,10 +160,9 @@ func (v *nodeAdmin) elsewhere(st api.Status, n api.NodeStatus) (string, bool, er
 	if n.State == "down" {
 		where = n.Name + " is down and owns nothing"
 	}
-	for _, name := range v.had {
-		g, err := st.FindGroup(name)
+	for _, g := range st.Groups {
 		switch {
-		case err != nil, g.Offline, g.State == "online", g.State == "partial-online": // err: removed meanwhile
+		case !slices.Contains(v.had, g.Name) && !drainedFrom(g, n.Name), g.Offline, serving(g):
 		case g.GaveUp:
 			return "", false, gaveUp(g)
 		case v.Force && g.Phase == placement.PhaseUnowned:
@@ -173,7 +171,15 @@ func (v *nodeAdmin) elsewhere(st api.Status, n api.NodeStatus) (string, bool, er
 			return where + ", but " + at(g), false, nil
 		}
 	}
+	if st.Needs(n.Name) { // also where a voter was lost during the drain
+		where += ", but must not be stopped: the others need its vote"
+	}
 	return where, true, nil
+}
+
+// drainedFrom reports whether a drain has moved the group off a node, and nothing has moved it since.
+func drainedFrom(g api.GroupStatus, node string) bool {
+	return g.Move != nil && g.Move.From == node && g.Move.Reason.Rule == placement.RuleDrain
 }
 
 // drained reports that a node has neither groups nor open connections of groups.

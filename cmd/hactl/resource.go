@@ -85,7 +85,8 @@ func resourceIs(group, name, node string, want placement.ResourceState) goal {
 			if r.Group != group || r.Name != name || node != "" && r.Node != node || node == "" && n.State == "down" {
 				continue
 			}
-			where, done = fmt.Sprintf("%s is %s on %s", name, r.State, r.Node), r.State == want
+			where, done = fmt.Sprintf("%s is %s on %s", name, r.State, r.Node),
+				r.State == want || want == placement.StateOffline && stopped(r)
 			if !done {
 				break
 			}

@@ -272,9 +272,10 @@ func (v *rolling) act(ctx context.Context, st api.Status, now placement.Turn) er
 	if err := v.ours(r); err != nil {
 		return err
 	}
-	switch now.Step {
-	case placement.TurnBack:
+	if now.Step == placement.TurnBack || now.Step == placement.TurnRan && r.Reboot {
 		return v.returns(ctx, now, st.Rolling.Waits)
+	}
+	switch now.Step {
 	case placement.TurnFree:
 	case placement.TurnReady:
 		return v.tell(ctx, now, placement.TurnDone, v.shell(ctx, st, now.Node, r.Post))

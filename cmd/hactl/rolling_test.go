@@ -166,10 +166,15 @@ func TestAnEmptyListOfNodesIsNotAllOfThem(t *testing.T) {
 
 // A new version that does not work is not brought to the next node.
 func TestANodeThatDoesNotGetReadyEndsTheRun(t *testing.T) {
+	doesNotGetReady(t, placement.TurnBack, false)
+	doesNotGetReady(t, placement.TurnRan, true) // it does not come back from its reboot
+}
+
+func doesNotGetReady(t *testing.T, step placement.TurnStep, reboot bool) {
 	w := tomcats()
 	w.Update(func(s *api.Status) {
 		s.Rolling = &api.RollingStatus{Waits: "tomcat answers 404", Rolling: placement.Rolling{Command: []string{"true"},
-			Turns: []placement.Turn{{Node: "n1", Step: placement.TurnBack}, {Node: "n2"}}}}
+			Reboot: reboot, Turns: []placement.Turn{{Node: "n1", Step: step}, {Node: "n2"}}}}
 	})
 	w.OnWrite = func(w *apitest.World, r api.Write) (api.Reply, error) {
 		if turn := r.Rolling.Turns[0]; turn.Step != placement.TurnFailed || !strings.Contains(turn.Why, "answers 404") {

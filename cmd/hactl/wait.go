@@ -106,14 +106,17 @@ func (e *env) follow(ctx context.Context, g goal) (where string, took time.Durat
 	start, said := time.Now(), ""
 	for {
 		st, err := c.Status(ctx)
-		if err == nil {
+		switch {
+		case err == nil && st.Stale: // it lacks what the other nodes report
+			where = st.Node + " has no answer from a leader"
+		case err == nil:
 			var done bool
 			var failed error
 			where, done, failed = g(st)
 			if done || failed != nil {
 				return where, time.Since(start), failed
 			}
-		} else if ctx.Err() == nil {
+		case ctx.Err() == nil:
 			where = err.Error()
 		}
 		if took = time.Since(start); took >= time.Second && plot(where) != said && ctx.Err() == nil && !e.JSON {
@@ -237,13 +240,27 @@ func offline(name string) goal {
 			return at(g), false, nil
 		}
 		for _, r := range g.Resources {
-			switch r.State {
-			case placement.StateOnline, placement.StateOnlinePending, placement.StateOfflinePending:
+			switch n, _ := st.FindNode(r.Node); {
+			case stopped(r):
+			case n.State == "down":
+				return "", false, refusef("if that machine runs, stop it there by hand; the group stays offline",
+					"%s, but it is not known whether %s has stopped on %s, which is down", at(g), r.Name, r.Node)
+			default:
 				return fmt.Sprintf("%s of group %s is %s on %s", r.Name, g.Name, r.State, r.Node), false, nil
 			}
 		}
 		return at(g), true, nil
 	}
+}
+
+// stopped reports that nothing of a resource runs on its node. One that has failed stays so when it is ordered offline.
+func stopped(r api.ResourceStatus) bool {
+	return r.State == placement.StateOffline || r.State == placement.StateFailed && r.Verdict == ""
+}
+
+// serving reports that clients get all of a group that they are to get, if not from its owner then from another node.
+func serving(g api.GroupStatus) bool {
+	return g.Whole() || g.Why.Everywhere && g.State == "partial-online"
 }
 
 // forHuman is how long `apply --wait` waits for what a person may have to mend: a probe that has never passed, and a
@@ -267,7 +284,7 @@ func applied(version uint64, before api.Status, now func() time.Time) goal {
 			switch {
 			case g.GaveUp && !g.Since.Equal(old.Since):
 				return "", false, gaveUp(g)
-			case g.State != "online" && g.State != "partial-online" && !(g.State == "offline" && g.Offline):
+			case !serving(g) && !(g.State == "offline" && g.Offline):
 				if probe := neverPassed(g); late && probe != "" {
 					return "", false, refusef("correct the probe and apply the file again", "%s: %s", at(g), probe)
 				}

@@ -157,6 +157,21 @@ func TestWaitFollowsUntilItIsDone(t *testing.T) {
 		{"a drain of which web servers still send clients", "node drain n1 --wait --timeout 1s", api.Reply{Message: "m"}, nil,
 			[]func(*api.Status){func(s *api.Status) { gone(s); drained(s); s.Nodes[0].Clients = "3 requests are under way" }},
 			124, "", "clients finish on n1: 3 requests are under way"},
+		{"a drain that a node without a leader calls done", "node drain n1 --wait --timeout 1s", api.Reply{Message: "m"}, nil,
+			[]func(*api.Status){func(s *api.Status) { gone(s); drained(s); s.Stale = true }}, 124, "", "from a leader"},
+		{"a drain after which the new owner hangs", "node drain n1 --wait --timeout 1s", api.Reply{Message: "m"}, nil,
+			[]func(*api.Status){func(s *api.Status) {
+				gone(s)
+				drained(s)
+				s.Groups[0].State, s.Groups[0].Resources[2].Verdict = "partial-online", placement.VerdictHung
+			}}, 124, "", "n1 is drained, but web is partial-online on n2"},
+		{"a second drain, while the group still starts", "node drain n1 --wait --timeout 1s", api.Reply{Message: "m"},
+			func(s *api.Status) {
+				gone(s)
+				drained(s)
+				s.Groups[0].State = "pending"
+				s.Groups[0].Move = &api.Move{From: "n1", To: "n2", Reason: placement.Reason{Rule: placement.RuleDrain}}
+			}, nil, 124, "", "n1 is drained, but web is pending on n2"},
 		{"pause", "node pause n1 --wait", api.Reply{Message: "m"}, nil,
 			[]func(*api.Status){nil, paused}, 0, "n1 is paused", ""},
 		{"resume", "node resume n1 --wait", api.Reply{Message: "m"}, gone,
@@ -472,12 +487,24 @@ func TestAResumedNodeGetsBackWhatADrainMovedAway(t *testing.T) {
 
 // Who takes a group offline to migrate its database must know that the standby has stopped, too.
 func TestAGroupIsOfflineWhenItsStandbysHaveStopped(t *testing.T) {
-	for state, want := range map[placement.ResourceState]bool{placement.StateOfflinePending: false,
-		placement.StateOnline: false, placement.StateOffline: true, placement.StateUnknown: true} {
-		st := api.Status{Groups: []api.GroupStatus{{Name: "web", State: "offline", Phase: placement.PhaseUnowned,
-			Resources: []api.ResourceStatus{{Name: "tomcat", Node: "n2", State: state}}}}}
-		if text, got, err := offline("web")(st); got != want || err != nil {
-			t.Errorf("%s: %v, %q, %v", state, got, text, err)
+	for name, c := range map[string]struct {
+		node          string
+		state         placement.ResourceState
+		verdict       string
+		done, refused bool
+	}{
+		"it stops":                 {"up", placement.StateOfflinePending, "", false, false},
+		"it has stopped":           {"up", placement.StateOffline, "", true, false},
+		"it had crashed":           {"up", placement.StateFailed, "", true, false},
+		"it is about to be killed": {"up", placement.StateFailed, placement.VerdictHung, false, false},
+		"a heartbeat is late":      {"up", placement.StateUnknown, "", false, false},
+		"nobody can tell":          {"down", placement.StateUnknown, "", false, true},
+	} {
+		st := api.Status{Nodes: []api.NodeStatus{{Name: "n2", State: c.node}},
+			Groups: []api.GroupStatus{{Name: "web", State: "offline", Phase: placement.PhaseUnowned,
+				Resources: []api.ResourceStatus{{Name: "tomcat", Node: "n2", State: c.state, Verdict: c.verdict}}}}}
+		if text, done, err := offline("web")(st); done != c.done || (err != nil) != c.refused {
+			t.Errorf("%s: %v, %q, %v", name, done, text, err)
 		}
 	}
 }

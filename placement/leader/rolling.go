@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -20,7 +21,8 @@ func (h *history) rolling() {
 	case placement.TurnWaits:
 		next, why, text = placement.TurnDrains, h.unwhole(t.Node), "is drained for the command"
 	case placement.TurnDrains:
-		next, why, text = placement.TurnFree, h.holds(t.Node), "holds nothing any more: the command may run"
+		next, text = placement.TurnFree, "holds nothing any more: the command may run"
+		why = cmp.Or(h.holds(t.Node), h.unwhole(t.Node)) // a drain takes its time
 	case placement.TurnRuns: // a node that boots may end the hactl that ordered it
 		if !h.s.Rolling.Reboot || !h.speaking(t.Node) || boot == "" || boot == t.Boot {
 			return
