@@ -367,7 +367,8 @@ func (c *cluster) do(w api.Write) (r api.Reply) {
 	tries := 0
 	c.until(string(w.Verb)+" is accepted", func() (err error) {
 		r, err = c.write(w)
-		if tries++; tries > 1 && w.Verb == api.VerbRemove && err != nil && strings.Contains(err.Error(), "not a member") {
+		if tries++; tries > 1 && w.Verb == api.VerbRemove && err != nil &&
+			(strings.Contains(err.Error(), "not a member") || strings.Contains(err.Error(), "there is no node")) {
 			return nil
 		}
 		var e *api.Error

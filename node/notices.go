@@ -40,7 +40,7 @@ func (n *Node) now(ctx context.Context) notify.Now {
 			}
 		}
 		out.Groups = append(out.Groups, notify.Group{Name: g.Name, Owner: g.Owner, State: g.State,
-			Served: g.State == "online" || g.State == "partial-online",
+			Served: (g.State == "online" || g.State == "partial-online") && !g.Down(st.At),
 			// any other state is one on the way from an owner to the next, or does not last
 			Settled: g.Phase != placement.PhaseReleasing && slices.Contains([]string{"online", "partial-online", "failed"},
 				g.State) || g.Offline,

@@ -45,8 +45,8 @@ const (
 
 var nextTurns = map[TurnStep][]TurnStep{
 	TurnWaits: {TurnDrains}, TurnDrains: {TurnFree}, TurnFree: {TurnRuns, TurnFailed},
-	TurnRuns: {TurnRuns, TurnRan, TurnFailed}, TurnRan: {TurnBack, TurnFailed},
-	TurnBack: {TurnReady, TurnDone, TurnFailed}, TurnReady: {TurnDone, TurnFailed},
+	TurnRuns: {TurnRuns, TurnRan, TurnFailed}, TurnRan: {TurnBack}, TurnBack: {TurnReady, TurnDone, TurnFailed},
+	TurnReady: {TurnDone, TurnFailed},
 }
 
 // Over reports whether nothing more happens to the node in this run.

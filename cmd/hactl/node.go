@@ -109,7 +109,12 @@ func (v *nodeAdmin) act(ctx context.Context) error {
 			return err
 		}
 		if n, err := before.FindNode(v.Node); err == nil {
-			v.had = n.Groups
+			v.had = slices.Clone(n.Groups)
+			for _, g := range before.Groups {
+				if n.State != "up" && drainedFrom(g, n.Name) { // the command is repeated
+					v.had = append(v.had, g.Name)
+				}
+			}
 		}
 	}
 	return v.order(ctx, api.Write{Verb: v.Verb, Node: v.Node, Force: v.Force,
@@ -162,7 +167,7 @@ func (v *nodeAdmin) elsewhere(st api.Status, n api.NodeStatus) (string, bool, er
 	}
 	for _, g := range st.Groups {
 		switch {
-		case !slices.Contains(v.had, g.Name) && !drainedFrom(g, n.Name), g.Offline, serving(g):
+		case !slices.Contains(v.had, g.Name), g.Offline, serving(g):
 		case g.GaveUp:
 			return "", false, gaveUp(g)
 		case v.Force && g.Phase == placement.PhaseUnowned:

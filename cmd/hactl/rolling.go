@@ -336,6 +336,13 @@ func (v *rolling) returns(ctx context.Context, now placement.Turn, waits string)
 		v.back, v.since, v.warned = now.Node, time.Now(), false
 	}
 	took := time.Since(v.since)
+	if now.Step == placement.TurnRan { // the cluster itself takes it back when it has booted
+		if took < v.Within {
+			return nil
+		}
+		return refusef("look at that machine; then `hactl rolling run --continue` goes on, `hactl rolling end` ends the run",
+			"%s has not booted %s after the command", now.Node, short(took))
+	}
 	if took >= v.Within {
 		return v.tell(ctx, now, placement.TurnFailed, fmt.Errorf("not ready %s after the command: %s", short(took), waits))
 	}

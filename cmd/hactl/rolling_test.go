@@ -166,15 +166,10 @@ func TestAnEmptyListOfNodesIsNotAllOfThem(t *testing.T) {
 
 // A new version that does not work is not brought to the next node.
 func TestANodeThatDoesNotGetReadyEndsTheRun(t *testing.T) {
-	doesNotGetReady(t, placement.TurnBack, false)
-	doesNotGetReady(t, placement.TurnRan, true) // it does not come back from its reboot
-}
-
-func doesNotGetReady(t *testing.T, step placement.TurnStep, reboot bool) {
 	w := tomcats()
 	w.Update(func(s *api.Status) {
 		s.Rolling = &api.RollingStatus{Waits: "tomcat answers 404", Rolling: placement.Rolling{Command: []string{"true"},
-			Reboot: reboot, Turns: []placement.Turn{{Node: "n1", Step: step}, {Node: "n2"}}}}
+			Turns: []placement.Turn{{Node: "n1", Step: placement.TurnBack}, {Node: "n2"}}}}
 	})
 	w.OnWrite = func(w *apitest.World, r api.Write) (api.Reply, error) {
 		if turn := r.Rolling.Turns[0]; turn.Step != placement.TurnFailed || !strings.Contains(turn.Why, "answers 404") {
@@ -186,6 +181,20 @@ func doesNotGetReady(t *testing.T, step placement.TurnStep, reboot bool) {
 	d := sit(t, w)
 	code := d.env().run(bounded(t), []string{"rolling", "run", "--continue", "--yes", "--ready-within", "100ms"})
 	if code != exitFailed || !strings.Contains(d.Err.String(), "the run has stopped") {
+		t.Errorf("exit code %d: %s", code, d.Err)
+	}
+}
+
+// A nightly job must end, also where a machine does not come back, or its command has not restarted it.
+func TestNobodyWaitsForABootForEver(t *testing.T) {
+	w := tomcats()
+	w.Update(func(s *api.Status) {
+		s.Rolling = &api.RollingStatus{Rolling: placement.Rolling{Command: []string{"true"}, Reboot: true,
+			Turns: []placement.Turn{{Node: "n1", Step: placement.TurnRan}, {Node: "n2"}}}}
+	})
+	d := sit(t, w)
+	code := d.env().run(bounded(t), []string{"rolling", "run", "--continue", "--yes", "--ready-within", "100ms"})
+	if code != exitFailed || !strings.Contains(d.Err.String(), "n1 has not booted") {
 		t.Errorf("exit code %d: %s", code, d.Err)
 	}
 }

@@ -239,17 +239,18 @@ func offline(name string) goal {
 		if g.Phase != placement.PhaseUnowned || g.State != "offline" {
 			return at(g), false, nil
 		}
+		var unknown error
 		for _, r := range g.Resources {
 			switch n, _ := st.FindNode(r.Node); {
-			case stopped(r):
+			case stopped(r), n.State == "joining": // that one has started nothing yet
 			case n.State == "down":
-				return "", false, refusef("if that machine runs, stop it there by hand; the group stays offline",
+				unknown = refusef("if that machine runs, stop it there by hand; the group stays offline",
 					"%s, but it is not known whether %s has stopped on %s, which is down", at(g), r.Name, r.Node)
 			default:
 				return fmt.Sprintf("%s of group %s is %s on %s", r.Name, g.Name, r.State, r.Node), false, nil
 			}
 		}
-		return at(g), true, nil
+		return at(g), unknown == nil, unknown
 	}
 }
 
@@ -260,7 +261,8 @@ func stopped(r api.ResourceStatus) bool {
 
 // serving reports that clients get all of a group that they are to get, if not from its owner then from another node.
 func serving(g api.GroupStatus) bool {
-	return g.Whole() || g.Why.Everywhere && g.State == "partial-online"
+	return g.Whole() || g.Why.Everywhere && g.State == "partial-online" &&
+		slices.ContainsFunc(g.Standbys, func(s api.StandbyStatus) bool { return s.Ready })
 }
 
 // forHuman is how long `apply --wait` waits for what a person may have to mend: a probe that has never passed, and a

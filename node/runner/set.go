@@ -137,7 +137,7 @@ func (s *Set) Local(st placement.State) (out map[string]map[string]reconcile.Res
 			Away:   r.Resource.RunOn == placement.RunOnOwner && gs.Owner != s.Node,
 			Orders: gs.OnlineOrders(k.resource, s.Node), Proven: gs.Proven[k.resource],
 			Staged: gs.StagedOn(k.resource, s.Node), Rescued: gs.Owner == s.Node && gs.Why.Failure(),
-			Dark: gs.Dark != nil})
+			Dark: gs.Dark != nil, Spared: st.Maintenance.Of(k.group, k.resource, s.Node) != nil})
 		if end.After(now) {
 			wake = boottime.Earliest(wake, end)
 		}

@@ -116,6 +116,7 @@ type (
 		Proven   []string // marks of the probes that have passed on some node
 		Staged   placement.Staged
 		Dark     bool // the group has not been served since there was no majority: that will have an event
+		Spared   bool // a maintenance covers it
 	}
 	// Owned reports that this process holds a lease for a new epoch of the group: it serves the clients from now on.
 	Owned struct{}
@@ -187,6 +188,7 @@ func (m *Machine) Step(e Event, now time.Time, leased bool) Effects {
 		m.told(e)
 	case Owned:
 		m.outage.owned = now
+		m.outage.retell()
 	case Said:
 		if m.words = e.Words; m.words != "" {
 			m.out.Steps = append(m.out.Steps, placement.Step{Kind: placement.StepWords, Why: m.words})
@@ -223,6 +225,13 @@ func (m *Machine) answered(a Answered) {
 }
 
 func (m *Machine) told(t Told) {
+	switch o := &m.outage; {
+	case t.Spared:
+		o.spared = m.now
+	case !o.spared.IsZero() && m.now.Sub(o.spared) >= lasting:
+		o.spared = time.Time{}
+		o.retell()
+	}
 	m.outage.dark = t.Dark
 	if m.ordered(t.Staged, m.orders == nil) && m.Settled() && m.status.Running && m.failure == "" {
 		m.fail(t.Staged.Why)

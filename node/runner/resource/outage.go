@@ -37,6 +37,7 @@ type Outage struct {
 	open   bool      // it was recorded that this one goes on
 	anew   bool      // the resource is about to start with new settings
 	dark   bool      // it is part of a longer one of the whole group
+	spared time.Time // when a maintenance last covered it, in which nobody is woken; zero: that is long ago
 
 	well    time.Time // when it last served, whoever owned the group
 	arrives bool      // the group has come because of a failure, and it still starts here
@@ -73,7 +74,7 @@ func (m *Machine) account() {
 			m.serves(up)
 		}
 	//safeguard:doubt-is-outage
-	case verdict == health.Healthy || verdict == health.Degraded || doubted:
+	case passes(verdict) || doubted:
 		if m.took == 0 && !m.begun.IsZero() {
 			m.took = max(1, m.now.Sub(m.begun))
 		}
@@ -169,6 +170,9 @@ func (m *Machine) Unserved() time.Time {
 	}
 	return m.outage.since
 }
+
+// retell has a trouble that goes on recorded once more: nobody was woken for it, or they were told of its end since.
+func (o *Outage) retell() { o.open, o.warned = false, false }
 
 // end forgets that it did not serve.
 func (o *Outage) end() { o.since, o.failed, o.open, o.arrives = time.Time{}, false, false, false }

@@ -63,6 +63,47 @@ func TestAWarningIsNoOutage(t *testing.T) {
 	}
 }
 
+// A service has been slow for long, and misses a check now and then. Each miss is an outage of its own, and too short.
+func TestAMissAmongWarningsIsNoLongOutage(t *testing.T) {
+	m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
+	m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
+	got := told(m, true, 22, func(s int, now time.Time) Event {
+		r := health.Result{Probe: "web", Outcome: health.Warn, At: now}
+		if s == 2 || s == 20 {
+			r.Outcome = health.Timeout
+		}
+		return Probed{r}
+	})
+	if strings.Contains(got, string(placement.StepDown)) {
+		t.Errorf("told %s", got)
+	}
+}
+
+// An outage is told again where the first word woke nobody, or an end was told since.
+func TestAnOutageThatGoesOnIsToldAgain(t *testing.T) {
+	for name, c := range map[string]struct {
+		at   map[int]Event
+		want string
+	}{
+		"nothing happens":        {nil, "11: down"},
+		"a maintenance ends":     {map[int]Event{14: Told{Spared: true}, 15: Told{}, 22: Told{}}, "11: down, 22: down"},
+		"its group has returned": {map[int]Event{15: Owned{}}, "11: down, 23: down"},
+	} {
+		m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
+		m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
+		got := told(m, true, 30, func(s int, now time.Time) Event {
+			if e := c.at[s]; e != nil {
+				return e
+			}
+			return Probed{health.Result{Probe: "web", At: now,
+				Outcome: map[bool]health.Outcome{true: health.Pass, false: health.Wrong}[s < 3]}}
+		})
+		if got != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}
+
 // Clients wait for a start after a failover, and a message about it may say that they are not served. So its end must
 // be told, too. Nobody is woken for a planned move.
 func TestALongStartAfterAFailoverIsAnOutage(t *testing.T) {

@@ -54,7 +54,7 @@ func (m *Machine) judge() {
 	defer m.account()
 	verdict, why := m.fold.Verdict(m.now)
 	//safeguard:killed-after-recovery
-	if verdict == health.Healthy && len(m.Probes) > 0 && m.status.Running && !m.test && m.doing == "" {
+	if passes(verdict) && len(m.Probes) > 0 && m.status.Running && !m.test && m.doing == "" {
 		m.failure = "" // it was left alone, and has recovered
 	}
 	if !m.known || m.doing != "" || m.failure != "" {
@@ -85,11 +85,14 @@ func (m *Machine) judge() {
 		m.fail(why)
 	default:
 		m.expected = true
-		if verdict == health.Healthy || len(m.Probes) == 0 {
+		if passes(verdict) || len(m.Probes) == 0 {
 			m.sign = time.Time{}
 		}
 	}
 }
+
+// passes reports that no probe speaks against a service. One that warns has passed.
+func passes(v health.Verdict) bool { return v == health.Healthy || v == health.Degraded }
 
 func (m *Machine) fail(why string) {
 	m.failure, m.failedAt, m.expected, m.test, m.words = why, m.now, false, false, ""
