@@ -57,6 +57,8 @@ type Bootstrap struct {
 type Peers struct {
 	Index uint64                         `json:"index"` // of the log, when it was so
 	Nodes map[string]placement.NodeState `json:"nodes"` // by name
+	// the last known IP of each address with a host name, also of this node; both with the port
+	IPs map[string]string `json:"ips,omitempty"`
 }
 
 // Load reads the identity. The error wraps fs.ErrNotExist when there is none.

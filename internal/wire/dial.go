@@ -26,6 +26,7 @@ type Dialer struct {
 	Timeout     time.Duration              // bound on one address, handshake included; 0: 5s
 	DeadAfter   time.Duration              // silence of a peer after which its connection is dead; 0: 5s
 	Paths       *Paths                     // which addresses are out; nil: not known
+	Hosts       *Hosts                     // nil: host names need a name server
 
 	// Back has a node call this one, as Mux.Await does; nil: none is asked to.
 	Back func(ctx context.Context, node, alpn string) (*Conn, error)
@@ -36,7 +37,6 @@ type Dialer struct {
 
 	mu        sync.Mutex
 	good      map[string]string       // node -> address that answered last
-	numbers   map[string]string       // address with a name -> the one with the IP that answered last
 	blocked   map[string]detour       // node -> how it was reached
 	unreached map[[2]string]time.Time // carrier and node -> when that failed
 	asked     map[[2]string]int       // carrier and node -> dials for leases under way
@@ -79,12 +79,10 @@ func (d *Dialer) Direct(ctx context.Context, node, alpn string) (*Conn, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.good == nil {
-		d.good, d.numbers = map[string]string{}, map[string]string{}
+		d.good = map[string]string{}
 	}
 	d.good[node] = addr
-	if ip := c.RemoteAddr().String(); ip != addr {
-		d.numbers[addr] = ip
-	}
+	d.Hosts.note(addr, c.RemoteAddr().String())
 	return c, nil
 }
 
@@ -133,12 +131,12 @@ func (d *Dialer) sorted(node string, addresses []string) []string {
 	all := slices.Clone(addresses)
 	d.mu.Lock()
 	good := d.good[node]
-	for _, a := range all {
-		if ip := d.numbers[a]; ip != "" {
+	d.mu.Unlock()
+	for _, a := range addresses {
+		if ip := d.Hosts.IP(a); ip != "" {
 			all = append(all, ip)
 		}
 	}
-	d.mu.Unlock()
 	return d.Paths.last(node, first(good, all))
 }
 

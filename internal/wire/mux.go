@@ -40,6 +40,7 @@ type Config struct {
 	DeadAfter   time.Duration            // silence of a peer after which its connection is dead; 0: 5s
 	Handshake   time.Duration            // bound on one handshake; 0: 5s
 	Paths       *Paths                   // notes connections; nil: nobody does
+	Hosts       *Hosts                   // nil: host names need a name server
 }
 
 func (c *Config) setDefaults() {
@@ -75,12 +76,14 @@ type handshake struct {
 	from netip.Addr
 }
 
-// lookupTime bounds the wait for name servers: the second one is asked after 5 s, and after 8 s the supervisor takes
-// the agent for frozen.
-const lookupTime = 6 * time.Second
+// How long name servers are waited for.
+const (
+	lookupTime  = 6 * time.Second        // the second is asked after 5 s; after 8 s the agent counts as frozen
+	lookupAgain = 500 * time.Millisecond // if the last known IP is still here: the former agent's lease is ending
+)
 
-// Listen opens the port on every address (host:port). On Linux an address that is not there yet is bound all the same
-// and serves as soon as it appears. The error joins the faults of all addresses.
+// Listen opens the port on every address (host:port), in their order. On Linux an address that is not there yet is
+// bound all the same and serves as soon as it appears. The error joins the faults of all addresses.
 func Listen(addrs []string, cfg Config) (*Mux, error) {
 	cfg.setDefaults()
 	m := &Mux{cfg: cfg, listeners: map[string]*listener{}, conns: map[*Conn]struct{}{},
@@ -96,12 +99,14 @@ func Listen(addrs []string, cfg Config) (*Mux, error) {
 		}
 		return mutual, nil
 	}
-	lc := net.ListenConfig{Control: listenControl, KeepAliveConfig: keepAlive(cfg.DeadAfter)}
 	ctx, cancel := context.WithTimeout(context.Background(), lookupTime)
 	defer cancel()
 	var errs []error
-	for _, a := range slices.Compact(slices.Sorted(slices.Values(addrs))) {
-		ln, err := lc.Listen(ctx, "tcp", a)
+	for i, a := range addrs {
+		if slices.Index(addrs, a) < i {
+			continue
+		}
+		ln, err := m.open(ctx, a)
 		switch {
 		case errors.As(err, new(*net.DNSError)):
 			errs = append(errs, fmt.Errorf("listening on %s: write this name into /etc/hosts, or use its IP: %w", a, err))
@@ -126,6 +131,36 @@ func Listen(addrs []string, cfg Config) (*Mux, error) {
 		m.wg.Go(func() { m.accept(ln) })
 	}
 	return m, nil
+}
+
+// open listens on one address. A host name that does not resolve stands for its last known IP.
+func (m *Mux) open(ctx context.Context, addr string) (net.Listener, error) {
+	known := m.cfg.Hosts.IP(addr)
+	if known != "" && local(known) {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, lookupAgain)
+		defer cancel()
+	}
+	lc := net.ListenConfig{Control: listenControl, KeepAliveConfig: keepAlive(m.cfg.DeadAfter)}
+	ln, err := lc.Listen(ctx, "tcp", addr)
+	if known != "" && errors.As(err, new(*net.DNSError)) {
+		m.cfg.Log.Warn("a name of this node does not resolve; listening on its last known IP", "ip", known, "err", err)
+		ln, err = lc.Listen(context.Background(), "tcp", known)
+	}
+	if err == nil {
+		m.cfg.Hosts.note(addr, ln.Addr().String())
+	}
+	return ln, err
+}
+
+// local reports whether this machine has the IP of an address (IP:port).
+func local(addr string) bool {
+	at, err := netip.ParseAddrPort(addr)
+	own, _ := net.InterfaceAddrs()
+	return err == nil && slices.ContainsFunc(own, func(a net.Addr) bool {
+		p, err := netip.ParsePrefix(a.String())
+		return err == nil && p.Addr() == at.Addr().WithZone("")
+	})
 }
 
 // Addrs are the addresses listened on.

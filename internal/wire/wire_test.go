@@ -397,12 +397,13 @@ func TestANameIsRememberedWithItsIP(t *testing.T) {
 	w.greeter(m, ALPNLease)
 	_, port, _ := net.SplitHostPort(addr)
 	d := w.dialer("n2", "localhost:"+port)
+	d.Hosts = NewHosts(nil)
 	mustGreet(t, d, "n1", ALPNLease, "had-lease/1 for n2")
 	if got := d.order("n1"); !slices.Equal(got, []string{"localhost:" + port, addr}) {
 		t.Errorf("it is looked for at %v, want %s too", got, addr)
 	}
 	d.Resolve = func(string) []string { return []string{"unknown.invalid:" + port} }
-	d.numbers["unknown.invalid:"+port] = addr
+	d.Hosts = NewHosts(map[string]string{"unknown.invalid:" + port: addr})
 	mustGreet(t, d, "n1", ALPNLease, "had-lease/1 for n2")
 }
 
@@ -430,6 +431,13 @@ func TestListenDoesNotWaitForASilentNameServer(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "/etc/hosts") || took > lookupTime+3*time.Second {
 		t.Errorf("after %v: %v", took, err)
 	}
+	begun = time.Now()
+	m, err := Listen([]string{"n1.example.org:0"}, Config{Credentials: newWorld(t).creds("n1"),
+		Hosts: NewHosts(map[string]string{"n1.example.org:0": "127.0.0.1:0"})})
+	if took := time.Since(begun); err != nil || took > lookupTime/2 {
+		t.Fatalf("with a known IP, after %v: %v", took, err)
+	}
+	m.Close()
 }
 
 func TestCloseEndsEverything(t *testing.T) {

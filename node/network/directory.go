@@ -1,6 +1,7 @@
 package network
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -13,6 +14,7 @@ import (
 
 	"hacluster/config"
 	"hacluster/internal/identity"
+	"hacluster/internal/wire"
 	"hacluster/membership"
 	"hacluster/placement"
 	"hacluster/raft"
@@ -28,6 +30,7 @@ type Directory struct {
 	id     identity.Identity
 	log    *slog.Logger
 	kept   identity.Peers
+	hosts  *wire.Hosts
 	raft   atomic.Pointer[raft.Raft] // nil until Raft is open; questions may come before
 	gossip atomic.Pointer[membership.Membership]
 }
@@ -39,7 +42,7 @@ func OpenDirectory(cfg config.Node, id identity.Identity, log *slog.Logger) *Dir
 	if err != nil {
 		log.Warn("the kept list of nodes cannot be used", "err", err)
 	}
-	d := &Directory{cfg: cfg, id: id, log: log, kept: kept}
+	d := &Directory{cfg: cfg, id: id, log: log, kept: kept, hosts: wire.NewHosts(kept.IPs)}
 	for _, text := range cfg.Addresses {
 		if a, err := netip.ParseAddr(text); err == nil {
 			d.IPs = append(d.IPs, a.Unmap().WithZone(""))
@@ -54,10 +57,12 @@ func (d *Directory) Since() uint64 { return d.kept.Index }
 // Follow makes the directory use the state as well.
 func (d *Directory) Follow(r *raft.Raft) { d.raft.Store(r) }
 
-// Gossip joins the gossip of the cluster. It calls news when Members has changed.
+// Gossip joins the gossip of the cluster, once the cluster port is open. It calls news when Members has changed.
 func (d *Directory) Gossip(version string, key []byte, news func()) error {
+	first := d.own()[0]
+	ip, _, _ := net.SplitHostPort(cmp.Or(d.hosts.IP(first), first))
 	m, err := membership.Open(membership.Config{Name: d.cfg.Name, Role: d.cfg.Role, Version: version,
-		Port: d.cfg.GossipPort, Key: key, Advertise: d.cfg.Addresses, Addresses: d.own(), Join: d.gossips, Changed: news,
+		Port: d.cfg.GossipPort, Key: key, Advertise: []string{ip}, Addresses: d.own(), Join: d.gossips, Changed: news,
 		Log: d.log})
 	if err == nil {
 		d.gossip.Store(m)
@@ -207,18 +212,14 @@ func (d *Directory) Ours(a netip.Addr) bool {
 // Keep writes the other nodes to disk. The next start needs them: the state may be empty until a leader responds, the
 // founder never received a list, and a node with a damaged store must know whom to ask.
 func (d *Directory) Keep(ctx context.Context) {
-	last, r := d.kept.Nodes, d.raft.Load()
+	last, r := d.kept, d.raft.Load()
 	for ctx.Err() == nil {
 		changed := r.Changed()
 		st := r.State()
-		next := maps.Clone(st.Nodes)
-		delete(next, d.id.Name)
-		for name, node := range next {
-			node.Lost, node.Admin = false, "" // only where it is
-			next[name] = node
-		}
-		if st.Index >= d.kept.Index && len(next) > 0 && !reflect.DeepEqual(next, last) {
-			if err := identity.SavePeers(d.cfg.DataDir, identity.Peers{Index: st.Index, Nodes: next}); err != nil {
+		next := d.peers(st)
+		same := reflect.DeepEqual(next.Nodes, last.Nodes) && maps.Equal(next.IPs, last.IPs)
+		if st.Index >= d.kept.Index && len(next.Nodes) > 0 && !same {
+			if err := identity.SavePeers(d.cfg.DataDir, next); err != nil {
 				d.log.Warn("keeping the list of nodes", "err", err)
 			}
 			last = next
@@ -226,6 +227,25 @@ func (d *Directory) Keep(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 		case <-changed:
+		case <-d.hosts.News():
 		}
 	}
+}
+
+// peers is what is kept of a state: where the other nodes are.
+func (d *Directory) peers(st placement.State) identity.Peers {
+	next := identity.Peers{Index: st.Index, Nodes: maps.Clone(st.Nodes), IPs: map[string]string{}}
+	delete(next.Nodes, d.id.Name)
+	addresses := d.own()
+	for name, node := range next.Nodes {
+		node.Lost, node.Admin = false, "" // only where it is
+		next.Nodes[name] = node
+		addresses = append(addresses, node.Addresses...)
+	}
+	for _, a := range addresses {
+		if ip := d.hosts.IP(a); ip != "" {
+			next.IPs[a] = ip
+		}
+	}
+	return next
 }

@@ -2,6 +2,7 @@ package network
 
 import (
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"testing"
@@ -34,5 +35,21 @@ func TestAWitnessIsCarriedToMembersOnly(t *testing.T) {
 		if got := d.Ends(way[0], way[1]); len(got) != want {
 			t.Errorf("%s to %s: %v", way[0], way[1], got)
 		}
+	}
+}
+
+// The next start may find no name server. A name that no node has any more is forgotten.
+func TestTheIPsOfHostNamesAreKept(t *testing.T) {
+	dir, want := t.TempDir(), map[string]string{"a.example:7400": "10.0.0.1:7400", "b.example:7400": "10.0.0.2:7400"}
+	before := maps.Clone(want)
+	before["gone.example:7400"] = "10.0.0.3:7400"
+	if err := identity.SavePeers(dir, identity.Peers{IPs: before}); err != nil {
+		t.Fatal(err)
+	}
+	d := OpenDirectory(config.Node{DataDir: dir, Addresses: []string{"a.example"}, Port: 7400},
+		identity.Identity{Name: "a"}, slog.New(slog.DiscardHandler))
+	got := d.peers(placement.State{Nodes: map[string]placement.NodeState{"b": {Addresses: []string{"b.example:7400"}}}})
+	if !maps.Equal(got.IPs, want) {
+		t.Errorf("got %v", got.IPs)
 	}
 }

@@ -69,7 +69,7 @@ func Open(cfg Config) (*Network, error) {
 	n := &Network{cfg: cfg, paths: &wire.Paths{Resolve: cfg.Directory.Resolve}}
 	dead := 2 * cfg.Timing().RaftHeartbeat
 	n.Dialer = &wire.Dialer{Credentials: cfg.Credentials, Resolve: cfg.Directory.Resolve, Allow: cfg.Allow,
-		Timeout: callTime, DeadAfter: dead, Paths: n.paths, Back: n.back, Carriers: n.carriers,
+		Timeout: callTime, DeadAfter: dead, Paths: n.paths, Hosts: cfg.Directory.hosts, Back: n.back, Carriers: n.carriers,
 		Detour: func() { n.Ports.Kick() }}
 	n.Ports = controller.NewPorts(cfg.Directory.Others, n.Callable, cfg.News)
 	dial := func(ctx context.Context, to string) (net.Conn, error) { return n.Dialer.Dial(ctx, to, wire.ALPNLease) }
@@ -94,7 +94,7 @@ func Open(cfg Config) (*Network, error) {
 	var err error
 	n.Mux, err = wire.Listen(cfg.Directory.own(),
 		wire.Config{Credentials: cfg.Credentials, Allow: cfg.Allow, AllowUser: cfg.AllowUser, Ours: cfg.Directory.Ours,
-			Log: cfg.Log, DeadAfter: dead, Paths: n.paths})
+			Log: cfg.Log, DeadAfter: dead, Paths: n.paths, Hosts: cfg.Directory.hosts})
 	if err == nil {
 		n.Mux.Carry(n.Dialer, cfg.Directory.Ends)
 	}
