@@ -111,7 +111,7 @@ func TestRun(t *testing.T) {
 			func(r *rig) []Device {
 				return []Device{atLevel(1, r.fake("a", "ok")), atLevel(1, r.fake("b", "fails")), atLevel(2, r.fake("c", "ok"))}
 			}, Reboot,
-			want{true, 2, "off a, status a, off b, off c, status c, on a, on b, on c", "confirmed by c (level 2)"}},
+			want{true, 2, "off a, status a, off b, off c, status c, on c, on a, on b", "confirmed by c (level 2)"}},
 		"levels are tried by number": {
 			func(r *rig) []Device { return []Device{atLevel(2, r.fake("a", "ok")), atLevel(1, r.fake("b", "ok"))} }, Off,
 			want{true, 1, "off b, status b", "confirmed by b (level 1)"}},

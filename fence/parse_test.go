@@ -134,3 +134,23 @@ func TestAuthorizationsAreMasked(t *testing.T) {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }
+
+func TestANodeStaysOffOnlyIfWhatSwitchedItOffFailed(t *testing.T) {
+	off, on := Attempt{Device: "pdu", Action: Off}, Attempt{Device: "pdu", Action: On}
+	fails := func(a Attempt, device string) Attempt {
+		a.Device, a.Err = device, "timeout"
+		return a
+	}
+	for name, c := range map[string]struct {
+		attempts []Attempt
+		want     bool
+	}{
+		"it fails":               {[]Attempt{off, fails(on, "pdu")}, true},
+		"its second try works":   {[]Attempt{off, fails(on, "pdu"), on}, false},
+		"the first level is out": {[]Attempt{fails(off, "bmc"), off, on, fails(on, "bmc")}, false},
+	} {
+		if got := (Report{Attempts: c.attempts}).StaysOff(); got != c.want {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}

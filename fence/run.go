@@ -57,6 +57,20 @@ type Attempt struct {
 	Err      string
 }
 
+// StaysOff reports that a device has switched the node off, and has failed in the end to switch it on again.
+func (r Report) StaysOff() bool {
+	off, failed := map[string]bool{}, map[string]bool{}
+	for _, a := range r.Attempts {
+		switch a.Action {
+		case Off:
+			off[a.Device] = off[a.Device] || a.Err == ""
+		case On:
+			failed[a.Device] = a.Err != ""
+		}
+	}
+	return slices.ContainsFunc(r.Attempts, func(a Attempt) bool { return off[a.Device] && failed[a.Device] })
+}
+
 // maxAttempts bounds the lines of Lines.
 const maxAttempts = 12
 
@@ -299,8 +313,9 @@ func (x *run) retry(ctx context.Context, d Device, step func(try int) error) err
 }
 
 // powerOn completes a reboot, or takes back its first half. A failure here does not void a confirmation; the node
-// stays off, and the report and the log say so.
+// stays off, and the report and the log say so. The last level comes first: a device of an earlier one may hang.
 func (x *run) powerOn(ctx context.Context) {
+	slices.SortStableFunc(x.offed, func(a, b Device) int { return b.Level - a.Level })
 	for _, d := range x.offed {
 		err := x.retry(ctx, d, func(try int) error { return x.ask(ctx, d, On, try).err })
 		if err != nil {

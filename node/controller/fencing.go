@@ -166,12 +166,9 @@ func (x *fencing) afterwards(r fence.Report) {
 	if x.void != "" {
 		x.failed(r, fmt.Sprintf("was confirmed (%s) and proves nothing: %s", r.Reason, x.void))
 	}
-	for _, a := range r.Attempts {
-		if a.Action == fence.On && a.Err != "" {
-			x.note(placement.Reason{Rule: placement.RuleFenceFailed, Cause: placement.CauseStaysOff, Evidence: r.Lines(),
-				Text: "node " + x.o.Node + " was fenced and could not be switched on again"})
-			return
-		}
+	if r.StaysOff() {
+		x.note(placement.Reason{Rule: placement.RuleFenceFailed, Cause: placement.CauseStaysOff, Evidence: r.Lines(),
+			Text: "node " + x.o.Node + " was fenced and could not be switched on again"})
 	}
 }
 
