@@ -2,7 +2,9 @@ package node
 
 import (
 	"context"
+	"slices"
 
+	"hacluster/internal/oneline"
 	"hacluster/node/leases"
 	"hacluster/placement"
 )
@@ -17,12 +19,34 @@ func modest(r placement.Report) placement.Report {
 	return r
 }
 
-// believed makes every witness modest. Who has stolen one could write into the history what he likes, and have the
-// cluster believe a probe that has never passed.
+// What is believed of the words of a witness.
+const (
+	maxWarnings = 10
+	maxSentence = 400 // bytes
+	maxName     = 64  // bytes
+)
+
+// brief makes each text in a report one short line. They are shown to people, and some reach the history.
+func brief(r placement.Report) placement.Report {
+	r.Warnings = slices.Clone(r.Warnings[:min(len(r.Warnings), maxWarnings)])
+	for i, w := range r.Warnings {
+		r.Warnings[i] = oneline.Short(w, maxSentence)
+	}
+	for _, text := range []*string{&r.NoGate, &r.Unsure, &r.Layers} {
+		*text = oneline.Short(*text, maxSentence)
+	}
+	for _, text := range []*string{&r.Node, &r.ID, &r.Version, &r.Boot, &r.Leaderless.Why} {
+		*text = oneline.Short(*text, maxName)
+	}
+	return r
+}
+
+// believed makes every witness modest and brief. Who has stolen one could write into the history what he likes, and
+// have the cluster believe a probe that has never passed.
 func believed(witness func(node string) bool, answer hearing) hearing {
 	return func(ctx context.Context, from string, b leases.Heartbeat) (leases.Answer, error) {
 		if b.Report != nil && witness(from) {
-			r := modest(*b.Report)
+			r := brief(modest(*b.Report))
 			b.Report = &r
 		}
 		return answer(ctx, from, b)

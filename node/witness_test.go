@@ -2,7 +2,9 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"net"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -90,5 +92,33 @@ func TestNoTomcatOfAWitnessIsBelieved(t *testing.T) {
 	}
 	if !slices.Equal(tomcats, []string{"n2"}) {
 		t.Errorf("Tomcats are found on %q", tomcats)
+	}
+}
+
+// Every text of a report is filled, so that one which is added later is not forgotten.
+func TestAWitnessIsBrief(t *testing.T) {
+	long := placement.DiskFull + "\n" + strings.Repeat("\xffx", 30_000)
+	said := placement.Report{Warnings: slices.Repeat([]string{long}, 100)}
+	var fill func(v reflect.Value)
+	fill = func(v reflect.Value) {
+		switch {
+		case v.Kind() == reflect.String && v.CanSet():
+			v.SetString(long)
+		case v.Kind() == reflect.Struct:
+			for i := range v.NumField() {
+				fill(v.Field(i))
+			}
+		}
+	}
+	fill(reflect.ValueOf(&said).Elem())
+	hear := believed(isWitness, func(_ context.Context, _ string, b leases.Heartbeat) (leases.Answer, error) {
+		text, err := json.Marshal(b.Report)
+		if len(text) > 8<<10 || strings.Contains(string(text), `\n`) {
+			t.Errorf("%d bytes are believed: %.200s", len(text), text)
+		}
+		return leases.Answer{}, err
+	})
+	if _, err := hear(t.Context(), "w", leases.Heartbeat{Report: &said}); err != nil {
+		t.Fatal(err)
 	}
 }

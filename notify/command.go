@@ -43,11 +43,19 @@ func (r Receiver) run(ctx context.Context, m Message) (string, error) {
 	return "", fmt.Errorf("%w: %s", err, text)
 }
 
-// environment has the message for scripts that read no JSON.
+// maxVariable bounds a variable in bytes. Linux starts no command with one of 128 KB, and Windows has 32 K characters.
+const maxVariable = 16 << 10
+
+// environment has the message for scripts that read no JSON. No message may keep the command from starting: all later
+// ones would wait behind it.
 func (m Message) environment() []string {
-	return []string{"HAD_CLUSTER=" + m.Cluster, "HAD_EVENT=" + strconv.FormatUint(m.Event, 10),
+	all := []string{"HAD_CLUSTER=" + m.Cluster, "HAD_EVENT=" + strconv.FormatUint(m.Event, 10),
 		"HAD_EPOCH=" + strconv.FormatUint(m.Epoch, 10), "HAD_KIND=" + string(m.Kind),
 		"HAD_SEVERITY=" + string(m.Severity), "HAD_OVER=" + strconv.FormatBool(m.Over), "HAD_SUBJECT=" + m.Subject,
 		"HAD_GROUP=" + m.Group, "HAD_NODE=" + m.Node, "HAD_FROM=" + m.From, "HAD_TO=" + m.To,
 		"HAD_TITLE=" + m.Title, "HAD_TEXT=" + m.Text}
+	for i, v := range all {
+		all[i] = strings.ToValidUTF8(strings.ReplaceAll(v[:min(len(v), maxVariable)], "\x00", " "), "")
+	}
+	return all
 }

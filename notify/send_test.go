@@ -118,6 +118,11 @@ func TestACommand(t *testing.T) {
 	if err != nil || !strings.HasPrefix(answer, `exit code 0: web 2 false {"cluster":"idm","event":14,`) {
 		t.Errorf("%q, %v", answer, err)
 	}
+	huge := sample()
+	huge.Title, huge.Text = "a\x00b", strings.Repeat("ä", 1<<20)
+	if _, err := r.send(t.Context(), huge); err != nil {
+		t.Errorf("a message that fits into no environment: %v", err)
+	}
 	r.Command[2] = "fails"
 	if _, err := r.send(t.Context(), sample()); err == nil || err.Error() != "exit status 3: no network" {
 		t.Errorf("%v", err)

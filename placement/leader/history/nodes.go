@@ -47,10 +47,8 @@ func (h *history) nodes() {
 				text += fmt.Sprintf(", %d times lately: until %s it is the last choice for every group; at once: "+
 					"hactl node resume %s", len(f.Losses), say.Stamp(f.Quarantine), name)
 			}
-			for _, w := range h.View.Nodes[name].Report.Warnings {
-				if !stops && strings.HasPrefix(w, placement.DiskFull) {
-					text += "; before that it warned: " + w
-				}
+			if w := diskFull(n.Role, h.View.Nodes[name].Report); w != "" && !stops {
+				text += "; before that it warned: " + w
 			}
 			h.propose(placement.Command{Kind: placement.CmdNodeSeen, Node: name,
 				Observed: placement.Observed{Lost: true, Steady: ordered},
@@ -60,6 +58,21 @@ func (h *history) nodes() {
 			h.wakeAt(h.Now.Add(limit - h.Silent(name)))
 		}
 	}
+}
+
+// diskFull is the last warning of a node about its disk; empty: there was none. A witness may be stolen, so its own
+// words are not put into messages.
+func diskFull(role placement.Role, r placement.Report) string {
+	for _, w := range r.Warnings {
+		switch {
+		case !strings.HasPrefix(w, placement.DiskFull):
+		case role == placement.RoleWitness:
+			return placement.DiskFull
+		default:
+			return w
+		}
+	}
+	return ""
 }
 
 // retimeFor is how long the heartbeats of some nodes may still follow the timing of the former configuration.
