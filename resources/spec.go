@@ -42,6 +42,7 @@ type Spec struct {
 
 	EveryNode      bool          // run_on = "every-node": a unit that is enabled at boot is no fault then
 	Exclusive      bool          // script: only an answer of Status proves that it is stopped; set by the node
+	Probed         bool          // it has a probe; set by the node
 	PendingTimeout time.Duration // bound on start and stop; ocf: 0 is what the agent advises
 	StopBudget     time.Duration // bound on a kill at the end of a lease
 	StateDir       string        // process, script, ocf: where its pid file and log live; set by the node

@@ -115,7 +115,7 @@ func (s *Set) Addresses() map[netip.Addr]bool {
 func (s *Set) Spec(group string, r config.Resource) resources.Spec {
 	spec := r.Spec
 	spec.Group, spec.Name, spec.StateDir, spec.RunDir = group, r.Name, filepath.Join(s.StateDir, group), s.RunDir
-	spec.Exclusive = r.Exclusive
+	spec.Exclusive, spec.Probed = r.Exclusive, len(r.Probes) > 0
 	spec.Env = map[string]string{"HAD_NODE": s.Node, "HAD_GROUP": group, "HAD_RESOURCE": r.Name}
 	for name, value := range r.Spec.Env {
 		spec.Env[name] = value

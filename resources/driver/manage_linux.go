@@ -210,6 +210,10 @@ func (d *systemd) Warnings(ctx context.Context) []string {
 		return []string{oneline.Of(err.Error())}
 	}
 	w := p.warnings(d.unit, d.spec.EveryNode)
+	if p.RemainAfterExit && !d.spec.Probed && (p.Type == "forking" || p.Sub == "exited" && p.Cgroup != "") {
+		w = append(w, fmt.Sprintf("Unit %s stays active when its processes die (RemainAfterExit=yes), so the cluster "+
+			"would not notice that; give resource %s a probe", d.unit, d.spec.Name))
+	}
 	if named := strings.TrimSuffix(d.spec.Unit, ".service"); named != strings.TrimSuffix(d.unit, ".service") {
 		w = append(w, fmt.Sprintf("Unit %s is only another name of %s, which systemctl disable may take away; "+
 			"write unit = %[2]q", d.spec.Unit, d.unit))

@@ -524,3 +524,22 @@ func TestNoUnitIsOrderedInACircle(t *testing.T) {
 		}
 	}
 }
+
+// So systemd runs a script of /etc/init.d.
+func TestSystemdWarnsOfAUnitThatOutlivesItsProcesses(t *testing.T) {
+	for service, want := range map[string]bool{
+		"Type=forking\nGuessMainPID=no\nExecStart=sh -c 'sleep 1000 &'": true,
+		"Type=oneshot\nExecStart=sh -c 'sleep 1000 &'":                  true,
+		"Type=oneshot\nExecStart=true":                                  false,
+	} {
+		d, _ := newTestUnit(t, "RemainAfterExit=yes\n"+service)
+		mustStart(t, d)
+		w := strings.Join(d.Warnings(t.Context()), "\n")
+		if strings.Contains(w, "give resource u a probe") != want {
+			t.Errorf("%q: got %q", service, w)
+		}
+		if d.spec.Probed = true; len(d.Warnings(t.Context())) > 0 {
+			t.Errorf("%q, with a probe: got %q", service, d.Warnings(t.Context()))
+		}
+	}
+}
