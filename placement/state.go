@@ -370,13 +370,15 @@ func (g GroupState) LacksProven(resource string, marks []string) bool {
 }
 
 // Defers reports whether a node keeps the former settings of resources that run on every node, after a configuration
-// that needs a restart. It does so if it owns the group, or still has open connections of it, and another node can
-// apply the new settings first. So the last instance that responds is not restarted for a setting.
+// that needs a restart. It does so if it owns the group and another node can apply the new settings first, if it
+// still has open connections of the group, and if it may be the next owner. So the last instance that responds is not
+// restarted for a setting.
 func (s State) Defers(group, node string) bool {
 	g, _ := s.Policy.Group(group)
 	gs := s.Groups[group]
 	if gs.Owner != node {
-		return gs.Drain != nil && gs.Drain.Node == node
+		next := gs.Phase == PhaseReleasing && (gs.MoveTo == node || gs.MoveTo == "")
+		return next || gs.Drain != nil && gs.Drain.Node == node
 	}
 	// order-free: is there one
 	for name, n := range s.Nodes {

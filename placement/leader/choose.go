@@ -263,6 +263,19 @@ func (ch *choice) rescue(g placement.GroupPolicy, except, exceptWhy string) (str
 	return to, rejected
 }
 
+// anybody is rescue for a group without an owner that serves it. If no other node can, one takes it that is being
+// fenced and has come back: a device that hangs takes minutes, and if it still acts, the group is no worse off.
+func (ch *choice) anybody(g placement.GroupPolicy, except, exceptWhy string) (string, []placement.Rejected) {
+	to, rejected := ch.rescue(g, except, exceptWhy)
+	for _, c := range ch.candidates {
+		if to == "" && c.name != except && c.resting == beingFenced && ch.onlyRests(c, &g) && !ch.off(c.name) &&
+			!(g.EnforceAntiAffinity && ch.rank(c, &g).affine == 1) {
+			return c.name, slices.DeleteFunc(rejected, func(r placement.Rejected) bool { return r.Node == c.name })
+		}
+	}
+	return to, rejected
+}
+
 // rescues reports whether a paused or drained node takes the group if no other node can.
 func (ch *choice) rescues(c *candidate, g *placement.GroupPolicy) bool {
 	return g.OnlyAddressesMove() && ch.onlyRests(c, g) && !ch.State.Nodes[c.name].Force && ch.readyStandby(c.name, *g)

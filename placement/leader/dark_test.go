@@ -77,6 +77,18 @@ func TestATimeWithoutAMajorityIsTold(t *testing.T) {
 	}
 }
 
+// One node knew a leader all the time. Its loss must not turn the word of the others into an outage that goes on.
+func TestALostNodeStillSpeaksAgainstATimeWithoutAMajority(t *testing.T) {
+	sc := newScene(t)
+	sc.ownedByN1()
+	sc.leaderless(map[string][2]int{"n1": {}, "n2": {70, 10}, "n3": {70, 10}, "w": {70, 10}}, false)
+	sc.v.LeaderSince = sc.now.Add(-10 * time.Second)
+	sc.silent("n1", 2*time.Second)
+	if got := sc.lostMajority(); len(got) > 0 {
+		t.Errorf("got %+v", got)
+	}
+}
+
 // E1: clients wait for the service, not for the majority.
 func TestAnOutageLastsUntilTheGroupIsServed(t *testing.T) {
 	const dark, elected = 78, 40 // seconds ago

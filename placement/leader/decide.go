@@ -145,7 +145,7 @@ func (d *decider) unowned(g placement.GroupPolicy, gs placement.GroupState) {
 	if !gs.Offline && d.adopt(g, gs) {
 		return
 	}
-	to, rejected := d.rescue(g, "", "")
+	to, rejected := d.anybody(g, "", "")
 	// a pause holds back guesses only
 	if gs.Offline || !(to != "" && (d.readyStandby(to, g) || barred(gs, to))) &&
 		(&failure{d, g, gs, placement.GroupReport{}}).retryLater() {
@@ -290,7 +290,7 @@ func (d *decider) lost(g placement.GroupPolicy, gs placement.GroupState) bool {
 	if d.View.Nodes[gs.Owner].LastSeen.IsZero() && d.awaitPreferred(g, gs) {
 		return true
 	}
-	to, rejected := d.rescue(g, gs.Owner, p.except)
+	to, rejected := d.anybody(g, gs.Owner, p.except)
 	if to == "" {
 		d.stranded(g, fmt.Sprintf("its owner %s is lost and no node can take it: %s%s", gs.Owner,
 			say.Rejected(rejected), d.rested(g)), p.evidence)

@@ -37,6 +37,8 @@ func (k *facts) unready(g placement.GroupPolicy, gs placement.GroupState, to str
 	switch {
 	case g.Warm() && k.Behind(to): // it may be about to restart
 		return fmt.Sprintf("%s does not follow configuration %d yet", to, k.State.ConfigVersion)
+	case k.Report(to, g.Name).Former: // it has owned the group until a moment ago, and is about to restart
+		return to + " still runs by former settings"
 	case !g.Warm() || k.readyStandby(to, g):
 		return ""
 	}

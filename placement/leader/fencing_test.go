@@ -437,3 +437,26 @@ func TestAMoveUnderWayDoesNotEndOnANodeThatIsBeingFenced(t *testing.T) {
 		t.Errorf("%+v", c)
 	}
 }
+
+// A device that hangs takes minutes. L1 does not wait for it.
+func TestANodeThatIsBeingFencedServesIfNoOtherCan(t *testing.T) {
+	w := newFakeWorld(t)
+	w.play(`nodes n1 n2 w:witness
+group web preferred=n1
+resource web tomcat exclusive
+resource web ip address after=tomcat
+fencing always reboot n1 n2
+config
+run 1s
+power n1 off
+run 4s
+power n1 on
+run 3s`)
+	if owner := w.state.Groups["web"].Owner; owner != "n2" || !w.fenced["n1"].Running {
+		t.Fatalf("%s owns the group, and the fencing of n1 is %+v", owner, w.fenced["n1"])
+	}
+	w.play("power n2 off\nrun 8s")
+	if owner := w.state.Groups["web"].Owner; owner != "n1" {
+		t.Errorf("%q owns the group, and n1 idles", owner)
+	}
+}

@@ -24,8 +24,6 @@ func (d *decider) renew(g placement.GroupPolicy, gs placement.GroupState) {
 		why = "no other node can take it: " + say.Rejected(rejected)
 	case d.View.Nodes[to].Report.Config != d.State.ConfigVersion:
 		why = fmt.Sprintf("%s does not follow configuration %d yet", to, d.State.ConfigVersion)
-	case d.Report(to, g.Name).Former: // it has owned the group until a moment ago
-		why = to + " still runs by former settings, too"
 	default: // also while the owner restarts a service: it would take up settings that work nowhere
 		why = d.unready(g, gs, to)
 	}

@@ -44,7 +44,7 @@ func TestNewSettingsReachTheOwnerLast(t *testing.T) {
 			r := sc.v.Nodes["n2"].Report.Groups["web"]
 			r.Former = true
 			sc.report("n2", r)
-		}, "", "n2 still runs by former settings, too"},
+		}, "", "n2 still runs by former settings"},
 		"the standby has not heard of them": {func(sc *scene) {
 			v := sc.v.Nodes["n2"]
 			v.Report.Config--
@@ -74,6 +74,33 @@ func TestNewSettingsReachTheOwnerLast(t *testing.T) {
 	}
 }
 
+// Such a standby is ready now, and restarts its service when its last connection has finished.
+func TestNoPlannedMoveGoesToFormerSettings(t *testing.T) {
+	for name, order := range map[string]func(sc *scene){
+		"a drain": func(sc *scene) {
+			sc.s.Nodes["n1"] = placement.NodeState{Role: placement.RoleMember, Admin: placement.AdminDrain}
+		},
+		"a stop of the agent": func(sc *scene) {
+			v := sc.v.Nodes["n1"]
+			v.Report.Leaving, v.Report.Patient = true, true
+			sc.v.Nodes["n1"] = v
+		},
+	} {
+		for _, former := range []bool{false, true} {
+			sc := standbyScene(t)
+			for _, node := range []string{"n2", "n3"} {
+				r := sc.v.Nodes[node].Report.Groups["web"]
+				r.Former = former
+				sc.report(node, r)
+			}
+			order(sc)
+			if sc.settle(); (sc.s.Groups["web"].MoveTo == "") != former {
+				t.Errorf("%s, former settings %v: %+v", name, former, sc.s.Groups["web"])
+			}
+		}
+	}
+}
+
 func TestWhoGoesOnByFormerSettings(t *testing.T) {
 	for name, c := range map[string]struct {
 		set  func(sc *scene)
@@ -87,6 +114,12 @@ func TestWhoGoesOnByFormerSettings(t *testing.T) {
 		}, "n1", false},
 		"not who owns it no longer": {func(sc *scene) { sc.state(func(g *placement.GroupState) { g.Owner = "n2" }) }, "n1",
 			false},
+		"where the group is going": {func(sc *scene) {
+			sc.state(func(g *placement.GroupState) { g.Phase, g.MoveTo = placement.PhaseReleasing, "n2" })
+		}, "n2", true},
+		"not where it is not going": {func(sc *scene) {
+			sc.state(func(g *placement.GroupState) { g.Phase, g.MoveTo = placement.PhaseReleasing, "n3" })
+		}, "n2", false},
 		"where its connections still finish": {func(sc *scene) {
 			sc.state(func(g *placement.GroupState) { g.Owner, g.Drain = "n2", &placement.Drain{Node: "n1"} })
 		}, "n1", true},

@@ -21,7 +21,8 @@ func (h *history) leaderless() {
 	var evidence []string
 	off, voters := true, 0
 	for _, name := range slices.Sorted(maps.Keys(h.State.Nodes)) {
-		if !h.Speaking(name) {
+		// What a node has told this leader still counts when that node is lost.
+		if !h.Speaking(name) && !h.View.Nodes[name].LastSeen.After(h.View.LeaderSince) {
 			continue
 		}
 		u := h.View.Nodes[name].Report.Leaderless
