@@ -36,7 +36,7 @@ func eventsCommand(e *env) *cli.Command {
 			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"},
 				Usage: "go on with what happens; ends with Ctrl-C or --timeout"},
 			&cli.IntFlag{Name: "last", Aliases: []string{"n"}, Usage: "only the newest `N` (default: 20, with --since all)"},
-			&cli.StringFlag{Name: "since", Usage: "after event number `N`, or the last 10m, 2h, or since 02:30; 0: all"},
+			&cli.StringFlag{Name: "since", Usage: "after event `N` (0: all), the last 10m, or since [2026-12-21] 02:30"},
 			&cli.StringFlag{Name: "group", Usage: "only events of this `GROUP`"},
 			&cli.BoolFlag{Name: "long", Aliases: []string{"l"},
 				Usage: "with the evidence, what was not chosen, and what a move took"},

@@ -516,7 +516,7 @@ function Get-HaEvent {
     .PARAMETER Last
     only the newest N (default: 20, with --since all)
     .PARAMETER Since
-    after event number N, or the last 10m, 2h, or since 02:30; 0: all
+    after event N (0: all), the last 10m, or since [2026-12-21] 02:30
     .PARAMETER Group
     only events of this GROUP
     .PARAMETER Long
