@@ -122,22 +122,22 @@ func (f Fold) Add(r Result) Fold {
 	}
 	f.probes = slices.Clone(f.probes)
 	f.probes[i] = f.probes[i].add(r, f.inGrace(r.At))
-	f.attribute()
+	attribute(f.probes)
 	return f
 }
 
 // attribute says who answers the probes that connect. One that asks another machine asks what the service needs, such
 // as its database, if a probe that sees as much has asked this machine. Otherwise the service may be there, as in a
 // container.
-func (f Fold) attribute() {
+func attribute(probes []standing) {
 	here := map[Source]bool{}
-	for _, p := range f.probes {
+	for _, p := range probes {
 		if by := p.kind.Type().Source; (by == FromService || by == FromKernel) && !p.remote && p.last.Outcome != "" {
 			here[FromKernel], here[by] = true, true
 		}
 	}
-	for i := range f.probes {
-		p := &f.probes[i]
+	for i := range probes {
+		p := &probes[i]
 		if p.source = p.kind.Type().Source; p.remote && here[p.source] {
 			p.source = FromElsewhere
 		}
@@ -169,6 +169,15 @@ func (f Fold) Verdict(now time.Time) (Verdict, string) {
 		return Degraded, why
 	}
 	return f.quiet()
+}
+
+// blindAfter is how many skips show that a probe cannot be asked. One may come from a busy machine.
+const blindAfter = 3
+
+// Blind reports that there is no probe, or that none could be asked since the start, as without its script. Then only
+// the operating system knows about the service, and a start waits for no probe.
+func (f Fold) Blind() bool {
+	return !slices.ContainsFunc(f.probes, func(p standing) bool { return p.last.Outcome != "" || p.skips < blindAfter })
 }
 
 // Doubted reports that probes fail, and that each of them may be wrong itself: it has never passed.
@@ -310,7 +319,8 @@ func (f Fold) busyAJP(p standing) bool {
 }
 
 // awaited returns the names of the probes that have not passed since the start. Probes that cannot be asked are left
-// out, unless none can be asked. So is one of another machine that has failed: the start does not make that answer.
+// out, once another has passed or all are known to be so. So is one of another machine that has failed: the start
+// does not make that answer.
 func (f Fold) awaited() string {
 	var whys, others []string
 	decided := false
@@ -331,7 +341,7 @@ func (f Fold) awaited() string {
 			whys = append(whys, p.why())
 		}
 	}
-	if len(whys) == 0 && decided {
+	if len(whys) == 0 && (decided || f.Blind()) {
 		return ""
 	}
 	return join(whys, others)

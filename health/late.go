@@ -14,6 +14,25 @@ const latest = 10 * time.Minute
 type late struct {
 	cancel context.CancelFunc
 	done   chan struct{} // closed when nobody waits any more; nil: nobody has waited
+
+	up     bool // the service has answered since it last refused, or since the probes began
+	silent int  // timeouts in a row
+}
+
+// sparing is the pause between the checks of a service that accepts connections and has never answered one.
+const sparing = 3 * time.Second
+
+// spare pauses while a service starts behind an open port, as Tomcat does. Each check that was given up stays in its
+// queue, and hundreds of them would take all its threads in its first second. The late answer ends the pause.
+func (l *late) spare(ctx context.Context, s Spec) {
+	if l.done == nil || l.up || l.silent < 2*s.Fall { // twice: see Fold.busyAJP
+		return
+	}
+	select {
+	case <-ctx.Done():
+	case <-l.done:
+	case <-time.After(sparing):
+	}
 }
 
 // follow starts to wait after a timeout, and ends that after any other result of the probe.
@@ -22,10 +41,11 @@ func (l *late) follow(ctx context.Context, s *scheduledProbe, o Outcome, answere
 		return
 	}
 	if o != Timeout {
+		l.up, l.silent = o != Fail, 0
 		l.stop()
 		return
 	}
-	if l.done != nil {
+	if l.silent++; l.done != nil {
 		select {
 		case <-l.done:
 		default:

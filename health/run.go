@@ -113,6 +113,7 @@ func (r *Runner) watch(ctx context.Context, s *scheduledProbe) {
 			r.deliver(res)
 		})
 		healthy = r.follow(s, res, healthy, spreads)
+		slow.spare(ctx, s.spec)
 		next = following(next, begun, time.Now(), s.spec.Interval, res.Outcome)
 		timer.Reset(time.Until(next))
 	}

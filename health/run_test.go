@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -370,5 +371,39 @@ func TestRunWithRealPeersLeavesNothingBehind(t *testing.T) {
 	slices.Sort(seen)
 	if want := []string{"open pass", "silent timeout"}; !slices.Equal(seen, want) {
 		t.Errorf("got %v, want %v", seen, want)
+	}
+}
+
+// Tomcat opens its port before it deploys, and in the end answers every request that has waited.
+func TestAServiceThatStartsBehindItsPortIsSpared(t *testing.T) {
+	for before, spared := range map[Outcome]bool{Fail: true, Pass: false} {
+		synctest.Test(t, func(t *testing.T) {
+			var asked atomic.Int32
+			var passed time.Time
+			ready := time.Now().Add(time.Minute + 1500*time.Millisecond)
+			spec := Spec{Name: "web", Kind: KindHTTP, Interval: 300 * time.Millisecond, Timeout: 250 * time.Millisecond, Fall: 3}
+			build := func(s Spec) *Probe {
+				return newProbe(s, func(ctx context.Context) Answer {
+					switch {
+					case asked.Add(1) == 1:
+						return say(before, "seen")
+					case sleep.For(ctx, time.Until(ready)):
+						return say(Pass, "seen")
+					}
+					return say(Timeout, "seen")
+				})
+			}
+			ctx, cancel := context.WithDeadline(t.Context(), ready.Add(time.Minute))
+			defer cancel()
+			newRunner([]Spec{spec}, build, func(res Result) {
+				if res.Outcome == Pass && !res.At.Before(ready) {
+					passed = res.At
+					cancel()
+				}
+			}, time.Now).Run(ctx)
+			if n, after := asked.Load(), passed.Sub(ready); (n < 30) != spared || after < 0 || after > spec.Interval {
+				t.Errorf("after %s: %d questions, and a pass %s after it was ready", before, n, after)
+			}
+		})
 	}
 }

@@ -79,7 +79,7 @@ func (m *Machine) account() {
 		if !m.status.Pending && !m.outage.anew {
 			m.outage.end() // it was stopped
 		}
-	case len(m.Probes) == 0:
+	case m.fold.Blind():
 		if up, proven := up(m); proven {
 			m.serves(up)
 		}
@@ -148,7 +148,7 @@ func up(m *Machine) (since time.Time, proven bool) {
 
 // unproven reports whether a service without probes runs, or did until it was stopped. Nothing speaks against it.
 func unproven(m *Machine) bool {
-	return m.failure == "" && len(m.Probes) == 0 && (m.status.Running || m.doing == reconcile.ActStop)
+	return m.failure == "" && m.fold.Blind() && (m.status.Running || m.doing == reconcile.ActStop)
 }
 
 // lasts records once that an outage goes on. Otherwise the history would be silent until its end.

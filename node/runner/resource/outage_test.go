@@ -238,3 +238,26 @@ func TestAStopThatStaysBlockedIsRecordedOnce(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+// The script of the only probe is missing on a cold standby. Its address must not wait for pending_timeout.
+func TestAStartWaitsForNoProbeThatCannotBeAsked(t *testing.T) {
+	began := time.Unix(1_000_000, 0)
+	m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindScript, Fall: 3, Rise: 1}},
+		ResourcePolicy: placement.ResourcePolicy{PendingTimeout: time.Minute}})
+	m.Step(Answered{Question: m.Question()}, began, true)
+	m.Step(ClusterView{Rescued: true}, began, true)
+	m.Step(Owned{}, began, true)
+	call := m.Step(Asked{reconcile.Action{Kind: reconcile.ActStart}}, began, true).Call
+	m.Step(Answered{Question: m.Question()}, began, true)
+	question := m.Step(Ended{Call: call.Number}, began, true).Question
+	m.Step(Answered{Question: question, Status: resources.Status{Running: true}}, began, true)
+	got := told(m, true, 25, func(s int, now time.Time) Event {
+		if lr := m.Local(now); (lr.State == placement.StateOnline) != (s >= 3) {
+			t.Errorf("after %d skips it is %s", s, lr.State)
+		}
+		return Probed{health.Result{Probe: "web", Outcome: health.Skip, At: now}}
+	})
+	if strings.Contains(got, string(placement.StepDown)) {
+		t.Errorf("told %s", got)
+	}
+}

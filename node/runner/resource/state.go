@@ -91,7 +91,7 @@ func (m *Machine) judge() {
 		m.fail(why)
 	default:
 		m.expected = true
-		if passes(verdict) || doubted(m, verdict) || len(m.Probes) == 0 {
+		if passes(verdict) || doubted(m, verdict) || m.fold.Blind() {
 			m.sign = time.Time{}
 		}
 	}
