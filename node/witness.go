@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"slices"
+	"time"
 
 	"hacluster/internal/oneline"
 	"hacluster/node/leases"
@@ -37,6 +38,12 @@ func brief(r placement.Report) placement.Report {
 	}
 	for _, text := range []*string{&r.Node, &r.ID, &r.Version, &r.Boot, &r.Leaderless.Why} {
 		*text = oneline.Short(*text, maxName)
+	}
+	for _, at := range []*time.Time{&r.Leaderless.Since, &r.Leaderless.Until} {
+		*at = at.UTC()
+		if _, err := at.MarshalText(); err != nil { // Go reads times that it cannot write
+			r.Leaderless = placement.Leaderless{}
+		}
 	}
 	return r
 }

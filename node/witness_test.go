@@ -111,6 +111,8 @@ func TestAWitnessIsBrief(t *testing.T) {
 		}
 	}
 	fill(reflect.ValueOf(&said).Elem())
+	said.Leaderless.Since = time.Now().In(time.FixedZone("", 24*3600)) // JSON can hold neither
+	said.Leaderless.Until = time.Date(9999, 12, 31, 23, 0, 0, 0, time.FixedZone("", -2*3600))
 	hear := believed(isWitness, func(_ context.Context, _ string, b leases.Heartbeat) (leases.Answer, error) {
 		text, err := json.Marshal(b.Report)
 		if len(text) > 8<<10 || strings.Contains(string(text), `\n`) {

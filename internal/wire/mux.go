@@ -147,7 +147,7 @@ func (m *Mux) open(ctx context.Context, addr string) (net.Listener, error) {
 		m.cfg.Log.Warn("a name of this node does not resolve; listening on its last known IP", "ip", known, "err", err)
 		ln, err = lc.Listen(context.Background(), "tcp", known)
 	}
-	if err == nil {
+	if err == nil && local(ln.Addr().String()) { // a name server may be wrong
 		m.cfg.Hosts.note(addr, ln.Addr().String())
 	}
 	return ln, err

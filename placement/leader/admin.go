@@ -69,7 +69,7 @@ func PlanMove(p placement.Policy, s placement.State, v known.View, now time.Time
 		c.Kind = placement.CmdAssign
 	}
 	if why := d.awaits(g, gs, to); why != "" {
-		r := refusal("wait until it is ready, or move the group all the same with --force",
+		r := refusal("wait until it is ready, or repair it; --force sends the clients there as it is",
 			"group %s stays on %s for now: %s", group, gs.Owner, why)
 		r.Soon = true
 		return c, r

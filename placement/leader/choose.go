@@ -264,7 +264,7 @@ func (ch *choice) rescue(g placement.GroupPolicy, except, exceptWhy string) (str
 }
 
 // anybody is rescue for a group without an owner that serves it. If no other node can, one takes it that is being
-// fenced and has come back: a device that hangs takes minutes, and if it still acts, the group is no worse off.
+// fenced and has come back: a device that hangs takes minutes. If it still acts, the group fails over again.
 func (ch *choice) anybody(g placement.GroupPolicy, except, exceptWhy string) (string, []placement.Rejected) {
 	to, rejected := ch.rescue(g, except, exceptWhy)
 	for _, c := range ch.candidates {

@@ -48,6 +48,8 @@ func TestATimeWithoutAMajorityIsTold(t *testing.T) {
 			"no majority of the nodes from 2026-05-04T11:58:50Z to 2026-05-04T11:59:50Z (1m0s)"},
 		"only voters are back": {map[string][2]int{"n1": {70, 10}, "w": {70, 10}},
 			"no majority of the nodes from 2026-05-04T11:58:50Z to 2026-05-04T11:59:50Z (1m0s)"},
+		"the witness denies it": {map[string][2]int{"n1": {70, 10}, "n3": {70, 10}, "w": {}},
+			"no majority of the nodes from 2026-05-04T11:58:50Z to 2026-05-04T11:59:50Z (1m0s)"},
 		"too few have said": {map[string][2]int{"n1": {70, 10}, "n2": {70, 10}}, ""},
 		"one knew a leader": {map[string][2]int{"n1": {70, 10}, "n2": {}, "w": {70, 10}, "n3": {70, 10}}, ""},
 		"each was alone":    {map[string][2]int{"n1": {70, 60}, "n2": {50, 40}, "w": {30, 20}}, ""},

@@ -37,7 +37,9 @@ func (k *facts) unready(g placement.GroupPolicy, gs placement.GroupState, to str
 	switch {
 	case g.Warm() && k.Behind(to): // it may be about to restart
 		return fmt.Sprintf("%s does not follow configuration %d yet", to, k.State.ConfigVersion)
-	case k.Report(to, g.Name).Former: // it has owned the group until a moment ago, and is about to restart
+	// It has owned the group until a moment ago, and is about to restart. An agent that stops cannot wait for the end of
+	// that. It goes at once, and the restart is put off (State.Defers).
+	case k.Report(to, g.Name).Former && !k.View.Nodes[gs.Owner].Report.Leaving:
 		return to + " still runs by former settings"
 	case !g.Warm() || k.readyStandby(to, g):
 		return ""

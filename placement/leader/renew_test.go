@@ -74,8 +74,9 @@ func TestNewSettingsReachTheOwnerLast(t *testing.T) {
 	}
 }
 
-// Such a standby is ready now, and restarts its service when its last connection has finished.
-func TestNoPlannedMoveGoesToFormerSettings(t *testing.T) {
+// Such a standby is ready now, and restarts its service when its last connection has finished. The patience of an agent
+// that stops would end in the middle of that start.
+func TestOnlyAnAgentThatStopsMovesToFormerSettings(t *testing.T) {
 	for name, order := range map[string]func(sc *scene){
 		"a drain": func(sc *scene) {
 			sc.s.Nodes["n1"] = placement.NodeState{Role: placement.RoleMember, Admin: placement.AdminDrain}
@@ -94,7 +95,7 @@ func TestNoPlannedMoveGoesToFormerSettings(t *testing.T) {
 				sc.report(node, r)
 			}
 			order(sc)
-			if sc.settle(); (sc.s.Groups["web"].MoveTo == "") != former {
+			if sc.settle(); (sc.s.Groups["web"].MoveTo == "") != (former && name == "a drain") {
 				t.Errorf("%s, former settings %v: %+v", name, former, sc.s.Groups["web"])
 			}
 		}

@@ -20,9 +20,11 @@ func (h *history) leaderless() {
 	var dark placement.Dark
 	var evidence []string
 	off, voters := true, 0
-	for _, name := range slices.Sorted(maps.Keys(h.State.Nodes)) {
-		// What a node has told this leader still counts when that node is lost.
-		if !h.Speaking(name) && !h.View.Nodes[name].LastSeen.After(h.View.LeaderSince) {
+	for _, name := range witnessesLast(h.State.Nodes) {
+		// What a node has told this leader still counts when that node is lost. A witness never leads, and may be stolen:
+		// it is asked only if the members are too few.
+		if !h.Speaking(name) && !h.View.Nodes[name].LastSeen.After(h.View.LeaderSince) ||
+			h.State.Nodes[name].Role == placement.RoleWitness && 2*voters > len(h.State.Voters.Names) {
 			continue
 		}
 		u := h.View.Nodes[name].Report.Leaderless
@@ -52,6 +54,19 @@ func (h *history) leaderless() {
 	}
 	h.propose(placement.Command{Kind: placement.CmdNote, Times: placement.Times{Dark: &dark},
 		Reason: placement.Reason{Rule: placement.RuleNoMajority, Evidence: evidence, Text: text}})
+}
+
+// witnessesLast are the names of the members and then of the witnesses, each sorted.
+func witnessesLast(nodes map[string]placement.NodeState) []string {
+	var members, witnesses []string
+	for _, name := range slices.Sorted(maps.Keys(nodes)) {
+		if nodes[name].Role == placement.RoleWitness {
+			witnesses = append(witnesses, name)
+		} else {
+			members = append(members, name)
+		}
+	}
+	return append(members, witnesses...)
 }
 
 // served records that a group is served again after a time without a majority, and for how long it was not (E1): the
