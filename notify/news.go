@@ -150,6 +150,9 @@ func seen(events []placement.Event, i int, role placement.Role) news {
 	}
 	n := news{kind: Node, subject: "node " + e.Node, title: fmt.Sprintf("%s %s is lost", what, e.Node),
 		advice: fmt.Sprintf("start it, or its agent (`%s`), or look at its network", howto.Start("had"))}
+	if strings.Contains(e.Reason.Text, placement.DiskFull) {
+		n.advice = fmt.Sprintf("free some space on its disk, then start its agent (`%s`)", howto.Start("had"))
+	}
 	switch e.Reason.Cause {
 	case placement.CauseAway:
 		n.title = fmt.Sprintf("%s %s has not come back", what, e.Node)
