@@ -69,12 +69,9 @@ func (d *Dialer) Direct(ctx context.Context, node, alpn string) (*Conn, error) {
 	if len(addrs) == 0 {
 		return nil, fmt.Errorf("dialing %s: no address of it is known", node)
 	}
-	cfg := d.Credentials.Client(node, d.Allow, alpn)
-	c, addr, err := race(ctx, addrs, d.stagger(), func(ctx context.Context, addr string) (*Conn, error) {
-		return d.attempt(ctx, addr, cfg)
-	})
+	c, addr, err := d.reach(ctx, node, addrs, alpn)
 	if err != nil {
-		return nil, fmt.Errorf("dialing %s: %w", node, err)
+		return nil, err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -82,15 +79,27 @@ func (d *Dialer) Direct(ctx context.Context, node, alpn string) (*Conn, error) {
 		d.good = map[string]string{}
 	}
 	d.good[node] = addr
-	d.Hosts.note(addr, c.RemoteAddr().String())
 	return c, nil
+}
+
+// reach connects to a node at the first of these addresses that answers, and returns that.
+func (d *Dialer) reach(ctx context.Context, node string, addrs []string, alpn string) (*Conn, string, error) {
+	cfg := d.Credentials.Client(node, d.Allow, alpn)
+	c, addr, err := race(ctx, addrs, d.stagger(), func(ctx context.Context, addr string) (*Conn, error) {
+		return d.attempt(ctx, addr, cfg)
+	})
+	if err != nil {
+		return nil, "", fmt.Errorf("dialing %s: %w", node, err)
+	}
+	d.Hosts.note(addr, c.RemoteAddr().String())
+	return c, addr, nil
 }
 
 // To connects to a node at one of its addresses (host:port), and no other.
 func (d *Dialer) To(ctx context.Context, node, addr, alpn string) (net.Conn, error) {
-	c, err := d.attempt(ctx, addr, d.Credentials.Client(node, d.Allow, alpn))
+	c, _, err := d.reach(ctx, node, d.Hosts.with([]string{addr}), alpn)
 	if err != nil {
-		return nil, fmt.Errorf("dialing %s: %w", node, err)
+		return nil, err
 	}
 	c.release = d.Paths.note(c, alpn)
 	return c, nil
@@ -128,16 +137,10 @@ func (d *Dialer) order(node string) []string { return d.sorted(node, d.Resolve(n
 
 // sorted is order for these addresses of a node.
 func (d *Dialer) sorted(node string, addresses []string) []string {
-	all := slices.Clone(addresses)
 	d.mu.Lock()
 	good := d.good[node]
 	d.mu.Unlock()
-	for _, a := range addresses {
-		if ip := d.Hosts.IP(a); ip != "" {
-			all = append(all, ip)
-		}
-	}
-	return d.Paths.last(node, first(good, all))
+	return d.Paths.last(node, first(good, d.Hosts.with(addresses)))
 }
 
 // first returns the list with one of it at its beginning, if it is there.

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"maps"
+	"slices"
 	"sync"
 
 	"hacluster/internal/sleep"
@@ -30,6 +31,17 @@ func (h *Hosts) IP(addr string) string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.ips[addr]
+}
+
+// with returns the addresses, and then the last known IPs of them.
+func (h *Hosts) with(addrs []string) []string {
+	all := slices.Clone(addrs)
+	for _, a := range addrs {
+		if ip := h.IP(a); ip != "" {
+			all = append(all, ip)
+		}
+	}
+	return all
 }
 
 // News delivers when IP has another answer than before.

@@ -407,6 +407,23 @@ func TestANameIsRememberedWithItsIP(t *testing.T) {
 	mustGreet(t, d, "n1", ALPNLease, "had-lease/1 for n2")
 }
 
+// The second network of a node is only ever called in this way, until the first one is out.
+func TestTheNameOfASpareAddressIsRememberedToo(t *testing.T) {
+	w := newWorld(t)
+	m, addr := w.listen(Config{Credentials: w.creds("n1")})
+	w.greeter(m, ALPNLease)
+	_, port, _ := net.SplitHostPort(addr)
+	d := w.dialer("n2")
+	d.Hosts = NewHosts(map[string]string{"unknown.invalid:" + port: addr, "localhost:" + port: "127.0.0.1:1"})
+	for _, name := range []string{"localhost:" + port, "unknown.invalid:" + port} {
+		c, err := d.To(t.Context(), "n1", name, ALPNLease)
+		if err != nil || d.Hosts.IP(name) != addr {
+			t.Fatalf("%s is at %q: %v", name, d.Hosts.IP(name), err)
+		}
+		c.Close()
+	}
+}
+
 func TestListenReportsEveryAddress(t *testing.T) {
 	w := newWorld(t)
 	_, addr := w.listen(Config{Credentials: w.creds("n1")})
