@@ -123,6 +123,7 @@ func (f Fold) Add(r Result) Fold {
 	f.probes = slices.Clone(f.probes)
 	f.probes[i] = f.probes[i].add(r, f.inGrace(r.At))
 	attribute(f.probes)
+	f.served = f.served || f.Blind()
 	return f
 }
 
@@ -171,13 +172,10 @@ func (f Fold) Verdict(now time.Time) (Verdict, string) {
 	return f.quiet()
 }
 
-// blindAfter is how many skips show that a probe cannot be asked. One may come from a busy machine.
-const blindAfter = 3
-
-// Blind reports that there is no probe, or that none could be asked since the start, as without its script. Then only
-// the operating system knows about the service, and a start waits for no probe.
+// Blind reports that there is no probe, or that each has been broken since the start, as without its script. Then only
+// the operating system knows about the service, and a start waits for no probe. Other skips may be due to the start.
 func (f Fold) Blind() bool {
-	return !slices.ContainsFunc(f.probes, func(p standing) bool { return p.last.Outcome != "" || p.skips < blindAfter })
+	return !slices.ContainsFunc(f.probes, func(p standing) bool { return p.last.Outcome != "" || !p.broken })
 }
 
 // Doubted reports that probes fail, and that each of them may be wrong itself: it has never passed.
@@ -319,8 +317,7 @@ func (f Fold) busyAJP(p standing) bool {
 }
 
 // awaited returns the names of the probes that have not passed since the start. Probes that cannot be asked are left
-// out, once another has passed or all are known to be so. So is one of another machine that has failed: the start
-// does not make that answer.
+// out, unless none can be asked. So is one of another machine that has failed: the start does not make that answer.
 func (f Fold) awaited() string {
 	var whys, others []string
 	decided := false
@@ -341,7 +338,7 @@ func (f Fold) awaited() string {
 			whys = append(whys, p.why())
 		}
 	}
-	if len(whys) == 0 && (decided || f.Blind()) {
+	if len(whys) == 0 && decided {
 		return ""
 	}
 	return join(whys, others)

@@ -115,8 +115,8 @@ func TestVerdict(t *testing.T) {
 		{"a start does not wait for a probe that cannot be asked", []Spec{web, gateway},
 			[]string{"start", "gateway skip", "web pass"}, 0, Healthy, ""},
 		{"a start in which nothing can be asked is starting", []Spec{web}, []string{"start", "web skip"}, 0, Starting, ""},
-		{"but it does not wait for what never can be", []Spec{web}, []string{"start", "web skip skip skip"}, 0, Unknown, ""},
-		{"it waits for what has answered", []Spec{web}, []string{"start", "web fail skip skip skip"}, 0, Starting, ""},
+		{"however often, as by a plugin that says unknown", []Spec{web}, []string{"start", "web skip skip skip skip"}, 0,
+			Starting, ""},
 		{"and unknown after it", []Spec{web}, []string{"start", "web skip"}, 40 * time.Second, Unknown, ""},
 
 		{"silent AJP beside answering HTTP is degraded", []Spec{ajp, web},

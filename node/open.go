@@ -138,7 +138,7 @@ func (n *Node) openActor(begun time.Time, times *leases.Times, devices *controll
 		State: n.directory.State, Stack: n.stack, Gate: doors, Leases: n.leases, Tickles: tickles, Record: steps.Note,
 		Wake: n.bell.Ring, Go: n.loops.Go})
 	runners := n.newRunners(steps, addresses)
-	room := &disk.Disk{Dir: n.Config.DataDir, News: n.bell.Ring}
+	room := &disk.Disk{Dir: n.Config.DataDir, Needed: raft.StoreFile, News: n.bell.Ring}
 	clients := &outside.Outside{Node: name, State: n.directory.State, News: n.bell.Ring,
 		CutOff: func(group string) bool {
 			return n.leases.Remaining() == 0 || n.leases.Reports.Get(name).Content().Groups[group].Broken()

@@ -52,7 +52,11 @@ func brief(r placement.Report) placement.Report {
 // have the cluster believe a probe that has never passed.
 func believed(witness func(node string) bool, answer hearing) hearing {
 	return func(ctx context.Context, from string, b leases.Heartbeat) (leases.Answer, error) {
-		if b.Report != nil && witness(from) {
+		if !witness(from) {
+			return answer(ctx, from, b)
+		}
+		b.Expired = slices.Compact(slices.Sorted(slices.Values(b.Expired))) // each mention is quoted in a takeover
+		if b.Report != nil {
 			r := brief(modest(*b.Report))
 			b.Report = &r
 		}

@@ -114,13 +114,14 @@ func TestAWitnessIsBrief(t *testing.T) {
 	said.Leaderless.Since = time.Now().In(time.FixedZone("", 24*3600)) // JSON can hold neither
 	said.Leaderless.Until = time.Date(9999, 12, 31, 23, 0, 0, 0, time.FixedZone("", -2*3600))
 	hear := believed(isWitness, func(_ context.Context, _ string, b leases.Heartbeat) (leases.Answer, error) {
-		text, err := json.Marshal(b.Report)
+		text, err := json.Marshal(b)
 		if len(text) > 8<<10 || strings.Contains(string(text), `\n`) {
 			t.Errorf("%d bytes are believed: %.200s", len(text), text)
 		}
 		return leases.Answer{}, err
 	})
-	if _, err := hear(t.Context(), "w", leases.Heartbeat{Report: &said}); err != nil {
+	again := slices.Repeat([]string{"n1", "n2"}, 6000)
+	if _, err := hear(t.Context(), "w", leases.Heartbeat{Report: &said, Expired: again}); err != nil {
 		t.Fatal(err)
 	}
 }

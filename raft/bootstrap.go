@@ -12,7 +12,7 @@ import (
 // Bootstrap makes the named node the first and only voter of a new group. Every other node joins it; a second
 // bootstrap would create two clusters with one name. Errors wrap ErrExists or ErrStorage.
 func Bootstrap(dir, name string) (err error) {
-	s, err := openStore(filepath.Join(dir, storeFile), true, func(error) {})
+	s, err := openStore(filepath.Join(dir, StoreFile), true, func(error) {})
 	if err != nil {
 		return err
 	}

@@ -112,7 +112,7 @@ func fill(t *testing.T, path string) int {
 // L1: what fills the disk is rarely the cluster. Its decisions go on for as long as the reserve lasts.
 func TestAReserveCarriesDecisionsOnAFullDisk(t *testing.T) {
 	dir := tinyDisk(t)
-	s, err := openStore(filepath.Join(dir, storeFile), true, func(error) {})
+	s, err := openStore(filepath.Join(dir, StoreFile), true, func(error) {})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +136,7 @@ func TestAReserveCarriesDecisionsOnAFullDisk(t *testing.T) {
 func TestFullDiskAtTheVote(t *testing.T) {
 	dir := tinyDisk(t)
 	faults := make(chan error, 100)
-	s, err := openStore(filepath.Join(dir, storeFile), true, func(err error) { faults <- err })
+	s, err := openStore(filepath.Join(dir, StoreFile), true, func(err error) { faults <- err })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -173,7 +173,7 @@ func TestKilledWriterLosesNothing(t *testing.T) { // S4
 		writeForever(t, path)
 		return
 	}
-	path := filepath.Join(t.TempDir(), storeFile)
+	path := filepath.Join(t.TempDir(), StoreFile)
 	if err := mustOpen(t, path, true).Close(); err != nil {
 		t.Fatal(err)
 	}

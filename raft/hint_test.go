@@ -59,7 +59,7 @@ func TestHintLatency(t *testing.T) {
 func TestHintIsSafe(t *testing.T) {
 	c := newCluster(t)
 	n2 := c.add("n2")
-	s := mustOpen(t, filepath.Join(n2.dir, storeFile), true)
+	s := mustOpen(t, filepath.Join(n2.dir, StoreFile), true)
 	var servers []hraft.Server
 	for _, n := range []string{"n1", "n2", "n3"} {
 		servers = append(servers, hraft.Server{ID: hraft.ServerID(n), Address: hraft.ServerAddress(n)})

@@ -18,7 +18,7 @@ func TestAFileThatAnotherProgramHasIsNotDamaged(t *testing.T) {
 	c.must(n.raft.raft.Snapshot().Error())
 	n.propose("behind the snapshot")
 	c.stopAll()
-	for _, name := range []string{storeFile, "snapshots/*/meta.json", "snapshots/*/state.bin"} {
+	for _, name := range []string{StoreFile, "snapshots/*/meta.json", "snapshots/*/state.bin"} {
 		files, err := filepath.Glob(filepath.Join(n.dir, name))
 		if err != nil || len(files) != 1 {
 			t.Fatal(name, files, err)

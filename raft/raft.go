@@ -139,7 +139,7 @@ func Open(cfg Config) (_ *Raft, err error) {
 			cfg.Listener.Close()
 		}
 	}()
-	if r.store, err = openStore(filepath.Join(cfg.DataDir, storeFile), cfg.Fresh, r.fault); err != nil {
+	if r.store, err = openStore(filepath.Join(cfg.DataDir, StoreFile), cfg.Fresh, r.fault); err != nil {
 		return nil, err
 	}
 	forgetUnfinished(cfg.DataDir)

@@ -40,7 +40,7 @@ type Found struct {
 // with it ErrDamaged or, when an agent runs on it, ErrInUse. The directory of a node that has not received anything
 // yet is no error.
 func Look(dir string) (_ Found, err error) {
-	s, err := openReadOnly(filepath.Join(dir, storeFile))
+	s, err := openReadOnly(filepath.Join(dir, StoreFile))
 	if err != nil {
 		return Found{}, err
 	}
@@ -120,7 +120,7 @@ func replayOnce(dir string, s *store, snaps hraft.SnapshotStore) (out Found, err
 //
 // The old data is first copied to the directory keep, which must not exist.
 func Recover(dir, keep, name string, last placement.Command) (err error) {
-	s, err := openStore(filepath.Join(dir, storeFile), false, func(error) {})
+	s, err := openStore(filepath.Join(dir, StoreFile), false, func(error) {})
 	if err != nil {
 		return err
 	}
@@ -185,7 +185,7 @@ func preserve(dir, keep string) error {
 	if err := os.Mkdir(keep, 0o700); err != nil {
 		return err
 	}
-	return errors.Join(copyFile(filepath.Join(dir, storeFile), filepath.Join(keep, storeFile)),
+	return errors.Join(copyFile(filepath.Join(dir, StoreFile), filepath.Join(keep, StoreFile)),
 		copyTree(filepath.Join(dir, "snapshots"), filepath.Join(keep, "snapshots")))
 }
 
@@ -221,7 +221,7 @@ func copyFile(from, to string) error {
 // Files returns the existing files of this package in a data directory.
 func Files(dir string) ([]string, error) {
 	var out []string
-	for _, name := range []string{storeFile, "snapshots"} {
+	for _, name := range []string{StoreFile, "snapshots"} {
 		_, err := os.Lstat(filepath.Join(dir, name))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err

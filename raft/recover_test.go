@@ -52,7 +52,7 @@ func (n *node) force(incarnation string) {
 	n.c.t.Helper()
 	keep := filepath.Join(n.dir, "before-"+incarnation)
 	n.c.must(Recover(n.dir, keep, n.name, end(n.name, incarnation)))
-	if _, err := os.Stat(filepath.Join(keep, storeFile)); err != nil {
+	if _, err := os.Stat(filepath.Join(keep, StoreFile)); err != nil {
 		n.c.t.Fatal("no copy of the old state: ", err)
 	}
 	n.incarnation = incarnation
@@ -120,7 +120,7 @@ func TestRecoverRefuses(t *testing.T) {
 		len(found.Servers) != 3 {
 		t.Errorf("a refused recovery changed something: %+v %v", found.Servers, err)
 	}
-	path := filepath.Join(n.dir, storeFile)
+	path := filepath.Join(n.dir, StoreFile)
 	c.must(os.Truncate(path, 9000))
 	if err := Recover(n.dir, filepath.Join(n.dir, "keep2"), "n2", end("n2", "x")); !errors.Is(err, ErrDamaged) {
 		t.Errorf("a damaged store: %v", err)

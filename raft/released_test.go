@@ -167,7 +167,7 @@ func restored(t *testing.T, dir, name string) placement.State {
 // replayed applies the whole log of a store, without its snapshot.
 func replayed(t *testing.T, dir string) (placement.State, map[placement.CommandKind]bool) {
 	t.Helper()
-	s, err := openStore(filepath.Join(dir, storeFile), false, func(err error) { t.Error(err) })
+	s, err := openStore(filepath.Join(dir, StoreFile), false, func(err error) { t.Error(err) })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -277,10 +277,10 @@ func writeRelease(t *testing.T, dir string, command placement.Command, state pla
 			t.Fatal(err)
 		}
 	}
-	for _, name := range []string{storeFile, "snapshots"} {
+	for _, name := range []string{StoreFile, "snapshots"} {
 		must(os.RemoveAll(filepath.Join(dir, name)))
 	}
-	s, err := openStore(filepath.Join(dir, storeFile), true, func(err error) { t.Error(err) })
+	s, err := openStore(filepath.Join(dir, StoreFile), true, func(err error) { t.Error(err) })
 	must(err)
 	must(s.SetUint64([]byte("CurrentTerm"), 2))
 	snaps, err := openSnapshots(dir, quiet.Logger(slog.Default()))

@@ -18,7 +18,8 @@ import (
 	berrors "go.etcd.io/bbolt/errors"
 )
 
-const storeFile = "raft.db"
+// StoreFile is the file in the data directory that has the log and the vote.
+const StoreFile = "raft.db"
 
 var (
 	logBucket  = []byte("log")

@@ -68,7 +68,7 @@ func mustOpen(t testing.TB, path string, fresh bool) *store {
 // used is the path of a closed store with some history.
 func used(t testing.TB) string {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), storeFile)
+	path := filepath.Join(t.TempDir(), StoreFile)
 	s := mustOpen(t, path, true)
 	for i := uint64(1); i <= 40; i += 4 {
 		if err := s.StoreLogs(entries(i, i+3, 1)); err != nil {
@@ -232,7 +232,7 @@ func FuzzInspect(f *testing.F) {
 		if at >= 0 && at < len(data) {
 			data[at] ^= x
 		}
-		path := filepath.Join(t.TempDir(), storeFile)
+		path := filepath.Join(t.TempDir(), StoreFile)
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -314,7 +314,7 @@ func TestASnapshotOfALaterVersionIsNotDamaged(t *testing.T) {
 
 // The library shortens the log in the goroutine that takes snapshots, while another one adds to it.
 func TestALogGrowsWhileItIsShortened(t *testing.T) {
-	path := filepath.Join(t.TempDir(), storeFile)
+	path := filepath.Join(t.TempDir(), StoreFile)
 	s := mustOpen(t, path, true)
 	const last = 300
 	cut := make(chan uint64, last)

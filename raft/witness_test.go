@@ -79,7 +79,7 @@ func TestAWitnessHandsOverInPlaceOfWhatWasNotDecided(t *testing.T) {
 	n2.stop()
 	n3.stop()
 	n1.stop()
-	store, err := openStore(filepath.Join(n1.dir, storeFile), false, func(err error) { t.Error(err) })
+	store, err := openStore(filepath.Join(n1.dir, StoreFile), false, func(err error) { t.Error(err) })
 	c.must(err)
 	var last hraft.Log
 	c.must(store.read(store.last.Load(), &last))

@@ -4,7 +4,9 @@ package disk
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -28,6 +30,8 @@ const (
 type Disk struct {
 	Dir  string // required
 	News func() // required: Warnings have changed
+	// Needed is a file in Dir without which the next agent does not start. This one has it open. Empty: none.
+	Needed string
 
 	warning atomic.Pointer[string]
 }
@@ -69,6 +73,11 @@ func (d *Disk) ask() string {
 		_, _ = f.WriteString("had writes this to find out whether the disk answers\n")
 		_ = f.Sync()
 		_ = f.Close()
+	}
+	file := filepath.Join(d.Dir, d.Needed)
+	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
+		return fmt.Sprintf("%s was deleted, so had will not start there again: while one more voter may fail, drain "+
+			"the node, stop had, and run `hactl node rejoin`", file)
 	}
 	return look(d.Dir)
 }

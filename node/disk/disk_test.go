@@ -51,3 +51,15 @@ func TestADiskThatIsAlmostFullIsAWarning(t *testing.T) {
 		t.Errorf("%d of %d bytes, %d files, %v", free, total, files, err)
 	}
 }
+
+// The agent goes on with what it has open, and nothing else would show that before its next start.
+func TestAFileThatWasDeletedIsAWarning(t *testing.T) {
+	d := Disk{Dir: t.TempDir(), Needed: checkFile}
+	if w := d.ask(); strings.Contains(w, "deleted") {
+		t.Errorf("while it is there: %s", w)
+	}
+	d.Needed = "raft.db"
+	if w := d.ask(); !strings.Contains(w, "raft.db was deleted") {
+		t.Errorf("got %q", w)
+	}
+}

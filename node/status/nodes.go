@@ -93,7 +93,7 @@ func nodeFlags(node placement.NodeState, report placement.Report, busy bool, out
 	if report.Retime {
 		flags = append(flags, "needs-restart")
 	}
-	if node.Quarantined(time.Now()) {
+	if node.Quarantined(time.Now()) && node.Role != placement.RoleWitness { // that takes no group anyway
 		flags = append(flags, api.FlagQuarantine)
 	}
 	if out {

@@ -240,7 +240,7 @@ func TestAStopThatStaysBlockedIsRecordedOnce(t *testing.T) {
 }
 
 // The script of the only probe is missing on a cold standby. Its address must not wait for pending_timeout.
-func TestAStartWaitsForNoProbeThatCannotBeAsked(t *testing.T) {
+func TestAStartWaitsForNoProbeThatIsBroken(t *testing.T) {
 	began := time.Unix(1_000_000, 0)
 	m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindScript, Fall: 3, Rise: 1}},
 		ResourcePolicy: placement.ResourcePolicy{PendingTimeout: time.Minute}})
@@ -252,10 +252,13 @@ func TestAStartWaitsForNoProbeThatCannotBeAsked(t *testing.T) {
 	question := m.Step(Ended{Call: call.Number}, began, true).Question
 	m.Step(Answered{Question: question, Status: resources.Status{Running: true}}, began, true)
 	got := told(m, true, 25, func(s int, now time.Time) Event {
-		if lr := m.Local(now); (lr.State == placement.StateOnline) != (s >= 3) {
-			t.Errorf("after %d skips it is %s", s, lr.State)
+		if lr := m.Local(now); (lr.State == placement.StateOnline) != (s > 0) {
+			t.Errorf("after %d checks it is %s", s, lr.State)
 		}
-		return Probed{health.Result{Probe: "web", Outcome: health.Skip, At: now}}
+		if s == 23 { // the script is back, and misses once
+			return Probed{health.Result{Probe: "web", Outcome: health.Fail, At: now}}
+		}
+		return Probed{health.Result{Probe: "web", Outcome: health.Skip, Broken: true, At: now}}
 	})
 	if strings.Contains(got, string(placement.StepDown)) {
 		t.Errorf("told %s", got)
