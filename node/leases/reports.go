@@ -1,6 +1,7 @@
 package leases
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"sync"
@@ -16,6 +17,7 @@ type Reported struct {
 	Heartbeat
 	At    time.Time // of the heartbeat
 	Since time.Time // since when heartbeats arrive without a gap
+	stuck time.Time // as leader.Received.Stuck
 	index uint64    // of this node's own state at that time
 	knew  uint64    // newest Raft index that any process of the node had applied
 }
@@ -53,6 +55,8 @@ func (r *Reports) take(node string, b Heartbeat, index uint64, gap time.Duration
 	now = Reported{Heartbeat: b, At: r.clock(), Since: old.Since, index: index, knew: max(old.knew, b.Applied)}
 	if !same || now.At.Sub(old.At) > gap {
 		now.Since = now.At
+	} else if b.Applied < index && b.Applied == old.Applied {
+		now.stuck = cmp.Or(old.stuck, now.At)
 	}
 	if !same {
 		all := append(r.former[node], old.Process)
@@ -115,5 +119,6 @@ func (r Reported) Content() placement.Report {
 
 // Received is the input of the leader.
 func (r Reported) Received() leader.Received {
-	return leader.Received{At: r.At, Process: r.Process, Report: r.Content(), Expired: r.Expired, Ending: r.Ending}
+	return leader.Received{At: r.At, Process: r.Process, Report: r.Content(), Expired: r.Expired, Ending: r.Ending,
+		Stuck: r.stuck}
 }

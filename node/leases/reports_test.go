@@ -36,3 +36,20 @@ func TestWhatAReplacedProcessSaysLateCountsForNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestANodeIsStuckWhileItLacksADecisionAndAppliesNone(t *testing.T) {
+	now := time.Unix(1000, 0)
+	r := Reports{clock: func() time.Time { return now }}
+	for i, c := range []struct {
+		applied, index uint64
+		stuck          int64 // since which second; 0: it is not
+	}{{5, 5, 0}, {5, 5, 0}, {5, 7, 1002}, {5, 9, 1002}, {6, 9, 0}, {6, 9, 1005}, {9, 9, 0}} {
+		b := Heartbeat{}
+		b.Process, b.Number, b.Applied = "one", uint64(i+1), c.applied
+		_, got, _ := r.take("b", b, c.index, time.Minute)
+		if since := got.Received().Stuck; max(0, since.Unix()) != c.stuck {
+			t.Errorf("heartbeat %d: stuck since %v", i, since)
+		}
+		now = now.Add(time.Second)
+	}
+}

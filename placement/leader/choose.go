@@ -106,6 +106,8 @@ func (k *facts) unfitForAll(node string) string {
 		return fmt.Sprintf("silent for %s", placement.Round(k.Now.Sub(v.LastSeen))) // also before its election
 	case v.Report.Leaving:
 		return "its agent is stopping"
+	case k.deaf(node, deafAfter):
+		return isDeaf
 	case k.Expired(node):
 		return "the voters do not receive its heartbeats, or it does not know yet what it has lost"
 	case k.Policy.NeedsGate && !v.Report.Timely():

@@ -244,9 +244,9 @@ type proof struct {
 	evidence []string
 }
 
-// gone reports whether the leader takes a group from an owner that did not release it: its lease has expired, or a
-// device stopped it. This is always safe, because the next owner waits until all former owners are known to hold no
-// lease. It would be useless if the owner may hold something that does not end with its lease.
+// gone reports whether the leader takes a group from an owner that did not release it: its lease has expired, a
+// device stopped it, or it is deaf. This is always safe, because the next owner waits until all former owners are known
+// to hold no lease. It would be useless if the owner may hold something that does not end with its lease.
 func (d *decider) gone(g placement.GroupPolicy, gs placement.GroupState) (proof, bool) {
 	// heard as a voter, too
 	silent, owner := d.Now.Sub(cmp.Or(d.View.Nodes[gs.Owner].LastSeen, d.View.LeaderSince)), gs.Owner
@@ -259,7 +259,7 @@ func (d *decider) gone(g placement.GroupPolicy, gs placement.GroupState) (proof,
 			fmt.Sprintf("%s had not given up group %s; it was fenced", owner, g.Name), except,
 			[]string{d.View.Fenced[owner].Why, fmt.Sprintf("%s was last heard %s ago", owner, placement.Round(silent))}}, true
 	case !d.Expired(owner):
-		return proof{}, false
+		return unaware(d, g, gs)
 	default:
 		//safeguard:take-in-doubt
 		why = d.doubt(g, owner)

@@ -32,6 +32,8 @@ type Received struct {
 	Report  placement.Report
 	Expired []string // nodes to which it has no promise in force
 	Ending  bool     // the process shuts down in order
+	// since when its heartbeats show that it lacks a decision and applies none; zero: they do not
+	Stuck time.Time
 }
 
 func (h Received) heartbeat() fenced.Heartbeat { return fenced.Heartbeat{At: h.At, Process: h.Process} }
@@ -177,7 +179,7 @@ func (l *Leader) View(st placement.State, k Known, now time.Time) known.View {
 		Nodes: make(map[string]known.Node, len(k.Nodes)), Expired: map[string][]string{}, Ending: map[string]bool{}}
 	for _, node := range slices.Sorted(maps.Keys(k.Nodes)) {
 		h := k.Nodes[node]
-		v.Nodes[node] = known.Node{LastSeen: h.At, Report: h.Report}
+		v.Nodes[node] = known.Node{LastSeen: h.At, Report: h.Report, Stuck: h.Stuck}
 		if h.Ending {
 			v.Ending[node] = true
 		}

@@ -29,4 +29,5 @@ type View struct {
 type Node struct {
 	LastSeen time.Time // when this leader last received a heartbeat; zero: never
 	Report   placement.Report
+	Stuck    time.Time // since when it lacks a decision and applies none, as with a disk that hangs; zero: it does not
 }

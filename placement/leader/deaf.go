@@ -1,0 +1,43 @@
+package leader
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"hacluster/placement"
+)
+
+// A node whose disk hangs still sends heartbeats and reports that it is ready, but no decision reaches it. For the
+// groups that it knows of it gives up its lease on its own (lease.deaf). Of any other group only the leader knows.
+const (
+	deafAfter = 2 * time.Second // it is given no group
+	takenBack = 4 * time.Second // what it was given is taken back; that also ends its lease for its other groups
+	isDeaf    = "the decisions of the cluster do not reach it: look at its disk"
+)
+
+// deaf reports whether a node has sent heartbeats for so long, and has applied none of the decisions that it lacks.
+func (k *facts) deaf(node string, long time.Duration) bool {
+	n := k.View.Nodes[node]
+	return !n.Stuck.IsZero() && k.Speaking(node) && k.Now.Sub(n.Stuck) >= long
+}
+
+// unaware is gone for an owner that has never learned that it got a group (L1).
+func unaware(d *decider, g placement.GroupPolicy, gs placement.GroupState) (proof, bool) {
+	stuck := d.View.Nodes[gs.Owner].Stuck
+	if stuck.IsZero() || d.Report(gs.Owner, g.Name).Holding || d.doubt(g, gs.Owner) != "" ||
+		!slices.ContainsFunc(g.Resources, func(r placement.ResourcePolicy) bool {
+			return r.RunOn == placement.RunOnOwner && g.Wanted(gs, r.Name)
+		}) {
+		return proof{}, false
+	}
+	if !d.deaf(gs.Owner, takenBack) {
+		if due := stuck.Add(takenBack); due.After(d.Now) {
+			d.wakeAt(due)
+		}
+		return proof{}, false
+	}
+	text := fmt.Sprintf("%s has not learned that it owns group %s, perhaps because its disk hangs", gs.Owner, g.Name)
+	return proof{placement.RuleNodeLost, text, text, isDeaf, []string{fmt.Sprintf(
+		"%s sends heartbeats, and has applied no decision for %s", gs.Owner, placement.Round(d.Now.Sub(stuck)))}}, true
+}

@@ -1,0 +1,48 @@
+package leader
+
+import (
+	"testing"
+	"time"
+
+	"hacluster/placement"
+)
+
+// stuck has a node apply no decision for so long.
+func (sc *scene) stuck(node string, long time.Duration) {
+	v := sc.v.Nodes[node]
+	v.Stuck = sc.now.Add(-long)
+	sc.v.Nodes[node] = v
+}
+
+func TestADeafStandbyGetsNoGroup(t *testing.T) {
+	for long, want := range map[time.Duration]string{time.Second: "n2", deafAfter: "n3"} {
+		sc := standbyScene(t)
+		sc.stuck("n2", long)
+		sc.s.Nodes["n1"] = placement.NodeState{Role: placement.RoleMember, Admin: placement.AdminDrain}
+		if sc.settle(); sc.s.Groups["web"].MoveTo != want {
+			t.Errorf("after %s: %+v", long, sc.s.Groups["web"])
+		}
+	}
+}
+
+func TestAGroupIsTakenBackFromAnOwnerThatDoesNotKnowOfIt(t *testing.T) { // L1
+	for name, c := range map[string]struct {
+		long  time.Duration
+		holds bool
+		phase placement.Phase
+		want  string
+	}{
+		"its disk hangs":                {takenBack, false, placement.PhaseOwned, "n2"},
+		"and an administrator moves it": {takenBack, false, placement.PhaseReleasing, "n2"},
+		"its disk is slow":              {takenBack - time.Second, false, placement.PhaseOwned, "n1"},
+		"it serves the group":           {time.Hour, true, placement.PhaseOwned, "n1"},
+	} {
+		sc := standbyScene(t)
+		sc.state(func(g *placement.GroupState) { g.Phase = c.phase })
+		sc.report("n1", placement.GroupReport{Holding: c.holds, Ready: true})
+		sc.stuck("n1", c.long)
+		if sc.settle(); sc.s.Groups["web"].Owner != c.want {
+			t.Errorf("%s: %+v", name, sc.s.Groups["web"])
+		}
+	}
+}
