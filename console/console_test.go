@@ -507,3 +507,12 @@ func TestWhatTheClusterFixesItselfNeedsNobody(t *testing.T) {
 		}
 	}
 }
+
+func TestAFileIsSentWholeWhateverRangesAreAsked(t *testing.T) {
+	r, w := httptest.NewRequest(http.MethodGet, "/", nil), httptest.NewRecorder()
+	r.SetPathValue("file", "pages.js")
+	r.Header.Set("Range", "bytes=-1"+strings.Repeat(",-1", 1000))
+	if newFiles().rest(w, r); w.Code != http.StatusOK {
+		t.Errorf("status %d, %s", w.Code, w.Header().Get("Content-Type"))
+	}
+}

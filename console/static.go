@@ -55,6 +55,7 @@ func (f files) rest(w http.ResponseWriter, r *http.Request) {
 	if r.PathValue("edition") == f.edition {
 		w.Header().Set("Cache-Control", "max-age=31536000, immutable")
 	}
+	r.Header.Del("Range") // anybody may ask, and a thousand ranges in each request take the time of the heartbeats
 	r.URL.Path = "/" + r.PathValue("file")
 	f.ServeHTTP(w, r)
 }
