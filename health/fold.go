@@ -122,8 +122,8 @@ func (f Fold) Add(r Result) Fold {
 	}
 	f.probes = slices.Clone(f.probes)
 	f.probes[i] = f.probes[i].add(r, f.inGrace(r.At))
+	f.probes[i].broken = r.Broken && r.At.Sub(f.started) >= brokenAfter
 	attribute(f.probes)
-	f.served = f.served || f.Blind()
 	return f
 }
 
@@ -172,8 +172,11 @@ func (f Fold) Verdict(now time.Time) (Verdict, string) {
 	return f.quiet()
 }
 
+// brokenAfter is how long after a start a check may be unable to run because of that start, as one in a container.
+const brokenAfter = 10 * time.Second
+
 // Blind reports that there is no probe, or that each has been broken since the start, as without its script. Then only
-// the operating system knows about the service, and a start waits for no probe. Other skips may be due to the start.
+// the operating system knows about the service, and a start waits for no probe until one can be asked again.
 func (f Fold) Blind() bool {
 	return !slices.ContainsFunc(f.probes, func(p standing) bool { return p.last.Outcome != "" || !p.broken })
 }
@@ -317,7 +320,8 @@ func (f Fold) busyAJP(p standing) bool {
 }
 
 // awaited returns the names of the probes that have not passed since the start. Probes that cannot be asked are left
-// out, unless none can be asked. So is one of another machine that has failed: the start does not make that answer.
+// out, once another has passed or all are broken. So is one of another machine that has failed: the start does not make
+// that answer.
 func (f Fold) awaited() string {
 	var whys, others []string
 	decided := false
@@ -338,7 +342,8 @@ func (f Fold) awaited() string {
 			whys = append(whys, p.why())
 		}
 	}
-	if len(whys) == 0 && decided {
+	//safeguard:broken-probe-awaited
+	if len(whys) == 0 && (decided || f.Blind()) {
 		return ""
 	}
 	return join(whys, others)

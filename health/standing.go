@@ -12,7 +12,7 @@ type standing struct {
 	last    Result // the last outcome that was no Skip; Outcome "" before
 	skip    string // detail of the last result if that was a Skip
 	skipped bool   // the last result was a Skip
-	broken  bool   // and it said that the check itself cannot run
+	broken  bool   // and the check itself could not run, long after the start
 	passed  bool   // at least once since the start
 	remote  bool   // as Result.Remote
 	doubt
@@ -97,7 +97,7 @@ func (p standing) add(r Result, inGrace bool) standing {
 		p.condemned = p.condemned || p.fails >= p.fall
 		p.twice = p.twice || p.fails >= 2*p.fall
 	default: // Skip, and anything unknown: no evidence
-		p.skipped, p.skip, p.broken = true, r.Detail, r.Broken
+		p.skipped, p.skip = true, r.Detail
 		return p
 	}
 	p.remote = r.Remote

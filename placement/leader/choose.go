@@ -106,6 +106,7 @@ func (k *facts) unfitForAll(node string) string {
 		return fmt.Sprintf("silent for %s", placement.Round(k.Now.Sub(v.LastSeen))) // also before its election
 	case v.Report.Leaving:
 		return "its agent is stopping"
+	//safeguard:deaf-target
 	case k.deaf(node, deafAfter):
 		return isDeaf
 	case k.Expired(node):
@@ -269,6 +270,7 @@ func (ch *choice) rescue(g placement.GroupPolicy, except, exceptWhy string) (str
 // fenced and has come back: a device that hangs takes minutes. If it still acts, the group fails over again.
 func (ch *choice) anybody(g placement.GroupPolicy, except, exceptWhy string) (string, []placement.Rejected) {
 	to, rejected := ch.rescue(g, except, exceptWhy)
+	//safeguard:fenced-idles
 	for _, c := range ch.candidates {
 		if to == "" && c.name != except && c.resting == beingFenced && ch.onlyRests(c, &g) && !ch.off(c.name) &&
 			!(g.EnforceAntiAffinity && ch.rank(c, &g).affine == 1) {

@@ -31,6 +31,7 @@ func unaware(d *decider, g placement.GroupPolicy, gs placement.GroupState) (proo
 		}) {
 		return proof{}, false
 	}
+	//safeguard:deaf-owner
 	if !d.deaf(gs.Owner, takenBack) {
 		if due := stuck.Add(takenBack); due.After(d.Now) {
 			d.wakeAt(due)
@@ -40,4 +41,18 @@ func unaware(d *decider, g placement.GroupPolicy, gs placement.GroupState) (proo
 	text := fmt.Sprintf("%s has not learned that it owns group %s, perhaps because its disk hangs", gs.Owner, g.Name)
 	return proof{placement.RuleNodeLost, text, text, isDeaf, []string{fmt.Sprintf(
 		"%s sends heartbeats, and has applied no decision for %s", gs.Owner, placement.Round(d.Now.Sub(stuck)))}}, true
+}
+
+// undrained returns the drained node that gets a group back which its drain has sent to a deaf node; empty: none.
+// Without --force a drain takes no group offline.
+func undrained(d *decider, g placement.GroupPolicy, gs placement.GroupState) string {
+	if gs.Why.Rule != placement.RuleDrain || !d.deaf(gs.Owner, deafAfter) || d.Report(gs.Owner, g.Name).Holding {
+		return ""
+	}
+	for _, c := range d.candidates {
+		if n := d.State.Nodes[c.name]; n.Admin == placement.AdminDrain && !n.Force && d.onlyRests(c, &g) {
+			return c.name
+		}
+	}
+	return ""
 }

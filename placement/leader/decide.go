@@ -252,6 +252,9 @@ func (d *decider) gone(g placement.GroupPolicy, gs placement.GroupState) (proof,
 	silent, owner := d.Now.Sub(cmp.Or(d.View.Nodes[gs.Owner].LastSeen, d.View.LeaderSince)), gs.Owner
 	except, fell := fmt.Sprintf("silent for %s", placement.Round(silent)),
 		fmt.Sprintf("%s fell silent while it gave up group %s; ", owner, g.Name)
+	if d.deaf(owner, deafAfter) {
+		except = isDeaf
+	}
 	why := ""
 	switch {
 	case d.fenced(owner):
@@ -291,6 +294,10 @@ func (d *decider) lost(g placement.GroupPolicy, gs placement.GroupState) bool {
 		return true
 	}
 	to, rejected := d.anybody(g, gs.Owner, p.except)
+	if to == "" {
+		to = undrained(d, g, gs)
+		rejected = slices.DeleteFunc(rejected, func(r placement.Rejected) bool { return r.Node == to })
+	}
 	if to == "" {
 		d.stranded(g, fmt.Sprintf("its owner %s is lost and no node can take it: %s%s", gs.Owner,
 			say.Rejected(rejected), d.rested(g)), p.evidence)

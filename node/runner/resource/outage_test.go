@@ -252,15 +252,20 @@ func TestAStartWaitsForNoProbeThatIsBroken(t *testing.T) {
 	question := m.Step(Ended{Call: call.Number}, began, true).Question
 	m.Step(Answered{Question: question, Status: resources.Status{Running: true}}, began, true)
 	got := told(m, true, 25, func(s int, now time.Time) Event {
-		if lr := m.Local(now); (lr.State == placement.StateOnline) != (s > 0) {
-			t.Errorf("after %d checks it is %s", s, lr.State)
-		}
-		if s == 23 { // the script is back, and misses once
-			return Probed{health.Result{Probe: "web", Outcome: health.Fail, At: now}}
+		if lr := m.Local(now); (lr.State == placement.StateOnline) != (s > 10) {
+			t.Errorf("after %d s it is %s", s, lr.State)
 		}
 		return Probed{health.Result{Probe: "web", Outcome: health.Skip, Broken: true, At: now}}
 	})
-	if strings.Contains(got, string(placement.StepDown)) {
-		t.Errorf("told %s", got)
+	if m.Local(began.Add(25 * time.Second)).Down {
+		t.Errorf("its outage has no end: %s", got)
+	}
+	// The script could not run because of the start, and that goes on.
+	for s := 25; s < 59; s++ {
+		now := began.Add(time.Duration(s) * time.Second)
+		m.Step(Probed{health.Result{Probe: "web", Outcome: health.Fail, At: now}}, now, true)
+		if lr := m.Local(now); lr.Verdict != placement.VerdictStarting {
+			t.Fatalf("after %d s it is %s", s, lr.Verdict)
+		}
 	}
 }
