@@ -39,7 +39,8 @@ type needs struct {
 	Units     []string   `json:"units,omitempty"`    // systemd
 	Programs  []string   `json:"programs,omitempty"` // of processes and scripts
 	Types     []manner   `json:"types,omitempty"`
-	Standing  []string   `json:"standing,omitempty"` // units that run on every node
+	Standing  []string   `json:"standing,omitempty"`  // units that run on every node
+	AllUnits  []string   `json:"all_units,omitempty"` // also those that are in force already
 }
 
 // lacks is a member's answer to needs.
@@ -97,6 +98,7 @@ func (m *Member) prospect(ctx context.Context, q needs) lacks {
 	go func() { programs <- unusable(ctx, q.Programs) }() // it must not use up the time of the others
 	a := lacks{Places: m.places(q.Addresses), Users: m.users(ctx, q.Addresses)}
 	m.lookForUnits(ctx, q.Units, &a)
+	a.Hollow = append(a.Hollow, twice(q.AllUnits, resources.UnitName)...)
 	a.Pulls = map[string][]string{}
 	for _, u := range q.Standing {
 		a.Pulls[u] = driver.Pulls(ctx, u)

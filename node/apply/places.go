@@ -41,7 +41,7 @@ func (l *Leader) checkPlaces(ctx context.Context, st placement.State,
 		return out, nil
 	}
 	said := l.askMembers(ctx, st, needs{Addresses: specs, Units: units, Programs: programs, Types: types,
-		Standing: unitsOn(next, placement.RunOnEveryNode)})
+		Standing: unitsOn(next, placement.RunOnEveryNode), AllUnits: unitsOf(next)})
 	owners, err := answering(st, next, units, said)
 	if err != nil {
 		return out, err

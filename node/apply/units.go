@@ -66,6 +66,20 @@ func checkHollow(owners map[string][]string, said map[string]lacks) error {
 	return refusal
 }
 
+// twice finds units that are there under two names: each resource would stop the service of the other one. name is
+// resources.UnitName.
+func twice(units []string, name func(unit string) string) (faults []string) {
+	first := map[string]string{}
+	for _, u := range units {
+		real := name(u)
+		if first[real] = cmp.Or(first[real], u); first[real] != u {
+			faults = append(faults, fmt.Sprintf("%s and %s are two names of one unit; write %s, and in one resource only",
+				first[real], u, real))
+		}
+	}
+	return faults
+}
+
 // unitsOn lists the units of a configuration that run on every node, or on an owner.
 func unitsOn(c config.Cluster, where placement.RunOn) (out []string) {
 	for _, g := range c.Groups {

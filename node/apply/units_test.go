@@ -111,3 +111,20 @@ func TestAUnitOfEveryNodeMustNotStartOneOfTheOwner(t *testing.T) {
 		}
 	}
 }
+
+func TestAUnitBesideItsAliasIsFound(t *testing.T) {
+	name := func(unit string) string {
+		if unit == "httpd.service" {
+			return "apache2.service"
+		}
+		return unit
+	}
+	if got := twice([]string{"httpd.service", "a.service", "a.service"}, name); got != nil {
+		t.Errorf("an alias alone, and a shared unit: %q", got)
+	}
+	want := []string{"apache2.service and httpd.service are two names of one unit; write apache2.service, " +
+		"and in one resource only"}
+	if got := twice([]string{"apache2.service", "httpd.service"}, name); !slices.Equal(got, want) {
+		t.Errorf("got %q", got)
+	}
+}
