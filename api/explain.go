@@ -54,6 +54,9 @@ func Explain(st Status, events []placement.Event, g GroupStatus) Explanation {
 	e.Do = unrepeated(e.Do, e.Seen)
 	for _, s := range g.Standbys { // the story may be about one of them
 		if _, reason, ok := strings.Cut(s.Why, ": "); ok && strings.Contains(e.Why, reason) {
+			if t := x.trouble(); t != nil && len(e.Do) > 1 { // without the reason that line would name nothing to do
+				e.Do = slices.DeleteFunc(e.Do, func(do string) bool { return do == t.Name+" on "+t.Node+": "+reason })
+			}
 			for i := range e.Do {
 				e.Do[i] = strings.Replace(e.Do[i], ": "+reason, "; see above", 1)
 			}

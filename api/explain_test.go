@@ -69,6 +69,11 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			return append(events, event(10, placement.CmdNodeSeen, "w", placement.Reason{Rule: "observed", Text: "w is lost"}))
 		}, "online on b; a can take it over", "observed: w is lost", "", "none: it was served all the time",
 			"until then no further voter may fail"},
+		"a witness is restarted as planned": {func(st *Status, _ *GroupStatus, events []placement.Event) []placement.Event {
+			st.Nodes = append(st.Nodes, NodeStatus{Name: "w", State: "down"})
+			st.Maintenance = placement.Maintenances{{Scope: placement.Scope{Node: "w"}}}
+			return events
+		}, "online on b", "", "", "", "w is down in a maintenance"},
 		"a witness was lost, and is back": {func(_ *Status, _ *GroupStatus, events []placement.Event) []placement.Event {
 			return append(events, event(10, placement.CmdNodeSeen, "w", placement.Reason{Rule: "observed", Text: "w is lost"}),
 				event(11, placement.CmdNodeSeen, "w", placement.Reason{Rule: "observed", Cause: placement.CauseReady}))

@@ -67,6 +67,9 @@ func (x explaining) remedies() (out []string) {
 	}
 	for _, n := range x.st.Nodes {
 		if text := n.Remedy(); text != "" {
+			if n.State == "down" && n.Name != x.g.Owner && x.st.Maintenance.Of("", "", n.Name) != nil {
+				text = n.Name + " is down in a maintenance, as for a reboot: see that it comes back"
+			}
 			if n.Voter && n.State == "down" && x.st.Quorum.Alive <= x.st.Quorum.Needed {
 				text += "; until then no further voter may fail"
 			}

@@ -83,7 +83,7 @@ type Quorum struct {
 	Alive  int    `json:"alive"`  // of them respond
 	Needed int    `json:"needed"` // a majority
 	Margin string `json:"margin"` // the same in words: "one more voter may fail"
-	// of those that respond, the ones that the others cannot call
+	// of those that respond, the ones that the others cannot call, or whose disk fails
 	Closed []string `json:"closed,omitempty"`
 	// without a leader only: when the answering node last knew one
 	Lost time.Time `json:"lost,omitzero"`

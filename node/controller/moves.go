@@ -31,6 +31,9 @@ type Moves struct {
 	untold   []placement.Timed   // finished, and not in the history yet
 }
 
+// sameOutage is how long a move without an end counts as going on: the report about its end may have been lost.
+const sameOutage = 30 * time.Second
+
 // trigger is the cause of a decision.
 type trigger struct {
 	rule     placement.Rule
@@ -43,8 +46,9 @@ type move struct {
 	kind     placement.CommandKind // of the newest command of it
 	rule     placement.Rule
 	from, to string
-	epoch    uint64 // the released epoch; after the handover, the new one
-	seq      uint64 // of its event
+	epoch    uint64    // the released epoch; after the handover, the new one
+	seq      uint64    // of its event
+	began    time.Time // its first sign
 	heard    time.Time
 	proposed time.Time
 	applied  time.Time // when its newest command was applied here; zero: not yet
@@ -156,6 +160,12 @@ func (m *Moves) proposing(c *placement.Command, st placement.State) (failed func
 			at, mv.took.Detected = t.at, t.detected
 		}
 		delete(m.triggers, c.Group)
+		// The owner has never begun to serve, so the outage is still that of the move to it.
+		if last := m.of[c.Group]; last != nil && !last.done && last.kind == placement.CmdReleased &&
+			c.Kind == placement.CmdTakeover && now.Sub(last.proposed) < sameOutage && !last.began.IsZero() {
+			mv.took.Detected = max(mv.took.Detected, at.Sub(last.began))
+		}
+		mv.began = at.Add(-mv.took.Detected)
 		mv.took.Decided = max(1, now.Sub(at))
 		m.of[c.Group], c.Took = mv, mv.took
 	case placement.CmdReleased:

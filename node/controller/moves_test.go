@@ -211,3 +211,19 @@ func TestALeaderThatBecomesTheOwnerTellsTheNextOneWhatItMeasured(t *testing.T) {
 		t.Errorf("a takeover: %+v", m)
 	}
 }
+
+// E1: a group has gone to a node whose disk hangs, and is taken back.
+func TestAnOutageGoesOnWhereAnOwnerNeverBegan(t *testing.T) {
+	for later, want := range map[int]time.Duration{4000: 4300 * ms, 60_000: 0} {
+		w := newMover()
+		w.Because("web", placement.RuleFailover, 300*ms, w.now)
+		w.propose(placement.CmdRelease, placement.RuleFailover, 4)
+		w.propose(placement.CmdReleased, placement.RuleFailover, 4)
+		w.commit(placement.CmdReleased, "n1", "n2", 5)
+		w.pass(later)
+		w.begin(w.now)
+		if c, _ := w.propose(placement.CmdTakeover, placement.RuleNodeLost, 5); c.Took.Detected != want {
+			t.Errorf("after %d ms: %+v", later, c.Took)
+		}
+	}
+}

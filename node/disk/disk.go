@@ -3,6 +3,7 @@
 package disk
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,7 +51,7 @@ func (d *Disk) loop(ctx context.Context, ask func() string) {
 				waits = false
 				d.warn(now)
 			case <-hangs:
-				d.warn(fmt.Sprintf("the disk where %s is does not answer: nothing can be decided for this node", d.Dir))
+				d.warn(fmt.Sprintf("the disk where %s is does not answer: %s", d.Dir, placement.DiskOut))
 			case <-ctx.Done():
 				return
 			}
@@ -67,19 +68,23 @@ func (d *Disk) warn(now string) {
 	}
 }
 
-// ask writes to the disk, and returns the warning about its room. What needs the disk reports errors itself.
+// ask writes to the disk, and returns the warning about it. In a quiet cluster nothing else writes, and the next
+// decision may be the failover that needs this node.
 func (d *Disk) ask() string {
-	if f, err := os.Create(filepath.Join(d.Dir, checkFile)); err == nil {
-		_, _ = f.WriteString("had writes this to find out whether the disk answers\n")
-		_ = f.Sync()
-		_ = f.Close()
+	f, refused := os.Create(filepath.Join(d.Dir, checkFile))
+	if refused == nil {
+		_, err := f.WriteString("had writes this to find out whether the disk answers\n")
+		refused = cmp.Or(err, f.Sync(), f.Close())
 	}
 	file := filepath.Join(d.Dir, d.Needed)
 	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
-		return fmt.Sprintf("%s was deleted, so had will not start there again: while one more voter may fail, drain "+
-			"the node, stop had, and run `hactl node rejoin`", file)
+		return fmt.Sprintf("%s was deleted, so had will not start there again: while one more voter may fail, move "+
+			"its groups away, stop had, and run `hactl node rejoin`", file)
 	}
-	return look(d.Dir)
+	if full := look(d.Dir); full != "" || refused == nil {
+		return full
+	}
+	return fmt.Sprintf("the disk cannot be written (%v); until it is repaired %s", refused, placement.DiskOut)
 }
 
 // Full reports that hardly any room is left where dir is: had itself needs that.

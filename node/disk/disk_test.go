@@ -2,10 +2,14 @@ package disk
 
 import (
 	"context"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"hacluster/placement"
 )
 
 func TestADiskThatDoesNotAnswerIsAWarning(t *testing.T) {
@@ -60,6 +64,19 @@ func TestAFileThatWasDeletedIsAWarning(t *testing.T) {
 	}
 	d.Needed = "raft.db"
 	if w := d.ask(); !strings.Contains(w, "raft.db was deleted") {
+		t.Errorf("got %q", w)
+	}
+}
+
+func TestADiskThatRefusesIsAWarning(t *testing.T) {
+	d := Disk{Dir: t.TempDir()}
+	if Full(d.Dir) {
+		t.Skip("needs a disk that is not almost full")
+	}
+	if err := os.Mkdir(filepath.Join(d.Dir, checkFile), 0o700); err != nil { // no permission keeps root from writing
+		t.Fatal(err)
+	}
+	if w := d.ask(); !strings.HasSuffix(w, placement.DiskOut) {
 		t.Errorf("got %q", w)
 	}
 }
