@@ -166,7 +166,7 @@ var allowed = map[string][]string{
 	"internal/identity":  {"internal/pki", "placement"},
 	"internal/busy":      {},
 	"internal/pki":       {"internal/busy"},
-	"internal/wire":      {"internal/pki", "internal/places", "internal/seldom", "internal/sleep"},
+	"internal/wire":      {"internal/inet", "internal/pki", "internal/places", "internal/seldom", "internal/sleep"},
 	"internal/sim": {"api", "health", "lease", "node/floatingip/drain/progress", "node/gate", "node/runner/resource",
 		"placement", "placement/leader", "placement/leader/fenced", "placement/leader/known", "placement/placementtest",
 		"placement/reconcile", "resources", "supervisor/deadline", "vip", "vip/nftgate"},

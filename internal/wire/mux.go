@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"hacluster/internal/inet"
 	"hacluster/internal/pki"
 	"hacluster/internal/places"
 	"hacluster/internal/seldom"
@@ -136,7 +137,7 @@ func Listen(addrs []string, cfg Config) (*Mux, error) {
 // open listens on one address. A host name that does not resolve stands for its last known IP.
 func (m *Mux) open(ctx context.Context, addr string) (net.Listener, error) {
 	known := m.cfg.Hosts.IP(addr)
-	if known != "" && local(known) {
+	if local(known) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, lookupAgain)
 		defer cancel()
@@ -156,11 +157,7 @@ func (m *Mux) open(ctx context.Context, addr string) (net.Listener, error) {
 // local reports whether this machine has the IP of an address (IP:port).
 func local(addr string) bool {
 	at, err := netip.ParseAddrPort(addr)
-	own, _ := net.InterfaceAddrs()
-	return err == nil && slices.ContainsFunc(own, func(a net.Addr) bool {
-		p, err := netip.ParsePrefix(a.String())
-		return err == nil && p.Addr() == at.Addr().WithZone("")
-	})
+	return err == nil && len(inet.Absent([]netip.Addr{at.Addr().WithZone("")})) == 0
 }
 
 // Addrs are the addresses listened on.
