@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"hacluster/internal/sleep"
@@ -81,8 +82,8 @@ func (d *Disk) ask() string {
 		return fmt.Sprintf("%s was deleted, so had will not start there again: while one more voter may fail, move "+
 			"its groups away, stop had, and run `hactl node rejoin`", file)
 	}
-	if full := look(d.Dir); full != "" || refused == nil {
-		return full
+	if refused == nil || errors.Is(refused, syscall.ENOSPC) { // on a full disk the store has its reserve
+		return look(d.Dir)
 	}
 	return fmt.Sprintf("the disk cannot be written (%v); until it is repaired %s", refused, placement.DiskOut)
 }

@@ -70,9 +70,6 @@ func TestAFileThatWasDeletedIsAWarning(t *testing.T) {
 
 func TestADiskThatRefusesIsAWarning(t *testing.T) {
 	d := Disk{Dir: t.TempDir()}
-	if Full(d.Dir) {
-		t.Skip("needs a disk that is not almost full")
-	}
 	if err := os.Mkdir(filepath.Join(d.Dir, checkFile), 0o700); err != nil { // no permission keeps root from writing
 		t.Fatal(err)
 	}
