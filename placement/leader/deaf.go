@@ -43,15 +43,15 @@ func unaware(d *decider, g placement.GroupPolicy, gs placement.GroupState) (proo
 		"%s sends heartbeats, and has applied no decision for %s", gs.Owner, placement.Round(d.Now.Sub(stuck)))}}, true
 }
 
-// undrained returns the drained node that gets a group back which its drain has sent to a deaf node; empty: none.
-// Without --force a drain takes no group offline.
+// undrained returns the node that gets a group back which its drain has sent to a deaf node; empty: none. Without
+// --force a drain takes no group offline. Any other drained node may be worked on.
 func undrained(d *decider, g placement.GroupPolicy, gs placement.GroupState) string {
 	if gs.Why.Rule != placement.RuleDrain || !d.deaf(gs.Owner, deafAfter) || d.Report(gs.Owner, g.Name).Holding {
 		return ""
 	}
-	for _, c := range d.candidates {
-		if n := d.State.Nodes[c.name]; n.Admin == placement.AdminDrain && !n.Force && d.onlyRests(c, &g) {
-			return c.name
+	for _, e := range slices.Backward(d.State.Events) {
+		if e.Group == g.Name && e.Moves() {
+			return d.stays(g, placement.GroupState{Owner: e.From})
 		}
 	}
 	return ""

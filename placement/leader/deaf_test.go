@@ -48,14 +48,16 @@ func TestAGroupIsTakenBackFromAnOwnerThatDoesNotKnowOfIt(t *testing.T) { // L1
 }
 
 func TestADrainToADeafNodeTakesNoGroupOffline(t *testing.T) { // L1
-	for force, want := range map[bool]string{false: "n2", true: "n1"} {
+	for force, want := range map[bool]string{false: "n3", true: "n1"} {
 		sc := newScene(t)
 		sc.ownedByN1()
-		sc.group(func(g *placement.GroupPolicy) { g.PossibleOwners = []string{"n1", "n2"} })
+		sc.s.Events = append(sc.s.Events, placement.Event{Kind: string(placement.CmdReleased), Group: "web", From: "n3",
+			To: "n1"})
+		sc.s.Nodes["n2"] = placement.NodeState{Role: placement.RoleMember, Admin: placement.AdminDrain} // is worked on
 		sc.state(func(g *placement.GroupState) { g.Why.Rule = placement.RuleDrain })
 		drained := placement.NodeState{Role: placement.RoleMember, Admin: placement.AdminDrain}
 		drained.Force = force
-		sc.s.Nodes["n2"] = drained
+		sc.s.Nodes["n3"] = drained
 		sc.report("n1", placement.GroupReport{})
 		sc.stuck("n1", takenBack)
 		if sc.settle(); sc.s.Groups["web"].Owner != want || sc.s.Groups["web"].Phase != placement.PhaseOwned {
