@@ -128,6 +128,16 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			return events
 		}, "online on b, but tomcat is not well", "observed", "", "may get errors",
 			"tomcat on b: the probe ajp has never passed since it was configured: check its port"},
+		"that came with a new configuration, and the story has the reason": {func(st *Status, g *GroupStatus,
+			events []placement.Event) []placement.Event {
+			detail := "the probe ajp" + health.NeverPassed
+			for i := range g.Resources {
+				g.Resources[i].Verdict, g.Resources[i].Detail = placement.VerdictUnwell, detail
+			}
+			st.Config, g.Standbys[0] = 2, StandbyStatus{Node: "a", Why: "tomcat is unwell: " + detail}
+			return append(events, event(10, placement.CmdConfig, "", placement.Reason{Text: "configuration 2 applied",
+				Evidence: []string{"group web: a port"}}))
+		}, "online on b, but tomcat is not well", "observed", "", "may get errors", "hactl config rollback"},
 		"both have been unwell for long": {func(_ *Status, g *GroupStatus, events []placement.Event) []placement.Event {
 			g.Resources[1].Verdict = placement.VerdictUnwell
 			return append(events, event(10, placement.CmdNote, "b", placement.Reason{Cause: placement.CauseDown}),
@@ -209,6 +219,9 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			}
 			if do := strings.Join(x.Do, "|"); strings.Contains(do, "rollback") != strings.Contains(name, "new configuration") {
 				t.Errorf("do: %s", do)
+			}
+			if slices.Contains(x.Do, "tomcat on b; see above") {
+				t.Errorf("a line names nothing to do: %q", x.Do)
 			}
 			if slices.ContainsFunc(x.Seen, func(s string) bool {
 				_, what, _ := strings.Cut(s, ": ")

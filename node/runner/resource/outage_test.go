@@ -25,6 +25,17 @@ func told(m *Machine, leased bool, seconds int, event func(second int, now time.
 	return strings.Join(out, ", ")
 }
 
+// startOwned gives the node the group of a stopped resource, and starts that.
+func startOwned(m *Machine, view ClusterView, now time.Time) {
+	m.Step(Answered{Question: m.Question()}, now, true)
+	m.Step(view, now, true)
+	m.Step(Owned{}, now, true)
+	call := m.Step(Asked{reconcile.Action{Kind: reconcile.ActStart}}, now, true).Call
+	m.Step(Answered{Question: m.Question()}, now, true)
+	question := m.Step(Ended{Call: call.Number}, now, true).Question
+	m.Step(Answered{Question: question, Status: resources.Status{Running: true}}, now, true)
+}
+
 // A probe that has never passed may have a wrong path: clients are served, and nobody is woken for an outage.
 func TestAProbeThatHasNeverPassedIsNoOutage(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -132,13 +143,7 @@ func TestALongStartAfterAFailoverIsAnOutage(t *testing.T) {
 		if !c.untried {
 			view.Proven = []string{m.Probes[0].Mark()}
 		}
-		m.Step(Answered{Question: m.Question()}, began, true)
-		m.Step(view, began, true)
-		m.Step(Owned{}, began, true)
-		call := m.Step(Asked{reconcile.Action{Kind: reconcile.ActStart}}, began, true).Call
-		m.Step(Answered{Question: m.Question()}, began, true)
-		question := m.Step(Ended{Call: call.Number}, began, true).Question
-		m.Step(Answered{Question: question, Status: resources.Status{Running: true}}, began, true)
+		startOwned(m, view, began)
 		got := told(m, true, 30, func(s int, now time.Time) Event {
 			r := health.Result{Probe: "web", Outcome: health.Fail, At: now}
 			if s >= c.takes {
@@ -244,13 +249,7 @@ func TestAStartWaitsForNoProbeThatIsBroken(t *testing.T) {
 	began := time.Unix(1_000_000, 0)
 	m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindScript, Fall: 3, Rise: 1}},
 		ResourcePolicy: placement.ResourcePolicy{PendingTimeout: time.Minute}})
-	m.Step(Answered{Question: m.Question()}, began, true)
-	m.Step(ClusterView{Rescued: true}, began, true)
-	m.Step(Owned{}, began, true)
-	call := m.Step(Asked{reconcile.Action{Kind: reconcile.ActStart}}, began, true).Call
-	m.Step(Answered{Question: m.Question()}, began, true)
-	question := m.Step(Ended{Call: call.Number}, began, true).Question
-	m.Step(Answered{Question: question, Status: resources.Status{Running: true}}, began, true)
+	startOwned(m, ClusterView{Rescued: true}, began)
 	got := told(m, true, 25, func(s int, now time.Time) Event {
 		if lr := m.Local(now); (lr.State == placement.StateOnline) != (s > 10) {
 			t.Errorf("after %d s it is %s", s, lr.State)
