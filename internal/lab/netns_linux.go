@@ -23,9 +23,34 @@ type netNS struct {
 	h    *netlink.Handle // works inside, from any goroutine
 }
 
+// makeNetNSDir makes netnsDir a shared mount point, as the first "ip netns add" on a machine does. If that came later,
+// it would cover our mounts with copies, and those below could never be removed.
+func makeNetNSDir() error {
+	if err := os.MkdirAll(netnsDir, 0o755); err != nil {
+		return err
+	}
+	dir, err := os.Open(netnsDir)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	if err := unix.Flock(int(dir.Fd()), unix.LOCK_EX); err != nil { // ip takes the same lock
+		return err
+	}
+	defer unix.Flock(int(dir.Fd()), unix.LOCK_UN) // a child that is being started has a copy of the descriptor
+	share := func() error { return unix.Mount("", netnsDir, "none", unix.MS_SHARED|unix.MS_REC, "") }
+	if err := share(); !errors.Is(err, unix.EINVAL) { // EINVAL: it is no mount point yet
+		return err
+	}
+	if err := unix.Mount(netnsDir, netnsDir, "none", unix.MS_BIND|unix.MS_REC, ""); err != nil {
+		return err
+	}
+	return share()
+}
+
 // newNetNS makes a namespace of that name with loopback up.
 func newNetNS(name string) (*netNS, error) {
-	if err := os.MkdirAll(netnsDir, 0o755); err != nil {
+	if err := makeNetNSDir(); err != nil {
 		return nil, fmt.Errorf("making %s: %w", netnsDir, err)
 	}
 	path := filepath.Join(netnsDir, name)
