@@ -27,6 +27,12 @@ func TestACheckSaysWhetherItAskedAnotherMachine(t *testing.T) {
 	end()
 	for host, want := range map[string]bool{"127.0.0.1": false, "0.0.0.0": false, "192.0.2.1": true} {
 		p := New(Spec{Kind: KindTCP, Host: host, Port: 9, Timeout: time.Second}, nil)
+		returned := make(chan struct{})
+		ask := p.ask
+		p.ask = func(ctx context.Context) Answer { defer close(returned); return ask(ctx) }
+		p.Check(ended) // waits only a moment for the call, which a busy machine has not even begun by then
+		<-returned
+		p.ask = ask
 		if got := p.Check(ended); got.Remote != want {
 			t.Errorf("%s: %+v", host, got)
 		}

@@ -32,8 +32,8 @@ func TestTimer(t *testing.T) {
 			for len(timer.rings) == 0 {
 				time.Sleep(time.Millisecond)
 			}
-			timer.Reset(20 * time.Millisecond) // the ring before is not taken for this one
 			begin = time.Now()
+			timer.Reset(20 * time.Millisecond) // the ring before is not taken for this one
 			<-timer.C
 			if took := time.Since(begin); took < 15*time.Millisecond {
 				t.Errorf("rang after %v: that was the time before", took)
