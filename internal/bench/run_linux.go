@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
@@ -64,6 +66,10 @@ func (p Plan) Run(ctx context.Context) error {
 // together gives each system a network of its own and runs them all at once. They wait most of the time, so many rounds
 // take a fraction of the time. They share the processors, which makes the shortest outages longer.
 func (p Plan) together(ctx context.Context) error {
+	// The instruments of all systems are threads of this process. Each must find a processor of the Go runtime free,
+	// and seldom wait for the collector: else it waits for ordinary threads, and takes that for a pause of the machine.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(runtime.NumCPU() + 3*len(p.Systems)))
+	defer debug.SetGCPercent(debug.SetGCPercent(2000))
 	var one sync.Mutex // calls Done
 	done := p.Done
 	p.Done = func(r Run) {
