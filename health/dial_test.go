@@ -23,17 +23,15 @@ func TestASilentNameServerProvesNothing(t *testing.T) {
 }
 
 func TestACheckSaysWhetherItAskedAnotherMachine(t *testing.T) {
-	ended, end := context.WithCancel(t.Context()) // so that nothing is sent
-	end()
 	for host, want := range map[string]bool{"127.0.0.1": false, "0.0.0.0": false, "192.0.2.1": true} {
-		p := New(Spec{Kind: KindTCP, Host: host, Port: 9, Timeout: time.Second}, nil)
-		returned := make(chan struct{})
+		p := New(Spec{Kind: KindTCP, Host: host, Port: 9, Timeout: time.Minute}, nil)
 		ask := p.ask
-		p.ask = func(ctx context.Context) Answer { defer close(returned); return ask(ctx) }
-		p.Check(ended) // waits only a moment for the call, which a busy machine has not even begun by then
-		<-returned
-		p.ask = ask
-		if got := p.Check(ended); got.Remote != want {
+		p.ask = func(ctx context.Context) Answer { // an interrupted Check would not wait for this on a busy machine
+			ended, end := context.WithCancel(ctx)
+			end() // so that nothing is sent
+			return ask(ended)
+		}
+		if got := p.Check(t.Context()); got.Remote != want {
 			t.Errorf("%s: %+v", host, got)
 		}
 	}
