@@ -67,7 +67,7 @@ type origin struct {
 // table is the report in Markdown.
 func table(cells []Cell, from origin) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# Cost by size\n\nMeasured by `scripts/scale` on %s on %s, profile `%s`.\n"+
+	fmt.Fprintf(&b, "# Cost by size\n\nMeasured by `scripts/scale` on %s on\n%s, profile `%s`.\n"+
 		"All nodes share that machine. If the leader changes at rest, the cluster is too large for it. Again:\n\n"+
 		"    %s\n\n", from.date.Format("2 January 2006"), from.machine, from.profile, from.command)
 	b.WriteString("At most 7 nodes vote. The others own groups, too. Each group is one address. CPU is in percent of\n" +

@@ -22,7 +22,7 @@ func TestTheReportSaysWhatWasMeasuredAndWhatNot(t *testing.T) {
 		"| 3 | 10 | leader | 2.00 | 30.0 | 4.0 | 50 | 0 |", "| 3 | 10 | voter | 2.00 |",
 		"| 9 | 10 | non-voter | 1.00 | 0.0 | 0.0 | 0 | 2 |",
 		"| 64 | 10 | not measured to the end: too large |", "| 3 | 10 | 9 | 40 |",
-		"on 23 November 2026 on a machine, profile `lan`.", "\n    scripts/scale -write\n",
+		"on 23 November 2026 on\na machine, profile `lan`.", "\n    scripts/scale -write\n",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is not in\n%s", want, text)
