@@ -24,7 +24,7 @@ type BaseOptions struct {
 var ServicePackages = []string{"default-jre-headless", "tomcat10", "apache2", "libapache2-mod-jk"}
 
 var basePackages = []string{"systemd", "systemd-sysv", "dbus", "iproute2", "procps", "curl",
-	"ca-certificates", "nftables"}
+	"ca-certificates", "nftables", "libpam-systemd"}
 
 // aptSource is one archive that the host itself installs from.
 type aptSource struct{ URI, Release, Component string }
