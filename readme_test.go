@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"unicode/utf8"
 )
 
 func read(t *testing.T, name string) string {
@@ -35,19 +34,6 @@ func TestTheReadmeShowsTheMinimalExample(t *testing.T) {
 	want := read(t, "examples/minimal/cluster.toml")
 	if len(got) != 1 || got[0] != want {
 		t.Errorf("README.md shows %q, examples/minimal/cluster.toml is %q", got, want)
-	}
-	if n := strings.Count(want, "\n"); n > 15 {
-		t.Errorf("the minimal example has %d lines, the README promises 15", n)
-	}
-}
-
-func TestTheReadmeFitsATerminal(t *testing.T) {
-	for _, b := range blocks(read(t, "README.md"), "") {
-		for line := range strings.Lines(b) {
-			if n := utf8.RuneCountInString(strings.TrimSuffix(line, "\n")); n > 80 {
-				t.Errorf("%d columns: %s", n, line)
-			}
-		}
 	}
 }
 
@@ -91,38 +77,6 @@ func TestLinksLeadSomewhere(t *testing.T) {
 			}
 		}
 	}
-}
-
-// TestExamplesNameNoTimes keeps figures where they are measured or derived: docs/failures.md and `hactl timing`. The
-// examples had others.
-func TestExamplesNameNoTimes(t *testing.T) {
-	figure := regexp.MustCompile(`\b[\d.]+ ?(ms|s|seconds?)\b`)
-	files, err := filepath.Glob("examples/*/*")
-	if err != nil || len(files) == 0 {
-		t.Fatal(files, err)
-	}
-	for _, file := range files {
-		for line := range strings.Lines(readIfText(t, file) + comments(t, file)) {
-			if m := figure.FindString(line); m != "" {
-				t.Errorf("%s says how long something takes (%s): leave it to docs/failures.md", file, m)
-			}
-		}
-	}
-}
-
-// comments are those of a configuration, nothing for another file.
-func comments(t *testing.T, name string) string {
-	t.Helper()
-	if filepath.Ext(name) != ".toml" {
-		return ""
-	}
-	var b strings.Builder
-	for line := range strings.Lines(read(t, name)) {
-		if _, comment, ok := strings.Cut(line, "#"); ok {
-			b.WriteString(comment)
-		}
-	}
-	return b.String()
 }
 
 // readIfText is the text of a document, nothing for a folder.
