@@ -161,3 +161,10 @@ func (l *Lab) onAnswering(f func(node string, answering bool, at time.Time)) {
 	}
 	l.watch = append(l.watch, f)
 }
+
+// Pause suspends the node as a hypervisor does for a snapshot or a live migration: no process runs, and no packet
+// enters or leaves. The link stays up and the node's clock keeps running.
+func (n *Node) Pause() error { return errors.Join(n.FreezeAll(), n.Silence()) }
+
+// Resume undoes Pause.
+func (n *Node) Resume() error { return errors.Join(n.Unsilence(), n.ThawAll()) }

@@ -76,3 +76,19 @@ func parse() (out []source, err error) {
 	})
 	return out, err
 }
+
+// linked are the packages of the product: those of which had and hactl are built, on any system.
+func linked(files []source) map[string]bool {
+	product := map[string]bool{"cmd/had": true, "cmd/hactl": true}
+	for known := 0; known < len(product); {
+		known = len(product)
+		for _, f := range files {
+			for _, spec := range f.file.Imports {
+				if pkg, own := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), module+"/"); own && product[f.pkg] && !f.test {
+					product[pkg] = true
+				}
+			}
+		}
+	}
+	return product
+}
