@@ -33,6 +33,7 @@ type faultSet struct {
 	silent    set                    // switch ports that pass nothing, with the link up
 	cut       set                    // "from to": frames not passed between two switch ports
 	loss      map[string]int         // switch port: percent of frames lost, each way
+	pairLoss  map[string]int         // "from to": percent of frames lost between two switch ports
 	disturbed map[string]Disturbance // "from to": frames that the relay carries instead of the switch
 }
 
@@ -53,6 +54,10 @@ func (f faultSet) script() string {
 	for _, c := range slices.Sorted(maps.Keys(f.cut)) {
 		from, to, _ := strings.Cut(c, " ")
 		fmt.Fprintf(&b, "iifname %q oifname %q drop\n", from, to)
+	}
+	for _, c := range slices.Sorted(maps.Keys(f.pairLoss)) {
+		from, to, _ := strings.Cut(c, " ")
+		fmt.Fprintf(&b, "iifname %q oifname %q numgen random mod 100 < %d drop\n", from, to, f.pairLoss[c])
 	}
 	for _, c := range slices.Sorted(maps.Keys(f.disturbed)) {
 		from, to, _ := strings.Cut(c, " ")
@@ -219,6 +224,26 @@ func (l *Lab) Loss(node string, percent int, networks ...int) error {
 	})
 }
 
+// LossBetweenNodes drops that percentage of the frames between any two nodes at random, in each direction. The
+// client's traffic is not affected. Heal or a percentage of 0 ends the loss.
+func (l *Lab) LossBetweenNodes(percent int) error {
+	if percent < 0 || percent > 99 {
+		return fmt.Errorf("loss of %d %% between the nodes: use 0 to 99, or Partition", percent)
+	}
+	loss := map[string]int{}
+	for _, from := range l.nodes {
+		for _, to := range l.nodes {
+			if from == to || percent == 0 {
+				continue
+			}
+			if err := l.pairs(from.Name, to.Name, nil, func(a, b string) { loss[a+" "+b] = percent }); err != nil {
+				return err
+			}
+		}
+	}
+	return l.change(func(f *faultSet) { f.pairLoss = loss })
+}
+
 // Silence has the switch drop everything from and to the node while its links stay up.
 func (n *Node) Silence(networks ...int) error { return n.silence(true, networks) }
 
@@ -236,7 +261,9 @@ func (n *Node) silence(on bool, networks []int) error {
 // Heal ends all partitions, losses, silences and disturbances, all starvation, and frees filled disks. Power, cables
 // and frozen nodes have their own ways back.
 func (l *Lab) Heal() error {
-	errs := []error{l.change(func(f *faultSet) { f.cut, f.loss, f.silent, f.disturbed = nil, nil, nil, nil })}
+	errs := []error{l.change(func(f *faultSet) {
+		f.cut, f.loss, f.pairLoss, f.silent, f.disturbed = nil, nil, nil, nil, nil
+	})}
 	for _, n := range l.nodes {
 		errs = append(errs, n.Feed(), n.FreeDisk())
 	}
