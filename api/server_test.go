@@ -380,7 +380,7 @@ func TestOutagesAreOrderedAndHoldTheLease(t *testing.T) {
 		p lease.Profile
 		l lease.Layer
 	}{{lease.Fast, lease.Address}, {lease.Fast, lease.Gate}, {lease.LAN, lease.Address}, {lease.LAN, lease.Gate},
-		{lease.WAN, lease.Address}, {lease.WAN, lease.Gate}} {
+		{lease.Standard, lease.Address}, {lease.Standard, lease.Gate}} {
 		p := string(c.p) + ", " + string(c.l)
 		timing, err := lease.Derive(c.p, c.l, lease.Overrides{})
 		if err != nil {

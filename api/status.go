@@ -14,7 +14,7 @@ import (
 // Status is GET /v1/status.
 type Status struct {
 	Cluster string        `json:"cluster"`          // its name
-	Profile lease.Profile `json:"profile"`          // of the timing: fast, lan, wan
+	Profile lease.Profile `json:"profile"`          // of the timing: fast, lan, standard
 	Timing  lease.Timing  `json:"timing,omitzero"`  // the timing in force, in nanoseconds
 	Health  Health        `json:"health"`           // healthy, degraded, down
 	Quorum  Quorum        `json:"quorum"`           // the losses that the cluster can still survive

@@ -64,10 +64,10 @@ address = "10.0.0.9/24"
 				"group web: failover_threshold nodes - 1 -> 2",
 				"group web: failback_window none -> 22-4", "group web: retry_period_on_failure 1h -> never"}},
 		{"kernel lease", []string{"name = \"idm\"\n[[group]]",
-			"name = \"idm\"\ntiming = \"wan\"\nkernel_lease = \"gate\"\n[[group]]"}, []string{
-			"timing lan -> wan", "kernel_lease auto -> gate", "kernel lease in force address -> gate", "heartbeat 100ms -> 1s",
-			"lease 1.6s -> 8s", "patient_lease 1.6s -> 8s", "longest_lease 2.5s -> 10s", "suspect 300ms -> 3s",
-			"raft_heartbeat 150ms -> 1.5s", "raft_election 150ms -> 1.5s", "raft_leader_lease 150ms -> 1.5s"}},
+			"name = \"idm\"\ntiming = \"standard\"\nkernel_lease = \"gate\"\n[[group]]"}, []string{
+			"timing lan -> standard", "kernel_lease auto -> gate", "kernel lease in force address -> gate", "heartbeat 100ms -> 500ms",
+			"lease 1.6s -> 12.5s", "patient_lease 1.6s -> 12.5s", "longest_lease 2.5s -> 12.5s", "suspect 300ms -> 1.5s",
+			"raft_heartbeat 150ms -> 500ms", "raft_election 150ms -> 500ms", "raft_leader_lease 150ms -> 500ms"}},
 		{"timing", []string{"name = \"idm\"\n[[group]]",
 			"name = \"idm\"\ntiming_override = { suspect = \"400ms\" }\n[[group]]"}, []string{"suspect 300ms -> 400ms"}},
 	} {

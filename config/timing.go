@@ -32,10 +32,19 @@ func (k KernelLease) Layers() []lease.Layer {
 	return []lease.Layer{lease.Address, lease.Gate}
 }
 
+// parseProfile reads the key timing.
+func parseProfile(t *strict.Table) lease.Profile {
+	if t.Value("timing") == "wan" {
+		t.Fault("timing", `write timing = "standard"`, `the profile "wan" was replaced by "standard"`)
+		return lease.Standard
+	}
+	return strict.Enum(t, "timing", lease.LAN, lease.Profiles)
+}
+
 // parseTiming reads the profile, the layer and the overrides, which must be valid on every layer that the key can
 // select. known is the layer that was selected; a layer that the key cannot select is ignored.
 func parseTiming(t *strict.Table, known lease.Layer) (KernelLease, lease.Timing) {
-	profile := strict.Enum(t, "timing", lease.LAN, lease.Profiles)
+	profile := parseProfile(t)
 	kernel := strict.Enum(t, "kernel_lease", KernelAuto, kernelLeases)
 	o := t.Sub("timing_override")
 	before := t.Faults()

@@ -24,15 +24,15 @@ func TestTheKernelLeaseIsWhatTheKeyCameTo(t *testing.T) {
 		known lease.Layer
 		want  lease.Layer
 	}{
-		"auto, nothing known":                {"", "", lease.Address},
-		"auto, the nodes carry the gate":     {"", lease.Gate, lease.Gate},
-		"auto, they do not":                  {`kernel_lease = "auto"`, lease.Address, lease.Address},
-		"auto, a word of a newer agent":      {"", "clock", lease.Address},
-		"wan, the nodes carry the gate":      {`timing = "wan"`, lease.Gate, lease.Gate},
-		"wan, and the gate is asked for":     {"timing = \"wan\"\nkernel_lease = \"gate\"", lease.Address, lease.Gate},
-		"the gate, whatever is known":        {`kernel_lease = "gate"`, lease.Address, lease.Gate},
-		"the gate, nothing known":            {`kernel_lease = "gate"`, "", lease.Gate},
-		"the lifetime, and all had the gate": {`kernel_lease = "address"`, lease.Gate, lease.Address},
+		"auto, nothing known":                 {"", "", lease.Address},
+		"auto, the nodes carry the gate":      {"", lease.Gate, lease.Gate},
+		"auto, they do not":                   {`kernel_lease = "auto"`, lease.Address, lease.Address},
+		"auto, a word of a newer agent":       {"", "clock", lease.Address},
+		"standard, the nodes carry the gate":  {`timing = "standard"`, lease.Gate, lease.Gate},
+		"standard, and the gate is asked for": {"timing = \"standard\"\nkernel_lease = \"gate\"", lease.Address, lease.Gate},
+		"the gate, whatever is known":         {`kernel_lease = "gate"`, lease.Address, lease.Gate},
+		"the gate, nothing known":             {`kernel_lease = "gate"`, "", lease.Gate},
+		"the lifetime, and all had the gate":  {`kernel_lease = "address"`, lease.Gate, lease.Address},
 	} {
 		got, err := ParseCluster("cluster.toml", []byte("name = \"idm\"\n"+c.keys+"\n"+oneGroup), Known{KernelLease: c.known})
 		if err != nil {

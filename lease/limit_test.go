@@ -9,7 +9,7 @@ import (
 func retimed(t *testing.T) (m *Machine, short, long Timing) {
 	t.Helper()
 	short, _ = Derive(LAN, Gate, Overrides{})
-	long, _ = Derive(WAN, Gate, Overrides{})
+	long, _ = Derive(Standard, Gate, Overrides{})
 	m = NewMachine("n1", "a", short, 0, at(-10_000))
 	m.Step(Applied{stateOf(5, 5)}, at(0))
 	return m, short, long

@@ -271,7 +271,7 @@ func TestWhoIsCalledExpired(t *testing.T) {
 
 // A disk that hung for some seconds, while the service started, must not cost the lease long afterwards.
 func TestANodeThatHearsAgainSendsHeartbeatsAgain(t *testing.T) {
-	timing, _ := Derive(WAN, Gate, Overrides{})
+	timing, _ := Derive(Standard, Gate, Overrides{})
 	m := NewMachine("n1", "a", timing, 0, at(-100_000))
 	m.Step(Applied{stateOf(5, 1)}, at(0))
 	h := m.Step(Needed{Needs{Vain: true}}, at(0)).Heartbeat

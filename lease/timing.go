@@ -19,13 +19,13 @@ import (
 type Profile string
 
 const (
-	Fast Profile = "fast" // quiet LAN
-	LAN  Profile = "lan"  // default
-	WAN  Profile = "wan"  // seconds of jitter
+	Fast     Profile = "fast"     // quiet LAN
+	LAN      Profile = "lan"      // default
+	Standard Profile = "standard" // virtual machines
 )
 
 // Profiles in the order they are documented.
-var Profiles = []Profile{Fast, LAN, WAN}
+var Profiles = []Profile{Fast, LAN, Standard}
 
 // Layer is how the kernel enforces the end of a lease when the whole user space of a node is dead or frozen. The
 // cluster uses one layer.
@@ -115,10 +115,10 @@ func Derive(p Profile, l Layer, o Overrides) (Timing, error) {
 	}
 	var t Timing
 	switch {
-	case p == WAN:
-		t = ms(1000, 8000, 8000, 10_000, 1500)
+	case p == Standard:
+		t = ms(500, 12_500, 12_500, 12_500, 500)
 	case p != LAN && p != Fast:
-		return Timing{}, fmt.Errorf("timing profile %q is unknown: use fast, lan or wan", p)
+		return Timing{}, fmt.Errorf("timing profile %q is unknown: use fast, lan or standard", p)
 	case l == Address:
 		t = ms(100, 1600, 1600, 2500, 150)
 	case p == Fast:

@@ -75,7 +75,7 @@ func TestDerive(t *testing.T) {
 	if d, err := Derive("", "", Overrides{}); err != nil || d.Profile != LAN {
 		t.Errorf("no profile: %+v, %v", d, err)
 	}
-	if _, err := Derive("slow", Address, Overrides{}); err == nil || !strings.Contains(err.Error(), "fast, lan or wan") {
+	if _, err := Derive("slow", Address, Overrides{}); err == nil || !strings.Contains(err.Error(), "fast, lan or standard") {
 		t.Errorf("unknown profile: %v", err)
 	}
 	d, err := Derive(LAN, Gate, Overrides{Heartbeat: 200 * time.Millisecond, Lease: 3 * time.Second})

@@ -165,7 +165,7 @@ func (v *completeVerb) values(ctx context.Context, flag cli.Flag) []string {
 	case "output":
 		return []string{"table", "json"}
 	case "profile":
-		return []string{"fast", "lan", "wan"}
+		return []string{"fast", "lan", "standard"}
 	case "role":
 		return []string{"member", "witness"}
 	case "group":

@@ -299,7 +299,7 @@ var screens = []struct {
 	{name: "timing", args: "timing"},
 	{name: "timing-cold", args: "timing --profile fast --start 4s --stop 500ms"},
 	{name: "timing-gate", args: "timing --profile fast --kernel-lease gate"},
-	{name: "timing-json", args: "timing --profile wan -o json"},
+	{name: "timing-json", args: "timing --profile standard -o json"},
 	{name: "validate", args: "validate"},
 	{name: "validate-gate", args: "validate", world: gated},
 	{name: "validate-faults", args: "validate", code: 2, world: ill},

@@ -30,7 +30,7 @@ type timingVerb struct {
 func timingCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "timing", Usage: "the times derived from the profile, and the outage after each fault",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "profile", Usage: "fast, lan or wan; no agent is asked (default: what the cluster uses)"},
+			&cli.StringFlag{Name: "profile", Usage: "fast, lan or standard; no agent is asked (default: what the cluster uses)"},
 			&cli.StringFlag{Name: "file", Usage: "of this cluster.toml; no agent is asked (default: the one in force)"},
 			&cli.StringFlag{Name: "kernel-lease", Usage: "address or gate, with --profile or --file (default: address)"},
 			&cli.DurationFlag{Name: "start", Usage: "cold standby: how long your service takes to start"},
@@ -113,12 +113,12 @@ func (v *timingVerb) timing(ctx context.Context) (t lease.Timing, groups []confi
 	case v.Profile != "" && v.File != "":
 		return t, nil, nil, usagef("use one of them: a file has its own profile", "--profile and --file exclude each other")
 	case v.Layer != "" && v.Profile == "" && v.File == "":
-		return t, nil, nil, usagef("add --profile fast, lan or wan; without both the cluster is asked",
+		return t, nil, nil, usagef("add --profile fast, lan or standard; without both the cluster is asked",
 			"--kernel-lease needs a profile")
 	case v.Profile != "":
 		t, err = lease.Derive(lease.Profile(v.Profile), lease.Layer(v.Layer), lease.Overrides{})
 		if err != nil {
-			return t, nil, nil, usagef("use --profile fast, lan or wan, and --kernel-lease address or gate", "%v", err)
+			return t, nil, nil, usagef("use --profile fast, lan or standard, and --kernel-lease address or gate", "%v", err)
 		}
 		return t, nil, nil, nil
 	case v.File != "":

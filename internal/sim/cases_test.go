@@ -242,7 +242,7 @@ func TestTheGateIsSwitchedOffWhileTheAgentRestarts(t *testing.T) {
 		t.Fatal(err)
 	}
 	for seed, tried := uint64(0), 0; tried < 40; seed++ {
-		w := newWorld(Options{Seed: seed, Pair: placement.StandbyHot, Timing: lease.WAN, Trace: 100})
+		w := newWorld(Options{Seed: seed, Pair: placement.StandbyHot, Timing: lease.Standard, Trace: 100})
 		w.quiet = true
 		p := &pair{t: t, w: w}
 		p.run(40 * time.Second)

@@ -186,7 +186,7 @@ func (c cluster) form(t *testing.T, address netip.Prefix) {
 	}
 	file := filepath.Join(t.TempDir(), "cluster.toml")
 	text := `name = "wine"
-timing = "wan"
+timing = "standard"
 nodes = ["n1", "n2"]
 witnesses = ["witness"]
 

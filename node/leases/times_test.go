@@ -36,13 +36,13 @@ func profile(t *testing.T, p lease.Profile) lease.Timing {
 // force.
 func TestTheNextProcessKnowsTheTiming(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		dir, b, lan, wan := t.TempDir(), newBench(t), profile(t, lease.LAN), profile(t, lease.WAN)
+		dir, b, lan, standard := t.TempDir(), newBench(t), profile(t, lease.LAN), profile(t, lease.Standard)
 		first := openTimes(t, dir)
 		go first.Keep(t.Context(), b.Keeper)
 		if first.InForce() != lan || first.Promised != lan.Longest {
 			t.Errorf("a new node begins with %+v", first.InForce())
 		}
-		if first.Follow(wan, b.Keeper); b.Longest() != wan.Longest || !first.Unsettled() || first.Raft != lan {
+		if first.Follow(standard, b.Keeper); b.Longest() != standard.Longest || !first.Unsettled() || first.Raft != lan {
 			t.Errorf("after a change: %+v, Raft's %+v", first.InForce(), first.Raft)
 		}
 		if first.Follow(lan, b.Keeper); first.Unsettled() {
@@ -50,11 +50,11 @@ func TestTheNextProcessKnowsTheTiming(t *testing.T) {
 		}
 		time.Sleep(2 * keepEvery)
 		synctest.Wait()
-		if next := openTimes(t, dir); next.InForce() != lan || next.Promised != wan.Longest {
+		if next := openTimes(t, dir); next.InForce() != lan || next.Promised != standard.Longest {
 			t.Errorf("the next process goes by %+v and clears nothing for %v", next.InForce(), next.Promised)
 		}
 		first.turn.Lock() // Keep reads the clock of the bench
-		b.pass(3 * wan.Longest)
+		b.pass(3 * standard.Longest)
 		first.turn.Unlock()
 		time.Sleep(keepEvery)
 		synctest.Wait()
@@ -77,14 +77,14 @@ func TestATimingThatIsRefusedStillCounts(t *testing.T) {
 
 func TestNothingLongerIsPromisedWhileTheDiskRefusesIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		dir, b, wan := filepath.Join(t.TempDir(), "missing"), newBench(t), profile(t, lease.WAN)
+		dir, b, standard := filepath.Join(t.TempDir(), "missing"), newBench(t), profile(t, lease.Standard)
 		times := openTimes(t, dir)
 		go times.Keep(t.Context(), b.Keeper)
 		promises := func() bool {
-			return b.Step(lease.Received{From: "b", Heartbeat: lease.Heartbeat{Bound: wan.Lease, Applied: b.st.Index,
+			return b.Step(lease.Received{From: "b", Heartbeat: lease.Heartbeat{Bound: standard.Lease, Applied: b.st.Index,
 				Voters: b.st.Voters.Index}}).Answer != nil
 		}
-		if times.Follow(wan, b.Keeper); promises() {
+		if times.Follow(standard, b.Keeper); promises() {
 			t.Error("the next process would not know of these promises")
 		}
 		if err := os.Mkdir(dir, 0o700); err != nil {

@@ -24,7 +24,7 @@ type told struct {
 // cabled is a node with two addresses, what its kernel says of its linksOut, and what it tells others.
 func cabled(t *testing.T) (l *LinkState, words chan told, out *[]netip.Addr) {
 	t.Helper()
-	timing, err := lease.Derive(lease.WAN, lease.Gate, lease.Overrides{}) // patient with this machine
+	timing, err := lease.Derive(lease.Standard, lease.Gate, lease.Overrides{}) // patient with this machine
 	if err != nil {
 		t.Fatal(err)
 	}

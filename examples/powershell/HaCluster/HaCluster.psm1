@@ -564,7 +564,7 @@ function Get-HaTiming {
     .SYNOPSIS
     the times derived from the profile, and the outage after each fault
     .PARAMETER Profile
-    fast, lan or wan; no agent is asked (default: what the cluster uses)
+    fast, lan or standard; no agent is asked (default: what the cluster uses)
     .PARAMETER File
     of this cluster.toml; no agent is asked (default: the one in force)
     .PARAMETER KernelLease
