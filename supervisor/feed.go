@@ -32,7 +32,6 @@ func (d *Supervisor) keep(ctx context.Context) {
 			d.Log.Warn("the executor of a former supervisor may disarm the watchdog", "err", err)
 		}
 	}
-	d.progress.Beat(boottime.Now()) // an agent needs a moment until its first message
 	watchdog.Keep(ctx, d.Watchdog, watchdog.KeepOptions{Every: watchdog.FeedEvery(d.Watchdog.Info().Timeout),
 		Now: boottime.Now, Log: d.Log,
 		Refuse: d.refuse})
@@ -40,10 +39,9 @@ func (d *Supervisor) keep(ctx context.Context) {
 
 // refuse returns why the watchdog must not be fed now; empty: it is fed.
 func (d *Supervisor) refuse(now time.Time) string {
-	silent := d.progress.Age(now)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.clock.Starving(now, Patience(d.clock.Kill()), silent)
+	return d.clock.Starving(now, Patience(d.clock.Kill()), d.clock.Silence(now))
 }
 
 // endWatchdog disarms the watchdog if nothing is held. Otherwise it stays armed: a successor feeds it, or the

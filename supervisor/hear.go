@@ -55,9 +55,7 @@ func (d *Supervisor) take(buf []byte) (m deadline.Message, got bool, err error) 
 	if m, err = decodeMessage(buf[:n]); err != nil {
 		return m, true, err
 	}
-	now := boottime.Now()
-	d.progress.Beat(now)
-	d.clock.Receive(m, now)
+	d.clock.Receive(m, boottime.Now())
 	d.agent.ending = d.agent.ending || m.Ending
 	if m.Ready {
 		if d.agent.asked != nil {

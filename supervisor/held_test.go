@@ -307,23 +307,24 @@ func TestASlowReleaseDoesNotDelayTheNext(t *testing.T) {
 	}
 }
 
-// A supervisor that was frozen past a deadline hears what waits before it acts.
+// A supervisor that was frozen past a deadline hears what waits before it acts. It never kills the agent
+// immediately, because the agent may have been paused too.
 func TestAThawedSupervisorHearsBeforeItActs(t *testing.T) {
 	now := boottime.Now()
 	for name, c := range map[string]struct {
-		say              func(*Line)
-		release, restart bool
+		say     func(*Line)
+		release bool
 	}{
 		"the lease was renewed": {func(l *Line) {
 			l.Deadline(now.Add(-30 * time.Second))
 			l.Deadline(now.Add(time.Minute))
-		}, false, false},
-		"it was renewed, and ended":     {func(l *Line) { l.Deadline(now.Add(-30 * time.Second)) }, true, false},
-		"nothing is held any more":      {func(l *Line) { l.Deadline(time.Time{}) }, false, false},
-		"it speaks and does not renew":  {(*Line).Alive, true, false},
-		"nothing was said":              {func(*Line) {}, true, true},
-		"what is said makes no sense":   {func(l *Line) { _ = l.port.send([]byte("{")) }, true, true},
-		"the agent has ended meanwhile": {func(l *Line) { l.port.close() }, true, true},
+		}, false},
+		"it was renewed, and ended":     {func(l *Line) { l.Deadline(now.Add(-30 * time.Second)) }, true},
+		"nothing is held any more":      {func(l *Line) { l.Deadline(time.Time{}) }, false},
+		"it speaks and does not renew":  {(*Line).Alive, true},
+		"nothing was said":              {func(*Line) {}, true},
+		"what is said makes no sense":   {func(l *Line) { _ = l.port.send([]byte("{")) }, true},
+		"the agent has ended meanwhile": {func(l *Line) { l.port.close() }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d, agent := lineTo(t)
@@ -332,8 +333,8 @@ func TestAThawedSupervisorHearsBeforeItActs(t *testing.T) {
 			ns := now.Add(-time.Minute).UnixNano()
 			d.clock.Receive(deadline.Message{Until: &ns}, now.Add(-2*time.Minute))
 			c.say(agent)
-			if v, _ := d.look(make([]byte, maxMessage+1)); v.Release != c.release || v.Restart != c.restart {
-				t.Errorf("release %v, restart %v; want %v, %v", v.Release, v.Restart, c.release, c.restart)
+			if v, _ := d.look(make([]byte, maxMessage+1)); v.Release != c.release || v.Restart {
+				t.Errorf("release %v, restart %v; want %v and no restart", v.Release, v.Restart, c.release)
 			}
 		})
 	}

@@ -46,12 +46,11 @@ type Supervisor struct {
 	// Watchdog is armed already; optional. Run feeds it, and disarms it in the end if nothing is held then.
 	Watchdog *watchdog.Device
 
-	mu       sync.Mutex
-	clock    deadline.Clock
-	agent    agent
-	alarm    *boottime.Alarm // set to the next instant that matters
-	progress watchdog.Progress
-	actions  []Action // for the agent, sent after its next message
+	mu      sync.Mutex
+	clock   deadline.Clock
+	agent   agent
+	alarm   *boottime.Alarm // set to the next instant that matters
+	actions []Action        // for the agent, sent after its next message
 }
 
 // agent is the running agent, as the supervisor sees it.

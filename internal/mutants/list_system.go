@@ -57,6 +57,8 @@ var supervisorMutants = []weakening{
 		tests("supervisor/deadline", "TestRestartKeepsTheDeadline")},
 	{"supervisor-frozen-unseen", "an agent that says nothing is never taken for frozen",
 		"if false {", tests("supervisor/deadline", "TestSupervisorsClock")},
+	{"supervisor-counts-own-pause", "the supervisor kills an agent that was paused together with it",
+		"if true {", tests("supervisor/deadline", "TestTheSupervisorsOwnPauseIsNotSilenceOfTheAgent")},
 	{"supervisor-waits-for-a-kill", "the supervisor does not see a lease end while it waits for a kill",
 		"go d.carryOut(t, process, done)\n<-done\ntasks--", tests("supervisor", "TestASlowReleaseDoesNotDelayTheNext")},
 	{"blind-owner-renews", "an agent that cannot read the configuration keeps its groups",

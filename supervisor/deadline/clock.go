@@ -13,7 +13,8 @@ import (
 
 const (
 	// frozenAfter is the silence after which an agent counts as frozen. Its act loop sends a message at least every two
-	// seconds.
+	// seconds. Pauses of the machine do not count. It is shorter than the default lease, so that the next agent can
+	// renew the lease before it expires.
 	frozenAfter = 8 * time.Second
 	// probation is how long a running agent may take to send a message after the end of its lease.
 	probation = 500 * time.Millisecond
@@ -45,7 +46,8 @@ type Message struct {
 // The rules:
 //  1. At the end of the newest reported lease the supervisor ends everything, whatever the agent does.
 //  2. An agent that sends nothing for frozenAfter is frozen: it is killed and started again. After the end of a lease
-//     the limit is probation, because that end wakes a running agent.
+//     the limit is probation, because that end wakes a running agent. Time during which the supervisor itself was
+//     paused does not count.
 //  3. The deadline and the kill list of one agent stay in force for its successor, and those on file for the successor
 //     of both processes (handed). A restart does not move the deadline. A successor that has had no lease cannot cancel
 //     it, because it may not know what runs.
@@ -68,6 +70,9 @@ type Clock struct {
 	lease   time.Time // when to check whether the gate has ended it; zero: there is no gate, or it has
 	slept   time.Duration
 	kills   kills
+
+	ran         time.Time // when the supervisor was last known to be running
+	lastMessage time.Time // of any agent, or the start of the first one
 }
 
 // kills is what is killed at the deadline.
@@ -112,6 +117,10 @@ func instant(ns int64) time.Time {
 
 // Started records that an agent is started at now.
 func (c *Clock) Started(now time.Time) {
+	c.discountPause(now)
+	if c.lastMessage.IsZero() {
+		c.lastMessage = now
+	}
 	//safeguard:supervisor-list-forgotten
 	c.kills.former, c.kills.told = c.kills.all(), nil
 	c.respond(now)
@@ -127,6 +136,7 @@ func (c *Clock) respond(now time.Time) {
 
 // Receive applies a message received at now.
 func (c *Clock) Receive(m Message, now time.Time) {
+	c.ran, c.lastMessage = now, now
 	c.heard, c.probe = now, time.Time{}
 	if m.Kill != nil {
 		c.kills.told = *m.Kill
@@ -188,6 +198,7 @@ func (c *Clock) Kill() []resources.Spec { return c.kills.all() }
 
 // Due returns what must happen at now.
 func (c *Clock) Due(now time.Time) Task {
+	c.discountPause(now)
 	t := Task{}
 	if c.armed() && !c.lease.IsZero() && !now.Before(c.lease) {
 		//safeguard:supervisor-suspend-unseen
@@ -231,6 +242,7 @@ func (c *Clock) Next() (next time.Time) {
 	if !c.alone {
 		earlier(c.heard.Add(frozenAfter))
 		earlier(c.probe)
+		earlier(c.ran.Add(checkEvery))
 	}
 	if c.armed() {
 		earlier(c.until)

@@ -52,10 +52,8 @@ func TestSupervisorsClock(t *testing.T) {
 			[]step{say(0, until(1400)), say(1300, Message{}), {ms: 1400, release: true}}},
 		{"a new lease after a release has an end again",
 			[]step{say(0, until(1400)), {ms: 1400, release: true}, say(1500, until(2900)), {ms: 2900, release: true}}},
-		{"a silent agent that holds nothing is frozen after the limit",
-			[]step{say(0, nothingHeld()), {ms: 7999}, {ms: 8000, restart: true}}},
 		{"what a late look finds is done all the same",
-			[]step{say(0, until(1400)), {ms: 60000, release: true, restart: true}}},
+			[]step{say(0, until(1400)), {ms: 60000, release: true}, {ms: 60500, restart: true}}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			k := Clock{}
@@ -316,7 +314,7 @@ func TestTheBackupOfTheGateComesAtOnceAfterASuspend(t *testing.T) {
 		k.Started(at(0))
 		w := until(3400)
 		w.Lease, w.Slept = at(1400).UnixNano(), time.Hour
-		k.Receive(w, at(0))
+		k.Receive(w, at(500))
 		if next := k.Next(); !next.Equal(at(1400)) {
 			t.Errorf("looks again at %v", next)
 		}

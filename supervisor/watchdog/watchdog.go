@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"sync/atomic"
 	"time"
 )
 
@@ -24,7 +23,7 @@ var Modes = []Mode{Off, Auto, Required}
 // Defaults of [watchdog].
 const (
 	DefaultDevice  = "/dev/watchdog"
-	DefaultTimeout = 10 * time.Second
+	DefaultTimeout = 20 * time.Second // outlasts a pause of 10 s that begins just before the device is fed
 )
 
 // ErrStaysArmed says that the driver cannot be disarmed: the node resets at the timeout.
@@ -42,22 +41,6 @@ type Info struct {
 
 // feeder is the part of a watchdog that Keep needs.
 type feeder interface{ Feed() error }
-
-// Progress is the heartbeat of the act loop: the watchdog is fed only while the loop beats.
-type Progress struct{ last atomic.Int64 } // ns of the caller's clock
-
-// Beat records a heartbeat at now. The clock is the caller's; boot time keeps counting while the machine sleeps, so
-// that a machine that wakes up too late is reset.
-func (p *Progress) Beat(now time.Time) { p.last.Store(now.UnixNano()) }
-
-// Age is how long ago the last beat was; before the first it is longer than any limit.
-func (p *Progress) Age(now time.Time) time.Duration {
-	last := p.last.Load()
-	if last == 0 {
-		return 1<<63 - 1
-	}
-	return now.Sub(time.Unix(0, last))
-}
 
 // KeepOptions are what Keep needs; all fields but Log are required.
 type KeepOptions struct {

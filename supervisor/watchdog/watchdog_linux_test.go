@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -192,12 +193,12 @@ func TestKeepFeedsOnlyWhileTheLoopMakesProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		var progress Progress
+		var progress atomic.Int64
 		c := &countFeeds{}
 		done := make(chan struct{})
 		go func() {
 			refuse := func(now time.Time) string {
-				if progress.Age(now) > 3*time.Second {
+				if now.Sub(time.Unix(0, progress.Load())) > 3*time.Second {
 					return "no progress"
 				}
 				return ""
@@ -215,10 +216,10 @@ func TestKeepFeedsOnlyWhileTheLoopMakesProgress(t *testing.T) {
 			c.n = 0
 		}
 		after(5*time.Second, 0, "a loop that never began")
-		progress.Beat(time.Now())
+		progress.Store(time.Now().UnixNano())
 		after(3*time.Second, 3, "a loop that beat")
 		after(time.Minute, 0, "a loop that stopped")
-		progress.Beat(time.Now())
+		progress.Store(time.Now().UnixNano())
 		after(2*time.Second, 2, "a loop that came back")
 		cancel()
 		<-done
