@@ -50,6 +50,11 @@ type Options struct {
 
 	Every   time.Duration        // between two requests of the client; default: that of lab.ClientOptions
 	Prepare func(*lab.Lab) error // called before the first node is set up
+
+	// Deploy installs a web application on each member of a cluster of systemd nodes, before Tomcat starts.
+	Deploy func(*lab.System) error
+	// Minimal makes systemd nodes use the configuration of the README (examples/minimal).
+	Minimal bool
 }
 
 // Cluster is a running drill cluster. Methods are for one goroutine.
@@ -442,7 +447,7 @@ func (c *Cluster) WaitReady(ctx context.Context) error {
 
 // patience is the longest wait: longer where real web applications have to start beside other tests.
 func (c *Cluster) patience() time.Duration {
-	if c.o.Setup != "" {
+	if c.o.Setup != "" || c.o.Deploy != nil {
 		return 4 * time.Minute
 	}
 	return time.Minute

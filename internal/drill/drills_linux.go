@@ -3,9 +3,12 @@ package drill
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"time"
 
 	"hacluster/internal/lab"
+	"hacluster/internal/sleep"
 )
 
 // Drill is one fault and the way back.
@@ -80,6 +83,33 @@ var Drills = []Drill{
 		return c.Lab.Node("witness").PowerCut()
 	},
 		Repair: func(_ context.Context, c *Cluster, _ string) error { return c.PowerOn("witness") }},
+}
+
+// OwnerPaused suspends the owner's machine for the given time, as a hypervisor does during a snapshot backup.
+// The group is expected to stay, so the time must be one that the cluster's timing profile tolerates.
+func OwnerPaused(length time.Duration) Drill {
+	return Drill{Name: fmt.Sprint("paused for ", length), Fault: func(ctx context.Context, c *Cluster, owner string) error {
+		return c.pause(ctx, length, owner)
+	}}
+}
+
+// pause suspends the machines of the given nodes and returns when they run again.
+func (c *Cluster) pause(ctx context.Context, length time.Duration, nodes ...string) error {
+	return c.disrupt(ctx, length, nodes, (*lab.Node).Pause, (*lab.Node).Resume)
+}
+
+// disrupt calls begin for each node, and calls end for each node when length has passed.
+func (c *Cluster) disrupt(ctx context.Context, length time.Duration, nodes []string, begin, end func(*lab.Node) error) error {
+	until := time.Now().Add(length)
+	var errs []error
+	for _, name := range nodes {
+		errs = append(errs, begin(c.Lab.Node(name)))
+	}
+	sleep.For(ctx, time.Until(until))
+	for _, name := range nodes {
+		errs = append(errs, end(c.Lab.Node(name)))
+	}
+	return errors.Join(errs...)
 }
 
 func moveGroup(ctx context.Context, c *Cluster, owner string) error {

@@ -53,10 +53,11 @@ var Kinds = []Kind{
 	{Name: "both killed", Excused: dead},
 	{Name: "both frozen", Excused: dead},
 	{Name: "all frozen", Excused: frozen},
+	{Name: "machine paused", Weight: 2, Excused: frozen},
 	{Name: "starved", Excused: frozen},
 	{Name: "agent upgraded"},
 	{Name: "agent stopped"},
-	{Name: "power cut", Min: 100 * time.Millisecond, Max: 3 * time.Second},
+	{Name: "power cut"},
 	{Name: "disk full"},
 
 	{Name: "service killed", Roles: members},
@@ -68,6 +69,7 @@ var Kinds = []Kind{
 
 	{Name: "cable pulled"},
 	{Name: "silenced"},
+	{Name: "switch outage", Weight: 2},
 	{Name: "cut from peers", Weight: 2},
 	{Name: "cannot reach peers"},
 	{Name: "cannot hear peers"},
@@ -135,19 +137,23 @@ func Draw(seed uint64, round int, only []string) Plan {
 	r := rand.New(rand.NewPCG(seed, uint64(round)))
 	// Neighbours share them: agents are started again one after the other when they change, which takes some seconds.
 	b := rand.New(rand.NewPCG(^seed, uint64(round/block)))
-	p := Plan{Seed: seed, Round: round, Timing: []string{"lan", "fast"}[b.IntN(2)],
+	p := Plan{Seed: seed, Round: round, Timing: []string{"standard", "lan", "fast"}[b.IntN(3)],
 		Layer: []string{"gate", "gate", "address"}[b.IntN(3)]}
 	pair := r.IntN(3) == 0
-	p.Strikes = append(p.Strikes, strike(r, only))
+	p.Strikes = append(p.Strikes, strike(r, only, longestFault[p.Timing]))
 	if pair {
-		s := strike(r, only)
+		s := strike(r, only, longestFault[p.Timing])
 		s.After = upTo(r, 0, p.Strikes[0].For)
 		p.Strikes = append(p.Strikes, s)
 	}
 	return p
 }
 
-func strike(r *rand.Rand, only []string) Strike {
+// longestFault is the longest duration of a fault in each timing profile. It is well above the profile's lease, so that
+// many faults last beyond a takeover.
+var longestFault = map[string]time.Duration{"fast": 4 * time.Second, "lan": 7 * time.Second, "standard": 24 * time.Second}
+
+func strike(r *rand.Rand, only []string, longest time.Duration) Strike {
 	var urn []Kind
 	for _, k := range Kinds {
 		if len(only) == 0 || slices.Contains(only, k.Name) {
@@ -165,10 +171,9 @@ func strike(r *rand.Rand, only []string) Strike {
 	if r.IntN(2) == 0 && slices.Contains(roles, RoleOwner) { // where it hurts
 		s.Role = RoleOwner
 	}
-	// Within a lease, about as long as one, and beyond the takeover.
-	short, middle := [2]time.Duration{50 * time.Millisecond, 400 * time.Millisecond},
-		[2]time.Duration{400 * time.Millisecond, 1500 * time.Millisecond}
-	long := [2]time.Duration{1500 * time.Millisecond, 4 * time.Second}
+	short := [2]time.Duration{50 * time.Millisecond, longest / 10}
+	middle := [2]time.Duration{longest / 10, longest * 3 / 8}
+	long := [2]time.Duration{longest * 3 / 8, longest}
 	span := [][2]time.Duration{short, middle, middle, long, long, long}[r.IntN(6)]
 	if k.Max > 0 {
 		span = [2]time.Duration{k.Min, k.Max}
@@ -248,7 +253,7 @@ func (r Round) String() string {
 		}
 		s = append(s, t)
 	}
-	t := fmt.Sprintf("%4d %-4s %-7s outage %5s, %3d failed, double %s, twice %s, converged %5s, took %5s, %s -> %s: %s",
+	t := fmt.Sprintf("%4d %-8s %-7s outage %5s, %3d failed, double %s, twice %s, converged %5s, took %5s, %s -> %s: %s",
 		r.Round, r.Timing, r.Layer, ms(r.Outage),
 		r.Failed, ms(r.two()), ms(r.Twice), ms(r.Converged), ms(r.Took), r.From, r.To, strings.Join(s, " + "))
 	if r.Twice > 0 && r.Excuse != "" {

@@ -26,7 +26,7 @@ func TestARoundIsDrawnFromItsSeedAndNumberAlone(t *testing.T) {
 	}
 }
 
-// TestWhatIsDrawn: every fault with every role it may hit, both profiles, both kernel leases, one round of three a
+// TestWhatIsDrawn: every fault with every role it may hit, all profiles, both kernel leases, one round of three a
 // pair that overlaps, and no time that a fault does not allow.
 func TestWhatIsDrawn(t *testing.T) {
 	const n = 6000
@@ -44,7 +44,7 @@ func TestWhatIsDrawn(t *testing.T) {
 		for _, s := range p.Strikes {
 			seen[[2]string{s.Fault, string(s.Role)}]++
 			k, ok := FindKind(s.Fault)
-			if !ok || k.Max > 0 && (s.For < k.Min || s.For > k.Max) || s.For <= 0 || s.For > 4*time.Second {
+			if !ok || k.Max > 0 && (s.For < k.Min || s.For > k.Max) || s.For <= 0 || s.For > longestFault[p.Timing] {
 				t.Errorf("%v is no such fault", s)
 			}
 			if len(k.Roles) > 0 && !slices.Contains(k.Roles, s.Role) {
@@ -55,7 +55,7 @@ func TestWhatIsDrawn(t *testing.T) {
 	if pairs < n*30/100 || pairs > n*37/100 {
 		t.Errorf("%d pairs in %d rounds", pairs, n)
 	}
-	if len(timings) != 4 {
+	if len(timings) != 6 {
 		t.Errorf("profiles and kernel leases: %v", timings)
 	}
 	for _, k := range Kinds {

@@ -117,8 +117,7 @@ pending_timeout = "2s"
 
 // render fills in what a round wants.
 func (a *arena) render(p Plan) string {
-	return fmt.Sprintf("kernel_lease = %q\n", p.Layer) +
-		strings.Replace(a.text, `timing = "lan"`, fmt.Sprintf("timing = %q", p.Timing), 1)
+	return fmt.Sprintf("kernel_lease = %q\n", p.Layer) + withTiming(a.text, p.Timing)
 }
 
 // apply puts the configuration of a plan in force, if it is another one.

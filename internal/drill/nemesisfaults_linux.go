@@ -47,6 +47,9 @@ var faults = map[string]fault{
 	"all frozen": func(h *hit) (func() error, string, error) {
 		return h.node().ThawAll, "", h.node().FreezeAll()
 	},
+	"machine paused": func(h *hit) (func() error, string, error) {
+		return h.node().Resume, "", h.node().Pause()
+	},
 	"starved":        starved,
 	"agent upgraded": upgraded,
 	"agent stopped": func(h *hit) (func() error, string, error) {
@@ -75,6 +78,7 @@ var faults = map[string]fault{
 	"silenced": func(h *hit) (func() error, string, error) {
 		return func() error { return h.node().Unsilence() }, "", h.node().Silence()
 	},
+	"switch outage": switchOutage,
 	"cut from peers": func(h *hit) (func() error, string, error) {
 		return h.reconnect, "", h.Lab.IsolateFromPeers(h.Node)
 	},
@@ -199,6 +203,17 @@ func (h *hit) freeze(which ...choose) (func() error, string, error) {
 	}, "", errors.Join(errs...)
 }
 
+// switchOutage drops the packets of all nodes, so that every lease can expire while no node can take over.
+func switchOutage(h *hit) (func() error, string, error) {
+	forAllNodes := func(do func(*lab.Node, ...int) error) (err error) {
+		for _, name := range Nodes {
+			err = errors.Join(err, do(h.Lab.Node(name)))
+		}
+		return err
+	}
+	return func() error { return forAllNodes((*lab.Node).Unsilence) }, "", forAllNodes((*lab.Node).Silence)
+}
+
 func bothKilled(h *hit) (func() error, string, error) {
 	parent := h.Agent(h.Node)
 	if err := parent.Freeze(); err != nil { // so that it does not start another
@@ -305,7 +320,7 @@ func configurationApplied(h *hit) (func() error, string, error) {
 	p := h.plan
 	what := h.Vary % 3
 	if what != 1 {
-		p.Timing = map[string]string{"lan": "fast", "fast": "lan"}[p.Timing]
+		p.Timing = map[string]string{"standard": "lan", "lan": "fast", "fast": "standard"}[p.Timing]
 	}
 	if what != 0 {
 		p.Layer = map[string]string{"gate": "address", "address": "gate"}[p.Layer]

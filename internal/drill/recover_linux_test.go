@@ -290,7 +290,7 @@ func flip(path string) error {
 // TestKilledMinorityLosesNothing: what the cluster has confirmed is in the history of every node at the end.
 func TestKilledMinorityLosesNothing(t *testing.T) { // S4
 	beside(t)
-	r := rescued(t, Options{})
+	r := rescued(t, Options{Timing: "standard", PlainProbe: true})
 	limit := 20 * time.Second
 	if testing.Short() {
 		limit = 8 * time.Second

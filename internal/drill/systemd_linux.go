@@ -204,6 +204,11 @@ const (
 // configureTomcat is what an administrator does to Debian's tomcat10: the AJP connector and a web application.
 func (c *Cluster) configureTomcat(name string) error {
 	s := c.systems[name]
+	if c.o.Deploy != nil {
+		if err := c.o.Deploy(s); err != nil {
+			return err
+		}
+	}
 	const file = "/etc/tomcat10/server.xml"
 	xml, err := os.ReadFile(fmt.Sprintf("/proc/%d/root%s", s.PID(), file))
 	if err != nil {
@@ -230,21 +235,29 @@ func (c *Cluster) example() (string, error) {
 		return c.apacheConfig(), nil
 	}
 	folder := "tomcat-two-nodes-witness"
-	if c.o.Cold {
-		folder = "tomcat-cold-standby"
+	type edit struct{ old, new string }
+	edits := []edit{
+		{`name = "idm"`, fmt.Sprintf("name = %q", Group)},
+		{`"10.0.0.5/24"`, fmt.Sprintf("%q", c.VIP)},
+	}
+	if c.o.Minimal {
+		folder = "minimal"
+		if c.o.Cold {
+			edits = append(edits, edit{`standby = "hot"`, `standby = "cold"`}, edit{`"every-node"`, `"owner"`})
+		}
+	} else {
+		if c.o.Cold {
+			folder = "tomcat-cold-standby"
+		}
+		page := "http://127.0.0.1:8080/"
+		if c.o.Service == "test" {
+			page += "health"
+		}
+		edits = append(edits, edit{"http://127.0.0.1:8080/idm/health", page})
 	}
 	text, err := os.ReadFile(filepath.Join(moduleRoot(), "examples", folder, "cluster.toml"))
 	if err != nil {
 		return "", err
-	}
-	edits := []struct{ old, new string }{
-		{`name = "idm"`, fmt.Sprintf("name = %q", Group)},
-		{`"10.0.0.5/24"`, fmt.Sprintf("%q", c.VIP)},
-		{`http://127.0.0.1:8080/idm/health`,
-			`http://127.0.0.1:8080/` + map[bool]string{true: "health"}[c.o.Service == "test"]},
-	}
-	if c.o.Timing != "" {
-		edits = append(edits, struct{ old, new string }{`timing = "lan"`, fmt.Sprintf("timing = %q", c.o.Timing)})
 	}
 	out := string(text)
 	for _, e := range edits {
@@ -253,7 +266,17 @@ func (c *Cluster) example() (string, error) {
 		}
 		out = strings.ReplaceAll(out, e.old, e.new)
 	}
-	return out, nil
+	return withTiming(out, c.o.Timing), nil
+}
+
+var timingKey = regexp.MustCompile(`(?m)^timing = .*\n`)
+
+// withTiming sets the timing profile of a cluster.toml. An empty profile leaves the text unchanged.
+func withTiming(config, profile string) string {
+	if profile == "" {
+		return config
+	}
+	return fmt.Sprintf("timing = %q\n", profile) + timingKey.ReplaceAllString(config, "")
 }
 
 // moduleRoot is the nearest folder upwards that has a go.mod.
