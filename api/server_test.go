@@ -406,12 +406,13 @@ func TestOutagesAreOrderedAndHoldTheLease(t *testing.T) {
 			t.Errorf("%s: %+v, %+v say less than what a new leader waits, %v", p, hot[0], hot[1], worst)
 		}
 	}
-	// What the default profile promises, on either layer, and fast with the gate.
+	// What each profile promises.
 	for _, c := range []struct {
 		p    lease.Profile
 		l    lease.Layer
 		loss time.Duration
-	}{{lease.LAN, lease.Address, 2 * time.Second}, {lease.LAN, lease.Gate, 400 * time.Millisecond},
+	}{{lease.LAN, lease.Address, 2600 * time.Millisecond}, {lease.LAN, lease.Gate, 2600 * time.Millisecond},
+		{lease.Standard, lease.Address, 13 * time.Second}, {lease.Standard, lease.Gate, 13 * time.Second},
 		{lease.Fast, lease.Gate, 160 * time.Millisecond}} {
 		timing, _ := lease.Derive(c.p, c.l, lease.Overrides{})
 		for i, limit := range map[int]time.Duration{0: c.loss, 2: 150 * time.Millisecond, 4: 100 * time.Millisecond} {

@@ -104,15 +104,14 @@ const (
 
 // Those of NodeStatus.Flags on which other packages act.
 const (
-	FlagDraining     = "draining"      // groups or connections are still leaving it
-	FlagDrained      = "drained"       // the drain has finished
-	FlagLeaving      = "leaving"       // its agent hands over and ends
-	FlagNeedsRestart = "needs-restart" // it keeps former timers of Raft until its agent starts again
-	FlagMustRejoin   = "must-rejoin"   // a forced quorum left it behind
-	FlagQuarantine   = "quarantine"    // it was lost again and again
-	FlagBeingFenced  = "being-fenced"  // a device may switch it off at any moment
-	FlagFenced       = "fenced"        // a device has switched it off, and it has been silent since
-	FlagNoRequests   = "no-requests"   // `hactl balancer` has taken it out of the web servers in front
+	FlagDraining    = "draining"     // groups or connections are still leaving it
+	FlagDrained     = "drained"      // the drain has finished
+	FlagLeaving     = "leaving"      // its agent hands over and ends
+	FlagMustRejoin  = "must-rejoin"  // a forced quorum left it behind
+	FlagQuarantine  = "quarantine"   // it was lost again and again
+	FlagBeingFenced = "being-fenced" // a device may switch it off at any moment
+	FlagFenced      = "fenced"       // a device has switched it off, and it has been silent since
+	FlagNoRequests  = "no-requests"  // `hactl balancer` has taken it out of the web servers in front
 )
 
 // Responds reports that the leader receives the heartbeats of the node.

@@ -59,7 +59,7 @@ interval = "300ms"
 name = "vip"
 type = "address"
 address = "10.0.0.5/24"`)
-	lan, err := lease.Derive(lease.LAN, lease.Address, lease.Overrides{})
+	standard, err := lease.Derive(lease.Standard, lease.Address, lease.Overrides{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +74,7 @@ address = "10.0.0.5/24"`)
 	address := spec
 	address.Name, address.Kind, address.Unit = "vip", resources.KindAddress, ""
 	address.Address, address.Tickle = netip.MustParsePrefix("10.0.0.5/24"), true
-	want := Cluster{Name: "idm", KernelLease: KernelAuto, Timing: lan, GroupWaitDelay: 2 * time.Minute,
+	want := Cluster{Name: "idm", KernelLease: KernelAuto, Timing: standard, GroupWaitDelay: 2 * time.Minute,
 		FencePolicy: fence.WhenUnsure, FenceAction: fence.Reboot, Groups: []Group{{
 			GroupPolicy: placement.GroupPolicy{Name: "idm", FailoverThreshold: -1, FailoverPeriod: 6 * time.Hour,
 				FailbackFrom: -1, FailbackTo: -1, RetryPeriod: time.Hour, Priority: 2000, Standby: placement.StandbyCold},

@@ -64,12 +64,13 @@ address = "10.0.0.9/24"
 				"group web: failover_threshold nodes - 1 -> 2",
 				"group web: failback_window none -> 22-4", "group web: retry_period_on_failure 1h -> never"}},
 		{"kernel lease", []string{"name = \"idm\"\n[[group]]",
-			"name = \"idm\"\ntiming = \"standard\"\nkernel_lease = \"gate\"\n[[group]]"}, []string{
-			"timing lan -> standard", "kernel_lease auto -> gate", "kernel lease in force address -> gate", "heartbeat 100ms -> 500ms",
-			"lease 1.6s -> 12.5s", "patient_lease 1.6s -> 12.5s", "longest_lease 2.5s -> 12.5s", "suspect 300ms -> 1.5s",
-			"raft_heartbeat 150ms -> 500ms", "raft_election 150ms -> 500ms", "raft_leader_lease 150ms -> 500ms"}},
+			"name = \"idm\"\ntiming = \"lan\"\nkernel_lease = \"gate\"\n[[group]]"}, []string{
+			"timing standard -> lan", "kernel_lease auto -> gate", "kernel lease in force address -> gate",
+			"heartbeat 500ms -> 100ms", "lease 12.5s -> 2.5s", "patient_lease 12.5s -> 2.5s", "longest_lease 12.5s -> 2.5s",
+			"suspect 1.5s -> 300ms", "raft_heartbeat 500ms -> 150ms", "raft_election 500ms -> 150ms",
+			"raft_leader_lease 500ms -> 150ms"}},
 		{"timing", []string{"name = \"idm\"\n[[group]]",
-			"name = \"idm\"\ntiming_override = { suspect = \"400ms\" }\n[[group]]"}, []string{"suspect 300ms -> 400ms"}},
+			"name = \"idm\"\ntiming_override = { suspect = \"2s\" }\n[[group]]"}, []string{"suspect 1.5s -> 2s"}},
 	} {
 		got := Diff(before, mustParse(t, strings.NewReplacer(c.edit...).Replace(old)))
 		if d := cmp.Diff(c.want, got); d != "" {

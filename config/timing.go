@@ -38,7 +38,7 @@ func parseProfile(t *strict.Table) lease.Profile {
 		t.Fault("timing", `write timing = "standard"`, `the profile "wan" was replaced by "standard"`)
 		return lease.Standard
 	}
-	return strict.Enum(t, "timing", lease.LAN, lease.Profiles)
+	return strict.Enum(t, "timing", lease.Standard, lease.Profiles)
 }
 
 // parseTiming reads the profile, the layer and the overrides, which must be valid on every layer that the key can

@@ -85,7 +85,7 @@ func (c Cluster) Play(events []Event) Result {
 			last = max(last, longest+r.Hung)
 		}
 	}
-	for end := w.now + last; w.now < end && !(w.calm() && w.now-w.newest >= settles); {
+	for end := w.now + last; w.now < end && !(w.calm() && w.now-w.newest >= settles+c.Timing.Longest); {
 		w.run(w.now + time.Second)
 	}
 	return w.result()

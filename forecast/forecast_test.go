@@ -15,6 +15,9 @@ import (
 
 const file = `
 name = "idm"
+timing = "lan"
+kernel_lease = "gate"
+timing_override = { heartbeat = "75ms", lease = "400ms" }
 nodes = ["n1", "n2"]
 witnesses = ["w"]
 

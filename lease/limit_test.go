@@ -49,7 +49,7 @@ func TestPromisesAreKeptInMindUntilTheyExpire(t *testing.T) {
 		m.Step(Retimed{Timing: short, Recorded: long.Longest}, at(ms))
 	}
 	var expires time.Time
-	for ms := 8000; ms < 30_000; ms += 100 {
+	for ms := 8000; ms < 35_000; ms += 100 {
 		m.Step(Retimed{Timing: short}, at(ms)) // the disk refuses it again
 		if promises(m, long.Longest, at(ms)) {
 			expires = at(ms).Add(long.Longest + drift(long.Longest))
@@ -58,7 +58,7 @@ func TestPromisesAreKeptInMindUntilTheyExpire(t *testing.T) {
 			t.Fatalf("at %d ms it has forgotten a promise that lasts %v longer", ms, expires.Sub(at(ms)))
 		}
 	}
-	if expires.Before(at(28_000)) {
+	if expires.Before(at(33_000)) {
 		t.Errorf("the other nodes had no time to follow: its last long promise ended at %v", expires.Sub(zero))
 	}
 	if m.Longest() != short.Longest {

@@ -146,7 +146,7 @@ func TestHalfOfTheVotersAreNoMajority(t *testing.T) {
 }
 
 func TestANewProcessAsksAtOnceWhenItHasReplayedItsLog(t *testing.T) {
-	timing, err := Derive(LAN, Gate, Overrides{})
+	timing, err := Derive(LAN, Gate, adaptive)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -163,7 +163,7 @@ func TestANewProcessAsksAtOnceWhenItHasReplayedItsLog(t *testing.T) {
 
 // The kernel would end the lease too late by the length of the suspend (S1).
 func TestASuspendEndsTheLease(t *testing.T) {
-	timing, err := Derive(LAN, Gate, Overrides{})
+	timing, err := Derive(LAN, Gate, adaptive)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -180,7 +180,7 @@ func TestASuspendEndsTheLease(t *testing.T) {
 
 // TestHowLongALeaseIsAskedFor has "Choosing the bound" as sentences.
 func TestHowLongALeaseIsAskedFor(t *testing.T) {
-	timing, err := Derive(LAN, Gate, Overrides{})
+	timing, err := Derive(LAN, Gate, adaptive)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -218,7 +218,7 @@ func TestHowLongALeaseIsAskedFor(t *testing.T) {
 
 // A voter that was cut off answers late what has waited for it. The next takeover does not wait for that.
 func TestTheReturnOfAVoterIsNoDelay(t *testing.T) {
-	timing, _ := Derive(LAN, Gate, Overrides{})
+	timing, _ := Derive(LAN, Gate, adaptive)
 	m := NewMachine("n1", "a", timing, 0, at(0))
 	m.Step(Applied{stateOf(5, 5)}, at(0))
 	for _, ms := range []int{0, 2000} {
@@ -234,7 +234,7 @@ func TestTheReturnOfAVoterIsNoDelay(t *testing.T) {
 // TestWhoIsCalledExpired: at once when the promise has, but not by a machine that was paused and has not read its
 // buffers.
 func TestWhoIsCalledExpired(t *testing.T) {
-	timing, _ := Derive(LAN, Gate, Overrides{})
+	timing, _ := Derive(LAN, Gate, adaptive)
 	play := func(ring func(wake time.Time) time.Time) (when time.Duration) {
 		m := NewMachine("n2", "b", timing, 0, at(0))
 		m.Step(Applied{stateOf(5, 5)}, at(0))
@@ -286,7 +286,7 @@ func TestANodeThatHearsAgainSendsHeartbeatsAgain(t *testing.T) {
 
 // A node whose service is dead, and which the leader's decisions do not reach, must not hold its lease for ever (L1).
 func TestADeafNodeThatServesNothingGivesItsLeaseUp(t *testing.T) {
-	timing, _ := Derive(LAN, Gate, Overrides{})
+	timing, _ := Derive(LAN, Gate, adaptive)
 	for name, c := range map[string]struct {
 		vain, behind bool
 		lies         bool // the witness
@@ -336,3 +336,6 @@ func TestADeafNodeThatServesNothingGivesItsLeaseUp(t *testing.T) {
 		})
 	}
 }
+
+// adaptive makes the three lease durations differ, so that a test can tell which one the machine has chosen.
+var adaptive = Overrides{Heartbeat: 75 * time.Millisecond, Lease: 400 * time.Millisecond, Patient: time.Second}

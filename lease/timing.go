@@ -19,9 +19,9 @@ import (
 type Profile string
 
 const (
-	Fast     Profile = "fast"     // quiet LAN
-	LAN      Profile = "lan"      // default
-	Standard Profile = "standard" // virtual machines
+	Fast     Profile = "fast"     // dedicated hardware and network
+	LAN      Profile = "lan"      // physical servers
+	Standard Profile = "standard" // virtual machines; the default
 )
 
 // Profiles in the order they are documented.
@@ -103,12 +103,13 @@ func (l Layer) early() time.Duration {
 }
 
 // Derive returns the timing of a profile, on the cluster's layer, with the overrides applied; the error
-// joins every relation that does not hold. An empty profile is LAN, an empty layer Address.
+// joins every relation that does not hold. An empty profile is Standard, an empty layer Address.
 func Derive(p Profile, l Layer, o Overrides) (Timing, error) {
-	p, l = cmp.Or(p, LAN), cmp.Or(l, Address)
+	p, l = cmp.Or(p, Standard), cmp.Or(l, Address)
 	if !slices.Contains(Layers, l) {
 		return Timing{}, fmt.Errorf("kernel lease %q is unknown: use address or gate", l)
 	}
+	// patient and longest are minimums: both grow with the lease.
 	ms := func(heartbeat, lease, patient, longest, raft time.Duration) Timing {
 		return Timing{Heartbeat: heartbeat * time.Millisecond, Lease: lease * time.Millisecond,
 			Patient: patient * time.Millisecond, Longest: longest * time.Millisecond, RaftHeartbeat: raft * time.Millisecond}
@@ -116,15 +117,15 @@ func Derive(p Profile, l Layer, o Overrides) (Timing, error) {
 	var t Timing
 	switch {
 	case p == Standard:
-		t = ms(500, 12_500, 12_500, 12_500, 500)
-	case p != LAN && p != Fast:
+		t = ms(500, 12_500, 1000, 2500, 500)
+	case p == LAN:
+		t = ms(100, 2500, 1000, 2500, 150)
+	case p != Fast:
 		return Timing{}, fmt.Errorf("timing profile %q is unknown: use fast, lan or standard", p)
 	case l == Address:
 		t = ms(100, 1600, 1600, 2500, 150)
-	case p == Fast:
-		t = ms(20, 125, 1000, 2500, 150)
 	default:
-		t = ms(75, 400, 1000, 2500, 150)
+		t = ms(20, 125, 1000, 2500, 150)
 	}
 	t.Profile, t.Layer = p, l
 	set := func(dst *time.Duration, override, derived time.Duration) { *dst = cmp.Or(override, derived) }
@@ -176,6 +177,16 @@ func (t Timing) Validate() error {
 	fault(t.RaftLease <= t.RaftHeartbeat, "raft_leader_lease %v exceeds raft_heartbeat %v: two leaders could overlap",
 		t.RaftLease, t.RaftHeartbeat)
 	return errors.Join(errs...)
+}
+
+// PauseTolerance is the longest pause of machines, the network or a service that must cause no failover and no restart
+// (guarantee L4): 10 s with Standard and 2 s with LAN. The last fifth of the lease covers the heartbeat interval and the
+// time to reconnect. Fast promises no tolerance.
+func (t Timing) PauseTolerance() time.Duration {
+	if t.Profile == Fast {
+		return 0
+	}
+	return t.Lease * 4 / 5
 }
 
 // SameRaft reports whether another timing has the same timers for Raft.

@@ -26,7 +26,7 @@ func TestProfiles(t *testing.T) {
 		}
 	}
 	for _, late := range []time.Duration{100 * time.Millisecond, Unmeasured} {
-		timing, err := Derive(LAN, Gate, Overrides{})
+		timing, err := Derive(Fast, Gate, Overrides{})
 		if err == nil {
 			timing, err = timing.Lifetimes(late)
 		}
@@ -59,6 +59,7 @@ func describe(out *strings.Builder, t Timing) {
 	}{{"heartbeat", t.Heartbeat}, {"lease", t.Lease},
 		{"patient_lease", t.Patient}, {"longest_lease", t.Longest}, {"suspect", t.Suspect},
 		{"raft_heartbeat", t.RaftHeartbeat}, {"raft_election", t.RaftElection}, {"raft_leader_lease", t.RaftLease},
+		{"tolerated pause", t.PauseTolerance()},
 		{"without a leader, at most", t.Election()}, {"a silent node is replaced after", t.TakeoverWait(0)},
 		{"one with an exclusive service that is killed within 1s", t.TakeoverWait(time.Second)}} {
 		fmt.Fprintf(out, "    %s %s\n", v.name, v.d)
@@ -72,7 +73,7 @@ func TestDerive(t *testing.T) {
 	if d, err := Derive(LAN, "", Overrides{}); err != nil || d.Layer != Address {
 		t.Errorf("no layer: %+v, %v", d, err)
 	}
-	if d, err := Derive("", "", Overrides{}); err != nil || d.Profile != LAN {
+	if d, err := Derive("", "", Overrides{}); err != nil || d.Profile != Standard {
 		t.Errorf("no profile: %+v, %v", d, err)
 	}
 	if _, err := Derive("slow", Address, Overrides{}); err == nil || !strings.Contains(err.Error(), "fast, lan or standard") {
@@ -92,15 +93,15 @@ func TestTimingsThatDoNotAddUpAreRefused(t *testing.T) {
 	}{
 		"a lease of one second": {Address, Overrides{Lease: time.Second},
 			"must exceed 1.25s: the kernel counts address lifetimes"},
-		"two lost heartbeats end it": {Gate, Overrides{Heartbeat: 119 * time.Millisecond},
-			"heartbeat 119ms x 3 exceeds lease 400ms less 45ms: two lost heartbeats"},
+		"two lost heartbeats end it": {Gate, Overrides{Heartbeat: 27 * time.Millisecond},
+			"heartbeat 27ms x 3 exceeds lease 125ms less 45ms: two lost heartbeats"},
 		"the same with whole seconds": {Address, Overrides{Heartbeat: 500 * time.Millisecond},
 			"heartbeat 500ms x 3 exceeds lease 1.6s less 250ms"},
 		"leaders overlap": {Gate, Overrides{RaftLease: time.Second}, "two leaders could overlap"},
-		"one lost heartbeat disqualifies": {Gate, Overrides{Suspect: 100 * time.Millisecond},
+		"one lost heartbeat disqualifies": {Gate, Overrides{Suspect: 30 * time.Millisecond},
 			"one lost heartbeat would disqualify"},
-		"patience that is shorter": {Gate, Overrides{Patient: 200 * time.Millisecond},
-			"lease 400ms exceeds patient_lease 200ms"},
+		"patience that is shorter": {Gate, Overrides{Patient: 100 * time.Millisecond},
+			"lease 125ms exceeds patient_lease 100ms"},
 		"a longest that is shorter": {Gate, Overrides{Longest: 500 * time.Millisecond},
 			"patient_lease 1s exceeds longest_lease 500ms"},
 		"more than anybody can count": {Gate, Overrides{Heartbeat: time.Millisecond}, "heartbeat 1ms is below 5ms"},
@@ -110,7 +111,7 @@ func TestTimingsThatDoNotAddUpAreRefused(t *testing.T) {
 		"all faults are told, the other": {Gate, Overrides{Heartbeat: time.Second, RaftLease: time.Second},
 			"two leaders could overlap"},
 	} {
-		if _, err := Derive(LAN, c.l, c.o); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := Derive(Fast, c.l, c.o); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want something about %q", name, err, c.want)
 		}
 	}
@@ -133,7 +134,7 @@ func TestLifetimesOfOneNode(t *testing.T) {
 			}
 		}
 	}
-	short, err := Derive(LAN, Gate, Overrides{Longest: 2 * time.Second})
+	short, err := Derive(Fast, Gate, Overrides{Longest: 2 * time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -85,9 +85,10 @@ func Open(o Options) (_ *Node, err error) {
 	if err := n.openActor(begun, times, devices, leaderless, ring.Warnings); err != nil {
 		return nil, err
 	}
-	if err := n.openRaft(times.Raft, ring.Seals); err != nil {
+	if err := n.openRaft(times.InForce(), ring.Seals); err != nil {
 		return nil, err
 	}
+	times.OnChange = func(t lease.Timing) { n.logError("failed to change the Raft timers", n.raft.SetTiming(t)) }
 	leaderless.Raft = n.raft
 	n.background = append(n.background, leaderless.Loop, func(ctx context.Context) { times.Keep(ctx, n.leases) })
 	n.actor.Memory, n.actor.Runners.Kept = actor.OpenMemory(n.Config.DataDir, n.id.ClusterID, n.raft.State(), n.Log)
@@ -249,7 +250,7 @@ func (n *Node) openBackend(ring *admission.Ring, devices *controller.Devices, le
 			Orders: &n.controller.Orders},
 		Joins: &admission.Joins{Ring: ring, Raft: n.raft, Controller: n.controller, Timing: times.InForce},
 		Leader: &apply.Leader{Self: member, Links: n.network.Slow, Clock: n.clock, Raft: n.raft, Controller: n.controller,
-			Timing: times.InForce, RaftTiming: times.Raft, Spec: n.actor.Runners.Spec},
+			Timing: times.InForce, Spec: n.actor.Runners.Spec},
 		Reader: &status.Reader{Node: name, Cluster: n.id.Cluster, Port: n.Config.Port, IPs: n.directory.IPs,
 			Layers: n.layers(times), Clock: n.clock,
 			Timing: times.InForce, Known: func() placement.State { return n.actor.Memory.Known(n.raft.State()) },

@@ -57,7 +57,6 @@ const DiskFull = "the disk is almost full"
 // Lagging is what of the decisions of the cluster is not in effect on a node yet, or may never be.
 type Lagging struct {
 	DiskOut  bool `json:"disk_out,omitempty"` // its disk hangs or refuses: the next decision may end its agent
-	Retime   bool `json:"retime,omitempty"`   // part of the timing takes effect after a restart of its agent
 	Retiring bool `json:"retiring,omitempty"` // something that was for one node only has not stopped yet
 }
 

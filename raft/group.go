@@ -41,7 +41,7 @@ func (g *group) Servers() ([]Server, error) {
 // AddNonvoter replicates the log to a node without a vote: the first step of a join.
 func (g *group) AddNonvoter(ctx context.Context, name string) error {
 	return g.change(ctx, "adding "+name+" without a vote", func() hraft.IndexFuture {
-		return g.raft.AddNonvoter(hraft.ServerID(name), hraft.ServerAddress(name), 0, g.cfg.Timing.RaftElection)
+		return g.raft.AddNonvoter(hraft.ServerID(name), hraft.ServerAddress(name), 0, g.timing.Load().RaftElection)
 	})
 }
 
@@ -49,14 +49,14 @@ func (g *group) AddNonvoter(ctx context.Context, name string) error {
 func (g *group) AddVoter(ctx context.Context, name string) error {
 	defer g.hints.forget(hraft.ServerID(name), false) // what its log lacked before does not count any more
 	return g.change(ctx, "giving "+name+" a vote", func() hraft.IndexFuture {
-		return g.raft.AddVoter(hraft.ServerID(name), hraft.ServerAddress(name), 0, g.cfg.Timing.RaftElection)
+		return g.raft.AddVoter(hraft.ServerID(name), hraft.ServerAddress(name), 0, g.timing.Load().RaftElection)
 	})
 }
 
 // Demote removes a node's vote; the node still receives the log. Leader only.
 func (g *group) Demote(ctx context.Context, name string) error {
 	return g.change(ctx, "taking the vote of "+name, func() hraft.IndexFuture {
-		return g.raft.DemoteVoter(hraft.ServerID(name), 0, g.cfg.Timing.RaftElection)
+		return g.raft.DemoteVoter(hraft.ServerID(name), 0, g.timing.Load().RaftElection)
 	})
 }
 
@@ -65,7 +65,7 @@ func (g *group) Demote(ctx context.Context, name string) error {
 func (g *group) Remove(ctx context.Context, name string) error {
 	defer g.hints.forget(hraft.ServerID(name), true) // it may return with an empty log
 	err := g.change(ctx, "removing "+name, func() hraft.IndexFuture {
-		return g.raft.RemoveServer(hraft.ServerID(name), 0, g.cfg.Timing.RaftElection)
+		return g.raft.RemoveServer(hraft.ServerID(name), 0, g.timing.Load().RaftElection)
 	})
 	if err == nil && name == g.cfg.Name {
 		g.cancel(ErrRemoved)
@@ -109,7 +109,7 @@ func (g *group) successor(to string) (string, error) {
 		return "", err
 	}
 	best, most := "", uint64(0)
-	patience := max(2*g.cfg.Timing.RaftHeartbeat, time.Second)
+	patience := max(2*g.timing.Load().RaftHeartbeat, time.Second)
 	for _, s := range servers {
 		silent := g.trans.silence(hraft.ServerID(s.Name)) > patience
 		switch {

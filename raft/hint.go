@@ -183,7 +183,7 @@ func (h *hinter) send(id hraft.ServerID, p *hintPeer) {
 // connections to a process that has ended; each fails once.
 func (h *hinter) tell(id hraft.ServerID, e entry) {
 	begun := time.Now()
-	for try := 0; try <= maxConns && time.Since(begun) < h.cfg.Timing.RaftHeartbeat; try++ {
+	for try := 0; try <= maxConns && time.Since(begun) < h.timing.Load().RaftHeartbeat; try++ {
 		var resp hraft.AppendEntriesResponse
 		if h.trans.AppendEntries(id, hraft.ServerAddress(id), h.request(e), &resp) == nil {
 			return

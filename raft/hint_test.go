@@ -81,7 +81,8 @@ func TestHintIsSafe(t *testing.T) {
 	c.must(err)
 	defer mux.Close()
 	st := newStream(Config{Name: "n1", Listener: mux.Listener(wire.ALPNRaft), Timing: c.timing,
-		Dialer: &wire.Dialer{Credentials: c.creds("n1"), Resolve: c.resolve}}, func() bool { return true })
+		Dialer: &wire.Dialer{Credentials: c.creds("n1"), Resolve: c.resolve}}, func() bool { return true },
+		func() time.Duration { return time.Second })
 	tr := hraft.NewNetworkTransportWithConfig(&hraft.NetworkTransportConfig{
 		Logger: quiet.Logger(slog.New(slog.DiscardHandler)), Stream: st, Timeout: time.Minute})
 	t.Cleanup(func() { tr.Close(); tr.CloseStreams(); st.closeConns(); st.wait() })

@@ -77,7 +77,7 @@ type Config struct {
 	Admitted uint64
 	Dialer   Dialer
 	Listener net.Listener // delivers wire.ALPNRaft; Close closes it
-	Timing   lease.Timing
+	Timing   lease.Timing // at the start; see SetTiming
 	Log      *slog.Logger
 
 	Witness func(node string) bool   // which nodes vote and never lead
@@ -193,19 +193,19 @@ func (r *Raft) start(snaps hraft.SnapshotStore) (hr *hraft.Raft, err error) {
 	if err != nil {
 		return nil, err
 	}
-	hr, err = hraft.NewRaft(r.libraryConfig(), r.fsm, cache, log, snaps, r.trans)
+	hr, err = hraft.NewRaft(r.libraryConfig(r.cfg.Timing), r.fsm, cache, log, snaps, r.trans)
 	if err != nil {
 		return nil, cmp.Or(closedSnapshot(r.cfg.DataDir), damaged(r.cfg.DataDir, err))
 	}
 	return hr, nil
 }
 
-func (r *Raft) libraryConfig() *hraft.Config {
+func (r *Raft) libraryConfig(t lease.Timing) *hraft.Config {
 	c := hraft.DefaultConfig()
 	c.LocalID = hraft.ServerID(r.cfg.Name)
-	c.HeartbeatTimeout = r.cfg.Timing.RaftHeartbeat
-	c.ElectionTimeout = max(r.cfg.Timing.RaftElection, r.cfg.Timing.RaftHeartbeat)
-	c.LeaderLeaseTimeout = r.cfg.Timing.RaftLease
+	c.HeartbeatTimeout = t.RaftHeartbeat
+	c.ElectionTimeout = max(t.RaftElection, t.RaftHeartbeat)
+	c.LeaderLeaseTimeout = t.RaftLease
 	c.CommitTimeout = commitTimeout
 	c.SnapshotThreshold = snapshotThreshold
 	c.SnapshotInterval = snapshotInterval

@@ -122,7 +122,8 @@ func (n *node) start(fresh bool) error {
 	r, err := Open(Config{
 		Name: n.name, DataDir: n.dir, Fresh: fresh, Incarnation: n.incarnation, Timing: n.c.timing,
 		Listener: mux.Listener(wire.ALPNRaft),
-		Dialer:   &wire.Dialer{Credentials: n.creds, Resolve: n.c.resolve, DeadAfter: 2 * n.c.timing.RaftHeartbeat},
+		Dialer: &wire.Dialer{Credentials: n.creds, Resolve: n.c.resolve,
+			DeadAfter: func() time.Duration { return 2 * n.c.timing.RaftHeartbeat }},
 		Log:      slog.New(slog.NewTextHandler(testWriter{n.c.t, n.name}, nil)),
 		Changed:  n.changed,
 		Admitted: n.admitted,

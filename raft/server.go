@@ -8,6 +8,8 @@ import (
 	"time"
 
 	hraft "github.com/hashicorp/raft"
+
+	"hacluster/lease"
 )
 
 // server is the library's server on this node: whether it runs, who leads, and how to call it. The other parts of this
@@ -22,7 +24,8 @@ type server struct {
 	ctx    context.Context // ends with Close or a fault
 	cancel context.CancelCauseFunc
 
-	waiting atomic.Pointer[undecided] // as Stuck has last seen it; nil: there was none
+	timing  atomic.Pointer[lease.Timing] // the current Raft timers
+	waiting atomic.Pointer[undecided]    // as Stuck has last seen it; nil: there was none
 }
 
 // undecided is the oldest entry that a leader has not committed.
@@ -33,6 +36,7 @@ type undecided struct {
 
 func newServer(cfg Config) *server {
 	s := &server{cfg: cfg, ready: make(chan struct{}), ended: make(chan struct{})}
+	s.timing.Store(&cfg.Timing)
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	return s
 }

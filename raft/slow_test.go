@@ -197,7 +197,7 @@ func TestTheCallsOfACandidateDoNotPileUp(t *testing.T) {
 	for leads, want := range map[bool]int{false: 2, true: 6} {
 		synctest.Test(t, func(t *testing.T) {
 			d := slowDialer{make(chan struct{}, 10), make(chan struct{})}
-			s := newStream(Config{Dialer: d}, func() bool { return leads })
+			s := newStream(Config{Dialer: d}, func() bool { return leads }, func() time.Duration { return time.Second })
 			for range 3 {
 				go s.Dial("n2", time.Minute)
 				go s.Dial("n3", time.Minute)

@@ -47,10 +47,10 @@ type nodeAddr string
 func (a nodeAddr) Network() string { return "node" }
 func (a nodeAddr) String() string  { return string(a) }
 
-func newStream(cfg Config, leads func() bool) *stream {
+func newStream(cfg Config, leads func() bool, callLimit func() time.Duration) *stream {
 	s := &stream{name: cfg.Name, hello: cfg.Incarnation + "\n", dialer: cfg.Dialer, ln: cfg.Listener,
 		conns: map[*conn]struct{}{},
-		calls: calls{leads: leads, limit: max(500*time.Millisecond, 2*cfg.Timing.RaftHeartbeat)}}
+		calls: calls{leads: leads, limit: callLimit}}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
@@ -275,7 +275,7 @@ const handoverPatience = 15 * time.Second
 
 func newTransport(srv *server, store *store, logger hclog.Logger) *transport {
 	leads := func() bool { <-srv.ready; return srv.IsLeader() }
-	t := &transport{srv: srv, store: store, stream: newStream(srv.cfg, leads),
+	t := &transport{srv: srv, store: store, stream: newStream(srv.cfg, leads, srv.callLimit),
 		ballots:  &ballots{server: srv, answers: map[hraft.ServerID]time.Time{}},
 		refusals: rate.NewLimiter(10, 256),
 		newer:    rate.NewLimiter(rate.Every(10*time.Second), 20), answered: map[hraft.ServerID]time.Time{}}
@@ -344,7 +344,7 @@ func (t *transport) AppendEntries(id hraft.ServerID, target hraft.ServerAddress,
 		if !sleep.For(t.srv.ctx, pause) {
 			return errors.Join(err, t.srv.Err())
 		}
-		pause = min(2*pause, t.srv.cfg.Timing.RaftHeartbeat/2)
+		pause = min(2*pause, t.srv.timing.Load().RaftHeartbeat/2)
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"hacluster/api"
-	"hacluster/internal/howto"
 	"hacluster/lease"
 	"hacluster/placement"
 	"hacluster/traps"
@@ -215,10 +214,6 @@ func checkConfig(st api.Status) []Check {
 				"does not say that it follows version %d: is its agent older?", st.Config))
 		case n.Config != st.Config:
 			out = append(out, finding(Warn, "config", n.Name, "follows version %d, not %d", n.Config, st.Config))
-		case slices.Contains(n.Flags, api.FlagNeedsRestart):
-			out = append(out, finding(Warn, "config", n.Name,
-				"keeps the former timers of Raft until had starts again: run `%s` there, one node after the other "+
-					"(no outage)", howto.RestartAgent))
 		}
 	}
 	if len(out) == 0 {

@@ -45,10 +45,10 @@ func TestValidate(t *testing.T) {
 		"lifetime, and all could": {func(s *api.Status) {
 			gate(s)
 			s.Timing, _ = lease.Derive(lease.LAN, lease.Address, lease.Overrides{})
-		}, "ok", "kernel-lease : address lifetime: a silent node is replaced after 1.608s; every node carries the gate"},
+		}, "ok", "kernel-lease : address lifetime: a silent node is replaced after 2.5125s; every node carries the gate"},
 		"gate, fast": {func(s *api.Status) { gate(s); s.Timing, _ = lease.Derive(lease.Fast, lease.Gate, lease.Overrides{}) },
 			"ok", "kernel-lease : gate: a silent node is replaced after 125.625ms"},
-		"gate": {gate, "ok", "kernel-lease : gate: a silent node is replaced after 402ms"},
+		"gate": {gate, "ok", "kernel-lease : gate: a silent node is replaced after 2.5125s"},
 		"gate, and one cannot": {func(s *api.Status) { gate(s); s.Nodes[1].Gate = false }, "fault",
 			"kernel-lease n2: owns nothing"},
 		"gate, and the witness cannot": {func(s *api.Status) { gate(s); s.Nodes[2].Gate = false }, "ok",
@@ -62,8 +62,6 @@ func TestValidate(t *testing.T) {
 			"config w1: follows version 6, not 7"},
 		"a configuration that is not read": {func(s *api.Status) { s.Nodes[2].Config = 0 }, "warn",
 			"config w1: does not say that it follows version 7"},
-		"a new timing half in force": {func(s *api.Status) { s.Nodes[2].Flags = []string{"needs-restart"} }, "warn",
-			"config w1: keeps the former timers of Raft"},
 		"groups that are not known yet": {func(s *api.Status) { s.Groups, s.Stale = nil, true }, "fault",
 			"group : not known before this node has heard a leader"},
 		"no group":            {func(s *api.Status) { s.Groups = nil }, "warn", "group : there are none yet"},

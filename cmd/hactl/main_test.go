@@ -208,7 +208,7 @@ func upgrading(s *api.Status) {
 func ill(s *api.Status) {
 	gated(s)
 	s.Health, s.Quorum.Alive, s.Quorum.Margin = api.HealthDown, 2, "no further voter may fail"
-	s.Nodes[0].Flags, s.Nodes[0].Config = []string{"needs-restart"}, 7
+	s.Nodes[0].Flags, s.Nodes[0].Config = []string{"no-vote"}, 7
 	s.Nodes[1].Gate, s.Nodes[1].NoGate, s.Nodes[1].State, s.Nodes[1].Version, s.Nodes[1].Config = false,
 		"no nf_tables in this kernel", "paused", "0.1.0", 6
 	s.Nodes[2].State = "down"

@@ -153,7 +153,7 @@ func (t *table) widths(keep []int, width int) (widths []int, room int) {
 	return widths, room
 }
 
-// longestWord is the width that a column keeps: scripts look for words like needs-restart. Longer names are broken.
+// longestWord is the width that a column keeps: scripts look for words like must-rejoin. Longer names are broken.
 func (t *table) longestWord(column int) (n int) {
 	for _, r := range t.rows {
 		for word := range strings.SplitAfterSeq(r[column], ",") {

@@ -11,6 +11,7 @@ import (
 )
 
 const probedGroups = `name = "prod"
+timing = "fast"
 [[group]]
 name = "web"
 standby = "hot"
@@ -53,7 +54,7 @@ func TestTimingUsesTheProbesOfTheGroups(t *testing.T) {
 		"timing":                {web, "hang 918ms", "Group db: cold standby; --start adds"},
 		"timing --file " + file: {web, "hang 918ms", "Group db: cold standby; --start adds"},
 		"timing --kernel-lease gate --file " + file: {"shared-loss 9",
-			"402ms (1.01s where it also runs an exclusive service)"},
+			"126ms (1.01s where it also runs an exclusive service)"},
 		"timing --start 4s": {web, "Group db: cold standby that starts in 4s"},
 		"timing --profile lan": {"Assumed: a hot standby, and a probe every 1s that must fail 3 times in a row",
 			"--file cluster.toml"},
@@ -81,7 +82,7 @@ func TestTimingComparesANodeWithoutAGateWithTheOthers(t *testing.T) {
 	})
 	d := sit(t, w)
 	d.hactl(bounded(t), "timing")
-	if got := strings.Join(strings.Fields(d.Out.String()), " "); !strings.Contains(got, "1m0s instead of 402ms") {
+	if got := strings.Join(strings.Fields(d.Out.String()), " "); !strings.Contains(got, "1m0s instead of 2.51s") {
 		t.Error(got)
 	}
 }

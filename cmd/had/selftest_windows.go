@@ -98,7 +98,7 @@ func (v *selftest) verdict() error {
 	if err != nil {
 		return err
 	}
-	t, err := lease.Derive(lease.LAN, lease.Gate, lease.Overrides{})
+	t, err := lease.Derive(lease.Fast, lease.Gate, lease.Overrides{})
 	if err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func (v *selftest) verdict() error {
 	if t, err = t.Lifetimes(late); err != nil {
 		return err
 	}
-	fmt.Fprintf(v.to, "%s.\nWhen it is silent, another node replaces it after %v (timing lan and fast). "+
+	fmt.Fprintf(v.to, "%s.\nWhen it is silent, another node replaces it after %v (with timing fast). "+
 		"If had runs here, run %s.\n", lifetimes(known.Measured, counts), placement.Round(t.TakeoverWait(0)),
 		howto.RestartAgent)
 	return nil

@@ -423,7 +423,7 @@ func (c *Cluster) WaitReady(ctx context.Context) error {
 			return false, fmt.Sprintf("stale %v, %d groups, %d voters alive", st.Stale, len(st.Groups), st.Quorum.Alive)
 		}
 		for _, n := range st.Nodes {
-			if n.Config != st.Config || slices.Contains(n.Flags, api.FlagNeedsRestart) {
+			if n.Config != st.Config {
 				return false, fmt.Sprintf("%s follows configuration %d, flags %v", n.Name, n.Config, n.Flags)
 			}
 		}

@@ -265,7 +265,7 @@ func (a *arena) amiss(ctx context.Context, settled bool) string {
 	for _, n := range st.Nodes {
 		flags := slices.DeleteFunc(slices.Clone(n.Flags), func(f string) bool {
 			// The nemesis loses nodes so often that they are in quarantine, which holds nothing up.
-			return f == api.FlagNeedsRestart && !settled || f == api.FlagQuarantine
+			return f == api.FlagQuarantine
 		})
 		if n.Config != st.Config {
 			return fmt.Sprintf("node %s follows configuration %d, not %d", n.Name, n.Config, st.Config)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,19 +14,18 @@ import (
 	"hacluster/lease"
 )
 
-// TestRetime: another timing is applied to a living cluster, and no client notices. Where Raft has other timers,
-// `apply` says what to start again, and that costs nothing either (L3).
+// TestRetime: another timing is applied to a living cluster, and no client notices.
 func TestRetime(t *testing.T) {
 	beside(t)
 	c, ctx := formed(t, Options{})
 	for _, step := range []struct {
 		profile  lease.Profile
 		override string
-		restart  bool
 	}{
-		{lease.Fast, "", false}, // the Raft timers of lan
-		{lease.Fast, `timing_override = { raft_heartbeat = "200ms" }`, true},
-		{lease.LAN, "", true},
+		{lease.Fast, ""},
+		{lease.Fast, `timing_override = { raft_heartbeat = "200ms" }`},
+		{lease.Standard, ""},
+		{lease.LAN, ""},
 	} {
 		owner, err := c.Owner(ctx)
 		if err != nil {
@@ -51,33 +49,8 @@ func TestRetime(t *testing.T) {
 			t.Fatal(err)
 		}
 		since := c.Client.Mark()
-		said, err := c.Hactl(ctx, Nodes[0], "apply", file)
-		if err != nil {
+		if _, err := c.Hactl(ctx, Nodes[0], "apply", file); err != nil {
 			t.Fatal(err)
-		}
-		if asked := strings.Contains(said, "systemctl restart had"); asked != step.restart {
-			t.Errorf("%s %s: asked for a restart: %v, want %v\n%s", step.profile, step.override, asked, step.restart, said)
-		}
-		if step.restart {
-			for _, name := range Nodes {
-				if err := c.RestartAgent(name); err != nil {
-					t.Fatal(err)
-				}
-				if err := c.poll(ctx, name+" has all of the timing", func() (bool, string) {
-					st, err := c.Status(ctx)
-					for _, n := range st.Nodes {
-						if n.Name == name {
-							return n.State == "up" && !slices.Contains(n.Flags, "needs-restart"), fmt.Sprint(n.State, n.Flags)
-						}
-					}
-					return false, fmt.Sprint(err)
-				}); err != nil {
-					t.Fatal(err)
-				}
-			}
-			if err := c.WaitReady(ctx); err != nil {
-				t.Fatal(err)
-			}
 		}
 		if err := c.steady(ctx, time.Now()); err != nil {
 			t.Fatal(err)

@@ -17,7 +17,7 @@ type pair struct {
 }
 
 func newPair(t *testing.T, standby placement.Standby, side bool) *pair {
-	w := newWorld(Options{Seed: 1, Pair: standby, Side: side, Trace: 100_000})
+	w := newWorld(Options{Seed: 1, Pair: standby, Side: side, Timing: lease.LAN, Trace: 100_000})
 	w.quiet = true // nothing happens on its own
 	p := &pair{t: t, w: w}
 	w.run(20 * time.Second)

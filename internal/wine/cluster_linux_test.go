@@ -208,9 +208,6 @@ restart_threshold = 100
 		t.Fatal(err)
 	}
 	must(c[0].run("hactl.exe", "apply", file))
-	for _, h := range c { // the new timers of Raft take effect when had starts again
-		must(h.run("had.exe", "install", "--now"))
-	}
 }
 
 // stints are all runs of the service that were seen, the newest last.

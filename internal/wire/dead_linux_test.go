@@ -22,7 +22,7 @@ func TestDeadPeerIsNoticed(t *testing.T) {
 	}
 	w := newWorld(t)
 	d := w.dialer("n2")
-	d.DeadAfter = 2 * time.Second
+	d.DeadAfter = func() time.Duration { return 2 * time.Second }
 	srv, cli := w.creds("n1"), d.Credentials.Client("n1", nil, ALPNLease)
 	type pair struct {
 		idle, busy *Conn

@@ -30,9 +30,9 @@ type Dialer struct {
 	Allow       func(pki.Identity) error   // nil: all nodes of this cluster
 	Stagger     time.Duration              // head start of one address before the next is tried beside it; 0: 100ms
 	Timeout     time.Duration              // bound on one address, handshake included; 0: 5s
-	DeadAfter   time.Duration              // silence of a peer after which its connection is dead; 0: 5s
-	Paths       *Paths                     // which addresses are out; nil: not known
-	Hosts       *Hosts                     // nil: host names need a name server
+	DeadAfter   DeadAfter
+	Paths       *Paths // which addresses are out; nil: not known
+	Hosts       *Hosts // nil: host names need a name server
 
 	// Back has a node call this one, as Mux.Await does; nil: none is asked to.
 	Back func(ctx context.Context, node, alpn string) (*Conn, error)
@@ -178,7 +178,7 @@ func first(one string, list []string) []string {
 
 // attempt connects to one address and shakes hands.
 func (d *Dialer) attempt(ctx context.Context, addr string, cfg *tls.Config) (*Conn, error) {
-	dead := cmp.Or(d.DeadAfter, defaultDeadAfter)
+	dead := d.DeadAfter.get()
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(d.Timeout, defaultHandshake))
 	defer cancel()
 	nd := net.Dialer{KeepAliveConfig: keepAlive(dead), Control: dialControl}

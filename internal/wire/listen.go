@@ -100,7 +100,7 @@ func (m *Mux) follow(ctx context.Context, i int, addr string, has func(ip string
 
 // listen opens one socket. A host name is looked up.
 func (m *Mux) listen(ctx context.Context, addr string) (net.Listener, error) {
-	lc := net.ListenConfig{Control: listenControl, KeepAliveConfig: keepAlive(m.cfg.DeadAfter)}
+	lc := net.ListenConfig{Control: listenControl, KeepAliveConfig: keepAlive(m.cfg.DeadAfter.get())}
 	return lc.Listen(ctx, "tcp", addr)
 }
 

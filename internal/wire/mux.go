@@ -40,17 +40,16 @@ type Config struct {
 	AllowUser   func(pki.User) error     // refuses those who are no users, or not any more; nil: there are none
 	Ours        func(netip.Addr) bool    // an address of a node, which is never kept waiting; nil: none is
 	Log         *slog.Logger             // nil: none
-	DeadAfter   time.Duration            // silence of a peer after which its connection is dead; 0: 5s
-	Handshake   time.Duration            // bound on one handshake; 0: 5s
-	Paths       *Paths                   // notes connections; nil: nobody does
-	Hosts       *Hosts                   // nil: host names need a name server
+	DeadAfter   DeadAfter
+	Handshake   time.Duration // bound on one handshake; 0: 5s
+	Paths       *Paths        // notes connections; nil: nobody does
+	Hosts       *Hosts        // nil: host names need a name server
 }
 
 func (c *Config) setDefaults() {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
-	c.DeadAfter = cmp.Or(c.DeadAfter, defaultDeadAfter)
 	c.Handshake = cmp.Or(c.Handshake, defaultHandshake)
 }
 
@@ -255,7 +254,7 @@ func (m *Mux) shake(h *handshake) (*Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		err = setUserTimeout(rc, m.cfg.DeadAfter)
+		err = setUserTimeout(rc, m.cfg.DeadAfter.get())
 		if errors.Is(err, errors.ErrUnsupported) {
 			m.slow.Do(func() {
 				m.cfg.Log.Warn("this system does not bound how long it sends again: a dead connection is noticed later", "err", err)

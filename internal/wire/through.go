@@ -138,7 +138,7 @@ func (m *Mux) carry(ctx context.Context, c net.Conn, resolve func(node string) [
 	if _, err := io.ReadFull(c, name); err != nil {
 		return
 	}
-	far := reach(ctx, resolve(string(name)), m.cfg.DeadAfter)
+	far := reach(ctx, resolve(string(name)), m.cfg.DeadAfter.get())
 	if far == nil {
 		return
 	}

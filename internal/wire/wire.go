@@ -104,3 +104,14 @@ func PeerFrom(ctx context.Context) (pki.Identity, bool) {
 func keepAlive(deadAfter time.Duration) net.KeepAliveConfig {
 	return net.KeepAliveConfig{Enable: true, Idle: max(time.Second, deadAfter/2), Interval: time.Second, Count: 3}
 }
+
+// DeadAfter returns how long a peer may be unresponsive before its connection is closed. It is called for each new
+// connection, because the timing of a cluster can change. A nil function means 5 seconds.
+type DeadAfter func() time.Duration
+
+func (f DeadAfter) get() time.Duration {
+	if f == nil {
+		return defaultDeadAfter
+	}
+	return f()
+}

@@ -248,7 +248,6 @@ func (a *Actor) complete(r *placement.Report, st placement.State, up bool) {
 	r.Gate, r.NoGate = a.Addresses.Gate.Carries()
 	a.Times.Enforce(&r.Enforcement)
 	r.Patient = a.leaving.Load() && !a.hurried.Load()
-	r.Retime = a.Times.Unsettled()
 	r.Boot, r.Booted = a.Boot, boottime.Up(a.Clock()) < st.Policy.GroupWaitDelay
 	a.Addresses.report(*r)
 	a.Escalation.heard(a.Deadline.supervisor.Actions(), a.Addresses.gaveUp)

@@ -38,7 +38,6 @@ type Leader struct {
 	}
 	Controller *controller.Controller
 	Timing     func() lease.Timing // in force
-	RaftTiming lease.Timing        // of Raft's timers
 	Spec       func(group string, r config.Resource) resources.Spec
 }
 
@@ -132,11 +131,6 @@ func (l *Leader) commitConfig(ctx context.Context, w api.Write, st placement.Sta
 	}
 	effects, outage := l.effects(st, view, c, old, next)
 	reply.Effects, reply.Outage = slices.Concat(members.effects, effects), outage
-	if !l.RaftTiming.SameRaft(next.Timing) {
-		reply.Effects = append(reply.Effects, "the new timers of Raft take effect when had starts again: run "+
-			howto.RestartAgent+" on one node after the other (no outage), each time when hactl status no longer shows "+
-			"needs-restart for the one before")
-	}
 	if err := l.Controller.Orders.Carry(ctx, w, c); err != nil {
 		return api.Reply{}, err
 	}

@@ -43,7 +43,7 @@ func newBench(t *testing.T) *bench {
 	t.Helper()
 	b := &bench{t: t, now: boottime.Now()}
 	var err error
-	if b.timing, err = lease.Derive(lease.LAN, lease.Address, lease.Overrides{}); err != nil {
+	if b.timing, err = lease.Derive(lease.Fast, lease.Address, lease.Overrides{}); err != nil {
 		t.Fatal(err)
 	}
 	b.Keeper = New(Config{Ctx: t.Context(), Name: "a", Began: b.now, Clock: func() time.Time { return b.now },

@@ -25,16 +25,16 @@ const timesFile = "timing.json"
 
 // Times holds the timing in force on this node. The next process begins with it.
 type Times struct {
-	Raft     lease.Timing  // of Raft's timers: the timing at the start of this process
+	// OnChange is called with each new timing. It is optional, and must be set before the first call of Follow.
+	OnChange func(lease.Timing)
 	Promised time.Duration // the longest lease that former processes may have promised
 	Lateness lifetime.Lateness
 
-	dir       string
-	log       *slog.Logger
-	turn      sync.Mutex // to change now and kept, and the file with them
-	now       atomic.Pointer[lease.Timing]
-	kept      keptTiming // zero: the disk has refused it
-	unsettled atomic.Bool
+	dir  string
+	log  *slog.Logger
+	turn sync.Mutex // to change now and kept, and the file with them
+	now  atomic.Pointer[lease.Timing]
+	kept keptTiming // zero: the disk has refused it
 }
 
 // keptTiming is what is on disk.
@@ -45,8 +45,9 @@ type keptTiming struct {
 	Promised time.Duration `json:"promised"`
 }
 
-// OpenTimes reads the timing that was in force in this node's last run. A new node begins with the default, until it
-// knows the cluster's.
+// OpenTimes reads the timing that was in force in this node's last run. A new node uses the lan profile until it has
+// the cluster's configuration. No group runs before that, so a long lease would protect nothing. It would only delay
+// the first takeover and changes of the voters (lease rules 7 and 8) in a cluster that then selects a shorter lease.
 func OpenTimes(dir string, log *slog.Logger) (*Times, error) {
 	t := &Times{dir: dir, log: log}
 	kept, err := t.load()
@@ -57,7 +58,7 @@ func OpenTimes(dir string, log *slog.Logger) (*Times, error) {
 		log.Warn("the result of had selftest cannot be used", "err", err)
 	}
 	kept.Promised = max(kept.Promised, kept.Longest)
-	t.Raft, t.Promised, t.kept = kept.Timing, kept.Promised, kept
+	t.Promised, t.kept = kept.Promised, kept
 	t.now.Store(&kept.Timing)
 	return t, nil
 }
@@ -77,7 +78,8 @@ func (t *Times) load() (keptTiming, error) {
 	var kept keptTiming
 	if err := errors.Join(json.Unmarshal(text, &kept), kept.Validate()); err != nil {
 		t.log.Warn("the kept timing cannot be used; taking the default", "file", timesFile, "err", err)
-		return keptTiming{first, max(kept.Promised, kept.Longest)}, nil
+		fallback, err := lease.Derive(lease.Standard, lease.Address, lease.Overrides{})
+		return keptTiming{fallback, max(kept.Promised, kept.Longest)}, err
 	}
 	return kept, nil
 }
@@ -132,11 +134,7 @@ func (t *Times) Enforce(r *placement.Enforcement) {
 	}
 }
 
-// Unsettled reports whether part of the timing in force takes effect only at the next start.
-func (t *Times) Unsettled() bool { return t.unsettled.Load() }
-
-// Follow applies the timing of a new configuration to this node and its leases. Raft's timers stay those of the start
-// of this process.
+// Follow applies the timing of a new configuration to this node and its leases.
 func (t *Times) Follow(next lease.Timing, k *Keeper) {
 	if next == t.InForce() {
 		return
@@ -146,10 +144,8 @@ func (t *Times) Follow(next lease.Timing, k *Keeper) {
 	t.log.Info("timing changes", "profile", next.Profile, "kernel_lease", next.Layer, "lease", next.Lease,
 		"heartbeat", next.Heartbeat)
 	t.keep(keptTiming{next, max(k.Longest(), next.Longest)}, k)
-	settled := t.Raft.SameRaft(next)
-	if t.unsettled.Store(!settled); !settled {
-		t.log.Warn("the new timers of Raft take effect when had starts again: restart it on one node after the other",
-			"profile", next.Profile)
+	if t.OnChange != nil {
+		t.OnChange(next)
 	}
 }
 

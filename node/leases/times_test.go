@@ -38,15 +38,17 @@ func TestTheNextProcessKnowsTheTiming(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir, b, lan, standard := t.TempDir(), newBench(t), profile(t, lease.LAN), profile(t, lease.Standard)
 		first := openTimes(t, dir)
+		var notified lease.Timing
+		first.OnChange = func(t lease.Timing) { notified = t }
 		go first.Keep(t.Context(), b.Keeper)
 		if first.InForce() != lan || first.Promised != lan.Longest {
 			t.Errorf("a new node begins with %+v", first.InForce())
 		}
-		if first.Follow(standard, b.Keeper); b.Longest() != standard.Longest || !first.Unsettled() || first.Raft != lan {
-			t.Errorf("after a change: %+v, Raft's %+v", first.InForce(), first.Raft)
+		if first.Follow(standard, b.Keeper); b.Longest() != standard.Longest || notified != standard {
+			t.Errorf("after a change: %+v, Raft's %+v", first.InForce(), notified)
 		}
-		if first.Follow(lan, b.Keeper); first.Unsettled() {
-			t.Error("after the change back it must be started again")
+		if first.Follow(lan, b.Keeper); notified != lan {
+			t.Error("Raft was not notified of the change back")
 		}
 		time.Sleep(2 * keepEvery)
 		synctest.Wait()
@@ -67,10 +69,10 @@ func TestTheNextProcessKnowsTheTiming(t *testing.T) {
 // Another version of had may refuse a timing that this one knew. What was promised by it lasts all the same.
 func TestATimingThatIsRefusedStillCounts(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, timesFile), []byte(`{"longest_lease": 9000000000}`), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, timesFile), []byte(`{"longest_lease": 19000000000}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if times := openTimes(t, dir); times.InForce().Profile != lease.LAN || times.Promised != 9*time.Second {
+	if times := openTimes(t, dir); times.InForce().Profile != lease.Standard || times.Promised != 19*time.Second {
 		t.Errorf("%+v, promises of %v", times.InForce(), times.Promised)
 	}
 }
@@ -98,7 +100,7 @@ func TestNothingLongerIsPromisedWhileTheDiskRefusesIt(t *testing.T) {
 
 // A node without a gate, whose system is not Linux, has leases of its own length and reports that.
 func TestANodeHasItsOwnLeases(t *testing.T) {
-	gate, err := lease.Derive(lease.LAN, lease.Gate, lease.Overrides{})
+	gate, err := lease.Derive(lease.Fast, lease.Gate, lease.Overrides{})
 	if err != nil {
 		t.Fatal(err)
 	}

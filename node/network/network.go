@@ -67,7 +67,7 @@ type Network struct {
 // Open opens the cluster port. No request is answered yet.
 func Open(cfg Config) (*Network, error) {
 	n := &Network{cfg: cfg, paths: &wire.Paths{Resolve: cfg.Directory.Resolve}}
-	dead := 2 * cfg.Timing().RaftHeartbeat
+	dead := func() time.Duration { return 2 * cfg.Timing().RaftHeartbeat }
 	n.Dialer = &wire.Dialer{Credentials: cfg.Credentials, Resolve: cfg.Directory.Resolve,
 		Recorded: cfg.Directory.Recorded, Allow: cfg.Allow, Timeout: callTime, DeadAfter: dead, Paths: n.paths,
 		Hosts: cfg.Directory.hosts, Back: n.back, Carriers: n.carriers, Detour: func() { n.Ports.Kick() }}

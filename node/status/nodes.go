@@ -101,9 +101,6 @@ func nodeFlags(node placement.NodeState, report placement.Report, busy bool, out
 	if report.Leaving {
 		flags = append(flags, api.FlagLeaving)
 	}
-	if report.Retime {
-		flags = append(flags, api.FlagNeedsRestart)
-	}
 	if node.Quarantined(time.Now()) && node.Role != placement.RoleWitness { // that takes no group anyway
 		flags = append(flags, api.FlagQuarantine)
 	}
