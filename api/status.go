@@ -191,7 +191,7 @@ type ResourceStatus struct {
 	Name  string `json:"name"`  // of the resource
 	Type  string `json:"type"`  // as in cluster.toml
 	Node  string `json:"node"`  // node that reports it
-	// initializing, online, offline, failed, online-pending, offline-pending, unknown
+	// initializing, online, offline, failed, online-pending, offline-pending, frozen, unknown
 	State placement.ResourceState `json:"state"`
 	// of its probes: healthy, degraded, failing, unwell, starting, hung, dead, ...
 	Verdict string    `json:"verdict,omitempty"`

@@ -139,6 +139,7 @@ func parseGroup(t *strict.Table) *parsedGroup {
 	t.Done()
 	defaultDependencies(p)
 	defaultRestartActions(p)
+	parseFreezeTimeouts(p.resources)
 	for _, r := range p.resources {
 		p.g.Resources = append(p.g.Resources, r.r)
 	}

@@ -195,6 +195,7 @@ func resourceFact(r Resource) fact {
 		{Name: "restart_delay", Value: strict.Human(r.RestartDelay)},
 		{Name: "pending_timeout", Value: pending},
 		{Name: "stop_budget", Value: strict.Human(r.StopBudget)},
+		{Name: "freeze_timeout", Value: strict.Human(r.FreezeTimeout)},
 		{Name: "hung_timeout", Value: strict.Human(r.Hung)},
 		{Name: "deadlock_timeout", Value: strict.Human(r.Deadlock)},
 	}...)}

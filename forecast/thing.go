@@ -39,6 +39,8 @@ type real struct {
 	unfit  string       // an address: why it cannot be here, cable aside
 	fails  map[int]int  // by probe: how often it still fails
 	asks   map[int]bool // by probe: it is about to ask
+
+	freeze resources.FreezeState
 }
 
 // call is a call of its driver.
@@ -53,7 +55,7 @@ func newThing(n *node, group string, r config.Resource, report placement.GroupRe
 		real: real{fails: map[int]int{}, asks: map[int]bool{}, since: boot.Add(-time.Hour)}}
 	rr := report.Resources[r.Name]
 	switch rr.State {
-	case placement.StateOnline, placement.StateOnlinePending, placement.StateUnknown:
+	case placement.StateOnline, placement.StateOnlinePending, placement.StateUnknown, placement.StateFrozen:
 		t.on = n.up && (rr.State != placement.StateUnknown || report.Holding) // what is down has reported it before
 		t.hangs, t.sick = rr.Verdict == placement.VerdictHung, rr.Verdict == placement.VerdictUnwell
 	case placement.StateFailed:
@@ -79,6 +81,7 @@ func (t *thing) open() {
 // off is the end of it with its machine.
 func (t *thing) off() {
 	t.on, t.ended, t.hangs, t.warm = false, "", false, 0
+	t.freeze = resources.FreezeState{}
 	t.n.w.touched = true
 }
 
@@ -92,7 +95,7 @@ func (t *thing) away() string {
 
 // serves reports whether clients get what they want from it.
 func (t *thing) serves() bool {
-	return t.on && t.n.linked() && t.n.w.now >= t.warm && !t.hangs && !t.sick && t.away() == ""
+	return t.on && !t.freeze.Active() && t.n.linked() && t.n.w.now >= t.warm && !t.hangs && !t.sick && t.away() == ""
 }
 
 // look asks the operating system.
@@ -104,7 +107,7 @@ func (t *thing) look() {
 func (t *thing) status() resources.Status {
 	st := resources.Status{Running: t.on, Failed: t.ended != "", Detail: t.ended, ByHand: t.byHand && !t.on}
 	if t.on && !t.Address {
-		st.Since = t.since
+		st.Since, st.Freeze = t.since, t.freeze
 	}
 	if why := t.away(); t.on && why != "" {
 		st.Failed, st.Detail = true, why
@@ -170,7 +173,15 @@ func (t *thing) call(c *call) {
 			return
 		}
 		if c.Kind != reconcile.ActStart {
-			t.off()
+			switch c.Kind {
+			case reconcile.ActFreeze:
+				t.freeze = resources.FreezeState{Since: c.LeaseEnd, Confirmed: true}
+			case reconcile.ActThaw:
+				t.freeze = resources.FreezeState{}
+			default:
+				t.off()
+			}
+			w.touched = true
 			t.end(c, nil)
 			return
 		}
@@ -204,6 +215,7 @@ func (t *thing) perform(a reconcile.Action) {
 	out := t.Step(resource.Asked{Action: a}, t.n.w.clock(), t.n.holds(t.group))
 	if out.Begun && !t.Address && a.Kind != reconcile.ActStop {
 		t.n.w.tell(map[reconcile.ActionKind]string{reconcile.ActStart: t.n.name + " starts " + t.Name,
+			reconcile.ActFreeze: t.n.name + " freezes " + t.Name, reconcile.ActThaw: t.n.name + " thaws " + t.Name,
 			reconcile.ActKill: t.n.name + " kills " + t.Name}[a.Kind], a.Why)
 	}
 	if g := t.n.w.group(t.group); out.Begun && !t.Address && a.Kind == reconcile.ActStart && g != nil && g.down > 0 {

@@ -75,6 +75,8 @@ const later = 200 * time.Millisecond
 
 func (u *localSupervisor) Alive() {}
 
+func (u *localSupervisor) Armed() bool { return true }
+
 func (u *localSupervisor) Actions() []supervisor.Action { return nil }
 
 func (u *localSupervisor) Exclusive(specs []resources.Spec) {

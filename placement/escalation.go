@@ -20,6 +20,11 @@ const (
 	StepSupervisor StepKind = "supervisor" // the lease ended, and the supervisor acted in place of the agent
 	StepCleared    StepKind = "cleared"    // a later attempt proved that nothing runs any more
 
+	// StepNotFrozen reports that a service was killed because freezing or thawing it failed.
+	StepNotFrozen StepKind = "not-frozen"
+	// StepThawed reports that a frozen service continues.
+	StepThawed StepKind = "thawed"
+
 	// StepServes is no step of the escalation, but is reported in the same way: the owner's service had failed, or did
 	// not respond, and serves again there.
 	StepServes StepKind = "serves"
@@ -89,6 +94,11 @@ func (s Step) Reason(node string) Reason {
 	case StepBlind:
 		return Reason{Rule: RuleEscalation, Cause: CauseWarning, Evidence: evidence[1:],
 			Text: fmt.Sprintf("a failure of %s may go unnoticed: %s", what, s.Why)}
+	case StepThawed:
+		return Reason{Rule: RuleObserved, Evidence: evidence[1:], Text: fmt.Sprintf(
+			"%s was frozen for %s because the lease had expired, and continues without a restart", what, Round(s.For))}
+	case StepNotFrozen:
+		return Reason{Rule: RuleObserved, Text: fmt.Sprintf("had killed %s: %s", what, s.Why), Evidence: evidence[1:]}
 	case StepLink:
 		return Reason{Rule: RuleObserved, Text: fmt.Sprintf("the cable of %s was out for %s: %s", node, Round(s.For), s.Why),
 			Evidence: evidence[1:]}

@@ -86,6 +86,8 @@ type ResourcePolicy struct {
 	RestartDelay     time.Duration    `json:"restart_delay"`
 	PendingTimeout   time.Duration    `json:"pending_timeout"` // bound on start and stop
 	StopBudget       time.Duration    `json:"stop_budget"`     // bound on a kill
+	// FreezeTimeout is how long an exclusive service may stay frozen after its lease has expired. With 0 it is killed.
+	FreezeTimeout time.Duration `json:"freeze_timeout,omitempty"`
 }
 
 // Group returns the policy of the named group.

@@ -18,6 +18,8 @@ const (
 	StateOnline         ResourceState = "online"
 	StateOfflinePending ResourceState = "offline-pending"
 	StateFailed         ResourceState = "failed"
+	// StateFrozen is an exclusive service whose lease has expired. Its processes exist but execute nothing.
+	StateFrozen ResourceState = "frozen"
 )
 
 // StoppedByHand begins the detail of a resource that an administrator has stopped with the tools of the operating

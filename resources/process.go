@@ -9,7 +9,8 @@ import (
 // KindProcess is one program that stays in the foreground.
 const KindProcess Kind = "process"
 
-var processType = Type{Kind: KindProcess, Keys: []string{"command", "dir", "env", "user", "stop_signal", "exclusive"},
+var processType = Type{Kind: KindProcess,
+	Keys:  []string{"command", "dir", "env", "user", "stop_signal", "exclusive", "freeze_timeout"},
 	Needs: []string{"command"}, ByName: true,
 	Parse: func(t *strict.Table, s *Spec) {
 		s.Command = strict.RequiredCommand(t, "command")

@@ -46,6 +46,7 @@ type Spec struct {
 	Probed         bool          // it has a probe; set by the node
 	PendingTimeout time.Duration // bound on start and stop; ocf: 0 is what the agent advises
 	StopBudget     time.Duration // bound on a kill at the end of a lease
+	FreezeTimeout  time.Duration // how long it may stay frozen after the end of a lease; 0: it is killed
 	StateDir       string        // process, script, ocf: where its pid file and log live; set by the node
 	// systemd: where it is recorded who stopped it; script, ocf: whether it was started. Deleted by a reboot; set by the
 	// node
@@ -85,6 +86,8 @@ type Status struct {
 	Since time.Time
 	// Progress is when something that is starting last showed that it goes on, by the same clock. Zero: it shows nothing.
 	Progress time.Time
+	// Freeze is read from the kernel. A frozen service still counts as Running.
+	Freeze FreezeState
 }
 
 // KillContext bounds a kill by the stop budget, unless the caller has set a deadline.
@@ -128,7 +131,7 @@ type Warner interface {
 	Warnings(ctx context.Context) []string
 }
 
-// ErrNoLease ends a start for a reason that does not concern the resource. Test with errors.Is.
+// ErrNoLease ends a start or a thaw for a reason that does not concern the resource. Test with errors.Is.
 var ErrNoLease = errors.New("the lease ended before the start did")
 
 // ProgressFactor bounds a start that keeps reporting progress, in multiples of pending_timeout.

@@ -10,7 +10,8 @@ import (
 // KindSystemd is a unit that systemd runs.
 const KindSystemd Kind = "systemd"
 
-var systemdType = Type{Kind: KindSystemd, Keys: []string{"unit", "exclusive"}, Needs: []string{"unit"},
+var systemdType = Type{Kind: KindSystemd, Keys: []string{"unit", "exclusive", "freeze_timeout"},
+	Needs:   []string{"unit"},
 	Parse:   func(t *strict.Table, s *Spec) { s.Unit = strict.Unit(t, "unit", "") },
 	Instead: inUnit, Journal: true}
 

@@ -113,7 +113,7 @@ func (o *order) carryOut(until time.Time, log *slog.Logger) error {
 			}
 			return o.Watchdog.touch(true)
 		}
-		if d.release(deadline.Task{Kill: o.Kill, Until: until}) {
+		if gone, _ := d.release(deadline.Task{Kill: o.Kill, Until: until}); gone {
 			return o.Watchdog.touch(true)
 		}
 		if time.Now().After(end) {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"hacluster/internal/boottime"
 	"hacluster/resources"
 	"hacluster/resources/driver"
 )
@@ -32,6 +33,34 @@ func KillAll(specs []resources.Spec, late time.Duration, log *slog.Logger) (left
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Resource, b.Resource))
 	})
 	return left
+}
+
+// freezeAll freezes resources in parallel, and kills each one that cannot be frozen. It returns the resources that are
+// confirmed frozen, and those that are neither frozen nor proven gone.
+func freezeAll(specs []resources.Spec, leaseEnd time.Time, log *slog.Logger) (frozen []resources.Spec, left []Action) {
+	var all sync.WaitGroup
+	var mu sync.Mutex
+	for _, s := range specs {
+		all.Go(func() {
+			drv, err := driver.New(s, log)
+			if err == nil {
+				err = resources.Freeze(context.Background(), drv, leaseEnd, s.StopBudget)
+			}
+			var unproven []Action
+			if err != nil {
+				log.Info("service cannot be frozen; killing its processes, if any", "group", s.Group, "resource", s.Name, "reason", err)
+				unproven = KillAll([]resources.Spec{s}, boottime.Now().Sub(leaseEnd), log)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			left = append(left, unproven...)
+			if err == nil {
+				frozen = append(frozen, s)
+			}
+		})
+	}
+	all.Wait()
+	return frozen, left
 }
 
 // killOne gives a kill its stop budget, or a second. The next owner counts the budget from the end of the lease. Where

@@ -120,6 +120,13 @@ func (l *Line) say(m deadline.Message) {
 	}
 }
 
+// Armed reports whether the latest deadline and kill list were sent. The supervisor reads them before it next acts.
+func (l *Line) Armed() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.unsent.Until == nil && l.killSent
+}
+
 // Ready reports that the agent serves.
 func (l *Line) Ready() { l.say(deadline.Message{Ready: true}) }
 

@@ -17,6 +17,7 @@ import (
 
 	"hacluster/internal/boottime"
 	"hacluster/internal/sleep"
+	"hacluster/resources"
 	"hacluster/supervisor/deadline"
 	"hacluster/supervisor/watchdog"
 	"hacluster/vip/stack"
@@ -267,9 +268,9 @@ func (d *Supervisor) watch(ctx context.Context, rings <-chan struct{}) {
 func (d *Supervisor) carryOut(t deadline.Task, agent *os.Process, done chan<- struct{}) {
 	defer func() { done <- struct{}{} }()
 	if t.Release {
-		gone := d.release(t)
+		gone, frozen := d.release(t)
 		d.mu.Lock()
-		d.clock.Released(t.Until, gone, boottime.Now())
+		d.clock.Released(t.Until, gone, boottime.Now(), frozen...)
 		d.mu.Unlock()
 		d.arm()
 	}
@@ -291,15 +292,23 @@ func (d *Supervisor) look(buf []byte) (deadline.Task, *os.Process) {
 // dropAddresses removes every address of this node. A test lets it wait.
 var dropAddresses = stack.Release
 
-// release removes every address of this node and kills the exclusive resources; a failure of one does not stop the
-// others. It reports whether all of them are proven gone.
-func (d *Supervisor) release(t deadline.Task) bool {
+// release removes every address of this node and freezes or kills the exclusive resources; a failure of one does not
+// stop the others. It returns the resources that are confirmed frozen, and whether everything else is proven gone.
+func (d *Supervisor) release(t deadline.Task) (ok bool, frozen []resources.Spec) {
 	kill, until, began := t.Kill, t.Until, time.Now()
 	// At the same time: the removal of an address may have to wait for seconds, for a lock of the kernel.
-	var left []Action
+	var left, notFrozen []Action
 	var killing sync.WaitGroup
 	//safeguard:supervisor-no-kill
 	killing.Go(func() { left = KillAll(kill, boottime.Now().Sub(until), d.Log) })
+	killing.Go(func() { frozen, notFrozen = freezeAll(t.Freeze, until, d.Log) })
+	if t.Recheck {
+		for _, s := range kill {
+			d.Log.Warn("killing a frozen service because freeze_timeout has passed", "group", s.Group, "resource", s.Name)
+		}
+		killing.Wait()
+		return len(left)+len(notFrozen) == 0, frozen
+	}
 	held, err := dropAddresses()
 	var gone []string
 	var removed []netip.Addr
@@ -317,15 +326,16 @@ func (d *Supervisor) release(t deadline.Task) bool {
 		d.remember(Action{Why: "the lease had ended and the agent had not acted: removed " + strings.Join(gone, " "),
 			At: began, Removed: removed})
 	}
-	if len(kill) > 0 {
-		d.Log.Warn("the lease has ended: making sure that nothing exclusive runs on", "resources", len(kill))
+	if n := len(kill) + len(t.Freeze); n > 0 {
+		d.Log.Warn("the lease has ended: making sure that nothing exclusive runs on", "resources", n)
 	}
 	killing.Wait()
+	left = append(left, notFrozen...)
 	for i := range left {
 		left[i].Why = "the lease has ended and its end cannot be proven: " + left[i].Why
 	}
 	if !t.Again { // each report becomes an event
 		d.remember(left...)
 	}
-	return err == nil && len(left) == 0
+	return err == nil && len(left) == 0, frozen
 }

@@ -32,7 +32,7 @@ func (p *proc) perform(a reconcile.Action) {
 
 func (p *proc) asked(i int, a reconcile.Action) {
 	out := p.runners[i].Step(resource.Asked{Action: a}, p.m.clock(), p.holdsLease(i))
-	if out.Begun {
+	if out.Begun && a.Kind != reconcile.ActThaw {
 		p.checkSpared(i, a.Kind)
 	}
 	p.carry(i, out)
@@ -51,7 +51,11 @@ func (p *proc) call(c *call) {
 		p.removeAddress(c)
 	case c.Kind == reconcile.ActStart:
 		p.start(c)
-	case c.Kind == reconcile.ActStop:
+	case c.Kind == reconcile.ActFreeze:
+		p.freezeService(c)
+	case c.Kind == reconcile.ActThaw:
+		p.thawService(c)
+	case c.Kind == reconcile.ActStop && !p.m.things[c.i].freeze.Active():
 		p.stop(c)
 	default:
 		p.kill(c)

@@ -214,7 +214,13 @@ func (p *proc) act() {
 			}
 		}
 	}
-	reconcile.Begin(p.tenures, *st, leased, now)
+	for group := range reconcile.Begin(p.tenures, *st, leased, now) { // order-free
+		t := p.tenures[group]
+		if saved := p.m.tenures[group]; saved.Epoch == t.Epoch {
+			t.OnNode = saved.OnNode
+		}
+		p.tenures[group], p.m.tenures[group] = t, t
+	}
 	resources, wake := p.local(st, mask)
 	local := reconcile.Local{Tenures: p.tenures, Node: p.m.name, Leaving: p.leaving, Leased: leased, Cleared: cleared,
 		Gated: p.gate.Ends(mask != 0), Resources: resources, Released: p.released,
@@ -333,7 +339,7 @@ func (p *proc) exclusive() (all []resources.Spec) {
 	if p.knows() {
 		for i := range p.w.keys {
 			if k := &p.w.keys[i]; k.exclusive {
-				all = append(all, resources.Spec{Group: k.group, Name: k.resource})
+				all = append(all, resources.Spec{Group: k.group, Name: k.resource, FreezeTimeout: k.policy.FreezeTimeout})
 			}
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"hacluster/placement"
+	"hacluster/placement/reconcile"
+	"hacluster/resources"
 	"hacluster/supervisor/deadline"
 )
 
@@ -45,6 +47,8 @@ type machine struct {
 	emptied   time.Duration     // when
 	links     map[string]string // how it reports that it is reached
 
+	tenures map[string]reconcile.Tenure // on file, for the next agent
+
 	parent   *supervisor
 	proc     *proc     // the agent; nil: does not run
 	heir     *actor    // an executor
@@ -77,6 +81,10 @@ type thing struct {
 	gen    int           // of a stop in progress
 	ends   time.Duration // when that ends it; 0: none is in progress
 	epoch  uint64
+
+	freeze      resources.FreezeState
+	frozenEpoch uint64        // the latest epoch of its group when it was frozen
+	budgetUsed  time.Duration // part of the stop budget that a failed freeze took
 
 	life    time.Duration // of an address: the kernel removes it then; by the ticks of the kernel
 	timed   time.Duration // when the kernel checks it next; 0: never
@@ -117,7 +125,7 @@ func (m *machine) serves(i int) bool {
 	case !t.on || !m.up || m.asleep > m.w.now:
 		return false
 	case !m.w.keys[i].address:
-		return m.frozen <= m.w.now
+		return m.frozen <= m.w.now && !t.freeze.Confirmed
 	}
 	return m.passes(t)
 }
@@ -154,7 +162,7 @@ func (m *machine) changed(i int) {
 func (m *machine) turnOff(i int, why string) {
 	t := &m.things[i]
 	t.gen++
-	t.ends = 0
+	t.ends, t.freeze, t.budgetUsed = 0, resources.FreezeState{}, 0
 	if t.on {
 		t.on, t.stuck, t.open = false, false, 0
 		if t.lane != nil {
@@ -192,7 +200,7 @@ func (m *machine) end(i int, after time.Duration, why string) {
 // service either: it is reported as blocked, and only fencing ends it.
 func (m *machine) kill(i int) (time.Duration, bool) {
 	t, w := &m.things[i], m.w
-	takes := w.upTo(w.keys[i].policy.StopBudget)
+	takes := w.upTo(w.keys[i].policy.StopBudget - t.budgetUsed)
 	if w.opt.Weak == WeakSlow {
 		takes *= 3
 	}
@@ -208,7 +216,7 @@ func (m *machine) kill(i int) (time.Duration, bool) {
 func (m *machine) boot() {
 	m.boots++
 	m.up, m.leaseFile, m.held, m.frozen, m.asleep = true, time.Time{}, deadline.Held{}, 0, 0
-	m.things = make([]thing, len(m.w.keys))
+	m.things, m.tenures = make([]thing, len(m.w.keys)), map[string]reconcile.Tenure{}
 	m.kernel, m.init = &actor{m: m, kernel: true}, &actor{m: m}
 	m.gate, m.flushed, m.orderly, m.heir = false, false, false, nil
 	m.bare, m.grace, m.renew = false, 0, false

@@ -34,6 +34,9 @@ const (
 	WeakDrainOwn      Weak = "a node that gets its address back does not know its own connections"
 	WeakDrainForgot   Weak = "an agent that is started again forgets what it gave away"
 
+	WeakFreezeUnconfirmed Weak = "a freeze counts without the confirmation of the kernel"
+	WeakThawLate          Weak = "a thaw does not check the lease again"
+
 	WeakRetry      Weak = "a group that has failed is not tried again"
 	WeakDrainLayer Weak = "a change of the layer takes the gate from an address that was given away"
 )
@@ -67,6 +70,8 @@ type Stats struct {
 	Drained, Overtaken int
 	// connections across them: ended by their clients, ended by others
 	Finished, Cut int
+	// exclusive services that were frozen at the end of a lease, and that continued afterwards
+	Frozen, Thawed int
 	// epilogues: L2, L3, death of a leader without and with the loss of an owner's lease
 	Silent, Upgrades, Lossless, Costly int
 }
@@ -90,6 +95,8 @@ func (s *Stats) Add(o Stats) {
 	s.Overtaken += o.Overtaken
 	s.Finished += o.Finished
 	s.Cut += o.Cut
+	s.Frozen += o.Frozen
+	s.Thawed += o.Thawed
 	s.Silent += o.Silent
 	s.Upgrades += o.Upgrades
 	s.Lossless += o.Lossless
@@ -117,8 +124,9 @@ func (s Stats) Injected() []Fault {
 }
 
 func (s Stats) String() string {
-	return fmt.Sprintf("%d events, %d commands, %d takeovers (%d needless), %d planned moves, %d elections, faults %v",
-		s.Events, s.Applied, s.Takeovers, s.Needless, s.Moves, s.Elected, s.Injected())
+	return fmt.Sprintf("%d events, %d commands, %d takeovers (%d needless), %d planned moves, %d elections, "+
+		"%d freezes, %d thaws, faults %v",
+		s.Events, s.Applied, s.Takeovers, s.Needless, s.Moves, s.Elected, s.Frozen, s.Thawed, s.Injected())
 }
 
 // Check refuses a name that means nothing: such a run would pass, and show nothing.
@@ -126,6 +134,7 @@ func (o Options) Check() error {
 	weak := []Weak{"",
 		WeakKernel, WeakReleased, WeakDeaf, WeakFresh, WeakSuspend, WeakTicket, WeakShut, WeakSync, WeakSlow,
 		WeakFile, WeakThaw, WeakHeir, WeakDrainOpen, WeakDrainAccepts, WeakDrainOutlives, WeakDrainRenewed,
+		WeakFreezeUnconfirmed, WeakThawLate,
 		WeakDrainStrays, WeakDrainOwn, WeakDrainForgot, WeakRetry, WeakDrainLayer}
 	profiles := append([]Profile{NoProfile, ProfileLife, ProfileDrain}, faultProfiles...)
 	switch {

@@ -28,7 +28,7 @@ func (w *World) probed(i int) bool { return w.living && !w.keys[i].address }
 func (m *machine) answer(i int) health.Outcome {
 	t := &m.things[i]
 	switch {
-	case t.hangs > 0:
+	case t.hangs > 0, t.freeze.Confirmed:
 		return health.Timeout
 	case m.w.sick[i] != "":
 		return m.w.sick[i]
@@ -53,6 +53,9 @@ func (p *proc) watchHealth(i int, s *runner, after time.Duration) {
 		r := health.Result{Probe: "http", Outcome: p.m.answer(i), At: now}
 		if r.Outcome == health.Timeout {
 			r.Latency = probeTimeout
+		}
+		if p.m.things[i].freeze.Confirmed {
+			p.ask(i) // as after any timeout of a probe
 		}
 		before, _ := s.Verdict(now)
 		p.drive(i, resource.Probed{Result: r})

@@ -172,7 +172,7 @@ func (p *proc) status(i int) resources.Status {
 	switch {
 	case !p.w.keys[i].address:
 		if t.on {
-			st.Since = p.m.clockAt(t.since)
+			st.Since, st.Freeze = p.m.clockAt(t.since), t.freeze
 		}
 	case st.Running && p.m.unplugged:
 		st.Failed, st.Detail = true, p.m.unfit(i)

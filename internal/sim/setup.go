@@ -297,6 +297,7 @@ func (w *World) resources(t lease.Timing) ([]placement.ResourcePolicy, placement
 		service.Exclusive = true
 		service.DependsOn = &dependency.Expr{Name: "address"}
 	}
+	service.FreezeTimeout = w.freezeTimeout()
 	if chain {
 		disk := base
 		disk.Name = "disk"

@@ -57,7 +57,7 @@ func TestSeeds(t *testing.T) {
 		return
 	}
 	if total.Takeovers < *seeds/2 || total.Moves < *seeds/2 || total.Fenced == 0 || total.Upgrades == 0 ||
-		total.Silent == 0 || total.Drained == 0 || total.Overtaken == 0 || total.Finished == 0 {
+		total.Silent == 0 || total.Drained == 0 || total.Overtaken == 0 || total.Finished == 0 || total.Thawed == 0 {
 		t.Errorf("too little happened for the guarantees to mean anything: %s", total)
 	}
 	for _, f := range total.Injected() {
@@ -128,6 +128,8 @@ func TestWeakenedCodeIsCaught(t *testing.T) {
 		{WeakShut, ProfileLate},
 		{WeakSync, ProfilePower},
 		{WeakSlow, ProfileSuspend},
+		{WeakFreezeUnconfirmed, NoProfile},
+		{WeakThawLate, ProfileUnlucky},
 		{WeakFile, ProfileKill},
 		{WeakThaw, ProfileFreeze},
 		{WeakHeir, ProfileFreeze},

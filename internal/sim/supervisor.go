@@ -157,9 +157,9 @@ func (d *supervisor) due() {
 	}
 	d.busy++
 	d.arm()
-	m.release(&d.actor, "the supervisor", t.Kill, func(gone bool) {
+	m.release(&d.actor, "the supervisor", t, func(gone bool, frozen []resources.Spec) {
 		d.busy--
-		d.clock.Released(t.Until, gone, m.clock())
+		d.clock.Released(t.Until, gone, m.clock(), frozen...)
 		d.did(t)
 	})
 }
@@ -173,20 +173,26 @@ func (d *supervisor) did(t deadline.Task) {
 	d.arm()
 }
 
-// release removes every address and kills exclusive resources. done gets whether all of them are proven gone.
-func (m *machine) release(by *actor, who string, kill []resources.Spec, done func(gone bool)) {
+// release removes every address and freezes or kills exclusive resources. done gets those that are frozen, and whether
+// all others are proven gone.
+func (m *machine) release(by *actor, who string, t deadline.Task, done func(gone bool, frozen []resources.Spec)) {
 	w := m.w
 	w.after(w.between(100*time.Microsecond, 3*time.Millisecond), by, func() {
 		for i := range m.things {
-			if w.keys[i].address && m.things[i].on {
+			if w.keys[i].address && m.things[i].on && !t.Recheck {
 				// With the address, connections end that finish here: after a crash nobody knows what else it serves.
 				w.excuse(w.keys[i].group, func(on *machine) bool { return on == m })
 				m.turnOff(i, who)
 			}
 		}
-		m.endDrains(false)
-		w.timer(m.killAll(kill), by, func() {
-			done(!slices.ContainsFunc(kill, func(s resources.Spec) bool { return m.things[w.index(s.Group, s.Name)].on }))
+		if !t.Recheck {
+			m.endDrains(false)
+		}
+		m.freezeOrKillAll(by, t, func(frozen []resources.Spec) {
+			done(!slices.ContainsFunc(slices.Concat(t.Kill, t.Freeze), func(s resources.Spec) bool {
+				same := func(o resources.Spec) bool { return o.Group == s.Group && o.Name == s.Name }
+				return m.things[w.index(s.Group, s.Name)].on && !slices.ContainsFunc(frozen, same)
+			}), frozen)
 		})
 	})
 }
@@ -237,7 +243,7 @@ func (d *supervisor) leaveExecutor() {
 			m.inherited(heir)
 			return
 		}
-		m.release(heir, "the executor", o.Kill, func(gone bool) {
+		m.release(heir, "the executor", deadline.Task{Kill: o.Kill}, func(gone bool, _ []resources.Spec) {
 			if gone || m.clock().Sub(until) > deadline.Proof {
 				m.inherited(heir)
 				return
@@ -325,7 +331,7 @@ func (d *supervisor) end() {
 	d.leaveExecutor()
 	m.orderly = true
 	if d.busy > 0 { // it does not end before the release is complete
-		m.release(&actor{m: m}, "the supervisor", d.clock.Kill(), func(bool) {})
+		m.release(&actor{m: m}, "the supervisor", deadline.Task{Kill: d.clock.Kill()}, func(bool, []resources.Spec) {})
 	}
 	d.dead, m.parent = true, nil
 	m.guard()

@@ -177,6 +177,9 @@ func (a *Actor) Turn() time.Time {
 	a.Runners.KillUnleased(local.Leased, local.Inherited)
 	holding := a.armDeadline(st, local, plan) // before anything starts
 	for _, do := range plan.Actions {
+		if do.Kind == reconcile.ActThaw && !a.Deadline.supervisor.Armed() {
+			continue // a later round repeats the action
+		}
 		a.Runners.Perform(do)
 	}
 	rearm, fronts := a.Addresses.keep(st, local, a.released)

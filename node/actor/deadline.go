@@ -19,6 +19,7 @@ type Supervisor interface {
 	// The same where the kernel's gate enforces the lease; slept: in suspend since boot, when the lease was won.
 	Backup(until, lease time.Time, slept time.Duration)
 	Exclusive(specs []resources.Spec) // what to kill at the deadline, besides removing the addresses
+	Armed() bool                      // the latest deadline and list were delivered
 	Alive()                           // the act loop makes progress
 	Actions() []supervisor.Action     // since the last call
 }
@@ -28,6 +29,7 @@ type noSupervisor struct{}
 func (noSupervisor) Deadline(time.Time)                     {}
 func (noSupervisor) Backup(_, _ time.Time, _ time.Duration) {}
 func (noSupervisor) Exclusive([]resources.Spec)             {}
+func (noSupervisor) Armed() bool                            { return true }
 func (noSupervisor) Alive()                                 {}
 func (noSupervisor) Actions() []supervisor.Action           { return nil }
 

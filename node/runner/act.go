@@ -87,6 +87,10 @@ func (c *Config) tell(out resource.Effects) {
 		switch s.Kind {
 		case placement.StepServes:
 			c.Log.Warn("resource serves again", "after", s.For, "reason", s.Why)
+		case placement.StepThawed:
+			c.Log.Info("service was thawed", "frozen_for", s.For)
+		case placement.StepNotFrozen:
+			c.Log.Warn("killing the service", "reason", s.Why)
 		case placement.StepWords:
 			c.Log.Error("resource wrote before it ended", "words", s.Why)
 		case placement.StepDown:

@@ -49,6 +49,10 @@ func (c calls) make(ctx context.Context, call resource.Call) error {
 		return c.start(ctx, call.Epoch)
 	case call.Kind == reconcile.ActStop:
 		return c.stop(ctx, call.Epoch)
+	case call.Kind == reconcile.ActFreeze:
+		return resources.Freeze(ctx, c.Driver, call.LeaseEnd, c.Resource.StopBudget)
+	case call.Kind == reconcile.ActThaw:
+		return c.thaw(ctx, call.LeaseEnd)
 	case call.Overran && c.Resource.Spec.Scripted():
 		return c.kill(ctx, c.Resource.StopBudget)
 	}
@@ -71,6 +75,14 @@ func (c calls) stop(ctx context.Context, epoch uint64) error {
 		limit *= resources.ProgressFactor
 	}
 	return c.stops.call(ctx, limit, c.deadlock(), func(ctx context.Context) error { return c.Driver.Stop(ctx, epoch) })
+}
+
+func (c calls) thaw(ctx context.Context, leaseEnd time.Time) error {
+	f, ok := c.Driver.(resources.Freezer)
+	if !ok {
+		return errors.ErrUnsupported
+	}
+	return c.starts.call(ctx, statusTimeout, c.deadlock(), func(ctx context.Context) error { return f.Thaw(ctx, leaseEnd) })
 }
 
 // status asks the OS.

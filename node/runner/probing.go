@@ -38,6 +38,9 @@ func (r *Runner) probe(run bool) {
 type Probed func(group, resource string, res health.Result)
 
 func (r *Runner) result(res health.Result) {
+	if res.Outcome == health.Timeout && r.Resource.FreezeTimeout > 0 {
+		r.Ask() // the supervisor may have frozen the service just as the lease was renewed
+	}
 	for _, tell := range r.Probed {
 		if res.Outcome != health.Skip && res.Outcome != health.Late {
 			tell(r.Group, r.Resource.Name, res)

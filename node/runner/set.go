@@ -179,6 +179,11 @@ func (s *Set) Begin(st placement.State, leased map[string]time.Time) map[string]
 				r.owns()
 			}
 		}
+		for group := range news { // order-free: one file for each
+			if err := s.syncTenure(group); err != nil {
+				s.Log.Warn("failed to save the epoch for the next agent", "group", group, "err", err)
+			}
+		}
 	}
 	return s.tenures
 }

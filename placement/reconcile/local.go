@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"hacluster/placement"
+	"hacluster/resources"
 )
 
 // Local is what a node knows about itself now. Instants are its own boot-time clock.
@@ -29,6 +30,8 @@ type Local struct {
 type Tenure struct {
 	Epoch uint64
 	Since time.Time
+	// OnNode is since when the node has held this epoch. It is earlier than Since if a previous process held it too.
+	OnNode time.Time
 }
 
 // Begin records the epochs for which a process holds a lease now, and returns the groups whose epoch is new to it.
@@ -37,7 +40,7 @@ func Begin(tenures map[string]Tenure, s placement.State, leased map[string]time.
 	// order-free: fills maps
 	for group := range leased {
 		if epoch := s.Groups[group].Epoch; tenures[group].Epoch != epoch {
-			tenures[group] = Tenure{epoch, now}
+			tenures[group] = Tenure{Epoch: epoch, Since: now, OnNode: now}
 			if news == nil {
 				news = map[string]bool{}
 			}
@@ -65,6 +68,9 @@ type Resource struct {
 	Running bool       // the OS reports that something of it runs, or cannot exclude it
 	Doing   ActionKind // action the executor is running, empty: none
 	Wall    time.Time  // wall clock of the last change of State
+
+	Freeze   resources.FreezeState // also active, but not confirmed, during a freeze or a thaw
+	Changing bool                  // the OS reports that it is starting or stopping
 }
 
 // Probed is what the probes of a resource say.
@@ -93,6 +99,9 @@ const (
 	ActStart ActionKind = "start"
 	ActStop  ActionKind = "stop" // orderly, bounded by pending_timeout, then kill
 	ActKill  ActionKind = "kill" // at once, bounded by the stop budget
+
+	ActFreeze ActionKind = "freeze" // becomes a kill unless the kernel confirms it in time
+	ActThaw   ActionKind = "thaw"   // only after the supervisor was armed with Action.LeaseEnd
 )
 
 // Action is one thing to do now. Its goal is a state that can be read from the OS, so it can be checked whether it is
@@ -105,6 +114,7 @@ type Action struct {
 	Restart  bool               // counts as a restart
 	Step     placement.StepKind // the action is this step of the escalation; empty: of none
 	Why      string
+	LeaseEnd time.Time // ActFreeze: of the lease that has expired; ActThaw: of the lease that allows it
 }
 
 // Plan is what a node should do and report now.

@@ -46,6 +46,9 @@ func (r order) unusedWithin(res placement.ResourcePolicy, depth int) bool {
 	return !slices.ContainsFunc(r.dependents(res), func(other placement.ResourcePolicy) bool {
 		lr := r.local[other.Name]
 		awaited := lr.State == placement.StateInitializing && lr.Detail == "" // its first status has not ended
+		if lr.Freeze.Active() {
+			return true
+		}
 		return r.seenRunning(other) || awaited || r.stopsUnseen(other, lr) || depth > 0 && !r.unusedWithin(other, depth-1)
 	})
 }

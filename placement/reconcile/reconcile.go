@@ -163,7 +163,7 @@ func (r *reconciler) sustained(name string) bool {
 func (r *reconciler) maySustain(name string) bool {
 	return r.stands(name, len(r.g.Resources), func(lr Resource) bool {
 		switch lr.State {
-		case placement.StateOnline, placement.StateInitializing, placement.StateUnknown, "":
+		case placement.StateOnline, placement.StateInitializing, placement.StateUnknown, placement.StateFrozen, "":
 			return true
 		case placement.StateOffline, placement.StateOnlinePending:
 			end := lr.Held.Add(putBack)
@@ -189,6 +189,10 @@ func (r *reconciler) stands(name string, depth int, up func(Resource) bool) bool
 
 func (r *reconciler) resource(res placement.ResourcePolicy) {
 	lr := r.local[res.Name]
+	if lr.Freeze.Active() {
+		r.handleFrozen(res, lr)
+		return
+	}
 	if r.l.Behind && res.RunOn == placement.RunOnEveryNode {
 		return // what runs on the owner only ends with its lease, and without one it is not started
 	}
@@ -235,9 +239,7 @@ func (r *reconciler) down(res placement.ResourcePolicy, lr Resource) {
 		}
 	//safeguard:gentle-without-lease
 	case res.RunOn == placement.RunOnOwner && r.unleased && (res.Address || res.Exclusive):
-		if lr.Doing != ActKill {
-			r.do(ActKill, res, false, "this node holds no lease for the group")
-		}
+		r.freezeOrKill(res, lr)
 	case lr.State == placement.StateFailed:
 		if lr.Doing != ActKill {
 			r.do(ActKill, res, false, "failed and no longer wanted")
@@ -260,7 +262,7 @@ func (r *reconciler) down(res placement.ResourcePolicy, lr Resource) {
 func (r *reconciler) mayHaveRun(res placement.ResourcePolicy) bool {
 	//safeguard:taken-from-the-former-process
 	taken := r.gs.Taken > 0 && r.node.Loss > 0 && !r.foreign(res)
-	return taken || r.l.Tenures[r.g.Name].Epoch > 0 || !r.l.Inherited.IsZero()
+	return taken || r.hadLease()
 }
 
 // overdue reports whether a stopping resource is to be killed now: an administrator ordered it, and the stop has

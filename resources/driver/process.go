@@ -107,6 +107,9 @@ func (d *process) Stop(ctx context.Context, _ uint64) error {
 	if f.rec == nil {
 		return nil
 	}
+	if freeze, _ := freezeState(*f.rec); freeze.Active() { // it cannot handle the stop signal
+		return d.Kill(ctx)
+	}
 	if f.alive && f.rec.Family().Ask(d.sig) == nil {
 		if w, err := proc.WatchDeath(f.main); err == nil {
 			select {

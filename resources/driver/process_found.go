@@ -91,8 +91,9 @@ func (d *process) status() (resources.Status, error) {
 			return resources.Status{Detail: err.Error()}, fmt.Errorf("asking for process %d: %w", r.PID, err)
 		}
 		if alive {
-			return resources.Status{Running: true, PID: r.PID, Since: main.Since(),
-				Detail: fmt.Sprintf("process %d runs", r.PID)}, nil
+			freeze, err := freezeState(*r)
+			return resources.Status{Running: true, PID: r.PID, Since: main.Since(), Freeze: freeze,
+				Detail: fmt.Sprintf("process %d runs", r.PID)}, err
 		}
 	}
 	f, err := d.look()

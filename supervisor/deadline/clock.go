@@ -53,6 +53,8 @@ type Message struct {
 //     it, because it may not know what runs.
 //  4. What is not proven gone at the end of the lease is tried again until it is, or until the agent reports otherwise.
 //  5. The watchdog is not fed while something may still run after the end of its lease plus the patience.
+//  6. A service with a freeze timeout is frozen instead of killed. The freeze is verified at each Retry, and satisfies
+//     the watchdog. After the timeout the service is killed.
 type Clock struct {
 	// Suspended reports whether the machine was suspended since its total suspend time was this; nil: it never is.
 	Suspended func(slept time.Duration) bool
@@ -73,6 +75,9 @@ type Clock struct {
 
 	ran         time.Time // when the supervisor was last known to be running
 	lastMessage time.Time // of any agent, or the start of the first one
+
+	frozen   []resources.Spec // for this until: confirmed frozen, while everything else is proven gone
+	frozenAt time.Time        // when that was last confirmed
 }
 
 // kills is what is killed at the deadline.
@@ -99,8 +104,11 @@ func union(a, b []resources.Spec) []resources.Spec {
 
 // Task is what is due now.
 type Task struct {
-	Release bool // remove the addresses, kill Kill, and report the result to Released
+	Release bool // remove the addresses, freeze Freeze, kill Kill, and report the result to Released
 	Again   bool // a former release has failed, and has reported that
+	// Recheck is a release of frozen services only: the addresses and the other services are gone already.
+	Recheck bool
+	Freeze  []resources.Spec // each is killed if it cannot be frozen
 	Kill    []resources.Spec
 	Until   time.Time // the end of the lease that covered them
 	Restart bool      // the agent is frozen: kill it
@@ -131,7 +139,7 @@ func (c *Clock) Started(now time.Time) {
 //safeguard:supervisor-fresh-lease
 func (c *Clock) respond(now time.Time) {
 	c.heard, c.probe = now, time.Time{}
-	c.handed, c.denied = c.handed || c.armed(), false
+	c.handed, c.denied = c.handed || c.armed() || len(c.frozen) > 0, false
 }
 
 // Receive applies a message received at now.
@@ -149,24 +157,29 @@ func (c *Clock) Receive(m Message, now time.Time) {
 		c.kills.former, c.kills.lost = nil, false
 	}
 	//safeguard:supervisor-called-off
-	if c.handed && until.IsZero() && !c.fired {
+	if c.handed && until.IsZero() && (!c.fired || len(c.frozen) > 0) {
 		c.denied = true
 		return
 	}
 	if !until.Equal(c.until) || c.foreign || c.handed {
 		c.until, c.fired, c.proven, c.foreign, c.again = until, false, false, false, time.Time{}
-		c.handed, c.denied = false, false
+		c.handed, c.denied, c.frozen, c.frozenAt = false, false, nil, time.Time{}
 	}
 	c.lease, c.slept = instant(m.Lease), m.Slept
 }
 
 // Released records at now the result of the release at the end of the lease until: gone means that everything is proven
-// to have ended.
-func (c *Clock) Released(until time.Time, gone bool, now time.Time) {
+// to have ended, except for the services that are confirmed frozen.
+func (c *Clock) Released(until time.Time, gone bool, now time.Time, frozen ...resources.Spec) {
 	if !c.fired || !until.Equal(c.until) { // the agent has another lease by now
 		return
 	}
-	if c.proven = gone && !c.kills.lost || c.denied; !c.proven {
+	safe := gone && !c.kills.lost || c.denied
+	c.frozen, c.proven = nil, safe && len(frozen) == 0
+	if safe && len(frozen) > 0 {
+		c.frozen, c.frozenAt = frozen, now
+	}
+	if !c.proven {
 		c.again = now.Add(Retry)
 	}
 }
@@ -176,13 +189,13 @@ func (c *Clock) Released(until time.Time, gone bool, now time.Time) {
 // nothing, whatever the agent does.
 func (c *Clock) Starving(now time.Time, patience, silent time.Duration) string {
 	switch {
-	case !c.Holding():
+	case !c.Holding(), len(c.frozen) > 0:
 		return ""
 	case c.foreign && now.Sub(c.until) >= patience:
 		return "the lease of the agent before this one has ended, and no agent says that what it held is gone"
 	case c.foreign:
 		return ""
-	case now.Sub(c.until) >= patience:
+	case now.Sub(c.until) >= patience && now.Sub(c.frozenAt) >= patience:
 		return "the lease has ended, and what it covered cannot be proven gone"
 	case silent > Stale:
 		return "the act loop makes no progress while something is held"
@@ -218,7 +231,8 @@ func (c *Clock) Due(now time.Time) Task {
 		t.Release, t.Again, c.again = true, !t.Release, time.Time{}
 	}
 	if t.Release {
-		t.Until, t.Kill = c.until, c.kills.all()
+		t.Until, t.Recheck = c.until, len(c.frozen) > 0
+		t.Freeze, t.Kill = c.freezeOrKill(now)
 	}
 	//safeguard:supervisor-frozen-unseen
 	if !c.alone && (now.Sub(c.heard) >= frozenAfter || !c.probe.IsZero() && !now.Before(c.probe)) {
@@ -227,6 +241,23 @@ func (c *Clock) Due(now time.Time) Task {
 	}
 	t.Next = c.Next()
 	return t
+}
+
+// freezeOrKill divides the services that may be left after the end of the lease.
+func (c *Clock) freezeOrKill(now time.Time) (freeze, kill []resources.Spec) {
+	left := c.frozen
+	if len(left) == 0 {
+		left = c.kills.all()
+	}
+	for _, s := range left {
+		//safeguard:supervisor-frozen-for-ever
+		if now.Before(c.until.Add(s.FreezeTimeout)) {
+			freeze = append(freeze, s)
+		} else {
+			kill = append(kill, s)
+		}
+	}
+	return freeze, kill
 }
 
 // armed reports whether the end of the lease is still ahead or not yet handled.

@@ -1,6 +1,7 @@
 package deadline
 
 import (
+	"slices"
 	"time"
 
 	"hacluster/resources"
@@ -90,9 +91,10 @@ type Order struct {
 }
 
 // Order returns the order of an executor. last is the end of the lease in the lease file, after the end of the agent.
-// False: there is nothing left to end.
+// False: there is nothing left to end. An executor never freezes, and kills what is frozen: no agent may come to thaw it.
 func (c *Clock) Order(last time.Time) (Order, bool) {
-	if c.until.IsZero() || c.fired {
+	mayBeFrozen := !c.proven && slices.ContainsFunc(c.Kill(), func(s resources.Spec) bool { return s.FreezeTimeout > 0 })
+	if c.until.IsZero() || c.fired && !mayBeFrozen {
 		return Order{}, false
 	}
 	o := Order{Until: c.until.UnixNano(), Kill: c.kills.all()}

@@ -26,6 +26,8 @@ type action struct {
 	pause   time.Time // nothing before then
 	err     error     // of its newest call
 	confirm uint64    // the question whose answer ends it; 0: it is not that far
+
+	leaseEnd time.Time // as in reconcile.Action
 }
 
 // begin starts an action unless it is already in progress. A stop ends a start, a kill ends both.
@@ -34,7 +36,7 @@ func (m *Machine) begin(a reconcile.Action) {
 		return
 	}
 	m.out.Begun, m.out.Cancel = true, len(m.calls) > 0
-	m.action = action{doing: a.Kind, epoch: a.Epoch, calls: m.calls, newest: m.newest}
+	m.action = action{doing: a.Kind, epoch: a.Epoch, leaseEnd: a.LeaseEnd, calls: m.calls, newest: m.newest}
 	if a.Step != "" {
 		m.escalate(a.Step, a.Why)
 	}
@@ -49,6 +51,9 @@ func (m *Machine) begin(a reconcile.Action) {
 		m.test = false
 	case reconcile.ActStop:
 		m.Needed = m.Needed && (!m.leased || !m.outage.since.IsZero())
+	case reconcile.ActFreeze: // it does not wait for a thaw that it replaces: the driver orders the two
+		m.make(reconcile.ActFreeze)
+		return
 	case reconcile.ActKill:
 		// At once, and again when the replaced calls have ended: a start may have finished in between.
 		//safeguard:kill-once
@@ -64,7 +69,7 @@ func (m *Machine) make(kind reconcile.ActionKind) {
 	m.newest++
 	m.call, m.called, m.killing = m.newest, true, kind == reconcile.ActKill
 	m.calls = append(m.calls, m.newest)
-	m.out.Call = Call{Number: m.newest, Kind: kind, Epoch: m.epoch,
+	m.out.Call = Call{Number: m.newest, Kind: kind, Epoch: m.epoch, LeaseEnd: m.leaseEnd,
 		Overran: kind == reconcile.ActKill && m.doing == reconcile.ActStop}
 }
 
@@ -98,6 +103,11 @@ func (m *Machine) ended(e Ended) {
 		m.call, m.err = 0, e.Err
 		switch {
 		case e.Err == nil || m.doing == reconcile.ActStart:
+		case m.doing == reconcile.ActThaw && errors.Is(e.Err, resources.ErrNoLease):
+		case m.isFreezingOrThawing():
+			//safeguard:freeze-believed
+			m.killInstead(e.Err)
+			return
 		//safeguard:stop-believed 6 lines
 		case m.doing == reconcile.ActStop && !m.killing:
 			if m.blocked == "" {
@@ -127,6 +137,10 @@ func (a *action) confirms(r Answered) bool {
 
 // finish ends the action.
 func (m *Machine) finish(a Answered) {
+	if m.isFreezingOrThawing() {
+		m.finishFreezeOrThaw(a)
+		return
+	}
 	kind, err := m.doing, m.err
 	m.action = action{newest: m.newest}
 	switch {

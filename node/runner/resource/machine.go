@@ -62,6 +62,8 @@ type sight struct {
 	trouble  string    // why there was no answer
 	pending  time.Time // since when it starts or stops without an action of this Machine; zero: it does not
 	used     bool      // what runs may have clients: somebody else has started it, or it has been online
+
+	frozenSince time.Time // of the latest freeze
 }
 
 // failing holds what led, or may lead, to a failure.
@@ -164,6 +166,8 @@ type Call struct {
 	Kind    reconcile.ActionKind
 	Epoch   uint64
 	Overran bool // a kill after a stop that did not succeed: a script has only the stop budget left
+
+	LeaseEnd time.Time // as in reconcile.Action
 }
 
 // New returns the Machine of a resource about which nothing is known yet.
@@ -189,6 +193,9 @@ func (m *Machine) Step(e Event, now time.Time, leased bool) Effects {
 	case Changed:
 		m.suspect(now)
 	case Probed:
+		if m.isFrozen() {
+			break
+		}
 		m.out.Steps = m.Blind.note(e.Result, now, !m.outage.spared.IsZero())
 		m.missed = e.Result.Outcome.Failed()
 		m.heard(e.Result)

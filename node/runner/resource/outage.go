@@ -71,6 +71,8 @@ func (m *Machine) account() {
 	case m.failure != "":
 		m.outage.ill(m.now, m.sign, m.failure)
 		m.outage.failed = true
+	case m.isFrozen():
+		m.outage.ill(m.now, time.Time{}, "it was frozen because the lease had expired")
 	//safeguard:planned-start-untold
 	case erring && awaited(m, verdict):
 		m.outage.ill(m.now, m.outage.owned, why)

@@ -15,6 +15,7 @@ const sameStart = 100 * time.Millisecond
 
 // saw notes the answer of the OS.
 func (m *Machine) saw(st resources.Status) {
+	m.noteFreeze(st)
 	m.forgiven = m.forgiven && st.Failed && !st.Left
 	st.Failed = st.Failed && !m.forgiven
 	if m.status.Unfit != "" && st.Unfit == "" && m.doing == "" { // the cause is gone, and its failures
@@ -61,6 +62,10 @@ func cameUp(m *Machine) bool { return m.status.Since.Sub(m.outage.Up).Abs() < sa
 // judge decides from the OS and the probes whether the resource has failed.
 func (m *Machine) judge() {
 	defer m.account()
+	//safeguard:frozen-is-hung
+	if m.isFrozen() {
+		return
+	}
 	verdict, why := m.fold.Verdict(m.now)
 	//safeguard:killed-after-recovery
 	if passes(verdict) && len(m.Probes) > 0 && m.status.Running && !m.test && m.doing == "" {
@@ -148,8 +153,9 @@ func (m *Machine) forget(all bool) {
 // runs reports whether something of the resource runs, whether it serves or not: it must not be reported as ended.
 func runs(st resources.Status) bool { return st.Running || st.Pending || st.Left }
 
-// Running reports whether the operating system says that the resource runs: only then is it probed.
-func (s *sight) Running() bool { return s.known && s.status.Running }
+// Running reports whether the operating system says that the resource runs and is not frozen: only then is it
+// probed.
+func (m *Machine) Running() bool { return m.known && m.status.Running && !m.isFrozen() }
 
 // PID is the main process; 0: there is none, or it is not known.
 func (s *sight) PID() int { return s.status.PID }
@@ -198,8 +204,11 @@ func (m *Machine) Local(now time.Time) reconcile.Resource {
 		Failures: reconcile.Failures{Failure: m.failure, Restarts: m.restarts, FailedAt: m.failedAt, Down: m.outage.open},
 		//safeguard:unknown-is-offline
 		Doing: m.doing, Running: !m.known || runs(m.status), Detail: m.status.Detail,
-		Blocked: m.blocked, Unfit: m.status.Unfit, Restart: m.status.Restart}
+		Blocked: m.blocked, Unfit: m.status.Unfit, Restart: m.status.Restart,
+		Freeze: m.freezeState(), Changing: m.status.Pending || m.status.Left}
 	switch {
+	case m.isFreezingOrThawing(), m.isFrozen() && m.doing == "" && m.failure == "":
+		lr.State, lr.Detail = placement.StateFrozen, m.frozenDetail()
 	case m.doing == reconcile.ActStart:
 		lr.State = placement.StateOnlinePending
 	case m.doing == reconcile.ActKill && m.failure != "": // the leader learns of the failure before the kill is done
@@ -240,7 +249,7 @@ func (m *Machine) Local(now time.Time) reconcile.Resource {
 
 // describe adds to a state the health of the resource, and the reasons.
 func (m *Machine) describe(lr *reconcile.Resource, verdict health.Verdict, why string) {
-	if m.status.Running && len(m.Probes) > 0 {
+	if m.status.Running && len(m.Probes) > 0 && !m.isFrozen() {
 		lr.Verdict, lr.Wrong = string(verdict), verdict == health.Unwell && m.fold.AnswersWrongly()
 		if verdict != health.Healthy && m.failure == "" {
 			lr.Detail = why

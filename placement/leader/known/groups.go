@@ -13,7 +13,8 @@ func (k *Cluster) Serves(g placement.GroupPolicy, gs placement.GroupState) bool 
 	}
 	for _, res := range g.Resources {
 		switch k.Report(gs.Owner, g.Name).Resources[res.Name].State {
-		case placement.StateOffline, placement.StateFailed, placement.StateOnlinePending, placement.StateOfflinePending:
+		case placement.StateOffline, placement.StateFailed, placement.StateOnlinePending, placement.StateOfflinePending,
+			placement.StateFrozen:
 			if g.Wanted(gs, res.Name) && !g.Side(res) {
 				return false
 			}

@@ -61,6 +61,7 @@ func (u *unit) Status(ctx context.Context) (resources.Status, error) {
 	}
 	st, err := u.real.Status(ctx)
 	st.Left, st.ByHand, st.Restart = false, false, false // for the resource that runs it
+	st.Freeze = resources.FreezeState{}
 	return st, err
 }
 

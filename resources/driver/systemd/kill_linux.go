@@ -81,6 +81,7 @@ func (d *Driver) killByBus(ctx context.Context, answered chan<- struct{}) error 
 	if err == nil {
 		sleep.Wake(answered)
 		defer d.runs.stopping(ctx, p)()
+		d.killFrozen(p)
 	}
 	if _, err := s.StopUnitContext(ctx, d.unit, stopMode(ctx, s, p), nil); err != nil && !bus.IsNoSuchUnit(err) {
 		d.log.Warn("stop job was refused, killing without it", "err", err)

@@ -36,6 +36,7 @@ type unitSettings struct {
 	Restart, Type, Slice string
 	Program              string // of its first ExecStart
 	RemainAfterExit      bool
+	WatchdogUSec         uint64 // 0 or the maximum: no watchdog
 }
 
 // unitTimes are in microseconds of CLOCK_MONOTONIC; 0: never, or not since systemd loaded the unit.
@@ -53,6 +54,7 @@ func parseProps(unit, service map[string]any) unitProps {
 	p.FileState = str(unit, "UnitFileState")
 	p.Restart, p.Type, p.Slice = str(service, "Restart"), str(service, "Type"), str(service, "Slice")
 	p.RemainAfterExit, _ = service["RemainAfterExit"].(bool)
+	p.WatchdogUSec, _ = service["WatchdogUSec"].(uint64)
 	p.MainPID, _ = service["MainPID"].(uint32)
 	p.Came, _ = unit["InactiveExitTimestampMonotonic"].(uint64)
 	p.Entered, _ = unit["ActiveEnterTimestampMonotonic"].(uint64)

@@ -62,6 +62,13 @@ func (d *Driver) Status(ctx context.Context) (resources.Status, error) {
 	case "not-found":
 		st.Unfit = fmt.Sprintf("unit %s is not installed", d.unit)
 	}
+	if st.Freeze, err = p.freezeState(); err != nil {
+		return resources.Status{Detail: oneline.Of(err.Error())}, err
+	}
+	if st.Freeze.Active() && !st.Running && restarts(ctx, p) {
+		// The kill will cancel this restart. The administrator did not ask for the unit to stay stopped.
+		d.runs.noteEnding(p, false)
+	}
 	if !st.Running && d.runs.byHand(ctx, p) {
 		st.ByHand, st.Failed, st.Restart = true, false, restarts(ctx, p)
 	}
@@ -149,6 +156,9 @@ func (d *Driver) stop(ctx context.Context) error {
 	s, p, err := d.show(ctx)
 	if err != nil {
 		return err
+	}
+	if freeze, _ := p.freezeState(); freeze.Active() { // it cannot handle the stop signal
+		return d.Kill(ctx)
 	}
 	if !p.settled() || p.Job != 0 {
 		defer d.runs.stopping(ctx, p)()

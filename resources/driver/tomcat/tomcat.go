@@ -154,7 +154,7 @@ func isUp(ctx context.Context, pid int) (bool, error) {
 // Status is that of the unit. While a start waits for the applications, nobody is served yet.
 func (d *driver) Status(ctx context.Context) (resources.Status, error) {
 	st, err := d.Unit.Status(ctx)
-	if err != nil {
+	if err != nil || st.Freeze.Active() { // a frozen JVM logs nothing and cannot be queried
 		return st, err
 	}
 	d.mu.Lock()
@@ -175,6 +175,22 @@ func (d *driver) Status(ctx context.Context) (resources.Status, error) {
 		st.Detail += "; " + f.String()
 	}
 	return st, nil
+}
+
+// Freeze implements resources.Freezer where the driver of the unit does.
+func (d *driver) Freeze(ctx context.Context, leaseEnd time.Time) error {
+	if f, ok := d.Unit.(resources.Freezer); ok {
+		return f.Freeze(ctx, leaseEnd)
+	}
+	return errors.ErrUnsupported
+}
+
+// Thaw implements resources.Freezer where the driver of the unit does.
+func (d *driver) Thaw(ctx context.Context, leaseEnd time.Time) error {
+	if f, ok := d.Unit.(resources.Freezer); ok {
+		return f.Thaw(ctx, leaseEnd)
+	}
+	return errors.ErrUnsupported
 }
 
 // Watch is that of the unit, and also reports how a start goes on.

@@ -1,0 +1,248 @@
+package proc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"hacluster/internal/boottime"
+	"hacluster/internal/sleep"
+)
+
+// frozenPrefix begins the name of the child cgroup that holds frozen processes. The expiry of the lease follows, in
+// nanoseconds of boot time, so the kernel holds all that a new agent must know about the freeze.
+const frozenPrefix = "had-frozen-"
+
+// freezerPoll is the interval at which the freezer's lock and state are checked.
+const freezerPoll = 2 * time.Millisecond
+
+// ErrThawTooLate reports that the deadline of a thaw had passed, and that nothing was thawed.
+var ErrThawTooLate = errors.New("the deadline for the thaw has passed")
+
+// Freezer freezes the processes of a version 2 cgroup (cgroup.freeze, Linux 5.2). It moves them into a child cgroup and
+// freezes that child, because systemd thaws the cgroup of a unit on stop, restart and reload.
+//
+// The zero value stands for a service without such a cgroup: it is never frozen, and Freeze fails.
+type Freezer struct{ dir string }
+
+// FreezerOf returns the Freezer of the first directory that is a version 2 cgroup.
+func FreezerOf(dirs ...string) Freezer {
+	for _, dir := range dirs {
+		if isCgroup2(dir) {
+			return Freezer{dir}
+		}
+	}
+	return Freezer{}
+}
+
+// Freeze returns nil when the kernel confirms that all processes are frozen. It also completes an interrupted freeze,
+// and adds processes that were started since. State reports the since of the first call.
+func (f Freezer) Freeze(ctx context.Context, since time.Time) error {
+	unlock, err := f.lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	child, err := f.prepareChild(since)
+	if err != nil {
+		return err
+	}
+	if err := writeCgroupFile(child, "cgroup.freeze", "1"); err != nil {
+		return err
+	}
+	for {
+		if err := moveProcesses(f.dir, child); err != nil {
+			return err
+		}
+		if _, confirmed, err := f.State(); confirmed || err != nil {
+			return err
+		}
+		if !sleep.For(ctx, freezerPoll) {
+			return fmt.Errorf("waiting for cgroup %s to freeze: %w", child, ctx.Err())
+		}
+	}
+}
+
+// prepareChild returns the child cgroup of the current freeze, and creates it if there is none.
+func (f Freezer) prepareChild(since time.Time) (string, error) {
+	empty, err := CgroupEmpty(f.dir)
+	if err != nil {
+		return "", err
+	}
+	if empty {
+		return "", errors.New("the service has no process")
+	}
+	c, err := f.children()
+	switch {
+	case err != nil:
+		return "", err
+	case c.others:
+		return "", errors.New("the service manages cgroups of its own")
+	case c.frozen != "":
+		return c.frozen, nil
+	}
+	child := filepath.Join(f.dir, frozenPrefix+strconv.FormatInt(since.UnixNano(), 10))
+	if err := os.Mkdir(child, 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
+		return "", err
+	}
+	return child, nil
+}
+
+// Thaw moves the frozen processes back, which lets them continue. It checks the deadline while it holds the lock that
+// Freeze needs. So a Freeze after the deadline either follows the whole thaw or fails.
+func (f Freezer) Thaw(ctx context.Context, deadline time.Time) error {
+	unlock, err := f.lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	//safeguard:thaw-after-lease
+	if !boottime.Now().Before(deadline) {
+		return ErrThawTooLate
+	}
+	for {
+		c, err := f.children()
+		if err != nil || c.frozen == "" {
+			return err
+		}
+		if err := moveProcesses(c.frozen, f.dir); err != nil {
+			return err
+		}
+		err = unix.Rmdir(c.frozen)
+		if err == nil {
+			return nil
+		}
+		if !sleep.For(ctx, freezerPoll) {
+			return fmt.Errorf("removing cgroup %s: %w", c.frozen, err)
+		}
+	}
+}
+
+// State reads from the kernel since when processes are frozen (zero: none is), and whether all processes are.
+func (f Freezer) State() (since time.Time, confirmed bool, err error) {
+	c, err := f.children()
+	if err != nil || c.frozen == "" {
+		return time.Time{}, false, err
+	}
+	events, err := os.ReadFile(filepath.Join(c.frozen, "cgroup.events"))
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENODEV) { // thawed or killed meanwhile
+		return time.Time{}, false, nil
+	}
+	if err != nil {
+		return time.Time{}, false, err
+	}
+	outside, err := readPIDs(filepath.Join(f.dir, "cgroup.procs"))
+	if err != nil {
+		return time.Time{}, false, err
+	}
+	return c.since, strings.Contains(string(events), "frozen 1\n") && len(outside) == 0 && !c.others, nil
+}
+
+// KillFrozen sends SIGKILL to the frozen processes, which exit without being thawed. It does not wait for them.
+func (f Freezer) KillFrozen() error {
+	c, err := f.children()
+	if err != nil || c.frozen == "" {
+		return err
+	}
+	_, err = killDir(c.frozen)
+	return err
+}
+
+// childCgroups describes the child cgroups that contain processes.
+type childCgroups struct {
+	frozen string    // directory of the one that Freeze created; empty: there is none
+	since  time.Time // from its name
+	others bool      // there are others
+}
+
+func (f Freezer) children() (c childCgroups, err error) {
+	if f.dir == "" {
+		return c, nil
+	}
+	entries, err := os.ReadDir(f.dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return c, nil
+	}
+	if err != nil {
+		return c, err
+	}
+	for _, e := range entries {
+		if !e.IsDir() {
+			continue
+		}
+		dir := filepath.Join(f.dir, e.Name())
+		empty, err := CgroupEmpty(dir)
+		if err != nil {
+			return c, err
+		}
+		if empty {
+			continue
+		}
+		number, ours := strings.CutPrefix(e.Name(), frozenPrefix)
+		ns, err := strconv.ParseInt(number, 10, 64)
+		if ours && err == nil && c.frozen == "" {
+			c.frozen, c.since = dir, time.Unix(0, ns).UTC()
+		} else {
+			c.others = true
+		}
+	}
+	return c, nil
+}
+
+// lock excludes other freezes and thaws of the cgroup, also those of other processes.
+func (f Freezer) lock(ctx context.Context) (unlock func(), err error) {
+	if f.dir == "" {
+		return nil, errors.New("the service has no cgroup of version 2")
+	}
+	fd, err := unix.Open(f.dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, fmt.Errorf("opening cgroup %s: %w", f.dir, err)
+	}
+	unlock = func() {
+		_ = unix.Flock(fd, unix.LOCK_UN) // a child between fork and exec may share the descriptor
+		_ = unix.Close(fd)
+	}
+	for {
+		//safeguard:freeze-during-thaw
+		err = unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB)
+		if !errors.Is(err, unix.EWOULDBLOCK) || !sleep.For(ctx, freezerPoll) {
+			break
+		}
+	}
+	if err = errors.Join(err, ctx.Err()); err != nil {
+		unlock()
+		return nil, fmt.Errorf("locking cgroup %s: %w", f.dir, err)
+	}
+	return unlock, nil
+}
+
+// moveProcesses moves the processes that are in one cgroup now, each with all its threads, to another cgroup.
+func moveProcesses(from, to string) error {
+	pids, err := readPIDs(filepath.Join(from, "cgroup.procs"))
+	if err != nil {
+		return err
+	}
+	for _, pid := range pids {
+		if err := writeCgroupFile(to, "cgroup.procs", strconv.Itoa(pid)); err != nil && !errors.Is(err, unix.ESRCH) {
+			return err
+		}
+	}
+	return nil
+}
+
+func writeCgroupFile(dir, name, value string) error {
+	f, err := os.OpenFile(filepath.Join(dir, name), os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(value)
+	return errors.Join(err, f.Close())
+}

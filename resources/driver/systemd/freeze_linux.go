@@ -1,0 +1,92 @@
+package systemd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"hacluster/internal/proc"
+	"hacluster/resources"
+)
+
+// Freeze implements resources.Freezer. It freezes through the kernel first, and only then asks systemd whether the
+// unit may stay frozen. If systemd does not answer, the freeze stands: a kill could not cancel a job either.
+func (d *Driver) Freeze(ctx context.Context, leaseEnd time.Time) error {
+	f, err := d.freezer()
+	if err != nil {
+		return err
+	}
+	if err := f.Freeze(ctx, leaseEnd); err != nil {
+		return fmt.Errorf("freezing unit %s: %w", d.unit, err)
+	}
+	wait := d.spec.StopBudget
+	if end, limited := ctx.Deadline(); limited {
+		wait = time.Until(end) / 2
+	}
+	obstacle := make(chan error, 1)
+	go func() { // the request may block for longer than its context
+		if _, p, err := d.show(ctx); err == nil {
+			obstacle <- p.freezeObstacle()
+		}
+	}()
+	select {
+	case err := <-obstacle:
+		return err
+	case <-time.After(wait):
+		return nil
+	}
+}
+
+// freezeObstacle returns why the unit must not stay frozen, or nil.
+func (p unitProps) freezeObstacle() error {
+	if !p.status().Running { // systemd would start further processes
+		return fmt.Errorf("unit %s is %s", p.ID, p.Active)
+	}
+	if p.WatchdogUSec != 0 && p.WatchdogUSec != math.MaxUint64 {
+		return fmt.Errorf("unit %s sets WatchdogSec", p.ID)
+	}
+	return nil
+}
+
+// Thaw implements resources.Freezer. It does not need systemd.
+func (d *Driver) Thaw(ctx context.Context, leaseEnd time.Time) error {
+	f, err := d.freezer()
+	if err != nil {
+		return err
+	}
+	err = f.Thaw(ctx, leaseEnd)
+	if errors.Is(err, proc.ErrThawTooLate) {
+		return resources.ErrNoLease
+	}
+	return err
+}
+
+// freezer finds the cgroup of the unit without asking systemd.
+func (d *Driver) freezer() (proc.Freezer, error) {
+	dirs, err := proc.ServiceCgroups(d.unit)
+	return proc.FreezerOf(dirs...), err
+}
+
+// freezer uses the cgroup that systemd has named.
+func (p unitProps) freezer() proc.Freezer {
+	return proc.FreezerOf(proc.ServiceDirs(p.Cgroup, p.Slice, p.ID)...)
+}
+
+func (p unitProps) freezeState() (resources.FreezeState, error) {
+	since, confirmed, err := p.freezer().State()
+	return resources.FreezeState{Since: since, Confirmed: confirmed}, err
+}
+
+// killFrozen sends SIGKILL to frozen processes. It precedes the stop job, so that nothing that the job does can let
+// them execute again. If the unit has a job already, that may be a restart which only waits for these processes to
+// exit. The stop job must replace that job first.
+func (d *Driver) killFrozen(p unitProps) {
+	if p.Job != 0 {
+		return
+	}
+	if err := p.freezer().KillFrozen(); err != nil {
+		d.log.Warn("failed to kill the frozen processes before the stop job", "err", err)
+	}
+}
