@@ -74,6 +74,7 @@ address = "10.0.0.5/24"`)
 	address := spec
 	address.Name, address.Kind, address.Unit = "vip", resources.KindAddress, ""
 	address.Address, address.Tickle = netip.MustParsePrefix("10.0.0.5/24"), true
+	tomcat.FreezeTimeout, spec.FreezeTimeout = time.Minute, time.Minute
 	want := Cluster{Name: "idm", KernelLease: KernelAuto, Timing: standard, GroupWaitDelay: 2 * time.Minute,
 		FencePolicy: fence.WhenUnsure, FenceAction: fence.Reboot, Groups: []Group{{
 			GroupPolicy: placement.GroupPolicy{Name: "idm", FailoverThreshold: -1, FailoverPeriod: 6 * time.Hour,

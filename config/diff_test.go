@@ -102,6 +102,7 @@ var unseen = []string{"Fences.Name", "Groups.GroupPolicy.Name",
 	// shown with FailbackFrom
 	"Groups.Resources.Spec.EveryNode", // shown as run_on
 	"Groups.Resources.ResourcePolicy.Address", "Groups.Resources.Spec.Group", "Groups.Resources.Spec.Name",
+	"Groups.Resources.Spec.FreezeTimeout",
 	"Groups.Resources.Spec.PendingTimeout", "Groups.Resources.Spec.StopBudget", "Groups.Resources.Spec.StateDir",
 	"Groups.Resources.Spec.RunDir", "Groups.Resources.Spec.Exclusive", "Groups.Resources.Spec.Probed",
 	"Groups.Resources.Spec.Sent"}

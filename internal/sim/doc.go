@@ -21,6 +21,9 @@
 // gate is not held. If no layer could have prevented two instances, and docs/limits.md says so, the case is counted
 // and is no fault (World.excused).
 //
+// An exclusive service counts for S2 until its freeze is confirmed, and again from its thaw (freezer.go). A thaw in a
+// later epoch is a violation, and so is a freeze that outlasts freeze_timeout.
+//
 // In a planned move the old owner is excused for connections that it accepted as the owner, and only for those. If
 // nothing fails (World.gentle) each connection is checked: it is neither reset nor abandoned before the end of its
 // drain.

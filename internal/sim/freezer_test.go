@@ -30,7 +30,6 @@ func TestASwitchOutageFreezesAnExclusiveService(t *testing.T) {
 					}
 				}
 			}
-			p.w.living = false // suspends the check that the group is available
 			setCut(true)
 			if c.agentHangs {
 				owner.proc.freeze(c.outage)
@@ -40,7 +39,6 @@ func TestASwitchOutageFreezesAnExclusiveService(t *testing.T) {
 				t.Errorf("at the end of the outage: executes %t, exists %t", owner.serves(i), service.on)
 			}
 			setCut(false)
-			p.w.living = true
 			p.run(time.Minute)
 			if same := owner.serves(i) && service.since == started; same != c.survives {
 				t.Errorf("the same process continues: %t", same)
