@@ -433,6 +433,7 @@ name = "web"
 [[group.resource]]
 name = "svc"
 type = "process"
+freeze_timeout = "0s" # a frozen process would keep the lock by which the service detects a second instance
 restart_delay = "10ms"
 command = ["/bin/sh", "-c", '''%s''']
 `, more, script)

@@ -47,7 +47,7 @@ func TestAddressesEndWithTheLease(t *testing.T) {
 			}
 		}
 		d := &Supervisor{Log: slog.New(slog.DiscardHandler)}
-		if !d.release(deadline.Task{Until: boottime.Now()}) {
+		if gone, _ := d.release(deadline.Task{Until: boottime.Now()}); !gone {
 			t.Error("the release is not proven")
 		}
 		if held, err := m.Held(); err != nil || len(held) > 0 {

@@ -259,8 +259,8 @@ func TestExclusiveEndsWhileAnAddressCannotBeRemoved(t *testing.T) {
 		eventually.Within(t, 10*time.Second, "the service is gone", func() bool { return !running(t, dir) })
 		return nil, nil
 	}
-	if d := (&Supervisor{Log: log}); !d.release(deadline.Task{Kill: []resources.Spec{service(dir)},
-		Until: boottime.Now()}) {
+	if gone, _ := (&Supervisor{Log: log}).release(deadline.Task{Kill: []resources.Spec{service(dir)},
+		Until: boottime.Now()}); !gone {
 		t.Error("the release is not proven")
 	}
 }

@@ -166,7 +166,12 @@ func TestColdExclusive(t *testing.T) {
 			}
 			n := 0
 			for _, name := range Nodes[:2] {
-				if c.signalService(name, func(*lab.Node, int) error { return nil }) == nil {
+				executes := false
+				_ = c.signalService(name, func(_ *lab.Node, pid int) error { // an error: there is no such process
+					executes = executes || canExecute(pid)
+					return nil
+				})
+				if executes {
 					n++
 				}
 			}

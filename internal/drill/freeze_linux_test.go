@@ -110,3 +110,16 @@ func TestSystemdFreezeKeepsTheProcess(t *testing.T) {
 	})
 	t.Log(o.shell("hactl events"))
 }
+
+// canExecute reports whether a process exists and is not in a cgroup that is set to be frozen.
+func canExecute(pid int) bool {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
+	_, cgroup, _ := strings.Cut(strings.TrimSpace(string(text)), "0::")
+	for _, mount := range []string{"/sys/fs/cgroup", "/sys/fs/cgroup/unified"} {
+		if freeze, _ := os.ReadFile(filepath.Join(mount, cgroup, "cgroup.freeze")); string(freeze) == "1\n" {
+			return false
+		}
+	}
+	command, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // read last: the cgroup is removed after a kill
+	return len(command) > 0
+}
