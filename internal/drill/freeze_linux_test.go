@@ -94,7 +94,7 @@ func (o *coldOwner) healAndExpectSameProcess() {
 
 func TestSystemdFreezeKeepsTheProcess(t *testing.T) {
 	beside(t)
-	c, ctx := systemd(t, Options{Timing: "lan", Cold: true, Service: "test"})
+	c, ctx := systemd(t, Options{Timing: "lan", Cold: true, Minimal: true, Service: "test"})
 	o := findColdOwner(ctx, t, c)
 	o.cutAllLinks()
 	o.waitFrozen()
@@ -106,7 +106,7 @@ func TestSystemdFreezeKeepsTheProcess(t *testing.T) {
 	})
 	o.healAndExpectSameProcess()
 	eventually.True(t, "an event reports the freeze", func() bool {
-		return strings.Contains(o.shell("hactl events --json"), "was frozen for")
+		return strings.Contains(o.shell("hactl events -o json"), "continues without a restart")
 	})
 	t.Log(o.shell("hactl events"))
 }

@@ -15,7 +15,7 @@ import (
 // With default settings and a real Tomcat, a switch outage of 30 s costs no session.
 func TestSystemdFreezeKeepsSessions(t *testing.T) {
 	beside(t)
-	c, ctx := systemd(t, Options{Timing: "standard", Cold: true})
+	c, ctx := systemd(t, Options{Cold: true})
 	o := findColdOwner(ctx, t, c)
 	o.must(c.System(o.name).WriteFile("/var/lib/tomcat10/webapps/ROOT/session.jsp", []byte("<%= session.getId() %>"), 0o644))
 	request := fmt.Sprintf("curl -fsS -b /root/cookies -c /root/cookies http://%s:%d/session.jsp", c.VIP.Addr(), Port)
@@ -78,7 +78,7 @@ const stopAgent = "kill -STOP $(pgrep -P $(systemctl show --property=MainPID --v
 
 func TestSystemdFreezeScenarios(t *testing.T) {
 	beside(t)
-	c, ctx := systemd(t, Options{Timing: "lan", Cold: true, Service: "test"})
+	c, ctx := systemd(t, Options{Timing: "lan", Cold: true, Minimal: true, Service: "test"})
 	o := findColdOwner(ctx, t, c)
 	for _, n := range Nodes[:2] {
 		o.must(c.System(n).WriteFile("/usr/local/bin/ticking", []byte(tickingService), 0o755))

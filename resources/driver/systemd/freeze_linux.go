@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"hacluster/internal/proc"
@@ -46,6 +47,15 @@ func (p unitProps) freezeObstacle() error {
 	}
 	if p.WatchdogUSec != 0 && p.WatchdogUSec != math.MaxUint64 {
 		return fmt.Errorf("unit %s sets WatchdogSec", p.ID)
+	}
+	// systemd kills the main process wherever it is, but a freeze reaches only the cgroup.
+	var inside Remains
+	if err := inside.find(p); err != nil {
+		return err
+	}
+	isMain := func(id proc.ID) bool { return id.PID == int(p.MainPID) }
+	if p.MainPID != 0 && !slices.ContainsFunc(inside.Procs, isMain) {
+		return fmt.Errorf("the main process of unit %s is outside its cgroup", p.ID)
 	}
 	return nil
 }

@@ -1,8 +1,10 @@
 package systemd
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -92,6 +94,18 @@ func TestSystemdStopKillsAFrozenUnit(t *testing.T) {
 
 func TestSystemdUnitWithAWatchdogIsNotLeftFrozen(t *testing.T) {
 	d, _ := busyUnit(t, "WatchdogSec=300")
+	if d.Freeze(drivertest.Within(t, 20*time.Second), boottime.Now()) == nil {
+		t.Error("the freeze was confirmed")
+	}
+}
+
+func TestSystemdUnitWhoseMainProcessEscapedIsNotLeftFrozen(t *testing.T) {
+	d, _ := newTestUnit(t, "ExecStart=/bin/sh -c 'sleep 600 & echo 0 >/sys/fs/cgroup/init.scope/cgroup.procs; exec sleep 600'")
+	drivertest.MustStart(t, d)
+	pid := drivertest.WantStatus(t, d, true, false).PID
+	eventually.True(t, "the main process has left", func() bool {
+		return strings.Contains(drivertest.Shell(t, fmt.Sprintf("cat /proc/%d/cgroup", pid)), "init.scope")
+	})
 	if d.Freeze(drivertest.Within(t, 20*time.Second), boottime.Now()) == nil {
 		t.Error("the freeze was confirmed")
 	}
