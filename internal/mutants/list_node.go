@@ -84,7 +84,7 @@ var leaderMutants = []weakening{
 	{"rejoin-while-owning", "a node comes back under a new identity while its former one owns a group",
 		"if false {", tests("node", "TestANodeComesBackOnlyWhenItsFormerSelfIsGone")},
 	{"admitted-by-anybody", "a node is admitted on the word of somebody who is no member",
-		"known := true", tests("node", "TestWhoMayComeInAndWhoMustStayOut")},
+		"if false {", tests("node", "TestWhoMayComeInAndWhoMustStayOut")},
 	{"majority-removed", "a node that is up is removed although the others have no majority then",
 		"if !w.Force && b.up(ctx, w.Node, 0) {", tests("node", "TestACluster")},
 	{"witness-stands", "a member lets a witness in although it does not need it",

@@ -2,6 +2,7 @@ package admission
 
 import (
 	"fmt"
+	"maps"
 	"sync"
 
 	"hacluster/internal/pki"
@@ -12,10 +13,24 @@ import (
 type Door struct {
 	Known func() placement.State // the newest list of members that this node has
 
-	mu sync.Mutex
-	// by NodeID: nodes that a member has vouched for, because this node's state does not have their admission yet
-	guests map[string]pki.Identity
+	mu     sync.Mutex
+	guests map[string]guest // by NodeID
 }
+
+// A guest is a node whose admission is newer than this node's state. A node that was down during a join must accept
+// the new member, because the new member may be the leader from which it has to get the log.
+//
+// A stolen member can sign any admission, with any log index. So an entry grants nothing by itself: isSponsored checks
+// it against the current state at every use.
+type guest struct {
+	pki.Identity
+	sponsor string // NodeID of the node that signed the admission
+}
+
+func (g guest) isMember() bool { return placement.Role(g.Admission.Role) == placement.RoleMember }
+
+// maxSponsorChain limits the admissions between a guest and a known member. It also ends cycles.
+const maxSponsorChain = 8
 
 // Allow lets members in, by their keys.
 func (d *Door) Allow(id pki.Identity) error {
@@ -43,37 +58,53 @@ func (d *Door) AllowUser(u pki.User) error {
 	return nil
 }
 
-// admit reports whether a member vouches for a node that was admitted after st: a member in st, or one that was itself
-// admitted so.
+// admit reports whether a node may connect as a guest. It also forgets the guests that are no longer sponsored.
 func (d *Door) admit(st placement.State, id pki.Identity) bool {
-	if id.Admission.Index <= st.Index {
-		return false // st is newer
-	}
-	by := id.AdmittedBy()
+	g := guest{id, id.AdmittedBy()}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	maps.DeleteFunc(d.guests, func(_ string, other guest) bool { return !d.isSponsored(st, other) })
 	//safeguard:admitted-by-anybody
-	known := placement.Role(d.guests[by].Admission.Role) == placement.RoleMember
-	for _, node := range st.Nodes {
-		known = known || node.ID == by && node.Role == placement.RoleMember
-	}
-	if _, revoked := st.Revoked[by]; by == "" || !known || revoked {
+	if !d.isSponsored(st, g) {
 		return false
 	}
 	if d.guests == nil {
-		d.guests = map[string]pki.Identity{}
+		d.guests = map[string]guest{}
 	}
-	d.guests[id.NodeID] = id
+	d.guests[id.NodeID] = g
 	return true
 }
 
-// Guest reports whether a member has vouched for a node that it is a member, too. It counts for a node that the state
-// does not have yet.
+// isSponsored reports whether a chain of admissions, all newer than st, leads from a guest to a current member.
+// Removing that member therefore locks out every node in the chain. The caller holds d.mu.
+func (d *Door) isSponsored(st placement.State, g guest) bool {
+	for range maxSponsorChain {
+		if g.sponsor == "" || g.Admission.Index <= st.Index {
+			return false
+		}
+		if _, revoked := st.Revoked[g.sponsor]; revoked {
+			return false
+		}
+		for _, node := range st.Nodes { // order-free: IDs are unique
+			if node.ID == g.sponsor {
+				return node.Role == placement.RoleMember
+			}
+		}
+		g = d.guests[g.sponsor]
+		if !g.isMember() {
+			return false
+		}
+	}
+	return false
+}
+
+// Guest reports whether a node that is not in the state yet was admitted as a member.
 func (d *Door) Guest(node string) bool {
+	st := d.Known()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, id := range d.guests { // order-free: is there one
-		if id.Name == node && placement.Role(id.Admission.Role) == placement.RoleMember {
+	for _, g := range d.guests { // order-free: is there one
+		if g.Name == node && g.isMember() && d.isSponsored(st, g) {
 			return true
 		}
 	}
