@@ -77,8 +77,38 @@ func (p *progress) unwhole(node string) string {
 		return "without it there would be no majority"
 	}
 	for _, g := range p.Policy.Groups {
-		if gs := p.State.Groups[g.Name]; !gs.Offline && !p.Serves(g, gs) {
+		gs := p.State.Groups[g.Name]
+		if gs.Offline {
+			continue
+		}
+		if !p.Serves(g, gs) {
 			return "group " + g.Name + " is not served"
+		}
+		if resource := p.unhealthyOnOwner(g, gs, node); resource != "" {
+			return fmt.Sprintf("resource %s of group %s is unhealthy on its owner %s", resource, g.Name, gs.Owner)
+		}
+	}
+	return ""
+}
+
+// unhealthyOnOwner returns a resource that fails its probes on the owner, so that the group may soon need the standby.
+// It returns "" if there is none.
+func (p *progress) unhealthyOnOwner(g placement.GroupPolicy, gs placement.GroupState, standby string) string {
+	if standby == gs.Owner {
+		return "" // draining an unhealthy owner removes no standby
+	}
+	for _, res := range g.Resources {
+		if !g.Wanted(gs, res.Name) || g.Side(res) {
+			continue
+		}
+		switch p.Report(gs.Owner, g.Name).Resources[res.Name].Verdict {
+		case placement.VerdictHung, placement.VerdictFailing:
+			return res.Name
+		case placement.VerdictUnwell:
+			// A standby that also responds incorrectly is no help, and the run may be deploying the fix.
+			if p.Report(standby, g.Name).Resources[res.Name].Verdict != placement.VerdictUnwell {
+				return res.Name
+			}
 		}
 	}
 	return ""
