@@ -25,11 +25,25 @@ func checkAgents(groups []*parsedGroup, faults map[Name][]resources.AgentFault) 
 	}
 }
 
-// checkAgentNames reports the path of an agent of the package resource-agents: the rules for one apply by its name.
+// addressAgents are the OCF agents that add an IP address to an interface. Such an address does not expire with the
+// lease, which breaks S1. The provider is ignored, because cloud vendors ship copies under their own name.
+// heartbeat:IPaddr2, IPaddr and IPv6addr are not affected: the parser has already turned them into address resources.
+var addressAgents = []string{"aliyun-vpc-move-ip", "aws-vpc-move-ip", "gcp-vpc-move-ip", "gcp-vpc-move-route", "ocivip",
+	"powervs-move-ip", "VIPArip", "IPaddr", "IPaddr2", "IPv6addr"}
+
+// agentType returns the name of an OCF agent without its provider or directory.
+func agentType(a resources.Agent) string { return a.Name[strings.LastIndexAny(a.Name, ":/")+1:] }
+
+// checkAgentNames refuses OCF agents that add an IP address. It also refuses the path of an agent of the package
+// resource-agents, because the rules for these agents apply by name.
 func checkAgentNames(p *parsedGroup) {
 	for _, r := range p.resources {
-		if _, kind, stock := strings.Cut(path.Clean(r.r.Spec.Agent.Name), "/ocf/resource.d/heartbeat/"); stock {
+		agent := r.r.Spec.Agent
+		if _, kind, stock := strings.Cut(path.Clean(agent.Name), "/ocf/resource.d/heartbeat/"); stock {
 			r.t.Fault("agent", `write "heartbeat:`+kind+`"`, "a path is for agents of your own")
+		} else if slices.Contains(addressAgents, agentType(agent)) {
+			r.t.Fault("agent", `use type = "address" on a layer 2 network, or a load balancer in a cloud`,
+				"%s adds an IP address that does not expire with the lease, so two nodes could answer for it", agent.Name)
 		}
 	}
 }
@@ -47,7 +61,7 @@ var ownServer = []string{"nfs", "nfs4", "cifs", "smbfs", "smb3", "glusterfs", "c
 // name.
 func (r Resource) Device() (name string, uses bool) {
 	a := r.Spec.Agent
-	param, uses := onDevice[a.Name[strings.LastIndexAny(a.Name, ":/")+1:]]
+	param, uses := onDevice[agentType(a)]
 	return a.Params[param], uses && !slices.Contains(ownServer, a.Params["fstype"]) &&
 		!slices.Contains(strings.Split(a.Params["options"], ","), "bind")
 }

@@ -112,3 +112,19 @@ func TestAnInstalledAgentIsNotNamedByItsPath(t *testing.T) {
 		}
 	}
 }
+
+// S1: an address that an OCF agent adds does not expire with the lease.
+func TestOCFAgentsThatAddAnIPAddressAreRefused(t *testing.T) {
+	for agent, refused := range map[string]bool{
+		"heartbeat:aws-vpc-move-ip": true, "heartbeat:aliyun-vpc-move-ip": true, "heartbeat:gcp-vpc-move-ip": true,
+		"heartbeat:ocivip": true, "heartbeat:powervs-move-ip": true, "ocf:heartbeat:VIPArip": true,
+		"aliyun:aliyun-vpc-move-ip": true, "/opt/agents/ocivip": true, "local:IPaddr2": true,
+		"heartbeat:gcp-vpc-move-route": true, "heartbeat:awsvip": false, "heartbeat:pgsql": false,
+	} {
+		text := strings.Replace(onDisk, "heartbeat:Filesystem", agent, 1)
+		_, err := ParseCluster("x.toml", []byte(text), Known{})
+		if (err != nil) != refused || refused && !strings.HasPrefix(err.Error(), "x.toml:12: group.resource.agent: ") {
+			t.Errorf("%s: got %v, want refused = %t", agent, err, refused)
+		}
+	}
+}
