@@ -2,7 +2,6 @@ package placement_test
 
 import (
 	"encoding/json"
-	"strings"
 	"testing"
 	"time"
 
@@ -77,30 +76,10 @@ func TestWhatRidesOnACommandIsBounded(t *testing.T) {
 	}
 }
 
-// TestAnOlderFormatLoads is S4: what was written before there was a Took is read, and an event without one is written
-// as before.
-func TestAnOlderFormatLoads(t *testing.T) {
-	const old = `{"kind":"takeover","at":"2026-03-01T12:00:00Z","group":"web","epoch":1,"node":"n2",
-"reason":{"rule":"node-lost","text":"gone"}}`
-	var c placement.Command
-	if err := json.Unmarshal([]byte(old), &c); err != nil {
-		t.Fatal(err)
-	}
-	s := placementtest.Apply(t, placementtest.Apply(t, placementtest.State(t), assignN1), c)
-	b, err := json.Marshal(s)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if strings.Contains(string(b), "took") {
-		t.Error("a state without times is not written as before")
-	}
-	var back placement.State
-	if err := json.Unmarshal(b, &back); err != nil || back.Events[len(back.Events)-1].To != "n2" {
-		t.Errorf("%v: %+v", err, back.Events)
-	}
+func TestPhaseTimesAreEncodedCompactly(t *testing.T) {
 	full := placement.Event{Took: phases.Took{Detected: time.Second, Decided: 2, Committed: 3, Released: 4, Handover: 5,
 		Acquired: 6, Announced: 7, Online: 8, Network: 9, Tickled: 10}}
-	if b, err = json.Marshal(full.Took); err != nil || len(b) > 250 {
+	if b, err := json.Marshal(full.Took); err != nil || len(b) > 250 {
 		t.Errorf("%d bytes in each event are too much: %s (%v)", len(b), b, err)
 	}
 }

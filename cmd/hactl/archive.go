@@ -55,7 +55,7 @@ func writeArchive(path, folder string, files map[string]string, at time.Time) (s
 // Join tokens and keys in PEM are secret by their form. A log may have other words between the lines of a key, or lack
 // its end. Anybody on the network can have "-----BEGIN" logged, so the words after it are kept.
 var (
-	tokenForm = regexp.MustCompile(`had1\.[0-9a-f]+\.[0-9a-f]+`)
+	tokenForm = regexp.MustCompile(`had2\.[0-9a-f]+\.[0-9a-f]+`)
 	pemBlock  = regexp.MustCompile(`(?s)-----BEGIN.*?(-----END|$)`)
 	pemLine   = regexp.MustCompile(`[A-Za-z0-9+/]{20,}=*|[A-Za-z0-9+/=]+(\s|\\+[rn])*-----END`)
 )

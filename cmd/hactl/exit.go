@@ -9,6 +9,7 @@ import (
 
 	"hacluster/api"
 	"hacluster/internal/howto"
+	"hacluster/internal/pki"
 )
 
 // Exit codes. They are part of the interface: docs/cli.md and the help list them.
@@ -63,6 +64,9 @@ func exitOf(err error) (int, *api.Error) {
 			return exitUsage, shown
 		}
 		return exitFailed, shown
+	}
+	if untrusted, ok := errors.AsType[*pki.UntrustedError](err); ok {
+		return exitFailed, &api.Error{Code: api.CodeRefused, Message: err.Error(), Hint: untrusted.Remedy()}
 	}
 	shown := api.AsError(err)
 	var refused *api.Error

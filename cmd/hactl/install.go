@@ -123,6 +123,14 @@ func (p place) config() string { return filepath.Join(p.Dir, "had.toml") }
 
 // fresh refuses a machine that is or was a node: nothing may be overwritten, above all no key.
 func (p place) fresh() error {
+	for _, dir := range []string{p.Dir, p.Node.DataDir} {
+		if err := pki.CheckOwnerRecursively(dir); err != nil {
+			return err
+		}
+	}
+	if err := checkDataFormat(p.Node.DataDir); err != nil {
+		return err
+	}
 	t := p.Node.TLS
 	files := append([]string{p.config(), caKey(t), t.CA, t.Cert, t.Key, t.GossipKey}, identity.Files(p.Node.DataDir)...)
 	var there []string
@@ -152,6 +160,18 @@ func (p place) fresh() error {
 		hint: "to use it as it is, start the agent; if the cluster refuses it, run `hactl token --rejoin NODE` on a member " +
 			"and `hactl node rejoin --token TOKEN` here; to begin anew, run `hactl node remove` on another node, stop the " +
 			"agent here, and delete these files and " + p.Node.DataDir}
+}
+
+// checkDataFormat refuses a data directory of an incompatible version. Commands call it before they write there.
+func checkDataFormat(dataDir string) error {
+	err := identity.CheckFormat(dataDir)
+	if errors.Is(err, identity.ErrVersion1) {
+		return &localError{err: err, faults: identity.MigrationSteps(), hint: "follow the migration steps"}
+	}
+	if err != nil {
+		return refusef("use the hactl of the newer version", "%w", err)
+	}
+	return nil
 }
 
 // newKey makes the key of a node, with the request for its certificate and the id that the node has by it.

@@ -339,7 +339,7 @@ var screens = []struct {
 	{name: "balancer-none", args: "balancer status"},
 	{name: "node-fence-json", args: "node fence n2 --yes -o json", write: fencing(true)},
 	{name: "token", args: "token --role witness", write: func(*apitest.World, api.Write) (api.Reply, error) {
-		return api.Reply{Message: "token made", Token: "had1.0123456789ab.00112233445566778899aabbccddeeff.FINGERPRINT"}, nil
+		return api.Reply{Message: "token made", Token: "had2.0123456789ab.00112233445566778899aabbccddeeff.FINGERPRINT"}, nil
 	}},
 	{name: "check-cluster", args: "check testdata/cluster.toml"},
 	{name: "check-node", args: "check testdata/had.toml"},

@@ -89,6 +89,9 @@ func (e *env) look(ctx context.Context) (remains, error) {
 			"former node with a token from `hactl token --rejoin NODE`", "this needs the had.toml of the node: %w", err)
 	}
 	r := remains{node: n}
+	if err := checkDataFormat(n.DataDir); err != nil {
+		return r, err
+	}
 	if err := e.stopped(ctx, n); err != nil {
 		return r, err
 	}

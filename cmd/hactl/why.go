@@ -150,7 +150,7 @@ func fromTo(from, to string) string {
 func (e *env) took(m api.Move) {
 	longest, ok := m.Longest()
 	if !ok {
-		e.item("Took", "not measured: the leader changed meanwhile, or an older agent decided it")
+		e.item("Took", "not measured: the leader changed meanwhile")
 		return
 	}
 	line, label := "", "Took"

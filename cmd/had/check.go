@@ -24,7 +24,7 @@ func (v *checkVerb) command() *cli.Command {
 			if file == "" {
 				file = config.NodeFile()
 			}
-			n, err := config.LoadNode(file)
+			n, err := loadNode(file)
 			if err != nil {
 				return configError{err}
 			}

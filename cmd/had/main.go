@@ -7,13 +7,16 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"hacluster/config"
 	"hacluster/internal/buildinfo"
 	"hacluster/internal/howto"
+	"hacluster/internal/identity"
 	"hacluster/internal/manual"
+	"hacluster/internal/pki"
 	"hacluster/raft"
 )
 
@@ -92,7 +95,7 @@ func explain(err error, stderr io.Writer) int {
 	case errors.As(err, &child):
 		return int(child) // the agent has printed the reason
 	}
-	fmt.Fprintf(stderr, "had: %v\n", err)
+	fmt.Fprintf(stderr, "had: %v%s\n", err, instructions(err))
 	switch {
 	case errors.As(err, &configError{}):
 		return exitConfig
@@ -100,6 +103,17 @@ func explain(err error, stderr io.Writer) int {
 		return exitBroken
 	}
 	return exitFailed
+}
+
+// instructions returns the lines to print after an error, or "" if the error has none.
+func instructions(err error) string {
+	if errors.Is(err, identity.ErrVersion1) {
+		return "\n  " + strings.Join(identity.MigrationSteps(), "\n  ")
+	}
+	if untrusted, ok := errors.AsType[*pki.UntrustedError](err); ok {
+		return "\n  what to do: " + untrusted.Remedy()
+	}
+	return ""
 }
 
 // childExit is the exit code of an agent that will not be restarted.
@@ -129,7 +143,7 @@ func inUse(err error) bool {
 
 // loadMade reads the had.toml of a node that is to be installed.
 func loadMade(file string) (config.Node, error) {
-	n, err := config.LoadNode(file)
+	n, err := loadNode(file)
 	unread := (*fs.PathError)(nil)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%w\n  what to do: run hactl init or hactl join first, they write it", err)

@@ -7,16 +7,37 @@ import (
 	"path/filepath"
 	"strings"
 
+	"hacluster/config"
 	"hacluster/internal/howto"
+	"hacluster/supervisor"
 )
 
 var errLocked = errors.New("locked")
 
-// only makes sure that this is the only had process of its node, before it changes anything: a second one would take
-// running resources for leftovers of a previous agent. The kernel releases the lock when the process ends, for
-// whatever reason. The lock file is next to the control socket, which also exists only once.
-func only(socket string) (unlock func() error, err error) {
-	path := socket + ".lock"
+// lockNode ensures that no other had process uses the runtime directory or the data directory of a node. The kernel
+// releases the locks when the process exits.
+func lockNode(cfg config.Node) (unlock func() error, err error) {
+	unlockRuntime, err := lockRuntimeDir(cfg.Socket)
+	if err != nil {
+		return nil, err
+	}
+	data, err := lock(filepath.Join(cfg.DataDir, "had.lock"))
+	if errors.Is(err, errLocked) {
+		return nil, errors.Join(fmt.Errorf("had is running on this node already, with the data directory %s. "+
+			"Nothing was changed. Stop the other agent first: %s", cfg.DataDir, howto.Stop("had")), unlockRuntime())
+	}
+	if err != nil {
+		// The supervisor must start even if the disk is missing or broken, to enforce the previous agent's lease. The
+		// agent reports the disk problem.
+		return unlockRuntime, nil
+	}
+	return func() error { return errors.Join(data.Close(), unlockRuntime()) }, nil
+}
+
+// lockRuntimeDir locks the lease file, which all sockets in one directory share. A second supervisor would take that
+// lease for its predecessor's, see no renewal, and kill the running services.
+func lockRuntimeDir(socket string) (unlock func() error, err error) {
+	path := supervisor.LeaseFilePath(socket) + ".lock"
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, err
 	}

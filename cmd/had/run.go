@@ -58,7 +58,7 @@ func (v *runVerb) command() *cli.Command {
 }
 
 func (v *runVerb) run(ctx context.Context, logTo io.Writer, signals chan os.Signal) error {
-	cfg, err := config.LoadNode(v.config)
+	cfg, err := loadNode(v.config)
 	if inUse(err) {
 		return err
 	}
@@ -70,7 +70,7 @@ func (v *runVerb) run(ctx context.Context, logTo io.Writer, signals chan os.Sign
 		return err
 	}
 	if line == nil { // the agent's parent has the lock
-		unlock, err := only(cfg.Socket)
+		unlock, err := lockNode(cfg)
 		if err != nil {
 			return err
 		}

@@ -148,9 +148,19 @@ func systemVerbs() []*cli.Command {
 				return err
 			}
 			return serve(&service{log: events{log}, broken: make(chan int), run: func(to io.Writer, stop chan os.Signal) error {
+				go configureOwnService(to) // the start must not wait for the service control manager
 				return v.run(c.Context, to, stop)
 			}})
 		}}}}}
+}
+
+// configureOwnService applies the service settings at each start. The MSI cannot set them: Windows Installer fails with
+// error 1939 on a restart action in MsiServiceConfigFailureActions, and each upgrade creates the service again.
+func configureOwnService(log io.Writer) {
+	if err := withInstalled(func(s *mgr.Service) error { return configure(s, log) }); err != nil {
+		fmt.Fprintf(log, "failed to configure the service: %v. Windows may not restart had after a crash. "+
+			"To correct this, run: had install\n", err)
+	}
 }
 
 // service is what the service control manager starts and stops.

@@ -200,7 +200,7 @@ func (c *Cluster) token(ctx context.Context, role string) (token string, err err
 			return false, err.Error()
 		}
 		for _, f := range strings.FieldsFunc(out, func(r rune) bool { return r == '"' || r == ' ' || r == '\n' }) {
-			if strings.HasPrefix(f, "had1.") {
+			if strings.HasPrefix(f, "had2.") {
 				token = f
 			}
 		}

@@ -81,7 +81,7 @@ func TestEveryDocumentedCommandIsOne(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	token := "had1.0123456789ab.00112233445566778899aabbccddeeff." + strings.Repeat("0", 64)
+	token := "had2.0123456789ab.00112233445566778899aabbccddeeff." + strings.Repeat("0", 64)
 	run := func(line string, more ...string) (int, string) {
 		args := append(strings.Fields(strings.NewReplacer("TOKEN", token, "ITS_OWN_ADDRESS", "10.0.0.9").Replace(line)),
 			more...)

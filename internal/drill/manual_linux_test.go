@@ -168,7 +168,7 @@ var loose = []struct {
 	what *regexp.Regexp
 	as   string
 }{
-	{regexp.MustCompile(`had1\.\S+`), "TOKEN"},
+	{regexp.MustCompile(`had2\.\S+`), "TOKEN"},
 	{regexp.MustCompile(`\b(pending|partial-online)\b`), "HALF"}, // of an address that is on its way
 	// only the agent that started a process hears how it ended
 	{regexp.MustCompile(`:\s+killed\s+by\s+SIGKILL`), ""},

@@ -3,11 +3,14 @@
 package drill
 
 import (
+	"context"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"hacluster/config"
 	"hacluster/internal/lab"
 )
 
@@ -28,10 +31,32 @@ func TestSecondRun(t *testing.T) {
 	}
 	before, since := service(), c.Client.Mark()
 	n := c.Lab.Node(owner)
-	for _, args := range [][]string{{"run"}, {"run", "--alone"}} {
-		out, err := n.Command(ctx, filepath.Join(c.Bin, "had"),
-			append(args, "--config", n.Path("etc", "had", "had.toml"))...).CombinedOutput()
-		if err == nil || !strings.Contains(string(out), "had is running on this node already (process ") {
+	original := n.Path("etc", "had", "had.toml")
+	cfg, err := config.LoadNode(original)
+	if err != nil {
+		t.Fatal(err)
+	}
+	copyWith := func(socket, dataDir string) string {
+		changed, file := cfg, filepath.Join(t.TempDir(), "had.toml")
+		changed.Port, changed.GossipPort, changed.Socket, changed.DataDir = 7410, 7411, socket, dataDir
+		if err := os.WriteFile(file, changed.Encode(), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return file
+	}
+	for _, args := range [][]string{
+		{"run", "-c", original},
+		{"run", "--alone", "-c", original},
+		{"run", "-c", copyWith(cfg.Socket+"2", cfg.DataDir)},
+		{"run", "-c", copyWith(cfg.Socket+"2", t.TempDir())},
+		{"run", "-c", copyWith(n.Path("run", "copy", "had.sock"), cfg.DataDir)},
+	} {
+		limited, cancel := context.WithTimeout(ctx, 10*time.Second)
+		cmd := n.Command(limited, filepath.Join(c.Bin, "had"), args...)
+		cmd.WaitDelay = time.Second
+		out, err := cmd.CombinedOutput()
+		cancel()
+		if err == nil || !strings.Contains(string(out), "had is running on this node already") {
 			t.Errorf("had %s: %v: %s", strings.Join(args, " "), err, out)
 		}
 	}

@@ -65,11 +65,15 @@ type Peers struct {
 
 // Load reads the identity. The error wraps fs.ErrNotExist when there is none.
 func Load(dataDir string) (Identity, error) {
-	var id Identity
+	var stored identityFile
 	path := filepath.Join(dataDir, file)
-	if err := load(path, &id); err != nil {
+	if err := load(path, &stored); err != nil {
 		return Identity{}, err
 	}
+	if err := stored.checkFormat(dataDir); err != nil {
+		return Identity{}, err
+	}
+	id := stored.Node
 	for _, f := range []struct{ name, value string }{{"cluster", id.Cluster}, {"cluster_id", id.ClusterID},
 		{"name", id.Name}, {"node_id", id.NodeID}, {"role", string(id.Role)}} {
 		if f.value == "" {
@@ -81,7 +85,9 @@ func Load(dataDir string) (Identity, error) {
 }
 
 // Save writes the identity, durable when it returns.
-func Save(dataDir string, id Identity) error { return save(dataDir, file, id) }
+func Save(dataDir string, id Identity) error {
+	return save(dataDir, file, identityFile{Format: format, Node: id})
+}
 
 // Open is Load for an agent that starts as name with the given certificate files. Its errors say what to do: they
 // wrap ErrWiped when certificates exist without an identity, ErrNotMember when nothing exists, ErrMismatch when name

@@ -90,10 +90,12 @@ func TestEachReasonNotToStartSaysWhatToDo(t *testing.T) {
 	}{
 		{"a wiped disk", with(""), cert, ErrWiped, "mount it and start had; else run `hactl node rejoin ADDRESS` here"},
 		{"a fresh machine", with(""), cert + ".none", ErrNotMember, "run `hactl init`"},
-		{"a renamed node", with(`{"cluster":"c","cluster_id":"i","name":"n2","node_id":"x","role":"member"}`), cert,
+		{"a renamed node", with(`{"format":2,"node":{"cluster":"c","cluster_id":"i","name":"n2","node_id":"x","role":"member"}}`), cert,
 			ErrMismatch, "of node n2"},
-		{"a field is missing", with(`{"cluster":"c","cluster_id":"i","name":"n1","role":"member"}`), cert, nil,
+		{"a field is missing", with(`{"format":2,"node":{"cluster":"c","cluster_id":"i","name":"n1","role":"member"}}`), cert, nil,
 			"node_id is missing"},
+		{"version 1.0.0", with(`{"name":"n1","node_id":"x"}`), cert, ErrVersion1, "1.0.0"},
+		{"a newer format", with(`{"format":3}`), cert, ErrNewer, "format 3"},
 		{"not JSON", with(`{`), cert, ErrDamaged, "identity.json: unexpected end of JSON input"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -19,3 +19,9 @@ func MakeFolder(path string) error { return os.MkdirAll(path, 0o700) }
 
 // own does nothing: os.CreateTemp makes files of mode 0600.
 func own(string) error { return nil }
+
+// CheckOwner accepts every path on Linux, where only root can create the directories of had. See Ownership.
+func CheckOwner(string) error { return nil }
+
+// CheckOwnerRecursively accepts every directory on Linux, like CheckOwner.
+func CheckOwnerRecursively(string) error { return nil }

@@ -12,14 +12,21 @@ import (
 // syncDir does nothing: busy.Rename returns when the new name is on disk.
 func syncDir(string) error { return nil }
 
-// MakeFolder makes a folder, with its parents, that only SYSTEM and administrators may enter, and what is made in it
-// later. One that exists becomes so: any user may make a folder in ProgramData before had does, and would remain its
-// owner.
+// MakeFolder creates a directory, with its parents, and restricts it and its future contents to SYSTEM and
+// administrators. It returns an *UntrustedError if another user has created the directory or anything in it.
 func MakeFolder(path string) error {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return err
 	}
-	return protect(path, "OICI")
+	// This check comes first, because protect replaces the owner and follows links.
+	if err := CheckOwner(path); err != nil {
+		return err
+	}
+	if err := protect(path, "OICI"); err != nil {
+		return err
+	}
+	// Until now the permissions inherited from ProgramData allowed any user to add files.
+	return CheckOwnerRecursively(path)
 }
 
 // own keeps a new file for SYSTEM and administrators, whatever its folder allows.

@@ -381,9 +381,9 @@ func TestParseToken(t *testing.T) {
 
 func FuzzParseToken(f *testing.F) {
 	f.Add("")
-	f.Add("had1...")
+	f.Add("had2...")
 	f.Add(
-		"had1.000000000000.00000000000000000000000000000000.0000000000000000000000000000000000000000000000000000000000000000")
+		"had2.000000000000.00000000000000000000000000000000.0000000000000000000000000000000000000000000000000000000000000000")
 	f.Fuzz(func(t *testing.T, s string) {
 		tok, err := ParseToken(s)
 		if err == nil && tok.String() != strings.TrimSpace(s) {
@@ -414,5 +414,12 @@ func TestAStrangerCannotChooseACostlyCurve(t *testing.T) {
 	client.CurvePreferences = []tls.CurveID{tls.CurveP521}
 	if serr, _ := handshake(t, issue(t, ca, "n1").JoinServer("j"), client); serr == nil {
 		t.Error("the handshake succeeds")
+	}
+}
+
+func TestVersion1TokenIsRefused(t *testing.T) {
+	token := "had1" + strings.TrimPrefix(NewToken(strings.Repeat("0", fpLen)).String(), tokenPrefix)
+	if _, err := ParseToken(token); !errors.Is(err, ErrToken) || !strings.Contains(err.Error(), "1.0.0") {
+		t.Errorf("got %v, want an error that names the version", err)
 	}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	tokenPrefix = "had1"
+	tokenPrefix = "had2"
 	tokenIDLen  = 12 // hex digits
 	secretLen   = 32 // hex digits: 128 bit
 	fpLen       = 2 * sha256.Size
@@ -36,7 +36,7 @@ func NewToken(fingerprint string) Token {
 	return Token{ID: s[:tokenIDLen], Secret: s[tokenIDLen:], Fingerprint: fingerprint}
 }
 
-// String is the form that people copy: had1.ID.SECRET.FINGERPRINT. It contains the secret; never log it.
+// String is the form that people copy: had2.ID.SECRET.FINGERPRINT. It contains the secret; never log it.
 func (t Token) String() string {
 	return strings.Join([]string{tokenPrefix, t.ID, t.Secret, t.Fingerprint}, ".")
 }
@@ -45,6 +45,10 @@ func (t Token) String() string {
 func ParseToken(s string) (Token, error) {
 	s = strings.TrimSpace(s)
 	parts := strings.Split(s, ".")
+	if parts[0] == "had1" {
+		return Token{}, fmt.Errorf("%w: it is from a cluster that runs had 1.0.0, which this version cannot join. "+
+			"Migrate that cluster first (docs/migration.md)", ErrToken)
+	}
 	if parts[0] != tokenPrefix {
 		return Token{}, fmt.Errorf("%w: it must begin with %q: copy the whole token that `hactl token` printed",
 			ErrToken, tokenPrefix+".")

@@ -8,12 +8,12 @@ import (
 )
 
 func TestAReasonShowsNoToken(t *testing.T) {
-	err := errors.New("hactl join 198.18.0.11 --token had1.abc --name n39 on n39: exit status 69: hactl: the node " +
+	err := errors.New("hactl join 198.18.0.11 --token had2.abc --name n39 on n39: exit status 69: hactl: the node " +
 		"cannot be reached\nmore")
 	if got := why(err); got != "hactl: the node cannot be reached" {
 		t.Error(got)
 	}
-	if got := why(errors.New("hactl join --token had1.abc --name n39: signal: killed")); got !=
+	if got := why(errors.New("hactl join --token had2.abc --name n39: signal: killed")); got !=
 		"hactl join --token ... --name n39: signal: killed" {
 		t.Error(got)
 	}

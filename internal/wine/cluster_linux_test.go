@@ -173,7 +173,7 @@ func (c cluster) form(t *testing.T, address netip.Prefix) {
 			}
 			token := ""
 			for _, f := range strings.Fields(must(c[0].run("hactl.exe", "token", "--role", role))) {
-				if strings.HasPrefix(f, "had1.") {
+				if strings.HasPrefix(f, "had2.") {
 					token = f
 				}
 			}

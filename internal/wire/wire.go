@@ -16,12 +16,12 @@ import (
 	"hacluster/internal/pki"
 )
 
-// The protocols on the port.
+// The protocols on the port. Version 1.0.0 of had uses "/1", so its TLS handshakes fail.
 const (
-	ALPNRaft  = "had-raft/1"
-	ALPNLease = "had-lease/1"
+	ALPNRaft  = "had-raft/2"
+	ALPNLease = "had-lease/2"
 	ALPNAPI   = "http/1.1" // the name that net/http negotiates
-	ALPNJoin  = "had-join/1"
+	ALPNJoin  = "had-join/2"
 
 	// Users is no protocol, but the name by which a Mux delivers the connections of users, who speak ALPNAPI.
 	Users = "users"

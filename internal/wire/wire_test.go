@@ -121,8 +121,8 @@ func TestEachProtocolReachesItsListener(t *testing.T) {
 	w.greeter(m, ALPNRaft)
 	w.greeter(m, ALPNLease)
 	d := w.dialer("n2", addr)
-	mustGreet(t, d, "n1", ALPNRaft, "had-raft/1 for n2")
-	mustGreet(t, d, "n1", ALPNLease, "had-lease/1 for n2")
+	mustGreet(t, d, "n1", ALPNRaft, "had-raft/2 for n2")
+	mustGreet(t, d, "n1", ALPNLease, "had-lease/2 for n2")
 
 	// Nobody serves the API here: the connection ends without a byte.
 	c, err := d.Dial(t.Context(), "n1", ALPNAPI)
@@ -169,7 +169,7 @@ func TestJoinNeedsNoCertificateAndGetsNothingElse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := read(t, c); got != "had-join/1 for " {
+	if got, err := read(t, c); got != "had-join/2 for " {
 		t.Errorf("join: %q, %v", got, err)
 	}
 	other := newWorld(t)
@@ -183,7 +183,7 @@ func TestJoinNeedsNoCertificateAndGetsNothingElse(t *testing.T) {
 		if err != nil {
 			continue
 		}
-		if got, err := read(t, c); got != "" && got != "had-join/1 for " || len(protos) < 2 && err == nil {
+		if got, err := read(t, c); got != "" && got != "had-join/2 for " || len(protos) < 2 && err == nil {
 			t.Errorf("without a certificate %q gave %q, %v", protos, got, err)
 		}
 	}
@@ -305,7 +305,7 @@ func TestBrokenPeersChangeNothing(t *testing.T) {
 				t.Errorf("garbage was answered with %q", got)
 			}
 		}
-		mustGreet(t, d, "n1", ALPNRaft, "had-raft/1 for n2")
+		mustGreet(t, d, "n1", ALPNRaft, "had-raft/2 for n2")
 	})
 	t.Run("a peer that sends a byte now and then is cut off", func(t *testing.T) {
 		c := open(t)
@@ -337,7 +337,7 @@ func TestThousandSilentConnections(t *testing.T) {
 		t.Cleanup(func() { c.Close() })
 	}
 	start := time.Now()
-	mustGreet(t, w.dialer("n2", addr), "n1", ALPNRaft, "had-raft/1 for n2")
+	mustGreet(t, w.dialer("n2", addr), "n1", ALPNRaft, "had-raft/2 for n2")
 	if took := time.Since(start); took > 5*time.Second {
 		t.Errorf("a node needed %v to get through", took)
 	}
@@ -396,7 +396,7 @@ func TestDialTriesEveryAddress(t *testing.T) {
 	d := w.dialer("n2", refused.Addr().String(), silent.Addr().String(), addr)
 	d.Stagger = 50 * time.Millisecond
 	start := time.Now()
-	mustGreet(t, d, "n1", ALPNRaft, "had-raft/1 for n2")
+	mustGreet(t, d, "n1", ALPNRaft, "had-raft/2 for n2")
 	if took := time.Since(start); took > 3*time.Second {
 		t.Errorf("needed %v past a refusing and a silent address", took)
 	}
@@ -423,13 +423,13 @@ func TestANameIsRememberedWithItsIP(t *testing.T) {
 	_, port, _ := net.SplitHostPort(addr)
 	d := w.dialer("n2", "localhost:"+port)
 	d.Hosts = NewHosts(nil)
-	mustGreet(t, d, "n1", ALPNLease, "had-lease/1 for n2")
+	mustGreet(t, d, "n1", ALPNLease, "had-lease/2 for n2")
 	if got := d.order("n1"); !slices.Equal(got, []string{"localhost:" + port, addr}) {
 		t.Errorf("it is looked for at %v, want %s too", got, addr)
 	}
 	d.Resolve = func(string) []string { return []string{"unknown.invalid:" + port} }
 	d.Hosts = NewHosts(map[string]string{"unknown.invalid:" + port: addr})
-	mustGreet(t, d, "n1", ALPNLease, "had-lease/1 for n2")
+	mustGreet(t, d, "n1", ALPNLease, "had-lease/2 for n2")
 }
 
 // The second network of a node is only ever called in this way, until the first one is out.
@@ -599,4 +599,19 @@ func TestANodeThatIsRemovedDuringItsHandshakeIsRefused(t *testing.T) {
 			t.Error("the connection is used")
 		}
 	})
+}
+
+func TestVersion1ProtocolsAreRefused(t *testing.T) {
+	w := newWorld(t)
+	_, addr := w.listen(Config{Credentials: w.creds("n1")})
+	for alpn, accepted := range map[string]bool{ALPNRaft: true, "had-raft/1": false, "had-lease/1": false,
+		"had-join/1": false} {
+		c, err := tls.Dial("tcp", addr, w.creds("n2").Client("n1", nil, alpn))
+		if err == nil {
+			c.Close()
+		}
+		if (err == nil) != accepted {
+			t.Errorf("%s: got %v, want accepted = %t", alpn, err, accepted)
+		}
+	}
 }

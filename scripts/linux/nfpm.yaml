@@ -28,6 +28,7 @@ contents:
   - { src: hactl.zsh, dst: /usr/share/zsh/site-functions/_hactl, packager: rpm }
   - { src: doc, dst: /usr/share/doc/had, type: tree }
 scripts:
+  preinstall: preinstall
   postinstall: postinstall
   preremove: preremove
   postremove: postremove
