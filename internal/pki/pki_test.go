@@ -363,7 +363,7 @@ func TestParseToken(t *testing.T) {
 		"cut short":          tok.String()[:60],
 		"without its end":    strings.Join(strings.Split(tok.String(), ".")[:3], "."),
 		"upper case":         strings.ToUpper(tok.String()),
-		"another version":    "had2" + tok.String()[4:],
+		"another version":    "had3" + tok.String()[4:],
 		"one part too many":  tok.String() + ".x",
 		"a blank in between": strings.Replace(tok.String(), ".", ". ", 1),
 	} {

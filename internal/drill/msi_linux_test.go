@@ -1,6 +1,6 @@
 //go:build release
 
-package wine
+package drill
 
 import (
 	"os"
