@@ -256,7 +256,7 @@ var allowedInTests = map[string][]string{
 	"resources/driver":         {"internal/boottime", "resources/driver/drivertest"},
 	"resources/driver/systemd": {"resources/driver/drivertest"},
 
-	"internal/drill": {"balancer", "lease", "placement", "validation"},
+	"internal/drill": {"config", "balancer", "lease", "placement", "validation"},
 	"internal/wine":  {"internal/proc"},
 
 	"node/runner/resource": {"placement/dependency"},
