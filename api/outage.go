@@ -8,11 +8,12 @@ import (
 
 // TimingReport is the output of `hactl timing`: the values derived from the profile and their effect on clients.
 type TimingReport struct {
-	Timing       lease.Timing  `json:"timing"`
-	TakeoverWait time.Duration `json:"takeover_wait_ns"` // for a group without exclusive resources
-	Assumes      string        `json:"assumes"`          // for which group the outages are, in words
-	Outages      []Outage      `json:"outages"`
-	Groups       []GroupTiming `json:"groups,omitempty"` // those of the configuration
+	Timing         lease.Timing  `json:"timing"`
+	TakeoverWait   time.Duration `json:"takeover_wait_ns"`   // for a group without exclusive resources
+	PauseTolerance time.Duration `json:"pause_tolerance_ns"` // longest pause that causes no failover and no restart
+	Assumes        string        `json:"assumes"`            // for which group the outages are, in words
+	Outages        []Outage      `json:"outages"`
+	Groups         []GroupTiming `json:"groups,omitempty"` // those of the configuration
 	// by node: those that have no gate, and therefore longer leases than the others
 	Slower map[string]time.Duration `json:"slower_ns,omitempty"`
 }
@@ -25,7 +26,7 @@ type GroupTiming struct {
 }
 
 // Assumed describes the group of a Load that nothing is known about.
-const Assumed = "a hot standby, and a probe every 1s that must fail 3 times in a row, by its timeout of 1s"
+const Assumed = "a hot standby, and a default HTTP probe: every 5s, 3 failures in a row, timeout 1s"
 
 // Outage is the time without service for clients after one kind of fault.
 type Outage struct {
@@ -48,14 +49,15 @@ const (
 
 // Load is the time that a group adds to the cluster's own times. All fields are optional.
 type Load struct {
-	Cold       bool          // a service runs on the owner only
-	StopBudget time.Duration // longest kill of an exclusive resource
-	Start      time.Duration // cold standby: from start to serving
-	Stop       time.Duration // cold standby: orderly stop before a planned move
-	Interval   time.Duration // of the probe that detects a hang; 0: 1s
-	Timeout    time.Duration // of that probe; 0: 1s
-	Fall       int           // of that probe; 0: 3
-	Hung       time.Duration // cold standby: hung_timeout; 0: 30s
+	Cold         bool          // a service runs on the owner only
+	StopBudget   time.Duration // longest kill of an exclusive resource
+	Start        time.Duration // cold standby: from start to serving
+	Stop         time.Duration // cold standby: orderly stop before a planned move
+	Interval     time.Duration // of the probe that detects a hang; 0: 5s
+	Timeout      time.Duration // of that probe; 0: 1s
+	Fall         int           // of that probe; 0: 3
+	FailureDelay time.Duration // of that probe: see health.Spec
+	Hung         time.Duration // cold standby: hung_timeout; 0: 30s
 }
 
 // hot reports that only addresses are bound to the owner.
@@ -103,7 +105,7 @@ var (
 //
 // A cold standby adds the start of the service to each, and its orderly stop to a planned move.
 func Outages(t lease.Timing, l Load) []Outage {
-	orDefault(&l.Interval, time.Second)
+	orDefault(&l.Interval, 5*time.Second)
 	orDefault(&l.Timeout, time.Second)
 	if l.Fall <= 0 {
 		l.Fall = 3
@@ -115,6 +117,9 @@ func Outages(t lease.Timing, l Load) []Outage {
 
 	every := max(l.Interval, l.Timeout)
 	n := time.Duration(l.Fall)
+	for (n-1)*every+l.Timeout < l.FailureDelay {
+		n++
+	}
 	seen := span{(n-1)*every + l.Timeout, (n-1)*every + every/2 + l.Timeout, n*every + l.Timeout}
 	if !l.hot() {
 		orDefault(&l.Hung, 30*time.Second)

@@ -91,6 +91,9 @@ func ParseCluster(file string, text []byte, known Known) (Cluster, error) {
 		c.Balancers = append(c.Balancers, p.b)
 	}
 	for _, p := range groups {
+		for _, r := range p.g.Resources {
+			delayProbeFailures(r.Probes, c.Timing)
+		}
 		c.Groups = append(c.Groups, p.g)
 	}
 	return c, nil

@@ -11,8 +11,9 @@ import (
 // Policy returns the part of this configuration that placement needs. It works for every Cluster that Parse returned,
 // and the result satisfies placement's rules.
 func (c Cluster) Policy() placement.Policy {
-	p := placement.Policy{SuspectAfter: c.Timing.Suspect, GroupWaitDelay: c.GroupWaitDelay,
-		NeedsGate: c.Timing.Layer == lease.Gate, Fencing: c.fencing(), Receivers: c.receivers()}
+	p := placement.Policy{SuspectAfter: c.Timing.Suspect, PauseTolerance: c.Timing.PauseTolerance(),
+		GroupWaitDelay: c.GroupWaitDelay,
+		NeedsGate:      c.Timing.Layer == lease.Gate, Fencing: c.fencing(), Receivers: c.receivers()}
 	for _, g := range c.Groups {
 		policy := g.GroupPolicy
 		policy.PreferredOwners = slices.Clone(policy.PreferredOwners)

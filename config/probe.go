@@ -5,11 +5,26 @@ import (
 
 	"hacluster/config/strict"
 	"hacluster/health"
+	"hacluster/lease"
 	"hacluster/resources"
 )
 
 // probeIntervals are the intervals that a resource sets for probes without one.
 type probeIntervals struct{ looksAlive, isAlive time.Duration }
+
+// delayProbeFailures makes the probes of a resource outlast the pause that the timing profile tolerates. A probe with
+// its own interval or fall is left alone: the administrator has chosen how fast it fails.
+func delayProbeFailures(probes []health.Spec, timing lease.Timing) {
+	for i, p := range probes {
+		interval := defaultLooksAlive
+		if p.Level == health.IsAlive {
+			interval = defaultIsAlive
+		}
+		if p.Interval == interval && p.Fall == p.Kind.Type().Fall {
+			probes[i].FailureDelay = timing.FailureDelay()
+		}
+	}
+}
 
 func parseProbes(t *strict.Table, s resources.Spec, intervals probeIntervals) []health.Spec {
 	var all []health.Spec

@@ -210,7 +210,7 @@ func (n *node) hear(from string, b beat) {
 // known is what the node would decide by.
 func (n *node) known() leader.Known {
 	k := leader.Known{Wall: n.w.wall(), Nodes: make(map[string]leader.Received, len(n.heard)),
-		Cleared: map[string]time.Time{}}
+		Cleared: map[string]time.Time{}, GraceUntil: n.lease.GraceUntil()}
 	for name, b := range n.heard { // order-free: fills another map
 		k.Nodes[name] = b.Received
 	}

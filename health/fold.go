@@ -29,7 +29,7 @@ func NewFold(specs []Spec, startGrace time.Duration) Fold {
 	f := Fold{grace: startGrace}
 	for _, s := range specs {
 		f.probes = append(f.probes, standing{fixed: fixed{name: s.Name, kind: s.Kind, source: s.Source(),
-			fall: max(s.Fall, 1), rise: max(s.Rise, 1), every: s.Interval + s.Timeout}})
+			fall: max(s.Fall, 1), rise: max(s.Rise, 1), every: s.Interval + s.Timeout, delay: s.FailureDelay}})
 	}
 	slices.SortStableFunc(f.probes, func(a, b standing) int { return cmp.Compare(a.name, b.name) })
 	return f

@@ -54,6 +54,10 @@ type Spec struct {
 	PIDFile    string            `key:"pid_file"` // process
 	Process    string            `key:"process"`  // process: name as in /proc/PID/comm
 
+	// FailureDelay is how long failures that a pause can cause must last before the probe fails, in addition to Fall.
+	// It comes from the timing profile, and is zero for a probe with its own interval or fall.
+	FailureDelay time.Duration
+
 	Own bool // On has put the address of this node into Host or URL
 }
 

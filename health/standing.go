@@ -18,11 +18,12 @@ type standing struct {
 	doubt
 	waiting
 	blocked
-	fails     int // failures in the last series of failures
-	timeouts  int // how many of them were timeouts
-	oks       int // successes since that series
-	condemned bool
-	twice     bool // 2*fall failures in one series since it was condemned
+	fails        int       // failures in the last series of failures
+	timeouts     int       // how many of them were timeouts
+	oks          int       // successes since that series
+	failingSince time.Time // when the first check of that series began
+	condemned    bool
+	twice        bool // 2*fall failures in one series since it was condemned
 }
 
 // fixed is what the configuration says about the probe.
@@ -32,6 +33,7 @@ type fixed struct {
 	source Source // see attribute
 	fall   int
 	rise   int
+	delay  time.Duration // as Spec.FailureDelay
 	every  time.Duration // the next answer arrives no later than this after the last one
 }
 
@@ -101,13 +103,17 @@ func (p standing) add(r Result, inGrace bool) standing {
 		p.blocked = p.blocked.after(r)
 		if p.oks > 0 || p.last.Outcome == "" {
 			p.fails, p.timeouts, p.oks = 0, 0, 0
+			p.failingSince = r.At.Add(-r.Latency)
 		}
 		p.fails++
 		if r.Outcome == Timeout {
 			p.timeouts++
 		}
-		p.condemned = p.condemned || p.fails >= p.fall
-		p.twice = p.twice || p.fails >= 2*p.fall
+		//safeguard:probe-fails-in-a-pause
+		if !p.mayBePause(r, inGrace) {
+			p.condemned = p.condemned || p.fails >= p.fall
+			p.twice = p.twice || p.fails >= 2*p.fall
+		}
 	default: // Skip, and anything unknown: no evidence
 		p.skips, p.skip = p.skips+1, r.Detail
 		if p.skips >= outdated && (p.failing() || p.condemned) {
@@ -127,6 +133,20 @@ func (p standing) add(r Result, inGrace bool) standing {
 	}
 	p.last, p.skips, p.skip, p.suspects = r, 0, "", false
 	return p
+}
+
+// mayBePause reports whether a tolerated pause of the service or the network can explain the failures up to r. Counting
+// checks is not enough, because a failing probe triggers extra checks of the other probes. A process that has exited
+// and a closed local port are never caused by a pause.
+func (p standing) mayBePause(r Result, inGrace bool) bool {
+	starting := inGrace && !p.passed
+	if p.delay == 0 || starting || p.source == FromSystem {
+		return false
+	}
+	if r.Outcome == Fail && !r.Remote && !p.aside() {
+		return false
+	}
+	return r.At.Sub(p.failingSince) < p.delay
 }
 
 // outdated is after how many skips in a row the results before them say nothing about the present.

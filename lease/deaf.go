@@ -13,7 +13,7 @@ type deaf struct {
 }
 
 const (
-	// deafAfter is how long a decision may take to arrive.
+	// deafAfter is how long a decision may take to arrive, in addition to a tolerated pause.
 	deafAfter = 2 * time.Second
 	// vainAfter is how long a deaf node tries to restart a service.
 	vainAfter = 5 * time.Second
@@ -55,13 +55,13 @@ func (d *deaf) serves(all bool, now time.Time) {
 	}
 }
 
-// yields returns until when this node sends no heartbeat, so that its lease expires; longest bounds its promises. If
+// yields returns until when this node sends no heartbeat, so that its lease expires. If
 // nobody has replaced it by then, it tries again itself.
-func (d *deaf) yields(longest time.Duration, now time.Time) time.Time {
-	is := d.missing > 0 && now.Sub(d.misses) >= deafAfter
+func (d *deaf) yields(t Timing, now time.Time) time.Time {
+	is := d.missing > 0 && now.Sub(d.misses) >= deafAfter+t.FailureDelay()
 	//safeguard:deaf-in-vain
 	if is && !d.vain.IsZero() && now.Sub(d.vain) >= vainAfter {
-		d.silent = now.Add(longest + drift(longest) + replaced)
+		d.silent = now.Add(t.Longest + drift(t.Longest) + replaced)
 		d.vain = d.silent
 	}
 	return d.silent

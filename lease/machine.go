@@ -23,6 +23,7 @@ type Machine struct {
 	trust time.Time
 	late  lateness
 	deaf  deaf
+	grace quorumGrace
 }
 
 // Needs is what a node's lease is for.
@@ -96,6 +97,7 @@ func NewMachine(name, process string, t Timing, promised time.Duration, started 
 	m := &Machine{name: name, timing: t, holder: NewHolder(process), voter: NewVoter(name, promised, started),
 		limit: limit{promised, started}}
 	m.holder.slack, m.late.voters = t.slack(), map[string]contact{}
+	m.grace.lastSeen = map[string]time.Time{}
 	return m
 }
 
@@ -142,6 +144,7 @@ func (m *Machine) Step(e Event, now time.Time) (out Effects) {
 			m.due = now
 		}
 		m.voter.Apply(e.State, now)
+		m.updateGrace(m.name, now)
 	case Needed:
 		if e.Needs != m.needs {
 			m.due = now
@@ -151,6 +154,7 @@ func (m *Machine) Step(e Event, now time.Time) (out Effects) {
 	case News:
 		m.due = now
 	case Received:
+		m.updateGrace(e.From, now)
 		if a, ok := m.voter.Hear(e.From, e.Heartbeat, now); ok {
 			out.Answer = &a
 		}
@@ -173,7 +177,7 @@ func (m *Machine) Step(e Event, now time.Time) (out Effects) {
 		m.holder.slack, m.due = e.Timing.slack(), now
 	}
 	next := m.expire(now, &out)
-	if silent := m.deaf.yields(m.timing.Longest, now); silent.After(m.due) {
+	if silent := m.deaf.yields(m.timing, now); silent.After(m.due) {
 		m.due = silent
 	}
 	if !m.due.After(now) {

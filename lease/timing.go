@@ -67,9 +67,16 @@ type Overrides struct {
 // of a second later (ADDRCONF_TIMER_FUZZ in include/net/addrconf.h).
 const Fuzz = 250 * time.Millisecond
 
+// LifetimeEndsWithLease reports whether the lifetime of an address expires before another node can take over. With the
+// gate this is a second protection, which still works after `nft flush ruleset`. It needs a long lease: the kernel
+// counts whole seconds, and the rounding must not shorten the tolerated pause.
+func (t Timing) LifetimeEndsWithLease() bool {
+	return t.Layer != Gate || t.Lease/5 >= time.Second+Fuzz+t.Heartbeat
+}
+
 // slack is how late the kernel may end what it enforces. The gate is armed so that it never ends late.
 func (t Timing) slack() time.Duration {
-	if t.Layer == Gate {
+	if !t.LifetimeEndsWithLease() {
 		return 0
 	}
 	//safeguard:lateness-of-windows
@@ -189,6 +196,10 @@ func (t Timing) PauseTolerance() time.Duration {
 	return t.Lease * 4 / 5
 }
 
+// FailureDelay is how long a symptom that a pause can cause, such as a probe timeout or a lost carrier, must last before
+// it counts as a failure. It is slightly longer than PauseTolerance.
+func (t Timing) FailureDelay() time.Duration { return t.PauseTolerance() * 21 / 20 }
+
 // SameRaft reports whether another timing has the same timers for Raft.
 func (t Timing) SameRaft(o Timing) bool {
 	return t.RaftHeartbeat == o.RaftHeartbeat && t.RaftElection == o.RaftElection && t.RaftLease == o.RaftLease
@@ -212,7 +223,7 @@ func (t Timing) TakeoverWait(stopBudget time.Duration) time.Duration {
 // Served is the least time for which an address is served after the last heartbeat of its owner, if nothing removes
 // it sooner: the kernel's newest deadline.
 func (t Timing) Served() time.Duration {
-	if t.Layer == Gate {
+	if !t.LifetimeEndsWithLease() {
 		return t.Lease - t.Layer.early() - t.Heartbeat
 	}
 	return (t.Lease - t.slack() - 1).Truncate(time.Second)

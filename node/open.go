@@ -126,10 +126,12 @@ func (n *Node) openActor(begun time.Time, times *leases.Times, devices *controll
 	links := network.NewLinkState(network.LinkConfig{Net: net, Process: n.leases.Process, Out: n.stack.VIPs.Unplugged,
 		Clock: n.clock, Record: steps.Note})
 	answerPeers(n, tickles)
-	doors := gate.New(gate.Config{Unsupported: nftgate.Supported(), VIPs: n.stack.VIPs, Gate: n.stack.Gate,
+	doors := gate.New(gate.Config{Timing: times.Own,
+		Unsupported: nftgate.Supported(), VIPs: n.stack.VIPs, Gate: n.stack.Gate,
 		Conns: n.stack.Conns, Clock: n.clock, Required: times.Own().Layer == lease.Gate,
 		Log: n.Log, Down: n.stack.Forwards.TakeDown})
-	addresses := actor.NewAddresses(actor.AddressConfig{Node: name, IPs: n.directory.IPs, Clock: n.clock, Log: n.Log,
+	addresses := actor.NewAddresses(actor.AddressConfig{Timing: times.InForce,
+		Node: name, IPs: n.directory.IPs, Clock: n.clock, Log: n.Log,
 		State: n.directory.State, Stack: n.stack, Gate: doors, Leases: n.leases, Tickles: tickles, Record: steps.Note,
 		Wake: n.bell.Ring, Go: n.loops.Go})
 	runners := n.newRunners(steps, addresses)

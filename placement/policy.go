@@ -44,6 +44,8 @@ const (
 // Policy is the part of the cluster configuration that decisions depend on.
 type Policy struct {
 	// silence after which a node is no longer chosen as a target
+	// PauseTolerance is how long a node may be paused without consequences (lease.Timing.PauseTolerance).
+	PauseTolerance time.Duration `json:"pause_tolerance,omitempty"`
 	SuspectAfter   time.Duration `json:"suspect_after"`
 	GroupWaitDelay time.Duration `json:"group_wait_delay"` // cold start: wait for the preferred owner
 	// the kernel lease in force is the gate: only a node that carries it may own

@@ -47,13 +47,15 @@ func (v *timingVerb) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r := api.TimingReport{Timing: t, TakeoverWait: t.TakeoverWait(0), Assumes: assumes(v.Load),
+	r := api.TimingReport{Timing: t, TakeoverWait: t.TakeoverWait(0), PauseTolerance: t.PauseTolerance(),
+		Assumes: assumes(v.Load),
 		Outages: api.Outages(t, v.Load), Groups: ofGroups(t, groups, v.Load), Slower: slower}
 	if v.JSON {
 		return v.printJSON(r)
 	}
-	v.printf("%s  %s\n%s    %s\n\n", v.paint(bold, "Timing profile"), t.Profile, v.paint(bold, "Kernel lease"),
+	v.printf("%s  %s\n%s    %s\n", v.paint(bold, "Timing profile"), t.Profile, v.paint(bold, "Kernel lease"),
 		kernelLease(t.Layer))
+	v.printf("%s          %s\n\n", v.paint(bold, "Pauses"), toleratedPauses(t))
 	v.render(timingValues(t))
 	v.printf("\n")
 	shown := r.Groups
@@ -95,6 +97,14 @@ func (v *timingVerb) run(ctx context.Context) error {
 			exact(r.Slower[node]), exact(t.TakeoverWait(0))), 0, 0))
 	}
 	return nil
+}
+
+// toleratedPauses describes guarantee L4 for a timing.
+func toleratedPauses(t lease.Timing) string {
+	if t.PauseTolerance() == 0 {
+		return "not tolerated: even a short pause can cause a failover"
+	}
+	return fmt.Sprintf("up to %s cause no failover or restart, with default probes", t.PauseTolerance())
 }
 
 // kernelLease describes which layer of the kernel is used.
@@ -198,6 +208,7 @@ func loadOf(g config.Group, given api.Load) (l api.Load, assumes string, hangs b
 		p := slices.MinFunc(probes, func(a, b health.Spec) int { return cmp.Compare(condemns(a), condemns(b)) })
 		if took := condemns(p); took > slowest {
 			slowest, l.Interval, l.Timeout, l.Fall = took, p.Interval, p.Timeout, p.Fall
+			l.FailureDelay = p.FailureDelay
 			assumes = fmt.Sprintf("hot standby; the probe %s of %s detects a hang: every %s, %d failures in a row, timeout %s",
 				p.Name, r.Name, p.Interval, p.Fall, p.Timeout)
 		}
@@ -217,7 +228,9 @@ func loadOf(g config.Group, given api.Load) (l api.Load, assumes string, hangs b
 }
 
 // condemns is about how long a probe needs to detect a hang.
-func condemns(p health.Spec) time.Duration { return time.Duration(p.Fall) * max(p.Interval, p.Timeout) }
+func condemns(p health.Spec) time.Duration {
+	return max(time.Duration(p.Fall)*max(p.Interval, p.Timeout), p.FailureDelay)
+}
 
 // timingValues is the table of the times of a profile.
 func timingValues(t lease.Timing) table {

@@ -56,7 +56,7 @@ func TestTimingUsesTheProbesOfTheGroups(t *testing.T) {
 		"timing --kernel-lease gate --file " + file: {"shared-loss 9",
 			"126ms (1.01s where it also runs an exclusive service)"},
 		"timing --start 4s": {web, "Group db: cold standby that starts in 4s"},
-		"timing --profile lan": {"Assumed: a hot standby, and a probe every 1s that must fail 3 times in a row",
+		"timing --profile lan": {"Assumed: a hot standby, and a default HTTP probe",
 			"--file cluster.toml"},
 	} {
 		code := d.hactl(bounded(t), strings.Fields(args)...)

@@ -159,11 +159,11 @@ func TestNoNodeIdlesBesideADeadService(t *testing.T) {
 					p.t.Errorf("a drained node still owns the group: %s", p.w.latest().Groups["g1"].Why.Text)
 				}
 			}},
-		{"the carrier of the owner goes for a moment, three times", placement.StandbyHot, 3 * time.Second, func(p *pair) {
+		{"the carrier of the owner goes for 5 s, three times", placement.StandbyHot, 3 * 2200 * time.Millisecond, func(p *pair) {
 			for range 3 {
 				m := p.owner()
 				p.w.plug(m, true)
-				p.run(time.Second)
+				p.run(5 * time.Second)
 				p.w.plug(m, false)
 				p.run(6 * time.Second)
 			}

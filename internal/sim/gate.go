@@ -175,7 +175,7 @@ func (p *proc) arm(until time.Time, mask uint64, whole bool) (next time.Time) {
 	}
 	end, coarse := p.gate.Deadline(until, addrs...)
 	gain := 50 * time.Millisecond
-	if coarse {
+	if end.After(until) {
 		gain = 500 * time.Millisecond
 	}
 	if coarse != p.coarse {
@@ -196,6 +196,9 @@ func (p *proc) arm(until time.Time, mask uint64, whole bool) (next time.Time) {
 		}
 	}
 	if last := end.Add(-life - gain/2); !coarse && last.After(now) {
+		next = last
+	}
+	if last := end.Add(-2*time.Second - gain/2); coarse && end.Equal(until) && last.After(now) {
 		next = last
 	}
 	return next
@@ -247,7 +250,7 @@ func (p *proc) keeper() *gate.Keeper {
 		none = errors.New("no gate")
 	}
 	return gate.New(gate.Config{Unsupported: none, VIPs: held{p.m}, Gate: rules{p}, Conns: noConnections{},
-		Clock: p.m.clock, Required: p.timing.Layer == lease.Gate,
+		Clock: p.m.clock, Required: p.timing.Layer == lease.Gate, Timing: func() lease.Timing { return p.timing },
 		Log: slog.New(slog.DiscardHandler)})
 }
 

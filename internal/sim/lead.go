@@ -71,7 +71,7 @@ func (l *controller) kick() {
 func (l *controller) known() leader.Known {
 	p, w := l.p, l.p.w
 	k := leader.Known{Wall: p.m.wall(), Nodes: make(map[string]leader.Received, len(w.nodes)),
-		Cleared: map[string]time.Time{}}
+		Cleared: map[string]time.Time{}, GraceUntil: p.lease.GraceUntil()}
 	for i, m := range w.nodes {
 		if h := p.heardOf(m); p.heard[i].beat != nil {
 			k.Nodes[m.name] = h

@@ -279,6 +279,16 @@ func (w *World) heal() {
 func (w *World) plug(m *machine, out bool) {
 	m.unplugged = out
 	w.log("%s: carrier to the clients: %v", m.name, !out)
+	if out && m.proc != nil {
+		delay := m.span(m.proc.timing.FailureDelay())
+		m.carrierDeadline = w.now + delay
+		w.after(delay, nil, func() { w.checkAddresses(m) })
+	}
+	w.checkAddresses(m)
+}
+
+// checkAddresses makes the agent of a machine check the state of its addresses.
+func (w *World) checkAddresses(m *machine) {
 	if m.proc != nil {
 		m.proc.kickAct()
 		for i := range w.keys {

@@ -60,7 +60,8 @@ type machine struct {
 	slow time.Duration // its operating system is busy until then
 	late time.Duration // see Options.Late
 
-	unplugged bool // the cable to the clients is disconnected
+	carrierDeadline time.Duration // until when an online address waits for the cable
+	unplugged       bool          // the cable to the clients is disconnected
 
 	bare  bool // neither agent nor supervisor could enforce the end of a lease, now or just before
 	watch int  // generation of that

@@ -74,6 +74,8 @@ type Stats struct {
 	Frozen, Thawed int
 	// epilogues: L2, L3, death of a leader without and with the loss of an owner's lease
 	Silent, Upgrades, Lossless, Costly int
+	// tolerated pauses for which L4 was checked
+	Harmless int
 }
 
 // Add sums up.
@@ -97,6 +99,7 @@ func (s *Stats) Add(o Stats) {
 	s.Cut += o.Cut
 	s.Frozen += o.Frozen
 	s.Thawed += o.Thawed
+	s.Harmless += o.Harmless
 	s.Silent += o.Silent
 	s.Upgrades += o.Upgrades
 	s.Lossless += o.Lossless

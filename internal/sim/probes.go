@@ -18,8 +18,11 @@ const (
 	hungTimeout  = 30 * time.Second
 )
 
-var pages = []health.Spec{{Name: "http", Kind: health.KindHTTP, Level: health.IsAlive, Interval: probeEvery,
-	Timeout: probeTimeout, Fall: probeFall, Rise: 2}}
+// probes returns the probes of a service. They wait as long as default probes do, but check more often.
+func (w *World) probes() []health.Spec {
+	return []health.Spec{{Name: "http", Kind: health.KindHTTP, Level: health.IsAlive, Interval: probeEvery,
+		Timeout: probeTimeout, Fall: probeFall, Rise: 2, FailureDelay: w.timing.FailureDelay()}}
+}
 
 // probed reports whether a resource has a probe.
 func (w *World) probed(i int) bool { return w.living && !w.keys[i].address }
@@ -75,6 +78,8 @@ func (p *proc) watchHealth(i int, s *runner, after time.Duration) {
 // unfit is why an address cannot be held on this machine now; empty: it can.
 func (m *machine) unfit(i int) string {
 	switch {
+	case m.things[i].on && m.w.now < m.carrierDeadline:
+		return ""
 	case m.unplugged:
 		return "its interface has no carrier"
 	case m.w.taken[i] && !m.things[i].on:

@@ -41,7 +41,7 @@ func (p *proc) openRunners() {
 	for i := range p.w.keys {
 		c := resource.Config{ResourcePolicy: p.w.keys[i].policy}
 		if p.w.probed(i) {
-			c.Probes, c.Hung = pages, hungTimeout
+			c.Probes, c.Hung = p.w.probes(), hungTimeout
 		}
 		p.runners[i].Machine = resource.New(c)
 	}
@@ -174,7 +174,7 @@ func (p *proc) status(i int) resources.Status {
 		if t.on {
 			st.Since, st.Freeze = p.m.clockAt(t.since), t.freeze
 		}
-	case st.Running && p.m.unplugged:
+	case st.Running && p.m.unfit(i) != "":
 		st.Failed, st.Detail = true, p.m.unfit(i)
 	}
 	return st

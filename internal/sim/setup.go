@@ -28,6 +28,7 @@ func Run(o Options) (stats Stats, trace string, err error) {
 	w.run(w.lasts())
 	w.after(0, nil, w.calm)
 	w.settleDown()
+	w.checkRandomPause()
 	w.epilogue()
 	w.Stats.Simulated = w.now
 	return w.Stats, w.Trace(), w.fail
@@ -186,7 +187,8 @@ func (w *World) configuration() (placement.Policy, string) {
 // configurationOf draws one with a timing.
 func (w *World) configurationOf(n int) (placement.Policy, string) {
 	t := w.timings[n]
-	p := placement.Policy{SuspectAfter: t.Suspect, GroupWaitDelay: w.upTo(4 * t.Patient), NeedsGate: t.Layer == lease.Gate,
+	p := placement.Policy{SuspectAfter: t.Suspect, PauseTolerance: t.PauseTolerance(),
+		GroupWaitDelay: w.upTo(4 * t.Patient), NeedsGate: t.Layer == lease.Gate,
 		Fencing: placement.FencingPolicy{When: w.fence.when, Action: w.fence.action, Nodes: w.fence.nodes}}
 	groups := len(w.shape.Groups)
 	if groups == 0 {

@@ -43,7 +43,7 @@ func report(t *testing.T, seed uint64, err error) {
 		err, trace, again, seed)
 }
 
-// TestSeeds checks S1, S2, S3, the invariants and L1 over many random clusters.
+// TestSeeds checks S1, S2, S3, the invariants and L1 to L4 over many random clusters.
 func TestSeeds(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	start := time.Now()
@@ -57,6 +57,7 @@ func TestSeeds(t *testing.T) {
 		return
 	}
 	if total.Takeovers < *seeds/2 || total.Moves < *seeds/2 || total.Fenced == 0 || total.Upgrades == 0 ||
+		total.Harmless == 0 ||
 		total.Silent == 0 || total.Drained == 0 || total.Overtaken == 0 || total.Finished == 0 || total.Thawed == 0 {
 		t.Errorf("too little happened for the guarantees to mean anything: %s", total)
 	}

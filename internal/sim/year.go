@@ -12,6 +12,7 @@ import (
 )
 
 // Year is a simulated year of an ordinary pair: two nodes and a witness, a service that is restarted every night,
+// two pauses of each machine every night,
 // patches every month, a fault a week, three changes of the configuration a month. Hours without events are not
 // simulated (World.age).
 type Year struct {
@@ -94,6 +95,10 @@ func (w *World) agenda(day int) (all []incident) {
 			w.untilWell()
 		}
 	}})
+	for _, m := range w.nodes {
+		pause := incident{"pauses of a machine for a snapshot, of 0.2 to 7 s", func(w *World) { w.snapshot(m) }}
+		all = append(all, pause, pause)
+	}
 	if day%30 == 14 && day < 360 {
 		all = append(all, incident{"patches: both nodes are drained and rebooted", func(w *World) {
 			for _, m := range w.members() {

@@ -13,7 +13,7 @@ func TestNoStandbyIdlesForAYear(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the long run has it")
 	}
-	y := &Year{Profile: lease.LAN, Standby: placement.StandbyHot}
+	y := &Year{Profile: lease.Standard, Standby: placement.StandbyHot}
 	y.Run(context.Background(), 1)
 	served, own := y.Availability()
 	t.Logf("%.4f %%, without what no node could have served %.5f %%; %d outages, the longest of those others %s", served,

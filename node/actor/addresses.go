@@ -12,6 +12,7 @@ import (
 
 	"hacluster/internal/boottime"
 	"hacluster/internal/sleep"
+	"hacluster/lease"
 	"hacluster/node/floatingip"
 	"hacluster/node/floatingip/drain"
 	"hacluster/node/floatingip/drain/progress"
@@ -40,6 +41,7 @@ type AddressConfig struct {
 	Clock   boottime.Clock
 	Log     *slog.Logger
 	State   func() placement.State
+	Timing  func() lease.Timing
 	Stack   *stack.Stack
 	Gate    *gate.Keeper
 	Leases  *leases.Keeper
@@ -77,7 +79,7 @@ func (s *Addresses) Driver(group string, r runner.Address) resources.Driver {
 		Conns: s.Stack.Conns, Node: s.Node, Clock: s.Clock, Log: log, Wake: s.Wake,
 		Plan: func() (placement.GroupState, bool) { return s.plan(group) }})
 	c := floatingip.Config{Spec: spec, VIPs: s.Stack.VIPs, ARP: s.Stack.ARP, Gate: s.Gate, Clock: s.Clock, Log: log,
-		Wake:   s.Wake,
+		Wake: s.Wake, CarrierDelay: func() time.Duration { return s.Timing().FailureDelay() },
 		Lease:  floatingip.Lease{Until: s.Leases.Until, Fresh: s.Leases.Fresh, Proven: s.Leases.Proven},
 		Record: s.Record, Limiter: s.limiter, Possible: r.Possible, Born: r.Born, Drain: conns,
 		Own: slices.Contains(s.IPs, r.Spec.Address.Addr())}

@@ -214,7 +214,8 @@ func (c *Controller) lead(ctx context.Context) bool {
 func (c *Controller) known() leader.Known {
 	all := c.cfg.Leases.Reports.All()
 	k := leader.Known{Nodes: make(map[string]leader.Received, len(all)), Cleared: c.cfg.Leases.Cleared(),
-		Listening: c.cfg.Leases.Reports.Listening(c.cfg.Timing().Suspect * 3 / 4), Wall: time.Now()}
+		Listening: c.cfg.Leases.Reports.Listening(c.cfg.Timing().Suspect * 3 / 4), Wall: time.Now(),
+		GraceUntil: c.cfg.Leases.GraceUntil()}
 	for node, r := range all {
 		k.Nodes[node] = r.Received()
 	}

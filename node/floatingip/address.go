@@ -43,6 +43,8 @@ type Config struct {
 	Wake    func()               // has the address checked: something about it has changed
 	Record  func(placement.Step) // writes to the cluster's history
 	Limiter Limiter              // of all addresses of the node; nil: none
+	// CarrierDelay returns how long an address stays online after its interface has lost the carrier; nil: not at all.
+	CarrierDelay func() time.Duration
 
 	Possible bool   // this node may own its group
 	Own      bool   // members reach this node by it
@@ -295,6 +297,7 @@ func (a *Address) removeInTurn() error {
 
 // silence ends the announcements.
 func (a *Address) silence() {
+	a.fit.setOffline()
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.voice.stop()

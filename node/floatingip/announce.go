@@ -99,12 +99,14 @@ func (v *voice) announce(ctx context.Context) {
 }
 
 // sees has the address announced anew when its interface has got another hardware address: neighbours send to the
-// former one until then.
-func (v *voice) sees(link vip.Link) {
+// former one until then. It does the same when the carrier has returned, because the switch port may be another one.
+func (v *voice) sees(link vip.Link, reconnected bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	former := v.mac
-	if v.mac = link.MAC.String(); v.quiet != nil && former != "" && former != v.mac {
+	v.mac = link.MAC.String()
+	changed := former != "" && former != v.mac
+	if v.quiet != nil && (changed || reconnected) {
 		v.begin()
 	}
 }

@@ -20,7 +20,7 @@ const ConflictWait = 200 * time.Millisecond
 
 const (
 	// LinkPatience is how long a start waits for a missing interface. A network manager may remove it, or its
-	// addresses, for a moment (networkctl reconfigure), and that is no failure. A cable that is out is one at once.
+	// addresses, for a moment (networkctl reconfigure), and that is no failure. A start without a carrier fails immediately.
 	LinkPatience = 500 * time.Millisecond
 	linkLook     = 10 * time.Millisecond
 
@@ -37,6 +37,7 @@ type fitness struct {
 	link   string      // why its interface cannot carry it; empty: it can
 	astray string      // as vip.Link
 	since  time.Time   // when it last could; zero: it can
+	online bool        // it has not failed or been removed since it last served
 	away   bool        // it has no interface at all
 	linked bool        // it has had one: only then can that be missing for a moment
 	taken  *arp.Holder // the machine that answered the last question for the address; nil: none
@@ -54,12 +55,38 @@ func (f *fitness) unfit(now time.Time) (why string, taken bool) {
 	switch {
 	case f.away && f.linked && now.Sub(f.since) < LinkPatience:
 		return "", false
+	//safeguard:carrier-loss-fails-immediately
+	case now.Before(f.carrierDeadlineLocked()):
+		return "", false
 	case f.link != "":
 		return f.link, false
 	case f.taken != nil:
 		return fmt.Sprintf("in use by %v on %s", f.taken.MAC, f.taken.Interface), true
 	}
 	return "", false
+}
+
+// carrierDeadline returns when an online address fails because its interface has no carrier, or zero if the address is
+// not waiting for a carrier. A link that flaps must not reset connections or stop dependent services (L4).
+func (f *fitness) carrierDeadline() time.Time {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.carrierDeadlineLocked()
+}
+
+func (f *fitness) carrierDeadlineLocked() time.Time {
+	noCarrier := f.link != "" && !f.away
+	if !f.online || !noCarrier || f.CarrierDelay == nil {
+		return time.Time{}
+	}
+	return f.since.Add(f.CarrierDelay())
+}
+
+// setOffline records that this node no longer answers for the address.
+func (f *fitness) setOffline() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.online = false
 }
 
 // cause is the cause of the newest failure.
@@ -83,7 +110,7 @@ func (f *fitness) overcome() bool {
 func (f *fitness) fail(unfit bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.failed = unfit
+	f.failed, f.online = unfit, false
 }
 
 // sees notes the kernel's answer about the interface, and returns its fault; empty: it can carry the address.
@@ -123,7 +150,7 @@ func (f *fitness) astrayWarning() string {
 func (f *fitness) serves(now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.held, f.given = now, false
+	f.held, f.given, f.online = now, false, true
 	f.free()
 }
 

@@ -102,7 +102,22 @@ func (k *Keeper) Keep(all []Kept) (time.Time, []gate.Front) {
 	if len(leased) == 0 {
 		return time.Time{}, fronts
 	}
-	return k.lifetimes(all, addrs, leased, until), fronts
+	return boottime.Earliest(k.lifetimes(all, addrs, leased, until), k.checkCarriers(all)), fronts
+}
+
+// checkCarriers triggers a status check of the online addresses that have waited too long for a carrier, because the
+// kernel sends no event for a link that stays down. It returns when the next check is due, or zero.
+func (k *Keeper) checkCarriers(all []Kept) (next time.Time) {
+	for _, one := range all {
+		switch deadline := one.fit.carrierDeadline(); {
+		case deadline.IsZero(), one.Runner == nil:
+		case k.Clock().Before(deadline):
+			next = boottime.Earliest(next, deadline)
+		case one.Local().State == placement.StateOnline:
+			one.Ask()
+		}
+	}
+	return next
 }
 
 func askAll(all []Kept) {
@@ -124,12 +139,12 @@ func rearms(armed, until time.Time, gain time.Duration) bool {
 
 // lifetimes arms the addresses, and returns when to do it again. The kernel counts whole seconds and the remaining time
 // is rounded down. So a lease of 1.4s that is armed at its start covers one second; armed again one second before its
-// end it covers all of it. Where the gate enforces the lease, the lifetime ends later, and nothing waits for the
+// end it covers all of it. Where the gate enforces the lease, nothing waits for the
 // kernel: it changes no address for seconds while the driver of any network card is being reset.
 func (k *Keeper) lifetimes(all []Kept, addrs []netip.Addr, leased []*Address, until time.Time) (next time.Time) {
 	end, coarse := k.Gate.Deadline(until, addrs...)
 	gain := rearmGain
-	if coarse {
+	if end.After(until) {
 		gain = BackupGain
 	}
 	if coarse != k.coarse { // another layer, or the gate was lost or set up: the armed instant does not apply
@@ -163,6 +178,11 @@ func (k *Keeper) lifetimes(all []Kept, addrs []netip.Addr, leased []*Address, un
 		}
 	}
 	if last := end.Add(-life - gain/2); !coarse && last.After(now) {
+		next = last
+	}
+	// A long lease is normally renewed well before its end. The fraction of a second that rounding has cut off the
+	// lifetime is added only when no renewal has arrived.
+	if last := end.Add(-2*time.Second - gain/2); coarse && end.Equal(until) && last.After(now) {
 		next = last
 	}
 	return next

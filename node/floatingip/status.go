@@ -27,6 +27,7 @@ func (a *Address) Status(context.Context) (resources.Status, error) {
 	if linkErr != nil && err == nil && here.InSubnet { // a second interface fits now, or this one has got another name
 		detail, link, linkErr = "; if it leaves it cannot come back: "+linkErr.Error(), here, nil
 	}
+	lostCarrier := !a.fit.carrierDeadline().IsZero()
 	unfit := a.fit.sees(link, linkErr, a.Clock())
 	hand := a.byHand(v)
 	present, err := v.Present(a.Spec)
@@ -51,6 +52,9 @@ func (a *Address) Status(context.Context) (resources.Status, error) {
 	if why, _ := a.fit.unfit(a.Clock()); linkErr != nil && why == "" { // it may be for a moment only
 		return resources.Status{}, linkErr
 	}
+	if a.Clock().Before(a.fit.carrierDeadline()) {
+		return resources.Status{Running: true, Detail: unfit + "; waiting for the link to return"}, nil
+	}
 	if unfit != "" {
 		a.fit.fail(true)
 		return resources.Status{Running: true, Failed: true, Detail: unfit}, nil
@@ -60,7 +64,7 @@ func (a *Address) Status(context.Context) (resources.Status, error) {
 		return resources.Status{Detail: fmt.Sprintf("on %s, but its subnet is on %s", here.Name, link.Name)}, nil
 	}
 	a.fit.serves(a.Clock())
-	a.voice.sees(link)
+	a.voice.sees(link, lostCarrier)
 	detail = "on " + link.Name + detail
 	if a.Gate.NoReset != nil {
 		detail += "; " + a.Gate.NoReset.Error()

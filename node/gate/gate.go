@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"hacluster/internal/boottime"
+	"hacluster/lease"
 	"hacluster/vip/nftgate"
 )
 
@@ -21,7 +22,7 @@ const (
 	gateEvery = 2 * time.Second
 	// gateRetry is the pause between two attempts to set up a gate after an error.
 	gateRetry = 500 * time.Millisecond
-	// Backup is how long after the end of the lease the lifetime of an address ends where the gate enforces the lease.
+	// Backup is how long after the end of the lease the lifetime of an address ends where the gate enforces a short lease.
 	// It only removes addresses behind a closed gate, and the next owner does not count on it: leases are shorter there
 	// than the whole seconds that the kernel counts.
 	Backup = 2 * time.Second
@@ -81,7 +82,9 @@ type Config struct {
 	Log         *slog.Logger
 	// The timing with which this process begins counts on the gate. A lease may be won by it before the first Follow.
 	Required bool
-	Down     func() error // removes what does not work without the gate, when Sync takes it down; optional
+	// Timing returns the current timing of this node. Optional: without it, leases are assumed to be short.
+	Timing func() lease.Timing
+	Down   func() error // removes what does not work without the gate, when Sync takes it down; optional
 }
 
 // New finds out what this kernel supports, and what the previous process left.

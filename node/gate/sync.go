@@ -191,8 +191,8 @@ func (g *Keeper) Lost(fronts []Front) (out []netip.Addr) {
 }
 
 // Deadline is the instant from which the lifetime of addresses is computed: the end of the lease, or Backup later where
-// the gate is the kernel lease and stands in front of all of them. An address with the longer lifetime must stay
-// guarded until it is armed strictly.
+// the gate enforces a short lease for all of them. coarse reports that the gate enforces the lease. Such an address must
+// stay guarded until it is armed strictly.
 func (g *Keeper) Deadline(until time.Time, addrs ...netip.Addr) (end time.Time, coarse bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -207,6 +207,10 @@ func (g *Keeper) Deadline(until time.Time, addrs ...netip.Addr) (end time.Time, 
 	}
 	for _, a := range addrs {
 		g.coarse[a] = true
+	}
+	//safeguard:lifetime-outlasts-long-lease
+	if g.Timing != nil && g.Timing().LifetimeEndsWithLease() {
+		return until, true
 	}
 	return until.Add(Backup), true
 }

@@ -287,6 +287,13 @@ func (k *Keeper) End(ctx context.Context) {
 	}
 }
 
+// GraceUntil is as lease.Machine.GraceUntil.
+func (k *Keeper) GraceUntil() time.Time {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.machine.GraceUntil()
+}
+
 // Longest is the longest lease that this node may promise, or may have promised lately.
 func (k *Keeper) Longest() time.Duration {
 	k.mu.Lock()

@@ -88,6 +88,9 @@ func (f *fencer) fenceWhy(g placement.GroupPolicy, gs placement.GroupState) stri
 	if f.View.Nodes[gs.Owner].LastSeen.IsZero() {
 		limit *= 2 // the node has to find this leader first
 	}
+	if f.Policy.Fencing.When != placement.FenceAlways {
+		limit += f.Policy.PauseTolerance
+	}
 	if quiet := f.quiet(gs.Owner); quiet <= limit {
 		f.wakeAt(f.Now.Add(limit - quiet + time.Millisecond))
 		return ""

@@ -40,10 +40,11 @@ func (h Received) heartbeat() fenced.Heartbeat { return fenced.Heartbeat{At: h.A
 
 // Known is what a node knows beside the state.
 type Known struct {
-	Nodes     map[string]Received
-	Cleared   map[string]time.Time // as View.Cleared
-	Listening time.Time            // since when heartbeats come without a gap; zero: always
-	Wall      time.Time
+	Nodes      map[string]Received
+	Cleared    map[string]time.Time // as View.Cleared
+	Listening  time.Time            // since when heartbeats come without a gap; zero: always
+	Wall       time.Time
+	GraceUntil time.Time // as View.GraceUntil
 }
 
 // Event is what has happened: exactly one of the types below.
@@ -180,7 +181,8 @@ func (l *Leader) forget() {
 // View is what a leader knows now.
 func (l *Leader) View(st placement.State, k Known, now time.Time) known.View {
 	v := known.View{Self: l.self, Term: l.term, LeaderSince: l.since, Wall: k.Wall, Cleared: k.Cleared,
-		Nodes: make(map[string]known.Node, len(k.Nodes)), Expired: map[string][]string{}, Ending: map[string]bool{}}
+		GraceUntil: k.GraceUntil,
+		Nodes:      make(map[string]known.Node, len(k.Nodes)), Expired: map[string][]string{}, Ending: map[string]bool{}}
 	for _, node := range slices.Sorted(maps.Keys(k.Nodes)) {
 		h := k.Nodes[node]
 		v.Nodes[node] = known.Node{LastSeen: h.At, Report: h.Report, Stuck: h.Stuck}

@@ -40,6 +40,12 @@ func (d *decider) gone(g placement.GroupPolicy, gs placement.GroupState) (proof,
 			[]string{d.View.Fenced[owner].Why, fmt.Sprintf("%s was last heard %s ago", owner, placement.Round(silent))}}, true
 	case !d.Expired(owner):
 		return unaware(d, g, gs)
+	//safeguard:grace-after-lost-quorum
+	case d.Now.Before(d.View.GraceUntil):
+		d.wakeAt(d.View.GraceUntil)
+		d.note(g, "quorum has just returned, so its owner %s has another %s to reconnect", owner,
+			placement.Round(d.View.GraceUntil.Sub(d.Now)))
+		return proof{}, false
 	default:
 		//safeguard:take-in-doubt
 		why = d.doubt(g, owner)

@@ -53,6 +53,7 @@ func (r *result) section() string {
 	row("planned moves", num(s.Moves))
 	row("elections", num(s.Elected))
 	row("upgrades and deaths of an owner's agent in a healthy cluster (L3)", num(s.Upgrades))
+	row("tolerated pauses in a healthy cluster (L4)", num(s.Harmless))
 	row("losses of a node that owns nothing (L2)", num(s.Silent))
 	row("two runs of a service that nothing could end ([limits.md](limits.md))", num(s.Excused))
 	row("two holders of an address that nothing could end (the same)", num(s.ExcusedHeld))

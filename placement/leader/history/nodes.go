@@ -15,14 +15,23 @@ import (
 // lostAfter is how many times longer than a suspected node a lost one has been silent.
 const lostAfter = 2
 
+// silenceLimit returns how long a node must be unreachable before it is recorded as lost. A tolerated pause raises no
+// alert and does not count toward quarantine. A node that has announced its shutdown is not paused.
+func (h *history) silenceLimit(node string) time.Duration {
+	limit := lostAfter * h.Policy.SuspectAfter
+	if h.View.Ending[node] {
+		return limit
+	}
+	return max(limit, h.Policy.PauseTolerance+h.Policy.SuspectAfter)
+}
+
 // nodes records which nodes were lost and which returned.
 func (h *history) nodes() {
-	limit := lostAfter * h.Policy.SuspectAfter
-	if limit == 0 {
+	if h.Policy.SuspectAfter == 0 {
 		return // no configuration yet, so no limit for the silence
 	}
 	for _, name := range slices.Sorted(maps.Keys(h.State.Nodes)) {
-		n := h.State.Nodes[name]
+		n, limit := h.State.Nodes[name], h.silenceLimit(name)
 		switch {
 		case n.Lost && !h.Speaking(name):
 			h.away(name)

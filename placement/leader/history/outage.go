@@ -113,7 +113,7 @@ const idleFor = 8 * time.Second
 // time of a reboot before, unless the last one was removed or a standby is up. told is what the history says of it.
 func (h *history) stranded(o Omission, told placement.Unended) {
 	gs := h.State.Groups[o.Group]
-	since, wait := h.View.Wall.Add(-h.Silent(gs.Owner)), lostAfter*h.Policy.SuspectAfter
+	since, wait := h.View.Wall.Add(-h.Silent(gs.Owner)), h.silenceLimit(gs.Owner)
 	if gs.Owner == "" {
 		since = gs.Since
 		g, _ := h.Policy.Group(o.Group)

@@ -18,6 +18,8 @@ type View struct {
 	// group that was taken over -> since when it is known that its former owners hold no lease
 	Cleared map[string]time.Time
 	Term    uint64 // in which it leads; 0: unknown
+	// GraceUntil is one lease period after quorum last returned. An unreachable owner keeps its groups until then.
+	GraceUntil time.Time
 
 	// Of fencing.
 	Listening time.Time              // since when this leader receives heartbeats without a gap; zero: since LeaderSince
