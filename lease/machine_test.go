@@ -276,10 +276,13 @@ func TestANodeThatHearsAgainSendsHeartbeatsAgain(t *testing.T) {
 	m.Step(Applied{stateOf(5, 1)}, at(0))
 	h := m.Step(Needed{Needs{Vain: true}}, at(0)).Heartbeat
 	m.Step(Answered{From: "n2", Answer: Answer{Process: "a", Number: h.Number, Cleared: 6}}, at(1))
-	if m.Step(News{}, at(5000)).Heartbeat != nil || m.Step(News{}, at(5500)).Heartbeat != nil {
+	if m.Step(News{}, at(12_000)).Heartbeat == nil {
+		t.Error("it gives up its lease after a tolerated pause and an election")
+	}
+	if m.Step(News{}, at(13_000)).Heartbeat != nil || m.Step(News{}, at(13_500)).Heartbeat != nil {
 		t.Error("it is deaf and serves nothing, and sends a heartbeat")
 	}
-	if m.Step(Applied{stateOf(6, 1)}, at(6000)).Heartbeat == nil {
+	if m.Step(Applied{stateOf(6, 1)}, at(14_000)).Heartbeat == nil {
 		t.Error("it has caught up, and stays silent")
 	}
 }
