@@ -11,7 +11,7 @@ import (
 // A node at rest renews its lease and the gate of its address ten times a second, and runs a whole round for few of
 // these.
 func TestALeaseIsProlongedWithoutAWholeRound(t *testing.T) {
-	g := newGated(t, "")
+	g := newGated(t, `timing = "lan"`)
 	g.quiet("a")
 	n := g.nodes["a"].n
 	grants, wholes := map[time.Time]bool{}, map[time.Time]bool{}

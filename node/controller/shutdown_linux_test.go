@@ -125,6 +125,10 @@ func TestAShutdownNoticeSettlesNoDoubt(t *testing.T) {
 				b.Report.Groups = map[string]placement.GroupReport{"web": {Holding: true,
 					Obstacles: placement.Obstacles{Blocked: "svc: process 12 is in state D"}}}
 			})
+			if policy == "when-unsure" {
+				s.silent(s.timing.PauseTolerance())
+				s.left()
+			}
 			s.silent(s.timing.Suspect + 1)
 			s.fenced()
 		})
