@@ -98,6 +98,7 @@ func TestDiffSeesALimitThatReplacesThatOfAnAgent(t *testing.T) {
 // unseen are the fields that Diff need not show: identities, which show as removed and added, and what Policy derives.
 var unseen = []string{"Fences.Name", "Groups.GroupPolicy.Name",
 	"Timing.Late", "Groups.Resources.Probes.Own", // of one node, and never configured
+	"Groups.Resources.Probes.FailureDelay", // derived from the timing, the interval and fall
 	"Groups.GroupPolicy.PossibleOwners", "Groups.GroupPolicy.Resources", "Groups.GroupPolicy.FailbackTo",
 	// shown with FailbackFrom
 	"Groups.Resources.Spec.EveryNode", // shown as run_on
