@@ -44,8 +44,13 @@ type Arena struct {
 
 // network does the faults that are the same for all systems.
 func (a *Arena) network(scenario, owner string) error {
+	if p, ok := pauses[scenario]; ok {
+		return a.pauseNodes(p, owner)
+	}
 	n := a.Lab.Node(owner)
 	switch scenario {
+	case LossyNetwork:
+		return a.Lab.LossBetweenNodes(lossPercent)
 	case NoFault:
 		return nil
 	case PowerCut:
@@ -64,6 +69,40 @@ func (a *Arena) network(scenario, owner string) error {
 	return errors.New("no such fault: " + scenario)
 }
 
+// pauseNodes returns when the pause is over.
+func (a *Arena) pauseNodes(p pause, owner string) (err error) {
+	nodes := []string{drill.Other(owner), drill.Nodes[2]}
+	if p.ofOwner {
+		nodes = []string{owner}
+	}
+	end := time.Now().Add(p.length)
+	for _, name := range nodes {
+		err = errors.Join(err, a.Lab.Node(name).Pause())
+	}
+	time.Sleep(time.Until(end))
+	for _, name := range nodes {
+		err = errors.Join(err, a.Lab.Node(name).Resume())
+	}
+	return err
+}
+
+// userCount is the number of sessions that are open during a run.
+const userCount = 10
+
+func (a *Arena) startUsers() *lab.Users {
+	return lab.StartUsers(lab.UserOptions{From: a.Lab.Node(lab.ClientName), Count: userCount,
+		URL:   fmt.Sprintf("http://%s/session", netip.AddrPortFrom(a.VIP.Addr(), drill.Port)),
+		Pause: 500 * time.Millisecond, Timeout: time.Second})
+}
+
+// waitForUsers waits until every user has a recent response. Only a response shows whether a session still exists.
+func waitForUsers(ctx context.Context, users *lab.Users) error {
+	if err := poll(ctx, serveLimit, func() bool { return users.Answered(quiet) }); err != nil {
+		return fmt.Errorf("waiting for a response to every user: %s: %w", users.Report(), err)
+	}
+	return nil
+}
+
 // repairNetwork undoes network, but for the power: what is to be started then is the system's affair.
 func (a *Arena) repairNetwork(owner string) error {
 	return errors.Join(a.Lab.Node(owner).CableIn(), a.Lab.Heal())
@@ -78,9 +117,8 @@ func (a *Arena) instruments() (err error) {
 	return err
 }
 
-// quiet is how long the client must have been answered without interruption before and after a fault. For 2.5 s after
-// its start a node of had proves nothing about the leases of others, so a fault in that time takes longer.
-const quiet = 3 * time.Second
+// quiet is how long the client must have been answered without interruption before and after a fault.
+const quiet = time.Second
 
 var errNotServed = errors.New("the client is not served steadily")
 

@@ -15,6 +15,9 @@ type had struct {
 	*drill.Cluster
 	a        *Arena
 	patience time.Duration
+
+	longestLease time.Duration
+	agentStarted time.Time // the latest start of any agent
 }
 
 func newHad(timing string) func(string) System {
@@ -31,20 +34,28 @@ func newBefore(timing string) func(string) System {
 }
 
 // drillOf names the drill that is a scenario, where it has another name.
-var drillOf = map[string]string{DaemonsKilled: "both killed", DaemonsFrozen: "both frozen",
+var drillOf = map[string]string{PlannedMove: "planned move", DaemonsKilled: "both killed", DaemonsFrozen: "both frozen",
 	OutgoingCut: "outgoing cut from peers", IncomingCut: "incoming cut from peers"}
 
 func (h *had) Form(ctx context.Context) (_ *Arena, err error) {
-	if h.Cluster, err = drill.Form(ctx, drill.Options{Timing: h.timing, Bin: h.bin}); err != nil {
+	if h.Cluster, err = drill.Form(ctx, drill.Options{Timing: h.timing, Bin: h.bin, PlainProbe: true}); err != nil {
 		return nil, err
 	}
 	h.a = &Arena{Lab: h.Lab, Client: h.Client, Prober: h.Prober, VIP: h.VIP}
 	st, err := h.Status(ctx)
 	h.patience = st.Timing.TakeoverWait(0) + time.Second
+	h.longestLease, h.agentStarted = st.Timing.Longest, time.Now()
 	return h.a, err
 }
 
-func (h *had) Ready(ctx context.Context) error { return h.WaitReady(ctx) }
+// Ready also waits until every agent has run for the longest lease. Before that an agent confirms no takeover
+// (lease/DESIGN.md, rule 7), so the previous scenario would add to the result of the next one.
+func (h *had) Ready(ctx context.Context) error {
+	if err := wait(ctx, h.longestLease-time.Since(h.agentStarted)); err != nil {
+		return err
+	}
+	return h.WaitReady(ctx)
+}
 
 func (h *had) Patience() time.Duration { return h.patience }
 
@@ -56,6 +67,9 @@ func (h *had) Fault(ctx context.Context, scenario, owner string) error {
 }
 
 func (h *had) Repair(ctx context.Context, scenario, owner string) error {
+	if scenario == PowerCut || scenario == DaemonsKilled {
+		h.agentStarted = time.Now()
+	}
 	if d, ok := drill.Find(cmp.Or(drillOf[scenario], scenario)); ok && d.Repair != nil {
 		return d.Repair(ctx, h.Cluster, owner)
 	}

@@ -199,8 +199,8 @@ func (r LoadReport) Table() string {
 
 // LoadSection is the part of docs/performance.md that comes from a run under load.
 func (r Report) LoadSection() string {
-	return document.Fill(fmt.Sprintf("%s under load, measured on %s. Again:", r.Load.Lasted.Round(time.Second),
-		r.measured())) + "\n" + r.again() + "\n" + r.Load.Table()
+	return document.Fill(fmt.Sprintf("%s under load, measured on %s. To repeat the measurement, run:",
+		r.Load.Lasted.Round(time.Second), r.measured())) + "\n" + r.again() + "\n" + r.Load.Table()
 }
 
 // turns counts how often another node serves, by the answers in the order in which their requests began. Single

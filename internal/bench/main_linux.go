@@ -23,7 +23,8 @@ var (
 	systems   = flag.String("systems", "", "these `SYSTEMS` only, separated by commas: "+strings.Join(SystemNames, ", "))
 	scenarios = flag.String("scenarios", "", "these `SCENARIOS` only, separated by commas: "+strings.Join(Scenarios, ", "))
 	before    = flag.String("before", "", "also run had as it was in this `REVISION`: the systems \"before ...\"")
-	together  = flag.Bool("together", false, "run the systems at the same time: sooner done, on shared processors")
+	parallel  = flag.Int("parallel", 1, "run `N` labs at the same time; use at most two per processor")
+	resume    = flag.Bool("resume", false, "keep the runs in the file of -json, and measure only the missing ones")
 	keep      = flag.String("json", "", "write all runs to this `FILE`")
 	load      = flag.Duration("load", 0,
 		"no faults: all systems at once for `DURATION`, while every node has more to compute than it can")
@@ -88,7 +89,7 @@ func run(ctx context.Context) error {
 		Command: "scripts/bench"}
 	flag.Visit(func(f *flag.Flag) {
 		switch value := f.Value.String(); {
-		case f.Name == "json", f.Name == "write": // change no result
+		case f.Name == "json", f.Name == "write", f.Name == "resume": // change no result
 		case value == "true":
 			r.Command += " -" + f.Name
 		case strings.Contains(value, " "):
@@ -97,6 +98,11 @@ func run(ctx context.Context) error {
 			r.Command += fmt.Sprintf(" -%s %s", f.Name, value)
 		}
 	})
+	if *resume {
+		if r.Runs, err = readRuns(*keep); err != nil {
+			return err
+		}
+	}
 	section, text := "bench", ""
 	if *load > 0 {
 		var l LoadReport
@@ -106,13 +112,13 @@ func run(ctx context.Context) error {
 	} else {
 		done := func(x Run) {
 			say("%s", x)
-			r.Runs, r.Rounds = append(r.Runs, x), x.Round // an interrupted run has fewer rounds than planned
-			if err := r.keep(); err != nil {              // hours of work are not to be lost
+			r.Runs = append(r.Runs, x)
+			if err := r.keep(); err != nil { // hours of work are not to be lost
 				say("%v", err)
 			}
 		}
-		err = Plan{N: *rounds, Systems: chosen, Scenarios: faults, Together: *together, Bin: bin, Say: say,
-			Done: done}.Run(ctx)
+		err = Plan{N: *rounds, Systems: chosen, Scenarios: faults, Parallel: *parallel, Bin: bin, Say: say,
+			Finished: slices.Clone(r.Runs), Done: done}.Run(ctx)
 		text = r.Section()
 	}
 	fmt.Print(text)
@@ -123,6 +129,19 @@ func run(ctx context.Context) error {
 		err = os.WriteFile("docs/performance.svg", []byte(r.Runs.SVG()), 0o644)
 	}
 	return errors.Join(err, document.Write("docs/performance.md", section, text))
+}
+
+// readRuns returns the runs in a file that -json wrote.
+func readRuns(file string) (Runs, error) {
+	var saved Report
+	text, err := os.ReadFile(file)
+	if err == nil {
+		err = json.Unmarshal(text, &saved)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("reading the file of -json (%q) to resume: %w", file, err)
+	}
+	return saved.Runs, nil
 }
 
 // keep writes the report to the file of -json.

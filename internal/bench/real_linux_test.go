@@ -21,6 +21,22 @@ func TestEachRoundBeginsElsewhere(t *testing.T) {
 	}
 }
 
+func TestOnlyMissingCellsAreMeasured(t *testing.T) {
+	p := Plan{Scenarios: []string{PowerCut, OwnerPaused4, LossyNetwork},
+		Finished: Runs{{System: HadStandard, Scenario: OwnerPaused4, Round: 1},
+			{System: HadStandard, Scenario: PowerCut, Round: 2}}}
+	for system, want := range map[string][]string{
+		HadStandard:  {PowerCut, LossyNetwork},
+		HadLan:       {PowerCut},
+		KeepDefault:  {PowerCut, OwnerPaused4, LossyNetwork},
+		SingleServer: {OwnerPaused4, LossyNetwork},
+	} {
+		if got := p.pendingScenarios(system, 1); !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q", system, got, want)
+		}
+	}
+}
+
 func TestEverySystemCanBeMade(t *testing.T) {
 	for _, name := range SystemNames {
 		if makers[name] == nil {
@@ -115,6 +131,9 @@ func TestShortBenchmark(t *testing.T) {
 		}
 		if r.System == HadFast && r.Double > 0 {
 			t.Errorf("%s: two nodes answered for %s (S1)", r.Scenario, r.Double)
+		}
+		if r.LostSessions < userCount {
+			t.Errorf("%s, %s: the group moved, but only %d sessions were lost", r.System, r.Scenario, r.LostSessions)
 		}
 		if r.Scenario == ServiceKilled && r.Failed == 0 {
 			t.Errorf("%s: the service was killed and no request failed", r.System)

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"hacluster/internal/document"
 )
@@ -30,20 +29,25 @@ type Report struct {
 
 // Section is the part of docs/performance.md that comes from the runs.
 func (r Report) Section() string {
-	twice := "Two nodes never answered at once."
-	if slices.ContainsFunc(r.Runs, func(x Run) bool { return x.Double > 0 || x.Back.Double > 0 }) {
-		twice = "Two nodes answered at once: in the **bold** runs, or on a way back."
+	var b strings.Builder
+	b.WriteString(document.Fill(fmt.Sprintf("Runs per cell: %d. Measured on %s. To repeat the measurement, run:",
+		r.Rounds, r.measured())) + "\n" + r.again())
+	addTable := func(title, explanation string, cell func(scenario string, s Summary) string) {
+		fmt.Fprintf(&b, "\n### %s\n%s\n%s", title, document.Fill(explanation), r.Runs.table(cell))
 	}
-	table, note := r.Runs.Table(), "\n*Failed* counts requests, of 200 per second.\n"
-	head := fmt.Sprintf("Median (least to most) of %d runs in ms", r.Rounds)
-	for line := range strings.Lines(table) {
-		if utf8.RuneCountInString(line) > 120 { // then the medians alone
-			table, note, head = r.Runs.table(outage), "", fmt.Sprintf("Median of %d runs in ms", r.Rounds)
-			break
-		}
-	}
-	return document.Fill(fmt.Sprintf("%s, measured on %s. %s Again:", head, r.measured(), twice)) + "\n" + r.again() +
-		"\n" + table + note + "\n![outages](performance.svg)\n"
+	addTable("Downtime", "The longest time between two responses in milliseconds: median (minimum to maximum). "+
+		"Bold marks a split brain. A dash means not measured, and `>` means that the service did not recover in a run.",
+		formatDowntime)
+	b.WriteString("\n![Downtime by scenario and system](performance.svg)\n")
+	addTable("Failed requests", "The median number of failed requests, at 200 requests per second. "+
+		"For the lossy network, the table shows the share of the requests of all runs.", formatFailed)
+	addTable("Lost sessions", fmt.Sprintf("How often one of %d users was logged out, in the worst run. "+
+		"A user can be logged out more than once.", userCount),
+		func(_ string, s Summary) string { return fmt.Sprint(s.LostSessions) })
+	addTable("Split brain", "The time in milliseconds during which two nodes answered for the virtual IP, in the worst "+
+		"run. \"Until repaired\" means that both nodes still answered when the benchmark ended the failure.",
+		formatSplitBrain)
+	return b.String()
 }
 
 // measured says when, on what and with which versions.
@@ -67,23 +71,26 @@ func (r Report) again() string {
 	return "    " + text + "\n"
 }
 
-// Table is the results in Markdown, with all details.
-func (rs Runs) Table() string {
-	return rs.table(func(s Summary) string {
-		text := fmt.Sprintf("%s (%s to %s), %s failed", outage(s), ms(s.Min), ms(s.Max),
-			strings.TrimSuffix(fmt.Sprintf("%.1f", s.Failed), ".0"))
-		switch {
-		case s.Endless > 0:
-			text += ", two answer without end"
-		case s.Double > 0:
-			text += fmt.Sprintf(", two answer %d ms", ceilMS(s.Double))
-		}
-		return text
-	})
+func formatDowntime(_ string, s Summary) string {
+	return fmt.Sprintf("%s (%s to %s)", outage(s), ms(s.Min), ms(s.Max))
+}
+
+func formatFailed(scenario string, s Summary) string {
+	if scenario == LossyNetwork {
+		return fmt.Sprintf("%.2f %%", s.FailedPercent)
+	}
+	return fmt.Sprint(s.Failed)
+}
+
+func formatSplitBrain(_ string, s Summary) string {
+	if s.Endless > 0 {
+		return fmt.Sprintf("%d, until repaired", ceilMS(s.Double))
+	}
+	return fmt.Sprint(ceilMS(s.Double))
 }
 
 // table has a row for each scenario and a column for each system.
-func (rs Runs) table(cell func(Summary) string) string {
+func (rs Runs) table(cell func(scenario string, s Summary) string) string {
 	systems := rs.Systems()
 	var b strings.Builder
 	fmt.Fprintf(&b, "| scenario | %s |\n|---|%s\n", strings.Join(systems, " | "), strings.Repeat("---|", len(systems)))
@@ -92,7 +99,7 @@ func (rs Runs) table(cell func(Summary) string) string {
 		for _, system := range systems {
 			text := "-"
 			if s := rs.Of(system, scenario); s.N > 0 {
-				text = cell(s)
+				text = cell(scenario, s)
 			}
 			fmt.Fprintf(&b, " %s |", text)
 		}

@@ -39,6 +39,8 @@ func sample() Report {
 		Run{Outage: 90 * time.Second, Failed: 18000, Lost: true})
 	add(KeepFast, CutFromPeers, Run{Outage: 25 * msec, Double: 400 * time.Microsecond})
 	add(HadFast, CutFromPeers, Run{Outage: 80 * msec, Failed: 13, Back: Back{Outage: 10 * msec}})
+	add(KeepFast, LossyNetwork, Run{Outage: 9 * msec, Requests: 6000},
+		Run{Outage: 900 * msec, Requests: 6000, Failed: 180, LostSessions: 20, Back: Back{Double: 3 * msec}})
 	add(HadFast, NoFault, Run{Outage: 11 * msec})
 	return r
 }
@@ -64,7 +66,7 @@ func TestSectionOfTheManual(t *testing.T) {
 	r := sample()
 	golden(t, "section.md", r.Section())
 	r.Command = `scripts/bench -n 3 -systems "had fast,by hand" ` +
-		`-scenarios "planned move,daemons killed,cut from peers,no fault"`
+		`-scenarios "switchover,daemons killed,cut from peers,no failure"`
 	r.Runs = slices.DeleteFunc(r.Runs, func(x Run) bool { return x.System != HadFast && x.System != ByHand })
 	golden(t, "details.md", r.Section())
 }

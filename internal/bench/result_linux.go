@@ -15,6 +15,9 @@ type Run struct {
 	From     string    `json:"from"` // owner before
 	To       string    `json:"to"`   // who answers afterwards
 
+	Requests     int `json:"requests"`      // including the failed ones
+	LostSessions int `json:"lost_sessions"` // how often a user had to start a new session, including the recovery
+
 	Outage time.Duration `json:"outage_ns"` // longest time between two answers
 	Failed int           `json:"failed"`    // requests
 	Double time.Duration `json:"double_ns"` // two nodes answered for the address, until the way back began
@@ -41,7 +44,9 @@ type Summary struct {
 	N                int
 	Median, Min, Max time.Duration // of the outage
 	Failed           float64       // requests, median
-	Double           time.Duration // the longest
+	Double           time.Duration // the longest, including the recovery
+	FailedPercent    float64       // of the requests of all runs
+	LostSessions     int           // in the worst run
 	Endless, Lost    int           // runs
 }
 
@@ -49,6 +54,7 @@ type Summary struct {
 func (rs Runs) Of(system, scenario string) (s Summary) {
 	var outages []time.Duration
 	var failed []int
+	var totalFailed, totalRequests int
 	for _, r := range rs {
 		if r.System != system || r.Scenario != scenario {
 			continue
@@ -56,7 +62,10 @@ func (rs Runs) Of(system, scenario string) (s Summary) {
 		s.N++
 		outages = append(outages, r.Outage)
 		failed = append(failed, r.Failed)
-		s.Double = max(s.Double, r.Double)
+		s.Double = max(s.Double, r.Double+r.Back.Double)
+		s.LostSessions = max(s.LostSessions, r.LostSessions)
+		totalFailed += r.Failed
+		totalRequests += r.Requests
 		if r.Endless {
 			s.Endless++
 		}
@@ -66,6 +75,9 @@ func (rs Runs) Of(system, scenario string) (s Summary) {
 	}
 	if s.N == 0 {
 		return s
+	}
+	if totalRequests > 0 {
+		s.FailedPercent = 100 * float64(totalFailed) / float64(totalRequests)
 	}
 	slices.Sort(failed)
 	slices.Sort(outages)
@@ -90,8 +102,8 @@ func (rs Runs) Scenarios() []string {
 
 // String is one line of progress.
 func (r Run) String() string {
-	t := fmt.Sprintf("%-20s %-15s outage %7s, %4d failed, double %6s, %s -> %s", r.System, r.Scenario,
-		r.Outage.Round(time.Millisecond), r.Failed, r.Double.Round(time.Millisecond), r.From, r.To)
+	t := fmt.Sprintf("%-20s %-17s outage %7s, %4d failed, %2d sessions lost, double %6s, %s -> %s", r.System, r.Scenario,
+		r.Outage.Round(time.Millisecond), r.Failed, r.LostSessions, r.Double.Round(time.Millisecond), r.From, r.To)
 	if r.Lost {
 		t += ", not served again"
 	}

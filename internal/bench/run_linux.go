@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -17,7 +18,7 @@ import (
 // makers of the systems by name.
 var makers = map[string]func(bin string) System{
 	HadFast: newHad("fast"), HadLan: newHad("lan"), BeforeFast: newBefore("fast"), BeforeLan: newBefore("lan"),
-	ByHand:      newHand,
+	ByHand: newHand, SingleServer: newSingleServer, HadStandard: newHad("standard"),
 	KeepDefault: newKeepalived(KeepDefault), KeepFast: newKeepalived(KeepFast), KeepExtreme: newKeepalived(KeepExtreme),
 	PacemakerStock: newPacemaker(PacemakerStock), PacemakerFast: newPacemaker(PacemakerFast),
 }
@@ -27,7 +28,8 @@ type Plan struct {
 	N         int      // rounds
 	Systems   []string // names
 	Scenarios []string // names
-	Together  bool     // the systems run at the same time
+	Parallel  int      // how many labs run at the same time; 0 means 1
+	Finished  Runs     // results of an interrupted benchmark, which are not measured again
 	Bin       string   // folder with had, hactl and testservice
 	Say       func(format string, args ...any)
 	Done      func(Run) // called after each run, for one at a time
@@ -41,53 +43,67 @@ const (
 	nothing    = 5 * time.Second        // how long no fault lasts
 	stillThere = 300 * time.Millisecond // an overlap that lasted until so long before the end had no end
 	stallLimit = 60 * time.Millisecond  // how long the machine may be paused during a run that counts
+	aftermath  = 2 * time.Second        // how long a delayed reaction to a pause is waited for, besides quiet and watch
 	tries      = 3
 )
 
-// Run goes through all rounds. In each round every system is formed, and goes through all scenarios; both orders are
-// turned by one from round to round. It returns when ctx ends.
+// Run measures all rounds. In each round every system gets a new lab and goes through its scenarios, in an order that
+// rotates from round to round. A system that fails does not stop the others.
 func (p Plan) Run(ctx context.Context) error {
 	if err := missing(p.Systems); err != nil {
 		return err
 	}
-	if p.Together {
-		return p.together(ctx)
-	}
-	for round := range p.N {
-		for i, name := range turned(p.Systems, round) {
-			if err := p.session(ctx, round+1, name, turned(p.Scenarios, round+i)); err != nil || ctx.Err() != nil {
-				return errors.Join(err, ctx.Err())
-			}
-		}
-	}
-	return nil
-}
-
-// together gives each system a network of its own and runs them all at once. They wait most of the time, so many rounds
-// take a fraction of the time. They share the processors, which makes the shortest outages longer.
-func (p Plan) together(ctx context.Context) error {
-	// The instruments of all systems are threads of this process. Each must find a processor of the Go runtime free,
-	// and seldom wait for the collector: else it waits for ordinary threads, and takes that for a pause of the machine.
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(runtime.NumCPU() + 3*len(p.Systems)))
+	slots := make(chan struct{}, max(p.Parallel, 1))
+	// The instruments of all labs are threads of this process. They must not wait for the Go scheduler or the garbage
+	// collector, because they would report that as a stall of the host.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(runtime.NumCPU() + 3*cap(slots)))
 	defer debug.SetGCPercent(debug.SetGCPercent(2000))
-	var one sync.Mutex // calls Done
+
+	var mu sync.Mutex // guards errs and the calls of Done
+	var errs []error
 	done := p.Done
 	p.Done = func(r Run) {
-		one.Lock()
-		defer one.Unlock()
+		mu.Lock()
+		defer mu.Unlock()
 		done(r)
 	}
-	errs := make([]error, len(p.Systems))
-	var all sync.WaitGroup
-	for i, name := range p.Systems {
-		all.Go(func() {
-			for round := 0; round < p.N && errs[i] == nil && ctx.Err() == nil; round++ {
-				errs[i] = p.session(ctx, round+1, name, turned(p.Scenarios, round+i))
-			}
-		})
+	var labs sync.WaitGroup
+	for round := 1; round <= p.N; round++ {
+		for _, system := range p.Systems {
+			slots <- struct{}{}
+			labs.Go(func() {
+				defer func() { <-slots }()
+				if ctx.Err() != nil {
+					return
+				}
+				err := p.session(ctx, round, system, p.pendingScenarios(system, round))
+				mu.Lock()
+				defer mu.Unlock()
+				errs = append(errs, err)
+			})
+		}
 	}
-	all.Wait()
+	labs.Wait()
 	return errors.Join(append(errs, ctx.Err())...)
+}
+
+// pendingScenarios lists what is still to be measured for a system in a round.
+func (p Plan) pendingScenarios(system string, round int) []string {
+	return slices.DeleteFunc(turned(p.Scenarios, round-1), func(scenario string) bool {
+		finished := slices.ContainsFunc(p.Finished, func(r Run) bool {
+			return r.System == system && r.Scenario == scenario && r.Round == round
+		})
+		return finished || !isMeasured(system, scenario)
+	})
+}
+
+// isDistorted reports whether a stall of the host may explain a relevant part of the result. A stall never excuses a
+// split brain or the reaction to a disturbance.
+func (r Run) isDistorted() bool {
+	if r.Double > 0 || r.Back.Double > 0 || isDisturbance(r.Scenario) {
+		return false
+	}
+	return r.Stall >= max(stallLimit, r.Outage/10)
 }
 
 // turned is a list that begins at another place.
@@ -102,9 +118,6 @@ func (p Plan) session(ctx context.Context, round int, name string, scenarios []s
 	defer func() { err = errors.Join(err, s.Close()) }()
 	var a *Arena
 	for _, scenario := range scenarios {
-		if name == ByHand && scenario != PlannedMove && scenario != NoFault {
-			continue
-		}
 		r := Run{}
 		var trouble []string
 		for try := 1; ; try++ {
@@ -130,8 +143,7 @@ func (p Plan) session(ctx context.Context, round int, name string, scenarios []s
 					return errors.Join(err, e)
 				}
 			}
-			twice := r.Double > 0 || r.Back.Double > 0 // no pause excuses that
-			if err == nil && (r.Stall < stallLimit || twice || try >= tries) {
+			if err == nil && (!r.isDistorted() || try >= tries) {
 				break
 			}
 			if len(trouble) == tries {
@@ -157,6 +169,15 @@ func one(ctx context.Context, s System, a *Arena, scenario string) (r Run, err e
 	if err := a.steady(ctx); err != nil {
 		return r, err
 	}
+	users := a.startUsers()
+	defer users.Close()
+	if err := waitForUsers(ctx, users); err != nil {
+		return r, err
+	}
+	// Without a random delay, every failure would hit the same phase of the system's heartbeats and probes.
+	if err := wait(ctx, rand.N(time.Second)); err != nil {
+		return r, err
+	}
 	if r.From, err = s.Owner(ctx); err != nil {
 		return r, err
 	}
@@ -167,13 +188,18 @@ func one(ctx context.Context, s System, a *Arena, scenario string) (r Run, err e
 	if err := over(ctx, s, a, r); err != nil && !errors.Is(err, errNotServed) {
 		return r, err
 	} else if err != nil {
-		r.Lost = true
+		r.Lost, r.LostSessions = true, userCount
 	}
 	r.To = a.answering()
 	if err := a.judge(&r, r.At); err != nil || r.Lost {
 		return r, err
 	}
-	return r, back(ctx, s, a, &r)
+	if err := back(ctx, s, a, &r); err != nil {
+		return r, err
+	}
+	err = waitForUsers(ctx, users)
+	r.LostSessions = users.Report().Lost
+	return r, err
 }
 
 // over returns when a fault has had its effect.
@@ -186,6 +212,10 @@ func over(ctx context.Context, s System, a *Arena, r Run) error {
 		}
 	case r.Scenario == NoFault: // the same for all: the longer one waits, the longer the longest gap
 		span = nothing
+	case r.Scenario == LossyNetwork:
+		span = lossDuration
+	case isDisturbance(r.Scenario):
+		span = aftermath
 	case slices.Contains(lasting, r.Scenario):
 		span = s.Patience()
 	}
@@ -214,6 +244,7 @@ func (a *Arena) judge(r *Run, since time.Time) error {
 		return err
 	}
 	r.Outage, r.Failed, r.Double = client.Gap, client.Failed, answered.Double
+	r.Requests = client.OK + client.Failed
 	for _, o := range answered.Overlaps {
 		r.Endless = r.Endless || answered.To.Sub(o.To) < stillThere
 	}

@@ -28,7 +28,7 @@ const (
 var colours = map[string]string{
 	HadFast: "#1a7f37", HadLan: "#6fbf73", KeepDefault: "#a6c8ff", KeepFast: "#3b82f6", KeepExtreme: "#1e3a8a",
 	PacemakerStock: "#ffc078", PacemakerFast: "#e8590c", ByHand: "#868e96", BeforeFast: "#7048e8",
-	BeforeLan: "#b197fc",
+	BeforeLan: "#b197fc", HadStandard: "#a9d65c", SingleServer: "#212529",
 }
 
 // x is the place of a time on the axis.
@@ -61,9 +61,9 @@ func (rs Runs) SVG() string {
 		fmt.Fprintf(&b, `<circle cx="%d" cy="%d" r="%d" fill="%s"/><text x="%d" y="%d">%s</text>`+"\n", cx, cy, dotRadius,
 			colours[system], cx+10, cy+4, html.EscapeString(system))
 	}
-	b.WriteString(`<text x="20" y="62" fill="#555">outage (log): dot = median, line = least to most; ` +
-		`<tspan fill="#d00">red ring</tspan> = two nodes answered at once; ` +
-		`<tspan fill="#d00">x</tspan> = not served again</text>` + "\n")
+	b.WriteString(`<text x="20" y="72" fill="#555">downtime (log scale): dot = median, line = minimum to maximum; ` +
+		`<tspan fill="#d00">red ring</tspan> = split brain; ` +
+		`<tspan fill="#d00">x</tspan> = no recovery</text>` + "\n")
 	bottom := height - picBottom
 	for d := axisFirst; d <= axisLast; d *= 10 {
 		fmt.Fprintf(&b, `<line x1="%.1f" y1="%d" x2="%.1f" y2="%d" stroke="#ddd"/>`, x(d), picTop, x(d), bottom)

@@ -5,7 +5,7 @@
 // /health answers 500 while the file of -database-away exists, and nothing while it says "hang". SIGUSR1 makes it
 // hang: connections are accepted and never answered. SIGUSR2 ends the hang. On Windows there are no such signals; use
 // the paths /hang and /resume, which work everywhere. GET /out-of-memory ends it with exit code 3, as a JVM with
-// -XX:+ExitOnOutOfMemoryError ends.
+// -XX:+ExitOnOutOfMemoryError ends. /session counts the requests of each session.
 package main
 
 import (
@@ -124,6 +124,7 @@ func handler(o options, h *hang) http.Handler {
 			io.WriteString(w, body)
 		}
 	})
+	mux.Handle("/session", &sessionCounter{node: o.name, hang: h, requests: map[string]int{}})
 	// A health page that asks for what all nodes share.
 	mux.HandleFunc("/health", func(w http.ResponseWriter, r *http.Request) {
 		how, err := os.ReadFile(o.away)
