@@ -110,7 +110,7 @@ func (l *Leader) commitConfig(ctx context.Context, w api.Write, st placement.Sta
 		changes = slices.DeleteFunc(changes, func(line string) bool { return !strings.HasPrefix(line, "group ") })
 	}
 	reply := api.Reply{Changes: changes, Version: st.ConfigVersion,
-		Warnings: slices.Concat(layer.warnings, members.warnings, unjoined(st, next))}
+		Warnings: slices.Concat(layer.warnings, members.warnings, unjoined(st, next), warnAboveTestedSize(st, next))}
 	if len(changes) == 0 && st.ConfigVersion > 0 { // also the same text, unless auto has another result now
 		reply.Already, reply.Message = true, fmt.Sprintf("configuration %d says the same already; %s",
 			st.ConfigVersion, layer.say())
@@ -152,6 +152,29 @@ func unjoined(st placement.State, next config.Cluster) (warnings []string) {
 		}
 	}
 	return warnings
+}
+
+// The largest clusters that were tested with real agents. docs/scale.md has the results.
+const (
+	testedGroups          = 100
+	testedNodes           = 9
+	testedNodesOfOneGroup = 32
+)
+
+// warnAboveTestedSize returns a warning if the configuration makes the cluster larger than any that was tested.
+func warnAboveTestedSize(st placement.State, next config.Cluster) []string {
+	nodes, groups := max(len(st.Nodes), len(next.Nodes)+len(next.Witnesses)), len(next.Groups)
+	nodeLimit := testedNodes
+	if groups <= 1 {
+		nodeLimit = testedNodesOfOneGroup
+	}
+	if groups <= testedGroups && nodes <= nodeLimit {
+		return nil
+	}
+	return []string{fmt.Sprintf("this cluster (nodes: %d, groups: %d) is larger than the tested size, which is %d nodes "+
+		"with %d groups, or %d nodes with one group. Overloaded agents can lose their leases, which interrupts all groups. "+
+		"Split the cluster into smaller clusters, or test this size before you use it in production",
+		nodes, groups, testedNodes, testedGroups, testedNodesOfOneGroup)}
 }
 
 // refuse returns a refusal that lists its faults; nil if there are none.

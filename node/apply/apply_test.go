@@ -37,6 +37,21 @@ func TestANameThatNoNodeHasIsWarnedOf(t *testing.T) {
 	}
 }
 
+func TestApplyWarnsAboveTheTestedSize(t *testing.T) {
+	for _, c := range []struct{ joined, listed, groups, warnings int }{
+		{3, 0, 100, 0}, {3, 0, 101, 1}, {9, 9, 100, 0}, {10, 0, 2, 1}, {3, 10, 2, 1}, {32, 0, 1, 0}, {33, 0, 1, 1},
+	} {
+		st := placement.State{Nodes: map[string]placement.NodeState{}}
+		for i := range c.joined {
+			st.Nodes[fmt.Sprint("n", i)] = placement.NodeState{}
+		}
+		next := config.Cluster{Nodes: make([]string, c.listed), Groups: make([]config.Group, c.groups)}
+		if got := warnAboveTestedSize(st, next); len(got) != c.warnings {
+			t.Errorf("%+v: got the warnings %q", c, got)
+		}
+	}
+}
+
 // So it is after a downgrade. To compare with nothing would find no outage.
 func TestALeaderThatCannotReadWhatIsInForcePromisesNothing(t *testing.T) {
 	var st placement.State

@@ -16,8 +16,8 @@ import (
 
 // The grid of docs/scale.md: voters are at most 7, every node reports, every node may own every group.
 var (
-	scaleNodes  = []int{3, 9, 32, 64}
-	scaleGroups = []int{1, 10, 100, 1000}
+	scaleNodes  = []int{3, 9, 32}
+	scaleGroups = []int{1, 10, 100}
 )
 
 // estate is a cluster in order: an address and a service in each group, groups dealt out to the nodes in turn.
