@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/sleep"
 	"hacluster/placement"
 	"hacluster/placement/reconcile"
 	"hacluster/vip"
@@ -104,6 +105,9 @@ func (t *Teller) Follow(st placement.State, local reconcile.Local, all []vip.Spe
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if len(t.held) == 0 && len(held) > 0 {
+		sleep.Wake(t.wake)
+	}
 	t.held = held
 	now := t.Clock()
 	for k, l := range t.known {

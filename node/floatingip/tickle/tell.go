@@ -55,6 +55,7 @@ type Teller struct {
 	tasks sync.WaitGroup // lists in flight
 	peers map[string]*tellee
 	of    map[key]*telling
+	wake  chan struct{} // signaled when this node gets its first address
 
 	mu    sync.Mutex
 	held  []heldAddress
@@ -64,7 +65,7 @@ type Teller struct {
 // New makes a Teller without any list.
 func New(c Config) *Teller {
 	return &Teller{Config: c, peers: map[string]*tellee{}, of: map[key]*telling{},
-		known: map[key]*knownList{}}
+		known: map[key]*knownList{}, wake: make(chan struct{}, 1)}
 }
 
 // telling is the list of one address that this node sends. Only the loop uses it.
@@ -94,7 +95,14 @@ func (t *Teller) Run(ctx context.Context) {
 		t.mu.Lock()
 		held := t.held
 		t.mu.Unlock()
-		sleep.For(ctx, t.look(ctx, held))
+		wait := t.look(ctx, held)
+		if len(held) == 0 { // a standby or a witness has nothing to poll
+			select {
+			case <-ctx.Done():
+			case <-t.wake:
+			}
+		}
+		sleep.For(ctx, wait)
 	}
 }
 
