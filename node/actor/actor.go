@@ -22,15 +22,19 @@ import (
 // idle is how long the act loop sleeps without an event; a safety net, never the mechanism.
 const idle = 2 * time.Second
 
-// After a round that took longer than restAfter the loop rests as long as the round took, at most restMost; with many
-// resources manyTimes as long, at most manyMost. Other work of this process, heartbeats above all, must get the
-// processor too when each of a thousand starts wakes the loop. The end of a lease does not wait for it: the gate and
-// the supervisor enforce that.
+// The agent has real-time priority, so a busy act loop takes its processor away from the services. It also delays the
+// agent's own heartbeats. Therefore the loop rests between rounds, and handles all events of that time in one round.
+//
+// With few resources it rests only after a round that took longer than restAfter, as long as the round took and at most
+// restMost. With many resources it rests after every round, manyTimes as long and at most manyMost: each start wakes the
+// loop, and each round causes status queries and a report that cost more than the round itself.
+//
+// The expiry of a lease does not wait for a rest, because the nftables filter and the supervisor enforce it.
 const (
 	restAfter = 10 * time.Millisecond
 	restMost  = 50 * time.Millisecond
-	many      = 100
-	manyTimes = 4
+	many      = 20
+	manyTimes = 8
 	manyMost  = 300 * time.Millisecond
 )
 
@@ -138,12 +142,12 @@ func (a *Actor) Loop(ctx context.Context) {
 // restFor is how long the loop rests after a round over so many resources.
 func restFor(took time.Duration, resources int) time.Duration {
 	switch {
-	case took <= restAfter:
-		return 0
-	case resources < many:
+	case resources >= many:
+		return min(manyTimes*took, manyMost)
+	case took > restAfter:
 		return min(took, restMost)
 	}
-	return min(manyTimes*took, manyMost)
+	return 0
 }
 
 // Turn runs one round and returns when the next one is due.

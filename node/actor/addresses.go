@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"hacluster/internal/boottime"
 	"hacluster/internal/sleep"
 	"hacluster/lease"
@@ -58,6 +60,7 @@ type Addresses struct {
 	runners *runner.Set // has them as resources
 	keeper  floatingip.Keeper
 	limiter floatingip.Limiter
+	addRate *rate.Limiter
 	readied map[string]uint64   // group -> epoch whose connections this node will forward; only the act loop uses it
 	muted   map[netip.Addr]bool // see mute; only the act loop uses it
 	changed atomic.Bool         // the kernel reported a change of addresses or links
@@ -67,8 +70,9 @@ type Addresses struct {
 
 // NewAddresses makes no address yet: see Driver.
 func NewAddresses(c AddressConfig) *Addresses {
-	return &Addresses{AddressConfig: c, limiter: floatingip.NewLimiter(), readied: map[string]uint64{},
-		keeper: floatingip.Keeper{VIPs: c.Stack.VIPs, Gate: c.Gate, Clock: c.Clock, Log: c.Log, Go: c.Go}}
+	return &Addresses{AddressConfig: c, limiter: floatingip.NewLimiter(), addRate: floatingip.NewAddRate(),
+		readied: map[string]uint64{},
+		keeper:  floatingip.Keeper{VIPs: c.Stack.VIPs, Gate: c.Gate, Clock: c.Clock, Log: c.Log, Go: c.Go}}
 }
 
 // Driver makes the driver of a floating address.
@@ -82,7 +86,7 @@ func (s *Addresses) Driver(group string, r runner.Address) resources.Driver {
 		Wake: s.Wake, CarrierDelay: func() time.Duration { return s.Timing().FailureDelay() },
 		Lease:  floatingip.Lease{Until: s.Leases.Until, Fresh: s.Leases.Fresh, Proven: s.Leases.Proven},
 		Record: s.Record, Limiter: s.limiter, Possible: r.Possible, Born: r.Born, Drain: conns,
-		Own: slices.Contains(s.IPs, r.Spec.Address.Addr())}
+		AddRate: s.addRate, Own: slices.Contains(s.IPs, r.Spec.Address.Addr())}
 	//safeguard:tickle-switched-on
 	if r.Spec.Tickle {
 		c.Tickle = tickle.NewClients(tickle.ClientsConfig{Spec: spec, VIPs: s.Stack.VIPs, Conns: s.Stack.Conns, Gate: s.Gate,

@@ -9,8 +9,8 @@ import (
 // long.
 func TestALongRoundIsFollowedByARest(t *testing.T) {
 	for took, want := range map[time.Duration]struct{ few, many time.Duration }{
-		time.Millisecond:      {},
-		restAfter:             {},
+		time.Millisecond:      {0, manyTimes * time.Millisecond},
+		restAfter:             {0, manyTimes * restAfter},
 		restAfter + 1:         {restAfter + 1, manyTimes * (restAfter + 1)},
 		30 * time.Millisecond: {30 * time.Millisecond, manyTimes * 30 * time.Millisecond},
 		time.Second:           {restMost, manyMost},

@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"hacluster/internal/boottime"
 	"hacluster/lease"
 	"hacluster/node/gate"
@@ -43,6 +45,7 @@ type Config struct {
 	Wake    func()               // has the address checked: something about it has changed
 	Record  func(placement.Step) // writes to the cluster's history
 	Limiter Limiter              // of all addresses of the node; nil: none
+	AddRate *rate.Limiter        // shared by all addresses of the node; nil: unlimited
 	// CarrierDelay returns how long an address stays online after its interface has lost the carrier; nil: not at all.
 	CarrierDelay func() time.Duration
 
@@ -208,6 +211,11 @@ type right struct {
 // right guards the address and waits for a lease that is long enough to add it. Without an error the caller has a turn
 // of the Limiter.
 func (c *Config) right(ctx context.Context) (r right, err error) {
+	if c.AddRate != nil {
+		if err := c.AddRate.Wait(ctx); err != nil {
+			return r, fmt.Errorf("waiting for other addresses: %w", err)
+		}
+	}
 	var ok bool
 	for {
 		if err := c.Limiter.take(ctx); err != nil {
