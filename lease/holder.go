@@ -19,6 +19,7 @@ type Holder struct {
 	before  time.Time   // the same by the previous set of voters
 	over    []uint64    // what each voter has cleared
 	cleared []clearance // by a majority; indexes and instants grow
+	revoked uint64      // no answer counts until this Raft index is applied
 }
 
 type sent struct {
@@ -64,6 +65,25 @@ func (h *Holder) Drop() {
 	h.forget()
 }
 
+// Revoke ends the lease because a voter reports a takeover that this node has not applied. The lease has usually expired
+// already, but not if a hypervisor stopped this machine's clock. It returns false if the refusal changes nothing.
+func (h *Holder) Revoke(r Refused) bool {
+	//safeguard:revoked-by-a-witness
+	if r.Witness {
+		return false // whoever steals the key of a witness must not be able to stop the owner
+	}
+	if !h.state.Ready {
+		return false // the takeover may be an old one, in the part of the log that is still being replayed
+	}
+	//safeguard:refusal-ignored
+	if r.Refusal.Lost <= max(h.state.Applied, h.revoked) {
+		return false
+	}
+	h.revoked = r.Refusal.Lost
+	h.Drop()
+	return true
+}
+
 // Beat returns the next heartbeat. now must be read before the first byte leaves.
 func (h *Holder) Beat(bound time.Duration, now time.Time) Heartbeat {
 	h.number++
@@ -81,6 +101,9 @@ func (h *Holder) Answered(voter string, a Answer, now time.Time) (time.Time, boo
 	age, from := h.number-a.Number, slices.Index(h.state.Voters.Names, voter)
 	//safeguard:lease-any-process
 	if age >= uint64(min(maxSent, len(h.sent))) || from < 0 || a.Process != h.process {
+		return time.Time{}, false
+	}
+	if h.state.Applied < h.revoked { // a voter that lags behind must not restore a revoked lease
 		return time.Time{}, false
 	}
 	s := h.sent[uint64(len(h.sent))-1-age]

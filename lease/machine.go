@@ -56,6 +56,11 @@ type (
 		Answer  Answer
 		Witness bool // the voter is one
 	}
+	// Refused is the refusal of a voter.
+	Refused struct {
+		Refusal Refusal
+		Witness bool // the voter is a witness
+	}
 	// Suspended reports that the machine was suspended: the layer that enforces the end of its lease may have been paused.
 	Suspended struct{}
 	// Retimed reports which timing is in force.
@@ -72,6 +77,7 @@ func (Needed) event()    {}
 func (News) event()      {}
 func (Received) event()  {}
 func (Answered) event()  {}
+func (Refused) event()   {}
 func (Suspended) event() {}
 func (Retimed) event()   {}
 
@@ -79,6 +85,8 @@ func (Retimed) event()   {}
 type Effects struct {
 	Heartbeat *Heartbeat // to be sent to every other voter; nil: none is due
 	Answer    *Answer    // to be sent to the sender of the heartbeat; nil: it is not answered
+	Refusal   *Refusal   // to be sent instead of Answer; nil: no reason is given
+	Revoked   bool       // a refusal has ended the lease, and any lease of the previous process
 	Lease     bool       // Until or what is Cleared has changed
 	Expired   bool       // Expired has changed
 	Wake      time.Time  // of the next Tick
@@ -157,7 +165,11 @@ func (m *Machine) Step(e Event, now time.Time) (out Effects) {
 		m.updateGrace(e.From, now)
 		if a, ok := m.voter.Hear(e.From, e.Heartbeat, now); ok {
 			out.Answer = &a
+		} else if r, ok := m.voter.Refusal(e.From, e.Heartbeat, now); ok {
+			out.Refusal = &r
 		}
+	case Refused:
+		out.Revoked = m.holder.Revoke(e)
 	case Answered:
 		if sent, ok := m.holder.Answered(e.From, e.Answer, now); ok {
 			m.late.answered(e.From, sent, m.timing, now)

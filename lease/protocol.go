@@ -14,13 +14,18 @@ type Heartbeat struct {
 	Voters  uint64        `json:"voters"`   // Raft index of the set of voters that it uses
 }
 
-// Answer is the promise of a voter. A voter that refuses sends no answer.
+// Answer is the promise of a voter. A voter that refuses sends no answer, or a Refusal.
 type Answer struct {
 	Process string `json:"process"` // as in the heartbeat
 	Number  uint64 `json:"number"`  // as in the heartbeat
 	// Cleared is the newest Raft index up to which the voter has applied everything, and has no promise in force to a
 	// node that lost a group by it.
 	Cleared uint64 `json:"cleared"`
+}
+
+// Refusal is why a voter refuses a heartbeat: a group was taken from the sender, and the sender does not know it yet.
+type Refusal struct {
+	Lost uint64 `json:"lost"` // Raft index of the takeover
 }
 
 // State is the part that the protocol reads of a node's own copy of the replicated state. The copy never goes back

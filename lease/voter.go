@@ -88,6 +88,17 @@ func (v *Voter) Hear(node string, h Heartbeat, now time.Time) (Answer, bool) {
 	return Answer{Process: h.Process, Number: h.Number, Cleared: v.cleared(now)}, true
 }
 
+// Refusal returns the reason for not answering a heartbeat, if the sender must stop because of it. While a promise to
+// the sender is in force there is no such reason: this voter has confirmed no successor, and the sender may be about to
+// apply a takeover that concerns only one of its groups.
+func (v *Voter) Refusal(node string, h Heartbeat, now time.Time) (Refusal, bool) {
+	p := v.peer(node)
+	if p == nil || h.Applied >= p.lost || p.ends.After(now) {
+		return Refusal{}, false
+	}
+	return Refusal{Lost: p.lost}, true
+}
+
 func (v *Voter) cleared(now time.Time) uint64 {
 	//safeguard:voter-forgetful
 	if now.Before(v.vouches) {

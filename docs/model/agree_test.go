@@ -111,8 +111,17 @@ func (c *compared) beat(n, _ int, bound float64) {
 }
 
 func (c *compared) deliver(p parcel) {
+	if p.lost > 0 {
+		c.holders[p.to].Revoke(lease.Refused{Refusal: lease.Refusal{Lost: uint64(p.lost)}, Witness: p.from == W})
+		c.same(p.to)
+		return
+	}
 	if p.beat != nil {
 		key := p.beat.process<<20 | p.beat.seq
+		r, _ := c.voters[p.to].Refusal(names[p.from], c.beats[[2]int{p.from, key}], c.clockOf(p.to))
+		if want := c.refusal(p); int(r.Lost) != want {
+			c.fault = fmt.Sprintf("%s refuses because of entry %d, in the model %d", names[p.to], r.Lost, want)
+		}
 		a, ok := c.voters[p.to].Hear(names[p.from], c.beats[[2]int{p.from, key}], c.clockOf(p.to))
 		var model *answer // the newest parcel is the answer, if there is one
 		if n := len(c.parcels); n > 0 && c.parcels[n-1].answer != nil &&

@@ -47,7 +47,7 @@ func (p *proc) stateChanged() {
 }
 
 // step passes an event to the lease.
-func (p *proc) step(e lease.Event) *lease.Answer {
+func (p *proc) step(e lease.Event) lease.Effects {
 	if !p.told && p.caughtUp() { // the end of the log was never committed, and is gone
 		p.stateChanged()
 		p.kickAct()
@@ -60,11 +60,14 @@ func (p *proc) step(e lease.Event) *lease.Answer {
 	if out.Expired {
 		p.lead.kick()
 	}
+	if out.Revoked {
+		p.revoked()
+	}
 	if out.Lease {
 		p.leaseChanged()
 	}
 	if out.Wake.Equal(p.wakes) {
-		return out.Answer // the timer is set
+		return out // the timer is set
 	}
 	p.wakes = out.Wake
 	p.wakeN++
@@ -76,7 +79,7 @@ func (p *proc) step(e lease.Event) *lease.Answer {
 			p.step(lease.Tick{})
 		}
 	})
-	return out.Answer
+	return out
 }
 
 // beat sends a heartbeat to all nodes; all of them vote.
@@ -85,7 +88,15 @@ func (p *proc) beat(h lease.Heartbeat) {
 	p.hear(p.m, b)
 	arrives := func(q *proc) {
 		q.hear(p.m, b)
-		a := q.step(lease.Received{From: p.m.name, Heartbeat: b.Heartbeat})
+		out := q.step(lease.Received{From: p.m.name, Heartbeat: b.Heartbeat})
+		if out.Refusal != nil {
+			refused := lease.Refused{Refusal: *out.Refusal, Witness: q.m.witness}
+			p.w.carryBeat(q.m, p.m, func(r *proc) {
+				r.noticed()
+				r.step(refused)
+			})
+		}
+		a := out.Answer
 		if a == nil {
 			return
 		}
@@ -116,6 +127,18 @@ func (q *proc) hear(from *machine, b *beat) {
 	if news {
 		q.lead.kick()
 	}
+}
+
+// revoked ends the lease of the previous process too.
+func (p *proc) revoked() {
+	p.w.log("%s: its lease is revoked", p.m.name)
+	if now := p.m.clock(); p.inherited.After(now) {
+		p.inherited = now
+	}
+	if now := p.m.clock(); p.m.leaseFile.After(now) {
+		p.m.leaseFile = now
+	}
+	p.kickAct()
 }
 
 // leaseChanged applies a new end of the lease, or a clearance.

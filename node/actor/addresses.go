@@ -64,6 +64,7 @@ type Addresses struct {
 	readied map[string]uint64   // group -> epoch whose connections this node will forward; only the act loop uses it
 	muted   map[netip.Addr]bool // see mute; only the act loop uses it
 	changed atomic.Bool         // the kernel reported a change of addresses or links
+	returns uint64              // leases.Keeper.Returns in the previous round; only the act loop uses it
 
 	kept atomic.Pointer[[]floating] // in the newest round, for those outside of the act loop
 }
@@ -158,10 +159,24 @@ func (s *Addresses) keep(st placement.State, local reconcile.Local,
 			told = append(told, a.Spec)
 		}
 	}
+	s.announceAfterReturn()
 	s.Tickles.Follow(st, local, told)
 	//safeguard:expired-unmuted
 	s.mute(all, local.Gated)
 	return s.keeper.Keep(all)
+}
+
+// announceAfterReturn announces the addresses again when a member is back. If its clock was stopped, it has answered
+// for them until now, and clients may have learned its hardware address.
+func (s *Addresses) announceAfterReturn() {
+	returns := s.Leases.Returns()
+	if returns == s.returns {
+		return
+	}
+	s.returns = returns
+	for _, a := range s.all() {
+		a.AnnounceAgain()
+	}
 }
 
 // mute keeps silent the addresses that wait behind the gate for the next lease, also if somebody flushes the packet

@@ -119,7 +119,8 @@ type moments struct {
 // New makes an address. It does nothing before Start.
 func New(c Config) *Address {
 	a := &Address{Config: c}
-	a.fit, a.voice = &fitness{Config: &a.Config}, &voice{Config: &a.Config, begun: make(chan struct{}, 1)}
+	a.fit, a.voice = &fitness{Config: &a.Config}, &voice{Config: &a.Config, begun: make(chan struct{}, 1),
+		again: make(chan struct{}, 1)}
 	return a
 }
 

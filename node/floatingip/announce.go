@@ -50,6 +50,7 @@ type voice struct {
 	tasks sync.WaitGroup // running while the address is held
 	rival rival
 	begun chan struct{} // another machine has just appeared
+	again chan struct{} // restarts the series of announcements
 
 	mu    sync.Mutex
 	quiet context.CancelFunc // ends the announcements; nil: there are none
@@ -82,6 +83,9 @@ func (v *voice) announce(ctx context.Context) {
 			return
 		case <-v.begun:
 			continue // it was announced just now
+		case <-v.again:
+			i = -1
+			continue
 		case <-time.After(v.nextWait(announceAt[min(i, len(announceAt)-1)])):
 		}
 		if present, err := v.VIPs.Present(v.Spec); err != nil || !present || !v.entitled() {
@@ -97,6 +101,9 @@ func (v *voice) announce(ctx context.Context) {
 		}
 	}
 }
+
+// AnnounceAgain restarts the series of announcements, if the address is held here. It does not wait.
+func (a *Address) AnnounceAgain() { sleep.Wake(a.voice.again) }
 
 // sees has the address announced anew when its interface has got another hardware address: neighbours send to the
 // former one until then. It does the same when the carrier has returned, because the switch port may be another one.

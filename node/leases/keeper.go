@@ -82,7 +82,8 @@ type Keeper struct {
 	first   time.Time     // when this process can hold a lease for the first time
 	longer  chan struct{} // closed and replaced when the lease was extended
 	former  inheritance
-	ended   bool // see Abandon
+	ended   bool   // see Abandon
+	returns uint64 // see Returns
 }
 
 // replica is this node's copy of the state, as the machine knows it.
@@ -162,6 +163,7 @@ func (k *Keeper) follow(st placement.State) {
 	if k.copy.log == nil || st.Index < k.copy.state.Index {
 		return
 	}
+	k.noteRecordedReturns(st)
 	if k.copy.state = st; k.copy.ready.IsZero() && k.copy.log.Ready(st.Index) {
 		k.copy.ready = k.cfg.Clock()
 	}

@@ -2,6 +2,7 @@ package leases
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -23,9 +24,10 @@ type Heartbeat struct {
 
 // Answer is a voter's answer to a heartbeat.
 type Answer struct {
-	Promise *lease.Answer `json:"promise,omitempty"` // nil: nothing is promised
-	Known   uint64        `json:"known"`             // version of the sender's report that the voter has
-	Closed  bool          `json:"closed,omitempty"`  // from a leader: a majority cannot open connections to the sender
+	Promise *lease.Answer  `json:"promise,omitempty"` // nil: nothing is promised
+	Refusal *lease.Refusal `json:"refusal,omitempty"` // why not, if the sender must stop
+	Known   uint64         `json:"known"`             // version of the sender's report that the voter has
+	Closed  bool           `json:"closed,omitempty"`  // from a leader: a majority cannot open connections to the sender
 }
 
 // Ask sends a heartbeat to a voter.
@@ -115,6 +117,11 @@ func (s *sender) send(links *peer.Links, voter, way string, b Heartbeat) {
 	s.flight.Go(func() {
 		defer func() { <-to.slots }()
 		a, err := peer.Ask(s.k.cfg.Ctx, links, way, Ask, b, s.k.cfg.Timing().Suspect)
+		if errors.Is(err, peer.ErrLinkDown) {
+			// The voter closes the connection while this machine is paused. If the clock was stopped, too, the refusal
+			// must not wait for the next heartbeat.
+			a, err = peer.Ask(s.k.cfg.Ctx, links, way, Ask, b, s.k.cfg.Timing().Suspect)
+		}
 		if err == nil {
 			s.answered(voter, to, b, a)
 		}
@@ -133,6 +140,9 @@ func (s *sender) answered(voter string, to *line, b Heartbeat, a Answer) {
 	if a.Closed && !witness { // that never leads: it was stolen, and lies
 		s.k.leader.ReportedClosed()
 	}
+	if a.Refusal != nil {
+		s.k.refused(voter, lease.Refused{Refusal: *a.Refusal, Witness: witness})
+	}
 	if a.Promise != nil {
 		s.k.take(lease.Answered{From: voter, Answer: *a.Promise, Witness: witness})
 	}
@@ -143,8 +153,10 @@ func (k *Keeper) Answer(_ context.Context, from string, b Heartbeat) (Answer, er
 	k.mu.Lock()
 	out := k.take(lease.Received{From: from, Heartbeat: b.Heartbeat})
 	index := k.copy.state.Index
+	k.noteReturn(from)
 	k.mu.Unlock()
-	return Answer{Promise: out.Answer, Known: k.out.hear(from, b, index), Closed: k.leader.Closed(from)}, nil
+	return Answer{Promise: out.Answer, Refusal: out.Refusal, Known: k.out.hear(from, b, index),
+		Closed: k.leader.Closed(from)}, nil
 }
 
 // hear keeps a node's report, and returns which version of it is known. index is that of this node's own state.

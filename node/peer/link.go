@@ -14,8 +14,8 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// errLinkDown ends the calls in flight when their connection breaks.
-var errLinkDown = errors.New("connection to the peer broke")
+// ErrLinkDown ends the calls in flight when their connection breaks.
+var ErrLinkDown = errors.New("connection to the peer broke")
 
 // link is one connection to a peer, made when first needed and again after a fault. A call without an answer in
 // time closes it, so that the next one tries the peer's other addresses.
@@ -49,7 +49,7 @@ func (l *link) call(ctx context.Context, f frame, limit time.Duration) (frame, e
 	l.mu.Lock()
 	if l.conn != conn {
 		l.mu.Unlock()
-		return frame{}, errLinkDown
+		return frame{}, ErrLinkDown
 	}
 	l.next++
 	l.owed++
@@ -65,7 +65,7 @@ func (l *link) call(ctx context.Context, f frame, limit time.Duration) (frame, e
 	select {
 	case a, ok := <-answer:
 		if !ok {
-			return frame{}, errLinkDown
+			return frame{}, ErrLinkDown
 		}
 		if a.Refused != "" {
 			return a, Refusal{a.Refused}
@@ -128,7 +128,7 @@ func (l *link) connect(ctx context.Context) (net.Conn, error) {
 		case conn != nil:
 			return conn, nil
 		case tried:
-			return nil, cmp.Or(own.err, errLinkDown)
+			return nil, cmp.Or(own.err, ErrLinkDown)
 		}
 		select {
 		case <-ctx.Done():

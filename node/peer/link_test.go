@@ -196,8 +196,8 @@ func TestABrokenConnectionEndsEveryCallOnIt(t *testing.T) {
 				questions(t, c, 3)
 				go breaks(c)
 				for range 3 {
-					if err := <-ends; !errors.Is(err, errLinkDown) {
-						t.Errorf("got %v, want %v", err, errLinkDown)
+					if err := <-ends; !errors.Is(err, ErrLinkDown) {
+						t.Errorf("got %v, want %v", err, ErrLinkDown)
 					}
 				}
 			})
@@ -257,8 +257,8 @@ func TestCloseEndsCallsJoinsReadersAndRefusesNewOnes(t *testing.T) {
 		}
 		ls.Close()
 		for range 2 {
-			if err := <-ends; !errors.Is(err, errLinkDown) {
-				t.Errorf("got %v, want %v", err, errLinkDown)
+			if err := <-ends; !errors.Is(err, ErrLinkDown) {
+				t.Errorf("got %v, want %v", err, ErrLinkDown)
 			}
 		}
 		if _, err := ls.to("peer0").call(t.Context(), frame{}, time.Hour); !errors.Is(err, net.ErrClosed) || f.dials != 2 {
