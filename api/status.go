@@ -91,6 +91,8 @@ type NodeStatus struct {
 	Clients   string         `json:"clients,omitempty"` // what they still do there, by way of web servers in front
 	Enforcement
 	Config uint64 `json:"config,omitempty"` // version of the configuration that it uses; 0: unknown
+
+	Pauses []placement.Pause `json:"pauses,omitempty"` // of the last 14 days, oldest first
 }
 
 // Values of NodeStatus.State.

@@ -78,6 +78,9 @@ func Group(st api.Status, events []placement.Event, g api.GroupStatus) Explanati
 			}
 		}
 	}
+	for _, sentence := range x.pauseAndKill(story) {
+		e.Why += ". " + sentence
+	}
 	return e
 }
 

@@ -29,6 +29,7 @@ import (
 	"hacluster/node/leases"
 	"hacluster/node/network"
 	"hacluster/node/outside"
+	"hacluster/node/pauses"
 	"hacluster/node/peer"
 	"hacluster/node/recall"
 	"hacluster/node/runner"
@@ -111,10 +112,12 @@ func (n *Node) openNetwork(own *pki.Credentials, times *leases.Times) (err error
 func (n *Node) openActor(begun time.Time, times *leases.Times, devices *controller.Devices,
 	leaderless *controller.Leaderless, keys func() []string) error {
 	name, net, steps := n.id.Name, n.network, actor.NewEscalation(n.bell.Ring)
+	recorder := pauses.Open(n.Config.DataDir, n.Log)
+	n.background = append(n.background, recorder.Loop)
 	n.leases = leases.New(leases.Config{Ctx: n.ctx, Name: name, Began: begun, Clock: n.clock,
 		Suspend: boottime.NewSuspend(n.asleep), Log: n.Log, Timing: times.Own, Longest: times.Promised,
 		File: supervisor.LeaseFilePath(n.Config.Socket), Links: net.Links, Sides: net.Sides, Ways: net.Ways,
-		Renewed: n.bell.Renewed, Wake: n.bell.Ring})
+		Pauses: recorder, Renewed: n.bell.Renewed, Wake: n.bell.Ring})
 	n.openBalancers()
 	n.controller = controller.New(controller.Config{Ctx: n.ctx, Name: name, Clock: n.clock, Log: n.Log,
 		Timing: times.InForce, Leases: n.leases, Devices: devices, Gossip: n.directory.Members,
@@ -154,6 +157,7 @@ func (n *Node) openActor(begun time.Time, times *leases.Times, devices *controll
 				r.Warnings = append(r.Warnings, leases.UnmeasuredWarning)
 			}
 			r.Unreached, r.KeptOut, r.Leaderless = net.Ports.Unreached(), clients.KeptOut(), leaderless.Newest()
+			r.Pauses = recorder.Pauses()
 			n.controller.Moves.Lend(*r, name)
 			if n.id.Role == placement.RoleWitness {
 				*r = modest(*r)

@@ -16,7 +16,7 @@ type hearing = func(ctx context.Context, from string, b leases.Heartbeat) (lease
 // modest leaves out of a witness's report what only members have to say. Of a large cluster that would be more than
 // members read from a witness at a time.
 func modest(r placement.Report) placement.Report {
-	r.Groups, r.Steps, r.KeptOut = nil, nil, nil
+	r.Groups, r.Steps, r.KeptOut, r.Pauses = nil, nil, nil, nil
 	return r
 }
 

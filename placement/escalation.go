@@ -29,6 +29,9 @@ const (
 	// not respond, and serves again there.
 	StepServes StepKind = "serves"
 
+	// StepKilled reports that had killed a running service. Without a resource, the supervisor killed what was exclusive.
+	StepKilled StepKind = "killed"
+
 	// StepDown is no step either: the owner's service has not served for a while, and still does not.
 	StepDown StepKind = "down"
 
@@ -85,6 +88,10 @@ func (s Step) Reason(node string) Reason {
 			Text: fmt.Sprintf("%s has not served for %s: %s", what, Round(s.For), s.Why), Evidence: evidence[1:]}
 	case StepWords: // without the time: a service that ends again and again for one reason is recorded once
 		return Reason{Rule: RuleWords, Text: fmt.Sprintf("the last words of %s: %s", what, s.Why)}
+	case StepKilled:
+		service := cmp.Or(s.Resource, "any exclusive service that could not stay frozen")
+		return Reason{Rule: RuleEscalation, Cause: CauseKilled, Evidence: evidence[1:],
+			Text: fmt.Sprintf("had killed %s on %s: %s", service, node, s.Why)}
 	case StepFound:
 		return Reason{Rule: RuleWords, Text: what + " failed its probes: " + s.Why,
 			Evidence: []string{"the rest is on " + node + " in " + s.File}}
@@ -114,7 +121,7 @@ func (s Step) Reason(node string) Reason {
 		StepCleared:    what + " is proven stopped now",
 	}[s.Kind]
 	return Reason{Rule: RuleEscalation, Text: cmp.Or(text, string(s.Kind)+": "+what), Evidence: evidence,
-		Cause: map[StepKind]Cause{StepBlocked: CauseBlocked, StepCleared: CauseCleared}[s.Kind]}
+		Cause: map[StepKind]Cause{StepKill: CauseKilled, StepBlocked: CauseBlocked, StepCleared: CauseCleared}[s.Kind]}
 }
 
 // Recorded reports whether the step of the node is in the history.

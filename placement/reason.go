@@ -89,6 +89,8 @@ const (
 	CauseLeft    Cause = "left" // as CauseBlocked, on another node than the owner: the group may be served
 	// the same: what was blocked is proven stopped now
 	CauseCleared Cause = "cleared"
+	// the same: had itself has killed a service
+	CauseKilled Cause = "killed"
 	// the same: a probe does not pass, and never did, so it may be wrong itself
 	CauseProbe Cause = "probe"
 	// of an event of RuleObserved: what an earlier event told of a group has ended, though not where it began

@@ -49,6 +49,8 @@ type Report struct {
 	// by group, the floating address with a port that accepts no connections from this node any more
 	KeptOut map[string]string `json:"kept_out,omitempty"`
 
+	Pauses []Pause `json:"pauses,omitempty"` // of other nodes, as this one has recorded them
+
 	// Warnings are sentences for people about settings of this node; no decision depends on them.
 	Warnings []string `json:"warnings,omitempty"`
 }

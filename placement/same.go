@@ -12,7 +12,7 @@ func (r Report) Same(o Report) bool {
 		r.Leaving == o.Leaving && r.Patient == o.Patient && r.Leaderless == o.Leaderless && r.Started == o.Started &&
 		r.Enforcement == o.Enforcement && r.Lagging == o.Lagging &&
 		slices.Equal(r.Steps, o.Steps) && slices.Equal(r.Unreached, o.Unreached) && slices.Equal(r.Warnings, o.Warnings) &&
-		maps.Equal(r.KeptOut, o.KeptOut) &&
+		maps.Equal(r.KeptOut, o.KeptOut) && slices.Equal(r.Pauses, o.Pauses) &&
 		maps.EqualFunc(r.Groups, o.Groups, GroupReport.same)
 }
 

@@ -44,7 +44,7 @@ func Of(st api.Status, found []traps.Finding) Validation {
 	}
 	v := Validation{Cluster: st.Cluster, Verdict: OK}
 	for _, check := range []func(api.Status) []Check{checkLeader, checkNodes, checkQuorum, checkVersions, checkKernelLease,
-		checkConfig, checkGroups, checkMaintenance, checkStandbys, checkReports} {
+		checkConfig, checkGroups, checkMaintenance, checkStandbys, checkPauses, checkReports} {
 		v.Checks = append(v.Checks, check(st)...)
 	}
 	for _, f := range found {

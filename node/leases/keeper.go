@@ -14,6 +14,7 @@ import (
 	"hacluster/internal/boottime"
 	"hacluster/internal/sleep"
 	"hacluster/lease"
+	"hacluster/node/pauses"
 	"hacluster/node/peer"
 	"hacluster/placement"
 	"hacluster/raft"
@@ -37,6 +38,7 @@ type Config struct {
 	Timing  func() lease.Timing // in force
 	Longest time.Duration       // the longest lease that a process of this node may have promised
 	File    string              // holds the end of the lease for the next process
+	Pauses  *pauses.Recorder    // optional: receives the heartbeats of other nodes
 
 	Links *peer.Links
 	Sides *peer.Links                 // to the other addresses of voters that have several
@@ -84,6 +86,8 @@ type Keeper struct {
 	former  inheritance
 	ended   bool   // see Abandon
 	returns uint64 // see Returns
+
+	stopwatch pauses.Stopwatch
 }
 
 // replica is this node's copy of the state, as the machine knows it.
@@ -194,6 +198,7 @@ func (k *Keeper) take(e lease.Event) lease.Effects {
 
 // carry executes the effects of the machine. The caller holds mu.
 func (k *Keeper) carry(out lease.Effects) lease.Effects {
+	k.stopwatch.Advance(k.cfg.Clock(), k.next)
 	//safeguard:blind-owner-renews
 	if out.Heartbeat != nil && !k.out.yields {
 		k.out.beat(*out.Heartbeat)

@@ -6,8 +6,10 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"hacluster/lease"
+	"hacluster/node/pauses"
 	"hacluster/node/peer"
 	"hacluster/placement"
 )
@@ -20,6 +22,8 @@ type Heartbeat struct {
 	Expired []string          `json:"expired,omitempty"` // of a voter: nodes to which it promises nothing any more; sorted
 	// this process ends in order: its silence is no sign of a failure
 	Ending bool `json:"ending,omitempty"`
+	// how long the process has been running, without its pauses
+	Running time.Duration `json:"running_ns"`
 }
 
 // Answer is a voter's answer to a heartbeat.
@@ -74,6 +78,7 @@ func (s *sender) close() {
 // beat sends a heartbeat to every other voter.
 func (s *sender) beat(h lease.Heartbeat) {
 	b := Heartbeat{Heartbeat: h, Version: s.version, Expired: s.k.machine.Expired(), Ending: s.k.needs.Ending}
+	b.Running = s.k.stopwatch.Running()
 	report := s.report
 	whole := b
 	whole.Report = &report
@@ -164,6 +169,9 @@ func (s *sender) hear(node string, b Heartbeat, index uint64) uint64 {
 	old, now, known := s.k.Reports.take(node, b, index, s.k.cfg.Timing().Suspect)
 	if old.Number == now.Number && old.Process == now.Process {
 		return known
+	}
+	if node != s.k.cfg.Name && s.k.cfg.Pauses != nil {
+		s.k.cfg.Pauses.Observe(node, pauses.Sample{Process: b.Process, Running: b.Running, At: now.At})
 	}
 	fresh := old.Process != now.Process
 	if (fresh || now.Applied < old.index) && node != s.k.cfg.Name && s.k.copy.log.IsLeader() {

@@ -16,7 +16,34 @@ func (r *Runner) Perform(a reconcile.Action) {
 	defer r.mu.Unlock()
 	if r.ctx.Err() == nil && r.advance(resource.Asked{Action: a}).Begun {
 		r.Log.Info("acting", "action", a.Kind, "epoch", a.Epoch, "reason", a.Why)
+		if a.Kind == reconcile.ActKill && a.Step == "" {
+			r.recordKill(a)
+		}
 	}
+}
+
+// standbyKillInterval is the least time between two records of a killed standby. A standby that hangs after each start
+// must not fill the history.
+const standbyKillInterval = time.Hour
+
+// recordKill writes to the history that had is killing a service. Cleaning up after a crash is not recorded. The caller
+// holds mu.
+func (r *Runner) recordKill(a reconcile.Action) {
+	alive, failed := r.machine.IsLiveService()
+	if !alive || r.Record == nil {
+		return
+	}
+	if r.Resource.RunOn == placement.RunOnEveryNode && !r.Owner() {
+		if r.Clock().Sub(r.standbyKilled) < standbyKillInterval {
+			return
+		}
+		r.standbyKilled = r.Clock()
+	}
+	why := a.Why
+	if failed {
+		why = "it was marked as failed" // the failure has a record of its own, with the details
+	}
+	r.Record(placement.Step{Group: r.Group, Resource: r.Resource.Name, Kind: placement.StepKilled, Why: why, At: time.Now()})
 }
 
 // step gives an event to the machine, and wakes the act loop if that has changed anything.

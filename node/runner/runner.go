@@ -66,6 +66,8 @@ type Runner struct {
 	gathered    picture  // as the act loop saw it last
 	warnings    []string // about settings of this node, for administrators
 	examination examination
+
+	standbyKilled time.Time // when recordKill last recorded the kill of a standby; guarded by mu
 }
 
 // shown is the last change of the resource's state.

@@ -34,6 +34,7 @@ func (r *Reader) nodes(st placement.State, since map[string]time.Duration, repor
 			ns.LastSeen = r.lastSeen(st, name)
 		}
 		ns.Groups = owned(st, name)
+		ns.Pauses = pausesOf(name, reports, time.Now())
 		switch silent := !seen || last > t.Suspect; {
 		case leading && !seen && !voters[name]:
 			ns.State = api.NodeJoining

@@ -179,3 +179,9 @@ func (m *Machine) finish(a Answered) {
 func (m *moment) escalate(kind placement.StepKind, why string) {
 	m.out.Steps = append(m.out.Steps, placement.Step{Kind: kind, Why: why})
 }
+
+// IsLiveService reports whether the resource is a running service that has neither crashed nor survived an earlier kill,
+// and whether it counts as failed nevertheless, for example because it hangs.
+func (m *Machine) IsLiveService() (alive, failed bool) {
+	return !m.Address && m.status.Running && !m.status.Failed && m.blocked == "", m.failure != ""
+}

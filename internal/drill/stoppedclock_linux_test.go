@@ -1,0 +1,220 @@
+//go:build release
+
+package drill
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"os/exec"
+	"runtime"
+	"testing"
+	"time"
+
+	"hacluster/internal/eventually"
+	"hacluster/internal/lab"
+)
+
+// TestStoppedGuestClock pauses the owner with QEMU's stop command, which also stops the guest's clock. After the
+// failover the guest resumes and believes that most of its lease is left. It must stop answering within a second.
+func TestStoppedGuestClock(t *testing.T) {
+	if _, err := exec.LookPath("qemu-system-x86_64"); err != nil || runtime.GOARCH != "amd64" {
+		t.Skip("needs qemu-system-x86 on amd64")
+	}
+	const guest, other = "tomcat2", "tomcat1"
+	c, ctx := formed(t, Options{Timing: "standard", Cold: true, PlainProbe: true, Every: 50 * time.Millisecond})
+	vm := guestMachine{t: t}
+	vm.check(c.Prober.Close()) // its default rate overloads an emulated processor
+	vm.boot(ctx, c, guest)
+	prober, err := c.Lab.Probe(lab.ProbeOptions{Addrs: []netip.Addr{c.VIP.Addr()}, Every: 25 * time.Millisecond})
+	vm.check(err)
+	direct, err := c.Lab.StartClient(lab.ClientOptions{Target: netip.AddrPortFrom(vm.node.Addr(0), Port),
+		Every: 50 * time.Millisecond})
+	vm.check(err)
+	awaitServer := func(node string) {
+		t.Helper()
+		since := time.Now()
+		eventually.Within(t, time.Minute, node+" serves the client", func() bool { return c.Client.AnsweredBy(node, since) })
+	}
+
+	// Without a leader the Raft log cannot inform the guest, so only the refused heartbeat does.
+	for _, withLeader := range []bool{true, false} {
+		eventually.Within(t, 3*time.Minute, "the group is moved to the guest", func() bool {
+			if c.WaitReady(ctx) != nil {
+				return false
+			}
+			_, err := c.Hactl(ctx, other, "group", "move", Group, "--to", guest)
+			return err == nil
+		})
+		awaitServer(guest)
+		vm.check(c.WaitReady(ctx))
+		running := time.Now()
+		eventually.Within(t, time.Minute, "the instruments see the guest", func() bool {
+			r, _ := prober.Report(running)
+			return r.Answers[guest] > 100 && direct.AnsweredBy(guest, running)
+		})
+
+		vm.execute("stop")
+		stopped := time.Now()
+		vm.check(vm.node.Silence()) // otherwise the host would queue packets for the guest
+		awaitServer(other)
+		if !withLeader {
+			vm.check(c.Lab.Node("witness").PowerCut())
+			eventually.Within(t, 10*time.Second, "there is no leader", func() bool {
+				st, err := c.statusOf(ctx, other)
+				return err == nil && st.Leader == ""
+			})
+		}
+		vm.check(vm.node.Unsilence())
+		resumed := time.Now()
+		vm.execute("cont")
+		// The client has asked for the address at the worst moment, and the guest's reply came last.
+		vm.check(c.Lab.Client().Command(ctx, "ip", "neigh", "replace", c.VIP.Addr().String(), "lladdr",
+			vm.node.MAC(0).String(), "nud", "reachable", "dev", "eth0").Run())
+		vm.check(c.Client.Steady(ctx, resumed, 13*time.Second)) // longer than the guest's lease
+
+		report, err := prober.Report(resumed)
+		vm.check(err)
+		var address, service, redirected time.Duration
+		for _, run := range report.Runs {
+			if run.Node == guest {
+				address = max(address, run.To.Sub(resumed))
+			}
+		}
+		for _, r := range direct.Requests(resumed) {
+			if r.Err == "" {
+				service = max(service, r.End.Sub(resumed))
+			}
+		}
+		for _, r := range c.Client.Requests(resumed) {
+			if r.Node != other {
+				redirected = max(redirected, r.Start.Sub(resumed))
+			}
+		}
+		t.Logf("leader %t, paused for %s: the guest answered for the address for %s, its service for %s; "+
+			"the client was back on %s after %s", withLeader, resumed.Sub(stopped), address, service, other, redirected)
+		if address >= time.Second || service >= time.Second || redirected >= 2*time.Second {
+			t.Error("the split brain lasted too long")
+		}
+		checkPauseIsExplained(ctx, t, c, other, guest, resumed.Sub(stopped))
+	}
+}
+
+// guestMachine is a lab node that runs in QEMU.
+type guestMachine struct {
+	t       *testing.T
+	node    *lab.Node
+	monitor net.Conn // QEMU Machine Protocol
+	replies *json.Decoder
+}
+
+func (g *guestMachine) check(err error) {
+	g.t.Helper()
+	if err != nil {
+		g.t.Fatal(err)
+	}
+}
+
+// fetchGuest unpacks Debian's kernel, the modules that a node needs and BusyBox into the current directory.
+const fetchGuest = `
+apt-get download busybox-static $(apt-cache depends linux-image-amd64 | awk '/Depends: linux-image/ {print $2}')
+for deb in *.deb; do dpkg-deb -x "$deb" all; done
+mkdir -p root/bin root/modules
+cp all/boot/vmlinuz-* kernel
+cp "$(find all -type f -path '*/bin/busybox')" root/bin/
+i=10
+for name in virtio virtio_ring virtio_pci_legacy_dev virtio_pci_modern_dev virtio_pci failover net_failover virtio_net \
+	crc32c_generic libcrc32c nfnetlink nf_tables inet_diag tcp_diag; do
+	i=$((i + 1))
+	find all -name "$name.ko*" -exec cp {} root/modules/$i-$name.ko \;
+done
+rm -rf all *.deb
+`
+
+// startGuest packs the files of a lab node into an initramfs, and gives the node's switch port to QEMU.
+const startGuest = `
+base=$1 node=$2 address=$3 mac=$4 bin=$5 service=$6
+cp -a "$base/root" guest
+cp -a --parents "$node/etc" "$node/var/lib" "$bin/had" "$bin/testservice" "$service" guest/
+cat >guest/init <<END
+#!/bin/busybox sh
+/bin/busybox --install -s /bin
+mkdir -p /proc /sys /dev /run $node/run
+mount -t proc proc /proc
+mount -t sysfs sys /sys
+mount -t devtmpfs dev /dev
+mount -t cgroup2 cgroup /sys/fs/cgroup
+for module in /modules/*; do insmod \$module; done
+ip link set lo up
+ip link set eth0 up
+ip addr add $address/24 dev eth0
+$bin/had run --config $node/etc/had/had.toml
+END
+chmod +x guest/init
+(cd guest && find . | bin/busybox cpio -o -H newc) >initrd
+ip addr flush dev eth0
+ip link set eth0 address 02:18:fe:00:00:01
+ip link add guestbr type bridge
+ip tuntap add guesttap mode tap
+for port in eth0 guesttap; do ip link set $port master guestbr up; done
+ip link set guestbr up
+exec qemu-system-x86_64 -accel tcg -m 768 -nodefaults -display none -no-reboot -serial stdio \
+	-kernel "$base/kernel" -initrd initrd -append "console=ttyS0 quiet panic=-1 mitigations=off" \
+	-netdev tap,id=net,ifname=guesttap,script=no,downscript=no -device virtio-net-pci,netdev=net,mac=$mac,romfile= \
+	-qmp unix:qmp,server=on,wait=off
+`
+
+// boot switches a node off and starts it again as a virtual machine, with the same files and addresses.
+func (g *guestMachine) boot(ctx context.Context, c *Cluster, name string) {
+	base, err := lab.Cached("qemu-guest-1", func(dir string) error {
+		out, err := exec.CommandContext(ctx, "sh", "-ec", `mkdir -p "$0"; cd "$0"`+fetchGuest, dir).CombinedOutput()
+		if err != nil {
+			return fmt.Errorf("fetching a kernel: %w\n%s", err, out)
+		}
+		return nil
+	})
+	g.check(err)
+	g.node = c.Lab.Node(name)
+	g.check(g.node.PowerCut())
+	g.check(g.node.PowerOn())
+	eventually.Within(g.t, time.Minute, "the node is reported down", func() bool {
+		st, err := c.Status(ctx)
+		return err == nil && !st.Stale && st.Quorum.Alive < len(Nodes)
+	})
+	service, err := c.service()
+	g.check(err)
+	qemu, err := g.node.Start(lab.ProcOptions{Name: "qemu", Args: []string{"sh", "-ec", startGuest, "sh", base,
+		g.node.Path(), g.node.Addr(0).String(), g.node.MAC(0).String(), c.Bin, service}})
+	g.check(err)
+	g.t.Cleanup(func() {
+		console, _ := os.ReadFile(qemu.Log)
+		g.t.Logf("--- console of the guest\n%s", console)
+	})
+	eventually.Within(g.t, time.Minute, "QEMU has started", func() bool {
+		g.monitor, err = net.Dial("unix", g.node.Path("qmp"))
+		return err == nil
+	})
+	g.t.Cleanup(func() { g.monitor.Close() })
+	g.replies = json.NewDecoder(g.monitor)
+	g.execute("qmp_capabilities")
+}
+
+// execute sends a command to QEMU and waits for its result.
+func (g *guestMachine) execute(command string) {
+	g.t.Helper()
+	g.check(g.monitor.SetDeadline(time.Now().Add(time.Minute)))
+	g.check(json.NewEncoder(g.monitor).Encode(map[string]string{"execute": command}))
+	for {
+		var reply struct{ Return, Error json.RawMessage }
+		g.check(g.replies.Decode(&reply))
+		if reply.Error != nil {
+			g.t.Fatalf("%s: %s", command, reply.Error)
+		}
+		if reply.Return != nil {
+			return
+		}
+	}
+}
