@@ -25,14 +25,15 @@ func TestStoppedGuestClock(t *testing.T) {
 		t.Skip("needs qemu-system-x86 on amd64")
 	}
 	const guest, other = "tomcat2", "tomcat1"
-	c, ctx := formed(t, Options{Timing: "standard", Cold: true, PlainProbe: true, Every: 50 * time.Millisecond})
+	const every = 100 * time.Millisecond // between two probes of the guest
+	c, ctx := formed(t, Options{Timing: "standard", Cold: true, PlainProbe: true, Every: 200 * time.Millisecond})
 	vm := guestMachine{t: t}
 	vm.check(c.Prober.Close()) // its default rate overloads an emulated processor
 	vm.boot(ctx, c, guest)
-	prober, err := c.Lab.Probe(lab.ProbeOptions{Addrs: []netip.Addr{c.VIP.Addr()}, Every: 25 * time.Millisecond})
+	prober, err := c.Lab.Probe(lab.ProbeOptions{Addrs: []netip.Addr{c.VIP.Addr()}, Every: every})
 	vm.check(err)
 	direct, err := c.Lab.StartClient(lab.ClientOptions{Target: netip.AddrPortFrom(vm.node.Addr(0), Port),
-		Every: 50 * time.Millisecond})
+		Every: every})
 	vm.check(err)
 	awaitServer := func(node string) {
 		t.Helper()
@@ -54,7 +55,7 @@ func TestStoppedGuestClock(t *testing.T) {
 		running := time.Now()
 		eventually.Within(t, time.Minute, "the instruments see the guest", func() bool {
 			r, _ := prober.Report(running)
-			return r.Answers[guest] > 100 && direct.AnsweredBy(guest, running)
+			return r.Answers[guest] > 30 && direct.AnsweredBy(guest, running)
 		})
 
 		vm.execute("stop")
@@ -126,8 +127,8 @@ mkdir -p root/bin root/modules
 cp all/boot/vmlinuz-* kernel
 cp "$(find all -type f -path '*/bin/busybox')" root/bin/
 i=10
-for name in virtio virtio_ring virtio_pci_legacy_dev virtio_pci_modern_dev virtio_pci failover net_failover virtio_net \
-	crc32c_generic libcrc32c nfnetlink nf_tables inet_diag tcp_diag; do
+for name in virtio_ring virtio virtio_pci_legacy_dev virtio_pci_modern_dev virtio_pci failover net_failover virtio_net \
+	crc32c_generic libcrc32c nfnetlink nf_tables nft_fib nft_fib_ipv4 nft_fib_ipv6 nft_fib_inet inet_diag tcp_diag; do
 	i=$((i + 1))
 	find all -name "$name.ko*" -exec cp {} root/modules/$i-$name.ko \;
 done
@@ -138,7 +139,7 @@ rm -rf all *.deb
 const startGuest = `
 base=$1 node=$2 address=$3 mac=$4 bin=$5 service=$6
 cp -a "$base/root" guest
-cp -a --parents "$node/etc" "$node/var/lib" "$bin/had" "$bin/testservice" "$service" guest/
+tar -c "$node/etc" "$node/var/lib" "$bin/had" "$bin/testservice" "$service" | tar -x -C guest
 cat >guest/init <<END
 #!/bin/busybox sh
 /bin/busybox --install -s /bin
@@ -147,7 +148,8 @@ mount -t proc proc /proc
 mount -t sysfs sys /sys
 mount -t devtmpfs dev /dev
 mount -t cgroup2 cgroup /sys/fs/cgroup
-for module in /modules/*; do insmod \$module; done
+for module in /modules/*; do insmod \$module || later="\$later \$module"; done
+for module in \$later; do insmod \$module; done # their dependencies differ between kernel versions
 ip link set lo up
 ip link set eth0 up
 ip addr add $address/24 dev eth0
@@ -161,15 +163,19 @@ ip link add guestbr type bridge
 ip tuntap add guesttap mode tap
 for port in eth0 guesttap; do ip link set $port master guestbr up; done
 ip link set guestbr up
-exec qemu-system-x86_64 -accel tcg -m 768 -nodefaults -display none -no-reboot -serial stdio \
-	-kernel "$base/kernel" -initrd initrd -append "console=ttyS0 quiet panic=-1 mitigations=off" \
+# The priority of had inside the guest is useless unless the emulator gets a processor.
+# On a busy host the guest cannot calibrate its TSC, and would fall back to a clock that is very slow to emulate.
+khz=$(awk '/^cpu MHz/ {printf "%d", $4 * 1000; exit}' /proc/cpuinfo)
+exec setsid -w sh -c 'echo -15 >/proc/self/autogroup; exec nice -n -15 "$@"' sh \
+	qemu-system-x86_64 -accel tcg -m 768 -nodefaults -display none -no-reboot -serial stdio \
+	-kernel "$base/kernel" -initrd initrd -append "console=ttyS0 quiet cryptomgr.notests panic=-1 mitigations=off tsc=reliable tsc_early_khz=$khz" \
 	-netdev tap,id=net,ifname=guesttap,script=no,downscript=no -device virtio-net-pci,netdev=net,mac=$mac,romfile= \
 	-qmp unix:qmp,server=on,wait=off
 `
 
 // boot switches a node off and starts it again as a virtual machine, with the same files and addresses.
 func (g *guestMachine) boot(ctx context.Context, c *Cluster, name string) {
-	base, err := lab.Cached("qemu-guest-1", func(dir string) error {
+	base, err := lab.Cached("qemu-guest-2", func(dir string) error {
 		out, err := exec.CommandContext(ctx, "sh", "-ec", `mkdir -p "$0"; cd "$0"`+fetchGuest, dir).CombinedOutput()
 		if err != nil {
 			return fmt.Errorf("fetching a kernel: %w\n%s", err, out)

@@ -20,6 +20,7 @@ var documentedFields = []struct{ file, name, heading string }{
 	{"../../api/status.go", "Status", "`status`"},
 	{"../../api/status.go", "Quorum", "`quorum`"},
 	{"../../api/status.go", "NodeStatus", "one of `nodes`, and of `node list`"},
+	{"../../placement/pause.go", "Pause", "one of `pauses`"},
 	{"../../api/status.go", "GroupStatus", "one of `groups`, and of `group list`; `group show`"},
 	{"../../api/status.go", "StandbyStatus", "one of `standbys`"},
 	{"../../api/status.go", "ResourceStatus", "one of `resources`, and of `resource list`"},

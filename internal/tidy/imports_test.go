@@ -27,8 +27,7 @@ var allowed = map[string][]string{
 		"internal/sleep", "internal/wire", "lease", "node/actor", "node/admin", "node/admission",
 		"node/apply",
 		"node/controller", "node/disk", "node/evidence", "node/floatingip/tickle", "node/gate", "node/leases", "node/metrics",
-		"node/pauses",
-		"node/network", "node/outside", "node/peer",
+		"node/network", "node/outside", "node/pauses", "node/peer",
 		"node/recall", "node/runner", "node/status", "notify", "placement", "raft", "supervisor",
 		"supervisor/watchdog", "traps", "vip", "vip/nftgate", "vip/stack"},
 	"node/actor": {"config", "internal/boottime", "internal/pki", "internal/sleep", "lease", "node/floatingip",
@@ -58,7 +57,8 @@ var allowed = map[string][]string{
 		"placement/reconcile", "vip", "vip/tcp"},
 	"node/gate":   {"internal/boottime", "lease", "vip", "vip/nftgate", "vip/tcp"},
 	"node/pauses": {"internal/pki", "internal/sleep", "placement"},
-	"node/leases": {"node/pauses", "internal/boottime", "internal/howto", "internal/pki", "internal/sleep", "lease", "node/peer",
+	"node/leases": {"internal/boottime", "internal/howto", "internal/pki", "internal/sleep", "lease", "node/pauses",
+		"node/peer",
 		"placement", "placement/leader", "raft", "supervisor", "vip/lifetime"},
 	"node/metrics": {"api", "balancer", "health", "internal/places", "internal/sleep", "placement"},
 	"node/recall":  {"api", "health", "node/evidence", "node/peer", "placement"},
@@ -263,7 +263,7 @@ var allowedInTests = map[string][]string{
 
 	"node/runner/resource": {"placement/dependency"},
 
-	"explain": {"placement/phases"},
+	"explain": {"lease", "placement/phases"},
 
 	"forecast": {"placement/phases"},
 }

@@ -27,8 +27,15 @@ func TestAnOutageThatEndsOnTheSpotIsTold(t *testing.T) {
 	inBubble(t, res, func(m *machine) { m.running = true }, func(t *testing.T, m *machine, r *Runner) {
 		var owner atomic.Bool
 		owner.Store(true)
-		var history steps
-		locked(r, func() { r.Owner, r.Record = owner.Load, history.record })
+		var history, kills steps
+		record := func(s placement.Step) {
+			if s.Kind == placement.StepKilled {
+				kills.record(s)
+			} else {
+				history.record(s)
+			}
+		}
+		locked(r, func() { r.Owner, r.Record = owner.Load, record })
 		outage := func(lasts time.Duration) {
 			t.Helper()
 			remove(t, file)
@@ -61,6 +68,10 @@ func TestAnOutageThatEndsOnTheSpotIsTold(t *testing.T) {
 		want(2, 7*time.Second, "dead: ")
 		owner.Store(false)
 		outage(7 * time.Second) // its clients are elsewhere
+		outage(7 * time.Second)
+		if got := kills.told(); len(got) != 2 {
+			t.Errorf("want one kill of the owner's service and only the first kill of the standby: %+v", got)
+		}
 		want(2, 7*time.Second, "dead: ")
 		owner.Store(true)
 		settle(quietFor)
