@@ -71,13 +71,20 @@ const Fuzz = 250 * time.Millisecond
 // gate this is a second protection, which still works after `nft flush ruleset`. It needs a long lease: the kernel
 // counts whole seconds, and the rounding must not shorten the tolerated pause.
 func (t Timing) LifetimeEndsWithLease() bool {
-	return t.Layer != Gate || t.Lease/5 >= time.Second+Fuzz+t.Heartbeat
+	return t.Layer != Gate || t.Lease/5 >= time.Second+LifetimeMargin+Fuzz+t.Heartbeat
 }
+
+// LifetimeMargin is how long the lifetime of an address may outlast the usable part of a long lease behind the gate. If
+// the address disappeared first, the services that depend on it would be stopped instead of frozen.
+const LifetimeMargin = 250 * time.Millisecond
 
 // slack is how late the kernel may end what it enforces. The gate is armed so that it never ends late.
 func (t Timing) slack() time.Duration {
 	if !t.LifetimeEndsWithLease() {
 		return 0
+	}
+	if t.Layer == Gate {
+		return LifetimeMargin + Fuzz
 	}
 	//safeguard:lateness-of-windows
 	return max(Fuzz, t.Late)

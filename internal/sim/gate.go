@@ -175,7 +175,8 @@ func (p *proc) arm(until time.Time, mask uint64, whole bool) (next time.Time) {
 	}
 	end, coarse := p.gate.Deadline(until, addrs...)
 	gain := 50 * time.Millisecond
-	if end.After(until) {
+	backup := end.Sub(until) >= gate.Backup
+	if backup {
 		gain = 500 * time.Millisecond
 	}
 	if coarse != p.coarse {
@@ -198,7 +199,7 @@ func (p *proc) arm(until time.Time, mask uint64, whole bool) (next time.Time) {
 	if last := end.Add(-life - gain/2); !coarse && last.After(now) {
 		next = last
 	}
-	if last := end.Add(-2*time.Second - gain/2); coarse && end.Equal(until) && last.After(now) {
+	if last := end.Add(-2*time.Second - lease.LifetimeMargin*2/3); coarse && !backup && last.After(now) {
 		next = last
 	}
 	return next

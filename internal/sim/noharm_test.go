@@ -96,3 +96,17 @@ func TestAFlushBesideAFrozenAgentCausesNoSplitBrain(t *testing.T) {
 		}
 	}
 }
+
+// Otherwise a service that depends on the address would be stopped just before it could be frozen.
+func TestTheAddressLifetimeDoesNotExpireBeforeTheLease(t *testing.T) {
+	for seed := range uint64(40) {
+		p := defaultPair(t, seed, placement.StandbyHot)
+		owner := p.owner()
+		owner.pauseNetwork(time.Minute)
+		p.run(time.Second)
+		p.run(owner.span(owner.proc.lease.Until().Sub(owner.clock())) - time.Millisecond)
+		if !owner.things[p.w.index("g1", "address")].on {
+			t.Fatalf("seed %d: the address is gone\n%s", seed, p.w.Trace())
+		}
+	}
+}

@@ -144,7 +144,8 @@ func rearms(armed, until time.Time, gain time.Duration) bool {
 func (k *Keeper) lifetimes(all []Kept, addrs []netip.Addr, leased []*Address, until time.Time) (next time.Time) {
 	end, coarse := k.Gate.Deadline(until, addrs...)
 	gain := rearmGain
-	if end.After(until) {
+	backup := end.Sub(until) >= gate.Backup
+	if backup {
 		gain = BackupGain
 	}
 	if coarse != k.coarse { // another layer, or the gate was lost or set up: the armed instant does not apply
@@ -182,7 +183,7 @@ func (k *Keeper) lifetimes(all []Kept, addrs []netip.Addr, leased []*Address, un
 	}
 	// A long lease is normally renewed well before its end. The fraction of a second that rounding has cut off the
 	// lifetime is added only when no renewal has arrived.
-	if last := end.Add(-2*time.Second - gain/2); coarse && end.Equal(until) && last.After(now) {
+	if last := end.Add(-2*time.Second - lease.LifetimeMargin*2/3); coarse && !backup && last.After(now) {
 		next = last
 	}
 	return next

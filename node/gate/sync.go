@@ -190,9 +190,8 @@ func (g *Keeper) Lost(fronts []Front) (out []netip.Addr) {
 	return out
 }
 
-// Deadline is the instant from which the lifetime of addresses is computed: the end of the lease, or Backup later where
-// the gate enforces a short lease for all of them. coarse reports that the gate enforces the lease. Such an address must
-// stay guarded until it is armed strictly.
+// Deadline is the instant from which the lifetime of addresses is computed: the end of the lease, or later where the
+// gate enforces the lease for all of them (coarse). Such an address must stay guarded until it is armed strictly.
 func (g *Keeper) Deadline(until time.Time, addrs ...netip.Addr) (end time.Time, coarse bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -210,7 +209,7 @@ func (g *Keeper) Deadline(until time.Time, addrs ...netip.Addr) (end time.Time, 
 	}
 	//safeguard:lifetime-outlasts-long-lease
 	if g.Timing != nil && g.Timing().LifetimeEndsWithLease() {
-		return until, true
+		return until.Add(lease.LifetimeMargin), true
 	}
 	return until.Add(Backup), true
 }
