@@ -15,7 +15,7 @@ import (
 // With default settings and a real Tomcat, a switch outage of 30 s costs no session.
 func TestSystemdFreezeKeepsSessions(t *testing.T) {
 	beside(t)
-	c, ctx := systemd(t, Options{Cold: true})
+	c, ctx := systemd(t, Options{Cold: true, Minimal: true})
 	o := findColdOwner(ctx, t, c)
 	o.must(c.System(o.name).WriteFile("/var/lib/tomcat10/webapps/ROOT/session.jsp", []byte("<%= session.getId() %>"), 0o644))
 	request := fmt.Sprintf("curl -fsS -b /root/cookies -c /root/cookies http://%s:%d/session.jsp", c.VIP.Addr(), Port)
@@ -47,9 +47,10 @@ while :; do echo >>` + ticksFile + `; sleep 0.05; done
 `
 	tickingUnit = "[Service]\nExecStart=\nExecStart=/usr/local/bin/ticking\nExecReload=/bin/kill -HUP $MAINPID\n"
 
-	testFreezeTimeout = 25 * time.Second
+	// testFreezeTimeout ends before systemd restarts a had.service whose agents all hang (WatchdogSec).
+	testFreezeTimeout = 12 * time.Second
 	// wellBeforeTimeout distinguishes an immediate kill from the one at freeze_timeout.
-	wellBeforeTimeout = 10 * time.Second
+	wellBeforeTimeout = 6 * time.Second
 )
 
 // waitFrozenAndWatch returns a function that fails the test if the service has executed since it was frozen.
@@ -151,7 +152,7 @@ func TestSystemdFreezeScenarios(t *testing.T) {
 		{"timeout without an agent", func(o *coldOwner) {
 			// Each new agent blocks while it opens its configuration.
 			o.shell("cd /etc/had && mv had.toml saved && mkfifo had.toml && " + stopAgent)
-			defer o.shell("mv /etc/had/saved /etc/had/had.toml")
+			defer o.shell("cd /etc/had && exec 3<>had.toml && cat saved >&3 && mv saved had.toml")
 			timesOut(o)
 		}},
 		{"had restarts", killedBy("systemctl --no-block restart " + AgentUnit)},
