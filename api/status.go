@@ -151,6 +151,8 @@ type GroupStatus struct {
 	Notes     []string         `json:"notes,omitempty"`     // current information, with advice
 	Standbys  []StandbyStatus  `json:"standbys,omitempty"`  // possible owners, best first, then the others
 	Resources []ResourceStatus `json:"resources"`           // each on its owner, or on each node where it runs
+	// nodes on which a service should be stopped but may still run
+	Blocked []string `json:"blocked_on,omitempty"`
 	History
 }
 

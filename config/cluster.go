@@ -62,6 +62,7 @@ func ParseCluster(file string, text []byte, known Known) (Cluster, error) {
 	checkInstalled(groups, known.Absent)
 	checkPlaced(groups, known.Unplaced)
 	checkAgents(groups, known.Agents)
+	checkContained(groups, known.Uncontained)
 	checkSharedDevices(groups, c.FencePolicy, fences, known.Unguarded)
 	if !known.InForce {
 		checkCircularProbes(groups)

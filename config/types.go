@@ -90,6 +90,8 @@ type Known struct {
 	Unplaced  map[netip.Prefix]string         // addresses that no possible owner can hold, and why
 	Agents    map[Name][]resources.AgentFault // what is wrong with the agents of resources on every possible owner
 	Unguarded []string                        // members without a watchdog
+	// Uncontained lists the exclusive units whose service a possible owner could not kill.
+	Uncontained map[Name]Uncontained
 	// KernelLease is the layer that kernel_lease = "auto" selected when the configuration was applied; empty: the
 	// address lifetime.
 	KernelLease lease.Layer

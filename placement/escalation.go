@@ -146,7 +146,8 @@ func note(s State, c Command) (State, Result) {
 	case RuleFenceFailed: // two tries may fail alike
 		known = c.Reason.Cause == CauseInterrupted && s.recorded("", c.Node, c.Reason)
 	case RuleStandby:
-		known = s.StandbyHistories(c.At)[StandbyOf{c.Group, c.Node}].Failed == (c.Reason.Cause != CauseReady)
+		history := s.StandbyHistories(c.At)[StandbyOf{c.Group, c.Node}]
+		known = history.Covers(c.Reason.Cause != CauseReady, c.Reason.Cause == CauseLeft)
 	case RuleKeptOut:
 		known = s.Unended()[c.Group].Seq > 0
 	case RuleNoMajority:

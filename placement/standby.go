@@ -21,10 +21,17 @@ type StandbyOf struct{ Group, Node string }
 
 // StandbyHistory is what the history says about a standby.
 type StandbyHistory struct {
-	Failed bool
-	Since  time.Time // of the failure
-	Next   time.Time // no event before
-	events int       // within flapPeriod
+	Failed  bool
+	Blocked bool      // with Failed: a service that should be stopped may still run on the standby
+	Since   time.Time // of the failure
+	Next    time.Time // no event before
+	events  int       // within flapPeriod
+}
+
+// Covers reports whether the history already says this about the standby. Being blocked is worse than any other
+// failure, so an earlier failure does not cover it.
+func (h StandbyHistory) Covers(failed, blocked bool) bool {
+	return h.Failed == failed && (h.Blocked || !blocked)
 }
 
 // StandbyHistories reads the history once.
@@ -41,6 +48,7 @@ func (s State) StandbyHistories(now time.Time) map[StandbyOf]StandbyHistory {
 			of := StandbyOf{e.Group, e.Node}
 			t := told[of]
 			t.Failed = e.Reason.Cause != CauseReady
+			t.Blocked = e.Reason.Cause == CauseLeft
 			if t.Failed {
 				t.Since = e.Time
 			}

@@ -81,6 +81,11 @@ type Status struct {
 	Unfit   string // why it could not be started now; empty: no reason is known
 	Detail  string // one line
 
+	// These fields are set for exclusive services only (package containment).
+	Boundary  Boundary
+	Escaped   bool   // with Failed and Left: the service runs outside Boundary, and Detail has the cause and the remedy
+	Unmanaged string // describes an instance that runs although the resource is stopped; empty if there is none
+
 	// Since is when the current run was started, by the boot-time clock (package boottime). Zero: nothing runs, or the
 	// operating system does not report it, as for a script. It is the same in every answer about the same start.
 	Since time.Time

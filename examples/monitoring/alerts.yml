@@ -45,6 +45,13 @@ groups:
           summary: "Two nodes serve group {{ $labels.group }}: the cluster is in two parts."
           action: "Run `systemctl disable --now had` on the nodes that `hactl quorum force` left behind."
 
+      - alert: HadGroupBlocked
+        expr: max by (cluster, group) (had_group_blocked) == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "A service of group {{ $labels.group }} runs where it should be stopped, possibly on two nodes."
+          action: "Run `hactl status` to find the node, and stop the process there."
+
       - alert: HadAgentDown
         expr: up{job="had"} == 0
         for: 2m

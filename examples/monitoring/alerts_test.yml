@@ -105,6 +105,19 @@ tests:
               summary: "No majority of cluster idm is up: no floating address answers."
               action: "Start the nodes that are down; `hactl status` on one that runs names them."
 
+  - name: an exclusive service runs on a standby
+    interval: 15s
+    input_series:
+      - { series: 'had_group_blocked{cluster="idm", instance="10.0.0.12:7402", job="had", group="web"}', values: "1x20" }
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: HadGroupBlocked
+        exp_alerts:
+          - exp_labels: { cluster: idm, group: web, severity: critical }
+            exp_annotations:
+              summary: "A service of group web runs where it should be stopped, possibly on two nodes."
+              action: "Run `hactl status` to find the node, and stop the process there."
+
   - name: two nodes serve one group
     interval: 15s
     input_series:

@@ -249,6 +249,9 @@ func (c *Cluster) example() (string, error) {
 		if c.o.Cold {
 			folder = "tomcat-cold-standby"
 		}
+		if c.o.Cold && c.o.Service == "test" { // The type tomcat waits for log lines that the stand-in does not write.
+			edits = append(edits, edit{`type = "tomcat"`, `type = "systemd"`})
+		}
 		page := "http://127.0.0.1:8080/"
 		if c.o.Service == "test" {
 			page += "health"

@@ -82,6 +82,7 @@ func (l *Leader) Apply(ctx context.Context, w api.Write) (api.Reply, error) {
 		return api.Reply{}, err
 	}
 	known.KernelLease, known.Absent, known.Unplaced = layer.layer, members.absent, members.unplaced
+	known.Uncontained = l.checkContainment(ctx, st, old, next)
 	members.warnings = append(members.warnings, l.checkAgents(ctx, st, old, next, &known)...)
 	if next, err = config.ParseCluster(cmp.Or(w.File, "cluster.toml"), []byte(w.Config), known); err != nil {
 		return api.Reply{}, faulty(err, "fix the file, or install what is missing, and apply it again")

@@ -83,6 +83,7 @@ func (m *Member) Answer(s *peer.Server, leader func() string) {
 	peer.Handle(s, askFaults, fromLeader(leader, faults))
 	peer.Handle(s, askAgents, fromLeader(leader, m.examine))
 	peer.Handle(s, askProbes, fromLeader(leader, m.try))
+	peer.Handle(s, askContainment, fromLeader(leader, m.inspectContainment))
 }
 
 func fromLeader[Q, A any](leader func() string,

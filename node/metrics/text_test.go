@@ -80,6 +80,7 @@ func TestTheMetricsOfTroublesBesideTheGroups(t *testing.T) {
 		change    func(*world)
 	}{
 		{"had_balancer_down", 0, 1, func(w *world) { w.status.Balancers = []balancer.Server{{}, {Outage: true}} }},
+		{"had_group_blocked", 0, 1, func(w *world) { w.status.Groups[0].Blocked = []string{"n2"} }},
 		{"had_raft_voters_spare", 1, 0, func(w *world) { w.status.Quorum.Closed = []string{"n2"} }},
 	} {
 		_, well := shown(t, func(*world) {})

@@ -63,6 +63,7 @@ var (
 	state    = gauge("group_state", "1, with the state of the group.", "group", "state")
 	down     = gauge("group_down", "1 while clients of a group that should be online are not served.", "group")
 	unwell   = gauge("group_unwell", "1 while clients get wrong answers, outside of a maintenance.", "group")
+	blocked  = gauge("group_blocked", "1 while a service that should be stopped may still run on a node.", "group")
 	standbys = gauge("group_ready_standbys", "Nodes that could take the group now.", "group")
 	kept     = gauge("group_maintenance", "1 while all of the group is under maintenance.", "group")
 	partKept = gauge("resource_maintenance", "1 while only this resource is under maintenance.", "group", "resource")
@@ -176,6 +177,7 @@ func cluster(v *values, st api.Status) {
 		}
 		v.add(standbys, float64(ready), g.Name)
 		v.add(state, 1, g.Name, g.State)
+		v.is(blocked, len(g.Blocked) > 0, g.Name)
 		v.is(down, g.Down(st.At), g.Name)
 		others := g.Why.Everywhere && ready > 0 // they serve in its place
 		v.is(unwell, g.Unwell() != "" && !others && st.Maintenance.Of(g.Name, g.Unwell(), g.Owner) == nil, g.Name)

@@ -50,7 +50,7 @@ func (c calls) make(ctx context.Context, call resource.Call) error {
 	case call.Kind == reconcile.ActStop:
 		return c.stop(ctx, call.Epoch)
 	case call.Kind == reconcile.ActFreeze:
-		return resources.Freeze(ctx, c.Driver, call.LeaseEnd, c.Resource.StopBudget)
+		return resources.Freeze(ctx, c.guarded(), call.LeaseEnd, c.Resource.StopBudget)
 	case call.Kind == reconcile.ActThaw:
 		return c.thaw(ctx, call.LeaseEnd)
 	case call.Overran && c.Resource.Spec.Scripted():
@@ -66,7 +66,7 @@ func (c calls) start(ctx context.Context, epoch uint64) error {
 	if c.Resource.Spec.Kind.Type().BoundsStart {
 		limit *= resources.ProgressFactor
 	}
-	return c.starts.call(ctx, limit, c.deadlock(), func(ctx context.Context) error { return c.Driver.Start(ctx, epoch) })
+	return c.starts.call(ctx, limit, c.deadlock(), func(ctx context.Context) error { return c.guarded().Start(ctx, epoch) })
 }
 
 func (c calls) stop(ctx context.Context, epoch uint64) error {
@@ -74,11 +74,11 @@ func (c calls) stop(ctx context.Context, epoch uint64) error {
 	if c.Resource.Spec.Kind.Type().BoundsStop {
 		limit *= resources.ProgressFactor
 	}
-	return c.stops.call(ctx, limit, c.deadlock(), func(ctx context.Context) error { return c.Driver.Stop(ctx, epoch) })
+	return c.stops.call(ctx, limit, c.deadlock(), func(ctx context.Context) error { return c.guarded().Stop(ctx, epoch) })
 }
 
 func (c calls) thaw(ctx context.Context, leaseEnd time.Time) error {
-	f, ok := c.Driver.(resources.Freezer)
+	f, ok := c.guarded().(resources.Freezer)
 	if !ok {
 		return errors.ErrUnsupported
 	}
@@ -90,7 +90,7 @@ func (c calls) status(ctx context.Context) (st resources.Status, err error) {
 	answered := make(chan resources.Status, 1) // an abandoned call may still answer
 	limit := cmp.Or(c.Resource.Spec.Kind.Type().StatusLimit, statusTimeout)
 	err = c.asks.call(ctx, limit, deadlockTimeout, func(ctx context.Context) error {
-		st, err := c.Driver.Status(ctx)
+		st, err := c.guarded().Status(ctx)
 		answered <- st
 		return err
 	})
@@ -124,7 +124,7 @@ func (c calls) kill(ctx context.Context, limit time.Duration) error {
 		ctx, done = c.whileLeased(ctx, budget)
 		defer done()
 	}
-	return c.kills.call(ctx, max(limit, budget), c.deadlock(), c.Driver.Kill)
+	return c.kills.call(ctx, max(limit, budget), c.deadlock(), c.guarded().Kill)
 }
 
 // whileLeased returns a context that ends grace after this node's lease for the group. A resource that needs no lease

@@ -30,6 +30,9 @@ type opening struct {
 // Follow applies the replicated configuration; ok reports that it is a new one. A resource whose settings have changed
 // is first stopped with its old settings. Behind reports that the owners are not known yet.
 func (s *Set) Follow(st placement.State, behind bool) (c config.Cluster, ok bool) {
+	s.publishing.Lock() // A new runner must not look for its neighbors before all of them exist.
+	defer s.publishing.Unlock()
+	defer s.publishRunners()
 	if s.behind = behind; st.ConfigVersion == s.version {
 		if !behind {
 			s.succeed(st)
@@ -241,6 +244,7 @@ func (s *Set) open(k key, o opening) {
 	if c.Spec.Unit != "" { // an alias may be gone when the unit must be killed
 		c.Spec.Unit = resources.UnitName(c.Spec.Unit)
 	}
+	c.containment = s.newContainmentGuard(c)
 	s.live[k], s.ordered = New(c), nil
 }
 

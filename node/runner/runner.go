@@ -18,6 +18,7 @@ import (
 	"hacluster/node/runner/resource"
 	"hacluster/placement"
 	"hacluster/resources"
+	"hacluster/resources/containment"
 	"hacluster/resources/driver"
 )
 
@@ -44,6 +45,8 @@ type Config struct {
 	Spec resources.Spec // by which the supervisor kills it
 	Text string         // of the configuration that Resource is from
 	kept kept
+
+	containment *containment.Guard // nil unless the resource is an exclusive service
 }
 
 // Runner is one resource on this node. Everything that may block runs in its own goroutines, so a hung driver stalls

@@ -69,6 +69,9 @@ type Set struct {
 	stops    stopOrder
 	turned   bool // the resources or their settings differ from the last answer of Exclusive
 	disown   sync.WaitGroup
+
+	publishing sync.Mutex
+	published  []*Runner // the live and retiring runners, for other goroutines; never changed in place
 }
 
 // reading is what has come of the newest configuration.

@@ -59,6 +59,9 @@ func groupStatus(g placement.GroupPolicy, st placement.State, c config.Cluster, 
 	out.Addresses = addresses
 	out.Notes = groupNotes(g, st, reports, notes)
 	for _, node := range st.Owners(g) {
+		if reports[node].Groups[g.Name].Blocked != "" {
+			out.Blocked = append(out.Blocked, node)
+		}
 		if reports[node].Groups[g.Name].Former {
 			out.Former = append(out.Former, node)
 		}

@@ -418,3 +418,19 @@ func TestTheMaintenanceOfOneNodeDoesNotSilenceTheOutageOfAll(t *testing.T) {
 		}
 	}
 }
+
+// A standby that has failed already must still raise the critical alert when an exclusive service appears there.
+func TestFailedStandbyThatBecomesBlockedIsRecordedAgain(t *testing.T) {
+	sc := standbyScene(t)
+	sc.standby(false, deadStandby)
+	sc.after(t, time.Second)
+	sc.report("n2", placement.GroupReport{Obstacles: placement.Obstacles{Blocked: "job: process 7 runs"},
+		Resources: map[string]placement.ResourceReport{"tomcat": deadStandby}})
+	sc.after(t, time.Second)
+	if last := sc.s.Events[len(sc.s.Events)-1]; last.Reason.Cause != placement.CauseLeft {
+		t.Errorf("the latest event is %+v, want cause %q", last.Reason, placement.CauseLeft)
+	}
+	if again := sc.after(t, time.Second); len(again) > 0 {
+		t.Errorf("recorded again: %q", again)
+	}
+}

@@ -71,6 +71,9 @@ type Resource struct {
 
 	Freeze   resources.FreezeState // also active, but not confirmed, during a freeze or a thaw
 	Changing bool                  // the OS reports that it is starting or stopping
+
+	// Unmanaged describes an instance of an exclusive service that runs although the resource is stopped.
+	Unmanaged string
 }
 
 // Probed is what the probes of a resource say.

@@ -51,6 +51,13 @@ func (r *reporter) tell() placement.GroupReport {
 		if lr.Blocked != "" && lr.Running { // a resource that has ended since blocks nothing
 			out.Blocked = res.Name + ": " + lr.Blocked
 		}
+		//safeguard:unmanaged-standby-ready
+		if lr.Unmanaged != "" && r.isStandby() {
+			out.Blocked = res.Name + ": " + lr.Unmanaged
+			described := out.Resources[res.Name]
+			described.Detail = lr.Unmanaged
+			out.Resources[res.Name] = described
+		}
 		if res.RunOn == placement.RunOnOwner && res.RestartAction != placement.RestartNone && lr.Unfit != "" &&
 			out.Unfit == "" {
 			out.Unfit, out.Taken = res.Name+": "+lr.Unfit, lr.Taken
@@ -77,6 +84,9 @@ func (r *reporter) tell() placement.GroupReport {
 	}
 	return out
 }
+
+// isStandby reports whether this node may own the group, but does not.
+func (r *reporter) isStandby() bool { return r.gs.Owner != r.l.Node && r.g.Possible(r.l.Node) }
 
 // describe returns the report of one resource.
 func (r *reporter) describe(res placement.ResourcePolicy, lr Resource) placement.ResourceReport {

@@ -47,6 +47,11 @@ func Runs(ctx context.Context, unit string) (runs, stops bool) { return systemd.
 // Pulls lists the units that systemd starts along with one.
 func Pulls(ctx context.Context, unit string) []string { return systemd.Pulls(ctx, unit) }
 
+// Delegation returns why a unit cannot run an exclusive service, and what to do. Both are empty if no reason is known.
+func Delegation(ctx context.Context, unit string) (cause, remedy string) {
+	return systemd.Delegation(ctx, unit)
+}
+
 // Hollow says why a unit is no service that the cluster could watch and stop; empty: no reason is known.
 func Hollow(ctx context.Context, unit string) string { return systemd.Hollow(ctx, unit) }
 

@@ -54,6 +54,9 @@ func Runs(_ context.Context, name string) (runs, stops bool) { return service.Ru
 // Pulls is for systemd only.
 func Pulls(context.Context, string) []string { return nil }
 
+// Delegation applies to systemd units only.
+func Delegation(context.Context, string) (cause, remedy string) { return "", "" }
+
 // Hollow is for units that only stand for others, which Windows does not have.
 func Hollow(context.Context, string) string { return "" }
 

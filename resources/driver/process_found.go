@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path"
 	"slices"
 	"time"
 
@@ -73,6 +74,9 @@ func (d *process) reapChild(p proc.ID) {
 func (d *process) Status(context.Context) (resources.Status, error) {
 	st, err := d.status()
 	st.Unfit = program.Fault(d.spec.Command[0])
+	if d.spec.Exclusive && (st.Running || st.Failed) {
+		st.Boundary = d.boundary()
+	}
 	return st, err
 }
 
@@ -129,4 +133,13 @@ func (d *process) ending(f found, unseen error) string {
 			"(a program must stay in the foreground, and a shell must start it with exec)", n)
 	}
 	return detail
+}
+
+// boundary describes the cgroup of the current start. It is zero if the start has no cgroup.
+func (d *process) boundary() resources.Boundary {
+	r, _ := d.pid.Read() // Status has reported an error already.
+	if r == nil || r.Cgroup == "" || r.PID == 0 {
+		return resources.Boundary{}
+	}
+	return resources.Boundary{Cgroup: path.Base(r.Cgroup), Began: r.Family().Main.Since(), Mark: r.Mark(), Launcher: r.PID}
 }

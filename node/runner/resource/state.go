@@ -83,6 +83,8 @@ func (m *Machine) judge() {
 	switch {
 	case m.status.ByHand:
 		m.expected = false
+	case m.status.Escaped:
+		m.fail(m.status.Detail)
 	case m.status.Failed:
 		m.fail("ended unexpectedly: " + m.status.Detail)
 	case !m.pending.IsZero() && m.now.Sub(m.pending) >= m.PendingTimeout:
@@ -205,7 +207,7 @@ func (m *Machine) Local(now time.Time) reconcile.Resource {
 		//safeguard:unknown-is-offline
 		Doing: m.doing, Running: !m.known || runs(m.status), Detail: m.status.Detail,
 		Blocked: m.blocked, Unfit: m.status.Unfit, Restart: m.status.Restart,
-		Freeze: m.freezeState(), Changing: m.status.Pending || m.status.Left}
+		Freeze: m.freezeState(), Changing: m.status.Pending || m.status.Left, Unmanaged: m.status.Unmanaged}
 	switch {
 	case m.isFreezingOrThawing(), m.isFrozen() && m.doing == "" && m.failure == "":
 		lr.State, lr.Detail = placement.StateFrozen, m.frozenDetail()

@@ -34,7 +34,7 @@ func (h *history) standbys(groups []placement.GroupPolicy) {
 				continue
 			}
 			res, failed := h.failedStandby(g, c.name, r)
-			if failed == t.Failed || !failed && !ready(r, c.name == gs.Owner) {
+			if t.Covers(failed, r.Blocked != "") || !failed && !ready(r, c.name == gs.Owner) {
 				continue // nothing is new, or it starts, or an administrator keeps it offline
 			}
 			if failed && h.State.Maintenance.Of(g.Name, res, c.name) != nil {
@@ -95,6 +95,9 @@ func (h *history) endAfterMove(g *placement.GroupPolicy, e *placement.Event, r p
 
 // failedStandby returns the resource because of which a node is no standby. A start or a stop is no failure at first.
 func (h *history) failedStandby(g *placement.GroupPolicy, node string, r placement.GroupReport) (string, bool) {
+	if res, _, blocked := strings.Cut(r.Blocked, ": "); blocked {
+		return res, true
+	}
 	for _, res := range g.Resources {
 		if res.RunOn != placement.RunOnEveryNode || g.Side(res) || h.State.Groups[g.Name].ResourceOffline(res.Name, node) {
 			continue
@@ -112,9 +115,6 @@ func (h *history) failedStandby(g *placement.GroupPolicy, node string, r placeme
 		if failed {
 			return res.Name, true
 		}
-	}
-	if res, _, blocked := strings.Cut(r.Blocked, ": "); blocked {
-		return res, true
 	}
 	if res, _ := r.UnfitFor(); r.Broken() {
 		return res, true

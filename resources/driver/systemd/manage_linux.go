@@ -222,7 +222,7 @@ func (d *Driver) Warnings(ctx context.Context) []string {
 	if err != nil {
 		return []string{oneline.Of(err.Error())}
 	}
-	w := p.warnings(d.unit, d.spec.EveryNode)
+	w := append(p.warnings(d.unit, d.spec.EveryNode), d.boundaryWarnings(p)...)
 	if p.RemainAfterExit && !d.spec.Probed && (p.Type == "forking" || p.Sub == "exited" && p.Cgroup != "") {
 		w = append(w, fmt.Sprintf("Unit %s stays active when its processes die (RemainAfterExit=yes), so the cluster "+
 			"would not notice that; give resource %s a probe", d.unit, d.spec.Name))

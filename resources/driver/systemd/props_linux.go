@@ -20,6 +20,7 @@ type unitProps struct {
 	Result, Cgroup string
 	MainPID        uint32
 	ExitStatus     int32
+	Launch         unitLaunch
 
 	unitSettings
 	unitTimes
@@ -51,6 +52,7 @@ func parseProps(unit, service map[string]any) unitProps {
 	str := func(m map[string]any, k string) string { s, _ := m[k].(string); return s }
 	p := unitProps{ID: str(unit, "Id"), Load: str(unit, "LoadState"), Active: str(unit, "ActiveState"),
 		Sub: str(unit, "SubState"), Result: str(service, "Result"), Cgroup: str(service, "ControlGroup")}
+	p.Launch = parseLaunch(unit, service)
 	p.FileState = str(unit, "UnitFileState")
 	p.Restart, p.Type, p.Slice = str(service, "Restart"), str(service, "Type"), str(service, "Slice")
 	p.RemainAfterExit, _ = service["RemainAfterExit"].(bool)

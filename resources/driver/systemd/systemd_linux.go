@@ -56,6 +56,12 @@ func (d *Driver) Status(ctx context.Context) (resources.Status, error) {
 	if st.Running {
 		st.Since = d.runs.since(p)
 	}
+	if d.spec.Exclusive {
+		st.Boundary = p.boundary()
+	}
+	if err := d.refuseDelegation(p); err != nil {
+		st.Unfit = err.Error()
+	}
 	switch p.Load {
 	case "masked":
 		st.Unfit = fmt.Sprintf("unit %s is masked; run: systemctl unmask %s", d.unit, d.unit)
@@ -134,6 +140,9 @@ func (d *Driver) start(ctx context.Context) error {
 	}
 	if err != nil {
 		return fmt.Errorf("starting unit %s: %w", d.unit, err)
+	}
+	if err := d.refuseDelegation(p); err != nil {
+		return err
 	}
 	_ = s.ResetFailedUnitContext(ctx, d.unit) // an error means: not loaded, so nothing failed
 	d.runs.startAnew(p)

@@ -1,0 +1,90 @@
+package proc
+
+import (
+	"bufio"
+	"encoding/binary"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"os"
+	"strconv"
+	"strings"
+)
+
+// Listener is a listening TCP socket.
+type Listener struct {
+	Address netip.AddrPort
+	Inode   uint64
+}
+
+// Listeners lists the listening TCP sockets in the network namespace of this process (proc_net_tcp in the kernel's
+// documentation). The kernel walks its connection table for this, which can take milliseconds.
+func Listeners() ([]Listener, error) {
+	v4, err4 := readListeners("/proc/net/tcp")
+	v6, err6 := readListeners("/proc/net/tcp6")
+	if errors.Is(err6, fs.ErrNotExist) { // IPv6 is disabled.
+		err6 = nil
+	}
+	return append(v4, v6...), errors.Join(err4, err6)
+}
+
+func readListeners(path string) ([]Listener, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	var listeners []Listener
+	lines := bufio.NewScanner(f)
+	lines.Scan() // The first line is the header.
+	for lines.Scan() {
+		l, ok := parseListener(lines.Text())
+		if !ok { // The kernel lists all listeners first, and a busy server has many connections.
+			break
+		}
+		listeners = append(listeners, l)
+	}
+	return listeners, lines.Err()
+}
+
+// parseListener parses a line of /proc/net/tcp or tcp6. It returns false unless the socket listens.
+func parseListener(line string) (Listener, bool) {
+	const stateListen = "0A"
+	fields := strings.Fields(line)
+	if len(fields) < 10 || fields[3] != stateListen {
+		return Listener{}, false
+	}
+	hexAddress, hexPort, _ := strings.Cut(fields[1], ":")
+	raw, addressErr := hex.DecodeString(hexAddress)
+	port, portErr := strconv.ParseUint(hexPort, 16, 16)
+	inode, inodeErr := strconv.ParseUint(fields[9], 10, 64)
+	if errors.Join(addressErr, portErr, inodeErr) != nil {
+		return Listener{}, false
+	}
+	for i := 0; i+4 <= len(raw); i += 4 { // The kernel prints each 32-bit word in host byte order.
+		binary.NativeEndian.PutUint32(raw[i:], binary.BigEndian.Uint32(raw[i:]))
+	}
+	address, ok := netip.AddrFromSlice(raw)
+	return Listener{netip.AddrPortFrom(address.Unmap(), uint16(port)), inode}, ok
+}
+
+// SocketHolders lists the processes that have a socket open. It reads the file descriptors of every process, and
+// omits processes that it may not inspect.
+func SocketHolders(inode uint64) ([]ID, error) {
+	all, err := All()
+	want := fmt.Sprintf("socket:[%d]", inode)
+	var holders []ID
+	for _, p := range all {
+		dir := fmt.Sprintf("/proc/%d/fd/", p.PID)
+		fds, _ := os.ReadDir(dir) // The process may have exited.
+		for _, fd := range fds {
+			if target, _ := os.Readlink(dir + fd.Name()); target == want {
+				holders = append(holders, ID{p.PID, p.Start})
+				break
+			}
+		}
+	}
+	return holders, err
+}

@@ -1,0 +1,132 @@
+// Package containment finds processes of an exclusive service that its driver cannot kill. See DESIGN.md.
+package containment
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"hacluster/health"
+	"hacluster/internal/proc"
+	"hacluster/resources"
+)
+
+// Service is what the configuration says about an exclusive service on this node.
+type Service struct {
+	Spec   resources.Spec
+	Probes []health.Spec
+	Host   string              // the address of this node
+	VIPs   map[netip.Addr]bool // a probe of a virtual IP also names a local port
+	// Neighbors returns the other resources that run on this node. It is called only when a process looks suspicious.
+	Neighbors func() Neighbors
+}
+
+// Neighbors identifies the processes of other resources, so that they are not mistaken for the service.
+type Neighbors struct {
+	Units    []string
+	Ports    []int
+	PIDFiles []string
+}
+
+// Add adds a resource.
+func (n *Neighbors) Add(spec resources.Spec, probes []health.Spec) {
+	if spec.Unit != "" { // The cgroup identifies its processes exactly.
+		n.Units = append(n.Units, spec.Unit)
+	}
+	if spec.Unit != "" && spec.Exclusive && hasCgroups {
+		return
+	}
+	for _, p := range probes {
+		if p.AsksThisMachine() {
+			n.Ports = append(n.Ports, p.AskedPort())
+		}
+		if p.PIDFile != "" {
+			n.PIDFiles = append(n.PIDFiles, p.PIDFile)
+		}
+	}
+}
+
+// portProbes returns the probes that connect to a port of this node.
+func (s Service) portProbes() (probes []health.Spec) {
+	for _, p := range s.Probes {
+		address, err := netip.ParseAddr(p.AskedHost())
+		isLocal := p.AsksThisMachine() || err == nil && s.VIPs[address]
+		if isLocal && p.AskedPort() != 0 {
+			probes = append(probes, p)
+		}
+	}
+	return probes
+}
+
+// responds runs the probes of local ports once, and reports whether none of them fails.
+func (s Service) responds(ctx context.Context) bool {
+	return !slices.ContainsFunc(s.portProbes(), func(p health.Spec) bool {
+		return !health.New(p.On(s.Host), nil).Check(ctx).Outcome.Passed()
+	})
+}
+
+// outsider is a process outside the boundary.
+type outsider struct {
+	proc.ID
+	name, cgroup string
+	evidence     string // what connects it to the service, for messages
+	inPIDFile    bool
+}
+
+func (o outsider) String() string {
+	return fmt.Sprintf("process %d (%s, %s) runs in cgroup %s", o.PID, o.name, o.evidence, o.cgroup)
+}
+
+// escape is a service that runs outside its boundary.
+type escape struct {
+	outsider            // the process that revealed it
+	killable  []proc.ID // processes that the start is proven to have created
+	unproven  []proc.ID // processes that may belong to something else, and are therefore never killed
+	inSession bool      // the unproven processes are in a session of su, runuser or sudo
+}
+
+// Violation says why a service cannot be exclusive.
+type Violation struct {
+	Cause, Remedy string
+}
+
+func (v Violation) Error() string { return v.Cause + "; " + v.Remedy }
+
+func (e *escape) violation(spec resources.Spec) Violation {
+	v := Violation{Cause: fmt.Sprintf("%s, outside the cgroup of %s, so the service could run on two nodes",
+		e.outsider, spec.Name)}
+	switch {
+	case len(e.unproven) > 0 && !e.inSession:
+		v.Remedy = "stop that process and let the resource run the service directly, or set exclusive = false. " +
+			"If the process is a different service, correct the probe"
+	case spec.Unit != "":
+		v.Remedy = "set User= in the unit instead of using su or a similar command, or set exclusive = false"
+	default:
+		v.Remedy = "set user in the resource instead of using su or a similar command, or set exclusive = false"
+	}
+	return v
+}
+
+func unmanagedViolation(spec resources.Spec, evidence string) *Violation {
+	return &Violation{
+		Cause:  fmt.Sprintf("exclusive service %s is running outside the cluster's control: %s", spec.Name, evidence),
+		Remedy: "stop that process. If it is a different service, correct the probe",
+	}
+}
+
+// Inspect checks a service that the cluster is about to adopt, given the status from its driver. It changes nothing,
+// and returns nil if it finds no violation.
+func Inspect(ctx context.Context, s Service, st resources.Status) *Violation {
+	f := &finder{Service: s}
+	if st.Pending {
+		return nil
+	}
+	if !st.Running {
+		return f.findUnmanaged(ctx, st.Boundary, 0)
+	}
+	if e, _ := f.findEscape(ctx, st); e != nil {
+		return new(e.violation(s.Spec))
+	}
+	return nil
+}

@@ -1,0 +1,42 @@
+package containment
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"hacluster/internal/proc"
+	"hacluster/resources"
+)
+
+const hasCgroups = false
+
+// finder only detects unmanaged instances on Windows, where a process cannot leave its job object.
+type finder struct{ Service }
+
+func (*finder) findEscape(context.Context, resources.Status) (*escape, bool) { return nil, true }
+
+func (*finder) killEscaped(context.Context, resources.Boundary, []proc.ID) error { return nil }
+
+func mayHaveSession(resources.Boundary, bool) bool { return false }
+
+// responseLimit bounds the probes, because Windows retries a refused connection for seconds.
+const responseLimit = 250 * time.Millisecond
+
+// findUnmanaged reports a stopped service whose probes pass.
+func (f *finder) findUnmanaged(ctx context.Context, _ resources.Boundary, _ time.Duration) *Violation {
+	ctx, cancel := context.WithTimeout(ctx, responseLimit)
+	defer cancel()
+	local := f.Service
+	local.VIPs = nil // The owner would answer a probe of a virtual IP.
+	if !local.responds(ctx) {
+		return nil
+	}
+	for _, p := range local.portProbes() {
+		if !slices.Contains(f.Neighbors().Ports, p.AskedPort()) {
+			return unmanagedViolation(f.Spec, fmt.Sprintf("a process responds on port %d", p.AskedPort()))
+		}
+	}
+	return nil
+}

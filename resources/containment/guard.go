@@ -1,0 +1,273 @@
+package containment
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"hacluster/internal/boottime"
+	"hacluster/internal/proc"
+	"hacluster/internal/sleep"
+	"hacluster/resources"
+)
+
+// standbyInterval is how old the list of listening sockets may be while the service is stopped. All services share
+// the list, so an idle node reads it about every 10 seconds.
+const standbyInterval = 9 * time.Second
+
+// quietAfterStop is how long after a stop or a crash no search for unmanaged instances delays the next start.
+const quietAfterStop = 2 * time.Second
+
+// Guard wraps the driver of an exclusive service. Its Status reports processes outside the driver's reach, and its
+// Stop and Kill succeed only when those that a start left behind are gone.
+type Guard struct {
+	driver resources.Driver
+	finder finder
+	leased func() bool
+
+	mu    sync.Mutex
+	state state
+}
+
+// state is what a Guard remembers about the current run. systemd forgets a unit's run as soon as it has stopped, and
+// a kill has no time to query systemd first.
+type state struct {
+	calls    int    // starts, stops and kills in progress
+	version  uint64 // changes when such a call begins or ends, which invalidates concurrent observations
+	active   bool   // the service was started or seen running, and has not been found stopped since
+	boundary resources.Boundary
+	verified bool      // a process inside the boundary listens on a probed port
+	escape   *escape   // nil if none was found
+	stopped  time.Time // when the previous run was found stopped
+}
+
+// NewGuard returns the guard for a driver. leased reports whether this node holds the lease for the service's group.
+func NewGuard(driver resources.Driver, s Service, leased func() bool) *Guard {
+	return &Guard{driver: driver, finder: finder{Service: s}, leased: leased}
+}
+
+// update changes the state and returns a copy of the result.
+func (g *Guard) update(change func(*state)) state {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	change(&g.state)
+	return g.state
+}
+
+func (g *Guard) snapshot() state { return g.update(func(*state) {}) }
+
+func (s *state) beginCall() { s.calls++; s.version++ }
+func (s *state) endCall()   { s.calls--; s.version++ }
+
+func (s *state) forgetRun() { *s = state{calls: s.calls, version: s.version, stopped: time.Now()} }
+
+// Start starts the service. The following Status calls verify it, because a service may open its port much later.
+func (g *Guard) Start(ctx context.Context, epoch uint64) error {
+	g.update(func(s *state) {
+		s.beginCall()
+		s.active, s.verified, s.boundary = true, false, resources.Boundary{Began: boottime.Now()}
+	})
+	err := g.driver.Start(ctx, epoch)
+	g.update((*state).endCall)
+	if err == nil || ctx.Err() != nil || g.finder.Spec.Scripted() {
+		return err
+	}
+	// systemd fails a start if the PID file names a process outside the unit, but does not report that as the cause.
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	if st, _ := g.Status(ctx); st.Escaped {
+		return fmt.Errorf("%s (%w)", st.Detail, err)
+	}
+	return err
+}
+
+// Status returns the driver's status, corrected by what runs outside the boundary.
+func (g *Guard) Status(ctx context.Context) (resources.Status, error) {
+	version := g.snapshot().version
+	st, err := g.driver.Status(ctx)
+	if err != nil {
+		return st, err
+	}
+	s := g.update(func(s *state) {
+		if s.version == version {
+			s.observe(st)
+		}
+	})
+	if s.version == version && s.needsVerification(st) {
+		s = g.verify(ctx, s, st)
+	}
+	if s.escape != nil {
+		return resources.Status{Failed: true, Left: true, Escaped: true, Unfit: st.Unfit,
+			Detail: s.escape.violation(g.finder.Spec).Error()}, nil
+	}
+	idle := !s.active && s.calls == 0 && isStopped(st)
+	if idle && time.Since(s.stopped) >= quietAfterStop {
+		st.Unmanaged = g.describeUnmanaged(ctx, st)
+	}
+	return st, nil
+}
+
+func isStopped(st resources.Status) bool { return !st.Running && !st.Pending && !st.Left }
+
+// observe records the run that a status describes.
+func (s *state) observe(st resources.Status) {
+	s.active = s.active || !isStopped(st)
+	if s.active && st.Boundary.Mark != "" && st.Boundary.Mark != s.boundary.Mark {
+		s.boundary, s.verified = st.Boundary, false
+	}
+	if s.active && s.boundary.Cgroup == "" { // The unit may have exited before its run was observed.
+		s.boundary.Cgroup = st.Boundary.Cgroup
+	}
+	if s.boundary.Mark == st.Boundary.Mark && st.Boundary.Launcher != 0 { // It is unknown during ExecStartPre=.
+		s.boundary.Launcher = st.Boundary.Launcher
+	}
+}
+
+func (s state) needsVerification(st resources.Status) bool {
+	if !s.active || s.escape != nil || s.calls > 0 || st.Pending {
+		return false
+	}
+	return !s.verified || !st.Running
+}
+
+// verify searches for an escape of the current run, and returns the new state.
+func (g *Guard) verify(ctx context.Context, before state, st resources.Status) state {
+	st.Boundary = before.boundary
+	if before.verified { // The service was contained and has exited. A failover must not wait for a search.
+		st.Boundary = resources.Boundary{}
+	}
+	found, verified := g.finder.findEscape(ctx, st)
+	return g.update(func(s *state) {
+		if s.version != before.version || s.escape != nil {
+			return
+		}
+		s.escape, s.verified = found, verified
+		if found == nil && isStopped(st) {
+			s.forgetRun()
+		}
+	})
+}
+
+// describeUnmanaged describes an instance that runs although the driver reports the service as stopped.
+func (g *Guard) describeUnmanaged(ctx context.Context, st resources.Status) string {
+	v := g.finder.findUnmanaged(ctx, st.Boundary, standbyInterval)
+	if v == nil {
+		return ""
+	}
+	// The service may have been started properly since its status was read.
+	if again, err := g.driver.Status(ctx); err == nil && !isStopped(again) {
+		return ""
+	}
+	return v.Error()
+}
+
+// Freeze implements resources.Freezer. It fails if a process could keep running, so that the caller kills the service.
+func (g *Guard) Freeze(ctx context.Context, leaseEnd time.Time) error {
+	freezer, ok := g.driver.(resources.Freezer)
+	if !ok {
+		return errors.ErrUnsupported
+	}
+	if err := freezer.Freeze(ctx, leaseEnd); err != nil {
+		return err
+	}
+	return g.checkFreezable() // A frozen service cannot open another session after this check.
+}
+
+// Thaw implements resources.Freezer.
+func (g *Guard) Thaw(ctx context.Context, leaseEnd time.Time) error {
+	freezer, ok := g.driver.(resources.Freezer)
+	if !ok {
+		return errors.ErrUnsupported
+	}
+	return freezer.Thaw(ctx, leaseEnd)
+}
+
+// checkFreezable returns an error if freezing the cgroup could leave a process of the service running.
+func (g *Guard) checkFreezable() error {
+	s := g.snapshot()
+	if s.escape != nil {
+		return s.escape.violation(g.finder.Spec)
+	}
+	if mayHaveSession(s.boundary, s.verified) {
+		return errors.New("the service may have processes in a login session")
+	}
+	return nil
+}
+
+// Stop stops the service, and then kills its escaped processes.
+func (g *Guard) Stop(ctx context.Context, epoch uint64) error {
+	g.update((*state).beginCall)
+	defer g.update((*state).endCall)
+	if err := g.driver.Stop(ctx, epoch); err != nil {
+		return err
+	}
+	return g.finishRun(ctx, nil)
+}
+
+// Kill kills the service and its escaped processes. It fails while a process runs that may be the service but must
+// not be killed, so that no other node starts the service.
+func (g *Guard) Kill(ctx context.Context) error {
+	s := g.update((*state).beginCall)
+	defer g.update((*state).endCall)
+	if s.escape == nil || len(s.escape.unproven) == 0 {
+		return g.finishRun(ctx, g.driver.Kill(ctx))
+	}
+	ctx, cancel := g.finder.Spec.KillContext(ctx)
+	defer cancel()
+	g.tryStop(ctx)
+	driverErr := g.driver.Kill(ctx)
+	for { // The process may still exit, or identify itself as the service by opening its port.
+		err := g.finishRun(ctx, driverErr)
+		if err == nil || driverErr != nil || !sleep.For(ctx, 100*time.Millisecond) {
+			return err
+		}
+	}
+}
+
+// tryStop gives half of the remaining time to the service's own stop command, which is the only way to reach a
+// container. It gives up when the lease expires.
+func (g *Guard) tryStop(ctx context.Context) {
+	deadline, _ := ctx.Deadline()
+	if !g.leased() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
+	defer cancel()
+	go func() {
+		defer cancel()
+		_ = g.driver.Stop(ctx, 0) // The kill that follows decides the result.
+	}()
+	for g.leased() && sleep.For(ctx, 20*time.Millisecond) {
+	}
+}
+
+// finishRun kills the escaped processes, and forgets the run if nothing is left. driverErr is the driver's result.
+func (g *Guard) finishRun(ctx context.Context, driverErr error) error {
+	s := g.snapshot()
+	var known escape
+	if s.escape != nil {
+		known = *s.escape
+	}
+	if err := errors.Join(driverErr, g.finder.killEscaped(ctx, s.boundary, known.killable)); err != nil {
+		return err
+	}
+	//safeguard:escaped-counts-as-stopped
+	if slices.ContainsFunc(known.unproven, mayBeAlive) {
+		return fmt.Errorf("%w: %w", proc.ErrStillRunning, known.violation(g.finder.Spec))
+	}
+	g.update(func(s *state) {
+		s.escape = nil
+		if s.calls == 1 { // Otherwise an interrupted start is still in progress, and the kill will be repeated.
+			s.forgetRun()
+		}
+	})
+	return nil
+}
+
+func mayBeAlive(p proc.ID) bool {
+	alive, err := p.Alive()
+	return alive || err != nil
+}
