@@ -29,6 +29,13 @@ func (s State) SetVoters(v lease.Voters) State {
 	if slices.Equal(s.Voters.Names, v.Names) {
 		return s
 	}
+	for _, name := range slices.Concat(s.Voters.Names, v.Names) {
+		demoted := !slices.Contains(v.Names, name)
+		if n, ok := s.Nodes[name]; ok && n.Demoted != demoted {
+			n.Demoted = demoted
+			s = s.withNode(name, n)
+		}
+	}
 	s.Voters = v
 	return s
 }
@@ -42,4 +49,27 @@ func Owns(s State, node string) bool {
 		}
 	}
 	return false
+}
+
+// Members returns the sorted names of the nodes that are not witnesses.
+func (s State) Members() (names []string) {
+	// order-free: sorted below
+	for name, n := range s.Nodes {
+		if n.Role == RoleMember {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// DynamicQuorum reports whether one member may become the only voter.
+func (s State) DynamicQuorum() bool { return !s.Policy.StaticQuorum && len(s.Members()) == 2 }
+
+// OnlyVoter returns the voter if there is exactly one, and "" otherwise.
+func (s State) OnlyVoter() string {
+	if len(s.Voters.Names) != 1 {
+		return ""
+	}
+	return s.Voters.Names[0]
 }

@@ -63,10 +63,12 @@ func applyForce(s State, c Command) (State, Result) {
 			continue
 		}
 		n := s.Nodes[name]
-		n.Lost = true
+		n.Lost, n.Demoted = true, true
 		s = s.revoke(n.ID, c.At).withNode(name, n)
 	}
-	s.Incarnation, s.Voters = c.ID, lease.Voters{Index: s.Index, Names: []string{c.Node}}
+	voters := lease.Voters{Index: s.Index, Names: []string{c.Node}}
+	s = s.SetVoters(voters)
+	s.Incarnation, s.Voters = c.ID, voters
 	s.Tokens = nil // of the former incarnation
 	return s.record(c, "", ""), Result{}
 }
@@ -96,7 +98,7 @@ func applyNode(s State, c Command) (State, Result) {
 			return s, refuse("node %s is a %s: to change its role remove it and join again", c.Node, old.Role)
 		}
 		n.Admin, n.Draining, n.Joined, n.Lost, n.Loss = old.Admin, old.Draining, old.Joined, old.Lost, old.Loss
-		n.Flapping = old.Flapping
+		n.Flapping, n.Demoted = old.Flapping, old.Demoted
 	} else {
 		n.Admin, n.Joined, n.Loss = AdminUp, c.At, s.Index
 	}

@@ -47,7 +47,8 @@ type Policy struct {
 	// PauseTolerance is how long a node may be paused without consequences (lease.Timing.PauseTolerance).
 	PauseTolerance time.Duration `json:"pause_tolerance,omitempty"`
 	SuspectAfter   time.Duration `json:"suspect_after"`
-	GroupWaitDelay time.Duration `json:"group_wait_delay"` // cold start: wait for the preferred owner
+	GroupWaitDelay time.Duration `json:"group_wait_delay"`        // cold start: wait for the preferred owner
+	StaticQuorum   bool          `json:"static_quorum,omitempty"` // dynamic_quorum is turned off
 	// the kernel lease in force is the gate: only a node that carries it may own
 	NeedsGate bool          `json:"needs_gate,omitempty"`
 	Fencing   FencingPolicy `json:"fencing,omitzero"`

@@ -145,6 +145,8 @@ type NodeState struct {
 	Joined    time.Time `json:"joined"`
 	// the leader lost it, and it has not returned yet; for display and history
 	Lost bool `json:"lost,omitempty"`
+	// Demoted means that the node had a vote and lost it. A node that has just joined is not demoted.
+	Demoted bool `json:"demoted,omitempty"`
 	quarantine.Flapping
 	// Raft index of the newest takeover from it; at first, of its joining
 	Loss uint64 `json:"loss"`

@@ -9,6 +9,7 @@ import (
 	"hacluster/placement"
 	"hacluster/placement/leader"
 	"hacluster/placement/reconcile"
+	"hacluster/raft/votes"
 	"hacluster/resources"
 	"hacluster/supervisor/deadline"
 )
@@ -23,6 +24,9 @@ type proc struct {
 	raft  raftState
 	state *placement.State
 	lead  *controller
+
+	bootGuard votes.Guard
+	mayStart  bool // the boot guard has no objection
 
 	lease   *lease.Machine
 	needs   lease.Needs   // as the machine knows them
@@ -111,7 +115,11 @@ func (m *machine) startAgent() {
 	// A process takes longer to start than the operating system to begin what the one before has asked for.
 	p.dirty, p.acting = true, true
 	w.after(startJob+w.upTo(startJob), &p.actor, p.turn)
+	p.mayStart = !p.inherited.IsZero()
 	p.stateChanged()
+	if w.pairing != "" {
+		p.watchVotes()
+	}
 }
 
 // freeze pauses the agent alone for a while.

@@ -117,7 +117,7 @@ func (w *World) checkKept() {
 			have++
 		}
 	}
-	if int(have) <= len(w.nodes)/2 {
+	if int(have) <= len(w.latest().Voters.Names)/2 {
 		w.broken("S4: entry %d was committed, and %d of %d nodes have it on disk", n, have, len(w.nodes))
 	}
 }

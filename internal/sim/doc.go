@@ -28,7 +28,9 @@
 // nothing fails (World.gentle) each connection is checked: it is neither reset nor abandoned before the end of its
 // drain.
 //
-// Not modelled: changes of the voters, announcements.
+// Some runs have two members and dynamic quorum (quorum.go). In all other runs the voters never change.
+//
+// Not modelled: a forced quorum, announcements.
 //
 // The limits on restarts and failovers are the defaults of the configuration (life.go), and no run has others. Probes
 // are faster than the defaults (probes.go). L1 is checked in every run when the faults have ended, without any repair

@@ -18,6 +18,7 @@ type controller struct {
 	set    time.Duration // when the timer fires; 0: not set
 	busy   *pending      // a proposal in progress
 	queue  []placement.Command
+	voting voting
 	run    *fenceRun // in progress; nil: none
 }
 
@@ -30,6 +31,7 @@ type pending struct {
 // leads sets the term that this node leads; 0: none. Everything in progress is dropped.
 func (l *controller) leads(term uint64) {
 	l.busy, l.queue, l.run = nil, nil, nil
+	l.voting = voting{}
 	l.barrier(l.Step(leader.Leading{Term: term}, l.p.m.clock()))
 }
 
@@ -99,7 +101,7 @@ func (l *controller) view() known.View { return l.View(*l.p.state, l.known(), l.
 
 // decide runs the leader's decision once and proposes its commands one after the other.
 func (l *controller) decide() {
-	if l.Since().IsZero() || l.p.raft.role != leading || l.busy != nil {
+	if l.Since().IsZero() || l.p.raft.role != leading || l.busy != nil || l.p.held() {
 		return
 	}
 	now := l.p.m.clock()

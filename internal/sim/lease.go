@@ -17,12 +17,14 @@ type beat struct {
 	rev     int
 	report  *placement.Report
 	expired []string
+	exiting bool
 }
 
 // heard is a process's newest heartbeat of a node.
 type heard struct {
 	*beat // nil: none
 	at    time.Time
+	since time.Time // since when heartbeats arrive without a gap
 }
 
 // caughtUp reports whether the state has reached the end of the log on this machine's disk since the process began.
@@ -30,10 +32,10 @@ func (p *proc) caughtUp() bool {
 	if !p.ready {
 		log := p.m.disk.log
 		last := len(log)
-		for last > 0 && log[last-1].cmd == nil { // the state machine does not get those
+		for last > 0 && log[last-1].cmd == nil && log[last-1].voters == nil { // the state machine does not get those
 			last--
 		}
-		if p.ready = p.raft.applied >= uint64(last); p.ready {
+		if p.ready = p.raft.applied >= uint64(last) && !p.held(); p.ready {
 			p.readied = p.w.now
 		}
 	}
@@ -82,9 +84,10 @@ func (p *proc) step(e lease.Event) lease.Effects {
 	return out
 }
 
-// beat sends a heartbeat to all nodes; all of them vote.
+// beat sends a heartbeat to all voters.
 func (p *proc) beat(h lease.Heartbeat) {
-	b := &beat{Heartbeat: h, boot: p.boot, rev: p.rev, report: p.report, expired: p.lease.Expired()}
+	b := &beat{Heartbeat: h, boot: p.boot, rev: p.rev, report: p.report, expired: p.lease.Expired(),
+		exiting: p.needs.Ending}
 	p.hear(p.m, b)
 	arrives := func(q *proc) {
 		q.hear(p.m, b)
@@ -106,7 +109,7 @@ func (p *proc) beat(h lease.Heartbeat) {
 		})
 	}
 	for _, m := range p.w.nodes {
-		if m != p.m {
+		if m != p.m && p.m.countsVoteOf(m.name) {
 			p.w.carryBeat(p.m, m, arrives)
 		}
 	}
@@ -120,7 +123,11 @@ func (q *proc) hear(from *machine, b *beat) {
 	}
 	fresh := old.beat == nil || b.boot != old.boot
 	news := fresh || b.rev != old.rev || !slices.Equal(b.expired, old.expired)
-	*old = heard{b, q.m.clock()}
+	now := q.m.clock()
+	if fresh || now.Sub(old.at) > q.timing.Suspect {
+		old.since = now
+	}
+	old.beat, old.at = b, now
 	if fresh && q.raft.role == leading {
 		q.replicate() // a new process gets the commit index at once
 	}

@@ -90,7 +90,7 @@ func (w *World) drawn(a, b time.Duration) time.Duration {
 func (w *World) drawLife() {
 	w.lrng = rand.New(rand.NewPCG(w.opt.Seed, 34))
 	w.living = w.opt.Profile == ProfileLife || w.opt.Pair != "" ||
-		w.opt.Profile == NoProfile && !w.moving && w.lrng.IntN(8) == 0
+		w.opt.Profile == NoProfile && w.opt.Pairing == "" && !w.moving && w.lrng.IntN(8) == 0
 }
 
 // brewLife sets up a life: no delays or losses except by its faults.

@@ -19,7 +19,7 @@ var drainFaults = []fault{
 
 // drawMoves decides whether a run consists of such moves, and whether it has other faults.
 func (w *World) drawMoves() {
-	w.moving = w.opt.Profile == ProfileDrain || w.opt.Profile == NoProfile && w.drng.Float64() < 0.08
+	w.moving = w.opt.Profile == ProfileDrain || w.opt.Profile == NoProfile && w.opt.Pairing == "" && w.drng.Float64() < 0.08
 	w.gentle = w.moving && w.drng.IntN(2) == 0
 }
 

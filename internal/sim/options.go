@@ -46,6 +46,7 @@ type Options struct {
 	Seed    uint64
 	Weak    Weak
 	Profile Profile // forced; else drawn
+	Pairing Pairing // forced; else drawn
 	// one group on two nodes and a witness, on the kernel lease gate, without random faults; empty: a random cluster
 	Pair   placement.Standby
 	Side   bool          // a pair has a resource with restart_action none, too
@@ -60,6 +61,7 @@ type Stats struct {
 	Simulated                         time.Duration
 	Events, Applied, Takeovers, Moves int
 	Elected                           int
+	OnlyVoters                        int            // how often a member became the only voter
 	Needless                          int            // takeovers whose owner ran and reached another node
 	Fenced                            int            // takeovers that a confirmed fencing allowed before their time
 	Faults                            [maxFaults]int // by index into the table of faults
@@ -86,6 +88,7 @@ func (s *Stats) Add(o Stats) {
 	s.Takeovers += o.Takeovers
 	s.Moves += o.Moves
 	s.Elected += o.Elected
+	s.OnlyVoters += o.OnlyVoters
 	s.Fenced += o.Fenced
 	s.Needless += o.Needless
 	for i := range s.Faults {

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"math"
-	"math/bits"
 	"slices"
 	"time"
 
@@ -10,10 +9,11 @@ import (
 	"hacluster/placement"
 )
 
-// entry is one entry of the log; nil cmd: the barrier of a new leader.
+// entry is one entry of the log; without cmd and voters: the barrier of a new leader.
 type entry struct {
-	term uint64
-	cmd  *placement.Command
+	term   uint64
+	cmd    *placement.Command
+	voters []string // a new set of voters, sorted
 }
 
 // disk is what survives a crash.
@@ -95,7 +95,15 @@ func (p *proc) last() (index, term uint64) {
 }
 
 // quorum reports whether the set contains a majority.
-func (p *proc) quorum(set uint64) bool { return bits.OnesCount64(set) > len(p.w.nodes)/2 }
+func (p *proc) quorum(set uint64) bool {
+	count := 0
+	for _, m := range p.w.nodes {
+		if set&(1<<m.i) != 0 && p.m.countsVoteOf(m.name) {
+			count++
+		}
+	}
+	return count > len(p.m.voters())/2
+}
 
 // follow makes the node a follower in a term.
 func (p *proc) follow(term uint64) {
@@ -134,6 +142,9 @@ func (p *proc) campaign(pre bool) {
 	if p.raft.role == leading {
 		return // a late request to start an election
 	}
+	if !p.m.mayLead() {
+		return
+	}
 	w, d := p.w, p.m.disk
 	term := d.term + 1
 	votes := new(ballot)
@@ -146,9 +157,19 @@ func (p *proc) campaign(pre bool) {
 		d.term, d.voted = term, p.m.name
 		d.unsynced = 0
 	}
+	count := func() {
+		switch {
+		case !p.quorum(uint64(*votes)):
+		case pre:
+			p.campaign(false)
+		default:
+			p.win()
+		}
+	}
+	count() // an only voter elects itself
 	index, lastTerm := p.last()
 	for _, m := range w.nodes {
-		if m == p.m {
+		if m == p.m || !p.m.countsVoteOf(m.name) {
 			continue
 		}
 		w.send(p.m, m, func(q *proc) {
@@ -166,14 +187,7 @@ func (p *proc) campaign(pre bool) {
 					return
 				}
 				*votes |= 1 << q.m.i
-				if !p.quorum(uint64(*votes)) {
-					return
-				}
-				if pre {
-					p.campaign(false)
-				} else {
-					p.win()
-				}
+				count()
 			})
 		})
 	}
@@ -188,6 +202,7 @@ func (p *proc) vote(from string, term, index, lastTerm uint64, pre bool) bool {
 	}
 	myIndex, myTerm := p.last()
 	current := lastTerm > myTerm || lastTerm == myTerm && index >= myIndex
+	current = current && p.m.countsVoteOf(from) // as in hashicorp/raft
 	if pre {
 		return current && (p.raft.leader == nil || p.w.now-p.raft.contact > p.timing.RaftHeartbeat) && p.raft.role != leading
 	}
@@ -240,15 +255,19 @@ func (p *proc) leads(term uint64) {
 }
 
 // append adds an entry as leader and returns its index.
-func (p *proc) append(c *placement.Command) uint64 {
+func (p *proc) append(c *placement.Command) uint64 { return p.appendEntry(&entry{cmd: c}) }
+
+func (p *proc) appendEntry(e *entry) uint64 {
 	d := p.m.disk
 	if !p.write() {
 		return math.MaxUint64
 	}
-	d.log = append(d.log[:len(d.log):len(d.log)], &entry{term: d.term, cmd: c})
+	e.term = d.term
+	d.log = append(d.log[:len(d.log):len(d.log)], e)
 	d.unsynced++
 	p.raft.match[p.m.i] = uint64(len(d.log))
 	p.replicate()
+	p.advance() // an only voter needs no answer
 	return uint64(len(d.log))
 }
 
@@ -314,7 +333,12 @@ func (p *proc) receive(from *machine, term uint64, log []*entry, commit uint64) 
 // advance commits entries that a majority has, of its own term only.
 func (p *proc) advance() {
 	var all [maxNodes]uint64
-	have := append(all[:0], p.raft.match...)
+	have := all[:0]
+	for _, m := range p.w.nodes {
+		if p.m.countsVoteOf(m.name) {
+			have = append(have, p.raft.match[m.i])
+		}
+	}
 	slices.Sort(have)
 	n := have[(len(have)-1)/2]
 	if n > p.raft.commit && p.m.disk.log[n-1].term == p.m.disk.term {
@@ -375,6 +399,12 @@ func (w *World) commit(index uint64, e *entry, term uint64) {
 		w.checkApply(&s, &next, e.cmd, res)
 		if e.cmd.Kind == placement.CmdInit { // in production an entry of Raft's own
 			next = next.SetVoters(lease.Voters{Index: index, Names: w.names})
+		}
+	}
+	if e.voters != nil {
+		next = next.SetVoters(lease.Voters{Index: index, Names: e.voters})
+		if len(e.voters) == 1 {
+			w.Stats.OnlyVoters++
 		}
 	}
 	if int(index) > w.maxCommands {

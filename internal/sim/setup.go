@@ -28,6 +28,7 @@ func Run(o Options) (stats Stats, trace string, err error) {
 	w.run(w.lasts())
 	w.after(0, nil, w.calm)
 	w.settleDown()
+	w.settleVotes()
 	w.checkRandomPause()
 	w.epilogue()
 	w.Stats.Simulated = w.now
@@ -64,6 +65,9 @@ func (w *World) lasts() time.Duration {
 	if w.living {
 		return 12 * w.faults.every
 	}
+	if w.pairing != "" && !w.moving { // each change of the voters takes the longest lease
+		return troubleFor * w.timing.Longest
+	}
 	return troubleFor * w.timing.Patient
 }
 
@@ -72,6 +76,7 @@ func newWorld(o Options) *World {
 		queue: make(events, 0, 256), drng: rand.New(rand.NewPCG(o.Seed, 12))}
 	w.drawMoves()
 	w.drawLife()
+	w.drawPairing()
 	layer := lease.Layers[w.rng.IntN(len(lease.Layers))]
 	if o.Profile == ProfileUnlucky || w.moving {
 		layer = lease.Gate // such runs test nothing else
@@ -91,6 +96,12 @@ func newWorld(o Options) *World {
 	witness := w.chance(0.5)
 	if o.Pair != "" {
 		n, witness = 3, true
+	}
+	switch w.pairing {
+	case WithWitness:
+		n, witness = 3, true
+	case WithoutWitness:
+		n, witness = 2, false
 	}
 	for i := range n {
 		m := &machine{w: w, i: i, name: "n" + strconv.Itoa(i+1), disk: &disk{}}
@@ -120,6 +131,9 @@ func newWorld(o Options) *World {
 		w.after(w.upTo(w.timing.Patient), nil, m.boot)
 	}
 	w.after(2*w.timing.Patient, nil, w.trouble)
+	if w.pairing != "" {
+		w.after(3*w.timing.Longest, nil, w.rebootOften)
+	}
 	if w.living {
 		w.after(10*w.timing.Patient, nil, w.judgeLife)
 	}

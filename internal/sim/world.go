@@ -39,6 +39,7 @@ type World struct {
 	handed  bool           // and got a group nevertheless
 	fence   fencing
 	profile Profile
+	pairing Pairing // empty: the voters never change
 
 	lrng                   *rand.Rand // for lives
 	living                 bool

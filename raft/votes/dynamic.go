@@ -1,0 +1,327 @@
+package votes
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"hacluster/placement"
+)
+
+const (
+	// RestoreAfter is how long a node that lost its vote must respond before it gets the vote back.
+	RestoreAfter = time.Minute
+	// ShutdownWait is how long a graceful shutdown waits for the votes to change. Two changes fit into it.
+	ShutdownWait = 40 * time.Second
+)
+
+// Shutdown is how far the graceful shutdown of a node has progressed. A restart of the agent is not a shutdown.
+type Shutdown int
+
+const (
+	Staying      Shutdown = iota // the node is not shutting down
+	MovingGroups                 // the node is handing its groups over
+	Waiting                      // the node has asked the leader for permission to stop
+	Dismissed                    // the node has that permission, and may stop at any moment
+)
+
+// Node is a node of the Raft group as the leader sees it.
+type Node struct {
+	Slot
+	HeartbeatAge time.Duration // age of its latest heartbeat; without one, the time since the election
+	Responding   time.Duration // how long its heartbeats have arrived without a gap; 0: they do not arrive
+	Exiting      bool          // its agent has announced that it exits, for a restart or a shutdown
+	Shutdown     Shutdown
+	Waited       time.Duration // time since it began Waiting
+}
+
+// isUp reports whether the node responds and is not about to stop.
+func (n Node) isUp() bool { return n.Responding > 0 && !n.Exiting && n.Shutdown != Dismissed }
+
+// isStaying reports whether the node responds and is not shutting down.
+func (n Node) isStaying() bool { return n.isUp() && n.Shutdown == Staying }
+
+// isReady reports whether the node could vote or lead now.
+func (n Node) isReady() bool { return n.isStaying() && n.Steady && n.Caught }
+
+// View is everything that Decide reads.
+type View struct {
+	Self      string // the leader
+	State     placement.State
+	Nodes     []Node        // of the latest Raft configuration, committed or not
+	MayChange bool          // the result of Spacing.Allows
+	Lease     time.Duration // a node that has been silent for less than this may only be paused
+}
+
+// Plan is what the leader does next. At most one of Promote, Demote and Transfer is set.
+type Plan struct {
+	Promote  string   // this node gets a vote
+	Demote   string   // this node loses its vote
+	Transfer string   // this node gets the leadership
+	Dismiss  []string // these waiting nodes may stop
+	// Dynamic means that dynamic quorum chooses the leader now. No other rule may transfer the leadership.
+	Dynamic bool
+	Wait    bool // the result may change with time alone
+}
+
+// Decide returns the next step towards the right set of voters. Clusters of exactly two members follow the rules of
+// dynamic quorum (raft/DESIGN.md), and all others follow Next.
+func Decide(v View) Plan {
+	p, isPair := pairOf(v)
+	var plan Plan
+	switch {
+	case !isPair:
+		plan = v.static()
+	case !slices.Equal(v.voters(), v.State.Voters.Names):
+		return Plan{Dynamic: true, Wait: true} // the latest change is not committed yet
+	default:
+		plan = p.plan()
+	}
+	for _, n := range v.Nodes {
+		if n.Shutdown == Waiting && (!isPair || p.mayStop(n)) {
+			plan.Dismiss = append(plan.Dismiss, n.Name)
+		}
+	}
+	if !v.MayChange {
+		plan.Promote, plan.Demote, plan.Wait = "", "", true
+	}
+	return plan
+}
+
+// Pending returns the step that the leader will take if the nodes that respond now keep responding.
+func Pending(v View) Plan {
+	v.MayChange, v.Nodes = true, slices.Clone(v.Nodes)
+	for i := range v.Nodes {
+		if n := &v.Nodes[i]; n.Responding > 0 {
+			n.Steady, n.Caught, n.Responding = true, true, RestoreAfter
+		}
+	}
+	return Decide(v)
+}
+
+// static is the plan without dynamic quorum.
+func (v View) static() (plan Plan) {
+	slots := make([]Slot, len(v.Nodes))
+	for i, n := range v.Nodes {
+		slots[i] = n.Slot
+	}
+	plan.Promote, plan.Demote, plan.Wait = Next(v.Self, slots)
+	return plan
+}
+
+// voters returns the sorted names of the voters.
+func (v View) voters() (names []string) {
+	for _, n := range v.Nodes {
+		if n.Voter {
+			names = append(names, n.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// pair is a cluster with dynamic quorum.
+type pair struct {
+	View
+	self, other Node // the members
+	witness     Node // the witness that votes, or else the best candidate; the zero value: there is none
+}
+
+// pairOf returns false if dynamic quorum does not apply. That includes the short times during which a member is being
+// added to the Raft group, or one witness replaces another.
+func pairOf(v View) (pair, bool) {
+	p := pair{View: v}
+	for _, n := range v.Nodes {
+		switch {
+		case n.Name == v.Self:
+			p.self = n
+		case !n.Witness:
+			p.other = n
+		case n.Voter && p.witness.Voter:
+			return p, false
+		case n.Voter, p.witness.Name == "", !p.witness.Voter && n.Responding > p.witness.Responding:
+			p.witness = n
+		}
+	}
+	return p, v.State.DynamicQuorum() && p.other.Name != ""
+}
+
+// plan aims for three voters or one. Two voters are only a step on the way, because both of them are needed.
+func (p pair) plan() Plan {
+	var plan Plan
+	switch {
+	case p.other.Voter && p.witness.Voter:
+		if !p.shutdownBreaksQuorum() {
+			return p.static()
+		}
+		plan = p.shrink()
+	case p.other.Voter:
+		plan = p.fromTwoVoters(p.witness)
+	case p.witness.Voter:
+		plan = p.fromTwoVoters(p.other)
+	case p.self.isStaying() && p.isRestorable(p.other) && p.isRestorable(p.witness):
+		// The member comes first: with the witness as the second voter, only one member would store the decisions.
+		plan.Promote = p.other.Name
+	default:
+		plan = p.shrink()
+	}
+	plan.Dynamic, plan.Wait = true, true
+	return plan
+}
+
+// shutdownBreaksQuorum reports whether one of three voters wants to stop while another is down or stopping too.
+func (p pair) shutdownBreaksQuorum() bool {
+	waiting, missing := false, 0
+	for _, n := range []Node{p.self, p.other, p.witness} {
+		waiting = waiting || n.Shutdown == Waiting && n.isUp()
+		if n.Shutdown != Staying || n.Responding == 0 {
+			missing++
+		}
+	}
+	return waiting && missing > 1
+}
+
+// fromTwoVoters adds the third voter if all three nodes stay. Otherwise it continues towards one voter.
+func (p pair) fromTwoVoters(third Node) Plan {
+	stopping := slices.ContainsFunc(p.Nodes, func(n Node) bool { return n.Voter && n.Shutdown != Staying })
+	switch {
+	case stopping, third.Name == "":
+	case third.isReady():
+		return Plan{Promote: third.Name}
+	case third.isStaying():
+		return Plan{} // it is catching up
+	case !p.State.Nodes[third.Name].Demoted && third.HeartbeatAge < Away:
+		return Plan{} // it has joined, and its agent is about to start
+	}
+	return p.shrink()
+}
+
+// isRestorable reports whether a node may get a vote. A node that has just joined does not wait for RestoreAfter.
+func (p pair) isRestorable(n Node) bool {
+	return n.isReady() && (n.Responding >= RestoreAfter || !p.State.Nodes[n.Name].Demoted)
+}
+
+// shrink returns the next step towards one voter. The leader never demotes itself: if the entry did not reach the other
+// member, neither of them could be elected again. So the future only voter takes the leadership first.
+func (p pair) shrink() Plan {
+	if p.self.Shutdown == Dismissed {
+		return Plan{}
+	}
+	if !p.voteBelongsToOther() {
+		switch {
+		case p.other.Voter && !(p.witness.Voter && p.other.isUp()): // the voter that remains must be able to confirm
+			return Plan{Demote: p.other.Name}
+		case p.witness.Voter:
+			return Plan{Demote: p.witness.Name}
+		}
+		return Plan{}
+	}
+	switch {
+	case !p.other.isReady():
+		return Plan{}
+	case !p.other.Voter:
+		return Plan{Promote: p.other.Name}
+	case p.witness.Voter && p.MayChange: // a new leader would have to wait for a lease before this step
+		return Plan{Demote: p.witness.Name}
+	}
+	return Plan{Transfer: p.other.Name}
+}
+
+// otherRemains reports whether the other member is not shutting down, and responds or may only be paused.
+func (p pair) otherRemains() bool {
+	return p.other.Shutdown == Staying && p.other.HeartbeatAge < p.Lease
+}
+
+// voteBelongsToOther reports whether the other member, and not the leader, should be the only voter.
+func (p pair) voteBelongsToOther() bool {
+	if !p.otherRemains() {
+		return false
+	}
+	if p.self.Shutdown >= Waiting {
+		return true
+	}
+	if owner := MainOwner(p.State); owner != "" {
+		return owner == p.other.Name
+	}
+	isDrained := func(n Node) bool { return p.State.Nodes[n.Name].Admin == placement.AdminDrain }
+	return isDrained(p.self) && !isDrained(p.other) // a node is drained before it is removed
+}
+
+// mayStop reports whether a waiting node can stop without taking the quorum from a member that remains.
+func (p pair) mayStop(n Node) bool {
+	if !n.Voter || p.self.Shutdown != Staying && !p.otherRemains() {
+		return true
+	}
+	confirmed := 0
+	for _, o := range []Node{p.self, p.other, p.witness} {
+		// A heartbeat from before the request does not count: its sender may have lost power since.
+		if o.Voter && o.isStaying() && (o.Name == p.Self || o.HeartbeatAge < n.Waited) {
+			confirmed++
+		}
+	}
+	return confirmed == 2
+}
+
+// MainOwner returns the owner of the owned group with the highest priority. Among equal priorities the first name wins.
+// It returns "" if no group has an owner.
+func MainOwner(st placement.State) string {
+	var main *placement.GroupPolicy
+	for i := range st.Policy.Groups {
+		g := &st.Policy.Groups[i]
+		if st.Groups[g.Name].Owner == "" {
+			continue
+		}
+		if main == nil || cmp.Or(cmp.Compare(main.Priority, g.Priority), cmp.Compare(g.Name, main.Name)) < 0 {
+			main = g
+		}
+	}
+	if main == nil {
+		return ""
+	}
+	return st.Groups[main.Name].Owner
+}
+
+// Requests records which agents have asked this leader for permission to stop. The zero value is empty.
+type Requests struct{ byNode map[string]request }
+
+type request struct {
+	process   string
+	since     time.Time
+	dismissed bool
+}
+
+// Ask records the request of an agent process, and reports whether it has been granted.
+func (r *Requests) Ask(node, process string, now time.Time) bool {
+	if r.byNode == nil {
+		r.byNode = map[string]request{}
+	}
+	if old, ok := r.byNode[node]; !ok || old.process != process {
+		r.byNode[node] = request{process: process, since: now}
+	}
+	return r.byNode[node].dismissed
+}
+
+// Grant records Plan.Dismiss.
+func (r *Requests) Grant(nodes []string) {
+	for _, node := range nodes {
+		if req, ok := r.byNode[node]; ok {
+			req.dismissed = true
+			r.byNode[node] = req
+		}
+	}
+}
+
+// Progress returns Node.Shutdown and Node.Waited. process and leaving come from the node's latest heartbeat.
+func (r *Requests) Progress(node, process string, leaving bool, now time.Time) (Shutdown, time.Duration) {
+	req, ok := r.byNode[node]
+	asked := ok && req.process == process
+	switch {
+	case asked && req.dismissed:
+		return Dismissed, 0
+	case asked:
+		return Waiting, now.Sub(req.since)
+	case leaving:
+		return MovingGroups, 0
+	}
+	return Staying, 0
+}

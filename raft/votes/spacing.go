@@ -1,0 +1,37 @@
+package votes
+
+import (
+	"time"
+
+	"hacluster/placement"
+)
+
+// Spacing keeps two changes of the voters apart (lease/DESIGN.md, rule 8). Each new leader starts with the zero value.
+type Spacing struct {
+	voters uint64    // index of the latest set of voters
+	known  time.Time // since when a majority is known to have applied that set; zero: not yet
+}
+
+// Allows reports whether the voters may change again, because every lease granted by the previous set has expired.
+// applied returns the log index that a node has reported, and longest is the longest lease.
+func (s *Spacing) Allows(st placement.State, applied func(node string) uint64, longest time.Duration, now time.Time) bool {
+	idle := true                   // without an owner there is no lease to wait for
+	for _, gs := range st.Groups { // order-free
+		idle = idle && gs.Owner == "" && gs.Taken == 0
+	}
+	informed := 0
+	for _, name := range st.Voters.Names {
+		if applied(name) >= st.Voters.Index {
+			informed++
+		}
+	}
+	if s.voters != st.Voters.Index {
+		*s = Spacing{voters: st.Voters.Index}
+	}
+	if informed <= len(st.Voters.Names)/2 {
+		s.known = time.Time{}
+	} else if s.known.IsZero() {
+		s.known = now
+	}
+	return idle || !s.known.IsZero() && now.Sub(s.known) > longest*102/100
+}
