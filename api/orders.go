@@ -122,6 +122,8 @@ type Reply struct {
 	Finish time.Duration `json:"finish_ns,omitempty"`
 
 	Warnings []string `json:"warnings,omitempty"` // accepted, with a description of what does not work yet
+	// the only voter, if no other member has stored the change yet
+	StoredOnlyOn string `json:"stored_only_on,omitempty"`
 }
 
 // Notified is what a receiver of notifications has answered.

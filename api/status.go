@@ -1,6 +1,7 @@
 package api
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -73,6 +74,11 @@ type Quorum struct {
 	Closed []string `json:"closed,omitempty"`
 	// without a leader only: when the answering node last knew one
 	Lost time.Time `json:"lost,omitzero"`
+
+	Dynamic   bool   `json:"dynamic,omitempty"`    // dynamic quorum is on, and the cluster has two members
+	OnlyVoter string `json:"only_voter,omitempty"` // the voter, if just one of several nodes votes
+	Pending   string `json:"pending,omitempty"`    // the change of voters that is in progress, in words
+	Survives  string `json:"survives,omitempty"`   // which failures the cluster survives now, in words
 }
 
 // NodeStatus is one node.
@@ -253,8 +259,20 @@ func (st Status) FindGroup(name string) (GroupStatus, error) {
 	return GroupStatus{}, Unknown("group", name, names)
 }
 
-// Needs reports whether the cluster would have no majority without the vote of this node.
+// Needs reports whether the cluster would lose quorum even by a graceful shutdown of this node.
 func (st Status) Needs(node string) bool {
+	return st.CrashLosesQuorum(node) && !(st.Quorum.Dynamic && st.HasOtherMember(node))
+}
+
+// HasOtherMember reports whether a member other than this node responds.
+func (st Status) HasOtherMember(node string) bool {
+	return slices.ContainsFunc(st.Nodes, func(n NodeStatus) bool {
+		return n.Name != node && n.Role == placement.RoleMember && n.Responds()
+	})
+}
+
+// CrashLosesQuorum reports whether the cluster would have no majority without the vote of this node.
+func (st Status) CrashLosesQuorum(node string) bool {
 	n, err := st.FindNode(node)
 	spare := st.Quorum.Spare()
 	if slices.Contains(st.Quorum.Closed, node) { // the others lose nothing that they could count on
@@ -287,4 +305,22 @@ func (s Status) ShutOut() string {
 		}
 	}
 	return ""
+}
+
+// Summary describes the votes in one line.
+func (q Quorum) Summary() string {
+	text := fmt.Sprintf("%d of %d voters, %d needed", q.Alive, q.Voters, q.Needed)
+	if q.Margin != "" {
+		text += ": " + q.Margin
+	}
+	if q.Pending != "" {
+		text += " (" + q.Pending + ")"
+	}
+	return text
+}
+
+// OneDiskWarning explains Reply.StoredOnlyOn.
+func OneDiskWarning(node string) string {
+	return "this change is on one disk only, on " + node + ". It is lost if you force the quorum on the other member " +
+		"before that member has reconnected."
 }

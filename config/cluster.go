@@ -50,6 +50,7 @@ func ParseCluster(file string, text []byte, known Known) (Cluster, error) {
 	c := Cluster{Name: parseName(t, "cluster")}
 	c.KernelLease, c.Timing = parseTiming(t, known.KernelLease)
 	c.GroupWaitDelay = t.Duration("group_wait_delay", defaultGroupWaitDelay, 0)
+	c.StaticQuorum = !t.Bool("dynamic_quorum", true)
 	nodes, witnesses := t.List("nodes", `["tomcat1", "tomcat2"]`), t.List("witnesses", `["witness"]`)
 	c.Nodes, c.Witnesses = strict.Values(nodes), strict.Values(witnesses)
 	c.FencePolicy = strict.Enum(t, "fence_policy", defaultFencePolicy, fence.Policies)

@@ -106,6 +106,7 @@ func facts(c Cluster) []fact {
 		{Name: "raft_election", Value: strict.Human(t.RaftElection)},
 		{Name: "raft_leader_lease", Value: strict.Human(t.RaftLease)},
 		{Name: "group_wait_delay", Value: strict.Human(c.GroupWaitDelay)},
+		{Name: "dynamic_quorum", Value: strconv.FormatBool(!c.StaticQuorum)},
 		{Name: "nodes", Value: strict.Words(c.Nodes)},
 		{Name: "witnesses", Value: strict.Words(c.Witnesses)},
 		{Name: "fence_policy", Value: string(c.FencePolicy)},

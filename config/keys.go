@@ -58,7 +58,8 @@ var nodeKeys = map[string][]string{
 // clusterKeys are the keys of cluster.toml by table.
 func clusterKeys() map[string][]string {
 	return map[string][]string{
-		"cluster": {"name", "timing", "kernel_lease", "timing_override", "group_wait_delay", "nodes", "witnesses",
+		"cluster": {"name", "timing", "kernel_lease", "timing_override", "group_wait_delay", "dynamic_quorum",
+			"nodes", "witnesses",
 			"fence_policy", "fence_action", "fence", "notify", "balancer", "group"},
 		"timing_override": {"heartbeat", "lease", "patient_lease", "longest_lease", "suspect", "raft_heartbeat",
 			"raft_election", "raft_leader_lease"},

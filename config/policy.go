@@ -12,8 +12,8 @@ import (
 // and the result satisfies placement's rules.
 func (c Cluster) Policy() placement.Policy {
 	p := placement.Policy{SuspectAfter: c.Timing.Suspect, PauseTolerance: c.Timing.PauseTolerance(),
-		GroupWaitDelay: c.GroupWaitDelay,
-		NeedsGate:      c.Timing.Layer == lease.Gate, Fencing: c.fencing(), Receivers: c.receivers()}
+		GroupWaitDelay: c.GroupWaitDelay, StaticQuorum: c.StaticQuorum,
+		NeedsGate: c.Timing.Layer == lease.Gate, Fencing: c.fencing(), Receivers: c.receivers()}
 	for _, g := range c.Groups {
 		policy := g.GroupPolicy
 		policy.PreferredOwners = slices.Clone(policy.PreferredOwners)

@@ -53,6 +53,7 @@ type Cluster struct {
 	KernelLease    KernelLease
 	Timing         lease.Timing // on the layer that KernelLease selected
 	GroupWaitDelay time.Duration
+	StaticQuorum   bool     // dynamic_quorum = false
 	Nodes          []string // optional: the members this file expects; owners are checked against them
 	Witnesses      []string
 	FencePolicy    fence.Policy

@@ -136,7 +136,8 @@ func (w *world) disturbed() {
 func (w *world) candidate() (best *node) {
 	for _, name := range w.names {
 		n := w.nodes[name]
-		if !n.linked() || w.truth.Nodes[name].Role == placement.RoleWitness {
+		if !n.linked() || w.truth.Nodes[name].Role == placement.RoleWitness ||
+			!slices.Contains(w.truth.Voters.Names, name) {
 			continue
 		}
 		if best == nil || placement.Owns(w.truth, best.name) && !placement.Owns(w.truth, name) {
@@ -224,6 +225,7 @@ func (w *world) propose(l *node, commands ...placement.Command) {
 				n.know(w.truth)
 			}
 		}
+		w.moveVote()
 		w.decide()
 	})
 }

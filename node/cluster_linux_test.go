@@ -172,6 +172,9 @@ func formWith(t *testing.T, prepare func(*member), names ...string) *cluster {
 				return fmt.Errorf("node %s: %s", n.Name, n.State)
 			}
 		}
+		if st.Quorum.Dynamic && len(names) == 2 {
+			voters = 1
+		}
 		if len(st.Nodes) != len(names) || st.Quorum.Voters != voters {
 			return fmt.Errorf("%d nodes, %d voters", len(st.Nodes), st.Quorum.Voters)
 		}

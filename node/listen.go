@@ -94,6 +94,9 @@ func (n *Node) listen() ([]func(), error) {
 	}
 	serve := func(handler *api.Server, ln net.Listener, who func(net.Conn) api.Caller) func() {
 		server := handler.HTTP()
+		if handler == join {
+			server.Handler = n.withHistory(join)
+		}
 		server.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
 			return api.WithCaller(wire.ConnContext(ctx, c), who(c))
 		}

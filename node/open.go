@@ -36,6 +36,7 @@ import (
 	"hacluster/node/status"
 	"hacluster/placement"
 	"hacluster/raft"
+	"hacluster/raft/votes"
 	"hacluster/supervisor"
 	"hacluster/vip/nftgate"
 	"hacluster/vip/stack"
@@ -95,6 +96,7 @@ func Open(o Options) (_ *Node, err error) {
 	n.actor.Memory, n.actor.Runners.Kept = actor.OpenMemory(n.Config.DataDir, n.id.ClusterID, n.raft.State(), n.Log)
 	n.openBackend(ring, devices, leaderless)
 	n.openMetrics()
+	n.background = append(n.background, (&bootGuard{n: n, authority: ring.Authority}).loop)
 	return n, n.directory.Gossip(n.Version, ring.Gossip(), n.controller.Kick)
 }
 
@@ -117,7 +119,8 @@ func (n *Node) openActor(begun time.Time, times *leases.Times, devices *controll
 	n.leases = leases.New(leases.Config{Ctx: n.ctx, Name: name, Began: begun, Clock: n.clock,
 		Suspend: boottime.NewSuspend(n.asleep), Log: n.Log, Timing: times.Own, Longest: times.Promised,
 		File: supervisor.LeaseFilePath(n.Config.Socket), Links: net.Links, Sides: net.Sides, Ways: net.Ways,
-		Pauses: recorder, Renewed: n.bell.Renewed, Wake: n.bell.Ring})
+		Guarded: func(st placement.State) bool { return votes.Partner(st, name) != "" },
+		Pauses:  recorder, Renewed: n.bell.Renewed, Wake: n.bell.Ring})
 	n.openBalancers()
 	n.controller = controller.New(controller.Config{Ctx: n.ctx, Name: name, Clock: n.clock, Log: n.Log,
 		Timing: times.InForce, Leases: n.leases, Devices: devices, Gossip: n.directory.Members,
@@ -191,6 +194,9 @@ func answerPeers(n *Node, tickles *tickle.Teller) {
 	n.memory = &recall.Memory{Node: n.id.Name, Data: n.Config.DataDir, State: n.directory.State, Links: net.Slow}
 	n.memory.Serve(&net.Server, n.directory.Witness)
 	peer.Handle(&net.Server, leases.Ask, believed(n.directory.Witness, n.leases.Answer))
+	peer.Handle(&net.Server, askToStop, func(_ context.Context, from, process string) (bool, error) {
+		return n.controller.Members.MayStop(from, process)
+	})
 	peer.Handle(&net.Server, tickle.Ask, func(_ context.Context, from string, l tickle.List) (struct{}, error) {
 		return struct{}{}, tickles.Hear(from, l)
 	})
@@ -252,7 +258,8 @@ func (n *Node) openBackend(ring *admission.Ring, devices *controller.Devices, le
 		Commit: n.controller.Orders.Commit, Rekey: n.directory.Rekey, Log: n.Log}
 	n.backend = &admin.Backend{Node: name, Clock: n.clock, Timing: times.InForce, Raft: n.raft, Dialer: n.network.Dialer,
 		Witness: n.directory.Witness, Controller: n.controller, Devices: devices, Rotation: rotation, Post: n.post,
-		Drift: n.files.differences, Balancers: admin.Balancers{Keeper: n.balancers, Raft: n.raft,
+		Stored: n.raft.Stored,
+		Drift:  n.files.differences, Balancers: admin.Balancers{Keeper: n.balancers, Raft: n.raft,
 			Orders: &n.controller.Orders},
 		Joins: &admission.Joins{Ring: ring, Raft: n.raft, Controller: n.controller, Timing: times.InForce},
 		Leader: &apply.Leader{Self: member, Links: n.network.Slow, Clock: n.clock, Raft: n.raft, Controller: n.controller,

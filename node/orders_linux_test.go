@@ -39,10 +39,14 @@ func TestARollingRunAsksAgain(t *testing.T) {
 
 // The manual says how one of two voters is removed: drained, and by force. While a group has an owner, the new leader
 // has to wait before it changes the voters.
-func TestOneOfTwoVotersIsRemoved(t *testing.T) {
+func TestOneOfTwoVotersIsRemoved(t *testing.T) { removeLeaderOfTwo(t, "dynamic_quorum = false\n") }
+
+func TestTheOnlyVoterIsRemoved(t *testing.T) { removeLeaderOfTwo(t, "") }
+
+func removeLeaderOfTwo(t *testing.T, settings string) {
 	t.Parallel()
 	c := form(t, "a", "b")
-	c.do(api.Write{Verb: api.VerbApply, Config: c.webConfig("")})
+	c.do(api.Write{Verb: api.VerbApply, Config: settings + c.webConfig("")})
 	c.until("the group has an owner", func() error {
 		if c.state().Groups["web"].Owner == "" {
 			return errors.New("it has none")

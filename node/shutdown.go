@@ -4,10 +4,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
+	"hacluster/internal/sleep"
 	"hacluster/lease"
+	"hacluster/node/controller"
+	"hacluster/node/peer"
 	"hacluster/placement"
 	"hacluster/supervisor"
 )
@@ -24,7 +28,7 @@ func (n *Node) announceShutdown() {
 	defer cancel()
 	var notice sync.WaitGroup
 	notice.Go(func() { n.leases.End(ctx) })
-	if n.raft.IsLeader() {
+	if n.raft.IsLeader() && !n.votesAlone() {
 		n.logError("handing leadership over", n.raft.TransferLeadership(ctx, ""))
 	}
 	n.logError("leaving gossip", n.directory.Leave(true))
@@ -67,7 +71,7 @@ func (n *Node) Leave(ctx context.Context, patience time.Duration) error {
 			}
 		}
 		known, longer := n.leases.CaughtUp()
-		if owns == "" && (known || expired) {
+		if owns == "" && (known || expired) || n.leases.Held() {
 			break
 		}
 		if futile(known, expired, n.leases.Remaining(), n.raft.Leader(), n.leases.Reports.Get(n.id.Name).Content()) {
@@ -87,10 +91,50 @@ func (n *Node) Leave(ctx context.Context, patience time.Duration) error {
 		case <-look.C:
 		}
 	}
-	if n.raft.IsLeader() {
+	return nil
+}
+
+// askToStop carries the ID of the agent process to the leader. The answer is true when the node may stop.
+var askToStop = peer.Kind[string, bool]{Name: "may-stop"}
+
+// ReleaseVote follows Leave. With dynamic quorum it waits until the remaining member keeps quorum without this node,
+// or until ctx ends. Then it hands the leadership over.
+func (n *Node) ReleaseVote(ctx context.Context) error {
+	begun, logged := n.clock(), false
+	for !n.mayStop(ctx) {
+		if !logged && n.clock().Sub(begun) > time.Second {
+			n.Log.Info("waiting for the votes to change, so that the cluster keeps quorum without this node")
+			logged = true
+		}
+		if !sleep.For(ctx, 50*time.Millisecond) {
+			return fmt.Errorf("waiting for the votes to change: %w", ctx.Err())
+		}
+	}
+	if n.raft.IsLeader() && !n.votesAlone() {
 		n.logError("handing leadership over", n.raft.TransferLeadership(ctx, ""))
 	}
 	return nil
+}
+
+// mayStop asks the leader once whether this node may stop.
+func (n *Node) mayStop(ctx context.Context) bool {
+	st := n.raft.State()
+	if !st.DynamicQuorum() || n.leases.Held() {
+		return true
+	}
+	var granted bool
+	err := controller.ErrNotLeader
+	switch leader := n.raft.Leader(); leader {
+	case "":
+	case n.id.Name:
+		granted, err = n.controller.Members.MayStop(leader, n.leases.Process)
+	default:
+		granted, err = peer.Ask(ctx, n.network.Slow, leader, askToStop, n.leases.Process, time.Second)
+	}
+	if err != nil { // an election may be in progress; once the lease has expired, the quorum is already lost
+		return !slices.Contains(st.Voters.Names, n.id.Name) || n.leases.Remaining() == 0
+	}
+	return granted
 }
 
 // futile reports that a leaving agent has nothing left to hand over, whatever its state says: its lease has expired,

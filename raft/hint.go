@@ -209,3 +209,14 @@ func (h *hinter) close() {
 	h.mu.Unlock()
 	h.wg.Wait()
 }
+
+// Stored returns the latest index that a node has confirmed to this leader as written to its disk.
+func (r *Raft) Stored(node string) uint64 {
+	term := r.Term()
+	r.hints.mu.Lock()
+	defer r.hints.mu.Unlock()
+	if p := r.hints.peer(hraft.ServerID(node)); p.term == term {
+		return p.has
+	}
+	return 0
+}

@@ -116,6 +116,7 @@ func checkNodes(st api.Status) (out []Check) {
 		}
 		switch {
 		case n.Voter || n.State == api.NodeJoining:
+		case st.Quorum.Dynamic && st.Quorum.OnlyVoter != "": // checkQuorum explains it
 		case voters >= 3 && n.Role == placement.RoleWitness:
 			out = append(out, finding(OK, "member", n.Name, "does not vote now: one witness does at most"))
 		case voters >= 3 && voters%2 == 1: // the same rule by which package raft assigns votes
@@ -137,7 +138,14 @@ func checkQuorum(st api.Status) []Check {
 	case spare == 0:
 		v = Warn
 	}
-	return []Check{finding(v, "quorum", "", "%d of %d voters, %d needed: %s", q.Alive, q.Voters, q.Needed, q.Margin)}
+	text := q.Summary()
+	if q.Survives != "" {
+		text += ". " + q.Survives
+	}
+	if q.Dynamic && len(st.Nodes) == 2 {
+		text += " For automatic failover after a crash, add a witness: `hactl token --role witness`"
+	}
+	return []Check{finding(v, "quorum", "", "%s", text)}
 }
 
 func checkVersions(st api.Status) []Check {

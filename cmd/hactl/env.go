@@ -15,6 +15,7 @@ import (
 
 	"hacluster/api"
 	"hacluster/config"
+	"hacluster/internal/identity"
 	"hacluster/internal/pki"
 	"hacluster/internal/sleep"
 	"hacluster/placement"
@@ -145,6 +146,9 @@ func (e *env) connect() (*api.Client, error) {
 		switch {
 		case err == nil:
 			path = n.Socket
+			if id, err := identity.Load(n.DataDir); err == nil && id.SupersededBy != "" {
+				idle = id.Superseded().Error()
+			}
 		case e.Named: // another agent's answer would be taken for this one's
 			return nil, err
 		default: // this user may lack the right to read the agent's had.toml, or this machine may have none
@@ -208,9 +212,13 @@ func (e *env) order(ctx context.Context, w api.Write, wait bool, g goal) error {
 // writeWithin is write for what takes longer than others.
 func (e *env) writeWithin(ctx context.Context, limit time.Duration, w api.Write) (api.Reply, error) {
 	w.DryRun = w.DryRun || e.DryRun
-	return ask(ctx, e, limit, func(c *api.Client, ctx context.Context) (api.Reply, error) {
+	reply, err := ask(ctx, e, limit, func(c *api.Client, ctx context.Context) (api.Reply, error) {
 		return whenLed(ctx, e, func() (api.Reply, error) { return c.Write(ctx, w) })
 	})
+	if reply.StoredOnlyOn != "" && !e.JSON {
+		e.progress("hactl: warning: %s", clean(api.OneDiskWarning(reply.StoredOnlyOn)))
+	}
+	return reply, err
 }
 
 // repeating bounds how long a refused call is repeated: at most for most, and early enough that the last call can be

@@ -156,7 +156,11 @@ func standsBy(st api.Status, n api.NodeStatus) (where string, ready bool) {
 		return where, false
 	}
 	// It has just joined: a script must not stop the next node yet. A second witness gets no vote.
-	if !n.Voter && st.Quorum.Voters == st.Quorum.Needed && !(n.Role == placement.RoleWitness && witnessVotes(st)) {
+	if st.Quorum.Dynamic && st.Quorum.Pending != "" {
+		return where + ", but " + st.Quorum.Pending, false
+	}
+	if !st.Quorum.Dynamic && !n.Voter && st.Quorum.Voters == st.Quorum.Needed &&
+		!(n.Role == placement.RoleWitness && witnessVotes(st)) {
 		return where + ", but has no vote yet", false
 	}
 	for _, g := range st.Groups {

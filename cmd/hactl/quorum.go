@@ -12,6 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"hacluster/api"
 	"hacluster/internal/howto"
 	"hacluster/internal/identity"
 	"hacluster/internal/pki"
@@ -52,10 +53,27 @@ func names(list string) []string {
 }
 
 func (v *forceVerb) run(ctx context.Context) error {
-	r, err := v.look(ctx)
-	switch {
-	case err != nil:
+	var r remains
+	var keep string
+	started, err := v.withAgentStopped(ctx, func() (err error) {
+		if r, err = v.look(ctx); err != nil {
+			return err
+		}
+		if err := v.approve(ctx, r); err != nil {
+			return err
+		}
+		keep, err = v.force(r)
 		return err
+	})
+	if err != nil {
+		return err
+	}
+	return v.next(ctx, r, keep, started)
+}
+
+// approve checks that the quorum must be forced on this node, and has the administrator confirm it.
+func (v *forceVerb) approve(ctx context.Context, r remains) error {
+	switch {
 	case r.storeErr != nil:
 		return refusef("use another survivor. If there is none, the cluster is lost: "+
 			"`hactl init` and `hactl apply` make a new one", "this node cannot go on: %s", r.finding())
@@ -76,6 +94,13 @@ func (v *forceVerb) run(ctx context.Context) error {
 		return err
 	}
 	ask := v.asker()
+	if voter := r.followsOnlyVoter(); voter != "" && len(v.Lost) == 0 {
+		for _, h := range others {
+			if h.Name == voter || h.Status == nil {
+				v.Lost = append(v.Lost, h.Name)
+			}
+		}
+	}
 	if len(v.Lost) == 0 {
 		text, err := ask.line(ctx, "Which nodes are gone for good? Names, separated by commas:", "--lost NODES --yes-i-know")
 		if err != nil {
@@ -89,14 +114,33 @@ func (v *forceVerb) run(ctx context.Context) error {
 	if err := v.newest(r, others); err != nil {
 		return err
 	}
-	if err := v.confirm(ctx, ask, r); err != nil {
-		return err
+	if voter := r.followsOnlyVoter(); voter != "" {
+		return v.confirmPoweredOff(ctx, ask, voter)
 	}
-	keep, err := v.force(r)
-	if err != nil {
-		return err
+	return v.confirm(ctx, ask, r)
+}
+
+// followsOnlyVoter returns the other member if dynamic quorum has made it the only voter, and "" otherwise.
+func (r remains) followsOnlyVoter() string {
+	voters := slices.DeleteFunc(slices.Clone(r.found.Servers), func(s raft.Server) bool { return !s.Voter })
+	if len(voters) != 1 || r.votes() || !r.found.State.DynamicQuorum() {
+		return ""
 	}
-	return v.next(r, keep)
+	return voters[0].Name
+}
+
+// confirmPoweredOff is the one question after a crash of the only voter.
+func (v *forceVerb) confirmPoweredOff(ctx context.Context, ask *asker, voter string) error {
+	if !v.JSON {
+		v.printf("%s\n", wrap(fmt.Sprintf("Warning: This node cannot tell whether %s is off or only unreachable. Only your "+
+			"confirmation prevents a split brain. If %[1]s is running or paused, or boots while it cannot reach this node, "+
+			"both nodes may answer for the virtual IP and run the exclusive services.", voter), 0, 0))
+	}
+	if v.Sure {
+		return nil
+	}
+	return ask.yes(ctx, fmt.Sprintf("Have you checked that %s is powered off?", voter),
+		"--lost "+strings.Join(v.Lost, ",")+" --yes-i-know")
 }
 
 // show lists the nodes with the last entries in their logs.
@@ -139,7 +183,7 @@ func (v *forceVerb) current(r remains) error {
 	switch {
 	case r.found.State.Nodes[r.id.Name].ID != r.id.NodeID:
 		return refusef("use another survivor", "this node has not received the state since it joined")
-	case !r.votes() && !v.Behind:
+	case !r.votes() && !v.Behind && r.followsOnlyVoter() == "":
 		return refusef("use a member that survived and has a vote; if there is none, add --although-behind",
 			"this node has no vote, its copy of the state may be old")
 	}
@@ -170,7 +214,7 @@ func (v *forceVerb) needed(r remains, others []heard) error {
 			alive++
 		}
 	}
-	if need := voters/2 + 1; alive >= need {
+	if need := voters/2 + 1; alive >= need && r.id.SupersededBy == "" {
 		return refusef("start this one: `"+howto.Start("had")+"`",
 			"nothing is to be forced: with this node %d of %d voters are there, %d are needed", alive, voters, need)
 	}
@@ -271,7 +315,7 @@ func (v *forceVerb) confirm(ctx context.Context, ask *asker, r remains) error {
 func (v *forceVerb) force(r remains) (keep string, err error) {
 	keep = filepath.Join(r.node.DataDir, "before-force-"+v.Now().Format("20060102-150405"))
 	next := r.id
-	next.Incarnation = pki.NewID()
+	next.Incarnation, next.SupersededBy = pki.NewID(), ""
 	evidence := []string{"lost: " + strings.Join(v.Lost, ", "), "this node's log: " + sayPosition(r.found.Position),
 		"the state from before is in " + keep}
 	last := placement.Command{Kind: placement.CmdForce, At: v.Now(), By: r.id.Name, Node: r.id.Name,
@@ -306,17 +350,59 @@ type forced struct {
 	Lost    []string `json:"lost"`
 	Rejoin  []string `json:"rejoin"` // every other node: its certificate is refused from now on
 	Kept    string   `json:"kept"`   // directory with the previous state
+	// by node, the token for `hactl node rejoin`; only if this command has started the agent
+	Tokens map[string]string `json:"tokens,omitempty"`
 }
 
-func (v *forceVerb) next(r remains, keep string) error {
+// rejoinDays is how long the tokens of a forced quorum are valid: a server may have to be repaired first.
+const rejoinDays = 7
+
+// rejoinTokens returns a token for each node, or nil if the agent fails to create one.
+func (v *forceVerb) rejoinTokens(ctx context.Context, nodes []string) map[string]string {
+	tokens := map[string]string{}
+	for _, name := range nodes {
+		w := api.Write{Verb: api.VerbToken, NewToken: api.NewToken{Rejoin: name, TTL: rejoinDays * 24 * time.Hour}}
+		reply, err := ask(ctx, v.env, defaultTimeout, func(c *api.Client, ctx context.Context) (api.Reply, error) {
+			for { // the agent has just started, and must first open its socket and elect itself
+				reply, err := c.Write(ctx, w)
+				if err == nil || !v.pause(ctx) {
+					return reply, err
+				}
+			}
+		})
+		if err != nil {
+			v.progress("hactl: warning: failed to create a rejoin token for %s: %v", name, err)
+			return nil
+		}
+		tokens[name] = reply.Token
+	}
+	return tokens
+}
+
+func (v *forceVerb) next(ctx context.Context, r remains, keep string, started bool) error {
 	out := forced{Cluster: r.id.Cluster, Node: r.id.Name, Lost: v.Lost, Rejoin: []string{}, Kept: keep}
 	for _, name := range slices.Sorted(maps.Keys(r.found.State.Nodes)) {
 		if name != r.id.Name {
 			out.Rejoin = append(out.Rejoin, name)
 		}
 	}
+	if started {
+		out.Tokens = v.rejoinTokens(ctx, out.Rejoin)
+	}
 	if v.JSON {
 		return v.printJSON(out)
+	}
+	if out.Tokens != nil {
+		v.printf("\n%s is now the only voter. It starts the groups when the old leases have\nexpired: see `hactl status`.\n"+
+			"The previous state is in %s.\n", r.id.Name, keep)
+		for _, name := range out.Rejoin {
+			v.printf("\nWhen %s is back, run this there within %d days. Keep the token secret.\n"+
+				"  hactl node rejoin --token %s\n", name, rejoinDays, out.Tokens[name])
+		}
+		if r.followsOnlyVoter() == "" && len(out.Rejoin) > 1 {
+			v.printf("\nWarning: Do not start had on these nodes before they rejoin. Together they\ncould form a second cluster.\n")
+		}
+		return nil
 	}
 	member := "ADDRESS"
 	if len(r.node.Addresses) > 0 {

@@ -133,37 +133,55 @@ func (r remains) finding() string {
 	return fmt.Sprintf("the replicated state in %s is intact, up to entry %d", r.node.DataDir, r.found.Index)
 }
 
-func (v *rejoinVerb) run(ctx context.Context) error {
-	r, err := v.look(ctx)
-	if err != nil {
-		return err
+// rejoin checks the files of the stopped node, asks for confirmation, and replaces its identity.
+func (v *rejoinVerb) rejoin(ctx context.Context, r remains, aside string) (identity.Identity, error) {
+	if err := r.id.Superseded(); err != nil && v.Token.ID == "" {
+		return identity.Identity{}, refusef("add --token", "%w", err)
 	}
 	byToken := v.Token.ID != ""
 	members, err := v.members(r)
 	switch {
 	case err != nil:
-		return err
+		return identity.Identity{}, err
 	case r.storeErr == nil && !byToken:
-		return refusef("if this machine was restored from a backup or a snapshot, or the others refuse its certificate (it "+
+		return identity.Identity{}, refusef("if this machine was restored from a backup or a snapshot, or the others refuse its certificate (it "+
 			"was removed, or they went on without it by `hactl quorum force`), run `hactl token --rejoin "+r.id.Name+
 			"` there and use --token; else start it: `"+howto.Start(serviceOf(v.Config))+"`",
 			"nothing is wrong here: %s", r.finding())
 	case r.cred == nil && !byToken:
-		return refusef("run `hactl token --rejoin "+r.id.Name+"` on another node and use --token",
+		return identity.Identity{}, refusef("run `hactl token --rejoin "+r.id.Name+"` on another node and use --token",
 			"the old certificate of this node cannot be read, so it proves nothing")
 	}
-	aside := filepath.Join(r.node.DataDir, "before-rejoin-"+v.Now().Format("20060102-150405"))
 	if !v.JSON {
 		v.explain(r, aside, byToken)
 	}
 	if !v.Yes {
 		if err := v.goOn(ctx); err != nil {
-			return err
+			return identity.Identity{}, err
 		}
 	}
-	id, err := v.replace(ctx, r, members, aside)
+	return v.replace(ctx, r, members, aside)
+}
+
+func (v *rejoinVerb) run(ctx context.Context) error {
+	var r remains
+	var id identity.Identity
+	var aside string
+	running, err := v.withAgentStopped(ctx, func() (err error) {
+		if r, err = v.look(ctx); err != nil {
+			return err
+		}
+		aside = filepath.Join(r.node.DataDir, "before-rejoin-"+v.Now().Format("20060102-150405"))
+		id, err = v.rejoin(ctx, r, aside)
+		return err
+	})
 	if err != nil {
 		return err
+	}
+	if running && !v.JSON {
+		v.printf("\nNode %s has rejoined cluster %s, and had is running: see `hactl status`.\nThe old files are in %s.\n",
+			id.Name, clean(id.Cluster), aside)
+		return nil
 	}
 	if v.JSON {
 		return v.printJSON(started{id.Cluster, id.ClusterID, id.Name, id.NodeID, id.Role, v.Config, r.node.DataDir})
@@ -171,7 +189,7 @@ func (v *rejoinVerb) run(ctx context.Context) error {
 	v.printf("\nNode %s of cluster %s has a new identity.\nThe old files are in %s.\n\n"+
 		"Next, here, as %s:\n  %s\n  hactl status\n\n%s\n", id.Name, clean(id.Cluster), aside, howto.Admin,
 		howto.EnableAgent(serviceOf(v.Config)),
-		wrap("It gets the state from the others and votes again within seconds. "+
+		wrap("It gets the state from the others. "+
 			"The old files may be deleted once nobody wants to know what happened to them.", 0, 0))
 	return nil
 }

@@ -170,15 +170,14 @@ func (v *statusVerb) cluster(st api.Status) {
 	}
 	v.printf("%s  %s  %s\n", v.paint(bold, "Cluster"), cut(clean(st.Cluster), 40),
 		v.paint(color, strings.ToUpper(string(st.Health))))
-	q := fmt.Sprintf("%d of %d voters, %d needed", st.Quorum.Alive, st.Quorum.Voters, st.Quorum.Needed)
-	if st.Quorum.Margin != "" {
-		q += ": " + st.Quorum.Margin
-	}
 	color = ""
 	if st.Quorum.Alive < st.Quorum.Needed {
 		color = red
 	}
-	v.itemColor(color, "Quorum", q)
+	v.itemColor(color, "Quorum", st.Quorum.Summary())
+	if st.Quorum.Survives != "" {
+		v.item("", st.Quorum.Survives)
+	}
 	if st.Leader == "" {
 		v.itemColor(red, "Leader", "none")
 	} else {

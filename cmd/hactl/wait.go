@@ -323,6 +323,20 @@ func applied(version uint64, before api.Status, now func() time.Time) goal {
 				done += "; " + unready
 			}
 		}
+		//safeguard:apply-before-votes
+		if st.Quorum.Pending != "" {
+			return st.Quorum.Pending, false, nil
+		}
+		for _, n := range st.Nodes {
+			if n.State != api.NodeJoining {
+				continue
+			}
+			absent := n.Name + " has joined, but does not vote before had runs there"
+			if !late {
+				return absent, false, nil
+			}
+			done += "; " + absent
+		}
 		if st.Config > version {
 			return fmt.Sprintf("configuration %d, applied after this one, is in force and %s", st.Config, done), true, nil
 		}

@@ -546,3 +546,13 @@ func TestAGroupIsOfflineWhenItsStandbysHaveStopped(t *testing.T) {
 		}
 	}
 }
+
+func TestApplyWaitsUntilJoinedNodesVote(t *testing.T) {
+	st := apitest.Tomcats(noon)
+	for pending, want := range map[string]bool{"": true, "n3 is waiting for its vote": false} {
+		st.Quorum.Pending = pending
+		if where, done, err := applied(st.Config, st, time.Now)(st); done != want || err != nil {
+			t.Errorf("pending %q: %q, %v, %v", pending, where, done, err)
+		}
+	}
+}

@@ -24,8 +24,8 @@ import (
 const serviceName = "had"
 
 // stopTimeout is how long Windows waits for had at a shutdown. Its default is 10 seconds, which is too short to hand
-// over. It is longer than leaveTimeout, like TimeoutStopSec= of the systemd unit.
-const stopTimeout = 60 * time.Second
+// over. It is longer than leaveTimeout plus votes.ShutdownWait, like TimeoutStopSec= of the systemd unit.
+const stopTimeout = 100 * time.Second
 
 // endTimeout is how long the process of a stopped service may take to end.
 const endTimeout = 5 * time.Second

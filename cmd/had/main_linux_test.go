@@ -17,6 +17,7 @@ import (
 
 	"hacluster/config"
 	"hacluster/internal/identity"
+	"hacluster/raft/votes"
 	"hacluster/vip"
 	"hacluster/vip/nftgate"
 	"hacluster/vip/stack"
@@ -336,8 +337,8 @@ func TestTheUnitAndTheProgramAgree(t *testing.T) {
 	for line := range strings.Lines(agentUnit) {
 		fmt.Sscanf(line, "TimeoutStopSec=%d", &budget)
 	}
-	if time.Duration(budget)*time.Second <= leaveTimeout {
-		t.Errorf("systemd kills after %ds an agent that may take %v to hand over", budget, leaveTimeout)
+	if time.Duration(budget)*time.Second <= leaveTimeout+votes.ShutdownWait {
+		t.Errorf("systemd kills after %ds an agent that may take %v to hand over", budget, leaveTimeout+votes.ShutdownWait)
 	}
 }
 

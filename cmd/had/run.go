@@ -19,12 +19,13 @@ import (
 	"hacluster/internal/realtime"
 	"hacluster/node"
 	"hacluster/raft"
+	"hacluster/raft/votes"
 	"hacluster/supervisor"
 	"hacluster/supervisor/watchdog"
 )
 
 // leaveTimeout bounds how long a stopping agent waits for its groups to come online elsewhere; TimeoutStopSec of the
-// unit is longer.
+// unit is longer than this and votes.ShutdownWait together.
 const leaveTimeout = 45 * time.Second
 
 // leavePatience is the part of that time for which it waits for a standby that is ready. The rest is for the handover
@@ -127,7 +128,7 @@ func (v *runVerb) agent(ctx context.Context, cfg config.Node, line *supervisor.L
 	for {
 		select {
 		case err := <-ended:
-			if errors.Is(err, raft.ErrNewer) { // until it is upgraded, each start would end like this one
+			if errors.Is(err, raft.ErrNewer) || errors.Is(err, identity.ErrSuperseded) { // each start would end like this one
 				err = configError{err}
 			}
 			return err
@@ -150,7 +151,7 @@ func (v *runVerb) agent(ctx context.Context, cfg config.Node, line *supervisor.L
 // needsAdministrator reports that the files of the node will refuse each further start in the same way.
 func needsAdministrator(err error) bool {
 	lasting := []error{identity.ErrWiped, identity.ErrMismatch, identity.ErrNotMember, identity.ErrIncarnation,
-		identity.ErrDamaged, raft.ErrDamaged, raft.ErrWiped, raft.ErrNewer}
+		identity.ErrDamaged, identity.ErrSuperseded, raft.ErrDamaged, raft.ErrWiped, raft.ErrNewer}
 	return slices.ContainsFunc(lasting, func(target error) bool { return errors.Is(err, target) })
 }
 
@@ -162,9 +163,9 @@ func parentGone(line *supervisor.Line) <-chan struct{} {
 	return line.Gone()
 }
 
-// leave hands the groups over; a second signal ends the wait.
+// leave hands the groups and then the vote over; a second signal ends the wait.
 func (v *runVerb) leave(ctx context.Context, n *node.Node, log *slog.Logger, signals <-chan os.Signal) {
-	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
 		for begun := time.Now(); ; {
@@ -178,8 +179,15 @@ func (v *runVerb) leave(ctx context.Context, n *node.Node, log *slog.Logger, sig
 			}
 		}
 	}()
-	if err := n.Leave(ctx, leavePatience); err != nil {
+	groups, cancelGroups := context.WithTimeout(ctx, leaveTimeout)
+	defer cancelGroups()
+	if err := n.Leave(groups, leavePatience); err != nil {
 		log.Warn("stopping without having handed everything over; the lease will expire", "err", err)
+	}
+	vote, cancelVote := context.WithTimeout(ctx, votes.ShutdownWait)
+	defer cancelVote()
+	if err := n.ReleaseVote(vote); err != nil {
+		log.Warn("stopping although the cluster may lose quorum without this node", "err", err)
 	}
 }
 

@@ -189,6 +189,9 @@ func (c *Cluster) join(ctx context.Context) error {
 		if err != nil {
 			return false, err.Error()
 		}
+		if st.Quorum.Dynamic && len(c.names) == 2 {
+			return st.HasOtherMember(st.Quorum.OnlyVoter), "the second member does not respond"
+		}
 		return st.Quorum.Alive == voters, fmt.Sprintf("%d of %d voters", st.Quorum.Alive, voters)
 	})
 }

@@ -20,10 +20,11 @@ import (
 
 // Sentinels; the text around them says what to do.
 var (
-	ErrWiped     = errors.New("the data directory is empty")
-	ErrDamaged   = errors.New("the file is damaged")
-	ErrNotMember = errors.New("this machine belongs to no cluster")
-	ErrMismatch  = errors.New("the data directory belongs to another node")
+	ErrWiped      = errors.New("the data directory is empty")
+	ErrDamaged    = errors.New("the file is damaged")
+	ErrNotMember  = errors.New("this machine belongs to no cluster")
+	ErrMismatch   = errors.New("the data directory belongs to another node")
+	ErrSuperseded = errors.New("the cluster continued without this node")
 
 	ErrIncarnation = errors.New("the Raft state and the identity of this node are of different incarnations of the " +
 		"cluster: if `hactl quorum force` was interrupted here run it again, else run `hactl node rejoin`")
@@ -37,7 +38,7 @@ const (
 )
 
 // Identity is identity.json, written by `hactl init`, `join`, `node rejoin` and `quorum force`. All fields but
-// Incarnation are required.
+// Incarnation and SupersededBy are required.
 type Identity struct {
 	Cluster   string         `json:"cluster"`
 	ClusterID string         `json:"cluster_id"`
@@ -47,6 +48,17 @@ type Identity struct {
 
 	// Incarnation of the cluster, anew at each forced quorum; empty: none was forced.
 	Incarnation string `json:"incarnation,omitempty"`
+	// SupersededBy is the member on which the cluster continued while this node considered itself the only voter.
+	SupersededBy string `json:"superseded_by,omitempty"`
+}
+
+// Superseded returns an error that wraps ErrSuperseded if the node must rejoin, and nil otherwise.
+func (id Identity) Superseded() error {
+	if id.SupersededBy == "" {
+		return nil
+	}
+	return fmt.Errorf("%w, on %s. To rejoin, run the `hactl node rejoin` command that `hactl quorum force` printed. "+
+		"To get a new one, run `hactl token --rejoin %s` on %[2]s", ErrSuperseded, id.SupersededBy, id.Name)
 }
 
 // Bootstrap is bootstrap.json: this node founds the cluster at its first start. The agent removes it once it has.
@@ -111,6 +123,8 @@ func Open(dataDir, name string, certs ...string) (Identity, error) {
 			err, ErrDamaged)
 	case err != nil:
 		return Identity{}, err
+	case id.SupersededBy != "":
+		return Identity{}, id.Superseded()
 	case id.Name != name:
 		return Identity{}, fmt.Errorf("had.toml names this node %s, the data directory %s is of node %s: %w: set name "+
 			"back, or remove the node from the cluster and join under the new name", name, dataDir, id.Name, ErrMismatch)

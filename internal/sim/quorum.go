@@ -176,7 +176,7 @@ func (w *World) rebootOften() {
 	}
 	if m := w.node(); m.up && w.chance(0.5) {
 		m.powerOff()
-		w.after(w.upTo(4*w.timing.Longest), nil, m.powerOn)
+		w.after(w.between(w.timing.Longest, 6*w.timing.Longest), nil, m.powerOn)
 	}
 	if p := w.node().proc; p != nil && p.runs() && !p.leaving {
 		p.shutDown(func() {

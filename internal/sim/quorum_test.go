@@ -17,7 +17,7 @@ func TestDynamicQuorumUnderRandomFaults(t *testing.T) {
 		if err != nil {
 			_, trace, _ := Run(Options{Pairing: pairing, Seed: seed, Trace: *traceLen})
 			t.Errorf("%s, seed %d: %v\n%s", pairing, seed, err, trace)
-		} else if total.OnlyVoters < runs/4 {
+		} else if total.OnlyVoters < runs/8 {
 			t.Errorf("%s: a member became the only voter just %d times in %d runs", pairing, total.OnlyVoters, runs)
 		}
 		t.Logf("%s: a member became the only voter %d times in %d runs", pairing, total.OnlyVoters, runs)
@@ -43,7 +43,7 @@ func TestGracefulShutdownKeepsTheService(t *testing.T) {
 		{WithoutWitness, "", []string{"owner"}, "standby"},
 	} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
-			for seed := range uint64(20) {
+			for seed := range uint64(max(1, *seeds/100)) {
 				w := newWorld(Options{Seed: seed, Pair: placement.StandbyCold, Timing: lease.Standard, Pairing: c.pairing,
 					Trace: *traceLen})
 				w.quiet = true

@@ -39,7 +39,8 @@ type Backend struct {
 	Timing  func() lease.Timing // in force
 	Raft    Raft
 	Dialer  *wire.Dialer
-	Witness func(node string) bool // it votes and never leads
+	Witness func(node string) bool   // it votes and never leads
+	Stored  func(node string) uint64 // the latest log index on the disk of a node, as the leader knows it
 
 	Controller *controller.Controller
 	Devices    *controller.Devices
@@ -184,7 +185,12 @@ func (b *Backend) Write(ctx context.Context, w api.Write) (api.Reply, error) {
 	if !ok {
 		return api.Reply{}, api.Errorf(api.CodeInvalid, "see hactl help", "the verb %q is unknown to this agent", w.Verb)
 	}
-	return do(ctx, w)
+	before := b.Raft.State().Index
+	reply, err := do(ctx, w)
+	if st := b.Raft.State(); err == nil && !w.DryRun && st.Index > before {
+		reply.StoredOnlyOn = b.awaitSecondCopy(ctx, st)
+	}
+	return reply, err
 }
 
 // Join implements api.Backend.

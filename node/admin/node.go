@@ -133,7 +133,7 @@ func (b *Backend) remove(ctx context.Context, w api.Write) (api.Reply, error) {
 	}
 	if w.Node == b.Node && !w.DryRun {
 		if err := b.Raft.TransferLeadership(ctx, ""); err != nil { // on a busy machine the next try may succeed
-			return api.Reply{}, api.Untried("another member has to be up, and to vote",
+			return api.Reply{}, api.Untried("another member must be up and have a vote. With two members, drain this node first",
 				"node %s leads the cluster and cannot remove itself: %v", w.Node, err)
 		}
 		return api.Reply{}, api.Untried("drain it, and repeat the command",
@@ -152,6 +152,10 @@ func (b *Backend) remove(ctx context.Context, w api.Write) (api.Reply, error) {
 	}
 	if quorum.Voters == 3 && len(st.Nodes) == 3 {
 		reply.Warnings = []string{"two voters are left: when one of them is stopped, no group is served; join a third node"}
+		if after, _ := st.Apply(c); after.DynamicQuorum() {
+			reply.Warnings = []string{"two members without a witness are left. If the owner crashes, the service is down " +
+				"until you run `hactl quorum force`. For automatic failover, join a witness."}
+		}
 	}
 	if err := b.Controller.Orders.Carry(ctx, w, c); err != nil || w.DryRun {
 		return reply, err

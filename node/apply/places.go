@@ -35,7 +35,7 @@ func (l *Leader) checkPlaces(ctx context.Context, st placement.State,
 		return out, err
 	}
 	out.found = map[string][]string{}
-	specs, units := added(addressesOf(old), addressesOf(next)), added(unitsOf(old), unitsOf(next))
+	specs, units := added(AddressesOf(old), AddressesOf(next)), added(unitsOf(old), unitsOf(next))
 	programs, types := added(programsOf(old), programsOf(next)), added(requirementsOf(old), requirementsOf(next))
 	if len(specs)+len(units)+len(programs)+len(types) == 0 {
 		return out, nil
@@ -112,8 +112,8 @@ func added[T comparable](old, next []T) []T {
 	return slices.DeleteFunc(next, func(t T) bool { return slices.Contains(old, t) })
 }
 
-// addressesOf lists the floating addresses of a configuration.
-func addressesOf(c config.Cluster) (out []vip.Spec) {
+// AddressesOf lists the floating addresses of a configuration.
+func AddressesOf(c config.Cluster) (out []vip.Spec) {
 	for _, g := range c.Groups {
 		for _, r := range g.Resources {
 			if r.ResourcePolicy.Address {

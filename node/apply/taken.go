@@ -23,7 +23,7 @@ const mine = "mine"
 // hand, are allowed.
 func checkTaken(specs []vip.Spec, old config.Cluster, said map[string]lacks) error {
 	var had []netip.Addr
-	for _, s := range addressesOf(old) {
+	for _, s := range AddressesOf(old) {
 		had = append(had, s.Address.Addr())
 	}
 	var taken []string

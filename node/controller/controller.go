@@ -139,6 +139,9 @@ func (c *Controller) Turn(ctx context.Context) (wait time.Duration) {
 	if c.lead(ctx) {
 		//safeguard:silent-uncalled
 		c.greeter.greet()
+		if c.cfg.Leases.Held() { // the cluster may have continued elsewhere, so this node must not fence or place anything
+			return wait
+		}
 		if next := c.decide(ctx); !next.IsZero() {
 			wait = max(0, min(idle, next.Sub(c.cfg.Clock())))
 		}

@@ -25,18 +25,19 @@ const (
 type Members struct {
 	c *Controller
 
-	mu     sync.Mutex
-	voters uint64    // index of the newest set of voters that this leader knows
-	known  time.Time // since when a majority is known to have applied it; zero: it has not
+	mu       sync.Mutex
+	spacing  votes.Spacing
+	requests votes.Requests
 
-	asked map[string]time.Time // node -> when it was asked for its addresses; only maintain uses it
+	transferred time.Time            // latest transfer of the leadership for dynamic quorum; only maintain uses it
+	asked       map[string]time.Time // node -> when it was asked for its addresses; only maintain uses it
 }
 
 // forget resets the state for a new leadership.
 func (m *Members) forget() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.voters, m.known, m.asked = 0, time.Time{}, map[string]time.Time{}
+	m.spacing, m.requests, m.asked = votes.Spacing{}, votes.Requests{}, map[string]time.Time{}
 }
 
 // maintain runs one round; true while it waits for something without an event.
@@ -47,15 +48,17 @@ func (m *Members) maintain(ctx context.Context) (again bool) {
 		m.c.warn("asking for the voters", err)
 		return true
 	}
-	if !m.mayChange(st) {
-		again = true
-	} else if again = m.removeFormer(ctx, st, servers); !again {
-		again = m.changeVote(ctx, st, servers)
+	mayChange := m.mayChange(st)
+	if mayChange && m.removeFormer(ctx, st, servers) {
+		return true
 	}
+	plan := m.changeVote(ctx, st, servers, mayChange)
 	m.noteClosed(st, servers)
-	m.handOver(ctx, st, servers)
+	if !plan.Dynamic {
+		m.handOver(ctx, st, servers)
+	}
 	m.readdress(st)
-	return again || !m.heardByMost(servers, 2)
+	return plan.Wait || !m.heardByMost(servers, 2)
 }
 
 // Remove takes a node's vote as soon as the voters may change, and then removes it from the Raft group.
@@ -96,43 +99,6 @@ func (m *Members) removeFormer(ctx context.Context, st placement.State, servers 
 		}
 	}
 	return false
-}
-
-// changeVote changes one vote if package raft asks for it; true while it waits for something without an event.
-func (m *Members) changeVote(ctx context.Context, st placement.State, servers []raft.Server) (again bool) {
-	promote, demote, again := votes.Next(m.c.cfg.Name, m.slots(st, servers))
-	var err error
-	switch {
-	case promote != "":
-		if err = m.c.raft.AddVoter(ctx, promote); err == nil {
-			m.c.cfg.Log.Info("node votes now", "node", promote)
-			m.c.Kick()
-		}
-	case demote != "":
-		if err = m.c.raft.Demote(ctx, demote); err == nil {
-			m.c.cfg.Log.Info("node votes no more", "node", demote)
-			m.c.Kick()
-		}
-	}
-	m.c.warn("changing who votes", err)
-	return again
-}
-
-// slots are the members of the Raft group as this leader knows them.
-func (m *Members) slots(st placement.State, servers []raft.Server) (out []votes.Slot) {
-	for _, s := range servers {
-		node, member := st.Nodes[s.Name]
-		if !member && s.Name != m.c.cfg.Name {
-			continue // about to be removed
-		}
-		slot := votes.Slot{Name: s.Name, Voter: s.Voter, Witness: node.Role == placement.RoleWitness,
-			Steady: m.c.steady(s.Name, promoteAfter), Caught: m.caughtUp(s.Name, st), Older: s.Older}
-		if silent, _, ok := m.c.Silence(s.Name); ok && !slot.Steady {
-			slot.Silent = silent
-		}
-		out = append(out, slot)
-	}
-	return out
 }
 
 // caughtUp reports whether a node has nearly all of the log.
@@ -189,28 +155,14 @@ func gossipAt(addresses, former []string) (out []string) {
 // mayChange reports whether the voters may change again (lease/DESIGN.md, "Voters"): every lease by the previous set
 // has expired. While no group has an owner there is none.
 func (m *Members) mayChange(st placement.State) bool {
-	idle := true
-	for _, gs := range st.Groups { // order-free
-		idle = idle && gs.Owner == "" && gs.Taken == 0
-	}
-	know := 0
-	for _, v := range st.Voters.Names {
-		if m.c.cfg.Leases.Reports.Get(v).Applied >= st.Voters.Index {
-			know++
-		}
-	}
 	leads, now, longest := !m.c.since().IsZero(), m.c.cfg.Clock(), m.c.cfg.Leases.Longest()
+	applied := func(node string) uint64 { return m.c.cfg.Leases.Reports.Get(node).Applied }
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.voters != st.Voters.Index {
-		m.voters, m.known = st.Voters.Index, time.Time{}
+	if !leads {
+		m.spacing = votes.Spacing{}
 	}
-	if know <= len(st.Voters.Names)/2 || !leads {
-		m.known = time.Time{}
-	} else if m.known.IsZero() {
-		m.known = now
-	}
-	return idle || !m.known.IsZero() && now.Sub(m.known) > longest*102/100
+	return m.spacing.Allows(st, applied, longest, now)
 }
 
 // noteClosed evaluates the closed ports in the reports.

@@ -40,6 +40,9 @@ type Config struct {
 	File    string              // holds the end of the lease for the next process
 	Pauses  *pauses.Recorder    // optional: receives the heartbeats of other nodes
 
+	// Guarded reports whether a state requires AllowStart before the first lease after a boot. Optional.
+	Guarded func(placement.State) bool
+
 	Links *peer.Links
 	Sides *peer.Links                 // to the other addresses of voters that have several
 	Ways  func(voter string) []string // these addresses, as Sides names them
@@ -88,6 +91,7 @@ type Keeper struct {
 	returns uint64 // see Returns
 
 	stopwatch pauses.Stopwatch
+	mayStart  bool // the boot guard has no objection
 }
 
 // replica is this node's copy of the state, as the machine knows it.
@@ -113,6 +117,7 @@ func New(cfg Config) *Keeper {
 	now := cfg.Clock()
 	k.machine = lease.NewMachine(cfg.Name, k.Process, cfg.Timing(), cfg.Longest, now)
 	k.former.file, k.former.until = supervisor.OpenLeaseFile(cfg.File, now, cfg.Longest)
+	k.mayStart = !k.former.until.IsZero() // only the agent was restarted, and its lease is still valid
 	return k
 }
 
@@ -168,7 +173,7 @@ func (k *Keeper) follow(st placement.State) {
 		return
 	}
 	k.noteRecordedReturns(st)
-	if k.copy.state = st; k.copy.ready.IsZero() && k.copy.log.Ready(st.Index) {
+	if k.copy.state = st; k.copy.ready.IsZero() && k.isReady(st) {
 		k.copy.ready = k.cfg.Clock()
 	}
 	k.take(lease.Applied{State: st.Lease(k.cfg.Name, !k.copy.ready.IsZero())})
@@ -184,7 +189,7 @@ func (k *Keeper) Step(e lease.Event) lease.Effects {
 // take is Step for a caller that holds mu.
 func (k *Keeper) take(e lease.Event) lease.Effects {
 	k.resumed()
-	if k.copy.ready.IsZero() && k.copy.log != nil && k.copy.log.Ready(k.copy.state.Index) {
+	if k.copy.ready.IsZero() && k.copy.log != nil && k.isReady(k.copy.state) {
 		k.follow(k.copy.state) // the end of the log was never committed, and was dropped
 		k.cfg.Wake()
 	}

@@ -30,13 +30,14 @@ func (r *Reader) nodes(st placement.State, since map[string]time.Duration, repor
 		} else if name == r.Node {
 			ns.Lease = r.Leases.Remaining()
 		}
-		if leading && !seen && voters[name] { // it got its vote while up; this leader has no heartbeat of it
+		established := voters[name] || node.Demoted || node.Lost && st.DynamicQuorum() && len(st.Nodes) == 2
+		if leading && !seen && established { // this leader has no heartbeat of it
 			ns.LastSeen = r.lastSeen(st, name)
 		}
 		ns.Groups = owned(st, name)
 		ns.Pauses = pausesOf(name, reports, time.Now())
 		switch silent := !seen || last > t.Suspect; {
-		case leading && !seen && !voters[name]:
+		case leading && !seen && !established:
 			ns.State = api.NodeJoining
 		case leading && silent:
 			ns.State = api.NodeDown

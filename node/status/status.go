@@ -101,6 +101,7 @@ func (r *Reader) Status() api.Status {
 	}
 	s.Nodes = r.nodes(st, since, reports, leading)
 	s.Quorum = r.quorum(since, reports, leading)
+	r.describeVotes(&s, st)
 	forgetFenced(reports, s.Nodes)
 	s.Groups = r.groups(s, st, since, reports, notes)
 	s.Warnings = r.allWarnings(s, st, reports)
@@ -143,7 +144,7 @@ func summary(s api.Status) api.Health {
 	if s.Stale || s.Quorum.Alive < s.Quorum.Needed {
 		return api.HealthDown
 	}
-	if len(s.Nodes) > 1 && s.Quorum.Voters == s.Quorum.Needed { // a node that has just joined has no vote yet
+	if len(s.Nodes) > 1 && s.Quorum.Voters == s.Quorum.Needed && !isSettledPair(s) { // a node that has just joined has no vote yet
 		h = api.HealthDegraded
 	}
 	for _, n := range s.Nodes {

@@ -17,7 +17,7 @@ import (
 // allWarnings are the warnings of a status that has its nodes, its quorum and its groups, in the order they are shown.
 func (r *Reader) allWarnings(s api.Status, st placement.State, reports map[string]placement.Report) []string {
 	gossip := r.Gossip()
-	return slices.Concat(readdressed(s, gossip), gateWarnings(s, st.Policy.NeedsGate), warnings(s, reports),
+	return slices.Concat(r.guardWarnings(st), readdressed(s, gossip), gateWarnings(s, st.Policy.NeedsGate), warnings(s, reports),
 		leftBehind(s.Nodes, gossip), unheard(s, st), keptOut(s, st), r.configuration(st).outdated,
 		controller.PortWarnings(st, reports, r.Controller.LongUp))
 }
@@ -110,12 +110,16 @@ func warnings(s api.Status, reports map[string]placement.Report) []string {
 			"and at those of the other voters")
 	case s.Stale && s.Leader != "":
 		out = append(out, "the leader "+s.Leader+" does not answer "+s.Node+": look at the network between them")
+	case s.Stale && s.Quorum.OnlyVoter != "" && s.Quorum.OnlyVoter != s.Node:
+		out = append(out, fmt.Sprintf("%s is the only voter, and %s cannot reach it. If only the network has failed, %[1]s "+
+			"is still serving. If %[1]s has crashed, start it again, or make sure that it is powered off and run "+
+			"`hactl quorum force` on the other member.", s.Quorum.OnlyVoter, s.Node))
 	case s.Stale:
 		out = append(out, "nothing can be decided until more than half of the voters reach each other: look at the cable, "+
 			"the switch port and the firewall of "+s.Node+", and at `hactl status` on another node, which may go on without "+
 			"it; start what is down. Only if the others are lost for good: `hactl quorum force`")
 	}
-	if s.Quorum.Voters == 2 && len(s.Nodes) == 2 {
+	if s.Quorum.Voters == 2 && len(s.Nodes) == 2 && !s.Quorum.Dynamic {
 		add := "a witness with hactl token --role witness"
 		if slices.ContainsFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Role == placement.RoleWitness }) {
 			add = "a member with hactl token"

@@ -82,6 +82,7 @@ func Decide(v View) Plan {
 			plan.Dismiss = append(plan.Dismiss, n.Name)
 		}
 	}
+	//safeguard:votes-not-spaced
 	if !v.MayChange {
 		plan.Promote, plan.Demote, plan.Wait = "", "", true
 	}
@@ -185,7 +186,10 @@ func (p pair) shutdownBreaksQuorum() bool {
 func (p pair) fromTwoVoters(third Node) Plan {
 	stopping := slices.ContainsFunc(p.Nodes, func(n Node) bool { return n.Voter && n.Shutdown != Staying })
 	switch {
-	case stopping, third.Name == "":
+	case stopping:
+	case p.isNodeJoining():
+		return Plan{}
+	case third.Name == "":
 	case third.isReady():
 		return Plan{Promote: third.Name}
 	case third.isStaying():
@@ -196,6 +200,18 @@ func (p pair) fromTwoVoters(third Node) Plan {
 	return p.shrink()
 }
 
+// isNodeJoining reports whether a node is in the state but not in the Raft group, as in the middle of a rejoin.
+func (p pair) isNodeJoining() bool {
+	admitted := 0
+	// order-free: a count
+	for _, n := range p.State.Nodes {
+		if _, revoked := p.State.Revoked[n.ID]; !revoked {
+			admitted++
+		}
+	}
+	return admitted > len(p.Nodes)
+}
+
 // isRestorable reports whether a node may get a vote. A node that has just joined does not wait for RestoreAfter.
 func (p pair) isRestorable(n Node) bool {
 	return n.isReady() && (n.Responding >= RestoreAfter || !p.State.Nodes[n.Name].Demoted)
@@ -204,7 +220,7 @@ func (p pair) isRestorable(n Node) bool {
 // shrink returns the next step towards one voter. The leader never demotes itself: if the entry did not reach the other
 // member, neither of them could be elected again. So the future only voter takes the leadership first.
 func (p pair) shrink() Plan {
-	if p.self.Shutdown == Dismissed {
+	if p.self.Shutdown == Dismissed || !p.anyMemberRemains() {
 		return Plan{}
 	}
 	if !p.voteBelongsToOther() {
@@ -232,6 +248,8 @@ func (p pair) otherRemains() bool {
 	return p.other.Shutdown == Staying && p.other.HeartbeatAge < p.Lease
 }
 
+func (p pair) anyMemberRemains() bool { return p.self.Shutdown == Staying || p.otherRemains() }
+
 // voteBelongsToOther reports whether the other member, and not the leader, should be the only voter.
 func (p pair) voteBelongsToOther() bool {
 	if !p.otherRemains() {
@@ -249,12 +267,13 @@ func (p pair) voteBelongsToOther() bool {
 
 // mayStop reports whether a waiting node can stop without taking the quorum from a member that remains.
 func (p pair) mayStop(n Node) bool {
-	if !n.Voter || p.self.Shutdown != Staying && !p.otherRemains() {
+	if !n.Voter || !p.anyMemberRemains() {
 		return true
 	}
 	confirmed := 0
 	for _, o := range []Node{p.self, p.other, p.witness} {
 		// A heartbeat from before the request does not count: its sender may have lost power since.
+		//safeguard:shutdown-trusts-old-heartbeat
 		if o.Voter && o.isStaying() && (o.Name == p.Self || o.HeartbeatAge < n.Waited) {
 			confirmed++
 		}

@@ -61,11 +61,13 @@ func (g *Guard) Observe(own History, o Observation, now time.Time) Verdict {
 	if o.History != nil {
 		g.quietSince = time.Time{}
 		// No set of voters can be newer than that of the only voter, unless its disk was restored from a snapshot.
+		//safeguard:guard-ignores-history
 		if o.History.Incarnation != own.Incarnation || o.History.Voters > own.Voters {
 			return Superseded
 		}
 		return Proceed
 	}
+	//safeguard:guard-ignores-address
 	if o.Activity || g.quietSince.IsZero() {
 		g.quietSince = now
 	}

@@ -15,8 +15,9 @@ type Spacing struct {
 // Allows reports whether the voters may change again, because every lease granted by the previous set has expired.
 // applied returns the log index that a node has reported, and longest is the longest lease.
 func (s *Spacing) Allows(st placement.State, applied func(node string) uint64, longest time.Duration, now time.Time) bool {
-	idle := true                   // without an owner there is no lease to wait for
-	for _, gs := range st.Groups { // order-free
+	idle := true // without an owner there is no lease to wait for
+	// order-free: all groups are idle, or not
+	for _, gs := range st.Groups {
 		idle = idle && gs.Owner == "" && gs.Taken == 0
 	}
 	informed := 0

@@ -134,7 +134,7 @@ func (h *history) joins(name string) bool {
 	joined := h.State.Nodes[name].Joined
 	age := h.View.Wall.Sub(joined)
 	return 0 <= age && age < known.ComesBack && h.View.Nodes[name].LastSeen.Before(h.At(joined)) &&
-		!slices.Contains(h.State.Voters.Names, name)
+		!slices.Contains(h.State.Voters.Names, name) && !h.State.Nodes[name].Demoted
 }
 
 // excused is the event of a node for whose absence nobody was woken: its agent had announced that it stops, it comes

@@ -1,0 +1,57 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os/exec"
+
+	"hacluster/config"
+)
+
+// managesAgent reports whether the service manager runs the agent of this had.toml, so that hactl can stop and start it.
+func (e *env) managesAgent(ctx context.Context) bool {
+	service := serviceOf(e.Config)
+	standard := e.Config == config.NodeFile() || service != "had"
+	return standard && e.Remote == "" && serviceExists(ctx, service)
+}
+
+// controlAgent has the service manager "stop" or "start" the agent, and waits for the result.
+func (e *env) controlAgent(ctx context.Context, action string) error {
+	service := serviceOf(e.Config)
+	if out, err := exec.CommandContext(ctx, serviceManager, action, service).CombinedOutput(); err != nil {
+		return fmt.Errorf("running %s %s %s: %w: %s", serviceManager, action, service, err, bytes.TrimSpace(out))
+	}
+	return nil
+}
+
+// withAgentStopped runs a recovery step that changes the files of this node, and starts the agent afterwards. It stops
+// a running agent only if that has no quorum, so the command is harmless on a node that is serving. If the step fails,
+// the agent is left as it was found. Without a service manager, stopping and starting are left to the user.
+func (e *env) withAgentStopped(ctx context.Context, step func() error) (started bool, err error) {
+	if !e.managesAgent(ctx) {
+		return false, step()
+	}
+	st, err := e.status(ctx)
+	wasRunning := err == nil
+	if wasRunning {
+		if st.Leader != "" {
+			return false, refusef("check `hactl status`. To continue anyway, stop had on this node first",
+				"had is running on this node, and the cluster has quorum with the leader %s", st.Leader)
+		}
+		if !e.JSON {
+			e.progress("Stopping had on this node.")
+		}
+		if err := e.controlAgent(ctx, "stop"); err != nil {
+			return false, err
+		}
+	}
+	if err = step(); err != nil && !wasRunning {
+		return false, err
+	}
+	startErr := e.controlAgent(context.WithoutCancel(ctx), "start")
+	if startErr != nil {
+		e.progress("hactl: warning: failed to start had: %v", startErr)
+	}
+	return startErr == nil, err
+}

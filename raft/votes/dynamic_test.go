@@ -1,0 +1,114 @@
+package votes
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/placement"
+)
+
+// viewOf returns a healthy cluster that a leads. Each letter is a node, and w is a witness.
+func viewOf(nodes, voters, owner string) View {
+	v := View{Self: "a", MayChange: true, Lease: 12 * time.Second}
+	v.State.Nodes = map[string]placement.NodeState{}
+	v.State.Voters.Names = strings.Split(voters, "")
+	v.State.Policy.Groups = []placement.GroupPolicy{{Name: "batch", Priority: 1}, {Name: "web", Priority: 2}}
+	v.State.Groups = map[string]placement.GroupState{"batch": {Owner: "a"}, "web": {Owner: owner}}
+	for name := range strings.SplitSeq(nodes, "") {
+		role, voter := placement.RoleMember, strings.Contains(voters, name)
+		if name == "w" {
+			role = placement.RoleWitness
+		}
+		v.State.Nodes[name] = placement.NodeState{ID: name, Role: role, Demoted: !voter}
+		v.Nodes = append(v.Nodes, Node{Responding: time.Hour,
+			Slot: Slot{Name: name, Voter: voter, Witness: name == "w", Steady: true, Caught: true}})
+	}
+	return v
+}
+
+func TestDynamicQuorum(t *testing.T) {
+	const a, b, w = 0, 1, 2
+	type change func(*View)
+	silent := func(i int, d time.Duration) change {
+		return func(v *View) { v.Nodes[i].Responding, v.Nodes[i].Steady, v.Nodes[i].HeartbeatAge = 0, false, d }
+	}
+	down := func(i int) change { return silent(i, time.Hour) }
+	stops := func(i int) change {
+		return func(v *View) { v.Nodes[i].Shutdown, v.Nodes[i].Waited = Waiting, time.Second }
+	}
+	restarts := func(i int) change { return func(v *View) { v.Nodes[i].Exiting = true } }
+	justBack := func(i int) change { return func(v *View) { v.Nodes[i].Responding = RestoreAfter - 1 } }
+	tooSoon := func(v *View) { v.MayChange = false }
+	check := func(name string, v View, want Plan, changes ...change) {
+		t.Helper()
+		for _, apply := range changes {
+			apply(&v)
+		}
+		got := Decide(v)
+		if got.Promote != want.Promote || got.Demote != want.Demote || got.Transfer != want.Transfer ||
+			!slices.Equal(got.Dismiss, want.Dismiss) {
+			t.Errorf("%s: got %+v, want %+v", name, got, want)
+		}
+	}
+	three := func() View { return viewOf("abw", "abw", "a") }
+	dismiss := func(names ...string) Plan { return Plan{Dismiss: names} }
+
+	check("a crash changes no vote", three(), Plan{}, down(w))
+	check("a restart changes no vote", three(), Plan{}, down(w), restarts(b))
+	check("a shutdown waits for a restart", three(), Plan{}, restarts(w), stops(b))
+	check("shutdown in a healthy cluster", three(), dismiss("b"), stops(b))
+	check("the witness may just have crashed", three(), Plan{}, stops(b),
+		func(v *View) { v.Nodes[w].HeartbeatAge = time.Second })
+	check("the absent witness goes first", three(), Plan{Demote: "w"}, down(w), stops(b))
+	check("the absent member goes first", three(), Plan{Demote: "b"}, down(b), stops(w))
+	check("a dismissed node counts as absent", three(), Plan{Demote: "b"}, stops(w),
+		func(v *View) { v.Nodes[b].Shutdown = Dismissed })
+	check("rule 8", three(), Plan{}, down(w), stops(b), tooSoon)
+	check("the leadership moves during the wait", three(), Plan{Transfer: "b"}, down(w), stops(a), tooSoon)
+	check("both members stop", three(), dismiss("a", "b"), stops(a), stops(b))
+	check("turned off", three(), dismiss("b"), down(w), stops(b), func(v *View) { v.State.Policy.StaticQuorum = true })
+	check("three members", viewOf("abc", "abc", "a"), dismiss("b"), down(2), stops(b))
+
+	check("second step", viewOf("abw", "ab", "a"), Plan{Demote: "b"}, down(w), stops(b))
+	check("the leader never demotes itself", viewOf("abw", "ab", "b"), Plan{Transfer: "b"}, down(w), stops(a))
+	check("done", viewOf("abw", "a", "a"), dismiss("b"), down(w), stops(b))
+	check("not committed", viewOf("abw", "ab", "a"), Plan{}, stops(b), func(v *View) { v.Nodes[b].Voter = false })
+
+	check("one voter is better than two", viewOf("abw", "a", "a"), Plan{}, down(w))
+	check("the member is not back for a minute", viewOf("abw", "a", "a"), Plan{}, justBack(b))
+	check("the witness is not back for a minute", viewOf("abw", "a", "a"), Plan{}, justBack(w))
+	check("the member is restored first", viewOf("abw", "a", "a"), Plan{Promote: "b"})
+	check("then the witness", viewOf("abw", "ab", "a"), Plan{Promote: "w"})
+	check("a new witness does not wait", viewOf("abw", "a", "a"), Plan{Promote: "b"}, justBack(w),
+		func(v *View) { v.State.Nodes["w"] = placement.NodeState{Role: placement.RoleWitness} })
+
+	check("the witness is rejoining", viewOf("abw", "ab", "a"), Plan{}, func(v *View) { v.Nodes = v.Nodes[:w] })
+	check("no witness", viewOf("ab", "ab", "a"), Plan{Demote: "b"})
+	check("the vote follows the highest priority", viewOf("ab", "a", "b"), Plan{Promote: "b"})
+	check("the leadership follows", viewOf("ab", "ab", "b"), Plan{Transfer: "b"})
+	check("a silent owner gets no vote", viewOf("ab", "a", "b"), Plan{}, silent(b, 3*time.Second))
+	check("the only voter waits for a pause", viewOf("ab", "a", "b"), Plan{}, stops(a), silent(b, 3*time.Second))
+	check("the last node stops", viewOf("ab", "a", "a"), dismiss("a"), stops(a), down(b))
+}
+
+func TestBootGuard(t *testing.T) {
+	own, start := History{Incarnation: "x", Voters: 7}, time.Unix(1000, 0)
+	for other, want := range map[History]Verdict{own: Proceed, {"x", 3}: Proceed, {"y", 7}: Superseded, {"x", 9}: Superseded} {
+		if got := new(Guard).Observe(own, Observation{History: &other}, start); got != want {
+			t.Errorf("the other member reports %+v: got %v, want %v", other, got, want)
+		}
+	}
+	var g Guard
+	for _, step := range []struct {
+		at       time.Duration
+		activity bool
+		want     Verdict
+	}{{0, false, Undecided}, {GuardWait - 1, false, Undecided}, {GuardWait, true, Undecided},
+		{2*GuardWait - 1, false, Undecided}, {2 * GuardWait, false, Proceed}} {
+		if got := g.Observe(own, Observation{Activity: step.activity}, start.Add(step.at)); got != step.want {
+			t.Errorf("%+v: got %v", step, got)
+		}
+	}
+}
