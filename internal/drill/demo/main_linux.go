@@ -1,5 +1,5 @@
-// Command demo forms a three-node cluster in network namespaces of this machine, breaks it three times and says what a
-// client noticed. scripts/demo builds and runs it.
+// Command demo forms a three-node cluster in network namespaces of this machine, injects faults, and reports the
+// downtime that a client measured. scripts/demo builds and runs it.
 package main
 
 import (
@@ -34,7 +34,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	fs.SetOutput(stderr)
 	fs.StringVar(&d.bin, "bin", "", "`DIR` with had, hactl and testservice (default: built anew)")
 	fs.StringVar(&d.service, "service", "auto", "auto, tomcat or test")
-	fs.StringVar(&d.timing, "timing", "lan", "fast or lan")
+	fs.StringVar(&d.timing, "timing", "standard", "timing profile: standard, lan or fast")
 	fs.BoolVar(&d.keep, "keep", false, "leave the cluster running and say how to play with it")
 	fs.BoolVar(&d.quick, "quick", false, "one fault only, for the test suite")
 	fs.BoolVar(&d.down, "down", false, "remove clusters that --keep left")
@@ -73,16 +73,29 @@ func fail(stderr io.Writer, err error) int {
 	return 1
 }
 
-// act is one scene of the demo.
-type act struct {
-	drill string
-	says  string // %s: the owner
+// step is one event of the demo.
+type step struct {
+	name     string // in the summary
+	headline string // %s is the owner
+	drill    drill.Drill
 }
 
-var acts = []act{
-	{"service killed", "kill -9 of the service on %s"},
-	{"power cut", "power cut of %s: its switch port goes dark, everything on it dies"},
-	{"planned move", "hactl group move: %s gives the group to the other node"},
+// steps returns the events of the demo. The pause is one that the timing profile tolerates.
+func (d *demo) steps() []step {
+	crash, _ := drill.Find("service killed")
+	powerCut, _ := drill.Find("power cut")
+	switchover, _ := drill.Find("planned move")
+	steps := []step{{"service crash", "The service on %s crashes (kill -9)", crash}}
+	if d.quick {
+		return steps
+	}
+	if length, ok := map[string]time.Duration{"standard": 5 * time.Second, "lan": time.Second}[d.timing]; ok {
+		steps = append(steps, step{fmt.Sprint("pause of ", length),
+			"%s is paused for " + length.String() + ", as during a snapshot backup", drill.OwnerPaused(length)})
+	}
+	return append(steps,
+		step{"power failure", "%s loses power", powerCut},
+		step{"switchover", "Switchover from %s with \"hactl group move\"", switchover})
 }
 
 func (d *demo) say(format string, args ...any) { fmt.Fprintf(d.out, format+"\n", args...) }
@@ -91,7 +104,7 @@ func (d *demo) run(ctx context.Context) (err error) {
 	d.chooseService()
 	begun := time.Now()
 	d.say("Forming a cluster of three nodes in network namespaces (timing %s, service: %s)\n", d.timing, d.service)
-	c, err := drill.Form(ctx, drill.Options{Bin: d.bin, Timing: d.timing, Service: d.service,
+	c, err := drill.Form(ctx, drill.Options{Bin: d.bin, Timing: d.timing, Service: d.service, PlainProbe: true,
 		Log: func(format string, args ...any) { d.say("  $ "+format, args...) }})
 	if err != nil {
 		return err
@@ -102,33 +115,29 @@ func (d *demo) run(ctx context.Context) (err error) {
 			err = errors.Join(err, c.Close())
 		}
 	}()
-	d.say("\nIn %s: three agents, one floating address, the service online behind it.\n",
+	d.say("\nThe cluster was ready after %s. The service is online behind the virtual IP.\n",
 		time.Since(begun).Round(100*time.Millisecond))
 	if err := d.show(ctx, c, "status"); err != nil {
 		return err
 	}
-	list := acts
-	if d.quick {
-		list = acts[:1]
-	}
 	var outcomes []drill.Outcome
-	for i, a := range list {
-		o, err := d.play(ctx, c, i+1, a)
+	for i, s := range d.steps() {
+		o, err := d.play(ctx, c, i+1, s)
 		if err != nil {
 			return err
 		}
 		outcomes = append(outcomes, o)
 	}
-	d.say("\n%-16s %10s %16s %14s   %s", "FAULT", "OUTAGE", "FAILED REQUESTS", "TWO OWNERS", "OWNER")
+	d.say("\n%-16s %10s %16s %14s   %s", "EVENT", "DOWNTIME", "FAILED REQUESTS", "SPLIT BRAIN", "OWNER")
 	double := time.Duration(0)
 	for _, o := range outcomes {
 		d.say("%-16s %10s %16d %14s   %s -> %s", o.Fault, o.Outage.Round(time.Millisecond), o.Failed, o.Double, o.From, o.To)
 		double += o.Double
 	}
-	d.say("\nThe client opens a new connection every 5 ms; outage is its longest time without\n" +
-		"an answer. Two owners is the time in which two nodes answered for the address.")
+	d.say("\nThe client opens a new connection every 5 ms. Downtime is its longest time without a response.\n" +
+		"Split brain is the time during which two nodes answered for the virtual IP.")
 	if double != 0 {
-		return errors.New("two nodes answered for the address at once: this must never be")
+		return errors.New("split brain: two nodes answered for the virtual IP at the same time")
 	}
 	if d.keep {
 		detached = true
@@ -148,11 +157,7 @@ func (d *demo) chooseService() {
 	}
 }
 
-func (d *demo) play(ctx context.Context, c *drill.Cluster, n int, a act) (drill.Outcome, error) {
-	what, ok := drill.Find(a.drill)
-	if !ok {
-		return drill.Outcome{}, fmt.Errorf("no drill %q", a.drill)
-	}
+func (d *demo) play(ctx context.Context, c *drill.Cluster, n int, s step) (drill.Outcome, error) {
 	if err := c.WaitReady(ctx); err != nil {
 		return drill.Outcome{}, err
 	}
@@ -160,13 +165,20 @@ func (d *demo) play(ctx context.Context, c *drill.Cluster, n int, a act) (drill.
 	if err != nil {
 		return drill.Outcome{}, err
 	}
-	d.say("\n--- %d. "+a.says, n, owner)
-	o, err := c.Run(ctx, what)
+	d.say("\n--- %d. "+s.headline, n, owner)
+	o, err := c.Run(ctx, s.drill)
 	if err != nil {
 		return o, err
 	}
-	d.say("    %s -> %s: outage %s, %d requests failed, two owners for %s\n", o.From, o.To,
-		o.Outage.Round(time.Millisecond), o.Failed, o.Double)
+	o.Fault = s.name
+	if !s.drill.Moves {
+		if o.From != o.To {
+			return o, fmt.Errorf("the %s caused a failover from %s to %s", s.name, o.From, o.To)
+		}
+		d.say("    No failover: %s is still the owner. Downtime: %s", o.To, o.Outage.Round(time.Millisecond))
+		return o, nil
+	}
+	d.say("    The group moved to %s. Downtime: %s\n", o.To, o.Outage.Round(time.Millisecond))
 	st, err := c.Status(ctx)
 	if err != nil {
 		return o, err
