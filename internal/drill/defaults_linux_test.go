@@ -35,7 +35,8 @@ func TestHotStandbyWithDefaults(t *testing.T) {
 	}{
 		{"planned move", slack}, // neither of these two waits for a lease
 		{"service killed", slack},
-		{"cut from peers", 13*time.Second + slack},
+		{"power cut", 13*time.Second + slack},
+		{"cut from peers", 13*time.Second + slack}, // clients reach both members, so they would see a split brain
 	} {
 		before, err := c.Status(ctx)
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"hacluster/internal/lab"
+	"hacluster/internal/sleep"
 )
 
 // disruption is an event that must not cost the clients of a cluster more than the clients of a single server.
@@ -53,9 +54,11 @@ func disruptions() (list []disruption) {
 }
 
 func loseEveryThirdPacket(ctx context.Context, c *Cluster, _ string) error {
-	return c.disrupt(ctx, time.Minute, c.names,
-		func(n *lab.Node) error { return c.Lab.DisturbNode(n.Name, lab.Disturbance{Loss: 33}) },
-		func(n *lab.Node) error { return c.Lab.DisturbNode(n.Name, lab.Disturbance{}) })
+	if err := c.Lab.LossBetweenNodes(33); err != nil {
+		return err
+	}
+	sleep.For(ctx, time.Minute)
+	return c.Lab.LossBetweenNodes(0)
 }
 
 func rebootStandbyWithoutWitness(ctx context.Context, c *Cluster, owner string) error {
