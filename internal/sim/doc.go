@@ -17,7 +17,8 @@
 //
 // After every change of what is served anywhere the guarantees S1, S2 and S3 are checked (check.go), after every
 // applied command the invariants of the state, at every election and at the end S4; when the faults have ended L1,
-// and then L2 and L3 by an epilogue. To hold an address means to answer for it: one that is present behind a closed
+// then L4 by a tolerated pause (noharm.go), and L2 and L3 by an epilogue.
+// To hold an address means to answer for it: one that is present behind a closed
 // gate is not held. If no layer could have prevented two instances, and docs/limits.md says so, the case is counted
 // and is no fault (World.excused).
 //

@@ -16,6 +16,7 @@ type meter struct {
 	total  time.Duration // their total duration
 	nobody time.Duration // of it, in which no node could serve
 	idle   time.Duration // of it, in which one was ready for longer than bound
+	paused time.Duration // of it, in which a snapshot would have paused a single server too
 	other  time.Duration // of the present outage, in which some node could serve
 	worst  time.Duration // such an outage
 }
@@ -34,7 +35,9 @@ func (m *meter) look() {
 	m.at = w.now
 	if !m.served {
 		m.total += d
-		if m.could {
+		if w.now <= w.ownerSnapshotEnds {
+			m.paused += d
+		} else if m.could {
 			m.other += d
 			m.worst = max(m.worst, m.other)
 		} else {
@@ -72,6 +75,6 @@ func (m *meter) look() {
 func (m *meter) reset() (was meter) {
 	m.look()
 	was = *m
-	m.n, m.total, m.nobody, m.idle, m.other, m.worst = 0, 0, 0, 0, 0, 0
+	m.n, m.total, m.nobody, m.idle, m.other, m.worst, m.paused = 0, 0, 0, 0, 0, 0, 0
 	return was
 }

@@ -104,6 +104,9 @@ func (w *World) checkNoHarm(d time.Duration, pause func()) {
 // snapshot pauses a machine as a hypervisor does when it creates or deletes a snapshot.
 func (w *World) snapshot(m *machine) {
 	d := w.drawn(200*time.Millisecond, 7*time.Second)
+	if m == w.ownerOf(0) {
+		w.ownerSnapshotEnds = w.now + d
+	}
 	if d <= w.timing.PauseTolerance() {
 		w.checkNoHarm(d, func() { m.freeze(d) })
 	} else {

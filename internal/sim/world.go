@@ -13,6 +13,8 @@ import (
 
 // World is one cluster in simulated time.
 type World struct {
+	ownerSnapshotEnds time.Duration // when the latest snapshot pause of an owner ends
+
 	opt     Options
 	rng     *rand.Rand
 	now     time.Duration

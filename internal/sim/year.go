@@ -22,6 +22,7 @@ type Year struct {
 	Down    time.Duration // in all
 	// of it, while no node could have served: no power at the site, no database, or an address in use by another machine
 	Nobody  time.Duration
+	Paused  time.Duration  // of Down, while a snapshot paused the owner, as it would pause a single server
 	Longest time.Duration  // time without service while some node could have served
 	Idle    time.Duration  // in which a ready standby was unused for longer than the bound of `hactl timing`
 	Events  map[string]int // what happened, and how often
@@ -38,10 +39,10 @@ func Years() (all []*Year) {
 }
 
 // Availability is the part of the year in which clients were served, in percent; the second excludes the time when no
-// node could have served.
+// node could have served, and the snapshot pauses that a single server has too.
 func (y *Year) Availability() (all, own float64) {
 	part := func(down time.Duration) float64 { return 100 * (1 - float64(down)/float64(aYear)) }
-	return part(y.Down), part(y.Down - y.Nobody)
+	return part(y.Down), part(y.Down - y.Nobody - y.Paused)
 }
 
 // tomcat is how long a service takes to start in a year.
@@ -74,6 +75,7 @@ func (y *Year) Run(ctx context.Context, seed uint64) {
 	}
 	was := m.reset()
 	y.Outages, y.Down, y.Nobody, y.Longest, y.Idle = was.n, was.total, was.nobody, was.worst, was.idle
+	y.Paused = was.paused
 	y.Err, y.Trace = w.fail, w.Trace()
 }
 

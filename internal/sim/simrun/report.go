@@ -57,7 +57,7 @@ func (r *result) section() string {
 	row("losses of a node that owns nothing (L2)", num(s.Silent))
 	row("two runs of a service that nothing could end ([limits.md](limits.md))", num(s.Excused))
 	row("two holders of an address that nothing could end (the same)", num(s.ExcusedHeld))
-	row("**violations of S1, S2, S3, S4, L1, L2, L3**", "**"+group(r.broken)+"**")
+	row("**violations of S1, S2, S3, S4, L1, L2, L3, L4**", "**"+group(r.broken)+"**")
 	return b.String()
 }
 

@@ -43,16 +43,18 @@ func printYears(all []*sim.Year, out io.Writer) int {
 	fmt.Fprintf(out, "A simulated year of two nodes and a witness, with:\n%s\n\n", strings.Join(what, "\n"))
 	t := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t,
-		"PROFILE\tSTANDBY\tSERVED\tOWN PART\tWITHOUT SERVICE\tNO NODE COULD\tLONGEST OTHER\tREADY STANDBY IDLE")
+		"PROFILE\tSTANDBY\tSERVED\tOWN PART\tWITHOUT SERVICE\tNO NODE COULD\tSNAPSHOTS\tLONGEST OTHER\tREADY STANDBY IDLE")
 	for _, y := range all {
 		served, own := y.Availability()
-		fmt.Fprintf(t, "%s\t%s\t%.4f %%\t%.5f %%\t%s in %d\t%s\t%s\t%s\n", y.Profile, y.Standby,
+		fmt.Fprintf(t, "%s\t%s\t%.4f %%\t%.5f %%\t%s in %d\t%s\t%s\t%s\t%s\n", y.Profile, y.Standby,
 			served, own, y.Down.Round(time.Second), y.Outages,
-			y.Nobody.Round(time.Second), y.Longest.Round(time.Millisecond), y.Idle.Round(time.Millisecond))
+			y.Nobody.Round(time.Second), y.Paused.Round(time.Second),
+			y.Longest.Round(time.Millisecond), y.Idle.Round(time.Millisecond))
 	}
 	t.Flush()
 	fmt.Fprint(out, "\nOWN PART leaves out the time in which no node could have served: "+
 		"a site without power, a database that is away.\n"+
+		"It also leaves out SNAPSHOTS, the downtime while the owner was paused: a single server has it too.\n"+
 		"READY STANDBY IDLE is how long one stood beside a dead address, beyond what `hactl timing` says.\n")
 	code := 0
 	for _, y := range all {
