@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -27,11 +28,11 @@ func (x explaining) pauseAndKill(story *placement.Event) (sentences []string) {
 }
 
 // findPause returns the latest pause that was too long for the timing and may have caused an event. A change of owner is
-// explained only by a pause of the previous owner.
+// explained only by a pause of the previous owner, and the loss of a node only by a pause of that node.
 func (x explaining) findPause(story *placement.Event) (latest placement.Pause, found bool) {
 	nodes, delay := x.st.Nodes, incidentSpan
-	if story.Moves() {
-		nodes, delay = []api.NodeStatus{x.node(story.From)}, decisionDelay
+	if story.Moves() || story.Kind == string(placement.CmdNodeSeen) {
+		nodes, delay = []api.NodeStatus{x.node(cmp.Or(story.From, story.Node))}, decisionDelay
 	}
 	for _, n := range nodes {
 		for _, p := range n.Pauses {

@@ -105,7 +105,8 @@ func (s Step) Reason(node string) Reason {
 		return Reason{Rule: RuleObserved, Evidence: evidence[1:], Text: fmt.Sprintf(
 			"%s was frozen for %s because the lease had expired, and continues without a restart", what, Round(s.For))}
 	case StepNotFrozen:
-		return Reason{Rule: RuleObserved, Text: fmt.Sprintf("had killed %s: %s", what, s.Why), Evidence: evidence[1:]}
+		return Reason{Rule: RuleEscalation, Cause: CauseKilled, Text: fmt.Sprintf("had killed %s: %s", what, s.Why),
+			Evidence: evidence[1:]}
 	case StepLink:
 		return Reason{Rule: RuleObserved, Text: fmt.Sprintf("the cable of %s was out for %s: %s", node, Round(s.For), s.Why),
 			Evidence: evidence[1:]}

@@ -269,6 +269,9 @@ func (d *Supervisor) carryOut(t deadline.Task, agent *os.Process, done chan<- st
 	defer func() { done <- struct{}{} }()
 	if t.Release {
 		gone, frozen := d.release(t)
+		if gone && len(t.Kill) > 0 {
+			d.remember(Action{Killed: true, Why: "the lease had expired", At: time.Now()})
+		}
 		d.mu.Lock()
 		d.clock.Released(t.Until, gone, boottime.Now(), frozen...)
 		d.mu.Unlock()

@@ -369,3 +369,14 @@ func TestAgentLearnsOfItsParentsEnd(t *testing.T) {
 	took := eventually.Within(t, 2*time.Second, "the agent knows", func() bool { return noted(dir, "orphaned") == 1 })
 	t.Log("known after", took.Round(time.Millisecond))
 }
+
+func TestTheSupervisorReportsItsKill(t *testing.T) {
+	defer func(real func() ([]vip.Held, error)) { dropAddresses = real }(dropAddresses)
+	dropAddresses = func() ([]vip.Held, error) { return nil, nil }
+	d := &Supervisor{Log: slog.New(slog.DiscardHandler)}
+	d.carryOut(deadline.Task{Release: true, Kill: []resources.Spec{service(t.TempDir())}, Until: boottime.Now()}, nil,
+		make(chan struct{}, 1))
+	if len(d.actions) != 1 || !d.actions[0].Killed {
+		t.Errorf("%+v", d.actions)
+	}
+}

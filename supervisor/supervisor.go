@@ -25,6 +25,8 @@ type Action struct {
 	At       time.Time `json:"at"` // wall clock, for people
 
 	Removed []netip.Addr `json:"removed,omitempty"` // addresses, at the end of a lease; the agent may have been about to
+	// Killed reports the kill of the exclusive services. The supervisor does not know which of them were running.
+	Killed bool `json:"killed,omitempty"`
 }
 
 // maxActions bounds what is kept for an agent that does not respond.

@@ -100,7 +100,9 @@ func TestStoppedGuestClock(t *testing.T) {
 		if address >= time.Second || service >= time.Second || redirected >= 2*time.Second {
 			t.Error("the split brain lasted too long")
 		}
-		checkPauseIsExplained(ctx, t, c, other, guest, resumed.Sub(stopped))
+		if withLeader { // otherwise hactl why is about the witness, which is still down
+			checkPauseIsExplained(ctx, t, c, other, guest, resumed.Sub(stopped))
+		}
 	}
 }
 

@@ -34,6 +34,10 @@ func (l *Escalation) Note(s placement.Step) {
 // before, there is nothing to report.
 func (l *Escalation) heard(told []supervisor.Action, gaveUp func(a netip.Addr, before time.Time) bool) {
 	for _, t := range told {
+		if t.Killed {
+			l.Note(placement.Step{Kind: placement.StepKilled, Why: t.Why, At: t.At})
+			continue
+		}
 		if len(t.Removed) > 0 && !slices.ContainsFunc(t.Removed, func(a netip.Addr) bool { return !gaveUp(a, t.At) }) {
 			continue
 		}

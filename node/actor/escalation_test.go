@@ -54,3 +54,11 @@ func recorded(node string, step placement.Step) (placement.State, error) {
 	st, _ = st.Apply(d.Commands[0])
 	return st, nil
 }
+
+func TestAKillByTheSupervisorIsRecordedAsAKill(t *testing.T) {
+	l := NewEscalation(func() {})
+	l.heard([]supervisor.Action{{Killed: true}}, nil)
+	if steps := l.pending(placement.State{}, "n1"); len(steps) != 1 || steps[0].Reason("n1").Cause != placement.CauseKilled {
+		t.Errorf("%+v", steps)
+	}
+}
