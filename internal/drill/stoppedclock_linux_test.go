@@ -3,6 +3,7 @@
 package drill
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -41,7 +42,7 @@ func TestStoppedGuestClock(t *testing.T) {
 		eventually.Within(t, time.Minute, node+" serves the client", func() bool { return c.Client.AnsweredBy(node, since) })
 	}
 
-	// Without a leader the Raft log cannot inform the guest, so only the refused heartbeat does.
+	// Without a leader the Raft log informs the guest only after an election.
 	for _, withLeader := range []bool{true, false} {
 		eventually.Within(t, 3*time.Minute, "the group is moved to the guest", func() bool {
 			if c.WaitReady(ctx) != nil {
@@ -104,12 +105,18 @@ func TestStoppedGuestClock(t *testing.T) {
 			checkPauseIsExplained(ctx, t, c, other, guest, resumed.Sub(stopped))
 		}
 	}
+	console, err := os.ReadFile(vm.console)
+	vm.check(err)
+	if !bytes.Contains(console, []byte("refused_by="+other)) {
+		t.Error("no refusal has revoked the guest's lease") // the Raft log alone can also be faster than a second
+	}
 }
 
 // guestMachine is a lab node that runs in QEMU.
 type guestMachine struct {
 	t       *testing.T
 	node    *lab.Node
+	console string   // path of the log
 	monitor net.Conn // QEMU Machine Protocol
 	replies *json.Decoder
 }
@@ -197,6 +204,7 @@ func (g *guestMachine) boot(ctx context.Context, c *Cluster, name string) {
 	qemu, err := g.node.Start(lab.ProcOptions{Name: "qemu", Args: []string{"sh", "-ec", startGuest, "sh", base,
 		g.node.Path(), g.node.Addr(0).String(), g.node.MAC(0).String(), c.Bin, service}})
 	g.check(err)
+	g.console = qemu.Log
 	g.t.Cleanup(func() {
 		console, _ := os.ReadFile(qemu.Log)
 		g.t.Logf("--- console of the guest\n%s", console)
