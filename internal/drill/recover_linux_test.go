@@ -188,7 +188,10 @@ func TestForceTheQuorum(t *testing.T) { // S1, S4
 	r.must(err)
 	t.Logf("hactl node rejoin\n%s", out)
 	r.must(r.StartAgent(owner))
-	t.Logf("FIGURE the first rejoined node votes after %s", r.votes(2).Round(time.Millisecond))
+	r.until("the rejoined member responds, and has no vote while the witness is down", func() (bool, string) {
+		st, err := r.Status(r.ctx)
+		return err == nil && st.Quorum.OnlyVoter == last && st.HasOtherMember(last), r.describe(r.ctx)
+	})
 	// The witness lost its disk and its certificate.
 	r.must(r.Lab.Node("witness").PowerOn())
 	r.must(os.RemoveAll(r.data("witness")))
