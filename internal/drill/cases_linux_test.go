@@ -52,6 +52,9 @@ func tried(t *testing.T, name string) *trial {
 // patience is how long a trial waits for service beyond the bound before it gives up.
 const patience = 10 * time.Second
 
+// defaultFailover is the time within which the default timing replaces a dead owner.
+const defaultFailover = 13 * time.Second
+
 // served does something, and waits until clients are answered steadily again. They may go without an answer for as
 // long as bound.
 func (r *trial) served(what string, bound time.Duration, do func()) {
@@ -199,7 +202,11 @@ func TestColdReturnsToWhereItFailed(t *testing.T) {
 		if second == first {
 			t.Fatalf("%s: the group is still on %s", end, first)
 		}
-		r.served(end, 5*time.Second, func() {
+		bound := 5 * time.Second
+		if end == "power cut" {
+			bound = defaultFailover + 4*time.Second
+		}
+		r.served(end, bound, func() {
 			switch end {
 			case "group move":
 				_, err := r.Hactl(r.ctx, "witness", "group", "move", Group, "--wait", "--timeout", "10s")
@@ -244,7 +251,7 @@ func TestAddressLeftOnTheStandby(t *testing.T) {
 		return slices.ContainsFunc(st.Warnings, func(w string) bool { return strings.Contains(w, r.VIP.Addr().String()) }),
 			fmt.Sprint(st.Warnings, err)
 	})
-	r.served("power cut", 3*time.Second, func() { r.must(r.Lab.Node(owner).PowerCut()) })
+	r.served("power cut", defaultFailover+2*time.Second, func() { r.must(r.Lab.Node(owner).PowerCut()) })
 }
 
 // TestTheMembersDoNotReachEachOther, but both reach the witness, which carries their messages and is 40 ms away. status
@@ -299,5 +306,5 @@ func TestAWitnessAtAnotherSite(t *testing.T) {
 			r.ready()
 		})
 	}
-	r.served("the owner is lost", 2*time.Second, func() { r.must(r.Lab.Node(owner).PowerCut()) })
+	r.served("the owner is lost", defaultFailover+slack, func() { r.must(r.Lab.Node(owner).PowerCut()) })
 }
