@@ -107,7 +107,8 @@ func (p *playground) open(ctx context.Context, stdout io.Writer) error {
 	}
 	fmt.Fprintf(stdout, "%s COMMAND runs on a client of the same network\nfree for floating addresses: from %s on\n",
 		client, p.lab.VIP(0))
-	fmt.Fprintln(stdout, "input: cut NAME, on NAME (power); out NAME, in NAME (cable); far NAME, near NAME (40 ms); end")
+	fmt.Fprintln(stdout, "input: cut NAME, on NAME (power); out NAME, in NAME (cable); far NAME, near NAME (40 ms);\n"+
+		"       pause NAME, resume NAME (whole machine); silence NAME, unsilence NAME (switch port); end")
 	return p.remember()
 }
 
@@ -135,6 +136,14 @@ func (p *playground) fault(ctx context.Context, line string) error {
 	switch verb {
 	case "cut":
 		return n.PowerCut()
+	case "pause":
+		return n.Pause()
+	case "resume":
+		return n.Resume()
+	case "silence":
+		return n.Silence()
+	case "unsilence":
+		return n.Unsilence()
 	case "on":
 		if err := n.PowerOn(); err != nil {
 			return err
