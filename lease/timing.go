@@ -46,7 +46,7 @@ type Timing struct {
 
 	Heartbeat time.Duration `json:"heartbeat"` // between two heartbeats of a node to the voters
 	Lease     time.Duration `json:"lease"`     // how long a lease holds after a heartbeat that a majority has answered
-	// the same while a service would be killed at its end, or no voter may fail
+	// the same while this node runs an exclusive service, or no voter may fail
 	Patient time.Duration `json:"patient_lease"`
 	Longest time.Duration `json:"longest_lease"` // the same while an agent shuts down in order; no voter promises more
 	Suspect time.Duration `json:"suspect"`       // a node silent for this is not chosen as a target

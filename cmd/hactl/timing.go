@@ -242,7 +242,7 @@ func timingValues(t lease.Timing) table {
 	all := []value{
 		{"heartbeat", t.Heartbeat, "between two heartbeats of a node to the voters"},
 		{"lease", t.Lease, "a lease holds this long after one that a majority answered"},
-		{"patient_lease", t.Patient, "the same while a service would be killed at its end, or no voter may fail"},
+		{"patient_lease", t.Patient, "the same while this node runs an exclusive service, or no voter may fail"},
 		{"longest_lease", t.Longest, "the same while an agent ends in order"},
 		{"suspect", t.Suspect, "silence after which a node is not chosen"},
 		{"raft_heartbeat", t.RaftHeartbeat, "a follower stands for election after 1-2x"},

@@ -12,6 +12,7 @@ import (
 
 	"hacluster/api"
 	"hacluster/internal/sleep"
+	"hacluster/raft/votes"
 )
 
 // Nemesis is a campaign of random real faults.
@@ -122,7 +123,7 @@ func (n Nemesis) round(ctx context.Context, a *arena, p Plan) (Round, error) {
 		return out, fmt.Errorf("healing: %w", err)
 	}
 	healed := time.Now()
-	if why := a.converge(ctx, false); why != "" {
+	if why := a.converge(ctx); why != "" {
 		out.Stuck = why
 	}
 	out.Converged = time.Since(healed)
@@ -154,7 +155,7 @@ func (a *arena) begin(ctx context.Context, p Plan) (why string) {
 			return err.Error()
 		}
 	}
-	if why := a.converge(ctx, true); why != "" {
+	if why := a.converge(ctx); why != "" {
 		return why
 	}
 	return a.calmDown(ctx)
@@ -232,26 +233,27 @@ func (a *arena) roles(st api.Status) map[Role]string {
 
 // converge waits until the cluster is whole again: had runs everywhere, every node speaks and knows the leader, the
 // groups are online with a ready standby, and the exclusive service runs once, at its owner. It says what is amiss
-// after the bound. Agents that are started again one after the other for a new timing are waited for only if settled
-// is wanted: nothing is amiss then.
-func (a *arena) converge(ctx context.Context, settled bool) (why string) {
-	ctx, cancel := context.WithTimeout(ctx, bound)
-	defer cancel()
+// after the bound. If dynamic quorum has removed votes, the bound is extended by the time that restoring them takes.
+func (a *arena) converge(ctx context.Context) (why string) {
+	begun, limit := time.Now(), bound
 	for {
 		err := a.revive()
 		if err != nil {
 			why = err.Error()
-		} else if why = a.amiss(ctx, settled); why == "" {
+		} else if why = a.amiss(ctx); why == "" {
 			return ""
 		}
-		if !sleep.For(ctx, 30*time.Millisecond) {
-			return fmt.Sprintf("not within %s: %s", bound, why)
+		if st, err := a.Status(ctx); err == nil && st.Quorum.OnlyVoter != "" {
+			limit = bound + votes.ShutdownWait + votes.RestoreAfter
+		}
+		if time.Since(begun) > limit || !sleep.For(ctx, 100*time.Millisecond) {
+			return fmt.Sprintf("not within %s: %s", limit, why)
 		}
 	}
 }
 
 // amiss is what keeps the cluster from being whole, "" when nothing does.
-func (a *arena) amiss(ctx context.Context, settled bool) string {
+func (a *arena) amiss(ctx context.Context) string {
 	st, err := a.Status(ctx)
 	if err != nil {
 		return err.Error()

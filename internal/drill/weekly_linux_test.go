@@ -187,8 +187,8 @@ func TestNewSettingsReachTheOwnerLast(t *testing.T) {
 	}
 	since = c.Client.Mark()
 	if said := c.must(ctx, t, "apply", "--dry-run", c.edited(t, "nodes = [",
-		"timing_override = { raft_heartbeat = \"200ms\" }\nnodes = [")); !strings.Contains(said, "systemctl restart had") {
-		t.Errorf("it does not say what is to be started again: %s", said)
+		"timing_override = { raft_heartbeat = \"200ms\" }\nnodes = [")); strings.Contains(said, "systemctl restart had") {
+		t.Errorf("a change of the Raft timers asks for a restart, which is not needed: %s", said)
 	}
 
 	wrong := c.edited(t, "command = [", "dir = \"/nonexistent\"\ncommand = [")

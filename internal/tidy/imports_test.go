@@ -193,7 +193,7 @@ var allowed = map[string][]string{
 	"internal/lab":             {"internal/inet"},
 	"internal/lab/labctl":      {"internal/lab", "internal/wine"},
 	"internal/lab/testservice": {},
-	"internal/drill":           {"api", "internal/document", "internal/lab", "internal/sleep"},
+	"internal/drill":           {"api", "internal/document", "internal/lab", "internal/sleep", "raft/votes"},
 	"internal/drill/demo":      {"internal/drill", "internal/lab"},
 	"internal/drill/nemesis":   {"internal/document", "internal/drill", "internal/lab"},
 	"internal/testrun":         {},
@@ -262,7 +262,7 @@ var allowedInTests = map[string][]string{
 	"resources/containment":    {"resources/driver", "resources/driver/drivertest"},
 	"resources/driver/systemd": {"resources/driver/drivertest"},
 
-	"internal/drill": {"config", "balancer", "lease", "placement", "raft/votes", "validation"},
+	"internal/drill": {"config", "balancer", "lease", "placement", "validation"},
 	"internal/wine":  {"internal/proc"},
 
 	"node/runner/resource": {"placement/dependency"},
