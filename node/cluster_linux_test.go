@@ -67,6 +67,9 @@ type localSupervisor struct {
 	specs []resources.Spec
 	timer *time.Timer
 	kills sync.WaitGroup
+
+	unreachable  atomic.Bool  // it confirms no deadline and does nothing when a deadline passes
+	armedQueries atomic.Int64 // calls of Armed
 }
 
 // later is how long after the deadline the supervisor acts: what a living agent should have done is then done, and a
@@ -75,7 +78,10 @@ const later = 200 * time.Millisecond
 
 func (u *localSupervisor) Alive() {}
 
-func (u *localSupervisor) Armed() bool { return true }
+func (u *localSupervisor) Armed() bool {
+	u.armedQueries.Add(1)
+	return !u.unreachable.Load()
+}
 
 func (u *localSupervisor) Actions() []supervisor.Action { return nil }
 
@@ -97,6 +103,9 @@ func (u *localSupervisor) Deadline(until time.Time) {
 	u.kills.Add(1)
 	u.timer = time.AfterFunc(max(0, until.Sub(boottime.Now()))+later, func() {
 		defer u.kills.Done()
+		if u.unreachable.Load() {
+			return
+		}
 		u.mu.Lock()
 		specs := u.specs
 		u.mu.Unlock()

@@ -132,6 +132,8 @@ var placementMutants = []weakening{
 		tests("placement/reconcile", "TestReconcile$")},
 	{"thaw-without-lease", "a frozen service is thawed although the lease has not been renewed",
 		"case r.mine:\nr.act = true", tests("placement/reconcile", "TestFreezeThawOrKill")},
+	{"thaw-without-supervisor", "a frozen service is thawed before the supervisor has the new lease",
+		"if do.Kind == reconcile.ActThaw && !a.Deadline.supervisor.Armed() && false {", tests("node", "TestAThawWaitsForTheSupervisor")},
 	{"thaw-in-another-epoch", "a frozen service is thawed after another node has owned its group",
 		"case r.gs.Owner != r.l.Node:", tests("placement/reconcile", "TestFreezeThawOrKill")},
 	{"frozen-for-ever", "the agent ignores freeze_timeout",

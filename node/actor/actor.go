@@ -181,6 +181,7 @@ func (a *Actor) Turn() time.Time {
 	a.Runners.KillUnleased(local.Leased, local.Inherited)
 	holding := a.armDeadline(st, local, plan) // before anything starts
 	for _, do := range plan.Actions {
+		//safeguard:thaw-without-supervisor
 		if do.Kind == reconcile.ActThaw && !a.Deadline.supervisor.Armed() {
 			continue // a later round repeats the action
 		}
