@@ -57,11 +57,13 @@ func (p *page) secret() {
 	p.write(fmt.Sprintf("Include %q", secretFile))
 }
 
-// keepalive says how to make the kernel notice soon.
-func (p *page) keepalive() {
-	const key = "net.ipv4.tcp_keepalive_"
-	p.comment("Linux asks after two hours. These lines in /etc/sysctl.d/50-tomcat.conf make it 8 seconds:",
-		key+"time = 5", key+"intvl = 1", key+"probes = 3")
+// keepalive recommends TCP keepalive settings that detect a dead machine soon, but not before the ping timeout.
+func (p *page) keepalive(ping time.Duration) {
+	const key, idle = "net.ipv4.tcp_keepalive_", 5
+	probes := min(max(3, seconds(ping)), 127) // Linux accepts at most 127
+	p.comment(fmt.Sprintf("By default Linux checks after two hours. With these lines in /etc/sysctl.d/50-tomcat.conf it "+
+		"detects a dead machine within %d seconds:", idle+probes),
+		fmt.Sprint(key, "time = ", idle), key+"intvl = 1", fmt.Sprint(key, "probes = ", probes))
 }
 
 // manager is a page for administrators.
@@ -113,15 +115,15 @@ func (p *page) jkMembers(pool Pool) {
 	p.property(all+"ping_mode=CP",
 		"A hung Tomcat still accepts connections. So mod_jk sends a ping on each new one, and before each request.")
 	p.property(all+"ping_timeout="+millis(pool.Ping), "No answer to a ping for %s: the next Tomcat gets the request. "+
-		"This must be longer than the garbage collector ever stops the JVM.", pool.Ping)
+		"This must be longer than any pause of the JVM or its machine.", pool.Ping)
 	p.property(all+"connection_pool_timeout=10", "A connection that nobody has used for 10s is closed, ...")
 	p.property(all+"connection_pool_minsize=0", "... also the last ones. When a machine has lost its power, mod_jk "+
-		"waits for a ping on each that is open, one after the other: after a busy hour one client waited for 17s.")
+		"waits for a ping on each that is open, one at a time.")
 	p.property(all+"reply_timeout="+millis(pool.Reply), "A request is given up when nothing comes back for %s: longer "+
 		"than the slowest page needs for its first byte. Without this line it waits forever.", pool.Reply)
 	p.property(all+"socket_keepalive=1", "While a request waits, the kernel asks whether the machine still has power. "+
 		"A slow page is not affected.")
-	p.keepalive()
+	p.keepalive(pool.Ping)
 	p.property(all+"retries=1", "After a failure the next Tomcat is tried, not the same one again.")
 	p.property(all+"recovery_options=19", "What Tomcat has received is never sent again, because it may have been a "+
 		"payment (1 + 2). Only a GET is (16). Do not add 8: mod_jk then forgets the 16.")

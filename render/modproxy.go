@@ -91,12 +91,12 @@ func (p *page) balancer(pool Pool) {
 		"first byte.", pool.Reply)
 	p.say("keepalive: while a request waits, the kernel asks whether the machine still has power. A slow page is not " +
 		"affected.")
-	p.keepalive()
+	p.keepalive(pool.Ping)
 	p.say("retry: after %s one request tries whether a Tomcat that failed is back. The default is 60.", pool.Retry)
 	if scheme == "ajp" {
 		options += fmt.Sprintf(" ping=%d secret=${ajp_secret}", seconds(pool.Ping))
 		p.say("ping: a hung Tomcat still accepts connections, but answers no ping. After %s the next one gets the "+
-			"request. This must be longer than the garbage collector ever stops the JVM.", pool.Ping)
+			"request. This must be longer than any pause of the JVM or its machine.", pool.Ping)
 		p.say("secret: the same as in Tomcat's connector.")
 	} else {
 		options += " ttl=10"

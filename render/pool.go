@@ -47,8 +47,15 @@ type Limits struct {
 	Retry time.Duration // before a member that has failed is tried again
 }
 
-// Defaults are the limits for those who give none. A ping waits longer than a collector of garbage usually stops a JVM.
+// Defaults are the limits that apply unless the administrator sets others. Ping is a minimum: see defaultPing.
 var Defaults = Limits{Ping: 2 * time.Second, Reply: time.Minute, Retry: 10 * time.Second}
+
+// defaultPing returns a ping timeout that outlasts the pause that the cluster tolerates. With a shorter timeout, Apache
+// would send the users of a paused Tomcat to another Tomcat, where they have no session. The margin covers TCP's
+// back-off: a connection attempt that is lost during a pause of 10 s may not be repeated until 15 s after it began.
+func defaultPing(toleratedPause time.Duration) time.Duration {
+	return max(Defaults.Ping, time.Duration(seconds(toleratedPause*8/5))*time.Second)
+}
 
 // Choice says which Tomcats of a cluster to take, and what its configuration does not know. All of it is optional.
 type Choice struct {
@@ -68,6 +75,7 @@ func Pools(c config.Cluster, nodes []string, o Choice) ([]Pool, error) {
 	if len(c.Nodes) > 0 {
 		nodes = c.Nodes
 	}
+	o.Ping = cmp.Or(o.Ping, defaultPing(c.Timing.PauseTolerance()))
 	var pools []Pool
 	var groups []string
 	for _, g := range c.Groups {
@@ -181,7 +189,7 @@ func isTomcat(r config.Resource) bool {
 
 // pool describes one Tomcat. The error says that its probes leave a port in doubt.
 func pool(g config.Group, r config.Resource, nodes []string, o Choice) (Pool, error) {
-	p := Pool{Name: g.Name, Path: o.Path, Replicate: o.Replicate, Limits: Limits{Ping: cmp.Or(o.Ping, Defaults.Ping),
+	p := Pool{Name: g.Name, Path: o.Path, Replicate: o.Replicate, Limits: Limits{Ping: o.Ping,
 		Reply: cmp.Or(o.Reply, Defaults.Reply), Retry: cmp.Or(o.Retry, Defaults.Retry)}}
 	var errs []error
 	webNamed := o.HTTP+o.HTTPS != 0

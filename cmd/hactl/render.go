@@ -61,8 +61,8 @@ func poolFlags() []cli.Flag {
 
 func limitFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.DurationFlag{Name: "ping-timeout", Value: render.Defaults.Ping,
-			Usage: "a Tomcat that is silent for so long hangs"},
+		&cli.DurationFlag{Name: "ping-timeout", DefaultText: "16s with the standard timing",
+			Usage: "time that Apache waits for an unresponsive Tomcat before it uses another one"},
 		&cli.DurationFlag{Name: "reply-timeout", Value: render.Defaults.Reply,
 			Usage: "a page may take so long to begin"},
 		&cli.DurationFlag{Name: "retry", Value: render.Defaults.Retry,

@@ -109,7 +109,7 @@ func (c *Cluster) setUpHTTPD(ctx context.Context, name string, start bool) error
 		s.WriteFile("/etc/apache2/ajp-secret.conf", []byte("Define ajp_secret "+ajpSecret+"\n"), 0o600),
 		s.WriteFile("/etc/apache2/sites-enabled/000-default.conf", site, 0o644),
 		s.WriteFile("/etc/sysctl.d/50-tomcat.conf", []byte("net.ipv4.tcp_keepalive_time = 5\n"+
-			"net.ipv4.tcp_keepalive_intvl = 1\nnet.ipv4.tcp_keepalive_probes = 3\n"), 0o644))
+			"net.ipv4.tcp_keepalive_intvl = 1\nnet.ipv4.tcp_keepalive_probes = 16\n"), 0o644))
 	if err != nil {
 		return err
 	}

@@ -39,6 +39,12 @@ func powerCut(node string) func(context.Context, *Cluster) (string, error) {
 	return func(_ context.Context, c *Cluster) (string, error) { return node, c.Lab.Node(node).PowerCut() }
 }
 
+// pausedMachine checks that Apache keeps the users of a Tomcat on that Tomcat during a tolerated pause (L4).
+var pausedMachine = blow{name: "a machine is paused for 10 s", kept: true,
+	do: func(ctx context.Context, c *Cluster) (string, error) {
+		return "tomcat2", c.pause(ctx, 10*time.Second, "tomcat2")
+	}}
+
 // onOwner does something to the machine that has the floating address.
 func onOwner(do func(node string) func(context.Context, *Cluster) (string, error)) func(context.Context,
 	*Cluster) (string, error) {
@@ -66,15 +72,18 @@ func TestSetups(t *testing.T) {
 		blows []blow
 	}{
 		{"tomcat-mod_jk", []blow{
+			pausedMachine,
 			{name: "a Tomcat is killed", do: onTomcat("tomcat1", "KILL")},
 			{name: "a Tomcat hangs", do: onTomcat("tomcat2", "STOP")},
 			{name: "a machine loses its power", do: powerCut("tomcat1"), dark: true},
 		}},
 		{"tomcat-mod_proxy", []blow{
+			pausedMachine,
 			{name: "a Tomcat is killed", do: onTomcat("tomcat1", "KILL")},
 			{name: "a Tomcat hangs", do: onTomcat("tomcat2", "STOP")},
 		}},
 		{"tomcat-httpd-failover", []blow{
+			pausedMachine,
 			{name: "the active httpd is killed", kept: true, do: onOwner(func(node string) func(context.Context,
 				*Cluster) (string, error) {
 				return func(ctx context.Context, c *Cluster) (string, error) {
@@ -105,7 +114,7 @@ func TestSetups(t *testing.T) {
 	for i := range min(*setups, len(all)) {
 		s := all[(time.Now().YearDay()+i)%len(all)]
 		t.Run(s.dir, func(t *testing.T) {
-			c, ctx := systemd(t, Options{Timing: *timing, Setup: s.dir})
+			c, ctx := systemd(t, Options{Setup: s.dir})
 			// Probes through an httpd that came up before the Tomcats let it spare them for some seconds.
 			if err := c.poll(ctx, "the balancers use both Tomcats", func() (bool, string) {
 				return c.balanced(ctx)
