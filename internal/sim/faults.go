@@ -250,7 +250,12 @@ var machineFaults = []fault{
 		if !m.up || m.frozen > w.now || m.asleep > w.now {
 			return false
 		}
-		m.suspend(w.long())
+		length := w.long()
+		m.suspend(length)
+		// If the network returns later than the machine, no member can revoke its lease, and only its clock stops it.
+		if w.chance(0.3) {
+			w.cutFor(m, true, true, length+w.long())
+		}
 		return true
 	}},
 	{"power cut", func(w *World) bool {

@@ -108,7 +108,11 @@ func (p *proc) freezeService(c *call) {
 // between its decision and that step.
 func (p *proc) thawService(c *call) {
 	w, m, t := p.w, p.m, &p.m.things[c.i]
-	p.unlucky()
+	// Thaws are rare, so this pause is much more likely than the pauses before other system calls.
+	if !w.quiet && w.chance(10*w.faults.unlucky) {
+		w.inject("agent stopped between clock and system call")
+		w.stopSomehow(m, w.between(time.Millisecond, 4*p.timing.Patient))
+	}
 	w.after(w.upTo(time.Millisecond), &p.actor, func() {
 		if !m.clock().Before(c.LeaseEnd) && w.opt.Weak != WeakThawLate {
 			p.end(c, resources.ErrNoLease)
