@@ -47,7 +47,7 @@ func (n NodeStatus) Remedy() string {
 		return fmt.Sprintf("%s gets no requests of web servers: `hactl balancer activate %[1]s` when the work on it is done",
 			n.Name)
 	case n.State == NodeDown && slices.Contains(n.Flags, FlagMustRejoin):
-		return n.Name + " " + MustRejoin
+		return n.Name + " " + MustRejoin(n.Name)
 	case n.State == NodeDown:
 		return fmt.Sprintf("%s is down: start it, or its agent (`%s`), or look at its network", n.Name, howto.Start("had"))
 	}

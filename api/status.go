@@ -211,9 +211,32 @@ type ResourceStatus struct {
 	Left    bool      `json:"left,omitempty"`   // it has failed, and is not proven to have ended
 }
 
-// MustRejoin is what to do with a node that a forced quorum left behind.
-const MustRejoin = "is of the cluster before `hactl quorum force`: do not start had there; run " +
-	"`hactl token --rejoin NODE` here, and there the command that it prints"
+// MustRejoin is the advice for a node that a forced quorum left behind. The text follows the name of the node.
+func MustRejoin(node string) string {
+	return fmt.Sprintf("must rejoin, because the quorum was forced. If %s was the only voter, start it with its network "+
+		"connected. Otherwise keep had disabled there until it has rejoined. Run `hactl node rejoin --token TOKEN` on "+
+		"%[1]s. To get a new token, run `hactl token --rejoin %[1]s` here.", node)
+}
+
+// NoQuorumAdvice is the advice for a command that failed because no leader is reachable.
+const NoQuorumAdvice = "run `hactl status` to see which voters are missing. Start them or repair the network to " +
+	"restore a majority. If they are powered off and cannot be started, run `hactl quorum force` on a surviving member"
+
+// LostVoterAdvice says what to do if this node cannot reach the only voter. Otherwise it returns "".
+func (st Status) LostVoterAdvice() string {
+	voter := st.Quorum.OnlyVoter
+	if !st.Stale || st.Leader != "" || voter == "" || voter == st.Node {
+		return ""
+	}
+	survivor := "a surviving member"
+	for _, n := range st.Nodes { // this node may be the witness, which cannot force the quorum
+		if n.Name != voter && n.Role == placement.RoleMember && survivor != st.Node {
+			survivor = n.Name
+		}
+	}
+	return fmt.Sprintf("If only the network has failed, %s is still serving. If %[1]s has crashed, start it again, or "+
+		"make sure that it is powered off and run `hactl quorum force` on %s.", voter, survivor)
+}
 
 // BlockedOn begins the note of a group that waits for a human, followed by the node.
 const BlockedOn = "blocked on "

@@ -31,3 +31,22 @@ func TestWhenAnAgentThatLeavesHasNothingToHandOver(t *testing.T) {
 		}
 	}
 }
+
+func TestLeaveWait(t *testing.T) {
+	const longest = 12 * time.Second
+	for name, c := range map[string]struct {
+		uptime   time.Duration
+		caughtUp bool
+		leader   string
+		want     time.Duration
+	}{
+		"started without quorum long ago": {time.Minute, false, "", 0},
+		"the previous lease may be valid": {2 * time.Second, false, "", 10 * time.Second},
+		"catching up with a leader":       {time.Minute, false, "n2", longest},
+		"during an election":              {time.Minute, true, "", longest},
+	} {
+		if got := leaveWait(longest, c.uptime, c.caughtUp, c.leader); got != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}

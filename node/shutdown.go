@@ -61,7 +61,8 @@ func (n *Node) Leave(ctx context.Context, patience time.Duration) error {
 	defer look.Stop()
 	// A new agent does not know yet what its predecessor held. It waits for that, but no longer than such a lease can
 	// last.
-	expiry := time.After(timing.Longest)
+	caughtUp, _ := n.leases.CaughtUp()
+	expiry := time.After(leaveWait(timing.Longest, n.leases.Uptime(), caughtUp, n.raft.Leader()))
 	for expired := false; ; {
 		changed := n.raft.Changed()
 		st, owns := n.raft.State(), ""
@@ -92,6 +93,15 @@ func (n *Node) Leave(ctx context.Context, patience time.Duration) error {
 		}
 	}
 	return nil
+}
+
+// leaveWait is how long a stopping agent waits to learn what it owns. Without a leader it cannot learn that, so it
+// waits only while a lease of the previous process may still be valid.
+func leaveWait(longest, uptime time.Duration, caughtUp bool, leader string) time.Duration {
+	if caughtUp || leader != "" {
+		return longest
+	}
+	return max(0, longest-uptime)
 }
 
 // askToStop carries the ID of the agent process to the leader. The answer is true when the node may stop.

@@ -18,7 +18,7 @@ func checkPauses(st api.Status) (out []Check) {
 			continue
 		}
 		longest := slices.MaxFunc(n.Pauses, func(a, b placement.Pause) int { return cmp.Compare(a.Length, b.Length) })
-		verdict, advice := judgePause(longest.Length, st.Timing)
+		verdict, advice := judgePause(n.Name, longest.Length, st.Timing)
 		out = append(out, finding(verdict, "pauses", n.Name, "%s at %s, its longest pause in the last 14 days. %s",
 			longest, longest.Start().UTC().Format(time.RFC3339), advice))
 	}
@@ -28,7 +28,7 @@ func checkPauses(st api.Status) (out []Check) {
 	return out
 }
 
-func judgePause(length time.Duration, current lease.Timing) (Verdict, string) {
+func judgePause(node string, length time.Duration, current lease.Timing) (Verdict, string) {
 	// The pause may have been one heartbeat interval longer than measured.
 	fastest, found := fastestTolerating(length + current.Heartbeat)
 	tolerated := length <= current.PauseTolerance()
@@ -39,7 +39,10 @@ func judgePause(length time.Duration, current lease.Timing) (Verdict, string) {
 	case tolerated:
 		return OK, fmt.Sprintf("The current timing (%s) tolerates this pause.", current.Profile)
 	case !found:
-		return Warn, "No timing profile tolerates such a long pause. Drain the node before snapshots and migrations."
+		return Warn, fmt.Sprintf("No timing profile tolerates such a long pause. Run `hactl node drain %s` before a "+
+			"snapshot or migration, and `hactl node resume %[1]s` afterwards. Or set a longer `lease` under "+
+			"[timing_override] in cluster.toml: the standard profile tolerates a pause of 80%% of the lease. A longer "+
+			"lease also delays the failover after a crash.", node)
 	case fastest.Profile == current.Profile:
 		return Warn, fmt.Sprintf("The %s profile would have tolerated this pause. Remove the shorter lease from "+
 			"cluster.toml and run `hactl apply`.", fastest.Profile)

@@ -111,7 +111,7 @@ func (u Upgrade) before(st api.Status, next UpgradeNode) (waits []string) {
 	for _, n := range st.Nodes {
 		switch {
 		case slices.Contains(n.Flags, api.FlagMustRejoin):
-			waits = append(waits, n.Name+" "+api.MustRejoin)
+			waits = append(waits, n.Name+" "+api.MustRejoin(n.Name))
 		case n.State == api.NodeJoining:
 			waits = append(waits, n.Name+" has joined and has not responded yet: start had there")
 		case !n.Responds():

@@ -43,7 +43,7 @@ func TestUpgrade(t *testing.T) {
 		"a forced quorum left a node behind": {func(s *api.Status) {
 			versions("v1.0.0", "", "v1.1.0")(s)
 			s.Nodes[1].State, s.Nodes[1].Flags = "down", []string{api.FlagMustRejoin}
-		}, "", "", "n2 is of the cluster before"},
+		}, "", "", "n2 must rejoin"},
 		"a node has not come yet": {func(s *api.Status) {
 			versions("v1.0.0", "", "v1.1.0")(s)
 			s.Nodes[1].State = "joining"

@@ -108,7 +108,7 @@ func checkNodes(st api.Status) (out []Check) {
 				"if it runs, its firewall must let in (inbound) TCP %s", strings.Join(n.Addresses, " and ")))
 		default:
 			if slices.Contains(n.Flags, api.FlagMustRejoin) {
-				out = append(out, finding(Fault, "member", n.Name, "%s", api.MustRejoin))
+				out = append(out, finding(Fault, "member", n.Name, "%s", api.MustRejoin(n.Name)))
 				break
 			}
 			out = append(out, finding(Fault, "member", n.Name,
@@ -142,7 +142,9 @@ func checkQuorum(st api.Status) []Check {
 	if q.Survives != "" {
 		text += ". " + q.Survives
 	}
-	if q.Dynamic && len(st.Nodes) == 2 {
+	if advice := st.LostVoterAdvice(); advice != "" {
+		text += ". " + advice
+	} else if q.Survives != "" && q.Dynamic && len(st.Nodes) == 2 {
 		text += " For automatic failover after a crash, add a witness: `hactl token --role witness`"
 	}
 	return []Check{finding(v, "quorum", "", "%s", text)}

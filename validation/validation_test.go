@@ -117,3 +117,15 @@ func TestAColdStandbyOnWhichTheGroupHasFailedIsAWarning(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+func TestLostOnlyVoterNamesTheSurvivor(t *testing.T) {
+	nodes := []api.NodeStatus{{Name: "n1", Role: placement.RoleMember}, {Name: "n2", Role: placement.RoleMember},
+		{Name: "w", Role: placement.RoleWitness}}
+	for asked, nodes := range map[string][]api.NodeStatus{"n2": nodes[:2], "w": nodes} {
+		got := checkQuorum(api.Status{Node: asked, Stale: true, Nodes: nodes,
+			Quorum: api.Quorum{Voters: 1, Needed: 1, Dynamic: true, OnlyVoter: "n1"}})[0].Detail
+		if !strings.Contains(got, "`hactl quorum force` on n2.") || strings.Contains(got, "witness") {
+			t.Errorf("on %s: %s", asked, got)
+		}
+	}
+}

@@ -91,8 +91,8 @@ func (v *initVerb) run(ctx context.Context) error {
 		v.printf("  %d. %-20s %s\n", i/2+1, next[i], next[i+1])
 	}
 	v.printf("\n")
-	v.printf("%s\n", wrap("Two nodes cannot outvote each other: give the cluster three, the third may be a witness "+
-		"(hactl token --role witness).", 0, 0))
+	v.printf("%s\n", wrap("Two members work without a witness. For automatic failover after a server crash, add a "+
+		"witness as the third node (hactl token --role witness).", 0, 0))
 	return nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"hacluster/api"
+	"hacluster/config"
 	"hacluster/internal/howto"
 	"hacluster/internal/identity"
 	"hacluster/internal/pki"
@@ -256,7 +258,8 @@ func (v *forceVerb) newest(r remains, others []heard) error {
 	}
 	if best == r.id.Name {
 		if !v.JSON {
-			v.item("Choice", best+" is right: no survivor knows more. What only lost nodes knew is lost.")
+			v.item("State", "No surviving node has newer cluster state than "+best+". Changes that were stored only on "+
+				"the lost nodes will be lost.")
 			v.printf("\n")
 		}
 		return nil
@@ -264,7 +267,7 @@ func (v *forceVerb) newest(r remains, others []heard) error {
 	if v.Behind {
 		return nil
 	}
-	instead := "run this on " + best + " instead, with had stopped there"
+	instead := "run this on " + best + " instead"
 	if r.found.State.Nodes[best].Role == placement.RoleWitness {
 		instead = "a witness cannot go on"
 	}
@@ -379,6 +382,16 @@ func (v *forceVerb) rejoinTokens(ctx context.Context, nodes []string) map[string
 	return tokens
 }
 
+// whenGroupsStart describes how long a newly started agent waits before it takes over the groups of lost nodes.
+func whenGroupsStart(st placement.State) string {
+	const expired = "when the old leases have expired"
+	c, err := config.Applied(st)
+	if err != nil {
+		return expired
+	}
+	return fmt.Sprintf("after about %.0f seconds, %s", math.Ceil(c.Timing.Longest.Seconds()), expired)
+}
+
 func (v *forceVerb) next(ctx context.Context, r remains, keep string, started bool) error {
 	out := forced{Cluster: r.id.Cluster, Node: r.id.Name, Lost: v.Lost, Rejoin: []string{}, Kept: keep}
 	for _, name := range slices.Sorted(maps.Keys(r.found.State.Nodes)) {
@@ -393,8 +406,8 @@ func (v *forceVerb) next(ctx context.Context, r remains, keep string, started bo
 		return v.printJSON(out)
 	}
 	if out.Tokens != nil {
-		v.printf("\n%s is now the only voter. It starts the groups when the old leases have\nexpired: see `hactl status`.\n"+
-			"The previous state is in %s.\n", r.id.Name, keep)
+		v.printf("\n%s is now the only voter.\nThe groups start %s.\nRun `hactl status` to follow the progress.\n"+
+			"The previous state is in %s.\n", r.id.Name, whenGroupsStart(r.found.State), keep)
 		for _, name := range out.Rejoin {
 			v.printf("\nWhen %s is back, run this there within %d days. Keep the token secret.\n"+
 				"  hactl node rejoin --token %s\n", name, rejoinDays, out.Tokens[name])
@@ -411,13 +424,17 @@ func (v *forceVerb) next(ctx context.Context, r remains, keep string, started bo
 	v.printf("\nNode %s goes on alone as cluster %s.\nThe state from before is in %s.\n\nNext:\n", r.id.Name,
 		clean(r.id.Cluster), keep)
 	v.printf("  1. here, as %s:  %s; hactl status\n", howto.Admin, howto.Start("had"))
-	v.printf("     Groups of the others come online here when their leases have expired.\n")
+	v.printf("     The groups start %s.\n", whenGroupsStart(r.found.State))
 	v.printf("  2. One node alone survives no loss. Bring the others back, with had stopped:\n")
 	for _, name := range out.Rejoin {
 		v.printf("       here:   hactl token --rejoin %s\n       on %s:  hactl node rejoin %s --token TOKEN\n",
 			name, name, member)
 	}
 	v.printf("     One that is gone for good:  hactl node remove NODE\n")
+	if voter := r.followsOnlyVoter(); voter != "" {
+		v.printf("  3. Start %s only with its network connected.\n", voter)
+		return nil
+	}
 	v.printf("  3. Do not start had on them before: their certificates are refused here, but\n" +
 		"     they do not refuse each other. Disable it until then: a boot starts it.\n")
 	return nil

@@ -49,6 +49,9 @@ func (e *env) withAgentStopped(ctx context.Context, step func() error) (started 
 	if err = step(); err != nil && !wasRunning {
 		return false, err
 	}
+	if err != nil && !e.JSON {
+		e.progress("The command did not complete. Starting had on this node again.")
+	}
 	startErr := e.controlAgent(context.WithoutCancel(ctx), "start")
 	if startErr != nil {
 		e.progress("hactl: warning: failed to start had: %v", startErr)

@@ -86,7 +86,7 @@ func forward[T any](ctx context.Context, b *Backend,
 	client.By, client.User = b.Node, api.User(ctx)
 	defer client.Close()
 	if out, err = call(ctx, client); err != nil && !reached.Load() && ctx.Err() == nil {
-		err = api.Untried("bring nodes back until a majority is up; hactl status shows who is missing",
+		err = api.Untried(api.NoQuorumAdvice,
 			"the leader cannot be reached: %v", err)
 	}
 	return out, true, err

@@ -13,7 +13,7 @@ import (
 
 // NoLeader is the answer to a command that only the leader can execute.
 func NoLeader() error {
-	return api.Untried("bring nodes back until a majority is up; hactl status shows who is missing",
+	return api.Untried(api.NoQuorumAdvice,
 		"the cluster has no leader: fewer than a majority of its voters can reach each other")
 }
 

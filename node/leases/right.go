@@ -121,6 +121,9 @@ func (k *Keeper) CaughtUp() (bool, <-chan struct{}) {
 	return !k.copy.ready.IsZero(), k.longer
 }
 
+// Uptime is how long this process has been running.
+func (k *Keeper) Uptime() time.Duration { return k.cfg.Clock().Sub(k.cfg.Began) }
+
 // Remaining is what is left of the lease, zero when there is none.
 func (k *Keeper) Remaining() time.Duration {
 	k.mu.Lock()

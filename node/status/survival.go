@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"hacluster/api"
 	"hacluster/placement"
@@ -31,7 +32,8 @@ func (r *Reader) describeVotes(s *api.Status, st placement.State) {
 	case plan.Promote != "":
 		q.Pending = plan.Promote + " is waiting for its vote"
 	case q.Dynamic && (q.Voters == 2 || !slices.Equal(st.Voters.Names, voterNames(*s))):
-		q.Pending = "the voters are changing"
+		q.Pending = fmt.Sprintf("the voters are changing; this finishes by itself, usually within %.0f seconds",
+			(2*s.Timing.Longest + 5*time.Second).Seconds()) // up to two changes and a leadership transfer
 	}
 	if q.OnlyVoter != "" {
 		q.Margin = q.OnlyVoter + " is the only voter"

@@ -110,10 +110,9 @@ func warnings(s api.Status, reports map[string]placement.Report) []string {
 			"and at those of the other voters")
 	case s.Stale && s.Leader != "":
 		out = append(out, "the leader "+s.Leader+" does not answer "+s.Node+": look at the network between them")
-	case s.Stale && s.Quorum.OnlyVoter != "" && s.Quorum.OnlyVoter != s.Node:
-		out = append(out, fmt.Sprintf("%s is the only voter, and %s cannot reach it. If only the network has failed, %[1]s "+
-			"is still serving. If %[1]s has crashed, start it again, or make sure that it is powered off and run "+
-			"`hactl quorum force` on the other member.", s.Quorum.OnlyVoter, s.Node))
+	case s.LostVoterAdvice() != "":
+		out = append(out, fmt.Sprintf("%s is the only voter, and %s cannot reach it. %s", s.Quorum.OnlyVoter, s.Node,
+			s.LostVoterAdvice()))
 	case s.Stale:
 		out = append(out, "nothing can be decided until more than half of the voters reach each other: look at the cable, "+
 			"the switch port and the firewall of "+s.Node+", and at `hactl status` on another node, which may go on without "+
