@@ -226,7 +226,7 @@ var allowedInTests = map[string][]string{
 	"console":    {"api/apitest", "internal/wire", "lease", "placement/phases"},
 	"health":     {"balancer/httpd/httpdtest", "internal/nettest", "resources/driver", "resources/driver/bus"},
 	"docs/model": {"lease"},
-	"node": {"internal/nettest", "placement/rolling", "resources",
+	"node": {"internal/nettest", "internal/proc", "placement/rolling", "resources",
 		"resources/driver", "validation", "vip"},
 	"node/apply":      {"placement/balancing", "placement/dependency"},
 	"node/status":     {"placement/dependency", "validation"},
