@@ -284,13 +284,15 @@ func (st Status) FindGroup(name string) (GroupStatus, error) {
 
 // Needs reports whether the cluster would lose quorum even by a graceful shutdown of this node.
 func (st Status) Needs(node string) bool {
-	return st.CrashLosesQuorum(node) && !(st.Quorum.Dynamic && st.HasOtherMember(node))
+	// Changing the votes takes time, so it cannot rely on a voter that is being fenced or accepts no connections.
+	votesCanChange := st.Quorum.Dynamic && st.HasOtherMember(node) && len(st.Quorum.Closed) == 0
+	return st.CrashLosesQuorum(node) && !votesCanChange
 }
 
-// HasOtherMember reports whether a member other than this node responds.
+// HasOtherMember reports whether a member other than this node responds and is not shutting down.
 func (st Status) HasOtherMember(node string) bool {
 	return slices.ContainsFunc(st.Nodes, func(n NodeStatus) bool {
-		return n.Name != node && n.Role == placement.RoleMember && n.Responds()
+		return n.Name != node && n.Role == placement.RoleMember && n.Responds() && !slices.Contains(n.Flags, FlagLeaving)
 	})
 }
 
