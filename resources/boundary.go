@@ -9,6 +9,8 @@ type Boundary struct {
 	Cgroup string
 	// Began is when the latest start began, by the boot-time clock. It is zero if no start is known.
 	Began time.Time
+	// Exited is when the latest start ended, if the service counts as running although its cgroup is empty.
+	Exited time.Time
 	// Mark is a NAME=VALUE pair that only the processes of the latest start inherit.
 	Mark string
 	// Launcher is the PID that the start command had. The command may have exited.

@@ -93,17 +93,23 @@ type Violation struct {
 
 func (v Violation) Error() string { return v.Cause + "; " + v.Remedy }
 
+const otherProgramRemedy = "If the process is a proxy in front of the service or another program, " +
+	"probe the service's own port, or make the proxy a resource"
+
 func (e *escape) violation(spec resources.Spec) Violation {
 	v := Violation{Cause: fmt.Sprintf("%s, outside the cgroup of %s, so the service could run on two nodes",
 		e.outsider, spec.Name)}
 	switch {
 	case len(e.unproven) > 0 && !e.inSession:
 		v.Remedy = "stop that process and let the resource run the service directly, or set exclusive = false. " +
-			"If the process is a different service, correct the probe"
+			otherProgramRemedy
 	case spec.Unit != "":
 		v.Remedy = "set User= in the unit instead of using su or a similar command, or set exclusive = false"
 	default:
 		v.Remedy = "set user in the resource instead of using su or a similar command, or set exclusive = false"
+	}
+	if e.inSession {
+		v.Remedy += ". If the process is still running and belongs to the service, stop it"
 	}
 	return v
 }
@@ -111,7 +117,7 @@ func (e *escape) violation(spec resources.Spec) Violation {
 func unmanagedViolation(spec resources.Spec, evidence string) *Violation {
 	return &Violation{
 		Cause:  fmt.Sprintf("exclusive service %s is running outside the cluster's control: %s", spec.Name, evidence),
-		Remedy: "stop that process. If it is a different service, correct the probe",
+		Remedy: "if that process is the service, stop it. " + otherProgramRemedy,
 	}
 }
 

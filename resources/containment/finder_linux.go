@@ -1,6 +1,7 @@
 package containment
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -77,12 +78,13 @@ func (f *finder) findEscape(ctx context.Context, st resources.Status) (found *es
 		return findOrphanedSession(b), false
 	}
 	if !fp.displaced {
-		return nil, fp.listensInside
+		return findSessionBetween(b.Began, b.Exited, b.Mark), fp.listensInside
 	}
 	first := fp.outsiders[0]
 	cameWithStart := st.Running && !first.Since().Before(b.Began.Add(-clockTick))
 	if !cameWithStart && !f.responds(ctx) {
-		return nil, false // Another program occupies the port. The probes fail, and the group can fail over.
+		// Another program occupies the port, which is no escape. The probes fail, and the group can fail over.
+		return findSessionBetween(b.Began, b.Exited, b.Mark), false
 	}
 	found = &escape{outsider: first}
 	for _, o := range fp.outsiders {
@@ -102,16 +104,32 @@ func findOrphanedSession(b resources.Boundary) *escape {
 	if boottime.Now().Sub(b.Began) > 2*startWindow {
 		return nil
 	}
-	for _, session := range proc.SuSessions(b.Began) {
+	return findSessionBetween(b.Began, b.Began.Add(launchWindow), "")
+}
+
+// findSessionBetween reports the processes of all sessions that were opened during a start. They are unproven, because
+// something else may have called su at the same time. mark is the mark of the start, or empty.
+func findSessionBetween(began, ended time.Time, mark string) (found *escape) {
+	if began.IsZero() || ended.IsZero() {
+		return nil
+	}
+	for _, session := range proc.SuSessions(began) {
 		members, _ := session.Processes()
-		if len(members) == 0 || session.Opened.Sub(b.Began) > launchWindow {
+		// While su itself runs, its environment shows whether the start called it.
+		isForeignSu := func(p proc.ID) bool {
+			return mark != "" && p.PID == session.Leader && !p.HasMark(mark) && mayBeAlive(p)
+		}
+		if session.Opened.After(ended) || slices.ContainsFunc(members, isForeignSu) {
 			continue
 		}
-		if o, ok := describe(members[0], "started through "+session.Service); ok {
-			return &escape{outsider: o, unproven: members, inSession: true}
+		for _, p := range members {
+			if o, ok := describe(p, "started through "+session.Service); ok {
+				found = cmp.Or(found, &escape{outsider: o, inSession: true})
+				found.unproven = append(found.unproven, p)
+			}
 		}
 	}
-	return nil
+	return found
 }
 
 // findUnmanaged checks a stopped service. maxAge is how old the list of listening sockets may be.

@@ -19,6 +19,8 @@ func (*finder) findEscape(context.Context, resources.Status) (*escape, bool) { r
 
 func (*finder) killEscaped(context.Context, resources.Boundary, []proc.ID) error { return nil }
 
+func findSessionBetween(time.Time, time.Time, string) *escape { return nil }
+
 func mayHaveSession(resources.Boundary, bool) bool { return false }
 
 // responseLimit bounds the probes, because Windows retries a refused connection for seconds.

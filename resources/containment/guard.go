@@ -1,6 +1,7 @@
 package containment
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,6 +42,8 @@ type state struct {
 	boundary resources.Boundary
 	verified bool      // a process inside the boundary listens on a probed port
 	escape   *escape   // nil if none was found
+	launched time.Time // when the start of a unit began; zero once the unit was seen running
+	aborted  time.Time // when that start was first stopped or killed
 	stopped  time.Time // when the previous run was found stopped
 }
 
@@ -69,6 +72,9 @@ func (g *Guard) Start(ctx context.Context, epoch uint64) error {
 	g.update(func(s *state) {
 		s.beginCall()
 		s.active, s.verified, s.boundary = true, false, resources.Boundary{Began: boottime.Now()}
+		if g.finder.Spec.Unit != "" && !g.finder.Spec.Scripted() {
+			s.launched, s.aborted = s.boundary.Began, time.Time{}
+		}
 	})
 	err := g.driver.Start(ctx, epoch)
 	g.update((*state).endCall)
@@ -124,6 +130,20 @@ func (s *state) observe(st resources.Status) {
 	if s.boundary.Mark == st.Boundary.Mark && st.Boundary.Launcher != 0 { // It is unknown during ExecStartPre=.
 		s.boundary.Launcher = st.Boundary.Launcher
 	}
+	if st.Running {
+		s.launched, s.boundary.Exited = time.Time{}, st.Boundary.Exited
+	}
+}
+
+// findLeftSession checks a run that has ended before it was seen running inside its boundary.
+func (s state) findLeftSession() *escape {
+	switch {
+	case s.verified:
+		return nil
+	case !s.launched.IsZero():
+		return findSessionBetween(s.launched, s.aborted, s.boundary.Mark)
+	}
+	return findSessionBetween(s.boundary.Began, s.boundary.Exited, s.boundary.Mark)
 }
 
 func (s state) needsVerification(st resources.Status) bool {
@@ -246,13 +266,20 @@ func (g *Guard) tryStop(ctx context.Context) {
 
 // finishRun kills the escaped processes, and forgets the run if nothing is left. driverErr is the driver's result.
 func (g *Guard) finishRun(ctx context.Context, driverErr error) error {
-	s := g.snapshot()
+	s := g.update(func(s *state) { s.aborted = cmp.Or(s.aborted, boottime.Now()) })
 	var known escape
 	if s.escape != nil {
 		known = *s.escape
 	}
 	if err := errors.Join(driverErr, g.finder.killEscaped(ctx, s.boundary, known.killable)); err != nil {
 		return err
+	}
+	// The search is repeated, because a known process may have forked the service and exited.
+	if !slices.ContainsFunc(known.unproven, mayBeAlive) {
+		if left := s.findLeftSession(); left != nil {
+			known = *left
+			g.update(func(s *state) { s.escape = left })
+		}
 	}
 	//safeguard:escaped-counts-as-stopped
 	if slices.ContainsFunc(known.unproven, mayBeAlive) {

@@ -89,6 +89,15 @@ func TestUnprovenListenerBlocksAndSurvives(t *testing.T) {
 	drivertest.WantStatus(t, g, false, false)
 }
 
+func TestUnmanagedListenerMayBeAProxy(t *testing.T) {
+	_, port := startListener(t, "127.0.0.1")
+	v := Inspect(t.Context(), service(tcpProbe("127.0.0.1", port)), resources.Status{})
+	if v == nil {
+		t.Fatal("the listener was not found")
+	}
+	drivertest.WantError(t, v, nil, "make the proxy a resource")
+}
+
 func TestUnmanagedInstance(t *testing.T) {
 	listener, port := startListener(t, "127.0.0.1")
 	local := tcpProbe("127.0.0.1", port)

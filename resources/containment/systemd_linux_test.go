@@ -9,6 +9,7 @@ import (
 
 	"hacluster/health"
 	"hacluster/internal/boottime"
+	"hacluster/internal/proc"
 	"hacluster/resources"
 	"hacluster/resources/driver"
 	"hacluster/resources/driver/drivertest"
@@ -16,6 +17,7 @@ import (
 
 const (
 	oneshot = "Type=oneshot\nRemainAfterExit=yes\n"
+	sysV    = "Type=forking\nRemainAfterExit=yes\nGuessMainPID=no\n"
 	// script runs the shell commands of a test case, so that systemd does not interpret them.
 	script  = "ExecStart=/bin/sh /tmp/start.sh"
 	pidPath = "/tmp/app.pid"
@@ -177,8 +179,59 @@ func TestSystemdUnrelatedSessionSurvives(t *testing.T) {
 	}
 }
 
+// Only its timing connects the session to the unit, so it is not killed, and the service does not count as stopped.
+func TestSystemdSysVSessionIsAnEscape(t *testing.T) {
+	const login = "su - daemon -s /bin/sh -c 'nohup APP >/dev/null 2>&1 &'; touch " + pidPath
+	closedPort := []health.Spec{tcpProbe("127.0.0.1", 8098)}
+	wantBlocked := func(t *testing.T, g *Guard, err error) {
+		t.Helper()
+		drivertest.WantError(t, err, proc.ErrStillRunning, "User=")
+		drivertest.Shell(t, "kill -9 "+strings.Join(instances(t), " "))
+		must(t, g.Kill(drivertest.Within(t, 30*time.Second)))
+	}
+	for name, probes := range map[string][]health.Spec{"no probe": nil, "slow start": closedPort} {
+		t.Run(name, func(t *testing.T) {
+			g, d := guardedUnit(t, sysV+script, login, probes)
+			drivertest.MustStart(t, g)
+			if st := status(t, g); !st.Escaped {
+				t.Errorf("the start did not fail: %+v", st)
+			}
+			if Inspect(t.Context(), service(probes...), status(t, d)) == nil {
+				t.Error("apply would adopt the unit")
+			}
+			wantBlocked(t, g, g.Stop(t.Context(), 1))
+		})
+	}
+	t.Run("kill during the start", func(t *testing.T) {
+		g, _ := guardedUnit(t, sysV+script, login+"; sleep 600", closedPort)
+		started := make(chan error, 1)
+		go func() { started <- g.Start(t.Context(), 1) }()
+		waitFor(t, "su to return", func() bool { _, err := os.Stat(pidPath); return err == nil })
+		err := g.Kill(drivertest.Within(t, 30*time.Second))
+		<-started
+		wantBlocked(t, g, err)
+	})
+}
+
+func TestSystemdSysVUnitIgnoresALaterSession(t *testing.T) {
+	g, _ := guardedUnit(t, sysV+"ExecStart=/bin/true", "su - daemon -s /bin/sh -c 'APP &'", nil)
+	drivertest.MustStart(t, g)
+	drivertest.Shell(t, "systemd-run --wait sh /tmp/start.sh")
+	drivertest.WantStatus(t, g, true, false)
+	must(t, g.Stop(t.Context(), 1))
+	if len(instances(t)) == 0 {
+		t.Error("the unrelated session was killed")
+	}
+}
+
+func TestSystemdFreezeReportsAStoppedUnit(t *testing.T) {
+	g, _ := guardedUnit(t, script, "", nil)
+	drivertest.WantError(t, g.Freeze(t.Context(), boottime.Now()), nil, "is not running")
+}
+
+// A process inside the unit may be the service, so the session is only suspicious.
 func TestSystemdUnidentifiableSessionCausesAWarning(t *testing.T) {
-	g, d := guardedUnit(t, oneshot+script, "su - daemon -s /bin/sh -c 'APP &'; true", nil)
+	g, d := guardedUnit(t, oneshot+script, "su - daemon -s /bin/sh -c 'APP &'; sleep 600 &", nil)
 	drivertest.MustStart(t, g)
 	if all := d.(resources.Warner).Warnings(t.Context()); !strings.Contains(strings.Join(all, " "), "session-") {
 		t.Errorf("no warning names the session: %q", all)

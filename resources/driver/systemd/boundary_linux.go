@@ -44,6 +44,12 @@ func (p unitProps) boundary() resources.Boundary {
 	if p.Came != 0 && p.Launch.Invocation != "" {
 		b.Began, b.Mark, b.Launcher = bootTime(p.Came), "INVOCATION_ID="+p.Launch.Invocation, int(p.Launch.PID)
 	}
+	if p.Sub == "exited" {
+		var inside Remains
+		if err := inside.find(p); err == nil && len(inside.Procs) == 0 {
+			b.Exited = bootTime(p.Entered)
+		}
+	}
 	return b
 }
 

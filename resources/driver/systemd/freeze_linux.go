@@ -15,11 +15,14 @@ import (
 // Freeze implements resources.Freezer. It freezes through the kernel first, and only then asks systemd whether the
 // unit may stay frozen. If systemd does not answer, the freeze stands: a kill could not cancel a job either.
 func (d *Driver) Freeze(ctx context.Context, leaseEnd time.Time) error {
-	f, err := d.freezer()
+	dirs, err := proc.ServiceCgroups(d.unit)
 	if err != nil {
 		return err
 	}
-	if err := f.Freeze(ctx, leaseEnd); err != nil {
+	if len(dirs) == 0 { // systemd removes the cgroup of a stopped unit.
+		return fmt.Errorf("unit %s is not running any process", d.unit)
+	}
+	if err := proc.FreezerOf(dirs...).Freeze(ctx, leaseEnd); err != nil {
 		return fmt.Errorf("freezing unit %s: %w", d.unit, err)
 	}
 	wait := d.spec.StopBudget
