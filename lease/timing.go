@@ -203,9 +203,18 @@ func (t Timing) PauseTolerance() time.Duration {
 	return t.Lease * 4 / 5
 }
 
-// FailureDelay is how long a symptom that a pause can cause, such as a probe timeout or a lost carrier, must last before
+// FailureDelay is how long a symptom that a pause can cause, such as a probe timeout, must last before
 // it counts as a failure. It is slightly longer than PauseTolerance.
 func (t Timing) FailureDelay() time.Duration { return t.PauseTolerance() * 21 / 20 }
+
+// CarrierDelay is how long an address stays online after its interface has lost the carrier. If the node is cut off, its
+// lease expires first, so an exclusive service that depends on the address is frozen instead of stopped.
+func (t Timing) CarrierDelay() time.Duration {
+	if t.PauseTolerance() == 0 {
+		return 0
+	}
+	return t.Patient
+}
 
 // SameRaft reports whether another timing has the same timers for Raft.
 func (t Timing) SameRaft(o Timing) bool {

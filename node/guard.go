@@ -153,6 +153,9 @@ func (n *Node) withHistory(next http.Handler) http.Handler {
 			http.Error(w, "this node is still replaying its log", http.StatusServiceUnavailable)
 			return
 		}
+		// The caller may be a superseded only voter that has announced the virtual IPs, and drops them after this answer.
+		// It is not authenticated, so the rate limit of AnnounceAgain is required.
+		n.actor.Addresses.AnnounceAgain()
 		// The state of a node that has just rejoined is empty, but its identity has the incarnation.
 		w.Header().Set("Content-Type", "application/json")
 		json.NewEncoder(w).Encode(votes.History{Incarnation: n.id.Incarnation, Voters: st.Voters.Index})

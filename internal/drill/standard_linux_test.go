@@ -81,7 +81,7 @@ func TestStandardFailsOverWhenTheCarrierStaysLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Logf("outage %s", out.Outage)
-	if out.Outage < 10*time.Second || out.Outage > 11*time.Second+slack || out.Breach() != "" {
+	if out.Outage < 12*time.Second || out.Outage > 13*time.Second+slack || out.Breach() != "" {
 		t.Errorf("%+v", out)
 	}
 }

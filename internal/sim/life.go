@@ -280,7 +280,7 @@ func (w *World) plug(m *machine, out bool) {
 	m.unplugged = out
 	w.log("%s: carrier to the clients: %v", m.name, !out)
 	if out && m.proc != nil {
-		delay := m.span(m.proc.timing.FailureDelay())
+		delay := m.span(m.proc.timing.CarrierDelay())
 		m.carrierDeadline = w.now + delay
 		w.after(delay, nil, func() { w.checkAddresses(m) })
 	}

@@ -67,13 +67,15 @@ type Addresses struct {
 	returns uint64              // leases.Keeper.Returns in the previous round; only the act loop uses it
 
 	kept atomic.Pointer[[]floating] // in the newest round, for those outside of the act loop
+
+	announceRate *rate.Limiter // limits AnnounceAgain
 }
 
 // NewAddresses makes no address yet: see Driver.
 func NewAddresses(c AddressConfig) *Addresses {
 	return &Addresses{AddressConfig: c, limiter: floatingip.NewLimiter(), addRate: floatingip.NewAddRate(),
-		readied: map[string]uint64{},
-		keeper:  floatingip.Keeper{VIPs: c.Stack.VIPs, Gate: c.Gate, Clock: c.Clock, Log: c.Log, Go: c.Go}}
+		readied: map[string]uint64{}, announceRate: rate.NewLimiter(rate.Every(time.Second), 1),
+		keeper: floatingip.Keeper{VIPs: c.Stack.VIPs, Gate: c.Gate, Clock: c.Clock, Log: c.Log, Go: c.Go}}
 }
 
 // Driver makes the driver of a floating address.
@@ -84,7 +86,7 @@ func (s *Addresses) Driver(group string, r runner.Address) resources.Driver {
 		Conns: s.Stack.Conns, Node: s.Node, Clock: s.Clock, Log: log, Wake: s.Wake,
 		Plan: func() (placement.GroupState, bool) { return s.plan(group) }})
 	c := floatingip.Config{Spec: spec, VIPs: s.Stack.VIPs, ARP: s.Stack.ARP, Gate: s.Gate, Clock: s.Clock, Log: log,
-		Wake: s.Wake, CarrierDelay: func() time.Duration { return s.Timing().FailureDelay() },
+		Wake: s.Wake, CarrierDelay: func() time.Duration { return s.Timing().CarrierDelay() },
 		Lease:  floatingip.Lease{Until: s.Leases.Until, Fresh: s.Leases.Fresh, Proven: s.Leases.Proven},
 		Record: s.Record, Limiter: s.limiter, Possible: r.Possible, Born: r.Born, Drain: conns,
 		AddRate: s.addRate, Own: slices.Contains(s.IPs, r.Spec.Address.Addr())}
@@ -176,6 +178,16 @@ func (s *Addresses) announceAfterReturn() {
 	s.returns = returns
 	for _, a := range s.all() {
 		a.AnnounceAgain()
+	}
+}
+
+// AnnounceAgain restarts the announcements of the addresses that this node holds, at most once per second. The series
+// lasts several seconds, so it also covers the calls that are ignored. Any goroutine may call it.
+func (s *Addresses) AnnounceAgain() {
+	if kept := s.kept.Load(); kept != nil && s.announceRate.Allow() {
+		for _, a := range *kept {
+			a.AnnounceAgain()
+		}
 	}
 }
 

@@ -90,7 +90,9 @@ func (r *Reader) guardWarnings(st placement.State) []string {
 	}
 	return []string{fmt.Sprintf("%s starts nothing yet, because the cluster may have continued on %s. It starts its "+
 		"groups when %[2]s has confirmed the state, or has been unreachable for %s while no machine answers for a "+
-		"virtual IP. Start had on %[2]s, and check the network between the members.",
+		"virtual IP. Check the network between the members, and run `hactl status` on %[2]s. If had is stopped there, "+
+		"start it. If %[2]s was reinstalled, it cannot confirm: stop had there, and join it again after the groups have "+
+		"started. If the cluster continued on %[2]s, run `hactl token --rejoin %[1]s` there, and rejoin %[1]s.",
 		r.Node, votes.Partner(st, r.Node), votes.GuardWait)}
 }
 
