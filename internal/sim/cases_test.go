@@ -159,7 +159,7 @@ func TestNoNodeIdlesBesideADeadService(t *testing.T) {
 					p.t.Errorf("a drained node still owns the group: %s", p.w.latest().Groups["g1"].Why.Text)
 				}
 			}},
-		{"the carrier of the owner goes for 5 s, three times", placement.StandbyHot, 3 * 2700 * time.Millisecond, func(p *pair) {
+		{"the carrier of the owner goes for 5 s, three times", placement.StandbyHot, 3 * 3100 * time.Millisecond, func(p *pair) {
 			for range 3 {
 				m := p.owner()
 				p.w.plug(m, true)
