@@ -126,7 +126,11 @@ func TestEveryDocumentedCommandIsOne(t *testing.T) {
 				t.Errorf("%s: there is no `%s`: %s", file, line, out)
 			}
 		}
-		needsAgent(t, file, typed)
+		// After an installation from a package, `hactl init` starts the agent itself (see TestPackage).
+		packageOnly := strings.Contains(string(text), "_amd64.deb") && !strings.Contains(string(text), "go build")
+		if !packageOnly {
+			needsAgent(t, file, typed)
+		}
 	}
 	if len(seen) < 70 {
 		t.Errorf("only %d commands were found", len(seen))
