@@ -196,7 +196,8 @@ func (w *World) hangs(m *machine, i int) bool {
 	if p := m.proc; p != nil && p.began > known {
 		known = max(p.began, t.since+w.keys[i].policy.PendingTimeout-hungTimeout)
 	}
-	return w.now < known+hungTimeout
+	// hung_timeout also starts again after a thaw (docs/limits.md).
+	return w.now < max(known, t.thawed)+hungTimeout
 }
 
 // silent is how long a service has not responded: it hangs, or a dependency does.

@@ -125,6 +125,7 @@ func (p *proc) thawService(c *call) {
 				w.broken("S3: %s thaws %s/%s of epoch %d in epoch %d", m.name, k.group, k.resource, t.frozenEpoch, c.Epoch)
 			}
 			t.freeze = resources.FreezeState{}
+			t.thawed = w.now
 			w.Stats.Thawed++
 			w.checkEpoch(m, c.i, c.Epoch)
 			w.checkStart(m, c.i)

@@ -84,6 +84,7 @@ type thing struct {
 	epoch  uint64
 
 	freeze      resources.FreezeState
+	thawed      time.Duration // time of the latest thaw
 	frozenEpoch uint64        // the latest epoch of its group when it was frozen
 	budgetUsed  time.Duration // part of the stop budget that a failed freeze took
 
