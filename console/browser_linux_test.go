@@ -295,22 +295,9 @@ func TestTheConsoleInABrowser(t *testing.T) {
 	viewer := open(control.Viewer, chromedp.EmulateViewport(390, 844))
 	shoot(t, viewer, "viewer")
 	if n := get(t, viewer, chromedp.Evaluate[int](
-		`document.querySelectorAll("main button:not(#clusters *)").length`)); n != 0 {
+		`document.querySelectorAll("main button").length`)); n != 0 {
 		t.Errorf("a viewer sees %d buttons", n)
 	}
-
-	shop, _ := served(t, ca, "s1", "127.0.0.4", port)
-	shop.world.Update(func(st *api.Status) { st.Cluster, st.Nodes = "shop", nil })
-	do(t, viewer, chromedp.Click("#join-open"), chromedp.SendKeys("#link", "https:"))
-	one.world.Update(func(st *api.Status) { st.Groups[0].Owner = "tomcat2" })
-	get(t, viewer, chromedp.Poll[bool](`document.body.innerText.includes("on tomcat2")`))
-	if id := get(t, viewer, chromedp.Evaluate[string](`document.activeElement.id`)); id != "link" {
-		t.Errorf("a new picture takes the keyboard from somebody who writes: it is at %q", id)
-	}
-	do(t, viewer, chromedp.SendKeys("#link", "//127.0.0.4:"+port+"/#"+shop.link(t, local(control.Admin))),
-		chromedp.Click("#join"), chromedp.WaitVisible("#leave-shop"))
-	get(t, viewer, chromedp.Poll[bool](`document.querySelector("#clusters dl")?.innerText.includes("No: batch")`))
-	shoot(t, viewer, "clusters")
 
 	one.world.Update(func(st *api.Status) {
 		for i := range 1000 {
@@ -327,9 +314,9 @@ func TestTheConsoleInABrowser(t *testing.T) {
 	last := ""
 	for {
 		now, err := chromedp.Run(viewer, chromedp.Evaluate[string](
-			`[location.host, sessionStorage.getItem("unfinished"), document.querySelector("#clusters dl") ? "clusters" :
+			`[location.host, sessionStorage.getItem("unfinished"), document.querySelector(".card") ? "overview" :
 			document.body.innerText].join(" ")`))
-		if now == "127.0.0.3:"+port+" text clusters" {
+		if now == "127.0.0.3:"+port+" text overview" {
 			return
 		}
 		if err == nil {
@@ -380,12 +367,6 @@ func TestATabRemembersNothingOfSomebodyElse(t *testing.T) {
 	as("root", control.Admin, "/?kept="+url.PathEscape(`{"person": "mallory", "cluster.toml": "{}"}`))
 	remembers(false)
 
-	// What `hactl console --with` adds leaves the rest as it is.
-	get(t, ctx, chromedp.Evaluate[bool](`sessionStorage.setItem("cluster.toml", "{}"); true`))
-	as("root", control.Admin, "/?kept="+url.PathEscape(`{"more": "of another cluster"}`))
-	until(`"more" in sessionStorage && !!document.querySelector(".me")`)
-	remembers(true)
-
 	// A user may come back from another address when his session has ended.
 	as("anna from 10.0.0.5", control.Admin, "")
 	remembers(false)
@@ -400,13 +381,9 @@ func TestThePageOfALongDay(t *testing.T) {
 	ctx := newTab(t, browser)
 	s, _ := served(t, ca, "tomcat1", "127.0.0.2", "7403")
 	served(t, ca, "tomcat2", "127.0.0.3", "7403")
-	shop, _ := served(t, ca, "s1", "127.0.0.4", "7403")
-	shop.world.Update(func(st *api.Status) { st.Cluster, st.Nodes = "shop", nil })
 	s.world.Update(func(st *api.Status) { st.Nodes, st.Groups, st.Warnings = nil, nil, nil })
-	// as `hactl console --with` does
-	with := `{"join": "[\"https://127.0.0.4:7403/#` + shop.link(t, local(control.Admin)) + `\"]"}`
-	do(t, ctx, chromedp.Navigate("https://127.0.0.2:7403/#"+s.link(t, local(control.Admin))+"/?kept="+
-		url.PathEscape(with)), chromedp.WaitVisible("#leave-shop"))
+	do(t, ctx, chromedp.Navigate("https://127.0.0.2:7403/#"+s.link(t, local(control.Admin))),
+		chromedp.WaitVisible(".answers"))
 	if text := get(t, ctx, chromedp.Text("#page")); !strings.Contains(text, "There is no group yet") {
 		t.Errorf("the page of a new cluster says %q", text)
 	}
@@ -425,7 +402,7 @@ func TestThePageOfALongDay(t *testing.T) {
 		t.Fatalf("a page that has slept leaves its node, which is well, for %s: nobody is signed in there", host)
 	}
 
-	get(t, ctx, chromedp.Evaluate[bool](`sessionStorage.setItem("clusters", "[]")
+	get(t, ctx, chromedp.Evaluate[bool](`sessionStorage.setItem("unfinished", "text")
 		fetch("session", {method: "DELETE", headers: {"Had-Key": localStorage.getItem("key")}})
 		localStorage.removeItem("key") // as another tab does that signs out
 		true`))
@@ -444,16 +421,13 @@ func TestThePageKeepsUpWhateverIsLost(t *testing.T) {
 	browser, ca := browsing(t)
 	ctx := newTab(t, browser)
 	s, _ := served(t, ca, "tomcat1", "127.0.0.6", "7403")
-	shop, _ := served(t, ca, "s1", "127.0.0.7", "7403")
-	shop.world.Update(func(st *api.Status) { st.Cluster, st.Nodes = "shop", nil })
 	s.world.Answer(func(w *apitest.World) {
 		w.OnWrite = func(_ *apitest.World, order api.Write) (api.Reply, error) {
 			return api.Reply{Message: "plan for " + order.Group}, nil
 		}
 	})
-	with := `{"join": "[\"https://127.0.0.7:7403/#` + shop.link(t, local(control.Admin)) + `\"]"}`
-	do(t, ctx, chromedp.Navigate("https://127.0.0.6:7403/#"+s.link(t, local(control.Admin))+"/?kept="+
-		url.PathEscape(with)), chromedp.WaitVisible("#clusters dl"))
+	do(t, ctx, chromedp.Navigate("https://127.0.0.6:7403/#"+s.link(t, local(control.Admin))),
+		chromedp.WaitVisible(".card"))
 	run := func(script string) { get(t, ctx, chromedp.Evaluate[bool]("{"+script+"}; true")) }
 	until := func(what, condition string) {
 		t.Helper()
@@ -485,9 +459,6 @@ func TestThePageKeepsUpWhateverIsLost(t *testing.T) {
 			document.getElementById("ask").close()
 		})`)
 	until("a plan that comes late", `globalThis.title === "b"`)
-
-	run(`fault = path => path.endsWith("/glance") ? Promise.resolve(new Response("{")) : undefined`)
-	until("half an answer of another cluster", `!!document.querySelector("#clusters dl.old")`)
 
 	run(`fault = path => path.includes("why/") ? Promise.reject(new Error("lost")) : undefined
 		location.hash = "group/idm"`)

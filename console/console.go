@@ -111,17 +111,13 @@ func (c *Console) Handler() http.Handler {
 	mux.HandleFunc("POST /password", func(w http.ResponseWriter, r *http.Request) { c.enter(w, r, c.byPassword) })
 	mux.HandleFunc("DELETE /session", c.leave)
 	mux.Handle("GET /live", c.known(c.live))
-	mux.HandleFunc("POST /glance", c.glance)
-	mux.Handle("POST /with", c.known(c.with))
 	mux.Handle("GET /why/{group}", c.known(answers(c.why)))
 	mux.Handle("GET /simulate", c.known(answers(c.simulate)))
 	mux.Handle("GET /config", c.known(answers(c.config)))
 	mux.Handle("/v1/", c.known(c.API.ServeHTTP))
 	mux.Handle("GET /v1/console", http.NotFoundHandler()) // with a link of its own a session would never end
 	// an order that another site has a browser send is refused
-	protection := http.NewCrossOriginProtection()
-	protection.AddInsecureBypassPattern("POST /glance") // it believes no cookie, and orders nothing
-	guarded := protection.Handler(mux)
+	guarded := http.NewCrossOriginProtection().Handler(mux)
 	requests := rate.NewLimiter(perSecond, burst)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// A request that is given up keeps its turn. Without a bound a flood would use up the turns of minutes.
@@ -133,7 +129,7 @@ func (c *Console) Handler() http.Handler {
 		}
 		h := w.Header()
 		h.Set("Content-Security-Policy", "default-src 'none'; script-src 'self'; style-src 'self'; img-src data:; "+
-			"connect-src "+strings.Join(slices.Concat([]string{"'self'"}, c.others(), c.allowed(r)), " ")+
+			"connect-src "+strings.Join(slices.Concat([]string{"'self'"}, c.others()), " ")+
 			"; base-uri 'none'; form-action 'none'; frame-ancestors 'none'")
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Referrer-Policy", "no-referrer")

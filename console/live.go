@@ -25,8 +25,7 @@ type picture struct {
 	Person string       `json:"person"` // who has signed in
 	Others []string     `json:"others"` // consoles of the other nodes
 	Todo   []string     `json:"todo"`
-	Act    bool         `json:"act"`  // somebody has to do some of it
-	With   []string     `json:"with"` // consoles of other clusters that this page may ask
+	Act    bool         `json:"act"` // somebody has to do some of it
 }
 
 // card is what the overview shows of a group: there may be a thousand. Its own page asks for the rest.
@@ -136,8 +135,7 @@ func (c *Console) picture(st api.Status, p pass) picture {
 	for i := range st.Nodes {
 		st.Nodes[i].LastSeen, st.Nodes[i].Lease = 0, 0
 	}
-	pic := picture{Status: st, Groups: make([]card, len(st.Groups)), Role: c.role(p), Person: p.Who, Others: c.others(),
-		With: p.With}
+	pic := picture{Status: st, Groups: make([]card, len(st.Groups)), Role: c.role(p), Person: p.Who, Others: c.others()}
 	for i, g := range st.Groups {
 		_, sick := g.SickOnOwner()
 		pic.Groups[i] = card{GroupStatus: g, Sick: sick, Down: g.Down(at)}

@@ -24,7 +24,6 @@ const (
 	useLink     = "link"     // of `hactl console`: begins a session on one node, once
 	useHandover = "handover" // begins a session on another node, once there
 	useSession  = "session"  // is in the cookie
-	useGlance   = "glance"   // shows this cluster on the page of another one
 )
 
 const (
@@ -47,7 +46,6 @@ type pass struct {
 	ID   string       `json:"id"`
 	Ends time.Time    `json:"ends"`
 	Last time.Time    `json:"last,omitzero"`  // of a handover: when the session ends, wherever it goes on
-	With []string     `json:"with,omitempty"` // of a session: consoles of other clusters that its pages may ask
 	Key  string       `json:"key,omitempty"`  // of a session: the digest of its key
 	Gone int          `json:"gone,omitempty"` // nodes removed before: the next one may have vouched for the person
 }
@@ -81,10 +79,6 @@ func (c *passes) sign(p pass, lasts time.Duration) string {
 	if p.User != "" && p.Mark == "" {
 		_, p.Mark = c.user(p)
 	}
-	return c.write(p)
-}
-
-func (c *passes) write(p pass) string {
 	text, err := json.Marshal(p)
 	if err != nil {
 		panic(err) // it is made of texts

@@ -1,11 +1,10 @@
 import {el, draw} from "./dom.js"
-import {t, language} from "./texts.js"
+import {t} from "./texts.js"
 import {request, begin, belongs, end} from "./session.js"
 import {live} from "./live.js"
 import {overview, why, past, worthTelling} from "./pages.js"
 import {settings} from "./config.js"
 import {chart} from "./chart.js"
-import {clusters, follow} from "./clusters.js"
 
 const page = document.getElementById("page"),
   top = document.getElementById("top")
@@ -19,8 +18,6 @@ let status,
   shown // the address of the page that is drawn
 const fetched = {} // what a page has asked for, until the status changes
 
-document.documentElement.lang = language
-
 // start signs in with the link in the address, which is of no use afterwards. What follows a slash is the page, and
 // what the tab is to remember.
 async function start() {
@@ -31,13 +28,11 @@ async function start() {
     const r = await fetch("session", {method: "POST", body: pass})
     if (!r.ok) return signIn(await r.text())
     begin(await r.json(), kept && JSON.parse(decodeURIComponent(kept)))
-    if (kept) return location.reload() // signed in, the page may ask the other clusters
   }
   live(
     now => {
       belongs(now.person)
       status = now
-      follow(now.with ?? [], show)
       for (const path in fetched) delete fetched[path]
       show()
     },
@@ -177,13 +172,11 @@ const pages = {
   async overview() {
     const last = status.last_event,
       newest = !last || worthTelling(last) ? last : (await ask("v1/events"))?.findLast(worthTelling)
-    return () => [
+    return () =>
       overview(status, newest, showAll, () => {
         showAll = true
         show()
-      }),
-      clusters(show)
-    ]
+      })
   }
 }
 

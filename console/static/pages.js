@@ -97,7 +97,7 @@ const answer = ([question, how, text]) =>
   el("div", {class: "answer " + how}, el("h2", {}, question), el("p", {}, sign(how, text)))
 
 // glance answers the first questions: each is a question, how it is, and the answer.
-export function glance(s) {
+function glance(s) {
   const down = s.groups.filter(g => level(g) === "bad")
   return [upNow(s, down), spare(s), act(s, down)]
 }

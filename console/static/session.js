@@ -7,13 +7,13 @@ export const request = (path, options) => fetch(path, {...options, headers: {...
 // same reports whether two texts name one person: a user may come back from another address.
 const same = (one, other) => one?.split(" from ")[0] === other.split(" from ")[0]
 
-// begin keeps what a page gets when somebody signs in. kept is what his tab has remembered at another node, or what
-// `hactl console --with` adds. Only the first names a person, and replaces what is here from an earlier visit.
+// begin keeps what a page gets when somebody signs in. kept is what his tab has remembered at another node. It
+// replaces what is here from an earlier visit.
 export function begin({key, person}, kept = {}) {
   localStorage.setItem("key", key)
   if (kept.person) sessionStorage.clear()
   belongs(person)
-  if (same(kept.person ?? person, person)) Object.assign(sessionStorage, kept)
+  if (same(kept.person, person)) Object.assign(sessionStorage, kept)
 }
 
 // belongs forgets what the tab remembers of somebody else: a link that he has sent may have put it there.

@@ -21,8 +21,6 @@ var roleMutants = []weakening{
 		"if false {", tests("internal/wire", "TestRefusedCertificatesAreLimited")},
 	{"link-used-twice", "a link to the console that somebody has read over the shoulder of another works again",
 		"if err != nil {", tests("console", "TestALinkSignsItsUserInOnce")},
-	{"glance-acts", "a page of another cluster shows buttons that order something here",
-		"pic.Role = control.Admin", tests("console", "TestAnotherClusterMayOnlyLook")},
 	{"pass-of-anybody", "a node that was removed signs itself in as an administrator",
 		"if n.ID != \"\" {", tests("node", "TestOnlyMembersMakePasses")},
 	{"cookie-enough", "the Tomcat of a node can do what an administrator may who has looked at it",
@@ -41,6 +39,4 @@ var roleMutants = []weakening{
 	{"answered-by-a-witness", "who steals a witness has administrators run his commands",
 		"if err == nil && node.Admission.Role == string(placement.RoleWitness) && false {",
 		tests("cmd/hactl", "TestNobodyJoinsByWayOfAWitness")},
-	{"policy-injected", "whoever names another cluster rewrites the security policy of the page",
-		"if err != nil || u == nil {", tests("console", "TestAPageAsksOnlyWhomItsSessionNames")},
 }
