@@ -1,7 +1,9 @@
 package sim
 
 import (
+	"maps"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -134,6 +136,9 @@ func (w *World) checkApply(before, after *placement.State, c *placement.Command,
 		return
 	}
 	w.Stats.Applied++
+	for _, name := range slices.Sorted(maps.Keys(after.Groups)) {
+		w.addToFingerprint(name, after.Groups[name].Owner, after.Groups[name].Epoch)
+	}
 	w.moved(before, c)
 	switch c.Kind {
 	case placement.CmdTakeover:

@@ -58,6 +58,9 @@ type Options struct {
 
 // Stats are the counters of a run. They are comparable, so that two runs of one seed can be compared.
 type Stats struct {
+	// Fingerprint is a hash of all decisions. For several runs it is the sum, which does not depend on their order.
+	Fingerprint uint64
+
 	Simulated                         time.Duration
 	Events, Applied, Takeovers, Moves int
 	Elected                           int
@@ -82,6 +85,7 @@ type Stats struct {
 
 // Add sums up.
 func (s *Stats) Add(o Stats) {
+	s.Fingerprint += o.Fingerprint
 	s.Simulated += o.Simulated
 	s.Events += o.Events
 	s.Applied += o.Applied

@@ -31,6 +31,7 @@ func Run(o Options) (stats Stats, trace string, err error) {
 	w.settleVotes()
 	w.checkRandomPause()
 	w.epilogue()
+	w.addToFingerprint()
 	w.Stats.Simulated = w.now
 	return w.Stats, w.Trace(), w.fail
 }

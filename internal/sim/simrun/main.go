@@ -65,6 +65,7 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 		fmt.Fprintf(out, "stopped after %s of %s seeds\n", group(r.n), group(*n))
 	}
 	r.print(out)
+	fmt.Fprintf(out, "fingerprint of the decisions: %016x\n", r.stats.Fingerprint)
 	if *write && len(r.failed) == 0 && r.n > 0 {
 		if err := document.Write(*doc, "sim", r.section()); err != nil {
 			fmt.Fprintln(errs, err)
