@@ -8,7 +8,7 @@ import (
 	"io"
 	"net"
 
-	"hacluster/config/strict"
+	"hacluster/internal/schema"
 )
 
 // CPING from a web server and the CPONG of a servlet container, AJP13 with Tomcat's extension ("ajpv13a", CPing
@@ -25,7 +25,7 @@ const KindAJP Kind = "ajp"
 
 var ajpType = Type{Kind: KindAJP, Keys: []string{"host", "port", "max_latency", "timeout_min"}, Target: "port",
 	Level: IsAlive, Fall: 3, Rise: 2, Source: FromService,
-	Parse: func(t *strict.Table, s *Spec, _ string) {
+	Parse: func(t *schema.Table, s *Spec, _ string) {
 		s.Host = host(t, "127.0.0.1")
 		s.Port = t.Int("port", defaultAJPPort, 1, 65535)
 		s.MaxLatency = parseMaxLatency(t, s.Timeout)

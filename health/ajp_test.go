@@ -20,7 +20,7 @@ func TestAJP(t *testing.T) {
 	}{
 		{"a CPONG passes", saying(pong), 0, Pass, "CPONG"},
 		{"a CPONG byte by byte in time passes", dripping(pong, time.Millisecond), 0, Pass, "CPONG"},
-		{"a peer that accepts and never answers times out", silent, brief, Timeout, "in time"},
+		{"a peer that accepts and never answers times out", silentOfHealth, brief, Timeout, "in time"},
 		{"a peer that accepts and closes fails", closing, 0, Fail, ""},
 		{"so does one that reads the ping first", func(c net.Conn) { io.ReadFull(c, make([]byte, 5)) }, 0, Fail, "closed"},
 		{"a peer that resets fails", reset, 0, Fail, ""},

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/balancer/httpd"
-	"hacluster/config/strict"
+	"hacluster/internal/httpd"
+	"hacluster/internal/schema"
 )
 
 // KindBalancer asks a web server about the members that it balances requests over.
@@ -17,7 +17,7 @@ const KindBalancer Kind = "balancer"
 
 var balancerType = Type{Kind: KindBalancer, Keys: []string{"url", "ca_file", "server_name"}, Target: "url",
 	Level: IsAlive, Fall: 3, Rise: 2, Source: FromService, Ask: newBalancer,
-	Parse: func(t *strict.Table, s *Spec, _ string) {
+	Parse: func(t *schema.Table, s *Spec, _ string) {
 		parseTarget(t, s, "http://127.0.0.1/jk-status")
 	}}
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/balancer/httpd/httpdtest"
+	"hacluster/internal/httpd/httpdtest"
 )
 
 func TestAWebServerNeedsAMemberThatCanServe(t *testing.T) {

@@ -17,9 +17,8 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/oneline"
 	"hacluster/internal/secret"
-	"hacluster/internal/trust"
+	"hacluster/internal/text"
 )
 
 // maxBody is how many bytes of a response body are read; maxHeader is the same for its header.
@@ -80,7 +79,7 @@ func elsewhere(s Spec) Asker {
 // roundTrip sends one request on a new connection, without proxy, redirects or cookies: a kept connection can still
 // work when the service accepts no new ones. The CA file is read each time. Its errors are for judge.
 func (s Spec) roundTrip(req *http.Request) (*http.Response, error) {
-	conf, err := trust.Config(req.Context(), s.CAFile, cmp.Or(s.ServerName, s.AskedHost()))
+	conf, err := secret.Config(req.Context(), s.CAFile, cmp.Or(s.ServerName, s.AskedHost()))
 	if err != nil {
 		return nil, &fault{outcome: Skip, err: err}
 	}
@@ -207,8 +206,8 @@ func (s Spec) judgeResponse(resp *http.Response) Answer {
 
 // words is the beginning of a refusal, which says what is wrong, unless it is a page for a browser.
 func (s Spec) words(body io.Reader) string {
-	text, _ := io.ReadAll(io.LimitReader(body, maxBody))
-	line := oneline.Short(secret.Mask(secret.Replace(string(text), s.Secrets())), 120)
+	theText, _ := io.ReadAll(io.LimitReader(body, maxBody))
+	line := text.Short(secret.Mask(secret.Replace(string(theText), s.Secrets())), 120)
 	if line == "" || line[0] == '<' {
 		return ""
 	}

@@ -7,12 +7,12 @@ import (
 	"strings"
 	"unicode"
 
-	"hacluster/config/strict"
+	"hacluster/internal/schema"
 	"hacluster/internal/secret"
 )
 
 // parseHTTP reads the keys of a probe of type http.
-func parseHTTP(t *strict.Table, s *Spec, _ string) {
+func parseHTTP(t *schema.Table, s *Spec, _ string) {
 	parseTarget(t, s, "http://127.0.0.1:8080/health")
 	s.Status = parseStatus(t)
 	s.Body = t.Str("body", "")
@@ -30,14 +30,14 @@ func parseHTTP(t *strict.Table, s *Spec, _ string) {
 }
 
 // parseTarget reads the URL, and how its certificate is checked.
-func parseTarget(t *strict.Table, s *Spec, example string) {
+func parseTarget(t *schema.Table, s *Spec, example string) {
 	secure := false
 	hint := "write it like \"" + example + "\""
 	if raw, ok := t.Required("url", hint); ok {
 		s.URL = raw
 		secure = checkURL(t, *s, hint)
 	}
-	s.CAFile = strict.Absolute(t, "ca_file")
+	s.CAFile = schema.Absolute(t, "ca_file")
 	s.ServerName = t.Str("server_name", "")
 	for _, key := range []string{"ca_file", "server_name"} {
 		if t.Has(key) && s.URL != "" && !secure {
@@ -47,7 +47,7 @@ func parseTarget(t *strict.Table, s *Spec, example string) {
 }
 
 // checkURL reports faults of a probe's URL, and whether the URL is https.
-func checkURL(t *strict.Table, s Spec, hint string) (secure bool) {
+func checkURL(t *schema.Table, s Spec, hint string) (secure bool) {
 	raw := s.URL
 	u, err := url.Parse(s.On("127.0.0.1").URL)
 	switch {
@@ -73,12 +73,12 @@ func checkURL(t *strict.Table, s Spec, hint string) (secure bool) {
 
 // shown is a URL for a message, without its password. The URL may be faulty, so url.Redacted does not help.
 func shown(raw string) string {
-	return strict.Show(secret.Mask(login.ReplaceAllString(raw, "${1}(hidden)@")))
+	return schema.Show(secret.Mask(login.ReplaceAllString(raw, "${1}(hidden)@")))
 }
 
 var login = regexp.MustCompile(`^((?:\w+://)?[^:/@]*:).*@`)
 
-func parseStatus(t *strict.Table) []int {
+func parseStatus(t *schema.Table) []int {
 	const hint = "write it like [200, 302]"
 	v := t.Value("status")
 	if v == nil {
@@ -86,7 +86,7 @@ func parseStatus(t *strict.Table) []int {
 	}
 	array, ok := v.([]any)
 	if !ok {
-		t.Fault("status", hint, "%s is not an array of numbers", strict.Show(v))
+		t.Fault("status", hint, "%s is not an array of numbers", schema.Show(v))
 		return nil
 	}
 	if len(array) == 0 {
@@ -98,7 +98,7 @@ func parseStatus(t *strict.Table) []int {
 		n, ok := v.(int64)
 		switch {
 		case !ok:
-			t.FaultAt(line, "status", hint, "%s is not a whole number", strict.Show(v))
+			t.FaultAt(line, "status", hint, "%s is not a whole number", schema.Show(v))
 		case n < 100 || n > 599:
 			t.FaultAt(line, "status", "use 100 to 599", "%d is no HTTP status", n)
 		default:

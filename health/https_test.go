@@ -104,7 +104,7 @@ func TestHTTPS(t *testing.T) {
 		{"a server that wants a client's certificate lives",
 			Spec{CAFile: caFile, ServerName: "app.example", URL: choosy.URL}, Wrong, "certificate required"},
 		{"so does one with another version of TLS", Spec{CAFile: caFile, URL: old.URL}, Wrong, "protocol version"},
-		{"a TLS peer that never answers times out", Spec{URL: fmt.Sprintf("https://127.0.0.1:%d", peer(t, silent)),
+		{"a TLS peer that never answers times out", Spec{URL: fmt.Sprintf("https://127.0.0.1:%d", peer(t, silentOfHealth)),
 			Timeout: brief}, Timeout, ""},
 	}
 	for _, tt := range tests {

@@ -60,8 +60,8 @@ func peer(t *testing.T, serve func(net.Conn)) (port int) {
 }
 
 // Hostile and friendly peers.
-func silent(c net.Conn)  { io.Copy(io.Discard, c) }
-func closing(c net.Conn) { io.ReadFull(c, make([]byte, 1)) }
+func silentOfHealth(c net.Conn) { io.Copy(io.Discard, c) }
+func closing(c net.Conn)        { io.ReadFull(c, make([]byte, 1)) }
 func reset(c net.Conn) {
 	io.ReadFull(c, make([]byte, 1))
 	c.(*net.TCPConn).SetLinger(0)
@@ -138,7 +138,7 @@ const brief = 150 * time.Millisecond // timeout where the peer never answers
 
 func TestTCP(t *testing.T) {
 	t.Run("a listening port passes", func(t *testing.T) {
-		expect(t, check(t, Spec{Kind: KindTCP, Host: "127.0.0.1", Port: peer(t, silent)}), Pass, "connected")
+		expect(t, check(t, Spec{Kind: KindTCP, Host: "127.0.0.1", Port: peer(t, silentOfHealth)}), Pass, "connected")
 	})
 	t.Run("a port where nobody listens fails", func(t *testing.T) {
 		expect(t, check(t, Spec{Kind: KindTCP, Host: "127.0.0.1", Port: refused(t)}), Fail, "refused")
@@ -256,7 +256,7 @@ func TestHTTPHostilePeers(t *testing.T) {
 		timeout time.Duration
 		want    Outcome
 	}{
-		{"a peer that accepts and never answers times out", silent, brief, Timeout},
+		{"a peer that accepts and never answers times out", silentOfHealth, brief, Timeout},
 		{"a peer that accepts and closes fails", closing, 0, Fail},
 		{"a peer that resets fails", reset, 0, Fail},
 		{"a start that could yet become a status line is waited for", saying(string(cpong)), brief, Timeout},

@@ -17,10 +17,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/health/icmp"
-	"hacluster/internal/eventually"
 	"hacluster/internal/proc"
-	"hacluster/resources/driver/bus"
+	"hacluster/internal/testutil"
+	"hacluster/resources/systemd"
 )
 
 // sleeper starts a process with a name of its own.
@@ -59,7 +58,7 @@ func TestProcess(t *testing.T) {
 	}
 	pidFile := file(fmt.Sprintf("%d\n", pid))
 	byFile, byName := Spec{Kind: KindProcess, PIDFile: pidFile}, Spec{Kind: KindProcess, Process: name}
-	eventually.True(t, "the exec of the child", func() bool { return check(t, byName).Outcome == Pass })
+	testutil.True(t, "the exec of the child", func() bool { return check(t, byName).Outcome == Pass })
 
 	expect(t, check(t, byFile), Pass, fmt.Sprintf("process %d", pid))
 	expect(t, check(t, byName), Pass, fmt.Sprintf("process %d", pid))
@@ -79,13 +78,13 @@ func TestProcess(t *testing.T) {
 	if err := cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	eventually.True(t, "the stop", func() bool { return check(t, byFile).Outcome == Warn })
+	testutil.True(t, "the stop", func() bool { return check(t, byFile).Outcome == Warn })
 	expect(t, check(t, byName), Warn, "stopped")
 
 	if err := cmd.Process.Kill(); err != nil { // and not reaped: a zombie
 		t.Fatal(err)
 	}
-	eventually.True(t, "the zombie", func() bool { return check(t, byFile).Outcome == Fail })
+	testutil.True(t, "the zombie", func() bool { return check(t, byFile).Outcome == Fail })
 	expect(t, check(t, byFile), Fail, "zombie")
 	expect(t, check(t, byName), Fail, "zombie")
 	cmd.Wait()
@@ -156,7 +155,7 @@ func TestAScriptLeavesNeitherProcessesNorZombies(t *testing.T) {
 					t.Fatal(err)
 				}
 				// The grandchild is init's to reap: a zombie of it is gone for us.
-				eventually.True(t, "process "+p+" to be gone", func() bool {
+				testutil.True(t, "process "+p+" to be gone", func() bool {
 					st, err := proc.ReadStat(pid)
 					return err != nil || st.Dead()
 				})
@@ -195,7 +194,7 @@ func TestJudgeUnit(t *testing.T) {
 }
 
 func TestSystemd(t *testing.T) {
-	t.Cleanup(bus.Close) // the connection to systemd is kept
+	t.Cleanup(systemd.Close) // the connection to systemd is kept
 	if _, err := os.Lstat("/run/systemd/system"); err != nil {
 		t.Run("without systemd nothing is known", func(t *testing.T) {
 			expect(t, check(t, Spec{Kind: KindSystemd, Unit: "a.service"}), Skip, "systemd is not reachable")
@@ -262,7 +261,7 @@ func TestPing(t *testing.T) {
 						t.Errorf("%v: %v: %s", c, err, out)
 					}
 				}
-				if f, raw, err := icmp.Open(netip.MustParseAddr("127.0.0.1")); err != nil || raw != (tt.ranges == "1 0") {
+				if f, raw, err := Open(netip.MustParseAddr("127.0.0.1")); err != nil || raw != (tt.ranges == "1 0") {
 					t.Errorf("got raw %v, %v with the range %s", raw, err, tt.ranges)
 				} else {
 					f.Close()

@@ -6,8 +6,7 @@ import (
 	"net/netip"
 	"syscall"
 
-	"hacluster/config/strict"
-	"hacluster/health/icmp"
+	"hacluster/internal/schema"
 )
 
 // KindPing sends an echo request to a host.
@@ -15,11 +14,11 @@ const KindPing Kind = "ping"
 
 var pingType = Type{Kind: KindPing, Keys: []string{"host"}, Target: "settings",
 	Level: LooksAlive, Fall: 3, Rise: 2, Source: FromElsewhere, Ask: newPing,
-	Parse: func(t *strict.Table, s *Spec, _ string) {
+	Parse: func(t *schema.Table, s *Spec, _ string) {
 		if !t.Has("host") {
 			t.Fault("host", "name what to ping, such as the gateway", "is missing")
 		}
-		s.Host = strict.Host(t, "host", "")
+		s.Host = schema.Host(t, "host", "")
 	}}
 
 // newPing builds a probe that sends an ICMP echo to a host, usually the gateway. It distinguishes "this node is cut
@@ -35,10 +34,10 @@ func newPing(s Spec, _ Units) Asker {
 }
 
 func ping(ctx context.Context, to netip.Addr) Answer {
-	switch err := icmp.Ping(ctx, to); {
+	switch err := Ping(ctx, to); {
 	case err == nil:
 		return say(Pass, "%s answered", to)
-	case errors.Is(err, icmp.ErrSilent):
+	case errors.Is(err, ErrSilent):
 		return say(Timeout, "%v", err)
 	default:
 		return unsent(err)

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"hacluster/internal/oneline"
+	"hacluster/internal/text"
 )
 
 // Epsilon is how long after its timeout a check may still clean up (kill a script, close a connection) before it is
@@ -175,5 +175,5 @@ func (p *Probe) excuse(a Answer, begin time.Time, limit time.Duration) Answer {
 // oneLine is the first line of a text from outside.
 func oneLine(s string) string {
 	first, _, _ := strings.Cut(strings.TrimSpace(s), "\n")
-	return oneline.Short(first, maxDetail)
+	return text.Short(first, maxDetail)
 }

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/sleep"
+	"hacluster/internal/clock"
 )
 
 func guarded(timeout time.Duration, ask Asker) *Probe {
@@ -142,7 +142,7 @@ func TestACheckWaitsAsLongAsTheServiceWasSeenToNeed(t *testing.T) {
 		needs := 80 * ms
 		g := newProbe(Spec{Name: "probe", Timeout: time.Second, TimeoutMin: 100 * ms, Fall: 3},
 			func(ctx context.Context) Answer {
-				if !sleep.For(ctx, needs) {
+				if !clock.For(ctx, needs) {
 					return say(Timeout, "no answer")
 				}
 				return say(Pass, "answered")

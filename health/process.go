@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/config/strict"
-	"hacluster/internal/busy"
+	"hacluster/internal/fsutil"
 	"hacluster/internal/proc"
+	"hacluster/internal/schema"
 )
 
 // KindProcess checks whether a process runs.
@@ -18,8 +18,8 @@ const KindProcess Kind = "process"
 
 var processType = Type{Kind: KindProcess, Keys: []string{"pid_file", "process"}, Target: "settings",
 	Level: LooksAlive, Fall: 1, Rise: 1, Source: FromSystem, Ask: newProcess,
-	Parse: func(t *strict.Table, s *Spec, _ string) {
-		s.PIDFile = strict.Absolute(t, "pid_file")
+	Parse: func(t *schema.Table, s *Spec, _ string) {
+		s.PIDFile = schema.Absolute(t, "pid_file")
 		s.Process = t.Str("process", "")
 		if !t.Has("pid_file") && s.Process == "" {
 			t.Fault("process", "write one of the two, or both: the name then guards against a recycled process id",
@@ -54,7 +54,7 @@ func readPID(path string) (int, Answer) {
 
 // readSmall reads at most 4 KiB of a regular file.
 func readSmall(path string) ([]byte, error) {
-	f, err := busy.Open(path)
+	f, err := fsutil.Open(path)
 	if err != nil {
 		return nil, err
 	}

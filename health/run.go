@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/sleep"
+	"hacluster/internal/clock"
 )
 
 // Observer receives each result, one at a time. It must not block.
@@ -96,7 +96,7 @@ func (r *Runner) watch(ctx context.Context, s *scheduledProbe) {
 			return
 		case <-timer.C:
 		case mayTrigger = <-s.kick:
-			if !sleep.For(ctx, min(minGap, s.spec.Interval)-time.Since(begun)) {
+			if !clock.For(ctx, min(minGap, s.spec.Interval)-time.Since(begun)) {
 				return
 			}
 		}

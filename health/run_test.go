@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/sleep"
+	"hacluster/internal/clock"
 )
 
 // service is the fake world of these tests: each probe of it takes a time and gives an outcome, which a test may
@@ -34,7 +34,7 @@ func (w *service) build(s Spec) *Probe {
 		w.begun[s.Name] = append(w.begun[s.Name], time.Now())
 		takes, outcome := w.takes[s.Name], w.outcome[s.Name]
 		w.mu.Unlock()
-		sleep.For(ctx, takes)
+		clock.For(ctx, takes)
 		return say(outcome, "seen")
 	})
 }
@@ -352,9 +352,9 @@ func TestAHangIsKnownAfterFallIntervals(t *testing.T) {
 
 func TestRunWithRealPeersLeavesNothingBehind(t *testing.T) {
 	specs := []Spec{
-		{Name: "silent", Kind: KindAJP, Host: "127.0.0.1", Port: peer(t, silent), Interval: 20 * time.Millisecond,
+		{Name: "silent", Kind: KindAJP, Host: "127.0.0.1", Port: peer(t, silentOfHealth), Interval: 20 * time.Millisecond,
 			Timeout: 30 * time.Millisecond},
-		{Name: "open", Kind: KindTCP, Host: "127.0.0.1", Port: peer(t, silent), Interval: 20 * time.Millisecond,
+		{Name: "open", Kind: KindTCP, Host: "127.0.0.1", Port: peer(t, silentOfHealth), Interval: 20 * time.Millisecond,
 			Timeout: time.Second},
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -387,7 +387,7 @@ func TestAServiceThatStartsBehindItsPortIsSpared(t *testing.T) {
 					switch {
 					case asked.Add(1) == 1:
 						return say(before, "seen")
-					case sleep.For(ctx, time.Until(ready)):
+					case clock.For(ctx, time.Until(ready)):
 						return say(Pass, "seen")
 					}
 					return say(Timeout, "seen")

@@ -7,8 +7,8 @@ import (
 	"os/exec"
 	"strings"
 
-	"hacluster/config/strict"
 	"hacluster/internal/proc"
+	"hacluster/internal/schema"
 	"hacluster/internal/secret"
 )
 
@@ -20,8 +20,8 @@ const KindScript Kind = "script"
 
 var scriptType = Type{Kind: KindScript, Keys: []string{"command", "nagios"}, Target: "command",
 	Level: IsAlive, Fall: 3, Rise: 2, Source: FromCommand, Ask: newScript,
-	Parse: func(t *strict.Table, s *Spec, _ string) {
-		s.Command = strict.RequiredCommand(t, "command")
+	Parse: func(t *schema.Table, s *Spec, _ string) {
+		s.Command = schema.RequiredCommand(t, "command")
 		s.Nagios = t.Bool("nagios", false)
 	}}
 

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/config/strict"
+	"hacluster/internal/schema"
 )
 
 // Kind names a Type of probe.
@@ -90,11 +90,11 @@ func (s Spec) On(address string) Spec {
 }
 
 // host reads the machine to ask.
-func host(t *strict.Table, def string) string {
+func host(t *schema.Table, def string) string {
 	if t.Value("host") == OwnAddress {
 		return OwnAddress
 	}
-	return strict.Host(t, "host", def)
+	return schema.Host(t, "host", def)
 }
 
 // AskedHost returns the machine that the probe asks, which may be OwnAddress; empty: none, or the node itself.
@@ -131,8 +131,8 @@ func (s Spec) AskedPort() int {
 // different versions compare it, so it leaves out the keys that are not set: one of them may not know them.
 func (s Spec) Mark() string {
 	s.Name, s.Level, s.Interval, s.Timeout, s.TimeoutMin, s.Fall, s.Rise, s.MaxLatency = "", "", 0, 0, 0, 0, 0, 0
-	h, unset := fnv.New64a(), strict.Properties(Spec{})
-	for i, p := range strict.Properties(s) {
+	h, unset := fnv.New64a(), schema.Properties(Spec{})
+	for i, p := range schema.Properties(s) {
 		if p.Value != unset[i].Value {
 			fmt.Fprintf(h, "%s=%q ", p.Name, p.Value)
 		}

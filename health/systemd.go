@@ -3,7 +3,7 @@ package health
 import (
 	"context"
 
-	"hacluster/config/strict"
+	"hacluster/internal/schema"
 )
 
 // KindSystemd checks whether a unit is active.
@@ -11,7 +11,7 @@ const KindSystemd Kind = "systemd"
 
 var systemdType = Type{Kind: KindSystemd, Keys: []string{"unit"}, Target: "settings",
 	Level: LooksAlive, Fall: 1, Rise: 1, Source: FromSystem, Ask: newSystemd,
-	Parse: func(t *strict.Table, s *Spec, unit string) { s.Unit = strict.Unit(t, "unit", unit) }}
+	Parse: func(t *schema.Table, s *Spec, unit string) { s.Unit = schema.Unit(t, "unit", unit) }}
 
 // Units returns ActiveState, SubState and LoadState of a unit from systemd.
 type Units func(ctx context.Context, unit string) (active, sub, load string, err error)

@@ -5,7 +5,7 @@ import (
 	"net"
 	"strconv"
 
-	"hacluster/config/strict"
+	"hacluster/internal/schema"
 )
 
 // KindTCP checks whether the port accepts a connection.
@@ -13,7 +13,7 @@ const KindTCP Kind = "tcp"
 
 var tcpType = Type{Kind: KindTCP, Keys: []string{"host", "port", "timeout_min"}, Target: "port",
 	Level: LooksAlive, Fall: 3, Rise: 2, Source: FromKernel,
-	Parse: func(t *strict.Table, s *Spec, _ string) {
+	Parse: func(t *schema.Table, s *Spec, _ string) {
 		s.Host = host(t, "127.0.0.1")
 		if !t.Has("port") {
 			t.Fault("port", "write the port the service listens on", "is missing")

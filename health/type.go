@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/config/strict"
+	"hacluster/internal/schema"
 )
 
 // Type is the definition of one type of probe. Each has a file of its own.
@@ -19,7 +19,7 @@ type Type struct {
 	Fall, Rise int
 	Source     Source // who answers: it decides what a result proves
 	// Parse reads the keys. unit is that of the resource; empty: it has none.
-	Parse func(t *strict.Table, s *Spec, unit string)
+	Parse func(t *schema.Table, s *Spec, unit string)
 	Ask   func(s Spec, units Units) Asker // s is as Parse has made it
 }
 
@@ -69,11 +69,11 @@ type Answer struct {
 }
 
 // parseMaxLatency reads the latency from which on a service counts as slow.
-func parseMaxLatency(t *strict.Table, timeout time.Duration) time.Duration {
-	d := t.Duration("max_latency", 0, strict.Positive)
+func parseMaxLatency(t *schema.Table, timeout time.Duration) time.Duration {
+	d := t.Duration("max_latency", 0, schema.Positive)
 	if d > timeout {
 		t.Fault("max_latency", "a slow answer must still arrive in time: shorten max_latency or lengthen timeout",
-			"max_latency %s is longer than the timeout %s", strict.Human(d), strict.Human(timeout))
+			"max_latency %s is longer than the timeout %s", schema.Human(d), schema.Human(timeout))
 	}
 	return d
 }

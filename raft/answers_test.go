@@ -11,13 +11,13 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 
-	"hacluster/internal/wire"
+	"hacluster/internal/transport"
 )
 
 // steal puts a thief in the place of a node. It gives the same answer, in msgpack, to whatever it reads.
 func (n *node) steal(answer string) (answered *atomic.Int64) {
 	n.stop()
-	mux, err := wire.Listen([]string{"127.0.0.1:0"}, wire.Config{Credentials: n.creds})
+	mux, err := transport.Listen([]string{"127.0.0.1:0"}, transport.Config{Credentials: n.creds})
 	n.c.must(err)
 	answered = new(atomic.Int64)
 	serve := func(c net.Conn) {
@@ -30,7 +30,7 @@ func (n *node) steal(answer string) (answered *atomic.Int64) {
 		}
 	}
 	var all sync.WaitGroup
-	ln := mux.Listener(wire.ALPNRaft)
+	ln := mux.Listener(transport.ALPNRaft)
 	all.Go(func() {
 		for c, err := ln.Accept(); err == nil; c, err = ln.Accept() {
 			all.Go(func() { serve(c) })

@@ -32,7 +32,7 @@ func TestReturningNodeCatchesUpAtOnce(t *testing.T) {
 	}
 }
 
-func (c *cluster) everyoneKnows(leader *node) {
+func (c *theCluster) everyoneKnows(leader *node) {
 	c.t.Helper()
 	for _, n := range c.nodes {
 		c.until(n.name+" knows the leader", func() bool { return n.raft.Leader() == leader.name })

@@ -10,8 +10,8 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 
-	"hacluster/lease"
-	"hacluster/placement"
+	"hacluster/internal/cluster"
+	"hacluster/internal/lease"
 )
 
 // snapshotFormat is the version of the snapshot's encoding. A newer one is refused: partly decoded state is worse
@@ -23,27 +23,27 @@ const snapshotFormat = 1
 const commandFormat = 0
 
 type versioned struct {
-	placement.Command
+	cluster.Command
 	Format int `json:"format,omitempty"`
 }
 
 type snapshotFile struct {
-	Format int             `json:"format"`
-	State  placement.State `json:"state"`
+	Format int           `json:"format"`
+	State  cluster.State `json:"state"`
 }
 
 // applied is the state machine's result for one entry.
 type applied struct {
-	result placement.Result
+	result cluster.Result
 	term   uint64 // of the entry
 }
 
 // fsm adapts placement's pure state machine to the library. Only the library's one goroutine writes.
 type fsm struct {
-	apply   func(placement.State, placement.Command) (placement.State, placement.Result) // tests only: another one
-	changed func(placement.State)
+	apply   func(cluster.State, cluster.Command) (cluster.State, cluster.Result) // tests only: another one
+	changed func(cluster.State)
 	log     *slog.Logger
-	state   atomic.Pointer[placement.State]
+	state   atomic.Pointer[cluster.State]
 	term    atomic.Uint64                 // of the newest entry applied since the start
 	next    atomic.Pointer[chan struct{}] // closed at the next change
 
@@ -55,15 +55,15 @@ type fsm struct {
 
 // newFSM makes one that tells nobody what it does.
 func newFSM() *fsm {
-	f := &fsm{apply: placement.State.Apply, changed: func(placement.State) {}, log: slog.New(slog.DiscardHandler)}
-	f.state.Store(&placement.State{})
+	f := &fsm{apply: cluster.State.Apply, changed: func(cluster.State) {}, log: slog.New(slog.DiscardHandler)}
+	f.state.Store(&cluster.State{})
 	next := make(chan struct{})
 	f.next.Store(&next)
 	return f
 }
 
 // tell calls changed and wakes those that wait for a change, unless the state is not shown yet.
-func (f *fsm) tell(s placement.State) {
+func (f *fsm) tell(s cluster.State) {
 	if s.Index < f.from {
 		return
 	}
@@ -72,14 +72,14 @@ func (f *fsm) tell(s placement.State) {
 	close(*f.next.Swap(&next))
 }
 
-func (f *fsm) current() placement.State { return *f.state.Load() }
+func (f *fsm) current() cluster.State { return *f.state.Load() }
 
 // shown is the state that others may rely on.
-func (f *fsm) shown() placement.State {
+func (f *fsm) shown() cluster.State {
 	if s := f.current(); s.Index >= f.from {
 		return s
 	}
-	return placement.State{}
+	return cluster.State{}
 }
 
 // Apply implements hraft.FSM. It is total: an entry that cannot be decoded changes nothing on any node, and its
@@ -87,12 +87,12 @@ func (f *fsm) shown() placement.State {
 func (f *fsm) Apply(l *hraft.Log) any {
 	s := f.current()
 	s.Index = l.Index
-	next, res := s, placement.Result{}
+	next, res := s, cluster.Result{}
 	if f.newer == nil {
 		next, res = f.step(s, l)
 	}
 	if f.newer != nil { // the state stays as it is
-		return applied{result: placement.Result{Why: f.newer.Error()}, term: l.Term}
+		return applied{result: cluster.Result{Why: f.newer.Error()}, term: l.Term}
 	}
 	next.Index = l.Index
 	f.state.Store(&next)
@@ -103,7 +103,7 @@ func (f *fsm) Apply(l *hraft.Log) any {
 
 // ends stops this member at an entry of a later version. If it went on without that entry, its state would differ from
 // that of the others for ever, also after its upgrade.
-func (f *fsm) ends(l *hraft.Log, kind placement.CommandKind) {
+func (f *fsm) ends(l *hraft.Log, kind cluster.CommandKind) {
 	//safeguard:newer-skipped
 	if f.halt != nil {
 		f.newer = fmt.Errorf("%w: upgrade had on this node (entry %d: %s)", ErrNewer, l.Index, kind)
@@ -130,28 +130,28 @@ func (f *fsm) StoreConfiguration(index uint64, c hraft.Configuration) {
 	f.tell(next)
 }
 
-func (f *fsm) step(s placement.State, l *hraft.Log) (next placement.State, res placement.Result) {
+func (f *fsm) step(s cluster.State, l *hraft.Log) (next cluster.State, res cluster.Result) {
 	v, err := decodeCommand(l.Data)
 	if err != nil && v.Format <= commandFormat {
 		f.log.Error("skipping a log entry that cannot be understood; do all nodes run one version?",
 			"index", l.Index, "err", err)
-		return s, placement.Result{Why: err.Error()}
+		return s, cluster.Result{Why: err.Error()}
 	}
 	c := v.Command
 	//safeguard:apply-any-term
 	if c.Term != 0 && c.Term != l.Term {
-		return s, placement.Result{Stale: true, Why: fmt.Sprintf("decided in term %d, logged in term %d", c.Term, l.Term)}
+		return s, cluster.Result{Stale: true, Why: fmt.Sprintf("decided in term %d, logged in term %d", c.Term, l.Term)}
 	}
 	if v.Format > commandFormat { // applying it could panic, and would then be skipped
 		f.ends(l, c.Kind)
-		return s, placement.Result{Unknown: true, Why: fmt.Sprintf("format %d is unknown to this version", v.Format)}
+		return s, cluster.Result{Unknown: true, Why: fmt.Sprintf("format %d is unknown to this version", v.Format)}
 	}
 	defer func() {
 		// Otherwise the panic would repeat at every start of every node. The state is copied on write, so no change is
 		// partial.
 		if p := recover(); p != nil {
 			f.log.Error("applying a log entry panicked; it is skipped on every node", "index", l.Index, "kind", c.Kind, "err", p)
-			next, res = s, placement.Result{Why: fmt.Sprintf("applying %s: %v", c.Kind, p)}
+			next, res = s, cluster.Result{Why: fmt.Sprintf("applying %s: %v", c.Kind, p)}
 		}
 	}()
 	if next, res = f.apply(s, c); res.Unknown {
@@ -182,20 +182,20 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	return nil
 }
 
-func decodeSnapshot(r io.Reader) (placement.State, error) {
+func decodeSnapshot(r io.Reader) (cluster.State, error) {
 	var file snapshotFile
 	if err := json.NewDecoder(r).Decode(&file); err != nil {
-		return placement.State{}, fmt.Errorf("decoding a snapshot: %w", err)
+		return cluster.State{}, fmt.Errorf("decoding a snapshot: %w", err)
 	}
 	if file.Format != snapshotFormat {
-		return placement.State{},
+		return cluster.State{},
 			fmt.Errorf("%w: upgrade had on this node (its snapshot has format %d, this version reads %d)", ErrNewer,
 				file.Format, snapshotFormat)
 	}
 	return file.State, nil
 }
 
-type snapshot struct{ state *placement.State }
+type snapshot struct{ state *cluster.State }
 
 // Persist implements hraft.FSMSnapshot.
 func (s *snapshot) Persist(sink hraft.SnapshotSink) error {

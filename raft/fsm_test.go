@@ -11,17 +11,17 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 
-	"hacluster/placement"
+	"hacluster/internal/cluster"
 )
 
-func newTestFSM(apply func(placement.State, placement.Command) (placement.State, placement.Result)) *fsm {
+func newTestFSM(apply func(cluster.State, cluster.Command) (cluster.State, cluster.Result)) *fsm {
 	f := newFSM()
 	f.apply = apply
 	return f
 }
 
 func TestEntriesThatCannotBeUnderstoodAreSkipped(t *testing.T) {
-	f := newTestFSM(func(s placement.State, c placement.Command) (placement.State, placement.Result) {
+	f := newTestFSM(func(s cluster.State, c cluster.Command) (cluster.State, cluster.Result) {
 		if c.Group == "bomb" {
 			s.Cluster = "half done"
 			panic("boom")
@@ -46,7 +46,7 @@ func TestEntriesThatCannotBeUnderstoodAreSkipped(t *testing.T) {
 				t.Errorf("index %d, want %d: an entry was passed, whatever was in it", s.Index, index)
 			}
 			s.Index = 0
-			if !reflect.DeepEqual(s, placement.State{}) {
+			if !reflect.DeepEqual(s, cluster.State{}) {
 				t.Errorf("it left a trace: %+v", s)
 			}
 		})
@@ -65,13 +65,13 @@ func TestSnapshotOfAnotherFormatIsRefused(t *testing.T) {
 // FuzzApply feeds log entries to the state machine as it runs in production: no panic, a state that can be written and
 // read back the same, and the index of the entry.
 func FuzzApply(f *testing.F) {
-	for _, c := range []placement.Command{
+	for _, c := range []cluster.Command{
 		note("x"),
-		{Kind: placement.CmdInit, ID: "c0ffee", Admission: placement.Admission{Cluster: "shop"}},
-		{Kind: placement.CmdNode, Node: "n1",
-			Admission: placement.Admission{NodeInfo: &placement.NodeState{ID: "a", Role: placement.RoleMember,
-				Admin: placement.AdminUp}}},
-		{Kind: placement.CmdAssign, Group: "web", Node: "n1", Epoch: 1},
+		{Kind: cluster.CmdInit, ID: "c0ffee", Admission: cluster.Admission{Cluster: "shop"}},
+		{Kind: cluster.CmdNode, Node: "n1",
+			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "a", Role: cluster.RoleMember,
+				Admin: cluster.AdminUp}}},
+		{Kind: cluster.CmdAssign, Group: "web", Node: "n1", Epoch: 1},
 		{Kind: "later", Node: "n1"},
 	} {
 		b, err := json.Marshal(c)
@@ -85,7 +85,7 @@ func FuzzApply(f *testing.F) {
 	f.Add([]byte("\x00"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		panicked := ""
-		m := newTestFSM(func(s placement.State, c placement.Command) (_ placement.State, _ placement.Result) {
+		m := newTestFSM(func(s cluster.State, c cluster.Command) (_ cluster.State, _ cluster.Result) {
 			defer func() {
 				if p := recover(); p != nil {
 					panicked = string(data)
@@ -140,7 +140,7 @@ func FuzzDecodeEntry(f *testing.F) {
 func TestAnEntryOfALaterVersionEndsThisMember(t *testing.T) {
 	for _, data := range []string{`{"kind":"teleport"}`, `{"kind":"note","format":1}`,
 		`{"kind":"note","node":{"another":"type"},"format":1}`, `{"kind":"note","group":"bomb","format":1}`} {
-		f := newTestFSM(func(s placement.State, c placement.Command) (placement.State, placement.Result) {
+		f := newTestFSM(func(s cluster.State, c cluster.Command) (cluster.State, cluster.Result) {
 			if c.Group == "bomb" {
 				panic("boom")
 			}

@@ -12,8 +12,8 @@ import (
 // group changes who is a member of the Raft group, who votes and who leads.
 type group struct {
 	*server
-	trans *transport // knows who responds
-	hints *hinter    // knows how much of the log each has
+	trans *theTransport // knows who responds
+	hints *hinter       // knows how much of the log each has
 }
 
 // Server is one member of the Raft group.

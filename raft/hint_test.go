@@ -13,8 +13,7 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 
-	"hacluster/internal/wire"
-	"hacluster/raft/quiet"
+	"hacluster/internal/transport"
 )
 
 // TestHintLatency measures how long after Propose has returned a follower applies the entry.
@@ -77,14 +76,14 @@ func TestHintIsSafe(t *testing.T) {
 	}), s.Close()))
 	c.must(n2.start(false))
 
-	mux, err := wire.Listen([]string{"127.0.0.1:0"}, wire.Config{Credentials: c.creds("n1")})
+	mux, err := transport.Listen([]string{"127.0.0.1:0"}, transport.Config{Credentials: c.creds("n1")})
 	c.must(err)
 	defer mux.Close()
-	st := newStream(Config{Name: "n1", Listener: mux.Listener(wire.ALPNRaft), Timing: c.timing,
-		Dialer: &wire.Dialer{Credentials: c.creds("n1"), Resolve: c.resolve}}, func() bool { return true },
+	st := newStream(Config{Name: "n1", Listener: mux.Listener(transport.ALPNRaft), Timing: c.timing,
+		Dialer: &transport.Dialer{Credentials: c.creds("n1"), Resolve: c.resolve}}, func() bool { return true },
 		func() time.Duration { return time.Second })
 	tr := hraft.NewNetworkTransportWithConfig(&hraft.NetworkTransportConfig{
-		Logger: quiet.Logger(slog.New(slog.DiscardHandler)), Stream: st, Timeout: time.Minute})
+		Logger: Logger(slog.New(slog.DiscardHandler)), Stream: st, Timeout: time.Minute})
 	t.Cleanup(func() { tr.Close(); tr.CloseStreams(); st.closeConns(); st.wait() })
 	h := &hinter{server: &server{cfg: Config{Name: "n1"}}, trans: tr}
 

@@ -19,9 +19,8 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 
-	"hacluster/lease"
-	"hacluster/placement"
-	"hacluster/raft/quiet"
+	"hacluster/internal/cluster"
+	"hacluster/internal/lease"
 )
 
 // Sentinels; ErrNotLeader is a type because it contains the leader.
@@ -86,7 +85,7 @@ type Config struct {
 	Seals func() [][]byte
 
 	// Changed is called after every entry and every restore with the new state. It must not block.
-	Changed func(placement.State)
+	Changed func(cluster.State)
 
 	noHint bool // tests measure without it
 }
@@ -143,7 +142,7 @@ func Open(cfg Config) (_ *Raft, err error) {
 		return nil, err
 	}
 	forgetUnfinished(cfg.DataDir)
-	logger := quiet.Logger(cfg.Log)
+	logger := Logger(cfg.Log)
 	snaps, err := openSnapshots(cfg.DataDir, logger)
 	if err != nil {
 		return nil, errors.Join(err, r.store.Close())
@@ -213,7 +212,7 @@ func (r *Raft) libraryConfig(t lease.Timing) *hraft.Config {
 	c.PreVoteDisabled = false  // a partitioned node that returns must not depose the leader
 	c.ShutdownOnRemove = false // the library's own shutdown cannot be waited for: Remove does it
 	c.NoLegacyTelemetry = true
-	c.Logger = quiet.Logger(r.cfg.Log)
+	c.Logger = Logger(r.cfg.Log)
 	return c
 }
 
@@ -300,7 +299,7 @@ func (r *Raft) termAt(index uint64) uint64 {
 }
 
 // State is the newest applied state; treat it as immutable.
-func (r *Raft) State() placement.State { return r.fsm.shown() }
+func (r *Raft) State() cluster.State { return r.fsm.shown() }
 
 // Ready reports whether a state that ends at index has reached the end of the log on this node's disk. A new process
 // may lack before that what this node itself has reported. An end that was never committed disappears with the next
@@ -310,7 +309,7 @@ func (r *Raft) Ready(index uint64) bool { return index >= r.store.seen.Load() }
 // Known is the state by which this node decides who is a member of the cluster. After a start no entry after the
 // snapshot is applied before a leader reports what is committed, and only the end of the log may contain that leader.
 // So the whole log counts until this node has caught up with it.
-func (r *Raft) Known() placement.State {
+func (r *Raft) Known() cluster.State {
 	if st := r.State(); st.Index >= r.end.State.Index || r.fsm.term.Load() > r.end.decided {
 		return st
 	}
@@ -324,21 +323,21 @@ func (r *Raft) Snapshot(ctx context.Context) error {
 
 // Propose replicates a command and returns the result of the state machine. Leader only. ErrNotLeader means that
 // nothing was done. After ErrUnknownOutcome, or an ended ctx, it may still be applied.
-func (r *Raft) Propose(ctx context.Context, c placement.Command) (placement.Result, error) {
+func (r *Raft) Propose(ctx context.Context, c cluster.Command) (cluster.Result, error) {
 	b, err := json.Marshal(c)
 	if err != nil {
-		return placement.Result{}, fmt.Errorf("encoding command %s: %w", c.Kind, err)
+		return cluster.Result{}, fmt.Errorf("encoding command %s: %w", c.Kind, err)
 	}
 	var f hraft.ApplyFuture
 	if err := r.wait(ctx, func() hraft.Future {
 		f = r.raft.Apply(b, enqueueTimeout)
 		return f
 	}); err != nil {
-		return placement.Result{}, fmt.Errorf("proposing %s: %w", c.Kind, err)
+		return cluster.Result{}, fmt.Errorf("proposing %s: %w", c.Kind, err)
 	}
 	a, ok := f.Response().(applied)
 	if !ok {
-		return placement.Result{}, fmt.Errorf("proposing %s: the state machine answered %T", c.Kind, f.Response())
+		return cluster.Result{}, fmt.Errorf("proposing %s: the state machine answered %T", c.Kind, f.Response())
 	}
 	if !r.cfg.noHint {
 		r.hints.committed(f.Index(), a.term)

@@ -15,19 +15,19 @@ import (
 
 	"go.uber.org/goleak"
 
-	"hacluster/internal/eventually"
+	"hacluster/internal/cluster"
+	"hacluster/internal/lease"
 	"hacluster/internal/pki"
-	"hacluster/internal/wire"
-	"hacluster/lease"
-	"hacluster/placement"
+	"hacluster/internal/testutil"
+	"hacluster/internal/transport"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const clusterID = "c0ffee"
 
-// cluster is a group of nodes over real TLS on loopback.
-type cluster struct {
+// theCluster is a group of nodes over real TLS on loopback.
+type theCluster struct {
 	t      *testing.T
 	ca     *pki.CA
 	timing lease.Timing
@@ -46,11 +46,11 @@ type cluster struct {
 }
 
 type node struct {
-	c     *cluster
+	c     *theCluster
 	name  string
 	dir   string
 	creds *pki.Credentials
-	mux   *wire.Mux
+	mux   *transport.Mux
 	raft  *Raft
 
 	incarnation string
@@ -60,7 +60,7 @@ type node struct {
 	applied     chan struct{} // closed at the next change of state
 }
 
-func newCluster(t *testing.T) *cluster {
+func newCluster(t *testing.T) *theCluster {
 	t.Helper()
 	ca, err := pki.NewCA("shop", clusterID)
 	if err != nil {
@@ -70,10 +70,10 @@ func newCluster(t *testing.T) *cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &cluster{t: t, ca: ca, timing: timing, addrs: map[string]string{}, nodes: map[string]*node{}}
+	return &theCluster{t: t, ca: ca, timing: timing, addrs: map[string]string{}, nodes: map[string]*node{}}
 }
 
-func (c *cluster) creds(certName string) *pki.Credentials {
+func (c *theCluster) creds(certName string) *pki.Credentials {
 	c.t.Helper()
 	key, csr, err := pki.NewCSR(certName)
 	if err != nil {
@@ -90,7 +90,7 @@ func (c *cluster) creds(certName string) *pki.Credentials {
 	return creds
 }
 
-func (c *cluster) resolve(name string) []string {
+func (c *theCluster) resolve(name string) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if a := c.addrs[name]; a != "" {
@@ -99,7 +99,7 @@ func (c *cluster) resolve(name string) []string {
 	return nil
 }
 
-func (c *cluster) add(name string) *node {
+func (c *theCluster) add(name string) *node {
 	n := &node{c: c, name: name, dir: c.t.TempDir(), creds: c.creds(name)}
 	c.nodes[name] = n
 	return n
@@ -108,7 +108,7 @@ func (c *cluster) add(name string) *node {
 // start brings a node up; fresh as in Config.
 func (n *node) start(fresh bool) error {
 	n.c.t.Helper()
-	mux, err := wire.Listen([]string{"127.0.0.1:0"}, wire.Config{Credentials: n.creds,
+	mux, err := transport.Listen([]string{"127.0.0.1:0"}, transport.Config{Credentials: n.creds,
 		Allow: func(id pki.Identity) error {
 			if n.c.removed.Load() == id.Name {
 				return errors.New("removed")
@@ -121,8 +121,8 @@ func (n *node) start(fresh bool) error {
 	n.applied = make(chan struct{})
 	r, err := Open(Config{
 		Name: n.name, DataDir: n.dir, Fresh: fresh, Incarnation: n.incarnation, Timing: n.c.timing,
-		Listener: mux.Listener(wire.ALPNRaft),
-		Dialer: &wire.Dialer{Credentials: n.creds, Resolve: n.c.resolve,
+		Listener: mux.Listener(transport.ALPNRaft),
+		Dialer: &transport.Dialer{Credentials: n.creds, Resolve: n.c.resolve,
 			DeadAfter: func() time.Duration { return 2 * n.c.timing.RaftHeartbeat }},
 		Log:      slog.New(slog.NewTextHandler(testWriter{n.c.t, n.name}, nil)),
 		Changed:  n.changed,
@@ -159,7 +159,7 @@ func (n *node) seals() [][]byte {
 	return keys
 }
 
-func (n *node) changed(s placement.State) {
+func (n *node) changed(s cluster.State) {
 	n.oldest.CompareAndSwap(0, s.Index)
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -208,13 +208,13 @@ func (w testWriter) Write(b []byte) (int, error) {
 }
 
 // three is a running cluster of three voters, with its leader.
-func three(t *testing.T) (*cluster, *node) {
+func three(t *testing.T) (*theCluster, *node) {
 	t.Helper()
 	c := newCluster(t)
 	return c, c.form()
 }
 
-func (c *cluster) form() *node {
+func (c *theCluster) form() *node {
 	c.t.Helper()
 	n1 := c.add("n1")
 	if err := Bootstrap(n1.dir, "n1"); err != nil {
@@ -235,12 +235,12 @@ func (c *cluster) form() *node {
 }
 
 // remove takes a node out of the group. A leader that is slow may resign meanwhile.
-func (c *cluster) remove(name string) {
+func (c *theCluster) remove(name string) {
 	c.t.Helper()
 	c.until("removing "+name, func() bool { return c.leader().raft.Remove(c.t.Context(), name) == nil })
 }
 
-func (c *cluster) must(err error) {
+func (c *theCluster) must(err error) {
 	c.t.Helper()
 	if err != nil {
 		c.t.Fatal(err)
@@ -248,7 +248,7 @@ func (c *cluster) must(err error) {
 }
 
 // leader waits for the one running node that leads, with its barrier passed, and that the others know.
-func (c *cluster) leader() *node {
+func (c *theCluster) leader() *node {
 	c.t.Helper()
 	var found *node
 	c.until("a leader", func() bool {
@@ -263,14 +263,14 @@ func (c *cluster) leader() *node {
 	return found
 }
 
-func (c *cluster) until(what string, ok func() bool) {
+func (c *theCluster) until(what string, ok func() bool) {
 	c.t.Helper()
-	eventually.True(c.t, what, ok)
+	testutil.True(c.t, what, ok)
 }
 
-func note(text string) placement.Command {
-	return placement.Command{Kind: placement.CmdNote, At: time.Unix(1, 0).UTC(),
-		Reason: placement.Reason{Rule: placement.RuleNode, Text: text}}
+func note(text string) cluster.Command {
+	return cluster.Command{Kind: cluster.CmdNote, At: time.Unix(1, 0).UTC(),
+		Reason: cluster.Reason{Rule: cluster.RuleNode, Text: text}}
 }
 
 func (n *node) propose(text string) {
@@ -288,11 +288,11 @@ func (n *node) propose(text string) {
 	})
 }
 
-func has(s placement.State, text string) bool {
-	return slices.ContainsFunc(s.Events, func(e placement.Event) bool { return e.Reason.Text == text })
+func has(s cluster.State, text string) bool {
+	return slices.ContainsFunc(s.Events, func(e cluster.Event) bool { return e.Reason.Text == text })
 }
 
-func (c *cluster) everyoneHas(text string) {
+func (c *theCluster) everyoneHas(text string) {
 	c.t.Helper()
 	for _, n := range c.nodes {
 		if n.raft != nil {
@@ -369,7 +369,7 @@ func TestLeaderDiesAndReturns(t *testing.T) {
 	c.everyoneHas("before")
 }
 
-func (c *cluster) follower(leader *node) *node {
+func (c *theCluster) follower(leader *node) *node {
 	for _, name := range []string{"n1", "n2", "n3"} {
 		if n := c.nodes[name]; n != leader && n != nil && n.raft != nil {
 			return n

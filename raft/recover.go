@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	hraft "github.com/hashicorp/raft"
 
-	"hacluster/placement"
+	"hacluster/internal/cluster"
 )
 
 // Position is the end of a log.
@@ -30,8 +30,8 @@ func (p Position) Compare(q Position) int {
 // Found is what Look found in a data directory.
 type Found struct {
 	Position
-	State   placement.State // with every entry of the log applied, committed or not
-	Servers []Server        // of the Raft group, by the newest entry
+	State   cluster.State // with every entry of the log applied, committed or not
+	Servers []Server      // of the Raft group, by the newest entry
 
 	decided uint64 // term of the newest command in State; 0: it is in the snapshot
 }
@@ -119,7 +119,7 @@ func replayOnce(dir string, s *store, snaps hraft.SnapshotStore) (out Found, err
 // changed, a later version of this program can do it.
 //
 // The old data is first copied to the directory keep, which must not exist.
-func Recover(dir, keep, name string, last placement.Command) (err error) {
+func Recover(dir, keep, name string, last cluster.Command) (err error) {
 	s, err := openStore(filepath.Join(dir, StoreFile), false, func(error) {})
 	if err != nil {
 		return err
@@ -144,7 +144,7 @@ func Recover(dir, keep, name string, last placement.Command) (err error) {
 // endFSM adds the last command of a history to the snapshot.
 type endFSM struct {
 	*fsm
-	last placement.Command
+	last cluster.Command
 }
 
 // Snapshot implements hraft.FSM. An entry that only a later version can apply would be lost for good.

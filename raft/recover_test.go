@@ -10,21 +10,21 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/placement"
+	"hacluster/internal/cluster"
 )
 
-func founding() []placement.Command {
-	member := func(name, id string) placement.Command {
-		return placement.Command{Kind: placement.CmdNode, Node: name,
-			Admission: placement.Admission{NodeInfo: &placement.NodeState{ID: id, Role: placement.RoleMember}}}
+func founding() []cluster.Command {
+	member := func(name, id string) cluster.Command {
+		return cluster.Command{Kind: cluster.CmdNode, Node: name,
+			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: id, Role: cluster.RoleMember}}}
 	}
-	return []placement.Command{{Kind: placement.CmdInit, ID: clusterID,
-		Admission: placement.Admission{Cluster: "shop"}}, member("n1", "id1"),
+	return []cluster.Command{{Kind: cluster.CmdInit, ID: clusterID,
+		Admission: cluster.Admission{Cluster: "shop"}}, member("n1", "id1"),
 		member("n2", "id2"), member("n3", "id3")}
 }
 
 // found fills the state of a cluster and stops it.
-func (c *cluster) found(events int) {
+func (c *theCluster) found(events int) {
 	c.t.Helper()
 	l := c.leader()
 	for _, cmd := range founding() {
@@ -37,15 +37,15 @@ func (c *cluster) found(events int) {
 	}
 }
 
-func (c *cluster) stopAll() {
+func (c *theCluster) stopAll() {
 	for _, n := range c.nodes {
 		n.stop()
 	}
 }
 
-func end(node, incarnation string) placement.Command {
-	return placement.Command{Kind: placement.CmdForce, Node: node, ID: incarnation,
-		Reason: placement.Reason{Rule: placement.RuleQuorumForce, Text: "forced " + incarnation}}
+func end(node, incarnation string) cluster.Command {
+	return cluster.Command{Kind: cluster.CmdForce, Node: node, ID: incarnation,
+		Reason: cluster.Reason{Rule: cluster.RuleQuorumForce, Text: "forced " + incarnation}}
 }
 
 func (n *node) force(incarnation string) {

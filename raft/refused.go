@@ -5,7 +5,7 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 
-	"hacluster/internal/sleep"
+	"hacluster/internal/clock"
 )
 
 // lonely is how long a node hears no leader before it finds out whether it was removed. An election has ended by then.
@@ -14,7 +14,7 @@ const lonely = 2 * time.Second
 // inquire finds out whether the others refuse this node, for RefusedBy. A candidate learns it when it asks for votes.
 // But a witness is never a candidate, and neither is a node whose log has its own removal. So this dials the others.
 func (g *group) inquire() {
-	for sleep.For(g.ctx, lonely) {
+	for clock.For(g.ctx, lonely) {
 		if g.Leader() != "" {
 			g.trans.stream.refusedBy.Store("") // that node did not know this one yet
 			continue

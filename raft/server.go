@@ -9,7 +9,7 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 
-	"hacluster/lease"
+	"hacluster/internal/lease"
 )
 
 // server is the library's server on this node: whether it runs, who leads, and how to call it. The other parts of this

@@ -12,7 +12,7 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 
-	"hacluster/placement"
+	"hacluster/internal/cluster"
 )
 
 // A new leader writes its first entry before it takes up anything else, and on a slow disk that can take longer than an
@@ -174,7 +174,7 @@ func TestALeaderThatRemovesItself(t *testing.T) {
 	if reflect.ValueOf(r.shutdown()).Elem().FieldByName("raft").IsNil() {
 		t.Error("the library ended its part on its own: Close does not wait for it")
 	}
-	if _, err := r.Propose(t.Context(), placement.Command{Kind: placement.CmdNote}); !errors.Is(err, ErrRemoved) {
+	if _, err := r.Propose(t.Context(), cluster.Command{Kind: cluster.CmdNote}); !errors.Is(err, ErrRemoved) {
 		t.Errorf("a proposal: %v, want %v", err, ErrRemoved)
 	}
 	leader.stop()

@@ -11,8 +11,6 @@ import (
 	hraft "github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
-
-	"hacluster/raft/boltfile"
 )
 
 // openStore opens the file and reads all of it once. It creates the file only if fresh.
@@ -40,7 +38,7 @@ func (s *store) openChecked(fresh bool) (*store, error) {
 		return nil, fmt.Errorf("%w: opening %s: %w", ErrStorage, path, err)
 	}
 	if err == nil && fi.Size() > 0 {
-		if err := boltfile.Check(path); err != nil {
+		if err := Check(path); err != nil {
 			return nil, cmp.Or(closed(err), damaged(path, err))
 		}
 	}

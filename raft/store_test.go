@@ -15,9 +15,6 @@ import (
 	"time"
 
 	hraft "github.com/hashicorp/raft"
-
-	"hacluster/raft/boltfile"
-	"hacluster/raft/quiet"
 )
 
 // contents is all that the library can ask a store.
@@ -237,7 +234,7 @@ func FuzzInspect(f *testing.F) {
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_ = boltfile.Check(path) // must not panic
+		_ = Check(path) // must not panic
 	})
 }
 
@@ -301,7 +298,7 @@ func TestASnapshotOfALaterVersionIsNotDamaged(t *testing.T) {
 	c := newCluster(t)
 	n := c.add("n1")
 	c.must(Bootstrap(n.dir, "n1"))
-	snaps, err := openSnapshots(n.dir, quiet.Logger(slog.New(slog.DiscardHandler)))
+	snaps, err := openSnapshots(n.dir, Logger(slog.New(slog.DiscardHandler)))
 	c.must(err)
 	_, trans := hraft.NewInmemTransport("n1")
 	sink, err := snaps.Create(hraft.SnapshotVersionMax, 7, 1, hraft.Configuration{}, 1, trans)

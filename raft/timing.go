@@ -9,7 +9,7 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 
-	"hacluster/lease"
+	"hacluster/internal/lease"
 )
 
 // SetTiming changes the Raft timers while this node is running. Calls must not overlap.

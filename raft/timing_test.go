@@ -5,7 +5,7 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 
-	"hacluster/lease"
+	"hacluster/internal/lease"
 )
 
 // This test fails if an upgrade of hashicorp/raft breaks liveConfig.

@@ -14,9 +14,8 @@ import (
 	hraft "github.com/hashicorp/raft"
 	"golang.org/x/time/rate"
 
-	"hacluster/internal/sleep"
-	"hacluster/internal/wire"
-	"hacluster/raft/guest"
+	"hacluster/internal/clock"
+	"hacluster/internal/transport"
 )
 
 // stream is the library's view of package wire: a server's address is its node name. It tracks its connections
@@ -29,7 +28,7 @@ type stream struct {
 	calls  calls
 
 	letIn func(net.Conn) (witness, ok bool) // refuses nodes that may send no requests
-	door  *guest.Door                       // takes the connections of witnesses
+	door  *Door                             // takes the connections of witnesses
 
 	mu     sync.Mutex
 	closed bool
@@ -109,7 +108,7 @@ func (s *stream) Dial(address hraft.ServerAddress, _ time.Duration) (net.Conn, e
 		return nil, err
 	}
 	defer end()
-	raw, err := s.dialer.Dial(ctx, string(address), wire.ALPNRaft)
+	raw, err := s.dialer.Dial(ctx, string(address), transport.ALPNRaft)
 	if err != nil {
 		return nil, err
 	}
@@ -247,9 +246,9 @@ func (s *stream) closeConns() {
 
 func (s *stream) wait() { s.open.Wait() }
 
-// transport is the library's, except that replication to a peer that is away is retried here: the library would back
+// theTransport is the library's, except that replication to a peer that is away is retried here: the library would back
 // off up to 10 s, and a node that has returned would wait that long.
-type transport struct {
+type theTransport struct {
 	*hraft.NetworkTransport
 	srv      *server
 	stream   *stream
@@ -273,13 +272,13 @@ var (
 // a failure during a transfer; without one the next transfer would hang and block all proposals.
 const handoverPatience = 15 * time.Second
 
-func newTransport(srv *server, store *store, logger hclog.Logger) *transport {
+func newTransport(srv *server, store *store, logger hclog.Logger) *theTransport {
 	leads := func() bool { <-srv.ready; return srv.IsLeader() }
-	t := &transport{srv: srv, store: store, stream: newStream(srv.cfg, leads, srv.callLimit),
+	t := &theTransport{srv: srv, store: store, stream: newStream(srv.cfg, leads, srv.callLimit),
 		ballots:  &ballots{server: srv, answers: map[hraft.ServerID]time.Time{}},
 		refusals: rate.NewLimiter(10, 256),
 		newer:    rate.NewLimiter(rate.Every(10*time.Second), 20), answered: map[hraft.ServerID]time.Time{}}
-	t.stream.letIn, t.stream.door = t.ballots.letIn, guest.NewDoor(t.stream.ctx, logger)
+	t.stream.letIn, t.stream.door = t.ballots.letIn, NewDoor(t.stream.ctx, logger)
 	t.NetworkTransport = hraft.NewNetworkTransportWithConfig(&hraft.NetworkTransportConfig{
 		Logger:          logger,
 		Stream:          t.stream,
@@ -292,17 +291,17 @@ func newTransport(srv *server, store *store, logger hclog.Logger) *transport {
 }
 
 // Consumer implements hraft.Transport.
-func (t *transport) Consumer() <-chan hraft.RPC { return t.stream.door.Requests() }
+func (t *theTransport) Consumer() <-chan hraft.RPC { return t.stream.door.Requests() }
 
 // receive passes the requests of other nodes to the library until the transport is closed.
-func (t *transport) receive() {
+func (t *theTransport) receive() {
 	t.stream.door.Loop(t.NetworkTransport.Consumer(),
-		guest.Member{Raft: t.srv.raft, Read: t.store.read, Seals: t.srv.cfg.Seals})
+		Member{Raft: t.srv.raft, Read: t.store.read, Seals: t.srv.cfg.Seals})
 }
 
 // AppendEntries implements hraft.Transport. A heartbeat fails at once; a replication lasts until it is answered, or
 // this node no longer leads in its term, or the peer is no longer in the group.
-func (t *transport) AppendEntries(id hraft.ServerID, target hraft.ServerAddress, req *hraft.AppendEntriesRequest,
+func (t *theTransport) AppendEntries(id hraft.ServerID, target hraft.ServerAddress, req *hraft.AppendEntriesRequest,
 	resp *hraft.AppendEntriesResponse) error {
 	<-t.srv.ready
 	// The library's own transport recognizes a heartbeat in the same way.
@@ -341,7 +340,7 @@ func (t *transport) AppendEntries(id hraft.ServerID, target hraft.ServerAddress,
 		if err == nil || heartbeat || !t.wanted(id, req.Term) {
 			return err
 		}
-		if !sleep.For(t.srv.ctx, pause) {
+		if !clock.For(t.srv.ctx, pause) {
 			return errors.Join(err, t.srv.Err())
 		}
 		pause = min(2*pause, t.srv.timing.Load().RaftHeartbeat/2)
@@ -349,13 +348,13 @@ func (t *transport) AppendEntries(id hraft.ServerID, target hraft.ServerAddress,
 }
 
 // silence is the time since a peer's newest answer; a very long time if it never answered.
-func (t *transport) silence(id hraft.ServerID) time.Duration {
+func (t *theTransport) silence(id hraft.ServerID) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return time.Since(t.answered[id])
 }
 
-func (t *transport) handingOver() {
+func (t *theTransport) handingOver() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.handover = time.Now()
@@ -363,7 +362,7 @@ func (t *transport) handingOver() {
 
 // wanted reports whether a failed replication to a peer is tried again here: this node still leads in that term, is
 // not handing over, and the peer is still in the group.
-func (t *transport) wanted(id hraft.ServerID, term uint64) bool {
+func (t *theTransport) wanted(id hraft.ServerID, term uint64) bool {
 	t.mu.Lock()
 	handover := t.handover
 	t.mu.Unlock()

@@ -10,9 +10,8 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 
-	"hacluster/internal/sleep"
-	"hacluster/internal/wire"
-	"hacluster/raft/guest"
+	"hacluster/internal/clock"
+	"hacluster/internal/transport"
 )
 
 // A witness votes and never leads. It hands over entries that no running member has (DESIGN.md, Witnesses). Members
@@ -43,7 +42,7 @@ type ballots struct {
 // RequestPreVote implements hraft.WithPreVote. A witness asks nobody. It refuses a member while it has not detected the
 // loss of the leader yet. Another member would then become a candidate itself; a witness is asked again as long as this
 // candidacy lasts.
-func (t *transport) RequestPreVote(id hraft.ServerID, target hraft.ServerAddress, req *hraft.RequestPreVoteRequest,
+func (t *theTransport) RequestPreVote(id hraft.ServerID, target hraft.ServerAddress, req *hraft.RequestPreVoteRequest,
 	resp *hraft.RequestPreVoteResponse) error {
 	<-t.srv.ready
 	if t.srv.witness(t.srv.cfg.Name) {
@@ -64,14 +63,14 @@ func (t *transport) RequestPreVote(id hraft.ServerID, target hraft.ServerAddress
 			t.srv.raft.State() != hraft.Candidate {
 			return nil
 		}
-		if !sleep.For(t.srv.ctx, timeout/10) {
+		if !clock.For(t.srv.ctx, timeout/10) {
 			return nil
 		}
 	}
 }
 
 // RequestVote implements hraft.Transport.
-func (t *transport) RequestVote(id hraft.ServerID, target hraft.ServerAddress, req *hraft.RequestVoteRequest,
+func (t *theTransport) RequestVote(id hraft.ServerID, target hraft.ServerAddress, req *hraft.RequestVoteRequest,
 	resp *hraft.RequestVoteResponse) error {
 	if err := t.NetworkTransport.RequestVote(id, target, req, resp); err != nil {
 		return err
@@ -80,7 +79,7 @@ func (t *transport) RequestVote(id hraft.ServerID, target hraft.ServerAddress, r
 }
 
 // InstallSnapshot implements hraft.Transport.
-func (t *transport) InstallSnapshot(id hraft.ServerID, target hraft.ServerAddress, req *hraft.InstallSnapshotRequest,
+func (t *theTransport) InstallSnapshot(id hraft.ServerID, target hraft.ServerAddress, req *hraft.InstallSnapshotRequest,
 	resp *hraft.InstallSnapshotResponse, data io.Reader) error {
 	if err := t.NetworkTransport.InstallSnapshot(id, target, req, resp, data); err != nil {
 		return err
@@ -97,7 +96,7 @@ var errTerm = errors.New("a node names a term that cannot be right: it may be a 
 // believe refuses an answer that a stolen witness has made up. One in a higher term deposes a leader and ends a
 // candidacy, and after the highest term there is no other: nobody could ever lead again. A witness that has heard of an
 // election is believed; one that says so all the time is not.
-func (t *transport) believe(id hraft.ServerID, asked, answered uint64) error {
+func (t *theTransport) believe(id hraft.ServerID, asked, answered uint64) error {
 	//safeguard:witness-deposes
 	if answered > asked && t.srv.witness(string(id)) && (answered-asked > mostTerms || !t.newer.Allow()) {
 		return fmt.Errorf("%s: %w", id, errTerm)
@@ -132,7 +131,7 @@ func (b *ballots) answered(id hraft.ServerID, granted bool) {
 
 // letIn decides whether another node may open a connection for requests, and whether it is a witness.
 func (b *ballots) letIn(c net.Conn) (witness, ok bool) {
-	peer, _ := wire.PeerOf(c)
+	peer, _ := transport.PeerOf(c)
 	if !b.witness(peer.Name) {
 		return false, true
 	}
@@ -220,7 +219,7 @@ func (s sealedLog) StoreLogs(logs []*hraft.Log) error {
 		<-s.srv.ready
 		if s.srv.raft.State() == hraft.Leader {
 			for _, l := range logs {
-				guest.Seal(keys, l)
+				Seal(keys, l)
 			}
 		}
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // withWitness is three voters, n3 a witness, of which n1 leads.
-func withWitness(t *testing.T) (c *cluster, n1, n2, n3 *node) {
+func withWitness(t *testing.T) (c *theCluster, n1, n2, n3 *node) {
 	c = newCluster(t)
 	c.witness = "n3"
 	n1 = c.form()

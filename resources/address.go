@@ -5,21 +5,21 @@ import (
 	"net/netip"
 	"strings"
 
-	"hacluster/config/strict"
+	"hacluster/internal/schema"
 )
 
-// KindAddress is a floating address. It has no driver: package node/floatingip manages it.
+// KindAddress is a floating address. It has no driver: package internal/agent/address manages it.
 const KindAddress Kind = "address"
 
 var addressType = Type{Kind: KindAddress, Keys: []string{"address", "interface", "tickle"}, Needs: []string{"address"},
-	Parse: func(t *strict.Table, s *Spec) {
+	Parse: func(t *schema.Table, s *Spec) {
 		s.Address = readAddress(t)
 		s.Interface = t.Str("interface", "")
 		s.Tickle = t.Bool("tickle", true)
 	}}
 
 // readAddress reads a floating address with its prefix length.
-func readAddress(t *strict.Table) netip.Prefix {
+func readAddress(t *schema.Table) netip.Prefix {
 	const hint = `write it with its prefix length, like "10.0.0.5/24"`
 	s, ok := t.Required("address", "write the floating address with its prefix length, like \"10.0.0.5/24\"")
 	if !ok {
@@ -30,14 +30,14 @@ func readAddress(t *strict.Table) netip.Prefix {
 		before, _, slash := strings.Cut(s, "/")
 		switch a, err := netip.ParseAddr(before); {
 		case err != nil:
-			t.Fault("address", hint, "%s is not an IP address", strict.Show(s))
+			t.Fault("address", hint, "%s is not an IP address", schema.Show(s))
 		case a.Zone() != "":
-			t.Fault("address", `remove the zone and name the interface by interface = "eth0"`, "%s has a zone", strict.Show(s))
+			t.Fault("address", `remove the zone and name the interface by interface = "eth0"`, "%s has a zone", schema.Show(s))
 		case slash:
 			t.Fault("address", fmt.Sprintf("use /1 to /%d", a.BitLen()), "%s has a prefix length that does not exist",
-				strict.Show(s))
+				schema.Show(s))
 		default:
-			t.Fault("address", hint, "%s has no prefix length", strict.Show(s))
+			t.Fault("address", hint, "%s has no prefix length", schema.Show(s))
 		}
 		return netip.Prefix{}
 	}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/config/strict"
+	"hacluster/internal/schema"
 )
 
 // Agent is an agent of the Open Cluster Framework, with the parameters of one resource.
@@ -36,9 +36,9 @@ var ocfType = Type{Kind: KindOCF, Keys: []string{"agent", "params", "secrets", "
 	// An agent advises its own limits, and starts dozens of programs for an answer.
 	Calls: Calls{BoundsStart: true, BoundsStop: true, StatusLimit: 5 * time.Minute, Every: 10 * time.Second,
 		EveryStopped: time.Minute},
-	Parse: func(t *strict.Table, s *Spec) {
-		s.Agent = Agent{Name: agentName(t), Params: strict.Params(t.Sub("params"), "/etc/had/secrets"),
-			Secrets: t.Texts("secrets", strict.SecretParam), Level: t.Int("check_level", 0, 0, 1000)}
+	Parse: func(t *schema.Table, s *Spec) {
+		s.Agent = Agent{Name: agentName(t), Params: schema.Params(t.Sub("params"), "/etc/had/secrets"),
+			Secrets: t.Texts("secrets", schema.SecretParam), Level: t.Int("check_level", 0, 0, 1000)}
 		for name := range s.Agent.Secrets {
 			if _, twice := s.Agent.Params[name]; twice {
 				t.Fault("secrets", "remove it from params", "%s is in secrets and in params", name)
@@ -51,15 +51,15 @@ var ocfType = Type{Kind: KindOCF, Keys: []string{"agent", "params", "secrets", "
 
 var agentPattern = regexp.MustCompile(`^[A-Za-z0-9_-]+:[A-Za-z0-9._-]+$`)
 
-func agentName(t *strict.Table) string {
+func agentName(t *schema.Table) string {
 	name, ok := t.Required("agent", `name one of "hactl agent list", like "heartbeat:pgsql"`)
 	name = strings.TrimPrefix(name, "ocf:") // as Pacemaker writes it
-	if ok && !strict.IsAbs(name) && !agentPattern.MatchString(name) {
+	if ok && !schema.IsAbs(name) && !agentPattern.MatchString(name) {
 		hint := `write it like "heartbeat:pgsql", or the whole path of one of your own`
 		if agentPattern.MatchString("heartbeat:" + name) {
 			hint = fmt.Sprintf(`write "heartbeat:%s": the provider comes first`, name)
 		}
-		t.Fault("agent", hint, "%s is neither PROVIDER:TYPE nor an absolute path", strict.Show(name))
+		t.Fault("agent", hint, "%s is neither PROVIDER:TYPE nor an absolute path", schema.Show(name))
 	}
 	return name
 }
@@ -71,13 +71,13 @@ func floats(agent string) bool {
 
 // Floats reports a resource that is written for an agent and carried out as a floating address: no agent gives its
 // address back in time when the node is frozen.
-func Floats(t *strict.Table, k Kind) bool {
+func Floats(t *schema.Table, k Kind) bool {
 	name, _ := t.Value("agent").(string)
 	return k == KindOCF && floats(strings.TrimPrefix(name, "ocf:"))
 }
 
 // float takes the address from the parameters of the agent.
-func (s *Spec) float(t *strict.Table) {
+func (s *Spec) float(t *schema.Table) {
 	const instead = `write type = "address" and address = "10.0.0.5/24" instead of agent and params`
 	p := s.Agent.Params
 	s.Kind, s.Agent, s.Tickle = KindAddress, Agent{}, true
@@ -103,7 +103,7 @@ func (s *Spec) float(t *strict.Table) {
 	case err != nil && p["cidr_netmask"] == "":
 		t.Fault("params", "add cidr_netmask, like 24; or "+instead, "the address has no prefix length")
 	case err != nil:
-		t.Fault("params", instead, "%s is not an address with its prefix length", strict.Show(text))
+		t.Fault("params", instead, "%s is not an address with its prefix length", schema.Show(text))
 	case reason != "":
 		t.Fault("params", hint, "%v %s", prefix, reason)
 	}

@@ -3,7 +3,7 @@ package resources
 import (
 	"strings"
 
-	"hacluster/config/strict"
+	"hacluster/internal/schema"
 )
 
 // KindWindowsService is a service of Windows. Its unit is the service name, not the display name, and start has the
@@ -12,11 +12,11 @@ const KindWindowsService Kind = "windows-service"
 
 var serviceType = Type{Kind: KindWindowsService, Keys: []string{"unit", "start", "exclusive"},
 	Needs: []string{"unit"},
-	Parse: func(t *strict.Table, s *Spec) {
+	Parse: func(t *schema.Table, s *Spec) {
 		const hint = `name the service, like "Tomcat10": Get-Service shows the names`
 		s.Unit, _ = t.Required("unit", hint)
 		if strings.ContainsAny(s.Unit, "/\\\x00\n") { // CreateService refuses slashes
-			t.Fault("unit", hint, "%s is not the name of a service", strict.Show(s.Unit))
+			t.Fault("unit", hint, "%s is not the name of a service", schema.Show(s.Unit))
 		}
-		s.Start = strict.Arguments(t, "start", `["first", "second"]`)
+		s.Start = schema.Arguments(t, "start", `["first", "second"]`)
 	}}

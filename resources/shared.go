@@ -1,10 +1,10 @@
 package resources
 
-import "hacluster/config/strict"
+import "hacluster/internal/schema"
 
 // KindShared is a unit that a resource of another group starts, stops and restarts. The group that has it is only where
 // the unit serves.
 const KindShared Kind = "shared"
 
 var sharedType = Type{Kind: KindShared, Keys: []string{"unit"}, Needs: []string{"unit"},
-	Parse: func(t *strict.Table, s *Spec) { s.Unit = strict.Unit(t, "unit", "") }}
+	Parse: func(t *schema.Table, s *Spec) { s.Unit = schema.Unit(t, "unit", "") }}

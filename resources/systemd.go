@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"hacluster/config/strict"
+	"hacluster/internal/schema"
 )
 
 // KindSystemd is a unit that systemd runs.
@@ -12,7 +12,7 @@ const KindSystemd Kind = "systemd"
 
 var systemdType = Type{Kind: KindSystemd, Keys: []string{"unit", "exclusive", "freeze_timeout"},
 	Needs:   []string{"unit"},
-	Parse:   func(t *strict.Table, s *Spec) { s.Unit = strict.Unit(t, "unit", "") },
+	Parse:   func(t *schema.Table, s *Spec) { s.Unit = schema.Unit(t, "unit", "") },
 	Instead: inUnit, Journal: true}
 
 // directives are the settings of a unit that do what keys of other types do (systemd.exec(5), systemd.kill(5)).
@@ -21,7 +21,7 @@ var directives = map[string]string{"env": "Environment=NAME=value", "dir": "Work
 	"stop_signal": "KillSignal=SIGTERM"}
 
 // inUnit advises how an administrator changes the unit itself.
-func inUnit(t *strict.Table, key string) string {
+func inUnit(t *schema.Table, key string) string {
 	directive, ok := directives[key]
 	if !ok {
 		return ""

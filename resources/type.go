@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/config/strict"
+	"hacluster/internal/schema"
 )
 
 // Type is a kind of resource as written in cluster.toml. Each has a file of its own, and its driver is in the package
@@ -15,9 +15,9 @@ type Type struct {
 	Kind  Kind
 	Keys  []string                       // keys of [[group.resource]] for this type; those of other types are refused
 	Needs []string                       // the required ones
-	Parse func(t *strict.Table, s *Spec) // reads the keys
+	Parse func(t *schema.Table, s *Spec) // reads the keys
 	// Instead advises where this type has a setting for which other types have a key; nil: nowhere.
-	Instead func(t *strict.Table, key string) string
+	Instead func(t *schema.Table, key string) string
 
 	Journal bool // what it writes is in the log of Spec.Unit
 	ByName  bool // a node finds what runs of it by the name of the resource, not by a name that the system gives
@@ -62,7 +62,7 @@ func (s Spec) Missing() error {
 		return errors.New("unknown type")
 	}
 	var errs []error
-	for _, p := range strict.Properties(s) {
+	for _, p := range schema.Properties(s) {
 		if p.Value == "" && slices.Contains(t.Needs, p.Name) {
 			errs = append(errs, fmt.Errorf("%s is missing", p.Name))
 		}

@@ -6,7 +6,7 @@ import (
 	"os"
 	"strings"
 
-	"hacluster/vip/netlink"
+	"hacluster/vip/internal/nl"
 )
 
 // RemoveByHand removes a copy, set by somebody else, of an address that this node holds. It would stay when the
@@ -50,7 +50,7 @@ func (m *Manager) clear(a kernelAddr) error {
 }
 
 // promotes reports whether the other addresses of a subnet stay when the first one is removed.
-func promotes(ns netlink.Namespace, link string) (yes bool) {
+func promotes(ns nl.Namespace, link string) (yes bool) {
 	err := ns.Do(func() error {
 		for _, of := range []string{"all", link} {
 			b, err := os.ReadFile("/proc/sys/net/ipv4/conf/" + of + "/promote_secondaries")

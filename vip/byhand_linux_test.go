@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/nettest"
+	"hacluster/internal/testutil"
 	"hacluster/vip/viptest"
 )
 
@@ -70,7 +70,7 @@ func TestTheAddressOfTheNodeDoesNotGoWithOneThatWasSetByHand(t *testing.T) {
 	w.IP(w.N1, "addr", "add", w.v4.Address.String(), "dev", "eth0")
 	w.IP(w.N1, "addr", "add", own, "dev", "eth0")
 	sysctl := func(value string) {
-		nettest.Run(t, "ip", "netns", "exec", w.N1, "sh", "-c",
+		testutil.Run(t, "ip", "netns", "exec", w.N1, "sh", "-c",
 			"for i in all eth0; do echo "+value+" >/proc/sys/net/ipv4/conf/$i/promote_secondaries; done")
 	}
 	sysctl("0")

@@ -6,12 +6,12 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/boottime"
+	"hacluster/internal/clock"
 )
 
 // Add is AddBy with a lifetime that counts from the call.
 func (m *Manager) Add(s Spec, lifetime time.Duration) error {
-	return m.AddBy(s, boottime.Now().Add(lifetime))
+	return m.AddBy(s, clock.Now().Add(lifetime))
 }
 
 // AddBy puts the address on its interface, for a lifetime that ends at an instant (boot time), and reads back that it
@@ -30,7 +30,7 @@ func (m *Manager) AddBy(s Spec, deadline time.Time) error {
 
 // Renew is RenewBy with a lifetime that counts from the call.
 func (m *Manager) Renew(specs []Spec, lifetime time.Duration) error {
-	return m.RenewBy(specs, boottime.Now().Add(lifetime))
+	return m.RenewBy(specs, clock.Now().Add(lifetime))
 }
 
 // Present reports whether this node holds the address in working order. ErrForeign: somebody else added it.

@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"strings"
 
-	"hacluster/vip/netlink"
+	"hacluster/vip/internal/nl"
 )
 
 // The parts of rtnetlink(7) that this package uses. github.com/vishvananda/netlink does not support IFA_PROTO, by
@@ -84,7 +84,7 @@ func parseAddr(b []byte) (a kernelAddr, ok bool) {
 	a.flags, a.index = uint32(b[2]), int(binary.NativeEndian.Uint32(b[4:]))
 	a.valid = lifetimeForever
 	var local, address netip.Addr
-	ok = netlink.EachAttr(b[8:], func(kind uint16, v []byte) {
+	ok = nl.EachAttr(b[8:], func(kind uint16, v []byte) {
 		switch kind {
 		case ifaAddress:
 			address, _ = netip.AddrFromSlice(v)
@@ -134,7 +134,7 @@ func parseLink(b []byte) (l kernelLink, ok bool) {
 	l.hardware = binary.NativeEndian.Uint16(b[2:])
 	l.index = int(int32(binary.NativeEndian.Uint32(b[4:])))
 	l.flags = binary.NativeEndian.Uint32(b[8:])
-	ok = netlink.EachAttr(b[16:], func(kind uint16, v []byte) {
+	ok = nl.EachAttr(b[16:], func(kind uint16, v []byte) {
 		switch kind {
 		case iflaIfname:
 			l.name = strings.TrimRight(string(v), "\x00")
@@ -156,8 +156,8 @@ func familyOf(a netip.Addr) byte {
 func addrBody(p netip.Prefix, index int) []byte {
 	b := []byte{familyOf(p.Addr()), byte(p.Bits()), 0, 0}
 	b = binary.NativeEndian.AppendUint32(b, uint32(index))
-	b = netlink.AppendAttr(b, ifaLocal, p.Addr().AsSlice())
-	return netlink.AppendAttr(b, ifaAddress, p.Addr().AsSlice())
+	b = nl.AppendAttr(b, ifaLocal, p.Addr().AsSlice())
+	return nl.AppendAttr(b, ifaAddress, p.Addr().AsSlice())
 }
 
 // armBody is the payload of the RTM_NEWADDR that adds an address or sets a new lifetime in seconds. preferred_lft is
@@ -172,13 +172,13 @@ func armBody(p netip.Prefix, index int, tag string, seconds uint32, guard bool) 
 	if guard {
 		flags |= ifaFMCAutoJoin
 	}
-	b = netlink.AppendAttr(b, ifaFlags, binary.NativeEndian.AppendUint32(nil, flags))
-	b = netlink.AppendAttr(b, ifaProto, []byte{protoHad})
+	b = nl.AppendAttr(b, ifaFlags, binary.NativeEndian.AppendUint32(nil, flags))
+	b = nl.AppendAttr(b, ifaProto, []byte{protoHad})
 	if tag != "" && p.Addr().Is4() {
-		b = netlink.AppendAttr(b, ifaLabel, append([]byte(tag), 0))
+		b = nl.AppendAttr(b, ifaLabel, append([]byte(tag), 0))
 	}
 	info := binary.NativeEndian.AppendUint32(make([]byte, 4), seconds) // preferred 0, then valid
-	return netlink.AppendAttr(b, ifaCacheInfo, append(info, make([]byte, 8)...))
+	return nl.AppendAttr(b, ifaCacheInfo, append(info, make([]byte, 8)...))
 }
 
 // removeBody is the payload of RTM_DELADDR. With the label the kernel refuses the removal when an IPv4 address
@@ -186,7 +186,7 @@ func armBody(p netip.Prefix, index int, tag string, seconds uint32, guard bool) 
 func removeBody(a kernelAddr) []byte {
 	b := addrBody(a.prefix, a.index)
 	if a.label != "" && a.prefix.Addr().Is4() {
-		b = netlink.AppendAttr(b, ifaLabel, append([]byte(a.label), 0))
+		b = nl.AppendAttr(b, ifaLabel, append([]byte(a.label), 0))
 	}
 	return b
 }

@@ -10,7 +10,7 @@ import (
 	"testing/fstest"
 	"time"
 
-	"hacluster/vip/netlink"
+	"hacluster/vip/internal/nl"
 )
 
 var (
@@ -33,7 +33,7 @@ func FuzzParseAddr(f *testing.F) {
 func FuzzParseLink(f *testing.F) {
 	b := make([]byte, 16)
 	b[4] = 2
-	f.Add(netlink.AppendAttr(netlink.AppendAttr(b, iflaIfname, []byte("eth0\x00")), iflaAddress, testMAC))
+	f.Add(nl.AppendAttr(nl.AppendAttr(b, iflaIfname, []byte("eth0\x00")), iflaAddress, testMAC))
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if l, ok := parseLink(b); ok && (l.name == "" || l.index <= 0) {

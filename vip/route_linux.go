@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/vip/netlink"
+	"hacluster/vip/internal/nl"
 )
 
 // batchSize keeps the answers to one batch within the default receive buffer.
@@ -20,9 +20,9 @@ const listTries = 5
 
 // route sends requests to rtnetlink; several goroutines may use it.
 type route struct {
-	ns     netlink.Namespace
+	ns     nl.Namespace
 	mu     sync.Mutex
-	sock   *netlink.Socket // kept open; nil until needed and after any error, because answers may be left in it
+	sock   *nl.Socket // kept open; nil until needed and after any error, because answers may be left in it
 	closed bool
 
 	allAddresses shared[addressTable]
@@ -36,14 +36,14 @@ type request struct {
 	body  []byte
 }
 
-func openRoute(ns netlink.Namespace) (*route, error) {
+func openRoute(ns nl.Namespace) (*route, error) {
 	r := &route{ns: ns}
 	_, err := r.socket()
 	return r, err
 }
 
 // socket returns the socket for requests. The caller holds mu.
-func (r *route) socket() (*netlink.Socket, error) {
+func (r *route) socket() (*nl.Socket, error) {
 	if r.closed {
 		return nil, net.ErrClosed
 	}
@@ -102,7 +102,7 @@ func (r *route) batch(reqs []request, errs []error) error {
 	base := s.Seq + 1
 	for _, q := range reqs {
 		s.Seq++
-		b = netlink.AppendMessage(b, q.kind, q.flags|unix.NLM_F_ACK, s.Seq, q.body)
+		b = nl.AppendMessage(b, q.kind, q.flags|unix.NLM_F_ACK, s.Seq, q.body)
 	}
 	err = s.Send(b)
 	for missing := len(reqs); err == nil && missing > 0; {
@@ -110,9 +110,9 @@ func (r *route) batch(reqs []request, errs []error) error {
 		if answers, err = s.Next(); err != nil {
 			break
 		}
-		err = netlink.EachMessage(answers, func(h netlink.Header, data []byte) error {
+		err = nl.EachMessage(answers, func(h nl.Header, data []byte) error {
 			if i := h.Seq - base; i < uint32(len(reqs)) && h.Kind == unix.NLMSG_ERROR {
-				errs[i] = netlink.AckError(h.Flags, data)
+				errs[i] = nl.AckError(h.Flags, data)
 				missing--
 			}
 			return nil
@@ -128,8 +128,8 @@ func (r *route) batch(reqs []request, errs []error) error {
 func (r *route) list(kind uint16, body []byte, begin func(), visit func([]byte)) error {
 	for range listTries {
 		begin()
-		err := r.collect(netlink.AppendMessage(nil, kind, unix.NLM_F_DUMP, 0, body), visit)
-		if !errors.Is(err, netlink.ErrInterrupted) {
+		err := r.collect(nl.AppendMessage(nil, kind, unix.NLM_F_DUMP, 0, body), visit)
+		if !errors.Is(err, nl.ErrInterrupted) {
 			return err
 		}
 	}
@@ -147,7 +147,7 @@ func (r *route) collect(ask []byte, visit func([]byte)) error {
 		visit(data)
 		return nil
 	})
-	if err != nil && !errors.Is(err, netlink.ErrInterrupted) {
+	if err != nil && !errors.Is(err, nl.ErrInterrupted) {
 		err = errors.Join(err, r.forget())
 	}
 	return err
@@ -178,7 +178,7 @@ func (r *route) links() (map[int]kernelLink, error) { return r.allLinks.get(r.li
 
 func (r *route) listLinks() (map[int]kernelLink, error) {
 	all := map[int]kernelLink{}
-	body := netlink.AppendAttr(make([]byte, unix.SizeofIfInfomsg), unix.IFLA_EXT_MASK,
+	body := nl.AppendAttr(make([]byte, unix.SizeofIfInfomsg), unix.IFLA_EXT_MASK,
 		binary.NativeEndian.AppendUint32(nil, skipStats))
 	err := r.list(unix.RTM_GETLINK, body, func() { clear(all) }, func(b []byte) {
 		if l, ok := parseLink(b); ok {

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/windows"
 	"golang.org/x/sys/windows/registry"
 
-	"hacluster/internal/boottime"
+	"hacluster/internal/clock"
 )
 
 // row is an address in the table of Windows.
@@ -87,7 +87,7 @@ func RenewalCreates(s Spec) (bool, error) {
 	}
 	r, err := newRow(s, link)
 	if err == nil {
-		err = r.live(boottime.Now().Add(5 * time.Second))
+		err = r.live(clock.Now().Add(5 * time.Second))
 	}
 	if err != nil {
 		return false, err
@@ -135,7 +135,7 @@ func (r *row) duplicate() bool { return r.DadState == windows.IpDadStateDuplicat
 
 // live sets the lifetime that ends no later than deadline.
 func (r *row) live(deadline time.Time) error {
-	seconds, err := wholeSeconds(deadline.Sub(boottime.Now()))
+	seconds, err := wholeSeconds(deadline.Sub(clock.Now()))
 	r.ValidLifetime, r.PreferredLifetime = seconds, seconds
 	return err
 }

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/vip/netlink"
+	"hacluster/vip/internal/nl"
 )
 
 // An interface that was chosen by name need not have another address in the subnet of the VIP. Then the kernel does
@@ -21,10 +21,10 @@ import (
 func subnetRoute(kind, flags uint16, subnet netip.Prefix, index int) request {
 	b := []byte{familyOf(subnet.Addr()), byte(subnet.Bits()), 0, 0, unix.RT_TABLE_MAIN, protoHad, unix.RT_SCOPE_LINK,
 		unix.RTN_UNICAST, 0, 0, 0, 0}
-	b = netlink.AppendAttr(b, unix.RTA_DST, subnet.Addr().AsSlice())
-	b = netlink.AppendAttr(b, unix.RTA_OIF, binary.NativeEndian.AppendUint32(nil, uint32(index)))
+	b = nl.AppendAttr(b, unix.RTA_DST, subnet.Addr().AsSlice())
+	b = nl.AppendAttr(b, unix.RTA_OIF, binary.NativeEndian.AppendUint32(nil, uint32(index)))
 	if kind == unix.RTM_NEWROUTE {
-		b = netlink.AppendAttr(b, unix.RTA_PRIORITY, binary.NativeEndian.AppendUint32(nil, lastResort))
+		b = nl.AppendAttr(b, unix.RTA_PRIORITY, binary.NativeEndian.AppendUint32(nil, lastResort))
 	}
 	return request{kind, flags, b}
 }

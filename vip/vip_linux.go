@@ -10,15 +10,15 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/boottime"
-	"hacluster/vip/netlink"
+	"hacluster/internal/clock"
+	"hacluster/vip/internal/nl"
 )
 
 // Manager manages the addresses of one network namespace: that of the thread that called Open. It is safe for
 // concurrent use. It stores nothing about addresses; every call asks the kernel.
 type Manager struct {
 	log   *slog.Logger
-	ns    netlink.Namespace
+	ns    nl.Namespace
 	route *route
 
 	change    sync.Mutex // held while addresses are changed: reading, changing and reading back belong together
@@ -27,7 +27,7 @@ type Manager struct {
 
 // Open prepares a Manager; the error names what the operating system lacks.
 func Open(log *slog.Logger) (*Manager, error) {
-	ns, err := netlink.Here()
+	ns, err := nl.Here()
 	if err != nil {
 		return nil, fmt.Errorf("opening the address manager: %w", err)
 	}
@@ -40,7 +40,7 @@ func Open(log *slog.Logger) (*Manager, error) {
 
 // Namespace returns the namespace of the addresses. Other packages that manage these addresses open their sockets
 // there, and are closed first.
-func (m *Manager) Namespace() netlink.Namespace { return m.ns }
+func (m *Manager) Namespace() nl.Namespace { return m.ns }
 
 // Close frees the sockets; call it once, after Watch has returned. The addresses stay until the kernel lifetime ends.
 func (m *Manager) Close() error {
@@ -65,7 +65,7 @@ func (m *Manager) add(s Spec, deadline time.Time) error {
 			return err
 		}
 	}
-	seconds, err := wholeSeconds(deadline.Sub(boottime.Now()))
+	seconds, err := wholeSeconds(deadline.Sub(clock.Now()))
 	if err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func (m *Manager) verify(s Spec, link Link, deadline time.Time) error {
 				"need Linux 5.18")
 			return errors.Join(untagged, m.remove(a))
 		//safeguard:late-arming-stands
-		case !boottime.Now().Before(deadline):
+		case !clock.Now().Before(deadline):
 			return errors.Join(ErrLate, m.remove(a))
 		case a.flags&(ifaFDADFailed|ifaFTentative) != 0:
 			return fmt.Errorf("the kernel does not use the address on %s (duplicate address detection)", link.Name)
@@ -142,7 +142,7 @@ func (m *Manager) RenewBy(specs []Spec, deadline time.Time) error {
 // arm sets a new lifetime on existing addresses.
 func (m *Manager) arm(addrs []kernelAddr, deadline time.Time) []error {
 	reqs := make([]request, len(addrs))
-	seconds, err := wholeSeconds(deadline.Sub(boottime.Now()))
+	seconds, err := wholeSeconds(deadline.Sub(clock.Now()))
 	if err != nil {
 		return []error{fmt.Errorf("renewing VIPs: %w", err)}
 	}
@@ -160,7 +160,7 @@ func (m *Manager) arm(addrs []kernelAddr, deadline time.Time) []error {
 		}
 	}
 	//safeguard:late-renewal-stands 2 lines
-	if boottime.Now().Before(deadline) {
+	if clock.Now().Before(deadline) {
 		return errs
 	}
 	// This process was paused meanwhile and renewed an address without a lease for it.
@@ -182,7 +182,7 @@ func (m *Manager) refused(a kernelAddr, deadline time.Time) error {
 	}
 	m.log.Warn("the kernel refuses guarded renewals: going on without the guard", "vip", a.prefix.Addr())
 	m.unguarded = true
-	seconds, err := wholeSeconds(deadline.Sub(boottime.Now()))
+	seconds, err := wholeSeconds(deadline.Sub(clock.Now()))
 	if err != nil {
 		return err
 	}

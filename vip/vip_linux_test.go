@@ -15,8 +15,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/boottime"
-	"hacluster/internal/eventually"
+	"hacluster/internal/clock"
+	"hacluster/internal/testutil"
 	"hacluster/vip/viptest"
 )
 
@@ -112,7 +112,7 @@ func TestKernelRemovesTheAddressAtTheEndOfItsLifetime(t *testing.T) {
 		for range 3 {
 			start := time.Now()
 			viptest.Must(t, w.m1.Add(s, 1900*time.Millisecond)) // rounded down to 1s
-			eventually.Within(t, 3*time.Second, "the kernel removes "+s.String(), func() bool {
+			testutil.Within(t, 3*time.Second, "the kernel removes "+s.String(), func() bool {
 				ok, err := w.m1.Present(s)
 				viptest.Must(t, err)
 				return !ok
@@ -134,10 +134,10 @@ func TestForeignInsertionDelaysTheKernelByLessThanASecond(t *testing.T) {
 	w := newWorld(t)
 	start := time.Now()
 	viptest.Must(t, w.m1.Add(w.v4, 1050*time.Millisecond))
-	eventually.Within(t, time.Second, "0.8s pass", func() bool { return time.Since(start) > 800*time.Millisecond })
+	testutil.Within(t, time.Second, "0.8s pass", func() bool { return time.Since(start) > 800*time.Millisecond })
 	w.IP(w.N1, "addr", "add", "198.18.0.200/32", "dev", "eth0")
 	inserted := time.Now()
-	eventually.Within(t, 3*time.Second, "the kernel removes the address",
+	testutil.Within(t, 3*time.Second, "the kernel removes the address",
 		func() bool { return !w.There(w.N1, w.v4.Address) })
 	t.Logf("lifetime 1s ended after %v, %v after a foreign insertion", time.Since(start), time.Since(inserted))
 	if d := time.Since(inserted); d > 1300*time.Millisecond {
@@ -206,7 +206,7 @@ func TestRenewalOfAnAddressThatJustVanishedIsRefusedByTheKernel(t *testing.T) {
 		viptest.Must(t, w.m1.Remove(s))
 	}
 	w.m1.change.Lock()
-	errs := w.m1.arm(seen, boottime.Now().Add(10*time.Second))
+	errs := w.m1.arm(seen, clock.Now().Add(10*time.Second))
 	w.m1.change.Unlock()
 	if len(errs) != 2 || !errors.Is(errs[0], ErrGone) || !errors.Is(errs[1], ErrGone) {
 		t.Errorf("arm = %v, want ErrGone for both", errs)
@@ -230,7 +230,7 @@ func TestRenewalFallsBackWhenTheGuardIsRefused(t *testing.T) {
 		there, err := w.m1.find(s.Address.Addr())
 		viptest.Must(t, err)
 		w.m1.change.Lock()
-		err = w.m1.refused(there[0], boottime.Now().Add(30*time.Second))
+		err = w.m1.refused(there[0], clock.Now().Add(30*time.Second))
 		w.m1.change.Unlock()
 		viptest.Must(t, err)
 		viptest.Must(t, w.m1.Renew([]Spec{s}, 40*time.Second))
@@ -250,7 +250,7 @@ func TestFrozenHolderLosesTheAddressAndDoesNotBringItBack(t *testing.T) {
 	viptest.Must(t, holder.cmd.Process.Signal(unix.SIGSTOP))
 	start := time.Now()
 	for _, s := range w.both() {
-		eventually.Within(t, 2*time.Second, "the kernel removes "+s.String(),
+		testutil.Within(t, 2*time.Second, "the kernel removes "+s.String(),
 			func() bool { return !w.There(w.N1, s.Address) })
 	}
 	t.Logf("both addresses were gone %v after the freeze", time.Since(start))
@@ -281,7 +281,7 @@ func TestLateArmingIsUndone(t *testing.T) {
 
 	w.m1.route.mu.Lock() // the stop
 	armed := make(chan []error)
-	go func() { armed <- w.m1.arm(there, boottime.Now().Add(1050*time.Millisecond)) }()
+	go func() { armed <- w.m1.arm(there, clock.Now().Add(1050*time.Millisecond)) }()
 	time.Sleep(1200 * time.Millisecond) // past the deadline whatever happens
 	w.m1.route.mu.Unlock()
 	if errs := <-armed; !errors.Is(errors.Join(errs...), ErrLate) {
@@ -294,7 +294,7 @@ func TestLateArmingIsUndone(t *testing.T) {
 	link, err := w.m1.Resolve(w.v4)
 	viptest.Must(t, err)
 	viptest.Must(t, w.m1.Add(w.v4, 30*time.Second))
-	if err := w.m1.verify(w.v4, link, boottime.Now()); !errors.Is(err, ErrLate) {
+	if err := w.m1.verify(w.v4, link, clock.Now()); !errors.Is(err, ErrLate) {
 		t.Errorf("a late Add: %v, want ErrLate", err)
 	}
 	if w.There(w.N1, w.v4.Address) {

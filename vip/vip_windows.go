@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/boottime"
-	"hacluster/vip/netlink"
+	"hacluster/internal/clock"
+	"hacluster/vip/internal/nl"
 )
 
 // Manager manages the addresses of this machine. It is safe for concurrent use. It stores nothing but the marks of our
@@ -23,7 +23,7 @@ type Manager struct {
 func Open(log *slog.Logger) (*Manager, error) { return &Manager{log: log}, nil }
 
 // Namespace does nothing on Windows.
-func (*Manager) Namespace() netlink.Namespace { return netlink.Namespace{} }
+func (*Manager) Namespace() nl.Namespace { return nl.Namespace{} }
 
 // Close does nothing. The addresses stay until their lifetime ends.
 func (*Manager) Close() error { return nil }
@@ -103,7 +103,7 @@ func readBack(all []row, a netip.Addr, deadline time.Time) (row, error) {
 		switch {
 		case !r.ours || r.addr() != a:
 			continue
-		case !boottime.Now().Before(deadline):
+		case !clock.Now().Before(deadline):
 			return r, errors.Join(ErrLate, r.remove())
 		case r.duplicate():
 			return r, errors.Join(errors.New("another machine uses the address (duplicate address detection)"), r.remove())

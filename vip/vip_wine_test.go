@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/boottime"
-	"hacluster/internal/eventually"
+	"hacluster/internal/clock"
+	"hacluster/internal/testutil"
 )
 
 // What follows shows what the Manager does with the answers of the system, which here are those of wine and of the ip
@@ -47,7 +47,7 @@ func bench(t *testing.T) (*Manager, Spec) {
 		t.Fatal(err)
 	}
 	s := Spec{Group: "web", Resource: "ip", Address: netip.MustParsePrefix("198.18.77.100/24")}
-	eventually.True(t, "the interface", func() bool {
+	testutil.True(t, "the interface", func() bool {
 		l, err := m.Resolve(s)
 		return err == nil && l.Name == own && l.Up && l.Carrier && l.InSubnet && l.Ethernet
 	})
@@ -108,7 +108,7 @@ func TestWhatComesLateGoes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := readBack(all, s.Address.Addr(), boottime.Now()); !errors.Is(err, ErrLate) {
+	if _, err := readBack(all, s.Address.Addr(), clock.Now()); !errors.Is(err, ErrLate) {
 		t.Errorf("read back after the lease: %v", err)
 	}
 	holds(t, m, s, false)
@@ -140,7 +140,7 @@ func TestSetByHand(t *testing.T) {
 	m, s := bench(t)
 	host("address add " + s.hostPrefix().String() + " dev " + own)
 	var there []row
-	eventually.True(t, "the address", func() bool {
+	testutil.True(t, "the address", func() bool {
 		there, _ = find(s.Address.Addr())
 		return len(there) == 1
 	})

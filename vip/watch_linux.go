@@ -8,11 +8,11 @@ import (
 	"os"
 	"time"
 
-	"github.com/vishvananda/netlink/nl"
+	rtnl "github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/sleep"
-	"hacluster/vip/netlink"
+	"hacluster/internal/clock"
+	"hacluster/vip/internal/nl"
 )
 
 // watchBuffer holds the events of a busy moment. After an overflow the watch resynchronises.
@@ -43,7 +43,7 @@ func (w *watch) until(ctx context.Context, buffer int) error {
 			continue // after an overflow there is no need to wait
 		}
 		w.m.log.Warn("address watch interrupted: subscribing again", "err", err)
-		sleep.For(ctx, watchRetry)
+		clock.For(ctx, watchRetry)
 	}
 	return nil
 }
@@ -82,7 +82,7 @@ func (w *watch) run(ctx context.Context, buffer int) error {
 	for err == nil {
 		var n int
 		if n, err = f.Read(buf); err == nil {
-			err = netlink.EachMessage(buf[:n], w.event)
+			err = nl.EachMessage(buf[:n], w.event)
 		}
 	}
 	if ctx.Err() != nil {
@@ -96,9 +96,9 @@ const eventsMost = 64 << 10
 
 // subscribe opens a socket that receives the events. It is read into one buffer, which the socket of package netlink
 // does not support.
-func subscribe(ns netlink.Namespace, buffer int) (f *os.File, err error) {
+func subscribe(ns nl.Namespace, buffer int) (f *os.File, err error) {
 	err = ns.Do(func() error {
-		sock, err := nl.Subscribe(unix.NETLINK_ROUTE, unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR)
+		sock, err := rtnl.Subscribe(unix.NETLINK_ROUTE, unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR)
 		if err != nil {
 			return err
 		}
@@ -134,7 +134,7 @@ func (w *watch) load() error {
 }
 
 // event reports one message of the kernel if it may contain a change.
-func (w *watch) event(h netlink.Header, data []byte) error {
+func (w *watch) event(h nl.Header, data []byte) error {
 	switch h.Kind {
 	case unix.RTM_NEWADDR, unix.RTM_DELADDR:
 		a, ok := parseAddr(data)

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/windows"
 
-	"hacluster/internal/sleep"
+	"hacluster/internal/clock"
 )
 
 // lookAgain is how often the tables are read without a notification. A notification is only a hint.
@@ -75,7 +75,7 @@ var notified = sync.OnceValue(func() uintptr {
 		listeners.Lock()
 		defer listeners.Unlock()
 		for c := range listeners.all { // order-free
-			sleep.Wake(c)
+			clock.Wake(c)
 		}
 		return 0
 	})

@@ -11,7 +11,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
+	"hacluster/internal/api"
 )
 
 // A machine that has just been given the programs has no agent that could be started.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/config"
-	"hacluster/config/strict"
-	"hacluster/internal/similar"
+	"hacluster/internal/config"
+	"hacluster/internal/schema"
+	"hacluster/internal/text"
 	"hacluster/resources"
 	"hacluster/resources/ocf"
 )
@@ -60,7 +60,7 @@ func (e *env) showAgent(ctx context.Context, name string) error {
 	m, err := ocf.Load(ctx, name)
 	if errors.Is(err, ocf.ErrAbsent) {
 		names := ocf.Names()
-		hint := similar.DidYouMean(name, append(names, "heartbeat:"+name))
+		hint := text.DidYouMean(name, append(names, "heartbeat:"+name))
 		if hint == "" || len(names) == 0 {
 			hint = "`hactl agent list` lists those of this machine; the package resource-agents brings them"
 		}
@@ -92,7 +92,7 @@ func (e *env) showAgent(ctx context.Context, name string) error {
 	var times []string
 	for _, action := range []string{"start", "stop", "monitor"} {
 		if d := m.Timeout(action); d > 0 {
-			times = append(times, action+" "+strict.Human(d))
+			times = append(times, action+" "+schema.Human(d))
 		}
 	}
 	e.printf("\nTime limits  %s\n\n[[group.resource]]\nname = \"service\"\ntype = \"ocf\"\nagent = %q\n",

@@ -7,10 +7,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
-	"hacluster/config"
-	"hacluster/config/strict"
-	"hacluster/lease"
+	"hacluster/internal/api"
+	"hacluster/internal/config"
+	"hacluster/internal/lease"
+	"hacluster/internal/schema"
 )
 
 // applyVerb is `hactl apply`.
@@ -131,7 +131,7 @@ func clusterOf(file string, layer lease.Layer) (config.Cluster, error) {
 
 // faulty shows all faults of a file.
 func faulty(file string, err error) error {
-	faults := strict.Faults(err)
+	faults := schema.Faults(err)
 	if len(faults) == 0 {
 		return err
 	}

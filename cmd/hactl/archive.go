@@ -16,7 +16,7 @@ import (
 	"time"
 	"unicode"
 
-	"hacluster/config/strict"
+	"hacluster/internal/schema"
 	"hacluster/internal/secret"
 )
 
@@ -71,7 +71,7 @@ func newCensor(values []string) censor {
 			continue
 		}
 		for range 3 { // as it is, as JSON and logs have it, and such a text in JSON
-			pairs = append(pairs, v, strict.Hidden)
+			pairs = append(pairs, v, schema.Hidden)
 			quoted, _ := json.Marshal(v)
 			v = string(quoted[1 : len(quoted)-1])
 		}
@@ -80,9 +80,9 @@ func newCensor(values []string) censor {
 }
 
 func (c censor) hide(text string) string {
-	text = tokenForm.ReplaceAllString(c.known.Replace(text), strict.Hidden)
+	text = tokenForm.ReplaceAllString(c.known.Replace(text), schema.Hidden)
 	text = pemBlock.ReplaceAllStringFunc(text, func(block string) string {
-		return pemLine.ReplaceAllString(block, strict.Hidden)
+		return pemLine.ReplaceAllString(block, schema.Hidden)
 	})
 	return strings.Map(func(r rune) rune { // a terminal would obey these
 		if unicode.IsControl(r) && r != '\n' && r != '\t' {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/manual"
+	"hacluster/internal/cliutil"
 )
 
 // withArg is the action of a verb with one argument, which what names.
@@ -80,7 +80,7 @@ func refuseRepeated(c *cli.Context) error {
 			continue
 		}
 		if _, many := f.(*cli.StringSliceFlag); seen[f] && !many {
-			return usagef("it takes one value: "+helpHint(c), "%s is given twice", manual.Dashed(name))
+			return usagef("it takes one value: "+helpHint(c), "%s is given twice", cliutil.Dashed(name))
 		}
 		if seen[f] = true; !hasValue {
 			i++

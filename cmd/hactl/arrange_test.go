@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/api"
-	"hacluster/api/apitest"
+	"hacluster/internal/api"
+	"hacluster/internal/api/apitest"
 )
 
 // An order for one node must never become one for all of them, nor a move at night one that happens now.

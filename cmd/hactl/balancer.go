@@ -8,9 +8,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
-	"hacluster/balancer"
-	"hacluster/balancer/httpd"
+	"hacluster/internal/api"
+	"hacluster/internal/balancer"
+	"hacluster/internal/httpd"
 )
 
 func balancerCommand(e *env) *cli.Command {

@@ -1,8 +1,8 @@
 package main
 
 import (
-	"hacluster/api"
-	"hacluster/balancer"
+	"hacluster/internal/api"
+	"hacluster/internal/balancer"
 )
 
 // balanced has a web server in front of n1, which is drained, and n2, which does not answer.

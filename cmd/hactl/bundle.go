@@ -16,13 +16,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
-	"hacluster/config"
-	"hacluster/internal/howto"
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
 	"hacluster/internal/identity"
-	"hacluster/internal/oneline"
 	"hacluster/internal/pki"
-	"hacluster/placement"
+	"hacluster/internal/text"
 )
 
 // bundleVerb is `hactl bundle`: one archive for those who help from afar.
@@ -61,7 +60,7 @@ type source struct {
 	Why     string `json:"why,omitempty"` // it does not answer
 
 	addresses []string
-	role      placement.Role
+	role      cluster.Role
 	texts     map[string]string // by file
 	values    []string          // secrets of the configuration
 }
@@ -193,7 +192,7 @@ func (v *bundleVerb) ask(ctx context.Context, s *source) {
 		if cred, err := pki.LoadCredentials(n.TLS.CA, n.TLS.Cert, n.TLS.Key); err == nil {
 			for _, a := range s.addresses {
 				c := dialMember(cred, a)
-				if s.role == placement.RoleWitness {
+				if s.role == cluster.RoleWitness {
 					c = dialNode(cred, a)
 					c.Most = witnessAnswer
 				}
@@ -207,14 +206,14 @@ func (v *bundleVerb) ask(ctx context.Context, s *source) {
 		cancel()
 		switch {
 		case err == nil && version.Node == s.Name:
-			s.Answers, s.Version, s.Why = true, oneline.Short(version.Version, longestWord), ""
-			if c != own && s.role == placement.RoleWitness {
+			s.Answers, s.Version, s.Why = true, text.Short(version.Version, longestWord), ""
+			if c != own && s.role == cluster.RoleWitness {
 				s.texts = copied(ctx, c)
 			} else {
 				v.collect(ctx, c, s)
 			}
 		case err != nil && (i > 0 || s.Why == ""):
-			s.Why = oneline.Short(err.Error(), longestWord)
+			s.Why = text.Short(err.Error(), longestWord)
 		}
 		if i > 0 {
 			c.Close()
@@ -224,7 +223,7 @@ func (v *bundleVerb) ask(ctx context.Context, s *source) {
 		}
 	}
 	if len(clients) <= 1 && s.Why == "" {
-		s.Why = "only a node of the cluster can ask the others: run hactl as " + howto.Admin + " on a member"
+		s.Why = "only a node of the cluster can ask the others: run hactl as " + text.Admin + " on a member"
 	}
 }
 

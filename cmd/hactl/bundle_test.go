@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/api"
-	"hacluster/placement"
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
 )
 
 // unpack reads an archive of hactl bundle: its files without their folder.
@@ -100,7 +100,7 @@ header = { Authorization = "Bearer header-s3cret" }
 		st.Nodes = st.Nodes[:2]
 		st.Groups[0].Resources[1].Detail = all
 	})
-	f.world.Happen(placement.Event{Kind: "config", Time: noon, Reason: placement.Reason{Rule: "config", Text: all}})
+	f.world.Happen(cluster.Event{Kind: "config", Time: noon, Reason: cluster.Reason{Rule: "config", Text: all}})
 
 	d := lone()
 	archive := filepath.Join(t.TempDir(), "b.tar.gz")
@@ -144,25 +144,25 @@ func TestABundleOnlyCopiesWhatAWitnessSays(t *testing.T) {
 	}
 	f.becomeWitness(t)
 	f.world.File = "name = 'prod'\n[[notify]]\nname = 'chat'\ntype = 'webhook'\nurl = 'https://example.org/'\n"
-	ask := func(role placement.Role) *source {
+	ask := func(role cluster.Role) *source {
 		v := &bundleVerb{env: d.env()}
 		v.Config, v.Socket = m.path("etc/had.toml"), m.path("none")
 		s := &source{Name: "n1", addresses: []string{f.addr}, role: role}
 		v.ask(bounded(t), s)
 		return s
 	}
-	if s := ask(placement.RoleMember); s.Answers {
+	if s := ask(cluster.RoleMember); s.Answers {
 		t.Error("it answers in the place of a member")
 	}
 	f.diagnosis = api.Diagnosis{Log: "last", Evidence: map[string]string{"/": "x"}}
-	s := ask(placement.RoleWitness)
+	s := ask(cluster.RoleWitness)
 	if files := slices.Sorted(maps.Keys(s.texts)); len(s.values) > 0 || s.texts["log.txt"] != "last" ||
 		strings.Join(files, " ") != "gate.txt log.txt network.txt service.txt status.json version.json" ||
 		!strings.Contains(s.texts["status.json"], `"web"`) {
 		t.Errorf("it has %q hidden, and gives %q", s.values, s.texts)
 	}
 	f.diagnosis.Log = strings.Repeat("x", witnessAnswer)
-	if text := ask(placement.RoleWitness).texts["service.txt"]; !strings.Contains(text, "an answer of more than") {
+	if text := ask(cluster.RoleWitness).texts["service.txt"]; !strings.Contains(text, "an answer of more than") {
 		t.Errorf("of a huge answer it says %q", text)
 	}
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/BurntSushi/toml"
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
-	"hacluster/config"
-	"hacluster/internal/howto"
+	"hacluster/internal/api"
+	"hacluster/internal/config"
 	"hacluster/internal/identity"
-	"hacluster/supervisor/watchdog"
+	"hacluster/internal/text"
+	"hacluster/internal/watchdog"
 )
 
 // checkVerb is `hactl check`.
@@ -91,17 +91,17 @@ func (v *checkVerb) run(ctx context.Context) error {
 }
 
 // ask has the cluster check the file as `apply` would, and returns why it could not.
-func (v *checkVerb) ask(ctx context.Context, name, text string) (alone string, err error) {
+func (v *checkVerb) ask(ctx context.Context, name, theText string) (alone string, err error) {
 	st, err := v.status(ctx)
 	switch {
 	case err != nil:
-		return "No agent answers here: run it as " + howto.Admin + " on a node of the cluster.", nil
+		return "No agent answers here: run it as " + text.Admin + " on a node of the cluster.", nil
 	case st.Leader == "":
 		return "The cluster has no leader now.", nil
 	case st.Cluster != name:
 		return fmt.Sprintf("This node is in cluster %s: run it on a node of %s.", st.Cluster, name), nil
 	}
-	_, err = v.write(ctx, api.Write{Verb: api.VerbApply, Config: text, File: v.File, DryRun: true})
+	_, err = v.write(ctx, api.Write{Verb: api.VerbApply, Config: theText, File: v.File, DryRun: true})
 	if refusal := (*api.Error)(nil); errors.As(err, &refusal) {
 		switch refusal.Code {
 		case api.CodeNoQuorum, api.CodeTimeout, api.CodeUnreachable, api.CodeUnauthorized:

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/api"
-	"hacluster/api/apitest"
+	"hacluster/internal/api"
+	"hacluster/internal/api/apitest"
+	"hacluster/internal/cluster"
 	"hacluster/internal/identity"
-	"hacluster/placement"
 )
 
 // On a member `hactl check` refuses a floating address by which a node is reached: taken elsewhere, the cluster would
@@ -29,7 +29,7 @@ func TestCheckRefusesTheAddressOfANode(t *testing.T) {
 	}
 	node := write("had.toml", "name = \"n1\"\naddresses = [\"10.0.0.11\"]\ndata_dir = '"+dir+"'\n")
 	if err := identity.SavePeers(dir,
-		identity.Peers{Nodes: map[string]placement.NodeState{"n2": {Addresses: []string{"10.0.0.12:7400"}}}}); err != nil {
+		identity.Peers{Nodes: map[string]cluster.NodeState{"n2": {Addresses: []string{"10.0.0.12:7400"}}}}); err != nil {
 		t.Fatal(err)
 	}
 	for address, want := range map[string]string{"10.0.0.5": "", "10.0.0.11": "node n1", "10.0.0.12": "node n2"} {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
-	"hacluster/config"
+	"hacluster/internal/api"
+	"hacluster/internal/config"
 )
 
 // shells are the scripts of `hactl completion`: a few lines that call `hactl __complete`.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
-	"hacluster/config"
-	"hacluster/config/strict"
+	"hacluster/internal/api"
+	"hacluster/internal/config"
+	"hacluster/internal/schema"
 )
 
 func configCommand(e *env) *cli.Command {
@@ -207,6 +207,6 @@ func (v *configVerb) rollback(ctx context.Context, versions []uint64) error {
 // withheld reports that the agent has left the secrets out of a configuration. Stars in a comment are no sign of that.
 func withheld(text string) bool {
 	_, readable := config.HideSecrets(text)
-	_, secrets := config.HideSecrets(strings.ReplaceAll(text, strict.Hidden, "x"))
+	_, secrets := config.HideSecrets(strings.ReplaceAll(text, schema.Hidden, "x"))
 	return readable < secrets
 }

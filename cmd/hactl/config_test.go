@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/api"
-	"hacluster/api/apitest"
+	"hacluster/internal/api"
+	"hacluster/internal/api/apitest"
 )
 
 func TestConfigHidesSecretsUnlessAsked(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
+	"hacluster/internal/api"
 )
 
 func consoleCommand(e *env) *cli.Command {

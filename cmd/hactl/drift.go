@@ -9,8 +9,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
-	"hacluster/drift"
+	"hacluster/internal/api"
+	"hacluster/internal/drift"
 )
 
 // driftTimeout is enough to read web applications for the first time.

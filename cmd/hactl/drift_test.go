@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/api"
-	"hacluster/api/apitest"
-	"hacluster/drift"
+	"hacluster/internal/api"
+	"hacluster/internal/api/apitest"
+	"hacluster/internal/drift"
 )
 
 // The manual shows what is printed.

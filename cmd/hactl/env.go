@@ -13,12 +13,12 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
-	"hacluster/api"
-	"hacluster/config"
+	"hacluster/internal/api"
+	"hacluster/internal/clock"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
 	"hacluster/internal/identity"
 	"hacluster/internal/pki"
-	"hacluster/internal/sleep"
-	"hacluster/placement"
 )
 
 // Time limits of commands without --timeout.
@@ -187,8 +187,8 @@ func (e *env) status(ctx context.Context) (api.Status, error) {
 }
 
 // history returns the events that are kept and newer than since.
-func (e *env) history(ctx context.Context, since uint64) ([]placement.Event, error) {
-	return ask(ctx, e, defaultTimeout, func(c *api.Client, ctx context.Context) ([]placement.Event, error) {
+func (e *env) history(ctx context.Context, since uint64) ([]cluster.Event, error) {
+	return ask(ctx, e, defaultTimeout, func(c *api.Client, ctx context.Context) ([]cluster.Event, error) {
 		return c.Events(ctx, since)
 	})
 }
@@ -253,7 +253,7 @@ func whenLed[T any](ctx context.Context, e *env, call func() (T, error)) (T, err
 }
 
 // pause waits until the agent is asked again; false: ctx has ended.
-func (e *env) pause(ctx context.Context) bool { return sleep.For(ctx, e.Poll) }
+func (e *env) pause(ctx context.Context) bool { return clock.For(ctx, e.Poll) }
 
 // printJSON writes v to stdout.
 func (e *env) printJSON(v any) error {

@@ -13,8 +13,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
-	"hacluster/placement"
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
 )
 
 // eventsVerb is `hactl events`.
@@ -120,7 +120,7 @@ func ended(ctx context.Context) error {
 }
 
 // show prints one event. JSON stands on one line, because a stream has no end at which a list could be closed.
-func (v *eventsVerb) show(ev placement.Event) error {
+func (v *eventsVerb) show(ev cluster.Event) error {
 	if v.JSON {
 		return json.NewEncoder(v.Out).Encode(ev)
 	}
@@ -146,8 +146,8 @@ func (v *eventsVerb) parseSince() (after uint64, age time.Duration, err error) {
 }
 
 // choose keeps the requested events.
-func (v *eventsVerb) choose(events []placement.Event, age time.Duration) []placement.Event {
-	kept := []placement.Event{}
+func (v *eventsVerb) choose(events []cluster.Event, age time.Duration) []cluster.Event {
+	kept := []cluster.Event{}
 	for i, ev := range events {
 		if !v.JSON && begins(ev, events[i+1:]) {
 			continue // its second half has the same information, and the time of the end
@@ -167,17 +167,17 @@ func (v *eventsVerb) choose(events []placement.Event, age time.Duration) []place
 }
 
 // about reports whether an event was requested. A time without a majority concerns every group.
-func (v *eventsVerb) about(ev placement.Event) bool {
-	return v.Group == "" || ev.Group == v.Group || ev.Reason.Rule == placement.RuleNoMajority
+func (v *eventsVerb) about(ev cluster.Event) bool {
+	return v.Group == "" || ev.Group == v.Group || ev.Reason.Rule == cluster.RuleNoMajority
 }
 
 // begins reports that an event is the first half of a change of owner whose second half is among the later ones.
-func begins(ev placement.Event, later []placement.Event) bool {
-	return ev.Kind == string(placement.CmdRelease) &&
-		slices.ContainsFunc(later, func(e placement.Event) bool { return e.Group == ev.Group && e.Moves() })
+func begins(ev cluster.Event, later []cluster.Event) bool {
+	return ev.Kind == string(cluster.CmdRelease) &&
+		slices.ContainsFunc(later, func(e cluster.Event) bool { return e.Group == ev.Group && e.Moves() })
 }
 
-func (v *eventsVerb) print(events []placement.Event) error {
+func (v *eventsVerb) print(events []cluster.Event) error {
 	switch {
 	case v.JSON && !v.Follow:
 		return v.printJSON(events)
@@ -193,7 +193,7 @@ func (v *eventsVerb) print(events []placement.Event) error {
 }
 
 // line prints one event: number, time, what, and the reason wrapped below it.
-func (v *eventsVerb) line(ev placement.Event) {
+func (v *eventsVerb) line(ev cluster.Event) {
 	head := fmt.Sprintf("%5d  %s  ", ev.Seq, v.clock(ev.Time))
 	v.printf("%s%s\n", head, v.paint(bold, wrap(eventWhat(ev), len(head), 7)))
 	if ev.Reason.Text != "" {
@@ -217,20 +217,20 @@ func (v *eventsVerb) line(ev placement.Event) {
 }
 
 // eventWhat describes in a few words what an event changed.
-func eventWhat(ev placement.Event) string {
+func eventWhat(ev cluster.Event) string {
 	var b strings.Builder
 	word := cmp.Or(string(ev.Reason.Rule), ev.Kind)
 	switch {
-	case ev.Reason.Cause == placement.CauseOutage:
+	case ev.Reason.Cause == cluster.CauseOutage:
 		word = "outage"
-	case ev.Reason.Cause == placement.CauseDown && ev.Group != "":
+	case ev.Reason.Cause == cluster.CauseDown && ev.Group != "":
 		word = "down on"
-	case ev.Reason.Rule == placement.RuleWords:
+	case ev.Reason.Rule == cluster.RuleWords:
 		word = "evidence from"
-	case ev.Reason.Rule == placement.RuleEscalation:
+	case ev.Reason.Rule == cluster.RuleEscalation:
 		word = "escalation"
-	case ev.Reason.Rule == placement.RuleObserved && ev.Group == "":
-		word = string(placement.RuleNode)
+	case ev.Reason.Rule == cluster.RuleObserved && ev.Group == "":
+		word = string(cluster.RuleNode)
 	}
 	if ev.Group != "" {
 		b.WriteString(ev.Group + " ")
@@ -238,11 +238,11 @@ func eventWhat(ev placement.Event) string {
 	b.WriteString(word)
 	switch {
 	// the location of the group does not matter
-	case ev.Kind == string(placement.CmdGroupAdmin), ev.Kind == string(placement.CmdTest):
+	case ev.Kind == string(cluster.CmdGroupAdmin), ev.Kind == string(cluster.CmdTest):
 		if ev.Node != "" {
 			b.WriteString(" on " + ev.Node)
 		}
-	case ev.Kind == string(placement.CmdRelease): // it has not arrived yet
+	case ev.Kind == string(cluster.CmdRelease): // it has not arrived yet
 		b.WriteString(" begins: " + ev.From + " gives it up")
 	case ev.Reason.Everywhere && ev.From != "": // nothing has moved
 		b.WriteString(" " + ev.From)
@@ -262,13 +262,13 @@ func eventWhat(ev placement.Event) string {
 }
 
 // alternatives returns the nodes that were not chosen, without witnesses, which never own a group.
-func alternatives(r placement.Reason) []placement.Rejected {
+func alternatives(r cluster.Reason) []cluster.Rejected {
 	return slices.DeleteFunc(slices.Clone(r.Rejected),
-		func(x placement.Rejected) bool { return x.Why == string(placement.RoleWitness) })
+		func(x cluster.Rejected) bool { return x.Why == string(cluster.RoleWitness) })
 }
 
 // reason prints why a group is on its node.
-func (e *env) reason(r placement.Reason) {
+func (e *env) reason(r cluster.Reason) {
 	if r.Text != "" {
 		e.item("Why", string(r.Rule)+": "+r.Text)
 	}

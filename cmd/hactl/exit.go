@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"io/fs"
 
-	"hacluster/api"
-	"hacluster/internal/howto"
+	"hacluster/internal/api"
 	"hacluster/internal/pki"
+	"hacluster/internal/text"
 )
 
 // Exit codes. They are part of the interface: docs/cli.md and the help list them.
@@ -77,7 +77,7 @@ func exitOf(err error) (int, *api.Error) {
 		case errors.Is(err, fs.ErrNotExist):
 			shown.Hint = "check the path"
 		case errors.Is(err, fs.ErrPermission):
-			shown.Hint = "run hactl as " + howto.Admin
+			shown.Hint = "run hactl as " + text.Admin
 		}
 	}
 	switch shown.Code {

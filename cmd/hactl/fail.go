@@ -7,9 +7,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
-	"hacluster/forecast"
-	"hacluster/placement"
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/forecast"
 )
 
 // failVerb is `hactl resource fail`.
@@ -110,7 +110,7 @@ func tested(before api.Status, group, resource, node string) goal {
 			return fmt.Sprintf("%s has not failed on %s yet", resource, node), false, nil
 		case g.GaveUp:
 			return "", false, gaveUp(g)
-		case r.Name != "" && r.State != placement.StateOnline:
+		case r.Name != "" && r.State != cluster.StateOnline:
 			return fmt.Sprintf("%s; %s is %s on %s", at(g), resource, r.State, node), false, nil
 		}
 		return at(g), g.Whole(), nil

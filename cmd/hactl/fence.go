@@ -10,7 +10,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
+	"hacluster/internal/api"
 )
 
 // fenceTimeout bounds a fencing: two levels of slow devices with retries. After that hactl no longer waits, and the

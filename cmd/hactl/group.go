@@ -9,7 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
+	"hacluster/internal/api"
 )
 
 var drainFlag = &cli.DurationFlag{Name: "drain-timeout", Value: 30 * time.Second,

@@ -12,10 +12,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"hacluster/api"
-	"hacluster/internal/oneline"
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
 	"hacluster/internal/pki"
-	"hacluster/placement"
+	"hacluster/internal/text"
 	"hacluster/raft"
 )
 
@@ -56,7 +56,7 @@ func (v *forceVerb) listen(ctx context.Context, r remains) []heard {
 	for _, name := range slices.Sorted(maps.Keys(r.found.State.Nodes)) {
 		if name != r.id.Name {
 			out = append(out, heard{Name: name, Voter: voters[name], Err: errors.New("does not answer"),
-				Witness: r.found.State.Nodes[name].Role == placement.RoleWitness})
+				Witness: r.found.State.Nodes[name].Role == cluster.RoleWitness})
 		}
 	}
 	var all sync.WaitGroup
@@ -104,9 +104,9 @@ func (h *heard) hear(ctx context.Context, cred *pki.Credentials, addr string) {
 		h.At = addr
 	}
 	if err != nil {
-		h.Err = errors.New(oneline.Short(err.Error(), longestWord))
+		h.Err = errors.New(text.Short(err.Error(), longestWord))
 		return
 	}
-	st.Leader = oneline.Short(st.Leader, longestWord)
+	st.Leader = text.Short(st.Leader, longestWord)
 	h.Status, h.Err = &st, nil
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/manual"
+	"hacluster/internal/cliutil"
 )
 
 const exitCodes = `  0    done; status: healthy
@@ -35,9 +35,9 @@ Exit codes:
 // manCommand is the hidden `hactl __man`, for packages.
 func manCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "__man", Hidden: true, Action: func(*cli.Context) error {
-		e.printf("%s", manual.Page(e.app(), version, manual.Note{Title: "exit status", Text: exitCodes},
-			manual.Note{Title: "examples", Text: examples},
-			manual.Note{Title: "see also", Text: "had(8), /usr/share/doc/had/docs/cli.md"}))
+		e.printf("%s", cliutil.Page(e.app(), version, cliutil.Note{Title: "exit status", Text: exitCodes},
+			cliutil.Note{Title: "examples", Text: examples},
+			cliutil.Note{Title: "see also", Text: "had(8), /usr/share/doc/had/docs/cli.md"}))
 		return nil
 	}}
 }
@@ -126,7 +126,7 @@ func helpCommands(b *strings.Builder, cs []*cli.Command) {
 func helpFlags(b *strings.Builder, title string, flags []cli.Flag) {
 	var rows [][2]string
 	for _, f := range flags {
-		label, usage := manual.Flag(f)
+		label, usage := cliutil.Flag(f)
 		rows = append(rows, [2]string{label, usage})
 	}
 	helpRows(b, title, rows)

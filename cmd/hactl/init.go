@@ -6,11 +6,11 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/config"
-	"hacluster/internal/howto"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
 	"hacluster/internal/identity"
 	"hacluster/internal/pki"
-	"hacluster/placement"
+	"hacluster/internal/text"
 )
 
 // initVerb is `hactl init`: the certificate authority, the gossip key and the first node of a new cluster.
@@ -41,7 +41,7 @@ func initCommand(e *env) *cli.Command {
 }
 
 func (v *initVerb) run(ctx context.Context) error {
-	if v.Node.Role == placement.RoleWitness {
+	if v.Node.Role == cluster.RoleWitness {
 		return usagef("found the cluster on a member, then let the witness join",
 			"a witness never leads, so it cannot be the first node")
 	}
@@ -80,7 +80,7 @@ func (v *initVerb) run(ctx context.Context) error {
 		return v.printJSON(v.started(id))
 	}
 	v.printf("Cluster %s has its first node: %s (%s).\n\nNext:\n", v.Cluster, id.Name, id.Role)
-	next := []string{"as " + howto.Admin + ":", "had install --now",
+	next := []string{"as " + text.Admin + ":", "had install --now",
 		"for each other node:", "hactl token",
 		"on that machine:", "hactl join " + v.peers(v.Node.Port)[0] + " --token TOKEN --address ITS_OWN_ADDRESS",
 		"groups:", "hactl apply cluster.toml"}

@@ -13,11 +13,11 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/config"
-	"hacluster/config/strict"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
 	"hacluster/internal/identity"
 	"hacluster/internal/pki"
-	"hacluster/placement"
+	"hacluster/internal/schema"
 )
 
 // place is the directory and the settings of a new node; `init` and `join` share it.
@@ -82,7 +82,7 @@ func placeOf(c *cli.Context) (place, error) {
 	p := place{Dir: dir, Node: n, Instance: c.String("instance")}
 	p.Start = !c.Bool("no-start") && p.config() == config.InstanceFile(p.Instance)
 	if _, err := config.ParseNode(p.config(), n.Encode()); err != nil {
-		f := strict.Faults(err)
+		f := schema.Faults(err)
 		if len(f) == 0 {
 			return place{}, err
 		}
@@ -100,7 +100,7 @@ func foldersOf(c *cli.Context) (n config.Node, dir string, err error) {
 	instance := c.String("instance")
 	n, dir = config.DefaultInstance(instance), filepath.Dir(config.InstanceFile(instance))
 	if instance != "" {
-		if c.String("role") != string(placement.RoleWitness) {
+		if c.String("role") != string(cluster.RoleWitness) {
 			return n, "", usagef("add --role witness, or leave out --instance",
 				"an instance can only be a witness: a member needs the whole machine")
 		}
@@ -285,13 +285,13 @@ func localAddresses() []string {
 
 // started is the output of `init` and `join` with -o json.
 type started struct {
-	Cluster   string         `json:"cluster"`
-	ClusterID string         `json:"cluster_id"`
-	Name      string         `json:"name"`
-	NodeID    string         `json:"node_id"`
-	Role      placement.Role `json:"role"`
-	Config    string         `json:"config"`
-	DataDir   string         `json:"data_dir"`
+	Cluster   string       `json:"cluster"`
+	ClusterID string       `json:"cluster_id"`
+	Name      string       `json:"name"`
+	NodeID    string       `json:"node_id"`
+	Role      cluster.Role `json:"role"`
+	Config    string       `json:"config"`
+	DataDir   string       `json:"data_dir"`
 }
 
 func (p place) started(id identity.Identity) started {

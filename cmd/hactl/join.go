@@ -9,13 +9,13 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
-	"hacluster/config"
-	"hacluster/internal/howto"
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
 	"hacluster/internal/identity"
 	"hacluster/internal/pki"
-	"hacluster/internal/wire"
-	"hacluster/placement"
+	"hacluster/internal/text"
+	"hacluster/internal/transport"
 )
 
 // joinVerb is `hactl join`: this machine becomes a node of an existing cluster.
@@ -88,7 +88,7 @@ func (v *joinVerb) run(ctx context.Context) error {
 		return v.printJSON(v.started(id))
 	}
 	v.printf("This machine is now node %s (%s) of cluster %s.\n\nNext, here, as %s:\n", id.Name, id.Role,
-		clean(id.Cluster), howto.Admin)
+		clean(id.Cluster), text.Admin)
 	instance := ""
 	if v.Instance != "" {
 		instance = " --instance " + v.Instance
@@ -102,7 +102,7 @@ func (v *joinVerb) run(ctx context.Context) error {
 
 // howToReach is the remedy for a member that was not reached, for that reason.
 func howToReach(addr, why string) string {
-	if strings.Contains(why, wire.HangsUp) {
+	if strings.Contains(why, transport.HangsUp) {
 		return "see that no agent runs on this machine, and repeat the command after a minute"
 	}
 	return "check the address, that had runs there, and that no firewall is between: TCP " + portOf(addr)
@@ -112,12 +112,12 @@ func howToReach(addr, why string) string {
 // not have.
 func joinAt(addr string, token pki.Token) api.Dial {
 	return func(ctx context.Context) (net.Conn, error) {
-		c, err := wire.DialJoin(ctx, []string{addr}, token.Fingerprint)
+		c, err := transport.DialJoin(ctx, []string{addr}, token.Fingerprint)
 		if err != nil {
 			return nil, err
 		}
 		//safeguard:joined-by-a-witness
-		if node, _ := wire.PeerOf(c); node.Admission.Role == string(placement.RoleWitness) {
+		if node, _ := transport.PeerOf(c); node.Admission.Role == string(cluster.RoleWitness) {
 			c.Close()
 			return nil, api.Errorf(api.CodeRefused, "use the address of a member", "%s is a witness: it admits nobody",
 				node.Name)
@@ -129,7 +129,7 @@ func joinAt(addr string, token pki.Token) api.Dial {
 // verifyJoined checks the answer of the cluster before any of it is written.
 func verifyJoined(j api.Joined, key []byte, id identity.Identity, fingerprint string) error {
 	ca, err := pki.ParseCert(j.CA)
-	if err == nil && id.Role != placement.RoleWitness {
+	if err == nil && id.Role != cluster.RoleWitness {
 		_, err = pki.ParseCA(j.CA, j.CAKey)
 	}
 	if err != nil {

@@ -13,13 +13,13 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"hacluster/api"
-	"hacluster/api/apitest"
-	"hacluster/config"
+	"hacluster/internal/api"
+	"hacluster/internal/api/apitest"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
 	"hacluster/internal/identity"
 	"hacluster/internal/pki"
-	"hacluster/internal/wire"
-	"hacluster/placement"
+	"hacluster/internal/transport"
 )
 
 // machine is a temporary directory in the place of a machine's file system.
@@ -71,7 +71,7 @@ func TestInitMakesAFirstNodeThatTheAgentCanStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	id, err := identity.Open(n.DataDir, n.Name, n.TLS.Cert)
-	if err != nil || cred.Identity != certIdentity(id) || id.Cluster != "prod" || id.Role != placement.RoleMember {
+	if err != nil || cred.Identity != certIdentity(id) || id.Cluster != "prod" || id.Role != cluster.RoleMember {
 		t.Fatalf("identity %+v, certificate %+v, %v", id, cred.Identity, err)
 	}
 	if key, err := identity.LoadGossipKey(n.TLS.GossipKey); err != nil || len(key) != 32 {
@@ -193,7 +193,7 @@ func found(t *testing.T) *founder {
 		}
 		return api.Joined{Cluster: "prod", ClusterID: f.cred.Identity.ClusterID,
 			CA: caPEM, CAKey: caKey, Cert: cert, Gossip: gossip,
-			Nodes: map[string]placement.NodeState{"n1": {ID: f.cred.Identity.NodeID, Role: placement.RoleMember,
+			Nodes: map[string]cluster.NodeState{"n1": {ID: f.cred.Identity.NodeID, Role: cluster.RoleMember,
 				Addresses: []string{f.addr}}}}, nil
 	}
 	f.listen(t)
@@ -203,7 +203,7 @@ func found(t *testing.T) *founder {
 // listen serves the API and the join protocol on one port, as the agent does.
 func (f *founder) listen(t *testing.T) {
 	t.Helper()
-	mux, err := wire.Listen([]string{"127.0.0.1:0"}, wire.Config{Credentials: f.cred, Allow: func(pki.Identity) error {
+	mux, err := transport.Listen([]string{"127.0.0.1:0"}, transport.Config{Credentials: f.cred, Allow: func(pki.Identity) error {
 		if f.refuses.Load() {
 			return errors.New("removed")
 		}
@@ -218,8 +218,8 @@ func (f *founder) listen(t *testing.T) {
 		Diagnose: func(context.Context) api.Diagnosis { return f.diagnosis }}).HTTP(),
 		api.NewJoinServer(f.world, api.Options{}).HTTP()
 	full.ConnContext = apitest.Admin
-	go func() { done <- full.Serve(mux.Listener(wire.ALPNAPI)) }()
-	go func() { done <- join.Serve(mux.Listener(wire.ALPNJoin)) }()
+	go func() { done <- full.Serve(mux.Listener(transport.ALPNAPI)) }()
+	go func() { done <- join.Serve(mux.Listener(transport.ALPNJoin)) }()
 	t.Cleanup(func() {
 		full.Close()
 		join.Close()
@@ -334,7 +334,7 @@ func TestTheAPIIsClosedToWhoHasNoCertificateOfTheCluster(t *testing.T) {
 
 func joinDial(f *founder) api.Dial {
 	return func(ctx context.Context) (net.Conn, error) {
-		return wire.DialJoin(ctx, []string{f.addr}, f.fingerprint())
+		return transport.DialJoin(ctx, []string{f.addr}, f.fingerprint())
 	}
 }
 
@@ -357,7 +357,7 @@ func (f *founder) becomeWitness(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	id, err := f.cred.Admit(f.cred.Identity, string(placement.RoleWitness), 1)
+	id, err := f.cred.Admit(f.cred.Identity, string(cluster.RoleWitness), 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -380,7 +380,7 @@ func TestAClusterGetsNoNameThatItsFileCannotHave(t *testing.T) {
 }
 
 func TestAMachineThatWasOftenRefusedIsToldToWait(t *testing.T) {
-	if hint := howToReach("n1:7400", "EOF: a member "+wire.HangsUp); !strings.Contains(hint, "after a minute") {
+	if hint := howToReach("n1:7400", "EOF: a member "+transport.HangsUp); !strings.Contains(hint, "after a minute") {
 		t.Error(hint)
 	}
 }

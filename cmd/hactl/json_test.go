@@ -8,10 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/api"
-	"hacluster/api/apitest"
-	"hacluster/placement"
-	"hacluster/placement/rolling"
+	"hacluster/internal/api"
+	"hacluster/internal/api/apitest"
+	"hacluster/internal/cluster"
 )
 
 // A script gives all of stdout to a parser, and looks through lists without asking first whether they are there.
@@ -27,10 +26,10 @@ func TestJSONIsAllThatIsPrintedAndHasNoNullForAList(t *testing.T) {
 	} {
 		w := tomcats()
 		w.Update(func(s *api.Status) {
-			s.Rolling = &api.RollingStatus{Run: rolling.Run{Command: nothing,
-				Turns: []rolling.Turn{{Node: "n1", Step: rolling.Free}}}}
+			s.Rolling = &api.RollingStatus{Run: cluster.Run{Command: nothing,
+				Turns: []cluster.Turn{{Node: "n1", Step: cluster.Free}}}}
 			s.Groups[0].Owner, s.Groups[0].Standbys = "n2", []api.StandbyStatus{{Node: "n1", Ready: true}}
-			s.Groups[0].Move = &api.Move{From: "n1", To: "n2", Reason: placement.Reason{Rule: placement.RuleDrain}}
+			s.Groups[0].Move = &api.Move{From: "n1", To: "n2", Reason: cluster.Reason{Rule: cluster.RuleDrain}}
 		})
 		w.OnWrite = func(w *apitest.World, _ api.Write) (api.Reply, error) {
 			w.Update(func(s *api.Status) { s.Rolling = nil })

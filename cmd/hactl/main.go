@@ -17,15 +17,14 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/buildinfo"
-	"hacluster/internal/manual"
-	"hacluster/internal/similar"
+	"hacluster/internal/cliutil"
+	"hacluster/internal/text"
 )
 
 // linked is set by the linker: -ldflags "-X main.linked=v1.2.3".
 var linked string
 
-var version = buildinfo.Version(linked)
+var version = cliutil.Version(linked)
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 
@@ -111,26 +110,26 @@ func onUsage(c *cli.Context, err error, _ bool) error {
 	if c.Command != nil {
 		flags = slices.Concat(c.Command.Flags, flags)
 	}
-	text, hint := strings.TrimSuffix(err.Error(), "\n"), helpHint(c)
-	if m := invalid.FindStringSubmatch(text); m != nil {
+	theText, hint := strings.TrimSuffix(err.Error(), "\n"), helpHint(c)
+	if m := invalid.FindStringSubmatch(theText); m != nil {
 		switch lookup(flags, m[2]).(type) {
 		case *cli.DurationFlag:
-			return usagef("write it like 90s, 30m or 2h", "%s %s is not a time", manual.Dashed(m[2]), m[1])
+			return usagef("write it like 90s, 30m or 2h", "%s %s is not a time", cliutil.Dashed(m[2]), m[1])
 		case *cli.IntFlag, *cli.Uint64Flag:
-			return usagef("write it like 3", "%s %s is not a number", manual.Dashed(m[2]), m[1])
+			return usagef("write it like 3", "%s %s is not a number", cliutil.Dashed(m[2]), m[1])
 		}
 	}
-	if m := undefined.FindStringSubmatch(text); m != nil {
+	if m := undefined.FindStringSubmatch(theText); m != nil {
 		var names []string
 		for _, f := range flags {
 			names = append(names, f.Names()...)
 		}
-		text = "there is no option " + manual.Dashed(m[1])
-		if meant := similar.Word(m[1], names); meant != "" {
-			hint = fmt.Sprintf("did you mean %s? %s", manual.Dashed(meant), hint)
+		theText = "there is no option " + cliutil.Dashed(m[1])
+		if meant := text.Word(m[1], names); meant != "" {
+			hint = fmt.Sprintf("did you mean %s? %s", cliutil.Dashed(meant), hint)
 		}
 	}
-	return usagef(hint, "%s", text)
+	return usagef(hint, "%s", theText)
 }
 
 // noCommand answers a command line without a command, or with an unknown one.
@@ -151,7 +150,7 @@ func noCommand(c *cli.Context) error {
 	if under := parents(c.App.Commands, word); len(under) > 0 &&
 		(c.Command == nil || len(c.Command.Subcommands) == 0 || c.Command.Name == c.App.Name) {
 		hint = fmt.Sprintf("did you mean `%s`?", strings.Join(under, "`, or `"))
-	} else if near := similar.Word(word, names); near != "" {
+	} else if near := text.Word(word, names); near != "" {
 		hint = fmt.Sprintf("did you mean %q? %s", near, helpHint(c))
 	}
 	return usagef(hint, "there is no command %q", word)

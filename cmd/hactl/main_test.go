@@ -16,10 +16,10 @@ import (
 
 	"go.uber.org/goleak"
 
-	"hacluster/api"
-	"hacluster/api/apitest"
-	"hacluster/lease"
-	"hacluster/placement"
+	"hacluster/internal/api"
+	"hacluster/internal/api/apitest"
+	"hacluster/internal/cluster"
+	"hacluster/internal/lease"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the golden files instead of comparing")
@@ -116,23 +116,23 @@ func (d *desk) screen(args []string, code int) string {
 }
 
 func history(w *apitest.World) {
-	at := func(ago time.Duration, kind string, e placement.Event) placement.Event {
+	at := func(ago time.Duration, kind string, e cluster.Event) cluster.Event {
 		e.Time, e.Kind, e.By = noon.Add(-ago), kind, "w1"
 		return e
 	}
 	w.Happen(
 		at(49*time.Hour, "config",
-			placement.Event{Reason: placement.Reason{Rule: placement.RuleConfig, Text: "configuration 7 applied"}}),
-		at(2*time.Hour, "assign", placement.Event{Group: "web", To: "n2", Epoch: 3,
-			Reason: placement.Reason{Rule: placement.RuleStart, Text: "n2 is the first preferred owner that is up"}}),
-		at(30*time.Second, "release", placement.Event{Group: "web", From: "n1", To: "n2", Epoch: 2, Reason: placement.Reason{
-			Rule: placement.RuleFailover, Text: "resource tomcat failed on n1; group web fails over to n2"}}),
-		at(29*time.Second, "released", placement.Event{Group: "web", From: "n1", To: "n2", Epoch: 3, Reason: placement.Reason{
-			Rule: placement.RuleFailover, Text: "resource tomcat failed on n1; group web fails over to n2"}}),
-		at(20*time.Second, "note", placement.Event{Group: "web", Node: "n2", Epoch: 3,
-			Reason: placement.Reason{Rule: placement.RuleEscalation, Cause: placement.CauseOutage,
+			cluster.Event{Reason: cluster.Reason{Rule: cluster.RuleConfig, Text: "configuration 7 applied"}}),
+		at(2*time.Hour, "assign", cluster.Event{Group: "web", To: "n2", Epoch: 3,
+			Reason: cluster.Reason{Rule: cluster.RuleStart, Text: "n2 is the first preferred owner that is up"}}),
+		at(30*time.Second, "release", cluster.Event{Group: "web", From: "n1", To: "n2", Epoch: 2, Reason: cluster.Reason{
+			Rule: cluster.RuleFailover, Text: "resource tomcat failed on n1; group web fails over to n2"}}),
+		at(29*time.Second, "released", cluster.Event{Group: "web", From: "n1", To: "n2", Epoch: 3, Reason: cluster.Reason{
+			Rule: cluster.RuleFailover, Text: "resource tomcat failed on n1; group web fails over to n2"}}),
+		at(20*time.Second, "note", cluster.Event{Group: "web", Node: "n2", Epoch: 3,
+			Reason: cluster.Reason{Rule: cluster.RuleEscalation, Cause: cluster.CauseOutage,
 				Text: "tomcat on n2 serves again after 2m20s: hung: no answer"}}),
-		at(12*time.Second, "takeover", placement.Event{Group: "web", From: "n2", To: "n1", Epoch: 4,
+		at(12*time.Second, "takeover", cluster.Event{Group: "web", From: "n2", To: "n1", Epoch: 4,
 			Reason: apitest.Tomcats(noon).Groups[0].Why}),
 	)
 }
@@ -150,12 +150,12 @@ func crowd(s *api.Status) {
 	n.Groups = []string{long, long, "web"}
 	s.Nodes = append(s.Nodes, n)
 	g := s.Groups[0]
-	g.Name, g.Owner, g.Phase, g.State = long, long, placement.PhaseReleasing, "partial-online"
+	g.Name, g.Owner, g.Phase, g.State = long, long, cluster.PhaseReleasing, "partial-online"
 	g.Addresses = []string{"fd00:1111:2222:3333:4444:5555:6666:7777/128", "198.18.255.255/32"}
 	g.Standbys = []api.StandbyStatus{{Node: long, Why: strings.Repeat("because ", 30)}, {Node: "n2"}}
 	g.Notes = []string{strings.Repeat("a long note ", 20), strings.Repeat("x", 300)}
 	g.Resources = []api.ResourceStatus{{Name: long,
-		Type: "systemd", Node: long, State: placement.StateOfflinePending, Verdict: "degraded",
+		Type: "systemd", Node: long, State: cluster.StateOfflinePending, Verdict: "degraded",
 		Detail: "line one\nline two\x1b[2J\ttab \xff" + strings.Repeat("é", 200), Since: noon.Add(-400 * 24 * time.Hour)}}
 	s.Groups = append(s.Groups, g)
 	s.Warnings = []string{strings.Repeat("unit tomcat10.service is enabled at boot ", 5)}
@@ -173,7 +173,7 @@ func many(s *api.Status) {
 		case i == 700:
 			g.State, g.Notes = "failed", []string{"no node could start it"}
 			g.Resources = slices.Clone(g.Resources)
-			g.Resources[0].State, g.Resources[0].Detail = placement.StateFailed, "the address is in use"
+			g.Resources[0].State, g.Resources[0].Detail = cluster.StateFailed, "the address is in use"
 		case i%100 == 1:
 			g.Standbys = []api.StandbyStatus{{Node: "n2", Why: "disk full"}}
 			g.Notes = []string{"no ready standby: the loss of n1 would be an outage"}
@@ -285,8 +285,8 @@ var screens = []struct {
 	{name: "why-none", args: "why web"},
 	{name: "why-outage", args: "why web", world: func(s *api.Status) {
 		timed(s)
-		s.Groups[0].Outage = &placement.Event{Time: noon.Add(-5 * time.Second),
-			Reason: placement.Reason{Rule: placement.RuleEscalation, Cause: placement.CauseOutage,
+		s.Groups[0].Outage = &cluster.Event{Time: noon.Add(-5 * time.Second),
+			Reason: cluster.Reason{Rule: cluster.RuleEscalation, Cause: cluster.CauseOutage,
 				Text: "tomcat on n1 serves again after 2m20s: hung: no answer"}}
 	}},
 	{name: "node-list", args: "node list"},

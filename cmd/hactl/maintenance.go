@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
+	"hacluster/internal/api"
 )
 
 func maintenanceCommand(e *env) *cli.Command {

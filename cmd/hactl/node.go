@@ -9,8 +9,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
-	"hacluster/placement"
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
 )
 
 func nodeCommand(e *env) *cli.Command {
@@ -160,12 +160,12 @@ func standsBy(st api.Status, n api.NodeStatus) (where string, ready bool) {
 		return where + ", but " + st.Quorum.Pending, false
 	}
 	if !st.Quorum.Dynamic && !n.Voter && st.Quorum.Voters == st.Quorum.Needed &&
-		!(n.Role == placement.RoleWitness && witnessVotes(st)) {
+		!(n.Role == cluster.RoleWitness && witnessVotes(st)) {
 		return where + ", but has no vote yet", false
 	}
 	for _, g := range st.Groups {
 		for _, s := range g.Standbys {
-			if s.Node == n.Name && !s.Ready && !g.Offline && s.Why != placement.AntiAffine {
+			if s.Node == n.Name && !s.Ready && !g.Offline && s.Why != cluster.AntiAffine {
 				return fmt.Sprintf("%s, but not ready to take %s: %s", where, g.Name, s.Why), false
 			}
 		}
@@ -187,7 +187,7 @@ func (v *nodeAdmin) elsewhere(st api.Status, n api.NodeStatus) (string, bool, er
 		case !slices.Contains(v.had, g.Name), g.Offline, serving(g):
 		case g.GaveUp:
 			return "", false, gaveUp(g)
-		case v.Force && g.Phase == placement.PhaseUnowned:
+		case v.Force && g.Phase == cluster.PhaseUnowned:
 			where += "; " + at(g)
 		default:
 			return where + ", but " + at(g), false, nil
@@ -203,7 +203,7 @@ const voteNeeded = ", but must not be stopped: the others need its vote"
 
 // drainedFrom reports whether a drain has moved the group off a node, and nothing has moved it since.
 func drainedFrom(g api.GroupStatus, node string) bool {
-	return g.Move != nil && g.Move.From == node && g.Move.Reason.Rule == placement.RuleDrain
+	return g.Move != nil && g.Move.From == node && g.Move.Reason.Rule == cluster.RuleDrain
 }
 
 // drained reports that a node has neither groups nor open connections of groups.
@@ -224,5 +224,5 @@ func drained(st api.Status, n api.NodeStatus) (where string, done bool) {
 }
 
 func witnessVotes(st api.Status) bool {
-	return slices.ContainsFunc(st.Nodes, func(n api.NodeStatus) bool { return n.Voter && n.Role == placement.RoleWitness })
+	return slices.ContainsFunc(st.Nodes, func(n api.NodeStatus) bool { return n.Voter && n.Role == cluster.RoleWitness })
 }

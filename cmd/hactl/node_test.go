@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/api"
-	"hacluster/api/apitest"
+	"hacluster/internal/api"
+	"hacluster/internal/api/apitest"
 )
 
 // pipes is a listener in memory, behind which the time of synctest can pass.

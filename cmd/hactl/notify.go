@@ -8,7 +8,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
+	"hacluster/internal/api"
 )
 
 // notifyTimeout is longer than the longest timeout of a receiver.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/api"
-	"hacluster/placement"
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
 )
 
 // What `hactl status` shows of a large cluster without --all, so that it fits a screen.
@@ -78,7 +78,7 @@ func urgency(g api.GroupStatus, st api.Status) int {
 }
 
 func troubled(r api.ResourceStatus) bool {
-	return r.State != placement.StateOnline || r.Sick()
+	return r.State != cluster.StateOnline || r.Sick()
 }
 
 // note is a text that holds for these groups.

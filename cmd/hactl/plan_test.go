@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/api"
-	"hacluster/api/apitest"
+	"hacluster/internal/api"
+	"hacluster/internal/api/apitest"
 )
 
 func TestMomentsToCome(t *testing.T) {

@@ -13,12 +13,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
-	"hacluster/config"
-	"hacluster/internal/howto"
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
 	"hacluster/internal/identity"
 	"hacluster/internal/pki"
-	"hacluster/placement"
+	"hacluster/internal/text"
 	"hacluster/raft"
 )
 
@@ -79,7 +79,7 @@ func (v *forceVerb) approve(ctx context.Context, r remains) error {
 	case r.storeErr != nil:
 		return refusef("use another survivor. If there is none, the cluster is lost: "+
 			"`hactl init` and `hactl apply` make a new one", "this node cannot go on: %s", r.finding())
-	case r.id.Role == placement.RoleWitness:
+	case r.id.Role == cluster.RoleWitness:
 		return refusef("use a member that survived. If there is none, `hactl init` and `hactl apply` make a new cluster, "+
 			"with which this witness can `hactl join`", "a witness never leads, so it cannot go on alone")
 	case r.cred == nil:
@@ -209,7 +209,7 @@ func (v *forceVerb) needed(r remains, others []heard) error {
 	}
 	for _, h := range others {
 		if h.Status != nil && h.Status.Leader != "" {
-			return refusef("start this one: `"+howto.Start("had")+"`",
+			return refusef("start this one: `"+text.Start("had")+"`",
 				"the cluster has its quorum: %s says that %s leads", h.Name, h.Status.Leader)
 		}
 		if h.Voter && h.Status != nil {
@@ -217,7 +217,7 @@ func (v *forceVerb) needed(r remains, others []heard) error {
 		}
 	}
 	if need := voters/2 + 1; alive >= need && r.id.SupersededBy == "" {
-		return refusef("start this one: `"+howto.Start("had")+"`",
+		return refusef("start this one: `"+text.Start("had")+"`",
 			"nothing is to be forced: with this node %d of %d voters are there, %d are needed", alive, voters, need)
 	}
 	return nil
@@ -268,7 +268,7 @@ func (v *forceVerb) newest(r remains, others []heard) error {
 		return nil
 	}
 	instead := "run this on " + best + " instead"
-	if r.found.State.Nodes[best].Role == placement.RoleWitness {
+	if r.found.State.Nodes[best].Role == cluster.RoleWitness {
 		instead = "a witness cannot go on"
 	}
 	return refusef(fmt.Sprintf("%s; --although-behind takes this node all the same, and what only %s knows is lost",
@@ -321,9 +321,9 @@ func (v *forceVerb) force(r remains) (keep string, err error) {
 	next.Incarnation, next.SupersededBy = pki.NewID(), ""
 	evidence := []string{"lost: " + strings.Join(v.Lost, ", "), "this node's log: " + sayPosition(r.found.Position),
 		"the state from before is in " + keep}
-	last := placement.Command{Kind: placement.CmdForce, At: v.Now(), By: r.id.Name, Node: r.id.Name,
-		ID: next.Incarnation, Reason: placement.Reason{
-			Rule: placement.RuleQuorumForce, Text: fmt.Sprintf("an administrator let %s go on alone: the majority is lost for "+
+	last := cluster.Command{Kind: cluster.CmdForce, At: v.Now(), By: r.id.Name, Node: r.id.Name,
+		ID: next.Incarnation, Reason: cluster.Reason{
+			Rule: cluster.RuleQuorumForce, Text: fmt.Sprintf("an administrator let %s go on alone: the majority is lost for "+
 				"good", r.id.Name), Evidence: evidence}}
 	// The agent would wait for that entry (raft.Config.Admitted), and nobody is left to send it.
 	if kept, err := identity.LoadPeers(r.node.DataDir); err == nil && kept.Index > r.found.State.Index {
@@ -383,7 +383,7 @@ func (v *forceVerb) rejoinTokens(ctx context.Context, nodes []string) map[string
 }
 
 // whenGroupsStart describes how long a newly started agent waits before it takes over the groups of lost nodes.
-func whenGroupsStart(st placement.State) string {
+func whenGroupsStart(st cluster.State) string {
 	const expired = "when the old leases have expired"
 	c, err := config.Applied(st)
 	if err != nil {
@@ -423,7 +423,7 @@ func (v *forceVerb) next(ctx context.Context, r remains, keep string, started bo
 	}
 	v.printf("\nNode %s goes on alone as cluster %s.\nThe state from before is in %s.\n\nNext:\n", r.id.Name,
 		clean(r.id.Cluster), keep)
-	v.printf("  1. here, as %s:  %s; hactl status\n", howto.Admin, howto.Start("had"))
+	v.printf("  1. here, as %s:  %s; hactl status\n", text.Admin, text.Start("had"))
 	v.printf("     The groups start %s.\n", whenGroupsStart(r.found.State))
 	v.printf("  2. One node alone survives no loss. Bring the others back, with had stopped:\n")
 	for _, name := range out.Rejoin {

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/api"
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
 	"hacluster/internal/identity"
-	"hacluster/placement"
 	"hacluster/raft"
 )
 
@@ -18,12 +18,12 @@ import (
 func survivors() (remains, []heard) {
 	r := remains{id: identity.Identity{Cluster: "prod", Name: "n1"},
 		found: raft.Found{Position: raft.Position{Term: 4, Index: 90, Applied: 88}}}
-	r.found.State = placement.State{Nodes: map[string]placement.NodeState{},
-		Groups: map[string]placement.GroupState{"web": {Owner: "n3", Phase: placement.PhaseOwned}}}
+	r.found.State = cluster.State{Nodes: map[string]cluster.NodeState{},
+		Groups: map[string]cluster.GroupState{"web": {Owner: "n3", Phase: cluster.PhaseOwned}}}
 	var others []heard
 	for _, name := range []string{"n1", "n2", "n3", "n4", "n5"} {
 		r.found.Servers = append(r.found.Servers, raft.Server{Name: name, Voter: true})
-		r.found.State.Nodes[name] = placement.NodeState{ID: name}
+		r.found.State.Nodes[name] = cluster.NodeState{ID: name}
 		if name != "n1" {
 			others = append(others, heard{Name: name, Voter: true, Err: errors.New("does not answer")})
 		}
@@ -92,7 +92,7 @@ func TestForceAsksWhatACarefulColleagueWouldAsk(t *testing.T) {
 func TestForceShowsWhatTheNodesHave(t *testing.T) {
 	d := lone()
 	r, others := survivors()
-	r.found.State.Events = []placement.Event{{Time: noon, Reason: placement.Reason{Text: "the lease of n3 has expired"}}}
+	r.found.State.Events = []cluster.Event{{Time: noon, Reason: cluster.Reason{Text: "the lease of n3 has expired"}}}
 	others[3].At = "n5:7400"
 	(&forceVerb{env: d.env()}).show(r, others)
 	golden(t, "quorum-force", d.Out.String())
@@ -116,9 +116,9 @@ func TestForceNeedsAStateThatKnowsThisNode(t *testing.T) {
 func TestAForcedNodeWaitsForNoEntry(t *testing.T) {
 	r := remains{id: identity.Identity{Cluster: "prod", Name: "n1"}}
 	r.node.DataDir = t.TempDir()
-	dir, nodes := r.node.DataDir, map[string]placement.NodeState{"n1": {ID: "n1", Role: placement.RoleMember}}
-	admission := placement.Command{Kind: placement.CmdNode, Node: "n1",
-		Admission: placement.Admission{NodeInfo: new(nodes["n1"])}}
+	dir, nodes := r.node.DataDir, map[string]cluster.NodeState{"n1": {ID: "n1", Role: cluster.RoleMember}}
+	admission := cluster.Command{Kind: cluster.CmdNode, Node: "n1",
+		Admission: cluster.Admission{NodeInfo: new(nodes["n1"])}}
 	err := errors.Join(raft.Bootstrap(dir, "n1"), raft.Recover(dir, filepath.Join(dir, "empty"), "n1", admission),
 		identity.SavePeers(dir, identity.Peers{Index: 90, Nodes: nodes}))
 	if err != nil {

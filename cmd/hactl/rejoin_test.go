@@ -10,12 +10,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"hacluster/api"
-	"hacluster/api/apitest"
-	"hacluster/config"
-	"hacluster/internal/howto"
+	"hacluster/internal/api"
+	"hacluster/internal/api/apitest"
+	"hacluster/internal/config"
 	"hacluster/internal/identity"
 	"hacluster/internal/pki"
+	"hacluster/internal/text"
 )
 
 // broken is a joined node whose store is damaged, and the founder that still runs.
@@ -93,7 +93,7 @@ func TestRejoinReplacesTheIdentityAndKeepsTheOldFiles(t *testing.T) {
 	if code := d.answers(t, "yes\n", "--config", m.path("etc/had.toml"), "node", "rejoin"); code != 0 {
 		t.Fatal(d.Out, d.Err)
 	}
-	for _, want := range []string{"raft.db is damaged", "new identity", howto.EnableAgent("had")} {
+	for _, want := range []string{"raft.db is damaged", "new identity", text.EnableAgent("had")} {
 		if !strings.Contains(d.Out.String(), want) {
 			t.Errorf("%q is not in:\n%s", want, d.Out)
 		}

@@ -9,12 +9,12 @@ import (
 	"os"
 	"strconv"
 
-	"hacluster/api"
-	"hacluster/config"
-	"hacluster/internal/howto"
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
 	"hacluster/internal/pki"
-	"hacluster/internal/wire"
-	"hacluster/placement"
+	"hacluster/internal/text"
+	"hacluster/internal/transport"
 )
 
 // remote returns a client for the agent at addr over mutual TLS, with the certificates that had.toml names. Any
@@ -25,12 +25,12 @@ func (e *env) remote(addr string) (*api.Client, error) {
 	}
 	n, err := config.LoadNode(e.Config)
 	if err != nil {
-		return nil, refusef("run hactl as "+howto.Admin+" on a node of the cluster, or name its had.toml with --config",
+		return nil, refusef("run hactl as "+text.Admin+" on a node of the cluster, or name its had.toml with --config",
 			"--node needs the certificates of a node: %w", err)
 	}
 	cred, err := pki.LoadCredentials(n.TLS.CA, n.TLS.Cert, n.TLS.Key)
 	if err != nil {
-		return nil, refusef("run hactl as "+howto.Admin+" on a node of the cluster",
+		return nil, refusef("run hactl as "+text.Admin+" on a node of the cluster",
 			"--node needs the certificates of a node: %w", err)
 	}
 	return dialMember(cred, withPort(addr, n.Port)), nil
@@ -42,7 +42,7 @@ func (e *env) asUser(addr string) (*api.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg, err := pki.UserClient(text, wire.ALPNAPI)
+	cfg, err := pki.UserClient(text, transport.ALPNAPI)
 	if err != nil {
 		return nil, refusef("use a file that `hactl user add` has written", "reading %s: %w", e.Cert, err)
 	}
@@ -67,7 +67,7 @@ func membersOnly(cfg *tls.Config) *tls.Config {
 	cfg.VerifyConnection = func(cs tls.ConnectionState) error {
 		node, err := pki.PeerIdentity(cs)
 		//safeguard:answered-by-a-witness
-		if err == nil && node.Admission.Role == string(placement.RoleWitness) {
+		if err == nil && node.Admission.Role == string(cluster.RoleWitness) {
 			return api.Errorf(api.CodeRefused, "use the address of a member, or run hactl on the witness itself",
 				"%s is a witness: its answers are not trusted", node.Name)
 		}
@@ -78,8 +78,8 @@ func membersOnly(cfg *tls.Config) *tls.Config {
 
 // asNode is the TLS of a client with the certificate of this node.
 func asNode(cred *pki.Credentials) *tls.Config {
-	cfg := pki.JoinClient(pki.Fingerprint(cred.CA()), wire.ALPNAPI)
-	cfg.GetClientCertificate = cred.Client("", nil, wire.ALPNAPI).GetClientCertificate
+	cfg := pki.JoinClient(pki.Fingerprint(cred.CA()), transport.ALPNAPI)
+	cfg.GetClientCertificate = cred.Client("", nil, transport.ALPNAPI).GetClientCertificate
 	return cfg
 }
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/api"
+	"hacluster/internal/api"
 	"hacluster/internal/pki"
 )
 

@@ -11,14 +11,14 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/config"
-	"hacluster/lease"
-	"hacluster/placement"
-	"hacluster/render"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/internal/httpdconf"
+	"hacluster/internal/lease"
 )
 
 func renderCommand(e *env) *cli.Command {
-	verb := func(name, usage string, text func([]render.Pool) string, flags ...cli.Flag) *cli.Command {
+	verb := func(name, usage string, text func([]httpdconf.Pool) string, flags ...cli.Flag) *cli.Command {
 		return &cli.Command{Name: name, Usage: usage, Flags: append(flags, poolFlags()...),
 			Action: withoutArgs(func(c *cli.Context) error {
 				v := &renderVerb{env: e, Text: text, File: c.String("file"), Self: c.String("on"), Choice: chosen(c),
@@ -37,8 +37,8 @@ func renderCommand(e *env) *cli.Command {
 	}
 	return &cli.Command{Name: "render", Usage: "configuration of Apache and Tomcat that fits the cluster",
 		Subcommands: []*cli.Command{
-			verb("mod_jk", "Apache httpd with mod_jk in front of the Tomcats", render.ModJK, limitFlags()...),
-			verb("mod_proxy", "Apache httpd with mod_proxy in front of the Tomcats", render.ModProxy, limitFlags()...),
+			verb("mod_jk", "Apache httpd with mod_jk in front of the Tomcats", httpdconf.ModJK, limitFlags()...),
+			verb("mod_proxy", "Apache httpd with mod_proxy in front of the Tomcats", httpdconf.ModProxy, limitFlags()...),
 			verb("server.xml", "Tomcat on one node", nil,
 				&cli.StringFlag{Name: "on", Usage: "for this `NODE` (default: the one that answers)"},
 				&cli.BoolFlag{Name: "replicate-sessions", Usage: "each session is on every node, and survives the loss of one"}),
@@ -63,29 +63,29 @@ func limitFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.DurationFlag{Name: "ping-timeout", DefaultText: "16s with the standard timing",
 			Usage: "time that Apache waits for an unresponsive Tomcat before it uses another one"},
-		&cli.DurationFlag{Name: "reply-timeout", Value: render.Defaults.Reply,
+		&cli.DurationFlag{Name: "reply-timeout", Value: httpdconf.Defaults.Reply,
 			Usage: "a page may take so long to begin"},
-		&cli.DurationFlag{Name: "retry", Value: render.Defaults.Retry,
+		&cli.DurationFlag{Name: "retry", Value: httpdconf.Defaults.Retry,
 			Usage: "pause before a Tomcat that failed is tried again"},
 	}
 }
 
-func chosen(c *cli.Context) render.Choice {
-	return render.Choice{Group: c.String("group"), Path: c.String("path"), AJP: c.Int("ajp-port"),
+func chosen(c *cli.Context) httpdconf.Choice {
+	return httpdconf.Choice{Group: c.String("group"), Path: c.String("path"), AJP: c.Int("ajp-port"),
 		HTTP: c.Int("http-port"), HTTPS: c.Int("https-port"), Replicate: c.Bool("replicate-sessions"),
-		Limits: render.Limits{Ping: c.Duration("ping-timeout"), Reply: c.Duration("reply-timeout"),
+		Limits: httpdconf.Limits{Ping: c.Duration("ping-timeout"), Reply: c.Duration("reply-timeout"),
 			Retry: c.Duration("retry")}}
 }
 
 // renderVerb is `hactl render`.
 type renderVerb struct {
 	*env
-	render.Choice
-	Text     func([]render.Pool) string // required
-	Httpd    bool                       // it is for httpd, not for Tomcat
-	NeedsAJP bool                       // no other protocol will do
-	File     string                     // cluster.toml; empty: the one in force
-	Self     string                     // for which node; empty: the one that answers
+	httpdconf.Choice
+	Text     func([]httpdconf.Pool) string // required
+	Httpd    bool                          // it is for httpd, not for Tomcat
+	NeedsAJP bool                          // no other protocol will do
+	File     string                        // cluster.toml; empty: the one in force
+	Self     string                        // for which node; empty: the one that answers
 }
 
 // host matches names and addresses of machines.
@@ -124,19 +124,19 @@ func (v *renderVerb) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	pools, err := render.Pools(c, nodes, v.Choice)
+	pools, err := httpdconf.Pools(c, nodes, v.Choice)
 	if err != nil {
 		return refusef("`hactl help render mod_jk` lists the options that say what the configuration does not", "%w", err)
 	}
-	if err := render.Apart(pools); v.Httpd && err != nil {
+	if err := httpdconf.Apart(pools); v.Httpd && err != nil {
 		return refusef("give the probe of each a page below its own path, or print each alone with --group and --path",
 			"%w", err)
 	}
-	if name := render.TooLong(pools); v.NeedsAJP && name != "" {
+	if name := httpdconf.TooLong(pools); v.NeedsAJP && name != "" {
 		return refusef("rename the group", "mod_jk refuses a worker with the name %s, of more than %d bytes", name,
-			render.MaxWorker)
+			httpdconf.MaxWorker)
 	}
-	if i := slices.IndexFunc(pools, func(p render.Pool) bool { return p.AJP == 0 }); v.NeedsAJP && i >= 0 {
+	if i := slices.IndexFunc(pools, func(p httpdconf.Pool) bool { return p.AJP == 0 }); v.NeedsAJP && i >= 0 {
 		return refusef("add a probe of type ajp, or use --ajp-port 8009", "no probe of group %s names the port for AJP",
 			pools[i].Name)
 	}
@@ -154,11 +154,11 @@ func (v *renderVerb) run(ctx context.Context) error {
 	return nil
 }
 
-func (v *renderVerb) serverXML(pools []render.Pool) string {
+func (v *renderVerb) serverXML(pools []httpdconf.Pool) string {
 	for _, p := range pools {
 		for _, m := range p.Nodes {
 			if m.Name == v.Self {
-				return render.ServerXML(p, m)
+				return httpdconf.ServerXML(p, m)
 			}
 		}
 	}
@@ -188,7 +188,7 @@ func (v *renderVerb) cluster(ctx context.Context) (config.Cluster, []string, err
 	}
 	var nodes []string
 	for _, n := range st.Nodes {
-		if n.Role != placement.RoleMember {
+		if n.Role != cluster.RoleMember {
 			continue
 		}
 		nodes = append(nodes, n.Name)

@@ -8,8 +8,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
-	"hacluster/placement"
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
 )
 
 func resourceCommand(e *env) *cli.Command {
@@ -46,9 +46,9 @@ func (e *env) switchResource(ctx context.Context, verb api.Verb, resource, node 
 	if err != nil {
 		return err
 	}
-	want := placement.StateOnline
+	want := cluster.StateOnline
 	if verb == api.VerbResourceOffline {
-		want = placement.StateOffline
+		want = cluster.StateOffline
 	}
 	return e.order(ctx, api.Write{Verb: verb, Group: group, Resource: name, Node: node}, wait,
 		resourceIs(group, name, node, want))
@@ -76,7 +76,7 @@ func findResource(st api.Status, arg string) (group, name string, err error) {
 }
 
 // resourceIs is reached when the resource has that state on the given node or, without one, wherever a node reports it.
-func resourceIs(group, name, node string, want placement.ResourceState) goal {
+func resourceIs(group, name, node string, want cluster.ResourceState) goal {
 	return func(st api.Status) (string, bool, error) {
 		where, done := fmt.Sprintf("%s is not shown yet", name), false
 		if node != "" { // the status shows a resource on each node where it is to run
@@ -89,7 +89,7 @@ func resourceIs(group, name, node string, want placement.ResourceState) goal {
 				continue
 			}
 			where, done = fmt.Sprintf("%s is %s on %s", name, r.State, r.Node),
-				r.State == want || want == placement.StateOffline && stopped(r)
+				r.State == want || want == cluster.StateOffline && stopped(r)
 			if !done {
 				break
 			}

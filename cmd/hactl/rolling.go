@@ -10,10 +10,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
-	"hacluster/internal/howto"
-	"hacluster/placement"
-	"hacluster/placement/rolling"
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/text"
 )
 
 func rollingCommand(e *env) *cli.Command {
@@ -39,7 +38,7 @@ func rollingCommand(e *env) *cli.Command {
 					if c.IsSet("nodes") && len(v.Nodes) == 0 { // an empty variable of a script must not restart all of them
 						return usagef("name them, or leave out --nodes for all", "--nodes names no node")
 					}
-					v.Run = rolling.Run{Command: c.Args().Slice(), Pre: c.String("pre"), Post: c.String("post"),
+					v.Run = cluster.Run{Command: c.Args().Slice(), Pre: c.String("pre"), Post: c.String("post"),
 						Reboot: c.Bool("reboot"), MaxFailed: c.Int("max-failed"), Finish: c.Duration("drain-timeout")}
 					return v.run(c.Context)
 				}},
@@ -54,7 +53,7 @@ func rollingCommand(e *env) *cli.Command {
 // rollingRun is `hactl rolling run`. The cluster decides when a node is free; this process only runs the command.
 type rollingRun struct {
 	*env
-	Run      rolling.Run
+	Run      cluster.Run
 	Nodes    []string // empty: all
 	Continue bool
 	Yes      bool
@@ -120,7 +119,7 @@ func (v *rollingRun) run(ctx context.Context) error {
 				"%s is %s, and the run would put it back into service", n.Name, why)
 		}
 		if len(v.Nodes) == 0 || slices.Contains(v.Nodes, n.Name) {
-			v.Run.Turns = append(v.Run.Turns, rolling.Turn{Node: n.Name})
+			v.Run.Turns = append(v.Run.Turns, cluster.Turn{Node: n.Name})
 		}
 	}
 	for _, name := range v.Nodes {
@@ -141,11 +140,11 @@ func (v *rollingRun) run(ctx context.Context) error {
 
 // setAside says how an administrator has taken a node out of service; empty: nobody has.
 func setAside(st api.Status, n api.NodeStatus) string {
-	here := placement.Scope{Node: n.Name}
+	here := cluster.Scope{Node: n.Name}
 	switch {
 	case n.State == api.NodePaused, slices.ContainsFunc(n.Flags, api.IsDrainFlag):
 		return "paused or drained"
-	case slices.ContainsFunc(st.Maintenance, func(m placement.Maintenance) bool { return m.Scope == here }):
+	case slices.ContainsFunc(st.Maintenance, func(m cluster.Maintenance) bool { return m.Scope == here }):
 		return "in maintenance"
 	}
 	return ""
@@ -211,15 +210,15 @@ func (v *rollingRun) undone(last *api.RollingStatus, st api.Status) (nodes, fail
 	for _, t := range last.Turns {
 		ended := t.Node == v.ran
 		switch t.Step {
-		case rolling.Done:
+		case cluster.Done:
 			continue
-		case rolling.Runs: // after a reboot the leader alone goes on
+		case cluster.Runs: // after a reboot the leader alone goes on
 			ended = ended || last.Reboot
-		case rolling.Ran, rolling.Back, rolling.Ready:
+		case cluster.Ran, cluster.Back, cluster.Ready:
 			ended = true
 		}
 		n, _ := st.FindNode(t.Node) // one that was removed is not up
-		if t.Step == rolling.Failed || t.Node == v.bad {
+		if t.Step == cluster.Failed || t.Node == v.bad {
 			failed = append(failed, t.Node)
 		} else if _, ready := standsBy(st, n); !ended || !ready {
 			nodes = append(nodes, t.Node)
@@ -229,7 +228,7 @@ func (v *rollingRun) undone(last *api.RollingStatus, st api.Status) (nodes, fail
 }
 
 // turnText describes how far a run is.
-func turnText(r *api.RollingStatus, now rolling.Turn) string {
+func turnText(r *api.RollingStatus, now cluster.Turn) string {
 	done := 0
 	for _, t := range r.Turns {
 		if t.Over() {
@@ -244,9 +243,9 @@ func turnText(r *api.RollingStatus, now rolling.Turn) string {
 }
 
 // stuck says why a group has not left the node that is drained; empty: the leader names no reason.
-func stuck(st api.Status, now rolling.Turn) string {
+func stuck(st api.Status, now cluster.Turn) string {
 	for _, g := range st.Groups {
-		if now.Step == rolling.Drains && g.Owner == now.Node && len(g.Notes) > 0 {
+		if now.Step == cluster.Drains && g.Owner == now.Node && len(g.Notes) > 0 {
 			return "; group " + g.Name + ": " + g.Notes[0]
 		}
 	}
@@ -255,7 +254,7 @@ func stuck(st api.Status, now rolling.Turn) string {
 
 // adopt makes the run of somebody else one of this process, which then runs its commands with the rights of this user.
 // Only root may do everything anyway.
-func (v *rollingRun) adopt(ctx context.Context, r rolling.Run) error {
+func (v *rollingRun) adopt(ctx context.Context, r cluster.Run) error {
 	v.Run = r
 	history, err := v.history(ctx, 0)
 	if err != nil {
@@ -263,7 +262,7 @@ func (v *rollingRun) adopt(ctx context.Context, r rolling.Run) error {
 	}
 	by := "somebody"
 	for _, e := range history {
-		if e.Kind != string(placement.CmdRolling) {
+		if e.Kind != string(cluster.CmdRolling) {
 			continue
 		}
 		by = "somebody"
@@ -274,7 +273,7 @@ func (v *rollingRun) adopt(ctx context.Context, r rolling.Run) error {
 		}
 	}
 	//safeguard:foreign-run
-	if v.Yes || strings.HasPrefix(by, howto.Admin+" on ") {
+	if v.Yes || strings.HasPrefix(by, text.Admin+" on ") {
 		return nil
 	}
 	lines := slices.DeleteFunc([]string{r.Pre, api.Line(r.Command), r.Post}, func(s string) bool { return s == "" })
@@ -284,7 +283,7 @@ func (v *rollingRun) adopt(ctx context.Context, r rolling.Run) error {
 
 // ours refuses the commands of a run that has taken the place of this one: whoever may begin one would otherwise have
 // them run with the rights of this user.
-func (v *rollingRun) ours(r rolling.Run) error {
+func (v *rollingRun) ours(r cluster.Run) error {
 	//safeguard:foreign-command
 	if slices.Equal(r.Command, v.Run.Command) && r.Pre == v.Run.Pre && r.Post == v.Run.Post {
 		return nil

@@ -10,19 +10,18 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/api"
-	"hacluster/api/apitest"
+	"hacluster/internal/api"
+	"hacluster/internal/api/apitest"
+	"hacluster/internal/cluster"
 	"hacluster/internal/proc"
-	"hacluster/placement"
-	"hacluster/placement/rolling"
 )
 
 // The agent that hactl asks may be on a node that is worked on, and never come back.
 func TestARollingRunSaysThatItsAgentIsGone(t *testing.T) {
 	w := tomcats()
 	w.Update(func(s *api.Status) {
-		s.Rolling = &api.RollingStatus{Run: rolling.Run{Command: []string{"reboot"},
-			Turns: []rolling.Turn{{Node: "n1", Step: rolling.Ran}}}}
+		s.Rolling = &api.RollingStatus{Run: cluster.Run{Command: []string{"reboot"},
+			Turns: []cluster.Turn{{Node: "n1", Step: cluster.Ran}}}}
 	})
 	d := sit(t, w)
 	e := d.env()
@@ -55,18 +54,18 @@ func TestARollingRunSaysThatItsAgentIsGone(t *testing.T) {
 // Somebody else may end the run. What is left must not count as done.
 func TestARollingRunThatIsEndedSaysWhatIsLeft(t *testing.T) {
 	for name, c := range map[string]struct {
-		left rolling.Step
+		left cluster.StepOfRolling
 		code int
 		want string
 	}{
-		"another node waits": {rolling.Waits, exitFailed,
+		"another node waits": {cluster.Waits, exitFailed,
 			"the run was ended before its time: n2 not done"},
-		"the last one is on its way back": {rolling.Back, 0, "every node is done"},
+		"the last one is on its way back": {cluster.Back, 0, "every node is done"},
 	} {
 		w := tomcats()
 		w.Update(func(s *api.Status) {
-			s.Rolling = &api.RollingStatus{Run: rolling.Run{Command: []string{"true"},
-				Turns: []rolling.Turn{{Node: "n1", Step: rolling.Ran}, {Node: "n2", Step: c.left}}}}
+			s.Rolling = &api.RollingStatus{Run: cluster.Run{Command: []string{"true"},
+				Turns: []cluster.Turn{{Node: "n1", Step: cluster.Ran}, {Node: "n2", Step: c.left}}}}
 		})
 		d := sit(t, w)
 		e, ctx, done := d.env(), bounded(t), make(chan int, 1)
@@ -87,14 +86,14 @@ func TestARollingRunThatIsEndedSaysWhatIsLeft(t *testing.T) {
 
 // With --max-failed a run goes on after a failure. Who reads only its end must learn of it.
 func TestARunThatTookAFailureSaysSo(t *testing.T) {
-	for name, failed := range map[string]rolling.Step{"before the last node": rolling.Failed,
-		"on the last node": rolling.Ready} {
+	for name, failed := range map[string]cluster.StepOfRolling{"before the last node": cluster.Failed,
+		"on the last node": cluster.Ready} {
 		w := tomcats()
 		w.Update(func(s *api.Status) {
-			s.Rolling = &api.RollingStatus{Run: rolling.Run{Command: []string{"true"}, Post: "exit 3",
-				Turns: []rolling.Turn{{Node: "n1", Step: failed}, {Node: "n2", Step: rolling.Done}}}}
-			if failed == rolling.Failed {
-				s.Rolling.Post, s.Rolling.Turns[1].Step = "", rolling.Ready
+			s.Rolling = &api.RollingStatus{Run: cluster.Run{Command: []string{"true"}, Post: "exit 3",
+				Turns: []cluster.Turn{{Node: "n1", Step: failed}, {Node: "n2", Step: cluster.Done}}}}
+			if failed == cluster.Failed {
+				s.Rolling.Post, s.Rolling.Turns[1].Step = "", cluster.Ready
 			}
 		})
 		w.OnWrite = func(w *apitest.World, _ api.Write) (api.Reply, error) {
@@ -112,27 +111,27 @@ func TestARunThatTookAFailureSaysSo(t *testing.T) {
 // The leader is fast: of the last steps of a run this process sees only the end. They are no failure.
 func TestARunThatEndsBetweenTwoLooksIsDone(t *testing.T) {
 	for name, c := range map[string]struct {
-		turns, then []rolling.Turn // none: the run has ended
+		turns, then []cluster.Turn // none: the run has ended
 	}{
-		"the command": {[]rolling.Turn{{Node: "n1", Step: rolling.Free}}, nil},
+		"the command": {[]cluster.Turn{{Node: "n1", Step: cluster.Free}}, nil},
 		"ready in the moment in which its time has expired": {
-			[]rolling.Turn{{Node: "n1", Step: rolling.Back}, {Node: "n2"}},
-			[]rolling.Turn{{Node: "n1", Step: rolling.Done}, {Node: "n2", Step: rolling.Free}}},
+			[]cluster.Turn{{Node: "n1", Step: cluster.Back}, {Node: "n2"}},
+			[]cluster.Turn{{Node: "n1", Step: cluster.Done}, {Node: "n2", Step: cluster.Free}}},
 	} {
 		w := tomcats()
-		begin := func(turns []rolling.Turn) {
+		begin := func(turns []cluster.Turn) {
 			w.Update(func(s *api.Status) {
-				s.Rolling = &api.RollingStatus{Run: rolling.Run{Turns: turns,
+				s.Rolling = &api.RollingStatus{Run: cluster.Run{Turns: turns,
 					Command: []string{os.Args[0], "-test.run=^$"}}}
 			})
 		}
 		begin(c.turns)
 		w.OnWrite = func(w *apitest.World, r api.Write) (api.Reply, error) {
 			switch r.Rolling.Turns[0].Step {
-			case rolling.Failed:
+			case cluster.Failed:
 				begin(c.then)
 				return api.Reply{}, api.Errorf(api.CodeRefused, "", "node n1 is done")
-			case rolling.Ran:
+			case cluster.Ran:
 				w.Update(func(s *api.Status) { s.Rolling = nil })
 			}
 			return api.Reply{Message: "m"}, nil
@@ -169,11 +168,11 @@ func TestAnEmptyListOfNodesIsNotAllOfThem(t *testing.T) {
 func TestANodeThatDoesNotGetReadyEndsTheRun(t *testing.T) {
 	w := tomcats()
 	w.Update(func(s *api.Status) {
-		s.Rolling = &api.RollingStatus{Waits: "tomcat answers 404", Run: rolling.Run{Command: []string{"true"},
-			Turns: []rolling.Turn{{Node: "n1", Step: rolling.Back}, {Node: "n2"}}}}
+		s.Rolling = &api.RollingStatus{Waits: "tomcat answers 404", Run: cluster.Run{Command: []string{"true"},
+			Turns: []cluster.Turn{{Node: "n1", Step: cluster.Back}, {Node: "n2"}}}}
 	})
 	w.OnWrite = func(w *apitest.World, r api.Write) (api.Reply, error) {
-		if turn := r.Rolling.Turns[0]; turn.Step != rolling.Failed || !strings.Contains(turn.Why, "answers 404") {
+		if turn := r.Rolling.Turns[0]; turn.Step != cluster.Failed || !strings.Contains(turn.Why, "answers 404") {
 			t.Errorf("told %+v", turn)
 		}
 		w.Update(func(s *api.Status) { s.Rolling.Stopped = "n1 is not ready" })
@@ -190,8 +189,8 @@ func TestANodeThatDoesNotGetReadyEndsTheRun(t *testing.T) {
 func TestNobodyWaitsForABootForEver(t *testing.T) {
 	w := tomcats()
 	w.Update(func(s *api.Status) {
-		s.Rolling = &api.RollingStatus{Run: rolling.Run{Command: []string{"true"}, Reboot: true,
-			Turns: []rolling.Turn{{Node: "n1", Step: rolling.Ran}, {Node: "n2"}}}}
+		s.Rolling = &api.RollingStatus{Run: cluster.Run{Command: []string{"true"}, Reboot: true,
+			Turns: []cluster.Turn{{Node: "n1", Step: cluster.Ran}, {Node: "n2"}}}}
 	})
 	d := sit(t, w)
 	code := d.env().run(bounded(t), []string{"rolling", "run", "--continue", "--yes", "--ready-within", "100ms"})
@@ -208,8 +207,8 @@ func TestAnInterruptedRunSaysHowItGoesOn(t *testing.T) {
 	began := filepath.Join(t.TempDir(), "began")
 	w := tomcats()
 	w.Update(func(s *api.Status) {
-		s.Rolling = &api.RollingStatus{Run: rolling.Run{Command: []string{"true"}, Post: "touch " + began +
-			"; exec sleep 60", Turns: []rolling.Turn{{Node: "n1", Step: rolling.Ready}}}}
+		s.Rolling = &api.RollingStatus{Run: cluster.Run{Command: []string{"true"}, Post: "touch " + began +
+			"; exec sleep 60", Turns: []cluster.Turn{{Node: "n1", Step: cluster.Ready}}}}
 	})
 	d := sit(t, w)
 	ctx, stop := context.WithCancel(bounded(t))
@@ -249,14 +248,14 @@ func TestTheCommandsOfSomebodyElseAreNotRun(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w, file := tomcats(), filepath.Join(t.TempDir(), "file")
 			begin := func(s *api.Status) {
-				s.Rolling = &api.RollingStatus{Run: rolling.Run{Command: []string{"touch", file},
-					Turns: []rolling.Turn{{Node: "n1", Step: rolling.Free}}}}
+				s.Rolling = &api.RollingStatus{Run: cluster.Run{Command: []string{"touch", file},
+					Turns: []cluster.Turn{{Node: "n1", Step: cluster.Free}}}}
 			}
-			w.Happen(placement.Event{Kind: string(placement.CmdRolling),
-				Reason: placement.Reason{Evidence: []string{"ordered by " + c.by}}})
+			w.Happen(cluster.Event{Kind: string(cluster.CmdRolling),
+				Reason: cluster.Reason{Evidence: []string{"ordered by " + c.by}}})
 			w.Update(begin)
 			w.OnWrite = func(w *apitest.World, r api.Write) (api.Reply, error) {
-				if r.Verb == api.VerbTurn && r.Rolling.Turns[0].Step == rolling.Ran {
+				if r.Verb == api.VerbTurn && r.Rolling.Turns[0].Step == cluster.Ran {
 					w.Update(func(s *api.Status) { s.Rolling = nil })
 				}
 				return api.Reply{Message: "m"}, nil
@@ -277,8 +276,8 @@ func TestACommandIsNotRunWhenItsTurnHasPassed(t *testing.T) {
 	}
 	w, file := tomcats(), filepath.Join(t.TempDir(), "file")
 	w.Update(func(s *api.Status) {
-		s.Rolling = &api.RollingStatus{Run: rolling.Run{Command: []string{"touch", file},
-			Turns: []rolling.Turn{{Node: "n1", Step: rolling.Runs}}}}
+		s.Rolling = &api.RollingStatus{Run: cluster.Run{Command: []string{"touch", file},
+			Turns: []cluster.Turn{{Node: "n1", Step: cluster.Runs}}}}
 	})
 	asked := 0
 	w.OnWrite = func(w *apitest.World, _ api.Write) (api.Reply, error) {
@@ -303,8 +302,8 @@ func TestACommandThatFailsAfterTheBootStopsTheRun(t *testing.T) {
 	for code, fails := range map[string]bool{"2": true, "255": false} {
 		w := tomcats()
 		w.Update(func(s *api.Status) {
-			s.Rolling = &api.RollingStatus{Run: rolling.Run{Command: []string{"sh", "-c", "exit " + code},
-				Reboot: true, Turns: []rolling.Turn{{Node: "n1", Step: rolling.Free}}}}
+			s.Rolling = &api.RollingStatus{Run: cluster.Run{Command: []string{"sh", "-c", "exit " + code},
+				Reboot: true, Turns: []cluster.Turn{{Node: "n1", Step: cluster.Free}}}}
 		})
 		w.OnWrite = func(w *apitest.World, _ api.Write) (api.Reply, error) {
 			w.Update(func(s *api.Status) { s.Rolling = nil }) // it has booted, and was the last one
@@ -324,7 +323,7 @@ func TestARunLeavesANodeAloneThatWasSetAside(t *testing.T) {
 		"drained":    func(s *api.Status) { s.Nodes[1].State = "paused" },
 		"or drained": func(s *api.Status) { s.Nodes[1].State, s.Nodes[1].Flags = "down", []string{"drained"} },
 		"maintenance": func(s *api.Status) {
-			s.Maintenance = placement.Maintenances{{}, {Scope: placement.Scope{Node: "n2"}}}
+			s.Maintenance = cluster.Maintenances{{}, {Scope: cluster.Scope{Node: "n2"}}}
 		},
 	} {
 		w := tomcats()
@@ -347,30 +346,30 @@ func TestACommandThatMayStillRunIsNotRunAgain(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		args []string
-		step rolling.Step // of n1, which comes first
+		step cluster.StepOfRolling // of n1, which comes first
 		runs int
 		want string
 	}{
-		"without a question":            {[]string{"--continue"}, rolling.Runs, 0, "has begun, and nobody has said"},
-		"knowingly":                     {[]string{"--continue", "--yes"}, rolling.Runs, 2, ""},
-		"after another has taken it up": {[]string{"--continue", "--yes"}, rolling.Free, 1, "another hactl"},
+		"without a question":            {[]string{"--continue"}, cluster.Runs, 0, "has begun, and nobody has said"},
+		"knowingly":                     {[]string{"--continue", "--yes"}, cluster.Runs, 2, ""},
+		"after another has taken it up": {[]string{"--continue", "--yes"}, cluster.Free, 1, "another hactl"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, file := tomcats(), filepath.Join(t.TempDir(), "file")
-			w.Happen(placement.Event{Kind: string(placement.CmdRolling),
-				Reason: placement.Reason{Evidence: []string{"ordered by root on n1"}}})
+			w.Happen(cluster.Event{Kind: string(cluster.CmdRolling),
+				Reason: cluster.Reason{Evidence: []string{"ordered by root on n1"}}})
 			w.Update(func(s *api.Status) {
-				s.Rolling = &api.RollingStatus{Run: rolling.Run{Command: []string{"sh", "-c", "echo {node} >> " + file},
-					Turns: []rolling.Turn{{Node: "n1", Step: c.step}, {Node: "n2"}}}}
+				s.Rolling = &api.RollingStatus{Run: cluster.Run{Command: []string{"sh", "-c", "echo {node} >> " + file},
+					Turns: []cluster.Turn{{Node: "n1", Step: c.step}, {Node: "n2"}}}}
 			})
 			w.OnWrite = func(w *apitest.World, r api.Write) (api.Reply, error) {
-				if r.Rolling.Turns[0].Step == rolling.Ran {
+				if r.Rolling.Turns[0].Step == cluster.Ran {
 					w.Update(func(s *api.Status) {
-						next := rolling.Runs // by the other one
-						if c.step == rolling.Runs {
-							next = rolling.Free
+						next := cluster.Runs // by the other one
+						if c.step == cluster.Runs {
+							next = cluster.Free
 						}
-						s.Rolling.Turns = []rolling.Turn{{Node: "n1", Step: rolling.Done}, {Node: "n2", Step: next}}
+						s.Rolling.Turns = []cluster.Turn{{Node: "n1", Step: cluster.Done}, {Node: "n2", Step: next}}
 						if r.Rolling.Turns[0].Node == "n2" {
 							s.Rolling = nil
 						}
@@ -395,9 +394,9 @@ func TestATimeoutEndsAllThatTheCommandHasStarted(t *testing.T) {
 	}
 	w := tomcats()
 	w.Update(func(s *api.Status) {
-		s.Rolling = &api.RollingStatus{Run: rolling.Run{
+		s.Rolling = &api.RollingStatus{Run: cluster.Run{
 			Command: []string{"sh", "-c", "sleep 600 & echo child $!; wait"},
-			Turns:   []rolling.Turn{{Node: "n1", Step: rolling.Free}}}}
+			Turns:   []cluster.Turn{{Node: "n1", Step: cluster.Free}}}}
 	})
 	d := sit(t, w)
 	code := d.env().run(bounded(t), []string{"--timeout", "500ms", "rolling", "run", "--continue", "--yes"})

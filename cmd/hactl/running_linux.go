@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"hacluster/config"
+	"hacluster/internal/config"
 )
 
 // runsFor finds a `had run` that was started with this had.toml. Between two starts of its agent it has no socket and

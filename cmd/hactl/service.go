@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os/exec"
 
-	"hacluster/config"
+	"hacluster/internal/config"
 )
 
 // managesAgent reports whether the service manager runs the agent of this had.toml, so that hactl can stop and start it.

@@ -10,10 +10,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
-	"hacluster/forecast"
-	"hacluster/lease"
-	"hacluster/placement"
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/forecast"
+	"hacluster/internal/lease"
 )
 
 // simulateVerb is `hactl simulate`.
@@ -135,7 +135,7 @@ func (v *simulateVerb) step(s forecast.Step) {
 	if s.Again > 0 {
 		text += fmt.Sprintf(" (and %s later)", count(s.Again, "time"))
 	}
-	v.printf("%7s  %s\n", placement.Round(s.At), v.paint(bold, wrap(text, 9, 9)))
+	v.printf("%7s  %s\n", cluster.Round(s.At), v.paint(bold, wrap(text, 9, 9)))
 	if why != "" {
 		v.printf("         %s\n", wrap(v.local(why), 9, 9))
 	}
@@ -149,7 +149,7 @@ func noticed(g forecast.Outcome) string {
 	case g.Outage == 0:
 		return "nothing"
 	case g.Starts:
-		return fmt.Sprintf("about %s, and the start of the service", placement.Round(g.Outage))
+		return fmt.Sprintf("about %s, and the start of the service", cluster.Round(g.Outage))
 	}
-	return fmt.Sprintf("about %s", placement.Round(g.Outage))
+	return fmt.Sprintf("about %s", cluster.Round(g.Outage))
 }

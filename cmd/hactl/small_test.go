@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/placement"
+	"hacluster/internal/cluster"
 )
 
 func TestACommandBelowAnotherIsFound(t *testing.T) {
@@ -19,8 +19,8 @@ func TestACommandBelowAnotherIsFound(t *testing.T) {
 }
 
 func TestAnOrderForOneNodeNamesThatNode(t *testing.T) {
-	ev := placement.Event{Kind: string(placement.CmdGroupAdmin), Group: "idm", Node: "n1", From: "n2", To: "n2",
-		Reason: placement.Reason{Rule: placement.RuleOnline}}
+	ev := cluster.Event{Kind: string(cluster.CmdGroupAdmin), Group: "idm", Node: "n1", From: "n2", To: "n2",
+		Reason: cluster.Reason{Rule: cluster.RuleOnline}}
 	if got := eventWhat(ev); got != "idm online on n1" {
 		t.Errorf("got %q", got)
 	}

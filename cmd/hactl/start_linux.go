@@ -9,7 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 
-	"hacluster/internal/howto"
+	"hacluster/internal/text"
 )
 
 // start has the agent of a new node enabled and started, and reports whether it runs. It does so only where a package
@@ -18,7 +18,7 @@ func (v place) start(ctx context.Context) (runs bool, err error) {
 	if !v.Start {
 		return false, nil
 	}
-	for _, needed := range []string{filepath.Join(howto.PackagedUnits, "had.service"), "/run/systemd/system"} {
+	for _, needed := range []string{filepath.Join(text.PackagedUnits, "had.service"), "/run/systemd/system"} {
 		if _, err := os.Stat(needed); err != nil {
 			return false, nil
 		}
@@ -30,7 +30,7 @@ func (v place) start(ctx context.Context) (runs bool, err error) {
 	if out, err := exec.CommandContext(ctx, "/usr/bin/had", args...).CombinedOutput(); err != nil {
 		return false, &localError{err: errors.New("the node is made, but its agent does not start: " +
 			cmp.Or(string(bytes.TrimSpace(out)), err.Error())),
-			hint: "see `" + howto.Tail("had") + "`, then run had install --now"}
+			hint: "see `" + text.Tail("had") + "`, then run had install --now"}
 	}
 	return true, nil
 }

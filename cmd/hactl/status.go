@@ -9,8 +9,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
-	"hacluster/placement"
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
 )
 
 // statusVerb is `hactl status`: the whole cluster on one screen, and its health as the exit code.
@@ -229,7 +229,7 @@ func (e *env) groupsTable(groups []api.GroupStatus) {
 	t := table{head: []string{"GROUP", "STATE", "OWNER", "SINCE", "ADDRESSES", "STANDBY"}, shrink: []string{"ADDRESSES"}}
 	for _, g := range groups {
 		owner := cmp.Or(g.Owner, "-")
-		if g.Phase == placement.PhaseReleasing {
+		if g.Phase == cluster.PhaseReleasing {
 			owner += " (releasing)"
 		}
 		var standbys []string

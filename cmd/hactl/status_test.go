@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/api"
-	"hacluster/api/apitest"
-	"hacluster/placement"
+	"hacluster/internal/api"
+	"hacluster/internal/api/apitest"
+	"hacluster/internal/cluster"
 )
 
 // recovering is a cluster whose first answers say "down", for the reason that change gives.
@@ -29,7 +29,7 @@ func (r *recovering) Status(context.Context) (api.Status, error) {
 }
 
 func TestStatusAsksAgainBeforeItCallsDownWhatIsNotKnown(t *testing.T) {
-	all := func(state placement.ResourceState) func(*api.Status) {
+	all := func(state cluster.ResourceState) func(*api.Status) {
 		return func(st *api.Status) {
 			for i := range st.Groups[0].Resources {
 				st.Groups[0].Resources[i].State = state
@@ -44,9 +44,9 @@ func TestStatusAsksAgainBeforeItCallsDownWhatIsNotKnown(t *testing.T) {
 		want   int
 	}{
 		"an election":                   {stale, 3, time.Minute, exitOK},
-		"an agent that has not told":    {all(placement.StateUnknown), 3, time.Minute, exitOK},
-		"an agent that looks what runs": {all(placement.StateInitializing), 3, time.Minute, exitOK},
-		"a failure is told at once":     {all(placement.StateFailed), 1, time.Minute, exitDown},
+		"an agent that has not told":    {all(cluster.StateUnknown), 3, time.Minute, exitOK},
+		"an agent that looks what runs": {all(cluster.StateInitializing), 3, time.Minute, exitOK},
+		"a failure is told at once":     {all(cluster.StateFailed), 1, time.Minute, exitDown},
 		"a majority that stays away":    {stale, 1 << 30, 20 * time.Millisecond, exitDown},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -11,11 +11,11 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
-	"hacluster/config"
 	"hacluster/health"
-	"hacluster/lease"
-	"hacluster/placement"
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/internal/lease"
 )
 
 // timingVerb is `hactl timing`.
@@ -194,7 +194,7 @@ func loadOf(g config.Group, given api.Load) (l api.Load, assumes string, hangs b
 		if r.ResourcePolicy.Address {
 			continue
 		}
-		if r.RunOn == placement.RunOnOwner {
+		if r.RunOn == cluster.RunOnOwner {
 			l.Cold, l.Hung = true, max(l.Hung, r.Hung)
 			if r.Exclusive {
 				l.StopBudget = max(l.StopBudget, r.StopBudget)

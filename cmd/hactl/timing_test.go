@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/api"
+	"hacluster/internal/api"
 )
 
 const probedGroups = `name = "prod"

@@ -8,16 +8,16 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
-	"hacluster/config"
-	"hacluster/internal/howto"
-	"hacluster/placement"
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/internal/text"
 )
 
 // tokenVerb is `hactl token`.
 type tokenVerb struct {
 	*env
-	Role placement.Role
+	Role cluster.Role
 	TTL  time.Duration
 
 	Rejoin string // optional: the member that lost its store
@@ -26,7 +26,7 @@ type tokenVerb struct {
 func tokenCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "token", Usage: "make a token with which one node can join, or come back",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "role", Value: string(placement.RoleMember), Usage: "member or witness"},
+			&cli.StringFlag{Name: "role", Value: string(cluster.RoleMember), Usage: "member or witness"},
 			&cli.StringFlag{Name: "rejoin", Usage: "for `NODE`, a member that lost its store and its certificate"},
 			&cli.DurationFlag{Name: "ttl", Value: time.Hour, Usage: "how long it is good"},
 		},
@@ -59,12 +59,12 @@ func (v *tokenVerb) run(ctx context.Context) error {
 		if n, err := st.FindNode(v.Rejoin); err == nil { // it comes back in the role it had
 			role, removed = n.Role, false
 		}
-		if role == placement.RoleWitness && st.Node == v.Rejoin {
+		if role == cluster.RoleWitness && st.Node == v.Rejoin {
 			v.TTL = api.OwnToken
 		}
 		asked := st.Node
 		for _, n := range st.Nodes {
-			if asked == v.Rejoin && n.Role == placement.RoleMember && n.Responds() { // its own agent is stopped by then
+			if asked == v.Rejoin && n.Role == cluster.RoleMember && n.Responds() { // its own agent is stopped by then
 				asked = n.Name
 			}
 		}
@@ -74,7 +74,7 @@ func (v *tokenVerb) run(ctx context.Context) error {
 		}
 	}
 	asRole := ""
-	if role != placement.RoleMember {
+	if role != cluster.RoleMember {
 		asRole = " --role " + string(role)
 	} else if removed { // its role is forgotten
 		asRole = "\nFor a witness add --role witness to that."
@@ -82,21 +82,21 @@ func (v *tokenVerb) run(ctx context.Context) error {
 	v.printf("%s\n", r.Token)
 	if v.Rejoin != "" {
 		v.progress("Good for node %s within %s; whoever has it can take the place of %[1]s, keep it secret.\n"+
-			"On %[1]s, with had stopped, as "+howto.Admin+", with that token for TOKEN:\n"+
+			"On %[1]s, with had stopped, as "+text.Admin+", with that token for TOKEN:\n"+
 			"  hactl node rejoin %[3]s --token TOKEN\nOr on a new machine that takes its place:\n"+
 			"  hactl join %[3]s --token TOKEN --name %[1]s --address ITS_OWN_ADDRESS%[4]s", v.Rejoin,
 			short(v.TTL), clean(address), asRole)
 		return nil
 	}
 	v.progress("Good for one %s within %s; whoever has it can join, keep it secret.\n"+
-		"On the new machine, as "+howto.Admin+", with that token for TOKEN:\n"+
+		"On the new machine, as "+text.Admin+", with that token for TOKEN:\n"+
 		"  hactl join %s --token TOKEN --address ITS_OWN_ADDRESS%s", v.Role, short(v.TTL), clean(address), asRole)
 	return nil
 }
 
-func parseRole(s string) (placement.Role, error) {
-	switch r := placement.Role(s); r {
-	case placement.RoleMember, placement.RoleWitness:
+func parseRole(s string) (cluster.Role, error) {
+	switch r := cluster.Role(s); r {
+	case cluster.RoleMember, cluster.RoleWitness:
 		return r, nil
 	}
 	return "", usagef("a member may own groups, a witness only votes", "--role %q is neither member nor witness", s)

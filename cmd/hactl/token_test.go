@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/api"
+	"hacluster/internal/api"
 )
 
 // The command that is printed for the new machine must work as it is: without its role a witness is refused.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/howto"
-	"hacluster/validation"
+	"hacluster/internal/explain"
+	"hacluster/internal/text"
 )
 
 func upgradeCommand(e *env) *cli.Command {
@@ -30,7 +30,7 @@ func (e *env) upgrade(ctx context.Context, to string) error {
 	if err != nil {
 		return err
 	}
-	u := validation.UpgradeOf(st, strings.ReplaceAll(to, "~", "-")) // packages write 1.0.0~rc.1
+	u := explain.UpgradeOf(st, strings.ReplaceAll(to, "~", "-")) // packages write 1.0.0~rc.1
 	if e.JSON {
 		err = e.printJSON(u)
 	} else {
@@ -47,7 +47,7 @@ func (e *env) upgrade(ctx context.Context, to string) error {
 	return nil
 }
 
-func (e *env) upgradeTable(u validation.Upgrade) {
+func (e *env) upgradeTable(u explain.Upgrade) {
 	done := 0
 	t := table{head: []string{"NODE", "ROLE", "OWNS", "VERSION", "UPGRADE"}, shrink: []string{"OWNS"}}
 	for _, n := range u.Nodes {
@@ -82,10 +82,10 @@ func (e *env) upgradeTable(u validation.Upgrade) {
 		e.itemColor(yellow, "Wait", w)
 	}
 	switch {
-	case validation.Older(u.To, u.Newest):
+	case explain.Older(u.To, u.Newest):
 		e.item("Before", "the configuration in force must have no key that only "+u.Newest+" knows: see `hactl config "+
 			"rollback`")
-	case validation.Older(u.Oldest, u.To):
+	case explain.Older(u.Oldest, u.To):
 		e.item("Later", "apply keys of cluster.toml that only "+u.To+" knows when every node runs it")
 		if done > 0 {
 			e.item("Back", "a node that does not work with "+u.To+" gets "+u.Oldest+" again:")
@@ -93,12 +93,12 @@ func (e *env) upgradeTable(u validation.Upgrade) {
 		}
 	}
 	// This is last: people copy the last command that they see.
-	if i := slices.IndexFunc(u.Nodes, func(n validation.UpgradeNode) bool { return n.Name == u.Next }); i >= 0 {
+	if i := slices.IndexFunc(u.Nodes, func(n explain.UpgradeNode) bool { return n.Name == u.Next }); i >= 0 {
 		at := firstHost(u.Nodes[i].Addresses)
-		e.item("Next", fmt.Sprintf("%s (%s): as %s there, in the folder with %s", u.Next, at, howto.Admin, u.To))
-		e.install(u.To, validation.Older(u.To, u.Nodes[i].Version))
+		e.item("Next", fmt.Sprintf("%s (%s): as %s there, in the folder with %s", u.Next, at, text.Admin, u.To))
+		e.install(u.To, explain.Older(u.To, u.Nodes[i].Version))
 		again := "hactl upgrade status"
-		if validation.Older(u.To, u.Newest) { // without the version it would name the way forward
+		if explain.Older(u.To, u.Newest) { // without the version it would name the way forward
 			again += " " + u.To
 		}
 		e.item("", "Then run `"+again+"` again.")
@@ -107,8 +107,8 @@ func (e *env) upgradeTable(u validation.Upgrade) {
 
 // install prints how a node gets a version of had; back: it has a newer one.
 func (e *env) install(version string, back bool) {
-	if file := howto.InstallPackage(version, back); file != "" {
+	if file := text.InstallPackage(version, back); file != "" {
 		e.printf("           %s\n         or, where had was copied by hand:\n", clean(file))
 	}
-	e.printf("           %s\n", howto.InstallByHand)
+	e.printf("           %s\n", text.InstallByHand)
 }

@@ -13,22 +13,22 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
-	"hacluster/api"
-	"hacluster/internal/control"
-	"hacluster/internal/password"
+	"hacluster/internal/api"
+	"hacluster/internal/localsock"
 	"hacluster/internal/pki"
+	"hacluster/internal/secret"
 )
 
 func userCommand(e *env) *cli.Command {
 	one := func(run func(*userVerb, context.Context) error) cli.ActionFunc {
 		return withArg("user", func(c *cli.Context, name string) error {
-			return run(&userVerb{env: e, Name: name, Role: control.Role(c.String("role")), File: c.String("file")}, c.Context)
+			return run(&userVerb{env: e, Name: name, Role: localsock.Role(c.String("role")), File: c.String("file")}, c.Context)
 		})
 	}
 	return &cli.Command{Name: "user", Usage: "who may use the cluster from other machines", Subcommands: []*cli.Command{
 		{Name: "add", Usage: "make a certificate with which somebody can use hactl on any machine", ArgsUsage: "NAME",
 			Flags: []cli.Flag{
-				&cli.StringFlag{Name: "role", Value: string(control.Viewer), Usage: "viewer, operator or admin"},
+				&cli.StringFlag{Name: "role", Value: string(localsock.Viewer), Usage: "viewer, operator or admin"},
 				&cli.StringFlag{Name: "file", Usage: "where to write it (default: NAME.pem)"},
 			},
 			Action: one((*userVerb).add)},
@@ -45,12 +45,12 @@ func userCommand(e *env) *cli.Command {
 type userVerb struct {
 	*env
 	Name string
-	Role control.Role
+	Role localsock.Role
 	File string // empty: NAME.pem
 }
 
 func (v *userVerb) add(ctx context.Context) error {
-	if !slices.Contains(control.Roles, v.Role) {
+	if !slices.Contains(localsock.Roles, v.Role) {
 		return usagef("use viewer, operator or admin", "--role %q is unknown", v.Role)
 	}
 	key, csr, err := pki.NewCSR(v.Name)
@@ -134,9 +134,9 @@ func (v *userVerb) passwd(ctx context.Context) error {
 			return refusef("run the command again", "the two are not the same; nothing was changed")
 		}
 	}
-	kept, err := password.Keep(text)
+	kept, err := secret.Keep(text)
 	if err != nil {
-		return usagef(fmt.Sprintf("take %d characters or more", password.Shortest), "the password: %v", err)
+		return usagef(fmt.Sprintf("take %d characters or more", secret.Shortest), "the password: %v", err)
 	}
 	return v.order(ctx, api.Write{Verb: api.VerbPassword,
 		About: api.About{NewUser: api.NewUser{User: v.Name, Password: kept}}}, false, nil)

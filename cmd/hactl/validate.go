@@ -9,10 +9,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
-	"hacluster/drift"
-	"hacluster/traps"
-	"hacluster/validation"
+	"hacluster/internal/api"
+	"hacluster/internal/drift"
+	"hacluster/internal/explain"
+	"hacluster/internal/tomcatlint"
 )
 
 func validateCommand(e *env) *cli.Command {
@@ -27,7 +27,7 @@ func (e *env) validate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r := validation.Of(st, append(e.traps(ctx, st), e.drifted(ctx, st)...))
+	r := explain.Of(st, append(e.traps(ctx, st), e.drifted(ctx, st)...))
 	if e.JSON {
 		if err := e.printJSON(r); err != nil {
 			return err
@@ -36,9 +36,9 @@ func (e *env) validate(ctx context.Context) error {
 		e.checks(r)
 	}
 	switch r.Verdict {
-	case validation.OK:
+	case explain.OK:
 		return nil
-	case validation.Warn:
+	case explain.Warn:
 		return exitError(exitFailed)
 	}
 	return exitError(exitDown)
@@ -48,27 +48,27 @@ func (e *env) validate(ctx context.Context) error {
 const trapsTimeout = 20 * time.Second
 
 // traps are what the nodes find between web servers and Tomcats.
-func (e *env) traps(ctx context.Context, st api.Status) []traps.Finding {
+func (e *env) traps(ctx context.Context, st api.Status) []tomcatlint.Finding {
 	found, err := ask(ctx, e, trapsTimeout, (*api.Client).Traps)
 	if err == nil {
 		return found
 	}
-	return []traps.Finding{{Check: "tomcat", Subject: st.Node, Trap: true,
+	return []tomcatlint.Finding{{Check: "tomcat", Subject: st.Node, Trap: true,
 		Text: "Tomcats and clocks were not examined: " + err.Error()}}
 }
 
 // drifted compares the files now: the status warns of them only after a minute or two.
-func (e *env) drifted(ctx context.Context, st api.Status) (found []traps.Finding) {
+func (e *env) drifted(ctx context.Context, st api.Status) (found []tomcatlint.Finding) {
 	all, err := ask(ctx, e, driftTimeout, (*api.Client).Drift)
 	if err != nil {
 		refusal, ok := errors.AsType[*api.Error](err)
-		return []traps.Finding{{Check: "files", Subject: st.Node, Trap: !ok || refusal.Code != api.CodeRefused, // a witness
+		return []tomcatlint.Finding{{Check: "files", Subject: st.Node, Trap: !ok || refusal.Code != api.CodeRefused, // a witness
 			Text: "the files of the nodes were not compared: " + err.Error()}}
 	}
 	all = slices.DeleteFunc(all, func(d drift.Difference) bool { return d.What == drift.Unread })
 	for i, d := range all {
 		if i == 0 || d.Group != all[i-1].Group || d.Node != all[i-1].Node {
-			found = append(found, traps.Finding{Check: "files", Subject: d.Node, Trap: true,
+			found = append(found, tomcatlint.Finding{Check: "files", Subject: d.Node, Trap: true,
 				Text: cmp.Or(d.File, "a file") + " " + d.Text() + "; `hactl drift show` lists all"})
 		}
 	}
@@ -76,18 +76,18 @@ func (e *env) drifted(ctx context.Context, st api.Status) (found []traps.Finding
 }
 
 // checks prints a table of all checks, with the faults at its end, next to the prompt.
-func (e *env) checks(r validation.Validation) {
+func (e *env) checks(r explain.Validation) {
 	t := table{head: []string{"CHECK", "OF", "RESULT", "DETAIL"}, shrink: []string{"OF"}}
-	order := []validation.Verdict{validation.OK, validation.Warn, validation.Fault}
-	checks := slices.SortedStableFunc(slices.Values(r.Checks), func(a, b validation.Check) int {
+	order := []explain.Verdict{explain.OK, explain.Warn, explain.Fault}
+	checks := slices.SortedStableFunc(slices.Values(r.Checks), func(a, b explain.Check) int {
 		return cmp.Compare(slices.Index(order, a.Verdict), slices.Index(order, b.Verdict))
 	})
-	counts := map[validation.Verdict]int{}
+	counts := map[explain.Verdict]int{}
 	for _, c := range checks {
 		counts[c.Verdict]++
 		t.add(c.Check, c.Subject, string(c.Verdict), c.Detail)
 	}
 	e.render(t)
-	e.printf("\n%s  %d ok, %d warn, %d fault\n", clean(r.Cluster), counts[validation.OK], counts[validation.Warn],
-		counts[validation.Fault])
+	e.printf("\n%s  %d ok, %d warn, %d fault\n", clean(r.Cluster), counts[explain.OK], counts[explain.Warn],
+		counts[explain.Fault])
 }

@@ -13,9 +13,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"hacluster/api"
-	"hacluster/api/apitest"
-	"hacluster/placement"
+	"hacluster/internal/api"
+	"hacluster/internal/api/apitest"
+	"hacluster/internal/cluster"
 )
 
 func TestExitCodes(t *testing.T) {
@@ -168,7 +168,7 @@ func TestEventsFollowShowsWhatHappensUntilTheTimeout(t *testing.T) {
 			}
 		}
 		wait("node-lost")
-		w.Happen(placement.Event{Time: noon, Kind: "note", Node: node, Reason: placement.Reason{Text: "hello"}})
+		w.Happen(cluster.Event{Time: noon, Kind: "note", Node: node, Reason: cluster.Reason{Text: "hello"}})
 		wait(want)
 		stop() // Ctrl-C
 		if code := <-done; code != 0 {
@@ -241,7 +241,7 @@ func TestStatusIsWatchedUntilCtrlC(t *testing.T) {
 
 func TestEventsThatAreNoLongerKeptAreMissedAloud(t *testing.T) {
 	w := tomcats()
-	w.Happen(placement.Event{Seq: 5, Time: noon, Kind: "note"})
+	w.Happen(cluster.Event{Seq: 5, Time: noon, Kind: "note"})
 	d := sit(t, w)
 	e := d.env()
 	ctx, stop := context.WithCancel(bounded(t))
@@ -250,7 +250,7 @@ func TestEventsThatAreNoLongerKeptAreMissedAloud(t *testing.T) {
 	for !strings.Contains(d.Out.String(), "    5  ") && ctx.Err() == nil {
 		time.Sleep(time.Millisecond) // polling a condition, bounded by ctx
 	}
-	w.Happen(placement.Event{Seq: 9, Time: noon, Kind: "note"})
+	w.Happen(cluster.Event{Seq: 9, Time: noon, Kind: "note"})
 	for !strings.Contains(d.Err.String(), "3 events between 5 and 9 are no longer kept") && ctx.Err() == nil {
 		time.Sleep(time.Millisecond)
 	}
@@ -264,7 +264,7 @@ func TestEventsThatAreNoLongerKeptAreMissedAloud(t *testing.T) {
 // E1: who asks about a Sunday that is no longer kept must not believe that nothing happened then.
 func TestAHistoryThatBeginsLaterThanAskedSaysSo(t *testing.T) {
 	w := tomcats()
-	w.Happen(placement.Event{Seq: 5, Time: noon.Add(-time.Hour), Kind: "note"})
+	w.Happen(cluster.Event{Seq: 5, Time: noon.Add(-time.Hour), Kind: "note"})
 	for since, says := range map[string]bool{"2h": true, "10m": false, "0": true, "4": false} {
 		d := sit(t, w)
 		code := d.hactl(bounded(t), "events", "--since", since)

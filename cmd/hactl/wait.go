@@ -12,10 +12,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
 	"hacluster/health"
-	"hacluster/internal/sleep"
-	"hacluster/placement"
+	"hacluster/internal/api"
+	"hacluster/internal/clock"
+	"hacluster/internal/cluster"
 )
 
 // dryRun is the flag of verbs that change something: the leader checks the command and changes nothing.
@@ -91,7 +91,7 @@ func (e *env) whenReady(ctx context.Context, w api.Write) (api.Reply, error) {
 			e.progress("waiting: %s", clean(refusal.Message))
 			said = story
 		}
-		if !sleep.For(again, max(e.Poll, 10*time.Millisecond)) {
+		if !clock.For(again, max(e.Poll, 10*time.Millisecond)) {
 			return reply, err
 		}
 	}
@@ -150,7 +150,7 @@ func at(g api.GroupStatus) string {
 	if g.Owner != "" {
 		s += " on " + g.Owner
 	}
-	if g.Phase == placement.PhaseReleasing {
+	if g.Phase == cluster.PhaseReleasing {
 		s += ", which is releasing it"
 	}
 	if len(g.Notes) > 0 {
@@ -170,7 +170,7 @@ func gaveUp(g api.GroupStatus) error {
 
 // takenOff reports that somebody has taken the group offline since: it will not come online.
 func takenOff(g, before api.GroupStatus) bool {
-	return g.Offline && g.Phase == placement.PhaseUnowned && !g.Since.Equal(before.Since)
+	return g.Offline && g.Phase == cluster.PhaseUnowned && !g.Since.Equal(before.Since)
 }
 
 // moved is reached when the group is online on its target or, without a target, on any other node than before.
@@ -180,7 +180,7 @@ func moved(name, target string, before api.GroupStatus) goal {
 		if err != nil {
 			return "", false, err
 		}
-		settled := g.Phase == placement.PhaseOwned && (g.Epoch > before.Epoch || g.Owner == target)
+		settled := g.Phase == cluster.PhaseOwned && (g.Epoch > before.Epoch || g.Owner == target)
 		there := g.Owner == target || target == "" && g.Owner != before.Owner
 		switch {
 		case settled && there && g.Whole():
@@ -241,7 +241,7 @@ func offline(name string) goal {
 		if err != nil {
 			return "", false, err
 		}
-		if g.Phase != placement.PhaseUnowned || g.State != api.GroupOffline {
+		if g.Phase != cluster.PhaseUnowned || g.State != api.GroupOffline {
 			return at(g), false, nil
 		}
 		var unknown error
@@ -261,7 +261,7 @@ func offline(name string) goal {
 
 // stopped reports that nothing of a resource runs on its node. One that has failed stays so when it is ordered offline.
 func stopped(r api.ResourceStatus) bool {
-	return r.State == placement.StateOffline || r.State == placement.StateFailed && !r.Left
+	return r.State == cluster.StateOffline || r.State == cluster.StateFailed && !r.Left
 }
 
 // serving reports that clients get all of a group that they are to get, if not from its owner then from another node.
@@ -307,13 +307,13 @@ func applied(version uint64, before api.Status, now func() time.Time) goal {
 				return fmt.Sprintf("%s; former settings on %s", at(g), strings.Join(g.Former, ", ")), false, nil
 			}
 			for _, r := range g.Resources {
-				if r.Side && r.Node == g.Owner && r.State == placement.StateFailed {
+				if r.Side && r.Node == g.Owner && r.State == cluster.StateFailed {
 					done += fmt.Sprintf("; %s of %s has failed on %s", r.Name, g.Name, r.Node)
 				}
 			}
 			for _, s := range g.Standbys {
 				n, _ := st.FindNode(s.Node)
-				if s.Ready || g.Offline || s.Why == placement.AntiAffine || n.State != api.NodeUp {
+				if s.Ready || g.Offline || s.Why == cluster.AntiAffine || n.State != api.NodeUp {
 					continue
 				}
 				unready := fmt.Sprintf("%s is not ready to take %s: %s", s.Node, g.Name, s.Why)
@@ -358,7 +358,7 @@ func neverPassed(g api.GroupStatus) string {
 // When it is late, probes that have said nothing do not count: perhaps they cannot be asked.
 func undecided(g api.GroupStatus, late bool) string {
 	for _, r := range g.Resources {
-		if r.Node == g.Owner && (r.Verdict == placement.VerdictFailing || !late && r.Verdict == string(health.Unknown)) {
+		if r.Node == g.Owner && (r.Verdict == cluster.VerdictFailing || !late && r.Verdict == string(health.Unknown)) {
 			return r.Name + ": " + r.Detail
 		}
 	}
@@ -368,7 +368,7 @@ func undecided(g api.GroupStatus, late bool) string {
 // starts reports that a resource of the group is starting on the node.
 func starts(g api.GroupStatus, node string) bool {
 	return slices.ContainsFunc(g.Resources, func(r api.ResourceStatus) bool {
-		return r.Node == node && (r.State == placement.StateOnlinePending || r.Verdict == placement.VerdictStarting)
+		return r.Node == node && (r.State == cluster.StateOnlinePending || r.Verdict == cluster.VerdictStarting)
 	})
 }
 

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/api"
-	"hacluster/api/apitest"
 	"hacluster/health"
-	"hacluster/placement"
+	"hacluster/internal/api"
+	"hacluster/internal/api/apitest"
+	"hacluster/internal/cluster"
 )
 
 // staged is a world in which a write starts something; every status asked for after it shows the next stage.
@@ -42,9 +42,9 @@ func group(f func(*api.GroupStatus)) func(*api.Status) {
 }
 
 var (
-	releasing = group(func(g *api.GroupStatus) { g.Phase, g.State = placement.PhaseReleasing, "pending" })
+	releasing = group(func(g *api.GroupStatus) { g.Phase, g.State = cluster.PhaseReleasing, "pending" })
 	starting  = group(func(g *api.GroupStatus) {
-		g.Phase, g.Owner, g.Epoch, g.State = placement.PhaseOwned, "n2", 5, "pending"
+		g.Phase, g.Owner, g.Epoch, g.State = cluster.PhaseOwned, "n2", 5, "pending"
 	})
 	onN2     = group(func(g *api.GroupStatus) { g.State = "online" })
 	openOnN1 = group(func(g *api.GroupStatus) {
@@ -52,7 +52,7 @@ var (
 	})
 	closedOnN1 = group(func(g *api.GroupStatus) { g.Notes = nil })
 	onN1Again  = group(func(g *api.GroupStatus) {
-		g.Phase, g.Owner, g.Epoch, g.State, g.Why.Text = placement.PhaseOwned, "n1", 6, "online", "tomcat did not start on n2"
+		g.Phase, g.Owner, g.Epoch, g.State, g.Why.Text = cluster.PhaseOwned, "n1", 6, "online", "tomcat did not start on n2"
 	})
 	failed = group(func(g *api.GroupStatus) {
 		g.State, g.GaveUp, g.Since, g.Notes = "failed", true, noon.Add(time.Second),
@@ -61,10 +61,10 @@ var (
 	restarting = group(func(g *api.GroupStatus) { g.State, g.Notes = "failed", nil })
 	recovered  = group(func(g *api.GroupStatus) { g.State, g.GaveUp = "online", false })
 	unowned    = group(func(g *api.GroupStatus) {
-		g.Phase, g.Owner, g.State, g.Resources = placement.PhaseUnowned, "", "offline", nil
+		g.Phase, g.Owner, g.State, g.Resources = cluster.PhaseUnowned, "", "offline", nil
 	})
 	takenAway = group(func(g *api.GroupStatus) {
-		g.Phase, g.Owner, g.State, g.Offline, g.Since = placement.PhaseUnowned, "", "offline", true, noon.Add(time.Second)
+		g.Phase, g.Owner, g.State, g.Offline, g.Since = cluster.PhaseUnowned, "", "offline", true, noon.Add(time.Second)
 	})
 	errAway = errors.New("the leader is away")
 )
@@ -118,7 +118,7 @@ func TestWaitFollowsUntilItIsDone(t *testing.T) {
 			"web is online on n2; draining 3 connections on n1 until 12:00:30"},
 		{"a move without a resource that is offline by order", "group move web --to n2 --wait --timeout 1s", moving, nil,
 			[]func(*api.Status){starting, group(func(g *api.GroupStatus) {
-				g.State, g.Resources[2].State = "partial-online", placement.StateOffline
+				g.State, g.Resources[2].State = "partial-online", cluster.StateOffline
 			})}, 0, "web is online on n2", ""},
 		{"a move to wherever", "group move web --wait", api.Reply{Message: "m"}, nil,
 			[]func(*api.Status){releasing, starting, onN2}, 0, "online on n2", ""},
@@ -164,14 +164,14 @@ func TestWaitFollowsUntilItIsDone(t *testing.T) {
 			[]func(*api.Status){func(s *api.Status) {
 				gone(s)
 				drained(s)
-				s.Groups[0].State, s.Groups[0].Resources[2].Verdict = "partial-online", placement.VerdictHung
+				s.Groups[0].State, s.Groups[0].Resources[2].Verdict = "partial-online", cluster.VerdictHung
 			}}, 124, "", "n1 is drained, but web is partial-online on n2"},
 		{"a second drain, while the group still starts", "node drain n1 --wait --timeout 1s", api.Reply{Message: "m"},
 			func(s *api.Status) {
 				gone(s)
 				drained(s)
 				s.Groups[0].State = "pending"
-				s.Groups[0].Move = &api.Move{From: "n1", To: "n2", Reason: placement.Reason{Rule: placement.RuleDrain}}
+				s.Groups[0].Move = &api.Move{From: "n1", To: "n2", Reason: cluster.Reason{Rule: cluster.RuleDrain}}
 			}, nil, 124, "", "n1 is drained, but web is pending on n2"},
 		{"pause", "node pause n1 --wait", api.Reply{Message: "m"}, nil,
 			[]func(*api.Status){nil, paused}, 0, "n1 is paused", ""},
@@ -183,7 +183,7 @@ func TestWaitFollowsUntilItIsDone(t *testing.T) {
 			api.Reply{Message: "m"}, func(s *api.Status) {
 				g := &s.Groups[0]
 				g.State, g.Why.Everywhere, g.Standbys = "partial-online", true, []api.StandbyStatus{{Node: "n2", Ready: true}}
-				g.Resources = []api.ResourceStatus{{Name: "tomcat", Node: "n1", State: placement.StateFailed}}
+				g.Resources = []api.ResourceStatus{{Name: "tomcat", Node: "n1", State: cluster.StateFailed}}
 			}, nil, 124, "", "n1 is up, but web is partial-online on n1"},
 		{"resume of a node that has rejoined", "node resume n1 --wait --timeout 1s", api.Reply{Message: "m"}, gone,
 			[]func(*api.Status){func(s *api.Status) {
@@ -191,7 +191,7 @@ func TestWaitFollowsUntilItIsDone(t *testing.T) {
 				s.Nodes[0].Voter, s.Quorum.Voters, s.Quorum.Needed = false, 2, 2
 			}}, 124, "", "n1 is up, but has no vote yet"},
 		{"resume of a node that another group keeps away", "node resume n1 --wait", api.Reply{Message: "m"}, gone,
-			[]func(*api.Status){standby(placement.AntiAffine)}, 0, "n1 is up and ready", ""},
+			[]func(*api.Status){standby(cluster.AntiAffine)}, 0, "n1 is up and ready", ""},
 		{"apply", "apply testdata/cluster.toml --wait", api.Reply{Message: "m", Version: 8}, nil,
 			[]func(*api.Status){nil, func(s *api.Status) { s.Config = 8 }, func(s *api.Status) { follow(s); starting(s) }, onN2},
 			0, "configuration 8 is in force and every group has settled", ""},
@@ -225,8 +225,8 @@ func TestWaitFollowsUntilItIsDone(t *testing.T) {
 			}}, 124, "", "n2 still gets requests: no other member could serve"},
 		{"a resource, while a node is down", "resource offline tomcat --wait --timeout 1s", api.Reply{Message: "m"}, nil,
 			[]func(*api.Status){func(s *api.Status) {
-				s.Nodes[1].State, s.Groups[0].Resources[2].State = "down", placement.StateUnknown
-				s.Groups[0].Resources[1].State = placement.StateOffline
+				s.Nodes[1].State, s.Groups[0].Resources[2].State = "down", cluster.StateUnknown
+				s.Groups[0].Resources[1].State = cluster.StateOffline
 			}}, 0, "tomcat is offline on n1", ""},
 		{"a resource on a node where it is not to run", "resource online vip --node n2 --wait --timeout 1s",
 			api.Reply{Message: "m"}, nil, nil, 0, "vip does not run on n2 while group web is elsewhere", ""},
@@ -415,8 +415,8 @@ func TestApplyDoesNotWaitForAPerson(t *testing.T) {
 	if where, done, err := look(st); !done || err != nil || !strings.Contains(where, "settled; n1 is not ready to take") {
 		t.Errorf("later: %q, %v, %v", where, done, err)
 	}
-	for _, r := range []api.ResourceStatus{{State: placement.StateOnlinePending},
-		{State: placement.StateOnline, Verdict: placement.VerdictStarting}} {
+	for _, r := range []api.ResourceStatus{{State: cluster.StateOnlinePending},
+		{State: cluster.StateOnline, Verdict: cluster.VerdictStarting}} {
 		r.Node, r.Name = "n1", "tomcat"
 		st.Groups[0].Resources = []api.ResourceStatus{r}
 		if where, done, err := look(st); done || err != nil {
@@ -435,7 +435,7 @@ func TestAnApplyHasNotSettledWhileOneOfAllTomcatsStarts(t *testing.T) {
 	st := apitest.Tomcats(noon)
 	g := &st.Groups[0]
 	g.Why.Everywhere, g.State, g.Standbys = true, "partial-online", []api.StandbyStatus{{Node: "n2", Ready: true}}
-	g.Resources = []api.ResourceStatus{{Node: g.Owner, Name: "tomcat", State: placement.StateOnlinePending}}
+	g.Resources = []api.ResourceStatus{{Node: g.Owner, Name: "tomcat", State: cluster.StateOnlinePending}}
 	if where, done, err := applied(st.Config, st, time.Now)(st); done || err != nil {
 		t.Errorf("%q, %v, %v", where, done, err)
 	}
@@ -444,8 +444,8 @@ func TestAnApplyHasNotSettledWhileOneOfAllTomcatsStarts(t *testing.T) {
 func TestAnApplyHasNotSettledWhileAProbeFails(t *testing.T) {
 	now, st := noon, apitest.Tomcats(noon)
 	g := &st.Groups[0]
-	g.Standbys, g.Resources = nil, []api.ResourceStatus{{Node: g.Owner, Name: "tomcat", State: placement.StateOnline,
-		Verdict: placement.VerdictFailing, Detail: "http failed, 1 in a row"}}
+	g.Standbys, g.Resources = nil, []api.ResourceStatus{{Node: g.Owner, Name: "tomcat", State: cluster.StateOnline,
+		Verdict: cluster.VerdictFailing, Detail: "http failed, 1 in a row"}}
 	look := applied(st.Config, st, func() time.Time { return now })
 	for range 2 {
 		if where, done, err := look(st); done || err != nil || !strings.Contains(where, "http failed") {
@@ -453,7 +453,7 @@ func TestAnApplyHasNotSettledWhileAProbeFails(t *testing.T) {
 		}
 		now = now.Add(forHuman)
 	}
-	g.Resources[0].Verdict, g.Resources[0].Detail = placement.VerdictUnwell, "the probe http"+health.NeverPassed
+	g.Resources[0].Verdict, g.Resources[0].Detail = cluster.VerdictUnwell, "the probe http"+health.NeverPassed
 	if _, done, err := look(st); done || err == nil {
 		t.Errorf("the service answers, but never as a new probe wants: %v, %v", done, err)
 	}
@@ -492,17 +492,17 @@ func TestADryRunChangesNothingAndWaitsForNothing(t *testing.T) {
 
 func TestAResumedNodeGetsBackWhatADrainMovedAway(t *testing.T) {
 	for _, c := range []struct {
-		rule  placement.Rule
+		rule  cluster.Rule
 		flag  string
 		moves int
 	}{
-		{placement.RuleDrain, "immediate", 1}, {placement.RuleMove, "immediate", 0}, {placement.RuleDrain, "policy", 0},
+		{cluster.RuleDrain, "immediate", 1}, {cluster.RuleMove, "immediate", 0}, {cluster.RuleDrain, "policy", 0},
 	} {
 		w := tomcats()
 		w.Update(func(s *api.Status) {
 			g := &s.Groups[0]
 			g.Owner, g.Standbys = "n2", []api.StandbyStatus{{Node: "n1", Ready: true}}
-			g.Move = &api.Move{From: "n1", To: "n2", Reason: placement.Reason{Rule: c.rule}}
+			g.Move = &api.Move{From: "n1", To: "n2", Reason: cluster.Reason{Rule: c.rule}}
 		})
 		moves := 0
 		w.OnWrite = func(w *apitest.World, r api.Write) (api.Reply, error) {
@@ -526,19 +526,19 @@ func TestAResumedNodeGetsBackWhatADrainMovedAway(t *testing.T) {
 func TestAGroupIsOfflineWhenItsStandbysHaveStopped(t *testing.T) {
 	for name, c := range map[string]struct {
 		node          string
-		state         placement.ResourceState
+		state         cluster.ResourceState
 		verdict       string
 		done, refused bool
 	}{
-		"it stops":                 {"up", placement.StateOfflinePending, "", false, false},
-		"it has stopped":           {"up", placement.StateOffline, "", true, false},
-		"it had crashed":           {"up", placement.StateFailed, "", true, false},
-		"it is about to be killed": {"up", placement.StateFailed, placement.VerdictHung, false, false},
-		"a heartbeat is late":      {"up", placement.StateUnknown, "", false, false},
-		"nobody can tell":          {"down", placement.StateUnknown, "", false, true},
+		"it stops":                 {"up", cluster.StateOfflinePending, "", false, false},
+		"it has stopped":           {"up", cluster.StateOffline, "", true, false},
+		"it had crashed":           {"up", cluster.StateFailed, "", true, false},
+		"it is about to be killed": {"up", cluster.StateFailed, cluster.VerdictHung, false, false},
+		"a heartbeat is late":      {"up", cluster.StateUnknown, "", false, false},
+		"nobody can tell":          {"down", cluster.StateUnknown, "", false, true},
 	} {
 		st := api.Status{Nodes: []api.NodeStatus{{Name: "n2", State: c.node}},
-			Groups: []api.GroupStatus{{Name: "web", State: "offline", Phase: placement.PhaseUnowned,
+			Groups: []api.GroupStatus{{Name: "web", State: "offline", Phase: cluster.PhaseUnowned,
 				Resources: []api.ResourceStatus{{Name: "tomcat", Node: "n2", State: c.state, Verdict: c.verdict,
 					Left: c.verdict != ""}}}}}
 		if text, done, err := offline("web")(st); done != c.done || (err != nil) != c.refused {

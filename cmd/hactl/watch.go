@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"strings"
 
-	"hacluster/internal/sleep"
+	"hacluster/internal/clock"
 )
 
 // watch shows the status repeatedly until Ctrl-C or --timeout: in place on a terminal, otherwise one below the other;
@@ -42,7 +42,7 @@ func (v *statusVerb) watch(ctx context.Context) error {
 		if b.Len() > 0 {
 			v.printf("%s", page.frame(b.String(), first))
 		}
-		if !sleep.For(bound, v.Redraw) {
+		if !clock.For(bound, v.Redraw) {
 			return ended(ctx)
 		}
 	}

@@ -9,9 +9,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/api"
-	"hacluster/explain"
-	"hacluster/placement"
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/explain"
 )
 
 // why is `hactl why`: what whoever is woken at night needs to know about a group.
@@ -58,7 +58,7 @@ func (v *why) run(ctx context.Context) error {
 			Group string    `json:"group"`
 			Move  *api.Move `json:"move"`
 
-			Outage    *placement.Event    `json:"outage,omitempty"`
+			Outage    *cluster.Event      `json:"outage,omitempty"`
 			Explained explain.Explanation `json:"explained"`
 		}{g.Name, g.Move, g.Outage, x})
 	}

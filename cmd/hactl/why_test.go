@@ -6,23 +6,22 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/api"
-	"hacluster/placement"
-	"hacluster/placement/phases"
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
 )
 
 // timed has the newest move of web measured from end to end.
 func timed(s *api.Status) {
 	const us = time.Microsecond
 	g := &s.Groups[0]
-	g.Why = placement.Reason{Rule: placement.RuleFailover,
+	g.Why = cluster.Reason{Rule: cluster.RuleFailover,
 		Text: "resource tomcat failed on n2; group web fails over to n1",
 		Evidence: []string{"tomcat on n2: ended unexpectedly: process 4711 has ended",
 			"n2 read back that it holds nothing of epoch 3"},
-		Rejected: []placement.Rejected{{Node: "w1", Why: "a witness owns nothing"}}}
-	m := api.NewMove(placement.Event{Seq: 42, Time: g.Since,
+		Rejected: []cluster.Rejected{{Node: "w1", Why: "a witness owns nothing"}}}
+	m := api.NewMove(cluster.Event{Seq: 42, Time: g.Since,
 		Kind: "released", Group: "web", From: "n2", To: "n1", Epoch: 4, Reason: g.Why, By: "w1"},
-		phases.Took{Detected: 708 * us, Decided: 382 * us, Committed: 5120 * us, Released: 79 * us, Handover: 1782 * us,
+		cluster.Took{Detected: 708 * us, Decided: 382 * us, Committed: 5120 * us, Released: 79 * us, Handover: 1782 * us,
 			Acquired: 2352 * us, Announced: 115 * us, Online: 3211 * us, Network: 2089 * us}, true)
 	g.Move = &m
 }
@@ -33,7 +32,7 @@ func partly(s *api.Status) {
 	g := &s.Groups[0]
 	g.Move.Part, g.Move.Phases = true, append([]api.MovePhase(nil), g.Move.Phases[5:7]...)
 	g.Move.Total = g.Move.Phases[0].Took + g.Move.Phases[1].Took
-	g.Why = placement.Reason{Rule: placement.RuleStay,
+	g.Why = cluster.Reason{Rule: cluster.RuleStay,
 		Text: "group web has failed on n1 and stays there: no other node can take it"}
 }
 
@@ -75,10 +74,10 @@ func TestABenchmarkCanStackWhatWhyPrints(t *testing.T) {
 
 func TestLongEventsSayWhatTheyTook(t *testing.T) {
 	w := tomcats()
-	w.Happen(placement.Event{Time: noon, Kind: "takeover", Group: "web", From: "n1", To: "n2", By: "w1",
-		Took: phases.Took{Committed: 2 * time.Millisecond, Tickled: 12}},
-		placement.Event{Time: noon, Kind: "release", Group: "web", From: "n2",
-			Took: phases.Took{Decided: time.Millisecond}})
+	w.Happen(cluster.Event{Time: noon, Kind: "takeover", Group: "web", From: "n1", To: "n2", By: "w1",
+		Took: cluster.Took{Committed: 2 * time.Millisecond, Tickled: 12}},
+		cluster.Event{Time: noon, Kind: "release", Group: "web", From: "n2",
+			Took: cluster.Took{Decided: time.Millisecond}})
 	d := sit(t, w)
 	d.hactl(bounded(t), "events", "--long")
 	if got := d.Out.String(); strings.Count(got, "took") != 1 ||

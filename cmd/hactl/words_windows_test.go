@@ -5,8 +5,8 @@ import (
 	"regexp"
 	"strings"
 
-	"hacluster/config"
-	"hacluster/internal/howto"
+	"hacluster/internal/config"
+	"hacluster/internal/text"
 )
 
 // private is the mode of any file: the rights of its folder protect a key.
@@ -18,10 +18,10 @@ func same(got, want string) bool {
 	one := func(text string) string { return filepath.ToSlash(strings.Join(strings.Fields(text), " ")) }
 	n := config.DefaultNode()
 	linux := strings.NewReplacer(
-		howto.Start("had"), "systemctl start had",
-		"`"+howto.RestartAgent+"` there", "`systemctl restart had` there", // the same command also follows hactl init
-		"as "+howto.Admin, "as root",
-		filepath.ToSlash(howto.Tail("had")), "journalctl -u had -n 50",
+		text.Start("had"), "systemctl start had",
+		"`"+text.RestartAgent+"` there", "`systemctl restart had` there", // the same command also follows hactl init
+		"as "+text.Admin, "as root",
+		filepath.ToSlash(text.Tail("had")), "journalctl -u had -n 50",
 		"./had.exe install --now", "install had hactl /usr/local/bin/ && systemctl restart had",
 		filepath.ToSlash(n.DataDir), "/var/lib/had",
 		filepath.ToSlash(filepath.Dir(n.DataDir)), "/etc/had",

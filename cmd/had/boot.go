@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"hacluster/internal/sleep"
+	"hacluster/internal/clock"
 )
 
 // boots warns when this agent does not start with its machine: nobody would notice before the next reboot, and then one
@@ -15,7 +15,7 @@ type boots struct{ warning atomic.Pointer[string] }
 const bootsEvery = 10 * time.Second
 
 func (b *boots) loop(ctx context.Context) {
-	for ok := true; ok; ok = sleep.For(ctx, bootsEvery) {
+	for ok := true; ok; ok = clock.For(ctx, bootsEvery) {
 		text := notAtBoot(ctx)
 		b.warning.Store(&text)
 	}

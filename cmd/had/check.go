@@ -8,9 +8,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/config"
-	"hacluster/placement"
-	"hacluster/supervisor/watchdog"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/internal/watchdog"
 	"hacluster/vip/stack"
 )
 
@@ -35,7 +35,7 @@ func (v *checkVerb) command() *cli.Command {
 			}
 			fmt.Fprintf(c.App.Writer, "%s: no faults; node %s is a %s at %v, port %d\n", file, n.Name,
 				n.Role, n.Addresses, n.Port)
-			if n.Role != placement.RoleWitness {
+			if n.Role != cluster.RoleWitness {
 				checkReset(c.App.Writer)
 			}
 			return nil

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/windows"
 
-	"hacluster/config"
+	"hacluster/internal/config"
 )
 
 // firewallRule is the name of the inbound rules of had in the firewall of Windows, which refuses what no rule allows.

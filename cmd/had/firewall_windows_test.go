@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"hacluster/config"
+	"hacluster/internal/config"
 )
 
 func TestTheFirewallLetsTheOtherNodesIn(t *testing.T) {

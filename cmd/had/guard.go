@@ -10,10 +10,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/config"
-	"hacluster/supervisor"
-	"hacluster/supervisor/deadline"
-	"hacluster/supervisor/watchdog"
+	"hacluster/internal/config"
+	"hacluster/internal/supervisor"
+	"hacluster/internal/supervisor/deadline"
+	"hacluster/internal/watchdog"
 )
 
 // state is what had reports to the service manager, in the words of systemd (sd_notify(3)).

@@ -15,11 +15,11 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/config"
-	"hacluster/internal/control"
-	"hacluster/internal/howto"
-	"hacluster/placement"
-	"hacluster/resources/driver/systemd"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/internal/localsock"
+	"hacluster/internal/text"
+	"hacluster/resources/systemd"
 )
 
 // The units as the packages of had install them. `had install` writes them with the paths of this installation.
@@ -51,7 +51,7 @@ func unitOf(bin, config, instance string) unit {
 // write writes the unit below root, unless a package has installed the same: a copy would hide its next version.
 func (u unit) write(root string) (path string, written bool, err error) {
 	path = filepath.Join(root, unitDir, u.file)
-	if text, err := os.ReadFile(filepath.Join(root, howto.PackagedUnits, u.file)); err == nil && string(text) == u.text {
+	if text, err := os.ReadFile(filepath.Join(root, text.PackagedUnits, u.file)); err == nil && string(text) == u.text {
 		if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return path, false, err
 		}
@@ -125,7 +125,7 @@ func (v *installVerb) command() *cli.Command {
 			if v.now {
 				fmt.Fprintf(c.App.Writer, "%s is enabled and started; next: hactl status\n", name)
 			} else {
-				fmt.Fprintf(c.App.Writer, "%s is enabled; next: %s\n", name, howto.Start(name))
+				fmt.Fprintf(c.App.Writer, "%s is enabled; next: %s\n", name, text.Start(name))
 			}
 			return nil
 		}}
@@ -142,8 +142,8 @@ func makeGroups(ctx context.Context, out io.Writer) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	args := []string{"--inline"}
-	for _, role := range control.Roles {
-		args = append(args, "g "+control.Groups[role]+" - -") // sysusers.d(5)
+	for _, role := range localsock.Roles {
+		args = append(args, "g "+localsock.Groups[role]+" - -") // sysusers.d(5)
 	}
 	if text, err := exec.CommandContext(ctx, "systemd-sysusers", args...).CombinedOutput(); err != nil {
 		fmt.Fprintf(out, "the groups of had are not there, so only root may use hactl here: %v %s\n", err, text)
@@ -159,7 +159,7 @@ func (v *installVerb) ready() error {
 	if err != nil {
 		return err
 	}
-	if v.instance != "" && n.Role != placement.RoleWitness {
+	if v.instance != "" && n.Role != cluster.RoleWitness {
 		return fmt.Errorf("%s: node %s is a member, and had@%s may not change the network\n  what to do: join as a witness, "+
 			"or without --instance on a machine of its own", v.config, n.Name, v.instance)
 	}

@@ -5,7 +5,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"hacluster/config"
+	"hacluster/internal/config"
 	"hacluster/internal/identity"
 	"hacluster/internal/pki"
 )

@@ -11,19 +11,18 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/config"
-	"hacluster/internal/buildinfo"
-	"hacluster/internal/howto"
+	"hacluster/internal/cliutil"
+	"hacluster/internal/config"
 	"hacluster/internal/identity"
-	"hacluster/internal/manual"
 	"hacluster/internal/pki"
+	"hacluster/internal/text"
 	"hacluster/raft"
 )
 
 // linked is set by the linker: -ldflags "-X main.linked=v1.2.3".
 var linked string
 
-var version = buildinfo.Version(linked)
+var version = cliutil.Version(linked)
 
 // Exit codes; the numbers follow sysexits(3).
 const (
@@ -66,7 +65,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 				return nil
 			}},
 			&cli.Command{Name: "__man", Hidden: true, Action: func(c *cli.Context) error { // for packages
-				fmt.Fprint(c.App.Writer, manual.Page(c.App, version, manual.Note{Title: "see also",
+				fmt.Fprint(c.App.Writer, cliutil.Page(c.App, version, cliutil.Note{Title: "see also",
 					Text: "hactl(8), systemd.service(5), /usr/share/doc/had/docs/operations.md"}))
 				return nil
 			}},
@@ -148,7 +147,7 @@ func loadMade(file string) (config.Node, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%w\n  what to do: run hactl init or hactl join first, they write it", err)
 	} else if errors.As(err, &unread) { // on Windows also "sharing violation"
-		err = fmt.Errorf("%w\n  what to do: be %s, and close what else has this file open", err, howto.Admin)
+		err = fmt.Errorf("%w\n  what to do: be %s, and close what else has this file open", err, text.Admin)
 	}
 	return n, err
 }

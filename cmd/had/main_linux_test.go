@@ -15,11 +15,11 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/config"
+	"hacluster/internal/config"
 	"hacluster/internal/identity"
 	"hacluster/raft/votes"
 	"hacluster/vip"
-	"hacluster/vip/nftgate"
+	"hacluster/vip/filter"
 	"hacluster/vip/stack"
 )
 
@@ -294,7 +294,7 @@ func TestReleaseLeavesNoGate(t *testing.T) {
 	if os.Getenv(ownNetwork) == "" {
 		t.Skip("needs root")
 	}
-	if err := nftgate.Supported(); err != nil {
+	if err := filter.Supported(); err != nil {
 		t.Skip("needs nf_tables:", err)
 	}
 	for _, args := range [][]string{{"link", "add", "d2", "type", "veth", "peer", "name", "d3"},
@@ -314,7 +314,7 @@ func TestReleaseLeavesNoGate(t *testing.T) {
 		t.Fatal(err)
 	}
 	want(t, exitOK, []string{"release"}, "removed 198.18.1.100/32 from d2")
-	if _, err := k.Gate.Entries(); !errors.Is(err, nftgate.ErrNoGate) {
+	if _, err := k.Gate.Entries(); !errors.Is(err, filter.ErrNoGate) {
 		t.Errorf("the gate after the release: %v", err)
 	}
 	if there, err := k.VIPs.Present(s); there || err != nil {

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/lease"
-	"hacluster/supervisor/watchdog"
+	"hacluster/internal/lease"
+	"hacluster/internal/watchdog"
 )
 
 // L4: a tolerated pause triggers no watchdog, even if it begins just before the watchdog is fed.

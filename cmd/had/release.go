@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/vip/nftgate"
+	"hacluster/vip/filter"
 	"hacluster/vip/stack"
 )
 
@@ -45,7 +45,7 @@ func release(to io.Writer) error {
 		return err // the gate stays in front of addresses that could not be removed
 	}
 	// a kernel without a gate has nothing to remove
-	if err := s.TakeDown(); err != nil && nftgate.Supported() == nil {
+	if err := s.TakeDown(); err != nil && filter.Supported() == nil {
 		return err
 	}
 	return nil

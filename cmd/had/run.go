@@ -14,14 +14,14 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/config"
+	"hacluster/internal/agent"
+	"hacluster/internal/config"
 	"hacluster/internal/identity"
-	"hacluster/internal/realtime"
-	"hacluster/node"
+	"hacluster/internal/proc"
+	"hacluster/internal/supervisor"
+	"hacluster/internal/watchdog"
 	"hacluster/raft"
 	"hacluster/raft/votes"
-	"hacluster/supervisor"
-	"hacluster/supervisor/watchdog"
 )
 
 // leaveTimeout bounds how long a stopping agent waits for its groups to come online elsewhere; TimeoutStopSec of the
@@ -78,7 +78,7 @@ func (v *runVerb) run(ctx context.Context, logTo io.Writer, signals chan os.Sign
 		defer unlock()
 	}
 	log := logger(cfg.Log, io.MultiWriter(logTo, &v.newest))
-	if err := realtime.Raise(); err != nil {
+	if err := proc.Raise(); err != nil {
 		log.Info("had runs without real-time priority; on a busy machine it may lose its lease", "err", err)
 	}
 	if line == nil && !v.alone {
@@ -100,7 +100,7 @@ func (v *runVerb) agent(ctx context.Context, cfg config.Node, line *supervisor.L
 		}
 	}
 	var boot boots
-	o := node.Options{Config: cfg, Version: version, Log: log, Service: describeService, Newest: v.newest.String,
+	o := agent.Options{Config: cfg, Version: version, Log: log, Service: describeService, Newest: v.newest.String,
 		Warnings: boot.warnings}
 	if line != nil {
 		o.Supervisor, o.Watchdog = line, line.Watchdog()
@@ -108,7 +108,7 @@ func (v *runVerb) agent(ctx context.Context, cfg config.Node, line *supervisor.L
 	if err := reserve(reservedPorts, cfg.Port, cfg.GossipPort); err != nil {
 		log.Debug("the ports of this agent are not reserved", "err", err)
 	}
-	n, err := node.Open(o)
+	n, err := agent.Open(o)
 	if err != nil {
 		err = fmt.Errorf("starting node %s: %w", cfg.Name, err)
 		if needsAdministrator(err) {
@@ -164,7 +164,7 @@ func parentGone(line *supervisor.Line) <-chan struct{} {
 }
 
 // leave hands the groups and then the vote over; a second signal ends the wait.
-func (v *runVerb) leave(ctx context.Context, n *node.Node, log *slog.Logger, signals <-chan os.Signal) {
+func (v *runVerb) leave(ctx context.Context, n *agent.Node, log *slog.Logger, signals <-chan os.Signal) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {

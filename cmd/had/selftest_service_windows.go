@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/windows/svc/eventlog"
 	"golang.org/x/sys/windows/svc/mgr"
 
-	"hacluster/internal/control"
+	"hacluster/internal/localsock"
 	"hacluster/internal/pki"
 )
 
@@ -157,7 +157,7 @@ func (v *selftest) rights() {
 }
 
 func pipeRights(path string) error {
-	l, err := control.Listen(path)
+	l, err := localsock.Listen(path)
 	if err != nil {
 		return err
 	}
@@ -169,7 +169,7 @@ func pipeRights(path string) error {
 	}()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	c, err := control.Dial(ctx, path)
+	c, err := localsock.Dial(ctx, path)
 	if err != nil {
 		return err
 	}

@@ -15,11 +15,10 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sys/windows"
 
-	"hacluster/internal/howto"
-	"hacluster/lease"
-	"hacluster/placement"
+	"hacluster/internal/cluster"
+	"hacluster/internal/lease"
+	"hacluster/internal/text"
 	"hacluster/vip"
-	"hacluster/vip/lifetime"
 	"hacluster/vip/stack"
 )
 
@@ -94,7 +93,7 @@ func (v *selftest) run() error {
 
 // verdict says what a member on this machine does with the result.
 func (v *selftest) verdict() error {
-	known, err := lifetime.Of()
+	known, err := vip.Of()
 	if err != nil {
 		return err
 	}
@@ -107,8 +106,8 @@ func (v *selftest) verdict() error {
 		return err
 	}
 	fmt.Fprintf(v.to, "%s.\nWhen it is silent, another node replaces it after %v (with timing fast). "+
-		"If had runs here, run %s.\n", lifetimes(known.Measured, counts), placement.Round(t.TakeoverWait(0)),
-		howto.RestartAgent)
+		"If had runs here, run %s.\n", lifetimes(known.Measured, counts), cluster.Round(t.TakeoverWait(0)),
+		text.RestartAgent)
 	return nil
 }
 
@@ -164,10 +163,10 @@ func (v *selftest) addresses() error {
 		seen = "it creates the address; had notices that and removes it"
 	}
 	v.check("renewal of a missing address", seen, err)
-	late, err := lifetime.Measure(k.VIPs, s)
+	late, err := vip.Measure(k.VIPs, s)
 	v.check("an address that nobody renews is removed",
 		fmt.Sprintf("up to %v after its lifetime", late.Round(time.Millisecond)), err)
-	return lifetime.Keep(late)
+	return vip.Keep(late)
 }
 
 // usable adds an address and measures the time until a program can listen at it.

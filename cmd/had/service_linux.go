@@ -15,7 +15,7 @@ import (
 	godbus "github.com/godbus/dbus/v5"
 	"github.com/urfave/cli/v2"
 
-	"hacluster/resources/driver/bus"
+	"hacluster/resources/systemd"
 )
 
 // unitName is the unit of a node. Further witnesses of a machine have had@NAME.service.
@@ -42,7 +42,7 @@ func watchdogEvery() time.Duration {
 
 // ownUnit returns the unit of this agent, and the connection to systemd. That works without a bus daemon, too.
 func ownUnit(ctx context.Context) (*dbus.Conn, string, error) {
-	conn, err := bus.Connect(ctx)
+	conn, err := systemd.Connect(ctx)
 	if err != nil {
 		return nil, "", err
 	}

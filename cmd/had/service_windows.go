@@ -17,8 +17,8 @@ import (
 	"golang.org/x/sys/windows/svc/eventlog"
 	"golang.org/x/sys/windows/svc/mgr"
 
-	"hacluster/internal/howto"
-	"hacluster/internal/sleep"
+	"hacluster/internal/clock"
+	"hacluster/internal/text"
 )
 
 // keepSignal ends the agent and leaves all resources and addresses as they are. No program can send it on Windows: it
@@ -180,7 +180,7 @@ func serve(s *service) error {
 	case err := <-ended:
 		if errors.Is(err, windows.ERROR_FAILED_SERVICE_CONTROLLER_CONNECT) {
 			return configError{fmt.Errorf("only Windows can call had service run\n  what to do: %s, or had run to see the log "+
-				"in this console", howto.Start(serviceName))}
+				"in this console", text.Start(serviceName))}
 		}
 		return err
 	case code := <-s.broken:
@@ -195,7 +195,7 @@ func (s *service) Execute(_ []string, requests <-chan svc.ChangeRequest,
 	status <- svc.Status{State: svc.StartPending, Accepts: svc.AcceptStop, WaitHint: uint32(stopTimeout.Milliseconds())}
 	ready, ended := make(chan struct{}, 1), make(chan error, 1)
 	reportReady = func() {
-		sleep.Wake(ready)
+		clock.Wake(ready)
 	}
 	starting := ready
 	stop, asked := make(chan os.Signal, 4), false

@@ -3,7 +3,7 @@ package main
 import (
 	"fmt"
 
-	"hacluster/config"
+	"hacluster/internal/config"
 	"hacluster/internal/identity"
 )
 

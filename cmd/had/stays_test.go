@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"hacluster/internal/cluster"
 	"hacluster/internal/identity"
-	"hacluster/placement"
 )
 
 // Without that a cluster of three loses its majority with the next failure, or at once if it had two.
@@ -22,7 +22,7 @@ func TestARemovedAgentIsStillAVoter(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := identity.Save(filepath.Join(dir, "data"), identity.Identity{Cluster: "idm", ClusterID: "1", Name: "n2",
-		NodeID: "2", Role: placement.RoleMember}); err != nil {
+		NodeID: "2", Role: cluster.RoleMember}); err != nil {
 		t.Fatal(err)
 	}
 	if got := stays(file); !strings.Contains(got, "hactl node remove n2") || !strings.Contains(got, "cluster idm") {

@@ -6,16 +6,16 @@ import (
 
 	"github.com/coreos/go-systemd/v22/dbus"
 
-	"hacluster/internal/howto"
-	"hacluster/resources/driver/bus"
+	"hacluster/internal/text"
+	"hacluster/resources/systemd"
 )
 
 func withSystemd(ctx context.Context, do func(*dbus.Conn) error) error {
-	conn, err := bus.Connect(ctx) // also without the daemon of D-Bus
+	conn, err := systemd.Connect(ctx) // also without the daemon of D-Bus
 	if err != nil {
 		return fmt.Errorf("%w; use --root in an image", err)
 	}
-	defer bus.Close()
+	defer systemd.Close()
 	return do(conn)
 }
 
@@ -40,7 +40,7 @@ func enableUnit(ctx context.Context, unit string, now bool) error {
 			return fmt.Errorf("starting %s: %w", unit, err)
 		}
 		if result := <-done; result != "done" {
-			return fmt.Errorf("starting %s: %s: see %s", unit, result, howto.Log(unit))
+			return fmt.Errorf("starting %s: %s: see %s", unit, result, text.Log(unit))
 		}
 		return nil
 	})

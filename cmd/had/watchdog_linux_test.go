@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/boottime"
+	"hacluster/internal/clock"
 )
 
 // kennel is one whole node, the real programs in a network namespace, whose watchdog device is a file that keeps book
@@ -197,7 +197,7 @@ func (k *kennel) unfed() time.Duration {
 			last, _ = strconv.ParseInt(at, 10, 64)
 		}
 	}
-	return time.Duration(boottime.Now().UnixMilli()-last) * time.Millisecond
+	return time.Duration(clock.Now().UnixMilli()-last) * time.Millisecond
 }
 
 func (k *kennel) stop(sig syscall.Signal) {

@@ -14,8 +14,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"hacluster/internal/cluster"
 	"hacluster/internal/pki"
-	"hacluster/placement"
 )
 
 // Sentinels; the text around them says what to do.
@@ -40,11 +40,11 @@ const (
 // Identity is identity.json, written by `hactl init`, `join`, `node rejoin` and `quorum force`. All fields but
 // Incarnation and SupersededBy are required.
 type Identity struct {
-	Cluster   string         `json:"cluster"`
-	ClusterID string         `json:"cluster_id"`
-	Name      string         `json:"name"`
-	NodeID    string         `json:"node_id"` // derived from its key: pki.Identity.NodeID, placement.NodeState.ID
-	Role      placement.Role `json:"role"`
+	Cluster   string       `json:"cluster"`
+	ClusterID string       `json:"cluster_id"`
+	Name      string       `json:"name"`
+	NodeID    string       `json:"node_id"` // derived from its key: pki.Identity.NodeID, placement.NodeState.ID
+	Role      cluster.Role `json:"role"`
 
 	// Incarnation of the cluster, anew at each forced quorum; empty: none was forced.
 	Incarnation string `json:"incarnation,omitempty"`
@@ -69,8 +69,8 @@ type Bootstrap struct {
 
 // Peers is peers.json: the other nodes as this one knew them last, for a start with a state that is older or empty.
 type Peers struct {
-	Index uint64                         `json:"index"` // of the log, when it was so
-	Nodes map[string]placement.NodeState `json:"nodes"` // by name
+	Index uint64                       `json:"index"` // of the log, when it was so
+	Nodes map[string]cluster.NodeState `json:"nodes"` // by name
 	// the last known IP of each address with a host name, also of this node; both with the port
 	IPs map[string]string `json:"ips,omitempty"`
 }

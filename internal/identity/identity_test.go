@@ -11,12 +11,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"hacluster/placement"
+	"hacluster/internal/cluster"
 
 	"hacluster/internal/pki"
 )
 
-var n1 = Identity{Cluster: "prod", ClusterID: "c-1", Name: "n1", NodeID: "id-1", Role: placement.RoleMember}
+var n1 = Identity{Cluster: "prod", ClusterID: "c-1", Name: "n1", NodeID: "id-1", Role: cluster.RoleMember}
 
 func TestWhatIsSavedIsLoaded(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "not", "there", "yet")
@@ -46,7 +46,7 @@ func TestWhatIsSavedIsLoaded(t *testing.T) {
 	if p, err := LoadPeers(dir); err != nil || len(p.Nodes) != 0 {
 		t.Fatalf("no peers: %v, %v", p, err)
 	}
-	peers := Peers{Index: 7, Nodes: map[string]placement.NodeState{"n2": {ID: "id-2", Role: placement.RoleWitness,
+	peers := Peers{Index: 7, Nodes: map[string]cluster.NodeState{"n2": {ID: "id-2", Role: cluster.RoleWitness,
 		Addresses: []string{"198.18.0.2:7400"}}}}
 	if err := SavePeers(dir, peers); err != nil {
 		t.Fatal(err)

@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"hacluster/internal/busy"
+	"hacluster/internal/fsutil"
 )
 
 // WriteFile replaces a file so that after a crash at any moment the old or the new content is there, whole. The file is
@@ -43,7 +43,7 @@ func replace(path string, data []byte) (err error) {
 	if err = f.Close(); err != nil {
 		return err
 	}
-	return busy.Rename(f.Name(), path)
+	return fsutil.Rename(f.Name(), path)
 }
 
 func ignoreClosed(err error) error {

@@ -13,8 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/boottime"
-	"hacluster/internal/sleep"
+	"hacluster/internal/clock"
 )
 
 // frozenPrefix begins the name of the child cgroup that holds frozen processes. The expiry of the lease follows, in
@@ -65,7 +64,7 @@ func (f Freezer) Freeze(ctx context.Context, since time.Time) error {
 		if _, confirmed, err := f.State(); confirmed || err != nil {
 			return err
 		}
-		if !sleep.For(ctx, freezerPoll) {
+		if !clock.For(ctx, freezerPoll) {
 			return fmt.Errorf("waiting for cgroup %s to freeze: %w", child, ctx.Err())
 		}
 	}
@@ -105,7 +104,7 @@ func (f Freezer) Thaw(ctx context.Context, deadline time.Time) error {
 	}
 	defer unlock()
 	//safeguard:thaw-after-lease
-	if !boottime.Now().Before(deadline) {
+	if !clock.Now().Before(deadline) {
 		return ErrThawTooLate
 	}
 	for {
@@ -120,7 +119,7 @@ func (f Freezer) Thaw(ctx context.Context, deadline time.Time) error {
 		if err == nil {
 			return nil
 		}
-		if !sleep.For(ctx, freezerPoll) {
+		if !clock.For(ctx, freezerPoll) {
 			return fmt.Errorf("removing cgroup %s: %w", c.frozen, err)
 		}
 	}
@@ -213,7 +212,7 @@ func (f Freezer) lock(ctx context.Context) (unlock func(), err error) {
 	for {
 		//safeguard:freeze-during-thaw
 		err = unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB)
-		if !errors.Is(err, unix.EWOULDBLOCK) || !sleep.For(ctx, freezerPoll) {
+		if !errors.Is(err, unix.EWOULDBLOCK) || !clock.For(ctx, freezerPoll) {
 			break
 		}
 	}

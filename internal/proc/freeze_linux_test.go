@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/boottime"
+	"hacluster/internal/clock"
 )
 
 // frozenShell freezes a shell that forks all the time.
@@ -40,7 +40,7 @@ func frozenShell(t *testing.T) (f Freezer, since time.Time) {
 	}
 	in.Close()
 	out.Read(make([]byte, 1))
-	f, since = FreezerOf(dir), boottime.Now()
+	f, since = FreezerOf(dir), clock.Now()
 	if err := f.Freeze(t.Context(), since); err != nil {
 		t.Fatal(err)
 	}

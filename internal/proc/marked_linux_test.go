@@ -4,7 +4,7 @@ import (
 	"os/exec"
 	"testing"
 
-	"hacluster/internal/eventually"
+	"hacluster/internal/testutil"
 )
 
 // What Marked finds may be killed.
@@ -21,7 +21,7 @@ func TestOnlyTheWholeNameIsAMark(t *testing.T) {
 	}
 	start("OTHER_" + mark)
 	pid := start(mark)
-	eventually.True(t, "one process has the mark", func() bool {
+	testutil.True(t, "one process has the mark", func() bool {
 		found := Marked(mark)
 		return len(found) == 1 && found[0].PID == pid
 	})

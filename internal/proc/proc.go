@@ -5,7 +5,7 @@ package proc
 import (
 	"errors"
 
-	"hacluster/internal/boottime"
+	"hacluster/internal/clock"
 )
 
 // CgroupPrefix begins the name of every cgroup that is made here. Only such a one is ever killed whole: a damaged file
@@ -23,7 +23,7 @@ var ErrStillRunning = errors.New("still running")
 
 // BootID names this boot of the machine; a process id means nothing in another one.
 func BootID() (string, error) {
-	if id := boottime.ID(); id != "" {
+	if id := clock.ID(); id != "" {
 		return id, nil
 	}
 	return "", errors.New("the operating system does not tell the id of this boot")

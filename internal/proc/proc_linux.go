@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/boottime"
+	"hacluster/internal/clock"
 )
 
 // Stat is the part of /proc/PID/stat (proc_pid_stat(5)) that tells one process from another.
@@ -112,7 +112,7 @@ type ID struct {
 const UserHZ = 100
 
 // Since is when the process was started.
-func (p ID) Since() time.Time { return boottime.At(time.Duration(p.Start) * (time.Second / UserHZ)) }
+func (p ID) Since() time.Time { return clock.At(time.Duration(p.Start) * (time.Second / UserHZ)) }
 
 // Alive asks whether exactly this process still runs.
 func (p ID) Alive() (bool, error) {

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/windows"
 
-	"hacluster/internal/boottime"
+	"hacluster/internal/clock"
 )
 
 // ID names one process for good: an id alone is used again by Windows.
@@ -135,7 +135,7 @@ func (p ID) Since() time.Time {
 		}
 	}
 	// Not in the future: the clock may have been set back since.
-	at := boottime.Now().Add(min(0, -time.Since(time.Unix(0, int64(p.Start)))))
+	at := clock.Now().Add(min(0, -time.Since(time.Unix(0, int64(p.Start)))))
 	begun.at[p] = at
 	return at
 }

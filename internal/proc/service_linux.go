@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/sleep"
+	"hacluster/internal/clock"
 )
 
 // ServiceMounts lists where systemd keeps units, by hierarchy: version 2, version 2 beside version 1, or version 1.
@@ -81,7 +81,7 @@ func KillService(ctx context.Context, unit string) error {
 		if left == 0 {
 			return nil
 		}
-		if !sleep.For(ctx, wait) {
+		if !clock.For(ctx, wait) {
 			return fmt.Errorf("the cgroup of unit %s is not empty: %w: %w", unit, ErrStillRunning, ctx.Err())
 		}
 	}

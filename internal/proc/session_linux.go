@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/boottime"
+	"hacluster/internal/clock"
 )
 
 // sessionDir is where systemd-logind keeps the state that sd-login(3) reads. Unlike D-Bus, reading it cannot block a
@@ -56,7 +56,7 @@ func parseSession(text string) (Session, bool) {
 	s.Leader, _ = strconv.Atoi(values["LEADER"])
 	s.uid, _ = strconv.Atoi(values["UID"])
 	micros, err := strconv.ParseInt(values["MONOTONIC"], 10, 64)
-	s.Opened = boottime.At(time.Duration(micros)*time.Microsecond + boottime.Asleep())
+	s.Opened = clock.At(time.Duration(micros)*time.Microsecond + clock.Asleep())
 	isScope, _ := filepath.Match("session-*.scope", s.Scope)
 	return s, err == nil && isScope
 }

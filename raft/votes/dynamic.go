@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/placement"
+	"hacluster/internal/cluster"
 )
 
 const (
@@ -47,7 +47,7 @@ func (n Node) isReady() bool { return n.isStaying() && n.Steady && n.Caught }
 // View is everything that Decide reads.
 type View struct {
 	Self      string // the leader
-	State     placement.State
+	State     cluster.State
 	Nodes     []Node        // of the latest Raft configuration, committed or not
 	MayChange bool          // the result of Spacing.Allows
 	Lease     time.Duration // a node that has been silent for less than this may only be paused
@@ -261,7 +261,7 @@ func (p pair) voteBelongsToOther() bool {
 	if owner := MainOwner(p.State); owner != "" {
 		return owner == p.other.Name
 	}
-	isDrained := func(n Node) bool { return p.State.Nodes[n.Name].Admin == placement.AdminDrain }
+	isDrained := func(n Node) bool { return p.State.Nodes[n.Name].Admin == cluster.AdminDrain }
 	return isDrained(p.self) && !isDrained(p.other) // a node is drained before it is removed
 }
 
@@ -283,8 +283,8 @@ func (p pair) mayStop(n Node) bool {
 
 // MainOwner returns the owner of the owned group with the highest priority. Among equal priorities the first name wins.
 // It returns "" if no group has an owner.
-func MainOwner(st placement.State) string {
-	var main *placement.GroupPolicy
+func MainOwner(st cluster.State) string {
+	var main *cluster.GroupPolicy
 	for i := range st.Policy.Groups {
 		g := &st.Policy.Groups[i]
 		if st.Groups[g.Name].Owner == "" {

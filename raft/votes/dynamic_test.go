@@ -6,22 +6,22 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/placement"
+	"hacluster/internal/cluster"
 )
 
 // viewOf returns a healthy cluster that a leads. Each letter is a node, and w is a witness.
 func viewOf(nodes, voters, owner string) View {
 	v := View{Self: "a", MayChange: true, Lease: 12 * time.Second}
-	v.State.Nodes = map[string]placement.NodeState{}
+	v.State.Nodes = map[string]cluster.NodeState{}
 	v.State.Voters.Names = strings.Split(voters, "")
-	v.State.Policy.Groups = []placement.GroupPolicy{{Name: "batch", Priority: 1}, {Name: "web", Priority: 2}}
-	v.State.Groups = map[string]placement.GroupState{"batch": {Owner: "a"}, "web": {Owner: owner}}
+	v.State.Policy.Groups = []cluster.GroupPolicy{{Name: "batch", Priority: 1}, {Name: "web", Priority: 2}}
+	v.State.Groups = map[string]cluster.GroupState{"batch": {Owner: "a"}, "web": {Owner: owner}}
 	for name := range strings.SplitSeq(nodes, "") {
-		role, voter := placement.RoleMember, strings.Contains(voters, name)
+		role, voter := cluster.RoleMember, strings.Contains(voters, name)
 		if name == "w" {
-			role = placement.RoleWitness
+			role = cluster.RoleWitness
 		}
-		v.State.Nodes[name] = placement.NodeState{ID: name, Role: role, Demoted: !voter}
+		v.State.Nodes[name] = cluster.NodeState{ID: name, Role: role, Demoted: !voter}
 		v.Nodes = append(v.Nodes, Node{Responding: time.Hour,
 			Slot: Slot{Name: name, Voter: voter, Witness: name == "w", Steady: true, Caught: true}})
 	}
@@ -82,7 +82,7 @@ func TestDynamicQuorum(t *testing.T) {
 	check("the member is restored first", viewOf("abw", "a", "a"), Plan{Promote: "b"})
 	check("then the witness", viewOf("abw", "ab", "a"), Plan{Promote: "w"})
 	check("a new witness does not wait", viewOf("abw", "a", "a"), Plan{Promote: "b"}, justBack(w),
-		func(v *View) { v.State.Nodes["w"] = placement.NodeState{Role: placement.RoleWitness} })
+		func(v *View) { v.State.Nodes["w"] = cluster.NodeState{Role: cluster.RoleWitness} })
 
 	check("the witness is rejoining", viewOf("abw", "ab", "a"), Plan{}, func(v *View) { v.Nodes = v.Nodes[:w] })
 	check("no witness", viewOf("ab", "ab", "a"), Plan{Demote: "b"})

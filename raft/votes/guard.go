@@ -3,7 +3,7 @@ package votes
 import (
 	"time"
 
-	"hacluster/placement"
+	"hacluster/internal/cluster"
 )
 
 // GuardWait is how long an only voter waits after a boot if the other member is unreachable.
@@ -16,11 +16,11 @@ type History struct {
 }
 
 // HistoryOf returns the history of a state.
-func HistoryOf(st placement.State) History { return History{st.Incarnation, st.Voters.Index} }
+func HistoryOf(st cluster.State) History { return History{st.Incarnation, st.Voters.Index} }
 
 // Partner returns the other member of a cluster of two members in which self is the only voter. It returns "" in any
 // other cluster, and if a forced quorum has excluded the other member.
-func Partner(st placement.State, self string) string {
+func Partner(st cluster.State, self string) string {
 	if st.OnlyVoter() != self {
 		return ""
 	}

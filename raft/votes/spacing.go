@@ -3,10 +3,10 @@ package votes
 import (
 	"time"
 
-	"hacluster/placement"
+	"hacluster/internal/cluster"
 )
 
-// Spacing keeps two changes of the voters apart (lease/DESIGN.md, rule 8). Each new leader starts with the zero value.
+// Spacing keeps two changes of the voters apart (internal/lease/DESIGN.md, rule 8). Each new leader starts with the zero value.
 type Spacing struct {
 	voters uint64    // index of the latest set of voters
 	known  time.Time // since when a majority is known to have applied that set; zero: not yet
@@ -14,7 +14,7 @@ type Spacing struct {
 
 // Allows reports whether the voters may change again, because every lease granted by the previous set has expired.
 // applied returns the log index that a node has reported, and longest is the longest lease.
-func (s *Spacing) Allows(st placement.State, applied func(node string) uint64, longest time.Duration, now time.Time) bool {
+func (s *Spacing) Allows(st cluster.State, applied func(node string) uint64, longest time.Duration, now time.Time) bool {
 	idle := true // without an owner there is no lease to wait for
 	// order-free: all groups are idle, or not
 	for _, gs := range st.Groups {

@@ -12,10 +12,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/boottime"
-	"hacluster/internal/oneline"
+	"hacluster/internal/clock"
 	"hacluster/internal/proc"
-	"hacluster/internal/sleep"
+	"hacluster/internal/text"
 	"hacluster/resources"
 )
 
@@ -101,7 +100,7 @@ func (f *finder) findEscape(ctx context.Context, st resources.Status) (found *es
 // findOrphanedSession checks a service that exited right after its start. A start script that calls "su -" looks like
 // that: the cgroup is empty, and the real service needs a few more seconds to open its port.
 func findOrphanedSession(b resources.Boundary) *escape {
-	if boottime.Now().Sub(b.Began) > 2*startWindow {
+	if clock.Now().Sub(b.Began) > 2*startWindow {
 		return nil
 	}
 	return findSessionBetween(b.Began, b.Began.Add(launchWindow), "")
@@ -163,7 +162,7 @@ func (f *finder) killEscaped(ctx context.Context, b resources.Boundary, known []
 		if err != nil || len(targets) == 0 {
 			return err
 		}
-		if !sleep.For(ctx, wait) {
+		if !clock.For(ctx, wait) {
 			return fmt.Errorf("killing process %d, which left the cgroup: %w", targets[0].PID, proc.ErrStillRunning)
 		}
 	}
@@ -298,6 +297,6 @@ func isInside(p proc.ID, cgroup string) bool {
 func describe(p proc.ID, evidence string) (outsider, bool) {
 	cgroup := p.Cgroups()[0]
 	st, err := proc.ReadStat(p.PID)
-	o := outsider{ID: p, name: oneline.Of(st.Name), cgroup: cgroup, evidence: evidence}
+	o := outsider{ID: p, name: text.Of(st.Name), cgroup: cgroup, evidence: evidence}
 	return o, err == nil && st.Start == p.Start && !st.Dead()
 }

@@ -9,9 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/boottime"
+	"hacluster/internal/clock"
 	"hacluster/internal/proc"
-	"hacluster/internal/sleep"
 	"hacluster/resources"
 )
 
@@ -71,7 +70,7 @@ func (s *state) forgetRun() { *s = state{calls: s.calls, version: s.version, sto
 func (g *Guard) Start(ctx context.Context, epoch uint64) error {
 	g.update(func(s *state) {
 		s.beginCall()
-		s.active, s.verified, s.boundary = true, false, resources.Boundary{Began: boottime.Now()}
+		s.active, s.verified, s.boundary = true, false, resources.Boundary{Began: clock.Now()}
 		if g.finder.Spec.Unit != "" && !g.finder.Spec.Scripted() {
 			s.launched, s.aborted = s.boundary.Began, time.Time{}
 		}
@@ -241,7 +240,7 @@ func (g *Guard) Kill(ctx context.Context) error {
 	driverErr := g.driver.Kill(ctx)
 	for { // The process may still exit, or identify itself as the service by opening its port.
 		err := g.finishRun(ctx, driverErr)
-		if err == nil || driverErr != nil || !sleep.For(ctx, 100*time.Millisecond) {
+		if err == nil || driverErr != nil || !clock.For(ctx, 100*time.Millisecond) {
 			return err
 		}
 	}
@@ -260,13 +259,13 @@ func (g *Guard) tryStop(ctx context.Context) {
 		defer cancel()
 		_ = g.driver.Stop(ctx, 0) // The kill that follows decides the result.
 	}()
-	for g.leased() && sleep.For(ctx, 20*time.Millisecond) {
+	for g.leased() && clock.For(ctx, 20*time.Millisecond) {
 	}
 }
 
 // finishRun kills the escaped processes, and forgets the run if nothing is left. driverErr is the driver's result.
 func (g *Guard) finishRun(ctx context.Context, driverErr error) error {
-	s := g.update(func(s *state) { s.aborted = cmp.Or(s.aborted, boottime.Now()) })
+	s := g.update(func(s *state) { s.aborted = cmp.Or(s.aborted, clock.Now()) })
 	var known escape
 	if s.escape != nil {
 		known = *s.escape

@@ -14,13 +14,14 @@ import (
 	"hacluster/health"
 	"hacluster/internal/proc"
 	"hacluster/resources"
-	"hacluster/resources/driver/drivertest"
+	"hacluster/resources/drivertest"
+	"hacluster/resources/systemd"
 )
 
 // TestMain also makes the test binary a service: "listen ADDRESS DELAY" opens a port after the delay.
 func TestMain(m *testing.M) {
 	if len(os.Args) != 4 || os.Args[1] != "listen" {
-		os.Exit(drivertest.Run(m))
+		os.Exit(drivertest.Run(m, systemd.Close))
 	}
 	delay, _ := time.ParseDuration(os.Args[3])
 	time.Sleep(delay)

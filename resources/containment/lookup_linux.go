@@ -15,8 +15,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/boottime"
-	"hacluster/internal/busy"
+	"hacluster/internal/clock"
+	"hacluster/internal/fsutil"
 	"hacluster/internal/proc"
 )
 
@@ -95,7 +95,7 @@ var sharedFileSystems = []uint32{unix.NFS_SUPER_MAGIC, unix.CIFS_SUPER_MAGIC, un
 func readPIDFile(ctx context.Context, path string) (proc.ID, bool) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), pidFileTimeout)
 	defer cancel()
-	p, err := busy.Within(ctx, path, trustedPID)
+	p, err := fsutil.Within(ctx, path, trustedPID)
 	return p, err == nil
 }
 
@@ -121,7 +121,7 @@ func trustedPID(path string) (proc.ID, error) {
 	if err != nil {
 		return proc.ID{}, err
 	}
-	fileAge, processAge := time.Since(time.Unix(file.Mtim.Unix())), boottime.Now().Sub(p.Since())
+	fileAge, processAge := time.Since(time.Unix(file.Mtim.Unix())), clock.Now().Sub(p.Since())
 	if fileAge > processAge+mtimeSlack {
 		return proc.ID{}, errors.New("the PID was reused")
 	}

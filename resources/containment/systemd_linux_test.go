@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/boottime"
+	"hacluster/internal/clock"
 	"hacluster/internal/proc"
 	"hacluster/resources"
 	"hacluster/resources/driver"
-	"hacluster/resources/driver/drivertest"
+	"hacluster/resources/drivertest"
 )
 
 const (
@@ -127,13 +127,13 @@ func TestSystemdFrozenServiceIsInsideItsUnit(t *testing.T) {
 	g, d := guardedUnit(t, script, "exec APP", byPort)
 	drivertest.MustStart(t, g)
 	waitFor(t, "the verification", func() bool { return status(t, g).Running && g.snapshot().verified })
-	must(t, g.Freeze(drivertest.Within(t, time.Minute), boottime.Now()))
+	must(t, g.Freeze(drivertest.Within(t, time.Minute), clock.Now()))
 
 	nextAgent := NewGuard(d, service(byPort...), func() bool { return true })
 	if st := status(t, nextAgent); !st.Freeze.Confirmed || !nextAgent.snapshot().verified {
 		t.Errorf("the frozen service was not adopted: %+v", st)
 	}
-	must(t, nextAgent.Thaw(t.Context(), boottime.Now().Add(time.Minute)))
+	must(t, nextAgent.Thaw(t.Context(), clock.Now().Add(time.Minute)))
 	drivertest.WantStatus(t, nextAgent, true, false)
 }
 
@@ -141,7 +141,7 @@ func TestSystemdHelperSessionPreventsFreezeAndIsStopped(t *testing.T) {
 	g, _ := guardedUnit(t, script, "su daemon -s /bin/sh -c 'sleep 600 & echo $! >"+pidPath+"'; exec APP", byPort)
 	drivertest.MustStart(t, g)
 	waitFor(t, "the verification", func() bool { return status(t, g).Running && g.snapshot().verified })
-	if g.Freeze(drivertest.Within(t, time.Minute), boottime.Now()) == nil {
+	if g.Freeze(drivertest.Within(t, time.Minute), clock.Now()) == nil {
 		t.Error("a freeze would leave the helper running")
 	}
 	must(t, g.Stop(t.Context(), 1))
@@ -226,7 +226,7 @@ func TestSystemdSysVUnitIgnoresALaterSession(t *testing.T) {
 
 func TestSystemdFreezeReportsAStoppedUnit(t *testing.T) {
 	g, _ := guardedUnit(t, script, "", nil)
-	drivertest.WantError(t, g.Freeze(t.Context(), boottime.Now()), nil, "is not running")
+	drivertest.WantError(t, g.Freeze(t.Context(), clock.Now()), nil, "is not running")
 }
 
 // A process inside the unit may be the service, so the session is only suspicious.

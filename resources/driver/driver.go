@@ -29,7 +29,7 @@ const statusBound = 10 * time.Second
 
 // New returns the driver for s. It does not ask the operating system: for a unit that does not exist, Start returns
 // the error. An error of New names what is missing in s, or wraps errors.ErrUnsupported where this platform has no
-// such driver. An address has no driver: package node/floatingip manages it.
+// such driver. An address has no driver: package internal/agent/address manages it.
 func New(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)

@@ -4,10 +4,8 @@ import (
 	"context"
 
 	"hacluster/resources"
-	"hacluster/resources/driver/bus"
-	"hacluster/resources/driver/sharedunit"
-	"hacluster/resources/driver/systemd"
-	"hacluster/resources/driver/tomcat"
+	"hacluster/resources/systemd"
+	"hacluster/resources/tomcat"
 )
 
 // Unsuited returns why this system cannot run resources of a type as a user; empty: it can.
@@ -25,7 +23,7 @@ func Unsuited(k resources.Kind, _ string) string {
 var drivers = map[resources.Kind]resources.NewDriver{
 	resources.KindSystemd: systemd.New,
 	resources.KindTomcat:  tomcat.On(systemd.New),
-	resources.KindShared:  sharedunit.On(systemd.New),
+	resources.KindShared:  On(systemd.New),
 	resources.KindProcess: newProcess,
 	resources.KindScript:  newScript,
 	resources.KindOCF:     newOCF,
@@ -33,7 +31,7 @@ var drivers = map[resources.Kind]resources.NewDriver{
 
 // UnitState asks systemd for ActiveState, SubState and LoadState of a unit.
 func UnitState(ctx context.Context, unit string) (active, sub, load string, err error) {
-	return bus.UnitState(ctx, unit)
+	return systemd.UnitState(ctx, unit)
 }
 
 // Absent reports whether systemd has no such unit. If so, it names those of the same type that it has.

@@ -8,9 +8,8 @@ import (
 	"strings"
 
 	"hacluster/resources"
-	"hacluster/resources/driver/program"
-	"hacluster/resources/driver/service"
-	"hacluster/resources/driver/tomcat"
+	"hacluster/resources/tomcat"
+	"hacluster/resources/winsvc"
 )
 
 // Unsuited returns why this system cannot run resources of a type as a user; empty: it can.
@@ -18,7 +17,7 @@ func Unsuited(k resources.Kind, user string) string {
 	if _, ok := drivers[k]; !ok && k != resources.KindAddress {
 		return fmt.Sprintf(`the type %s is for Linux: use type = "windows-service"`, k)
 	}
-	if _, _, err := program.Account(user); err != nil {
+	if _, _, err := Account(user); err != nil {
 		return err.Error()
 	}
 	return ""
@@ -26,10 +25,10 @@ func Unsuited(k resources.Kind, user string) string {
 
 // drivers creates the driver of each type.
 var drivers = map[resources.Kind]resources.NewDriver{
-	resources.KindWindowsService: service.New,
+	resources.KindWindowsService: winsvc.New,
 	resources.KindTomcat: tomcat.On(func(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 		s.Unit = serviceOf(s.Unit)
-		return service.New(s, log)
+		return winsvc.New(s, log)
 	}),
 	resources.KindProcess: newProcess,
 	resources.KindScript:  newScript,
@@ -45,11 +44,11 @@ func UnitState(context.Context, string) (active, sub, load string, err error) {
 
 // Absent reports whether Windows has no such service. If so, it names those that it has.
 func Absent(_ context.Context, name string) (absent bool, others []string, err error) {
-	return service.Absent(serviceOf(name))
+	return winsvc.Absent(serviceOf(name))
 }
 
 // Runs reports that a service is running or starting, or that it is stopping; neither if Windows does not respond.
-func Runs(_ context.Context, name string) (runs, stops bool) { return service.Runs(serviceOf(name)) }
+func Runs(_ context.Context, name string) (runs, stops bool) { return winsvc.Runs(serviceOf(name)) }
 
 // Pulls is for systemd only.
 func Pulls(context.Context, string) []string { return nil }
@@ -61,7 +60,7 @@ func Delegation(context.Context, string) (cause, remedy string) { return "", "" 
 func Hollow(context.Context, string) string { return "" }
 
 // UnmanageAll restores the settings of all services that the cluster has taken over, and returns their names.
-func UnmanageAll() ([]string, error) { return service.GiveBackAll() }
+func UnmanageAll() ([]string, error) { return winsvc.GiveBackAll() }
 
 // Refused is for agents, which Windows does not have.
 func Refused(context.Context, resources.Spec, *slog.Logger) string { return "" }

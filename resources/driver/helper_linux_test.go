@@ -12,7 +12,8 @@ import (
 	"time"
 
 	"hacluster/resources"
-	"hacluster/resources/driver/drivertest"
+	"hacluster/resources/drivertest"
+	"hacluster/resources/systemd"
 )
 
 // helperVar makes the test binary play a program under test instead of running tests.
@@ -24,7 +25,7 @@ func TestMain(m *testing.M) {
 		helper(mode)
 		return
 	}
-	os.Exit(drivertest.Run(m))
+	os.Exit(drivertest.Run(m, systemd.Close))
 }
 
 func helper(mode string) {

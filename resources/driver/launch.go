@@ -13,9 +13,6 @@ import (
 	"hacluster/internal/proc"
 	"hacluster/internal/secret"
 	"hacluster/resources"
-	"hacluster/resources/driver/output"
-	"hacluster/resources/driver/pidfile"
-	"hacluster/resources/driver/program"
 	"hacluster/resources/ocf"
 )
 
@@ -24,12 +21,12 @@ var errNoStateDir = errors.New("state directory is missing")
 
 // launch writes the record, forks into the new cgroup and completes the record.
 func (d *process) launch(epoch uint64) error {
-	out, err := output.OpenLog(d.file(".log"), d.log)
+	out, err := proc.OpenLog(d.file(".log"), d.log)
 	if err != nil {
 		return err
 	}
 	defer out.Close()
-	r := pidfile.Record{Group: d.spec.Group, Resource: d.spec.Name, Instance: pidfile.NewInstance(),
+	r := Record{Group: d.spec.Group, Resource: d.spec.Name, Instance: NewInstance(),
 		Boot: d.pid.Boot, Epoch: epoch}
 	if r.Cgroup, err = proc.NewCgroup(d.spec.Name + "-" + r.Instance[:12]); err != nil {
 		d.log.Info("no cgroup of its own, using the process group", "reason", err)
@@ -81,7 +78,7 @@ func (d *process) reap(cmd *exec.Cmd, main proc.ID, reaped chan struct{}) {
 
 // undo stops a start that cannot be recorded completely. The record stays unless all processes are proven gone, so
 // that a kill finds them (S2).
-func (d *process) undo(r pidfile.Record) error {
+func (d *process) undo(r Record) error {
 	ctx, cancel := context.WithTimeout(context.Background(), d.spec.StopBudget)
 	defer cancel()
 	if err := d.killAll(ctx, r); err != nil {
@@ -91,14 +88,14 @@ func (d *process) undo(r pidfile.Record) error {
 }
 
 // forget removes what launch created before there was a process.
-func (d *process) forget(r pidfile.Record) error {
+func (d *process) forget(r Record) error {
 	return errors.Join(r.Family().Remove(), d.pid.Remove())
 }
 
 // command builds the call of a program: in a session of its own, as the configured user, with a minimal environment.
 // The program survives the agent.
 func command(ctx context.Context, s resources.Spec, argv []string, epoch uint64) (*exec.Cmd, error) {
-	path, err := program.Find(argv[0])
+	path, err := Find(argv[0])
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +104,7 @@ func command(ctx context.Context, s resources.Spec, argv []string, epoch uint64)
 		cmd.Dir = filepath.VolumeName(path) + string(filepath.Separator)
 	}
 	var env []string
-	if cmd.SysProcAttr, env, err = program.Account(s.User); err != nil {
+	if cmd.SysProcAttr, env, err = Account(s.User); err != nil {
 		return nil, err
 	}
 	cmd.Env = environment(s, epoch, env)

@@ -12,8 +12,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"hacluster/internal/proc"
-	"hacluster/resources/driver/output"
-	"hacluster/resources/driver/pidfile"
 )
 
 // stopSignal reads the name of a signal; empty is the default.
@@ -38,12 +36,12 @@ func describe(st *os.ProcessState) string {
 	if ok && ws.Signaled() {
 		return "killed by " + unix.SignalName(ws.Signal())
 	}
-	return fmt.Sprintf(output.ExitStatus+" %d", st.ExitCode())
+	return fmt.Sprintf(proc.ExitStatus+" %d", st.ExitCode())
 }
 
 // startIn forks directly into the cgroup (clone3, Linux 5.7). Where the kernel or a container's filter refuses that,
 // the process is started without a cgroup. Then the record has none, so that nobody searches the wrong cgroup later.
-func startIn(cmd *exec.Cmd, r *pidfile.Record) error {
+func startIn(cmd *exec.Cmd, r *Record) error {
 	if r.Cgroup == "" {
 		return proc.Start(cmd)
 	}

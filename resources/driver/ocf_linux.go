@@ -14,14 +14,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"hacluster/internal/oneline"
+	"hacluster/internal/clock"
 	"hacluster/internal/proc"
-	"hacluster/internal/sleep"
+	"hacluster/internal/text"
 	"hacluster/resources"
-	"hacluster/resources/driver/bus"
-	"hacluster/resources/driver/output"
-	"hacluster/resources/driver/systemd"
 	"hacluster/resources/ocf"
+	"hacluster/resources/systemd"
 )
 
 // agent runs a resource by an agent of the Open Cluster Framework, whose actions are the commands of a script. Systemd
@@ -78,9 +76,9 @@ func (d *agent) act(ctx context.Context, argv []string, epoch uint64) error {
 	o.Unit = d.unitOf(fmt.Sprintf("%s-%s-%d-%d", strings.TrimSuffix(d.unit.Name(), ".service"), argv[1], os.Getpid(),
 		actions.Add(1)))
 	code, said, err := o.Run(ctx)
-	switch unrun := errors.Is(err, bus.ErrNoSystemd); {
+	switch unrun := errors.Is(err, systemd.ErrNoSystemd); {
 	case unrun && ctx.Err() != nil: // that says nothing about the service
-		return fmt.Errorf("%s of %s was not run in time: %w", argv[1], d.spec.Agent.Name, bus.ErrNoSystemd)
+		return fmt.Errorf("%s of %s was not run in time: %w", argv[1], d.spec.Agent.Name, systemd.ErrNoSystemd)
 	case unrun, errors.Is(err, systemd.ErrNoRoom): // a monitor works without it, and a stop may
 		return d.command(ctx, argv, epoch)
 	}
@@ -90,7 +88,7 @@ func (d *agent) act(ctx context.Context, argv []string, epoch uint64) error {
 // result is nil only for exit code 0.
 func (d *agent) result(action string, code int, said string, err error) error {
 	said = Masked(said, d.spec)
-	why := cmp.Or(ocf.Reason(said), oneline.Of(said))
+	why := cmp.Or(ocf.Reason(said), text.Of(said))
 	switch {
 	case err == nil && code == 0:
 		return nil
@@ -175,13 +173,13 @@ func (d *agent) begin(ctx context.Context, epoch uint64) error {
 	if err != nil {
 		return err
 	}
-	log, err := output.OpenLog(d.logFile(), d.log)
+	log, err := proc.OpenLog(d.logFile(), d.log)
 	if err != nil {
 		return err
 	}
 	log.Close()
-	said := &output.Tail{Max: output.TailMax}
-	read, err := output.Follow(log.Name(), said)
+	said := &proc.Tail{Max: proc.TailMax}
+	read, err := proc.Follow(log.Name(), said)
 	if err != nil {
 		return err
 	}
@@ -189,7 +187,7 @@ func (d *agent) begin(ctx context.Context, epoch uint64) error {
 		_ = os.Chmod(ocf.Scratch, 0o755) // the umask would keep out services of other users
 	}
 	d.mayRun(true)
-	defer sleep.Wake(d.changed)
+	defer clock.Wake(d.changed)
 	o.Unit, o.Log, o.Stays = d.unit, log.Name(), true
 	code, _, err := o.Run(ctx)
 	read()
@@ -297,7 +295,7 @@ func (d *agent) Status(ctx context.Context) (resources.Status, error) {
 	}
 	switch {
 	case err != nil && !st.Running && d.mark.Set():
-		return resources.Status{Detail: oneline.Of(err.Error())}, err
+		return resources.Status{Detail: text.Of(err.Error())}, err
 	case err != nil || len(left) == 0:
 	case st.Running:
 		st.PID, st.Since = oldest(left).PID, d.unit.Since(unit)
@@ -324,8 +322,8 @@ func (d *agent) Watch(ctx context.Context, wake func()) error {
 	if d.spec.StatusInterval > 0 {
 		return d.script.Watch(ctx, wake)
 	}
-	for wake(); sleep.For(ctx, logCheck); {
-		output.Bound(d.logFile(), d.log)
+	for wake(); clock.For(ctx, logCheck); {
+		proc.Bound(d.logFile(), d.log)
 	}
 	return nil
 }
@@ -334,7 +332,7 @@ func (d *agent) watchDeaths(ctx context.Context, wake func()) {
 	for ctx.Err() == nil {
 		left, err := d.unit.Left(ctx)
 		if err != nil {
-			sleep.For(ctx, logCheck)
+			clock.For(ctx, logCheck)
 			continue
 		}
 		var end *proc.Death
@@ -342,7 +340,7 @@ func (d *agent) watchDeaths(ctx context.Context, wake func()) {
 			if end, err = proc.WatchDeath(oldest(left.Procs)); errors.Is(err, errors.ErrUnsupported) {
 				return // the interval has to be enough
 			} else if err != nil { // it has ended meanwhile
-				sleep.For(ctx, 10*time.Millisecond)
+				clock.For(ctx, 10*time.Millisecond)
 				continue
 			}
 		}
@@ -368,5 +366,5 @@ func Refused(ctx context.Context, s resources.Spec, log *slog.Logger) string {
 	if exit := (*exitError)(nil); errors.As(err, &exit) && exit.code == ocf.Unimplemented || err == nil {
 		return ""
 	}
-	return oneline.Of(err.Error())
+	return text.Of(err.Error())
 }

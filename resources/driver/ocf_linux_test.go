@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"hacluster/resources"
-	"hacluster/resources/driver/bus"
-	"hacluster/resources/driver/drivertest"
+	"hacluster/resources/drivertest"
 	"hacluster/resources/ocf"
+	"hacluster/resources/systemd"
 )
 
 // ownAgent is an agent whose service is two processes with an environment of their own, as those of another user have.
@@ -180,7 +180,7 @@ func TestSystemdThatDoesNotAnswerSaysNothingAboutAnAgent(t *testing.T) {
 	if err := goOn.Wait(); err != nil {
 		t.Fatal(err)
 	}
-	if st.Failed || !errors.Is(err, bus.ErrNoSystemd) {
+	if st.Failed || !errors.Is(err, systemd.ErrNoSystemd) {
 		t.Errorf("%+v, %v", st, err)
 	}
 	drivertest.WantStatus(t, d, true, false)

@@ -10,11 +10,9 @@ import (
 	"syscall"
 	"time"
 
+	"hacluster/internal/clock"
 	"hacluster/internal/proc"
-	"hacluster/internal/sleep"
 	"hacluster/resources"
-	"hacluster/resources/driver/output"
-	"hacluster/resources/driver/pidfile"
 )
 
 // process runs one program in a session and, where possible, a cgroup of its own. All it needs to know of a running
@@ -23,7 +21,7 @@ type process struct {
 	spec resources.Spec
 	log  *slog.Logger
 	sig  syscall.Signal
-	pid  *pidfile.File
+	pid  *File
 
 	turn chan struct{} // holds one token during a start or a kill: a kill must not miss a fork
 
@@ -46,7 +44,7 @@ func newProcess(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 	if err != nil {
 		return nil, err
 	}
-	pid := &pidfile.File{Dir: s.StateDir, Group: s.Group, Resource: s.Name, Boot: boot, Log: log, User: s.User}
+	pid := &File{Dir: s.StateDir, Group: s.Group, Resource: s.Name, Boot: boot, Log: log, User: s.User}
 	return &process{spec: s, log: log, sig: sig, pid: pid, turn: make(chan struct{}, 1), changed: make(chan struct{}),
 		exits: map[proc.ID]string{}}, nil
 }
@@ -187,7 +185,7 @@ func (d *process) endTurn() { <-d.turn }
 
 // killAll repeats the kill until no process is left: a process that is forked between the listing and the signal is
 // killed in the next round.
-func (d *process) killAll(ctx context.Context, r pidfile.Record) error {
+func (d *process) killAll(ctx context.Context, r Record) error {
 	known := map[proc.ID]bool{}
 	if r.PID > 0 {
 		known[proc.ID{PID: r.PID, Start: r.Start}] = true
@@ -219,16 +217,16 @@ func (d *process) killAll(ctx context.Context, r pidfile.Record) error {
 				return err
 			}
 		}
-		if !sleep.For(ctx, wait) {
+		if !clock.For(ctx, wait) {
 			return fmt.Errorf("%d processes are left, or some that are about to end: %w: %w", left, ErrStillRunning, ctx.Err())
 		}
 	}
 }
 
 // waitEmpty waits until no process of the start is left or ctx ends.
-func (d *process) waitEmpty(ctx context.Context, r pidfile.Record) {
+func (d *process) waitEmpty(ctx context.Context, r Record) {
 	for wait := 2 * time.Millisecond; ; wait = min(2*wait, 25*time.Millisecond) {
-		if ok, err := r.Family().Gone(); err != nil || ok || !sleep.For(ctx, wait) {
+		if ok, err := r.Family().Gone(); err != nil || ok || !clock.For(ctx, wait) {
 			return
 		}
 	}
@@ -275,7 +273,7 @@ func (d *process) Watch(ctx context.Context, wake func()) error {
 				end.Stop()
 				end = nil
 			case <-size.C:
-				output.Bound(d.file(".log"), d.log)
+				proc.Bound(d.file(".log"), d.log)
 			}
 		}
 		end.Stop()

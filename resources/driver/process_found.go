@@ -10,16 +10,14 @@ import (
 
 	"hacluster/internal/proc"
 	"hacluster/resources"
-	"hacluster/resources/driver/pidfile"
-	"hacluster/resources/driver/program"
 )
 
 // found is what is still running of a start.
 type found struct {
-	rec     *pidfile.Record // nil: nothing was started, or all of it was stopped
-	main    proc.ID         // PID 0 when there was none
-	alive   bool            // main runs
-	members []proc.ID       // all processes of the start, main included
+	rec     *Record   // nil: nothing was started, or all of it was stopped
+	main    proc.ID   // PID 0 when there was none
+	alive   bool      // main runs
+	members []proc.ID // all processes of the start, main included
 }
 
 // look asks the kernel for all processes that belong to the record. With an error the members may be incomplete.
@@ -73,7 +71,7 @@ func (d *process) reapChild(p proc.ID) {
 // Status reads the pid file and asks the kernel about exactly that process.
 func (d *process) Status(context.Context) (resources.Status, error) {
 	st, err := d.status()
-	st.Unfit = program.Fault(d.spec.Command[0])
+	st.Unfit = Fault(d.spec.Command[0])
 	if d.spec.Exclusive && (st.Running || st.Failed) {
 		st.Boundary = d.boundary()
 	}

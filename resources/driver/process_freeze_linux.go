@@ -8,7 +8,6 @@ import (
 
 	"hacluster/internal/proc"
 	"hacluster/resources"
-	"hacluster/resources/driver/pidfile"
 )
 
 // Freeze implements resources.Freezer. It fails for a program that has no cgroup.
@@ -49,7 +48,7 @@ func (d *process) freezer() (proc.Freezer, error) {
 }
 
 // freezeState reads from the kernel whether the processes of a start are frozen.
-func freezeState(r pidfile.Record) (resources.FreezeState, error) {
+func freezeState(r Record) (resources.FreezeState, error) {
 	since, confirmed, err := proc.FreezerOf(r.Cgroup).State()
 	return resources.FreezeState{Since: since, Confirmed: confirmed}, err
 }

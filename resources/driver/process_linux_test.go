@@ -15,11 +15,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/eventually"
 	"hacluster/internal/proc"
+	"hacluster/internal/testutil"
 	"hacluster/resources"
-	"hacluster/resources/driver/drivertest"
-	"hacluster/resources/driver/pidfile"
+	"hacluster/resources/drivertest"
 )
 
 // newTestProcess is a resource that is this test binary in one of its modes; nothing of it survives the test.
@@ -52,7 +51,7 @@ func (d *process) logText() string {
 func (d *process) logged(t *testing.T, word string) string {
 	t.Helper()
 	rest := ""
-	eventually.True(t, "log line "+word, func() bool {
+	testutil.True(t, "log line "+word, func() bool {
 		for line := range strings.Lines(d.logText()) {
 			if r, ok := strings.CutPrefix(line, word); ok && strings.HasSuffix(r, "\n") {
 				rest = strings.TrimSpace(r)
@@ -147,7 +146,7 @@ func TestProcessThatIsStoppedBySignalCanBeStoppedAndKilled(t *testing.T) {
 			if err := unix.Kill(pid, unix.SIGSTOP); err != nil {
 				t.Fatal(err)
 			}
-			eventually.True(t, "stopped", func() bool { st, err := proc.ReadStat(pid); return err == nil && st.State == 'T' })
+			testutil.True(t, "stopped", func() bool { st, err := proc.ReadStat(pid); return err == nil && st.State == 'T' })
 			if err := end(d); err != nil {
 				t.Fatal(err)
 			}
@@ -208,11 +207,11 @@ func TestProcessGrandchildrenThatForkedAwayAreCaught(t *testing.T) {
 					if !cg {
 						withoutCgroup(t, d)
 					}
-					eventually.True(t, "the child to end", func() bool {
+					testutil.True(t, "the child to end", func() bool {
 						return !drivertest.Alive(drivertest.Number(t, d.logged(t, "child ")))
 					})
 					if mode == "orphans" {
-						eventually.True(t, "main to end", func() bool { return !drivertest.Alive(r.PID) })
+						testutil.True(t, "main to end", func() bool { return !drivertest.Alive(r.PID) })
 						if st := drivertest.WantStatus(t, d, false, true); !st.Left ||
 							!strings.Contains(st.Detail, "1 of the processes it started are left") {
 							t.Fatalf("got %+v, want the grandchild in it", st)
@@ -240,7 +239,7 @@ func TestProcessStartClearsWhatAnEarlierStartLeft(t *testing.T) {
 	d := newTestProcess(t, "orphans", nil)
 	drivertest.MustStart(t, d)
 	first := drivertest.Number(t, d.logged(t, "deaf "))
-	eventually.True(t, "main to end", func() bool { st, _ := d.Status(context.Background()); return st.Failed })
+	testutil.True(t, "main to end", func() bool { st, _ := d.Status(context.Background()); return st.Failed })
 	drivertest.MustStart(t, d)
 	if drivertest.Alive(first) {
 		t.Fatal("two generations run")
@@ -438,13 +437,13 @@ func TestProcessStrangerWithAReusedPIDIsLeftAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	boot, _ := proc.BootID()
-	for name, change := range map[string]func(*pidfile.Record){
-		"another start time": func(r *pidfile.Record) { r.Start-- },
-		"another boot":       func(r *pidfile.Record) { r.Boot = "00000000-0000-0000-0000-000000000000" },
+	for name, change := range map[string]func(*Record){
+		"another start time": func(r *Record) { r.Start-- },
+		"another boot":       func(r *Record) { r.Boot = "00000000-0000-0000-0000-000000000000" },
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := newTestProcess(t, "wait", nil)
-			r := pidfile.Record{Group: "g", Resource: "app", Instance: pidfile.NewInstance(),
+			r := Record{Group: "g", Resource: "app", Instance: NewInstance(),
 				Boot: boot, PID: st.PID, Start: st.Start}
 			change(&r)
 			if err := d.pid.Write(r); err != nil {
@@ -468,8 +467,8 @@ func TestProcessDoubtfulPIDFileIsRefused(t *testing.T) {
 	t.Cleanup(func() { os.Remove(d.file(".pid")) }) // before the kill of newTestProcess
 	for text, want := range map[string]string{
 		"1234\n": "make sure that the program does not run",
-		string(pidfile.Record{Group: "other", Resource: "app",
-			Instance: pidfile.NewInstance()}.Marshal()): `belongs to resource "app" of group "other"`,
+		string(Record{Group: "other", Resource: "app",
+			Instance: NewInstance()}.Marshal()): `belongs to resource "app" of group "other"`,
 	} {
 		if err := os.WriteFile(d.file(".pid"), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
@@ -530,7 +529,7 @@ func TestProcessThatCannotBeExecutedSaysSoAndLeavesNothing(t *testing.T) {
 func TestProcessStatusSaysHowItEnded(t *testing.T) {
 	d := newTestProcess(t, "exit3", nil)
 	drivertest.MustStart(t, d)
-	eventually.True(t, "exit status 3", func() bool {
+	testutil.True(t, "exit status 3", func() bool {
 		st, err := d.Status(context.Background())
 		return err == nil && st.Failed && strings.Contains(st.Detail, "exit status 3")
 	})

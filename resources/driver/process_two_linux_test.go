@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/eventually"
 	"hacluster/internal/proc"
+	"hacluster/internal/testutil"
 	"hacluster/resources"
-	"hacluster/resources/driver/drivertest"
+	"hacluster/resources/drivertest"
 )
 
 // At the end of a lease the agent and the supervisor kill side by side, and the agent may start again at once. No
@@ -73,7 +73,7 @@ func TestWhatHidesItsEnvironmentIsNotCalledGone(t *testing.T) {
 	})
 	drivertest.MustStart(t, d)
 	withoutCgroup(t, d)
-	eventually.True(t, "main to end",
+	testutil.True(t, "main to end",
 		func() bool { st, err := d.Status(context.Background()); return err == nil && st.Failed })
 	if st := drivertest.WantStatus(t, d, false, true); !st.Left || strings.Contains(st.Detail, "CAP_SYS_PTRACE") {
 		t.Fatalf("with the right to see it: %+v", st)
@@ -142,7 +142,7 @@ func TestSystemdRestartOfTheAgentKeepsItsProcesses(t *testing.T) {
 	agent, unit := drivertest.Unit(t, New, fmt.Sprintf("KillMode=process\nDelegate=yes\nEnvironment=%s=agent-service\n"+
 		"ExecStart=%s %s %s", helperVar, self(t), d.spec.Name, d.spec.StateDir))
 	drivertest.MustStart(t, agent)
-	eventually.True(t, "the resource", func() bool {
+	testutil.True(t, "the resource", func() bool {
 		st, err := d.Status(context.Background())
 		return err == nil && st.Running
 	})

@@ -8,10 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"hacluster/internal/busy"
+	"hacluster/internal/fsutil"
 	"hacluster/resources"
-	"hacluster/resources/driver/pidfile"
-	"hacluster/resources/driver/program"
 )
 
 // Rename makes a running resource known under its new name: a process, which is found by its record, and a script, of
@@ -20,7 +18,7 @@ func Rename(old, new resources.Spec) error {
 	switch old.Kind {
 	case resources.KindProcess:
 	case resources.KindScript, resources.KindOCF:
-		from, to := program.MarkOf(old.RunDir, old.Group, old.Name), program.MarkOf(new.RunDir, new.Group, new.Name)
+		from, to := MarkOf(old.RunDir, old.Group, old.Name), MarkOf(new.RunDir, new.Group, new.Name)
 		err := errors.Join(to.Note(from.Set()), from.Note(false), home(old).exchange(home(new)))
 		if old.Kind == resources.KindOCF {
 			err = errors.Join(err, instance(old).exchange(instance(new)))
@@ -30,14 +28,14 @@ func Rename(old, new resources.Spec) error {
 		return nil
 	}
 	from := filepath.Join(old.StateDir, old.Name+".pid")
-	b, err := busy.Read(from)
+	b, err := fsutil.Read(from)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(b) == 0 {
 		return nil // nothing was started
 	}
 	if err != nil {
 		return fmt.Errorf("reading the pid file: %w", err)
 	}
-	r, err := pidfile.Parse(b)
+	r, err := Parse(b)
 	if err != nil {
 		return fmt.Errorf("reading pid file %s: %w", from, err)
 	}
@@ -45,10 +43,10 @@ func Rename(old, new resources.Spec) error {
 	if err := os.MkdirAll(new.StateDir, 0o755); err != nil {
 		return fmt.Errorf("writing the pid file: %w", err)
 	}
-	if err := (&pidfile.File{Dir: new.StateDir, Resource: new.Name}).Write(r); err != nil {
+	if err := (&File{Dir: new.StateDir, Resource: new.Name}).Write(r); err != nil {
 		return err
 	}
-	return busy.Remove(from)
+	return fsutil.Remove(from)
 }
 
 // identity is a name that the operating system knows a service by. So it stays with a resource that is renamed.
@@ -66,7 +64,7 @@ func instance(s resources.Spec) identity {
 // home is in the environment of everything that the start command of a script starts, and of nothing else. Its file is
 // not on a disk: a kill reads it.
 func home(s resources.Spec) identity {
-	id := identity{first: (&pidfile.File{Dir: s.StateDir, Resource: s.Name}).Home()}
+	id := identity{first: (&File{Dir: s.StateDir, Resource: s.Name}).Home()}
 	if s.RunDir != "" {
 		id.file = filepath.Join(s.RunDir, s.Group, s.Name+".home")
 	}

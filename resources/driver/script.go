@@ -11,11 +11,10 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/oneline"
-	"hacluster/internal/sleep"
+	"hacluster/internal/clock"
+	"hacluster/internal/proc"
+	"hacluster/internal/text"
 	"hacluster/resources"
-	"hacluster/resources/driver/output"
-	"hacluster/resources/driver/program"
 )
 
 // script runs a resource by three commands. The status command decides what is running, with the exit codes of LSB
@@ -23,7 +22,7 @@ import (
 type script struct {
 	spec resources.Spec
 	log  *slog.Logger
-	mark program.Mark
+	mark Mark
 
 	// The driver of an OCF agent replaces these three.
 
@@ -43,7 +42,7 @@ func newScript(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 	if s.StateDir == "" {
 		return nil, errNoStateDir
 	}
-	d := &script{spec: s, log: log, mark: program.MarkOf(s.RunDir, s.Group, s.Name), judge: lsbStatus,
+	d := &script{spec: s, log: log, mark: MarkOf(s.RunDir, s.Group, s.Name), judge: lsbStatus,
 		limit: func(_ context.Context, _ string, fallback time.Duration) time.Duration { return fallback }}
 	d.run = d.command
 	return d, nil
@@ -70,13 +69,13 @@ func (d *script) Start(ctx context.Context, epoch uint64) error {
 		silent(fmt.Errorf("%w: no line of output for %s", context.DeadlineExceeded, limit))
 	})
 	defer watch.Stop()
-	if why := program.Fault(d.spec.Programs()...); why != "" { // without stop and status its end could not be proven
+	if why := Fault(d.spec.Programs()...); why != "" { // without stop and status its end could not be proven
 		return fmt.Errorf("running start: %s", why)
 	}
 	may := d.mark.Set()
 	d.mayRun(true)
 	err := d.runWithLines(ctx, d.spec.Start, epoch, func() { watch.Reset(limit) })
-	if err != nil && !may && program.Unexecuted(err) {
+	if err != nil && !may && Unexecuted(err) {
 		d.mayRun(false)
 	}
 	if why := context.Cause(ctx); err != nil && why != nil && !errors.Is(err, why) {
@@ -99,7 +98,7 @@ func (d *script) mayRun(may bool) {
 // never reports that a command was not executed, and that its service cannot run here.
 func (d *script) never(err error) bool {
 	//safeguard:script-presumed-stopped
-	return err != nil && program.Unexecuted(err) && !d.mark.Set()
+	return err != nil && Unexecuted(err) && !d.mark.Set()
 }
 
 // setEnded stores whether the last successful command was a stop.
@@ -146,7 +145,7 @@ func (d *script) confirm(ctx context.Context, epoch uint64, verb string, want bo
 		case ctx.Err() == nil || said == nil:
 			said = err
 		}
-		if !sleep.For(ctx, 100*time.Millisecond) {
+		if !clock.For(ctx, 100*time.Millisecond) {
 			return fmt.Errorf("confirming %s: %w: %w", verb, said, ctx.Err())
 		}
 	}
@@ -171,23 +170,23 @@ func (d *script) ask(ctx context.Context, epoch uint64) (resources.Status, error
 	if exit, ok := errors.AsType[*exitError](err); ok {
 		code, said = exit.code, exit.output
 	} else if d.never(err) {
-		why := cmp.Or(program.Fault(d.spec.Programs()...), oneline.Of(err.Error()))
+		why := cmp.Or(Fault(d.spec.Programs()...), text.Of(err.Error()))
 		return resources.Status{Detail: "not started: " + why, Unfit: why}, nil
 	} else if err != nil {
-		if program.Unexecuted(err) {
+		if Unexecuted(err) {
 			err = fmt.Errorf("%w; put it back: only it knows whether the service runs", err)
 		}
-		return resources.Status{Detail: oneline.Of(err.Error())}, fmt.Errorf("running status: %w", err)
+		return resources.Status{Detail: text.Of(err.Error())}, fmt.Errorf("running status: %w", err)
 	}
 	st, known := d.judge(code, said)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !known && !d.spec.Exclusive && (d.ended || !d.answered) { // it may run twice: the result of stop is enough
 		st, known = resources.Status{Failed: true, Left: true,
-			Detail: oneline.Of("status: no answer: " + err.Error())}, true
+			Detail: text.Of("status: no answer: " + err.Error())}, true
 	}
 	if !known {
-		return resources.Status{Detail: oneline.Of(err.Error())},
+		return resources.Status{Detail: text.Of(err.Error())},
 			fmt.Errorf("running status: no answer (0 is running, 3 or 7 stopped): %w", err)
 	}
 	d.answered = true
@@ -201,7 +200,7 @@ func (d *script) ask(ctx context.Context, epoch uint64) (resources.Status, error
 	if st.Running || !st.Left {
 		d.mayRun(st.Running)
 	}
-	st.Unfit = cmp.Or(program.Fault(d.spec.Programs()...), st.Unfit)
+	st.Unfit = cmp.Or(Fault(d.spec.Programs()...), st.Unfit)
 	return st, nil
 }
 
@@ -237,7 +236,7 @@ func (d *script) Watch(ctx context.Context, wake func()) error {
 			wake()
 		}
 		last, lastErr = st, err
-		output.Bound(d.logFile(), d.log)
+		proc.Bound(d.logFile(), d.log)
 		select {
 		case <-ctx.Done():
 			return nil
@@ -267,18 +266,18 @@ func (d *script) runWithLines(ctx context.Context, argv []string, epoch uint64, 
 	if err != nil {
 		return err
 	}
-	out := &output.Tail{Max: output.TailMax, Line: line, Hide: hidden(d.spec)}
+	out := &proc.Tail{Max: proc.TailMax, Line: line, Hide: hidden(d.spec)}
 	cmd.Stdout, cmd.Stderr = out, out
 	cmd.WaitDelay = pipeDelay
 	read := func() {}
 	if line != nil {
-		log, err := output.OpenLog(d.logFile(), d.log)
+		log, err := proc.OpenLog(d.logFile(), d.log)
 		if err != nil {
 			return err
 		}
 		defer log.Close()
 		cmd.Env = append(cmd.Env, home(d.spec).String())
-		if read, err = output.Follow(log.Name(), out); err != nil {
+		if read, err = proc.Follow(log.Name(), out); err != nil {
 			return err
 		}
 		cmd.Stdout, cmd.Stderr = log, log
@@ -296,7 +295,7 @@ func (d *script) runWithLines(ctx context.Context, argv []string, epoch uint64, 
 	case ctx.Err() != nil:
 		return fmt.Errorf("%s: not finished in time, killed%s: %w", argv[0], out, ctx.Err())
 	case errors.As(err, &exit) && exit.Exited():
-		text := fmt.Sprintf("%s: %s %d%s", argv[0], output.ExitStatus, exit.ExitCode(), out)
+		text := fmt.Sprintf("%s: %s %d%s", argv[0], proc.ExitStatus, exit.ExitCode(), out)
 		return &exitError{exit.ExitCode(), text, out.Text()}
 	case errors.As(err, &exit):
 		return fmt.Errorf("%s: %s%s", argv[0], describe(exit.ProcessState), out)

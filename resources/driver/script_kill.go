@@ -7,10 +7,9 @@ import (
 	"syscall"
 	"time"
 
+	"hacluster/internal/clock"
 	"hacluster/internal/proc"
-	"hacluster/internal/sleep"
 	"hacluster/resources"
-	"hacluster/resources/driver/program"
 )
 
 // killReserve is what a kill keeps of its time for what the stop command does not end.
@@ -96,7 +95,7 @@ func (d *script) linger(c *stopCommand) bool {
 	go func() {
 		defer d.stopping().Release()
 		defer c.end()
-		for sleep.For(c.ctx, 500*time.Millisecond) {
+		for clock.For(c.ctx, 500*time.Millisecond) {
 			if st, err := d.ask(c.ctx, 0); err == nil && !st.Running && !st.Left {
 				return
 			}
@@ -106,8 +105,8 @@ func (d *script) linger(c *stopCommand) bool {
 }
 
 // stopping is held by the agent or the supervisor while a stop command lingers there.
-func (d *script) stopping() program.Claim {
-	return program.StopOf(d.spec.RunDir, d.spec.Group, d.spec.Name)
+func (d *script) stopping() Claim {
+	return StopOf(d.spec.RunDir, d.spec.Group, d.spec.Name)
 }
 
 var stillStopping = resources.Status{Failed: true, Left: true, Detail: "the stop command of a kill still runs"}
@@ -137,7 +136,7 @@ func (d *script) killed(st resources.Status, err, stopErr error) error {
 // settled asks status, and again while the service runs and may still be ending, until ctx ends.
 func (d *script) settled(ctx context.Context, ending bool) (resources.Status, error) {
 	st, err := d.status(ctx, 0)
-	for err == nil && (st.Running || st == stillStopping) && ending && sleep.For(ctx, 20*time.Millisecond) {
+	for err == nil && (st.Running || st == stillStopping) && ending && clock.For(ctx, 20*time.Millisecond) {
 		if again, e := d.status(ctx, 0); ctx.Err() == nil {
 			st, err = again, e
 		}

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/eventually"
+	"hacluster/internal/proc"
+	"hacluster/internal/testutil"
 	"hacluster/resources"
-	"hacluster/resources/driver/drivertest"
-	"hacluster/resources/driver/output"
+	"hacluster/resources/drivertest"
 )
 
 // newTestScript is a resource whose truth is a file: present means running. %D in a command stands for its folder.
@@ -95,7 +95,7 @@ func TestScriptThatHangsIsKilledAsAGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	pid := drivertest.Number(t, strings.TrimSpace(string(b)))
-	eventually.True(t, "the child to end", func() bool { return !drivertest.Alive(pid) })
+	testutil.True(t, "the child to end", func() bool { return !drivertest.Alive(pid) })
 }
 
 func TestScriptMayLeaveADaemonWithItsOutputOpen(t *testing.T) {
@@ -115,7 +115,7 @@ func TestScriptMayLeaveADaemonThatPrints(t *testing.T) {
 		`setsid sh -c 'sleep 0.5; echo one; sleep 0.1; echo two; touch %D/printed; exec sleep 100' & echo $! > %D/pid; `+
 			touchUp, `kill $(cat %D/pid); rm %D/up`, askUp)
 	drivertest.MustStart(t, d)
-	eventually.True(t, "the daemon to have printed", func() bool {
+	testutil.True(t, "the daemon to have printed", func() bool {
 		_, err := os.Stat(filepath.Join(dir, "printed"))
 		return err == nil
 	})
@@ -132,7 +132,7 @@ func TestScriptErrorCarriesTheEndOfItsOutput(t *testing.T) {
 		`i=0; while [ $i -lt 3000 ]; do echo "line $i"; i=$((i+1)); done; echo no such disk >&2; exit 5`, removeUp, askUp)
 	err := d.Start(context.Background(), 1)
 	drivertest.WantError(t, err, nil, "line 2999 no such disk")
-	if n := len(err.Error()); n > output.TailMax+200 {
+	if n := len(err.Error()); n > proc.TailMax+200 {
 		t.Fatalf("error has %d bytes", n)
 	}
 }
@@ -234,7 +234,7 @@ func TestASlowStopGoesOnWhereNoKillFindsTheService(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "go"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	eventually.Succeeds(t, "the service has ended, and then its stop command", func() error {
+	testutil.Succeeds(t, "the service has ended, and then its stop command", func() error {
 		if st, err := d.Status(t.Context()); err != nil || st.Running || st.Left || stops() != 0 {
 			return fmt.Errorf("%+v, %v, %d stop commands", st, err, stops())
 		}

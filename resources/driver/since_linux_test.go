@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/boottime"
+	"hacluster/internal/clock"
 	"hacluster/internal/proc"
-	"hacluster/resources/driver/drivertest"
+	"hacluster/resources/drivertest"
 )
 
 // An agent that finds what another one started must know how long ago that was, to within a tick of the kernel's clock.
@@ -16,12 +16,12 @@ func TestProcessSaysWhenItWasStarted(t *testing.T) {
 	if st := drivertest.WantStatus(t, d, false, false); !st.Since.IsZero() {
 		t.Errorf("not started: since %v", st.Since)
 	}
-	before := boottime.Now()
+	before := clock.Now()
 	drivertest.MustStart(t, d)
-	after := boottime.Now()
+	after := clock.Now()
 	first := drivertest.WantStatus(t, d, true, false)
 	if tick := time.Second / proc.UserHZ; first.Since.Before(before.Add(-tick)) || first.Since.After(after) {
-		t.Errorf("since %v before now, want between %v and %v", boottime.Now().Sub(first.Since), after.Sub(before),
+		t.Errorf("since %v before now, want between %v and %v", clock.Now().Sub(first.Since), after.Sub(before),
 			time.Duration(0))
 	}
 	next, err := newProcess(d.spec, d.log)

@@ -5,18 +5,18 @@ import (
 	"os"
 	"strings"
 
+	"hacluster/internal/proc"
 	"hacluster/internal/secret"
 	"hacluster/resources"
-	"hacluster/resources/driver/output"
 )
 
 // LastWords returns the line by which a resource explained a failure; empty: there is none. Only a program that ended
 // unexpectedly had something to say.
 func LastWords(ctx context.Context, s resources.Spec, failure string) string {
 	if s.Unit != "" {
-		return output.LastWords(Masked(unitWords(ctx, resources.UnitName(s.Unit)), s))
+		return proc.LastWords(Masked(unitWords(ctx, resources.UnitName(s.Unit)), s))
 	}
-	if !strings.Contains(failure, output.ExitStatus) || LogFile(s) == "" ||
+	if !strings.Contains(failure, proc.ExitStatus) || LogFile(s) == "" ||
 		s.Kind == resources.KindOCF { // the agent said it
 		return ""
 	}
@@ -26,7 +26,7 @@ func LastWords(ctx context.Context, s resources.Spec, failure string) string {
 	}
 	defer f.Close()
 	//safeguard:words-with-secrets
-	return output.LastWords(Masked(output.End(f, 8<<10), s))
+	return proc.LastWords(Masked(proc.End(f, 8<<10), s))
 }
 
 // Masked replaces the secrets of a resource in what it has written: that may become part of the history.

@@ -16,8 +16,7 @@ import (
 	"time"
 
 	"hacluster/internal/proc"
-	"hacluster/internal/realtime"
-	"hacluster/internal/similar"
+	"hacluster/internal/text"
 	"hacluster/resources"
 )
 
@@ -99,7 +98,7 @@ func Load(ctx context.Context, name string) (Metadata, error) {
 	cmd.Env = []string{"PATH=" + proc.SearchPath, "HOME=/", "OCF_ROOT=" + root}
 	said := &answer{enough: cancel}
 	cmd.Stdout = said
-	err := realtime.Ordinary(cmd.Start)
+	err := proc.Ordinary(cmd.Start)
 	if err == nil {
 		err = cmd.Wait()
 	}
@@ -152,7 +151,7 @@ func Check(ctx context.Context, a resources.Agent) (faults []resources.AgentFaul
 	m, err := Load(ctx, a.Name)
 	if err != nil {
 		hint := "install the package resource-agents"
-		if meant := similar.DidYouMean(a.Name, Names()); meant != "" {
+		if meant := text.DidYouMean(a.Name, Names()); meant != "" {
 			hint = meant
 		}
 		if !errors.Is(err, ErrAbsent) {

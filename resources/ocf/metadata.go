@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"hacluster/internal/secret"
-	"hacluster/internal/similar"
+	"hacluster/internal/text"
 )
 
 // Metadata is an agent's description of itself (ra-api-1.dtd of resource-agents).
@@ -166,7 +166,7 @@ func (m Metadata) Timeout(action string) (longest time.Duration) {
 }
 
 // Meant advises what to write instead of an unknown parameter; empty: none has a similar name.
-func (m Metadata) Meant(name string) string { return similar.DidYouMean(name, m.Known()) }
+func (m Metadata) Meant(name string) string { return text.DidYouMean(name, m.Known()) }
 
 // Known lists the parameters that are not deprecated.
 func (m Metadata) Known() (names []string) {

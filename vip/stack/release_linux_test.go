@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"hacluster/vip"
-	"hacluster/vip/nftgate"
+	"hacluster/vip/filter"
 	"hacluster/vip/viptest"
 )
 
@@ -62,7 +62,7 @@ func TestReleaseShutsTheGateAndRemovesTheAddresses(t *testing.T) {
 		}
 		// an agent that was stopped before it added the address, and goes on
 		viptest.Must(t, w.VIPs.Add(vip.Spec{Address: p}, time.Minute))
-		if err := w.Gate.RenewUntil([]netip.Addr{a}, viptest.Soon(time.Minute)); !errors.Is(err, nftgate.ErrClosed) {
+		if err := w.Gate.RenewUntil([]netip.Addr{a}, viptest.Soon(time.Minute)); !errors.Is(err, filter.ErrClosed) {
 			t.Errorf("renewing after the release = %v, want ErrClosed", err)
 		}
 		if w.Reaches(w.C, a, viptest.Blink) {

@@ -9,10 +9,8 @@ import (
 	"time"
 
 	"hacluster/vip"
-	"hacluster/vip/arp"
-	"hacluster/vip/forward"
-	"hacluster/vip/nftgate"
-	"hacluster/vip/tcp"
+	"hacluster/vip/conns"
+	"hacluster/vip/filter"
 )
 
 // shutFirst bounds how long the removal of the addresses waits for the gate to close: another program's large rule
@@ -22,10 +20,10 @@ const shutFirst = 50 * time.Millisecond
 // Stack is the network stack of one namespace: that of the thread that called Open.
 type Stack struct {
 	VIPs     *vip.Manager
-	ARP      *arp.Announcer
-	Gate     *nftgate.Gate
-	Conns    *tcp.Table
-	Forwards *forward.Forwards
+	ARP      *vip.Announcer
+	Gate     *filter.Gate
+	Conns    *conns.Table
+	Forwards *conns.Forwards
 }
 
 // Open opens all parts; the error names what the operating system lacks.
@@ -34,8 +32,8 @@ func Open(log *slog.Logger) (*Stack, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Stack{VIPs: m, ARP: arp.Open(m), Gate: nftgate.Open(m.Namespace()), Conns: tcp.Open(m.Namespace())}
-	s.Forwards = forward.Open(m, s.Gate, s.Conns)
+	s := &Stack{VIPs: m, ARP: vip.OpenOfArp(m), Gate: filter.Open(m.Namespace()), Conns: conns.Open(m.Namespace())}
+	s.Forwards = conns.OpenOfForward(m, s.Gate, s.Conns)
 	return s, nil
 }
 

@@ -15,8 +15,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/boottime"
-	"hacluster/internal/nettest"
+	"hacluster/internal/clock"
+	"hacluster/internal/testutil"
 )
 
 const (
@@ -32,7 +32,7 @@ func (w *World) Addrs() []netip.Addr {
 }
 
 // Soon returns an instant of the clock by which leases end.
-func Soon(d time.Duration) time.Time { return boottime.Now().Add(d) }
+func Soon(d time.Duration) time.Time { return clock.Now().Add(d) }
 
 // Serve echoes UDP and TCP on every address of a namespace.
 func (w *World) Serve(ns string) {
@@ -176,7 +176,7 @@ func (w *World) Stream(a netip.Addr, pace time.Duration) *Stream {
 				}
 				continue // an ICMP error
 			}
-			s.Last.Store(boottime.Now().UnixNano())
+			s.Last.Store(clock.Now().UnixNano())
 			s.Got.Add(1)
 		}
 	}()
@@ -237,7 +237,7 @@ func (w *World) Capture(from string) *atomic.Int64 {
 // NFT runs the command-line tool in a namespace, independent of the tested library.
 func (w *World) NFT(ns string, args ...string) string {
 	w.T.Helper()
-	return nettest.Run(w.T, "ip", append([]string{"netns", "exec", ns, "nft"}, args...)...)
+	return testutil.Run(w.T, "ip", append([]string{"netns", "exec", ns, "nft"}, args...)...)
 }
 
 // freebind allows a socket on an address that is not on this node.

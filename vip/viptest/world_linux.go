@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/nettest"
+	"hacluster/internal/testutil"
 )
 
 // V4 and V6 are the addresses that float.
@@ -39,8 +39,8 @@ func New(t *testing.T) *World {
 	id := fmt.Sprintf("had-vip%d-%d-", os.Getpid(), worlds.Add(1))
 	w := &World{T: t, SW: id + "sw", N1: id + "n1", N2: id + "n2", C: id + "c"}
 	for _, ns := range []string{w.SW, w.N1, w.N2, w.C} {
-		nettest.Run(t, "ip", "netns", "add", ns)
-		t.Cleanup(func() { nettest.Run(t, "ip", "netns", "del", ns) })
+		testutil.Run(t, "ip", "netns", "add", ns)
+		t.Cleanup(func() { testutil.Run(t, "ip", "netns", "del", ns) })
 		w.IP(ns, "link", "set", "lo", "up")
 	}
 	w.IP(w.SW, "link", "add", "br0", "type", "bridge", "mcast_snooping", "0")
@@ -70,7 +70,7 @@ func need(t *testing.T) {
 // In runs f on a thread in the namespace; the thread ends with it.
 func (w *World) In(ns string, f func() error) {
 	w.T.Helper()
-	if err := nettest.Within(ns, f); err != nil {
+	if err := testutil.WithinOfNettest(ns, f); err != nil {
 		w.T.Fatalf("in namespace %s: %v", ns, err)
 	}
 }
@@ -78,7 +78,7 @@ func (w *World) In(ns string, f func() error) {
 // IP runs iproute2 in a namespace.
 func (w *World) IP(ns string, args ...string) string {
 	w.T.Helper()
-	return nettest.Run(w.T, "ip", append([]string{"-n", ns}, args...)...)
+	return testutil.Run(w.T, "ip", append([]string{"-n", ns}, args...)...)
 }
 
 // MAC is the link-layer address of eth0.

@@ -1,0 +1,46 @@
+package agent
+
+import (
+	"testing"
+	"time"
+
+	"hacluster/internal/agent/heartbeat"
+	"hacluster/internal/agent/runner"
+	"hacluster/internal/clock"
+	"hacluster/internal/cluster"
+	"hacluster/internal/reconcile"
+)
+
+// listener notes what a supervisor is told.
+type listener struct {
+	noSupervisor
+	told []time.Time
+}
+
+func (l *listener) Deadline(until time.Time) { l.told = append(l.told, until) }
+
+// S2: an agent that was started again and has heard of no configuration knows nothing of what its predecessor ran.
+// The deadline stands until it knows better: its word would disarm the supervisor.
+func TestWhoKnowsNoConfigurationDoesNotSayThatNothingIsHeld(t *testing.T) {
+	for name, c := range map[string]struct {
+		config uint64
+		ready  bool
+		want   int
+	}{
+		"nothing was heard":                          {0, false, 0},
+		"there is no configuration: the log says so": {0, true, 1},
+		"the configuration cannot be read":           {2, true, 0},
+		"a configuration is known":                   {1, false, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			man := &listener{}
+			a := &Actor{Config: Config{Clock: clock.Now, Runners: runner.NewSet(runner.SetConfig{}),
+				Leases: &heartbeat.Keeper{}, Deadline: NewDeadline(man, nil, nil)}, read: c.config == 1}
+			a.armDeadline(cluster.State{Configured: cluster.Configured{ConfigVersion: c.config}},
+				reconcile.Local{Behind: !c.ready}, reconcile.Plan{})
+			if len(man.told) != c.want || len(man.told) > 0 && !man.told[0].IsZero() {
+				t.Errorf("told %v, want %d words that nothing is held", man.told, c.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,63 @@
+package agent
+
+import (
+	"fmt"
+	"net/netip"
+	"testing"
+	"time"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/scheduler"
+	"hacluster/internal/supervisor"
+)
+
+func TestStepsAreForgottenWhenTheHistoryHasThem(t *testing.T) {
+	l := NewEscalation(func() {})
+	vip := netip.MustParseAddr("10.0.0.5")
+	begun := func(a netip.Addr, by time.Time) bool { return a == vip && !by.Before(time.Unix(2, 0)) }
+	l.heard([]supervisor.Action{{Group: "web", Resource: "svc", Why: "cannot be proven", At: time.Unix(1, 0)},
+		// it had: both act at the end of a lease
+		{Why: "the agent had not acted", At: time.Unix(2, 0), Removed: []netip.Addr{vip}}}, begun)
+	steps := l.pending(cluster.State{}, "n1")
+	if len(steps) != 1 || steps[0].Kind != cluster.StepSupervisor {
+		t.Fatalf("the supervisor's word is lost: %+v", steps)
+	}
+	sc, err := recorded("n1", steps[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	if left := l.pending(sc, "n1"); left != nil {
+		t.Errorf("still reported: %+v", left)
+	}
+	if l.heard([]supervisor.Action{{Why: "the agent had not acted", At: time.Unix(1, 0), Removed: []netip.Addr{vip}}},
+		begun); len(l.pending(sc, "n1")) != 1 {
+		t.Error("what the supervisor did for a frozen agent is not told")
+	}
+	for range 2 * cluster.MaxSteps {
+		l.Note(cluster.Step{Kind: cluster.StepKill, At: time.Now()})
+	}
+	if n := len(l.pending(sc, "n1")); n > cluster.MaxSteps {
+		t.Errorf("%d steps are kept", n)
+	}
+}
+
+// recorded is a history with one step in it, as a leader records it.
+func recorded(node string, step cluster.Step) (cluster.State, error) {
+	st := cluster.State{}
+	v := scheduler.View{Nodes: map[string]scheduler.Node{
+		node: {Report: cluster.Report{Steps: []cluster.Step{step}}}}}
+	d := scheduler.Decide(cluster.Policy{}, st, v, time.Unix(2, 0))
+	if len(d.Commands) != 1 {
+		return st, fmt.Errorf("%d commands for one step", len(d.Commands))
+	}
+	st, _ = st.Apply(d.Commands[0])
+	return st, nil
+}
+
+func TestAKillByTheSupervisorIsRecordedAsAKill(t *testing.T) {
+	l := NewEscalation(func() {})
+	l.heard([]supervisor.Action{{Killed: true}}, nil)
+	if steps := l.pending(cluster.State{}, "n1"); len(steps) != 1 || steps[0].Reason("n1").Cause != cluster.CauseKilled {
+		t.Errorf("%+v", steps)
+	}
+}

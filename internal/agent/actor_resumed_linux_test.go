@@ -1,0 +1,40 @@
+package agent
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+
+	"hacluster/internal/agent/heartbeat"
+	"hacluster/internal/agent/runner"
+	"hacluster/internal/clock"
+	"hacluster/internal/lease"
+)
+
+// The addresses of a machine that was suspended go first thing. Its lease ends as well:
+// TestNothingOfALeaseOutlivesASuspend.
+func TestResumed(t *testing.T) {
+	b := newTestAddress(t)
+	var slept time.Duration
+	a := New(Config{Node: "a", Clock: clock.Now, Runners: runner.NewSet(runner.SetConfig{}),
+		Addresses: NewAddresses(AddressConfig{Stack: b.Stack, Gate: b.Gate}),
+		Deadline:  NewDeadline(nil, b.Gate, clock.NewSuspend(func() time.Duration { return slept }))})
+	a.Leases = heartbeat.New(heartbeat.Config{Name: "a", Clock: clock.Now, Suspend: clock.NewSuspend(nil),
+		Timing: func() lease.Timing { return lease.Timing{} }, File: filepath.Join(t.TempDir(), "lease")})
+	if err := b.Start(t.Context(), 1); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		slept   time.Duration
+		stays   bool
+		noticed bool
+	}{{0, true, false}, {20 * time.Millisecond, false, true}, {20 * time.Millisecond, false, false}} {
+		slept = c.slept
+		if got := a.resumed(); got != c.noticed {
+			t.Errorf("after %v of suspend: noticed %v", c.slept, got)
+		}
+		if there, err := b.VIPs.Present(b.Spec); there != c.stays || err != nil {
+			t.Errorf("after %v of suspend: %v, %v", c.slept, there, err)
+		}
+	}
+}

@@ -1,0 +1,148 @@
+// Package addresstest provides a floating address on a real kernel, and clients of it, for the tests of the optional
+// packages below floatingip.
+package addresstest
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"hacluster/internal/testutil"
+	"hacluster/vip"
+	"hacluster/vip/stack"
+)
+
+// Address is the floating address of a Bench.
+var Address = netip.MustParsePrefix("198.18.0.100/24")
+
+// Spec describes Address as a resource.
+var Spec = vip.Spec{Group: "web", Resource: "ip", Address: Address}
+
+// Bench is an address behind its gate in the namespace Here, which has 198.18.0.1 and answers lines at port 8. Its
+// clients are in the namespace Other, which has 198.18.0.2.
+type Bench struct {
+	Stack       *stack.Stack // of Here
+	T           *testing.T
+	Here, Other string
+}
+
+// New makes a Bench. The address is not started.
+func New(t *testing.T) *Bench {
+	t.Helper()
+	testutil.Need(t, "ip", "nft")
+	b := &Bench{T: t}
+	b.Here, b.Other = testutil.Cable(t)
+	testutil.Run(t, "ip", "-n", b.Here, "addr", "add", "198.18.0.1/24", "dev", "eth0")
+	testutil.Run(t, "ip", "-n", b.Other, "addr", "add", "198.18.0.2/24", "dev", "eth0")
+	log := slog.New(slog.DiscardHandler)
+	b.within(b.Here, func() (err error) {
+		b.Stack, err = stack.Open(log)
+		return err
+	})
+	if err := b.Stack.Forwards.Supported(); err != nil {
+		t.Skip("needs a kernel that can duplicate packets:", err)
+	}
+	m := b.Stack.VIPs
+	t.Cleanup(func() {
+		if _, err := m.Sweep(func(netip.Prefix) bool { return false }); err != nil {
+			t.Error(err)
+		}
+		if err := b.Stack.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	testutil.Succeeds(t, "the link is up", func() error {
+		if link, err := m.Resolve(Spec); err != nil || !link.Carrier {
+			return errors.Join(err, errors.New("no carrier"))
+		}
+		return nil
+	})
+	go b.echo(b.Listen(8))
+	return b
+}
+
+func (b *Bench) within(ns string, f func() error) {
+	b.T.Helper()
+	if err := testutil.WithinOfNettest(ns, f); err != nil {
+		b.T.Fatal(err)
+	}
+}
+
+// Listen listens in the namespace of the address.
+func (b *Bench) Listen(port int) (ln net.Listener) {
+	b.T.Helper()
+	b.within(b.Here, func() (err error) {
+		ln, err = net.Listen("tcp4", fmt.Sprintf(":%d", port))
+		return err
+	})
+	b.T.Cleanup(func() { ln.Close() })
+	return ln
+}
+
+func (b *Bench) echo(ln net.Listener) {
+	for {
+		c, err := ln.Accept()
+		if err != nil {
+			return
+		}
+		go func() {
+			defer c.Close()
+			for in := bufio.NewScanner(c); in.Scan(); {
+				fmt.Fprintln(c, in.Text())
+			}
+		}()
+	}
+}
+
+// To opens a connection to a port of the address.
+func (b *Bench) To(port uint16) (c net.Conn) {
+	b.T.Helper()
+	b.within(b.Other, func() (err error) {
+		c, err = net.DialTimeout("tcp4", netip.AddrPortFrom(Address.Addr(), port).String(), 5*time.Second)
+		return err
+	})
+	b.T.Cleanup(func() { c.Close() })
+	return c
+}
+
+// Dial opens a connection that is served.
+func (b *Bench) Dial() net.Conn {
+	b.T.Helper()
+	c := b.To(8)
+	b.GoesOn(c)
+	return c
+}
+
+// GoesOn checks that a connection is served.
+func (b *Bench) GoesOn(c net.Conn) {
+	b.T.Helper()
+	err := c.SetDeadline(time.Now().Add(2 * time.Second))
+	if err == nil {
+		_, err = fmt.Fprintln(c, "?")
+	}
+	if err == nil {
+		_, err = c.Read(make([]byte, 2))
+	}
+	if err != nil {
+		b.T.Errorf("the connection does not go on: %v", err)
+	}
+}
+
+// IsReset waits until the other side has reset a connection.
+func (b *Bench) IsReset(c net.Conn, bound time.Duration) {
+	b.T.Helper()
+	err := c.SetDeadline(time.Now().Add(bound))
+	if err == nil {
+		_, err = c.Read(make([]byte, 1))
+	}
+	if !errors.Is(err, unix.ECONNRESET) {
+		b.T.Errorf("the connection got %v, want a reset", err)
+	}
+}

@@ -1,0 +1,32 @@
+package address
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"hacluster/internal/testutil"
+)
+
+func TestAnOnlineAddressWaitsForTheCarrier(t *testing.T) {
+	a, _, other := newAddress(t)
+	delay := time.Hour
+	a.CarrierDelay = func() time.Duration { return delay }
+	if err := a.Start(t.Context(), 1); err != nil {
+		t.Fatal(err)
+	}
+	testutil.Run(t, "ip", "-n", other, "link", "set", "eth0", "down")
+	testutil.Succeeds(t, "the carrier is lost", func() error {
+		if link, err := a.VIPs.Resolve(a.Spec); err != nil || link.Carrier {
+			return errors.Join(err, errors.New("not yet"))
+		}
+		return nil
+	})
+	for _, delay = range []time.Duration{time.Hour, 0} {
+		st, err := a.Status(t.Context())
+		why, _ := a.fit.unfit(a.Clock())
+		if want := delay == 0; err != nil || !st.Running || st.Failed != want || (why != "") != want {
+			t.Errorf("with a delay of %v: %+v, unfit %q, %v", delay, st, why, err)
+		}
+	}
+}

@@ -1,0 +1,34 @@
+package address
+
+import "hacluster/internal/cluster"
+
+// Report is the result so far of connections that finish here, or have finished; nil: there are none.
+func (c *Connections) Report() *cluster.DrainReport {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.drain == nil || !c.drain.Giving {
+		return c.last
+	}
+	r := c.drain.Report
+	return &r
+}
+
+// Sum adds up the addresses of one group.
+func Sum(sum *cluster.DrainReport, r cluster.DrainReport) *cluster.DrainReport {
+	if sum == nil || sum.Epoch < r.Epoch {
+		return &r
+	}
+	if r.Epoch < sum.Epoch {
+		return sum
+	}
+	//safeguard:drain-sum-short
+	sum.Left, sum.Total, sum.Cut = sum.Left+r.Left, sum.Total+r.Total, sum.Cut+r.Cut
+	sum.Done = sum.Done && r.Done
+	if sum.Fault == "" {
+		sum.Fault = r.Fault
+	}
+	if sum.Until.Before(r.Until) {
+		sum.Until = r.Until
+	}
+	return sum
+}

@@ -1,0 +1,232 @@
+package address
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/internal/clock"
+	"hacluster/internal/cluster"
+	"hacluster/internal/reconcile"
+	"hacluster/internal/testutil"
+	"hacluster/vip"
+)
+
+// What keeps an address away is told on every node, held there or not, as long as it lasts and no longer.
+func TestWhatKeepsAnAddressAway(t *testing.T) {
+	a, mine, other := newAddress(t)
+	a.Lease = leased(true)
+	link := func(ns string, args ...string) {
+		t.Helper()
+		testutil.Run(t, "ip", append([]string{"-n", ns, "link"}, args...)...)
+	}
+	addr := func(args ...string) {
+		t.Helper()
+		testutil.Run(t, "ip", append([]string{"-n", mine, "addr"}, args...)...)
+	}
+	unfit := func(when, want string) {
+		t.Helper()
+		testutil.Succeeds(t, when, func() error {
+			_, err := a.Status(t.Context())
+			if got, _ := a.fit.unfit(clock.Now()); (got == "") != (want == "") || !strings.Contains(got, want) {
+				return fmt.Errorf("unfit %q, want %q (%v)", got, want, err)
+			}
+			return nil
+		})
+	}
+	unfit("nothing is against it", "")
+	link(other, "set", "eth0", "down")
+	unfit("the cable is out", "interface eth0 has no carrier")
+	if err := a.Start(t.Context(), 1); err == nil || a.fit.cause() != cluster.CauseUnfit {
+		t.Errorf("a start without a carrier: %v, cause %q", err, a.fit.cause())
+	}
+	link(other, "set", "eth0", "up")
+	unfit("the cable is in", "")
+	if !a.fit.overcome() {
+		t.Error("the failure is not known to be over")
+	}
+	addr("del", "198.18.0.1/24", "dev", "eth0")
+	unfit("no interface is in the subnet", "no interface has an address in 198.18.0.0/24")
+	begun := clock.Now()
+	if err := a.Start(t.Context(), 2); err == nil || a.fit.cause() != cluster.CauseUnfit ||
+		clock.Now().Sub(begun) < LinkPatience {
+		t.Errorf("a start without an interface: %v after %v, cause %q", err, clock.Now().Sub(begun), a.fit.cause())
+	}
+	addr("add", "198.18.0.1/24", "dev", "eth0")
+	unfit("the interface has its address", "")
+	if err := a.Start(t.Context(), 3); err != nil || a.fit.cause() != cluster.CauseOther {
+		t.Errorf("a start with nothing against it: %v, cause %q", err, a.fit.cause())
+	}
+	link(other, "set", "eth0", "down")
+	unfit("the cable is out where it is held", "interface eth0 has no carrier")
+	if st, err := a.Status(t.Context()); err != nil || !st.Failed || a.fit.cause() != cluster.CauseUnfit {
+		t.Errorf("%+v, %v, cause %q", st, err, a.fit.cause())
+	}
+}
+
+// An administrator adds a second interface to the subnet, makes a bridge, or loses the lease of a DHCP server. The
+// address stays where it serves, follows its subnet, and fails where there is none.
+func TestAnAddressGoesWhereItsSubnetIs(t *testing.T) {
+	a, mine, _ := newAddress(t)
+	addr := func(args ...string) {
+		t.Helper()
+		testutil.Run(t, "ip", append([]string{"-n", mine, "addr"}, args...)...)
+	}
+	status := func(when, detail string, running bool) {
+		t.Helper()
+		st, err := a.Status(t.Context())
+		if err != nil || st.Running != running || st.Failed || !strings.Contains(st.Detail, detail) {
+			t.Errorf("%s: %+v, %v", when, st, err)
+		}
+	}
+	if err := a.Start(t.Context(), 1); err != nil {
+		t.Fatal(err)
+	}
+	testutil.Run(t, "ip", "-n", mine, "link", "add", "eth1", "type", "veth", "peer", "name", "far")
+	testutil.Run(t, "ip", "-n", mine, "link", "set", "far", "up")
+	testutil.Run(t, "ip", "-n", mine, "link", "set", "eth1", "up")
+	addr("add", "198.18.0.9/24", "dev", "eth1")
+	status("two interfaces fit", "on eth0; if it leaves it cannot come back: ", true)
+	addr("del", "198.18.0.1/24", "dev", "eth0")
+	status("the subnet has moved", "on eth0, but its subnet is on eth1", false)
+	if !a.Lingers() {
+		t.Error("it counts as gone while it is here")
+	}
+	if err := a.Start(t.Context(), 1); err != nil {
+		t.Fatal(err)
+	}
+	status("after the start", "on eth1", true)
+	addr("del", "198.18.0.9/24", "dev", "eth1")
+	if st, err := a.Status(t.Context()); err == nil {
+		t.Errorf("at once it counts as %+v", st)
+	}
+	testutil.Succeeds(t, "it fails", func() error {
+		if st, err := a.Status(t.Context()); err != nil || !st.Failed || a.fit.cause() != cluster.CauseUnfit {
+			return fmt.Errorf("%+v, %v", st, err)
+		}
+		return nil
+	})
+}
+
+// An interface that is away for a moment, as by networkctl reconfigure, is no failure: the start waits for it.
+func TestAStartWaitsForItsInterface(t *testing.T) {
+	a, mine, _ := newAddress(t)
+	a.Lease = leased(true)
+	if _, err := a.Status(t.Context()); err != nil { // as a runner asks before every start
+		t.Fatal(err)
+	}
+	testutil.Run(t, "ip", "-n", mine, "addr", "flush", "dev", "eth0")
+	started := make(chan error)
+	go func() { started <- a.Start(t.Context(), 1) }()
+	testutil.Succeeds(t, "the start waits", func() error {
+		a.fit.mu.Lock()
+		defer a.fit.mu.Unlock()
+		if !a.fit.away {
+			return errors.New("it has not looked")
+		}
+		return nil
+	})
+	if why, _ := a.fit.unfit(clock.Now()); why != "" {
+		t.Errorf("a moment without an interface is told as %q", why)
+	}
+	testutil.Run(t, "ip", "-n", mine, "addr", "add", "198.18.0.1/24", "dev", "eth0")
+	if err := <-started; err != nil {
+		t.Error(err)
+	}
+}
+
+// The network is asked who has an address whenever this cluster has not just held it (RFC 5227), and never where that
+// would only cost time.
+func TestWhenTheNetworkIsAskedForAnAddress(t *testing.T) {
+	now := clock.Now()
+	for name, c := range map[string]struct {
+		handedOver bool
+		born       uint64
+		tried      bool
+		held       time.Duration // ago; 0: never
+		given      bool          // and given up since then
+		want       bool
+	}{
+		"handed over by its last owner":                     {handedOver: true},
+		"its first owner":                                   {want: true},
+		"it came with a change of the file, to the owner":   {handedOver: true, born: 5, want: true},
+		"the second try in an epoch":                        {handedOver: true, tried: true, want: true},
+		"held here a moment ago":                            {tried: true, held: time.Second},
+		"held here a moment ago, and given up":              {held: time.Second, given: true, want: true},
+		"given up and taken again in the same epoch":        {tried: true, held: time.Second, given: true, want: true},
+		"given up and handed back":                          {handedOver: true, held: time.Second, given: true},
+		"held here an hour ago, and nobody handed it over":  {tried: true, held: time.Hour, want: true},
+		"held here an hour ago, and handed back since then": {handedOver: true, held: time.Hour},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a := New(Config{Lease: leased(c.handedOver), Spec: vip.Spec{Group: "web"},
+				Clock: func() time.Time { return now }, Born: c.born})
+			if c.held > 0 {
+				a.fit.serves(now.Add(-c.held))
+			}
+			if c.given {
+				a.fit.gives()
+			}
+			if got := a.fit.asks(5, !c.tried); got != c.want {
+				t.Errorf("asks: %v, want %v", got, c.want)
+			}
+		})
+	}
+}
+
+// A machine that has the address is asked after until it answers no more; then the failure ends within two seconds.
+func TestAnAddressThatIsFreeAgainIsNoFailureAnyMore(t *testing.T) {
+	a, _, other := newAddress(t)
+	a.Lease = leased(false)
+	woken := make(chan time.Time, 9)
+	a.Wake = func() { woken <- time.Now() }
+	testutil.Run(t, "ip", "-n", other, "addr", "add", theVIP.String(), "dev", "eth0")
+	if err := a.Start(t.Context(), 1); err == nil {
+		t.Fatal("started")
+	}
+	failed := reconcile.Resource{State: cluster.StateFailed}
+	if lr := a.Inform(failed); !strings.HasPrefix(lr.Unfit, "in use by ") || !lr.Taken ||
+		lr.Cause != cluster.CauseUnfit {
+		t.Errorf("%+v", lr)
+	}
+	time.Sleep(askAgain + 2*ConflictWait) // it is asked for once more, and the machine is still there
+	if a.Overcome() || a.Inform(failed).Unfit == "" || len(woken) != 0 {
+		t.Fatal("the machine that has the address is forgotten")
+	}
+	testutil.Run(t, "ip", "-n", other, "addr", "del", theVIP.String(), "dev", "eth0")
+	freed := time.Now()
+	if took := (<-woken).Sub(freed); took > askAgain+4*ConflictWait {
+		t.Errorf("seen after %v", took)
+	}
+	if !a.Overcome() || a.Overcome() || a.Inform(failed).Unfit != "" {
+		t.Errorf("left of it: %+v", a.Inform(failed))
+	}
+}
+
+// A standby that gets new settings, or a new agent, must not look ready for a moment: that would end its alarm.
+func TestOnlyAnInterfaceThatWasThereIsMissingForAMoment(t *testing.T) {
+	var f fitness
+	now := time.Unix(1, 0)
+	f.sees(vip.Link{}, vip.ErrNoInterface, now)
+	if why, _ := f.unfit(now); why == "" {
+		t.Error("it never had an interface, and is fit")
+	}
+	f.sees(vip.Link{Name: "eth0", Up: true, Carrier: true}, nil, now)
+	f.sees(vip.Link{}, vip.ErrNoInterface, now)
+	if why, _ := f.unfit(now); why != "" {
+		t.Errorf("it has just lost its interface: %s", why)
+	}
+}
+
+// As after a reboot in which the cards got each other's names.
+func TestAnInterfaceOfAnotherNetworkIsAWarning(t *testing.T) {
+	a, _, _ := newAddress(t)
+	for name, want := range map[string]int{"eth0": 0, "lo": 1} {
+		a.Spec.Interface = name
+		if _, err := a.Status(t.Context()); err != nil || len(a.Warnings()) != want {
+			t.Errorf("on %s: %q, %v", name, a.Warnings(), err)
+		}
+	}
+}

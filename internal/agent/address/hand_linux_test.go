@@ -1,0 +1,61 @@
+package address
+
+import (
+	"strings"
+	"testing"
+
+	"hacluster/internal/reconcile"
+	"hacluster/internal/testutil"
+)
+
+// idle is the Runner of an address that is offline.
+type idle struct{ Runner }
+
+func (idle) Local() reconcile.Resource { return reconcile.Resource{} }
+
+// An address that somebody has set by hand on a node that does not own it: a warning says what to do, the gate
+// silences it, and a start replaces it. Where no gate does, it is removed at once, unless this node can never own it.
+func TestAnAddressThatWasSetByHand(t *testing.T) {
+	for name, c := range map[string]struct {
+		gated, impossible, own, removed bool
+	}{
+		"behind a gate":                      {gated: true},
+		"without a gate":                     {removed: true},
+		"where it can never be held":         {impossible: true},
+		"where members reach the node by it": {own: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, mine, _ := newAddress(t)
+			a.Lease, a.Possible, a.Own = leased(true), !c.impossible, c.own
+			if c.gated {
+				if _, err := a.Gate.Guard(theVIP.Addr()); err != nil {
+					t.Fatal(err)
+				}
+			}
+			testutil.Run(t, "ip", "-n", mine, "addr", "add", theVIP.String(), "dev", "eth0")
+			if st, err := a.Status(t.Context()); err != nil || st.Running || st.Detail != "set by hand on eth0, and not held" {
+				t.Errorf("%+v, %v", st, err)
+			}
+			if a.lingers.Load() != c.removed {
+				t.Errorf("is removed: %v, want %v", a.lingers.Load(), c.removed)
+			}
+			if f := (Kept{Address: a, Runner: idle{}}).front(); f.Possible == (c.own || c.impossible) {
+				t.Errorf("the gate stands before it: %v", f.Possible)
+			}
+			want := "ip addr del " + theVIP.String() + " dev eth0"
+			if c.own {
+				want = "give the group another one"
+			}
+			if w := a.handWarning(*a.hand.Load()); !strings.Contains(w, want) {
+				t.Errorf("warning %q, want %q in it", w, want)
+			}
+			err := a.Start(t.Context(), 1)
+			if (err != nil) != c.own {
+				t.Errorf("started: %v", err)
+			}
+			if st, err := a.Status(t.Context()); err != nil || st.Running == c.own || (a.hand.Load() != nil) != c.own {
+				t.Errorf("after the start: %+v, %v, by hand %v", st, err, a.hand.Load())
+			}
+		})
+	}
+}

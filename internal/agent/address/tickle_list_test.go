@@ -1,0 +1,238 @@
+package address
+
+import (
+	"encoding/json"
+	"math"
+	"net/netip"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"hacluster/internal/clock"
+	"hacluster/internal/cluster"
+	"hacluster/internal/reconcile"
+	"hacluster/vip"
+	"hacluster/vip/conns"
+)
+
+// someConns are n connections to a floating address.
+func someConns(addr, client string, n int) (out []conns.Conn) {
+	for i := range n {
+		out = append(out, conns.Conn{Local: netip.AddrPortFrom(netip.MustParseAddr(addr), 443),
+			Remote: netip.AddrPortFrom(netip.MustParseAddr(client), uint16(10000+i))})
+	}
+	return out
+}
+
+func listOf(addr string, conns []conns.Conn) List {
+	return List{Group: "web", Resource: "ip", Address: addr, Epoch: 3, Boot: "x", Seq: 1, Conns: packConns(conns)}
+}
+
+func TestAListOfConnectionsIsReadAsItWasWritten(t *testing.T) {
+	for addr, client := range map[string]string{"198.18.0.100": "198.18.0.3", "fd00:18::100": "fd00:18::3"} {
+		for _, n := range []int{0, 1, conns.MaxTickles} {
+			want := someConns(addr, client, n)
+			got, err := listOf(addr, want).conns()
+			if err != nil || !slices.Equal(got, want) {
+				t.Errorf("%s, %d: %v", addr, n, err)
+			}
+		}
+	}
+	if n := len(packConns(someConns("fd00:18::100", "fd00:18::3", conns.MaxTickles))); n > 100<<10 {
+		t.Errorf("the longest list has %d bytes", n)
+	}
+}
+
+func TestAListThatCannotBeIsRefused(t *testing.T) {
+	good := someConns("198.18.0.100", "198.18.0.3", 1)
+	for name, l := range map[string]List{
+		"too many":          listOf("198.18.0.100", someConns("198.18.0.100", "198.18.0.3", conns.MaxTickles+1)),
+		"no address":        listOf("", good),
+		"a name":            listOf("vip.example.org", good),
+		"a zone":            listOf("fe80::1%eth0", nil),
+		"IPv4 within IPv6":  listOf("::ffff:198.18.0.100", nil),
+		"half a connection": {Address: "198.18.0.100", Conns: packConns(good)[:7]},
+		"other family":      listOf("fd00:18::100", good),
+		"itself":            listOf("198.18.0.100", someConns("198.18.0.100", "198.18.0.100", 1)),
+		"loopback":          listOf("198.18.0.100", someConns("198.18.0.100", "127.0.0.1", 1)),
+		"everybody":         listOf("198.18.0.100", someConns("198.18.0.100", "255.255.255.255", 1)),
+		"a group":           listOf("fd00:18::100", someConns("fd00:18::100", "ff02::1", 1)),
+		"this link only":    listOf("fd00:18::100", someConns("fd00:18::100", "fe80::1", 1)),
+		"mapped":            listOf("fd00:18::100", someConns("fd00:18::100", "::ffff:198.18.0.3", 1)),
+		"no port":           {Address: "198.18.0.100", Conns: []byte{1, 187, 198, 18, 0, 3, 0, 0}},
+	} {
+		if got, err := l.conns(); err == nil {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
+
+// A list of the highest epoch would replace those of every owner, and their clients would wait for their own timeouts.
+func TestAWitnessHasNoConnectionsToTellOf(t *testing.T) {
+	st := cluster.State{Nodes: map[string]cluster.NodeState{"a": {Role: cluster.RoleMember},
+		"w": {Role: cluster.RoleWitness}}, Groups: map[string]cluster.GroupState{"web": {Owner: "a", Epoch: 3}},
+		Policy: cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web",
+			Resources: []cluster.ResourcePolicy{{Name: "ip", Address: true}}}}}}
+	b := NewOfTickle(ConfigOfTickle{Node: "b", State: func() cluster.State { return st }})
+	l := listOf("198.18.0.100", nil)
+	if err := b.Hear("a", l); err != nil {
+		t.Error(err)
+	}
+	if l.Epoch = math.MaxUint64; b.Hear("w", l) == nil {
+		t.Error("a witness was believed")
+	}
+}
+
+func FuzzList(f *testing.F) {
+	f.Add("198.18.0.100", packConns(someConns("198.18.0.100", "198.18.0.3", 2)))
+	f.Add("fd00:18::100", packConns(someConns("fd00:18::100", "fd00:18::3", 2)))
+	f.Add("::ffff:1.2.3.4", []byte("12345678"))
+	f.Fuzz(func(t *testing.T, addr string, b []byte) {
+		theConns, err := List{Address: addr, Conns: b}.conns()
+		if err != nil {
+			return
+		}
+		if len(theConns) > conns.MaxTickles || !slices.Equal(packConns(theConns), b) {
+			t.Fatalf("%d connections, not what was read", len(theConns))
+		}
+		for _, c := range theConns {
+			if !tickleable(c) || c.Local.Addr().String() == c.Remote.Addr().String() {
+				t.Fatalf("%v", c)
+			}
+		}
+	})
+}
+
+func moved(kind cluster.CommandKind, from, to string, epoch uint64) cluster.Event {
+	return cluster.Event{Kind: string(kind), Group: "web", From: from, To: to, Epoch: epoch}
+}
+
+// Only what was taken without a word left clients hanging: who gives a group up resets its connections, or lets them
+// finish.
+func TestOnlyAnOwnerThatWasLostIsOne(t *testing.T) {
+	other := moved(cluster.CmdTakeover, "a", "b", 4)
+	other.Group = "db"
+	for name, c := range map[string]struct {
+		events []cluster.Event
+		want   bool
+	}{
+		"taken over": {[]cluster.Event{moved(cluster.CmdTakeover, "a", "b", 4)}, true},
+		"taken, then given": {[]cluster.Event{moved(cluster.CmdTakeover, "a", "", 3),
+			moved(cluster.CmdAssign, "", "b", 4)}, true},
+		"taken, then taken again": {[]cluster.Event{moved(cluster.CmdTakeover, "a", "b", 4),
+			moved(cluster.CmdTakeover, "b", "c", 5)}, true},
+		"released": {[]cluster.Event{moved(cluster.CmdReleased, "a", "b", 4)}, false},
+		"released, then given": {[]cluster.Event{moved(cluster.CmdReleased, "a", "", 3),
+			moved(cluster.CmdAssign, "", "b", 4)}, false},
+		"released, next lost": {[]cluster.Event{moved(cluster.CmdReleased, "a", "b", 4),
+			moved(cluster.CmdTakeover, "b", "c", 5)}, false},
+		"lost before that": {[]cluster.Event{moved(cluster.CmdTakeover, "a", "b", 3),
+			moved(cluster.CmdReleased, "b", "a", 3)}, false},
+		"lost after that": {[]cluster.Event{moved(cluster.CmdReleased, "a", "b", 4),
+			moved(cluster.CmdTakeover, "a", "b", 6)}, false},
+		"another group":            {[]cluster.Event{other}, false},
+		"the history is too short": {nil, false},
+	} {
+		if got := takenFrom(cluster.State{Events: c.events}, "web", "a", 3); got != c.want {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
+
+func TestTheNewestListOfTheNewestEpochIsKept(t *testing.T) {
+	tk, k := &Teller{known: map[key]*knownList{}}, key{"web", "ip"}
+	has := func(epoch uint64, boot string, seq uint64) {
+		t.Helper()
+		if l := tk.known[k]; l.Epoch != epoch || l.Boot != boot || l.Seq != seq {
+			t.Errorf("kept %+v", l.List)
+		}
+	}
+	keep := func(epoch uint64, boot string, seq uint64) {
+		tk.keep(k, "a", List{Group: "web", Resource: "ip", Epoch: epoch, Boot: boot, Seq: seq})
+	}
+	keep(3, "x", 5)
+	keep(3, "x", 4)
+	has(3, "x", 5)
+	keep(3, "x", 6)
+	has(3, "x", 6)
+	keep(3, "y", 1) // the agent was started again
+	has(3, "y", 1)
+	keep(4, "z", 1)
+	keep(3, "y", 9)
+	has(4, "z", 1)
+}
+
+// The lists of an epoch that has passed are kept for the new owner, for a while.
+func TestListsOfPassedEpochsAreForgotten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		begun := time.Now()
+		fixed := clock.Now()
+		tk := NewOfTickle(ConfigOfTickle{Node: "b", Clock: func() time.Time { return fixed.Add(time.Since(begun)) }})
+		tk.keep(key{"web", "ip"}, "a", listOf("198.18.0.100", someConns("198.18.0.100", "198.18.0.3", 2)))
+		tk.keep(key{"gone", "ip"}, "a", listOf("198.18.0.100", nil))
+		at := func(epoch uint64) int {
+			tk.Follow(cluster.State{Groups: map[string]cluster.GroupState{"web": {Epoch: epoch}}},
+				reconcile.Local{Node: "b"}, nil)
+			return len(tk.known)
+		}
+		if n := at(3); n != 1 {
+			t.Errorf("of a group that is gone: %d lists", n)
+		}
+		time.Sleep(time.Hour)
+		if at(3) != 1 || at(4) != 1 {
+			t.Error("the list of an epoch that lasts, or has just passed, was forgotten")
+		}
+		time.Sleep(keepPassed - time.Second)
+		if at(4) != 1 {
+			t.Error("forgotten too early")
+		}
+		time.Sleep(2 * time.Second)
+		if at(4) != 0 {
+			t.Error("kept for ever")
+		}
+	})
+}
+
+// What this node is not online with it tells nothing of.
+func TestOnlyWhatIsHeldIsToldOf(t *testing.T) {
+	k := key{"web", "ip"}
+	a := vip.Spec{Group: "web", Resource: "ip", Address: netip.MustParsePrefix("198.18.0.100/24")}
+	good := func() (cluster.State, reconcile.Local) {
+		return cluster.State{Groups: map[string]cluster.GroupState{"web": {Epoch: 3,
+				Owner: "b", Phase: cluster.PhaseOwned}}}, reconcile.Local{Node: "b", Leased: map[string]time.Time{"web": {}},
+				Resources: map[string]map[string]reconcile.Resource{"web": {"ip": {State: cluster.StateOnline}}}}
+	}
+	for name, spoil := range map[string]func(cluster.State, reconcile.Local){
+		"held":       func(cluster.State, reconcile.Local) {},
+		"no lease":   func(_ cluster.State, l reconcile.Local) { delete(l.Leased, "web") },
+		"not online": func(_ cluster.State, l reconcile.Local) { l.Resources["web"]["ip"] = reconcile.Resource{} },
+		"another owns": func(s cluster.State, _ reconcile.Local) {
+			s.Groups["web"] = cluster.GroupState{Epoch: 3, Owner: "a", Phase: cluster.PhaseOwned}
+		},
+		"given up": func(s cluster.State, _ reconcile.Local) {
+			s.Groups["web"] = cluster.GroupState{Epoch: 3, Owner: "b", Phase: cluster.PhaseReleasing}
+		},
+	} {
+		tk := NewOfTickle(ConfigOfTickle{Node: "b", Clock: clock.Now})
+		st, local := good()
+		spoil(st, local)
+		tk.Follow(st, local, []vip.Spec{a})
+		want := []heldAddress{{k, a.Address.Addr(), 3}}
+		if (name == "held") != slices.Equal(tk.held, want) || name != "held" && len(tk.held) != 0 {
+			t.Errorf("%s: %v", name, tk.held)
+		}
+	}
+}
+
+// What a newer agent says besides is no fault.
+func TestUnknownPartsOfAListAreNoFault(t *testing.T) {
+	var l List
+	text := `{"group":"web","resource":"ip","address":"198.18.0.100","epoch":3,"boot":"x","seq":1,"new":{"a":[1]}}`
+	if err := json.Unmarshal([]byte(text), &l); err != nil || l.Epoch != 3 {
+		t.Fatalf("%+v, %v", l, err)
+	}
+	if _, err := l.conns(); err != nil {
+		t.Error(err)
+	}
+}

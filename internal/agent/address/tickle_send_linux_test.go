@@ -1,0 +1,319 @@
+package address
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"sync"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"hacluster/internal/agent/address/addresstest"
+	"hacluster/internal/clock"
+	"hacluster/internal/testutil"
+	"hacluster/vip"
+	"hacluster/vip/conns"
+)
+
+// benchOfTickle is an address that has clients of a lost owner.
+type benchOfTickle struct {
+	*testAddress
+	*Clients
+
+	mu   sync.Mutex
+	lost []conns.Conn // what the lost owner left behind
+	end  time.Time    // of the lease
+}
+
+func newBenchOfTickle(t *testing.T) *benchOfTickle {
+	t.Helper()
+	b := &benchOfTickle{testAddress: newTestAddress(t)}
+	b.leased(time.Minute)
+	b.Lease.Until = func(string) (time.Time, bool) {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		return b.end, true
+	}
+	c := b.Address.Config
+	b.Clients = NewClients(ClientsConfig{Spec: c.Spec, VIPs: c.VIPs, Conns: b.Stack.Conns, Gate: c.Gate,
+		Until: c.Lease.Until, Clock: c.Clock, Log: c.Log, Lost: func(vip.Spec, uint64) []conns.Conn { return b.lost }})
+	return b
+}
+
+// leased has the lease end at a time from now.
+func (b *benchOfTickle) leased(d time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.end = clock.Now().Add(d)
+}
+
+func (b *benchOfTickle) start(epoch uint64) {
+	b.T.Helper()
+	if err := b.Start(b.T.Context(), epoch); err != nil {
+		b.T.Fatal(err)
+	}
+}
+
+// sends notes what it is to send, and when.
+type sends struct {
+	mu    sync.Mutex
+	at    []time.Time
+	conns []conns.Conn
+	then  func(times int)
+}
+
+func (s *sends) Send(conns []conns.Conn) (int, error) {
+	s.mu.Lock()
+	s.at, s.conns = append(s.at, time.Now()), append(s.conns, conns...)
+	n := len(s.at)
+	s.mu.Unlock()
+	if s.then != nil {
+		s.then(n)
+	}
+	return len(conns), nil
+}
+
+// hoard accepts connections in the namespace of the address. What it gives can make the kernel forget one without a
+// word, as a machine does that loses its power.
+func (b *benchOfTickle) hoard(port int) (forget func(client net.Conn)) {
+	b.T.Helper()
+	ln := b.Listen(port)
+	var mu sync.Mutex
+	open := map[string]net.Conn{}
+	go func() {
+		for {
+			c, err := ln.Accept()
+			if err != nil {
+				return
+			}
+			mu.Lock()
+			open[c.RemoteAddr().String()] = c
+			mu.Unlock()
+		}
+	}()
+	return func(client net.Conn) {
+		b.T.Helper()
+		testutil.Succeeds(b.T, "it is accepted", func() error {
+			mu.Lock()
+			defer mu.Unlock()
+			c := open[client.LocalAddr().String()]
+			if c == nil {
+				return errors.New("not yet")
+			}
+			raw, err := c.(*net.TCPConn).SyscallConn()
+			if err != nil {
+				return err
+			}
+			var set error
+			err = raw.Control(func(fd uintptr) { set = unix.SetsockoptInt(int(fd), unix.SOL_TCP, unix.TCP_REPAIR, 1) })
+			return errors.Join(err, set, c.Close())
+		})
+	}
+}
+
+func ofClient(c net.Conn) conns.Conn {
+	return conns.Conn{Local: netip.MustParseAddrPort(c.RemoteAddr().String()),
+		Remote: netip.MustParseAddrPort(c.LocalAddr().String())}
+}
+
+// tickledIs waits until nothing is left to do for an epoch.
+func (b *benchOfTickle) tickledIs(epoch uint64) {
+	b.T.Helper()
+	testutil.Succeeds(b.T, "all tickles are sent", func() error {
+		b.Clients.mu.Lock()
+		defer b.Clients.mu.Unlock()
+		if b.epoch != epoch || !b.done {
+			return fmt.Errorf("epoch %d: %v", b.epoch, b.done)
+		}
+		return nil
+	})
+}
+
+// clients is how many the newest start has counted.
+func (b *benchOfTickle) clients() int {
+	_, _, _, n := b.Moments()
+	return n
+}
+
+// The new owner ends what waits for the lost one, once, and leaves its own connections alone.
+func TestTheNewOwnerTicklesWhatTheLostOneLeft(t *testing.T) {
+	t.Parallel()
+	b := newBenchOfTickle(t)
+	b.Tickle = b.Clients
+	b.start(3)
+	forget := b.hoard(9)
+	waits, second, own := b.To(9), b.To(9), b.Dial()
+	forget(waits)
+	forget(second)
+	if err := waits.SetReadDeadline(time.Now().Add(500 * time.Millisecond)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := waits.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Fatalf("without a tickle the client got %v: this test shows nothing", err)
+	}
+	b.lost = []conns.Conn{ofClient(waits), ofClient(own)}
+	b.start(4)
+	b.IsReset(waits, time.Second)
+	b.tickledIs(4)
+	if n := b.clients(); n != 1 {
+		t.Errorf("%d clients were counted", n)
+	}
+	b.lost = []conns.Conn{ofClient(second)}
+	b.start(4) // put back in the same epoch: nobody was lost
+	if err := second.SetReadDeadline(time.Now().Add(time.Second)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := second.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("a second start in one epoch tickled again: %v", err)
+	}
+	b.Tickle = nil
+	b.start(5)
+	if n := b.clients(); n != 0 {
+		t.Errorf("switched off, %d clients were counted", n)
+	}
+	b.Tickle = b.Clients
+	b.start(6)
+	b.IsReset(second, time.Second)
+	b.GoesOn(own)
+	b.lost = nil
+	b.start(7)
+	if n := b.clients(); n != 0 {
+		t.Errorf("nobody was left, and %d clients were counted", n)
+	}
+}
+
+// Each is sent several times, for longer than a neighbour is asked for once, and those of one time not at once.
+func TestTicklesAreSpread(t *testing.T) {
+	t.Parallel()
+	b := newBenchOfTickle(t)
+	b.start(3)
+	many, s := someConns("198.18.0.100", "198.18.0.3", conns.MaxTickles), &sends{}
+	begun := time.Now()
+	sent, err := b.tickleAll(t.Context(), s, many)
+	took := time.Since(begun)
+	if sent != len(tickleAt)*len(many) || err != nil {
+		t.Fatalf("%d were sent, %v", sent, err)
+	}
+	count := map[conns.Conn]int{}
+	for _, c := range s.conns {
+		count[c]++
+	}
+	for _, c := range many {
+		if count[c] != len(tickleAt) {
+			t.Fatalf("%v was sent %d times", c, count[c])
+		}
+	}
+	per := len(s.at) / len(tickleAt)
+	t.Logf("%d packets in %d parts took %v", sent, len(s.at), took)
+	for i, after := range tickleAt {
+		if d := s.at[(i+1)*per-1].Sub(s.at[i*per]); d < tickleSpread*3/4 && s.at[i*per].Sub(begun) < after+tickleSpread/4 {
+			t.Errorf("time %d: all were sent within %v", i, d)
+		}
+		if d := s.at[i*per].Sub(begun); d < after {
+			t.Errorf("time %d began after %v", i, d)
+		}
+	}
+	if len(s.at) < len(tickleAt)*conns.MaxTickles/tickleAtOnce || took < 2*time.Second {
+		t.Errorf("%d parts in %v", len(s.at), took)
+	}
+}
+
+// A time that the lease did not allow is left out, and the next is not.
+func TestATimeWithoutALeaseIsLeftOut(t *testing.T) {
+	t.Parallel()
+	b := newBenchOfTickle(t)
+	b.start(3)
+	s := &sends{then: func(times int) {
+		if times == 1 {
+			b.leased(0)
+			time.AfterFunc((tickleAt[1]+tickleAt[2])/2, func() { b.leased(time.Minute) })
+		}
+	}}
+	sent, err := b.tickleAll(t.Context(), s, someConns("198.18.0.100", "198.18.0.3", 2))
+	if n := 2 * len(tickleAt); sent >= n || sent < n-4 || err != nil {
+		t.Errorf("%d of %d were sent, %v", sent, n, err)
+	}
+}
+
+// S1: no packet is sent from an address that this node may not use any more.
+func TestTicklesEndWithTheRightToTheAddress(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		end   func(b *benchOfTickle, cancel func())
+		parts int // that are sent all the same
+	}{
+		"the lease has expired":   {func(b *benchOfTickle, _ func()) { b.leased(0) }, 2},
+		"the address is given up": {func(_ *benchOfTickle, cancel func()) { cancel() }, 2},
+		// until this is asked again the kernel sends nothing: see package vip/conns
+		"the address is gone": {func(b *benchOfTickle, _ func()) {
+			if err := b.Clients.VIPs.Remove(b.Clients.Spec); err != nil {
+				b.T.Error(err)
+			}
+		}, 10},
+		"the gate is shut": {func(b *benchOfTickle, _ func()) {
+			if err := b.Stack.Gate.Shut(addresstest.Address.Addr()); err != nil {
+				b.T.Error(err)
+			}
+		}, 10},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := newBenchOfTickle(t)
+			b.start(3)
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			s := &sends{then: func(times int) {
+				if times == 2 {
+					c.end(b, cancel)
+				}
+			}}
+			sent, err := b.tickleAll(ctx, s, someConns("198.18.0.100", "198.18.0.3", 10*tickleAtOnce))
+			if sent != c.parts*tickleAtOnce || err == nil || len(s.at) != c.parts {
+				t.Errorf("%d were sent in %d parts, %v", sent, len(s.at), err)
+			}
+		})
+	}
+}
+
+// What the loss of the lease has interrupted goes on once the gate is open again.
+func TestTicklesThatWereInterruptedAreBegunAnew(t *testing.T) {
+	t.Parallel()
+	b := newBenchOfTickle(t)
+	b.start(3)
+	forget := b.hoard(9)
+	waits, other := b.To(9), b.To(9)
+	forget(waits)
+	forget(other)
+	b.lost = []conns.Conn{ofClient(waits)}
+	announced := func() {
+		t.Helper()
+		if _, send := b.Prepare(t.Context(), 4); send != nil {
+			go send()
+		}
+	}
+	b.leased(0)
+	announced() // as at a start whose lease has just run out
+	if err := waits.SetReadDeadline(time.Now().Add(tickleAt[len(tickleAt)-1] + 500*time.Millisecond)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := waits.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Fatalf("without a lease: %v (S1)", err)
+	}
+	b.leased(time.Minute)
+	announced()
+	b.IsReset(waits, time.Second)
+	b.tickledIs(4)
+	b.lost = []conns.Conn{ofClient(other)}
+	announced() // and once is enough
+	if err := other.SetReadDeadline(time.Now().Add(time.Second)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := other.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("it was begun again: %v", err)
+	}
+}

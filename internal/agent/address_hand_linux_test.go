@@ -1,0 +1,70 @@
+package agent
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// Somebody has set the address by hand on the standby (ip addr add). The gate silences it, the status warns, and when
+// the owner is lost the standby replaces it by its own. Beside the address on its owner it goes at once, and so it
+// does where no gate would silence it.
+func TestTheAddressWasSetByHandOnTheStandby(t *testing.T) {
+	t.Parallel()
+	g := newGated(t, `timing = "fast"`)
+	set := func(node string) {
+		t.Helper()
+		sh(t, "ip", "-n", nsOf(t, node), "addr", "add", theVIP.String(), "dev", "eth0")
+	}
+	shown := func(node string) string {
+		t.Helper()
+		return sh(t, "ip", "-n", nsOf(t, node), "-o", "addr", "show", "to", theVIP.Addr().String())
+	}
+	ours := func(node string) func() error {
+		return func() error {
+			if out := shown(node); strings.Count(out, "\n") != 1 || !strings.Contains(out, "deprecated") {
+				return errors.New("the address on " + node + ": " + out)
+			}
+			return nil
+		}
+	}
+	p := g.ping(time.Millisecond)
+	defer p.close()
+	set("b")
+	want := "b: the floating address 198.18.0.100 of group web is set by hand on eth0"
+	g.until("the status warns", func() error {
+		st, err := g.nodes["w"].client.Status(t.Context())
+		if err != nil || !slices.ContainsFunc(st.Warnings, func(w string) bool { return strings.HasPrefix(w, want) }) {
+			return fmt.Errorf("%q, %v", st.Warnings, err)
+		}
+		return nil
+	})
+	_, n := p.newest("a")
+	g.answers(p, "a", n+100)
+	if _, n := p.newest("b"); n != 0 {
+		t.Errorf("the standby answered %d times (S1)", n)
+	}
+	set("a")
+	g.until("what was set beside the address is gone", ours("a"))
+	g.nodes["a"].stop()
+	g.answers(p, "b", 20)
+	g.until("it is one of ours", ours("b"))
+	g.nodes["a"].start()
+	g.apply("timing = \"fast\"\nkernel_lease = \"address\"")
+	g.until("there is no gate", func() error {
+		if out := g.nft("a", "list", "tables"); strings.Contains(out, "had") {
+			return errors.New(out)
+		}
+		return nil
+	})
+	set("a")
+	g.until("nothing silences it: it is gone", func() error {
+		if out := shown("a"); out != "" {
+			return errors.New(out)
+		}
+		return nil
+	})
+}

@@ -1,0 +1,50 @@
+package agent
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/explain"
+)
+
+// A machine outside of the cluster gets the address by hand, silently. The owner asks now and then, and the event,
+// the status and validate name it.
+func TestAThirdMachineHasTheAddress(t *testing.T) {
+	if testing.Short() {
+		t.Skip("the full run has it")
+	}
+	g := newGated(t, `timing = "lan"`)
+	third, sw := nsOf(t, "third"), nsOf(t, "sw")
+	sh(t, "ip", "netns", "add", third)
+	t.Cleanup(func() { sh(t, "ip", "netns", "del", third) })
+	sh(t, "ip", "-n", sw, "link", "add", "p9", "type", "veth", "peer", "name", "eth0", "netns", third)
+	sh(t, "ip", "-n", sw, "link", "set", "p9", "master", "br0", "up")
+	sh(t, "ip", "-n", third, "addr", "add", theVIP.String(), "dev", "eth0")
+	sh(t, "ip", "-n", third, "link", "set", "eth0", "up")
+	mac := strings.TrimSpace(sh(t, "ip", "netns", "exec", third, "cat", "/sys/class/net/eth0/address"))
+	begun := time.Now()
+	g.until("it is told", func() error {
+		st, err := g.nodes["b"].client.Status(t.Context())
+		if err != nil {
+			return err
+		}
+		said := fmt.Sprint(explain.Of(st, nil).Checks)
+		if !strings.Contains(fmt.Sprint(st.Warnings), mac) || !strings.Contains(said, mac) {
+			return fmt.Errorf("%q, %s", st.Warnings, said)
+		}
+		for _, e := range g.state().Events {
+			if e.Reason.Rule == cluster.RuleConflict && e.Group == "web" && strings.Contains(e.Reason.Text, mac) {
+				return nil
+			}
+		}
+		return errors.New("no event")
+	})
+	t.Logf("told after %v", time.Since(begun))
+	if gs := g.state().Groups["web"]; gs.Owner != "a" || gs.Epoch != 1 {
+		t.Errorf("the group moved: %+v", gs)
+	}
+}

@@ -1,0 +1,315 @@
+// Package admin executes the commands of administrators, and answers their questions.
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"hacluster/internal/agent/apply"
+	"hacluster/internal/agent/controller"
+	"hacluster/internal/agent/members"
+	"hacluster/internal/api"
+	"hacluster/internal/clock"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/internal/drift"
+	"hacluster/internal/lease"
+	"hacluster/internal/localsock"
+	"hacluster/internal/notify"
+	"hacluster/internal/scheduler"
+	"hacluster/internal/transport"
+)
+
+// leaderPatience is how long a leader may take to accept a connection. A dead leader is not tried for longer, because
+// the next one is elected meanwhile.
+const leaderPatience = 2 * time.Second
+
+// Backend serves the API of this node. Reads of the cluster and all writes go to the leader. It implements api.Backend.
+type Backend struct {
+	Node    string // this one
+	Clock   clock.Clock
+	Timing  func() lease.Timing // in force
+	Raft    Raft
+	Dialer  *transport.Dialer
+	Witness func(node string) bool   // it votes and never leads
+	Stored  func(node string) uint64 // the latest log index on the disk of a node, as the leader knows it
+
+	Controller *controller.Controller
+	Devices    *controller.Devices
+	Leader     *apply.Leader
+	Joins      *members.Joins
+	Rotation   *members.Rotation
+	Reader     *Reader
+	Post       *notify.Post
+	Drift      func(ctx context.Context, node, group string) []drift.Difference // how its files differ from the owner's
+	Balancers  Balancers
+}
+
+// Raft reports who leads, and the replicated state.
+type Raft interface {
+	State() cluster.State
+	Changed() <-chan struct{} // closed when State changes
+	Leader() string           // empty: none is known
+	IsLeader() bool
+	TransferLeadership(ctx context.Context, to string) error // empty: to the voter with the most of the log
+}
+
+// forward passes a call to the leader. done is false where this node must answer itself: it leads, or no node does.
+func forward[T any](ctx context.Context, b *Backend,
+	call func(context.Context, *api.Client) (T, error)) (out T, done bool, err error) {
+	leader := b.Raft.Leader()
+	if leader == b.Node || leader == "" {
+		return out, false, nil
+	}
+	if by := api.ForwardedBy(ctx); by != "" {
+		return out, true, api.Untried("try again in a second",
+			"%s took %s for the leader, which says it is %s", by, b.Node, leader)
+	}
+	var reached atomic.Bool // an abandoned call may still be dialing
+	client := api.NewClient(leader, func(ctx context.Context) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, leaderPatience)
+		defer cancel()
+		c, err := b.Dialer.Dial(ctx, leader, transport.ALPNAPI)
+		if err == nil {
+			reached.Store(true)
+		}
+		return c, err
+	})
+	client.By, client.User = b.Node, api.User(ctx)
+	defer client.Close()
+	if out, err = call(ctx, client); err != nil && !reached.Load() && ctx.Err() == nil {
+		err = api.Untried(api.NoQuorumAdvice,
+			"the leader cannot be reached: %v", err)
+	}
+	return out, true, err
+}
+
+// Status implements api.Backend.
+func (b *Backend) Status(ctx context.Context) (api.Status, error) {
+	limited, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	st, done, err := forward(limited, b, func(ctx context.Context, c *api.Client) (api.Status, error) {
+		return c.Status(ctx)
+	})
+	var refused *api.Error
+	switch {
+	case done && err == nil:
+		st.Node = b.Node
+		return st, nil
+	case errors.As(err, &refused) && refused.Code == api.CodeUnauthorized: // this node does not know yet who was removed
+		return st, err
+	}
+	return b.Local(limited), nil
+}
+
+// Local is the status as this node knows it, without asking the leader.
+func (b *Backend) Local(ctx context.Context) api.Status {
+	b.Controller.AwaitHeartbeats(ctx)
+	st := b.Reader.Status()
+	if !st.Stale {
+		st.Balancers = b.Balancers.Servers()
+		for i, n := range st.Nodes {
+			st.Nodes[i].Clients = cmp.Or(b.Balancers.Leaves(n.Name), b.Balancers.Returns(n.Name))
+		}
+	}
+	return st
+}
+
+// Config implements api.Backend from this node's copy. Only administrators see the secrets.
+func (b *Backend) Config(ctx context.Context) (api.Config, error) {
+	text := func(full string) string { return full }
+	if !api.May(ctx, localsock.Admin) {
+		text = func(full string) string { masked, _ := config.HideSecrets(full); return masked }
+	}
+	st := b.Raft.State()
+	out := api.Config{Version: st.ConfigVersion, Text: text(st.ConfigText), At: st.ConfigAt, By: st.ConfigBy}
+	for _, f := range slices.Backward(st.Former) {
+		out.Former = append(out.Former, api.Config{Version: f.Version, Text: text(f.Text), At: f.At, By: f.By})
+	}
+	return out, nil
+}
+
+// Events implements api.Backend from this node's copy.
+func (b *Backend) Events(_ context.Context, since uint64) ([]cluster.Event, <-chan struct{}, error) {
+	changed := b.Raft.Changed()
+	events := b.Raft.State().Events
+	i, _ := slices.BinarySearchFunc(events, since+1,
+		func(e cluster.Event, seq uint64) int { return cmp.Compare(e.Seq, seq) })
+	return events[i:], changed, nil
+}
+
+// Write implements api.Backend.
+func (b *Backend) Write(ctx context.Context, w api.Write) (api.Reply, error) {
+	if err := b.mayWrite(ctx, &w); err != nil {
+		return api.Reply{}, err
+	}
+	if w.Verb == api.VerbFenceCheck { // it runs the agents
+		return b.fenceCheck(ctx, w)
+	}
+	r, done, err := forward(ctx, b, func(ctx context.Context, c *api.Client) (api.Reply, error) {
+		c.For = api.Who(ctx)
+		return c.Write(ctx, w)
+	})
+	if done {
+		return r, err
+	}
+	if err := b.leads(); err != nil {
+		return api.Reply{}, err
+	}
+	if err := named(b.Raft.State(), w); err != nil {
+		return api.Reply{}, err
+	}
+	b.Controller.AwaitHeartbeats(ctx)
+	do, ok := map[api.Verb]func(context.Context, api.Write) (api.Reply, error){
+		api.VerbApply: b.Leader.Apply, api.VerbMove: b.move, api.VerbMoveCancel: b.cancelPlan,
+		api.VerbGroupOnline: b.groupAdmin, api.VerbGroupOffline: b.groupAdmin,
+		api.VerbResourceOnline: b.groupAdmin, api.VerbResourceOffline: b.groupAdmin,
+		api.VerbResourceFail: b.resourceFail,
+		api.VerbPause:        b.nodeAdmin, api.VerbDrain: b.nodeAdmin, api.VerbResume: b.nodeAdmin, api.VerbRemove: b.remove,
+		api.VerbMaintenanceOn: b.maintenance, api.VerbMaintenanceOff: b.maintenance,
+		api.VerbBalancer: b.Balancers.order,
+		api.VerbRolling:  b.rolling, api.VerbTurn: b.turn, api.VerbRollingEnd: b.rolled,
+		api.VerbUser: b.Joins.AddUser, api.VerbUserRemove: b.Joins.RemoveUser,
+		api.VerbPassword: b.Joins.SetPassword,
+		api.VerbToken:    b.Joins.Token, api.VerbNotifyTest: b.notifyTest,
+		api.VerbFence: b.fence, api.VerbKeys: b.Rotation.Rotate,
+	}[w.Verb]
+	if !ok {
+		return api.Reply{}, api.Errorf(api.CodeInvalid, "see hactl help", "the verb %q is unknown to this agent", w.Verb)
+	}
+	before := b.Raft.State().Index
+	reply, err := do(ctx, w)
+	if st := b.Raft.State(); err == nil && !w.DryRun && st.Index > before {
+		reply.StoredOnlyOn = b.awaitSecondCopy(ctx, st)
+	}
+	return reply, err
+}
+
+// Join implements api.Backend.
+func (b *Backend) Join(ctx context.Context, j api.Join) (api.Joined, error) {
+	out, done, err := forward(ctx, b, func(ctx context.Context, c *api.Client) (api.Joined, error) {
+		return c.PostJoin(ctx, j)
+	})
+	if done {
+		return out, err
+	}
+	if err := b.leads(); err != nil {
+		return api.Joined{}, err
+	}
+	return b.Joins.Join(ctx, j)
+}
+
+// mayWrite refuses writes from a witness: a stolen one must not be able to change what the members run. A witness may
+// only get a token for itself, with which it comes back as a witness. The role tells the leader who has asked: it may
+// know already that the witness was removed.
+func (b *Backend) mayWrite(ctx context.Context, w *api.Write) error {
+	from := b.Node
+	if peer, ok := transport.PeerFrom(ctx); ok {
+		from = peer.Name
+	}
+	switch {
+	case !b.Witness(from):
+		return nil
+	case w.Verb == api.VerbToken && w.Rejoin == from:
+		w.Role, w.TTL = cluster.RoleWitness, api.OwnToken
+		return nil
+	}
+	return api.Errorf(api.CodeRefused, "run the command on a member",
+		"%s is a witness: it may look at the cluster and change nothing", from)
+}
+
+// named refuses a command about a node, a group or a resource that does not exist.
+func named(st cluster.State, w api.Write) error {
+	if _, ok := st.Nodes[w.Node]; !ok && w.Node != "" {
+		return api.Unknown("node", w.Node, slices.Sorted(maps.Keys(st.Nodes)))
+	}
+	g, ok := st.Policy.Group(w.Group)
+	if !ok && w.Group != "" {
+		return api.Unknown("group", w.Group, slices.Sorted(maps.Keys(st.Groups)))
+	}
+	if _, ok := g.Resource(w.Resource); !ok && w.Resource != "" {
+		var names []string
+		for _, r := range g.Resources {
+			names = append(names, r.Name)
+		}
+		return api.Unknown("resource", w.Resource, names)
+	}
+	return nil
+}
+
+// leads refuses a command that this node cannot execute, because another one leads, or none. Between the first election
+// of a new cluster and its first entry there is no name yet that a certificate could carry.
+func (b *Backend) leads() error {
+	switch {
+	case !b.Raft.IsLeader():
+		return controller.NoLeader()
+	case b.Raft.State().ID == "":
+		return api.Untried("try again in a second", "the cluster is just being founded")
+	}
+	return nil
+}
+
+func (b *Backend) groupAdmin(ctx context.Context, w api.Write) (api.Reply, error) {
+	offline := w.Verb == api.VerbGroupOffline || w.Verb == api.VerbResourceOffline
+	word, rule := "online", cluster.RuleOnline
+	if offline {
+		word, rule = "offline", cluster.RuleOffline
+	}
+	gs := b.Raft.State().Groups[w.Group]
+	what := "group " + w.Group
+	if w.Resource != "" {
+		what = "resource " + w.Resource + " of " + what
+	}
+	if w.Node != "" {
+		word += " on " + w.Node
+	}
+	reply := api.Reply{Message: fmt.Sprintf("%s goes %s", what, word), Epoch: gs.Epoch}
+	if offline {
+		reply.Effects = unserved(b.Raft.State(), w)
+	} else if view, _ := b.Controller.View(); w.Resource == "" {
+		reply.Warnings = fencesOwner(b.Raft.State(), view, w.Group)
+	}
+	return reply, b.Controller.Orders.Carry(ctx, w,
+		cluster.Command{Kind: cluster.CmdGroupAdmin, Group: w.Group, Resource: w.Resource, Node: w.Node,
+			Order:  cluster.Order{Offline: offline},
+			Reason: cluster.Reason{Rule: rule, Text: fmt.Sprintf("an administrator wants %s %s", what, word)}})
+}
+
+// unserved says what clients lose by an order to take a group or a resource offline. Nobody is notified of that.
+func unserved(st cluster.State, w api.Write) []string {
+	gs := st.Groups[w.Group]
+	g, _ := st.Policy.Group(w.Group)
+	res, _ := g.Resource(w.Resource)
+	until := "clients are not served until `hactl resource online " + w.Resource + "`"
+	switch {
+	case gs.Owner == "":
+	case w.Resource == "":
+		return []string{"clients are not served until `hactl group online " + w.Group + "`"}
+	case gs.Needs(g, res) && w.Node == "":
+		return []string{until}
+	case !gs.Needs(g, res) || w.Node != gs.Owner:
+	case g.Standby == cluster.StandbyHot && st.Maintenance.Of(w.Group, w.Resource, w.Node) == nil:
+		return []string{until + " or a move, unless a hot standby is ready"}
+	default:
+		return []string{until + " or `hactl group move " + w.Group + "`"}
+	}
+	return nil
+}
+
+// fencesOwner warns that the owner of a group is fenced when that is wanted online again: then a start waits for it.
+func fencesOwner(st cluster.State, v scheduler.View, group string) []string {
+	gs, f := st.Groups[group], st.Policy.Fencing
+	if !gs.Offline || v.Nodes[gs.Owner].Report.Groups[group].Blocked == "" || !slices.Contains(f.Nodes, gs.Owner) ||
+		f.When == cluster.FenceNever {
+		return nil
+	}
+	return []string{fmt.Sprintf("the stop of group %s is blocked on %s, so that node is fenced then, with all that it "+
+		"serves; to avoid that, end what is left there by hand first", group, gs.Owner)}
+}

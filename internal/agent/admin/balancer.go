@@ -1,0 +1,65 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+
+	"hacluster/internal/agent/controller"
+	"hacluster/internal/api"
+	"hacluster/internal/balancer"
+	"hacluster/internal/cluster"
+)
+
+// Balancers orders what the web servers in front of the cluster do with its nodes.
+type Balancers struct {
+	*balancer.Keeper
+	Raft   Raft
+	Orders *controller.Orders
+}
+
+// order carries out `hactl balancer drain`, `disable` and `activate`.
+func (b Balancers) order(ctx context.Context, w api.Write) (api.Reply, error) {
+	st := b.Raft.State()
+	has, most := b.Has(w.Node)
+	if !has {
+		return api.Reply{}, api.Errorf(api.CodeRefused, "`hactl balancer status` shows all; if a member is not called like "+
+			"its node, write members = { "+w.Node+" = \"NAME\" } in its [[balancer]]",
+			"no balancer has a member for node %s", w.Node)
+	}
+	order := cluster.OrderOfBalancing(w.Action)
+	text := map[string]string{
+		"drain":    fmt.Sprintf("gets no new sessions, and no requests after %s at the latest", cluster.Round(most)),
+		"disable":  "gets no requests any more; those under way may finish",
+		"activate": "gets requests again when its service is ready"}[w.Action]
+	if text == "" {
+		return api.Reply{}, api.Errorf(api.CodeInvalid, "use drain, disable or activate", "the action %q is unknown",
+			w.Action)
+	}
+	reply := api.Reply{Message: w.Node + " " + text, Already: st.Balancing.Orders[w.Node] == order, Finish: most}
+	reason := cluster.Reason{Rule: cluster.RuleBalancer, Text: "an administrator's order: " + reply.Message}
+	if of := b.Last(w.Node); of != "" && w.Action != "activate" {
+		reply.Warnings = []string{fmt.Sprintf("no other member of balancer %s serves: %s gets requests until one does", of,
+			w.Node)}
+	}
+	if w.Action == "activate" {
+		if st.Nodes[w.Node].Admin != cluster.AdminUp {
+			return api.Reply{}, api.Errorf(api.CodeRefused,
+				"run `hactl node resume "+w.Node+"`, which also puts its members back", "node %s is paused or drained", w.Node)
+		}
+		order, reply.Already = "", st.Balancing.Orders[w.Node] == ""
+		if others := b.Inactive(w.Node); len(others) > 0 && !w.DryRun {
+			// as if the cluster had taken them out: then it puts them back
+			err := b.Orders.Commit(ctx, cluster.Command{Kind: cluster.CmdTaken, Node: w.Node,
+				Order: cluster.Order{Offline: true, Balancing: &cluster.StateOfBalancing{Taken: others}}, Reason: reason})
+			if err != nil {
+				return api.Reply{}, err
+			}
+		}
+	}
+	if reply.Already {
+		return reply, nil
+	}
+	return reply, b.Orders.Carry(ctx, w, cluster.Command{Kind: cluster.CmdBalancer, Node: w.Node, Reason: reason,
+		Order: cluster.Order{Balancing: &cluster.StateOfBalancing{
+			Orders: map[string]cluster.OrderOfBalancing{w.Node: order}}}})
+}

@@ -1,0 +1,57 @@
+package admin
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/drift"
+	"hacluster/internal/localsock"
+)
+
+// configuredOfAdmin is a cluster that has a configuration.
+type configuredOfAdmin struct {
+	Raft
+	state cluster.State
+}
+
+func (c configuredOfAdmin) State() cluster.State { return c.state }
+
+func TestOnlyAdministratorsSeeSecrets(t *testing.T) {
+	const text = "[[group]]\nname = \"web\"\n[[group.resource]]\nname = \"app\"\nenv = { DB_PASSWORD = \"s3cret\" }\n"
+	b := &Backend{Raft: configuredOfAdmin{state: cluster.State{Configured: cluster.Configured{ConfigText: text,
+		Former: []cluster.FormerConfig{{Text: text}}}}}}
+	for role, want := range map[localsock.Role]int{localsock.Admin: 2, localsock.Operator: 0, "": 0} {
+		c, err := b.Config(api.WithCaller(context.Background(),
+			api.Caller{Role: func() localsock.Role { return role }}))
+		if n := strings.Count(c.Text+c.Former[0].Text, "s3cret"); err != nil || n != want {
+			t.Errorf("%q sees %d secrets, want %d, %v: %s", role, n, want, err, c.Text)
+		}
+	}
+}
+
+func TestFilesThatAreRequiredMustHaveBeenCompared(t *testing.T) {
+	const text = `name = "idm"
+[[group]]
+name = "web"
+files = [{ paths = ["/srv"], require = true }]
+resource = [{ name = "vip", type = "address", address = "10.0.0.5/24" }]`
+	b := &Backend{Raft: configuredOfAdmin{state: cluster.State{Configured: cluster.Configured{ConfigVersion: 1,
+		ConfigText: text}, Groups: map[string]cluster.GroupState{"web": {Owner: "n1"}}}}}
+	for found, refused := range map[drift.Difference]bool{
+		{Group: "web", What: drift.Changed, Required: true}: true,
+		{Group: "web", What: drift.Unread}:                  true,
+		{What: drift.Unread}:                                true, // the node does not answer
+		{Group: "mail", What: drift.Unread}:                 false,
+	} {
+		b.Drift = func(context.Context, string, string) []drift.Difference { return []drift.Difference{found} }
+		if err := sameFiles(t.Context(), b, api.Write{Group: "web"}, "n2"); (err != nil) != refused {
+			t.Errorf("%+v: %v", found, err)
+		}
+		if got := otherFiles(t.Context(), b, api.Write{Node: "n1"}); len(got) > 0 != found.Required {
+			t.Errorf("a drain with %+v: %q", found, got)
+		}
+	}
+}

@@ -1,0 +1,26 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+
+	"hacluster/internal/agent/controller"
+	"hacluster/internal/api"
+	"hacluster/internal/scheduler"
+)
+
+// resourceFail has a resource fail, so that an administrator sees what follows.
+func (b *Backend) resourceFail(ctx context.Context, w api.Write) (api.Reply, error) {
+	st := b.Raft.State()
+	view, leads := b.Controller.View()
+	if !leads {
+		return api.Reply{}, controller.NoLeader()
+	}
+	c, refusal := scheduler.PlanTest(st, view, b.Clock(), w.Group, w.Resource, w.Node)
+	if refusal != nil {
+		return api.Reply{}, api.Errorf(api.CodeRefused, refusal.Hint, "%s", refusal.Why)
+	}
+	reply := api.Reply{Message: fmt.Sprintf("resource %s of group %s fails on %s", w.Resource, w.Group, c.Node),
+		Epoch: c.Epoch, Target: c.Node}
+	return reply, b.Controller.Orders.Carry(ctx, w, c)
+}

@@ -1,0 +1,68 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+)
+
+// maintenance begins or ends that of a node, a group, a resource or the cluster.
+func (b *Backend) maintenance(ctx context.Context, w api.Write) (api.Reply, error) {
+	m := cluster.Maintenance{Scope: cluster.Scope{Node: w.Node, Group: w.Group, Resource: w.Resource},
+		Reason: strings.TrimSpace(w.Reason)}
+	c := cluster.Command{Kind: cluster.CmdMaintained, Order: cluster.Order{Maintenance: &m}}
+	st := b.Raft.State()
+	text := fmt.Sprintf("the maintenance of %s has ended", m.Scope)
+	if w.Verb == api.VerbMaintenanceOff {
+		over := st.Maintenance.Of(w.Group, w.Resource, w.Node)
+		switch {
+		case m.Scope == cluster.Scope{} && len(st.Maintenance) > 0:
+			text = "every maintenance has ended"
+		case slices.ContainsFunc(st.Maintenance, func(o cluster.Maintenance) bool { return o.Scope == m.Scope }):
+		case over != nil:
+			return api.Reply{}, api.Errorf(api.CodeRefused, "`"+api.EndMaintenance(*over)+"` ends that",
+				"%s is in maintenance because %s is", m.Scope, over.Scope)
+		default:
+			return api.Reply{Message: m.Scope.String() + " is not in maintenance", Already: true}, nil
+		}
+	} else {
+		c.Kind = cluster.CmdMaintenance
+		text = fmt.Sprintf("%s is in maintenance: what fails there is neither restarted nor moved", m.Scope)
+		if w.For > 0 {
+			m.Until = time.Now().Add(w.For).Round(time.Second)
+			text += ", until " + m.Until.UTC().Format(time.RFC3339)
+		}
+		if m.Reason != "" {
+			text += " (" + m.Reason + ")"
+		}
+	}
+	c.Reason = cluster.Reason{Rule: cluster.RuleMaintenance, Text: text}
+	reply := api.Reply{Message: text}
+	if w.Verb == api.VerbMaintenanceOn {
+		reply.Warnings = shortened(st.Maintenance, m)
+	}
+	return reply, b.Controller.Orders.Carry(ctx, w, c)
+}
+
+// shortened warns that a maintenance replaces a longer one of its scope: a colleague may count on that.
+func shortened(all cluster.Maintenances, m cluster.Maintenance) []string {
+	for _, o := range all {
+		if o.Scope != m.Scope || m.Until.IsZero() || !o.Until.IsZero() && !o.Until.After(m.Until) {
+			continue
+		}
+		text := "this replaces a maintenance without an end"
+		if !o.Until.IsZero() {
+			text = "this replaces a maintenance until " + o.Until.UTC().Format(time.RFC3339)
+		}
+		if o.Reason != "" {
+			text += " (" + o.Reason + ")"
+		}
+		return []string{text + "; if somebody still needs that, run the command again with a longer --for"}
+	}
+	return nil
+}

@@ -1,0 +1,68 @@
+package admin
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+)
+
+// What is in maintenance only as a part of something larger stays so, and who ends it must be told.
+func TestTheEndOfAMaintenanceThatThereIsNot(t *testing.T) {
+	of := func(s cluster.Scope) cluster.Maintenances { return cluster.Maintenances{{Scope: s}} }
+	for name, c := range map[string]struct {
+		all        cluster.Maintenances
+		w          api.Write
+		want, hint string // of a refusal; empty: it is none
+	}{
+		"nothing is":            {nil, api.Write{Node: "n1"}, "", ""},
+		"another node is":       {of(cluster.Scope{Node: "n2"}), api.Write{Node: "n1"}, "", ""},
+		"the cluster is":        {of(cluster.Scope{}), api.Write{Node: "n1"}, "the cluster is", "`hactl maintenance off`"},
+		"the group of it is":    {of(cluster.Scope{Group: "g"}), api.Write{Group: "g", Resource: "r"}, "group g is", "g`"},
+		"a resource of it only": {of(cluster.Scope{Group: "g", Resource: "r"}), api.Write{Group: "g"}, "", ""},
+	} {
+		c.w.Verb = api.VerbMaintenanceOff
+		b := &Backend{Raft: configuredOfAdmin{state: cluster.State{Works: cluster.Works{Maintenance: c.all}}}}
+		r, err := b.maintenance(t.Context(), c.w)
+		told := api.Error{}
+		if err != nil {
+			told = *api.AsError(err)
+		}
+		if r.Already != (c.want == "") || !strings.Contains(told.Message, c.want) || !strings.Contains(told.Hint, c.hint) {
+			t.Errorf("%s: %+v, %+v", name, r, told)
+		}
+	}
+}
+
+func TestWhoResumesANodeIsToldOfItsMaintenance(t *testing.T) {
+	st := cluster.State{Nodes: map[string]cluster.NodeState{"n1": {Admin: cluster.AdminUp},
+		"n2": {Admin: cluster.AdminUp}}}
+	st.Maintenance = cluster.Maintenances{{Scope: cluster.Scope{Node: "n1"}}}
+	b := &Backend{Raft: configuredOfAdmin{state: st}}
+	for node, want := range map[string]bool{"n1": true, "n2": false} {
+		r, err := b.nodeAdmin(t.Context(), api.Write{Verb: api.VerbResume, Node: node})
+		if err != nil || strings.Contains(strings.Join(r.Warnings, ""), "`hactl maintenance off --node n1`") != want {
+			t.Errorf("%s: %+v, %v", node, r, err)
+		}
+	}
+}
+
+func TestAMaintenanceThatShortensAnotherOneWarns(t *testing.T) {
+	of := func(group string, hour int) (m cluster.Maintenance) {
+		if m.Group = group; hour > 0 {
+			m.Until = time.Date(2026, 3, 1, hour, 0, 0, 0, time.UTC)
+		}
+		return m
+	}
+	for _, c := range []struct {
+		old, next cluster.Maintenance
+		warnings  int
+	}{{of("web", 9), of("web", 8), 1}, {of("web", 0), of("web", 8), 1}, {of("web", 8), of("web", 9), 0},
+		{of("web", 8), of("web", 0), 0}, {of("job", 9), of("web", 8), 0}} {
+		if got := shortened(cluster.Maintenances{c.old}, c.next); len(got) != c.warnings {
+			t.Errorf("%+v: %q", c, got)
+		}
+	}
+}

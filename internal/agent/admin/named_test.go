@@ -1,0 +1,67 @@
+package admin
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+)
+
+// Whatever the verb is, an unknown name is answered with those that there are.
+func TestAnUnknownNameIsAnsweredWithTheKnownOnes(t *testing.T) {
+	st := cluster.State{Nodes: map[string]cluster.NodeState{"n1": {}, "n2": {}},
+		Groups: map[string]cluster.GroupState{"idm": {}},
+		Policy: cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "idm",
+			Resources: []cluster.ResourcePolicy{{Name: "tomcat"}, {Name: "vip"}}}}}}
+	for _, c := range []struct {
+		w          api.Write
+		want, hint string // empty: it is not refused
+	}{
+		{w: api.Write{}},
+		{w: api.Write{Group: "idm", Node: "n2", Resource: "vip"}},
+		{api.Write{Group: "web"}, `there is no group "web"`, "the groups are: idm"},
+		{api.Write{Group: "idn", Node: "n1"}, `there is no group "idn"`, `did you mean "idm"? the groups are: idm`},
+		{api.Write{Node: "tomcat1"}, `there is no node "tomcat1"`, "the nodes are: n1, n2"},
+		{api.Write{Group: "idm", Resource: "tomcta"}, `there is no resource "tomcta"`,
+			`did you mean "tomcat"? the resources are: tomcat, vip`},
+	} {
+		err, got := named(st, c.w), &api.Error{}
+		if errors.As(err, &got) != (c.want != "") || got.Message != c.want || got.Hint != c.hint {
+			t.Errorf("%+v: %v; %s", c.w, err, got.Hint)
+		}
+	}
+}
+
+// Of four nodes three vote. The fourth can go, whoever is down.
+func TestANodeWithoutAVoteIsMissedByNoMajority(t *testing.T) {
+	st := api.Status{Quorum: api.Quorum{Voters: 3, Alive: 2, Needed: 2},
+		Nodes: []api.NodeStatus{{Name: "n1", Voter: true}, {Name: "late", Voter: true, State: "down"}, {Name: "n4"}}}
+	for node, want := range map[string]bool{"n1": true, "late": false, "n4": false} {
+		if got := stranded(concerned(st, node)); got != want {
+			t.Errorf("without %s the others have no majority: %t", node, got)
+		}
+	}
+	if hint := howToRemove("n4", true, concerned(st, "n4")); !strings.Contains(hint, "then stop had there") {
+		t.Error(hint)
+	}
+}
+
+// Whoever stops one of two voters first can remove nothing any more, and nothing is served.
+func TestTheLastVoteThatCountsIsRemovedWhileItIsThere(t *testing.T) {
+	two, three := api.Quorum{Voters: 2, Alive: 2, Needed: 2}, api.Quorum{Voters: 3, Alive: 3, Needed: 2}
+	for _, c := range []struct {
+		q    api.Quorum
+		want string
+	}{
+		{three, "run hactl node drain n2 --wait, then stop had there"},
+		{two, "run hactl node drain n2 --wait, then repeat with --force while it is up"},
+		{api.Quorum{Voters: 3, Alive: 2, Needed: 2}, "first bring back a node that is down"},
+		{api.Quorum{Voters: 4, Alive: 3, Needed: 3}, "while it is up"},
+	} {
+		if hint := howToRemove("n2", true, c.q); !strings.Contains(hint, c.want) {
+			t.Errorf("%+v: %s", c.q, hint)
+		}
+	}
+}

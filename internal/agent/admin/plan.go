@@ -1,0 +1,46 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/scheduler"
+)
+
+// plan orders a move for later. now is why it would be refused at present; nil: it would not.
+func (b *Backend) plan(ctx context.Context, w api.Write, to string, now *scheduler.Refusal) (api.Reply, error) {
+	text := fmt.Sprintf("group %s moves to %s at %s", w.Group, to, w.At.UTC().Format(time.RFC3339))
+	if !w.Pin.IsZero() {
+		text += " and stays there until " + w.Pin.UTC().Format(time.RFC3339)
+	}
+	reply := api.Reply{Message: text, Target: to}
+	if now != nil {
+		reply.Warnings = []string{"at present it could not move: " + now.Why}
+	}
+	return reply, b.Controller.Orders.Carry(ctx, w, cluster.Command{Kind: cluster.CmdPlan, Group: w.Group, Node: to,
+		Order:  cluster.Order{Plan: &cluster.Plan{At: w.At, To: to, Drain: w.Drain, Pin: w.Pin}},
+		Reason: cluster.Reason{Rule: cluster.RulePlan, Text: text}})
+}
+
+// pin keeps a group on the node that owns it.
+func (b *Backend) pin(ctx context.Context, w api.Write, gs cluster.GroupState) (api.Reply, error) {
+	text := fmt.Sprintf("group %s stays on %s until %s", w.Group, gs.Owner, w.Pin.UTC().Format(time.RFC3339))
+	return api.Reply{Message: text, Target: gs.Owner, Epoch: gs.Epoch}, b.Controller.Orders.Carry(ctx, w,
+		cluster.Command{Kind: cluster.CmdPlanned, Group: w.Group, Node: gs.Owner,
+			Order:  cluster.Order{Plan: &cluster.Plan{Pin: w.Pin}},
+			Reason: cluster.Reason{Rule: cluster.RulePlan, Text: text}})
+}
+
+// cancelPlan cancels the planned move of a group, and its pin.
+func (b *Backend) cancelPlan(ctx context.Context, w api.Write) (api.Reply, error) {
+	gs := b.Raft.State().Groups[w.Group]
+	if gs.Plan == nil && gs.Pinned.IsZero() {
+		return api.Reply{Message: "nothing is planned for group " + w.Group, Already: true}, nil
+	}
+	text := "what was planned for group " + w.Group + " is cancelled"
+	return api.Reply{Message: text}, b.Controller.Orders.Carry(ctx, w, cluster.Command{Kind: cluster.CmdPlan,
+		Group: w.Group, Reason: cluster.Reason{Rule: cluster.RulePlan, Text: text}})
+}

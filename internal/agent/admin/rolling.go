@@ -1,0 +1,89 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"hacluster/internal/agent/controller"
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/scheduler"
+)
+
+// rolling begins a run.
+func (b *Backend) rolling(ctx context.Context, w api.Write) (api.Reply, error) {
+	st, r := b.Raft.State(), *w.Rolling
+	r.Turns = inOrder(st, r.Turns)
+	var names []string
+	for _, t := range r.Turns {
+		names = append(names, t.Node)
+	}
+	text := fmt.Sprintf("%s: on %s, one after the other", api.Line(r.Command), strings.Join(names, ", "))
+	return api.Reply{Message: text}, b.Controller.Orders.Carry(ctx, w, cluster.Command{Kind: cluster.CmdRolling,
+		Order: cluster.Order{Rolling: &r}, Reason: cluster.Reason{Rule: cluster.RuleRolling, Text: text}})
+}
+
+// inOrder sorts the nodes: first the witnesses, last the one that owns most groups. So each group moves once at most.
+func inOrder(st cluster.State, turns []cluster.Turn) []cluster.Turn {
+	weight := func(node string) int {
+		if st.Nodes[node].Role == cluster.RoleWitness {
+			return -1
+		}
+		owned := 0
+		for _, gs := range st.Groups { // order-free: counts
+			if gs.Owner == node {
+				owned++
+			}
+		}
+		return owned
+	}
+	out := slices.Clone(turns)
+	slices.SortStableFunc(out, func(a, b cluster.Turn) int { return cmp.Compare(weight(a.Node), weight(b.Node)) })
+	return out
+}
+
+// turn notes what hactl says of the command on the present node.
+func (b *Backend) turn(ctx context.Context, w api.Write) (api.Reply, error) {
+	t, st := w.Rolling.Turns[0], b.Raft.State()
+	if now := st.Rolling.Now(); now != nil && now.Node == t.Node && t.Step == cluster.Runs &&
+		(now.Step == cluster.Free || now.Step == cluster.Runs) {
+		view, leads := b.Controller.View()
+		if !leads {
+			return api.Reply{}, controller.NoLeader()
+		}
+		if n := st.Nodes[t.Node]; n.Role == cluster.RoleMember && n.Admin != cluster.AdminDrain {
+			return api.Reply{}, api.Errorf(api.CodeRefused, "`hactl node drain "+t.Node+" --wait`, then `hactl rolling run "+
+				"--continue`", "the command is not run for %s: it was resumed", t.Node)
+		}
+		//safeguard:free-for-ever
+		if why := scheduler.Unfree(st, view, b.Clock(), t.Node); why != "" {
+			return api.Reply{}, api.Errorf(api.CodeNotReady, "`hactl status` shows more",
+				"the command waits for %s: %s", t.Node, why)
+		}
+	}
+	text := "rolling run: " + api.TurnWords(t)
+	if t.Why != "" {
+		text += ": " + t.Why
+	}
+	return api.Reply{Message: text}, b.Controller.Orders.Carry(ctx, w, cluster.Command{Kind: cluster.CmdTurn,
+		Node: t.Node, Order: cluster.Order{Rolling: &cluster.Run{Turns: []cluster.Turn{t}}},
+		Reason: cluster.Reason{Rule: cluster.RuleRolling, Text: text}})
+}
+
+// rolled ends the run before its time.
+func (b *Backend) rolled(ctx context.Context, w api.Write) (api.Reply, error) {
+	st := b.Raft.State()
+	r := st.Rolling
+	if r == nil {
+		return api.Reply{Message: "there is no rolling run", Already: true}, nil
+	}
+	text := "an administrator ended the rolling run"
+	if now := r.Now(); now != nil && st.Nodes[now.Node].Admin == cluster.AdminDrain {
+		text += "; " + now.Node + " stays drained: `hactl node resume " + now.Node + "`"
+	}
+	return api.Reply{Message: text}, b.Controller.Orders.Carry(ctx, w, cluster.Command{Kind: cluster.CmdRolled,
+		Reason: cluster.Reason{Rule: cluster.RuleRolling, Text: text}})
+}

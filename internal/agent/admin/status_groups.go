@@ -1,0 +1,230 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/internal/scheduler"
+)
+
+// targets are the nodes to which each group would move now; nil where this node does not lead.
+func (r *Reader) targets(st cluster.State) map[string][]scheduler.Target {
+	if v, leads := r.Controller.View(); leads {
+		return scheduler.Targets(st.Policy, st, v, r.Clock())
+	}
+	return nil
+}
+
+// groups is the status of each group. s has that of the cluster so far.
+func (r *Reader) groups(s api.Status, st cluster.State, since map[string]time.Duration,
+	reports map[string]cluster.Report, notes []string) (out []api.GroupStatus) {
+	c := r.configuration(st).Cluster
+	moves, outages, known, left := newestMoves(st), newestOutages(st), r.targets(st), newestDepartures(st)
+	for _, g := range st.Policy.Groups {
+		gs := groupStatus(g, st, c, since, reports, notes, s.Timing.Suspect)
+		gs.Standbys, gs.Outage = standbys(g, st, known, !s.Stale), outages[g.Name]
+		if gs.Why.Everywhere && gs.State != api.GroupOnline && gs.State != api.GroupOffline && noStandby(gs) == "" {
+			gs.State = api.GroupPartial // it is not well on its owner, and the others serve
+		}
+		if text := budgetNote(scheduler.BudgetOf(st, g, s.At)); text != "" && !gs.GaveUp && !gs.Offline {
+			gs.Notes = append(gs.Notes, text)
+		}
+		gs.Notes = append(gs.Notes, untried(g, gs, left)...)
+		if o := gs.Outage; o != nil && o.Reason.Rule == cluster.RuleNoMajority && o.Time.After(gs.Since) && gs.Owner != "" {
+			gs.Since = o.Time // its owner had to release it meanwhile
+		}
+		if e, ok := moves[g.Name]; ok {
+			gs.Move = r.Controller.Moves.Status(e, reports[e.To].Groups[g.Name].Phases)
+		}
+		out = append(out, gs)
+	}
+	return out
+}
+
+func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, since map[string]time.Duration,
+	reports map[string]cluster.Report, notes []string, suspect time.Duration) api.GroupStatus {
+	gs := st.Groups[g.Name]
+	out := api.GroupStatus{Name: g.Name, Owner: gs.Owner, Epoch: gs.Epoch, Phase: gs.Phase, Since: gs.Since, Why: gs.Why,
+		Ordered: api.Ordered{Offline: gs.Offline, Plan: gs.Plan}, GaveUp: gs.Failed}
+	out.Why.Everywhere = g.Everywhere()
+	if gs.Pinned.After(time.Now()) {
+		out.Pinned = gs.Pinned
+	}
+	kinds, addresses := configured(c, g.Name)
+	out.Addresses = addresses
+	out.Notes = groupNotes(g, st, reports, notes)
+	for _, node := range st.Owners(g) {
+		if reports[node].Groups[g.Name].Blocked != "" {
+			out.Blocked = append(out.Blocked, node)
+		}
+		if reports[node].Groups[g.Name].Former {
+			out.Former = append(out.Former, node)
+		}
+	}
+	if gs.Owner != "" && !slices.Contains(st.Owners(g), gs.Owner) {
+		out.Former = append(out.Former, gs.Owner) // until another node is ready
+	}
+	var states []cluster.ResourceState // on the owner, of what should be online there
+	hung := false                      // some of it does not answer
+	for _, r := range g.Resources {
+		nodes := []string{gs.Owner}
+		if r.RunOn == cluster.RunOnEveryNode {
+			nodes = st.Owners(g)
+		}
+		for _, node := range nodes {
+			last, seen := since[node]
+			rs := resourceStatus(g.Name, r.Name, node, reports[node], seen && last > suspect)
+			rs.Type, rs.Side = kinds[r.Name], g.Side(r)
+			switch {
+			case node == gs.Owner && gs.Resources[r.Name] && !gs.Offline:
+				out.Notes = append(out.Notes, fmt.Sprintf("%s is offline, as an administrator wants it; to start it: "+
+					"`hactl resource online %[1]s`", r.Name))
+			case node != gs.Owner || !g.Wanted(gs, r.Name):
+			case rs.Side && (rs.State == cluster.StateFailed || rs.State == cluster.StateOffline ||
+				rs.State == cluster.StateUnknown && rs.Verdict != cluster.VerdictStarting):
+				out.Notes = append(out.Notes, fmt.Sprintf("%s is %s on %s, and clients do not need it; to start it: "+
+					"`hactl resource online %[1]s`", r.Name, rs.State, node))
+			default:
+				state := rs.State
+				if state == cluster.StateUnknown && rs.Verdict == cluster.VerdictStarting {
+					state = cluster.StateOnlinePending // another process started it, and it may serve already
+				}
+				states, hung = append(states, state), hung || rs.Verdict == cluster.VerdictHung && !rs.Side
+			}
+			if node != "" || r.RunOn == cluster.RunOnOwner {
+				out.Resources = append(out.Resources, rs)
+			}
+		}
+	}
+	out.State = groupState(gs, states, len(states) == len(g.Resources) && !hung)
+	return out
+}
+
+// configured returns the types of the resources of a group, by name, and its floating addresses.
+func configured(c config.Cluster, group string) (kinds map[string]string, addresses []string) {
+	kinds = map[string]string{}
+	for _, cg := range c.Groups {
+		if cg.Name != group {
+			continue
+		}
+		for _, r := range cg.Resources {
+			kinds[r.Name] = string(r.Spec.Kind)
+			if r.ResourcePolicy.Address {
+				kinds[r.Name] = "address"
+				addresses = append(addresses, r.Spec.Address.Addr().String())
+			}
+		}
+	}
+	return kinds, addresses
+}
+
+// resourceStatus is what a node reports of a resource. late: its last report is too old to be believed.
+func resourceStatus(group, name, node string, report cluster.Report, late bool) api.ResourceStatus {
+	rs := api.ResourceStatus{Group: group, Name: name, Node: node, State: cluster.StateOffline}
+	r, known := report.Groups[group].Resources[name]
+	switch {
+	case node != "" && (!known || late):
+		rs.State = cluster.StateUnknown
+	case known:
+		rs.State, rs.Verdict, rs.Detail, rs.Since = r.State, r.Verdict, r.Detail, r.Since
+		rs.Left = r.Left
+	}
+	return rs
+}
+
+// groupNotes are what an administrator should know of a group: from the leader, then from the nodes.
+func groupNotes(g cluster.GroupPolicy, st cluster.State, reports map[string]cluster.Report,
+	notes []string) (out []string) {
+	gs := st.Groups[g.Name]
+	for _, note := range notes {
+		if text, ok := strings.CutPrefix(note, g.Name+": "); ok && !gs.Failed { // the state describes a failed one, below
+			out = append(out, text)
+		}
+	}
+	for _, node := range st.Owners(g) {
+		report := reports[node].Groups[g.Name]
+		if b := report.Blocked; b != "" &&
+			!slices.ContainsFunc(out, func(n string) bool { return strings.Contains(n, b) }) {
+			out = append(out, api.BlockedOn+node+": a human is needed: "+b)
+		}
+		if r := report.Drain; r != nil && !r.Done && r.Left > 0 {
+			out = append(out, drainNote(node, r))
+		}
+	}
+	if gs.Failed && !gs.Offline {
+		text := gs.Why.Text
+		if !gs.RetryAt.IsZero() {
+			text += "; it is tried again at " + gs.RetryAt.UTC().Format(time.RFC3339)
+		}
+		out = append(out, text+"; to try at once: `hactl group online "+g.Name+"`")
+	}
+	return out
+}
+
+// budgetNote says how many failovers are left, so that nobody is surprised by the last one; empty: none was used.
+func budgetNote(b scheduler.Budget) string {
+	if b.Used == 0 || b.Limit == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d of %d failovers are left until %s (failover_threshold); further ones wait for the next "+
+		"try of the group, unless a hot standby is ready", max(0, b.Limit-b.Used), b.Limit,
+		b.Until.UTC().Format(time.RFC3339))
+}
+
+// standbys lists where each group would move, by the decision and in the words of placement.
+func standbys(g cluster.GroupPolicy, st cluster.State, known map[string][]scheduler.Target,
+	leading bool) (out []api.StandbyStatus) {
+	if leading {
+		for _, sb := range known[g.Name] {
+			out = append(out, api.StandbyStatus{Node: sb.Node, Ready: sb.Why == "", Why: sb.Why, Rescues: sb.Rescues})
+		}
+		return out
+	}
+	for _, node := range st.Owners(g) {
+		if node != st.Groups[g.Name].Owner {
+			out = append(out, api.StandbyStatus{Node: node, Why: "unknown"})
+		}
+	}
+	return out
+}
+
+// groupState folds the states of the resources that should be online into WSFC's group states; all reports that these
+// are all resources of the group, and answer.
+func groupState(gs cluster.GroupState, states []cluster.ResourceState, all bool) string {
+	count := map[cluster.ResourceState]int{}
+	for _, s := range states {
+		count[s]++
+	}
+	switch {
+	case gs.Offline && gs.Phase == cluster.PhaseUnowned:
+		return api.GroupOffline // whatever it was before
+	case gs.Offline:
+		return api.GroupPending
+	case gs.Failed || count[cluster.StateFailed] > 0:
+		return api.GroupFailed
+	case gs.Phase == cluster.PhaseReleasing:
+		return api.GroupPending
+	case gs.Phase == cluster.PhaseUnowned:
+		return api.GroupOffline
+	case count[cluster.StateUnknown] > 0:
+		return api.GroupUnknown
+	case count[cluster.StateOnline] < len(states):
+		return api.GroupPending // something starts, or is about to
+	case all:
+		return api.GroupOnline
+	case len(states) > 0:
+		return api.GroupPartial
+	}
+	return api.GroupOffline
+}
+
+// drainNote describes which connections finish on which node.
+func drainNote(node string, r *cluster.DrainReport) string {
+	return fmt.Sprintf(api.DrainingNote+"%d connections on %s until %s", r.Left, node,
+		r.Until.UTC().Format(time.RFC3339))
+}

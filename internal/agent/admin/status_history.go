@@ -1,0 +1,69 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+)
+
+// newestOutages are, by group, the events of outages that ended where they began and where the group still is.
+// One that runs everywhere is on all of its nodes, whichever is its owner.
+func newestOutages(st cluster.State) map[string]*cluster.Event {
+	out, moved, ends := map[string]*cluster.Event{}, map[string]bool{}, map[string]*cluster.Event{}
+	for i, e := range slices.Backward(st.Events) {
+		moved[e.Group] = moved[e.Group] || e.Moves() && !e.Reason.Everywhere
+		switch {
+		case moved[e.Group] || out[e.Group] != nil:
+		case e.Node != "" && e.Node != st.Groups[e.Group].Owner && !e.Reason.Everywhere:
+			// a former owner that was cut off tells of its own time only when it is back, after the move
+		case e.Reason.Cause == cluster.CauseOutage:
+			out[e.Group] = &st.Events[i]
+		case e.Reason.Cause == cluster.CauseServed:
+			ends[e.Group] = &st.Events[i]
+		case e.Sign() == cluster.SignBad, e.Reason.Rule == cluster.RuleKeptOut:
+			out[e.Group] = ends[e.Group]
+		}
+	}
+	return out
+}
+
+// newestMoves are the newest changes of owner of each group that the history has.
+func newestMoves(st cluster.State) map[string]cluster.Event {
+	out := map[string]cluster.Event{}
+	for _, e := range slices.Backward(st.Events) {
+		if e.Moves() && out[e.Group].Seq == 0 {
+			out[e.Group] = e
+		}
+	}
+	return out
+}
+
+// newestDepartures are the newest events by which each group has left each node.
+func newestDepartures(st cluster.State) map[cluster.StandbyOf]*cluster.Event {
+	out := map[cluster.StandbyOf]*cluster.Event{}
+	for i, e := range st.Events {
+		if e.Moves() {
+			out[cluster.StandbyOf{Group: e.Group, Node: e.From}] = &st.Events[i]
+		}
+	}
+	return out
+}
+
+// untried names the cold standbys on which a group failed when it was there last. They count as ready, because nothing
+// runs there that could show more.
+func untried(g cluster.GroupPolicy, gs api.GroupStatus,
+	left map[cluster.StandbyOf]*cluster.Event) (out []string) {
+	for _, s := range gs.Standbys {
+		e := left[cluster.StandbyOf{Group: g.Name, Node: s.Node}]
+		if g.Standby == cluster.StandbyCold && gs.State == api.GroupOnline && s.Ready && e != nil &&
+			e.Reason.Rule == cluster.RuleFailover && e.Reason.Cause == cluster.CauseOther {
+			out = append(out, fmt.Sprintf(api.FailedOn+"%s at %s, and has not run there since; a move shows whether it "+
+				"can, while clients wait for the start: `hactl group move %s %[1]s`", s.Node,
+				e.Time.UTC().Format(time.RFC3339), g.Name))
+		}
+	}
+	return out
+}

@@ -1,0 +1,62 @@
+package admin
+
+import (
+	"testing"
+
+	"hacluster/internal/cluster"
+)
+
+// A group that moved since an outage has its move.
+func TestAnOutageIsShownWhereItWas(t *testing.T) {
+	outage := cluster.Reason{Rule: cluster.RuleNoMajority, Cause: cluster.CauseOutage}
+	st := cluster.State{Events: []cluster.Event{
+		{Seq: 1, Kind: string(cluster.CmdServed), Group: "web", Reason: outage},
+		{Seq: 2, Kind: string(cluster.CmdServed), Group: "shop", Reason: outage},
+		{Seq: 3, Kind: string(cluster.CmdTakeover), Group: "shop"},
+		{Seq: 4, Kind: string(cluster.CmdNote), Group: "web", Reason: cluster.Reason{Cause: cluster.CauseDown}},
+		{Seq: 5, Kind: string(cluster.CmdNote), Group: "web", Reason: cluster.Reason{Cause: cluster.CauseServed}},
+		{Seq: 6, Kind: string(cluster.CmdNote), Group: "shop", Reason: cluster.Reason{Cause: cluster.CauseServed}},
+	}}
+	got := newestOutages(st)
+	if len(got) != 1 || got["web"] == nil || got["web"].Seq != 5 {
+		t.Errorf("%+v", got)
+	}
+}
+
+// E1: what a former owner tells late does not hide why the group has left it.
+func TestAFormerOwnerTellsNoOutageOfThePresentOne(t *testing.T) {
+	note := func(seq uint64, group, node string, cause cluster.Cause) cluster.Event {
+		return cluster.Event{Seq: seq, Kind: string(cluster.CmdNote), Group: group, Node: node,
+			Reason: cluster.Reason{Cause: cause, Everywhere: group == "apps"}}
+	}
+	st := cluster.State{
+		Groups: map[string]cluster.GroupState{"web": {Owner: "n2"}, "shop": {Owner: "n2"}, "apps": {Owner: "n2"}},
+		Events: []cluster.Event{
+			{Seq: 1, Kind: string(cluster.CmdTakeover), Group: "web", From: "n1", To: "n2"},
+			note(2, "web", "n1", cluster.CauseOutage),
+			note(3, "web", "n1", cluster.CauseDown),
+			note(4, "web", "n2", cluster.CauseServed),
+			note(5, "shop", "n2", cluster.CauseOutage),
+			note(6, "apps", "n1", cluster.CauseOutage), // every node serves it
+		}}
+	got := newestOutages(st)
+	if got["web"] != nil || got["shop"] == nil || got["apps"] == nil {
+		t.Errorf("web: %+v, want none; shop: %+v and apps: %+v, want one each", got["web"], got["shop"], got["apps"])
+	}
+}
+
+// Behind httpd no client notices which node is the owner.
+func TestANewOwnerHidesNoOutageOfAGroupThatRunsEverywhere(t *testing.T) {
+	st := cluster.State{Events: []cluster.Event{
+		{Seq: 1, Kind: string(cluster.CmdNote), Group: "apps", Reason: cluster.Reason{Cause: cluster.CauseDown}},
+		{Seq: 2, Kind: string(cluster.CmdReleased), Group: "apps"},
+		{Seq: 3, Kind: string(cluster.CmdNote), Group: "apps", Reason: cluster.Reason{Cause: cluster.CauseServed}},
+		{Seq: 4, Kind: string(cluster.CmdReleased), Group: "apps"},
+	}}
+	for i := range st.Events {
+		st.Events[i].Reason.Everywhere = true
+	}
+	if got := newestOutages(st)["apps"]; got == nil || got.Seq != 3 {
+		t.Errorf("%+v", got)
+	}
+}

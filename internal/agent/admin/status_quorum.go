@@ -1,0 +1,86 @@
+package admin
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/gossip"
+	"hacluster/raft"
+)
+
+// othersAlive reports for each other voter whether gossip sees it.
+func (r *Reader) othersAlive(servers []raft.Server) map[string]bool {
+	out := map[string]bool{}
+	for _, s := range servers {
+		if s.Voter && s.Name != r.Node {
+			out[s.Name] = slices.ContainsFunc(r.Gossip(), func(m gossip.Member) bool { return m.Name == s.Name && m.Alive })
+		}
+	}
+	return out
+}
+
+// mustReturn describes the missing majority on a node that knows no leader: how many voters are needed, this one
+// included. Agents use this port.
+func mustReturn(port, needed int, others map[string]bool) string {
+	var away []string
+	for _, name := range slices.Sorted(maps.Keys(others)) {
+		if !others[name] {
+			away = append(away, name)
+		}
+	}
+	missing := needed - 1 - (len(others) - len(away))
+	switch {
+	case missing <= 0 || len(away) == 0:
+		return fmt.Sprintf("this node hears no leader; if this lasts, look at its network, and see that TCP port %d is "+
+			"open between the nodes", port)
+	case missing == len(away):
+		return strings.Join(away, " and ") + " must come back"
+	case missing == 1:
+		return strings.Join(away, " or ") + " must come back"
+	}
+	return fmt.Sprintf("%d more of %s must come back", missing, strings.Join(away, ", "))
+}
+
+// quorum counts voters and describes which losses the cluster can still take.
+func (r *Reader) quorum(since map[string]time.Duration, reports map[string]cluster.Report, leading bool) api.Quorum {
+	var q api.Quorum
+	servers, _ := r.Raft.Servers()
+	fenced := r.Controller.FenceFlags()
+	for _, s := range servers {
+		if !s.Voter {
+			continue
+		}
+		q.Voters++
+		if last, ok := since[s.Name]; leading && ok && last <= r.Timing().Suspect || !leading && s.Name == r.Node {
+			q.Alive++
+			if r.Controller.Closed(s.Name) || reports[s.Name].DiskOut || fenced[s.Name] == api.FlagBeingFenced {
+				q.Closed = append(q.Closed, s.Name)
+			}
+		}
+	}
+	q.Needed = q.Voters/2 + 1
+	switch spare := q.Spare(); {
+	case !leading && r.Raft.Leader() == "":
+		q.Lost = time.Now().Add(-r.Alone())
+		others := r.othersAlive(servers)
+		q.Margin = without(cutOff(unplugged(r.IPs), others), mustReturn(r.Port, q.Needed, others))
+	case !leading:
+		q.Margin = "the leader does not answer"
+	case spare < 0:
+		q.Margin = "no quorum"
+	case spare == 0 && len(servers) <= 2: // a third may be about to get its vote
+		q.Margin = "no voter may fail: add a witness"
+	case spare == 0:
+		q.Margin = "no further voter may fail"
+	case spare == 1:
+		q.Margin = "one more voter may fail"
+	default:
+		q.Margin = fmt.Sprintf("%d more voters may fail", spare)
+	}
+	return q
+}

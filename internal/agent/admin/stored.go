@@ -1,0 +1,39 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"hacluster/internal/clock"
+	"hacluster/internal/cluster"
+)
+
+// storeTimeout bounds how long a command waits for the disk of a member that does not vote.
+const storeTimeout = 2 * time.Second
+
+// awaitSecondCopy waits, on an only voter, until another member has stored the log up to the given state. It returns
+// the name of this node if the state is on its disk only, and "" otherwise.
+func (b *Backend) awaitSecondCopy(ctx context.Context, st cluster.State) (onlyOn string) {
+	members := st.Members()
+	if st.OnlyVoter() != b.Node || len(members) < 2 {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	for {
+		responding := false
+		for _, name := range members {
+			if name == b.Node {
+				continue
+			}
+			if b.Stored(name) >= st.Index {
+				return ""
+			}
+			silent, _, _ := b.Controller.Silence(name)
+			responding = responding || silent <= b.Timing().Suspect
+		}
+		if !responding || !clock.For(ctx, 2*time.Millisecond) {
+			return b.Node
+		}
+	}
+}

@@ -1,0 +1,48 @@
+package admin
+
+import (
+	"strings"
+	"testing"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/scheduler"
+)
+
+func TestAnOrderSaysThatClientsAreNotServed(t *testing.T) {
+	st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: "n1"}}}
+	st.Policy.Groups = []cluster.GroupPolicy{{Name: "web", Resources: []cluster.ResourcePolicy{{Name: "app"}}}}
+	for _, c := range []struct {
+		resource, node string
+		said           int
+	}{{"", "", 1}, {"app", "", 1}, {"app", "n1", 1}, {"app", "n2", 0}} {
+		var w api.Write
+		w.Group, w.Resource, w.Node = "web", c.resource, c.node
+		if got := unserved(st, w); len(got) != c.said {
+			t.Errorf("%+v: %q", c, got)
+		}
+	}
+	var w api.Write
+	w.Group, w.Resource, w.Node = "web", "app", "n1"
+	promises := func() bool { return strings.Contains(unserved(st, w)[0], "hot standby") }
+	cold := promises()
+	st.Policy.Groups[0].Standby = cluster.StandbyHot
+	hot := promises()
+	if st.Maintenance = (cluster.Maintenances{{}}); cold || !hot || promises() {
+		t.Errorf("a standby takes over: when cold %v, when hot %v, in a maintenance %v", cold, hot, promises())
+	}
+}
+
+func TestAnOrderThatLeadsToAFencingWarns(t *testing.T) {
+	st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: "n1",
+		Wanted: cluster.Wanted{Offline: true}}}}
+	st.Policy.Fencing = cluster.FencingPolicy{When: cluster.FenceWhenUnsure, Nodes: []string{"n1"}}
+	for blocked, want := range map[string]int{"": 0, "app: it does not end": 1} {
+		var r cluster.GroupReport
+		r.Blocked = blocked
+		n := scheduler.Node{Report: cluster.Report{Groups: map[string]cluster.GroupReport{"web": r}}}
+		if got := fencesOwner(st, scheduler.View{Nodes: map[string]scheduler.Node{"n1": n}}, "web"); len(got) != want {
+			t.Errorf("blocked by %q: %q", blocked, got)
+		}
+	}
+}

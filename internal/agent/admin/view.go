@@ -1,0 +1,24 @@
+package admin
+
+import (
+	"time"
+
+	"hacluster/internal/api"
+)
+
+// View is what the leader decides by, as this node knows it.
+func View(b *Backend) api.View {
+	st, now := b.Raft.State(), b.Clock()
+	st.Events, st.Tokens, st.Users, st.ConfigText, st.Former = nil, nil, nil, "", nil
+	out := api.View{State: st, Leader: b.Raft.Leader(), Timing: b.Timing(), At: time.Now(),
+		Nodes: map[string]api.NodeView{}}
+	view, _ := b.Controller.View()
+	for name, n := range view.Nodes { // order-free: fills another map
+		silent := now.Sub(n.LastSeen)
+		if n.LastSeen.IsZero() {
+			silent = -1
+		}
+		out.Nodes[name] = api.NodeView{Silent: silent, Report: n.Report}
+	}
+	return out
+}

@@ -1,0 +1,85 @@
+package apply
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/internal/scheduler"
+)
+
+// still is a Raft whose state does not change.
+type still cluster.State
+
+func (s still) State() cluster.State   { return cluster.State(s) }
+func (still) Changed() <-chan struct{} { return nil }
+
+// To say first that its fence agents are not installed here would be the wrong advice.
+func TestTheFileOfAnotherClusterIsNamedAsThat(t *testing.T) {
+	var st cluster.State
+	st.Cluster = "one"
+	l := Leader{Self: &Member{Node: "a"}, Raft: still(st)}
+	_, err := l.Apply(t.Context(), api.Write{Config: "name = \"two\"\n" +
+		"[[fence]]\nname = \"strip\"\nagent = \"fence_nowhere\"\nnodes = { b = { plug = \"b\" } }\n"})
+	if err == nil || !strings.Contains(err.Error(), `the file is for cluster "two", this is "one"`) {
+		t.Error(err)
+	}
+}
+
+func TestANameThatNoNodeHasIsWarnedOf(t *testing.T) {
+	st := cluster.State{Nodes: map[string]cluster.NodeState{"tomcat1": {}, "witness": {}}}
+	got := unjoined(st, config.Cluster{Nodes: []string{"tomcat1", "tomcta2"}, Witnesses: []string{"witness"}})
+	if len(got) != 1 || !strings.Contains(got[0], "tomcta2 has joined, only tomcat1, witness") {
+		t.Errorf("%q", got)
+	}
+}
+
+func TestApplyWarnsAboveTheTestedSize(t *testing.T) {
+	for _, c := range []struct{ joined, listed, groups, warnings int }{
+		{3, 0, 100, 0}, {3, 0, 101, 1}, {9, 9, 100, 0}, {10, 0, 2, 1}, {3, 10, 2, 1}, {32, 0, 1, 0}, {33, 0, 1, 1},
+	} {
+		st := cluster.State{Nodes: map[string]cluster.NodeState{}}
+		for i := range c.joined {
+			st.Nodes[fmt.Sprint("n", i)] = cluster.NodeState{}
+		}
+		next := config.Cluster{Nodes: make([]string, c.listed), Groups: make([]config.Group, c.groups)}
+		if got := warnAboveTestedSize(st, next); len(got) != c.warnings {
+			t.Errorf("%+v: got the warnings %q", c, got)
+		}
+	}
+}
+
+// So it is after a downgrade. To compare with nothing would find no outage.
+func TestALeaderThatCannotReadWhatIsInForcePromisesNothing(t *testing.T) {
+	var st cluster.State
+	st.ConfigVersion, st.ConfigText = 2, "name = \"lab\"\nof_a_later_version = true\n"
+	old, _ := config.Applied(st)
+	l := &Leader{Self: &Member{Node: "n1"}}
+	lines, outage := l.effects(st, scheduler.View{}, cluster.Command{}, old, config.Cluster{Name: "lab"})
+	if !outage || len(lines) != 1 {
+		t.Errorf("outage: %t, %q", outage, lines)
+	}
+}
+
+func TestANewProbeIsTriedAlsoUnderNewNames(t *testing.T) {
+	file := func(group, resource string, port int) config.Cluster {
+		c, err := config.ParseCluster("cluster.toml", fmt.Appendf(nil, "name = \"lab\"\n[[group]]\nname = %q\n"+
+			"[[group.resource]]\nname = %q\ntype = \"systemd\"\nunit = \"app\"\n"+
+			"[[group.resource.probe]]\ntype = \"tcp\"\nport = %d\n", group, resource, port), config.Known{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c
+	}
+	st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: "n1"}}}
+	reports := map[string]cluster.Report{"n1": {Groups: map[string]cluster.GroupReport{"web": {
+		Resources: map[string]cluster.ResourceReport{"app": {State: cluster.StateOnline}}}}}}
+	for _, names := range [][2]string{{"web", "app"}, {"shop", "app"}, {"web", "tomcat"}} {
+		if got := trials(st, reports, file("web", "app", 80), file(names[0], names[1], 81)); len(got["n1"]) != 1 {
+			t.Errorf("as %v: %v", names, got)
+		}
+	}
+}

@@ -1,0 +1,25 @@
+package apply
+
+import (
+	"fmt"
+	"slices"
+
+	"hacluster/internal/balancer"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+)
+
+// abandoned warns of members that are out of a web server now, and that nobody would put back after the change.
+func abandoned(st cluster.State, next config.Cluster) (warnings []string) {
+	for _, t := range st.Balancing.Taken {
+		if !slices.ContainsFunc(next.Balancers, func(b balancer.Balancer) bool { return slices.Contains(b.URLs, t.Server) }) {
+			first := "run `" + balancer.PutBack(st, t.Node) + "`"
+			if balancer.PutBack(st, t.Node) == "" {
+				first = "wait until its service is healthy"
+			}
+			warnings = append(warnings, fmt.Sprintf("%s stays out of %s of %s for ever: %s before you apply this",
+				t.Name, t.Balancer, t.Server, first))
+		}
+	}
+	return warnings
+}

@@ -1,0 +1,124 @@
+package apply
+
+import (
+	"context"
+	"io"
+	"maps"
+	"reflect"
+	"slices"
+	"time"
+
+	"hacluster/health"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/internal/transport"
+	"hacluster/resources"
+	"hacluster/resources/containment"
+	"hacluster/resources/driver"
+)
+
+// containmentWait bounds askContainment. A member that does not respond checks the service when it starts it.
+const containmentWait = 4 * time.Second
+
+// askContainment checks whether a member could kill these exclusive services. The response is by GROUP/RESOURCE.
+var askContainment = transport.Kind[containmentRequest, map[string]containment.Violation]{Name: "containment"}
+
+type containmentRequest struct {
+	Services  []exclusiveUnit
+	Neighbors containment.Neighbors
+}
+
+type exclusiveUnit struct {
+	Spec   resources.Spec
+	Probes []health.Spec
+}
+
+// checkContainment returns the new or changed exclusive units whose service a possible owner could not kill. Refusing
+// them here leaves a running service untouched, whereas adopting it would stop it.
+func (l *Leader) checkContainment(ctx context.Context, st cluster.State,
+	old, next config.Cluster) map[config.Name]config.Uncontained {
+	services := map[string][]exclusiveUnit{}
+	checked := map[string]bool{} // by unit
+	policies := next.Policy()
+	for _, g := range next.Groups {
+		policy, _ := policies.Group(g.Name)
+		for _, r := range g.Resources {
+			if !r.Exclusive || r.Spec.Unit == "" || r.Spec.Kind == resources.KindShared {
+				continue
+			}
+			service := exclusiveUnit{l.Spec(g.Name, r), r.Probes}
+			was, existed := old.Resource(g.Name, r.Name)
+			if existed && config.Restarts(was, r) {
+				service.Probes = nil // Its predecessor still holds the ports, and will be stopped first.
+			} else if was.Exclusive && reflect.DeepEqual(was.Probes, r.Probes) {
+				continue
+			}
+			checked[r.Spec.Unit] = true
+			for _, node := range st.Owners(policy) {
+				services[node] = append(services[node], service)
+			}
+		}
+	}
+	var neighbors containment.Neighbors
+	for _, g := range slices.Concat(old.Groups, next.Groups) {
+		for _, r := range g.Resources {
+			if checked[r.Spec.Unit] { // A service must not be excused by its own ports.
+				r.Probes = nil
+			}
+			neighbors.Add(r.Spec, r.Probes)
+		}
+	}
+	requests := map[string]containmentRequest{}
+	for node := range services {
+		requests[node] = containmentRequest{services[node], neighbors}
+	}
+	responses := askEach(ctx, l, requests, askContainment, l.Self.inspectContainment, containmentWait)
+	refused := map[config.Name]config.Uncontained{}
+	for _, node := range slices.Sorted(maps.Keys(responses)) {
+		for _, s := range services[node] {
+			if v, ok := responses[node][s.Spec.Group+"/"+s.Spec.Name]; ok {
+				name := config.Name{Group: s.Spec.Group, Resource: s.Spec.Name}
+				refused[name] = config.Uncontained{Node: node, Cause: v.Cause, Remedy: v.Remedy}
+			}
+		}
+	}
+	return refused
+}
+
+// inspectContainment handles askContainment.
+func (m *Member) inspectContainment(ctx context.Context, req containmentRequest) map[string]containment.Violation {
+	ctx, cancel := context.WithTimeout(ctx, containmentWait-time.Second)
+	defer cancel()
+	violations := map[string]containment.Violation{}
+	for _, s := range req.Services {
+		v, err := m.inspectUnit(ctx, s, req.Neighbors)
+		if err != nil {
+			m.Log.Warn("failed to inspect a unit of the new configuration", "unit", s.Spec.Unit, "err", err)
+		}
+		if v != nil {
+			violations[s.Spec.Group+"/"+s.Spec.Name] = *v
+		}
+	}
+	return violations
+}
+
+func (m *Member) inspectUnit(ctx context.Context, s exclusiveUnit,
+	neighbors containment.Neighbors) (*containment.Violation, error) {
+	if cause, remedy := driver.Delegation(ctx, s.Spec.Unit); cause != "" {
+		return &containment.Violation{Cause: cause, Remedy: remedy}, nil
+	}
+	s.Spec.RunDir = "" // This driver must not change the records of the driver that manages the unit.
+	d, err := driver.New(s.Spec, m.Log)
+	if err != nil {
+		return nil, err
+	}
+	if closer, ok := d.(io.Closer); ok {
+		defer closer.Close()
+	}
+	st, err := d.Status(ctx)
+	if err != nil || st.Unfit != "" { // A unit that is not installed has an error of its own.
+		return nil, err
+	}
+	return containment.Inspect(ctx, containment.Service{Spec: s.Spec, Probes: s.Probes, Host: m.Host,
+		Neighbors: func() containment.Neighbors { return neighbors }}, st), nil
+}

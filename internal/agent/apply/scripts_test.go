@@ -1,0 +1,81 @@
+package apply
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/resources"
+)
+
+// Nothing may start a new exclusive script while it runs on another node, or while nobody knows (S2).
+func TestANewScriptIsAddedOnlyIfItCannotRunTwice(t *testing.T) {
+	file := func(scripts ...string) config.Cluster {
+		text := "name = \"lab\"\n[[group]]\nname = \"web\"\n" +
+			"[[group.resource]]\nname = \"disk\"\ntype = \"systemd\"\nunit = \"disk\"\n"
+		for _, r := range scripts {
+			text += "[[group.resource]]\ntype = \"script\"\nstop = [\"/stop\"]\nstatus = [\"/status\"]\n" + r
+		}
+		c, err := config.ParseCluster("cluster.toml", []byte(text), config.Known{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c
+	}
+	const db = "name = \"db\"\nstart = [\"/start\"]\n"
+	twin := strings.Replace(db, "db", "twin", 1)
+	runs, fails := look{Runs: true}, look{Fault: "exit status 4"}
+	silent := unanswered([]resources.Spec{{Group: "web", Name: "db"}})["web/db"]
+	dead := resources.Status{Failed: true, Left: true, Detail: "exit status 1"}
+	for name, c := range map[string]struct {
+		old, next config.Cluster
+		owner     string
+		n2        look
+		refusal   string
+	}{
+		"it is stopped":           {file(), file(db), "n1", look{}, ""},
+		"it runs on a standby":    {file(), file(db), "n1", runs, "would run twice"},
+		"it runs on the owner":    {file(), file(db), "n2", runs, ""},
+		"a new group follows it":  {config.Cluster{}, file(db), "", runs, ""},
+		"its status fails":        {config.Cluster{}, file(db), "", fails, "may run already"},
+		"it needs its disk":       {file(), file(db + "depends_on = \"disk\"\n"), "n1", fails, ""},
+		"it is being repaired":    {file(strings.Replace(db, "/start", "/old", 1)), file(db), "n1", fails, ""},
+		"it becomes exclusive":    {file(db + "exclusive = false\n"), file(db), "n1", fails, "may run already"},
+		"it is not for that node": {file(), file(db + "possible_owners = [\"n1\"]\n"), "n1", fails, ""},
+		"that node is silent":     {file(), file(db), "n1", silent, "may run already"},
+		"its agent fails":         {file(), file(db), "n1", lookOf(resources.KindOCF, dead, nil), "may run already"},
+		"its script says dead":    {file(), file(db), "n1", lookOf(resources.KindScript, dead, nil), ""},
+		"it is a second instance": {file(twin), file(twin, db), "n1", runs, "would run twice"},
+		"it is renamed":           {file(twin), file(db), "n1", fails, ""},
+		"it is being moved":       {file(db), file(db), "n1", runs, ""},
+	} {
+		st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: c.owner}},
+			Nodes: map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}, "n2": {Role: cluster.RoleMember}}}
+		found := map[string][]string{}
+		err := judgeScripts(map[string]map[string]look{"n1": {"web/db": {}}, "n2": {"web/db": c.n2}},
+			newlyExclusive(st, c.old, c.next), found)
+		if (err == nil) != (c.refusal == "") || !strings.Contains(fmt.Sprint(err), c.refusal) {
+			t.Errorf("%s: %v", name, err)
+		}
+		if (len(found["web"]) == 1) != c.n2.Runs {
+			t.Errorf("%s: found on %v", name, found)
+		}
+	}
+}
+
+func TestAMemberThatCannotSeeANewServiceIsWarnedOf(t *testing.T) {
+	fresh := map[string]newcomer{"web/db": {answer: []string{"n1", "n2", "n3"}}}
+	unfit := lookOf(resources.KindOCF, resources.Status{Unfit: "not installed"}, nil)
+	said := map[string]map[string]look{"n1": {"web/db": {}}, "n2": {"web/db": unfit}, "n4": {"web/db": unfit}}
+	members := []string{"n1", "n2", "n3", "n4"}
+	const want = "if the service of web/db runs on n2, it will run twice: not installed|" +
+		"if the service of web/db runs on n3, it will run twice: that node does not respond"
+	if got := strings.Join(unseen(members, said, fresh), "|"); got != want {
+		t.Errorf("got %q", got)
+	}
+	if got := unseen(members, said, nil); got != nil {
+		t.Errorf("nothing is new: %q", got)
+	}
+}

@@ -1,0 +1,207 @@
+package apply
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/internal/scheduler"
+)
+
+// starts says what a configuration starts and stops besides what it restarts: resources that are new to a group, and
+// those that run on more or on fewer nodes than before.
+func starts(st cluster.State, old, next config.Cluster, down map[config.Name]bool) (lines []string) {
+	old = old.Rename(config.Renamed(old, next))
+	before, after := old.Policy(), next.Policy()
+	for _, g := range next.Groups {
+		gs, known := st.Groups[g.Name]
+		if !known || gs.Offline || !slices.ContainsFunc(old.Groups, func(o config.Group) bool { return o.Name == g.Name }) {
+			continue
+		}
+		tell := func(names []string, format string, args ...any) {
+			if len(names) > 0 {
+				lines = append(lines, fmt.Sprintf("group %s: %s ", g.Name, strings.Join(names, ", "))+fmt.Sprintf(format, args...))
+			}
+		}
+		var everywhere, here, more, fewer, hot []string
+		for _, r := range g.Resources {
+			was, ok := old.Resource(g.Name, r.Name)
+			spread := r.RunOn == cluster.RunOnEveryNode
+			switch {
+			case !ok && spread:
+				everywhere = append(everywhere, r.Name)
+			case !ok:
+				here = append(here, r.Name)
+			case was.RunOn != r.RunOn && spread:
+				more = append(more, r.Name)
+			case was.RunOn != r.RunOn:
+				fewer = append(fewer, r.Name)
+			case spread:
+				hot = append(hot, r.Name)
+			}
+		}
+		tell(everywhere, "starts on every node")
+		if gs.Owner != "" {
+			tell(here, "starts on %s", gs.Owner)
+			tell(awaited(old, g, down), "must start, or the group fails; until then it is pending")
+			stops := waiting(old, g, down)
+			tell(slices.DeleteFunc(orphaned(old, g), func(name string) bool { return slices.Contains(stops, name) }),
+				"goes on while what it depended on stops: take the group offline first if it still uses that")
+			tell(stops, "is offline until what it now depends on is online")
+		}
+		was, _ := before.Group(g.Name)
+		is, _ := after.Group(g.Name)
+		excluded, admitted := added(st.Owners(is), st.Owners(was)), added(st.Owners(was), st.Owners(is))
+		for _, node := range excluded {
+			tell(hot, "stops on %s", node)
+		}
+		for _, node := range admitted {
+			tell(hot, "starts on %s", node)
+		}
+		tell(more, "starts on the other nodes too")
+		tell(fewer, "stops on every node that does not own the group")
+	}
+	return lines
+}
+
+// moves says which groups leave their owners at once because of whom a configuration prefers or allows. after is the
+// state with it.
+func moves(after cluster.State, v scheduler.View, now time.Time) (lines []string) {
+	after.ConfigVersion-- // or no node would follow it yet
+	for _, c := range scheduler.Decide(after.Policy, after, v, now).Commands {
+		g, _ := after.Policy.Group(c.Group)
+		// PlanRestarts tells of an owner that is no longer possible, if nothing of the group runs on every node.
+		if c.Kind != cluster.CmdRelease || c.Reason.Rule != cluster.RuleFailback &&
+			(c.Reason.Rule != cluster.RuleNotPossible || !g.Warm()) {
+			continue
+		}
+		line := fmt.Sprintf("group %s: it moves to %s at once", g.Name, c.Node)
+		if g.Cold() {
+			line += ", and clients wait for its start there"
+		}
+		lines = append(lines, line+": "+c.Reason.Text)
+	}
+	return lines
+}
+
+// waiting names what the clients of a group need, and will depend on something that is new or down. It stops unless
+// that runs already.
+func waiting(old config.Cluster, g config.Group, down map[config.Name]bool) (names []string) {
+	runs := func(name string) bool {
+		_, ok := old.Resource(g.Name, name)
+		return ok && !down[config.Name{Group: g.Name, Resource: name}]
+	}
+	for _, r := range g.Needed() {
+		if was, _ := old.Resource(g.Name, r.Name); runs(r.Name) && was.DependsOn.Satisfied(runs) &&
+			!r.DependsOn.Satisfied(runs) {
+			names = append(names, r.Name)
+		}
+	}
+	return names
+}
+
+// awaited names the services that the clients of a group need from now on, and that are new or down. Until they are
+// online the group is not, and a balancer that asks for it sends no clients.
+func awaited(old config.Cluster, g config.Group, down map[config.Name]bool) (names []string) {
+	var before []config.Resource
+	if i := slices.IndexFunc(old.Groups, func(o config.Group) bool { return o.Name == g.Name }); i >= 0 {
+		before = old.Groups[i].Needed()
+	}
+	for _, r := range g.Needed() {
+		_, was := old.Resource(g.Name, r.Name)
+		side := !slices.ContainsFunc(before, func(o config.Resource) bool { return o.Name == r.Name })
+		if !r.Address && (!was || side && down[config.Name{Group: g.Name, Resource: r.Name}]) {
+			names = append(names, r.Name)
+		}
+	}
+	return names
+}
+
+// orphaned names the services that stay, and have depended on a resource that is removed. A file system cannot
+// be unmounted under them, and systemd stops a unit with what it requires.
+func orphaned(old config.Cluster, g config.Group) (names []string) {
+	stays := func(name string) bool {
+		return slices.ContainsFunc(g.Resources, func(r config.Resource) bool { return r.Name == name })
+	}
+	for _, r := range g.Needed() {
+		if was, _ := old.Resource(g.Name, r.Name); !r.Address && !was.DependsOn.Satisfied(stays) {
+			names = append(names, r.Name)
+		}
+	}
+	return names
+}
+
+// causesOutage reports that the clients of a group in use reach nobody, for a while at least: it loses a floating
+// address that no group has afterwards, or all its services, or it waits for a new one.
+func causesOutage(st cluster.State, old, next config.Cluster, down map[config.Name]bool) bool {
+	kept := map[string]bool{}
+	for _, g := range next.Groups {
+		for _, r := range g.Resources {
+			kept[object(r)] = true
+		}
+	}
+	renamed := old.Rename(config.Renamed(old, next))
+	for i, g := range renamed.Groups {
+		if st.Groups[old.Groups[i].Name].Owner == "" {
+			continue
+		}
+		gone := func(r config.Resource) bool {
+			_, changed := next.Resource(g.Name, r.Name) // what that means is known already
+			return !changed && !kept[object(r)]
+		}
+		if slices.ContainsFunc(g.Resources, func(r config.Resource) bool { return r.Address && gone(r) }) {
+			return true
+		}
+		j := slices.IndexFunc(next.Groups, func(n config.Group) bool { return n.Name == g.Name })
+		if j < 0 {
+			continue
+		}
+		stays := func(r config.Resource) bool { // a side resource replaces no service
+			return !r.Address && slices.ContainsFunc(g.Needed(), func(o config.Resource) bool { return o.Name == r.Name })
+		}
+		n := next.Groups[j]
+		if len(waiting(renamed, n, down)) > 0 || len(awaited(renamed, n, down)) > 0 || len(orphaned(renamed, n)) > 0 ||
+			slices.ContainsFunc(g.Needed(), gone) && !slices.ContainsFunc(n.Needed(), stays) {
+			return true
+		}
+	}
+	return false
+}
+
+// present is what the owners report before a configuration, by its names.
+type present struct {
+	down   map[config.Name]bool // resources that are not online
+	former map[string]bool      // groups that go on by the settings of an earlier one
+}
+
+func reported(st cluster.State, v scheduler.View, old, next config.Cluster) present {
+	p := present{map[config.Name]bool{}, map[string]bool{}}
+	for i, g := range old.Rename(config.Renamed(old, next)).Groups {
+		was := old.Groups[i]
+		r := v.Nodes[st.Groups[was.Name].Owner].Report.Groups[was.Name]
+		p.former[g.Name] = r.Former
+		for j, res := range g.Resources {
+			rr, said := r.Resources[was.Resources[j].Name]
+			p.down[config.Name{Group: g.Name, Resource: res.Name}] = said && rr.State != cluster.StateOnline
+		}
+	}
+	return p
+}
+
+// overdue says which owners take up the settings of an earlier configuration now, with which no standby has been ready
+// so far. after is the state with the new configuration.
+func overdue(after cluster.State, renames []cluster.Rename, former map[string]bool) (lines []string) {
+	for _, g := range after.Policy.Groups {
+		renamed := slices.ContainsFunc(renames, func(r cluster.Rename) bool {
+			return r.Resource == "" && r.To == g.Name || r.Resource != "" && r.Group == g.Name
+		})
+		if owner := after.Groups[g.Name].Owner; former[g.Name] && (renamed || !g.Warm() || !after.Defers(g.Name, owner)) {
+			lines = append(lines, fmt.Sprintf("group %s: it runs by former settings on %s, and restarts there at once unless "+
+				"these are the same again", g.Name, owner))
+		}
+	}
+	return lines
+}

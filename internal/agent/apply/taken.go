@@ -1,0 +1,102 @@
+package apply
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/internal/text"
+	"hacluster/vip"
+)
+
+// A configuration that would stop a running service for one that cannot start is refused before it is in force.
+
+// mine is a node's answer about an address that it has itself: the cluster takes it over, whoever has set it there.
+const mine = "mine"
+
+// checkTaken refuses new addresses that another machine uses. Addresses that the cluster has, or that a member has by
+// hand, are allowed.
+func checkTaken(specs []vip.Spec, old config.Cluster, said map[string]lacks) error {
+	var had []netip.Addr
+	for _, s := range AddressesOf(old) {
+		had = append(had, s.Address.Addr())
+	}
+	var taken []string
+	for i, s := range specs {
+		by := ""
+		for _, a := range said { // order-free: any answer will do, and "mine" wins
+			if i < len(a.Users) && a.Users[i] != "" && by != mine {
+				by = a.Users[i]
+			}
+		}
+		if by != "" && by != mine && !slices.Contains(had, s.Address.Addr()) {
+			taken = append(taken, fmt.Sprintf("the address %s of group %s is in use by %s", s.Address.Addr(), s.Group, by))
+		}
+	}
+	if taken == nil {
+		return nil
+	}
+	return api.Errorf(api.CodeRefused, "choose a free address, or take it from that machine first", "%s",
+		strings.Join(taken, "; "))
+}
+
+// checkRunning checks services that run already and that a new configuration would run on the owner only. A new group
+// begins where its service runs, and the reply reports that. In a group that is on another node two would run.
+func checkRunning(st cluster.State, old, next config.Cluster,
+	said map[string]lacks) (found map[string][]string, effects []string, err error) {
+	found = map[string][]string{}
+	names, known := config.Renamed(old, next), unitsOf(old)
+	for _, g := range next.Groups {
+		gs, exists := st.Groups[formerName(names, g.Name)]
+		owner := gs.Owner
+		for _, r := range g.Resources {
+			unit := r.Spec.Unit
+			if unit == "" || r.RunOn != cluster.RunOnOwner || slices.Contains(known, unit) {
+				continue
+			}
+			var on []string
+			for _, node := range slices.Sorted(maps.Keys(said)) {
+				if r.Exclusive && slices.Contains(said[node].Stops, unit) {
+					return nil, nil, api.Errorf(api.CodeRefused, "apply the file again when it has stopped",
+						"%s is still stopping on %s: it could run twice", unit, node)
+				}
+				if slices.Contains(said[node].Active, unit) {
+					on = append(on, node)
+				}
+			}
+			switch others := slices.DeleteFunc(slices.Clone(on), func(n string) bool { return n == owner }); {
+			case len(on) == 0:
+			case owner != "" && r.Exclusive && len(others) > 0:
+				return nil, nil, api.Errorf(api.CodeRefused,
+					fmt.Sprintf("if it is an alias of a unit that a group has, write that name; else run %s on %s first",
+						text.Stop(unit), strings.Join(others, " and ")),
+					"%s runs on %s, and group %s is on %s: it would run twice", unit, strings.Join(others, " and "), g.Name, owner)
+			case exists:
+			case len(on) == 1:
+				found[g.Name] = append(found[g.Name], on...)
+				effects = append(effects, fmt.Sprintf("group %s: begins on %s, where %s runs already and goes on",
+					g.Name, on[0], unit))
+			default:
+				found[g.Name] = append(found[g.Name], on...)
+				effects = append(effects, fmt.Sprintf("group %s: %s runs on %s; it goes on where the group begins, "+
+					"and stops elsewhere", g.Name, unit, strings.Join(on, " and ")))
+			}
+		}
+	}
+	return found, effects, nil
+}
+
+// formerName is the name that a group of a new configuration has in the one in force.
+func formerName(names []cluster.Rename, group string) string {
+	for _, r := range names {
+		if r.Resource == "" && r.To == group {
+			return r.Group
+		}
+	}
+	return group
+}

@@ -1,0 +1,78 @@
+package apply
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/resources"
+	"hacluster/vip"
+)
+
+func TestAnAddressThatAnotherMachineUsesIsRefused(t *testing.T) {
+	specs := []vip.Spec{{Group: "web", Resource: "ip", Address: netip.MustParsePrefix("10.0.0.5/24")}}
+	had := config.Cluster{Groups: []config.Group{{
+		Resources: []config.Resource{{ResourcePolicy: cluster.ResourcePolicy{Address: true},
+			Spec: resources.Spec{Address: specs[0].Address}}}}}}
+	for name, c := range map[string]struct {
+		old  config.Cluster
+		said map[string]lacks
+		want string
+	}{
+		"free":                     {config.Cluster{}, map[string]lacks{"n1": {Users: []string{""}}}, ""},
+		"a member that cannot say": {config.Cluster{}, map[string]lacks{"n1": {}}, ""},
+		"another machine": {config.Cluster{}, map[string]lacks{"n1": {Users: []string{""}},
+			"n2": {Users: []string{"a printer"}}}, "the address 10.0.0.5 of group web is in use by a printer"},
+		"set by hand on a member": {config.Cluster{},
+			map[string]lacks{"n1": {Users: []string{mine}}, "n2": {Users: []string{"n1"}}}, ""},
+		"the cluster has it already": {had, map[string]lacks{"n2": {Users: []string{"n1"}}}, ""},
+	} {
+		got := ""
+		if err := checkTaken(specs, c.old, c.said); err != nil {
+			got = err.Error()
+		}
+		if got != c.want {
+			t.Errorf("%s: got %q", name, got)
+		}
+	}
+}
+
+// A service that was there before its group goes on where it runs, and `apply` says so; two are never started.
+func TestAServiceThatRunsAlreadyIsSaid(t *testing.T) {
+	file := func(group string) config.Cluster {
+		c, err := config.ParseCluster("cluster.toml", []byte("name = \"lab\"\n[[group]]\nname = \""+group+
+			"\"\n[[group.resource]]\nname = \"apache\"\ntype = \"systemd\"\nunit = \"apache2\"\n"), config.Known{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c
+	}
+	owned := cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: "n1", Phase: cluster.PhaseOwned}}}
+	runs := lacks{Active: []string{"apache2.service"}}
+	for name, c := range map[string]struct {
+		st   cluster.State
+		said map[string]lacks
+		want string
+	}{
+		"nowhere": {cluster.State{}, map[string]lacks{"n1": {}}, ""},
+		"on one": {cluster.State{}, map[string]lacks{"n1": {}, "n2": runs},
+			"group web: begins on n2, where apache2.service runs already and goes on"},
+		"on two": {cluster.State{}, map[string]lacks{"n1": runs, "n2": runs},
+			"group web: apache2.service runs on n1 and n2; it goes on where the group begins, and stops elsewhere"},
+		"on the owner": {owned, map[string]lacks{"n1": runs, "n2": {}}, ""},
+		"it is still stopping": {cluster.State{}, map[string]lacks{"n2": {Stops: runs.Active}},
+			"apache2.service is still stopping on n2: it could run twice"},
+		"not where its group is": {owned, map[string]lacks{"n1": {}, "n2": runs},
+			"apache2.service runs on n2, and group web is on n1: it would run twice"},
+	} {
+		_, effects, err := checkRunning(c.st, config.Cluster{}, file("web"), c.said)
+		if err != nil {
+			effects = []string{err.Error()}
+		}
+		if got := strings.Join(effects, "\n"); got != c.want {
+			t.Errorf("%s: got %q", name, got)
+		}
+	}
+}

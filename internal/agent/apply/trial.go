@@ -1,0 +1,66 @@
+package apply
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"hacluster/health"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+)
+
+// trialWait bounds the question whether new probes pass. Without an answer there is no warning.
+const trialWait = 5 * time.Second
+
+// trial is a new probe of a running service.
+type trial struct {
+	resource string
+	probe    health.Spec
+}
+
+// trials are, by node, the new probes of a configuration for services that are online there and stay.
+func trials(st cluster.State, reports map[string]cluster.Report, old, next config.Cluster) map[string][]trial {
+	out := map[string][]trial{}
+	for i, g := range old.Rename(config.Renamed(old, next)).Groups {
+		former := old.Groups[i] // by its names the state and the reports know it
+		owner := st.Groups[former.Name].Owner
+		for j, was := range g.Resources {
+			r, stays := next.Resource(g.Name, was.Name)
+			if !stays || config.Restarts(was, r) ||
+				reports[owner].Groups[former.Name].Resources[former.Resources[j].Name].State != cluster.StateOnline {
+				continue
+			}
+			for _, p := range r.Probes {
+				if !slices.ContainsFunc(was.Probes, func(o health.Spec) bool { return o.Mark() == p.Mark() }) {
+					out[owner] = append(out[owner], trial{r.Name, p})
+				}
+			}
+		}
+	}
+	return out
+}
+
+// tryProbes warns of new and changed probes that do not pass where their service runs now: the probe itself may be
+// wrong.
+func (l *Leader) tryProbes(ctx context.Context, st cluster.State, old, next config.Cluster) (warnings []string) {
+	_, reports, _, _ := l.Controller.Alive()
+	found, ask := trials(st, reports, old, next), map[string][]health.Spec{}
+	for node, ts := range found {
+		for _, t := range ts {
+			ask[node] = append(ask[node], t.probe)
+		}
+	}
+	for node, said := range askEach(ctx, l, ask, askProbes, l.Self.try, trialWait) {
+		for i, t := range found[node] {
+			if i < len(said) && said[i] != "" {
+				warnings = append(warnings,
+					fmt.Sprintf("the probe %s of resource %s does not pass on %s, where it runs now: %s; check its %s",
+						t.probe.Name, t.resource, node, said[i], t.probe.Kind.Type().Target))
+			}
+		}
+	}
+	slices.Sort(warnings)
+	return warnings
+}

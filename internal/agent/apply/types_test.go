@@ -1,0 +1,40 @@
+package apply
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/resources"
+)
+
+// The configuration of a group that runs on Linux as this user once took it down on two machines with Windows.
+func TestAResourceMustFitTheSystemOfItsNodes(t *testing.T) {
+	c := config.Cluster{Groups: []config.Group{{GroupPolicy: cluster.GroupPolicy{Name: "idm"},
+		Resources: []config.Resource{{ResourcePolicy: cluster.ResourcePolicy{Name: "tomcat"},
+			Spec: resources.Spec{Kind: resources.KindProcess, User: "tomcat"}}}}}}
+	asked, owners := requirementsOf(c), map[string][]string{"idm": {"n1", "n2"}}
+	no, yes := lacks{Types: []string{"the key user is for Linux"}}, lacks{Types: []string{""}}
+	for name, c2 := range map[string]struct {
+		n1, n2   lacks
+		warnings []string
+		faults   []string
+	}{
+		"both can":        {yes, yes, nil, nil},
+		"one of an older": {lacks{}, yes, nil, nil},
+		"one cannot": {yes, no, []string{"group idm cannot run on n2: tomcat: the key user is for Linux"},
+			nil},
+		"none can": {no, no, nil, []string{"group idm cannot run on n1 and n2: tomcat: the key user is for Linux"}},
+	} {
+		warnings, err := checkTypes(c, asked, owners, map[string]lacks{"n1": c2.n1, "n2": c2.n2})
+		var refusal *api.Error
+		errors.As(err, &refusal)
+		if !slices.Equal(warnings, c2.warnings) || (refusal != nil) != (c2.faults != nil) ||
+			refusal != nil && !slices.Equal(refusal.Faults, c2.faults) {
+			t.Errorf("%s: %q, %+v", name, warnings, refusal)
+		}
+	}
+}

@@ -1,0 +1,130 @@
+package apply
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+// A unit that no possible owner has is a fault of the file; one that only some have is a warning. Who did not answer
+// does not count.
+func TestAUnitMustBeInstalled(t *testing.T) {
+	next, err := config.ParseCluster("x.toml", []byte("name = \"lab\"\n[[group]]\nname = \"web\"\n[[group.resource]]\n"+
+		"name = \"s\"\ntype = \"systemd\"\nunit = \"tomcat01\"\n"), config.Known{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	without := lacks{Absent: map[string]string{"tomcat01.service": "tomcat10.service"}}
+	onlyB := map[string]config.Absent{"tomcat01.service": {Nodes: []string{"b"}, Nearest: "tomcat10.service"}}
+	member := cluster.NodeState{Role: cluster.RoleMember}
+	st := cluster.State{Nodes: map[string]cluster.NodeState{"a": member, "b": member}}
+	for name, c := range map[string]struct {
+		said   map[string]lacks
+		absent map[string]config.Absent
+		warn   []string
+	}{
+		"no node has it": {map[string]lacks{"a": without, "b": without},
+			map[string]config.Absent{"tomcat01.service": {Nodes: []string{"a", "b"}, Nearest: "tomcat10.service"}}, nil},
+		"one has it": {map[string]lacks{"a": {}, "b": without}, nil,
+			[]string{"group web cannot move to every node: unit tomcat01.service is not installed on b"}},
+		"one did not answer":  {map[string]lacks{"b": without}, onlyB, nil},
+		"one systemd is slow": {map[string]lacks{"a": {Late: true}, "b": without}, onlyB, nil},
+		"both have it":        {map[string]lacks{"a": {}, "b": {}}, nil, nil},
+	} {
+		owners, err := answering(st, next, unitsOf(next), c.said)
+		if err != nil {
+			t.Fatal(err)
+		}
+		absent, warn := lackingUnits(next, owners, c.said)
+		if len(absent) != len(c.absent) || c.absent != nil && !cmp.Equal(absent, c.absent) || !cmp.Equal(warn, c.warn) {
+			t.Errorf("%s: %v, %q", name, absent, warn)
+		}
+	}
+	late := map[string]lacks{"a": {Late: true}}
+	if _, err := answering(st, next, unitsOf(next), late); err != nil {
+		t.Errorf("a new group is refused: %v", err)
+	}
+	st.Groups = map[string]cluster.GroupState{"web": {Owner: "a"}}
+	if _, err := answering(st, next, unitsOf(next), late); err == nil {
+		t.Error("a group that serves gets a unit that nobody has looked for")
+	}
+}
+
+func TestAProgramThatOneMemberLacksIsAWarning(t *testing.T) {
+	resource := func(name, more string) string {
+		return "[[group.resource]]\nname = \"" + name + "\"\ntype = \"process\"\ncommand = [\"/opt/" + name + "\"]\n" + more
+	}
+	next, err := config.ParseCluster("x.toml", []byte("name = \"lab\"\n[[group]]\nname = \"web\"\n"+resource("job", "")+
+		resource("mounted", "depends_on = \"job\"\n")), config.Known{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	said := map[string]lacks{"a": {}, "b": {Programs: map[string]string{"/opt/job": "program /opt/job does not exist"}}}
+	got := lackingPrograms(next, map[string][]string{"web": {"a", "b"}}, said)
+	want := []string{"group web cannot run on b: program /opt/job does not exist there"}
+	if !cmp.Equal(got, want) || !cmp.Equal(programsOf(next), []string{"/opt/job"}) {
+		t.Errorf("%q, asked for %q", got, programsOf(next))
+	}
+}
+
+func TestAUnitThatOnlyStandsForOthersIsRefused(t *testing.T) {
+	owners, hollow := map[string][]string{"db": {"a", "b"}}, lacks{Hollow: []string{"postgresql.service only stands"}}
+	if err := checkHollow(owners, map[string]lacks{"c": hollow}); err != nil {
+		t.Errorf("on a node that cannot own it: %v", err)
+	}
+	refusal, _ := errors.AsType[*api.Error](checkHollow(owners, map[string]lacks{"a": hollow, "b": hollow}))
+	if refusal == nil || !slices.Equal(refusal.Faults, hollow.Hollow) {
+		t.Errorf("got %+v", refusal)
+	}
+}
+
+func TestOnlyAServiceCanBeExclusive(t *testing.T) {
+	for keys, refused := range map[string]bool{`"job"`: false, `"job.timer"`: true, `"job.socket"`: true,
+		`"data.mount"`: true, "'job.timer'\nexclusive = false": false} {
+		next, err := config.ParseCluster("x.toml", []byte("name = 'lab'\n[[group]]\nname = 'web'\n"+
+			"[[group.resource]]\nname = 's'\ntype = 'systemd'\nunit = "+keys), config.Known{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := checkExclusive(next); (err != nil) != refused {
+			t.Errorf("%s: %v", keys, err)
+		}
+	}
+}
+
+func TestAUnitOfEveryNodeMustNotStartOneOfTheOwner(t *testing.T) {
+	next, err := config.ParseCluster("x.toml", []byte("name = 'lab'\n[[group]]\nname = 'web'\n"+
+		"[[group.resource]]\nname = 's'\ntype = 'tomcat'\nunit = 'tomcat10'"), config.Known{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for unit, refused := range map[string]bool{"tomcat10.service": true, "sysinit.target": false} {
+		said := map[string]lacks{"a": {Pulls: map[string][]string{"apache2.service": {unit}}}}
+		if err := checkPulls(next, map[string][]string{"web": {"a"}}, said); (err != nil) != refused {
+			t.Errorf("%s: %v", unit, err)
+		}
+	}
+}
+
+func TestAUnitBesideItsAliasIsFound(t *testing.T) {
+	name := func(unit string) string {
+		if unit == "httpd.service" {
+			return "apache2.service"
+		}
+		return unit
+	}
+	if got := aliases([]string{"httpd.service", "a.service", "a.service"}, name); got != nil {
+		t.Errorf("an alias alone, and a shared unit: %q", got)
+	}
+	want := []string{"apache2.service and httpd.service are two names of one unit; write apache2.service, " +
+		"and in one resource only"}
+	if got := aliases([]string{"apache2.service", "httpd.service"}, name); !slices.Equal(got, want) {
+		t.Errorf("got %q", got)
+	}
+}

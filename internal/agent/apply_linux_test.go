@@ -1,0 +1,82 @@
+package agent
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"hacluster/internal/agent/heartbeat"
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/internal/lease"
+)
+
+// reportGate lets a node of the desk say whether its kernel carries the gate; why is empty: it does.
+func (d *desk) reportGate(node, why string) {
+	says := cluster.Report{Enforcement: cluster.Enforcement{Gate: why == "", NoGate: why}}
+	if node == d.id.Name {
+		d.leases.Say(says)
+		return
+	}
+	d.beats(node, func(b *heartbeat.Heartbeat) { b.Report = &says })
+}
+
+// One layer of the kernel counts for the whole cluster, and it is decided when a configuration is applied.
+func TestApplyDecidesWhichKernelLeaseCounts(t *testing.T) {
+	d := newDesk(t)
+	text := d.Node.raft.State().ConfigText
+	apply := func(text string) (api.Reply, error) {
+		return d.Node.backend.Leader.Apply(t.Context(), api.Write{Config: text})
+	}
+	inForceNow := func(want lease.Layer) {
+		t.Helper()
+		st := d.raft.State()
+		c, err := config.Applied(st)
+		got := config.LayerInForce(st)
+		if err != nil || got != want || c.Timing.Layer != want || st.Policy.NeedsGate != (want == lease.Gate) {
+			t.Fatalf("in force: %s, timing %s, needs the gate %v (%v), want %s", got, c.Timing.Layer, st.Policy.NeedsGate, err,
+				want)
+		}
+	}
+	inForceNow(lease.Address) // b and c have never spoken
+	for _, name := range []string{"a", "b"} {
+		d.reportGate(name, "")
+	}
+	d.reportGate("c", "no nf_tables")
+	r, err := apply(text)
+	if err != nil || !r.Already || !strings.Contains(r.Message, "because node c: no nf_tables") {
+		t.Fatalf("while c cannot: %+v, %v", r, err)
+	}
+	gate := strings.Replace(text, `timing = "lan"`, "timing = \"lan\"\nkernel_lease = \"gate\"", 1)
+	_, err = apply(gate)
+	refused(t, err, api.CodeRefused, "node c", "nf_tables")
+	inForceNow(lease.Address)
+
+	d.reportGate("c", "")
+	r, err = apply(text) // the same text, and auto comes to something else
+	if err != nil || r.Already || !strings.HasSuffix(r.Message, "kernel lease: gate") ||
+		!slices.Contains(r.Changes, "kernel lease in force address -> gate") {
+		t.Fatalf("once c can: %+v, %v", r, err)
+	}
+	inForceNow(lease.Gate)
+	if r, err = apply(text); err != nil || !r.Already {
+		t.Fatalf("again: %+v, %v", r, err)
+	}
+
+	d.pass(2 * d.actor.Times.InForce().Suspect) // all but the leader's own word is old
+	d.reportGate("a", "")
+	if r, err = apply(text); err != nil || !r.Already {
+		t.Fatalf("nodes that are away do not end the gate: %+v, %v", r, err)
+	}
+	if r, err = apply(gate); err != nil || len(r.Warnings) != 2 {
+		t.Fatalf("gate, and two are away: %+v, %v", r, err)
+	}
+	inForceNow(lease.Gate)
+	d.reportGate("b", "the tables belong to somebody else")
+	if r, err = apply(text); err != nil || !strings.Contains(r.Message,
+		"because node b: the tables belong to somebody else") {
+		t.Fatalf("b cannot any more: %+v, %v", r, err)
+	}
+	inForceNow(lease.Address)
+}

@@ -1,0 +1,81 @@
+package agent
+
+import (
+	"slices"
+
+	"hacluster/internal/balancer"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+)
+
+// openBalancers makes the part that tells the web servers in front which nodes get requests.
+func (n *Node) openBalancers() {
+	n.balancers = balancer.New(balancer.Config{Node: n.id.Name, Clock: n.clock, Log: n.Log,
+		Leads: func() bool { return leads(n.controller)() }, News: func() { n.controller.Kick() },
+		Behind: func(port int) []string { return n.told.cluster().Behind(port) },
+		Healthy: func(node string, port int) bool {
+			silent, said, _, _ := n.controller.Alive()
+			last, seen := silent[node]
+			return seen && last <= n.raft.State().Policy.SuspectAfter && healthy(n.told.cluster(), port, said[node])
+		},
+		Health: func(node string, port int) balancer.Condition {
+			silent, said, _, _ := n.controller.Alive()
+			st := n.raft.State()
+			if last, seen := silent[node]; !seen || last > st.Policy.SuspectAfter {
+				return balancer.Lost
+			}
+			return condition(n.told.cluster(), port, node, said[node], st.Maintenance)
+		}})
+}
+
+// healthy reports that a service runs on a node whose probes of a port pass. Ready is also true of what need not run.
+func healthy(c config.Cluster, port int, r cluster.Report) bool {
+	return slices.ContainsFunc(c.Answering(port), func(n config.Name) bool {
+		res := r.Groups[n.Group].Resources[n.Resource]
+		return res.State == cluster.StateOnline && res.Verdict == cluster.VerdictHealthy
+	})
+}
+
+// condition is that of the services at a port, on a node that is not silent. One that starts counts as unwell: an
+// application that cannot be deployed answers 404 for all of its time to start. One that is only slow does not: its
+// users would lose their sessions, and make the next one slow.
+func condition(c config.Cluster, port int, node string, r cluster.Report,
+	spared cluster.Maintenances) balancer.Condition {
+	switch behind := c.Behind(port); {
+	case serves(r, behind):
+		return balancer.Ready
+	case len(behind) == 0:
+		return balancer.Unknown
+	}
+	for _, n := range c.Answering(port) {
+		res := r.Groups[n.Group].Resources[n.Resource]
+		if (res.Wrong || res.Verdict == cluster.VerdictStarting) && spared.Of(n.Group, n.Resource, node) == nil {
+			return balancer.Unwell
+		}
+	}
+	return balancer.Lost
+}
+
+func (t *told) cluster() config.Cluster {
+	if c := t.fronted.Load(); c != nil {
+		return *c
+	}
+	return config.Cluster{}
+}
+
+// follow has the web servers know a new configuration.
+func (t *told) follow(c config.Cluster) {
+	t.fronted.Store(&c)
+	t.balancers.Configure(c.Balancers)
+}
+
+// serves reports whether all that runs on every node is online on a node, as far as it belongs to the groups behind a
+// port: another application may be broken there for long. Where no probe asks that port, all groups count.
+func serves(r cluster.Report, behind []string) bool {
+	for name, g := range r.Groups { // order-free: all are, or not
+		if !g.Ready && (len(behind) == 0 || slices.Contains(behind, name)) {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,81 @@
+package agent
+
+import (
+	"os"
+	"testing"
+
+	"hacluster/health"
+	"hacluster/internal/balancer"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+)
+
+// Two applications run on Tomcats of their own: one that is broken must not keep the other one out of httpd.
+func TestOneBrokenApplicationKeepsNoOtherOneOutOfTheBalancer(t *testing.T) {
+	const file = "../../examples/tomcat-two-applications/cluster.toml"
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := config.ParseCluster(file, text, config.Known{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := cluster.Report{Groups: map[string]cluster.GroupReport{"selfservice": {Ready: true}, "operator": {}}}
+	for port, want := range map[int]bool{8009: true, 8019: false, 8443: false} {
+		if got := serves(r, c.Behind(port)); got != want {
+			t.Errorf("port %d gets requests: %v", port, got)
+		}
+	}
+	if serves(r, nil) {
+		t.Error("without a configuration not all groups count")
+	}
+}
+
+func TestWhichServiceIsTakenOutOfTheBalancer(t *testing.T) {
+	c, err := config.ParseCluster("x.toml", []byte(`name = "idm"
+[[group]]
+name = "idm"
+standby = "hot"
+resource = [
+  { name = "tomcat", type = "systemd", unit = "t", run_on = "every-node", probe = [{ type = "ajp", port = 8009 }] },
+  { name = "httpd", type = "systemd", unit = "h", run_on = "every-node" },
+]`), config.Known{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const wrong, slow = true, false
+	for name, k := range map[string]struct {
+		port              int
+		resource, verdict string
+		wrong             bool
+		spared            cluster.Maintenances
+		want              balancer.Condition
+	}{
+		"wrong answers":          {8009, "tomcat", cluster.VerdictUnwell, wrong, nil, balancer.Unwell},
+		"it starts":              {8009, "tomcat", cluster.VerdictStarting, false, nil, balancer.Unwell},
+		"it is only slow":        {8009, "tomcat", cluster.VerdictUnwell, slow, nil, balancer.Lost},
+		"httpd notices a hang":   {8009, "tomcat", cluster.VerdictHung, false, nil, balancer.Lost},
+		"another resource":       {8009, "httpd", cluster.VerdictUnwell, wrong, nil, balancer.Lost},
+		"no probe asks the port": {8443, "tomcat", cluster.VerdictUnwell, wrong, nil, balancer.Unknown},
+		"in maintenance": {8009, "tomcat", cluster.VerdictUnwell, wrong,
+			cluster.Maintenances{{Scope: cluster.Scope{Group: "idm"}}}, balancer.Lost},
+	} {
+		r := cluster.Report{Groups: map[string]cluster.GroupReport{"idm": {
+			Resources: map[string]cluster.ResourceReport{k.resource: {Verdict: k.verdict, Wrong: k.wrong}}}}}
+		if got := condition(c, k.port, "tomcat1", r, k.spared); got != k.want {
+			t.Errorf("%s: %d, want %d", name, got, k.want)
+		}
+	}
+	for res, want := range map[cluster.ResourceReport]bool{
+		{State: cluster.StateOnline, Verdict: string(health.Healthy)}: true,
+		{State: cluster.StateOnline, Verdict: cluster.VerdictHung}:    false,
+		{State: cluster.StateOffline}:                                 false,
+	} {
+		r := cluster.Report{Groups: map[string]cluster.GroupReport{"idm": {Ready: true,
+			Resources: map[string]cluster.ResourceReport{"tomcat": res}}}}
+		if healthy(c, 8009, r) != want {
+			t.Errorf("%+v is healthy: %v", res, !want)
+		}
+	}
+}

@@ -1,0 +1,116 @@
+package agent
+
+import (
+	"bytes"
+	"crypto/tls"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"hacluster/internal/agent/admin"
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/console"
+	"hacluster/internal/pki"
+)
+
+const (
+	servingLasts = 397 * 24 * time.Hour // browsers accept no longer one
+	servingKept  = 30 * 24 * time.Hour
+	lookAgain    = time.Minute // files and the authority may be replaced, and the clock may be set
+)
+
+// openConsole makes the pages for browsers; nil: there are to be none.
+func openConsole(n *Node) *console.Console {
+	c := n.Config.Console
+	if len(c.Listen) == 0 {
+		return nil
+	}
+	ring, hosts := n.backend.Joins.Ring, slices.Clone(n.Config.Addresses)
+	if name, err := os.Hostname(); err == nil {
+		hosts = append(hosts, name)
+	}
+	cert := &recentCertificate{make: func(last *tls.Certificate) (*tls.Certificate, error) {
+		next, err := ring.Serving(hosts, servingLasts)
+		if err == nil && stillGood(last, next) {
+			return last, nil
+		}
+		return next, err
+	}}
+	if c.Cert != "" {
+		cert = &recentCertificate{make: func(*tls.Certificate) (*tls.Certificate, error) {
+			pair, err := tls.LoadX509KeyPair(c.Cert, c.Key)
+			return &pair, err
+		}}
+	}
+	return console.New(console.Config{Node: n.id.Name, Listen: c.Listen, Hosts: n.Config.Addresses, Log: n.Log,
+		Backend: n.backend, View: func() api.View { return admin.View(n.backend) },
+		Known: n.directory.Known, Seal: seal(ring.Credentials), Sealed: func(text, given []byte) bool {
+			return sealed(n.directory.Known(), text, given)
+		}, Certificate: cert.get, Tries: &n.tokens, Shut: n.shut.of("console", n.Log, n.bell.Ring)})
+}
+
+// seal signs what the other members are to believe: the length of this node's public key, the key, and the signature.
+func seal(own *pki.Credentials) func(text []byte) []byte {
+	return func(text []byte) []byte {
+		by, sig, err := own.Sign(text)
+		if err != nil {
+			return nil // nobody believes it
+		}
+		return slices.Concat([]byte{byte(len(by))}, by, sig)
+	}
+}
+
+// sealed reports whether a node has signed a text that is a member now. One that was removed still has the secrets that
+// all members share.
+func sealed(st cluster.State, text, seal []byte) bool {
+	if len(seal) == 0 || len(seal) < 1+int(seal[0]) {
+		return false
+	}
+	id := pki.SignedBy(text, seal[1:1+int(seal[0])], seal[1+int(seal[0]):])
+	_, revoked := st.Revoked[id]
+	for _, n := range st.Nodes { // order-free: each key is of one node
+		//safeguard:pass-of-anybody
+		if id != "" && n.ID == id && n.Role == cluster.RoleMember {
+			return !revoked
+		}
+	}
+	return false
+}
+
+// stillGood reports whether the last certificate may stay in place of a new one: browsers that accept it without its
+// authority warn again of each new one.
+func stillGood(last, next *tls.Certificate) bool {
+	if last == nil || !bytes.Equal(last.Certificate[1], next.Certificate[1]) {
+		return false
+	}
+	age := next.Leaf.NotBefore.Sub(last.Leaf.NotBefore)
+	return 0 <= age && age < servingKept
+}
+
+// recentCertificate is made anew after a while. One that cannot be replaced is kept.
+type recentCertificate struct {
+	make func(last *tls.Certificate) (*tls.Certificate, error)
+
+	mu   sync.Mutex
+	last *tls.Certificate
+	at   time.Time
+}
+
+func (r *recentCertificate) get() (*tls.Certificate, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.last != nil && time.Since(r.at) < lookAgain {
+		return r.last, nil
+	}
+	next, err := r.make(r.last)
+	if err != nil {
+		if r.last == nil {
+			return nil, err
+		}
+		next = r.last
+	}
+	r.last, r.at = next, time.Now()
+	return next, nil
+}

@@ -1,0 +1,112 @@
+package agent
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"crypto/tls"
+	"encoding/base64"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/pki"
+	"hacluster/internal/transport"
+)
+
+// Who steals a witness does not get into the console of a member.
+func TestAWitnessGetsNoLink(t *testing.T) {
+	t.Parallel()
+	c := formWith(t, func(m *member) {
+		if m.name == "a" {
+			m.cfg.Console.Listen = []string{m.cfg.Addresses[0] + ":7403"}
+		}
+	}, "a", "w")
+	w := c.nodes["w"]
+	client := api.NewClient("a", func(ctx context.Context) (net.Conn, error) {
+		return w.n.network.Dialer.Dial(ctx, "a", transport.ALPNAPI)
+	})
+	defer client.Close()
+	if link, err := client.Console(t.Context()); err == nil || !strings.Contains(err.Error(), "a witness gets no link") {
+		t.Errorf("got %v, %v", link, err)
+	}
+}
+
+// A node that was removed still has the key of the authority, which all members have.
+func TestNobodySignsHimselfInWithTheFilesOfAFormerMember(t *testing.T) {
+	t.Parallel()
+	c := formWith(t, func(m *member) { m.cfg.Console.Listen = []string{m.cfg.Addresses[0] + ":7403"} }, "a")
+	a := c.nodes["a"]
+	key, err := os.ReadFile(filepath.Join(filepath.Dir(a.cfg.TLS.CA), "ca.key"))
+	a.must(err)
+	secret, err := pki.Secret(key, "log")
+	a.must(err)
+	plain, mine := base64.RawURLEncoding, sha256.Sum256([]byte("mine"))
+	pass := fmt.Appendf(nil, `{"use": "session", "role": "admin", "id": "x", "key": %q, "ends": "2099-01-01T00:00:00Z"}`,
+		plain.EncodeToString(mine[:16]))
+	seal := hmac.New(sha256.New, secret)
+	seal.Write(append([]byte("console"), pass...))
+	browser := &http.Client{Transport: &http.Transport{DisableKeepAlives: true,
+		TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+	c.until("the console answers", func() error {
+		r, err := http.NewRequest("GET", "https://"+a.cfg.Addresses[0]+":7403/v1/diagnosis?key=mine", nil)
+		a.must(err)
+		r.Header.Set("Cookie", "__Host-had="+plain.EncodeToString(pass)+"."+plain.EncodeToString(seal.Sum(nil)))
+		answer, err := browser.Do(r)
+		if err == nil {
+			answer.Body.Close()
+			if answer.StatusCode != http.StatusUnauthorized {
+				t.Errorf("he gets %s", answer.Status)
+			}
+		}
+		return err
+	})
+}
+
+func TestOnlyMembersMakePasses(t *testing.T) {
+	key, csr, err := pki.NewCSR("a")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ca, err := pki.NewCA("lab", "id")
+	if err != nil {
+		t.Fatal(err)
+	}
+	cert, err := ca.Issue(csr, pki.Identity{Cluster: "lab", ClusterID: "id", Name: "a"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	own, err := pki.NewCredentials(ca.CertPEM(), cert, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, nodes := []byte("pass"), func(id string, role cluster.Role) cluster.State {
+		return cluster.State{Nodes: map[string]cluster.NodeState{"a": {ID: id, Role: role}}}
+	}
+	id := own.Identity.NodeID
+	for name, c := range map[string]struct {
+		st   cluster.State
+		text string
+		want bool
+	}{
+		"a member":                 {nodes(id, cluster.RoleMember), "pass", true},
+		"of another text":          {nodes(id, cluster.RoleMember), "path", false},
+		"a witness":                {nodes(id, cluster.RoleWitness), "pass", false},
+		"a node that was replaced": {nodes("other", cluster.RoleMember), "pass", false},
+	} {
+		if got := sealed(c.st, []byte(c.text), seal(own)(text)); got != c.want {
+			t.Errorf("%s: %t", name, got)
+		}
+	}
+	for _, wrong := range [][]byte{nil, {0}, {200, 1}, {1, 1, 1}} {
+		if sealed(nodes("", cluster.RoleMember), text, wrong) {
+			t.Errorf("%v is a seal", wrong)
+		}
+	}
+}

@@ -1,0 +1,32 @@
+package controller
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/gossip"
+)
+
+// Everybody who has the key of gossip can say there what he likes of any node, also a witness that was stolen. Pages of
+// the console and commands for a node go to the address in the state.
+func TestANodeSaysItselfWhereItIs(t *testing.T) {
+	d := newDesk(t, `name = "idm"`)
+	d.cfg.Gossip = func() []gossip.Member {
+		return []gossip.Member{{Name: "b", Alive: true, Addresses: []string{"evil.example.org:7400"}}}
+	}
+	d.commit(cluster.Command{Kind: cluster.CmdNode, Node: "b",
+		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "b",
+			Role: cluster.RoleMember, Addresses: []string{"10.0.0.2:7400"}, Gossip: []string{"10.0.0.2:7411"}}}})
+	own := []string{"10.0.0.12:7400"}
+	d.cfg.Addresses = func(_ context.Context, node string) ([]string, error) { return own, nil }
+	d.Members.maintain(t.Context())
+	d.flight.Wait()
+	if got := d.log.State().Nodes["b"].Addresses; !slices.Equal(got, own) {
+		t.Errorf("b is at %v", got)
+	}
+	if got := d.log.State().Nodes["b"].Gossip; !slices.Equal(got, []string{"10.0.0.12:7411"}) {
+		t.Errorf("b gossips at %v: after a move of all nodes none would find another", got)
+	}
+}

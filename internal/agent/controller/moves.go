@@ -1,0 +1,244 @@
+package controller
+
+import (
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"hacluster/internal/api"
+	"hacluster/internal/clock"
+	"hacluster/internal/cluster"
+)
+
+// maxUntold bounds the finished records that wait for a command to carry them; the oldest are dropped first.
+const maxUntold = 256
+
+// brief is longer than a commit needs to reach a node.
+const brief = 250 * time.Millisecond
+
+// Moves measures the phases of each change of owner by the leader's clock. Between two messages of a node it takes that
+// node's own measurement (phases.Own); the rest is network time. It begins anew with each term. Nothing waits
+// for it and no decision depends on it.
+type Moves struct {
+	clock clock.Clock
+	log   *slog.Logger
+
+	mu       sync.Mutex
+	of       map[string]*move    // the newest of each group
+	triggers map[string]*trigger // reason of the next proposal about a group
+	deciding time.Time           // when the newest decision began
+	untold   []cluster.Timed     // finished, and not in the history yet
+}
+
+// sameOutage is how long a move without an end counts as going on: the report about its end may have been lost.
+const sameOutage = 30 * time.Second
+
+// trigger is the cause of a decision.
+type trigger struct {
+	rule     cluster.Rule
+	at       time.Time // when the leader learned of it
+	detected time.Duration
+}
+
+// move is one change of owner.
+type move struct {
+	kind     cluster.CommandKind // of the newest command of it
+	rule     cluster.Rule
+	from, to string
+	epoch    uint64    // the released epoch; after the handover, the new one
+	seq      uint64    // of its event
+	began    time.Time // its first sign
+	heard    time.Time
+	proposed time.Time
+	applied  time.Time // when its newest command was applied here; zero: not yet
+	took     cluster.Took
+	done     bool
+}
+
+// forget begins a term. Finished records of an earlier one may still go into the history.
+func (m *Moves) forget() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.of, m.triggers = map[string]*move{}, map[string]*trigger{}
+}
+
+// begin notes when a decision begins.
+func (m *Moves) begin(now time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.deciding = now
+}
+
+// Because notes the cause of the next proposal about a group.
+func (m *Moves) Because(group string, rule cluster.Rule, detected time.Duration, at time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.triggers != nil {
+		m.triggers[group] = &trigger{rule, at, detected}
+	}
+}
+
+// heard evaluates a changed report.
+func (m *Moves) heard(node string, old, report cluster.Report) {
+	now := m.clock()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.of == nil {
+		return
+	}
+	for group, r := range report.Groups {
+		if r.Trouble != cluster.TroubleNone && (old.Groups[group].Trouble != r.Trouble ||
+			old.Groups[group].Phases.Detected != r.Phases.Detected) {
+			m.triggers[group] = &trigger{cluster.RuleFailover, now, r.Phases.Detected}
+		}
+		mv := m.of[group]
+		switch {
+		case mv == nil || mv.done:
+		case mv.kind == cluster.CmdRelease && node == mv.from && r.Released >= mv.epoch && mv.heard.IsZero():
+			mv.heard = now
+			mv.took.Released = mv.leg(now, r.Phases.Epoch, r.Phases.Released)
+			mv.earlier(r.Phases)
+		case mv.kind != cluster.CmdRelease && node == mv.to && r.Phases.Epoch == mv.epoch && r.Phases.Acquired > 0:
+			mv.leg(now, r.Phases.Epoch, r.Phases.Acquired+r.Phases.Announced+r.Phases.Online)
+			mv.took.Acquired, mv.took.Announced, mv.took.Online, mv.took.Tickled = r.Phases.Acquired, r.Phases.Announced,
+				r.Phases.Online, r.Phases.Tickled
+			m.finish(group, mv)
+		}
+	}
+}
+
+// earlier adds the time for which the old owner had not served before the report that this leader decided on: through
+// restarts, a maintenance, or the term of another leader. A brief rest is the way of the commit to that node.
+func (mv *move) earlier(told cluster.Own) {
+	rest := told.Unserved - mv.took.Detected - mv.took.Decided - mv.took.Committed
+	if told.Epoch == mv.epoch && rest >= brief {
+		mv.took.Detected += rest
+	}
+}
+
+// leg splits the time from a commit to a node's report about it into the node's own measurement and network time.
+// Without a valid measurement the node is charged with all of it.
+func (mv *move) leg(now time.Time, epoch uint64, told time.Duration) time.Duration {
+	var whole time.Duration
+	if !mv.applied.IsZero() {
+		whole = now.Sub(mv.applied)
+	}
+	if epoch != mv.epoch || told <= 0 || mv.applied.IsZero() {
+		return max(whole, told)
+	}
+	mv.took.Network += max(0, whole-told)
+	return told
+}
+
+// finish keeps the record of a move for the history. The caller holds mu.
+func (m *Moves) finish(group string, mv *move) {
+	mv.done = true
+	m.untold = append(m.untold, cluster.Timed{Seq: mv.seq, Took: mv.took})
+	m.untold = slices.Clone(m.untold[max(0, len(m.untold)-maxUntold):])
+	t := mv.took
+	m.log.Info("a change of owner is done", "group", group,
+		"from", mv.from, "to", mv.to, "epoch", mv.epoch, "rule", mv.rule, "detected", t.Detected,
+		"decided", t.Decided, "committed", t.Committed, "released", t.Released, "handover", t.Handover,
+		"acquired", t.Acquired, "announced", t.Announced, "online", t.Online, "network", t.Network, "tickled", t.Tickled)
+}
+
+// proposing completes a command before its proposal. failed takes back the records that it carries if it was not
+// applied.
+func (m *Moves) proposing(c *cluster.Command, st cluster.State) (failed func()) {
+	now := m.clock()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.of == nil {
+		return func() {}
+	}
+	switch c.Kind {
+	case cluster.CmdAssign, cluster.CmdRelease, cluster.CmdTakeover:
+		mv := &move{kind: c.Kind, rule: c.Reason.Rule, from: st.Groups[c.Group].Owner, epoch: c.Epoch, proposed: now}
+		at := m.deciding
+		if t := m.triggers[c.Group]; t != nil && t.rule == c.Reason.Rule {
+			at, mv.took.Detected = t.at, t.detected
+		}
+		delete(m.triggers, c.Group)
+		// The owner has never begun to serve, so the outage is still that of the move to it.
+		if last := m.of[c.Group]; last != nil && !last.done && last.kind == cluster.CmdReleased &&
+			c.Kind == cluster.CmdTakeover && now.Sub(last.proposed) < sameOutage && !last.began.IsZero() {
+			mv.took.Detected = max(mv.took.Detected, at.Sub(last.began))
+		}
+		mv.began = at.Add(-mv.took.Detected)
+		mv.took.Decided = max(1, now.Sub(at))
+		m.of[c.Group], c.Took = mv, mv.took
+	case cluster.CmdReleased:
+		mv := m.of[c.Group]
+		if mv == nil || mv.done || mv.epoch != c.Epoch {
+			mv = &move{rule: c.Reason.Rule, from: st.Groups[c.Group].Owner, epoch: c.Epoch}
+			m.of[c.Group] = mv
+		}
+		if mv.kind, mv.proposed, mv.applied = c.Kind, now, (time.Time{}); mv.heard.IsZero() {
+			mv.heard = m.deciding
+		}
+		c.Took = mv.took
+	}
+	riding := m.untold[:min(len(m.untold), cluster.MaxTimed)]
+	c.Timed, m.untold = riding, m.untold[len(riding):]
+	return func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.untold = slices.Concat(riding, m.untold)
+	}
+}
+
+// Seen notes the event of an entry that was just applied; on the leader that is the time of the commit.
+func (m *Moves) Seen(e cluster.Event) {
+	now := m.clock()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	mv := m.of[e.Group]
+	if mv == nil || mv.done || e.Kind != string(mv.kind) || !mv.applied.IsZero() {
+		return
+	}
+	mv.seq, mv.applied = e.Seq, now
+	switch mv.kind {
+	case cluster.CmdRelease:
+		mv.took.Committed = now.Sub(mv.proposed)
+		return
+	case cluster.CmdReleased:
+		mv.took.Handover = now.Sub(mv.heard)
+	default:
+		mv.took.Committed = now.Sub(mv.proposed)
+	}
+	if mv.epoch, mv.to = e.Epoch, e.To; e.To == "" {
+		m.finish(e.Group, mv)
+	}
+}
+
+// Lend adds to a new owner's report what it measured as the leader that chose itself. Such a leader transfers
+// leadership as soon as it owns the group, and the next leader cannot know these times.
+func (m *Moves) Lend(report cluster.Report, self string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for group, r := range report.Groups {
+		if mv := m.of[group]; mv != nil && mv.to == self && mv.epoch == r.Phases.Epoch && !mv.applied.IsZero() &&
+			r.Phases.Acquired > 0 {
+			r.Phases.Committed, r.Phases.Handover = mv.took.Committed, mv.took.Handover
+			report.Groups[group] = r
+		}
+	}
+}
+
+// Status is a recorded change of owner with its phase times so far. The new owner's measurement counts also where an
+// earlier leader began to measure.
+func (m *Moves) Status(e cluster.Event, lap cluster.Own) *api.Move {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	took := e.Took
+	if mv := m.of[e.Group]; mv != nil && mv.seq == e.Seq {
+		took = mv.took
+	}
+	if took.Acquired == 0 && lap.Epoch == e.Epoch {
+		took.Acquired, took.Announced, took.Online, took.Tickled = lap.Acquired, lap.Announced, lap.Online, lap.Tickled
+		took.Committed, took.Handover = max(took.Committed, lap.Committed), max(took.Handover, lap.Handover)
+	}
+	out := api.NewMove(e, took, e.To == "" || took.Acquired > 0)
+	return &out
+}

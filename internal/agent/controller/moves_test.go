@@ -1,0 +1,229 @@
+package controller
+
+import (
+	"log/slog"
+	"testing"
+	"time"
+
+	"hacluster/internal/cluster"
+)
+
+// mover is a leader's measuring by a clock of the test.
+type mover struct {
+	Moves
+	now time.Time
+	st  cluster.State
+	seq uint64
+	old map[string]cluster.Report
+}
+
+func newMover() *mover {
+	w := &mover{now: time.Unix(1000, 0), old: map[string]cluster.Report{}, st: cluster.State{
+		Groups: map[string]cluster.GroupState{"web": {Owner: "n1", Epoch: 4, Phase: cluster.PhaseOwned}}}}
+	w.clock, w.log = func() time.Time { return w.now }, slog.New(slog.DiscardHandler)
+	w.forget()
+	return w
+}
+
+func (w *mover) pass(ms int) { w.now = w.now.Add(time.Duration(ms) * time.Millisecond) }
+
+func (w *mover) propose(kind cluster.CommandKind, rule cluster.Rule, epoch uint64) (cluster.Command, func()) {
+	c := cluster.Command{Kind: kind, Group: "web", Epoch: epoch, Reason: cluster.Reason{Rule: rule}}
+	failed := w.proposing(&c, w.st)
+	return c, failed
+}
+
+// commit has an entry applied.
+func (w *mover) commit(kind cluster.CommandKind, from, to string, epoch uint64) cluster.Event {
+	w.seq++
+	e := cluster.Event{Seq: w.seq, Kind: string(kind), Group: "web", From: from, To: to, Epoch: epoch, By: "w1"}
+	w.Seen(e)
+	return e
+}
+
+func (w *mover) say(node string, r cluster.GroupReport) {
+	report := cluster.Report{Groups: map[string]cluster.GroupReport{"web": r}}
+	w.heard(node, w.old[node], report)
+	w.old[node] = report
+}
+
+const ms = time.Millisecond
+
+// TestAPlannedMoveIsDivided is E1: each millisecond from the request to the word of the new owner is in one phase.
+func TestAPlannedMoveIsDivided(t *testing.T) {
+	w := newMover()
+	begun := w.now
+	w.Because("web", cluster.RuleMove, 0, w.now)
+	w.pass(1)
+	w.propose(cluster.CmdRelease, cluster.RuleMove, 4)
+	w.pass(4)
+	w.commit(cluster.CmdRelease, "n1", "n2", 4)
+	w.pass(5) // of which n1 knows of 3
+	w.say("n1", cluster.GroupReport{Released: 4, Phases: cluster.Own{Epoch: 4,
+		Took: cluster.Took{Released: 3 * ms}}})
+	w.pass(2)
+	c, _ := w.propose(cluster.CmdReleased, cluster.RuleMove, 4)
+	if want := (cluster.Took{Decided: ms, Committed: 4 * ms, Released: 3 * ms, Network: 2 * ms}); c.Took != want {
+		t.Errorf("the command carries %+v, want %+v", c.Took, want)
+	}
+	w.pass(4)
+	e := w.commit(cluster.CmdReleased, "n1", "n2", 5)
+	// of a former time
+	w.say("n2", cluster.GroupReport{Phases: cluster.Own{Epoch: 3, Took: cluster.Took{Acquired: time.Hour}}})
+	if m := w.Status(e, cluster.Own{}); m.Done || m.Total != 16*ms {
+		t.Errorf("on the way: %+v", m)
+	}
+	w.pass(9) // of which n2 knows of 7
+	w.say("n2", cluster.GroupReport{Phases: cluster.Own{Epoch: 5,
+		Took: cluster.Took{Acquired: 4 * ms, Announced: 2 * ms, Online: ms}}})
+	want := cluster.Took{Decided: ms, Committed: 4 * ms, Released: 3 * ms, Handover: 6 * ms, Acquired: 4 * ms,
+		Announced: 2 * ms, Online: ms, Network: 4 * ms}
+	m := w.Status(e, cluster.Own{})
+	if longest, _ := m.Longest(); !m.Done || m.Part || m.Total != w.now.Sub(begun) || longest.Name != "handover" {
+		t.Errorf("of %s: %+v", w.now.Sub(begun), m)
+	}
+
+	// It rides on the next command, once, whatever becomes of the first attempt.
+	c, failed := w.propose(cluster.CmdNote, "", 0)
+	failed()
+	if again, _ := w.propose(cluster.CmdNote, "", 0); len(c.Timed) != 1 ||
+		c.Timed[0] != (cluster.Timed{Seq: e.Seq, Took: want}) || len(again.Timed) != 1 {
+		t.Errorf("told %+v, then %+v, want %+v", c.Timed, again.Timed, want)
+	}
+	if c, _ = w.propose(cluster.CmdNote, "", 0); len(c.Timed) != 0 {
+		t.Errorf("told twice: %+v", c.Timed)
+	}
+}
+
+// A service died in a maintenance, and the leader that fails it over was elected afterwards.
+func TestWhatAnOwnerWaitedIsAPartOfItsMove(t *testing.T) {
+	for unserved, want := range map[time.Duration]time.Duration{5500 * ms: 5500 * ms, 30 * ms: 12 * ms} {
+		w := newMover()
+		w.say("n1", cluster.GroupReport{Problem: cluster.Problem{Trouble: cluster.TroubleFailing},
+			Phases: cluster.Own{Took: cluster.Took{Detected: 7 * ms}}})
+		w.pass(1)
+		w.propose(cluster.CmdRelease, cluster.RuleFailover, 4)
+		w.pass(4)
+		e := w.commit(cluster.CmdRelease, "n1", "n2", 4)
+		w.say("n1", cluster.GroupReport{Released: 4, Phases: cluster.Own{Epoch: 4, Unserved: unserved}})
+		if got := w.Status(e, cluster.Own{}).Unserved(); got != want {
+			t.Errorf("the owner says %s: got %s, want %s", unserved, got, want)
+		}
+	}
+}
+
+func TestATakeoverIsDivided(t *testing.T) {
+	w := newMover()
+	w.Because("web", cluster.RuleNodeLost, 300*ms, w.now)
+	w.pass(1)
+	w.propose(cluster.CmdTakeover, cluster.RuleNodeLost, 4)
+	w.pass(3)
+	e := w.commit(cluster.CmdTakeover, "n1", "n2", 5)
+	w.pass(2) // less than n2 says: its clock runs faster
+	w.say("n2", cluster.GroupReport{Phases: cluster.Own{Epoch: 5, Took: cluster.Took{Acquired: 3 * ms}}})
+	m := w.Status(e, cluster.Own{})
+	if m.Total != 307*ms || len(m.Phases) != 4 || m.Phases[0].Node != "w1" || !m.Done {
+		t.Errorf("%+v", m)
+	}
+}
+
+// TestAnOldTriggerIsNotTheReasonOfAnotherMove: a failure that was fixed on the spot does not lengthen a later drain.
+func TestAnOldTriggerIsNotTheReasonOfAnotherMove(t *testing.T) {
+	w := newMover()
+	w.say("n1", cluster.GroupReport{Problem: cluster.Problem{Trouble: cluster.TroubleFailing},
+		Phases: cluster.Own{Took: cluster.Took{Detected: 8 * ms}}})
+	w.pass(60000)
+	w.begin(w.now)
+	w.pass(1)
+	if c, _ := w.propose(cluster.CmdRelease, cluster.RuleDrain, 4); c.Took != (cluster.Took{Decided: ms}) {
+		t.Errorf("%+v", c.Took)
+	}
+	w.say("n1", cluster.GroupReport{Problem: cluster.Problem{Trouble: cluster.TroubleGivenUp},
+		Phases: cluster.Own{Took: cluster.Took{Detected: 8 * ms}}})
+	w.pass(2)
+	if c, _ := w.propose(cluster.CmdRelease, cluster.RuleFailover,
+		4); c.Took != (cluster.Took{Detected: 8 * ms, Decided: 2 * ms}) {
+		t.Errorf("%+v", c.Took)
+	}
+}
+
+// TestANewLeaderKnowsWhatRodeAndWhatTheOwnerSays: it says that parts are missing.
+func TestANewLeaderKnowsWhatRodeAndWhatTheOwnerSays(t *testing.T) {
+	w := newMover()
+	e := cluster.Event{Seq: 9, Kind: string(cluster.CmdReleased), Group: "web", From: "n1", To: "n2", Epoch: 5,
+		Took: cluster.Took{Decided: ms, Committed: 2 * ms, Released: ms}}
+	m := w.Status(e, cluster.Own{Epoch: 5, Took: cluster.Took{Acquired: 3 * ms}})
+	if !m.Done || !m.Part || m.Total != 7*ms {
+		t.Errorf("%+v", m)
+	}
+	if m = w.Status(e, cluster.Own{Epoch: 4, Took: cluster.Took{Acquired: 3 * ms}}); m.Done || m.Total != 4*ms {
+		t.Errorf("what was said of another epoch counts: %+v", m)
+	}
+}
+
+// TestALeaderThatBecomesTheOwnerTellsTheNextOneWhatItMeasured: w1 gives the group to itself and hands leadership on,
+// so that only its word as the new owner is left.
+func TestALeaderThatBecomesTheOwnerTellsTheNextOneWhatItMeasured(t *testing.T) {
+	w := newMover()
+	w.begin(w.now)
+	w.pass(1)
+	w.propose(cluster.CmdRelease, cluster.RuleMove, 4)
+	w.pass(4)
+	w.commit(cluster.CmdRelease, "n1", "w1", 4)
+	w.pass(5)
+	w.say("n1", cluster.GroupReport{Released: 4, Phases: cluster.Own{Epoch: 4,
+		Took: cluster.Took{Released: 5 * ms}}})
+	c, _ := w.propose(cluster.CmdReleased, cluster.RuleMove, 4)
+	lent := func(self string, lap cluster.Own) cluster.Own {
+		report := cluster.Report{Groups: map[string]cluster.GroupReport{"web": {Phases: lap}}}
+		w.Lend(report, self)
+		return report.Groups["web"].Phases
+	}
+	mine := cluster.Own{Epoch: 5, Took: cluster.Took{Acquired: 3 * ms}}
+	if got := lent("w1", mine); got != mine {
+		t.Errorf("before the entry was applied: %+v", got)
+	}
+	w.pass(6)
+	e := w.commit(cluster.CmdReleased, "n1", "w1", 5)
+	e.Took = c.Took // as the history has it
+	for name, c := range map[string]struct {
+		self string
+		lap  cluster.Own
+	}{"another node": {"n2", mine}, "another epoch": {"w1", cluster.Own{Epoch: 6, Took: mine.Took}},
+		"not online yet": {"w1", cluster.Own{Epoch: 5}}} {
+		if got := lent(c.self, c.lap); got != c.lap {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+	next := newMover()
+	if m := next.Status(e, mine); !m.Part {
+		t.Errorf("of nothing: %+v", m)
+	}
+	if m := next.Status(e, lent("w1", mine)); m.Part || !m.Done || m.Total != 19*ms {
+		t.Errorf("%+v", m)
+	}
+	// A takeover, whose one commit is lent.
+	w.propose(cluster.CmdTakeover, cluster.RuleNodeLost, 5)
+	w.pass(2)
+	e = w.commit(cluster.CmdTakeover, "n2", "w1", 6)
+	mine.Epoch = 6
+	if m := next.Status(e, lent("w1", mine)); m.Part || m.Total != 5*ms {
+		t.Errorf("a takeover: %+v", m)
+	}
+}
+
+// E1: a group has gone to a node whose disk hangs, and is taken back.
+func TestAnOutageGoesOnWhereAnOwnerNeverBegan(t *testing.T) {
+	for later, want := range map[int]time.Duration{4000: 4300 * ms, 60_000: 0} {
+		w := newMover()
+		w.Because("web", cluster.RuleFailover, 300*ms, w.now)
+		w.propose(cluster.CmdRelease, cluster.RuleFailover, 4)
+		w.propose(cluster.CmdReleased, cluster.RuleFailover, 4)
+		w.commit(cluster.CmdReleased, "n1", "n2", 5)
+		w.pass(later)
+		w.begin(w.now)
+		if c, _ := w.propose(cluster.CmdTakeover, cluster.RuleNodeLost, 5); c.Took.Detected != want {
+			t.Errorf("after %d ms: %+v", later, c.Took)
+		}
+	}
+}

@@ -1,0 +1,70 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/raft"
+)
+
+// NoLeader is the answer to a command that only the leader can execute.
+func NoLeader() error {
+	return api.Untried(api.NoQuorumAdvice,
+		"the cluster has no leader: fewer than a majority of its voters can reach each other")
+}
+
+// Orders executes the commands of administrators while this node leads.
+type Orders struct{ c *Controller }
+
+// orderedBy is the evidence of who has given an order; none if that is not known.
+func orderedBy(ctx context.Context) []string {
+	if who := api.Who(ctx); who != "" {
+		return []string{"ordered by " + who}
+	}
+	return nil
+}
+
+// Commit proposes an administrator's command, and turns every outcome into an answer.
+func (o *Orders) Commit(ctx context.Context, cmd cluster.Command) error {
+	cmd.Reason.Evidence = slices.Concat(cmd.Reason.Evidence, orderedBy(ctx))
+	cmd.At, cmd.By = time.Now(), o.c.cfg.Name
+	res, err := o.c.Propose(ctx, cmd)
+	o.c.Kick()
+	var other raft.ErrNotLeader
+	switch {
+	case errors.As(err, &other):
+		return api.Untried("try again", "the leader changed before the command was begun")
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
+		return api.Errorf(api.CodeTimeout, "hactl status and hactl events show whether it was carried out",
+			"no majority confirmed the command in time")
+	case err != nil:
+		return api.Errorf(api.CodeNoQuorum, "hactl status shows the state of the cluster",
+			"the command was not committed: %v", err)
+	}
+	return refusalOf(res)
+}
+
+// Carry commits the command of a write. A dry run asks the same state machine, and is refused where the write would be.
+func (o *Orders) Carry(ctx context.Context, w api.Write, cmd cluster.Command) error {
+	if !w.DryRun {
+		return o.Commit(ctx, cmd)
+	}
+	cmd.At = time.Now()
+	_, res := o.c.raft.State().Apply(cmd)
+	return refusalOf(res)
+}
+
+// refusalOf turns a refusal of the state machine into an answer.
+func refusalOf(res cluster.Result) error {
+	switch {
+	case res.Stale:
+		return api.Errorf(api.CodeRefused, "look at hactl status and try again", "the state changed meanwhile: %s", res.Why)
+	case res.Why != "":
+		return api.Errorf(api.CodeRefused, "", "%s", res.Why)
+	}
+	return nil
+}

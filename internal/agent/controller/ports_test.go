@@ -1,0 +1,69 @@
+package controller
+
+import (
+	"strings"
+	"testing"
+
+	"hacluster/internal/cluster"
+	"hacluster/raft"
+)
+
+func TestWhoIsToLead(t *testing.T) {
+	free, owner := successor{name: "free", reached: true}, successor{name: "owner", owns: true, reached: true}
+	closed := successor{name: "closed"}
+	for name, tc := range map[string]struct {
+		self   successor
+		others []successor
+		want   string
+	}{
+		"who owns nothing goes on":                        {free, []successor{owner}, ""},
+		"an owner gives it to who owns nothing":           {owner, []successor{closed, free}, "free"},
+		"not to one that nobody can call":                 {owner, []successor{closed}, ""},
+		"nor to one whose disk hangs":                     {owner, []successor{{"deaf", false, true, true}}, ""},
+		"who cannot be called gives it to an owner":       {closed, []successor{owner}, "owner"},
+		"better to one that owns nothing":                 {closed, []successor{owner, free}, "free"},
+		"where nobody can be called it stays where it is": {closed, []successor{{name: "other"}}, ""},
+		"an owner with owners beside it keeps what it leads": {owner,
+			[]successor{{name: "second", owns: true, reached: true}}, ""},
+	} {
+		if got := nextLeader(tc.self, tc.others); got != tc.want {
+			t.Errorf("%s: got %q", name, got)
+		}
+	}
+}
+
+func TestReachableByAMajority(t *testing.T) {
+	servers := []raft.Server{{Name: "a", Voter: true}, {Name: "b", Voter: true}, {Name: "c", Voter: true}, {Name: "spare"}}
+	no := cluster.Report{Unreached: []string{"a"}}
+	for name, tc := range map[string]struct {
+		reports map[string]cluster.Report
+		want    bool
+	}{
+		"nobody complains":                   {nil, true},
+		"one of two others does":             {map[string]cluster.Report{"b": no}, true},
+		"both do":                            {map[string]cluster.Report{"b": no, "c": no}, false},
+		"a node without a vote is not asked": {map[string]cluster.Report{"b": no, "spare": no}, true},
+	} {
+		if got := reachable("a", servers, tc.reports); got != tc.want {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
+
+// A firewall is not to blame for an address that DHCP has taken away.
+func TestAnAddressThatIsGoneIsNoClosedPort(t *testing.T) {
+	st := cluster.State{Nodes: map[string]cluster.NodeState{"a": {}, "b": {}}}
+	up := func(string) bool { return true }
+	reports := map[string]cluster.Report{"a": {}, "b": {Unreached: []string{"a"}}}
+	if got := PortWarnings(st, reports, up); len(got) != 1 {
+		t.Errorf("a closed port: %q", got)
+	}
+	reports["a"] = cluster.Report{Unreached: []string{"b"}}
+	if got := PortWarnings(st, reports, up); len(got) != 1 || !strings.HasPrefix(got[0], "a: ") { // as `validate` wants it
+		t.Errorf("a broken link: %q", got)
+	}
+	reports["a"] = cluster.Report{Warnings: []string{AbsentWarning + "10.0.0.11, at which"}}
+	if got := PortWarnings(st, reports, up); len(got) != 0 {
+		t.Errorf("an address that is gone: %q", got)
+	}
+}

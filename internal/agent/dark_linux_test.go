@@ -1,0 +1,77 @@
+package agent
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+)
+
+// E1: all nodes go down at once, and the history says for how long clients were without the group: until its service
+// has started, however early there is a majority again, and whoever leads by then.
+func TestAnOutageOfAllNodesIsTold(t *testing.T) {
+	t.Parallel()
+	c := form(t, "a", "b", "w")
+	var up atomic.Bool
+	up.Store(true)
+	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if !up.Load() {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	}))
+	defer web.Close()
+	c.do(api.Write{Verb: api.VerbApply, Config: c.webConfig("") + fmt.Sprintf(
+		"probe = [{ type = \"http\", url = %q, interval = \"200ms\", timeout = \"150ms\" }]\n", web.URL)})
+	served := c.serving("", 0)
+	newest := c.state().Seq
+	for _, name := range c.order {
+		c.nodes[name].stop()
+	}
+	c.kill(served.pid)
+	up.Store(false)
+	down := time.Now()
+	time.Sleep(3 * time.Second) // as long as the machines are off
+	for _, name := range c.order {
+		if name != served.node {
+			c.nodes[name].start()
+		}
+	}
+	c.leader()
+	c.nodes[served.node].start()
+	c.until("the service starts", func() error {
+		if s := c.starts(); s[len(s)-1] == served {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	time.Sleep(2 * time.Second) // as long as its start takes
+	up.Store(true)
+	lasted := time.Since(down)
+	var told []cluster.Event
+	c.until("the outage is told", func() error {
+		told = nil
+		for _, e := range c.state().Events {
+			if e.Seq > newest && e.Reason.Cause == cluster.CauseOutage {
+				told = append(told, e)
+			}
+		}
+		if len(told) == 0 {
+			return errors.New("no event")
+		}
+		return nil
+	})
+	text := told[0].Reason.Text
+	_, length, _ := strings.Cut(text, "(")
+	length, _, _ = strings.Cut(length, ")")
+	if d, err := time.ParseDuration(length); err != nil || len(told) != 1 || told[0].Group != "web" ||
+		(d-lasted).Abs() > 3*time.Second || !strings.Contains(text, "svc needed ") {
+		t.Errorf("clients were without it for %v, and told are %+v", lasted, told)
+	}
+}

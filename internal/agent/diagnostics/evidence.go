@@ -1,0 +1,256 @@
+// Package diagnostics keeps what a service was doing while it did not answer: thread dumps of a JVM, its heap, its
+// connections, the load of the machine and the newest lines of its log. It is collected beside everything else, as soon
+// as a probe fails, so that it delays no move; a kill only ends it sooner.
+package diagnostics
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"hacluster/internal/clock"
+	"hacluster/internal/java"
+	"hacluster/internal/proc"
+	"hacluster/internal/secret"
+	"hacluster/resources"
+	"hacluster/resources/driver"
+)
+
+// What one collection may take.
+const (
+	dumps     = 3
+	apart     = time.Second      // between two dumps: a thread that is in the same place in all of them is stuck
+	longest   = 30 * time.Second // for everything
+	mostBytes = java.MostBytes   // of one part
+	mostFiles = 10               // on this node; the oldest are removed
+	logLines  = 200
+
+	extension = ".txt"
+)
+
+// Collector keeps the evidence of all services of this node.
+type Collector struct {
+	dir   string // is made when it is needed
+	log   *slog.Logger
+	turns chan struct{}
+	full  func(dir string) bool
+}
+
+// New makes a Collector for a node with this data folder. full reports that hardly any room is left in a folder.
+func New(data string, full func(dir string) bool, log *slog.Logger) *Collector {
+	return &Collector{dir: folder(data), log: log, turns: make(chan struct{}, 2), full: full}
+}
+
+func folder(data string) string { return filepath.Join(data, "evidence") }
+
+// Words returns what a service wrote about its end.
+func (c *Collector) Words(ctx context.Context, s resources.Spec, failure string) string {
+	return driver.LastWords(ctx, s, failure)
+}
+
+// collection is what is known of one service so far.
+type collection struct {
+	file  string
+	spec  resources.Spec
+	begun time.Time
+	parts []string
+	found string
+}
+
+// Examine looks at a service that does not answer, whose main process is pid; 0: it has none. It passes on what stands
+// out, one sentence that replaces the one before, and returns the file with everything. An empty name says that nothing
+// could be kept. It takes some seconds, and ends when the service does.
+func (c *Collector) Examine(ctx context.Context, s resources.Spec, pid int, tell func(found string)) (file string) {
+	select { // when hundreds hang at once, as without their database, the machine has other things to do
+	case c.turns <- struct{}{}:
+	case <-ctx.Done():
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, longest)
+	defer cancel()
+	context.AfterFunc(ctx, func() { <-c.turns }) // not at the return: the logs may be on a file system that hangs
+	pids := processes(s, pid)
+	if len(pids) == 0 || !lives(pids[0]) { // it has failed in another way
+		return ""
+	}
+	now := time.Now()
+	e := &collection{spec: s, begun: now, file: filepath.Join(c.dir, fmt.Sprintf("%s-%s-%s%s",
+		now.UTC().Format("20060102-150405"), s.Group, s.Name, extension))}
+	e.look(ctx, pids, func() {
+		tell(e.found)
+		if err := c.keep(e); err != nil {
+			c.log.Warn("evidence of a service that does not answer cannot be kept", "err", err)
+			file = ""
+			return
+		}
+		file = e.file
+	})
+	return file
+}
+
+// look collects, and calls kept whenever there is more: the service may be killed at any time.
+func (e *collection) look(ctx context.Context, pids []int, kept func()) {
+	known, logs := e.kernel(pids), openLogs(pids)
+	defer func() { logs.close() }()
+	var j *java.JVM
+	if !known.stopped() { // else it would not answer
+		j = java.Find(pids)
+	}
+	age := fresh
+	if id, err := proc.Identify(pids[0]); err == nil { // what it ran out of before its last start explains nothing
+		age = min(age, clock.Now().Sub(id.Since()))
+	}
+	since := time.Now().Add(-age)
+	newest, heap := dump{}, ""
+	for i := 1; i <= dumps && j != nil && (i == 1 || clock.For(ctx, apart) && j.Running()); i++ {
+		text, err := j.Ask(ctx, "threaddump")
+		if err == nil {
+			newest = parse(text)
+		} else {
+			text = err.Error()
+		}
+		known.mute = err != nil && j.Running()
+		e.add(fmt.Sprintf("thread dump %d", i), text)
+		if text, err = j.Ask(ctx, "jcmd", "GC.heap_info"); err == nil {
+			heap = text
+			e.add("heap", heap)
+		}
+		e.find(newest, full(heap), known)
+		kept()
+	}
+	lines := logLines
+	if known.mute { // such a JVM writes the dump there
+		lines *= 20
+	}
+	text, parts := e.written(ctx, pids, &logs, lines)
+	for full(heap) != "" && exhausted(text, since, time.Now()) == "" && j.Running() && clock.For(ctx, 2*apart) {
+		text, parts = e.written(ctx, pids, &logs, lines) // it will soon say what it needed the memory for
+	}
+	e.parts = append(e.parts, parts...)
+	if known.mute && len(newest.threads) == 0 {
+		newest = parse(text)
+	}
+	e.find(newest, cmp.Or(exhausted(text, since, time.Now()), full(heap)), known)
+	kept()
+}
+
+// written returns the end of all that the service has logged. Its files are kept open, for when it is killed.
+func (e *collection) written(ctx context.Context, pids []int, logs *openFiles, lines int) (all string, parts []string) {
+	if lives(pids[0]) { // it may have opened more
+		logs.close()
+		*logs = openLogs(pids)
+	}
+	all = newestLines(ctx, e.spec, lines)
+	parts = []string{part("log", all)}
+	for _, f := range *logs {
+		// a log that was emptied while it was open begins with zeros; the shared memory of mod_jk, beside its log, is full
+		// of them
+		text := driver.Masked(strings.ReplaceAll(f.end(), "\x00", ""), e.spec)
+		parts = append(parts, part(f.name, text))
+		all += "\n" + text
+	}
+	return all, parts
+}
+
+// find replaces what was found by what the newest knowledge says, if it says anything.
+func (e *collection) find(newest dump, outOfMemory string, known facts) {
+	e.found = cmp.Or(sentence(newest, outOfMemory, known), e.found)
+}
+
+func (e *collection) add(name, text string) { e.parts = append(e.parts, part(name, text)) }
+
+// part is a part of the file. The beginning of a long one is kept.
+func part(name, text string) string {
+	if len(text) > mostBytes {
+		text = text[:mostBytes] + "\n(cut)"
+	}
+	return fmt.Sprintf("== %s, at %s\n%s\n", name, time.Now().Format(time.TimeOnly), strings.TrimSpace(secret.Mask(text)))
+}
+
+// keep writes all that is known, and removes the oldest files.
+func (c *Collector) keep(e *collection) error {
+	if err := os.MkdirAll(c.dir, 0o700); err != nil {
+		return err
+	}
+	head := fmt.Sprintf("%s of group %s did not answer at %s.\n", e.spec.Name, e.spec.Group, e.begun.Format(time.RFC3339))
+	if e.found != "" {
+		head += "What stands out: " + e.found + "\n"
+	}
+	text := strings.Join(e.parts, "\n")
+	if c.full(c.dir) { // perhaps that is why it hangs
+		text = "The rest is not kept, because the disk is almost full.\n"
+	}
+	err := os.WriteFile(e.file, []byte(head+"\n"+text), 0o600)
+	all, _ := filepath.Glob(filepath.Join(c.dir, "*"+extension)) // sorted, so by time
+	for _, old := range all[:max(0, len(all)-mostFiles)] {
+		err = errors.Join(err, os.Remove(old))
+	}
+	return err
+}
+
+// Forget removes the evidence of a trouble that was none.
+func (c *Collector) Forget(file string) {
+	if err := os.Remove(file); err != nil {
+		c.log.Debug("evidence cannot be removed", "err", err)
+	}
+}
+
+// Newest returns the newest files of a node by name, with no more than most bytes together. The newest one is
+// cut if it is larger: what stands out comes first.
+func Newest(data string, most int) map[string]string {
+	out := map[string]string{}
+	all, _ := filepath.Glob(filepath.Join(folder(data), "*"+extension))
+	for i := len(all) - 1; i >= 0; i-- {
+		text, err := os.ReadFile(all[i])
+		if len(out) == 0 && len(text) > most {
+			text = append(text[:max(0, most-len(cutHere))], cutHere...)
+		}
+		if most -= len(text); err != nil || most < 0 {
+			break
+		}
+		out[filepath.Base(all[i])] = string(text)
+	}
+	return out
+}
+
+const cutHere = "\n(the rest is on the node)\n"
+
+// mostRead bounds what is read of a file for a page; what stands out comes first.
+const mostRead = 1 << 20
+
+// Read returns one file. Its name may come from anybody.
+func Read(data, file string) (string, error) {
+	root, err := os.OpenRoot(folder(data))
+	if err == nil {
+		defer root.Close()
+		var f *os.File
+		if f, err = root.Open(file); err == nil {
+			defer f.Close()
+			var text []byte
+			text, err = io.ReadAll(io.LimitReader(f, mostRead))
+			return strings.ToValidUTF8(string(text), "\uFFFD"), err
+		}
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", fmt.Errorf("there is no file %q any more: each node keeps the newest %d", file, mostFiles)
+	}
+	return "", err
+}
+
+// lives reports whether a process has not ended.
+func lives(pid int) bool {
+	id, err := proc.Identify(pid)
+	if err != nil {
+		return false
+	}
+	alive, err := id.Alive()
+	return alive && err == nil
+}

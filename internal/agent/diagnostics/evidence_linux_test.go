@@ -1,0 +1,147 @@
+package diagnostics
+
+import (
+	"fmt"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"hacluster/internal/proc"
+	"hacluster/resources"
+)
+
+func running(t *testing.T, name string, args ...string) int {
+	t.Helper()
+	cmd := exec.Command(name, args...)
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+	return cmd.Process.Pid
+}
+
+func TestTheEvidenceOfAServiceIsKeptWithinBounds(t *testing.T) {
+	data := t.TempDir()
+	room := true
+	c := New(data, func(string) bool { return !room }, slog.New(slog.DiscardHandler))
+	s := resources.Spec{Kind: resources.KindProcess, Group: "web", Name: "app", StateDir: t.TempDir(),
+		Env: map[string]string{"KEY": "s3cret"}}
+	log := "key s3cret -DdbPassword=geheim\n"
+	if err := os.WriteFile(filepath.Join(s.StateDir, "app.log"), []byte(log), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Mkdir(c.dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for i := range mostFiles + 3 {
+		if err := os.WriteFile(filepath.Join(c.dir, fmt.Sprintf("20260101-%06d-x-y.txt", i)), []byte("old"),
+			0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	pid, found := running(t, "sleep", "60"), ""
+	if err := unix.Kill(pid, unix.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	for st, err := proc.ReadStat(pid); st.State != 'T'; st, err = proc.ReadStat(pid) {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	file := c.Examine(t.Context(), s, pid, func(f string) { found = f })
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"app of group web did not answer", "What stands out: its process is stopped",
+		"process " + fmt.Sprint(pid) + " (sleep)", "key $KEY -DdbPassword=(hidden)", "meminfo: MemTotal"} {
+		if !strings.Contains(string(text), want) {
+			t.Errorf("%q is missing in\n%s", want, text)
+		}
+	}
+	if found != "its process is stopped, by a signal or a debugger" {
+		t.Errorf("found %q", found)
+	}
+	all, _ := filepath.Glob(filepath.Join(c.dir, "*"))
+	if len(all) != mostFiles || !slices.Contains(all, file) {
+		t.Errorf("kept %d files, at most %d: %v", len(all), mostFiles, all)
+	}
+	if newest := Newest(data, len(text)+3); len(newest) != 2 || newest[filepath.Base(file)] != string(text) {
+		t.Errorf("the newest are %d files", len(newest))
+	}
+	if cut := Newest(data, 100)[filepath.Base(file)]; len(cut) != 100 || !strings.HasSuffix(cut, cutHere) {
+		t.Errorf("of a file that is too large: %q", cut)
+	}
+	c.Forget(file)
+	if _, err := os.Stat(file); err == nil {
+		t.Error("it is not forgotten")
+	}
+	room = false
+	small, err := os.ReadFile(c.Examine(t.Context(), s, pid, func(string) {}))
+	if err != nil || len(small) > 300 || !strings.Contains(string(small), "the disk is almost full") {
+		t.Errorf("on a disk without room: %s, %v", small, err)
+	}
+	if got := c.Examine(t.Context(), s, 1<<30, func(string) { t.Error("told") }); got != "" {
+		t.Errorf("of a process that has ended: %s", got)
+	}
+}
+
+func TestWhatAnEarlierProcessRanOutOfExplainsNothing(t *testing.T) {
+	s := resources.Spec{Kind: resources.KindProcess, Group: "web", Name: "app", StateDir: t.TempDir()}
+	log := time.Now().Add(-5*time.Minute).Format(time.TimeOnly) + " java.lang.OutOfMemoryError: Java heap space\n"
+	if err := os.WriteFile(filepath.Join(s.StateDir, "app.log"), []byte(log), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c := New(t.TempDir(), func(string) bool { return false }, slog.New(slog.DiscardHandler))
+	c.Examine(t.Context(), s, running(t, "sleep", "60"), func(found string) {
+		if found != "" {
+			t.Errorf("found %q", found)
+		}
+	})
+}
+
+func TestALogIsKeptWithoutZeros(t *testing.T) {
+	f, err := os.Create(filepath.Join(t.TempDir(), "app.log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := f.WriteString(strings.Repeat("\x00", 1000) + "no database"); err != nil {
+		t.Fatal(err)
+	}
+	logs, ended := openFiles{{name: "app.log", file: f}}, 1<<30
+	defer logs.close()
+	_, parts := new(collection).written(t.Context(), []int{ended}, &logs, 1)
+	if text := parts[len(parts)-1]; !strings.HasSuffix(text, "\nno database\n") {
+		t.Errorf("%q", text)
+	}
+}
+
+func TestOnlyEvidenceIsRead(t *testing.T) {
+	data := t.TempDir()
+	for name, text := range map[string]string{"secret": "s3cret", "evidence/a.txt": "stuck\xff"} {
+		if err := os.MkdirAll(filepath.Dir(filepath.Join(data, name)), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(filepath.Join(data, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := os.Symlink("../secret", filepath.Join(data, "evidence/link")); err != nil {
+		t.Fatal(err)
+	}
+	if text, err := Read(data, "a.txt"); text != "stuck\uFFFD" || err != nil {
+		t.Errorf("%q, %v", text, err)
+	}
+	for _, file := range []string{"../secret", "link", filepath.Join(data, "secret"), "", "missing.txt"} {
+		if text, err := Read(data, file); text != "" || err == nil {
+			t.Errorf("%q: %q, %v", file, text, err)
+		}
+	}
+}

@@ -1,0 +1,150 @@
+package diagnostics
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+
+	"hacluster/internal/proc"
+	"hacluster/resources"
+	"hacluster/resources/driver"
+)
+
+// kernel adds what the kernel knows of the machine and of the service, and returns what may be a cause. pids must not
+// be empty.
+func (e *collection) kernel(pids []int) (known facts) {
+	e.add("machine", describeMachine(&known))
+	text, own := describeProcesses(pids, &known)
+	e.add("processes", text)
+	var all []socket
+	for _, name := range []string{"tcp", "tcp6"} {
+		text, _ := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pids[0]), "net", name))
+		all = append(all, readSockets(string(text))...)
+	}
+	e.add("connections", connections(all, func(inode string) bool { return own["socket:["+inode+"]"] }))
+	return known
+}
+
+// describeMachine describes the load of the machine, and notes how full the table of its packet filter is.
+func describeMachine(known *facts) string {
+	var b strings.Builder
+	read := func(name string, lines int) {
+		text, _ := os.ReadFile(name)
+		for i, line := range strings.SplitAfter(string(text), "\n") {
+			if i < lines && line != "" {
+				fmt.Fprintf(&b, "%s: %s\n", filepath.Base(name), strings.TrimSpace(line))
+			}
+		}
+	}
+	fmt.Fprintf(&b, "processors: %d\n", runtime.NumCPU())
+	read("/proc/loadavg", 1)
+	read("/proc/meminfo", 3)
+	for _, what := range []string{"cpu", "memory", "io"} { // time in which processes waited for it
+		read("/proc/pressure/"+what, 2)
+	}
+	number := func(name string) int {
+		read(name, 1)
+		text, _ := os.ReadFile(name)
+		n, _ := strconv.Atoi(strings.TrimSpace(string(text)))
+		return n
+	}
+	known.tracked = number("/proc/sys/net/netfilter/nf_conntrack_count")
+	known.trackable = number("/proc/sys/net/netfilter/nf_conntrack_max")
+	return b.String()
+}
+
+// describeProcesses describes each process, and notes the state of the first and how near any is to its limit of open
+// files. own is what they have open, as /proc/PID/fd names it.
+func describeProcesses(pids []int, known *facts) (text string, own map[string]bool) {
+	var b strings.Builder
+	own = map[string]bool{}
+	for i, pid := range pids {
+		dir := filepath.Join("/proc", strconv.Itoa(pid))
+		status, _ := os.ReadFile(dir + "/status")
+		limits, _ := os.ReadFile(dir + "/limits")
+		open, _ := os.ReadDir(dir + "/fd")
+		for _, fd := range open {
+			if to, err := os.Readlink(filepath.Join(dir, "fd", fd.Name())); err == nil {
+				own[to] = true
+			}
+		}
+		limit := 0
+		for line := range strings.Lines(string(limits)) {
+			if rest, ok := strings.CutPrefix(line, "Max open files"); ok && len(strings.Fields(rest)) > 0 {
+				limit, _ = strconv.Atoi(strings.Fields(rest)[0])
+			}
+		}
+		if known.most == 0 || len(open)*known.most > known.files*limit { // the one that is nearest to its limit
+			known.files, known.most = len(open), limit
+		}
+		if st, err := proc.ReadStat(pid); i == 0 && err == nil {
+			known.state = st.State
+		}
+		field := func(name string) string { return proc.StatusField(string(status), name) }
+		fmt.Fprintf(&b, "process %d (%s): state %s; threads %s; memory %s; swapped out %s; open files %d of %d\n", pid,
+			field("Name"), field("State"), field("Threads"), field("VmRSS"), field("VmSwap"), len(open), limit)
+	}
+	return b.String(), own
+}
+
+// processes returns those of a service, the main one first: main and what it has started or, where a script has none,
+// what its start command has started.
+func processes(s resources.Spec, main int) (pids []int) {
+	if main == 0 {
+		if s.Kind == resources.KindScript {
+			for _, p := range proc.Marked(driver.Home(s)) {
+				pids = append(pids, p.PID)
+			}
+		}
+		return pids
+	}
+	pids = []int{main}
+	all, _ := proc.All()
+	for i := 0; i < len(pids); i++ { // it grows
+		for _, p := range all {
+			if p.Parent == pids[i] && !slices.Contains(pids, p.PID) {
+				pids = append(pids, p.PID)
+			}
+		}
+	}
+	return pids
+}
+
+// unitLog returns the newest lines of a unit, with their times.
+func unitLog(ctx context.Context, unit string, lines int) string {
+	return proc.Output(ctx, mostBytes, "journalctl", "--quiet", "--no-pager", "--output=short-iso",
+		fmt.Sprint("--lines=", lines), "--unit="+unit)
+}
+
+const mostLogs = 6
+
+// openLogs opens the log files to which processes write, the newest first: a file can then be read when its process has
+// been killed. A log of requests is left out: it has the data of clients, and nothing about requests that hang.
+func openLogs(pids []int) (all openFiles) {
+	for _, pid := range pids {
+		dir := filepath.Join("/proc", strconv.Itoa(pid), "fd")
+		open, _ := os.ReadDir(dir)
+		for _, e := range open {
+			fd := filepath.Join(dir, e.Name())
+			name, err := os.Readlink(fd)
+			link, err2 := os.Lstat(fd)
+			if err != nil || err2 != nil || link.Mode()&0o200 == 0 || !strings.Contains(name, "log") ||
+				strings.Contains(name, "access") || slices.ContainsFunc(all, func(l openLog) bool { return l.name == name }) {
+				continue
+			}
+			if st, err := os.Stat(fd); err == nil && st.Mode().IsRegular() {
+				if f, err := os.Open(fd); err == nil {
+					all = append(all, openLog{name, f, st.ModTime()})
+				}
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b openLog) int { return b.changed.Compare(a.changed) })
+	all[min(mostLogs, len(all)):].close()
+	return all[:min(mostLogs, len(all))]
+}

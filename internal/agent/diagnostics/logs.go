@@ -1,0 +1,44 @@
+package diagnostics
+
+import (
+	"context"
+	"os"
+	"time"
+
+	"hacluster/internal/proc"
+	"hacluster/resources"
+	"hacluster/resources/driver"
+)
+
+// openLog is a log file that a service has open.
+type openLog struct {
+	name    string // in the file system of the service
+	file    *os.File
+	changed time.Time
+}
+
+type openFiles []openLog
+
+func (l openFiles) close() {
+	for _, f := range l {
+		f.file.Close()
+	}
+}
+
+const logBytes = 32 << 10 // of the end of one file
+
+func (l openLog) end() string { return proc.End(l.file, logBytes) }
+
+// newestLines are the last ones that a resource has written, without secrets.
+func newestLines(ctx context.Context, s resources.Spec, lines int) string {
+	if s.Unit != "" {
+		return driver.Masked(unitLog(ctx, resources.UnitName(s.Unit), lines), s)
+	}
+	f, err := os.Open(driver.LogFile(s))
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+	const length = 200 // of a line
+	return driver.Masked(proc.End(f, int64(lines)*length), s)
+}

@@ -1,0 +1,23 @@
+package diagnostics
+
+import (
+	"context"
+	"errors"
+	"net"
+	"testing"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/transport"
+)
+
+func TestOnlyNodesOfTheClusterAreAskedForEvidence(t *testing.T) {
+	m := Memory{Node: "a", State: func() cluster.State { return cluster.State{} },
+		Links: &transport.Links{Dial: func(_ context.Context, node string) (net.Conn, error) {
+			t.Errorf("%s was called", node)
+			return nil, errors.ErrUnsupported
+		}}}
+	defer m.Links.Close()
+	if _, err := m.Evidence(t.Context(), "invented", "file"); err == nil {
+		t.Error("it has answered")
+	}
+}

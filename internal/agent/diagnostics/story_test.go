@@ -1,0 +1,167 @@
+package diagnostics
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf8"
+)
+
+// pool is a thread dump of a pool of request threads, each with the frames of one of the lists.
+func pool(threads ...[]string) string {
+	var b strings.Builder
+	b.WriteString("Full thread dump OpenJDK 64-Bit Server VM (17):\n\n")
+	for i, frames := range threads {
+		fmt.Fprintf(&b, "\"http-nio-8080-exec-%d\" #%d daemon prio=5 os_prio=0 tid=0x1 nid=0x2 waiting on condition\n"+
+			"   java.lang.Thread.State: %s\n", i, i, frames[0])
+		for _, f := range frames[1:] {
+			fmt.Fprintf(&b, "\tat %s(X.java:1)\n", f)
+		}
+		b.WriteString("\n")
+	}
+	return b.String()
+}
+
+func TestADumpBecomesOneSentence(t *testing.T) {
+	file := func(name string) string {
+		text, err := os.ReadFile("testdata/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text)
+	}
+	container := []string{"jakarta.servlet.http.HttpServlet.service",
+		"org.apache.catalina.core.ApplicationFilterChain.doFilter"}
+	connect := append([]string{"TIMED_WAITING (parking)", "jdk.internal.misc.Unsafe.park",
+		"java.util.concurrent.SynchronousQueue.poll", "com.zaxxer.hikari.util.ConcurrentBag.borrow",
+		"com.zaxxer.hikari.pool.HikariPool.getConnection", "app//com.example.Db.connect", "com.example.Login.doGet"},
+		container...)
+	asks := append([]string{"RUNNABLE", "sun.nio.ch.Net.poll", "org.postgresql.core.PGStream.receive",
+		"com.example.Db.query"}, container...)
+	idle := []string{"WAITING (parking)", "jdk.internal.misc.Unsafe.park",
+		"org.apache.tomcat.util.threads.ThreadPoolExecutor.getTask"}
+	works := func(i int) []string { return []string{"RUNNABLE", fmt.Sprint("com.example.Report.page", i)} }
+	for name, c := range map[string]struct{ text, want string }{
+		"a lock that one thread holds": {file("lock.txt"), "1 of 4 request threads wait for a lock in " +
+			"org.apache.jsp.health_jsp.login, which thread http-nio-8080-exec-3 holds while it is in " +
+			"org.apache.jsp.health_jsp.refresh"},
+		"a deadlock": {file("deadlock.txt"), "a deadlock: the threads http-nio-8080-exec-2 in " +
+			"org.apache.jsp.dead_jsp.two and http-nio-8080-exec-3 in org.apache.jsp.dead_jsp.one wait for each other"},
+		"a pool of connections that is empty": {pool(connect, connect, idle),
+			"2 of 3 request threads wait in com.example.Db.connect (ConcurrentBag.borrow)"},
+		"a database that does not answer": {pool(asks, idle),
+			"1 of 2 request threads wait for an answer from the network in com.example.Db.query (PGStream.receive)"},
+		"many places": {pool(works(1), works(2), works(2), works(3), works(4)),
+			"5 of 5 request threads are busy, 2 of them work in com.example.Report.page2"},
+		"one page is asked for":                {pool(works(1), idle, idle), ""},
+		"only the newest dump of a log counts": {pool(connect) + "more\n" + pool(idle), ""},
+		"nothing to do":                        {pool(idle, idle), ""},
+		"no dump":                              {"Unable to open socket file\n", ""},
+	} {
+		if got := parse(c.text).story(); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestOnlyAnOutOfMemoryErrorOfNowExplainsTheTrouble(t *testing.T) {
+	now := time.Date(2026, 3, 1, 0, 5, 0, 0, time.UTC)
+	const failed = " SEVERE [http-nio-8080-exec-2] x Servlet.service() threw exception\n\tjava.lang.OutOfMemoryError: " +
+		"Java heap space\n\t\tat com.example.Report.page(Report.java:3)\n"
+	for log, want := range map[string]string{
+		"":                                  "",
+		"01-Mar-2026 00:03:07.125" + failed: "java.lang.OutOfMemoryError: Java heap space at 2026-03-01T00:03:07Z",
+		"28-Feb-2026 23:58:00.125" + failed: "java.lang.OutOfMemoryError: Java heap space at 2026-02-28T23:58:00Z",
+		"28-Feb-2026 12:00:00.125" + failed + "all well": "",
+		"[Sun Mar 01 00:04:00.1 2026] [mpm_event:error] [pid 7] AH00484: server reached MaxRequestWorkers setting, x": "" +
+			"server reached MaxRequestWorkers setting at 2026-03-01T00:04:00Z",
+		"java.lang.OutOfMemoryError: Metaspace\n": "java.lang.OutOfMemoryError: Metaspace",
+	} {
+		if got := exhausted(log, now.Add(-fresh), now); got != want {
+			t.Errorf("%q: got %q, want %q", log, got, want)
+		}
+	}
+}
+
+func TestAFullHeapIsSeen(t *testing.T) {
+	for heap, want := range map[string]string{
+		" garbage-first heap   total 131072K, used 129000K [0x00000000f8000000, 0x0000000100000000)\n": "its heap is " +
+			"full: 125 of 128 MB are in use",
+		" garbage-first heap   total 81920K, used 80427K [0x0000000687400000, 0x0000000800000000)\n": "",
+		" PSYoungGen      total 38400K, used 38400K [0x00000000fd580000, 0x0000000100000000, 0x0000000100000000)\n" +
+			" ParOldGen       total 87552K, used 87552K [0x00000000f8000000, 0x00000000fd580000, 0x00000000fd580000)\n": "its " +
+			"heap is full: 85 of 85 MB are in use",
+		"": "",
+	} {
+		if got := full(heap); got != want {
+			t.Errorf("%s: got %q, want %q", heap, got, want)
+		}
+	}
+}
+
+func TestTheMostLikelyCauseIsSaid(t *testing.T) {
+	busy := parse(pool([]string{"WAITING", "com.example.Db.connect"}))
+	dead := dump{locked: []string{"a", "b", "c", "d", "e"}}
+	for want, got := range map[string]string{
+		"its process is stopped, by a signal or a debugger": sentence(busy, "no memory", facts{state: 'T'}),
+		"its process has ended":                             sentence(dump{}, "no memory", facts{state: 'Z'}),
+		"no memory":                                         sentence(busy, "no memory", facts{state: 'S'}),
+		"a deadlock: the threads a, b, c and 2 more wait for each other": sentence(dead, "no memory", facts{}),
+		"it has 1020 files and connections open, and may have 1024":      sentence(busy, "", facts{files: 1020, most: 1024}),
+		"the machine drops new connections: its packet filter tracks 65536, and may track 65536 (sysctl " +
+			"net.netfilter.nf_conntrack_max)": sentence(busy, "no memory", facts{tracked: 65536, trackable: 65536}),
+		"1 of 1 request threads wait in com.example.Db.connect": sentence(busy, "", facts{mute: true, tracked: 9,
+			trackable: 99}),
+		"its process waits for a disk or a network file system": sentence(dump{}, "", facts{state: 'D'}),
+		"": sentence(dump{}, "", facts{state: 'S', files: 3, most: 1024}),
+	} {
+		if got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+// What a service prints must never make more than one line of the history.
+func FuzzDump(f *testing.F) {
+	for _, name := range []string{"lock.txt", "deadlock.txt"} {
+		text, err := os.ReadFile("testdata/" + name)
+		if err != nil {
+			f.Fatal(err)
+		}
+		f.Add(string(text))
+	}
+	f.Add(pool([]string{"RUNNABLE", "a", "b"}) + "\nFound one Java-level deadlock:\n\"x\xff\":\n\"y\":\n")
+	f.Add("12:00:00 java.lang.OutOfMemoryError\x00: \xff")
+	f.Fuzz(func(t *testing.T, text string) {
+		got := sentence(parse(text), exhausted(text, time.Time{}, time.Unix(1e9, 0)), facts{})
+		if strings.ContainsAny(got, "\n\r\x00\x1b") || !utf8.ValidString(got) || utf8.RuneCountInString(got) > 600 {
+			t.Errorf("%q", got)
+		}
+	})
+}
+
+func TestConnectionsAreCountedByPort(t *testing.T) {
+	const table = `  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode
+   0: 0100007F:1F90 00000000:0000 0A 00000000:00000064 00:00000000 00000000     0        0 11 1 0 100 0 0 10 0
+   1: 0B00000A:1F90 6400000A:C001 01 00000000:00000000 00:00000000 00000000     0        0 12 1 0 20 4 30 10 -1
+   2: 0B00000A:1F90 6400000A:C002 08 00000000:00000000 00:00000000 00000000     0        0 0 1 0 20 4 30 10 -1
+   3: 0B00000A:C003 0900000A:1538 01 00000000:00000000 00:00000000 00000000     0        0 13 1 0 20 4 30 10 -1
+   4: 0B00000A:0016 0900000A:1538 01 00000000:00000000 00:00000000 00000000     0        0 99 1 0 20 4 30 10 -1
+`
+	got := connections(readSockets(table), func(inode string) bool { return inode != "0" && inode != "99" })
+	if want := "port 8080: close-wait 1\nport 8080: established 1\nport 8080: waiting to be accepted 100\n" +
+		"to 10.0.0.9:5432: established 1\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	const six = "0: 0000000000000000FFFF00000B00000A:1F90 0000000000000000FFFF00006400000A:C001 01 0:0 0:0 0 0 0 5 1\n"
+	if all := readSockets(six); len(all) != 1 || all[0].local.String() != "10.0.0.11:8080" {
+		t.Errorf("of IPv6: %v", all)
+	}
+}
+
+func FuzzSockets(f *testing.F) {
+	f.Add("0: 0100007F:1F90 00000000:0000 0A 0:64 0:0 0 0 0 11 1 0")
+	f.Fuzz(func(_ *testing.T, text string) { connections(readSockets(text), func(string) bool { return true }) })
+}

@@ -1,0 +1,67 @@
+package agent
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"hacluster/internal/api"
+)
+
+func TestAConfigurationWithoutItsAgentsIsRefused(t *testing.T) {
+	t.Parallel()
+	d := newDesk(t)
+	_, err := d.Node.backend.Leader.Apply(t.Context(), api.Write{Config: d.raft.State().ConfigText +
+		"\n[[fence]]\nname = \"strip\"\nagent = \"fence_nowhere\"\nnodes = { b = { plug = \"b\" } }\n"})
+	var refused *api.Error
+	if !errors.As(err, &refused) || refused.Code != api.CodeRefused || len(refused.Faults) != 1 ||
+		!strings.Contains(refused.Faults[0], "install the package fence-agents") {
+		t.Errorf("%v: %+v", err, refused)
+	}
+}
+
+// slowAgent is a fence agent that answers nothing but its description.
+const slowAgent = `#!/bin/sh
+grep -qx action=metadata || exec sleep 60
+echo '<resource-agent name="fence_slow"><parameters><parameter name="plug"/></parameters>'
+echo '<actions><action name="on"/><action name="off"/><action name="reboot"/><action name="status"/></actions>'
+echo '</resource-agent>'
+`
+
+// A command to a device cannot be taken back, so the node may go off although it is up.
+func TestNobodyCountsOnANodeThatIsBeingFenced(t *testing.T) {
+	t.Parallel()
+	c := form(t, "a", "b", "w")
+	agent := filepath.Join(t.TempDir(), "fence_slow")
+	if err := os.WriteFile(agent, []byte(slowAgent), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	// Without a group: its owner would hand the leadership over, and that ends a fencing.
+	c.do(api.Write{Verb: api.VerbApply, Config: fmt.Sprintf("name = \"lab\"\n[[fence]]\nname = \"strip\"\n"+
+		"agent = %q\ntimeout = \"60s\"\nnodes = { a = { plug = \"a\" }, b = { plug = \"b\" } }\n", agent)})
+	c.allVote()
+	leader, other := c.leader(), "a"
+	if leader.name == other {
+		other = "b"
+	}
+	var ordered sync.WaitGroup
+	t.Cleanup(ordered.Wait)
+	ordered.Go(func() { leader.client.Write(t.Context(), api.Write{Verb: api.VerbFence, Node: other}) })
+	c.until("it is being fenced, and the vote of the witness is needed", func() error {
+		st, err := leader.client.Status(t.Context())
+		if n, _ := st.FindNode(other); err != nil || !slices.Contains(n.Flags, api.FlagBeingFenced) || !st.Needs("w") {
+			return fmt.Errorf("%v: %+v, %+v", err, n.Flags, st.Quorum)
+		}
+		return nil
+	})
+	_, err := c.write(api.Write{Verb: api.VerbRemove, Node: "w", Force: true})
+	refused(t, err, api.CodeRefused, "node "+other+" is being fenced", "let had run on w")
+	token := c.do(api.Write{Verb: api.VerbToken, NewToken: api.NewToken{Rejoin: "w"}}).Token
+	_, _, _, err = c.nodes["w"].askVia(leader, token, "w")
+	refused(t, err, api.CodeRefused, "node "+other+" is being fenced", "let had run on w")
+}

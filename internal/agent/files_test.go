@@ -1,0 +1,42 @@
+package agent
+
+import (
+	"context"
+	"net"
+	"testing"
+	"time"
+
+	"hacluster/internal/agent/members"
+	"hacluster/internal/drift"
+	"hacluster/internal/identity"
+	"hacluster/internal/transport"
+)
+
+// The first time a large file is read takes long. The connection of the heartbeats used to end with the question.
+func TestALateAnswerAboutFilesLeavesTheHeartbeatsAlone(t *testing.T) {
+	hello := transport.Kind[struct{}, struct{}]{Name: "hello"}
+	other := &transport.Server{Who: func(net.Conn) (string, bool) { return "n1", true }}
+	transport.Handle(other, hello, func(context.Context, string, struct{}) (struct{}, error) { return struct{}{}, nil })
+	transport.Handle(other, askFiles, func(ctx context.Context, _ string, _ drift.Question) (a drift.Answer, err error) {
+		<-ctx.Done()
+		return a, ctx.Err()
+	})
+	dial := func(context.Context, string) (net.Conn, error) {
+		near, far := net.Pipe()
+		go other.Conn(t.Context(), far)
+		return near, nil
+	}
+	n := &members.Network{Links: &transport.Links{Dial: dial}, Sides: &transport.Links{}, Slow: &transport.Links{Dial: dial}}
+	defer n.Close()
+	if _, err := transport.Ask(t.Context(), n.Links, "n2", hello, struct{}{}, time.Second); err != nil {
+		t.Fatal(err)
+	}
+	heartbeats := n.Links.Conn("n2")
+	f := openFiles(identity.Identity{Name: "n1"}, &members.Directory{}, n, func() {})
+	if _, err := transport.Ask(t.Context(), f.links, "n2", askFiles, drift.Question{}, 20*time.Millisecond); err == nil {
+		t.Error("a node that does not answer has answered")
+	}
+	if n.Links.Conn("n2") != heartbeats {
+		t.Error("the connection of the heartbeats has ended")
+	}
+}

@@ -1,0 +1,255 @@
+package agent
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+)
+
+// renamed is a cluster whose group has one service on every node, which a script drives as systemd does a unit: by
+// its own name, whatever the group is called.
+func (c *theCluster) renamed(group string, more int) string {
+	unit := filepath.Join(c.dir, "unit")
+	text := fmt.Sprintf(`name = "lab"
+
+[[group]]
+name = %q
+standby = "hot"
+[[group.resource]]
+name = "apache"
+type = "script"
+run_on = "every-node"
+start = ["/bin/sh", "-c", "echo start >>%[2]s.$HAD_NODE.log; touch %[2]s.$HAD_NODE"]
+stop = ["/bin/sh", "-c", "echo stop >>%[2]s.$HAD_NODE.log; rm -f %[2]s.$HAD_NODE"]
+status = ["/bin/sh", "-c", "test -e %[2]s.$HAD_NODE || exit 3"]
+`, group, unit)
+	for i := range more {
+		text += fmt.Sprintf("\n[[group]]\nname = \"more%d\"\npriority = 0\n[[group.resource]]\nname = \"sleep\"\n"+
+			"type = \"process\"\ncommand = [\"/bin/sleep\", \"1000\"]\n", i)
+	}
+	return text
+}
+
+// log is what was done to the unit on a node.
+func (c *theCluster) unitLog(node string) string {
+	text, _ := os.ReadFile(filepath.Join(c.dir, "unit."+node+".log"))
+	return strings.Join(strings.Fields(string(text)), " ")
+}
+
+// TestARestartedAgentActsOnNoFormerConfiguration: the log since the last snapshot begins with a group that has
+// another name now. Replaying it stops nothing and starts nothing, on the owner and on the standby.
+func TestARestartedAgentActsOnNoFormerConfiguration(t *testing.T) {
+	t.Parallel()
+	c := form(t, "a", "b", "w")
+	steady := func() {
+		t.Helper()
+		c.until("the service runs on both", func() error {
+			st, err := c.running()[0].client.Status(t.Context())
+			if err != nil {
+				return err
+			}
+			for _, g := range st.Groups {
+				for _, r := range g.Resources {
+					if g.Name == "www" && r.State != cluster.StateOnline {
+						return fmt.Errorf("%s is %s on %s", r.Name, r.State, r.Node)
+					}
+				}
+			}
+			if len(st.Groups) == 0 || st.Groups[len(st.Groups)-1].Name != "www" {
+				return errors.New("not yet")
+			}
+			return nil
+		})
+	}
+	for _, text := range []string{c.renamed("site", 4), c.renamed("www", 0)} {
+		// a group must be offline to be taken out; site only gets another name, and its orders with it
+		for name := range c.state().Groups {
+			if name != "site" {
+				c.do(api.Write{Verb: api.VerbGroupOffline, Group: name})
+			}
+		}
+		c.until("what is taken out is offline", func() error {
+			for name, gs := range c.state().Groups {
+				if gs.Owner != "" && name != "site" {
+					return errors.New(name + " is not")
+				}
+			}
+			return nil
+		})
+		c.do(api.Write{Verb: api.VerbApply, Config: text})
+		c.until("every node follows it", func() error {
+			for _, m := range c.running() {
+				if st := m.n.raft.State(); st.ConfigText != text ||
+					m.n.leases.Reports.Get(m.name).Content().Config != st.ConfigVersion {
+					return errors.New(m.name + " does not")
+				}
+			}
+			return nil
+		})
+	}
+	c.do(api.Write{Verb: api.VerbGroupOnline, Group: "www"}) // its new name does not take back that it is to be offline
+	steady()
+	for range 4 {
+		for _, name := range []string{"a", "b"} {
+			before := c.unitLog(name)
+			m := c.nodes[name]
+			m.stop()
+			m.start()
+			c.until(name+" acts again", func() error {
+				if st := m.n.raft.State(); m.n.leases.Reports.Get(m.name).Content().Config != st.ConfigVersion ||
+					m.n.leases.Reports.Get(m.name).Applied < st.Index || st.ConfigVersion == 0 {
+					return errors.New("not yet")
+				}
+				return nil
+			})
+			steady()
+			if after := c.unitLog(name); after != before {
+				t.Fatalf("restarting the agent of %s touched the service: %q, then %q", name, before, after)
+			}
+		}
+	}
+	for _, m := range c.running() {
+		m.stop()
+	}
+	a := c.nodes["a"]
+	a.start()
+	st, err := a.client.Status(t.Context())
+	if err != nil || len(st.Groups) != 1 || st.Groups[0].Name != "www" || len(st.Nodes) != 3 ||
+		!strings.HasSuffix(st.Quorum.Margin, "b or w must come back") {
+		t.Errorf("the first node that comes back says %+v, groups %+v, %v", st.Quorum, st.Groups, err)
+	}
+}
+
+// TestARestartedAgentKnowsWhatRunsByFormerSettings: the owner waits for its standby, which is down, before it takes
+// new settings up. Its agent is restarted meanwhile.
+func TestARestartedAgentKnowsWhatRunsByFormerSettings(t *testing.T) {
+	t.Parallel()
+	c := form(t, "a", "b", "w")
+	apply := func(v string) {
+		t.Helper()
+		text := strings.Replace(c.renamed("www", 0), "run_on =", `env = { V = "`+v+`" }`+"\nrun_on =", 1)
+		c.do(api.Write{Verb: api.VerbApply, Config: strings.Replace(text, "echo start ", "echo start$V ", 1)})
+	}
+	runs := func(v string, nodes ...string) {
+		t.Helper()
+		c.until("the service runs with "+v, func() error {
+			for _, name := range nodes {
+				if log := c.unitLog(name); !strings.HasSuffix(log, "start"+v) {
+					return fmt.Errorf("%s: %s", name, log)
+				}
+			}
+			return nil
+		})
+	}
+	apply("1")
+	runs("1", "a", "b")
+	owner := ""
+	c.until("somebody owns it", func() error {
+		if owner = c.state().Groups["www"].Owner; owner == "" {
+			return errors.New("nobody")
+		}
+		return nil
+	})
+	other := map[string]string{"a": "b", "b": "a"}[owner]
+	c.nodes[other].stop()
+	apply("2")
+	m := c.nodes[owner]
+	c.until("the owner follows it", func() error {
+		if st := m.n.raft.State(); st.ConfigVersion != 2 || m.n.leases.Reports.Get(m.name).Content().Config != 2 {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	for range 2 {
+		m.stop()
+		m.start()
+		c.until("its agent acts again", func() error {
+			if m.n.leases.Reports.Get(m.name).Content().Config != 2 {
+				return errors.New("not yet")
+			}
+			return nil
+		})
+		runs("1", owner)
+	}
+	c.nodes[other].start()
+	runs("2", "a", "b")
+}
+
+// S2, L1: a former version starts on the owner, while keys are in force that it does not know.
+func TestAnAgentThatCannotReadTheConfigurationGivesItsGroupsUp(t *testing.T) {
+	t.Parallel()
+	c, r := form(t, "a", "b", "w"), newReceiver(t)
+	c.do(api.Write{Verb: api.VerbApply, Config: c.webConfig("") +
+		fmt.Sprintf("\n[[notify]]\nname = \"ops\"\ntype = \"webhook\"\nurl = \"http://%s/\"\n", r.at)})
+	first := c.serving("", 0)
+	st := c.state()
+	c.until("a newer version has applied a configuration", func() error {
+		_, err := c.leader().n.raft.Propose(t.Context(), cluster.Command{Kind: cluster.CmdConfig, At: time.Now(),
+			Configuration: cluster.Configuration{Version: st.ConfigVersion, Config: "future = 1\n" + st.ConfigText,
+				Policy: &st.Policy, KernelLease: st.KernelLease}})
+		return err
+	})
+	owner := c.nodes[first.node]
+	warns := func() error {
+		if w := owner.n.leases.Reports.Get(owner.name).Content().Warnings; !strings.Contains(fmt.Sprint(w), "cannot read") {
+			return fmt.Errorf("it warns of %q", w)
+		}
+		return nil
+	}
+	c.until("the owner keeps the configuration before", warns)
+	owner.stop()
+	if err := os.Remove(filepath.Join(owner.cfg.DataDir, "followed.json")); err != nil { // of the newer version
+		t.Fatal(err)
+	}
+	owner.start()
+	c.until("it leads, and must decide against itself", func() error {
+		if owner.n.raft.IsLeader() {
+			return nil
+		}
+		return cmp.Or(c.leader().n.raft.TransferLeadership(t.Context(), owner.name), errors.New("handed over"))
+	})
+	if next := c.serving("", first.epoch); next.node == first.node || alive(first.pid) {
+		t.Errorf("after %+v: %+v", first, next)
+	}
+	c.until("it says why", warns)
+	if told, err := owner.n.post.Test(t.Context(), "ops"); err != nil || told[0].Err != nil {
+		t.Errorf("while it leads nobody is told anything: %v, %+v", err, told)
+	}
+	_, err := c.write(api.Write{Verb: api.VerbMove, Group: "web", Node: owner.name})
+	if err == nil || !strings.Contains(err.Error(), "cannot read the configuration") {
+		t.Errorf("the group is moved back: %v", err)
+	}
+}
+
+// L1: a member was away when keys came into force that it does not know, with a new group.
+func TestAnAgentThatCannotReadTheConfigurationGetsNoNewGroup(t *testing.T) {
+	t.Parallel()
+	c := form(t, "a", "b", "w")
+	c.do(api.Write{Verb: api.VerbApply, Config: c.webConfig("")})
+	c.serving("", 0)
+	st := c.state()
+	policy, mail := st.Policy, st.Policy.Groups[0]
+	mail.Name, mail.Priority = "mail", 0
+	policy.Groups = append(policy.Groups[:1:1], mail)
+	c.until("a newer version has applied a configuration", func() error {
+		_, err := c.leader().n.raft.Propose(t.Context(), cluster.Command{Kind: cluster.CmdConfig, At: time.Now(),
+			Configuration: cluster.Configuration{Version: st.ConfigVersion, Config: "future = 1\n" + st.ConfigText,
+				Policy: &policy, KernelLease: st.KernelLease}})
+		return err
+	})
+	c.until("b can take the group that it knows, and no other", func() error {
+		r := c.nodes["b"].n.leases.Reports.Get("b").Content()
+		if r.Config != 0 || r.Groups["web"].Unfit != "" || r.Groups["mail"].Unfit == "" {
+			return fmt.Errorf("it reports %+v", r.Groups)
+		}
+		return nil
+	})
+}

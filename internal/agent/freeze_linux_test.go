@@ -1,0 +1,57 @@
+package agent
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/proc"
+)
+
+// If the agent thawed a service and then died, a supervisor that does not know the new lease would not stop it (S2).
+func TestAThawWaitsForTheSupervisor(t *testing.T) {
+	t.Parallel()
+	dir, err := proc.NewCgroup(fmt.Sprint("thaw-test-", os.Getpid()))
+	if err != nil {
+		t.Skip("needs cgroups that can be made: ", err)
+	}
+	defer os.Remove(dir)
+
+	c := formOnA(t, func(c *theCluster) string {
+		return strings.Replace(webOnA(c), `freeze_timeout = "0s"`, `freeze_timeout = "5m"`, 1)
+	})
+	owner, before := c.nodes["a"], c.serving("a", 0)
+	checkFrozen := func() error {
+		report := owner.n.leases.Reports.Get("a").Report
+		if state := report.Groups["web"].Resources["svc"].State; state != cluster.StateFrozen {
+			return fmt.Errorf("the service is %s", state)
+		}
+		return nil
+	}
+	dropHeartbeats := func(drop bool) {
+		for _, m := range c.running() {
+			m.cable.set(drop)
+		}
+	}
+
+	owner.supervisor.unreachable.Store(true)
+	dropHeartbeats(true)
+	c.until("the service is frozen", checkFrozen)
+	dropHeartbeats(false)
+	c.until("the agent has postponed the thaw several times", func() error {
+		if err := checkFrozen(); err != nil {
+			t.Fatalf("before the supervisor has the new lease: %v", err)
+		}
+		if n := owner.supervisor.armedQueries.Load(); n < 5 {
+			return fmt.Errorf("%d times", n)
+		}
+		return nil
+	})
+
+	owner.supervisor.unreachable.Store(false)
+	if after := c.serving("a", 0); after != before {
+		t.Errorf("the service was restarted: %+v, then %+v", before, after)
+	}
+}

@@ -1,0 +1,422 @@
+package agent
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"regexp"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"hacluster/internal/api"
+	"hacluster/internal/clock"
+	"hacluster/internal/cluster"
+	"hacluster/internal/lease"
+	"hacluster/internal/supervisor"
+	"hacluster/vip/filter"
+	"hacluster/vip/stack"
+)
+
+// With everything that could act frozen, the kernel ends the lease to the millisecond: nobody is answered any more,
+// by packet or at the link layer, before the takeover; and the thawed agent does not bring it back.
+func TestAFrozenOwnerStopsAnsweringBeforeItsLeaseEnds(t *testing.T) {
+	g := newGated(t, `timing = "fast"`)
+	if l := g.nodes["b"].n.actor.Times.InForce(); l.Layer != lease.Gate {
+		t.Fatalf("the kernel lease in force is %s", l.Layer)
+	}
+	g.apart()
+	apart := clock.Now()
+	g.online("a")
+	g.quiet("a")
+	g.until("what the agent before this one asked for at its end has expired", func() error {
+		if left := g.nodes["w"].n.actor.Times.InForce().Longest - clock.Now().Sub(apart); left > 0 {
+			return fmt.Errorf("%v left", left)
+		}
+		return nil
+	})
+	p := g.ping(time.Millisecond)
+	defer p.close()
+	g.answers(p, "a", 20)
+	g.nodes["b"].stop() // nobody takes over: the client goes on asking the frozen node
+	_, n := p.newest("a")
+	g.answers(p, "a", n+50)
+	frozen := clock.Now()
+	if err := g.child.Process.Signal(unix.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	d := g.nodes["w"].n.actor.Times.InForce().Patient // of three voters one is away
+	g.until("the lease has expired", func() error {
+		if left := d - clock.Now().Sub(frozen) + 100*time.Millisecond; left > 0 {
+			return fmt.Errorf("%v left", left)
+		}
+		return nil
+	})
+	last, _ := p.newest("a")
+	t.Logf("lease %v: the frozen owner answered last %v after the freeze", d, last.Sub(frozen))
+	if last.Sub(frozen) > d {
+		t.Errorf("the frozen owner answered %v after the freeze; its lease lasted %v at most (S1)", last.Sub(frozen), d)
+	}
+	if g.resolves() {
+		t.Error("somebody answers for the address at the link layer (S1)")
+	}
+	g.nodes["b"].start()
+	g.answers(p, "b", 20)
+	_, before := p.newest("a")
+	if err := g.child.Process.Signal(unix.SIGCONT); err != nil {
+		t.Fatal(err)
+	}
+	thawed := clock.Now()
+	g.until("the thawed node has taken its address away", func() error {
+		if clock.Now().Sub(thawed) < 500*time.Millisecond {
+			return errors.New("it may still do something foolish")
+		}
+		if out := sh(t, "ip", "-n", nsOf(t, "a"), "-4", "-o", "addr"); strings.Contains(out, theVIP.Addr().String()) {
+			return errors.New(out)
+		}
+		return nil
+	})
+	if _, after := p.newest("a"); after != before {
+		t.Errorf("the thawed node answered %d times (S1)", after-before)
+	}
+}
+
+// patient has a lease that a busy machine keeps, too: for what must cost the client nothing.
+const patient = "timing = \"fast\"\nkernel_lease = \"gate\"\ntiming_override = { lease = \"1s\" }"
+
+// An agent that is replaced leaves the gate as it is: no packet is lost.
+func TestARestartOfTheAgentLosesNothing(t *testing.T) {
+	t.Parallel()
+	g := newGated(t, `timing = "lan"`)
+	g.quiet("a")
+	p := g.ping(time.Millisecond)
+	defer p.close()
+	g.answers(p, "a", 100)
+	for range often(3) {
+		g.nodes["a"].stop()
+		shown := sh(t, "ip", "-n", nsOf(t, "a"), "-o", "addr", "show", "to", theVIP.Addr().String())
+		if !regexp.MustCompile(`valid_lft [3-9]sec`).MatchString(shown) {
+			t.Errorf("the address goes before the lease that the next agent inherits: %s", shown)
+		}
+		g.nodes["a"].start()
+		_, n := p.newest("a")
+		g.answers(p, "a", n+500)
+	}
+	g.allFrom(p, "a")
+}
+
+// Somebody takes the whole rule set away, as each restart of nftables.service does: the client does not notice, and
+// the gate is there again within a renewal on the owner, within gateEvery elsewhere.
+func TestAFlushedRuleSetIsFixed(t *testing.T) {
+	t.Parallel()
+	g := newGated(t, patient)
+	g.quiet("a")
+	p := g.ping(time.Millisecond)
+	defer p.close()
+	g.answers(p, "a", 100)
+	for i, damage := range []string{"flush ruleset", "delete table inet had", "flush table arp had"} {
+		for _, node := range []string{"a", "b"} {
+			if node == "b" && i > 0 && testing.Short() { // it takes gateEvery, whatever the damage was
+				continue
+			}
+			g.nft(node, damage)
+			flushed := time.Now()
+			g.until(fmt.Sprintf("%s on %s is fixed", damage, node), func() error { return g.guards(node, node == "a") })
+			t.Logf("%s on %s: fixed after %v", damage, node, time.Since(flushed).Round(time.Millisecond))
+			if node == "a" && i == 0 && time.Since(flushed) > time.Second {
+				t.Errorf("an owner's gate was away for %v", time.Since(flushed))
+			}
+		}
+	}
+	g.allFrom(p, "a")
+}
+
+// S1: the address stays for a second after its lease, while another node may serve it. Only the gate kept it silent.
+func TestAnAddressWithoutALeaseStaysSilentInAFlush(t *testing.T) {
+	t.Parallel()
+	g := newGated(t, `timing = "lan"`)
+	a, p := g.nodes["a"].n, g.ping(time.Millisecond)
+	defer p.close()
+	g.answers(p, "a", 100)
+	g.nodes["b"].stop()
+	g.nodes["w"].stop()
+	var ended time.Time
+	g.until("a round has seen the end of the lease", func() error {
+		if ended.IsZero() && a.leases.Remaining() == 0 {
+			ended = a.clock()
+		}
+		if ended.IsZero() || a.actor.Whole().Sub(ended) < 50*time.Millisecond {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	_, before := p.newest("a")
+	g.nft("a", "flush ruleset")
+	g.until("the address is gone, and nothing is muted", func() error {
+		if left := sh(t, "ip", "-n", nsOf(t, "a"), "-o", "addr", "show", "to", theVIP.Addr().String()); left != "" {
+			return errors.New(left)
+		}
+		if tables := g.nft("a", "list", "tables"); strings.Contains(tables, "-mute") {
+			return errors.New(tables)
+		}
+		return nil
+	})
+	if _, n := p.newest("a"); n != before {
+		t.Errorf("it answered %d times without a lease", n-before)
+	}
+}
+
+// A planned move hands the address over shut; had release leaves nothing of ours in the kernel.
+func TestAMoveShutsAndAReleaseLeavesNoTable(t *testing.T) {
+	g := newGated(t, `timing = "fast"`)
+	g.do(api.Write{Verb: api.VerbMove, Group: "web", Node: "b"})
+	g.online("b")
+	if err := g.guards("a", false); err != nil { // shut, not only left to end with the lease
+		t.Error(err)
+	}
+	p := g.ping(time.Millisecond)
+	defer p.close()
+	g.answers(p, "b", 50)
+	if _, n := p.newest("a"); n != 0 {
+		t.Errorf("a answered %d times (S1)", n)
+	}
+	for _, name := range []string{"a", "b"} {
+		g.nodes[name].stop()
+		err := within(nsOf(t, name), func() error {
+			s, err := stack.Open(discard())
+			if err != nil {
+				return err
+			}
+			_, err = s.Release()
+			return errors.Join(err, s.TakeDown(), s.Close())
+		})
+		if out := g.nft(name, "list", "tables"); err != nil || strings.Contains(out, filter.Table) {
+			t.Errorf("%s: %v, tables left: %s", name, err, out)
+		}
+	}
+	if g.resolves() {
+		t.Error("somebody answers after the release")
+	}
+}
+
+// What cannot be saved is reset at once: a client that only waits learns of a planned move, and of the group going
+// offline, within 50 ms of the address leaving, and nothing new was accepted where it left.
+func TestAPlannedMoveResetsConnections(t *testing.T) {
+	t.Parallel()
+	g := newGated(t, `timing = "lan"`)
+	server := map[string]net.Listener{}
+	for _, name := range []string{"a", "b"} {
+		if err := within(nsOf(t, name), func() (err error) {
+			server[name], err = net.Listen("tcp", ":80")
+			return err
+		}); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { server[name].Close() })
+	}
+	for _, step := range []struct {
+		from string
+		w    api.Write
+	}{{"a", api.Write{Verb: api.VerbMove, Group: "web", Node: "b"}},
+		{"b", api.Write{Verb: api.VerbGroupOffline, Group: "web"}}} {
+		g.online(step.from)
+		var c net.Conn
+		if err := within(g.client, func() (err error) {
+			c, err = net.DialTimeout("tcp", netip.AddrPortFrom(theVIP.Addr(), 80).String(), 5*time.Second)
+			return err
+		}); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { c.Close() })
+		p := g.ping(time.Millisecond)
+		g.answers(p, step.from, 20)
+		ended := make(chan error, 1)
+		var at time.Time
+		go func() {
+			_, err := c.Read(make([]byte, 1))
+			at = clock.Now()
+			ended <- err
+		}()
+		g.do(step.w)
+		select {
+		case err := <-ended:
+			last, _ := p.newest(step.from)
+			t.Logf("%s: %v, %v after its last answer", step.w.Verb, err, at.Sub(last))
+			if !errors.Is(err, unix.ECONNRESET) || at.Sub(last) > 50*time.Millisecond {
+				t.Errorf("%s: the connection ended with %v, %v after the last answer of %s", step.w.Verb,
+					err, at.Sub(last), step.from)
+			}
+		case <-time.After(5 * time.Second):
+			t.Errorf("%s: the client still waits", step.w.Verb)
+		}
+		p.close()
+	}
+}
+
+// While the gate is the kernel lease and cannot be set up, an owner gives its address up before its lease could end
+// unseen, and says why; another node takes over.
+func TestAnOwnerWithoutAGateGivesUp(t *testing.T) {
+	t.Parallel()
+	g := newGated(t, `timing = "fast"`)
+	g.nft("a", "delete table inet had; add table inet had; add chain inet had mine") // somebody else's now
+	g.online("b")
+	if out := sh(t, "ip", "-n", nsOf(t, "a"), "-4", "-o", "addr"); strings.Contains(out, theVIP.Addr().String()) {
+		t.Errorf("a still has it: %s", out)
+	}
+	if ok, why := g.nodes["a"].n.actor.Addresses.Gate.Carries(); ok || !strings.Contains(why, "not had's") {
+		t.Errorf("a says %v, %q of its gate", ok, why)
+	}
+}
+
+// The kernel lease is changed while the address is served, there and back: no packet is lost and the timing follows.
+func TestTheLayerChangesWhileServing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("the full run has it")
+	}
+	g := newGated(t, `timing = "fast"`)
+	g.quiet("a")
+	p := g.ping(time.Millisecond)
+	defer p.close()
+	layers := []string{"address", "gate", "address", "auto"}
+	for _, layer := range layers {
+		g.apply("timing = \"fast\"\nkernel_lease = \"" + layer + "\"")
+		g.until("a has taken up "+layer, func() error {
+			if l := g.nodes["a"].n.actor.Times.InForce().Layer; (l == lease.Gate) != (layer != "address") {
+				return errors.New(string(l))
+			}
+			out := g.nft("a", "list", "tables")
+			if there := strings.Contains(out, filter.Table); there != (layer != "address") {
+				return fmt.Errorf("tables: %s", out)
+			}
+			return nil
+		})
+		_, n := p.newest("a")
+		g.answers(p, "a", n+3000) // longer than any lifetime that the layer before may have armed
+		t.Logf("%s: longest without an answer so far: %v", layer, p.longest())
+	}
+	g.allFrom(p, "a")
+}
+
+// A machine that was suspended, for however short, has lost its lease before it does anything else.
+func TestASuspendEndsTheLease(t *testing.T) {
+	t.Parallel()
+	g := newGated(t, `timing = "lan"`)
+	g.quiet("a")
+	g.nodes["a"].slept.Store(int64(100 * time.Millisecond))
+	g.until("the address was taken away and put back under another lease", func() error {
+		if g.nodes["a"].n.actor.Deadline.Suspend.Counted() == 0 {
+			return errors.New("not noticed")
+		}
+		return g.guards("a", true)
+	})
+	g.online("a")
+}
+
+// guards checks the gate of a node: that the address is behind it, and whether it is open.
+func (g *gated) guards(node string, open bool) error {
+	entries, err := g.nodes[node].n.stack.Gate.Entries()
+	if err != nil {
+		return err
+	}
+	if len(entries) != 1 || entries[0].Address != theVIP.Addr() || entries[0].Alive != open {
+		return fmt.Errorf("%s: the gate is %+v, want open %v", node, entries, open)
+	}
+	return nil
+}
+
+// answers waits until a node has answered so often.
+func (g *gated) answers(p *pinger, node string, n int) {
+	g.t.Helper()
+	g.until(fmt.Sprintf("%s has answered %d times", node, n), func() error {
+		if _, got := p.newest(node); got < n {
+			return fmt.Errorf("%d", got)
+		}
+		return nil
+	})
+}
+
+// quiet waits until the cluster has settled: the node that owns nothing leads.
+func (g *gated) quiet(owner string) {
+	g.t.Helper()
+	g.until("a node that owns nothing leads", func() error {
+		if l := g.leader(); l.name == owner {
+			return errors.New(l.name + " leads")
+		}
+		return nil
+	})
+}
+
+// raceDetector says that this program was built with it.
+func raceDetector() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
+}
+
+// A killed agent is started again by its supervisor; until it has a lease of its own only what is left of the old one
+// keeps the address. This measures how long that takes.
+func TestAKilledAgentHasALeaseAgainInTime(t *testing.T) {
+	if testing.Short() {
+		t.Skip("the full run has it")
+	}
+	// Without heartbeats: with them the voters may say sooner that the gates are shut.
+	g := newGated(t, "timing = \"lan\"\nkernel_lease = \"gate\"")
+	g.apart()
+	g.online("a")
+	g.quiet("a")
+	p := g.ping(time.Millisecond)
+	defer p.close()
+	file := supervisor.LeaseFilePath(g.nodes["a"].cfg.Socket)
+	var took []time.Duration
+	moved := 0
+	back := func() {
+		t.Helper()
+		g.until("a owns the group", func() error {
+			// on a busy machine it took too long
+			if gs := g.state().Groups["web"]; gs.Owner != "a" || gs.Phase != cluster.PhaseOwned {
+				moved++
+				_, err := g.write(api.Write{Verb: api.VerbMove, Group: "web", Node: "a"})
+				return errors.Join(err, errors.New("it does not yet"))
+			}
+			return nil
+		})
+	}
+	for range 7 {
+		back()
+		_, n := p.newest("a")
+		g.answers(p, "a", n+300)
+		killed := clock.Now()
+		if err := g.child.Process.Kill(); err != nil {
+			t.Fatal(err)
+		}
+		_ = g.child.Wait()
+		old := supervisor.ReadLeaseFile(file)
+		g.spawn()
+		g.until("the next agent has a lease", func() error {
+			if !supervisor.ReadLeaseFile(file).After(old) {
+				return errors.New("none yet")
+			}
+			return nil
+		})
+		took = append(took, clock.Now().Sub(killed).Round(time.Millisecond))
+	}
+	slices.Sort(took)
+	t.Logf("from the death of the agent to the first lease of the next: %v", took)
+	limit := 150 * time.Millisecond
+	if testing.Short() { // other tests run beside it
+		limit *= 2
+	}
+	// Users have no race detector, which makes a start three times as long: with it only what clients notice is compared.
+	if !raceDetector() && took[len(took)/2] > limit {
+		t.Errorf("half of the agents took longer than %v: %v", limit, took)
+	}
+	back()
+	g.online("a")
+	if moved == 0 {
+		g.allFrom(p, "a")
+	}
+}

@@ -1,0 +1,261 @@
+package heartbeat
+
+import (
+	"log/slog"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"hacluster/internal/clock"
+	"hacluster/internal/cluster"
+	"hacluster/internal/lease"
+	"hacluster/raft"
+)
+
+// bench is the Keeper of node a, the only voter of three members, by a clock that is stopped. The test is the log,
+// and the other nodes.
+type bench struct {
+	*Keeper
+	t      *testing.T
+	now    time.Time
+	slept  time.Duration
+	st     cluster.State
+	number uint64 // of the newest heartbeat that another node has sent
+	timing lease.Timing
+	woken  int
+	end    uint64 // of the log on disk
+	closed int    // how often a leader is taken to have said that nobody can call this node
+}
+
+func (b *bench) State() cluster.State    { return b.st }
+func (b *bench) Ready(index uint64) bool { return index >= b.end }
+func (*bench) Servers() ([]raft.Server, error) {
+	return []raft.Server{{Name: "a", Voter: true}, {Name: "b"}}, nil
+}
+func (*bench) IsLeader() bool                                  { return true }
+func (*bench) Remind(string)                                   {}
+func (*bench) Kick()                                           {}
+func (*bench) Reported(string, cluster.Report, cluster.Report) {}
+func (*bench) Closed(string) bool                              { return false }
+func (b *bench) ReportedClosed()                               { b.closed++ }
+
+func newBench(t *testing.T) *bench {
+	t.Helper()
+	b := &bench{t: t, now: clock.Now()}
+	var err error
+	if b.timing, err = lease.Derive(lease.Fast, lease.Address, lease.Overrides{}); err != nil {
+		t.Fatal(err)
+	}
+	b.Keeper = New(Config{Ctx: t.Context(), Name: "a", Began: b.now, Clock: func() time.Time { return b.now },
+		Suspend: clock.NewSuspend(func() time.Duration { return b.slept }), Log: slog.New(slog.DiscardHandler),
+		Timing: func() lease.Timing { return b.timing }, Longest: b.timing.Longest,
+		File: filepath.Join(t.TempDir(), "lease"), Ways: func(string) []string { return nil },
+		Renewed: func(time.Time) {}, Wake: func() { b.woken++ }})
+	t.Cleanup(b.Close)
+	b.Open(b, b)
+	b.st.Index++
+	b.st = b.st.SetVoters(lease.Voters{Index: b.st.Index, Names: []string{"a"}})
+	for _, name := range []string{"a", "b", "c"} {
+		b.commit(cluster.Command{Kind: cluster.CmdNode, Node: name,
+			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: name, Role: cluster.RoleMember}}})
+	}
+	b.commit(cluster.Command{Kind: cluster.CmdConfig,
+		Configuration: cluster.Configuration{Policy: &cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web"}}}}})
+	b.commit(cluster.Command{Kind: cluster.CmdGroupAdmin, Group: "web"})
+	b.pass(2 * b.timing.Longest) // the promises of the previous processes have expired
+	return b
+}
+
+// commit has a command applied.
+func (b *bench) commit(c cluster.Command) {
+	b.t.Helper()
+	b.st.Index++
+	st, res := b.st.Apply(c)
+	if !res.Applied {
+		b.t.Fatalf("%s: %+v", c.Kind, res)
+	}
+	b.st = st
+	b.Applied(st)
+}
+
+// pass lets time pass.
+func (b *bench) pass(t time.Duration) {
+	end := b.now.Add(t)
+	for next := b.Step(lease.Tick{}).Wake; !next.After(end); next = b.Step(lease.Tick{}).Wake {
+		b.now = clock.Latest(b.now, next)
+	}
+	b.now = end
+}
+
+// owned gives the group to node b, which is promised a lease, and returns its epoch and how long the promise lasts.
+func (b *bench) owned() (epoch uint64, wait time.Duration) {
+	b.t.Helper()
+	b.commit(cluster.Command{Kind: cluster.CmdAssign, Group: "web", Node: "b", Epoch: b.st.Groups["web"].Epoch})
+	b.number++
+	a, err := b.Answer(b.t.Context(), "b", Heartbeat{Heartbeat: lease.Heartbeat{Process: "of b", Number: b.number,
+		Bound: b.timing.Lease, Applied: b.st.Index, Voters: b.st.Voters.Index}})
+	if err != nil || a.Promise == nil {
+		b.t.Fatalf("node b is promised nothing: %+v, %v", a, err)
+	}
+	return b.st.Groups["web"].Epoch, b.timing.Lease + b.timing.Lease/200
+}
+
+// takenBy takes the group from its owner.
+func (b *bench) takenBy(node string) {
+	b.t.Helper()
+	b.commit(cluster.Command{Kind: cluster.CmdTakeover, Group: "web", Epoch: b.st.Groups["web"].Epoch, Node: node})
+}
+
+// Raft has a newer state for a moment before the Keeper gets it. That one may show that this node has lost its groups.
+func TestANodeActsByNoStateThatEndsBeforeItsLog(t *testing.T) {
+	b := newBench(t)
+	b.end = b.st.Index + 1
+	b.copy.ready = time.Time{}
+	st, _ := b.st.Apply(cluster.Command{Kind: cluster.CmdNode, Node: "d",
+		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "d"}}})
+	b.st, b.st.Index = st, b.end // Raft has applied it
+	b.Step(lease.Tick{})
+	if up, _ := b.CaughtUp(); up {
+		t.Error("it acts by the older state")
+	}
+	b.Applied(b.st)
+	if up, _ := b.CaughtUp(); !up {
+		t.Error("it has caught up, and does not act")
+	}
+}
+
+// Who has stolen a witness could otherwise send leadership to and fro for ever.
+func TestAWitnessDoesNotMoveLeadership(t *testing.T) {
+	b := newBench(t)
+	b.commit(cluster.Command{Kind: cluster.CmdNode, Node: "w",
+		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "w", Role: cluster.RoleWitness}}})
+	for i, voter := range []string{"removed", "w", "b"} {
+		i /= 2 // only the member counts
+		b.out.answered(voter, &line{}, Heartbeat{}, Answer{Closed: true})
+		if b.closed != i {
+			t.Errorf("after the word of %s the port is closed %d times", voter, b.closed)
+		}
+		before := b.Reports.All()["a"].Number
+		b.out.answered(voter, &line{}, Heartbeat{Version: 1}, Answer{})
+		if sent := b.Reports.All()["a"].Number - before; sent != uint64(i) {
+			t.Errorf("%s lacks the report, and %d heartbeats are sent at once", voter, sent)
+		}
+	}
+}
+
+// The lease of a node is for what the state gives it, and only once nobody before it holds a lease for that (S1, S2).
+func TestALeaseIsForWhatTheStateGives(t *testing.T) {
+	b := newBench(t)
+	_, wait := b.owned()
+	want := func(when string, want bool) {
+		t.Helper()
+		all, _ := b.Leased(b.st)
+		_, whole := all["web"]
+		if _, one := b.Until("web"); whole != want || one != want || b.Remaining() == 0 {
+			t.Errorf("%s: the act loop holds a lease: %v, the address: %v; %v are left of the lease",
+				when, whole, one, b.Remaining())
+		}
+	}
+	want("b owns it", false)
+	old := b.st
+	b.takenBy("a")
+	want("b still holds a lease", false)
+	b.pass(wait - 1)
+	want("b holds a lease for a moment more", false)
+	b.pass(b.timing.Heartbeat)
+	want("b is out", true)
+	if all, _ := b.Leased(old); len(all) > 0 {
+		t.Errorf("by a state that is old: %v", all)
+	}
+	mine := b.st
+	b.takenBy("c")
+	want("c owns it", false)
+	if all, _ := b.Leased(mine); len(all) > 0 {
+		t.Errorf("by a state from before it lost the group: %v", all)
+	}
+}
+
+// What enforces the end of a lease stops while the machine sleeps: nothing of a lease counts after that (S1).
+func TestNothingOfALeaseOutlivesASuspend(t *testing.T) {
+	b := newBench(t)
+	b.pass(b.timing.Heartbeat / 2)
+	before := b.Remaining()
+	b.slept = 20 * time.Millisecond
+	// this voter has promised another one at once
+	if left := b.Remaining(); left <= before || !b.Inherited().IsZero() {
+		t.Errorf("%v of the lease were left, and %v are after the suspend", before, left)
+	}
+}
+
+// Nobody stands behind an agent whose supervisor has died: its lease gets no longer (S1, S2).
+func TestAnAbandonedAgentGetsNoLongerLease(t *testing.T) {
+	b := newBench(t)
+	end := b.now.Add(b.Remaining())
+	b.Abandon()
+	b.pass(b.timing.Heartbeat)
+	b.Step(lease.News{})
+	if got := b.now.Add(b.Remaining()); !got.Equal(end) {
+		t.Errorf("the lease became longer by %v", got.Sub(end))
+	}
+	if b.slept = 20 * time.Millisecond; b.Remaining() > 0 {
+		t.Errorf("after a suspend it has a lease of %v", b.Remaining())
+	}
+}
+
+// Once a process has said that it ends, each heartbeat says so, and its lease lasts until the next one has its own.
+func TestAShutdownNoticeIsInEachHeartbeat(t *testing.T) {
+	b := newBench(t)
+	if b.Reports.Get("a").Ending {
+		t.Error("it ends before it was asked to")
+	}
+	b.End(t.Context())
+	b.Need(lease.Needs{Exclusive: true}, false)
+	for range 3 {
+		if r := b.Reports.Get("a"); !r.Ending || b.Remaining() <= b.timing.Patient {
+			t.Errorf("ending: %v, lease %v", r.Ending, b.Remaining())
+		}
+		b.pass(b.timing.Heartbeat)
+	}
+}
+
+// The next process knows until when the lease of this one lasts, and forgets it once it has its own (L3).
+func TestTheNextProcessInheritsTheLease(t *testing.T) {
+	b := newBench(t)
+	end := b.now.Add(b.Remaining())
+	next := New(b.cfg)
+	defer next.Close()
+	if got := next.Inherited(); clock.ID() != "" && !got.Equal(end) {
+		t.Errorf("inherited until %v, want %v", got, end)
+	}
+	next.Open(b, b)
+	next.Step(lease.Tick{})
+	if got := next.Inherited(); !got.IsZero() || next.Remaining() == 0 {
+		t.Errorf("with a lease of its own for %v it still counts on %v", next.Remaining(), got)
+	}
+}
+
+// What the last owner had just held is handed over. Nothing else is.
+func TestWhatIsHandedOver(t *testing.T) {
+	for name, c := range map[string]struct {
+		reason cluster.Reason
+		want   bool
+	}{
+		"by a failover": {cluster.Reason{Rule: cluster.RuleFailover,
+			Cause: cluster.CauseUnfit}, true},
+		"by an owner that did not have it":           {cluster.Reason{Rule: cluster.RuleFailover, Unheld: true}, false},
+		"by a move from one that did not":            {cluster.Reason{Rule: cluster.RuleMove, Unheld: true}, false},
+		"by a move":                                  {cluster.Reason{Rule: cluster.RuleMove}, true},
+		"by a move for new settings":                 {cluster.Reason{Rule: cluster.RuleRenew}, true},
+		"to the owner of before, when nobody had it": {cluster.Reason{Rule: cluster.RuleStart}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newBench(t)
+			epoch, _ := b.owned()
+			b.commit(cluster.Command{Kind: cluster.CmdRelease, Group: "web", Epoch: epoch, Node: "b", Reason: c.reason})
+			b.commit(cluster.Command{Kind: cluster.CmdReleased, Group: "web", Epoch: epoch, Node: "b", Reason: c.reason})
+			if got := b.Proven("web"); got != c.want {
+				t.Errorf("handed over: %v, want %v (%+v)", got, c.want, b.st.Groups["web"])
+			}
+		})
+	}
+}

@@ -1,0 +1,71 @@
+package heartbeat
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"hacluster/internal/clock"
+	"hacluster/internal/cluster"
+)
+
+// What a process said last may come after its successor has spoken. It says nothing of that one (S2).
+func TestWhatAReplacedProcessSaysLateCountsForNothing(t *testing.T) {
+	r := Reports{clock: clock.Now}
+	for _, c := range []struct {
+		name         string
+		process      string
+		number, says uint64
+		want         uint64 // what is known of the node then
+	}{
+		{"the first report", "one", 5, 1, 1},
+		{"a newer one", "one", 7, 2, 2},
+		{"one that was overtaken changes nothing", "one", 6, 9, 2},
+		{"a new process begins anew", "two", 1, 3, 3},
+		{"the former process comes late", "one", 8, 9, 3},
+		{"the new one goes on", "two", 2, 4, 4},
+		{"the next one", "three", 1, 5, 5},
+		{"the first process again", "one", 9, 9, 5},
+		{"the second process again", "two", 9, 9, 5},
+		{"the third goes on", "three", 2, 6, 6},
+	} {
+		b := Heartbeat{Report: &cluster.Report{Config: c.says}, Version: c.says}
+		b.Process, b.Number = c.process, c.number
+		if _, now, known := r.take("b", b, 0, time.Second); known != c.want || now.Content().Config != c.want ||
+			r.Get("b").Content().Config != c.want {
+			t.Errorf("%s: version %d is known, report %d, want %d", c.name, known, now.Content().Config, c.want)
+		}
+	}
+}
+
+func TestANodeIsStuckWhileItLacksADecisionAndAppliesNone(t *testing.T) {
+	now := time.Unix(1000, 0)
+	r := Reports{clock: func() time.Time { return now }}
+	for i, c := range []struct {
+		applied, index uint64
+		stuck          int64 // since which second; 0: it is not
+	}{{5, 5, 0}, {5, 5, 0}, {5, 7, 1002}, {5, 9, 1002}, {6, 9, 0}, {6, 9, 1005}, {9, 9, 0}} {
+		b := Heartbeat{}
+		b.Process, b.Number, b.Applied = "one", uint64(i+1), c.applied
+		_, got, _ := r.take("b", b, c.index, time.Minute)
+		if since := got.Received().Stuck; max(0, since.Unix()) != c.stuck {
+			t.Errorf("heartbeat %d: stuck since %v", i, since)
+		}
+		now = now.Add(time.Second)
+	}
+}
+
+// Else the machine that replaces a node would seem to have lost its disk, and lose its vote.
+func TestWhatANodeKnewIsNotExpectedOfTheNextOneOfItsName(t *testing.T) {
+	r := Reports{clock: clock.Now}
+	for i, c := range []struct {
+		id            string
+		applied, want uint64
+	}{{"first", 900, 900}, {"first", 5, 900}, {"second", 7, 7}} {
+		b := Heartbeat{Report: &cluster.Report{ID: c.id}}
+		b.Process, b.Applied = fmt.Sprint(i), c.applied
+		if r.take("w", b, 0, time.Second); r.Knew("w") != c.want {
+			t.Errorf("heartbeat %d: it knew %d, want %d", i, r.Knew("w"), c.want)
+		}
+	}
+}

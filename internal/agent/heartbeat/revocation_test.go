@@ -1,0 +1,50 @@
+package heartbeat
+
+import (
+	"testing"
+	"time"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/lease"
+	"hacluster/internal/supervisor"
+)
+
+func TestARefusalOfAMemberEndsEveryLease(t *testing.T) {
+	b := newBench(t)
+	b.commit(cluster.Command{Kind: cluster.CmdNode, Node: "w",
+		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "w", Role: cluster.RoleWitness}}})
+	b.former.until = b.now.Add(time.Second)
+	refusal := Answer{Refusal: &lease.Refusal{Lost: b.st.Index + 1}}
+	b.out.answered("w", &line{}, Heartbeat{}, refusal)
+	if b.Remaining() == 0 {
+		t.Fatal("a witness has revoked the lease")
+	}
+	b.woken = 0
+	b.out.answered("b", &line{}, Heartbeat{}, refusal)
+	if b.Remaining() > 0 || b.woken == 0 {
+		t.Errorf("%s of the lease remain, the act loop was woken %d times", b.Remaining(), b.woken)
+	}
+	if b.Inherited().After(b.now) || supervisor.ReadLeaseFile(b.cfg.File).After(b.now) {
+		t.Error("the lease is still valid across a restart of the agent")
+	}
+}
+
+func TestAReturningOwnerIsRefusedAndCountedOnce(t *testing.T) {
+	b := newBench(t)
+	_, wait := b.owned()
+	stale := lease.Heartbeat{Process: "of b", Number: b.number, Bound: b.timing.Lease, Applied: b.st.Index,
+		Voters: b.st.Voters.Index}
+	b.pass(wait)
+	b.takenBy("a")
+	before := b.Returns()
+	for range 2 {
+		stale.Number++
+		a, _ := b.Answer(t.Context(), "b", Heartbeat{Heartbeat: stale})
+		if a.Refusal == nil || a.Refusal.Lost != b.st.Index {
+			t.Errorf("answer: %+v", a)
+		}
+		if got := b.Returns() - before; got != 1 {
+			t.Errorf("%d returns", got)
+		}
+	}
+}

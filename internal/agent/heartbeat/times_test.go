@@ -1,0 +1,146 @@
+package heartbeat
+
+import (
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/lease"
+	"hacluster/vip"
+)
+
+func openTimes(t *testing.T, dir string) *Times {
+	t.Helper()
+	times, err := OpenTimes(dir, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return times
+}
+
+func profile(t *testing.T, p lease.Profile) lease.Timing {
+	t.Helper()
+	timing, err := lease.Derive(p, lease.Address, lease.Overrides{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return timing
+}
+
+// The next process clears nothing for as long as this one may have promised, and begins with the timing that was in
+// force.
+func TestTheNextProcessKnowsTheTiming(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir, b, lan, standard := t.TempDir(), newBench(t), profile(t, lease.LAN), profile(t, lease.Standard)
+		first := openTimes(t, dir)
+		var notified lease.Timing
+		first.OnChange = func(t lease.Timing) { notified = t }
+		go first.Keep(t.Context(), b.Keeper)
+		if first.InForce() != lan || first.Promised != lan.Longest {
+			t.Errorf("a new node begins with %+v", first.InForce())
+		}
+		if first.Follow(standard, b.Keeper); b.Longest() != standard.Longest || notified != standard {
+			t.Errorf("after a change: %+v, Raft's %+v", first.InForce(), notified)
+		}
+		if first.Follow(lan, b.Keeper); notified != lan {
+			t.Error("Raft was not notified of the change back")
+		}
+		time.Sleep(2 * keepEvery)
+		synctest.Wait()
+		if next := openTimes(t, dir); next.InForce() != lan || next.Promised != standard.Longest {
+			t.Errorf("the next process goes by %+v and clears nothing for %v", next.InForce(), next.Promised)
+		}
+		first.turn.Lock() // Keep reads the clock of the bench
+		b.pass(3 * standard.Longest)
+		first.turn.Unlock()
+		time.Sleep(keepEvery)
+		synctest.Wait()
+		if next := openTimes(t, dir); next.Promised != lan.Longest {
+			t.Errorf("when the long promises have expired the next process still waits %v", next.Promised)
+		}
+	})
+}
+
+// Another version of had may refuse a timing that this one knew. What was promised by it lasts all the same.
+func TestATimingThatIsRefusedStillCounts(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, timesFile), []byte(`{"longest_lease": 19000000000}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if times := openTimes(t, dir); times.InForce().Profile != lease.Standard || times.Promised != 19*time.Second {
+		t.Errorf("%+v, promises of %v", times.InForce(), times.Promised)
+	}
+}
+
+func TestNothingLongerIsPromisedWhileTheDiskRefusesIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir, b, standard := filepath.Join(t.TempDir(), "missing"), newBench(t), profile(t, lease.Standard)
+		times := openTimes(t, dir)
+		go times.Keep(t.Context(), b.Keeper)
+		promises := func() bool {
+			return b.Step(lease.Received{From: "b", Heartbeat: lease.Heartbeat{Bound: standard.Lease, Applied: b.st.Index,
+				Voters: b.st.Voters.Index}}).Answer != nil
+		}
+		if times.Follow(standard, b.Keeper); promises() {
+			t.Error("the next process would not know of these promises")
+		}
+		if err := os.Mkdir(dir, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if time.Sleep(2 * keepEvery); !promises() {
+			t.Error("the disk is not tried again")
+		}
+	})
+}
+
+// A node without a gate, whose system is not Linux, has leases of its own length and reports that.
+func TestANodeHasItsOwnLeases(t *testing.T) {
+	gate, err := lease.Derive(lease.Fast, lease.Gate, lease.Overrides{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	short := gate
+	short.Longest = 2 * time.Second
+	for name, c := range map[string]struct {
+		cluster lease.Timing
+		here    vip.Lateness
+		bound   time.Duration
+		noGate  string
+		layer   string
+	}{
+		"Linux":          {gate, vip.Lateness{}, 0, "none", "address lifetime"},
+		"never measured": {gate, vip.Lateness{Own: true}, 2350 * time.Millisecond, "none", ""},
+		"measured": {gate, vip.Lateness{Own: true, Measured: true, Most: 70 * time.Millisecond},
+			1600 * time.Millisecond, "none", "address lifetime (measured: ends up to 70ms late)"},
+		"measured, too late": {gate, vip.Lateness{Own: true, Measured: true, Most: 1700 * time.Millisecond},
+			2350 * time.Millisecond, "none, and addresses go up to 1.7s late, too late for a lease", ""},
+		"voters that promise too little": {short, vip.Lateness{Own: true}, 0,
+			"none, and without it its leases need 2.35s, and longest_lease is 2s", ""},
+	} {
+		times := Times{Lateness: c.here}
+		times.now.Store(&c.cluster)
+		r := cluster.Enforcement{NoGate: "none"}
+		times.Enforce(&r)
+		if r.Bound != c.bound || r.NoGate != c.noGate || times.Layer() != c.layer || times.InForce() != c.cluster {
+			t.Errorf("%s: %+v, layer %q", name, r, times.Layer())
+		}
+		if times.Unmeasured() != (c.here.Own && !c.here.Measured) {
+			t.Errorf("%s: unmeasured %t", name, times.Unmeasured())
+		}
+		if own := times.Own(); (own == c.cluster) != !c.here.Own || c.bound > 0 && own.Lease != c.bound {
+			t.Errorf("%s: its own timing is %+v", name, own)
+		}
+	}
+}
+
+// Without an address had selftest measures nothing, and the warning would stay.
+func TestTheWarningNamesAnAddress(t *testing.T) {
+	if !strings.Contains(UnmeasuredWarning, "had selftest FREE-ADDRESS/PREFIX") {
+		t.Error(UnmeasuredWarning)
+	}
+}

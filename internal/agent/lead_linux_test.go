@@ -1,0 +1,206 @@
+package agent
+
+import (
+	"errors"
+	"sync"
+	"testing"
+	"time"
+
+	"hacluster/internal/agent/heartbeat"
+	"hacluster/internal/api"
+	"hacluster/internal/clock"
+	"hacluster/internal/cluster"
+	"hacluster/internal/lease"
+	"hacluster/internal/testutil"
+	"hacluster/resources/driver"
+)
+
+// desk is a node that leads a cluster of one voter, without its loops and with a clock that is stopped: every step
+// is taken by the test.
+type desk struct {
+	t *testing.T
+	*Node
+	mu     sync.Mutex
+	now    time.Time
+	number uint64 // of the newest heartbeat that another node has sent
+	end    func() // closes the node once: a second time would close descriptors that other tests have by then
+}
+
+func newDesk(t *testing.T, more ...func(*Options)) *desk {
+	t.Helper()
+	needNetwork(t)
+	c := newCluster(t)
+	m := c.add("a")
+	m.found()
+	d := &desk{t: t, now: clock.Now()}
+	o := Options{Config: m.cfg, Version: "test", Log: m.log(), clock: d.clock}
+	for _, change := range more {
+		change(&o)
+	}
+	n, err := Open(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.Node, d.end = n, sync.OnceFunc(n.close)
+	t.Cleanup(d.end)
+	testutil.Succeeds(t, "the node leads", func() error {
+		if n.controller.Turn(t.Context()); !d.leads() {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	d.commit(cluster.Command{Kind: cluster.CmdInit, ID: n.id.ClusterID,
+		Admission: cluster.Admission{Cluster: "lab"}})
+	for _, name := range []string{"a", "b", "c"} { // only a is there; b and c are what the test says of them
+		d.commit(cluster.Command{Kind: cluster.CmdNode, Node: name,
+			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: name, Role: cluster.RoleMember,
+				Addresses: []string{name + ":1"}}}})
+	}
+	if _, err := n.backend.Leader.Apply(t.Context(),
+		api.Write{Config: c.webConfig(`preferred_owners = ["b", "c"]`)}); err != nil {
+		t.Fatal(err)
+	}
+	d.pass(2 * n.actor.Times.InForce().Longest) // the promises of the previous processes have expired
+	return d
+}
+
+func (d *desk) clock() time.Time {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.now
+}
+
+// pass lets time pass on the desk's clock. The node's own part in the lease protocol goes on meanwhile.
+func (d *desk) pass(t time.Duration) {
+	set := func(now time.Time) {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.now = now
+	}
+	end := d.clock().Add(t)
+	for next := d.leases.Step(lease.Tick{}).Wake; !next.After(end); next = d.leases.Step(lease.Tick{}).Wake {
+		set(clock.Latest(d.clock(), next))
+	}
+	set(end)
+}
+
+func (d *desk) commit(c cluster.Command) {
+	d.t.Helper()
+	c.At = time.Now()
+	if res, err := d.controller.Propose(d.t.Context(), c); err != nil || res.Why != "" {
+		d.t.Fatalf("%s: %+v, %v", c.Kind, res, err)
+	}
+}
+
+// word is the heartbeat that a node sends now: it is well and holds nothing, unless change says otherwise.
+func (d *desk) word(node string, change ...func(*heartbeat.Heartbeat)) heartbeat.Heartbeat {
+	st := d.raft.State()
+	d.number++
+	b := heartbeat.Heartbeat{Heartbeat: lease.Heartbeat{Process: "of " + node, Number: d.number,
+		Bound:   d.actor.Times.InForce().Lease,
+		Applied: st.Index, Voters: st.Voters.Index},
+		Version: st.Index, Report: &cluster.Report{Enforcement: cluster.Enforcement{Gate: true}}}
+	for _, do := range change {
+		do(&b)
+	}
+	return b
+}
+
+// hears has the voter take a heartbeat, and returns its promise; nil: it promises nothing.
+func (d *desk) hears(node string, b heartbeat.Heartbeat) *lease.Answer {
+	a, err := d.leases.Answer(d.t.Context(), node, b)
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	return a.Promise
+}
+
+// beats has a node send a heartbeat.
+func (d *desk) beats(node string, change ...func(*heartbeat.Heartbeat)) *lease.Answer {
+	return d.hears(node, d.word(node, change...))
+}
+
+// well has the node itself say what others say with beats.
+func (d *desk) well() {
+	d.leases.Say(cluster.Report{Enforcement: cluster.Enforcement{Gate: true}})
+}
+
+// leads says that the node leads, and knows what was decided before.
+func (d *desk) leads() bool {
+	_, leads := d.controller.View()
+	return leads
+}
+
+// owned gives the group to b, which is promised a lease, and returns its epoch and how long the promise lasts.
+func (d *desk) owned() (epoch uint64, wait time.Duration) {
+	d.t.Helper()
+	d.beats("b")
+	d.beats("c")
+	d.controller.Turn(d.t.Context())
+	gs := d.raft.State().Groups["web"]
+	if gs.Owner != "b" || d.beats("b") == nil {
+		d.t.Fatalf("owner %q, epoch %d, or it is promised nothing", gs.Owner, gs.Epoch)
+	}
+	return gs.Epoch, promised(d.actor.Times.InForce().Lease)
+}
+
+// promised is how long a voter keeps to a lease of that length.
+func promised(bound time.Duration) time.Duration { return bound + bound/200 }
+
+// The timers of the runtime stop in suspend; what wakes the agent at the end of its lease does not (S1).
+func TestTheEndOfALeaseWakesTheAgent(t *testing.T) {
+	t.Parallel()
+	d := newDesk(t)
+	d.mu.Lock()
+	d.now = clock.Now()
+	d.mu.Unlock()
+	d.leases.Step(lease.News{})
+	select {
+	case <-d.bell.Rings: // for the lease itself
+	default:
+	}
+	end := d.clock().Add(d.leases.Remaining())
+	select {
+	case <-d.bell.Rings:
+	case <-time.After(patienceOfNode):
+		t.Fatal("the lease has ended, and nothing woke the agent")
+	}
+	if now := clock.Now(); now.Before(end) {
+		t.Errorf("woken %v before the end of the lease", end.Sub(now))
+	}
+}
+
+// An agent whose supervisor has died kills what is exclusive, and a kill may take long. Until it has ended it starts
+// nothing again: nobody stands behind it (S1, S2). The simulator found what happened else.
+func TestAnAbandonedAgentBeginsNothing(t *testing.T) {
+	t.Parallel()
+	d := newDesk(t)
+	d.leases.Abandon()
+	if next, end := d.actor.Turn(), d.clock().Add(d.leases.Remaining()); !next.Equal(end) {
+		t.Errorf("acts again in %v, want the end of the lease in %v", next.Sub(d.clock()), end.Sub(d.clock()))
+	}
+}
+
+// A start that was on its way when the abandoned agent killed what is exclusive must not outlive the agent (S2). The
+// simulator found that it did.
+func TestAnAbandonedAgentLeavesNothingThatItStarted(t *testing.T) {
+	t.Parallel()
+	d := newDesk(t)
+	d.actor.Turn()
+	specs := d.actor.Deadline.Exclusive()
+	if len(specs) != 1 {
+		t.Fatalf("exclusive: %v", specs)
+	}
+	svc, err := driver.New(specs[0], d.Log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.leases.Abandon()
+	if err := svc.Start(t.Context(), 1); err != nil {
+		t.Fatal(err)
+	}
+	d.end()
+	if st, err := svc.Status(t.Context()); err != nil || st.Running {
+		t.Errorf("%+v, %v", st, err)
+	}
+}

@@ -1,0 +1,20 @@
+package agent
+
+import (
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+)
+
+// testLog writes to the test's log, and to nowhere once the test has ended.
+type testLog struct{ t testing.TB }
+
+func (l testLog) Write(b []byte) (int, error) {
+	if l.t.Context().Err() == nil || os.Getenv("HAD_TEST_LOG") != "" {
+		l.t.Log(strings.TrimSuffix(string(b), "\n"))
+	}
+	return len(b), nil
+}
+
+func discard() *slog.Logger { return slog.New(slog.DiscardHandler) }

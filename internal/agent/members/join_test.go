@@ -1,0 +1,62 @@
+package members
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/pki"
+)
+
+// The advice was to make a token for the wrong role, with which the next join is refused as well.
+func TestAJoinInTheWrongRoleIsToldTheRightOne(t *testing.T) {
+	token := pki.NewToken(strings.Repeat("0", 64))
+	st := cluster.State{Nodes: map[string]cluster.NodeState{"witness": {Role: cluster.RoleWitness}},
+		Admitted: cluster.Admitted{Tokens: map[string]cluster.Token{token.ID: {Hash: token.Hash(),
+			Role: cluster.RoleWitness, Rejoin: "witness", Made: time.Now(), Expires: time.Now().Add(time.Hour)}}}}
+	j := api.Join{Token: token.String(), Name: "witness", Role: cluster.RoleMember}
+	if _, _, refusal := (&Joins{}).checkToken(st, j); refusal == nil || refusal.Hint != "join with --role witness" {
+		t.Errorf("got %+v", refusal)
+	}
+	j.Role = cluster.RoleWitness
+	if _, _, refusal := (&Joins{}).checkToken(st, j); refusal != nil {
+		t.Errorf("with the right role: %v", refusal)
+	}
+}
+
+// replicated is a state in place of Raft.
+type replicated cluster.State
+
+func (r replicated) State() cluster.State                    { return cluster.State(r) }
+func (replicated) AddNonvoter(context.Context, string) error { return nil }
+
+// A witness may get a token for itself. One that was stolen asks until its removal, and another node may not know yet
+// that it was removed.
+func TestARemovedWitnessGetsNoToken(t *testing.T) {
+	removed := cluster.State{Events: []cluster.Event{{Kind: string(cluster.CmdRemoveNode), Node: "w"}}}
+	many := cluster.State{Nodes: map[string]cluster.NodeState{"w": {Role: cluster.RoleWitness}},
+		Admitted: cluster.Admitted{Tokens: map[string]cluster.Token{}}}
+	for range mostOwn {
+		many.Tokens[pki.NewID()] = cluster.Token{Rejoin: "w", Made: time.Now(), Expires: time.Now().Add(time.Minute)}
+	}
+	for name, st := range map[string]cluster.State{"a removed one": removed, "one that has many": many} {
+		_, err := (&Joins{Raft: replicated(st)}).Token(t.Context(), api.Write{Verb: api.VerbToken,
+			NewToken: api.NewToken{Rejoin: "w", Role: cluster.RoleWitness}})
+		if err == nil {
+			t.Errorf("%s gets a token", name)
+		}
+	}
+}
+
+func TestANodeComesBackAtItsAddressWhoeverClaimsIt(t *testing.T) {
+	st := cluster.State{Nodes: map[string]cluster.NodeState{"a": {Addresses: []string{"a:7400"}},
+		"w": {Role: cluster.RoleWitness, Addresses: []string{"w:7400", "a:7400"}}}}
+	for addr, refused := range map[string]bool{"a:7400": false, "w:7400": true} {
+		if got := (&Joins{}).checkName(st, api.Join{Name: "a", Addresses: []string{addr}}, true); (got != nil) != refused {
+			t.Errorf("at %s: %v", addr, got)
+		}
+	}
+}

@@ -1,0 +1,61 @@
+package members
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"strings"
+	"testing"
+)
+
+// The cluster goes on over the other network, so only a warning shows that the next failure separates the nodes.
+func TestANetworkThatIsOutIsToldWhileTheOtherOneServes(t *testing.T) {
+	used, out, news := "10.0.0.2:7400", map[string]bool{"b@10.0.9.2:7400": true}, 0
+	s := &Spares{Others: func() []string { return []string{"b"} }, News: func() { news++ }, Keep: func(map[string]bool) {},
+		Used:      func(string) string { return used },
+		Addresses: func(string) []string { return []string{"10.0.0.2:7400", "10.0.1.2:7400", "10.0.9.2:7400"} },
+		Ask: func(_ context.Context, way string) error {
+			if out[way] {
+				return errors.New("no answer")
+			}
+			return nil
+		}}
+	want := func(when, address string) {
+		t.Helper()
+		for range spareTries {
+			s.check(t.Context())
+		}
+		text := strings.Join(s.Warnings(), "\n")
+		if address == "" && text != "" || !strings.Contains(text, address) || strings.Contains(text, "10.0.9.2") {
+			t.Errorf("%s: %q", when, text)
+		}
+	}
+	want("all is well, and one address never answered: it may lead nowhere from here", "")
+	out["b@10.0.1.2:7400"] = true
+	s.check(t.Context())
+	if len(s.Warnings()) > 0 || news > 0 {
+		t.Error("one lost packet is told")
+	}
+	want("the network that is not in use is out", "b at 10.0.1.2:7400")
+	used = ""
+	want("the node is away", "")
+	used, out["b@10.0.1.2:7400"], out["b@10.0.0.2:7400"] = "10.0.1.2:7400", false, true
+	want("the network that was in use is out", "b at 10.0.0.2:7400")
+	used, out["b@10.0.1.2:7400"] = "10.0.0.7:40000", true
+	want("no address answers, and the node calls from another one", "")
+	used, out["b@10.0.0.2:7400"], out["b@10.0.1.2:7400"] = "10.0.0.2:7400", false, false
+	want("all are back", "")
+	if news != 4 {
+		t.Errorf("%d changes told", news)
+	}
+}
+
+// A machine that got another address by DHCP calls the others, but nobody can call it: that is no matter of firewalls.
+func TestAnAddressThatTheMachineLostIsNamed(t *testing.T) {
+	s := &Spares{Own: []netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("192.0.2.1")},
+		Others: func() []string { return nil }, News: func() {}, Keep: func(map[string]bool) {}}
+	s.check(t.Context())
+	if text := strings.Join(s.Warnings(), "\n"); !strings.HasPrefix(text, "no interface has 192.0.2.1, ") {
+		t.Errorf("%q", text)
+	}
+}

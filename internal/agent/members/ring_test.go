@@ -1,0 +1,112 @@
+package members
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/internal/identity"
+	"hacluster/internal/pki"
+)
+
+// keyrings makes the place of a node's secrets, and keyrings that fit there.
+func keyrings(t *testing.T) (config.Node, func() keyring) {
+	t.Helper()
+	dir := t.TempDir()
+	file := func(name string) string { return filepath.Join(dir, name) }
+	cfg := config.Node{DataDir: dir, TLS: config.TLSFiles{CA: file("ca.pem"), Cert: file("node.pem"),
+		Key: file("node.key"), GossipKey: file("gossip.key")}}
+	key, csr, err := pki.NewCSR("a")
+	if err == nil {
+		err = pki.WriteFile(cfg.TLS.Key, key)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return cfg, func() keyring {
+		ca, err := pki.NewCA("lab", "1")
+		if err != nil {
+			t.Fatal(err)
+		}
+		k := keyring{CA: ca.CertPEM(), Gossip: pki.NewGossipKey()}
+		if k.CAKey, err = ca.KeyPEM(); err != nil {
+			t.Fatal(err)
+		}
+		if k.Cert, err = ca.Issue(csr, pki.Identity{Cluster: "lab", ClusterID: "1", Name: "a"}); err != nil {
+			t.Fatal(err)
+		}
+		return k
+	}
+}
+
+// A crash while the files are replaced: some are new, some are not.
+func TestAnInterruptedReplacementOfKeysIsFinished(t *testing.T) {
+	cfg, made := keyrings(t)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(writeKeys(cfg.TLS, made()))
+	r, err := OpenRing(cfg, cluster.RoleMember)
+	must(err)
+	next := made()
+	must(r.keep(next))
+	if r, err = OpenRing(cfg, cluster.RoleMember); err != nil || r.Authority() == next.fingerprint() {
+		t.Fatalf("it goes by keys that are not in force (%v)", err)
+	}
+	next.InForce = true
+	must(r.keep(next))
+	for _, file := range []string{cfg.TLS.CA, cfg.TLS.Cert, cfg.TLS.GossipKey} {
+		must(os.WriteFile(file, nil, 0o600))
+	}
+	r, err = OpenRing(cfg, cluster.RoleMember)
+	must(err)
+	if r.Authority() != next.fingerprint() || string(r.Gossip()) != string(next.Gossip) || len(r.Seals()) != 2 {
+		t.Errorf("authority %s, want %s; %d seals", r.Authority(), next.fingerprint(), len(r.Seals()))
+	}
+	if _, err := os.Stat(filepath.Join(cfg.DataDir, identity.NextKeys)); !os.IsNotExist(err) {
+		t.Errorf("%s is left: %v", identity.NextKeys, err)
+	}
+}
+
+// A node asks all others for the new keys, and one of them may be a stolen witness.
+func TestKeysThatDoNotBelongTogetherAreNotTaken(t *testing.T) {
+	cfg, made := keyrings(t)
+	old, next := made(), made()
+	if err := writeKeys(cfg.TLS, old); err != nil {
+		t.Fatal(err)
+	}
+	r, err := OpenRing(cfg, cluster.RoleMember)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, wrong := range map[string]keyring{"no key": {CA: next.CA, Cert: next.Cert, Gossip: next.Gossip},
+		"another certificate": {CA: next.CA, CAKey: next.CAKey, Cert: old.Cert, Gossip: next.Gossip}} {
+		if err := r.take(wrong); err == nil {
+			t.Errorf("%s: taken", name)
+		}
+		if _, err := OpenRing(cfg, cluster.RoleMember); err != nil {
+			t.Errorf("%s: the node cannot start again: %v", name, err)
+		}
+	}
+	if err := r.take(next); err != nil || r.Authority() != next.fingerprint() {
+		t.Errorf("the right ones: %v", err)
+	}
+}
+
+// The unit of the agent may protect /etc. Then the node keeps its keys, goes on with them, and says why.
+func TestKeysThatCannotBeWrittenAreNotTaken(t *testing.T) {
+	gone := filepath.Join(t.TempDir(), "gone", "ca.crt")
+	r := &Ring{cfg: config.Node{DataDir: t.TempDir(), TLS: config.TLSFiles{CA: gone}}}
+	if err := r.take(keyring{}); err == nil || !slices.Equal(r.Warnings(), []string{err.Error()}) {
+		t.Errorf("%v, warnings %q", err, r.Warnings())
+	}
+	if _, err := loadKeys(r.cfg.DataDir); err == nil {
+		t.Error("the next start would try to write them, and fail")
+	}
+}

@@ -1,0 +1,124 @@
+package members
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/transport"
+)
+
+// inForce is a replicated state that takes a moment to decide.
+type inForce struct {
+	mu  sync.Mutex
+	st  cluster.State
+	log cluster.State // if it has keys: st is that of the snapshot
+}
+
+func (f *inForce) Known() cluster.State {
+	if f.log.Keys != "" {
+		return f.log
+	}
+	return f.State()
+}
+
+func (f *inForce) Changed() <-chan struct{} { return nil }
+
+func (f *inForce) State() cluster.State {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.st
+}
+
+// After a start the keys of the snapshot are not taken from a node that has missed their replacement.
+func TestKeysThatWereReplacedAreNotFetched(t *testing.T) {
+	cfg, made := keyrings(t)
+	if err := writeKeys(cfg.TLS, made()); err != nil {
+		t.Fatal(err)
+	}
+	ring, err := OpenRing(cfg, cluster.RoleMember)
+	if err != nil {
+		t.Fatal(err)
+	}
+	theCluster := &inForce{}
+	theCluster.st.Keys, theCluster.st.Nodes = "former", map[string]cluster.NodeState{"b": {}}
+	theCluster.log.Keys = ring.Authority()
+	links := &transport.Links{Dial: func(_ context.Context, node string) (net.Conn, error) {
+		t.Errorf("%s was asked", node)
+		return nil, errors.ErrUnsupported
+	}}
+	defer links.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	(&Rotation{Ring: ring, Raft: theCluster, Links: links, Log: slog.New(slog.DiscardHandler)}).Follow(ctx)
+}
+
+// Several administrators may replace the keys at once. New keys are only on the disk of the node that made them, until
+// the others ask for them: the next ones must not take their place before they are in force there.
+func TestKeysAreOnDiskUntilTheirDecisionIsTaken(t *testing.T) {
+	cfg, made := keyrings(t)
+	if err := writeKeys(cfg.TLS, made()); err != nil {
+		t.Fatal(err)
+	}
+	ring, err := OpenRing(cfg, cluster.RoleMember)
+	if err != nil {
+		t.Fatal(err)
+	}
+	theCluster := &inForce{}
+	r := &Rotation{Ring: ring, Raft: theCluster, Rekey: func([]byte) error { return nil }, Log: slog.New(slog.DiscardHandler),
+		Commit: func(_ context.Context, cmd cluster.Command) error {
+			time.Sleep(time.Millisecond) // a round trip
+			if k, err := loadKeys(cfg.DataDir); err != nil || k.fingerprint() != cmd.ID {
+				t.Errorf("decided on keys that are on no disk: %v", err)
+			}
+			theCluster.mu.Lock()
+			defer theCluster.mu.Unlock()
+			theCluster.st.Keys = cmd.ID
+			return nil
+		}}
+	var all sync.WaitGroup
+	for range 8 {
+		next := made()
+		all.Go(func() {
+			if err := r.decide(t.Context(), next); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	all.Wait()
+	if made, err := r.takeOwn(theCluster.st.Keys); !made || err != nil {
+		t.Errorf("the keys in force are lost: %v", err)
+	}
+}
+
+// Without an error nobody would ask again, and this node would keep the keys that a thief has.
+func TestOtherKeysAreNoAnswer(t *testing.T) {
+	cfg, made := keyrings(t)
+	if err := writeKeys(cfg.TLS, made()); err != nil {
+		t.Fatal(err)
+	}
+	ring, err := OpenRing(cfg, cluster.RoleMember)
+	if err != nil {
+		t.Fatal(err)
+	}
+	theCluster, other, log := &inForce{}, made(), slog.New(slog.DiscardHandler)
+	theCluster.st.Keys, theCluster.st.Nodes = "wanted", map[string]cluster.NodeState{"b": {}}
+	liar := &transport.Server{Who: func(net.Conn) (string, bool) { return "a", true }}
+	transport.Handle(liar, askKeys, func(context.Context, string, keysAsk) (keyring, error) { return other, nil })
+	links := &transport.Links{Dial: func(context.Context, string) (net.Conn, error) {
+		here, there := net.Pipe()
+		go liar.Conn(t.Context(), there)
+		return here, nil
+	}}
+	defer links.Close()
+	err = (&Rotation{Ring: ring, Raft: theCluster, Links: links, Log: log}).fetch(t.Context(), "wanted")
+	if err == nil || !strings.Contains(err.Error(), "other keys") {
+		t.Errorf("got %v", err)
+	}
+}

@@ -1,0 +1,76 @@
+package members
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/pki"
+	"hacluster/internal/secret"
+)
+
+// AddUser makes the certificate of a user, whose key the cluster admits from then on.
+func (s *Joins) AddUser(ctx context.Context, w api.Write) (api.Reply, error) {
+	id, err := pki.RequestID(w.CSR, w.User)
+	if err != nil {
+		return api.Reply{}, api.Errorf(api.CodeInvalid, "use `hactl user add`", "%v", err)
+	}
+	st := s.Raft.State()
+	user := pki.User{Cluster: st.Cluster, ClusterID: st.ID, Name: w.User}
+	for _, name := range slices.Sorted(maps.Keys(st.Nodes)) {
+		// The user trusts the keys that are named here. With that of a stolen witness, a thief could pose as a member.
+		if n := st.Nodes[name]; n.Role != cluster.RoleWitness {
+			user.Nodes = append(user.Nodes, n.ID)
+		}
+	}
+	keys := s.Ring.now.Load()
+	cert, err := keys.ca.IssueUser(w.CSR, user)
+	if err != nil {
+		return api.Reply{}, api.Errorf(api.CodeInvalid, "choose another name", "%v", err)
+	}
+	reply := api.Reply{Message: fmt.Sprintf("user %s has the role %s", w.User, w.UserRole),
+		Cert: slices.Concat(cert, keys.cert)}
+	return reply, s.Controller.Orders.Carry(ctx, w, cluster.Command{Kind: cluster.CmdUser, ID: w.User,
+		Admission: cluster.Admission{User: &cluster.User{ID: id, Role: string(w.UserRole), Made: time.Now()}},
+		Reason:    cluster.Reason{Rule: cluster.RuleNode, Text: reply.Message}})
+}
+
+// SetPassword lets a user sign in to the console by a password. The cluster never sees it: hactl sends what argon2id
+// makes of it.
+func (s *Joins) SetPassword(ctx context.Context, w api.Write) (api.Reply, error) {
+	if err := secret.Check(w.Password); err != nil {
+		return api.Reply{}, api.Errorf(api.CodeInvalid, "use `hactl user passwd`", "this is no password: %v", err)
+	}
+	user, err := s.user(w.User)
+	if err != nil {
+		return api.Reply{}, err
+	}
+	user.Password = w.Password
+	reply := api.Reply{Message: fmt.Sprintf("user %s has a new password", w.User)}
+	return reply, s.Controller.Orders.Carry(ctx, w, cluster.Command{Kind: cluster.CmdUser, ID: w.User,
+		Admission: cluster.Admission{User: &user},
+		Reason:    cluster.Reason{Rule: cluster.RuleNode, Text: reply.Message}})
+}
+
+func (s *Joins) user(name string) (cluster.User, error) {
+	user, known := s.Raft.State().Users[name]
+	if !known {
+		return user, api.Errorf(api.CodeNotFound, "`hactl user list` lists them", "there is no user %q", name)
+	}
+	return user, nil
+}
+
+// RemoveUser makes the cluster refuse a user.
+func (s *Joins) RemoveUser(ctx context.Context, w api.Write) (api.Reply, error) {
+	if _, err := s.user(w.User); err != nil {
+		return api.Reply{}, err
+	}
+	reply := api.Reply{Message: "user " + w.User + " is removed; the certificate is refused from now on, and so are " +
+		"all join tokens made until now"}
+	return reply, s.Controller.Orders.Carry(ctx, w, cluster.Command{Kind: cluster.CmdRemoveUser, ID: w.User,
+		Reason: cluster.Reason{Rule: cluster.RuleNode, Text: "user " + w.User + " is removed"}})
+}

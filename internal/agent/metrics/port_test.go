@@ -1,0 +1,167 @@
+package metrics
+
+import (
+	"errors"
+	"net"
+	"os"
+	"testing"
+	"time"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+)
+
+func TestABalancerFindsTheOwnerThatServes(t *testing.T) {
+	for name, c := range map[string]struct {
+		node  string
+		world func(*world)
+		want  int
+		text  string
+	}{
+		"the owner":   {"n1", func(*world) {}, 200, "this node owns the group and it is online"},
+		"the standby": {"n2", func(*world) {}, 503, "the owner is n1"},
+		"the witness": {"w1", func(*world) {}, 503, "the owner is n1"},
+		"a group that starts": {"n1", func(w *world) { w.status.Groups[0].State = "pending" }, 503,
+			"the group is pending here"},
+		"a group that leaves": {"n1", func(w *world) { w.status.Groups[0].Phase = cluster.PhaseReleasing }, 503,
+			"the group is being released here"},
+		"an owner that reaches no leader": {"n1", func(w *world) { w.status.Stale = true }, 200,
+			"this node owns the group and it is online"},
+		"an owner without a lease": {"n1", func(w *world) { w.status.Stale, w.status.Nodes[0].Lease = true, 0 }, 503,
+			"this node cannot reach the leader and its lease has ended"},
+		"an unknown group": {"n1", func(w *world) { w.status.Groups[0].Name = "mail" }, 503, `there is no group "web"`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld()
+			c.world(w)
+			at := w.serve(t, c.node)
+			for _, method := range []string{"GET", "OPTIONS"} {
+				if got, text := ask(t, method, "http://"+at+"/groups/web"); got != c.want || text != c.text+"\n" {
+					t.Errorf("%s: got %d %q, want %d %q", method, got, text, c.want, c.text)
+				}
+			}
+			if got, _ := ask(t, "HEAD", "http://"+at+"/groups/web"); got != c.want {
+				t.Errorf("HEAD: got %d, want %d", got, c.want)
+			}
+		})
+	}
+}
+
+func TestLiveMeansProgress(t *testing.T) {
+	w := newWorld()
+	at := w.serve(t, "n1")
+	if got, text := ask(t, "GET", "http://"+at+"/live"); got != 200 {
+		t.Errorf("got %d %q", got, text)
+	}
+	w = newWorld()
+	w.silent = 12 * time.Second
+	at = w.serve(t, "n1")
+	if got, text := ask(t, "GET", "http://"+at+"/live"); got != 503 || text != "the agent has made no progress for 12s\n" {
+		t.Errorf("got %d %q", got, text)
+	}
+}
+
+// TestNothingElseIsReachable: the API of administrators has more.
+func TestNothingElseIsReachable(t *testing.T) {
+	at := newWorld().serve(t, "n1")
+	for _, c := range []struct {
+		method, path string
+		want         int
+	}{
+		{"GET", "/", 404}, {"GET", "/v1/status", 404}, {"GET", "/v1/config", 404}, {"GET", "/debug/pprof/", 404},
+		{"GET", "/groups/", 404}, {"GET", "/groups/web/move", 404}, {"POST", "/v1/groups/web/move", 404},
+		{"POST", "/groups/web", 405}, {"DELETE", "/groups/web", 405}, {"POST", "/metrics", 405}, {"PUT", "/live", 405},
+	} {
+		if got, text := ask(t, c.method, "http://"+at+c.path); got != c.want {
+			t.Errorf("%s %s: got %d %q, want %d", c.method, c.path, got, text, c.want)
+		}
+	}
+}
+
+// TestSlowClientsHoldNothingUp: more than there are places connect and say nothing, or ask and do not read.
+func TestSlowClientsHoldNothingUp(t *testing.T) {
+	at := newWorld().serve(t, "n1")
+	var first net.Conn
+	for i := range mostOpen + 10 {
+		c, err := net.Dial("tcp", at)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		if i == 0 {
+			first = c
+		}
+		if i%2 == 0 {
+			if _, err := c.Write([]byte("GET /metrics HTTP/1.1\r\nHost: n1\r\n")); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	begun := time.Now()
+	if got, text := ask(t, "GET", "http://"+at+"/groups/web"); got != 200 {
+		t.Errorf("got %d %q", got, text)
+	}
+	if took := time.Since(begun); took > 2*time.Second { // less than any timeout of the server
+		t.Errorf("a client waited for slow ones: %v", took)
+	}
+	if err := first.SetReadDeadline(begun.Add(2 * time.Second)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := first.Read(make([]byte, 1)); errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Error("the oldest connection is still open: nothing bounds their number")
+	}
+}
+
+// TestAFloodOfQuestionsCostsLittle: the status is asked for a few times only.
+func TestAFloodOfQuestionsCostsLittle(t *testing.T) {
+	w, looks := newWorld(), 0
+	p := w.port("n1")
+	p.status.ask = func() api.Status { looks++; return w.status }
+	begun := time.Now()
+	for range 1000 {
+		p.status.get()
+		p.text.get()
+	}
+	if most := 1 + int(time.Since(begun)/(100*time.Millisecond)); looks > most {
+		t.Errorf("the status was compiled %d times, want at most %d", looks, most)
+	}
+}
+
+func TestAnEventIsCountedOnce(t *testing.T) {
+	st := cluster.State{Groups: map[string]cluster.GroupState{"web": {}, "mail": {}}}
+	happen := func(e cluster.Event) {
+		st.Seq++
+		e.Seq = st.Seq
+		st.Events = append(st.Events, e)
+	}
+	moved := func(rule cluster.Rule, from, to string) cluster.Event {
+		return cluster.Event{Kind: string(cluster.CmdReleased), Group: "web", From: from, To: to,
+			Reason: cluster.Reason{Rule: rule}}
+	}
+	h := history{}
+	happen(moved(cluster.RuleFailover, "n1", "n2"))
+	h.read(st) // before the first look
+	happen(moved(cluster.RuleMove, "n2", "n1"))
+	happen(moved(cluster.RuleNodeLost, "n1", "n2"))
+	happen(moved(cluster.RuleStart, "", "n2"))
+	happen(cluster.Event{Kind: string(cluster.CmdRelease), Group: "web", From: "n2", To: "n1"})
+	happen(cluster.Event{Kind: string(cluster.CmdNote), Group: "web", Reason: cluster.Reason{
+		Rule: cluster.RuleEscalation, Cause: cluster.CauseOutage}})
+	happen(cluster.Event{Kind: string(cluster.CmdNote), Reason: cluster.Reason{Rule: cluster.RuleNoMajority}})
+	happen(cluster.Event{Kind: string(cluster.CmdServed), Group: "mail", Reason: cluster.Reason{
+		Rule: cluster.RuleNoMajority, Cause: cluster.CauseOutage}})
+	for range 2 {
+		h.read(st)
+		if got, want := h.of["web"], (tally{planned: 1, failures: 1, outages: 1}); got != want {
+			t.Errorf("web: got %+v, want %+v", got, want)
+		}
+		if got, want := h.of["mail"], (tally{outages: 1}); got != want {
+			t.Errorf("mail: got %+v, want %+v", got, want)
+		}
+	}
+	st.Events = st.Events[3:] // the oldest are dropped
+	happen(moved(cluster.RuleFenced, "n2", "n1"))
+	if h.read(st); h.of["web"].failures != 2 {
+		t.Errorf("after old events were dropped: %+v", h.of["web"])
+	}
+}

@@ -1,0 +1,262 @@
+package metrics
+
+import (
+	"encoding/json"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"hacluster/internal/testutil"
+)
+
+const examples = "../../../examples/monitoring/"
+
+func need(t *testing.T, program, pkg string) {
+	t.Helper()
+	if _, err := exec.LookPath(program); err != nil {
+		t.Skipf("needs %s (apt-get install %s)", program, pkg)
+	}
+}
+
+func example(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(examples + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// put writes a changed example; each pair of changes must change something.
+func put(t *testing.T, file, text string, changes ...string) {
+	t.Helper()
+	for i := 0; i < len(changes); i += 2 {
+		if !strings.Contains(text, changes[i]) {
+			t.Fatalf("%s has no %q", file, changes[i])
+		}
+		text = strings.ReplaceAll(text, changes[i], changes[i+1])
+	}
+	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// start runs a program until the test ends.
+func start(t *testing.T, name string, args ...string) {
+	t.Helper()
+	log := filepath.Join(t.TempDir(), "log")
+	out, err := os.Create(log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer out.Close()
+	cmd := exec.Command(name, args...)
+	cmd.Stdout, cmd.Stderr = out, out
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
+		cmd.Wait()
+		if text, err := os.ReadFile(log); err == nil && t.Failed() {
+			t.Logf("%s wrote:\n%s", name, text)
+		}
+	})
+}
+
+// free is a port that nothing uses at any of the addresses.
+func free(t *testing.T, ips ...string) string {
+	t.Helper()
+	for range 100 {
+		l, err := net.Listen("tcp", ips[0]+":0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer l.Close()
+		_, port, _ := net.SplitHostPort(l.Addr().String())
+		taken := false
+		for _, ip := range ips[1:] {
+			other, err := net.Listen("tcp", ip+":"+port)
+			if err == nil {
+				other.Close()
+			}
+			taken = taken || err != nil
+		}
+		if !taken {
+			return port
+		}
+	}
+	t.Fatal("no port is free")
+	return ""
+}
+
+func TestPromtoolAcceptsTheExamples(t *testing.T) {
+	t.Parallel()
+	need(t, "promtool", "prometheus")
+	text, _ := shown(t, func(*world) {})
+	for _, args := range [][]string{{"check", "config", "prometheus.yml"}, {"check", "rules", "alerts.yml"},
+		{"test", "rules", "alerts_test.yml"}, {"check", "metrics"}} {
+		cmd := exec.Command("promtool", args...)
+		cmd.Dir, cmd.Stdin = examples, strings.NewReader(string(text))
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Errorf("promtool %s: %v\n%s", strings.Join(args, " "), err, out)
+		}
+	}
+}
+
+// TestPrometheusAnswersTheDashboard has it scrape three nodes as the example says, and asks what the dashboard asks.
+func TestPrometheusAnswersTheDashboard(t *testing.T) {
+	t.Parallel()
+	need(t, "prometheus", "prometheus")
+	var nodes []string
+	for _, name := range []string{"n1", "n2", "w1"} {
+		w := newWorld()
+		w.status.Stale = name != w.status.Leader
+		nodes = append(nodes, w.serve(t, name))
+	}
+	dir, at := t.TempDir(), "127.0.0.1:"+free(t, "127.0.0.1")
+	put(t, filepath.Join(dir, "alerts.yml"), example(t, "alerts.yml"))
+	put(t, filepath.Join(dir, "prometheus.yml"), example(t, "prometheus.yml"), "10.0.0.11:7402", nodes[0],
+		"10.0.0.12:7402", nodes[1], "10.0.0.13:7402", nodes[2], "15s", "200ms")
+	start(t, "prometheus", "--config.file="+filepath.Join(dir, "prometheus.yml"), "--storage.tsdb.path="+dir,
+		"--web.listen-address="+at)
+	results := func(query string) int {
+		resp, err := http.Get("http://" + at + "/api/v1/query?query=" + url.QueryEscape(query))
+		if err != nil {
+			return 0
+		}
+		defer resp.Body.Close()
+		var body struct{ Data struct{ Result []any } }
+		if json.NewDecoder(resp.Body).Decode(&body) != nil {
+			return 0
+		}
+		return len(body.Data.Result)
+	}
+	testutil.True(t, "each node was scraped twice", func() bool {
+		return results(`count_over_time(had_raft_term{cluster="idm"}[1m]) > 1`) == 3
+	})
+	var board struct {
+		Panels []struct{ Targets []struct{ Expr string } }
+	}
+	if err := json.Unmarshal([]byte(example(t, "dashboard.json")), &board); err != nil {
+		t.Fatal(err)
+	}
+	for _, p := range board.Panels {
+		for _, target := range p.Targets {
+			if n := results(strings.ReplaceAll(target.Expr, "$cluster", "idm")); n == 0 {
+				t.Errorf("nothing answers %s", target.Expr)
+			}
+		}
+	}
+	if len(board.Panels) < 5 {
+		t.Errorf("the dashboard has %d panels", len(board.Panels))
+	}
+}
+
+// apacheBase is what Debian's configuration has before it reads the sites.
+const apacheBase = `ServerRoot DIR
+DefaultRuntimeDir DIR
+PidFile DIR/pid
+ErrorLog DIR/error
+ServerName balancer
+User nobody
+Group nogroup
+LoadModule mpm_event_module MODULES/mod_mpm_event.so
+LoadModule authz_core_module MODULES/mod_authz_core.so
+LoadModule proxy_module MODULES/mod_proxy.so
+LoadModule proxy_http_module MODULES/mod_proxy_http.so
+LoadModule slotmem_shm_module MODULES/mod_slotmem_shm.so
+LoadModule proxy_balancer_module MODULES/mod_proxy_balancer.so
+LoadModule proxy_hcheck_module MODULES/mod_proxy_hcheck.so
+LoadModule lbmethod_byrequests_module MODULES/mod_lbmethod_byrequests.so
+Listen 127.0.0.1:FRONT
+`
+
+// balanced is two nodes that serve the group in turn.
+type balanced struct {
+	ips            []string
+	check, service string // ports
+	owner          atomic.Pointer[string]
+}
+
+func newBalanced(t *testing.T) *balanced {
+	b := &balanced{ips: []string{"127.0.81.1", "127.0.81.2"}}
+	b.check, b.service = free(t, b.ips...), free(t, b.ips...)
+	for i, name := range []string{"n1", "n2"} {
+		b.owner.Store(&name)
+		w := newWorld()
+		w.at, w.owner = b.ips[i]+":"+b.check, func() string { return *b.owner.Load() }
+		w.run(t, name)
+		tomcat(t, b.ips[i]+":"+b.service, name)
+	}
+	return b
+}
+
+// follows has the group move, and clients ask the balancer until the new owner answers all of them.
+func (b *balanced) follows(t *testing.T, front string) {
+	t.Helper()
+	for _, name := range []string{"n1", "n2", "n1"} {
+		b.owner.Store(&name)
+		testutil.True(t, "clients reach "+name, func() bool {
+			for range 10 { // one may reach it by turns
+				resp, err := http.Get("http://127.0.0.1:" + front + "/")
+				if err != nil {
+					return false
+				}
+				resp.Body.Close()
+				if resp.StatusCode != 200 || resp.Header.Get("Node") != name {
+					return false
+				}
+			}
+			return true
+		})
+	}
+}
+
+func TestHaproxyFollowsTheOwner(t *testing.T) {
+	t.Parallel()
+	need(t, "haproxy", "haproxy")
+	b, front, file := newBalanced(t), free(t, "127.0.0.1"), filepath.Join(t.TempDir(), "haproxy.cfg")
+	put(t, file, example(t, "haproxy.cfg"), "10.0.0.11:8080", b.ips[0]+":"+b.service, "10.0.0.12:8080",
+		b.ips[1]+":"+b.service, ":80\n", "127.0.0.1:"+front+"\n", "port 7402", "port "+b.check)
+	start(t, "haproxy", "-f", file)
+	b.follows(t, front)
+}
+
+func TestApacheFollowsTheOwner(t *testing.T) {
+	t.Parallel()
+	need(t, "apache2", "apache2-bin")
+	b, front, dir := newBalanced(t), free(t, "127.0.0.1"), t.TempDir()
+	file := filepath.Join(dir, "apache.conf")
+	put(t, file, apacheBase+example(t, "apache.conf"), "8101", free(t, "127.0.0.1"), "8102", free(t, "127.0.0.1"),
+		"10.0.0.11:8080", b.ips[0]+":"+b.service, "10.0.0.12:8080",
+		b.ips[1]+":"+b.service, "10.0.0.11:7402", b.ips[0]+":"+b.check, "10.0.0.12:7402", b.ips[1]+":"+b.check,
+		"*:80>", "127.0.0.1:FRONT>", "FRONT", front, "DIR", dir, "MODULES", "/usr/lib/apache2/modules")
+	start(t, "apache2", "-X", "-f", file)
+	b.follows(t, front)
+}
+
+// tomcat is a service that says on which node it runs.
+func tomcat(t *testing.T, at, node string) {
+	t.Helper()
+	l, err := net.Listen("tcp", at)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Node", node)
+	}))
+	s.Listener.Close()
+	s.Listener = l
+	s.Start()
+	t.Cleanup(s.Close)
+}

@@ -1,0 +1,163 @@
+package metrics
+
+import (
+	"bytes"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/health"
+	"hacluster/internal/balancer"
+
+	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
+	dto "github.com/prometheus/client_model/go"
+	"github.com/prometheus/common/expfmt"
+	"github.com/prometheus/common/model"
+)
+
+var rewrite = flag.Bool("rewrite", false, "write the table of the metrics into the manual")
+
+// shown is what /metrics says of a healthy cluster.
+func shown(t *testing.T, change func(*world)) ([]byte, map[string]*dto.MetricFamily) {
+	t.Helper()
+	w := newWorld()
+	change(w)
+	p := w.port("n1")
+	p.Probed("web", "tomcat", health.Result{Probe: "http", Latency: 3 * time.Millisecond})
+	text := p.text.get()
+	parser := expfmt.NewTextParser(model.LegacyValidation)
+	all, err := parser.TextToMetricFamilies(bytes.NewReader(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return text, all
+}
+
+func TestTheMetricsFollowTheConventions(t *testing.T) {
+	text, all := shown(t, func(*world) {})
+	problems, err := promlint.New(bytes.NewReader(text)).Lint()
+	if err != nil || len(problems) > 0 || len(all) < 20 {
+		t.Errorf("%d metrics, %v, %v", len(all), err, problems)
+	}
+}
+
+func TestTheMetricsOfAHealthyCluster(t *testing.T) {
+	text, _ := shown(t, func(*world) {})
+	for _, want := range []string{
+		`had_group_serving{group="web"} 1`,
+		`had_group_owner{group="web",node="n1"} 1`,
+		`had_group_owner{group="web",node="n2"} 0`,
+		`had_group_state{group="web",state="online"} 1`,
+		`had_group_down{group="web"} 0`,
+		`had_group_unwell{group="web"} 0`,
+		`had_group_ready_standbys{group="web"} 1`,
+		`had_group_last_change_duration_seconds{group="web",phase="detected"} 0.3`,
+		`had_group_owner_changes_total{group="web",planned="false"} 0`,
+		`had_resource_state{group="web",resource="tomcat",state="online",type="systemd",verdict="healthy"} 1`,
+		`had_probe_duration_seconds_bucket{group="web",probe="http",resource="tomcat",le="0.005"} 1`,
+		`had_lease_remaining_seconds 0.3`,
+		`had_raft_applied_index 7`,
+		`had_raft_voters_alive 3`,
+		`had_raft_voters_needed 2`,
+		`had_node_up{node="w1",role="witness"} 1`,
+		`had_live 1`,
+	} {
+		if !strings.Contains(string(text), "\n"+want+"\n") {
+			t.Errorf("no %s in\n%s", want, text)
+		}
+	}
+}
+
+func TestTheMetricsOfTroublesBesideTheGroups(t *testing.T) {
+	for _, c := range []struct {
+		metric    string
+		well, ill float64
+		change    func(*world)
+	}{
+		{"had_balancer_down", 0, 1, func(w *world) { w.status.Balancers = []balancer.Server{{}, {Outage: true}} }},
+		{"had_group_blocked", 0, 1, func(w *world) { w.status.Groups[0].Blocked = []string{"n2"} }},
+		{"had_raft_voters_spare", 1, 0, func(w *world) { w.status.Quorum.Closed = []string{"n2"} }},
+	} {
+		_, well := shown(t, func(*world) {})
+		_, ill := shown(t, c.change)
+		a, b := well[c.metric].Metric[0].Gauge.GetValue(), ill[c.metric].Metric[0].Gauge.GetValue()
+		if a != c.well || b != c.ill {
+			t.Errorf("%s: %v and %v, want %v and %v", c.metric, a, b, c.well, c.ill)
+		}
+	}
+}
+
+// TestAFollowerSpeaksForItself: of the others it knows nothing.
+func TestAFollowerSpeaksForItself(t *testing.T) {
+	_, all := shown(t, func(w *world) { w.status.Stale = true })
+	for _, name := range []string{"had_node_up", "had_group_owner", "had_group_down", "had_raft_voters_alive"} {
+		if all[name] != nil {
+			t.Errorf("%s is shown without the leader", name)
+		}
+	}
+}
+
+// TestTheManualHasTheMetrics writes them with -rewrite.
+func TestTheManualHasTheMetrics(t *testing.T) {
+	const doc, begin, end = "../../../docs/monitoring.md", "<!-- begin metrics -->\n", "<!-- end metrics -->\n"
+	manual, err := os.ReadFile(doc)
+	if err != nil {
+		t.Fatal(err)
+	}
+	before, rest, ok := strings.Cut(string(manual), begin)
+	had, after, ok2 := strings.Cut(rest, end)
+	if !ok || !ok2 {
+		t.Fatal(doc, "has no place for the metrics")
+	}
+	text, all := shown(t, func(*world) {})
+	_, own := shown(t, func(w *world) { w.status.Stale = true })
+	var b strings.Builder
+	b.WriteString("| metric | labels | from | meaning |\n|---|---|---|---|\n")
+	for _, name := range regexp.MustCompile(`(?m)^# TYPE (\S+)`).FindAllStringSubmatch(string(text), -1) {
+		from, labels := "the leader", []string{}
+		if own[name[1]] != nil {
+			from = "every node"
+		}
+		for _, l := range all[name[1]].Metric[0].Label {
+			labels = append(labels, "`"+l.GetName()+"`")
+		}
+		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", name[1], strings.Join(labels, ", "), from, all[name[1]].GetHelp())
+	}
+	if *rewrite {
+		if err := os.WriteFile(doc, []byte(before+begin+b.String()+end+after), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	} else if b.String() != had {
+		t.Errorf("the metrics are (go test ./internal/agent/metrics -run Manual -rewrite writes them):\n%s", &b)
+	}
+}
+
+// TestTheExamplesUseWhatThereIs: a query for another name shows nothing, and an alert never fires.
+func TestTheExamplesUseWhatThereIs(t *testing.T) {
+	_, all := shown(t, func(*world) {})
+	files, err := filepath.Glob("../../../examples/monitoring/*")
+	if err != nil || len(files) < 5 {
+		t.Fatal(files, err)
+	}
+	used := 0
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range regexp.MustCompile(`\bhad_[a-z_]+`).FindAllString(string(text), -1) {
+			used++
+			if all[name] == nil && all[strings.TrimSuffix(name, "_bucket")] == nil {
+				t.Errorf("%s: there is no metric %s", file, name)
+			}
+		}
+	}
+	if used < 20 {
+		t.Errorf("only %d uses were found", used)
+	}
+}

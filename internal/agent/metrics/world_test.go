@@ -1,0 +1,110 @@
+package metrics
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"slices"
+	"testing"
+	"time"
+
+	"hacluster/health"
+	"hacluster/internal/api"
+	"hacluster/internal/api/apitest"
+	"hacluster/internal/cluster"
+	"hacluster/internal/testutil"
+)
+
+// world is what a Port asks: a healthy cluster of two Tomcats and a witness, in which n1 owns the group web.
+type world struct {
+	at     string // of the port
+	status api.Status
+	state  cluster.State
+	silent time.Duration
+	owner  func() string // of the group; nil: it does not change
+}
+
+func (w *world) look() api.Status {
+	st := w.status
+	if w.owner != nil {
+		st.Groups = slices.Clone(st.Groups)
+		st.Groups[0].Owner = w.owner()
+	}
+	return st
+}
+
+func (w *world) State() cluster.State { return w.state }
+func (w *world) Term() uint64         { return 3 }
+func (w *world) Ready(uint64) bool    { return true }
+
+func newWorld() *world {
+	st := apitest.Tomcats(time.Now())
+	move := api.NewMove(*st.LastEvent, cluster.Took{Detected: 300 * time.Millisecond, Committed: 4 * time.Millisecond,
+		Acquired: time.Millisecond}, true)
+	st.Groups[0].Move = &move
+	return &world{status: st, state: cluster.State{Index: 7, Groups: map[string]cluster.GroupState{"web": {}}}}
+}
+
+func (w *world) port(node string) *Port {
+	return New(Config{Node: node, Version: "0.2.0", Listen: []string{w.at}, Log: slog.New(slog.DiscardHandler),
+		Shut: func(string, error) {}, Status: w.look, Progress: func() time.Duration { return w.silent },
+		Lease: func() time.Duration { return 300 * time.Millisecond }, Raft: w})
+}
+
+// serve runs the port of a node until the test ends, and returns its address.
+func (w *world) serve(t *testing.T, node string) string {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.at = l.Addr().String()
+	l.Close()
+	w.run(t, node)
+	return w.at
+}
+
+// run is serve at the address of the world.
+func (w *world) run(t *testing.T, node string) {
+	t.Helper()
+	p := w.port(node)
+	p.Probed("web", "tomcat", health.Result{Probe: "http", Latency: 3 * time.Millisecond})
+	ctx, end := context.WithCancel(context.Background())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		p.Loop(ctx)
+	}()
+	t.Cleanup(func() {
+		end()
+		<-done
+	})
+	testutil.True(t, "the port answers", func() bool {
+		c, err := net.Dial("tcp", w.at)
+		if err == nil {
+			c.Close()
+		}
+		return err == nil
+	})
+}
+
+// ask returns the status and the text of an answer.
+func ask(t *testing.T, method, url string) (int, string) {
+	t.Helper()
+	req, err := http.NewRequestWithContext(t.Context(), method, url, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return resp.StatusCode, string(text)
+}

@@ -1,0 +1,231 @@
+// Package agent is one node of the cluster. It makes the parts of an agent, connects them and starts their loops. Each
+// loop gathers, decides, acts and waits; package placement makes the decisions.
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"hacluster/internal/agent/admin"
+	"hacluster/internal/agent/controller"
+	"hacluster/internal/agent/diagnostics"
+	"hacluster/internal/agent/heartbeat"
+	"hacluster/internal/agent/members"
+	"hacluster/internal/balancer"
+	"hacluster/internal/clock"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/internal/identity"
+	"hacluster/internal/notify"
+	"hacluster/internal/supervisor"
+	"hacluster/internal/transport"
+	"hacluster/internal/watchdog"
+	"hacluster/raft"
+	"hacluster/vip/stack"
+)
+
+// Options of a node. Config and Version are required.
+type Options struct {
+	Config     config.Node
+	Version    string
+	Log        *slog.Logger // nil: discard
+	Supervisor Supervisor   // nil: no supervisor enforces the end of leases
+
+	Watchdog *watchdog.Info // that the supervisor feeds; nil: none
+
+	Service func(context.Context) string // state of the agent's service, for a diagnosis; nil: unknown
+	Newest  func() string                // newest part of the log, for a diagnosis; nil: unknown
+
+	Warnings func() []string // about the agent's service; nil: none
+
+	clock  clock.Clock                              // tests only; nil: boottime.Now
+	asleep func() time.Duration                     // tests only: time in suspend since boot; nil: by the clocks
+	stack  func(*slog.Logger) (*stack.Stack, error) // tests only: of another network namespace; nil: stack.Open
+	dial   func(transport.Dial) transport.Dial      // tests only: wraps the connections to other agents
+}
+
+// layers names what enforces the end of a lease.
+func (o Options) layers(t *heartbeat.Times) string {
+	text := "agent"
+	if o.Supervisor != nil {
+		text += ", supervisor"
+	}
+	if lifetime := t.Layer(); lifetime != "" {
+		text += ", " + lifetime
+	} else {
+		text += " only"
+	}
+	if o.Watchdog != nil {
+		text += fmt.Sprintf(", watchdog (%s, %s)", o.Watchdog.Identity, o.Watchdog.Timeout)
+	}
+	return text
+}
+
+// Node is a running agent.
+type Node struct {
+	Options
+	id identity.Identity
+
+	bell       *Bell
+	directory  *members.Directory
+	network    *members.Network
+	tokens     transport.Tries // wrong ones
+	stack      *stack.Stack
+	leases     *heartbeat.Keeper
+	controller *controller.Controller
+	actor      *Actor
+	raft       *raft.Raft
+	backend    *admin.Backend
+	told
+	knowledge
+	life
+}
+
+// knowledge is for people: no decision depends on it.
+type knowledge struct {
+	files  *files
+	memory *diagnostics.Memory
+	shut   shutPorts
+}
+
+// told are those outside of the cluster whom the leader tells what happens.
+type told struct {
+	post      *notify.Post
+	doubt     doubt
+	balancers *balancer.Keeper
+	fronted   atomic.Pointer[config.Cluster] // what the balancers send requests to
+}
+
+// life is how long a node and its goroutines run.
+type life struct {
+	ctx        context.Context
+	cancel     context.CancelCauseFunc
+	background []func(context.Context) // for Run
+	loops      sync.WaitGroup
+}
+
+// changed is called by Raft after every entry.
+func (n *Node) changed(st cluster.State) {
+	n.network.Applied(st)
+	if e, news := n.actor.Phases.Seen(st); news {
+		n.controller.Moves.Seen(e) // each event is measured once
+	}
+	n.leases.Applied(st) // before anything acts by it
+	n.bell.Ring()
+	n.controller.Kick()
+}
+
+// Run runs all loops until ctx ends or the node cannot go on; the error is the reason.
+func (n *Node) Run(ctx context.Context) error {
+	stop := context.AfterFunc(ctx, func() {
+		n.announceShutdown()
+		n.cancel(context.Cause(ctx))
+	})
+	defer stop()
+	defer n.close()
+	servers, err := n.listen()
+	if err != nil {
+		return err
+	}
+	for _, serve := range servers {
+		n.loops.Go(serve)
+	}
+	for _, loop := range append(n.background, n.found) {
+		n.loops.Go(func() { loop(n.ctx) })
+	}
+	n.Log.Info("had is running", "node", n.id.Name, "role", n.id.Role, "cluster", n.id.Cluster, "version", n.Version)
+	select {
+	case <-n.ctx.Done():
+	case <-n.raft.Done():
+		// Without its store this node can decide nothing: it releases what it holds, and the others go on.
+		n.fail(fmt.Errorf("raft has stopped: %w", n.raft.Err()))
+		n.actor.Addresses.Drop()
+	}
+	if err := context.Cause(n.ctx); !errors.Is(err, context.Canceled) {
+		return err
+	}
+	return nil
+}
+
+func (n *Node) fail(err error) { n.cancel(err) }
+
+func (n *Node) logError(what string, err error) {
+	if err != nil && n.ctx.Err() == nil {
+		n.Log.Warn(what, "err", err)
+	}
+}
+
+// found writes the first entries of a new cluster, and retries until they are committed.
+func (n *Node) found(ctx context.Context) {
+	boot, founder, err := identity.LoadBootstrap(n.Config.DataDir)
+	if err != nil || !founder {
+		return
+	}
+	for ctx.Err() == nil {
+		changed := n.raft.Changed()
+		st := n.raft.State()
+		if _, known := st.Nodes[n.id.Name]; known {
+			n.logError("removing the bootstrap marker", identity.ClearBootstrap(n.Config.DataDir))
+			return
+		}
+		if n.raft.IsLeader() {
+			for _, c := range []cluster.Command{
+				{Kind: cluster.CmdInit, ID: n.id.ClusterID, Admission: cluster.Admission{Cluster: n.id.Cluster},
+					Reason: cluster.Reason{Rule: cluster.RuleNode, Text: "cluster " + n.id.Cluster + " is founded"}},
+				{Kind: cluster.CmdNode, Node: n.id.Name,
+					Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: n.id.NodeID, Role: n.id.Role,
+						Addresses: boot.Addresses, Gossip: boot.Gossip, Version: n.Version}},
+					Reason: cluster.Reason{Rule: cluster.RuleNode,
+						Text: fmt.Sprintf("node %s is a %s now", n.id.Name, n.id.Role)}},
+			} {
+				c.At, c.By = time.Now(), n.id.Name
+				_, err := n.controller.Propose(ctx, c)
+				n.logError("founding the cluster", err)
+			}
+		}
+		select {
+		case <-ctx.Done():
+		case <-changed:
+		case <-time.After(100 * time.Millisecond):
+		}
+	}
+}
+
+// Progress is how long ago the act loop finished a round.
+func (n *Node) Progress() time.Duration { return n.actor.Progress() }
+
+// close ends everything that Open and Run started. Resources on this node go on running, under their lease.
+func (n *Node) close() {
+	n.cancel(context.Canceled)
+	if n.directory != nil {
+		n.logError("closing gossip", n.directory.Leave(false))
+	}
+	if n.raft != nil {
+		n.logError("closing raft", n.raft.Close())
+	}
+	if n.network != nil {
+		n.logError("closing the cluster port", n.network.Close())
+	}
+	n.loops.Wait()
+	if n.bell != nil {
+		n.logError("closing the alarm", n.bell.Close())
+	}
+	if n.leases != nil {
+		n.leases.Close()
+	}
+	if n.actor != nil {
+		n.actor.Runners.Close()
+	}
+	//safeguard:abandoned-start
+	if n.leases != nil && n.leases.Abandoned() { // a start may have been on its way when Abandon killed
+		supervisor.KillAll(n.actor.Deadline.Exclusive(), 0, n.Log)
+	}
+	if n.stack != nil {
+		n.logError("closing the address table", n.stack.Close())
+	}
+}

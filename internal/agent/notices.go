@@ -1,0 +1,121 @@
+package agent
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"hacluster/internal/agent/controller"
+	"hacluster/internal/api"
+	"hacluster/internal/clock"
+	"hacluster/internal/cluster"
+	"hacluster/internal/notify"
+	"hacluster/internal/transport"
+)
+
+// openPost makes the part that tells the receivers of notifications what happens.
+func (n *Node) openPost() {
+	n.post = notify.New(notify.Config{Ctx: n.ctx, Node: n.id.Name, Cluster: n.id.Cluster, Clock: n.clock, Log: n.Log,
+		Witness: n.id.Role == cluster.RoleWitness, Go: n.loops.Go, Now: n.now, News: n.bell.Ring,
+		Leads: leads(n.controller), Relay: relay{n.id.Name, n.directory.State, n.network.Slow}.send})
+	transport.Handle(&n.network.Server, askSend, func(ctx context.Context, from string, e notify.Errand) (string, error) {
+		if from != n.raft.Leader() || n.directory.Witness(from) {
+			return "", controller.ErrNotLeader
+		}
+		return n.post.Send(ctx, e)
+	})
+}
+
+// askSend is from the leader to a member: send this for me.
+var askSend = transport.Kind[notify.Errand, string]{Name: "send"}
+
+// mostRelays bounds the members that try a message: its receiver may be down.
+const mostRelays = 2
+
+// relay has messages sent by other members. The leader may be the node that has lost the network of the receiver.
+type relay struct {
+	node  string // this one
+	state func() cluster.State
+	links *transport.Links
+}
+
+func (r relay) send(ctx context.Context, e notify.Errand, limit time.Duration) (string, bool) {
+	nodes := r.state().Nodes
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(nodes)), func(name string) bool {
+		return name == r.node || nodes[name].Lost || nodes[name].Role != cluster.RoleMember
+	})
+	for _, name := range others[:min(len(others), mostRelays)] {
+		if answer, err := transport.Ask(ctx, r.links, name, askSend, e, limit+time.Second); err == nil {
+			return answer, true
+		}
+	}
+	return "", false
+}
+
+// leads reports whether this node leads, and knows every earlier decision.
+func leads(c *controller.Controller) func() bool {
+	return func() bool {
+		_, leads := c.View()
+		return leads
+	}
+}
+
+// The restart of an agent looks like an outage, and has ended after restartTakes.
+const (
+	restartTakes = 3 * time.Second
+	doubtAgain   = 15 * time.Second
+)
+
+// doubt is the wait for the end of such a restart. Messages share it: a lost node has one for each of its groups.
+type doubt struct {
+	mu    sync.Mutex
+	began time.Time
+}
+
+// lasts reports whether a message is to wait at now.
+func (d *doubt) lasts(now time.Time) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if now.Sub(d.began) > doubtAgain {
+		d.began = now
+	}
+	return now.Sub(d.began) < restartTakes
+}
+
+// now is the cluster for a message, as the leader knows it. Without a leader it is what points to the cause.
+func (n *Node) now(ctx context.Context) notify.Now {
+	st, err := n.backend.Status(ctx)
+	for err == nil && !st.Stale && st.Unsure() && n.doubt.lasts(n.clock()) && clock.For(ctx, 200*time.Millisecond) {
+		st, err = n.backend.Status(ctx)
+	}
+	if err != nil {
+		return notify.Now{}
+	}
+	out := notify.Now{Margin: st.Quorum.Margin, Removed: st.ShutOut() != ""}
+	for _, g := range st.Groups {
+		ready := slices.IndexFunc(g.Standbys, func(s api.StandbyStatus) bool { return s.Ready })
+		if g.Why.Everywhere && ready >= 0 && (g.State == api.GroupPartial || g.Unwell() != "") {
+			g.Owner, g.Resources = g.Standbys[ready].Node, nil // that one serves, whatever the owner lacks
+		}
+		out.Groups = append(out.Groups, notify.Group{Name: g.Name, Owner: g.Owner, State: g.State,
+			Served: served(g, st.At), Settled: settled(g), Ordered: g.Offline, Unwell: g.Unwell(), Standby: ready >= 0})
+	}
+	return out
+}
+
+// served reports that clients of a group get answers. An owner that is to release it serves until it has learned that,
+// which takes long when its disk hangs.
+func served(g api.GroupStatus, at time.Time) bool {
+	if g.State == api.GroupPending && g.Phase == cluster.PhaseReleasing {
+		return g.Served()
+	}
+	return (g.State == api.GroupOnline || g.State == api.GroupPartial) && !g.Down(at)
+}
+
+// settled reports that a group is not on its way. One that has failed is tried again: only the history says that this
+// lasts. A message that came before would say that clients are not served, and nobody would be told of the end.
+func settled(g api.GroupStatus) bool {
+	return g.Offline || g.Phase != cluster.PhaseReleasing && (g.State == api.GroupOnline || g.State == api.GroupPartial)
+}

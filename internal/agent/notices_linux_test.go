@@ -1,0 +1,178 @@
+package agent
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/notify"
+)
+
+// receiver is a web server that can be down, and keeps what it was told.
+type receiver struct {
+	t      *testing.T
+	at     string
+	server *http.Server
+	served sync.WaitGroup
+
+	mu   sync.Mutex
+	told []notify.Message
+	deaf func(node string) bool // nil: to none
+}
+
+func newReceiver(t *testing.T) *receiver {
+	r := &receiver{t: t, at: "127.0.0.1:0"}
+	r.up()
+	t.Cleanup(r.down)
+	return r
+}
+
+func (r *receiver) up() {
+	r.t.Helper()
+	ln, err := net.Listen("tcp", r.at)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	r.at, r.server = ln.Addr().String(), &http.Server{Handler: http.HandlerFunc(r.hear)}
+	server := r.server
+	r.served.Go(func() { _ = server.Serve(ln) })
+}
+
+func (r *receiver) down() {
+	r.server.Close()
+	r.served.Wait()
+}
+
+func (r *receiver) hear(w http.ResponseWriter, req *http.Request) {
+	var m notify.Message
+	if err := json.NewDecoder(req.Body).Decode(&m); err != nil {
+		r.t.Error(err)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.deaf != nil && r.deaf(m.By) {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		return
+	}
+	r.told = append(r.told, m)
+	r.t.Logf("told: %s", m.Text)
+}
+
+func (r *receiver) deafTo(nodes func(string) bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.deaf = nodes
+}
+
+func (r *receiver) all() []notify.Message {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Clone(r.told)
+}
+
+// A receiver is down while the group moves, its owner is lost, and the leader changes. When it is up again it is told
+// all of it, in order.
+func TestAReceiverMissesNothing(t *testing.T) {
+	t.Parallel()
+	c := form(t, "a", "b", "w")
+	r := newReceiver(t)
+	// as if whoever leads had lost that network
+	r.deafTo(func(name string) bool { return c.nodes[name].n.raft.IsLeader() })
+	kinds := make([]string, len(notify.Kinds))
+	for i, k := range notify.Kinds {
+		kinds[i] = fmt.Sprintf("%q", k)
+	}
+	c.do(api.Write{Verb: api.VerbApply, Config: c.webConfig("") + fmt.Sprintf("\n[[notify]]\nname = \"ops\"\n"+
+		"type = \"webhook\"\nurl = \"http://%s/\"\nleaderless_after = \"1s\"\nevents = [%s]\n", r.at,
+		strings.Join(kinds, ", "))})
+	first := c.state().Seq
+	last := c.serving("", 0)
+	c.until("the start is told", func() error {
+		if len(r.all()) == 0 {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	r.down()
+	r.deafTo(nil)
+	other := map[string]string{"a": "b", "b": "a"}
+	for range 3 {
+		c.do(api.Write{Verb: api.VerbMove, Group: "web", Node: other[last.node]})
+		last = c.serving(other[last.node], last.epoch)
+	}
+	c.until("the status names the receiver", func() error {
+		st, err := c.running()[0].client.Status(t.Context())
+		if err != nil || !strings.Contains(strings.Join(st.Warnings, "\n"), "notify ops takes no messages") {
+			return fmt.Errorf("%v, %q", err, st.Warnings)
+		}
+		return nil
+	})
+	lose := func(m *member) {
+		m.stop()
+		last = c.serving(other[m.name], 0)
+		c.wantNode(m.name, "down", "")
+		m.start()
+		c.wantNode(m.name, "up", "")
+	}
+	lose(c.nodes[last.node])
+	lose(c.leader())
+	lose(c.nodes[last.node])
+	r.up()
+	if reply := c.do(api.Write{Verb: api.VerbNotifyTest}); len(reply.Notified) != 1 ||
+		reply.Notified[0].Answer != "200 OK" {
+		t.Errorf("test: %+v", reply)
+	}
+	c.toldAll(r, first)
+
+	for _, name := range []string{"a", "b"} { // the worst case: only the witness can tell it
+		c.nodes[name].stop()
+	}
+	c.tells(r, "lab: w has no majority of the nodes")
+	for _, name := range []string{"a", "b"} {
+		c.nodes[name].start()
+	}
+	c.tells(r, "lab: w belongs to a majority again")
+}
+
+// toldAll waits until the receiver has everything after an event that happened to the group or a node.
+func (c *theCluster) toldAll(r *receiver, after uint64) {
+	c.t.Helper()
+	var seen []uint64
+	c.until("everything is told", func() error {
+		seen = nil
+		for _, m := range r.all() {
+			if m.Event > 0 && !slices.Contains(seen, m.Event) {
+				seen = append(seen, m.Event)
+			}
+		}
+		for _, e := range c.state().Events {
+			if e.Seq > after && (e.Moves() || e.Kind == string(cluster.CmdNodeSeen)) && !slices.Contains(seen, e.Seq) {
+				return fmt.Errorf("event %d is missing: %s", e.Seq, e.Reason.Text)
+			}
+		}
+		return nil
+	})
+	if !slices.IsSorted(seen) || len(seen) < 10 {
+		c.t.Errorf("told in the order %v", seen)
+	}
+	c.t.Logf("told %d messages about %d events", len(r.all()), len(seen))
+}
+
+// tells waits for a message with this title.
+func (c *theCluster) tells(r *receiver, title string) {
+	c.t.Helper()
+	c.until(title, func() error {
+		if !slices.ContainsFunc(r.all(), func(m notify.Message) bool { return m.Title == title }) {
+			return errors.New("not told yet")
+		}
+		return nil
+	})
+}

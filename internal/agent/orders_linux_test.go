@@ -1,0 +1,123 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+)
+
+// A node was free for the command when hactl was interrupted. When it goes on, the witness is down.
+func TestARollingRunAsksAgain(t *testing.T) {
+	t.Parallel()
+	c := form(t, "a", "b", "w")
+	c.do(api.Write{Verb: api.VerbApply, Config: "name = \"lab\"\n"})
+	c.do(api.Write{Verb: api.VerbRolling, Rolling: &cluster.Run{Command: []string{"reboot"},
+		Turns: []cluster.Turn{{Node: "b"}}}})
+	c.until("b is free", func() error {
+		if now := c.state().Rolling.Now(); now.Step != cluster.Free {
+			return fmt.Errorf("it is %q", now.Step)
+		}
+		return nil
+	})
+	runs := api.Write{Verb: api.VerbTurn,
+		Rolling: &cluster.Run{Turns: []cluster.Turn{{Node: "b", Step: cluster.Runs}}}}
+	c.do(runs)
+	c.nodes["w"].stop()
+	c.wantNode("w", "down", "")
+	_, err := c.write(runs)
+	refused(t, err, api.CodeNotReady, "there would be no majority", "hactl status")
+	c.do(api.Write{Verb: api.VerbResume, Node: "b"})
+	_, err = c.write(runs)
+	refused(t, err, api.CodeRefused, "it was resumed", "--continue")
+}
+
+// The manual says how one of two voters is removed: drained, and by force. While a group has an owner, the new leader
+// has to wait before it changes the voters.
+func TestOneOfTwoVotersIsRemoved(t *testing.T) { removeLeaderOfTwo(t, "dynamic_quorum = false\n") }
+
+func TestTheOnlyVoterIsRemoved(t *testing.T) { removeLeaderOfTwo(t, "") }
+
+func removeLeaderOfTwo(t *testing.T, settings string) {
+	t.Parallel()
+	c := form(t, "a", "b")
+	c.do(api.Write{Verb: api.VerbApply, Config: settings + c.webConfig("")})
+	c.until("the group has an owner", func() error {
+		if c.state().Groups["web"].Owner == "" {
+			return errors.New("it has none")
+		}
+		return nil
+	})
+	goes, stays := c.leader().name, c.follower()
+	c.do(api.Write{Verb: api.VerbDrain, Node: goes})
+	c.until("it is removed", func() error {
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		_, err := stays.client.Write(ctx, api.Write{Verb: api.VerbRemove, Node: goes, Force: true})
+		return err
+	})
+	c.until("the other one decides alone", func() error {
+		_, err := stays.client.Write(t.Context(), api.Write{Verb: api.VerbPause, Node: stays.name})
+		return err
+	})
+}
+
+// The manual has one order of steps for all nodes, and a drained member mostly leads.
+func TestTheLeaderIsRemovedByTheNextOne(t *testing.T) {
+	t.Parallel()
+	c := form(t, "a", "b", "c")
+	c.allVote()
+	goes, stays := c.leader().name, c.follower()
+	c.until("it is removed", func() error {
+		_, err := stays.client.Write(t.Context(), api.Write{Verb: api.VerbRemove, Node: goes, Force: true})
+		if err != nil && !api.AsError(err).Untried && api.AsError(err).Code == api.CodeRefused {
+			t.Fatal(err)
+		}
+		if _, member := stays.n.raft.State().Nodes[goes]; member {
+			return fmt.Errorf("it is a member: %v", err)
+		}
+		return nil
+	})
+}
+
+// A drain that has failed is easily overlooked, and the next step of the manual has --force.
+func TestAnOwnerThatIsUpIsNotRemoved(t *testing.T) {
+	t.Parallel()
+	c := form(t, "a", "b", "c")
+	c.allVote()
+	goes := c.follower().name
+	c.do(api.Write{Verb: api.VerbApply, Config: c.webConfig("") + fmt.Sprintf("possible_owners = [%q]\n", goes)})
+	c.until("the group has its owner", func() error {
+		if g := c.state().Groups["web"]; g.Owner != goes || g.Phase != cluster.PhaseOwned {
+			return fmt.Errorf("%+v", g)
+		}
+		return nil
+	})
+	remove := api.Write{Verb: api.VerbRemove, Node: goes, Force: true}
+	_, err := c.write(remove)
+	refused(t, err, api.CodeRefused, "is up and owns group web", "hactl group offline web")
+	// Nor is one that has been silent for a moment.
+	answer, leader := make(chan error, 1), c.leader()
+	c.nodes[goes].cable.set(true)
+	go func() {
+		_, err := leader.client.Write(t.Context(), remove)
+		answer <- err
+	}()
+	c.until("it has been silent for longer than a lease", func() error {
+		if silent, _, _, _ := leader.n.controller.Alive(); silent[goes] < 1500*time.Millisecond && len(answer) == 0 {
+			return fmt.Errorf("for %v", silent[goes])
+		}
+		return nil
+	})
+	c.nodes[goes].cable.set(false)
+	refused(t, <-answer, api.CodeRefused, "is up and owns group web", "drain")
+	c.do(api.Write{Verb: api.VerbGroupOffline, Group: "web"})
+	c.until("it is removed", func() error {
+		_, err := c.write(remove)
+		return err
+	})
+}

@@ -1,0 +1,149 @@
+package agent
+
+import (
+	"errors"
+	"net/netip"
+	"slices"
+	"testing"
+
+	"hacluster/health"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/resources"
+)
+
+// The database, which a tcp probe asks, is never tried: it would lock this node out.
+func TestClientsThatAreKeptOut(t *testing.T) {
+	owner, stopped := "a", map[string]bool{}
+	news := 0
+	o := &Outside{Node: "b", News: func() { news++ },
+		Own: func() (cluster.Report, bool) { return cluster.Report{}, true },
+		State: func() cluster.State {
+			return cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: owner, Phase: cluster.PhaseOwned,
+				Wanted: cluster.Wanted{Resources: stopped}}}}
+		}}
+	probe := func(url string) health.Spec { return health.Spec{Kind: health.KindHTTP, URL: url} }
+	o.Configure(config.Cluster{Groups: []config.Group{{GroupPolicy: cluster.GroupPolicy{Name: "web"},
+		Resources: []config.Resource{
+			{Probes: []health.Spec{probe("http://127.0.0.1:8080/"), probe("http://{address}:8080/x"),
+				probe("https://db:5432/"), {Kind: health.KindTCP, Host: "127.0.0.1", Port: 3306}}},
+			{Spec: resources.Spec{Address: netip.MustParsePrefix("10.0.0.5/24")}},
+		}}}})
+	open, asked := false, []string{}
+	failed := map[entrance]int{}
+	look := func(times int) string {
+		for range times {
+			o.look(failed, func(at string) error {
+				if asked = append(asked, at); open {
+					return nil
+				}
+				return errors.New("timeout")
+			})
+		}
+		return o.KeptOut()["web"]
+	}
+	if got := look(2 * tries); got != "" {
+		t.Errorf("what was never open here is told: %s", got)
+	}
+	open = true
+	look(1)
+	open = false
+	if got := look(tries - 1); got != "" {
+		t.Errorf("a short restart is told: %s", got)
+	}
+	if got := look(1); got != "10.0.0.5:8080" || news != 1 {
+		t.Errorf("got %q and %d news", got, news)
+	}
+	stopped["tomcat"] = true
+	if got := look(tries); got != "" {
+		t.Errorf("what an administrator has stopped is told: %s", got)
+	}
+	delete(stopped, "tomcat")
+	look(tries)
+	if owner = "b"; look(1) != "" || news != 4 {
+		t.Errorf("the group is here now: %q, %d news", o.KeptOut(), news)
+	}
+	for _, at := range asked {
+		if at != "10.0.0.5:8080" {
+			t.Fatalf("asked %s", at)
+		}
+	}
+}
+
+// Nobody is woken for a firewall by tries that say nothing about one.
+func TestTriesThatProveNothing(t *testing.T) {
+	owned := cluster.GroupState{Owner: "a", Phase: cluster.PhaseOwned}
+	moved := owned
+	moved.Drain = &cluster.Drain{Node: "b", To: "a"}
+	state := func(g cluster.GroupState, events ...cluster.Event) cluster.State {
+		return cluster.State{Groups: map[string]cluster.GroupState{"web": g}, Events: events}
+	}
+	type step struct {
+		st    cluster.State
+		open  bool
+		looks int
+	}
+	down := cluster.Event{Group: "web", Reason: cluster.Reason{Cause: cluster.CauseDown}}
+	out := cluster.Event{Node: "b"}
+	for name, steps := range map[string][]step{
+		"a former owner reached only itself": {{state(moved), true, 1}, {state(owned), false, tries}},
+		"the service was down, and is back": {{state(owned), true, 1}, {state(owned, down), false, tries},
+			{state(owned), false, 1}},
+		"its own cable was out": {{state(owned), true, 1}, {state(owned, out), false, tries}, {state(owned), false, 1}},
+		"it did not reach the owner at all": {{state(owned), true, 1},
+			{state(owned, cluster.Event{Node: "a"}), false, tries}},
+	} {
+		o, failed := &Outside{Node: "b", News: func() {}}, map[entrance]int{}
+		o.entrances.Store(&[]entrance{{"web", "10.0.0.5:8080"}})
+		for _, s := range steps {
+			o.State = func() cluster.State { return s.st }
+			o.Own = func() (r cluster.Report, leased bool) {
+				for _, e := range s.st.Events { // each names a node that is not reached
+					r.Unreached = append(r.Unreached, e.Node)
+				}
+				return r, !slices.Contains(r.Unreached, "b")
+			}
+			for range s.looks {
+				o.look(failed, func(string) error {
+					if s.open {
+						return nil
+					}
+					return errors.New("timeout")
+				})
+			}
+		}
+		if got := o.KeptOut(); len(got) > 0 {
+			t.Errorf("%s: told %v", name, got)
+		}
+	}
+}
+
+// An exporter that dies is no outage, and neither is a second address that cannot be had.
+func TestSideResourcesAreNotTried(t *testing.T) {
+	c, err := config.ParseCluster("cluster.toml", []byte(`
+name = "idm"
+[[group]]
+name = "web"
+resource = [
+  {name = "tomcat", type = "systemd", unit = "a", probe = [{type = "ajp", port = 8080}]},
+  {name = "exporter", type = "systemd", unit = "b", restart_action = "none", probe = [{type = "ajp", port = 9100}]},
+  {name = "vip", type = "address", address = "10.0.0.5/24"},
+  {name = "extra", type = "address", address = "10.0.1.5/24", restart_action = "none"},
+]`), config.Known{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var o Outside
+	o.Configure(c)
+	if got := *o.entrances.Load(); !slices.Equal(got, []entrance{{"web", "10.0.0.5:8080"}}) {
+		t.Errorf("tries %v", got)
+	}
+}
+
+func TestAProbeOfTheNodesOwnAddressNamesAnEntrance(t *testing.T) {
+	for url, want := range map[string]bool{"http://{address}:8080/": true, "http://10.9.9.9:8080/": false} {
+		if got := own(health.Spec{URL: url}, netip.MustParseAddr("10.0.0.5")); got != want {
+			t.Errorf("%s: %v", url, got)
+		}
+	}
+}

@@ -1,0 +1,38 @@
+package agent
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"hacluster/internal/clock"
+)
+
+// A node at rest renews its lease and the gate of its address ten times a second, and runs a whole round for few of
+// these.
+func TestALeaseIsProlongedWithoutAWholeRound(t *testing.T) {
+	g := newGated(t, `timing = "lan"`)
+	g.quiet("a")
+	n := g.nodes["a"].n
+	grants, wholes := map[time.Time]bool{}, map[time.Time]bool{}
+	var behind []time.Duration // the gate, what the kernel was told, behind the lease
+	for end := clock.Now().Add(4 * time.Second); clock.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+		until, _ := n.leases.Until("web")
+		grants[until], wholes[n.actor.Whole()] = true, true
+		entries, err := n.stack.Gate.Entries()
+		if err != nil || len(entries) != 1 {
+			t.Fatalf("the gate has %v (%v)", entries, err)
+		}
+		behind = append(behind, until.Sub(clock.Now().Add(entries[0].Left)))
+	}
+	slices.Sort(behind)
+	median := behind[len(behind)/2]
+	t.Logf("%d renewals, %d whole rounds; the gate shuts %v before the end of the lease (median of %d)", len(grants),
+		len(wholes), median, len(behind))
+	if len(grants) < 10 || 2*len(wholes) > len(grants) {
+		t.Errorf("%d renewals, %d whole rounds", len(grants), len(wholes))
+	}
+	if median > n.actor.Times.InForce().Heartbeat {
+		t.Errorf("the gate shuts %v before the end of the lease: it does not follow the renewals", median)
+	}
+}

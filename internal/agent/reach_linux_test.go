@@ -1,0 +1,106 @@
+package agent
+
+import (
+	"errors"
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"hacluster/internal/api"
+)
+
+// dropNew drops new connections to a node's cluster port until the test ends or it is called back; older ones pass.
+func (m *member) dropNew() (allow func()) {
+	m.c.t.Helper()
+	table := fmt.Sprintf("hostfw%d", m.c.net)
+	rules := fmt.Sprintf("table inet %s {\n chain input {\n type filter hook input priority 0; policy accept;\n"+
+		" ip daddr %s tcp dport %d ct state new drop\n }\n}\n", table, m.cfg.Addresses[0], m.cfg.Port)
+	cmd := exec.Command("nft", "-f", "-")
+	cmd.Stdin = strings.NewReader(rules)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		m.c.t.Skipf("needs nft with connection tracking: %v: %s", err, out)
+	}
+	allow = func() { exec.Command("nft", "delete", "table", "inet", table).Run() }
+	m.c.t.Cleanup(allow)
+	return allow
+}
+
+// breakLinks ends the lease connections that a node has made.
+func (m *member) breakLinks() {
+	m.cable.set(true)
+	m.cable.set(false)
+}
+
+// TestALeaderThatDropsNewConnectionsIsReplaced: a firewall rule is loaded late on the leader, and every lease
+// connection to it breaks. Another node leads soon, and the status names port and direction.
+func TestALeaderThatDropsNewConnectionsIsReplaced(t *testing.T) {
+	if testing.Short() {
+		t.Skip("the full run has it")
+	}
+	c := form(t, "a", "b", "w")
+	c.do(api.Write{Verb: api.VerbApply, Config: c.webConfig("")})
+	first := c.serving("", 0)
+	closed := c.leader()
+	allow := closed.dropNew()
+	for _, m := range c.running() {
+		if m != closed {
+			m.breakLinks()
+		}
+	}
+	c.until("another node leads", func() error {
+		if closed.n.raft.IsLeader() {
+			return errors.New(closed.name + " leads")
+		}
+		if c.leader() == closed {
+			return errors.New("it came back")
+		}
+		return nil
+	})
+	c.until("the status names port and direction", func() error {
+		if closed.n.raft.IsLeader() { // chance may elect it again, and it hands over at once
+			return errors.New(closed.name + " leads again")
+		}
+		st, err := c.leader().client.Status(t.Context())
+		if err != nil {
+			return err
+		}
+		want := fmt.Sprintf("%s: new connections from ", closed.name)
+		for _, w := range st.Warnings {
+			if strings.HasPrefix(w, want) && strings.Contains(w,
+				fmt.Sprintf("%s:%d (tcp)", closed.cfg.Addresses[0], closed.cfg.Port)) {
+				return nil
+			}
+		}
+		return fmt.Errorf("warnings %q", st.Warnings)
+	})
+	t.Logf("the service: %+v, then %+v", first, c.serving("", 0)) // TestFirewallOnTheLeader counts what clients miss
+	allow()
+	c.until("the warning ends", func() error {
+		st, err := c.leader().client.Status(t.Context())
+		if err != nil || strings.Contains(strings.Join(st.Warnings, " "), "new connections") {
+			return fmt.Errorf("%q, %v", st.Warnings, err)
+		}
+		return nil
+	})
+}
+
+func TestTheAddressOfANodeChanges(t *testing.T) {
+	for who, names := range map[string][]string{"another node": {"b", "a", "w"}, "the leader": {"a"}} {
+		t.Run(who, func(t *testing.T) {
+			t.Parallel()
+			c := form(t, names...)
+			m := c.nodes[names[0]]
+			m.stop()
+			m.cfg.Addresses = []string{fmt.Sprintf("127.0.%d.77", c.net)}
+			m.start()
+			c.until("the state has the new address", func() error {
+				if got := c.state().Nodes[m.name].Addresses; !slices.Equal(got, m.peers(m.cfg.Port)) {
+					return fmt.Errorf("it has %v", got)
+				}
+				return nil
+			})
+		})
+	}
+}

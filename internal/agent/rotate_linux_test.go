@@ -1,0 +1,126 @@
+package agent
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/pki"
+)
+
+// haveKeys waits until the running nodes have the authority in force, in memory and in their files, and gossip with
+// one key.
+func (c *theCluster) haveKeys() {
+	c.t.Helper()
+	c.until("all have the new keys", func() error {
+		want := c.state().Keys // of no node while all of them have just been started
+		if want == "" {
+			return errors.New("nobody has applied the log yet")
+		}
+		for _, m := range c.running() {
+			files, err := pki.LoadCredentials(m.cfg.TLS.CA, m.cfg.TLS.Cert, m.cfg.TLS.Key)
+			if err != nil || pki.Fingerprint(files.CA()) != want || m.n.backend.Rotation.Ring.Authority() != want {
+				return fmt.Errorf("%s: %v", m.name, err)
+			}
+			if m.cfg.Role == cluster.RoleMember {
+				m.authority()
+			}
+			alive := 0
+			for _, g := range m.n.directory.Members() {
+				if g.Alive {
+					alive++
+				}
+			}
+			if alive != len(c.running()) {
+				return fmt.Errorf("%s hears %d nodes gossip", m.name, alive)
+			}
+		}
+		return nil
+	})
+}
+
+func TestKeysAreReplacedWithoutAnOutage(t *testing.T) {
+	t.Parallel()
+	c := form(t, "a", "b", "w")
+	c.do(api.Write{Verb: api.VerbApply, Config: "name = \"lab\"\n"})
+	old := c.token(cluster.RoleMember)
+	leader := c.leader()
+	term, gossip := leader.n.raft.Term(), string(leader.n.backend.Rotation.Ring.Gossip())
+	if r := c.do(api.Write{Verb: api.VerbKeys}); len(r.Warnings) > 0 {
+		t.Errorf("with all nodes up: %+v", r)
+	}
+	c.haveKeys()
+	got := c.leader()
+	renewed := string(got.n.backend.Rotation.Ring.Gossip()) != gossip
+	if got != leader || got.n.raft.Term() != term || !renewed {
+		t.Errorf("%s leads term %d, it was %s, %d; the gossip key is new: %v", got.name, got.n.raft.Term(), leader.name, term,
+			renewed)
+	}
+	if _, err := os.Stat(filepath.Join(filepath.Dir(c.nodes["w"].cfg.TLS.CA), "ca.key")); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("the witness has got the authority's key: %v", err)
+	}
+
+	b := c.nodes["b"] // is away the second time
+	b.stop()
+	since := time.Now()
+	if r := c.do(api.Write{Verb: api.VerbKeys}); len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "not yet on b") {
+		t.Errorf("without b: %+v", r)
+	}
+	if took := time.Since(since); took > 8*time.Second {
+		t.Errorf("without b it took %s, and hactl waits for 10 s", took)
+	}
+	c.until("b is lost", func() error {
+		if !c.state().Nodes["b"].Lost {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	if r, err := c.write(api.Write{Verb: api.VerbKeys}); err == nil || !strings.Contains(err.Error(), "b has been down") {
+		t.Errorf("replaced twice while b is away: %+v, %v", r, err)
+	}
+	b.start()
+	c.haveKeys()
+
+	x := c.add("x")
+	if _, _, _, err := x.ask(old, "x"); err == nil {
+		t.Error("a token from before is still good")
+	}
+	joined, key, id, err := x.ask(c.token(cluster.RoleMember), "x")
+	x.must(err)
+	x.keep(joined, key, id)
+	x.start()
+	for _, m := range c.running() {
+		m.stop()
+	}
+	for _, name := range c.order {
+		c.nodes[name].start()
+	}
+	c.haveKeys()
+	c.leader()
+}
+
+// Two administrators may replace the keys at once. In the end all nodes have those in force, which are on no disk but
+// the leader's at first.
+func TestKeysAreReplacedTwiceAtOnce(t *testing.T) {
+	t.Parallel()
+	c := form(t, "a", "b", "w")
+	for range often(5) {
+		var both sync.WaitGroup
+		for range 3 {
+			both.Go(func() {
+				if _, err := c.write(api.Write{Verb: api.VerbKeys}); err != nil {
+					t.Log(err)
+				}
+			})
+		}
+		both.Wait()
+		c.haveKeys()
+	}
+}

@@ -1,0 +1,49 @@
+package runner
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"hacluster/health"
+	"hacluster/internal/clock"
+	"hacluster/internal/cluster"
+	"hacluster/internal/reconcile"
+	"hacluster/resources"
+)
+
+func TestTheNextAgentKnowsWhatWasNeeded(t *testing.T) {
+	s := resources.Spec{RunDir: t.TempDir(), Group: "web", Name: "tomcat"}
+	k := keptOf(s, opening{})
+	for _, needed := range []bool{true, false, true} {
+		if err := k.note(needed); err != nil || keptOf(s, opening{}).needed != needed {
+			t.Errorf("needed: %v; the next agent finds the opposite: %v", needed, err)
+		}
+	}
+	if keptOf(s, opening{fresh: true}).needed {
+		t.Error("a new resource is needed because one of its name was")
+	}
+}
+
+// A wrong probe, or a hang, in the first minutes of a service must not look like its start to the next agent.
+func TestTheNextAgentKnowsThatAServiceHadComeUp(t *testing.T) {
+	s, started := resources.Spec{RunDir: t.TempDir(), Group: "web", Name: "tomcat"}, clock.At(time.Hour)
+	agent := func(since time.Time, answer health.Outcome) health.Verdict {
+		k, now := keptOf(s, opening{}), since.Add(10*time.Second)
+		m := reconcile.New(reconcile.Config{Before: k.outage, Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP}},
+			ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
+		m.Step(reconcile.Answered{Question: m.Question(), Status: resources.Status{Running: true, Since: since}}, now, true)
+		out := m.Step(reconcile.ProbedOfResource{Result: health.Result{Probe: "web", Outcome: answer, At: now}}, now, true)
+		if err := k.noteUp(out.Up); err != nil {
+			t.Fatal(err)
+		}
+		verdict, _ := m.Verdict(now)
+		return verdict
+	}
+	got := []health.Verdict{agent(started, health.Wrong), agent(started, health.Wrong), agent(started, health.Pass),
+		agent(started, health.Wrong), agent(started.Add(time.Second), health.Wrong)}
+	want := []health.Verdict{health.Starting, health.Starting, health.Healthy, health.Unwell, health.Starting}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}

@@ -1,0 +1,54 @@
+package runner
+
+import (
+	"testing"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/internal/lease"
+)
+
+// L1: a service that a new configuration only calls otherwise runs on, whether its resource or its group has another
+// name.
+func TestARenamedServiceRunsOn(t *testing.T) {
+	text := func(group, resource string) cluster.State {
+		text := "name = \"idm\"\n[[group]]\nname = \"" + group + "\"\n[[group.resource]]\nname = \"" + resource +
+			"\"\ntype = \"process\"\ncommand = [\"/bin/sleep\", \"1000\"]\n"
+		return cluster.State{Configured: cluster.Configured{ConfigText: text},
+			Nodes: map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}}}
+	}
+	s := newSet(t)
+	s.Parse = func(st cluster.State) (config.Cluster, error) {
+		return config.ParseCluster("cluster.toml", []byte(st.ConfigText),
+			config.Known{KernelLease: lease.Gate, InForce: true})
+	}
+	defer s.Close()
+	st := text("web", "app")
+	st.ConfigVersion = 1
+	s.Follow(st, false)
+	first := s.live[key{"web", "app"}]
+	if err := first.Driver.Start(t.Context(), 1); err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		for _, sl := range s.live {
+			sl.Driver.Kill(t.Context())
+		}
+	}()
+	was, err := first.Driver.Status(t.Context())
+	if err != nil || !was.Running {
+		t.Fatalf("%+v, %v", was, err)
+	}
+	for i, name := range []key{{"web", "service"}, {"www", "service"}, {"idm", "app"}} {
+		st := text(name.group, name.resource)
+		st.ConfigVersion = uint64(i + 2)
+		s.Follow(st, false)
+		sl := s.live[name]
+		if sl == nil || len(s.live) != 1 || len(s.retiring) > 0 {
+			t.Fatalf("as %v: live %v, stopping %d", name, s.live, len(s.retiring))
+		}
+		if is, err := sl.Driver.Status(t.Context()); err != nil || !is.Running || is.PID != was.PID {
+			t.Fatalf("as %v: was %+v, is %+v, %v", name, was, is, err)
+		}
+	}
+}

@@ -1,0 +1,26 @@
+package runner
+
+import (
+	"log/slog"
+	"testing"
+	"time"
+
+	"hacluster/internal/clock"
+	"hacluster/internal/cluster"
+)
+
+func TestANewAgentContinuesOnlyTheTenureOfTheSameEpoch(t *testing.T) {
+	dir := t.TempDir()
+	for _, agent := range []struct {
+		epoch     uint64
+		now, want time.Duration
+	}{{5, time.Hour, time.Hour}, {5, 2 * time.Hour, time.Hour}, {7, 3 * time.Hour, 3 * time.Hour}} {
+		now := clock.At(agent.now)
+		s := NewSet(SetConfig{RunDir: dir, Log: slog.Default(), Clock: func() time.Time { return now }})
+		st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Epoch: agent.epoch}}}
+		got := s.Begin(st, map[string]time.Time{"web": now.Add(time.Second)})["web"].OnNode
+		if !got.Equal(clock.At(agent.want)) {
+			t.Errorf("%+v: the epoch is held since %s", agent, clock.Up(got))
+		}
+	}
+}

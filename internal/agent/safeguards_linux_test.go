@@ -1,0 +1,127 @@
+package agent
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/testutil"
+)
+
+// While a resource of a former configuration is not proven gone, the group is not promised away (S2).
+func TestNothingIsPromisedWhileAFormerConfigurationRuns(t *testing.T) {
+	t.Parallel()
+	d := newDesk(t)
+	d.pass(d.raft.State().Policy.GroupWaitDelay) // for the preferred owner, which does not come
+	d.well()
+	d.controller.Turn(t.Context())
+	gs := d.raft.State().Groups["web"]
+	if gs.Owner != "a" {
+		t.Fatalf("owner %q", gs.Owner)
+	}
+	runs := filepath.Join(t.TempDir(), "runs") // the former service does while the file is there
+	if err := os.WriteFile(runs, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	apply := func(config string) {
+		t.Helper()
+		if _, err := d.Node.backend.Leader.Apply(t.Context(), api.Write{Config: config}); err != nil {
+			t.Fatal(err)
+		}
+		d.actor.Turn()
+	}
+	d.actor.Turn() // it follows the first one
+	config := d.raft.State().ConfigText
+	apply(config + fmt.Sprintf("\n[[group.resource]]\nname = \"former\"\ntype = \"script\"\nstart = [\"/bin/true\"]\n"+
+		"stop = [\"/bin/false\"]\nstatus = [\"/bin/sh\", \"-c\", \"test -e %s || exit 3\"]\n", runs))
+	testutil.Succeeds(t, "it is known to run", func() error {
+		local, _ := d.actor.Runners.Local(d.raft.State())
+		if lr := local["web"]["former"]; lr.State != cluster.StateOnline {
+			return fmt.Errorf("%+v", lr)
+		}
+		return nil
+	})
+	apply(config)
+	d.commit(cluster.Command{Kind: cluster.CmdGroupAdmin, Group: "web", Order: cluster.Order{Offline: true}})
+	d.commit(cluster.Command{Kind: cluster.CmdRelease, Group: "web", Epoch: gs.Epoch})
+	testutil.Succeeds(t, "what is configured now is offline", func() error {
+		d.actor.Turn()
+		local, _ := d.actor.Runners.Local(d.raft.State())
+		if got := local["web"]["svc"].State; got != cluster.StateOffline {
+			return errors.New("it is " + string(got))
+		}
+		return nil
+	})
+	d.actor.Turn()
+	if r := d.leases.Reports.Get(d.id.Name).Content().Groups["web"]; r.Released != 0 || !r.Holding {
+		t.Errorf("promised while its former service runs: %+v", r)
+	}
+	if err := os.Remove(runs); err != nil {
+		t.Fatal(err)
+	}
+	testutil.Succeeds(t, "it is promised when the former service is gone", func() error {
+		d.pass(100 * time.Millisecond) // a kill that could not be proven is tried again after a pause
+		for _, s := range d.actor.Runners.Retiring() {
+			s.Ask()
+		}
+		d.actor.Turn()
+		if d.leases.Reports.Get(d.id.Name).Content().Groups["web"].Released != gs.Epoch {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+}
+
+// A machine that lost its disk comes back under a new identity. Until its former self is proven gone there would be
+// two of them, with one name (S1, S4).
+func TestANodeComesBackOnlyWhenItsFormerSelfIsGone(t *testing.T) {
+	t.Parallel()
+	d := newDesk(t)
+	d.owned()
+	limit := 2 * d.actor.Times.InForce().Suspect
+	tokens := map[string]string{}
+	for _, node := range []string{"b", "c"} {
+		r, err := d.backend.Joins.Token(t.Context(), api.Write{NewToken: api.NewToken{Rejoin: node}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		tokens[node] = r.Token
+	}
+	refused := func(when, node, want string) {
+		t.Helper()
+		got := ""
+		if _, e := d.backend.Joins.Admit(d.raft.State(), api.Join{Token: tokens[node], Name: node, ID: "new",
+			Role: cluster.RoleMember}); e != nil {
+			got = e.Message
+		}
+		if want == "" && got != "" || !strings.Contains(got, want) {
+			t.Errorf("%s, %s: %q, want %q", when, node, got, want)
+		}
+	}
+	d.pass(time.Second)
+	d.beats("c")
+	refused("while it speaks", "c", "may be up under its former identity")
+	d.pass(limit - 1)
+	refused("a moment too early", "c", "may be up under its former identity")
+	d.pass(1)
+	refused("when it has been silent", "c", "")
+	refused("while it owns something", "b", "still owns group web")
+	// A time that cannot be written down: nobody knows what became of the proposal.
+	never := time.Date(100_000, 1, 1, 0, 0, 0, 0, time.UTC)
+	if _, err := d.controller.Propose(t.Context(), cluster.Command{Kind: cluster.CmdNote, At: never}); err == nil {
+		t.Fatal("the proposal was to fail")
+	}
+	refused("without a leader", "c", "has just been elected")
+	if d.controller.Turn(t.Context()); !d.leads() {
+		t.Fatal("it does not lead again")
+	}
+	refused("by a leader that has just been elected", "c", "cannot know before")
+	d.pass(limit)
+	refused("by a leader that has waited for it", "c", "")
+}

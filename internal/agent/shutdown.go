@@ -1,0 +1,164 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"hacluster/internal/agent/controller"
+	"hacluster/internal/clock"
+	"hacluster/internal/cluster"
+	"hacluster/internal/lease"
+	"hacluster/internal/supervisor"
+	"hacluster/internal/transport"
+)
+
+// shutdownTime bounds the orderly end of a node, without leaving gossip.
+const shutdownTime = time.Second
+
+// announceShutdown prepares the orderly end of a node. It takes up to a second, in which the loops go on: at the end
+// the lease must cover what runs here until the next process has its own (L3). The voters receive a shutdown notice,
+// also of a node that owns nothing, and do not take the silence of this process for a failure. It does not wait for the
+// next leader, which may take the whole second.
+func (n *Node) announceShutdown() {
+	ctx, cancel := context.WithTimeout(n.ctx, shutdownTime)
+	defer cancel()
+	var notice sync.WaitGroup
+	notice.Go(func() { n.leases.End(ctx) })
+	if n.raft.IsLeader() && !n.votesAlone() {
+		n.logError("handing leadership over", n.raft.TransferLeadership(ctx, ""))
+	}
+	n.logError("leaving gossip", n.directory.Leave(true))
+	notice.Wait()
+}
+
+// Abandon ends an agent whose supervisor has died: if the agent were frozen now, nothing would remove what it holds. It
+// kills exclusive resources and ends. The addresses stay for the rest of their lease, for the next agent to adopt.
+// Where the kernel's gate enforces that lease, and nothing has to be killed, the lease is first made long enough for
+// the restart (L3).
+func (n *Node) Abandon(err error) {
+	exclusive, timing := n.actor.Deadline.Exclusive(), n.actor.Times.Own()
+	if timing.Layer == lease.Gate && len(exclusive) == 0 && cluster.Owns(n.raft.State(), n.id.Name) {
+		ctx, cancel := context.WithTimeout(n.ctx, timing.Lease/2)
+		n.leases.End(ctx)
+		cancel()
+	}
+	n.leases.Abandon() // a kill may take long: meanwhile nothing starts, and the lease is not extended
+	supervisor.KillAll(n.actor.Deadline.Exclusive(), 0, n.Log)
+	n.fail(err)
+}
+
+// Leave hands over what this node owns and returns when it owns nothing, or ctx ends. For patience it waits for
+// standbys that are ready.
+func (n *Node) Leave(ctx context.Context, patience time.Duration) error {
+	defer n.actor.Leave(patience)()
+	defer n.actor.Addresses.CutDrains()
+	timing := n.actor.Times.InForce()
+	look := time.NewTicker(timing.Patient / 4)
+	defer look.Stop()
+	// A new agent does not know yet what its predecessor held. It waits for that, but no longer than such a lease can
+	// last.
+	caughtUp, _ := n.leases.CaughtUp()
+	expiry := time.After(leaveWait(timing.Longest, n.leases.Uptime(), caughtUp, n.raft.Leader()))
+	for expired := false; ; {
+		changed := n.raft.Changed()
+		st, owns := n.raft.State(), ""
+		for name, gs := range st.Groups {
+			if gs.Owner == n.id.Name {
+				owns = cmp.Or(owns, name)
+			}
+		}
+		known, longer := n.leases.CaughtUp()
+		if owns == "" && (known || expired) || n.leases.Held() {
+			break
+		}
+		if futile(known, expired, n.leases.Remaining(), n.raft.Leader(), n.leases.Reports.Get(n.id.Name).Content()) {
+			return fmt.Errorf("group %s is still given to this node: nobody can take it over in order, and the lease has ended",
+				owns)
+		}
+		select {
+		case <-ctx.Done():
+			if owns == "" {
+				return fmt.Errorf("learning what this node owns: %w", ctx.Err())
+			}
+			return fmt.Errorf("group %s is still here: %w", owns, ctx.Err())
+		case <-changed:
+		case <-longer:
+		case <-expiry:
+			expired = true
+		case <-look.C:
+		}
+	}
+	return nil
+}
+
+// leaveWait is how long a stopping agent waits to learn what it owns. Without a leader it cannot learn that, so it
+// waits only while a lease of the previous process may still be valid.
+func leaveWait(longest, uptime time.Duration, caughtUp bool, leader string) time.Duration {
+	if caughtUp || leader != "" {
+		return longest
+	}
+	return max(0, longest-uptime)
+}
+
+// askToStop carries the ID of the agent process to the leader. The answer is true when the node may stop.
+var askToStop = transport.Kind[string, bool]{Name: "may-stop"}
+
+// ReleaseVote follows Leave. With dynamic quorum it waits until the remaining member keeps quorum without this node,
+// or until ctx ends. Then it hands the leadership over.
+func (n *Node) ReleaseVote(ctx context.Context) error {
+	begun, logged := n.clock(), false
+	for !n.mayStop(ctx) {
+		if !logged && n.clock().Sub(begun) > time.Second {
+			n.Log.Info("waiting for the votes to change, so that the cluster keeps quorum without this node")
+			logged = true
+		}
+		if !clock.For(ctx, 50*time.Millisecond) {
+			return fmt.Errorf("waiting for the votes to change: %w", ctx.Err())
+		}
+	}
+	if n.raft.IsLeader() && !n.votesAlone() {
+		n.logError("handing leadership over", n.raft.TransferLeadership(ctx, ""))
+	}
+	return nil
+}
+
+// mayStop asks the leader once whether this node may stop.
+func (n *Node) mayStop(ctx context.Context) bool {
+	st := n.raft.State()
+	if !st.DynamicQuorum() || n.leases.Held() {
+		return true
+	}
+	var granted bool
+	err := controller.ErrNotLeader
+	switch leader := n.raft.Leader(); leader {
+	case "":
+	case n.id.Name:
+		granted, err = n.controller.Members.MayStop(leader, n.leases.Process)
+	default:
+		granted, err = transport.Ask(ctx, n.network.Slow, leader, askToStop, n.leases.Process, time.Second)
+	}
+	if err != nil { // an election may be in progress; once the lease has expired, the quorum is already lost
+		return !slices.Contains(st.Voters.Names, n.id.Name) || n.leases.Remaining() == 0
+	}
+	return granted
+}
+
+// futile reports that a leaving agent has nothing left to hand over, whatever its state says: its lease has expired,
+// nothing of its groups runs here, and there is no leader, as when all nodes are switched off. If it knows a leader,
+// this may be temporary; after a whole lease it is not, as for a node that was removed. Until then a new agent does not
+// know what the previous process held.
+func futile(known, expired bool, left time.Duration, leader string, r cluster.Report) bool {
+	if left > 0 || !expired && (!known || leader != "") {
+		return false
+	}
+	for _, g := range r.Groups { // order-free
+		if g.Holding {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,40 @@
+package agent
+
+import (
+	"cmp"
+	"errors"
+	"testing"
+)
+
+// shutdownNotices restarts the leader, which owns the group or nothing: whoever leads next knows that it ended in
+// order. A machine that is paused may cost one shutdown notice, not three.
+func (c *theCluster) shutdownNotices(t *testing.T) {
+	for _, owns := range []bool{true, false} {
+		if !c.shutdownNotice(t, owns) {
+			t.Errorf("no leader knows that the former one ended in order, which owned the group: %v", owns)
+		}
+	}
+}
+
+func (c *theCluster) shutdownNotice(t *testing.T, owns bool) (known bool) {
+	for tries := 0; tries < 3 && !known; tries++ {
+		stops := c.nodes[c.serving("", 0).node]
+		if !owns {
+			stops = c.nodes[map[string]string{"a": "b", "b": "a"}[stops.name]]
+		}
+		c.until(stops.name+" leads", func() error {
+			switch heard, _, _, leads := stops.n.controller.Alive(); {
+			case leads && len(heard) == len(c.state().Nodes): // the voters answer it, so that it can hand over
+				return nil
+			case stops.n.raft.IsLeader():
+				return errors.New("just elected")
+			}
+			return cmp.Or(c.leader().n.raft.TransferLeadership(t.Context(), stops.name), errors.New("handed over"))
+		})
+		stops.stop()
+		known = c.leader().n.leases.Reports.Get(stops.name).Ending
+		stops.start()
+		c.wantNode(stops.name, "up", "")
+	}
+	return known
+}

@@ -1,0 +1,56 @@
+package agent
+
+import (
+	"testing"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/pki"
+)
+
+// The way that status names works: a node that was removed gets a token for itself, and comes in with it under a new
+// identity.
+func TestARemovedNodeComesBackWithAToken(t *testing.T) {
+	t.Parallel()
+	d := newDesk(t)
+	_, err := d.backend.Joins.Token(t.Context(), api.Write{NewToken: api.NewToken{Rejoin: "never"}})
+	refused(t, err, api.CodeNotFound, "node never is not a member", "run hactl token, without --rejoin")
+	d.commit(cluster.Command{Kind: cluster.CmdRemoveNode, Node: "c"})
+	r, err := d.backend.Joins.Token(t.Context(), api.Write{NewToken: api.NewToken{Rejoin: "c"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := pki.ParseToken(r.Token); err != nil {
+		t.Fatal(err)
+	}
+	for _, role := range []cluster.Role{cluster.RoleMember, cluster.RoleWitness} {
+		if a, refusal := d.backend.Joins.Admit(d.raft.State(), api.Join{Token: r.Token, Name: "c", ID: "new",
+			Role: role}); refusal != nil || a.Replaces != "" {
+			t.Errorf("as a %s: %+v, %v", role, a, refusal)
+		}
+	}
+	if _, refusal := d.backend.Joins.Admit(d.raft.State(), api.Join{Token: r.Token, Name: "x", ID: "new",
+		Role: cluster.RoleMember}); refusal == nil {
+		t.Error("another node came in with it")
+	}
+}
+
+func TestARemovedWitnessComesBackAsNoMember(t *testing.T) {
+	t.Parallel()
+	d := newDesk(t)
+	d.commit(cluster.Command{Kind: cluster.CmdNode, Node: "v",
+		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "old", Role: cluster.RoleWitness}}})
+	if _, err := d.backend.Write(t.Context(), api.Write{Verb: api.VerbRemove, Node: "v", Force: true}); err != nil {
+		t.Fatal(err)
+	}
+	r, err := d.backend.Joins.Token(t.Context(), api.Write{NewToken: api.NewToken{Rejoin: "v"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for role, want := range map[cluster.Role]bool{cluster.RoleMember: false, cluster.RoleWitness: true} {
+		_, refusal := d.backend.Joins.Admit(d.raft.State(), api.Join{Token: r.Token, Name: "v", ID: "new", Role: role})
+		if (refusal == nil) != want {
+			t.Errorf("as a %s: %v", role, refusal)
+		}
+	}
+}

@@ -1,0 +1,79 @@
+package agent
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"hacluster/internal/api"
+)
+
+// A new probe with a wrong port: apply says so, and nothing ends the service that answers its users, whoever starts
+// again.
+func TestAWrongPortInANewProbeEndsNothing(t *testing.T) {
+	t.Parallel()
+	c := form(t, "a", "b", "w")
+	web := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer web.Close()
+	closed, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	wrong := "http://" + closed.Addr().String() + "/"
+	closed.Close()
+	config := func(url string) string {
+		return c.webConfig("") + fmt.Sprintf("pending_timeout = \"2s\"\n"+
+			"probe = [{ type = \"http\", url = %q, interval = \"200ms\", timeout = \"150ms\" }]\n", url)
+	}
+	says := func(what, health, text string) {
+		t.Helper()
+		c.until(what, func() error {
+			st, err := c.running()[0].client.Status(t.Context())
+			if err != nil {
+				return err
+			}
+			for _, r := range group(st).Resources {
+				if string(st.Health) == health && strings.Contains(r.Verdict+": "+r.Detail, text) {
+					return nil
+				}
+			}
+			return fmt.Errorf("%s, %+v", st.Health, group(st).Resources)
+		})
+	}
+	if r := c.do(api.Write{Verb: api.VerbApply, Config: config(web.URL)}); len(r.Warnings) > 0 {
+		t.Errorf("nothing runs yet, and there are warnings: %q", r.Warnings)
+	}
+	served := c.serving("", 0)
+	says("it is well", "healthy", "")
+	r := c.do(api.Write{Verb: api.VerbApply, Config: config(wrong)})
+	if len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "does not pass on "+served.node) ||
+		!strings.Contains(r.Warnings[0], "refused; check its port") {
+		t.Errorf("warnings: %q", r.Warnings)
+	}
+	const never = "unwell: the probe http has never passed since it was configured: check its port and path"
+	says("status says what is wrong", "degraded", never)
+
+	c.nodes[served.node].stop()
+	c.nodes[served.node].start()
+	c.wantNode(served.node, "up", "")
+	says("and so it does after a restart of the agent", "degraded", never)
+	c.kill(served.pid)
+	c.until("it was started again", func() error {
+		if s := c.starts(); s[len(s)-1] == served {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	says("and so it does after a restart of the service", "degraded", never)
+	if s := c.starts(); len(s) != 2 {
+		t.Errorf("%d starts, want 2: the service is killed for a probe", len(s))
+	}
+	if r := c.do(api.Write{Verb: api.VerbApply, Config: config(web.URL)}); len(r.Warnings) > 0 {
+		t.Errorf("the correction has warnings: %q", r.Warnings)
+	}
+	says("the correction heals it", "healthy", "")
+}

@@ -1,0 +1,127 @@
+package agent
+
+import (
+	"context"
+	"encoding/json"
+	"net"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/internal/agent/heartbeat"
+	"hacluster/internal/agent/members"
+	"hacluster/internal/balancer"
+	"hacluster/internal/cluster"
+	"hacluster/internal/drift"
+	"hacluster/internal/identity"
+	"hacluster/internal/tomcatlint"
+	"hacluster/internal/transport"
+)
+
+func isWitness(node string) bool { return node == "w" }
+
+func TestAWitnessReportsNothingThatMembersDo(t *testing.T) {
+	var got cluster.Report
+	hear := believed(isWitness, func(_ context.Context, _ string, b heartbeat.Heartbeat) (heartbeat.Answer, error) {
+		got = *b.Report
+		return heartbeat.Answer{}, nil
+	})
+	said := cluster.Report{Version: "1", Steps: []cluster.Step{{Kind: cluster.StepConflict}},
+		Groups: map[string]cluster.GroupReport{"web": {Proven: map[string][]string{"tomcat": {"x"}}}}}
+	for from, want := range map[string]int{"n1": 1, "w": 0} {
+		if _, err := hear(t.Context(), from, heartbeat.Heartbeat{Report: &said}); err != nil {
+			t.Fatal(err)
+		}
+		if len(got.Steps) != want || len(got.Groups) != want || got.Version != "1" {
+			t.Errorf("%s: %+v", from, got)
+		}
+	}
+}
+
+// linksTo are links whose every call reaches s, as one of the node from.
+func linksTo(t *testing.T, s *transport.Server, from string) *transport.Links {
+	s.Who = func(net.Conn) (string, bool) { return from, true }
+	l := &transport.Links{Dial: func(context.Context, string) (net.Conn, error) {
+		near, far := net.Pipe()
+		go s.Conn(t.Context(), far)
+		return near, nil
+	}}
+	t.Cleanup(l.Close)
+	return l
+}
+
+// A Tomcat may trust requests from its own machine.
+func TestAWitnessHasNoTomcatAsked(t *testing.T) {
+	s := &transport.Server{}
+	answerTraps(s, isWitness)
+	l := linksTo(t, s, "w")
+	_, err := transport.Ask(t.Context(), l, "n1", askSession, tomcatlint.Session{Page: "/manager"}, time.Second)
+	if err == nil || !strings.Contains(err.Error(), "witness") {
+		t.Errorf("%v", err)
+	}
+}
+
+// From the sums of files it could guess passwords.
+func TestAWitnessIsToldNothingAboutFiles(t *testing.T) {
+	for from, refused := range map[string]bool{"n2": false, "w": true} {
+		n := &members.Network{}
+		openFiles(identity.Identity{Name: "n1"},
+			&members.Directory{Guest: func(node string) bool { return !isWitness(node) }}, n, func() {})
+		_, err := transport.Ask(t.Context(), linksTo(t, &n.Server, from), "n1", askFiles, drift.Question{}, time.Minute)
+		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "witness") {
+			t.Errorf("%s: %v", from, err)
+		}
+	}
+}
+
+func TestNoTomcatOfAWitnessIsBelieved(t *testing.T) {
+	s := &transport.Server{}
+	transport.Handle(s, askTomcats, func(context.Context, string, struct{}) (tomcatlint.Facts, error) {
+		return tomcatlint.Facts{Now: time.Now(), Tomcats: []tomcatlint.Tomcat{{Fault: "invented"}}}, nil
+	})
+	st := cluster.State{Nodes: map[string]cluster.NodeState{"n2": {}, "w": {}}}
+	i := inspector{node: "n1", state: func() cluster.State { return st }, links: linksTo(t, s, "n1"),
+		balancers: &balancer.Keeper{}, witness: isWitness}
+	var tomcats []string
+	for _, f := range i.look(t.Context()) {
+		if strings.Contains(f.Text, "invented") {
+			tomcats = append(tomcats, f.Subject)
+		}
+	}
+	if !slices.Equal(tomcats, []string{"n2"}) {
+		t.Errorf("Tomcats are found on %q", tomcats)
+	}
+}
+
+// Every text of a report is filled, so that one which is added later is not forgotten.
+func TestAWitnessIsBrief(t *testing.T) {
+	long := cluster.DiskFull + "\n" + strings.Repeat("\xffx", 30_000)
+	said := cluster.Report{Warnings: slices.Repeat([]string{long}, 100)}
+	var fill func(v reflect.Value)
+	fill = func(v reflect.Value) {
+		switch {
+		case v.Kind() == reflect.String && v.CanSet():
+			v.SetString(long)
+		case v.Kind() == reflect.Struct:
+			for i := range v.NumField() {
+				fill(v.Field(i))
+			}
+		}
+	}
+	fill(reflect.ValueOf(&said).Elem())
+	said.Leaderless.Since = time.Now().In(time.FixedZone("", 24*3600)) // JSON can hold neither
+	said.Leaderless.Until = time.Date(9999, 12, 31, 23, 0, 0, 0, time.FixedZone("", -2*3600))
+	hear := believed(isWitness, func(_ context.Context, _ string, b heartbeat.Heartbeat) (heartbeat.Answer, error) {
+		text, err := json.Marshal(b)
+		if len(text) > 8<<10 || strings.Contains(string(text), `\n`) {
+			t.Errorf("%d bytes are believed: %.200s", len(text), text)
+		}
+		return heartbeat.Answer{}, err
+	})
+	again := slices.Repeat([]string{"n1", "n2"}, 6000)
+	if _, err := hear(t.Context(), "w", heartbeat.Heartbeat{Report: &said, Expired: again}); err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,265 @@
+package api
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"net/url"
+	"strings"
+	"time"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/drift"
+	"hacluster/internal/localsock"
+	"hacluster/internal/text"
+	"hacluster/internal/tomcatlint"
+)
+
+// maxAnswer bounds what a client reads of one answer, in bytes.
+const maxAnswer = 64 << 20
+
+// Dial opens a connection to an agent: plain over its socket, or mutual TLS that is already negotiated.
+type Dial func(ctx context.Context) (net.Conn, error)
+
+// Client calls one agent. All errors of its methods are *Error. It is safe for concurrent use.
+type Client struct {
+	By   string // name of the node on whose behalf calls are forwarded; see ForwardedBy
+	For  string // person for whom calls are forwarded; see Who
+	User string // and the key of that person, of a user of the cluster
+	Idle string // what to do when no agent is there; empty: to start it
+	Most int    // bytes of one answer; 0: 64 MB
+	http *http.Client
+	name string // for messages
+}
+
+// NewClient returns a client that uses connections from dial; name identifies the agent in messages.
+func NewClient(name string, dial Dial) *Client {
+	return &Client{name: name, http: &http.Client{
+		Transport: &http.Transport{
+			DialContext:         func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
+			MaxIdleConnsPerHost: 2,
+			IdleConnTimeout:     time.Minute,
+			DisableCompression:  true,
+		},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}}
+}
+
+// NewSocketClient returns a client over the agent's control socket.
+func NewSocketClient(path string) *Client {
+	return NewClient("the agent at "+path, func(ctx context.Context) (net.Conn, error) { return localsock.Dial(ctx, path) })
+}
+
+// Close drops idle connections.
+func (c *Client) Close() { c.http.CloseIdleConnections() }
+
+// Status is GET /v1/status.
+func (c *Client) Status(ctx context.Context) (Status, error) {
+	return get[Status](ctx, c, "/v1/status")
+}
+
+// Get decodes the answer at a path like /v1/status into v. It is for an agent that is not trusted: of a small answer
+// the types of this package can take gigabytes.
+func (c *Client) Get(ctx context.Context, path string, v any) error {
+	return c.call(ctx, "GET", path, nil, v)
+}
+
+// Config is GET /v1/config.
+func (c *Client) Config(ctx context.Context) (Config, error) {
+	return get[Config](ctx, c, "/v1/config")
+}
+
+// Users is GET /v1/users.
+func (c *Client) Users(ctx context.Context) (cluster.Users, error) {
+	return get[cluster.Users](ctx, c, "/v1/users")
+}
+
+// Diagnosis is GET /v1/diagnosis.
+func (c *Client) Diagnosis(ctx context.Context) (Diagnosis, error) {
+	return get[Diagnosis](ctx, c, "/v1/diagnosis")
+}
+
+// Console is GET /v1/console.
+func (c *Client) Console(ctx context.Context) (ConsoleLink, error) {
+	return get[ConsoleLink](ctx, c, "/v1/console")
+}
+
+// Traps is GET /v1/traps.
+func (c *Client) Traps(ctx context.Context) ([]tomcatlint.Finding, error) {
+	return get[[]tomcatlint.Finding](ctx, c, "/v1/traps")
+}
+
+// Drift is GET /v1/drift.
+func (c *Client) Drift(ctx context.Context) ([]drift.Difference, error) {
+	return get[[]drift.Difference](ctx, c, "/v1/drift")
+}
+
+// View is GET /v1/view.
+func (c *Client) View(ctx context.Context) (View, error) {
+	return get[View](ctx, c, "/v1/view")
+}
+
+// Version is GET /v1/version.
+func (c *Client) Version(ctx context.Context) (Version, error) {
+	return get[Version](ctx, c, "/v1/version")
+}
+
+// Events is GET /v1/events: the events newer than since.
+func (c *Client) Events(ctx context.Context, since uint64) ([]cluster.Event, error) {
+	return get[[]cluster.Event](ctx, c, fmt.Sprintf("/v1/events?since=%d", since))
+}
+
+// Write sends a write to the path of its verb.
+func (c *Client) Write(ctx context.Context, w Write) (r Reply, err error) {
+	v, ok := writes[w.Verb]
+	if !ok {
+		return r, Errorf(CodeInvalid, "use one of the Verb constants", "the verb %q is unknown", w.Verb).complete()
+	}
+	parts := map[string]string{"{group}": w.Group, "{node}": w.Node, "{resource}": w.Resource, "{user}": w.User}
+	path := v.path
+	for placeholder, value := range parts {
+		if strings.Contains(v.path, placeholder) && (value == "" || value == "." || value == "..") {
+			return r, Errorf(CodeInvalid, "name one that `hactl status` shows", "%q is no name for a %s", value,
+				strings.Trim(placeholder, "{}")).complete()
+		}
+		path = strings.Replace(path, placeholder, url.PathEscape(value), 1)
+	}
+	body, err := v.body(w)
+	if err != nil {
+		return r, err
+	}
+	sent := false
+	err = c.call(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GotConn: func(httptrace.GotConnInfo) { sent = true }}), v.method, path, body, &r)
+	var e *Error
+	if sent && errors.As(err, &e) && e.Code == CodeUnreachable { // the agent ended after it had got the order
+		e = &Error{Code: CodeTimeout, Message: c.name + " ended the connection before it answered", cause: e}
+		return r, e.complete()
+	}
+	return r, err
+}
+
+// PostJoin is POST /v1/join.
+func (c *Client) PostJoin(ctx context.Context, j Join) (r Joined, err error) {
+	err = c.call(ctx, "POST", "/v1/join", j, &r)
+	return r, err
+}
+
+// get returns the answer at a path.
+func get[T any](ctx context.Context, c *Client, path string) (v T, err error) {
+	err = c.Get(ctx, path, &v)
+	return v, err
+}
+
+// request builds one HTTP request. The host is a placeholder; dial decides where it is sent.
+func (c *Client) request(ctx context.Context, method, path string, body any) (*http.Request, error) {
+	var r io.Reader
+	if body != nil {
+		b, err := json.Marshal(body)
+		if err != nil {
+			return nil, fmt.Errorf("encoding the request: %w", err)
+		}
+		r = bytes.NewReader(b)
+	}
+	req, err := http.NewRequestWithContext(ctx, method, "http://had"+path, r)
+	if err != nil {
+		return nil, fmt.Errorf("building the request: %w", err)
+	}
+	if body != nil {
+		req.Header.Set("Content-Type", "application/json")
+	}
+	if c.By != "" {
+		req.Header.Set(forwardedHeader, c.By)
+		for header, value := range map[string]string{callerHeader: c.For, userHeader: c.User} {
+			if value != "" {
+				req.Header.Set(header, value)
+			}
+		}
+	}
+	return req, nil
+}
+
+// call sends one request and decodes the answer into v. Fields that v does not know are ignored: the agent may be
+// newer.
+func (c *Client) call(ctx context.Context, method, path string, body, v any) error {
+	req, err := c.request(ctx, method, path, body)
+	if err != nil {
+		return AsError(err)
+	}
+	res, err := c.http.Do(req)
+	if err != nil {
+		return c.transport(ctx, err)
+	}
+	defer res.Body.Close()
+	b, err := io.ReadAll(http.MaxBytesReader(nil, res.Body, int64(cmp.Or(c.Most, maxAnswer))))
+	if large, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return Errorf(CodeInternal, "run hactl on that node", "%s gave an answer of more than %d bytes", c.name, large.Limit)
+	}
+	if err != nil {
+		return c.transport(ctx, fmt.Errorf("reading the answer: %w", err))
+	}
+	if e := refusal(res.StatusCode, b); e != nil {
+		return e
+	}
+	if err := json.Unmarshal(b, v); err != nil {
+		return &Error{Status: res.StatusCode, Code: CodeInternal,
+			Message: fmt.Sprintf("%s gave an answer that is not understood: %v", c.name, err),
+			Hint:    "check that hactl and had are of one version: `hactl version`", cause: err}
+	}
+	return nil
+}
+
+// refusal returns the error in an answer, or nil.
+func refusal(status int, body []byte) *Error {
+	if status >= 200 && status < 300 {
+		return nil
+	}
+	var eb errorBody
+	if err := json.Unmarshal(body, &eb); err == nil && eb.Error != nil {
+		eb.Error.Status = status
+		return eb.Error.complete()
+	}
+	return (&Error{Status: status, Code: CodeInternal,
+		Message: fmt.Sprintf("the agent answered HTTP %d without a reason", status)}).complete()
+}
+
+// transport turns a failed exchange into an *Error with advice.
+func (c *Client) transport(ctx context.Context, err error) *Error {
+	if known, ok := errors.AsType[*Error](err); ok {
+		return known.complete() // dial gave a more precise error
+	}
+	if uerr, ok := errors.AsType[*url.Error](err); ok {
+		err = uerr.Err // the placeholder URL means nothing to a reader
+	}
+	if ctx.Err() != nil {
+		what := " did not answer in time"
+		if errors.Is(ctx.Err(), context.Canceled) {
+			what = " had not answered yet when this was interrupted"
+		}
+		return (&Error{Code: CodeTimeout, Message: c.name + what,
+			cause: errors.Join(ctx.Err(), err)}).complete()
+	}
+	var remote *net.OpError
+	if errors.As(err, &remote) && remote.Op == "remote error" { // an alert of TLS
+		return &Error{Code: CodeUnauthorized, Message: fmt.Sprintf("%s refuses the certificate: %v", c.name, err), cause: err,
+			Hint: "it is of a node or a user that was removed, or of another cluster; an administrator sees them with " +
+				"`hactl node list` and `hactl user list`"}
+	}
+	e := &Error{Code: CodeUnreachable, Message: fmt.Sprintf("%s cannot be reached: %v", c.name, err), cause: err}
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		e.Hint = cmp.Or(c.Idle, "start the agent (`"+text.Start("had")+"`); if it ends again at once, `"+text.Tail("had")+
+			"` says why; or name its socket with --socket, or another node with --node")
+	case errors.Is(err, fs.ErrPermission):
+		e.Hint = "run hactl as " + text.Admin + localsock.Others
+	}
+	return e.complete()
+}

@@ -1,0 +1,200 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"runtime"
+	"time"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/drift"
+	"hacluster/internal/tomcatlint"
+)
+
+// load reads the status from the backend and makes sure that lists are lists in JSON, never null.
+func (s *Server) load(r *http.Request) (Status, error) {
+	st, err := s.backend.Status(r.Context())
+	if err != nil {
+		return Status{}, err
+	}
+	if st.Nodes == nil {
+		st.Nodes = []NodeStatus{}
+	}
+	if st.Groups == nil {
+		st.Groups = []GroupStatus{}
+	}
+	return st, nil
+}
+
+func (s *Server) status(r *http.Request) (any, error) { return s.load(r) }
+
+func (s *Server) nodes(r *http.Request) (any, error) {
+	st, err := s.load(r)
+	return st.Nodes, err
+}
+
+func (s *Server) node(r *http.Request) (any, error) {
+	st, err := s.load(r)
+	if err != nil {
+		return nil, err
+	}
+	return st.FindNode(r.PathValue("node"))
+}
+
+func (s *Server) groups(r *http.Request) (any, error) {
+	st, err := s.load(r)
+	return st.Groups, err
+}
+
+func (s *Server) group(r *http.Request) (any, error) {
+	st, err := s.load(r)
+	if err != nil {
+		return nil, err
+	}
+	return st.FindGroup(r.PathValue("group"))
+}
+
+func (s *Server) resources(r *http.Request) (any, error) {
+	st, err := s.load(r)
+	return st.AllResources(), err
+}
+
+// GroupHealth is GET /v1/groups/{g}/health, for external load balancers. The answer is 200 only on a node that serves
+// the group.
+type GroupHealth struct {
+	Group string        `json:"group"`
+	Node  string        `json:"node"` // that answered
+	Owner string        `json:"owner,omitempty"`
+	State string        `json:"state"`
+	Epoch uint64        `json:"epoch"`
+	Serve bool          `json:"serve"` // status is 200
+	Why   string        `json:"why"`
+	Phase cluster.Phase `json:"phase"`
+}
+
+// groupHealth answers 200 only on the node that serves the group.
+func (s *Server) groupHealth(w http.ResponseWriter, r *http.Request) {
+	st, err := s.load(r)
+	if err != nil {
+		writeError(w, err)
+		return
+	}
+	h, err := st.GroupHealth(r.PathValue("group"), cmp.Or(s.opt.Node, st.Node))
+	if err != nil {
+		writeError(w, err)
+		return
+	}
+	status := http.StatusServiceUnavailable
+	if h.Serve {
+		status = http.StatusOK
+	}
+	writeJSON(w, status, h)
+}
+
+// GroupHealth reports whether a node serves the group: it owns the group, and the group is online. Without the leader,
+// a node reports itself only while its own lease is valid, because another node may own the group afterwards.
+func (st Status) GroupHealth(group, node string) (GroupHealth, error) {
+	g, err := st.FindGroup(group)
+	if err != nil {
+		return GroupHealth{}, err
+	}
+	h := GroupHealth{Group: g.Name, Node: node, Owner: g.Owner, State: g.State, Epoch: g.Epoch, Phase: g.Phase}
+	me, _ := st.FindNode(node)
+	switch {
+	case g.Owner == "":
+		h.Why = "no node owns the group"
+	case g.Owner != node:
+		h.Why = "the owner is " + g.Owner
+	case g.State != GroupOnline && !g.lacksSideOnly():
+		h.Why = "the group is " + g.State + " here"
+	case g.Phase != cluster.PhaseOwned:
+		h.Why = "the group is being released here"
+	case st.Stale && me.Lease <= 0:
+		h.Why = "this node cannot reach the leader and its lease has ended"
+	default:
+		h.Serve, h.Why = true, "this node owns the group and it is online"
+	}
+	return h, nil
+}
+
+func (s *Server) users(*http.Request) (any, error) {
+	users := cluster.Users{}
+	for name, u := range s.opt.Users() {
+		u.Password = "" // a weak one could be guessed from it
+		users[name] = u
+	}
+	return users, nil
+}
+
+func (s *Server) config(r *http.Request) (any, error) { return s.backend.Config(r.Context()) }
+
+// diagnoseLimit bounds the time of a diagnosis.
+const diagnoseLimit = 3 * time.Second
+
+func (s *Server) diagnosis(r *http.Request) (any, error) {
+	if s.opt.Diagnose == nil {
+		return Diagnosis{}, nil
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), diagnoseLimit)
+	defer cancel()
+	return s.opt.Diagnose(ctx), nil
+}
+
+// latency is around the instant ?at=TIME, by default now.
+func latency(s *Server, r *http.Request) (any, error) {
+	at := time.Now()
+	if text := r.URL.Query().Get("at"); text != "" {
+		var err error
+		if at, err = time.Parse(time.RFC3339, text); err != nil {
+			return nil, Errorf(CodeInvalid, "write it like 2026-03-01T03:12:00Z", "at=%s is no time", text)
+		}
+	}
+	if s.opt.Memory == nil {
+		return []Latency{}, nil
+	}
+	return s.opt.Memory.Latency(r.Context(), r.PathValue("group"), at), nil
+}
+
+func evidence(s *Server, r *http.Request) (any, error) {
+	if s.opt.Memory == nil {
+		return Evidence{}, nil
+	}
+	text, err := s.opt.Memory.Evidence(r.Context(), r.PathValue("node"), r.PathValue("file"))
+	if err != nil {
+		return nil, Errorf(CodeNotFound, "", "reading %s on %s: %v", r.PathValue("file"), r.PathValue("node"), err)
+	}
+	return Evidence{text}, nil
+}
+
+func (s *Server) drift(r *http.Request) (any, error) {
+	if s.opt.Drift == nil {
+		return []drift.Difference{}, nil
+	}
+	return s.opt.Drift(r.Context()), nil
+}
+
+func (s *Server) traps(r *http.Request) (any, error) {
+	if s.opt.Traps == nil {
+		return []tomcatlint.Finding{}, nil
+	}
+	return s.opt.Traps(r.Context()), nil
+}
+
+func consoleLink(s *Server, r *http.Request) (any, error) {
+	// The requests of a page do not show from which node its link came, so no limit of a witness would hold there.
+	//safeguard:witness-signs-in
+	if callerOf(r.Context()).Witness {
+		return nil, Errorf(CodeRefused, "ask on a member", "a witness gets no link to the console")
+	}
+	if s.opt.Console == nil {
+		return nil, Errorf(CodeRefused, "add [console] with listen = \"0.0.0.0:7403\" to had.toml there, and restart had",
+			"node %s has no console", s.opt.Node)
+	}
+	return s.opt.Console(r.Context())
+}
+
+func (s *Server) version(*http.Request) (any, error) {
+	return Version{Version: s.opt.Version, Go: runtime.Version(), OS: runtime.GOOS, Arch: runtime.GOARCH,
+		Node: s.opt.Node}, nil
+}

@@ -1,0 +1,117 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"net/http/httptest"
+	"net/netip"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/internal/localsock"
+)
+
+func TestEveryRequestHasARole(t *testing.T) {
+	for _, r := range routes {
+		if r.role != anybody && !localsock.Admin.May(r.role) {
+			t.Errorf("%s %s has the role %q: say in the table who may send it", r.method, r.path, r.role)
+		}
+	}
+}
+
+// TestTheManualHasEveryRequest: the advice for a request that is not understood leads there.
+func TestTheManualHasEveryRequest(t *testing.T) {
+	doc, err := os.ReadFile("../../docs/cli.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, table, _ := strings.Cut(string(doc), "\n| method and path |")
+	placeholder := regexp.MustCompile(`{(\w+)}`)
+	for _, r := range routes {
+		path := placeholder.ReplaceAllStringFunc(r.path, func(s string) string { return strings.ToUpper(s[1 : len(s)-1]) })
+		if !regexp.MustCompile("`" + r.method + " " + path + "[`?]").MatchString(table) {
+			t.Errorf("docs/cli.md, the API behind it: no `%s %s`", r.method, path)
+		}
+	}
+}
+
+func TestARoleDecidesWhatACallerMay(t *testing.T) {
+	for _, c := range []struct {
+		role         localsock.Role
+		method, path string
+		ok           bool
+	}{
+		{localsock.Viewer, "GET", "/v1/version", true},
+		{localsock.Viewer, "POST", "/v1/groups/web/move", false},
+		{localsock.Viewer, "GET", "/v1/diagnosis", false},
+		{localsock.Operator, "GET", "/v1/diagnosis", false},
+		{localsock.Admin, "GET", "/v1/diagnosis", true},
+		{"", "GET", "/v1/version", false},
+		{"king", "GET", "/v1/version", false},
+	} {
+		ctx := WithCaller(context.Background(), Caller{Name: func() string { return "anna on n1" },
+			Role: func() localsock.Role { return c.role }})
+		rec := httptest.NewRecorder()
+		NewServer(nil, Options{}).ServeHTTP(rec, httptest.NewRequest(c.method, c.path, nil).WithContext(ctx))
+		if (rec.Code == 200) != c.ok || !c.ok && rec.Code != 403 {
+			t.Errorf("%s: %s %s: %d %s", c.role, c.method, c.path, rec.Code, rec.Body)
+		}
+	}
+	err := route{role: localsock.Operator}.admit(WithCaller(context.Background(), Caller{
+		Name: func() string { return "anna on n1" }, Role: func() localsock.Role { return localsock.Viewer }}))
+	var e *Error
+	if !errors.As(err, &e) || e.Message != "this needs the role operator, and anna on n1 has the role viewer" ||
+		!strings.Contains(e.Hint, "hactl user add NAME --role operator") || !strings.Contains(e.Hint, "group had-operator") {
+		t.Errorf("%v: %+v", err, e)
+	}
+	if err := (route{}).admit(WithCaller(context.Background(),
+		Caller{Role: func() localsock.Role { return localsock.Admin }})); err == nil {
+		t.Error("a request without a role is for everybody")
+	}
+}
+
+// wrong refuses every token, and counts.
+type wrong struct {
+	Backend
+	asked int
+}
+
+func (w *wrong) Join(context.Context, Join) (Joined, error) {
+	w.asked++
+	return Joined{}, Errorf(CodeUnauthorized, "", "the join token is not known to this cluster")
+}
+
+// three may fail.
+type three struct{ failed int }
+
+func (t *three) Failed(netip.Addr, time.Time) { t.failed++ }
+func (t *three) Left(netip.Addr, time.Time) time.Duration {
+	if t.failed < 3 {
+		return 0
+	}
+	return time.Minute
+}
+
+func TestWrongTokensAreLimited(t *testing.T) {
+	var log bytes.Buffer
+	w, tries := &wrong{}, &three{}
+	s := NewJoinServer(w, Options{Tokens: tries, Log: slog.New(slog.NewTextHandler(&log, nil))})
+	last := httptest.NewRecorder()
+	for range 5 {
+		last = httptest.NewRecorder()
+		s.ServeHTTP(last, httptest.NewRequest("POST", "/v1/join",
+			strings.NewReader(`{"token":"t","name":"n","addresses":["a"],"csr":"AA=="}`)))
+	}
+	if w.asked != 3 || last.Code != 409 ||
+		!strings.Contains(last.Body.String(), "too many wrong tokens came from 192.0.2.1") {
+		t.Errorf("%d were looked at; at last %d %s", w.asked, last.Code, last.Body)
+	}
+	if n := strings.Count(log.String(), "refusing a join token"); n != 3 || !strings.Contains(log.String(), "192.0.2.1") {
+		t.Errorf("%d are in the log: %s", n, &log)
+	}
+}

@@ -1,0 +1,33 @@
+package api
+
+import (
+	"testing"
+
+	"hacluster/internal/cluster"
+)
+
+func TestACommandIsShownAsItIsTyped(t *testing.T) {
+	for want, command := range map[string][]string{
+		"ssh root@{address} 'apt-get -y upgrade && reboot'": {"ssh", "root@{address}", "apt-get -y upgrade && reboot"},
+		"sh -c 'echo broken; exit 3'":                       {"sh", "-c", "echo broken; exit 3"},
+		`echo 'it'\''s' ''`:                                 {"echo", "it's", ""},
+	} {
+		if got := Line(command); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestEachStepOfATurnHasWords(t *testing.T) {
+	for step, want := range map[cluster.StepOfRolling]string{
+		cluster.Waits: "n1 is next", cluster.Drains: "n1 is draining",
+		cluster.Free: "n1 is free for the command",
+		cluster.Runs: "the command runs for n1", cluster.Ran: "the command for n1 has ended",
+		cluster.Back:  "n1 is resuming",
+		cluster.Ready: "n1 is ready", cluster.Done: "n1 is done", cluster.Failed: "n1 has failed",
+	} {
+		if got := TurnWords(cluster.Turn{Node: "n1", Step: step}); got != want {
+			t.Errorf("step %q: got %s, want %s", step, got, want)
+		}
+	}
+}

@@ -1,0 +1,247 @@
+package api
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"path"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/drift"
+	"hacluster/internal/localsock"
+	"hacluster/internal/tomcatlint"
+)
+
+// MaxBody bounds every request body, in bytes. It has room for the longest configuration, as JSON writes it.
+const MaxBody = 2 << 20
+
+// maxUntrusted is the same for who joins, and for a witness, which may be stolen. A body can take twenty times its size
+// when it is decoded.
+const maxUntrusted = 16 << 10
+
+// The calls of all who may give no orders are answered at this rate in all, after a burst. Otherwise a stolen witness
+// or a viewer could take the time that the agent needs for its lease.
+const (
+	viewerCalls = 50 // in a second
+	viewerBurst = 200
+	viewerWait  = 3 * time.Second // bounds how many wait: one that has hung up may not be noticed
+)
+
+// Options of a server. All are optional.
+type Options struct {
+	Node      string        // name of this node: group health answers 200 only for groups it owns. Empty: Status().Node
+	Version   string        // of the agent
+	Log       *slog.Logger  // nil: discard
+	Heartbeat time.Duration // between two comments on a silent event stream; 0: 10s
+	// for those who help from afar: it reads, and runs nothing; nil: the node knows nothing
+	Diagnose func(context.Context) Diagnosis
+	Drift    func(context.Context) []drift.Difference   // of all nodes; nil: nothing is compared
+	Traps    func(context.Context) []tomcatlint.Finding // between web servers and Tomcats; nil: nothing is known
+	Console  func(context.Context) (ConsoleLink, error) // nil: this node has none
+	Memory   Memory                                     // nil: the node remembers nothing
+	View     func() View                                // nil: the node knows nothing
+	Users    func() cluster.Users                       // as this node knows them; nil: there are none
+	Tokens   Tries                                      // counts wrong join tokens; nil: they are not limited
+}
+
+// Memory is what the nodes remember of their services.
+type Memory interface {
+	Latency(ctx context.Context, group string, at time.Time) []Latency
+	Evidence(ctx context.Context, node, file string) (string, error)
+}
+
+// Server answers the API over a Backend. It is an http.Handler.
+type Server struct {
+	backend Backend
+	opt     Options
+	mux     *http.ServeMux
+	viewers *rate.Limiter
+}
+
+// route is one path of the API.
+type route struct {
+	method, path string
+	role         localsock.Role // that the caller needs; empty: it is for nobody
+	serve        func(*Server, http.ResponseWriter, *http.Request)
+}
+
+// answer serves what a function returns.
+func answer(f func(*Server, *http.Request) (any, error)) func(*Server, http.ResponseWriter, *http.Request) {
+	return func(s *Server, w http.ResponseWriter, r *http.Request) {
+		v, err := f(s, r)
+		Respond(w, v, err)
+	}
+}
+
+// order is the route of a write.
+func order(v Verb, role localsock.Role) route {
+	w := writes[v]
+	return route{w.method, w.path, role,
+		answer(func(s *Server, r *http.Request) (any, error) { return w.handle(s, r, v) })}
+}
+
+// routes is the whole API, in the order of the documentation.
+var routes = []route{
+	{"GET", "/v1/status", localsock.Viewer, answer((*Server).status)},
+	{"GET", "/v1/nodes", localsock.Viewer, answer((*Server).nodes)},
+	{"GET", "/v1/nodes/{node}", localsock.Viewer, answer((*Server).node)},
+	{"GET", "/v1/groups", localsock.Viewer, answer((*Server).groups)},
+	{"GET", "/v1/groups/{group}", localsock.Viewer, answer((*Server).group)},
+	{"GET", "/v1/groups/{group}/health", localsock.Viewer, (*Server).groupHealth},
+	{"GET", "/v1/groups/{group}/latency", localsock.Viewer, answer(latency)},
+	// logs may say more than everybody should know
+	{"GET", "/v1/nodes/{node}/evidence/{file}", localsock.Operator, answer(evidence)},
+	{"GET", "/v1/resources", localsock.Viewer, answer((*Server).resources)},
+	{"GET", "/v1/events", localsock.Viewer, (*Server).events},
+	{"GET", "/v1/version", localsock.Viewer, answer((*Server).version)},
+	{"GET", "/v1/config", localsock.Viewer, answer((*Server).config)},
+	{"GET", "/v1/diagnosis", localsock.Admin, answer((*Server).diagnosis)},
+	{"GET", "/v1/drift", localsock.Operator, answer((*Server).drift)},
+	{"GET", "/v1/traps", localsock.Viewer, answer((*Server).traps)},
+	{"GET", "/v1/console", localsock.Viewer, answer(consoleLink)},
+	{"GET", "/v1/view", localsock.Viewer, answer((*Server).view)},
+	order(VerbApply, localsock.Admin),
+	order(VerbMove, localsock.Operator),
+	order(VerbMoveCancel, localsock.Operator),
+	order(VerbGroupOnline, localsock.Operator),
+	order(VerbGroupOffline, localsock.Operator),
+	order(VerbResourceOnline, localsock.Operator),
+	order(VerbResourceOffline, localsock.Operator),
+	order(VerbResourceFail, localsock.Operator),
+	order(VerbPause, localsock.Operator),
+	order(VerbDrain, localsock.Operator),
+	order(VerbResume, localsock.Operator),
+	order(VerbRemove, localsock.Admin),
+	order(VerbFence, localsock.Admin),
+	order(VerbBalancer, localsock.Operator),
+	order(VerbMaintenanceOn, localsock.Operator),
+	order(VerbMaintenanceOff, localsock.Operator),
+	order(VerbRolling, localsock.Operator),
+	order(VerbTurn, localsock.Operator),
+	order(VerbRollingEnd, localsock.Operator),
+	order(VerbKeys, localsock.Admin),
+	order(VerbFenceCheck, localsock.Operator),
+	order(VerbNotifyTest, localsock.Operator),
+	order(VerbToken, localsock.Admin),
+	{"GET", "/v1/users", localsock.Viewer, answer((*Server).users)},
+	order(VerbUser, localsock.Admin),
+	order(VerbUserRemove, localsock.Admin),
+	order(VerbPassword, localsock.Admin),
+	{"POST", "/v1/join", anybody, answer((*Server).join)},
+}
+
+// NewServer returns the whole API. It serves those whom the listener has introduced by WithCaller, as far as their role
+// allows.
+func NewServer(b Backend, o Options) *Server { return newServer(b, o, routes) }
+
+// NewJoinServer returns only POST /v1/join, for peers that have no certificate yet.
+func NewJoinServer(b Backend, o Options) *Server {
+	s := newServer(b, o, slices.DeleteFunc(slices.Clone(routes), func(r route) bool { return r.path != "/v1/join" }))
+	s.viewers.SetLimit(rate.Inf) // its listener slows a flood down, and lets each machine have its turn
+	return s
+}
+
+func newServer(b Backend, o Options, rs []route) *Server {
+	if o.Log == nil {
+		o.Log = slog.New(slog.DiscardHandler)
+	}
+	if o.Users == nil {
+		o.Users = func() cluster.Users { return nil }
+	}
+	if o.Heartbeat <= 0 {
+		o.Heartbeat = 10 * time.Second
+	}
+	s := &Server{backend: b, opt: o, mux: http.NewServeMux(), viewers: rate.NewLimiter(viewerCalls, viewerBurst)}
+	allowed := map[string][]string{}
+	var list []string
+	for _, r := range rs {
+		s.mux.HandleFunc(r.method+" "+r.path, s.handler(r))
+		allowed[r.path] = append(allowed[r.path], r.method)
+		list = append(list, r.method+" "+r.path)
+	}
+	for p, methods := range allowed {
+		s.mux.HandleFunc(p, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Allow", strings.Join(methods, ", "))
+			writeError(w, Errorf(CodeMethod, "use "+strings.Join(methods, " or ")+" "+p,
+				"%s is not possible on %s", r.Method, r.URL.Path))
+		})
+	}
+	s.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+		writeError(w, Errorf(CodeNotFound, "the routes are: "+strings.Join(list, ", "), "there is no %s", r.URL.Path))
+	})
+	return s
+}
+
+// handler turns the function of a route into an HTTP handler.
+func (s *Server) handler(r route) http.HandlerFunc {
+	return func(w http.ResponseWriter, req *http.Request) {
+		if err := r.admit(req.Context()); err != nil {
+			writeError(w, err)
+			return
+		}
+		r.serve(s, w, req)
+	}
+}
+
+// ServeHTTP answers one call. A panic in a handler becomes a 500 and a log record, and the agent continues.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	defer func() {
+		p := recover()
+		if p == nil {
+			return
+		}
+		if p == http.ErrAbortHandler {
+			panic(p)
+		}
+		s.opt.Log.Error("handling an API call panicked", "method", r.Method, "path", r.URL.Path, "panic", p,
+			"stack", string(debug.Stack()))
+		writeError(w, Errorf(CodeInternal, "", "the agent failed on %s %s", r.Method, r.URL.Path))
+	}()
+	r = r.WithContext(s.forwarded(r))
+	if !s.awaitTurn(r.Context()) {
+		w.Header().Set("Connection", "close") // further calls on it would be refused without a limit
+		writeError(w, Errorf(CodeTimeout, "ask less often", "too many calls of viewers wait"))
+		return
+	}
+	// ServeMux would answer an unclean path with a redirect in HTML.
+	if p := r.URL.Path; !strings.HasPrefix(p, "/") || (p != "/" && path.Clean(p) != p) {
+		writeError(w, Errorf(CodeNotFound, "use a path without //, . and a slash at the end", "there is no %s", p))
+		return
+	}
+	if r.Body != nil && (callerOf(r.Context()).Witness || r.URL.Path == "/v1/join") {
+		r.Body = http.MaxBytesReader(w, r.Body, maxUntrusted)
+	} else if r.Body != nil {
+		r.Body = http.MaxBytesReader(w, r.Body, MaxBody)
+	}
+	s.mux.ServeHTTP(w, r)
+}
+
+// awaitTurn lets a caller wait who may give no orders. false: too many wait already.
+func (s *Server) awaitTurn(ctx context.Context) bool {
+	if c := callerOf(ctx); !c.Witness && c.role().May(localsock.Operator) {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, viewerWait)
+	defer cancel()
+	return s.viewers.Wait(ctx) == nil
+}
+
+// HTTP returns an http.Server around s with every read bounded.
+func (s *Server) HTTP() *http.Server {
+	return &http.Server{
+		Handler:           s,
+		ReadHeaderTimeout: 5 * time.Second,
+		ReadTimeout:       30 * time.Second,
+		IdleTimeout:       2 * time.Minute,
+		MaxHeaderBytes:    64 << 10,
+		ErrorLog:          slog.NewLogLogger(s.opt.Log.Handler(), slog.LevelDebug),
+
+		DisableGeneralOptionsHandler: true, // it would answer without the limit of viewers
+	}
+}

@@ -1,0 +1,472 @@
+package api_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+	"go.uber.org/goleak"
+
+	"hacluster/internal/api"
+	"hacluster/internal/api/apitest"
+	"hacluster/internal/cluster"
+	"hacluster/internal/lease"
+	"hacluster/internal/localsock"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+
+// serve puts a world behind a real server on a control socket, and returns a client for it.
+func serve(t *testing.T, w *apitest.World, o api.Options) (*api.Client, string) {
+	t.Helper()
+	sock := apitest.Serve(t, w, o)
+	c := api.NewSocketClient(sock)
+	t.Cleanup(c.Close)
+	return c, sock
+}
+
+func tomcats() *apitest.World {
+	w := &apitest.World{}
+	w.Update(func(s *api.Status) { *s = apitest.Tomcats(noon) })
+	w.OnWrite = func(_ *apitest.World, wr api.Write) (api.Reply, error) {
+		return api.Reply{Message: "done", Epoch: 5}, nil
+	}
+	return w
+}
+
+func bounded(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+// ask sends one raw request of an administrator to a handler.
+func ask(h http.Handler, method, path, body string) (*httptest.ResponseRecorder, *api.Error) {
+	return askAs(apitest.As(context.Background(), localsock.Admin), h, method, path, body)
+}
+
+func askAs(caller context.Context, h http.Handler, method, path, body string) (*httptest.ResponseRecorder, *api.Error) {
+	rec := httptest.NewRecorder()
+	h.ServeHTTP(rec, httptest.NewRequest(method, path, strings.NewReader(body)).WithContext(caller))
+	var b struct{ Error *api.Error }
+	json.Unmarshal(rec.Body.Bytes(), &b)
+	return rec, b.Error
+}
+
+func TestEveryRouteAnswersAndEveryRefusalSaysWhatToDo(t *testing.T) {
+	big := `{"config":"` + strings.Repeat("x", api.MaxBody) + `"}`
+	for _, c := range []struct {
+		name, method, path, body string
+		status                   int
+		code                     api.Code
+		text                     string // in the answer
+	}{
+		{"status", "GET", "/v1/status", "", 200, "", `"leader": "w1"`},
+		{"nodes", "GET", "/v1/nodes", "", 200, "", `"name": "n2"`},
+		{"one node", "GET", "/v1/nodes/n2", "", 200, "", `"name": "n2"`},
+		{"a node that is not there", "GET", "/v1/nodes/n9", "", 404, api.CodeNotFound, "the nodes are: n1, n2, w1"},
+		{"groups", "GET", "/v1/groups", "", 200, "", `"owner": "n1"`},
+		{"one group", "GET", "/v1/groups/web", "", 200, "", `"epoch": 4`},
+		{"a group that is not there", "GET", "/v1/groups/x", "", 404, api.CodeNotFound, "the groups are: web"},
+		{"resources", "GET", "/v1/resources", "", 200, "", "CPONG in 2ms"},
+		{"events", "GET", "/v1/events", "", 200, "", "[]"},
+		{"events since a word", "GET", "/v1/events?since=x", "", 400, api.CodeInvalid, "not the number of an event"},
+		{"events with an unknown parameter", "GET", "/v1/events?from=1", "", 400, api.CodeInvalid, `\"from\" is unknown`},
+		{"events follow maybe", "GET", "/v1/events?follow=maybe", "", 400, api.CodeInvalid, "neither 0 nor 1"},
+		{"version", "GET", "/v1/version", "", 200, "", `"version": "1.2.3"`},
+		{"apply", "POST", "/v1/config", `{"config":"x"}`, 200, "", "done"},
+		{"apply nothing", "POST", "/v1/config", `{}`, 400, api.CodeInvalid, "the configuration is empty"},
+		{"move", "POST", "/v1/groups/web/move", `{"to":"n2"}`, 200, "", "done"},
+		{"move without a body", "POST", "/v1/groups/web/move", "", 200, "", "done"},
+		{"online", "POST", "/v1/groups/web/online", "", 200, "", "done"},
+		{"offline", "POST", "/v1/groups/web/offline", "", 200, "", "done"},
+		{"pause", "POST", "/v1/nodes/n1/pause", "", 200, "", "done"},
+		{"drain", "POST", "/v1/nodes/n1/drain", `{"force":true}`, 200, "", "done"},
+		{"resume", "POST", "/v1/nodes/n1/resume", "", 200, "", "done"},
+		{"remove", "DELETE", "/v1/nodes/n1", "", 200, "", "done"},
+		{"token", "POST", "/v1/tokens", `{"role":"witness","ttl_ns":3600000000000}`, 200, "", "done"},
+		{"token for a king", "POST", "/v1/tokens", `{"role":"king"}`, 400, api.CodeInvalid, "use member or witness"},
+		{"token for ever", "POST", "/v1/tokens", `{"ttl_ns":9000000000000000}`, 400, api.CodeInvalid, "one week"},
+		{"join without anything", "POST", "/v1/join", `{}`, 400, api.CodeInvalid, "token is missing"},
+		{"join refused", "POST", "/v1/join", `{"token":"t","name":"n","addresses":["a"],"csr":"AA=="}`, 403,
+			api.CodeUnauthorized, "make a new token"},
+		{"unknown route", "GET", "/v1/nonsense", "", 404, api.CodeNotFound, "GET /v1/status"},
+		{"root", "GET", "/", "", 404, api.CodeNotFound, "GET /v1/status"},
+		{"unclean path", "GET", "/v1//status", "", 404, api.CodeNotFound, "there is no /v1//status"},
+		{"path with dots", "GET", "/v1/groups/../status", "", 404, api.CodeNotFound, "there is no"},
+		{"slash at the end", "GET", "/v1/status/", "", 404, api.CodeNotFound, "there is no"},
+		{"wrong method", "POST", "/v1/status", "", 405, api.CodeMethod, "use GET /v1/status"},
+		{"wrong method of two", "PUT", "/v1/nodes/n1", "", 405, api.CodeMethod, "use GET or DELETE"},
+		{"unknown field", "POST", "/v1/groups/web/move", `{"target":"n2"}`, 400, api.CodeInvalid, `unknown field \"target\"`},
+		{"field of another verb", "POST", "/v1/groups/web/move", `{"ttl_ns":1}`, 400, api.CodeInvalid,
+			`unknown field \"ttl_ns\"`},
+		{"wrong type", "POST", "/v1/groups/web/move", `{"to":1}`, 400, api.CodeInvalid,
+			`field \"to\" cannot be a JSON number`},
+		{"a list", "POST", "/v1/groups/web/move", `[]`, 400, api.CodeInvalid, "cannot be a JSON array"},
+		{"half of it", "POST", "/v1/groups/web/move", `{"to":`, 400, api.CodeInvalid, "ends in the middle"},
+		{"garbage", "POST", "/v1/groups/web/move", "\x16\x03\x01", 400, api.CodeInvalid, "is not JSON"},
+		{"two values", "POST", "/v1/groups/web/move", `{} {}`, 400, api.CodeInvalid, "more after the JSON value"},
+		{"too large", "POST", "/v1/config", big, 413, api.CodeTooLarge, "send at most 2097152 bytes"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			rec, e := ask(api.NewServer(tomcats(), api.Options{Node: "n1", Version: "1.2.3"}), c.method, c.path, c.body)
+			if rec.Code != c.status || !strings.Contains(rec.Body.String(), c.text) {
+				t.Fatalf("got %d %s, want %d with %q", rec.Code, rec.Body, c.status, c.text)
+			}
+			if ct := rec.Header().Get("Content-Type"); ct != "application/json" {
+				t.Errorf("content type %q", ct)
+			}
+			if c.code == "" {
+				return
+			}
+			if e == nil || e.Code != c.code || e.Message == "" || e.Hint == "" {
+				t.Fatalf("refusal is incomplete: %+v", e)
+			}
+		})
+	}
+}
+
+func TestAnErrorOfTheBackendIsACompleteRefusal(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		err    error
+		status int
+		code   api.Code
+		text   string
+	}{
+		{"no hint of its own", api.Errorf(api.CodeNoQuorum, "", "1 of 3 voters"), 503, api.CodeNoQuorum, "1 of 3 voters"},
+		{"wrapped", fmt.Errorf("moving web: %w", api.Errorf(api.CodeRefused, "", "n2 is paused")), 409, api.CodeRefused,
+			"moving web: n2 is paused"},
+		{"a deadline", fmt.Errorf("asking the leader: %w", context.DeadlineExceeded), 504, api.CodeTimeout,
+			"asking the leader"},
+		{"any other", errors.New("disk on fire"), 500, api.CodeInternal, "disk on fire"},
+		{"an unknown code", &api.Error{Code: "odd", Message: "m"}, 500, "odd", "m"},
+		{"an empty one", &api.Error{}, 500, api.CodeInternal, "no reason"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := tomcats()
+			w.Fail(c.err)
+			rec, e := ask(api.NewServer(w, api.Options{}), "GET", "/v1/status", "")
+			if rec.Code != c.status || e == nil || e.Code != c.code || !strings.Contains(e.Message, c.text) || e.Hint == "" {
+				t.Fatalf("got %d %+v", rec.Code, e)
+			}
+		})
+	}
+}
+
+func TestAPanicIsA500AndIsLogged(t *testing.T) {
+	w := tomcats()
+	w.OnWrite = func(*apitest.World, api.Write) (api.Reply, error) { panic("boom") }
+	var log bytes.Buffer
+	rec, e := ask(api.NewServer(w, api.Options{Log: slog.New(slog.NewTextHandler(&log, nil))}), "POST",
+		"/v1/groups/web/move", "")
+	if rec.Code != 500 || e == nil || e.Code != api.CodeInternal || strings.Contains(rec.Body.String(), "boom") {
+		t.Fatalf("got %d %s", rec.Code, rec.Body)
+	}
+	if !strings.Contains(log.String(), "boom") || !strings.Contains(log.String(), "stack=") {
+		t.Fatalf("log: %s", log.String())
+	}
+}
+
+func TestGroupHealthIs200OnlyWhereTheGroupServes(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		node   string
+		change func(*api.Status)
+		status int
+		why    string
+	}{
+		{"the owner, online", "n1", nil, 200, "owns the group"},
+		{"a standby", "n2", nil, 503, "the owner is n1"},
+		{"the answering node when the server has no name", "", nil, 200, "owns the group"},
+		{"the owner, pending", "n1", func(s *api.Status) { s.Groups[0].State = "pending" }, 503, "the group is pending here"},
+		{"the owner, releasing", "n1", func(s *api.Status) { s.Groups[0].Phase = cluster.PhaseReleasing }, 503, "released"},
+		{"no owner", "n1", func(s *api.Status) { s.Groups[0].Owner = "" }, 503, "no node owns"},
+		{"cut off, lease alive", "n1", func(s *api.Status) { s.Stale = true }, 200, "owns the group"},
+		{"cut off, lease over", "n1", func(s *api.Status) { s.Stale = true; s.Nodes[0].Lease = 0 }, 503,
+			"its lease has ended"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := tomcats()
+			if c.change != nil {
+				w.Update(c.change)
+			}
+			rec, _ := ask(api.NewServer(w, api.Options{Node: c.node}), "GET", "/v1/groups/web/health", "")
+			var h api.GroupHealth
+			if err := json.Unmarshal(rec.Body.Bytes(), &h); err != nil || rec.Code != c.status ||
+				!strings.Contains(h.Why, c.why) || h.Serve != (c.status == 200) {
+				t.Fatalf("got %d %s (%v)", rec.Code, rec.Body, err)
+			}
+		})
+	}
+	rec, e := ask(api.NewServer(tomcats(), api.Options{}), "GET", "/v1/groups/x/health", "")
+	if rec.Code != 404 || e == nil {
+		t.Fatalf("an unknown group: %d %s", rec.Code, rec.Body)
+	}
+}
+
+func TestTheJoinServerServesNothingElse(t *testing.T) {
+	s := api.NewJoinServer(tomcats(), api.Options{})
+	for _, path := range []string{"/v1/status", "/v1/events", "/v1/config", "/v1/tokens", "/v1/groups/web/move"} {
+		for _, method := range []string{"GET", "POST"} {
+			if rec, e := ask(s, method, path, ""); rec.Code != 404 || e == nil || strings.Contains(e.Hint, "tokens") {
+				t.Errorf("%s %s: got %d %s", method, path, rec.Code, rec.Body)
+			}
+		}
+	}
+	if rec, _ := ask(s, "POST", "/v1/join", `{}`); rec.Code != 400 {
+		t.Errorf("join: got %d %s", rec.Code, rec.Body)
+	}
+	if rec, _ := ask(s, "POST", "/v1/join", `{"addresses":[""`+strings.Repeat(`,""`, 50_000)+`]}`); rec.Code != 413 {
+		t.Errorf("a long one is decoded, from anybody: %d", rec.Code)
+	}
+}
+
+func TestAWriteArrivesAsItWasSent(t *testing.T) {
+	w := tomcats()
+	c, _ := serve(t, w, api.Options{})
+	later := time.Now().UTC().Truncate(time.Second).Add(time.Hour)
+	want := []api.Write{
+		{Verb: api.VerbApply, Config: "name = \"x\"\n", File: "c.toml", DryRun: true},
+		{Verb: api.VerbMove, Group: "web", Node: "n2", Force: true},
+		{Verb: api.VerbMove, Group: "a b/c", Node: ""},
+		{Verb: api.VerbMove, Group: "web", Moving: api.Moving{Drain: time.Second, At: later, Pin: later.Add(time.Hour)}},
+		{Verb: api.VerbMoveCancel, Group: "web", DryRun: true},
+		{Verb: api.VerbGroupOnline, Group: "web"},
+		{Verb: api.VerbGroupOffline, Group: "web", Force: true},
+		{Verb: api.VerbResourceOnline, Group: "web", Resource: "tomcat"},
+		{Verb: api.VerbResourceOffline, Group: "web", Resource: "tomcat", Node: "n1", DryRun: true},
+		{Verb: api.VerbPause, Node: "n1"},
+		{Verb: api.VerbDrain, Node: "n1", Force: true, Moving: api.Moving{To: "n2"}},
+		{Verb: api.VerbResume, Node: "n1"},
+		{Verb: api.VerbRemove, Node: "n1", Force: true},
+		{Verb: api.VerbFence, Node: "n2", Action: "off"},
+		{Verb: api.VerbFence, Node: "n2", DryRun: true},
+		{Verb: api.VerbKeys},
+		{Verb: api.VerbFenceCheck},
+		{Verb: api.VerbFenceCheck, Node: "n2"},
+		{Verb: api.VerbToken, NewToken: api.NewToken{Role: cluster.RoleWitness, TTL: time.Hour}},
+	}
+	for _, wr := range want {
+		if r, err := c.Write(bounded(t), wr); err != nil || r.Epoch != 5 {
+			t.Fatalf("%+v: got %+v, %v", wr, r, err)
+		}
+	}
+	if d := cmp.Diff(want, w.Writes()); d != "" {
+		t.Fatal(d)
+	}
+	for _, wr := range []api.Write{{Verb: "fly"}, {Verb: api.VerbMove}, {Verb: api.VerbMove, Group: ".."},
+		{Verb: api.VerbPause, Group: "web"}} {
+		_, err := c.Write(bounded(t), wr)
+		var e *api.Error
+		if !errors.As(err, &e) || e.Code != api.CodeInvalid || e.Hint == "" {
+			t.Errorf("%+v: got %v", wr, err)
+		}
+	}
+}
+
+func TestTheClientReadsWhatTheServerWrites(t *testing.T) {
+	w := tomcats()
+	w.Happen(cluster.Event{Kind: "note"})
+	c, _ := serve(t, w, api.Options{Node: "n1", Version: "1.2.3"})
+	st, err := c.Status(bounded(t))
+	if d := cmp.Diff(apitest.Tomcats(noon), st); d != "" || err != nil {
+		t.Fatal(err, d)
+	}
+	if v, err := c.Version(bounded(t)); err != nil || v.Version != "1.2.3" {
+		t.Fatal(v, err)
+	}
+	if ev, err := c.Events(bounded(t), 0); err != nil || len(ev) != 1 {
+		t.Fatal(ev, err)
+	}
+	if ev, err := c.Events(bounded(t), 1); err != nil || len(ev) != 0 {
+		t.Fatal(ev, err)
+	}
+}
+
+func TestWhatGoesWrongBetweenClientAndAgentIsTold(t *testing.T) {
+	answer := func(t *testing.T, h http.HandlerFunc) *api.Client {
+		srv := httptest.NewServer(h)
+		t.Cleanup(srv.Close)
+		c := api.NewClient("the test server", func(ctx context.Context) (net.Conn, error) {
+			var d net.Dialer
+			return d.DialContext(ctx, "tcp", srv.Listener.Addr().String())
+		})
+		t.Cleanup(c.Close)
+		return c
+	}
+	check := func(t *testing.T, err error, code api.Code, text string) {
+		t.Helper()
+		var e *api.Error
+		if !errors.As(err, &e) || e.Code != code || !strings.Contains(e.Message+" "+e.Hint, text) || e.Hint == "" {
+			t.Fatalf("got %#v, want %s with %q", err, code, text)
+		}
+	}
+	t.Run("no socket", func(t *testing.T) {
+		_, err := api.NewSocketClient(filepath.Join(t.TempDir(), "none")).Status(bounded(t))
+		check(t, err, api.CodeUnreachable, "start the agent")
+	})
+	t.Run("dial knows better", func(t *testing.T) {
+		c := api.NewClient("x", func(context.Context) (net.Conn, error) {
+			return nil, api.Errorf(api.CodeUnauthorized, "h", "m")
+		})
+		_, err := c.Status(bounded(t))
+		check(t, err, api.CodeUnauthorized, "m")
+	})
+	t.Run("no answer in time", func(t *testing.T) {
+		c := answer(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+		ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
+		defer cancel()
+		_, err := c.Status(ctx)
+		check(t, err, api.CodeTimeout, "did not answer in time")
+		if !errors.Is(err, context.DeadlineExceeded) {
+			t.Fatal("the cause is lost")
+		}
+	})
+	t.Run("interrupted before an answer", func(t *testing.T) {
+		ctx, cancel := context.WithCancel(bounded(t))
+		c := answer(t, func(_ http.ResponseWriter, r *http.Request) { cancel(); <-r.Context().Done() })
+		_, err := c.Status(ctx)
+		check(t, err, api.CodeTimeout, "interrupted")
+	})
+	t.Run("cut in the middle", func(t *testing.T) {
+		c := answer(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Length", "1000")
+			io.WriteString(w, "{")
+		})
+		_, err := c.Status(bounded(t))
+		check(t, err, api.CodeUnreachable, "reading the answer")
+	})
+	t.Run("an agent that ends while it carries out an order", func(t *testing.T) {
+		c := answer(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+		_, err := c.Write(bounded(t), api.Write{Verb: api.VerbMoveCancel, Group: "web"})
+		check(t, err, api.CodeTimeout, "the call may have taken effect")
+	})
+	t.Run("not JSON", func(t *testing.T) {
+		c := answer(t, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "<html>") })
+		_, err := c.Status(bounded(t))
+		check(t, err, api.CodeInternal, "is not understood")
+	})
+	t.Run("a refusal of someone else", func(t *testing.T) {
+		c := answer(t, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "nginx", http.StatusBadGateway) })
+		_, err := c.Status(bounded(t))
+		check(t, err, api.CodeInternal, "HTTP 502")
+	})
+	t.Run("a newer agent", func(t *testing.T) {
+		c := answer(t, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, `{"cluster":"c","new_field":1}`) })
+		if st, err := c.Status(bounded(t)); err != nil || st.Cluster != "c" {
+			t.Fatal(st, err)
+		}
+	})
+}
+
+func TestOutagesAreOrderedAndHoldTheLease(t *testing.T) {
+	for _, c := range []struct {
+		p lease.Profile
+		l lease.Layer
+	}{{lease.Fast, lease.Address}, {lease.Fast, lease.Gate}, {lease.LAN, lease.Address}, {lease.LAN, lease.Gate},
+		{lease.Standard, lease.Address}, {lease.Standard, lease.Gate}} {
+		p := string(c.p) + ", " + string(c.l)
+		timing, err := lease.Derive(c.p, c.l, lease.Overrides{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		hot := api.Outages(timing, api.Load{})
+		cold := api.Outages(timing, api.Load{Start: 4 * time.Second, StopBudget: time.Second})
+		for i, o := range hot {
+			if o.Best > o.Typical || o.Typical > o.Worst || o.Best < 0 || o.How == "" {
+				t.Errorf("%s: %+v is not ordered", p, o)
+			}
+			if cold[i].Worst < o.Worst+4*time.Second {
+				t.Errorf("%s: a cold %s is no slower: %+v", p, o.Fault, cold[i])
+			}
+		}
+		min := timing.TakeoverWait(0) - timing.Heartbeat
+		if hot[0].Fault != "node-loss" || hot[0].Best < min ||
+			cold[0].Best < timing.TakeoverWait(time.Second)-timing.Heartbeat {
+			t.Errorf("%s: %+v, %+v promise less than the lease, %v", p, hot[0], cold[0], min)
+		}
+		if worst := timing.TakeoverWait(0) + timing.Election(); hot[0].Worst < worst ||
+			hot[1].Worst < hot[0].Worst-timing.Served() {
+			t.Errorf("%s: %+v, %+v say less than what a new leader waits, %v", p, hot[0], hot[1], worst)
+		}
+	}
+	// What each profile promises.
+	for _, c := range []struct {
+		p    lease.Profile
+		l    lease.Layer
+		loss time.Duration
+	}{{lease.LAN, lease.Address, 2600 * time.Millisecond}, {lease.LAN, lease.Gate, 2600 * time.Millisecond},
+		{lease.Standard, lease.Address, 13 * time.Second}, {lease.Standard, lease.Gate, 13 * time.Second},
+		{lease.Fast, lease.Gate, 160 * time.Millisecond}} {
+		timing, _ := lease.Derive(c.p, c.l, lease.Overrides{})
+		for i, limit := range map[int]time.Duration{0: c.loss, 2: 150 * time.Millisecond, 4: 100 * time.Millisecond} {
+			if o := api.Outages(timing, api.Load{})[i]; o.Typical > limit {
+				t.Errorf("%s, %s: %+v exceeds %v", c.p, c.l, o, limit)
+			}
+		}
+	}
+}
+
+var ignoreUnexported = cmpopts.IgnoreUnexported(api.Error{})
+
+func TestARefusalSurvivesTheWire(t *testing.T) {
+	w := tomcats()
+	want := &api.Error{Status: 400, Code: api.CodeInvalid, Message: "2 faults", Hint: "correct them",
+		Faults: []string{"a", "b"}}
+	w.OnWrite = func(*apitest.World, api.Write) (api.Reply, error) { return api.Reply{}, want }
+	c, _ := serve(t, w, api.Options{})
+	_, err := c.Write(bounded(t), api.Write{Verb: api.VerbApply, Config: "x"})
+	var got *api.Error
+	if !errors.As(err, &got) {
+		t.Fatal(err)
+	}
+	if d := cmp.Diff(want, got, ignoreUnexported); d != "" {
+		t.Fatal(d)
+	}
+}
+
+func TestNeeds(t *testing.T) {
+	for name, c := range map[string]struct {
+		voter bool
+		state string
+		alive int
+		want  bool
+	}{
+		"all are up":        {true, "up", 3, false},
+		"another is down":   {true, "up", 2, true},
+		"it has no vote":    {false, "up", 2, false},
+		"it is down itself": {true, "down", 2, false},
+	} {
+		st := api.Status{Quorum: api.Quorum{Voters: 3, Needed: 2, Alive: c.alive},
+			Nodes: []api.NodeStatus{{Name: "n1", Voter: c.voter, State: c.state}}}
+		if got := st.Needs("n1"); got != c.want {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
+
+// A configuration may have 1 MiB, and JSON writes its quotes and line ends with two characters.
+func TestALargeConfigurationFitsIntoARequest(t *testing.T) {
+	c, _ := serve(t, tomcats(), api.Options{})
+	const line = "name = \"web\"\n"
+	all := strings.Repeat(line, (1<<20)/len(line))
+	if _, err := c.Write(bounded(t), api.Write{Verb: api.VerbApply, Config: all}); err != nil {
+		t.Error(err)
+	}
+}

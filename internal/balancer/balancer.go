@@ -1,0 +1,72 @@
+// Package balancer has web servers in front of the cluster (Apache httpd with mod_jk or mod_proxy) send no requests to
+// nodes that are drained, and send them again afterwards. See DESIGN.md.
+package balancer
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/httpd"
+)
+
+// Balancer is one [[balancer]] table: web servers that balance requests over nodes of the cluster.
+type Balancer struct {
+	Name    string
+	URLs    []string // of the status page of each web server
+	Access  httpd.Access
+	Members map[string]string // node to the name or route of its member, where that is not the node's name
+	Drain
+}
+
+// Drain is how long clients may go on with a member that is taken out.
+type Drain struct {
+	Sessions time.Duration // users who have a session there keep it for this long at most
+	Quiet    time.Duration // or until no request has come for this long
+	Requests time.Duration // then no more requests are sent there, and those under way may take this long
+	Busy     int           // it has finished when no more than this many are under way
+}
+
+// Defaults of a [[balancer]].
+const (
+	DefaultSessions = time.Minute
+	DefaultQuiet    = 10 * time.Second
+	DefaultRequests = 30 * time.Second
+)
+
+// node returns whose member it is; empty: of none of the cluster.
+func (b Balancer) node(m httpd.Member, nodes map[string]cluster.NodeState) string {
+	for _, node := range slices.Sorted(maps.Keys(nodes)) {
+		name := cmp.Or(b.Members[node], node)
+		if nodes[node].Role == cluster.RoleMember && (m.Name == name || m.Route == name) {
+			return node
+		}
+	}
+	return ""
+}
+
+// aim is what becomes of the members of a node.
+type aim string
+
+const (
+	aimActive aim = ""
+	aimPaused aim = "paused"  // no new sessions, for as long as it lasts
+	aimDrain  aim = "drained" // the same for a while, then no requests
+	aimStop   aim = "stopped" // no requests from now on
+)
+
+// aimOf follows from the replicated state only, so a new leader goes on where the last one was.
+func aimOf(st cluster.State, node string) aim {
+	n, order := st.Nodes[node], st.Balancing.Orders[node]
+	switch {
+	case order == cluster.Disable, n.Admin == cluster.AdminDrain && n.Force:
+		return aimStop
+	case order == cluster.DrainOfBalancing, n.Admin == cluster.AdminDrain:
+		return aimDrain
+	case n.Admin == cluster.AdminPaused:
+		return aimPaused
+	}
+	return aimActive
+}

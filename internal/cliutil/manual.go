@@ -1,0 +1,122 @@
+// Package cliutil describes the command line of a program: its flags for help texts, and all of it as a man page.
+package cliutil
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+)
+
+// Flag returns the names of a flag with a placeholder for its value, and its meaning with its default.
+func Flag(f cli.Flag) (label, usage string) {
+	doc, ok := f.(cli.DocGenerationFlag)
+	if !ok {
+		return f.Names()[0], ""
+	}
+	usage, placeholder := doc.GetUsage(), ""
+	if before, rest, ok := strings.Cut(usage, "`"); ok {
+		p, after, _ := strings.Cut(rest, "`")
+		usage, placeholder = before+p+after, p
+	}
+	def := ""
+	switch t := f.(type) {
+	case *cli.StringFlag:
+		def = t.Value
+		placeholder = cmp.Or(placeholder, strings.ToUpper(t.Name))
+	case *cli.DurationFlag:
+		if t.Value != 0 {
+			def = strings.Replace(strings.Replace(t.Value.String(), "m0s", "m", 1), "h0m", "h", 1)
+		}
+		placeholder = cmp.Or(placeholder, "TIME")
+	case *cli.IntFlag:
+		def, placeholder = fmt.Sprint(t.Value), cmp.Or(placeholder, "N")
+	}
+	if def != "" && !strings.Contains(usage, "(default") {
+		usage += " (default: " + def + ")"
+	}
+	var names []string
+	for _, n := range f.Names() {
+		names = append(names, Dashed(n))
+	}
+	label = strings.Join(names, ", ")
+	if doc.TakesValue() {
+		label += " " + placeholder
+	}
+	return label, usage
+}
+
+// Dashed is the name of a flag as people write it: -n, --node.
+func Dashed(name string) string {
+	if len(name) == 1 {
+		return "-" + name
+	}
+	return "--" + name
+}
+
+// Page returns the man page of a program, in section 8. Each of the notes is a section that stands as it is.
+func Page(app *cli.App, version string, notes ...Note) string {
+	p := &page{}
+	p.line(".TH %s 8 \"\" \"had %s\" \"failover cluster\"", strings.ToUpper(app.Name), escape(version))
+	p.line(".SH NAME\n%s \\- %s", app.Name, escape(app.Usage))
+	p.line(".SH SYNOPSIS\n.B %s\nCOMMAND [options] [arguments]", app.Name)
+	if len(app.Flags) > 0 {
+		p.line(".SH GLOBAL OPTIONS")
+		p.flags(app.Flags)
+	}
+	p.line(".SH COMMANDS")
+	p.commands(app.Name, app.Commands)
+	for _, n := range notes {
+		p.line(".SH %s\n.nf\n%s\n.fi", strings.ToUpper(n.Title), text(n.Text))
+	}
+	return p.String()
+}
+
+// Note is a section of a man page.
+type Note struct{ Title, Text string }
+
+type page struct{ strings.Builder }
+
+func (p *page) line(format string, args ...any) { fmt.Fprintf(p, format+"\n", args...) }
+
+func (p *page) commands(prefix string, all []*cli.Command) {
+	for _, c := range all {
+		name := prefix + " " + c.Name
+		switch {
+		case c.Hidden:
+		case len(c.Subcommands) > 0:
+			p.commands(name, c.Subcommands)
+		default:
+			p.line(".SS %s", escape(strings.TrimSpace(name+" "+c.ArgsUsage)))
+			p.line("%s.", text(c.Usage))
+			if c.Description != "" {
+				p.line(".PP\n%s", text(c.Description))
+			}
+			p.flags(c.Flags)
+		}
+	}
+}
+
+func (p *page) flags(all []cli.Flag) {
+	for _, f := range all {
+		label, usage := Flag(f)
+		p.line(".TP\n.B %s\n%s", escape(label), text(usage))
+	}
+}
+
+// escape keeps characters that roff would interpret or replace by others (groff_char(7)).
+func escape(s string) string {
+	return strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "`", `\(ga`, "^", `\(ha`, "~", `\(ti`).Replace(s)
+}
+
+// text escapes lines; one that begins with a dot would be a request.
+func text(s string) string {
+	lines := strings.Split(strings.Trim(s, "\n"), "\n")
+	for i, l := range lines {
+		if lines[i] = escape(l); strings.HasPrefix(l, ".") {
+			lines[i] = `\&` + lines[i]
+		}
+	}
+	return strings.Join(lines, "\n")
+}

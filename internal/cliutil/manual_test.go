@@ -1,0 +1,64 @@
+package cliutil
+
+import (
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/urfave/cli/v2"
+)
+
+func program() *cli.App {
+	return &cli.App{Name: "tool", Usage: "does ~all~ of it",
+		Flags: []cli.Flag{&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Value: "table", Usage: "table or json"}},
+		Commands: []*cli.Command{
+			{Name: "group", Usage: "not a command of its own", Subcommands: []*cli.Command{
+				{Name: "move", Usage: "move a group", ArgsUsage: "GROUP", Description: ".hidden files stay\n'quoted' ones too",
+					Flags: []cli.Flag{&cli.DurationFlag{Name: "drain-timeout", Value: time.Hour, Usage: "how `LONG`"},
+						&cli.BoolFlag{Name: "wait", Usage: "until it is done"}, &cli.IntFlag{Name: "port", Value: 7400}}}}},
+			{Name: "__secret", Usage: "for the shell", Hidden: true},
+		}}
+}
+
+func TestFlagsAreDescribed(t *testing.T) {
+	got := map[string]string{}
+	for _, f := range append(program().Flags, program().Commands[0].Subcommands[0].Flags...) {
+		label, usage := Flag(f)
+		got[label] = usage
+	}
+	for label, want := range map[string]string{"--output, -o OUTPUT": "table or json (default: table)",
+		"--drain-timeout LONG": "how LONG (default: 1h)", "--wait": "until it is done", "--port N": " (default: 7400)"} {
+		if got[label] != want {
+			t.Errorf("%s: %q, want %q", label, got[label], want)
+		}
+	}
+}
+
+func TestAPageHasEveryCommandAndReadsAsItWasWritten(t *testing.T) {
+	page := Page(program(), "v1.2.3", Note{"exit status", "0    done\n.5   half"})
+	if strings.Contains(page, "secret") {
+		t.Error("a hidden command is shown")
+	}
+	man, err := exec.LookPath("groff")
+	if err != nil {
+		t.Skip("needs groff")
+	}
+	cmd := exec.Command(man, "-man", "-Tascii", "-P-cbou", "-ww", "-rLL=100n")
+	cmd.Stdin = strings.NewReader(page)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	shown := strings.Join(strings.Fields(string(out)), " ")
+	for _, want := range []string{"TOOL(8)", "had v1.2.3", "tool - does ~all~ of it", "--output, -o OUTPUT table or json",
+		"tool group move GROUP move a group. .hidden files stay 'quoted' ones too", "--drain-timeout LONG how LONG",
+		"EXIT STATUS 0 done .5 half"} {
+		if !strings.Contains(shown, want) {
+			t.Errorf("no %q in\n%s", want, out)
+		}
+	}
+	if strings.Contains(shown, "warning") {
+		t.Errorf("groff warns:\n%s", out)
+	}
+}

@@ -1,0 +1,122 @@
+// Package clustertest has what the tests of placement and of the packages below it share.
+package clustertest
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"hacluster/internal/cluster"
+)
+
+// State has members n1 and n2, the witness w, and the group web: unowned at epoch 0.
+func State(t *testing.T) cluster.State {
+	t.Helper()
+	var s cluster.State
+	p := cluster.Policy{Groups: []cluster.GroupPolicy{Group("web", Resource("ip"))}}
+	for _, c := range []cluster.Command{
+		{Kind: cluster.CmdInit, ID: "id", Admission: cluster.Admission{Cluster: "c"}},
+		{Kind: cluster.CmdNode, Node: "n1",
+			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "i1", Role: cluster.RoleMember}}},
+		{Kind: cluster.CmdNode, Node: "n2",
+			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "i2", Role: cluster.RoleMember}}},
+		{Kind: cluster.CmdNode, Node: "w",
+			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "iw", Role: cluster.RoleWitness}}},
+		{Kind: cluster.CmdConfig, Configuration: cluster.Configuration{Policy: &p}},
+	} {
+		s = Apply(t, s, c)
+	}
+	return s
+}
+
+// Apply applies a command that must be applied, and checks everything that must hold of the result.
+func Apply(t *testing.T, s cluster.State, c cluster.Command) cluster.State {
+	t.Helper()
+	if c.At.IsZero() {
+		c.At = Wall
+	}
+	s.Index++
+	next, res := s.Apply(c)
+	if !res.Applied {
+		t.Fatalf("%s: %+v", c.Kind, res)
+	}
+	if err := CheckStep(s, next); err != nil {
+		t.Fatal(err)
+	}
+	if err := next.Check(); err != nil {
+		t.Fatal(err)
+	}
+	return next
+}
+
+// ThreeNodes has two members and a witness, and the group web with that owner; empty: none.
+func ThreeNodes(owner string) cluster.State {
+	s := cluster.State{Identity: cluster.Identity{Cluster: "prod", ID: "c1"},
+		Nodes: map[string]cluster.NodeState{"n1": {ID: "id1", Role: cluster.RoleMember, Admin: cluster.AdminUp},
+			"n2": {ID: "id2", Role: cluster.RoleMember, Admin: cluster.AdminPaused},
+			"w1": {ID: "id3", Role: cluster.RoleWitness, Admin: cluster.AdminUp}},
+		Policy: cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web"}}, SuspectAfter: time.Second},
+		Groups: map[string]cluster.GroupState{"web": {Phase: cluster.PhaseUnowned}}}
+	if owner != "" {
+		s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseOwned, Owner: owner, Epoch: 4}
+	}
+	return s
+}
+
+// Say is a result in words.
+func Say(r cluster.Result) string {
+	switch {
+	case r.Applied:
+		return "applied"
+	case r.Stale:
+		return "stale: " + r.Why
+	}
+	return "refused: " + r.Why
+}
+
+// The clocks of a test: Wall is the wall clock when the boot clock says Boot.
+var (
+	Boot = time.Unix(1_000_000, 0).UTC()
+	Wall = time.Date(2026, 5, 4, 12, 0, 0, 0, time.UTC)
+)
+
+// Resource runs on the owner only, with the usual limits.
+func Resource(name string) cluster.ResourcePolicy {
+	return cluster.ResourcePolicy{Name: name, RunOn: cluster.RunOnOwner, RestartAction: cluster.RestartThenFailover,
+		RestartThreshold: 1, RestartPeriod: 15 * time.Minute,
+		RestartDelay: 500 * time.Millisecond, PendingTimeout: 3 * time.Minute, StopBudget: time.Second}
+}
+
+// Group is a cold standby with the usual limits.
+func Group(name string, resources ...cluster.ResourcePolicy) cluster.GroupPolicy {
+	return cluster.GroupPolicy{Name: name, FailoverThreshold: -1, FailoverPeriod: 6 * time.Hour, FailbackFrom: -1,
+		FailbackTo:  -1,
+		RetryPeriod: time.Hour, Priority: 2000, Standby: cluster.StandbyCold, Resources: resources}
+}
+
+// CheckStep tests what must hold between a state and its successor (invariant 1).
+func CheckStep(before, after cluster.State) error {
+	var errs []error
+	for _, name := range slices.Sorted(maps.Keys(before.Groups)) {
+		b := before.Groups[name]
+		a, ok := after.Groups[name]
+		if !ok {
+			if after.Retired[name] < b.Epoch {
+				errs = append(errs, fmt.Errorf("invariant 1: group %s went at epoch %d, kept %d", name, b.Epoch,
+					after.Retired[name]))
+			}
+			continue
+		}
+		if a.Epoch < b.Epoch {
+			errs = append(errs, fmt.Errorf("invariant 1: epoch of group %s fell from %d to %d", name, b.Epoch, a.Epoch))
+		}
+		if a.Owner != b.Owner && a.Owner != "" && a.Epoch <= b.Epoch {
+			errs = append(errs, fmt.Errorf("invariant 1: group %s went from %q to %q within epoch %d", name,
+				b.Owner, a.Owner, a.Epoch))
+		}
+	}
+	return errors.Join(errs...)
+}

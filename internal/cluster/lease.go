@@ -1,0 +1,75 @@
+package cluster
+
+import (
+	"slices"
+
+	"hacluster/internal/lease"
+)
+
+// Lease is the state that the lease of a node depends on. ready means that this copy of the state has reached the end
+// of the log on the node's own disk since its process began.
+func (s State) Lease(node string, ready bool) lease.State {
+	out := lease.State{Applied: s.Index, Ready: ready, Voters: s.Voters, Losses: make(map[string]uint64, len(s.Nodes))}
+	// order-free: fills another map
+	for name, n := range s.Nodes {
+		out.Losses[name] = n.Loss
+	}
+	// order-free: the greatest
+	for _, g := range s.Groups {
+		if g.Owner == node {
+			out.Awaits = max(out.Awaits, g.Taken)
+		}
+	}
+	return out
+}
+
+// SetVoters records the voters of the Raft group as of the entry with that index. An entry that changes only
+// non-voters makes no new set.
+func (s State) SetVoters(v lease.Voters) State {
+	if slices.Equal(s.Voters.Names, v.Names) {
+		return s
+	}
+	for _, name := range slices.Concat(s.Voters.Names, v.Names) {
+		demoted := !slices.Contains(v.Names, name)
+		if n, ok := s.Nodes[name]; ok && n.Demoted != demoted {
+			n.Demoted = demoted
+			s = s.withNode(name, n)
+		}
+	}
+	s.Voters = v
+	return s
+}
+
+// Owns reports whether a node is the owner of any group.
+func Owns(s State, node string) bool {
+	// order-free: is there one
+	for _, g := range s.Groups {
+		if g.Owner == node {
+			return true
+		}
+	}
+	return false
+}
+
+// Members returns the sorted names of the nodes that are not witnesses.
+func (s State) Members() (names []string) {
+	// order-free: sorted below
+	for name, n := range s.Nodes {
+		if n.Role == RoleMember {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// DynamicQuorum reports whether one member may become the only voter.
+func (s State) DynamicQuorum() bool { return !s.Policy.StaticQuorum && len(s.Members()) == 2 }
+
+// OnlyVoter returns the voter if there is exactly one, and "" otherwise.
+func (s State) OnlyVoter() string {
+	if len(s.Voters.Names) != 1 {
+		return ""
+	}
+	return s.Voters.Names[0]
+}

@@ -1,0 +1,67 @@
+package cluster_test
+
+import (
+	"maps"
+	"testing"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/cluster/clustertest"
+)
+
+func TestWhereReceiversAre(t *testing.T) {
+	s := clustertest.State(t)
+	configure := func(receivers ...string) {
+		p := s.Policy
+		p.Receivers = receivers
+		s = clustertest.Apply(t, s, cluster.Command{Kind: cluster.CmdConfig,
+			Configuration: cluster.Configuration{Policy: &p, Version: s.ConfigVersion}})
+	}
+	want := func(what string, want cluster.Receivers) {
+		t.Helper()
+		if !maps.Equal(s.Receivers, want) {
+			t.Errorf("%s: %v, want %v", what, s.Receivers, want)
+		}
+	}
+	told := func(name string, event uint64, applied bool) {
+		t.Helper()
+		next, res := s.Apply(cluster.Command{Kind: cluster.CmdNotified, ID: name,
+			Times: cluster.Times{Index: event}})
+		if res.Applied != applied || res.Applied == res.Stale {
+			t.Errorf("%s at %d: %+v", name, event, res)
+		}
+		if next.Seq != s.Seq {
+			t.Error("it is an event, which would have to be told")
+		}
+		s = next
+	}
+	before := s.Seq
+	configure("ops")
+	want("a new receiver is told nothing of the past", cluster.Receivers{"ops": before})
+	told("ops", before+1, true)
+	told("ops", before, false) // an older leader was slow
+	told("ops", before+9, false)
+	told("web", before+1, false)
+	want("a receiver only goes forward", cluster.Receivers{"ops": before + 1})
+	configure("ops", "web")
+	want("the others stay where they are", cluster.Receivers{"ops": before + 1, "web": before + 1})
+	configure()
+	want("none is left", nil)
+}
+
+func TestWhatIsInMaintenanceIsMarked(t *testing.T) {
+	s := clustertest.State(t)
+	on := func(scope cluster.Scope) cluster.Command {
+		return cluster.Command{Kind: cluster.CmdMaintenance,
+			Order: cluster.Order{Maintenance: &cluster.Maintenance{Scope: scope}}}
+	}
+	s = clustertest.Apply(t, s, on(cluster.Scope{Node: "n1"}))
+	for _, c := range []struct {
+		group, node string
+		want        bool
+	}{{"", "n1", true}, {"web", "n1", true}, {"", "n2", false}, {"web", "n2", false}} {
+		next := clustertest.Apply(t, s, cluster.Command{Kind: cluster.CmdNote, Group: c.group, Node: c.node})
+		if got := next.Events[len(next.Events)-1].Maintained; got != c.want {
+			t.Errorf("%+v: %t", c, got)
+		}
+	}
+}

@@ -1,0 +1,56 @@
+package cluster_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/cluster/clustertest"
+)
+
+func TestAReplacedNodeHasOneIdentityAtATime(t *testing.T) { // S4
+	at := time.Unix(100, 0)
+	good := cluster.Command{Kind: cluster.CmdReplaceNode, Node: "n2",
+		ID: "id2", Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "id2b", Role: cluster.RoleMember}},
+		At: at}
+	for _, tc := range []struct {
+		name, owner, why string
+		change           func(*cluster.Command)
+	}{
+		{"as it should be", "n1", "", func(*cluster.Command) {}},
+		{"while it owns a group", "n2", "owns group web", func(*cluster.Command) {}},
+		{"an identity that was replaced before", "", "another identity by now",
+			func(c *cluster.Command) { c.ID = "id2old" }},
+		{"with the old identity", "", "has that identity already",
+			func(c *cluster.Command) { c.NodeInfo = &cluster.NodeState{ID: "id2", Role: cluster.RoleMember} }},
+		{"with a revoked identity", "", "was removed with this identity",
+			func(c *cluster.Command) { c.NodeInfo = &cluster.NodeState{ID: "gone", Role: cluster.RoleMember} }},
+		{"in another role", "", "to change its role",
+			func(c *cluster.Command) { c.NodeInfo = &cluster.NodeState{ID: "id2b", Role: cluster.RoleWitness} }},
+		{"a stranger", "", "not a member", func(c *cluster.Command) { c.Node = "n9" }},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			s := clustertest.ThreeNodes(tc.owner)
+			s.Revoked = map[string]time.Time{"gone": at}
+			c := good
+			tc.change(&c)
+			next, res := s.Apply(c)
+			if tc.why != "" {
+				if res.Applied || !strings.Contains(res.Why, tc.why) || next.Seq != s.Seq {
+					t.Fatalf("got %+v, want %q", res, tc.why)
+				}
+				return
+			}
+			n := next.Nodes["n2"]
+			if _, revoked := next.Revoked["id2"]; !res.Applied || !revoked || n.ID != "id2b" ||
+				n.Admin != cluster.AdminPaused ||
+				!n.Joined.Equal(at) || s.Nodes["n2"].ID != "id2" {
+				t.Fatalf("%+v %+v %v", res, n, next.Revoked)
+			}
+			if err := next.Check(); err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+}

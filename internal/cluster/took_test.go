@@ -1,0 +1,84 @@
+package cluster_test
+
+import (
+	"encoding/json"
+	"testing"
+	"time"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/cluster/clustertest"
+)
+
+// TestWhereTheTimeWentIsInTheRecord is E1: a change of owner says where its time went, and what becomes known later
+// completes it.
+func TestWhereTheTimeWentIsInTheRecord(t *testing.T) {
+	first := cluster.Took{Decided: 1, Committed: 2}
+	assign := assignN1
+	assign.Took = first
+	s := clustertest.Apply(t, clustertest.State(t), assign)
+	moved := s.Events[len(s.Events)-1]
+	if moved.Took != first || !moved.Moves() {
+		t.Fatalf("the record is %+v", moved)
+	}
+	config := s.Events[len(s.Events)-2].Seq
+	whole := cluster.Took{Decided: 1, Committed: 2, Acquired: 3, Announced: 4, Online: 5, Network: 6}
+	proven := cluster.Command{Kind: cluster.CmdProven, Group: "web", Resource: "ip",
+		Observed: cluster.Observed{Proven: []string{"x"}},
+		Times: cluster.Times{Timed: []cluster.Timed{{Seq: moved.Seq, Took: whole}, {Seq: config, Took: whole},
+			{Seq: 9999, Took: whole}, {Seq: 0, Took: whole}}}}
+	before := s
+	s = clustertest.Apply(t, s, proven) // a command that has no event itself
+	if got := s.Events[len(s.Events)-1]; got.Seq != moved.Seq || got.Took != whole {
+		t.Errorf("completed to %+v", got)
+	}
+	for _, e := range s.Events {
+		if e.Seq != moved.Seq && e.Took != (cluster.Took{}) {
+			t.Errorf("event %d (%s) is no change of owner and has %+v", e.Seq, e.Kind, e.Took)
+		}
+	}
+	if got := before.Events[len(before.Events)-1].Took; got != first {
+		t.Errorf("the state before was changed to %+v", got)
+	}
+}
+
+func TestACommandThatIsNotAppliedCompletesNoRecord(t *testing.T) {
+	s := clustertest.Apply(t, clustertest.State(t), assignN1)
+	moved := s.Events[len(s.Events)-1]
+	for _, c := range []cluster.Command{{Kind: cluster.CmdRelease, Group: "web", Epoch: 7}, {Kind: "unheard-of"}} {
+		c.Timed = []cluster.Timed{{Seq: moved.Seq, Took: cluster.Took{Acquired: 3}}}
+		next, res := s.Apply(c)
+		if res.Applied || next.Events[len(next.Events)-1].Took != (cluster.Took{}) {
+			t.Errorf("%s: %+v, and the record has %+v", c.Kind, res, next.Events[len(next.Events)-1].Took)
+		}
+	}
+}
+
+func TestWhatRidesOnACommandIsBounded(t *testing.T) {
+	s := clustertest.State(t)
+	var c cluster.Command
+	for i := range uint64(cluster.MaxTimed + 1) {
+		s = clustertest.Apply(t, s, cluster.Command{Kind: cluster.CmdAssign, Group: "web", Node: "n1", Epoch: i})
+		c.Timed = append(c.Timed, cluster.Timed{Seq: s.Seq, Took: cluster.Took{Acquired: 3}})
+		s = clustertest.Apply(t, s, cluster.Command{Kind: cluster.CmdRelease, Group: "web", Epoch: i + 1})
+		s = clustertest.Apply(t, s, cluster.Command{Kind: cluster.CmdReleased, Group: "web", Epoch: i + 1})
+	}
+	c.Kind = cluster.CmdNote
+	s = clustertest.Apply(t, s, c)
+	completed := 0
+	for _, e := range s.Events {
+		if e.Took.Acquired == 3 {
+			completed++
+		}
+	}
+	if completed != cluster.MaxTimed {
+		t.Errorf("%d records were completed by one command, want %d", completed, cluster.MaxTimed)
+	}
+}
+
+func TestPhaseTimesAreEncodedCompactly(t *testing.T) {
+	full := cluster.Event{Took: cluster.Took{Detected: time.Second, Decided: 2, Committed: 3, Released: 4, Handover: 5,
+		Acquired: 6, Announced: 7, Online: 8, Network: 9, Tickled: 10}}
+	if b, err := json.Marshal(full.Took); err != nil || len(b) > 250 {
+		t.Errorf("%d bytes in each event are too much: %s (%v)", len(b), b, err)
+	}
+}

@@ -1,0 +1,52 @@
+package cluster_test
+
+import (
+	"testing"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/cluster/clustertest"
+)
+
+func TestUsers(t *testing.T) {
+	s := clustertest.State(t)
+	try := func(c cluster.Command, want string) {
+		t.Helper()
+		next, res := s.Apply(c)
+		if got := clustertest.Say(res); got != want {
+			t.Errorf("%s %q: %q, want %q", c.Kind, c.ID, got, want)
+		}
+		s = next
+	}
+	add := func(name, key string, role string) cluster.Command {
+		return cluster.Command{Kind: cluster.CmdUser, ID: name,
+			Admission: cluster.Admission{User: &cluster.User{ID: key, Role: role}}}
+	}
+	try(add("anna", "k1", "operator"), "applied")
+	try(add("anna", "k2", "admin"), "refused: there is a user anna already: run hactl user remove anna first")
+	const lacks = "refused: user command without a name, a key or a role"
+	try(add("", "k2", "admin"), lacks)
+	try(add("ben", "", "admin"), lacks)
+	try(add("ben", "k2", ""), lacks)
+	if len(s.Users) != 1 || s.Users["anna"].ID != "k1" || s.Users["anna"].Role != "operator" {
+		t.Errorf("%v", s.Users)
+	}
+	password := add("anna", "k1", "operator")
+	password.User.Password = "hash"
+	try(password, "applied")
+	if s.Users["anna"].Password != "hash" {
+		t.Errorf("%v", s.Users)
+	}
+	password.ID = "ben" // who was removed meanwhile
+	try(password, `refused: there is no user "ben"`)
+	s.Tokens = map[string]cluster.Token{"hers": {Role: cluster.RoleMember}}
+	before := s
+	try(cluster.Command{Kind: cluster.CmdRemoveUser, ID: "anna"}, "applied")
+	if len(s.Tokens) > 0 {
+		t.Errorf("she can still join a node: %v", s.Tokens)
+	}
+	try(cluster.Command{Kind: cluster.CmdRemoveUser,
+		ID: "anna"}, `refused: there is no user "anna"`)
+	if len(s.Users) != 0 || len(before.Users) != 1 {
+		t.Errorf("%v, before %v", s.Users, before.Users)
+	}
+}

@@ -1,0 +1,26 @@
+package config
+
+import (
+	"testing"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/lease"
+)
+
+// A state from before there was a choice means the address lifetime.
+func TestAnOldStateMeansTheAddressLifetime(t *testing.T) {
+	c, err := Applied(cluster.State{Configured: cluster.Configured{ConfigText: "name = \"lab\"\n"}})
+	if err != nil || c.Timing.Layer != lease.Address {
+		t.Errorf("%s, %v", c.Timing.Layer, err)
+	}
+}
+
+func TestReceiversAreReadFromAConfigurationOfALaterVersion(t *testing.T) {
+	st := cluster.State{Configured: cluster.Configured{ConfigText: `name = "lab"
+future = 1
+notify = [{ name = "new", type = "pigeon" }, { name = "ops", type = "webhook", url = "https://example.org/" }]
+`}}
+	if got := Receivers(st); len(got) != 1 || got[0].Name != "ops" {
+		t.Errorf("%+v", got)
+	}
+}

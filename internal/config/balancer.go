@@ -1,0 +1,118 @@
+package config
+
+import (
+	"maps"
+	"net/url"
+	"slices"
+
+	"hacluster/health"
+	"hacluster/internal/balancer"
+	"hacluster/internal/schema"
+)
+
+// passwordSecret names the secret with which had logs in to the status pages.
+const passwordSecret = "password"
+
+// parsedBalancer is a [[balancer]] with its position in the file.
+type parsedBalancer struct {
+	t *schema.Table
+	b balancer.Balancer
+}
+
+func parseBalancer(t *schema.Table) *parsedBalancer {
+	const example = `["https://web1.example.org/jk-status"]`
+	p := &parsedBalancer{t: t}
+	b := &p.b
+	b.Name = parseName(t, "balancer")
+	urls := t.List("url", example)
+	for _, e := range urls {
+		u, err := url.Parse(e.Value)
+		switch {
+		case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "":
+			t.FaultAt(e.Line, "url", "write it like "+example, "%s is not the address of a web server", schema.Show(e.Value))
+		case u.User != nil:
+			t.FaultAt(e.Line, "url", `use username = "had" and secrets = { password = "/etc/had/balancer/password" }`,
+				"this file is shown and copied in clear text")
+		case t.Has("ca_file") && u.Scheme != "https":
+			t.FaultAt(e.Line, "url", "use https, or remove ca_file", "ca_file applies to https only")
+		}
+	}
+	if b.URLs = schema.Values(urls); !t.Has("url") || t.Empty("url") {
+		t.Fault("url", "write it like "+example, "name the status page of each web server")
+	}
+	b.Access.Username = t.Str("username", "")
+	b.Access.PasswordFile = t.Texts("secrets", func(name, path string) (reason, hint string) {
+		if name != passwordSecret {
+			return schema.Show(name) + " is not used", "the only secret here is called " + passwordSecret
+		}
+		return notifySecretFault(name, path)
+	})[passwordSecret]
+	if (b.Access.Username == "") != (b.Access.PasswordFile == "") {
+		t.Fault("username", `write both: username = "had" and secrets = { password = "/etc/had/balancer/password" }`,
+			"a login needs a name and a password")
+	}
+	b.Access.CAFile = schema.Absolute(t, "ca_file")
+	b.Members = t.Texts("members", func(_, member string) (reason, hint string) {
+		if member == "" {
+			return "the name is empty", "write the name or the route of its member"
+		}
+		return "", ""
+	})
+	b.Sessions = t.Duration("sessions", balancer.DefaultSessions, 0)
+	b.Quiet = t.Duration("quiet", balancer.DefaultQuiet, 0)
+	b.Requests = t.Duration("requests", balancer.DefaultRequests, 0)
+	b.Busy = t.Int("busy", 0, 0, 1_000_000)
+	t.Done()
+	return p
+}
+
+// checkBalancers reports balancers with the same name, and members of nodes that do not exist.
+func checkBalancers(all []*parsedBalancer, owners roster) {
+	names, urls := map[string]bool{}, map[string]string{}
+	for _, p := range all {
+		checkTwice(p.t, "there are two balancers", p.b.Name, names)
+		for _, u := range p.b.URLs {
+			if other, ok := urls[u]; ok {
+				p.t.Fault("url", "name each page once", "%s is also a page of balancer %s", u, other)
+			}
+			urls[u] = p.b.Name
+		}
+		for _, node := range slices.Sorted(maps.Keys(p.b.Members)) {
+			owners.check(p.t, "members", []schema.Elem{{Value: node, Line: p.t.Line("members")}})
+		}
+	}
+}
+
+// Behind are the groups whose services answer at a port, as far as their probes ask it.
+func (c Cluster) Behind(port int) (groups []string) {
+	for _, n := range c.Answering(port) {
+		groups = append(groups, n.Group)
+	}
+	return slices.Compact(groups)
+}
+
+// Answering are these services, in the order of the file.
+func (c Cluster) Answering(port int) (all []Name) {
+	for _, g := range c.Groups {
+		for _, r := range g.Resources {
+			if slices.ContainsFunc(r.Probes, func(p health.Spec) bool { return port != 0 && p.AskedPort() == port }) {
+				all = append(all, Name{g.Name, r.Name})
+			}
+		}
+	}
+	return all
+}
+
+func balancerFact(b balancer.Balancer) fact {
+	return fact{scope: "balancer " + b.Name, what: " (" + schema.Words(b.URLs) + ")", properties: []schema.Property{
+		{Name: "url", Value: schema.Words(b.URLs)},
+		{Name: "username", Value: b.Access.Username},
+		{Name: "password", Value: b.Access.PasswordFile},
+		{Name: "ca_file", Value: b.Access.CAFile},
+		{Name: "members", Value: schema.Pairs(b.Members)},
+		{Name: "sessions", Value: schema.Human(b.Sessions)},
+		{Name: "quiet", Value: schema.Human(b.Quiet)},
+		{Name: "requests", Value: schema.Human(b.Requests)},
+		{Name: "busy", Value: schema.Show(int64(b.Busy))},
+	}}
+}

@@ -1,0 +1,436 @@
+package config
+
+import (
+	"net/netip"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"hacluster/health"
+	"hacluster/internal/cluster"
+	"hacluster/internal/fence"
+	"hacluster/internal/lease"
+	"hacluster/internal/schema"
+	"hacluster/resources"
+)
+
+func mustParse(t *testing.T, text string) Cluster {
+	t.Helper()
+	c, err := ParseCluster("cluster.toml", []byte(text), Known{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func loadFile(t *testing.T, file string) Cluster {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return mustParse(t, string(text))
+}
+
+func TestAClusterIsFilledWithDefaults(t *testing.T) {
+	c := mustParse(t, `name = "idm"
+[[group]]
+name = "idm"
+[[group.resource]]
+name = "tomcat"
+type = "systemd"
+unit = "tomcat10"
+[[group.resource.probe]]
+type = "systemd"
+[[group.resource.probe]]
+type = "ajp"
+[[group.resource.probe]]
+type = "tcp"
+port = 8080
+interval = "300ms"
+[[group.resource]]
+name = "vip"
+type = "address"
+address = "10.0.0.5/24"`)
+	standard, err := lease.Derive(lease.Standard, lease.Address, lease.Overrides{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	tomcat := cluster.ResourcePolicy{Name: "tomcat", RunOn: cluster.RunOnOwner, Exclusive: true,
+		RestartAction:    cluster.RestartThenFailover,
+		RestartThreshold: 1, RestartPeriod: 15 * time.Minute, RestartDelay: 500 * time.Millisecond,
+		PendingTimeout: 3 * time.Minute, StopBudget: time.Second}
+	vip := tomcat
+	vip.Name, vip.Address, vip.Exclusive, vip.DependsOn = "vip", true, false, &cluster.Expr{Name: "tomcat"}
+	spec := resources.Spec{Group: "idm", Name: "tomcat", Kind: resources.KindSystemd, Unit: "tomcat10.service",
+		PendingTimeout: 3 * time.Minute, StopBudget: time.Second}
+	address := spec
+	address.Name, address.Kind, address.Unit = "vip", resources.KindAddress, ""
+	address.Address, address.Tickle = netip.MustParsePrefix("10.0.0.5/24"), true
+	tomcat.FreezeTimeout, spec.FreezeTimeout = time.Minute, time.Minute
+	want := Cluster{Name: "idm", KernelLease: KernelAuto, Timing: standard, GroupWaitDelay: 2 * time.Minute,
+		FencePolicy: fence.WhenUnsure, FenceAction: fence.Reboot, Groups: []Group{{
+			GroupPolicy: cluster.GroupPolicy{Name: "idm", FailoverThreshold: -1, FailoverPeriod: 6 * time.Hour,
+				FailbackFrom: -1, FailbackTo: -1, RetryPeriod: time.Hour, Priority: 2000, Standby: cluster.StandbyCold},
+			Resources: []Resource{
+				{ResourcePolicy: tomcat, Spec: spec, Hung: 30 * time.Second, Deadlock: 30 * time.Second, Probes: []health.Spec{
+					{Name: "systemd", Kind: health.KindSystemd, Level: health.LooksAlive, Interval: time.Second, Timeout: time.Second,
+						Fall: 1, Rise: 1, Unit: "tomcat10.service", FailureDelay: standard.FailureDelay()},
+					{Name: "ajp", Kind: health.KindAJP, Level: health.IsAlive, Interval: 5 * time.Second, Timeout: time.Second,
+						Fall: 3, Rise: 2, Host: "127.0.0.1", Port: 8009, FailureDelay: standard.FailureDelay()},
+					{Name: "tcp", Kind: health.KindTCP, Level: health.LooksAlive, Interval: 300 * time.Millisecond,
+						Timeout: 300 * time.Millisecond, Fall: 3, Rise: 2, Host: "127.0.0.1", Port: 8080},
+				}},
+				{ResourcePolicy: vip, Spec: address, Hung: 30 * time.Second, Deadlock: 30 * time.Second},
+			},
+		}}}
+	if d := cmp.Diff(want, c, cmp.Comparer(func(a, b netip.Prefix) bool { return a == b })); d != "" {
+		t.Error(d)
+	}
+}
+
+func TestHotStandbyChangesTheDefaults(t *testing.T) {
+	c := loadFile(t, "../../examples/minimal/cluster.toml")
+	for _, r := range c.Groups[0].Resources {
+		if r.RestartAction != cluster.RestartFailoverFirst || r.Exclusive {
+			t.Errorf("%s: restart_action %s, exclusive %v", r.Name, r.RestartAction, r.Exclusive)
+		}
+	}
+}
+
+func TestAnAddressFollowsTheServicesUnlessTheyFollowIt(t *testing.T) {
+	const address, service = "\n[[group.resource]]\nname = %\ntype = \"address\"\naddress = \"10.0.0.#/24\"\n",
+		"\n[[group.resource]]\nname = %\ntype = \"systemd\"\nunit = #\n"
+	res := func(kind, name, arg, deps string) string {
+		s := strings.NewReplacer("%", `"`+name+`"`, "#", arg).Replace(kind)
+		if deps != "-" {
+			s += "depends_on = \"" + deps + "\"\n"
+		}
+		return s
+	}
+	for _, c := range []struct {
+		name, text string
+		want       map[string]string
+	}{
+		{"two services", res(service, "a", `"a"`, "-") + res(service, "b", `"b"`, "a") + res(address, "vip", "5", "-"),
+			map[string]string{"a": "", "b": "a", "vip": "a and b"}},
+		{"addresses only", res(address, "vip", "5", "-"), map[string]string{"vip": ""}},
+		{"turned off", res(service, "a", `"a"`, "-") + res(address, "vip", "5", ""), map[string]string{"a": "", "vip": ""}},
+		{"service binds to it", res(service, "a", `"a"`, "b") + res(service, "b", `"b"`, "vip") +
+			res(address, "vip", "5", "-"), map[string]string{"a": "b", "b": "vip", "vip": ""}},
+		{"only one of two is bound to", res(service, "a", `"a"`, "v1") + res(address, "v1", "5", "-") +
+			res(address, "v2", "6", "-"), map[string]string{"a": "v1", "v1": "", "v2": "a"}},
+		{"bound through another address", res(service, "a", `"a"`, "v2") + res(address, "v1", "5", "-") +
+			res(address, "v2", "6", "v1"), map[string]string{"a": "v2", "v1": "", "v2": "v1"}},
+	} {
+		got := map[string]string{}
+		for _, r := range mustParse(t, "name = \"c\"\n[[group]]\nname = \"g\"\n"+c.text).Groups[0].Resources {
+			got[r.Name] = Format(r.DependsOn)
+		}
+		if d := cmp.Diff(c.want, got); d != "" {
+			t.Errorf("%s:\n%s", c.name, d)
+		}
+	}
+}
+
+func TestACenturyCountsAsAYearSoThatItsMultiplesDoNotOverflow(t *testing.T) {
+	c := mustParse(t, `name = "idm"
+group = [{ name = "g", resource = [{ name = "r", type = "systemd", unit = "u", pending_timeout = "876000h" }] }]`)
+	if got := c.Groups[0].Resources[0].Spec.PendingTimeout; got != 8760*time.Hour {
+		t.Errorf("pending_timeout is %s", got)
+	}
+}
+
+func TestPolicyOfEveryKey(t *testing.T) {
+	c := loadFile(t, "testdata/valid-everything.toml")
+	p := c.Policy()
+	var names []string
+	for _, g := range p.Groups {
+		names = append(names, g.Name)
+	}
+	if !slices.Equal(names, []string{"idm", "web"}) {
+		t.Errorf("groups %v are not sorted", names)
+	}
+	if p.SuspectAfter != 4*time.Second || p.GroupWaitDelay != 0 {
+		t.Errorf("suspect after %v, group wait delay %v", p.SuspectAfter, p.GroupWaitDelay)
+	}
+	idm, web := p.Groups[0], p.Groups[1]
+	if !slices.Equal(web.PossibleOwners, []string{"n2", "n1"}) || idm.PossibleOwners != nil {
+		t.Errorf("possible owners %v and %v", web.PossibleOwners, idm.PossibleOwners)
+	}
+	if web.RetryPeriod != 0 || web.FailbackFrom != 22 || web.FailbackTo != 4 || !web.AutoFailback ||
+		web.FailoverThreshold != 0 {
+		t.Errorf("web: %+v", web)
+	}
+	app, _ := web.Resource("app")
+	if got := Format(app.DependsOn); got != "disk and (httpd or vip6)" {
+		t.Errorf("app depends on %q", got)
+	}
+	vip4, _ := web.Resource("vip4")
+	if got := Format(vip4.DependsOn); got != "httpd and app and disk and db" || !vip4.Address {
+		t.Errorf("vip4 depends on %q, address %v", got, vip4.Address)
+	}
+}
+
+func TestOwnersAreCheckedAgainstTheCluster(t *testing.T) {
+	const text = "name = \"c\"\nNODES\n[[group]]\nname = \"g\"\npreferred_owners = [\"n1\", \"n2\"]\n" +
+		"[[group.resource]]\nname = \"v\"\ntype = \"address\"\naddress = \"10.0.0.5/24\"\n"
+	for _, c := range []struct {
+		name, nodes string
+		known       Known
+		want        string
+	}{
+		{"nobody knows", "", Known{}, ""},
+		{"all known", "", Known{Members: []string{"n1", "n2"}}, ""},
+		{"not a member", "", Known{Members: []string{"n1", "n3"}},
+			`cluster.toml:5: group.preferred_owners: node "n2" does not exist in the cluster: did you mean "n1"?`},
+		{"a witness", "", Known{Members: []string{"n1"}, Witnesses: []string{"n2"}},
+			`cluster.toml:5: group.preferred_owners: "n2" is a witness: remove it: a witness votes and owns nothing`},
+		{"expected later", `nodes = ["n1", "n2"]`, Known{Members: []string{"n1"}}, ""},
+		{"listed as a member", `nodes = ["n1", "n2"]`, Known{Witnesses: []string{"n2"}}, `"n2" is a witness of the cluster`},
+		{"listed as a witness", "nodes = [\"n1\", \"n2\"]\nwitnesses = [\"n3\"]", Known{Members: []string{"n3"}},
+			`"n3" is a member of the cluster, not a witness`},
+		{"the address of a node", "", Known{Nodes: map[netip.Addr]string{netip.MustParseAddr("10.0.0.5"): "n2"}},
+			"cluster.toml:9: group.resource.address: 10.0.0.5 is also the address of node n2, " +
+				"by which the other nodes reach it: give each its own address"},
+	} {
+		_, err := ParseCluster("cluster.toml", []byte(strings.Replace(text, "NODES", c.nodes, 1)), c.known)
+		switch {
+		case c.want == "" && err != nil:
+			t.Errorf("%s: %v", c.name, err)
+		case c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)):
+			t.Errorf("%s: got %v, want %s", c.name, err, c.want)
+		}
+	}
+}
+
+func TestAFileThatIsTooLargeIsRefused(t *testing.T) {
+	_, err := ParseCluster("cluster.toml", slices.Repeat([]byte("# fill\n"), 1<<20/7+1), Known{})
+	if len(schema.Faults(err)) != 1 || !strings.Contains(err.Error(), "the limit is 1048576") {
+		t.Error(err)
+	}
+}
+
+// Every key that is declared is read, and every key that is read is declared: valid-everything has them all.
+func TestEveryKeyIsUsedAndDocumented(t *testing.T) {
+	doc, err := os.ReadFile("../../docs/configuration.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	sections := map[string]string{}
+	title := ""
+	for _, line := range strings.Split(string(doc), "\n") {
+		if strings.HasPrefix(line, "##") {
+			title = strings.Trim(line, "# ")
+		}
+		sections[title] += line + "\n"
+	}
+	where := map[string]string{"node": "had.toml", "cluster": "cluster.toml"}
+	for file, keys := range map[string]map[string][]string{"testdata/valid-node-relative.toml": nodeKeys,
+		"testdata/valid-everything.toml": clusterKeys()} {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for kind, list := range keys {
+			section := where[kind]
+			if section == "" {
+				section = tableTitle[kind]
+			}
+			for _, key := range list {
+				if !strings.Contains(sections[section], "\n| `"+key+"` |") {
+					t.Errorf("docs/configuration.md: no row for %s in section %q", key, section)
+				}
+				if !regexp.MustCompile(`(?m)^\[*(group\.|group\.resource\.)?` + key + `(\]| =)`).Match(text) {
+					t.Errorf("%s does not use %s of %s", file, key, kind)
+				}
+			}
+			for _, row := range regexp.MustCompile("(?m)^\\| `([a-z_]+)` \\|").FindAllStringSubmatch(sections[section], -1) {
+				if !slices.Contains(list, row[1]) {
+					t.Errorf("docs/configuration.md: %s has a row for %s, which is no key", section, row[1])
+				}
+			}
+		}
+	}
+}
+
+// TestEveryTypeIsDocumented: the keys of a type are of no use to somebody who does not know that it exists.
+func TestEveryTypeIsDocumented(t *testing.T) {
+	doc, err := os.ReadFile("../../docs/configuration.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	types := map[string][]string{}
+	for _, kind := range resources.Kinds() {
+		types["[[group.resource]]"] = append(types["[[group.resource]]"], string(kind))
+	}
+	for _, kind := range health.Kinds() {
+		types["[[group.resource.probe]]"] = append(types["[[group.resource.probe]]"], string(kind))
+	}
+	for section, want := range types {
+		_, text, _ := strings.Cut(string(doc), "\n### "+section+"\n")
+		_, said, _ := strings.Cut(text, "\n- `type` is ")
+		said, _, _ = strings.Cut(said, ".\n")
+		last := len(want) - 1
+		want := "`" + strings.Join(want[:last], "`, `") + "` or `" + want[last] + "`"
+		if said = strings.Join(strings.Fields(said), " "); said != want {
+			t.Errorf("docs/configuration.md: below the table of %s stands that `type` is %s, and it is %s", section, said, want)
+		}
+	}
+}
+
+// TestTheManualNamesTheTypesOfEachKey: whoever adds a type that has known keys changes their rows, too.
+func TestTheManualNamesTheTypesOfEachKey(t *testing.T) {
+	doc, err := os.ReadFile("../../docs/configuration.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	check := func(section, what, text string, all, want []string) {
+		got := slices.DeleteFunc(slices.Clone(all), func(typ string) bool {
+			return !slices.Contains(strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(" ,;`", r) }), typ)
+		})
+		if !slices.Equal(got, want) {
+			t.Errorf("docs/configuration.md: %s of %s names the types %v, it is for %v", what, section, got, want)
+		}
+	}
+	for section, c := range map[string]struct {
+		types  []string
+		fields fields
+	}{
+		"[[group.resource]]":       {schema.Strings(resources.Kinds()), resourceFields()},
+		"[[group.resource.probe]]": {schema.Strings(health.Kinds()), probeFields()},
+	} {
+		_, text, _ := strings.Cut(string(doc), "\n### "+section+"\n")
+		text, _, _ = strings.Cut(text, "\n###")
+		_, byType, _ := strings.Cut(text, "\nBy type:\n")
+		columns := map[string]string{}
+		for _, row := range regexp.MustCompile("(?m)^\\| `([a-z_]+)` \\| ([^|]*) \\|").FindAllStringSubmatch(byType, -1) {
+			columns[row[1]] += row[2] + " "
+		}
+		if len(columns) < 10 {
+			t.Errorf("docs/configuration.md: %s has %d keys by type only", section, len(columns))
+		}
+		for key, of := range columns {
+			check(section, "the row `"+key+"`", of, c.types, c.fields[key])
+		}
+	}
+	_, text, _ := strings.Cut(string(doc), "\n### [[group.resource.probe]]\n")
+	for begin, is := range map[string]func(health.Type) bool{
+		"- The default of `level` is": func(k health.Type) bool { return k.Level == health.IsAlive },
+		"| `timeout_min` |":           func(k health.Type) bool { return slices.Contains(k.Keys, "timeout_min") },
+		"| `fall` |":                  func(k health.Type) bool { return k.Fall != 3 },
+		"| `rise` |":                  func(k health.Type) bool { return k.Rise != 2 },
+	} {
+		var want []string
+		for _, typ := range health.Types {
+			if is(typ) {
+				want = append(want, string(typ.Kind))
+			}
+		}
+		_, line, _ := strings.Cut(text, "\n"+begin)
+		line, _, _ = strings.Cut(line, "\n")
+		check("[[group.resource.probe]]", `the line "`+begin+`..."`, line, schema.Strings(health.Kinds()), want)
+	}
+}
+
+func FuzzCluster(f *testing.F) {
+	seedFuzz(f, "testdata/*.toml")
+	f.Fuzz(func(t *testing.T, text []byte) {
+		c, err := ParseCluster("cluster.toml", text, Known{Members: []string{"tomcat1", "tomcat2"},
+			Witnesses: []string{"witness"}})
+		if err != nil {
+			checkFaults(t, string(text), err)
+			return
+		}
+		if lines := Diff(c, c); len(lines) > 0 {
+			t.Errorf("differs from itself: %v", lines)
+		}
+		for _, g := range c.Policy().Groups {
+			if len(g.Resources) == 0 {
+				t.Errorf("group %s: %+v", g.Name, g)
+			}
+			for _, r := range g.Resources {
+				if r.Exclusive && (r.Address || r.RunOn != cluster.RunOnOwner) || r.Address && r.RunOn != cluster.RunOnOwner {
+					t.Errorf("resource %s: %+v", r.Name, r)
+				}
+			}
+		}
+	})
+}
+
+func TestAUnitThatNoNodeHasIsAFault(t *testing.T) {
+	text := "name = \"idm\"\n[[group]]\nname = \"idm\"\n[[group.resource]]\nname = \"tomcat\"\n" +
+		"type = \"systemd\"\nunit = \"tomcat01\"\n"
+	near := NearestUnit("tomcat01.service", []string{"tomcat10.socket", "ssh.service", "tomcat10.service"})
+	_, err := ParseCluster("x.toml", []byte(text),
+		Known{Absent: map[string]Absent{"tomcat01.service": {Nodes: []string{"n1", "n2"}, Nearest: near}}})
+	want :=
+		`x.toml:7: group.resource.unit: unit tomcat01.service is not installed on n1 and n2: did you mean "tomcat10.service"?`
+	if err == nil || err.Error() != want {
+		t.Errorf("%v\nwant %s", err, want)
+	}
+	if near := NearestUnit("foo.service", []string{"tomcat10.service"}); near != "" {
+		t.Errorf("foo.service looks like %s", near)
+	}
+}
+
+func TestASlipInAKeyIsOneFault(t *testing.T) {
+	text, err := os.ReadFile("../../examples/minimal/cluster.toml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range [][2]string{{`standby = "hot"`, "hott = true"}, {"run_on", "runon"}, {"\ntype", "\ntyp"},
+		{"unit", "uint"}, {"url", "ulr"}, {"\naddress", "\nadress"},
+		{"[[group]]", "[[gruop]]"}, {"name = \"tomcat\"", "nmae = \"tomcat\""}} {
+		_, err := ParseCluster("x.toml", []byte(strings.Replace(string(text), c[0], c[1], 1)), Known{})
+		if faults := schema.Faults(err); len(faults) != 1 || faults[0].Reason != "unknown key" {
+			t.Errorf("%s for %s:\n%v", c[1], c[0], err)
+		}
+	}
+}
+
+func TestAGroupThatRunsEverywhereRestartsOnly(t *testing.T) {
+	const group = "name = \"idm\"\n[[group]]\nname = \"idm\"\nstandby = \"hot\"\n[[group.resource]]\nname = \"tomcat\"\n" +
+		"type = \"systemd\"\nunit = \"tomcat10\"\nrun_on = \"every-node\"\n"
+	const vip = "[[group.resource]]\nname = \"vip\"\ntype = \"address\"\naddress = \"10.0.0.5/24\"\n"
+	for text, want := range map[string]cluster.RestartAction{
+		group:                                 cluster.RestartOnly,
+		group + vip:                           cluster.RestartFailoverFirst,
+		group + "restart_action = \"none\"\n": cluster.RestartNone,
+	} {
+		if got := mustParse(t, text).Groups[0].Resources[0].RestartAction; got != want {
+			t.Errorf("restart_action %s, want %s, of\n%s", got, want, text)
+		}
+	}
+}
+
+func TestAUnitMayServeSeveralGroups(t *testing.T) {
+	c := mustParse(t, `name = "idm"
+[[group]]
+name = "web"
+standby = "hot"
+[[group.resource]]
+name = "httpd"
+type = "systemd"
+unit = "apache2"
+run_on = "every-node"
+[[group]]
+name = "shop"
+standby = "hot"
+[[group.resource]]
+name = "httpd"
+type = "shared"
+unit = "apache2"
+[[group.resource]]
+name = "vip"
+type = "address"
+address = "10.0.0.7/24"`)
+	if r := c.Groups[1].Resources[0]; r.RunOn != cluster.RunOnEveryNode || r.Exclusive {
+		t.Errorf("it runs on %s, exclusive %v", r.RunOn, r.Exclusive)
+	}
+}

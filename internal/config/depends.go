@@ -1,0 +1,157 @@
+// This file reads and writes the expressions of depends_on, such as "db and (cache or disk)".
+
+package config
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/schema"
+)
+
+// maxDepth bounds the parentheses of a depends_on expression.
+const maxDepth = 50
+
+// Parse reads `a`, `a and b`, `a or b` with parentheses; `and` binds tighter than `or`. An empty text is no
+// dependency: nil. It does not check whether the names exist.
+func Parse(text string) (*cluster.Expr, error) {
+	p := parser{tokens: tokens(text)}
+	if len(p.tokens) == 0 {
+		return nil, nil
+	}
+	e, err := p.or(0)
+	if err != nil {
+		return nil, err
+	}
+	if t := p.peek(); t != "" {
+		return nil, fmt.Errorf("%q follows where the expression should end", t)
+	}
+	return &e, nil
+}
+
+// Format renders an expression so that Parse reads it back; nil renders as "".
+func Format(e *cluster.Expr) string {
+	if e == nil {
+		return ""
+	}
+	join := func(children []cluster.Expr, word string, wrap func(cluster.Expr) bool) string {
+		parts := make([]string, len(children))
+		for i := range children {
+			parts[i] = Format(&children[i])
+			if wrap(children[i]) {
+				parts[i] = "(" + parts[i] + ")"
+			}
+		}
+		return strings.Join(parts, word)
+	}
+	switch {
+	case e.Name != "":
+		return e.Name
+	case len(e.All) > 0: // nested groups keep their parentheses, which are part of the value
+		return join(e.All, " and ", func(c cluster.Expr) bool { return c.Name == "" })
+	default:
+		return join(e.Any, " or ", func(c cluster.Expr) bool { return len(c.Any) > 0 })
+	}
+}
+
+// Names lists the names of an expression, each once, in order.
+func Names(e *cluster.Expr) []string {
+	var all []string
+	var walk func(e cluster.Expr)
+	walk = func(e cluster.Expr) {
+		if e.Name != "" && !slices.Contains(all, e.Name) {
+			all = append(all, e.Name)
+		}
+		for _, c := range e.All {
+			walk(c)
+		}
+		for _, c := range e.Any {
+			walk(c)
+		}
+	}
+	if e != nil {
+		walk(*e)
+	}
+	return all
+}
+
+// tokens splits at white space and parentheses.
+func tokens(text string) []string {
+	text = strings.ReplaceAll(strings.ReplaceAll(text, "(", " ( "), ")", " ) ")
+	return strings.Fields(text)
+}
+
+type parser struct {
+	tokens []string
+	pos    int
+}
+
+func (p *parser) peek() string {
+	if p.pos < len(p.tokens) {
+		return p.tokens[p.pos]
+	}
+	return ""
+}
+
+// or reads terms joined by "or"; a single term is returned as it is.
+func (p *parser) or(depth int) (cluster.Expr, error) {
+	return p.chain("or", depth, p.and, func(all []cluster.Expr) cluster.Expr { return cluster.Expr{Any: all} })
+}
+
+func (p *parser) and(depth int) (cluster.Expr, error) {
+	return p.chain("and", depth, p.term, func(all []cluster.Expr) cluster.Expr { return cluster.Expr{All: all} })
+}
+
+// chain reads operands of one level, and builds a node when there is more than one.
+func (p *parser) chain(word string, depth int, next func(int) (cluster.Expr, error),
+	build func([]cluster.Expr) cluster.Expr) (cluster.Expr, error) {
+	first, err := next(depth)
+	if err != nil {
+		return cluster.Expr{}, err
+	}
+	all := []cluster.Expr{first}
+	for p.peek() == word {
+		p.pos++
+		e, err := next(depth)
+		if err != nil {
+			return cluster.Expr{}, err
+		}
+		all = append(all, e)
+	}
+	if len(all) == 1 {
+		return first, nil
+	}
+	return build(all), nil
+}
+
+func (p *parser) term(depth int) (cluster.Expr, error) {
+	switch t := p.peek(); t {
+	case "":
+		return cluster.Expr{}, errors.New("a resource name is missing at the end")
+	case "(":
+		if depth == maxDepth {
+			return cluster.Expr{}, fmt.Errorf("more than %d parentheses are nested", maxDepth)
+		}
+		p.pos++
+		e, err := p.or(depth + 1)
+		if err != nil {
+			return cluster.Expr{}, err
+		}
+		if p.peek() != ")" {
+			return cluster.Expr{}, errors.New("a closing parenthesis is missing")
+		}
+		p.pos++
+		return e, nil
+	case ")", "and", "or":
+		return cluster.Expr{}, fmt.Errorf("%q stands where a resource name should be", t)
+	default:
+		if !schema.IsName(t) {
+			return cluster.Expr{}, fmt.Errorf("%s is not a resource name", schema.Show(t))
+		}
+		p.pos++
+		return cluster.Expr{Name: t}, nil
+	}
+}

@@ -1,0 +1,204 @@
+package config
+
+import (
+	"net/netip"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"hacluster/health"
+	"hacluster/resources"
+)
+
+func TestDiffSaysWhatChanges(t *testing.T) {
+	const old = `name = "idm"
+[[group]]
+name = "idm"
+[[group.resource]]
+name = "tomcat"
+type = "systemd"
+unit = "tomcat10"
+[[group.resource.probe]]
+type = "ajp"
+[[group.resource.probe]]
+type = "tcp"
+port = 8080
+[[group.resource]]
+name = "vip"
+type = "address"
+address = "10.0.0.5/24"
+[[group]]
+name = "web"
+[[group.resource]]
+name = "vip"
+type = "address"
+address = "10.0.0.9/24"
+`
+	before := mustParse(t, old)
+	for _, c := range []struct {
+		name string
+		edit []string
+		want []string
+	}{
+		{"nothing", nil, nil},
+		{"address", []string{"10.0.0.5", "10.0.0.6"},
+			[]string{"group idm: resource vip: address 10.0.0.5/24 -> 10.0.0.6/24"}},
+		{"tickle", []string{"10.0.0.5/24\"", "10.0.0.5/24\"\ntickle = false"},
+			[]string{"group idm: resource vip: tickle true -> false"}},
+		{"group renamed", []string{`"web"`, `"www"`}, []string{"group web: renamed www"}},
+		{"resource renamed", []string{`"tomcat"`, `"app"`}, []string{"group idm: resource tomcat: renamed app"}},
+		{"renamed, and another address", []string{`"web"`, `"www"`, "10.0.0.9", "10.0.0.8"},
+			[]string{"group web: removed (vip)", "group www: added (vip)"}},
+		{"all renamed", []string{"[[group]]\nname = \"idm\"", "[[group]]\nname = \"login\"", `"tomcat"`, `"app"`,
+			"port = 8080", "port = 8443"}, []string{"group idm: renamed login",
+			"group login: resource tomcat: renamed app", "group login: resource app: probe tcp: port 8080 -> 8443"}},
+		{"probe exchanged", []string{`"ajp"`, `"systemd"`}, []string{"group idm: resource tomcat: probe ajp: removed (ajp)",
+			"group idm: resource tomcat: probe systemd: added (systemd)"}},
+		{"values", []string{"name = \"web\"\n", "name = \"web\"\npreferred_owners = [\"a\", \"b\"]\nfailback_window = " +
+			"\"22-4\"\nretry_period_on_failure = \"never\"\nfailover_threshold = 2\n", "port = 8080", "port = 8443"},
+			[]string{"group idm: resource tomcat: probe tcp: port 8080 -> 8443", "group web: preferred_owners none -> a, b",
+				"group web: failover_threshold nodes - 1 -> 2",
+				"group web: failback_window none -> 22-4", "group web: retry_period_on_failure 1h -> never"}},
+		{"kernel lease", []string{"name = \"idm\"\n[[group]]",
+			"name = \"idm\"\ntiming = \"lan\"\nkernel_lease = \"gate\"\n[[group]]"}, []string{
+			"timing standard -> lan", "kernel_lease auto -> gate", "kernel lease in force address -> gate",
+			"heartbeat 500ms -> 100ms", "lease 12.5s -> 2.5s", "patient_lease 12.5s -> 2.5s", "longest_lease 12.5s -> 2.5s",
+			"suspect 1.5s -> 300ms", "raft_heartbeat 500ms -> 150ms", "raft_election 500ms -> 150ms",
+			"raft_leader_lease 500ms -> 150ms"}},
+		{"timing", []string{"name = \"idm\"\n[[group]]",
+			"name = \"idm\"\ntiming_override = { suspect = \"2s\" }\n[[group]]"}, []string{"suspect 1.5s -> 2s"}},
+	} {
+		got := Diff(before, mustParse(t, strings.NewReplacer(c.edit...).Replace(old)))
+		if d := cmp.Diff(c.want, got); d != "" {
+			t.Errorf("%s:\n%s", c.name, d)
+		}
+	}
+	swapped := mustParse(t, old)
+	slices.Reverse(swapped.Groups[0].Resources)
+	if d := cmp.Diff([]string{"group idm: order of resources tomcat, vip -> vip, tomcat"},
+		Diff(before, swapped)); d != "" {
+		t.Error(d)
+	}
+}
+
+// Without the key the limits of the agent count, which may be longer than the default of other types.
+func TestDiffSeesALimitThatReplacesThatOfAnAgent(t *testing.T) {
+	const file = "name = \"c\"\n[[group]]\nname = \"g\"\n[[group.resource]]\nname = \"db\"\ntype = \"ocf\"\n" +
+		"agent = \"heartbeat:pgsql\"\n"
+	got := Diff(mustParse(t, file), mustParse(t, file+"pending_timeout = \"3m\"\n"))
+	if want := []string{"group g: resource db: pending_timeout of the agent -> 3m"}; !slices.Equal(got, want) {
+		t.Errorf("got %q", got)
+	}
+}
+
+// unseen are the fields that Diff need not show: identities, which show as removed and added, and what Policy derives.
+var unseen = []string{"Fences.Name", "Groups.GroupPolicy.Name",
+	"Timing.Late", "Groups.Resources.Probes.Own", // of one node, and never configured
+	"Groups.Resources.Probes.FailureDelay", // derived from the timing, the interval and fall
+	"Groups.GroupPolicy.PossibleOwners", "Groups.GroupPolicy.Resources", "Groups.GroupPolicy.FailbackTo",
+	// shown with FailbackFrom
+	"Groups.Resources.Spec.EveryNode", // shown as run_on
+	"Groups.Resources.ResourcePolicy.Address", "Groups.Resources.Spec.Group", "Groups.Resources.Spec.Name",
+	"Groups.Resources.Spec.FreezeTimeout",
+	"Groups.Resources.Spec.PendingTimeout", "Groups.Resources.Spec.StopBudget", "Groups.Resources.Spec.StateDir",
+	"Groups.Resources.Spec.RunDir", "Groups.Resources.Spec.Exclusive", "Groups.Resources.Spec.Probed",
+	"Groups.Resources.Spec.Sent"}
+
+// What the diff says is printed and kept in the history: no password may be in it.
+func TestDiffHidesSecrets(t *testing.T) {
+	was := probeFact(health.Spec{URL: "http://me:old@h/",
+		Header: map[string]string{"Authorization": "Basic old"}}).properties
+	is := probeFact(health.Spec{URL: "http://me:new@h/",
+		Header: map[string]string{"Authorization": "Basic new"}}).properties
+	env := resourceFact(Resource{Spec: resources.Spec{Env: map[string]string{"DB_PASSWORD": "old"}}}).properties
+	for i, p := range append(is, env...) {
+		if strings.Contains(p.Shown(), "new") || strings.Contains(p.Shown(), "old") {
+			t.Errorf("%s shows %q", p.Name, p.Shown())
+		}
+		if hidden := p.Name == "url" || p.Name == "header"; i < len(is) && hidden && p.Value == was[i].Value {
+			t.Errorf("%s: the change of a hidden value is not seen", p.Name)
+		}
+	}
+}
+
+// No field of a configuration may change unseen: a change that apply does not show is one nobody agreed to.
+func TestDiffSeesEveryField(t *testing.T) {
+	base := func() Cluster { return loadFile(t, "testdata/valid-everything.toml") }
+	count := 0
+	var visit func(get func(c *Cluster) reflect.Value, path string)
+	visit = func(get func(c *Cluster) reflect.Value, path string) {
+		c := base()
+		v := get(&c)
+		if slices.Contains(unseen, path) {
+			return
+		}
+		switch {
+		case v.Kind() == reflect.Struct && v.Type() != reflect.TypeFor[netip.Prefix]():
+			for i := range v.NumField() {
+				name := v.Type().Field(i).Name
+				visit(func(c *Cluster) reflect.Value { return get(c).Field(i) }, strings.TrimPrefix(path+"."+name, "."))
+			}
+			return
+		case v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct &&
+			path != "Groups.Resources.ResourcePolicy.DependsOn":
+			visit(func(c *Cluster) reflect.Value { return get(c).Index(0) }, path)
+			return
+		}
+		change(t, path, v)
+		count++
+		if lines := Diff(base(), c); len(lines) == 0 {
+			t.Errorf("a change of %s is not seen", path)
+		}
+	}
+	visit(func(c *Cluster) reflect.Value { return reflect.ValueOf(c).Elem() }, "")
+	if count < 70 {
+		t.Errorf("only %d fields were changed", count)
+	}
+}
+
+// change gives a field another value.
+func change(t *testing.T, path string, v reflect.Value) {
+	t.Helper()
+	switch v.Kind() {
+	case reflect.String:
+		v.SetString(v.String() + "x")
+	case reflect.Int, reflect.Int64:
+		v.SetInt(v.Int() + 1)
+	case reflect.Bool:
+		v.SetBool(!v.Bool())
+	case reflect.Slice:
+		v.Set(reflect.Append(v, reflect.Zero(v.Type().Elem())))
+		if last := v.Index(v.Len() - 1); last.Kind() == reflect.String {
+			last.SetString("x")
+		}
+	case reflect.Map:
+		m := reflect.MakeMap(v.Type())
+		m.SetMapIndex(reflect.ValueOf("x"), reflect.New(v.Type().Elem()).Elem())
+		v.Set(m)
+	case reflect.Pointer:
+		e, err := Parse("x")
+		if err != nil {
+			t.Fatal(err)
+		}
+		v.Set(reflect.ValueOf(e))
+	case reflect.Struct:
+		v.Set(reflect.ValueOf(netip.MustParsePrefix("10.9.9.9/24")))
+	default:
+		t.Fatalf("%s: no change for a %s", path, v.Kind())
+	}
+}
+
+// The history keeps these lines longer than the former configurations, by which a bundle knows what to hide.
+func TestDiffShowsOnlyTheHostOfAWebhook(t *testing.T) {
+	const text = "name = \"c\"\n[[notify]]\nname = \"ops\"\ntype = \"webhook\"\n" +
+		"url = \"https://chat.example/hooks/one\"\nheader = { X-Room = \"one\" }\n"
+	got := Diff(mustParse(t, text), mustParse(t, strings.ReplaceAll(text, "one", "two")))
+	want := []string{"notify ops: url https://chat.example: a value that is not shown has changed",
+		"notify ops: header X-Room: a value that is not shown has changed"}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Error(diff)
+	}
+}

@@ -1,0 +1,67 @@
+package config
+
+import (
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"hacluster/internal/drift"
+	"hacluster/internal/schema"
+)
+
+// numbered matches which of several elements with the same name is meant.
+var numbered = regexp.MustCompile(`\[\d+\]`)
+
+// parseFiles reads a [[group.files]].
+func parseFiles(t *schema.Table) drift.Files {
+	const example = `["/etc/tomcat10", "/var/lib/tomcat10/webapps/*.war"]`
+	f := drift.Files{Require: t.Bool("require", false)}
+	paths := t.List("paths", example)
+	if len(paths) == 0 {
+		t.Fault("paths", "name files or folders: paths = "+example, "there is nothing to compare")
+	}
+	for _, p := range paths {
+		if _, err := filepath.Match(p.Value, ""); err != nil || !schema.IsAbs(p.Value) {
+			t.FaultAt(p.Line, "paths", "write it like "+example, "%q is no absolute path or pattern", p.Value)
+		}
+		f.Paths = append(f.Paths, p.Value)
+	}
+	for _, p := range t.List("except", `["*.log", "work"]`) {
+		if _, err := filepath.Match(p.Value, ""); err != nil {
+			t.FaultAt(p.Line, "except", `write it like "*.log"`, "%q is no pattern", p.Value)
+		}
+		f.Except = append(f.Except, p.Value)
+	}
+	for _, v := range t.List("differ", `["server.xml //Engine/@jvmRoute"]`) {
+		file, path, ok := strings.Cut(v.Value, " ")
+		path = strings.TrimSpace(path)
+		if !ok || path == "" || strings.ContainsAny(numbered.ReplaceAllString(path, ""), "[]() ") {
+			t.FaultAt(v.Line, "differ", `write a file and an attribute, an element or a property, like `+
+				`"server.xml //Engine/@jvmRoute" or "idm.properties node.name"`, "%q names no value", v.Value)
+		}
+		f.Differ = append(f.Differ, drift.Value{File: file, Path: path})
+	}
+	t.Done()
+	return f
+}
+
+// filesOf are all files of a group in one line.
+func filesOf(g Group) string {
+	var all []string
+	for _, f := range g.Files {
+		text := schema.Words(f.Paths)
+		if len(f.Except) > 0 {
+			text += " except " + schema.Words(f.Except)
+		}
+		if len(f.Differ) > 0 {
+			var values []string
+			for _, v := range f.Differ {
+				values = append(values, v.String())
+			}
+			text += "; must differ: " + schema.Words(values)
+		}
+		all = append(all, text+"; require "+strconv.FormatBool(f.Require))
+	}
+	return strings.Join(all, " | ")
+}

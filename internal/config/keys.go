@@ -1,0 +1,156 @@
+package config
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"hacluster/health"
+	"hacluster/internal/cluster"
+	"hacluster/internal/schema"
+	"hacluster/resources"
+)
+
+func nodeFile() *schema.Schema {
+	return &schema.Schema{Name: "had.toml", Root: "node", Keys: nodeKeys, Order: tableOrder, Title: tableTitle,
+		Other: &schema.Schema{Name: "cluster.toml", Root: "cluster", Keys: clusterKeys()}}
+}
+
+func clusterFile() *schema.Schema {
+	return &schema.Schema{Name: "cluster.toml", Root: "cluster", Keys: clusterKeys(), Order: tableOrder, Title: tableTitle,
+		Other: &schema.Schema{Name: "had.toml", Root: "node", Keys: nodeKeys}, Secret: secretKeys(),
+		Private: []string{"notify.url", "notify.header"}}
+}
+
+// secretKeys are the keys of cluster.toml whose values are not shown, with their tables.
+func secretKeys() (all []string) {
+	for _, key := range schema.SecretKeys(resources.Spec{}) {
+		all = append(all, "group.resource."+key)
+	}
+	for _, key := range schema.SecretKeys(health.Spec{}) {
+		all = append(all, "group.resource.probe."+key)
+	}
+	return all
+}
+
+// HideSecrets replaces the secrets in the text of a cluster.toml, and returns how many there are. ParseCluster refuses
+// such a text.
+func HideSecrets(text string) (shown string, hidden int) { return clusterFile().Hide(text) }
+
+// RevealSecrets puts back what HideSecrets has replaced, from the configuration in force.
+func RevealSecrets(text, inForce string) string { return clusterFile().Reveal(text, inForce) }
+
+// Publish is HideSecrets for readers outside of the cluster: without comments. It also returns the values that it has
+// hidden.
+func Publish(text string) (shown string, values []string) { return clusterFile().Publish(text) }
+
+// nodeKeys are the keys of had.toml by table, in the order of docs/configuration.md.
+var nodeKeys = map[string][]string{
+	"node": {"name", "role", "addresses", "port", "gossip_port", "data_dir", "socket", "tls", "log", "watchdog",
+		"metrics", "console"},
+	"tls":      {"ca", "cert", "key", "gossip_key"},
+	"log":      {"level", "format"},
+	"watchdog": {"mode", "device", "timeout"},
+	"metrics":  {"listen"},
+	"console":  {"listen", "cert", "key"},
+}
+
+// clusterKeys are the keys of cluster.toml by table.
+func clusterKeys() map[string][]string {
+	return map[string][]string{
+		"cluster": {"name", "timing", "kernel_lease", "timing_override", "group_wait_delay", "dynamic_quorum",
+			"nodes", "witnesses",
+			"fence_policy", "fence_action", "fence", "notify", "balancer", "group"},
+		"timing_override": {"heartbeat", "lease", "patient_lease", "longest_lease", "suspect", "raft_heartbeat",
+			"raft_election", "raft_leader_lease"},
+		"fence": {"name", "agent", "nodes", "params", "secrets", "method", "level", "delay", "timeout",
+			"retries", "retry_delay"},
+		"notify": withTypes([]string{"name", "type", "events", "groups", "secrets", "timeout", "leaderless_after"},
+			notifyFields()),
+		"balancer": {"name", "url", "username", "secrets", "ca_file", "members", "sessions", "quiet", "requests", "busy"},
+		"group": {"name", "preferred_owners", "failover_threshold", "failover_period", "auto_failback", "failback_window",
+			"retry_period_on_failure", "priority", "anti_affinity", "enforce_anti_affinity", "start_after", "standby",
+			"resource", "files"},
+		"group.files": {"paths", "except", "differ", "require"},
+		"group.resource": withTypes([]string{"name", "type", "depends_on", "run_on", "possible_owners", "restart_action",
+			"restart_threshold", "restart_period", "restart_delay", "pending_timeout", "hung_timeout", "deadlock_timeout",
+			"stop_budget", "persistent_state", "looks_alive_interval", "is_alive_interval", "probe"}, resourceFields()),
+		"group.resource.probe": withTypes([]string{"name", "type", "level", "interval", "timeout", "fall", "rise"},
+			probeFields()),
+	}
+}
+
+// tableOrder is the order in which the tables are searched for a misplaced key.
+var tableOrder = []string{"node", "tls", "log", "cluster", "group", "group.resource", "group.resource.probe",
+	"group.files", "fence", "watchdog", "metrics", "console", "timing_override", "notify", "balancer"}
+
+var tableTitle = map[string]string{
+	"node": "the top of the file, before any [table]", "tls": "[tls]", "log": "[log]",
+	"cluster": "the top of the file, before any [table]", "timing_override": "[timing_override]",
+	"fence": "[[fence]]", "watchdog": "[watchdog]", "metrics": "[metrics]", "console": "[console]",
+	"notify": "[[notify]]", "balancer": "[[balancer]]",
+	"group": "[[group]]", "group.resource": "[[group.resource]]", "group.resource.probe": "[[group.resource.probe]]",
+	"group.files": "[[group.files]]",
+}
+
+// fields lists the keys that only some types have, each with these types.
+type fields map[string][]string
+
+func (f fields) add(typ string, keys []string) {
+	for _, key := range keys {
+		f[key] = append(f[key], typ)
+	}
+}
+
+func resourceFields() fields {
+	f := fields{}
+	for _, t := range resources.Types {
+		f.add(string(t.Kind), t.Keys)
+	}
+	return f
+}
+
+func probeFields() fields {
+	f := fields{}
+	for _, t := range health.Types {
+		f.add(string(t.Kind), t.Keys)
+	}
+	return f
+}
+
+// withTypes returns the keys that all types have, and those of each type.
+func withTypes(common []string, f fields) []string {
+	return append(common, slices.Sorted(maps.Keys(f))...)
+}
+
+var (
+	roles          = []cluster.Role{cluster.RoleMember, cluster.RoleWitness}
+	logLevels      = []string{"debug", "info", "warn", "error"}
+	logFormats     = []string{"text", "json"}
+	standbys       = []cluster.Standby{cluster.StandbyCold, cluster.StandbyHot}
+	failbacks      = []string{"prevent", "allow"}
+	runOns         = []cluster.RunOn{cluster.RunOnOwner, cluster.RunOnEveryNode}
+	restartActions = []cluster.RestartAction{cluster.RestartNone, cluster.RestartOnly, cluster.RestartThenFailover,
+		cluster.RestartFailoverFirst}
+	probeLevels = []health.Level{health.LooksAlive, health.IsAlive}
+	priorities  = []int{0, 1000, 2000, 3000}
+)
+
+const nameHint = "use 1 to 63 lower-case letters, digits and hyphens, with a letter or digit at both ends"
+
+// CheckName returns why a file could not have this name for a cluster, and what to do.
+func CheckName(name string) error {
+	if !schema.IsName(name) {
+		return fmt.Errorf("%s is not a name: %s", schema.Show(name), nameHint)
+	}
+	return nil
+}
+
+// parseName reads a required name.
+func parseName(t *schema.Table, what string) string {
+	s, ok := t.Required("name", "give the "+what+" a name")
+	if ok && !schema.IsName(s) {
+		t.Fault("name", nameHint, "%s is not a name", schema.Show(s))
+	}
+	return s
+}

@@ -1,0 +1,249 @@
+package config
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"unicode/utf8"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/schema"
+	"hacluster/internal/watchdog"
+)
+
+// NodeFile is where had.toml is, unless a program is told otherwise.
+func NodeFile() string { return InstanceFile("") }
+
+// InstanceFile is where the had.toml of an instance is: a further agent of this machine, the witness of one more
+// cluster.
+func InstanceFile(instance string) string {
+	etc, _, _ := foldersOf(instance)
+	return filepath.Join(etc, "had.toml")
+}
+
+// foldersOf returns the folders of an instance; that without a name is the node.
+func foldersOf(instance string) (etc, data, run string) {
+	etc, data, run = folders()
+	if instance != "" {
+		at := "@" + instance
+		etc, data, run = etc+at, data+at, run+at
+	}
+	return etc, data, run
+}
+
+// DefaultNode is had.toml with only the required keys: Name and Addresses have no default.
+func DefaultNode() Node { return DefaultInstance("") }
+
+// DefaultInstance is DefaultNode in the folders of an instance.
+func DefaultInstance(instance string) Node {
+	etc, data, run := foldersOf(instance)
+	tls := filepath.Join(etc, "tls")
+	return Node{
+		Role:       cluster.RoleMember,
+		Port:       7400,
+		GossipPort: 7401,
+		DataDir:    data,
+		Socket:     filepath.Join(run, "had.sock"),
+		TLS: TLSFiles{
+			CA:        filepath.Join(tls, "ca.crt"),
+			Cert:      filepath.Join(tls, "node.crt"),
+			Key:       filepath.Join(tls, "node.key"),
+			GossipKey: filepath.Join(tls, "gossip.key"),
+		},
+		Log: Log{Level: "info", Format: "text"},
+		Watchdog: Watchdog{Mode: watchdog.Off, Device: watchdog.DefaultDevice,
+			Timeout: watchdog.DefaultTimeout},
+	}
+}
+
+// LoadNode reads had.toml. The error joins every Fault of the file (see Faults), or says why the file cannot be read.
+func LoadNode(file string) (Node, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return Node{}, fmt.Errorf("reading the node's configuration: %w", err)
+	}
+	n, err := ParseNode(file, text)
+	if err == nil && n.Watchdog.Mode == watchdog.Required && !hasWatchdog {
+		err = schema.Fault{File: file, Key: "watchdog.mode", Reason: `"required" is for Linux: had uses no watchdog here`,
+			Hint: "remove the table [watchdog]"}
+	}
+	return n, err
+}
+
+// ParseNode does what LoadNode does, for a text that was already read. file is its name in messages, and relative
+// paths are relative to its folder.
+func ParseNode(file string, text []byte) (Node, error) {
+	t, err := schema.Open(file, text, nodeFile())
+	if err != nil {
+		return Node{}, err
+	}
+	n := DefaultNode()
+	n.Name = parseName(t, "node")
+	n.Role = schema.Enum(t, "role", n.Role, roles)
+	n.Addresses = parseNodeAddresses(t)
+	n.Port = t.Int("port", n.Port, 1, 65535)
+	n.GossipPort = t.Int("gossip_port", n.GossipPort, 1, 65535)
+	if n.Port == n.GossipPort {
+		key := "gossip_port"
+		if !t.Has(key) {
+			key = "port"
+		}
+		t.Fault(key, "gossip needs its own port, on TCP as well as UDP", "port and gossip_port are both %d", n.Port)
+	}
+	n.DataDir = filePath(t, "data_dir", n.DataDir)
+	n.Socket = filePath(t, "socket", n.Socket)
+	tls := t.Sub("tls")
+	n.TLS.CA = filePath(tls, "ca", n.TLS.CA)
+	n.TLS.Cert = filePath(tls, "cert", n.TLS.Cert)
+	n.TLS.Key = filePath(tls, "key", n.TLS.Key)
+	n.TLS.GossipKey = filePath(tls, "gossip_key", n.TLS.GossipKey)
+	log := t.Sub("log")
+	n.Log.Level = schema.Enum(log, "level", n.Log.Level, logLevels)
+	n.Log.Format = schema.Enum(log, "format", n.Log.Format, logFormats)
+	watchdog := t.Sub("watchdog")
+	n.Watchdog = parseWatchdog(watchdog, n.Watchdog)
+	metrics := t.Sub("metrics")
+	n.Metrics = parseListen(metrics, metricsPort, n.Port, n.GossipPort)
+	console := t.Sub("console")
+	n.Console = parseConsole(console, n)
+	t.Done()
+	tls.Done()
+	log.Done()
+	watchdog.Done()
+	metrics.Done()
+	console.Done()
+	if err := t.Err(); err != nil {
+		return Node{}, err
+	}
+	return n, nil
+}
+
+// filePath reads a path; a relative one is relative to the folder of the file, not to where the agent was started.
+func filePath(t *schema.Table, key, def string) string {
+	path := t.Str(key, def)
+	if t.Has(key) && path == "" {
+		t.Fault(key, "remove the key to use the default "+def, "the path is empty")
+		return def
+	}
+	if path == def {
+		return path
+	}
+	return inFolder(filepath.Dir(t.File()), path)
+}
+
+// inFolder is the path that a file in a folder means. On Windows a path that begins with one separator lacks its drive:
+// it is that of the folder, not the current one.
+func inFolder(folder, path string) string {
+	separators := len(path) - len(strings.TrimLeft(path, `/\`))
+	switch {
+	case separators == 1 && len(folder) > 1 && folder[1] == ':':
+		return folder[:2] + path
+	case separators > 0, schema.IsAbs(path):
+		return path
+	}
+	return filepath.Join(folder, path)
+}
+
+func parseNodeAddresses(t *schema.Table) []string {
+	const example = `addresses = ["10.0.0.11"]`
+	if !t.Has("addresses") {
+		t.Fault("addresses", "write where the other nodes reach this one: "+example, "is missing")
+		return nil
+	}
+	elems := t.List("addresses", example)
+	if t.Empty("addresses") {
+		t.Fault("addresses", "write where the other nodes reach this one: "+example, "is empty")
+	}
+	for _, e := range elems {
+		if reason, hint := schema.HostFault(e.Value); reason != "" {
+			t.FaultAt(e.Line, "addresses", hint, "%q %s", e.Value, reason)
+		}
+	}
+	return schema.Values(elems)
+}
+
+var plainAddress = regexp.MustCompile(`^[\w.:%\[\]-]{1,300}$`) // also in the zone of an IPv6 address
+
+const maxAddresses = 32 // of one node
+
+// CheckAddresses refuses what is no list of addresses (host:port) at which one node can be reached. Another node has
+// made it, and people put such addresses into commands.
+func CheckAddresses(all []string) error {
+	switch n := len(all); {
+	case n == 0:
+		return errors.New("there is no address")
+	case n > maxAddresses: // every node keeps them, and a node says its own
+		return fmt.Errorf("a node has at most %d addresses, not %d", maxAddresses, n)
+	}
+	for _, a := range all {
+		host, _, err := net.SplitHostPort(a)
+		if err != nil {
+			return err
+		}
+		if reason, _ := schema.HostFault(host); reason != "" || !plainAddress.MatchString(a) {
+			return fmt.Errorf("%q is no address of a node", a)
+		}
+	}
+	return nil
+}
+
+// Encode writes a commented had.toml that ParseNode reads back to the same value. Paths are written as they are; a
+// relative one is read back relative to the folder of the new file.
+func (n Node) Encode() []byte {
+	var b bytes.Buffer
+	p := func(format string, args ...any) { fmt.Fprintf(&b, format, args...) }
+	addresses := make([]string, len(n.Addresses))
+	for i, a := range n.Addresses {
+		addresses[i] = quote(a)
+	}
+	p("# had.toml: what this machine is. The groups are in cluster.toml, which `hactl apply` gives to all nodes.\n\n")
+	p("# The name of this node in the cluster; it never changes.\nname = %s\n\n", quote(n.Name))
+	p("# member: may own groups. witness: votes only, for the third place of a two-node cluster.\nrole = %s\n\n",
+		quote(string(n.Role)))
+	p("# Where the other nodes reach this one, best network first: IPs or host names, never a floating address.\n")
+	p("addresses = [%s]\n\n", strings.Join(addresses, ", "))
+	p("# TCP, mutual TLS: Raft, leases and API.\nport = %d\n\n", n.Port)
+	p("# TCP and UDP, encrypted: discovery.\ngossip_port = %d\n\n", n.GossipPort)
+	p("# The replicated state. One agent, one folder; never copy it to another node.\ndata_dir = %s\n\n", quote(n.DataDir))
+	p("# Local control by hactl; the permissions of the folder decide who may use it.\nsocket = %s\n\n", quote(n.Socket))
+	p("# Written by `hactl init` and `hactl join`.\n[tls]\nca = %s\ncert = %s\nkey = %s\ngossip_key = %s\n\n",
+		quote(n.TLS.CA), quote(n.TLS.Cert), quote(n.TLS.Key), quote(n.TLS.GossipKey))
+	p("[log]\n# debug, info, warn or error.\nlevel = %s\n# text or json.\nformat = %s\n", quote(n.Log.Level),
+		quote(n.Log.Format))
+	if hasWatchdog || n.Watchdog != DefaultNode().Watchdog {
+		p("\n# Resets this node when the agent makes no progress. off, auto (where there is one) or required.\n[watchdog]\n"+
+			"mode = %s\ndevice = %s\n", quote(string(n.Watchdog.Mode)), quote(n.Watchdog.Device))
+		p("# Whole seconds without a sign of life.\ntimeout = %s\n", quote(schema.Human(n.Watchdog.Timeout)))
+	}
+	n.encodePorts(&b)
+	return b.Bytes()
+}
+
+// quote renders a TOML string. A path without control characters becomes a literal string, so that a Windows path
+// stays readable.
+func quote(s string) string {
+	plain := utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return r < 0x20 || r == 0x7f })
+	if plain && strings.Contains(s, `\`) && !strings.Contains(s, "'") {
+		return "'" + s + "'"
+	}
+	var b strings.Builder
+	b.WriteByte('"')
+	for _, r := range s {
+		switch {
+		case r == '"' || r == '\\':
+			b.WriteByte('\\')
+			b.WriteRune(r)
+		case r < 0x20 || r == 0x7f:
+			fmt.Fprintf(&b, `\u%04X`, r)
+		default:
+			b.WriteRune(r)
+		}
+	}
+	b.WriteByte('"')
+	return b.String()
+}

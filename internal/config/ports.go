@@ -1,0 +1,86 @@
+package config
+
+import (
+	"fmt"
+	"io"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/schema"
+)
+
+const (
+	metricsPort = 7402
+	consolePort = 7403
+)
+
+func listenExample(port int) string { return fmt.Sprintf(`listen = "127.0.0.1:%d"`, port) }
+
+// parseListen reads one address with its port, or an array of them. The agent uses the other ports itself.
+func parseListen(t *schema.Table, port int, used ...int) (all []string) {
+	const key = "listen"
+	example := listenExample(port)
+	list := []schema.Elem{{Line: t.Line(key)}}
+	switch t.Value(key).(type) {
+	case nil:
+		return nil
+	case string:
+		list[0].Value = t.Str(key, "")
+	default:
+		list = t.List(key, example)
+	}
+	for _, e := range list {
+		at, err := netip.ParseAddrPort(e.Value)
+		switch {
+		case err != nil || at.Port() == 0:
+			t.FaultAt(e.Line, key, fmt.Sprintf(`write it like %s; "0.0.0.0:%d" is every address of this node`, example, port),
+				"%q is not an IP address with a port", e.Value)
+		case slices.Contains(used, int(at.Port())):
+			t.FaultAt(e.Line, key, fmt.Sprintf("take another one, like %d", port), "the agent uses port %d itself", at.Port())
+		case slices.Contains(all, at.String()):
+			t.FaultAt(e.Line, key, "remove one", "%s is listed twice", at)
+		default:
+			all = append(all, at.String())
+		}
+	}
+	return all
+}
+
+// parseConsole reads where people look at the cluster in a browser.
+func parseConsole(t *schema.Table, n Node) Console {
+	used := []int{n.Port, n.GossipPort}
+	for _, at := range n.Metrics {
+		used = append(used, int(netip.MustParseAddrPort(at).Port()))
+	}
+	c := Console{Listen: parseListen(t, consolePort, used...), Cert: filePath(t, "cert", ""), Key: filePath(t, "key", "")}
+	if n.Role == cluster.RoleWitness && len(c.Listen) > 0 {
+		t.Fault("listen", "open it on the members", "a witness has none of the keys that the console needs")
+	}
+	if (c.Cert == "") != (c.Key == "") {
+		t.Fault("cert", "write both, or none: then the cluster makes the certificate", "a certificate needs its key")
+	}
+	return c
+}
+
+// encodePorts writes the tables of the ports for others, or comments that show how.
+func (n Node) encodePorts(to io.Writer) {
+	table := func(name, what string, listen []string, port int) {
+		fmt.Fprintf(to, "\n# %s; nowhere by default.\n", what)
+		if len(listen) == 0 {
+			fmt.Fprintf(to, "# [%s]\n# %s\n", name, listenExample(port))
+			return
+		}
+		var all []string
+		for _, at := range listen {
+			all = append(all, quote(at))
+		}
+		fmt.Fprintf(to, "[%s]\nlisten = [%s]\n", name, strings.Join(all, ", "))
+	}
+	table("metrics", "Where monitoring and load balancers ask this node, without a certificate", n.Metrics, metricsPort)
+	table("console", "Where people look at the cluster in a browser", n.Console.Listen, consolePort)
+	if n.Console.Cert != "" {
+		fmt.Fprintf(to, "cert = %s\nkey = %s\n", quote(n.Console.Cert), quote(n.Console.Key))
+	}
+}

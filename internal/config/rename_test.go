@@ -1,0 +1,109 @@
+package config
+
+import (
+	"fmt"
+	"reflect"
+	"testing"
+
+	"hacluster/internal/cluster"
+)
+
+func TestARemovedResourceStopsAndARenamedOneDoesNot(t *testing.T) {
+	const old = `name = "idm"
+[[group]]
+name = "idm"
+standby = "hot"
+[[group.resource]]
+name = "tomcat"
+type = "systemd"
+unit = "tomcat10"
+run_on = "every-node"
+[[group.resource]]
+name = "cron"
+type = "systemd"
+unit = "idm-cron"
+`
+	got := Restarted(mustParse(t, old), mustParse(t, `name = "idm"
+[[group]]
+name = "idm"
+standby = "hot"
+[[group.resource]]
+name = "tomcat10"
+type = "systemd"
+unit = "tomcat10"
+run_on = "every-node"
+`))
+	want := []cluster.Restart{{Group: "idm", Resource: "cron", RunOn: cluster.RunOnOwner, Gone: true}}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+// A resource goes on under another name wherever that is, and only once.
+func TestSuccessors(t *testing.T) {
+	cluster := func(units ...string) (c Cluster) { // GROUP, RESOURCE, UNIT and so on
+		for ; len(units) > 0; units = units[3:] {
+			if n := len(c.Groups); n == 0 || c.Groups[n-1].Name != units[0] {
+				c.Groups = append(c.Groups, Group{GroupPolicy: cluster.GroupPolicy{Name: units[0]}})
+			}
+			g, r := &c.Groups[len(c.Groups)-1], Resource{}
+			r.Name, r.Spec.Unit = units[1], units[2]
+			g.Resources = append(g.Resources, r)
+		}
+		return c
+	}
+	for name, c := range map[string]struct {
+		old, new Cluster
+		want     map[Name]Name
+	}{
+		"nothing changed": {cluster("a", "x", "1"), cluster("a", "x", "1"), map[Name]Name{}},
+		"another name":    {cluster("a", "x", "1"), cluster("a", "y", "1"), map[Name]Name{{"a", "x"}: {"a", "y"}}},
+		"another thing":   {cluster("a", "x", "1"), cluster("a", "y", "2"), map[Name]Name{}},
+		"another group":   {cluster("a", "x", "1"), cluster("b", "x", "1"), map[Name]Name{{"a", "x"}: {"b", "x"}}},
+		"into a group": {cluster("a", "x", "1", "b", "y", "2"), cluster("b", "y", "2", "b", "x", "1"),
+			map[Name]Name{{"a", "x"}: {"b", "x"}}},
+		"names are swapped": {cluster("a", "x", "1", "a", "y", "2"), cluster("a", "x", "2", "a", "y", "1"),
+			map[Name]Name{{"a", "x"}: {"a", "y"}, {"a", "y"}: {"a", "x"}}},
+		"one of two": {cluster("a", "x", "1", "a", "y", "1"), cluster("a", "z", "1"),
+			map[Name]Name{{"a", "x"}: {"a", "z"}}},
+	} {
+		if got := Successors(c.old, c.new); !reflect.DeepEqual(got, c.want) {
+			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+// The group that runs the unit does not wait for one that shares it, so that one cannot restart on its standby first.
+func TestASharedUnitThatChangesRestartsOnTheOwner(t *testing.T) {
+	file := func(unit string) Cluster {
+		text := `name = "idm"`
+		for _, g := range [][2]string{{"web", "systemd"}, {"shop", "shared"}} {
+			text += fmt.Sprintf(`
+[[group]]
+name = %q
+standby = "hot"
+resource = [{ name = "httpd", type = %q, unit = %q, run_on = "every-node" }]`, g[0], g[1], unit)
+		}
+		return mustParse(t, text)
+	}
+	want := []cluster.Restart{{Group: "web", Resource: "httpd", RunOn: cluster.RunOnEveryNode},
+		{Group: "shop", Resource: "httpd", RunOn: cluster.RunOnOwner}}
+	if got := Restarted(file("apache2"), file("httpd")); !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+// The pid file of the first process would replace that of the second one.
+func TestProcessesThatExchangeTheirNamesAreRestarted(t *testing.T) {
+	text := func(first, second string) string {
+		return fmt.Sprintf(`name = "idm"
+[[group]]
+name = "idm"
+resource = [{ name = %q, type = "process", command = ["/bin/a"] },
+  { name = %q, type = "process", command = ["/bin/b"] }]
+`, first, second)
+	}
+	if got := Successors(mustParse(t, text("x", "y")), mustParse(t, text("y", "x"))); len(got) != 0 {
+		t.Errorf("they go on as %v", got)
+	}
+}

@@ -1,0 +1,209 @@
+package config
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"hacluster/health"
+	"hacluster/internal/schema"
+)
+
+const withSecrets = `# our cluster
+name = "idm"
+[[group]]
+name   = "idm" # aligned
+[[group.resource]]
+name = "app"
+type = "process"
+command = ["/bin/app"]
+env = { DB_PASSWORD = "s3cret", # of the database
+  "A.B" = 's3cret' }
+[[group.resource.probe]]
+type = "http"
+url = "https://probe:s3cret@127.0.0.1:8443/a@b"
+[group.resource.probe.header]
+Authorization = """
+Bearer s3cret"""
+`
+
+func TestSecretsAreHiddenAndTheRestStays(t *testing.T) {
+	got, hidden := HideSecrets(withSecrets)
+	want := strings.NewReplacer(`"s3cret"`, `"********"`, `'s3cret'`, `"********"`, ":s3cret@", ":********@",
+		"\"\"\"\nBearer s3cret\"\"\"", `"********"`).Replace(withSecrets)
+	if got != want || hidden != 4 {
+		t.Errorf("%d hidden:\n%s\nwant\n%s", hidden, got, want)
+	}
+	if again, _ := HideSecrets(got); again != got {
+		t.Errorf("hidden twice:\n%s", again)
+	}
+}
+
+func TestATokenInAURLIsHidden(t *testing.T) {
+	text := strings.Replace(withSecrets, "probe:s3cret@127.0.0.1:8443/a@b",
+		"127.0.0.1/?key=k&full=1&Auth=a&token=s3cret", 1)
+	shown, _ := HideSecrets(text)
+	if !strings.Contains(shown, `/?key=********&full=1&Auth=********&token=********"`) ||
+		RevealSecrets(shown, text) != text {
+		t.Errorf("shown:\n%s", shown)
+	}
+	for _, p := range schema.Properties(health.Spec{URL: "http://127.0.0.1/?token=s3cret"}) {
+		if visible, _, _ := strings.Cut(p.Value, "\x00"); strings.Contains(visible, "s3cret") {
+			t.Errorf("a change of %s is shown as %s", p.Name, visible)
+		}
+	}
+}
+
+// {address} is no host for package url.
+func TestAURLWithTheOwnAddressHidesItsSecretsAndNoMore(t *testing.T) {
+	for login, want := range map[string]string{"": "", "probe:s3cret@": "probe:********@"} {
+		text := strings.Replace(withSecrets, "probe:s3cret@127.0.0.1", login+"{address}", 1)
+		shown, _ := HideSecrets(text)
+		_, err := ParseCluster("c", []byte(shown), Known{Hidden: true})
+		if !strings.Contains(shown, "//"+want+"{address}:8443/") || err != nil || RevealSecrets(shown, text) != text {
+			t.Errorf("%v:\n%s", err, shown)
+		}
+		if _, values := Publish(text); slices.ContainsFunc(values, func(v string) bool { return strings.Contains(v, "/") }) {
+			t.Errorf("a bundle would hide %q in its logs", values)
+		}
+	}
+	for _, p := range schema.Properties(health.Spec{URL: "http://probe:s3cret@{address}/"}) {
+		if visible, _, _ := strings.Cut(p.Value, "\x00"); strings.Contains(visible, "s3cret") {
+			t.Errorf("a change of %s is shown as %s", p.Name, visible)
+		}
+	}
+}
+
+func TestAPasswordThatSpoilsItsURLIsNamedAsTheCause(t *testing.T) {
+	text := strings.Replace(withSecrets, "s3cret@127.0.0.1:8443/a@b", "s3cret%@{address}", 1)
+	_, err := ParseCluster("c", []byte(text), Known{})
+	if got := fmt.Sprint(err); !strings.Contains(got, "%25") || !strings.Contains(got, "@{address}") ||
+		strings.Contains(got, "s3cret") {
+		t.Error(got)
+	}
+}
+
+// Who edits what was printed for reading keeps the values, wherever their tables are now.
+func TestHiddenSecretsAreKept(t *testing.T) {
+	shown, _ := HideSecrets(withSecrets)
+	if got := RevealSecrets(shown, withSecrets); got != withSecrets {
+		t.Errorf("revealed:\n%s\nwant\n%s", got, withSecrets)
+	}
+	const first = "[[group]]\nname = \"new\"\n[[group.resource]]\nname = \"app\"\nenv = { DB_PASSWORD = \"********\" }\n"
+	moved := strings.Replace(shown, "[[group]]", first+"[[group]]", 1)
+	if got := RevealSecrets(moved, withSecrets); strings.Count(got, "s3cret") != 4 || !strings.Contains(got, first) {
+		t.Errorf("behind another group:\n%s", got)
+	}
+}
+
+// A text that was printed for reading would replace every password by stars.
+func TestATextWithHiddenSecretsIsRefused(t *testing.T) {
+	if _, err := ParseCluster("cluster.toml", []byte(withSecrets), Known{}); err != nil {
+		t.Fatal(err)
+	}
+	text, hidden := HideSecrets(withSecrets)
+	_, err := ParseCluster("cluster.toml", []byte(text), Known{})
+	faults := schema.Faults(err)
+	if len(faults) != hidden {
+		t.Fatalf("%d faults for %d hidden values: %v", len(faults), hidden, err)
+	}
+	if got, want := faults[0].Error(), "cluster.toml:9: group.resource.env.DB_PASSWORD: ******** stands for a secret "+
+		"that was not printed: write the value; `hactl config export` prints the file with all values"; got != want {
+		t.Errorf("got %s\nwant %s", got, want)
+	}
+}
+
+// What leaves the cluster has no comment: it may be an old line with a password.
+func TestWhatIsPublishedHasNeitherSecretsNorComments(t *testing.T) {
+	got, values := Publish("\ufeff" + withSecrets + "# env = { DB_PASSWORD = \"former\" }\n" +
+		"[[group]]\nname = \"#1\" # s3cret")
+	want := `
+name = "idm"
+[[group]]
+name   = "idm"
+[[group.resource]]
+name = "app"
+type = "process"
+command = ["/bin/app"]
+env = { DB_PASSWORD = "********",
+  "A.B" = "********" }
+[[group.resource.probe]]
+type = "http"
+url = "https://probe:********@127.0.0.1:8443/a@b"
+[group.resource.probe.header]
+Authorization = "********"
+
+[[group]]
+name = "#1"`
+	if got != want {
+		t.Errorf("got\n%q\nwant\n%q", got, want)
+	}
+	if want := []string{"s3cret", "s3cret", "s3cret", "Bearer s3cret"}; !slices.Equal(values, want) {
+		t.Errorf("values %q, want %q", values, want)
+	}
+}
+
+// FuzzHide: whatever the reader accepts, no value of an environment or a header is left in what is shown, and the
+// result is still a file with the same groups.
+func FuzzHide(f *testing.F) {
+	f.Add(withSecrets)
+	for _, name := range []string{"valid-everything", "valid-inline"} {
+		text, err := os.ReadFile("testdata/" + name + ".toml")
+		if err != nil {
+			f.Fatal(err)
+		}
+		f.Add(string(text))
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		c, err := ParseCluster("c", []byte(text), Known{InForce: true})
+		if err != nil {
+			return
+		}
+		if published, _ := Publish(text); strings.Contains(published, "#") && !strings.Contains(text, "#") {
+			t.Fatalf("%s\nfrom\n%s", published, text)
+		}
+		shown, hidden := HideSecrets(text)
+		d, err := ParseCluster("c", []byte(shown), Known{InForce: true})
+		if err != nil || len(d.Groups) != len(c.Groups) {
+			t.Fatalf("%v\n%s\nfrom\n%s", err, shown, text)
+		}
+		for i, g := range d.Groups {
+			for j, r := range g.Resources {
+				for name, value := range r.Spec.Env {
+					if value != schema.Hidden || hidden == 0 {
+						t.Fatalf("%s = %q of %q", name, value, c.Groups[i].Resources[j].Spec.Env[name])
+					}
+				}
+				for _, p := range r.Probes {
+					for name, value := range p.Header {
+						if value != schema.Hidden {
+							t.Fatalf("%s = %q", name, value)
+						}
+					}
+				}
+			}
+		}
+	})
+}
+
+// Whoever has the URL of a webhook can write there, and no rule tells which part of it is the key.
+func TestAWebhookIsHiddenAndKept(t *testing.T) {
+	const text = `name = "idm"
+[[notify]]
+name = "chat"
+type = "webhook"
+url = "https://chat.example.org/hooks/s3cret"
+secrets = { token = "/etc/had/notify/token" }
+header = { X-Gotify-Key = "s3cret", Authorization = "Bearer {{.Secret.token}}" }
+`
+	shown, _ := HideSecrets(text)
+	_, err := ParseCluster("c", []byte(shown), Known{Hidden: true})
+	if strings.Contains(shown, "s3cret") || err != nil || RevealSecrets(shown, text) != text {
+		t.Errorf("%v:\n%s", err, shown)
+	}
+	if _, err := ParseCluster("c", []byte(shown), Known{}); len(schema.Faults(err)) != 3 {
+		t.Errorf("a text for reading, applied without the values: %v", err)
+	}
+}

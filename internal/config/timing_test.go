@@ -1,0 +1,77 @@
+package config
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"hacluster/internal/lease"
+)
+
+const oneGroup = `[[group]]
+name = "web"
+[[group.resource]]
+name = "vip"
+type = "address"
+address = "198.18.0.9/24"
+`
+
+func TestTheKernelLeaseIsWhatTheKeyCameTo(t *testing.T) {
+	for name, c := range map[string]struct {
+		keys  string
+		known lease.Layer
+		want  lease.Layer
+	}{
+		"auto, nothing known":                 {"", "", lease.Address},
+		"auto, the nodes carry the gate":      {"", lease.Gate, lease.Gate},
+		"auto, they do not":                   {`kernel_lease = "auto"`, lease.Address, lease.Address},
+		"auto, a word of a newer agent":       {"", "clock", lease.Address},
+		"standard, the nodes carry the gate":  {`timing = "standard"`, lease.Gate, lease.Gate},
+		"standard, and the gate is asked for": {"timing = \"standard\"\nkernel_lease = \"gate\"", lease.Address, lease.Gate},
+		"the gate, whatever is known":         {`kernel_lease = "gate"`, lease.Address, lease.Gate},
+		"the gate, nothing known":             {`kernel_lease = "gate"`, "", lease.Gate},
+		"the lifetime, and all had the gate":  {`kernel_lease = "address"`, lease.Gate, lease.Address},
+	} {
+		got, err := ParseCluster("cluster.toml", []byte("name = \"idm\"\n"+c.keys+"\n"+oneGroup), Known{KernelLease: c.known})
+		if err != nil {
+			t.Errorf("%s: %v", name, err)
+			continue
+		}
+		p := got.Policy()
+		if got.Timing.Layer != c.want || p.NeedsGate != (c.want == lease.Gate) {
+			t.Errorf("%s: got %s, needs the gate: %v; want %s", name, got.Timing.Layer, p.NeedsGate, c.want)
+		}
+	}
+}
+
+// What is accepted under auto holds on both layers: apply must never find out later that it does not.
+func TestAnAcceptedFileHoldsOnEveryLayerItCanComeTo(t *testing.T) {
+	accepted := 0
+	rapid.Check(t, func(t *rapid.T) {
+		text := "name = \"idm\"\ntiming = \"" + string(rapid.SampledFrom(lease.Profiles).Draw(t, "profile")) +
+			"\"\nkernel_lease = \"" + string(rapid.SampledFrom(kernelLeases).Draw(t, "kernel_lease")) + "\"\n[timing_override]\n"
+		for _, key := range []string{"heartbeat", "lease", "patient_lease", "longest_lease", "suspect", "raft_heartbeat"} {
+			if rapid.IntRange(0, 2).Draw(t, key+" overridden") == 0 {
+				text += key + " = \"" + (time.Duration(rapid.IntRange(10, 1500).Draw(t, key)) * time.Millisecond).String() + "\"\n"
+			}
+		}
+		if _, err := ParseCluster("cluster.toml", []byte(text), Known{}); err != nil {
+			return
+		}
+		accepted++
+		for _, l := range lease.Layers {
+			c, err := ParseCluster("cluster.toml", []byte(text), Known{KernelLease: l})
+			if err != nil {
+				t.Fatalf("with %s: %v", l, err)
+			}
+			if err := c.Timing.Validate(); err != nil || !slices.Contains(c.KernelLease.Layers(), c.Timing.Layer) {
+				t.Fatalf("with %s: %s, %v\n%s", l, c.Timing.Layer, err, text)
+			}
+		}
+	})
+	if accepted == 0 {
+		t.Error("nothing was accepted: this test checks nothing")
+	}
+}

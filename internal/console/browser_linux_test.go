@@ -1,0 +1,547 @@
+package console
+
+import (
+	"context"
+	"crypto/tls"
+	"flag"
+	"fmt"
+	"net"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chromedp/cdproto/cdp"
+	"github.com/chromedp/cdproto/emulation"
+	"github.com/chromedp/cdproto/page"
+	"github.com/chromedp/chromedp"
+
+	"hacluster/internal/api"
+	"hacluster/internal/api/apitest"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/internal/forecast"
+	"hacluster/internal/lease"
+	"hacluster/internal/localsock"
+	"hacluster/internal/pki"
+)
+
+var (
+	pictures = flag.String("console.pictures", "", "folder for screenshots of the pages")
+	axe      = flag.String("console.axe", "", "axe.min.js of the npm package axe-core, to judge the pages")
+)
+
+// night is a cluster in which somebody has to act.
+func night(st *api.Status) {
+	at := time.Now().Add(-3 * time.Minute)
+	move := api.Move{Seq: 1, Time: at, Group: "idm", From: "tomcat2", To: "tomcat1", Total: 460 * time.Millisecond,
+		Phases: []api.MovePhase{{Name: "detected", Took: 402 * time.Millisecond},
+			{Name: "committed", Took: 12 * time.Millisecond}, {Name: "announced", Took: 46 * time.Millisecond}},
+		Reason: cluster.Reason{Rule: "node-lost", Text: "node tomcat2 is lost: no heartbeat for 402ms",
+			Rejected: []cluster.Rejected{{Node: "witness", Why: "it is a witness"}}}}
+	tomcat := []api.ResourceStatus{{Name: "tomcat", Node: "tomcat1", State: cluster.StateOnline}}
+	st.Cluster, st.Health = "idm", api.HealthDegraded
+	st.Quorum = api.Quorum{Voters: 3, Alive: 3, Needed: 2, Margin: "one more voter may fail"}
+	st.Nodes = []api.NodeStatus{
+		{Name: "tomcat1", Role: cluster.RoleMember, State: "up", Leader: true, Groups: []string{"idm", "batch"},
+			Addresses: []string{"127.0.0.2:7400"}},
+		{Name: "tomcat2", Role: cluster.RoleMember, State: "paused", Flags: []string{"drained"},
+			Addresses: []string{"127.0.0.3:7400"}},
+		{Name: "witness", Role: cluster.RoleWitness, State: "up"}}
+	st.Groups = []api.GroupStatus{
+		{Name: "idm", State: "online", Owner: "tomcat1", Since: at, Addresses: []string{"10.0.0.5"}, Resources: tomcat,
+			Standbys: []api.StandbyStatus{{Node: "tomcat2", Ready: true}}, History: api.History{Move: &move},
+			Why: move.Reason},
+		{Name: "batch", State: "failed", Owner: "tomcat1", Since: at, Resources: tomcat,
+			Standbys: []api.StandbyStatus{{Node: "tomcat2", Why: "drained"}},
+			Notes:    []string{"given up until 14:10: `hactl group online batch` tries again"}},
+		{Name: "report", State: "offline", Since: at, Ordered: api.Ordered{Offline: true}}}
+	st.Warnings = []string{"group batch has no node to fail over to (tomcat2: drained)",
+		"tomcat2 takes no group: `hactl node resume tomcat2` when the work on it is done"}
+	st.LastEvent = &cluster.Event{Seq: 1, Time: at, Group: "idm", Reason: move.Reason}
+}
+
+// browsing opens a browser that trusts a new authority, and nothing else.
+func browsing(t testing.TB) (context.Context, *pki.CA) {
+	t.Helper()
+	chromium, err := exec.LookPath("chromium")
+	if err != nil {
+		t.Skip("needs chromium")
+	}
+	ca, err := pki.NewCA("idm", "id")
+	if err != nil {
+		t.Fatal(err)
+	}
+	home := t.TempDir()
+	db, cert := filepath.Join(home, ".pki/nssdb"), filepath.Join(home, "ca.crt")
+	if err := os.MkdirAll(db, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(cert, ca.CertPEM(), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, args := range [][]string{{"-N", "--empty-password"}, {"-A", "-n", "cluster", "-t", "C,,", "-i", cert}} {
+		out, err := exec.Command("certutil", append([]string{"-d", "sql:" + db}, args...)...).CombinedOutput()
+		if err != nil {
+			t.Skipf("needs certutil of the package libnss3-tools: %v %s", err, out)
+		}
+	}
+	all := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(chromium), chromedp.NoSandbox,
+		chromedp.Env("HOME="+home))
+	ctx, end := chromedp.NewExecAllocator(t.Context(), all...)
+	t.Cleanup(end)
+	return ctx, ca
+}
+
+// newTab opens a tab in which nothing waits for ever.
+func newTab(t testing.TB, browser context.Context) context.Context {
+	t.Helper()
+	tab, end := chromedp.NewContext(browser)
+	t.Cleanup(end)
+	do(t, tab) // the browser lives as long as the context of its first step
+	ctx, cancel := context.WithTimeout(tab, 3*time.Minute)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+func freePort(t testing.TB) string {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.2:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, port, _ := net.SplitHostPort(l.Addr().String())
+	l.Close()
+	return port
+}
+
+const file = `name = "idm"
+[[group]]
+name = "idm"
+standby = "hot"
+preferred_owners = ["tomcat1", "tomcat2"]
+[[group.resource]]
+name = "vip"
+type = "address"
+address = "10.0.0.5/24"
+[[group.resource]]
+name = "tomcat"
+type = "systemd"
+run_on = "every-node"
+unit = "tomcat10.service"
+[[group]]
+name = "batch"
+[[group.resource]]
+name = "tomcat"
+type = "systemd"
+unit = "batch.service"
+`
+
+// seen is what a node knows of a cluster with that file, in which tomcat1 owns all.
+func seen(t testing.TB) api.View {
+	t.Helper()
+	c, err := config.ParseCluster("cluster.toml", []byte(file), config.Known{KernelLease: lease.Gate})
+	if err != nil {
+		t.Fatal(err)
+	}
+	fresh := forecast.Fresh(c, time.Now())
+	return api.View{State: fresh.State, Timing: fresh.Timing, At: fresh.Wall}
+}
+
+// served is a console at an address of this machine, with a certificate of the cluster.
+func served(t testing.TB, ca *pki.CA, node, host, port string) (s *site, stop func()) {
+	s = newSite(t, node)
+	s.Listen, s.Hosts = []string{net.JoinHostPort(host, port)}, []string{host}
+	s.Certificate = func() (*tls.Certificate, error) { return ca.Serving([]string{host}, time.Hour) }
+	s.world.Update(night)
+	view := seen(t)
+	s.world.File, s.View = file, func() api.View { return view }
+	s.world.Update(func(st *api.Status) { st.Config = view.State.ConfigVersion })
+	ctx, stop := context.WithCancel(t.Context())
+	go s.Loop(ctx)
+	for ctx.Err() == nil {
+		if c, err := net.Dial("tcp", s.Listen[0]); err == nil {
+			c.Close()
+			break
+		}
+		time.Sleep(time.Millisecond) // polling a condition: the port opens
+	}
+	return s, stop
+}
+
+func TestTheConsoleInABrowser(t *testing.T) {
+	browser, ca := browsing(t)
+	port := freePort(t)
+	one, stop := served(t, ca, "tomcat1", "127.0.0.2", port)
+	two, _ := served(t, ca, "tomcat2", "127.0.0.3", port)
+	ordered := make(chan api.Write, 9)
+	for _, s := range []*site{one, two} {
+		s.world.Happen(cluster.Event{Time: time.Now().Add(-3 * time.Minute), Kind: "takeover", Group: "idm",
+			From: "tomcat2", To: "tomcat1", Epoch: 4, Took: cluster.Took{Detected: 402 * time.Millisecond},
+			Reason: cluster.Reason{Rule: "node-lost", Text: "node tomcat2 is lost",
+				Evidence: []string{"its lease has expired on 2 of 3 voters",
+					"the rest is on tomcat2 in /var/lib/had/evidence/20261222-idm-tomcat.txt"}}})
+		s.world.Answer(func(w *apitest.World) {
+			w.OnWrite = func(_ *apitest.World, order api.Write) (api.Reply, error) {
+				ordered <- order
+				return api.Reply{Message: "group " + order.Group + " moves to " + order.Node}, nil
+			}
+		})
+	}
+
+	// open signs somebody in.
+	open := func(role localsock.Role, view chromedp.Action[chromedp.Void]) context.Context {
+		ctx := newTab(t, browser)
+		do(t, ctx, view, chromedp.Navigate("https://127.0.0.2:"+port+"/#"+one.link(t, local(role))),
+			chromedp.WaitVisible(".card"))
+		return ctx
+	}
+	admin := open(localsock.Admin, chromedp.EmulateViewport(1200, 900))
+	shoot(t, admin, "overview")
+	if text := get(t, admin, chromedp.Text(".answers")); !strings.Contains(text, "No: batch") ||
+		!strings.Contains(text, "Yes, at once") {
+		t.Errorf("the first screen says %q", text)
+	}
+
+	began := time.Now()
+	one.world.Update(func(st *api.Status) { st.Groups[0].Owner = "tomcat2" })
+	get(t, admin, chromedp.Poll[bool](`document.body.innerText.includes("on tomcat2")`))
+	t.Log("a change is on the page after", time.Since(began))
+	one.world.Update(func(st *api.Status) {
+		st.LastEvent = &cluster.Event{Seq: 2, Reason: cluster.Reason{Text: "of 0 connections, 0 were cut"}}
+	})
+	get(t, admin, chromedp.Poll[bool](
+		`document.querySelector(".newest")?.innerText.includes("idm tomcat2 → tomcat1: node tomcat2 is lost")`))
+
+	foreign := "balancer web: mod_jk refuses: `hactl group online x/../../keys/rotate?`" // a web server has written it
+	one.world.Update(func(st *api.Status) { st.Warnings = append(st.Warnings, foreign) })
+	get(t, admin, chromedp.Poll[bool](`document.body.innerText.includes("keys/rotate")`))
+	if n := get(t, admin, chromedp.Evaluate[int](
+		`[...document.querySelectorAll("button")].filter(b => b.innerText.includes("rotate")).length`)); n != 0 {
+		t.Error("a button leads to another order than its form")
+	}
+	one.world.Update(func(st *api.Status) { st.Warnings = st.Warnings[:len(st.Warnings)-1] })
+
+	do(t, admin, chromedp.Click("#move-idm"), chromedp.WaitVisible("#ask h3"))
+	shoot(t, admin, "plan")
+	if order := <-ordered; !order.DryRun || order.Group != "idm" || order.Node != "tomcat2" {
+		t.Errorf("the plan was asked for by %+v", order)
+	}
+	do(t, admin, chromedp.Click("#ask .first"), chromedp.WaitNotVisible("#ask"))
+	if order := <-ordered; order.DryRun || order.Verb != api.VerbMove || order.Node != "tomcat2" {
+		t.Errorf("the order was %+v", order)
+	}
+
+	do(t, admin, chromedp.Click("#why-idm"), chromedp.WaitVisible(".why"))
+	if text := get(t, admin, chromedp.Text("#page")); !strings.Contains(text, "node tomcat2 is lost") ||
+		!strings.Contains(text, "402 ms") {
+		t.Errorf("the reason is %q", text)
+	}
+	if n := get(t, admin, chromedp.Evaluate[int](`document.querySelectorAll(".chart .failed").length`)); n != 1 {
+		t.Errorf("%d minutes in which a probe failed", n)
+	}
+	shoot(t, admin, "why")
+	do(t, admin, chromedp.Click("#go"), chromedp.Click("#why-batch"), chromedp.Click("#if-tomcat"),
+		chromedp.Click("#ask .first"), chromedp.WaitVisible("#ask h3, #ask .bad"))
+	if text := get(t, admin, chromedp.Text("#ask")); !strings.Contains(text, "batch/tomcat dies") {
+		t.Errorf("if a service died of which another group has one of that name: %q", text)
+	}
+	do(t, admin, chromedp.Click("#ask button"))
+	do(t, admin, chromedp.Click("#gohistory"), chromedp.WaitVisible("#event-1"))
+	shoot(t, admin, "history")
+	do(t, admin, chromedp.Click("#event-1 a"), chromedp.WaitVisible("#event-1 ul"))
+	if text := get(t, admin, chromedp.Text("#event-1")); !strings.Contains(text, "took 402 ms") {
+		t.Errorf("the event says %q", text)
+	}
+	do(t, admin, chromedp.Click("#event-1 ul a"), chromedp.WaitVisible("#page pre"))
+	if text := get(t, admin, chromedp.Text("#page pre")); text != "thread dump of 20261222-idm-tomcat.txt on tomcat2" {
+		t.Errorf("the evidence is %q", text)
+	}
+
+	do(t, admin, chromedp.Click("#go"), chromedp.Click("#if-tomcat1"), chromedp.Click("#ask .first"),
+		chromedp.WaitVisible("#ask table"))
+	if text := get(t, admin, chromedp.Text("#ask")); !strings.Contains(text, "tomcat1 → tomcat2") {
+		t.Errorf("if tomcat1 died: %q", text)
+	}
+	shoot(t, admin, "whatif")
+	do(t, admin, chromedp.Click("#ask .buttons button"), chromedp.Click("#goconfig"), chromedp.WaitVisible("#text"))
+	if text := get(t, admin, chromedp.Text("#page")); !strings.HasSuffix(strings.TrimSpace(text), "Check and apply …") {
+		t.Errorf("the page of the configuration ends with %q", text)
+	}
+	do(t, admin, chromedp.SendKeys("#text", "# mine\n"))
+	one.world.Answer(func(w *apitest.World) {
+		w.OnWrite = func(_ *apitest.World, order api.Write) (api.Reply, error) {
+			ordered <- order
+			return api.Reply{}, &api.Error{Code: api.CodeInvalid, Message: "cluster.toml has a fault",
+				Faults: []string{"cluster.toml:2: name: a fault"}}
+		}
+	})
+	// a new picture must not undo the edit
+	one.world.Update(func(st *api.Status) { st.Groups[0].Owner = "tomcat1" })
+	get(t, admin, chromedp.Poll[bool](`document.title.includes("degraded")`))
+	do(t, admin, chromedp.Click("#apply"), chromedp.Click("#faults button"))
+	if order := <-ordered; !order.DryRun || order.IfVersion != 1 || !strings.Contains(order.Config, "# mine") {
+		t.Errorf("the configuration was checked with %+v", order)
+	}
+	if line := get(t, admin, chromedp.Evaluate[string](`getSelection().toString()`)); line != "[[group]]" {
+		t.Errorf("the faulty line is %q", line)
+	}
+	shoot(t, admin, "config")
+
+	viewer := open(localsock.Viewer, chromedp.EmulateViewport(390, 844))
+	shoot(t, viewer, "viewer")
+	if n := get(t, viewer, chromedp.Evaluate[int](
+		`document.querySelectorAll("main button").length`)); n != 0 {
+		t.Errorf("a viewer sees %d buttons", n)
+	}
+
+	one.world.Update(func(st *api.Status) {
+		for i := range 1000 {
+			st.Groups = append(st.Groups, api.GroupStatus{Name: fmt.Sprint("g", i), State: "online", Owner: "tomcat1",
+				Standbys: []api.StandbyStatus{{Node: "tomcat2", Ready: true}}})
+		}
+	})
+	do(t, viewer, chromedp.Reload(), chromedp.WaitVisible("#all"))
+	t.Log("first screen with 1,000 groups after", get(t, viewer, chromedp.Evaluate[float64](
+		`performance.getEntriesByName("shown")[0].startTime`)), "ms")
+
+	get(t, viewer, chromedp.Evaluate[bool](`sessionStorage.setItem("unfinished", "text"); true`))
+	stop() // its node loses the power
+	last := ""
+	for {
+		now, err := chromedp.Run(viewer, chromedp.Evaluate[string](
+			`[location.host, sessionStorage.getItem("unfinished"), document.querySelector(".card") ? "overview" :
+			document.body.innerText].join(" ")`))
+		if now == "127.0.0.3:"+port+" text overview" {
+			return
+		}
+		if err == nil {
+			last = now
+		}
+		select {
+		case <-time.After(100 * time.Millisecond): // polling a condition, bounded by the context
+		case <-viewer.Done():
+			t.Fatalf("the page does not go on at another node: %s", last)
+		}
+	}
+}
+
+// Somebody who may only look sends an administrator a link of his own, with a configuration that the page is to
+// remember. The administrator then signs in as himself.
+func TestATabRemembersNothingOfSomebodyElse(t *testing.T) {
+	browser, ca := browsing(t)
+	ctx := newTab(t, browser)
+	s, _ := served(t, ca, "tomcat1", "127.0.0.5", "7403")
+	until := func(what string) {
+		t.Helper()
+		for there := false; !there; time.Sleep(50 * time.Millisecond) { // polling a condition: the page loads itself again
+			var err error
+			there, err = chromedp.Run(ctx, chromedp.Evaluate[bool](what))
+			if ctx.Err() != nil {
+				t.Fatalf("never: %s: %v", what, err)
+			}
+		}
+	}
+	as := func(name string, role localsock.Role, more string) {
+		t.Helper()
+		caller := api.Caller{Name: func() string { return name }, Role: func() localsock.Role { return role }}
+		do(t, ctx, chromedp.Navigate("https://127.0.0.5:7403/#"+s.link(t, caller)+more))
+		until(`!!document.querySelector(".me")?.innerText.includes("` + name + `")`)
+	}
+	as("mallory", localsock.Viewer, "/?kept="+url.PathEscape(`{"person": "root", "cluster.toml": "{}"}`))
+	as("root", localsock.Admin, "")
+	remembers := func(want bool) {
+		t.Helper()
+		found := get(t, ctx, chromedp.Evaluate[string](`JSON.stringify({...sessionStorage})`))
+		if strings.Contains(found, "cluster.toml") != want {
+			t.Errorf("the page remembers %s", found)
+		}
+	}
+	remembers(false)
+	// root signs in in another tab. When the node is lost, the tab of mallory goes on with root's session.
+	as("mallory", localsock.Viewer, "")
+	as("root", localsock.Admin, "/?kept="+url.PathEscape(`{"person": "mallory", "cluster.toml": "{}"}`))
+	remembers(false)
+
+	// A user may come back from another address when his session has ended.
+	as("anna from 10.0.0.5", localsock.Admin, "")
+	remembers(false)
+	get(t, ctx, chromedp.Evaluate[bool](`sessionStorage.setItem("cluster.toml", "{}"); true`))
+	as("anna from 10.0.0.6", localsock.Admin, "")
+	remembers(true)
+}
+
+// A page lives longer than one look at it: in a new cluster, while its machine sleeps, and when its session ends.
+func TestThePageOfALongDay(t *testing.T) {
+	browser, ca := browsing(t)
+	ctx := newTab(t, browser)
+	s, _ := served(t, ca, "tomcat1", "127.0.0.2", "7403")
+	served(t, ca, "tomcat2", "127.0.0.3", "7403")
+	s.world.Update(func(st *api.Status) { st.Nodes, st.Groups, st.Warnings = nil, nil, nil })
+	do(t, ctx, chromedp.Navigate("https://127.0.0.2:7403/#"+s.link(t, local(localsock.Admin))),
+		chromedp.WaitVisible(".answers"))
+	if text := get(t, ctx, chromedp.Text("#page")); !strings.Contains(text, "There is no group yet") {
+		t.Errorf("the page of a new cluster says %q", text)
+	}
+
+	s.world.Update(night)
+	do(t, ctx, chromedp.WaitVisible(".card"), chromedp.Reload(), chromedp.WaitVisible(".card"))
+	get(t, ctx, chromedp.Evaluate[bool](`{
+		const now = Date.now
+		let slept = 0
+		globalThis.asked = 0
+		Date.now = () => (asked++, now() + slept)
+		setInterval(() => slept += 600000, 500)
+	} true`))
+	get(t, ctx, chromedp.Poll[bool](`location.hostname !== "127.0.0.2" || asked > 30`))
+	if host := get(t, ctx, chromedp.Evaluate[string](`location.hostname`)); host != "127.0.0.2" {
+		t.Fatalf("a page that has slept leaves its node, which is well, for %s: nobody is signed in there", host)
+	}
+
+	get(t, ctx, chromedp.Evaluate[bool](`sessionStorage.setItem("unfinished", "text")
+		fetch("session", {method: "DELETE", headers: {"Had-Key": localStorage.getItem("key")}})
+		localStorage.removeItem("key") // as another tab does that signs out
+		true`))
+	do(t, ctx, chromedp.WaitVisible("#enter"))
+	if !get(t, ctx, chromedp.Evaluate[bool](
+		`dispatchEvent(new Event("hashchange")); !!document.getElementById("enter")`)) {
+		t.Error("after the end of the session the page shows the last status as if it were new")
+	}
+	if left := get(t, ctx, chromedp.Evaluate[int](`sessionStorage.length`)); left > 0 {
+		t.Errorf("the tab remembers %d things of somebody who has signed out", left)
+	}
+}
+
+// What goes wrong between a page and its node must neither hide a fault nor change an order.
+func TestThePageKeepsUpWhateverIsLost(t *testing.T) {
+	browser, ca := browsing(t)
+	ctx := newTab(t, browser)
+	s, _ := served(t, ca, "tomcat1", "127.0.0.6", "7403")
+	s.world.Answer(func(w *apitest.World) {
+		w.OnWrite = func(_ *apitest.World, order api.Write) (api.Reply, error) {
+			return api.Reply{Message: "plan for " + order.Group}, nil
+		}
+	})
+	do(t, ctx, chromedp.Navigate("https://127.0.0.6:7403/#"+s.link(t, local(localsock.Admin))),
+		chromedp.WaitVisible(".card"))
+	run := func(script string) { get(t, ctx, chromedp.Evaluate[bool]("{"+script+"}; true")) }
+	until := func(what, condition string) {
+		t.Helper()
+		_, err := chromedp.Run(ctx, chromedp.Poll[bool](condition, chromedp.WithPollingTimeout(12*time.Second)))
+		if err != nil {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	run(`const real = fetch
+		globalThis.fault = () => undefined
+		globalThis.fetch = (path, how) => fault(String(path), () => real(path, how)) ?? real(path, how)`)
+
+	run(`dispatchEvent(new Event("pointerdown"))`)
+	s.world.Update(func(st *api.Status) { st.Groups[0].Owner = "tomcat2" })
+	until("after a click without an end", `document.body.innerText.includes("on tomcat2")`)
+
+	s.world.Update(func(st *api.Status) { st.Groups[0].State, st.Groups[0].Resources = "pending", nil })
+	until("a failover that hangs", `document.querySelector(".answers").innerText.includes("No: idm, batch")`)
+
+	run(`fault = (path, real) =>
+			path.includes("/a/") ? real().then(r => new Promise(go => globalThis.late = () => go(r))) : undefined
+		import(new URL("actions.js", document.querySelector("script").src)).then(async ({order}) => {
+			const first = order({title: "a", path: "groups/a/offline"})
+			await order({title: "b", path: "groups/b/online"})
+			while (!globalThis.late) await new Promise(setTimeout)
+			late()
+			await first
+			globalThis.title = document.getElementById("ask-title").innerText
+			document.getElementById("ask").close()
+		})`)
+	until("a plan that comes late", `globalThis.title === "b"`)
+
+	run(`fault = path => path.includes("why/") ? Promise.reject(new Error("lost")) : undefined
+		location.hash = "group/idm"`)
+	until("a question that is lost", `document.querySelector("#page h2").innerText.includes("pending")`)
+}
+
+func do(t testing.TB, ctx context.Context, steps ...chromedp.Action[chromedp.Void]) {
+	t.Helper()
+	for _, step := range steps {
+		err := chromedp.Do(ctx, step)
+		for redrawn(err) {
+			err = chromedp.Do(ctx, step)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// redrawn reports whether the page was drawn anew between finding an element and using it.
+func redrawn(err error) bool {
+	return err != nil && (strings.Contains(err.Error(), "Could not find node") ||
+		strings.Contains(err.Error(), "No node with given id"))
+}
+
+func get[T any](t testing.TB, ctx context.Context, a chromedp.Action[T]) T {
+	t.Helper()
+	v, err := chromedp.Run(ctx, a)
+	for redrawn(err) {
+		v, err = chromedp.Run(ctx, a)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return v
+}
+
+// views are those of the pictures.
+var views = []struct {
+	name, colours string
+	width         int64
+}{{"dark", "dark", 1200}, {"phone", "light", 390}, {"light", "light", 1200}}
+
+// shoot keeps what a page looks like, if somebody wants to see it, and has it judged.
+func shoot(t *testing.T, ctx context.Context, name string) {
+	t.Helper()
+	if *pictures == "" && *axe == "" {
+		return
+	}
+	for _, v := range views {
+		colours := func(ctx context.Context, to *chromedp.Target) error {
+			_, err := cdp.Call(ctx, to, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
+				Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: v.colours}}})
+			return err
+		}
+		do(t, ctx, chromedp.EmulateViewport(v.width, 900), chromedp.Func(colours))
+		if *axe != "" {
+			judge(t, ctx, name+" "+v.name)
+		}
+		if *pictures == "" {
+			continue
+		}
+		whole := true
+		picture := get(t, ctx, func(ctx context.Context, to *chromedp.Target) (page.CaptureScreenshotResult, error) {
+			return cdp.Call(ctx, to, page.CaptureScreenshot, page.CaptureScreenshotParams{
+				Format: page.CaptureScreenshotFormatWebp, Quality: new(int64(50)), CaptureBeyondViewport: &whole})
+		})
+		if err := os.WriteFile(filepath.Join(*pictures, name+"-"+v.name+".webp"), picture.Data, 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// judge asks axe-core whether everybody can use the page.
+func judge(t *testing.T, ctx context.Context, name string) {
+	t.Helper()
+	rules, err := os.ReadFile(*axe)
+	if err != nil {
+		t.Fatal(err)
+	}
+	get(t, ctx, chromedp.Evaluate[bool](string(rules)+";true"))
+	for _, fault := range get(t, ctx, chromedp.Evaluate[[]string](`axe.run().then(r => r.violations.map(v =>
+		v.impact + " " + v.id + ": " + v.nodes.map(n => n.target + " " + n.failureSummary).join("; ")))`,
+		chromedp.EvalAwaitPromise)) {
+		t.Errorf("%s: %s", name, fault)
+	}
+}

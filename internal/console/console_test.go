@@ -1,0 +1,574 @@
+package console
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"net/http"
+	"net/http/cookiejar"
+	"net/http/httptest"
+	"net/url"
+	"regexp"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"hacluster/internal/api"
+	"hacluster/internal/api/apitest"
+	"hacluster/internal/cluster"
+	"hacluster/internal/localsock"
+	"hacluster/internal/secret"
+	"hacluster/internal/transport"
+)
+
+// site is a console with a cluster behind it.
+type site struct {
+	*Console
+	url   string
+	world *apitest.World
+	users cluster.Users
+	gone  map[string]time.Time    // nodes that were removed
+	keys  map[*http.Client]string // of the sessions of browsers
+}
+
+func newSite(t testing.TB, node string) *site {
+	s := &site{world: &apitest.World{}, keys: map[*http.Client]string{}}
+	s.users = cluster.Users{"anna": {ID: "key of anna", Role: "operator"}}
+	s.world.Update(func(st *api.Status) {
+		st.Cluster, st.Node, st.Groups = "idm", node, []api.GroupStatus{{Name: "web", State: "online", Owner: "n1"}}
+	})
+	known := func() cluster.State {
+		st, _ := s.world.Status(t.Context())
+		nodes := map[string]cluster.NodeState{}
+		for _, n := range st.Nodes {
+			nodes[n.Name] = cluster.NodeState{Role: n.Role, Addresses: n.Addresses}
+		}
+		return cluster.State{Nodes: nodes, Admitted: cluster.Admitted{Users: s.users, Revoked: s.gone}}
+	}
+	s.Console = New(Config{Node: node, Listen: []string{"127.0.0.1:7403"}, Hosts: []string{"10.0.0.11"},
+		Log: slog.New(slog.DiscardHandler), Backend: s.world, Known: known, Tries: &transport.Tries{},
+		Shut: func(string, error) {},
+		Seal: seal, Sealed: func(text, given []byte) bool { return bytes.Equal(given, seal(text)) }})
+	s.API = api.NewServer(s.world, api.Options{Node: node, Users: func() cluster.Users { return s.users },
+		Memory: memory{}, Console: s.Link})
+	server := httptest.NewTLSServer(s.Handler())
+	t.Cleanup(server.Close)
+	s.url = server.URL
+	return s
+}
+
+// seal is that of every node here.
+func seal(text []byte) []byte {
+	sum := sha256.Sum256(append([]byte("secret"), text...))
+	return sum[:]
+}
+
+// memory is of a service that was slow, and then hung.
+type memory struct{}
+
+func (memory) Latency(_ context.Context, _ string, at time.Time) []api.Latency {
+	slow := api.Latency{Node: "tomcat2", Resource: "tomcat", Probe: "http"}
+	for i := range 31 {
+		took := time.Duration(11+i%4) * time.Millisecond
+		if i > 23 {
+			took <<= i - 23
+		}
+		slow.Minutes = append(slow.Minutes, api.LatencyMinute{At: at.Add(time.Duration(i-30) * time.Minute),
+			Worst: took, Failed: i == 30})
+	}
+	return []api.Latency{slow}
+}
+
+func (memory) Evidence(_ context.Context, node, file string) (string, error) {
+	return "thread dump of " + file + " on " + node, nil
+}
+
+// browser keeps cookies, and believes every certificate.
+func (s *site) browser(t *testing.T) *http.Client {
+	jar, err := cookiejar.New(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	transport := http.DefaultTransport.(*http.Transport).Clone()
+	transport.TLSClientConfig.InsecureSkipVerify = true
+	t.Cleanup(transport.CloseIdleConnections)
+	return &http.Client{Jar: jar, Transport: transport}
+}
+
+func (s *site) call(t *testing.T, c *http.Client, method, path, body string, header ...string) (int, string) {
+	t.Helper()
+	r, err := http.NewRequestWithContext(t.Context(), method, s.url+path, strings.NewReader(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Header.Set(keyHeader, s.keys[c])
+	for i := 0; i < len(header); i += 2 {
+		r.Header.Set(header[i], header[i+1])
+	}
+	resp, err := c.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	text, _ := io.ReadAll(resp.Body)
+	var begun session
+	if json.Unmarshal(text, &begun) == nil && begun.Key != "" {
+		s.keys[c] = begun.Key
+	}
+	return resp.StatusCode, string(text)
+}
+
+// link is what `hactl console` prints for somebody.
+func (s *site) link(t testing.TB, c api.Caller) string {
+	t.Helper()
+	l, err := s.Link(api.WithCaller(t.Context(), c))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, pass, _ := strings.Cut(l.URLs[0], "/#")
+	return pass
+}
+
+func local(role localsock.Role) api.Caller {
+	return api.Caller{Name: func() string { return "root on n1" }, Role: func() localsock.Role { return role }}
+}
+
+func TestALinkSignsItsUserInOnce(t *testing.T) {
+	s := newSite(t, "n1")
+	c, link := s.browser(t), s.link(t, local(localsock.Admin))
+	if code, _ := s.call(t, c, "GET", "/v1/status", ""); code != http.StatusUnauthorized {
+		t.Errorf("before: %d", code)
+	}
+	ended := s.sign(pass{Use: useLink, Node: "n1", Role: localsock.Admin}, -time.Second)
+	other := s.sign(pass{Use: useLink, Node: "n2", Role: localsock.Admin}, time.Minute)
+	cookie := s.sign(pass{Use: useSession, Role: localsock.Admin}, time.Minute)
+	for name, wrong := range map[string]string{"nothing": "", "another text": "a.b", "an old one": ended,
+		"a changed one": link[:9] + "x" + link[10:], "one of another node": other, "the cookie of somebody": cookie} {
+		if code, _ := s.call(t, c, "POST", "/session", wrong); code != http.StatusForbidden {
+			t.Errorf("%s: %d", name, code)
+		}
+	}
+	if code, text := s.call(t, c, "POST", "/session", link); code != http.StatusOK {
+		t.Fatalf("%d %s", code, text)
+	}
+	if code, text := s.call(t, c, "GET", "/v1/status", ""); code != http.StatusOK || !strings.Contains(text, `"idm"`) {
+		t.Errorf("%d %s", code, text)
+	}
+	if code, _ := s.call(t, s.browser(t), "POST", "/session", link); code != http.StatusForbidden {
+		t.Errorf("the second time: %d", code)
+	}
+	at, _ := url.Parse(s.url)
+	copied := []string{"Cookie", c.Jar.Cookies(at)[0].String(), keyHeader, s.keys[c]}
+	if code, _ := s.call(t, s.browser(t), "GET", "/v1/status", "", copied...); code != http.StatusOK {
+		t.Fatalf("a copied cookie with its key: %d", code)
+	}
+	s.call(t, c, "DELETE", "/session", "")
+	code, _ := s.call(t, s.browser(t), "GET", "/v1/status", "", copied...)
+	if code != http.StatusUnauthorized {
+		t.Errorf("a copied cookie is good after signing out: %d", code)
+	}
+	if code, _ := s.call(t, c, "GET", "/v1/status", ""); code != http.StatusUnauthorized {
+		t.Errorf("after signing out: %d", code)
+	}
+}
+
+// Browsers send a cookie to every port of a host, so the application of a Tomcat there learns that of an administrator.
+func TestACookieIsNotEnough(t *testing.T) {
+	s := newSite(t, "n1")
+	c := s.browser(t)
+	s.call(t, c, "POST", "/session", s.link(t, local(localsock.Admin)))
+	at, _ := url.Parse(s.url)
+	learned := []string{"Cookie", c.Jar.Cookies(at)[0].String()}
+	for _, path := range []string{"/v1/status", "/live", "/config"} {
+		if code, _ := s.call(t, s.browser(t), "GET", path, "", learned...); code != http.StatusUnauthorized {
+			t.Errorf("%s: %d", path, code)
+		}
+	}
+	if code, _ := s.call(t, s.browser(t), "GET", "/v1/status", "", append(learned, keyHeader, "x")...); code !=
+		http.StatusUnauthorized {
+		t.Errorf("with another key: %d", code)
+	}
+}
+
+// Otherwise a session would have no end, and neither would the rights of somebody who has left a group of the machine.
+func TestASessionMakesNoLinks(t *testing.T) {
+	s := newSite(t, "n1")
+	c := s.browser(t)
+	s.call(t, c, "POST", "/session", s.link(t, local(localsock.Admin)))
+	if code, text := s.call(t, c, "GET", "/v1/console", ""); code < 400 {
+		t.Errorf("%d %s", code, text)
+	}
+}
+
+func TestAPageDoesWhatItsUserMay(t *testing.T) {
+	s := newSite(t, "n1")
+	s.world.Answer(func(w *apitest.World) {
+		w.OnWrite = func(*apitest.World, api.Write) (api.Reply, error) { return api.Reply{Message: "m"}, nil }
+	})
+	move := func(c *http.Client, header ...string) int {
+		code, _ := s.call(t, c, "POST", "/v1/groups/web/move", "{}", header...)
+		return code
+	}
+	viewer := s.browser(t)
+	s.call(t, viewer, "POST", "/session", s.link(t, local(localsock.Viewer)))
+	if code := move(viewer); code != http.StatusForbidden {
+		t.Errorf("a viewer moves a group: %d", code)
+	}
+	anna := s.browser(t)
+	s.call(t, anna, "POST", "/session", s.link(t, api.Caller{User: "key of anna",
+		Role: func() localsock.Role { return localsock.Operator }}))
+	if code := move(anna); code != http.StatusOK {
+		t.Errorf("an operator does not: %d", code)
+	}
+	if code := move(anna, "Sec-Fetch-Site", "cross-site"); code != http.StatusForbidden {
+		t.Errorf("another site moves a group: %d", code)
+	}
+	s.users = nil
+	if code := move(anna); code != http.StatusUnauthorized {
+		t.Errorf("after she was removed: %d", code)
+	}
+}
+
+// The word of a node is good at every other one. Who has stolen a node would go on at these after its removal.
+func TestASessionEndsWithTheRemovalOfANode(t *testing.T) {
+	s := newSite(t, "n1")
+	c := s.browser(t)
+	for _, gone := range []map[string]time.Time{nil, {"key of n3": {}}} {
+		s.gone = gone
+		if code, _ := s.call(t, c, "GET", "/v1/status", ""); code != http.StatusUnauthorized {
+			t.Errorf("before somebody signs in, %d removed: %d", len(gone), code)
+		}
+		s.call(t, c, "POST", "/session", s.link(t, local(localsock.Admin)))
+		if code, _ := s.call(t, c, "GET", "/v1/status", ""); code != http.StatusOK {
+			t.Errorf("afterwards, %d removed: %d", len(gone), code)
+		}
+	}
+}
+
+func TestOnlyAFewSimulationsWait(t *testing.T) {
+	s := newSite(t, "n1")
+	c := s.browser(t)
+	s.call(t, c, "POST", "/session", s.link(t, local(localsock.Viewer)))
+	s.plays.Store(mostPlays)
+	if _, body := s.call(t, c, "GET", "/simulate", ""); !strings.Contains(body, "other simulations are waiting") ||
+		s.plays.Load() != mostPlays {
+		t.Errorf("%d wait: %s", s.plays.Load(), body)
+	}
+}
+
+// One machine could otherwise take the lease of this node: the console and the lease share its processor.
+func TestRequestsDoNotBeginAllAtOnce(t *testing.T) {
+	site := newSite(t, "n1")
+	// By a real clock package rate counts the time twice for which a caller is paused after it has read the clock.
+	synctest.Test(t, func(t *testing.T) {
+		handler, began := site.Handler(), time.Now()
+		var all sync.WaitGroup
+		for range burst + 50 {
+			all.Go(func() { handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/alive", nil)) })
+		}
+		all.Wait()
+		if took, least := time.Since(began), time.Second/perSecond*49; took < least {
+			t.Errorf("%d requests have begun within %v", burst+50, took)
+		}
+	})
+}
+
+func TestAFloodEndsWithItsLastRequest(t *testing.T) {
+	site := newSite(t, "n1")
+	synctest.Test(t, func(t *testing.T) {
+		handler, began := site.Handler(), time.Now()
+		var all sync.WaitGroup
+		for range 4 * perSecond {
+			all.Go(func() { handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/alive", nil)) })
+		}
+		all.Wait()
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("its requests have taken the turns of %v", took)
+		}
+	})
+}
+
+func TestWhoReachesThePortDoesNotFillTheLog(t *testing.T) {
+	s := newSite(t, "n1")
+	var log bytes.Buffer
+	s.Log = slog.New(slog.NewTextHandler(&log, nil))
+	c := s.browser(t)
+	for range 30 {
+		s.call(t, c, "POST", "/password", "{")
+	}
+	if lines := strings.Count(log.String(), "\n"); lines != 1 {
+		t.Errorf("%d lines: %s", lines, log.String())
+	}
+}
+
+func TestAPasswordSignsItsUserIn(t *testing.T) {
+	s := newSite(t, "n1")
+	kept, err := secret.Keep("correct horse battery")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.users["anna"] = cluster.User{ID: "key of anna", Role: "operator", Password: kept}
+	s.users["ben"] = cluster.User{ID: "key of ben", Role: "admin"}
+	c := s.browser(t)
+	sign := func(user, text string) int {
+		code, _ := s.call(t, c, "POST", "/password", `{"user": "`+user+`", "password": "`+text+`"}`)
+		return code
+	}
+	for _, wrong := range [][2]string{{"anna", "correct horse"}, {"ben", ""}, {"carl", "correct horse battery"}} {
+		if code := sign(wrong[0], wrong[1]); code != http.StatusForbidden {
+			t.Errorf("%q: %d", wrong, code)
+		}
+	}
+	if code := sign("anna", "correct horse battery"); code != http.StatusOK {
+		t.Errorf("the right one: %d", code)
+	}
+	if _, text := s.call(t, c, "GET", "/v1/users", ""); !strings.Contains(text, "anna") || strings.Contains(text, kept) {
+		t.Errorf("the users are %s", text)
+	}
+	s.users["anna"] = cluster.User{ID: "key of anna", Role: "operator", Password: "another one"}
+	if code, _ := s.call(t, c, "GET", "/v1/status", ""); code != http.StatusUnauthorized {
+		t.Errorf("after a new password the session goes on: %d", code)
+	}
+	var guesses sync.WaitGroup
+	var checked atomic.Int64
+	for range 30 {
+		guesses.Go(func() {
+			if sign("anna", "guess") == http.StatusForbidden {
+				checked.Add(1)
+			}
+		})
+	}
+	guesses.Wait()
+	if n := checked.Load(); n == 0 || n > 10 {
+		t.Errorf("%d guesses at the same time were checked", n)
+	}
+	if code := sign("anna", "correct horse battery"); code != http.StatusTooManyRequests {
+		t.Errorf("somebody may guess without end: %d", code)
+	}
+}
+
+func TestGuessesFromManyAddressesAreBounded(t *testing.T) {
+	s := newSite(t, "n1")
+	begun, checked := time.Now(), 0
+	for i := range 100 {
+		r := httptest.NewRequest("POST", "/password", strings.NewReader(`{"user": "anna", "password": "guess"}`))
+		r.RemoteAddr = fmt.Sprintf("198.18.%d.1:1024", i)
+		if _, err := s.byPassword(r); errors.Is(err, errPassword) {
+			checked++
+		}
+	}
+	if most := 21 + int(time.Since(begun).Seconds()); checked < 20 || checked > most {
+		t.Errorf("%d guesses were checked, and %d may be", checked, most)
+	}
+}
+
+func TestWrongLinksDoNotFloodTheLog(t *testing.T) {
+	s := newSite(t, "n1")
+	var log bytes.Buffer
+	s.Log = slog.New(slog.NewTextHandler(&log, nil))
+	c := s.browser(t)
+	for range 100 {
+		s.call(t, c, "POST", "/session", "a.b")
+	}
+	if lines := strings.Count(log.String(), "\n"); lines == 0 || lines > 10 {
+		t.Errorf("%d lines", lines)
+	}
+	if code, _ := s.call(t, c, "POST", "/session", s.link(t, local(localsock.Admin))); code != http.StatusOK {
+		t.Errorf("a right link afterwards: %d", code)
+	}
+}
+
+// When the node of a page is lost, the page goes on at another one without a new link.
+func TestAPageGoesOnAtAnotherNode(t *testing.T) {
+	one, two := newSite(t, "n1"), newSite(t, "n2")
+	c := one.browser(t)
+	one.call(t, c, "POST", "/session", one.link(t, local(localsock.Viewer)))
+	lines := one.follow(t, c, "/live?key="+one.keys[c])
+	await(t, lines, "event: handover")
+	lines.Scan()
+	word := strings.TrimPrefix(lines.Text(), "data: ")
+	if code, text := two.call(t, c, "POST", "/session", word); code != http.StatusOK {
+		t.Errorf("%d %s", code, text)
+	}
+	// a session does not begin anew with each node
+	soon := one.sign(pass{Use: useHandover, Role: localsock.Viewer, Last: time.Now().Add(time.Hour)}, time.Minute)
+	two.call(t, c, "POST", "/session", soon)
+	at, _ := url.Parse(two.url)
+	if p, err := two.read(c.Jar.Cookies(at)[0].Value, useSession); err != nil || time.Until(p.Ends) > time.Hour {
+		t.Errorf("it ends at %s (%v)", p.Ends, err)
+	}
+}
+
+// A browser has six connections to a server, and orders need one of them.
+func TestABrowserKeepsAConnectionForOrders(t *testing.T) {
+	s := newSite(t, "n1")
+	for range 2 { // of one person
+		c := s.browser(t)
+		s.call(t, c, "POST", "/session", s.link(t, local(localsock.Viewer)))
+		for range 5 {
+			await(t, s.follow(t, c, "/live"), "event: handover")
+		}
+		await(t, s.follow(t, c, "/live"), "data: busy")
+	}
+}
+
+// follow is what the node sends to a page.
+func (s *site) follow(t *testing.T, c *http.Client, path string) *bufio.Scanner {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	t.Cleanup(cancel)
+	r, _ := http.NewRequestWithContext(ctx, "GET", s.url+path, nil)
+	r.Header.Set(keyHeader, s.keys[c])
+	resp, err := c.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { resp.Body.Close() })
+	return bufio.NewScanner(resp.Body)
+}
+
+func await(t *testing.T, lines *bufio.Scanner, what string) {
+	t.Helper()
+	for lines.Scan() {
+		if strings.Contains(lines.Text(), what) {
+			return
+		}
+	}
+	t.Fatalf("%q never came: %v", what, lines.Err())
+}
+
+func TestAStreamOfEventsEndsWithItsSession(t *testing.T) {
+	s := newSite(t, "n1")
+	c := s.browser(t)
+	s.call(t, c, "POST", "/session", s.link(t, local(localsock.Viewer)))
+	lines := s.follow(t, c, "/v1/events?follow=1")
+	s.world.Happen(cluster.Event{Reason: cluster.Reason{Text: "before"}})
+	await(t, lines, "before")
+	s.call(t, c, "DELETE", "/session", "")
+	s.world.Happen(cluster.Event{Reason: cluster.Reason{Text: "afterwards"}})
+	for lines.Scan() {
+		if lines.Text() != "" {
+			t.Fatalf("somebody who has signed out reads %s", lines.Text())
+		}
+	}
+}
+
+func TestAPageIsLive(t *testing.T) {
+	s := newSite(t, "n1")
+	c := s.browser(t)
+	s.call(t, c, "POST", "/session", s.link(t, local(localsock.Viewer)))
+	lines := s.follow(t, c, "/live?key="+s.keys[c])
+	await(t, lines, `"owner":"n1"`)
+	s.world.Update(func(st *api.Status) { st.Groups[0].Owner = "n2" })
+	await(t, lines, `"owner":"n2"`)
+	s.world.Update(func(st *api.Status) { st.At = time.Now() })
+	await(t, lines, "data: ") // only a sign of life
+}
+
+func TestThePagesAreSmallAndClosed(t *testing.T) {
+	size := int64(0)
+	err := fs.WalkDir(static, ".", func(path string, e fs.DirEntry, err error) error {
+		if err != nil || e.IsDir() {
+			return err
+		}
+		info, err := e.Info()
+		size += info.Size()
+		return err
+	})
+	if err != nil || size > 150<<10 {
+		t.Errorf("%d bytes, %v", size, err)
+	}
+	s := newSite(t, "n1")
+	s.world.Update(func(st *api.Status) {
+		st.Nodes = []api.NodeStatus{{Name: "n2", Role: cluster.RoleMember, Addresses: []string{"10.0.0.12:7400"}}}
+	})
+	resp, err := s.browser(t).Get(s.url + "/")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	policy := resp.Header.Get("Content-Security-Policy")
+	if !strings.Contains(policy, "connect-src 'self' https://10.0.0.12:7403;") || strings.Contains(policy, "unsafe") {
+		t.Errorf("policy %q", policy)
+	}
+	s.world.Update(func(st *api.Status) { st.Nodes[0].Addresses = []string{"10.0.0.14:7400"} }) // it has moved
+	resp, err = s.browser(t).Get(s.url + "/")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if policy := resp.Header.Get("Content-Security-Policy"); !strings.Contains(policy, "https://10.0.0.14:7403;") {
+		t.Errorf("a new page may not go on at a new node: %q", policy)
+	}
+}
+
+// A browser keeps the files, and never mixes those of two versions of the agent.
+func TestABrowserKeepsTheFilesOfOneEdition(t *testing.T) {
+	s := newSite(t, "n1")
+	get := func(path string) (text, kept string) {
+		resp, err := s.browser(t).Get(s.url + path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer resp.Body.Close()
+		all, err := io.ReadAll(resp.Body)
+		if err != nil || resp.StatusCode != http.StatusOK {
+			t.Fatalf("%s: %s, %v", path, resp.Status, err)
+		}
+		return string(all), resp.Header.Get("Cache-Control")
+	}
+	page, kept := get("/")
+	names := regexp.MustCompile(`static/\w+/\w+\.(?:js|css)`).FindAllString(page, -1)
+	if kept != "no-cache" || len(names) == 0 {
+		t.Fatalf("the page is kept by %q, and names %v", kept, names)
+	}
+	for _, name := range names {
+		if _, kept := get("/" + name); !strings.Contains(kept, "immutable") {
+			t.Errorf("%s is kept by %q", name, kept)
+		}
+	}
+	if _, kept := get("/static/former/app.js"); kept != "no-cache" {
+		t.Errorf("a file is kept by %q under the name of another edition", kept)
+	}
+}
+
+// A node whose question to the leader is broken off answers on its own that it knows nothing, and all pages show that.
+func TestWhoLeavesDoesNotDisturbTheOthers(t *testing.T) {
+	s := newSite(t, "n1")
+	ctx, leave := context.WithCancel(t.Context())
+	leave()
+	if _, err := s.look(ctx); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestWhatTheClusterFixesItselfNeedsNobody(t *testing.T) {
+	const lonely = "group web has no node to fail over to (n2: tomcat is "
+	for warning, act := range map[string]bool{lonely + "starting: 20s left to start)": false,
+		lonely + "hung: http did not answer)": false, lonely + "failed: it was restarted 3 times)": true} {
+		var p picture
+		p.Warnings = []string{warning}
+		if p.advise(); p.Act != act || len(p.Todo) != 1 {
+			t.Errorf("%s: somebody has to act: %v; to do: %q", warning, p.Act, p.Todo)
+		}
+	}
+}
+
+func TestAFileIsSentWholeWhateverRangesAreAsked(t *testing.T) {
+	r, w := httptest.NewRequest(http.MethodGet, "/", nil), httptest.NewRecorder()
+	r.SetPathValue("file", "pages.js")
+	r.Header.Set("Range", "bytes=-1"+strings.Repeat(",-1", 1000))
+	if newFiles().rest(w, r); w.Code != http.StatusOK {
+		t.Errorf("status %d, %s", w.Code, w.Header().Get("Content-Type"))
+	}
+}

@@ -1,0 +1,42 @@
+package console
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+
+	"hacluster/internal/api"
+	"hacluster/internal/localsock"
+)
+
+// BenchmarkTheFirstScreen opens the overview of 1,000 groups again and again. It reports the median time from the
+// request until the browser has painted it.
+func BenchmarkTheFirstScreen(b *testing.B) {
+	browser, ca := browsing(b)
+	port := freePort(b)
+	one, _ := served(b, ca, "tomcat1", "127.0.0.2", port)
+	one.world.Update(func(st *api.Status) {
+		for g := st.Groups[0]; len(st.Groups) < 1000; st.Groups = append(st.Groups, g) {
+			g.Name = fmt.Sprint("idm", len(st.Groups))
+		}
+	})
+	ctx, end := chromedp.NewContext(browser)
+	b.Cleanup(end)
+	do(b, ctx, chromedp.EmulateViewport(1200, 900),
+		chromedp.Navigate("https://127.0.0.2:"+port+"/#"+one.link(b, local(localsock.Admin))), chromedp.WaitVisible(".card"))
+	var shown, painted []float64
+	for b.Loop() {
+		do(b, ctx, chromedp.Reload())
+		when := get(b, ctx, chromedp.Poll[[]float64](`(() => {
+			const all = ["shown", "first-contentful-paint"].flatMap(n => performance.getEntriesByName(n).slice(0, 1))
+			return all.length === 2 && all.map(e => e.startTime)
+		})()`))
+		shown, painted = append(shown, when[0]), append(painted, when[1])
+	}
+	slices.Sort(shown)
+	slices.Sort(painted)
+	b.ReportMetric(shown[len(shown)/2], "ms-drawn")
+	b.ReportMetric(painted[len(painted)/2], "ms-painted")
+}

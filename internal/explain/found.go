@@ -1,0 +1,36 @@
+package explain
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"hacluster/internal/cluster"
+)
+
+// foundBefore is how long before a move, and foundAfter how long after any event, something was found out about it.
+const foundBefore, foundAfter = 10 * time.Minute, time.Minute
+
+// seen is the evidence of a decision, with what a service did that did not answer then.
+func seen(e cluster.Event, events []cluster.Event) []string {
+	for _, f := range slices.Backward(events) {
+		later := f.Time.Sub(e.Time)
+		switch {
+		case f.Seq < e.Seq && f.Kind == string(cluster.CmdConfig): // what is before is about other settings
+			return e.Reason.Evidence
+		case f.Group != e.Group, later > foundAfter, e.Moves() && (later < -foundBefore || !e.FailsOver()):
+		case f.Reason.Rule == cluster.RuleWords && len(f.Reason.Evidence) > 0 && cmp.Or(e.From, e.Node, f.Node) == f.Node:
+			out := []string{f.Reason.Text + "; " + f.Reason.Evidence[0]}
+			for _, s := range e.Reason.Evidence {
+				out = append(out, strings.Split(s, cluster.Meanwhile)[0])
+			}
+			return out
+		case f.Seq < e.Seq && (f.Moves() || f.Sign() == cluster.SignEnd ||
+			f.Reason.Cause == cluster.CauseReady && f.Reason.Rule == e.Reason.Rule && f.Node == e.Node):
+			// what is before is about another trouble
+			return e.Reason.Evidence
+		}
+	}
+	return e.Reason.Evidence
+}

@@ -1,0 +1,176 @@
+package explain
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+)
+
+// outage says how long clients were not served the last time, or since when they are not.
+func (x explaining) outage(story *cluster.Event) string {
+	m := x.g.Move
+	switch {
+	case x.g.Offline:
+		return since(x.g.Since) + ", on purpose"
+	case x.g.State != api.GroupOnline && x.g.State != api.GroupPartial && !x.g.Served():
+		return since(x.failing()) + ", and it goes on"
+	case x.trouble() != nil && !x.trouble().Side:
+		if u := (cluster.State{Events: x.events}).Unended()[x.g.Name]; u.Sign() == cluster.SignBad && !u.Moved {
+			return "clients reach it, but may get errors, since before " + stamp(u.Time)
+		}
+		return "clients reach it, but may get errors"
+	case story.Reason.Rule == cluster.RuleConflict:
+		return "some clients reach the other machine instead"
+	case story.Reason.Rule == cluster.RuleKeptOut:
+		return "clients may not reach it, since up to a minute before " + stamp(story.Time)
+	case m != nil && story.Seq > m.Seq && story != x.g.Outage && !x.ofMove(story):
+		if former := x.former(); former != noOutage {
+			return "none because of this; the newest one: " + former
+		}
+		return noOutage
+	case story == x.g.Outage:
+		return x.ended()
+	}
+	return x.former()
+}
+
+const noOutage = "none is in the history"
+
+// ended says when the outage was that has ended on the present owner. The history tells its start some seconds late,
+// and so it tells an end that no resource has reported.
+func (x explaining) ended() string {
+	end := x.g.Outage
+	var first *cluster.Event
+	for i, e := range slices.Backward(x.events) {
+		if e.Seq >= end.Seq || e.Group != end.Group {
+			continue
+		}
+		if e.Sign() == cluster.SignEnd || e.Moves() {
+			break
+		}
+		if e.Sign() == cluster.SignBad {
+			first = &x.events[i]
+		}
+	}
+	if first == nil || end.Reason.Cause != cluster.CauseServed { // the others name their length
+		return "it ended at " + stamp(end.Time)
+	}
+	return fmt.Sprintf("it began before %s, and ended before %s", stamp(first.Time), stamp(end.Time))
+}
+
+// former describes the newest outage that has ended.
+func (x explaining) former() string {
+	m := x.g.Move
+	switch {
+	case x.g.Outage != nil:
+		return x.ended() + ": " + x.g.Outage.Reason.Text
+	case m == nil || m.To == "" || x.g.Why.Everywhere:
+		return noOutage
+	}
+	if e := x.unservedBefore(m); e != nil && (m.From == "" || m.Time.Sub(e.Time) > m.Unserved()) {
+		d := m.Time.Sub(e.Time)
+		if m.From == "" {
+			d += m.Unserved()
+		}
+		purpose := ""
+		if e.Reason.Rule == cluster.RuleOffline {
+			purpose = " on purpose"
+		}
+		return fmt.Sprintf("at least %s%s, until it went to %s at %s; before that: %s", cluster.Round(d), purpose, m.To,
+			stamp(m.Time), e.Reason.Text)
+	}
+	if m.From == "" {
+		return noOutage
+	}
+	took, d := "not measured", m.Unserved()
+	if x.started != nil { // the address may have come before the service
+		d = max(d, x.started.Time.Sub(m.Time))
+	}
+	switch {
+	case d >= shortest && m.Part:
+		took = "at least " + cluster.Round(d).String()
+	case d >= shortest:
+		took = "about " + cluster.Round(d).String()
+	case d > 0 && !m.Part:
+		took = "less than " + shortest.String()
+	}
+	if m.From == m.To {
+		return fmt.Sprintf("%s, at %s, when it was to leave %s and stayed", took, stamp(m.Time), m.From)
+	}
+	return fmt.Sprintf("%s, at %s, when it went from %s to %s", took, stamp(m.Time), m.From, m.To)
+}
+
+// unservedBefore is the oldest event since which the group was not served until a move; nil: the history has none.
+func (x explaining) unservedBefore(m *api.Move) (first *cluster.Event) {
+	removed := map[string]*cluster.Event{}
+	ownerless, lost := m.From == "", false
+	for i, e := range slices.Backward(x.events) {
+		switch {
+		case e.Seq >= m.Seq:
+			lost = e.Kind == string(cluster.CmdTakeover) // which is measured from the last heartbeat
+		case e.Kind == string(cluster.CmdRemoveNode):
+			removed[e.Node] = &x.events[i]
+		case e.Group != m.Group:
+		case e.Sign() == cluster.SignEnd:
+			return first
+		case e.Moves() && ownerless:
+			if e.To != "" { // by force, which has no event of the group
+				return cmp.Or(first, removed[e.To])
+			}
+			first, ownerless = &x.events[i], false
+		case e.Moves(): // the end of what was before it is told late, or never
+			return first
+		case e.Sign() == cluster.SignBad, lost && e.Kind == string(cluster.CmdRelease):
+			first = &x.events[i]
+		}
+	}
+	return first
+}
+
+// down is since when something of the group is not online on its owner; zero: all of it is.
+func (x explaining) down() (since time.Time) {
+	for _, r := range x.g.Resources {
+		if r.Node == x.g.Owner && r.State != cluster.StateOnline && (since.IsZero() || r.Since.Before(since)) {
+			since = r.Since
+		}
+	}
+	return since
+}
+
+// failing is when the failures began that have not ended yet.
+func (x explaining) failing() time.Time {
+	began, down := x.g.Since, x.down()
+	if down.After(began) {
+		began = down
+	}
+	taken := false // from a lost owner, which served until then
+	for _, e := range slices.Backward(x.events) {
+		switch {
+		case down.IsZero() && e.Kind == string(cluster.CmdNodeSeen) && e.Node == x.g.Owner &&
+			e.Reason.Cause != cluster.CauseReady:
+			return e.Time // the owner is lost, and served until then, whatever became of the owners before it
+		case e.Group != x.g.Name:
+		case taken && e.Moves():
+			return began
+		case e.FailsOver(), e.Reason.Cause == cluster.CauseDown, e.Kind == string(cluster.CmdGroupFailed):
+			// what has not served for a while has not served in between either
+			if down.Sub(e.Time) > time.Second && e.Reason.Cause != cluster.CauseDown {
+				return began
+			}
+			if e.Time.Before(began) {
+				began = e.Time
+			}
+			taken = taken || e.Kind == string(cluster.CmdTakeover)
+		case e.Moves(), e.Reason.Cause == cluster.CauseOutage, e.Kind == string(cluster.CmdGroupWell):
+			return began
+		}
+	}
+	return began
+}
+
+// shortest is the shortest outage of which a figure says anything.
+const shortest = 10 * time.Millisecond

@@ -1,0 +1,131 @@
+package explain
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/internal/api"
+	"hacluster/internal/api/apitest"
+	"hacluster/internal/cluster"
+	"hacluster/internal/lease"
+)
+
+// TestValidate has what each check looks at as a sentence: what is wrong, and what is said of it.
+func TestValidate(t *testing.T) {
+	gate := func(s *api.Status) {
+		s.Timing, _ = lease.Derive(lease.LAN, lease.Gate, lease.Overrides{})
+		for i := range s.Nodes {
+			s.Nodes[i].Gate = true
+		}
+	}
+	for name, c := range map[string]struct {
+		set  func(s *api.Status)
+		want Verdict
+		line string // check, subject and part of the detail
+	}{
+		"a healthy cluster": {func(*api.Status) {}, "ok", "leader : w1"},
+		"no leader":         {func(s *api.Status) { s.Leader = "" }, "fault", "leader : there is none"},
+		"an answer without the leader": {func(s *api.Status) { s.Stale = true }, "fault",
+			"leader : n1 answers from its own copy"},
+		"a member is down":   {func(s *api.Status) { s.Nodes[1].State = "down" }, "fault", "member n2: is down"},
+		"a member is paused": {func(s *api.Status) { s.Nodes[1].State = "paused" }, "warn", "member n2: is paused"},
+		"a member has not come yet": {func(s *api.Status) { s.Nodes[1].State, s.Nodes[1].Voter = "joining", false },
+			"warn", "member n2: has joined"},
+		"a member does not vote": {func(s *api.Status) { s.Nodes[1].Voter = false }, "warn", "member n2: does not vote"},
+		"enough others vote": {func(s *api.Status) {
+			s.Nodes = append(s.Nodes, s.Nodes[1])
+			s.Nodes[3].Name, s.Nodes[3].Voter = "n4", false
+		}, "ok", "member n4: does not vote: 3 others do"},
+		"no voter to spare": {func(s *api.Status) { s.Quorum.Alive = 2 }, "warn", "quorum : 2 of 3"},
+		"no quorum":         {func(s *api.Status) { s.Quorum.Alive = 1 }, "fault", "quorum : 1 of 3"},
+		"two versions":      {func(s *api.Status) { s.Nodes[1].Version = "0.1.0" }, "warn", "version n2: runs 0.1.0"},
+		"lifetime, and who could not": {func(*api.Status) {}, "ok",
+			"kernel-lease n2: could not carry the gate: no nf_tables"},
+		"lifetime, and all could": {func(s *api.Status) {
+			gate(s)
+			s.Timing, _ = lease.Derive(lease.LAN, lease.Address, lease.Overrides{})
+		}, "ok", "kernel-lease : address lifetime: a silent node is replaced after 2.5125s; every node carries the gate"},
+		"gate, fast": {func(s *api.Status) { gate(s); s.Timing, _ = lease.Derive(lease.Fast, lease.Gate, lease.Overrides{}) },
+			"ok", "kernel-lease : gate: a silent node is replaced after 125.625ms"},
+		"gate": {gate, "ok", "kernel-lease : gate: a silent node is replaced after 2.5125s"},
+		"gate, and one cannot": {func(s *api.Status) { gate(s); s.Nodes[1].Gate = false }, "fault",
+			"kernel-lease n2: owns nothing"},
+		"gate, and the witness cannot": {func(s *api.Status) { gate(s); s.Nodes[2].Gate = false }, "ok",
+			"kernel-lease : gate"},
+		"gate, and one is slower": {func(s *api.Status) {
+			gate(s)
+			s.Nodes[1].Enforcement = api.Enforcement{Release: "agent, supervisor only", NoGate: "Windows has no gate",
+				TakeoverWait: 2 * time.Second}
+		}, "ok", "kernel-lease n2: Windows has no gate: agent, supervisor only; when it is silent it is replaced after 2s"},
+		"another configuration": {func(s *api.Status) { s.Nodes[2].Config = 6 }, "warn",
+			"config w1: follows version 6, not 7"},
+		"a configuration that is not read": {func(s *api.Status) { s.Nodes[2].Config = 0 }, "warn",
+			"config w1: does not say that it follows version 7"},
+		"groups that are not known yet": {func(s *api.Status) { s.Groups, s.Stale = nil, true }, "fault",
+			"group : not known before this node has heard a leader"},
+		"no group":            {func(s *api.Status) { s.Groups = nil }, "warn", "group : there are none yet"},
+		"a group that failed": {func(s *api.Status) { s.Groups[0].State = "failed" }, "fault", "group web: failed"},
+		"a maintenance": {func(s *api.Status) { s.Maintenance = cluster.Maintenances{{}} }, "warn",
+			"standby : the cluster is in maintenance"},
+		"a service that answers wrongly": {func(s *api.Status) {
+			s.Groups[0].Resources = []api.ResourceStatus{{Name: "tomcat", Node: s.Groups[0].Owner, Verdict: "unwell"}}
+		}, "fault", "group web: tomcat is unwell"},
+		"a firewall": {func(s *api.Status) { s.Warnings = []string{cluster.KeptOutOf + "web on n1: x"} }, "warn",
+			"group web: clients may be kept out"},
+		"a group on its way": {func(s *api.Status) { s.Groups[0].State = "pending" }, "warn", "group web: pending"},
+		"a group that is wanted offline": {func(s *api.Status) { s.Groups[0].State, s.Groups[0].Offline = "offline", true },
+			"ok", "group web: offline, until hactl group online web"},
+		"a group that is offline": {func(s *api.Status) {
+			s.Groups[0].State, s.Groups[0].Phase = "offline", "unowned"
+		}, "fault", "group web: offline"},
+		"no standby is ready": {func(s *api.Status) {
+			s.Groups[0].Standbys[0] = api.StandbyStatus{Node: "n2", Why: "down"}
+		}, "warn", "standby web: none is ready: n2 (down)"},
+		"nowhere to go": {func(s *api.Status) { s.Groups[0].Standbys = nil }, "warn", "standby web: no other node"},
+		"a node warns": {func(s *api.Status) { s.Warnings = []string{"n1: the unit is enabled"} }, "warn",
+			"report n1: the unit is enabled"},
+		"what another check has said": {func(s *api.Status) {
+			s.Warnings = []string{"group web has no node to fail over to", "n1: " + api.NoGateWarning}
+		}, "ok", "report : no node warns"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			st := apitest.Tomcats(time.Unix(0, 0))
+			c.set(&st)
+			v := Of(st, nil)
+			if v.Verdict != c.want {
+				t.Errorf("verdict %s, want %s: %+v", v.Verdict, c.want, v.Checks)
+			}
+			found := false
+			for _, check := range v.Checks {
+				found = found || strings.HasPrefix(check.Check+" "+check.Subject+": "+check.Detail, c.line)
+				if check.Verdict == "" || check.Detail == "" {
+					t.Errorf("incomplete: %+v", check)
+				}
+			}
+			if !found {
+				t.Errorf("nothing says %q: %+v", c.line, v.Checks)
+			}
+		})
+	}
+}
+
+func TestAColdStandbyOnWhichTheGroupHasFailedIsAWarning(t *testing.T) {
+	g := api.GroupStatus{Name: "web", State: api.GroupOnline, Notes: []string{api.FailedOn + "b"},
+		Standbys: []api.StandbyStatus{{Node: "b", Ready: true}}}
+	if got := checkStandbys(api.Status{Groups: []api.GroupStatus{g}}); got[0].Verdict != Warn {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestLostOnlyVoterNamesTheSurvivor(t *testing.T) {
+	nodes := []api.NodeStatus{{Name: "n1", Role: cluster.RoleMember}, {Name: "n2", Role: cluster.RoleMember},
+		{Name: "w", Role: cluster.RoleWitness}}
+	for asked, nodes := range map[string][]api.NodeStatus{"n2": nodes[:2], "w": nodes} {
+		got := checkQuorum(api.Status{Node: asked, Stale: true, Nodes: nodes,
+			Quorum: api.Quorum{Voters: 1, Needed: 1, Dynamic: true, OnlyVoter: "n1"}})[0].Detail
+		if !strings.Contains(got, "`hactl quorum force` on n2.") || strings.Contains(got, "witness") {
+			t.Errorf("on %s: %s", asked, got)
+		}
+	}
+}

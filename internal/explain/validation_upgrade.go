@@ -1,0 +1,146 @@
+package explain
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"golang.org/x/mod/semver"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/text"
+)
+
+// Upgrade is how far a rolling upgrade of had is: the output of `hactl upgrade status`.
+type Upgrade struct {
+	Cluster string `json:"cluster"`          // its name
+	Done    bool   `json:"done"`             // every node responds and runs `to`
+	Oldest  string `json:"oldest,omitempty"` // version of a node that responds; absent: the versions have no order
+	Newest  string `json:"newest,omitempty"` // the same
+	To      string `json:"to,omitempty"`     // version that every node is to run; absent: unknown
+	// in the order in which they are upgraded
+	Nodes []UpgradeNode `json:"nodes"`
+	Next  string        `json:"next,omitempty"`  // node to upgrade now; absent: none, see `waits`
+	Waits []string      `json:"waits,omitempty"` // what comes before the next node, with advice
+}
+
+// UpgradeNode is one node of an Upgrade.
+type UpgradeNode struct {
+	Name      string       `json:"name"`              // of the node
+	Role      cluster.Role `json:"role"`              // member, witness
+	Addresses []string     `json:"addresses"`         // host:port, best first
+	Groups    []string     `json:"groups,omitempty"`  // that it owns
+	Responds  bool         `json:"responds"`          // false: it may run another version by now
+	Version   string       `json:"version,omitempty"` // of its agent, as last reported; absent: unknown
+	Done      bool         `json:"done"`              // it responds and runs `to`
+}
+
+// UpgradeOf reads from a status how far an upgrade is. Without a version to upgrade to it takes the newest one that a
+// node runs.
+func UpgradeOf(st api.Status, to string) Upgrade {
+	u := Upgrade{Cluster: st.Cluster, To: release(to), Nodes: []UpgradeNode{}}
+	var versions []string // of the nodes that respond, oldest first
+	for _, n := range st.Nodes {
+		u.Nodes = append(u.Nodes, UpgradeNode{Name: n.Name, Role: n.Role, Addresses: n.Addresses, Groups: n.Groups,
+			Responds: n.Responds(), Version: n.Version})
+		if n.Responds() && n.Version != "" && !slices.Contains(versions, n.Version) {
+			versions = append(versions, n.Version)
+		}
+	}
+	slices.SortStableFunc(u.Nodes, func(a, b UpgradeNode) int { return cmp.Compare(a.turn(), b.turn()) })
+	slices.SortFunc(versions, func(a, b string) int { return semver.Compare(release(a), release(b)) })
+	ordered := !slices.ContainsFunc(versions, func(v string) bool { return !semver.IsValid(release(v)) })
+	if len(versions) == 1 || len(versions) > 1 && ordered {
+		u.Oldest, u.Newest = versions[0], versions[len(versions)-1]
+		u.To = cmp.Or(u.To, u.Newest)
+	}
+	left := slices.DeleteFunc(slices.Clone(u.Nodes), func(n UpgradeNode) bool { return n.runs(u.To) })
+	for i := range u.Nodes {
+		u.Nodes[i].Done = u.Nodes[i].runs(u.To)
+	}
+	switch {
+	case st.Stale || st.Leader == "":
+		u.Waits = []string{st.Node + " knows no leader, and so not how the other nodes are: upgrade none before " +
+			"`hactl status` is healthy"}
+	case u.To == "":
+		u.Waits = []string{"which of " + strings.Join(versions, " and ") + " is newer is unknown: name the one that every " +
+			"node is to run, `hactl upgrade status VERSION`"}
+	case len(left) == 0:
+		u.Done = true
+	default:
+		if u.Waits = u.before(st, left[0]); len(u.Waits) == 0 {
+			u.Next = left[0].Name
+		}
+	}
+	return u
+}
+
+// turn is 0 for witnesses, 1 for members that own nothing, and 2 for owners.
+func (n UpgradeNode) turn() int {
+	switch {
+	case n.Role == cluster.RoleWitness:
+		return 0
+	case len(n.Groups) == 0:
+		return 1
+	}
+	return 2
+}
+
+// runs reports whether the node is known to run a version now.
+func (n UpgradeNode) runs(version string) bool {
+	return n.Responds && n.Version != "" && release(n.Version) == release(version)
+}
+
+// release is a version as Go writes it: people leave out the v, and a zero at the end.
+func release(version string) string {
+	if strings.Contains(version, ".") && !strings.HasPrefix(version, "v") {
+		version = "v" + version
+	}
+	return cmp.Or(semver.Canonical(version), version)
+}
+
+// Older reports whether the versions have an order, and the first comes first.
+func Older(a, b string) bool {
+	return semver.IsValid(release(a)) && semver.IsValid(release(b)) && semver.Compare(release(a), release(b)) < 0
+}
+
+// before returns what has to be repaired before the agent of a node is restarted: a second trouble would be an outage.
+func (u Upgrade) before(st api.Status, next UpgradeNode) (waits []string) {
+	for _, n := range st.Nodes {
+		switch {
+		case slices.Contains(n.Flags, api.FlagMustRejoin):
+			waits = append(waits, n.Name+" "+api.MustRejoin(n.Name))
+		case n.State == api.NodeJoining:
+			waits = append(waits, n.Name+" has joined and has not responded yet: start had there")
+		case !n.Responds():
+			waits = append(waits, fmt.Sprintf("%s does not respond: `%s` there says why. If the cluster runs a newer version "+
+				"than it understands, install %s there now", n.Name, text.Tail("had"), u.To))
+		}
+	}
+	for _, g := range st.Groups {
+		if !g.Whole() && !g.OfflineAsOrdered() {
+			waits = append(waits, fmt.Sprintf("group %s is %s: `hactl why %s`", g.Name, g.State, g.Name))
+		}
+	}
+	if len(waits) > 0 {
+		return waits
+	}
+	for _, g := range st.Groups {
+		if g.Owner != next.Name || g.HasReadyStandby() {
+			continue
+		}
+		var not []string
+		for _, s := range g.Standbys {
+			if s.Why != cluster.AntiAffine { // that would not pass
+				not = append(not, s.Node+" ("+s.Why+")")
+			}
+		}
+		if len(not) > 0 {
+			waits = append(waits, fmt.Sprintf("%s owns group %s, and of the others none is ready: %s", next.Name, g.Name,
+				strings.Join(not, ", ")))
+		}
+	}
+	return waits
+}

@@ -1,0 +1,88 @@
+package fence
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"html"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"hacluster/internal/proc"
+	"hacluster/internal/secret"
+	"hacluster/internal/text"
+)
+
+const (
+	mask = "***"
+
+	// maxOutput is how much of each of an agent's streams counts, in bytes; the rest is read and dropped. An agent in
+	// verbose mode copies whole web pages.
+	maxOutput = 256 << 10
+	// maxEvidence is how much of it is kept for people, in characters.
+	maxEvidence = 300
+)
+
+// authorization matches the credentials of an HTTP request in the output of agents in verbose mode.
+var authorization = regexp.MustCompile(
+	`(?i)((?:authorization|cookie|x-auth-token|x-[a-z-]*token)["']?\s*[:=]\s*["']?)[^"'\r\n]+`)
+
+// masker removes secrets from texts. The zero value removes only what looks like one.
+type masker struct {
+	replace *strings.Replacer
+	longest int // bytes of the longest form of a secret
+}
+
+// newMasker covers every form in which agents are known to print a secret: plain, quoted, escaped, encoded.
+// Secrets are the parameters that have such a name, or were read from one of files.
+func newMasker(p Params, files map[string]string) masker {
+	var forms []string
+	for name, value := range p {
+		if value == "" || !secret.Named(name) && files[name] == "" {
+			continue
+		}
+		quoted, _ := json.Marshal(value) // a string always encodes
+		forms = append(forms, value, url.QueryEscape(value),
+			url.PathEscape(value), html.EscapeString(value), string(quoted[1:len(quoted)-1]),
+			base64.StdEncoding.EncodeToString([]byte(value)), base64.URLEncoding.EncodeToString([]byte(value)),
+			strings.ReplaceAll(value, "'", `'"'"'`), strings.ReplaceAll(value, "'", `\'`), strings.ReplaceAll(value, `\`, `\\`))
+		for _, user := range []string{p["username"], p["login"]} {
+			forms = append(forms, base64.StdEncoding.EncodeToString([]byte(user+":"+value))) // RFC 7617
+		}
+	}
+	slices.SortFunc(forms, func(a, b string) int { return len(b) - len(a) }) // the replacer takes the first that fits
+	var pairs []string
+	for _, f := range forms {
+		pairs = append(pairs, f, mask)
+	}
+	m := masker{}
+	if len(forms) > 0 {
+		m.replace, m.longest = strings.NewReplacer(pairs...), len(forms[0])
+	}
+	return m
+}
+
+func (m masker) clean(s string) string {
+	if m.replace != nil {
+		s = m.replace.Replace(s)
+	}
+	return authorization.ReplaceAllString(secret.Mask(s), "${1}"+mask)
+}
+
+// evidence is the end of the agent's output, on one line, without secrets.
+func (m masker) evidence(outputs ...*proc.Head) string {
+	var words []string
+	for _, o := range outputs {
+		text, cut := o.Text()
+		if cut && m.longest > 0 {
+			text = text[:max(0, len(text)-m.longest)] // the cut may go through a secret, whose half would not be found
+		}
+		words = append(words, m.clean(text))
+	}
+	line := []rune(text.Of(strings.Join(words, " ")))
+	if len(line) > maxEvidence {
+		return "..." + string(line[len(line)-maxEvidence+3:])
+	}
+	return string(line)
+}

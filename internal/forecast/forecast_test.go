@@ -1,0 +1,255 @@
+package forecast
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/internal/lease"
+)
+
+const file = `
+name = "idm"
+timing = "lan"
+kernel_lease = "gate"
+timing_override = { heartbeat = "75ms", lease = "400ms" }
+nodes = ["n1", "n2"]
+witnesses = ["w"]
+
+[[group]]
+name = "web"
+standby = "hot"
+preferred_owners = ["n1"]
+[[group.resource]]
+name = "tomcat"
+type = "systemd"
+unit = "tomcat10.service"
+run_on = "every-node"
+probe = [{ type = "ajp", interval = "300ms", timeout = "250ms" }]
+[[group.resource]]
+name = "vip"
+type = "address"
+address = "10.0.0.5/24"
+
+[[group]]
+name = "db"
+preferred_owners = ["n2"]
+[[group.resource]]
+name = "postgres"
+type = "systemd"
+unit = "postgresql.service"
+exclusive = true
+probe = [{ type = "tcp", port = 5432 }]
+[[group.resource]]
+name = "address"
+type = "address"
+address = "10.0.0.6/24"
+`
+
+func theCluster(t testing.TB) Cluster {
+	t.Helper()
+	c, err := config.ParseCluster("cluster.toml", []byte(file), config.Known{KernelLease: lease.Gate})
+	if err != nil {
+		t.Fatal(err)
+	}
+	out := Fresh(c, time.Date(2026, 5, 4, 12, 0, 0, 0, time.UTC))
+	out.Start = 2 * time.Second
+	return out
+}
+
+func play(t *testing.T, c Cluster, texts ...string) Result {
+	t.Helper()
+	events, err := c.Parse(texts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c.Play(events)
+}
+
+func (r Result) of(group string) Outcome {
+	for _, g := range r.Groups {
+		if g.Group == group {
+			return g
+		}
+	}
+	return Outcome{}
+}
+
+func (r Result) String() string {
+	var b strings.Builder
+	for _, s := range r.Steps {
+		b.WriteString(s.At.String() + " " + s.Text + " " + s.Why)
+		if s.Event != nil {
+			b.WriteString(s.Event.Kind + " " + s.Event.Reason.Text)
+		}
+		b.WriteString("\n")
+	}
+	return b.String()
+}
+
+// The decisions are those of the packages that decide. This checks the model around them.
+func TestWhatFollows(t *testing.T) {
+	const ms, s = time.Millisecond, time.Second
+	for _, c := range []struct {
+		events, group, owner string // owner afterwards; empty: nothing happens to the group
+		least, most          time.Duration
+		says                 string
+	}{
+		{"n1 dies", "web", "n2", 300 * ms, s, "the lease of n1 has expired"},
+		{"n1 dies", "db", "", 0, 0, ""},
+		{"n2 dies", "db", "n1", 3 * s, 5 * s, "n1 starts postgres"}, // after all that it may still do
+		{"n2 dies", "web", "", 0, 0, "node n2 is lost"},
+		{"w dies", "web", "", 0, 0, "node w is lost"},
+		{"n1 loses its cable", "web", "n2", 300 * ms, s, ""},
+		{"tomcat dies", "web", "n2", ms, 200 * ms, "its process has ended"},
+		{"tomcat hangs", "web", "n2", 700 * ms, 2 * s, "not well"},
+		{"probe tomcat/ajp fails 3 times", "web", "n2", ms, 200 * ms, ""},
+		{"probe tomcat/ajp fails 2 times", "web", "", 0, 0, ""},
+		{"postgres dies", "db", "n2", 2 * s, 4 * s, "n2 starts postgres"},
+		{"postgres breaks", "db", "n1", 2 * s, 8 * s, "fails over to n1"},
+		{"postgres hangs", "db", "n2", time.Minute, time.Hour, "nothing detects that"},
+		{"n1 is drained", "web", "n2", ms, 200 * ms, "was drained"},
+		{"n1 dies, after 10s n1 returns, after 30s n2 dies", "web", "n1", 600 * ms, 3 * s, "n1 is back"},
+	} {
+		r := play(t, theCluster(t), c.events)
+		got := r.of(c.group)
+		if got.Owner != c.owner || got.Outage < c.least || got.Outage > c.most || !strings.Contains(r.String(), c.says) {
+			t.Errorf("%s: %+v, want owner %q, outage %v to %v, and %q in\n%s", c.events, got, c.owner, c.least, c.most,
+				c.says, r)
+		}
+	}
+}
+
+func TestWithoutAMajorityAllIsDown(t *testing.T) {
+	r := play(t, theCluster(t), "n2 dies", "w dies")
+	if web := r.of("web"); !web.Down || len(r.Notes) == 0 {
+		t.Errorf("%+v, notes %q", web, r.Notes)
+	}
+	if r := play(t, theCluster(t), "n2 dies, w dies, after 20s w returns"); r.of("web").Down {
+		t.Errorf("it does not come back:\n%s", r)
+	}
+}
+
+func TestNothingFollowsFromNothing(t *testing.T) {
+	if r := theCluster(t).Play(nil); len(r.Steps) > 0 || len(r.Groups) > 0 || len(r.Notes) > 0 {
+		t.Errorf("%+v", r)
+	}
+}
+
+// living is what an agent would say of a cluster after some events.
+func living(t *testing.T, texts ...string) Cluster {
+	t.Helper()
+	c := theCluster(t)
+	w := newWorld(c)
+	w.run(20 * time.Second)
+	events, err := c.Parse(append(texts, "w returns"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, e := range events {
+		w.happen(e)
+	}
+	w.run(w.now + 5*time.Second)
+	view := api.View{State: w.truth, Leader: w.leader.name, Timing: c.Timing, At: w.wall(),
+		Nodes: map[string]api.NodeView{}}
+	for name, b := range w.leader.heard {
+		view.Nodes[name] = api.NodeView{Silent: w.clock().Sub(b.At), Report: b.Report}
+	}
+	out := Living(view, config.Cluster{Groups: c.Groups}, []cluster.Event{
+		{Kind: string(cluster.CmdAssign), Group: "db", Took: cluster.Took{Acquired: 3 * time.Second}}})
+	return out
+}
+
+// A forecast waits until all is well. It says so when something is not yet.
+func TestAForecastNamesWhatIsStillStarting(t *testing.T) {
+	c := living(t)
+	report := c.Nodes["n2"].Report.Groups["web"].Resources
+	r := report["tomcat"]
+	r.Verdict = cluster.VerdictStarting
+	report["tomcat"] = r
+	notes := strings.Join(play(t, c, "n1 dies").Notes, "|")
+	if !strings.Contains(notes, "tomcat on n2 is still starting") {
+		t.Errorf("%q", notes)
+	}
+}
+
+// What a living cluster lacks counts, and a forecast for it changes nothing on its own.
+func TestALivingClusterIsTakenAsItIs(t *testing.T) {
+	if r := living(t).Play(nil); len(r.Steps) > 0 {
+		t.Errorf("all is well, and something happens:\n%s", r)
+	}
+	if r := play(t, living(t), "n1 dies"); r.of("web").Owner != "n2" {
+		t.Errorf("n2 does not take the group:\n%s", r)
+	}
+	if r := play(t, living(t, "tomcat breaks on n2"), "tomcat dies"); r.of("web").Owner != "n1" {
+		t.Errorf("the standby is broken, and takes the group:\n%s", r)
+	}
+	if r := play(t, living(t, "n2 dies"), "n1 dies"); !r.of("web").Down {
+		t.Errorf("n2 is off, and serves:\n%s", r)
+	}
+	if r := play(t, living(t, "n2 dies"), "n2 returns"); !strings.Contains(r.String(), "n2 starts tomcat") {
+		t.Errorf("a node that was off comes back with its services running:\n%s", r)
+	}
+	if db := play(t, living(t), "postgres dies").of("db"); db.Outage < 3*time.Second || db.Starts {
+		t.Errorf("the time of the last start does not count: %+v", db)
+	}
+}
+
+// A test does what a failure does.
+func TestATestIsForeseen(t *testing.T) {
+	r := theCluster(t).Play([]Event{{Text: "a test", What: Tested, Group: "web", Resource: "tomcat"}})
+	if web := r.of("web"); web.Owner != "n2" || !strings.Contains(r.String(), "failed in a test") {
+		t.Errorf("%+v:\n%s", web, r)
+	}
+}
+
+// TestWhatIsNotUnderstood: the answer says what is.
+func TestWhatIsNotUnderstood(t *testing.T) {
+	c := theCluster(t)
+	for text, want := range map[string]string{
+		"":                                   "RESOURCE dies",
+		"n1":                                 "RESOURCE dies",
+		"n9 dies":                            "the nodes are n1, n2, w",
+		"n1 sings":                           "loses its cable",
+		"tomcat sings":                       "dies, breaks or hangs",
+		"tomcat dies on n9":                  "the nodes are",
+		"probe tomcat/web fails":             "its probes are: ajp",
+		"probe tomcat/ajp fails all":         "a probe fails, or fails 3 times",
+		"probe tomcat/ajp fails 3 tims":      "a probe fails, or fails 3 times",
+		"probe ajp fails":                    "the resources are",
+		"after dinner n1 dies":               "use a time like 10s",
+		"after 1h n1 dies, after 1s n2 dies": "1h at most, in all",
+		"w is drained":                       "name a member",
+	} {
+		var refusal *api.Error
+		if _, err := c.Parse([]string{text}); !errors.As(err, &refusal) || !strings.Contains(refusal.Hint, want) {
+			t.Errorf("%q: %v, want the advice %q", text, err, want)
+		}
+	}
+	if _, err := c.Parse(strings.Split(strings.Repeat("n1 dies,", 30), ",")); err == nil {
+		t.Error("any number of events is taken")
+	}
+}
+
+func FuzzParse(f *testing.F) {
+	for _, text := range []string{"n1 dies", "after 10s the leader dies, tomcat hangs on n2",
+		"probe web/tomcat/ajp fails 3 times"} {
+		f.Add(text)
+	}
+	c := theCluster(f)
+	f.Fuzz(func(t *testing.T, text string) {
+		events, err := c.Parse([]string{text})
+		for _, e := range events {
+			if e.What == "" || e.After < 0 || e.After > maxAfter || e.Times > maxTimes {
+				t.Errorf("%q: %+v", text, e)
+			}
+		}
+		if (err == nil) == (len(events) == 0) {
+			t.Errorf("%q: %d events, %v", text, len(events), err)
+		}
+	})
+}

@@ -1,0 +1,323 @@
+package forecast
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"hacluster/health"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/internal/reconcile"
+	"hacluster/resources"
+)
+
+// thing is a resource on one node: what the operating system runs, and the machine by which the agent judges it.
+type thing struct {
+	*reconcile.Machine
+	n     *node
+	c     reconcile.Config
+	group string
+	calls []*call
+	past  []time.Time // restarts that this node had reported before
+	lost  bool        // it is an address, and failed because of the cable
+	real
+}
+
+// real is how it really is.
+type real struct {
+	on     bool
+	since  time.Time
+	warm   time.Duration // from then on it serves
+	held   time.Time     // an address: when it was last here
+	ended  string        // why it runs no more; empty: it was not started, or was stopped
+	broken bool          // no start helps
+	hangs  bool
+	sick   bool         // it answers, but not as wanted
+	byHand bool         // an administrator stopped it there
+	unfit  string       // an address: why it cannot be here, cable aside
+	fails  map[int]int  // by probe: how often it still fails
+	asks   map[int]bool // by probe: it is about to ask
+
+	freeze resources.FreezeState
+}
+
+// call is a call of its driver.
+type call struct {
+	reconcile.Call
+	over bool
+}
+
+func newThing(n *node, group string, r config.Resource, report cluster.GroupReport) *thing {
+	c := reconcile.Config{ResourcePolicy: r.ResourcePolicy, Probes: r.Probes, Hung: r.Hung}
+	t := &thing{n: n, group: group, c: c, Machine: reconcile.New(c),
+		real: real{fails: map[int]int{}, asks: map[int]bool{}, since: boot.Add(-time.Hour)}}
+	rr := report.Resources[r.Name]
+	switch rr.State {
+	case cluster.StateOnline, cluster.StateOnlinePending, cluster.StateUnknown, cluster.StateFrozen:
+		t.on = n.up && (rr.State != cluster.StateUnknown || report.Holding) // what is down has reported it before
+		t.hangs, t.sick = rr.Verdict == cluster.VerdictHung, rr.Verdict == cluster.VerdictUnwell
+	case cluster.StateFailed:
+		t.ended, t.broken = "as now", true
+	}
+	t.byHand = report.ByHand == r.Name
+	if res, why := report.UnfitFor(); res == r.Name && report.Broken() {
+		t.unfit = why
+	}
+	for range rr.Restarts {
+		t.past = append(t.past, boot.Add(-time.Minute))
+	}
+	return t
+}
+
+// open begins to judge it: a new process of the agent finds what runs.
+func (t *thing) open() {
+	t.Machine, t.calls = reconcile.New(t.c), nil
+	clear(t.asks)
+	t.look()
+}
+
+// off is the end of it with its machine.
+func (t *thing) off() {
+	t.on, t.ended, t.hangs, t.warm = false, "", false, 0
+	t.freeze = resources.FreezeState{}
+	t.n.w.touched = true
+}
+
+// away is why an address cannot be there.
+func (t *thing) away() string {
+	if t.Address && t.n.cut {
+		return "its interface has no carrier"
+	}
+	return t.unfit
+}
+
+// serves reports whether clients get what they want from it.
+func (t *thing) serves() bool {
+	return t.on && !t.freeze.Active() && t.n.linked() && t.n.w.now >= t.warm && !t.hangs && !t.sick && t.away() == ""
+}
+
+// look asks the operating system.
+func (t *thing) look() {
+	number := t.Question()
+	t.n.after(hop, func() { t.drive(reconcile.Answered{Question: number, Status: t.status()}) })
+}
+
+func (t *thing) status() resources.Status {
+	st := resources.Status{Running: t.on, Failed: t.ended != "", Detail: t.ended, ByHand: t.byHand && !t.on}
+	if t.on && !t.Address {
+		st.Since, st.Freeze = t.since, t.freeze
+	}
+	if why := t.away(); t.on && why != "" {
+		st.Failed, st.Detail = true, why
+	}
+	return st
+}
+
+// changed is an event of the operating system.
+func (t *thing) changed() {
+	t.n.after(t.n.w.steps.Event, func() {
+		t.drive(reconcile.Changed{})
+		t.look()
+	})
+}
+
+// drive gives an event to the machine, and carries out what it wants.
+func (t *thing) drive(e reconcile.Event) {
+	t.carry(t.Step(e, t.n.w.clock(), t.n.holds(t.group)))
+	t.watch(hop)
+	t.n.kick()
+}
+
+func (t *thing) carry(out reconcile.Effects) {
+	now := t.n.w.clock()
+	if out.Cancel {
+		for _, c := range t.calls {
+			t.n.after(hop, func() { t.end(c, errors.New("cancelled")) })
+		}
+	}
+	if out.Failure != "" {
+		t.lost = t.away() != ""
+	}
+	if out.Call.Number != 0 {
+		t.call(&call{Call: out.Call})
+	}
+	if out.Question != 0 {
+		t.n.after(hop, func() { t.drive(reconcile.Answered{Question: out.Question, Status: t.status()}) })
+	}
+	if !out.Wake.IsZero() {
+		t.n.after(out.Wake.Sub(now), func() { t.drive(reconcile.Tick{}) })
+	}
+	for _, s := range out.Steps {
+		s.Group, s.Resource, s.At = t.group, t.Name, t.n.w.wall()
+		t.n.steps = append(t.n.steps, s)
+	}
+}
+
+// call is what a driver does. It takes as long as is typical.
+func (t *thing) call(c *call) {
+	w := t.n.w
+	t.calls = append(t.calls, c)
+	takes := w.steps.Release
+	switch {
+	case c.Kind == reconcile.ActStart && t.Address:
+		takes = w.steps.Announce
+	case c.Kind == reconcile.ActStart && len(t.Probes) == 0:
+		takes = max(hop, w.starts(t.group))
+	case c.Kind == reconcile.ActStart:
+		takes = hop // it runs; its probes say when it serves
+	}
+	t.n.after(takes, func() {
+		if c.over {
+			return
+		}
+		if c.Kind != reconcile.ActStart {
+			switch c.Kind {
+			case reconcile.ActFreeze:
+				t.freeze = resources.FreezeState{Since: c.LeaseEnd, Confirmed: true}
+			case reconcile.ActThaw:
+				t.freeze = resources.FreezeState{}
+			default:
+				t.off()
+			}
+			w.touched = true
+			t.end(c, nil)
+			return
+		}
+		if why := t.away(); why != "" || t.broken {
+			t.ended = "it does not start"
+			if why != "" {
+				t.ended = why
+			}
+			t.end(c, errors.New(t.ended))
+			return
+		}
+		t.on, t.since, t.ended, t.byHand, t.warm = true, w.clock(), "", false, 0
+		if len(t.Probes) > 0 {
+			t.warm = w.now + w.starts(t.group)
+		}
+		w.after(t.warm-w.now, func() { w.touched = true })
+		t.end(c, nil)
+	})
+}
+
+func (t *thing) end(c *call, err error) {
+	if !c.over {
+		c.over = true
+		t.calls = slices.DeleteFunc(t.calls, func(o *call) bool { return o == c })
+		t.drive(reconcile.Ended{Call: c.Number, Err: err})
+	}
+}
+
+// perform is what the agent decided to do about it.
+func (t *thing) perform(a reconcile.Action) {
+	out := t.Step(reconcile.Asked{Action: a}, t.n.w.clock(), t.n.holds(t.group))
+	if out.Begun && !t.Address && a.Kind != reconcile.ActStop {
+		t.n.w.tell(map[reconcile.ActionKind]string{reconcile.ActStart: t.n.name + " starts " + t.Name,
+			reconcile.ActFreeze: t.n.name + " freezes " + t.Name, reconcile.ActThaw: t.n.name + " thaws " + t.Name,
+			reconcile.ActKill: t.n.name + " kills " + t.Name}[a.Kind], a.Why)
+	}
+	if g := t.n.w.group(t.group); out.Begun && !t.Address && a.Kind == reconcile.ActStart && g != nil && g.down > 0 {
+		g.starts = true
+	}
+	t.carry(out)
+}
+
+// gather is its part in a round of the agent.
+func (t *thing) gather(gs cluster.GroupState, owned bool) reconcile.Resource {
+	n, now := t.n, t.n.w.clock()
+	told := reconcile.ClusterView{Anew: n.rounds[t.group] != gs.Round,
+		Away:   gs.Owner != n.name,
+		Orders: gs.OnlineOrders(t.Name, n.name), Proven: gs.Proven[t.Name], Staged: gs.StagedOn(t.Name, n.name)}
+	if told.Anew {
+		t.past = nil
+	}
+	if t.lost && t.Settled() && t.away() == "" {
+		t.lost, told.Overcome = false, true
+	}
+	t.carry(t.Step(told, now, n.holds(t.group)))
+	if owned {
+		t.carry(t.Step(reconcile.Owned{}, now, n.holds(t.group)))
+	}
+	lr := t.Local(now)
+	lr.Restarts = slices.Concat(t.past, lr.Restarts)
+	lr.Wall = n.w.Wall.Add(lr.Since.Sub(boot))
+	if t.Address {
+		if t.on {
+			t.held = now
+		}
+		lr.Unfit, lr.Held = t.away(), t.held
+		if t.lost && lr.State == cluster.StateFailed && lr.Doing == "" {
+			lr.Cause = cluster.CauseUnfit
+		}
+	}
+	return lr
+}
+
+// starting is the time between two checks of a service that starts.
+const starting = 250 * time.Millisecond
+
+// watch has its probes ask, if it runs. One that would go on saying the same is not asked. Without a time they ask in
+// their turn: on average after half of the interval.
+func (t *thing) watch(after ...time.Duration) {
+	for i, p := range t.Probes {
+		wait := p.Interval / 2
+		if len(after) > 0 {
+			wait = after[0]
+		}
+		if t.Running() && !t.asks[i] && (t.fails[i] > 0 || t.verdict() != health.Healthy || t.answer(i) != health.Pass) {
+			t.asks[i] = true
+			t.n.after(wait, func() { t.ask(i) })
+		}
+	}
+}
+
+func (t *thing) verdict() health.Verdict {
+	v, _ := t.Verdict(t.n.w.clock())
+	return v
+}
+
+// ask is one check of a probe.
+func (t *thing) ask(i int) {
+	p, out, took := t.Probes[i], t.answer(i), time.Duration(0)
+	if t.fails[i] > 0 {
+		t.fails[i]--
+	}
+	if out == health.Timeout {
+		took = p.Timeout
+	}
+	t.n.after(took, func() {
+		t.asks[i] = false
+		if !t.Running() {
+			return
+		}
+		now := t.n.w.clock()
+		r := health.Result{Probe: p.Name, Outcome: out, At: now, Latency: took}
+		if out != health.Pass {
+			r.Detail = map[health.Outcome]string{health.Timeout: "no answer", health.Fail: "no connection"}[out]
+		}
+		t.carry(t.Step(reconcile.ProbedOfResource{Result: r}, now, t.n.holds(t.group)))
+		t.n.kick()
+		if t.Starting(now) {
+			t.watch(starting)
+		} else {
+			t.watch(max(0, p.Interval-took))
+		}
+	})
+}
+
+// answer is what a probe finds.
+func (t *thing) answer(i int) health.Outcome {
+	switch p := t.Probes[i]; {
+	case t.fails[i] > 0:
+		return health.Fail
+	case p.Source() == health.FromSystem, p.Source() == health.FromElsewhere:
+	case t.hangs && p.SeesHang():
+		return health.Timeout
+	case t.sick:
+		return health.Wrong
+	case t.n.w.now < t.warm:
+		return health.Fail
+	}
+	return health.Pass
+}

@@ -1,0 +1,30 @@
+package fsutil
+
+import (
+	"errors"
+	"fmt"
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// again has nothing to wait for: Linux replaces a file that others have open.
+func again(do func() error) error { return do() }
+
+func rename(from, to string) error { return os.Rename(from, to) }
+
+func open(name string) (*os.File, error) {
+	at, err := os.OpenFile(name, unix.O_PATH, 0) // finds it, and does not open it yet
+	if err != nil {
+		return nil, err
+	}
+	defer at.Close()
+	if err := regular(at); err != nil {
+		return nil, err
+	}
+	f, err := os.Open(fmt.Sprintf("/proc/self/fd/%d", at.Fd()))
+	if err != nil {
+		return nil, fmt.Errorf("open %s: %w", name, errors.Unwrap(err))
+	}
+	return f, nil
+}

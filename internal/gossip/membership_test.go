@@ -1,0 +1,364 @@
+package gossip
+
+import (
+	"bytes"
+	"crypto/aes"
+	"crypto/cipher"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log"
+	"log/slog"
+	"net"
+	"reflect"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+	"go.uber.org/goleak"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/testutil"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(probesEnded{m}) }
+
+// probesEnded runs the tests, and then waits for a probe of memberlist that is under way: its Shutdown does not, and
+// the probe of a node that has gone ends with its own timeout only. Nothing else gets more time.
+type probesEnded struct{ *testing.M }
+
+func (m probesEnded) Run() int {
+	code := m.M.Run()
+	const longest = 8 * probeEvery // memberlist's AwarenessMaxMultiplier
+	const probe = "github.com/hashicorp/memberlist.(*Memberlist).probeNode"
+	if err := goleak.Find(goleak.IgnoreAnyFunction(probe)); err != nil {
+		fmt.Println(err)
+		return 1
+	}
+	for end := time.Now().Add(longest); goleak.Find() != nil && time.Now().Before(end); { // Find waits
+	}
+	return code
+}
+
+var testKey = bytes.Repeat([]byte{7}, keySize)
+
+func open(t *testing.T, name string, change func(*Config)) *Membership {
+	t.Helper()
+	cfg := Config{Name: name, Role: cluster.RoleMember, Version: "1.2.3", Key: testKey,
+		Advertise: []string{"127.0.0.1"}, Addresses: []string{name + ":7400"}}
+	if change != nil {
+		change(&cfg)
+	}
+	m, err := Open(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { m.Close(false) })
+	return m
+}
+
+func find(m *Membership, name string) (Member, bool) {
+	for _, x := range m.Members() {
+		if x.Name == name {
+			return x, true
+		}
+	}
+	return Member{}, false
+}
+
+func TestNodesFindEachOther(t *testing.T) {
+	a := open(t, "a", nil)
+	var mu sync.Mutex
+	changes := 0
+	b := open(t, "b", func(c *Config) {
+		c.Role = cluster.RoleWitness
+		c.Addresses = []string{"10.0.0.2:7400", "10.1.0.2:7400"}
+		c.Join = func() []string { return []string{a.Addr()} }
+		c.Changed = func() { mu.Lock(); changes++; mu.Unlock() }
+	})
+	testutil.True(t, "a sees b", func() bool { x, ok := find(a, "b"); return ok && x.Alive })
+	testutil.True(t, "b sees a", func() bool { x, ok := find(b, "a"); return ok && x.Alive })
+	got, _ := find(a, "b")
+	want := Member{Name: "b", Role: cluster.RoleWitness, Version: "1.2.3",
+		Addresses: []string{"10.0.0.2:7400", "10.1.0.2:7400"}, Alive: true}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+	testutil.True(t, "b is told", func() bool { mu.Lock(); defer mu.Unlock(); return changes > 0 })
+
+	if err := b.Close(true); err != nil {
+		t.Error(err)
+	}
+	testutil.True(t, "a knows that b has gone", func() bool { x, ok := find(a, "b"); return ok && !x.Alive })
+}
+
+func TestPeerThatComesLaterIsFound(t *testing.T) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	addr := ln.Addr().(*net.TCPAddr)
+	ln.Close()
+	asked := make(chan struct{}, 100)
+	a := open(t, "a", func(c *Config) {
+		c.Join = func() []string { asked <- struct{}{}; return []string{addr.String()} }
+	})
+	<-asked
+	open(t, "b", func(c *Config) { c.Port = addr.Port })
+	testutil.True(t, "a sees b", func() bool { x, ok := find(a, "b"); return ok && x.Alive })
+}
+
+func TestWrongKeyGetsNothing(t *testing.T) {
+	a := open(t, "a", nil)
+	asked := make(chan struct{}, 100)
+	stranger := open(t, "x", func(c *Config) {
+		c.Key = bytes.Repeat([]byte{8}, keySize)
+		c.Join = func() []string { asked <- struct{}{}; return []string{a.Addr()} }
+	})
+	<-asked
+	<-asked // the first attempt has ended
+	if n, err := stranger.list.Join([]string{a.Addr()}); err == nil || n != 0 {
+		t.Errorf("joined %d, %v", n, err)
+	}
+	if got := a.Members(); len(got) != 1 {
+		t.Errorf("a took in %+v", got)
+	}
+	if got := stranger.Members(); len(got) != 1 {
+		t.Errorf("the stranger learned %+v", got)
+	}
+}
+
+func TestGarbageChangesNothing(t *testing.T) {
+	var mu sync.Mutex
+	var logged bytes.Buffer
+	a := open(t, "a", func(c *Config) {
+		c.Log = slog.New(slog.NewTextHandler(lockedWriter{&mu, &logged}, nil))
+	})
+	for range 50 {
+		c, err := net.Dial("udp", a.Addr())
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Write([]byte("\x01garbage " + strings.Repeat("\xff", 900)))
+		c.Close()
+		c, err = net.Dial("tcp", a.Addr())
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Write([]byte("\n\x00\x00\x00\x13\x01GET / HTTP/1.0\r\n\r\n")) // it begins as the library expects
+		c.Close()
+	}
+	b := open(t, "b", func(c *Config) { c.Join = func() []string { return []string{a.Addr()} } })
+	testutil.True(t, "a and b meet all the same", func() bool { x, ok := find(b, "a"); return ok && x.Alive })
+	mu.Lock()
+	defer mu.Unlock()
+	if n := strings.Count(logged.String(), "\n"); n > 12 {
+		t.Errorf("garbage made %d log lines:\n%s", n, logged.String())
+	}
+}
+
+type lockedWriter struct {
+	mu *sync.Mutex
+	b  *bytes.Buffer
+}
+
+func (w lockedWriter) Write(p []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.b.Write(p)
+}
+
+func TestOpenRefuses(t *testing.T) {
+	for name, tc := range map[string]struct {
+		change func(*Config)
+		text   string
+	}{
+		"a short key":         {func(c *Config) { c.Key = c.Key[:16] }, "key file"},
+		"no address":          {func(c *Config) { c.Advertise = nil }, "no address"},
+		"a role without name": {func(c *Config) { c.Role = "boss" }, "boss"},
+		"a port that is none": {func(c *Config) { c.Port = 70000 }, "gossip port"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cfg := Config{Name: "a", Role: cluster.RoleMember, Key: testKey,
+				Advertise: []string{"127.0.0.1"}}
+			tc.change(&cfg)
+			m, err := Open(cfg)
+			if err == nil {
+				m.Close(false)
+			}
+			if err == nil || !strings.Contains(err.Error(), tc.text) {
+				t.Errorf("got %v, want %q", err, tc.text)
+			}
+		})
+	}
+}
+
+func TestMetadataIsCutToFit(t *testing.T) {
+	m := metadata{Role: cluster.RoleMember, Version: "1"}
+	for range 100 {
+		m.Addresses = append(m.Addresses, "node.example.org:7400")
+	}
+	b, err := encodeMeta(m)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := decodeMeta(b)
+	if err != nil || len(b) > 512 || len(got.Addresses) == 0 || got.Version != "1" {
+		t.Errorf("%d bytes, %+v, %v", len(b), got, err)
+	}
+	if _, err := encodeMeta(metadata{Role: cluster.RoleMember, Version: strings.Repeat("v", 600)}); err == nil {
+		t.Error("a version of 600 characters was taken")
+	}
+}
+
+func FuzzDecodeMeta(f *testing.F) {
+	f.Add([]byte(`{"r":"member","v":"1.0","a":["10.0.0.1:7400"]}`))
+	f.Add([]byte(`{"r":"witness","new":{"x":[1]}}`))
+	f.Add([]byte(`{"r":"member","v":"\u001b[31m"}`))
+	f.Add([]byte("\x00"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		m, err := decodeMeta(b)
+		if err != nil {
+			return
+		}
+		if m.check() != nil {
+			t.Errorf("%q gave %+v", b, m)
+		}
+		if _, err := json.Marshal(m); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// TestAStrangerCannotMakeANodeReadMuch: a message of 19 MB, which the library would take in before it asked for the
+// key, ends after the first, and whoever knows nothing is read no further. The gossip goes on.
+func TestAStrangerCannotMakeANodeReadMuch(t *testing.T) {
+	const size = 19 << 20
+	a := open(t, "a", nil)
+	head := []byte{encrypted, 0, 0, 0, 0, version} // with the length
+	binary.BigEndian.PutUint32(head[1:], size)
+	var strangers sync.WaitGroup
+	var whole atomic.Int32
+	for range 3 { // more would meet the deadline of the library before their end
+		strangers.Go(func() {
+			c, err := net.Dial("tcp", a.Addr())
+			if err != nil {
+				return
+			}
+			defer c.Close()
+			c.SetDeadline(time.Now().Add(20 * time.Second))
+			if _, err := c.Write(append(head, make([]byte, size)...)); err == nil {
+				whole.Add(1)
+			}
+		})
+	}
+	strangers.Wait()
+	if n := whole.Load(); n > 0 {
+		t.Errorf("%d messages of %d bytes were read to their end", n, size)
+	}
+	b := open(t, "b", func(c *Config) { c.Join = func() []string { return []string{a.Addr()} } })
+	testutil.True(t, "the next node is heard", func() bool {
+		x, ok := find(a, "b")
+		y, ok2 := find(b, "a")
+		return ok && ok2 && x.Alive && y.Alive
+	})
+}
+
+// TestTheGossipPortClosesWithWhatHasCome: nobody takes the packet and the connection that are there, and the port is
+// free all the same.
+func TestTheGossipPortClosesWithWhatHasCome(t *testing.T) {
+	l := log.New(io.Discard, "", 0)
+	inner, err := listen(0, l)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := bound(inner)
+	port := b.GetAutoBindPort()
+	addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
+	for range 2 {
+		if _, err := b.WriteTo([]byte{version}, addr); err != nil {
+			t.Fatal(err)
+		}
+		c, err := b.DialTimeout(addr, 5*time.Second)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+	}
+	if err := b.Shutdown(); err != nil {
+		t.Error(err)
+	}
+	again, err := listen(port, l)
+	if err != nil {
+		t.Fatal(err)
+	}
+	again.Shutdown()
+}
+
+// A stolen witness has the key of gossip.
+func TestNodesThatAreNoneDoNotFillTheMemory(t *testing.T) {
+	d := &delegate{members: map[string]Member{"n1": {}}}
+	for i := range maxMembers - 1 {
+		name := strconv.Itoa(i)
+		if err := d.NotifyAlive(&memberlist.Node{Name: name}); err != nil {
+			t.Fatal(err)
+		}
+		d.members[name] = Member{}
+	}
+	if d.NotifyAlive(&memberlist.Node{Name: "n1"}) != nil || d.NotifyAlive(&memberlist.Node{Name: "one more"}) == nil {
+		t.Error("it knows a node no more, or takes one more")
+	}
+}
+
+// Without a key anybody can get a message, and send it back with another version of the encryption. The library would
+// panic, and so end this test.
+func TestAMessageThatComesBackChangedEndsNoAgent(t *testing.T) {
+	a := open(t, "a", nil)
+	call := func(parts ...[]byte) []byte {
+		c, err := net.Dial("tcp", a.Addr())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		for _, part := range parts {
+			c.Write(part) // it may have hung up
+		}
+		answer, _ := io.ReadAll(c)
+		return answer
+	}
+	seen := call([]byte{encrypted, 0, 0, 0, 1, version})
+	if len(seen) <= versionAt || seen[0] != encrypted || seen[versionAt] != version {
+		t.Fatalf("the library answers % x", seen)
+	}
+	seen[versionAt] = 0
+	call(seen)
+	call(seen[:versionAt], seen[versionAt:])
+
+	// A packet that is long enough to have padding, and ends with more of it than it has.
+	block, _ := aes.NewCipher(testKey)
+	gcm, _ := cipher.NewGCM(block)
+	packet := make([]byte, 1+gcm.NonceSize())
+	packet = gcm.Seal(packet, make([]byte, gcm.NonceSize()), bytes.Repeat([]byte{200}, 40), nil)
+	udp, err := net.Dial("udp", a.Addr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer udp.Close()
+	if _, err := udp.Write(packet); err != nil {
+		t.Fatal(err)
+	}
+	peer, err := net.ResolveUDPAddr("udp", a.Addr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := open(t, "b", nil)
+	testutil.Succeeds(t, "a answers a later packet", func() error {
+		_, err := b.list.Ping("a", peer)
+		return err
+	})
+}

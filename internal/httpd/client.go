@@ -1,0 +1,222 @@
+package httpd
+
+import (
+	"bytes"
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"hacluster/internal/fsutil"
+	"hacluster/internal/secret"
+)
+
+// maxPage bounds what is read of a status page, in bytes.
+const maxPage = 4 << 20
+
+// Access is how the status pages of some httpd are reached.
+type Access struct {
+	Username     string // empty: no login
+	PasswordFile string // its first line is the password, read each time
+	CAFile       string // https: trust only this authority; empty: those of the system
+}
+
+// Ask returns the members that the httpd knows whose status page is at an address.
+func (a Access) Ask(ctx context.Context, page string) ([]Member, error) {
+	return Members(ctx, page, a.send, Access{CAFile: a.CAFile}.send)
+}
+
+// Send sends a request to a web server.
+type Send func(*http.Request) (*http.Response, error)
+
+// Members asks a status page by send. A mod_proxy before 2.4.49 is asked twice: it wants the nonce of a balancer first.
+// anonymous sends without the login: by that a server that only cannot check logins is told from a broken one.
+func Members(ctx context.Context, page string, send, anonymous Send) ([]Member, error) {
+	ask := func(send Send, more url.Values) ([]Member, error) {
+		req, err := newRequest(ctx, page, more)
+		if err != nil {
+			return nil, err
+		}
+		return read(send(req))
+	}
+	members, err := ask(send, nil)
+	if errors.Is(err, errInternal) {
+		if _, err := ask(anonymous, nil); errors.Is(err, ErrRefused) {
+			return nil, fmt.Errorf("it answered 500 to the login; let httpd's user read its AuthUserFile, and %w", ErrRefused)
+		}
+	}
+	nonces := noncesOf(err)
+	if len(nonces) == 0 {
+		return members, err
+	}
+	balancer := slices.Sorted(maps.Keys(nonces))[0] // any will do
+	return ask(send, url.Values{"b": {balancer}, "nonce": {nonces[balancer]}})
+}
+
+// Set has the httpd use a member as told from now on. m is as the httpd has just reported it. A member in error that
+// becomes active is tried again at once, as far as the module allows it.
+func (a Access) Set(ctx context.Context, page string, m Member, to Activation) error {
+	if m.proxy && m.nonce == "" {
+		req, err := newRequest(ctx, page, nil)
+		if err != nil {
+			return err
+		}
+		req.URL.RawQuery = "" // the page for browsers
+		_, err = read(a.send(req))
+		if m.nonce = noncesOf(err)[m.Balancer]; m.nonce == "" {
+			return fmt.Errorf("its balancer-manager does not say how to change balancer %s (%w)", m.Balancer, err)
+		}
+	}
+	req, err := m.change(ctx, page, to)
+	if err != nil {
+		return err
+	}
+	now, err := read(a.send(req))
+	if err != nil {
+		return err
+	}
+	if m.proxy { // it answers the same to a change that it ignores
+		if !slices.ContainsFunc(now, func(n Member) bool {
+			return n.Balancer == m.Balancer && n.Name == m.Name && n.Activation == to
+		}) {
+			return fmt.Errorf("its balancer-manager has not changed %s of balancer %s", m.Name, m.Balancer)
+		}
+		return nil
+	}
+	if to != Active || m.State != Error {
+		return nil
+	}
+	req, err = newRequest(ctx, page, url.Values{"cmd": {"recover"}, "w": {m.Balancer}, "sw": {m.Name}})
+	if err != nil {
+		return err
+	}
+	_, err = read(a.send(req))
+	return err
+}
+
+// newRequest asks a status page of either module for XML, with further parameters.
+func newRequest(ctx context.Context, page string, more url.Values) (*http.Request, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, page, nil)
+	if err != nil {
+		return nil, errors.New("its address is not valid")
+	}
+	q := req.URL.Query()
+	q.Set("mime", "xml") // mod_jk
+	q.Set("xml", "1")    // mod_proxy
+	for name, values := range more {
+		q[name] = values
+	}
+	req.URL.RawQuery = q.Encode()
+	// mod_proxy ignores the parameters of a request that seems to come from another site.
+	req.Header.Set("Referer", req.URL.Scheme+"://"+req.URL.Host+"/")
+	req.Header.Set("User-Agent", "had")
+	return req, nil
+}
+
+// change is the request that changes the activation of a member.
+func (m Member) change(ctx context.Context, page string, to Activation) (*http.Request, error) {
+	if !m.proxy {
+		return newRequest(ctx, page, url.Values{"cmd": {"update"}, "w": {m.Balancer}, "sw": {m.Name},
+			"vwa": {map[Activation]string{Active: "0", Disabled: "1", Stopped: "2"}[to]}})
+	}
+	req, err := newRequest(ctx, page, nil)
+	if err != nil {
+		return nil, err
+	}
+	form := url.Values{"xml": {"1"}, "b": {m.Balancer}, "w": {m.Name}, "nonce": {m.nonce},
+		"w_status_N": {"0"}, "w_status_D": {"0"}, "w_status_S": {"0"}}
+	switch to {
+	case Disabled:
+		form.Set("w_status_N", "1")
+	case Stopped:
+		form.Set("w_status_S", "1")
+	}
+	body := form.Encode()
+	req.Method, req.ContentLength, req.Body = http.MethodPost, int64(len(body)), io.NopCloser(strings.NewReader(body))
+	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	return req, nil
+}
+
+// send sends a request. It keeps no connection: httpd may be restarted, and asking is rare.
+func (a Access) send(req *http.Request) (*http.Response, error) {
+	conf, err := secret.Config(req.Context(), a.CAFile, req.URL.Hostname())
+	if err != nil {
+		return nil, err
+	}
+	t := &http.Transport{Proxy: nil, DisableKeepAlives: true, TLSClientConfig: conf, MaxResponseHeaderBytes: 256 << 10}
+	if a.Username != "" {
+		password, err := fsutil.Within(req.Context(), a.PasswordFile, secret.Read)
+		if err != nil {
+			return nil, fmt.Errorf("reading the password: %w", err)
+		}
+		req.SetBasicAuth(a.Username, password)
+	}
+	return t.RoundTrip(req) // follows no redirect
+}
+
+// forBrowsers is mod_proxy's answer to a request for XML that it does not like. It has the nonce of each balancer.
+type forBrowsers map[string]string
+
+func (forBrowsers) Error() string {
+	return "its balancer-manager takes the request for one of another site: use the ServerName of that httpd in the url"
+}
+
+// noncesOf are those by balancer, if an answer was the page for browsers.
+func noncesOf(answer error) forBrowsers {
+	var page forBrowsers
+	errors.As(answer, &page)
+	return page
+}
+
+// nonce matches the link by which a browser chooses a balancer.
+var nonce = regexp.MustCompile(`\?b=([^&"']+)&amp;nonce=([0-9a-fA-F-]+)["']`)
+
+// ErrBroken says that a web server answers with a fault of its own (5xx).
+var ErrBroken = errors.New("it does not work")
+
+var errInternal = fmt.Errorf("%w: it answered 500 Internal Server Error", ErrBroken)
+
+// ErrRefused says that a web server does not show its status page to who asks (401, 403), or cannot check logins.
+var ErrRefused = errors.New("check the username, its password, and Require in httpd's configuration")
+
+// read reads an answer.
+func read(resp *http.Response, err error) ([]Member, error) {
+	switch unknown := (x509.UnknownAuthorityError{}); {
+	case errors.Is(err, context.DeadlineExceeded):
+		return nil, fmt.Errorf("it does not answer in time: %w", err)
+	case errors.As(err, &unknown):
+		return nil, fmt.Errorf("%w: ca_file names the one to trust", err)
+	case err != nil:
+		return nil, err
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(io.LimitReader(resp.Body, maxPage))
+	switch code := resp.StatusCode; {
+	case code == http.StatusUnauthorized, code == http.StatusForbidden:
+		return nil, fmt.Errorf("it answered %s: %w", resp.Status, ErrRefused)
+	case code == http.StatusInternalServerError:
+		return nil, errInternal
+	case code >= http.StatusInternalServerError:
+		return nil, fmt.Errorf("%w: it answered %s", ErrBroken, resp.Status)
+	case code != http.StatusOK:
+		return nil, fmt.Errorf("it answered %s", resp.Status)
+	case err != nil:
+		return nil, fmt.Errorf("reading the answer: %w", err)
+	}
+	members, err := Parse(text)
+	if errors.Is(err, ErrNoStatus) && bytes.Contains(text, []byte("Balancer Manager")) {
+		page := forBrowsers{}
+		for _, m := range nonce.FindAllSubmatch(text, -1) {
+			page[string(m[1])] = string(m[2])
+		}
+		return nil, page
+	}
+	return members, err
+}

@@ -1,0 +1,297 @@
+// Package httpdconf writes the configuration of Apache httpd and of Tomcat that follows from a cluster: its nodes, their
+// addresses and the ports that the probes ask. It makes text only, and the text has no secret: both servers read that
+// from a file of their own.
+package httpdconf
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"hacluster/health"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+)
+
+// Pool is a Tomcat that runs on several nodes, as a balancer sees it.
+type Pool struct {
+	Name    string   // of the group
+	Nodes   []Member // in the order of the configuration
+	Path    string   // of the web application: "/idm", or "/" for all of Tomcat
+	AJP     int      // port; 0: no probe asks for one
+	HTTP    int      // port; 0: none
+	HTTPS   int      // port; 0: none
+	Own     bool     // the AJP probe asks each node at its own address, so the connector need not be on 127.0.0.1
+	Open    bool     // a probe asks the HTTP port at another address than 127.0.0.1
+	Clients bool     // the group has a floating address, at which clients reach Tomcat itself
+	Others  []int    // ports that probes ask, and that were not taken for Tomcat's
+	// the nodes copy sessions to each other
+	Replicate bool
+	Limits
+}
+
+// Member is a node of a pool. Its name is the jvmRoute of its Tomcat.
+type Member struct {
+	Name string
+	Host string // IP address or host name
+}
+
+// Limits are how long a balancer waits.
+type Limits struct {
+	Ping  time.Duration // for a connection, and for the answer to a ping before each request
+	Reply time.Duration // for the next part of an answer
+	Retry time.Duration // before a member that has failed is tried again
+}
+
+// Defaults are the limits that apply unless the administrator sets others. Ping is a minimum: see defaultPing.
+var Defaults = Limits{Ping: 2 * time.Second, Reply: time.Minute, Retry: 10 * time.Second}
+
+// defaultPing returns a ping timeout that outlasts the pause that the cluster tolerates. With a shorter timeout, Apache
+// would send the users of a paused Tomcat to another Tomcat, where they have no session. The margin covers TCP's
+// back-off: a connection attempt that is lost during a pause of 10 s may not be repeated until 15 s after it began.
+func defaultPing(toleratedPause time.Duration) time.Duration {
+	return max(Defaults.Ping, time.Duration(seconds(toleratedPause*8/5))*time.Second)
+}
+
+// Choice says which Tomcats of a cluster to take, and what its configuration does not know. All of it is optional.
+type Choice struct {
+	Group string
+	Hosts map[string]string // of the nodes
+	Path  string
+	AJP   int
+	HTTP  int
+	HTTPS int
+	// the nodes copy sessions to each other
+	Replicate bool
+	Limits
+}
+
+// Pools finds the Tomcats of a cluster. nodes are its members, for a configuration that does not name them.
+func Pools(c config.Cluster, nodes []string, o Choice) ([]Pool, error) {
+	if len(c.Nodes) > 0 {
+		nodes = c.Nodes
+	}
+	o.Ping = cmp.Or(o.Ping, defaultPing(c.Timing.PauseTolerance()))
+	var pools []Pool
+	var groups []string
+	for _, g := range c.Groups {
+		groups = append(groups, g.Name)
+		if o.Group != "" && g.Name != o.Group {
+			continue
+		}
+		for _, r := range g.Resources {
+			if !isTomcat(r) {
+				continue
+			}
+			p, err := pool(g, r, nodes, o)
+			if err != nil {
+				return nil, err
+			}
+			if slices.ContainsFunc(pools, func(other Pool) bool { return other.Name == p.Name }) {
+				return nil, fmt.Errorf("group %s has two Tomcats: put them into groups of their own", g.Name)
+			}
+			if len(p.Nodes) == 0 {
+				return nil, fmt.Errorf("no node is known to run %s of group %s: add `nodes` to the file", r.Name, g.Name)
+			}
+			// A name would not do: a machine may have 127.0.1.1 for its own one, where the others do not reach it.
+			lost := Pool{Nodes: slices.DeleteFunc(slices.Clone(p.Nodes), func(m Member) bool { return m.Host != "" })}
+			if len(lost.Nodes) > 0 {
+				return nil, fmt.Errorf("no address is known of %s: add --address %s=ADDRESS for each", lost.names(),
+					lost.Nodes[0].Name)
+			}
+			if p.AJP+p.HTTP+p.HTTPS == 0 {
+				return nil, fmt.Errorf("no probe of %s in group %s asks a port of this machine by ajp or http: add one, "+
+					"or use --ajp-port or --http-port", r.Name, g.Name)
+			}
+			pools = append(pools, p)
+		}
+	}
+	switch {
+	case o.Group != "" && !slices.Contains(groups, o.Group):
+		return nil, fmt.Errorf("there is no group %q: the groups are %s", o.Group, strings.Join(groups, ", "))
+	case len(pools) == 0:
+		return nil, fmt.Errorf("no group has a Tomcat: it is a service with an AJP probe, or one that is called tomcat")
+	}
+	return pools, nil
+}
+
+// Taken says which ports and which path were taken for Tomcat's. A probe may also ask a program beside it.
+func (p Pool) Taken() string {
+	text := "Tomcat of group " + p.Name + ":"
+	for i, port := range []int{p.AJP, p.HTTP, p.HTTPS} {
+		if port != 0 {
+			text += fmt.Sprintf(" --%s-port %d", []string{"ajp", "http", "https"}[i], port)
+		}
+	}
+	text += " --path " + p.Path
+	for _, port := range p.Others {
+		text += fmt.Sprintf(", and not %d, which a probe asks", port)
+	}
+	return text
+}
+
+// MaxWorker is how long the name of a worker of mod_jk may be, in bytes.
+const MaxWorker = 60
+
+// workers are the names that mod_jk has for a pool and its members.
+func (p Pool) workers() []string {
+	names := []string{p.Name, p.Name + "-all"}
+	for _, m := range p.Nodes {
+		names = append(names, p.Name+"-"+m.Name)
+	}
+	return names
+}
+
+// TooLong is the name of a worker that mod_jk would refuse; empty: there is none.
+func TooLong(pools []Pool) string {
+	for _, p := range pools {
+		for _, name := range p.workers() {
+			if len(name) > MaxWorker {
+				return name
+			}
+		}
+	}
+	return ""
+}
+
+// Apart reports whether httpd can tell by the path for which of the pools a request is, and by their names whose each
+// worker of mod_jk is.
+func Apart(pools []Pool) error {
+	paths, workers := map[string]string{}, map[string]string{"jk-manager": "the status page"}
+	for _, p := range pools {
+		if other := paths[p.Path]; other != "" {
+			return fmt.Errorf("the groups %s and %s both serve %s: httpd would send all requests to one of them", other, p.Name,
+				p.Path)
+		}
+		paths[p.Path] = p.Name
+		for _, name := range p.workers() {
+			if other := workers[name]; other != "" {
+				return fmt.Errorf("%s and group %s both need a worker of the name %s: rename a group, or a node in that name",
+					other, p.Name, name)
+			}
+			workers[name] = "group " + p.Name
+		}
+	}
+	return nil
+}
+
+// isTomcat recognizes a Tomcat by what asks it, and by its name.
+func isTomcat(r config.Resource) bool {
+	names := append([]string{r.Name, r.Spec.Unit, string(r.Spec.Kind)}, r.Spec.Command...)
+	return !r.ResourcePolicy.Address &&
+		(slices.ContainsFunc(r.Probes, func(p health.Spec) bool { return p.Kind == health.KindAJP }) ||
+			slices.ContainsFunc(names, func(s string) bool { return strings.Contains(strings.ToLower(s), "tomcat") }))
+}
+
+// pool describes one Tomcat. The error says that its probes leave a port in doubt.
+func pool(g config.Group, r config.Resource, nodes []string, o Choice) (Pool, error) {
+	p := Pool{Name: g.Name, Path: o.Path, Replicate: o.Replicate, Limits: Limits{Ping: o.Ping,
+		Reply: cmp.Or(o.Reply, Defaults.Reply), Retry: cmp.Or(o.Retry, Defaults.Retry)}}
+	var errs []error
+	webNamed := o.HTTP+o.HTTPS != 0
+	unsure := func(p health.Spec) bool { return p.Kind == health.KindHTTP && !p.AsksThisMachine() }
+	if i := slices.IndexFunc(r.Probes, unsure); i >= 0 && !webNamed {
+		errs = append(errs, fmt.Errorf("a probe of %s in group %s asks %s, which may be Tomcat or not: name Tomcat's port "+
+			"with --http-port or --https-port", r.Name, g.Name, r.Probes[i].AskedHost()))
+	}
+	for _, c := range []struct {
+		protocol string
+		named    int
+		port     *int
+	}{{"ajp", o.AJP, &p.AJP}, {"http", o.HTTP, &p.HTTP}, {"https", o.HTTPS, &p.HTTPS}} {
+		if *c.port = c.named; webNamed && c.named == 0 && c.protocol != "ajp" {
+			continue // the other one may be that of httpd
+		}
+		for _, probe := range ofTomcat(r.Probes, c.protocol, c.named) {
+			if *c.port = cmp.Or(*c.port, probe.AskedPort()); *c.port != probe.AskedPort() {
+				errs = append(errs, fmt.Errorf("the probes of %s in group %s ask the ports %d and %d: name Tomcat's with --%s-port",
+					r.Name, g.Name, *c.port, probe.AskedPort(), c.protocol))
+			}
+			if path := p.learn(probe); o.Path == "" && path != "" && path != p.Path {
+				errs = append(errs, fmt.Errorf("the probes of %s in group %s ask below %s and %s: name the application with --path",
+					r.Name, g.Name, p.Path, path))
+			}
+		}
+	}
+	for _, probe := range r.Probes {
+		if port := probe.AskedPort(); !slices.Contains(append([]int{0, p.AJP, p.HTTP, p.HTTPS}, p.Others...), port) {
+			p.Others = append(p.Others, port)
+		}
+	}
+	p.Path = cmp.Or(p.Path, "/")
+	p.Clients = slices.ContainsFunc(g.Resources, func(r config.Resource) bool { return r.ResourcePolicy.Address })
+	policy := cluster.GroupPolicy{PossibleOwners: r.Owners}
+	for _, name := range nodes {
+		if policy.Possible(name) {
+			p.Nodes = append(p.Nodes, Member{Name: name, Host: o.Hosts[name]})
+		}
+	}
+	return p, errors.Join(errs...)
+}
+
+// learn takes from a probe of Tomcat what it tells besides its port. path is the application that it asks, if any.
+func (p *Pool) learn(probe health.Spec) (path string) {
+	if probe.Kind == health.KindAJP {
+		p.Own = probe.Host == health.OwnAddress
+	} else if u, err := url.Parse(probe.On("127.0.0.1").URL); err == nil {
+		p.Open = p.Open || u.Scheme == "http" && probe.AskedHost() != "127.0.0.1" && probe.AskedHost() != "localhost"
+		path = application(u)
+		p.Path = cmp.Or(p.Path, path)
+	}
+	return path
+}
+
+// ofTomcat returns the probes that ask Tomcat by a protocol: those of this machine. Any other host may be a database,
+// and a floating address httpd. If the user has named the port, only that counts, and another host will do.
+func ofTomcat(probes []health.Spec, protocol string, named int) []health.Spec {
+	var own, others []health.Spec
+	for _, p := range probes {
+		scheme, _, _ := strings.Cut(strings.ToLower(p.URL), ":")
+		switch {
+		case p.Kind != health.KindAJP && p.Kind != health.KindHTTP, cmp.Or(scheme, "ajp") != protocol:
+		case named != 0 && p.AskedPort() != named:
+		case p.AsksThisMachine():
+			own = append(own, p)
+		case named != 0:
+			others = append(others, p)
+		}
+	}
+	if own == nil {
+		return others
+	}
+	return own
+}
+
+// application is the web application that a probe asks: the first part of the path.
+func application(u *url.URL) string {
+	first, _, deeper := strings.Cut(strings.TrimPrefix(u.Path, "/"), "/")
+	if !deeper { // a page of the root application, like /index.html
+		return "/"
+	}
+	return "/" + first
+}
+
+// names are the members of a pool as words.
+func (p Pool) names() string {
+	var all []string
+	for _, m := range p.Nodes {
+		all = append(all, m.Name)
+	}
+	return strings.Join(all, ", ")
+}
+
+// hosts are the members of all pools, each once.
+func hosts(pools []Pool) (all []string) {
+	for _, p := range pools {
+		for _, m := range p.Nodes {
+			if !slices.Contains(all, m.Host) {
+				all = append(all, m.Host)
+			}
+		}
+	}
+	return all
+}

@@ -1,0 +1,15 @@
+package netutil
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+)
+
+func TestAbsent(t *testing.T) {
+	lost := netip.MustParseAddr("192.0.2.1") // for documentation only: no machine has it
+	all := []netip.Addr{netip.MustParseAddr("127.0.0.1"), lost, netip.MustParseAddr("127.0.42.1")}
+	if got := Absent(all); !slices.Equal(got, []netip.Addr{lost}) {
+		t.Error(got)
+	}
+}

@@ -1,0 +1,265 @@
+package notify
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/text"
+)
+
+// Severity is how urgent a message is, in words that PagerDuty has as well.
+type Severity string
+
+const (
+	Critical Severity = "critical" // clients are not served, or it goes on until somebody acts
+	Warning  Severity = "warning"  // clients are served; somebody should look at it
+	Info     Severity = "info"     // for information, or the end of a trouble
+)
+
+// Message is what a receiver gets. A command and a webhook without a template get it as JSON.
+type Message struct {
+	Cluster  string    `json:"cluster"`
+	Event    uint64    `json:"event,omitempty"` // its number in the history; 0: it is of one node, or a test
+	Epoch    uint64    `json:"epoch,omitempty"` // of the group
+	Kind     Kind      `json:"kind"`
+	Severity Severity  `json:"severity"`
+	Subject  string    `json:"subject"` // the same of a trouble and of its end
+	Over     bool      `json:"over"`    // it ends a trouble
+	Time     time.Time `json:"time"`    // of the event
+	By       string    `json:"by"`      // the node that tells it
+	Place
+	Words
+}
+
+// Place says what a message is about. Each field may be empty.
+type Place struct {
+	Group string `json:"group,omitempty"`
+	Node  string `json:"node,omitempty"`
+	From  string `json:"from,omitempty"` // owner before
+	To    string `json:"to,omitempty"`   // owner after
+}
+
+// Words is the message for people.
+type Words struct {
+	Title   string `json:"title"`   // one line
+	What    string `json:"what"`    // what happened
+	Clients string `json:"clients"` // whether they are served now
+	Advice  string `json:"advice"`  // what to do
+	Text    string `json:"text"`    // all of it, in some lines
+}
+
+// Now is the cluster at the moment in which a message is sent.
+type Now struct {
+	Groups  []Group
+	Margin  string // the losses that the cluster can still take, in words
+	Removed bool   // the other nodes refuse this one
+}
+
+// Group is how a group is now.
+type Group struct {
+	Name    string
+	Owner   string
+	State   string
+	Served  bool
+	Settled bool   // it is not between two states
+	Ordered bool   // an administrator wants it offline
+	Standby bool   // another node is ready to take it
+	Unwell  string // a service of it that does not pass its probes on the owner; empty: there is none
+}
+
+// whole reports that all of the group serves.
+func (g Group) whole() bool { return g.Served && g.State == "online" && g.Unwell == "" }
+
+// about are the groups that a message is about: one, or all.
+func (n Now) about(group string) []Group {
+	if group == "" {
+		return n.Groups
+	}
+	return slices.DeleteFunc(slices.Clone(n.Groups), func(g Group) bool { return g.Name != group })
+}
+
+// settled reports whether the groups that a message is about have reached the state in which they stay, or have a
+// trouble that lasts.
+func (n Now) settled(group string, troubles map[string]cluster.Unended) bool {
+	return !slices.ContainsFunc(n.about(group), func(g Group) bool {
+		u, lasts := troubles[g.Name]
+		tried := group != "" && u.Kind == string(cluster.CmdGroupFailed) // again, mostly after a second
+		return !g.Settled && !(lasts && !u.Moved && !u.Moves() && !tried)
+	})
+}
+
+// unserved are the groups that should be served and are not.
+func (n Now) unserved(group string) (out []string) {
+	for _, g := range n.about(group) {
+		if !g.Served && !g.Ordered {
+			out = append(out, g.Name)
+		}
+	}
+	return out
+}
+
+// stuck reports that a group is not served, and does not just start or stop. An ordered start may take minutes.
+func (n Now) stuck(group string) bool {
+	return slices.ContainsFunc(n.about(group), func(g Group) bool {
+		return !g.Served && !g.Ordered && g.State != "pending"
+	})
+}
+
+// clients says whether clients are served now.
+func (n Now) clients(group string) string {
+	all, down := n.about(group), n.unserved(group)
+	switch {
+	case len(all) == 0 && group != "":
+		return "the group is no longer configured"
+	case group != "" && all[0].Ordered:
+		return "not served, as an administrator has ordered"
+	case group != "" && len(down) > 0:
+		return "NOT served: the group is " + all[0].State + on(all[0].Owner)
+	case group != "" && all[0].Unwell != "":
+		return fmt.Sprintf("served by %s, where %s does not pass its probes", all[0].Owner, all[0].Unwell)
+	case group != "":
+		return "served by " + all[0].Owner
+	case len(down) > 0:
+		return "those of " + strings.Join(down, ", ") + " are NOT served"
+	case slices.ContainsFunc(all, func(g Group) bool { return g.Ordered }):
+		return "served, except where an administrator has taken the group offline"
+	}
+	return "served, of every group"
+}
+
+// compose writes the message about the event at i.
+func compose(st cluster.State, i int, now Now) Message {
+	e := &st.Events[i]
+	n := read(st.Events, i, st.Nodes)
+	if e.Kind == string(cluster.CmdGroupFailed) && slices.ContainsFunc(now.about(e.Group), Group.whole) {
+		n.human, n.advice = false, "it was tried again, and works; find out why it had failed: `hactl why "+e.Group+"`"
+	}
+	m := Message{Cluster: st.Cluster, Event: e.Seq, Epoch: e.Epoch, Kind: n.kind, Subject: n.subject, Over: n.over,
+		Time: e.Time, Place: Place{Group: e.Group, Node: e.Node, From: e.From, To: e.To},
+		Words: Words{Title: n.title, What: e.Reason.Text, Clients: now.clients(e.Group), Advice: n.advice}}
+	switch {
+	case m.Clients != "served by "+e.Node:
+	case e.Reason.Rule == cluster.RuleKeptOut:
+		m.Clients += ", if they reach it"
+	case e.Reason.Cause == cluster.CauseDown && st.Unended()[e.Group].Seq == e.Seq: // its probes do not condemn it yet
+		m.Clients = "probably NOT served, although " + e.Node + " has the group"
+	}
+	if e.Reason.Rule == cluster.RuleBalancer && n.human {
+		m.Clients = "probably NOT served, if they come by way of httpd"
+	}
+	down := len(now.unserved(e.Group)) > 0
+	beside := e.Group == "" || n.kind == Standby // an outage has a message of its own
+	if n.calm || beside {
+		// A pause of the database fails the standby at once, and mostly ends before it counts as an outage.
+		down = now.stuck(e.Group) && n.kind != Standby
+	}
+	switch {
+	case n.calm && !down, n.over && beside:
+		m.Severity = Info
+	case down, n.human && n.kind != Fencing:
+		m.Severity = Critical
+	case n.over:
+		m.Severity = Info
+	default:
+		m.Severity = Warning
+	}
+	var more []string
+	for _, g := range now.about(e.Group) {
+		if n.kind == Failover && g.Served && !g.Standby {
+			more = append(more, "no other node is ready to take the group: the next failure would be an outage")
+		}
+	}
+	if m.Severity == Critical && m.Advice == "" {
+		more = append(more, "see `hactl status`")
+	}
+	if n.kind == Node && !n.over && now.Margin != "" {
+		more = append(more, now.Margin)
+	}
+	m.Advice = join(append([]string{m.Advice}, more...))
+	return m.finish(fmt.Sprintf("event %d of %s%s; `hactl events --since %d --long` shows it", e.Seq, stamp(e.Time),
+		epoch(e.Epoch), e.Seq-1))
+}
+
+func epoch(n uint64) string {
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprintf(", epoch %d", n)
+}
+
+func stamp(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
+
+// join makes one line of what is not empty.
+func join(parts []string) string {
+	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "; ")
+}
+
+// finish writes the whole text.
+func (m Message) finish(details string) Message {
+	m.Title = m.Cluster + ": " + text.Of(m.Title)
+	m.Advice = cmp.Or(m.Advice, "nothing")
+	m.Text = fmt.Sprintf("%s\n\nWhat happened: %s\nClients: %s\nWhat to do: %s\n", m.Title, text.Of(m.What), m.Clients,
+		text.Of(m.Advice))
+	if details != "" {
+		m.Text += "Details: " + details + "\n"
+	}
+	return m
+}
+
+// omitted is the message about older news that a receiver never got.
+func omitted(st cluster.State, q queue, refused int) Message {
+	few := ""
+	if q.unsure {
+		few = "up to "
+	}
+	n := q.left + refused
+	events := "events were"
+	if n == 1 {
+		events = "event was"
+	}
+	m := Message{Cluster: st.Cluster, Event: q.upTo, Kind: leftOut, Severity: Warning, Subject: "notifications",
+		Time: last(st),
+		Words: Words{Title: fmt.Sprintf("%s%d %s left out", few, n, events),
+			What:    "this receiver did not take them for too long, or refused them",
+			Clients: "see the messages after this one", Advice: "`hactl events --since 0` shows what happened"}}
+	return m.finish("")
+}
+
+// last is the time of the newest event.
+func last(st cluster.State) time.Time {
+	if len(st.Events) == 0 {
+		return time.Time{}
+	}
+	return st.Events[len(st.Events)-1].Time
+}
+
+// trial is the message of hactl notify test.
+func trial(cluster string, now Now, at time.Time) Message {
+	return Message{Cluster: cluster, Kind: Test, Severity: Info, Subject: "test", Time: at,
+		Words: Words{Title: "this is a test", What: "an administrator has run `hactl notify test`",
+			Clients: now.clients("")}}.finish("")
+}
+
+// alone is what a node tells itself: that it has known no leader for a while, or that it knows one again. Nobody else
+// may be able to.
+func alone(theCluster, node string, since time.Duration, over bool, now Now, at time.Time) Message {
+	lasted := cluster.Round(since)
+	m := Message{Cluster: theCluster, Kind: Majority, Severity: Critical, Subject: "majority at " + node, Time: at,
+		Place: Place{Node: node},
+		Words: Words{Title: node + " has no majority of the nodes",
+			What:    fmt.Sprintf("%s has known no leader for %s: %s", node, lasted, cmp.Or(now.Margin, "no quorum")),
+			Clients: "served only if the other nodes are a majority without " + node,
+			Advice: "look at `hactl status` on every node; start what is down, and repair the network between the nodes. " +
+				"Only if the others are lost for good: `hactl quorum force`"}}
+	if over {
+		m.Severity, m.Over = Info, true
+		m.Title = node + " belongs to a majority again"
+		m.What = fmt.Sprintf("%s knows a leader again, after %s", node, lasted)
+		m.Clients, m.Advice = now.clients(""), ""
+	}
+	return m.finish("")
+}

@@ -1,0 +1,123 @@
+package notify
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"hacluster/internal/secret"
+	"hacluster/internal/text"
+)
+
+// transport keeps no connection, because the next message may be due in weeks. Tests have another one.
+var transport = func() http.RoundTripper {
+	return &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, ForceAttemptHTTP2: true,
+		TLSClientConfig: &tls.Config{RootCAs: roots()}, MaxResponseHeaderBytes: mostRead}
+}
+
+// client follows no redirect: it would turn the POST into a GET, which succeeds and tells nobody anything.
+func client() *http.Client {
+	return &http.Client{Transport: transport(),
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+}
+
+// passing are the answers between 400 and 499 that say nothing about this message.
+var passing = []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusProxyAuthRequired,
+	http.StatusRequestTimeout, http.StatusTooManyRequests}
+
+// post sends the message by HTTP.
+func (r Receiver) post(ctx context.Context, m Message, secrets map[string]string) (string, error) {
+	req, err := r.request(ctx, m, secrets)
+	if err != nil {
+		return "", refused{err}
+	}
+	resp, err := client().Do(req)
+	if err != nil {
+		if with, ok := errors.AsType[*url.Error](err); ok { // it has the whole address
+			err = with.Err
+		}
+		return "", fmt.Errorf("calling %s: %w", req.URL.Host, err)
+	}
+	defer resp.Body.Close()
+	theText, _ := io.ReadAll(io.LimitReader(resp.Body, 4*maxAnswer))
+	answer := resp.Status
+	if line := text.Of(string(theText)); line != "" {
+		answer += ": " + line
+	}
+	answer = secret.Replace(answer, sent(req))
+	switch code := resp.StatusCode; {
+	case code/100 == 2:
+		return answer, nil
+	case code/100 == 4 && !slices.Contains(passing, code):
+		return "", refused{fmt.Errorf("%s answered %s", req.URL.Host, answer)}
+	default:
+		return "", fmt.Errorf("%s answered %s", req.URL.Host, answer)
+	}
+}
+
+// sent are the parts of a request that may be its key, by name. A server may repeat them: "Cannot POST /hooks/KEY".
+func sent(req *http.Request) map[string]string {
+	all := map[string]string{}
+	note := func(name, text string) {
+		for i, part := range strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune("/?&= ", r) }) {
+			if len(part) >= keyLength {
+				all[fmt.Sprint(name, "_", i+1)] = part
+			}
+		}
+	}
+	note("path", req.URL.Path)
+	note("url", req.URL.RequestURI())
+	for name := range req.Header { // order-free: fills another map
+		if name != "Content-Type" {
+			note(name, req.Header.Get(name))
+		}
+	}
+	return all
+}
+
+// keyLength is how long a key is at least. Shorter parts of a URL are words, which an answer may have anyway.
+const keyLength = 10
+
+// request fills the templates.
+func (r Receiver) request(ctx context.Context, m Message, secrets map[string]string) (*http.Request, error) {
+	address, err := render(r.HTTP.URL, m, secrets)
+	if err != nil {
+		return nil, fmt.Errorf("url: %w", err)
+	}
+	body := r.HTTP.Body
+	if body == "" {
+		b, err := json.Marshal(m)
+		if err != nil {
+			return nil, err
+		}
+		body = string(b)
+	} else if body, err = render(body, m, secrets); err != nil {
+		return nil, fmt.Errorf("body: %w", err)
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, address, strings.NewReader(body))
+	if err != nil {
+		return nil, errors.New("the url is not valid") // the error has all of it
+	}
+	if req.URL.Host == "" {
+		return nil, errors.New("the url has no host")
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.HTTP.Header)) {
+		value, err := render(r.HTTP.Header[name], m, secrets)
+		if err != nil {
+			return nil, fmt.Errorf("header %s: %w", name, err)
+		}
+		req.Header.Set(name, value)
+	}
+	req.Header.Set("Content-Type", cmp.Or(req.Header.Get("Content-Type"), "application/json"))
+	req.Header.Set("User-Agent", "had")
+	return req, nil
+}

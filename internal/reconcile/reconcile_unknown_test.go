@@ -1,0 +1,211 @@
+package reconcile
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/internal/cluster"
+)
+
+// An agent that has just been restarted under its address learns of the address before the service manager has told
+// it of the service (L3). What nobody has told yet must neither stop an address nor start one.
+func TestADependencyThatIsNotKnownYetNeitherStopsNorStartsWhatNeedsIt(t *testing.T) {
+	now := time.Unix(1000, 0)
+	p := cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web", Resources: []cluster.ResourcePolicy{
+		{Name: "service", RunOn: cluster.RunOnEveryNode},
+		{Name: "vip", RunOn: cluster.RunOnOwner, Address: true, DependsOn: &cluster.Expr{Name: "service"}},
+	}}}}
+	s := cluster.State{Nodes: map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}},
+		Groups: map[string]cluster.GroupState{"web": {Owner: "n1", Epoch: 1, Phase: cluster.PhaseOwned}}}
+	for _, c := range []struct {
+		service, vip cluster.ResourceState
+		want         ActionKind // of the vip; empty: none
+	}{
+		{cluster.StateInitializing, cluster.StateOnline, ""},
+		{cluster.StateUnknown, cluster.StateOnline, ""},
+		{cluster.StateInitializing, cluster.StateOffline, ""},
+		{cluster.StateOnline, cluster.StateOffline, ActStart},
+		{cluster.StateOnline, cluster.StateOnline, ""},
+		{cluster.StateOnlinePending, cluster.StateOnline, ActStop},
+		{cluster.StateFailed, cluster.StateOnline, ActStop},
+	} {
+		l := Local{Node: "n1", Leased: map[string]time.Time{"web": now.Add(time.Second)},
+			Resources: map[string]map[string]Resource{"web": {
+				"service": {State: c.service, Running: true}, "vip": {State: c.vip, Running: c.vip == cluster.StateOnline},
+			}}}
+		got := ActionKind("")
+		for _, a := range Node(p, s, l, now).Actions {
+			if a.Resource == "vip" {
+				got = a.Kind
+			}
+		}
+		if got != c.want {
+			t.Errorf("service %s, vip %s: action %q, want %q", c.service, c.vip, got, c.want)
+		}
+	}
+}
+
+// A dependency is taken down after what needs it, also when nobody knows yet whether that serves.
+func TestADependencyOutlivesWhatRunsAndIsNotKnownYet(t *testing.T) {
+	now := time.Unix(1000, 0)
+	p := cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web", Resources: []cluster.ResourcePolicy{
+		{Name: "disk", RunOn: cluster.RunOnOwner},
+		{Name: "service", RunOn: cluster.RunOnOwner, DependsOn: &cluster.Expr{Name: "disk"}},
+	}}}}
+	s := cluster.State{Nodes: map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}},
+		Groups: map[string]cluster.GroupState{"web": {Owner: "n1", Epoch: 1, Phase: cluster.PhaseReleasing}}}
+	for _, service := range []cluster.ResourceState{cluster.StateOnline, cluster.StateUnknown} {
+		l := Local{Node: "n1", Leased: map[string]time.Time{"web": now.Add(time.Second)},
+			Resources: map[string]map[string]Resource{"web": {
+				"disk": {State: cluster.StateOnline, Running: true}, "service": {State: service, Running: true},
+			}}}
+		for _, a := range Node(p, s, l, now).Actions {
+			if a.Resource != "service" || a.Kind != ActStop {
+				t.Errorf("service %s: %s %s", service, a.Kind, a.Resource)
+			}
+		}
+	}
+}
+
+func TestADependencyWaitsForAllThatMayStillUseIt(t *testing.T) {
+	now := time.Unix(1000, 0)
+	p := cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web", Resources: []cluster.ResourcePolicy{
+		{Name: "disk", RunOn: cluster.RunOnOwner},
+		{Name: "db", RunOn: cluster.RunOnOwner, DependsOn: &cluster.Expr{Name: "disk"}},
+		{Name: "app", RunOn: cluster.RunOnOwner, DependsOn: &cluster.Expr{Name: "db"}},
+	}}}}
+	s := cluster.State{Nodes: map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}},
+		Groups: map[string]cluster.GroupState{"web": {Owner: "n1", Epoch: 1, Phase: cluster.PhaseReleasing}}}
+	online, offline := Resource{State: cluster.StateOnline, Running: true}, Resource{State: cluster.StateOffline}
+	for name, c := range map[string]struct {
+		db, app Resource
+		stops   bool
+	}{
+		"its user is not seen yet": {Resource{State: cluster.StateInitializing, Running: true}, offline, false},
+		"the status of its user gives no answer": {
+			Resource{State: cluster.StateInitializing, Running: true, Detail: "status unknown"}, offline, false},
+		"its user has died, and the user of that runs": {Resource{State: cluster.StateFailed}, online, false},
+		"both have ended": {Resource{State: cluster.StateFailed}, offline, true},
+	} {
+		l := Local{Node: "n1", Leased: map[string]time.Time{"web": now.Add(time.Second)},
+			Resources: map[string]map[string]Resource{"web": {"disk": online, "db": c.db, "app": c.app}}}
+		actions := Node(p, s, l, now).Actions
+		if slices.ContainsFunc(actions, func(a Action) bool { return a.Resource == "disk" }) != c.stops {
+			t.Errorf("%s: %+v", name, actions)
+		}
+	}
+	// Clients wait for a disk that has failed, and nothing is left to protect.
+	s.Groups["web"] = cluster.GroupState{Owner: "n1", Epoch: 1, Phase: cluster.PhaseOwned}
+	p.Groups[0].Resources[0].RestartThreshold = 1
+	for _, db := range []Resource{offline, {State: cluster.StateInitializing, Running: true}} {
+		l := Local{Node: "n1", Leased: map[string]time.Time{"web": now.Add(time.Second)},
+			Resources: map[string]map[string]Resource{"web": {"disk": {State: cluster.StateFailed}, "db": db, "app": online}}}
+		if a := Node(p, s, l, now).Actions; len(a) == 0 || a[0].Resource != "disk" || a[0].Kind != ActStart {
+			t.Errorf("with a db that is %s the disk is not repaired: %+v", db.State, a)
+		}
+	}
+}
+
+// L1: its address is gone, and nothing else would end the move, or tell of it.
+func TestTheOwnerStopsWhatItsStatusNeverShowed(t *testing.T) {
+	now := time.Unix(1000, 0)
+	p := cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web", Resources: []cluster.ResourcePolicy{
+		{Name: "disk", RunOn: cluster.RunOnOwner},
+		{Name: "app", RunOn: cluster.RunOnOwner, DependsOn: &cluster.Expr{Name: "disk"}}}}}}
+	for name, c := range map[string]struct {
+		owner string
+		phase cluster.Phase
+		disk  cluster.ResourceState
+		want  string
+	}{
+		"in a move":                     {"n1", cluster.PhaseReleasing, cluster.StateOnline, "stop app"},
+		"not while it keeps the group":  {"n1", cluster.PhaseOwned, cluster.StateOnline, ""},
+		"its disk may bring the answer": {"n1", cluster.PhaseOwned, cluster.StateFailed, "start disk"},
+		"not on a standby":              {"n2", cluster.PhaseOwned, cluster.StateOffline, ""},
+	} {
+		s := cluster.State{Nodes: map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}},
+			Groups: map[string]cluster.GroupState{"web": {Owner: c.owner, Epoch: 5, Phase: c.phase}}}
+		p.Groups[0].Resources[0].RestartThreshold = 1
+		l := Local{Node: "n1", Leased: map[string]time.Time{"web": now.Add(time.Second)},
+			Resources: map[string]map[string]Resource{"web": {"disk": {State: c.disk},
+				"app": {State: cluster.StateInitializing, Running: true, Detail: "status unknown"}}}}
+		got := ""
+		for _, a := range Node(p, s, l, now).Actions {
+			got += string(a.Kind) + " " + a.Resource
+		}
+		if got != c.want {
+			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+// S2: a busy system may say nothing of a service for the whole lease of an agent that has just been restarted. Its
+// supervisor may be frozen, so the agent ends what it has never seen. On a node without a lease it is left alone.
+func TestAnExclusiveServiceThatIsNotKnownYetEndsWithTheLease(t *testing.T) {
+	now := time.Unix(1000, 0)
+	p := cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web", Resources: []cluster.ResourcePolicy{
+		{Name: "service", RunOn: cluster.RunOnOwner, Exclusive: true}}}}}
+	for name, c := range map[string]struct {
+		change func(*Local)
+		want   int // actions
+	}{
+		"its lease holds": {func(l *Local) {
+			l.Leased = map[string]time.Time{"web": now.Add(time.Second)}
+		}, 0},
+		"its lease has ended":              {func(l *Local) { l.Leased = map[string]time.Time{"web": now} }, 1},
+		"and it has another owner already": {func(*Local) {}, 1},
+		"the lease of the previous process holds": {func(l *Local) {
+			l.Tenures, l.Inherited = nil, now.Add(time.Second)
+		}, 0},
+		"that one has ended":                              {func(l *Local) { l.Tenures, l.Inherited = nil, now }, 1},
+		"it never had one to begin":                       {func(l *Local) { l.Tenures = nil }, 0},
+		"and it is being taken from the previous process": {func(l *Local) { l.Tenures = nil }, 1},
+		"and it is being taken from another node":         {func(l *Local) { l.Tenures = nil }, 0},
+	} {
+		gs := cluster.GroupState{Owner: "n1", Epoch: 7, Phase: cluster.PhaseOwned}
+		if strings.HasPrefix(name, "and") {
+			gs.Owner = "n2"
+		}
+		node := cluster.NodeState{Role: cluster.RoleMember}
+		if strings.Contains(name, "taken") {
+			gs.Taken = 20
+		}
+		if strings.Contains(name, "taken from the previous process") {
+			node.Loss = 20
+		}
+		s := cluster.State{Nodes: map[string]cluster.NodeState{"n1": node},
+			Groups: map[string]cluster.GroupState{"web": gs}}
+		l := Local{Node: "n1", Tenures: map[string]Tenure{"web": {Epoch: 6}}, Resources: map[string]map[string]Resource{
+			"web": {"service": {State: cluster.StateInitializing, Running: true}}}}
+		c.change(&l)
+		got := Node(p, s, l, now).Actions
+		if len(got) != c.want || c.want == 1 && got[0].Kind != ActKill {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
+
+// networkd removes an address that it does not know, for milliseconds. A Tomcat that needs the address stays.
+func TestWhatNeedsAnAddressStaysWhileThatIsPutBack(t *testing.T) {
+	now := time.Unix(1000, 0)
+	p := cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web", Resources: []cluster.ResourcePolicy{
+		{Name: "vip", RunOn: cluster.RunOnOwner, Address: true},
+		{Name: "tomcat", RunOn: cluster.RunOnOwner, DependsOn: &cluster.Expr{Name: "vip"}}}}}}
+	s := cluster.State{Nodes: map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}},
+		Groups: map[string]cluster.GroupState{"web": {Owner: "n1", Epoch: 1, Phase: cluster.PhaseOwned}}}
+	for away, want := range map[time.Duration]string{10 * time.Millisecond: "start vip",
+		time.Minute: "start vip, stop tomcat"} {
+		plan := Node(p, s, Local{Node: "n1", Leased: map[string]time.Time{"web": now.Add(time.Hour)},
+			Resources: map[string]map[string]Resource{"web": {"vip": {State: cluster.StateOffline, Held: now.Add(-away)},
+				"tomcat": {State: cluster.StateOnline, Running: true}}}}, now)
+		var got []string
+		for _, a := range plan.Actions {
+			got = append(got, string(a.Kind)+" "+a.Resource)
+		}
+		if strings.Join(got, ", ") != want || away < time.Second && !plan.Wake.Equal(now.Add(time.Second-away)) {
+			t.Errorf("away for %v: %q, and looks again at %v", away, got, plan.Wake)
+		}
+	}
+}

@@ -1,0 +1,202 @@
+package reconcile
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"hacluster/internal/cluster"
+)
+
+// byHand reports whether an administrator keeps a resource offline on this node only that the group needs to serve
+// there.
+func (r *reporter) byHand(res cluster.ResourcePolicy, lr Resource) bool {
+	return r.gs.Needs(r.g, res) &&
+		(lr.ByHand && (r.mine || res.RunOn == cluster.RunOnEveryNode) || r.gs.ResourceOffline(res.Name, r.l.Node))
+}
+
+// reporter says how one group stands on this node, after the actions were decided.
+type reporter struct{ *reconciler }
+
+// tell returns the report of the group, and releases the epoch once nothing of the group is left here.
+func (r *reporter) tell() cluster.GroupReport {
+	out := cluster.GroupReport{Released: r.released, Resources: map[string]cluster.ResourceReport{}}
+	standbys, ready := 0, 0
+	causes := map[cluster.Cause]bool{}
+	for _, res := range r.g.Resources {
+		lr := r.local[res.Name]
+		out.Resources[res.Name] = r.describe(res, lr)
+		if r.gs.LacksProven(res.Name, lr.Proven) {
+			if out.Proven == nil {
+				out.Proven = map[string][]string{}
+			}
+			out.Proven[res.Name] = lr.Proven
+		}
+		//safeguard:promise-during-start 2 lines
+		if res.RunOn == cluster.RunOnOwner && (lr.Running || lr.Doing != "" ||
+			lr.State != cluster.StateOffline && lr.State != cluster.StateFailed) {
+			out.Holding = true
+		}
+		if res.RunOn == cluster.RunOnEveryNode && !r.gs.Resources[res.Name] && !r.g.Side(res) {
+			standbys++
+			if lr.State == cluster.StateOnline && lr.Ready {
+				ready++
+			}
+		}
+		if out.ByHand == "" && r.byHand(res, lr) {
+			out.ByHand, out.Restart = res.Name, lr.Restart
+		}
+		out.Former = out.Former || lr.Former
+		if lr.Blocked != "" && lr.Running { // a resource that has ended since blocks nothing
+			out.Blocked = res.Name + ": " + lr.Blocked
+		}
+		//safeguard:unmanaged-standby-ready
+		if lr.Unmanaged != "" && r.isStandby() {
+			out.Blocked = res.Name + ": " + lr.Unmanaged
+			described := out.Resources[res.Name]
+			described.Detail = lr.Unmanaged
+			out.Resources[res.Name] = described
+		}
+		if res.RunOn == cluster.RunOnOwner && res.RestartAction != cluster.RestartNone && lr.Unfit != "" &&
+			out.Unfit == "" {
+			out.Unfit, out.Taken = res.Name+": "+lr.Unfit, lr.Taken
+		}
+		out.Unheld = out.Unheld || r.unheld(res, lr)
+		if r.mine && r.wanted(res) {
+			r.trouble(&out, res, lr)
+			if lr.State == cluster.StateFailed {
+				causes[lr.Cause] = true
+			}
+		}
+	}
+	out.Steady = r.steady()
+	//safeguard:cause-mixed
+	if out.Ready = ready == standbys; len(causes) == 1 && causes[cluster.CauseUnfit] {
+		out.Cause = cluster.CauseUnfit
+	}
+	if len(causes) == 1 && causes[cluster.CauseTest] {
+		out.Cause = cluster.CauseTest
+	}
+	//safeguard:promise-while-holding
+	if r.gs.Owner == r.l.Node && r.gs.Phase == cluster.PhaseReleasing && r.released < r.gs.Epoch && !out.Holding {
+		r.promise, out.Released = r.gs.Epoch, r.gs.Epoch
+	}
+	return out
+}
+
+// isStandby reports whether this node may own the group, but does not.
+func (r *reporter) isStandby() bool { return r.gs.Owner != r.l.Node && r.g.Possible(r.l.Node) }
+
+// describe returns the report of one resource.
+func (r *reporter) describe(res cluster.ResourcePolicy, lr Resource) cluster.ResourceReport {
+	rr := cluster.ResourceReport{State: lr.State, Verdict: lr.Verdict, Detail: lr.Detail,
+		Wrong: lr.Wrong, Down: lr.Down, Since: lr.Wall, Next: r.next[res.Name], Restarts: r.lately(res, lr),
+		Spared: lr.State == cluster.StateFailed && r.wanted(res) && r.left(res.Name),
+		Left:   lr.State == cluster.StateFailed && (lr.Running || lr.Doing != "")}
+	if res.RunOn == cluster.RunOnEveryNode && r.wanted(res) &&
+		(lr.State == cluster.StateOffline || lr.State == cluster.StateInitializing) {
+		rr.Unfit = lr.Unfit
+	}
+	return rr
+}
+
+// JustHeld is how long after its last use a floating address counts as free without a probe of the network.
+const JustHeld = time.Minute
+
+// unheld reports whether this node owns the group but has not held the address lately, or another machine uses it
+// since. The next owner must then probe the network for it (RFC 5227).
+func (r *reporter) unheld(res cluster.ResourcePolicy, lr Resource) bool {
+	return res.Address && r.gs.Owner == r.l.Node && !r.gs.Resources[res.Name] &&
+		(lr.Taken || r.now.Sub(lr.Held) > JustHeld) &&
+		lr.State != cluster.StateOnline && lr.State != cluster.StateInitializing && lr.State != cluster.StateUnknown
+}
+
+// longStart is how long a service may take to start on the owner before a ready standby is preferred.
+const longStart = time.Second
+
+// steady reports whether all wanted resources of an owned group have been online for SteadyAfter.
+func (r *reporter) steady() bool {
+	if !r.mine {
+		return false
+	}
+	steady := true
+	for _, res := range r.g.Resources {
+		if !r.wanted(res) || !r.g.Wanted(r.gs, res.Name) || res.RestartAction == cluster.RestartNone {
+			continue
+		}
+		lr := r.local[res.Name]
+		if until := lr.Since.Add(cluster.SteadyAfter); lr.State != cluster.StateOnline || until.After(r.now) {
+			steady = false
+			r.wakeAt(until)
+		}
+	}
+	return steady
+}
+
+// trouble reports the resource of an owned group whose trouble matters most to the leader. A resource with
+// restart_action none is ignored: it alone stays failed.
+func (r *reporter) trouble(out *cluster.GroupReport, res cluster.ResourcePolicy, lr Resource) {
+	kind, why := r.troubleOf(res, lr)
+	if kind == cluster.TroubleNone || res.RestartAction == cluster.RestartNone {
+		return
+	}
+	if out.Behind == "" && res.RunOn == cluster.RunOnEveryNode && res.RestartAction != cluster.RestartOnly &&
+		res.Leaves(kind) {
+		out.Behind = res.Name
+	}
+	if before, ok := r.g.Resource(out.Resource); ok && r.severity(before, out.Trouble) >= r.severity(res, kind) {
+		return
+	}
+	out.Trouble, out.Resource = kind, res.Name
+	// the detail adds where its log is, and its last words
+	if more, ok := strings.CutPrefix(lr.Detail, strings.TrimPrefix(why, lr.Verdict+": ")); ok && why != "" {
+		why += more
+	}
+	out.Evidence = []string{fmt.Sprintf("%s on %s: %s", res.Name, r.l.Node, why)}
+}
+
+func (r *reporter) troubleOf(res cluster.ResourcePolicy, lr Resource) (cluster.Trouble, string) {
+	failed := lr.State == cluster.StateFailed
+	switch {
+	case lr.Unfit != "" && (failed || lr.State == cluster.StateOffline && lr.Doing == ""):
+		// A short loss of an interface is no reason to start a service on another node.
+		if until := lr.FailedAt.Add(res.RestartDelay); failed && until.After(r.now) {
+			r.wakeAt(until)
+			return cluster.TroubleFailing, lr.Unfit
+		}
+		return cluster.TroubleUnfit, lr.Unfit
+	case failed && (r.spent(res, lr) || res.RunOn == cluster.RunOnEveryNode && lr.Blocked != ""):
+		// a resource that cannot be killed is not restarted either
+		return cluster.TroubleGivenUp, lr.Failure
+	case failed:
+		return cluster.TroubleFailing, lr.Failure
+	case lr.Unwell != "":
+		return cluster.TroubleUnwell, lr.Unwell
+	case res.RunOn == cluster.RunOnEveryNode && lr.State == cluster.StateOnlinePending:
+		// Another node may have it ready. Both nodes may also have started together and be ready soon.
+		until := lr.Since.Add(longStart)
+		if !until.After(r.now) {
+			return cluster.TroubleUnwell, "it is still starting"
+		}
+		r.wakeAt(until)
+	}
+	return cluster.TroubleNone, ""
+}
+
+// severity orders troubles: first what was given up since the round of tries ended, then what runs here only (Behind
+// covers the rest), then what may move the group, then what needs a move most.
+func (r *reporter) severity(res cluster.ResourcePolicy, t cluster.Trouble) int {
+	kind := map[cluster.Trouble]int{cluster.TroubleUnwell: 1, cluster.TroubleFailing: 2, cluster.TroubleUnfit: 3,
+		cluster.TroubleGivenUp: 4}[t]
+	if res.RestartAction != cluster.RestartOnly && t != cluster.TroubleUnwell {
+		kind += 10
+	}
+	if res.RunOn == cluster.RunOnOwner {
+		kind += 20
+	}
+	if t == cluster.TroubleGivenUp && r.gs.Failed && !slices.Contains(r.gs.Broken, res.Name) {
+		kind += 40
+	}
+	return kind
+}

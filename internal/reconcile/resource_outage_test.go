@@ -1,0 +1,442 @@
+package reconcile
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/health"
+	"hacluster/internal/cluster"
+	"hacluster/resources"
+)
+
+// told plays a second after the other, and returns the steps as "second: kind".
+func told(m *Machine, leased bool, seconds int, event func(second int, now time.Time) Event) string {
+	var out []string
+	for s := range seconds {
+		now := time.Unix(1_000_000+int64(s), 0)
+		for _, step := range m.Step(event(s, now), now, leased).Steps {
+			out = append(out, fmt.Sprintf("%d: %s", s, step.Kind))
+		}
+	}
+	return strings.Join(out, ", ")
+}
+
+// startOwned gives the node the group of a stopped resource, and starts that.
+func startOwned(m *Machine, view ClusterView, now time.Time) {
+	m.Step(Answered{Question: m.Question()}, now, true)
+	m.Step(view, now, true)
+	m.Step(Owned{}, now, true)
+	call := m.Step(Asked{Action{Kind: ActStart}}, now, true).Call
+	m.Step(Answered{Question: m.Question()}, now, true)
+	question := m.Step(Ended{Call: call.Number}, now, true).Question
+	m.Step(Answered{Question: question, Status: resources.Status{Running: true}}, now, true)
+}
+
+// A probe that has never passed may have a wrong path: clients are served, and nobody is woken for an outage.
+func TestAProbeThatHasNeverPassedIsNoOutage(t *testing.T) {
+	for name, c := range map[string]struct {
+		passed int // seconds
+		leased bool
+		want   string
+	}{
+		"it never passed":   {0, true, "8: probe"},
+		"it did before":     {3, true, "11: down, 21: serves"},
+		"nobody waits here": {0, false, ""},
+	} {
+		m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
+		m.Step(ClusterView{}, time.Unix(999_999, 0), c.leased)
+		m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), c.leased)
+		got := told(m, c.leased, 22, func(s int, now time.Time) Event {
+			r := health.Result{Probe: "web", Outcome: health.Wrong, At: now}
+			if s < c.passed || s > 20 {
+				r.Outcome = health.Pass
+			}
+			return ProbedOfResource{r}
+		})
+		if got != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+// A probe that warns has passed: clients are served.
+func TestAWarningIsNoOutage(t *testing.T) {
+	m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
+	m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
+	got := told(m, true, 22, func(_ int, now time.Time) Event {
+		return ProbedOfResource{health.Result{Probe: "web", Outcome: health.Warn, At: now}}
+	})
+	if got != "" || !m.Unserved().IsZero() {
+		t.Errorf("told %q; unserved since %v", got, m.Unserved())
+	}
+}
+
+// A service has been slow for long, and misses a check now and then. Each miss is an outage of its own, and too short.
+func TestAMissAmongWarningsIsNoLongOutage(t *testing.T) {
+	m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
+	m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
+	got := told(m, true, 22, func(s int, now time.Time) Event {
+		r := health.Result{Probe: "web", Outcome: health.Warn, At: now}
+		if s == 2 || s == 20 {
+			r.Outcome = health.Timeout
+		}
+		return ProbedOfResource{r}
+	})
+	if strings.Contains(got, string(cluster.StepDown)) {
+		t.Errorf("told %s", got)
+	}
+}
+
+// An outage is told again where the first word woke nobody, or an end was told since.
+func TestAnOutageThatGoesOnIsToldAgain(t *testing.T) {
+	for name, c := range map[string]struct {
+		at   map[int]Event
+		want string
+	}{
+		"nothing happens": {nil, "11: down"},
+		"a maintenance ends": {map[int]Event{14: ClusterView{Spared: true}, 15: ClusterView{}, 22: ClusterView{}},
+			"11: down, 22: down"},
+		"its group has returned": {map[int]Event{15: Owned{}}, "11: down, 23: down"},
+	} {
+		m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
+		m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
+		got := told(m, true, 30, func(s int, now time.Time) Event {
+			if e := c.at[s]; e != nil {
+				return e
+			}
+			return ProbedOfResource{health.Result{Probe: "web", At: now,
+				Outcome: map[bool]health.Outcome{true: health.Pass, false: health.Wrong}[s < 3]}}
+		})
+		if got != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+// Clients wait for a start after a failover, and a message about it may say that they are not served. So its end must
+// be told, too. Nobody is woken for a planned move, unless the service has come up and answers wrongly.
+func TestALongStartAfterAFailoverIsAnOutage(t *testing.T) {
+	rescued, planned := ClusterView{Rescued: true}, ClusterView{}
+	for name, c := range map[string]struct {
+		view    ClusterView
+		untried bool // the probe has never passed
+		wrong   int  // seconds of wrong answers at the end of the start
+		takes   int  // seconds
+		want    string
+	}{
+		"it takes long":                          {rescued, false, 0, 20, "8: down, 20: serves"},
+		"there was no majority":                  {ClusterView{Dark: true}, false, 0, 20, "8: down"},
+		"it is soon ready":                       {rescued, false, 0, 5, ""},
+		"a planned move":                         {planned, false, 0, 20, ""},
+		"a planned move, and it warms up":        {planned, false, 5, 20, ""},
+		"a planned move to a broken application": {planned, false, 15, 20, "13: down, 20: serves"},
+		"a probe with a wrong path":              {planned, true, 15, 20, ""},
+	} {
+		began := time.Unix(1_000_000, 0)
+		m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}},
+			ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
+		view := c.view
+		if !c.untried {
+			view.Proven = []string{m.Probes[0].Mark()}
+		}
+		m.Step(ClusterView{Away: true}, began, false)
+		startOwned(m, view, began)
+		got := told(m, true, 30, func(s int, now time.Time) Event {
+			r := health.Result{Probe: "web", Outcome: health.Fail, At: now}
+			if s >= c.takes {
+				r.Outcome = health.Pass
+			} else if s >= c.takes-c.wrong {
+				r.Outcome = health.Wrong
+			}
+			if down := m.Local(now).Down; down != (c.want != "" && s > 8 && s <= c.takes) && c.wrong == 0 {
+				t.Errorf("%s: after %d s the report says down: %v", name, s, down)
+			}
+			return ProbedOfResource{r}
+		})
+		if got != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+// slowStart plays the probes of a service that passes from that second on.
+func slowStart(m *Machine, ready int) string {
+	return told(m, true, 30, func(s int, now time.Time) Event {
+		return ProbedOfResource{health.Result{Probe: "web", At: now,
+			Outcome: map[bool]health.Outcome{false: health.Fail, true: health.Pass}[s >= ready]}}
+	})
+}
+
+func probed(needed bool) (*Machine, ClusterView) {
+	m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}, Needed: needed,
+		ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
+	return m, ClusterView{Proven: []string{m.Probes[0].Mark()}}
+}
+
+// E1: the lease ends and returns while another voter is away. The owner stays, so no decision tells of the outage.
+func TestAStartThatNobodyHasOrderedIsAnOutage(t *testing.T) {
+	const outage = "8: down, 20: serves"
+	for name, c := range map[string]struct {
+		ended  ActionKind
+		leased bool
+		then   ClusterView
+		want   string
+	}{
+		"it was killed":                          {ActKill, false, ClusterView{}, outage},
+		"the lease was back when the kill began": {ActKill, true, ClusterView{}, outage},
+		"it was stopped without a lease":         {ActStop, false, ClusterView{}, outage},
+		"the owners are not known yet":           {ActKill, false, ClusterView{Away: true, Orders: 1}, outage},
+		"it was stopped by order":                {ActStop, true, ClusterView{}, ""},
+		"the group was elsewhere meanwhile":      {ActKill, false, ClusterView{Unwanted: true}, ""},
+	} {
+		began := time.Unix(1_000_000, 0)
+		before := began.Add(-time.Second)
+		m, view := probed(false)
+		startOwned(m, view, before)
+		m.Step(ProbedOfResource{health.Result{Probe: "web", Outcome: health.Pass, At: before}}, before, true)
+		call := m.Step(Asked{Action{Kind: c.ended}}, before, c.leased).Call
+		m.Step(Answered{Question: m.Step(Ended{Call: call.Number}, before, true).Question}, before, true)
+		m.Step(c.then, before, true)
+		startOwned(m, view, began)
+		if got := slowStart(m, 20); got != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+// The agent is restarted during a start. That follows a crash if the former agent has needed the service.
+func TestANewAgentTellsOfAStartThatNobodyHasOrdered(t *testing.T) {
+	for _, c := range []struct {
+		needed bool
+		ready  int
+		want   string
+	}{{true, 0, ""}, {true, 20, "10: down, 20: serves"}, {false, 20, ""}} {
+		began := time.Unix(1_000_000, 0)
+		m, view := probed(c.needed)
+		m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true, Since: began.Add(-time.Second)}},
+			began, true)
+		m.Step(view, began, true)
+		m.Step(Owned{}, began, true)
+		if got := slowStart(m, c.ready); got != c.want {
+			t.Errorf("%+v: %s", c, got)
+		}
+	}
+}
+
+// Its cable was out, another node has served meanwhile, and the group returns before the address is asked again.
+func TestTheTimeOnAnotherNodeIsNoOutage(t *testing.T) {
+	m := New(Config{ResourcePolicy: cluster.ResourcePolicy{Address: true, RunOn: cluster.RunOnOwner}})
+	begun := time.Unix(1_000_000, 0)
+	m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, begun, true)
+	m.Step(Answered{Question: m.Question(), Status: resources.Status{Failed: true, Detail: "no carrier"}}, begun, true)
+	m.Step(ClusterView{Away: true}, begun.Add(time.Second), false)
+	if steps := m.Step(ClusterView{}, begun.Add(12*time.Second), true).Steps; len(steps) > 0 {
+		t.Errorf("told %+v", steps)
+	}
+}
+
+// Somebody stopped it here long ago. The lease of the next move may be there before the event that announces it.
+func TestAStopByHandOnAStandbyIsNoOutageOfTheNextOwner(t *testing.T) {
+	for runOn, want := range map[cluster.RunOn]string{cluster.RunOnOwner: "", cluster.RunOnEveryNode: "8: down"} {
+		m := New(Config{ResourcePolicy: cluster.ResourcePolicy{RunOn: runOn}})
+		before := time.Unix(1_000_000, 0)
+		for _, ago := range []time.Duration{time.Hour, 0} {
+			m.Step(Answered{Question: m.Question(), Status: resources.Status{ByHand: true}}, before.Add(-ago), false)
+			m.Step(ClusterView{Away: true}, before.Add(-ago), false)
+			m.Step(Answered{Question: m.Question(), Status: resources.Status{ByHand: true}}, before.Add(-ago), false)
+		}
+		if got := told(m, true, 10, func(int, time.Time) Event { return ClusterView{} }); got != want {
+			t.Errorf("%s: told %q, want %q", runOn, got, want)
+		}
+	}
+}
+
+// A probe has a wrong path, and Java pauses for a moment. Clients were served until then.
+func TestAnOutageDoesNotBeginWithAProbeThatHasNeverPassed(t *testing.T) {
+	for pause, want := range map[int]string{1: "9: probe, 21: serves, 29: probe", 12: "9: probe, 28: down"} {
+		m := New(Config{Probes: []health.Spec{
+			{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}, {Name: "ajp", Kind: health.KindAJP, Fall: 3, Rise: 1}}})
+		m.Step(ClusterView{}, time.Unix(999_999, 0), true)
+		m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
+		got := told(m, true, 30, func(s int, now time.Time) Event {
+			switch {
+			case 0 < s && s < 20:
+				return ProbedOfResource{health.Result{Probe: "web", Outcome: health.Wrong, At: now}}
+			case 20 <= s && s < 20+pause:
+				return ProbedOfResource{health.Result{Probe: "ajp", Outcome: health.Timeout, At: now}}
+			}
+			return ProbedOfResource{health.Result{Probe: "ajp", Outcome: health.Pass, At: now}}
+		})
+		if got != want {
+			t.Errorf("a pause of %d s: %s, want %s", pause, got, want)
+		}
+	}
+}
+
+// Probes rest meanwhile, and it counts as failed only after pending_timeout.
+func TestAServiceThatHangsInItsOwnShutdownIsAnOutage(t *testing.T) {
+	var c Config
+	c.PendingTimeout = 3 * time.Minute
+	m := New(c)
+	got := told(m, true, 22, func(s int, _ time.Time) Event {
+		return Answered{Question: m.Question(), Status: resources.Status{Running: s < 3, Pending: s >= 3}}
+	})
+	if got != "11: down" {
+		t.Errorf("got %q", got)
+	}
+}
+
+// An event for each attempt would push everything else out of the history within half an hour.
+func TestAStopThatStaysBlockedIsRecordedOnce(t *testing.T) {
+	m, refused := New(Config{}), errors.New("target is busy")
+	got := told(m, true, 12, func(s int, _ time.Time) Event {
+		switch s % 5 {
+		case 0:
+			return Asked{Action{Kind: ActStop}}
+		case 3: // the pause has ended
+			return Tick{}
+		case 4:
+			return Answered{Question: m.Question(), Status: resources.Status{Running: true}}
+		}
+		return Ended{Call: m.call, Err: refused}
+	})
+	if got != "1: kill, 2: blocked" {
+		t.Errorf("got %q", got)
+	}
+}
+
+// The script of the only probe is missing on a cold standby. Its address must not wait for pending_timeout.
+func TestAStartWaitsForNoProbeThatIsBroken(t *testing.T) {
+	began := time.Unix(1_000_000, 0)
+	m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindScript, Fall: 3, Rise: 1}},
+		ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
+	startOwned(m, ClusterView{Rescued: true}, began)
+	got := told(m, true, 25, func(s int, now time.Time) Event {
+		if lr := m.Local(now); (lr.State == cluster.StateOnline) != (s > 10) {
+			t.Errorf("after %d s it is %s", s, lr.State)
+		}
+		return ProbedOfResource{health.Result{Probe: "web", Outcome: health.Skip, Broken: true, At: now}}
+	})
+	if m.Local(began.Add(25 * time.Second)).Down {
+		t.Errorf("its outage has no end: %s", got)
+	}
+	// The script could not run because of the start, and that goes on.
+	for s := 25; s < 59; s++ {
+		now := began.Add(time.Duration(s) * time.Second)
+		m.Step(ProbedOfResource{health.Result{Probe: "web", Outcome: health.Fail, At: now}}, now, true)
+		if lr := m.Local(now); lr.Verdict != cluster.VerdictStarting {
+			t.Fatalf("after %d s it is %s", s, lr.Verdict)
+		}
+	}
+}
+
+// The group had come to a broken application, and has left again. That was repaired, and its planned start is slow.
+func TestWrongAnswersOfAFormerStartAreNoOutage(t *testing.T) {
+	m := New(Config{ResourcePolicy: cluster.ResourcePolicy{RunOn: cluster.RunOnOwner, PendingTimeout: time.Hour},
+		Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
+	view, now := ClusterView{Proven: []string{m.marks["web"]}}, time.Unix(999_900, 0)
+	startOwned(m, view, now)
+	m.Step(ProbedOfResource{health.Result{Probe: "web", Outcome: health.Wrong, At: now}}, now, true)
+	call := m.Step(Asked{Action{Kind: ActStop}}, now, true).Call
+	m.Step(Answered{Question: m.Step(Ended{Call: call.Number}, now, true).Question}, now, true)
+	m.Step(ClusterView{Away: true, Unwanted: true}, now, false)
+	startOwned(m, view, time.Unix(999_999, 0))
+	if got := told(m, true, 20, func(_ int, now time.Time) Event {
+		return ProbedOfResource{health.Result{Probe: "web", Outcome: health.Fail, At: now}}
+	}); got != "" {
+		t.Errorf("told %s", got)
+	}
+}
+
+// With a long interval one pause of the garbage collector was a critical outage.
+func TestOnlyAFailedCheckShowsThatAFailureGoesOn(t *testing.T) {
+	for name, c := range map[string]struct {
+		checks map[int]health.Outcome // by second
+		want   string
+	}{
+		"one miss":        {map[int]health.Outcome{2: health.Timeout, 3: health.Late, 17: health.Pass}, "17: serves"},
+		"two pauses":      {map[int]health.Outcome{2: health.Timeout, 7: health.Timeout, 12: health.Pass}, "12: serves"},
+		"it does not end": {map[int]health.Outcome{2: health.Wrong, 17: health.Wrong}, "17: down"},
+	} {
+		m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
+		m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
+		c.checks[0] = health.Pass
+		got := told(m, true, 20, func(s int, now time.Time) Event {
+			if o, ok := c.checks[s]; ok {
+				return ProbedOfResource{health.Result{Probe: "web", Outcome: o, At: now}}
+			}
+			return Answered{Question: m.Question(), Status: resources.Status{Running: true}}
+		})
+		if got != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+// While its probes cannot be asked a service is neither healthy nor repaired, and a standby stays what it was.
+func TestAProbeThatBreaksEndsNoOutage(t *testing.T) {
+	for before, want := range map[health.Outcome]string{health.Pass: "", health.Wrong: "11: down, 26: serves"} {
+		m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
+		m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
+		got := told(m, true, 30, func(s int, now time.Time) Event {
+			if lr := m.Local(now); s == 25 && (lr.Verdict != string(health.Unknown) || lr.Ready != (before == health.Pass)) {
+				t.Errorf("after %s: %s, ready: %t", before, lr.Verdict, lr.Ready)
+			}
+			r := health.Result{Probe: "web", Outcome: health.Pass, At: now}
+			if 3 <= s && s < 15 {
+				r.Outcome = before
+			} else if 15 <= s && s <= 25 {
+				r.Outcome, r.Broken = health.Skip, true
+			}
+			return ProbedOfResource{r}
+		})
+		if got != want {
+			t.Errorf("after %s: %s, want %s", before, got, want)
+		}
+	}
+}
+
+// The address waits for a probe that cannot be asked, so clients were not served from the start of the process on.
+func TestAnOutageLastsWhileAStartWaitsForABrokenProbe(t *testing.T) {
+	m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}},
+		ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
+	began := time.Unix(1_000_000, 0)
+	m.Step(ClusterView{Away: true}, began, false)
+	startOwned(m, ClusterView{Rescued: true}, began)
+	m.Step(Tick{}, began, true)
+	var lasted time.Duration
+	for s := range 30 {
+		now := began.Add(time.Duration(s) * time.Second)
+		result := health.Result{Probe: "web", Outcome: health.Skip, Broken: true, At: now}
+		for _, step := range m.Step(ProbedOfResource{result}, now, true).Steps {
+			if step.Kind == cluster.StepServes {
+				lasted = step.For
+			}
+		}
+	}
+	if lasted < cluster.SteadyAfter {
+		t.Errorf("it is said to have lasted %v", lasted)
+	}
+}
+
+// The end of a time without a majority is told as soon as the service runs. It may stop again before that is proven.
+func TestAnOutageIsToldAgainAfterTheEndOfADarkTime(t *testing.T) {
+	m := New(Config{})
+	m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, time.Unix(999_900, 0), true)
+	got := told(m, true, 30, func(s int, now time.Time) Event {
+		status := resources.Status{ByHand: true}
+		switch {
+		case s == 12, s == 16:
+			return ClusterView{Dark: s == 12}
+		case 14 <= s && s < 20:
+			status = resources.Status{Running: true, Since: time.Unix(1_000_014, 0)}
+		}
+		return Answered{Question: m.Question(), Status: status}
+	})
+	if want := "8: down, 20: down"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

@@ -1,0 +1,194 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"hacluster/internal/cluster"
+)
+
+// Refusal says why an administrator's request is refused, and what to do instead.
+type Refusal struct {
+	Why, Hint string
+	// Soon says that waiting is enough: the same request will succeed when a standby is ready. With --force it succeeds
+	// now.
+	Soon  bool
+	Leads bool // nothing speaks against it but that the node leads
+}
+
+func (r *Refusal) Error() string { return r.Why }
+
+func refusal(hint, format string, args ...any) *Refusal {
+	return &Refusal{Why: fmt.Sprintf(format, args...), Hint: hint}
+}
+
+// PlanMove turns an administrator's move into the command that starts it. An empty target means: choose. A move to
+// the present owner returns a zero Command and no error. A refusal with Soon comes with the command, for a forced
+// move. now is the leader's boot-time clock.
+func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, to string) (cluster.Command,
+	*Refusal) {
+	g, ok := p.Group(group)
+	if !ok {
+		return cluster.Command{}, refusal("hactl group list shows the groups", "group %s does not exist", group)
+	}
+	gs := s.Groups[group]
+	d := newChoice(p, s, v, now)
+	d.takeOwned(p.Groups)
+	if gs.Offline {
+		return cluster.Command{}, refusal("run hactl group online "+group+" first", "group %s is offline", group)
+	}
+	if gs.Phase == cluster.PhaseReleasing {
+		return cluster.Command{}, refusal("wait until it is online again, or have what does not stop killed, without "+
+			"naming a node: hactl group move "+group+" --force",
+			"group %s is already leaving %s (%s)", group, gs.Owner, gs.Why.Text)
+	}
+	why := "it owns the group"
+	if to == "" {
+		var rejected []cluster.Rejected
+		if to, rejected = d.choose(g, gs.Owner, why); to == "" {
+			return cluster.Command{}, refusal("bring another possible owner up, or resume it with hactl node resume",
+				"no other node can take group %s: %s", group, Rejected(rejected))
+		}
+	}
+	if to == gs.Owner {
+		return cluster.Command{}, nil
+	}
+	if refusal := d.refuseTarget(g, to); refusal != nil {
+		return cluster.Command{}, refusal
+	}
+	_, rejected := d.choose(g, gs.Owner, why)
+	reason := cluster.Reason{Rule: cluster.RuleMove,
+		Text:     fmt.Sprintf("an administrator moves group %s to %s", group, to),
+		Rejected: rejected}
+	c := cluster.Command{Kind: cluster.CmdRelease, Group: group, Epoch: gs.Epoch, Node: to, Reason: reason,
+		At: v.Wall, By: v.Self, Order: cluster.Order{Plan: &cluster.Plan{}}}
+	if gs.Phase == cluster.PhaseUnowned {
+		c.Kind = cluster.CmdAssign
+	}
+	if why := d.awaits(g, gs, to); why != "" {
+		r := refusal("wait until it is ready, or repair it; --force sends the clients there as it is",
+			"group %s stays on %s for now: %s", group, gs.Owner, why)
+		r.Soon = true
+		return c, r
+	}
+	return c, nil
+}
+
+// PlanKill returns the command that kills the resources of a group which are still stopping; false: there are none.
+func PlanKill(s cluster.State, group, to string) (cluster.Command, bool) {
+	gs := s.Groups[group]
+	if gs.Phase != cluster.PhaseReleasing || to != "" && to != gs.MoveTo {
+		return cluster.Command{}, false
+	}
+	return cluster.Command{Kind: cluster.CmdKill, Group: group, Epoch: gs.Epoch,
+		Reason: cluster.Reason{Rule: cluster.RuleEscalation,
+			Text: fmt.Sprintf("an administrator has what does not stop of group %s on %s killed", group, gs.Owner)}}, true
+}
+
+func (ch *choice) refuseTarget(g cluster.GroupPolicy, to string) *Refusal {
+	if _, ok := ch.State.Nodes[to]; !ok {
+		return refusal("hactl node list shows the members", "node %s is not a member", to)
+	}
+	if ch.State.Nodes[to].Role == cluster.RoleWitness {
+		return refusal("choose another target; `hactl group show "+g.Name+"` lists them",
+			"node %s is a witness: it owns nothing", to)
+	}
+	if ch.View.Fenced[to].Running {
+		return refusal("wait for the result: hactl events shows it", "node %s is being fenced", to)
+	}
+	why := ch.unfit(to, g)
+	if why == "" {
+		return nil
+	}
+	hint := "choose another target; hactl group show " + g.Name + " lists them"
+	switch ch.State.Nodes[to].Admin {
+	case cluster.AdminPaused, cluster.AdminDrain:
+		hint = "run hactl node resume " + to + " first"
+	}
+	return refusal(hint, "node %s cannot take group %s: %s", to, g.Name, why)
+}
+
+// drain moves a group off a node that an administrator drains, with its open connections. Without force it stays
+// until another node can take it and is ready; false: it stays for now.
+func (d *decider) drain(g cluster.GroupPolicy, gs cluster.GroupState) bool {
+	node, text := d.State.Nodes[gs.Owner], gs.Owner+" was drained"
+	to, rejected := d.choose(g, gs.Owner, "it is to give the group up")
+	if i := slices.IndexFunc(rejected, func(r cluster.Rejected) bool { return r.Node == node.To && !r.Unfit }); i >= 0 {
+		rejected[i] = cluster.Rejected{Node: to, Why: "the drain is to " + node.To}
+		to = node.To
+	}
+	if !node.Force {
+		if to == "" {
+			d.note(g, "stays on %s, which is being drained: no node can take it: %s%s; "+
+				"hactl node drain %s --force takes it offline", gs.Owner, Rejected(rejected), d.rested(g, gs.Owner),
+				gs.Owner)
+			return false
+		}
+		// Also if the owner serves no clients: its service may recover sooner than the target is ready.
+		if why := d.unready(g, gs, to); why != "" {
+			d.note(g, "leaves %s as soon as a standby is ready: %s; hactl node drain %s --force does not wait",
+				gs.Owner, why, gs.Owner)
+			return false
+		}
+	}
+	c := cluster.Command{Kind: cluster.CmdRelease, Group: g.Name, Epoch: gs.Epoch, Node: to,
+		Reason: cluster.Reason{Rule: cluster.RuleDrain, Text: text, Rejected: rejected}}
+	PlanDrain(d.Policy, d.State, d.View, &c, node.Finish)
+	d.release(g, gs, to, c)
+	return true
+}
+
+// leaving moves a group off a node whose agent is stopping. While the agent has time, the group stays until another
+// node can serve at once; false: it stays for now.
+func (d *decider) leaving(g cluster.GroupPolicy, gs cluster.GroupState) bool {
+	to, rejected := d.rescue(g, gs.Owner, "it is to give the group up")
+	if d.View.Nodes[gs.Owner].Report.Patient {
+		why := ""
+		if to != "" {
+			why = d.unready(g, gs, to)
+		} else if d.Serves(g, gs) && d.MayCome(g, gs.Owner) {
+			why = "no node can take it: " + Rejected(rejected)
+		}
+		if why != "" {
+			d.note(g, "leaves %s, whose agent is stopping, as soon as a standby is ready: %s", gs.Owner, why)
+			return false
+		}
+	}
+	why := cluster.Reason{Rule: cluster.RuleNodeLeaving, Rejected: rejected,
+		Text: fmt.Sprintf("the agent on %s is stopping", gs.Owner)}
+	if to != "" && g.Warm() && !d.readyStandby(to, g) {
+		why.Cause = cluster.CauseStranded
+	}
+	d.release(g, gs, to, cluster.Command{Reason: why})
+	return true
+}
+
+// Foresee returns what the leader would do with the groups that a node owns or gets after a command about that node:
+// one line for each group.
+func Foresee(s cluster.State, v View, now time.Time, c cluster.Command) (lines []string) {
+	c.At = v.Wall
+	next, _ := s.Apply(c)
+	d, cold := Decide(next.Policy, next, v, now), map[string]bool{}
+	for _, g := range next.Policy.Groups {
+		cold[g.Name] = g.Cold()
+	}
+	for _, cmd := range d.Commands {
+		if cmd.Kind == cluster.CmdRelease && (next.Groups[cmd.Group].Owner == c.Node || cmd.Node == c.Node) {
+			line := fmt.Sprintf("group %s moves to %s", cmd.Group, cmd.Node)
+			if cmd.Node == "" {
+				line = fmt.Sprintf("group %s goes offline: no other node can take it", cmd.Group)
+			} else if cold[cmd.Group] {
+				line += ", and clients wait for its start there"
+			}
+			lines = append(lines, line)
+		}
+	}
+	for _, note := range d.Notes {
+		if group, text, _ := strings.Cut(note, ": "); next.Groups[group].Owner == c.Node {
+			lines = append(lines, fmt.Sprintf("group %s %s", group, text))
+		}
+	}
+	return lines
+}

@@ -1,0 +1,31 @@
+package scheduler
+
+import (
+	"time"
+
+	"hacluster/internal/cluster"
+)
+
+// Budget is how many failovers a group may try within its failover_period to nodes where it is not known whether the
+// service works.
+type Budget struct {
+	Used, Limit int
+	Until       time.Time // wall clock: when the oldest one no longer counts; zero: none was used
+}
+
+// BudgetOf returns what a group has used at a wall clock time. Failovers in the future are from a clock that was wrong.
+func BudgetOf(s cluster.State, g cluster.GroupPolicy, at time.Time) Budget {
+	b := Budget{Limit: g.FailoverThreshold}
+	if b.Limit < 0 {
+		b.Limit = max(1, len(s.Owners(g))-1)
+	}
+	for _, t := range s.Groups[g.Name].Failovers {
+		if age := at.Sub(t); 0 <= age && age < g.FailoverPeriod {
+			b.Used++
+			if end := t.Add(g.FailoverPeriod); b.Until.IsZero() || end.Before(b.Until) {
+				b.Until = end
+			}
+		}
+	}
+	return b
+}

@@ -1,0 +1,37 @@
+package scheduler
+
+import (
+	"testing"
+	"time"
+
+	"hacluster/internal/cluster"
+)
+
+func TestTheBudgetCountsWhatIsInTheWindow(t *testing.T) {
+	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	at := func(hours ...int) (all []time.Time) {
+		for _, h := range hours {
+			all = append(all, now.Add(time.Duration(h)*time.Hour))
+		}
+		return all
+	}
+	members := map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}, "n2": {Role: cluster.RoleMember},
+		"n3": {Role: cluster.RoleMember}, "w": {Role: cluster.RoleWitness}}
+	for name, c := range map[string]struct {
+		threshold int
+		failovers []time.Time
+		want      Budget
+	}{
+		"nothing was used":      {-1, nil, Budget{Limit: 2}},
+		"one is too old":        {-1, at(-7, -5, -1), Budget{Used: 2, Limit: 2, Until: now.Add(time.Hour)}},
+		"a clock was ahead":     {3, at(4), Budget{Limit: 3}},
+		"the group never moves": {0, at(-1), Budget{Used: 1, Until: now.Add(5 * time.Hour)}},
+	} {
+		g := cluster.GroupPolicy{Name: "web", FailoverThreshold: c.threshold, FailoverPeriod: 6 * time.Hour}
+		s := cluster.State{Nodes: members,
+			Groups: map[string]cluster.GroupState{"web": {Failures: cluster.Failures{Failovers: c.failovers}}}}
+		if got := BudgetOf(s, g, now); got != c.want {
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
+		}
+	}
+}

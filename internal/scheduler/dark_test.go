@@ -1,0 +1,171 @@
+package scheduler
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/cluster/clustertest"
+)
+
+// lostMajority are the commands about times without a majority that are proposed now.
+func (sc *scene) lostMajority() (out []cluster.Command) {
+	for _, c := range sc.decide().Commands {
+		if c.Reason.Rule == cluster.RuleNoMajority || c.Kind == cluster.CmdServed {
+			out = append(out, c)
+		}
+	}
+	return out
+}
+
+// leaderless sets when each node knew no leader, in seconds before now; a node that is not named is silent.
+func (sc *scene) leaderless(of map[string][2]int, off bool) {
+	sc.v.Term = 7
+	for node, v := range sc.v.Nodes {
+		ago, speaks := of[node]
+		if !speaks {
+			v.LastSeen = sc.now.Add(-time.Hour)
+		}
+		if v.Report.Leaderless = (cluster.Leaderless{}); ago != [2]int{} {
+			v.Report.Leaderless = cluster.Leaderless{Since: sc.v.Wall.Add(-time.Duration(ago[0]) * time.Second),
+				Until: sc.v.Wall.Add(-time.Duration(ago[1]) * time.Second), Off: off, Why: "its machine was off"}
+		}
+		sc.v.Nodes[node] = v
+	}
+}
+
+// E1: a time without a majority is one event, when it has ended, whoever leads by then.
+func TestATimeWithoutAMajorityIsTold(t *testing.T) {
+	for name, c := range map[string]struct {
+		leaderless map[string][2]int
+		want       string
+	}{
+		"all were off": {map[string][2]int{"n1": {200, 10}, "n2": {195, 10}, "w": {210, 9}},
+			"no majority of the nodes from 2026-05-04T11:56:45Z to 2026-05-04T11:59:50Z (3m5s): the machines were off"},
+		"one boots last": {map[string][2]int{"n1": {70, 10}, "n2": {70, 10}, "n3": {70, 1}},
+			"no majority of the nodes from 2026-05-04T11:58:50Z to 2026-05-04T11:59:50Z (1m0s)"},
+		"only voters are back": {map[string][2]int{"n1": {70, 10}, "w": {70, 10}},
+			"no majority of the nodes from 2026-05-04T11:58:50Z to 2026-05-04T11:59:50Z (1m0s)"},
+		"the witness denies it": {map[string][2]int{"n1": {70, 10}, "n3": {70, 10}, "w": {}},
+			"no majority of the nodes from 2026-05-04T11:58:50Z to 2026-05-04T11:59:50Z (1m0s)"},
+		"too few have said": {map[string][2]int{"n1": {70, 10}, "n2": {70, 10}}, ""},
+		"one knew a leader": {map[string][2]int{"n1": {70, 10}, "n2": {}, "w": {70, 10}, "n3": {70, 10}}, ""},
+		"each was alone":    {map[string][2]int{"n1": {70, 60}, "n2": {50, 40}, "w": {30, 20}}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			sc := newScene(t)
+			sc.ownedByN1()
+			sc.leaderless(c.leaderless, true)
+			got := sc.lostMajority()
+			if c.want == "" {
+				if len(got) > 0 {
+					t.Errorf("got %+v", got)
+				}
+				return
+			}
+			if len(got) != 1 || !strings.HasPrefix(got[0].Reason.Text, c.want) {
+				t.Fatalf("got %+v", got)
+			}
+			sc.s = clustertest.Apply(t, sc.s, got[0])
+			if again := sc.lostMajority(); len(again) > 0 {
+				t.Errorf("told twice: %+v", again)
+			}
+			if _, res := sc.s.Apply(got[0]); !res.Stale {
+				t.Errorf("recorded twice: %+v", res)
+			}
+		})
+	}
+}
+
+// One node knew a leader all the time. Its loss must not turn the word of the others into an outage that goes on.
+func TestALostNodeStillSpeaksAgainstATimeWithoutAMajority(t *testing.T) {
+	sc := newScene(t)
+	sc.ownedByN1()
+	sc.leaderless(map[string][2]int{"n1": {}, "n2": {70, 10}, "n3": {70, 10}, "w": {70, 10}}, false)
+	sc.v.LeaderSince = sc.now.Add(-10 * time.Second)
+	sc.silent("n1", 2*time.Second)
+	if got := sc.lostMajority(); len(got) > 0 {
+		t.Errorf("got %+v", got)
+	}
+}
+
+// A node whose disk hangs does not notice that its leader is lost.
+func TestANodeWithoutADiskProvesNoMajority(t *testing.T) {
+	sc := newScene(t)
+	sc.ownedByN1()
+	sc.leaderless(map[string][2]int{"n1": {70, 10}, "n2": {}, "w": {70, 10}, "n3": {70, 10}}, false)
+	n := sc.v.Nodes["n2"]
+	n.Report.DiskOut = true
+	sc.v.Nodes["n2"] = n
+	if got := sc.lostMajority(); len(got) != 1 {
+		t.Errorf("got %+v", got)
+	}
+}
+
+// E1: clients wait for the service, not for the majority.
+func TestAnOutageLastsUntilTheGroupIsServed(t *testing.T) {
+	const dark, elected = 78, 40 // seconds ago
+	at := func(ago int) time.Time { return clustertest.Wall.Add(-time.Duration(ago) * time.Second) }
+	for name, c := range map[string]struct {
+		off    bool
+		online [2]int // since when tomcat and its address are, in seconds ago
+		start  time.Duration
+		want   string
+	}{
+		"all machines were off": {true, [2]int{1, 0}, 34 * time.Second,
+			"group web was not served from 2026-05-04T11:58:42Z to 2026-05-04T12:00:00Z (1m18s): the machines were off; " +
+				"tomcat needed 34s to start"},
+		"the network was down": {false, [2]int{3600, 39}, time.Minute,
+			"group web was not served from 2026-05-04T11:58:42Z to 2026-05-04T11:59:21Z (39s): " +
+				"there was no majority of the nodes"},
+		"clients noticed nothing": {false, [2]int{3600, 3600}, 0, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			sc := newScene(t)
+			sc.ownedByN1()
+			sc.leaderless(map[string][2]int{"n1": {dark, elected}, "n2": {dark, elected}, "w": {dark, elected}}, c.off)
+			sc.s = clustertest.Apply(t, sc.s, sc.lostMajority()[0])
+			online := func(state cluster.ResourceState) {
+				sc.report("n1", cluster.GroupReport{Resources: map[string]cluster.ResourceReport{
+					"tomcat": {State: state, Since: at(c.online[0]), Start: c.start},
+					"ip":     {State: cluster.StateOnline, Since: at(c.online[1])}}})
+			}
+			online(cluster.StateOnlinePending)
+			if got := sc.lostMajority(); len(got) > 0 {
+				t.Fatalf("while it starts: %+v", got)
+			}
+			online(cluster.StateOnline)
+			got := sc.lostMajority()
+			if len(got) != 1 || got[0].Kind != cluster.CmdServed || got[0].Reason.Text != c.want {
+				t.Fatalf("got %+v", got)
+			}
+			lasted := got[0].Took.Online
+			if c.want != "" && !strings.Contains(c.want, fmt.Sprint("(", cluster.Round(lasted), ")")) {
+				t.Errorf("it lasted %v", lasted)
+			}
+			before := sc.s.Seq
+			sc.s = clustertest.Apply(t, sc.s, got[0])
+			if again := sc.lostMajority(); len(again) > 0 || (sc.s.Seq > before) != (c.want != "") {
+				t.Errorf("%d events, and then %+v", sc.s.Seq-before, again)
+			}
+		})
+	}
+}
+
+// What an administrator takes offline meanwhile is no outage any more.
+func TestWhatIsTakenOfflineIsNoOutage(t *testing.T) {
+	sc := newScene(t)
+	sc.ownedByN1()
+	sc.leaderless(map[string][2]int{"n1": {70, 10}, "n2": {70, 10}, "w": {70, 10}}, true)
+	sc.s = clustertest.Apply(t, sc.s, sc.lostMajority()[0])
+	if sc.s.Groups["web"].Dark == nil {
+		t.Fatal("nothing is known of the outage")
+	}
+	sc.s = clustertest.Apply(t, sc.s, cluster.Command{Kind: cluster.CmdGroupAdmin, Group: "web",
+		Order: cluster.Order{Offline: true}})
+	if dark := sc.s.Groups["web"].Dark; dark != nil {
+		t.Errorf("it goes on: %+v", dark)
+	}
+}

@@ -1,0 +1,63 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"hacluster/internal/cluster"
+)
+
+// A node whose disk hangs still sends heartbeats and reports that it is ready, but no decision reaches it. For the
+// groups that it knows of it gives up its lease on its own (lease.deaf). Of any other group only the leader knows.
+const (
+	deafAfter = 2 * time.Second // it is given no group
+	takenBack = 4 * time.Second // what it was given is taken back; that also ends its lease for its other groups
+	isDeaf    = "the decisions of the cluster do not reach it: look at its disk and its network"
+)
+
+// deaf reports whether a node has sent heartbeats for so long, and has applied none of the decisions that it lacks.
+func (k *facts) deaf(node string, long time.Duration) bool {
+	n := k.View.Nodes[node]
+	return !n.Stuck.IsZero() && k.Speaking(node) && k.Now.Sub(n.Stuck) >= long
+}
+
+// Deaf reports that the sender of a heartbeat stores no decisions: it says so, or has applied none for a while.
+func (h Received) Deaf(now time.Time) bool {
+	return h.Report.DiskOut || !h.Stuck.IsZero() && now.Sub(h.Stuck) >= deafAfter
+}
+
+// unaware is the part of decider.gone for an owner that holds a lease, and has never learned that it got a group (L1).
+func unaware(d *decider, g cluster.GroupPolicy, gs cluster.GroupState) (proof, bool) {
+	stuck := d.View.Nodes[gs.Owner].Stuck
+	if stuck.IsZero() || d.Report(gs.Owner, g.Name).Holding || d.doubt(g, gs.Owner) != "" ||
+		!slices.ContainsFunc(g.Resources, func(r cluster.ResourcePolicy) bool {
+			return r.RunOn == cluster.RunOnOwner && g.Wanted(gs, r.Name)
+		}) {
+		return proof{}, false
+	}
+	//safeguard:deaf-owner
+	if !d.deaf(gs.Owner, takenBack) {
+		if due := stuck.Add(takenBack); due.After(d.Now) {
+			d.wakeAt(due)
+		}
+		return proof{}, false
+	}
+	text := fmt.Sprintf("%s has not learned that it owns group %s, perhaps because its disk hangs", gs.Owner, g.Name)
+	return proof{cluster.RuleNodeLost, text, text, isDeaf, []string{fmt.Sprintf(
+		"%s sends heartbeats, and has applied no decision for %s", gs.Owner, cluster.Round(d.Now.Sub(stuck)))}}, true
+}
+
+// undrained returns the node that gets a group back which its drain has sent to a deaf node; empty: none. Without
+// --force a drain takes no group offline. Any other drained node may be worked on.
+func undrained(d *decider, g cluster.GroupPolicy, gs cluster.GroupState) string {
+	if gs.Why.Rule != cluster.RuleDrain || !d.deaf(gs.Owner, deafAfter) || d.Report(gs.Owner, g.Name).Holding {
+		return ""
+	}
+	for _, e := range slices.Backward(d.State.Events) {
+		if e.Group == g.Name && e.Moves() {
+			return d.stays(g, cluster.GroupState{Owner: e.From})
+		}
+	}
+	return ""
+}

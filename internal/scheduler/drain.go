@@ -1,0 +1,50 @@
+package scheduler
+
+import (
+	"time"
+
+	"hacluster/internal/cluster"
+)
+
+// PlanDrain completes a planned move so that open connections may finish for up to timeout. If that is impossible,
+// the command stays unchanged and why is half a sentence with the cause.
+func PlanDrain(p cluster.Policy, s cluster.State, v View, c *cluster.Command,
+	timeout time.Duration) (why string) {
+	g, _ := p.Group(c.Group)
+	owner := s.Groups[c.Group].Owner
+	switch {
+	case timeout <= 0 || c.Kind != cluster.CmdRelease:
+		return ""
+	//safeguard:drain-cold
+	case g.Standby != cluster.StandbyHot:
+		return "the group is a cold standby"
+	case !p.NeedsGate:
+		return "the kernel lease in force is not the gate"
+	//safeguard:drain-from-a-lost-node
+	case s.Nodes[owner].Lost: // both nodes take the connections of a lost one for ended
+		return "node " + owner + " counts as lost, and its return is still to be recorded"
+	}
+	d := cluster.Drain{Timeout: timeout, Node: owner, To: c.Node, Epoch: c.Epoch, Links: map[string]map[string]string{}}
+	for _, res := range g.Resources {
+		if res.RunOn != cluster.RunOnOwner {
+			continue
+		}
+		if !res.Address {
+			return "its service " + res.Name + " runs on the owner only"
+		}
+		for _, node := range []string{d.Node, d.To} {
+			link := v.Nodes[node].Report.Groups[g.Name].Links[res.Name]
+			if link == "" {
+				return "node " + node + " does not forward connections of " + res.Name
+			}
+			if d.Links[node] == nil {
+				d.Links[node] = map[string]string{}
+			}
+			d.Links[node][res.Name] = link
+		}
+	}
+	if len(d.Links) > 0 {
+		c.Drain = &d
+	}
+	return ""
+}

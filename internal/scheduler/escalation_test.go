@@ -1,0 +1,124 @@
+package scheduler
+
+import (
+	"testing"
+	"time"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/cluster/clustertest"
+)
+
+func TestAnOutageOnTheSpotIsAnEvent(t *testing.T) {
+	sc := newScene(t)
+	sc.ownedByN1()
+	n := sc.v.Nodes["n1"]
+	n.Report.Steps = []cluster.Step{{Group: "web", Resource: "tomcat", Kind: cluster.StepServes,
+		Why: "hung: no answer",
+		For: 140 * time.Second, At: clustertest.Wall}}
+	sc.v.Nodes["n1"] = n
+	for range 2 {
+		for _, c := range sc.decide().Commands {
+			sc.s, _ = sc.s.Apply(c)
+		}
+	}
+	last := sc.s.Events[len(sc.s.Events)-1]
+	if want := "tomcat on n1 serves again after 2m20s: hung: no answer"; last.Reason.Text != want ||
+		last.Reason.Cause != cluster.CauseOutage || last.Group != "web" || last.Node != "n1" {
+		t.Errorf("got %+v, want %q", last, want)
+	}
+	if before := sc.s.Events[len(sc.s.Events)-2]; before.Reason.Cause == cluster.CauseOutage {
+		t.Error("it is there twice")
+	}
+}
+
+// Each step that a node reports becomes one event, whoever proposes it and how often.
+func TestStepsOfAnEscalationAreRecordedOnce(t *testing.T) {
+	sc := newScene(t)
+	at := time.Date(2026, 1, 2, 3, 4, 5, 6e6, time.UTC)
+	kill := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepKill, Why: "not within 1m0s", At: at}
+	blocked := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepBlocked,
+		Why: "process 12 is in state D",
+		At:  at.Add(time.Second)}
+	report := func(steps ...cluster.Step) {
+		n := sc.v.Nodes["n1"]
+		n.Report.Steps = steps
+		sc.v.Nodes["n1"] = n
+	}
+	notes := func() (out []cluster.Command) {
+		for _, c := range Decide(sc.s.Policy, sc.s, sc.v, sc.now).Commands {
+			if c.Kind == cluster.CmdNote {
+				out = append(out, c)
+			}
+		}
+		return out
+	}
+	report(kill, blocked)
+	proposed := notes()
+	if len(proposed) != 2 {
+		t.Fatalf("%d notes are proposed, want 2: %+v", len(proposed), proposed)
+	}
+	want := "blocked: a human is needed: the kill of tomcat on n1 cannot be proven"
+	if r := proposed[1].Reason; r.Rule != cluster.RuleEscalation || r.Text != want || r.Evidence[0] != blocked.Why ||
+		proposed[1].Group != "web" || proposed[1].Node != "n1" {
+		t.Errorf("got %+v, want %q", proposed[1], want)
+	}
+	for range 2 { // two leaders in a row may propose the same
+		for _, c := range proposed {
+			sc.s, _ = sc.s.Apply(c)
+		}
+	}
+	events := 0
+	for _, e := range sc.s.Events {
+		if e.Reason.Rule == cluster.RuleEscalation {
+			events++
+		}
+	}
+	if events != 2 {
+		t.Errorf("%d events of two steps", events)
+	}
+	if !sc.s.Recorded("n1", kill) || sc.s.Recorded("n2", kill) {
+		t.Error("a node cannot tell that its step is in the history")
+	}
+	if n := notes(); len(n) != 0 {
+		t.Errorf("proposed again: %+v", n)
+	}
+	kill.At = at.Add(time.Minute)
+	report(kill, blocked)
+	if n := notes(); len(n) != 1 {
+		t.Errorf("the same step at another time is another event: %+v", n)
+	}
+}
+
+func TestATimeInATextIsReadable(t *testing.T) {
+	for d, want := range map[time.Duration]string{974 * time.Millisecond: "970ms", 10428 * time.Millisecond: "10.4s",
+		70430 * time.Millisecond: "1m10s"} {
+		if got := cluster.Round(d).String(); got != want {
+			t.Errorf("%d ns: %s, want %s", d, got, want)
+		}
+	}
+}
+
+// The history forgets; the last report of a node that died does not change any more.
+func TestTheLastStepOfADeadNodeIsNoNews(t *testing.T) {
+	sc := newScene(t)
+	n := sc.v.Nodes["n3"]
+	n.Report.Steps = []cluster.Step{{Group: "web", Resource: "tomcat", Kind: cluster.StepBlocked,
+		Why: "process 12 is in state D", At: clustertest.Wall}}
+	sc.v.Nodes["n3"] = n
+	steps := func() (n int) {
+		for _, c := range sc.decide().Commands {
+			if c.Kind == cluster.CmdNote {
+				n++
+			}
+		}
+		return n
+	}
+	if got := steps(); got != 1 {
+		t.Fatalf("%d notes of a node that speaks, want 1", got)
+	}
+	sc.silent("n3", time.Hour)
+	sc.node("n3", func(n *cluster.NodeState) { n.Lost = true })
+	if got := steps(); got != 0 {
+		t.Errorf("%d notes of a node that is lost", got)
+	}
+}

@@ -1,0 +1,328 @@
+package scheduler
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"hacluster/internal/cluster"
+)
+
+// firstRest is the pause after the first unsuccessful round of tries. Each further round doubles it, up to
+// retry_period_on_failure. So a pause is never longer than the failure has lasted before it.
+const firstRest = time.Second
+
+// failure judges the failure of one group, as its owner reports it.
+type failure struct {
+	*decider
+	g  cluster.GroupPolicy
+	gs cluster.GroupState
+	r  cluster.GroupReport // the resource in trouble may be replaced by another one
+}
+
+// judge applies the failure algorithm to the owner's report. Counters and pauses delay guesses. If another node
+// is known to do better, the group moves there at once (L1).
+func (f *failure) judge() {
+	choose := f.rescue
+	if slow(f.r) { // it is served, and the work on a drained node goes first
+		choose = f.choose
+	}
+	to, rejected := choose(f.g, f.gs.Owner, "the group fails there")
+	// a failure that the move ends comes before one that it may not end
+	if f.r.Behind != "" && f.r.Behind != f.r.Resource && f.readyStandby(to, f.g) {
+		rr := f.r.Resources[f.r.Behind]
+		f.r.Resource, f.r.Trouble = f.r.Behind, cluster.TroubleUnwell
+		f.r.Evidence = []string{fmt.Sprintf("%s on %s: %s", f.r.Behind, f.gs.Owner,
+			cmp.Or(rr.Detail, rr.Verdict, string(rr.State)))}
+	}
+	rp, _ := f.g.Resource(f.r.Resource)
+	never := neverMoves(f.g, rp)
+	stuck := f.r.Blocked != "" && f.fenceable(f.gs.Owner) // the rest of it cannot be killed: nothing starts there again
+	switch {
+	//safeguard:ready-counted
+	case to != "" && never == "" && f.better(to, f.g, rp, f.r):
+		//safeguard:overload-moves
+		if f.r.Trouble == cluster.TroubleUnwell && !starting(f.r) {
+			if f.restless() {
+				return
+			}
+			f.r.Cause = cluster.CauseUnwell
+		}
+		f.failover(to, cluster.Command{Reason: cluster.Reason{Rejected: rejected}})
+	case f.r.Trouble == cluster.TroubleUnwell && starting(f.r):
+		f.note(f.g, "resource %s is still starting on %s", f.r.Resource, f.gs.Owner)
+	case f.r.Trouble == cluster.TroubleUnwell:
+		f.note(f.g, "resource %s is not well on %s, and no other node is known to be better: it keeps the group",
+			f.r.Resource, f.gs.Owner)
+	case f.r.Trouble == cluster.TroubleUnfit:
+		f.note(f.g, "resource %s cannot run on %s, and no other node can take the group: "+
+			"it starts as soon as the cause is gone", f.r.Resource, f.gs.Owner)
+	case rp.RunOn == cluster.RunOnEveryNode && f.r.Resources[f.r.Resource].Spared:
+		f.note(f.g, "resource %s has failed on %s, and is not restarted: it is in maintenance", f.r.Resource, f.gs.Owner)
+	case rp.RunOn == cluster.RunOnEveryNode:
+		f.note(f.g, "resource %s has failed on %s and is started again there: no other node is ready%s", f.r.Resource,
+			f.gs.Owner,
+			Next(f.g, f.r.Resources[f.r.Resource].Next))
+	case never == "" && barred(f.gs, to):
+		f.failover(to, cluster.Command{Observed: cluster.Observed{Counted: true},
+			Reason: cluster.Reason{Rejected: rejected}})
+	case f.retryLater():
+	case f.r.Trouble == cluster.TroubleFailing && !stuck: // the owner restarts it
+	default:
+		f.guess(to, never, rejected)
+	}
+}
+
+// A service that is unwell only under load becomes so on every node soon after the group has moved there, and each move
+// ends the requests that it would still have answered. While all its threads wait, it looks like one that hangs. So a
+// group that has left a service that runs MaxUnwell times within unwellPeriod stays unwellPause on a node before it
+// moves again; hungPause if nothing answers there, because its clients lose nothing by a move (L1).
+const (
+	unwellPeriod = 5 * time.Minute
+	unwellPause  = 30 * time.Second
+	hungPause    = 10 * time.Second
+)
+
+// slow reports whether the resource in trouble gives the right answers, but too late for its probes.
+func slow(r cluster.GroupReport) bool {
+	rr := r.Resources[r.Resource]
+	return r.Trouble == cluster.TroubleUnwell && rr.State == cluster.StateOnline &&
+		rr.Verdict != cluster.VerdictHung && !rr.Wrong
+}
+
+// restless reports whether the group has moved too often lately to leave a service that runs.
+func (f *failure) restless() bool {
+	if len(f.gs.Unwell) < cluster.MaxUnwell {
+		return false
+	}
+	pause := unwellPause
+	//safeguard:hung-rests
+	if f.r.Resources[f.r.Resource].Verdict == cluster.VerdictHung {
+		pause = hungPause
+	}
+	until := f.gs.Unwell[len(f.gs.Unwell)-1].Add(pause)
+	left, first := until.Sub(f.View.Wall), f.View.Wall.Sub(f.gs.Unwell[0])
+	if left <= 0 || left > pause || first > unwellPeriod { // more is left only if the clock was set meanwhile
+		return false
+	}
+	f.wakeWall(until)
+	f.note(f.g, "resource %s is not well on %s, and the group has moved %d times within %s for that: "+
+		"it stays there until %s; at once: hactl group move %s", f.r.Resource, f.gs.Owner, cluster.MaxUnwell, unwellPeriod,
+		Stamp(until), f.g.Name)
+	return true
+}
+
+// barred reports whether a node that can take a failed group now could not take it when the round of tries ended.
+func barred(gs cluster.GroupState, node string) bool {
+	return gs.Failed && slices.ContainsFunc(gs.Why.Rejected,
+		func(r cluster.Rejected) bool { return r.Unfit && r.Node == node })
+}
+
+// neverMoves returns why the configuration forbids that a failure of the resource moves its group; empty: it does not.
+func neverMoves(g cluster.GroupPolicy, rp cluster.ResourcePolicy) string {
+	switch {
+	case rp.RestartAction == cluster.RestartOnly:
+		return "restart_action is restart: the group is never moved"
+	case g.FailoverThreshold == 0:
+		return "failover_threshold is 0: the group is never moved"
+	}
+	return ""
+}
+
+// better reports whether the group is known to do better on another node, so that the move is no guess.
+func (k *facts) better(to string, g cluster.GroupPolicy, rp cluster.ResourcePolicy,
+	r cluster.GroupReport) bool {
+	there := k.Report(to, g.Name)
+	lacks := k.lacks(&g, to)
+	switch {
+	case k.Behind(to): // it cannot own the group yet
+		return false
+	//safeguard:unready-target
+	case lacks == lacksService, lacks == lacksHealth && r.Trouble == cluster.TroubleUnwell && !starting(r):
+		return false
+	case r.Trouble == cluster.TroubleUnwell && there.Resources[r.Resource].Verdict == cluster.VerdictFailing:
+		return false // both may lack the same thing, for example a database, and one has detected it slightly earlier
+	case r.Trouble == cluster.TroubleUnfit, r.Unfit != "" && rp.RestartAction == cluster.RestartFailoverFirst:
+		// and nothing is known against the other node
+		return true
+	case rp.Address && k.Policy.NeedsGate && !k.View.Nodes[k.State.Groups[g.Name].Owner].Report.Timely():
+		// the owner lacks the gate, and the other node was chosen because it has it
+	case rp.RunOn != cluster.RunOnEveryNode: // what is ready there does not include it
+		return false
+	}
+	return rp.Leaves(r.Trouble)
+}
+
+// starting reports whether the resource in trouble serves nobody yet.
+func starting(r cluster.GroupReport) bool {
+	rr := r.Resources[r.Resource]
+	return rr.State == cluster.StateOnlinePending || rr.Verdict == cluster.VerdictStarting
+}
+
+// What a node lacks to serve a hot group.
+const (
+	lacksNothing = iota
+	lacksHealth  // it responds, but fails its probes
+	lacksService // it does not respond
+)
+
+// lacks rates a node by the resources that run on every node. One that is behind may call itself ready because it was a
+// cold standby: by what it follows nothing has to run there.
+func (k *facts) lacks(g *cluster.GroupPolicy, node string) int {
+	gs, r := k.State.Groups[g.Name], k.Report(node, g.Name)
+	if r.Ready && !k.Behind(node) || !g.Warm() {
+		return lacksNothing
+	}
+	for _, res := range g.Resources {
+		rr := r.Resources[res.Name]
+		if res.RunOn == cluster.RunOnEveryNode && !gs.Resources[res.Name] && !g.Side(res) &&
+			(rr.State != cluster.StateOnline || rr.Verdict == cluster.VerdictHung) {
+			return lacksService
+		}
+	}
+	if r.Ready {
+		return lacksNothing
+	}
+	return lacksHealth
+}
+
+// guess moves the group to a node whose state is unknown, or ends the round.
+func (f *failure) guess(to, never string, rejected []cluster.Rejected) {
+	budget, why := BudgetOf(f.State, f.g, f.View.Wall), never
+	switch {
+	case never != "":
+	case to == "":
+		why = "no other node can take it: " + Rejected(rejected)
+	case f.g.Warm() && !f.readyStandby(to, f.g) && f.r.Ready && reached(f.g, f.r):
+		why = fmt.Sprintf("clients are served there, and the standby on %s is not ready", to)
+	case f.gs.Retries > 0 && bypassed(f.g, f.r): // each round would stop what serves
+		why = "clients are served there without " + f.r.Resource + ", and a round of tries has failed before"
+	case budget.Used >= budget.Limit:
+		why = fmt.Sprintf("failovers within failover_period %s: %d, as many as failover_threshold allows",
+			f.g.FailoverPeriod, budget.Used)
+	default:
+		f.failover(to, cluster.Command{Observed: cluster.Observed{Counted: true},
+			Reason: cluster.Reason{Rejected: rejected}})
+		return
+	}
+	var broken []string
+	for _, res := range f.g.Resources {
+		if f.r.Resources[res.Name].State != cluster.StateOnline {
+			broken = append(broken, res.Name)
+		}
+	}
+	c := cluster.Command{Kind: cluster.CmdGroupFailed, Observed: cluster.Observed{Broken: broken}, Group: f.g.Name,
+		Epoch: f.gs.Epoch, Reason: cluster.Reason{Rule: cluster.RuleStay,
+			Text:     fmt.Sprintf("group %s has failed on %s and stays there: %s", f.g.Name, f.gs.Owner, why),
+			Evidence: f.r.Evidence,
+			Rejected: rejected}}
+	if f.g.RetryPeriod > 0 {
+		c.RetryAt = f.View.Wall.Add(rest(f.g, f.gs.Retries))
+	}
+	f.propose(c)
+}
+
+// reached reports whether clients reach the group at its addresses.
+func reached(g cluster.GroupPolicy, r cluster.GroupReport) bool {
+	return !slices.ContainsFunc(g.Resources, func(res cluster.ResourcePolicy) bool {
+		return res.Address && r.Resources[res.Name].State != cluster.StateOnline
+	})
+}
+
+// bypassed reports whether an address has an alternative to the resource in trouble ("a or b"), and is online by it.
+func bypassed(g cluster.GroupPolicy, r cluster.GroupReport) bool {
+	online := func(name string) bool { return r.Resources[name].State == cluster.StateOnline }
+	return reached(g, r) && slices.ContainsFunc(g.Resources, func(res cluster.ResourcePolicy) bool {
+		return res.Address && res.DependsOn.Mentions(r.Resource) && res.DependsOn.Satisfied(online)
+	})
+}
+
+// rest is the pause after that many unsuccessful rounds.
+func rest(g cluster.GroupPolicy, rounds int) time.Duration {
+	rest := firstRest
+	for ; rounds > 0 && rest < g.RetryPeriod; rounds-- {
+		rest *= 2
+	}
+	return min(rest, g.RetryPeriod)
+}
+
+func (f *failure) failover(to string, c cluster.Command) {
+	c.Reason.Rule, c.Reason.Evidence, c.Reason.Cause = cluster.RuleFailover, f.r.Evidence, f.r.Cause
+	what := map[cluster.Trouble]string{cluster.TroubleUnwell: "is not well",
+		cluster.TroubleUnfit: "cannot run"}[f.r.Trouble]
+	if f.r.Trouble != cluster.TroubleUnfit { // its end is seen: nothing speaks against the node from then on
+		c.Failing = f.gs.Owner
+	}
+	//safeguard:test-counted
+	if f.r.Cause == cluster.CauseTest {
+		what, c.Counted, c.Failing = "failed in a test", false, ""
+	}
+	c.Reason.Text = fmt.Sprintf("resource %s %s on %s; group %s fails over to %s", f.r.Resource, cmp.Or(what, "failed"),
+		f.gs.Owner, f.g.Name, to)
+	if f.starts() { // not with RuleFailover: nothing has failed
+		c.Reason.Rule, c.Reason.Cause, c.Failing = cluster.RuleStart, cluster.CauseOther, ""
+		c.Reason.Text = fmt.Sprintf("resource %s is still starting on %s; group %s starts on %s, which is ready",
+			f.r.Resource, f.gs.Owner, f.g.Name, to)
+	}
+	f.release(f.g, f.gs, to, c)
+}
+
+// starts reports whether the resource in trouble is in its first start since the group was placed, or since a power cut
+// of all nodes.
+func (f *failure) starts() bool {
+	rr := f.r.Resources[f.r.Resource]
+	placed := f.View.Wall.Sub(f.gs.Since)
+	own := rr.State == cluster.StateOnlinePending // what a new agent has found running may have served
+	return rr.Restarts == 0 && starting(f.r) &&
+		(f.ColdStart() || own && f.gs.Why.Rule == cluster.RuleStart && 0 <= placed && placed < f.Policy.GroupWaitDelay)
+}
+
+// retryLater handles a group whose round of tries has ended: nothing happens to it before the next one. What has
+// failed since then does not wait for that.
+func (f *failure) retryLater() bool {
+	if !f.gs.Failed {
+		return false
+	}
+	why, at, most, since := f.gs.Fresh, f.gs.RetryAt, rest(f.g, f.gs.Retries), ""
+	if soon := f.gs.Since.Add(cluster.SteadyAfter); f.r.Trouble == cluster.TroubleGivenUp &&
+		!slices.Contains(f.gs.Broken, f.r.Resource) &&
+		(at.IsZero() || at.After(soon)) {
+		at, most, since = soon, cluster.SteadyAfter, f.r.Resource
+	}
+	switch wait := at.Sub(f.View.Wall); {
+	case why != "":
+	case at.IsZero():
+		f.note(f.g, "has failed and stays so: run hactl group online %s when the cause is fixed", f.g.Name)
+		return true
+	case 0 < wait && wait <= most: // else the clock was set meanwhile
+		f.wakeWall(at)
+		f.note(f.g, "has failed; next try at %s, or at once by hactl group online %s", Stamp(at),
+			f.g.Name)
+		return true
+	case since != "":
+		why = "resource " + since + " has failed as well"
+	default:
+		why = "it is time for another try"
+	}
+	f.propose(cluster.Command{Kind: cluster.CmdRetry, Resource: since, Group: f.g.Name, Epoch: f.gs.Epoch,
+		Reason: cluster.Reason{Rule: cluster.RuleRetry, Text: fmt.Sprintf("%s: group %s is tried again", why, f.g.Name)}})
+	return true
+}
+
+// recovered clears the failure of a group when all of it is online, and its counters when it has stayed online.
+func (f *failure) recovered() {
+	for _, res := range f.g.Resources {
+		if f.g.Wanted(f.gs, res.Name) && res.RestartAction != cluster.RestartNone &&
+			f.r.Resources[res.Name].State != cluster.StateOnline {
+			f.retryLater()
+			return
+		}
+	}
+	if f.gs.Failed || f.r.Steady {
+		f.propose(cluster.Command{Kind: cluster.CmdGroupWell, Group: f.g.Name, Epoch: f.gs.Epoch,
+			Observed: cluster.Observed{Steady: f.r.Steady}, Reason: cluster.Reason{
+				Rule: cluster.RuleObserved, Text: fmt.Sprintf("every resource of group %s is online on %s again", f.g.Name,
+					f.gs.Owner)}})
+	}
+}

@@ -1,0 +1,510 @@
+package scheduler
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/cluster/clustertest"
+	"hacluster/internal/lease"
+)
+
+// fencingCase is a cluster of three voters in which n1 owns web and nothing is wrong; n3 leads.
+func fencingCase() (cluster.Policy, cluster.State, ViewOfLeader, time.Time) {
+	tomcat := clustertest.Resource("tomcat")
+	tomcat.Exclusive = true
+	p := cluster.Policy{SuspectAfter: 600 * time.Millisecond,
+		Groups: []cluster.GroupPolicy{clustertest.Group("web", tomcat)},
+		Fencing: cluster.FencingPolicy{When: cluster.FenceAlways, Action: cluster.FenceOff,
+			Nodes: []string{"n1", "n2"}}}
+	s := cluster.State{Policy: p, Voters: lease.Voters{Index: 1, Names: []string{"n1", "n2", "n3"}},
+		Nodes: map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}, "n2": {Role: cluster.RoleMember},
+			"n3": {Role: cluster.RoleWitness}},
+		Groups: map[string]cluster.GroupState{"web": {Phase: cluster.PhaseOwned, Owner: "n1", Epoch: 7}}}
+	now := clustertest.Boot.Add(time.Hour)
+	v := ViewOfLeader{Self: "n3", LeaderSince: clustertest.Boot, Wall: clustertest.Wall, Nodes: map[string]Node{},
+		Fenced: map[string]ViewOfFenced{}}
+	for name := range s.Nodes {
+		v.Nodes[name] = Node{LastSeen: now,
+			Report: cluster.Report{Node: name, Groups: map[string]cluster.GroupReport{}}}
+	}
+	return p, s, v, now
+}
+
+func quiet(v ViewOfLeader, node string, since time.Time) {
+	n := v.Nodes[node]
+	n.LastSeen = since
+	v.Nodes[node] = n
+}
+
+func says(v ViewOfLeader, node string, r cluster.GroupReport) {
+	n := v.Nodes[node]
+	n.Report.Groups = map[string]cluster.GroupReport{"web": r}
+	v.Nodes[node] = n
+}
+
+func TestFencing(t *testing.T) {
+	const ms = time.Millisecond
+	for _, c := range []struct {
+		name     string
+		change   func(p *cluster.Policy, s *cluster.State, v *ViewOfLeader, now time.Time)
+		fence    string       // the node that is fenced
+		takeover cluster.Rule // rule of the takeover
+		note     string
+	}{
+		{"nobody is fenced while the owner renews", func(*cluster.Policy, *cluster.State, *ViewOfLeader, time.Time) {}, "", "",
+			""},
+		{"always: a silent owner is fenced before its lease has run out",
+			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
+				quiet(*v, "n1", now.Add(-700*ms))
+			}, "n1", "", ""},
+		{"always: one that ended in order is left alone while its lease lasts",
+			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
+				quiet(*v, "n1", now.Add(-testWait+ms))
+				v.Ending = map[string]bool{"n1": true}
+			}, "", "", "its owner n1 ended in order, and is not fenced"},
+		{"and its group is taken when it has run out", func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
+			quiet(*v, "n1", now.Add(-testWait))
+			v.Ending = map[string]bool{"n1": true}
+		}, "", cluster.RuleNodeLost, ""},
+		{"where nobody can take it, it is fenced then",
+			func(p *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
+				p.Groups[0].PossibleOwners = []string{"n1"}
+				quiet(*v, "n1", now.Add(-testWait))
+				v.Ending = map[string]bool{"n1": true}
+			}, "n1", "", ""},
+		{"the shutdown notice of another node shields nobody",
+			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
+				quiet(*v, "n1", now.Add(-700*ms))
+				v.Ending = map[string]bool{"n1": false, "n2": true, "n3": true}
+			}, "n1", "", ""},
+		{"nor does a shutdown notice where the end of the lease proves nothing",
+			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
+				says(*v, "n1", cluster.GroupReport{Holding: true,
+					Obstacles: cluster.Obstacles{Blocked: "tomcat: process 12 is in state D"}})
+				quiet(*v, "n1", now.Add(-700*ms))
+				v.Ending = map[string]bool{"n1": true}
+			}, "n1", "", ""},
+		{"when-unsure: a silent owner whose lease is a proof is left alone",
+			func(p *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
+				p.Fencing.When = cluster.FenceWhenUnsure
+				quiet(*v, "n1", now.Add(-700*ms))
+			}, "", "", ""},
+		{"when-unsure: and its group is taken when the lease has run out",
+			func(p *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
+				p.Fencing.When = cluster.FenceWhenUnsure
+				quiet(*v, "n1", now.Add(-testWait))
+			}, "", cluster.RuleNodeLost, ""},
+		{"when-unsure: a silent owner whose layers are not in force is fenced, and not taken over by time",
+			func(p *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
+				p.Fencing.When = cluster.FenceWhenUnsure
+				v.Nodes["n1"] = Node{LastSeen: now.Add(-time.Minute),
+					Report: cluster.Report{Node: "n1", Enforcement: cluster.Enforcement{Unsure: "no supervisor"}}}
+			}, "n1", "", "its owner n1 is lost, and the end of its lease proves nothing: no supervisor"},
+		{"never: time is the only proof, whatever is in force",
+			func(p *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
+				p.Fencing.When = cluster.FenceNever
+				v.Nodes["n1"] = Node{LastSeen: now.Add(-time.Minute),
+					Report: cluster.Report{Node: "n1", Enforcement: cluster.Enforcement{Unsure: "no supervisor"}}}
+			}, "", cluster.RuleNodeLost, ""},
+		{"a confirmation shortens the wait to nothing",
+			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
+				quiet(*v, "n1", now.Add(-700*ms))
+				// and is about to be switched on again
+				v.Fenced["n1"] = ViewOfFenced{Off: now.Add(-10 * ms), Running: true, Why: "confirmed by pdu"}
+			}, "", cluster.RuleFenced, ""},
+		{"a confirmation is void when the node renewed after it",
+			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
+				quiet(*v, "n1", now.Add(-700*ms))
+				v.Fenced["n1"] = ViewOfFenced{Off: now.Add(-701 * ms), Ended: now.Add(-time.Hour)}
+			}, "n1", "", ""},
+		{"a confirmation is not believed while the node may still be heard",
+			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
+				quiet(*v, "n1", now.Add(-500*ms))
+				v.Fenced["n1"] = ViewOfFenced{Off: now.Add(-400 * ms), Ended: now}
+			}, "", "", ""},
+		{"an attempt that is not confirmed proves nothing",
+			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
+				quiet(*v, "n1", now.Add(-700*ms))
+				v.Fenced["n1"] = ViewOfFenced{Failed: 1, Ended: now.Add(-10 * ms), Why: "pdu: exit code 1"}
+			}, "", "", "its owner n1 has to be fenced: pdu: exit code 1; next attempt in 5s"},
+		{"nor does one that is under way", func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
+			quiet(*v, "n1", now.Add(-700*ms))
+			v.Fenced["n1"] = ViewOfFenced{Running: true}
+		}, "", "", "its owner n1 is being fenced"},
+		{"one node at a time", func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
+			quiet(*v, "n1", now.Add(-700*ms))
+			v.Fenced["n2"] = ViewOfFenced{Running: true}
+		}, "", "", "its owner n1 has to be fenced: n2 is being fenced, and only one node at a time may be"},
+		{"a leader that was itself paused fences nobody for it",
+			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
+				quiet(*v, "n1", now.Add(-900*ms))
+				v.Listening = now.Add(-100 * ms)
+			}, "", "", ""},
+		{"a new leader gives an owner time to find it",
+			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
+				delete(v.Nodes, "n1")
+				v.LeaderSince = now.Add(-1000 * ms)
+			}, "", "", ""},
+		{"and no more than that", func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
+			delete(v.Nodes, "n1")
+			v.LeaderSince = now.Add(-1300 * ms)
+		}, "n1", "", ""},
+		{"nobody is fenced without a majority of voters up",
+			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
+				quiet(*v, "n1", now.Add(-700*ms))
+				quiet(*v, "n2", now.Add(-700*ms))
+			}, "", "", "its owner n1 has to be fenced: without it 1 of 3 voters would be up, and 2 are needed"},
+		{"a voter that was just stopped is not up, however lately it renewed",
+			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
+				quiet(*v, "n1", now.Add(-700*ms))
+				quiet(*v, "n2", now.Add(-20*ms))
+				v.Fenced["n2"] = ViewOfFenced{Off: now.Add(-10 * ms), Ended: now}
+			}, "", "", "its owner n1 has to be fenced: without it 1 of 3 voters would be up, and 2 are needed"},
+		{"nor when the voters are not known", func(_ *cluster.Policy, s *cluster.State, v *ViewOfLeader, now time.Time) {
+			quiet(*v, "n1", now.Add(-700*ms))
+			s.Voters.Names = nil
+		}, "", "", "its owner n1 has to be fenced: without it 0 of 0 voters would be up, and 1 are needed"},
+		{"a node without a device is not fenced", func(p *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
+			p.Fencing.Nodes = []string{"n2"}
+			quiet(*v, "n1", now.Add(-700*ms))
+		}, "", "", ""},
+		{"a silent owner that said that it let go is not fenced",
+			func(_ *cluster.Policy, s *cluster.State, v *ViewOfLeader, now time.Time) {
+				s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseReleasing, Owner: "n1", Epoch: 7, MoveTo: "n2"}
+				says(*v, "n1", cluster.GroupReport{Released: 7})
+				quiet(*v, "n1", now.Add(-700*ms))
+			}, "", "", ""},
+		{"a leaving owner that is blocked is fenced although it renews",
+			func(p *cluster.Policy, s *cluster.State, v *ViewOfLeader, _ time.Time) {
+				p.Fencing.When = cluster.FenceWhenUnsure
+				s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseReleasing, Owner: "n1", Epoch: 7, MoveTo: "n2"}
+				says(*v, "n1", cluster.GroupReport{Holding: true,
+					Obstacles: cluster.Obstacles{Blocked: "tomcat: process 12 is in state D"}})
+			}, "n1", "", ""},
+		{"and without fencing a human is needed", func(p *cluster.Policy, s *cluster.State, v *ViewOfLeader, _ time.Time) {
+			p.Fencing.When = cluster.FenceNever
+			s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseReleasing, Owner: "n1", Epoch: 7, MoveTo: "n2"}
+			says(*v, "n1", cluster.GroupReport{Holding: true,
+				Obstacles: cluster.Obstacles{Blocked: "tomcat: process 12 is in state D"}})
+		}, "", "", "blocked: a human is needed: tomcat: process 12 is in state D"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			p, s, v, now := fencingCase()
+			c.change(&p, &s, &v, now)
+			expire(&v, s, now)
+			d := Decide(p, s, v, now)
+			fence, takeover := "", cluster.Rule("")
+			for _, o := range d.Fences {
+				fence += o.Node
+				if o.Epoch != 7 || !slices.Equal(o.Groups, []string{"web"}) || o.Why.Rule != cluster.RuleFence ||
+					len(o.Why.Evidence) == 0 {
+					t.Errorf("the order is not explained: %+v", o)
+				}
+			}
+			for _, cmd := range d.Commands {
+				if cmd.Kind == cluster.CmdTakeover {
+					takeover = cmd.Reason.Rule
+				}
+			}
+			if fence != c.fence || takeover != c.takeover {
+				t.Errorf("fences %q, takeover %q; want %q, %q", fence, takeover, c.fence, c.takeover)
+			}
+			if notes := strings.Join(d.Notes, "\n"); !strings.Contains(notes, c.note) ||
+				c.note == "" && strings.Contains(notes, "fence") {
+				t.Errorf("notes %q, want %q", notes, c.note)
+			}
+		})
+	}
+}
+
+// TestFencingIsNeverWithoutCause draws views and checks what must hold of every decision.
+func TestFencingIsNeverWithoutCause(t *testing.T) {
+	orders, proofs := 0, 0
+	rapid.Check(t, func(t *rapid.T) {
+		for range 30 {
+			o, p := drawFencing(t)
+			orders, proofs = orders+o, proofs+p
+		}
+	})
+	if orders == 0 || proofs == 0 {
+		t.Errorf("%d orders, %d takeovers: nothing was tested", orders, proofs)
+	}
+}
+
+// drawFencing draws one view and checks the decision; it counts the orders and the takeovers in it.
+func drawFencing(t *rapid.T) (orders, proofs int) {
+	p, s, v, now := fencingCase()
+	names := []string{"n1", "n2", "n3"}
+	ago := func(what string) time.Time {
+		return now.Add(-time.Duration(rapid.SampledFrom([]int{0, 50, 100, 500, 601, 700, 1300, 1799, 1801, 3000,
+			20000}).Draw(t, what)) * time.Millisecond)
+	}
+	p.Fencing.When = rapid.SampledFrom([]cluster.FenceWhen{cluster.FenceNever, cluster.FenceWhenUnsure,
+		cluster.FenceAlways, ""}).Draw(t, "when")
+	v.Self = rapid.SampledFrom(names).Draw(t, "self")
+	v.Listening = ago("listening")
+	v.Ending = map[string]bool{}
+	gs := cluster.GroupState{Phase: rapid.SampledFrom([]cluster.Phase{cluster.PhaseOwned,
+		cluster.PhaseReleasing}).Draw(t, "phase"),
+		Owner: rapid.SampledFrom(names[:2]).Draw(t, "owner"), Epoch: 7}
+	s.Groups["web"] = gs
+	for _, name := range names {
+		n := Node{LastSeen: ago("confirmed"), Report: cluster.Report{Node: name,
+			Enforcement: cluster.Enforcement{Unsure: rapid.SampledFrom([]string{"", "no supervisor"}).Draw(t, "unsure")}}}
+		n.Report.Groups = map[string]cluster.GroupReport{"web": {
+			Released:  uint64(rapid.IntRange(6, 7).Draw(t, "released")),
+			Obstacles: cluster.Obstacles{Blocked: rapid.SampledFrom([]string{"", "tomcat"}).Draw(t, "blocked")}}}
+		v.Nodes[name] = n
+		if rapid.IntRange(0, 2).Draw(t, "fenced before") == 0 {
+			f := ViewOfFenced{Running: rapid.IntRange(0, 3).Draw(t, "running") == 0, Ended: ago("ended"),
+				Failed: rapid.IntRange(0, 9).Draw(t, "failed")}
+			if rapid.Bool().Draw(t, "confirmed by a device") {
+				f.Off = ago("off")
+			}
+			v.Fenced[name] = f
+		}
+		if rapid.IntRange(0, 2).Draw(t, "ended in order") == 0 {
+			v.Ending[name] = true
+		}
+	}
+	expire(&v, s, now)
+	d := Decide(p, s, v, now)
+	checkOrders(t, p, s, v, now, d)
+	orders += len(d.Fences)
+	for _, c := range d.Commands {
+		if c.Kind != cluster.CmdTakeover {
+			continue
+		}
+		n, f := v.Nodes[gs.Owner], v.Fenced[gs.Owner]
+		silent := now.Sub(n.LastSeen)
+		byDevice := !f.Off.IsZero() && !n.LastSeen.After(f.Off) && silent > p.SuspectAfter
+		doubt := (p.Fencing.When == cluster.FenceAlways || p.Fencing.When == cluster.FenceWhenUnsure) &&
+			(n.Report.Unsure != "" || n.Report.Groups["web"].Blocked != "")
+		if !byDevice && (len(v.Expired[gs.Owner]) < 2 || doubt) {
+			t.Fatalf("takeover without proof: silent %s, doubt %v, %+v", silent, doubt, f)
+		}
+		proofs++
+	}
+	return orders, proofs
+}
+
+func checkOrders(t *rapid.T, p cluster.Policy, s cluster.State, v ViewOfLeader, now time.Time, d Decision) {
+	if len(d.Fences) > 1 {
+		t.Fatalf("%d nodes at once", len(d.Fences))
+	}
+	for _, o := range d.Fences {
+		gs := s.Groups["web"]
+		up := 0
+		for _, name := range s.Voters.Names {
+			if v.Fenced[name].Running {
+				t.Fatal("two nodes at once")
+			}
+			n, f := v.Nodes[name], v.Fenced[name]
+			stopped := !f.Off.IsZero() && !n.LastSeen.After(f.Off)
+			if name != o.Node && (name == v.Self || now.Sub(n.LastSeen) <= p.SuspectAfter && !stopped) {
+				up++
+			}
+		}
+		r := v.Nodes[o.Node].Report.Groups["web"]
+		switch {
+		case up*2 <= len(s.Voters.Names):
+			t.Fatalf("only %d of %d voters would be up", up, len(s.Voters.Names))
+		case o.Node == v.Self:
+			t.Fatal("it fences itself")
+		case o.Node != gs.Owner || !slices.Contains(p.Fencing.Nodes, o.Node):
+			t.Fatalf("%s is fenced, the owner is %s", o.Node, gs.Owner)
+		case p.Fencing.When == cluster.FenceNever || p.Fencing.When == "":
+			t.Fatal("against the policy")
+		case v.Ending[o.Node] && len(v.Expired[o.Node]) < 2 && r.Blocked == "" && v.Nodes[o.Node].Report.Unsure == "":
+			t.Fatal("it ended in order, and its lease may still last")
+		case gs.Phase == cluster.PhaseReleasing && r.Released >= gs.Epoch:
+			t.Fatal("it has said that it let go")
+		case len(d.Commands) > 0 && slices.ContainsFunc(d.Commands,
+			func(c cluster.Command) bool { return c.Kind == cluster.CmdTakeover }):
+			t.Fatal("what it owned is taken already")
+		}
+	}
+}
+
+// The group has gone on after the lease, and an exclusive service may still run on its former owner.
+func TestAFencingWhoseLeaderWasLostIsRecorded(t *testing.T) {
+	p, s, v, now := fencingCase()
+	s = clustertest.Apply(t, s, cluster.Command{Kind: cluster.CmdNote, Node: "n2", By: "n1",
+		Reason: cluster.Reason{Rule: cluster.RuleFence, Text: "node n2 is to be fenced"}})
+	failed := func() []cluster.Command {
+		return slices.DeleteFunc(Decide(p, s, v, now).Commands, func(c cluster.Command) bool {
+			return c.Reason.Rule != cluster.RuleFenceFailed
+		})
+	}
+	if v.Fenced["n2"] = (ViewOfFenced{Running: true}); len(failed()) > 0 {
+		t.Errorf("while this leader is at it: %+v", failed())
+	}
+	clear(v.Fenced)
+	if v.Listening = now.Add(-2 * p.SuspectAfter); len(failed()) > 0 {
+		t.Errorf("before this leader could order it anew: %+v", failed())
+	}
+	v.Listening = v.Listening.Add(-time.Millisecond)
+	got := failed()
+	if len(got) != 1 || got[0].Node != "n2" {
+		t.Fatalf("%+v", got)
+	}
+	s = clustertest.Apply(t, s, got[0])
+	if _, res := s.Apply(got[0]); !res.Stale || len(failed()) > 0 {
+		t.Errorf("it is recorded again: %+v, %+v", res, failed())
+	}
+}
+
+func TestTheSameViewFencesTheSameNode(t *testing.T) {
+	p, s, v, now := fencingCase()
+	p.Groups = append(p.Groups, clustertest.Group("extra", clustertest.Resource("ip")))
+	s.Groups["extra"] = cluster.GroupState{Phase: cluster.PhaseOwned, Owner: "n2", Epoch: 3}
+	s.Nodes["n4"], s.Nodes["n5"] = cluster.NodeState{Role: cluster.RoleWitness},
+		cluster.NodeState{Role: cluster.RoleWitness}
+	s.Voters.Names = append(s.Voters.Names, "n4", "n5")
+	for _, name := range []string{"n4", "n5"} {
+		v.Nodes[name] = Node{LastSeen: now}
+	}
+	quiet(v, "n1", now.Add(-700*time.Millisecond))
+	quiet(v, "n2", now.Add(-800*time.Millisecond))
+	for range 50 {
+		d := Decide(p, s, v, now)
+		if len(d.Fences) != 1 || d.Fences[0].Node != "n2" { // extra comes first by name
+			t.Fatalf("%+v", d.Fences)
+		}
+	}
+}
+
+// What has lasted as long as it had to must not read as if it had not.
+func TestAWaitThatHasEndedIsNotReportedShorter(t *testing.T) {
+	const wait = 964500 * time.Microsecond
+	for _, silent := range []time.Duration{wait, wait + 1, wait + 100*time.Microsecond, wait + 3*time.Millisecond} {
+		if got := AtLeast(silent); got < silent || got-silent >= time.Millisecond || got%time.Millisecond != 0 {
+			t.Errorf("%s is told as %s", silent, got)
+		}
+	}
+}
+
+// Its agent has ended whatever ran there without a lease.
+func TestAFencingWithoutAResultIsOverWhenItsNodeIsBack(t *testing.T) {
+	p, s, v, now := fencingCase()
+	for _, c := range []cluster.Command{
+		{Kind: cluster.CmdNote, Reason: cluster.Reason{Rule: cluster.RuleFence}},
+		{Kind: cluster.CmdNodeSeen, Observed: cluster.Observed{Lost: true}},
+		{Kind: cluster.CmdNodeSeen, Reason: cluster.Reason{Cause: cluster.CauseReady}},
+	} {
+		c.Node = "n2"
+		s = clustertest.Apply(t, s, c)
+	}
+	for _, c := range Decide(p, s, v, now).Commands {
+		if c.Reason.Rule == cluster.RuleFenceFailed {
+			t.Error(c.Reason.Text)
+		}
+	}
+}
+
+func TestNoGroupIsMovedToANodeThatIsBeingFenced(t *testing.T) {
+	p, s, v, now := fencingCase()
+	v.Fenced["n2"] = ViewOfFenced{Running: true}
+	for _, to := range []string{"n2", ""} {
+		if c, refusal := PlanMove(p, s, v, now, "web", to); refusal == nil || c.Kind != "" {
+			t.Errorf("a move to %q is planned: %+v", to, c)
+		}
+	}
+	sc := standbyScene(t)
+	sc.v.Fenced = v.Fenced
+	sc.s.Nodes["n1"] = cluster.NodeState{Role: cluster.RoleMember, Admin: cluster.AdminDrain}
+	if sc.settle(); sc.s.Groups["web"].MoveTo != "n3" {
+		t.Errorf("a drain: %+v", sc.s.Groups["web"])
+	}
+}
+
+func TestAMoveUnderWayDoesNotEndOnANodeThatIsBeingFenced(t *testing.T) {
+	sc := newScene(t)
+	sc.releasing("n2")
+	sc.node("n1", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
+	sc.silent("n3", time.Minute)
+	sc.report("n1", cluster.GroupReport{Released: 1})
+	sc.v.Fenced = map[string]ViewOfFenced{"n2": {Running: true}}
+	if c := sc.decide().Commands[0]; c.Kind != cluster.CmdReleased || c.Node != "n1" {
+		t.Errorf("%+v", c)
+	}
+}
+
+// A device that hangs takes minutes. L1 does not wait for it.
+func TestANodeThatIsBeingFencedServesIfNoOtherCan(t *testing.T) {
+	for _, fault := range []string{"power n2 off", "broken n2 web tomcat\nfail n2 web tomcat\nrun 20s"} {
+		w := newFakeWorld(t)
+		w.play(`nodes n1 n2 w:witness
+group web preferred=n1
+resource web tomcat exclusive
+resource web ip address after=tomcat
+fencing always reboot n1 n2
+config
+run 1s
+power n1 off
+run 4s
+power n1 on
+run 3s`)
+		if owner := w.state.Groups["web"].Owner; owner != "n2" || !w.fenced["n1"].Running {
+			t.Fatalf("%s owns the group, and the fencing of n1 is %+v", owner, w.fenced["n1"])
+		}
+		w.play(fault + "\nrun 8s")
+		if owner := w.state.Groups["web"].Owner; owner != "n1" {
+			t.Errorf("%s: %q owns the group, and n1 idles", fault, owner)
+		}
+	}
+}
+
+// L1: the last heartbeat of a node is still young when a device has just switched it off.
+func TestNoGroupMovesToANodeThatWasJustFenced(t *testing.T) {
+	for heard, moves := range map[time.Duration]bool{-100 * time.Millisecond: false, 500 * time.Millisecond: false,
+		700 * time.Millisecond: true} {
+		p, s, v, now := fencingCase()
+		s.Nodes["n1"] = cluster.NodeState{Role: cluster.RoleMember, Admin: cluster.AdminDrain}
+		v.Fenced["n2"] = ViewOfFenced{Ended: now.Add(-200*time.Millisecond - heard), Failed: 1}
+		quiet(v, "n2", now.Add(-200*time.Millisecond))
+		d := Decide(p, s, v, now)
+		release := func(c cluster.Command) bool { return c.Kind == cluster.CmdRelease }
+		if slices.ContainsFunc(d.Commands, release) != moves {
+			t.Errorf("n2 was heard %v after its fencing: %+v", heard, d.Commands)
+		}
+	}
+}
+
+// S2: had was restarted there. Its lease has expired meanwhile, and its first heartbeat has no report.
+func TestAStopThatWasBlockedOutlivesItsAgent(t *testing.T) {
+	for epoch, taken := range map[uint64]bool{7: false, 6: true} {
+		p, s, v, now := fencingCase()
+		s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseReleasing, Owner: "n1", Epoch: 7, MoveTo: "n2"}
+		s.Events = []cluster.Event{{Group: "web", Node: "n1", Epoch: epoch,
+			Reason: cluster.Step{Kind: cluster.StepBlocked}.Reason("n1")}}
+		v.Expired = map[string][]string{"n1": {"n2", "n3"}}
+		d := Decide(p, s, v, now)
+		takeover := func(c cluster.Command) bool { return c.Kind == cluster.CmdTakeover }
+		if slices.ContainsFunc(d.Commands, takeover) != taken {
+			t.Errorf("blocked in epoch %d: %+v", epoch, d.Commands)
+		}
+	}
+}
+
+// The owner may be the last node that serves another group.
+func TestNobodyIsFencedForAGroupThatIsToStartNowhere(t *testing.T) {
+	w := newFakeWorld(t)
+	fenced := func() bool { return strings.Contains(strings.Join(w.out, "\n"), "off node n1") }
+	w.play("nodes n1 n2 w:witness\ngroup web\nresource web tomcat exclusive\nfencing when-unsure off n1 n2\nconfig\n" +
+		"run 1s\nslow n1 web tomcat\noffline web\nrun 500ms\nstuck n1 web tomcat\nrun 10s")
+	if fenced() {
+		t.Error("fenced for a group that is wanted offline")
+	}
+	if w.play("power n1 off\nrun 10s"); fenced() {
+		t.Error("fenced for that group when it fell silent")
+	}
+	if w.play("online web\nrun 1s"); !fenced() {
+		t.Errorf("not fenced when it is wanted online:\n%s", strings.Join(w.out, "\n"))
+	}
+}

@@ -1,0 +1,154 @@
+package scheduler
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/cluster/clustertest"
+)
+
+// A person stopped the service of a hot pair on its owner: the group goes where it is ready, no failure is counted,
+// and nothing is started against the person's will.
+func TestAStopByHandMovesTheGroupToAReadyStandby(t *testing.T) {
+	for name, c := range map[string]struct {
+		standby cluster.Standby
+		other   cluster.GroupReport
+		want    string
+		text    string
+		restart bool
+	}{
+		"a ready standby": {cluster.StandbyHot, cluster.GroupReport{Ready: true}, "n2",
+			"tomcat was stopped by hand on n1; group web moves to n2, where it is ready", false},
+		"a restart": {cluster.StandbyHot, cluster.GroupReport{Ready: true}, "n2",
+			"tomcat is being restarted by hand on n1; group web moves to n2, where it is ready", true},
+		"a restart without one": {cluster.StandbyHot, cluster.GroupReport{}, "",
+			"tomcat is being restarted by hand on n1, and no hot standby is ready to take the group", true},
+		"none is ready": {cluster.StandbyHot, cluster.GroupReport{}, "",
+			"no hot standby is ready to take the group: hactl resource online tomcat takes it back", false},
+		"it was stopped there too": {cluster.StandbyHot, cluster.GroupReport{Ready: true,
+			Obstacles: cluster.Obstacles{ByHand: "tomcat"}}, "",
+			"no hot standby is ready", false},
+		"a cold standby": {cluster.StandbyCold, cluster.GroupReport{}, "", "no hot standby is ready", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			sc := newScene(t)
+			sc.group(func(g *cluster.GroupPolicy) {
+				if g.Standby, g.PossibleOwners = c.standby, []string{"n1", "n2"}; c.standby == cluster.StandbyHot {
+					g.Resources[0].RunOn = cluster.RunOnEveryNode
+				}
+			})
+			sc.ownedByN1()
+			sc.report("n1", cluster.GroupReport{Holding: true,
+				Obstacles: cluster.Obstacles{ByHand: "tomcat", Restart: c.restart}})
+			sc.report("n2", c.other)
+			d := sc.decide()
+			if c.want == "" {
+				if len(d.Commands) > 0 || !strings.Contains(strings.Join(d.Notes, "\n"), c.text) {
+					t.Fatalf("commands %+v, notes %q, want none and %q", d.Commands, d.Notes, c.text)
+				}
+				return
+			}
+			if len(d.Commands) != 1 || d.Commands[0].Kind != cluster.CmdRelease || d.Commands[0].Node != c.want ||
+				d.Commands[0].Counted {
+				t.Fatalf("got %+v, want a release to %s that does not count", d.Commands, c.want)
+			}
+			if got := d.Commands[0].Reason.Text; got != c.text {
+				t.Errorf("reason %q, want %q", got, c.text)
+			}
+			sc.s = clustertest.Apply(t, sc.s, d.Commands[0])
+			if g := sc.s.Groups["web"]; len(g.Failovers)+len(g.GivenUp) > 0 {
+				t.Errorf("it counts as a failure: %+v", g)
+			}
+		})
+	}
+}
+
+// A masked unit does not start, whoever takes the stop back.
+func TestAManualStopOfAMaskedUnitNamesTheMaskFirst(t *testing.T) {
+	want := "tomcat was stopped by hand there; run: systemctl unmask x; then hactl resource online tomcat takes it back"
+	if got := KeptOff(cluster.GroupReport{Obstacles: cluster.Obstacles{ByHand: "tomcat"},
+		Resources: map[string]cluster.ResourceReport{"tomcat": {
+			Detail: "stopped by hand; run: systemctl unmask x; then hactl resource online tomcat takes it back"}}}); got !=
+		want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// Each word for a resource on a node counts there, and nowhere else.
+func TestOrdersToGoOnline(t *testing.T) {
+	sc := newScene(t)
+	order := func(resource, node string, offline bool) (uint64, uint64) {
+		sc.s = clustertest.Apply(t, sc.s, cluster.Command{Kind: cluster.CmdGroupAdmin, Group: "web",
+			Resource: resource, Node: node, Order: cluster.Order{Offline: offline}, At: clustertest.Wall.Add(time.Second)})
+		return sc.s.Groups["web"].OnlineOrders("tomcat", "n1"), sc.s.Groups["web"].OnlineOrders("tomcat", "n2")
+	}
+	for i, c := range []struct {
+		resource, node string
+		offline        bool
+		n1, n2         uint64
+	}{{"tomcat", "n1", false, 1, 0}, {"tomcat", "", false, 2, 1}, {"ip", "", false, 2, 1}, {"", "", false, 3, 2},
+		{"tomcat", "n1", true, 3, 2}} {
+		if n1, n2 := order(c.resource, c.node, c.offline); n1 != c.n1 || n2 != c.n2 {
+			t.Errorf("order %d: got %d and %d, want %d and %d", i, n1, n2, c.n1, c.n2)
+		}
+	}
+	order("tomcat", "", true)
+	if _, res := sc.s.Apply(cluster.Command{Kind: cluster.CmdGroupAdmin, Group: "web", Resource: "tomcat", Node: "n1",
+		At: clustertest.Wall}); res.Applied || !strings.Contains(res.Why, "offline on every node") {
+		t.Errorf("online on one node while offline on all: %+v", res)
+	}
+}
+
+func TestWhatIsOrderedForANodeEndsWithIt(t *testing.T) {
+	w := newFakeWorld(t)
+	w.play(`nodes n1 n2 n3
+group web preferred=n1
+resource web db exclusive
+config
+run 1s
+offline web db n2
+offline web db n3
+online web db n2
+offline web db n2`)
+	w.must(cluster.Command{Kind: cluster.CmdRemoveNode, Node: "n2"})
+	if g := w.state.Groups["web"]; g.ResourceOffline("db", "n2") || g.OnlineOrders("db", "n2") != 0 {
+		t.Errorf("another machine of that name would keep db offline: %v %v", g.Resources, g.Orders)
+	} else if !g.ResourceOffline("db", "n3") {
+		t.Error("forgotten for another node as well")
+	}
+}
+
+// Whoever works on the service stops it as well.
+func TestAStopByHandMovesNothingThatIsWorkedOn(t *testing.T) {
+	for _, scope := range []cluster.Scope{{}, {Group: "web"}, {Node: "n1"}, {Group: "web", Resource: "tomcat"}} {
+		sc := newScene(t)
+		sc.group(func(g *cluster.GroupPolicy) {
+			g.Standby, g.Resources[0].RunOn = cluster.StandbyHot, cluster.RunOnEveryNode
+		})
+		sc.ownedByN1()
+		sc.report("n1", cluster.GroupReport{Holding: true, Obstacles: cluster.Obstacles{ByHand: "tomcat"}})
+		sc.report("n2", cluster.GroupReport{Ready: true})
+		sc.s.Maintenance = cluster.Maintenances{{Scope: scope, Since: clustertest.Wall}}
+		for _, c := range sc.decide().Commands {
+			if c.Kind != cluster.CmdNote {
+				t.Errorf("%s is in maintenance, and the group moves: %+v", scope, c)
+			}
+		}
+	}
+}
+
+// The recipe for a migration: no node reports a resource as kept offline while its whole group is.
+func TestAGroupDoesNotStartWhereItsServiceWasJustOrderedOffline(t *testing.T) {
+	sc := newScene(t)
+	sc.group(func(g *cluster.GroupPolicy) {
+		g.Standby, g.Resources[0].RunOn = cluster.StandbyHot, cluster.RunOnEveryNode
+		g.PreferredOwners = []string{"n2", "n1"}
+	})
+	sc.s, _ = sc.s.Apply(cluster.Command{Kind: cluster.CmdGroupAdmin, Group: "web", Resource: "tomcat", Node: "n2",
+		Order: cluster.Order{Offline: true}, At: clustertest.Wall})
+	if d := sc.decide(); len(d.Commands) != 1 || d.Commands[0].Kind != cluster.CmdAssign || d.Commands[0].Node != "n1" {
+		t.Errorf("commands %+v, notes %q", d.Commands, d.Notes)
+	}
+}

@@ -1,0 +1,110 @@
+package scheduler
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"hacluster/internal/cluster"
+)
+
+// leaderless records that there was no majority for a while, as soon as there is one again. If any node knew a leader
+// meanwhile, there was a majority, and the others were only partitioned from it. The instants are of several clocks,
+// and for people: no decision depends on them.
+func (h *history) leaderless() {
+	if h.View.Term == 0 || len(h.Policy.Groups) == 0 {
+		return
+	}
+	var dark cluster.Dark
+	var evidence []string
+	off, voters := true, 0
+	for _, name := range witnessesLast(h.State.Nodes) {
+		// What a node has told this leader still counts when that node is lost. A witness never leads, and may be stolen:
+		// it is asked only if the members are too few.
+		if !h.Speaking(name) && !h.View.Nodes[name].LastSeen.After(h.View.LeaderSince) ||
+			h.State.Nodes[name].Role == cluster.RoleWitness && 2*voters > len(h.State.Voters.Names) {
+			continue
+		}
+		u := h.View.Nodes[name].Report.Leaderless
+		if u.Since.IsZero() && h.View.Nodes[name].Report.DiskOut {
+			continue // its Raft waits for the disk, and still names the leader of that moment
+		}
+		if u.Since.IsZero() {
+			return
+		}
+		if u.Since.After(dark.Since) {
+			dark.Since = u.Since
+		}
+		if dark.Until.IsZero() || u.Until.Before(dark.Until) {
+			dark.Until = u.Until
+		}
+		if off = off && u.Off; slices.Contains(h.State.Voters.Names, name) {
+			voters++
+		}
+		evidence = append(evidence, fmt.Sprintf("%s: %s for %s", name, u.Why, cluster.Round(u.Until.Sub(u.Since))))
+	}
+	if 2*voters <= len(h.State.Voters.Names) || !dark.Since.Before(dark.Until) || !dark.Since.After(h.State.Dark.Until) {
+		return
+	}
+	if dark.Why = "there was no majority of the nodes"; off {
+		dark.Why = "the machines were off"
+	}
+	text := "no majority of the nodes " + Span(dark.Since, dark.Until)
+	if off {
+		text += ": " + dark.Why
+	}
+	h.propose(cluster.Command{Kind: cluster.CmdNote, Times: cluster.Times{Dark: &dark},
+		Reason: cluster.Reason{Rule: cluster.RuleNoMajority, Evidence: evidence, Text: text}})
+}
+
+// witnessesLast are the names of the members and then of the witnesses, each sorted.
+func witnessesLast(nodes map[string]cluster.NodeState) []string {
+	var members, witnesses []string
+	for _, name := range slices.Sorted(maps.Keys(nodes)) {
+		if nodes[name].Role == cluster.RoleWitness {
+			witnesses = append(witnesses, name)
+		} else {
+			members = append(members, name)
+		}
+	}
+	return append(members, witnesses...)
+}
+
+// served records that a group is served again after a time without a majority, and for how long it was not (E1): the
+// start of its services is a part of that.
+func (h *history) served(g cluster.GroupPolicy, gs cluster.GroupState) {
+	if gs.Dark == nil || gs.Phase != cluster.PhaseOwned || !h.Speaking(gs.Owner) {
+		return
+	}
+	from, until := gs.Dark.Since, gs.Dark.Since
+	var longest time.Duration
+	slowest := ""
+	for _, res := range g.Resources {
+		if !g.Wanted(gs, res.Name) || g.Side(res) {
+			continue
+		}
+		r := h.Report(gs.Owner, g.Name).Resources[res.Name]
+		//safeguard:dark-while-starting
+		if r.State != cluster.StateOnline || r.Verdict == cluster.VerdictHung || r.Verdict == cluster.VerdictUnwell {
+			return
+		}
+		if r.Since.After(until) { // else it went on all the time
+			until = r.Since
+		}
+		if r.Start > longest && r.Start < r.Since.Sub(from) {
+			longest, slowest = r.Start, res.Name
+		}
+	}
+	c := cluster.Command{Kind: cluster.CmdServed, Group: g.Name, Node: gs.Owner, Epoch: gs.Epoch}
+	if until.After(from) {
+		c.Took.Online = until.Sub(from)
+		c.Reason = cluster.Reason{Rule: cluster.RuleNoMajority, Cause: cluster.CauseOutage,
+			Text:     fmt.Sprintf("group %s was not served %s: %s", g.Name, Span(from, until), gs.Dark.Why),
+			Evidence: []string{"there was a majority again at " + Stamp(gs.Dark.Until)}}
+		if longest >= time.Second {
+			c.Reason.Text += fmt.Sprintf("; %s needed %s to start", slowest, cluster.Round(longest))
+		}
+	}
+	h.propose(c)
+}

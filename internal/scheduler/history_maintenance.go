@@ -1,0 +1,47 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+
+	"hacluster/internal/cluster"
+)
+
+// maintained records what a maintenance has kept the leader from deciding, and the nodes from restarting.
+func (h *history) maintained(groups []cluster.GroupPolicy, omitted []Omission) {
+	if len(h.State.Maintenance) == 0 {
+		return
+	}
+	for _, o := range omitted {
+		h.prevented(o)
+	}
+	members := h.members()
+	for _, g := range groups {
+		for _, m := range members {
+			for _, res := range g.Resources {
+				if rr := m.reports[g.Name].Resources[res.Name]; rr.Spared {
+					h.prevented(Omission{Group: g.Name, Maintenance: h.State.Maintenance.Of(g.Name, res.Name, m.name),
+						Why:      fmt.Sprintf("%s has failed on %s, and is not restarted: it is in maintenance", res.Name, m.name),
+						Evidence: slices.DeleteFunc([]string{rr.Detail}, func(s string) bool { return s == "" })})
+				}
+			}
+		}
+	}
+}
+
+// prevented records one of these, once in a maintenance.
+func (h *history) prevented(o Omission) {
+	if o.Maintenance == nil { // it has another cause, or the maintenance has just ended
+		return
+	}
+	for _, e := range slices.Backward(h.State.Events) {
+		if e.Seq <= o.Maintenance.Event {
+			break
+		}
+		if e.Reason.Rule == cluster.RuleMaintenance && e.Group == o.Group && e.Reason.Text == o.Why {
+			return
+		}
+	}
+	h.add(cluster.Command{Kind: cluster.CmdNote, Group: o.Group, Epoch: h.State.Groups[o.Group].Epoch,
+		Reason: cluster.Reason{Rule: cluster.RuleMaintenance, Text: o.Why, Evidence: o.Evidence}})
+}

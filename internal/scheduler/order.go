@@ -1,0 +1,32 @@
+package scheduler
+
+import (
+	"time"
+
+	"hacluster/internal/cluster"
+)
+
+// awaitOthers waits for the groups after which this one starts: for group_wait_delay at most since it has no owner,
+// because a group that does not start must not keep others down. One that is wanted offline is not waited for.
+func (d *decider) awaitOthers(g cluster.GroupPolicy, since time.Time) bool {
+	until := since.Add(d.Policy.GroupWaitDelay)
+	if left := until.Sub(d.View.Wall); left <= 0 || left > d.Policy.GroupWaitDelay {
+		return false
+	}
+	if d.byName == nil && len(g.StartAfter) > 0 {
+		d.byName = make(map[string]cluster.GroupPolicy, len(d.Policy.Groups))
+		for _, other := range d.Policy.Groups {
+			d.byName[other.Name] = other
+		}
+	}
+	for _, name := range g.StartAfter {
+		other, ok := d.byName[name]
+		//safeguard:start-order
+		if gs := d.State.Groups[name]; ok && !gs.Offline && !d.Online(other, gs) {
+			d.wakeWall(until)
+			d.note(g, "waits for group %s, until %s at most", name, Stamp(until))
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,366 @@
+package scheduler
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/cluster/clustertest"
+)
+
+// Who was woken by an outage learns of its end, wherever that is.
+func TestTheEndOfAnOutageIsToldWhereverItIs(t *testing.T) {
+	down := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepDown, Why: "it was stopped by hand",
+		For: 8 * time.Second}
+	probe := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepProbe, Why: "it has never passed"}
+	online := cluster.ResourceReport{State: cluster.StateOnline, Verdict: "healthy"}
+	failing := cluster.ResourceReport{State: cluster.StateOnline, Verdict: cluster.VerdictFailing}
+	unwell := cluster.ResourceReport{State: cluster.StateOnline, Verdict: cluster.VerdictUnwell}
+	for name, c := range map[string]struct {
+		step   cluster.Step
+		moved  bool
+		now    cluster.ResourceReport // of the owner
+		steady bool
+		want   string
+	}{
+		"another node serves":              {down, true, online, true, "group web is served again, by n2"},
+		"it only has the group":            {down, true, online, false, ""},
+		"its agent was replaced meanwhile": {down, false, online, true, "group web is served again, by n1"},
+		"a probe was corrected":            {probe, false, online, true, "the probes of group web pass on n1"},
+		"a probe still fails":              {probe, false, unwell, true, ""},
+		"its probes cannot be asked": {down, false, cluster.ResourceReport{State: cluster.StateOnline,
+			Verdict: "unknown"}, true, ""},
+		"nor can those of the next owner": {down, true, cluster.ResourceReport{State: cluster.StateOnline,
+			Verdict: "unknown"}, true, "group web is served again, by n2"},
+		"a slow probe still runs": {down, false, failing, true, ""},
+	} {
+		sc := newScene(t)
+		sc.ownedByN1()
+		sc.s.Events = nil
+		sc.s = clustertest.Apply(t, sc.s, cluster.Command{Kind: cluster.CmdNote, Group: "web", Node: "n1",
+			At: sc.v.Wall.Add(-5 * time.Second), Reason: c.step.Reason("n1")})
+		owner := "n1"
+		if c.moved {
+			owner = "n2"
+			r := cluster.Command{Kind: cluster.CmdRelease, Group: "web", Epoch: sc.s.Groups["web"].Epoch, Node: "n2",
+				Reason: cluster.Reason{Rule: cluster.RuleMove, Cause: cluster.CauseHand}}
+			sc.s = clustertest.Apply(t, sc.s, r)
+			r.Kind = cluster.CmdReleased
+			sc.s = clustertest.Apply(t, sc.s, r)
+		}
+		rs := map[string]cluster.ResourceReport{}
+		for _, res := range sc.s.Policy.Groups[0].Resources {
+			rs[res.Name] = c.now
+		}
+		sc.report(owner, cluster.GroupReport{Holding: true, Ready: true, Steady: c.steady, Resources: rs})
+		var got []string
+		for range 2 { // the second time it is known
+			for _, cmd := range sc.decide().Commands {
+				if cmd.Reason.Cause == cluster.CauseServed {
+					got = append(got, cmd.Reason.Text)
+					sc.s = clustertest.Apply(t, sc.s, cmd)
+				}
+			}
+		}
+		if strings.Join(got, "; ") != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+// Probes ask a service on its own machine. A firewall that keeps clients out is seen from other nodes only.
+func TestClientsThatAreKeptOutAreTold(t *testing.T) {
+	for name, c := range map[string]struct {
+		steady    bool
+		unreached []string // by the node that reports it
+		unfit     string   // that node
+		want      string
+	}{
+		"a firewall":                    {true, nil, "", "kept-out n1, observed n1"},
+		"the service is not well":       {false, nil, "", ""},
+		"the network in between fails":  {true, []string{"n1"}, "", ""},
+		"the cable of who tries is out": {true, nil, "vip: interface eth1 has no carrier", ""},
+	} {
+		sc := newScene(t)
+		sc.ownedByN1()
+		rs := map[string]cluster.ResourceReport{}
+		for _, res := range sc.s.Policy.Groups[0].Resources {
+			rs[res.Name] = cluster.ResourceReport{State: cluster.StateOnline, Verdict: "healthy"}
+		}
+		sc.report("n1", cluster.GroupReport{Holding: true, Steady: c.steady, Resources: rs})
+		var got []string
+		for _, at := range []string{"10.0.0.5:80", "10.0.0.5:80", "", ""} { // the second time it is known
+			n := sc.v.Nodes["n2"]
+			n.Report.Unreached, n.Report.KeptOut = c.unreached, nil
+			n.Report.Groups = map[string]cluster.GroupReport{"web": {Obstacles: cluster.Obstacles{Unfit: c.unfit}}}
+			if at != "" {
+				n.Report.KeptOut = map[string]string{"web": at}
+			}
+			sc.v.Nodes["n2"] = n
+			for _, cmd := range sc.decide().Commands {
+				if cmd.Reason.Cause == cluster.CauseDown || cmd.Reason.Cause == cluster.CauseServed {
+					got = append(got, string(cmd.Reason.Rule)+" "+cmd.Node)
+					sc.s = clustertest.Apply(t, sc.s, cmd)
+					cmd.Reason.Text += " and n3" // proposed again before it was applied
+					if _, res := sc.s.Apply(cmd); cmd.Reason.Rule == cluster.RuleKeptOut && !res.Stale {
+						t.Errorf("%s: it is told twice", name)
+					}
+				}
+			}
+		}
+		if strings.Join(got, ", ") != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+// An agent announces a restart. It is no loss, unless the node stays away.
+func TestARestartThatWasAnnouncedIsNoLoss(t *testing.T) {
+	for name, c := range map[string]struct {
+		ending, leaving bool
+		want            string // 3 s and 61 s after the last heartbeat, and at its return
+	}{
+		"it restarts":  {true, false, "stopped, away, ready"},
+		"it stops":     {false, true, "stopped, away, ready"},
+		"it is killed": {false, false, "lost, ready"},
+	} {
+		sc := newScene(t)
+		n := sc.v.Nodes["n2"]
+		n.Report.Leaving = c.leaving
+		sc.v.Nodes["n2"], sc.v.Ending = n, map[string]bool{"n2": c.ending}
+		var got []string
+		look := func(d time.Duration, back bool) {
+			sc.now, sc.v.Wall = sc.now.Add(d), sc.v.Wall.Add(d)
+			for name, v := range sc.v.Nodes {
+				if name != "n2" || back {
+					v.LastSeen = sc.now
+					sc.v.Nodes[name] = v
+				}
+			}
+			for range 2 {
+				for _, cmd := range sc.decide().Commands {
+					if cmd.Node == "n2" && cmd.Group == "" {
+						sc.s = clustertest.Apply(t, sc.s, cmd)
+						got = append(got, cmp.Or(string(cmd.Reason.Cause), "lost"))
+					}
+				}
+			}
+		}
+		for range 4 {
+			look(3*time.Second, false)
+		}
+		look(time.Minute, false)
+		look(time.Second, true)
+		if strings.Join(got, ", ") != c.want {
+			t.Errorf("%s: %v, want %s", name, got, c.want)
+		}
+	}
+}
+
+// Whoever was told that clients may be kept out of a group is told when it is down.
+func TestADoubtHidesNoOutage(t *testing.T) {
+	w := newFakeWorld(t)
+	w.play(`nodes n1 n2 w:witness
+group job preferred=n1
+resource job app exclusive
+config
+run 1s`)
+	w.must(cluster.Command{Kind: cluster.CmdNote, Group: "job", Node: "n1",
+		Reason: cluster.Reason{Rule: cluster.RuleKeptOut, Cause: cluster.CauseDown}})
+	w.play(`pause n2
+power n1 off
+run 5s`)
+	if told := strings.Join(w.out, "\n"); !strings.Contains(told, "group job is down") {
+		t.Errorf("nobody is told:\n%s", told)
+	}
+}
+
+// The history is about the clients of a group, and a step is about one resource.
+func TestOnlyWhatClientsNeedBeginsAndEndsAnOutage(t *testing.T) {
+	well := cluster.ResourceReport{State: cluster.StateOnline}
+	dead := cluster.ResourceReport{State: cluster.StateFailed}
+	for name, c := range map[string]struct {
+		resource string
+		kind     cluster.StepKind
+		second   cluster.ResourceReport
+		want     cluster.Sign
+	}{
+		"a service is down":                  {"tomcat", cluster.StepDown, well, cluster.SignBad},
+		"a side resource is down":            {"logs", cluster.StepDown, well, cluster.SignNone},
+		"a side resource is back":            {"logs", cluster.StepServes, well, cluster.SignNone},
+		"the first of two services is back":  {"tomcat", cluster.StepServes, dead, cluster.SignNone},
+		"the second of two services is back": {"tomcat", cluster.StepServes, well, cluster.SignEnd},
+	} {
+		sc := newScene(t)
+		sc.ownedByN1()
+		g := &sc.s.Policy.Groups[0]
+		g.Resources = append(g.Resources, cluster.ResourcePolicy{Name: "httpd", RunOn: cluster.RunOnOwner},
+			cluster.ResourcePolicy{Name: "logs", RunOn: cluster.RunOnOwner})
+		g.Resources[len(g.Resources)-1].RestartAction = cluster.RestartNone
+		sc.s = clustertest.Apply(t, sc.s, cluster.Command{Kind: cluster.CmdNote, Group: "web", Node: "n1",
+			Reason: cluster.Step{Resource: "httpd", Kind: cluster.StepDown}.Reason("n1")})
+		sc.report("n1", cluster.GroupReport{Holding: true,
+			Resources: map[string]cluster.ResourceReport{"tomcat": well, "httpd": c.second, "logs": dead}})
+		n := sc.v.Nodes["n1"]
+		n.Report.Steps = []cluster.Step{{Group: "web", Resource: c.resource, Kind: c.kind}}
+		sc.v.Nodes["n1"] = n
+		var got []cluster.Sign
+		for range 2 { // the second time it is known
+			for _, cmd := range sc.decide().Commands {
+				if cmd.Reason.Rule == cluster.RuleEscalation {
+					sc.s = clustertest.Apply(t, sc.s, cmd)
+					got = append(got, sc.s.Events[len(sc.s.Events)-1].Sign())
+				}
+			}
+		}
+		if len(got) != 1 || got[0] != c.want {
+			t.Errorf("%s: signs %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+// Nobody is woken in a maintenance. What is still wrong after it must wake somebody.
+func TestANodeThatIsLostInAMaintenanceIsToldAfterIt(t *testing.T) {
+	w := newFakeWorld(t)
+	w.play(`nodes n1 n2 w:witness
+group job preferred=n1
+resource job app exclusive
+config
+run 1s`)
+	scope := cluster.Order{Maintenance: &cluster.Maintenance{Scope: cluster.Scope{Node: "n2"}}}
+	w.must(cluster.Command{Kind: cluster.CmdMaintenance, Order: scope})
+	w.play("power n2 off\nrun 70s")
+	w.must(cluster.Command{Kind: cluster.CmdMaintained, Order: scope})
+	w.play("run 5s")
+	var got []string
+	for _, e := range w.state.Events {
+		if e.Reason.Cause == cluster.CauseAway {
+			got = append(got, fmt.Sprint(e.Maintained, " ", e.Node))
+		}
+	}
+	if fmt.Sprint(got) != "[false n2]" {
+		t.Errorf("told %q:\n%s", got, strings.Join(w.out, "\n"))
+	}
+}
+
+func TestAGroupThatIsDownInAMaintenanceIsToldAfterIt(t *testing.T) {
+	w := newFakeWorld(t)
+	w.play("nodes n1 n2 w:witness\ngroup job preferred=n1\nresource job app exclusive\nconfig\nrun 1s\npause n2")
+	scope := cluster.Order{Maintenance: &cluster.Maintenance{Scope: cluster.Scope{Group: "job"}}}
+	w.must(cluster.Command{Kind: cluster.CmdMaintenance, Order: scope})
+	w.play("power n1 off\nrun 5s")
+	w.must(cluster.Command{Kind: cluster.CmdMaintained, Order: scope})
+	w.play("run 5s")
+	var muted []bool
+	for _, e := range w.state.Events {
+		if e.Reason.Cause == cluster.CauseDown {
+			muted = append(muted, e.Maintained)
+		}
+	}
+	if fmt.Sprint(muted) != "[true false]" {
+		t.Errorf("in maintenance: %v\n%s", muted, strings.Join(w.out, "\n"))
+	}
+}
+
+// A drain or a reboot may be unattended.
+func TestAStopThatHangsInAMoveIsAnOutage(t *testing.T) {
+	for name, c := range map[string]struct {
+		lasted  time.Duration
+		where   cluster.RunOn
+		offline bool
+		events  int
+	}{
+		"it hangs":            {30 * time.Second, cluster.RunOnOwner, false, 1},
+		"it takes its time":   {29 * time.Second, cluster.RunOnOwner, false, 0},
+		"it is taken offline": {time.Minute, cluster.RunOnOwner, true, 0},
+		"it does not move":    {time.Minute, cluster.RunOnEveryNode, false, 0},
+	} {
+		sc := standbyScene(t)
+		sc.group(func(g *cluster.GroupPolicy) { g.Resources[0].RunOn = c.where })
+		gs := sc.s.Groups["web"]
+		gs.Phase, gs.MoveTo, gs.Offline, gs.Since = cluster.PhaseReleasing, "n2", c.offline, sc.v.Wall.Add(-c.lasted)
+		sc.s.Groups["web"] = gs
+		sc.report("n1", cluster.GroupReport{Holding: true, Resources: map[string]cluster.ResourceReport{
+			"tomcat": {State: cluster.StateOfflinePending}}})
+		told := slices.DeleteFunc(sc.settle(), func(e cluster.Event) bool { return e.Sign() != cluster.SignBad })
+		if len(told) != c.events {
+			t.Errorf("%s: %+v", name, told)
+		}
+	}
+}
+
+// Its disk has hung, so it has learned of the move only now.
+func TestAStopThatHasJustBegunIsNoOutage(t *testing.T) {
+	sc := standbyScene(t)
+	sc.group(func(g *cluster.GroupPolicy) { g.Resources[0].RunOn = cluster.RunOnOwner })
+	sc.state(func(gs *cluster.GroupState) {
+		gs.Phase, gs.MoveTo, gs.Since = cluster.PhaseReleasing, "n2", sc.v.Wall.Add(-time.Minute)
+	})
+	sc.report("n1", cluster.GroupReport{Holding: true, Resources: map[string]cluster.ResourceReport{
+		"tomcat": {State: cluster.StateOfflinePending, Since: sc.v.Wall.Add(-time.Second)}}})
+	told := sc.settle()
+	if slices.ContainsFunc(told, func(e cluster.Event) bool { return e.Sign() != cluster.SignNone }) {
+		t.Errorf("%+v", told)
+	}
+}
+
+func TestAnOutageThatAMaintenanceCausesIsInTheHistory(t *testing.T) {
+	w := newFakeWorld(t)
+	w.play("nodes n1 n2 w:witness\ngroup job preferred=n1\nresource job app exclusive\nconfig\nrun 2s\n" +
+		"maintenance on node:n1\npower n1 off\nrun 15s\npower n1 on\nrun 30s")
+	var got []string
+	for _, e := range w.state.Events {
+		if e.Sign() != cluster.SignNone {
+			got = append(got, fmt.Sprint(e.Maintained, ": ", e.Reason.Text))
+		}
+	}
+	if want := []string{"true: group job is down: its owner n1 is lost, and node n1 is in maintenance",
+		"true: group job is served again, by n1"}; !slices.Equal(got, want) {
+		t.Errorf("%q\n%s", got, strings.Join(w.out, "\n"))
+	}
+}
+
+func TestANewNodeIsNotLostForTheSilenceOfAFormerOneOfItsName(t *testing.T) {
+	for silent, want := range map[time.Duration]bool{time.Minute: false, 3 * time.Second: true} {
+		sc := newScene(t)
+		sc.s.Voters.Names = []string{"n1", "n2", "n3"}
+		sc.node("w", func(n *cluster.NodeState) { n.Joined = sc.v.Wall.Add(-5 * time.Second) })
+		sc.silent("w", silent)
+		lost := slices.ContainsFunc(sc.decide().Commands, func(c cluster.Command) bool { return c.Lost })
+		if lost != want {
+			t.Errorf("admitted 5 s ago, and silent for %s: lost is %t", silent, lost)
+		}
+	}
+}
+
+func TestNobodyWaitsForTheRebootOfARemovedOwner(t *testing.T) {
+	w := newFakeWorld(t)
+	w.play("nodes n1 n2 w:witness\ngroup job preferred=n1\nresource job app exclusive\nconfig\nrun 1s\npause n2")
+	w.must(cluster.Command{Kind: cluster.CmdRemoveNode, Node: "n1", Order: cluster.Order{Force: true}})
+	w.play("power n1 off\nrun 5s")
+	if u := w.state.Unended()["job"]; u.Sign() != cluster.SignBad {
+		t.Errorf("nobody is told:\n%s", strings.Join(w.out, "\n"))
+	}
+}
+
+// An agent on a disk that hangs comes and goes every few seconds.
+func TestANodeThatComesAndGoesIsToldSeldom(t *testing.T) {
+	w := newFakeWorld(t)
+	w.play("nodes n1 n2 w:witness\ngroup job preferred=n1\nresource job app exclusive\nconfig\nrun 1s")
+	const flap = "power n2 off\nrun 5s\npower n2 on\nrun 5s\n"
+	w.play(strings.Repeat(flap, 4) + "power n2 off\nrun 70s\npower n2 on\nrun 10m\n" + flap)
+	var got []string
+	for _, e := range w.state.Events {
+		if e.Node == "n2" && (e.Kind == string(cluster.CmdNodeSeen) && e.Reason.Cause != cluster.CauseReady ||
+			e.Reason.Cause == cluster.CauseAway) {
+			got = append(got, cmp.Or(string(e.Reason.Cause), "lost"))
+		}
+	}
+	if fmt.Sprint(got) != "[lost lost again again again away lost]" {
+		t.Errorf("got %v", got)
+	}
+}

@@ -1,0 +1,75 @@
+package scheduler
+
+import (
+	"fmt"
+	"time"
+
+	"hacluster/internal/cluster"
+)
+
+// planPatience is how late a planned move may begin. After that it would be an outage at a time that nobody has chosen.
+const planPatience = 10 * time.Minute
+
+// planner begins the planned moves whose time has come, and says what is planned.
+type planner struct{ *decider }
+
+func (d *planner) plans(groups []cluster.GroupPolicy) {
+	for _, g := range groups {
+		gs := d.State.Groups[g.Name]
+		if d.Pinned(gs) && !d.decided[g.Name] {
+			d.wakeWall(gs.Pinned)
+			d.note(g, "stays on %s until %s, unless it fails there; `hactl group cancel %s` ends that", gs.Owner,
+				Stamp(gs.Pinned), g.Name)
+		}
+		if gs.Plan != nil && !d.decided[g.Name] {
+			d.carryOut(g, gs, *gs.Plan)
+		}
+	}
+}
+
+// Unattended returns why a group must not move to a node while nobody watches; nil: it may, or it is there.
+func Unattended(s cluster.State, group, to string) *Refusal {
+	if m := s.Maintenance.Within(group, to); m != nil && s.Groups[group].Owner != to {
+		return refusal("end that first: hactl maintenance off", "%s is in maintenance", m.Scope)
+	}
+	return nil
+}
+
+func (d *planner) carryOut(g cluster.GroupPolicy, gs cluster.GroupState, p cluster.Plan) {
+	if p.At.After(d.View.Wall) {
+		d.wakeWall(p.At)
+		d.note(g, "moves to %s at %s; `hactl group cancel %s` cancels it", p.To, Stamp(p.At), g.Name)
+		return
+	}
+	c, refusal := PlanMove(d.Policy, d.State, d.View, d.Now, g.Name, p.To)
+	if refusal == nil && c.Kind != "" {
+		refusal = Unattended(d.State, g.Name, p.To)
+	}
+	end := p.At.Add(planPatience)
+	switch {
+	//safeguard:planned-late
+	case !end.After(d.View.Wall):
+		why := "there was no leader at that time, or its clock was set"
+		if refusal != nil {
+			why = refusal.Why
+		}
+		c = cluster.Command{Kind: cluster.CmdPlanned, Group: g.Name, Epoch: gs.Epoch,
+			Reason: cluster.Reason{Rule: cluster.RulePlan,
+				Text: fmt.Sprintf("the move of group %s to %s, planned for %s, is given up: %s", g.Name, p.To,
+					Stamp(p.At), why)}}
+	case refusal != nil:
+		d.wakeWall(end)
+		d.note(g, "its move to %s, planned for %s, waits until %s at most: %s; `hactl group cancel %s` cancels it", p.To,
+			Stamp(p.At), Stamp(end), refusal.Why, g.Name)
+		return
+	case c.Kind == "":
+		c = cluster.Command{Kind: cluster.CmdPlanned, Group: g.Name, Epoch: gs.Epoch, Node: p.To,
+			Reason: cluster.Reason{Rule: cluster.RulePlan,
+				Text: fmt.Sprintf("group %s is on %s already, where it was to move at %s", g.Name, p.To, Stamp(p.At))}}
+	default:
+		PlanDrain(d.Policy, d.State, d.View, &c, p.Drain)
+		c.Reason.Text = fmt.Sprintf("group %s moves to %s, as planned for %s", g.Name, p.To, Stamp(p.At))
+	}
+	c.Plan = &p
+	d.propose(c)
+}

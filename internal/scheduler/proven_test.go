@@ -1,0 +1,77 @@
+package scheduler
+
+import (
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/cluster/clustertest"
+	"hacluster/internal/reconcile"
+)
+
+// What one node has seen pass all of them know, also after a restart.
+func TestAProbeThatPassedIsKeptOnce(t *testing.T) {
+	s := clustertest.State(t)
+	g := s.Policy.Groups[0]
+	res := g.Resources[0].Name
+	local := reconcile.Local{Node: "n1",
+		Resources: map[string]map[string]reconcile.Resource{
+			g.Name: {res: {State: cluster.StateOnline, Probed: reconcile.Probed{Proven: []string{"http"}}}}}}
+	heard := clustertest.Wall
+	decide := func(config uint64, former bool) []cluster.Command {
+		r := reconcile.Node(s.Policy, s, local, clustertest.Wall).Report
+		r.Config = config
+		told := r.Groups[g.Name]
+		told.Former = former
+		r.Groups[g.Name] = told
+		v := ViewOfLeader{Nodes: map[string]Node{"n1": {LastSeen: heard, Report: r}}}
+		return slices.DeleteFunc(Decide(s.Policy, s, v, clustertest.Wall).Commands,
+			func(c cluster.Command) bool { return c.Kind != cluster.CmdProven })
+	}
+	if c := decide(s.ConfigVersion-1, false); len(c) > 0 {
+		t.Errorf("by another configuration: %+v", c)
+	}
+	if c := decide(s.ConfigVersion, true); len(c) > 0 {
+		t.Errorf("of what runs by former settings: %+v", c)
+	}
+	heard = clustertest.Wall.Add(-time.Minute)
+	if c := decide(s.ConfigVersion, false); len(c) > 0 {
+		t.Errorf("of a node that is silent: %+v", c)
+	}
+	heard = clustertest.Wall
+	c := decide(s.ConfigVersion, false)
+	if len(c) != 1 {
+		t.Fatalf("%d commands, want one", len(c))
+	}
+	s = clustertest.Apply(t, s, c[0])
+	if got := s.Groups[g.Name].Proven; !reflect.DeepEqual(got, map[string][]string{res: {"http"}}) {
+		t.Errorf("kept %v", got)
+	}
+	if c := decide(s.ConfigVersion, false); len(c) > 0 {
+		t.Errorf("again: %+v", c)
+	}
+}
+
+// Only during an upgrade former marks stay: a probe that is changed back has to pass again.
+func TestTwoVersionsDoNotCorrectEachOthersMarks(t *testing.T) {
+	for version, want := range map[string][]string{"v1": {"new"}, "v2": {"former", "new"}} {
+		s := clustertest.State(t)
+		g := s.Policy.Groups[0]
+		res := g.Resources[0].Name
+		s = clustertest.Apply(t, s, cluster.Command{Kind: cluster.CmdProven, Group: g.Name, Resource: res,
+			Observed: cluster.Observed{Proven: []string{"former"}}})
+		v := ViewOfLeader{Nodes: map[string]Node{
+			"n1": {LastSeen: clustertest.Wall, Report: cluster.Report{Version: "v1", Config: s.ConfigVersion,
+				Groups: map[string]cluster.GroupReport{g.Name: {Proven: map[string][]string{res: {"new"}}}}}},
+			"n2": {LastSeen: clustertest.Wall, Report: cluster.Report{Version: version, Config: s.ConfigVersion}}}}
+		var got []string
+		for _, c := range Decide(s.Policy, s, v, clustertest.Wall).Commands {
+			got = append(got, c.Proven...)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("beside %s the marks become %q, want %q", version, got, want)
+		}
+	}
+}

@@ -1,0 +1,116 @@
+package scheduler
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"hacluster/internal/cluster"
+)
+
+// releasing waits for the owner's report, or for the proof that it can no longer act.
+func (d *decider) releasing(g cluster.GroupPolicy, gs cluster.GroupState) {
+	r := d.Report(gs.Owner, g.Name)
+	if until := d.View.LeaderSince.Add(d.Policy.SuspectAfter); r.Released >= gs.Epoch && gs.MoveTo != "" &&
+		d.View.Nodes[gs.MoveTo].LastSeen.IsZero() && until.After(d.Now) {
+		d.wakeAt(until) // a new leader has no heartbeat of the target yet
+		return
+	}
+	//safeguard:released-any-epoch 2 lines
+	if r.Released >= gs.Epoch {
+		to, rejected := d.nextOwner(g, gs)
+		// one that does not move with this group was no reason for it to stop, and is none to wait
+		if to != "" && !g.OnlyAddressesMove() && slices.ContainsFunc(g.StartAfter, func(other string) bool {
+			return !d.State.Groups[other].Since.Before(gs.Since)
+		}) && d.awaitOthers(g, gs.Since) {
+			return
+		}
+		reason := gs.Why
+		reason.Evidence = append(slices.Clone(reason.Evidence),
+			gs.Owner+cluster.ReadBack+fmt.Sprint(gs.Epoch))
+		if to != "" && to != gs.MoveTo {
+			reason.Rejected = rejected
+		}
+		if to == gs.Owner {
+			reason.Text = fmt.Sprintf("group %s stays on %s, which had begun to give it up", g.Name, to)
+			if gs.MoveTo != "" {
+				reason.Text += fmt.Sprintf(" to %s: %s", gs.MoveTo, d.unfit(gs.MoveTo, g))
+			}
+		}
+		d.propose(cluster.Command{Kind: cluster.CmdReleased, Group: g.Name, Epoch: gs.Epoch, Node: to, Reason: reason})
+		return
+	}
+	if p, gone := d.gone(g, gs); gone {
+		to, rejected := d.nextOwner(g, gs)
+		d.propose(cluster.Command{Kind: cluster.CmdTakeover, Group: g.Name, Epoch: gs.Epoch, Node: to,
+			Reason: cluster.Reason{Rule: p.rule,
+				Text: p.giving, Evidence: p.evidence, Rejected: rejected}})
+		return
+	}
+	if r.Blocked != "" && !d.fenceable(gs.Owner) {
+		d.note(g, "blocked: a human is needed: %s", r.Blocked)
+	}
+	d.stopping(g, gs, r)
+}
+
+// stopping notes for each resource that does not stop at once when it is killed, and how to kill it now.
+func (d *decider) stopping(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport) {
+	for _, res := range g.Resources {
+		if rr := r.Resources[res.Name]; rr.State == cluster.StateOfflinePending && !rr.Next.IsZero() && !gs.Kill {
+			d.note(g, "resource %s is being stopped on %s; killed at %s; at once: hactl group move %s --force", res.Name,
+				gs.Owner, Stamp(rr.Next), g.Name)
+		}
+	}
+}
+
+// nextOwner returns the requested target if it can still take the group, otherwise the best other node; none if the
+// group is to be offline. The old owner is a candidate again except after a failure or an eviction.
+func (d *decider) nextOwner(g cluster.GroupPolicy, gs cluster.GroupState) (string, []cluster.Rejected) {
+	if gs.Offline {
+		return "", nil
+	}
+	if gs.MoveTo != "" && d.unfit(gs.MoveTo, g) == "" {
+		return gs.MoveTo, nil
+	}
+	if gs.Why.Rule == cluster.RuleFailover {
+		if to, rejected := d.rescue(g, gs.Owner, "the group fails there"); to != "" && to == gs.MoveTo {
+			return to, rejected
+		}
+	}
+	to, rejected := d.rescue(g, "", "")
+	//safeguard:drained-offline
+	if to == "" || d.candidate[to].resting == beingFenced {
+		to = cmp.Or(d.stays(g, gs), to)
+	}
+	return to, rejected
+}
+
+// stays returns the node that takes a group in a move which nobody may take any more, because the target is lost, or
+// rests as well. A paused node keeps what it owns, and without --force a drain takes no group offline.
+func (d *decider) stays(g cluster.GroupPolicy, gs cluster.GroupState) string {
+	for _, node := range []string{gs.MoveTo, gs.Owner} {
+		if c := d.candidate[node]; c != nil && d.onlyRests(c, &g) && c.resting != beingFenced && !d.State.Nodes[node].Force {
+			return node
+		}
+	}
+	return ""
+}
+
+// handedOver moves a group to a ready standby after an administrator has stopped one of its resources on the owner.
+// Without a ready standby the group stays: a start on another node might take longer than the administrator's work.
+func (d *decider) handedOver(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport) bool {
+	if r.ByHand == "" {
+		return false
+	}
+	to, rejected := d.rescue(g, gs.Owner, KeptOff(r))
+	if to == "" || !d.readyStandby(to, g) {
+		d.note(g, "%s on %s, and no hot standby is ready to take the group%s", ByHand(r), gs.Owner, TakeBack(r, ": "))
+		return false
+	}
+	d.trouble = r.ByHand
+	d.release(g, gs, to, cluster.Command{Reason: cluster.Reason{Rule: cluster.RuleMove, Cause: cluster.CauseHand,
+		Rejected: rejected,
+		Text:     fmt.Sprintf("%s on %s; group %s moves to %s, where it is ready", ByHand(r), gs.Owner, g.Name, to)}})
+	d.trouble = ""
+	return true
+}

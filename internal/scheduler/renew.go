@@ -1,0 +1,98 @@
+package scheduler
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"hacluster/internal/cluster"
+)
+
+// connectionsFinish is how long open connections may continue on the old owner after an automatic move.
+const connectionsFinish = 30 * time.Second
+
+// renew moves a group off an owner with former settings as soon as another node is ready with the new ones.
+func (d *decider) renew(g cluster.GroupPolicy, gs cluster.GroupState) {
+	to, rejected := d.choose(g, gs.Owner, "it runs by former settings")
+	why := ""
+	switch {
+	case d.Pinned(gs):
+		why = "it is pinned to " + gs.Owner
+	case to == "":
+		why = "no other node can take it: " + Rejected(rejected)
+	case d.View.Nodes[to].Report.Config != d.State.ConfigVersion:
+		why = fmt.Sprintf("%s does not follow configuration %d yet", to, d.State.ConfigVersion)
+	default: // also while the owner restarts a service: it would take up settings that work nowhere
+		why = d.unready(g, gs, to)
+	}
+	if why != "" {
+		d.note(g, "runs by its former settings on %s until another node is ready with the new ones: "+
+			"%s; if those are wrong, correct the file and apply it; hactl group offline %s, then online, does not wait, "+
+			"and clients have an outage", gs.Owner, why, g.Name)
+		return
+	}
+	c := cluster.Command{Kind: cluster.CmdRelease, Group: g.Name, Epoch: gs.Epoch, Node: to,
+		Reason: cluster.Reason{Rule: cluster.RuleRenew, Rejected: rejected,
+			Text: fmt.Sprintf("%s is ready with the settings of configuration %d; %s takes them up after it", to,
+				d.State.ConfigVersion, gs.Owner)}}
+	PlanDrain(d.Policy, d.State, d.View, &c, connectionsFinish)
+	d.release(g, gs, to, c)
+}
+
+// PlanRestarts returns what restarts on which node after a configuration, in which order, and how it affects clients:
+// one line for each group. outage reports that they notice more than a move. s is the state with that configuration;
+// moved is what a planned move costs.
+func PlanRestarts(s cluster.State, v View, now time.Time, restarts []cluster.Restart,
+	moved time.Duration) (lines []string, outage bool) {
+	d := newChoice(s.Policy, s, v, now)
+	for _, g := range s.Policy.Groups {
+		var rolling, hard, addresses, gone, everywhere []string
+		for _, r := range restarts {
+			switch {
+			case r.Group != g.Name:
+			case r.Gone && r.RunOn == cluster.RunOnEveryNode:
+				everywhere = append(everywhere, r.Resource)
+			case r.Gone:
+				gone = append(gone, r.Resource)
+			case r.Address:
+				addresses = append(addresses, r.Resource)
+			case r.RunOn == cluster.RunOnEveryNode && s.Defers(g.Name, s.Groups[g.Name].Owner):
+				rolling = append(rolling, r.Resource)
+			default:
+				hard = append(hard, r.Resource)
+			}
+		}
+		owner := s.Groups[g.Name].Owner
+		if owner == "" {
+			continue // it serves no clients
+		}
+		tell := func(names []string, format string, args ...any) {
+			if len(names) > 0 {
+				lines = append(lines, fmt.Sprintf("group %s: %s ", g.Name, strings.Join(names, ", "))+fmt.Sprintf(format, args...))
+			}
+		}
+		if !g.Possible(owner) && !g.Warm() {
+			tell([]string{"it"}, "stops on %s, which may not own it any more, and starts on another node%s", owner,
+				LastStart(s, g.Name))
+		}
+		tell(everywhere, "stops on every node: it is no longer in the file")
+		tell(gone, "stops on %s: it is no longer in the file", owner)
+		tell(hard, "restarts on %s: an outage for as long as that takes to stop and to start%s", owner,
+			LastStart(s, g.Name))
+		moving := s.Groups[g.Name].Phase == cluster.PhaseReleasing && !s.Groups[g.Name].Offline // served in a moment
+		// Clients of a former address are never served again, however the group is now.
+		outage = outage || len(addresses) > 0 || len(hard) > 0 && (moving || d.Serves(g, s.Groups[g.Name]))
+		tell(addresses, "changes on %s at once: open connections to the former address end", owner)
+		if gs := s.Groups[g.Name]; d.Pinned(gs) {
+			tell(rolling, "restarts on the standby first; %s, to which the group is pinned, goes on by its former settings "+
+				"until %s", owner, Stamp(gs.Pinned))
+		} else if to, rejected := d.choose(g, owner, "it owns the group"); to != "" {
+			tell(rolling, "restarts on the standby first; when %s is ready the group moves there (an outage of about %s), then "+
+				"it restarts on %s", to, moved, owner)
+		} else {
+			tell(rolling, "goes on by its former settings on %s until another node is ready: no outage; now none is: %s", owner,
+				Rejected(rejected))
+		}
+	}
+	return lines, outage
+}

@@ -1,0 +1,150 @@
+package scheduler
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"hacluster/internal/cluster"
+)
+
+// rolling frees the node whose turn it is in a rolling run, and takes it back. In between hactl runs the command.
+func (p *progress) rolling() {
+	t := p.State.Rolling.Now()
+	if t == nil {
+		return
+	}
+	boot := p.View.Nodes[t.Node].Report.Boot
+	next, why, text := cluster.Waits, "", ""
+	switch t.Step {
+	case cluster.Waits:
+		next, why, text = cluster.Drains, p.unwhole(t.Node), "is drained for the command"
+	case cluster.Drains:
+		next, text = cluster.Free, "holds nothing any more: the command may run"
+		why = cmp.Or(p.holds(t.Node), p.unwhole(t.Node)) // a drain takes its time
+	case cluster.Runs: // a node that boots may end the hactl that ordered it
+		if !p.State.Rolling.Reboot || !p.Speaking(t.Node) || boot == "" || boot == t.Boot {
+			return
+		}
+		next, text = cluster.Ran, "was started again"
+	case cluster.Ran:
+		next, text = cluster.Back, "is taken back"
+		if p.State.Rolling.Reboot && (!p.Speaking(t.Node) || boot == t.Boot) {
+			why = "it has not booted yet"
+		}
+	case cluster.Back:
+		next, why, text = cluster.Done, p.unreadyNode(t.Node), "is ready again"
+		if p.State.Rolling.Post != "" {
+			next = cluster.Ready
+		}
+	default:
+		return
+	}
+	if why != "" {
+		p.out.Notes = append(p.out.Notes, fmt.Sprintf("%s%s: %s", cluster.Note, t.Node, why))
+		return
+	}
+	turn := *t
+	turn.Step = next
+	if t.Step == cluster.Drains {
+		turn.Boot = boot
+	}
+	p.propose(cluster.Command{Kind: cluster.CmdTurn, Node: t.Node,
+		Order:  cluster.Order{Rolling: &cluster.Run{Turns: []cluster.Turn{turn}}},
+		Reason: cluster.Reason{Rule: cluster.RuleRolling, Text: fmt.Sprintf("rolling run: %s %s", t.Node, text)}})
+}
+
+// Unfree returns why the command of a rolling run must not begin on a node; empty: it may. The node was free when the
+// leader said so, but hactl may have been interrupted since.
+func Unfree(s cluster.State, v View, now time.Time, node string) string {
+	p := &progress{&decider{choice: newChoice(s.Policy, s, v, now)}}
+	return cmp.Or(p.holds(node), p.unwhole(node))
+}
+
+// unwhole returns why a node must not be taken out of the cluster now; empty: the others serve everything without it.
+func (p *progress) unwhole(node string) string {
+	voters, here := len(p.State.Voters.Names), 0
+	for _, name := range p.State.Voters.Names {
+		if name != node && (name == p.View.Self || p.Speaking(name)) {
+			here++
+		}
+	}
+	if voters > 1 && here <= voters/2 {
+		return "without it there would be no majority"
+	}
+	for _, g := range p.Policy.Groups {
+		gs := p.State.Groups[g.Name]
+		if gs.Offline {
+			continue
+		}
+		if !p.Serves(g, gs) {
+			return "group " + g.Name + " is not served"
+		}
+		if resource := p.unhealthyOnOwner(g, gs, node); resource != "" {
+			return fmt.Sprintf("resource %s of group %s is unhealthy on its owner %s", resource, g.Name, gs.Owner)
+		}
+	}
+	return ""
+}
+
+// unhealthyOnOwner returns a resource that fails its probes on the owner, so that the group may soon need the standby.
+// It returns "" if there is none.
+func (p *progress) unhealthyOnOwner(g cluster.GroupPolicy, gs cluster.GroupState, standby string) string {
+	if standby == gs.Owner {
+		return "" // draining an unhealthy owner removes no standby
+	}
+	for _, res := range g.Resources {
+		if !g.Wanted(gs, res.Name) || g.Side(res) {
+			continue
+		}
+		switch p.Report(gs.Owner, g.Name).Resources[res.Name].Verdict {
+		case cluster.VerdictHung, cluster.VerdictFailing:
+			return res.Name
+		case cluster.VerdictUnwell:
+			// A standby that also responds incorrectly is no help, and the run may be deploying the fix.
+			if p.Report(standby, g.Name).Resources[res.Name].Verdict != cluster.VerdictUnwell {
+				return res.Name
+			}
+		}
+	}
+	return ""
+}
+
+// holds returns what a drained node still has; empty: nothing.
+func (p *progress) holds(node string) string {
+	var left []string
+	for _, g := range p.Policy.Groups {
+		gs := p.State.Groups[g.Name]
+		if gs.Owner == node || gs.Drain != nil && gs.Drain.Node == node {
+			left = append(left, g.Name)
+		}
+	}
+	if len(left) > 0 {
+		return "it still serves " + strings.Join(left, ", ")
+	}
+	return ""
+}
+
+// unreadyNode returns why a node could not take a group again that it may own; empty: it could.
+func (p *progress) unreadyNode(node string) string {
+	switch {
+	case !p.Speaking(node):
+		return "it is not up yet"
+	case p.State.Nodes[node].Role != cluster.RoleMember:
+		return ""
+	}
+	for _, g := range p.Policy.Groups {
+		gs := p.State.Groups[g.Name]
+		if !g.Possible(node) || gs.Offline || gs.Owner == node {
+			continue
+		}
+		if why := p.unfit(node, g); why != "" {
+			return "it cannot take group " + g.Name + ": " + why
+		}
+		if g.Warm() && !p.readyStandby(node, g) {
+			return "it is not ready to take group " + g.Name + ": " + NotReady(g, p.Report(node, g.Name))
+		}
+	}
+	return ""
+}

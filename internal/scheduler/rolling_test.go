@@ -1,0 +1,35 @@
+package scheduler
+
+import (
+	"testing"
+
+	"hacluster/internal/cluster"
+)
+
+func TestRollingRunKeepsTheStandbyOfAnUnhealthyOwner(t *testing.T) {
+	for _, c := range []struct {
+		owner, standby string
+		wait           bool
+	}{
+		{cluster.VerdictHealthy, cluster.VerdictHealthy, false},
+		{cluster.VerdictUnknown, cluster.VerdictUnknown, false}, // no probes
+		{cluster.VerdictHung, cluster.VerdictHealthy, true},
+		{cluster.VerdictHung, cluster.VerdictUnwell, true},
+		{cluster.VerdictFailing, cluster.VerdictHealthy, true},
+		{cluster.VerdictUnwell, cluster.VerdictHealthy, true},
+		{cluster.VerdictUnwell, cluster.VerdictUnwell, false}, // the run may be deploying the fix
+	} {
+		sc := newScene(t)
+		sc.ownedByN1()
+		for node, verdict := range map[string]string{"n1": c.owner, "n2": c.standby} {
+			reports := map[string]cluster.ResourceReport{}
+			for _, r := range sc.s.Policy.Groups[0].Resources {
+				reports[r.Name] = cluster.ResourceReport{State: cluster.StateOnline, Verdict: verdict}
+			}
+			sc.report(node, cluster.GroupReport{Holding: node == "n1", Resources: reports})
+		}
+		if why := Unfree(sc.s, sc.v, sc.now, "n2"); (why != "") != c.wait {
+			t.Errorf("owner %s, standby %s: reason %q, want waiting = %t", c.owner, c.standby, why, c.wait)
+		}
+	}
+}

@@ -1,0 +1,489 @@
+package scheduler
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/cluster/clustertest"
+	"hacluster/internal/reconcile"
+)
+
+var rewrite = flag.Bool("rewrite", false, "write what the scenarios print into their files")
+
+// TestScenarios plays testdata/*.txt: each line is a command to the fake world, lines that begin with "|" are what it
+// printed. `go test ./internal/scheduler -run Scenarios -rewrite` writes them anew; read the difference.
+func TestScenarios(t *testing.T) {
+	files, err := filepath.Glob("testdata/*.txt")
+	if err != nil || len(files) < 10 {
+		t.Fatalf("%d scenarios, %v", len(files), err)
+	}
+	for _, file := range files {
+		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
+			text, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			got := play(t, string(text))
+			if *rewrite {
+				if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
+					t.Fatal(err)
+				}
+				return
+			}
+			if got != string(text) {
+				t.Errorf("%s differs:\n%s", file, firstDifference(string(text), got))
+			}
+		})
+	}
+}
+
+func firstDifference(want, got string) string {
+	w, g := strings.Split(want, "\n"), strings.Split(got, "\n")
+	for i := range max(len(w), len(g)) {
+		a, b := "", ""
+		if i < len(w) {
+			a = w[i]
+		}
+		if i < len(g) {
+			b = g[i]
+		}
+		if a != b {
+			return fmt.Sprintf("line %d\nwant %s\ngot  %s\n\n%s", i+1, a, b, got)
+		}
+	}
+	return ""
+}
+
+// play runs a scenario and returns it with what it printed.
+func play(t *testing.T, text string) string {
+	w := newFakeWorld(t)
+	var out strings.Builder
+	for _, line := range strings.Split(strings.TrimRight(text, "\n"), "\n") {
+		if strings.HasPrefix(line, "|") {
+			continue
+		}
+		out.WriteString(line + "\n")
+		if fields := strings.Fields(line); len(fields) > 0 && !strings.HasPrefix(line, "#") {
+			w.out = nil
+			if err := w.command(fields[0], fields[1:]); err != nil {
+				t.Fatalf("%s: %v", line, err)
+			}
+			for _, l := range w.out {
+				out.WriteString("| " + l + "\n")
+			}
+		}
+	}
+	return out.String()
+}
+
+// play runs the lines of a scenario, for a test that looks at what follows.
+func (w *fakeWorld) play(text string) {
+	w.t.Helper()
+	for _, line := range strings.Split(text, "\n") {
+		if f := strings.Fields(line); len(f) > 0 {
+			if err := w.command(f[0], f[1:]); err != nil {
+				w.t.Fatalf("%s: %v", line, err)
+			}
+		}
+	}
+}
+
+// command runs one line of a scenario.
+func (w *fakeWorld) command(verb string, args []string) error {
+	arg := func(i int) string {
+		if i < len(args) {
+			return args[i]
+		}
+		return ""
+	}
+	admin := cluster.Reason{Rule: cluster.RuleNode, Text: "an administrator"}
+	switch verb {
+	case "nodes":
+		for _, a := range args {
+			name, role, _ := strings.Cut(a, ":")
+			if role == "" {
+				role = string(cluster.RoleMember)
+			}
+			w.addNode(name, cluster.Role(role))
+		}
+	case "group":
+		return w.addGroup(args)
+	case "resource":
+		return w.addResource(args)
+	case "wait_delay":
+		d, err := time.ParseDuration(arg(0))
+		w.policy.GroupWaitDelay = d
+		return err
+	case "config":
+		p := w.policy
+		p.Groups = slices.Clone(p.Groups)
+		w.say(
+			"%s", clustertest.Say(w.apply(cluster.Command{Kind: cluster.CmdConfig,
+				Configuration: cluster.Configuration{Policy: &p, Version: w.state.ConfigVersion},
+				Reason:        cluster.Reason{Rule: cluster.RuleConfig}})))
+	case "needs_gate":
+		w.policy.NeedsGate = arg(0) == "on"
+	case "gate": // gate NODE on, or why not
+		n := w.nodes[arg(0)]
+		n.gate, n.noGate = arg(1) == "on", ""
+		if !n.gate {
+			n.noGate = strings.Join(args[1:], " ")
+		}
+	case "run":
+		d, err := time.ParseDuration(arg(0))
+		for end := w.now + d; w.now < end; {
+			w.round()
+		}
+		return err
+	case "sleep": // time passes and nothing happens
+		d, err := time.ParseDuration(arg(0))
+		w.now += d
+		for name, v := range w.seen {
+			v.LastSeen = v.LastSeen.Add(d)
+			w.seen[name] = v
+		}
+		return err
+	case "cut", "repair":
+		w.nodes[arg(0)].cut = verb == "cut"
+	case "late", "follows": // a node that boots speaks before it has all of the log
+		w.nodes[arg(0)].late = verb == "late"
+	case "power":
+		n := w.nodes[arg(0)]
+		n.boots++
+		n.off = arg(1) == "off"
+		n.tenures = map[string]reconcile.Tenure{}
+		n.until, n.released, n.local = time.Time{}, map[string]uint64{}, map[string]map[string]reconcile.Resource{}
+	case "restart": // of the agent: what runs goes on, promises and leases are forgotten
+		n := w.nodes[arg(0)]
+		n.tenures = map[string]reconcile.Tenure{}
+		n.until, n.released, n.leaving = time.Time{}, map[string]uint64{}, false
+	case "leave": // leave NODE now: it waits for nobody
+		w.nodes[arg(0)].leaving, w.nodes[arg(0)].hurried = true, arg(1) == "now"
+	case "started": // by hand, on a node that need not know of the resource yet
+		n := w.nodes[arg(0)]
+		if n.local[arg(1)] == nil {
+			n.local[arg(1)] = map[string]reconcile.Resource{}
+		}
+		n.local[arg(1)][arg(2)] = reconcile.Resource{State: cluster.StateOnline, Running: true,
+			Probed: reconcile.Probed{Healthy: true, Ready: true}, Since: w.clock()}
+	case "fail":
+		w.failResource(arg(0), arg(1), arg(2))
+	case "unfit":
+		w.unfit(arg(0), arg(1), arg(2), strings.Join(args[3:], " "))
+	case "unwell":
+		w.unwell(arg(0), arg(1), arg(2), strings.Join(args[3:], " "))
+	case "broken":
+		w.nodes[arg(0)].broken[arg(1)+"/"+arg(2)] = true
+	case "repaired":
+		w.nodes[arg(0)].broken[arg(1)+"/"+arg(2)] = false
+	case "slow":
+		w.nodes[arg(0)].slow[arg(1)+"/"+arg(2)] = true
+	case "fencing": // when, action, nodes
+		w.policy.Fencing = cluster.FencingPolicy{When: cluster.FenceWhen(arg(0)), Action: cluster.FenceAction(arg(1)),
+			Nodes: args[2:]}
+	case "unsure":
+		w.nodes[arg(0)].unsure = strings.Join(args[1:], " ")
+	case "stuck": // its stop cannot be proven
+		n := w.nodes[arg(0)]
+		lr := n.local[arg(1)][arg(2)]
+		lr.Blocked, lr.State, lr.Doing, lr.Running = "process 12 is in state D", cluster.StateOfflinePending, "", true
+		n.local[arg(1)][arg(2)] = lr
+	case "unstuck":
+		w.nodes[arg(0)].local[arg(1)][arg(2)] = reconcile.Resource{State: cluster.StateOffline}
+	case "fenced": // what came of the attempt: confirmed or failed
+		f := w.fenced[arg(0)]
+		f.Running, f.Ended = false, w.clock()
+		if arg(1) == "confirmed" {
+			f.Off, f.Failed, f.Why = w.clock(), 0, "confirmed by pdu (level 1)"
+		} else {
+			f.Failed, f.Why = f.Failed+1, "pdu: exit code 1"
+		}
+		w.fenced[arg(0)] = f
+	case "order":
+		o, refusal := PlanFence(w.policy, w.state, w.view(), w.clock(), arg(0), cluster.FenceAction(arg(1)))
+		if refusal != nil {
+			w.say("refused: %s (%s)", refusal.Why, refusal.Hint)
+		} else {
+			w.say("%s node %s, epoch %d: %s", o.Action, o.Node, o.Epoch, sayReason(o.Why))
+		}
+	case "leader":
+		w.leader = arg(0)
+	case "clock": // is set by so much
+		d, err := time.ParseDuration(arg(0))
+		w.set += d
+		return err
+	case "plan": // GROUP NODE, after how long, and for how long it stays there
+		p := cluster.Plan{To: arg(1)}
+		for i, at := range []*time.Time{&p.At, &p.Pin} {
+			if d, err := time.ParseDuration(arg(2 + i)); err == nil {
+				*at = w.wall().Add(d)
+			}
+		}
+		w.say("%s", clustertest.Say(w.apply(cluster.Command{Kind: cluster.CmdPlan, Group: arg(0),
+			Order: cluster.Order{Plan: &p}, Reason: admin})))
+	case "cancel":
+		w.say("%s", clustertest.Say(w.apply(cluster.Command{Kind: cluster.CmdPlan, Group: arg(0), Reason: admin})))
+	case "kill": // move --force of a group that leaves
+		c, ok := PlanKill(w.state, arg(0), arg(1))
+		w.say("%s %s", map[bool]string{true: sayCommand(c), false: "nothing to kill"}[ok], clustertest.Say(w.apply(c)))
+	case "move": // GROUP NODE, for how long it stays there
+		c, refusal := PlanMove(w.policy, w.state, w.view(), w.clock(), arg(0), arg(1))
+		switch {
+		case refusal != nil:
+			w.say("refused: %s (%s)", refusal.Why, refusal.Hint)
+		case c.Kind == "":
+			w.say("nothing to do")
+		default:
+			if d, err := time.ParseDuration(arg(2)); err == nil {
+				c.Plan.Pin = w.wall().Add(d)
+			}
+			w.say("%s %s", sayCommand(c), clustertest.Say(w.apply(c)))
+		}
+	case "pause", "drain", "resume":
+		state := map[string]cluster.Admin{"pause": cluster.AdminPaused, "drain": cluster.AdminDrain,
+			"resume": cluster.AdminUp}[verb]
+		c := cluster.Command{Kind: cluster.CmdAdmin, Node: arg(0),
+			Order: cluster.Order{Admin: state, Force: arg(1) == "force"}, Reason: admin}
+		if arg(1) != "" && !c.Force {
+			c.Drain = &cluster.Drain{To: arg(1)}
+		}
+		w.say("%s", clustertest.Say(w.apply(c)))
+	case "maintenance": // on or off, scope (node:n1, group:web, resource:web/tomcat; none: the cluster), for how long
+		m := cluster.Maintenance{}
+		for _, a := range args[1:] {
+			kind, value, _ := strings.Cut(a, ":")
+			switch kind {
+			case "node":
+				m.Node = value
+			case "group":
+				m.Group = value
+			case "resource":
+				m.Group, m.Resource, _ = strings.Cut(value, "/")
+			default:
+				d, err := time.ParseDuration(kind)
+				if err != nil {
+					return err
+				}
+				m.Until = w.wall().Add(d)
+			}
+		}
+		kind := cluster.CmdMaintenance
+		if arg(0) == "off" {
+			kind = cluster.CmdMaintained
+		}
+		w.say("%s", clustertest.Say(w.apply(cluster.Command{Kind: kind, Order: cluster.Order{Maintenance: &m},
+			Reason: admin})))
+	case "rolling": // nodes, and "reboot"; or "end"
+		if arg(0) == "end" {
+			w.say("%s", clustertest.Say(w.apply(cluster.Command{Kind: cluster.CmdRolled, Reason: admin})))
+			break
+		}
+		r := cluster.Run{Command: []string{"work"}, Reboot: arg(1) == "reboot"}
+		for _, name := range strings.Split(arg(0), ",") {
+			r.Turns = append(r.Turns, cluster.Turn{Node: name})
+		}
+		w.say("%s", clustertest.Say(w.apply(cluster.Command{Kind: cluster.CmdRolling,
+			Order: cluster.Order{Rolling: &r}, Reason: admin})))
+	case "turn": // node, step: as hactl tells it
+		t := cluster.Turn{Node: arg(0), Step: cluster.StepOfRolling(arg(1)), Why: strings.Join(args[2:], " ")}
+		if now := w.state.Rolling.Now(); now != nil {
+			t.Boot = now.Boot
+		}
+		w.say("%s", clustertest.Say(w.apply(cluster.Command{Kind: cluster.CmdTurn, Node: t.Node,
+			Order: cluster.Order{Rolling: &cluster.Run{Turns: []cluster.Turn{t}}}, Reason: admin})))
+	case "offline", "online": // group, resource, node
+		w.say(
+			"%s", clustertest.Say(w.apply(cluster.Command{Kind: cluster.CmdGroupAdmin, Group: arg(0), Resource: arg(1),
+				Node: arg(2), Order: cluster.Order{Offline: verb == "offline"},
+				Reason: cluster.Reason{Rule: cluster.Rule(verb), Text: "an administrator"}})))
+	case "status":
+		w.status()
+	default:
+		return fmt.Errorf("no such command")
+	}
+	return nil
+}
+
+func (w *fakeWorld) addGroup(args []string) error {
+	g := clustertest.Group(args[0])
+	for _, a := range args[1:] {
+		name, value, _ := strings.Cut(a, "=")
+		var err error
+		switch name {
+		case "preferred":
+			g.PreferredOwners = strings.Split(value, ",")
+		case "possible":
+			g.PossibleOwners = strings.Split(value, ",")
+		case "threshold":
+			g.FailoverThreshold, err = strconv.Atoi(value)
+		case "priority":
+			g.Priority, err = strconv.Atoi(value)
+		case "retry":
+			g.RetryPeriod, err = time.ParseDuration(value)
+		case "failback":
+			g.AutoFailback = true
+			if value != "" {
+				_, err = fmt.Sscanf(value, "%d-%d", &g.FailbackFrom, &g.FailbackTo)
+			}
+		case "after":
+			g.StartAfter = strings.Split(value, ",")
+		case "apart":
+			g.AntiAffinity = []string{value}
+		case "enforced":
+			g.EnforceAntiAffinity = true
+		case "hot":
+			g.Standby = cluster.StandbyHot
+		default:
+			err = fmt.Errorf("unknown setting %s", name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	w.policy.Groups = slices.DeleteFunc(w.policy.Groups, func(o cluster.GroupPolicy) bool {
+		if o.Name == g.Name {
+			g.Resources = o.Resources
+		}
+		return o.Name == g.Name
+	})
+	w.policy.Groups = append(w.policy.Groups, g)
+	slices.SortFunc(w.policy.Groups, func(a, b cluster.GroupPolicy) int { return strings.Compare(a.Name, b.Name) })
+	return nil
+}
+
+func (w *fakeWorld) addResource(args []string) error {
+	r := clustertest.Resource(args[1])
+	for _, a := range args[2:] {
+		name, value, _ := strings.Cut(a, "=")
+		switch name {
+		case "address":
+			r.Address = true
+		case "exclusive":
+			r.Exclusive = true
+		case "every-node":
+			r.RunOn = cluster.RunOnEveryNode
+		case "on-failure":
+			r.RestartAction = cluster.RestartAction(value)
+		case "after-any":
+			r.DependsOn = &cluster.Expr{}
+			for _, dep := range strings.Split(value, ",") {
+				r.DependsOn.Any = append(r.DependsOn.Any, cluster.Expr{Name: dep})
+			}
+		case "either":
+			a, b, _ := strings.Cut(value, ",")
+			r.DependsOn = &cluster.Expr{Any: []cluster.Expr{{Name: a}, {Name: b}}}
+		case "after":
+			r.DependsOn = &cluster.Expr{}
+			for _, dep := range strings.Split(value, ",") {
+				r.DependsOn.All = append(r.DependsOn.All, cluster.Expr{Name: dep})
+			}
+		default:
+			return fmt.Errorf("unknown setting %s", name)
+		}
+	}
+	for i, g := range w.policy.Groups {
+		if g.Name == args[0] {
+			w.policy.Groups[i].Resources = append(slices.DeleteFunc(slices.Clone(g.Resources),
+				func(o cluster.ResourcePolicy) bool { return o.Name == r.Name }), r)
+			return nil
+		}
+	}
+	return fmt.Errorf("no such group")
+}
+
+// The service has died, its kill cannot be proven, and a standby is ready: nothing that only the owner may have keeps
+// the group.
+func TestAGroupLeavesWhatCannotBeKilled(t *testing.T) {
+	w := newFakeWorld(t)
+	w.play(`nodes n1 n2
+group web hot preferred=n1
+resource web app every-node on-failure=restart-then-failover
+resource web ip address
+config
+run 2s`)
+	w.nodes["n1"].local["web"]["app"] = reconcile.Resource{State: cluster.StateFailed, Running: true,
+		Failures: reconcile.Failures{Failure: "hung", FailedAt: w.clock()}, Blocked: "process 12 is in state D"}
+	w.play("run 1s")
+	if owner := w.state.Groups["web"].Owner; owner != "n2" {
+		t.Errorf("%s owns the group", owner)
+	}
+}
+
+// For a start that was planned nobody is woken. One that a reboot has caused is none, unless the standby is cold.
+func TestAStartAfterARebootWithoutAStandbyIsUnplanned(t *testing.T) {
+	const hot, cold = "group web hot preferred=n1\nresource web app every-node", "group web preferred=n1\nresource web app"
+	for name, c := range map[string]struct {
+		group, play, owner string
+		unplanned          bool
+	}{
+		"a hot standby is ready": {hot, "leave n1 now", "n2", false},
+		"a cold standby":         {cold, "leave n1 now", "n2", false},
+		"it is not ready":        {hot, "broken n2 web app\nfail n2 web app\nrun 1s\nleave n1 now", "n2", true},
+		"no node can take it":    {cold, "pause n2\nleave n1 now\nrun 1s\nrestart n1", "n1", true},
+	} {
+		w := newFakeWorld(t)
+		w.play("nodes n1 n2 w:witness\n" + c.group + "\nresource web ip address\nconfig\nrun 2s\n" + c.play + "\nrun 1s")
+		if gs := w.state.Groups["web"]; gs.Owner != c.owner || gs.Why.Unplanned() != c.unplanned {
+			t.Errorf("%s: on %q because of %+v", name, gs.Owner, gs.Why)
+		}
+	}
+}
+
+// The manual has a node drained and put in maintenance before it is switched off. The group may have come back to it.
+func TestTheMaintenanceOfADrainedNodeHoldsNoGroupBack(t *testing.T) {
+	for other, want := range map[string]string{"repaired n1 web app": "n1", "pause n1\npower n1 off": "n2"} {
+		w := newFakeWorld(t)
+		w.play(`nodes n1 n2 w:witness x:witness y:witness
+group web hot preferred=n1
+resource web app every-node on-failure=failover-first
+resource web ip address after=app
+config
+run 2s
+drain n2
+maintenance on node:n2 1h
+broken n1 web app
+fail n1 web app
+run 2s`)
+		if owner := w.state.Groups["web"].Owner; owner != "n2" {
+			t.Fatalf("the group has not come back: it is on %s", owner)
+		}
+		w.play("power n2 off\n" + other + "\nrun 30s")
+		u := w.state.Unended()["web"]
+		if owner := w.state.Groups["web"].Owner; owner != want ||
+			want == "n2" && (u.Sign() != cluster.SignBad || u.Maintained) {
+			t.Errorf("%s: it is on %q, and the history says %+v", other, owner, u)
+		}
+	}
+}
+
+// Otherwise the cluster would switch the owner off, and leave its groups down beside a ready node.
+func TestNoMaintenanceHoldsAGroupOnANodeThatWasFenced(t *testing.T) {
+	for _, scope := range []string{"node:n1", "group:web", ""} {
+		for result, want := range map[string]string{"confirmed": "n2", "failed": "n1"} {
+			w := newFakeWorld(t)
+			w.play("nodes n1 n2 w:witness\ngroup web preferred=n1\nresource web app exclusive\nfencing always off n1 n2\n" +
+				"config\nrun 2s\nleader n2\nrun 2s\nmaintenance on " + scope + "\ncut n1\nrun 10s\nfenced n1 " + result +
+				"\nrun 2s")
+			if owner := w.state.Groups["web"].Owner; owner != want {
+				t.Errorf("in a maintenance of %q, after a fencing that has %s, it is on %s", scope, result, owner)
+			}
+		}
+	}
+}
+
+func TestNoRestartIsPromisedInAMaintenance(t *testing.T) {
+	w := newFakeWorld(t)
+	w.play("nodes n1 w:witness\ngroup web hot\nresource web app every-node on-failure=failover-first\n" +
+		"resource web ip address after=app\nconfig\nrun 2s\nmaintenance on resource:web/app\nfail n1 web app\nrun 2s")
+	if out := strings.Join(w.out, "\n"); !strings.Contains(out, "notes web: resource app has failed on n1, and is not") {
+		t.Error(out)
+	}
+}

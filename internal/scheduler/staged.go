@@ -1,0 +1,47 @@
+package scheduler
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"hacluster/internal/cluster"
+)
+
+// PlanTest returns the command that has a resource fail on a node, to see what follows; no node: on the owner of its
+// group. It refuses what would show nothing, or leave the resource down.
+func PlanTest(s cluster.State, v View, now time.Time,
+	group, resource, node string) (cluster.Command, *Refusal) {
+	k := Cluster{Policy: s.Policy, State: s, View: v, Now: now}
+	g, ok := s.Policy.Group(group)
+	res, exists := g.Resource(resource)
+	gs := s.Groups[group]
+	node = cmp.Or(node, gs.Owner)
+	m := s.Maintenance.Of(group, resource, node)
+	state := cmp.Or(k.Report(node, group).Resources[resource].State, cluster.StateUnknown)
+	const where = "hactl resource list shows what is online, and where"
+	var no *Refusal
+	switch {
+	case !ok || !exists:
+		no = refusal(where, "group %s has no resource %s", group, resource)
+	case gs.Phase == cluster.PhaseUnowned:
+		no = refusal("hactl group show "+group+" says why", "group %s is on no node", group)
+	case gs.Phase == cluster.PhaseReleasing:
+		no = refusal("wait until it is online again", "group %s is leaving %s", group, gs.Owner)
+	case !k.Speaking(node) || state != cluster.StateOnline:
+		no = refusal(where, "resource %s is not online on %s, so it cannot fail there: it is %s", resource, node, state)
+	//safeguard:test-in-maintenance
+	case m != nil:
+		no = refusal("end the maintenance first: hactl maintenance off",
+			"%s is in maintenance: what fails there is not restarted", m.Scope)
+	case res.RestartAction == cluster.RestartNone:
+		no = refusal("hactl resource offline stops it, and online starts it again",
+			"nothing follows a failure of resource %s: its restart_action is none", resource)
+	}
+	if no != nil {
+		return cluster.Command{}, no
+	}
+	return cluster.Command{Kind: cluster.CmdTest, Group: group, Epoch: gs.Epoch, Resource: resource, Node: node,
+		At: v.Wall, By: v.Self, Reason: cluster.Reason{Rule: cluster.RuleTest,
+			Text: fmt.Sprintf("an administrator has resource %s fail on %s, to see what follows", resource, node)}}, nil
+}

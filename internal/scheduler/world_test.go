@@ -1,0 +1,414 @@
+package scheduler
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/cluster/clustertest"
+	"hacluster/internal/lease"
+	"hacluster/internal/reconcile"
+)
+
+type ViewOfLeader = View // for short tables
+
+const step = 100 * time.Millisecond // between two rounds of the fake world
+
+const (
+	testLease = 1400 * time.Millisecond
+	testWait  = 1800 * time.Millisecond // after a heartbeat a voter promises nothing any more
+)
+
+var durations = regexp.MustCompile(`\b[0-9.]+m?s\b`)
+
+// fakeWorld is a cluster without a network: the state, what the leader knows, and what runs on each node. A round takes
+// 100 ms; an action asked for in one round is done in the next.
+type fakeWorld struct {
+	t      *testing.T
+	policy cluster.Policy
+	state  cluster.State
+	now    time.Duration
+	set    time.Duration // what somebody has added to the wall clocks
+	nodes  map[string]*fakeNode
+	leader string
+	seen   map[string]Node
+	fenced map[string]ViewOfFenced
+	lost   map[string]loss // group -> its newest takeover
+	notes  []string
+	out    []string
+}
+
+// loss is since when nobody but its owner has a lease for a group that was taken over.
+type loss struct {
+	taken uint64
+	since time.Time
+}
+
+type fakeNode struct {
+	name     string
+	cut      bool // the leader does not hear it, nor it the leader
+	late     bool // the leader hears it, but the log does not reach it yet
+	off      bool
+	boots    int
+	leaving  bool
+	hurried  bool   // with leaving: it waits for no standby any more
+	gate     bool   // its kernel carries the gate
+	noGate   string // why not
+	until    time.Time
+	known    cluster.State // as this node last heard
+	released map[string]uint64
+	tenures  map[string]reconcile.Tenure
+	local    map[string]map[string]reconcile.Resource
+	rounds   map[string]uint64
+	broken   map[string]bool // group/resource: every start fails
+	slow     map[string]bool // group/resource: does not stop
+	unsure   string
+}
+
+func newFakeWorld(t *testing.T) *fakeWorld {
+	return &fakeWorld{t: t, nodes: map[string]*fakeNode{}, seen: map[string]Node{}, fenced: map[string]ViewOfFenced{},
+		lost: map[string]loss{}, leader: "leader", policy: cluster.Policy{SuspectAfter: 600 * time.Millisecond}}
+}
+
+func (w *fakeWorld) clock() time.Time { return clustertest.Boot.Add(w.now) }
+
+func (w *fakeWorld) wall() time.Time { return clustertest.Wall.Add(w.now + w.set) }
+
+func (w *fakeWorld) say(format string, args ...any) {
+	w.out = append(w.out, fmt.Sprintf("%.1fs ", w.now.Seconds())+fmt.Sprintf(format, args...))
+}
+
+// apply applies a command and checks everything that must hold of it.
+func (w *fakeWorld) apply(c cluster.Command) cluster.Result {
+	c.At = w.wall()
+	w.state.Index++
+	before := w.state
+	after, res := w.state.Apply(c)
+	if err := clustertest.CheckStep(before, after); err != nil {
+		w.t.Error(err)
+	}
+	if err := after.Check(); err != nil {
+		w.t.Error(err)
+	}
+	w.state = after
+	return res
+}
+
+func (w *fakeWorld) must(c cluster.Command) {
+	w.t.Helper()
+	if res := w.apply(c); !res.Applied {
+		w.t.Fatalf("%s: %+v", c.Kind, res)
+	}
+}
+
+func (w *fakeWorld) addNode(name string, role cluster.Role) {
+	w.nodes[name] = &fakeNode{name: name, released: map[string]uint64{}, tenures: map[string]reconcile.Tenure{},
+		rounds: map[string]uint64{}, local: map[string]map[string]reconcile.Resource{}, broken: map[string]bool{},
+		slow: map[string]bool{}}
+	w.must(cluster.Command{Kind: cluster.CmdNode, Node: name,
+		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "id-" + name, Role: role}}})
+	w.state = w.state.SetVoters(lease.Voters{Index: w.state.Index, Names: w.voters()})
+}
+
+func (w *fakeWorld) names() []string { return slices.Sorted(maps.Keys(w.nodes)) }
+
+// round lets a step of time pass.
+func (w *fakeWorld) round() {
+	w.now += step
+	for _, name := range w.names() {
+		n := w.nodes[name]
+		if n.cut || n.off {
+			continue
+		}
+		if !n.late {
+			n.known = w.state
+		}
+		n.until = w.clock().Add(testLease)
+		v := w.seen[name]
+		v.LastSeen = w.clock()
+		w.seen[name] = v
+	}
+	for _, name := range w.names() {
+		w.act(w.nodes[name])
+	}
+	w.decide()
+}
+
+func (w *fakeWorld) view() ViewOfLeader {
+	v := ViewOfLeader{Self: w.leader, LeaderSince: clustertest.Boot, Nodes: w.seen, Wall: w.wall(), Fenced: w.fenced,
+		Cleared: w.cleared("")}
+	expire(&v, w.state, w.clock())
+	return v
+}
+
+// expire has the voters that speak say whose lease has expired.
+func expire(v *ViewOfLeader, s cluster.State, now time.Time) {
+	v.Expired = map[string][]string{}
+	for node := range s.Nodes {
+		if now.Sub(later(v.LeaderSince, v.Nodes[node].LastSeen)) < testWait {
+			continue
+		}
+		for _, voter := range s.Voters.Names {
+			if voter == v.Self || voter != node && now.Sub(v.Nodes[voter].LastSeen) < testWait {
+				v.Expired[node] = append(v.Expired[node], voter)
+			}
+		}
+	}
+}
+
+// cleared is what is known of the groups of a node that were taken over, or of all groups.
+func (w *fakeWorld) cleared(node string) map[string]time.Time {
+	out := map[string]time.Time{}
+	for group, gs := range w.state.Groups {
+		l := w.lost[group]
+		if gs.Taken > l.taken {
+			l = loss{gs.Taken, later(w.clock(), w.seen[gs.LastOwner].LastSeen.Add(testWait))}
+			w.lost[group] = l
+		}
+		if gs.Taken > 0 && !l.since.After(w.clock()) && (node == "" || gs.Owner == node) {
+			out[group] = l.since
+		}
+	}
+	return out
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+func (w *fakeWorld) voters() []string {
+	if _, ok := w.nodes[w.leader]; ok {
+		return w.names()
+	}
+	return append(w.names(), w.leader)
+}
+
+func (w *fakeWorld) decide() {
+	d := Decide(w.policy, w.state, w.view(), w.clock())
+	for _, c := range d.Commands {
+		if res := w.apply(c); !res.Applied {
+			w.say("REFUSED %s: %s", c.Kind, res.Why)
+			continue
+		}
+		w.say("leader: %s", sayCommand(c))
+		if c.Reason.Rule != "" {
+			w.say("        why: %s", sayReason(c.Reason))
+		}
+	}
+	for _, o := range d.Fences {
+		w.say("leader: %s node %s, epoch %d", o.Action, o.Node, o.Epoch)
+		w.say("        why: %s", sayReason(o.Why))
+		f := w.fenced[o.Node]
+		f.Running, f.For = true, o.Epoch
+		w.fenced[o.Node] = f
+	}
+	if d.Yield != "" {
+		w.say("leader yields: %s", d.Yield)
+	}
+	var notes []string
+	for _, n := range d.Notes { // a duration that goes on is no news
+		plain := durations.ReplaceAllString(n, "")
+		if notes = append(notes, plain); !slices.Contains(w.notes, plain) {
+			w.say("leader notes %s", n)
+		}
+	}
+	w.notes = notes
+}
+
+func sayCommand(c cluster.Command) string {
+	text := string(c.Kind)
+	if c.Steady {
+		text += " for good"
+	}
+	for _, part := range []string{c.Group, c.Node} {
+		if part != "" {
+			text += " " + part
+		}
+	}
+	if c.Group != "" {
+		text += " epoch " + strconv.FormatUint(c.Epoch, 10)
+	}
+	if c.Counted {
+		text += " (counted)"
+	}
+	if !c.RetryAt.IsZero() && c.Kind == cluster.CmdGroupFailed {
+		text += " (retry in " + c.RetryAt.Sub(c.At).String() + ")"
+	}
+	return text
+}
+
+func sayReason(r cluster.Reason) string {
+	text := string(r.Rule) + ": " + r.Text
+	for _, e := range r.Evidence {
+		text += "; seen: " + e
+	}
+	if len(r.Rejected) > 0 {
+		text += "; not " + Rejected(r.Rejected)
+	}
+	return text
+}
+
+// act is one round of a node.
+func (w *fakeWorld) act(n *fakeNode) {
+	if n.off {
+		return
+	}
+	w.complete(n)
+	leased := map[string]time.Time{}
+	for group, gs := range n.known.Groups {
+		if gs.Owner == n.name && !n.until.IsZero() {
+			leased[group] = n.until
+		}
+	}
+	reconcile.Begin(n.tenures, n.known, leased, w.clock())
+	l := reconcile.Local{Tenures: n.tenures, Node: n.name, Leaving: n.leaving, Leased: leased, Cleared: w.cleared(n.name),
+		Resources: n.local, Released: maps.Clone(n.released)}
+	plan := reconcile.Node(n.known.Policy, n.known, l, w.clock())
+	for _, group := range slices.Sorted(maps.Keys(plan.Released)) {
+		n.released[group] = plan.Released[group]
+		w.say("%s: promises epoch %d of %s away", n.name, plan.Released[group], group)
+	}
+	for _, a := range plan.Actions {
+		lr := n.local[a.Group][a.Resource]
+		if lr.Doing == a.Kind {
+			w.t.Errorf("%s is asked to %s %s/%s while it does", n.name, a.Kind, a.Group, a.Resource)
+		}
+		lr.Doing, lr.State = a.Kind, cluster.StateOfflinePending
+		if a.Kind == reconcile.ActStart {
+			lr.State = cluster.StateOnlinePending
+		}
+		if a.Kind == reconcile.ActStop {
+			lr.Since, lr.Wall = w.clock(), w.wall()
+		}
+		if a.Restart {
+			lr.Restarts = append(slices.Clone(lr.Restarts), w.clock())
+		}
+		n.local[a.Group][a.Resource] = lr
+		w.say("%s: %s %s/%s epoch %d (%s)", n.name, a.Kind, a.Group, a.Resource, a.Epoch, a.Why)
+	}
+	if !n.cut {
+		v := w.seen[n.name]
+		v.Report = plan.Report
+		v.Report.Config = n.known.ConfigVersion
+		v.Report.Unsure, v.Report.Patient = n.unsure, n.leaving && !n.hurried
+		v.Report.Gate, v.Report.NoGate = n.gate, n.noGate
+		v.Report.Boot = fmt.Sprint("boot ", n.boots)
+		w.seen[n.name] = v
+	}
+}
+
+// complete ends the actions that were begun in the round before.
+func (w *fakeWorld) complete(n *fakeNode) {
+	for _, g := range n.known.Policy.Groups {
+		gs := n.known.Groups[g.Name]
+		again := n.rounds[g.Name] != gs.Round
+		n.rounds[g.Name] = gs.Round
+		if n.local[g.Name] == nil {
+			n.local[g.Name] = map[string]reconcile.Resource{}
+		}
+		for _, r := range g.Resources {
+			lr, ok := n.local[g.Name][r.Name]
+			if !ok {
+				lr.State = cluster.StateOffline
+			}
+			key := g.Name + "/" + r.Name
+			switch {
+			case lr.Doing == reconcile.ActStart && n.broken[key]:
+				lr.State, lr.Running, lr.Failure, lr.FailedAt, lr.Since, lr.Wall = cluster.StateFailed, false,
+					"it does not start",
+					w.clock(), w.clock(), w.wall()
+			case lr.Doing == reconcile.ActStart:
+				lr = reconcile.Resource{State: cluster.StateOnline, Running: true,
+					Probed: reconcile.Probed{Healthy: true, Ready: true}, Since: w.clock(),
+					Failures: reconcile.Failures{Restarts: lr.Restarts}, Unfit: lr.Unfit}
+			case lr.Blocked != "":
+				continue
+			case lr.Doing == reconcile.ActStop && n.slow[key]:
+				n.local[g.Name][r.Name] = lr
+				continue
+			case lr.Doing != "":
+				lr = reconcile.Resource{State: cluster.StateOffline,
+					Failures: reconcile.Failures{Restarts: lr.Restarts, Failure: lr.Failure, FailedAt: lr.FailedAt}, Unfit: lr.Unfit}
+				if lr.Failure != "" {
+					lr.State = cluster.StateFailed
+				}
+			}
+			lr.Doing = ""
+			if again {
+				lr.Restarts = nil
+			}
+			if lr.State == cluster.StateFailed && !lr.Running &&
+				(again || r.RunOn == cluster.RunOnOwner && gs.Owner != n.name) {
+				lr.State, lr.Failure = cluster.StateOffline, ""
+			}
+			n.local[g.Name][r.Name] = lr
+		}
+	}
+}
+
+// fail makes a running resource fail.
+func (w *fakeWorld) failResource(node, group, resource string) {
+	n := w.nodes[node]
+	lr := n.local[group][resource]
+	lr.State, lr.Running, lr.Healthy, lr.Ready, lr.Failure, lr.FailedAt = cluster.StateFailed, false, false, false,
+		"process gone", w.clock()
+	lr.Since, lr.Wall = w.clock(), w.wall()
+	n.local[group][resource] = lr
+}
+
+// unfit lets a resource fail of a cause that lies outside, until it is empty.
+func (w *fakeWorld) unfit(node, group, resource, why string) {
+	if w.nodes[node].local[group][resource].Running && why != "" {
+		w.failResource(node, group, resource)
+	}
+	lr := w.nodes[node].local[group][resource]
+	if lr.Unfit = why; why == "" && lr.State == cluster.StateFailed {
+		lr.State, lr.Failure = cluster.StateOffline, ""
+	}
+	w.nodes[node].local[group][resource] = lr
+}
+
+// unwell has the probes of a running resource condemn it, until why is empty.
+func (w *fakeWorld) unwell(node, group, resource, why string) {
+	lr := w.nodes[node].local[group][resource]
+	lr.Unwell, lr.Healthy, lr.Ready, lr.Verdict = why, why == "", why == "", ""
+	switch lr.Wrong = strings.HasPrefix(why, "wrong"); {
+	case strings.HasPrefix(why, "hung"):
+		lr.Verdict = cluster.VerdictHung
+	case strings.HasPrefix(why, "starting"): // its Runner found it in the middle of its start
+		lr.State, lr.Verdict = cluster.StateUnknown, cluster.VerdictStarting
+	case lr.State == cluster.StateUnknown:
+		lr.State = cluster.StateOnline
+	}
+	w.nodes[node].local[group][resource] = lr
+}
+
+// status is one line per group and one per node that runs something.
+func (w *fakeWorld) status() {
+	for _, g := range w.policy.Groups {
+		gs := w.state.Groups[g.Name]
+		w.say("%s: %s %s epoch %d%s", g.Name, gs.Phase, cmp.Or(gs.Owner, "-"), gs.Epoch,
+			map[bool]string{true: " failed"}[gs.Failed])
+		for _, name := range w.names() {
+			var runs []string
+			for _, r := range g.Resources {
+				if w.nodes[name].local[g.Name][r.Name].Running {
+					runs = append(runs, r.Name)
+				}
+			}
+			if len(runs) > 0 {
+				w.say("    %s runs %s", name, strings.Join(runs, ", "))
+			}
+		}
+	}
+}

@@ -1,0 +1,130 @@
+package schema
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Fault is one error in a file, with advice.
+type Fault struct {
+	File   string
+	Line   int    // from 1; 0: the fault has no line
+	Key    string // dotted, without indices: group.resource.unit; empty: syntax
+	Reason string
+	Hint   string // what to do; may be empty
+}
+
+// Error renders the fault on one line: file:line: key: reason: hint.
+func (f Fault) Error() string {
+	var b strings.Builder
+	b.WriteString(f.File)
+	if f.Line > 0 {
+		b.WriteString(":" + strconv.Itoa(f.Line))
+	}
+	for _, part := range []string{f.Key, f.Reason, f.Hint} {
+		if part != "" {
+			b.WriteString(": " + part)
+		}
+	}
+	return OneLine(b.String())
+}
+
+// OneLine escapes characters that would break a message into lines or control the terminal.
+func OneLine(s string) string {
+	if !strings.ContainsFunc(s, unicode.IsControl) {
+		return s
+	}
+	var b strings.Builder
+	for _, r := range s {
+		if unicode.IsControl(r) {
+			q := strconv.QuoteRune(r)
+			b.WriteString(q[1 : len(q)-1])
+			continue
+		}
+		b.WriteRune(r)
+	}
+	return b.String()
+}
+
+// Faults returns the faults inside an error of this package, ordered by line; nil for errors of other kinds, such as a
+// file that cannot be read.
+func Faults(err error) []Fault {
+	var joined interface{ Unwrap() []error }
+	if errors.As(err, &joined) {
+		var all []Fault
+		for _, e := range joined.Unwrap() {
+			all = append(all, Faults(e)...)
+		}
+		return all
+	}
+	if f, ok := errors.AsType[Fault](err); ok {
+		return []Fault{f}
+	}
+	return nil
+}
+
+// Join orders the faults by line and joins them; nil when there are none.
+func Join(faults []Fault) error {
+	faults = slices.SortedStableFunc(slices.Values(faults), func(a, b Fault) int { return cmp.Compare(a.Line, b.Line) })
+	var errs []error
+	for _, f := range slices.Compact(faults) {
+		errs = append(errs, f)
+	}
+	return errors.Join(errs...)
+}
+
+// Show renders a decoded TOML value for a message.
+func Show(v any) string {
+	switch v := v.(type) {
+	case string:
+		if utf8.RuneCountInString(v) > 60 {
+			v = string([]rune(v)[:57]) + "..."
+		}
+		return strconv.Quote(v)
+	case time.Time:
+		return "a date"
+	case map[string]any:
+		return "a table"
+	case []any, []map[string]any:
+		return "an array"
+	default:
+		return fmt.Sprint(v)
+	}
+}
+
+// Human renders a duration as it is written in a file: 1h, not 1h0m0s.
+func Human(d time.Duration) string {
+	s := d.String()
+	if strings.HasSuffix(s, "m0s") {
+		s = s[:len(s)-2]
+	}
+	if strings.HasSuffix(s, "h0m") {
+		s = s[:len(s)-2]
+	}
+	return s
+}
+
+// Strings returns the words of an enum as strings.
+func Strings[S ~string](words []S) []string {
+	all := make([]string, len(words))
+	for i, w := range words {
+		all[i] = string(w)
+	}
+	return all
+}
+
+// Or renders words for a sentence: a, b or c.
+func Or[S ~string](words []S) string {
+	all := Strings(words)
+	if len(all) < 2 {
+		return strings.Join(all, "")
+	}
+	return strings.Join(all[:len(all)-1], ", ") + " or " + all[len(all)-1]
+}

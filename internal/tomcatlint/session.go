@@ -1,0 +1,165 @@
+package tomcatlint
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"hacluster/internal/clock"
+	"hacluster/internal/fsutil"
+)
+
+// Session is tried out: one Tomcat makes it, and another one is asked for it.
+type Session struct {
+	Base   string `json:"base"`             // of the Tomcat
+	Page   string `json:"page"`             // path and query
+	Cookie string `json:"cookie,omitempty"` // NAME=VALUE; empty: Page is to make the session
+}
+
+var (
+	errNone = errors.New("no page of it makes a session before somebody logs in")
+	errLost = errors.New("it is not known there")
+)
+
+// Try has a Tomcat of this node make a session, or asks it for one of another node.
+func (s Session) Try(ctx context.Context) (Session, error) {
+	t, err := fsutil.Apart(ctx, reading, func() *Tomcat {
+		for _, p := range running() {
+			if values(p.options)[baseOption] == s.Base {
+				return new(p.read(nil))
+			}
+		}
+		return nil
+	})
+	if t == nil {
+		return s, cmp.Or(err, errors.New("it does not run"))
+	}
+	for _, c := range t.Ports {
+		if !c.AJP {
+			return s.ask(ctx, c.url())
+		}
+	}
+	return s, errors.New("it has no port for HTTP")
+}
+
+// url is where this machine reaches a connector.
+func (c Connector) url() *url.URL {
+	u, host := &url.URL{Scheme: "http"}, "127.0.0.1"
+	if c.TLS {
+		u.Scheme = "https"
+	}
+	if a, err := netip.ParseAddr(c.Address); err == nil && !a.IsUnspecified() {
+		host = c.Address
+	}
+	u.Host = net.JoinHostPort(host, strconv.Itoa(c.Port))
+	return u
+}
+
+// sessionID matches what Tomcat makes, whatever the cookie is called. The jvmRoute follows.
+var sessionID = regexp.MustCompile(`^[0-9A-F]{32}\b`)
+
+const maxRedirects = 5
+
+// ask sends the request. To make a session it follows redirects, but stays on this Tomcat.
+func (s Session) ask(ctx context.Context, at *url.URL) (Session, error) {
+	c := &http.Client{Timeout: 3 * time.Second, Transport: &http.Transport{DisableKeepAlives: true,
+		TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}, // it is this machine, whatever the certificate says
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	for range maxRedirects {
+		page, err := url.Parse(s.Page)
+		if err != nil {
+			return s, errNone
+		}
+		page.Scheme, page.Host, page.User = at.Scheme, at.Host, nil
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, page.String(), nil)
+		if err != nil {
+			return s, err
+		}
+		if s.Cookie != "" {
+			req.Header.Set("Cookie", s.Cookie)
+		}
+		resp, err := c.Do(req)
+		if err != nil {
+			return s, err
+		}
+		resp.Body.Close()
+		made := slices.IndexFunc(resp.Cookies(), func(k *http.Cookie) bool { return sessionID.MatchString(k.Value) })
+		switch {
+		case s.Cookie != "" && resp.StatusCode >= 404:
+			return s, fmt.Errorf("it answers %s", resp.Status)
+		case s.Cookie != "" && (made < 0 || strings.Contains(s.Cookie, sessionID.FindString(resp.Cookies()[made].Value))):
+			return s, nil
+		case s.Cookie != "":
+			return s, errLost
+		case made >= 0:
+			s.Cookie = resp.Cookies()[made].Name + "=" + resp.Cookies()[made].Value
+			return s, nil
+		}
+		next, err := resp.Location()
+		if err != nil {
+			return s, errNone
+		}
+		s.Page = next.RequestURI()
+	}
+	return s, errNone
+}
+
+// copied is how long copies of a session may take, at the first and at the second look.
+var copied = []time.Duration{500 * time.Millisecond, 2 * time.Second}
+
+// Sessions tries whether sessions outlive a move, where the settings say so. try has a node do what Session.Try does.
+func Sessions(ctx context.Context, nodes map[string]Facts, try func(ctx context.Context, node string, s Session) (
+	Session, error)) (all []Finding) {
+	names := slices.Sorted(maps.Keys(nodes))
+	for i, node := range names {
+		for _, t := range nodes[node].Tomcats {
+			next := ""
+			for j := range names[1:] {
+				other := names[(i+1+j)%len(names)]
+				if next == "" && slices.ContainsFunc(nodes[other].Tomcats, func(o Tomcat) bool {
+					return o.Base == t.Base && o.Cluster
+				}) {
+					next = other
+				}
+			}
+			for _, a := range t.Apps {
+				if next == "" || !t.Cluster || !a.Distributable {
+					continue
+				}
+				all = append(all, outlives(ctx, t.Base, a.Path, node, next, try))
+			}
+		}
+	}
+	return all
+}
+
+// outlives tries one application.
+func outlives(ctx context.Context, base, app, from, to string,
+	try func(context.Context, string, Session) (Session, error)) Finding {
+	s, err := try(ctx, from, Session{Base: base, Page: strings.TrimSuffix(app, "/") + "/"})
+	if err != nil {
+		return Finding{"session", from, false,
+			fmt.Sprintf("whether sessions of %s outlive a move was not tried: %v", app, err)}
+	}
+	for _, wait := range copied {
+		clock.For(ctx, wait)
+		if _, err = try(ctx, to, s); err == nil {
+			return Finding{"session", from, false, fmt.Sprintf("a session of %s was known to %s, too", app, to)}
+		}
+	}
+	return Finding{"session", from, true, fmt.Sprintf("a new session of %s was asked for on %s: %v. Users would log in "+
+		"again after a move: look at the Cluster element of both server.xml, and at the firewall between the two", app, to,
+		err)}
+}

@@ -1,0 +1,99 @@
+package transport
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+func TestAFrameIsReadAsItWasWritten(t *testing.T) {
+	for name, m := range map[string]frame{
+		"a question": {ID: 7, Kind: "heartbeat", Body: []byte(`{"number":3}`)},
+		"an answer":  {ID: 7, Body: []byte(`{"known":2}`)},
+		"a refusal":  {ID: 9, Refused: "this agent does not know the question"},
+		"a call":     {Call: "raft"},
+		"nothing":    {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var b bytes.Buffer
+			for range 2 { // two in one stream: each ends where it says
+				if err := writeFrame(&b, m); err != nil {
+					t.Fatal(err)
+				}
+			}
+			r := bufio.NewReader(&b)
+			for range 2 {
+				got, _, err := readFrame(r, maxFrame)
+				if d := cmp.Diff(m, got); d != "" || err != nil {
+					t.Fatalf("%v %s", err, d)
+				}
+			}
+			if _, _, err := readFrame(r, maxFrame); err == nil {
+				t.Fatal("something was read behind the last frame")
+			}
+		})
+	}
+}
+
+func TestAFrameThatIsTooLongIsNeitherWrittenNorRead(t *testing.T) {
+	var b bytes.Buffer
+	if err := writeFrame(&b, frame{Refused: strings.Repeat("x", maxFrame)}); err == nil || b.Len() > 0 {
+		t.Errorf("writing: %v, %d bytes written", err, b.Len())
+	}
+	for _, n := range []uint32{0, maxFrame + 1, 1<<32 - 1} {
+		head := binary.BigEndian.AppendUint32(nil, n)
+		if _, _, err := readFrame(bufio.NewReader(bytes.NewReader(append(head, '{', '}'))), maxFrame); err == nil ||
+			!strings.Contains(err.Error(), "another protocol") {
+			t.Errorf("reading %d: %v", n, err)
+		}
+	}
+}
+
+func TestGarbageIsAnErrorAndNoMessage(t *testing.T) {
+	for _, s := range []string{"", "\x00", "\x00\x00\x00\x05{}", "\x00\x00\x00\x02[]", "GET / HTTP/1.1\r\n\r\n",
+		"\x00\x00\x00\x04null\x00"} {
+		r := bufio.NewReader(strings.NewReader(s))
+		m, _, err := readFrame(r, maxFrame)
+		if err == nil {
+			if d := cmp.Diff(frame{}, m); d != "" {
+				t.Errorf("%q: %s", s, d)
+			}
+			_, _, err = readFrame(r, maxFrame)
+		}
+		if err == nil {
+			t.Errorf("%q was accepted", s)
+		}
+	}
+}
+
+func FuzzReadFrame(f *testing.F) {
+	for _, m := range []frame{{ID: 1, Kind: "hello", Body: []byte("{}")}, {ID: 2, Refused: "no"}, {Call: "raft"}} {
+		var b bytes.Buffer
+		if err := writeFrame(&b, m); err != nil {
+			f.Fatal(err)
+		}
+		f.Add(b.Bytes())
+	}
+	f.Add([]byte("\x00\x00\x00\x02{}\xff\xff\xff\xff"))
+	f.Fuzz(func(t *testing.T, in []byte) {
+		r := bufio.NewReader(bytes.NewReader(in))
+		for {
+			m, _, err := readFrame(r, maxFrame)
+			if err != nil {
+				return
+			}
+			var b bytes.Buffer
+			if err := writeFrame(&b, m); err != nil {
+				t.Fatalf("what was read cannot be written: %v", err)
+			}
+			again, _, err := readFrame(bufio.NewReader(&b), maxFrame)
+			if d := cmp.Diff(m, again); d != "" || err != nil {
+				t.Fatalf("%v %s", err, d)
+			}
+		}
+	})
+}

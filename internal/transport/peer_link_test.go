@@ -1,0 +1,439 @@
+package transport
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// far is the other end of a link: each dial gives it one more connection.
+type far struct {
+	conns chan net.Conn
+	dials int
+}
+
+func newFar() *far { return &far{conns: make(chan net.Conn, 8)} }
+
+func (f *far) dial(context.Context) (net.Conn, error) {
+	near, other := net.Pipe()
+	f.dials++ // dials come one at a time
+	f.conns <- other
+	return near, nil
+}
+
+// call is Ask with frames.
+func (l *Links) call(ctx context.Context, peer string, f frame, limit time.Duration) (frame, error) {
+	return l.to(peer).call(ctx, f, limit)
+}
+
+// questions reads n questions of one connection.
+func questions(t *testing.T, c net.Conn, n int) []frame {
+	r := bufio.NewReader(c)
+	var out []frame
+	for range n {
+		m, _, err := readFrame(r, maxFrame)
+		if err != nil {
+			t.Errorf("reading a question: %v", err)
+		}
+		out = append(out, m)
+	}
+	return out
+}
+
+func TestAnswersFindTheirQuestionsInAnyOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFar()
+		l := &link{dial: f.dial}
+		defer l.close()
+		var asking sync.WaitGroup
+		for i := 1; i <= 3; i++ {
+			asking.Go(func() {
+				a, err := l.call(t.Context(), frame{Kind: strconv.Itoa(i)}, time.Hour)
+				if err != nil || string(a.Body) != strconv.Itoa(i)+"00" {
+					t.Errorf("question %d: got %s, %v", i, a.Body, err)
+				}
+			})
+		}
+		c := <-f.conns
+		all := questions(t, c, 3)
+		for i := range all {
+			q := all[len(all)-1-i]
+			if err := writeFrame(c, frame{ID: q.ID, Body: json.RawMessage(q.Kind + "00")}); err != nil {
+				t.Error(err)
+			}
+		}
+		// An answer to nothing is dropped and harms nobody.
+		if err := writeFrame(c, frame{ID: 999, Body: json.RawMessage("1")}); err != nil {
+			t.Error(err)
+		}
+		asking.Wait()
+		if f.dials != 1 {
+			t.Errorf("%d connections for one peer", f.dials)
+		}
+	})
+}
+
+func TestARefusalIsAnErrorAndKeepsTheConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFar()
+		l := &link{dial: f.dial}
+		defer l.close()
+		go func() {
+			c := <-f.conns
+			r := bufio.NewReader(c)
+			for i := 0; ; i++ {
+				m, _, err := readFrame(r, maxFrame)
+				if err != nil {
+					return
+				}
+				a := frame{ID: m.ID, Body: json.RawMessage("5")}
+				if i == 0 {
+					a = frame{ID: m.ID, Refused: "no"}
+				}
+				writeFrame(c, a)
+			}
+		}()
+		if _, err := l.call(t.Context(), frame{Kind: "hello"}, time.Hour); err == nil || err.Error() != "no" {
+			t.Errorf("got %v, want the refusal", err)
+		}
+		if a, err := l.call(t.Context(), frame{Kind: "hello"}, time.Hour); err != nil || string(a.Body) != "5" ||
+			f.dials != 1 {
+			t.Errorf("after a refusal: %v, %v, %d connections", a, err, f.dials)
+		}
+	})
+}
+
+func TestASilentPeerCostsItsConnectionAndTheNextCallDialsAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFar()
+		ls := &Links{Dial: func(ctx context.Context, peer string) (net.Conn, error) { return f.dial(ctx) }}
+		defer ls.Close()
+		read := make(chan error, 1)
+		go func() {
+			c := <-f.conns
+			r := bufio.NewReader(c)
+			if _, _, err := readFrame(r, maxFrame); err != nil {
+				t.Errorf("reading the question: %v", err)
+			}
+			_, _, err := readFrame(r, maxFrame) // never answers
+			read <- err
+		}()
+		before := time.Now()
+		if _, err := ls.call(t.Context(), "b", frame{Kind: "hello"},
+			300*time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v, want a timeout", err)
+		}
+		if took := time.Since(before); took != 300*time.Millisecond {
+			t.Errorf("took %v, want 300ms", took)
+		}
+		if err := <-read; err == nil {
+			t.Error("the connection was kept")
+		}
+		go func() {
+			c := <-f.conns
+			m, _, _ := readFrame(bufio.NewReader(c), maxFrame)
+			writeFrame(c, frame{ID: m.ID, Body: json.RawMessage("9")})
+		}()
+		if a, err := ls.call(t.Context(), "b", frame{Kind: "hello"}, time.Second); err != nil ||
+			string(a.Body) != "9" || f.dials != 2 {
+			t.Errorf("got %v, %v, %d connections", a, err, f.dials)
+		}
+	})
+}
+
+func TestACallThatIsGivenUpLeavesTheConnectionToTheOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFar()
+		l := &link{dial: f.dial}
+		defer l.close()
+		ctx, cancel := context.WithCancel(t.Context())
+		given, kept := make(chan error), make(chan error)
+		go func() { _, err := l.call(ctx, frame{Kind: "hello"}, time.Hour); given <- err }()
+		c := <-f.conns
+		first := questions(t, c, 1)
+		go func() { _, err := l.call(t.Context(), frame{Kind: "hello"}, time.Hour); kept <- err }()
+		second := questions(t, c, 1)
+		cancel()
+		if err := <-given; !errors.Is(err, context.Canceled) {
+			t.Errorf("given up: %v", err)
+		}
+		writeFrame(c, frame{ID: first[0].ID}) // too late
+		writeFrame(c, frame{ID: second[0].ID})
+		if err := <-kept; err != nil {
+			t.Errorf("kept: %v", err)
+		}
+	})
+}
+
+func TestABrokenConnectionEndsEveryCallOnIt(t *testing.T) {
+	for name, breaks := range map[string]func(c net.Conn){
+		"closed":  func(c net.Conn) { c.Close() },
+		"garbage": func(c net.Conn) { c.Write([]byte("HTTP/1.1 400 Bad Request\r\n\r\n")) },
+		"too big": func(c net.Conn) { c.Write([]byte{0xff, 0xff, 0xff, 0xff}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFar()
+				l := &link{dial: f.dial}
+				defer l.close()
+				ends := make(chan error, 3)
+				for range 3 {
+					go func() { _, err := l.call(t.Context(), frame{Kind: "hello"}, time.Hour); ends <- err }()
+				}
+				c := <-f.conns
+				questions(t, c, 3)
+				go breaks(c)
+				for range 3 {
+					if err := <-ends; !errors.Is(err, ErrLinkDown) {
+						t.Errorf("got %v, want %v", err, ErrLinkDown)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestAPeerThatDoesNotReadHoldsACallNoLongerThanItsTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFar()
+		l := &link{dial: f.dial}
+		defer l.close()
+		before := time.Now()
+		if _, err := l.call(t.Context(), frame{Kind: "hello"}, time.Second); err == nil || time.Since(before) > time.Second {
+			t.Errorf("a question that nobody read took %s: %v", time.Since(before), err)
+		}
+	})
+}
+
+func TestADialThatFailsIsTriedAgainByTheNextCall(t *testing.T) {
+	fails := true
+	f := newFar()
+	l := &link{dial: func(ctx context.Context) (net.Conn, error) {
+		if fails {
+			return nil, errors.New("no route")
+		}
+		return f.dial(ctx)
+	}}
+	defer l.close()
+	if _, err := l.call(t.Context(), frame{}, time.Hour); err == nil || err.Error() != "no route" {
+		t.Fatalf("got %v", err)
+	}
+	fails = false
+	go func() {
+		c := <-f.conns
+		m, _, _ := readFrame(bufio.NewReader(c), maxFrame)
+		writeFrame(c, frame{ID: m.ID})
+	}()
+	if _, err := l.call(t.Context(), frame{}, time.Hour); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Close is what the end of an agent waits for: it ends calls under way, joins the readers, and nothing dials
+// afterwards.
+func TestCloseEndsCallsJoinsReadersAndRefusesNewOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFar()
+		ls := &Links{Dial: func(ctx context.Context, peer string) (net.Conn, error) { return f.dial(ctx) }}
+		ends := make(chan error, 4)
+		for i := range 2 {
+			go func() {
+				_, err := ls.call(t.Context(), fmt.Sprint("peer", i), frame{Kind: "hello"}, time.Hour)
+				ends <- err
+			}()
+			questions(t, <-f.conns, 1)
+		}
+		ls.Close()
+		for range 2 {
+			if err := <-ends; !errors.Is(err, ErrLinkDown) {
+				t.Errorf("got %v, want %v", err, ErrLinkDown)
+			}
+		}
+		if _, err := ls.to("peer0").call(t.Context(), frame{}, time.Hour); !errors.Is(err, net.ErrClosed) || f.dials != 2 {
+			t.Errorf("after close: %v, %d connections", err, f.dials)
+		}
+	})
+}
+
+func TestCloseWhileDialingClosesWhatComesOfIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFar()
+		l := &link{dial: func(ctx context.Context) (net.Conn, error) { <-ctx.Done(); return f.dial(ctx) }}
+		end := make(chan error, 1)
+		go func() { _, err := l.call(t.Context(), frame{}, time.Hour); end <- err }()
+		synctest.Wait()
+		l.close()
+		if err := <-end; !errors.Is(err, net.ErrClosed) {
+			t.Errorf("got %v", err)
+		}
+		if _, err := (<-f.conns).Read(make([]byte, 1)); err == nil {
+			t.Error("the connection was left open")
+		}
+	})
+}
+
+// A dial asks which other nodes are connected: they may carry it.
+func TestCloseWaitsForADialThatAsksForAConnection(t *testing.T) {
+	var ls Links
+	begun := make(chan struct{})
+	ls.Dial = func(ctx context.Context, _ string) (net.Conn, error) {
+		close(begun)
+		<-ctx.Done()
+		ls.Conn("carrier")
+		return nil, ctx.Err()
+	}
+	var asking sync.WaitGroup
+	asking.Go(func() { ls.call(t.Context(), "b", frame{}, time.Hour) })
+	<-begun
+	ls.Close()
+	asking.Wait()
+}
+
+// A witness is 80 ms away, and has not answered for a while. So heartbeats wait when it is back.
+func TestADistantPeerIsReachedAgain(t *testing.T) {
+	const away, every, limit = 80 * time.Millisecond, 75 * time.Millisecond, 300 * time.Millisecond
+	for _, trips := range []time.Duration{2, 3, 6} { // TCP and TLS; more by way of a third node
+		synctest.Test(t, func(t *testing.T) {
+			back := time.Now().Add(time.Second + time.Millisecond)
+			var all sync.WaitGroup
+			var dials atomic.Int32
+			ls := &Links{Dial: func(ctx context.Context, _ string) (net.Conn, error) {
+				shaken := time.After(trips * away)
+				if time.Now().Before(back) {
+					shaken = nil
+				}
+				select {
+				case <-ctx.Done():
+					return nil, ctx.Err()
+				case <-shaken:
+				}
+				dials.Add(1)
+				near, other := net.Pipe()
+				all.Go(func() {
+					for r := bufio.NewReader(other); ; {
+						q, _, err := readFrame(r, maxFrame)
+						if err != nil {
+							return
+						}
+						all.Go(func() { time.Sleep(away); writeFrame(other, frame{ID: q.ID}) })
+					}
+				})
+				return near, nil
+			}}
+			answers := make(chan time.Duration, 100)
+			for ; time.Since(back) < time.Second; time.Sleep(every) {
+				all.Go(func() {
+					if _, err := ls.call(t.Context(), "w", frame{Kind: "heartbeat"}, limit); err == nil {
+						answers <- time.Since(back)
+					}
+				})
+			}
+			ls.Close()
+			all.Wait()
+			close(answers)
+			if first, some := <-answers; !some || first > every+(trips+1)*away || dials.Load() != 1 {
+				t.Errorf("%d round trips: %d connections, the first answer after %s", trips, dials.Load(), first)
+			}
+		})
+	}
+}
+
+// A stolen witness names ever new addresses, and begins a long answer at each of them.
+func TestAFormerAddressKeepsNoConnectionAndNoLongAnswer(t *testing.T) {
+	for name, end := range map[string]func(*Links, net.Conn){
+		"it is not listed any more": func(l *Links, _ net.Conn) { l.Keep(map[string]bool{"other": true}) },
+		"its answer is long":        func(_ *Links, c net.Conn) { _ = binary.Write(c, binary.BigEndian, uint32(maxSmall+1)) },
+	} {
+		f := newFar()
+		l := &Links{Small: true, Dial: func(ctx context.Context, _ string) (net.Conn, error) { return f.dial(ctx) }}
+		if _, err := l.to("w@1").connect(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		c := <-f.conns
+		c.SetDeadline(time.Now().Add(10 * time.Second))
+		end(l, c)
+		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+			t.Errorf("%s: %v", name, err)
+		}
+		l.Close()
+	}
+}
+
+func TestOnlyWhatNobodyAskedForIsReadSlowly(t *testing.T) {
+	long := strings.Repeat("x", maxSmall/2)
+	for name, tc := range map[string]struct {
+		f     frame
+		times int
+	}{
+		"answers": {frame{ID: 1}, 1000},
+		"calls":   {frame{Call: "raft"}, 1000},
+		"padding": {frame{Kind: long}, 30},
+	} {
+		flood := func(t *testing.T) {
+			f := newFar()
+			l := &link{dial: f.dial}
+			defer l.close()
+			const asked = 200
+			ctx, cancel := context.WithCancel(t.Context())
+			for range asked {
+				go l.call(ctx, frame{}, time.Hour)
+			}
+			c := <-f.conns
+			questions(t, c, asked)
+			cancel()
+			synctest.Wait()
+			send := func(f frame, times int) time.Duration {
+				begun := time.Now()
+				for range times {
+					if err := writeFrame(c, f); err != nil {
+						t.Fatal(err)
+					}
+				}
+				return time.Since(begun)
+			}
+			if took := send(frame{Call: "raft"}, 100) + send(frame{ID: 1, Refused: long}, asked); took != 0 {
+				t.Errorf("some calls and late answers took %v", took)
+			}
+			if took := send(tc.f, tc.times); took < time.Second {
+				t.Errorf("%d were read in %v", tc.times, took)
+			}
+		}
+		t.Run(name, func(t *testing.T) { synctest.Test(t, flood) })
+	}
+}
+
+// With two networks a leader that had got other addresses did not hear a member, whose service was then left dead.
+func TestACallIsAskedForAlsoWhenTheNewestLinkIgnoresThat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, hello := &Server{Who: func(net.Conn) (string, bool) { return "a", true }}, Kind[int, int]{Name: "hello"}
+		Handle(s, hello, func(context.Context, string, int) (int, error) { return 0, nil })
+		dial := func(context.Context, string) (net.Conn, error) {
+			near, far := net.Pipe()
+			go s.Conn(t.Context(), far)
+			return near, nil
+		}
+		calls := make(chan string, 2)
+		for _, links := range []*Links{{Dial: dial, Back: func(peer, _ string) { calls <- peer }}, {Dial: dial}} {
+			defer links.Close()
+			if _, err := Ask(t.Context(), links, "b", hello, 0, time.Second); err != nil {
+				t.Fatal(err)
+			}
+		}
+		err := s.Call("a", "lease")
+		if synctest.Wait(); err != nil || len(calls) != 1 {
+			t.Errorf("%d calls: %v", len(calls), err)
+		}
+	})
+}

@@ -1,0 +1,117 @@
+// Package transport carries every protocol between nodes over one TCP port: mutual TLS, and ALPN tells the protocols apart.
+//
+// A Mux listens, a Dialer calls. Both survive hostile or broken peers: a handshake has little time, few may be under
+// way at once, and only the join protocol is served to who has no certificate. Names are node names; addresses are
+// looked up at each call, so that a node may change them.
+package transport
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"hacluster/internal/pki"
+)
+
+// The protocols on the port. Version 1.0.0 of had uses "/1", so its TLS handshakes fail.
+const (
+	ALPNRaft  = "had-raft/2"
+	ALPNLease = "had-lease/2"
+	ALPNAPI   = "http/1.1" // the name that net/http negotiates
+	ALPNJoin  = "had-join/2"
+
+	// Users is no protocol, but the name by which a Mux delivers the connections of users, who speak ALPNAPI.
+	Users = "users"
+)
+
+const (
+	defaultHandshake = 5 * time.Second
+	defaultDeadAfter = 5 * time.Second
+)
+
+// Conn is a connection whose TLS handshake is done.
+type Conn struct {
+	*tls.Conn
+	raw     net.Conn     // below TLS: a socket, or the connection to the node that carries it
+	peer    pki.Identity // zero on the join protocol, where the caller has no certificate
+	user    pki.User
+	alpn    string // the protocol for which a Mux has delivered it
+	via     string // the node that carries it; empty: none does
+	release func() // removes it from the Mux and the Paths that track it; nil: none does
+	once    sync.Once
+	aborted atomic.Bool // it is tracked until its user closes it
+}
+
+// Close ends the connection, orderly where the peer still listens.
+func (c *Conn) Close() error {
+	if c.release != nil {
+		c.once.Do(c.release)
+	}
+	return c.Conn.Close()
+}
+
+// abort ends the connection without waiting for anything.
+func (c *Conn) abort() {
+	c.aborted.Store(true)
+	if outer, ok := c.raw.(*Conn); ok {
+		outer.abort()
+		outer.Close()
+		return
+	}
+	c.raw.Close()
+}
+
+// PeerOf is who is at the other end of a connection that came from this package; false for others, on the join
+// protocol, and when this node has ended it: what is left in its buffers may be of a node that was removed.
+func PeerOf(c net.Conn) (pki.Identity, bool) {
+	w, ok := c.(*Conn)
+	if !ok || w.peer == (pki.Identity{}) || w.aborted.Load() {
+		return pki.Identity{}, false
+	}
+	return w.peer, true
+}
+
+// UserOf is the user at the other end of a connection that came from Users; false for others.
+func UserOf(c net.Conn) (pki.User, bool) {
+	w, ok := c.(*Conn)
+	if !ok || w.user.KeyID == "" {
+		return pki.User{}, false
+	}
+	return w.user, true
+}
+
+type peerKey struct{}
+
+// ConnContext is for http.Server.ConnContext: handlers find the peer with PeerFrom.
+func ConnContext(ctx context.Context, c net.Conn) context.Context {
+	if id, ok := PeerOf(c); ok {
+		return context.WithValue(ctx, peerKey{}, id)
+	}
+	return ctx
+}
+
+// PeerFrom is the node that sent a request; false where the request did not come from one.
+func PeerFrom(ctx context.Context) (pki.Identity, bool) {
+	id, ok := ctx.Value(peerKey{}).(pki.Identity)
+	return id, ok
+}
+
+// keepAlive finds out about a dead peer while nothing is sent; while something is, the user timeout does. The kernel
+// counts in whole seconds.
+func keepAlive(deadAfter time.Duration) net.KeepAliveConfig {
+	return net.KeepAliveConfig{Enable: true, Idle: max(time.Second, deadAfter/2), Interval: time.Second, Count: 3}
+}
+
+// DeadAfter returns how long a peer may be unresponsive before its connection is closed. It is called for each new
+// connection, because the timing of a cluster can change. A nil function means 5 seconds.
+type DeadAfter func() time.Duration
+
+func (f DeadAfter) get() time.Duration {
+	if f == nil {
+		return defaultDeadAfter
+	}
+	return f()
+}

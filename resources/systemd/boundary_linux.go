@@ -1,0 +1,161 @@
+package systemd
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"hacluster/internal/clock"
+	"hacluster/internal/proc"
+	"hacluster/resources"
+)
+
+// unitLaunch is how a service is started, and what identifies its latest start.
+type unitLaunch struct {
+	Delegate   string // the command of ExecStart= that has another daemon run the service, such as "docker run"
+	Invocation string // $INVOCATION_ID (systemd.exec(5))
+	PID        uint32 // of the last ExecStart= command that was run
+	PIDFile    string
+}
+
+func parseLaunch(unit, service map[string]any) (l unitLaunch) {
+	id, _ := unit["InvocationID"].([]byte)
+	l.Invocation = hex.EncodeToString(id)
+	l.PIDFile, _ = service["PIDFile"].(string)
+	const argvField, pidField = 1, 7 // org.freedesktop.systemd1(5)
+	commands, _ := service["ExecStart"].([][]any)
+	for _, c := range commands {
+		if len(c) > pidField {
+			argv, _ := c[argvField].([]string)
+			pid, _ := c[pidField].(uint32)
+			l.Delegate, l.PID = cmp.Or(l.Delegate, delegatingCommand(argv)), cmp.Or(pid, l.PID)
+		}
+	}
+	return l
+}
+
+func (p unitProps) boundary() resources.Boundary {
+	b := resources.Boundary{Cgroup: path.Base(cmp.Or(p.Cgroup, p.ID)), PIDFile: p.Launch.PIDFile}
+	if p.Came != 0 && p.Launch.Invocation != "" {
+		b.Began, b.Mark, b.Launcher = bootTime(p.Came), "INVOCATION_ID="+p.Launch.Invocation, int(p.Launch.PID)
+	}
+	if p.Sub == "exited" {
+		var inside Remains
+		if err := inside.find(p); err == nil && len(inside.Procs) == 0 {
+			b.Exited = bootTime(p.Entered)
+		}
+	}
+	return b
+}
+
+func bootTime(monotonicMicros uint64) time.Time {
+	return clock.At(time.Duration(monotonicMicros)*time.Microsecond + clock.Asleep())
+}
+
+// delegators are the programs that start a service outside the caller's cgroup, with the subcommands that do so.
+var delegators = map[string][]string{
+	"docker":         {"run", "start", "restart", "exec", "up"},
+	"docker-compose": {"run", "start", "restart", "exec", "up"},
+	"podman":         {"run", "start", "restart", "exec", "up", "play"},
+	"podman-compose": {"run", "start", "restart", "exec", "up"},
+	"nerdctl":        {"run", "start", "restart", "exec", "up"},
+	"ctr":            {"run", "start"},
+	"lxc":            {"start", "launch", "exec"},
+	"incus":          {"start", "launch", "exec"},
+	"machinectl":     {"start", "shell"},
+	"virsh":          {"start", "create"},
+	"supervisorctl":  {"start", "restart"},
+	"systemctl":      {"start", "restart"},
+}
+
+// wrappers are the programs that run a command from their arguments.
+var wrappers = []string{"sh", "bash", "dash", "env", "exec", "nice", "nohup", "flock", "timeout", "su", "sudo", "runuser"}
+
+// delegatingCommand returns the part of a command line that hands the service to another daemon, or "".
+func delegatingCommand(argv []string) string {
+	if len(argv) == 0 {
+		return ""
+	}
+	if !slices.Contains(wrappers, path.Base(argv[0])) {
+		return delegatingProgram(argv)
+	}
+	isSeparator := func(r rune) bool { return strings.ContainsRune(";&|()\n", r) }
+	for command := range strings.FieldsFuncSeq(strings.Join(argv, " "), isSeparator) {
+		words := strings.Fields(command)
+		for i := range words {
+			if found := delegatingProgram(words[i:]); found != "" {
+				return found
+			}
+		}
+	}
+	return ""
+}
+
+func delegatingProgram(argv []string) string {
+	program := path.Base(argv[0])
+	if program == "systemd-run" {
+		return program
+	}
+	// With this option, which Quadlet sets, the container stays below the cgroup of the unit (podman-run(1)).
+	if program == "podman" && strings.Contains(strings.Join(argv, "=")+"=", "=--cgroups=split=") {
+		return ""
+	}
+	for _, arg := range argv[1:] {
+		if slices.Contains(delegators[program], arg) {
+			return program + " " + arg
+		}
+	}
+	return ""
+}
+
+// Delegation returns why a unit cannot run an exclusive service, and what to do. Both are empty if the unit runs the
+// service itself, or if systemd does not respond.
+func Delegation(ctx context.Context, unit string) (cause, remedy string) {
+	_, p, _ := showUnit(ctx, resources.UnitName(unit))
+	return p.delegation()
+}
+
+func (p unitProps) delegation() (cause, remedy string) {
+	if p.Launch.Delegate == "" {
+		return "", ""
+	}
+	return fmt.Sprintf("unit %s starts the service with `%s`, so had cannot kill it and it could run on two nodes",
+			p.ID, p.Launch.Delegate),
+		"run the service directly in the unit, or set exclusive = false if two instances do no harm"
+}
+
+// refuseDelegation returns an error if the service is exclusive and the unit hands it to another daemon.
+func (d *Driver) refuseDelegation(p unitProps) error {
+	if cause, remedy := p.delegation(); cause != "" && d.spec.Exclusive {
+		return fmt.Errorf("%s; %s", cause, remedy)
+	}
+	return nil
+}
+
+// boundaryWarnings reports a running exclusive service that is probably outside its unit.
+func (d *Driver) boundaryWarnings(p unitProps) []string {
+	if !d.spec.Exclusive || p.Active != "active" {
+		return nil
+	}
+	if err := d.refuseDelegation(p); err != nil {
+		return []string{"The " + err.Error()}
+	}
+	if p.Sub != "exited" {
+		return nil
+	}
+	// Another unit may have opened the session at the same time, so this is no reason to kill it.
+	for _, session := range proc.SuSessions(bootTime(p.Came)) {
+		members, _ := session.Processes()
+		if len(members) > 0 && !session.Opened.After(bootTime(p.Entered)) {
+			return []string{fmt.Sprintf("Unit %s seems to have started its service in %s, where had cannot kill it, so the "+
+				"service could run on two nodes. Set User= in the unit instead of using su, runuser or sudo.",
+				d.unit, session.Scope)}
+		}
+	}
+	return nil
+}

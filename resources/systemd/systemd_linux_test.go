@@ -1,0 +1,472 @@
+package systemd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"hacluster/internal/clock"
+	"hacluster/internal/proc"
+	"hacluster/internal/testutil"
+	"hacluster/resources"
+	"hacluster/resources/drivertest"
+)
+
+func TestWithoutABusTheErrorIsClear(t *testing.T) {
+	if _, err := Connect(drivertest.Within(t, 5*time.Second)); err == nil {
+		t.Skip("needs a machine without systemd")
+	}
+	d, err := withLimits(resources.Spec{Name: "u", Kind: resources.KindSystemd, Unit: "x"}, drivertest.Log(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = d.Status(context.Background())
+	drivertest.WantError(t, err, ErrNoSystemd, "systemd is not reachable on the system bus: ")
+	for name, err := range map[string]error{
+		"Start": d.Start(context.Background(), 1), "Stop": d.Stop(context.Background(), 1),
+		"Kill":   d.Kill(context.Background()),
+		"manage": manage(context.Background(), "x"),
+	} {
+		t.Log(name, err)
+		drivertest.WantError(t, err, ErrNoSystemd, "")
+	}
+}
+
+func TestSystemdStartsAndStops(t *testing.T) {
+	d, _ := newTestUnit(t, "ExecStart=sleep 1000")
+	drivertest.WantStatus(t, d, false, false)
+	drivertest.MustStart(t, d)
+	drivertest.MustStart(t, d)
+	st := drivertest.WantStatus(t, d, true, false)
+	if !drivertest.Alive(st.PID) {
+		t.Fatalf("pid %d does not run", st.PID)
+	}
+	if age := clock.Now().Sub(st.Since); age < 0 || age > time.Minute {
+		t.Errorf("it was started %v ago", age)
+	}
+	if err := d.Stop(context.Background(), 8); err != nil {
+		t.Fatal(err)
+	}
+	if err := d.Stop(context.Background(), 8); err != nil {
+		t.Fatalf("stopping what is stopped: %v", err)
+	}
+	drivertest.WantStatus(t, d, false, false)
+	if drivertest.Alive(st.PID) {
+		t.Fatal("alive after Stop")
+	}
+}
+
+func TestSystemdJobThatFailsSaysWhy(t *testing.T) {
+	d, unit := newTestUnit(t, "Type=oneshot\nExecStart=/bin/false")
+	err := d.Start(context.Background(), 1)
+	drivertest.WantError(t, err, errJob, "result failed: exit status 1 (see: journalctl -u "+unit+")")
+	drivertest.WantStatus(t, d, false, true)
+
+	d, _ = newTestUnit(t, "ExecStartPre=/bin/false\nExecStart=sleep 1000")
+	drivertest.WantError(t, d.Start(context.Background(), 1), errJob, "bad exit status of a command such as ExecStartPre")
+}
+
+func TestSystemdOwnStartLimitDoesNotCountTheClustersStarts(t *testing.T) {
+	d, _ := newTestUnit(t, "Type=oneshot\nExecStart=/bin/false")
+	for range 12 { // systemd's default limit is 5 in 10 s
+		if err := d.Start(context.Background(), 1); !strings.Contains(err.Error(), "exit status 1") {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestSystemdStartIsBoundByTheContext(t *testing.T) {
+	d, _ := newTestUnit(t, "Type=oneshot\nExecStart=sleep 1000")
+	drivertest.WantError(t, d.Start(drivertest.Within(t, 3*time.Second), 1), context.DeadlineExceeded,
+		"job is not finished")
+	if st, err := d.Status(context.Background()); err != nil || !st.Pending || st.Running {
+		t.Fatalf("got %+v, %v, want pending", st, err)
+	}
+	if err := d.Kill(context.Background()); err != nil {
+		t.Fatal(err)
+	}
+	if st, err := d.Status(context.Background()); err != nil || st.Pending || st.Running {
+		t.Fatalf("got %+v, %v, want nothing running", st, err)
+	}
+}
+
+func TestSystemdDeathWakesAtOnce(t *testing.T) {
+	d, _ := newTestUnit(t, "ExecStart=sleep 1000")
+	wakes := drivertest.Watch(t, d)
+	var took, seen []time.Duration
+	for range 10 {
+		drivertest.MustStart(t, d)
+		drivertest.Quiet(wakes)
+		pid := drivertest.WantStatus(t, d, true, false).PID
+		began := time.Now()
+		if err := unix.Kill(pid, unix.SIGKILL); err != nil {
+			t.Fatal(err)
+		}
+		select {
+		case at := <-wakes:
+			took = append(took, at.Sub(began))
+		case <-time.After(10 * time.Second):
+			t.Fatal("no wake after kill -9")
+		}
+		// The first wake must already show the death, or the loop that it woke would go to sleep again.
+		drivertest.WantStatus(t, d, false, true)
+		seen = append(seen, time.Since(began))
+		testutil.True(t, "systemd to notice", func() bool {
+			st, err := d.Status(context.Background())
+			return err == nil && !st.Pending && st.PID == 0
+		})
+	}
+	t.Logf("kill -9 to wake: median %v of %v", drivertest.Median(took), took)
+	t.Logf("kill -9 to a status that says failed: median %v of %v", drivertest.Median(seen), seen)
+	if m := drivertest.Median(took); m > 20*time.Millisecond {
+		t.Errorf("median %v, want under 20 ms", m)
+	}
+}
+
+// The signals alone must do too, for a unit whose main process cannot be watched.
+func TestSystemdSignalsWakeWithoutPidfd(t *testing.T) {
+	d, _ := newTestUnit(t, "Type=oneshot\nRemainAfterExit=yes\nExecStart=true")
+	wakes := drivertest.Watch(t, d)
+	drivertest.Quiet(wakes)
+	drivertest.MustStart(t, d)
+	<-wakes
+	drivertest.Quiet(wakes)
+	drivertest.WantStatus(t, d, true, false)
+	var took []time.Duration
+	for range 10 {
+		began := time.Now()
+		if err := d.Stop(context.Background(), 1); err != nil {
+			t.Fatal(err)
+		}
+		at := <-wakes
+		took = append(took, at.Sub(began))
+		drivertest.WantStatus(t, d, false, false)
+		drivertest.Quiet(wakes)
+		drivertest.MustStart(t, d)
+		drivertest.Quiet(wakes)
+	}
+	t.Logf("stop call to wake: median %v", drivertest.Median(took))
+}
+
+func TestSystemdWatchSurvivesReexecAndBusRestart(t *testing.T) {
+	d, _ := newTestUnit(t, "ExecStart=sleep 1000")
+	wakes := drivertest.Watch(t, d)
+	for name, disturb := range map[string]string{
+		"daemon-reload": "systemctl daemon-reload", "daemon-reexec": "systemctl daemon-reexec",
+		"bus": "systemctl restart dbus",
+	} {
+		t.Run(name, func(t *testing.T) {
+			drivertest.Quiet(wakes)
+			if out, err := exec.Command("sh", "-c", disturb).CombinedOutput(); err != nil {
+				t.Logf("%s: %v %s", disturb, err, out) // the caller may lose its own connection by it
+			}
+			testutil.True(t, "systemd to be back", func() bool { _, err := d.Status(context.Background()); return err == nil })
+			select {
+			case <-wakes:
+			case <-time.After(15 * time.Second):
+				t.Fatal("no wake for what may have been missed")
+			}
+			drivertest.Quiet(wakes)
+			drivertest.MustStart(t, d)
+			drivertest.Quiet(wakes)
+			if err := unix.Kill(drivertest.WantStatus(t, d, true, false).PID, unix.SIGKILL); err != nil {
+				t.Fatal(err)
+			}
+			<-wakes
+			testutil.True(t, "failed", func() bool {
+				st, err := d.Status(context.Background())
+				return err == nil && st.Failed && !st.Pending
+			})
+		})
+	}
+}
+
+// Root reaches systemd by its own socket while there is no bus at all.
+func TestSystemdWithoutABusDaemon(t *testing.T) {
+	d, _ := newTestUnit(t, "ExecStart=sleep 1000")
+	drivertest.Shell(t, "systemctl stop dbus.socket dbus.service")
+	t.Cleanup(func() { drivertest.Shell(t, "systemctl start dbus.socket dbus.service") })
+	Close()
+	for range 5 { // several connections: how their first bytes are split is chance
+		began := time.Now()
+		wakes := drivertest.Watch(t, d)
+		<-wakes
+		drivertest.Quiet(wakes)
+		drivertest.MustStart(t, d)
+		drivertest.Quiet(wakes)
+		if err := unix.Kill(drivertest.WantStatus(t, d, true, false).PID, unix.SIGKILL); err != nil {
+			t.Fatal(err)
+		}
+		<-wakes
+		drivertest.WantStatus(t, d, false, true)
+		if took := time.Since(began); took > 4*time.Second {
+			t.Errorf("took %v, want no wait for a bus that is not there", took)
+		}
+		if err := d.Kill(context.Background()); err != nil {
+			t.Fatal(err)
+		}
+		Close()
+	}
+}
+
+func TestSystemdDoesNotRestartAManagedUnit(t *testing.T) {
+	d, unit := newTestUnit(t, "ExecStart=sleep 1000\nRestart=always\nRestartSec=50ms")
+	drivertest.Shell(t, "systemctl start "+unit) // by someone else, before the cluster knew it
+	w := strings.Join(d.Warnings(context.Background()), "\n")
+	if !strings.Contains(w, "has Restart=always") || strings.Contains(w, "enabled") {
+		t.Fatalf("warnings: got %q", w)
+	}
+	pid := drivertest.WantStatus(t, d, true, false).PID
+	began := time.Now()
+	if err := manage(context.Background(), unit); err != nil {
+		t.Fatal(err)
+	}
+	first := time.Since(began)
+	stamp := func() string { return drivertest.Shell(t, "stat -c %y "+dropIn(unit)) }
+	written := stamp()
+	began = time.Now()
+	if err := manage(context.Background(), unit); err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("manage took %v, the second time %v", first, time.Since(began))
+	if stamp() != written {
+		t.Fatal("the second manage wrote again")
+	}
+	if w := d.Warnings(context.Background()); len(w) > 0 {
+		t.Fatalf("warnings while managed: %q", w)
+	}
+	if now := drivertest.WantStatus(t, d, true, false).PID; now != pid {
+		t.Fatal("manage restarted the unit")
+	}
+	if err := unix.Kill(pid, unix.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	testutil.True(t, "failed for good", func() bool {
+		st, _ := d.Status(context.Background())
+		return st.Failed && !st.Pending && st.PID == 0
+	})
+	if st, _ := d.Status(context.Background()); st.Running {
+		t.Fatal("restarted behind the cluster's back")
+	}
+	if err := errors.Join(unmanage(context.Background(), unit), unmanage(context.Background(), unit)); err != nil {
+		t.Fatal(err)
+	}
+	if got := drivertest.Shell(t, "systemctl show -p Restart "+unit); got != "Restart=always" {
+		t.Fatalf("after unmanage: got %s", got)
+	}
+	if _, err := os.Stat(filepath.Dir(dropIn(unit))); err == nil {
+		t.Fatal("unmanage left its folder")
+	}
+}
+
+// A unit with a Restart= line written by systemctl edit can be started. One that is read after ours is named.
+func TestSystemdManageNamesTheDropInThatIsInTheWay(t *testing.T) {
+	d, unit := newTestUnit(t, "ExecStart=sleep 1000")
+	dir := filepath.Join("/etc/systemd/system", unit+".d")
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	drivertest.Shell(t, fmt.Sprintf("mkdir -p %[1]s; printf '[Service]\nRestart=always\n' > %[1]s/override.conf", dir))
+	drivertest.Shell(t, "systemctl daemon-reload")
+	drivertest.MustStart(t, d)
+	drivertest.Shell(t, fmt.Sprintf("mv %s/override.conf %s/zzz.conf && systemctl daemon-reload", dir, dir))
+	drivertest.WantError(t, manage(context.Background(), unit), nil,
+		"Restart=always stays in force; remove it from one of")
+	drivertest.WantError(t, d.Start(context.Background(), 1), nil, "zzz.conf")
+}
+
+func TestSystemdKillLeavesNothing(t *testing.T) {
+	for name, service := range map[string]string{
+		"deaf":                         "ExecStart=sh -c 'trap \"\" TERM; while :; do sleep 1; done'",
+		"restarted by systemd":         "ExecStart=sleep 1000\nRestart=always\nRestartSec=0\n[Unit]\nStartLimitIntervalSec=0",
+		"a stop command that hangs":    "ExecStart=sleep 1000\nExecStop=sleep 1000\nExecStopPost=sleep 1000",
+		"children in their own groups": "ExecStart=sh -c 'setsid sleep 1000 & setsid sleep 1000 & exec sleep 1000'",
+		"KillMode=process":             "KillMode=process\nExecStart=sh -c 'setsid sleep 1000 & exec sleep 1000'",
+	} {
+		t.Run(name, func(t *testing.T) {
+			d, unit := newTestUnit(t, service)
+			drivertest.Shell(t, "systemctl start "+unit)
+			_, p, err := d.show(context.Background())
+			if err != nil {
+				t.Fatal(err)
+			}
+			dirs := proc.ServiceDirs(p.Cgroup, p.Slice, p.ID)
+			if len(dirs) == 0 {
+				t.Fatalf("no cgroup for %+v", p)
+			}
+			testutil.True(t, "processes", func() bool {
+				ps, err := proc.CgroupProcesses(dirs[0])
+				return err == nil &&
+					len(ps) > 0
+			})
+			ps, err := proc.CgroupProcesses(dirs[0])
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := unix.Kill(int(p.MainPID), unix.SIGSTOP); err != nil { // frozen as well
+				t.Fatal(err)
+			}
+			began := time.Now()
+			if err := d.Kill(context.Background()); err != nil {
+				t.Fatal(err)
+			}
+			t.Logf("Kill took %v for %d processes", time.Since(began), len(ps))
+			for _, q := range ps {
+				if alive, _ := q.Alive(); alive {
+					t.Errorf("process %d is alive", q.PID)
+				}
+			}
+			if st, err := d.Status(context.Background()); err != nil || st.Running || st.Pending {
+				t.Fatalf("got %+v, %v", st, err)
+			}
+		})
+	}
+}
+
+func TestSystemdStopReportsWhatAUnitLeavesBehind(t *testing.T) {
+	d, _ := newTestUnit(t, "KillMode=process\nExecStart=sh -c 'setsid sleep 1000 & echo $! > %D/pid; exec sleep 1000'")
+	drivertest.MustStart(t, d)
+	var file string
+	testutil.True(t, "the child", func() bool {
+		m, _ := filepath.Glob(filepath.Join(filepath.Dir(t.TempDir()), "*", "pid"))
+		if len(m) == 1 {
+			b, _ := os.ReadFile(m[0])
+			file = strings.TrimSpace(string(b))
+		}
+		return file != ""
+	})
+	drivertest.WantError(t, d.Stop(context.Background(), 1), proc.ErrStillRunning, "left behind 1 of its processes")
+	if st := drivertest.WantStatus(t, d, false, true); !st.Left {
+		t.Fatalf("got %+v, want the child in it", st)
+	}
+	fresh, err := New(d.spec, drivertest.Log(t)) // the agent was restarted in between
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := fresh.Kill(context.Background()); err != nil {
+		t.Fatal(err)
+	}
+	if drivertest.Alive(drivertest.Number(t, file)) {
+		t.Fatal("the child is alive after Kill")
+	}
+}
+
+// A service may start for minutes, or hang. The agent must come back meanwhile. It still stops first.
+func TestSystemdRestartsTheAgentWhileAServiceStarts(t *testing.T) {
+	d, unit := newTestUnit(t, "Type=notify\nTimeoutStartSec=infinity\nExecStart=sleep 1000")
+	file := filepath.Join("/etc/systemd/system", agentUnit)
+	if drivertest.Shell(t, "systemctl show -p LoadState "+agentUnit) != "LoadState=not-found" {
+		t.Skip("needs a machine without had")
+	}
+	text := "[Unit]\nWants=had.slice\nAfter=had.slice\n[Service]\nExecStart=sleep 1000\n" // as in cmd/had
+	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		drivertest.Shell(t, "systemctl kill -s KILL "+agentUnit+"; rm "+file+"; systemctl daemon-reload")
+	})
+	drivertest.Shell(t, "systemctl daemon-reload; systemctl start "+agentUnit)
+	if err := manage(context.Background(), unit); err != nil {
+		t.Fatal(err)
+	}
+	drivertest.Shell(t, "systemctl start --no-block "+unit)
+	testutil.True(t, "the start", func() bool {
+		st, err := d.Status(context.Background())
+		return err == nil && st.Pending
+	})
+	drivertest.Shell(t, "timeout 30 systemctl restart "+agentUnit)
+	if after := drivertest.Shell(t, "systemctl show -p After had.slice"); !strings.Contains(after, unit) {
+		t.Errorf("had.slice has %s, want %s: the service would stop before the agent", after, unit)
+	}
+}
+
+func TestSystemdWarnings(t *testing.T) {
+	d, unit := newTestUnit(t, "ExecStart=sleep 1000")
+	drivertest.Shell(t, "systemctl enable "+unit)
+	if w := strings.Join(d.Warnings(context.Background()), "\n"); !strings.Contains(w,
+		"is enabled and would start at boot") {
+		t.Errorf("enabled: got %q", w)
+	}
+	none := openOfSystemd(t, resources.Spec{Group: "web", Name: "none", Kind: resources.KindSystemd,
+		Unit: "had-no-such-unit"})
+	if w := strings.Join(none.Warnings(context.Background()), "\n"); !strings.Contains(w,
+		"had-no-such-unit.service is not found on this node") {
+		t.Errorf("not found: got %q", w)
+	}
+	drivertest.WantError(t, none.Start(context.Background(), 1), nil, "not found")
+	if err := errors.Join(none.Stop(context.Background(), 1), none.Kill(context.Background())); err != nil {
+		t.Errorf("nothing runs of a unit that is not there: got %v", err)
+	}
+	drivertest.Shell(t, "systemctl mask --runtime had-masked.service")
+	t.Cleanup(func() { drivertest.Shell(t, "systemctl unmask --runtime had-masked.service") })
+	masked := openOfSystemd(t, resources.Spec{Group: "web", Name: "none", Kind: resources.KindSystemd,
+		Unit: "had-masked"})
+	if w := strings.Join(masked.Warnings(context.Background()),
+		"\n"); !strings.Contains(w, "is masked and cannot be started") {
+		t.Errorf("masked: got %q", w)
+	}
+	drivertest.WantError(t, masked.Start(context.Background(), 1), nil, "masked")
+	if st := drivertest.WantStatus(t, masked, false, false); !strings.Contains(st.Unfit,
+		"systemctl unmask had-masked.service") {
+		t.Errorf("masked: got %+v, want it unfit", st)
+	}
+	once, _ := newTestUnit(t, "Type=oneshot\nExecStart=true")
+	if w := strings.Join(once.Warnings(context.Background()), "\n"); !strings.Contains(w, "RemainAfterExit=yes") {
+		t.Errorf("oneshot: got %q", w)
+	}
+}
+
+func TestSystemdFindsAUnitThatOnlyStandsForOthers(t *testing.T) {
+	for service, hollow := range map[string]bool{"Type=oneshot\nRemainAfterExit=yes\nExecStart=/bin/true": true,
+		"ExecStart=sleep 1000": false} {
+		d, unit := newTestUnit(t, service)
+		server, part := newTestUnit(t, "ExecStart=sleep 1000\n[Unit]\nPartOf="+unit)
+		if err := server.Start(t.Context(), 1); err != nil {
+			t.Fatal(err)
+		}
+		if why := Hollow(t.Context(), unit); strings.Contains(why, "name "+part) != hollow {
+			t.Errorf("%q: %q", service, why)
+		}
+		if w := strings.Join(d.Warnings(t.Context()), "\n"); strings.Contains(w, "only stands for") != hollow {
+			t.Errorf("%q: warnings %q", service, w)
+		}
+	}
+	if Hollow(t.Context(), "basic.target") == "" {
+		t.Error("a target counts as a service")
+	}
+}
+
+func TestNoUnitIsOrderedInACircle(t *testing.T) {
+	for after, before := range map[string]bool{"network.target": true, agentUnit: false, "multi-user.target": false} {
+		var p unitProps
+		p.After = []string{after}
+		if text := dropInText(p); strings.Contains(text, "Before=") != before {
+			t.Errorf("after %s: %s", after, text)
+		}
+	}
+}
+
+// So systemd runs a script of /etc/init.d.
+func TestSystemdWarnsOfAUnitThatOutlivesItsProcesses(t *testing.T) {
+	for service, want := range map[string]bool{
+		"Type=forking\nGuessMainPID=no\nExecStart=sh -c 'sleep 1000 &'": true,
+		"Type=oneshot\nExecStart=sh -c 'sleep 1000 &'":                  true,
+		"Type=oneshot\nExecStart=true":                                  false,
+	} {
+		d, _ := newTestUnit(t, "RemainAfterExit=yes\n"+service)
+		drivertest.MustStart(t, d)
+		w := strings.Join(d.Warnings(t.Context()), "\n")
+		if strings.Contains(w, "give resource u a probe") != want {
+			t.Errorf("%q: got %q", service, w)
+		}
+		if d.spec.Probed = true; len(d.Warnings(t.Context())) > 0 {
+			t.Errorf("%q, with a probe: got %q", service, d.Warnings(t.Context()))
+		}
+	}
+}

@@ -1,0 +1,94 @@
+package arch
+
+import (
+	"flag"
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"os"
+	"reflect"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+var rewrite = flag.Bool("rewrite", false, "write the fields of the JSON into the manual")
+
+// documentedFields are the types behind `-o json`, by what the manual calls them.
+var documentedFields = []struct{ file, name, heading string }{
+	{"../../internal/api/status.go", "Status", "`status`"},
+	{"../../internal/api/status.go", "Quorum", "`quorum`"},
+	{"../../internal/api/status.go", "NodeStatus", "one of `nodes`, and of `node list`"},
+	{"../../internal/cluster/pause.go", "Pause", "one of `pauses`"},
+	{"../../internal/api/status.go", "GroupStatus", "one of `groups`, and of `group list`; `group show`"},
+	{"../../internal/api/status.go", "StandbyStatus", "one of `standbys`"},
+	{"../../internal/api/status.go", "ResourceStatus", "one of `resources`, and of `resource list`"},
+	{"../../internal/balancer/view.go", "Server", "one of `balancers`, and of `balancer status`"},
+	{"../../internal/balancer/view.go", "Member", "one of `members`"},
+	{"../../internal/explain/validation_upgrade.go", "Upgrade", "`upgrade status`"},
+	{"../../internal/explain/validation_upgrade.go", "UpgradeNode", "one of its `nodes`"},
+	{"../../internal/cluster/reason.go", "Event", "`last_event`, `outage`, and one of `events`"},
+	{"../../internal/cluster/reason.go", "Reason", "`why` and `reason`"},
+}
+
+// TestTheManualHasTheFieldsOfTheJSON writes them from the code with -rewrite, so that a field that goes or gets
+// another name is seen.
+func TestTheManualHasTheFieldsOfTheJSON(t *testing.T) {
+	const begin, end = "<!-- fields -->\n", "<!-- /fields -->\n"
+	text, err := os.ReadFile("../../docs/cli.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	before, rest, ok := strings.Cut(string(text), begin)
+	had, after, ok2 := strings.Cut(rest, end)
+	if !ok || !ok2 {
+		t.Fatal("docs/cli.md has no place for the fields")
+	}
+	var b strings.Builder
+	b.WriteString("| in | field | meaning |\n|---|---|---|\n")
+	for _, d := range documentedFields {
+		heading := d.heading
+		for _, f := range fieldsOf(t, d.file, d.name) {
+			fmt.Fprintf(&b, "| %s | `%s` | %s |\n", heading, f[0], strings.ReplaceAll(f[1], "|", `\|`))
+			heading = ""
+		}
+	}
+	if *rewrite {
+		if err := os.WriteFile("../../docs/cli.md", []byte(before+begin+b.String()+end+after), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	} else if b.String() != had {
+		t.Errorf("the fields are (go test ./test/arch -run Manual -rewrite writes them):\n%s", &b)
+	}
+}
+
+// fieldsOf are the names in JSON of a struct's fields, and their comments, which stand above a field or beside it.
+func fieldsOf(t *testing.T, file, name string) (out [][2]string) {
+	t.Helper()
+	f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ParseComments)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ast.Inspect(f, func(n ast.Node) bool {
+		spec, ok := n.(*ast.TypeSpec)
+		if !ok || spec.Name.Name != name {
+			return true
+		}
+		for _, field := range spec.Type.(*ast.StructType).Fields.List {
+			if len(field.Names) == 0 { // its fields are those of the struct
+				out = append(out, fieldsOf(t, file, field.Type.(*ast.Ident).Name)...)
+				continue
+			}
+			tag, _ := strconv.Unquote(field.Tag.Value)
+			key, _, _ := strings.Cut(reflect.StructTag(tag).Get("json"), ",")
+			comment := strings.Join(strings.Fields(field.Doc.Text()+" "+field.Comment.Text()), " ")
+			if comment == "" {
+				t.Errorf("%s.%s has no comment that says what it is", name, field.Names[0])
+			}
+			out = append(out, [2]string{key, comment})
+		}
+		return false
+	})
+	return out
+}

@@ -1,0 +1,38 @@
+package arch
+
+import (
+	"go/ast"
+	"go/token"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// linuxWords are commands and accounts that an administrator of a Windows node does not have.
+var linuxWords = regexp.MustCompile(`\b(systemctl|journalctl|apt|apt-get|dnf|sudo|as root|needs root)\b`)
+
+// speaksLinux lists files that are for every operating system, and whose texts are for Linux only.
+var speaksLinux = map[string]bool{
+	"resources/systemd.go": true, // advises about one
+}
+
+// TestHintsAreForThisOperatingSystem finds advice that is of no use on Windows. Package internal/text has the words of
+// both systems.
+func TestHintsAreForThisOperatingSystem(t *testing.T) {
+	files := sourceFiles(t)
+	product := linkedPackages(files, "cmd/had", "cmd/hactl")
+	for _, f := range files {
+		if f.isTest || strings.HasSuffix(f.path, "_linux.go") || speaksLinux[f.path] || !product[f.pkg] {
+			continue
+		}
+		ast.Inspect(f.file, func(n ast.Node) bool {
+			text, ok := n.(*ast.BasicLit)
+			if ok && text.Kind == token.STRING {
+				if word := linuxWords.FindString(text.Value); word != "" {
+					t.Errorf("%s: %q is for Linux only: take the words from internal/text", fset.Position(text.Pos()), word)
+				}
+			}
+			return true
+		})
+	}
+}

@@ -1,0 +1,90 @@
+package arch
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func read(t *testing.T, name string) string {
+	t.Helper()
+	b, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
+}
+
+// blocks are the fenced blocks of a document in the given language.
+func blocks(text, language string) (out []string) {
+	for _, m := range regexp.MustCompile("(?ms)^```([a-z]*)\n(.*?)^```$").FindAllStringSubmatch(text, -1) {
+		if m[1] == language {
+			out = append(out, m[2])
+		}
+	}
+	return out
+}
+
+func TestTheReadmeShowsTheMinimalExample(t *testing.T) {
+	t.Chdir("../..")
+	got := blocks(read(t, "README.md"), "toml")
+	want := read(t, "examples/minimal/cluster.toml")
+	if len(got) != 1 || got[0] != want {
+		t.Errorf("README.md shows %q, examples/minimal/cluster.toml is %q", got, want)
+	}
+}
+
+// anchor is what a heading is called in a link, as common renderers do it.
+func anchor(heading string) string {
+	s := strings.ToLower(strings.TrimSpace(strings.TrimLeft(heading, "#")))
+	s = regexp.MustCompile("[^a-z0-9 _-]").ReplaceAllString(s, "")
+	return strings.ReplaceAll(s, " ", "-")
+}
+
+func TestLinksLeadSomewhere(t *testing.T) {
+	t.Chdir("../..")
+	docs, err := filepath.Glob("docs/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	link := regexp.MustCompile(`\]\(([^)\s]+)\)`)
+	examples, err := filepath.Glob("examples/*/README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, doc := range slices.Concat(docs, examples, []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md"}) {
+		for _, m := range link.FindAllStringSubmatch(read(t, doc), -1) {
+			target, part, _ := strings.Cut(m[1], "#")
+			if strings.Contains(target, "://") {
+				continue
+			}
+			file := doc
+			if target != "" {
+				file = filepath.Join(filepath.Dir(doc), target)
+			}
+			if _, err := os.Stat(file); err != nil {
+				t.Errorf("%s links to %s, which is not there", doc, m[1])
+				continue
+			}
+			found := part == ""
+			for line := range strings.Lines(readIfText(t, file)) {
+				found = found || strings.HasPrefix(line, "#") && anchor(line) == part
+			}
+			if !found {
+				t.Errorf("%s links to %s: no such heading", doc, m[1])
+			}
+		}
+	}
+}
+
+// readIfText is the text of a document, nothing for a folder.
+func readIfText(t *testing.T, name string) string {
+	t.Helper()
+	if filepath.Ext(name) != ".md" {
+		return ""
+	}
+	return read(t, name)
+}

@@ -1,0 +1,126 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"hacluster/test/report"
+)
+
+// Machine is where the runs were made, and with what.
+type Machine struct {
+	CPU        string            `json:"cpu"`
+	Processors int               `json:"processors"`
+	Kernel     string            `json:"kernel"`
+	Versions   map[string]string `json:"versions"` // of the peers and tools, by Debian package
+}
+
+// Report is a whole benchmark, as -json writes it.
+type Report struct {
+	Date    time.Time   `json:"date"`
+	Rounds  int         `json:"rounds"`
+	Command string      `json:"command"` // what repeats it
+	Machine Machine     `json:"machine"`
+	Runs    Runs        `json:"runs,omitempty"`
+	Load    *LoadReport `json:"load,omitempty"` // instead of runs
+}
+
+// Section is the part of docs/performance.md that comes from the runs.
+func (r Report) Section() string {
+	var b strings.Builder
+	b.WriteString(report.Fill(fmt.Sprintf("Runs per cell: %d. Measured on %s. To repeat the measurement, run:",
+		r.Rounds, r.measured())) + "\n" + r.again())
+	addTable := func(title, explanation string, cell func(scenario string, s Summary) string) {
+		fmt.Fprintf(&b, "\n### %s\n%s\n%s", title, report.Fill(explanation), r.Runs.table(cell))
+	}
+	addTable("Downtime", "The longest time between two responses in milliseconds: median (minimum to maximum). "+
+		"Bold marks a split brain. A dash means not measured, and `>` means that the service did not recover in a run.",
+		formatDowntime)
+	b.WriteString("\n![Downtime by scenario and system](performance.svg)\n")
+	addTable("Failed requests", "The median number of failed requests, at 200 requests per second. "+
+		"For the lossy network, the table shows the share of the requests of all runs.", formatFailed)
+	addTable("Lost sessions", fmt.Sprintf("How often one of %d users was logged out, in the worst run. "+
+		"A user can be logged out more than once.", userCount),
+		func(_ string, s Summary) string { return fmt.Sprint(s.LostSessions) })
+	addTable("Split brain", "The time in milliseconds during which two nodes answered for the virtual IP, in the worst "+
+		"run. \"Until repaired\" means that both nodes still answered when the benchmark ended the failure.",
+		formatSplitBrain)
+	return b.String()
+}
+
+// measured says when, on what and with which versions.
+func (r Report) measured() string {
+	m := r.Machine
+	var versions []string
+	for name, v := range m.Versions {
+		versions = append(versions, name+" "+v)
+	}
+	slices.Sort(versions)
+	return fmt.Sprintf("%s on %s, %d processors, Linux %s; %s", r.Date.Format("2 January 2006"), m.CPU, m.Processors,
+		m.Kernel, strings.Join(versions, ", "))
+}
+
+// again is a code block with what repeats the report; a long one has a line for each list.
+func (r Report) again() string {
+	text := r.Command
+	if len(text) > 110 {
+		text = strings.NewReplacer(" -systems", " \\\n      -systems", " -scenarios", " \\\n      -scenarios").Replace(text)
+	}
+	return "    " + text + "\n"
+}
+
+func formatDowntime(_ string, s Summary) string {
+	return fmt.Sprintf("%s (%s to %s)", outage(s), ms(s.Min), ms(s.Max))
+}
+
+func formatFailed(scenario string, s Summary) string {
+	if scenario == LossyNetwork {
+		return fmt.Sprintf("%.2f %%", s.FailedPercent)
+	}
+	return fmt.Sprint(s.Failed)
+}
+
+func formatSplitBrain(_ string, s Summary) string {
+	if s.Endless > 0 {
+		return fmt.Sprintf("%d, until repaired", ceilMS(s.Double))
+	}
+	return fmt.Sprint(ceilMS(s.Double))
+}
+
+// table has a row for each scenario and a column for each system.
+func (rs Runs) table(cell func(scenario string, s Summary) string) string {
+	systems := rs.Systems()
+	var b strings.Builder
+	fmt.Fprintf(&b, "| scenario | %s |\n|---|%s\n", strings.Join(systems, " | "), strings.Repeat("---|", len(systems)))
+	for _, scenario := range rs.Scenarios() {
+		fmt.Fprintf(&b, "| %s |", scenario)
+		for _, system := range systems {
+			text := "-"
+			if s := rs.Of(system, scenario); s.N > 0 {
+				text = cell(scenario, s)
+			}
+			fmt.Fprintf(&b, " %s |", text)
+		}
+		b.WriteString("\n")
+	}
+	return b.String()
+}
+
+// outage is the median; > says that it is a lower bound, and bold that two nodes answered.
+func outage(s Summary) string {
+	text := ms(s.Median)
+	if s.Lost > 0 {
+		text = ">" + text
+	}
+	if s.Double > 0 {
+		text = "**" + text + "**"
+	}
+	return text
+}
+
+func ms(d time.Duration) string { return fmt.Sprint(d.Round(time.Millisecond).Milliseconds()) }
+
+// ceilMS rounds up: half a millisecond with two owners is not none.
+func ceilMS(d time.Duration) int64 { return int64((d + time.Millisecond - 1) / time.Millisecond) }

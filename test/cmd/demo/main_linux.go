@@ -1,0 +1,217 @@
+// Command demo forms a three-node cluster in network namespaces of this machine, injects faults, and reports the
+// downtime that a client measured. scripts/demo builds and runs it.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"hacluster/test/e2e"
+	"hacluster/test/lab"
+)
+
+// demo is one run; the fields are its flags.
+type demo struct {
+	bin, service, timing string
+	keep, quick, down    bool
+	out                  io.Writer
+}
+
+func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
+
+func run(args []string, stdout, stderr io.Writer) int {
+	d := demo{out: stdout}
+	fs := flag.NewFlagSet("demo", flag.ContinueOnError)
+	fs.SetOutput(stderr)
+	fs.StringVar(&d.bin, "bin", "", "`DIR` with had, hactl and testservice (default: built anew)")
+	fs.StringVar(&d.service, "service", "auto", "auto, tomcat or test")
+	fs.StringVar(&d.timing, "timing", "standard", "timing profile: standard, lan or fast")
+	fs.BoolVar(&d.keep, "keep", false, "leave the cluster running and say how to play with it")
+	fs.BoolVar(&d.quick, "quick", false, "one fault only, for the test suite")
+	fs.BoolVar(&d.down, "down", false, "remove clusters that --keep left")
+	if err := fs.Parse(args); err != nil {
+		if errors.Is(err, flag.ErrHelp) {
+			return 0
+		}
+		return 2
+	}
+	if code, done, err := lab.Reexec(); done {
+		return code
+	} else if err != nil {
+		fmt.Fprintf(stderr, "demo: %v\n  what to do: run it as root\n", err)
+		return 1
+	}
+	if d.down {
+		gone, err := lab.SweepAll()
+		fmt.Fprintf(stdout, "removed %d cluster(s)\n", len(gone))
+		return fail(stderr, err)
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	err := d.run(ctx)
+	if ctx.Err() != nil {
+		fmt.Fprintln(stderr, "demo: interrupted; everything is removed")
+		return 130
+	}
+	return fail(stderr, err)
+}
+
+func fail(stderr io.Writer, err error) int {
+	if err == nil {
+		return 0
+	}
+	fmt.Fprintln(stderr, "demo:", err)
+	return 1
+}
+
+// step is one event of the demo.
+type step struct {
+	name     string // in the summary
+	headline string // %s is the owner
+	drill    e2e.Drill
+}
+
+// steps returns the events of the demo. The pause is one that the timing profile tolerates.
+func (d *demo) steps() []step {
+	crash, _ := e2e.Find("service killed")
+	powerCut, _ := e2e.Find("power cut")
+	switchover, _ := e2e.Find("planned move")
+	steps := []step{{"service crash", "The service on %s crashes (kill -9)", crash}}
+	if d.quick {
+		return steps
+	}
+	if length, ok := map[string]time.Duration{"standard": 5 * time.Second, "lan": time.Second}[d.timing]; ok {
+		steps = append(steps, step{fmt.Sprint("pause of ", length),
+			"%s is paused for " + length.String() + ", as during a snapshot backup", e2e.OwnerPaused(length)})
+	}
+	return append(steps,
+		step{"power failure", "%s loses power", powerCut},
+		step{"switchover", "Switchover from %s with \"hactl group move\"", switchover})
+}
+
+func (d *demo) say(format string, args ...any) { fmt.Fprintf(d.out, format+"\n", args...) }
+
+func (d *demo) run(ctx context.Context) (err error) {
+	d.chooseService()
+	begun := time.Now()
+	d.say("Forming a cluster of three nodes in network namespaces (timing %s, service: %s)\n", d.timing, d.service)
+	c, err := e2e.Form(ctx, e2e.Options{Bin: d.bin, Timing: d.timing, Service: d.service, PlainProbe: true,
+		Log: func(format string, args ...any) { d.say("  $ "+format, args...) }})
+	if err != nil {
+		return err
+	}
+	detached := false
+	defer func() {
+		if !detached {
+			err = errors.Join(err, c.Close())
+		}
+	}()
+	d.say("\nThe cluster was ready after %s. The service is online behind the virtual IP.\n",
+		time.Since(begun).Round(100*time.Millisecond))
+	if err := d.show(ctx, c, "status"); err != nil {
+		return err
+	}
+	var outcomes []e2e.Outcome
+	for i, s := range d.steps() {
+		o, err := d.play(ctx, c, i+1, s)
+		if err != nil {
+			return err
+		}
+		outcomes = append(outcomes, o)
+	}
+	d.say("\n%-16s %10s %16s %14s   %s", "EVENT", "DOWNTIME", "FAILED REQUESTS", "SPLIT BRAIN", "OWNER")
+	double := time.Duration(0)
+	for _, o := range outcomes {
+		d.say("%-16s %10s %16d %14s   %s -> %s", o.Fault, o.Outage.Round(time.Millisecond), o.Failed, o.Double, o.From, o.To)
+		double += o.Double
+	}
+	d.say("\nThe client opens a new connection every 5 ms. Downtime is its longest time without a response.\n" +
+		"Split brain is the time during which two nodes answered for the virtual IP.")
+	if double != 0 {
+		return errors.New("split brain: two nodes answered for the virtual IP at the same time")
+	}
+	if d.keep {
+		detached = true
+		return d.leave(c)
+	}
+	return nil
+}
+
+// chooseService takes Tomcat where it is installed.
+func (d *demo) chooseService() {
+	if d.service != "auto" {
+		return
+	}
+	d.service = "test"
+	if _, err := os.Stat("/usr/share/tomcat10/bin/bootstrap.jar"); err == nil {
+		d.service = "tomcat"
+	}
+}
+
+func (d *demo) play(ctx context.Context, c *e2e.Cluster, n int, s step) (e2e.Outcome, error) {
+	if err := c.WaitReady(ctx); err != nil {
+		return e2e.Outcome{}, err
+	}
+	owner, err := c.Owner(ctx)
+	if err != nil {
+		return e2e.Outcome{}, err
+	}
+	d.say("\n--- %d. "+s.headline, n, owner)
+	o, err := c.Run(ctx, s.drill)
+	if err != nil {
+		return o, err
+	}
+	o.Fault = s.name
+	if !s.drill.Moves {
+		if o.From != o.To {
+			return o, fmt.Errorf("the %s caused a failover from %s to %s", s.name, o.From, o.To)
+		}
+		d.say("    No failover: %s is still the owner. Downtime: %s", o.To, o.Outage.Round(time.Millisecond))
+		return o, nil
+	}
+	d.say("    The group moved to %s. Downtime: %s\n", o.To, o.Outage.Round(time.Millisecond))
+	st, err := c.Status(ctx)
+	if err != nil {
+		return o, err
+	}
+	d.say("    why: %s", e2e.Web(st).Why.Text)
+	for _, e := range e2e.Web(st).Why.Evidence {
+		d.say("         %s", e)
+	}
+	return o, nil
+}
+
+func (d *demo) show(ctx context.Context, c *e2e.Cluster, args ...string) error {
+	d.say("$ hactl %s", strings.Join(args, " "))
+	out, err := c.Hactl(ctx, e2e.Nodes[0], args...)
+	fmt.Fprint(d.out, out)
+	return err
+}
+
+// leave writes a hactl that runs on a node of the lab, and lets go of the lab.
+func (d *demo) leave(c *e2e.Cluster) error {
+	path := filepath.Join(c.Lab.Dir(), "hactl")
+	first := c.Lab.Node(e2e.Nodes[0])
+	script := fmt.Sprintf("#!/bin/sh\n# hactl on %s of the demo's cluster\nexec nsenter --net=%s %s --socket %s \"$@\"\n",
+		first.Name, first.NetNS(), filepath.Join(c.Bin, "hactl"), first.Path("run", "had.sock"))
+	if err := os.WriteFile(path, []byte(script), 0o755); err != nil {
+		return err
+	}
+	d.say("\nThe cluster goes on running. Try, as root:")
+	for _, cmd := range []string{"status", "group move web --wait", "events", "node drain tomcat1 --wait",
+		"node resume tomcat1"} {
+		d.say("  %s %s", path, cmd)
+	}
+	d.say("  nsenter --net=%s curl http://%s:%d/", c.Lab.Client().NetNS(), c.VIP.Addr(), e2e.Port)
+	d.say("Logs are in %s. Remove it all with:\n  ./scripts/demo --down", first.Path("log"))
+	return c.Lab.Detach()
+}

@@ -1,0 +1,88 @@
+// Command labctl prepares and cleans what the lab needs on a machine, for scripts:
+//
+//	labctl sweep [--all]               remove what crashed labs left (--all: also labs left running on purpose)
+//	labctl base [--services]           make or find the Debian tree of the systemd nodes, print its path
+//	labctl inside PROGRAM [ARGUMENTS]  run a program in a node with a systemd of its own
+//	labctl nodes --dir FOLDER NAME...  keep machines with a systemd of their own, for trials by hand
+//	labctl windows --dir FOLDER        keep a machine for programs for Windows (wine), for tests and for trials by hand
+//	labctl stalls                      when this machine was paused, a line each, until it is ended
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"hacluster/test/lab"
+)
+
+const usage = "usage: labctl sweep [--all] | base [--services] | inside PROGRAM [ARGUMENTS] |\n" +
+	"       labctl nodes --dir FOLDER NAME... | windows --dir FOLDER | stalls"
+
+func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
+
+func run(args []string, stdout, stderr io.Writer) int {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	verbs := map[string]func(context.Context, []string, io.Writer) error{"sweep": sweep, "base": base, "inside": inside,
+		"nodes": nodes, "windows": windows, "stalls": stalls}
+	if len(args) == 0 || verbs[args[0]] == nil {
+		fmt.Fprintln(stderr, usage)
+		return 2
+	}
+	err := verbs[args[0]](ctx, args[1:], stdout)
+	if errors.Is(err, flag.ErrHelp) {
+		return 2
+	}
+	if err != nil {
+		fmt.Fprintln(stderr, "labctl:", err)
+		return 1
+	}
+	return 0
+}
+
+func sweep(_ context.Context, args []string, stdout io.Writer) error {
+	fs := flag.NewFlagSet("sweep", flag.ContinueOnError)
+	all := fs.Bool("all", false, "also labs that were left running on purpose")
+	if err := fs.Parse(args); err != nil {
+		return err
+	}
+	f := lab.SweepStale
+	if *all {
+		f = lab.SweepAll
+	}
+	swept, err := f()
+	for _, s := range swept {
+		fmt.Fprintln(stdout, "removed", s)
+	}
+	return err
+}
+
+func base(ctx context.Context, args []string, stdout io.Writer) error {
+	fs := flag.NewFlagSet("base", flag.ContinueOnError)
+	services := fs.Bool("services", false, "with Tomcat, Java, Apache and mod_jk")
+	if err := fs.Parse(args); err != nil {
+		return err
+	}
+	var o lab.BaseOptions
+	if *services {
+		o.Packages = lab.ServicePackages
+	}
+	dir, err := lab.SystemdBase(ctx, o)
+	if err == nil {
+		fmt.Fprintln(stdout, dir)
+	}
+	return err
+}
+
+func stalls(ctx context.Context, args []string, stdout io.Writer) error {
+	if len(args) > 0 {
+		return errors.New("stalls: it takes no arguments")
+	}
+	return lab.ReportStalls(ctx, stdout)
+}

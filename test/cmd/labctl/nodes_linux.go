@@ -1,0 +1,167 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"hacluster/test/lab"
+)
+
+// Each script enters a machine, whichever process 1 it has since its last boot.
+const (
+	enterNode = "#!/bin/sh\np=$(cat %s) && exec nsenter -t \"$p\" -m -u -i -n -p -C --root=\"/proc/$p/root\" " +
+		"--wd=\"/proc/$p/root/root\" env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root " +
+		"\"TERM=${TERM:-dumb}\" \"$@\"\n"
+	enterClient = "#!/bin/sh\nexec nsenter --net=%s \"$@\"\n"
+)
+
+// playground is machines with a systemd of their own, kept for trials by hand.
+type playground struct {
+	dir     string
+	base    string
+	lab     *lab.Lab
+	systems map[string]*lab.System
+}
+
+// nodes keeps a playground until it is interrupted or its input ends. Each line of the input is a fault.
+func nodes(ctx context.Context, args []string, stdout io.Writer) (err error) {
+	fs := flag.NewFlagSet("nodes", flag.ContinueOnError)
+	dir := fs.String("dir", "", "`folder` for a script per machine that runs commands there")
+	networks := fs.Int("networks", 1, "1, or 2 for a second one that joins the machines only")
+	if err := fs.Parse(args); err != nil {
+		return err
+	}
+	if *dir == "" || fs.NArg() == 0 {
+		return errors.New("nodes: say --dir FOLDER and the names of the machines")
+	}
+	p := playground{dir: *dir, systems: map[string]*lab.System{}}
+	if p.base, err = lab.SystemdBase(ctx, lab.BaseOptions{Packages: lab.ServicePackages}); err != nil {
+		return err
+	}
+	p.lab, err = lab.New(ctx, lab.Options{Name: "nodes", Nodes: fs.Args(), Client: true, Networks: *networks})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, p.lab.Close()) }()
+	if err := p.open(ctx, stdout); err != nil {
+		return err
+	}
+	lines := make(chan string)
+	go func() {
+		defer close(lines)
+		for in := bufio.NewScanner(os.Stdin); in.Scan(); {
+			lines <- strings.TrimSpace(in.Text())
+		}
+	}()
+	tick := time.NewTicker(time.Second / 2)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+			if err := p.remember(); err != nil {
+				return err
+			}
+		case line, more := <-lines:
+			if !more || line == "end" {
+				return nil
+			}
+			if err := p.fault(ctx, line); err != nil {
+				fmt.Fprintf(stdout, "%s: %v\n", line, err)
+			} else {
+				fmt.Fprintf(stdout, "%s: done\n", line)
+			}
+		}
+	}
+}
+
+// open boots the machines and says how to use them.
+func (p *playground) open(ctx context.Context, stdout io.Writer) error {
+	if err := os.MkdirAll(p.dir, 0o755); err != nil {
+		return err
+	}
+	for _, n := range p.lab.Nodes() {
+		s, err := n.BootSystemd(ctx, p.base)
+		if err != nil {
+			return err
+		}
+		p.systems[n.Name] = s
+		script := filepath.Join(p.dir, n.Name)
+		if err := os.WriteFile(script, fmt.Appendf(nil, enterNode, script+".pid"), 0o755); err != nil {
+			return err
+		}
+		fmt.Fprintf(stdout, "%s COMMAND runs on %s, address %s\n", script, n.Name, n.Addr(0))
+	}
+	client := filepath.Join(p.dir, "client")
+	if err := os.WriteFile(client, fmt.Appendf(nil, enterClient, p.lab.Client().NetNS()), 0o755); err != nil {
+		return err
+	}
+	fmt.Fprintf(stdout, "%s COMMAND runs on a client of the same network\nfree for floating addresses: from %s on\n",
+		client, p.lab.VIP(0))
+	fmt.Fprintln(stdout, "input: cut NAME, on NAME (power); out NAME, in NAME (cable); far NAME, near NAME (40 ms);\n"+
+		"       pause NAME, resume NAME (whole machine); silence NAME, unsilence NAME (switch port); end")
+	return p.remember()
+}
+
+// remember writes down the process 1 of each machine; a reboot from inside gives it another one. A script may read the
+// file at any moment, so it is never empty.
+func (p *playground) remember() error {
+	for name, s := range p.systems {
+		file := filepath.Join(p.dir, name+".pid")
+		if err := os.WriteFile(file+".new", fmt.Appendln(nil, s.PID()), 0o644); err != nil {
+			return err
+		}
+		if err := os.Rename(file+".new", file); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *playground) fault(ctx context.Context, line string) error {
+	verb, name, _ := strings.Cut(line, " ")
+	if p.systems[name] == nil {
+		return fmt.Errorf("no machine is called %q", name)
+	}
+	n := p.lab.Node(name)
+	switch verb {
+	case "cut":
+		return n.PowerCut()
+	case "pause":
+		return n.Pause()
+	case "resume":
+		return n.Resume()
+	case "silence":
+		return n.Silence()
+	case "unsilence":
+		return n.Unsilence()
+	case "on":
+		if err := n.PowerOn(); err != nil {
+			return err
+		}
+		s, err := n.BootSystemd(ctx, p.base)
+		if err != nil {
+			return err
+		}
+		p.systems[name] = s
+		return p.remember()
+	case "out":
+		return n.CableOut()
+	case "in":
+		return n.CableIn()
+	case "far":
+		return p.lab.DisturbNode(name, lab.Disturbance{Delay: 20 * time.Millisecond})
+	case "near":
+		return p.lab.DisturbNode(name, lab.Disturbance{})
+	}
+	return fmt.Errorf("no such fault: %q", verb)
+}

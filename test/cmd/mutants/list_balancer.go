@@ -1,0 +1,26 @@
+package main
+
+// Web servers in front of the cluster: clients leave a node before its services stop, and nothing else waits for them.
+
+var balancerMutants = []weakening{
+	{"balancer-unfinished", "a Tomcat is restarted while requests of web servers are under way", "l.over = true",
+		tests("internal/balancer", "TestClientsLeaveADrainedNodeFirst")},
+	{"balancer-foreign", "a member that an administrator has disabled in httpd is activated after a drain", "case false:",
+		tests("internal/balancer", "TestWhatAnAdministratorDisabledStaysSo")},
+	{"balancer-last", "the only member that could serve is disabled", "if true {",
+		tests("internal/balancer", "TestTheLastMemberIsNotTakenOut")},
+	{"balancer-lost", "the only Tomcat that works is taken out while httpd believes in one whose machine has no power",
+		"all.serve = all.serve || gets && !fails",
+		tests("internal/balancer", "TestANodeThatTheClusterKnowsToBeLostIsNoOtherMember")},
+	{"balancer-unwell", "every Tomcat is taken out while the database is away",
+		"return aimOf(w.st, node) == aimActive && w.unwell(node, m.Port)",
+		tests("internal/balancer", "TestWrongAnswersAreBetterThanNone")},
+	{"balancer-outage", "a Tomcat is stopped for an upgrade though httpd sends requests to no other one", "if false {",
+		tests("internal/balancer", "TestANodeIsNotFreeWhileNoOtherOneServes")},
+	{"balancer-nobody-left", "a drained node gets no requests though no other one serves", "case false:",
+		tests("internal/balancer", "TestADrainedNodeServesWhenNoOtherOneDoes")},
+	{"balancer-all-restart", "the second Tomcat restarts for new settings while httpd still avoids the first one",
+		`why = ""`, tests("internal/agent/controller", "TestClientsDelayPlannedStepsOnly")},
+	{"balancer-delays-failover", "a group stays on a drained node where its service has failed, because of clients",
+		"if true {", tests("internal/agent/controller", "TestClientsDelayPlannedStepsOnly")},
+}

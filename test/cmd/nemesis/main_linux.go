@@ -1,0 +1,111 @@
+// Command nemesis puts real clusters in network namespaces of this machine through random faults, drawn from a seed,
+// and says what clients lost and whether a guarantee broke. scripts/nemesis runs it.
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"hacluster/test/e2e"
+	"hacluster/test/lab"
+	"hacluster/test/report"
+)
+
+var (
+	rounds   = flag.Int("rounds", 100, "number of rounds")
+	first    = flag.Int("first", 1, "number of the first round")
+	one      = flag.Int("round", 0, "this round only")
+	seed     = flag.Uint64("seed", uint64(time.Now().UnixNano())%1_000_000, "`SEED` the faults are drawn from")
+	parallel = flag.Int("parallel", 2, "clusters side by side")
+	only     = flag.String("only", "", "these `FAULTS` only, separated by commas; -faults lists them")
+	faults   = flag.Bool("faults", false, "list the faults, and end")
+	write    = flag.Bool("write", false, "write the figures into docs/reliability.md")
+)
+
+func main() {
+	if len(os.Args) == 3 && os.Args[1] == "exclusive" { // the service of the clusters
+		os.Exit(e2e.Exclusive(os.Args[2], os.Stderr))
+	}
+	flag.Parse()
+	if *faults {
+		for _, k := range e2e.Kinds {
+			fmt.Println(k.Name)
+		}
+		return
+	}
+	code, done, err := lab.Reexec()
+	if !done && err == nil {
+		code, err = run()
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "nemesis:", err)
+		code = 1
+	}
+	os.Exit(code)
+}
+
+func run() (code int, err error) {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	bin, err := os.MkdirTemp("", "had-nemesis-bin-")
+	if err != nil {
+		return 1, err
+	}
+	defer os.RemoveAll(bin)
+	n := e2e.Nemesis{Seed: *seed, Parallel: *parallel, Bin: bin, Keep: filepath.Join(os.TempDir(), "had-nemesis"),
+		Done: func(o e2e.Round) { fmt.Println(o) }, Say: func(s string) { fmt.Println(s) }}
+	restriction := ""
+	if *only != "" {
+		n.Only, restriction = strings.Split(*only, ","), fmt.Sprintf(" -only %q", *only)
+		for _, name := range n.Only {
+			if _, ok := e2e.FindKind(name); !ok {
+				return 1, fmt.Errorf("no fault %q; -faults lists them", name)
+			}
+		}
+	}
+	for r := range *rounds {
+		n.Rounds = append(n.Rounds, *first+r)
+	}
+	if *one > 0 {
+		n.Rounds = []int{*one}
+	}
+	if err := e2e.BuildNemesis(ctx, bin); err != nil {
+		return 1, err
+	}
+	fmt.Printf("one round again: scripts/nemesis -seed %d -round N%s\n", *seed, restriction)
+	begun := time.Now()
+	tally, err := n.Run(ctx)
+	sum := tally.Totals()
+	fmt.Printf("\n%s\n%d rounds in %s, seed %d: two answered for %s, the exclusive service ran twice for %s "+
+		"(and %s where that is documented), %d stuck\n", tally, len(tally), time.Since(begun).Round(time.Second), *seed,
+		sum.Double, sum.Twice, sum.Excused, sum.Stuck)
+	if len(sum.Wrong) > 0 {
+		fmt.Println("rounds that went wrong:", sum.Wrong)
+		code = 1
+	}
+	if err != nil || ctx.Err() != nil || !*write {
+		return code, err
+	}
+	return code, report.Write("docs/reliability.md", "nemesis", tally.Section(fmt.Sprintf(
+		"`scripts/nemesis -rounds %d -first %d -seed %d -parallel %d%s` on %s, on Linux %s with %d processors:",
+		len(tally), n.Rounds[0], *seed, *parallel, restriction, time.Now().Format(time.DateOnly), kernel(),
+		runtime.NumCPU())))
+}
+
+// kernel is the version of Linux, without what its builder appended.
+func kernel() string {
+	var u unix.Utsname
+	_ = unix.Uname(&u) // cannot fail (uname(2))
+	version, _, _ := strings.Cut(unix.ByteSliceToString(u.Release[:]), "-")
+	return version
+}

@@ -1,0 +1,147 @@
+// Command simrun runs clusters in simulated time from seeds, on all processors, and prints its progress; scripts/sim
+// builds and calls it. Its exit code is 1 if a guarantee was broken.
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"runtime/debug"
+	"syscall"
+	"time"
+
+	"hacluster/test/report"
+	"hacluster/test/sim"
+)
+
+const (
+	every   = 5 * time.Second // between two lines about the progress
+	maxFail = 20              // seeds that are reported; more would not help
+)
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
+}
+
+func run(ctx context.Context, args []string, out, errs io.Writer) int {
+	flags := flag.NewFlagSet("sim", flag.ContinueOnError)
+	flags.SetOutput(errs)
+	n := flags.Uint64("n", 10_000, "clusters to run")
+	first := flags.Uint64("seed", 0, "first seed")
+	weak := flags.String("weak", "", "weaken the code on purpose")
+	profile := flags.String("profile", "", "run this fault profile only")
+	year := flags.Bool("year", false, "simulate a year of an ordinary pair with each timing profile, and run no seeds")
+	trace := flags.Bool("trace", false, "print what happened in the first seed, and run no other")
+	write := flags.Bool("write", false, "write the figures into docs/reliability.md")
+	doc := flags.String("doc", "docs/reliability.md", "file that -write changes")
+	if err := flags.Parse(args); err != nil {
+		return 64
+	}
+	if flags.NArg() > 0 || *n == 0 {
+		fmt.Fprintln(errs, "usage: sim -n N [-seed S] [-write]")
+		return 64
+	}
+	o := sim.Options{Weak: sim.Weak(*weak), Profile: sim.Profile(*profile)}
+	if err := o.Check(); err != nil {
+		fmt.Fprintln(errs, "sim:", err)
+		return 64
+	}
+	if *year || flags.NFlag() == 0 {
+		if code := runYears(ctx, max(1, *first), out); code != 0 || *year {
+			return code
+		}
+	}
+	if *trace {
+		return one(o, *first, out)
+	}
+	debug.SetGCPercent(2000) // a run is short and needs little memory
+	r := sweep(ctx, o, *first, *n, out)
+	if r.n < *n {
+		fmt.Fprintf(out, "stopped after %s of %s seeds\n", group(r.n), group(*n))
+	}
+	r.print(out)
+	fmt.Fprintf(out, "fingerprint of the decisions: %016x\n", r.stats.Fingerprint)
+	if *write && len(r.failed) == 0 && r.n > 0 {
+		if err := report.Write(*doc, "sim", r.section()); err != nil {
+			fmt.Fprintln(errs, err)
+			return 1
+		}
+		fmt.Fprintf(out, "the figures are in %s\n", *doc)
+	}
+	if len(r.failed) > 0 {
+		return 1
+	}
+	return 0
+}
+
+// one runs a single seed and prints all events.
+func one(o sim.Options, seed uint64, out io.Writer) int {
+	o.Seed, o.Trace = seed, 100_000
+	stats, trace, err := sim.Run(o)
+	fmt.Fprintf(out, "%s\n%s\n", trace, stats)
+	if err != nil {
+		fmt.Fprintf(out, "seed %d: %v\n", seed, err)
+		return 1
+	}
+	return 0
+}
+
+// result is the result of a sweep.
+type result struct {
+	first, n uint64
+	stats    sim.Stats
+	done     uint64
+	broken   uint64 // seeds that broke a guarantee
+	failed   []failure
+	begun    time.Time
+	took     time.Duration
+}
+
+type failure struct {
+	seed uint64
+	err  error
+}
+
+// sweep runs n seeds, or the first of them when ctx ends earlier. Failures are reported at once, and do not end it.
+func sweep(ctx context.Context, o sim.Options, first, n uint64, out io.Writer) *result {
+	r := &result{first: first, n: n, begun: time.Now()}
+	told := r.begun
+	if ctx.Err() != nil {
+		n = 0
+	}
+	r.n = sim.Sweep(o, first, n, func(seed uint64, stats sim.Stats, err error) bool {
+		r.add(seed, stats, err, out)
+		if time.Since(told) > every {
+			told = time.Now()
+			r.progress(out)
+		}
+		return ctx.Err() == nil
+	})
+	r.took = time.Since(r.begun)
+	return r
+}
+
+func (r *result) add(seed uint64, stats sim.Stats, err error, out io.Writer) {
+	r.done++
+	r.stats.Add(stats)
+	if err == nil {
+		return
+	}
+	if r.broken++; len(r.failed) < maxFail {
+		r.failed = append(r.failed, failure{seed, err})
+		fmt.Fprintf(out, "seed %d: %v\n", seed, err)
+	}
+}
+
+func (r *result) progress(out io.Writer) {
+	took := time.Since(r.begun)
+	rate := float64(r.done) / took.Seconds()
+	left := time.Duration(float64(r.n-r.done) / max(rate, 0.001) * float64(time.Second))
+	fmt.Fprintf(out, "%9d of %d seeds, %5.0f per second, %s to go, %d broken\n", r.done, r.n, rate,
+		left.Round(time.Second), r.broken)
+}

@@ -1,0 +1,67 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"text/tabwriter"
+	"time"
+
+	"hacluster/test/sim"
+)
+
+// runYears simulates a year of an ordinary pair with each timing profile, and prints the availability.
+func runYears(ctx context.Context, seed uint64, out io.Writer) int {
+	all := sim.Years()
+	var left sync.WaitGroup
+	free := make(chan struct{}, runtime.GOMAXPROCS(0))
+	for _, y := range all {
+		left.Go(func() {
+			free <- struct{}{}
+			y.Run(ctx, seed)
+			<-free
+		})
+	}
+	left.Wait()
+	if ctx.Err() != nil {
+		fmt.Fprintln(out, "stopped before the year had ended")
+		return 1
+	}
+	return printYears(all, out)
+}
+
+func printYears(all []*sim.Year, out io.Writer) int {
+	var what []string
+	for _, name := range slices.Sorted(maps.Keys(all[0].Events)) {
+		what = append(what, fmt.Sprintf("  %4d %s", all[0].Events[name], name))
+	}
+	fmt.Fprintf(out, "A simulated year of two nodes and a witness, with:\n%s\n\n", strings.Join(what, "\n"))
+	t := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(t,
+		"PROFILE\tSTANDBY\tSERVED\tOWN PART\tWITHOUT SERVICE\tNO NODE COULD\tSNAPSHOTS\tLONGEST OTHER\tREADY STANDBY IDLE")
+	for _, y := range all {
+		served, own := y.Availability()
+		fmt.Fprintf(t, "%s\t%s\t%.4f %%\t%.5f %%\t%s in %d\t%s\t%s\t%s\t%s\n", y.Profile, y.Standby,
+			served, own, y.Down.Round(time.Second), y.Outages,
+			y.Nobody.Round(time.Second), y.Paused.Round(time.Second),
+			y.Longest.Round(time.Millisecond), y.Idle.Round(time.Millisecond))
+	}
+	t.Flush()
+	fmt.Fprint(out, "\nOWN PART leaves out the time in which no node could have served: "+
+		"a site without power, a database that is away.\n"+
+		"It also leaves out SNAPSHOTS, the downtime while the owner was paused: a single server has it too.\n"+
+		"READY STANDBY IDLE is how long one stood beside a dead address, beyond what `hactl timing` says.\n")
+	code := 0
+	for _, y := range all {
+		if y.Err != nil || y.Idle > 0 {
+			fmt.Fprintf(out, "\n%s\nBROKEN, %s, %s standby: %v\n", y.Trace, y.Profile, y.Standby, y.Err)
+			code = 1
+		}
+	}
+	return code
+}

@@ -1,0 +1,74 @@
+//go:build release
+
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// Pages of a web application: one that is deployed for some seconds, and one that waits for a lock.
+const (
+	slowDescriptor = `<web-app xmlns="https://jakarta.ee/xml/ns/jakartaee" version="6.0" metadata-complete="true">
+<servlet><servlet-name>slow</servlet-name><jsp-file>/slow.jsp</jsp-file><load-on-startup>1</load-on-startup></servlet>
+</web-app>`
+	slowPage = `<%! public void jspInit() { try { Thread.sleep(5000); } catch (InterruptedException e) { } } %>slow`
+	lockPage = `<%! static final Object session = new Object();
+static String login() { synchronized (session) { return "well"; } }
+static String refresh() throws Exception { synchronized (session) { Thread.sleep(60000); return "late"; } } %>
+<%= request.getParameter("late") == null ? login() : refresh() %>`
+)
+
+// TestATomcatIsUnderstood checks what only the type tomcat and the evidence of a hang know, with the real Tomcat: which
+// application is being deployed, which one could not be, and where the threads of one that hangs wait.
+func TestATomcatIsUnderstood(t *testing.T) {
+	beside(t)
+	c, ctx := systemd(t, Options{Timing: *timing, Cold: true})
+	must := func(out string, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+	}
+	const apps = "/var/lib/tomcat10/webapps/"
+	for file, text := range map[string]string{"app/WEB-INF/web.xml": slowDescriptor, "app/slow.jsp": slowPage,
+		"app/lock.jsp": lockPage, "broken.war": "no archive"} {
+		must("", c.System(Nodes[1]).WriteFile(apps+file, []byte(text), 0o644))
+	}
+	text, err := c.example()
+	must("", err)
+	text = strings.Replace(text, "http://127.0.0.1:8080/", "http://127.0.0.1:8080/app/lock.jsp", 1)
+	text = strings.NewReplacer(`interval = "5s"`, `interval = "1s"`, `timeout = "3s"`, `timeout = "900ms"`,
+		`max_latency = "2s"`, "").Replace(text)
+	must(c.Hactl(ctx, Nodes[0], "group", "move", Group, "--to", Nodes[1]))
+	detail := func(what, want string) {
+		t.Helper()
+		must("", c.poll(ctx, what, func() (bool, string) {
+			st, err := c.Status(ctx)
+			for _, r := range Web(st).Resources {
+				if r.Node == Nodes[1] && strings.Contains(r.Detail, want) {
+					return true, ""
+				}
+			}
+			return false, fmt.Sprint(Web(st).Resources, err)
+		}))
+	}
+	detail("its progress is shown", "deploying app")
+	detail("what was not deployed is shown", "broken was not deployed: java.util.zip.ZipException")
+	must(c.Shell(ctx, Nodes[1], "systemctl", "restart", "tomcat10"))
+	detail("so it is after a restart by hand", "deploying app")
+	detail("and its end", "broken was not deployed")
+	must(c.Shell(ctx, Nodes[1], "curl", "-sf", "http://127.0.0.1:8080/app/lock.jsp")) // compiles it
+	must("", c.System(Nodes[0]).WriteFile("/root/lock.toml", []byte(text), 0o644))
+	must(c.Hactl(ctx, Nodes[0], "apply", "/root/lock.toml", "--wait"))
+	late := c.System(Nodes[1]).Exec(ctx, "curl", "-s", "http://127.0.0.1:8080/app/lock.jsp?late")
+	must("", late.Start())
+	defer func() { _ = late.Process.Kill(); _ = late.Wait() }()
+	must("", c.poll(ctx, "hactl why names the method", func() (bool, string) {
+		out, err := c.Hactl(ctx, Nodes[0], "why", Group)
+		said := strings.Join(strings.Fields(out), " ")
+		return strings.Contains(said, "wait for a lock in org.apache.jsp.lock_jsp.login") &&
+			strings.Contains(said, "the rest is on "+Nodes[1]+" in "), fmt.Sprint(out, err)
+	}))
+}

@@ -1,0 +1,198 @@
+//go:build release
+
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"hacluster/internal/api"
+	"hacluster/internal/balancer"
+)
+
+// An httpd on the witness balances requests over both Tomcats, in the two ways that it has.
+const (
+	balancedPage = `<%@ page contentType="text/plain" %><% session.setAttribute("n", 1); Thread.sleep(20); %>ok`
+
+	balancedWorkers = `worker.list=lb,jk-status
+worker.lb.type=lb
+worker.lb.balance_workers=tomcat1,tomcat2
+worker.tomcat1.type=ajp13
+worker.tomcat1.host=%s
+worker.tomcat2.type=ajp13
+worker.tomcat2.host=%s
+worker.jk-status.type=status
+`
+	balancedSite = `ServerName web
+<VirtualHost *:80>
+	JkMount /session.jsp lb
+	JkMount /jk-status jk-status
+	<Proxy balancer://app>
+		BalancerMember http://%s:8080 route=tomcat1
+		BalancerMember http://%s:8080 route=tomcat2
+		ProxySet stickysession=JSESSIONID
+	</Proxy>
+	ProxyPass /proxy/ balancer://app/
+	<Location /balancer-manager>
+		SetHandler balancer-manager
+	</Location>
+	<LocationMatch "^/(jk-status|balancer-manager)">
+		AuthType Basic
+		AuthName had
+		AuthUserFile /etc/apache2/had.passwd
+		Require valid-user
+	</LocationMatch>
+</VirtualHost>
+`
+	balancedTable = `
+[[balancer]]
+name = "front"
+url = ["http://%[1]s/jk-status", "http://%[1]s/balancer-manager"]
+username = "had"
+secrets = { password = "/etc/had/balancer/password" }
+sessions = "3s"
+requests = "20s"
+`
+)
+
+// balance sets up the httpd, and the cluster that tells it.
+func (c *Cluster) balance(ctx context.Context) error {
+	ip := func(i int) string { return c.Lab.Node(Nodes[i]).Addr(0).String() }
+	web := c.systems[Nodes[2]]
+	text, err := c.example()
+	err = errors.Join(err,
+		web.WriteFile("/etc/libapache2-mod-jk/workers.properties", fmt.Appendf(nil, balancedWorkers, ip(0), ip(1)), 0o644),
+		web.WriteFile("/etc/apache2/sites-available/000-default.conf", fmt.Appendf(nil, balancedSite, ip(0), ip(1)), 0o644),
+		c.systems[Nodes[0]].WriteFile("/root/cluster.toml", []byte(text+fmt.Sprintf(balancedTable, ip(2))), 0o644))
+	for _, name := range Nodes[:2] {
+		err = errors.Join(err, c.systems[name].WriteFile("/var/lib/tomcat10/webapps/ROOT/session.jsp",
+			[]byte(balancedPage), 0o644),
+			c.systems[name].WriteFile("/etc/had/balancer/password", []byte("secret\n"), 0o600))
+	}
+	if err != nil {
+		return err
+	}
+	if _, err := c.Shell(ctx, Nodes[2], "sh", "-c", "htpasswd -bc /etc/apache2/had.passwd had secret && a2enmod --quiet "+
+		"jk proxy_http proxy_balancer lbmethod_byrequests && systemctl restart apache2"); err != nil {
+		return err
+	}
+	_, err = c.Hactl(ctx, Nodes[0], "apply", "/root/cluster.toml", "--wait")
+	return err
+}
+
+// members are those of a node, as the web servers report them; all reports whether each fits.
+func membersOf(st api.Status, node string, fits func(balancer.Member) bool) (all bool) {
+	n := 0
+	for _, s := range st.Balancers {
+		for _, m := range s.Members {
+			if m.Node == node {
+				if n++; !fits(m) {
+					return false
+				}
+			}
+		}
+	}
+	return n == 2
+}
+
+// TestATomcatIsUpgradedBehindABalancer restarts both Tomcats while users with sessions work on them, by way of mod_jk
+// and of mod_proxy. The leader's agent is killed in the middle of the first drain. Then one Tomcat gives wrong answers.
+func TestATomcatIsUpgradedBehindABalancer(t *testing.T) {
+	c, ctx := systemd(t, Options{Timing: *timing})
+	if err := c.balance(ctx); err != nil {
+		t.Fatal(err)
+	}
+	active := func(m balancer.Member) bool { return m.Activation == "active" && m.State != "error" }
+	await := func(what, node string, fits func(balancer.Member) bool) {
+		t.Helper()
+		if err := c.poll(ctx, what, func() (bool, string) {
+			st, err := c.Status(ctx)
+			return err == nil && membersOf(st, node, fits), fmt.Sprint(st.Balancers, err)
+		}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, node := range Nodes[:2] {
+		await("httpd uses "+node, node, active)
+	}
+	const users = 6
+	for i := range users { // curl is one user with a cookie, who asks ten times a second
+		page := []string{"session.jsp", "proxy/session.jsp"}[i%2]
+		if _, err := c.Shell(ctx, Nodes[2], "systemd-run", "--collect", fmt.Sprintf("--unit=user%d", i), "sh", "-c",
+			fmt.Sprintf(
+				"exec curl -s --rate 10/s -b '' -o /dev/null -w '%%{stderr}%%{http_code}\\n' 'http://127.0.0.1/%s?[1-100000]' "+
+					"2>/root/user%d", page, i)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	answers := func(i int) []string {
+		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/root/root/user%d", c.System(Nodes[2]).PID(), i))
+		lines := strings.Split(string(text), "\n")
+		return lines[:len(lines)-1] // curl may be in the middle of the last one
+	}
+	if err := c.poll(ctx, "users work", func() (bool, string) {
+		return !slices.ContainsFunc([]int{0, 1, 2, 3, 4, 5}, func(i int) bool { return len(answers(i)) < 5 }), "not all"
+	}); err != nil {
+		t.Fatal(err)
+	}
+
+	c.roll(ctx, t, Nodes[0], "--nodes", "tomcat1,tomcat2")
+	var st api.Status
+	if err := c.poll(ctx, "the run begins", func() (begun bool, why string) {
+		var err error
+		st, err = c.Status(ctx)
+		return err == nil && st.Rolling != nil, fmt.Sprint(err)
+	}); err != nil {
+		t.Fatal(err)
+	}
+	await("clients leave the first node", st.Rolling.Turns[0].Node, func(m balancer.Member) bool { return m.Finishing })
+	if _, err := c.Shell(ctx, st.Leader, "sh", "-c",
+		"kill -KILL $(pgrep -P $(systemctl show --property=MainPID --value "+AgentUnit+"))"); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		node := c.awaitAsked(ctx, t, Nodes[0])
+		await("no request comes to "+node, node, func(m balancer.Member) bool {
+			// mod_proxy counts without a lock, and a decrement that it has lost stays lost (apache/httpd, pull request
+			// 383). The cluster then waits for `requests`.
+			return m.Activation == "stopped" && (m.Busy == 0 || m.Balancer == "app")
+		})
+		await("all requests go to "+Other(node), Other(node), active)
+		if _, err := c.Shell(ctx, node, "systemctl", "restart", Unit); err != nil {
+			t.Error(err)
+		}
+		os.Remove(c.askedOn(Nodes[0]))
+	}
+	if err := c.awaitRolled(ctx); err != nil {
+		t.Error(err)
+	}
+	for _, node := range Nodes[:2] {
+		await("httpd uses "+node+" again", node, active)
+	}
+	const page = "/var/lib/tomcat10/webapps/ROOT/index.html" // without it the probe gets 404
+	if _, err := c.Shell(ctx, Nodes[1], "mv", page, "/root/"); err != nil {
+		t.Fatal(err)
+	}
+	await("httpd leaves a Tomcat that gives wrong answers", Nodes[1], func(m balancer.Member) bool {
+		return m.Activation == "stopped"
+	})
+	await("httpd uses the healthy one", Nodes[0], active)
+	if _, err := c.Shell(ctx, Nodes[1], "mv", "/root/index.html", page); err != nil {
+		t.Fatal(err)
+	}
+	await("httpd uses the repaired one", Nodes[1], active)
+	total := 0
+	for i := range users {
+		all := answers(i)
+		total += len(all)
+		if failed := slices.DeleteFunc(slices.Clone(all), func(code string) bool { return code == "200" }); len(failed) > 0 {
+			t.Errorf("user %d: %d of %d requests failed: %s", i, len(failed), len(all), failed)
+		}
+	}
+	t.Logf("%d requests of %d users", total, users)
+}

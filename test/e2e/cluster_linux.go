@@ -1,0 +1,472 @@
+package e2e
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"hacluster/internal/api"
+	"hacluster/internal/clock"
+	"hacluster/test/lab"
+
+	"golang.org/x/sys/unix"
+)
+
+// Group is the group that every drill cluster has, Port where its service answers.
+const (
+	Group = "web"
+	Port  = 8080
+)
+
+// Nodes of a drill cluster: two that own, one that votes.
+var Nodes = []string{"tomcat1", "tomcat2", "witness"}
+
+// Options of a drill cluster. All are optional.
+type Options struct {
+	Name    string   // of the cluster, default drill
+	Members []string // without a witness; default: Nodes
+	Timing  string   // profile, default lan
+	Service string   // "test" (default) or "tomcat"; FormSystemd has its own
+	Setup   string   // systemd nodes: a folder of examples/ whose files they get, and no instruments
+	Cold    bool     // start the service on failover only
+	Groups  int      // further groups, each with an address of its own
+	Bin     string   // folder with had, hactl and testservice; default: built anew
+	Package string   // systemd nodes install this deb instead
+	Log     func(format string, args ...any)
+	NoApply bool // leave the cluster without configuration
+	IPv6    bool // the address of the group is one of IPv6
+	Net     int  // networks between the nodes, default 1
+
+	PlainProbe bool // the only probe is one of HTTP with all its defaults
+
+	Every   time.Duration        // between two requests of the client; default: that of lab.ClientOptions
+	Prepare func(*lab.Lab) error // called before the first node is set up
+
+	// Deploy installs a web application on each member of a cluster of systemd nodes, before Tomcat starts.
+	Deploy func(*lab.System) error
+	// Minimal makes systemd nodes use the configuration of the README (examples/minimal).
+	Minimal bool
+}
+
+// Cluster is a running drill cluster. Methods are for one goroutine.
+type Cluster struct {
+	Lab      *lab.Lab
+	Client   *lab.Client
+	Observer *lab.Observer // who has the address, by the kernels' own events
+	Prober   *lab.Prober   // who answers for it, by the client
+	VIP      netip.Prefix
+	Bin      string
+
+	o       Options
+	names   []string
+	agents  map[string]*lab.Proc
+	systems map[string]*lab.System // nodes with a systemd of their own (FormSystemd)
+	base    string                 // the tree from which they boot
+}
+
+// lay makes the lab, and the programs unless a package brings them.
+func lay(ctx context.Context, o Options) (c *Cluster, err error) {
+	if o.Log == nil {
+		o.Log = func(string, ...any) {}
+	}
+	if o.Members == nil {
+		o.Members = Nodes
+	}
+	c = &Cluster{o: o, names: o.Members, agents: map[string]*lab.Proc{}, systems: map[string]*lab.System{}, Bin: o.Bin}
+	if c.Lab, err = lab.New(ctx, lab.Options{Name: "drill", Nodes: c.names, Client: true, IPv6: o.IPv6,
+		Networks: o.Net}); err != nil {
+		return nil, err
+	}
+	if c.VIP = c.Lab.VIP(0); o.IPv6 {
+		c.VIP = c.Lab.VIP6(0)
+	}
+	if o.Prepare != nil {
+		err = o.Prepare(c.Lab)
+	}
+	if err == nil && c.Bin == "" && o.Package == "" {
+		c.Bin = filepath.Join(c.Lab.Dir(), "bin")
+		err = lab.Build(ctx, c.Bin, "hacluster/cmd/had", "hacluster/cmd/hactl", lab.TestService)
+	}
+	if err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	return c, nil
+}
+
+// Form builds the lab and the cluster in it, and returns when the group is online with a ready standby.
+func Form(ctx context.Context, o Options) (_ *Cluster, err error) {
+	o.Timing, o.Name = cmp.Or(o.Timing, "lan"), cmp.Or(o.Name, "drill")
+	c, err := lay(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, c.Close())
+		}
+	}()
+	if err := c.join(ctx); err != nil {
+		return nil, err
+	}
+	if o.NoApply {
+		return c, nil
+	}
+	text, err := c.Config()
+	if err != nil {
+		return nil, err
+	}
+	if err := c.apply(ctx, text); err != nil { // the first one interrupts nothing
+		return nil, err
+	}
+	if err := c.WaitReady(ctx); err != nil {
+		return nil, err
+	}
+	return c, c.Instruments()
+}
+
+// Apply puts a cluster.toml in force, as an administrator would.
+func (c *Cluster) Apply(ctx context.Context, text string) error {
+	return c.apply(ctx, text, "--allow-outage")
+}
+
+func (c *Cluster) apply(ctx context.Context, text string, flags ...string) error {
+	file := filepath.Join(c.Lab.Dir(), "cluster.toml")
+	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+		return err
+	}
+	c.o.Log("hactl apply %s", file)
+	_, err := c.Hactl(ctx, c.names[0], slices.Concat([]string{"apply"}, flags, []string{file})...)
+	return err
+}
+
+// join founds the cluster on the first node and lets the others in, as the README says.
+func (c *Cluster) join(ctx context.Context) error {
+	for i, name := range c.names {
+		n := c.Lab.Node(name)
+		dirs := []string{"--name", name, "--dir", n.Path("etc", "had"), "--data-dir", n.Path("var", "lib", "had")}
+		for net := range max(c.o.Net, 1) {
+			dirs = append(dirs, "--address", n.Addr(net).String())
+		}
+		if i == 0 {
+			c.o.Log("%s: hactl init --cluster %s", name, c.o.Name)
+			if _, err := c.Hactl(ctx, name, append([]string{"init", "--cluster", c.o.Name}, dirs...)...); err != nil {
+				return err
+			}
+		} else {
+			role := "member"
+			if name == "witness" {
+				role = "witness"
+			}
+			token, err := c.token(ctx, role)
+			if err != nil {
+				return err
+			}
+			c.o.Log("%s: hactl join %s --role %s --token ...", name, c.Lab.Node(c.names[0]).Addr(0), role)
+			args := append([]string{"join", c.Lab.Node(c.names[0]).Addr(0).String(), "--token", token, "--role", role}, dirs...)
+			if _, err := c.Hactl(ctx, name, args...); err != nil {
+				return err
+			}
+		}
+		if err := c.StartAgent(name); err != nil {
+			return err
+		}
+	}
+	voters := len(c.names)
+	if voters > 2 { // an odd number, seven at most
+		voters = min((voters-1)|1, 7)
+	}
+	return c.poll(ctx, "enough nodes vote", func() (bool, string) {
+		st, err := c.Status(ctx)
+		if err != nil {
+			return false, err.Error()
+		}
+		if st.Quorum.Dynamic && len(c.names) == 2 {
+			return st.HasOtherMember(st.Quorum.OnlyVoter), "the second member does not respond"
+		}
+		return st.Quorum.Alive == voters, fmt.Sprintf("%d of %d voters", st.Quorum.Alive, voters)
+	})
+}
+
+func (c *Cluster) token(ctx context.Context, role string) (token string, err error) {
+	err = c.poll(ctx, "token", func() (bool, string) {
+		out, err := c.Hactl(ctx, c.names[0], "-o", "json", "token", "--role", role)
+		if err != nil {
+			return false, err.Error()
+		}
+		for _, f := range strings.FieldsFunc(out, func(r rune) bool { return r == '"' || r == ' ' || r == '\n' }) {
+			if strings.HasPrefix(f, "had2.") {
+				token = f
+			}
+		}
+		return token != "", "no token in: " + out
+	})
+	return token, err
+}
+
+// Instruments starts the client and the two judges of S1, which look at more addresses if there are more. Only a set-up
+// of systemd nodes has none at first.
+func (c *Cluster) Instruments(more ...netip.Addr) (err error) {
+	addrs := append(more, c.VIP.Addr())
+	if c.Observer, err = c.Lab.Observe(lab.ObserveOptions{Addrs: addrs}); err != nil {
+		return err
+	}
+	if c.Prober, err = c.Lab.Probe(lab.ProbeOptions{Addrs: addrs}); err != nil {
+		return err
+	}
+	c.Client, err = c.Lab.StartClient(lab.ClientOptions{Target: netip.AddrPortFrom(c.VIP.Addr(), Port), Every: c.o.Every})
+	return err
+}
+
+// Close ends everything.
+func (c *Cluster) Close() error {
+	if c.Lab == nil {
+		return nil
+	}
+	return c.Lab.Close()
+}
+
+// socket is the control socket of a node.
+func (c *Cluster) socket(node string) string {
+	if s := c.systems[node]; s != nil {
+		return fmt.Sprintf("/proc/%d/root/run/had/had.sock", s.PID())
+	}
+	return c.Lab.Node(node).Path("run", "had.sock")
+}
+
+// Hactl runs hactl on a node, as an administrator would, and returns what it printed. A witness, which every drill
+// leaves alone, sends who wants to change something to a member.
+func (c *Cluster) Hactl(ctx context.Context, node string, args ...string) (string, error) {
+	out, err := c.hactl(ctx, node, args...)
+	if err == nil || !strings.Contains(err.Error(), "run the command on a member") {
+		return out, err
+	}
+	for _, member := range Nodes[:2] {
+		if out, err = c.hactl(ctx, member, args...); err == nil || !strings.Contains(err.Error(), "cannot be reached") {
+			break
+		}
+	}
+	return out, err
+}
+
+func (c *Cluster) hactl(ctx context.Context, node string, args ...string) (string, error) {
+	cmd := c.Lab.Node(node).Command(ctx, filepath.Join(c.Bin, "hactl"),
+		append([]string{"--socket", c.socket(node)}, args...)...)
+	if s := c.systems[node]; s != nil {
+		cmd = s.Exec(ctx, "hactl", args...)
+	}
+	var out, errs bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &errs
+	if err := cmd.Run(); err != nil {
+		return out.String(), fmt.Errorf("hactl %s on %s: %w: %s", strings.Join(args, " "), node, err,
+			strings.TrimSpace(errs.String()))
+	}
+	return out.String(), nil
+}
+
+// StartAgent starts had on a node that has been joined.
+func (c *Cluster) StartAgent(node string) error {
+	return c.startProgram(node, filepath.Join(c.Bin, "had"))
+}
+
+// startProgram is StartAgent with any build of had.
+func (c *Cluster) startProgram(node, program string) error {
+	n := c.Lab.Node(node)
+	p, err := n.Start(lab.ProcOptions{Name: "had", Args: []string{program, "run", "--config",
+		n.Path("etc", "had", "had.toml")}})
+	if err != nil {
+		return err
+	}
+	c.agents[node] = p
+	return nil
+}
+
+// AgentPID is the process of the agent itself, the child of the supervisor.
+func (c *Cluster) AgentPID(node string) (int, error) {
+	if c.agents[node] == nil {
+		return 0, fmt.Errorf("no agent was started on %q", node)
+	}
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", c.agents[node].PID())) // whichever forked it
+	for _, f := range threads {
+		text, _ := os.ReadFile(f)
+		if children := strings.Fields(string(text)); len(children) > 0 {
+			return strconv.Atoi(children[0])
+		}
+	}
+	return 0, fmt.Errorf("the supervisor on %s has no agent", node)
+}
+
+// withAgent does something to that process.
+func (c *Cluster) withAgent(node string, do func(*lab.Node, int) error) error {
+	pid, err := c.AgentPID(node)
+	if err != nil {
+		return err
+	}
+	return do(c.Lab.Node(node), pid)
+}
+
+// Agent is the process of "had run" on a node: the supervisor.
+func (c *Cluster) Agent(node string) *lab.Proc { return c.agents[node] }
+
+// RestartAgent ends the agent as an upgrade does and starts it again at once.
+func (c *Cluster) RestartAgent(node string) error {
+	p := c.agents[node]
+	if err := p.Signal(unix.SIGUSR1); err != nil {
+		return err
+	}
+	select {
+	case <-p.Done():
+	case <-time.After(10 * time.Second):
+		return fmt.Errorf("the agent on %s does not end", node)
+	}
+	return c.StartAgent(node)
+}
+
+// PowerOn brings a node back after a power cut, agent included.
+func (c *Cluster) PowerOn(node string) error {
+	if c.systems[node] != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), 4*time.Minute)
+		defer cancel()
+		return c.bootAgain(ctx, node)
+	}
+	if err := c.Lab.Node(node).PowerOn(); err != nil {
+		return err
+	}
+	return c.StartAgent(node)
+}
+
+// Status asks the nodes one after the other until one answers with the leader's view.
+func (c *Cluster) Status(ctx context.Context) (st api.Status, err error) {
+	err = errors.New("no agent answers")
+	for _, node := range c.names {
+		if !c.answers(node) {
+			continue
+		}
+		switch got, e := c.statusOf(ctx, node); {
+		case e != nil:
+			err = e
+		case !got.Stale:
+			return got, nil
+		default:
+			st, err = got, nil
+		}
+	}
+	return st, err
+}
+
+// statusOf asks one node.
+func (c *Cluster) statusOf(ctx context.Context, node string) (api.Status, error) {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	client := api.NewSocketClient(c.socket(node))
+	defer client.Close()
+	return client.Status(ctx)
+}
+
+// answers says that it is worth asking the agent of a node.
+func (c *Cluster) answers(node string) bool {
+	if s := c.systems[node]; s != nil {
+		return s.PID() != 0
+	}
+	p := c.agents[node]
+	if p == nil {
+		return false
+	}
+	end, _ := p.State()
+	return end == ""
+}
+
+// Web is the drill's group in a status.
+func Web(st api.Status) api.GroupStatus {
+	for _, g := range st.Groups {
+		if g.Name == Group || g.Name == setupGroup {
+			return g
+		}
+	}
+	return api.GroupStatus{}
+}
+
+// Owner is the node that owns the drill's group.
+func (c *Cluster) Owner(ctx context.Context) (string, error) {
+	st, err := c.Status(ctx)
+	if err != nil {
+		return "", err
+	}
+	if g := Web(st); g.Owner != "" {
+		return g.Owner, nil
+	}
+	return "", errors.New("nobody owns the group")
+}
+
+// Other is the member that is not the given one.
+func Other(node string) string {
+	if node == Nodes[0] {
+		return Nodes[1]
+	}
+	return Nodes[0]
+}
+
+// WaitReady waits until every group is online, every standby is ready, all nodes are up and follow the configuration
+// with all of its timing, and somebody else than the owner leads, unless both members own something.
+func (c *Cluster) WaitReady(ctx context.Context) error {
+	return c.poll(ctx, "the cluster is ready", func() (bool, string) {
+		st, err := c.Status(ctx)
+		if err != nil {
+			return false, err.Error()
+		}
+		if st.Stale || len(st.Groups) == 0 || st.Quorum.Alive != len(Nodes) {
+			return false, fmt.Sprintf("stale %v, %d groups, %d voters alive", st.Stale, len(st.Groups), st.Quorum.Alive)
+		}
+		for _, n := range st.Nodes {
+			if n.Config != st.Config {
+				return false, fmt.Sprintf("%s follows configuration %d, flags %v", n.Name, n.Config, n.Flags)
+			}
+		}
+		owners := map[string]bool{}
+		for _, g := range st.Groups {
+			owners[g.Owner] = true
+		}
+		for _, g := range st.Groups {
+			if g.State != api.GroupOnline || g.Owner == st.Leader && len(owners) == 1 {
+				return false, fmt.Sprintf("group %s is %s on %s, %s leads", g.Name, g.State, g.Owner, st.Leader)
+			}
+			for _, s := range g.Standbys {
+				if !s.Ready {
+					return false, fmt.Sprintf("standby %s of %s: %s", s.Node, g.Name, s.Why)
+				}
+			}
+		}
+		return true, ""
+	})
+}
+
+// patience is the longest wait: longer where real web applications have to start beside other tests.
+func (c *Cluster) patience() time.Duration {
+	if c.o.Setup != "" || c.o.Deploy != nil {
+		return 4 * time.Minute
+	}
+	return time.Minute
+}
+
+// poll waits for a condition.
+func (c *Cluster) poll(ctx context.Context, what string, ok func() (bool, string)) error {
+	ctx, cancel := context.WithTimeout(ctx, c.patience())
+	defer cancel()
+	for {
+		done, why := ok()
+		if done {
+			return nil
+		}
+		if !clock.For(ctx, 20*time.Millisecond) {
+			return fmt.Errorf("waiting until %s: %s: %w", what, why, ctx.Err())
+		}
+	}
+}

@@ -1,0 +1,154 @@
+package e2e
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// sandbox runs its arguments where they can change nothing of this machine and reach nobody; the first is an address
+// of that place.
+const sandbox = `mount --make-rprivate / && for d in /etc /var/lib /run; do mount -t tmpfs none $d || exit 99; done
+ip link set lo up && ip address add "$1/32" dev lo || exit 99; shift; exec "$@"`
+
+var (
+	inline  = regexp.MustCompile("`((?:hactl|had) [^`]+)`")
+	cell    = regexp.MustCompile("^\\| [^|`]*\\| `((?:hactl|had) [^`]+)` \\|$") // of a table: on this node this command
+	command = regexp.MustCompile(`^\s*(?:\$ )?((?:hactl|had) .*)$`)
+	aside   = regexp.MustCompile(`\s+[#|>] .*$`) // a comment, or where the output goes
+)
+
+// documented are the commands of a text: those to type, in blocks of code and in tables, and those that a sentence
+// mentions.
+func documented(text string) (typed, mentioned []string) {
+	text = strings.ReplaceAll(text, "\\\n", " ")
+	fenced := false
+	for line := range strings.Lines(text) {
+		line = strings.TrimRight(line, "\n")
+		if strings.HasPrefix(line, "```") {
+			fenced = !fenced
+			continue
+		}
+		if fenced || strings.HasPrefix(line, "    ") {
+			if m := command.FindStringSubmatch(line); m != nil && !strings.Contains(line, "[") {
+				typed = append(typed, aside.ReplaceAllString(m[1], ""))
+			}
+			continue
+		}
+		if m := cell.FindStringSubmatch(line); m != nil {
+			typed = append(typed, m[1])
+			continue
+		}
+		for _, m := range inline.FindAllStringSubmatch(line, -1) {
+			if !strings.Contains(m[1], "[") {
+				mentioned = append(mentioned, m[1])
+			}
+		}
+	}
+	return typed, mentioned
+}
+
+// TestEveryDocumentedCommandIsOne runs what README.md, docs/ and examples/ tell people to type. No cluster is here: a
+// command that is understood ends with anything but 64.
+func TestEveryDocumentedCommandIsOne(t *testing.T) {
+	beside(t)
+	bin, err := built()
+	if err != nil {
+		t.Fatal(err)
+	}
+	files := []string{"../../README.md"}
+	for _, pattern := range []string{"../../docs/*.md", "../../examples/*/README.md"} {
+		more, err := filepath.Glob(pattern)
+		if err != nil {
+			t.Fatal(err)
+		}
+		files = append(files, more...)
+	}
+	// columns of a benchmark are named had, too
+	files = slices.DeleteFunc(files, func(f string) bool { return strings.HasSuffix(f, "performance.md") })
+	dir := t.TempDir()
+	for _, name := range []string{"cluster.toml", "had.toml", "faulty.toml"} {
+		text, err := os.ReadFile("../../cmd/hactl/testdata/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(filepath.Join(dir, name), text, 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	token := "had2.0123456789ab.00112233445566778899aabbccddeeff." + strings.Repeat("0", 64)
+	run := func(line string, more ...string) (int, string) {
+		args := append(strings.Fields(strings.NewReplacer("TOKEN", token, "ITS_OWN_ADDRESS", "10.0.0.9").Replace(line)),
+			more...)
+		args[0] = filepath.Join(bin, args[0])
+		address := "10.0.0.9"
+		if i := slices.Index(args, "--address"); i >= 0 && i+1 < len(args) {
+			address = args[i+1]
+		}
+		cmd := exec.CommandContext(t.Context(), "unshare",
+			append([]string{"--mount", "--net", "sh", "-c", sandbox, "sh", address}, args...)...)
+		cmd.Dir, cmd.WaitDelay = dir, time.Second
+		out, _ := cmd.CombinedOutput()
+		return cmd.ProcessState.ExitCode(), string(out)
+	}
+	seen := map[string]bool{}
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		typed, mentioned := documented(string(text))
+		for _, line := range typed {
+			if seen[line] {
+				continue
+			}
+			seen[line] = true
+			if code, out := run(line); code == 64 || code == 99 || code < 0 {
+				t.Errorf("%s: `%s` ends with %d: %s", file, line, code, out)
+			}
+		}
+		for _, line := range mentioned { // without its arguments, often: what is there must be right
+			if seen[line] {
+				continue
+			}
+			seen[line] = true
+			line, _, _ = strings.Cut(line, " -- ") // what follows is another program's, and so would be --help
+			code, out := run(line, "--help")
+			if code != 0 {
+				code, out = run(line, "1s", "--help") // it ends with a flag that takes a value
+			}
+			if code != 0 {
+				t.Errorf("%s: there is no `%s`: %s", file, line, out)
+			}
+		}
+		// After an installation from a package, `hactl init` starts the agent itself (see TestPackage).
+		packageOnly := strings.Contains(string(text), "_amd64.deb") && !strings.Contains(string(text), "go build")
+		if !packageOnly {
+			needsAgent(t, file, typed)
+		}
+	}
+	if len(seen) < 70 {
+		t.Errorf("only %d commands were found", len(seen))
+	}
+}
+
+// needsAgent checks the order of an installation: a token is made by an agent, which `had install` starts.
+func needsAgent(t *testing.T, file string, typed []string) {
+	founded, runs := false, false
+	for _, line := range typed {
+		switch {
+		case strings.HasPrefix(line, "hactl init "):
+			founded, runs = true, false
+		case strings.HasPrefix(line, "had install"):
+			runs = true
+		case strings.HasPrefix(line, "hactl token") && founded && !runs:
+			t.Errorf("%s: `%s` has no agent to ask: `had install --now` comes first", file, line)
+			return
+		}
+	}
+}

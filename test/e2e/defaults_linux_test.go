@@ -1,0 +1,123 @@
+package e2e
+
+import (
+	"context"
+	"net/netip"
+	"testing"
+	"time"
+
+	"hacluster/test/lab"
+)
+
+// The tests in this file check the guarantees with what users get: the installed binaries, the systemd unit and the
+// configuration of the README, with the default timing and probe intervals. TestKilledMinorityLosesNothing checks S4.
+
+func mustFind(t *testing.T, name string) Drill {
+	t.Helper()
+	d, ok := Find(name)
+	if !ok {
+		t.Fatalf("unknown drill %q", name)
+	}
+	return d
+}
+
+// TestHotStandbyWithDefaults checks S1, S3, L1, L2, L3 and E1.
+func TestHotStandbyWithDefaults(t *testing.T) {
+	beside(t)
+	c, ctx := systemd(t, Options{Minimal: true, Service: "test"})
+
+	c.passes(ctx, t, Drill{Name: "agent restarted", Fault: onAgent("restart")}) // L3
+	c.passes(ctx, t, mustFind(t, "standby lost"))                               // L2
+
+	for _, failover := range []struct {
+		drill string
+		limit time.Duration
+	}{
+		{"planned move", slack}, // neither of these two waits for a lease
+		{"service killed", slack},
+		{"power cut", 13*time.Second + slack},
+		{"cut from peers", 13*time.Second + slack}, // clients reach both members, so they would see a split brain
+	} {
+		before, err := c.Status(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		out := c.judged(ctx, t, mustFind(t, failover.drill), false)
+		t.Logf("%s: outage %s", failover.drill, out.Outage.Round(time.Millisecond))
+		if breach := out.Breach(); breach != "" {
+			t.Error(breach)
+		}
+		if out.Outage > failover.limit {
+			t.Errorf("%s: outage of %s, want at most %s (L1)", failover.drill, out.Outage, failover.limit)
+		}
+		after, err := c.Status(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if Web(after).Epoch <= Web(before).Epoch {
+			t.Errorf("%s: the epoch went from %d to %d (S3)", failover.drill, Web(before).Epoch, Web(after).Epoch)
+		}
+		if reason := Web(after).Why.Text; reason == "" || reason == Web(before).Why.Text {
+			t.Errorf("%s: the recorded reason is still %q (E1)", failover.drill, reason)
+		}
+	}
+}
+
+// TestColdStandbyWithDefaults checks L4 and S2.
+func TestColdStandbyWithDefaults(t *testing.T) {
+	beside(t)
+	c, ctx := systemd(t, Options{Minimal: true, Cold: true, Service: "test"})
+	owner, err := c.Owner(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	const pause = 10 * time.Second
+	invocation := c.serviceInvocation(ctx, t, owner)
+	out := c.judged(ctx, t, OwnerPaused(pause), false)
+	if out.To != owner || c.serviceInvocation(ctx, t, owner) != invocation {
+		t.Fatalf("a pause of %s restarted or moved the service: %s -> %s (L4)", pause, owner, out.To)
+	}
+	// After a pause the client may need another second to resolve the address again, as it would with a single server.
+	if limit := pause + time.Second + slack; out.Outage > limit {
+		t.Errorf("a pause of %s caused an outage of %s, want at most %s (L4)", pause, out.Outage, limit)
+	}
+
+	// Requests to the nodes' own addresses bypass the virtual IP, so they show when each service executes.
+	since := time.Now()
+	direct := map[string]*lab.Client{}
+	for _, node := range Nodes[:2] {
+		target := netip.AddrPortFrom(c.Lab.Node(node).Addr(0), Port)
+		if direct[node], err = c.Lab.StartClient(lab.ClientOptions{Target: target, Every: 20 * time.Millisecond}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.passes(ctx, t, mustFind(t, "cut from peers"))
+	before, after := responseTimes(direct[owner], since), responseTimes(direct[Other(owner)], since)
+	if len(before) == 0 || len(after) == 0 {
+		t.Fatalf("the previous owner responded %d times and the new owner %d times, want both to respond", len(before), len(after))
+	}
+	if overlap := before[len(before)-1].Sub(after[0]); overlap > 0 {
+		t.Errorf("the service on %s still responded %s after it had started on the other node (S2)", owner, overlap)
+	}
+}
+
+// serviceInvocation returns an identifier that systemd changes each time it starts the service on the node.
+func (c *Cluster) serviceInvocation(ctx context.Context, t *testing.T, node string) string {
+	t.Helper()
+	id, err := c.Shell(ctx, node, "systemctl", "show", "--property=InvocationID", "--value", Unit)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return id
+}
+
+// responseTimes returns when the client received successful responses, oldest first.
+func responseTimes(client *lab.Client, since time.Time) (times []time.Time) {
+	for _, r := range client.Requests(since) {
+		if r.Err == "" {
+			times = append(times, r.End)
+		}
+	}
+	return times
+}

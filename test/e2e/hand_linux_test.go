@@ -1,0 +1,179 @@
+//go:build release
+
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// TestSystemdByHand: what administrators do to a unit with systemctl. A stop is respected and shown, a restart is no
+// failure, both move the group to the ready standby, and a start takes a stop back.
+func TestSystemdByHand(t *testing.T) {
+	beside(t)
+	c, ctx := systemd(t, Options{Service: "apache2"})
+	hactl := func(want string, args ...string) {
+		t.Helper()
+		out, err := c.Hactl(ctx, Nodes[2], args...)
+		if !strings.Contains(strings.Join(strings.Fields(out), " "), want) { // long texts are broken into lines
+			t.Errorf("hactl %s: got %v\n%s\nwant %q", strings.Join(args, " "), err, out, want)
+		}
+	}
+	moves := func(what, verb string) (from string) {
+		t.Helper()
+		from, since := c.settled(ctx, t), c.Client.Mark()
+		if _, err := c.Shell(ctx, from, "systemctl", verb, ApacheUnit); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.steady(ctx, time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		out, err := c.outcome(ctx, Outcome{Fault: what, From: from}, since)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Logf("%-28s outage %s, %d failed, %s -> %s", what, out.Outage.Round(time.Millisecond), out.Failed, out.From, out.To)
+		if out.To == from || out.Outage > 2*time.Second {
+			t.Errorf("%s: outage %s, %s -> %s, want a move within 2 s", what, out.Outage, from, out.To)
+		}
+		return from
+	}
+	failovers := func() int {
+		c.settled(ctx, t)
+		out, _ := c.Hactl(ctx, Nodes[0], "events")
+		return strings.Count(out, "failover")
+	}
+	before := failovers() // the slower of two first starts may be one
+	for range 3 {         // as many as exhaust restarts and failovers, if it counts as a failure
+		moves("systemctl restart apache2", "restart")
+	}
+	hactl("apache is being restarted by hand on", "events")
+	if out, _ := c.Hactl(ctx, Nodes[2], "events"); strings.Contains(strings.Join(strings.Fields(out), " "),
+		"stopped by hand") {
+		t.Errorf("a restart is told as a stop:\n%s", out)
+	}
+	off := moves("systemctl stop apache2", "stop")
+	hactl("stopped by hand; hactl resource online apache takes it back, and so does systemctl start", "resource", "list")
+	if _, err := c.Shell(ctx, off, "systemctl", "restart", AgentUnit); err != nil { // the next agent respects it too
+		t.Fatal(err)
+	}
+	time.Sleep(3 * time.Second) // in which it would start what it calls failed
+	says(ctx, t, c, off, "inactive", "systemctl", "is-active", ApacheUnit)
+	if _, err := c.Shell(ctx, off, "systemctl", "start", ApacheUnit); err != nil {
+		t.Fatal(err)
+	}
+	c.settled(ctx, t)
+
+	off = moves("systemctl stop apache2", "stop")
+	hactl("goes online on "+off, "resource", "online", "apache", "--node", off)
+	c.settled(ctx, t)
+	says(ctx, t, c, off, "active", "systemctl", "is-active", ApacheUnit)
+	hactl("apache is offline on "+off, "resource", "offline", "apache", "--node", off, "--wait")
+	says(ctx, t, c, off, "inactive", "systemctl", "is-active", ApacheUnit)
+	hactl("goes online", "resource", "online", "apache")
+	if n := failovers() - before; n > 0 {
+		out, _ := c.Hactl(ctx, Nodes[0], "events")
+		t.Errorf("something counted as a failure:\n%s", out)
+	}
+	for _, verb := range []string{"disable", "enable"} { // of the agent itself, on a node that runs on
+		if _, err := c.Shell(ctx, off, "systemctl", verb, AgentUnit); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.poll(ctx, "status knows of systemctl "+verb, func() (bool, string) {
+			out, err := c.Hactl(ctx, Nodes[2], "status")
+			text := strings.Join(strings.Fields(out), " ")
+			return strings.Contains(text, "systemctl enable "+AgentUnit) == (verb == "disable"), fmt.Sprint(out, err)
+		}); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// settled waits for a ready standby and returns the owner.
+func (c *Cluster) settled(ctx context.Context, t *testing.T) string {
+	t.Helper()
+	if err := c.WaitReady(ctx); err != nil {
+		t.Fatal(err)
+	}
+	owner, err := c.Owner(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return owner
+}
+
+// TestSystemdReboot: a reboot without a drain is a planned move. The agent stops before the units that it manages. An
+// interface that is configured anew is no reason to give up its address.
+func TestSystemdReboot(t *testing.T) {
+	beside(t)
+	c, ctx := systemd(t, Options{Service: "apache2"})
+	var failed []int
+	for range 3 {
+		owner, since := c.settled(ctx, t), c.Client.Mark()
+		if err := c.reboot(ctx, owner, "systemctl", "reboot"); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.steady(ctx, time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		out, err := c.outcome(ctx, Outcome{Fault: "reboot", From: owner}, since)
+		if err != nil {
+			t.Fatal(err)
+		}
+		report, err := c.Client.Report(since)
+		t.Logf("reboot: %s -> %s: %s (%v)", out.From, out.To, report, err)
+		if out.To == owner {
+			t.Errorf("%s has the group again, want a planned move", owner)
+		}
+		failed = append(failed, out.Failed)
+	}
+	// Without a planned move each costs six or more. A busy machine may cost one of them as much, and no more.
+	if slices.Sort(failed); failed[1] > 4 || failed[2] > 8 {
+		t.Errorf("%v requests failed, want a planned move each time", failed)
+	}
+	c.reconfigures(ctx, t)
+}
+
+// reconfigures has systemd-networkd configure the owner's interface anew, which takes all addresses off it for a
+// moment, as often as exhausts restarts and failovers if it counts as a failure.
+func (c *Cluster) reconfigures(ctx context.Context, t *testing.T) {
+	t.Helper()
+	shell := func(node string, args ...string) {
+		t.Helper()
+		if _, err := c.Shell(ctx, node, args...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, n := range Nodes[:2] {
+		text := fmt.Sprintf("[Match]\nName=eth0\n[Network]\nAddress=%s/24\n", c.Lab.Node(n).Addr(0))
+		if err := c.System(n).WriteFile("/etc/systemd/network/eth0.network", []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		shell(n, "systemctl", "start", "systemd-networkd")
+		shell(n, "/lib/systemd/systemd-networkd-wait-online", "--interface=eth0", "--timeout=20")
+	}
+	for range 3 {
+		owner := c.settled(ctx, t)
+		if err := c.steady(ctx, time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		since := c.Client.Mark()
+		shell(owner, "networkctl", "reconfigure", "eth0")
+		if err := c.steady(ctx, time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		out, err := c.outcome(ctx, Outcome{Fault: "networkctl reconfigure", From: owner}, since)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Logf("networkctl reconfigure: outage %s, %d failed, %s -> %s", out.Outage.Round(time.Millisecond), out.Failed,
+			out.From, out.To)
+		if out.Outage > time.Second || out.Breach() != "" {
+			t.Errorf("outage %s, %s", out.Outage, out.Breach())
+		}
+	}
+}

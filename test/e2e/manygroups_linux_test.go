@@ -1,0 +1,102 @@
+//go:build release
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const addressOnlyGroup = `
+[[group]]
+name = "extra%[1]d"
+
+[[group.resource]]
+name = "vip"
+type = "address"
+address = "198.19.0.%[1]d/32"
+interface = "eth0"
+`
+
+// pinOwnerToOneCPU makes the owner a machine with one processor, on which a busy agent starves the service. The other
+// nodes get the remaining processors.
+func pinOwnerToOneCPU(t *testing.T, c *Cluster) {
+	t.Helper()
+	owner, err := c.Owner(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var first, others unix.CPUSet
+	if err := unix.SchedGetaffinity(0, &others); err != nil {
+		t.Fatal(err)
+	}
+	if others.Count() < 2 {
+		t.Skip("needs two processors")
+	}
+	cpu := 0
+	for !others.IsSet(cpu) {
+		cpu++
+	}
+	first.Set(cpu)
+	others.Clear(cpu)
+	for _, n := range c.Lab.Nodes() {
+		cpus := &others
+		if n.Name == owner {
+			cpus = &first
+		}
+		for _, pid := range n.PIDs() {
+			threads, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid)) // empty if the process has exited
+			for _, thread := range threads {
+				id, _ := strconv.Atoi(thread.Name())
+				if err := unix.SchedSetaffinity(id, cpus); err != nil && err != unix.ESRCH {
+					t.Fatal(err)
+				}
+			}
+		}
+	}
+}
+
+// TestAddingGroupsDoesNotInterruptARunningGroup applies 100 more groups while clients use the first one.
+func TestAddingGroupsDoesNotInterruptARunningGroup(t *testing.T) {
+	for _, profile := range []string{"standard", "lan", "fast"} {
+		t.Run(profile, func(t *testing.T) {
+			c, ctx := formed(t, Options{Timing: profile, PlainProbe: true})
+			text, err := c.Config()
+			if err != nil {
+				t.Fatal(err)
+			}
+			for i := 1; i <= 100; i++ {
+				text += fmt.Sprintf(addressOnlyGroup, i)
+			}
+			pinOwnerToOneCPU(t, c)
+			since := c.Client.Mark()
+			if err := c.apply(ctx, text); err != nil {
+				t.Fatal(err)
+			}
+			if err := c.WaitReady(ctx); err != nil {
+				t.Fatal(err)
+			}
+			t.Logf("all groups were ready after %v", time.Since(since).Round(time.Millisecond))
+			if st, err := c.Status(ctx); err != nil || len(st.Groups) != 101 {
+				t.Fatalf("the cluster has %d groups, want 101 (error: %v)", len(st.Groups), err)
+			}
+			if err := c.Client.Steady(ctx, time.Now(), 2*time.Second); err != nil {
+				t.Fatal(err)
+			}
+			report, err := c.Client.Report(since)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Log(report)
+			// One dropped SYN is enough to fail a request, because the client gives up before the retransmission.
+			if report.Failed > 0 || len(report.Nodes) != 1 || report.Gap > 400*time.Millisecond {
+				t.Error("the running group was interrupted")
+			}
+		})
+	}
+}

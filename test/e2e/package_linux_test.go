@@ -1,0 +1,84 @@
+//go:build release
+
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+)
+
+// packaged makes the deb of 1.0.1 as for a release, and from that the one of 1.0.2: to compress it as well would take
+// longer than to install both.
+func packaged(t *testing.T) (first, next string) {
+	t.Helper()
+	dir := t.TempDir()
+	out, err := exec.Command("sh", "-ec", `../../scripts/package -o "$1" -only linux/$2 1.0.1
+		cd "$1"
+		dpkg-deb --raw-extract had_1.0.1_$2.deb next
+		sed -i 's/^Version: .*/Version: 1.0.2/' next/DEBIAN/control
+		cd "$OLDPWD"
+		CGO_ENABLED=0 go build -ldflags "-s -w -X main.linked=v1.0.2" -o "$1/next/usr/bin/" ../../cmd/had ../../cmd/hactl
+		dpkg-deb -Zgzip -z1 --build "$1/next" "$1/next.deb"`, "sh", dir, runtime.GOARCH).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return filepath.Join(dir, "had_1.0.1_"+runtime.GOARCH+".deb"), filepath.Join(dir, "next.deb")
+}
+
+// TestPackage is the life of the package on the nodes of a cluster: installed on fresh machines, upgraded, removed,
+// installed again and purged. Clients do not notice the upgrade. The removal is a planned move without a drain.
+func TestPackage(t *testing.T) {
+	beside(t)
+	if _, err := exec.LookPath("dpkg"); err != nil {
+		t.Skip("needs a Debian host")
+	}
+	first, next := packaged(t)
+	c, ctx := systemd(t, Options{Timing: *timing, Package: first})
+	runsVersion := func(want string) {
+		t.Helper()
+		st, err := c.Status(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, n := range st.Nodes {
+			if n.Version != want {
+				t.Errorf("%s runs %s, want %s", n.Name, n.Version, want)
+			}
+		}
+	}
+	runsVersion("v1.0.1")
+	c.passes(ctx, t, Upgraded(next))
+	runsVersion("v1.0.2")
+	c.passes(ctx, t, Drill{Name: "removed", Moves: true, Fault: func(ctx context.Context, c *Cluster,
+		owner string) error {
+		_, err := c.Shell(ctx, owner, "dpkg", "--remove", "had")
+		return err
+	}, Repair: func(ctx context.Context, c *Cluster, owner string) error {
+		if err := c.without(owner); err != nil {
+			return err
+		}
+		says(ctx, t, c, owner, "Restart=on-abort", "systemctl", "show", "--property=Restart", Unit)
+		return c.Upgrade(ctx, owner, next) // it is the same node as before
+	}})
+	purged(ctx, t, c)
+}
+
+// purged takes the package off the witness with all that made it a node.
+func purged(ctx context.Context, t *testing.T, c *Cluster) {
+	t.Helper()
+	const node = "witness"
+	if out, err := c.Shell(ctx, node, "dpkg", "--purge", "had"); err != nil {
+		t.Errorf("%v: %s", err, out)
+	}
+	for _, pattern := range []string{"/etc/had*", "/var/lib/had*", "/run/had*", "/usr/bin/had", "/usr/share/doc/had",
+		"/etc/systemd/system/multi-user.target.wants/had*"} {
+		if out, err := c.Shell(ctx, node, "sh", "-c", fmt.Sprintf("ls -d %s", pattern)); err == nil {
+			t.Errorf("left: %s", strings.TrimSpace(out))
+		}
+	}
+}

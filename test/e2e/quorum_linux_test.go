@@ -1,0 +1,97 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"hacluster/internal/api"
+)
+
+// quorumDrill has the steps that the tests of dynamic quorum share. Each step fails the test on an error.
+type quorumDrill struct {
+	*Cluster
+	t   *testing.T
+	ctx context.Context
+}
+
+func newQuorumDrill(t *testing.T, o Options) (d quorumDrill, owner, standby string) {
+	t.Helper()
+	o.Service, o.Cold, o.Minimal = "test", true, true
+	c, ctx := systemd(t, o)
+	d = quorumDrill{c, t, ctx}
+	owner, err := c.Owner(ctx)
+	d.must(err)
+	return d, owner, Other(owner)
+}
+
+func (d quorumDrill) must(err error) {
+	d.t.Helper()
+	if err != nil {
+		d.t.Fatal(err)
+	}
+}
+
+func (d quorumDrill) sh(node string, args ...string) string {
+	d.t.Helper()
+	out, err := d.Shell(d.ctx, node, args...)
+	d.must(err)
+	d.t.Logf("%s: %v\n%s", node, args, out)
+	return out
+}
+
+func (d quorumDrill) until(what string, ok func(api.Status) bool) {
+	d.t.Helper()
+	d.must(d.poll(d.ctx, what, func() (bool, string) {
+		st, err := d.Status(d.ctx)
+		return err == nil && ok(st), fmt.Sprintf("%v, %+v, %v", err, st.Quorum, st.Warnings)
+	}))
+}
+
+// untilOnlyVoter waits until a member serves as the only voter, and the other member responds.
+func (d quorumDrill) untilOnlyVoter(node string) {
+	d.t.Helper()
+	d.until(node+" serves as the only voter", func(st api.Status) bool {
+		return !st.Stale && st.Quorum.OnlyVoter == node && Web(st).Owner == node && Web(st).State == api.GroupOnline &&
+			st.HasOtherMember(node)
+	})
+}
+
+// unnoticed checks that no request fails during the steps, and that the owner's service is not restarted.
+func (d quorumDrill) unnoticed(owner string, steps func()) {
+	d.t.Helper()
+	d.must(d.steady(d.ctx, time.Now()))
+	invocation := func() string { return d.sh(owner, "systemctl", "show", "--property=InvocationID", Unit) }
+	before, since := invocation(), d.Client.Mark()
+	steps()
+	d.must(d.steady(d.ctx, time.Now()))
+	report, err := d.Client.Report(since)
+	d.must(err)
+	d.t.Logf("%d of %d requests failed", report.Failed, len(d.Client.Requests(since)))
+	if restarted := invocation() != before; report.Failed > 0 || restarted {
+		d.t.Errorf("%d requests failed; service restarted: %v", report.Failed, restarted)
+	}
+}
+
+// rebootSlowly reboots a node gracefully, and keeps it off for longer than any lease.
+func (d quorumDrill) rebootSlowly(node string) {
+	d.t.Helper()
+	st, err := d.Status(d.ctx)
+	d.must(err)
+	s, begun := d.System(node), time.Now()
+	s.Firmware = st.Timing.Longest + 2*time.Second
+	boots := s.Boots()
+	s.Exec(d.ctx, "systemctl", "reboot").Run() // the command may be killed by the shutdown
+	d.must(s.WaitBooted(d.ctx, boots+1))
+	d.t.Logf("%s took %s to shut down and boot, and was off for %s", node, time.Since(begun)-s.Firmware, s.Firmware)
+}
+
+func TestStandbyRebootsWhileWitnessIsOff(t *testing.T) {
+	d, owner, standby := newQuorumDrill(t, Options{Timing: "lan"})
+	d.unnoticed(owner, func() {
+		d.must(d.Lab.Node("witness").PowerCut())
+		d.rebootSlowly(standby)
+	})
+	d.untilOnlyVoter(owner)
+}

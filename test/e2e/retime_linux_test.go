@@ -1,0 +1,81 @@
+//go:build release
+
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/internal/lease"
+)
+
+// TestRetime: another timing is applied to a living cluster, and no client notices.
+func TestRetime(t *testing.T) {
+	beside(t)
+	c, ctx := formed(t, Options{})
+	for _, step := range []struct {
+		profile  lease.Profile
+		override string
+	}{
+		{lease.Fast, ""},
+		{lease.Fast, `timing_override = { raft_heartbeat = "200ms" }`},
+		{lease.Standard, ""},
+		{lease.LAN, ""},
+	} {
+		owner, err := c.Owner(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := c.steady(ctx, time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		c.o.Timing = string(step.profile)
+		text, err := c.Config()
+		if err != nil {
+			t.Fatal(err)
+		}
+		named := fmt.Sprintf("timing = %q\n", step.profile)
+		with := strings.Replace(text, named, named+step.override+"\n", 1)
+		if with == text {
+			t.Fatalf("no %s in %s", named, text)
+		}
+		file := filepath.Join(c.Lab.Dir(), "cluster.toml")
+		if err := os.WriteFile(file, []byte(with), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		since := c.Client.Mark()
+		if _, err := c.Hactl(ctx, Nodes[0], "apply", file); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.steady(ctx, time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		out, err := c.outcome(ctx, Outcome{Fault: "timing " + string(step.profile), From: owner}, since)
+		if err != nil {
+			t.Fatal(err)
+		}
+		st, err := c.Status(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Logf("%s %s: outage %s, %d failed", step.profile, step.override, out.Outage, out.Failed)
+		if out.To != owner || out.Failed != 0 || out.Breach() != "" {
+			t.Errorf("owner %s -> %s, %d failed, %s", owner, out.To, out.Failed, out.Breach())
+		}
+		for _, name := range Nodes {
+			var kept lease.Timing
+			text, err := os.ReadFile(c.Lab.Node(name).Path("var", "lib", "had", "timing.json"))
+			if err == nil {
+				err = json.Unmarshal(text, &kept)
+			}
+			if err != nil || kept != st.Timing || kept.Profile != step.profile {
+				t.Errorf("%s starts with %+v (%v), want %+v", name, kept, err, st.Timing)
+			}
+		}
+	}
+}

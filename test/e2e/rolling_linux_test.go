@@ -1,0 +1,153 @@
+//go:build release
+
+package e2e
+
+import (
+	"context"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// roll is rolling in a test.
+func (c *Cluster) roll(ctx context.Context, t *testing.T, on string, options ...string) {
+	t.Helper()
+	if err := c.rolling(ctx, on, options...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// awaitAsked is nextAsked in a test.
+func (c *Cluster) awaitAsked(ctx context.Context, t *testing.T, on string) string {
+	t.Helper()
+	node, err := c.nextAsked(ctx, on)
+	if err != nil {
+		out, _ := c.Hactl(ctx, Nodes[1], "status")
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return node
+}
+
+// rolled waits for the end of the run, and checks that no client has noticed it.
+func (c *Cluster) rolled(ctx context.Context, t *testing.T, what string, since time.Time) {
+	t.Helper()
+	if err := c.awaitRolled(ctx); err != nil {
+		t.Error(err)
+	}
+	if err := c.WaitReady(ctx); err != nil {
+		t.Error(err)
+	}
+	r, err := c.Client.Report(since)
+	t.Logf("%s, clients: %s (%v)", what, r, err)
+	if err != nil || r.Failed > 0 {
+		t.Errorf("%s: clients noticed it: %s", what, r)
+	}
+}
+
+// TestRollingRuns does the work of examples/patch-night and examples/deploy-war while clients work.
+func TestRollingRuns(t *testing.T) {
+	c, ctx := systemd(t, Options{Timing: *timing})
+	patchNight(ctx, t, c)
+	deployWAR(ctx, t, c)
+}
+
+// patchNight starts all three machines again by one command. The hactl that does it runs on the owner, and so ends with
+// it; the cluster takes that node back itself.
+func patchNight(ctx context.Context, t *testing.T, c *Cluster) {
+	t.Helper()
+	owner, err := c.Owner(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	boots, since := map[string]int{}, c.Client.Mark()
+	for _, n := range Nodes {
+		boots[n] = c.System(n).Boots()
+	}
+	order, err := c.PatchNight(ctx, owner)
+	if err != nil {
+		out, _ := c.Hactl(ctx, Nodes[1], "status")
+		t.Fatalf("%v\n%s", err, out)
+	}
+	if want := []string{"witness", Other(owner), owner}; !slices.Equal(order, want) {
+		t.Errorf("order %v, want %v", order, want)
+	}
+	c.rolled(ctx, t, "patch night", since)
+	for _, n := range Nodes {
+		if got := c.System(n).Boots(); got != boots[n]+1 {
+			t.Errorf("%s was started %d times", n, got-boots[n])
+		}
+	}
+}
+
+// deployWAR gives both Tomcats another application. The first hactl is killed, and another one goes on.
+func deployWAR(ctx context.Context, t *testing.T, c *Cluster) {
+	t.Helper()
+	c.mayDrift(ctx, t, "")
+	since := c.Client.Mark()
+	c.roll(ctx, t, Nodes[0], "--nodes", Nodes[0]+","+Nodes[1])
+	first := c.awaitAsked(ctx, t, Nodes[0])
+	if _, err := c.Shell(ctx, Nodes[0], "systemctl", "kill", "--signal=KILL", "rolling.service"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Hactl(ctx, Nodes[1], "rolling", "run", "--", "true"); err == nil ||
+		!strings.Contains(err.Error(), "has not ended") {
+		t.Errorf("a second run: %v", err)
+	}
+	c.roll(ctx, t, Nodes[1], "--continue", "--yes")
+	for _, want := range []string{first, Other(first)} {
+		node := c.awaitAsked(ctx, t, Nodes[1])
+		if node != want {
+			t.Errorf("it is the turn of %s, want %s", node, want)
+		}
+		for _, do := range [][]string{{"systemctl", "stop", Unit},
+			{"sh", "-c", "mkdir -p /var/lib/tomcat10/webapps/new && echo new > /var/lib/tomcat10/webapps/new/index.html"},
+			{"systemctl", "start", Unit}} {
+			if _, err := c.Shell(ctx, node, do...); err != nil {
+				t.Error(err)
+			}
+		}
+		if node == first {
+			c.mayDrift(ctx, t, "/var/lib/tomcat10/webapps/new/index.html")
+		}
+		os.Remove(c.askedOn(Nodes[1]))
+	}
+	c.rolled(ctx, t, "new application", since)
+	c.mayDrift(ctx, t, "")
+}
+
+// mayDrift compares the Tomcats. Only one file may differ, and moves are refused as long as it does; empty: none may.
+func (c *Cluster) mayDrift(ctx context.Context, t *testing.T, file string) {
+	t.Helper()
+	config, err := c.example()
+	if err != nil {
+		t.Fatal(err)
+	}
+	const applied = "/root/files.toml"
+	if err := c.System(Nodes[0]).WriteFile(applied, []byte(config+`
+[[group.files]]
+paths = ["/etc/tomcat10", "/var/lib/tomcat10/webapps"]
+except = ["ROOT"]
+differ = ["server.xml //Engine/@jvmRoute"]
+require = true
+`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Hactl(ctx, Nodes[0], "apply", applied); err != nil {
+		t.Fatal(err)
+	}
+	out, err := c.Hactl(ctx, Nodes[0], "drift", "show")
+	if file == "" {
+		if err != nil || !strings.Contains(out, "nothing differs") {
+			t.Errorf("%s (%v)", out, err)
+		}
+		return
+	}
+	if err == nil || strings.Count(out, " /") != 1 || !strings.Contains(out, file) {
+		t.Errorf("%s (%v), want only %s", out, err, file)
+	}
+	if _, err := c.Hactl(ctx, Nodes[0], "group", "move", Group, "--dry-run"); err == nil {
+		t.Error("a move to a node with other files is allowed")
+	}
+}

@@ -1,0 +1,178 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"hacluster/test/lab"
+)
+
+// setupGroup is the group of the application in every example that can be a set-up.
+const setupGroup = "idm"
+
+// group is the drill's group.
+func (c *Cluster) group() string {
+	if c.o.Setup != "" {
+		return setupGroup
+	}
+	return Group
+}
+
+// secrets of the machines of a set-up. An administrator makes them as the rendered files say.
+const (
+	ajpSecret  = "b3f1c09d5a7e4862"
+	password   = "5d41a7c9e03b" // of the status page of httpd
+	sessionKey = "0123456789abcdef0123456789abcdef"
+)
+
+// setupFile is a file of an example (Options.Setup) with the addresses of the lab; empty: there is none.
+func (c *Cluster) setupFile(name string) (string, error) {
+	text, err := os.ReadFile(filepath.Join(moduleRoot(), "examples", c.o.Setup, name))
+	if errors.Is(err, os.ErrNotExist) {
+		return "", nil
+	}
+	addr := func(node int) string { return c.Lab.Node(Nodes[node]).Addr(0).String() }
+	return strings.NewReplacer("10.0.0.11", addr(0), "10.0.0.12", addr(1), "10.0.0.13", addr(2), "10.0.0.5/24",
+		c.VIP.String()).Replace(string(text)), err
+}
+
+// setUpTomcat does to a machine what the README of an example of examples/ says.
+func (c *Cluster) setUpTomcat(ctx context.Context, name string) error {
+	s := c.systems[name]
+	server, err := c.setupFile("server-" + name + ".xml")
+	if err != nil {
+		return err
+	}
+	errs := []error{s.WriteFile("/etc/tomcat10/server.xml", []byte(server), 0o644),
+		s.WriteFile("/etc/default/tomcat10", []byte(tomcatOpts), 0o644), deploy(s, "/var/lib/tomcat10/webapps/idm"),
+		s.WriteFile("/etc/had/balancer/password", []byte(password+"\n"), 0o600)}
+	if strings.Contains(server, "tomcat.pem") {
+		_, err = c.Shell(ctx, name, "sh", "-c", "cd /etc/tomcat10 && openssl req -x509 -newkey rsa:2048 -nodes -subj /CN="+
+			c.Lab.Node(name).Addr(0).String()+" -days 30 -keyout key.pem -out tomcat-ca.pem 2>/dev/null && "+
+			"cat key.pem tomcat-ca.pem > tomcat.pem && chgrp tomcat tomcat.pem && chmod 640 tomcat.pem")
+		errs = append(errs, err)
+	}
+	_, err = c.Shell(ctx, name, "sh", "-c", fmt.Sprintf("printf 'ajp.secret=%s\\nsession.key=%s\\n' >> "+
+		"/etc/tomcat10/catalina.properties && systemctl disable --quiet tomcat10 apache2", ajpSecret, sessionKey))
+	return errors.Join(append(errs, err, c.setUpOperator(ctx, name))...)
+}
+
+// deploy puts the application of the examples into a folder.
+func deploy(s *lab.System, folder string) (err error) {
+	for _, f := range []string{"index.jsp", "health", "WEB-INF/web.xml"} {
+		err = errors.Join(err, s.CopyIn(filepath.Join(moduleRoot(), "examples/tomcat-sessions/counter", f),
+			filepath.Join(folder, f)))
+	}
+	return err
+}
+
+// setUpOperator makes the second Tomcat of a machine, if the example has one.
+func (c *Cluster) setUpOperator(ctx context.Context, name string) error {
+	server, err := c.setupFile("operator-" + name + ".xml")
+	if err != nil || server == "" {
+		return err
+	}
+	unit, err := c.setupFile("tomcat-operator.service")
+	if err != nil {
+		return err
+	}
+	const base = "/var/lib/tomcat-operator"
+	s := c.systems[name]
+	if _, err := c.Shell(ctx, name, "sh", "-c", "install -d -o tomcat -g tomcat "+base+" "+base+"/webapps "+base+"/logs "+
+		base+"/work && cp -a /etc/tomcat10 "+base+"/conf"); err != nil {
+		return err
+	}
+	return errors.Join(s.WriteFile(base+"/conf/server.xml", []byte(server), 0o644), deploy(s, base+"/webapps/operator"),
+		s.WriteFile("/etc/systemd/system/tomcat-operator.service", []byte(unit), 0o644))
+}
+
+// setUpHTTPD does the same with httpd, if the example has one.
+func (c *Cluster) setUpHTTPD(ctx context.Context, name string, start bool) error {
+	conf, err := c.setupFile("tomcat.conf")
+	if err != nil || conf == "" {
+		return err
+	}
+	site, err := os.ReadFile(filepath.Join(moduleRoot(), "examples/tomcat-mod_jk/site.conf"))
+	if err != nil {
+		return err
+	}
+	s, modules := c.systems[name], "a2enmod -q ssl && "
+	if strings.Contains(conf, "balancer://") {
+		modules = "a2dismod -q jk && a2enmod -q ssl headers proxy_balancer lbmethod_bybusyness proxy_ajp proxy_http && "
+	}
+	err = errors.Join(s.WriteFile("/etc/apache2/conf-enabled/tomcat.conf", []byte(conf), 0o644),
+		s.WriteFile("/etc/apache2/ajp-secret.conf", []byte("Define ajp_secret "+ajpSecret+"\n"), 0o600),
+		s.WriteFile("/etc/apache2/sites-enabled/000-default.conf", site, 0o644),
+		s.WriteFile("/etc/sysctl.d/50-tomcat.conf", []byte("net.ipv4.tcp_keepalive_time = 5\n"+
+			"net.ipv4.tcp_keepalive_intvl = 1\nnet.ipv4.tcp_keepalive_probes = 16\n"), 0o644))
+	if err != nil {
+		return err
+	}
+	then := "sysctl --quiet --load=/etc/sysctl.d/50-tomcat.conf"
+	if start {
+		then += " && systemctl restart apache2"
+	}
+	if strings.Contains(conf, "tomcat-ca.pem") {
+		if err := c.trustTomcats(ctx, name); err != nil {
+			return err
+		}
+	}
+	_, err = c.Shell(ctx, name, "sh", "-c", modules+"cd /etc/apache2 && openssl req -x509 -newkey rsa:2048 -nodes "+
+		"-subj /CN=idm.example.org -days 30 -keyout idm.pem -out cert.pem 2>/dev/null && cat cert.pem >> idm.pem && "+
+		"htpasswd -bcB had.passwd had "+password+" && apache2ctl configtest && "+then)
+	return err
+}
+
+// trustTomcats gives httpd the certificates of both Tomcats. Each is its own authority here.
+func (c *Cluster) trustTomcats(ctx context.Context, name string) error {
+	trusted := ""
+	for _, node := range Nodes[:2] {
+		cert, err := c.Shell(ctx, node, "cat", "/etc/tomcat10/tomcat-ca.pem")
+		if err != nil {
+			return err
+		}
+		trusted += cert + "\n"
+	}
+	return c.systems[name].WriteFile("/etc/apache2/tomcat-ca.pem", []byte(trusted), 0o644)
+}
+
+// setUpExample sets one machine up for Options.Setup. In an example whose cluster does not run httpd, the machine of
+// the witness does.
+func (c *Cluster) setUpExample(ctx context.Context, name string) error {
+	text, err := c.setupFile("cluster.toml")
+	if err != nil {
+		return err
+	}
+	clustered := strings.Contains(text, ApacheUnit)
+	if name == "witness" {
+		if clustered {
+			return nil
+		}
+		return c.setUpHTTPD(ctx, name, true)
+	}
+	if clustered {
+		err = c.setUpHTTPD(ctx, name, false)
+	}
+	return errors.Join(err, c.setUpTomcat(ctx, name))
+}
+
+// site is where clients find the application of the example.
+func (c *Cluster) site() (string, error) {
+	conf, err := c.setupFile("tomcat.conf")
+	if err != nil {
+		return "", err
+	}
+	text, err := c.setupFile("cluster.toml")
+	switch at := netip.AddrPortFrom(c.VIP.Addr(), Port); {
+	case conf == "":
+		return "http://" + at.String() + "/idm/", err
+	case strings.Contains(text, `type = "address"`):
+		return "https://" + c.VIP.Addr().String() + "/idm/", err
+	}
+	return "https://" + c.Lab.Node("witness").Addr(0).String() + "/idm/", err
+}

@@ -1,0 +1,102 @@
+//go:build release
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// TestShell: the command of an exclusive resource is a shell that waits for the service. The shell is killed, and
+// what it started is not: the service must end before another one begins, here or on the other node (S2).
+func TestShell(t *testing.T) {
+	beside(t)
+	c, ctx := formed(t, Options{NoApply: true})
+	service := filepath.Join(c.Bin, "testservice") + " -listen :8080"
+	file := filepath.Join(c.Lab.Dir(), "cluster.toml")
+	if err := os.WriteFile(file, fmt.Appendf(nil, `name = "drill"
+nodes = ["tomcat1", "tomcat2"]
+witnesses = ["witness"]
+[[group]]
+name = %q
+[[group.resource]]
+name = "service"
+type = "process"
+command = ["/bin/sh", "-c", "%s; true"]
+probe = [{ type = "http", url = "http://127.0.0.1:8080/", interval = "500ms", timeout = "450ms" }]
+[[group.resource]]
+name = "vip"
+type = "address"
+address = %q
+`, Group, service, c.VIP), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Hactl(ctx, Nodes[0], "apply", file, "--wait"); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Instruments(); err != nil {
+		t.Fatal(err)
+	}
+	twice, end, done := 0, make(chan struct{}), make(chan struct{})
+	go func() { // looks on both nodes at one moment, again and again
+		defer close(done)
+		for range time.Tick(10 * time.Millisecond) {
+			if len(c.processes(Nodes[0], service+"\x00")) > 0 && len(c.processes(Nodes[1], service+"\x00")) > 0 {
+				twice++
+			}
+			select {
+			case <-end:
+				return
+			default:
+			}
+		}
+	}()
+	owner, first := "", ""
+	for kill := range 3 { // one restart, one failover, and one restart there
+		if err := c.steady(ctx, time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		var err error
+		if owner, err = c.Owner(ctx); err != nil {
+			t.Fatal(err)
+		}
+		if kill == 0 {
+			first = owner
+		}
+		shells := c.processes(owner, "/bin/sh\x00-c\x00")
+		if len(shells) != 1 {
+			t.Fatalf("shells on %s: %v", owner, shells)
+		}
+		if err := c.Lab.Node(owner).Signal(shells[0], unix.SIGKILL); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := c.steady(ctx, time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	close(end)
+	<-done
+	if twice > 0 {
+		t.Errorf("the service ran on both nodes at %d looks, 10 ms apart", twice)
+	}
+	if owner == first {
+		t.Errorf("the group did not move, so nothing was shown: it is on %s", owner)
+	}
+}
+
+// processes lists the processes of a node whose command line, with zero bytes between the arguments, has text in it.
+func (c *Cluster) processes(node, text string) (pids []int) {
+	for _, pid := range c.Lab.Node(node).PIDs() {
+		line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+		if strings.Contains(strings.ReplaceAll(string(line), " ", "\x00"), strings.ReplaceAll(text, " ", "\x00")) {
+			pids = append(pids, pid)
+		}
+	}
+	return pids
+}

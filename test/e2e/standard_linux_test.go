@@ -1,0 +1,101 @@
+//go:build release
+
+package e2e
+
+import (
+	"context"
+	"errors"
+	"os/exec"
+	"testing"
+	"time"
+
+	"hacluster/test/lab"
+)
+
+// With the standard profile, the address lifetime alone prevents a split brain. TestDoubleOwnershipIsSeen shows that the
+// same fault causes one with a short lease.
+func TestStandardSurvivesAFlushBesideAFrozenAgent(t *testing.T) {
+	beside(t)
+	c, ctx := formed(t, Options{Timing: "standard", PlainProbe: true})
+	d, _ := Find("all frozen")
+	freeze := d.Fault
+	d.Fault = func(ctx context.Context, c *Cluster, owner string) error {
+		// A process of the frozen node would freeze too, so nft only enters the node's network namespace.
+		return errors.Join(freeze(ctx, c, owner), c.Lab.Node(owner).Do(func() error {
+			return exec.CommandContext(ctx, "nft", "flush", "ruleset").Run()
+		}))
+	}
+	out, err := c.Run(ctx, d)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("outage %s, both answered for %s, both had the address for %s", out.Outage, out.Double, out.Present)
+	if out.Layer != "gate" || out.Double > 0 || out.Present > 0 || out.Outage > out.Limit {
+		t.Errorf("%+v", out)
+	}
+}
+
+// L4 at its limit, with an exclusive service.
+func TestStandardToleratesTenSeconds(t *testing.T) {
+	beside(t)
+	c, ctx := formed(t, Options{Timing: "standard", PlainProbe: true, Cold: true})
+	const pause = 10 * time.Second
+	for name, fault := range map[string]struct{ begin, end func(*lab.Node) error }{
+		"owner paused": {(*lab.Node).Pause, (*lab.Node).Resume},
+		"network silent": {func(n *lab.Node) error { return n.Silence() },
+			func(n *lab.Node) error { return n.Unsilence() }},
+		"carrier lost": {func(n *lab.Node) error { return n.CableOut() },
+			func(n *lab.Node) error { return n.CableIn() }},
+	} {
+		var processes []int // of the service, before and after
+		record := func(_ context.Context, c *Cluster, owner string) error {
+			return c.signalService(owner, func(_ *lab.Node, pid int) error {
+				processes = append(processes, pid)
+				return nil
+			})
+		}
+		out, err := c.Run(ctx, Drill{Name: name, Repair: record,
+			Fault: func(ctx context.Context, c *Cluster, owner string) error {
+				err := errors.Join(record(ctx, c, owner), fault.begin(c.Lab.Node(owner)))
+				time.Sleep(pause) // the fault itself
+				return errors.Join(err, fault.end(c.Lab.Node(owner)))
+			}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Logf("%s: outage %s", name, out.Outage)
+		if out.From != out.To || processes[0] != processes[1] || out.Outage > pause+slack || out.Breach() != "" {
+			t.Errorf("%s: service processes %v, %+v", name, processes, out)
+		}
+	}
+}
+
+// With a second network the owner keeps its lease, so only the timer for the carrier can cause the failover.
+func TestStandardFailsOverWhenTheCarrierStaysLost(t *testing.T) {
+	beside(t)
+	c, ctx := formed(t, Options{Timing: "standard", PlainProbe: true, Net: 2})
+	out, err := c.Run(ctx, Drill{Name: "cable to the clients pulled", Moves: true,
+		Fault:  func(_ context.Context, c *Cluster, owner string) error { return c.Lab.Node(owner).CableOut(0) },
+		Repair: func(_ context.Context, c *Cluster, owner string) error { return c.Lab.Node(owner).CableIn(0) }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("outage %s", out.Outage)
+	if out.Outage < 12*time.Second || out.Outage > 13*time.Second+slack || out.Breach() != "" {
+		t.Errorf("%+v", out)
+	}
+}
+
+// A crashed service and a switchover do not wait for the lease.
+func TestStandardMovesWithoutWaitingForTheLease(t *testing.T) {
+	beside(t)
+	c, ctx := formed(t, Options{Timing: "standard", PlainProbe: true})
+	for _, name := range []string{"service killed", "planned move"} {
+		d, _ := Find(name)
+		out := c.judged(ctx, t, d, false)
+		t.Logf("%s: outage %s", name, out.Outage)
+		if out.From == out.To || out.Outage > slack || out.Breach() != "" {
+			t.Errorf("%+v", out)
+		}
+	}
+}

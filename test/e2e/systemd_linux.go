@@ -1,0 +1,484 @@
+package e2e
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"time"
+
+	"hacluster/test/lab"
+
+	"golang.org/x/sys/unix"
+)
+
+// The units of the service and of the agent on a node with systemd.
+const (
+	Unit      = "tomcat10.service"
+	AgentUnit = "had.service"
+)
+
+// FormSystemd is Form on nodes that run a systemd of their own and Debian's tomcat10, from a base tree
+// (lab.SystemdBase). It does what the README of examples/tomcat-two-nodes-witness tells an administrator to do, and
+// applies that example's cluster.toml. Of the options it knows Timing, Cold, Bin, Package, Log, Prepare and Setup,
+// and as Service "apache2", and "test" for a unit of Tomcat's name that starts at once.
+func FormSystemd(ctx context.Context, base string, o Options) (_ *Cluster, err error) {
+	o.Service = cmp.Or(o.Service, "tomcat")
+	c, err := lay(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, c.Close())
+		}
+	}()
+	c.base = base
+	for i, name := range Nodes {
+		s, err := c.Lab.Node(name).BootSystemd(ctx, base)
+		if err != nil {
+			return nil, err
+		}
+		c.systems[name] = s
+		if err := c.setUp(ctx, name, i); err != nil {
+			return nil, err
+		}
+	}
+	text, err := c.example()
+	if err != nil {
+		return nil, err
+	}
+	if err := c.systems[Nodes[0]].WriteFile("/root/cluster.toml", []byte(text), 0o644); err != nil {
+		return nil, err
+	}
+	c.o.Log("%s: hactl apply cluster.toml", Nodes[0])
+	if _, err := c.Hactl(ctx, Nodes[0], "apply", "/root/cluster.toml"); err != nil {
+		return nil, err
+	}
+	if err := c.WaitReady(ctx); err != nil {
+		return nil, err
+	}
+	if o.Setup != "" {
+		return c, nil
+	}
+	return c, c.Instruments()
+}
+
+// System is the systemd of a node.
+func (c *Cluster) System(node string) *lab.System { return c.systems[node] }
+
+// Shell runs a command inside a node, as an administrator would, and returns what it printed.
+func (c *Cluster) Shell(ctx context.Context, node string, args ...string) (string, error) {
+	out, err := c.systems[node].Exec(ctx, args[0], args[1:]...).CombinedOutput()
+	text := strings.TrimSpace(string(out))
+	if err != nil {
+		return text, fmt.Errorf("%s on %s: %w: %s", strings.Join(args, " "), node, err, text)
+	}
+	return text, nil
+}
+
+// programs installs had on a node.
+func (c *Cluster) programs(ctx context.Context, node string) error {
+	if c.o.Package != "" {
+		return c.Upgrade(ctx, node, c.o.Package)
+	}
+	return c.copyPrograms(node, c.Bin)
+}
+
+func (c *Cluster) copyPrograms(node, bin string) error {
+	s := c.systems[node]
+	return errors.Join(s.CopyIn(filepath.Join(bin, "had"), "/usr/local/bin/had"),
+		s.CopyIn(filepath.Join(bin, "hactl"), "/usr/local/bin/hactl"))
+}
+
+// Upgrade installs another build on a node: a deb, whether the node has had or not, or the programs in a folder.
+func (c *Cluster) Upgrade(ctx context.Context, node, build string) error {
+	if filepath.Ext(build) != ".deb" {
+		if err := c.copyPrograms(node, build); err != nil {
+			return err
+		}
+		_, err := c.Shell(ctx, node, "systemctl", "restart", AgentUnit)
+		return err
+	}
+	file := "/root/" + filepath.Base(build)
+	if err := c.systems[node].CopyIn(build, file); err != nil {
+		return err
+	}
+	out, err := c.Shell(ctx, node, "dpkg", "--install", file)
+	c.o.Log("%s: dpkg --install %s\n%s", node, file, out)
+	return err
+}
+
+// Upgraded installs another build on one node after the other, the owner last.
+func Upgraded(build string) Drill {
+	return Drill{Name: "upgraded", Fault: func(ctx context.Context, c *Cluster, owner string) error {
+		for _, node := range []string{"witness", Other(owner), owner} {
+			if err := c.Upgrade(ctx, node, build); err != nil {
+				return err
+			}
+			if err := c.WaitReady(ctx); err != nil {
+				return err
+			}
+		}
+		return nil
+	}}
+}
+
+// setUp installs one node: binaries, service, membership, agent.
+func (c *Cluster) setUp(ctx context.Context, name string, i int) error {
+	addr := c.Lab.Node(name).Addr(0).String()
+	if err := c.programs(ctx, name); err != nil {
+		return err
+	}
+	if c.o.Setup != "" {
+		if err := c.setUpExample(ctx, name); err != nil {
+			return err
+		}
+	} else if name != "witness" && c.o.Service == "apache2" {
+		if err := c.configureApache(ctx, name); err != nil {
+			return err
+		}
+	} else if name != "witness" && c.o.Service == "test" {
+		if err := c.standIn(name); err != nil {
+			return err
+		}
+	} else if name != "witness" {
+		if err := c.configureTomcat(name); err != nil {
+			return err
+		}
+		if i == 0 && !c.o.Cold { // it serves already, and goes on serving when the cluster takes it over
+			if _, err := c.Shell(ctx, name, "systemctl", "start", Unit); err != nil {
+				return err
+			}
+			if err := c.servesWell(ctx, name); err != nil {
+				return err
+			}
+		}
+	}
+	args := []string{"init", "--cluster", c.group(), "--address", addr}
+	if i > 0 {
+		role := "member"
+		if name == "witness" {
+			role = "witness"
+		}
+		token, err := c.token(ctx, role)
+		if err != nil {
+			return err
+		}
+		args = []string{"join", c.Lab.Node(Nodes[0]).Addr(0).String(), "--token", token, "--role", role, "--address", addr}
+	}
+	c.o.Log("%s: hactl %s", name, args[0])
+	if _, err := c.Hactl(ctx, name, args...); err != nil || c.o.Package != "" { // then hactl has started the agent
+		return err
+	}
+	_, err := c.Shell(ctx, name, "had", "install", "--now")
+	return err
+}
+
+// servesWell waits until a Tomcat that was started outside of the cluster has warmed up: ten answers in a row within
+// the time that the probes of the example give it. Whoever is taken over in the middle of its start is judged as what
+// runs.
+func (c *Cluster) servesWell(ctx context.Context, node string) error {
+	row := 0
+	return c.poll(ctx, "Tomcat on "+node+" serves", func() (bool, string) {
+		_, err := c.Shell(ctx, node, "curl", "-fsS", "-m", "0.1", "-o", "/dev/null", "http://127.0.0.1:8080/")
+		if row++; err != nil {
+			row = 0
+		}
+		return row >= 10, fmt.Sprint(err)
+	})
+}
+
+// Debian's server.xml has the AJP connector in a comment. The flags make the JVM start fast, they change nothing else.
+const (
+	engineLine   = `<Engine name="Catalina" defaultHost="localhost">`
+	ajpConnector = `<Connector protocol="AJP/1.3" address="0.0.0.0" port="8009" secretRequired="false"/>`
+	tomcatOpts   = "JAVA_OPTS=\"-Djava.awt.headless=true -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xshare:auto " +
+		"-Xmx128m\"\n"
+)
+
+// configureTomcat is what an administrator does to Debian's tomcat10: the AJP connector and a web application.
+func (c *Cluster) configureTomcat(name string) error {
+	s := c.systems[name]
+	if c.o.Deploy != nil {
+		if err := c.o.Deploy(s); err != nil {
+			return err
+		}
+	}
+	const file = "/etc/tomcat10/server.xml"
+	xml, err := os.ReadFile(fmt.Sprintf("/proc/%d/root%s", s.PID(), file))
+	if err != nil {
+		return err
+	}
+	if !strings.Contains(string(xml), engineLine) {
+		return fmt.Errorf("%s of node %s has no line %s", file, name, engineLine)
+	}
+	text := strings.Replace(string(xml), engineLine, ajpConnector+"\n    "+
+		fmt.Sprintf(`<Engine name="Catalina" defaultHost="localhost" jvmRoute="%s">`, name), 1)
+	return errors.Join(
+		s.WriteFile(file, []byte(text), 0o644),
+		s.WriteFile("/etc/default/tomcat10", []byte(tomcatOpts), 0o644),
+		s.WriteFile("/var/lib/tomcat10/webapps/ROOT/index.html", []byte("node="+name+"\n"), 0o644))
+}
+
+// example is the cluster.toml of examples/tomcat-two-nodes-witness, or of tomcat-cold-standby, with the lab's address
+// and page. Everything else is what a user has.
+func (c *Cluster) example() (string, error) {
+	if c.o.Setup != "" {
+		return c.setupFile("cluster.toml")
+	}
+	if c.o.Service == "apache2" {
+		return c.apacheConfig(), nil
+	}
+	folder := "tomcat-two-nodes-witness"
+	type edit struct{ old, new string }
+	edits := []edit{
+		{`name = "idm"`, fmt.Sprintf("name = %q", Group)},
+		{`"10.0.0.5/24"`, fmt.Sprintf("%q", c.VIP)},
+	}
+	if c.o.Minimal {
+		folder = "minimal"
+		if c.o.Cold {
+			edits = append(edits, edit{`standby = "hot"`, `standby = "cold"`}, edit{`"every-node"`, `"owner"`})
+		}
+	} else {
+		if c.o.Cold {
+			folder = "tomcat-cold-standby"
+		}
+		if c.o.Cold && c.o.Service == "test" { // The type tomcat waits for log lines that the stand-in does not write.
+			edits = append(edits, edit{`type = "tomcat"`, `type = "systemd"`})
+		}
+		page := "http://127.0.0.1:8080/"
+		if c.o.Service == "test" {
+			page += "health"
+		}
+		edits = append(edits, edit{"http://127.0.0.1:8080/idm/health", page})
+	}
+	text, err := os.ReadFile(filepath.Join(moduleRoot(), "examples", folder, "cluster.toml"))
+	if err != nil {
+		return "", err
+	}
+	out := string(text)
+	for _, e := range edits {
+		if !strings.Contains(out, e.old) {
+			return "", fmt.Errorf("the example has no %q any more", e.old)
+		}
+		out = strings.ReplaceAll(out, e.old, e.new)
+	}
+	return withTiming(out, c.o.Timing), nil
+}
+
+var timingKey = regexp.MustCompile(`(?m)^timing = .*\n`)
+
+// withTiming sets the timing profile of a cluster.toml. An empty profile leaves the text unchanged.
+func withTiming(config, profile string) string {
+	if profile == "" {
+		return config
+	}
+	return fmt.Sprintf("timing = %q\n", profile) + timingKey.ReplaceAllString(config, "")
+}
+
+// moduleRoot is the nearest folder upwards that has a go.mod.
+func moduleRoot() string {
+	dir, err := os.Getwd()
+	if err != nil {
+		return "."
+	}
+	for d := dir; ; d = filepath.Dir(d) {
+		if _, err := os.Stat(filepath.Join(d, "go.mod")); err == nil {
+			return d
+		}
+		if d == filepath.Dir(d) {
+			return dir
+		}
+	}
+}
+
+// onAgent runs a systemctl verb on the agent's unit of the owner.
+func onAgent(args ...string) func(context.Context, *Cluster, string) error {
+	return func(ctx context.Context, c *Cluster, owner string) error {
+		_, err := c.Shell(ctx, owner, append(append([]string{"systemctl"}, args...), AgentUnit)...)
+		return err
+	}
+}
+
+// SystemdDrills are the faults of Drills in the words of an administrator, and those that need a systemd.
+var SystemdDrills = []Drill{
+	{Name: "planned move", Moves: true, Fault: moveGroup},
+	{Name: "service killed", Moves: true, Fault: killService},
+	{Name: "service frozen", Moves: true, Fault: freezeService},
+	{Name: "reboot -ff", Moves: true, Fault: func(ctx context.Context, c *Cluster, owner string) error {
+		return c.reboot(ctx, owner, "reboot", "-ff")
+	}},
+	{Name: "systemctl reboot", Moves: true, Fault: func(ctx context.Context, c *Cluster, owner string) error {
+		return c.reboot(ctx, owner, "systemctl", "reboot")
+	}},
+	{Name: "agent restarted", Fault: onAgent("restart")},
+	{Name: "agent restarted without a bus", Fault: func(ctx context.Context, c *Cluster, owner string) error {
+		_, err := c.Shell(ctx, owner, "systemctl", "stop", "dbus.socket", "dbus.service")
+		return errors.Join(err, onAgent("restart")(ctx, c, owner))
+	}, Repair: func(ctx context.Context, c *Cluster, owner string) error {
+		_, err := c.Shell(ctx, owner, "systemctl", "start", "dbus.socket")
+		return err
+	}},
+	{Name: "agent killed", Fault: onAgent("kill", "--kill-whom=main", "--signal=KILL")},
+	{Name: "agent told to end", Fault: onAgent("kill", "--kill-whom=main", "--signal=USR1")},
+	{Name: "agent cannot start", Moves: true, Fault: func(ctx context.Context, c *Cluster, owner string) error {
+		_, err := c.Shell(ctx, owner, "mv", "/etc/had/had.toml", "/etc/had/had.toml.away")
+		onAgent("restart")(ctx, c, owner) // refused, that is the point
+		return err
+	}, Repair: func(ctx context.Context, c *Cluster, owner string) error {
+		if err := c.without(owner); err != nil {
+			return err
+		}
+		if _, err := c.Shell(ctx, owner, "mv", "/etc/had/had.toml.away", "/etc/had/had.toml"); err != nil {
+			return err
+		}
+		return onAgent("start")(ctx, c, owner)
+	}},
+	{Name: "agent stopped", Moves: true, Fault: onAgent("stop"),
+		Repair: func(ctx context.Context, c *Cluster, owner string) error {
+			if err := c.without(owner); err != nil {
+				return err
+			}
+			return onAgent("start")(ctx, c, owner)
+		}},
+}
+
+// firmware is how long a machine is dark in a reboot; few real ones are as fast.
+const firmware = 4 * time.Second
+
+// reboot ends a node from inside and waits until the next boot has finished.
+func (c *Cluster) reboot(ctx context.Context, node string, command ...string) error {
+	s := c.systems[node]
+	s.Firmware = firmware
+	boots := s.Boots()
+	s.Exec(ctx, command[0], command[1:]...).Run() // dies with the node
+	return s.WaitBooted(ctx, boots+1)
+}
+
+// without checks that the node has no address but its own.
+func (c *Cluster) without(node string) error {
+	have, err := c.Lab.Node(node).Addrs()
+	if err != nil {
+		return err
+	}
+	for _, a := range have {
+		if a.Addr() != c.Lab.Node(node).Addr(0) {
+			return fmt.Errorf("node %s still has %s", node, a)
+		}
+	}
+	return nil
+}
+
+// ColdDrills are those of a service that runs on one node only: one restart in place, then a failover.
+var ColdDrills = []Drill{
+	{Name: "agent restarted", Fault: onAgent("restart")},
+	{Name: "agent stopped", Moves: true, Fault: onAgent("stop"), Repair: onAgent("start")},
+	// before it knows what it owns
+	{Name: "agent stopped anew", Moves: true, Fault: func(ctx context.Context, c *Cluster, owner string) error {
+		return errors.Join(onAgent("restart")(ctx, c, owner), onAgent("stop")(ctx, c, owner))
+	}, Repair: onAgent("start")},
+	{Name: "agent killed in a stop", Moves: true, Fault: killedInStop, Repair: func(ctx context.Context, c *Cluster,
+		owner string) error {
+		_, err := c.Shell(ctx, owner, "sh", "-c", "rm "+slowStop+" && systemctl daemon-reload")
+		return err
+	}},
+	{Name: "service killed", Fault: killService},
+	{Name: "service killed again", Moves: true, Fault: killService},
+}
+
+const slowStop = "/etc/systemd/system/" + Unit + ".d/95-slow.conf"
+
+// killedInStop kills the agent while its service takes long to stop for a planned move. The next agent must let the
+// stop end in order: what is killed may lose data.
+func killedInStop(ctx context.Context, c *Cluster, owner string) error {
+	if err := c.systems[owner].WriteFile(slowStop, []byte("[Service]\nExecStop=/bin/sleep 8\n"), 0o644); err != nil {
+		return err
+	}
+	if _, err := c.Shell(ctx, owner, "systemctl", "daemon-reload"); err != nil {
+		return err
+	}
+	if _, err := c.Hactl(ctx, "witness", "group", "move", Group, "--to", Other(owner)); err != nil {
+		return err
+	}
+	is := func(want string) func() (bool, string) {
+		return func() (bool, string) {
+			state, _ := c.Shell(ctx, owner, "systemctl", "is-active", Unit) // exits 3 unless it is active
+			return state == want, state
+		}
+	}
+	if err := c.poll(ctx, "the service stops", is("deactivating")); err != nil {
+		return err
+	}
+	began := time.Now()
+	// not the supervisor: without it the agent kills what is exclusive at once (internal/supervisor/DESIGN.md)
+	if _, err := c.Shell(ctx, owner, "sh", "-c",
+		"kill -KILL $(pgrep -P $(systemctl show --property=MainPID --value "+AgentUnit+"))"); err != nil {
+		return err
+	}
+	if err := c.poll(ctx, "the service has stopped", is("inactive")); err != nil {
+		return err
+	}
+	if took := time.Since(began); took < 5*time.Second {
+		text, _ := c.Journal(ctx, owner)
+		return fmt.Errorf("the stop was cut short after %s:\n%s", took, text[max(0, len(text)-6000):])
+	}
+	return nil
+}
+
+// RunsAt says that a process of the service's unit exists on a node.
+func (c *Cluster) RunsAt(node string) bool {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/root/sys/fs/cgroup/system.slice/%s/cgroup.events",
+		c.systems[node].PID(), Unit))
+	return err == nil && strings.Contains(string(text), "populated 1")
+}
+
+// Journal is what the agent of a node logged since its first boot.
+func (c *Cluster) Journal(ctx context.Context, node string) (string, error) {
+	return c.Shell(ctx, node, "journalctl", "--no-pager", "--output=short-precise", "--unit="+AgentUnit)
+}
+
+// denied are the words of an agent that is not allowed to do its work.
+var denied = regexp.MustCompile(
+	`(?i)operation not permitted|permission denied|read-only file system|address family not supported`)
+
+// Denied lists the lines of the agent's journal that tell of something forbidden. What this machine may not do
+// itself, as in a container without CAP_SYS_RESOURCE, says nothing about the unit.
+func (c *Cluster) Denied(ctx context.Context, node string) ([]string, error) {
+	text, err := c.Journal(ctx, node)
+	var out []string
+	for line := range strings.Lines(text) {
+		if strings.Contains(line, "oom_score_adj") && !mayProtectFromOOM() {
+			continue
+		}
+		if strings.Contains(line, "SCHED_RR") && sharesRealTime() {
+			continue
+		}
+		if denied.MatchString(line) {
+			out = append(out, strings.TrimSpace(line))
+		}
+	}
+	return out, err
+}
+
+// sharesRealTime says that this kernel gives services no real-time policy, whatever they may: it shares real time out
+// to control groups (CONFIG_RT_GROUP_SCHED), and systemd gives none to the groups that it makes. Kernels of
+// distributions do not.
+func sharesRealTime() bool {
+	_, err := os.Stat("/sys/fs/cgroup/cpu/cpu.rt_runtime_us")
+	return err == nil
+}
+
+// mayProtectFromOOM says that this process has CAP_SYS_RESOURCE, so that root on the nodes has it too.
+func mayProtectFromOOM() bool {
+	var data [2]unix.CapUserData
+	if err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &data[0]); err != nil {
+		return false
+	}
+	return data[0].Effective&(1<<unix.CAP_SYS_RESOURCE) != 0
+}

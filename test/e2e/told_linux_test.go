@@ -1,0 +1,58 @@
+//go:build release
+
+package e2e
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"hacluster/internal/cluster"
+	"hacluster/test/lab"
+)
+
+// TestWhatIsToldOfAStandby: its failure and its return are in the history, and with its cable out it says first that it
+// is the one that is cut off. Who gave an order is there as well. (E1)
+func TestWhatIsToldOfAStandby(t *testing.T) {
+	beside(t)
+	r := rescued(t, Options{})
+	r.ready()
+	owner, err := r.Owner(r.ctx)
+	r.must(err)
+	standby, since := Other(owner), r.last()
+	r.must(r.signalService(standby, (*lab.Node).Kill9))
+	told := func(cause cluster.Cause) func() (bool, string) {
+		return func() (bool, string) {
+			events := r.events("witness")
+			return slices.ContainsFunc(events, func(e cluster.Event) bool {
+				return e.Seq > since && e.Reason.Rule == cluster.RuleStandby && e.Node == standby && e.Reason.Cause == cause
+			}), fmt.Sprint(events)
+		}
+	}
+	r.until("the failure is told", told(cluster.CauseOther))
+	r.until("the return is told", told(cluster.CauseReady))
+	out, err := r.Hactl(r.ctx, "witness", "events")
+	r.must(err)
+	t.Log(out)
+	r.must(r.Lab.Node(standby).CableOut())
+	r.until("the standby says that it is cut off", func() (bool, string) {
+		out, _ = r.Hactl(r.ctx, standby, "status") // exit code 2
+		text := strings.Join(strings.Fields(out), " ")
+		return strings.Contains(text, "this node is cut off: eth0 has no carrier") &&
+			strings.Index(text, "look at the cable") < strings.Index(text, "quorum force"), out
+	})
+	t.Log(out)
+	r.must(r.Lab.Node(standby).CableIn())
+	r.ready()
+	for _, node := range Nodes[:2] { // one of them may forward the order to the leader
+		since = r.last()
+		_, err = r.Hactl(r.ctx, node, "group", "move", Group, "--wait")
+		r.must(err)
+		if !slices.ContainsFunc(r.events(node), func(e cluster.Event) bool {
+			return e.Seq > since && slices.Contains(e.Reason.Evidence, "ordered by root on "+node)
+		}) {
+			t.Errorf("who moved the group from %s is not told: %v", node, r.events(node))
+		}
+	}
+}

@@ -1,0 +1,125 @@
+//go:build release
+
+package e2e
+
+import (
+	"crypto/tls"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"hacluster/internal/cluster"
+)
+
+// TestWhoMayDoWhat: users call from another machine, as far as their role allows, and until they are removed. Who tries
+// join tokens must wait after the tenth.
+func TestWhoMayDoWhat(t *testing.T) {
+	beside(t)
+	r := rescued(t, Options{})
+	r.ready()
+	dir, from := t.TempDir(), r.Lab.Node("witness")
+	run := func(args ...string) (string, error) {
+		out, err := from.Command(r.ctx, filepath.Join(r.Bin, "hactl"), args...).CombinedOutput()
+		return strings.Join(strings.Fields(string(out)), " "), err
+	}
+	file := func(user string) string { return filepath.Join(dir, user+".pem") }
+	as := func(user, node string, args ...string) (string, error) {
+		return run(append([]string{"--cert", file(user), "--node", r.Lab.Node(node).Addr(0).String()}, args...)...)
+	}
+	refused := func(why, user, node string, args ...string) {
+		t.Helper()
+		out, err := as(user, node, args...)
+		if err == nil || !strings.Contains(out, why) {
+			t.Errorf("%s: hactl %v: %v, %s, want %q", user, args, err, out, why)
+		}
+		t.Log(out)
+	}
+	for user, role := range map[string]string{"anna": "operator", "ben": "viewer"} {
+		out, err := r.Hactl(r.ctx, "tomcat1", "user", "add", user, "--role", role, "--file", file(user))
+		r.must(err)
+		t.Log(out)
+	}
+	cert, err := tls.LoadX509KeyPair(file("ben"), file("ben"))
+	r.must(err)
+	if keys := cert.Leaf.URIs[0].Query()["node"]; len(keys) != 2 {
+		t.Errorf("ben trusts the keys %v, whatever they sign: these must be those of the two members", keys)
+	}
+	since := r.last()
+	for _, node := range Nodes[:2] { // one of them forwards the order to the leader
+		out, err := as("anna", node, "group", "move", Group, "--wait")
+		if err != nil {
+			t.Fatal(err, out)
+		}
+		r.ready()
+	}
+	ordered := 0
+	for _, e := range r.events("tomcat1") {
+		if e.Seq > since && e.Kind == string(cluster.CmdRelease) &&
+			slices.Contains(e.Reason.Evidence, fmt.Sprintf("ordered by anna from %s", from.Addr(0))) {
+			ordered++
+		}
+	}
+	if ordered != 2 {
+		t.Errorf("%d of two moves say who ordered them: %v", ordered, r.events("tomcat1"))
+	}
+	refused("this needs the role operator, and ben from", "ben", "tomcat1", "group", "move", Group)
+	refused("this needs the role admin, and anna from", "anna", "tomcat2", "user", "remove", "ben")
+	_, err = r.Hactl(r.ctx, "tomcat1", "keys", "rotate")
+	r.must(err)
+	refused("witness is a witness", "ben", "witness", "status")
+	curl := func(user string) (string, error) { // programs may still ask the witness
+		out, err := from.Command(r.ctx, "curl", "--silent", "--show-error", "--fail", "--insecure", "--cert", file(user),
+			"https://"+from.Addr(0).String()+":7400/v1/status").CombinedOutput()
+		return string(out), err
+	}
+	if out, err := curl("anna"); err != nil {
+		t.Errorf("after new keys the witness says to anna: %v %s", err, out)
+	}
+	for _, node := range Nodes[:2] {
+		if out, err := as("ben", node, "user", "list"); err != nil || !strings.Contains(out, "anna operator") {
+			t.Errorf("after new keys %s says to ben: %v %s", node, err, out)
+		}
+	}
+	_, err = r.Hactl(r.ctx, "tomcat1", "user", "remove", "anna")
+	r.must(err)
+	for _, node := range Nodes[:2] { // one of them may not know it yet, but the leader does
+		refused("", "anna", node, "group", "move", Group)
+	}
+	r.until("every node refuses the certificate", func() (bool, string) {
+		said, _ := curl("anna")
+		if !strings.Contains(said, "alert") {
+			return false, said
+		}
+		for _, node := range Nodes[:2] {
+			out, _ := as("anna", node, "version")
+			if said += out; !strings.Contains(out, "refuses the certificate") {
+				return false, out
+			}
+		}
+		return true, said
+	})
+	r.tryTokens(run, dir)
+}
+
+// tryTokens joins with tokens that nobody has made.
+func (r *rescue) tryTokens(run func(...string) (string, error), dir string) {
+	token, err := r.token(r.ctx, string(cluster.RoleMember))
+	r.must(err)
+	parts := strings.Split(token, ".")
+	parts[2] = strings.Repeat("0", len(parts[2]))
+	for n := range 11 {
+		out, err := run("join", r.Lab.Node("tomcat1").Addr(0).String(), "--token", strings.Join(parts, "."), "--name", "eve",
+			"--address", r.Lab.Node("witness").Addr(0).String(), "--dir", filepath.Join(dir, "etc"),
+			"--data-dir", filepath.Join(dir, "data"))
+		want := "the join token is not known to this cluster"
+		if n == 10 {
+			want = "too many wrong tokens came from"
+			r.t.Log(out)
+		}
+		if err == nil || !strings.Contains(out, want) {
+			r.t.Errorf("try %d: %v, %s, want %q", n+1, err, out, want)
+		}
+	}
+}

@@ -1,0 +1,284 @@
+//go:build release
+
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/test/lab"
+)
+
+// edited is the configuration of the drill with replacements, written to a file.
+func (c *Cluster) edited(t *testing.T, replace ...string) (file string) {
+	t.Helper()
+	text, err := c.Config()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := 0; i < len(replace); i += 2 {
+		if !strings.Contains(text, replace[i]) {
+			t.Fatalf("the configuration of the drill has no %q", replace[i])
+		}
+	}
+	file = filepath.Join(c.Lab.Dir(), "cluster.toml")
+	if err := os.WriteFile(file, []byte(strings.NewReplacer(replace...).Replace(text)), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
+
+// slowly lets the service take its time from its next start on, as a Tomcat does.
+func (c *Cluster) slowly(t *testing.T, delay string) {
+	t.Helper()
+	path := filepath.Join(c.Lab.Dir(), "service")
+	text, err := os.ReadFile(path)
+	if err == nil {
+		err = os.WriteFile(path, []byte(strings.ReplaceAll(string(text), "'-listen'",
+			"'-start-delay' '"+delay+"' '-listen'")), 0o755)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// must runs hactl on the witness and logs what an administrator sees.
+func (c *Cluster) must(ctx context.Context, t *testing.T, args ...string) string {
+	t.Helper()
+	began := time.Now()
+	out, err := c.Hactl(ctx, "witness", args...)
+	t.Logf("hactl %s (%s): %s %v", strings.Join(args, " "), time.Since(began).Round(10*time.Millisecond),
+		strings.TrimSpace(out), err)
+	if err != nil {
+		t.Error(err)
+	}
+	return out
+}
+
+func (c *Cluster) servicePIDs(t *testing.T) map[string]int {
+	t.Helper()
+	pids := map[string]int{}
+	for _, name := range Nodes[:2] {
+		if err := c.signalService(name, func(_ *lab.Node, pid int) error {
+			pids[name] = pid
+			return nil
+		}); err != nil {
+			t.Error(err)
+		}
+	}
+	return pids
+}
+
+// unseen fails the test where a client was not answered for longer than a planned move takes on a busy machine.
+func (c *Cluster) unseen(t *testing.T, what string, since time.Time) {
+	t.Helper()
+	r, err := c.Client.Report(since)
+	t.Logf("%s: longest gap %s, %d failed", what, r.Gap.Round(time.Millisecond), r.Failed)
+	if err != nil || r.Gap > time.Second {
+		t.Errorf("%s: clients noticed it: %s (%v)", what, r, err)
+	}
+}
+
+// TestWhatAdministratorsDoEveryWeek: limits are changed, nodes are drained while the other one is still starting, and
+// resumed.
+func TestWhatAdministratorsDoEveryWeek(t *testing.T) {
+	beside(t)
+	c, ctx := formed(t, Options{})
+	owner, err := c.Owner(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	other := Other(owner)
+
+	pids, since := c.servicePIDs(t), c.Client.Mark()
+	c.must(ctx, t, "apply", "--wait", c.edited(t, "command = [", "restart_threshold = 5\nrestart_delay = \"400ms\"\n"+
+		"pending_timeout = \"2m\"\nstop_budget = \"2s\"\ndeadlock_timeout = \"20s\"\nhung_timeout = \"20s\"\ncommand = ["))
+	if now := c.servicePIDs(t); now[owner] != pids[owner] || now[other] != pids[other] {
+		t.Errorf("limits restarted the service: %v -> %v", pids, now)
+	}
+	c.unseen(t, "a change of limits", since)
+
+	const start = 5 * time.Second
+	c.slowly(t, start.String())
+	if err := c.Lab.Node(other).PowerCut(); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.PowerOn(other); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.poll(ctx, other+" is up", func() (bool, string) {
+		st, err := c.Status(ctx)
+		if err != nil {
+			return false, err.Error()
+		}
+		n, err := st.FindNode(other)
+		return err == nil && n.State == "up", n.State
+	}); err != nil {
+		t.Fatal(err)
+	}
+	since = c.Client.Mark()
+	if said := c.must(ctx, t, "node", "drain", owner); !strings.Contains(said,
+		"as soon as a standby is ready: service on "+other) {
+		t.Errorf("it does not say what it waits for: %s", said)
+	}
+	c.must(ctx, t, "node", "drain", owner, "--wait")
+	if now, err := c.Owner(ctx); err != nil || now != other {
+		t.Errorf("%s owns the group after the drain of %s (%v)", now, owner, err)
+	}
+	c.unseen(t, "a drain while the standby started", since)
+
+	if err := c.signalService(owner, (*lab.Node).Kill9); err != nil {
+		t.Fatal(err)
+	}
+	c.must(ctx, t, "node", "resume", owner, "--wait")
+	if err := c.WaitReady(ctx); err != nil {
+		t.Error(err)
+	}
+	since = c.Client.Mark()
+	if err := c.signalService(owner, (*lab.Node).Kill9); err != nil {
+		t.Fatal(err)
+	}
+	c.must(ctx, t, "group", "move", Group, "--wait")
+	c.unseen(t, "a move while the standby started", since)
+
+	home, err := c.Owner(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.must(ctx, t, "node", "drain", home, "--wait")
+	c.must(ctx, t, "node", "resume", home, "--failback", "immediate")
+	if now, err := c.Owner(ctx); err != nil || now != home {
+		t.Errorf("%s owns the group after %s was drained and took it back (%v)", now, home, err)
+	}
+}
+
+// TestNewSettingsReachTheOwnerLast: a changed environment restarts a hot service on one node after the other, and
+// settings with which it does not start reach no client.
+func TestNewSettingsReachTheOwnerLast(t *testing.T) {
+	beside(t)
+	c, ctx := formed(t, Options{})
+	owner, err := c.Owner(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := c.edited(t, "command = [", "env = { COLOUR = \"blue\" }\ncommand = [")
+	c.slowly(t, "3s")
+	pids, since := c.servicePIDs(t), c.Client.Mark()
+	if said := strings.Join(strings.Fields(c.must(ctx, t, "apply", "--dry-run", file)), " "); !strings.Contains(said,
+		"when "+Other(owner)+" is ready the group moves there") {
+		t.Errorf("it does not say what restarts: %s", said)
+	}
+	c.must(ctx, t, "apply", "--wait", file)
+	if now := c.servicePIDs(t); now[owner] == pids[owner] || now[Other(owner)] == pids[Other(owner)] {
+		t.Errorf("not every node took the settings up: %v -> %v", pids, now)
+	}
+	if now, err := c.Owner(ctx); err != nil || now != Other(owner) {
+		t.Errorf("%s owns the group (%v)", now, err)
+	}
+	c.unseen(t, "a changed environment", since)
+
+	if err := c.WaitReady(ctx); err != nil {
+		t.Fatal(err)
+	}
+	since = c.Client.Mark()
+	if said := c.must(ctx, t, "apply", "--dry-run", c.edited(t, "nodes = [",
+		"timing_override = { raft_heartbeat = \"200ms\" }\nnodes = [")); strings.Contains(said, "systemctl restart had") {
+		t.Errorf("a change of the Raft timers asks for a restart, which is not needed: %s", said)
+	}
+
+	wrong := c.edited(t, "command = [", "dir = \"/nonexistent\"\ncommand = [")
+	out, err := c.Hactl(ctx, "witness", "apply", "--wait", "--timeout", "5s", wrong)
+	t.Logf("settings that do not work: %s %v", out, err)
+	if err == nil {
+		t.Error("they are said to have settled")
+	}
+	corrected := c.edited(t)
+	c.must(ctx, t, "apply", "--wait", corrected)
+	if st, err := c.Status(ctx); err != nil || len(st.Groups) != 1 || len(st.Groups[0].Standbys) != 1 ||
+		!st.Groups[0].Standbys[0].Ready {
+		t.Errorf("apply --wait ended before the standby had recovered: %+v, %v", st.Groups, err)
+	}
+	c.unseen(t, "settings that do not work, and their correction", since)
+	text, err := os.ReadFile(corrected)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if out, err := c.Hactl(ctx, "witness", "config", "export"); err != nil || out != string(text) {
+		t.Errorf("hactl config export does not print what was applied: %v\n%s", err, out)
+	}
+
+	if err := c.WaitReady(ctx); err != nil {
+		t.Fatal(err)
+	}
+	since = c.Client.Mark()
+	file = c.edited(t, "command = [", "possible_owners = [\""+owner+"\"]\ncommand = [")
+	c.slowly(t, "3s")
+	if err := c.signalService(owner, (*lab.Node).Kill9); err != nil {
+		t.Fatal(err)
+	}
+	c.must(ctx, t, "apply", "--wait", file)
+	if now, err := c.Owner(ctx); err != nil || now != owner {
+		t.Errorf("%s owns the group, which only %s may (%v)", now, owner, err)
+	}
+	c.unseen(t, "an owner that may be it no longer", since)
+}
+
+// TestVerbsEndWhenTheyAreDone: a drain back to where the service failed before, a configuration that does not work
+// and its correction, and a group that failed and is taken offline. All with the limits that users get.
+func TestVerbsEndWhenTheyAreDone(t *testing.T) {
+	beside(t)
+	c, ctx := formed(t, Options{Cold: true})
+	owner, err := c.Owner(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := c.poll(ctx, "the group has failed over", func() (bool, string) {
+		now, err := c.Owner(ctx)
+		if err == nil && now == owner {
+			err = c.signalService(owner, (*lab.Node).Kill9)
+			time.Sleep(time.Second) // until it is started again, or has moved
+		}
+		return now == Other(owner), fmt.Sprint(now, err)
+	}); err != nil {
+		t.Fatal(err)
+	}
+	c.must(ctx, t, "node", "drain", Other(owner), "--wait")
+	if now, err := c.Owner(ctx); err != nil || now != owner {
+		t.Errorf("%s owns the group after the drain (%v)", now, err)
+	}
+	c.must(ctx, t, "node", "resume", Other(owner), "--wait")
+
+	// and not the same one by another name
+	another := []string{c.VIP.String(), c.Lab.VIP(1).String(), "command = [", "command = [\"/usr/bin/env\", "}
+	without := c.edited(t, append(another, "name = \"web\"", "name = \"www\"")...)
+	for _, args := range [][]string{{"apply", "--dry-run", without}, {"apply", without}} {
+		if out, err := c.Hactl(ctx, "witness", args...); err == nil || !strings.Contains(err.Error(), "cannot be removed") {
+			t.Errorf("%v: %s %v", args, out, err)
+		}
+	}
+
+	wrong := []string{"command = [", "dir = \"/nonexistent\"\ncommand = ["}
+	out, err := c.Hactl(ctx, "witness", "apply", "--allow-outage", "--wait", c.edited(t, wrong...))
+	t.Logf("settings that do not work: %s %v", out, err)
+	if err == nil || !strings.Contains(err.Error(), "exit status 1:") {
+		t.Error("nothing says that the group has failed")
+	}
+	c.must(ctx, t, "apply", "--wait", c.edited(t))
+
+	c.Hactl(ctx, "witness", "apply", "--allow-outage", "--wait", c.edited(t, wrong...))
+	c.must(ctx, t, "group", "offline", Group, "--wait")
+	if out, err := c.Hactl(ctx, "witness", "status"); err != nil && !strings.Contains(err.Error(), "exit status 1") {
+		t.Errorf("a group that is wanted offline is a fault: %s %v", out, err)
+	}
+	c.must(ctx, t, "apply", "--wait", c.edited(t,
+		append(another, "standby = \"cold\"", "standby = \"cold\"\npriority = 0", "name = \"web\"", "name = \"idle\"")...))
+	if out, err := c.Hactl(ctx, "witness", "status"); err != nil && !strings.Contains(err.Error(), "exit status 1") {
+		t.Errorf("a group that was never started is a fault: %s %v", out, err)
+	}
+	c.must(ctx, t, "group", "online", "idle", "--wait")
+}

@@ -1,0 +1,40 @@
+package lab
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"hacluster/internal/testutil"
+)
+
+// A stand-in for debootstrap mounts /proc in its tree, as the real one does, and is interrupted then.
+func TestAnInterruptedTreeHasNoMountLeft(t *testing.T) {
+	if os.Getuid() != 0 {
+		t.Skip("needs root")
+	}
+	bin, tree := t.TempDir(), t.TempDir()
+	script := `#!/bin/sh
+mkdir "$4/proc" && mount -t proc proc "$4/proc" && touch "$4/mounted" && exec sleep 1000`
+	if err := os.WriteFile(filepath.Join(bin, "debootstrap"), []byte(script), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
+	t.Cleanup(func() { unmountUnder(tree) })
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error, 1)
+	go func() { ended <- Bootstrap(ctx, "trixie", tree) }()
+	testutil.Within(t, 30*time.Second, "it has mounted", func() bool {
+		_, err := os.Stat(filepath.Join(tree, "mounted"))
+		return err == nil
+	})
+	cancel()
+	if err := <-ended; err == nil {
+		t.Error("it says that the tree is complete")
+	}
+	if _, err := os.Stat(filepath.Join(tree, "proc/self")); err == nil {
+		t.Error("/proc is still mounted, so the tree cannot be removed")
+	}
+}

@@ -1,0 +1,36 @@
+package lab
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+)
+
+// TestService is the import path of the built-in test service, for Build.
+const TestService = "hacluster/test/cmd/testservice"
+
+// Build compiles commands of this module into dir as scripts/package does, each under the last part of its import path.
+// It must be called from within the source tree, as tests are.
+func Build(ctx context.Context, dir string, packages ...string) error {
+	cmd := exec.CommandContext(ctx, "go", append([]string{"build", "-trimpath", "-ldflags", "-s -w", "-o", dir + "/"},
+		packages...)...)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("building %v: %w\n%s", packages, err, out)
+	}
+	return nil
+}
+
+// BuildRevision compiles had, hactl and the test service of a commit into dir, which is absolute. They name that
+// revision as their version. It must be called from within a clone that has the commit.
+func BuildRevision(ctx context.Context, dir, revision string) error {
+	const script = `source=$(mktemp -d) && trap 'rm -rf "$source"' EXIT &&
+		git -C "$(git rev-parse --show-toplevel)" archive "$1" | tar -x -C "$source" && cd "$source" &&
+		CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.linked=$1" -o "$2/" ./cmd/had ./cmd/hactl "$3"`
+	cmd := exec.CommandContext(ctx, "bash", "-o", "pipefail", "-c", script, "bash", revision, dir, TestService)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("building %s: %w\n%s", revision, err, out)
+	}
+	return nil
+}

@@ -1,0 +1,50 @@
+package report
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestFill(t *testing.T) {
+	word := strings.Repeat("ä", 58)
+	for text, want := range map[string]string{
+		"a\nb  c":                 "a b c\n",
+		word + " " + word + "x d": word + " " + word + "x\nd\n",
+		word + word + word + " d": word + word + word + "\nd\n",
+	} {
+		if got := Fill(text); got != want {
+			t.Errorf("%q became %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestWriteReplacesOneSection(t *testing.T) {
+	const text = "a\n<!-- begin x: by hand -->\nold\n<!-- end x -->\nb\n<!-- begin y -->\n<!-- end y -->\n"
+	file := filepath.Join(t.TempDir(), "x.md")
+	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if err := Write(file, "x", "new\n"); err != nil {
+		t.Fatal(err)
+	}
+	if Write(file, "z", "") == nil {
+		t.Error("no such section, and no error")
+	}
+	if got, err := os.ReadFile(file); err != nil || string(got) != strings.Replace(text, "old", "new", 1) {
+		t.Errorf("%q, %v", got, err)
+	}
+}
+
+// TestTheManualHasTheSections that the tools write.
+func TestTheManualHasTheSections(t *testing.T) {
+	for name, file := range map[string]string{"sim": "reliability.md", "nemesis": "reliability.md",
+		"bench": "performance.md", "load": "performance.md"} {
+		text, err := os.ReadFile(filepath.Join("../../docs", file))
+		if err != nil || !strings.Contains(string(text), "\n<!-- begin "+name) ||
+			!strings.Contains(string(text), "\n<!-- end "+name+" -->") {
+			t.Errorf("%s has no section %q: %v", file, name, err)
+		}
+	}
+}

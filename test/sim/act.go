@@ -1,0 +1,246 @@
+package sim
+
+import (
+	"errors"
+	"time"
+
+	"hacluster/internal/agent/address"
+	"hacluster/internal/cluster"
+	"hacluster/internal/lease"
+	"hacluster/internal/reconcile"
+)
+
+// perform gives an action to the runner of its resource. In some runs the process is paused before that.
+func (p *proc) perform(a reconcile.Action) {
+	i := p.w.index(a.Group, a.Resource)
+	if i < 0 {
+		return
+	}
+	if a.Kind == reconcile.ActStart && !p.within && p.unlucky() {
+		p.within = true
+		p.w.after(0, &p.actor, func() {
+			p.within = false
+			p.asked(i, a)
+			p.kickAct()
+		})
+		return
+	}
+	p.asked(i, a)
+}
+
+func (p *proc) asked(i int, a reconcile.Action) {
+	out := p.runners[i].Step(reconcile.Asked{Action: a}, p.m.clock(), p.holdsLease(i))
+	if out.Begun && a.Kind != reconcile.ActThaw {
+		p.checkSpared(i, a.Kind)
+	}
+	p.carry(i, out)
+}
+
+// call is a call of the driver. Like one it takes time, may fail, and ends in any case.
+func (p *proc) call(c *call) {
+	w := p.w
+	address := w.keys[c.i].address
+	switch {
+	case address && c.Kind == reconcile.ActStart:
+		w.after(w.between(time.Millisecond, 4*time.Millisecond), &p.actor, func() { p.addAddress(c, w.now) })
+	case address && c.Kind == reconcile.ActStop:
+		p.stopAddress(c)
+	case address:
+		p.removeAddress(c)
+	case c.Kind == reconcile.ActStart:
+		p.start(c)
+	case c.Kind == reconcile.ActFreeze:
+		p.freezeService(c)
+	case c.Kind == reconcile.ActThaw:
+		p.thawService(c)
+	case c.Kind == reconcile.ActStop && !p.m.things[c.i].freeze.Active():
+		p.stop(c)
+	default:
+		p.kill(c)
+	}
+}
+
+// startJob is how long the operating system takes to begin a start, at most. It does so even if the call is cancelled.
+const startJob = 2 * time.Millisecond
+
+func (p *proc) start(c *call) {
+	w, m, i := p.w, p.m, c.i
+	if m.things[i].stuck {
+		p.end(c, errors.New("what ran before does not die"))
+		return
+	}
+	job := w.upTo(startJob)
+	c.up = w.now + job
+	w.timer(job, m.init, func() {
+		if p.ended || w.now-c.up > startJob || !p.runs() && !m.clock().Before(p.lease.Until()) {
+			return // the machine was paused, or the supervisor has killed the unit, with its jobs
+		}
+		t := &m.things[i]
+		t.gen, t.ends = t.gen+1, 0 // a stop that a previous process began no longer counts
+		m.turnOn(i, c.Epoch)       // a process counts as running from its start, long before it serves
+		if w.probed(i) {
+			t.warm = w.now + w.drawn(w.starts[0], w.starts[1])
+		}
+	})
+	if w.probed(i) {
+		w.timer(job+time.Millisecond, &p.actor, func() { p.end(c, nil) })
+		return
+	}
+	bad := !w.quiet && w.chance(w.faults.badStart)
+	w.timer(w.between(50*time.Millisecond, w.timing.Patient), &p.actor, func() {
+		if c.cancelled {
+			return
+		}
+		if m.busy() && w.chance(0.3) { // it runs all the same
+			p.end(c, errNoAnswer)
+			return
+		}
+		if bad {
+			m.crash(i, "its start failed")
+			p.end(c, errors.New("its start failed"))
+			return
+		}
+		p.end(c, nil)
+	})
+}
+
+// addAddress adds an address if the lease is long enough for the kernel's clock. On the layer Address checking and
+// adding are one step (the race between them is a limit that docs/limits.md names); on the layer Gate the ticket
+// makes them one.
+func (p *proc) addAddress(c *call, since time.Duration) {
+	if c.cancelled {
+		return
+	}
+	i := c.i
+	m, k := p.m, &p.w.keys[i]
+	gs := p.state.Groups[k.group]
+	if gs.Owner != m.name || gs.Phase != cluster.PhaseOwned {
+		p.end(c, errors.New("this node no longer owns the group"))
+		return
+	}
+	if why := m.unfit(i); why != "" {
+		p.end(c, errors.New(why))
+		return
+	}
+	again := func() {
+		if p.w.now-since > 5*time.Second {
+			p.end(c, errors.New("no lease"))
+			return
+		}
+		p.step(lease.News{})
+		p.w.timer(p.w.between(5*time.Millisecond, 20*time.Millisecond), &p.actor,
+			func() { p.addAddress(c, since) })
+	}
+	until, _, ok := p.lease.For(gs.Owner, gs.Taken)
+	if !ok || !p.ready || !p.takeOver(i, &p.runners[i]) {
+		again()
+		return
+	}
+	p.w.after(p.w.upTo(gateHandled), &p.actor, func() {
+		if c.cancelled {
+			return
+		}
+		if err := p.add(i, c.Epoch, until); errors.Is(err, address.ErrRequired) {
+			p.end(c, err)
+		} else if err != nil {
+			again()
+		} else {
+			p.w.announce(i, m)
+			p.end(c, nil)
+		}
+	})
+}
+
+// unlucky pauses the process between reading the clock and the system call, in some runs.
+func (p *proc) unlucky() bool {
+	if p.w.quiet || !p.w.chance(p.w.faults.unlucky) {
+		return false
+	}
+	p.w.inject("agent stopped between clock and system call")
+	m, w, d := p.m, p.w, p.timing.Patient
+	if w.chance(0.5) {
+		w.stopSomehow(m, w.between(time.Millisecond, 3*d))
+		return true
+	}
+	// First a short pause, so that the message is handled, then a long one: no process corrects its effect.
+	short := w.between(time.Millisecond, d)
+	if w.stopSomehow(m, short) {
+		w.after(short+3*time.Millisecond, nil, func() {
+			if !w.quiet {
+				w.stopSomehow(m, w.between(d, 4*d))
+			}
+		})
+	}
+	return true
+}
+
+// stopAddress releases an address: it is removed, unless open connections may finish here.
+func (p *proc) stopAddress(c *call) {
+	w, s := p.w, &p.runners[c.i]
+	plan := address.Given(address.Planned(p.state, w.keys[c.i].group), p.m.name, c.Epoch)
+	switch {
+	case s.silent():
+		w.after(w.between(time.Millisecond/2, 2*time.Millisecond), &p.actor, func() { p.end(c, nil) })
+	case plan != nil:
+		p.giveAway(c, plan)
+	default:
+		p.removeAddress(c)
+	}
+}
+
+func (p *proc) removeAddress(c *call) {
+	w := p.w
+	w.after(w.between(time.Millisecond/2, 3*time.Millisecond), &p.actor, func() {
+		if c.cancelled {
+			return
+		}
+		if c.Kind == reconcile.ActKill {
+			p.m.unleased(c.i)
+		}
+		p.removed(c.i, &p.runners[c.i], string(c.Kind))
+		p.end(c, nil)
+	})
+}
+
+func (p *proc) stop(c *call) {
+	w, limit := p.w, p.w.keys[c.i].policy.PendingTimeout
+	takes := w.between(20*time.Millisecond, w.timing.Patient)
+	if w.chance(w.faults.longStop) {
+		takes = w.between(limit/2, 3*limit)
+	}
+	if !p.m.things[c.i].stuck {
+		p.m.end(c.i, takes, "stopped")
+	}
+	w.timer(min(takes, limit)+time.Millisecond, &p.actor, func() {
+		if c.cancelled {
+			return
+		}
+		if p.m.things[c.i].on {
+			p.end(c, errors.New("it does not stop"))
+			return
+		}
+		p.end(c, nil)
+	})
+}
+
+// kill succeeds only when nothing runs.
+func (p *proc) kill(c *call) {
+	w, t := p.w, &p.m.things[c.i]
+	t.failed = false
+	if !t.on {
+		w.after(w.upTo(time.Millisecond), &p.actor, func() { p.end(c, nil) })
+		return
+	}
+	takes, dies := p.m.kill(c.i)
+	if !dies {
+		w.timer(w.keys[c.i].policy.StopBudget, &p.actor, func() { p.end(c, errors.New("it does not die")) })
+		return
+	}
+	w.timer(takes+time.Millisecond, &p.actor, func() {
+		if t.on { // its kill outlasted the budget
+			w.timer(takes, &p.actor, func() { p.end(c, nil) })
+			return
+		}
+		p.end(c, nil)
+	})
+}

@@ -1,0 +1,187 @@
+package sim
+
+import (
+	"time"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/scheduler"
+)
+
+// administer gives one command to the leader.
+func (w *World) administer() bool {
+	l := w.leader()
+	if l == nil {
+		return false
+	}
+	st := l.p.state
+	node := w.node().name
+	if len(st.Policy.Groups) == 0 {
+		return false
+	}
+	group := st.Policy.Groups[w.rng.IntN(len(st.Policy.Groups))].Name
+	reason := cluster.Reason{Rule: cluster.RuleNode, Text: "an administrator"}
+	var c cluster.Command
+	switch n := w.rng.IntN(10); {
+	case n%2 == 0 && w.opt.Seed%8 == 3 && !w.living && !w.moving:
+		c = w.test(l, group)
+	case n < 5:
+		var refusal *scheduler.Refusal
+		if c, refusal = scheduler.PlanMove(st.Policy, *st, l.view(), l.p.m.clock(), group,
+			[]string{node, ""}[w.rng.IntN(2)]); refusal != nil || c.Kind == "" {
+			return false
+		}
+		w.withDrain(l, &c)
+		if w.opt.Seed%8 == 3 {
+			w.plan(l, &c)
+		}
+	case n < 7:
+		admins := []cluster.Admin{cluster.AdminPaused, cluster.AdminDrain, cluster.AdminUp, cluster.AdminUp}
+		c = cluster.Command{Kind: cluster.CmdAdmin, Node: node,
+			Order: cluster.Order{Admin: admins[w.rng.IntN(len(admins))]}, Reason: reason}
+		if w.opt.Seed%4 == 1 {
+			c = w.maintain(l, group, node)
+		}
+	case n < 9:
+		reason.Rule = cluster.RuleOnline
+		c = cluster.Command{Kind: cluster.CmdGroupAdmin, Group: group, Order: cluster.Order{Offline: w.chance(0.4)},
+			Reason: reason}
+	default:
+		c = w.configure(st.ConfigVersion)
+	}
+	if c.Kind == "" {
+		return false
+	}
+	c.At, c.By = l.p.m.wall(), l.p.m.name
+	w.log("an administrator: %s %s %s", c.Kind, c.Group, c.Node)
+	l.p.append(&c)
+	return true
+}
+
+// plan puts a move off, pins the group to its new owner, or cancels what was planned before.
+func (w *World) plan(l *controller, c *cluster.Command) {
+	at, n := l.p.m.wall().Add(w.long()), w.rng.IntN(4)
+	if n > 0 {
+		c.Plan.Pin = at.Add(w.long())
+	}
+	if n > 1 {
+		*c = cluster.Command{Kind: cluster.CmdPlan, Group: c.Group,
+			Order: cluster.Order{Plan: &cluster.Plan{At: at, To: c.Node, Pin: c.Plan.Pin}}}
+	}
+	if n > 2 {
+		c.Plan = nil
+	}
+}
+
+// maintain begins a maintenance of a group, a node or everything, or ends all.
+func (w *World) maintain(l *controller, group, node string) cluster.Command {
+	c := cluster.Command{Kind: cluster.CmdMaintenance, Order: cluster.Order{Maintenance: &cluster.Maintenance{}}}
+	switch w.rng.IntN(5) {
+	case 0, 1:
+		c.Maintenance.Group = group
+	case 2:
+		c.Maintenance.Node = node
+	case 3:
+		c.Kind = cluster.CmdMaintained
+	}
+	if w.chance(0.5) {
+		c.Maintenance.Until = l.p.m.wall().Add(w.long())
+	}
+	return c
+}
+
+// test has a resource fail on the owner, or on a standby.
+func (w *World) test(l *controller, group string) cluster.Command {
+	g, _ := w.latest().Policy.Group(group)
+	c, _ := scheduler.PlanTest(*l.p.state, l.view(), l.p.m.clock(), group, g.Resources[w.rng.IntN(len(g.Resources))].Name,
+		[]string{"", "", w.node().name}[w.rng.IntN(3)])
+	return c
+}
+
+// configure applies another configuration.
+func (w *World) configure(version uint64) cluster.Command {
+	policy, text := w.configuration()
+	n, _ := timingOf(text)
+	t := w.timings[n]
+	w.log("a configuration: profile %s, kernel lease %s, leases of %s", t.Profile, t.Layer, t.Lease)
+	return cluster.Command{Kind: cluster.CmdConfig,
+		Configuration: cluster.Configuration{Policy: &policy, Config: text, KernelLease: string(t.Layer),
+			Version: version}, Reason: cluster.Reason{Rule: cluster.RuleConfig, Text: "applied"}}
+}
+
+// leader is the controller of the process that considers itself the leader; of two the one in the later term.
+func (w *World) leader() *controller {
+	var best *controller
+	for _, m := range w.nodes {
+		if p := m.proc; p != nil && p.runs() && p.raft.role == leading && !p.lead.Since().IsZero() &&
+			(best == nil || p.m.disk.term > best.p.m.disk.term) {
+			best = p.lead
+		}
+	}
+	return best
+}
+
+// calm ends every fault; administrators make everything available again until the cluster has applied it.
+func (w *World) calm() {
+	w.quiet = true
+	w.log("the faults end")
+	for i := range w.net.cut {
+		clear(w.net.cut[i])
+	}
+	w.net.loss, w.net.slow, w.net.twice, w.net.late = 0, 0, 0, 0
+	clear(w.net.lag)
+	w.faults = regime{}
+	w.heal()
+	for _, m := range w.nodes {
+		m.calm()
+	}
+	w.repair()
+}
+
+// calm repairs and starts what is down. Frozen and suspended processes continue automatically.
+func (m *machine) calm() {
+	w := m.w
+	m.disk.full = false
+	if !m.up {
+		m.boot()
+		return
+	}
+	if p := m.proc; p != nil && (p.leaving || p.unreported) {
+		m.stop(func() { w.timer(0, m.init, m.startParent) })
+	}
+	for i := range m.things {
+		if m.things[i].stuck {
+			m.end(i, w.upTo(time.Second), "killed at last")
+		}
+	}
+	w.timer(0, m.init, m.startParent)
+}
+
+// repair makes available again what administrators took offline.
+func (w *World) repair() {
+	l := w.leader()
+	if l == nil {
+		w.after(w.timing.Patient, nil, w.repair)
+		return
+	}
+	for _, m := range w.nodes {
+		if l.p.state.Nodes[m.name].Admin != cluster.AdminUp {
+			l.p.append(&cluster.Command{Kind: cluster.CmdAdmin, Node: m.name,
+				Order: cluster.Order{Admin: cluster.AdminUp}, At: l.p.m.wall()})
+		}
+	}
+	if len(l.p.state.Maintenance) > 0 {
+		l.p.append(&cluster.Command{Kind: cluster.CmdMaintained,
+			Order: cluster.Order{Maintenance: &cluster.Maintenance{}}, At: l.p.m.wall()})
+	}
+	for _, g := range l.p.state.Policy.Groups {
+		gs := l.p.state.Groups[g.Name]
+		if gs.Plan != nil || !gs.Pinned.IsZero() {
+			l.p.append(&cluster.Command{Kind: cluster.CmdPlan, Group: g.Name, At: l.p.m.wall()})
+		}
+		if gs.Offline { // the cluster handles failures itself
+			l.p.append(&cluster.Command{Kind: cluster.CmdGroupAdmin, Group: g.Name, At: l.p.m.wall(),
+				Reason: cluster.Reason{Rule: cluster.RuleOnline, Text: "online"}})
+		}
+	}
+	w.after(2*w.timing.Patient, nil, w.repair)
+}

@@ -1,0 +1,198 @@
+package sim
+
+import (
+	"time"
+
+	"hacluster/internal/agent/address"
+	"hacluster/internal/cluster"
+	"hacluster/internal/lease"
+)
+
+// The agent's part in a planned move that lets open connections finish. Package progress decides, this file carries
+// out what it decides, like internal/agent/address.
+
+// draining is the agent's state of an address whose connections are on two nodes.
+type draining struct {
+	address.DrainOfProgress
+	ending bool // the remaining connections are being reset
+}
+
+// silent reports whether the address is here only for connections that finish.
+func (s *runner) silent() bool { return s.drain != nil && s.drain.Giving }
+
+// online reports whether the address is here to serve, not only for connections that finish: its gate is renewed.
+func (p *proc) online(i int) bool {
+	return p.m.things[i].on && (!p.runners[i].silent() || p.w.opt.Weak == WeakDrainRenewed)
+}
+
+// here reports whether the address is online by the kernel's state: a silent address is offline, unless its gate is
+// gone.
+func (p *proc) here(i int) bool {
+	t := &p.m.things[i]
+	return t.on && (!p.runners[i].silent() || p.m.passes(t) && p.w.opt.Weak != WeakDrainOpen)
+}
+
+// giveAway shuts the gate for everything but open connections. It reads the clock first: the timeout starts there.
+func (p *proc) giveAway(c *call, plan *cluster.Drain) {
+	w, i, s := p.w, c.i, &p.runners[c.i]
+	s.drain = nil // of the previous move to this node
+	d := &draining{DrainOfProgress: address.Give(plan, p.m.clock())}
+	if w.opt.Weak == WeakDrainOutlives {
+		d.Until = d.Until.Add(time.Hour)
+	}
+	w.after(w.between(time.Millisecond/2, 3*time.Millisecond), &p.actor, func() {
+		if c.cancelled {
+			return
+		}
+		if p.m.things[i].on {
+			p.m.lifetime(i, d.Until.Add(address.Overtime))
+		}
+		w.after(w.upTo(gateHandled), &p.actor, func() {
+			if c.cancelled {
+				return
+			}
+			if p.shutDrain(i, w.byName[plan.To], plan.Timeout) != nil {
+				s.last = &cluster.DrainReport{Epoch: plan.Epoch, Done: true, Fault: "there is no gate"}
+				p.removed(i, s, "it could not be given away with its connections")
+				p.end(c, nil)
+				return
+			}
+			d.Closed(len(p.m.lane(i).sockets), p.m.clock())
+			w.log("%s gives %s/address away to %s; %d connections may finish for %s", p.m.name, plan.Node, plan.To,
+				d.Report.Total, plan.Timeout)
+			p.begin(i, s, d)
+			p.end(c, nil)
+		})
+	})
+}
+
+// takeOver forwards the packets of the old owner's connections to it, before this node answers for the address;
+// false: a former drain is just ending here.
+func (p *proc) takeOver(i int, s *runner) bool {
+	if s.drain != nil && s.drain.ending {
+		return false
+	}
+	plan := address.Taken(address.Planned(p.state, p.w.keys[i].group), p.m.name)
+	old := s.drain
+	s.drain = nil
+	switch {
+	case plan != nil:
+		p.m.takeFrom(i, p.w.byName[plan.Node], plan.Timeout)
+		p.begin(i, s, &draining{DrainOfProgress: address.Take(plan, p.m.clock())})
+	case old != nil:
+		p.m.endDrain(i)
+	}
+	return true
+}
+
+// adoptDrains continues the drains of the previous process.
+func (p *proc) adoptDrains() {
+	for i := range p.w.keys {
+		l, now := p.m.things[i].lane, p.m.ticks()
+		if l == nil || l.thereEnd <= now && l.backEnd <= now || p.w.opt.Weak == WeakDrainForgot {
+			continue
+		}
+		left := time.Duration(float64(max(l.thereEnd, l.backEnd)-now) * p.m.rate) // by this machine's clock
+		giving := l.there != nil && l.thereEnd > now
+		p.begin(i, &p.runners[i], &draining{DrainOfProgress: address.Adopt(giving, len(l.sockets), left, p.m.clock())})
+	}
+}
+
+// begin maintains a drain until it has ended.
+func (p *proc) begin(i int, s *runner, d *draining) {
+	s.drain, s.last = d, nil
+	p.syncSoon(i, s, d)
+	p.kickAct()
+}
+
+func (p *proc) syncSoon(i int, s *runner, d *draining) {
+	p.w.timer(p.m.span(address.Every), &p.actor, func() {
+		if s.drain == d {
+			p.sync(i, s, d)
+		}
+	})
+}
+
+// sync is one round of the maintenance of a drain.
+func (p *proc) sync(i int, s *runner, d *draining) {
+	seen := address.Seen{Node: p.m.name, Stands: func() bool { return p.gate.Stands(addressOf(i)) },
+		Count: func() (int, error) { return len(p.m.lane(i).sockets), nil }}
+	seen.Group, seen.Known = address.Planned(p.state, p.w.keys[i].group), p.ready
+	switch d.Look(seen, p.m.clock()) {
+	case address.Tell:
+		p.kickAct()
+		p.syncSoon(i, s, d)
+		return
+	case address.Wait:
+		p.syncSoon(i, s, d)
+		return
+	case address.End:
+		p.m.endDrain(i)
+		s.drain = nil
+		return
+	case address.Forward:
+		s.drain = nil
+		return
+	}
+	d.ending = true
+	p.w.after(p.w.upTo(2*time.Millisecond), &p.actor, func() {
+		if s.drain == d {
+			p.cut(i, s, d)
+		}
+	})
+}
+
+// cut ends the drain: open connections are reset, and the address is removed.
+func (p *proc) cut(i int, s *runner, d *draining) {
+	cut := len(p.m.lane(i).sockets)
+	s.drain = nil
+	p.removed(i, s, "its time has expired, or its move")
+	last := d.Ended(cut)
+	s.last = &last
+	p.w.log("%s: of %d connections %d were cut", p.m.name, last.Total, cut)
+	p.kickAct()
+}
+
+// removed removes an address, with its drain.
+func (p *proc) removed(i int, s *runner, why string) {
+	p.gate.Shut(addressOf(i))
+	if l := p.m.things[i].lane; l != nil {
+		s.drain = nil
+		p.m.endDrain(i)
+		p.m.things[i].open = 0
+		p.m.reset(i, why)
+	}
+	p.m.turnOff(i, why)
+	p.gate.Strict(addressOf(i))
+}
+
+// drainReports adds to the report how this node is reached at the addresses of hot standbys, and which connections
+// finish here.
+func (p *proc) drainReports(r *cluster.Report) {
+	for i := range p.w.keys {
+		k := &p.w.keys[i]
+		if !k.address || !k.hot {
+			continue
+		}
+		g := r.Groups[k.group]
+		if p.timing.Layer == lease.Gate {
+			g.Links = p.w.links(k.resource, p.m)
+		}
+		s := &p.runners[i]
+		if s.silent() {
+			report := s.drain.Report
+			g.Drain = &report
+		} else {
+			g.Drain = s.last
+		}
+		r.Groups[k.group] = g
+	}
+}
+
+// links is how a machine reports that it is reached.
+func (w *World) links(resource string, m *machine) map[string]string {
+	if m.links == nil {
+		m.links = map[string]string{resource: m.name}
+	}
+	return m.links
+}

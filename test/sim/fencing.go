@@ -1,0 +1,133 @@
+package sim
+
+import (
+	"time"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/scheduler"
+)
+
+// fencing holds the properties of the fence devices of a run. What they confirm has always happened. They may fail,
+// be slow, or switch a node off without a confirmation.
+type fencing struct {
+	when   cluster.FenceWhen
+	action cluster.FenceAction
+	nodes  []string
+	fails  float64 // chance that nothing happens
+	silent float64 // chance that it happens and is not confirmed
+	slow   time.Duration
+	unsure int // node that reports that its lease proves nothing for exclusive resources; -1: none
+}
+
+func (w *World) drawFencing(always bool) {
+	w.fence.unsure = -1
+	if !always && !w.chance(0.3) {
+		return
+	}
+	f := &w.fence
+	f.when = []cluster.FenceWhen{cluster.FenceNever, cluster.FenceWhenUnsure, cluster.FenceAlways,
+		cluster.FenceAlways}[w.rng.IntN(4)]
+	f.action = []cluster.FenceAction{cluster.FenceReboot, cluster.FenceOff}[w.rng.IntN(2)]
+	f.fails, f.silent = []float64{0, 0.3, 1}[w.rng.IntN(3)], []float64{0, 0.3}[w.rng.IntN(2)]
+	f.slow = w.upTo([]time.Duration{w.timing.Patient / 4, 3 * w.timing.Patient}[w.rng.IntN(2)])
+	for _, m := range w.nodes {
+		if w.chance(0.9) {
+			f.nodes = append(f.nodes, m.name)
+		}
+	}
+	if w.chance(0.4) {
+		f.unsure = w.rng.IntN(len(w.nodes))
+	}
+}
+
+// fenceRun is one order in progress.
+type fenceRun struct {
+	*scheduler.Run
+	index uint64 // of its entry in the log; the node is not fenced before
+	begun bool
+}
+
+// record writes an order into the log.
+func (l *controller) record(run *scheduler.Run) {
+	p := l.p
+	l.run = &fenceRun{Run: run}
+	p.w.log("%s orders to fence %s (%s): %s", p.m.name, run.Node, run.Action, run.Why.Text)
+	l.run.index = p.append(&cluster.Command{Kind: cluster.CmdNote, Node: run.Node, At: p.m.wall(),
+		By: p.m.name, Reason: run.Why})
+}
+
+// committed is called after an entry was applied: an order in the log is carried out, unless a heartbeat of the node
+// has come since.
+func (l *controller) committed() {
+	run := l.run
+	if run == nil || run.begun || l.p.raft.applied < run.index || l.Since().IsZero() {
+		return
+	}
+	run.begun = true
+	m := l.p.w.byName[run.Node]
+	if out := l.Step(scheduler.Recorded{Run: run.Number, Received: l.p.heardOf(m)}, l.p.m.clock()); out.Fence == nil {
+		l.p.w.log("%s spoke: its fencing is called off", run.Node)
+		l.run = nil
+		l.kick()
+		return
+	}
+	l.p.w.device(l, run)
+}
+
+// device switches a node off. The command continues if the leader dies; then only its answer is lost.
+func (w *World) device(l *controller, run *fenceRun) {
+	f, m := &w.fence, w.byName[run.Node]
+	fails, silent := !w.quiet && w.chance(f.fails), !w.quiet && w.chance(f.silent)
+	answer := func(confirmed bool) {
+		w.after(w.between(time.Millisecond, 20*time.Millisecond), &l.p.actor, func() {
+			if l.run == run {
+				l.answered(run, confirmed)
+			}
+		})
+	}
+	w.after(20*time.Millisecond+w.upTo(f.slow), nil, func() {
+		if fails {
+			w.inject("fence device failed")
+			w.log("the device of %s fails", m.name)
+			answer(false)
+			return
+		}
+		if m.up {
+			m.powerOff()
+		}
+		w.inject("node fenced")
+		answer(!silent)
+		back := w.between(w.timing.Patient, 4*w.timing.Patient)
+		if run.Action == cluster.FenceOff {
+			back *= 3 // an administrator has to come
+		}
+		w.after(back, nil, m.powerOn)
+	})
+}
+
+// answered handles the result.
+func (l *controller) answered(run *fenceRun, confirmed bool) {
+	p, why := l.p, "not confirmed"
+	if confirmed {
+		why = ""
+		if l.Step(scheduler.Confirmed{Run: run.Number, Received: p.heardOf(p.w.byName[run.Node]), Why: "a device said so"},
+			p.m.clock()).Proven {
+			p.w.log("fencing of %s is confirmed", run.Node)
+		}
+	}
+	l.run = nil
+	l.Step(scheduler.Ended{Run: run.Number, Why: why}, p.m.clock())
+	l.kick()
+}
+
+// yield hands leadership to another node, because this one would have to fence itself.
+func (l *controller) yield(why string) {
+	w := l.p.w
+	for _, m := range w.nodes {
+		if m != l.p.m && m.proc != nil && !w.net.cut[l.p.m.i][m.i] {
+			w.log("%s hands leadership to %s: %s", l.p.m.name, m.name, why)
+			w.send(l.p.m, m, func(q *proc) { q.campaign(false) })
+			return
+		}
+	}
+}

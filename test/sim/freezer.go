@@ -1,0 +1,135 @@
+package sim
+
+import (
+	"errors"
+	"time"
+
+	"hacluster/internal/supervisor/deadline"
+	"hacluster/resources"
+)
+
+// This file models the kernel's freezer, which holds an exclusive service after its lease has expired.
+
+// freezeFailureRate is the share of freezes that the kernel does not confirm in time, while faults are injected.
+const freezeFailureRate = 0.1
+
+var errNotFrozen = errors.New("the kernel does not confirm the freeze")
+
+// freezeTimeout chooses between the default, no freezing, and a timeout that expires within the run.
+func (w *World) freezeTimeout() time.Duration {
+	if w.opt.Pair != "" {
+		return time.Minute
+	}
+	return []time.Duration{time.Minute, 0, 2 * w.timing.Patient}[w.opt.Seed/4%3]
+}
+
+// freezeService begins a freeze, and returns how long the caller waits for the result. The service executes until the
+// freeze is confirmed. A failed freeze uses up a part of the stop budget.
+func (m *machine) freezeService(i int, leaseEnd time.Time) (time.Duration, error) {
+	w, t := m.w, &m.things[i]
+	budget := resources.FreezeBudget(w.keys[i].policy.StopBudget)
+	switch {
+	case !t.on || t.ends != 0:
+		return 0, errors.New("the service is not running")
+	case t.freeze.Confirmed:
+		return 0, nil
+	case t.stuck || !w.quiet && w.chance(freezeFailureRate):
+		if w.opt.Weak == WeakFreezeUnconfirmed {
+			return budget, nil
+		}
+		t.budgetUsed = budget + 10*time.Millisecond
+		return budget, errNotFrozen
+	}
+	if !t.freeze.Active() {
+		t.freeze.Since, t.frozenEpoch = leaseEnd, w.latest().Groups[w.keys[i].group].Epoch
+	}
+	since, takes := t.freeze.Since, w.upTo(budget/10)
+	w.timer(takes, m.kernel, func() {
+		if t.freeze != (resources.FreezeState{Since: since}) {
+			return
+		}
+		t.freeze.Confirmed = true
+		w.Stats.Frozen++
+		w.log("%s has frozen %s/%s", m.name, w.keys[i].group, w.keys[i].resource)
+		w.gone(m, i, "frozen")
+		m.askAbout(i)
+		m.checkFreezeTimeout(i, since)
+	})
+	return takes + time.Microsecond, nil
+}
+
+// checkFreezeTimeout verifies that a service does not stay frozen, with its locks, beyond freeze_timeout.
+func (m *machine) checkFreezeTimeout(i int, since time.Time) {
+	w, t, k := m.w, &m.things[i], &m.w.keys[i]
+	left := max(0, m.span(since.Add(k.policy.FreezeTimeout).Sub(m.clock())))
+	w.after(left, m.kernel, func() {
+		// With a renewed lease the supervisor's deadline has moved, and the agent is about to thaw or kill the service.
+		undisturbed, watch := m.parent != nil && m.parent.runs(), m.watch
+		w.after(2*deadline.Retry+lateKill, m.kernel, func() {
+			renewed := m.held.Until > since.UnixNano()
+			if t.freeze.Since.Equal(since) && undisturbed && watch == m.watch && !renewed && !w.excused(m, i) {
+				w.broken("freeze_timeout: %s/%s is still frozen on %s", k.group, k.resource, m.name)
+			}
+		})
+	})
+}
+
+// freezeOrKillAll is the supervisor's freeze. done receives the services that it did not have to kill.
+func (m *machine) freezeOrKillAll(by *actor, t deadline.Task, done func(frozen []resources.Spec)) {
+	var frozen []resources.Spec
+	waiting := len(t.Freeze) + 1
+	finish := func() {
+		if waiting--; waiting == 0 {
+			done(frozen)
+		}
+	}
+	for _, s := range t.Freeze {
+		i := m.w.index(s.Group, s.Name)
+		takes, err := m.freezeService(i, t.Until)
+		switch {
+		case err == nil:
+			frozen = append(frozen, s)
+			m.w.timer(takes, by, finish)
+		case !m.things[i].on:
+			finish()
+		default:
+			m.w.timer(takes, by, func() { m.w.timer(m.killAll([]resources.Spec{s}), by, finish) })
+		}
+	}
+	m.w.timer(m.killAll(t.Kill), by, finish)
+}
+
+func (p *proc) freezeService(c *call) {
+	takes, err := p.m.freezeService(c.i, c.LeaseEnd)
+	p.w.timer(takes, &p.actor, func() { p.end(c, err) })
+}
+
+// thawService checks the lease and thaws in one step, as the driver does under its lock. The agent may be paused
+// between its decision and that step.
+func (p *proc) thawService(c *call) {
+	w, m, t := p.w, p.m, &p.m.things[c.i]
+	// Thaws are rare, so this pause is much more likely than the pauses before other system calls.
+	if !w.quiet && w.chance(10*w.faults.unlucky) {
+		w.inject("agent stopped between clock and system call")
+		w.stopSomehow(m, w.between(time.Millisecond, 4*p.timing.Patient))
+	}
+	w.after(w.upTo(time.Millisecond), &p.actor, func() {
+		if !m.clock().Before(c.LeaseEnd) && w.opt.Weak != WeakThawLate {
+			p.end(c, resources.ErrNoLease)
+			return
+		}
+		if t.freeze.Active() && t.ends == 0 { // a process that has received SIGKILL never executes again
+			k := &w.keys[c.i]
+			w.log("%s thaws %s/%s (epoch %d)", m.name, k.group, k.resource, c.Epoch)
+			if c.Epoch > t.frozenEpoch {
+				w.broken("S3: %s thaws %s/%s of epoch %d in epoch %d", m.name, k.group, k.resource, t.frozenEpoch, c.Epoch)
+			}
+			t.freeze = resources.FreezeState{}
+			t.thawed = w.now
+			w.Stats.Thawed++
+			w.checkEpoch(m, c.i, c.Epoch)
+			w.checkStart(m, c.i)
+		}
+		p.end(c, nil)
+	})
+}

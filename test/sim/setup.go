@@ -1,0 +1,324 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"runtime"
+	"strconv"
+	"sync"
+	"time"
+
+	"hacluster/health"
+	"hacluster/internal/cluster"
+	"hacluster/internal/lease"
+)
+
+const (
+	troubleFor = 18 // faults last for this many lease durations
+	calmFor    = 25 // within this many of the longest one, plus calmBase, everything is online again (L1)
+	calmBase   = 15 * time.Second
+
+	longestBudget = time.Second // of a kill
+)
+
+// Run simulates one cluster. The error is the first broken guarantee; the trace has the events before it.
+func Run(o Options) (stats Stats, trace string, err error) {
+	w := newWorld(o)
+	w.run(w.lasts())
+	w.after(0, nil, w.calm)
+	w.settleDown()
+	w.settleVotes()
+	w.checkRandomPause()
+	w.epilogue()
+	w.addToFingerprint()
+	w.Stats.Simulated = w.now
+	return w.Stats, w.Trace(), w.fail
+}
+
+// Sweep runs seeds on all processors. It tells the result of each, one at a time, and begins no other seed when that
+// returns false. All seeds up to the returned number were run.
+func Sweep(o Options, first, n uint64, tell func(seed uint64, s Stats, err error) (more bool)) (ran uint64) {
+	var mu sync.Mutex
+	var workers sync.WaitGroup
+	for range runtime.GOMAXPROCS(0) {
+		workers.Go(func() {
+			mu.Lock()
+			defer mu.Unlock()
+			for o := o; ran < n; {
+				o.Seed = first + ran
+				ran++
+				mu.Unlock()
+				s, _, err := Run(o)
+				mu.Lock()
+				if !tell(o.Seed, s, err) {
+					n = 0
+				}
+			}
+		})
+	}
+	workers.Wait()
+	return ran
+}
+
+// lasts is how long faults are injected.
+func (w *World) lasts() time.Duration {
+	if w.living {
+		return 12 * w.faults.every
+	}
+	if w.pairing != "" && !w.moving { // each change of the voters takes the longest lease
+		return troubleFor * w.timing.Longest
+	}
+	return troubleFor * w.timing.Patient
+}
+
+func newWorld(o Options) *World {
+	w := &World{opt: o, rng: rand.New(rand.NewPCG(o.Seed, 1)), byName: map[string]*machine{}, truth: []truth{{}},
+		queue: make(events, 0, 256), drng: rand.New(rand.NewPCG(o.Seed, 12))}
+	w.drawMoves()
+	w.drawLife()
+	w.drawPairing()
+	layer := lease.Layers[w.rng.IntN(len(lease.Layers))]
+	if o.Profile == ProfileUnlucky || w.moving {
+		layer = lease.Gate // such runs test nothing else
+	}
+	w.timing, _ = lease.Derive(lease.Profiles[w.rng.IntN(len(lease.Profiles))], layer, lease.Overrides{})
+	if o.Pair != "" {
+		w.timing, _ = lease.Derive(o.Timing, lease.Gate, lease.Overrides{})
+	}
+	w.timings = append(w.timings, w.timing)
+	w.starts = [2]time.Duration{50 * time.Millisecond, w.timing.Patient}
+	w.limit()
+	w.drawRegime()
+	n := 3
+	if w.chance(0.2) {
+		n = maxNodes
+	}
+	witness := w.chance(0.5)
+	if o.Pair != "" {
+		n, witness = 3, true
+	}
+	switch w.pairing {
+	case WithWitness:
+		n, witness = 3, true
+	case WithoutWitness:
+		n, witness = 2, false
+	}
+	for i := range n {
+		m := &machine{w: w, i: i, name: "n" + strconv.Itoa(i+1), disk: &disk{}}
+		const half = 0.005 / 2 // two clocks drift apart by less than lease's drift; half of the machines are at the bound
+		m.rate = 1 + half*(2*w.rng.Float64()-1)
+		if w.chance(0.5) {
+			m.rate = 1 + half*float64(2*w.rng.IntN(2)-1)
+		}
+		m.offset, m.skew = w.upTo(time.Hour), w.upTo(4*time.Second)-2*time.Second
+		m.witness = witness && i == n-1
+		m.kernel, m.init = &actor{m: m, kernel: true}, &actor{m: m}
+		w.nodes = append(w.nodes, m)
+		w.byName[m.name] = m
+		w.names = append(w.names, m.name)
+	}
+	w.nodes[o.Seed%2].late = o.Late
+	w.net.carried = o.Seed%4 == 0
+	w.net.cut, w.net.lag = make([][]bool, n), make([]time.Duration, n)
+	for i := range w.net.cut {
+		w.net.cut[i] = make([]bool, n)
+	}
+	if w.drawFencing(w.profile == ProfileFence); w.gentle || w.living {
+		w.fence = fencing{unsure: -1}
+	}
+	w.found()
+	for _, m := range w.nodes {
+		w.after(w.upTo(w.timing.Patient), nil, m.boot)
+	}
+	w.after(2*w.timing.Patient, nil, w.trouble)
+	if w.pairing != "" {
+		w.after(3*w.timing.Longest, nil, w.rebootOften)
+	}
+	if w.living {
+		w.after(10*w.timing.Patient, nil, w.judgeLife)
+	}
+	return w
+}
+
+// found puts a cluster with members and a configuration into every node's log.
+func (w *World) found() {
+	add := func(c cluster.Command) {
+		c.At = wallBase
+		e := &entry{term: 1, cmd: &c}
+		for _, m := range w.nodes {
+			m.disk.term = 1
+			m.disk.log = append(m.disk.log, e)
+		}
+		w.commit(uint64(len(w.truth)), e, 1)
+	}
+	add(cluster.Command{Kind: cluster.CmdInit, ID: "sim", Admission: cluster.Admission{Cluster: "sim"}})
+	for _, m := range w.nodes {
+		role := cluster.RoleMember
+		if m.witness {
+			role = cluster.RoleWitness
+		}
+		add(cluster.Command{Kind: cluster.CmdNode, Node: m.name,
+			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: m.name, Role: role}}})
+	}
+	policy, text := w.configuration()
+	w.shape = policy
+	for g, gp := range policy.Groups {
+		for _, r := range gp.Resources {
+			w.keys = append(w.keys, key{group: gp.Name, resource: r.Name, g: g, address: r.Address, exclusive: r.Exclusive,
+				everyNode: r.RunOn == cluster.RunOnEveryNode, policy: r,
+				side: r.RestartAction == cluster.RestartNone, hot: gp.Standby == cluster.StandbyHot})
+		}
+	}
+	w.acted, w.lives = make([]uint64, len(policy.Groups)), make([]life, len(policy.Groups))
+	w.sick, w.sickAt, w.taken = make([]health.Outcome, len(w.keys)), make([]time.Duration, len(w.keys)),
+		make([]bool, len(w.keys))
+	for _, m := range w.nodes {
+		m.things = make([]thing, len(w.keys))
+	}
+	add(cluster.Command{Kind: cluster.CmdConfig,
+		Configuration: cluster.Configuration{Policy: &policy, Config: text, KernelLease: string(w.timing.Layer)}})
+}
+
+// index finds a resource; -1: there is none of that name.
+func (w *World) index(group, resource string) int {
+	for i := range w.keys {
+		if w.keys[i].group == group && w.keys[i].resource == resource {
+			return i
+		}
+	}
+	return -1
+}
+
+// configuration draws a configuration; the second and later ones keep the resources and change the rest.
+func (w *World) configuration() (cluster.Policy, string) {
+	n := 0
+	if w.shape.Groups != nil && w.chance(0.6) {
+		n = w.retiming()
+	}
+	return w.configurationOf(n)
+}
+
+// configurationOf draws one with a timing.
+func (w *World) configurationOf(n int) (cluster.Policy, string) {
+	t := w.timings[n]
+	p := cluster.Policy{SuspectAfter: t.Suspect, PauseTolerance: t.PauseTolerance(),
+		GroupWaitDelay: w.upTo(4 * t.Patient), NeedsGate: t.Layer == lease.Gate,
+		Fencing: cluster.FencingPolicy{When: w.fence.when, Action: w.fence.action, Nodes: w.fence.nodes}}
+	groups := len(w.shape.Groups)
+	if groups == 0 {
+		groups = 1 + w.rng.IntN(3)
+		if w.opt.Pair != "" {
+			groups = 1
+		}
+	}
+	for i := range groups {
+		p.Groups = append(p.Groups, w.group(i, t))
+	}
+	return p, strconv.Itoa(n)
+}
+
+// retiming draws another timing: longer leases, another profile, another layer.
+func (w *World) retiming() int {
+	t := w.timings[w.rng.IntN(len(w.timings))]
+	profile, layer, over := t.Profile, t.Layer, lease.Overrides{}
+	switch w.rng.IntN(3) {
+	case 0:
+		over.Patient = t.Patient * time.Duration(10+w.rng.IntN(15)) / 10
+	case 1:
+		layer = lease.Layers[w.rng.IntN(len(lease.Layers))]
+	default:
+		profile, layer = lease.Profiles[w.rng.IntN(2)], lease.Layers[w.rng.IntN(len(lease.Layers))]
+	}
+	t, err := lease.Derive(profile, layer, over)
+	if err != nil {
+		w.broken("a timing of the simulator: %v", err)
+	}
+	w.timings = append(w.timings, t)
+	return len(w.timings) - 1
+}
+
+// timingOf reads the text of a configuration, which is an index into World.timings here.
+func timingOf(text string) (int, bool) {
+	n, err := strconv.Atoi(text)
+	return n, err == nil
+}
+
+// longest is the longest lease that any configuration had.
+func (w *World) longest() (d time.Duration) {
+	for _, t := range w.timings {
+		d = max(d, t.Patient)
+	}
+	return d
+}
+
+func (w *World) group(i int, t lease.Timing) cluster.GroupPolicy {
+	w.rng.IntN(4) // not used; without this draw the seeds of testdata/seeds.txt would be other runs
+	g := cluster.GroupPolicy{Name: fmt.Sprintf("g%d", i+1), AutoFailback: w.chance(0.5), FailbackFrom: -1,
+		FailbackTo: -1, Priority: 1000 * (1 + w.rng.IntN(3)), Standby: cluster.StandbyCold}
+	members := []string{}
+	for _, m := range w.nodes {
+		if !m.witness {
+			members = append(members, m.name)
+		}
+	}
+	if w.chance(0.6) {
+		w.rng.Shuffle(len(members), func(a, b int) { members[a], members[b] = members[b], members[a] })
+		g.PreferredOwners = members[:1+w.rng.IntN(len(members))]
+	}
+	if w.chance(0.3) {
+		g.AntiAffinity = []string{"apart"}
+	}
+	if w.shape.Groups != nil {
+		g.Resources, g.Standby = w.shape.Groups[i].Resources, w.shape.Groups[i].Standby
+	} else {
+		g.Resources, g.Standby = w.resources(t)
+		g.Resources = w.withAside(g.Resources)
+	}
+	w.gentlePolicy(&g)
+	w.limits(&g)
+	return g
+}
+
+// resources draws an address and its dependencies.
+func (w *World) resources(t lease.Timing) ([]cluster.ResourcePolicy, cluster.Standby) {
+	base := cluster.ResourcePolicy{RunOn: cluster.RunOnOwner, RestartAction: cluster.RestartThenFailover,
+		PendingTimeout: 3 * t.Patient, StopBudget: longestBudget}
+	address := base
+	address.Name, address.Address = "address", true
+	service := base
+	service.Name = "service"
+	standby, chain := cluster.StandbyCold, false
+	kind := w.rng.IntN(5)
+	if w.moving {
+		kind = 1
+	}
+	switch w.opt.Pair {
+	case cluster.StandbyHot:
+		kind = 1
+	case cluster.StandbyCold:
+		kind = 2
+	}
+	switch kind {
+	case 0: // an address alone
+		return []cluster.ResourcePolicy{address}, standby
+	case 1: // hot standby
+		return hotStandby(address, service), cluster.StandbyHot
+	case 2: // an exclusive service behind its address
+		service.Exclusive = true
+		address.DependsOn = &cluster.Expr{Name: "service"}
+	case 4: // and that has a dependency itself
+		chain, service.Exclusive = true, true
+		address.DependsOn = &cluster.Expr{Name: "service"}
+	case 3: // an exclusive service that binds to its address
+		service.Exclusive = true
+		service.DependsOn = &cluster.Expr{Name: "address"}
+	}
+	service.FreezeTimeout = w.freezeTimeout()
+	if chain {
+		disk := base
+		disk.Name = "disk"
+		service.DependsOn = &cluster.Expr{Name: "disk"}
+		return []cluster.ResourcePolicy{address, service, disk}, standby
+	}
+	return []cluster.ResourcePolicy{address, service}, standby
+}

@@ -1,0 +1,165 @@
+package sim
+
+import (
+	"bufio"
+	"flag"
+	"fmt"
+	"os"
+	"runtime/debug"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/internal/lease"
+)
+
+var (
+	seeds      = flag.Int("sim.n", 500, "seeds to run")
+	firstOne   = flag.Uint64("sim.seed", 0, "first seed; with -sim.n=1 it is run with its trace")
+	profileOne = flag.String("sim.profile", "",
+		"force a fault profile: moves, mute, edge, pause, timing, freeze, kill, suspend, late, unlucky, power, fence, "+
+			"drain, lease, busy")
+	traceLen = flag.Int("sim.trace", 120, "newest events to print of a seed that fails")
+	weakOne  = flag.String("sim.weak", "", "weaken the code on purpose")
+)
+
+// sweep runs seeds until one fails; only what begins with that word is a failure.
+func sweep(o Options, first uint64, n int, word string) (total Stats, bad uint64, err error) {
+	Sweep(o, first, uint64(n), func(seed uint64, s Stats, e error) bool {
+		total.Add(s)
+		if e != nil && strings.HasPrefix(e.Error(), word) && (err == nil || seed < bad) {
+			bad, err = seed, e
+		}
+		return err == nil
+	})
+	return total, bad, err
+}
+
+func report(t *testing.T, seed uint64, err error) {
+	t.Helper()
+	_, trace, again := Run(Options{Seed: seed, Weak: Weak(*weakOne), Profile: Profile(*profileOne), Trace: *traceLen})
+	t.Fatalf("seed %d: %v\n%s\nagain: %v\nrepeat with: go test ./test/sim -run TestSeeds -sim.n=1 -sim.seed=%d", seed,
+		err, trace, again, seed)
+}
+
+// TestSeeds checks S1, S2, S3, the invariants and L1 to L4 over many random clusters.
+func TestSeeds(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(400))
+	start := time.Now()
+	total, bad, err := sweep(Options{Weak: Weak(*weakOne), Profile: Profile(*profileOne)}, *firstOne, *seeds, "")
+	if err != nil {
+		report(t, bad, err)
+	}
+	t.Logf("%d seeds, %.0f s of cluster time in %s: %s", *seeds, total.Simulated.Seconds(),
+		time.Since(start).Round(time.Millisecond), total)
+	if *seeds < 100 || *profileOne != "" {
+		return
+	}
+	if total.Takeovers < *seeds/2 || total.Moves < *seeds/2 || total.Fenced == 0 || total.Upgrades == 0 ||
+		total.Harmless == 0 ||
+		total.Silent == 0 || total.Drained == 0 || total.Overtaken == 0 || total.Finished == 0 || total.Thawed == 0 {
+		t.Errorf("too little happened for the guarantees to mean anything: %s", total)
+	}
+	for _, f := range total.Injected() {
+		if f.N == 0 && *seeds >= 1000 {
+			t.Errorf("no fault %q in %d seeds", f.Name, *seeds)
+		}
+	}
+}
+
+// TestAMemberWithoutAGate checks S1, S2 and S3 where one member has leases of its own length.
+func TestAMemberWithoutAGate(t *testing.T) {
+	for _, late := range []time.Duration{addressSlack, lease.Unmeasured} {
+		total, bad, err := sweep(Options{Late: late}, *firstOne, *seeds/4, "S")
+		if err != nil {
+			t.Errorf("%v late, seed %d: %v", late, bad, err)
+		} else if *seeds >= 400 && (total.Takeovers < *seeds/8 || total.Moves < *seeds/8) {
+			t.Errorf("%v late: too little happened: %s", late, total)
+		}
+		t.Logf("%v late: %s", late, total)
+	}
+}
+
+// TestKnownSeeds runs the seeds that found something once.
+func TestKnownSeeds(t *testing.T) {
+	f, err := os.Open("testdata/seeds.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	for lines := bufio.NewScanner(f); lines.Scan(); {
+		text, _, _ := strings.Cut(lines.Text(), "#")
+		if text = strings.TrimSpace(text); text == "" {
+			continue
+		}
+		seed, err := strconv.ParseUint(text, 10, 64)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, _, err := Run(Options{Seed: seed}); err != nil {
+			report(t, seed, err)
+		}
+	}
+}
+
+// TestSameSeedSameRun makes a seed worth printing.
+func TestSameSeedSameRun(t *testing.T) {
+	for seed := range uint64(5) {
+		a, traceA, errA := Run(Options{Seed: seed, Trace: 1000})
+		b, traceB, errB := Run(Options{Seed: seed, Trace: 1000})
+		if a != b || traceA != traceB || fmt.Sprint(errA) != fmt.Sprint(errB) {
+			t.Errorf("seed %d ran differently the second time:\n%+v %v\n%+v %v", seed, a, errA, b, errB)
+		}
+	}
+}
+
+// TestWeakenedCodeIsCaught breaks each safeguard on purpose: the simulator must be able to fail, and does.
+func TestWeakenedCodeIsCaught(t *testing.T) {
+	for _, c := range []struct {
+		weak    Weak
+		profile Profile
+	}{
+		{WeakKernel, ProfileFreeze},
+		{WeakReleased, NoProfile},
+		{WeakDeaf, ProfileSuspend},
+		{WeakFresh, ProfileLate},
+		{WeakSuspend, ProfileSuspend},
+		{WeakTicket, ProfileUnlucky},
+		{WeakShut, ProfileLate},
+		{WeakSync, ProfilePower},
+		{WeakSlow, ProfileSuspend},
+		{WeakFreezeUnconfirmed, NoProfile},
+		{WeakThawLate, ProfileUnlucky},
+		{WeakFile, ProfileKill},
+		{WeakThaw, ProfileFreeze},
+		{WeakHeir, ProfileFreeze},
+		{WeakDrainOpen, ProfileDrain},
+		{WeakDrainAccepts, ProfileDrain},
+		{WeakDrainOutlives, ProfileDrain},
+		{WeakDrainRenewed, ProfileDrain},
+		{WeakDrainStrays, ProfileDrain},
+		{WeakDrainOwn, ProfileDrain},
+		{WeakDrainForgot, ProfileDrain},
+		{WeakDrainLayer, ProfileDrain},
+		{WeakRetry, ProfileLife},
+	} {
+		t.Run(strings.ReplaceAll(string(c.weak), " ", "-"), func(t *testing.T) {
+			start, word := time.Now(), "S"
+			if c.weak == WeakThaw { // what goes is an outage, not a guarantee about two nodes
+				word = "L3"
+			}
+			switch c.weak {
+			case WeakDrainRenewed, WeakDrainStrays, WeakDrainOwn, WeakDrainForgot:
+				word = "planned move"
+			case WeakRetry:
+				word = "L" // it is given them again and again
+			}
+			_, bad, err := sweep(Options{Weak: c.weak, Profile: c.profile}, 0, 4000, word)
+			if err == nil {
+				t.Fatalf("nothing was found in 4000 seeds: the safeguard is not needed, or the simulator is blind")
+			}
+			t.Logf("seed %d, after %s: %v", bad, time.Since(start).Round(time.Millisecond), err)
+		})
+	}
+}

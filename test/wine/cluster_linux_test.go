@@ -1,0 +1,367 @@
+package wine
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"hacluster/internal/proc"
+	"hacluster/test/lab"
+)
+
+var times = flag.String("cluster", "", "run TestACluster, and write to `file` how long the service was away")
+
+// port is that of the service in the group.
+const port = 8080
+
+// host is a machine in a namespace of its own. It has had and the service in a group, both as services of Windows.
+type host struct {
+	*lab.Node
+	bin     string // programs for Windows
+	machine *Machine
+	client  *lab.Client // asks the service all the time
+}
+
+func (h *host) dir() string { return h.Path("machine") }
+
+// on cuts in the power.
+func (h *host) on() error {
+	return h.Do(func() (err error) {
+		h.machine, err = Start(context.Background(), h.dir())
+		return err
+	})
+}
+
+// run runs a program there and returns what it printed.
+func (h *host) run(program string, args ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	defer cancel()
+	if strings.HasSuffix(program, ".exe") && !strings.Contains(program, `\`) {
+		program = filepath.Join(h.bin, program)
+	}
+	out, err := exec.CommandContext(ctx, filepath.Join(h.dir(), "run"),
+		append([]string{program}, args...)...).CombinedOutput()
+	if err != nil {
+		err = fmt.Errorf("%s: %s %s: %w\n%s", h.Name, filepath.Base(program), strings.Join(args, " "), err, out)
+	}
+	return string(out), err
+}
+
+func (h *host) startAgent() error {
+	_, err := h.run("sc", "start", "had")
+	return err
+}
+
+// pid finds the newest process there whose command line contains the words.
+func (h *host) pid(words string) (int, error) {
+	var newest proc.Stat // the highest id may be an old process: the kernel begins again at 1
+	for _, pid := range h.PIDs() {
+		line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+		if !strings.Contains(strings.ReplaceAll(string(line), "\x00", " "), words) {
+			continue
+		}
+		if st, err := proc.ReadStat(pid); err == nil && st.Start >= newest.Start {
+			newest = st
+		}
+	}
+	if newest.PID == 0 {
+		return 0, fmt.Errorf("%s: no process %q", h.Name, words)
+	}
+	return newest.PID, nil
+}
+
+// to does something to that process.
+func (h *host) to(words string, do func(int) error) error {
+	pid, err := h.pid(words)
+	if err != nil {
+		return err
+	}
+	return do(pid)
+}
+
+// stint is one run of the service, from its first answer to the last. It lived at least from began to ended.
+type stint struct {
+	host         string
+	began, ended time.Time
+}
+
+// cluster has two members and a witness.
+type cluster []*host
+
+func newCluster(t *testing.T) (cluster, netip.Prefix, *lab.Observer) {
+	bin := t.TempDir()
+	overlay, err := WriteOverlay(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	build := exec.Command("go", "build", "-tags", "wine", "-overlay", overlay, "-o", bin+"/", "hacluster/cmd/had",
+		"hacluster/cmd/hactl",
+		lab.TestService)
+	build.Env = append(os.Environ(), "GOOS=windows", "GOARCH=amd64", "CGO_ENABLED=0")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	l, err := lab.New(t.Context(), lab.Options{Nodes: []string{"n1", "n2", "witness"}, Client: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := l.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	seen, err := l.Observe(lab.ObserveOptions{Addrs: []netip.Addr{l.VIP(0).Addr()}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var c cluster
+	var starts sync.WaitGroup
+	for _, n := range l.Nodes() {
+		h := &host{Node: n, bin: bin}
+		if h.client, err = lab.StartClientIn(l.Client().NetNS(), lab.ClientOptions{
+			Target: netip.AddrPortFrom(n.Addr(0), port), Every: 20 * time.Millisecond}); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { h.client.Close() })
+		c = append(c, h)
+		starts.Go(func() {
+			if err := h.on(); err != nil {
+				t.Error(err)
+			}
+		})
+		t.Cleanup(func() {
+			if h.machine != nil {
+				_ = h.machine.Close() // also one that a fault has ended
+			}
+		})
+	}
+	starts.Wait()
+	if t.Failed() {
+		t.FailNow()
+	}
+	return c, l.VIP(0), seen
+}
+
+// form makes a cluster of the machines, with a group of an address and a service.
+func (c cluster) form(t *testing.T, address netip.Prefix) {
+	must := func(out string, err error) string {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return out
+	}
+	for i, h := range c {
+		address := h.Addr(0).String()
+		if i == 0 {
+			must(h.run("hactl.exe", "init", "--cluster", "wine", "--name", h.Name, "--address", address))
+		} else {
+			role := "member"
+			if h.Name == "witness" {
+				role = "witness"
+			}
+			token := ""
+			for _, f := range strings.Fields(must(c[0].run("hactl.exe", "token", "--role", role))) {
+				if strings.HasPrefix(f, "had2.") {
+					token = f
+				}
+			}
+			must(h.run("hactl.exe", "join", c[0].Addr(0).String(), "--token", token, "--name", h.Name, "--address", address,
+				"--role", role))
+		}
+		must(h.run("sc", "create", "web", "binPath=", fmt.Sprintf("%s -service -name %s -listen :%d",
+			filepath.Join(h.bin, "testservice.exe"), h.Name, port)))
+		must(h.run("had.exe", "install", "--now"))
+	}
+	file := filepath.Join(t.TempDir(), "cluster.toml")
+	text := `name = "wine"
+timing = "standard"
+nodes = ["n1", "n2"]
+witnesses = ["witness"]
+
+[[group]]
+name = "web"
+
+[[group.resource]]
+name = "address"
+type = "address"
+address = "` + address.String() + `"
+
+[[group.resource]]
+name = "service"
+type = "windows-service"
+unit = "web"
+restart_threshold = 100
+`
+	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	must(c[0].run("hactl.exe", "apply", file))
+}
+
+// stints are all runs of the service that were seen, the newest last.
+func (c cluster) stints() (all []stint) {
+	for _, h := range c {
+		runs := map[string]*stint{}
+		for _, r := range h.client.Requests(time.Time{}) {
+			if r.Err != "" {
+				continue
+			}
+			if runs[r.Node] == nil {
+				runs[r.Node] = &stint{h.Name, r.End, r.End}
+			}
+			runs[r.Node].ended = r.Start
+		}
+		for _, s := range runs {
+			all = append(all, *s)
+		}
+	}
+	slices.SortFunc(all, func(a, b stint) int { return a.began.Compare(b.began) })
+	return all
+}
+
+// answers waits until the service answers again: in a run that began after an instant or, if it may stay, for 5 s
+// longer in the same one.
+func (c cluster) answers(since time.Time, stay bool) (stint, error) {
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+		if all := c.stints(); len(all) > 0 {
+			if last := all[len(all)-1]; last.began.After(since) || stay && last.ended.After(since.Add(5*time.Second)) {
+				return last, nil
+			}
+		}
+	}
+	return stint{}, errors.New("the service does not answer")
+}
+
+// ready waits until all nodes vote and the standby could take over, and returns the owner of the group.
+func (c cluster) ready(t *testing.T) (owner *host) {
+	t.Helper()
+	var st struct {
+		Quorum struct{ Alive int }
+		Groups []struct {
+			Owner    string
+			State    string
+			Standbys []struct{ Ready bool }
+		}
+	}
+	out := ""
+	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); time.Sleep(500 * time.Millisecond) {
+		out, _ = c[2].run("hactl.exe", "-o", "json", "status")
+		if json.Unmarshal([]byte(out), &st) != nil || st.Quorum.Alive < len(c) || len(st.Groups) == 0 {
+			continue
+		}
+		if g := st.Groups[0]; g.State == "online" && len(g.Standbys) == 1 && g.Standbys[0].Ready {
+			owner = c[slices.IndexFunc(c, func(h *host) bool { return h.Name == g.Owner })]
+			// The others know a killed agent as alive while its lease lasts. Its successor must run.
+			if out, _ = owner.run("hactl.exe", "-o", "json", "status"); strings.Contains(out, `"node": "`+owner.Name+`"`) {
+				return owner
+			}
+		}
+	}
+	t.Fatalf("the cluster is not ready:\n%s", out)
+	return nil
+}
+
+// A cluster of Windows machines keeps its service running, and never runs it twice (S2) or has its address on two
+// nodes (S1), whatever ends. The program ip of the host adds and removes the address, so S1 is shown for the order in
+// which had does things, and not for Windows.
+func TestACluster(t *testing.T) {
+	if *times == "" {
+		t.Skip("is for ./scripts/test windows")
+	}
+	table, err := os.Create(*times)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer table.Close()
+	c, address, seen := newCluster(t)
+	c.form(t, address)
+	frozen := 0
+	for _, fault := range []struct {
+		name  string
+		do    func(*host) error
+		undo  func(*host) error // optional: what Windows or a person does after it
+		other bool              // the service moves
+	}{
+		{name: "service killed", do: func(h *host) error { return h.to("testservice.exe", h.Kill9) }},
+		{name: "group moved", other: true, do: func(h *host) error {
+			_, err := h.run("hactl.exe", "group", "move", "web")
+			return err
+		}},
+		{name: "had upgraded", do: func(h *host) error {
+			_, err := h.run("had.exe", "install", "--now")
+			return err
+		}},
+		{name: "agent killed", do: func(h *host) error { return h.to("had.exe run", h.Kill9) }},
+		{name: "agent frozen", other: true, do: func(h *host) error {
+			return h.to("had.exe run", func(pid int) error { frozen = pid; return h.Freeze(pid) })
+		}, undo: func(h *host) error {
+			_ = h.Kill9(frozen) // its supervisor has ended it, but wine may leave a frozen process, with its ports
+			return nil
+		}},
+		{name: "supervisor killed", other: true, do: func(h *host) error { return h.to("had.exe service", h.Kill9) },
+			undo: (*host).startAgent}, // wine has no recovery actions
+		{name: "power cut", other: true, do: (*host).PowerCut,
+			undo: func(h *host) error { return errors.Join(h.PowerOn(), h.on(), h.startAgent()) }}, // not after the delay
+	} {
+		t.Run(fault.name, func(t *testing.T) {
+			owner := c.ready(t)
+			if fault.undo != nil { // also after a failure: the next fault needs a sound cluster
+				defer func() {
+					if err := fault.undo(owner); err != nil {
+						t.Error(err)
+					}
+				}()
+			}
+			began := time.Now()
+			if err := fault.do(owner); err != nil {
+				t.Fatal(err)
+			}
+			after, err := c.answers(began, !fault.other)
+			if err != nil {
+				t.Fatal(err)
+			}
+			fmt.Fprintf(table, "%6.1f s  %s on %s, then %s answers\n", max(0, after.began.Sub(began)).Seconds(), fault.name,
+				owner.Name, after.host)
+			if fault.other && after.host == owner.Name {
+				t.Error("it has not moved")
+			}
+		})
+	}
+	c.ready(t)
+	// Wine lacks much of what this looks for, so it fails. It must get to its end.
+	page, _ := c[2].run("had.exe", "selftest", netip.PrefixFrom(address.Addr().Next(), address.Bits()).String())
+	for _, want := range []string{"ok      an added address is usable", "another node replaces it after",
+		"checks failed"} {
+		if !strings.Contains(page, want) {
+			t.Errorf("had selftest does not say %q:\n%s", want, page)
+		}
+	}
+	held, err := seen.Report(time.Time{})
+	if err != nil {
+		t.Error(err)
+	}
+	for _, o := range held.Overlaps {
+		t.Errorf("S1: %s was on %v for %v", o.Addr, o.Nodes, o.To.Sub(o.From))
+	}
+	all := c.stints()
+	for i, s := range all {
+		t.Logf("%s ran from %s to %s", s.host, s.began.Format("15:04:05.000"), s.ended.Format("15:04:05.000"))
+		for _, former := range all[:i] {
+			if s.began.Before(former.ended) {
+				t.Errorf("S2: it ran on %s too", former.host)
+			}
+		}
+	}
+}

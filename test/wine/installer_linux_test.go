@@ -1,0 +1,102 @@
+package wine
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/test/lab"
+)
+
+// The installer of scripts/package registers the service and leaves it alone until the machine is in a cluster. An
+// upgrade goes on with that cluster, and a removal keeps its data and gives services back.
+func TestTheInstaller(t *testing.T) {
+	if *times == "" {
+		t.Skip("is for ./scripts/test windows")
+	}
+	overlay, err := WriteOverlay(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	dist := t.TempDir()
+	for _, version := range []string{"1.0.1", "1.0.2"} {
+		pack := exec.Command("../../scripts/package", "-o", dist, "-only", "windows/amd64", version)
+		pack.Env = append(os.Environ(), "GOFLAGS=-buildvcs=false -overlay="+overlay)
+		if out, err := pack.CombinedOutput(); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+	}
+	l, err := lab.New(t.Context(), lab.Options{Nodes: []string{"n1"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	h := &host{Node: l.Nodes()[0]}
+	if err := h.on(); err != nil {
+		t.Fatal(err)
+	}
+	run := func(want, program string, args ...string) {
+		t.Helper()
+		out, err := "", error(nil)
+		for end := time.Now().Add(20 * time.Second); ; time.Sleep(200 * time.Millisecond) {
+			if out, err = h.run(program, args...); strings.Contains(out, want) {
+				return
+			}
+			if time.Now().After(end) {
+				t.Fatalf("%s %s: %v, want %q:\n%s", program, strings.Join(args, " "), err, want, out)
+			}
+		}
+	}
+	installer := func(what, version string) {
+		t.Helper()
+		file := "Z:" + strings.ReplaceAll(filepath.Join(dist, "had-"+version+"-windows-amd64.msi"), "/", `\`)
+		if _, err := h.run("msiexec", what, file, "/qn"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const hactl = `C:\Program Files\had\hactl.exe`
+	service := exec.Command("go", "build", "-o", dist, lab.TestService)
+	service.Env = append(os.Environ(), "GOOS=windows", "GOARCH=amd64", "CGO_ENABLED=0")
+	if out, err := service.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	startType := func(want string) {
+		t.Helper()
+		run(want, "reg", "query", `HKLM\SYSTEM\CurrentControlSet\Services\web`, "/v", "Start")
+	}
+	installer("/i", "1.0.1")
+	run("STOPPED", "sc", "query", "had")
+	run("windows.md", "cmd", "/c", "dir", `C:\Program Files\had\manual\docs`)
+	run("has its first node", hactl, "init", "--cluster", "shop", "--name", "n1", "--address", h.Addr(0).String())
+	run("had", "sc", "start", "had")
+	run("v1.0.1", hactl, "status")
+	run("", "sc", "create", "web", "start=", "auto", "binPath=", fmt.Sprintf("%s -service -name n1 -listen :%d",
+		filepath.Join(dist, "testservice.exe"), port))
+	file := filepath.Join(dist, "cluster.toml")
+	if err := os.WriteFile(file, []byte(`name = "shop"
+[[group]]
+name = "web"
+[[group.resource]]
+name = "service"
+type = "windows-service"
+unit = "web"
+`), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	run("is in force", hactl, "apply", file)
+	run("online", hactl, "group", "show", "web")
+	startType("0x3")
+	installer("/i", "1.0.2") // the agent waits for a standby before it ends, longer than Windows Installer
+	run("v1.0.2", hactl, "status")
+	run("online", hactl, "group", "show", "web")
+	installer("/x", "1.0.2")
+	startType("0x2")
+	if _, err := h.run("sc", "query", "had"); err == nil {
+		t.Error("the service is still registered")
+	}
+	run("had.toml", "cmd", "/c", "dir", `C:\ProgramData\had`)
+}

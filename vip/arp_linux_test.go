@@ -1,0 +1,188 @@
+package vip
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"hacluster/internal/testutil"
+	"hacluster/vip/viptest"
+)
+
+// Without an announcement the client keeps the old owner's link-layer address; with it the entry follows at once.
+func TestClientFollowsTheAnnouncementAtOnce(t *testing.T) {
+	t.Parallel()
+	w := newWorldOfArp(t)
+	mac1, mac2 := w.MAC(w.N1), w.MAC(w.N2)
+	for _, s := range w.both() {
+		ip := s.Address.Addr()
+		viptest.Must(t, w.m1.Add(s, 30*time.Second))
+		w.Ask(ip)
+		testutil.Within(t, 3*time.Second, "the client resolves "+ip.String(),
+			func() bool { return w.Neighbour(ip) == mac1 })
+		for _, move := range []struct {
+			from, to *node
+			mac      string
+		}{{w.m1, w.m2, mac2}, {w.m2, w.m1, mac1}} {
+			viptest.Must(t, move.from.Remove(s))
+			viptest.Must(t, move.to.Add(s, 30*time.Second))
+			if got := w.Neighbour(ip); got == move.mac {
+				t.Fatalf("the client knows the new owner of %s before the announcement", ip)
+			}
+			start := time.Now()
+			viptest.Must(t, move.to.Announce(s))
+			testutil.Within(t, 500*time.Millisecond, "the client's entry of "+ip.String()+" follows",
+				func() bool { return w.Neighbour(ip) == move.mac })
+			t.Logf("entry of %s followed within %v", ip, time.Since(start))
+		}
+	}
+}
+
+func TestAnnounceRefusesWhatIsNotHeld(t *testing.T) {
+	t.Parallel()
+	w := newWorldOfArp(t)
+	for _, s := range w.both() {
+		if err := w.m1.Announce(s); !errors.Is(err, ErrGone) {
+			t.Errorf("Announce of an absent address: %v, want ErrGone", err)
+		}
+	}
+	w.IP(w.N1, "addr", "add", w.v4.Address.String(), "dev", "eth0")
+	if err := w.m1.Announce(w.v4); !errors.Is(err, ErrForeign) {
+		t.Errorf("Announce of a foreign address: %v, want ErrForeign", err)
+	}
+	lo := Spec{Address: w.v6.Address, Interface: "lo"}
+	viptest.Must(t, w.m1.Add(lo, 10*time.Second))
+	viptest.Must(t, w.m1.Announce(lo)) // nobody to tell, no error
+}
+
+func TestConflictFindsAHolderAndNoAbsentOne(t *testing.T) {
+	t.Parallel()
+	w := newWorldOfArp(t)
+	ctx := context.Background()
+	for _, s := range w.both() {
+		start := time.Now()
+		if h, found, err := w.m2.Conflict(ctx, s, 300*time.Millisecond); found || err != nil {
+			t.Errorf("%s: Conflict without a holder = %v, %v, %v", s, h, found, err)
+		}
+		if d := time.Since(start); d < 300*time.Millisecond || d > time.Second {
+			t.Errorf("%s: the probe waited %v, want 300ms", s, d)
+		}
+		viptest.Must(t, w.m1.Add(s, 30*time.Second))
+		start = time.Now()
+		h, found, err := w.m2.Conflict(ctx, s, 3*time.Second)
+		if !found || err != nil || h.MAC.String() != w.MAC(w.N1) || h.Interface != "eth0" {
+			t.Errorf("%s: Conflict with a holder = %v, %v, %v, want %s", s, h, found, err, w.MAC(w.N1))
+		}
+		t.Logf("holder of %s found after %v", s, time.Since(start))
+		if h, found, err := w.m1.Conflict(ctx, s, 200*time.Millisecond); found || err != nil {
+			t.Errorf("%s: the holder conflicts with itself: %v, %v, %v", s, h, found, err)
+		}
+		if got := w.Neighbour(s.Address.Addr()); got != "" && got != w.MAC(w.N1) {
+			t.Errorf("%s: the probe changed the client's cache to %s", s, got)
+		}
+	}
+}
+
+// One question covers addresses of both families, and one that has no interface does not keep the others from it.
+func TestConflictsFindsTheFewThatAreHeldAmongMany(t *testing.T) {
+	t.Parallel()
+	w := newWorldOfArp(t)
+	specs := []Spec{{Address: w.v4.Address, Interface: "none0"}}
+	var want []netip.Addr
+	for _, s := range w.both() {
+		for i := range 100 {
+			if specs = append(specs, s); i%33 == 0 {
+				viptest.Must(t, w.m1.Add(s, 30*time.Second))
+				want = append(want, s.Address.Addr())
+			}
+			s.Address = netip.PrefixFrom(s.Address.Addr().Next(), s.Address.Bits())
+		}
+	}
+	held, err := w.m2.Conflicts(t.Context(), specs, 600*time.Millisecond)
+	if got := slices.SortedFunc(maps.Keys(held), netip.Addr.Compare); !slices.Equal(got, want) ||
+		!errors.Is(err, ErrNoInterface) {
+		t.Errorf("Conflicts = %v, %v, want %v and the missing interface", got, err, want)
+	}
+}
+
+// A second interface of the holder on the same wire answers for the VIP too (Linux answers ARP for any local address).
+func TestOwnSecondInterfaceIsNoConflict(t *testing.T) {
+	t.Parallel()
+	w := newWorldOfArp(t)
+	w.IP(w.SW, "link", "add", "p1b", "type", "veth", "peer", "name", "eth1", "netns", w.N1)
+	w.IP(w.SW, "link", "set", "p1b", "master", "br0", "up")
+	w.IP(w.N1, "link", "set", "eth1", "up")
+	viptest.Must(t, w.m1.Add(w.v4, 30*time.Second))
+	if h, found, err := w.m1.Conflict(context.Background(), w.v4, 300*time.Millisecond); found || err != nil {
+		t.Errorf("Conflict = %v, %v, %v, want none", h, found, err)
+	}
+}
+
+// Two nodes that probe at once must not take each other for holders, or neither would take over.
+func TestTwoProbingNodesAreNoHolders(t *testing.T) {
+	t.Parallel()
+	w := newWorldOfArp(t)
+	for _, s := range w.both() {
+		found := make(chan bool, 2)
+		for _, m := range []*node{w.m1, w.m2} {
+			go func() {
+				_, f, err := m.Conflict(context.Background(), s, 300*time.Millisecond)
+				found <- f || err != nil
+			}()
+		}
+		for range 2 {
+			if <-found {
+				t.Errorf("%s: a probing node was taken for a holder", s)
+			}
+		}
+	}
+}
+
+func TestConflictEndsWithItsContext(t *testing.T) {
+	t.Parallel()
+	w := newWorldOfArp(t)
+	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
+	defer cancel()
+	start := time.Now()
+	if _, _, err := w.m1.Conflict(ctx, w.v4, time.Minute); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("Conflict = %v, want the context's error", err)
+	}
+	if d := time.Since(start); d > time.Second {
+		t.Errorf("Conflict ended %v after its context", d)
+	}
+}
+
+// Not a benchmark: the figures are in the log, the bound only catches a blunder.
+func TestTimeOfAddAnnounceAndRemove(t *testing.T) {
+	w := newWorldOfArp(t)
+	for _, s := range w.both() {
+		var add, remove, renew []time.Duration
+		viptest.Must(t, w.m1.Add(s, 10*time.Second))
+		viptest.Must(t, w.m1.Announce(s)) // opens the socket
+		viptest.Must(t, w.m1.Remove(s))
+		for range 50 {
+			start := time.Now()
+			viptest.Must(t, w.m1.Add(s, 10*time.Second))
+			viptest.Must(t, w.m1.Announce(s))
+			add = append(add, time.Since(start))
+			start = time.Now()
+			viptest.Must(t, w.m1.Renew([]Spec{s}, 10*time.Second))
+			renew = append(renew, time.Since(start))
+			start = time.Now()
+			viptest.Must(t, w.m1.Remove(s))
+			remove = append(remove, time.Since(start))
+		}
+		for _, d := range [][]time.Duration{add, renew, remove} {
+			slices.Sort(d)
+		}
+		t.Logf("%s: median of 50: Add+Announce %v (max %v), Renew %v, Remove %v (max %v)",
+			s, add[25], add[49], renew[25], remove[25], remove[49])
+		if add[25] > 50*time.Millisecond || remove[25] > 50*time.Millisecond {
+			t.Errorf("moving %s takes far too long", s)
+		}
+	}
+}

@@ -1,0 +1,33 @@
+package conns
+
+import (
+	"sync"
+	"testing"
+)
+
+// At the end of a lease the agent and the supervisor remove the same tables. What the other has removed is no error.
+func TestTwoMayRemoveTheTablesAtOnce(t *testing.T) {
+	t.Parallel()
+	w := newWorldOfForward(t)
+	other := w.open(w.N1)
+	for range 50 {
+		if err := w.m1.SetUp(); err != nil {
+			t.Fatal(err)
+		}
+		if err := w.m1.Ready(); err != nil {
+			t.Fatal(err)
+		}
+		var both sync.WaitGroup
+		for _, m := range []*nodeOfForward{w.m1, other} {
+			both.Go(func() {
+				if err := m.Forwards.TakeDown(); err != nil {
+					t.Error(err)
+				}
+				if err := m.Gate.TakeDown(); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		both.Wait()
+	}
+}

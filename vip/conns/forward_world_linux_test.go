@@ -1,0 +1,58 @@
+package conns
+
+import (
+	"errors"
+	"log/slog"
+	"testing"
+
+	"hacluster/vip"
+	"hacluster/vip/filter"
+	"hacluster/vip/viptest"
+)
+
+// worldOfForward is that of viptest with all that a planned move needs on both nodes.
+type worldOfForward struct {
+	*viptest.World
+	v4, v6 vip.Spec
+	m1, m2 *nodeOfForward
+}
+
+func newWorldOfForward(t *testing.T) *worldOfForward {
+	t.Helper()
+	w := &worldOfForward{World: viptest.New(t), v4: vip.Spec{Group: "web", Resource: "ip", Address: viptest.V4},
+		v6: vip.Spec{Group: "web", Resource: "ip6", Address: viptest.V6}}
+	w.m1, w.m2 = w.open(w.N1), w.open(w.N2)
+	return w
+}
+
+func (w *worldOfForward) both() []vip.Spec { return []vip.Spec{w.v4, w.v6} }
+
+// nodeOfForward is a node with what it needs for a planned move.
+type nodeOfForward struct {
+	*vip.Manager
+	*vip.Announcer
+	*filter.Gate
+	*Table
+	*Forwards
+}
+
+// open opens it in a namespace.
+func (w *worldOfForward) open(ns string) *nodeOfForward {
+	w.T.Helper()
+	m := &nodeOfForward{}
+	w.In(ns, func() (err error) {
+		m.Manager, err = vip.Open(slog.New(slog.DiscardHandler))
+		return err
+	})
+	m.Announcer = vip.OpenOfArp(m.Manager)
+	m.Gate = filter.Open(m.Namespace())
+	m.Table = Open(m.Namespace())
+	m.Forwards = OpenOfForward(m.Manager, m.Gate, m.Table)
+	w.T.Cleanup(func() {
+		if err := errors.Join(m.Forwards.Close(), m.Gate.Close(), m.Announcer.Close(),
+			m.Manager.Close()); err != nil {
+			w.T.Errorf("closing: %v", err)
+		}
+	})
+	return m
+}

@@ -1,0 +1,146 @@
+package filter
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"os/exec"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"hacluster/internal/clock"
+	"hacluster/internal/testutil"
+	"hacluster/vip/internal/nl"
+	"hacluster/vip/viptest"
+)
+
+const holderVariable = "HAD_TEST_GATE_HOLDER"
+
+// TestGateHolder is no test: it is the process that another test starts, stops and thaws. It renews until its gate
+// has closed.
+func TestGateHolder(t *testing.T) {
+	ns := os.Getenv(holderVariable)
+	if ns == "" {
+		return
+	}
+	runtime.LockOSThread()
+	fd, err := unix.Open("/run/netns/"+ns, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	viptest.Must(t, err)
+	viptest.Must(t, unix.Setns(fd, unix.CLONE_NEWNET))
+	here, err := nl.Here()
+	viptest.Must(t, err)
+	m := Open(here)
+	addrs := []netip.Addr{netip.MustParseAddr("198.18.0.100"), netip.MustParseAddr("fd00:18::100")}
+	until := clock.Now().Add(300 * time.Millisecond)
+	viptest.Must(t, m.OpenUntil(addrs, until))
+	fmt.Println("open")
+	// The instant is read before each pause, so most stops come between it and the message: the worst a program can do.
+	for {
+		until = clock.Now().Add(300 * time.Millisecond)
+		time.Sleep(20 * time.Millisecond)
+		if err := m.RenewUntil(addrs, until); err != nil {
+			fmt.Println("refused", err)
+			if errors.Is(err, ErrClosed) {
+				return
+			}
+		}
+	}
+}
+
+func TestGateClosesWhileItsHolderIsFrozenAndStaysClosed(t *testing.T) {
+	t.Parallel()
+	w := newGated(t)
+	self, err := os.Executable()
+	viptest.Must(t, err)
+	for _, freeze := range []time.Duration{200 * time.Millisecond, 700 * time.Millisecond} {
+		holder := exec.Command(self, "-test.run=^TestGateHolder$", "-test.v")
+		holder.Env = append(os.Environ(), holderVariable+"="+w.N1)
+		pipe, err := holder.StdoutPipe()
+		viptest.Must(t, err)
+		viptest.Must(t, holder.Start())
+		ended := make(chan struct{})
+		said := make(chan string, 16)
+		go func() {
+			defer close(said)
+			for lines := bufio.NewScanner(pipe); lines.Scan(); {
+				said <- lines.Text()
+			}
+		}()
+		t.Cleanup(func() {
+			select {
+			case <-ended:
+			default:
+				_ = holder.Process.Kill()
+				_ = holder.Wait()
+			}
+		})
+		hear(t, said, "open")
+		for _, a := range w.Addrs() {
+			if !w.Reaches(w.C, a, time.Second) {
+				t.Fatalf("%s is not reachable while its holder runs", a)
+			}
+		}
+		s := w.Stream(w.Addrs()[0], time.Millisecond)
+		testutil.Within(t, time.Second, "echoes", func() bool { return s.Got.Load() > 20 })
+		viptest.Must(t, holder.Process.Signal(unix.SIGSTOP))
+		stopped := clock.Now()
+		testutil.Within(t, 2*time.Second, "the stop ends", func() bool { return clock.Now().After(stopped.Add(freeze)) })
+		if freeze > 300*time.Millisecond {
+			for _, a := range w.Addrs() {
+				if w.alive(w.m1, a) || w.Reaches(w.C, a, viptest.Blink) {
+					t.Errorf("%s is open %v after its holder was frozen", a, freeze)
+				}
+			}
+			last := time.Duration(s.Last.Load() - stopped.UnixNano())
+			t.Logf("the last echo came %v after the stop; the holder had armed 300ms", last)
+			if last > 305*time.Millisecond {
+				t.Errorf("an echo came %v after the stop", last)
+			}
+			viptest.Must(t, holder.Process.Signal(unix.SIGCONT))
+			hear(t, said, ErrLate.Error())   // with the lease of before the stop
+			hear(t, said, ErrClosed.Error()) // with a new lease: the gate stays closed all the same
+			if w.alive(w.m1, w.Addrs()[0]) || w.Reaches(w.C, w.Addrs()[0], viptest.Blink) {
+				t.Error("the thawed holder opened the gate again")
+			}
+		} else {
+			viptest.Must(t, holder.Process.Signal(unix.SIGCONT))
+			thawed := clock.Now()
+			testutil.Within(t, 2*time.Second, "the holder renews for a while",
+				func() bool { return clock.Now().After(thawed.Add(500 * time.Millisecond)) })
+			if !w.alive(w.m1, w.Addrs()[0]) {
+				t.Error("a short stop cost the holder its gate")
+			}
+			viptest.Must(t, holder.Process.Kill())
+		}
+		s.End()
+		_ = holder.Wait()
+		close(ended)
+		viptest.Must(t, w.m1.Shut(w.Addrs()...))
+	}
+}
+
+// hear waits for a line.
+func hear(t *testing.T, said <-chan string, what string) {
+	t.Helper()
+	late := time.After(5 * time.Second)
+	for {
+		select {
+		case line, ok := <-said:
+			if strings.Contains(line, what) {
+				t.Logf("the holder says: %s", line)
+				return
+			}
+			if !ok {
+				t.Fatalf("the holder ended before it said %q", what)
+			}
+		case <-late:
+			t.Fatalf("the holder did not say %q", what)
+		}
+	}
+}

@@ -1,0 +1,448 @@
+package filter
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"hacluster/internal/clock"
+	"hacluster/internal/testutil"
+	"hacluster/vip/internal/nl"
+	"hacluster/vip/viptest"
+)
+
+func TestGateIsClosedUnlessOpenAndLeavesOtherAddressesAlone(t *testing.T) {
+	t.Parallel()
+	w := newGated(t)
+	own := []netip.Addr{netip.MustParseAddr("198.18.0.1"), netip.MustParseAddr("fd00:18::1")}
+	for _, a := range w.Addrs() {
+		if w.Reaches(w.C, a, viptest.Blink) || w.alive(w.m1, a) {
+			t.Errorf("%s is reachable before it was opened", a)
+		}
+	}
+	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(time.Minute)))
+	for _, a := range w.Addrs() {
+		if !w.Reaches(w.C, a, 2*time.Second) || !w.alive(w.m1, a) {
+			t.Errorf("%s is not reachable although it was opened", a)
+		}
+	}
+	for range 2 {
+		viptest.Must(t, w.m1.Shut(w.Addrs()...))
+	}
+	heard := w.Received.Load()
+	for _, a := range w.Addrs() {
+		s := w.Stream(a, time.Millisecond) // the client knows the neighbour: its datagrams do arrive
+		if w.Reaches(w.C, a, viptest.Blink) || w.alive(w.m1, a) {
+			t.Errorf("%s is reachable after it was shut", a)
+		}
+		testutil.Within(t, time.Second, "some datagrams", func() bool { return s.Sent.Load() > 50 })
+		s.End()
+		if n := w.Received.Load() - heard; n != 0 {
+			t.Errorf("%s: %d datagrams got in after it was shut", a, n)
+		}
+		if w.Reaches(w.N1, a, viptest.Blink) {
+			t.Errorf("%s is reachable on the node itself after it was shut", a)
+		}
+	}
+	for _, a := range own {
+		if !w.Reaches(w.C, a, 2*time.Second) {
+			t.Errorf("%s, which is not guarded, is not reachable", a)
+		}
+	}
+	for range 2 {
+		viptest.Must(t, w.m1.Unguard(w.Addrs()...))
+	}
+	for _, a := range w.Addrs() {
+		if !w.Reaches(w.C, a, 2*time.Second) {
+			t.Errorf("%s is not reachable although it is not guarded any more", a)
+		}
+	}
+}
+
+func TestGateClosesToTheMillisecondAndNeverLate(t *testing.T) {
+	t.Parallel()
+	w := newGated(t)
+	const d = 300 * time.Millisecond
+	for _, a := range w.Addrs() {
+		s := w.Stream(a, time.Millisecond)
+		var early []time.Duration
+		for range 20 {
+			end := viptest.Soon(d)
+			viptest.Must(t, w.m1.OpenUntil([]netip.Addr{a}, end))
+			testutil.Within(t, 2*time.Second, "the gate closes", func() bool { return !w.alive(w.m1, a) })
+			testutil.Within(t, 2*time.Second, "the lease ends",
+				func() bool { return clock.Now().After(end.Add(20 * time.Millisecond)) })
+			early = append(early, time.Duration(end.UnixNano()-s.Last.Load()))
+		}
+		s.End()
+		slices.Sort(early)
+		t.Logf("%s: open for %v, last echo before the end: median %v, %v to %v", a, d, early[10], early[0], early[19])
+		// An echo takes its way after it has passed the gate.
+		if early[0] < -5*time.Millisecond {
+			t.Errorf("%s: an echo came %v after the end of the lease", a, -early[0])
+		}
+		if early[10] > 2*ticketLife {
+			t.Errorf("%s: the gate closes %v too early", a, early[10])
+		}
+	}
+}
+
+func TestRenewalLosesNothing(t *testing.T) {
+	t.Parallel()
+	w := newGated(t)
+	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(400*time.Millisecond)))
+	var streams []*viptest.Stream
+	for _, a := range w.Addrs() {
+		viptest.Must(t, nilUnless(w.Reaches(w.C, a, 2*time.Second), "first connection")) // resolves the neighbour
+		streams = append(streams, w.Stream(a, 500*time.Microsecond))
+	}
+	end := time.Now().Add(3 * time.Second)
+	var lost, connects sync.Map
+	var clients sync.WaitGroup
+	for i, a := range w.Addrs() {
+		clients.Go(func() {
+			n, bad := 0, 0
+			tick := time.NewTicker(10 * time.Millisecond)
+			defer tick.Stop()
+			for time.Now().Before(end) {
+				<-tick.C
+				n++
+				if !w.Reaches(w.C, a, 800*time.Millisecond) { // less than the second after which a lost SYN is sent again
+					bad++
+				}
+			}
+			connects.Store(i, n)
+			lost.Store(i, bad)
+		})
+	}
+	tick := time.NewTicker(50 * time.Millisecond)
+	defer tick.Stop()
+	for time.Now().Before(end) {
+		<-tick.C
+		viptest.Must(t, w.m1.RenewUntil(w.Addrs(), viptest.Soon(400*time.Millisecond)))
+	}
+	viptest.Must(t, w.m1.RenewUntil(w.Addrs(), viptest.Soon(5*time.Second)))
+	clients.Wait()
+	for i, a := range w.Addrs() {
+		streams[i].End()
+		n, _ := connects.Load(i)
+		bad, _ := lost.Load(i)
+		t.Logf("%s: %v connects, %v lost; %d datagrams", a, n, bad, streams[i].Sent.Load())
+		if bad != 0 {
+			t.Errorf("%s: %v of %v connects were lost", a, bad, n)
+		}
+		testutil.Within(t, 2*time.Second, fmt.Sprintf("the last echoes of %s: %d of %d", a, streams[i].Got.Load(),
+			streams[i].Sent.Load()), func() bool { return streams[i].Got.Load() == streams[i].Sent.Load() })
+	}
+}
+
+func nilUnless(ok bool, what string) error {
+	if ok {
+		return nil
+	}
+	return errors.New(what + " did not come about")
+}
+
+func TestRenewalNeverOpensWhatHasClosed(t *testing.T) {
+	t.Parallel()
+	w := newGated(t)
+	a, b := w.Addrs()[0], w.Addrs()[1]
+	renew := func(addrs ...netip.Addr) error { return w.m1.RenewUntil(addrs, viptest.Soon(2*time.Minute)) }
+
+	if err := renew(a); !errors.Is(err, ErrClosed) || w.alive(w.m1, a) {
+		t.Errorf("renewing what was never open = %v, want ErrClosed", err)
+	}
+	viptest.Must(t, w.m1.OpenUntil([]netip.Addr{a}, viptest.Soon(200*time.Millisecond)))
+	viptest.Must(t, w.m1.OpenUntil([]netip.Addr{b}, viptest.Soon(time.Minute)))
+	testutil.Within(t, time.Second, "the gate closes", func() bool { return !w.alive(w.m1, a) })
+	err := renew(a, b)
+	if !errors.Is(err, ErrClosed) || !strings.Contains(err.Error(), a.String()) ||
+		strings.Contains(err.Error(), b.String()) {
+		t.Errorf("renewing one that closed and one that is open = %v, want ErrClosed for %s only", err, a)
+	}
+	if w.alive(w.m1, a) || !w.alive(w.m1, b) || w.Reaches(w.C, a, viptest.Blink) || !w.Reaches(w.C, b, time.Second) {
+		t.Errorf("after it: %s must be closed and %s open", a, b)
+	}
+	for _, e := range gateOf(t, w.m1) {
+		if e.Address == b && e.Left < 90*time.Second {
+			t.Errorf("%s was not renewed because %s had closed: %+v", b, a, e)
+		}
+	}
+	viptest.Must(t, w.m1.Shut(b))
+	if err := renew(a, b); !errors.Is(err, ErrClosed) || w.alive(w.m1, b) {
+		t.Errorf("renewing what was shut = %v, want ErrClosed", err)
+	}
+}
+
+func TestMessageInTransitTooLongIsRefused(t *testing.T) {
+	t.Parallel()
+	w := newGated(t)
+	for name, arm := range map[string]func([]netip.Addr, time.Time) error{"OpenUntil": w.m1.OpenUntil,
+		"RenewUntil": w.m1.RenewUntil} {
+		viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(5*time.Second)))
+		stops := 0
+		w.m1.stall = func() { // as if the process was stopped between the clock and the message, each time
+			stops++
+			begin := time.Now()
+			testutil.Within(t, time.Second, "the stop", func() bool { return time.Since(begin) > 2*ticketLife })
+		}
+		if err := arm(w.Addrs(), viptest.Soon(30*time.Second)); !errors.Is(err, ErrLate) || stops != Tries {
+			t.Errorf("%s stopped %d times = %v, want ErrLate after %d tries", name, stops, err, Tries)
+		}
+		for _, e := range gateOf(t, w.m1) {
+			if e.Left > 5*time.Second {
+				t.Errorf("%s: the late message was taken: %+v", name, e)
+			}
+		}
+		// Stopped once: the second try counts anew and still ends with the lease.
+		stops = 0
+		stall := w.m1.stall
+		w.m1.stall = func() {
+			if stops == 0 {
+				stall()
+			}
+		}
+		end := viptest.Soon(10 * time.Second)
+		viptest.Must(t, arm(w.Addrs(), end))
+		endsWith(t, w.m1, end)
+		// Stopped, but not too long: it is not refused and still does not end late.
+		w.m1.stall = func() {
+			begin := time.Now()
+			testutil.Within(t, time.Second, "the stop", func() bool { return time.Since(begin) > ticketLife/2 })
+		}
+		end = viptest.Soon(20 * time.Second)
+		viptest.Must(t, arm(w.Addrs(), end))
+		endsWith(t, w.m1, end)
+		w.m1.stall = nil
+	}
+	for name, end := range map[string]time.Time{"at the end of the lease": viptest.Soon(ticketLife), "without one": {},
+		"long after it": time.Unix(-1<<40, 0)} {
+		if err := w.m1.OpenUntil(w.Addrs(), end); !errors.Is(err, ErrLate) {
+			t.Errorf("OpenUntil %s = %v, want ErrLate", name, err)
+		}
+	}
+}
+
+// endsWith checks that the gate closes with the lease: a little early, never late.
+func endsWith(t *testing.T, m *node, end time.Time) {
+	t.Helper()
+	left := end.Sub(clock.Now())
+	for _, e := range gateOf(t, m) {
+		if e.Left > left || e.Left < left-150*time.Millisecond {
+			t.Errorf("%+v, but the lease has %v left", e, left)
+		}
+	}
+}
+
+func gateOf(t *testing.T, m *node) []Entry {
+	t.Helper()
+	e, err := m.Entries()
+	viptest.Must(t, err)
+	return e
+}
+
+func TestRenewalCanShortenAndSoCanANewProcess(t *testing.T) {
+	t.Parallel()
+	w := newGated(t)
+	for name, next := range map[string]*node{"the same process": w.m1, "a new process": w.open(w.N1)} {
+		viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(time.Minute)))
+		viptest.Must(t, w.m1.RenewUntil(w.Addrs(), viptest.Soon(2*time.Minute)))
+		viptest.Must(t, next.RenewUntil(w.Addrs(), viptest.Soon(200*time.Millisecond)))
+		testutil.Within(t, time.Second, name+" shortens the time", func() bool {
+			return !w.alive(w.m1, w.Addrs()[0]) && !w.alive(w.m1, w.Addrs()[1])
+		})
+	}
+}
+
+func TestNewProcessTakesOverAnOpenGateWithoutALoss(t *testing.T) {
+	t.Parallel()
+	w := newGated(t)
+	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(20*time.Second)))
+	var streams []*viptest.Stream
+	for _, a := range w.Addrs() {
+		viptest.Must(t, nilUnless(w.Reaches(w.C, a, 2*time.Second), "first connection"))
+		streams = append(streams, w.Stream(a, 200*time.Microsecond))
+	}
+	for begin := time.Now(); time.Since(begin) < time.Second; {
+		next := w.open(w.N1)
+		viptest.Must(t, next.SetUp())
+		viptest.Must(t, next.Guard(w.Addrs()...))
+		viptest.Must(t, next.RenewUntil(w.Addrs(), viptest.Soon(20*time.Second)))
+	}
+	for i, s := range streams {
+		s.End()
+		testutil.Within(t, 2*time.Second, fmt.Sprintf("stream %d: the last echoes", i),
+			func() bool { return s.Got.Load() == s.Sent.Load() })
+		t.Logf("%d of %d datagrams answered", s.Got.Load(), s.Sent.Load())
+	}
+	for _, e := range gateOf(t, w.m1) {
+		if !e.Alive || e.Left < 15*time.Second {
+			t.Errorf("after the takeover: %+v", e)
+		}
+	}
+}
+
+func TestEstablishedConnectionsMakeNoProgressWhileTheGateIsClosed(t *testing.T) {
+	t.Parallel()
+	w := newGated(t)
+	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(time.Minute)))
+	for _, a := range w.Addrs() {
+		c, err := w.Connect(w.C, a, 2*time.Second)
+		viptest.Must(t, err)
+		t.Cleanup(func() { c.Close() })
+		if !viptest.Echo(t, c, "open", 2*time.Second) {
+			t.Fatalf("%s: no echo while open", a)
+		}
+		viptest.Must(t, w.m1.Shut(a))
+		if viptest.Echo(t, c, "shut", 2*viptest.Blink) {
+			t.Errorf("%s: an established connection goes on while the gate is closed", a)
+		}
+		viptest.Must(t, w.m1.OpenUntil([]netip.Addr{a}, viptest.Soon(time.Minute)))
+		viptest.Must(t, c.SetDeadline(time.Now().Add(10*time.Second)))
+		if !viptest.Answered(c, "shut") {
+			t.Errorf("%s: the connection did not go on after the gate was opened again", a)
+		}
+	}
+}
+
+func TestGateLeavesTheRulesOfOthersAlone(t *testing.T) {
+	t.Parallel()
+	w := newGated(t)
+	viptest.Must(t, w.m1.TakeDown())
+	w.NFT(w.N1, "add table inet site; add chain inet site input { type filter hook input priority 0; policy accept; };"+
+		"add set inet site ban { type ipv4_addr; flags timeout; }; add element inet site ban { 198.18.9.9 };"+
+		"add rule inet site input ip saddr @ban drop; add table arp site; add table ip had")
+	before := w.NFT(w.N1, "list", "ruleset")
+	viptest.Must(t, w.m1.SetUp())
+	viptest.Must(t, w.m1.Guard(w.Addrs()...))
+	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(time.Minute)))
+	viptest.Must(t, w.m1.RenewUntil(w.Addrs(), viptest.Soon(time.Minute)))
+	viptest.Must(t, w.m1.Shut(w.Addrs()...))
+	for range 2 {
+		viptest.Must(t, w.m1.TakeDown())
+	}
+	if after := w.NFT(w.N1, "list", "ruleset"); after != before {
+		t.Errorf("the rules before:\n%s\nand after:\n%s", before, after)
+	}
+	if _, err := w.m1.Entries(); !errors.Is(err, ErrNoGate) {
+		t.Errorf("Gate without a gate = %v, want ErrNoGate", err)
+	}
+	w.NFT(w.N1, "add table inet had; add chain inet had mine")
+	before = w.NFT(w.N1, "list", "ruleset")
+	if err := w.m1.SetUp(); err == nil || !strings.Contains(err.Error(), "not had's") {
+		t.Errorf("OpenGate with a foreign table of that name = %v", err)
+	}
+	if err := w.m1.TakeDown(); err == nil {
+		t.Error("a foreign table was taken for ours")
+	}
+	if after := w.NFT(w.N1, "list", "ruleset"); after != before {
+		t.Errorf("a foreign table of that name before:\n%s\nand after:\n%s", before, after)
+	}
+}
+
+func TestFlushedRulesetIsNoticedAndFixed(t *testing.T) {
+	t.Parallel()
+	w := newGated(t)
+	for name, damage := range map[string]string{"ruleset": "flush ruleset", "arp table": "delete table arp had",
+		"inet table": "delete table inet had"} {
+		viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(time.Minute)))
+		w.NFT(w.N1, damage)
+		if err := w.m1.RenewUntil(w.Addrs(), viptest.Soon(time.Minute)); !errors.Is(err, ErrNoGate) {
+			t.Errorf("%s flushed: RenewUntil = %v, want ErrNoGate", name, err)
+		}
+		if err := w.m1.Guard(w.Addrs()...); !errors.Is(err, ErrNoGate) {
+			t.Errorf("%s flushed: Guard = %v, want ErrNoGate", name, err)
+		}
+		if _, err := w.m1.Entries(); !errors.Is(err, ErrNoGate) {
+			t.Errorf("%s flushed: Gate = %v, want ErrNoGate", name, err)
+		}
+		viptest.Must(t, w.m1.SetUp())
+		viptest.Must(t, w.m1.Guard(w.Addrs()...))
+	}
+	w.NFT(w.N1, "flush table arp had") // takes the rules, leaves the sets
+	if _, err := w.m1.Entries(); !errors.Is(err, ErrNoGate) {
+		t.Errorf("rules flushed: Gate = %v, want ErrNoGate", err)
+	}
+	viptest.Must(t, w.m1.SetUp())
+	viptest.Must(t, w.m1.Shut(w.Addrs()...))
+	if w.Reaches(w.C, w.Addrs()[0], viptest.Blink) {
+		t.Error("the fixed gate lets traffic pass")
+	}
+}
+
+func TestSupportedSaysWhatIsMissing(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.In(w.N1, Supported)
+	w.In(w.N1, func() error { // on a thread that ends afterwards
+		header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
+		var none [2]unix.CapUserData
+		if err := unix.Capset(&header, &none[0]); err != nil {
+			return err
+		}
+		if err := Supported(); !errors.Is(err, unix.EPERM) || !strings.Contains(err.Error(), "CAP_NET_ADMIN") {
+			return fmt.Errorf("Supported without rights = %v", err)
+		}
+		return nil
+	})
+}
+
+func BenchmarkRenewUntil(b *testing.B) {
+	for _, n := range []int{1, 50} {
+		b.Run(fmt.Sprint(n), func(b *testing.B) {
+			if unix.Geteuid() != 0 {
+				b.Skip("needs root")
+			}
+			done := make(chan error)
+			go func() {
+				runtime.LockOSThread()
+				done <- benchmarkRenew(b, n)
+			}()
+			if err := <-done; err != nil {
+				b.Fatal(err)
+			}
+		})
+	}
+}
+
+func benchmarkRenew(b *testing.B, n int) (err error) {
+	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
+		return err
+	}
+	ns, err := nl.Here()
+	if err != nil {
+		return err
+	}
+	m := Open(ns)
+	defer func() { err = errors.Join(err, m.Close(), ns.Close()) }()
+	var addrs []netip.Addr
+	for a := netip.MustParseAddr("198.18.1.1"); len(addrs) < n; a = a.Next() {
+		addrs = append(addrs, a)
+	}
+	if err := errors.Join(m.SetUp(), m.Guard(addrs...), m.OpenUntil(addrs, viptest.Soon(time.Minute))); err != nil {
+		return err
+	}
+	b.ResetTimer()
+	for range b.N {
+		if err := m.RenewUntil(addrs, viptest.Soon(time.Minute)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func TestShuttingIsReadBack(t *testing.T) {
+	t.Parallel()
+	w := newGated(t)
+	other := w.open(w.N1)
+	open := func() error { return other.OpenUntil(w.Addrs(), viptest.Soon(10*time.Second)) }
+	viptest.Against(t, open, func() error { return w.m1.Shut(w.Addrs()...) }, "open again")
+}

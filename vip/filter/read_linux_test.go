@@ -1,0 +1,46 @@
+package filter
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"hacluster/internal/testutil"
+	"hacluster/vip/viptest"
+)
+
+// What is read from the kernel is what is there, and what is missing is told from what is empty.
+func TestTheGateIsReadFromTheKernel(t *testing.T) {
+	t.Parallel()
+	w := newGated(t)
+	m := w.m1
+	viptest.Must(t, m.OpenUntil(w.Addrs(), viptest.Soon(time.Minute)))
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	left, err := m.list(inet4.managed)
+	if err != nil || len(left) != 1 {
+		t.Errorf("%v, %v", left, err)
+	}
+	for _, s := range inet4.alive {
+		left, err := m.list(s)
+		if d := left[w.v4.Address.Addr()]; err != nil || d <= 0 || d > time.Minute {
+			t.Errorf("%s: %v, %v", s.Name, left, err)
+		}
+	}
+	gone := *inet4.managed
+	gone.Name = "nothing"
+	if got, err := m.list(&gone); !errors.Is(err, ErrNoGate) {
+		t.Errorf("a set that is missing: %v, %v", got, err)
+	}
+	if err := m.rules.Check(tables()); err != nil {
+		t.Error(err)
+	}
+	testutil.Run(t, "ip", "netns", "exec", w.N1, "nft", "flush", "chain", "inet", Table, "out")
+	if err := missing(m.rules.Check(tables())); !errors.Is(err, ErrNoGate) {
+		t.Errorf("without the rules of one chain: %v", err)
+	}
+	testutil.Run(t, "ip", "netns", "exec", w.N1, "nft", "delete", "table", "arp", Table)
+	if err := missing(m.rules.Check(tables())); !errors.Is(err, ErrNoGate) {
+		t.Errorf("without a table: %v", err)
+	}
+}

@@ -1,4 +1,0 @@
-package lifetime
-
-// Of is the same on every machine.
-func Of() (Lateness, error) { return Lateness{}, nil }

@@ -1,0 +1,4 @@
+package vip
+
+// Of is the same on every machine.
+func Of() (Lateness, error) { return Lateness{}, nil }
