@@ -54,7 +54,7 @@ func newHTTP(s Spec, _ Units) Asker {
 // unanswered judges an error of roundTrip, which may quote a line of the server.
 func (s Spec) unanswered(err error) Answer {
 	a := judge(err)
-	a.Detail = secret.Replace(a.Detail, s.Secrets())
+	a.Detail = secret.RedactKnown(a.Detail, s.Secrets())
 	return a
 }
 
@@ -79,7 +79,7 @@ func elsewhere(s Spec) Asker {
 // roundTrip sends one request on a new connection, without proxy, redirects or cookies: a kept connection can still
 // work when the service accepts no new ones. The CA file is read each time. Its errors are for judge.
 func (s Spec) roundTrip(req *http.Request) (*http.Response, error) {
-	conf, err := secret.Config(req.Context(), s.CAFile, cmp.Or(s.ServerName, s.AskedHost()))
+	conf, err := secret.ClientTLSConfig(req.Context(), s.CAFile, cmp.Or(s.ServerName, s.AskedHost()))
 	if err != nil {
 		return nil, &fault{outcome: Skip, err: err}
 	}
@@ -100,7 +100,7 @@ func (s Spec) roundTrip(req *http.Request) (*http.Response, error) {
 		io.Closer
 	}{resp.Body, end}
 	if code, words, ok := strings.Cut(resp.Status, " "); ok {
-		resp.Status = code + " " + secret.Replace(words, s.Secrets()) // the server may echo one
+		resp.Status = code + " " + secret.RedactKnown(words, s.Secrets()) // the server may echo one
 	}
 	return resp, nil
 }
@@ -189,7 +189,7 @@ func (s Spec) judgeResponse(resp *http.Response) Answer {
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.WantHeader)) { // so that each check names the same fault
 		if !slices.ContainsFunc(resp.Header.Values(name), func(v string) bool { return fits(s.WantHeader[name], v) }) {
-			got := secret.Mask(secret.Replace(resp.Header.Get(name), s.Secrets())) // the server may echo it
+			got := secret.Redact(secret.RedactKnown(resp.Header.Get(name), s.Secrets())) // the server may echo it
 			return say(Wrong, "status %s, but header %s is %q", resp.Status, name, got)
 		}
 	}
@@ -207,7 +207,7 @@ func (s Spec) judgeResponse(resp *http.Response) Answer {
 // words is the beginning of a refusal, which says what is wrong, unless it is a page for a browser.
 func (s Spec) words(body io.Reader) string {
 	theText, _ := io.ReadAll(io.LimitReader(body, maxBody))
-	line := text.Short(secret.Mask(secret.Replace(string(theText), s.Secrets())), 120)
+	line := text.Abbreviate(secret.Redact(secret.RedactKnown(string(theText), s.Secrets())), 120)
 	if line == "" || line[0] == '<' {
 		return ""
 	}
@@ -221,17 +221,19 @@ func (s Spec) Secrets() map[string]string {
 	maps.DeleteFunc(all, func(name, _ string) bool { return strings.EqualFold(name, "Host") })
 	_, query, _ := strings.Cut(s.URL, "?")
 	for parameter := range strings.SplitSeq(query, "&") {
-		if name, value, _ := strings.Cut(parameter, "="); secret.NamedInQuery(name) {
+		if name, value, _ := strings.Cut(parameter, "="); secret.IsSensitiveQueryParam(name) {
 			all[name] = value
 			all[name+"_decoded"], _ = url.QueryUnescape(value) // empty if it is not encoded well
 		}
 	}
-	maps.DeleteFunc(all, func(name, value string) bool { return len(value) < secret.Least && !secret.Named(name) })
+	maps.DeleteFunc(all, func(name, value string) bool {
+		return len(value) < secret.MinRedactLength && !secret.IsSensitiveName(name)
+	})
 	if req, err := s.request(context.Background()); err == nil {
 		_, all["credentials"], _ = strings.Cut(req.Header.Get("Authorization"), " ")
 		_, all["password"], _ = req.BasicAuth()
 		for _, c := range req.Cookies() {
-			if len(c.Value) >= secret.Least {
+			if len(c.Value) >= secret.MinRedactLength {
 				all["cookie_"+c.Name] = c.Value
 			}
 		}

@@ -73,7 +73,7 @@ func checkURL(t *schema.Table, s Spec, hint string) (secure bool) {
 
 // shown is a URL for a message, without its password. The URL may be faulty, so url.Redacted does not help.
 func shown(raw string) string {
-	return schema.Show(secret.Mask(login.ReplaceAllString(raw, "${1}(hidden)@")))
+	return schema.Show(secret.Redact(login.ReplaceAllString(raw, "${1}(hidden)@")))
 }
 
 var login = regexp.MustCompile(`^((?:\w+://)?[^:/@]*:).*@`)

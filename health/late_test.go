@@ -35,7 +35,7 @@ func TestASlowServiceIsNotSilent(t *testing.T) {
 				var asked atomic.Int32
 				build := func(s Spec) *Probe {
 					return newProbe(s, func(ctx context.Context) Answer {
-						if asked.Add(1); !clock.For(ctx, c.takes) {
+						if asked.Add(1); !clock.Sleep(ctx, c.takes) {
 							return say(Timeout, "no answer")
 						}
 						return say(Pass, "status 200")

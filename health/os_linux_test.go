@@ -58,7 +58,7 @@ func TestProcess(t *testing.T) {
 	}
 	pidFile := file(fmt.Sprintf("%d\n", pid))
 	byFile, byName := Spec{Kind: KindProcess, PIDFile: pidFile}, Spec{Kind: KindProcess, Process: name}
-	testutil.True(t, "the exec of the child", func() bool { return check(t, byName).Outcome == Pass })
+	testutil.Eventually(t, "the exec of the child", func() bool { return check(t, byName).Outcome == Pass })
 
 	expect(t, check(t, byFile), Pass, fmt.Sprintf("process %d", pid))
 	expect(t, check(t, byName), Pass, fmt.Sprintf("process %d", pid))
@@ -78,13 +78,13 @@ func TestProcess(t *testing.T) {
 	if err := cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	testutil.True(t, "the stop", func() bool { return check(t, byFile).Outcome == Warn })
+	testutil.Eventually(t, "the stop", func() bool { return check(t, byFile).Outcome == Warn })
 	expect(t, check(t, byName), Warn, "stopped")
 
 	if err := cmd.Process.Kill(); err != nil { // and not reaped: a zombie
 		t.Fatal(err)
 	}
-	testutil.True(t, "the zombie", func() bool { return check(t, byFile).Outcome == Fail })
+	testutil.Eventually(t, "the zombie", func() bool { return check(t, byFile).Outcome == Fail })
 	expect(t, check(t, byFile), Fail, "zombie")
 	expect(t, check(t, byName), Fail, "zombie")
 	cmd.Wait()
@@ -155,7 +155,7 @@ func TestAScriptLeavesNeitherProcessesNorZombies(t *testing.T) {
 					t.Fatal(err)
 				}
 				// The grandchild is init's to reap: a zombie of it is gone for us.
-				testutil.True(t, "process "+p+" to be gone", func() bool {
+				testutil.Eventually(t, "process "+p+" to be gone", func() bool {
 					st, err := proc.ReadStat(pid)
 					return err != nil || st.Dead()
 				})

@@ -175,5 +175,5 @@ func (p *Probe) excuse(a Answer, begin time.Time, limit time.Duration) Answer {
 // oneLine is the first line of a text from outside.
 func oneLine(s string) string {
 	first, _, _ := strings.Cut(strings.TrimSpace(s), "\n")
-	return text.Short(first, maxDetail)
+	return text.Abbreviate(first, maxDetail)
 }

@@ -142,7 +142,7 @@ func TestACheckWaitsAsLongAsTheServiceWasSeenToNeed(t *testing.T) {
 		needs := 80 * ms
 		g := newProbe(Spec{Name: "probe", Timeout: time.Second, TimeoutMin: 100 * ms, Fall: 3},
 			func(ctx context.Context) Answer {
-				if !clock.For(ctx, needs) {
+				if !clock.Sleep(ctx, needs) {
 					return say(Timeout, "no answer")
 				}
 				return say(Pass, "answered")

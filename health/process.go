@@ -54,7 +54,7 @@ func readPID(path string) (int, Answer) {
 
 // readSmall reads at most 4 KiB of a regular file.
 func readSmall(path string) ([]byte, error) {
-	f, err := fsutil.Open(path)
+	f, err := fsutil.OpenRegular(path)
 	if err != nil {
 		return nil, err
 	}

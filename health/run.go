@@ -96,7 +96,7 @@ func (r *Runner) watch(ctx context.Context, s *scheduledProbe) {
 			return
 		case <-timer.C:
 		case mayTrigger = <-s.kick:
-			if !clock.For(ctx, min(minGap, s.spec.Interval)-time.Since(begun)) {
+			if !clock.Sleep(ctx, min(minGap, s.spec.Interval)-time.Since(begun)) {
 				return
 			}
 		}

@@ -34,7 +34,7 @@ func (w *service) build(s Spec) *Probe {
 		w.begun[s.Name] = append(w.begun[s.Name], time.Now())
 		takes, outcome := w.takes[s.Name], w.outcome[s.Name]
 		w.mu.Unlock()
-		clock.For(ctx, takes)
+		clock.Sleep(ctx, takes)
 		return say(outcome, "seen")
 	})
 }
@@ -387,7 +387,7 @@ func TestAServiceThatStartsBehindItsPortIsSpared(t *testing.T) {
 					switch {
 					case asked.Add(1) == 1:
 						return say(before, "seen")
-					case clock.For(ctx, time.Until(ready)):
+					case clock.Sleep(ctx, time.Until(ready)):
 						return say(Pass, "seen")
 					}
 					return say(Timeout, "seen")

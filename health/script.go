@@ -83,6 +83,6 @@ func judgeScript(code int, nagios bool, out []byte) Answer {
 func firstLine(out []byte) string {
 	text := strings.TrimSpace(string(out))
 	text, _, _ = strings.Cut(text, "\n")
-	text, _, _ = strings.Cut(secret.Mask(text), "|") // it becomes part of the history
+	text, _, _ = strings.Cut(secret.Redact(text), "|") // it becomes part of the history
 	return oneLine(text)
 }

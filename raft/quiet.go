@@ -26,7 +26,7 @@ func Logger(log *slog.Logger) hclog.Logger {
 
 type sink struct {
 	log    *slog.Logger
-	seldom text.Filter // by message and peer
+	seldom text.LogLimiter // by message and peer
 }
 
 // expected are warnings about normal events.
@@ -83,7 +83,7 @@ func (s *sink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 		attrs = append(attrs, name, v)
 	}
 	if l >= slog.LevelWarn {
-		if _, yes := s.seldom.Passes(key, time.Now()); !yes {
+		if _, yes := s.seldom.Allow(key, time.Now()); !yes {
 			return
 		}
 	}

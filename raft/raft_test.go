@@ -265,7 +265,7 @@ func (c *theCluster) leader() *node {
 
 func (c *theCluster) until(what string, ok func() bool) {
 	c.t.Helper()
-	testutil.True(c.t, what, ok)
+	testutil.Eventually(c.t, what, ok)
 }
 
 func note(text string) cluster.Command {

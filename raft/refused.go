@@ -14,7 +14,7 @@ const lonely = 2 * time.Second
 // inquire finds out whether the others refuse this node, for RefusedBy. A candidate learns it when it asks for votes.
 // But a witness is never a candidate, and neither is a node whose log has its own removal. So this dials the others.
 func (g *group) inquire() {
-	for clock.For(g.ctx, lonely) {
+	for clock.Sleep(g.ctx, lonely) {
 		if g.Leader() != "" {
 			g.trans.stream.refusedBy.Store("") // that node did not know this one yet
 			continue

@@ -340,7 +340,7 @@ func (t *theTransport) AppendEntries(id hraft.ServerID, target hraft.ServerAddre
 		if err == nil || heartbeat || !t.wanted(id, req.Term) {
 			return err
 		}
-		if !clock.For(t.srv.ctx, pause) {
+		if !clock.Sleep(t.srv.ctx, pause) {
 			return errors.Join(err, t.srv.Err())
 		}
 		pause = min(2*pause, t.srv.timing.Load().RaftHeartbeat/2)

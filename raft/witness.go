@@ -63,7 +63,7 @@ func (t *theTransport) RequestPreVote(id hraft.ServerID, target hraft.ServerAddr
 			t.srv.raft.State() != hraft.Candidate {
 			return nil
 		}
-		if !clock.For(t.srv.ctx, timeout/10) {
+		if !clock.Sleep(t.srv.ctx, timeout/10) {
 			return nil
 		}
 	}

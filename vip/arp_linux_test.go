@@ -22,7 +22,7 @@ func TestClientFollowsTheAnnouncementAtOnce(t *testing.T) {
 		ip := s.Address.Addr()
 		viptest.Must(t, w.m1.Add(s, 30*time.Second))
 		w.Ask(ip)
-		testutil.Within(t, 3*time.Second, "the client resolves "+ip.String(),
+		testutil.EventuallyWithin(t, 3*time.Second, "the client resolves "+ip.String(),
 			func() bool { return w.Neighbour(ip) == mac1 })
 		for _, move := range []struct {
 			from, to *node
@@ -35,7 +35,7 @@ func TestClientFollowsTheAnnouncementAtOnce(t *testing.T) {
 			}
 			start := time.Now()
 			viptest.Must(t, move.to.Announce(s))
-			testutil.Within(t, 500*time.Millisecond, "the client's entry of "+ip.String()+" follows",
+			testutil.EventuallyWithin(t, 500*time.Millisecond, "the client's entry of "+ip.String()+" follows",
 				func() bool { return w.Neighbour(ip) == move.mac })
 			t.Logf("entry of %s followed within %v", ip, time.Since(start))
 		}

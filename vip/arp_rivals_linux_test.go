@@ -21,7 +21,7 @@ func TestAnotherHolderIsHeard(t *testing.T) {
 		go func() { ended <- w.m1.Rivals(ctx, s, func(h Holder) { heard <- h }) }()
 		hears := func(what string, do func() error) {
 			t.Helper()
-			testutil.Within(t, 10*time.Second, what, func() bool {
+			testutil.EventuallyWithin(t, 10*time.Second, what, func() bool {
 				viptest.Must(t, do())
 				select {
 				case h := <-heard:

@@ -26,7 +26,7 @@ func TestANamedInterfaceNeedsNoAddressOfTheSubnet(t *testing.T) {
 		routes := func() string { t.Helper(); return w.IP(w.N1, c.family, "route", "show", c.subnet) }
 		for _, s := range []Spec{first, second} {
 			viptest.Must(t, w.m1.Add(s, 10*time.Second))
-			testutil.Within(t, 5*time.Second, "the client is answered by "+s.String(), func() bool {
+			testutil.EventuallyWithin(t, 5*time.Second, "the client is answered by "+s.String(), func() bool {
 				return w.Reaches(w.C, s.Address.Addr(), time.Second)
 			})
 		}
@@ -58,7 +58,7 @@ func TestTheRouteOfANamedInterfaceComesBack(t *testing.T) {
 		if w.Reaches(w.C, s.Address.Addr(), 100*time.Millisecond) {
 			t.Errorf("after %v the client is answered without a route: the test shows nothing", loss)
 		}
-		testutil.Within(t, 5*time.Second, "the client is answered again", func() bool {
+		testutil.EventuallyWithin(t, 5*time.Second, "the client is answered again", func() bool {
 			viptest.Must(t, w.m1.Renew([]Spec{s}, 10*time.Second))
 			return w.Reaches(w.C, s.Address.Addr(), time.Second)
 		})

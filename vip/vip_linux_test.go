@@ -112,7 +112,7 @@ func TestKernelRemovesTheAddressAtTheEndOfItsLifetime(t *testing.T) {
 		for range 3 {
 			start := time.Now()
 			viptest.Must(t, w.m1.Add(s, 1900*time.Millisecond)) // rounded down to 1s
-			testutil.Within(t, 3*time.Second, "the kernel removes "+s.String(), func() bool {
+			testutil.EventuallyWithin(t, 3*time.Second, "the kernel removes "+s.String(), func() bool {
 				ok, err := w.m1.Present(s)
 				viptest.Must(t, err)
 				return !ok
@@ -134,10 +134,10 @@ func TestForeignInsertionDelaysTheKernelByLessThanASecond(t *testing.T) {
 	w := newWorld(t)
 	start := time.Now()
 	viptest.Must(t, w.m1.Add(w.v4, 1050*time.Millisecond))
-	testutil.Within(t, time.Second, "0.8s pass", func() bool { return time.Since(start) > 800*time.Millisecond })
+	testutil.EventuallyWithin(t, time.Second, "0.8s pass", func() bool { return time.Since(start) > 800*time.Millisecond })
 	w.IP(w.N1, "addr", "add", "198.18.0.200/32", "dev", "eth0")
 	inserted := time.Now()
-	testutil.Within(t, 3*time.Second, "the kernel removes the address",
+	testutil.EventuallyWithin(t, 3*time.Second, "the kernel removes the address",
 		func() bool { return !w.There(w.N1, w.v4.Address) })
 	t.Logf("lifetime 1s ended after %v, %v after a foreign insertion", time.Since(start), time.Since(inserted))
 	if d := time.Since(inserted); d > 1300*time.Millisecond {
@@ -250,7 +250,7 @@ func TestFrozenHolderLosesTheAddressAndDoesNotBringItBack(t *testing.T) {
 	viptest.Must(t, holder.cmd.Process.Signal(unix.SIGSTOP))
 	start := time.Now()
 	for _, s := range w.both() {
-		testutil.Within(t, 2*time.Second, "the kernel removes "+s.String(),
+		testutil.EventuallyWithin(t, 2*time.Second, "the kernel removes "+s.String(),
 			func() bool { return !w.There(w.N1, s.Address) })
 	}
 	t.Logf("both addresses were gone %v after the freeze", time.Since(start))

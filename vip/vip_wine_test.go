@@ -47,7 +47,7 @@ func bench(t *testing.T) (*Manager, Spec) {
 		t.Fatal(err)
 	}
 	s := Spec{Group: "web", Resource: "ip", Address: netip.MustParsePrefix("198.18.77.100/24")}
-	testutil.True(t, "the interface", func() bool {
+	testutil.Eventually(t, "the interface", func() bool {
 		l, err := m.Resolve(s)
 		return err == nil && l.Name == own && l.Up && l.Carrier && l.InSubnet && l.Ethernet
 	})
@@ -140,7 +140,7 @@ func TestSetByHand(t *testing.T) {
 	m, s := bench(t)
 	host("address add " + s.hostPrefix().String() + " dev " + own)
 	var there []row
-	testutil.True(t, "the address", func() bool {
+	testutil.Eventually(t, "the address", func() bool {
 		there, _ = find(s.Address.Addr())
 		return len(there) == 1
 	})

@@ -43,7 +43,7 @@ func (w *watch) until(ctx context.Context, buffer int) error {
 			continue // after an overflow there is no need to wait
 		}
 		w.m.log.Warn("address watch interrupted: subscribing again", "err", err)
-		clock.For(ctx, watchRetry)
+		clock.Sleep(ctx, watchRetry)
 	}
 	return nil
 }

@@ -95,7 +95,7 @@ func TestWatchAndResolveReportTheLink(t *testing.T) {
 		{w.N1, []string{"eth0", "down"}, false, false}, // the administrator
 	} {
 		w.IP(c.in, append([]string{"link", "set"}, c.change...)...)
-		testutil.Succeeds(t, fmt.Sprint(c.change), func() error {
+		testutil.EventuallySucceeds(t, fmt.Sprint(c.change), func() error {
 			w.expect(changes, fmt.Sprint(c.change), true)
 			l, err := w.m1.Resolve(Spec{Address: w.v4.Address, Interface: "eth0"})
 			if err != nil || l.Up != c.up || l.Carrier != c.carrier {

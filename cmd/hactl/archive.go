@@ -67,7 +67,7 @@ func newCensor(values []string) censor {
 	var pairs []string
 	slices.SortFunc(values, func(a, b string) int { return cmp.Or(cmp.Compare(len(b), len(a)), strings.Compare(a, b)) })
 	for _, v := range slices.Compact(values) {
-		if len(v) < secret.Least {
+		if len(v) < secret.MinRedactLength {
 			continue
 		}
 		for range 3 { // as it is, as JSON and logs have it, and such a text in JSON

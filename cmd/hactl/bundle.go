@@ -206,14 +206,14 @@ func (v *bundleVerb) ask(ctx context.Context, s *source) {
 		cancel()
 		switch {
 		case err == nil && version.Node == s.Name:
-			s.Answers, s.Version, s.Why = true, text.Short(version.Version, longestWord), ""
+			s.Answers, s.Version, s.Why = true, text.Abbreviate(version.Version, longestWord), ""
 			if c != own && s.role == cluster.RoleWitness {
 				s.texts = copied(ctx, c)
 			} else {
 				v.collect(ctx, c, s)
 			}
 		case err != nil && (i > 0 || s.Why == ""):
-			s.Why = text.Short(err.Error(), longestWord)
+			s.Why = text.Abbreviate(err.Error(), longestWord)
 		}
 		if i > 0 {
 			c.Close()
@@ -223,7 +223,7 @@ func (v *bundleVerb) ask(ctx context.Context, s *source) {
 		}
 	}
 	if len(clients) <= 1 && s.Why == "" {
-		s.Why = "only a node of the cluster can ask the others: run hactl as " + text.Admin + " on a member"
+		s.Why = "only a node of the cluster can ask the others: run hactl as " + text.AdminAccount + " on a member"
 	}
 }
 

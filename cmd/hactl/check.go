@@ -95,7 +95,7 @@ func (v *checkVerb) ask(ctx context.Context, name, theText string) (alone string
 	st, err := v.status(ctx)
 	switch {
 	case err != nil:
-		return "No agent answers here: run it as " + text.Admin + " on a node of the cluster.", nil
+		return "No agent answers here: run it as " + text.AdminAccount + " on a node of the cluster.", nil
 	case st.Leader == "":
 		return "The cluster has no leader now.", nil
 	case st.Cluster != name:

@@ -253,7 +253,7 @@ func whenLed[T any](ctx context.Context, e *env, call func() (T, error)) (T, err
 }
 
 // pause waits until the agent is asked again; false: ctx has ended.
-func (e *env) pause(ctx context.Context) bool { return clock.For(ctx, e.Poll) }
+func (e *env) pause(ctx context.Context) bool { return clock.Sleep(ctx, e.Poll) }
 
 // printJSON writes v to stdout.
 func (e *env) printJSON(v any) error {

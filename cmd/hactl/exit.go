@@ -77,7 +77,7 @@ func exitOf(err error) (int, *api.Error) {
 		case errors.Is(err, fs.ErrNotExist):
 			shown.Hint = "check the path"
 		case errors.Is(err, fs.ErrPermission):
-			shown.Hint = "run hactl as " + text.Admin
+			shown.Hint = "run hactl as " + text.AdminAccount
 		}
 	}
 	switch shown.Code {

@@ -104,9 +104,9 @@ func (h *heard) hear(ctx context.Context, cred *pki.Credentials, addr string) {
 		h.At = addr
 	}
 	if err != nil {
-		h.Err = errors.New(text.Short(err.Error(), longestWord))
+		h.Err = errors.New(text.Abbreviate(err.Error(), longestWord))
 		return
 	}
-	st.Leader = text.Short(st.Leader, longestWord)
+	st.Leader = text.Abbreviate(st.Leader, longestWord)
 	h.Status, h.Err = &st, nil
 }

@@ -80,7 +80,7 @@ func (v *initVerb) run(ctx context.Context) error {
 		return v.printJSON(v.started(id))
 	}
 	v.printf("Cluster %s has its first node: %s (%s).\n\nNext:\n", v.Cluster, id.Name, id.Role)
-	next := []string{"as " + text.Admin + ":", "had install --now",
+	next := []string{"as " + text.AdminAccount + ":", "had install --now",
 		"for each other node:", "hactl token",
 		"on that machine:", "hactl join " + v.peers(v.Node.Port)[0] + " --token TOKEN --address ITS_OWN_ADDRESS",
 		"groups:", "hactl apply cluster.toml"}

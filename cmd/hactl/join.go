@@ -88,7 +88,7 @@ func (v *joinVerb) run(ctx context.Context) error {
 		return v.printJSON(v.started(id))
 	}
 	v.printf("This machine is now node %s (%s) of cluster %s.\n\nNext, here, as %s:\n", id.Name, id.Role,
-		clean(id.Cluster), text.Admin)
+		clean(id.Cluster), text.AdminAccount)
 	instance := ""
 	if v.Instance != "" {
 		instance = " --instance " + v.Instance

@@ -125,7 +125,7 @@ func onUsage(c *cli.Context, err error, _ bool) error {
 			names = append(names, f.Names()...)
 		}
 		theText = "there is no option " + cliutil.Dashed(m[1])
-		if meant := text.Word(m[1], names); meant != "" {
+		if meant := text.ClosestMatch(m[1], names); meant != "" {
 			hint = fmt.Sprintf("did you mean %s? %s", cliutil.Dashed(meant), hint)
 		}
 	}
@@ -150,7 +150,7 @@ func noCommand(c *cli.Context) error {
 	if under := parents(c.App.Commands, word); len(under) > 0 &&
 		(c.Command == nil || len(c.Command.Subcommands) == 0 || c.Command.Name == c.App.Name) {
 		hint = fmt.Sprintf("did you mean `%s`?", strings.Join(under, "`, or `"))
-	} else if near := text.Word(word, names); near != "" {
+	} else if near := text.ClosestMatch(word, names); near != "" {
 		hint = fmt.Sprintf("did you mean %q? %s", near, helpHint(c))
 	}
 	return usagef(hint, "there is no command %q", word)

@@ -209,7 +209,7 @@ func (v *forceVerb) needed(r remains, others []heard) error {
 	}
 	for _, h := range others {
 		if h.Status != nil && h.Status.Leader != "" {
-			return refusef("start this one: `"+text.Start("had")+"`",
+			return refusef("start this one: `"+text.StartCommand("had")+"`",
 				"the cluster has its quorum: %s says that %s leads", h.Name, h.Status.Leader)
 		}
 		if h.Voter && h.Status != nil {
@@ -217,7 +217,7 @@ func (v *forceVerb) needed(r remains, others []heard) error {
 		}
 	}
 	if need := voters/2 + 1; alive >= need && r.id.SupersededBy == "" {
-		return refusef("start this one: `"+text.Start("had")+"`",
+		return refusef("start this one: `"+text.StartCommand("had")+"`",
 			"nothing is to be forced: with this node %d of %d voters are there, %d are needed", alive, voters, need)
 	}
 	return nil
@@ -423,7 +423,7 @@ func (v *forceVerb) next(ctx context.Context, r remains, keep string, started bo
 	}
 	v.printf("\nNode %s goes on alone as cluster %s.\nThe state from before is in %s.\n\nNext:\n", r.id.Name,
 		clean(r.id.Cluster), keep)
-	v.printf("  1. here, as %s:  %s; hactl status\n", text.Admin, text.Start("had"))
+	v.printf("  1. here, as %s:  %s; hactl status\n", text.AdminAccount, text.StartCommand("had"))
 	v.printf("     The groups start %s.\n", whenGroupsStart(r.found.State))
 	v.printf("  2. One node alone survives no loss. Bring the others back, with had stopped:\n")
 	for _, name := range out.Rejoin {

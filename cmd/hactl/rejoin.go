@@ -71,14 +71,14 @@ func (e *env) stopped(ctx context.Context, n config.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	if pid := runsFor(e.Config); pid != 0 {
-		return refusef("run `"+text.Stop(serviceOf(e.Config))+"` first", "had is running on this node (process %d)", pid)
+		return refusef("run `"+text.StopCommand(serviceOf(e.Config))+"` first", "had is running on this node (process %d)", pid)
 	}
 	conn, err := localsock.Dial(ctx, n.Socket)
 	if err != nil {
 		return nil
 	}
 	conn.Close()
-	return refusef("run `"+text.Stop(serviceOf(e.Config))+"` first", "had is running on this node")
+	return refusef("run `"+text.StopCommand(serviceOf(e.Config))+"` first", "had is running on this node")
 }
 
 // look reads what is left of this node; it changes nothing.
@@ -96,7 +96,7 @@ func (e *env) look(ctx context.Context) (remains, error) {
 		return r, err
 	}
 	if r.found, r.storeErr = raft.Look(n.DataDir); errors.Is(r.storeErr, raft.ErrInUse) {
-		return r, refusef("run `"+text.Stop(serviceOf(e.Config))+"` first", "had is running on this node: %w", r.storeErr)
+		return r, refusef("run `"+text.StopCommand(serviceOf(e.Config))+"` first", "had is running on this node: %w", r.storeErr)
 	}
 	r.cred, _ = pki.LoadCredentials(n.TLS.CA, n.TLS.Cert, n.TLS.Key)
 	id, err := identity.Load(n.DataDir)
@@ -146,7 +146,7 @@ func (v *rejoinVerb) rejoin(ctx context.Context, r remains, aside string) (ident
 	case r.storeErr == nil && !byToken:
 		return identity.Identity{}, refusef("if this machine was restored from a backup or a snapshot, or the others refuse its certificate (it "+
 			"was removed, or they went on without it by `hactl quorum force`), run `hactl token --rejoin "+r.id.Name+
-			"` there and use --token; else start it: `"+text.Start(serviceOf(v.Config))+"`",
+			"` there and use --token; else start it: `"+text.StartCommand(serviceOf(v.Config))+"`",
 			"nothing is wrong here: %s", r.finding())
 	case r.cred == nil && !byToken:
 		return identity.Identity{}, refusef("run `hactl token --rejoin "+r.id.Name+"` on another node and use --token",
@@ -187,8 +187,8 @@ func (v *rejoinVerb) run(ctx context.Context) error {
 		return v.printJSON(started{id.Cluster, id.ClusterID, id.Name, id.NodeID, id.Role, v.Config, r.node.DataDir})
 	}
 	v.printf("\nNode %s of cluster %s has a new identity.\nThe old files are in %s.\n\n"+
-		"Next, here, as %s:\n  %s\n  hactl status\n\n%s\n", id.Name, clean(id.Cluster), aside, text.Admin,
-		text.EnableAgent(serviceOf(v.Config)),
+		"Next, here, as %s:\n  %s\n  hactl status\n\n%s\n", id.Name, clean(id.Cluster), aside, text.AdminAccount,
+		text.EnableAgentCommand(serviceOf(v.Config)),
 		wrap("It gets the state from the others. "+
 			"The old files may be deleted once nobody wants to know what happened to them.", 0, 0))
 	return nil
@@ -294,7 +294,7 @@ func (v *rejoinVerb) ask(ctx context.Context, r remains, members []string, want 
 		default:
 			tries++
 		}
-		if !clock.For(ctx, 500*time.Millisecond) {
+		if !clock.Sleep(ctx, 500*time.Millisecond) {
 			return j, err
 		}
 	}

@@ -93,7 +93,7 @@ func TestRejoinReplacesTheIdentityAndKeepsTheOldFiles(t *testing.T) {
 	if code := d.answers(t, "yes\n", "--config", m.path("etc/had.toml"), "node", "rejoin"); code != 0 {
 		t.Fatal(d.Out, d.Err)
 	}
-	for _, want := range []string{"raft.db is damaged", "new identity", text.EnableAgent("had")} {
+	for _, want := range []string{"raft.db is damaged", "new identity", text.EnableAgentCommand("had")} {
 		if !strings.Contains(d.Out.String(), want) {
 			t.Errorf("%q is not in:\n%s", want, d.Out)
 		}

@@ -25,12 +25,12 @@ func (e *env) remote(addr string) (*api.Client, error) {
 	}
 	n, err := config.LoadNode(e.Config)
 	if err != nil {
-		return nil, refusef("run hactl as "+text.Admin+" on a node of the cluster, or name its had.toml with --config",
+		return nil, refusef("run hactl as "+text.AdminAccount+" on a node of the cluster, or name its had.toml with --config",
 			"--node needs the certificates of a node: %w", err)
 	}
 	cred, err := pki.LoadCredentials(n.TLS.CA, n.TLS.Cert, n.TLS.Key)
 	if err != nil {
-		return nil, refusef("run hactl as "+text.Admin+" on a node of the cluster",
+		return nil, refusef("run hactl as "+text.AdminAccount+" on a node of the cluster",
 			"--node needs the certificates of a node: %w", err)
 	}
 	return dialMember(cred, withPort(addr, n.Port)), nil

@@ -273,7 +273,7 @@ func (v *rollingRun) adopt(ctx context.Context, r cluster.Run) error {
 		}
 	}
 	//safeguard:foreign-run
-	if v.Yes || strings.HasPrefix(by, text.Admin+" on ") {
+	if v.Yes || strings.HasPrefix(by, text.AdminAccount+" on ") {
 		return nil
 	}
 	lines := slices.DeleteFunc([]string{r.Pre, api.Line(r.Command), r.Post}, func(s string) bool { return s == "" })

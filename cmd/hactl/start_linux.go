@@ -18,7 +18,7 @@ func (v place) start(ctx context.Context) (runs bool, err error) {
 	if !v.Start {
 		return false, nil
 	}
-	for _, needed := range []string{filepath.Join(text.PackagedUnits, "had.service"), "/run/systemd/system"} {
+	for _, needed := range []string{filepath.Join(text.PackagedUnitDir, "had.service"), "/run/systemd/system"} {
 		if _, err := os.Stat(needed); err != nil {
 			return false, nil
 		}
@@ -30,7 +30,7 @@ func (v place) start(ctx context.Context) (runs bool, err error) {
 	if out, err := exec.CommandContext(ctx, "/usr/bin/had", args...).CombinedOutput(); err != nil {
 		return false, &localError{err: errors.New("the node is made, but its agent does not start: " +
 			cmp.Or(string(bytes.TrimSpace(out)), err.Error())),
-			hint: "see `" + text.Tail("had") + "`, then run had install --now"}
+			hint: "see `" + text.TailLogCommand("had") + "`, then run had install --now"}
 	}
 	return true, nil
 }

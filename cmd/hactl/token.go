@@ -82,14 +82,14 @@ func (v *tokenVerb) run(ctx context.Context) error {
 	v.printf("%s\n", r.Token)
 	if v.Rejoin != "" {
 		v.progress("Good for node %s within %s; whoever has it can take the place of %[1]s, keep it secret.\n"+
-			"On %[1]s, with had stopped, as "+text.Admin+", with that token for TOKEN:\n"+
+			"On %[1]s, with had stopped, as "+text.AdminAccount+", with that token for TOKEN:\n"+
 			"  hactl node rejoin %[3]s --token TOKEN\nOr on a new machine that takes its place:\n"+
 			"  hactl join %[3]s --token TOKEN --name %[1]s --address ITS_OWN_ADDRESS%[4]s", v.Rejoin,
 			short(v.TTL), clean(address), asRole)
 		return nil
 	}
 	v.progress("Good for one %s within %s; whoever has it can join, keep it secret.\n"+
-		"On the new machine, as "+text.Admin+", with that token for TOKEN:\n"+
+		"On the new machine, as "+text.AdminAccount+", with that token for TOKEN:\n"+
 		"  hactl join %s --token TOKEN --address ITS_OWN_ADDRESS%s", v.Role, short(v.TTL), clean(address), asRole)
 	return nil
 }

@@ -95,7 +95,7 @@ func (e *env) upgradeTable(u explain.Upgrade) {
 	// This is last: people copy the last command that they see.
 	if i := slices.IndexFunc(u.Nodes, func(n explain.UpgradeNode) bool { return n.Name == u.Next }); i >= 0 {
 		at := firstHost(u.Nodes[i].Addresses)
-		e.item("Next", fmt.Sprintf("%s (%s): as %s there, in the folder with %s", u.Next, at, text.Admin, u.To))
+		e.item("Next", fmt.Sprintf("%s (%s): as %s there, in the folder with %s", u.Next, at, text.AdminAccount, u.To))
 		e.install(u.To, explain.Older(u.To, u.Nodes[i].Version))
 		again := "hactl upgrade status"
 		if explain.Older(u.To, u.Newest) { // without the version it would name the way forward
@@ -107,8 +107,8 @@ func (e *env) upgradeTable(u explain.Upgrade) {
 
 // install prints how a node gets a version of had; back: it has a newer one.
 func (e *env) install(version string, back bool) {
-	if file := text.InstallPackage(version, back); file != "" {
+	if file := text.InstallPackageCommand(version, back); file != "" {
 		e.printf("           %s\n         or, where had was copied by hand:\n", clean(file))
 	}
-	e.printf("           %s\n", text.InstallByHand)
+	e.printf("           %s\n", text.InstallBinariesCommand)
 }

@@ -134,9 +134,9 @@ func (v *userVerb) passwd(ctx context.Context) error {
 			return refusef("run the command again", "the two are not the same; nothing was changed")
 		}
 	}
-	kept, err := secret.Keep(text)
+	kept, err := secret.HashPassword(text)
 	if err != nil {
-		return usagef(fmt.Sprintf("take %d characters or more", secret.Shortest), "the password: %v", err)
+		return usagef(fmt.Sprintf("take %d characters or more", secret.MinPasswordLength), "the password: %v", err)
 	}
 	return v.order(ctx, api.Write{Verb: api.VerbPassword,
 		About: api.About{NewUser: api.NewUser{User: v.Name, Password: kept}}}, false, nil)

@@ -91,7 +91,7 @@ func (e *env) whenReady(ctx context.Context, w api.Write) (api.Reply, error) {
 			e.progress("waiting: %s", clean(refusal.Message))
 			said = story
 		}
-		if !clock.For(again, max(e.Poll, 10*time.Millisecond)) {
+		if !clock.Sleep(again, max(e.Poll, 10*time.Millisecond)) {
 			return reply, err
 		}
 	}

@@ -42,7 +42,7 @@ func (v *statusVerb) watch(ctx context.Context) error {
 		if b.Len() > 0 {
 			v.printf("%s", page.frame(b.String(), first))
 		}
-		if !clock.For(bound, v.Redraw) {
+		if !clock.Sleep(bound, v.Redraw) {
 			return ended(ctx)
 		}
 	}

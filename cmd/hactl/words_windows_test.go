@@ -18,10 +18,10 @@ func same(got, want string) bool {
 	one := func(text string) string { return filepath.ToSlash(strings.Join(strings.Fields(text), " ")) }
 	n := config.DefaultNode()
 	linux := strings.NewReplacer(
-		text.Start("had"), "systemctl start had",
-		"`"+text.RestartAgent+"` there", "`systemctl restart had` there", // the same command also follows hactl init
-		"as "+text.Admin, "as root",
-		filepath.ToSlash(text.Tail("had")), "journalctl -u had -n 50",
+		text.StartCommand("had"), "systemctl start had",
+		"`"+text.RestartAgentCommand+"` there", "`systemctl restart had` there", // the same command also follows hactl init
+		"as "+text.AdminAccount, "as root",
+		filepath.ToSlash(text.TailLogCommand("had")), "journalctl -u had -n 50",
 		"./had.exe install --now", "install had hactl /usr/local/bin/ && systemctl restart had",
 		filepath.ToSlash(n.DataDir), "/var/lib/had",
 		filepath.ToSlash(filepath.Dir(n.DataDir)), "/etc/had",

@@ -15,7 +15,7 @@ type boots struct{ warning atomic.Pointer[string] }
 const bootsEvery = 10 * time.Second
 
 func (b *boots) loop(ctx context.Context) {
-	for ok := true; ok; ok = clock.For(ctx, bootsEvery) {
+	for ok := true; ok; ok = clock.Sleep(ctx, bootsEvery) {
 		text := notAtBoot(ctx)
 		b.warning.Store(&text)
 	}

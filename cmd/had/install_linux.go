@@ -51,7 +51,7 @@ func unitOf(bin, config, instance string) unit {
 // write writes the unit below root, unless a package has installed the same: a copy would hide its next version.
 func (u unit) write(root string) (path string, written bool, err error) {
 	path = filepath.Join(root, unitDir, u.file)
-	if text, err := os.ReadFile(filepath.Join(root, text.PackagedUnits, u.file)); err == nil && string(text) == u.text {
+	if text, err := os.ReadFile(filepath.Join(root, text.PackagedUnitDir, u.file)); err == nil && string(text) == u.text {
 		if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return path, false, err
 		}
@@ -125,7 +125,7 @@ func (v *installVerb) command() *cli.Command {
 			if v.now {
 				fmt.Fprintf(c.App.Writer, "%s is enabled and started; next: hactl status\n", name)
 			} else {
-				fmt.Fprintf(c.App.Writer, "%s is enabled; next: %s\n", name, text.Start(name))
+				fmt.Fprintf(c.App.Writer, "%s is enabled; next: %s\n", name, text.StartCommand(name))
 			}
 			return nil
 		}}

@@ -78,7 +78,7 @@ func (v *installVerb) install(m *mgr.Mgr, to io.Writer) error {
 		return fmt.Errorf("registering %s as a source of events: %w", serviceName, err)
 	}
 	if !v.now {
-		fmt.Fprintln(to, "had is registered as a service; next:", text.Start(serviceName))
+		fmt.Fprintln(to, "had is registered as a service; next:", text.StartCommand(serviceName))
 		return nil
 	}
 	if err := stop(s, keepControl); err != nil {
@@ -217,10 +217,10 @@ func reach(s *mgr.Service, want svc.State) error {
 			return nil
 		case now.State == svc.Stopped || now.ProcessId == 0: // the latter is an end without a report
 			return fmt.Errorf("the service %s has ended with exit code %d: see %s", s.Name, now.ServiceSpecificExitCode,
-				text.Log(s.Name))
+				text.LogCommand(s.Name))
 		case time.Now().After(end):
 			return fmt.Errorf("the service %s has not changed its state for %v: see %s", s.Name, stopTimeout,
-				text.Log(s.Name))
+				text.LogCommand(s.Name))
 		}
 	}
 }
@@ -283,7 +283,7 @@ func withServices(do func(*mgr.Mgr) error) error {
 	m, err := mgr.Connect()
 	if errors.Is(err, windows.ERROR_ACCESS_DENIED) {
 		return configError{fmt.Errorf("had may not change the services of this machine\n"+
-			"  what to do: run it in a PowerShell that was started with \"Run as %s\"", text.Admin)}
+			"  what to do: run it in a PowerShell that was started with \"Run as %s\"", text.AdminAccount)}
 	}
 	if err != nil {
 		return fmt.Errorf("connecting to the service control manager: %w", err)

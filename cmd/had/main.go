@@ -147,7 +147,7 @@ func loadMade(file string) (config.Node, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%w\n  what to do: run hactl init or hactl join first, they write it", err)
 	} else if errors.As(err, &unread) { // on Windows also "sharing violation"
-		err = fmt.Errorf("%w\n  what to do: be %s, and close what else has this file open", err, text.Admin)
+		err = fmt.Errorf("%w\n  what to do: be %s, and close what else has this file open", err, text.AdminAccount)
 	}
 	return n, err
 }

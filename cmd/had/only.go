@@ -24,7 +24,7 @@ func lockNode(cfg config.Node) (unlock func() error, err error) {
 	data, err := lock(filepath.Join(cfg.DataDir, "had.lock"))
 	if errors.Is(err, errLocked) {
 		return nil, errors.Join(fmt.Errorf("had is running on this node already, with the data directory %s. "+
-			"Nothing was changed. Stop the other agent first: %s", cfg.DataDir, text.Stop("had")), unlockRuntime())
+			"Nothing was changed. Stop the other agent first: %s", cfg.DataDir, text.StopCommand("had")), unlockRuntime())
 	}
 	if err != nil {
 		// The supervisor must start even if the disk is missing or broken, to enforce the previous agent's lease. The
@@ -45,7 +45,7 @@ func lockRuntimeDir(socket string) (unlock func() error, err error) {
 	if errors.Is(err, errLocked) {
 		pid, _ := os.ReadFile(path + ".pid")
 		return nil, fmt.Errorf("had is running on this node already%s: nothing was touched; stop that one first (%s), "+
-			"or look at it with hactl status", of(strings.TrimSpace(string(pid))), text.Stop("had"))
+			"or look at it with hactl status", of(strings.TrimSpace(string(pid))), text.StopCommand("had"))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("making sure that had runs once on this node: %w", err)

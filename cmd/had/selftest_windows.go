@@ -107,7 +107,7 @@ func (v *selftest) verdict() error {
 	}
 	fmt.Fprintf(v.to, "%s.\nWhen it is silent, another node replaces it after %v (with timing fast). "+
 		"If had runs here, run %s.\n", lifetimes(known.Measured, counts), cluster.Round(t.TakeoverWait(0)),
-		text.RestartAgent)
+		text.RestartAgentCommand)
 	return nil
 }
 

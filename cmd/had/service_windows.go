@@ -180,7 +180,7 @@ func serve(s *service) error {
 	case err := <-ended:
 		if errors.Is(err, windows.ERROR_FAILED_SERVICE_CONTROLLER_CONNECT) {
 			return configError{fmt.Errorf("only Windows can call had service run\n  what to do: %s, or had run to see the log "+
-				"in this console", text.Start(serviceName))}
+				"in this console", text.StartCommand(serviceName))}
 		}
 		return err
 	case code := <-s.broken:

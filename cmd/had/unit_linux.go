@@ -40,7 +40,7 @@ func enableUnit(ctx context.Context, unit string, now bool) error {
 			return fmt.Errorf("starting %s: %w", unit, err)
 		}
 		if result := <-done; result != "done" {
-			return fmt.Errorf("starting %s: %s: see %s", unit, result, text.Log(unit))
+			return fmt.Errorf("starting %s: %s: see %s", unit, result, text.LogCommand(unit))
 		}
 		return nil
 	})

@@ -257,7 +257,7 @@ func (a *Actor) complete(r *cluster.Report, st cluster.State, up bool) {
 	r.Gate, r.NoGate = a.Addresses.Gate.Carries()
 	a.Times.Enforce(&r.Enforcement)
 	r.Patient = a.leaving.Load() && !a.hurried.Load()
-	r.Boot, r.Booted = a.Boot, clock.Up(a.Clock()) < st.Policy.GroupWaitDelay
+	r.Boot, r.Booted = a.Boot, clock.SinceBoot(a.Clock()) < st.Policy.GroupWaitDelay
 	a.Addresses.report(*r)
 	a.Escalation.heard(a.Deadline.supervisor.Actions(), a.Addresses.gaveUp)
 	r.Steps = a.Escalation.pending(st, a.Node)
@@ -296,7 +296,7 @@ func (a *Actor) armDeadline(st cluster.State, local reconcile.Local, plan reconc
 // resumed comes first in every round. After a suspend of this machine the lease has expired, whatever else is known,
 // and the kernel's own timeouts will end too late by the time of the suspend. True: it was suspended.
 func (a *Actor) resumed() bool {
-	if a.Deadline.Suspend.Noticed() == 0 {
+	if a.Deadline.Suspend.Detect() == 0 {
 		return false
 	}
 	//safeguard:gate-held-through-suspend 2 lines

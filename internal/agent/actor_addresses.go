@@ -300,6 +300,6 @@ func (s *Addresses) Watch(ctx context.Context, links func()) {
 		if err != nil && ctx.Err() == nil {
 			s.Log.Warn("watching addresses and links", "err", err)
 		}
-		clock.For(ctx, time.Second)
+		clock.Sleep(ctx, time.Second)
 	}
 }

@@ -35,7 +35,7 @@ func (noSupervisor) Actions() []supervisor.Action           { return nil }
 
 // Deadline keeps the supervisor's input: the deadline of what is held here, and what to kill then.
 type Deadline struct {
-	Suspend *clock.Suspend // only the act loop may ask it for news
+	Suspend *clock.SuspendDetector // only the act loop may ask it for news
 
 	supervisor Supervisor
 	gate       *address.KeeperOfGate
@@ -44,7 +44,7 @@ type Deadline struct {
 }
 
 // NewDeadline accepts nil for no supervisor.
-func NewDeadline(s Supervisor, g *address.KeeperOfGate, asleep *clock.Suspend) *Deadline {
+func NewDeadline(s Supervisor, g *address.KeeperOfGate, asleep *clock.SuspendDetector) *Deadline {
 	if s == nil {
 		s = noSupervisor{}
 	}
@@ -81,7 +81,7 @@ func (d *Deadline) send(h deadline.Holding, now time.Time) {
 	case !send:
 	case until.After(h.Lease):
 		// at the start of this round: the lease was read later, and a suspend since then must count
-		d.supervisor.Backup(until, h.Lease, d.Suspend.Counted())
+		d.supervisor.Backup(until, h.Lease, d.Suspend.Total())
 	default:
 		d.supervisor.Deadline(until)
 	}

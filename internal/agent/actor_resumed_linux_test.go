@@ -18,8 +18,8 @@ func TestResumed(t *testing.T) {
 	var slept time.Duration
 	a := New(Config{Node: "a", Clock: clock.Now, Runners: runner.NewSet(runner.SetConfig{}),
 		Addresses: NewAddresses(AddressConfig{Stack: b.Stack, Gate: b.Gate}),
-		Deadline:  NewDeadline(nil, b.Gate, clock.NewSuspend(func() time.Duration { return slept }))})
-	a.Leases = heartbeat.New(heartbeat.Config{Name: "a", Clock: clock.Now, Suspend: clock.NewSuspend(nil),
+		Deadline:  NewDeadline(nil, b.Gate, clock.NewSuspendDetector(func() time.Duration { return slept }))})
+	a.Leases = heartbeat.New(heartbeat.Config{Name: "a", Clock: clock.Now, Suspend: clock.NewSuspendDetector(nil),
 		Timing: func() lease.Timing { return lease.Timing{} }, File: filepath.Join(t.TempDir(), "lease")})
 	if err := b.Start(t.Context(), 1); err != nil {
 		t.Fatal(err)

@@ -348,7 +348,7 @@ func (c *theCluster) close() {
 // until waits for a condition.
 func (c *theCluster) until(what string, ok func() error) {
 	c.t.Helper()
-	testutil.Succeeds(c.t, what, ok)
+	testutil.EventuallySucceeds(c.t, what, ok)
 }
 
 // running is the nodes whose agents run, in order.

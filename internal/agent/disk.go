@@ -67,7 +67,7 @@ func (d *Disk) loop(ctx context.Context, ask func() finding) {
 				return
 			}
 		}
-		if !clock.For(ctx, every) {
+		if !clock.Sleep(ctx, every) {
 			return
 		}
 	}

@@ -309,7 +309,7 @@ func TestASuspendEndsTheLease(t *testing.T) {
 	g.quiet("a")
 	g.nodes["a"].slept.Store(int64(100 * time.Millisecond))
 	g.until("the address was taken away and put back under another lease", func() error {
-		if g.nodes["a"].n.actor.Deadline.Suspend.Counted() == 0 {
+		if g.nodes["a"].n.actor.Deadline.Suspend.Total() == 0 {
 			return errors.New("not noticed")
 		}
 		return g.guards("a", true)

@@ -45,7 +45,7 @@ func nsOf(t *testing.T, name string) string {
 	return fmt.Sprintf("had-node%d-%x-%s", os.Getpid(), crc32.ChecksumIEEE([]byte(test)), name)
 }
 
-var sh, within = testutil.Run, testutil.WithinOfNettest
+var sh, within = testutil.Run, testutil.InNamespace
 
 // newGated makes the namespaces and the cluster, and brings the address online on a.
 func newGated(t *testing.T, keys string) *gated {

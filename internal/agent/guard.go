@@ -175,7 +175,7 @@ func (n *Node) stopSuperseded(by string) {
 	ctx, cancel := context.WithTimeout(n.ctx, supersededStop)
 	defer cancel()
 	for n.holdsGroups() {
-		if !clock.For(ctx, 50*time.Millisecond) {
+		if !clock.Sleep(ctx, 50*time.Millisecond) {
 			break
 		}
 	}

@@ -43,7 +43,7 @@ func newDesk(t *testing.T, more ...func(*Options)) *desk {
 	}
 	d.Node, d.end = n, sync.OnceFunc(n.close)
 	t.Cleanup(d.end)
-	testutil.Succeeds(t, "the node leads", func() error {
+	testutil.EventuallySucceeds(t, "the node leads", func() error {
 		if n.controller.Turn(t.Context()); !d.leads() {
 			return errors.New("not yet")
 		}

@@ -110,7 +110,7 @@ func (n *Node) listen() ([]func(), error) {
 		}
 	}
 	leases := n.network.Mux.Listener(transport.ALPNLease)
-	joins := &netutil.Listener{Listener: n.network.Mux.Listener(transport.ALPNJoin), Most: transport.MaxJoins} // anybody may call
+	joins := &netutil.LimitListener{Listener: n.network.Mux.Listener(transport.ALPNJoin), MaxConns: transport.MaxJoins} // anybody may call
 	return []func(){
 		serve(full, local, n.local),
 		serve(full, n.network.Mux.Listener(transport.ALPNAPI), fromNode(n.directory.Witness)),
@@ -144,7 +144,7 @@ func fromNode(witness func(node string) bool) func(net.Conn) api.Caller {
 			return localsock.Admin
 		}
 		return api.Caller{Node: peer.Name, Witness: witness(peer.Name), Role: role,
-			Name: func() string { return text.Admin + " on " + peer.Name }}
+			Name: func() string { return text.AdminAccount + " on " + peer.Name }}
 	}
 }
 

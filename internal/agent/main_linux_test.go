@@ -9,7 +9,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	testutil.Main()
+	testutil.IsolateNetwork()
 	// memberlist does not join its probes at the end; each ends with its own timeout.
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).triggerFunc"))
 }
@@ -17,5 +17,5 @@ func TestMain(m *testing.M) {
 // needNetwork skips where a test cannot have a network namespace of its own.
 func needNetwork(t *testing.T) {
 	t.Helper()
-	testutil.Need(t)
+	testutil.RequireIsolatedNetwork(t)
 }

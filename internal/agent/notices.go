@@ -87,7 +87,7 @@ func (d *doubt) lasts(now time.Time) bool {
 // now is the cluster for a message, as the leader knows it. Without a leader it is what points to the cause.
 func (n *Node) now(ctx context.Context) notify.Now {
 	st, err := n.backend.Status(ctx)
-	for err == nil && !st.Stale && st.Unsure() && n.doubt.lasts(n.clock()) && clock.For(ctx, 200*time.Millisecond) {
+	for err == nil && !st.Stale && st.Unsure() && n.doubt.lasts(n.clock()) && clock.Sleep(ctx, 200*time.Millisecond) {
 		st, err = n.backend.Status(ctx)
 	}
 	if err != nil {

@@ -108,7 +108,7 @@ func (n *Node) openActor(begun time.Time, times *heartbeat.Times, devices *contr
 	recorder := diagnostics.Open(n.Config.DataDir, n.Log)
 	n.background = append(n.background, recorder.Loop)
 	n.leases = heartbeat.New(heartbeat.Config{Ctx: n.ctx, Name: name, Began: begun, Clock: n.clock,
-		Suspend: clock.NewSuspend(n.asleep), Log: n.Log, Timing: times.Own, Longest: times.Promised,
+		Suspend: clock.NewSuspendDetector(n.asleep), Log: n.Log, Timing: times.Own, Longest: times.Promised,
 		File: supervisor.LeaseFilePath(n.Config.Socket), Links: net.Links, Sides: net.Sides, Ways: net.Ways,
 		Guarded: func(st cluster.State) bool { return votes.Partner(st, name) != "" },
 		Pauses:  recorder, Renewed: n.bell.Renewed, Wake: n.bell.Ring})
@@ -135,10 +135,10 @@ func (n *Node) openActor(begun time.Time, times *heartbeat.Times, devices *contr
 	room := &Disk{Dir: n.Config.DataDir, Needed: raft.StoreFile, News: n.bell.Ring}
 	clients := &Outside{Node: name, State: n.directory.State, News: n.bell.Ring,
 		Own: func() (cluster.Report, bool) { return n.leases.Reports.Get(name).Content(), n.leases.Remaining() > 0 }}
-	n.actor = New(Config{Node: name, Boot: clock.Start(),
+	n.actor = New(Config{Node: name, Boot: clock.StartID(),
 		Clock: n.clock, Log: n.Log, State: n.directory.State, Bell: n.bell,
 		Leases: n.leases, Times: times, Runners: runners, Addresses: addresses, Escalation: steps, Fail: n.fail,
-		Deadline:   NewDeadline(n.Supervisor, doors, clock.NewSuspend(n.asleep)),
+		Deadline:   NewDeadline(n.Supervisor, doors, clock.NewSuspendDetector(n.asleep)),
 		Configured: func(st cluster.State, c *config.Cluster) { configure(n, devices, clients, st, c) },
 		Report: func(r *cluster.Report) {
 			r.Version, r.Layers, r.DiskOut = n.Version, n.layers(times), room.Out()

@@ -77,7 +77,7 @@ func own(p health.Spec, floating netip.Addr) bool {
 // Loop tries until ctx ends.
 func (o *Outside) Loop(ctx context.Context) {
 	failed := map[entrance]int{}
-	for clock.For(ctx, everyOfOutside) {
+	for clock.Sleep(ctx, everyOfOutside) {
 		o.look(failed, func(at string) error {
 			d := net.Dialer{Timeout: patienceOfOutside}
 			conn, err := d.DialContext(ctx, "tcp", at)

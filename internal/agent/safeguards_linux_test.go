@@ -40,7 +40,7 @@ func TestNothingIsPromisedWhileAFormerConfigurationRuns(t *testing.T) {
 	config := d.raft.State().ConfigText
 	apply(config + fmt.Sprintf("\n[[group.resource]]\nname = \"former\"\ntype = \"script\"\nstart = [\"/bin/true\"]\n"+
 		"stop = [\"/bin/false\"]\nstatus = [\"/bin/sh\", \"-c\", \"test -e %s || exit 3\"]\n", runs))
-	testutil.Succeeds(t, "it is known to run", func() error {
+	testutil.EventuallySucceeds(t, "it is known to run", func() error {
 		local, _ := d.actor.Runners.Local(d.raft.State())
 		if lr := local["web"]["former"]; lr.State != cluster.StateOnline {
 			return fmt.Errorf("%+v", lr)
@@ -50,7 +50,7 @@ func TestNothingIsPromisedWhileAFormerConfigurationRuns(t *testing.T) {
 	apply(config)
 	d.commit(cluster.Command{Kind: cluster.CmdGroupAdmin, Group: "web", Order: cluster.Order{Offline: true}})
 	d.commit(cluster.Command{Kind: cluster.CmdRelease, Group: "web", Epoch: gs.Epoch})
-	testutil.Succeeds(t, "what is configured now is offline", func() error {
+	testutil.EventuallySucceeds(t, "what is configured now is offline", func() error {
 		d.actor.Turn()
 		local, _ := d.actor.Runners.Local(d.raft.State())
 		if got := local["web"]["svc"].State; got != cluster.StateOffline {
@@ -65,7 +65,7 @@ func TestNothingIsPromisedWhileAFormerConfigurationRuns(t *testing.T) {
 	if err := os.Remove(runs); err != nil {
 		t.Fatal(err)
 	}
-	testutil.Succeeds(t, "it is promised when the former service is gone", func() error {
+	testutil.EventuallySucceeds(t, "it is promised when the former service is gone", func() error {
 		d.pass(100 * time.Millisecond) // a kill that could not be proven is tried again after a pause
 		for _, s := range d.actor.Runners.Retiring() {
 			s.Ask()

@@ -116,7 +116,7 @@ func (n *Node) ReleaseVote(ctx context.Context) error {
 			n.Log.Info("waiting for the votes to change, so that the cluster keeps quorum without this node")
 			logged = true
 		}
-		if !clock.For(ctx, 50*time.Millisecond) {
+		if !clock.Sleep(ctx, 50*time.Millisecond) {
 			return fmt.Errorf("waiting for the votes to change: %w", ctx.Err())
 		}
 	}

@@ -31,13 +31,13 @@ const (
 func brief(r cluster.Report) cluster.Report {
 	r.Warnings = slices.Clone(r.Warnings[:min(len(r.Warnings), maxWarnings)])
 	for i, w := range r.Warnings {
-		r.Warnings[i] = text.Short(w, maxSentence)
+		r.Warnings[i] = text.Abbreviate(w, maxSentence)
 	}
 	for _, theText := range []*string{&r.NoGate, &r.Unsure, &r.Layers} {
-		*theText = text.Short(*theText, maxSentence)
+		*theText = text.Abbreviate(*theText, maxSentence)
 	}
 	for _, theText := range []*string{&r.Node, &r.ID, &r.Version, &r.Boot, &r.Leaderless.Why} {
-		*theText = text.Short(*theText, maxName)
+		*theText = text.Abbreviate(*theText, maxName)
 	}
 	for _, at := range []*time.Time{&r.Leaderless.Since, &r.Leaderless.Until} {
 		*at = at.UTC()

@@ -82,7 +82,7 @@ func (s *Server) forwarded(r *http.Request) context.Context {
 		return ctx
 	}
 	ctx = context.WithValue(ctx, forwardedKey{}, c.Node)
-	switch who := text.Short(r.Header.Get(callerHeader), maxName); {
+	switch who := text.Abbreviate(r.Header.Get(callerHeader), maxName); {
 	case c.Witness: // a stolen one would write any name into the history, and claim any user
 		return ctx
 	case who == "":

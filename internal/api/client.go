@@ -256,10 +256,10 @@ func (c *Client) transport(ctx context.Context, err error) *Error {
 	e := &Error{Code: CodeUnreachable, Message: fmt.Sprintf("%s cannot be reached: %v", c.name, err), cause: err}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		e.Hint = cmp.Or(c.Idle, "start the agent (`"+text.Start("had")+"`); if it ends again at once, `"+text.Tail("had")+
+		e.Hint = cmp.Or(c.Idle, "start the agent (`"+text.StartCommand("had")+"`); if it ends again at once, `"+text.TailLogCommand("had")+
 			"` says why; or name its socket with --socket, or another node with --node")
 	case errors.Is(err, fs.ErrPermission):
-		e.Hint = "run hactl as " + text.Admin + localsock.Others
+		e.Hint = "run hactl as " + text.AdminAccount + localsock.Others
 	}
 	return e.complete()
 }

@@ -58,8 +58,8 @@ var codes = map[Code]struct {
 	CodeTimeout: {http.StatusGatewayTimeout,
 		"look at `hactl status` first: the call may have taken effect; then try again"},
 	CodeInternal: {http.StatusInternalServerError,
-		"this is a fault of the agent: see its log (`" + text.Log("had") + "`) and report it"},
-	CodeUnreachable: {http.StatusBadGateway, "check that the agent runs: `" + text.State("had") + "`"},
+		"this is a fault of the agent: see its log (`" + text.LogCommand("had") + "`) and report it"},
+	CodeUnreachable: {http.StatusBadGateway, "check that the agent runs: `" + text.StatusCommand("had") + "`"},
 }
 
 // Errorf returns a refusal with a hint that gives advice; an empty hint selects that of the code.

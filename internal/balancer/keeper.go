@@ -113,7 +113,7 @@ func (k *Keeper) Loop(ctx context.Context) {
 	for {
 		changed, elected := k.state.Changed(), k.election.Leadership()
 		timer.Reset(k.turn(ctx))
-		if !clock.For(ctx, rest) {
+		if !clock.Sleep(ctx, rest) {
 			return
 		}
 		select {

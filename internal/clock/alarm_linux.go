@@ -20,7 +20,7 @@ type Alarm struct {
 }
 
 // NewAlarm makes an alarm that calls ring, which must not block, each time it is due.
-func NewAlarm(ring func()) (*Alarm, error) {
+func NewAlarm(onExpiry func()) (*Alarm, error) {
 	fd, err := unix.TimerfdCreate(unix.CLOCK_BOOTTIME, unix.TFD_CLOEXEC|unix.TFD_NONBLOCK)
 	if err != nil {
 		return nil, fmt.Errorf("creating a timer that counts suspend: %w", err)
@@ -31,18 +31,18 @@ func NewAlarm(ring func()) (*Alarm, error) {
 		return nil, errors.Join(fmt.Errorf("preparing a timer that counts suspend: %w", err), a.file.Close())
 	}
 	a.done.Go(func() {
-		for c.Read(fired) == nil { // else it is closed
-			ring()
+		for c.Read(consumeExpirations) == nil { // else it is closed
+			onExpiry()
 		}
 	})
 	return a, nil
 }
 
-// fired takes the rings of a timer; false: there are none. The scheduler of Go is not told of the call, for the reason
+// consumeExpirations takes the rings of a timer; false: there are none. The scheduler of Go is not told of the call, for the reason
 // that read has.
-func fired(fd uintptr) bool {
-	var rings [8]byte
-	_, _, errno := unix.RawSyscall(unix.SYS_READ, fd, uintptr(unsafe.Pointer(&rings)), uintptr(len(rings)))
+func consumeExpirations(fd uintptr) bool {
+	var expirations [8]byte
+	_, _, errno := unix.RawSyscall(unix.SYS_READ, fd, uintptr(unsafe.Pointer(&expirations)), uintptr(len(expirations)))
 	return errno != unix.EAGAIN
 }
 

@@ -7,13 +7,13 @@ import (
 
 // Alarm rings at an instant. The waits of Windows count suspend or do not, by version: look at Now when it has fired.
 type Alarm struct {
-	mu    sync.Mutex
-	ring  func()
-	timer *time.Timer
+	mu       sync.Mutex
+	onExpiry func()
+	timer    *time.Timer
 }
 
 // NewAlarm makes an alarm that calls ring, which must not block, each time it is due.
-func NewAlarm(ring func()) (*Alarm, error) { return &Alarm{ring: ring}, nil }
+func NewAlarm(onExpiry func()) (*Alarm, error) { return &Alarm{onExpiry: onExpiry}, nil }
 
 // Set moves the alarm to an instant of Now's clock; one that has passed rings at once. nil does nothing.
 func (a *Alarm) Set(at time.Time) error {
@@ -25,7 +25,7 @@ func (a *Alarm) Set(at time.Time) error {
 	if a.timer != nil {
 		a.timer.Stop()
 	}
-	a.timer = time.AfterFunc(at.Sub(Now()), a.ring)
+	a.timer = time.AfterFunc(at.Sub(Now()), a.onExpiry)
 	return nil
 }
 

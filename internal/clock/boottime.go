@@ -9,14 +9,14 @@ import "time"
 // Clock tells the boot time.
 type Clock func() time.Time
 
-// base keeps the zero instant away from time.Time's zero value, which means "never" everywhere.
-var base = time.Unix(1_000_000, 0).UTC()
+// bootInstant keeps the zero instant away from time.Time's zero value, which means "never" everywhere.
+var bootInstant = time.Unix(1_000_000, 0).UTC()
 
 // Now is the time since boot, suspend included, as an instant without wall clock meaning.
-func Now() time.Time { return base.Add(sinceBoot()) }
+func Now() time.Time { return bootInstant.Add(readBootClock()) }
 
-// Up is how long after the boot an instant is.
-func Up(at time.Time) time.Duration { return at.Sub(base) }
+// SinceBoot is how long after the boot an instant is.
+func SinceBoot(at time.Time) time.Duration { return at.Sub(bootInstant) }
 
-// At is the instant that long after boot, suspend included.
-func At(sinceBoot time.Duration) time.Time { return base.Add(sinceBoot) }
+// FromBoot is the instant that long after boot, suspend included.
+func FromBoot(sinceBoot time.Duration) time.Time { return bootInstant.Add(sinceBoot) }

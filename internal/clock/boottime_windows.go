@@ -20,11 +20,11 @@ var (
 	regCreateKeyEx = windows.NewLazySystemDLL("advapi32.dll").NewProc("RegCreateKeyExW")
 )
 
-func sinceBoot() time.Duration { return read(queryInterruptTimePrecise) }
+func readBootClock() time.Duration { return readClock(queryInterruptTimePrecise) }
 
-func monotonic() time.Duration { return read(queryUnbiasedInterruptTimePrecise) }
+func readMonotonicClock() time.Duration { return readClock(queryUnbiasedInterruptTimePrecise) }
 
-func read(clock *windows.LazyProc) time.Duration {
+func readClock(clock *windows.LazyProc) time.Duration {
 	var t uint64
 	clock.Call(uintptr(unsafe.Pointer(&t)))
 	return time.Duration(t * 100)
@@ -33,10 +33,10 @@ func read(clock *windows.LazyProc) time.Duration {
 // bootKey is a volatile key of the registry, which Windows keeps until the machine stops.
 const bootKey = `SOFTWARE\had-boot`
 
-// ID names this boot of the machine; empty when it cannot be told. It is the time at which the first process of had
+// BootID names this boot of the machine; empty when it cannot be told. It is the time at which the first process of had
 // made the key.
-var ID = sync.OnceValue(func() string {
-	k, err := volatileKey(bootKey)
+var BootID = sync.OnceValue(func() string {
+	k, err := openVolatileKey(bootKey)
 	if err != nil {
 		return ""
 	}
@@ -48,9 +48,9 @@ var ID = sync.OnceValue(func() string {
 	return fmt.Sprintf("%016x", info.ModTime().UnixNano())
 })
 
-// volatileKey opens a key of this machine, and makes it if it is not there. registry.CreateKey makes only keys that
+// openVolatileKey opens a key of this machine, and makes it if it is not there. registry.CreateKey makes only keys that
 // survive a boot.
-func volatileKey(path string) (registry.Key, error) {
+func openVolatileKey(path string) (registry.Key, error) {
 	const volatile = 1 // REG_OPTION_VOLATILE
 	name, err := windows.UTF16PtrFromString(path)
 	if err != nil {
@@ -65,5 +65,5 @@ func volatileKey(path string) (registry.Key, error) {
 	return k, nil
 }
 
-// Start identifies the newest start of this machine.
-func Start() string { return ID() }
+// StartID identifies the newest start of this machine.
+func StartID() string { return BootID() }

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// For waits for d. It returns early, and false, when ctx ends.
-func For(ctx context.Context, d time.Duration) bool {
+// Sleep waits for d. It returns early, and false, when ctx ends.
+func Sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():
 	case <-time.After(d):

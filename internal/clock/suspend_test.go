@@ -5,22 +5,22 @@ import (
 	"time"
 )
 
-func TestASuspendIsNoticedOnce(t *testing.T) {
+func TestSuspendIsDetectedOnce(t *testing.T) {
 	asleep := 3 * time.Hour // before this process began
-	s := NewSuspend(func() time.Duration { return asleep })
-	if d := s.Noticed(); d != 0 {
+	s := NewSuspendDetector(func() time.Duration { return asleep })
+	if d := s.Detect(); d != 0 {
 		t.Errorf("noticed %v of what was before", d)
 	}
 	asleep += 300 * time.Millisecond
-	if d := s.Noticed(); d != 300*time.Millisecond {
+	if d := s.Detect(); d != 300*time.Millisecond {
 		t.Errorf("noticed %v, want 300ms", d)
 	}
-	if d := s.Noticed(); d != 0 {
+	if d := s.Detect(); d != 0 {
 		t.Errorf("noticed %v a second time", d)
 	}
 	for range 100 { // what is too short to tell adds up
-		asleep += leastJump / 10
-		if d := s.Noticed(); d != 0 {
+		asleep += minSuspend / 10
+		if d := s.Detect(); d != 0 {
 			asleep = 0
 			break
 		}
@@ -30,10 +30,10 @@ func TestASuspendIsNoticedOnce(t *testing.T) {
 	}
 }
 
-func TestNoSuspendIsNoticedWhileThisMachineRuns(t *testing.T) {
-	s := NewSuspend(nil)
+func TestNoSuspendIsDetectedWhileRunning(t *testing.T) {
+	s := NewSuspendDetector(nil)
 	for end := time.Now().Add(100 * time.Millisecond); time.Now().Before(end); {
-		if d := s.Noticed(); d != 0 {
+		if d := s.Detect(); d != 0 {
 			t.Fatalf("noticed a suspend of %v while running", d)
 		}
 	}

@@ -8,23 +8,23 @@ import "time"
 type Timer struct {
 	C <-chan struct{} // a ring that was under way at a Reset may still come after it, too early
 
-	rings chan struct{}
+	fired chan struct{}
 	alarm *Alarm // nil where the system has none left
 }
 
 // NewTimer makes a timer that is not set.
 func NewTimer() *Timer {
-	rings := make(chan struct{}, 1)
-	t := &Timer{C: rings, rings: rings}
-	if a, err := NewAlarm(t.ring); err == nil {
+	fired := make(chan struct{}, 1)
+	t := &Timer{C: fired, fired: fired}
+	if a, err := NewAlarm(t.fire); err == nil {
 		t.alarm = a
 	}
 	return t
 }
 
-func (t *Timer) ring() {
+func (t *Timer) fire() {
 	select {
-	case t.rings <- struct{}{}:
+	case t.fired <- struct{}{}:
 	default:
 	}
 }
@@ -32,11 +32,11 @@ func (t *Timer) ring() {
 // Reset has the timer ring after d and no longer at the time before. It is for one goroutine.
 func (t *Timer) Reset(d time.Duration) {
 	select {
-	case <-t.rings:
+	case <-t.fired:
 	default:
 	}
 	if t.alarm == nil || t.alarm.Set(Now().Add(d)) != nil {
-		time.AfterFunc(d, t.ring)
+		time.AfterFunc(d, t.fire)
 	}
 }
 

@@ -29,7 +29,7 @@ func TestTimer(t *testing.T) {
 				}
 			}
 			timer.Reset(time.Millisecond)
-			for len(timer.rings) == 0 {
+			for len(timer.fired) == 0 {
 				time.Sleep(time.Millisecond)
 			}
 			begin = time.Now()
@@ -46,7 +46,7 @@ func TestTimer(t *testing.T) {
 }
 
 // A later time takes the place of an earlier one.
-func TestTimerIsMoved(t *testing.T) {
+func TestTimerResetReplacesDeadline(t *testing.T) {
 	timer := NewTimer()
 	defer timer.Close()
 	begin := time.Now()

@@ -132,7 +132,7 @@ func parseRequest(t *schema.Table, secrets map[string]string) (r notify.Request)
 		case err != nil:
 			return err.Error(), templateHint
 		case value == schema.Hidden: // see Known.Hidden
-		case (secretHeader.MatchString(name) || secret.Named(name)) && !strings.Contains(value, ".Secret."):
+		case (secretHeader.MatchString(name) || secret.IsSensitiveName(name)) && !strings.Contains(value, ".Secret."):
 			return "this file is shown and copied to all nodes in clear text", inFile
 		}
 		return "", ""

@@ -16,7 +16,7 @@ func NearestUnit(name string, units []string) string {
 			stems = append(stems, stem)
 		}
 	}
-	if n := text.Word(strings.TrimSuffix(name, kind), stems); n != "" {
+	if n := text.ClosestMatch(strings.TrimSuffix(name, kind), stems); n != "" {
 		return n + kind
 	}
 	return ""

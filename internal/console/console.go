@@ -68,11 +68,11 @@ type Console struct {
 	mu    sync.Mutex
 	pages map[string]int // that are live, by person and by browser
 
-	refused     text.Filter   // logs who may not sign in
-	guessing    sync.Mutex    // a password is checked
-	guesses     *rate.Limiter // wrong ones, from all addresses: each takes the processor that the lease needs
-	forecasting sync.Mutex    // one at a time: an agent has more important work
-	plays       atomic.Int32  // run or wait
+	refused     text.LogLimiter // logs who may not sign in
+	guessing    sync.Mutex      // a password is checked
+	guesses     *rate.Limiter   // wrong ones, from all addresses: each takes the processor that the lease needs
+	forecasting sync.Mutex      // one at a time: an agent has more important work
+	plays       atomic.Int32    // run or wait
 
 	looking sync.Mutex
 	seen    api.Status // the newest one, which all pages share

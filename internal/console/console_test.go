@@ -313,7 +313,7 @@ func TestWhoReachesThePortDoesNotFillTheLog(t *testing.T) {
 
 func TestAPasswordSignsItsUserIn(t *testing.T) {
 	s := newSite(t, "n1")
-	kept, err := secret.Keep("correct horse battery")
+	kept, err := secret.HashPassword("correct horse battery")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -86,7 +86,7 @@ func (c *Console) live(w http.ResponseWriter, r *http.Request) {
 			}
 			last, sent = text, time.Now()
 		}
-		if !clock.For(r.Context(), lookEvery) {
+		if !clock.Sleep(r.Context(), lookEvery) {
 			return
 		}
 	}

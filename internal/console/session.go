@@ -166,7 +166,7 @@ func (c *Console) byPassword(r *http.Request) (pass, error) {
 		return pass{}, errOften
 	}
 	user := c.Known().Users[who.User]
-	if !secret.Fits(who.Password, user.Password) {
+	if !secret.VerifyPassword(who.Password, user.Password) {
 		c.Tries.Failed(from, time.Now())
 		c.guesses.Allow()
 		return pass{}, errPassword
@@ -197,7 +197,7 @@ func (c *Console) enter(w http.ResponseWriter, r *http.Request, who func(*http.R
 		err = errPass
 	}
 	if err != nil {
-		if unlogged, yes := c.refused.Passes("", time.Now()); yes { // whoever reaches the port could fill the log
+		if unlogged, yes := c.refused.Allow("", time.Now()); yes { // whoever reaches the port could fill the log
 			c.Log.Warn("refusing to open the console", "from", from, "err", err, "unlogged", unlogged)
 		}
 		code := http.StatusForbidden

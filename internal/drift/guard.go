@@ -72,7 +72,7 @@ func (g *Guard) Configure(groups map[string][]Files) {
 	defer g.mu.Unlock()
 	g.groups, g.readers, g.unread = groups, map[string]*reader{}, nil
 	for name := range groups { // order-free: fills another map
-		g.readers[name] = &reader{turn: fsutil.NewLane()}
+		g.readers[name] = &reader{turn: fsutil.NewHangGuard()}
 	}
 }
 
@@ -93,7 +93,7 @@ func (g *Guard) of(group string) ([]Files, *reader) {
 func (g *Guard) Loop(ctx context.Context) { g.loop(ctx, every) }
 
 func (g *Guard) loop(ctx context.Context, every time.Duration) {
-	for clock.For(ctx, every) {
+	for clock.Sleep(ctx, every) {
 		g.Look(ctx)
 	}
 }
@@ -104,7 +104,7 @@ func (g *Guard) Look(ctx context.Context) []Difference {
 	case g.looking <- struct{}{}:
 		defer func() { <-g.looking }()
 	case <-ctx.Done():
-		return []Difference{{Node: g.Node, What: Unread, Why: fsutil.ErrSlow.Error()}}
+		return []Difference{{Node: g.Node, What: Unread, Why: fsutil.ErrTimeout.Error()}}
 	}
 	g.mu.Lock()
 	names := slices.Sorted(maps.Keys(g.groups))
@@ -218,7 +218,7 @@ func (g *Guard) parts(ctx context.Context, group, file string) []Part {
 	if r == nil {
 		return nil
 	}
-	all, _ := fsutil.Apart(ctx, r.turn, func() (all []Part) {
+	all, _ := fsutil.RunGuarded(ctx, r.turn, func() (all []Part) {
 		real, err := filepath.EvalSymlinks(file)
 		if err != nil {
 			return nil

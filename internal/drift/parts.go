@@ -58,8 +58,8 @@ func (v *values) add(key, value string, secrecy bool) {
 		v.all = append(v.all, p)
 		return
 	}
-	p.Shown = strings.Join(strings.Fields(secret.Mask(value)), " ")
-	if p.Shown != "" && (secrecy || secret.Named(key) || v.private && !harmless.MatchString(key)) {
+	p.Shown = strings.Join(strings.Fields(secret.Redact(value)), " ")
+	if p.Shown != "" && (secrecy || secret.IsSensitiveName(key) || v.private && !harmless.MatchString(key)) {
 		p.Shown = Hidden
 	}
 	if runes := []rune(p.Shown); len(runes) > maxShown {
@@ -74,7 +74,7 @@ func sum(b []byte) string {
 }
 
 // named reports whether a text calls a value a secret.
-func (v *values) named(text string) bool { return !v.sums && secret.Named(text) }
+func (v *values) named(text string) bool { return !v.sums && secret.IsSensitiveName(text) }
 
 // parts returns the values in a text: of XML, properties, or its lines. False: it is no text.
 func parts(name string, text []byte, private bool) ([]Part, bool) {
@@ -105,7 +105,7 @@ func (v *values) read(name string, text []byte) ([]Part, bool) {
 		line = strings.TrimRight(line, "\r")
 		// the value may be in the next line, as in YAML, or the only other word of the line
 		v.add(lineKey+strconv.Itoa(i+1), line, key || v.named(before) && strings.TrimRight(before, ">|:") != before ||
-			v.named(line) && secret.Mask(line) == line)
+			v.named(line) && secret.Redact(line) == line)
 		before = strings.TrimSpace(line)
 	}
 	return v.all, true
@@ -146,7 +146,7 @@ func (v *values) elements(text []byte) error {
 			}
 			l := &level{path: top.path + "/" + name, seen: map[string]int{}, secret: top.secret}
 			for _, a := range t.Attr { // secret="${ajp.secret}" is one itself, and makes none of the others
-				l.secret = l.secret || v.named(a.Value) && !secret.Named(a.Name.Local)
+				l.secret = l.secret || v.named(a.Value) && !secret.IsSensitiveName(a.Name.Local)
 			}
 			for _, a := range t.Attr {
 				v.add(l.path+"/@"+a.Name.Local, a.Value, l.secret && !strings.EqualFold(a.Name.Local, "name"))

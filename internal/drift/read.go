@@ -47,13 +47,13 @@ type content struct {
 
 // reader reads files that have changed.
 type reader struct {
-	turn  fsutil.Lane
+	turn  fsutil.HangGuard
 	known map[string]content
 }
 
 // read returns when wait ends, at the latest. The reading goes on until ctx ends, and the next call profits by it.
 func (r *reader) read(ctx, wait context.Context, all []Files) Sums {
-	sums, err := fsutil.Apart(wait, r.turn, func() Sums {
+	sums, err := fsutil.RunGuarded(wait, r.turn, func() Sums {
 		sums, err := r.look(ctx, all)
 		if err != nil {
 			sums.Fault = err.Error()
@@ -176,7 +176,7 @@ func (f Files) excepts(below string) bool {
 // readText returns a file, or a little more than maxText of a longer one, and whether it is private: not everybody may
 // read it.
 func readText(name string) (text []byte, private bool, err error) {
-	f, err := fsutil.Open(name)
+	f, err := fsutil.OpenRegular(name)
 	if err != nil {
 		return nil, true, err
 	}
@@ -234,7 +234,7 @@ func digest(ctx context.Context, name string, info fs.FileInfo, differ []Value) 
 		c.sum = fmt.Sprint("size ", info.Size())
 		return c, nil
 	}
-	f, err := fsutil.Open(name)
+	f, err := fsutil.OpenRegular(name)
 	if err != nil {
 		return c, err
 	}
@@ -249,7 +249,7 @@ func digest(ctx context.Context, name string, info fs.FileInfo, differ []Value) 
 		if err != nil {
 			return c, fmt.Errorf("reading %s: %w", name, err)
 		}
-		if !clock.For(ctx, idle*time.Since(began)) {
+		if !clock.Sleep(ctx, idle*time.Since(began)) {
 			return c, ctx.Err()
 		}
 	}

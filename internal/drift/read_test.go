@@ -22,11 +22,11 @@ func TestAFileSystemThatHangsHoldsNobodyUp(t *testing.T) {
 	_, standby := pair(t, all)
 	synctest.Test(t, func(t *testing.T) {
 		hangs, ctx := make(chan struct{}), t.Context()
-		r := &reader{turn: fsutil.NewLane()}
+		r := &reader{turn: fsutil.NewHangGuard()}
 		standby.guard.readers["idm"], standby.guard.looking = r, make(chan struct{}, 1)
 		for range 3 {
 			wait, cancel := context.WithTimeout(ctx, time.Second)
-			if _, err := fsutil.Apart(wait, r.turn, func() any { return <-hangs }); err == nil {
+			if _, err := fsutil.RunGuarded(wait, r.turn, func() any { return <-hangs }); err == nil {
 				t.Error("what hangs counts as done")
 			}
 			cancel()

@@ -116,7 +116,7 @@ func (u Upgrade) before(st api.Status, next UpgradeNode) (waits []string) {
 			waits = append(waits, n.Name+" has joined and has not responded yet: start had there")
 		case !n.Responds():
 			waits = append(waits, fmt.Sprintf("%s does not respond: `%s` there says why. If the cluster runs a newer version "+
-				"than it understands, install %s there now", n.Name, text.Tail("had"), u.To))
+				"than it understands, install %s there now", n.Name, text.TailLogCommand("had"), u.To))
 		}
 	}
 	for _, g := range st.Groups {

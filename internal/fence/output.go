@@ -39,7 +39,7 @@ type masker struct {
 func newMasker(p Params, files map[string]string) masker {
 	var forms []string
 	for name, value := range p {
-		if value == "" || !secret.Named(name) && files[name] == "" {
+		if value == "" || !secret.IsSensitiveName(name) && files[name] == "" {
 			continue
 		}
 		quoted, _ := json.Marshal(value) // a string always encodes
@@ -67,7 +67,7 @@ func (m masker) clean(s string) string {
 	if m.replace != nil {
 		s = m.replace.Replace(s)
 	}
-	return authorization.ReplaceAllString(secret.Mask(s), "${1}"+mask)
+	return authorization.ReplaceAllString(secret.Redact(s), "${1}"+mask)
 }
 
 // evidence is the end of the agent's output, on one line, without secrets.
@@ -80,7 +80,7 @@ func (m masker) evidence(outputs ...*proc.Head) string {
 		}
 		words = append(words, m.clean(text))
 	}
-	line := []rune(text.Of(strings.Join(words, " ")))
+	line := []rune(text.OneLine(strings.Join(words, " ")))
 	if len(line) > maxEvidence {
 		return "..." + string(line[len(line)-maxEvidence+3:])
 	}

@@ -259,7 +259,7 @@ func (x *run) device(ctx context.Context, d Device, alone bool) error {
 	if err := x.f.faults[d.Name]; err != nil {
 		return err
 	}
-	if !clock.For(ctx, d.Delay) {
+	if !clock.Sleep(ctx, d.Delay) {
 		return ctx.Err()
 	}
 	m := x.f.agents[d.Agent].Metadata
@@ -315,7 +315,7 @@ func (x *run) waitOff(ctx context.Context, d Device, try int) error {
 		if time.Until(deadline) < statusPause {
 			return err
 		}
-		if !clock.For(ctx, statusPause) {
+		if !clock.Sleep(ctx, statusPause) {
 			return errors.Join(err, ctx.Err())
 		}
 	}
@@ -328,7 +328,7 @@ func (x *run) retry(ctx context.Context, d Device, step func(try int) error) err
 		if err == nil || try > d.Retries || ctx.Err() != nil {
 			return err
 		}
-		if !clock.For(ctx, d.RetryDelay) {
+		if !clock.Sleep(ctx, d.RetryDelay) {
 			return errors.Join(err, ctx.Err())
 		}
 	}

@@ -9,11 +9,11 @@ import (
 )
 
 // Rename is os.Rename for such a file.
-func Rename(from, to string) error { return again(func() error { return rename(from, to) }) }
+func Rename(from, to string) error { return retryWhileInUse(func() error { return rename(from, to) }) }
 
-// Read is os.ReadFile for such a file.
-func Read(name string) (b []byte, err error) {
-	err = again(func() error {
+// ReadFile is os.ReadFile for such a file.
+func ReadFile(name string) (b []byte, err error) {
+	err = retryWhileInUse(func() error {
 		b, err = os.ReadFile(name)
 		return err
 	})
@@ -22,25 +22,25 @@ func Read(name string) (b []byte, err error) {
 
 // OpenFile is os.OpenFile for such a file.
 func OpenFile(name string, flag int, perm os.FileMode) (f *os.File, err error) {
-	err = again(func() error {
+	err = retryWhileInUse(func() error {
 		f, err = os.OpenFile(name, flag, perm)
 		return err
 	})
 	return f, err
 }
 
-// Open is os.Open for such a file. It opens nothing but a regular file, because services can replace theirs: whoever
+// OpenRegular is os.Open for such a file. It opens nothing but a regular file, because services can replace theirs: whoever
 // opens a pipe waits for ever, and whoever opens a watchdog device arms it, and it resets the machine.
-func Open(name string) (f *os.File, err error) {
-	err = again(func() error {
-		f, err = open(name)
+func OpenRegular(name string) (f *os.File, err error) {
+	err = retryWhileInUse(func() error {
+		f, err = openRegular(name)
 		return err
 	})
 	return f, err
 }
 
-// regular refuses a file that is a pipe, a device or a folder.
-func regular(f *os.File) error {
+// checkRegular refuses a file that is a pipe, a device or a folder.
+func checkRegular(f *os.File) error {
 	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
 		return errors.Join(fmt.Errorf("%s is not a regular file", f.Name()), err)
 	}
@@ -48,4 +48,4 @@ func regular(f *os.File) error {
 }
 
 // Remove is os.Remove for such a file.
-func Remove(name string) error { return again(func() error { return os.Remove(name) }) }
+func Remove(name string) error { return retryWhileInUse(func() error { return os.Remove(name) }) }

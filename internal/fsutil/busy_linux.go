@@ -8,21 +8,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// again has nothing to wait for: Linux replaces a file that others have open.
-func again(do func() error) error { return do() }
+// retryWhileInUse has nothing to wait for: Linux replaces a file that others have open.
+func retryWhileInUse(do func() error) error { return do() }
 
 func rename(from, to string) error { return os.Rename(from, to) }
 
-func open(name string) (*os.File, error) {
-	at, err := os.OpenFile(name, unix.O_PATH, 0) // finds it, and does not open it yet
+func openRegular(name string) (*os.File, error) {
+	handle, err := os.OpenFile(name, unix.O_PATH, 0) // finds it, and does not open it yet
 	if err != nil {
 		return nil, err
 	}
-	defer at.Close()
-	if err := regular(at); err != nil {
+	defer handle.Close()
+	if err := checkRegular(handle); err != nil {
 		return nil, err
 	}
-	f, err := os.Open(fmt.Sprintf("/proc/self/fd/%d", at.Fd()))
+	f, err := os.Open(fmt.Sprintf("/proc/self/fd/%d", handle.Fd()))
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", name, errors.Unwrap(err))
 	}

@@ -9,14 +9,14 @@ import (
 )
 
 // A service may put a pipe in the place of its file at any time, and nobody writes to it.
-func TestAPipeIsNotOpened(t *testing.T) {
+func TestOpenRegularRejectsPipe(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "server.xml")
 	if err := syscall.Mkfifo(name, 0o644); err != nil {
 		t.Fatal(err)
 	}
 	opened := make(chan error, 1)
 	go func() {
-		_, err := Open(name)
+		_, err := OpenRegular(name)
 		opened <- err
 	}()
 	select {
@@ -30,7 +30,7 @@ func TestAPipeIsNotOpened(t *testing.T) {
 	if err := os.WriteFile(name+".new", []byte("x"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if f, err := Open(name + ".new"); err != nil {
+	if f, err := OpenRegular(name + ".new"); err != nil {
 		t.Error(err)
 	} else {
 		f.Close()

@@ -8,12 +8,12 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// patience is far longer than others have a file open.
-const patience = time.Second
+// inUseTimeout is far longer than others have a file open.
+const inUseTimeout = time.Second
 
-// again repeats what Windows refuses while another process uses the file.
-func again(do func() error) error {
-	for end := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
+// retryWhileInUse repeats what Windows refuses while another process uses the file.
+func retryWhileInUse(do func() error) error {
+	for end := time.Now().Add(inUseTimeout); ; time.Sleep(5 * time.Millisecond) {
 		err := do()
 		if !errors.Is(err, windows.ERROR_SHARING_VIOLATION) && !errors.Is(err, windows.ERROR_ACCESS_DENIED) ||
 			time.Now().After(end) {
@@ -38,12 +38,12 @@ func rename(from, to string) error {
 	return nil
 }
 
-func open(name string) (*os.File, error) {
+func openRegular(name string) (*os.File, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, err
 	}
-	if err := regular(f); err != nil {
+	if err := checkRegular(f); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 	return f, nil

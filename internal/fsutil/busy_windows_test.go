@@ -12,7 +12,7 @@ import (
 
 // A file is replaced, read, opened and removed although another program has it for itself, for a tenth of a second each
 // time.
-func TestAFileIsBusyForAMoment(t *testing.T) {
+func TestOperationsRetryWhileFileIsInUse(t *testing.T) {
 	dir := t.TempDir()
 	file, next := filepath.Join(dir, "file"), filepath.Join(dir, "next")
 	path, err := windows.UTF16PtrFromString(file)
@@ -23,7 +23,7 @@ func TestAFileIsBusyForAMoment(t *testing.T) {
 	for _, do := range []func() error{
 		func() error { return Rename(next, file) },
 		func() error {
-			if b, err := Read(file); string(b) != "new" {
+			if b, err := ReadFile(file); string(b) != "new" {
 				t.Errorf("read %q, %v", b, err)
 			}
 			return nil

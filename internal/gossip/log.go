@@ -17,7 +17,7 @@ func clipped(text string) string { return fmt.Sprintf("%.300s", text) }
 // warning is logged once in 30 s; everything else is for debugging.
 type logWriter struct {
 	log    *slog.Logger
-	seldom text.Filter
+	seldom text.LogLimiter
 }
 
 // Write implements io.Writer; memberlist writes "[LEVEL] memberlist: text".
@@ -37,7 +37,7 @@ func (w *logWriter) Write(b []byte) (int, error) {
 	}
 	if level >= slog.LevelWarn {
 		words := strings.Fields(kind) // after the first ones the sender may choose them
-		if _, yes := w.seldom.Passes(fmt.Sprint(words[:min(3, len(words))]), time.Now()); !yes {
+		if _, yes := w.seldom.Allow(fmt.Sprint(words[:min(3, len(words))]), time.Now()); !yes {
 			return len(b), nil
 		}
 	}

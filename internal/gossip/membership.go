@@ -76,7 +76,7 @@ type Membership struct {
 	log  *slog.Logger
 	meta []byte
 
-	conflicts text.Filter // of the log
+	conflicts text.LogLimiter // of the log
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -304,7 +304,7 @@ func (m *Membership) seek() {
 		if pause = min(2*pause, joinMax); found {
 			pause = joinMax
 		}
-		if !clock.For(m.ctx, pause) {
+		if !clock.Sleep(m.ctx, pause) {
 			return
 		}
 	}
@@ -378,7 +378,7 @@ func (d *delegate) record(n *memberlist.Node, alive bool) {
 
 // NotifyConflict implements memberlist.ConflictDelegate.
 func (d *delegate) NotifyConflict(existing, other *memberlist.Node) {
-	if _, yes := d.conflicts.Passes("", time.Now()); yes {
+	if _, yes := d.conflicts.Allow("", time.Now()); yes {
 		d.log.Warn("gossip: two nodes have one name; give one of them another", "node", clipped(existing.Name),
 			"addr", clipped(existing.Address()), "other", clipped(other.Address()))
 	}

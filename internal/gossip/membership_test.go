@@ -81,20 +81,20 @@ func TestNodesFindEachOther(t *testing.T) {
 		c.Join = func() []string { return []string{a.Addr()} }
 		c.Changed = func() { mu.Lock(); changes++; mu.Unlock() }
 	})
-	testutil.True(t, "a sees b", func() bool { x, ok := find(a, "b"); return ok && x.Alive })
-	testutil.True(t, "b sees a", func() bool { x, ok := find(b, "a"); return ok && x.Alive })
+	testutil.Eventually(t, "a sees b", func() bool { x, ok := find(a, "b"); return ok && x.Alive })
+	testutil.Eventually(t, "b sees a", func() bool { x, ok := find(b, "a"); return ok && x.Alive })
 	got, _ := find(a, "b")
 	want := Member{Name: "b", Role: cluster.RoleWitness, Version: "1.2.3",
 		Addresses: []string{"10.0.0.2:7400", "10.1.0.2:7400"}, Alive: true}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
-	testutil.True(t, "b is told", func() bool { mu.Lock(); defer mu.Unlock(); return changes > 0 })
+	testutil.Eventually(t, "b is told", func() bool { mu.Lock(); defer mu.Unlock(); return changes > 0 })
 
 	if err := b.Close(true); err != nil {
 		t.Error(err)
 	}
-	testutil.True(t, "a knows that b has gone", func() bool { x, ok := find(a, "b"); return ok && !x.Alive })
+	testutil.Eventually(t, "a knows that b has gone", func() bool { x, ok := find(a, "b"); return ok && !x.Alive })
 }
 
 func TestPeerThatComesLaterIsFound(t *testing.T) {
@@ -110,7 +110,7 @@ func TestPeerThatComesLaterIsFound(t *testing.T) {
 	})
 	<-asked
 	open(t, "b", func(c *Config) { c.Port = addr.Port })
-	testutil.True(t, "a sees b", func() bool { x, ok := find(a, "b"); return ok && x.Alive })
+	testutil.Eventually(t, "a sees b", func() bool { x, ok := find(a, "b"); return ok && x.Alive })
 }
 
 func TestWrongKeyGetsNothing(t *testing.T) {
@@ -154,7 +154,7 @@ func TestGarbageChangesNothing(t *testing.T) {
 		c.Close()
 	}
 	b := open(t, "b", func(c *Config) { c.Join = func() []string { return []string{a.Addr()} } })
-	testutil.True(t, "a and b meet all the same", func() bool { x, ok := find(b, "a"); return ok && x.Alive })
+	testutil.Eventually(t, "a and b meet all the same", func() bool { x, ok := find(b, "a"); return ok && x.Alive })
 	mu.Lock()
 	defer mu.Unlock()
 	if n := strings.Count(logged.String(), "\n"); n > 12 {
@@ -262,7 +262,7 @@ func TestAStrangerCannotMakeANodeReadMuch(t *testing.T) {
 		t.Errorf("%d messages of %d bytes were read to their end", n, size)
 	}
 	b := open(t, "b", func(c *Config) { c.Join = func() []string { return []string{a.Addr()} } })
-	testutil.True(t, "the next node is heard", func() bool {
+	testutil.Eventually(t, "the next node is heard", func() bool {
 		x, ok := find(a, "b")
 		y, ok2 := find(b, "a")
 		return ok && ok2 && x.Alive && y.Alive
@@ -357,7 +357,7 @@ func TestAMessageThatComesBackChangedEndsNoAgent(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := open(t, "b", nil)
-	testutil.Succeeds(t, "a answers a later packet", func() error {
+	testutil.EventuallySucceeds(t, "a answers a later packet", func() error {
 		_, err := b.list.Ping("a", peer)
 		return err
 	})

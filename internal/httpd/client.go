@@ -146,13 +146,13 @@ func (m Member) change(ctx context.Context, page string, to Activation) (*http.R
 
 // send sends a request. It keeps no connection: httpd may be restarted, and asking is rare.
 func (a Access) send(req *http.Request) (*http.Response, error) {
-	conf, err := secret.Config(req.Context(), a.CAFile, req.URL.Hostname())
+	conf, err := secret.ClientTLSConfig(req.Context(), a.CAFile, req.URL.Hostname())
 	if err != nil {
 		return nil, err
 	}
 	t := &http.Transport{Proxy: nil, DisableKeepAlives: true, TLSClientConfig: conf, MaxResponseHeaderBytes: 256 << 10}
 	if a.Username != "" {
-		password, err := fsutil.Within(req.Context(), a.PasswordFile, secret.Read)
+		password, err := fsutil.ReadGuarded(req.Context(), a.PasswordFile, secret.Read)
 		if err != nil {
 			return nil, fmt.Errorf("reading the password: %w", err)
 		}

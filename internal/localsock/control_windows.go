@@ -80,7 +80,7 @@ func Dial(ctx context.Context, path string) (net.Conn, error) {
 		if !errors.Is(err, windows.ERROR_PIPE_BUSY) { // the agent is about to create the next instance
 			return nil, &net.OpError{Op: "dial", Net: "pipe", Addr: a, Err: err}
 		}
-		if !clock.For(ctx, 5*time.Millisecond) {
+		if !clock.Sleep(ctx, 5*time.Millisecond) {
 			return nil, ctx.Err()
 		}
 	}

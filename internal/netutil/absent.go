@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// Absent returns those of the addresses that no interface of this machine has. lo has one loopback address, and
+// MissingAddresses returns those of the addresses that no interface of this machine has. lo has one loopback address, and
 // receives what is sent to any.
-func Absent(addresses []netip.Addr) []netip.Addr {
+func MissingAddresses(addresses []netip.Addr) []netip.Addr {
 	all, err := net.InterfaceAddrs()
 	if err != nil {
 		return nil

@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-func TestAbsent(t *testing.T) {
+func TestMissingAddresses(t *testing.T) {
 	lost := netip.MustParseAddr("192.0.2.1") // for documentation only: no machine has it
 	all := []netip.Addr{netip.MustParseAddr("127.0.0.1"), lost, netip.MustParseAddr("127.0.42.1")}
-	if got := Absent(all); !slices.Equal(got, []netip.Addr{lost}) {
+	if got := MissingAddresses(all); !slices.Equal(got, []netip.Addr{lost}) {
 		t.Error(got)
 	}
 }

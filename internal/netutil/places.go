@@ -14,76 +14,76 @@ import (
 	"hacluster/internal/clock"
 )
 
-// pace is the least time between two connections: a flood costs a tenth of a core.
-const pace = 2 * time.Millisecond
+// acceptInterval is the least time between two connections: a flood costs a tenth of a core.
+const acceptInterval = 2 * time.Millisecond
 
 // What the connections of a port send is read at 250 kB a second in all, a piece of each in turn. A megabyte of tiny
 // frames or chunks costs half a second of a core, and needs no login.
 const (
-	perByte = 4 * time.Microsecond
-	piece   = 2 << 10
+	delayPerByte = 4 * time.Microsecond
+	maxReadSize  = 2 << 10
 )
 
-// Listener has places for Most connections. When all are taken, the oldest connection of the machine that has the most
+// LimitListener has places for Most connections. When all are taken, the oldest connection of the machine that has the most
 // is closed. So a machine that floods the port only displaces its own connections.
-type Listener struct {
+type LimitListener struct {
 	net.Listener
-	Most int
-	last time.Time     // when the newest was accepted
-	turn chan struct{} // full while a connection pays for what was read
+	MaxConns   int
+	lastAccept time.Time     // when the newest was accepted
+	readTurn   chan struct{} // full while a connection pays for what was read
 
-	mu   sync.Mutex
-	open []*place // oldest first
+	mu    sync.Mutex
+	conns []*limitedConn // oldest first
 }
 
-type place struct {
+type limitedConn struct {
 	net.Conn
-	of   *Listener
-	from netip.Addr
-	gone context.Context // ends when it is closed
-	end  context.CancelFunc
+	listener *LimitListener
+	from     netip.Addr
+	ctx      context.Context // ends when it is closed
+	cancel   context.CancelFunc
 }
 
 // Accept is called by one goroutine.
-func (l *Listener) Accept() (net.Conn, error) {
-	time.Sleep(pace - time.Since(l.last))
+func (l *LimitListener) Accept() (net.Conn, error) {
+	time.Sleep(acceptInterval - time.Since(l.lastAccept))
 	c, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	l.last = time.Now()
+	l.lastAccept = time.Now()
 	at, _ := netip.ParseAddrPort(c.RemoteAddr().String())
-	if l.turn == nil {
-		l.turn = make(chan struct{}, 1)
+	if l.readTurn == nil {
+		l.readTurn = make(chan struct{}, 1)
 	}
-	p := &place{Conn: c, of: l, from: at.Addr()}
-	p.gone, p.end = context.WithCancel(context.Background())
+	p := &limitedConn{Conn: c, listener: l, from: at.Addr()}
+	p.ctx, p.cancel = context.WithCancel(context.Background())
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.open = append(l.open, p); len(l.open) > l.Most {
-		most := Crowded(l.open, func(o *place) netip.Addr { return o.from })
-		l.open[most].end()
-		l.open[most].Conn.Close()
-		l.open = slices.Delete(l.open, most, most+1)
+	if l.conns = append(l.conns, p); len(l.conns) > l.MaxConns {
+		most := IndexOfBusiestSource(l.conns, func(o *limitedConn) netip.Addr { return o.from })
+		l.conns[most].cancel()
+		l.conns[most].Conn.Close()
+		l.conns = slices.Delete(l.conns, most, most+1)
 	}
 	return p, nil
 }
 
-// Source is the range from which one machine can choose its addresses: an IPv4 address, or the /64 of IPv6.
-func Source(a netip.Addr) netip.Prefix {
+// SourcePrefix is the range from which one machine can choose its addresses: an IPv4 address, or the /64 of IPv6.
+func SourcePrefix(a netip.Addr) netip.Prefix {
 	a = a.Unmap()
 	p, _ := a.Prefix(min(a.BitLen(), 64))
 	return p
 }
 
-// Crowded returns the index of the first element that comes from the Source with the most elements.
-func Crowded[T any](all []T, from func(T) netip.Addr) (first int) {
+// IndexOfBusiestSource returns the index of the first element that comes from the Source with the most elements.
+func IndexOfBusiestSource[T any](all []T, from func(T) netip.Addr) (first int) {
 	count := map[netip.Prefix]int{}
 	for _, one := range all {
-		count[Source(from(one))]++
+		count[SourcePrefix(from(one))]++
 	}
 	for i, one := range all {
-		if count[Source(from(one))] > count[Source(from(all[first]))] {
+		if count[SourcePrefix(from(one))] > count[SourcePrefix(from(all[first]))] {
 			first = i
 		}
 	}
@@ -91,31 +91,31 @@ func Crowded[T any](all []T, from func(T) netip.Addr) (first int) {
 }
 
 // Read waits for its turn after it has read, so a connection that is silent delays nobody.
-func (p *place) Read(b []byte) (int, error) {
-	n, err := p.Conn.Read(b[:min(len(b), piece)])
+func (p *limitedConn) Read(b []byte) (int, error) {
+	n, err := p.Conn.Read(b[:min(len(b), maxReadSize)])
 	if n == 0 {
 		return 0, err
 	}
 	select {
-	case p.of.turn <- struct{}{}:
-		time.Sleep(time.Duration(n) * perByte)
-		<-p.of.turn
+	case p.listener.readTurn <- struct{}{}:
+		time.Sleep(time.Duration(n) * delayPerByte)
+		<-p.listener.readTurn
 		return n, err
-	case <-p.gone.Done():
+	case <-p.ctx.Done():
 		return 0, net.ErrClosed
 	}
 }
 
 // Close frees the place.
-func (p *place) Close() error {
-	p.end()
-	p.of.mu.Lock()
-	p.of.open = slices.DeleteFunc(p.of.open, func(o *place) bool { return o == p })
-	p.of.mu.Unlock()
+func (p *limitedConn) Close() error {
+	p.cancel()
+	p.listener.mu.Lock()
+	p.listener.conns = slices.DeleteFunc(p.listener.conns, func(o *limitedConn) bool { return o == p })
+	p.listener.mu.Unlock()
 	return p.Conn.Close()
 }
 
-var again = 10 * time.Second // between two attempts to open a port; tests have less patience
+var listenRetryInterval = 10 * time.Second // between two attempts to open a port; tests have less patience
 
 // Serve has the server answer at some addresses until ctx ends, to most connections at each, by TLS if it has a
 // configuration for that. A port that cannot be opened is tried again, because its address may come later than the
@@ -137,10 +137,10 @@ func Serve(ctx context.Context, listen []string, most int, server *http.Server, 
 					tell(at, err)
 				}
 			}
-			for ; ctx.Err() == nil; clock.For(ctx, again) {
+			for ; ctx.Err() == nil; clock.Sleep(ctx, listenRetryInterval) {
 				l, err := new(net.ListenConfig).Listen(ctx, "tcp", at)
 				if is(err); err == nil {
-					is(serve(&Listener{Listener: l, Most: most}))
+					is(serve(&LimitListener{Listener: l, MaxConns: most}))
 				}
 			}
 		})

@@ -10,65 +10,65 @@ import (
 	"time"
 )
 
-// fake is a listener whose callers have an address each.
-type fake struct {
+// fakeListener is a listener whose callers have an address each.
+type fakeListener struct {
 	net.Listener
-	callers []*caught
+	conns []*fakeConn
 }
 
-type caught struct {
+type fakeConn struct {
 	net.Conn
 	from   net.TCPAddr
 	closed bool
 }
 
-func (c *caught) RemoteAddr() net.Addr { return &c.from }
-func (c *caught) Close() error         { c.closed = true; return nil }
+func (c *fakeConn) RemoteAddr() net.Addr { return &c.from }
+func (c *fakeConn) Close() error         { c.closed = true; return nil }
 
-func (f *fake) Accept() (net.Conn, error) {
+func (f *fakeListener) Accept() (net.Conn, error) {
 	from := net.TCPAddr{IP: net.ParseIP("2001:db8:2::1"), Port: 1}
-	if len(f.callers) == 0 {
+	if len(f.conns) == 0 {
 		from.IP = net.ParseIP("2001:db8:1::1")
 	}
-	from.IP[15] = byte(len(f.callers))
-	f.callers = append(f.callers, &caught{from: from})
-	return f.callers[len(f.callers)-1], nil
+	from.IP[15] = byte(len(f.conns))
+	f.conns = append(f.conns, &fakeConn{from: from})
+	return f.conns[len(f.conns)-1], nil
 }
 
-func TestAMachineWithManyAddressesDrivesOutItself(t *testing.T) {
-	f := &fake{}
-	l := &Listener{Listener: f, Most: 8}
-	for range l.Most + 1 {
+func TestFloodEvictsOnlyItsOwnPrefix(t *testing.T) {
+	f := &fakeListener{}
+	l := &LimitListener{Listener: f, MaxConns: 8}
+	for range l.MaxConns + 1 {
 		if _, err := l.Accept(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if f.callers[0].closed || !f.callers[1].closed {
+	if f.conns[0].closed || !f.conns[1].closed {
 		t.Error("somebody else was driven out")
 	}
 }
 
-// TestAPortThatIsTakenIsTriedAgain: an agent may start before its address is there. Another port serves meanwhile.
-func TestAPortThatIsTakenIsTriedAgain(t *testing.T) {
-	again = time.Millisecond
+// TestServeRetriesPortInUse: an agent may start before its address is there. Another port serves meanwhile.
+func TestServeRetriesPortInUse(t *testing.T) {
+	listenRetryInterval = time.Millisecond
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	at, told, serving := l.Addr().String(), make(chan error, 2), make(chan struct{}, 2)
+	at, reports, serving := l.Addr().String(), make(chan error, 2), make(chan struct{}, 2)
 	server := &http.Server{BaseContext: func(net.Listener) context.Context { serving <- struct{}{}; return t.Context() }}
 	ctx, end := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		Serve(ctx, []string{at, "127.0.0.1:0"}, 1, server, func(_ string, err error) { told <- err })
+		Serve(ctx, []string{at, "127.0.0.1:0"}, 1, server, func(_ string, err error) { reports <- err })
 	}()
-	if err := <-told; err == nil {
+	if err := <-reports; err == nil {
 		t.Error("two listen on one port")
 	}
 	<-serving
 	l.Close()
-	if err := <-told; err != nil {
+	if err := <-reports; err != nil {
 		t.Error("the port is open, and what is told is", err)
 	}
 	if answer, err := http.Get("http://" + at); err != nil {
@@ -78,22 +78,22 @@ func TestAPortThatIsTakenIsTriedAgain(t *testing.T) {
 	}
 	end()
 	<-done
-	if len(told) > 0 {
+	if len(reports) > 0 {
 		t.Error("it was told twice")
 	}
 }
 
-func TestWhatAllConnectionsSendIsReadSlowly(t *testing.T) {
+func TestReadRateIsLimitedAcrossConnections(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &Listener{Listener: ln, Most: 8}
+	l := &LimitListener{Listener: ln, MaxConns: 8}
 	defer l.Close()
 	const each = 10_000
 	var read sync.WaitGroup
 	began := time.Now()
-	for range l.Most {
+	for range l.MaxConns {
 		far, err := net.Dial("tcp", ln.Addr().String())
 		if err != nil {
 			t.Fatal(err)
@@ -112,7 +112,7 @@ func TestWhatAllConnectionsSendIsReadSlowly(t *testing.T) {
 		})
 	}
 	read.Wait()
-	if took, least := time.Since(began), time.Duration(l.Most*each)*perByte; took < least {
+	if took, least := time.Since(began), time.Duration(l.MaxConns*each)*delayPerByte; took < least {
 		t.Errorf("read in %s, want at least %s", took, least)
 	}
 }

@@ -31,7 +31,7 @@ func (r Receiver) run(ctx context.Context, m Message) (string, error) {
 	cmd.Env = append(proc.Environment(), m.environment()...)
 	cmd.WaitDelay = waitDelay
 	err = proc.Run(cmd)
-	text := text.Of(out.String())
+	text := text.OneLine(out.String())
 	switch {
 	case cmd.Process == nil:
 		return "", fmt.Errorf("starting the command: %w", err)

@@ -22,7 +22,7 @@ import (
 	"hacluster/internal/text"
 )
 
-var roots = secret.System // tests have others
+var roots = secret.SystemRoots // tests have others
 
 // mail sends the message by SMTP (RFC 5321).
 func (r Receiver) mail(ctx context.Context, m Message, secrets map[string]string) (answer string, err error) {
@@ -104,7 +104,7 @@ func (r Receiver) open(c *smtp.Client, secure *tls.Config, password string) erro
 	}
 	if err := c.Auth(auth); err != nil {
 		code := base64.StdEncoding.EncodeToString // the server may repeat what it was sent
-		return errors.New(secret.Replace("logging in: "+err.Error(), map[string]string{PasswordSecret: code([]byte(password)),
+		return errors.New(secret.RedactKnown("logging in: "+err.Error(), map[string]string{PasswordSecret: code([]byte(password)),
 			"login": code([]byte("\x00" + r.Mail.Username + "\x00" + password))}))
 	}
 	return nil
@@ -159,10 +159,10 @@ func final(err error) bool {
 // letter is the message with its header (RFC 5322).
 func (r Receiver) letter(m Message) []byte {
 	var b bytes.Buffer
-	header := func(name, value string) { fmt.Fprintf(&b, "%s: %s\r\n", name, text.Of(value)) }
+	header := func(name, value string) { fmt.Fprintf(&b, "%s: %s\r\n", name, text.OneLine(value)) }
 	header("From", r.Mail.From)
 	header("To", strings.Join(r.Mail.To, ", "))
-	header("Subject", mime.QEncoding.Encode("utf-8", text.Of(m.Title)))
+	header("Subject", mime.QEncoding.Encode("utf-8", text.OneLine(m.Title)))
 	header("Date", m.Time.Format(time.RFC1123Z))
 	header("Message-ID", r.messageID(m))
 	header("Auto-Submitted", "auto-generated") // RFC 3834: no absence notes

@@ -42,7 +42,7 @@ func newPostOffice(t *testing.T, encryption Encryption) *postOffice {
 	pool := x509.NewCertPool()
 	pool.AddCert(web.Certificate())
 	roots = func() *x509.CertPool { return pool }
-	t.Cleanup(func() { roots = secret.System })
+	t.Cleanup(func() { roots = secret.SystemRoots })
 	var err error
 	if p.Listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
 		t.Fatal(err)
@@ -209,7 +209,7 @@ func TestAMailServerThatRefuses(t *testing.T) {
 			t.Errorf("%s is refused: %q, %v", gone, answer, err)
 		}
 	}
-	roots = secret.System
+	roots = secret.SystemRoots
 	if _, err := r.send(t.Context(), sample()); err == nil || !strings.Contains(err.Error(), "certificate") {
 		t.Errorf("a server that nobody knows: %v", err)
 	}

@@ -200,10 +200,10 @@ func join(parts []string) string {
 
 // finish writes the whole text.
 func (m Message) finish(details string) Message {
-	m.Title = m.Cluster + ": " + text.Of(m.Title)
+	m.Title = m.Cluster + ": " + text.OneLine(m.Title)
 	m.Advice = cmp.Or(m.Advice, "nothing")
-	m.Text = fmt.Sprintf("%s\n\nWhat happened: %s\nClients: %s\nWhat to do: %s\n", m.Title, text.Of(m.What), m.Clients,
-		text.Of(m.Advice))
+	m.Text = fmt.Sprintf("%s\n\nWhat happened: %s\nClients: %s\nWhat to do: %s\n", m.Title, text.OneLine(m.What), m.Clients,
+		text.OneLine(m.Advice))
 	if details != "" {
 		m.Text += "Details: " + details + "\n"
 	}

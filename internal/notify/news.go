@@ -77,7 +77,7 @@ func ofGroup(events []cluster.Event, i int) news {
 		return blocked(e)
 	case r.Rule == cluster.RuleKeptOut:
 		group.kind, group.human, group.title = Outage, true, "clients may not reach group "+e.Group+on(e.Node)
-		group.advice = text.KeptOut(e.Group, e.Node)
+		group.advice = text.UnreachableGroupAdvice(e.Group, e.Node)
 	case r.Cause == cluster.CauseDown:
 		group.kind, group.human, group.title = Outage, true, "a service of group "+e.Group+" does not serve"+on(e.Node)
 		group.advice = "see `hactl why " + e.Group + "`"
@@ -138,7 +138,7 @@ func moved(events []cluster.Event, i int) news {
 	}
 	switch e.Reason.Rule {
 	case cluster.RuleNodeLost, cluster.RuleFenced:
-		n.advice = fmt.Sprintf("look at %s: its power, its network, and its agent (`%s`)", e.From, text.State("had"))
+		n.advice = fmt.Sprintf("look at %s: its power, its network, and its agent (`%s`)", e.From, text.StatusCommand("had"))
 	case cluster.RuleFailover:
 		n.advice = fmt.Sprintf("find out why the service failed on %s: its log there, and `hactl why %s`", e.From, e.Group)
 	case cluster.RuleStart:
@@ -164,9 +164,9 @@ func seen(events []cluster.Event, i int, role cluster.Role) news {
 		what = "witness"
 	}
 	n := news{kind: Node, subject: "node " + e.Node, title: fmt.Sprintf("%s %s is lost", what, e.Node),
-		advice: fmt.Sprintf("start it, or its agent (`%s`), or look at its network", text.Start("had"))}
+		advice: fmt.Sprintf("start it, or its agent (`%s`), or look at its network", text.StartCommand("had"))}
 	if strings.Contains(e.Reason.Text, cluster.DiskFull) {
-		n.advice = fmt.Sprintf("free some space on its disk, then start its agent (`%s`)", text.Start("had"))
+		n.advice = fmt.Sprintf("free some space on its disk, then start its agent (`%s`)", text.StartCommand("had"))
 	}
 	switch e.Reason.Cause {
 	case cluster.CauseAway:

@@ -168,7 +168,7 @@ func TestWhatAMessageSays(t *testing.T) {
 					t.Errorf("%q lacks %q", got, want)
 				}
 			}
-			for _, part := range []string{m.Title, text.Of(m.What), m.Clients, m.Advice,
+			for _, part := range []string{m.Title, text.OneLine(m.What), m.Clients, m.Advice,
 				"event 1 of 2026-12-21 03:12:10 UTC"} {
 				if !strings.Contains(m.Text, part) {
 					t.Errorf("the text lacks %q:\n%s", part, m.Text)

@@ -39,7 +39,7 @@ func (r Receiver) send(ctx context.Context, m Message) (answer string, err error
 		return "", fmt.Errorf("type %q is unknown to this version", r.Type)
 	}
 	shown := func(theText string) string {
-		return text.Short(secret.Mask(secret.Replace(theText, secrets)), maxAnswer)
+		return text.Abbreviate(secret.Redact(secret.RedactKnown(theText, secrets)), maxAnswer)
 	}
 	if err != nil {
 		// an address of a webhook is mostly a secret, and libraries write it into their errors

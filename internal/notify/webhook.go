@@ -50,10 +50,10 @@ func (r Receiver) post(ctx context.Context, m Message, secrets map[string]string
 	defer resp.Body.Close()
 	theText, _ := io.ReadAll(io.LimitReader(resp.Body, 4*maxAnswer))
 	answer := resp.Status
-	if line := text.Of(string(theText)); line != "" {
+	if line := text.OneLine(string(theText)); line != "" {
 		answer += ": " + line
 	}
-	answer = secret.Replace(answer, sent(req))
+	answer = secret.RedactKnown(answer, sent(req))
 	switch code := resp.StatusCode; {
 	case code/100 == 2:
 		return answer, nil

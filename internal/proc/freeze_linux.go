@@ -64,7 +64,7 @@ func (f Freezer) Freeze(ctx context.Context, since time.Time) error {
 		if _, confirmed, err := f.State(); confirmed || err != nil {
 			return err
 		}
-		if !clock.For(ctx, freezerPoll) {
+		if !clock.Sleep(ctx, freezerPoll) {
 			return fmt.Errorf("waiting for cgroup %s to freeze: %w", child, ctx.Err())
 		}
 	}
@@ -119,7 +119,7 @@ func (f Freezer) Thaw(ctx context.Context, deadline time.Time) error {
 		if err == nil {
 			return nil
 		}
-		if !clock.For(ctx, freezerPoll) {
+		if !clock.Sleep(ctx, freezerPoll) {
 			return fmt.Errorf("removing cgroup %s: %w", c.frozen, err)
 		}
 	}
@@ -212,7 +212,7 @@ func (f Freezer) lock(ctx context.Context) (unlock func(), err error) {
 	for {
 		//safeguard:freeze-during-thaw
 		err = unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB)
-		if !errors.Is(err, unix.EWOULDBLOCK) || !clock.For(ctx, freezerPoll) {
+		if !errors.Is(err, unix.EWOULDBLOCK) || !clock.Sleep(ctx, freezerPoll) {
 			break
 		}
 	}

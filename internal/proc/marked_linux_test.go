@@ -21,7 +21,7 @@ func TestOnlyTheWholeNameIsAMark(t *testing.T) {
 	}
 	start("OTHER_" + mark)
 	pid := start(mark)
-	testutil.True(t, "one process has the mark", func() bool {
+	testutil.Eventually(t, "one process has the mark", func() bool {
 		found := Marked(mark)
 		return len(found) == 1 && found[0].PID == pid
 	})

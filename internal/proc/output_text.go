@@ -33,12 +33,12 @@ var faulty = regexp.MustCompile(`(?i)error|exception|fatal|severe|panic|cannot|f
 func LastWords(log string) (words string) {
 	lines := strings.Split(strings.TrimRight(log, "\n"), "\n")
 	for _, line := range lines[max(0, len(lines)-WordsLines):] {
-		line = text.Of(line)
+		line = text.OneLine(line)
 		if !strings.HasPrefix(line, "at ") && faulty.MatchString(line) {
 			words = line
 		}
 	}
-	return text.Short(words, wordsMost)
+	return text.Abbreviate(words, wordsMost)
 }
 
 // Tail keeps the end of what is written to it.
@@ -63,11 +63,11 @@ func (t *Tail) Write(p []byte) (int, error) {
 }
 
 // Text is the kept text, without secrets.
-func (t *Tail) Text() string { return secret.Mask(secret.Replace(string(t.b), t.Hide)) }
+func (t *Tail) Text() string { return secret.Redact(secret.RedactKnown(string(t.b), t.Hide)) }
 
 // String returns the kept text on one line, ready to follow a message.
 func (t *Tail) String() string {
-	s := text.Of(t.Text())
+	s := text.OneLine(t.Text())
 	if s == "" {
 		return ""
 	}

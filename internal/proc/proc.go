@@ -23,7 +23,7 @@ var ErrStillRunning = errors.New("still running")
 
 // BootID names this boot of the machine; a process id means nothing in another one.
 func BootID() (string, error) {
-	if id := clock.ID(); id != "" {
+	if id := clock.BootID(); id != "" {
 		return id, nil
 	}
 	return "", errors.New("the operating system does not tell the id of this boot")

@@ -112,7 +112,7 @@ type ID struct {
 const UserHZ = 100
 
 // Since is when the process was started.
-func (p ID) Since() time.Time { return clock.At(time.Duration(p.Start) * (time.Second / UserHZ)) }
+func (p ID) Since() time.Time { return clock.FromBoot(time.Duration(p.Start) * (time.Second / UserHZ)) }
 
 // Alive asks whether exactly this process still runs.
 func (p ID) Alive() (bool, error) {

@@ -81,7 +81,7 @@ func KillService(ctx context.Context, unit string) error {
 		if left == 0 {
 			return nil
 		}
-		if !clock.For(ctx, wait) {
+		if !clock.Sleep(ctx, wait) {
 			return fmt.Errorf("the cgroup of unit %s is not empty: %w: %w", unit, ErrStillRunning, ctx.Err())
 		}
 	}

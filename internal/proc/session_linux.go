@@ -56,7 +56,7 @@ func parseSession(text string) (Session, bool) {
 	s.Leader, _ = strconv.Atoi(values["LEADER"])
 	s.uid, _ = strconv.Atoi(values["UID"])
 	micros, err := strconv.ParseInt(values["MONOTONIC"], 10, 64)
-	s.Opened = clock.At(time.Duration(micros)*time.Microsecond + clock.Asleep())
+	s.Opened = clock.FromBoot(time.Duration(micros)*time.Microsecond + clock.TotalSuspended())
 	isScope, _ := filepath.Match("session-*.scope", s.Scope)
 	return s, err == nil && isScope
 }

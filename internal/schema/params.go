@@ -34,7 +34,7 @@ func Params(t *Table, folder string) map[string]string {
 			t.Fault(name, "use the names that the agent's metadata lists", "%s is not the name of a parameter", Show(name))
 		case strings.ContainsAny(value, "\n\r\x00"):
 			t.Fault(name, "remove it", "the value contains a line break or NUL, which would begin another option")
-		case secret.Named(name):
+		case secret.IsSensitiveName(name):
 			hint := fmt.Sprintf("write the value into a file on every node, for its owner only, "+
 				"and name it by secrets = { %s = \"%s/%[1]s\" }", name, folder)
 			t.Fault(name, hint, "this file is shown and copied to all nodes in clear text")

@@ -131,7 +131,7 @@ func Origin(raw string) string {
 }
 
 func secretURL(raw string) string {
-	if shown := secret.HideQuery(password.ReplaceAllString(raw, "${1}xxxxx@"), Hidden); shown != raw {
+	if shown := secret.RedactQuery(password.ReplaceAllString(raw, "${1}xxxxx@"), Hidden); shown != raw {
 		return shown + "\x00" + raw
 	}
 	return raw

@@ -130,7 +130,7 @@ func (s *Schema) hide(p place, quoted string) string {
 	if err != nil {
 		return masked
 	}
-	quoted = secret.HideQuery(quoted, Hidden)
+	quoted = secret.RedactQuery(quoted, Hidden)
 	if u, err := parseURL(value); err == nil {
 		if _, has := u.User.Password(); !has {
 			return quoted

@@ -60,7 +60,7 @@ func (t *Table) Done() {
 		if slices.Contains(t.doc.schema.Keys[t.kind], key) {
 			continue
 		}
-		if meant := text.Word(key, t.doc.schema.Keys[t.kind]); meant != "" {
+		if meant := text.ClosestMatch(key, t.doc.schema.Keys[t.kind]); meant != "" {
 			line := t.Line(meant)
 			t.doc.faults = slices.DeleteFunc(t.doc.faults,
 				func(f Fault) bool { return f.Line == line && f.Key == t.dotted(meant) })

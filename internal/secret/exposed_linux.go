@@ -5,8 +5,8 @@ import (
 	"io/fs"
 )
 
-// exposed refuses a file that every user may read.
-func exposed(info fs.FileInfo, path string) error {
+// checkPermissions refuses a file that every user may read.
+func checkPermissions(info fs.FileInfo, path string) error {
 	if info.Mode().Perm()&0o007 != 0 {
 		return fmt.Errorf("%s may be read by every user of this node: chmod o= %s", path, path)
 	}

@@ -2,7 +2,7 @@ package secret
 
 import "testing"
 
-func TestSecretsInATextAreHidden(t *testing.T) {
+func TestRedact(t *testing.T) {
 	const code = "at org.idm.TokenFilter.doFilter(TokenFilter.java:12)"
 	for text, want := range map[string]string{
 		`<Certificate certificateKeystorePassword="x1"/>`: `<Certificate certificateKeystorePassword="(hidden)"/>`,
@@ -25,28 +25,28 @@ func TestSecretsInATextAreHidden(t *testing.T) {
 		code:                                              code,
 		"http://127.0.0.1:8080/idm":                       "http://127.0.0.1:8080/idm",
 	} {
-		if got := Mask(text); got != want {
+		if got := Redact(text); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
 	for name, want := range map[string]bool{"keystorePass": true, "truststorePass": true, "bypass": false,
 		"password_file": false, "port": false} {
-		if Named(name) != want {
+		if IsSensitiveName(name) != want {
 			t.Errorf("%s is secret: %v", name, !want)
 		}
 	}
 }
 
-func TestKnownSecretsAreReplacedByTheirNames(t *testing.T) {
+func TestRedactKnown(t *testing.T) {
 	known := map[string]string{"none": "", "token": "geheim", "hook": "x/geheim/7", "old": "geheim2"}
-	if got := Replace("at x/geheim/7 with geheim and geheim2", known); got != "at $hook with $token and $old" {
+	if got := RedactKnown("at x/geheim/7 with geheim and geheim2", known); got != "at $hook with $token and $old" {
 		t.Error(got)
 	}
 }
 
-func TestTheLinesOfASecretAreReplaced(t *testing.T) {
+func TestRedactKnownMatchesSingleLines(t *testing.T) {
 	known := map[string]string{"KEY": "first-line\n  second-line\n1\n"}
-	if got := Replace("first-line second-line 1", known); got != "$KEY $KEY 1" {
+	if got := RedactKnown("first-line second-line 1", known); got != "$KEY $KEY 1" {
 		t.Error(got)
 	}
 }

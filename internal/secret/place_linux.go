@@ -1,3 +1,3 @@
 package secret
 
-func place(path string) string { return path }
+func localPath(path string) string { return path }

@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// place finds a file below /etc/had in the folder that takes its place here. So nodes of both systems can share a
+// localPath finds a file below /etc/had in the folder that takes its place here. So nodes of both systems can share a
 // cluster.toml, and the file has the rights of that folder. In C:\etc every user could read it.
-func place(path string) string {
+func localPath(path string) string {
 	rest, ours := strings.CutPrefix(filepath.ToSlash(path), "/etc/had/")
 	if !ours {
 		return path

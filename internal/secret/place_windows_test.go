@@ -7,7 +7,7 @@ import (
 )
 
 // A cluster.toml is the same on nodes of both systems, and C:\etc would be open to every user.
-func TestAFileOfLinuxIsInTheFolderOfHad(t *testing.T) {
+func TestReadMapsEtcHadToProgramData(t *testing.T) {
 	dir := filepath.Join(os.Getenv("ProgramData"), "had", "test-of-secret")
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)

@@ -8,12 +8,12 @@ import (
 	"strings"
 )
 
-// maxSize bounds a file with a secret, in bytes.
-const maxSize = 16 << 10
+// maxFileSize bounds a file with a secret, in bytes.
+const maxFileSize = 16 << 10
 
 // Read returns the first line of a file that only the agent's user and group may read.
 func Read(path string) (string, error) {
-	path = place(path)
+	path = localPath(path)
 	f, err := os.Open(path)
 	if err != nil {
 		return "", err
@@ -26,10 +26,10 @@ func Read(path string) (string, error) {
 	case !info.Mode().IsRegular():
 		return "", fmt.Errorf("%s is not a regular file", path)
 	}
-	if err := exposed(info, path); err != nil {
+	if err := checkPermissions(info, path); err != nil {
 		return "", err
 	}
-	buf := make([]byte, maxSize)
+	buf := make([]byte, maxFileSize)
 	n, err := f.Read(buf)
 	if n == 0 {
 		return "", fmt.Errorf("%s is empty: %w", path, err)

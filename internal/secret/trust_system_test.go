@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-func TestAnAuthorityCountsThatWasAddedSinceTheStart(t *testing.T) {
+func TestCABundleIsReloaded(t *testing.T) {
 	server := httptest.NewTLSServer(nil)
 	defer server.Close()
 	file := filepath.Join(t.TempDir(), "bundle.pem")
@@ -23,7 +23,7 @@ func TestAnAuthorityCountsThatWasAddedSinceTheStart(t *testing.T) {
 		}
 	}
 	write(nil, time.Unix(1000, 0))
-	b := watch("", file)
+	b := findCABundle("", file)
 	if _, err := server.Certificate().Verify(x509.VerifyOptions{Roots: b.pool()}); err == nil {
 		t.Fatal("it is trusted before")
 	}

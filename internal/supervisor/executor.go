@@ -84,7 +84,7 @@ func Execute(in io.Reader, log *slog.Logger) error {
 	}
 	timer := clock.NewTimer()
 	defer timer.Close()
-	c := o.Clock(clock.Now(), clock.Suspended)
+	c := o.Clock(clock.Now(), clock.WasSuspendedSince)
 	//safeguard:executor-at-once
 	t := c.Due(clock.Now())
 	for ; !t.Release; t = c.Due(clock.Now()) {

@@ -70,7 +70,7 @@ func readHeld(path, boot string) (*deadline.Held, error) {
 	if path == "" || boot == "" {
 		return nil, nil
 	}
-	text, err := fsutil.Read(path)
+	text, err := fsutil.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

@@ -49,14 +49,14 @@ func TestWhatBothLeftEndsWithItsLease(t *testing.T) {
 	for _, how := range []string{"says nothing", "knows nothing"} {
 		t.Run(how, func(t *testing.T) {
 			dir, parent := guarded(t, "renews")
-			testutil.Within(t, 10*time.Second, "the agent holds the service", func() bool { return noted(dir, "holds") == 1 })
+			testutil.EventuallyWithin(t, 10*time.Second, "the agent holds the service", func() bool { return noted(dir, "holds") == 1 })
 			killBoth(t, dir, parent.Process.Pid)
 			parent.Wait()
 			if !running(t, dir) {
 				t.Fatal("the service ended before the lease")
 			}
 			guardedIn(t, dir, how)
-			took := testutil.Within(t, lease+2*time.Second, "the service is gone", func() bool { return !running(t, dir) })
+			took := testutil.EventuallyWithin(t, lease+2*time.Second, "the service is gone", func() bool { return !running(t, dir) })
 			t.Logf("gone %s after both were killed (lease %s)", took.Round(time.Millisecond), lease)
 		})
 	}
@@ -65,12 +65,12 @@ func TestWhatBothLeftEndsWithItsLease(t *testing.T) {
 // L3: a successor that gets its lease in time keeps what runs.
 func TestWhatBothLeftLivesOnUnderANewLease(t *testing.T) {
 	dir, parent := guarded(t, "renews")
-	testutil.Within(t, 10*time.Second, "the agent holds the service", func() bool { return noted(dir, "holds") == 1 })
+	testutil.EventuallyWithin(t, 10*time.Second, "the agent holds the service", func() bool { return noted(dir, "holds") == 1 })
 	before := processID(t, dir)
 	killBoth(t, dir, parent.Process.Pid)
 	parent.Wait()
 	guardedIn(t, dir, "renews")
-	testutil.Within(t, 10*time.Second, "the second agent holds the service",
+	testutil.EventuallyWithin(t, 10*time.Second, "the second agent holds the service",
 		func() bool { return noted(dir, "holds") == 2 })
 	for end := time.Now().Add(2 * lease); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		if after := processID(t, dir); after != before {
@@ -131,7 +131,7 @@ func TestWhatASuccessorInherits(t *testing.T) {
 			d.clock.Started(now)
 			id := boot
 			if c.will != "" { // ReadLeaseFile knows the boot of this machine only
-				if id = clock.ID(); id == "" {
+				if id = clock.BootID(); id == "" {
 					t.Skip("needs an id of this boot")
 				}
 				c.text = string(bytes.ReplaceAll([]byte(c.text), []byte(boot), []byte(id)))
@@ -216,15 +216,15 @@ func TestOnlyALeaseEndsWhatAFormerProcessLeft(t *testing.T) {
 
 // What is held is on file before the supervisor hears of it, whatever becomes of the two.
 func TestTheAgentWritesDownWhatItTells(t *testing.T) {
-	if clock.ID() == "" {
+	if clock.BootID() == "" {
 		t.Skip("needs an id of this boot")
 	}
 	path := filepath.Join(t.TempDir(), "held")
-	l := &Line{port: deaf{}, gone: make(chan struct{}), held: keeper{path: path, boot: clock.ID()}}
+	l := &Line{port: deaf{}, gone: make(chan struct{}), held: keeper{path: path, boot: clock.BootID()}}
 	l.Exclusive([]resources.Spec{{Group: "g", Name: "svc"}})
 	l.Deadline(at(700))
 	defer l.held.file.Close()
-	h, err := readHeld(path, clock.ID())
+	h, err := readHeld(path, clock.BootID())
 	if err != nil || h == nil || h.Until != at(700).UnixNano() || len(h.Kill) != 1 {
 		t.Errorf("%+v, %v", h, err)
 	}
@@ -299,7 +299,7 @@ func TestASlowReleaseDoesNotDelayTheNext(t *testing.T) {
 			end()
 		}
 		agent.Deadline(clock.Now().Add(time.Duration(lease-20) * time.Second))
-		testutil.Within(t, 5*time.Second, "the end of the lease is enforced", func() bool {
+		testutil.EventuallyWithin(t, 5*time.Second, "the end of the lease is enforced", func() bool {
 			clock.Wake(rings)
 			return begun.Load() > lease
 		})
@@ -405,7 +405,7 @@ func TestAnAgentThatNeverStopsTalkingDoesNotHoldTheDeadlineUp(t *testing.T) {
 // The whole of it with real processes: frozen past its deadline, and thawed, while its agent renews all the time.
 func TestAThawedSupervisorEndsNothingThatWasRenewed(t *testing.T) {
 	dir, parent := guarded(t, "renews")
-	testutil.Within(t, 10*time.Second, "the agent holds the service", func() bool { return noted(dir, "holds") == 1 })
+	testutil.EventuallyWithin(t, 10*time.Second, "the agent holds the service", func() bool { return noted(dir, "holds") == 1 })
 	before := processID(t, dir)
 	for range 3 {
 		if err := freeze(parent.Process.Pid); err != nil {

@@ -23,7 +23,7 @@ type LeaseFile struct {
 // OpenLeaseFile opens the file and returns the end of the previous process's lease. No lease can be longer than limit
 // from now.
 func OpenLeaseFile(path string, now time.Time, limit time.Duration) (*LeaseFile, time.Time) {
-	w := &LeaseFile{boot: clock.ID()}
+	w := &LeaseFile{boot: clock.BootID()}
 	if os.MkdirAll(filepath.Dir(path), 0o755) != nil {
 		return w, time.Time{}
 	}
@@ -70,11 +70,11 @@ func (w *LeaseFile) Close() {
 
 // ReadLeaseFile returns the end of this node's newest lease, which may have expired; zero: unknown.
 func ReadLeaseFile(path string) time.Time {
-	text, err := fsutil.Read(path)
+	text, err := fsutil.ReadFile(path)
 	if err != nil {
 		return time.Time{}
 	}
-	return ParseLeaseFile(string(text), clock.ID())
+	return ParseLeaseFile(string(text), clock.BootID())
 }
 
 // LeaseFilePath is the lease file of the agent with that control socket.

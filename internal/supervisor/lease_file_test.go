@@ -11,7 +11,7 @@ import (
 )
 
 func TestAWillCoversWhatItsLeaseCoveredAndNothingElse(t *testing.T) {
-	if clock.ID() == "" {
+	if clock.BootID() == "" {
 		t.Skip("needs an id of this boot")
 	}
 	file := filepath.Join(t.TempDir(), "run", "lease")
@@ -36,9 +36,9 @@ func TestAWillCoversWhatItsLeaseCoveredAndNothingElse(t *testing.T) {
 		"the next process":      {string(text), now, want},
 		"when it has ended":     {string(text), want, time.Time{}},
 		"longer than any lease": {string(text), now.Add(-limit), time.Time{}},
-		"from before a reboot": {"00000000-0000-0000-0000-000000000000 " + string(text[len(clock.ID())+1:]),
+		"from before a reboot": {"00000000-0000-0000-0000-000000000000 " + string(text[len(clock.BootID())+1:]),
 			now, time.Time{}},
-		"cut off while it was saved": {string(text[:len(clock.ID())]), now, time.Time{}},
+		"cut off while it was saved": {string(text[:len(clock.BootID())]), now, time.Time{}},
 		"empty":                      {"", now, time.Time{}},
 	} {
 		t.Run(name, func(t *testing.T) {

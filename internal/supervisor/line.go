@@ -41,7 +41,7 @@ func OpenLine(asked chan<- os.Signal) (*Line, error) {
 	if p == nil || err != nil {
 		return nil, err
 	}
-	l := &Line{port: p, gone: make(chan struct{}), held: keeper{path: os.Getenv(heldVar), boot: clock.ID()}}
+	l := &Line{port: p, gone: make(chan struct{}), held: keeper{path: os.Getenv(heldVar), boot: clock.BootID()}}
 	os.Unsetenv(heldVar)
 	if text := os.Getenv(watchdogVar); text != "" {
 		os.Unsetenv(watchdogVar)

@@ -66,9 +66,9 @@ type agent struct {
 // excludes itself from the OOM killer. If that is refused, it logs so and continues.
 func (d *Supervisor) Run(ctx context.Context) (int, error) {
 	protect(d.Log)
-	d.clock = deadline.Clock{Suspended: clock.Suspended}
+	d.clock = deadline.Clock{Suspended: clock.WasSuspendedSince}
 	d.clock.Started(clock.Now())
-	d.inherit(clock.Now(), clock.ID())
+	d.inherit(clock.Now(), clock.BootID())
 	defer d.leaveExecutor() // runs last: an executor must find the watchdog closed
 	defer d.endWatchdog()   // after the clock's goroutines: by then it is known what is held
 	rings := make(chan struct{}, 1)

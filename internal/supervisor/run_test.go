@@ -233,11 +233,11 @@ func TestExclusiveEndsWithTheLease(t *testing.T) {
 	for _, how := range []string{"dies", "freezes", "stalls"} {
 		t.Run(how, func(t *testing.T) {
 			dir, _ := guarded(t, how)
-			testutil.Within(t, 10*time.Second, "the agent holds the service", func() bool { return noted(dir, "holds") == 1 })
+			testutil.EventuallyWithin(t, 10*time.Second, "the agent holds the service", func() bool { return noted(dir, "holds") == 1 })
 			if !running(t, dir) {
 				t.Fatal("the service ended before the lease")
 			}
-			took := testutil.Within(t, lease+2*time.Second, "the service is gone", func() bool { return !running(t, dir) })
+			took := testutil.EventuallyWithin(t, lease+2*time.Second, "the service is gone", func() bool { return !running(t, dir) })
 			t.Logf("gone %s after the agent held it (lease %s)", took.Round(time.Millisecond), lease)
 		})
 	}
@@ -256,7 +256,7 @@ func TestExclusiveEndsWhileAnAddressCannotBeRemoved(t *testing.T) {
 	t.Cleanup(func() { _ = drv.Kill(context.Background()) })
 	defer func(real func() ([]vip.Held, error)) { dropAddresses = real }(dropAddresses)
 	dropAddresses = func() ([]vip.Held, error) {
-		testutil.Within(t, 10*time.Second, "the service is gone", func() bool { return !running(t, dir) })
+		testutil.EventuallyWithin(t, 10*time.Second, "the service is gone", func() bool { return !running(t, dir) })
 		return nil, nil
 	}
 	if gone, _ := (&Supervisor{Log: log}).release(deadline.Task{Kill: []resources.Spec{service(dir)},
@@ -274,7 +274,7 @@ func TestLeaseIsExecutedAfterTheSupervisorsOwnEnd(t *testing.T) {
 	if !running(t, dir) {
 		t.Fatal("the service ended before the lease")
 	}
-	took := testutil.Within(t, lease+2*time.Second, "the service is gone", func() bool { return !running(t, dir) })
+	took := testutil.EventuallyWithin(t, lease+2*time.Second, "the service is gone", func() bool { return !running(t, dir) })
 	t.Logf("gone %s after the supervisor", took.Round(time.Millisecond))
 }
 
@@ -285,7 +285,7 @@ func TestTheEndedAgentsOwnLeaseIsNoSuccessors(t *testing.T) {
 	if err := parent.Wait(); err == nil {
 		t.Fatal("the supervisor did not end with the agent's code")
 	}
-	testutil.Within(t, lease+2*time.Second, "the service is gone", func() bool { return !running(t, dir) })
+	testutil.EventuallyWithin(t, lease+2*time.Second, "the service is gone", func() bool { return !running(t, dir) })
 }
 
 func TestSuccessorsLeaseIsNotExecuted(t *testing.T) {
@@ -307,7 +307,7 @@ func TestSuccessorsLeaseIsNotExecuted(t *testing.T) {
 // L3: an agent that died is started again at once, and what runs is left alone meanwhile.
 func TestDeadAgentIsStartedAgain(t *testing.T) {
 	dir, _ := guarded(t, "dies")
-	took := testutil.Within(t, 10*time.Second, "a second agent", func() bool { return noted(dir, "started") == 2 })
+	took := testutil.EventuallyWithin(t, 10*time.Second, "a second agent", func() bool { return noted(dir, "started") == 2 })
 	if !running(t, dir) {
 		t.Error("the service was ended with the agent")
 	}
@@ -318,16 +318,16 @@ func TestDeadAgentIsStartedAgain(t *testing.T) {
 // that its parent had open, the line to the supervisor and the output too.
 func TestAnAgentIsStartedAgainAlthoughAChildHangs(t *testing.T) {
 	dir, _ := guarded(t, "dies while it starts a child")
-	testutil.Within(t, 10*time.Second, "a second agent",
+	testutil.EventuallyWithin(t, 10*time.Second, "a second agent",
 		func() bool { return noted(dir, "started") == 2 && noted(dir, "hangs") == 1 })
 }
 
 func TestAnAgentIsToldThatTheStoreWasBroken(t *testing.T) {
 	dir, _ := guarded(t, "breaks")
-	testutil.Within(t, 10*time.Second, "a second agent",
+	testutil.EventuallyWithin(t, 10*time.Second, "a second agent",
 		func() bool { return noted(dir, "started") == 2 && noted(dir, "warned") == 1 })
 	other, _ := guarded(t, "dies")
-	testutil.Within(t, 10*time.Second, "a second agent", func() bool { return noted(other, "started") == 2 })
+	testutil.EventuallyWithin(t, 10*time.Second, "a second agent", func() bool { return noted(other, "started") == 2 })
 	if noted(other, "warned") != 0 {
 		t.Error("an agent was told of a broken store after an ordinary death")
 	}
@@ -342,20 +342,20 @@ func TestASupervisorEndsWhereTheStoreStaysBroken(t *testing.T) {
 	}
 	warned := noted(dir, "warned")
 	guardedIn(t, dir, "finds no store")
-	testutil.Within(t, 10*time.Second, "the first agent of the next one",
+	testutil.EventuallyWithin(t, 10*time.Second, "the first agent of the next one",
 		func() bool { return noted(dir, "started") == 4 })
-	testutil.Within(t, time.Second, "it is told of the store", func() bool { return noted(dir, "warned") == warned+1 })
+	testutil.EventuallyWithin(t, time.Second, "it is told of the store", func() bool { return noted(dir, "warned") == warned+1 })
 }
 
 func TestFrozenAgentIsKilledAndStartedAgain(t *testing.T) {
 	dir, _ := guarded(t, "freezes")
-	testutil.Within(t, 15*time.Second, "a second agent", func() bool { return noted(dir, "started") == 2 })
+	testutil.EventuallyWithin(t, 15*time.Second, "a second agent", func() bool { return noted(dir, "started") == 2 })
 }
 
 // The agent learns of the supervisor's end at once, and a lease that is renewed never fires.
 func TestAgentLearnsOfItsParentsEnd(t *testing.T) {
 	dir, parent := guarded(t, "renews")
-	testutil.Within(t, 10*time.Second, "the agent holds the service", func() bool { return noted(dir, "holds") == 1 })
+	testutil.EventuallyWithin(t, 10*time.Second, "the agent holds the service", func() bool { return noted(dir, "holds") == 1 })
 	deadline := time.Now().Add(2 * lease)
 	for time.Now().Before(deadline) {
 		if !running(t, dir) {
@@ -366,7 +366,7 @@ func TestAgentLearnsOfItsParentsEnd(t *testing.T) {
 	if err := parent.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	took := testutil.Within(t, 2*time.Second, "the agent knows", func() bool { return noted(dir, "orphaned") == 1 })
+	took := testutil.EventuallyWithin(t, 2*time.Second, "the agent knows", func() bool { return noted(dir, "orphaned") == 1 })
 	t.Log("known after", took.Round(time.Millisecond))
 }
 

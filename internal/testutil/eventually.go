@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// patience bounds what a test waits for on a shared machine. It ends no test that goes well.
-const patience = 30 * time.Second
+// defaultTimeout bounds what a test waits for on a shared machine. It ends no test that goes well.
+const defaultTimeout = 30 * time.Second
 
-// True waits until ok holds, and ends the test if it does not.
-func True(t testing.TB, what string, ok func() bool) {
+// Eventually waits until ok holds, and ends the test if it does not.
+func Eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	Within(t, patience, what, ok)
+	EventuallyWithin(t, defaultTimeout, what, ok)
 }
 
-// Within is True for a condition that has to hold within a limit. It returns how long that took.
-func Within(t testing.TB, limit time.Duration, what string, ok func() bool) time.Duration {
+// EventuallyWithin is True for a condition that has to hold within a limit. It returns how long that took.
+func EventuallyWithin(t testing.TB, limit time.Duration, what string, ok func() bool) time.Duration {
 	t.Helper()
 	no := errors.New("it is not so")
 	return poll(t, limit, what, func() error {
@@ -28,10 +28,10 @@ func Within(t testing.TB, limit time.Duration, what string, ok func() bool) time
 	})
 }
 
-// Succeeds waits until try has no error, and ends the test with the last one if it still has.
-func Succeeds(t testing.TB, what string, try func() error) {
+// EventuallySucceeds waits until try has no error, and ends the test with the last one if it still has.
+func EventuallySucceeds(t testing.TB, what string, try func() error) {
 	t.Helper()
-	poll(t, patience, what, try)
+	poll(t, defaultTimeout, what, try)
 }
 
 func poll(t testing.TB, limit time.Duration, what string, try func() error) time.Duration {

@@ -17,17 +17,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ownNetwork is set in the test process that has a network namespace of its own: there every port is free, the sweep of
+// isolatedEnv is set in the test process that has a network namespace of its own: there every port is free, the sweep of
 // floating addresses can meet none of this machine, and nothing that listens is reached from outside.
-const ownNetwork = "HAD_TEST_OWN_NETWORK"
+const isolatedEnv = "HAD_TEST_OWN_NETWORK"
 
-// Main is the begin of a TestMain: as root it runs the test binary again in a network namespace, and ends with its
+// IsolateNetwork is the begin of a TestMain: as root it runs the test binary again in a network namespace, and ends with its
 // exit code.
-func Main() {
-	if os.Getenv(ownNetwork) == "" && os.Geteuid() == 0 {
-		os.Exit(again())
+func IsolateNetwork() {
+	if os.Getenv(isolatedEnv) == "" && os.Geteuid() == 0 {
+		os.Exit(reexecInNamespace())
 	}
-	if os.Getenv(ownNetwork) != "" {
+	if os.Getenv(isolatedEnv) != "" {
 		if out, err := exec.Command("ip", "link", "set", "lo", "up").CombinedOutput(); err != nil {
 			fmt.Fprintf(os.Stderr, "bringing lo up: %v\n%s", err, out)
 			os.Exit(1)
@@ -35,10 +35,10 @@ func Main() {
 	}
 }
 
-func again() int {
+func reexecInNamespace() int {
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
 	cmd.Args[0] = os.Args[0]
-	cmd.Env = append(os.Environ(), ownNetwork+"=1")
+	cmd.Env = append(os.Environ(), isolatedEnv+"=1")
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 	var exit *exec.ExitError
@@ -52,10 +52,10 @@ func again() int {
 	return 0
 }
 
-// Need skips where a test cannot have a network namespace of its own, or lacks a program.
-func Need(t *testing.T, programs ...string) {
+// RequireIsolatedNetwork skips where a test cannot have a network namespace of its own, or lacks a program.
+func RequireIsolatedNetwork(t *testing.T, programs ...string) {
 	t.Helper()
-	if os.Getenv(ownNetwork) == "" {
+	if os.Getenv(isolatedEnv) == "" {
 		t.Skip("needs root")
 	}
 	for _, p := range programs {
@@ -75,8 +75,8 @@ func Run(t *testing.T, name string, args ...string) string {
 	return string(out)
 }
 
-// Namespace makes a network namespace that ends with the test.
-func Namespace(t *testing.T, name string) string {
+// NewNamespace makes a network namespace that ends with the test.
+func NewNamespace(t *testing.T, name string) string {
 	t.Helper()
 	ns := fmt.Sprintf("had-%s%d", name, os.Getpid())
 	Run(t, "ip", "netns", "add", ns)
@@ -84,8 +84,8 @@ func Namespace(t *testing.T, name string) string {
 	return ns
 }
 
-// WithinOfNettest runs f on a thread in a namespace; the thread ends with it.
-func WithinOfNettest(ns string, f func() error) error {
+// InNamespace runs f on a thread in a namespace; the thread ends with it.
+func InNamespace(ns string, f func() error) error {
 	done := make(chan error)
 	go func() {
 		runtime.LockOSThread()
@@ -102,14 +102,14 @@ func WithinOfNettest(ns string, f func() error) error {
 	return <-done
 }
 
-var cables atomic.Int32
+var pairCount atomic.Int32
 
-// Cable makes two network namespaces with a cable between them, eth0 at both ends, that end with the test. No two
+// NewNamespacePair makes two network namespaces with a cable between them, eth0 at both ends, that end with the test. No two
 // tests have one in common: those that mostly wait do so together.
-func Cable(t *testing.T) (here, other string) {
+func NewNamespacePair(t *testing.T) (here, other string) {
 	t.Helper()
-	n := cables.Add(1)
-	here, other = Namespace(t, fmt.Sprintf("here%d-", n)), Namespace(t, fmt.Sprintf("other%d-", n))
+	n := pairCount.Add(1)
+	here, other = NewNamespace(t, fmt.Sprintf("here%d-", n)), NewNamespace(t, fmt.Sprintf("other%d-", n))
 	Run(t, "ip", "-n", here, "link", "add", "eth0", "type", "veth", "peer", "name", "eth0", "netns", other)
 	for _, ns := range []string{here, other} {
 		Run(t, "ip", "-n", ns, "link", "set", "eth0", "up")

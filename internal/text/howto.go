@@ -8,8 +8,8 @@ package text
 
 import "strings"
 
-// released is the number of a release; empty: the version is none, and has no package.
-func released(version string) string {
+// releaseNumber is the number of a release; empty: the version is none, and has no package.
+func releaseNumber(version string) string {
 	number, ok := strings.CutPrefix(version, "v")
 	if !ok || strings.ContainsAny(number, "-+") {
 		return ""
@@ -17,9 +17,9 @@ func released(version string) string {
 	return number
 }
 
-// KeptOut is what to do when a node does not reach a group on its owner. That node may have lost the network of the
+// UnreachableGroupAdvice is what to do when a node does not reach a group on its owner. That node may have lost the network of the
 // clients itself, and a move to it would then be an outage.
-func KeptOut(group, owner string) string {
+func UnreachableGroupAdvice(group, owner string) string {
 	return "try it as a client; if that fails, look at the firewall of " + owner + ", or run `hactl group move " + group +
 		"`; if it works, do not move it, and look at the network of the node that reports this"
 }

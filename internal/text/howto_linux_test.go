@@ -2,13 +2,13 @@ package text
 
 import "testing"
 
-func TestPackagesAreNamedAsTheirFiles(t *testing.T) {
+func TestInstallPackageCommand(t *testing.T) {
 	for version, want := range map[string]string{
 		"v1.1.0":      "apt install ./had_1.1.0_*.deb",
 		"v1.1.0-rc.1": "apt install ./had_1.1.0~rc.1_*.deb",
 		"318224d+":    "",
 	} {
-		if got := InstallPackage(version, false); got != want {
+		if got := InstallPackageCommand(version, false); got != want {
 			t.Errorf("%s: %q, want %q", version, got, want)
 		}
 	}

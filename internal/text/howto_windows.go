@@ -7,58 +7,62 @@ import (
 	"unicode"
 )
 
-// Admin is the account that may control had.
-const Admin = "administrator"
+// AdminAccount is the account that may control had.
+const AdminAccount = "administrator"
 
-// FenceAgents says how to get the agents of fence devices.
-const FenceAgents = "remove the fence devices while a Windows node may lead: their agents run on Linux only"
+// FenceAgentsAdvice says how to get the agents of fence devices.
+const FenceAgentsAdvice = "remove the fence devices while a Windows node may lead: their agents run on Linux only"
 
 // The commands are those of PowerShell: "sc" is another command there, and "net" cannot restart a service.
 
-// Start is the command that starts a service.
-func Start(service string) string { return "Start-Service " + word(service) }
+// StartCommand is the command that starts a service.
+func StartCommand(service string) string { return "Start-Service " + quotePowerShell(service) }
 
-// Stop is the command that stops a service.
-func Stop(service string) string { return "Stop-Service " + word(service) }
+// StopCommand is the command that stops a service.
+func StopCommand(service string) string { return "Stop-Service " + quotePowerShell(service) }
 
-// Manual is the command that lets only others than Windows start a service, also one that was disabled.
-func Manual(service string) string { return "Set-Service " + word(service) + " -StartupType Manual" }
+// ManualStartupCommand is the command that lets only others than Windows start a service, also one that was disabled.
+func ManualStartupCommand(service string) string {
+	return "Set-Service " + quotePowerShell(service) + " -StartupType Manual"
+}
 
-// EnableAgent is the command that starts the service of an agent, now and at each boot. Windows has only one.
-func EnableAgent(string) string { return "had install --now" }
+// EnableAgentCommand is the command that starts the service of an agent, now and at each boot. Windows has only one.
+func EnableAgentCommand(string) string { return "had install --now" }
 
-// RestartAgent is the command that restarts had on this node without an outage. Restart-Service hands over first.
-const RestartAgent = "had install --now"
+// RestartAgentCommand is the command that restarts had on this node without an outage. Restart-Service hands over first.
+const RestartAgentCommand = "had install --now"
 
-// InstallPackage is the command that gives this node another version of had by its installer. The agent restarts
+// InstallPackageCommand is the command that gives this node another version of had by its installer. The agent restarts
 // without an outage. Empty: installers are of releases only, and refuse to go back to an older one.
-func InstallPackage(version string, back bool) string {
-	number := released(version)
-	if number == "" || back {
+func InstallPackageCommand(version string, downgrade bool) string {
+	number := releaseNumber(version)
+	if number == "" || downgrade {
 		return ""
 	}
 	return "msiexec /i had-" + number + "-windows-amd64.msi"
 }
 
-// InstallByHand is the same with the programs, in a new folder. It also goes back to an older version.
-const InstallByHand = `.\had.exe install --now`
+// InstallBinariesCommand is the same with the programs, in a new folder. It also goes back to an older version.
+const InstallBinariesCommand = `.\had.exe install --now`
 
-// State is the command that shows whether a service runs.
-func State(service string) string { return "Get-Service " + word(service) }
+// StatusCommand is the command that shows whether a service runs.
+func StatusCommand(service string) string { return "Get-Service " + quotePowerShell(service) }
 
-// Log is the command that shows the log of a service.
-func Log(service string) string { return "Get-WinEvent -ProviderName " + word(service) }
+// LogCommand is the command that shows the log of a service.
+func LogCommand(service string) string {
+	return "Get-WinEvent -ProviderName " + quotePowerShell(service)
+}
 
-// Tail is the command that shows the newest messages of a service.
-func Tail(service string) string { return Log(service) + " -MaxEvents 50" }
+// TailLogCommand is the command that shows the newest messages of a service.
+func TailLogCommand(service string) string { return LogCommand(service) + " -MaxEvents 50" }
 
-// RemoveAddress is the command that removes an address from an interface.
-func RemoveAddress(address netip.Prefix, link string) string {
+// RemoveAddressCommand is the command that removes an address from an interface.
+func RemoveAddressCommand(address netip.Prefix, link string) string {
 	return fmt.Sprintf("Remove-NetIPAddress -IPAddress %s -InterfaceAlias '%s'", address.Addr(), link)
 }
 
-// word writes a name for PowerShell: in quotes if it has more than letters, digits and what means nothing there.
-func word(name string) string {
+// quotePowerShell writes a name for PowerShell: in quotes if it has more than letters, digits and what means nothing there.
+func quotePowerShell(name string) string {
 	plain := func(r rune) bool {
 		return unicode.IsLetter(r) || unicode.IsDigit(r) || r == '_' || r == '-' || r == '.'
 	}

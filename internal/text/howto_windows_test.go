@@ -2,13 +2,13 @@ package text
 
 import "testing"
 
-func TestAnInstallerDoesNotGoBack(t *testing.T) {
+func TestInstallPackageCommandRejectsDowngrade(t *testing.T) {
 	for _, c := range []struct {
-		version string
-		back    bool
-		want    string
+		version   string
+		downgrade bool
+		want      string
 	}{{"v1.1.0", false, "msiexec /i had-1.1.0-windows-amd64.msi"}, {"v1.1.0", true, ""}, {"v1.1.0-rc.1", false, ""}} {
-		if got := InstallPackage(c.version, c.back); got != c.want {
+		if got := InstallPackageCommand(c.version, c.downgrade); got != c.want {
 			t.Errorf("%+v: %q", c, got)
 		}
 	}
@@ -21,7 +21,7 @@ func TestServiceNamesAreQuoted(t *testing.T) {
 		"Apache HTTP $1":      "Start-Service 'Apache HTTP $1'",
 		"the colleague's own": "Start-Service 'the colleague''s own'",
 	} {
-		if got := Start(name); got != want {
+		if got := StartCommand(name); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}

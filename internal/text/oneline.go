@@ -8,20 +8,20 @@ import (
 	"unicode/utf8"
 )
 
-// Of is the text on one line, with a space for all that cannot be printed.
-func Of(text string) string {
+// OneLine is the text on one line, with a space for all that cannot be printed.
+func OneLine(text string) string {
 	return strings.Join(strings.FieldsFunc(strings.ToValidUTF8(text, "?"), func(r rune) bool {
 		return r == ' ' || !unicode.IsPrint(r)
 	}), " ")
 }
 
-// Short is Of, cut to so many bytes.
-func Short(text string, most int) string {
-	text = Of(text)
-	if len(text) <= most {
+// Abbreviate is Of, cut to so many bytes.
+func Abbreviate(text string, maxBytes int) string {
+	text = OneLine(text)
+	if len(text) <= maxBytes {
 		return text
 	}
-	end := most - len("...")
+	end := maxBytes - len("...")
 	for !utf8.RuneStart(text[end]) {
 		end--
 	}

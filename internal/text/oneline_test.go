@@ -7,12 +7,12 @@ import (
 	"unicode/utf8"
 )
 
-func FuzzShort(f *testing.F) {
+func FuzzAbbreviate(f *testing.F) {
 	for _, s := range []string{"", "ok", "a\nb", "\r\n x", "\xff\xfe", strings.Repeat("ä", 300), "a\x1b[31m\u00a0"} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		got := Short(s, 200)
+		got := Abbreviate(s, 200)
 		if len(got) > 200 || !utf8.ValidString(got) || got != strings.TrimSpace(got) ||
 			strings.ContainsFunc(got, func(r rune) bool { return !unicode.IsPrint(r) }) {
 			t.Errorf("%q became %q", s, got)
@@ -20,8 +20,8 @@ func FuzzShort(f *testing.F) {
 	})
 }
 
-func TestSpacesAreFolded(t *testing.T) {
-	if got := Of(" a\tb\n\x1b c\xff "); got != "a b c?" {
+func TestOneLineCollapsesWhitespace(t *testing.T) {
+	if got := OneLine(" a\tb\n\x1b c\xff "); got != "a b c?" {
 		t.Errorf("%q", got)
 	}
 }

@@ -9,12 +9,12 @@ import (
 	"github.com/xrash/smetrics"
 )
 
-// maxWord bounds the words that are compared, in bytes: they come from files and requests.
-const maxWord = 100
+// maxWordLength bounds the words that are compared, in bytes: they come from files and requests.
+const maxWordLength = 100
 
-// Word returns the candidate that is most similar to word, or "" when none is similar. Ties go to the first.
-func Word(word string, candidates []string) string {
-	if len(word) > maxWord {
+// ClosestMatch returns the candidate that is most similar to word, or "" when none is similar. Ties go to the first.
+func ClosestMatch(word string, candidates []string) string {
+	if len(word) > maxWordLength {
 		return ""
 	}
 	best, bestDistance := "", max(2, len(word)/3)+1
@@ -28,7 +28,7 @@ func Word(word string, candidates []string) string {
 
 // DidYouMean returns the hint for a word that is not among the candidates; empty: none is similar.
 func DidYouMean(word string, candidates []string) string {
-	if n := Word(word, candidates); n != "" {
+	if n := ClosestMatch(word, candidates); n != "" {
 		return fmt.Sprintf("did you mean %q?", n)
 	}
 	return ""

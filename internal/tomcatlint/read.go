@@ -31,11 +31,11 @@ type process struct {
 }
 
 // reading is for all who read settings: the files of a Tomcat may be on a file system that hangs.
-var reading = fsutil.NewLane()
+var reading = fsutil.NewHangGuard()
 
 // Look gathers the Facts of this node. Errors: busy.ErrSlow, when ctx has ended.
 func Look(ctx context.Context) (Facts, error) {
-	return fsutil.Apart(ctx, reading, func() Facts {
+	return fsutil.RunGuarded(ctx, reading, func() Facts {
 		f := Facts{Addresses: addresses()}
 		for _, p := range running() {
 			if ctx.Err() != nil {
@@ -131,7 +131,7 @@ func (p process) read(own []netip.Addr) Tomcat {
 	}
 	// Whoever can start something like a Tomcat may have linked its properties to those of another application.
 	shown := maps.Clone(known)
-	maps.DeleteFunc(shown, func(name, _ string) bool { return secret.Named(name) })
+	maps.DeleteFunc(shown, func(name, _ string) bool { return secret.IsSensitiveName(name) })
 	t.Route = shown["jvmRoute"]
 	hosts := 0
 	for _, service := range s.Services {
@@ -173,7 +173,7 @@ const maxFile = 1 << 20
 
 // readFile returns the beginning of a file. Whoever runs a Tomcat may have put a pipe or a device in its place.
 func readFile(path string) ([]byte, error) {
-	f, err := fsutil.Open(path)
+	f, err := fsutil.OpenRegular(path)
 	if err != nil {
 		return nil, err
 	}

@@ -35,7 +35,7 @@ var (
 
 // Try has a Tomcat of this node make a session, or asks it for one of another node.
 func (s Session) Try(ctx context.Context) (Session, error) {
-	t, err := fsutil.Apart(ctx, reading, func() *Tomcat {
+	t, err := fsutil.RunGuarded(ctx, reading, func() *Tomcat {
 		for _, p := range running() {
 			if values(p.options)[baseOption] == s.Base {
 				return new(p.read(nil))
@@ -154,7 +154,7 @@ func outlives(ctx context.Context, base, app, from, to string,
 			fmt.Sprintf("whether sessions of %s outlive a move was not tried: %v", app, err)}
 	}
 	for _, wait := range copied {
-		clock.For(ctx, wait)
+		clock.Sleep(ctx, wait)
 		if _, err = try(ctx, to, s); err == nil {
 			return Finding{"session", from, false, fmt.Sprintf("a session of %s was known to %s, too", app, to)}
 		}

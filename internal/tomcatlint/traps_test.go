@@ -132,7 +132,7 @@ func TestNobodyWaitsForSettingsThatHang(t *testing.T) {
 	defer cancel()
 	_, looked := Look(ctx)
 	_, tried := Session{}.Try(ctx)
-	if !errors.Is(looked, fsutil.ErrSlow) || !errors.Is(tried, fsutil.ErrSlow) {
+	if !errors.Is(looked, fsutil.ErrTimeout) || !errors.Is(tried, fsutil.ErrTimeout) {
 		t.Errorf("%v; %v", looked, tried)
 	}
 }

@@ -66,7 +66,7 @@ func Listen(addrs []string, cfg Config) (*Mux, error) {
 		m.wg.Go(func() { m.accept(ln) })
 		if _, err := netip.ParseAddrPort(opened[i]); err != nil {
 			m.wg.Go(func() {
-				for clock.For(following, followEvery) {
+				for clock.Sleep(following, followEvery) {
 					m.follow(following, i, opened[i], reachable)
 				}
 			})
@@ -152,7 +152,7 @@ func (m *Mux) open(ctx context.Context, addr string) (net.Listener, error) {
 // local reports whether this machine has the IP of an address (IP:port).
 func local(addr string) bool {
 	at, err := netip.ParseAddrPort(addr)
-	return err == nil && len(netutil.Absent([]netip.Addr{at.Addr().WithZone("")})) == 0
+	return err == nil && len(netutil.MissingAddresses([]netip.Addr{at.Addr().WithZone("")})) == 0
 }
 
 // reachable reports whether other machines may reach this one at an address (IP:port).

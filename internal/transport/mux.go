@@ -205,7 +205,7 @@ func (m *Mux) admit(h *handshake) bool {
 		return false
 	}
 	if len(m.pending) >= maxHandshakes {
-		victim := netutil.Crowded(m.pending, func(h *handshake) netip.Addr { return h.from })
+		victim := netutil.IndexOfBusiestSource(m.pending, func(h *handshake) netip.Addr { return h.from })
 		m.refuse.note(m.pending[victim].raw.RemoteAddr().String(), errFlood)
 		m.pending[victim].raw.Close()
 		m.pending = slices.Delete(m.pending, victim, victim+1)
@@ -330,7 +330,7 @@ func (m *Mux) deliver(c *Conn, alpn string) error {
 	m.conns[c] = struct{}{}
 	if alpn == ALPNJoin {
 		if len(m.joins) >= MaxJoins {
-			victim := netutil.Crowded(m.joins, func(c *Conn) netip.Addr { return addrOf(c.RemoteAddr()) })
+			victim := netutil.IndexOfBusiestSource(m.joins, func(c *Conn) netip.Addr { return addrOf(c.RemoteAddr()) })
 			m.joins[victim].abort()
 			m.joins = slices.Delete(m.joins, victim, victim+1)
 		}
@@ -343,11 +343,11 @@ func (m *Mux) deliver(c *Conn, alpn string) error {
 // refusals logs only some of the refused connections: anyone can cause them.
 type refusals struct {
 	log    *slog.Logger
-	seldom text.Filter
+	seldom text.LogLimiter
 }
 
 func (r *refusals) note(from string, err error) {
-	if unlogged, yes := r.seldom.Passes("", time.Now()); yes {
-		r.log.Warn("refusing a connection", "from", from, "err", text.Short(err.Error(), 500), "unlogged", unlogged)
+	if unlogged, yes := r.seldom.Allow("", time.Now()); yes {
+		r.log.Warn("refusing a connection", "from", from, "err", text.Abbreviate(err.Error(), 500), "unlogged", unlogged)
 	}
 }

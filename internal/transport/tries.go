@@ -32,7 +32,7 @@ type tries struct {
 func (t *Tries) Left(from netip.Addr, now time.Time) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if s := t.by[netutil.Source(from)]; s.n >= cmp.Or(t.Most, 10) {
+	if s := t.by[netutil.SourcePrefix(from)]; s.n >= cmp.Or(t.Most, 10) {
 		return max(0, s.end.Sub(now))
 	}
 	return 0
@@ -42,7 +42,7 @@ func (t *Tries) Left(from netip.Addr, now time.Time) time.Duration {
 func (t *Tries) Failed(from netip.Addr, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	at := netutil.Source(from)
+	at := netutil.SourcePrefix(from)
 	s := t.by[at]
 	if !s.end.After(now) {
 		s = tries{end: now.Add(triesPeriod)}

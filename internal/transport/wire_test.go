@@ -366,7 +366,7 @@ func TestFloodDrivesOutItself(t *testing.T) {
 	for range maxHandshakes + 16 {
 		from("127.0.0.3")
 	}
-	testutil.True(t, "the flood is taken in", func() bool {
+	testutil.Eventually(t, "the flood is taken in", func() bool {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		return len(m.pending) == maxHandshakes && m.pending[0].from.String() == "127.0.0.2"
@@ -529,7 +529,7 @@ func TestAFloodOfJoinsDrivesOutItself(t *testing.T) {
 	for range MaxJoins + 4 {
 		from("127.0.0.3")
 	}
-	testutil.True(t, "the flood is taken in", func() bool {
+	testutil.Eventually(t, "the flood is taken in", func() bool {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		return len(m.joins) == MaxJoins && addrOf(m.joins[0].RemoteAddr()).String() == "127.0.0.2"
@@ -554,7 +554,7 @@ func TestANodeHasAFewConnections(t *testing.T) {
 		}
 		t.Cleanup(func() { c.Close() })
 	}
-	testutil.True(t, "all are dealt with", func() bool {
+	testutil.Eventually(t, "all are dealt with", func() bool {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		return len(m.pending) == 0

@@ -162,7 +162,7 @@ func (f *finder) killEscaped(ctx context.Context, b resources.Boundary, known []
 		if err != nil || len(targets) == 0 {
 			return err
 		}
-		if !clock.For(ctx, wait) {
+		if !clock.Sleep(ctx, wait) {
 			return fmt.Errorf("killing process %d, which left the cgroup: %w", targets[0].PID, proc.ErrStillRunning)
 		}
 	}
@@ -297,6 +297,6 @@ func isInside(p proc.ID, cgroup string) bool {
 func describe(p proc.ID, evidence string) (outsider, bool) {
 	cgroup := p.Cgroups()[0]
 	st, err := proc.ReadStat(p.PID)
-	o := outsider{ID: p, name: text.Of(st.Name), cgroup: cgroup, evidence: evidence}
+	o := outsider{ID: p, name: text.OneLine(st.Name), cgroup: cgroup, evidence: evidence}
 	return o, err == nil && st.Start == p.Start && !st.Dead()
 }

@@ -240,7 +240,7 @@ func (g *Guard) Kill(ctx context.Context) error {
 	driverErr := g.driver.Kill(ctx)
 	for { // The process may still exit, or identify itself as the service by opening its port.
 		err := g.finishRun(ctx, driverErr)
-		if err == nil || driverErr != nil || !clock.For(ctx, 100*time.Millisecond) {
+		if err == nil || driverErr != nil || !clock.Sleep(ctx, 100*time.Millisecond) {
 			return err
 		}
 	}
@@ -259,7 +259,7 @@ func (g *Guard) tryStop(ctx context.Context) {
 		defer cancel()
 		_ = g.driver.Stop(ctx, 0) // The kill that follows decides the result.
 	}()
-	for g.leased() && clock.For(ctx, 20*time.Millisecond) {
+	for g.leased() && clock.Sleep(ctx, 20*time.Millisecond) {
 	}
 }
 

@@ -95,7 +95,7 @@ var sharedFileSystems = []uint32{unix.NFS_SUPER_MAGIC, unix.CIFS_SUPER_MAGIC, un
 func readPIDFile(ctx context.Context, path string) (proc.ID, bool) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), pidFileTimeout)
 	defer cancel()
-	p, err := fsutil.Within(ctx, path, trustedPID)
+	p, err := fsutil.ReadGuarded(ctx, path, trustedPID)
 	return p, err == nil
 }
 

@@ -125,7 +125,7 @@ func hidden(s resources.Spec) map[string]string {
 	maps.Copy(values, s.Sent)
 	for name, value := range s.Env { // order-free: fills another map
 		ours := name == "HAD_NODE" || name == "HAD_GROUP" || name == "HAD_RESOURCE" // "tomcat" is in many a line
-		if s.Kind != resources.KindOCF && !ours && (len(value) >= secret.Least || secret.Named(name)) {
+		if s.Kind != resources.KindOCF && !ours && (len(value) >= secret.MinRedactLength || secret.IsSensitiveName(name)) {
 			values[name] = value
 		}
 	}

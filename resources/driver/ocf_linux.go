@@ -88,7 +88,7 @@ func (d *agent) act(ctx context.Context, argv []string, epoch uint64) error {
 // result is nil only for exit code 0.
 func (d *agent) result(action string, code int, said string, err error) error {
 	said = Masked(said, d.spec)
-	why := cmp.Or(ocf.Reason(said), text.Of(said))
+	why := cmp.Or(ocf.Reason(said), text.OneLine(said))
 	switch {
 	case err == nil && code == 0:
 		return nil
@@ -295,7 +295,7 @@ func (d *agent) Status(ctx context.Context) (resources.Status, error) {
 	}
 	switch {
 	case err != nil && !st.Running && d.mark.Set():
-		return resources.Status{Detail: text.Of(err.Error())}, err
+		return resources.Status{Detail: text.OneLine(err.Error())}, err
 	case err != nil || len(left) == 0:
 	case st.Running:
 		st.PID, st.Since = oldest(left).PID, d.unit.Since(unit)
@@ -322,7 +322,7 @@ func (d *agent) Watch(ctx context.Context, wake func()) error {
 	if d.spec.StatusInterval > 0 {
 		return d.script.Watch(ctx, wake)
 	}
-	for wake(); clock.For(ctx, logCheck); {
+	for wake(); clock.Sleep(ctx, logCheck); {
 		proc.Bound(d.logFile(), d.log)
 	}
 	return nil
@@ -332,7 +332,7 @@ func (d *agent) watchDeaths(ctx context.Context, wake func()) {
 	for ctx.Err() == nil {
 		left, err := d.unit.Left(ctx)
 		if err != nil {
-			clock.For(ctx, logCheck)
+			clock.Sleep(ctx, logCheck)
 			continue
 		}
 		var end *proc.Death
@@ -340,7 +340,7 @@ func (d *agent) watchDeaths(ctx context.Context, wake func()) {
 			if end, err = proc.WatchDeath(oldest(left.Procs)); errors.Is(err, errors.ErrUnsupported) {
 				return // the interval has to be enough
 			} else if err != nil { // it has ended meanwhile
-				clock.For(ctx, 10*time.Millisecond)
+				clock.Sleep(ctx, 10*time.Millisecond)
 				continue
 			}
 		}
@@ -366,5 +366,5 @@ func Refused(ctx context.Context, s resources.Spec, log *slog.Logger) string {
 	if exit := (*exitError)(nil); errors.As(err, &exit) && exit.code == ocf.Unimplemented || err == nil {
 		return ""
 	}
-	return text.Of(err.Error())
+	return text.OneLine(err.Error())
 }

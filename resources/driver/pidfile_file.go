@@ -38,7 +38,7 @@ func (f *File) path() string { return filepath.Join(f.Dir, f.Resource+".pid") }
 
 // Read returns the record of the last start. It is nil when there is none, or only one from an earlier boot.
 func (f *File) Read() (*Record, error) {
-	b, err := fsutil.Read(f.path())
+	b, err := fsutil.ReadFile(f.path())
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(b) == 0 { // empty: a power failure between rename and data
 		return f.recall()
 	}
@@ -113,7 +113,7 @@ func (f *File) believes(p proc.MarkedProcess) bool {
 func (f *File) renamed(instance string) bool {
 	files, _ := filepath.Glob(filepath.Join(filepath.Dir(f.Dir), "*", "*.pid"))
 	return slices.ContainsFunc(files, func(file string) bool {
-		b, _ := fsutil.Read(file)
+		b, _ := fsutil.ReadFile(file)
 		r, err := Parse(b)
 		return err == nil && r.Instance == instance
 	})
@@ -168,7 +168,7 @@ func (f *File) Drop(r Record) error {
 		}
 		return err
 	}
-	b, err := fsutil.Read(aside)
+	b, err := fsutil.ReadFile(aside)
 	if err != nil {
 		return err
 	}

@@ -217,7 +217,7 @@ func (d *process) killAll(ctx context.Context, r Record) error {
 				return err
 			}
 		}
-		if !clock.For(ctx, wait) {
+		if !clock.Sleep(ctx, wait) {
 			return fmt.Errorf("%d processes are left, or some that are about to end: %w: %w", left, ErrStillRunning, ctx.Err())
 		}
 	}
@@ -226,7 +226,7 @@ func (d *process) killAll(ctx context.Context, r Record) error {
 // waitEmpty waits until no process of the start is left or ctx ends.
 func (d *process) waitEmpty(ctx context.Context, r Record) {
 	for wait := 2 * time.Millisecond; ; wait = min(2*wait, 25*time.Millisecond) {
-		if ok, err := r.Family().Gone(); err != nil || ok || !clock.For(ctx, wait) {
+		if ok, err := r.Family().Gone(); err != nil || ok || !clock.Sleep(ctx, wait) {
 			return
 		}
 	}

@@ -51,7 +51,7 @@ func (d *process) logText() string {
 func (d *process) logged(t *testing.T, word string) string {
 	t.Helper()
 	rest := ""
-	testutil.True(t, "log line "+word, func() bool {
+	testutil.Eventually(t, "log line "+word, func() bool {
 		for line := range strings.Lines(d.logText()) {
 			if r, ok := strings.CutPrefix(line, word); ok && strings.HasSuffix(r, "\n") {
 				rest = strings.TrimSpace(r)
@@ -146,7 +146,7 @@ func TestProcessThatIsStoppedBySignalCanBeStoppedAndKilled(t *testing.T) {
 			if err := unix.Kill(pid, unix.SIGSTOP); err != nil {
 				t.Fatal(err)
 			}
-			testutil.True(t, "stopped", func() bool { st, err := proc.ReadStat(pid); return err == nil && st.State == 'T' })
+			testutil.Eventually(t, "stopped", func() bool { st, err := proc.ReadStat(pid); return err == nil && st.State == 'T' })
 			if err := end(d); err != nil {
 				t.Fatal(err)
 			}
@@ -207,11 +207,11 @@ func TestProcessGrandchildrenThatForkedAwayAreCaught(t *testing.T) {
 					if !cg {
 						withoutCgroup(t, d)
 					}
-					testutil.True(t, "the child to end", func() bool {
+					testutil.Eventually(t, "the child to end", func() bool {
 						return !drivertest.Alive(drivertest.Number(t, d.logged(t, "child ")))
 					})
 					if mode == "orphans" {
-						testutil.True(t, "main to end", func() bool { return !drivertest.Alive(r.PID) })
+						testutil.Eventually(t, "main to end", func() bool { return !drivertest.Alive(r.PID) })
 						if st := drivertest.WantStatus(t, d, false, true); !st.Left ||
 							!strings.Contains(st.Detail, "1 of the processes it started are left") {
 							t.Fatalf("got %+v, want the grandchild in it", st)
@@ -239,7 +239,7 @@ func TestProcessStartClearsWhatAnEarlierStartLeft(t *testing.T) {
 	d := newTestProcess(t, "orphans", nil)
 	drivertest.MustStart(t, d)
 	first := drivertest.Number(t, d.logged(t, "deaf "))
-	testutil.True(t, "main to end", func() bool { st, _ := d.Status(context.Background()); return st.Failed })
+	testutil.Eventually(t, "main to end", func() bool { st, _ := d.Status(context.Background()); return st.Failed })
 	drivertest.MustStart(t, d)
 	if drivertest.Alive(first) {
 		t.Fatal("two generations run")
@@ -529,7 +529,7 @@ func TestProcessThatCannotBeExecutedSaysSoAndLeavesNothing(t *testing.T) {
 func TestProcessStatusSaysHowItEnded(t *testing.T) {
 	d := newTestProcess(t, "exit3", nil)
 	drivertest.MustStart(t, d)
-	testutil.True(t, "exit status 3", func() bool {
+	testutil.Eventually(t, "exit status 3", func() bool {
 		st, err := d.Status(context.Background())
 		return err == nil && st.Failed && strings.Contains(st.Detail, "exit status 3")
 	})

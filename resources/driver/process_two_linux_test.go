@@ -73,7 +73,7 @@ func TestWhatHidesItsEnvironmentIsNotCalledGone(t *testing.T) {
 	})
 	drivertest.MustStart(t, d)
 	withoutCgroup(t, d)
-	testutil.True(t, "main to end",
+	testutil.Eventually(t, "main to end",
 		func() bool { st, err := d.Status(context.Background()); return err == nil && st.Failed })
 	if st := drivertest.WantStatus(t, d, false, true); !st.Left || strings.Contains(st.Detail, "CAP_SYS_PTRACE") {
 		t.Fatalf("with the right to see it: %+v", st)
@@ -142,7 +142,7 @@ func TestSystemdRestartOfTheAgentKeepsItsProcesses(t *testing.T) {
 	agent, unit := drivertest.Unit(t, New, fmt.Sprintf("KillMode=process\nDelegate=yes\nEnvironment=%s=agent-service\n"+
 		"ExecStart=%s %s %s", helperVar, self(t), d.spec.Name, d.spec.StateDir))
 	drivertest.MustStart(t, agent)
-	testutil.True(t, "the resource", func() bool {
+	testutil.Eventually(t, "the resource", func() bool {
 		st, err := d.Status(context.Background())
 		return err == nil && st.Running
 	})

@@ -28,7 +28,7 @@ func Rename(old, new resources.Spec) error {
 		return nil
 	}
 	from := filepath.Join(old.StateDir, old.Name+".pid")
-	b, err := fsutil.Read(from)
+	b, err := fsutil.ReadFile(from)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(b) == 0 {
 		return nil // nothing was started
 	}

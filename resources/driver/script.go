@@ -145,7 +145,7 @@ func (d *script) confirm(ctx context.Context, epoch uint64, verb string, want bo
 		case ctx.Err() == nil || said == nil:
 			said = err
 		}
-		if !clock.For(ctx, 100*time.Millisecond) {
+		if !clock.Sleep(ctx, 100*time.Millisecond) {
 			return fmt.Errorf("confirming %s: %w: %w", verb, said, ctx.Err())
 		}
 	}
@@ -170,23 +170,23 @@ func (d *script) ask(ctx context.Context, epoch uint64) (resources.Status, error
 	if exit, ok := errors.AsType[*exitError](err); ok {
 		code, said = exit.code, exit.output
 	} else if d.never(err) {
-		why := cmp.Or(Fault(d.spec.Programs()...), text.Of(err.Error()))
+		why := cmp.Or(Fault(d.spec.Programs()...), text.OneLine(err.Error()))
 		return resources.Status{Detail: "not started: " + why, Unfit: why}, nil
 	} else if err != nil {
 		if Unexecuted(err) {
 			err = fmt.Errorf("%w; put it back: only it knows whether the service runs", err)
 		}
-		return resources.Status{Detail: text.Of(err.Error())}, fmt.Errorf("running status: %w", err)
+		return resources.Status{Detail: text.OneLine(err.Error())}, fmt.Errorf("running status: %w", err)
 	}
 	st, known := d.judge(code, said)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !known && !d.spec.Exclusive && (d.ended || !d.answered) { // it may run twice: the result of stop is enough
 		st, known = resources.Status{Failed: true, Left: true,
-			Detail: text.Of("status: no answer: " + err.Error())}, true
+			Detail: text.OneLine("status: no answer: " + err.Error())}, true
 	}
 	if !known {
-		return resources.Status{Detail: text.Of(err.Error())},
+		return resources.Status{Detail: text.OneLine(err.Error())},
 			fmt.Errorf("running status: no answer (0 is running, 3 or 7 stopped): %w", err)
 	}
 	d.answered = true

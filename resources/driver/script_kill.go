@@ -95,7 +95,7 @@ func (d *script) linger(c *stopCommand) bool {
 	go func() {
 		defer d.stopping().Release()
 		defer c.end()
-		for clock.For(c.ctx, 500*time.Millisecond) {
+		for clock.Sleep(c.ctx, 500*time.Millisecond) {
 			if st, err := d.ask(c.ctx, 0); err == nil && !st.Running && !st.Left {
 				return
 			}
@@ -136,7 +136,7 @@ func (d *script) killed(st resources.Status, err, stopErr error) error {
 // settled asks status, and again while the service runs and may still be ending, until ctx ends.
 func (d *script) settled(ctx context.Context, ending bool) (resources.Status, error) {
 	st, err := d.status(ctx, 0)
-	for err == nil && (st.Running || st == stillStopping) && ending && clock.For(ctx, 20*time.Millisecond) {
+	for err == nil && (st.Running || st == stillStopping) && ending && clock.Sleep(ctx, 20*time.Millisecond) {
 		if again, e := d.status(ctx, 0); ctx.Err() == nil {
 			st, err = again, e
 		}

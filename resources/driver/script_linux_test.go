@@ -95,7 +95,7 @@ func TestScriptThatHangsIsKilledAsAGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	pid := drivertest.Number(t, strings.TrimSpace(string(b)))
-	testutil.True(t, "the child to end", func() bool { return !drivertest.Alive(pid) })
+	testutil.Eventually(t, "the child to end", func() bool { return !drivertest.Alive(pid) })
 }
 
 func TestScriptMayLeaveADaemonWithItsOutputOpen(t *testing.T) {
@@ -115,7 +115,7 @@ func TestScriptMayLeaveADaemonThatPrints(t *testing.T) {
 		`setsid sh -c 'sleep 0.5; echo one; sleep 0.1; echo two; touch %D/printed; exec sleep 100' & echo $! > %D/pid; `+
 			touchUp, `kill $(cat %D/pid); rm %D/up`, askUp)
 	drivertest.MustStart(t, d)
-	testutil.True(t, "the daemon to have printed", func() bool {
+	testutil.Eventually(t, "the daemon to have printed", func() bool {
 		_, err := os.Stat(filepath.Join(dir, "printed"))
 		return err == nil
 	})
@@ -234,7 +234,7 @@ func TestASlowStopGoesOnWhereNoKillFindsTheService(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "go"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	testutil.Succeeds(t, "the service has ended, and then its stop command", func() error {
+	testutil.EventuallySucceeds(t, "the service has ended, and then its stop command", func() error {
 		if st, err := d.Status(t.Context()); err != nil || st.Running || st.Left || stops() != 0 {
 			return fmt.Errorf("%+v, %v, %d stop commands", st, err, stops())
 		}

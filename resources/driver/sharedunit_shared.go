@@ -42,7 +42,7 @@ func (u *unit) Start(ctx context.Context, _ uint64) error {
 		if st, err := u.real.Status(ctx); err == nil && st.Running {
 			return nil
 		}
-		if !clock.For(ctx, every) {
+		if !clock.Sleep(ctx, every) {
 			return fmt.Errorf("waiting until the resource that runs %s has started it: %w", u.name, ctx.Err())
 		}
 	}

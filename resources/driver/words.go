@@ -31,5 +31,5 @@ func LastWords(ctx context.Context, s resources.Spec, failure string) string {
 
 // Masked replaces the secrets of a resource in what it has written: that may become part of the history.
 func Masked(text string, s resources.Spec) string {
-	return secret.Mask(secret.Replace(text, hidden(s)))
+	return secret.Redact(secret.RedactKnown(text, hidden(s)))
 }

@@ -182,7 +182,7 @@ func (m Metadata) Known() (names []string) {
 // repeated.
 func (p Parameter) Check(value string) string {
 	shown := strconv.Quote(value)
-	if secret.Named(p.Name) {
+	if secret.IsSensitiveName(p.Name) {
 		shown = "***"
 	}
 	if strings.ContainsAny(value, "\n\r\x00") {

@@ -54,7 +54,7 @@ func (p unitProps) boundary() resources.Boundary {
 }
 
 func bootTime(monotonicMicros uint64) time.Time {
-	return clock.At(time.Duration(monotonicMicros)*time.Microsecond + clock.Asleep())
+	return clock.FromBoot(time.Duration(monotonicMicros)*time.Microsecond + clock.TotalSuspended())
 }
 
 // delegators are the programs that start a service outside the caller's cgroup, with the subcommands that do so.

@@ -154,7 +154,7 @@ func Insist(ctx context.Context, call func() error) error {
 		if ErrorName(err) != "org.freedesktop.DBus.Error.NoReply" {
 			return err
 		}
-		if !clock.For(ctx, 20*time.Millisecond) {
+		if !clock.Sleep(ctx, 20*time.Millisecond) {
 			return err
 		}
 	}

@@ -71,7 +71,7 @@ func (c Command) Run(ctx context.Context) (code int, said string, err error) {
 	err = c.Unit.job(ctx, "fail", func(ctx context.Context, unit, mode string, done chan<- string) (int, error) {
 		for {
 			n, err := s.StartTransientUnitContext(ctx, unit, mode, properties, done)
-			if ErrorName(err) != Name+".UnitExists" || !clock.For(ctx, 20*time.Millisecond) {
+			if ErrorName(err) != Name+".UnitExists" || !clock.Sleep(ctx, 20*time.Millisecond) {
 				return n, err
 			}
 			_ = s.ResetFailedUnitContext(ctx, unit) // systemd has not forgotten the one before

@@ -26,7 +26,7 @@ func busyUnit(t *testing.T, settings string) (d *Driver, written func() int64) {
 		return 0
 	}
 	drivertest.MustStart(t, d)
-	testutil.True(t, "the service executes", func() bool { return written() > 0 })
+	testutil.Eventually(t, "the service executes", func() bool { return written() > 0 })
 	return d, written
 }
 
@@ -52,7 +52,7 @@ func TestSystemdDoesNotThawAFrozenUnit(t *testing.T) {
 	if err := d.Thaw(t.Context(), clock.Now().Add(time.Minute)); err != nil {
 		t.Fatal(err)
 	}
-	testutil.True(t, "the service continues", func() bool { return written() > before })
+	testutil.Eventually(t, "the service continues", func() bool { return written() > before })
 	if st := drivertest.WantStatus(t, d, true, false); st.PID != pid || st.Freeze.Active() {
 		t.Errorf("after the thaw: %+v, want process %d", st, pid)
 	}
@@ -65,7 +65,7 @@ func TestSystemdJobsEndAFrozenUnitWithoutThawing(t *testing.T) {
 			mustFreeze(t, d)
 			before := written()
 			drivertest.Shell(t, "systemctl --no-block "+verb+" "+d.unit)
-			testutil.True(t, "systemd has sent SIGTERM", func() bool {
+			testutil.Eventually(t, "systemd has sent SIGTERM", func() bool {
 				st, _ := d.Status(t.Context())
 				return st.Pending && st.Freeze.Confirmed
 			})
@@ -103,7 +103,7 @@ func TestSystemdUnitWhoseMainProcessEscapedIsNotLeftFrozen(t *testing.T) {
 	d, _ := newTestUnit(t, "ExecStart=/bin/sh -c 'sleep 600 & echo 0 >/sys/fs/cgroup/init.scope/cgroup.procs; exec sleep 600'")
 	drivertest.MustStart(t, d)
 	pid := drivertest.WantStatus(t, d, true, false).PID
-	testutil.True(t, "the main process has left", func() bool {
+	testutil.Eventually(t, "the main process has left", func() bool {
 		return strings.Contains(drivertest.Shell(t, fmt.Sprintf("cat /proc/%d/cgroup", pid)), "init.scope")
 	})
 	if d.Freeze(drivertest.Within(t, 20*time.Second), clock.Now()) == nil {

@@ -50,7 +50,7 @@ func (r *unitRuns) since(p unitProps) time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.begin.micros != p.Begun && p.Begun >= r.ended.Begun {
-		r.begin = beginning{p.Begun, clock.At(time.Duration(p.Begun)*time.Microsecond + clock.Asleep())}
+		r.begin = beginning{p.Begun, clock.FromBoot(time.Duration(p.Begun)*time.Microsecond + clock.TotalSuspended())}
 		r.forgetEnding(p)
 	}
 	return r.begin.at

@@ -80,7 +80,7 @@ func TestSystemdKnowsWhoStoppedTheUnit(t *testing.T) {
 			drivertest.Quiet(wakes)
 			c.end(t, d, unit)
 			down := func(d resources.Driver) (st resources.Status) {
-				testutil.True(t, "systemd to say that the unit is down", func() bool {
+				testutil.Eventually(t, "systemd to say that the unit is down", func() bool {
 					_, p, err := showUnit(context.Background(), unit)
 					if err == nil && p.settled() { // the driver sees a death before systemd does, and not how it ended
 						st, err = d.Status(context.Background())
@@ -309,7 +309,7 @@ func TestUnitSaysWhenItWasStarted(t *testing.T) {
 	since := func() time.Time { return d.runs.since(parseProps(unit, service)) }
 
 	first := since() // Type=notify: its start lasted 30 s, and counts as one by this agent would
-	if want := clock.At(90*time.Second + clock.Asleep()); first.Sub(want).Abs() > 5*time.Millisecond {
+	if want := clock.FromBoot(90*time.Second + clock.TotalSuspended()); first.Sub(want).Abs() > 5*time.Millisecond {
 		t.Errorf("got %v off", first.Sub(want))
 	}
 	for range 100 {

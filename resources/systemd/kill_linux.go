@@ -102,7 +102,7 @@ func (d *Driver) killByBus(ctx context.Context, answered chan<- struct{}) error 
 				err = errors.Join(err, p.Signal(unix.SIGKILL))
 			}
 		}
-		if !clock.For(ctx, wait) {
+		if !clock.Sleep(ctx, wait) {
 			return fmt.Errorf("killing unit %s: %w", d.unit, errors.Join(killErr, err, left.err(), ctx.Err()))
 		}
 		if again, err := busConnect(ctx); err == nil {

@@ -242,7 +242,7 @@ func TestSystemdUnitThatDiesWhileItReloadsHasFailed(t *testing.T) {
 	pid := drivertest.WantStatus(t, d, true, false).PID
 	drivertest.Shell(t, fmt.Sprintf("systemctl reload --no-block %s; until pgrep -fx 'sleep 1001'; do sleep 0.1; done; "+
 		"kill -9 %d", unit, pid))
-	testutil.True(t, "it has failed", func() bool { st, _ := d.Status(t.Context()); return st.Failed && !st.ByHand })
+	testutil.Eventually(t, "it has failed", func() bool { st, _ := d.Status(t.Context()); return st.Failed && !st.ByHand })
 	if err := d.Kill(drivertest.Within(t, 10*time.Second)); err != nil {
 		t.Fatal(err)
 	}

@@ -219,7 +219,7 @@ func (d *Driver) Disown(ctx context.Context) error { return unmanage(ctx, d.unit
 func (d *Driver) Warnings(ctx context.Context) []string {
 	_, p, err := d.show(ctx)
 	if err != nil {
-		return []string{text.Of(err.Error())}
+		return []string{text.OneLine(err.Error())}
 	}
 	w := append(p.warnings(d.unit, d.spec.EveryNode), d.boundaryWarnings(p)...)
 	if p.RemainAfterExit && !d.spec.Probed && (p.Type == "forking" || p.Sub == "exited" && p.Cgroup != "") {
@@ -244,7 +244,7 @@ func (p unitProps) warnings(unit string, everyNode bool) []string {
 		return []string{fmt.Sprintf("Unit %s is masked and cannot be started; run: systemctl unmask %s", unit, unit)}
 	default:
 		return []string{fmt.Sprintf("Unit %s cannot be loaded (%s: %s); run: systemctl status %s", unit, p.Load,
-			text.Of(p.LoadError), unit)}
+			text.OneLine(p.LoadError), unit)}
 	}
 	if why := p.hollow(unit); why != "" {
 		w = append(w, "Unit "+why)

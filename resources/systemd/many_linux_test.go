@@ -53,7 +53,7 @@ func TestManyUnitsNeedFewConnections(t *testing.T) {
 	})
 	t.Setenv("DBUS_SYSTEM_BUS_ADDRESS", "unix:path="+at)
 	var c *dbus.Conn
-	testutil.True(t, "the bus is there", func() (ok bool) {
+	testutil.Eventually(t, "the bus is there", func() (ok bool) {
 		var err error
 		c, err = dbus.ConnectSystemBus()
 		return err == nil
@@ -76,7 +76,7 @@ func TestManyUnitsNeedFewConnections(t *testing.T) {
 			}
 			drivertest.Watch(t, d)
 		}
-		testutil.True(t, "all are watched", func() bool { return m.watched.Load() == many })
+		testutil.Eventually(t, "all are watched", func() bool { return m.watched.Load() == many })
 		var names []string
 		if err := c.BusObject().Call("org.freedesktop.DBus.ListNames", 0).Store(&names); err != nil {
 			t.Fatal(err)
@@ -85,6 +85,6 @@ func TestManyUnitsNeedFewConnections(t *testing.T) {
 			t.Errorf("%d connections", n)
 		}
 	})
-	testutil.True(t, "none is watched", func() bool { return m.watched.Load() == 0 })
+	testutil.Eventually(t, "none is watched", func() bool { return m.watched.Load() == 0 })
 	Close()
 }

@@ -49,7 +49,7 @@ func (d *Driver) Name() string { return d.unit }
 func (d *Driver) Status(ctx context.Context) (resources.Status, error) {
 	_, p, err := d.show(ctx)
 	if err != nil {
-		return resources.Status{Detail: text.Of(err.Error())}, err
+		return resources.Status{Detail: text.OneLine(err.Error())}, err
 	}
 	st := p.status()
 	if st.Running {
@@ -68,7 +68,7 @@ func (d *Driver) Status(ctx context.Context) (resources.Status, error) {
 		st.Unfit = fmt.Sprintf("unit %s is not installed", d.unit)
 	}
 	if st.Freeze, err = p.freezeState(); err != nil {
-		return resources.Status{Detail: text.Of(err.Error())}, err
+		return resources.Status{Detail: text.OneLine(err.Error())}, err
 	}
 	if st.Freeze.Active() && !st.Running && restarts(ctx, p) {
 		// The kill will cancel this restart. The administrator did not ask for the unit to stay stopped.
@@ -80,7 +80,7 @@ func (d *Driver) Status(ctx context.Context) (resources.Status, error) {
 	if !st.Running && !st.Pending { // KillMode=process, or a process that survives even SIGKILL
 		var left Remains
 		if err := left.find(p); err != nil {
-			return resources.Status{Detail: text.Of(err.Error())}, err
+			return resources.Status{Detail: text.OneLine(err.Error())}, err
 		}
 		if st.Left = len(left.Procs) > 0 || left.exiting; st.Left {
 			st.Failed = true
@@ -109,7 +109,7 @@ func (d *Driver) attended(ctx context.Context, action func(context.Context) erro
 	ctx, cancel := context.WithTimeout(ctx, d.spec.PendingTimeout)
 	silent := make(chan bool, 1)
 	go func() {
-		for clock.For(ctx, jobLook) && !d.silent(ctx) {
+		for clock.Sleep(ctx, jobLook) && !d.silent(ctx) {
 		}
 		silent <- ctx.Err() == nil
 		cancel()
@@ -134,7 +134,7 @@ func (d *Driver) start(ctx context.Context) error {
 		d.log.Warn("starting the unit without the settings of the cluster", "err", err)
 	}
 	s, p, err := d.show(ctx)
-	for ; err == nil && p.Job != 0 && clock.For(ctx, 50*time.Millisecond); s, p, err = d.show(ctx) {
+	for ; err == nil && p.Job != 0 && clock.Sleep(ctx, 50*time.Millisecond); s, p, err = d.show(ctx) {
 		// Somebody else's job, such as a restart, is under way: a start now would cancel it.
 	}
 	if err != nil {
@@ -180,7 +180,7 @@ func (d *Driver) stop(ctx context.Context) error {
 		return err
 	}
 	ending := func() bool { return left.exiting && len(left.Procs) == 0 && left.state == "" }
-	for wait := time.Millisecond; ending() && clock.For(ctx, wait); wait *= 2 {
+	for wait := time.Millisecond; ending() && clock.Sleep(ctx, wait); wait *= 2 {
 		if left, err = d.Left(ctx); err != nil {
 			return err
 		}

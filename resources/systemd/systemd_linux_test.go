@@ -119,7 +119,7 @@ func TestSystemdDeathWakesAtOnce(t *testing.T) {
 		// The first wake must already show the death, or the loop that it woke would go to sleep again.
 		drivertest.WantStatus(t, d, false, true)
 		seen = append(seen, time.Since(began))
-		testutil.True(t, "systemd to notice", func() bool {
+		testutil.Eventually(t, "systemd to notice", func() bool {
 			st, err := d.Status(context.Background())
 			return err == nil && !st.Pending && st.PID == 0
 		})
@@ -168,7 +168,7 @@ func TestSystemdWatchSurvivesReexecAndBusRestart(t *testing.T) {
 			if out, err := exec.Command("sh", "-c", disturb).CombinedOutput(); err != nil {
 				t.Logf("%s: %v %s", disturb, err, out) // the caller may lose its own connection by it
 			}
-			testutil.True(t, "systemd to be back", func() bool { _, err := d.Status(context.Background()); return err == nil })
+			testutil.Eventually(t, "systemd to be back", func() bool { _, err := d.Status(context.Background()); return err == nil })
 			select {
 			case <-wakes:
 			case <-time.After(15 * time.Second):
@@ -181,7 +181,7 @@ func TestSystemdWatchSurvivesReexecAndBusRestart(t *testing.T) {
 				t.Fatal(err)
 			}
 			<-wakes
-			testutil.True(t, "failed", func() bool {
+			testutil.Eventually(t, "failed", func() bool {
 				st, err := d.Status(context.Background())
 				return err == nil && st.Failed && !st.Pending
 			})
@@ -249,7 +249,7 @@ func TestSystemdDoesNotRestartAManagedUnit(t *testing.T) {
 	if err := unix.Kill(pid, unix.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	testutil.True(t, "failed for good", func() bool {
+	testutil.Eventually(t, "failed for good", func() bool {
 		st, _ := d.Status(context.Background())
 		return st.Failed && !st.Pending && st.PID == 0
 	})
@@ -300,7 +300,7 @@ func TestSystemdKillLeavesNothing(t *testing.T) {
 			if len(dirs) == 0 {
 				t.Fatalf("no cgroup for %+v", p)
 			}
-			testutil.True(t, "processes", func() bool {
+			testutil.Eventually(t, "processes", func() bool {
 				ps, err := proc.CgroupProcesses(dirs[0])
 				return err == nil &&
 					len(ps) > 0
@@ -333,7 +333,7 @@ func TestSystemdStopReportsWhatAUnitLeavesBehind(t *testing.T) {
 	d, _ := newTestUnit(t, "KillMode=process\nExecStart=sh -c 'setsid sleep 1000 & echo $! > %D/pid; exec sleep 1000'")
 	drivertest.MustStart(t, d)
 	var file string
-	testutil.True(t, "the child", func() bool {
+	testutil.Eventually(t, "the child", func() bool {
 		m, _ := filepath.Glob(filepath.Join(filepath.Dir(t.TempDir()), "*", "pid"))
 		if len(m) == 1 {
 			b, _ := os.ReadFile(m[0])
@@ -376,7 +376,7 @@ func TestSystemdRestartsTheAgentWhileAServiceStarts(t *testing.T) {
 		t.Fatal(err)
 	}
 	drivertest.Shell(t, "systemctl start --no-block "+unit)
-	testutil.True(t, "the start", func() bool {
+	testutil.Eventually(t, "the start", func() bool {
 		st, err := d.Status(context.Background())
 		return err == nil && st.Pending
 	})

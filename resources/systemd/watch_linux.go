@@ -31,7 +31,7 @@ func (d *Driver) Watch(ctx context.Context, wake func()) error {
 			quiet = true
 		}
 		wake()
-		if !clock.For(ctx, wait) {
+		if !clock.Sleep(ctx, wait) {
 			return nil
 		}
 	}

@@ -101,7 +101,7 @@ func (l *logs) follow(file string, server bool, st resources.Status) (moves bool
 	if info.Size() == at {
 		return false
 	}
-	f, err := fsutil.Open(file) // the Tomcat may have put anything there meanwhile
+	f, err := fsutil.OpenRegular(file) // the Tomcat may have put anything there meanwhile
 	if err != nil {
 		return false
 	}

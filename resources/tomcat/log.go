@@ -136,7 +136,7 @@ func (a *apps) trace(line string) {
 	if a.reading == nil || !caused && *a.reading != "" || !exception.MatchString(root) {
 		return
 	}
-	*a.reading = text.Short(secret.Mask(root), 160) // "No suitable driver found for jdbc:...&password=..."
+	*a.reading = text.Abbreviate(secret.Redact(root), 160) // "No suitable driver found for jdbc:...&password=..."
 }
 
 // exception matches the line that names one.
@@ -155,5 +155,5 @@ func nameOf(path string) string {
 	if name == "" {
 		return "ROOT"
 	}
-	return text.Short(name, maxName)
+	return text.Abbreviate(name, maxName)
 }

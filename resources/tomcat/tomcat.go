@@ -136,7 +136,7 @@ func (d *driver) deployed(ctx context.Context, patience time.Duration) error {
 		case now.Sub(moved) >= patience:
 			return fmt.Errorf("%w: it is %s, and has logged nothing for %s", context.DeadlineExceeded, doing, patience)
 		}
-		if !clock.For(ctx, lookEvery) {
+		if !clock.Sleep(ctx, lookEvery) {
 			return fmt.Errorf("it is still %s: %w", doing, ctx.Err())
 		}
 	}

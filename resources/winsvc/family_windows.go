@@ -111,7 +111,7 @@ func (f family) child(pid uint32, parent windows.Handle) (windows.Handle, error)
 func (f family) wait(ctx context.Context) error {
 	for pid, h := range f {
 		for !ended(h) {
-			if !clock.For(ctx, stateWait/4) {
+			if !clock.Sleep(ctx, stateWait/4) {
 				return fmt.Errorf("process %d: %w", pid, proc.ErrStillRunning)
 			}
 		}

@@ -192,7 +192,7 @@ func killLeft(ctx context.Context, name string) error {
 		} else if gone {
 			return record(name, proc.Family{})
 		}
-		if !clock.For(ctx, stateWait/4) {
+		if !clock.Sleep(ctx, stateWait/4) {
 			return fmt.Errorf("what the service has started: %w", proc.ErrStillRunning)
 		}
 	}

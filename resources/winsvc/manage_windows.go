@@ -222,7 +222,7 @@ func (d *driver) Warnings(ctx context.Context) (w []string) {
 					return err
 				}
 				w = append(w, fmt.Sprintf("Service %s starts with Windows, and %s with it, outside of the cluster; run: %s", name,
-					d.spec.Unit, text.Manual(name)))
+					d.spec.Unit, text.ManualStartupCommand(name)))
 				return nil
 			})
 			err = errors.Join(err, e)

@@ -89,7 +89,7 @@ func reach(ctx context.Context, s *mgr.Service, want uint32) (windows.SERVICE_ST
 		if err != nil || st.CurrentState == want || st.CurrentState == windows.SERVICE_STOPPED {
 			return st, err
 		}
-		if !clock.For(ctx, stateWait) {
+		if !clock.Sleep(ctx, stateWait) {
 			return st, fmt.Errorf("the service %s is still %s: %w", s.Name, stateNames[st.CurrentState], ctx.Err())
 		}
 	}
@@ -199,7 +199,7 @@ func halt(ctx context.Context, s *mgr.Service) error {
 				return err
 			}
 		}
-		if !clock.For(ctx, stateWait) {
+		if !clock.Sleep(ctx, stateWait) {
 			return fmt.Errorf("it is still %s: %w", stateNames[st.CurrentState], ctx.Err())
 		}
 		if st, err = ask(s); err != nil {
@@ -278,7 +278,7 @@ func (d *driver) Status(context.Context) (out resources.Status, err error) {
 			out.Pending = true
 		}
 		if start == windows.SERVICE_DISABLED {
-			out.Unfit = fmt.Sprintf("the service %s is disabled; run: %s", d.spec.Unit, text.Manual(d.spec.Unit))
+			out.Unfit = fmt.Sprintf("the service %s is disabled; run: %s", d.spec.Unit, text.ManualStartupCommand(d.spec.Unit))
 		}
 		return nil
 	})

@@ -40,7 +40,7 @@ func (d *driver) Watch(ctx context.Context, wake func()) error {
 	for ctx.Err() == nil {
 		err := withService(d.spec.Unit, func(s *mgr.Service) error { return d.watch(ctx, s, wake) })
 		if errors.Is(err, windows.ERROR_SERVICE_DOES_NOT_EXIST) || errors.Is(err, windows.ERROR_SERVICE_MARKED_FOR_DELETE) {
-			clock.For(ctx, lookAnyway) // it may be installed later; Warnings says that it is missing
+			clock.Sleep(ctx, lookAnyway) // it may be installed later; Warnings says that it is missing
 		} else if err != nil && ctx.Err() == nil {
 			return err
 		}

@@ -465,7 +465,7 @@ func (c *Cluster) poll(ctx context.Context, what string, ok func() (bool, string
 		if done {
 			return nil
 		}
-		if !clock.For(ctx, 20*time.Millisecond) {
+		if !clock.Sleep(ctx, 20*time.Millisecond) {
 			return fmt.Errorf("waiting until %s: %s: %w", what, why, ctx.Err())
 		}
 	}

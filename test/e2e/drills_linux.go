@@ -105,7 +105,7 @@ func (c *Cluster) disrupt(ctx context.Context, length time.Duration, nodes []str
 	for _, name := range nodes {
 		errs = append(errs, begin(c.Lab.Node(name)))
 	}
-	clock.For(ctx, time.Until(until))
+	clock.Sleep(ctx, time.Until(until))
 	for _, name := range nodes {
 		errs = append(errs, end(c.Lab.Node(name)))
 	}

@@ -69,7 +69,7 @@ func (o *coldOwner) isFrozen() bool {
 
 func (o *coldOwner) waitFrozen() {
 	o.t.Helper()
-	testutil.Within(o.t, time.Minute, "the service is frozen", o.isFrozen)
+	testutil.EventuallyWithin(o.t, time.Minute, "the service is frozen", o.isFrozen)
 }
 
 // cutAllLinks leaves no two nodes connected, as a switch outage does.
@@ -82,7 +82,7 @@ func (o *coldOwner) healAndExpectSameProcess() {
 	o.t.Helper()
 	o.must(o.c.Lab.Heal())
 	healed := time.Now()
-	took := testutil.Within(o.t, time.Minute, "clients reach the old owner", func() bool {
+	took := testutil.EventuallyWithin(o.t, time.Minute, "clients reach the old owner", func() bool {
 		return o.c.Client.AnsweredBy(o.name, healed)
 	})
 	o.t.Logf("clients were served %s after the end of the outage", took.Round(time.Millisecond))
@@ -100,12 +100,12 @@ func TestSystemdFreezeKeepsTheProcess(t *testing.T) {
 	o.waitFrozen()
 	var status string
 	defer func() { t.Log(status) }()
-	testutil.Within(t, 30*time.Second, "the status shows the frozen service", func() bool {
+	testutil.EventuallyWithin(t, 30*time.Second, "the status shows the frozen service", func() bool {
 		status, _ = c.Shell(ctx, o.name, "hactl", "status") // the exit code reports the missing quorum
 		return strings.Contains(status, "frozen")
 	})
 	o.healAndExpectSameProcess()
-	testutil.True(t, "an event reports the freeze", func() bool {
+	testutil.Eventually(t, "an event reports the freeze", func() bool {
 		return strings.Contains(o.shell("hactl events -o json"), "continues without a restart")
 	})
 	t.Log(o.shell("hactl events"))

@@ -72,7 +72,7 @@ func (o *coldOwner) waitFrozenAndWatch() (expectNoExecution func()) {
 
 func (o *coldOwner) waitKilled(limit time.Duration) time.Duration {
 	o.t.Helper()
-	return testutil.Within(o.t, limit, "the service is killed", func() bool { return !o.c.RunsAt(o.name) })
+	return testutil.EventuallyWithin(o.t, limit, "the service is killed", func() bool { return !o.c.RunsAt(o.name) })
 }
 
 const stopAgent = "kill -STOP $(pgrep -P $(systemctl show --property=MainPID --value " + AgentUnit + "))"
@@ -116,7 +116,7 @@ func TestSystemdFreezeScenarios(t *testing.T) {
 			o.cutAllLinks()
 			expectNoExecution := o.waitFrozenAndWatch()
 			o.shell("systemctl --no-block reload " + Unit)
-			testutil.True(o.t, "the reload command has started", func() bool {
+			testutil.Eventually(o.t, "the reload command has started", func() bool {
 				return !strings.Contains(o.shell("systemctl show --property=ExecReload "+Unit), "pid=0")
 			})
 			o.waitFrozen()
@@ -127,7 +127,7 @@ func TestSystemdFreezeScenarios(t *testing.T) {
 			o.shell(stopAgent)
 			o.cutAllLinks()
 			expectNoExecution := o.waitFrozenAndWatch()
-			testutil.Within(o.t, 15*time.Second, "a new agent finds the frozen service", func() bool {
+			testutil.EventuallyWithin(o.t, 15*time.Second, "a new agent finds the frozen service", func() bool {
 				status, _ := c.Shell(ctx, o.name, "hactl", "status")
 				return strings.Contains(status, "quorum")
 			})
@@ -138,7 +138,7 @@ func TestSystemdFreezeScenarios(t *testing.T) {
 			cut := time.Now()
 			o.must(c.Lab.IsolateFromPeers(o.name))
 			defer o.waitFrozenAndWatch()()
-			testutil.Within(o.t, 20*time.Second, "the standby serves", func() bool {
+			testutil.EventuallyWithin(o.t, 20*time.Second, "the standby serves", func() bool {
 				return c.Client.AnsweredBy(Other(o.name), cut)
 			})
 			if !o.isFrozen() {

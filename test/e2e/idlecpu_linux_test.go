@@ -32,7 +32,7 @@ func TestCPUUsageWhenIdle(t *testing.T) {
 	for _, s := range samples {
 		_, s.before = both(t, s.cluster, s.node)
 	}
-	clock.For(t.Context(), 30*time.Second)
+	clock.Sleep(t.Context(), 30*time.Second)
 	total := map[string]float64{}
 	for _, s := range samples {
 		_, after := both(t, s.cluster, s.node)

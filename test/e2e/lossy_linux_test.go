@@ -16,7 +16,7 @@ func TestLossyNetwork(t *testing.T) {
 	if err := c.Lab.LossBetweenNodes(33); err != nil {
 		t.Fatal(err)
 	}
-	clock.For(ctx, 2*time.Minute)
+	clock.Sleep(ctx, 2*time.Minute)
 	report, err := c.Client.Report(since)
 	if err != nil {
 		t.Fatal(err)

@@ -155,7 +155,7 @@ func (c *Cluster) lastsBeyondLease(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !clock.For(ctx, st.Timing.TakeoverWait(0)+time.Second) {
+	if !clock.Sleep(ctx, st.Timing.TakeoverWait(0)+time.Second) {
 		return ctx.Err()
 	}
 	return nil

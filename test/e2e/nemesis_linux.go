@@ -211,7 +211,7 @@ func (a *arena) strike(ctx context.Context, out *Round, since time.Time) error {
 	}
 	slices.SortStableFunc(line, func(x, y moment) int { return int(x.at - y.at) })
 	for _, m := range line {
-		clock.For(ctx, time.Until(since.Add(m.at)))
+		clock.Sleep(ctx, time.Until(since.Add(m.at)))
 		m.do() // also when it was interrupted: what began must end
 	}
 	beside.Wait()
@@ -246,7 +246,7 @@ func (a *arena) converge(ctx context.Context) (why string) {
 		if st, err := a.Status(ctx); err == nil && st.Quorum.OnlyVoter != "" {
 			limit = bound + votes.ShutdownWait + votes.RestoreAfter
 		}
-		if time.Since(begun) > limit || !clock.For(ctx, 100*time.Millisecond) {
+		if time.Since(begun) > limit || !clock.Sleep(ctx, 100*time.Millisecond) {
 			return fmt.Sprintf("not within %s: %s", limit, why)
 		}
 	}

@@ -57,7 +57,7 @@ func loseEveryThirdPacket(ctx context.Context, c *Cluster, _ string) error {
 	if err := c.Lab.LossBetweenNodes(33); err != nil {
 		return err
 	}
-	clock.For(ctx, time.Minute)
+	clock.Sleep(ctx, time.Minute)
 	return c.Lab.LossBetweenNodes(0)
 }
 

@@ -49,7 +49,7 @@ func checkPauseIsExplained(ctx context.Context, t *testing.T, c *Cluster, on, no
 	var why string
 	var pauses []cluster.Pause
 	defer func() { t.Logf("pauses: %v\n%s", pauses, why) }()
-	testutil.Within(t, 30*time.Second, "the pause is recorded with its length", func() bool {
+	testutil.EventuallyWithin(t, 30*time.Second, "the pause is recorded with its length", func() bool {
 		st, _ := c.Status(ctx)
 		n, _ := st.FindNode(node)
 		pauses = n.Pauses
@@ -60,7 +60,7 @@ func checkPauseIsExplained(ctx context.Context, t *testing.T, c *Cluster, on, no
 		}
 		return false
 	})
-	testutil.Within(t, 30*time.Second, "hactl why names the pause and the kill", func() bool {
+	testutil.EventuallyWithin(t, 30*time.Second, "hactl why names the pause and the kill", func() bool {
 		why, _ = c.Hactl(ctx, on, "why", Group)
 		text := strings.Join(strings.Fields(why), " ")
 		return strings.Contains(text, node+" was paused for ") && strings.Contains(text, "had killed service on "+node)

@@ -25,7 +25,7 @@ func TestSwitchRebootFreezesADependentService(t *testing.T) {
 		o.must(c.Lab.Node(n).CableOut())
 	}
 	outage := time.After(25 * time.Second)
-	testutil.Within(t, 25*time.Second, "the service is frozen", o.isFrozen)
+	testutil.EventuallyWithin(t, 25*time.Second, "the service is frozen", o.isFrozen)
 	<-outage
 	for _, n := range Nodes {
 		o.must(c.Lab.Node(n).CableIn())
@@ -46,7 +46,7 @@ func TestClientsLeaveASupersededOnlyVoter(t *testing.T) {
 	d.must(d.Lab.Client().Command(d.ctx, "ip", "neigh", "replace", d.VIP.Addr().String(), "lladdr",
 		old.MAC(0).String(), "nud", "reachable", "dev", "eth0").Run())
 	stopped := time.Now()
-	took := testutil.Within(t, 5*time.Second, "clients reach the new owner", func() bool {
+	took := testutil.EventuallyWithin(t, 5*time.Second, "clients reach the new owner", func() bool {
 		return d.Client.AnsweredBy(standby, stopped)
 	})
 	t.Logf("clients were served %s after the old owner had stopped", took)

@@ -39,12 +39,12 @@ func TestStoppedGuestClock(t *testing.T) {
 	awaitServer := func(node string) {
 		t.Helper()
 		since := time.Now()
-		testutil.Within(t, time.Minute, node+" serves the client", func() bool { return c.Client.AnsweredBy(node, since) })
+		testutil.EventuallyWithin(t, time.Minute, node+" serves the client", func() bool { return c.Client.AnsweredBy(node, since) })
 	}
 
 	// Without a leader the Raft log informs the guest only after an election.
 	for _, withLeader := range []bool{true, false} {
-		testutil.Within(t, 3*time.Minute, "the group is moved to the guest", func() bool {
+		testutil.EventuallyWithin(t, 3*time.Minute, "the group is moved to the guest", func() bool {
 			if c.WaitReady(ctx) != nil {
 				return false
 			}
@@ -54,7 +54,7 @@ func TestStoppedGuestClock(t *testing.T) {
 		awaitServer(guest)
 		vm.check(c.WaitReady(ctx))
 		running := time.Now()
-		testutil.Within(t, time.Minute, "the instruments see the guest", func() bool {
+		testutil.EventuallyWithin(t, time.Minute, "the instruments see the guest", func() bool {
 			r, _ := prober.Report(running)
 			return r.Answers[guest] > 30 && direct.AnsweredBy(guest, running)
 		})
@@ -65,7 +65,7 @@ func TestStoppedGuestClock(t *testing.T) {
 		awaitServer(other)
 		if !withLeader {
 			vm.check(c.Lab.Node("witness").PowerCut())
-			testutil.Within(t, 10*time.Second, "there is no leader", func() bool {
+			testutil.EventuallyWithin(t, 10*time.Second, "there is no leader", func() bool {
 				st, err := c.statusOf(ctx, other)
 				return err == nil && st.Leader == ""
 			})
@@ -195,7 +195,7 @@ func (g *guestMachine) boot(ctx context.Context, c *Cluster, name string) {
 	g.node = c.Lab.Node(name)
 	g.check(g.node.PowerCut())
 	g.check(g.node.PowerOn())
-	testutil.Within(g.t, time.Minute, "the node is reported down", func() bool {
+	testutil.EventuallyWithin(g.t, time.Minute, "the node is reported down", func() bool {
 		st, err := c.Status(ctx)
 		return err == nil && !st.Stale && st.Quorum.Alive < len(Nodes)
 	})
@@ -209,7 +209,7 @@ func (g *guestMachine) boot(ctx context.Context, c *Cluster, name string) {
 		console, _ := os.ReadFile(qemu.Log)
 		g.t.Logf("--- console of the guest\n%s", console)
 	})
-	testutil.Within(g.t, time.Minute, "QEMU has started", func() bool {
+	testutil.EventuallyWithin(g.t, time.Minute, "QEMU has started", func() bool {
 		g.monitor, err = net.Dial("unix", g.node.Path("qmp"))
 		return err == nil
 	})

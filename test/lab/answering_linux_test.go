@@ -167,7 +167,7 @@ func probeWorld(t *testing.T, l *Lab, vip netip.Prefix) {
 	must(n2.AddAddr(vip))
 	since = time.Now()
 	must(n2.CableIn())
-	testutil.Within(t, 5*time.Second, "n2 is back", func() bool {
+	testutil.EventuallyWithin(t, 5*time.Second, "n2 is back", func() bool {
 		r, err := p.Report(since)
 		return err == nil && r.Double > 20*time.Millisecond
 	})

@@ -26,7 +26,7 @@ mkdir "$4/proc" && mount -t proc proc "$4/proc" && touch "$4/mounted" && exec sl
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- Bootstrap(ctx, "trixie", tree) }()
-	testutil.Within(t, 30*time.Second, "it has mounted", func() bool {
+	testutil.EventuallyWithin(t, 30*time.Second, "it has mounted", func() bool {
 		_, err := os.Stat(filepath.Join(tree, "mounted"))
 		return err == nil
 	})

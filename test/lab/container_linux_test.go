@@ -34,7 +34,7 @@ func TestAContainerHasItsOwnProcessesMountsAndName(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testutil.Within(t, 10*time.Second, "the container boots",
+	testutil.EventuallyWithin(t, 10*time.Second, "the container boots",
 		func() bool { _, err := os.Stat(marker); return err == nil })
 	out, err := c.Command(ctx, "sh", "-c",
 		"hostname; ls /run; cat /proc/1/comm; ls -d /proc/[0-9]* | wc -l; ip -o -4 addr show dev eth0").CombinedOutput()
@@ -69,7 +69,7 @@ func TestAContainerThatCannotStartIsAnError(t *testing.T) {
 	defer cancel()
 	c, err := l.Node("n1").StartContainer(ctx, ProcOptions{Name: "nothing", Args: []string{"/nonexistent"}})
 	if err == nil { // its process 1 was seen before it failed
-		testutil.Within(t, 10*time.Second, "it ends", func() bool { end, _ := c.Proc.State(); return end != "" })
+		testutil.EventuallyWithin(t, 10*time.Second, "it ends", func() bool { end, _ := c.Proc.State(); return end != "" })
 	}
 	if left := l.Node("n1").PIDs(); len(left) > 0 {
 		t.Errorf("left: %v", left)
@@ -83,7 +83,7 @@ func TestWhatIsStartedOutsideFallsWithTheNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testutil.Within(t, 10*time.Second, "it runs", func() bool {
+	testutil.EventuallyWithin(t, 10*time.Second, "it runs", func() bool {
 		comm, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", p.PID()))
 		return string(comm) == "sleep\n"
 	})

@@ -256,7 +256,7 @@ func TestStarvedNodesGetTheirShareOnly(t *testing.T) {
 		<-time.After(time.Second)
 		return float64(size()-from) / time.Since(at).Seconds()
 	}
-	testutil.Within(t, 5*time.Second, "beats", func() bool { _, err := os.Stat(file); return err == nil })
+	testutil.EventuallyWithin(t, 5*time.Second, "beats", func() bool { _, err := os.Stat(file); return err == nil })
 	shown := false
 	for try := 0; !shown && try < 5; try++ { // what else the machine does may hide it once
 		full := rate()

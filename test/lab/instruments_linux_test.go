@@ -34,7 +34,7 @@ func moveByHand(t *testing.T, l *Lab, vip netip.Prefix) {
 		t.Fatal(err)
 	}
 	start := time.Now()
-	testutil.Within(t, 10*time.Second, "n1 answers", func() bool { return c.AnsweredBy("n1", start) })
+	testutil.EventuallyWithin(t, 10*time.Second, "n1 answers", func() bool { return c.AnsweredBy("n1", start) })
 	start = time.Now()
 	var gaps []time.Duration
 	at := []string{"n1", "n2"}
@@ -43,9 +43,9 @@ func moveByHand(t *testing.T, l *Lab, vip netip.Prefix) {
 		if err := l.MoveByHand(vip, at[0], at[1]); err != nil {
 			t.Fatal(err)
 		}
-		testutil.Within(t, 5*time.Second, at[1]+" answers",
+		testutil.EventuallyWithin(t, 5*time.Second, at[1]+" answers",
 			func() bool { return c.AnsweredBy(at[1], mark.Add(50*time.Millisecond)) })
-		testutil.Within(t, 5*time.Second, "requests have ended",
+		testutil.EventuallyWithin(t, 5*time.Second, "requests have ended",
 			func() bool { return c.Settled(mark.Add(50 * time.Millisecond)) })
 		r, err := c.Report(mark)
 		if err != nil {
@@ -85,15 +85,15 @@ func TestTheClientTellsItsFailuresApart(t *testing.T) {
 		t.Fatal(err)
 	}
 	start := time.Now()
-	testutil.Within(t, 10*time.Second, "n1 answers", func() bool { return c.AnsweredBy("n1", start) })
+	testutil.EventuallyWithin(t, 10*time.Second, "n1 answers", func() bool { return c.AnsweredBy("n1", start) })
 	expect := func(what, class string, undo func()) {
 		t.Helper()
 		mark := c.Mark()
-		testutil.Within(t, 3*time.Second, what,
+		testutil.EventuallyWithin(t, 3*time.Second, what,
 			func() bool { r, err := c.Report(mark); return err == nil && r.Errors[class] > 5 })
 		undo()
 		mark = time.Now()
-		testutil.Within(t, 5*time.Second, what+" has ended", func() bool { return c.AnsweredBy("n1", mark) })
+		testutil.EventuallyWithin(t, 5*time.Second, what+" has ended", func() bool { return c.AnsweredBy("n1", mark) })
 	}
 	if err := p.Freeze(); err != nil {
 		t.Fatal(err)
@@ -127,7 +127,7 @@ func TestTheClientHasARealNeighbourCache(t *testing.T) {
 	p, err := l.Probe(ProbeOptions{Addrs: []netip.Addr{vip.Addr()}}) // must not teach the client where the address is
 	must(err)
 	start := time.Now()
-	testutil.Within(t, 10*time.Second, "n1 answers", func() bool { return c.AnsweredBy("n1", start) })
+	testutil.EventuallyWithin(t, 10*time.Second, "n1 answers", func() bool { return c.AnsweredBy("n1", start) })
 	must(l.Node("n1").DelAddr(vip))
 	must(l.Node("n2").AddAddr(vip))
 	moved := time.Now()
@@ -138,7 +138,7 @@ func TestTheClientHasARealNeighbourCache(t *testing.T) {
 		t.Errorf("n2 does not answer: %+v, %v", r, err)
 	}
 	must(l.Node("n2").Announce(vip.Addr()))
-	testutil.Within(t, time.Second, "n2 answers", func() bool { return c.AnsweredBy("n2", moved) })
+	testutil.EventuallyWithin(t, time.Second, "n2 answers", func() bool { return c.AnsweredBy("n2", moved) })
 }
 
 func TestTheObserverCatchesADoubleAddress(t *testing.T) {

@@ -27,7 +27,7 @@ func pings(t *testing.T, from *Node, to netip.Addr) bool {
 // reaches waits for a ping to be answered.
 func reaches(t *testing.T, from *Node, to netip.Addr) {
 	t.Helper()
-	testutil.Within(t, 5*time.Second, from.Name+" reaches "+to.String(), func() bool { return pings(t, from, to) })
+	testutil.EventuallyWithin(t, 5*time.Second, from.Name+" reaches "+to.String(), func() bool { return pings(t, from, to) })
 }
 
 func TestALabIsBuiltAsDescribedAndGoneAfterClose(t *testing.T) {
@@ -82,7 +82,7 @@ func TestProcessesOfANodeAreStoppedFrozenAndKilled(t *testing.T) {
 		t.Skip("needs curl: ", err)
 	}
 	up := func() bool { return ask() == nil }
-	testutil.Within(t, 5*time.Second, "service answers", up)
+	testutil.EventuallyWithin(t, 5*time.Second, "service answers", up)
 	for name, f := range map[string][2]func() error{
 		"process": {p.Freeze, p.Thaw},
 		"pid":     {func() error { return n.Freeze(p.PID()) }, func() error { return n.Thaw(p.PID()) }},
@@ -92,11 +92,11 @@ func TestProcessesOfANodeAreStoppedFrozenAndKilled(t *testing.T) {
 		if err := f[0](); err != nil {
 			t.Fatalf("freezing %s: %v", name, err)
 		}
-		testutil.Within(t, time.Second, name+" is frozen", func() bool { return !up() })
+		testutil.EventuallyWithin(t, time.Second, name+" is frozen", func() bool { return !up() })
 		if err := f[1](); err != nil {
 			t.Fatalf("thawing %s: %v", name, err)
 		}
-		testutil.Within(t, 5*time.Second, name+" is thawed", up)
+		testutil.EventuallyWithin(t, 5*time.Second, name+" is thawed", up)
 	}
 	if err := l.Node("n2").Kill9(p.PID()); err == nil {
 		t.Error("a node killed a process of another node")
@@ -237,7 +237,7 @@ func TestAPowerCutLeavesNothingButFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	stray := 0
-	testutil.Within(t, 5*time.Second, "a process outside of the network namespace", func() bool {
+	testutil.EventuallyWithin(t, 5*time.Second, "a process outside of the network namespace", func() bool {
 		b, _ := os.ReadFile(n.Path("stray.pid"))
 		stray, _ = strconv.Atoi(strings.TrimSpace(string(b)))
 		link, err := netnsLink(stray)
@@ -327,7 +327,7 @@ func TestLeftoversOfAKilledHolderAreSweptAndLivingLabsAreNot(t *testing.T) {
 		t.Fatal(err)
 	}
 	link := fmt.Sprintf("net:[%d]", st.Ino)
-	testutil.Within(t, 5*time.Second, "the holder's node runs a process", func() bool { return len(pidsIn(link)) > 0 })
+	testutil.EventuallyWithin(t, 5*time.Second, "the holder's node runs a process", func() bool { return len(pidsIn(link)) > 0 })
 	cmd.Process.Kill()
 	cmd.Wait()
 	swept, err := SweepStale()

@@ -247,7 +247,7 @@ func (d *drainWorld) finish() {
 	old := d.m[1-d.owner]
 	for _, s := range d.both() {
 		a := s.Address.Addr()
-		testutil.Within(d.T, drainFor, "the connections of "+a.String()+" end", func() bool {
+		testutil.EventuallyWithin(d.T, drainFor, "the connections of "+a.String()+" end", func() bool {
 			conns, err := old.Connections(a)
 			viptest.Must(d.T, err)
 			return len(conns) == 0
@@ -375,7 +375,7 @@ func TestADrainedAddressIsSilentAndTakesNothingNew(t *testing.T) {
 		t.Errorf("connections %v, %v, want the one from %s", n, err, open[0].LocalAddr())
 	}
 	// The kernel ends it, whoever is alive.
-	testutil.Within(t, 5*time.Second, "the end of the drain", func() bool {
+	testutil.EventuallyWithin(t, 5*time.Second, "the end of the drain", func() bool {
 		left, err := d.m[0].Drains()
 		viptest.Must(t, err)
 		return len(left) == 0

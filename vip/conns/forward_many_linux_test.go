@@ -72,6 +72,6 @@ func TestAConnectionThatHasEndedIsForgottenSoon(t *testing.T) {
 			t.Errorf("%s: an open connection is forgotten in %v", a, got)
 		}
 		c.Close()
-		testutil.Within(t, 5*time.Second, "its end is noted", func() bool { return left() <= afterEnd })
+		testutil.EventuallyWithin(t, 5*time.Second, "its end is noted", func() bool { return left() <= afterEnd })
 	}
 }

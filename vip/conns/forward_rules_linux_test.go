@@ -108,7 +108,7 @@ func TestForwardingBackEndsAutomatically(t *testing.T) {
 	if len(left) != 2 || !left[0].Back.IsValid() || left[0].There.IsValid() || left[0].Left > time.Second {
 		t.Errorf("drains %+v, want both addresses taken, for a second", left)
 	}
-	testutil.Within(t, 2*time.Second, "the end of forwarding", func() bool {
+	testutil.EventuallyWithin(t, 2*time.Second, "the end of forwarding", func() bool {
 		left, err := d.m[1].Drains()
 		viptest.Must(t, err)
 		return len(left) == 0
@@ -178,7 +178,7 @@ func TestAPacketThatNobodyKnowsDoesNotGoRound(t *testing.T) {
 		before := d.received(d.N1) + d.received(d.N2)
 		d.stray(a, strays)
 		last := before
-		testutil.Within(t, 3*time.Second, "quiet", func() bool {
+		testutil.EventuallyWithin(t, 3*time.Second, "quiet", func() bool {
 			<-time.After(100 * time.Millisecond)
 			n := d.received(d.N1) + d.received(d.N2)
 			quiet := n-last < 5
@@ -198,7 +198,7 @@ func TestAPacketThatNobodyKnowsDoesNotGoRound(t *testing.T) {
 func (d *drainWorld) settled() {
 	d.T.Helper()
 	for _, ns := range d.ns {
-		testutil.Within(d.T, 10*time.Second, "the link-local address is usable", func() bool {
+		testutil.EventuallyWithin(d.T, 10*time.Second, "the link-local address is usable", func() bool {
 			text := d.IP(ns, "-6", "addr", "show", "dev", "eth0", "scope", "link")
 			return strings.Contains(text, "fe80") && !strings.Contains(text, "tentative")
 		})

@@ -259,7 +259,7 @@ func TestSocketsOfThisNodeAreKnownAndOutliveATickle(t *testing.T) {
 		if !viptest.Echo(t, live, "alive", 2*time.Second) {
 			t.Errorf("%s: a connection of this node was ended", a)
 		}
-		testutil.Within(t, 2*time.Second, "the closed connection is not waited for", func() bool {
+		testutil.EventuallyWithin(t, 2*time.Second, "the closed connection is not waited for", func() bool {
 			all, err := w.m1.Waiting([]netip.Addr{a})
 			viptest.Must(t, err)
 			return len(all[a]) == 1 && all[a][0].Conn == remote(live) && all[a][0].Cookie != 0
@@ -310,7 +310,7 @@ func TestAFormerTurnDoesNotAnswerForALostOwner(t *testing.T) {
 			return strings.Contains(testutil.Run(t, "ip", "netns", "exec", w.N1, "ss", "-tanH", "state", "time-wait", "sport",
 				fmt.Sprint(viptest.Port)), ":"+fmt.Sprint(40001+i))
 		}
-		testutil.Within(t, 2*time.Second, "the first connection is in time-wait", inTimeWait)
+		testutil.EventuallyWithin(t, 2*time.Second, "the first connection is in time-wait", inTimeWait)
 		viptest.Must(t, w.m1.Remove(spec))
 		viptest.Must(t, w.m2.Add(spec, time.Minute))
 		viptest.Must(t, w.m2.Announce(spec))
@@ -359,7 +359,7 @@ func TestAClientThatHasSaidAllStillWaits(t *testing.T) {
 	closeWait := func() bool {
 		return strings.Contains(testutil.Run(t, "ip", "netns", "exec", w.N1, "cat", "/proc/net/tcp"), " 08 ") // TCP_CLOSE_WAIT
 	}
-	testutil.Within(t, 2*time.Second, "the service has heard it", closeWait)
+	testutil.EventuallyWithin(t, 2*time.Second, "the service has heard it", closeWait)
 	all, err := w.m1.Waiting([]netip.Addr{a})
 	viptest.Must(t, err)
 	if len(all[a]) != 1 || !closeWait() {
@@ -396,7 +396,7 @@ func TestNoTickleLeavesFromAnAddressThatIsNotHeld(t *testing.T) {
 	if n, err := send(); n != 2 || err != nil {
 		t.Fatalf("while it is held: %d, %v", n, err)
 	}
-	testutil.Within(t, 2*time.Second, "both are seen on the wire", func() bool { return seen.Load() >= 2 })
+	testutil.EventuallyWithin(t, 2*time.Second, "both are seen on the wire", func() bool { return seen.Load() >= 2 })
 	viptest.Must(t, w.m1.Shut(w.Addrs()...))
 	settled := func() int64 { // the capture has nothing left to read
 		last := seen.Load()

@@ -87,10 +87,10 @@ func TestGateClosesWhileItsHolderIsFrozenAndStaysClosed(t *testing.T) {
 			}
 		}
 		s := w.Stream(w.Addrs()[0], time.Millisecond)
-		testutil.Within(t, time.Second, "echoes", func() bool { return s.Got.Load() > 20 })
+		testutil.EventuallyWithin(t, time.Second, "echoes", func() bool { return s.Got.Load() > 20 })
 		viptest.Must(t, holder.Process.Signal(unix.SIGSTOP))
 		stopped := clock.Now()
-		testutil.Within(t, 2*time.Second, "the stop ends", func() bool { return clock.Now().After(stopped.Add(freeze)) })
+		testutil.EventuallyWithin(t, 2*time.Second, "the stop ends", func() bool { return clock.Now().After(stopped.Add(freeze)) })
 		if freeze > 300*time.Millisecond {
 			for _, a := range w.Addrs() {
 				if w.alive(w.m1, a) || w.Reaches(w.C, a, viptest.Blink) {
@@ -111,7 +111,7 @@ func TestGateClosesWhileItsHolderIsFrozenAndStaysClosed(t *testing.T) {
 		} else {
 			viptest.Must(t, holder.Process.Signal(unix.SIGCONT))
 			thawed := clock.Now()
-			testutil.Within(t, 2*time.Second, "the holder renews for a while",
+			testutil.EventuallyWithin(t, 2*time.Second, "the holder renews for a while",
 				func() bool { return clock.Now().After(thawed.Add(500 * time.Millisecond)) })
 			if !w.alive(w.m1, w.Addrs()[0]) {
 				t.Error("a short stop cost the holder its gate")

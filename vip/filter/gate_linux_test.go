@@ -43,7 +43,7 @@ func TestGateIsClosedUnlessOpenAndLeavesOtherAddressesAlone(t *testing.T) {
 		if w.Reaches(w.C, a, viptest.Blink) || w.alive(w.m1, a) {
 			t.Errorf("%s is reachable after it was shut", a)
 		}
-		testutil.Within(t, time.Second, "some datagrams", func() bool { return s.Sent.Load() > 50 })
+		testutil.EventuallyWithin(t, time.Second, "some datagrams", func() bool { return s.Sent.Load() > 50 })
 		s.End()
 		if n := w.Received.Load() - heard; n != 0 {
 			t.Errorf("%s: %d datagrams got in after it was shut", a, n)
@@ -77,8 +77,8 @@ func TestGateClosesToTheMillisecondAndNeverLate(t *testing.T) {
 		for range 20 {
 			end := viptest.Soon(d)
 			viptest.Must(t, w.m1.OpenUntil([]netip.Addr{a}, end))
-			testutil.Within(t, 2*time.Second, "the gate closes", func() bool { return !w.alive(w.m1, a) })
-			testutil.Within(t, 2*time.Second, "the lease ends",
+			testutil.EventuallyWithin(t, 2*time.Second, "the gate closes", func() bool { return !w.alive(w.m1, a) })
+			testutil.EventuallyWithin(t, 2*time.Second, "the lease ends",
 				func() bool { return clock.Now().After(end.Add(20 * time.Millisecond)) })
 			early = append(early, time.Duration(end.UnixNano()-s.Last.Load()))
 		}
@@ -139,7 +139,7 @@ func TestRenewalLosesNothing(t *testing.T) {
 		if bad != 0 {
 			t.Errorf("%s: %v of %v connects were lost", a, bad, n)
 		}
-		testutil.Within(t, 2*time.Second, fmt.Sprintf("the last echoes of %s: %d of %d", a, streams[i].Got.Load(),
+		testutil.EventuallyWithin(t, 2*time.Second, fmt.Sprintf("the last echoes of %s: %d of %d", a, streams[i].Got.Load(),
 			streams[i].Sent.Load()), func() bool { return streams[i].Got.Load() == streams[i].Sent.Load() })
 	}
 }
@@ -162,7 +162,7 @@ func TestRenewalNeverOpensWhatHasClosed(t *testing.T) {
 	}
 	viptest.Must(t, w.m1.OpenUntil([]netip.Addr{a}, viptest.Soon(200*time.Millisecond)))
 	viptest.Must(t, w.m1.OpenUntil([]netip.Addr{b}, viptest.Soon(time.Minute)))
-	testutil.Within(t, time.Second, "the gate closes", func() bool { return !w.alive(w.m1, a) })
+	testutil.EventuallyWithin(t, time.Second, "the gate closes", func() bool { return !w.alive(w.m1, a) })
 	err := renew(a, b)
 	if !errors.Is(err, ErrClosed) || !strings.Contains(err.Error(), a.String()) ||
 		strings.Contains(err.Error(), b.String()) {
@@ -192,7 +192,7 @@ func TestMessageInTransitTooLongIsRefused(t *testing.T) {
 		w.m1.stall = func() { // as if the process was stopped between the clock and the message, each time
 			stops++
 			begin := time.Now()
-			testutil.Within(t, time.Second, "the stop", func() bool { return time.Since(begin) > 2*ticketLife })
+			testutil.EventuallyWithin(t, time.Second, "the stop", func() bool { return time.Since(begin) > 2*ticketLife })
 		}
 		if err := arm(w.Addrs(), viptest.Soon(30*time.Second)); !errors.Is(err, ErrLate) || stops != Tries {
 			t.Errorf("%s stopped %d times = %v, want ErrLate after %d tries", name, stops, err, Tries)
@@ -216,7 +216,7 @@ func TestMessageInTransitTooLongIsRefused(t *testing.T) {
 		// Stopped, but not too long: it is not refused and still does not end late.
 		w.m1.stall = func() {
 			begin := time.Now()
-			testutil.Within(t, time.Second, "the stop", func() bool { return time.Since(begin) > ticketLife/2 })
+			testutil.EventuallyWithin(t, time.Second, "the stop", func() bool { return time.Since(begin) > ticketLife/2 })
 		}
 		end = viptest.Soon(20 * time.Second)
 		viptest.Must(t, arm(w.Addrs(), end))
@@ -256,7 +256,7 @@ func TestRenewalCanShortenAndSoCanANewProcess(t *testing.T) {
 		viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(time.Minute)))
 		viptest.Must(t, w.m1.RenewUntil(w.Addrs(), viptest.Soon(2*time.Minute)))
 		viptest.Must(t, next.RenewUntil(w.Addrs(), viptest.Soon(200*time.Millisecond)))
-		testutil.Within(t, time.Second, name+" shortens the time", func() bool {
+		testutil.EventuallyWithin(t, time.Second, name+" shortens the time", func() bool {
 			return !w.alive(w.m1, w.Addrs()[0]) && !w.alive(w.m1, w.Addrs()[1])
 		})
 	}
@@ -279,7 +279,7 @@ func TestNewProcessTakesOverAnOpenGateWithoutALoss(t *testing.T) {
 	}
 	for i, s := range streams {
 		s.End()
-		testutil.Within(t, 2*time.Second, fmt.Sprintf("stream %d: the last echoes", i),
+		testutil.EventuallyWithin(t, 2*time.Second, fmt.Sprintf("stream %d: the last echoes", i),
 			func() bool { return s.Got.Load() == s.Sent.Load() })
 		t.Logf("%d of %d datagrams answered", s.Got.Load(), s.Sent.Load())
 	}

@@ -63,19 +63,19 @@ func TestGuardedAddressOnTheInterfaceIsInvisible(t *testing.T) {
 		_, err = c.Write(w.v4.Address.Addr().AsSlice())
 		return err
 	})
-	testutil.Within(t, 2*time.Second, "the marker", func() bool { return seen.Load() > 0 })
+	testutil.EventuallyWithin(t, 2*time.Second, "the marker", func() bool { return seen.Load() > 0 })
 	marked := time.Now() // frames of different processors may overtake each other a little
-	testutil.Within(t, time.Second, "the rest", func() bool { return time.Since(marked) > viptest.Blink })
+	testutil.EventuallyWithin(t, time.Second, "the rest", func() bool { return time.Since(marked) > viptest.Blink })
 	if n := seen.Load() - 1; n != 0 {
 		t.Errorf("the node sent %d frames with a closed VIP in them", n)
 	}
 	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(time.Minute)))
 	announce()
-	testutil.Within(t, 2*time.Second, "the kernel announces both VIPs once they are open",
+	testutil.EventuallyWithin(t, 2*time.Second, "the kernel announces both VIPs once they are open",
 		func() bool { return seen.Load() >= 3 })
 	for _, a := range w.Addrs() {
 		w.Ask(a)
-		testutil.Within(t, 5*time.Second, a.String()+" is resolved once it is open",
+		testutil.EventuallyWithin(t, 5*time.Second, a.String()+" is resolved once it is open",
 			func() bool { return w.Neighbour(a) == w.MAC(w.N1) })
 	}
 }
@@ -139,7 +139,7 @@ func TestStandbyForwardsToTheOwnerAndHearsItsAnnouncement(t *testing.T) {
 		} else {
 			viptest.Must(t, w.m2.Announce(s))
 		}
-		testutil.Within(t, time.Second, "the standby learns the new owner of "+a.String(), func() bool {
+		testutil.EventuallyWithin(t, time.Second, "the standby learns the new owner of "+a.String(), func() bool {
 			return strings.Contains(w.IP(w.N1, "neigh", "show", "to", a.String()), w.MAC(w.N2))
 		})
 	}

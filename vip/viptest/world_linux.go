@@ -70,7 +70,7 @@ func need(t *testing.T) {
 // In runs f on a thread in the namespace; the thread ends with it.
 func (w *World) In(ns string, f func() error) {
 	w.T.Helper()
-	if err := testutil.WithinOfNettest(ns, f); err != nil {
+	if err := testutil.InNamespace(ns, f); err != nil {
 		w.T.Fatalf("in namespace %s: %v", ns, err)
 	}
 }

@@ -21,7 +21,7 @@ import (
 var theVIP = netip.MustParsePrefix("198.18.0.100/24")
 
 func TestMain(m *testing.M) {
-	testutil.Main()
+	testutil.IsolateNetwork()
 	os.Exit(m.Run())
 }
 
@@ -36,8 +36,8 @@ func leased(proven bool) Lease {
 // newAddress makes an address in the namespace mine, with a cable to the namespace other.
 func newAddress(t *testing.T) (a *Address, mine, other string) {
 	t.Helper()
-	testutil.Need(t, "ip", "nft")
-	mine, other = testutil.Cable(t)
+	testutil.RequireIsolatedNetwork(t, "ip", "nft")
+	mine, other = testutil.NewNamespacePair(t)
 	testutil.Run(t, "ip", "-n", mine, "addr", "add", "198.18.0.1/24", "dev", "eth0")
 	s, log := openIn(t, mine), slog.New(slog.DiscardHandler)
 	m, front := s.VIPs, NewOfGate(ConfigOfGate{Unsupported: filter.Supported(), VIPs: s.VIPs, Gate: s.Gate, Conns: s.Conns,
@@ -51,7 +51,7 @@ func newAddress(t *testing.T) (a *Address, mine, other string) {
 			t.Error(err)
 		}
 	})
-	testutil.Succeeds(t, "the link is up", func() error {
+	testutil.EventuallySucceeds(t, "the link is up", func() error {
 		if link, err := m.Resolve(a.Spec); err != nil || !link.Carrier {
 			return errors.Join(err, errors.New("no carrier"))
 		}
@@ -63,7 +63,7 @@ func newAddress(t *testing.T) (a *Address, mine, other string) {
 // openIn opens what the kernel has for the addresses of a namespace.
 func openIn(t *testing.T, ns string) (s *stack.Stack) {
 	t.Helper()
-	if err := testutil.WithinOfNettest(ns, func() (err error) {
+	if err := testutil.InNamespace(ns, func() (err error) {
 		s, err = stack.Open(slog.New(slog.DiscardHandler))
 		return err
 	}); err != nil {

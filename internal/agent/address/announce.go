@@ -147,7 +147,7 @@ func (v *voice) watchRivals(ctx context.Context) {
 			// the interface is gone: the status reports it
 			v.Log.Debug("listening for conflicts", "vip", v.Spec.Address, "err", err)
 		}
-		clock.For(ctx, rivalRetry)
+		clock.Sleep(ctx, rivalRetry)
 	}
 }
 

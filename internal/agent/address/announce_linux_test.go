@@ -47,7 +47,7 @@ func TestAnotherMachineUsesAHeldAddress(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	testutil.Succeeds(t, "it is told", func() error {
+	testutil.EventuallySucceeds(t, "it is told", func() error {
 		claim()
 		if w := a.Warnings(); len(w) != 1 || !strings.Contains(w[0], mac(other)) ||
 			!strings.Contains(w[0], " since "+time.Now().Format("2006-01-02T")) {
@@ -149,7 +149,7 @@ func TestAnotherHardwareAddressIsAnnounced(t *testing.T) {
 	if look(); former.Err() == nil {
 		t.Error("it is not announced before the next turn")
 	}
-	testutil.Succeeds(t, "the neighbour knows the new one", func() error {
+	testutil.EventuallySucceeds(t, "the neighbour knows the new one", func() error {
 		if now := testutil.Run(t, "ip", "-n", other, "neigh"); !strings.Contains(now, "02:00:00:00:00:77") {
 			return errors.New(now)
 		}

@@ -16,7 +16,7 @@ func TestAnOnlineAddressWaitsForTheCarrier(t *testing.T) {
 		t.Fatal(err)
 	}
 	testutil.Run(t, "ip", "-n", other, "link", "set", "eth0", "down")
-	testutil.Succeeds(t, "the carrier is lost", func() error {
+	testutil.EventuallySucceeds(t, "the carrier is lost", func() error {
 		if link, err := a.VIPs.Resolve(a.Spec); err != nil || link.Carrier {
 			return errors.Join(err, errors.New("not yet"))
 		}

@@ -152,7 +152,7 @@ func (c *Connections) hold(run func(context.Context, []conns.Conn) error, own []
 	c.tasks.Go(func() {
 		defer cancel()
 		c.tasks.Go(func() { // not after the new owner has the group and had time to open its gate
-			for clock.For(ctx, holdOn/10) {
+			for clock.Sleep(ctx, holdOn/10) {
 				if gs, _ := c.Plan(); gs.Phase == cluster.PhaseOwned {
 					time.AfterFunc(holdOn, cancel)
 					return

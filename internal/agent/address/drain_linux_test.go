@@ -103,7 +103,7 @@ func (b *bench) handed(d *cluster.Drain) {
 func (b *bench) ended(bound time.Duration) cluster.DrainReport {
 	b.T.Helper()
 	end := time.Now().Add(bound)
-	testutil.Succeeds(b.T, "the drain has ended", func() error {
+	testutil.EventuallySucceeds(b.T, "the drain has ended", func() error {
 		if r := b.Report(); r == nil || !r.Done {
 			if time.Now().After(end) {
 				b.T.Fatalf("not over after %v: %+v", bound, r)
@@ -143,7 +143,7 @@ func TestTheEndOfADrainResetsAndCountsWhatIsLeft(t *testing.T) {
 		t.Errorf("report %+v, want one of 3 connections", r)
 	}
 	finishes.Close()
-	testutil.Succeeds(t, "one has finished", func() error {
+	testutil.EventuallySucceeds(t, "one has finished", func() error {
 		if r := b.Report(); r == nil || r.Left != 2 {
 			return fmt.Errorf("report %+v", r)
 		}
@@ -299,7 +299,7 @@ func TestADrainIsSilentWithoutTheGate(t *testing.T) {
 	t.Parallel()
 	for _, restarted := range []bool{false, true} {
 		b := newBench(t)
-		testutil.Need(t, "arping")
+		testutil.RequireIsolatedNetwork(t, "arping")
 		b.start(1, nil)
 		c := b.Dial()
 		b.handed(b.give(1, time.Minute))
@@ -521,7 +521,7 @@ func TestTheNewOwnerForwardsUntilTheDrainIsRecorded(t *testing.T) {
 	c := b.Dial()
 	b.locked(func() { b.gs.Drain = nil })
 	end := time.Now().Add(3 * time.Second)
-	testutil.Succeeds(t, "it forwards no more", func() error {
+	testutil.EventuallySucceeds(t, "it forwards no more", func() error {
 		if left, err := b.Forwards.Drains(); err != nil || len(left) > 0 {
 			if time.Now().After(end) {
 				t.Fatalf("%+v is forwarded without a plan", left)

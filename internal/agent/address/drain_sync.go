@@ -28,7 +28,7 @@ func (c *Connections) begin(part DrainOfProgress) {
 	c.mu.Unlock()
 	c.tasks.Go(func() {
 		defer close(d.ended)
-		for clock.For(ctx, Every) {
+		for clock.Sleep(ctx, Every) {
 			if c.sync(d) {
 				return
 			}

@@ -208,7 +208,7 @@ func (f *fitness) interfaceFor(ctx context.Context) error {
 			f.fail(true)
 			return errors.New(text)
 		}
-		if !clock.For(ctx, linkLook) {
+		if !clock.Sleep(ctx, linkLook) {
 			return ctx.Err()
 		}
 	}
@@ -249,7 +249,7 @@ func (f *fitness) claimed(by vip.Holder) {
 	f.tasks.Go(func() {
 		defer stop()
 		for {
-			if !clock.For(ctx, askAgain) {
+			if !clock.Sleep(ctx, askAgain) {
 				return
 			}
 			now, found, err := f.ARP.Conflict(ctx, f.Spec, ConflictWait)

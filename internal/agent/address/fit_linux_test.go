@@ -28,7 +28,7 @@ func TestWhatKeepsAnAddressAway(t *testing.T) {
 	}
 	unfit := func(when, want string) {
 		t.Helper()
-		testutil.Succeeds(t, when, func() error {
+		testutil.EventuallySucceeds(t, when, func() error {
 			_, err := a.Status(t.Context())
 			if got, _ := a.fit.unfit(clock.Now()); (got == "") != (want == "") || !strings.Contains(got, want) {
 				return fmt.Errorf("unfit %q, want %q (%v)", got, want, err)
@@ -102,7 +102,7 @@ func TestAnAddressGoesWhereItsSubnetIs(t *testing.T) {
 	if st, err := a.Status(t.Context()); err == nil {
 		t.Errorf("at once it counts as %+v", st)
 	}
-	testutil.Succeeds(t, "it fails", func() error {
+	testutil.EventuallySucceeds(t, "it fails", func() error {
 		if st, err := a.Status(t.Context()); err != nil || !st.Failed || a.fit.cause() != cluster.CauseUnfit {
 			return fmt.Errorf("%+v, %v", st, err)
 		}
@@ -120,7 +120,7 @@ func TestAStartWaitsForItsInterface(t *testing.T) {
 	testutil.Run(t, "ip", "-n", mine, "addr", "flush", "dev", "eth0")
 	started := make(chan error)
 	go func() { started <- a.Start(t.Context(), 1) }()
-	testutil.Succeeds(t, "the start waits", func() error {
+	testutil.EventuallySucceeds(t, "the start waits", func() error {
 		a.fit.mu.Lock()
 		defer a.fit.mu.Unlock()
 		if !a.fit.away {

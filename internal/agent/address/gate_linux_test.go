@@ -33,8 +33,8 @@ type benchOfGate struct {
 
 func newBenchOfGate(t *testing.T, prepare ...string) *benchOfGate {
 	t.Helper()
-	testutil.Need(t, "ip", "nft")
-	b := &benchOfGate{t: t, ns: testutil.Namespace(t, "gate"), a: theVIPOfGate.Addr()}
+	testutil.RequireIsolatedNetwork(t, "ip", "nft")
+	b := &benchOfGate{t: t, ns: testutil.NewNamespace(t, "gate"), a: theVIPOfGate.Addr()}
 	testutil.Run(t, "ip", "-n", b.ns, "link", "add", "d0", "type", "veth", "peer", "name", "d1")
 	testutil.Run(t, "ip", "-n", b.ns, "addr", "add", "198.18.0.1/24", "dev", "d0")
 	testutil.Run(t, "ip", "-n", b.ns, "link", "set", "d0", "up")
@@ -42,7 +42,7 @@ func newBenchOfGate(t *testing.T, prepare ...string) *benchOfGate {
 		b.nft(args)
 	}
 	var s *stack.Stack
-	if err := testutil.WithinOfNettest(b.ns, func() (err error) {
+	if err := testutil.InNamespace(b.ns, func() (err error) {
 		s, err = stack.Open(slog.New(slog.DiscardHandler))
 		return err
 	}); err != nil {
@@ -246,7 +246,7 @@ func TestKeeper(t *testing.T) {
 			if lost := b.Lost([]Front{f}); len(lost) != 0 {
 				b.t.Errorf("lost before the end: %v", lost)
 			}
-			testutil.Succeeds(b.t, "what was armed has expired", func() error {
+			testutil.EventuallySucceeds(b.t, "what was armed has expired", func() error {
 				if len(b.Lost([]Front{f})) == 0 {
 					return fmt.Errorf("not lost")
 				}

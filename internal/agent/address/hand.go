@@ -52,5 +52,5 @@ func (c *Config) handWarning(set vip.Held) string {
 	}
 	return fmt.Sprintf("the floating address %s of group %s is set by hand on %s; the cluster sets it where the group "+
 		"is: run %s, and take it out of the network configuration",
-		c.Spec.Address.Addr(), c.Spec.Group, set.Interface, text.RemoveAddress(set.Address, set.Interface))
+		c.Spec.Address.Addr(), c.Spec.Group, set.Interface, text.RemoveAddressCommand(set.Address, set.Interface))
 }

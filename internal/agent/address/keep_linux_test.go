@@ -59,7 +59,7 @@ func TestAKernelThatChangesNoAddressHoldsNothingUp(t *testing.T) {
 		t.Error("the act loop waits for the kernel")
 	}
 	release()
-	testutil.Succeeds(t, "the lifetime is renewed", func() error {
+	testutil.EventuallySucceeds(t, "the lifetime is renewed", func() error {
 		if held, err := a.VIPs.Held(); err != nil || len(held) != 1 || held[0].Valid < lease/2 {
 			return fmt.Errorf("%v, %v", held, err)
 		}

@@ -98,7 +98,7 @@ func (b *benchOfTickle) hoard(port int) (forget func(client net.Conn)) {
 	}()
 	return func(client net.Conn) {
 		b.T.Helper()
-		testutil.Succeeds(b.T, "it is accepted", func() error {
+		testutil.EventuallySucceeds(b.T, "it is accepted", func() error {
 			mu.Lock()
 			defer mu.Unlock()
 			c := open[client.LocalAddr().String()]
@@ -124,7 +124,7 @@ func ofClient(c net.Conn) conns.Conn {
 // tickledIs waits until nothing is left to do for an epoch.
 func (b *benchOfTickle) tickledIs(epoch uint64) {
 	b.T.Helper()
-	testutil.Succeeds(b.T, "all tickles are sent", func() error {
+	testutil.EventuallySucceeds(b.T, "all tickles are sent", func() error {
 		b.Clients.mu.Lock()
 		defer b.Clients.mu.Unlock()
 		if b.epoch != epoch || !b.done {

@@ -101,7 +101,7 @@ func (t *Teller) Run(ctx context.Context) {
 			case <-t.wake:
 			}
 		}
-		clock.For(ctx, wait)
+		clock.Sleep(ctx, wait)
 	}
 }
 

@@ -23,7 +23,7 @@ func (b *Backend) nodeAdmin(ctx context.Context, w api.Write) (api.Reply, error)
 		cluster.AdminUp:    "takes groups again"}[admin]
 	node := b.Raft.State().Nodes[w.Node]
 	if node.Role == cluster.RoleWitness && admin != cluster.AdminUp {
-		hint := "stop had there when you need to: " + text.Stop("had") + "; the others go on as long as they are a majority"
+		hint := "stop had there when you need to: " + text.StopCommand("had") + "; the others go on as long as they are a majority"
 		if warning := needed(b.Reader.Status(), w.Node); warning != nil {
 			hint = warning[0]
 		}
@@ -236,7 +236,7 @@ func (b *Backend) up(ctx context.Context, node string, least time.Duration) bool
 			break
 		}
 		before = last
-		clock.For(ctx, 10*time.Millisecond)
+		clock.Sleep(ctx, 10*time.Millisecond)
 	}
 	return true
 }

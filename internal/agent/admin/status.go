@@ -130,7 +130,7 @@ func shutOut(s *api.Status, by string) {
 	s.Quorum.Margin = "no quorum: " + by + " refuses this node"
 	s.Warnings = []string{fmt.Sprintf("%s: %s, which refuses it: it was removed, or the cluster went on without it; to "+
 		"bring it back run `hactl token --rejoin %[1]s` on a member, "+
-		"then here `%[3]s` and `hactl node rejoin --token TOKEN`", s.Node, api.ShutOutWarning+" "+by, text.Stop("had"))}
+		"then here `%[3]s` and `hactl node rejoin --token TOKEN`", s.Node, api.ShutOutWarning+" "+by, text.StopCommand("had"))}
 	for i := range s.Nodes {
 		if s.Nodes[i].Name == s.Node {
 			s.Nodes[i].State, s.Nodes[i].Flags = "unknown", []string{"removed"}

@@ -35,7 +35,7 @@ func unplugged(own []netip.Addr) string {
 			down = link.Name + " has no carrier"
 		}
 	}
-	if lost := netutil.Absent(own); len(lost) > 0 {
+	if lost := netutil.MissingAddresses(own); len(lost) > 0 {
 		down = strings.TrimPrefix(down+", and no interface has "+lost[0].String(), ", and ")
 	}
 	return down

@@ -42,7 +42,7 @@ func leftBehind(nodes []api.NodeStatus, theGossip []gossip.Member) (out []string
 		if slices.Contains(n.Flags, api.FlagMustRejoin) &&
 			slices.ContainsFunc(theGossip, func(m gossip.Member) bool { return m.Name == n.Name && m.Alive }) {
 			out = append(out, fmt.Sprintf("%s runs with the data from before `hactl quorum force`, and may serve the same "+
-				"groups: `%s` there at once, then what `hactl token --rejoin %[1]s` prints", n.Name, text.Stop("had")))
+				"groups: `%s` there at once, then what `hactl token --rejoin %[1]s` prints", n.Name, text.StopCommand("had")))
 		}
 	}
 	return out
@@ -85,7 +85,7 @@ func keptOut(s api.Status, st cluster.State) (out []string) {
 	open := st.Unended()
 	for _, g := range s.Groups {
 		if e := open[g.Name]; e.Reason.Rule == cluster.RuleKeptOut && !s.Stale {
-			out = append(out, e.Reason.Text+": "+text.KeptOut(g.Name, e.Node))
+			out = append(out, e.Reason.Text+": "+text.UnreachableGroupAdvice(g.Name, e.Node))
 		}
 	}
 	return out

@@ -32,7 +32,7 @@ func (b *Backend) awaitSecondCopy(ctx context.Context, st cluster.State) (onlyOn
 			silent, _, _ := b.Controller.Silence(name)
 			responding = responding || silent <= b.Timing().Suspect
 		}
-		if !responding || !clock.For(ctx, 2*time.Millisecond) {
+		if !responding || !clock.Sleep(ctx, 2*time.Millisecond) {
 			return b.Node
 		}
 	}

@@ -240,7 +240,7 @@ func checkFences(ctx context.Context, self string, wanted []fence.Device) error 
 	for _, err := range fence.Check(ctx, wanted) {
 		faults = append(faults, err.Error())
 	}
-	return refuse(faults, text.FenceAgents+", or correct the parameters, and apply the file again",
+	return refuse(faults, text.FenceAgentsAdvice+", or correct the parameters, and apply the file again",
 		"node %s, which leads, could not use every fence device", self)
 }
 

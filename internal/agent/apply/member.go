@@ -119,9 +119,9 @@ func (m *Member) prospect(ctx context.Context, q needs) lacks {
 
 // unusable returns why this node cannot execute programs, by their names. It ends at one whose file system hangs.
 func unusable(ctx context.Context, programs []string) map[string]string {
-	out, lane := map[string]string{}, fsutil.NewLane()
+	out, lane := map[string]string{}, fsutil.NewHangGuard()
 	for _, name := range programs {
-		why, err := fsutil.Apart(ctx, lane, func() string { return driver.Fault(name) })
+		why, err := fsutil.RunGuarded(ctx, lane, func() string { return driver.Fault(name) })
 		if err != nil {
 			out[name] = "the file system of program " + name + " does not answer"
 			break

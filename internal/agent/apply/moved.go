@@ -199,7 +199,7 @@ func (l *Leader) checkStopped(ctx context.Context, st cluster.State, old, next c
 		if node == "" {
 			return checkConfined(k, old, next)
 		}
-		if !clock.For(ctx, 50*time.Millisecond) {
+		if !clock.Sleep(ctx, 50*time.Millisecond) {
 			return api.Errorf(api.CodeRefused, "apply it again in a moment; if this stays, see the log of had there",
 				"%s has not carried out configuration %d yet: what that has removed might run twice", node,
 				st.ConfigVersion)

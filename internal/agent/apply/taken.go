@@ -74,7 +74,7 @@ func checkRunning(st cluster.State, old, next config.Cluster,
 			case owner != "" && r.Exclusive && len(others) > 0:
 				return nil, nil, api.Errorf(api.CodeRefused,
 					fmt.Sprintf("if it is an alias of a unit that a group has, write that name; else run %s on %s first",
-						text.Stop(unit), strings.Join(others, " and ")),
+						text.StopCommand(unit), strings.Join(others, " and ")),
 					"%s runs on %s, and group %s is on %s: it would run twice", unit, strings.Join(others, " and "), g.Name, owner)
 			case exists:
 			case len(on) == 1:

@@ -113,7 +113,7 @@ func newDesk(t *testing.T, text string) *desk {
 	}
 	d.timing = next.Timing
 	d.leases = heartbeat.New(heartbeat.Config{Ctx: t.Context(), Name: "a", Began: d.now, Clock: d.clock,
-		Suspend: clock.NewSuspend(func() time.Duration { return 0 }), Log: log, Timing: timing,
+		Suspend: clock.NewSuspendDetector(func() time.Duration { return 0 }), Log: log, Timing: timing,
 		Longest: d.timing.Longest, File: filepath.Join(t.TempDir(), "lease"), Renewed: func(time.Time) {}, Wake: func() {}})
 	t.Cleanup(d.leases.Close)
 	d.Controller = New(Config{Ctx: t.Context(), Name: "a", Clock: d.clock, Log: log, Timing: timing,

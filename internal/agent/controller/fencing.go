@@ -90,7 +90,7 @@ func (x *fencing) run() fence.Report {
 // survived reports whether the agent of before still sends heartbeats after a confirmation, as with a swapped cable.
 func (x *fencing) survived(process string) bool {
 	wait, ended := x.c.raft.State().Policy.SuspectAfter, x.c.cfg.Clock()
-	if !clock.For(x.ctx, wait) {
+	if !clock.Sleep(x.ctx, wait) {
 		return false
 	}
 	h := x.heard()

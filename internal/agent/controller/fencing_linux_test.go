@@ -126,7 +126,7 @@ func (s *strip) over() scheduler.ViewOfFenced {
 
 func (s *strip) called() {
 	s.t.Helper()
-	testutil.Succeeds(s.t, "the agent is at work", func() error { _, err := os.Stat(s.path("calls")); return err })
+	testutil.EventuallySucceeds(s.t, "the agent is at work", func() error { _, err := os.Stat(s.path("calls")); return err })
 }
 
 // rules are those of the notes in the history.
@@ -149,7 +149,7 @@ func TestAConfirmedFencingIsAProof(t *testing.T) {
 	s.log.term += 999 // the proposal is refused
 	s.decide(t.Context())
 	s.log.term -= 999
-	testutil.Succeeds(t, "somebody owns the group under a new epoch", func() error {
+	testutil.EventuallySucceeds(t, "somebody owns the group under a new epoch", func() error {
 		s.decide(t.Context())
 		if gs := s.log.State().Groups["web"]; gs.Epoch <= epoch {
 			return fmt.Errorf("%+v", gs)
@@ -197,7 +197,7 @@ func TestAnAdministratorIsToldOfANodeThatSurvivesItsFencing(t *testing.T) {
 		if _, refusal, err := s.Fence(t.Context(), "b", cluster.FenceOff, result); refusal != nil || err != nil {
 			t.Fatal(refusal, err)
 		}
-		testutil.Succeeds(t, "it has ended", func() error {
+		testutil.EventuallySucceeds(t, "it has ended", func() error {
 			if s.pass(s.timing.Suspect); survives {
 				s.beats("b")
 			}
@@ -313,7 +313,7 @@ func TestANodeWarnsThatItCouldNotFence(t *testing.T) {
 	d := newDesk(t, text)
 	d.cfg.Devices.Configure([]fence.Device{{Name: "strip", Agent: "fence_nowhere",
 		Nodes: map[string]fence.Params{"b": nil}}})
-	testutil.Succeeds(t, "the node warns", func() error {
+	testutil.EventuallySucceeds(t, "the node warns", func() error {
 		if w := d.cfg.Devices.Warnings(); len(w) != 1 || !strings.Contains(w[0],
 			"this node could not fence: fence strip: agent fence_nowhere is not installed") {
 			return fmt.Errorf("%q", w)
@@ -385,7 +385,7 @@ func TestANodeThatSurvivesOneLevelGetsTheNext(t *testing.T) {
 		if _, refusal, err := s.Fence(t.Context(), "b", cluster.FenceOff, result); refusal != nil || err != nil {
 			t.Fatal(refusal, err)
 		}
-		testutil.Succeeds(t, "it has ended", func() error {
+		testutil.EventuallySucceeds(t, "it has ended", func() error {
 			s.pass(s.timing.Suspect / 2)
 			s.beats("c")
 			if _, err := os.Stat(s.path("right")); err != nil {

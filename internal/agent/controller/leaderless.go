@@ -64,7 +64,7 @@ func (l *Leaderless) recall() (last time.Time, off bool, why string) {
 		return now, false, "it knew no leader"
 	}
 	why = "its agent did not run, or knew no leader,"
-	if strings.TrimSpace(string(text)) != clock.ID() {
+	if strings.TrimSpace(string(text)) != clock.BootID() {
 		off, why = true, "its machine was off, or knew no leader,"
 	}
 	return now.Add(-max(0, time.Since(st.ModTime()))), off, why
@@ -96,7 +96,7 @@ func (l *Leaderless) Loop(ctx context.Context) {
 			led = true
 			l.met.Store(true)
 			l.lost.Store(nil)
-			l.warn("noting the boot", os.WriteFile(l.File, []byte(clock.ID()+"\n"), 0o640))
+			l.warn("noting the boot", os.WriteFile(l.File, []byte(clock.BootID()+"\n"), 0o640))
 		case !known && led:
 			lost := now
 			if why = "it knew no leader"; stalled {

@@ -64,7 +64,7 @@ func (m *Members) maintain(ctx context.Context) (again bool) {
 // Remove takes a node's vote as soon as the voters may change, and then removes it from the Raft group.
 func (m *Members) Remove(ctx context.Context, node string) error {
 	for !m.Removable(node) {
-		if !clock.For(ctx, promoteAfter/10) {
+		if !clock.Sleep(ctx, promoteAfter/10) {
 			return ctx.Err()
 		}
 	}

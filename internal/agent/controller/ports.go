@@ -73,7 +73,7 @@ func (p *Ports) Loop(ctx context.Context) {
 		} else {
 			timer.Reset(portsEvery)
 		}
-		clock.For(ctx, portsPause)
+		clock.Sleep(ctx, portsPause)
 	}
 }
 

@@ -110,7 +110,7 @@ func (e *collection) look(ctx context.Context, pids []int, kept func()) {
 	}
 	since := time.Now().Add(-age)
 	newest, heap := dump{}, ""
-	for i := 1; i <= dumps && j != nil && (i == 1 || clock.For(ctx, apart) && j.Running()); i++ {
+	for i := 1; i <= dumps && j != nil && (i == 1 || clock.Sleep(ctx, apart) && j.Running()); i++ {
 		text, err := j.Ask(ctx, "threaddump")
 		if err == nil {
 			newest = parse(text)
@@ -131,7 +131,7 @@ func (e *collection) look(ctx context.Context, pids []int, kept func()) {
 		lines *= 20
 	}
 	text, parts := e.written(ctx, pids, &logs, lines)
-	for full(heap) != "" && exhausted(text, since, time.Now()) == "" && j.Running() && clock.For(ctx, 2*apart) {
+	for full(heap) != "" && exhausted(text, since, time.Now()) == "" && j.Running() && clock.Sleep(ctx, 2*apart) {
 		text, parts = e.written(ctx, pids, &logs, lines) // it will soon say what it needed the memory for
 	}
 	e.parts = append(e.parts, parts...)
@@ -172,7 +172,7 @@ func part(name, text string) string {
 	if len(text) > mostBytes {
 		text = text[:mostBytes] + "\n(cut)"
 	}
-	return fmt.Sprintf("== %s, at %s\n%s\n", name, time.Now().Format(time.TimeOnly), strings.TrimSpace(secret.Mask(text)))
+	return fmt.Sprintf("== %s, at %s\n%s\n", name, time.Now().Format(time.TimeOnly), strings.TrimSpace(secret.Redact(text)))
 }
 
 // keep writes all that is known, and removes the oldest files.

@@ -197,7 +197,7 @@ func full(heap string) string {
 }
 
 // short makes one line of a text from outside.
-func short(s string) string { return text.Short(s, 240) }
+func short(s string) string { return text.Abbreviate(s, 240) }
 
 // facts are what the kernel knows of a service, as far as it explains why nobody is served.
 type facts struct {

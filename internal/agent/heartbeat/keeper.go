@@ -32,7 +32,7 @@ type Config struct {
 	Name    string
 	Began   time.Time // this process, by Clock
 	Clock   clock.Clock
-	Suspend *clock.Suspend // used by nothing else
+	Suspend *clock.SuspendDetector // used by nothing else
 	Log     *slog.Logger
 	Timing  func() lease.Timing   // in force
 	Longest time.Duration         // the longest lease that a process of this node may have promised
@@ -235,7 +235,7 @@ func (k *Keeper) carry(out lease.Effects) lease.Effects {
 // not count during a suspend, so it would end the lease too late. The call comes before every use of the lease. The
 // caller holds mu.
 func (k *Keeper) resumed() {
-	slept := k.cfg.Suspend.Noticed()
+	slept := k.cfg.Suspend.Detect()
 	//safeguard:suspend-unnoticed
 	if slept == 0 {
 		return

@@ -47,7 +47,7 @@ func newBench(t *testing.T) *bench {
 		t.Fatal(err)
 	}
 	b.Keeper = New(Config{Ctx: t.Context(), Name: "a", Began: b.now, Clock: func() time.Time { return b.now },
-		Suspend: clock.NewSuspend(func() time.Duration { return b.slept }), Log: slog.New(slog.DiscardHandler),
+		Suspend: clock.NewSuspendDetector(func() time.Duration { return b.slept }), Log: slog.New(slog.DiscardHandler),
 		Timing: func() lease.Timing { return b.timing }, Longest: b.timing.Longest,
 		File: filepath.Join(t.TempDir(), "lease"), Ways: func(string) []string { return nil },
 		Renewed: func(time.Time) {}, Wake: func() { b.woken++ }})
@@ -224,7 +224,7 @@ func TestTheNextProcessInheritsTheLease(t *testing.T) {
 	end := b.now.Add(b.Remaining())
 	next := New(b.cfg)
 	defer next.Close()
-	if got := next.Inherited(); clock.ID() != "" && !got.Equal(end) {
+	if got := next.Inherited(); clock.BootID() != "" && !got.Equal(end) {
 		t.Errorf("inherited until %v, want %v", got, end)
 	}
 	next.Open(b, b)

@@ -118,7 +118,7 @@ func (t *Times) Unmeasured() bool { return t.Lateness.Own && !t.Lateness.Measure
 
 // UnmeasuredWarning is what an administrator does about that.
 const UnmeasuredWarning = "only the agent and its supervisor end a lease here, and a silent node is replaced later: " +
-	"run had selftest FREE-ADDRESS/PREFIX, which measures the lifetime of addresses, then " + text.RestartAgent
+	"run had selftest FREE-ADDRESS/PREFIX, which measures the lifetime of addresses, then " + text.RestartAgentCommand
 
 // Enforce adds to a report how the end of this node's lease is enforced, if it has leases of its own length.
 func (t *Times) Enforce(r *cluster.Enforcement) {
@@ -154,7 +154,7 @@ const keepEvery = 10 * time.Second
 
 // Keep runs until ctx ends. It writes the file again when longer promises have expired, or after the disk refused it.
 func (t *Times) Keep(ctx context.Context, k *Keeper) {
-	for clock.For(ctx, keepEvery) {
+	for clock.Sleep(ctx, keepEvery) {
 		t.turn.Lock()
 		if next := (keptTiming{t.InForce(), k.Longest()}); next != t.kept {
 			t.keep(next, k)

@@ -41,7 +41,7 @@ func (s *Joins) Join(ctx context.Context, j api.Join) (api.Joined, error) {
 	if err := config.CheckAddresses(j.Gossip); err != nil && len(j.Gossip) > 0 {
 		return api.Joined{}, api.Errorf(api.CodeInvalid, "correct --address", "gossip: %v", err)
 	}
-	j.Version = text.Short(j.Version, 100) // every node keeps it
+	j.Version = text.Abbreviate(j.Version, 100) // every node keeps it
 	if j.ID, err = pki.RequestID(j.CSR, j.Name); err != nil {
 		return api.Joined{}, api.Errorf(api.CodeInvalid, "run hactl join again", "%v", err)
 	}

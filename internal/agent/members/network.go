@@ -59,7 +59,7 @@ type Network struct {
 
 	cfg      Config
 	paths    *transport.Paths
-	uncalled text.Filter                   // logs calls that were asked for and failed
+	uncalled text.LogLimiter               // logs calls that were asked for and failed
 	removed  atomic.Int64                  // nodes whose certificates are revoked
 	users    atomic.Pointer[cluster.Users] // as of the newest state
 }
@@ -201,7 +201,7 @@ func (n *Network) callBack(to, alpn string) {
 	if err == nil || n.cfg.Ctx.Err() != nil {
 		return
 	}
-	if unlogged, yes := n.uncalled.Passes("", time.Now()); yes {
+	if unlogged, yes := n.uncalled.Allow("", time.Now()); yes {
 		n.cfg.Log.Warn("calling a node that cannot call this one", "err", err, "unlogged", unlogged)
 	}
 }

@@ -38,7 +38,7 @@ type linksOut struct {
 type LinkState struct {
 	LinkConfig
 
-	logged text.Filter
+	logged text.LogLimiter
 	wake   chan struct{}
 	mu     sync.Mutex
 	said   linksOut            // newest; Seq 0: no link was ever out
@@ -150,7 +150,7 @@ func (l *LinkState) tell(ctx context.Context, to string, said linksOut) {
 		if err == nil || errors.As(err, new(transport.Refusal)) {
 			return
 		}
-		if !clock.For(ctx, limit/4) {
+		if !clock.Sleep(ctx, limit/4) {
 			return
 		}
 	}
@@ -170,7 +170,7 @@ func (l *LinkState) hear(from string, said linksOut) {
 	}
 	out := said.Out[:min(len(said.Out), maxLinks)]
 	l.Net.paths.PeerOut(from, out)
-	if unlogged, yes := l.logged.Passes(fmt.Sprint(from, len(out) > 0), time.Now()); yes {
+	if unlogged, yes := l.logged.Allow(fmt.Sprint(from, len(out) > 0), time.Now()); yes {
 		l.Net.cfg.Log.Info("links of another node", "node", from, "out", fmt.Sprintf("%.45s", out), "unlogged", unlogged)
 	}
 }

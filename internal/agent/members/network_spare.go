@@ -59,7 +59,7 @@ func newSpares(n *Network) *Spares {
 
 // Loop checks until ctx ends.
 func (s *Spares) Loop(ctx context.Context) {
-	for clock.For(ctx, spareEvery) {
+	for clock.Sleep(ctx, spareEvery) {
 		s.check(ctx)
 	}
 }
@@ -100,7 +100,7 @@ func (s *Spares) check(ctx context.Context) {
 	}
 	s.Keep(ways)
 	slices.Sort(silent)
-	absent := netutil.Absent(s.Own)
+	absent := netutil.MissingAddresses(s.Own)
 	s.mu.Lock()
 	news := !slices.Equal(s.silent, silent) || !slices.Equal(s.absent, absent)
 	s.silent, s.absent = silent, absent

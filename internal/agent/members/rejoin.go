@@ -53,7 +53,7 @@ func (s *Joins) checkGone(st cluster.State, name string) *api.Error {
 	case silent < limit:
 		e := api.Errorf(api.CodeRefused,
 			fmt.Sprintf("stop had on the machine that is %s now (%s), wait a few seconds, then try again", name,
-				text.Stop("had")),
+				text.StopCommand("had")),
 			"node %s may be up under its former identity: its last word is only %s old and %s of silence are needed", name,
 			silent.Round(time.Millisecond), limit)
 		e.Untried = true // a script stops had and rejoins at once

@@ -163,7 +163,7 @@ func (r *Rotation) awaitKeys(ctx context.Context, authority string) []string {
 		if !slices.ContainsFunc(late, func(name string) bool { return !nodes[name].Lost }) {
 			return late
 		}
-		if !clock.For(ctx, 100*time.Millisecond) {
+		if !clock.Sleep(ctx, 100*time.Millisecond) {
 			return late
 		}
 	}

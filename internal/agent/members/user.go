@@ -42,7 +42,7 @@ func (s *Joins) AddUser(ctx context.Context, w api.Write) (api.Reply, error) {
 // SetPassword lets a user sign in to the console by a password. The cluster never sees it: hactl sends what argon2id
 // makes of it.
 func (s *Joins) SetPassword(ctx context.Context, w api.Write) (api.Reply, error) {
-	if err := secret.Check(w.Password); err != nil {
+	if err := secret.ValidateHash(w.Password); err != nil {
 		return api.Reply{}, api.Errorf(api.CodeInvalid, "use `hactl user passwd`", "this is no password: %v", err)
 	}
 	user, err := s.user(w.User)

@@ -12,7 +12,7 @@ import (
 
 // Whoever takes a right away and misspells the name has to find the right one.
 func TestAUserThatThereIsNotIsLookedFor(t *testing.T) {
-	kept, err := secret.Keep("a long password")
+	kept, err := secret.HashPassword("a long password")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -141,7 +141,7 @@ func TestPrometheusAnswersTheDashboard(t *testing.T) {
 		}
 		return len(body.Data.Result)
 	}
-	testutil.True(t, "each node was scraped twice", func() bool {
+	testutil.Eventually(t, "each node was scraped twice", func() bool {
 		return results(`count_over_time(had_raft_term{cluster="idm"}[1m]) > 1`) == 3
 	})
 	var board struct {
@@ -206,7 +206,7 @@ func (b *balanced) follows(t *testing.T, front string) {
 	t.Helper()
 	for _, name := range []string{"n1", "n2", "n1"} {
 		b.owner.Store(&name)
-		testutil.True(t, "clients reach "+name, func() bool {
+		testutil.Eventually(t, "clients reach "+name, func() bool {
 			for range 10 { // one may reach it by turns
 				resp, err := http.Get("http://127.0.0.1:" + front + "/")
 				if err != nil {

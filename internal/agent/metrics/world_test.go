@@ -81,7 +81,7 @@ func (w *world) run(t *testing.T, node string) {
 		end()
 		<-done
 	})
-	testutil.True(t, "the port answers", func() bool {
+	testutil.Eventually(t, "the port answers", func() bool {
 		c, err := net.Dial("tcp", w.at)
 		if err == nil {
 			c.Close()

@@ -136,11 +136,11 @@ func (c calls) whileLeased(ctx context.Context, grace time.Duration) (context.Co
 	c.workers.Go(func() {
 		defer cancel()
 		for c.Owner() {
-			if !clock.For(ctx, leaseLook) {
+			if !clock.Sleep(ctx, leaseLook) {
 				return
 			}
 		}
-		clock.For(ctx, grace)
+		clock.Sleep(ctx, grace)
 	})
 	return ctx, cancel
 }

@@ -55,7 +55,7 @@ func (r *Runner) guard() {
 		if news {
 			r.Wake()
 		}
-		if !clock.For(r.ctx, guardEvery) {
+		if !clock.Sleep(r.ctx, guardEvery) {
 			return
 		}
 	}

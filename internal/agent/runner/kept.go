@@ -37,9 +37,9 @@ func keptOf(s resources.Spec, o opening) kept {
 	_, err := os.Lstat(k.stem + neededFile)
 	k.needed = err == nil
 	text, _ := os.ReadFile(k.stem + upFile) // without it a young service gets the rest of its time to start
-	since, thisBoot := strings.CutPrefix(string(text), clock.ID()+" ")
+	since, thisBoot := strings.CutPrefix(string(text), clock.BootID()+" ")
 	if up, err := time.ParseDuration(since); err == nil && thisBoot && k.outage.Up.IsZero() {
-		k.outage.Up = clock.At(up)
+		k.outage.Up = clock.FromBoot(up)
 	}
 	return k
 }
@@ -60,7 +60,7 @@ func (k *kept) noteUp(up time.Time) error {
 	if k.stem == "" || up.IsZero() {
 		return nil
 	}
-	return k.write(upFile, clock.ID()+" "+clock.Up(up).String())
+	return k.write(upFile, clock.BootID()+" "+clock.SinceBoot(up).String())
 }
 
 func (k *kept) write(ending, text string) error {

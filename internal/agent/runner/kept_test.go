@@ -27,7 +27,7 @@ func TestTheNextAgentKnowsWhatWasNeeded(t *testing.T) {
 
 // A wrong probe, or a hang, in the first minutes of a service must not look like its start to the next agent.
 func TestTheNextAgentKnowsThatAServiceHadComeUp(t *testing.T) {
-	s, started := resources.Spec{RunDir: t.TempDir(), Group: "web", Name: "tomcat"}, clock.At(time.Hour)
+	s, started := resources.Spec{RunDir: t.TempDir(), Group: "web", Name: "tomcat"}, clock.FromBoot(time.Hour)
 	agent := func(since time.Time, answer health.Outcome) health.Verdict {
 		k, now := keptOf(s, opening{}), since.Add(10*time.Second)
 		m := reconcile.New(reconcile.Config{Before: k.outage, Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP}},

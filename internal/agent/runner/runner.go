@@ -85,7 +85,7 @@ func New(c Config) *Runner {
 	r.machine = reconcile.New(reconcile.Config{ResourcePolicy: c.Resource.ResourcePolicy, Probes: c.Resource.Probes,
 		Hung: c.Resource.Hung, Before: c.kept.outage, Needed: c.kept.needed, Log: logOf(c.Spec),
 		Resume: fmt.Sprintf("hactl resource online %s takes it back, and so does %s",
-			c.Resource.Name, text.Start(c.Resource.Spec.Unit))})
+			c.Resource.Name, text.StartCommand(c.Resource.Spec.Unit))})
 	r.calls = newCalls(&r.Config, &r.workers)
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.acting, r.abort = context.WithCancel(r.ctx)
@@ -102,7 +102,7 @@ func New(c Config) *Runner {
 // logOf returns where an administrator of this node reads what a resource has written; empty: nowhere.
 func logOf(s resources.Spec) string {
 	if s.Kind.Type().Journal {
-		return text.Tail(s.Unit)
+		return text.TailLogCommand(s.Unit)
 	}
 	return driver.LogFile(s)
 }
@@ -129,7 +129,7 @@ func (r *Runner) watch(w resources.Watcher) {
 			return
 		}
 		r.Log.Warn("watching resource ended; asking at intervals until it works again", "err", err)
-		clock.For(r.ctx, wait)
+		clock.Sleep(r.ctx, wait)
 	}
 }
 

@@ -32,12 +32,12 @@ func (s *Set) syncTenure(group string) error {
 	if err == nil {
 		err = json.Unmarshal(text, &saved)
 	}
-	if err == nil && saved.Boot == clock.ID() && saved.Epoch == t.Epoch {
-		t.OnNode = clock.At(saved.Since)
+	if err == nil && saved.Boot == clock.BootID() && saved.Epoch == t.Epoch {
+		t.OnNode = clock.FromBoot(saved.Since)
 		s.tenures[group] = t
 		return nil
 	}
-	text, err = json.Marshal(savedTenure{Boot: clock.ID(), Epoch: t.Epoch, Since: clock.Up(t.OnNode)})
+	text, err = json.Marshal(savedTenure{Boot: clock.BootID(), Epoch: t.Epoch, Since: clock.SinceBoot(t.OnNode)})
 	if err != nil {
 		return err
 	}

@@ -15,12 +15,12 @@ func TestANewAgentContinuesOnlyTheTenureOfTheSameEpoch(t *testing.T) {
 		epoch     uint64
 		now, want time.Duration
 	}{{5, time.Hour, time.Hour}, {5, 2 * time.Hour, time.Hour}, {7, 3 * time.Hour, 3 * time.Hour}} {
-		now := clock.At(agent.now)
+		now := clock.FromBoot(agent.now)
 		s := NewSet(SetConfig{RunDir: dir, Log: slog.Default(), Clock: func() time.Time { return now }})
 		st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Epoch: agent.epoch}}}
 		got := s.Begin(st, map[string]time.Time{"web": now.Add(time.Second)})["web"].OnNode
-		if !got.Equal(clock.At(agent.want)) {
-			t.Errorf("%+v: the epoch is held since %s", agent, clock.Up(got))
+		if !got.Equal(clock.FromBoot(agent.want)) {
+			t.Errorf("%+v: the epoch is held since %s", agent, clock.SinceBoot(got))
 		}
 	}
 }

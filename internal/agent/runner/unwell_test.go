@@ -61,8 +61,8 @@ func TestAProbeThatPassesIsToldOnce(t *testing.T) {
 // Whoever reads that a service has failed looks for its log next.
 func TestWhatFailedNamesItsLog(t *testing.T) {
 	for want, spec := range map[string]resources.Spec{
-		text.Tail("tomcat10.service"):          {Kind: resources.KindSystemd, Unit: "tomcat10.service"},
-		filepath.Join("/var/lib/x", "app.log"): {Kind: resources.KindProcess, StateDir: "/var/lib/x", Name: "app"},
+		text.TailLogCommand("tomcat10.service"): {Kind: resources.KindSystemd, Unit: "tomcat10.service"},
+		filepath.Join("/var/lib/x", "app.log"):  {Kind: resources.KindProcess, StateDir: "/var/lib/x", Name: "app"},
 	} {
 		m, now := reconcile.New(reconcile.Config{Log: logOf(spec)}), time.Unix(1000, 0)
 		sees := func(st resources.Status) string {

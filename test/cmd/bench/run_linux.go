@@ -229,7 +229,7 @@ func over(ctx context.Context, s System, a *Arena, r Run) error {
 }
 
 func wait(ctx context.Context, d time.Duration) error {
-	clock.For(ctx, d)
+	clock.Sleep(ctx, d)
 	return ctx.Err()
 }
 

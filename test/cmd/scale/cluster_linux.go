@@ -106,7 +106,7 @@ func (c *theCluster) poll(ctx context.Context, what string, wrong func(api.Statu
 			}
 		}
 		// the answer for a thousand groups is work for both sides
-		if !clock.For(ctx, min(max(20*time.Millisecond, pollRest*time.Since(asked)), pollMost)) {
+		if !clock.Sleep(ctx, min(max(20*time.Millisecond, pollRest*time.Since(asked)), pollMost)) {
 			return fmt.Errorf("waiting until %s: %s: %w", what, last, errors.Join(ctx.Err(), err))
 		}
 	}

@@ -129,7 +129,7 @@ func (cell *Cell) measure(ctx context.Context, bin string) (err error) {
 	if err := c.fill(ctx, cell.Groups); err != nil {
 		return err
 	}
-	if !clock.For(ctx, *settle) {
+	if !clock.Sleep(ctx, *settle) {
 		return ctx.Err()
 	}
 	if err := c.rest(ctx, *span, cell); err != nil {

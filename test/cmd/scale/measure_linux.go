@@ -88,7 +88,7 @@ func (c *theCluster) rest(ctx context.Context, span time.Duration, cell *Cell) e
 		}
 	}
 	leader := st.Leader
-	if !clock.For(ctx, span) {
+	if !clock.Sleep(ctx, span) {
 		return ctx.Err()
 	}
 	costs := map[string][]Cost{}

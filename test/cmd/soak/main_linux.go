@@ -261,7 +261,7 @@ func (s *soak) pass(ctx context.Context, month []event) (out []entry) {
 
 func wait(d time.Duration) func(context.Context, *e2e.Cluster, string) error {
 	return func(ctx context.Context, _ *e2e.Cluster, _ string) error {
-		clock.For(ctx, d)
+		clock.Sleep(ctx, d)
 		return ctx.Err()
 	}
 }

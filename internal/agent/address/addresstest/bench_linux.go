@@ -36,9 +36,9 @@ type Bench struct {
 // New makes a Bench. The address is not started.
 func New(t *testing.T) *Bench {
 	t.Helper()
-	testutil.Need(t, "ip", "nft")
+	testutil.RequireIsolatedNetwork(t, "ip", "nft")
 	b := &Bench{T: t}
-	b.Here, b.Other = testutil.Cable(t)
+	b.Here, b.Other = testutil.NewNamespacePair(t)
 	testutil.Run(t, "ip", "-n", b.Here, "addr", "add", "198.18.0.1/24", "dev", "eth0")
 	testutil.Run(t, "ip", "-n", b.Other, "addr", "add", "198.18.0.2/24", "dev", "eth0")
 	log := slog.New(slog.DiscardHandler)
@@ -58,7 +58,7 @@ func New(t *testing.T) *Bench {
 			t.Error(err)
 		}
 	})
-	testutil.Succeeds(t, "the link is up", func() error {
+	testutil.EventuallySucceeds(t, "the link is up", func() error {
 		if link, err := m.Resolve(Spec); err != nil || !link.Carrier {
 			return errors.Join(err, errors.New("no carrier"))
 		}
@@ -70,7 +70,7 @@ func New(t *testing.T) *Bench {
 
 func (b *Bench) within(ns string, f func() error) {
 	b.T.Helper()
-	if err := testutil.WithinOfNettest(ns, f); err != nil {
+	if err := testutil.InNamespace(ns, f); err != nil {
 		b.T.Fatal(err)
 	}
 }
