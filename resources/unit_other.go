@@ -1,3 +1,5 @@
+//go:build !linux
+
 package resources
 
 // UnitName returns the name of a service of Windows, which has no aliases.
