@@ -27,7 +27,7 @@ var processType = Type{Kind: KindProcess, Keys: []string{"pid_file", "process"},
 		}
 	}}
 
-func sameName(is, want string) bool { return is == want[:min(len(want), proc.MaxName)] }
+func sameName(is, want string) bool { return is == want[:min(len(want), proc.MaxNameLength)] }
 
 // rewritten is how long a service may take from emptying its pid file to writing it.
 const rewritten = 20 * time.Millisecond

@@ -33,7 +33,7 @@ func newScript(s Spec, _ Units) Asker {
 }
 
 func runScript(ctx context.Context, command []string, nagios bool) Answer {
-	out := &proc.Head{}
+	out := &proc.HeadBuffer{}
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.Stdout, cmd.Stderr = out, out // the same writer: exec then uses one pipe and one goroutine
 	cmd.Env = proc.Environment()

@@ -11,7 +11,7 @@ import (
 // KindAddress is a floating address. It has no driver: package internal/agent/address manages it.
 const KindAddress Kind = "address"
 
-var addressType = Type{Kind: KindAddress, Keys: []string{"address", "interface", "tickle"}, Needs: []string{"address"},
+var addressType = Type{Kind: KindAddress, Keys: []string{"address", "interface", "tickle"}, Required: []string{"address"},
 	Parse: func(t *schema.Table, s *Spec) {
 		s.Address = readAddress(t)
 		s.Interface = t.Str("interface", "")

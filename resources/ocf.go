@@ -20,8 +20,8 @@ type Agent struct {
 	Level   int               `key:"check_level"`     // how deep its monitor looks (OCF_CHECK_LEVEL)
 }
 
-// AgentFault is what a node finds wrong with an agent, or with one of its parameters.
-type AgentFault struct {
+// AgentProblem is what a node finds wrong with an agent, or with one of its parameters.
+type AgentProblem struct {
 	Key    string `json:"key"`             // agent, params or secrets
 	Param  string `json:"param,omitempty"` // empty: the whole key
 	Reason string `json:"reason"`
@@ -32,10 +32,10 @@ type AgentFault struct {
 const KindOCF Kind = "ocf"
 
 var ocfType = Type{Kind: KindOCF, Keys: []string{"agent", "params", "secrets", "check_level", "exclusive"},
-	Needs: []string{"agent"}, ByName: true,
+	Required: []string{"agent"}, TrackedByName: true,
 	// An agent advises its own limits, and starts dozens of programs for an answer.
-	Calls: Calls{BoundsStart: true, BoundsStop: true, StatusLimit: 5 * time.Minute, Every: 10 * time.Second,
-		EveryStopped: time.Minute},
+	Calls: CallPolicy{TimesOutStart: true, TimesOutStop: true, StatusTimeout: 5 * time.Minute, RunningInterval: 10 * time.Second,
+		StoppedInterval: time.Minute},
 	Parse: func(t *schema.Table, s *Spec) {
 		s.Agent = Agent{Name: agentName(t), Params: schema.Params(t.Sub("params"), "/etc/had/secrets"),
 			Secrets: t.Texts("secrets", schema.SecretParam), Level: t.Int("check_level", 0, 0, 1000)}
@@ -69,9 +69,9 @@ func floats(agent string) bool {
 	return slices.Contains([]string{"heartbeat:IPaddr2", "heartbeat:IPaddr", "heartbeat:IPv6addr"}, agent)
 }
 
-// Floats reports a resource that is written for an agent and carried out as a floating address: no agent gives its
+// IsAddressAgent reports a resource that is written for an agent and carried out as a floating address: no agent gives its
 // address back in time when the node is frozen.
-func Floats(t *schema.Table, k Kind) bool {
+func IsAddressAgent(t *schema.Table, k Kind) bool {
 	name, _ := t.Value("agent").(string)
 	return k == KindOCF && floats(strings.TrimPrefix(name, "ocf:"))
 }

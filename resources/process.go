@@ -10,8 +10,8 @@ import (
 const KindProcess Kind = "process"
 
 var processType = Type{Kind: KindProcess,
-	Keys:  []string{"command", "dir", "env", "user", "stop_signal", "exclusive", "freeze_timeout"},
-	Needs: []string{"command"}, ByName: true,
+	Keys:     []string{"command", "dir", "env", "user", "stop_signal", "exclusive", "freeze_timeout"},
+	Required: []string{"command"}, TrackedByName: true,
 	Parse: func(t *schema.Table, s *Spec) {
 		s.Command = schema.RequiredCommand(t, "command")
 		s.parseSurroundings(t)

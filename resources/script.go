@@ -6,7 +6,7 @@ import "hacluster/internal/schema"
 const KindScript Kind = "script"
 
 var scriptType = Type{Kind: KindScript, Keys: []string{"start", "stop", "status", "dir", "env", "user", "exclusive"},
-	Needs: []string{"start", "stop", "status"}, ByName: true, Calls: Calls{BoundsStart: true},
+	Required: []string{"start", "stop", "status"}, TrackedByName: true, Calls: CallPolicy{TimesOutStart: true},
 	Parse: func(t *schema.Table, s *Spec) {
 		s.parseSurroundings(t)
 		s.Start = schema.RequiredCommand(t, "start")

@@ -11,7 +11,7 @@ import (
 const KindWindowsService Kind = "windows-service"
 
 var serviceType = Type{Kind: KindWindowsService, Keys: []string{"unit", "start", "exclusive"},
-	Needs: []string{"unit"},
+	Required: []string{"unit"},
 	Parse: func(t *schema.Table, s *Spec) {
 		const hint = `name the service, like "Tomcat10": Get-Service shows the names`
 		s.Unit, _ = t.Required("unit", hint)

@@ -6,5 +6,5 @@ import "hacluster/internal/schema"
 // the unit serves.
 const KindShared Kind = "shared"
 
-var sharedType = Type{Kind: KindShared, Keys: []string{"unit"}, Needs: []string{"unit"},
+var sharedType = Type{Kind: KindShared, Keys: []string{"unit"}, Required: []string{"unit"},
 	Parse: func(t *schema.Table, s *Spec) { s.Unit = schema.Unit(t, "unit", "") }}

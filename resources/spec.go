@@ -52,7 +52,7 @@ type Spec struct {
 	// node
 	RunDir string
 	// the secrets that its probes send it, by name: it may write them into its log; set by the node
-	Sent map[string]string `json:"-"`
+	ProbeSecrets map[string]string `json:"-"`
 }
 
 // Scripted reports that only a command tells whether the resource runs.
@@ -74,12 +74,12 @@ type Status struct {
 	Failed  bool // exited or crashed since it was started
 	Pending bool // starting or stopping
 	// the main process has ended and another process still runs, or may run: only a Kill proves that none does
-	Left    bool
-	PID     int    // main process, 0 when there is none
-	ByHand  bool   // stopped or stopping, because somebody other than the cluster requested it
-	Restart bool   // with ByHand: it is about to start again
-	Unfit   string // why it could not be started now; empty: no reason is known
-	Detail  string // one line
+	Leftovers  bool
+	PID        int    // main process, 0 when there is none
+	ManualStop bool   // stopped or stopping, because somebody other than the cluster requested it
+	Restarting bool   // with ManualStop: it is about to start again
+	Ineligible string // why it could not be started now; empty: no reason is known
+	Detail     string // one line
 
 	// These fields are set for exclusive services only (package containment).
 	Boundary  Boundary

@@ -11,9 +11,9 @@ import (
 const KindSystemd Kind = "systemd"
 
 var systemdType = Type{Kind: KindSystemd, Keys: []string{"unit", "exclusive", "freeze_timeout"},
-	Needs:   []string{"unit"},
-	Parse:   func(t *schema.Table, s *Spec) { s.Unit = schema.Unit(t, "unit", "") },
-	Instead: inUnit, Journal: true}
+	Required:       []string{"unit"},
+	Parse:          func(t *schema.Table, s *Spec) { s.Unit = schema.Unit(t, "unit", "") },
+	ForeignKeyHint: inUnit, UsesJournal: true}
 
 // directives are the settings of a unit that do what keys of other types do (systemd.exec(5), systemd.kill(5)).
 var directives = map[string]string{"env": "Environment=NAME=value", "dir": "WorkingDirectory=/path",

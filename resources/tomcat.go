@@ -6,6 +6,6 @@ import "hacluster/internal/schema"
 const KindTomcat Kind = "tomcat"
 
 var tomcatType = Type{Kind: KindTomcat, Keys: []string{"unit", "exclusive", "freeze_timeout"},
-	Needs:   []string{"unit"},
-	Parse:   func(t *schema.Table, s *Spec) { s.Unit = schema.Unit(t, "unit", "") },
-	Instead: inUnit, Journal: true, Calls: Calls{BoundsStart: true}}
+	Required:       []string{"unit"},
+	Parse:          func(t *schema.Table, s *Spec) { s.Unit = schema.Unit(t, "unit", "") },
+	ForeignKeyHint: inUnit, UsesJournal: true, Calls: CallPolicy{TimesOutStart: true}}

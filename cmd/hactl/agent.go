@@ -38,7 +38,7 @@ func (e *env) agents() error {
 	all := []agentLine{}
 	t := table{head: []string{"AGENT", "WHAT"}}
 	for _, name := range ocf.Names() {
-		why, _ := ocf.Foreign(resources.Agent{Name: name})
+		why, _ := ocf.UnsupportedReason(resources.Agent{Name: name})
 		a := agentLine{Agent: name, Summary: ocf.Summary(name), Foreign: why}
 		all = append(all, a)
 		if why != "" {
@@ -58,7 +58,7 @@ func (e *env) agents() error {
 
 func (e *env) showAgent(ctx context.Context, name string) error {
 	m, err := ocf.Load(ctx, name)
-	if errors.Is(err, ocf.ErrAbsent) {
+	if errors.Is(err, ocf.ErrNotInstalled) {
 		names := ocf.Names()
 		hint := text.DidYouMean(name, append(names, "heartbeat:"+name))
 		if hint == "" || len(names) == 0 {
@@ -74,7 +74,7 @@ func (e *env) showAgent(ctx context.Context, name string) error {
 	}
 	e.printf("%s  %s\n\n%s\n\n", e.paint(bold, name), clean(m.Summary),
 		wrap(clean(strings.Join(strings.Fields(m.Text), " ")), 0, 0))
-	if why, instead := ocf.Foreign(resources.Agent{Name: name}); why != "" {
+	if why, instead := ocf.UnsupportedReason(resources.Agent{Name: name}); why != "" {
 		e.printf("%s\n\n", wrap("It "+why+". What to do: "+instead+".", 0, 0))
 	}
 	t := table{head: []string{"PARAMETER", "TYPE", "MEANING"}}
@@ -104,15 +104,15 @@ func (e *env) showAgent(ctx context.Context, name string) error {
 }
 
 // agentsHere checks the agents of a configuration on this machine. Those that are not installed here are not checked.
-func agentsHere(ctx context.Context, c config.Cluster) (faults map[config.Name][]resources.AgentFault,
+func agentsHere(ctx context.Context, c config.Cluster) (faults map[config.Name][]resources.AgentProblem,
 	absent []string) {
-	faults = map[config.Name][]resources.AgentFault{}
+	faults = map[config.Name][]resources.AgentProblem{}
 	for _, g := range c.Groups {
 		for _, r := range g.Resources {
 			if r.Spec.Kind != resources.KindOCF {
 				continue
 			}
-			if !ocf.Here(r.Spec.Agent.Name) {
+			if !ocf.IsInstalled(r.Spec.Agent.Name) {
 				absent = append(absent, r.Spec.Agent.Name)
 				continue
 			}

@@ -27,7 +27,7 @@ func runWhole(cmd *exec.Cmd) error {
 		if err != nil {
 			return os.ErrProcessDone
 		}
-		all, err = proc.Kin(main, "")
+		all, err = proc.FindRelated(main, "")
 		for _, p := range all {
 			err = errors.Join(err, p.Signal(unix.SIGTERM))
 		}
@@ -37,7 +37,7 @@ func runWhole(cmd *exec.Cmd) error {
 	ctx, cancel := context.WithTimeout(context.Background(), endsWithin)
 	defer cancel()
 	for _, p := range all {
-		d, gone := proc.WatchDeath(p)
+		d, gone := proc.WatchExit(p)
 		if gone != nil {
 			continue
 		}

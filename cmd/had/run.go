@@ -78,7 +78,7 @@ func (v *runVerb) run(ctx context.Context, logTo io.Writer, signals chan os.Sign
 		defer unlock()
 	}
 	log := logger(cfg.Log, io.MultiWriter(logTo, &v.newest))
-	if err := proc.Raise(); err != nil {
+	if err := proc.RaisePriority(); err != nil {
 		log.Info("had runs without real-time priority; on a busy machine it may lose its lease", "err", err)
 	}
 	if line == nil && !v.alone {

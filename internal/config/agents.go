@@ -11,7 +11,7 @@ import (
 )
 
 // checkAgents reports what no possible owner can run of the resources of agents, by the names of group and resource.
-func checkAgents(groups []*parsedGroup, faults map[Name][]resources.AgentFault) {
+func checkAgents(groups []*parsedGroup, faults map[Name][]resources.AgentProblem) {
 	for _, p := range groups {
 		for _, r := range p.resources {
 			for _, f := range faults[Name{p.g.Name, r.r.Name}] {

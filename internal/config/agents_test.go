@@ -63,7 +63,7 @@ func TestASharedDeviceNeedsSomethingThatEndsItsNode(t *testing.T) {
 }
 
 func TestWhatNodesSayOfAnAgentHasItsLine(t *testing.T) {
-	_, err := ParseCluster("x.toml", []byte(onDisk), Known{Agents: map[Name][]resources.AgentFault{{"db", "disk"}: {
+	_, err := ParseCluster("x.toml", []byte(onDisk), Known{Agents: map[Name][]resources.AgentProblem{{"db", "disk"}: {
 		{Key: "params", Param: "device", Reason: "is wrong", Hint: "fix it"}, {Key: "agent", Reason: "is absent",
 			Hint: "install it"}}}})
 	want := "x.toml:12: group.resource.agent: is absent: install it\n" +

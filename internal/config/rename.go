@@ -65,7 +65,7 @@ func Successors(old, new Cluster) map[Name]Name {
 		for _, r := range g.Resources {
 			free := func(n Name) bool {
 				_, used := old.Resource(n.Group, n.Resource) // what a node has noted under that name would be overwritten
-				return !taken[n] && !goesOn(n) && !(used && r.Spec.Kind.Type().ByName)
+				return !taken[n] && !goesOn(n) && !(used && r.Spec.Kind.Type().TrackedByName)
 			}
 			if was := (Name{g.Name, r.Name}); !goesOn(was) {
 				if is, ok := new.drives(r, free); ok {

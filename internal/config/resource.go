@@ -27,7 +27,7 @@ func parseResource(t *schema.Table, g cluster.GroupPolicy) *parsedResource {
 		where = cluster.RunOnEveryNode
 	}
 	policy.RunOn = schema.Enum(t, "run_on", where, runOns)
-	policy.Address = kind == resources.KindAddress || resources.Floats(t, kind)
+	policy.Address = kind == resources.KindAddress || resources.IsAddressAgent(t, kind)
 	policy.Exclusive = parseExclusive(t, policy)
 	p.owners = t.List("possible_owners", `["tomcat1", "tomcat2"]`)
 	r.Owners = schema.Values(p.owners)
@@ -51,10 +51,10 @@ func parseResource(t *schema.Table, g cluster.GroupPolicy) *parsedResource {
 	if kind != "" {
 		typ := kind.Type()
 		t.Only(resourceFields(), string(kind), "resource", func(key string) string {
-			if typ.Instead == nil {
+			if typ.ForeignKeyHint == nil {
 				return ""
 			}
-			return typ.Instead(t, key)
+			return typ.ForeignKeyHint(t, key)
 		})
 		typ.Parse(t, &r.Spec)
 	}

@@ -86,11 +86,11 @@ type Resource struct {
 type Known struct {
 	Members   []string
 	Witnesses []string
-	Nodes     map[netip.Addr]string           // addresses by which members reach each other, with the name of the node
-	Absent    map[string]Absent               // systemd units that no possible owner has
-	Unplaced  map[netip.Prefix]string         // addresses that no possible owner can hold, and why
-	Agents    map[Name][]resources.AgentFault // what is wrong with the agents of resources on every possible owner
-	Unguarded []string                        // members without a watchdog
+	Nodes     map[netip.Addr]string             // addresses by which members reach each other, with the name of the node
+	Absent    map[string]Absent                 // systemd units that no possible owner has
+	Unplaced  map[netip.Prefix]string           // addresses that no possible owner can hold, and why
+	Agents    map[Name][]resources.AgentProblem // what is wrong with the agents of resources on every possible owner
+	Unguarded []string                          // members without a watchdog
 	// Uncontained lists the exclusive units whose service a possible owner could not kill.
 	Uncontained map[Name]Uncontained
 	// KernelLease is the layer that kernel_lease = "auto" selected when the configuration was applied; empty: the

@@ -95,7 +95,7 @@ func (v *values) read(name string, text []byte) ([]Part, bool) {
 		}
 		v.all = nil
 	case ".properties":
-		for key, value := range java.All(string(text)) {
+		for key, value := range java.Properties(string(text)) {
 			v.add(key, value, false)
 		}
 		return v.all, true

@@ -218,14 +218,14 @@ func (m Metadata) target(p Params, node string) {
 // output is how a program ended.
 type output struct {
 	exit           int // -1: it was killed or did not start
-	stdout, stderr proc.Head
+	stdout, stderr proc.HeadBuffer
 	err            error // it could not be started, or was killed at its timeout
 }
 
 // execute runs a program in a process group of its own, which is killed whole when the program ends or its time is up,
 // so that none of its commands reaches the node late, when it was fenced, rebooted and is in use again.
 func execute(ctx context.Context, path, stdin string, env []string) *output {
-	out := &output{exit: -1, stdout: proc.Head{Most: maxOutput}, stderr: proc.Head{Most: maxOutput}}
+	out := &output{exit: -1, stdout: proc.HeadBuffer{Limit: maxOutput}, stderr: proc.HeadBuffer{Limit: maxOutput}}
 	cmd := exec.CommandContext(ctx, path)
 	cmd.Stdin = strings.NewReader(stdin)
 	cmd.Stdout, cmd.Stderr = &out.stdout, &out.stderr

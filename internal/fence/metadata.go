@@ -63,7 +63,7 @@ func (m Metadata) checkParams(p Params) []error {
 }
 
 func (m Metadata) unknown(name string) error {
-	if meant := m.Meant(name); meant != "" {
+	if meant := m.SuggestParameter(name); meant != "" {
 		return fmt.Errorf("parameter %s is unknown: %s", name, meant)
 	}
 	return fmt.Errorf("parameter %s is unknown: `%s -o metadata` lists the known ones", name, m.Name)

@@ -71,7 +71,7 @@ func (m masker) clean(s string) string {
 }
 
 // evidence is the end of the agent's output, on one line, without secrets.
-func (m masker) evidence(outputs ...*proc.Head) string {
+func (m masker) evidence(outputs ...*proc.HeadBuffer) string {
 	var words []string
 	for _, o := range outputs {
 		text, cut := o.Text()

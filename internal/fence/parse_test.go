@@ -41,7 +41,7 @@ func TestSecretAtTheCut(t *testing.T) {
 	const secret = "correct horse battery staple"
 	const most = 1 << 10 // to mask maxOutput so often takes minutes under the race detector
 	for cut := 1; cut < len(secret); cut++ {
-		c := proc.Head{Most: most}
+		c := proc.HeadBuffer{Limit: most}
 		_, _ = c.Write([]byte(strings.Repeat(" ", most-cut) + secret))
 		if got := newMasker(Params{"password": secret}, nil).evidence(&c); strings.Contains(got, "corr") {
 			t.Fatalf("cut after %d bytes shows %q", cut, got)
@@ -50,7 +50,7 @@ func TestSecretAtTheCut(t *testing.T) {
 }
 
 func TestASecretFromAFileIsHiddenUnderAnyName(t *testing.T) {
-	c := proc.Head{Most: maxOutput}
+	c := proc.HeadBuffer{Limit: maxOutput}
 	_, _ = c.Write([]byte("refused: 4711-abc for port 7"))
 	got := newMasker(Params{"appkey": "4711-abc", "port": "7"}, map[string]string{"appkey": "/etc/key"}).evidence(&c)
 	if got != "refused: "+mask+" for port 7" {
@@ -113,7 +113,7 @@ func FuzzEvidence(f *testing.F) {
 		if len(secret) < 4 || strings.Contains(secret, "*") || strings.Contains("Authorization", secret) {
 			t.Skip()
 		}
-		c := proc.Head{Most: maxOutput}
+		c := proc.HeadBuffer{Limit: maxOutput}
 		_, _ = c.Write([]byte(text))
 		got := newMasker(Params{"password": secret}, nil).evidence(&c)
 		if strings.ContainsAny(got, "\n\r\x1b") || len([]rune(got)) > maxEvidence {
@@ -127,7 +127,7 @@ func FuzzEvidence(f *testing.F) {
 }
 
 func TestAuthorizationsAreMasked(t *testing.T) {
-	c := proc.Head{Most: maxOutput}
+	c := proc.HeadBuffer{Limit: maxOutput}
 	_, _ = c.Write([]byte("> GET /x\r\n> Authorization: Bearer abcdef\r\n> Cookie: PVEAuthCookie=abcdef; x=y\r\n" +
 		"X-Auth-Token: abcdef\r\n< 200\r\n"))
 	if got, want := (masker{}).evidence(&c),
@@ -157,7 +157,7 @@ func TestANodeStaysOffOnlyIfWhatSwitchedItOffFailed(t *testing.T) {
 }
 
 func TestAPasswordThatOnlyTheAgentKnowsIsHidden(t *testing.T) {
-	c := proc.Head{Most: maxOutput}
+	c := proc.HeadBuffer{Limit: maxOutput}
 	_, _ = c.Write([]byte("cannot reach https://admin:hunter2@bmc/"))
 	if got := newMasker(nil, nil).evidence(&c); strings.Contains(got, "hunter2") || !strings.Contains(got, "@bmc") {
 		t.Error(got)

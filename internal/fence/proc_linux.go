@@ -24,7 +24,7 @@ func runWhole(cmd *exec.Cmd, env []string) error {
 	}
 	defer end()
 	err = proc.Run(cmd)
-	left, _ := proc.Kin(proc.ID{}, mark) // the error is about those that hide their environment
+	left, _ := proc.FindRelated(proc.ID{}, mark) // the error is about those that hide their environment
 	for _, p := range left {
 		_ = p.Signal(unix.SIGKILL)
 	}

@@ -104,7 +104,7 @@ func (t *thing) look() {
 }
 
 func (t *thing) status() resources.Status {
-	st := resources.Status{Running: t.on, Failed: t.ended != "", Detail: t.ended, ByHand: t.byHand && !t.on}
+	st := resources.Status{Running: t.on, Failed: t.ended != "", Detail: t.ended, ManualStop: t.byHand && !t.on}
 	if t.on && !t.Address {
 		st.Since, st.Freeze = t.since, t.freeze
 	}

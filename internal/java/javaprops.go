@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// All returns each key with its value, in the order of the text, as java.util.Properties.load reads them. It does not
+// Properties returns each key with its value, in the order of the text, as java.util.Properties.load reads them. It does not
 // resolve escapes.
-func All(text string) iter.Seq2[string, string] {
+func Properties(text string) iter.Seq2[string, string] {
 	return func(yield func(key, value string) bool) {
 		var entry strings.Builder
 		for line := range strings.Lines(text) {

@@ -10,7 +10,7 @@ const sample = "# a=comment\r\n! and=another\na=1\n b : 2 \nc 3\nd\ne = x,\\\n  
 
 func TestEveryWayToWriteAPropertyIsRead(t *testing.T) {
 	want := map[string]string{"a": "1", "b": "2", "c": "3", "d": "", "e": "x,#y", "f": "=", "g": "last"}
-	if got := maps.Collect(All(sample)); !maps.Equal(got, want) {
+	if got := maps.Collect(Properties(sample)); !maps.Equal(got, want) {
 		t.Errorf("read %q, want %q", got, want)
 	}
 }
@@ -18,7 +18,7 @@ func TestEveryWayToWriteAPropertyIsRead(t *testing.T) {
 func FuzzAll(f *testing.F) {
 	f.Add(sample)
 	f.Fuzz(func(t *testing.T, text string) {
-		for key, value := range All(text) {
+		for key, value := range Properties(text) {
 			if strings.ContainsAny(key, "=: \t") || strings.Contains(key+value, "\n") {
 				t.Errorf("read %q = %q from %q", key, value, text)
 			}

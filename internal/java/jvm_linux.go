@@ -26,8 +26,8 @@ type JVM struct {
 	root  string // its file system
 }
 
-// Find returns the first JVM among processes; nil: there is none, or a signal would end it.
-func Find(pids []int) *JVM {
+// FindJVM returns the first JVM among processes; nil: there is none, or a signal would end it.
+func FindJVM(pids []int) *JVM {
 	for _, pid := range pids {
 		dir := filepath.Join("/proc", strconv.Itoa(pid))
 		maps, _ := os.ReadFile(dir + "/maps")
@@ -60,8 +60,8 @@ func (j *JVM) Running() bool {
 	return alive && err == nil
 }
 
-// Ask has the JVM carry out a command of the tools of the JDK, and returns what it prints.
-func (j *JVM) Ask(ctx context.Context, command ...string) (string, error) {
+// Execute has the JVM carry out a command of the tools of the JDK, and returns what it prints.
+func (j *JVM) Execute(ctx context.Context, command ...string) (string, error) {
 	if j == nil {
 		return "", errors.ErrUnsupported
 	}
@@ -84,7 +84,7 @@ func (j *JVM) Ask(ctx context.Context, command ...string) (string, error) {
 	if _, err := io.WriteString(conn, request); err != nil {
 		return "", fmt.Errorf("asking the JVM: %w", err)
 	}
-	answer, err := io.ReadAll(io.LimitReader(conn, MostBytes))
+	answer, err := io.ReadAll(io.LimitReader(conn, MaxResponseSize))
 	code, text, _ := strings.Cut(string(answer), "\n")
 	if err != nil && text == "" {
 		return "", fmt.Errorf("the JVM does not answer: %w", errors.Join(ctx.Err(), err))

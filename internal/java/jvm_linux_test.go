@@ -31,7 +31,7 @@ func TestOnlyAProcessThatCatchesTheSignalIsAsked(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = other.Process.Kill(); _ = other.Wait() }()
-	if j := Find([]int{other.Process.Pid, os.Getpid()}); j != nil {
+	if j := FindJVM([]int{other.Process.Pid, os.Getpid()}); j != nil {
 		t.Errorf("%+v is no JVM", j)
 	}
 }
@@ -74,17 +74,17 @@ func fakeJVM(t *testing.T, answer string) *JVM {
 }
 
 func TestAJVMIsAskedAsJcmdDoes(t *testing.T) {
-	if got, err := fakeJVM(t, "0\nasked %s").Ask(t.Context(), "jcmd", "GC.heap_info"); err != nil ||
+	if got, err := fakeJVM(t, "0\nasked %s").Execute(t.Context(), "jcmd", "GC.heap_info"); err != nil ||
 		got != "asked 1|jcmd|GC.heap_info|||" {
 		t.Errorf("got %q, %v", got, err)
 	}
-	if _, err := fakeJVM(t, "101\nno %s").Ask(t.Context(), "threaddump"); err == nil ||
+	if _, err := fakeJVM(t, "101\nno %s").Execute(t.Context(), "threaddump"); err == nil ||
 		!strings.Contains(err.Error(), "refuses threaddump") {
 		t.Error(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if _, err := fakeJVM(t, "").Ask(ctx, "threaddump"); err == nil || !strings.Contains(err.Error(), "does not answer") {
+	if _, err := fakeJVM(t, "").Execute(ctx, "threaddump"); err == nil || !strings.Contains(err.Error(), "does not answer") {
 		t.Error(err)
 	}
 }

@@ -25,7 +25,7 @@ func (r Receiver) run(ctx context.Context, m Message) (string, error) {
 	if err != nil {
 		return "", refused{err}
 	}
-	out := &proc.Head{}
+	out := &proc.HeadBuffer{}
 	cmd := exec.CommandContext(ctx, r.Command[0], r.Command[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(append(input, '\n')), out, out
 	cmd.Env = append(proc.Environment(), m.environment()...)

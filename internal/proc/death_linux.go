@@ -9,16 +9,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Death waits for the end of one process, child or not. The pidfd sits in the Go runtime's epoll set (pidfd_open(2): it
+// ExitWatcher waits for the end of one process, child or not. The pidfd sits in the Go runtime's epoll set (pidfd_open(2): it
 // becomes readable when the process ends), so the wait costs a parked goroutine and no thread, and nothing polls.
-type Death struct {
+type ExitWatcher struct {
 	ch   chan struct{} // closed when the process has ended
 	file *os.File
 	wg   sync.WaitGroup
 }
 
-// WatchDeath begins to wait for p. The error is unix.ESRCH when p has ended already. The caller must call Stop.
-func WatchDeath(p ID) (*Death, error) {
+// WatchExit begins to wait for p. The error is unix.ESRCH when p has ended already. The caller must call Stop.
+func WatchExit(p ID) (*ExitWatcher, error) {
 	fd, err := p.Open()
 	if err != nil {
 		return nil, err
@@ -27,7 +27,7 @@ func WatchDeath(p ID) (*Death, error) {
 		unix.Close(fd)
 		return nil, fmt.Errorf("preparing the pidfd of process %d: %w", p.PID, err)
 	}
-	d := &Death{ch: make(chan struct{}), file: os.NewFile(uintptr(fd), "pidfd")}
+	d := &ExitWatcher{ch: make(chan struct{}), file: os.NewFile(uintptr(fd), "pidfd")}
 	raw, err := d.file.SyscallConn()
 	if err != nil {
 		d.file.Close()
@@ -42,7 +42,7 @@ func WatchDeath(p ID) (*Death, error) {
 }
 
 // Done is closed when the process has ended; nil for a nil Death, which never ends.
-func (d *Death) Done() <-chan struct{} {
+func (d *ExitWatcher) Done() <-chan struct{} {
 	if d == nil {
 		return nil
 	}
@@ -50,7 +50,7 @@ func (d *Death) Done() <-chan struct{} {
 }
 
 // Stop gives up waiting and joins the goroutine.
-func (d *Death) Stop() {
+func (d *ExitWatcher) Stop() {
 	if d != nil {
 		d.file.Close()
 		d.wg.Wait()

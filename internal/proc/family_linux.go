@@ -21,11 +21,11 @@ func (f Family) Members() ([]ID, error) {
 	if f.Cgroup != "" && isCgroup2(f.Cgroup) {
 		return CgroupProcesses(f.Cgroup)
 	}
-	return Kin(f.Main, f.Mark)
+	return FindRelated(f.Main, f.Mark)
 }
 
-// Gone reports whether no process is left.
-func (f Family) Gone() (bool, error) {
+// IsEmpty reports whether no process is left.
+func (f Family) IsEmpty() (bool, error) {
 	if f.Cgroup != "" {
 		if empty, err := CgroupEmpty(f.Cgroup); err != nil || !empty {
 			return false, err
@@ -40,8 +40,8 @@ func (f Family) Gone() (bool, error) {
 	return err == nil && len(m) == 0, err
 }
 
-// Ask sends a signal to the process group of the main process, and SIGCONT so that stopped processes handle it.
-func (f Family) Ask(sig unix.Signal) error {
+// RequestStop sends a signal to the process group of the main process, and SIGCONT so that stopped processes handle it.
+func (f Family) RequestStop(sig unix.Signal) error {
 	for _, s := range []unix.Signal{sig, unix.SIGCONT} {
 		if err := unix.Kill(-f.Main.PID, s); err != nil { // main may not lead a process group: then only main
 			_ = f.Main.Signal(s)

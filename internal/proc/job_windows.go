@@ -84,8 +84,8 @@ func (f Family) Join(p ID) error {
 	})
 }
 
-// Entrust gives a process a handle of the job, so that the name lasts as long as the process. Errors are as in Join.
-func (f Family) Entrust(p ID) error {
+// ShareHandle gives a process a handle of the job, so that the name lasts as long as the process. Errors are as in Join.
+func (f Family) ShareHandle(p ID) error {
 	const query = 0x0004 // JOB_OBJECT_QUERY
 	return f.with(p, windows.PROCESS_DUP_HANDLE, func(job, process windows.Handle) error {
 		var theirs windows.Handle
@@ -110,9 +110,9 @@ func (f Family) with(p ID, access uint32, do func(job, process windows.Handle) e
 	return nil
 }
 
-// StartAlone starts a command that is killed with all that it has started when its context ends. What it leaves behind
+// StartIsolated starts a command that is killed with all that it has started when its context ends. What it leaves behind
 // at its own end runs on. Call end after Wait.
-func StartAlone(cmd *exec.Cmd) (end func(), err error) {
+func StartIsolated(cmd *exec.Cmd) (end func(), err error) {
 	job, err := windows.CreateJobObject(nil, nil)
 	if err != nil {
 		return func() {}, fmt.Errorf("making a job object: %w", err)
@@ -125,7 +125,7 @@ func StartAlone(cmd *exec.Cmd) (end func(), err error) {
 // could not be started.
 func Run(cmd *exec.Cmd) error {
 	cmd.SysProcAttr = &syscall.SysProcAttr{}
-	end, err := StartAlone(cmd)
+	end, err := StartIsolated(cmd)
 	defer end()
 	if err != nil {
 		return err
@@ -218,14 +218,14 @@ func (f Family) Members() ([]ID, error) {
 	return all, nil
 }
 
-// Gone reports whether no process is left.
-func (f Family) Gone() (bool, error) {
+// IsEmpty reports whether no process is left.
+func (f Family) IsEmpty() (bool, error) {
 	all, err := f.Members()
 	return err == nil && len(all) == 0, err
 }
 
-// Ask sends Ctrl+C to all processes at the console of the main one. It fails when this process has a console itself.
-func (f Family) Ask(syscall.Signal) error {
+// RequestStop sends Ctrl+C to all processes at the console of the main one. It fails when this process has a console itself.
+func (f Family) RequestStop(syscall.Signal) error {
 	console.Lock()
 	defer console.Unlock()
 	ignoreInterrupts(1)

@@ -73,7 +73,7 @@ func parseListener(line string) (Listener, bool) {
 // SocketHolders lists the processes that have a socket open. It reads the file descriptors of every process, and
 // omits processes that it may not inspect.
 func SocketHolders(inode uint64) ([]ID, error) {
-	all, err := All()
+	all, err := List()
 	want := fmt.Sprintf("socket:[%d]", inode)
 	var holders []ID
 	for _, p := range all {

@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Marked lists the processes that were started with this NAME=VALUE, in the network namespace of this one, oldest
+// FindMarked lists the processes that were started with this NAME=VALUE, in the network namespace of this one, oldest
 // first. Those that hide their environment are left out.
-func Marked(mark string) (out []MarkedProcess) {
-	all, _ := All()
+func FindMarked(mark string) (out []MarkedProcess) {
+	all, _ := List()
 	network := func(pid string) string {
 		ns, _ := os.Readlink(filepath.Join("/proc", pid, "ns/net"))
 		return ns

@@ -22,7 +22,7 @@ func TestOnlyTheWholeNameIsAMark(t *testing.T) {
 	start("OTHER_" + mark)
 	pid := start(mark)
 	testutil.Eventually(t, "one process has the mark", func() bool {
-		found := Marked(mark)
+		found := FindMarked(mark)
 		return len(found) == 1 && found[0].PID == pid
 	})
 }

@@ -1,4 +1,4 @@
 package proc
 
-// Marked finds nothing: Windows does not show the environment of another process.
-func Marked(string) []MarkedProcess { return nil }
+// FindMarked finds nothing: Windows does not show the environment of another process.
+func FindMarked(string) []MarkedProcess { return nil }

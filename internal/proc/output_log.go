@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	LogMax = 10 << 20 // bytes; one old file of about the same size is kept
+	MaxLogSize = 10 << 20 // bytes; one old file of about the same size is kept
 
 	followEvery = 100 * time.Millisecond
 )
@@ -24,7 +24,7 @@ func OpenLog(name string, log *slog.Logger) (*os.File, error) {
 	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 		return nil, fmt.Errorf("making the state directory: %w", err)
 	}
-	Bound(name, log)
+	LimitLogSize(name, log)
 	f, err := os.OpenFile(name, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o640)
 	if err != nil {
 		return nil, fmt.Errorf("opening the log: %w", err)
@@ -32,8 +32,8 @@ func OpenLog(name string, log *slog.Logger) (*os.File, error) {
 	return f, nil
 }
 
-// End is the end of a file, of most bytes.
-func End(f *os.File, most int64) string {
+// ReadTail is the end of a file, of most bytes.
+func ReadTail(f *os.File, most int64) string {
 	if at, err := f.Seek(0, io.SeekEnd); err == nil {
 		_, _ = f.Seek(max(0, at-most), io.SeekStart)
 	}
@@ -41,8 +41,8 @@ func End(f *os.File, most int64) string {
 	return string(text)
 }
 
-// Follow copies what is added to a log from now on. stop copies the rest and ends that.
-func Follow(name string, to io.Writer) (stop func(), err error) {
+// FollowLog copies what is added to a log from now on. stop copies the rest and ends that.
+func FollowLog(name string, to io.Writer) (stop func(), err error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, fmt.Errorf("reading the log: %w", err)
@@ -74,16 +74,16 @@ func Follow(name string, to io.Writer) (stop func(), err error) {
 	return func() { close(end); reader.Wait() }, nil
 }
 
-// Bound rotates a log that is larger than LogMax. An error is only logged: it is no reason to stop the resource.
-func Bound(name string, log *slog.Logger) {
-	if err := Rotate(name, LogMax); err != nil {
+// LimitLogSize rotates a log that is larger than MaxLogSize. An error is only logged: it is no reason to stop the resource.
+func LimitLogSize(name string, log *slog.Logger) {
+	if err := rotateLog(name, MaxLogSize); err != nil {
 		log.Warn("log cannot be rotated", "err", err)
 	}
 }
 
-// Rotate copies a log that is larger than limit to NAME.1 and empties it. The program keeps its descriptor, opened
+// rotateLog copies a log that is larger than limit to NAME.1 and empties it. The program keeps its descriptor, opened
 // for append, and continues at the start of the file. A line that is written between copy and truncation can be lost.
-func Rotate(name string, limit int64) error {
+func rotateLog(name string, limit int64) error {
 	f, err := os.OpenFile(name, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

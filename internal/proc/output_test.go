@@ -25,7 +25,7 @@ func TestLogIsRotatedWhileItIsWritten(t *testing.T) {
 	}
 	for step, c := range []struct{ write, log, old int64 }{{100, 100, -1}, {1, 0, 101}, {40, 40, 101}, {500, 0, 200}} {
 		fmt.Fprint(w, strings.Repeat("x", int(c.write)))
-		if err := Rotate(name, 100); err != nil {
+		if err := rotateLog(name, 100); err != nil {
 			t.Fatal(err)
 		}
 		if size(name) != c.log || size(name+".1") != c.old {
@@ -37,7 +37,7 @@ func TestLogIsRotatedWhileItIsWritten(t *testing.T) {
 func FuzzOutput(f *testing.F) {
 	f.Add("one\x00two\n\x1b[31m", 10)
 	f.Fuzz(func(t *testing.T, s string, n int) {
-		out := &Tail{Max: 16}
+		out := &TailBuffer{Limit: 16}
 		for rest := s; rest != ""; {
 			k := min(len(rest), 1+max(0, n%32))
 			out.Write([]byte(rest[:k]))
@@ -59,12 +59,12 @@ func TestTheLastWordsNameTheFault(t *testing.T) {
 		"org.apache.catalina.LifecycleException: Protocol handler initialization failed\n" +
 			"\tat org.apache.catalina.connector.Connector.initInternal(Connector.java:1)\n" + caused +
 			"\n\tat sun.nio.ch.Net.bind0(Native Method)\nINFO Server startup in [201] milliseconds\n": caused,
-		"error: of the run before" + strings.Repeat("\nfine", WordsLines): "",
-		"error \x1b[31mred\x00\xff":                                       "error [31mred ?",
+		"error: of the run before" + strings.Repeat("\nfine", ErrorSearchLines): "",
+		"error \x1b[31mred\x00\xff": "error [31mred ?",
 		"error " + strings.Repeat("x", 200): "error " + strings.Repeat("x",
 			wordsMost-9) + "...",
 	} {
-		if got := LastWords(log); got != want {
+		if got := LastErrorLine(log); got != want {
 			t.Errorf("%q: got %q, want %q", log, got, want)
 		}
 	}
@@ -73,7 +73,7 @@ func TestTheLastWordsNameTheFault(t *testing.T) {
 func FuzzLastWords(f *testing.F) {
 	f.Add("error\nat x\n\xff")
 	f.Fuzz(func(t *testing.T, log string) {
-		if got := LastWords(log); strings.ContainsAny(got, "\n\x1b\x00") || !utf8.ValidString(got) ||
+		if got := LastErrorLine(log); strings.ContainsAny(got, "\n\x1b\x00") || !utf8.ValidString(got) ||
 			len(got) > wordsMost {
 			t.Errorf("%q", got)
 		}
@@ -81,7 +81,7 @@ func FuzzLastWords(f *testing.F) {
 }
 
 func TestAPasswordThatIsNotInTheConfigurationIsHiddenToo(t *testing.T) {
-	out := &Tail{Max: TailMax}
+	out := &TailBuffer{Limit: TailLimit}
 	fmt.Fprintln(out, "no driver for jdbc:postgresql://db/x?user=u&password=hunter2")
 	if got := out.String(); strings.Contains(got, "hunter2") || !strings.Contains(got, "no driver for") {
 		t.Errorf("got %q", got)

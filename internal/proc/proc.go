@@ -15,8 +15,8 @@ const CgroupPrefix = "had-resource-"
 // SearchPath is the PATH of the programs that are started on Linux: resources, OCF agents and scripts.
 const SearchPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-// MaxName is TASK_COMM_LEN without its final zero: the kernel cuts longer names.
-const MaxName = 15
+// MaxNameLength is TASK_COMM_LEN without its final zero: the kernel cuts longer names.
+const MaxNameLength = 15
 
 // ErrStillRunning reports that something was killed, and the operating system still shows a part of it.
 var ErrStillRunning = errors.New("still running")

@@ -20,7 +20,7 @@ import (
 // Stat is the part of /proc/PID/stat (proc_pid_stat(5)) that tells one process from another.
 type Stat struct {
 	PID     int
-	Name    string // the process's own choice, cut to MaxName bytes
+	Name    string // the process's own choice, cut to MaxNameLength bytes
 	State   byte
 	Parent  int
 	Session int
@@ -111,8 +111,10 @@ type ID struct {
 // UserHZ is the unit of what the kernel tells of time in clock ticks (USER_HZ, 100 on every platform that Go knows).
 const UserHZ = 100
 
-// Since is when the process was started.
-func (p ID) Since() time.Time { return clock.FromBoot(time.Duration(p.Start) * (time.Second / UserHZ)) }
+// StartTime is when the process was started.
+func (p ID) StartTime() time.Time {
+	return clock.FromBoot(time.Duration(p.Start) * (time.Second / UserHZ))
+}
 
 // Alive asks whether exactly this process still runs.
 func (p ID) Alive() (bool, error) {
@@ -174,8 +176,8 @@ func (p ID) Signal(sig unix.Signal) error {
 	return nil
 }
 
-// All lists every process that can be read. Processes come and go meanwhile; those are left out.
-func All() ([]Stat, error) { return list(func(int) bool { return true }) }
+// List lists every process that can be read. Processes come and go meanwhile; those are left out.
+func List() ([]Stat, error) { return list(func(int) bool { return true }) }
 
 // younger lists a process and those that got their ids after it. That is fast also among thousands of older ones.
 func younger(pid int) ([]Stat, error) {
@@ -215,11 +217,11 @@ func list(wanted func(pid int) bool) ([]Stat, error) {
 	return all, nil
 }
 
-// Kin finds the processes that belong to a start without a cgroup: those whose environment carries the start's own
+// FindRelated finds the processes that belong to a start without a cgroup: those whose environment carries the start's own
 // random mark, and, while main is known to be alive, its session and descendants. Once main is gone its id may stand
 // for a stranger's session, so only the mark counts then. An error comes with what was found all the same.
-func Kin(main ID, mark string) ([]ID, error) {
-	all, err := All()
+func FindRelated(main ID, mark string) ([]ID, error) {
+	all, err := List()
 	if err != nil {
 		return nil, fmt.Errorf("listing processes: %w", err)
 	}

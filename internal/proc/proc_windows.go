@@ -29,7 +29,7 @@ func open(pid int, access uint32) (windows.Handle, ID, error) {
 	if err != nil {
 		return 0, ID{}, fmt.Errorf("opening process %d: %w", pid, err)
 	}
-	start, err := Started(h)
+	start, err := CreationTime(h)
 	if err != nil {
 		windows.CloseHandle(h)
 		return 0, ID{}, fmt.Errorf("process %d: %w", pid, err)
@@ -40,9 +40,9 @@ func open(pid int, access uint32) (windows.Handle, ID, error) {
 // birth is far longer than the system needs to start a process.
 const birth = time.Second
 
-// Started is when a process was started, as in ID. One that is being started has no time yet, but any value (seen under
+// CreationTime is when a process was started, as in ID. One that is being started has no time yet, but any value (seen under
 // wine). It would count as another process later, or as older than its parent. So this waits for a time that can be.
-func Started(h windows.Handle) (uint64, error) {
+func CreationTime(h windows.Handle) (uint64, error) {
 	for end := time.Now().Add(birth); ; time.Sleep(time.Millisecond) {
 		var created, exited, kernel, user windows.Filetime
 		if err := windows.GetProcessTimes(h, &created, &exited, &kernel, &user); err != nil {
@@ -122,8 +122,8 @@ var begun = struct {
 	at map[ID]time.Time
 }{at: map[ID]time.Time{}}
 
-// Since is when the process was started.
-func (p ID) Since() time.Time {
+// StartTime is when the process was started.
+func (p ID) StartTime() time.Time {
 	begun.Lock()
 	defer begun.Unlock()
 	if at, ok := begun.at[p]; ok {
@@ -150,15 +150,15 @@ func Environment() []string {
 	return env
 }
 
-// Death waits for the end of one process.
-type Death struct {
+// ExitWatcher waits for the end of one process.
+type ExitWatcher struct {
 	ch            chan struct{} // closed when the process has ended
 	process, stop windows.Handle
 	wg            sync.WaitGroup
 }
 
-// WatchDeath begins to wait for p. The error is syscall.ESRCH when p has ended already. The caller must call Stop.
-func WatchDeath(p ID) (*Death, error) {
+// WatchExit begins to wait for p. The error is syscall.ESRCH when p has ended already. The caller must call Stop.
+func WatchExit(p ID) (*ExitWatcher, error) {
 	h, err := p.open(0)
 	if err != nil {
 		return nil, err
@@ -167,7 +167,7 @@ func WatchDeath(p ID) (*Death, error) {
 	if err != nil {
 		return nil, errors.Join(err, windows.CloseHandle(h))
 	}
-	d := &Death{ch: make(chan struct{}), process: h, stop: stop}
+	d := &ExitWatcher{ch: make(chan struct{}), process: h, stop: stop}
 	d.wg.Go(func() {
 		event, err := windows.WaitForMultipleObjects([]windows.Handle{h, stop}, false, windows.INFINITE)
 		if err == nil && event == windows.WAIT_OBJECT_0 {
@@ -178,7 +178,7 @@ func WatchDeath(p ID) (*Death, error) {
 }
 
 // Done is closed when the process has ended; nil for a nil Death, which never ends.
-func (d *Death) Done() <-chan struct{} {
+func (d *ExitWatcher) Done() <-chan struct{} {
 	if d == nil {
 		return nil
 	}
@@ -186,7 +186,7 @@ func (d *Death) Done() <-chan struct{} {
 }
 
 // Stop gives up waiting and joins the goroutine.
-func (d *Death) Stop() {
+func (d *ExitWatcher) Stop() {
 	if d == nil {
 		return
 	}

@@ -18,7 +18,7 @@ import (
 // starting for as long as the clock was wrong.
 func TestNoProcessBeginsInTheFuture(t *testing.T) {
 	p := ID{PID: os.Getpid(), Start: uint64(time.Now().Add(time.Hour).UnixNano())}
-	if since := p.Since(); since.After(clock.Now()) {
+	if since := p.StartTime(); since.After(clock.Now()) {
 		t.Errorf("it begins in %v", since.Sub(clock.Now()))
 	}
 }

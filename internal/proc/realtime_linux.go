@@ -21,9 +21,9 @@ const priority = 1
 // RLIMIT_RTPRIO), or by a kernel that shares real time out to control groups (CONFIG_RT_GROUP_SCHED).
 const nice = -15
 
-// Raise gives every thread of this process precedence; threads and processes that they start inherit it. An error
+// RaisePriority gives every thread of this process precedence; threads and processes that they start inherit it. An error
 // says that the process has none, or the weaker one of a nice value.
-func Raise() error {
+func RaisePriority() error {
 	err := threads(func(id int) error {
 		return unix.SchedSetAttr(id, &unix.SchedAttr{Size: unix.SizeofSchedAttr,
 			Policy: unix.SCHED_RR, Priority: priority}, 0)
@@ -75,9 +75,9 @@ func threads(do func(id int) error) error {
 	return nil
 }
 
-// Ordinary calls start, which starts a process, so that the process inherits the ordinary policy and priority and not
+// WithNormalPriority calls start, which starts a process, so that the process inherits the ordinary policy and priority and not
 // those of had: a service that runs wild must not starve the agent that watches it, or the machine.
-func Ordinary(start func() error) error {
+func WithNormalPriority(start func() error) error {
 	done := make(chan error, 1)
 	go func() {
 		// A process inherits them from the thread that forks. This one ends with the goroutine: it is never unlocked.

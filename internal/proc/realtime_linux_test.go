@@ -45,7 +45,7 @@ func raised(t *testing.T) {
 		0); err != nil {
 		t.Skip("needs the right to a real-time policy: ", err)
 	}
-	if err := Raise(); err != nil {
+	if err := RaisePriority(); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -55,7 +55,7 @@ func TestWhatIsStartedOrdinarilyHasNoPrecedence(t *testing.T) {
 	if got := runsAs(t, (*exec.Cmd).Start); got != urgent {
 		t.Errorf("a plain child of a raised process: %s, want %s", got, urgent)
 	}
-	if got := runsAs(t, func(c *exec.Cmd) error { return Ordinary(c.Start) }); got != ordinary {
+	if got := runsAs(t, func(c *exec.Cmd) error { return WithNormalPriority(c.Start) }); got != ordinary {
 		t.Errorf("an ordinary child: %s, want %s", got, ordinary)
 	}
 	// The thread that was lowered has ended: those that are left start children with precedence as before.
@@ -83,7 +83,7 @@ func TestEveryThreadIsRaised(t *testing.T) {
 		}()
 	}
 	defer close(done)
-	if err := Raise(); err != nil {
+	if err := RaisePriority(); err != nil {
 		t.Fatal(err)
 	}
 	seen := 0

@@ -12,7 +12,7 @@ func Output(ctx context.Context, most int, program string, args ...string) strin
 	out := &end{most: most}
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Stdout, cmd.WaitDelay = out, time.Second
-	if Ordinary(cmd.Start) == nil {
+	if WithNormalPriority(cmd.Start) == nil {
 		_ = cmd.Wait()
 	}
 	return string(out.text)

@@ -18,7 +18,7 @@ func Run(cmd *exec.Cmd) error {
 	cmd.Dir, cmd.Cancel = "/", func() error { return KillTree(cmd.Process.Pid) }
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	// That signal comes with the end of the thread that has started the program, so this one waits for it.
-	if err := Ordinary(func() error {
+	if err := WithNormalPriority(func() error {
 		if err := start(cmd); err != nil {
 			return err
 		}
@@ -47,7 +47,7 @@ func KillTree(pid int) error {
 
 // Start starts a program without the priority of the agent, and without its protection when memory runs out: a program
 // that uses the memory up must itself be killed.
-func Start(cmd *exec.Cmd) error { return Ordinary(func() error { return start(cmd) }) }
+func Start(cmd *exec.Cmd) error { return WithNormalPriority(func() error { return start(cmd) }) }
 
 func start(cmd *exec.Cmd) error {
 	if err := cmd.Start(); err != nil {

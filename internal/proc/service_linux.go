@@ -149,9 +149,9 @@ func slicePath(slice string) string {
 	return path.Join(p, slice)
 }
 
-// SystemBoot identifies this run of systemd as process 1. The boot id alone is not enough: in a container it is that
+// SystemdBootID identifies this run of systemd as process 1. The boot id alone is not enough: in a container it is that
 // of the host, and the container boots more often.
-func SystemBoot() (string, error) {
+func SystemdBootID() (string, error) {
 	boot, err := BootID()
 	if err != nil {
 		return "", err

@@ -290,7 +290,7 @@ func TestAStartByHandEndsTheFailure(t *testing.T) {
 func TestAStopByHandIsAnOutage(t *testing.T) {
 	now := time.Unix(1000, 0)
 	m := New(Config{})
-	for i, st := range []resources.Status{{Running: true}, {ByHand: true}, {Running: true}} {
+	for i, st := range []resources.Status{{Running: true}, {ManualStop: true}, {Running: true}} {
 		out := m.Step(Answered{Question: m.Question(), Status: st}, now.Add(time.Duration(i)*time.Minute), true)
 		if i < 2 && len(out.Steps) > 0 || i == 2 && (len(out.Steps) != 1 || out.Steps[0].For != time.Minute ||
 			out.Steps[0].Why != "it was stopped by hand") {
@@ -308,7 +308,7 @@ func TestWhatWasStartedAgainIsNotStoppedByHand(t *testing.T) {
 		return m.Step(Answered{Question: m.Question(), Status: st}, now, true)
 	}
 	answered(resources.Status{Running: true, Since: now.Add(-time.Hour)})
-	answered(resources.Status{ByHand: true})
+	answered(resources.Status{ManualStop: true})
 	began := now.Add(3 * time.Second)
 	now = now.Add(18 * time.Second)
 	if out := answered(resources.Status{Running: true, Since: began}); len(out.Steps) != 1 || out.Steps[0].Why !=

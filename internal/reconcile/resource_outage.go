@@ -85,7 +85,7 @@ func (m *Machine) account() {
 	case interrupted(m, verdict):
 		m.outage.ill(m.now, time.Time{}, "it started again: by hand, or after a time without a lease or an agent")
 	case m.doing != "" || !m.known:
-	case m.status.ByHand && !(m.heeded && m.outage.since.IsZero()):
+	case m.status.ManualStop && !(m.heeded && m.outage.since.IsZero()):
 		m.outage.ill(m.now, time.Time{}, "it was stopped by hand")
 		m.outage.failed = true
 	// With progress it deploys: that is a start.

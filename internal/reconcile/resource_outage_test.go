@@ -244,9 +244,9 @@ func TestAStopByHandOnAStandbyIsNoOutageOfTheNextOwner(t *testing.T) {
 		m := New(Config{ResourcePolicy: cluster.ResourcePolicy{RunOn: runOn}})
 		before := time.Unix(1_000_000, 0)
 		for _, ago := range []time.Duration{time.Hour, 0} {
-			m.Step(Answered{Question: m.Question(), Status: resources.Status{ByHand: true}}, before.Add(-ago), false)
+			m.Step(Answered{Question: m.Question(), Status: resources.Status{ManualStop: true}}, before.Add(-ago), false)
 			m.Step(ClusterView{Away: true}, before.Add(-ago), false)
-			m.Step(Answered{Question: m.Question(), Status: resources.Status{ByHand: true}}, before.Add(-ago), false)
+			m.Step(Answered{Question: m.Question(), Status: resources.Status{ManualStop: true}}, before.Add(-ago), false)
 		}
 		if got := told(m, true, 10, func(int, time.Time) Event { return ClusterView{} }); got != want {
 			t.Errorf("%s: told %q, want %q", runOn, got, want)
@@ -427,7 +427,7 @@ func TestAnOutageIsToldAgainAfterTheEndOfADarkTime(t *testing.T) {
 	m := New(Config{})
 	m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, time.Unix(999_900, 0), true)
 	got := told(m, true, 30, func(s int, now time.Time) Event {
-		status := resources.Status{ByHand: true}
+		status := resources.Status{ManualStop: true}
 		switch {
 		case s == 12, s == 16:
 			return ClusterView{Dark: s == 12}

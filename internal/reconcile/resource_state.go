@@ -15,9 +15,9 @@ const sameStart = 100 * time.Millisecond
 // saw notes the answer of the OS.
 func (m *Machine) saw(st resources.Status) {
 	m.noteFreeze(st)
-	m.forgiven = m.forgiven && st.Failed && !st.Left
+	m.forgiven = m.forgiven && st.Failed && !st.Leftovers
 	st.Failed = st.Failed && !m.forgiven
-	if m.status.Unfit != "" && st.Unfit == "" && m.doing == "" { // the cause is gone, and its failures
+	if m.status.Ineligible != "" && st.Ineligible == "" && m.doing == "" { // the cause is gone, and its failures
 		m.failure, m.restarts, m.forgiven, st.Failed = "", nil, st.Failed, false
 	}
 	deployed := st.Running && m.status.Pending && !m.status.Progress.IsZero() && m.doing == ""
@@ -32,7 +32,7 @@ func (m *Machine) saw(st resources.Status) {
 		m.pending = st.Progress
 	}
 	// heeded: the failure came from a start since
-	if m.heeded = m.heeded && st.ByHand; st.ByHand && !m.heeded && m.doing == "" {
+	if m.heeded = m.heeded && st.ManualStop; st.ManualStop && !m.heeded && m.doing == "" {
 		m.failure = ""
 	}
 	// A start by another process may still be in progress: its grace counts from when it was made.
@@ -80,7 +80,7 @@ func (m *Machine) judge() {
 		m.sign = m.now
 	}
 	switch {
-	case m.status.ByHand:
+	case m.status.ManualStop:
 		m.expected = false
 	case m.status.Escaped:
 		m.fail(m.status.Detail)
@@ -144,7 +144,7 @@ func (m *Machine) forget(all bool) {
 	if all {
 		m.restarts = nil
 	} else {
-		m.heeded = m.status.ByHand // a stop by hand no longer matters either
+		m.heeded = m.status.ManualStop // a stop by hand no longer matters either
 	}
 	if m.failure != "" && m.known && !runs(m.status) && m.doing == "" {
 		m.failure, m.status.Failed, m.forgiven = "", false, true
@@ -152,7 +152,7 @@ func (m *Machine) forget(all bool) {
 }
 
 // runs reports whether something of the resource runs, whether it serves or not: it must not be reported as ended.
-func runs(st resources.Status) bool { return st.Running || st.Pending || st.Left }
+func runs(st resources.Status) bool { return st.Running || st.Pending || st.Leftovers }
 
 // Running reports whether the operating system says that the resource runs and is not frozen: only then is it
 // probed.
@@ -205,8 +205,8 @@ func (m *Machine) Local(now time.Time) Resource {
 		Failures: Failures{Failure: m.failure, Restarts: m.restarts, FailedAt: m.failedAt, Down: m.outage.open},
 		//safeguard:unknown-is-offline
 		Doing: m.doing, Running: !m.known || runs(m.status), Detail: m.status.Detail,
-		Blocked: m.blocked, Unfit: m.status.Unfit, Restart: m.status.Restart,
-		Freeze: m.freezeState(), Changing: m.status.Pending || m.status.Left, Unmanaged: m.status.Unmanaged}
+		Blocked: m.blocked, Unfit: m.status.Ineligible, Restart: m.status.Restarting,
+		Freeze: m.freezeState(), Changing: m.status.Pending || m.status.Leftovers, Unmanaged: m.status.Unmanaged}
 	switch {
 	case m.isFreezingOrThawing(), m.isFrozen() && m.doing == "" && m.failure == "":
 		lr.State, lr.Detail = cluster.StateFrozen, m.frozenDetail()
@@ -265,9 +265,9 @@ func (m *Machine) describe(lr *Resource, verdict health.Verdict, why string) {
 	m.ready = lr.Healthy || online && (verdict == health.Unknown && m.ready ||
 		(verdict == health.Degraded || verdict == health.Failing) && m.fold.Confirmed())
 	lr.Ready = m.ready
-	if lr.ByHand = m.status.ByHand && !m.heeded && m.doing == ""; lr.ByHand && !m.status.Pending {
-		if lr.Detail = cluster.StoppedByHand + m.Resume; m.status.Unfit != "" {
-			lr.Detail = cluster.StoppedByHand + m.status.Unfit + "; then " + m.Resume
+	if lr.ByHand = m.status.ManualStop && !m.heeded && m.doing == ""; lr.ByHand && !m.status.Pending {
+		if lr.Detail = cluster.StoppedByHand + m.Resume; m.status.Ineligible != "" {
+			lr.Detail = cluster.StoppedByHand + m.status.Ineligible + "; then " + m.Resume
 		}
 	}
 	if online && (verdict == health.Unwell || verdict == health.Hung) && !m.fold.Recovers() {

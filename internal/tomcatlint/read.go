@@ -120,7 +120,7 @@ func (p process) read(own []netip.Addr) Tomcat {
 		return t
 	}
 	if text, err := readFile(filepath.Join(conf, "catalina.properties")); err == nil {
-		maps.Insert(known, java.All(string(text)))
+		maps.Insert(known, java.Properties(string(text)))
 	}
 	var s server
 	d := xml.NewDecoder(strings.NewReader(string(text)))

@@ -55,7 +55,7 @@ func (f *finder) findEscape(ctx context.Context, st resources.Status) (found *es
 	if main, err := proc.Identify(st.PID); err == nil && !isInside(main, b.Cgroup) {
 		// Cgroup version 1 shows an exiting process in the root cgroup.
 		if o, ok := describe(main, "main process"); ok && o.cgroup != "/" {
-			family, _ := proc.Kin(main, b.Mark) // An incomplete list is still useful.
+			family, _ := proc.FindRelated(main, b.Mark) // An incomplete list is still useful.
 			return &escape{outsider: o, killable: append(family, main)}, false
 		}
 	}
@@ -80,7 +80,7 @@ func (f *finder) findEscape(ctx context.Context, st resources.Status) (found *es
 		return findSessionBetween(b.Began, b.Exited, b.Mark), fp.listensInside
 	}
 	first := fp.outsiders[0]
-	cameWithStart := st.Running && !first.Since().Before(b.Began.Add(-clockTick))
+	cameWithStart := st.Running && !first.StartTime().Before(b.Began.Add(-clockTick))
 	if !cameWithStart && !f.responds(ctx) {
 		// Another program occupies the port, which is no escape. The probes fail, and the group can fail over.
 		return findSessionBetween(b.Began, b.Exited, b.Mark), false
@@ -88,7 +88,7 @@ func (f *finder) findEscape(ctx context.Context, st resources.Status) (found *es
 	found = &escape{outsider: first}
 	for _, o := range fp.outsiders {
 		if o.HasMark(b.Mark) {
-			family, _ := proc.Kin(o.ID, b.Mark)
+			family, _ := proc.FindRelated(o.ID, b.Mark)
 			found.killable = append(append(found.killable, o.ID), family...)
 		} else {
 			found.unproven = append(found.unproven, o.ID)

@@ -105,7 +105,7 @@ func (g *Guard) Status(ctx context.Context) (resources.Status, error) {
 		s = g.verify(ctx, s, st)
 	}
 	if s.escape != nil {
-		return resources.Status{Failed: true, Left: true, Escaped: true, Unfit: st.Unfit,
+		return resources.Status{Failed: true, Leftovers: true, Escaped: true, Ineligible: st.Ineligible,
 			Detail: s.escape.violation(g.finder.Spec).Error()}, nil
 	}
 	idle := !s.active && s.calls == 0 && isStopped(st)
@@ -115,7 +115,7 @@ func (g *Guard) Status(ctx context.Context) (resources.Status, error) {
 	return st, nil
 }
 
-func isStopped(st resources.Status) bool { return !st.Running && !st.Pending && !st.Left }
+func isStopped(st resources.Status) bool { return !st.Running && !st.Pending && !st.Leftovers }
 
 // observe records the run that a status describes.
 func (s *state) observe(st resources.Status) {

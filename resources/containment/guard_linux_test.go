@@ -86,7 +86,7 @@ func TestUnprovenListenerBlocksAndSurvives(t *testing.T) {
 		t.Fatal("killed a process that the service did not start")
 	}
 	must(t, listener.Process.Kill())
-	must(t, g.Kill(drivertest.Within(t, time.Minute)))
+	must(t, g.Kill(drivertest.Context(t, time.Minute)))
 	drivertest.WantStatus(t, g, false, false)
 }
 

@@ -121,7 +121,7 @@ func trustedPID(path string) (proc.ID, error) {
 	if err != nil {
 		return proc.ID{}, err
 	}
-	fileAge, processAge := time.Since(time.Unix(file.Mtim.Unix())), clock.Now().Sub(p.Since())
+	fileAge, processAge := time.Since(time.Unix(file.Mtim.Unix())), clock.Now().Sub(p.StartTime())
 	if fileAge > processAge+mtimeSlack {
 		return proc.ID{}, errors.New("the PID was reused")
 	}

@@ -38,7 +38,7 @@ func guardedUnit(t *testing.T, unit, commands string, probes []health.Spec) (*Gu
 		drivertest.Shell(t, "rm -f "+pidPath+"; kill -9 "+strings.Join(instances(t), " ")+" || true")
 		waitFor(t, "the service to exit", func() bool { return len(instances(t)) == 0 })
 	})
-	d, _ := drivertest.Unit(t, func(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
+	d, _ := drivertest.InstallUnit(t, func(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 		s.Exclusive = true
 		return driver.New(s, log)
 	}, fill(unit))
@@ -95,7 +95,7 @@ func TestSystemdEscapedServiceFailsAndIsKilled(t *testing.T) {
 			if len(instances(t)) == 0 {
 				t.Fatal("the service is not running")
 			}
-			must(t, g.Kill(drivertest.Within(t, 30*time.Second)))
+			must(t, g.Kill(drivertest.Context(t, 30*time.Second)))
 			if left := instances(t); len(left) > 0 {
 				t.Errorf("processes %v survived the kill", left)
 			}
@@ -127,7 +127,7 @@ func TestSystemdFrozenServiceIsInsideItsUnit(t *testing.T) {
 	g, d := guardedUnit(t, script, "exec APP", byPort)
 	drivertest.MustStart(t, g)
 	waitFor(t, "the verification", func() bool { return status(t, g).Running && g.snapshot().verified })
-	must(t, g.Freeze(drivertest.Within(t, time.Minute), clock.Now()))
+	must(t, g.Freeze(drivertest.Context(t, time.Minute), clock.Now()))
 
 	nextAgent := NewGuard(d, service(byPort...), func() bool { return true })
 	if st := status(t, nextAgent); !st.Freeze.Confirmed || !nextAgent.snapshot().verified {
@@ -141,11 +141,11 @@ func TestSystemdHelperSessionPreventsFreezeAndIsStopped(t *testing.T) {
 	g, _ := guardedUnit(t, script, "su daemon -s /bin/sh -c 'sleep 600 & echo $! >"+pidPath+"'; exec APP", byPort)
 	drivertest.MustStart(t, g)
 	waitFor(t, "the verification", func() bool { return status(t, g).Running && g.snapshot().verified })
-	if g.Freeze(drivertest.Within(t, time.Minute), clock.Now()) == nil {
+	if g.Freeze(drivertest.Context(t, time.Minute), clock.Now()) == nil {
 		t.Error("a freeze would leave the helper running")
 	}
 	must(t, g.Stop(t.Context(), 1))
-	if drivertest.Alive(drivertest.Number(t, drivertest.Shell(t, "cat "+pidPath))) {
+	if drivertest.Alive(drivertest.Atoi(t, drivertest.Shell(t, "cat "+pidPath))) {
 		t.Error("the helper survived the stop")
 	}
 }
@@ -160,7 +160,7 @@ func TestSystemdProcessResourceWithSu(t *testing.T) {
 	drivertest.MustStart(t, g)
 	waitFor(t, "su to start the service", func() bool { return len(instances(t)) > 1 })
 	drivertest.WantStatus(t, g, false, true)
-	must(t, g.Kill(drivertest.Within(t, 30*time.Second)))
+	must(t, g.Kill(drivertest.Context(t, 30*time.Second)))
 	if left := instances(t); len(left) > 0 {
 		t.Errorf("processes %v survived the kill", left)
 	}
@@ -173,7 +173,7 @@ func TestSystemdUnrelatedSessionSurvives(t *testing.T) {
 	drivertest.Shell(t, "systemd-run --wait sh /tmp/start.sh && grep session- /proc/$(cat "+pidPath+")/cgroup")
 	drivertest.Shell(t, "chown nobody "+pidPath)
 	drivertest.WantStatus(t, g, true, false)
-	must(t, g.Kill(drivertest.Within(t, 30*time.Second)))
+	must(t, g.Kill(drivertest.Context(t, 30*time.Second)))
 	if len(instances(t)) == 0 {
 		t.Error("the unrelated session was killed")
 	}
@@ -187,7 +187,7 @@ func TestSystemdSysVSessionIsAnEscape(t *testing.T) {
 		t.Helper()
 		drivertest.WantError(t, err, proc.ErrStillRunning, "User=")
 		drivertest.Shell(t, "kill -9 "+strings.Join(instances(t), " "))
-		must(t, g.Kill(drivertest.Within(t, 30*time.Second)))
+		must(t, g.Kill(drivertest.Context(t, 30*time.Second)))
 	}
 	for name, probes := range map[string][]health.Spec{"no probe": nil, "slow start": closedPort} {
 		t.Run(name, func(t *testing.T) {
@@ -207,7 +207,7 @@ func TestSystemdSysVSessionIsAnEscape(t *testing.T) {
 		started := make(chan error, 1)
 		go func() { started <- g.Start(t.Context(), 1) }()
 		waitFor(t, "su to return", func() bool { _, err := os.Stat(pidPath); return err == nil })
-		err := g.Kill(drivertest.Within(t, 30*time.Second))
+		err := g.Kill(drivertest.Context(t, 30*time.Second))
 		<-started
 		wantBlocked(t, g, err)
 	})
@@ -241,7 +241,7 @@ func TestSystemdUnidentifiableSessionCausesAWarning(t *testing.T) {
 func TestSystemdDelegatingUnitDoesNotStart(t *testing.T) {
 	g, _ := guardedUnit(t, "ExecStart=/usr/bin/docker run app", "", nil)
 	drivertest.WantError(t, g.Start(t.Context(), 1), nil, "docker run")
-	if status(t, g).Unfit == "" {
+	if status(t, g).Ineligible == "" {
 		t.Error("the node counts as able to run the unit")
 	}
 }

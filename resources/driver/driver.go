@@ -42,7 +42,7 @@ func New(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 }
 
 func newDriver(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
-	if err := errors.Join(validName(s.Name), s.Missing()); err != nil {
+	if err := errors.Join(validName(s.Name), s.CheckRequired()); err != nil {
 		return nil, err
 	}
 	if strings.ContainsAny(s.Group, "\x00\n") {

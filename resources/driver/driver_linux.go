@@ -8,8 +8,8 @@ import (
 	"hacluster/resources/tomcat"
 )
 
-// Unsuited returns why this system cannot run resources of a type as a user; empty: it can.
-func Unsuited(k resources.Kind, _ string) string {
+// UnsupportedReason returns why this system cannot run resources of a type as a user; empty: it can.
+func UnsupportedReason(k resources.Kind, _ string) string {
 	if k == resources.KindWindowsService {
 		return `the type windows-service is for Windows: use type = "systemd"`
 	}
@@ -22,7 +22,7 @@ func Unsuited(k resources.Kind, _ string) string {
 // drivers creates the driver of each type.
 var drivers = map[resources.Kind]resources.NewDriver{
 	resources.KindSystemd: systemd.New,
-	resources.KindTomcat:  tomcat.On(systemd.New),
+	resources.KindTomcat:  tomcat.Wrap(systemd.New),
 	resources.KindShared:  On(systemd.New),
 	resources.KindProcess: newProcess,
 	resources.KindScript:  newScript,
@@ -34,23 +34,29 @@ func UnitState(ctx context.Context, unit string) (active, sub, load string, err 
 	return systemd.UnitState(ctx, unit)
 }
 
-// Absent reports whether systemd has no such unit. If so, it names those of the same type that it has.
-func Absent(ctx context.Context, unit string) (absent bool, others []string, err error) {
-	return systemd.Absent(ctx, unit)
+// IsUnitMissing reports whether systemd has no such unit. If so, it names those of the same type that it has.
+func IsUnitMissing(ctx context.Context, unit string) (absent bool, others []string, err error) {
+	return systemd.IsUnitMissing(ctx, unit)
 }
 
-// Runs reports that a unit is active or activating, or that it is stopping; neither if systemd does not respond.
-func Runs(ctx context.Context, unit string) (runs, stops bool) { return systemd.Runs(ctx, unit) }
+// UnitActivity reports that a unit is active or activating, or that it is stopping; neither if systemd does not respond.
+func UnitActivity(ctx context.Context, unit string) (runs, stops bool) {
+	return systemd.UnitActivity(ctx, unit)
+}
 
-// Pulls lists the units that systemd starts along with one.
-func Pulls(ctx context.Context, unit string) []string { return systemd.Pulls(ctx, unit) }
+// UnitDependencies lists the units that systemd starts along with one.
+func UnitDependencies(ctx context.Context, unit string) []string {
+	return systemd.UnitDependencies(ctx, unit)
+}
 
 // Delegation returns why a unit cannot run an exclusive service, and what to do. Both are empty if no reason is known.
 func Delegation(ctx context.Context, unit string) (cause, remedy string) {
 	return systemd.Delegation(ctx, unit)
 }
 
-// Hollow says why a unit is no service that the cluster could watch and stop; empty: no reason is known.
-func Hollow(ctx context.Context, unit string) string { return systemd.Hollow(ctx, unit) }
+// UnmanageableReason says why a unit is no service that the cluster could watch and stop; empty: no reason is known.
+func UnmanageableReason(ctx context.Context, unit string) string {
+	return systemd.UnmanageableReason(ctx, unit)
+}
 
 func unitWords(ctx context.Context, unit string) string { return systemd.LastLines(ctx, unit) }

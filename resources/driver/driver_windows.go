@@ -12,8 +12,8 @@ import (
 	"hacluster/resources/winsvc"
 )
 
-// Unsuited returns why this system cannot run resources of a type as a user; empty: it can.
-func Unsuited(k resources.Kind, user string) string {
+// UnsupportedReason returns why this system cannot run resources of a type as a user; empty: it can.
+func UnsupportedReason(k resources.Kind, user string) string {
 	if _, ok := drivers[k]; !ok && k != resources.KindAddress {
 		return fmt.Sprintf(`the type %s is for Linux: use type = "windows-service"`, k)
 	}
@@ -26,7 +26,7 @@ func Unsuited(k resources.Kind, user string) string {
 // drivers creates the driver of each type.
 var drivers = map[resources.Kind]resources.NewDriver{
 	resources.KindWindowsService: winsvc.New,
-	resources.KindTomcat: tomcat.On(func(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
+	resources.KindTomcat: tomcat.Wrap(func(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 		s.Unit = serviceOf(s.Unit)
 		return winsvc.New(s, log)
 	}),
@@ -42,27 +42,29 @@ func UnitState(context.Context, string) (active, sub, load string, err error) {
 	return "", "", "", fmt.Errorf("asking for a systemd unit: %w", errors.ErrUnsupported)
 }
 
-// Absent reports whether Windows has no such service. If so, it names those that it has.
-func Absent(_ context.Context, name string) (absent bool, others []string, err error) {
-	return winsvc.Absent(serviceOf(name))
+// IsUnitMissing reports whether Windows has no such service. If so, it names those that it has.
+func IsUnitMissing(_ context.Context, name string) (absent bool, others []string, err error) {
+	return winsvc.IsServiceMissing(serviceOf(name))
 }
 
-// Runs reports that a service is running or starting, or that it is stopping; neither if Windows does not respond.
-func Runs(_ context.Context, name string) (runs, stops bool) { return winsvc.Runs(serviceOf(name)) }
+// UnitActivity reports that a service is running or starting, or that it is stopping; neither if Windows does not respond.
+func UnitActivity(_ context.Context, name string) (runs, stops bool) {
+	return winsvc.ServiceActivity(serviceOf(name))
+}
 
-// Pulls is for systemd only.
-func Pulls(context.Context, string) []string { return nil }
+// UnitDependencies is for systemd only.
+func UnitDependencies(context.Context, string) []string { return nil }
 
 // Delegation applies to systemd units only.
 func Delegation(context.Context, string) (cause, remedy string) { return "", "" }
 
-// Hollow is for units that only stand for others, which Windows does not have.
-func Hollow(context.Context, string) string { return "" }
+// UnmanageableReason is for units that only stand for others, which Windows does not have.
+func UnmanageableReason(context.Context, string) string { return "" }
 
 // UnmanageAll restores the settings of all services that the cluster has taken over, and returns their names.
-func UnmanageAll() ([]string, error) { return winsvc.GiveBackAll() }
+func UnmanageAll() ([]string, error) { return winsvc.UnmanageAll() }
 
-// Refused is for agents, which Windows does not have.
-func Refused(context.Context, resources.Spec, *slog.Logger) string { return "" }
+// ValidateOCFParams is for agents, which Windows does not have.
+func ValidateOCFParams(context.Context, resources.Spec, *slog.Logger) string { return "" }
 
 func unitWords(context.Context, string) string { return "" }

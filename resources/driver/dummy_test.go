@@ -23,7 +23,7 @@ func (d *dummy) Status(context.Context) (resources.Status, error) {
 func TestANewDriverIsOneLine(t *testing.T) {
 	types := resources.Types
 	t.Cleanup(func() { resources.Types = types; delete(drivers, "dummy") })
-	resources.Types = append(slices.Clone(types), resources.Type{Kind: "dummy", Needs: []string{"unit"}})
+	resources.Types = append(slices.Clone(types), resources.Type{Kind: "dummy", Required: []string{"unit"}})
 	spec := resources.Spec{Name: "app", Kind: "dummy", Unit: "app"}
 	if _, err := New(spec, nil); err == nil {
 		t.Error("a type without a driver has one")

@@ -113,7 +113,7 @@ func command(ctx context.Context, s resources.Spec, argv []string, epoch uint64)
 		if err != nil {
 			return nil, fmt.Errorf("reading the secret %s: %w", name, err)
 		}
-		cmd.Env = append(cmd.Env, ocf.Variable(name)+"="+value)
+		cmd.Env = append(cmd.Env, ocf.ParamVariable(name)+"="+value)
 	}
 	return cmd, nil
 }
@@ -122,7 +122,7 @@ func command(ctx context.Context, s resources.Spec, argv []string, epoch uint64)
 // stand in files.
 func hidden(s resources.Spec) map[string]string {
 	values := map[string]string{}
-	maps.Copy(values, s.Sent)
+	maps.Copy(values, s.ProbeSecrets)
 	for name, value := range s.Env { // order-free: fills another map
 		ours := name == "HAD_NODE" || name == "HAD_GROUP" || name == "HAD_RESOURCE" // "tomcat" is in many a line
 		if s.Kind != resources.KindOCF && !ours && (len(value) >= secret.MinRedactLength || secret.IsSensitiveName(name)) {

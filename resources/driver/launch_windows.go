@@ -17,4 +17,4 @@ func describe(st *os.ProcessState) string { return fmt.Sprintf(proc.ExitStatus+"
 func startIn(cmd *exec.Cmd, r *Record) error { return r.Family().Start(cmd) }
 
 // startAlone starts a command that is killed with all that it has started when its context ends. Call end after Wait.
-func startAlone(cmd *exec.Cmd) (end func(), err error) { return proc.StartAlone(cmd) }
+func startAlone(cmd *exec.Cmd) (end func(), err error) { return proc.StartIsolated(cmd) }

@@ -87,13 +87,13 @@ func (d *agent) act(ctx context.Context, argv []string, epoch uint64) error {
 
 // result is nil only for exit code 0.
 func (d *agent) result(action string, code int, said string, err error) error {
-	said = Masked(said, d.spec)
-	why := cmp.Or(ocf.Reason(said), text.OneLine(said))
+	said = MaskSecrets(said, d.spec)
+	why := cmp.Or(ocf.ExitReason(said), text.OneLine(said))
 	switch {
 	case err == nil && code == 0:
 		return nil
 	case err == nil:
-		return &exitError{code, strings.TrimSuffix(ocf.Meaning(code)+": "+why, ": "), said}
+		return &exitError{code, strings.TrimSuffix(ocf.DescribeExitCode(code)+": "+why, ": "), said}
 	case errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled):
 		return fmt.Errorf("%s of %s: not finished in time, killed (pending_timeout gives it longer): %s: %w", action,
 			d.spec.Agent.Name, why, err)
@@ -111,12 +111,12 @@ func (d *agent) outside(ctx context.Context, argv []string, epoch uint64) (o sys
 		return o, err
 	}
 	if end, limited := ctx.Deadline(); limited {
-		cmd.Env = append(cmd.Env, fmt.Sprintf("%s=%d", ocf.Variable("CRM_meta_timeout"), time.Until(end).Milliseconds()))
+		cmd.Env = append(cmd.Env, fmt.Sprintf("%s=%d", ocf.ParamVariable("CRM_meta_timeout"), time.Until(end).Milliseconds()))
 	}
 	// Without an interval an agent takes a monitor for the first look at an unknown service, and checks less carefully.
 	// With one it may wait seconds for a service that is gone, which the proof of a kill does not have.
 	if argv[1] == "monitor" && d.mark.Set() && !d.hasEnded() && !d.killing.Load() {
-		cmd.Env = append(cmd.Env, ocf.Variable("CRM_meta_interval")+"=10000")
+		cmd.Env = append(cmd.Env, ocf.ParamVariable("CRM_meta_interval")+"=10000")
 	}
 	return systemd.Command{Args: cmd.Args, Env: cmd.Env, Folder: filepath.Join(cmp.Or(d.spec.RunDir, d.spec.StateDir),
 		d.spec.Group)}, nil
@@ -178,13 +178,13 @@ func (d *agent) begin(ctx context.Context, epoch uint64) error {
 		return err
 	}
 	log.Close()
-	said := &proc.Tail{Max: proc.TailMax}
-	read, err := proc.Follow(log.Name(), said)
+	said := &proc.TailBuffer{Limit: proc.TailLimit}
+	read, err := proc.FollowLog(log.Name(), said)
 	if err != nil {
 		return err
 	}
-	if os.Mkdir(ocf.Scratch, 0o755) == nil { // the agent names it if it misses it
-		_ = os.Chmod(ocf.Scratch, 0o755) // the umask would keep out services of other users
+	if os.Mkdir(ocf.StateDir, 0o755) == nil { // the agent names it if it misses it
+		_ = os.Chmod(ocf.StateDir, 0o755) // the umask would keep out services of other users
 	}
 	d.mayRun(true)
 	defer clock.Wake(d.changed)
@@ -283,7 +283,7 @@ func (d *agent) Status(ctx context.Context) (resources.Status, error) {
 		if left, err := d.unit.Left(ctx); err == nil && left.None() && d.hasEnded() { // stop says so, and the kernel
 			return resources.Status{Detail: "stopped, though the monitor of its agent does not end"}, nil
 		}
-		return resources.Status{Failed: true, Left: true, Detail: "the monitor of its agent does not end"}, nil
+		return resources.Status{Failed: true, Leftovers: true, Detail: "the monitor of its agent does not end"}, nil
 	}
 	if err != nil {
 		return st, err
@@ -302,10 +302,10 @@ func (d *agent) Status(ctx context.Context) (resources.Status, error) {
 	case unit.Starting(): // also for a former agent of had
 		return starts, nil
 	default:
-		if !st.Left {
+		if !st.Leftovers {
 			d.remainder.Store(time.Now().UnixMilli())
 		}
-		st.Failed, st.Left = true, true
+		st.Failed, st.Leftovers = true, true
 		st.Detail += fmt.Sprintf("; %d processes of it are left, and will be killed", len(left))
 	}
 	return st, nil
@@ -323,7 +323,7 @@ func (d *agent) Watch(ctx context.Context, wake func()) error {
 		return d.script.Watch(ctx, wake)
 	}
 	for wake(); clock.Sleep(ctx, logCheck); {
-		proc.Bound(d.logFile(), d.log)
+		proc.LimitLogSize(d.logFile(), d.log)
 	}
 	return nil
 }
@@ -335,9 +335,9 @@ func (d *agent) watchDeaths(ctx context.Context, wake func()) {
 			clock.Sleep(ctx, logCheck)
 			continue
 		}
-		var end *proc.Death
+		var end *proc.ExitWatcher
 		if len(left.Procs) > 0 {
-			if end, err = proc.WatchDeath(oldest(left.Procs)); errors.Is(err, errors.ErrUnsupported) {
+			if end, err = proc.WatchExit(oldest(left.Procs)); errors.Is(err, errors.ErrUnsupported) {
 				return // the interval has to be enough
 			} else if err != nil { // it has ended meanwhile
 				clock.Sleep(ctx, 10*time.Millisecond)
@@ -354,16 +354,16 @@ func (d *agent) watchDeaths(ctx context.Context, wake func()) {
 	}
 }
 
-// Refused lets the agent of a resource validate its parameters on this node, and returns what it objects to; empty:
+// ValidateOCFParams lets the agent of a resource validate its parameters on this node, and returns what it objects to; empty:
 // nothing.
-func Refused(ctx context.Context, s resources.Spec, log *slog.Logger) string {
+func ValidateOCFParams(ctx context.Context, s resources.Spec, log *slog.Logger) string {
 	d, err := New(s, log)
 	a, is := d.(*agent)
 	if err != nil || !is {
 		return ""
 	}
 	err = a.run(ctx, []string{a.spec.Start[0], "validate-all"}, 0)
-	if exit := (*exitError)(nil); errors.As(err, &exit) && exit.code == ocf.Unimplemented || err == nil {
+	if exit := (*exitError)(nil); errors.As(err, &exit) && exit.code == ocf.ExitUnimplemented || err == nil {
 		return ""
 	}
 	return text.OneLine(err.Error())

@@ -93,14 +93,14 @@ func TestSystemdRunsAnAgent(t *testing.T) {
 	if text := drivertest.Shell(t, "systemctl show "+d.unit.Name()); strings.Contains(text, "s3 $cr") {
 		t.Error("every user can read the secret")
 	}
-	drivertest.Quiet(wakes)
+	drivertest.DrainWakes(wakes)
 	killed := time.Now()
 	drivertest.Shell(t, fmt.Sprint("kill -9 ", st.PID))
 	if seen := <-wakes; seen.Sub(killed) > 5*time.Second {
 		t.Errorf("its death was seen after %v", seen.Sub(killed))
 	}
 	// S2: what is left would disturb the next start, here and on another node.
-	if st := drivertest.WantStatus(t, d, false, true); !st.Left ||
+	if st := drivertest.WantStatus(t, d, false, true); !st.Leftovers ||
 		!strings.Contains(st.Detail, "1 processes of it are left") {
 		t.Errorf("%+v", st)
 	}
@@ -134,28 +134,28 @@ func TestSystemdEndsWhatAnAgentDoesNot(t *testing.T) {
 		t.Errorf("the monitor after a kill has the interval %q", b)
 	}
 	d, _ = newTestAgent(t, "slow-monitor")
-	if st := drivertest.WantStatus(t, d, false, true); !st.Left || !strings.Contains(st.Detail, "does not end") {
+	if st := drivertest.WantStatus(t, d, false, true); !st.Leftovers || !strings.Contains(st.Detail, "does not end") {
 		t.Errorf("%+v", st)
 	}
 	// L1: else no node would ever serve it again
 	if err := d.Kill(t.Context()); err != nil {
 		t.Error(err)
 	}
-	if st := drivertest.WantStatus(t, d, false, false); st.Left {
+	if st := drivertest.WantStatus(t, d, false, false); st.Leftovers {
 		t.Errorf("after a stop that succeeded: %+v", st)
 	}
 	d, _ = newTestAgent(t, "slow-start")
-	drivertest.WantError(t, d.Start(drivertest.Within(t, time.Second), 1), context.DeadlineExceeded, "start of")
+	drivertest.WantError(t, d.Start(drivertest.Context(t, time.Second), 1), context.DeadlineExceeded, "start of")
 	drivertest.WantStatus(t, d, false, false)
 	d, _ = newTestAgent(t, "no-start")
 	drivertest.WantError(t, d.Start(t.Context(), 1), nil, "exit status 6, not configured: no file for $token")
-	if why := Refused(t.Context(), d.spec, d.log); why != "" {
+	if why := ValidateOCFParams(t.Context(), d.spec, d.log); why != "" {
 		t.Errorf("an agent that validates nothing refuses: %s", why)
 	}
 }
 
 func TestAKillDoesNotWaitForAnAgentThatIsAskedForItsAdvice(t *testing.T) {
-	d, ctx := &agent{}, drivertest.Within(t, time.Second)
+	d, ctx := &agent{}, drivertest.Context(t, time.Second)
 	d.meta.Lock() // as while its action meta-data hangs
 	defer d.meta.Unlock()
 	answered := make(chan time.Duration, 1)
@@ -213,12 +213,12 @@ func TestSystemdLeavesSIGPIPEToAnAgent(t *testing.T) {
 
 func TestSystemdAgentsHaveAFolderThatAllCanRead(t *testing.T) {
 	d, _ := newTestAgent(t, "")
-	if aside := ocf.Scratch + "." + d.spec.Name; os.Rename(ocf.Scratch, aside) == nil {
-		defer syscall.Rename(aside, ocf.Scratch)
+	if aside := ocf.StateDir + "." + d.spec.Name; os.Rename(ocf.StateDir, aside) == nil {
+		defer syscall.Rename(aside, ocf.StateDir)
 	}
 	defer syscall.Umask(syscall.Umask(0o027)) // as in had.service
 	drivertest.MustStart(t, d)
-	if mode := drivertest.Shell(t, "stat -c %a "+ocf.Scratch); mode != "755" {
+	if mode := drivertest.Shell(t, "stat -c %a "+ocf.StateDir); mode != "755" {
 		t.Errorf("its mode is %s", mode)
 	}
 }

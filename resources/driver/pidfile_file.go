@@ -86,7 +86,7 @@ func (f *File) recall() (*Record, error) {
 	if r == nil || r.PID == 0 {
 		return nil, nil
 	}
-	if gone, _ := r.Family().Gone(); gone {
+	if gone, _ := r.Family().IsEmpty(); gone {
 		return nil, nil
 	}
 	f.Log.Warn("a program runs, and its pid file was deleted: it is written again", "pid", r.PID, "file", f.path())
@@ -121,7 +121,7 @@ func (f *File) renamed(instance string) bool {
 
 // seek finds a program of this resource by what its environment says.
 func (f *File) seek() *Record {
-	for _, p := range proc.Marked(f.Home()) {
+	for _, p := range proc.FindMarked(f.Home()) {
 		if !f.believes(p) || f.renamed(p.Environ["HAD_INSTANCE"]) {
 			continue
 		}

@@ -108,8 +108,8 @@ func (d *process) Stop(ctx context.Context, _ uint64) error {
 	if freeze, _ := freezeState(*f.rec); freeze.Active() { // it cannot handle the stop signal
 		return d.Kill(ctx)
 	}
-	if f.alive && f.rec.Family().Ask(d.sig) == nil {
-		if w, err := proc.WatchDeath(f.main); err == nil {
+	if f.alive && f.rec.Family().RequestStop(d.sig) == nil {
+		if w, err := proc.WatchExit(f.main); err == nil {
 			select {
 			case <-w.Done():
 			case <-bctx.Done():
@@ -132,7 +132,7 @@ func (d *process) Stop(ctx context.Context, _ uint64) error {
 	if err := ctx.Err(); errors.Is(err, context.Canceled) {
 		return fmt.Errorf("stopping %s: %w", d.spec.Name, err)
 	}
-	if ok, err := f.rec.Family().Gone(); !ok {
+	if ok, err := f.rec.Family().IsEmpty(); !ok {
 		d.log.Warn("stop overran, killing", "err", err)
 	}
 	return d.Kill(context.WithoutCancel(ctx))
@@ -213,7 +213,7 @@ func (d *process) killAll(ctx context.Context, r Record) error {
 			}
 		}
 		if left == 0 {
-			if ok, err := r.Family().Gone(); ok || err != nil {
+			if ok, err := r.Family().IsEmpty(); ok || err != nil {
 				return err
 			}
 		}
@@ -226,7 +226,7 @@ func (d *process) killAll(ctx context.Context, r Record) error {
 // waitEmpty waits until no process of the start is left or ctx ends.
 func (d *process) waitEmpty(ctx context.Context, r Record) {
 	for wait := 2 * time.Millisecond; ; wait = min(2*wait, 25*time.Millisecond) {
-		if ok, err := r.Family().Gone(); err != nil || ok || !clock.Sleep(ctx, wait) {
+		if ok, err := r.Family().IsEmpty(); err != nil || ok || !clock.Sleep(ctx, wait) {
 			return
 		}
 	}
@@ -250,9 +250,9 @@ func (d *process) Watch(ctx context.Context, wake func()) error {
 		changed := d.changed
 		d.mu.Unlock()
 		f, err := d.look()
-		var end *proc.Death
+		var end *proc.ExitWatcher
 		if err == nil && f.alive {
-			end, err = proc.WatchDeath(f.main)
+			end, err = proc.WatchExit(f.main)
 			if errors.Is(err, errors.ErrUnsupported) {
 				return fmt.Errorf("watching process %d: %w", f.main.PID, err)
 			}
@@ -273,7 +273,7 @@ func (d *process) Watch(ctx context.Context, wake func()) error {
 				end.Stop()
 				end = nil
 			case <-size.C:
-				proc.Bound(d.file(".log"), d.log)
+				proc.LimitLogSize(d.file(".log"), d.log)
 			}
 		}
 		end.Stop()

@@ -71,7 +71,7 @@ func (d *process) reapChild(p proc.ID) {
 // Status reads the pid file and asks the kernel about exactly that process.
 func (d *process) Status(context.Context) (resources.Status, error) {
 	st, err := d.status()
-	st.Unfit = Fault(d.spec.Command[0])
+	st.Ineligible = CheckPrograms(d.spec.Command[0])
 	if d.spec.Exclusive && (st.Running || st.Failed) {
 		st.Boundary = d.boundary()
 	}
@@ -94,7 +94,7 @@ func (d *process) status() (resources.Status, error) {
 		}
 		if alive {
 			freeze, err := freezeState(*r)
-			return resources.Status{Running: true, PID: r.PID, Since: main.Since(), Freeze: freeze,
+			return resources.Status{Running: true, PID: r.PID, Since: main.StartTime(), Freeze: freeze,
 				Detail: fmt.Sprintf("process %d runs", r.PID)}, err
 		}
 	}
@@ -105,11 +105,11 @@ func (d *process) status() (resources.Status, error) {
 	case f.main.PID == 0 && err != nil:
 		return resources.Status{Detail: err.Error()}, err
 	case f.alive:
-		return resources.Status{Running: true, PID: f.main.PID, Since: f.main.Since(),
+		return resources.Status{Running: true, PID: f.main.PID, Since: f.main.StartTime(),
 			Detail: fmt.Sprintf("process %d runs", f.main.PID)}, nil
 	}
-	none, err := f.rec.Family().Gone() // main has ended, whatever is visible of the other processes
-	return resources.Status{Failed: true, Left: !none, Detail: d.ending(f, err)}, nil
+	none, err := f.rec.Family().IsEmpty() // main has ended, whatever is visible of the other processes
+	return resources.Status{Failed: true, Leftovers: !none, Detail: d.ending(f, err)}, nil
 }
 
 // ending describes how a start ended, and what is left of it.
@@ -139,5 +139,5 @@ func (d *process) boundary() resources.Boundary {
 	if r == nil || r.Cgroup == "" || r.PID == 0 {
 		return resources.Boundary{}
 	}
-	return resources.Boundary{Cgroup: path.Base(r.Cgroup), Began: r.Family().Main.Since(), Mark: r.Mark(), Launcher: r.PID}
+	return resources.Boundary{Cgroup: path.Base(r.Cgroup), Began: r.Family().Main.StartTime(), Mark: r.Mark(), Launcher: r.PID}
 }

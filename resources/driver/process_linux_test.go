@@ -112,7 +112,7 @@ func TestProcessDeafToTheStopSignalIsKilledAtTheBound(t *testing.T) {
 	d.logged(t, "ready")
 	pid := drivertest.WantStatus(t, d, true, false).PID
 	began := time.Now()
-	if err := d.Stop(drivertest.Within(t, 300*time.Millisecond), 8); err != nil {
+	if err := d.Stop(drivertest.Context(t, 300*time.Millisecond), 8); err != nil {
 		t.Fatal(err)
 	}
 	if took := time.Since(began); took < 300*time.Millisecond || took > 5*time.Second {
@@ -191,12 +191,12 @@ func TestProcessGrandchildrenThatForkedAwayAreCaught(t *testing.T) {
 		for _, cg := range []bool{true, false} {
 			for name, end := range map[string]func(*process) error{
 				"Kill": func(d *process) error { return d.Kill(context.Background()) },
-				"Stop": func(d *process) error { return d.Stop(drivertest.Within(t, 500*time.Millisecond), 8) },
+				"Stop": func(d *process) error { return d.Stop(drivertest.Context(t, 500*time.Millisecond), 8) },
 			} {
 				t.Run(fmt.Sprintf("%s, cgroup %v, %s", mode, cg, name), func(t *testing.T) {
 					d := newTestProcess(t, mode, func(s *resources.Spec) { s.StopBudget = 400 * time.Millisecond })
 					drivertest.MustStart(t, d)
-					grandchild := drivertest.Number(t, d.logged(t, "deaf "))
+					grandchild := drivertest.Atoi(t, d.logged(t, "deaf "))
 					r, err := d.pid.Read()
 					if err != nil {
 						t.Fatal(err)
@@ -208,11 +208,11 @@ func TestProcessGrandchildrenThatForkedAwayAreCaught(t *testing.T) {
 						withoutCgroup(t, d)
 					}
 					testutil.Eventually(t, "the child to end", func() bool {
-						return !drivertest.Alive(drivertest.Number(t, d.logged(t, "child ")))
+						return !drivertest.Alive(drivertest.Atoi(t, d.logged(t, "child ")))
 					})
 					if mode == "orphans" {
 						testutil.Eventually(t, "main to end", func() bool { return !drivertest.Alive(r.PID) })
-						if st := drivertest.WantStatus(t, d, false, true); !st.Left ||
+						if st := drivertest.WantStatus(t, d, false, true); !st.Leftovers ||
 							!strings.Contains(st.Detail, "1 of the processes it started are left") {
 							t.Fatalf("got %+v, want the grandchild in it", st)
 						}
@@ -226,7 +226,7 @@ func TestProcessGrandchildrenThatForkedAwayAreCaught(t *testing.T) {
 					if drivertest.Alive(grandchild) {
 						t.Fatal("the grandchild is alive")
 					}
-					if st := drivertest.WantStatus(t, d, false, false); st.Left {
+					if st := drivertest.WantStatus(t, d, false, false); st.Leftovers {
 						t.Fatalf("after the kill: got %+v, want nothing left", st)
 					}
 				})
@@ -238,7 +238,7 @@ func TestProcessGrandchildrenThatForkedAwayAreCaught(t *testing.T) {
 func TestProcessStartClearsWhatAnEarlierStartLeft(t *testing.T) {
 	d := newTestProcess(t, "orphans", nil)
 	drivertest.MustStart(t, d)
-	first := drivertest.Number(t, d.logged(t, "deaf "))
+	first := drivertest.Atoi(t, d.logged(t, "deaf "))
 	testutil.Eventually(t, "main to end", func() bool { st, _ := d.Status(context.Background()); return st.Failed })
 	drivertest.MustStart(t, d)
 	if drivertest.Alive(first) {
@@ -258,7 +258,7 @@ func TestProcessDeathWakesAtOnce(t *testing.T) {
 					drivertest.MustStart(t, d)
 				}
 				wakes := drivertest.Watch(t, d)
-				drivertest.Quiet(wakes)
+				drivertest.DrainWakes(wakes)
 				pid := drivertest.WantStatus(t, d, true, false).PID
 				began := time.Now()
 				if err := unix.Kill(pid, unix.SIGKILL); err != nil {
@@ -285,10 +285,10 @@ func TestProcessWatchFollowsTheNextStart(t *testing.T) {
 	d := newTestProcess(t, "wait", nil)
 	wakes := drivertest.Watch(t, d)
 	for range 3 {
-		drivertest.Quiet(wakes)
+		drivertest.DrainWakes(wakes)
 		drivertest.MustStart(t, d)
 		<-wakes
-		drivertest.Quiet(wakes)
+		drivertest.DrainWakes(wakes)
 		if err := unix.Kill(drivertest.WantStatus(t, d, true, false).PID, unix.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
@@ -452,7 +452,7 @@ func TestProcessStrangerWithAReusedPIDIsLeftAlone(t *testing.T) {
 			if s, err := d.Status(context.Background()); err != nil || s.Running || s.PID != 0 {
 				t.Fatalf("Status: got %+v, %v, want not running", s, err)
 			}
-			if err := errors.Join(d.Stop(drivertest.Within(t, time.Second), 1), d.Kill(context.Background())); err != nil {
+			if err := errors.Join(d.Stop(drivertest.Context(t, time.Second), 1), d.Kill(context.Background())); err != nil {
 				t.Fatal(err)
 			}
 			if !drivertest.Alive(st.PID) {
@@ -549,7 +549,7 @@ func TestAProcessWithoutItsProgramIsUnfit(t *testing.T) {
 		t.Fatal(err)
 	}
 	st, err := d.Status(t.Context())
-	if err != nil || st.Running || st.Unfit != "program /nonexistent/program does not exist" {
+	if err != nil || st.Running || st.Ineligible != "program /nonexistent/program does not exist" {
 		t.Fatalf("%+v, %v", st, err)
 	}
 }

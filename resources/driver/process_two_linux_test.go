@@ -47,7 +47,7 @@ func TestAKillBesideAnotherOneNeverLosesTheNextStart(t *testing.T) {
 
 // marked lists the living processes with a variable in their environment, and kills them.
 func marked(t *testing.T, variable string) (pids []int) {
-	all, err := proc.All()
+	all, err := proc.List()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +75,7 @@ func TestWhatHidesItsEnvironmentIsNotCalledGone(t *testing.T) {
 	withoutCgroup(t, d)
 	testutil.Eventually(t, "main to end",
 		func() bool { st, err := d.Status(context.Background()); return err == nil && st.Failed })
-	if st := drivertest.WantStatus(t, d, false, true); !st.Left || strings.Contains(st.Detail, "CAP_SYS_PTRACE") {
+	if st := drivertest.WantStatus(t, d, false, true); !st.Leftovers || strings.Contains(st.Detail, "CAP_SYS_PTRACE") {
 		t.Fatalf("with the right to see it: %+v", st)
 	}
 	for bounds, want := range map[string]string{
@@ -130,7 +130,7 @@ func TestAKillTakesTheTimeThatItsCallerGivesIt(t *testing.T) {
 	defer func() { d.spec.StopBudget = usual }()
 	drivertest.WantError(t, d.Kill(t.Context()), context.DeadlineExceeded, "another kill hangs")
 	time.AfterFunc(10*d.spec.StopBudget, d.endTurn)
-	if err := d.Kill(drivertest.Within(t, 10*time.Second)); err != nil {
+	if err := d.Kill(drivertest.Context(t, 10*time.Second)); err != nil {
 		t.Error(err)
 	}
 }
@@ -139,7 +139,7 @@ func TestAKillTakesTheTimeThatItsCallerGivesIt(t *testing.T) {
 func TestSystemdRestartOfTheAgentKeepsItsProcesses(t *testing.T) {
 	drivertest.NeedSystemd(t)
 	d := newTestProcess(t, "wait", nil)
-	agent, unit := drivertest.Unit(t, New, fmt.Sprintf("KillMode=process\nDelegate=yes\nEnvironment=%s=agent-service\n"+
+	agent, unit := drivertest.InstallUnit(t, New, fmt.Sprintf("KillMode=process\nDelegate=yes\nEnvironment=%s=agent-service\n"+
 		"ExecStart=%s %s %s", helperVar, self(t), d.spec.Name, d.spec.StateDir))
 	drivertest.MustStart(t, agent)
 	testutil.Eventually(t, "the resource", func() bool {

@@ -85,7 +85,7 @@ func status(t *testing.T, d resources.Driver, what string, ok func(resources.Sta
 }
 
 func running(st resources.Status) bool { return st.Running }
-func ended(st resources.Status) bool   { return !st.Running && !st.Left }
+func ended(st resources.Status) bool   { return !st.Running && !st.Leftovers }
 
 func TestAProcessIsAskedToEnd(t *testing.T) {
 	d := played(t, "polite")
@@ -125,7 +125,7 @@ func TestWhatAProcessLeavesBehindIsKilled(t *testing.T) {
 	}
 	next := open(d.spec.StateDir, "orphans")
 	if st := status(t, next, "ended with something left", func(st resources.Status) bool {
-		return st.Failed && st.Left
+		return st.Failed && st.Leftovers
 	}); !strings.Contains(st.Detail, "of the processes it started are left") {
 		t.Errorf("the status is %+v", st)
 	}

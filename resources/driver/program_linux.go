@@ -28,8 +28,8 @@ func Find(name string) (string, error) {
 	return "", fmt.Errorf("program %q is not in %s: %w", name, proc.SearchPath, fs.ErrNotExist)
 }
 
-// Fault says which of the programs this node cannot execute, and why; empty: nothing is known against any.
-func Fault(names ...string) string {
+// CheckPrograms says which of the programs this node cannot execute, and why; empty: nothing is known against any.
+func CheckPrograms(names ...string) string {
 	for _, name := range names {
 		path, err := Find(name)
 		if err != nil {

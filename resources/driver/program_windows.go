@@ -21,8 +21,8 @@ func Find(name string) (string, error) {
 	return path, err
 }
 
-// Fault says which of the programs this node cannot execute, and why; empty: nothing is known against any.
-func Fault(names ...string) string {
+// CheckPrograms says which of the programs this node cannot execute, and why; empty: nothing is known against any.
+func CheckPrograms(names ...string) string {
 	for _, name := range names {
 		if _, err := Find(name); err != nil {
 			return fmt.Sprintf("program %s is not installed", name)

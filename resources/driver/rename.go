@@ -71,8 +71,8 @@ func home(s resources.Spec) identity {
 	return id
 }
 
-// Home is the NAME=VALUE in the environment of all that the start command of a script has started.
-func Home(s resources.Spec) string { return home(s).String() }
+// ScriptMark is the NAME=VALUE in the environment of all that the start command of a script has started.
+func ScriptMark(s resources.Spec) string { return home(s).String() }
 
 func (id identity) String() string {
 	if b, err := os.ReadFile(id.file); err == nil && len(b) > 0 {

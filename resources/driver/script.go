@@ -69,7 +69,7 @@ func (d *script) Start(ctx context.Context, epoch uint64) error {
 		silent(fmt.Errorf("%w: no line of output for %s", context.DeadlineExceeded, limit))
 	})
 	defer watch.Stop()
-	if why := Fault(d.spec.Programs()...); why != "" { // without stop and status its end could not be proven
+	if why := CheckPrograms(d.spec.Programs()...); why != "" { // without stop and status its end could not be proven
 		return fmt.Errorf("running start: %s", why)
 	}
 	may := d.mark.Set()
@@ -170,8 +170,8 @@ func (d *script) ask(ctx context.Context, epoch uint64) (resources.Status, error
 	if exit, ok := errors.AsType[*exitError](err); ok {
 		code, said = exit.code, exit.output
 	} else if d.never(err) {
-		why := cmp.Or(Fault(d.spec.Programs()...), text.OneLine(err.Error()))
-		return resources.Status{Detail: "not started: " + why, Unfit: why}, nil
+		why := cmp.Or(CheckPrograms(d.spec.Programs()...), text.OneLine(err.Error()))
+		return resources.Status{Detail: "not started: " + why, Ineligible: why}, nil
 	} else if err != nil {
 		if Unexecuted(err) {
 			err = fmt.Errorf("%w; put it back: only it knows whether the service runs", err)
@@ -182,7 +182,7 @@ func (d *script) ask(ctx context.Context, epoch uint64) (resources.Status, error
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !known && !d.spec.Exclusive && (d.ended || !d.answered) { // it may run twice: the result of stop is enough
-		st, known = resources.Status{Failed: true, Left: true,
+		st, known = resources.Status{Failed: true, Leftovers: true,
 			Detail: text.OneLine("status: no answer: " + err.Error())}, true
 	}
 	if !known {
@@ -193,14 +193,14 @@ func (d *script) ask(ctx context.Context, epoch uint64) (resources.Status, error
 	if st.Running {
 		d.ended = false
 	}
-	if st.Left && d.ended {
-		st.Left, st.Failed = false, false
+	if st.Leftovers && d.ended {
+		st.Leftovers, st.Failed = false, false
 		st.Detail += "; stop was run"
 	}
-	if st.Running || !st.Left {
+	if st.Running || !st.Leftovers {
 		d.mayRun(st.Running)
 	}
-	st.Unfit = cmp.Or(Fault(d.spec.Programs()...), st.Unfit)
+	st.Ineligible = cmp.Or(CheckPrograms(d.spec.Programs()...), st.Ineligible)
 	return st, nil
 }
 
@@ -212,9 +212,9 @@ func lsbStatus(code int, _ string) (st resources.Status, known bool) {
 	case 0:
 		return resources.Status{Running: true, Detail: "status: running"}, true
 	case 1:
-		return resources.Status{Failed: true, Left: true, Detail: "status: dead, its pid file is left (exit 1)"}, true
+		return resources.Status{Failed: true, Leftovers: true, Detail: "status: dead, its pid file is left (exit 1)"}, true
 	case 2:
-		return resources.Status{Failed: true, Left: true, Detail: "status: dead, its lock file is left (exit 2)"}, true
+		return resources.Status{Failed: true, Leftovers: true, Detail: "status: dead, its lock file is left (exit 2)"}, true
 	case 3, 7:
 		return resources.Status{Detail: "status: stopped"}, true
 	}
@@ -236,7 +236,7 @@ func (d *script) Watch(ctx context.Context, wake func()) error {
 			wake()
 		}
 		last, lastErr = st, err
-		proc.Bound(d.logFile(), d.log)
+		proc.LimitLogSize(d.logFile(), d.log)
 		select {
 		case <-ctx.Done():
 			return nil
@@ -266,7 +266,7 @@ func (d *script) runWithLines(ctx context.Context, argv []string, epoch uint64, 
 	if err != nil {
 		return err
 	}
-	out := &proc.Tail{Max: proc.TailMax, Line: line, Hide: hidden(d.spec)}
+	out := &proc.TailBuffer{Limit: proc.TailLimit, OnLine: line, Secrets: hidden(d.spec)}
 	cmd.Stdout, cmd.Stderr = out, out
 	cmd.WaitDelay = pipeDelay
 	read := func() {}
@@ -277,7 +277,7 @@ func (d *script) runWithLines(ctx context.Context, argv []string, epoch uint64, 
 		}
 		defer log.Close()
 		cmd.Env = append(cmd.Env, home(d.spec).String())
-		if read, err = proc.Follow(log.Name(), out); err != nil {
+		if read, err = proc.FollowLog(log.Name(), out); err != nil {
 			return err
 		}
 		cmd.Stdout, cmd.Stderr = log, log

@@ -33,7 +33,7 @@ func (d *script) Kill(ctx context.Context) error {
 	st, err := d.settled(orderly, stopErr == nil)
 	//safeguard:script-outlives-stop
 	if err != nil || st.Running || st == stillStopping {
-		for _, p := range proc.Marked(home(d.spec).String()) {
+		for _, p := range proc.FindMarked(home(d.spec).String()) {
 			_ = p.Signal(syscall.SIGKILL) // status tells what is left
 		}
 		// The time may be used up: status must be asked all the same.
@@ -96,7 +96,7 @@ func (d *script) linger(c *stopCommand) bool {
 		defer d.stopping().Release()
 		defer c.end()
 		for clock.Sleep(c.ctx, 500*time.Millisecond) {
-			if st, err := d.ask(c.ctx, 0); err == nil && !st.Running && !st.Left {
+			if st, err := d.ask(c.ctx, 0); err == nil && !st.Running && !st.Leftovers {
 				return
 			}
 		}
@@ -109,7 +109,7 @@ func (d *script) stopping() Claim {
 	return StopOf(d.spec.RunDir, d.spec.Group, d.spec.Name)
 }
 
-var stillStopping = resources.Status{Failed: true, Left: true, Detail: "the stop command of a kill still runs"}
+var stillStopping = resources.Status{Failed: true, Leftovers: true, Detail: "the stop command of a kill still runs"}
 
 // status is ask, unless a stop command lingers: that would end a service that is adopted or started meanwhile.
 func (d *script) status(ctx context.Context, epoch uint64) (resources.Status, error) {
@@ -127,7 +127,7 @@ func (d *script) killed(st resources.Status, err, stopErr error) error {
 		return fmt.Errorf("killing %s: %w", d.spec.Name, errors.Join(stopErr, err))
 	case st.Running && stopErr == nil:
 		return fmt.Errorf("killing %s: %w", d.spec.Name, d.stopIgnored())
-	case st.Running || st.Left:
+	case st.Running || st.Leftovers:
 		return fmt.Errorf("killing %s: status says: %s: %w", d.spec.Name, st.Detail, errors.Join(ErrStillRunning, stopErr))
 	}
 	return nil

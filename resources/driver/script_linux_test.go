@@ -85,7 +85,7 @@ func TestScriptStatusCodes(t *testing.T) {
 func TestScriptThatHangsIsKilledAsAGroup(t *testing.T) {
 	d, dir := newTestScript(t, `sh -c 'echo $$ > %D/pid; sleep 100' & echo waiting; wait`, removeUp, askUp)
 	began := time.Now()
-	err := d.Start(drivertest.Within(t, 500*time.Millisecond), 1)
+	err := d.Start(drivertest.Context(t, 500*time.Millisecond), 1)
 	drivertest.WantError(t, err, context.DeadlineExceeded, "not finished in time, killed: output: waiting")
 	if took := time.Since(began); took > 5*time.Second {
 		t.Fatalf("took %v", took)
@@ -94,7 +94,7 @@ func TestScriptThatHangsIsKilledAsAGroup(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pid := drivertest.Number(t, strings.TrimSpace(string(b)))
+	pid := drivertest.Atoi(t, strings.TrimSpace(string(b)))
 	testutil.Eventually(t, "the child to end", func() bool { return !drivertest.Alive(pid) })
 }
 
@@ -132,7 +132,7 @@ func TestScriptErrorCarriesTheEndOfItsOutput(t *testing.T) {
 		`i=0; while [ $i -lt 3000 ]; do echo "line $i"; i=$((i+1)); done; echo no such disk >&2; exit 5`, removeUp, askUp)
 	err := d.Start(context.Background(), 1)
 	drivertest.WantError(t, err, nil, "line 2999 no such disk")
-	if n := len(err.Error()); n > proc.TailMax+200 {
+	if n := len(err.Error()); n > proc.TailLimit+200 {
 		t.Fatalf("error has %d bytes", n)
 	}
 }
@@ -141,7 +141,7 @@ func TestScriptStartThatStatusDenies(t *testing.T) {
 	d, _ := newTestScript(t, "true", "true", "exit 1")
 	drivertest.WantError(t, d.Start(context.Background(), 1), nil, "confirming start: status says: status: dead")
 	d, _ = newTestScript(t, "true", "true", "exit 3")
-	drivertest.WantError(t, d.Start(drivertest.Within(t, 2*time.Second), 1), context.DeadlineExceeded, "status: stopped")
+	drivertest.WantError(t, d.Start(drivertest.Context(t, 2*time.Second), 1), context.DeadlineExceeded, "status: stopped")
 }
 
 // S2: what cannot be shown to be down is never reported as killed.
@@ -164,7 +164,7 @@ func TestScriptKillBelievesOnlyStatus(t *testing.T) {
 			if err := os.WriteFile(filepath.Join(dir, "up"), nil, 0o644); err != nil {
 				t.Fatal(err)
 			}
-			err := d.Kill(drivertest.Within(t, 300*time.Millisecond))
+			err := d.Kill(drivertest.Context(t, 300*time.Millisecond))
 			if c.text == "" {
 				if err != nil {
 					t.Fatal(err)
@@ -187,10 +187,10 @@ func TestScriptKillEndsWhatStopDoesNot(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			d, _ := newTestScript(t, `setsid sleep 1000 >/dev/null & echo $! > %D/pid`, stop, alive)
-			if err := d.Start(drivertest.Within(t, 10*time.Second), 1); err != nil {
+			if err := d.Start(drivertest.Context(t, 10*time.Second), 1); err != nil {
 				t.Fatal(err)
 			}
-			if err := d.Kill(drivertest.Within(t, time.Second)); err != nil {
+			if err := d.Kill(drivertest.Context(t, time.Second)); err != nil {
 				t.Fatal(err)
 			}
 			if st, err := d.Status(t.Context()); err != nil || st.Running {
@@ -206,7 +206,7 @@ func TestASlowStopGoesOnWhereNoKillFindsTheService(t *testing.T) {
 	d, dir := newTestScript(t, `setsid env -i sleep 100 >/dev/null & echo $! > %D/pid`,
 		`echo $$ >> %D/stops; until test -e %D/go; do sleep 0.05; done; kill $(cat %D/pid); sleep 100`, alive)
 	d.spec.RunDir = t.TempDir()
-	if err := d.Start(drivertest.Within(t, 10*time.Second), 1); err != nil {
+	if err := d.Start(drivertest.Context(t, 10*time.Second), 1); err != nil {
 		t.Fatal(err)
 	}
 	stops := func() (running int) {
@@ -219,7 +219,7 @@ func TestASlowStopGoesOnWhereNoKillFindsTheService(t *testing.T) {
 		return running
 	}
 	for range 2 {
-		drivertest.WantError(t, d.Kill(drivertest.Within(t, time.Second)), ErrStillRunning, "not finished in time")
+		drivertest.WantError(t, d.Kill(drivertest.Context(t, time.Second)), ErrStillRunning, "not finished in time")
 		if n := stops(); n != 1 {
 			t.Errorf("%d stop commands go on", n)
 		}
@@ -228,14 +228,14 @@ func TestASlowStopGoesOnWhereNoKillFindsTheService(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if st, err := other.Status(t.Context()); err != nil || st.Running || !st.Left {
+	if st, err := other.Status(t.Context()); err != nil || st.Running || !st.Leftovers {
 		t.Errorf("a service that is about to be stopped could be adopted: %+v, %v", st, err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "go"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
 	testutil.EventuallySucceeds(t, "the service has ended, and then its stop command", func() error {
-		if st, err := d.Status(t.Context()); err != nil || st.Running || st.Left || stops() != 0 {
+		if st, err := d.Status(t.Context()); err != nil || st.Running || st.Leftovers || stops() != 0 {
 			return fmt.Errorf("%+v, %v, %d stop commands", st, err, stops())
 		}
 		return nil
@@ -247,7 +247,7 @@ func TestARenamedScriptKeepsItsProcesses(t *testing.T) {
 	const alive = `grep -qs "^State:.[RSD]" /proc/$(cat %D/pid)/status || exit 3`
 	d, _ := newTestScript(t, `setsid sleep 100 >/dev/null & echo $! > %D/pid`, `exit 1`, alive)
 	d.spec.RunDir = t.TempDir()
-	if err := d.Start(drivertest.Within(t, 10*time.Second), 1); err != nil {
+	if err := d.Start(drivertest.Context(t, 10*time.Second), 1); err != nil {
 		t.Fatal(err)
 	}
 	spec := d.spec
@@ -255,14 +255,14 @@ func TestARenamedScriptKeepsItsProcesses(t *testing.T) {
 	if err := Rename(d.spec, spec); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.Kill(drivertest.Within(t, time.Second)); err == nil {
+	if err := d.Kill(drivertest.Context(t, time.Second)); err == nil {
 		t.Fatal("the next resource of the former name has killed the service")
 	}
 	renamed, err := New(spec, drivertest.Log(t))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := renamed.Kill(drivertest.Within(t, time.Second)); err != nil {
+	if err := renamed.Kill(drivertest.Context(t, time.Second)); err != nil {
 		t.Error(err)
 	}
 }
@@ -273,8 +273,8 @@ func TestScriptKillHasTheTimeOfItsCaller(t *testing.T) {
 	d, dir := newTestScript(t, `setsid sleep 100 >/dev/null & echo $! > %D/pid`,
 		`sleep 1; `+alive+`; touch %D/orderly; kill $(cat %D/pid)`, alive)
 	d.spec.StopBudget = 100 * time.Millisecond
-	for _, ctx := range []context.Context{context.Background(), drivertest.Within(t, 20*time.Second)} {
-		if err := errors.Join(d.Start(drivertest.Within(t, 10*time.Second), 1), d.Kill(ctx)); err != nil {
+	for _, ctx := range []context.Context{context.Background(), drivertest.Context(t, 20*time.Second)} {
+		if err := errors.Join(d.Start(drivertest.Context(t, 10*time.Second), 1), d.Kill(ctx)); err != nil {
 			t.Fatal(err)
 		}
 		_, long := ctx.Deadline()
@@ -358,7 +358,7 @@ func TestScriptStopsByTheWordOfStatus(t *testing.T) {
 			t.Parallel()
 			d, _ := newTestScript(t, "true", c.stop, c.status)
 			d.spec.Exclusive = c.exclusive
-			err := d.Kill(drivertest.Within(t, 2*time.Second))
+			err := d.Kill(drivertest.Context(t, 2*time.Second))
 			if c.want != "" {
 				drivertest.WantError(t, err, nil, c.want)
 				return
@@ -366,7 +366,7 @@ func TestScriptStopsByTheWordOfStatus(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if st, err := d.Status(t.Context()); err != nil || st.Running || c.exclusive && (st.Left || st.Failed) {
+			if st, err := d.Status(t.Context()); err != nil || st.Running || c.exclusive && (st.Leftovers || st.Failed) {
 				t.Errorf("afterwards: %+v, %v, want it stopped", st, err)
 			}
 		})
@@ -400,7 +400,7 @@ func TestAScriptWithoutItsProgramIsStoppedAndUnfit(t *testing.T) {
 		t.Helper()
 		d := open()
 		st, err := d.Status(t.Context())
-		if err != nil || st.Running || st.Left || !strings.Contains(st.Unfit, why) || !strings.Contains(st.Unfit, job) {
+		if err != nil || st.Running || st.Leftovers || !strings.Contains(st.Ineligible, why) || !strings.Contains(st.Ineligible, job) {
 			t.Fatalf("status: %+v, %v, want unfit: %s", st, err, why)
 		}
 		drivertest.WantError(t, d.Start(t.Context(), 1), nil, why)

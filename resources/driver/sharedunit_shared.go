@@ -61,7 +61,7 @@ func (u *unit) Status(ctx context.Context) (resources.Status, error) {
 		return resources.Status{Detail: "not used by this group"}, nil
 	}
 	st, err := u.real.Status(ctx)
-	st.Left, st.ByHand, st.Restart = false, false, false // for the resource that runs it
+	st.Leftovers, st.ManualStop, st.Restarting = false, false, false // for the resource that runs it
 	st.Freeze = resources.FreezeState{}
 	return st, err
 }

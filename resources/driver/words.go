@@ -10,11 +10,11 @@ import (
 	"hacluster/resources"
 )
 
-// LastWords returns the line by which a resource explained a failure; empty: there is none. Only a program that ended
+// LastErrorLine returns the line by which a resource explained a failure; empty: there is none. Only a program that ended
 // unexpectedly had something to say.
-func LastWords(ctx context.Context, s resources.Spec, failure string) string {
+func LastErrorLine(ctx context.Context, s resources.Spec, failure string) string {
 	if s.Unit != "" {
-		return proc.LastWords(Masked(unitWords(ctx, resources.UnitName(s.Unit)), s))
+		return proc.LastErrorLine(MaskSecrets(unitWords(ctx, resources.UnitName(s.Unit)), s))
 	}
 	if !strings.Contains(failure, proc.ExitStatus) || LogFile(s) == "" ||
 		s.Kind == resources.KindOCF { // the agent said it
@@ -26,10 +26,10 @@ func LastWords(ctx context.Context, s resources.Spec, failure string) string {
 	}
 	defer f.Close()
 	//safeguard:words-with-secrets
-	return proc.LastWords(Masked(proc.End(f, 8<<10), s))
+	return proc.LastErrorLine(MaskSecrets(proc.ReadTail(f, 8<<10), s))
 }
 
-// Masked replaces the secrets of a resource in what it has written: that may become part of the history.
-func Masked(text string, s resources.Spec) string {
+// MaskSecrets replaces the secrets of a resource in what it has written: that may become part of the history.
+func MaskSecrets(text string, s resources.Spec) string {
 	return secret.Redact(secret.RedactKnown(text, hidden(s)))
 }

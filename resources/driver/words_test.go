@@ -10,8 +10,8 @@ import (
 // The history is for everybody who may look at the cluster; the environment of a service is not.
 func TestTheLastWordsHaveNoSecrets(t *testing.T) {
 	s := resources.Spec{Kind: resources.KindProcess, Group: "g", Name: "app", StateDir: t.TempDir(),
-		Env:  map[string]string{"PASSWORD": "s3cret", "HAD_RESOURCE": "tomcat"},
-		Sent: map[string]string{"page.X-Api": "k3y-of-probe"}}
+		Env:          map[string]string{"PASSWORD": "s3cret", "HAD_RESOURCE": "tomcat"},
+		ProbeSecrets: map[string]string{"page.X-Api": "k3y-of-probe"}}
 	for said, want := range map[string]string{
 		"cannot serve k3y-of-probe in org.apache.tomcat":         "cannot serve $page.X-Api in org.apache.tomcat",
 		"login failed for idm:s3cret":                            "login failed for idm:$PASSWORD",
@@ -20,7 +20,7 @@ func TestTheLastWordsHaveNoSecrets(t *testing.T) {
 		if err := os.WriteFile(LogFile(s), []byte(said+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got := LastWords(t.Context(), s, "ended unexpectedly: exit status 1"); got != want {
+		if got := LastErrorLine(t.Context(), s, "ended unexpectedly: exit status 1"); got != want {
 			t.Errorf("got %q", got)
 		}
 	}
@@ -29,7 +29,7 @@ func TestTheLastWordsHaveNoSecrets(t *testing.T) {
 // TestNodesRefuseTypesWithoutADriver: a configuration that a node cannot run is refused, and does not fail there.
 func TestNodesRefuseTypesWithoutADriver(t *testing.T) {
 	for _, k := range resources.Kinds() {
-		if _, ok := drivers[k]; !ok && k != resources.KindAddress && Unsuited(k, "") == "" {
+		if _, ok := drivers[k]; !ok && k != resources.KindAddress && UnsupportedReason(k, "") == "" {
 			t.Errorf("the type %s has no driver here, and Unsuited does not say so", k)
 		}
 	}

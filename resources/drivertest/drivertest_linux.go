@@ -50,8 +50,8 @@ func Watch(t *testing.T, d resources.Driver) <-chan time.Time {
 	return wakes
 }
 
-// Quiet takes wakes away until none has come for a while.
-func Quiet(wakes <-chan time.Time) {
+// DrainWakes takes wakes away until none has come for a while.
+func DrainWakes(wakes <-chan time.Time) {
 	for {
 		select {
 		case <-wakes:
@@ -82,8 +82,8 @@ func MustStart(t *testing.T, d resources.Driver) {
 	}
 }
 
-// Within returns a context that ends after d, or with the test.
-func Within(t *testing.T, d time.Duration) context.Context {
+// Context returns a context that ends after d, or with the test.
+func Context(t *testing.T, d time.Duration) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	t.Cleanup(cancel)
@@ -98,8 +98,8 @@ func WantError(t *testing.T, err, want error, text string) {
 	}
 }
 
-// Number parses s, or ends the test.
-func Number(t *testing.T, s string) int {
+// Atoi parses s, or ends the test.
+func Atoi(t *testing.T, s string) int {
 	t.Helper()
 	n, err := strconv.Atoi(s)
 	if err != nil {
@@ -129,9 +129,9 @@ func Shell(t *testing.T, cmd string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// Unit installs a unit until the test ends, and returns its driver and its name. In the lines of the service, %D
+// InstallUnit installs a unit until the test ends, and returns its driver and its name. In the lines of the service, %D
 // stands for a folder of its own and %U for that name.
-func Unit(t *testing.T, open resources.NewDriver,
+func InstallUnit(t *testing.T, open resources.NewDriver,
 	service string) (resources.Driver, string) {
 	t.Helper()
 	NeedSystemd(t)

@@ -23,14 +23,14 @@ import (
 const (
 	root = "/usr/lib/ocf" // where packages install agents: below it, in resource.d/PROVIDER
 
-	// Scratch is where agents keep what they must remember of a running service.
-	Scratch = "/run/resource-agents"
+	// StateDir is where agents keep what they must remember of a running service.
+	StateDir = "/run/resource-agents"
 
 	metadataTimeout = 30 * time.Second
 )
 
-// ErrAbsent: the agent is not installed here. Test with errors.Is.
-var ErrAbsent = errors.New("is not installed")
+// ErrNotInstalled: the agent is not installed here. Test with errors.Is.
+var ErrNotInstalled = errors.New("is not installed")
 
 // Path is the program of an agent: PROVIDER:TYPE, or its absolute path.
 func Path(name string) string {
@@ -55,15 +55,15 @@ func Names() (names []string) {
 	files, _ := filepath.Glob(filepath.Join(root, "resource.d", "*", "*")) // the pattern is valid
 	for _, f := range files {
 		name := filepath.Base(filepath.Dir(f)) + ":" + filepath.Base(f)
-		if filepath.Base(f)[0] != '.' && Here(name) {
+		if filepath.Base(f)[0] != '.' && IsInstalled(name) {
 			names = append(names, name)
 		}
 	}
 	return names
 }
 
-// Here reports whether an agent is installed on this machine.
-func Here(name string) bool {
+// IsInstalled reports whether an agent is installed on this machine.
+func IsInstalled(name string) bool {
 	st, err := os.Stat(Path(name))
 	return err == nil && st.Mode().IsRegular() && st.Mode()&0o111 != 0
 }
@@ -88,8 +88,8 @@ func Summary(name string) string {
 
 // Load asks an agent of this machine for its metadata, which takes about 0.1 s.
 func Load(ctx context.Context, name string) (Metadata, error) {
-	if !Here(name) {
-		return Metadata{}, fmt.Errorf("agent %s %w", name, ErrAbsent)
+	if !IsInstalled(name) {
+		return Metadata{}, fmt.Errorf("agent %s %w", name, ErrNotInstalled)
 	}
 	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
 	defer cancel()
@@ -98,7 +98,7 @@ func Load(ctx context.Context, name string) (Metadata, error) {
 	cmd.Env = []string{"PATH=" + proc.SearchPath, "HOME=/", "OCF_ROOT=" + root}
 	said := &answer{enough: cancel}
 	cmd.Stdout = said
-	err := proc.Ordinary(cmd.Start)
+	err := proc.WithNormalPriority(cmd.Start)
 	if err == nil {
 		err = cmd.Wait()
 	}
@@ -134,18 +134,18 @@ func Environment(a resources.Agent, instance string) map[string]string {
 		"OCF_RESOURCE_INSTANCE": instance, "OCF_RESOURCE_PROVIDER": provider, "OCF_RESOURCE_TYPE": kind,
 		"OCF_CHECK_LEVEL": strconv.Itoa(a.Level)}
 	for name, value := range a.Params {
-		env[Variable(name)] = value
+		env[ParamVariable(name)] = value
 	}
 	return env
 }
 
-// Variable is how an agent learns a parameter.
-func Variable(param string) string { return "OCF_RESKEY_" + param }
+// ParamVariable is how an agent learns a parameter.
+func ParamVariable(param string) string { return "OCF_RESKEY_" + param }
 
 // Check returns what is wrong with the agent of a resource and its parameters on this machine.
-func Check(ctx context.Context, a resources.Agent) (faults []resources.AgentFault) {
+func Check(ctx context.Context, a resources.Agent) (faults []resources.AgentProblem) {
 	found := func(key, param, hint, format string, args ...any) {
-		faults = append(faults, resources.AgentFault{Key: key, Param: param, Reason: fmt.Sprintf(format, args...),
+		faults = append(faults, resources.AgentProblem{Key: key, Param: param, Reason: fmt.Sprintf(format, args...),
 			Hint: hint})
 	}
 	m, err := Load(ctx, a.Name)
@@ -154,13 +154,13 @@ func Check(ctx context.Context, a resources.Agent) (faults []resources.AgentFaul
 		if meant := text.DidYouMean(a.Name, Names()); meant != "" {
 			hint = meant
 		}
-		if !errors.Is(err, ErrAbsent) {
+		if !errors.Is(err, ErrNotInstalled) {
 			hint = fmt.Sprintf("run %s meta-data there, and fix what it says", Path(a.Name))
 		}
 		found("agent", "", hint, "%v", err)
 		return faults
 	}
-	if why, instead := Foreign(a); why != "" {
+	if why, instead := UnsupportedReason(a); why != "" {
 		found("agent", "", instead, "%s %s", a.Name, why)
 		return faults
 	}
@@ -171,9 +171,9 @@ func Check(ctx context.Context, a resources.Agent) (faults []resources.AgentFaul
 			given[name] = key
 			known, ok := m.Parameter(name)
 			if !ok {
-				hint := m.Meant(name)
+				hint := m.SuggestParameter(name)
 				if hint == "" {
-					hint = "it has " + strings.Join(m.Known(), ", ")
+					hint = "it has " + strings.Join(m.ParameterNames(), ", ")
 				}
 				found(key, name, hint, "agent %s has no such parameter", a.Name)
 			} else if why := known.Check(of[name]); why != "" && key == "params" {

@@ -33,8 +33,8 @@ var foreign = map[string][2]string{
 	"Stateful": {clone, `use "heartbeat:Dummy"`},
 }
 
-// Foreign says why an agent with these parameters cannot work without Pacemaker, and what to do; empty: it can.
-func Foreign(a resources.Agent) (why, instead string) {
+// UnsupportedReason says why an agent with these parameters cannot work without Pacemaker, and what to do; empty: it can.
+func UnsupportedReason(a resources.Agent) (why, instead string) {
 	provider, kind := split(a.Name)
 	if provider != "heartbeat" {
 		return "", ""

@@ -165,11 +165,13 @@ func (m Metadata) Timeout(action string) (longest time.Duration) {
 	return longest
 }
 
-// Meant advises what to write instead of an unknown parameter; empty: none has a similar name.
-func (m Metadata) Meant(name string) string { return text.DidYouMean(name, m.Known()) }
+// SuggestParameter advises what to write instead of an unknown parameter; empty: none has a similar name.
+func (m Metadata) SuggestParameter(name string) string {
+	return text.DidYouMean(name, m.ParameterNames())
+}
 
-// Known lists the parameters that are not deprecated.
-func (m Metadata) Known() (names []string) {
+// ParameterNames lists the parameters that are not deprecated.
+func (m Metadata) ParameterNames() (names []string) {
 	for _, p := range m.Parameters {
 		if !p.Deprecated {
 			names = append(names, p.Name)

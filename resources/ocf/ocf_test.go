@@ -119,22 +119,22 @@ func TestExitCodesOfAMonitor(t *testing.T) {
 	const why = "INFO: x\nocf-exit-reason:first\nocf-exit-reason: no file /x \nmore"
 	for code, c := range map[int]struct{ fresh, started resources.Status }{
 		0: {resources.Status{Running: true}, resources.Status{Running: true}},
-		1: {resources.Status{Failed: true, Left: true}, resources.Status{Failed: true, Left: true}},
-		5: {resources.Status{Unfit: "its agent cannot run it here: exit status 5, not installed: no file /x"},
-			resources.Status{Failed: true, Left: true}},
+		1: {resources.Status{Failed: true, Leftovers: true}, resources.Status{Failed: true, Leftovers: true}},
+		5: {resources.Status{Ineligible: "its agent cannot run it here: exit status 5, not installed: no file /x"},
+			resources.Status{Failed: true, Leftovers: true}},
 		7:   {resources.Status{}, resources.Status{}},
-		8:   {resources.Status{Failed: true, Left: true}, resources.Status{Failed: true, Left: true}},
-		9:   {resources.Status{Failed: true, Left: true}, resources.Status{Failed: true, Left: true}},
+		8:   {resources.Status{Failed: true, Leftovers: true}, resources.Status{Failed: true, Leftovers: true}},
+		9:   {resources.Status{Failed: true, Leftovers: true}, resources.Status{Failed: true, Leftovers: true}},
 		190: {resources.Status{Running: true}, resources.Status{Running: true}},
-		127: {resources.Status{Failed: true, Left: true}, resources.Status{Failed: true, Left: true}},
+		127: {resources.Status{Failed: true, Leftovers: true}, resources.Status{Failed: true, Leftovers: true}},
 	} {
 		for started, want := range map[bool]resources.Status{false: c.fresh, true: c.started} {
 			got := Status(code, why, started)
 			if got.Detail == "" || code == 1 && got.Detail != "its agent reports exit status 1, error: no file /x" {
 				t.Errorf("%d: %q", code, got.Detail)
 			}
-			if got.Detail = ""; got.Running != want.Running || got.Failed != want.Failed || got.Left != want.Left ||
-				got.Unfit != want.Unfit {
+			if got.Detail = ""; got.Running != want.Running || got.Failed != want.Failed || got.Leftovers != want.Leftovers ||
+				got.Ineligible != want.Ineligible {
 				t.Errorf("%d, started %v: got %+v, want %+v", code, started, got, want)
 			}
 		}
@@ -152,7 +152,7 @@ func TestAgentsThatNeedPacemaker(t *testing.T) {
 		{resources.Agent{Name: "heartbeat:pgsql", Params: map[string]string{"rep_mode": "none"}}, false},
 		{resources.Agent{Name: "heartbeat:IPsrcaddr"}, true},
 	} {
-		if why, instead := Foreign(c.agent); (why != "") != c.needs || (instead != "") != c.needs {
+		if why, instead := UnsupportedReason(c.agent); (why != "") != c.needs || (instead != "") != c.needs {
 			t.Errorf("%v: %q, %q", c.agent, why, instead)
 		}
 	}
@@ -214,7 +214,7 @@ func FuzzParse(f *testing.F) {
 func FuzzReason(f *testing.F) {
 	f.Add("x\nocf-exit-reason:no\nocf-exit-reason:yes\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		if got := Reason(text); strings.Contains(got, "\n") || strings.Contains(got, reasonMark) {
+		if got := ExitReason(text); strings.Contains(got, "\n") || strings.Contains(got, reasonMark) {
 			t.Fatalf("%q", got)
 		}
 	})

@@ -87,7 +87,7 @@ func (c Command) Run(ctx context.Context) (code int, said string, err error) {
 		if ctx.Err() != nil && unopened != nil { // systemd opens it first
 			return 0, "", errors.Join(ErrNoSystemd, err)
 		}
-		said = string(text[max(0, len(text)-proc.TailMax):])
+		said = string(text[max(0, len(text)-proc.TailLimit):])
 	}
 	if err != nil {
 		return 0, said, err

@@ -32,7 +32,7 @@ func busyUnit(t *testing.T, settings string) (d *Driver, written func() int64) {
 
 func mustFreeze(t *testing.T, d *Driver) {
 	t.Helper()
-	if err := d.Freeze(drivertest.Within(t, 20*time.Second), clock.Now()); err != nil {
+	if err := d.Freeze(drivertest.Context(t, 20*time.Second), clock.Now()); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -69,14 +69,14 @@ func TestSystemdJobsEndAFrozenUnitWithoutThawing(t *testing.T) {
 				st, _ := d.Status(t.Context())
 				return st.Pending && st.Freeze.Confirmed
 			})
-			if d.Freeze(drivertest.Within(t, 20*time.Second), clock.Now()) == nil {
+			if d.Freeze(drivertest.Context(t, 20*time.Second), clock.Now()) == nil {
 				t.Error("a unit that is stopping may stay frozen")
 			}
 			if err := d.Kill(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			st, err := d.Status(t.Context())
-			if err != nil || st.Running || st.Pending || st.ByHand != (verb == "stop") || written() != before {
+			if err != nil || st.Running || st.Pending || st.ManualStop != (verb == "stop") || written() != before {
 				t.Errorf("%+v, %v, and %d bytes were written", st, err, written()-before)
 			}
 		})
@@ -87,14 +87,14 @@ func TestSystemdStopKillsAFrozenUnit(t *testing.T) {
 	d, written := busyUnit(t, "")
 	mustFreeze(t, d)
 	before := written()
-	if err := d.Stop(drivertest.Within(t, 20*time.Second), 7); err != nil || written() != before {
+	if err := d.Stop(drivertest.Context(t, 20*time.Second), 7); err != nil || written() != before {
 		t.Errorf("%v, and %d bytes were written", err, written()-before)
 	}
 }
 
 func TestSystemdUnitWithAWatchdogIsNotLeftFrozen(t *testing.T) {
 	d, _ := busyUnit(t, "WatchdogSec=300")
-	if d.Freeze(drivertest.Within(t, 20*time.Second), clock.Now()) == nil {
+	if d.Freeze(drivertest.Context(t, 20*time.Second), clock.Now()) == nil {
 		t.Error("the freeze was confirmed")
 	}
 }
@@ -106,7 +106,7 @@ func TestSystemdUnitWhoseMainProcessEscapedIsNotLeftFrozen(t *testing.T) {
 	testutil.Eventually(t, "the main process has left", func() bool {
 		return strings.Contains(drivertest.Shell(t, fmt.Sprintf("cat /proc/%d/cgroup", pid)), "init.scope")
 	})
-	if d.Freeze(drivertest.Within(t, 20*time.Second), clock.Now()) == nil {
+	if d.Freeze(drivertest.Context(t, 20*time.Second), clock.Now()) == nil {
 		t.Error("the freeze was confirmed")
 	}
 }

@@ -111,7 +111,7 @@ func (r *unitRuns) startAnew(p unitProps) {
 
 // lastEnding returns what is known about the end of the run that p describes.
 func (r *unitRuns) lastEnding(p unitProps) (e ending, known bool) {
-	boot, err := proc.SystemBoot()
+	boot, err := proc.SystemdBootID()
 	if err != nil {
 		return ending{}, false
 	}
@@ -132,7 +132,7 @@ func (r *unitRuns) noteEnding(p unitProps, hand bool) {
 	if _, known := r.lastEnding(p); known || p.Begun == 0 {
 		return
 	}
-	boot, err := proc.SystemBoot()
+	boot, err := proc.SystemdBootID()
 	e := ending{boot, p.Begun, hand}
 	r.mu.Lock()
 	if p.Begun >= r.ended.Begun { // else p is a late answer about an earlier run

@@ -77,7 +77,7 @@ func TestSystemdKnowsWhoStoppedTheUnit(t *testing.T) {
 			d := drv.(*Driver)
 			wakes := drivertest.Watch(t, d)
 			drivertest.MustStart(t, d)
-			drivertest.Quiet(wakes)
+			drivertest.DrainWakes(wakes)
 			c.end(t, d, unit)
 			down := func(d resources.Driver) (st resources.Status) {
 				testutil.Eventually(t, "systemd to say that the unit is down", func() bool {
@@ -85,11 +85,11 @@ func TestSystemdKnowsWhoStoppedTheUnit(t *testing.T) {
 					if err == nil && p.settled() { // the driver sees a death before systemd does, and not how it ended
 						st, err = d.Status(context.Background())
 					}
-					return err == nil && p.settled() && !st.Running && !st.Pending && !st.Left
+					return err == nil && p.settled() && !st.Running && !st.Pending && !st.Leftovers
 				})
 				return st
 			}
-			if st := down(d); st.ByHand != c.hand || st.Failed != c.failed {
+			if st := down(d); st.ManualStop != c.hand || st.Failed != c.failed {
 				t.Fatalf("got %+v, want by hand %v, failed %v", st, c.hand, c.failed)
 			}
 			next, err := New(spec, drivertest.Log(t)) // the next agent
@@ -97,11 +97,11 @@ func TestSystemdKnowsWhoStoppedTheUnit(t *testing.T) {
 				t.Fatal(err)
 			}
 			drivertest.Shell(t, "systemctl daemon-reexec")
-			if st := down(next); st.ByHand != c.hand {
+			if st := down(next); st.ManualStop != c.hand {
 				t.Fatalf("the next agent: got %+v, want by hand %v", st, c.hand)
 			}
 			drivertest.Shell(t, "systemctl start "+unit)
-			if st, err := next.Status(context.Background()); err != nil || st.ByHand {
+			if st, err := next.Status(context.Background()); err != nil || st.ManualStop {
 				t.Fatalf("started by hand: got %+v, %v", st, err)
 			}
 		})
@@ -133,7 +133,7 @@ func TestSystemdRestartByHandIsNoFailure(t *testing.T) {
 		if err != nil || st.Failed || !st.Running && !st.Pending {
 			t.Fatalf("during the restart: got %+v, %v", st, err)
 		}
-		if byHand = byHand || st.ByHand; st.ByHand && !st.Restart {
+		if byHand = byHand || st.ManualStop; st.ManualStop && !st.Restarting {
 			t.Fatalf("the restart is taken for a stop: got %+v", st)
 		}
 		if st.Pending && byHand && !asked { // systemd may show the new state a moment before its times
@@ -154,7 +154,7 @@ func TestSystemdForgetsWhoStoppedAnEarlierRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	boot, err := proc.SystemBoot()
+	boot, err := proc.SystemdBootID()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -210,12 +210,12 @@ func TestSystemdStartThatFailsIsNoStopByHand(t *testing.T) {
 	drivertest.Watch(t, old)
 	drivertest.MustStart(t, old)
 	drivertest.Shell(t, "systemctl stop "+unit)
-	if st := drivertest.WantStatus(t, old, false, false); !st.ByHand {
+	if st := drivertest.WantStatus(t, old, false, false); !st.ManualStop {
 		t.Fatalf("got %+v, want it stopped by hand", st)
 	}
 	drivertest.Shell(t, "touch $(systemctl cat "+unit+" | sed -n 's/.*-e //p')")
 	drivertest.WantError(t, old.Start(context.Background(), 1), errJob, "")
-	if st := drivertest.WantStatus(t, old, false, true); st.ByHand {
+	if st := drivertest.WantStatus(t, old, false, true); st.ManualStop {
 		t.Fatalf("got %+v, want a failure", st)
 	}
 }
@@ -229,7 +229,7 @@ func TestSystemdKnowsTheClustersStopWithoutAFile(t *testing.T) {
 	if err := d.Stop(context.Background(), 1); err != nil {
 		t.Fatal(err)
 	}
-	if st := drivertest.WantStatus(t, d, false, false); st.ByHand {
+	if st := drivertest.WantStatus(t, d, false, false); st.ManualStop {
 		t.Fatalf("got %+v, want the cluster's stop", st)
 	}
 }
@@ -253,11 +253,11 @@ func TestSystemdStopSurvivesReexec(t *testing.T) {
 	defer func() { close(end); <-ended }()
 	time.Sleep(300 * time.Millisecond)
 	for range 20 {
-		if _, err := d.Status(drivertest.Within(t, 30*time.Second)); err != nil {
+		if _, err := d.Status(drivertest.Context(t, 30*time.Second)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := d.Stop(drivertest.Within(t, time.Minute), 1); err != nil {
+	if err := d.Stop(drivertest.Context(t, time.Minute), 1); err != nil {
 		t.Fatal(err)
 	}
 	drivertest.WantStatus(t, d, false, false)
@@ -282,7 +282,7 @@ func TestSystemdKnowsTheClustersStopOfAQueuedStart(t *testing.T) {
 			drivertest.WantStatus(t, d, false, false)
 		}
 		done()
-		if st := drivertest.WantStatus(t, d, false, false); st.ByHand {
+		if st := drivertest.WantStatus(t, d, false, false); st.ManualStop {
 			t.Errorf("asked meanwhile %t: %+v", askedMeanwhile, st)
 		}
 	}

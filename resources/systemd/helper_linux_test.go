@@ -30,6 +30,6 @@ func openOfSystemd(t *testing.T, s resources.Spec) *Driver {
 
 func newTestUnit(t *testing.T, service string) (*Driver, string) {
 	t.Helper()
-	d, unit := drivertest.Unit(t, withLimits, service)
+	d, unit := drivertest.InstallUnit(t, withLimits, service)
 	return d.(*Driver), unit
 }

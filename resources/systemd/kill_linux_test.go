@@ -166,17 +166,17 @@ func TestUnitCgroupsAreFoundInSlicesOnly(t *testing.T) {
 // With the real one: systemd is deaf for us, and the unit dies all the same.
 func TestSystemdUnitIsKilledWithoutTheBus(t *testing.T) {
 	d, _ := newTestUnit(t, "ExecStart=sh -c 'trap \"\" TERM; setsid sleep 1000 & while :; do sleep 1; done'")
-	if err := d.Start(drivertest.Within(t, 10*time.Second), 1); err != nil {
+	if err := d.Start(drivertest.Context(t, 10*time.Second), 1); err != nil {
 		t.Fatal(err)
 	}
 	t.Run("deaf", func(t *testing.T) {
 		deaf(t)
-		if err := d.Kill(drivertest.Within(t, 5*time.Second)); err != nil {
+		if err := d.Kill(drivertest.Context(t, 5*time.Second)); err != nil {
 			t.Error(err)
 		}
 	})
 	for end := time.Now().Add(5 * time.Second); ; time.Sleep(20 * time.Millisecond) {
-		left, err := d.Left(drivertest.Within(t, 5*time.Second))
+		left, err := d.Left(drivertest.Context(t, 5*time.Second))
 		if err == nil && left.None() {
 			return
 		}
@@ -199,7 +199,7 @@ func TestSystemdUnitIsKnownByAnAlias(t *testing.T) {
 	}
 	d := drv.(*Driver)
 	wakes := drivertest.Watch(t, d)
-	drivertest.Quiet(wakes)
+	drivertest.DrainWakes(wakes)
 	drivertest.Shell(t, "systemctl start "+unit)
 	select {
 	case <-wakes:
@@ -209,7 +209,7 @@ func TestSystemdUnitIsKnownByAnAlias(t *testing.T) {
 	pid := drivertest.WantStatus(t, old, true, false).PID
 	t.Run("deaf", func(t *testing.T) {
 		deaf(t)
-		if err := d.Kill(drivertest.Within(t, 10*time.Second)); err != nil || drivertest.Alive(pid) {
+		if err := d.Kill(drivertest.Context(t, 10*time.Second)); err != nil || drivertest.Alive(pid) {
 			t.Errorf("got %v, alive %v", err, drivertest.Alive(pid))
 		}
 	})
@@ -229,7 +229,7 @@ func TestSystemdUnitIsKilledAfterItWasRenamed(t *testing.T) {
 	}
 	t.Run("deaf", func(t *testing.T) {
 		deaf(t)
-		if err := d.Kill(drivertest.Within(t, 10*time.Second)); err != nil || drivertest.Alive(pid) {
+		if err := d.Kill(drivertest.Context(t, 10*time.Second)); err != nil || drivertest.Alive(pid) {
 			t.Errorf("got %v, alive %v", err, drivertest.Alive(pid))
 		}
 	})
@@ -242,8 +242,8 @@ func TestSystemdUnitThatDiesWhileItReloadsHasFailed(t *testing.T) {
 	pid := drivertest.WantStatus(t, d, true, false).PID
 	drivertest.Shell(t, fmt.Sprintf("systemctl reload --no-block %s; until pgrep -fx 'sleep 1001'; do sleep 0.1; done; "+
 		"kill -9 %d", unit, pid))
-	testutil.Eventually(t, "it has failed", func() bool { st, _ := d.Status(t.Context()); return st.Failed && !st.ByHand })
-	if err := d.Kill(drivertest.Within(t, 10*time.Second)); err != nil {
+	testutil.Eventually(t, "it has failed", func() bool { st, _ := d.Status(t.Context()); return st.Failed && !st.ManualStop })
+	if err := d.Kill(drivertest.Context(t, 10*time.Second)); err != nil {
 		t.Fatal(err)
 	}
 	drivertest.MustStart(t, d)
@@ -288,7 +288,7 @@ func TestSystemdTheAgentAndWhatItRequiresAreNoResources(t *testing.T) {
 		"systemctl daemon-reload", needed, file))
 	t.Cleanup(func() { drivertest.Shell(t, "rm "+file+"; systemctl daemon-reload") })
 	for unit, refused := range map[string]bool{"had": true, "had@b.service": true, needed: true, other: false} {
-		if why := Hollow(t.Context(), unit); strings.Contains(why, "stop itself") != refused {
+		if why := UnmanageableReason(t.Context(), unit); strings.Contains(why, "stop itself") != refused {
 			t.Errorf("%s: %q", unit, why)
 		}
 	}

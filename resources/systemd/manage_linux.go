@@ -156,9 +156,9 @@ func UnmanageAll() (units []string, err error) {
 	return units, err
 }
 
-// Absent reports whether systemd has no such unit. If so, it names the installed units of the same type, as far as
+// IsUnitMissing reports whether systemd has no such unit. If so, it names the installed units of the same type, as far as
 // systemd lists them.
-func Absent(ctx context.Context, unit string) (absent bool, others []string, err error) {
+func IsUnitMissing(ctx context.Context, unit string) (absent bool, others []string, err error) {
 	unit = resources.UnitName(unit)
 	s, p, err := showUnit(ctx, unit)
 	if err != nil || p.Load != "not-found" {
@@ -171,22 +171,22 @@ func Absent(ctx context.Context, unit string) (absent bool, others []string, err
 	return true, others, nil
 }
 
-// Runs reports that a unit is active or activating, or that it is stopping; neither if systemd does not respond.
-func Runs(ctx context.Context, unit string) (runs, stops bool) {
+// UnitActivity reports that a unit is active or activating, or that it is stopping; neither if systemd does not respond.
+func UnitActivity(ctx context.Context, unit string) (runs, stops bool) {
 	_, p, err := showUnit(ctx, resources.UnitName(unit))
 	return err == nil && slices.Contains([]string{"active", "activating", "reloading", "refreshing"}, p.Active),
 		err == nil && p.Active == "deactivating"
 }
 
-// Pulls lists the units that systemd starts along with one; none if systemd does not respond.
-func Pulls(ctx context.Context, unit string) []string {
+// UnitDependencies lists the units that systemd starts along with one; none if systemd does not respond.
+func UnitDependencies(ctx context.Context, unit string) []string {
 	_, p, _ := showUnit(ctx, resources.UnitName(unit))
 	return slices.Concat(p.Requires, p.Wants, p.BindsTo)
 }
 
-// Hollow says why a unit is no service that the cluster could watch and stop; empty: it is one, or systemd does not
+// UnmanageableReason says why a unit is no service that the cluster could watch and stop; empty: it is one, or systemd does not
 // respond.
-func Hollow(ctx context.Context, unit string) string {
+func UnmanageableReason(ctx context.Context, unit string) string {
 	unit = resources.UnitName(unit)
 	_, agent, _ := showUnit(ctx, agentUnit)
 	if strings.HasPrefix(unit, "had@") || slices.Contains(append(agent.Requires, agentUnit), unit) {

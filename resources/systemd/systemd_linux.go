@@ -59,13 +59,13 @@ func (d *Driver) Status(ctx context.Context) (resources.Status, error) {
 		st.Boundary = p.boundary()
 	}
 	if err := d.refuseDelegation(p); err != nil {
-		st.Unfit = err.Error()
+		st.Ineligible = err.Error()
 	}
 	switch p.Load {
 	case "masked":
-		st.Unfit = fmt.Sprintf("unit %s is masked; run: systemctl unmask %s", d.unit, d.unit)
+		st.Ineligible = fmt.Sprintf("unit %s is masked; run: systemctl unmask %s", d.unit, d.unit)
 	case "not-found":
-		st.Unfit = fmt.Sprintf("unit %s is not installed", d.unit)
+		st.Ineligible = fmt.Sprintf("unit %s is not installed", d.unit)
 	}
 	if st.Freeze, err = p.freezeState(); err != nil {
 		return resources.Status{Detail: text.OneLine(err.Error())}, err
@@ -75,14 +75,14 @@ func (d *Driver) Status(ctx context.Context) (resources.Status, error) {
 		d.runs.noteEnding(p, false)
 	}
 	if !st.Running && d.runs.byHand(ctx, p) {
-		st.ByHand, st.Failed, st.Restart = true, false, restarts(ctx, p)
+		st.ManualStop, st.Failed, st.Restarting = true, false, restarts(ctx, p)
 	}
 	if !st.Running && !st.Pending { // KillMode=process, or a process that survives even SIGKILL
 		var left Remains
 		if err := left.find(p); err != nil {
 			return resources.Status{Detail: text.OneLine(err.Error())}, err
 		}
-		if st.Left = len(left.Procs) > 0 || left.exiting; st.Left {
+		if st.Leftovers = len(left.Procs) > 0 || left.exiting; st.Leftovers {
 			st.Failed = true
 			st.Detail += fmt.Sprintf(", %d of its processes are left and will be killed", len(left.Procs))
 		}

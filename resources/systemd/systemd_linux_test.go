@@ -21,7 +21,7 @@ import (
 )
 
 func TestWithoutABusTheErrorIsClear(t *testing.T) {
-	if _, err := Connect(drivertest.Within(t, 5*time.Second)); err == nil {
+	if _, err := Connect(drivertest.Context(t, 5*time.Second)); err == nil {
 		t.Skip("needs a machine without systemd")
 	}
 	d, err := withLimits(resources.Spec{Name: "u", Kind: resources.KindSystemd, Unit: "x"}, drivertest.Log(t))
@@ -85,7 +85,7 @@ func TestSystemdOwnStartLimitDoesNotCountTheClustersStarts(t *testing.T) {
 
 func TestSystemdStartIsBoundByTheContext(t *testing.T) {
 	d, _ := newTestUnit(t, "Type=oneshot\nExecStart=sleep 1000")
-	drivertest.WantError(t, d.Start(drivertest.Within(t, 3*time.Second), 1), context.DeadlineExceeded,
+	drivertest.WantError(t, d.Start(drivertest.Context(t, 3*time.Second), 1), context.DeadlineExceeded,
 		"job is not finished")
 	if st, err := d.Status(context.Background()); err != nil || !st.Pending || st.Running {
 		t.Fatalf("got %+v, %v, want pending", st, err)
@@ -104,7 +104,7 @@ func TestSystemdDeathWakesAtOnce(t *testing.T) {
 	var took, seen []time.Duration
 	for range 10 {
 		drivertest.MustStart(t, d)
-		drivertest.Quiet(wakes)
+		drivertest.DrainWakes(wakes)
 		pid := drivertest.WantStatus(t, d, true, false).PID
 		began := time.Now()
 		if err := unix.Kill(pid, unix.SIGKILL); err != nil {
@@ -135,10 +135,10 @@ func TestSystemdDeathWakesAtOnce(t *testing.T) {
 func TestSystemdSignalsWakeWithoutPidfd(t *testing.T) {
 	d, _ := newTestUnit(t, "Type=oneshot\nRemainAfterExit=yes\nExecStart=true")
 	wakes := drivertest.Watch(t, d)
-	drivertest.Quiet(wakes)
+	drivertest.DrainWakes(wakes)
 	drivertest.MustStart(t, d)
 	<-wakes
-	drivertest.Quiet(wakes)
+	drivertest.DrainWakes(wakes)
 	drivertest.WantStatus(t, d, true, false)
 	var took []time.Duration
 	for range 10 {
@@ -149,9 +149,9 @@ func TestSystemdSignalsWakeWithoutPidfd(t *testing.T) {
 		at := <-wakes
 		took = append(took, at.Sub(began))
 		drivertest.WantStatus(t, d, false, false)
-		drivertest.Quiet(wakes)
+		drivertest.DrainWakes(wakes)
 		drivertest.MustStart(t, d)
-		drivertest.Quiet(wakes)
+		drivertest.DrainWakes(wakes)
 	}
 	t.Logf("stop call to wake: median %v", drivertest.Median(took))
 }
@@ -164,7 +164,7 @@ func TestSystemdWatchSurvivesReexecAndBusRestart(t *testing.T) {
 		"bus": "systemctl restart dbus",
 	} {
 		t.Run(name, func(t *testing.T) {
-			drivertest.Quiet(wakes)
+			drivertest.DrainWakes(wakes)
 			if out, err := exec.Command("sh", "-c", disturb).CombinedOutput(); err != nil {
 				t.Logf("%s: %v %s", disturb, err, out) // the caller may lose its own connection by it
 			}
@@ -174,9 +174,9 @@ func TestSystemdWatchSurvivesReexecAndBusRestart(t *testing.T) {
 			case <-time.After(15 * time.Second):
 				t.Fatal("no wake for what may have been missed")
 			}
-			drivertest.Quiet(wakes)
+			drivertest.DrainWakes(wakes)
 			drivertest.MustStart(t, d)
-			drivertest.Quiet(wakes)
+			drivertest.DrainWakes(wakes)
 			if err := unix.Kill(drivertest.WantStatus(t, d, true, false).PID, unix.SIGKILL); err != nil {
 				t.Fatal(err)
 			}
@@ -199,9 +199,9 @@ func TestSystemdWithoutABusDaemon(t *testing.T) {
 		began := time.Now()
 		wakes := drivertest.Watch(t, d)
 		<-wakes
-		drivertest.Quiet(wakes)
+		drivertest.DrainWakes(wakes)
 		drivertest.MustStart(t, d)
-		drivertest.Quiet(wakes)
+		drivertest.DrainWakes(wakes)
 		if err := unix.Kill(drivertest.WantStatus(t, d, true, false).PID, unix.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
@@ -342,7 +342,7 @@ func TestSystemdStopReportsWhatAUnitLeavesBehind(t *testing.T) {
 		return file != ""
 	})
 	drivertest.WantError(t, d.Stop(context.Background(), 1), proc.ErrStillRunning, "left behind 1 of its processes")
-	if st := drivertest.WantStatus(t, d, false, true); !st.Left {
+	if st := drivertest.WantStatus(t, d, false, true); !st.Leftovers {
 		t.Fatalf("got %+v, want the child in it", st)
 	}
 	fresh, err := New(d.spec, drivertest.Log(t)) // the agent was restarted in between
@@ -352,7 +352,7 @@ func TestSystemdStopReportsWhatAUnitLeavesBehind(t *testing.T) {
 	if err := fresh.Kill(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	if drivertest.Alive(drivertest.Number(t, file)) {
+	if drivertest.Alive(drivertest.Atoi(t, file)) {
 		t.Fatal("the child is alive after Kill")
 	}
 }
@@ -412,7 +412,7 @@ func TestSystemdWarnings(t *testing.T) {
 		t.Errorf("masked: got %q", w)
 	}
 	drivertest.WantError(t, masked.Start(context.Background(), 1), nil, "masked")
-	if st := drivertest.WantStatus(t, masked, false, false); !strings.Contains(st.Unfit,
+	if st := drivertest.WantStatus(t, masked, false, false); !strings.Contains(st.Ineligible,
 		"systemctl unmask had-masked.service") {
 		t.Errorf("masked: got %+v, want it unfit", st)
 	}
@@ -430,14 +430,14 @@ func TestSystemdFindsAUnitThatOnlyStandsForOthers(t *testing.T) {
 		if err := server.Start(t.Context(), 1); err != nil {
 			t.Fatal(err)
 		}
-		if why := Hollow(t.Context(), unit); strings.Contains(why, "name "+part) != hollow {
+		if why := UnmanageableReason(t.Context(), unit); strings.Contains(why, "name "+part) != hollow {
 			t.Errorf("%q: %q", service, why)
 		}
 		if w := strings.Join(d.Warnings(t.Context()), "\n"); strings.Contains(w, "only stands for") != hollow {
 			t.Errorf("%q: warnings %q", service, w)
 		}
 	}
-	if Hollow(t.Context(), "basic.target") == "" {
+	if UnmanageableReason(t.Context(), "basic.target") == "" {
 		t.Error("a target counts as a service")
 	}
 }

@@ -29,7 +29,7 @@ func LastLines(ctx context.Context, unit string) string {
 	id, _ := run.Value.Value().([]byte)
 	proc.Output(ctx, 0, "journalctl", "--sync") // may fail: then the newest lines are missing
 	return proc.Output(ctx, 64<<10, "journalctl", "--quiet", "--no-pager", "--output=cat",
-		fmt.Sprint("--lines=", proc.WordsLines), "_SYSTEMD_INVOCATION_ID="+hex.EncodeToString(id))
+		fmt.Sprint("--lines=", proc.ErrorSearchLines), "_SYSTEMD_INVOCATION_ID="+hex.EncodeToString(id))
 }
 
 // how returns in words how the unit ended; empty: systemd does not say more than its state.

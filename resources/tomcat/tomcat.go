@@ -51,8 +51,8 @@ type driver struct {
 	logs     logs
 }
 
-// On makes the driver of a Tomcat from that of its unit, which must be a Unit.
-func On(unit resources.NewDriver) resources.NewDriver {
+// Wrap makes the driver of a Tomcat from that of its unit, which must be a Unit.
+func Wrap(unit resources.NewDriver) resources.NewDriver {
 	return func(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 		u, err := unit(s, log)
 		if err != nil {
@@ -147,7 +147,7 @@ const ofWaiting = "org.apache.catalina.core.StandardServer.await("
 
 // isUp asks the JVM of a process whether it has finished its start.
 func isUp(ctx context.Context, pid int) (bool, error) {
-	dump, err := java.Find(family(pid)).Ask(ctx, "threaddump")
+	dump, err := java.FindJVM(family(pid)).Execute(ctx, "threaddump")
 	return strings.Contains(dump, ofWaiting), err
 }
 

@@ -125,7 +125,7 @@ func ended(h windows.Handle) bool {
 }
 
 func startedBefore(a, b windows.Handle) (bool, error) {
-	first, err := proc.Started(a)
-	second, err2 := proc.Started(b)
+	first, err := proc.CreationTime(a)
+	second, err2 := proc.CreationTime(b)
 	return first < second, errors.Join(err, err2)
 }

@@ -99,7 +99,7 @@ func gatherMain(name string, main proc.ID) error {
 	}
 	for _, p := range members {
 		if !j.known[p] {
-			if err := f.Entrust(p); err != nil && !errors.Is(err, syscall.ESRCH) {
+			if err := f.ShareHandle(p); err != nil && !errors.Is(err, syscall.ESRCH) {
 				return err
 			}
 			j.known[p] = true
@@ -175,7 +175,7 @@ func left(name string) (bool, error) {
 	if err != nil || !known {
 		return false, err
 	}
-	gone, err := f.Gone()
+	gone, err := f.IsEmpty()
 	return !gone, err
 }
 
@@ -187,7 +187,7 @@ func killLeft(ctx context.Context, name string) error {
 	}
 	for {
 		f.Kill()
-		if gone, err := f.Gone(); err != nil {
+		if gone, err := f.IsEmpty(); err != nil {
 			return err
 		} else if gone {
 			return record(name, proc.Family{})

@@ -43,7 +43,7 @@ func leavesBehind(t *testing.T, child string) {
 	}
 	jobs.of[d.spec.Unit].release()
 	delete(jobs.of, d.spec.Unit)
-	if st, err = d.Status(ctx); err != nil || !st.Left {
+	if st, err = d.Status(ctx); err != nil || !st.Leftovers {
 		t.Errorf("the status is %+v, %v", st, err)
 	}
 	supervisor := &driver{spec: d.spec, log: d.log}
@@ -51,7 +51,7 @@ func leavesBehind(t *testing.T, child string) {
 		t.Fatal(err)
 	}
 	wantNoChild(t, file)
-	if st, err := d.Status(ctx); err != nil || st.Left {
+	if st, err := d.Status(ctx); err != nil || st.Leftovers {
 		t.Errorf("after the kill the status is %+v, %v", st, err)
 	}
 }

@@ -156,8 +156,8 @@ func forget(name string) error {
 	return k.DeleteValue(name)
 }
 
-// GiveBackAll restores the settings of all services that were taken over on this machine, and returns their names.
-func GiveBackAll() (services []string, err error) {
+// UnmanageAll restores the settings of all services that were taken over on this machine, and returns their names.
+func UnmanageAll() (services []string, err error) {
 	k, err := registry.OpenKey(registry.LOCAL_MACHINE, takenKey, registry.QUERY_VALUE)
 	if errors.Is(err, registry.ErrNotExist) {
 		return nil, nil
@@ -211,8 +211,8 @@ func (d *driver) Disown(context.Context) error {
 
 // Warnings names the settings by which Windows would start the service without the cluster, or could not start it.
 func (d *driver) Warnings(ctx context.Context) (w []string) {
-	if st, err := d.Status(ctx); err == nil && st.Unfit != "" {
-		return []string{strings.ToUpper(st.Unfit[:1]) + st.Unfit[1:]}
+	if st, err := d.Status(ctx); err == nil && st.Ineligible != "" {
+		return []string{strings.ToUpper(st.Ineligible[:1]) + st.Ineligible[1:]}
 	}
 	err := withService(d.spec.Unit, func(s *mgr.Service) error {
 		dependents, err := s.ListDependentServices(svc.AnyActivity)

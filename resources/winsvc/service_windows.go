@@ -267,10 +267,10 @@ func (d *driver) Status(context.Context) (out resources.Status, err error) {
 				out.Failed = true
 				out.Detail += fmt.Sprintf(", exit code %d", code)
 			}
-			if out.Left, err = left(s.Name); err != nil {
+			if out.Leftovers, err = left(s.Name); err != nil {
 				return err
 			}
-			if out.Left {
+			if out.Leftovers {
 				out.Failed = true
 				out.Detail += "; processes that it has started are left and will be killed"
 			}
@@ -278,13 +278,13 @@ func (d *driver) Status(context.Context) (out resources.Status, err error) {
 			out.Pending = true
 		}
 		if start == windows.SERVICE_DISABLED {
-			out.Unfit = fmt.Sprintf("the service %s is disabled; run: %s", d.spec.Unit, text.ManualStartupCommand(d.spec.Unit))
+			out.Ineligible = fmt.Sprintf("the service %s is disabled; run: %s", d.spec.Unit, text.ManualStartupCommand(d.spec.Unit))
 		}
 		return nil
 	})
 	if errors.Is(err, windows.ERROR_SERVICE_DOES_NOT_EXIST) {
-		out = resources.Status{Detail: "not installed", Unfit: fmt.Sprintf("the service %s is not installed", d.spec.Unit)}
-		out.Left, err = left(d.spec.Unit)
+		out = resources.Status{Detail: "not installed", Ineligible: fmt.Sprintf("the service %s is not installed", d.spec.Unit)}
+		out.Leftovers, err = left(d.spec.Unit)
 	}
 	return out, err
 }
@@ -295,11 +295,11 @@ func since(pid uint32) time.Time {
 	if err != nil {
 		return time.Time{}
 	}
-	return id.Since()
+	return id.StartTime()
 }
 
-// Absent reports whether Windows has no such service. If so, it names those that it has.
-func Absent(name string) (absent bool, others []string, err error) {
+// IsServiceMissing reports whether Windows has no such service. If so, it names those that it has.
+func IsServiceMissing(name string) (absent bool, others []string, err error) {
 	err = withService(name, func(*mgr.Service) error { return nil })
 	if !errors.Is(err, windows.ERROR_SERVICE_DOES_NOT_EXIST) {
 		return false, nil, err
@@ -313,8 +313,8 @@ func Absent(name string) (absent bool, others []string, err error) {
 	return true, others, nil
 }
 
-// Runs reports that a service is running or starting, or that it is stopping; neither if Windows does not respond.
-func Runs(name string) (runs, stops bool) {
+// ServiceActivity reports that a service is running or starting, or that it is stopping; neither if Windows does not respond.
+func ServiceActivity(name string) (runs, stops bool) {
 	var st windows.SERVICE_STATUS_PROCESS
 	err := withService(name, func(s *mgr.Service) (err error) {
 		st, err = ask(s)

@@ -296,7 +296,7 @@ func TestTheStartTypeIsTakenOverAndGivenBack(t *testing.T) {
 			t.Fatalf("taken over: %+v, %v", startType(), err)
 		}
 	}
-	if all, err := GiveBackAll(); err != nil || len(all) != 1 || startType() != windows.SERVICE_AUTO_START {
+	if all, err := UnmanageAll(); err != nil || len(all) != 1 || startType() != windows.SERVICE_AUTO_START {
 		t.Errorf("given back: %v, %v, %+v", all, err, startType())
 	}
 	if w := d.Warnings(t.Context()); len(w) > 0 {
@@ -309,7 +309,7 @@ func TestAMissingServiceIsNamed(t *testing.T) {
 	if w := d.Warnings(t.Context()); len(w) != 1 || w[0] != "The service had-test-none is not installed" {
 		t.Errorf("the warnings are %q", w)
 	}
-	if absent, others, err := Absent("had-test-none"); !absent || len(others) == 0 || err != nil {
+	if absent, others, err := IsServiceMissing("had-test-none"); !absent || len(others) == 0 || err != nil {
 		t.Errorf("absent: %v, others %v, %v", absent, others, err)
 	}
 	if err := errors.Join(d.Adopt(t.Context()), d.Disown(t.Context()), d.Kill(t.Context())); err != nil {

@@ -21,23 +21,23 @@ const agentWait = 5 * time.Second
 
 // verdicts is what a member says of the resources of agents, by GROUP/RESOURCE.
 type verdicts struct {
-	Guarded bool                              `json:"guarded,omitempty"` // a watchdog resets it if it keeps something
-	Faults  map[string][]resources.AgentFault `json:"faults,omitempty"`
-	Refused map[string]string                 `json:"refused,omitempty"` // why the agent would not start it there now
+	Guarded bool                                `json:"guarded,omitempty"` // a watchdog resets it if it keeps something
+	Faults  map[string][]resources.AgentProblem `json:"faults,omitempty"`
+	Refused map[string]string                   `json:"refused,omitempty"` // why the agent would not start it there now
 }
 
 // examine checks agents and parameters on this node, and lets each agent validate its own.
 func (m *Member) examine(ctx context.Context, specs []resources.Spec) verdicts {
 	ctx, cancel := context.WithTimeout(ctx, agentWait-time.Second)
 	defer cancel()
-	out := verdicts{Guarded: m.Watchdog, Faults: map[string][]resources.AgentFault{}, Refused: map[string]string{}}
+	out := verdicts{Guarded: m.Watchdog, Faults: map[string][]resources.AgentProblem{}, Refused: map[string]string{}}
 	var mu sync.Mutex
 	var asked sync.WaitGroup
 	for _, s := range specs {
 		asked.Go(func() {
 			faults, refused := ocf.Check(ctx, s.Agent), ""
 			if len(faults) == 0 {
-				refused = driver.Refused(ctx, s, m.Log)
+				refused = driver.ValidateOCFParams(ctx, s, m.Log)
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -61,7 +61,7 @@ func (l *Leader) checkAgents(ctx context.Context, st cluster.State, old, next co
 		return st.Owners(cluster.GroupPolicy{PossibleOwners: r.Owners})
 	})
 	said := askEach(ctx, l, ask, askAgents, l.Self.examine, agentWait)
-	known.Agents = map[config.Name][]resources.AgentFault{}
+	known.Agents = map[config.Name][]resources.AgentProblem{}
 	for _, node := range slices.Sorted(maps.Keys(said)) {
 		if !said[node].Guarded {
 			known.Unguarded = append(known.Unguarded, node)
@@ -71,7 +71,7 @@ func (l *Leader) checkAgents(ctx context.Context, st cluster.State, old, next co
 		for _, r := range g.Resources {
 			name, asked := g.Name+"/"+r.Name, 0
 			var able bool
-			var faults []resources.AgentFault
+			var faults []resources.AgentProblem
 			var no []string
 			for _, node := range slices.Sorted(maps.Keys(said)) {
 				if !slices.ContainsFunc(ask[node], func(s resources.Spec) bool { return s.Group == g.Name && s.Name == r.Name }) {

@@ -116,7 +116,7 @@ func (m *Member) inspectUnit(ctx context.Context, s exclusiveUnit,
 		defer closer.Close()
 	}
 	st, err := d.Status(ctx)
-	if err != nil || st.Unfit != "" { // A unit that is not installed has an error of its own.
+	if err != nil || st.Ineligible != "" { // A unit that is not installed has an error of its own.
 		return nil, err
 	}
 	return containment.Inspect(ctx, containment.Service{Spec: s.Spec, Probes: s.Probes, Host: m.Host,

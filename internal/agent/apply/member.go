@@ -108,11 +108,11 @@ func (m *Member) prospect(ctx context.Context, q needs) lacks {
 	a.Hollow = append(a.Hollow, aliases(q.AllUnits, resources.UnitName)...)
 	a.Pulls = map[string][]string{}
 	for _, u := range q.Standing {
-		a.Pulls[u] = driver.Pulls(ctx, u)
+		a.Pulls[u] = driver.UnitDependencies(ctx, u)
 	}
 	a.Programs = <-programs
 	for _, t := range q.Types {
-		a.Types = append(a.Types, driver.Unsuited(t.Type, t.User))
+		a.Types = append(a.Types, driver.UnsupportedReason(t.Type, t.User))
 	}
 	return a
 }
@@ -121,7 +121,7 @@ func (m *Member) prospect(ctx context.Context, q needs) lacks {
 func unusable(ctx context.Context, programs []string) map[string]string {
 	out, lane := map[string]string{}, fsutil.NewHangGuard()
 	for _, name := range programs {
-		why, err := fsutil.RunGuarded(ctx, lane, func() string { return driver.Fault(name) })
+		why, err := fsutil.RunGuarded(ctx, lane, func() string { return driver.CheckPrograms(name) })
 		if err != nil {
 			out[name] = "the file system of program " + name + " does not answer"
 			break
@@ -167,14 +167,14 @@ func (m *Member) addresses(ctx context.Context, specs []vip.Spec) (places, users
 func (m *Member) lookForUnits(ctx context.Context, units []string, a *lacks) {
 	a.Absent = map[string]string{}
 	for i, u := range units {
-		if absent, others, err := driver.Absent(ctx, u); err != nil {
+		if absent, others, err := driver.IsUnitMissing(ctx, u); err != nil {
 			m.Log.Warn("looking for a unit of a new configuration", "unit", u, "err", err)
 			a.Late = a.Late || i == 0 && ctx.Err() != nil
 		} else if absent {
 			a.Absent[u] = config.NearestUnit(u, others)
-		} else if why := driver.Hollow(ctx, u); why != "" {
+		} else if why := driver.UnmanageableReason(ctx, u); why != "" {
 			a.Hollow = append(a.Hollow, why)
-		} else if runs, stops := driver.Runs(ctx, u); runs {
+		} else if runs, stops := driver.UnitActivity(ctx, u); runs {
 			a.Active = append(a.Active, u)
 		} else if stops {
 			a.Stops = append(a.Stops, u)

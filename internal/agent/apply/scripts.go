@@ -41,10 +41,10 @@ func lookOf(kind resources.Kind, st resources.Status, err error) look {
 		return look{Fault: err.Error()}
 	case kind != resources.KindOCF:
 		return look{Runs: st.Running}
-	case st.Left:
+	case st.Leftovers:
 		return look{Fault: st.Detail}
 	}
-	return look{Runs: st.Running, Unfit: st.Unfit}
+	return look{Runs: st.Running, Unfit: st.Ineligible}
 }
 
 // checkScripts asks the members where the exclusive scripts run, and refuses what judgeScripts does. A script that runs

@@ -28,7 +28,7 @@ func TestANewScriptIsAddedOnlyIfItCannotRunTwice(t *testing.T) {
 	twin := strings.Replace(db, "db", "twin", 1)
 	runs, fails := look{Runs: true}, look{Fault: "exit status 4"}
 	silent := unanswered([]resources.Spec{{Group: "web", Name: "db"}})["web/db"]
-	dead := resources.Status{Failed: true, Left: true, Detail: "exit status 1"}
+	dead := resources.Status{Failed: true, Leftovers: true, Detail: "exit status 1"}
 	for name, c := range map[string]struct {
 		old, next config.Cluster
 		owner     string
@@ -67,7 +67,7 @@ func TestANewScriptIsAddedOnlyIfItCannotRunTwice(t *testing.T) {
 
 func TestAMemberThatCannotSeeANewServiceIsWarnedOf(t *testing.T) {
 	fresh := map[string]newcomer{"web/db": {answer: []string{"n1", "n2", "n3"}}}
-	unfit := lookOf(resources.KindOCF, resources.Status{Unfit: "not installed"}, nil)
+	unfit := lookOf(resources.KindOCF, resources.Status{Ineligible: "not installed"}, nil)
 	said := map[string]map[string]look{"n1": {"web/db": {}}, "n2": {"web/db": unfit}, "n4": {"web/db": unfit}}
 	members := []string{"n1", "n2", "n3", "n4"}
 	const want = "if the service of web/db runs on n2, it will run twice: not installed|" +

@@ -27,10 +27,10 @@ import (
 // What one collection may take.
 const (
 	dumps     = 3
-	apart     = time.Second      // between two dumps: a thread that is in the same place in all of them is stuck
-	longest   = 30 * time.Second // for everything
-	mostBytes = java.MostBytes   // of one part
-	mostFiles = 10               // on this node; the oldest are removed
+	apart     = time.Second          // between two dumps: a thread that is in the same place in all of them is stuck
+	longest   = 30 * time.Second     // for everything
+	mostBytes = java.MaxResponseSize // of one part
+	mostFiles = 10                   // on this node; the oldest are removed
 	logLines  = 200
 
 	extension = ".txt"
@@ -53,7 +53,7 @@ func folder(data string) string { return filepath.Join(data, "evidence") }
 
 // Words returns what a service wrote about its end.
 func (c *Collector) Words(ctx context.Context, s resources.Spec, failure string) string {
-	return driver.LastWords(ctx, s, failure)
+	return driver.LastErrorLine(ctx, s, failure)
 }
 
 // collection is what is known of one service so far.
@@ -102,16 +102,16 @@ func (e *collection) look(ctx context.Context, pids []int, kept func()) {
 	defer func() { logs.close() }()
 	var j *java.JVM
 	if !known.stopped() { // else it would not answer
-		j = java.Find(pids)
+		j = java.FindJVM(pids)
 	}
 	age := fresh
 	if id, err := proc.Identify(pids[0]); err == nil { // what it ran out of before its last start explains nothing
-		age = min(age, clock.Now().Sub(id.Since()))
+		age = min(age, clock.Now().Sub(id.StartTime()))
 	}
 	since := time.Now().Add(-age)
 	newest, heap := dump{}, ""
 	for i := 1; i <= dumps && j != nil && (i == 1 || clock.Sleep(ctx, apart) && j.Running()); i++ {
-		text, err := j.Ask(ctx, "threaddump")
+		text, err := j.Execute(ctx, "threaddump")
 		if err == nil {
 			newest = parse(text)
 		} else {
@@ -119,7 +119,7 @@ func (e *collection) look(ctx context.Context, pids []int, kept func()) {
 		}
 		known.mute = err != nil && j.Running()
 		e.add(fmt.Sprintf("thread dump %d", i), text)
-		if text, err = j.Ask(ctx, "jcmd", "GC.heap_info"); err == nil {
+		if text, err = j.Execute(ctx, "jcmd", "GC.heap_info"); err == nil {
 			heap = text
 			e.add("heap", heap)
 		}
@@ -153,7 +153,7 @@ func (e *collection) written(ctx context.Context, pids []int, logs *openFiles, l
 	for _, f := range *logs {
 		// a log that was emptied while it was open begins with zeros; the shared memory of mod_jk, beside its log, is full
 		// of them
-		text := driver.Masked(strings.ReplaceAll(f.end(), "\x00", ""), e.spec)
+		text := driver.MaskSecrets(strings.ReplaceAll(f.end(), "\x00", ""), e.spec)
 		parts = append(parts, part(f.name, text))
 		all += "\n" + text
 	}

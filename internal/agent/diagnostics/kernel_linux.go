@@ -97,14 +97,14 @@ func describeProcesses(pids []int, known *facts) (text string, own map[string]bo
 func processes(s resources.Spec, main int) (pids []int) {
 	if main == 0 {
 		if s.Kind == resources.KindScript {
-			for _, p := range proc.Marked(driver.Home(s)) {
+			for _, p := range proc.FindMarked(driver.ScriptMark(s)) {
 				pids = append(pids, p.PID)
 			}
 		}
 		return pids
 	}
 	pids = []int{main}
-	all, _ := proc.All()
+	all, _ := proc.List()
 	for i := 0; i < len(pids); i++ { // it grows
 		for _, p := range all {
 			if p.Parent == pids[i] && !slices.Contains(pids, p.PID) {

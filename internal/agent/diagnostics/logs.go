@@ -27,12 +27,12 @@ func (l openFiles) close() {
 
 const logBytes = 32 << 10 // of the end of one file
 
-func (l openLog) end() string { return proc.End(l.file, logBytes) }
+func (l openLog) end() string { return proc.ReadTail(l.file, logBytes) }
 
 // newestLines are the last ones that a resource has written, without secrets.
 func newestLines(ctx context.Context, s resources.Spec, lines int) string {
 	if s.Unit != "" {
-		return driver.Masked(unitLog(ctx, resources.UnitName(s.Unit), lines), s)
+		return driver.MaskSecrets(unitLog(ctx, resources.UnitName(s.Unit), lines), s)
 	}
 	f, err := os.Open(driver.LogFile(s))
 	if err != nil {
@@ -40,5 +40,5 @@ func newestLines(ctx context.Context, s resources.Spec, lines int) string {
 	}
 	defer f.Close()
 	const length = 200 // of a line
-	return driver.Masked(proc.End(f, int64(lines)*length), s)
+	return driver.MaskSecrets(proc.ReadTail(f, int64(lines)*length), s)
 }

@@ -62,7 +62,7 @@ func (c calls) make(ctx context.Context, call reconcile.Call) error {
 // service shows, or by the time that an OCF agent advises.
 func (c calls) start(ctx context.Context, epoch uint64) error {
 	limit := c.Resource.PendingTimeout
-	if c.Resource.Spec.Kind.Type().BoundsStart {
+	if c.Resource.Spec.Kind.Type().Calls.TimesOutStart {
 		limit *= resources.ProgressFactor
 	}
 	return c.starts.call(ctx, limit, c.deadlock(), func(ctx context.Context) error { return c.guarded().Start(ctx, epoch) })
@@ -70,7 +70,7 @@ func (c calls) start(ctx context.Context, epoch uint64) error {
 
 func (c calls) stop(ctx context.Context, epoch uint64) error {
 	limit := c.Resource.PendingTimeout
-	if c.Resource.Spec.Kind.Type().BoundsStop {
+	if c.Resource.Spec.Kind.Type().Calls.TimesOutStop {
 		limit *= resources.ProgressFactor
 	}
 	return c.stops.call(ctx, limit, c.deadlock(), func(ctx context.Context) error { return c.guarded().Stop(ctx, epoch) })
@@ -87,7 +87,7 @@ func (c calls) thaw(ctx context.Context, leaseEnd time.Time) error {
 // status asks the OS.
 func (c calls) status(ctx context.Context) (st resources.Status, err error) {
 	answered := make(chan resources.Status, 1) // an abandoned call may still answer
-	limit := cmp.Or(c.Resource.Spec.Kind.Type().StatusLimit, statusTimeout)
+	limit := cmp.Or(c.Resource.Spec.Kind.Type().Calls.StatusTimeout, statusTimeout)
 	err = c.asks.call(ctx, limit, deadlockTimeout, func(ctx context.Context) error {
 		st, err := c.guarded().Status(ctx)
 		answered <- st
@@ -98,7 +98,7 @@ func (c calls) status(ctx context.Context) (st resources.Status, err error) {
 	}
 	// What it depends on may mount its programs.
 	if s := c.Resource.Spec; c.Resource.DependsOn != nil && (s.Scripted() || len(s.Programs()) > 0) {
-		st.Unfit = ""
+		st.Ineligible = ""
 	}
 	return st, err
 }

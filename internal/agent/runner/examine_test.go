@@ -260,7 +260,7 @@ func TestASpecKnowsTheSecretsOfItsProbes(t *testing.T) {
 	probe := health.Spec{Name: "page", Kind: health.KindHTTP, URL: "http://127.0.0.1/",
 		Header: map[string]string{"X-Api": "k3y-of-probe"}}
 	spec := (&Set{}).Spec("web", config.Resource{Probes: []health.Spec{probe}})
-	if spec.Sent["page.X-Api"] != "k3y-of-probe" {
-		t.Errorf("got %q", spec.Sent)
+	if spec.ProbeSecrets["page.X-Api"] != "k3y-of-probe" {
+		t.Errorf("got %q", spec.ProbeSecrets)
 	}
 }

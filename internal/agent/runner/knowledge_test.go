@@ -22,7 +22,7 @@ import (
 func TestWhatAFailedServiceLeftCountsAsRunning(t *testing.T) {
 	inBubble(t, service(), nil, func(t *testing.T, m *machine, r *Runner) {
 		do(r, reconcile.ActStart)
-		left := resources.Status{Failed: true, Left: true, Detail: "1 process is left"}
+		left := resources.Status{Failed: true, Leftovers: true, Detail: "1 process is left"}
 		m.answer(func(context.Context) (resources.Status, error) { return left, nil })
 		r.Ask()
 		synctest.Wait()
@@ -48,7 +48,7 @@ func TestAStopByHandIsNoFailure(t *testing.T) {
 	inBubble(t, service(), nil, func(t *testing.T, m *machine, r *Runner) {
 		do(r, reconcile.ActStart)
 		tell(r, reconcile.ClusterView{Orders: 3})
-		m.answer(func(context.Context) (resources.Status, error) { return resources.Status{ByHand: true}, nil })
+		m.answer(func(context.Context) (resources.Status, error) { return resources.Status{ManualStop: true}, nil })
 		r.Ask()
 		synctest.Wait()
 		tell(r, reconcile.ClusterView{Orders: 3})
@@ -69,7 +69,7 @@ func TestAStopByHandIsNoFailure(t *testing.T) {
 func TestACauseThatIsGoneEndsTheFailure(t *testing.T) {
 	inBubble(t, service(), nil, func(t *testing.T, m *machine, r *Runner) {
 		m.answer(func(context.Context) (resources.Status, error) {
-			return resources.Status{Failed: true, Unfit: "unit x is masked"}, nil
+			return resources.Status{Failed: true, Ineligible: "unit x is masked"}, nil
 		})
 		r.Ask()
 		synctest.Wait()
@@ -150,7 +150,7 @@ func TestABrokenCheckWarnsAndMovesNothing(t *testing.T) {
 // failed all the same.
 func TestAStartThatFailsAfterAStopByHandIsAFailure(t *testing.T) {
 	inBubble(t, service(), nil, func(t *testing.T, m *machine, r *Runner) {
-		m.answer(func(context.Context) (resources.Status, error) { return resources.Status{ByHand: true}, nil })
+		m.answer(func(context.Context) (resources.Status, error) { return resources.Status{ManualStop: true}, nil })
 		tell(r, reconcile.ClusterView{Orders: 3})
 		r.Ask()
 		synctest.Wait()

@@ -101,7 +101,7 @@ func New(c Config) *Runner {
 
 // logOf returns where an administrator of this node reads what a resource has written; empty: nowhere.
 func logOf(s resources.Spec) string {
-	if s.Kind.Type().Journal {
+	if s.Kind.Type().UsesJournal {
 		return text.TailLogCommand(s.Unit)
 	}
 	return driver.LogFile(s)
@@ -166,10 +166,10 @@ func (r *Runner) pace() time.Duration {
 	defer r.mu.Unlock()
 	switch calls := r.Resource.Spec.Kind.Type().Calls; {
 	case r.probes.prober != nil && r.machine.Starting(r.Clock()):
-	case calls.Every > 0 && r.machine.Running():
-		return calls.Every
-	case calls.Every > 0:
-		return calls.EveryStopped
+	case calls.RunningInterval > 0 && r.machine.Running():
+		return calls.RunningInterval
+	case calls.RunningInterval > 0:
+		return calls.StoppedInterval
 	default:
 		return nextLook(r.Resource.ResourcePolicy.Address)
 	}

@@ -128,10 +128,10 @@ func (s *Set) Spec(group string, r config.Resource) resources.Spec {
 	spec.Exclusive, spec.Probed = r.Exclusive, len(r.Probes) > 0
 	spec.Env = map[string]string{"HAD_NODE": s.Node, "HAD_GROUP": group, "HAD_RESOURCE": r.Name}
 	maps.Copy(spec.Env, r.Spec.Env)
-	spec.Sent = map[string]string{}
+	spec.ProbeSecrets = map[string]string{}
 	for _, p := range r.Probes {
 		for name, value := range p.Secrets() { // order-free: fills another map
-			spec.Sent[p.Name+"."+name] = value
+			spec.ProbeSecrets[p.Name+"."+name] = value
 		}
 	}
 	return spec
