@@ -100,7 +100,7 @@ func (v *runVerb) agent(ctx context.Context, cfg config.Node, line *supervisor.L
 		}
 	}
 	var boot boots
-	o := agent.Options{Config: cfg, Version: version, Log: log, Service: describeService, Newest: v.newest.String,
+	o := agent.Options{Config: cfg, Version: version, Log: log, DescribeService: describeService, RecentLog: v.newest.String,
 		Warnings: boot.warnings}
 	if line != nil {
 		o.Supervisor, o.Watchdog = line, line.Watchdog()
@@ -133,7 +133,7 @@ func (v *runVerb) agent(ctx context.Context, cfg config.Node, line *supervisor.L
 			}
 			return err
 		case <-timer.C:
-			beat.alive(n.Progress())
+			beat.alive(n.SinceLastPass())
 		case <-parentGone(line):
 			line = nil
 			n.Abandon(errors.New("the supervisor has died"))

@@ -20,40 +20,40 @@ import (
 	"hacluster/internal/reconcile"
 )
 
-// idle is how long the act loop sleeps without an event; a safety net, never the mechanism.
-const idle = 2 * time.Second
+// maxIdleInterval is how long the act loop sleeps without an event; a safety net, never the mechanism.
+const maxIdleInterval = 2 * time.Second
 
 // The agent has real-time priority, so a busy act loop takes its processor away from the services. It also delays the
 // agent's own heartbeats. Therefore the loop rests between rounds, and handles all events of that time in one round.
 //
-// With few resources it rests only after a round that took longer than restAfter, as long as the round took and at most
-// restMost. With many resources it rests after every round, manyTimes as long and at most manyMost: each start wakes the
+// With few resources it rests only after a round that took longer than slowPassThreshold, as long as the round took and at most
+// maxThrottleDelay. With many resources it rests after every round, manyResourcesFactor as long and at most manyResourcesMaxDelay: each start wakes the
 // loop, and each round causes status queries and a report that cost more than the round itself.
 //
 // The expiry of a lease does not wait for a rest, because the nftables filter and the supervisor enforce it.
 const (
-	restAfter = 10 * time.Millisecond
-	restMost  = 50 * time.Millisecond
-	many      = 20
-	manyTimes = 8
-	manyMost  = 300 * time.Millisecond
+	slowPassThreshold     = 10 * time.Millisecond
+	maxThrottleDelay      = 50 * time.Millisecond
+	manyResources         = 20
+	manyResourcesFactor   = 8
+	manyResourcesMaxDelay = 300 * time.Millisecond
 )
 
 // Config of an Actor. All fields are required.
 type Config struct {
-	Node  string // this one
-	Boot  string // id of this boot of the machine
-	Clock clock.Clock
-	Log   *slog.Logger
-	State func() cluster.State
-	Bell  *Bell
+	nodeName string // this one
+	bootID   string // id of this boot of the machine
+	clock    clock.Clock
+	log      *slog.Logger
+	State    func() cluster.State
+	waker    *waker
 
-	Leases     *heartbeat.Keeper
-	Times      *heartbeat.Times
-	Runners    *runner.Set
-	Addresses  *Addresses
-	Deadline   *Deadline
-	Escalation *Escalation
+	leases   *heartbeat.Keeper
+	timing   *heartbeat.TimingStore
+	runners  *runner.Set
+	vips     *vipSet
+	deadline *supervisorDeadline
+	steps    *stepQueue
 
 	// called when this node follows another configuration; nil: it cannot read that one, and has none from before
 	Configured func(cluster.State, *config.Cluster)
@@ -61,254 +61,258 @@ type Config struct {
 	Fail       func(error)           // ends the node
 }
 
-// Actor executes this node's part of the decisions about the groups.
-type Actor struct {
+// reconciler executes this node's part of the decisions about the groups.
+type reconciler struct {
 	Config
-	Memory *Memory // set before Loop
-	Phases runner.Phases
+	checkpoint *checkpointStore // set before Loop
+	phases     runner.Phases
 
-	last     atomic.Pointer[lastRound]
-	released map[string]uint64 // epochs that this process has released; only the loop uses it
-	read     bool              // this process has read a configuration; only the loop uses it
-	unread   uint64            // before that: the newest version that it could not read; only the loop uses it
-	leaving  atomic.Bool
-	hurried  atomic.Bool  // it leaves, and no longer waits for standbys
-	progress atomic.Int64 // boot time of the newest round, ns since the clock's base
+	lastPass           atomic.Pointer[fullPass]
+	released           map[string]uint64 // epochs that this process has released; only the loop uses it
+	hasConfig          bool              // this process has read a configuration; only the loop uses it
+	unreadableVersion  uint64            // before that: the newest version that it could not read; only the loop uses it
+	leaving            atomic.Bool
+	standbyWaitExpired atomic.Bool  // it leaves, and no longer waits for standbys
+	lastProgress       atomic.Int64 // boot time of the newest round, ns since the clock's base
 }
 
 // New makes an actor. It does nothing before Loop.
-func New(c Config) *Actor {
-	c.Addresses.runners = c.Runners
-	return &Actor{Config: c, Phases: runner.Phases{Node: c.Node, Clock: c.Clock}, released: map[string]uint64{}}
+func New(c Config) *reconciler {
+	c.vips.runners = c.runners
+	return &reconciler{Config: c, phases: runner.Phases{Node: c.nodeName, Clock: c.clock}, released: map[string]uint64{}}
 }
 
-// Progress is how long ago the loop finished a round.
-func (a *Actor) Progress() time.Duration { return a.Clock().Sub(time.Unix(0, a.progress.Load())) }
+// sinceLastPass is how long ago the loop finished a round.
+func (a *reconciler) sinceLastPass() time.Duration {
+	return a.clock().Sub(time.Unix(0, a.lastProgress.Load()))
+}
 
-// Whole is when the newest whole round began: see prolong. It is for tests, and there must have been such a round.
-func (a *Actor) Whole() time.Time { return a.last.Load().at }
+// lastFullPassTime is when the newest whole round began: see prolong. It is for tests, and there must have been such a round.
+func (a *reconciler) lastFullPassTime() time.Time { return a.lastPass.Load().at }
 
-// Leave makes this node release its groups. For patience it waits for standbys that are ready. The returned function
+// beginLeave makes this node release its groups. For patience it waits for standbys that are ready. The returned function
 // ends that.
-func (a *Actor) Leave(patience time.Duration) (end func() bool) {
+func (a *reconciler) beginLeave(standbyTimeout time.Duration) (cancel func() bool) {
 	a.leaving.Store(true)
-	a.Bell.Ring()
-	return time.AfterFunc(patience, func() {
-		a.hurried.Store(true)
-		a.Bell.Ring()
+	a.waker.Wake()
+	return time.AfterFunc(standbyTimeout, func() {
+		a.standbyWaitExpired.Store(true)
+		a.waker.Wake()
 	}).Stop
 }
 
-// Loop gathers, decides, acts and waits. It is level-triggered: an event only wakes it.
-func (a *Actor) Loop(ctx context.Context) {
+// run gathers, decides, acts and waits. It is level-triggered: an event only wakes it.
+func (a *reconciler) run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	var due time.Time      // of the next round, if nothing wakes the loop
-	var rest time.Duration // in progress
+	var due time.Time          // of the next round, if nothing wakes the loop
+	var throttle time.Duration // in progress
 	for {
-		wake := a.Bell.Rings
-		if rest > 0 {
+		wake := a.waker.wakeups
+		if throttle > 0 {
 			wake = nil
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-wake:
-		case <-a.Bell.renewed:
-			if a.prolong() {
+		case <-a.waker.leaseChanged:
+			if a.extendDeadlines() {
 				continue
 			}
 		case now := <-timer.C:
-			if rest > 0 {
-				rest = 0
+			if throttle > 0 {
+				throttle = 0
 				timer.Reset(max(0, due.Sub(now)))
 				continue
 			}
 		}
 		began := time.Now()
-		next := a.Turn()
-		wait := idle
+		next := a.runPass()
+		wait := maxIdleInterval
 		if !next.IsZero() {
-			wait = max(0, min(idle, next.Sub(a.Clock())))
+			wait = max(0, min(maxIdleInterval, next.Sub(a.clock())))
 		}
 		now := time.Now()
-		due, rest = now.Add(wait), restFor(now.Sub(began), len(a.Runners.All()))
-		if rest > 0 {
-			wait = rest
+		due, throttle = now.Add(wait), throttleDelay(now.Sub(began), len(a.runners.All()))
+		if throttle > 0 {
+			wait = throttle
 		}
 		timer.Reset(wait)
 	}
 }
 
-// restFor is how long the loop rests after a round over so many resources.
-func restFor(took time.Duration, resources int) time.Duration {
+// throttleDelay is how long the loop rests after a round over so many resources.
+func throttleDelay(took time.Duration, resources int) time.Duration {
 	switch {
-	case resources >= many:
-		return min(manyTimes*took, manyMost)
-	case took > restAfter:
-		return min(took, restMost)
+	case resources >= manyResources:
+		return min(manyResourcesFactor*took, manyResourcesMaxDelay)
+	case took > slowPassThreshold:
+		return min(took, maxThrottleDelay)
 	}
 	return 0
 }
 
-// Turn runs one round and returns when the next one is due.
-func (a *Actor) Turn() time.Time {
-	a.resumed() // before a lease is used
+// runPass runs one round and returns when the next one is due.
+func (a *reconciler) runPass() time.Time {
+	a.handleSuspend() // before a lease is used
 	//safeguard:abandoned-acts
-	if left := a.Leases.Remaining(); left > 0 && a.Leases.Abandoned() {
-		return a.Clock().Add(left) // until then killed resources are not started again, and addresses stay
+	if left := a.leases.Remaining(); left > 0 && a.leases.IsAbandoned() {
+		return a.clock().Add(left) // until then killed resources are not started again, and addresses stay
 	}
-	began, st := a.Clock(), a.State()
-	up, _ := a.Leases.CaughtUp() // before the lease is read: a change in between takes another round
-	starting := a.Memory.now != nil
-	st, behind := a.Memory.settled(st, up)
+	began, st := a.clock(), a.State()
+	caughtUp, _ := a.leases.CaughtUp() // before the lease is read: a change in between takes another round
+	wasBehind := a.checkpoint.now != nil
+	st, behind := a.checkpoint.effectiveState(st, caughtUp)
 	if err := st.Check(); err != nil {
-		a.giveUp(err)
+		a.stopOnBrokenInvariant(err)
 		return time.Time{}
 	}
-	if a.Addresses.changed.Swap(false) {
-		a.Addresses.ask()
+	if a.vips.kernelChanged.Swap(false) {
+		a.vips.refreshStatus()
 	}
-	a.follow(st, behind, starting)
-	a.Addresses.readyDrains(st)
-	a.Deadline.supervisor.Alive()
-	resources, wake := a.Runners.Local(st)
-	leased, cleared := a.Leases.Leased(st)
-	local := reconcile.Local{Node: a.Node, Leaving: a.leaving.Load(), Leased: leased, Cleared: cleared,
-		Tenures: a.Runners.Begin(st, leased), Resources: resources, Released: a.released, Behind: behind}
-	local.Inherited, local.Gated = a.Leases.Inherited(), a.Addresses.Gate.Ends(a.Leases.Remaining() > 0)
-	plan := reconcile.Node(st.Policy, st, local, a.Clock())
-	a.promise(plan)
-	a.Runners.KillUnleased(local.Leased, local.Inherited)
+	a.applyConfig(st, behind, wasBehind)
+	a.vips.prepareForwarding(st)
+	a.deadline.supervisor.Alive()
+	resources, wake := a.runners.Local(st)
+	leased, cleared := a.leases.GroupLeases(st)
+	local := reconcile.Local{Node: a.nodeName, Leaving: a.leaving.Load(), Leased: leased, Cleared: cleared,
+		Tenures: a.runners.Begin(st, leased), Resources: resources, Released: a.released, Behind: behind}
+	local.Inherited, local.Gated = a.leases.InheritedExpiry(), a.vips.filter.Ends(a.leases.Remaining() > 0)
+	plan := reconcile.Node(st.Policy, st, local, a.clock())
+	a.recordReleases(plan)
+	a.runners.KillUnleased(local.Leased, local.Inherited)
 	holding := a.armDeadline(st, local, plan) // before anything starts
-	for _, do := range plan.Actions {
+	for _, action := range plan.Actions {
 		//safeguard:thaw-without-supervisor
-		if do.Kind == reconcile.ActThaw && !a.Deadline.supervisor.Armed() {
+		if action.Kind == reconcile.ActThaw && !a.deadline.supervisor.Armed() {
 			continue // a later round repeats the action
 		}
-		a.Runners.Perform(do)
+		a.runners.Perform(action)
 	}
-	rearm, fronts := a.Addresses.keep(st, local, a.released)
+	rearm, fronts := a.vips.maintain(st, local, a.released)
 	wake = clock.Earliest(wake, rearm)
-	a.complete(&plan.Report, st, up)
-	a.Leases.Say(plan.Report)
-	a.progress.Store(a.Clock().UnixNano())
-	a.whole(began, up, st, local, fronts, holding)
+	a.completeReport(&plan.Report, st, caughtUp)
+	a.leases.SetReport(plan.Report)
+	a.lastProgress.Store(a.clock().UnixNano())
+	a.recordFullPass(began, caughtUp, st, local, fronts, holding)
 	return clock.Earliest(plan.Wake, wake)
 }
 
-// follow has the parts of this node take up the configuration of a state. behind: the state is older than this
+// applyConfig has the parts of this node take up the configuration of a state. behind: the state is older than this
 // process. starting: it was so until this round.
-func (a *Actor) follow(st cluster.State, behind, starting bool) {
-	c, news := a.Runners.Follow(st, behind)
-	if !news && !a.read && a.unread != st.ConfigVersion {
-		a.unread = st.ConfigVersion
+func (a *reconciler) applyConfig(st cluster.State, behind, wasBehind bool) {
+	c, news := a.runners.Follow(st, behind)
+	if !news && !a.hasConfig && a.unreadableVersion != st.ConfigVersion {
+		a.unreadableVersion = st.ConfigVersion
 		a.Configured(st, nil)
 	}
 	if news {
-		a.read = true
+		a.hasConfig = true
 		a.Configured(st, &c)
-		a.Times.Follow(c.Timing, a.Leases)
-		a.Addresses.Gate.Follow(c.KernelLease != config.KernelAddress, a.Times.Own().Layer == lease.Gate, a.Leases.Longest())
+		a.timing.Update(c.Timing, a.leases)
+		a.vips.filter.Follow(c.KernelLease != config.KernelAddress, a.timing.Local().Layer == lease.Gate, a.leases.LongestPromise())
 	}
-	version, _ := a.Runners.Following()
+	version, _ := a.runners.Following()
 	current := !behind && version == st.ConfigVersion
-	if current && (news || starting) {
-		a.Addresses.sweep()
+	if current && (news || wasBehind) {
+		a.vips.removeLeftovers()
 	}
-	if former := a.Runners.Former(); current && (news || starting || !maps.Equal(former, a.Runners.Kept)) {
-		a.Runners.Kept = former
-		a.Memory.keep(followed{st, former})
+	if former := a.runners.Former(); current && (news || wasBehind || !maps.Equal(former, a.runners.Kept)) {
+		a.runners.Kept = former
+		a.checkpoint.save(checkpoint{st, former})
 	}
-	if specs, news := a.Runners.Exclusive(); news { // before anything starts with new settings
-		a.Deadline.cover(specs)
+	if specs, news := a.runners.Exclusive(); news { // before anything starts with new settings
+		a.deadline.setExclusiveResources(specs)
 	}
 }
 
-// promise notes the epochs that a plan releases. It takes back those of which a former resource has not stopped yet.
-func (a *Actor) promise(plan reconcile.Plan) {
+// recordReleases notes the epochs that a plan releases. It takes back those of which a former resource has not stopped yet.
+func (a *reconciler) recordReleases(plan reconcile.Plan) {
 	for _, group := range slices.Sorted(maps.Keys(plan.Released)) {
 		//safeguard:promise-while-retiring
-		if a.Runners.Left(group) {
+		if a.runners.Left(group) {
 			r := plan.Report.Groups[group]
 			r.Released, r.Holding = a.released[group], true
 			plan.Report.Groups[group] = r
 			continue
 		}
 		a.released[group] = plan.Released[group]
-		a.Log.Info("released", "group", group, "epoch", plan.Released[group])
+		a.log.Info("released", "group", group, "epoch", plan.Released[group])
 	}
 }
 
-// complete adds to the report of a round what the pure plan does not know. up: the node has caught up with the log.
-func (a *Actor) complete(r *cluster.Report, st cluster.State, up bool) {
+// completeReport adds to the report of a round what the pure plan does not know. up: the node has caught up with the log.
+func (a *reconciler) completeReport(r *cluster.Report, st cluster.State, caughtUp bool) {
 	for _, p := range st.Policy.Groups {
 		// With former settings it might take an address that is another group's by now (S1).
-		if g, ok := r.Groups[p.Name]; ok && !a.Runners.Knows(p.Name) && len(p.Resources) > 0 {
+		if g, ok := r.Groups[p.Name]; ok && !a.runners.Knows(p.Name) && len(p.Resources) > 0 {
 			g.Unfit = p.Resources[0].Name + ": its agent cannot read the configuration"
 			r.Groups[p.Name] = g
 		}
 	}
-	r.Config, r.Retiring = a.Runners.Following()
-	r.Warnings = a.Runners.Warnings()
-	if r.Unsure = a.Deadline.unsure(); r.Unsure != "" {
+	r.Config, r.Retiring = a.runners.Following()
+	r.Warnings = a.runners.Warnings()
+	if r.Unsure = a.deadline.enforcementWarning(); r.Unsure != "" {
 		r.Warnings = append(r.Warnings, r.Unsure+": an exclusive service may outlive its lease here")
 	}
-	r.Gate, r.NoGate = a.Addresses.Gate.Carries()
-	a.Times.Enforce(&r.Enforcement)
-	r.Patient = a.leaving.Load() && !a.hurried.Load()
-	r.Boot, r.Booted = a.Boot, clock.SinceBoot(a.Clock()) < st.Policy.GroupWaitDelay
-	a.Addresses.report(*r)
-	a.Escalation.heard(a.Deadline.supervisor.Actions(), a.Addresses.gaveUp)
-	r.Steps = a.Escalation.pending(st, a.Node)
-	if up {
-		a.Phases.Begin()
+	r.Gate, r.NoGate = a.vips.filter.Carries()
+	a.timing.ReportEnforcement(&r.Enforcement)
+	r.Patient = a.leaving.Load() && !a.standbyWaitExpired.Load()
+	r.Boot, r.Booted = a.bootID, clock.SinceBoot(a.clock()) < st.Policy.GroupWaitDelay
+	a.vips.addToReport(*r)
+	a.steps.addSupervisorActions(a.deadline.supervisor.Actions(), a.vips.wasRemovedByAgent)
+	r.Steps = a.steps.pending(st, a.nodeName)
+	if caughtUp {
+		a.phases.Begin()
 	}
-	a.Phases.Report(*r, st, a.Runners.All())
+	a.phases.Report(*r, st, a.runners.All())
 	a.Report(r)
-	runner.Starts(*r, st, a.Runners.All())
+	runner.Starts(*r, st, a.runners.All())
 }
 
-// blind reports that there is a configuration, and that this process could read none. It can neither serve a group nor
+// isConfigUnreadable reports that there is a configuration, and that this process could read none. It can neither serve a group nor
 // release it.
-func (a *Actor) blind(st cluster.State) bool { return !a.read && st.ConfigVersion > 0 }
+func (a *reconciler) isConfigUnreadable(st cluster.State) bool {
+	return !a.hasConfig && st.ConfigVersion > 0
+}
 
 // armDeadline sends the supervisor the deadline of what is held here or about to be started, and returns the groups.
-func (a *Actor) armDeadline(st cluster.State, local reconcile.Local, plan reconcile.Plan) (holding map[string]bool) {
+func (a *reconciler) armDeadline(st cluster.State, local reconcile.Local, plan reconcile.Plan) (holding map[string]bool) {
 	holding = map[string]bool{}
 	for group, r := range plan.Report.Groups {
 		holding[group] = r.Holding
 	}
-	for _, group := range a.Runners.Holding(plan.Actions) {
+	for _, group := range a.runners.Holding(plan.Actions) {
 		holding[group] = true
 	}
-	h, blind := a.Deadline.holding(holding, local.Leased), a.blind(st)
+	h, blind := a.deadline.holding(holding, local.Leased), a.isConfigUnreadable(st)
 	h.Inherited = local.Inherited
-	a.Leases.Need(lease.Needs{Exclusive: h.Exclusive, Vain: plan.Vain}, blind && cluster.Owns(st, a.Node))
+	a.leases.SetNeeds(lease.Needs{Exclusive: h.Exclusive, Vain: plan.Vain}, blind && cluster.Owns(st, a.nodeName))
 	//safeguard:blind-agent-disarms
 	if !h.Held && st.ConfigVersion == 0 && local.Behind || blind {
 		return nil // without a configuration it is unknown what the previous process ran
 	}
-	a.Deadline.send(h, a.Clock())
+	a.deadline.send(h, a.clock())
 	return holding
 }
 
-// resumed comes first in every round. After a suspend of this machine the lease has expired, whatever else is known,
+// handleSuspend comes first in every round. After a suspend of this machine the lease has expired, whatever else is known,
 // and the kernel's own timeouts will end too late by the time of the suspend. True: it was suspended.
-func (a *Actor) resumed() bool {
-	if a.Deadline.Suspend.Detect() == 0 {
+func (a *reconciler) handleSuspend() bool {
+	if a.deadline.suspend.Detect() == 0 {
 		return false
 	}
 	//safeguard:gate-held-through-suspend 2 lines
-	a.Addresses.Drop()
-	a.Leases.Remaining() // it drops the lease
-	a.Addresses.ask()
+	a.vips.releaseAll()
+	a.leases.Remaining() // it drops the lease
+	a.vips.refreshStatus()
 	return true
 }
 
-// giveUp ends an agent whose state broke an invariant: it releases everything and stops.
-func (a *Actor) giveUp(err error) {
-	a.Log.Error("an invariant of the replicated state is broken; giving up all addresses and stopping", "err", err)
-	a.Addresses.Drop()
+// stopOnBrokenInvariant ends an agent whose state broke an invariant: it releases everything and stops.
+func (a *reconciler) stopOnBrokenInvariant(err error) {
+	a.log.Error("an invariant of the replicated state is broken; giving up all addresses and stopping", "err", err)
+	a.vips.releaseAll()
 	a.Fail(err)
 }

@@ -25,202 +25,202 @@ import (
 	"hacluster/vip/stack"
 )
 
-// floating is a floating address of this node, with the handling of its connections.
-type floating struct {
+// vipDriver is a floating address of this node, with the handling of its connections.
+type vipDriver struct {
 	*address.Address
 	conns *address.Connections
 }
 
 // AddressConfig of Addresses. All fields are required.
 type AddressConfig struct {
-	Node    string       // this one
-	IPs     []netip.Addr // of this node, at which it listens
-	Clock   clock.Clock
-	Log     *slog.Logger
-	State   func() cluster.State
-	Timing  func() lease.Timing
-	Stack   *stack.Stack
-	Gate    *address.KeeperOfGate
-	Leases  *heartbeat.Keeper
-	Tickles *address.Teller
-	Record  func(cluster.Step) // writes to the cluster's history
-	Wake    func()             // of the act loop
-	Go      func(func())       // starts a goroutine that the node waits for when it ends
+	nodeName string       // this one
+	IPs      []netip.Addr // of this node, at which it listens
+	clock    clock.Clock
+	log      *slog.Logger
+	State    func() cluster.State
+	Timing   func() lease.Timing
+	stack    *stack.Stack
+	filter   *address.KeeperOfGate
+	leases   *heartbeat.Keeper
+	tickles  *address.Teller
+	Record   func(cluster.Step) // writes to the cluster's history
+	Wake     func()             // of the act loop
+	Go       func(func())       // starts a goroutine that the node waits for when it ends
 }
 
-// Addresses are the floating addresses of this node, with the handling of their connections.
-type Addresses struct {
+// vipSet are the floating addresses of this node, with the handling of their connections.
+type vipSet struct {
 	AddressConfig
 
-	runners *runner.Set // has them as resources
-	keeper  address.Keeper
-	limiter address.Limiter
-	addRate *rate.Limiter
-	readied map[string]uint64   // group -> epoch whose connections this node will forward; only the act loop uses it
-	muted   map[netip.Addr]bool // see mute; only the act loop uses it
-	changed atomic.Bool         // the kernel reported a change of addresses or links
-	returns uint64              // leases.Keeper.Returns in the previous round; only the act loop uses it
+	runners            *runner.Set // has them as resources
+	keeper             address.Keeper
+	limiter            address.Limiter
+	addRate            *rate.Limiter
+	forwardingPrepared map[string]uint64   // group -> epoch whose connections this node will forward; only the act loop uses it
+	muted              map[netip.Addr]bool // see mute; only the act loop uses it
+	kernelChanged      atomic.Bool         // the kernel reported a change of addresses or links
+	memberReturns      uint64              // leases.Keeper.Returns in the previous round; only the act loop uses it
 
-	kept atomic.Pointer[[]floating] // in the newest round, for those outside of the act loop
+	snapshot atomic.Pointer[[]vipDriver] // in the newest round, for those outside of the act loop
 
-	announceRate *rate.Limiter // limits AnnounceAgain
+	announceRate *rate.Limiter // limits announceAgain
 }
 
 // NewAddresses makes no address yet: see Driver.
-func NewAddresses(c AddressConfig) *Addresses {
-	return &Addresses{AddressConfig: c, limiter: address.NewLimiter(), addRate: address.NewAddRate(),
-		readied: map[string]uint64{}, announceRate: rate.NewLimiter(rate.Every(time.Second), 1),
-		keeper: address.Keeper{VIPs: c.Stack.VIPs, Gate: c.Gate, Clock: c.Clock, Log: c.Log, Go: c.Go}}
+func NewAddresses(c AddressConfig) *vipSet {
+	return &vipSet{AddressConfig: c, limiter: address.NewLimiter(), addRate: address.NewAddRate(),
+		forwardingPrepared: map[string]uint64{}, announceRate: rate.NewLimiter(rate.Every(time.Second), 1),
+		keeper: address.Keeper{VIPs: c.stack.VIPs, Gate: c.filter, Clock: c.clock, Log: c.log, Go: c.Go}}
 }
 
-// Driver makes the driver of a floating address.
-func (s *Addresses) Driver(group string, r runner.Address) resources.Driver {
+// newDriver makes the driver of a floating address.
+func (s *vipSet) newDriver(group string, r runner.Address) resources.Driver {
 	spec := vip.Spec{Group: group, Resource: r.Name, Address: r.Spec.Address, Interface: r.Spec.Interface}
-	log := s.Log.With("group", group, "resource", r.Name)
-	conns := address.NewOfDrain(address.ConfigOfDrain{Spec: spec, VIPs: s.Stack.VIPs, Gate: s.Gate, Forwards: s.Stack.Forwards,
-		Conns: s.Stack.Conns, Node: s.Node, Clock: s.Clock, Log: log, Wake: s.Wake,
-		Plan: func() (cluster.GroupState, bool) { return s.plan(group) }})
-	c := address.Config{Spec: spec, VIPs: s.Stack.VIPs, ARP: s.Stack.ARP, Gate: s.Gate, Clock: s.Clock, Log: log,
+	log := s.log.With("group", group, "resource", r.Name)
+	conns := address.NewOfDrain(address.ConfigOfDrain{Spec: spec, VIPs: s.stack.VIPs, Gate: s.filter, Forwards: s.stack.Forwards,
+		Conns: s.stack.Conns, Node: s.nodeName, Clock: s.clock, Log: log, Wake: s.Wake,
+		Plan: func() (cluster.GroupState, bool) { return s.drainPlan(group) }})
+	c := address.Config{Spec: spec, VIPs: s.stack.VIPs, ARP: s.stack.ARP, Gate: s.filter, Clock: s.clock, Log: log,
 		Wake: s.Wake, CarrierDelay: func() time.Duration { return s.Timing().CarrierDelay() },
-		Lease:  address.Lease{Until: s.Leases.Until, Fresh: s.Leases.Fresh, Proven: s.Leases.Proven},
+		Lease:  address.Lease{Until: s.leases.Expiry, Fresh: s.leases.Renew, Proven: s.leases.WasHeldByLastOwner},
 		Record: s.Record, Limiter: s.limiter, Possible: r.Possible, Born: r.Born, Drain: conns,
 		AddRate: s.addRate, Own: slices.Contains(s.IPs, r.Spec.Address.Addr())}
 	//safeguard:tickle-switched-on
 	if r.Spec.Tickle {
-		c.Tickle = address.NewClients(address.ClientsConfig{Spec: spec, VIPs: s.Stack.VIPs, Conns: s.Stack.Conns, Gate: s.Gate,
-			Until: s.Leases.Until, Clock: s.Clock, Log: log, Lost: s.Tickles.Lost})
+		c.Tickle = address.NewClients(address.ClientsConfig{Spec: spec, VIPs: s.stack.VIPs, Conns: s.stack.Conns, Gate: s.filter,
+			Until: s.leases.Expiry, Clock: s.clock, Log: log, Lost: s.tickles.Lost})
 	}
-	return floating{address.New(c), conns}
+	return vipDriver{address.New(c), conns}
 }
 
-// all are the addresses of the configuration in force, online or not.
-func (s *Addresses) all() (out []floating) {
+// drivers are the addresses of the configuration in force, online or not.
+func (s *vipSet) drivers() (out []vipDriver) {
 	for _, r := range s.runners.All() {
-		if a, ok := r.Driver.(floating); ok {
+		if a, ok := r.Driver.(vipDriver); ok {
 			out = append(out, a)
 		}
 	}
 	return out
 }
 
-// plan is the state of a group with the plan in force for its connections; known is false while this node's copy
+// drainPlan is the state of a group with the plan in force for its connections; known is false while this node's copy
 // of it may be old.
-func (s *Addresses) plan(group string) (gs cluster.GroupState, known bool) {
+func (s *vipSet) drainPlan(group string) (gs cluster.GroupState, known bool) {
 	st := s.State()
-	known, _ = s.Leases.CaughtUp()
+	known, _ = s.leases.CaughtUp()
 	return address.Planned(&st, group), known
 }
 
-// readyDrains sets up the forwarding tables while the old owner of a group is still releasing it to this node.
-func (s *Addresses) readyDrains(st cluster.State) {
+// prepareForwarding sets up the forwarding tables while the old owner of a group is still releasing it to this node.
+func (s *vipSet) prepareForwarding(st cluster.State) {
 	// order-free: each group once
 	for name, gs := range st.Groups {
-		if d := gs.Drain; d == nil || gs.Phase != cluster.PhaseReleasing || d.To != s.Node || s.readied[name] == gs.Epoch {
+		if d := gs.Drain; d == nil || gs.Phase != cluster.PhaseReleasing || d.To != s.nodeName || s.forwardingPrepared[name] == gs.Epoch {
 			continue
 		}
-		s.readied[name] = gs.Epoch
+		s.forwardingPrepared[name] = gs.Epoch
 		s.Go(func() {
-			if err := s.Stack.Forwards.Ready(); err != nil {
-				s.Log.Warn("setting up the forwarding of connections", "err", err)
+			if err := s.stack.Forwards.Ready(); err != nil {
+				s.log.Warn("setting up the forwarding of connections", "err", err)
 			}
 		})
 	}
 }
 
-// keep is the part of the floating addresses in a round of the act loop. It returns when the next round is due, and the
+// maintain is the part of the floating addresses in a round of the act loop. It returns when the next round is due, and the
 // fronts of the gate.
-func (s *Addresses) keep(st cluster.State, local reconcile.Local,
+func (s *vipSet) maintain(st cluster.State, local reconcile.Local,
 	released map[string]uint64) (time.Time, []address.Front) {
 	var all []address.Kept
-	var told []vip.Spec
-	s.kept.Store(new(s.all()))
+	var tickled []vip.Spec
+	s.snapshot.Store(new(s.drivers()))
 	for _, old := range s.runners.Retiring() {
-		if a, ok := old.Driver.(floating); ok {
+		if a, ok := old.Driver.(vipDriver); ok {
 			all = append(all, address.Kept{Address: a.Address})
 		}
 	}
 	for _, r := range s.runners.All() {
-		a, ok := r.Driver.(floating)
+		a, ok := r.Driver.(vipDriver)
 		if !ok {
 			continue
 		}
 		group, resource := a.Spec.Group, a.Spec.Resource
 		gs := st.Groups[group]
 		leased := local.Leased[group]
-		owned := gs.Owner == s.Node && gs.Phase == cluster.PhaseOwned
+		owned := gs.Owner == s.nodeName && gs.Phase == cluster.PhaseOwned
 		a.Miss(local.Resources[group][resource].State, owned, leased)
 		mine := owned && released[group] < gs.Epoch
 		all = append(all, address.Kept{Address: a.Address, Runner: r, Leased: leased, Mine: mine,
-			Wanted: mine && !gs.Offline && !gs.ResourceOffline(resource, s.Node)})
+			Wanted: mine && !gs.Offline && !gs.ResourceOffline(resource, s.nodeName)})
 		if a.Tickle != nil {
-			told = append(told, a.Spec)
+			tickled = append(tickled, a.Spec)
 		}
 	}
 	s.announceAfterReturn()
-	s.Tickles.Follow(st, local, told)
+	s.tickles.Follow(st, local, tickled)
 	//safeguard:expired-unmuted
-	s.mute(all, local.Gated)
+	s.muteExpired(all, local.Gated)
 	return s.keeper.Keep(all)
 }
 
 // announceAfterReturn announces the addresses again when a member is back. If its clock was stopped, it has answered
 // for them until now, and clients may have learned its hardware address.
-func (s *Addresses) announceAfterReturn() {
-	returns := s.Leases.Returns()
-	if returns == s.returns {
+func (s *vipSet) announceAfterReturn() {
+	returns := s.leases.MemberReturns()
+	if returns == s.memberReturns {
 		return
 	}
-	s.returns = returns
-	for _, a := range s.all() {
+	s.memberReturns = returns
+	for _, a := range s.drivers() {
 		a.AnnounceAgain()
 	}
 }
 
-// AnnounceAgain restarts the announcements of the addresses that this node holds, at most once per second. The series
+// announceAgain restarts the announcements of the addresses that this node holds, at most once per second. The series
 // lasts several seconds, so it also covers the calls that are ignored. Any goroutine may call it.
-func (s *Addresses) AnnounceAgain() {
-	if kept := s.kept.Load(); kept != nil && s.announceRate.Allow() {
+func (s *vipSet) announceAgain() {
+	if kept := s.snapshot.Load(); kept != nil && s.announceRate.Allow() {
 		for _, a := range *kept {
 			a.AnnounceAgain()
 		}
 	}
 }
 
-// mute keeps silent the addresses that wait behind the gate for the next lease, also if somebody flushes the packet
+// muteExpired keeps silent the addresses that wait behind the gate for the next lease, also if somebody flushes the packet
 // rules: another node may serve them by now (S1). That ends with the address, or before the gate opens again.
-func (s *Addresses) mute(all []address.Kept, gated bool) {
-	now, stays := s.Clock(), map[netip.Addr]bool{}
+func (s *vipSet) muteExpired(all []address.Kept, filtered bool) {
+	now, muted := s.clock(), map[netip.Addr]bool{}
 	var err error
 	for _, k := range all {
 		addr := k.Spec.Address.Addr()
-		if waits := s.muted[addr] || gated && k.Mine && !k.Leased.IsZero(); !waits || k.Leased.After(now) {
+		if waits := s.muted[addr] || filtered && k.Mine && !k.Leased.IsZero(); !waits || k.Leased.After(now) {
 			continue
 		}
 		if gone := k.Runner != nil && !k.Local().Running && !k.Lingers(); gone {
 			continue
 		}
 		if !s.muted[addr] && err == nil { // an old kernel would refuse each of them
-			if s.Leases.Remaining() > 0 { // the lease is back: muting hundreds of addresses would delay their return
+			if s.leases.Remaining() > 0 { // the lease is back: muting hundreds of addresses would delay their return
 				continue
 			}
-			if err = s.Stack.Forwards.Mute(addr, conns.Expiry, 2*address.Backup); err != nil {
-				s.Log.Warn("do not flush the packet rules while this node has no lease", "vip", addr, "err", err)
+			if err = s.stack.Forwards.Mute(addr, conns.Expiry, 2*address.Backup); err != nil {
+				s.log.Warn("do not flush the packet rules while this node has no lease", "vip", addr, "err", err)
 			}
 		}
-		stays[addr] = true
+		muted[addr] = true
 	}
 	for addr := range s.muted {
-		if !stays[addr] {
-			s.Stack.Forwards.Unmute(addr, conns.Expiry)
+		if !muted[addr] {
+			s.stack.Forwards.Unmute(addr, conns.Expiry)
 		}
 	}
-	s.muted = stays
+	s.muted = muted
 }
 
-// report adds the state of drains to a report: how others reach this node, and which connections finish here.
-func (s *Addresses) report(report cluster.Report) {
-	forwards := s.Gate.Binds() && s.Stack.Forwards.Supported() == nil
-	for _, a := range s.all() {
+// addToReport adds the state of drains to a report: how others reach this node, and which connections finish here.
+func (s *vipSet) addToReport(report cluster.Report) {
+	forwards := s.filter.Binds() && s.stack.Forwards.Supported() == nil
+	for _, a := range s.drivers() {
 		g, ok := report.Groups[a.Spec.Group]
 		if !ok {
 			continue
@@ -238,35 +238,35 @@ func (s *Addresses) report(report cluster.Report) {
 	}
 }
 
-// CutDrains resets the connections that still finish on this node. Any goroutine may call it.
-func (s *Addresses) CutDrains() {
-	if kept := s.kept.Load(); kept != nil {
+// resetDrainingConns resets the connections that still finish on this node. Any goroutine may call it.
+func (s *vipSet) resetDrainingConns() {
+	if kept := s.snapshot.Load(); kept != nil {
 		for _, a := range *kept {
 			a.conns.Cut()
 		}
 	}
 }
 
-// gaveUp reports whether this agent removed a floating address itself when the supervisor did.
-func (s *Addresses) gaveUp(addr netip.Addr, at time.Time) bool {
-	return slices.ContainsFunc(s.all(), func(a floating) bool { return a.GaveUp(addr, at) })
+// wasRemovedByAgent reports whether this agent removed a floating address itself when the supervisor did.
+func (s *vipSet) wasRemovedByAgent(addr netip.Addr, at time.Time) bool {
+	return slices.ContainsFunc(s.drivers(), func(a vipDriver) bool { return a.GaveUp(addr, at) })
 }
 
-// sweep removes addresses that carry our mark and belong to no resource of this node.
-func (s *Addresses) sweep() {
+// removeLeftovers removes addresses that carry our mark and belong to no resource of this node.
+func (s *vipSet) removeLeftovers() {
 	known := s.runners.Addresses()
-	swept, err := s.Stack.VIPs.Sweep(func(p netip.Prefix) bool { return known[p.Addr()] })
+	swept, err := s.stack.VIPs.Sweep(func(p netip.Prefix) bool { return known[p.Addr()] })
 	// An agent that may not change the network, had@NAME, sees the addresses of the member on its machine.
 	if err != nil && !errors.Is(err, fs.ErrPermission) {
-		s.Log.Error("removing leftover addresses", "err", err)
+		s.log.Error("removing leftover addresses", "err", err)
 	}
 	for _, h := range swept {
-		s.Log.Warn("removed a leftover address", "vip", h.Address, "interface", h.Interface)
+		s.log.Warn("removed a leftover address", "vip", h.Address, "interface", h.Interface)
 	}
 }
 
-// ask makes the runners ask the kernel about every floating address.
-func (s *Addresses) ask() {
+// refreshStatus makes the runners ask the kernel about every floating address.
+func (s *vipSet) refreshStatus() {
 	for _, r := range s.runners.All() {
 		if r.Resource.ResourcePolicy.Address {
 			r.Ask()
@@ -274,31 +274,31 @@ func (s *Addresses) ask() {
 	}
 }
 
-// Drop closes the gate and removes all addresses.
-func (s *Addresses) Drop() {
-	if _, err := s.Stack.Release(); err != nil {
-		s.Log.Error("removing addresses", "err", err)
+// releaseAll closes the gate and removes all addresses.
+func (s *vipSet) releaseAll() {
+	if _, err := s.stack.Release(); err != nil {
+		s.log.Error("removing addresses", "err", err)
 	}
 }
 
-// Watch asks the kernel about the addresses again after each of its events, and calls links after those of interfaces.
-func (s *Addresses) Watch(ctx context.Context, links func()) {
+// watchKernel asks the kernel about the addresses again after each of its events, and calls links after those of interfaces.
+func (s *vipSet) watchKernel(ctx context.Context, onLinkChange func()) {
 	changed := func() {
-		s.changed.Store(true)
+		s.kernelChanged.Store(true)
 		s.Wake()
 	}
-	again := time.AfterFunc(time.Hour, changed) // no event tells that an interface has stayed away
-	defer again.Stop()
+	recheck := time.AfterFunc(time.Hour, changed) // no event tells that an interface has stayed away
+	defer recheck.Stop()
 	for ctx.Err() == nil {
-		err := s.Stack.VIPs.Watch(ctx, func(l bool) {
-			if l {
-				links() // first: the report of the failure must not be sent into a dead network
+		err := s.stack.VIPs.Watch(ctx, func(isLinkEvent bool) {
+			if isLinkEvent {
+				onLinkChange() // first: the report of the failure must not be sent into a dead network
 			}
 			changed()
-			again.Reset(address.LinkPatience * 5 / 4)
+			recheck.Reset(address.LinkPatience * 5 / 4)
 		})
 		if err != nil && ctx.Err() == nil {
-			s.Log.Warn("watching addresses and links", "err", err)
+			s.log.Warn("watching addresses and links", "err", err)
 		}
 		clock.Sleep(ctx, time.Second)
 	}

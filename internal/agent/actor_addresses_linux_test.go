@@ -17,12 +17,12 @@ import (
 // tickle = false leaves the clients of a lost owner to their own timeouts.
 func TestTickleCanBeSwitchedOff(t *testing.T) {
 	b := newTestAddress(t)
-	all := NewAddresses(AddressConfig{Node: "a", Log: slog.New(slog.DiscardHandler), Clock: clock.Now, Stack: b.Stack,
-		Gate: b.Gate, Tickles: address.NewOfTickle(address.ConfigOfTickle{}), Leases: &heartbeat.Keeper{}})
+	all := NewAddresses(AddressConfig{nodeName: "a", log: slog.New(slog.DiscardHandler), clock: clock.Now, stack: b.Stack,
+		filter: b.Gate, tickles: address.NewOfTickle(address.ConfigOfTickle{}), leases: &heartbeat.Keeper{}})
 	for _, on := range []bool{true, false} {
 		r := config.Resource{ResourcePolicy: cluster.ResourcePolicy{Name: "ip", Address: true},
 			Spec: resources.Spec{Address: netip.MustParsePrefix("198.18.0.101/24"), Tickle: on}}
-		a := all.Driver("web", runner.Address{Resource: r, Possible: true}).(floating)
+		a := all.newDriver("web", runner.Address{Resource: r, Possible: true}).(vipDriver)
 		if got := a.Tickle != nil; got != on {
 			t.Errorf("tickle = %v: clients are told %v", on, got)
 		}

@@ -33,63 +33,63 @@ func (noSupervisor) Armed() bool                            { return true }
 func (noSupervisor) Alive()                                 {}
 func (noSupervisor) Actions() []supervisor.Action           { return nil }
 
-// Deadline keeps the supervisor's input: the deadline of what is held here, and what to kill then.
-type Deadline struct {
-	Suspend *clock.SuspendDetector // only the act loop may ask it for news
+// supervisorDeadline keeps the supervisor's input: the deadline of what is held here, and what to kill then.
+type supervisorDeadline struct {
+	suspend *clock.SuspendDetector // only the act loop may ask it for news
 
 	supervisor Supervisor
-	gate       *address.KeeperOfGate
+	filter     *address.KeeperOfGate
 	exclusive  atomic.Pointer[[]resources.Spec] // of the configuration in force
 	agent      deadline.Agent
 }
 
-// NewDeadline accepts nil for no supervisor.
-func NewDeadline(s Supervisor, g *address.KeeperOfGate, asleep *clock.SuspendDetector) *Deadline {
+// newSupervisorDeadline accepts nil for no supervisor.
+func newSupervisorDeadline(s Supervisor, g *address.KeeperOfGate, suspend *clock.SuspendDetector) *supervisorDeadline {
 	if s == nil {
 		s = noSupervisor{}
 	}
-	return &Deadline{supervisor: s, gate: g, Suspend: asleep}
+	return &supervisorDeadline{supervisor: s, filter: g, suspend: suspend}
 }
 
-// Exclusive are the resources that must not outlive their lease.
-func (d *Deadline) Exclusive() []resources.Spec {
+// exclusiveResources are the resources that must not outlive their lease.
+func (d *supervisorDeadline) exclusiveResources() []resources.Spec {
 	if p := d.exclusive.Load(); p != nil {
 		return *p
 	}
 	return nil
 }
 
-// cover replaces the resources that are killed at the deadline.
-func (d *Deadline) cover(specs []resources.Spec) {
+// setExclusiveResources replaces the resources that are killed at the deadline.
+func (d *supervisorDeadline) setExclusiveResources(specs []resources.Spec) {
 	d.exclusive.Store(&specs)
 	d.supervisor.Exclusive(specs)
 }
 
 // holding describes the groups that are held here, by the ends of their leases.
-func (d *Deadline) holding(groups map[string]bool, leased map[string]time.Time) (h deadline.Holding) {
+func (d *supervisorDeadline) holding(groups map[string]bool, leased map[string]time.Time) (h deadline.Holding) {
 	h.Lease, h.Held = heldUntil(groups, leased)
-	h.Exclusive = slices.ContainsFunc(d.Exclusive(), func(s resources.Spec) bool { return groups[s.Group] })
+	h.Exclusive = slices.ContainsFunc(d.exclusiveResources(), func(s resources.Spec) bool { return groups[s.Group] })
 	return h
 }
 
 // send sends the supervisor the deadline if it has changed.
-func (d *Deadline) send(h deadline.Holding, now time.Time) {
-	if !h.Lease.IsZero() && d.gate.Ends(true) {
+func (d *supervisorDeadline) send(h deadline.Holding, now time.Time) {
+	if !h.Lease.IsZero() && d.filter.Ends(true) {
 		h.Backup = address.Backup
 	}
 	switch until, send := d.agent.Step(h, now); {
 	case !send:
 	case until.After(h.Lease):
 		// at the start of this round: the lease was read later, and a suspend since then must count
-		d.supervisor.Backup(until, h.Lease, d.Suspend.Total())
+		d.supervisor.Backup(until, h.Lease, d.suspend.Total())
 	default:
 		d.supervisor.Deadline(until)
 	}
 }
 
-// unsure is why the end of this node's lease may not end its exclusive resources; empty: it does.
-func (d *Deadline) unsure() string {
-	if _, none := d.supervisor.(noSupervisor); none && len(d.Exclusive()) > 0 {
+// enforcementWarning is why the end of this node's lease may not end its exclusive resources; empty: it does.
+func (d *supervisorDeadline) enforcementWarning() string {
+	if _, none := d.supervisor.(noSupervisor); none && len(d.exclusiveResources()) > 0 {
 		return "no supervisor stands behind its agent (had run --alone)"
 	}
 	return ""

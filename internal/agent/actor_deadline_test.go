@@ -34,8 +34,8 @@ func TestWhoKnowsNoConfigurationDoesNotSayThatNothingIsHeld(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			man := &listener{}
-			a := &Actor{Config: Config{Clock: clock.Now, Runners: runner.NewSet(runner.SetConfig{}),
-				Leases: &heartbeat.Keeper{}, Deadline: NewDeadline(man, nil, nil)}, read: c.config == 1}
+			a := &reconciler{Config: Config{clock: clock.Now, runners: runner.NewSet(runner.SetConfig{}),
+				leases: &heartbeat.Keeper{}, deadline: newSupervisorDeadline(man, nil, nil)}, hasConfig: c.config == 1}
 			a.armDeadline(cluster.State{Configured: cluster.Configured{ConfigVersion: c.config}},
 				reconcile.Local{Behind: !c.ready}, reconcile.Plan{})
 			if len(man.told) != c.want || len(man.told) > 0 && !man.told[0].IsZero() {

@@ -10,18 +10,18 @@ import (
 	"hacluster/internal/supervisor"
 )
 
-// Escalation keeps the steps after failed stops until the cluster's history has them.
-type Escalation struct {
+// stepQueue keeps the steps after failed stops until the cluster's history has them.
+type stepQueue struct {
 	mu    sync.Mutex
 	steps []cluster.Step
 	wake  func()
 }
 
-// NewEscalation takes wake to wake the act loop, which reports the steps.
-func NewEscalation(wake func()) *Escalation { return &Escalation{wake: wake} }
+// newStepQueue takes wake to wake the act loop, which reports the steps.
+func newStepQueue(wake func()) *stepQueue { return &stepQueue{wake: wake} }
 
-// Note adds a step.
-func (l *Escalation) Note(s cluster.Step) {
+// add adds a step.
+func (l *stepQueue) add(s cluster.Step) {
 	l.mu.Lock()
 	l.steps = append(l.steps, s)
 	//safeguard:escalation-grows
@@ -30,23 +30,23 @@ func (l *Escalation) Note(s cluster.Step) {
 	l.wake()
 }
 
-// heard notes the actions of the supervisor. At the end of a lease both remove the addresses: if the agent had begun
+// addSupervisorActions notes the actions of the supervisor. At the end of a lease both remove the addresses: if the agent had begun
 // before, there is nothing to report.
-func (l *Escalation) heard(told []supervisor.Action, gaveUp func(a netip.Addr, before time.Time) bool) {
+func (l *stepQueue) addSupervisorActions(told []supervisor.Action, gaveUp func(a netip.Addr, before time.Time) bool) {
 	for _, t := range told {
 		if t.Killed {
-			l.Note(cluster.Step{Kind: cluster.StepKilled, Why: t.Why, At: t.At})
+			l.add(cluster.Step{Kind: cluster.StepKilled, Why: t.Why, At: t.At})
 			continue
 		}
 		if len(t.Removed) > 0 && !slices.ContainsFunc(t.Removed, func(a netip.Addr) bool { return !gaveUp(a, t.At) }) {
 			continue
 		}
-		l.Note(cluster.Step{Group: t.Group, Resource: t.Resource, Kind: cluster.StepSupervisor, Why: t.Why, At: t.At})
+		l.add(cluster.Step{Group: t.Group, Resource: t.Resource, Kind: cluster.StepSupervisor, Why: t.Why, At: t.At})
 	}
 }
 
 // pending are the steps that the history of the state does not have yet; the others are forgotten.
-func (l *Escalation) pending(st cluster.State, node string) []cluster.Step {
+func (l *stepQueue) pending(st cluster.State, node string) []cluster.Step {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	//safeguard:escalation-repeats

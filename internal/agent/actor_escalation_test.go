@@ -12,10 +12,10 @@ import (
 )
 
 func TestStepsAreForgottenWhenTheHistoryHasThem(t *testing.T) {
-	l := NewEscalation(func() {})
+	l := newStepQueue(func() {})
 	vip := netip.MustParseAddr("10.0.0.5")
 	begun := func(a netip.Addr, by time.Time) bool { return a == vip && !by.Before(time.Unix(2, 0)) }
-	l.heard([]supervisor.Action{{Group: "web", Resource: "svc", Why: "cannot be proven", At: time.Unix(1, 0)},
+	l.addSupervisorActions([]supervisor.Action{{Group: "web", Resource: "svc", Why: "cannot be proven", At: time.Unix(1, 0)},
 		// it had: both act at the end of a lease
 		{Why: "the agent had not acted", At: time.Unix(2, 0), Removed: []netip.Addr{vip}}}, begun)
 	steps := l.pending(cluster.State{}, "n1")
@@ -29,12 +29,12 @@ func TestStepsAreForgottenWhenTheHistoryHasThem(t *testing.T) {
 	if left := l.pending(sc, "n1"); left != nil {
 		t.Errorf("still reported: %+v", left)
 	}
-	if l.heard([]supervisor.Action{{Why: "the agent had not acted", At: time.Unix(1, 0), Removed: []netip.Addr{vip}}},
+	if l.addSupervisorActions([]supervisor.Action{{Why: "the agent had not acted", At: time.Unix(1, 0), Removed: []netip.Addr{vip}}},
 		begun); len(l.pending(sc, "n1")) != 1 {
 		t.Error("what the supervisor did for a frozen agent is not told")
 	}
 	for range 2 * cluster.MaxSteps {
-		l.Note(cluster.Step{Kind: cluster.StepKill, At: time.Now()})
+		l.add(cluster.Step{Kind: cluster.StepKill, At: time.Now()})
 	}
 	if n := len(l.pending(sc, "n1")); n > cluster.MaxSteps {
 		t.Errorf("%d steps are kept", n)
@@ -55,8 +55,8 @@ func recorded(node string, step cluster.Step) (cluster.State, error) {
 }
 
 func TestAKillByTheSupervisorIsRecordedAsAKill(t *testing.T) {
-	l := NewEscalation(func() {})
-	l.heard([]supervisor.Action{{Killed: true}}, nil)
+	l := newStepQueue(func() {})
+	l.addSupervisorActions([]supervisor.Action{{Killed: true}}, nil)
 	if steps := l.pending(cluster.State{}, "n1"); len(steps) != 1 || steps[0].Reason("n1").Cause != cluster.CauseKilled {
 		t.Errorf("%+v", steps)
 	}

@@ -13,61 +13,61 @@ import (
 	"hacluster/internal/pki"
 )
 
-// followedFile holds the state whose configuration this node followed last. A new agent replays its log, with
+// checkpointFile holds the state whose configuration this node followed last. A new agent replays its log, with
 // configurations that are no longer in force; what runs here was started with this one.
-const followedFile = "followed.json"
+const checkpointFile = "followed.json"
 
-// followed is the content of that file.
-type followed struct {
+// checkpoint is the content of that file.
+type checkpoint struct {
 	cluster.State
 	// GROUP/RESOURCE of what was started with another configuration and still runs: its text
 	Former map[string]string `json:"former,omitempty"`
 }
 
-// Memory holds the state that the previous process acted by, and saves that of this one for the next.
-type Memory struct {
-	dir    string
-	log    *slog.Logger
-	before cluster.State  // as at the start; never changed
-	now    *cluster.State // before; nil once this process has caught up; only the act loop uses it
-	next   chan followed  // to be written
+// checkpointStore holds the state that the previous process acted by, and saves that of this one for the next.
+type checkpointStore struct {
+	dir     string
+	log     *slog.Logger
+	initial cluster.State   // as at the start; never changed
+	now     *cluster.State  // before; nil once this process has caught up; only the act loop uses it
+	pending chan checkpoint // to be written
 }
 
-// OpenMemory also returns what runs here with another configuration, as runner.Set.Kept. Without a file for this
+// openCheckpointStore also returns what runs here with another configuration, as runner.Set.Kept. Without a file for this
 // cluster it uses the state of the newest snapshot.
-func OpenMemory(dir, cluster string, newest cluster.State, log *slog.Logger) (*Memory, map[string]string) {
-	m := &Memory{dir: dir, log: log, next: make(chan followed, 1)}
-	last := m.load(cluster, newest)
-	m.before, m.now = last.State, &m.before
+func openCheckpointStore(dir, clusterID string, snapshot cluster.State, log *slog.Logger) (*checkpointStore, map[string]string) {
+	m := &checkpointStore{dir: dir, log: log, pending: make(chan checkpoint, 1)}
+	last := m.load(clusterID, snapshot)
+	m.initial, m.now = last.State, &m.initial
 	return m, last.Former
 }
 
-func (m *Memory) load(cluster string, newest cluster.State) followed {
-	var st followed
-	text, err := os.ReadFile(filepath.Join(m.dir, followedFile))
+func (m *checkpointStore) load(clusterID string, snapshot cluster.State) checkpoint {
+	var st checkpoint
+	text, err := os.ReadFile(filepath.Join(m.dir, checkpointFile))
 	if err == nil {
 		err = json.Unmarshal(text, &st)
 	}
-	if err = errors.Join(err, st.Check()); err == nil && st.ID == cluster {
+	if err = errors.Join(err, st.Check()); err == nil && st.ID == clusterID {
 		return st
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // else it has followed nothing of this cluster yet
-		m.log.Warn("what this node followed last is not known", "file", followedFile, "err", err)
+		m.log.Warn("what this node followed last is not known", "file", checkpointFile, "err", err)
 	}
-	return followed{State: newest}
+	return checkpoint{State: snapshot}
 }
 
-// Keep writes it to disk, outside of the act loop, which waits for no disk.
-func (m *Memory) Keep(ctx context.Context) {
+// runWriter writes it to disk, outside of the act loop, which waits for no disk.
+func (m *checkpointStore) runWriter(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case st := <-m.next:
+		case st := <-m.pending:
 			st.Events, st.Seq, st.Tokens, st.State.Former = nil, 0, nil, nil
 			text, err := json.Marshal(st)
 			if err == nil {
-				err = pki.WriteFile(filepath.Join(m.dir, followedFile), text)
+				err = pki.WriteFile(filepath.Join(m.dir, checkpointFile), text)
 			}
 			if err != nil {
 				m.log.Warn("keeping the configuration that this node follows", "err", err)
@@ -76,9 +76,9 @@ func (m *Memory) Keep(ctx context.Context) {
 	}
 }
 
-// settled is the state to act by. Until this process has reached the end of its own log, it is the one that the
+// effectiveState is the state to act by. Until this process has reached the end of its own log, it is the one that the
 // previous process followed, and behind is true.
-func (m *Memory) settled(now cluster.State, caughtUp bool) (st cluster.State, behind bool) {
+func (m *checkpointStore) effectiveState(now cluster.State, caughtUp bool) (st cluster.State, behind bool) {
 	if caughtUp {
 		m.now = nil
 	}
@@ -88,20 +88,20 @@ func (m *Memory) settled(now cluster.State, caughtUp bool) (st cluster.State, be
 	return *m.now, true
 }
 
-// keep has the state of a configuration written to disk, or that of a newer one.
-func (m *Memory) keep(st followed) {
+// save has the state of a configuration written to disk, or that of a newer one.
+func (m *checkpointStore) save(st checkpoint) {
 	select {
-	case <-m.next:
+	case <-m.pending:
 	default:
 	}
-	m.next <- st
+	m.pending <- st
 }
 
-// Known is the newest state that this node knows, for administrators. Before it has a leader, a new process has no more
+// latestState is the newest state that this node knows, for administrators. Before it has a leader, a new process has no more
 // than the newest snapshot from Raft.
-func (m *Memory) Known(now cluster.State) cluster.State {
-	if now.Index >= m.before.Index {
-		return now
+func (m *checkpointStore) latestState(current cluster.State) cluster.State {
+	if current.Index >= m.initial.Index {
+		return current
 	}
-	return m.before
+	return m.initial
 }

@@ -10,15 +10,15 @@ import (
 	"hacluster/internal/reconcile"
 )
 
-// wholeEvery is the longest time between two whole rounds of the act loop while leases are only renewed. It bounds the
+// fullPassInterval is the longest time between two whole rounds of the act loop while leases are only renewed. It bounds the
 // delay of work that no event starts, above all the lifetime of the addresses behind the gate (floatingip.BackupGain).
-const wholeEvery = address.BackupGain
+const fullPassInterval = address.BackupGain
 
-// lastRound holds the input of the newest whole round of the act loop. The lease is extended ten times a second, and in
+// fullPass holds the input of the newest whole round of the act loop. The lease is extended ten times a second, and in
 // almost all of these rounds nothing else has changed, so prolong only moves the ends that this round has set. With
 // whole rounds alone, three nodes with 300 groups took 18 % of a core each instead of 10 %, and 900 groups never came
 // online on the same machine. Only the act loop sets it.
-type lastRound struct {
+type fullPass struct {
 	at       time.Time
 	index    uint64                // of the state
 	caughtUp bool                  // that state showed what this node owns
@@ -27,20 +27,20 @@ type lastRound struct {
 	holding  map[string]bool       // groups that run here and must not outlive the lease
 }
 
-// prolong handles a renewed lease. False: something else has changed, or may have, and a whole round is due. It does
+// extendDeadlines handles a renewed lease. False: something else has changed, or may have, and a whole round is due. It does
 // what a whole round would do about the renewal, and opens and starts nothing.
-func (a *Actor) prolong() bool {
-	now, last := a.Clock(), a.last.Load()
+func (a *reconciler) extendDeadlines() bool {
+	now, last := a.clock(), a.lastPass.Load()
 	//safeguard:prolong-never
-	if a.resumed() || last == nil || now.Sub(last.at) >= wholeEvery || a.Leases.Abandoned() {
+	if a.handleSuspend() || last == nil || now.Sub(last.at) >= fullPassInterval || a.leases.IsAbandoned() {
 		return false
 	}
 	st := a.State()
-	up, _ := a.Leases.CaughtUp()
-	if st.Index != last.index || up != last.caughtUp {
+	caughtUp, _ := a.leases.CaughtUp()
+	if st.Index != last.index || caughtUp != last.caughtUp {
 		return false
 	}
-	leased, _ := a.Leases.Leased(st)
+	leased, _ := a.leases.GroupLeases(st)
 	if len(leased) != len(last.leased) {
 		return false
 	}
@@ -58,17 +58,17 @@ func (a *Actor) prolong() bool {
 		ends[addr] = leased[group]
 	}
 	//safeguard:prolong-no-gate
-	if len(ends) > 0 && !a.Addresses.Gate.Prolong(ends) {
+	if len(ends) > 0 && !a.vips.filter.Prolong(ends) {
 		return false
 	}
-	a.Deadline.supervisor.Alive()
-	if h := a.Deadline.holding(last.holding, leased); h.Held {
-		a.Deadline.send(h, now)
+	a.deadline.supervisor.Alive()
+	if h := a.deadline.holding(last.holding, leased); h.Held {
+		a.deadline.send(h, now)
 	}
 	next := *last
 	next.leased = leased
-	a.last.Store(&next)
-	a.progress.Store(now.UnixNano())
+	a.lastPass.Store(&next)
+	a.lastProgress.Store(now.UnixNano())
 	return true
 }
 
@@ -87,8 +87,8 @@ func heldUntil(holding map[string]bool, leased map[string]time.Time) (until time
 	return until, held
 }
 
-// whole notes the input of a whole round.
-func (a *Actor) whole(began time.Time, up bool, st cluster.State, local reconcile.Local, fronts []address.Front,
+// recordFullPass notes the input of a whole round.
+func (a *reconciler) recordFullPass(began time.Time, caughtUp bool, st cluster.State, local reconcile.Local, fronts []address.Front,
 	holding map[string]bool) {
 	addrs := map[netip.Addr]string{}
 	for _, f := range fronts {
@@ -96,6 +96,6 @@ func (a *Actor) whole(began time.Time, up bool, st cluster.State, local reconcil
 			addrs[f.Addr] = f.Group
 		}
 	}
-	a.last.Store(&lastRound{at: began, index: st.Index, caughtUp: up, leased: local.Leased, addrs: addrs,
+	a.lastPass.Store(&fullPass{at: began, index: st.Index, caughtUp: caughtUp, leased: local.Leased, addrs: addrs,
 		holding: holding})
 }

@@ -9,16 +9,16 @@ import (
 // long.
 func TestALongRoundIsFollowedByARest(t *testing.T) {
 	for took, want := range map[time.Duration]struct{ few, many time.Duration }{
-		time.Millisecond:      {0, manyTimes * time.Millisecond},
-		restAfter:             {0, manyTimes * restAfter},
-		restAfter + 1:         {restAfter + 1, manyTimes * (restAfter + 1)},
-		30 * time.Millisecond: {30 * time.Millisecond, manyTimes * 30 * time.Millisecond},
-		time.Second:           {restMost, manyMost},
+		time.Millisecond:      {0, manyResourcesFactor * time.Millisecond},
+		slowPassThreshold:     {0, manyResourcesFactor * slowPassThreshold},
+		slowPassThreshold + 1: {slowPassThreshold + 1, manyResourcesFactor * (slowPassThreshold + 1)},
+		30 * time.Millisecond: {30 * time.Millisecond, manyResourcesFactor * 30 * time.Millisecond},
+		time.Second:           {maxThrottleDelay, manyResourcesMaxDelay},
 	} {
-		if got := restFor(took, many-1); got != want.few {
+		if got := throttleDelay(took, manyResources-1); got != want.few {
 			t.Errorf("after %v: %v, want %v", took, got, want.few)
 		}
-		if got := restFor(took, many); got != want.many {
+		if got := throttleDelay(took, manyResources); got != want.many {
 			t.Errorf("after %v with many resources: %v, want %v", took, got, want.many)
 		}
 	}

@@ -16,11 +16,11 @@ import (
 func TestResumed(t *testing.T) {
 	b := newTestAddress(t)
 	var slept time.Duration
-	a := New(Config{Node: "a", Clock: clock.Now, Runners: runner.NewSet(runner.SetConfig{}),
-		Addresses: NewAddresses(AddressConfig{Stack: b.Stack, Gate: b.Gate}),
-		Deadline:  NewDeadline(nil, b.Gate, clock.NewSuspendDetector(func() time.Duration { return slept }))})
-	a.Leases = heartbeat.New(heartbeat.Config{Name: "a", Clock: clock.Now, Suspend: clock.NewSuspendDetector(nil),
-		Timing: func() lease.Timing { return lease.Timing{} }, File: filepath.Join(t.TempDir(), "lease")})
+	a := New(Config{nodeName: "a", clock: clock.Now, runners: runner.NewSet(runner.SetConfig{}),
+		vips:     NewAddresses(AddressConfig{stack: b.Stack, filter: b.Gate}),
+		deadline: newSupervisorDeadline(nil, b.Gate, clock.NewSuspendDetector(func() time.Duration { return slept }))})
+	a.leases = heartbeat.New(heartbeat.Config{Name: "a", Clock: clock.Now, Suspend: clock.NewSuspendDetector(nil),
+		Timing: func() lease.Timing { return lease.Timing{} }, LeaseFile: filepath.Join(t.TempDir(), "lease")})
 	if err := b.Start(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func TestResumed(t *testing.T) {
 		noticed bool
 	}{{0, true, false}, {20 * time.Millisecond, false, true}, {20 * time.Millisecond, false, false}} {
 		slept = c.slept
-		if got := a.resumed(); got != c.noticed {
+		if got := a.handleSuspend(); got != c.noticed {
 			t.Errorf("after %v of suspend: noticed %v", c.slept, got)
 		}
 		if there, err := b.VIPs.Present(b.Spec); there != c.stays || err != nil {

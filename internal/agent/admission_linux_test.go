@@ -95,7 +95,7 @@ func TestWhoMayComeInAndWhoMustStayOut(t *testing.T) {
 			from = c.nodes["c"]
 		}
 		// What a node says of another is filed under its own name.
-		if _, err := transport.Ask(t.Context(), from.n.network.Links, leader.name, heartbeat.Ask,
+		if _, err := transport.Ask(t.Context(), from.n.network.Links, leader.name, heartbeat.RPC,
 			heartbeat.Heartbeat{Version: 1, Report: &cluster.Report{Node: "nobody"}}, time.Second); err != nil {
 			t.Fatal(err)
 		}
@@ -286,7 +286,7 @@ func (c *theCluster) removed(t *testing.T) {
 	if _, err := old.Status(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := transport.Ask(t.Context(), links, leader.name, heartbeat.Ask, heartbeat.Heartbeat{}, time.Second); err != nil {
+	if _, err := transport.Ask(t.Context(), links, leader.name, heartbeat.RPC, heartbeat.Heartbeat{}, time.Second); err != nil {
 		t.Fatal(err)
 	}
 	c.do(api.Write{Verb: api.VerbRemove, Node: gone.name, Force: true})
@@ -321,7 +321,7 @@ func (c *theCluster) removed(t *testing.T) {
 		NewToken: api.NewToken{Role: cluster.RoleMember}}); err == nil {
 		t.Errorf("the old API connection still writes: %+v", r)
 	}
-	if a, err := transport.Ask(t.Context(), links, leader.name, heartbeat.Ask, heartbeat.Heartbeat{Version: 1},
+	if a, err := transport.Ask(t.Context(), links, leader.name, heartbeat.RPC, heartbeat.Heartbeat{Version: 1},
 		time.Second); err == nil {
 		t.Errorf("the lease connection still answers: %+v", a)
 	}
@@ -372,7 +372,7 @@ func TestAWitnessOnlyReads(t *testing.T) {
 			t.Errorf("%s gives no token with which the witness comes back: %v", name, err)
 		}
 	}
-	if _, err := w.n.memory.Evidence(t.Context(), "a", "file"); err == nil || !strings.Contains(err.Error(), "witness") {
+	if _, err := w.n.diagnostics.Evidence(t.Context(), "a", "file"); err == nil || !strings.Contains(err.Error(), "witness") {
 		t.Errorf("it asks for the log of a service: %v", err)
 	}
 }

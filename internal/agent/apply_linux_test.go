@@ -16,7 +16,7 @@ import (
 func (d *desk) reportGate(node, why string) {
 	says := cluster.Report{Enforcement: cluster.Enforcement{Gate: why == "", NoGate: why}}
 	if node == d.id.Name {
-		d.leases.Say(says)
+		d.leases.SetReport(says)
 		return
 	}
 	d.beats(node, func(b *heartbeat.Heartbeat) { b.Report = &says })
@@ -64,7 +64,7 @@ func TestApplyDecidesWhichKernelLeaseCounts(t *testing.T) {
 		t.Fatalf("again: %+v, %v", r, err)
 	}
 
-	d.pass(2 * d.actor.Times.InForce().Suspect) // all but the leader's own word is old
+	d.pass(2 * d.reconciler.timing.Current().Suspect) // all but the leader's own word is old
 	d.reportGate("a", "")
 	if r, err = apply(text); err != nil || !r.Already {
 		t.Fatalf("nodes that are away do not end the gate: %+v, %v", r, err)

@@ -8,15 +8,15 @@ import (
 	"hacluster/internal/config"
 )
 
-// openBalancers makes the part that tells the web servers in front which nodes get requests.
-func (n *Node) openBalancers() {
+// buildBalancers makes the part that tells the web servers in front which nodes get requests.
+func (n *Node) buildBalancers() {
 	n.balancers = balancer.New(balancer.Config{Node: n.id.Name, Clock: n.clock, Log: n.Log,
 		Leads: func() bool { return leads(n.controller)() }, News: func() { n.controller.Kick() },
 		Behind: func(port int) []string { return n.told.cluster().Behind(port) },
 		Healthy: func(node string, port int) bool {
 			silent, said, _, _ := n.controller.Alive()
 			last, seen := silent[node]
-			return seen && last <= n.raft.State().Policy.SuspectAfter && healthy(n.told.cluster(), port, said[node])
+			return seen && last <= n.raft.State().Policy.SuspectAfter && isHealthyAtPort(n.told.cluster(), port, said[node])
 		},
 		Health: func(node string, port int) balancer.Condition {
 			silent, said, _, _ := n.controller.Alive()
@@ -24,32 +24,32 @@ func (n *Node) openBalancers() {
 			if last, seen := silent[node]; !seen || last > st.Policy.SuspectAfter {
 				return balancer.Lost
 			}
-			return condition(n.told.cluster(), port, node, said[node], st.Maintenance)
+			return balancerCondition(n.told.cluster(), port, node, said[node], st.Maintenance)
 		}})
 }
 
-// healthy reports that a service runs on a node whose probes of a port pass. Ready is also true of what need not run.
-func healthy(c config.Cluster, port int, r cluster.Report) bool {
+// isHealthyAtPort reports that a service runs on a node whose probes of a port pass. Ready is also true of what need not run.
+func isHealthyAtPort(c config.Cluster, port int, r cluster.Report) bool {
 	return slices.ContainsFunc(c.Answering(port), func(n config.Name) bool {
 		res := r.Groups[n.Group].Resources[n.Resource]
 		return res.State == cluster.StateOnline && res.Verdict == cluster.VerdictHealthy
 	})
 }
 
-// condition is that of the services at a port, on a node that is not silent. One that starts counts as unwell: an
+// balancerCondition is that of the services at a port, on a node that is not silent. One that starts counts as unwell: an
 // application that cannot be deployed answers 404 for all of its time to start. One that is only slow does not: its
 // users would lose their sessions, and make the next one slow.
-func condition(c config.Cluster, port int, node string, r cluster.Report,
-	spared cluster.Maintenances) balancer.Condition {
+func balancerCondition(c config.Cluster, port int, node string, r cluster.Report,
+	maintenance cluster.Maintenances) balancer.Condition {
 	switch behind := c.Behind(port); {
-	case serves(r, behind):
+	case areGroupsReady(r, behind):
 		return balancer.Ready
 	case len(behind) == 0:
 		return balancer.Unknown
 	}
 	for _, n := range c.Answering(port) {
 		res := r.Groups[n.Group].Resources[n.Resource]
-		if (res.Wrong || res.Verdict == cluster.VerdictStarting) && spared.Of(n.Group, n.Resource, node) == nil {
+		if (res.Wrong || res.Verdict == cluster.VerdictStarting) && maintenance.Of(n.Group, n.Resource, node) == nil {
 			return balancer.Unwell
 		}
 	}
@@ -57,7 +57,7 @@ func condition(c config.Cluster, port int, node string, r cluster.Report,
 }
 
 func (t *told) cluster() config.Cluster {
-	if c := t.fronted.Load(); c != nil {
+	if c := t.balancerConfig.Load(); c != nil {
 		return *c
 	}
 	return config.Cluster{}
@@ -65,15 +65,15 @@ func (t *told) cluster() config.Cluster {
 
 // follow has the web servers know a new configuration.
 func (t *told) follow(c config.Cluster) {
-	t.fronted.Store(&c)
+	t.balancerConfig.Store(&c)
 	t.balancers.Configure(c.Balancers)
 }
 
-// serves reports whether all that runs on every node is online on a node, as far as it belongs to the groups behind a
+// areGroupsReady reports whether all that runs on every node is online on a node, as far as it belongs to the groups behind a
 // port: another application may be broken there for long. Where no probe asks that port, all groups count.
-func serves(r cluster.Report, behind []string) bool {
+func areGroupsReady(r cluster.Report, groups []string) bool {
 	for name, g := range r.Groups { // order-free: all are, or not
-		if !g.Ready && (len(behind) == 0 || slices.Contains(behind, name)) {
+		if !g.Ready && (len(groups) == 0 || slices.Contains(groups, name)) {
 			return false
 		}
 	}

@@ -23,11 +23,11 @@ func TestOneBrokenApplicationKeepsNoOtherOneOutOfTheBalancer(t *testing.T) {
 	}
 	r := cluster.Report{Groups: map[string]cluster.GroupReport{"selfservice": {Ready: true}, "operator": {}}}
 	for port, want := range map[int]bool{8009: true, 8019: false, 8443: false} {
-		if got := serves(r, c.Behind(port)); got != want {
+		if got := areGroupsReady(r, c.Behind(port)); got != want {
 			t.Errorf("port %d gets requests: %v", port, got)
 		}
 	}
-	if serves(r, nil) {
+	if areGroupsReady(r, nil) {
 		t.Error("without a configuration not all groups count")
 	}
 }
@@ -63,7 +63,7 @@ resource = [
 	} {
 		r := cluster.Report{Groups: map[string]cluster.GroupReport{"idm": {
 			Resources: map[string]cluster.ResourceReport{k.resource: {Verdict: k.verdict, Wrong: k.wrong}}}}}
-		if got := condition(c, k.port, "tomcat1", r, k.spared); got != k.want {
+		if got := balancerCondition(c, k.port, "tomcat1", r, k.spared); got != k.want {
 			t.Errorf("%s: %d, want %d", name, got, k.want)
 		}
 	}
@@ -74,7 +74,7 @@ resource = [
 	} {
 		r := cluster.Report{Groups: map[string]cluster.GroupReport{"idm": {Ready: true,
 			Resources: map[string]cluster.ResourceReport{"tomcat": res}}}}
-		if healthy(c, 8009, r) != want {
+		if isHealthyAtPort(c, 8009, r) != want {
 			t.Errorf("%+v is healthy: %v", res, !want)
 		}
 	}

@@ -299,8 +299,8 @@ func (m *member) store(id identity.Identity, ca, caKey, cert, key, gossip []byte
 // start runs the agent.
 func (m *member) start() {
 	m.c.t.Helper()
-	o := Options{Config: m.cfg, Version: "test", Log: m.log(), Supervisor: m.supervisor, stack: m.stack,
-		dial: m.cable.before, asleep: func() time.Duration { return time.Duration(m.slept.Load()) }}
+	o := Options{Config: m.cfg, Version: "test", Log: m.log(), Supervisor: m.supervisor, openStack: m.stack,
+		wrapDial: m.cable.before, suspendedTime: func() time.Duration { return time.Duration(m.slept.Load()) }}
 	if m.alone {
 		o.Supervisor = nil
 	}

@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	servingLasts = 397 * 24 * time.Hour // browsers accept no longer one
-	servingKept  = 30 * 24 * time.Hour
-	lookAgain    = time.Minute // files and the authority may be replaced, and the clock may be set
+	consoleCertLifetime   = 397 * 24 * time.Hour // browsers accept no longer one
+	consoleCertRenewalAge = 30 * 24 * time.Hour
+	certReloadInterval    = time.Minute // files and the authority may be replaced, and the clock may be set
 )
 
 // openConsole makes the pages for browsers; nil: there are to be none.
@@ -27,32 +27,32 @@ func openConsole(n *Node) *console.Console {
 	if len(c.Listen) == 0 {
 		return nil
 	}
-	ring, hosts := n.backend.Joins.Ring, slices.Clone(n.Config.Addresses)
+	ring, hosts := n.backend.Joins.Keys, slices.Clone(n.Config.Addresses)
 	if name, err := os.Hostname(); err == nil {
 		hosts = append(hosts, name)
 	}
-	cert := &recentCertificate{make: func(last *tls.Certificate) (*tls.Certificate, error) {
-		next, err := ring.Serving(hosts, servingLasts)
-		if err == nil && stillGood(last, next) {
+	cert := &certificateCache{load: func(last *tls.Certificate) (*tls.Certificate, error) {
+		next, err := ring.IssueServerCert(hosts, consoleCertLifetime)
+		if err == nil && canKeepCertificate(last, next) {
 			return last, nil
 		}
 		return next, err
 	}}
 	if c.Cert != "" {
-		cert = &recentCertificate{make: func(*tls.Certificate) (*tls.Certificate, error) {
+		cert = &certificateCache{load: func(*tls.Certificate) (*tls.Certificate, error) {
 			pair, err := tls.LoadX509KeyPair(c.Cert, c.Key)
 			return &pair, err
 		}}
 	}
 	return console.New(console.Config{Node: n.id.Name, Listen: c.Listen, Hosts: n.Config.Addresses, Log: n.Log,
 		Backend: n.backend, View: func() api.View { return admin.View(n.backend) },
-		Known: n.directory.Known, Seal: seal(ring.Credentials), Sealed: func(text, given []byte) bool {
-			return sealed(n.directory.Known(), text, given)
-		}, Certificate: cert.get, Tries: &n.tokens, Shut: n.shut.of("console", n.Log, n.bell.Ring)})
+		Known: n.directory.Known, Seal: newPassSigner(ring.Credentials), Sealed: func(text, given []byte) bool {
+			return isSignedByMember(n.directory.Known(), text, given)
+		}, Certificate: cert.get, Tries: &n.tokenAttempts, Shut: n.listenErrors.reporter("console", n.Log, n.waker.Wake)})
 }
 
-// seal signs what the other members are to believe: the length of this node's public key, the key, and the signature.
-func seal(own *pki.Credentials) func(text []byte) []byte {
+// newPassSigner signs what the other members are to believe: the length of this node's public key, the key, and the signature.
+func newPassSigner(own *pki.Credentials) func(text []byte) []byte {
 	return func(text []byte) []byte {
 		by, sig, err := own.Sign(text)
 		if err != nil {
@@ -62,9 +62,9 @@ func seal(own *pki.Credentials) func(text []byte) []byte {
 	}
 }
 
-// sealed reports whether a node has signed a text that is a member now. One that was removed still has the secrets that
+// isSignedByMember reports whether a node has signed a text that is a member now. One that was removed still has the secrets that
 // all members share.
-func sealed(st cluster.State, text, seal []byte) bool {
+func isSignedByMember(st cluster.State, text, seal []byte) bool {
 	if len(seal) == 0 || len(seal) < 1+int(seal[0]) {
 		return false
 	}
@@ -79,38 +79,38 @@ func sealed(st cluster.State, text, seal []byte) bool {
 	return false
 }
 
-// stillGood reports whether the last certificate may stay in place of a new one: browsers that accept it without its
+// canKeepCertificate reports whether the last certificate may stay in place of a new one: browsers that accept it without its
 // authority warn again of each new one.
-func stillGood(last, next *tls.Certificate) bool {
+func canKeepCertificate(last, next *tls.Certificate) bool {
 	if last == nil || !bytes.Equal(last.Certificate[1], next.Certificate[1]) {
 		return false
 	}
 	age := next.Leaf.NotBefore.Sub(last.Leaf.NotBefore)
-	return 0 <= age && age < servingKept
+	return 0 <= age && age < consoleCertRenewalAge
 }
 
-// recentCertificate is made anew after a while. One that cannot be replaced is kept.
-type recentCertificate struct {
-	make func(last *tls.Certificate) (*tls.Certificate, error)
+// certificateCache is made anew after a while. One that cannot be replaced is kept.
+type certificateCache struct {
+	load func(last *tls.Certificate) (*tls.Certificate, error)
 
-	mu   sync.Mutex
-	last *tls.Certificate
-	at   time.Time
+	mu       sync.Mutex
+	last     *tls.Certificate
+	loadedAt time.Time
 }
 
-func (r *recentCertificate) get() (*tls.Certificate, error) {
+func (r *certificateCache) get() (*tls.Certificate, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.last != nil && time.Since(r.at) < lookAgain {
+	if r.last != nil && time.Since(r.loadedAt) < certReloadInterval {
 		return r.last, nil
 	}
-	next, err := r.make(r.last)
+	next, err := r.load(r.last)
 	if err != nil {
 		if r.last == nil {
 			return nil, err
 		}
 		next = r.last
 	}
-	r.last, r.at = next, time.Now()
+	r.last, r.loadedAt = next, time.Now()
 	return next, nil
 }

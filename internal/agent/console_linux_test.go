@@ -100,12 +100,12 @@ func TestOnlyMembersMakePasses(t *testing.T) {
 		"a witness":                {nodes(id, cluster.RoleWitness), "pass", false},
 		"a node that was replaced": {nodes("other", cluster.RoleMember), "pass", false},
 	} {
-		if got := sealed(c.st, []byte(c.text), seal(own)(text)); got != c.want {
+		if got := isSignedByMember(c.st, []byte(c.text), newPassSigner(own)(text)); got != c.want {
 			t.Errorf("%s: %t", name, got)
 		}
 	}
 	for _, wrong := range [][]byte{nil, {0}, {200, 1}, {1, 1, 1}} {
-		if sealed(nodes("", cluster.RoleMember), text, wrong) {
+		if isSignedByMember(nodes("", cluster.RoleMember), text, wrong) {
 			t.Errorf("%v is a seal", wrong)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 func TestTheConsoleFollowsANewAuthorityAndTheClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		made := func(ca *pki.CA) *tls.Certificate {
-			c, err := ca.Serving([]string{"10.0.0.11"}, servingLasts)
+			c, err := ca.Serving([]string{"10.0.0.11"}, consoleCertLifetime)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -23,14 +23,14 @@ func TestTheConsoleFollowsANewAuthorityAndTheClock(t *testing.T) {
 		first := made(ca)
 		time.Sleep(time.Hour)
 		later, rotated := made(ca), made(next)
-		time.Sleep(servingKept)
+		time.Sleep(consoleCertRenewalAge)
 		for name, c := range map[string][2]*tls.Certificate{"new keys": {first, rotated}, "a month": {first, made(ca)},
 			"the clock was set back": {later, first}} {
-			if stillGood(c[0], c[1]) {
+			if canKeepCertificate(c[0], c[1]) {
 				t.Errorf("it stays after %s", name)
 			}
 		}
-		if !stillGood(first, later) {
+		if !canKeepCertificate(first, later) {
 			t.Error("it is replaced without a reason")
 		}
 	})

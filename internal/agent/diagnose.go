@@ -19,23 +19,23 @@ func (n *Node) diagnose(ctx context.Context) (d api.Diagnosis) {
 	if d.Network, err = vip.Describe(n.stack.VIPs); err != nil {
 		d.Network += err.Error() + "\n"
 	}
-	d.Gate = n.describeGate()
-	if n.Service != nil {
-		d.Service = n.Service(ctx)
+	d.Gate = n.describeFilter()
+	if n.DescribeService != nil {
+		d.Service = n.DescribeService(ctx)
 	}
-	if n.Newest != nil {
-		d.Log = n.Newest()
+	if n.RecentLog != nil {
+		d.Log = n.RecentLog()
 	}
-	d.Evidence = diagnostics.Newest(n.Config.DataDir, mostEvidence)
+	d.Evidence = diagnostics.Newest(n.Config.DataDir, maxDiagnosticsBytes)
 	return d
 }
 
-// mostEvidence bounds what a diagnosis has of services that did not answer, in bytes.
-const mostEvidence = 4 << 20
+// maxDiagnosticsBytes bounds what a diagnosis has of services that did not answer, in bytes.
+const maxDiagnosticsBytes = 4 << 20
 
-// describeGate lists the addresses behind the gate. Its rules are the same on every node, so it is enough to know that
+// describeFilter lists the addresses behind the gate. Its rules are the same on every node, so it is enough to know that
 // they are complete.
-func (n *Node) describeGate() string {
+func (n *Node) describeFilter() string {
 	entries, err := n.stack.Gate.Entries()
 	if errors.Is(err, filter.ErrNoGate) {
 		return err.Error() + "\n"

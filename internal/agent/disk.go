@@ -20,118 +20,120 @@ import (
 )
 
 const (
-	every = 10 * time.Second
-	low   = 200 << 20 // bytes, or
-	share = 20        // a part of the file system, whichever is less
-	few   = 100       // files for which there is room: each start of a process needs one
+	diskCheckInterval = 10 * time.Second
+	minFreeBytes      = 200 << 20 // bytes, or
+	minFreeDivisor    = 20        // a part of the file system, whichever is less
+	minFreeInodes     = 100       // files for which there is room: each start of a process needs one
 
-	checkFile = "disk-check"
-	patience  = 3 * time.Second // for one small write
+	diskCheckFile    = "disk-check"
+	diskWriteTimeout = 3 * time.Second // for one small write
 )
 
-// Disk observes the file system of the data directory.
-type Disk struct {
-	Dir  string // required
-	News func() // required: Warnings have changed
-	// Needed is a file in Dir without which the next agent does not start. This one has it open. Empty: none.
-	Needed string
+// diskMonitor observes the file system of the data directory.
+type diskMonitor struct {
+	dir      string // required
+	onChange func() // required: Warnings have changed
+	// requiredFile is a file in Dir without which the next agent does not start. This one has it open. Empty: none.
+	requiredFile string
 
-	found atomic.Pointer[finding]
+	status atomic.Pointer[diskStatus]
 }
 
-// finding is the result of one check. The zero value is that of a disk that works.
-type finding struct {
+// diskStatus is the result of one check. The zero value is that of a disk that works.
+type diskStatus struct {
 	warning string
-	out     bool
+	failed  bool
 }
 
-// out is the finding about a disk that stores nothing; why is the first half of the sentence.
-func out(why string) finding { return finding{why + " nothing can be decided for this node", true} }
+// failedDiskStatus is the finding about a disk that stores nothing; why is the first half of the sentence.
+func failedDiskStatus(why string) diskStatus {
+	return diskStatus{why + " nothing can be decided for this node", true}
+}
 
-// Loop asks at intervals. A disk that hangs stops only this loop.
-func (d *Disk) Loop(ctx context.Context) { d.loop(ctx, d.ask) }
+// run asks at intervals. A disk that hangs stops only this loop.
+func (d *diskMonitor) run(ctx context.Context) { d.runWith(ctx, d.check) }
 
-func (d *Disk) loop(ctx context.Context, ask func() finding) {
+func (d *diskMonitor) runWith(ctx context.Context, ask func() diskStatus) {
 	for {
-		asked := make(chan finding, 1)
+		asked := make(chan diskStatus, 1)
 		go func() { asked <- ask() }() // cannot be interrupted, so nothing can join it
-		hangs := time.After(patience)
+		hangs := time.After(diskWriteTimeout)
 		for waits := true; waits; {
 			select {
 			case now := <-asked:
 				waits = false
-				d.warn(now)
+				d.setStatus(now)
 			case <-hangs:
-				d.warn(out("the disk where " + d.Dir + " is does not answer:"))
+				d.setStatus(failedDiskStatus("the disk where " + d.dir + " is does not answer:"))
 			case <-ctx.Done():
 				return
 			}
 		}
-		if !clock.Sleep(ctx, every) {
+		if !clock.Sleep(ctx, diskCheckInterval) {
 			return
 		}
 	}
 }
 
-func (d *Disk) warn(now finding) {
-	old := d.newest()
-	if d.found.Store(&now); (old.warning == "") != (now.warning == "") || old.out != now.out {
-		d.News()
+func (d *diskMonitor) setStatus(now diskStatus) {
+	old := d.currentStatus()
+	if d.status.Store(&now); (old.warning == "") != (now.warning == "") || old.failed != now.failed {
+		d.onChange()
 	}
 }
 
-func (d *Disk) newest() finding { return *cmp.Or(d.found.Load(), &finding{}) }
+func (d *diskMonitor) currentStatus() diskStatus { return *cmp.Or(d.status.Load(), &diskStatus{}) }
 
-// ask writes to the disk. In a quiet cluster nothing else writes, and the next decision may be the failover that
+// check writes to the disk. In a quiet cluster nothing else writes, and the next decision may be the failover that
 // needs this node.
-func (d *Disk) ask() finding {
-	f, refused := os.Create(filepath.Join(d.Dir, checkFile))
-	if refused == nil {
+func (d *diskMonitor) check() diskStatus {
+	f, writeErr := os.Create(filepath.Join(d.dir, diskCheckFile))
+	if writeErr == nil {
 		_, err := f.WriteString("had writes this to find out whether the disk answers\n")
-		refused = cmp.Or(err, f.Sync(), f.Close())
+		writeErr = cmp.Or(err, f.Sync(), f.Close())
 	}
-	file := filepath.Join(d.Dir, d.Needed)
+	file := filepath.Join(d.dir, d.requiredFile)
 	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
-		return finding{warning: file + " was deleted, so had will not start there again: while one more voter may " +
+		return diskStatus{warning: file + " was deleted, so had will not start there again: while one more voter may " +
 			"fail, move its groups away, stop had, and run `hactl node rejoin`"}
 	}
-	if refused == nil || errors.Is(refused, syscall.ENOSPC) { // on a full disk the store has its reserve
-		return finding{warning: look(d.Dir)}
+	if writeErr == nil || errors.Is(writeErr, syscall.ENOSPC) { // on a full disk the store has its reserve
+		return diskStatus{warning: checkFreeSpace(d.dir)}
 	}
-	return out(fmt.Sprintf("the disk cannot be written (%v); until it is repaired", refused))
+	return failedDiskStatus(fmt.Sprintf("the disk cannot be written (%v); until it is repaired", writeErr))
 }
 
-// Full reports that hardly any room is left where dir is: had itself needs that.
-func Full(dir string) bool {
-	return look(dir) != ""
+// isDiskAlmostFull reports that hardly any room is left where dir is: had itself needs that.
+func isDiskAlmostFull(dir string) bool {
+	return checkFreeSpace(dir) != ""
 }
 
-func look(dir string) string {
-	free, total, files, err := room(dir)
+func checkFreeSpace(dir string) string {
+	free, total, files, err := diskSpace(dir)
 	if err != nil {
 		return ""
 	}
-	return judge(dir, free, total, files)
+	return freeSpaceWarning(dir, free, total, files)
 }
 
 // Warnings are what administrators must do about the disk.
-func (d *Disk) Warnings() []string {
-	if w := d.newest().warning; w != "" {
+func (d *diskMonitor) Warnings() []string {
+	if w := d.currentStatus().warning; w != "" {
 		return []string{w}
 	}
 	return nil
 }
 
-// Out reports that the disk hangs, or refuses to be written.
-func (d *Disk) Out() bool { return d.newest().out }
+// hasFailed reports that the disk hangs, or refuses to be written.
+func (d *diskMonitor) hasFailed() bool { return d.currentStatus().failed }
 
-// judge returns the warning for that many bytes, and files that can be made; empty: there is room.
-func judge(dir string, free, total, files uint64) string {
-	if files < few {
+// freeSpaceWarning returns the warning for that many bytes, and files that can be made; empty: there is room.
+func freeSpaceWarning(dir string, free, total, files uint64) string {
+	if files < minFreeInodes {
 		return fmt.Sprintf("%s: only %d more files can be made where %s is (`df -i`); delete some: without a file no "+
 			"process of the cluster starts there", cluster.DiskFull, files, dir)
 	}
-	if free >= low || free >= total/share {
+	if free >= minFreeBytes || free >= total/minFreeDivisor {
 		return ""
 	}
 	return fmt.Sprintf("%s: %d MB are free where %s is; free some space: the agent ends when it can store nothing, and "+

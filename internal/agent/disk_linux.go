@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// room returns the free bytes and the size of the file system that holds dir, and how many more files it can have.
-func room(dir string) (free, total, files uint64, err error) {
+// diskSpace returns the free bytes and the size of the file system that holds dir, and how many more files it can have.
+func diskSpace(dir string) (free, total, files uint64, err error) {
 	var st unix.Statfs_t
 	err = unix.Statfs(dir, &st)
 	if files = st.Ffree; st.Files == 0 { // it counts none, such as btrfs

@@ -13,17 +13,17 @@ import (
 func TestADiskThatDoesNotAnswerIsAWarning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		news, answer := 0, make(chan finding)
-		d := Disk{Dir: "/data", News: func() { news++ }}
+		news, answer := 0, make(chan diskStatus)
+		d := diskMonitor{dir: "/data", onChange: func() { news++ }}
 		done := make(chan struct{})
-		go func() { defer close(done); d.loop(ctx, func() finding { return <-answer }) }()
-		time.Sleep(2 * patience)
-		if w := d.Warnings(); len(w) != 1 || !strings.Contains(w[0], "/data is does not answer") || !d.Out() {
+		go func() { defer close(done); d.runWith(ctx, func() diskStatus { return <-answer }) }()
+		time.Sleep(2 * diskWriteTimeout)
+		if w := d.Warnings(); len(w) != 1 || !strings.Contains(w[0], "/data is does not answer") || !d.hasFailed() {
 			t.Errorf("while it hangs: %q", w)
 		}
-		answer <- finding{}
+		answer <- diskStatus{}
 		synctest.Wait()
-		if w := d.Warnings(); len(w) != 0 || news != 2 || d.Out() {
+		if w := d.Warnings(); len(w) != 0 || news != 2 || d.hasFailed() {
 			t.Errorf("afterwards: %q, %d times news", w, news)
 		}
 		cancel()
@@ -37,41 +37,41 @@ func TestADiskThatIsAlmostFullIsAWarning(t *testing.T) {
 		free, total, files uint64
 		want               string
 	}{
-		"a large disk with room":          {201 * mb, 1000000 * mb, few, ""},
-		"a large disk":                    {150 * mb, 1000000 * mb, few, "150 MB are free where /data is"},
-		"a small disk with room":          {3 * mb, 40 * mb, few, ""},
-		"a small disk":                    {mb, 40 * mb, few, "1 MB are free"},
-		"a disk of which nothing is left": {0, 40 * mb, few, "0 MB are free"},
-		"a disk with many small files":    {900 * mb, 1000 * mb, few - 1, "only 99 more files can be made where /data is"},
+		"a large disk with room":          {201 * mb, 1000000 * mb, minFreeInodes, ""},
+		"a large disk":                    {150 * mb, 1000000 * mb, minFreeInodes, "150 MB are free where /data is"},
+		"a small disk with room":          {3 * mb, 40 * mb, minFreeInodes, ""},
+		"a small disk":                    {mb, 40 * mb, minFreeInodes, "1 MB are free"},
+		"a disk of which nothing is left": {0, 40 * mb, minFreeInodes, "0 MB are free"},
+		"a disk with many small files":    {900 * mb, 1000 * mb, minFreeInodes - 1, "only 99 more files can be made where /data is"},
 	} {
-		got := judge("/data", c.free, c.total, c.files)
+		got := freeSpaceWarning("/data", c.free, c.total, c.files)
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 	}
-	if free, total, files, err := room(t.TempDir()); err != nil || total == 0 || free > total || files == 0 {
+	if free, total, files, err := diskSpace(t.TempDir()); err != nil || total == 0 || free > total || files == 0 {
 		t.Errorf("%d of %d bytes, %d files, %v", free, total, files, err)
 	}
 }
 
 // The agent goes on with what it has open, and nothing else would show that before its next start.
 func TestAFileThatWasDeletedIsAWarning(t *testing.T) {
-	d := Disk{Dir: t.TempDir(), Needed: checkFile}
-	if w := d.ask().warning; strings.Contains(w, "deleted") {
+	d := diskMonitor{dir: t.TempDir(), requiredFile: diskCheckFile}
+	if w := d.check().warning; strings.Contains(w, "deleted") {
 		t.Errorf("while it is there: %s", w)
 	}
-	d.Needed = "raft.db"
-	if w := d.ask().warning; !strings.Contains(w, "raft.db was deleted") {
+	d.requiredFile = "raft.db"
+	if w := d.check().warning; !strings.Contains(w, "raft.db was deleted") {
 		t.Errorf("got %q", w)
 	}
 }
 
 func TestADiskThatRefusesIsAWarning(t *testing.T) {
-	d := Disk{Dir: t.TempDir()}
-	if err := os.Mkdir(filepath.Join(d.Dir, checkFile), 0o700); err != nil { // no permission keeps root from writing
+	d := diskMonitor{dir: t.TempDir()}
+	if err := os.Mkdir(filepath.Join(d.dir, diskCheckFile), 0o700); err != nil { // no permission keeps root from writing
 		t.Fatal(err)
 	}
-	if f := d.ask(); !f.out || !strings.Contains(f.warning, "cannot be written") {
+	if f := d.check(); !f.failed || !strings.Contains(f.warning, "cannot be written") {
 		t.Errorf("got %+v", f)
 	}
 }

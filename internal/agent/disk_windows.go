@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// room returns the free bytes and the size of the volume that holds dir. It can have any number of files.
-func room(dir string) (free, total, files uint64, err error) {
+// diskSpace returns the free bytes and the size of the volume that holds dir. It can have any number of files.
+func diskSpace(dir string) (free, total, files uint64, err error) {
 	name, err := windows.UTF16PtrFromString(dir)
 	if err == nil {
 		err = windows.GetDiskFreeSpaceEx(name, &free, &total, nil)

@@ -81,7 +81,7 @@ func TestAnOwnerWithoutLeaseKillsBeforeAnotherStarts(t *testing.T) {
 	t.Parallel()
 	c := formOnA(t, webOnA)
 	a := c.nodes["a"]
-	d := a.n.actor.Times.InForce().Patient // something is killed at its end
+	d := a.n.reconciler.timing.Current().Patient // something is killed at its end
 	for {
 		old, term := c.serving("a", 0), c.leader().n.raft.Term()
 		begin := time.Now()

@@ -17,7 +17,7 @@ func TestALateAnswerAboutFilesLeavesTheHeartbeatsAlone(t *testing.T) {
 	hello := transport.Kind[struct{}, struct{}]{Name: "hello"}
 	other := &transport.Server{Who: func(net.Conn) (string, bool) { return "n1", true }}
 	transport.Handle(other, hello, func(context.Context, string, struct{}) (struct{}, error) { return struct{}{}, nil })
-	transport.Handle(other, askFiles, func(ctx context.Context, _ string, _ drift.Question) (a drift.Answer, err error) {
+	transport.Handle(other, filesRPC, func(ctx context.Context, _ string, _ drift.Question) (a drift.Answer, err error) {
 		<-ctx.Done()
 		return a, ctx.Err()
 	})
@@ -26,14 +26,14 @@ func TestALateAnswerAboutFilesLeavesTheHeartbeatsAlone(t *testing.T) {
 		go other.Conn(t.Context(), far)
 		return near, nil
 	}
-	n := &members.Network{Links: &transport.Links{Dial: dial}, Sides: &transport.Links{}, Slow: &transport.Links{Dial: dial}}
+	n := &members.Network{Links: &transport.Links{Dial: dial}, Alternates: &transport.Links{}, Slow: &transport.Links{Dial: dial}}
 	defer n.Close()
 	if _, err := transport.Ask(t.Context(), n.Links, "n2", hello, struct{}{}, time.Second); err != nil {
 		t.Fatal(err)
 	}
 	heartbeats := n.Links.Conn("n2")
-	f := openFiles(identity.Identity{Name: "n1"}, &members.Directory{}, n, func() {})
-	if _, err := transport.Ask(t.Context(), f.links, "n2", askFiles, drift.Question{}, 20*time.Millisecond); err == nil {
+	f := newDriftChecker(identity.Identity{Name: "n1"}, &members.Directory{}, n, func() {})
+	if _, err := transport.Ask(t.Context(), f.links, "n2", filesRPC, drift.Question{}, 20*time.Millisecond); err == nil {
 		t.Error("a node that does not answer has answered")
 	}
 	if n.Links.Conn("n2") != heartbeats {

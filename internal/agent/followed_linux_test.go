@@ -220,7 +220,7 @@ func TestAnAgentThatCannotReadTheConfigurationGivesItsGroupsUp(t *testing.T) {
 		t.Errorf("after %+v: %+v", first, next)
 	}
 	c.until("it says why", warns)
-	if told, err := owner.n.post.Test(t.Context(), "ops"); err != nil || told[0].Err != nil {
+	if told, err := owner.n.notifier.Test(t.Context(), "ops"); err != nil || told[0].Err != nil {
 		t.Errorf("while it leads nobody is told anything: %v, %+v", err, told)
 	}
 	_, err := c.write(api.Write{Verb: api.VerbMove, Group: "web", Node: owner.name})

@@ -71,7 +71,7 @@ func TestRemovingAMemberRevokesTheCertificatesThatItForged(t *testing.T) {
 			t.Errorf("%s obtained a join token", name)
 		}
 	}
-	if !leader.n.directory.Witness("first") {
+	if !leader.n.directory.IsWitness("first") {
 		t.Error("the forged node still has the rights of a member")
 	}
 	stolen.end()

@@ -27,7 +27,7 @@ import (
 // by packet or at the link layer, before the takeover; and the thawed agent does not bring it back.
 func TestAFrozenOwnerStopsAnsweringBeforeItsLeaseEnds(t *testing.T) {
 	g := newGated(t, `timing = "fast"`)
-	if l := g.nodes["b"].n.actor.Times.InForce(); l.Layer != lease.Gate {
+	if l := g.nodes["b"].n.reconciler.timing.Current(); l.Layer != lease.Gate {
 		t.Fatalf("the kernel lease in force is %s", l.Layer)
 	}
 	g.apart()
@@ -35,7 +35,7 @@ func TestAFrozenOwnerStopsAnsweringBeforeItsLeaseEnds(t *testing.T) {
 	g.online("a")
 	g.quiet("a")
 	g.until("what the agent before this one asked for at its end has expired", func() error {
-		if left := g.nodes["w"].n.actor.Times.InForce().Longest - clock.Now().Sub(apart); left > 0 {
+		if left := g.nodes["w"].n.reconciler.timing.Current().Longest - clock.Now().Sub(apart); left > 0 {
 			return fmt.Errorf("%v left", left)
 		}
 		return nil
@@ -50,7 +50,7 @@ func TestAFrozenOwnerStopsAnsweringBeforeItsLeaseEnds(t *testing.T) {
 	if err := g.child.Process.Signal(unix.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	d := g.nodes["w"].n.actor.Times.InForce().Patient // of three voters one is away
+	d := g.nodes["w"].n.reconciler.timing.Current().Patient // of three voters one is away
 	g.until("the lease has expired", func() error {
 		if left := d - clock.Now().Sub(frozen) + 100*time.Millisecond; left > 0 {
 			return fmt.Errorf("%v left", left)
@@ -150,7 +150,7 @@ func TestAnAddressWithoutALeaseStaysSilentInAFlush(t *testing.T) {
 		if ended.IsZero() && a.leases.Remaining() == 0 {
 			ended = a.clock()
 		}
-		if ended.IsZero() || a.actor.Whole().Sub(ended) < 50*time.Millisecond {
+		if ended.IsZero() || a.reconciler.lastFullPassTime().Sub(ended) < 50*time.Millisecond {
 			return errors.New("not yet")
 		}
 		return nil
@@ -268,7 +268,7 @@ func TestAnOwnerWithoutAGateGivesUp(t *testing.T) {
 	if out := sh(t, "ip", "-n", nsOf(t, "a"), "-4", "-o", "addr"); strings.Contains(out, theVIP.Addr().String()) {
 		t.Errorf("a still has it: %s", out)
 	}
-	if ok, why := g.nodes["a"].n.actor.Addresses.Gate.Carries(); ok || !strings.Contains(why, "not had's") {
+	if ok, why := g.nodes["a"].n.reconciler.vips.filter.Carries(); ok || !strings.Contains(why, "not had's") {
 		t.Errorf("a says %v, %q of its gate", ok, why)
 	}
 }
@@ -286,7 +286,7 @@ func TestTheLayerChangesWhileServing(t *testing.T) {
 	for _, layer := range layers {
 		g.apply("timing = \"fast\"\nkernel_lease = \"" + layer + "\"")
 		g.until("a has taken up "+layer, func() error {
-			if l := g.nodes["a"].n.actor.Times.InForce().Layer; (l == lease.Gate) != (layer != "address") {
+			if l := g.nodes["a"].n.reconciler.timing.Current().Layer; (l == lease.Gate) != (layer != "address") {
 				return errors.New(string(l))
 			}
 			out := g.nft("a", "list", "tables")
@@ -309,7 +309,7 @@ func TestASuspendEndsTheLease(t *testing.T) {
 	g.quiet("a")
 	g.nodes["a"].slept.Store(int64(100 * time.Millisecond))
 	g.until("the address was taken away and put back under another lease", func() error {
-		if g.nodes["a"].n.actor.Deadline.Suspend.Total() == 0 {
+		if g.nodes["a"].n.reconciler.deadline.suspend.Total() == 0 {
 			return errors.New("not noticed")
 		}
 		return g.guards("a", true)

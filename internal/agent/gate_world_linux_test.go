@@ -311,8 +311,8 @@ func TestNodeProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	n, err := Open(Options{Config: o.Config, Version: "test",
-		Log:   slog.New(slog.NewTextHandler(os.Stderr, nil)).With("on", o.Config.Name),
-		stack: func(log *slog.Logger) (*stack.Stack, error) { return openIn(o.NetNS, log) }})
+		Log:       slog.New(slog.NewTextHandler(os.Stderr, nil)).With("on", o.Config.Name),
+		openStack: func(log *slog.Logger) (*stack.Stack, error) { return openIn(o.NetNS, log) }})
 	if err != nil {
 		t.Fatal(err)
 	}

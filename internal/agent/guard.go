@@ -25,11 +25,11 @@ import (
 
 const (
 	// historyPath is served with the join protocol, because a forced quorum revokes the certificate of the caller.
-	historyPath    = "/v1/history"
-	historyTimeout = 2 * time.Second
-	guardEvery     = time.Second
-	// supersededStop bounds the wait for resources that are neither exclusive nor addresses.
-	supersededStop = 30 * time.Second
+	historyPath       = "/v1/history"
+	historyTimeout    = 2 * time.Second
+	bootGuardInterval = time.Second
+	// supersededStopTimeout bounds the wait for resources that are neither exclusive nor addresses.
+	supersededStopTimeout = 30 * time.Second
 )
 
 // bootGuard runs votes.Guard while this node is the only voter.
@@ -39,16 +39,16 @@ type bootGuard struct {
 	guard     votes.Guard
 }
 
-// loop keeps checking after the node has started its groups: the other member may become reachable much later.
-func (g *bootGuard) loop(ctx context.Context) {
+// run keeps checking after the node has started its groups: the other member may become reachable much later.
+func (g *bootGuard) run(ctx context.Context) {
 	n, logged := g.n, false
 	for {
 		changed := n.raft.Changed()
 		var again <-chan time.Time
 		if partner := votes.Partner(n.raft.State(), n.id.Name); partner != "" {
 			g.check(ctx, partner)
-			again = time.After(guardEvery)
-			if n.leases.Held() && !logged {
+			again = time.After(bootGuardInterval)
+			if n.leases.IsStartBlocked() && !logged {
 				n.Log.Warn("this node is the only voter, and starts nothing until it has checked the other member",
 					"member", partner, "wait_if_unreachable", votes.GuardWait)
 				logged = true
@@ -65,8 +65,8 @@ func (g *bootGuard) loop(ctx context.Context) {
 
 func (g *bootGuard) check(ctx context.Context, partner string) {
 	n := g.n
-	held := n.leases.Held()
-	if !held && n.clock().Sub(n.leases.Reports.Get(partner).At) < n.actor.Times.InForce().Suspect {
+	held := n.leases.IsStartBlocked()
+	if !held && n.clock().Sub(n.leases.Reports.Get(partner).At) < n.reconciler.timing.Current().Suspect {
 		return // a member that continued alone would send no heartbeats to this node
 	}
 	seen := g.query(ctx, partner)
@@ -74,7 +74,7 @@ func (g *bootGuard) check(ctx context.Context, partner string) {
 		seen.Activity = g.virtualIPInUse(ctx)
 	}
 	// The state is read after the answer, so that a change of voters by this node cannot look like a newer history.
-	alone := n.votesAlone()
+	alone := n.isOnlyVoter()
 	st := n.raft.State()
 	if !alone || !n.raft.Ready(st.Index) || votes.Partner(st, n.id.Name) != partner {
 		return
@@ -135,8 +135,8 @@ func (g *bootGuard) virtualIPInUse(ctx context.Context) bool {
 	return len(holders) > 0
 }
 
-// votesAlone reports whether this node is the only voter in the latest Raft configuration, committed or not.
-func (n *Node) votesAlone() bool {
+// isOnlyVoter reports whether this node is the only voter in the latest Raft configuration, committed or not.
+func (n *Node) isOnlyVoter() bool {
 	servers, err := n.raft.Servers()
 	return err == nil && !slices.ContainsFunc(servers, func(s raft.Server) bool { return s.Voter != (s.Name == n.id.Name) })
 }
@@ -149,13 +149,13 @@ func (n *Node) withHistory(next http.Handler) http.Handler {
 			return
 		}
 		st := n.raft.State()
-		if n.votesAlone() && !n.raft.Ready(st.Index) {
+		if n.isOnlyVoter() && !n.raft.Ready(st.Index) {
 			http.Error(w, "this node is still replaying its log", http.StatusServiceUnavailable)
 			return
 		}
 		// The caller may be a superseded only voter that has announced the virtual IPs, and drops them after this answer.
-		// It is not authenticated, so the rate limit of AnnounceAgain is required.
-		n.actor.Addresses.AnnounceAgain()
+		// It is not authenticated, so the rate limit of announceAgain is required.
+		n.reconciler.vips.announceAgain()
 		// The state of a node that has just rejoined is empty, but its identity has the incarnation.
 		w.Header().Set("Content-Type", "application/json")
 		json.NewEncoder(w).Encode(votes.History{Incarnation: n.id.Incarnation, Voters: st.Voters.Index})
@@ -167,12 +167,12 @@ func (n *Node) withHistory(next http.Handler) http.Handler {
 func (n *Node) stopSuperseded(by string) {
 	n.Log.Error("the cluster continued without this node; stopping all groups", "member", by)
 	n.leases.Revoke()
-	n.actor.Addresses.Drop()
-	supervisor.KillAll(n.actor.Deadline.Exclusive(), 0, n.Log)
+	n.reconciler.vips.releaseAll()
+	supervisor.KillAll(n.reconciler.deadline.exclusiveResources(), 0, n.Log)
 	id := n.id
 	id.SupersededBy = by
 	n.logError("failed to record that this node must rejoin", identity.Save(n.Config.DataDir, id))
-	ctx, cancel := context.WithTimeout(n.ctx, supersededStop)
+	ctx, cancel := context.WithTimeout(n.ctx, supersededStopTimeout)
 	defer cancel()
 	for n.holdsGroups() {
 		if !clock.Sleep(ctx, 50*time.Millisecond) {

@@ -60,7 +60,7 @@ func newDesk(t *testing.T, more ...func(*Options)) *desk {
 		api.Write{Config: c.webConfig(`preferred_owners = ["b", "c"]`)}); err != nil {
 		t.Fatal(err)
 	}
-	d.pass(2 * n.actor.Times.InForce().Longest) // the promises of the previous processes have expired
+	d.pass(2 * n.reconciler.timing.Current().Longest) // the promises of the previous processes have expired
 	return d
 }
 
@@ -97,7 +97,7 @@ func (d *desk) word(node string, change ...func(*heartbeat.Heartbeat)) heartbeat
 	st := d.raft.State()
 	d.number++
 	b := heartbeat.Heartbeat{Heartbeat: lease.Heartbeat{Process: "of " + node, Number: d.number,
-		Bound:   d.actor.Times.InForce().Lease,
+		Bound:   d.reconciler.timing.Current().Lease,
 		Applied: st.Index, Voters: st.Voters.Index},
 		Version: st.Index, Report: &cluster.Report{Enforcement: cluster.Enforcement{Gate: true}}}
 	for _, do := range change {
@@ -108,7 +108,7 @@ func (d *desk) word(node string, change ...func(*heartbeat.Heartbeat)) heartbeat
 
 // hears has the voter take a heartbeat, and returns its promise; nil: it promises nothing.
 func (d *desk) hears(node string, b heartbeat.Heartbeat) *lease.Answer {
-	a, err := d.leases.Answer(d.t.Context(), node, b)
+	a, err := d.leases.HandleHeartbeat(d.t.Context(), node, b)
 	if err != nil {
 		d.t.Fatal(err)
 	}
@@ -122,7 +122,7 @@ func (d *desk) beats(node string, change ...func(*heartbeat.Heartbeat)) *lease.A
 
 // well has the node itself say what others say with beats.
 func (d *desk) well() {
-	d.leases.Say(cluster.Report{Enforcement: cluster.Enforcement{Gate: true}})
+	d.leases.SetReport(cluster.Report{Enforcement: cluster.Enforcement{Gate: true}})
 }
 
 // leads says that the node leads, and knows what was decided before.
@@ -141,7 +141,7 @@ func (d *desk) owned() (epoch uint64, wait time.Duration) {
 	if gs.Owner != "b" || d.beats("b") == nil {
 		d.t.Fatalf("owner %q, epoch %d, or it is promised nothing", gs.Owner, gs.Epoch)
 	}
-	return gs.Epoch, promised(d.actor.Times.InForce().Lease)
+	return gs.Epoch, promised(d.reconciler.timing.Current().Lease)
 }
 
 // promised is how long a voter keeps to a lease of that length.
@@ -156,12 +156,12 @@ func TestTheEndOfALeaseWakesTheAgent(t *testing.T) {
 	d.mu.Unlock()
 	d.leases.Step(lease.News{})
 	select {
-	case <-d.bell.Rings: // for the lease itself
+	case <-d.waker.wakeups: // for the lease itself
 	default:
 	}
 	end := d.clock().Add(d.leases.Remaining())
 	select {
-	case <-d.bell.Rings:
+	case <-d.waker.wakeups:
 	case <-time.After(patienceOfNode):
 		t.Fatal("the lease has ended, and nothing woke the agent")
 	}
@@ -176,7 +176,7 @@ func TestAnAbandonedAgentBeginsNothing(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t)
 	d.leases.Abandon()
-	if next, end := d.actor.Turn(), d.clock().Add(d.leases.Remaining()); !next.Equal(end) {
+	if next, end := d.reconciler.runPass(), d.clock().Add(d.leases.Remaining()); !next.Equal(end) {
 		t.Errorf("acts again in %v, want the end of the lease in %v", next.Sub(d.clock()), end.Sub(d.clock()))
 	}
 }
@@ -186,8 +186,8 @@ func TestAnAbandonedAgentBeginsNothing(t *testing.T) {
 func TestAnAbandonedAgentLeavesNothingThatItStarted(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t)
-	d.actor.Turn()
-	specs := d.actor.Deadline.Exclusive()
+	d.reconciler.runPass()
+	specs := d.reconciler.deadline.exclusiveResources()
 	if len(specs) != 1 {
 		t.Fatalf("exclusive: %v", specs)
 	}

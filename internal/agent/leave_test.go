@@ -26,7 +26,7 @@ func TestWhenAnAgentThatLeavesHasNothingToHandOver(t *testing.T) {
 		"it was started just now":                        {false, false, 0, "", empty, false},
 		"it was started, and nobody has answered":        {false, true, 0, "", empty, true},
 	} {
-		if got := futile(c.known, c.expired, c.left, c.leader, c.report); got != c.want {
+		if got := isHandoverFutile(c.known, c.expired, c.left, c.leader, c.report); got != c.want {
 			t.Errorf("%s: %t, want %t", name, got, c.want)
 		}
 	}
@@ -45,7 +45,7 @@ func TestLeaveWait(t *testing.T) {
 		"catching up with a leader":       {time.Minute, false, "n2", longest},
 		"during an election":              {time.Minute, true, "", longest},
 	} {
-		if got := leaveWait(longest, c.uptime, c.caughtUp, c.leader); got != c.want {
+		if got := catchUpTimeout(longest, c.uptime, c.caughtUp, c.leader); got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
 		}
 	}

@@ -23,50 +23,50 @@ import (
 	"hacluster/internal/transport"
 )
 
-// openMetrics makes the port for monitoring and load balancers, if there is to be one.
-func (n *Node) openMetrics() {
+// buildMetrics makes the port for monitoring and load balancers, if there is to be one.
+func (n *Node) buildMetrics() {
 	if len(n.Config.Metrics) == 0 {
 		return
 	}
 	port := metrics.New(metrics.Config{Node: n.id.Name, Version: n.Version, Listen: n.Config.Metrics, Log: n.Log,
-		Progress: n.Progress, Lease: n.leases.Remaining, Raft: n.raft,
-		Shut: n.shut.of("metrics", n.Log, n.bell.Ring), Status: func() api.Status {
+		Progress: n.SinceLastPass, Lease: n.leases.Remaining, Raft: n.raft,
+		Shut: n.listenErrors.reporter("metrics", n.Log, n.waker.Wake), Status: func() api.Status {
 			ctx, cancel := context.WithTimeout(n.ctx, time.Second)
 			defer cancel()
 			return n.backend.Local(ctx)
 		}})
-	n.actor.Runners.Probed = append(n.actor.Runners.Probed, port.Probed)
+	n.reconciler.runners.Probed = append(n.reconciler.runners.Probed, port.Probed)
 	n.background = append(n.background, port.Loop)
 }
 
-// shutPorts has a warning for each port that cannot be opened. Nothing else shows that on a standby, and a load
+// listenErrors has a warning for each port that cannot be opened. Nothing else shows that on a standby, and a load
 // balancer would find no owner after a failover.
-type shutPorts struct {
-	mu sync.Mutex
-	at map[string]string
+type listenErrors struct {
+	mu        sync.Mutex
+	byAddress map[string]string
 }
 
-func (s *shutPorts) Warnings() []string {
+func (s *listenErrors) Warnings() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Sorted(maps.Values(s.at))
+	return slices.Sorted(maps.Values(s.byAddress))
 }
 
-// of notes whether the ports of a table of had.toml are open.
-func (s *shutPorts) of(table string, log *slog.Logger, news func()) func(at string, err error) {
-	return func(at string, err error) {
-		defer news()
+// reporter notes whether the ports of a table of had.toml are open.
+func (s *listenErrors) reporter(table string, log *slog.Logger, onChange func()) func(addr string, err error) {
+	return func(addr string, err error) {
+		defer onChange()
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if delete(s.at, at); err == nil {
+		if delete(s.byAddress, addr); err == nil {
 			return
 		}
-		if s.at == nil {
-			s.at = map[string]string{}
+		if s.byAddress == nil {
+			s.byAddress = map[string]string{}
 		}
-		s.at[at] = fmt.Sprintf("the port of [%s] cannot be opened: %v; correct `listen` in had.toml and restart had, or "+
+		s.byAddress[addr] = fmt.Sprintf("the port of [%s] cannot be opened: %v; correct `listen` in had.toml and restart had, or "+
 			"end the program that has the port", table, err)
-		log.Warn("a port cannot be opened; trying again", "table", table, "listen", at, "err", err)
+		log.Warn("a port cannot be opened; trying again", "table", table, "listen", addr, "err", err)
 	}
 }
 
@@ -81,10 +81,10 @@ func (n *Node) listen() ([]func(), error) {
 		n.logError("opening the control socket for others than root", localsock.Share(n.Config.Socket))
 	}()
 	b, o := n.backend, api.Options{Node: n.id.Name, Version: n.Version, Log: n.Log, Diagnose: n.diagnose,
-		Drift: func(ctx context.Context) []drift.Difference { return n.files.differences(ctx, "", "") },
-		Traps: inspector{n.id.Name, n.raft.State, n.network.Slow, n.balancers, n.directory.Witness}.look,
-		View:  func() api.View { return admin.View(n.backend) }, Users: n.users, Tokens: &n.tokens,
-		Memory: n.memory}
+		Drift: func(ctx context.Context) []drift.Difference { return n.drift.differences(ctx, "", "") },
+		Traps: tomcatLinter{n.id.Name, n.raft.State, n.network.Slow, n.balancers, n.directory.IsWitness}.lint,
+		View:  func() api.View { return admin.View(n.backend) }, Users: n.users, Tokens: &n.tokenAttempts,
+		Memory: n.diagnostics}
 	pages := openConsole(n)
 	if pages != nil {
 		o.Console = pages.Link
@@ -112,16 +112,16 @@ func (n *Node) listen() ([]func(), error) {
 	leases := n.network.Mux.Listener(transport.ALPNLease)
 	joins := &netutil.LimitListener{Listener: n.network.Mux.Listener(transport.ALPNJoin), MaxConns: transport.MaxJoins} // anybody may call
 	return []func(){
-		serve(full, local, n.local),
-		serve(full, n.network.Mux.Listener(transport.ALPNAPI), fromNode(n.directory.Witness)),
-		serve(full, n.network.Mux.Listener(transport.Users), n.fromUser),
+		serve(full, local, n.localCaller),
+		serve(full, n.network.Mux.Listener(transport.ALPNAPI), fromNode(n.directory.IsWitness)),
+		serve(full, n.network.Mux.Listener(transport.Users), n.userCaller),
 		serve(join, joins, func(net.Conn) api.Caller { return api.Caller{} }),
 		func() { n.network.Server.Serve(n.ctx, leases) },
 	}, nil
 }
 
-// local is a person on this machine.
-func (n *Node) local(c net.Conn) api.Caller {
+// localCaller is a person on this machine.
+func (n *Node) localCaller(c net.Conn) api.Caller {
 	return api.Caller{Role: sync.OnceValue(func() localsock.Role { return localsock.RoleOf(c) }), Name: func() string {
 		if who := localsock.User(c); who != "" {
 			return who + " on " + n.id.Name
@@ -148,8 +148,8 @@ func fromNode(witness func(node string) bool) func(net.Conn) api.Caller {
 	}
 }
 
-// fromUser is somebody with a certificate of `hactl user add`.
-func (n *Node) fromUser(c net.Conn) api.Caller {
+// userCaller is somebody with a certificate of `hactl user add`.
+func (n *Node) userCaller(c net.Conn) api.Caller {
 	user, ok := transport.UserOf(c)
 	if !ok {
 		return api.Caller{}

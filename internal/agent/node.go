@@ -38,24 +38,24 @@ type Options struct {
 
 	Watchdog *watchdog.Info // that the supervisor feeds; nil: none
 
-	Service func(context.Context) string // state of the agent's service, for a diagnosis; nil: unknown
-	Newest  func() string                // newest part of the log, for a diagnosis; nil: unknown
+	DescribeService func(context.Context) string // state of the agent's service, for a diagnosis; nil: unknown
+	RecentLog       func() string                // newest part of the log, for a diagnosis; nil: unknown
 
 	Warnings func() []string // about the agent's service; nil: none
 
-	clock  clock.Clock                              // tests only; nil: boottime.Now
-	asleep func() time.Duration                     // tests only: time in suspend since boot; nil: by the clocks
-	stack  func(*slog.Logger) (*stack.Stack, error) // tests only: of another network namespace; nil: stack.Open
-	dial   func(transport.Dial) transport.Dial      // tests only: wraps the connections to other agents
+	clock         clock.Clock                              // tests only; nil: boottime.Now
+	suspendedTime func() time.Duration                     // tests only: time in suspend since boot; nil: by the clocks
+	openStack     func(*slog.Logger) (*stack.Stack, error) // tests only: of another network namespace; nil: stack.Open
+	wrapDial      func(transport.Dial) transport.Dial      // tests only: wraps the connections to other agents
 }
 
-// layers names what enforces the end of a lease.
-func (o Options) layers(t *heartbeat.Times) string {
+// describeEnforcement names what enforces the end of a lease.
+func (o Options) describeEnforcement(t *heartbeat.TimingStore) string {
 	text := "agent"
 	if o.Supervisor != nil {
 		text += ", supervisor"
 	}
-	if lifetime := t.Layer(); lifetime != "" {
+	if lifetime := t.DescribeLifetimeLayer(); lifetime != "" {
 		text += ", " + lifetime
 	} else {
 		text += " only"
@@ -71,16 +71,16 @@ type Node struct {
 	Options
 	id identity.Identity
 
-	bell       *Bell
-	directory  *members.Directory
-	network    *members.Network
-	tokens     transport.Tries // wrong ones
-	stack      *stack.Stack
-	leases     *heartbeat.Keeper
-	controller *controller.Controller
-	actor      *Actor
-	raft       *raft.Raft
-	backend    *admin.Backend
+	waker         *waker
+	directory     *members.Directory
+	network       *members.Network
+	tokenAttempts transport.Tries // wrong ones
+	stack         *stack.Stack
+	leases        *heartbeat.Keeper
+	controller    *controller.Controller
+	reconciler    *reconciler
+	raft          *raft.Raft
+	backend       *admin.Backend
 	told
 	knowledge
 	life
@@ -88,17 +88,17 @@ type Node struct {
 
 // knowledge is for people: no decision depends on it.
 type knowledge struct {
-	files  *files
-	memory *diagnostics.Memory
-	shut   shutPorts
+	drift        *driftChecker
+	diagnostics  *diagnostics.Memory
+	listenErrors listenErrors
 }
 
 // told are those outside of the cluster whom the leader tells what happens.
 type told struct {
-	post      *notify.Post
-	doubt     doubt
-	balancers *balancer.Keeper
-	fronted   atomic.Pointer[config.Cluster] // what the balancers send requests to
+	notifier       *notify.Post
+	restartGrace   restartGrace
+	balancers      *balancer.Keeper
+	balancerConfig atomic.Pointer[config.Cluster] // what the balancers send requests to
 }
 
 // life is how long a node and its goroutines run.
@@ -109,14 +109,14 @@ type life struct {
 	loops      sync.WaitGroup
 }
 
-// changed is called by Raft after every entry.
-func (n *Node) changed(st cluster.State) {
+// onStateChange is called by Raft after every entry.
+func (n *Node) onStateChange(st cluster.State) {
 	n.network.Applied(st)
-	if e, news := n.actor.Phases.Seen(st); news {
+	if e, news := n.reconciler.phases.Seen(st); news {
 		n.controller.Moves.Seen(e) // each event is measured once
 	}
 	n.leases.Applied(st) // before anything acts by it
-	n.bell.Ring()
+	n.waker.Wake()
 	n.controller.Kick()
 }
 
@@ -135,7 +135,7 @@ func (n *Node) Run(ctx context.Context) error {
 	for _, serve := range servers {
 		n.loops.Go(serve)
 	}
-	for _, loop := range append(n.background, n.found) {
+	for _, loop := range append(n.background, n.bootstrapCluster) {
 		n.loops.Go(func() { loop(n.ctx) })
 	}
 	n.Log.Info("had is running", "node", n.id.Name, "role", n.id.Role, "cluster", n.id.Cluster, "version", n.Version)
@@ -144,7 +144,7 @@ func (n *Node) Run(ctx context.Context) error {
 	case <-n.raft.Done():
 		// Without its store this node can decide nothing: it releases what it holds, and the others go on.
 		n.fail(fmt.Errorf("raft has stopped: %w", n.raft.Err()))
-		n.actor.Addresses.Drop()
+		n.reconciler.vips.releaseAll()
 	}
 	if err := context.Cause(n.ctx); !errors.Is(err, context.Canceled) {
 		return err
@@ -160,8 +160,8 @@ func (n *Node) logError(what string, err error) {
 	}
 }
 
-// found writes the first entries of a new cluster, and retries until they are committed.
-func (n *Node) found(ctx context.Context) {
+// bootstrapCluster writes the first entries of a new cluster, and retries until they are committed.
+func (n *Node) bootstrapCluster(ctx context.Context) {
 	boot, founder, err := identity.LoadBootstrap(n.Config.DataDir)
 	if err != nil || !founder {
 		return
@@ -196,14 +196,14 @@ func (n *Node) found(ctx context.Context) {
 	}
 }
 
-// Progress is how long ago the act loop finished a round.
-func (n *Node) Progress() time.Duration { return n.actor.Progress() }
+// SinceLastPass is how long ago the act loop finished a round.
+func (n *Node) SinceLastPass() time.Duration { return n.reconciler.sinceLastPass() }
 
 // close ends everything that Open and Run started. Resources on this node go on running, under their lease.
 func (n *Node) close() {
 	n.cancel(context.Canceled)
 	if n.directory != nil {
-		n.logError("closing gossip", n.directory.Leave(false))
+		n.logError("closing gossip", n.directory.StopGossip(false))
 	}
 	if n.raft != nil {
 		n.logError("closing raft", n.raft.Close())
@@ -212,18 +212,18 @@ func (n *Node) close() {
 		n.logError("closing the cluster port", n.network.Close())
 	}
 	n.loops.Wait()
-	if n.bell != nil {
-		n.logError("closing the alarm", n.bell.Close())
+	if n.waker != nil {
+		n.logError("closing the alarm", n.waker.Close())
 	}
 	if n.leases != nil {
 		n.leases.Close()
 	}
-	if n.actor != nil {
-		n.actor.Runners.Close()
+	if n.reconciler != nil {
+		n.reconciler.runners.Close()
 	}
 	//safeguard:abandoned-start
-	if n.leases != nil && n.leases.Abandoned() { // a start may have been on its way when Abandon killed
-		supervisor.KillAll(n.actor.Deadline.Exclusive(), 0, n.Log)
+	if n.leases != nil && n.leases.IsAbandoned() { // a start may have been on its way when Abandon killed
+		supervisor.KillAll(n.reconciler.deadline.exclusiveResources(), 0, n.Log)
 	}
 	if n.stack != nil {
 		n.logError("closing the address table", n.stack.Close())

@@ -12,7 +12,7 @@ import (
 func TestAMessageWaitsForAGroupThatIsTriedAgain(t *testing.T) {
 	for state, want := range map[string]bool{"online": true, "pending": false, "failed": false} {
 		g := api.GroupStatus{State: state}
-		if g.Phase = cluster.PhaseOwned; settled(g) != want {
+		if g.Phase = cluster.PhaseOwned; isGroupSettled(g) != want {
 			t.Errorf("%s: settled is %v", state, !want)
 		}
 	}
@@ -24,19 +24,19 @@ func TestAnOwnerServesUntilItBeginsToRelease(t *testing.T) {
 		g := api.GroupStatus{State: api.GroupPending, Phase: cluster.PhaseReleasing, Owner: "a",
 			Resources: []api.ResourceStatus{{Node: "a", Type: "address", State: address},
 				{Node: "a", Type: "systemd", State: cluster.StateOnline}}}
-		if served(g, time.Time{}) != want {
+		if isGroupAvailable(g, time.Time{}) != want {
 			t.Errorf("the address is %s: served is %v", address, !want)
 		}
 	}
 }
 
 func TestMessagesShareTheirWaitForARestart(t *testing.T) {
-	var d doubt
+	var d restartGrace
 	for _, c := range []struct {
 		second int64
 		waits  bool
 	}{{0, true}, {2, true}, {3, false}, {4, false}, {60, true}, {63, false}} {
-		if d.lasts(time.Unix(1000+c.second, 0)) != c.waits {
+		if d.shouldWait(time.Unix(1000+c.second, 0)) != c.waits {
 			t.Errorf("at second %d: %v", c.second, !c.waits)
 		}
 	}

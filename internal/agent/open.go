@@ -42,8 +42,8 @@ func Open(o Options) (_ *Node, err error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
-	if o.stack == nil {
-		o.stack = stack.Open
+	if o.openStack == nil {
+		o.openStack = stack.Open
 	}
 	n := &Node{Options: o}
 	n.ctx, n.cancel = context.WithCancelCause(context.Background())
@@ -55,137 +55,137 @@ func Open(o Options) (_ *Node, err error) {
 	if n.id, err = identity.Open(n.Config.DataDir, n.Config.Name, n.Config.TLS.Cert); err != nil {
 		return nil, err
 	}
-	times, err := heartbeat.OpenTimes(n.Config.DataDir, n.Log)
+	times, err := heartbeat.OpenTimingStore(n.Config.DataDir, n.Log)
 	if err != nil {
 		return nil, err
 	}
-	if n.bell, err = NewBell(n.ctx, n.Log); err != nil {
+	if n.waker, err = newWaker(n.ctx, n.Log); err != nil {
 		return nil, err
 	}
-	ring, err := members.OpenRing(n.Config, n.id.Role)
+	ring, err := members.OpenKeyStore(n.Config, n.id.Role)
 	if err != nil {
 		return nil, err
 	}
 	if err := n.openNetwork(ring.Credentials, times); err != nil {
 		return nil, err
 	}
-	if n.stack, err = o.stack(n.Log); err != nil {
+	if n.stack, err = o.openStack(n.Log); err != nil {
 		return nil, fmt.Errorf("opening the kernel's address table: %w", err)
 	}
-	devices := &controller.Devices{Ctx: n.ctx, Name: n.id.Name, Log: n.Log, Go: n.loops.Go, News: n.bell.Ring}
+	devices := &controller.Devices{Ctx: n.ctx, Name: n.id.Name, Log: n.Log, Go: n.loops.Go, News: n.waker.Wake}
 	leaderless := &controller.Leaderless{File: filepath.Join(n.Config.DataDir, controller.LeaderSeenFile), Began: begun,
-		Clock: n.clock, Log: n.Log, Long: func() time.Duration { return times.InForce().Patient }, News: n.bell.Ring}
+		Clock: n.clock, Log: n.Log, Long: func() time.Duration { return times.Current().Patient }, News: n.waker.Wake}
 	if err := n.openActor(begun, times, devices, leaderless, ring.Warnings); err != nil {
 		return nil, err
 	}
-	if err := n.openRaft(times.InForce(), ring.Seals); err != nil {
+	if err := n.openRaft(times.Current(), ring.Seals); err != nil {
 		return nil, err
 	}
 	times.OnChange = func(t lease.Timing) { n.logError("failed to change the Raft timers", n.raft.SetTiming(t)) }
 	leaderless.Raft = n.raft
-	n.background = append(n.background, leaderless.Loop, func(ctx context.Context) { times.Keep(ctx, n.leases) })
-	n.actor.Memory, n.actor.Runners.Kept = OpenMemory(n.Config.DataDir, n.id.ClusterID, n.raft.State(), n.Log)
+	n.background = append(n.background, leaderless.Loop, func(ctx context.Context) { times.Run(ctx, n.leases) })
+	n.reconciler.checkpoint, n.reconciler.runners.Kept = openCheckpointStore(n.Config.DataDir, n.id.ClusterID, n.raft.State(), n.Log)
 	n.openBackend(ring, devices, leaderless)
-	n.openMetrics()
-	n.background = append(n.background, (&bootGuard{n: n, authority: ring.Authority}).loop)
-	return n, n.directory.Gossip(n.Version, ring.Gossip(), n.controller.Kick)
+	n.buildMetrics()
+	n.background = append(n.background, (&bootGuard{n: n, authority: ring.CAFingerprint}).run)
+	return n, n.directory.StartGossip(n.Version, ring.GossipKey(), n.controller.Kick)
 }
 
 // openNetwork opens the cluster port for the nodes of the cluster.
-func (n *Node) openNetwork(own *pki.Credentials, times *heartbeat.Times) (err error) {
+func (n *Node) openNetwork(own *pki.Credentials, times *heartbeat.TimingStore) (err error) {
 	n.directory = members.OpenDirectory(n.Config, n.id, n.Log)
-	door := &members.Door{Known: n.directory.Known}
-	n.directory.Guest = door.Guest
-	n.network, err = members.Open(members.Config{Ctx: n.ctx, Directory: n.directory, Credentials: own,
-		Allow: door.Allow, AllowUser: door.AllowUser, Timing: times.InForce, Log: n.Log, News: n.bell.Ring, Through: n.dial})
+	door := &members.Authorizer{Known: n.directory.Known}
+	n.directory.Guest = door.IsGuest
+	n.network, err = members.OpenNetwork(members.Config{Ctx: n.ctx, Directory: n.directory, Credentials: own,
+		Allow: door.Allow, AllowUser: door.AllowUser, Timing: times.Current, Log: n.Log, OnChange: n.waker.Wake, WrapDial: n.wrapDial})
 	return err
 }
 
 // openActor makes this node's lease, its controller, and the actor that uses both.
-func (n *Node) openActor(begun time.Time, times *heartbeat.Times, devices *controller.Devices,
+func (n *Node) openActor(begun time.Time, times *heartbeat.TimingStore, devices *controller.Devices,
 	leaderless *controller.Leaderless, keys func() []string) error {
-	name, net, steps := n.id.Name, n.network, NewEscalation(n.bell.Ring)
+	name, net, steps := n.id.Name, n.network, newStepQueue(n.waker.Wake)
 	recorder := diagnostics.Open(n.Config.DataDir, n.Log)
 	n.background = append(n.background, recorder.Loop)
-	n.leases = heartbeat.New(heartbeat.Config{Ctx: n.ctx, Name: name, Began: begun, Clock: n.clock,
-		Suspend: clock.NewSuspendDetector(n.asleep), Log: n.Log, Timing: times.Own, Longest: times.Promised,
-		File: supervisor.LeaseFilePath(n.Config.Socket), Links: net.Links, Sides: net.Sides, Ways: net.Ways,
-		Guarded: func(st cluster.State) bool { return votes.Partner(st, name) != "" },
-		Pauses:  recorder, Renewed: n.bell.Renewed, Wake: n.bell.Ring})
-	n.openBalancers()
+	n.leases = heartbeat.New(heartbeat.Config{Ctx: n.ctx, Name: name, StartedAt: begun, Clock: n.clock,
+		Suspend: clock.NewSuspendDetector(n.suspendedTime), Log: n.Log, Timing: times.Local, LongestPromise: times.Promised,
+		LeaseFile: supervisor.LeaseFilePath(n.Config.Socket), Links: net.Links, Sides: net.Alternates, Ways: net.AlternateRoutes,
+		NeedsBootGuard: func(st cluster.State) bool { return votes.Partner(st, name) != "" },
+		Pauses:         recorder, Renewed: n.waker.LeaseChanged, Wake: n.waker.Wake})
+	n.buildBalancers()
 	n.controller = controller.New(controller.Config{Ctx: n.ctx, Name: name, Clock: n.clock, Log: n.Log,
-		Timing: times.InForce, Leases: n.leases, Devices: devices, Gossip: n.directory.Members,
-		Witness: n.directory.Witness, Dial: net.Callable, Greet: net.Greet, Addresses: net.Addresses, Balancers: n.balancers})
-	n.openPost()
-	n.files = openFiles(n.id, n.directory, net, n.bell.Ring)
+		Timing: times.Current, Leases: n.leases, Devices: devices, Gossip: n.directory.GossipMembers,
+		Witness: n.directory.IsWitness, Dial: net.CheckPort, Greet: net.EnsureConnected, Addresses: net.QueryAddresses, Balancers: n.balancers})
+	n.buildNotifier()
+	n.drift = newDriftChecker(n.id, n.directory, net, n.waker.Wake)
 	tickles := address.NewOfTickle(address.ConfigOfTickle{Node: name, Boot: n.leases.Process, State: n.directory.State, Conns: n.stack.Conns,
 		Clock: n.clock, Log: n.Log, Links: &transport.Links{Dial: net.Links.Dial, Back: net.Links.Back}})
-	links := members.NewLinkState(members.LinkConfig{Net: net, Process: n.leases.Process, Out: n.stack.VIPs.Unplugged,
-		Clock: n.clock, Record: steps.Note})
+	links := members.NewLinkMonitor(members.LinkConfig{Net: net, Process: n.leases.Process, DownAddresses: n.stack.VIPs.Unplugged,
+		Clock: n.clock, Record: steps.add})
 	answerPeers(n, tickles)
-	doors := address.NewOfGate(address.ConfigOfGate{Timing: times.Own,
+	doors := address.NewOfGate(address.ConfigOfGate{Timing: times.Local,
 		Unsupported: filter.Supported(), VIPs: n.stack.VIPs, Gate: n.stack.Gate,
-		Conns: n.stack.Conns, Clock: n.clock, Required: times.Own().Layer == lease.Gate,
+		Conns: n.stack.Conns, Clock: n.clock, Required: times.Local().Layer == lease.Gate,
 		Log: n.Log, Down: n.stack.Forwards.TakeDown})
-	addresses := NewAddresses(AddressConfig{Timing: times.InForce,
-		Node: name, IPs: n.directory.IPs, Clock: n.clock, Log: n.Log,
-		State: n.directory.State, Stack: n.stack, Gate: doors, Leases: n.leases, Tickles: tickles, Record: steps.Note,
-		Wake: n.bell.Ring, Go: n.loops.Go})
+	addresses := NewAddresses(AddressConfig{Timing: times.Current,
+		nodeName: name, IPs: n.directory.IPs, clock: n.clock, log: n.Log,
+		State: n.directory.State, stack: n.stack, filter: doors, leases: n.leases, tickles: tickles, Record: steps.add,
+		Wake: n.waker.Wake, Go: n.loops.Go})
 	runners := n.newRunners(steps, addresses)
-	room := &Disk{Dir: n.Config.DataDir, Needed: raft.StoreFile, News: n.bell.Ring}
-	clients := &Outside{Node: name, State: n.directory.State, News: n.bell.Ring,
+	room := &diskMonitor{dir: n.Config.DataDir, requiredFile: raft.StoreFile, onChange: n.waker.Wake}
+	clients := &reachabilityMonitor{nodeName: name, State: n.directory.State, onChange: n.waker.Wake,
 		Own: func() (cluster.Report, bool) { return n.leases.Reports.Get(name).Content(), n.leases.Remaining() > 0 }}
-	n.actor = New(Config{Node: name, Boot: clock.StartID(),
-		Clock: n.clock, Log: n.Log, State: n.directory.State, Bell: n.bell,
-		Leases: n.leases, Times: times, Runners: runners, Addresses: addresses, Escalation: steps, Fail: n.fail,
-		Deadline:   NewDeadline(n.Supervisor, doors, clock.NewSuspendDetector(n.asleep)),
+	n.reconciler = New(Config{nodeName: name, bootID: clock.StartID(),
+		clock: n.clock, log: n.Log, State: n.directory.State, waker: n.waker,
+		leases: n.leases, timing: times, runners: runners, vips: addresses, steps: steps, Fail: n.fail,
+		deadline:   newSupervisorDeadline(n.Supervisor, doors, clock.NewSuspendDetector(n.suspendedTime)),
 		Configured: func(st cluster.State, c *config.Cluster) { configure(n, devices, clients, st, c) },
 		Report: func(r *cluster.Report) {
-			r.Version, r.Layers, r.DiskOut = n.Version, n.layers(times), room.Out()
-			r.Warnings = slices.Concat(r.Warnings, devices.Warnings(), room.Warnings(), keys(), net.Spares.Warnings(),
-				n.post.Warnings(), n.files.Warnings(), n.balancers.Warnings(), n.shut.Warnings())
+			r.Version, r.Layers, r.DiskOut = n.Version, n.describeEnforcement(times), room.hasFailed()
+			r.Warnings = slices.Concat(r.Warnings, devices.Warnings(), room.Warnings(), keys(), net.Redundancy.Warnings(),
+				n.notifier.Warnings(), n.drift.Warnings(), n.balancers.Warnings(), n.listenErrors.Warnings())
 			if n.Warnings != nil {
 				r.Warnings = append(r.Warnings, n.Warnings()...)
 			}
-			if n.id.Role == cluster.RoleMember && times.Unmeasured() {
+			if n.id.Role == cluster.RoleMember && times.IsLifetimeUnmeasured() {
 				r.Warnings = append(r.Warnings, heartbeat.UnmeasuredWarning)
 			}
-			r.Unreached, r.KeptOut, r.Leaderless = net.Ports.Unreached(), clients.KeptOut(), leaderless.Newest()
+			r.Unreached, r.KeptOut, r.Leaderless = net.Ports.Unreached(), clients.unreachableEndpoints(), leaderless.Newest()
 			r.Pauses = recorder.Pauses()
 			n.controller.Moves.Lend(*r, name)
 			if n.id.Role == cluster.RoleWitness {
-				*r = modest(*r)
+				*r = dropMemberOnlyFields(*r)
 			}
 		}})
-	n.background = append(n.background, n.leases.Loop, n.controller.Loop, tickles.Run, links.Loop, net.Ports.Loop,
-		net.Spares.Loop, room.Loop, n.files.Loop, clients.Loop,
-		func(ctx context.Context) { addresses.Watch(ctx, links.Follow) })
+	n.background = append(n.background, n.leases.Run, n.controller.Loop, tickles.Run, links.Run, net.Ports.Loop,
+		net.Redundancy.Run, room.run, n.drift.Loop, clients.run,
+		func(ctx context.Context) { addresses.watchKernel(ctx, links.Check) })
 	return os.MkdirAll(runners.StateDir, 0o750)
 }
 
 // configure passes a new configuration to the parts beside the actor. c is nil if this agent cannot read it.
-func configure(n *Node, devices *controller.Devices, clients *Outside, st cluster.State, c *config.Cluster) {
+func configure(n *Node, devices *controller.Devices, clients *reachabilityMonitor, st cluster.State, c *config.Cluster) {
 	if c == nil { // this node may lead all the same, and then no other one sends messages
-		n.post.Configure(config.Receivers(st))
+		n.notifier.Configure(config.Receivers(st))
 		return
 	}
 	if n.id.Role != cluster.RoleWitness { // a witness never leads
 		devices.Configure(c.Fences)
 		n.told.follow(*c)
 	}
-	n.post.Configure(c.Receivers) // on a witness, too: it may be the last node
-	n.files.follow(*c)
-	clients.Configure(*c)
+	n.notifier.Configure(c.Receivers) // on a witness, too: it may be the last node
+	n.drift.configure(*c)
+	clients.configure(*c)
 }
 
 // answerPeers has the questions of other agents answered.
 func answerPeers(n *Node, tickles *address.Teller) {
 	net := n.network
-	answerTraps(&net.Server, n.directory.Witness)
-	n.memory = &diagnostics.Memory{Node: n.id.Name, Data: n.Config.DataDir, State: n.directory.State, Links: net.Slow}
-	n.memory.Serve(&net.Server, n.directory.Witness)
-	transport.Handle(&net.Server, heartbeat.Ask, believed(n.directory.Witness, n.leases.Answer))
-	transport.Handle(&net.Server, askToStop, func(_ context.Context, from, process string) (bool, error) {
+	registerLintHandlers(&net.Server, n.directory.IsWitness)
+	n.diagnostics = &diagnostics.Memory{Node: n.id.Name, Data: n.Config.DataDir, State: n.directory.State, Links: net.Slow}
+	n.diagnostics.Serve(&net.Server, n.directory.IsWitness)
+	transport.Handle(&net.Server, heartbeat.RPC, believed(n.directory.IsWitness, n.leases.HandleHeartbeat))
+	transport.Handle(&net.Server, mayStopRPC, func(_ context.Context, from, process string) (bool, error) {
 		return n.controller.Members.MayStop(from, process)
 	})
 	transport.Handle(&net.Server, address.Ask, func(_ context.Context, from string, l address.List) (struct{}, error) {
@@ -194,13 +194,13 @@ func answerPeers(n *Node, tickles *address.Teller) {
 }
 
 // newRunners makes what starts, stops and probes the resources of this node.
-func (n *Node) newRunners(steps *Escalation, addresses *Addresses) *runner.Set {
+func (n *Node) newRunners(steps *stepQueue, addresses *vipSet) *runner.Set {
 	runners := runner.NewSet(runner.SetConfig{Node: n.id.Name, Host: n.Config.Addresses[0],
 		StateDir: filepath.Join(n.Config.DataDir, "resources"),
-		RunDir:   filepath.Join(filepath.Dir(n.Config.Socket), "resources"), Log: n.Log, Clock: n.clock, Wake: n.bell.Ring,
-		Until: n.leases.Until, Record: steps.Note, Parse: config.Applied, Address: addresses.Driver})
-	runners.Probed = []runner.Probed{n.memory.Note}
-	runners.Examiner = diagnostics.New(n.Config.DataDir, Full, n.Log)
+		RunDir:   filepath.Join(filepath.Dir(n.Config.Socket), "resources"), Log: n.Log, Clock: n.clock, Wake: n.waker.Wake,
+		Until: n.leases.Expiry, Record: steps.add, Parse: config.Applied, Address: addresses.newDriver})
+	runners.Probed = []runner.Probed{n.diagnostics.Note}
+	runners.Examiner = diagnostics.New(n.Config.DataDir, isDiskAlmostFull, n.Log)
 	return runners
 }
 
@@ -216,8 +216,8 @@ func (n *Node) openRaft(timing lease.Timing, seals func() [][]byte) error {
 	fresh := errors.Is(err, fs.ErrNotExist)
 	rc := raft.Config{Name: n.id.Name, DataDir: dir, Fresh: fresh, Dialer: n.network.Dialer,
 		Listener: n.network.Mux.Listener(transport.ALPNRaft), Timing: timing, Incarnation: n.id.Incarnation, Log: n.Log,
-		Changed: n.changed, Witness: n.directory.Witness, Knew: n.leases.Reports.Knew, Seals: seals,
-		Admitted: n.directory.Since()}
+		Changed: n.onStateChange, Witness: n.directory.IsWitness, Knew: n.leases.Reports.MaxApplied, Seals: seals,
+		Admitted: n.directory.SavedIndex()}
 	if founder && fresh {
 		if err := raft.Bootstrap(dir, n.id.Name); err != nil && !errors.Is(err, raft.ErrExists) {
 			return err
@@ -226,9 +226,9 @@ func (n *Node) openRaft(timing lease.Timing, seals func() [][]byte) error {
 	if n.raft, err = raft.Open(rc); err != nil {
 		return err
 	}
-	n.directory.Follow(n.raft)
+	n.directory.SetRaft(n.raft)
 	n.controller.Open(n.raft)
-	n.post.Open(n.raft, n.raft)
+	n.notifier.Open(n.raft, n.raft)
 	n.balancers.Open(n.raft, n.raft)
 	n.leases.Open(n.raft, n.controller)
 	if st := n.raft.State(); st.Index > 0 && st.Incarnation != n.id.Incarnation {
@@ -241,27 +241,27 @@ func (n *Node) openRaft(timing lease.Timing, seals func() [][]byte) error {
 }
 
 // openBackend makes the API for administrators.
-func (n *Node) openBackend(ring *members.Ring, devices *controller.Devices, leaderless *controller.Leaderless) {
-	name, times := n.id.Name, n.actor.Times
+func (n *Node) openBackend(ring *members.KeyStore, devices *controller.Devices, leaderless *controller.Leaderless) {
+	name, times := n.id.Name, n.reconciler.timing
 	member := &apply.Member{Node: name, Host: n.Config.Addresses[0], Log: n.Log, VIPs: n.stack.VIPs, ARP: n.stack.ARP,
 		Watchdog: n.Watchdog != nil}
-	rotation := &members.Rotation{Node: name, Ring: ring, Links: n.network.Links, Raft: n.raft,
+	rotation := &members.Rotation{Node: name, Keys: ring, Links: n.network.Links, Raft: n.raft,
 		Commit: n.controller.Orders.Commit, Rekey: n.directory.Rekey, Log: n.Log}
-	n.backend = &admin.Backend{Node: name, Clock: n.clock, Timing: times.InForce, Raft: n.raft, Dialer: n.network.Dialer,
-		Witness: n.directory.Witness, Controller: n.controller, Devices: devices, Rotation: rotation, Post: n.post,
+	n.backend = &admin.Backend{Node: name, Clock: n.clock, Timing: times.Current, Raft: n.raft, Dialer: n.network.Dialer,
+		Witness: n.directory.IsWitness, Controller: n.controller, Devices: devices, Rotation: rotation, Post: n.notifier,
 		Stored: n.raft.Stored,
-		Drift:  n.files.differences, Balancers: admin.Balancers{Keeper: n.balancers, Raft: n.raft,
+		Drift:  n.drift.differences, Balancers: admin.Balancers{Keeper: n.balancers, Raft: n.raft,
 			Orders: &n.controller.Orders},
-		Joins: &members.Joins{Ring: ring, Raft: n.raft, Controller: n.controller, Timing: times.InForce},
+		Joins: &members.Registrar{Keys: ring, Raft: n.raft, Controller: n.controller, Timing: times.Current},
 		Leader: &apply.Leader{Self: member, Links: n.network.Slow, Clock: n.clock, Raft: n.raft, Controller: n.controller,
-			Timing: times.InForce, Spec: n.actor.Runners.Spec},
+			Timing: times.Current, Spec: n.reconciler.runners.Spec},
 		Reader: &admin.Reader{Node: name, Cluster: n.id.Cluster, Port: n.Config.Port, IPs: n.directory.IPs,
-			Layers: n.layers(times), Clock: n.clock,
-			Timing: times.InForce, Known: func() cluster.State { return n.actor.Memory.Known(n.raft.State()) },
-			Raft: n.raft, Controller: n.controller, Leases: n.leases, Gossip: n.directory.Members, Starting: leaderless.Begins,
+			Layers: n.describeEnforcement(times), Clock: n.clock,
+			Timing: times.Current, Known: func() cluster.State { return n.reconciler.checkpoint.latestState(n.raft.State()) },
+			Raft: n.raft, Controller: n.controller, Leases: n.leases, Gossip: n.directory.GossipMembers, Starting: leaderless.Begins,
 			Alone: leaderless.For}}
-	rotation.Answer(&n.network.Server)
+	rotation.RegisterHandlers(&n.network.Server)
 	member.Answer(&n.network.Server, n.raft.Leader)
-	n.background = append(n.background, n.actor.Loop, n.actor.Memory.Keep, n.directory.Keep, rotation.Follow,
+	n.background = append(n.background, n.reconciler.run, n.reconciler.checkpoint.runWriter, n.directory.PersistPeers, rotation.Run,
 		n.balancers.Loop)
 }

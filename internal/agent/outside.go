@@ -19,44 +19,44 @@ import (
 )
 
 const (
-	everyOfOutside    = 10 * time.Second
-	tries             = 3               // in a row that fail before it is told: the service may restart
-	patienceOfOutside = 2 * time.Second // for one connection
+	reachabilityInterval = 10 * time.Second
+	unreachableThreshold = 3               // in a row that fail before it is told: the service may restart
+	reachabilityTimeout  = 2 * time.Second // for one connection
 )
 
-// Outside tries the groups of other nodes.
-type Outside struct {
-	Node  string // this one
-	State func() cluster.State
-	News  func() // KeptOut has changed; must not wait
+// reachabilityMonitor tries the groups of other nodes.
+type reachabilityMonitor struct {
+	nodeName string // this one
+	State    func() cluster.State
+	onChange func() // unreachableEndpoints has changed; must not wait
 	// Own is the report of this node, and whether it holds a lease.
 	Own func() (r cluster.Report, leased bool)
 
-	entrances atomic.Pointer[[]entrance]
-	keptOut   atomic.Pointer[map[string]string]
+	endpoints   atomic.Pointer[[]clientEndpoint]
+	unreachable atomic.Pointer[map[string]string]
 }
 
-// entrance is where clients connect.
-type entrance struct{ group, at string }
+// clientEndpoint is where clients connect.
+type clientEndpoint struct{ group, addr string }
 
-// Configure follows the configuration: what probes ask on the node itself, clients ask at the floating addresses.
-func (o *Outside) Configure(c config.Cluster) {
-	var all []entrance
+// configure follows the configuration: what probes ask on the node itself, clients ask at the floating addresses.
+func (o *reachabilityMonitor) configure(c config.Cluster) {
+	var all []clientEndpoint
 	for _, g := range c.Groups {
 		for _, r := range g.Needed() {
-			if floating := r.Spec.Address.Addr(); floating.IsValid() {
-				all = append(all, entrancesOf(g, floating)...)
+			if virtualIP := r.Spec.Address.Addr(); virtualIP.IsValid() {
+				all = append(all, clientEndpoints(g, virtualIP)...)
 			}
 		}
 	}
-	o.entrances.Store(&all)
+	o.endpoints.Store(&all)
 }
 
-func entrancesOf(g config.Group, floating netip.Addr) (out []entrance) {
+func clientEndpoints(g config.Group, virtualIP netip.Addr) (out []clientEndpoint) {
 	for _, r := range g.Needed() {
 		for _, p := range r.Probes {
-			at := entrance{g.Name, netip.AddrPortFrom(floating, uint16(p.AskedPort())).String()}
-			if web(p) && own(p, floating) && !slices.Contains(out, at) {
+			at := clientEndpoint{g.Name, netip.AddrPortFrom(virtualIP, uint16(p.AskedPort())).String()}
+			if isWebProbe(p) && probesOwnNode(p, virtualIP) && !slices.Contains(out, at) {
 				out = append(out, at)
 			}
 		}
@@ -64,22 +64,22 @@ func entrancesOf(g config.Group, floating netip.Addr) (out []entrance) {
 	return out
 }
 
-// web reports whether a probe asks a web server or Tomcat. Other servers may punish connections that never log in:
+// isWebProbe reports whether a probe asks a web server or Tomcat. Other servers may punish connections that never log in:
 // MariaDB locks a host out after a hundred (max_connect_errors), and so the application of a standby.
-func web(p health.Spec) bool { return p.URL != "" || p.Kind == health.KindAJP }
+func isWebProbe(p health.Spec) bool { return p.URL != "" || p.Kind == health.KindAJP }
 
-// own reports whether a probe asks the node itself.
-func own(p health.Spec, floating netip.Addr) bool {
+// probesOwnNode reports whether a probe asks the node itself.
+func probesOwnNode(p health.Spec, virtualIP netip.Addr) bool {
 	at, err := netip.ParseAddr(p.AskedHost())
-	return p.AsksThisMachine() || err == nil && at == floating
+	return p.AsksThisMachine() || err == nil && at == virtualIP
 }
 
-// Loop tries until ctx ends.
-func (o *Outside) Loop(ctx context.Context) {
-	failed := map[entrance]int{}
-	for clock.Sleep(ctx, everyOfOutside) {
-		o.look(failed, func(at string) error {
-			d := net.Dialer{Timeout: patienceOfOutside}
+// run tries until ctx ends.
+func (o *reachabilityMonitor) run(ctx context.Context) {
+	failed := map[clientEndpoint]int{}
+	for clock.Sleep(ctx, reachabilityInterval) {
+		o.check(failed, func(at string) error {
+			d := net.Dialer{Timeout: reachabilityTimeout}
 			conn, err := d.DialContext(ctx, "tcp", at)
 			if err == nil {
 				err = conn.Close()
@@ -89,54 +89,54 @@ func (o *Outside) Loop(ctx context.Context) {
 	}
 }
 
-// look tries each entrance once. failed counts the failures in a row, but only of entrances that this node has reached
+// check tries each entrance once. failed counts the failures in a row, but only of entrances that this node has reached
 // before: any other may be closed to it on purpose.
-func (o *Outside) look(failed map[entrance]int, dial func(at string) error) {
-	entrances := o.entrances.Load()
-	if entrances == nil {
+func (o *reachabilityMonitor) check(failed map[clientEndpoint]int, dial func(at string) error) {
+	endpoints := o.endpoints.Load()
+	if endpoints == nil {
 		return
 	}
-	now, st := map[string]string{}, o.State()
-	troubles := st.Unended()
-	for _, e := range *entrances {
-		g, trouble := st.Groups[e.group], troubles[e.group]
-		n, reached := failed[e]
+	unreachable, st := map[string]string{}, o.State()
+	incidents := st.Unended()
+	for _, e := range *endpoints {
+		g, incident := st.Groups[e.group], incidents[e.group]
+		failures, everReached := failed[e]
 		switch {
-		case g.Phase != cluster.PhaseOwned || g.Owner == o.Node || len(g.Resources) > 0: // an administrator stopped some
-			n = 0
+		case g.Phase != cluster.PhaseOwned || g.Owner == o.nodeName || len(g.Resources) > 0: // an administrator stopped some
+			failures = 0
 		case g.Drain != nil: // its former owner still has the address, and would reach itself
-			n = 0
-		case trouble.Sign() == cluster.SignBad: // known to be down: these tries would still count when it is back
-			n = 0
-		case dial(e.at) == nil:
-			n, reached = 0, true
-		case o.cutOff(e.group, g.Owner): // these tries would still count when the network is back
-			n = 0
+			failures = 0
+		case incident.Sign() == cluster.SignBad: // known to be down: these tries would still count when it is back
+			failures = 0
+		case dial(e.addr) == nil:
+			failures, everReached = 0, true
+		case o.isCutOff(e.group, g.Owner): // these tries would still count when the network is back
+			failures = 0
 		default:
-			n++
+			failures++
 		}
-		if reached {
-			failed[e] = n
+		if everReached {
+			failed[e] = failures
 		}
-		if reached && n >= tries {
-			now[e.group] = e.at
+		if everReached && failures >= unreachableThreshold {
+			unreachable[e.group] = e.addr
 		}
 	}
-	if !maps.Equal(o.KeptOut(), now) {
-		o.keptOut.Store(&now)
-		o.News()
+	if !maps.Equal(o.unreachableEndpoints(), unreachable) {
+		o.unreachable.Store(&unreachable)
+		o.onChange()
 	}
 }
 
-// cutOff reports that this node may not reach the network of a group's clients, or does not reach its owner at all.
-func (o *Outside) cutOff(group, owner string) bool {
+// isCutOff reports that this node may not reach the network of a group's clients, or does not reach its owner at all.
+func (o *reachabilityMonitor) isCutOff(group, owner string) bool {
 	r, leased := o.Own()
 	return !leased || r.Groups[group].Broken() || slices.Contains(r.Unreached, owner)
 }
 
-// KeptOut has, by group, an address that this node reached before, and does not any more.
-func (o *Outside) KeptOut() map[string]string {
-	if k := o.keptOut.Load(); k != nil {
+// unreachableEndpoints has, by group, an address that this node reached before, and does not any more.
+func (o *reachabilityMonitor) unreachableEndpoints() map[string]string {
+	if k := o.unreachable.Load(); k != nil {
 		return *k
 	}
 	return nil

@@ -16,52 +16,52 @@ import (
 func TestClientsThatAreKeptOut(t *testing.T) {
 	owner, stopped := "a", map[string]bool{}
 	news := 0
-	o := &Outside{Node: "b", News: func() { news++ },
+	o := &reachabilityMonitor{nodeName: "b", onChange: func() { news++ },
 		Own: func() (cluster.Report, bool) { return cluster.Report{}, true },
 		State: func() cluster.State {
 			return cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: owner, Phase: cluster.PhaseOwned,
 				Wanted: cluster.Wanted{Resources: stopped}}}}
 		}}
 	probe := func(url string) health.Spec { return health.Spec{Kind: health.KindHTTP, URL: url} }
-	o.Configure(config.Cluster{Groups: []config.Group{{GroupPolicy: cluster.GroupPolicy{Name: "web"},
+	o.configure(config.Cluster{Groups: []config.Group{{GroupPolicy: cluster.GroupPolicy{Name: "web"},
 		Resources: []config.Resource{
 			{Probes: []health.Spec{probe("http://127.0.0.1:8080/"), probe("http://{address}:8080/x"),
 				probe("https://db:5432/"), {Kind: health.KindTCP, Host: "127.0.0.1", Port: 3306}}},
 			{Spec: resources.Spec{Address: netip.MustParsePrefix("10.0.0.5/24")}},
 		}}}})
 	open, asked := false, []string{}
-	failed := map[entrance]int{}
+	failed := map[clientEndpoint]int{}
 	look := func(times int) string {
 		for range times {
-			o.look(failed, func(at string) error {
+			o.check(failed, func(at string) error {
 				if asked = append(asked, at); open {
 					return nil
 				}
 				return errors.New("timeout")
 			})
 		}
-		return o.KeptOut()["web"]
+		return o.unreachableEndpoints()["web"]
 	}
-	if got := look(2 * tries); got != "" {
+	if got := look(2 * unreachableThreshold); got != "" {
 		t.Errorf("what was never open here is told: %s", got)
 	}
 	open = true
 	look(1)
 	open = false
-	if got := look(tries - 1); got != "" {
+	if got := look(unreachableThreshold - 1); got != "" {
 		t.Errorf("a short restart is told: %s", got)
 	}
 	if got := look(1); got != "10.0.0.5:8080" || news != 1 {
 		t.Errorf("got %q and %d news", got, news)
 	}
 	stopped["tomcat"] = true
-	if got := look(tries); got != "" {
+	if got := look(unreachableThreshold); got != "" {
 		t.Errorf("what an administrator has stopped is told: %s", got)
 	}
 	delete(stopped, "tomcat")
-	look(tries)
+	look(unreachableThreshold)
 	if owner = "b"; look(1) != "" || news != 4 {
-		t.Errorf("the group is here now: %q, %d news", o.KeptOut(), news)
+		t.Errorf("the group is here now: %q, %d news", o.unreachableEndpoints(), news)
 	}
 	for _, at := range asked {
 		if at != "10.0.0.5:8080" {
@@ -86,15 +86,15 @@ func TestTriesThatProveNothing(t *testing.T) {
 	down := cluster.Event{Group: "web", Reason: cluster.Reason{Cause: cluster.CauseDown}}
 	out := cluster.Event{Node: "b"}
 	for name, steps := range map[string][]step{
-		"a former owner reached only itself": {{state(moved), true, 1}, {state(owned), false, tries}},
-		"the service was down, and is back": {{state(owned), true, 1}, {state(owned, down), false, tries},
+		"a former owner reached only itself": {{state(moved), true, 1}, {state(owned), false, unreachableThreshold}},
+		"the service was down, and is back": {{state(owned), true, 1}, {state(owned, down), false, unreachableThreshold},
 			{state(owned), false, 1}},
-		"its own cable was out": {{state(owned), true, 1}, {state(owned, out), false, tries}, {state(owned), false, 1}},
+		"its own cable was out": {{state(owned), true, 1}, {state(owned, out), false, unreachableThreshold}, {state(owned), false, 1}},
 		"it did not reach the owner at all": {{state(owned), true, 1},
-			{state(owned, cluster.Event{Node: "a"}), false, tries}},
+			{state(owned, cluster.Event{Node: "a"}), false, unreachableThreshold}},
 	} {
-		o, failed := &Outside{Node: "b", News: func() {}}, map[entrance]int{}
-		o.entrances.Store(&[]entrance{{"web", "10.0.0.5:8080"}})
+		o, failed := &reachabilityMonitor{nodeName: "b", onChange: func() {}}, map[clientEndpoint]int{}
+		o.endpoints.Store(&[]clientEndpoint{{"web", "10.0.0.5:8080"}})
 		for _, s := range steps {
 			o.State = func() cluster.State { return s.st }
 			o.Own = func() (r cluster.Report, leased bool) {
@@ -104,7 +104,7 @@ func TestTriesThatProveNothing(t *testing.T) {
 				return r, !slices.Contains(r.Unreached, "b")
 			}
 			for range s.looks {
-				o.look(failed, func(string) error {
+				o.check(failed, func(string) error {
 					if s.open {
 						return nil
 					}
@@ -112,7 +112,7 @@ func TestTriesThatProveNothing(t *testing.T) {
 				})
 			}
 		}
-		if got := o.KeptOut(); len(got) > 0 {
+		if got := o.unreachableEndpoints(); len(got) > 0 {
 			t.Errorf("%s: told %v", name, got)
 		}
 	}
@@ -133,16 +133,16 @@ resource = [
 	if err != nil {
 		t.Fatal(err)
 	}
-	var o Outside
-	o.Configure(c)
-	if got := *o.entrances.Load(); !slices.Equal(got, []entrance{{"web", "10.0.0.5:8080"}}) {
+	var o reachabilityMonitor
+	o.configure(c)
+	if got := *o.endpoints.Load(); !slices.Equal(got, []clientEndpoint{{"web", "10.0.0.5:8080"}}) {
 		t.Errorf("tries %v", got)
 	}
 }
 
 func TestAProbeOfTheNodesOwnAddressNamesAnEntrance(t *testing.T) {
 	for url, want := range map[string]bool{"http://{address}:8080/": true, "http://10.9.9.9:8080/": false} {
-		if got := own(health.Spec{URL: url}, netip.MustParseAddr("10.0.0.5")); got != want {
+		if got := probesOwnNode(health.Spec{URL: url}, netip.MustParseAddr("10.0.0.5")); got != want {
 			t.Errorf("%s: %v", url, got)
 		}
 	}

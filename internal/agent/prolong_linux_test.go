@@ -17,8 +17,8 @@ func TestALeaseIsProlongedWithoutAWholeRound(t *testing.T) {
 	grants, wholes := map[time.Time]bool{}, map[time.Time]bool{}
 	var behind []time.Duration // the gate, what the kernel was told, behind the lease
 	for end := clock.Now().Add(4 * time.Second); clock.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-		until, _ := n.leases.Until("web")
-		grants[until], wholes[n.actor.Whole()] = true, true
+		until, _ := n.leases.Expiry("web")
+		grants[until], wholes[n.reconciler.lastFullPassTime()] = true, true
 		entries, err := n.stack.Gate.Entries()
 		if err != nil || len(entries) != 1 {
 			t.Fatalf("the gate has %v (%v)", entries, err)
@@ -32,7 +32,7 @@ func TestALeaseIsProlongedWithoutAWholeRound(t *testing.T) {
 	if len(grants) < 10 || 2*len(wholes) > len(grants) {
 		t.Errorf("%d renewals, %d whole rounds", len(grants), len(wholes))
 	}
-	if median > n.actor.Times.InForce().Heartbeat {
+	if median > n.reconciler.timing.Current().Heartbeat {
 		t.Errorf("the gate shuts %v before the end of the lease: it does not follow the renewals", median)
 	}
 }

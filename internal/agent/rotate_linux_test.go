@@ -26,14 +26,14 @@ func (c *theCluster) haveKeys() {
 		}
 		for _, m := range c.running() {
 			files, err := pki.LoadCredentials(m.cfg.TLS.CA, m.cfg.TLS.Cert, m.cfg.TLS.Key)
-			if err != nil || pki.Fingerprint(files.CA()) != want || m.n.backend.Rotation.Ring.Authority() != want {
+			if err != nil || pki.Fingerprint(files.CA()) != want || m.n.backend.Rotation.Keys.CAFingerprint() != want {
 				return fmt.Errorf("%s: %v", m.name, err)
 			}
 			if m.cfg.Role == cluster.RoleMember {
 				m.authority()
 			}
 			alive := 0
-			for _, g := range m.n.directory.Members() {
+			for _, g := range m.n.directory.GossipMembers() {
 				if g.Alive {
 					alive++
 				}
@@ -52,13 +52,13 @@ func TestKeysAreReplacedWithoutAnOutage(t *testing.T) {
 	c.do(api.Write{Verb: api.VerbApply, Config: "name = \"lab\"\n"})
 	old := c.token(cluster.RoleMember)
 	leader := c.leader()
-	term, gossip := leader.n.raft.Term(), string(leader.n.backend.Rotation.Ring.Gossip())
+	term, gossip := leader.n.raft.Term(), string(leader.n.backend.Rotation.Keys.GossipKey())
 	if r := c.do(api.Write{Verb: api.VerbKeys}); len(r.Warnings) > 0 {
 		t.Errorf("with all nodes up: %+v", r)
 	}
 	c.haveKeys()
 	got := c.leader()
-	renewed := string(got.n.backend.Rotation.Ring.Gossip()) != gossip
+	renewed := string(got.n.backend.Rotation.Keys.GossipKey()) != gossip
 	if got != leader || got.n.raft.Term() != term || !renewed {
 		t.Errorf("%s leads term %d, it was %s, %d; the gossip key is new: %v", got.name, got.n.raft.Term(), leader.name, term,
 			renewed)

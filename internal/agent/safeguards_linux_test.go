@@ -34,14 +34,14 @@ func TestNothingIsPromisedWhileAFormerConfigurationRuns(t *testing.T) {
 		if _, err := d.Node.backend.Leader.Apply(t.Context(), api.Write{Config: config}); err != nil {
 			t.Fatal(err)
 		}
-		d.actor.Turn()
+		d.reconciler.runPass()
 	}
-	d.actor.Turn() // it follows the first one
+	d.reconciler.runPass() // it follows the first one
 	config := d.raft.State().ConfigText
 	apply(config + fmt.Sprintf("\n[[group.resource]]\nname = \"former\"\ntype = \"script\"\nstart = [\"/bin/true\"]\n"+
 		"stop = [\"/bin/false\"]\nstatus = [\"/bin/sh\", \"-c\", \"test -e %s || exit 3\"]\n", runs))
 	testutil.EventuallySucceeds(t, "it is known to run", func() error {
-		local, _ := d.actor.Runners.Local(d.raft.State())
+		local, _ := d.reconciler.runners.Local(d.raft.State())
 		if lr := local["web"]["former"]; lr.State != cluster.StateOnline {
 			return fmt.Errorf("%+v", lr)
 		}
@@ -51,14 +51,14 @@ func TestNothingIsPromisedWhileAFormerConfigurationRuns(t *testing.T) {
 	d.commit(cluster.Command{Kind: cluster.CmdGroupAdmin, Group: "web", Order: cluster.Order{Offline: true}})
 	d.commit(cluster.Command{Kind: cluster.CmdRelease, Group: "web", Epoch: gs.Epoch})
 	testutil.EventuallySucceeds(t, "what is configured now is offline", func() error {
-		d.actor.Turn()
-		local, _ := d.actor.Runners.Local(d.raft.State())
+		d.reconciler.runPass()
+		local, _ := d.reconciler.runners.Local(d.raft.State())
 		if got := local["web"]["svc"].State; got != cluster.StateOffline {
 			return errors.New("it is " + string(got))
 		}
 		return nil
 	})
-	d.actor.Turn()
+	d.reconciler.runPass()
 	if r := d.leases.Reports.Get(d.id.Name).Content().Groups["web"]; r.Released != 0 || !r.Holding {
 		t.Errorf("promised while its former service runs: %+v", r)
 	}
@@ -67,10 +67,10 @@ func TestNothingIsPromisedWhileAFormerConfigurationRuns(t *testing.T) {
 	}
 	testutil.EventuallySucceeds(t, "it is promised when the former service is gone", func() error {
 		d.pass(100 * time.Millisecond) // a kill that could not be proven is tried again after a pause
-		for _, s := range d.actor.Runners.Retiring() {
+		for _, s := range d.reconciler.runners.Retiring() {
 			s.Ask()
 		}
-		d.actor.Turn()
+		d.reconciler.runPass()
 		if d.leases.Reports.Get(d.id.Name).Content().Groups["web"].Released != gs.Epoch {
 			return errors.New("not yet")
 		}
@@ -84,10 +84,10 @@ func TestANodeComesBackOnlyWhenItsFormerSelfIsGone(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t)
 	d.owned()
-	limit := 2 * d.actor.Times.InForce().Suspect
+	limit := 2 * d.reconciler.timing.Current().Suspect
 	tokens := map[string]string{}
 	for _, node := range []string{"b", "c"} {
-		r, err := d.backend.Joins.Token(t.Context(), api.Write{NewToken: api.NewToken{Rejoin: node}})
+		r, err := d.backend.Joins.CreateToken(t.Context(), api.Write{NewToken: api.NewToken{Rejoin: node}})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -16,22 +16,22 @@ import (
 	"hacluster/internal/transport"
 )
 
-// shutdownTime bounds the orderly end of a node, without leaving gossip.
-const shutdownTime = time.Second
+// shutdownTimeout bounds the orderly end of a node, without leaving gossip.
+const shutdownTimeout = time.Second
 
 // announceShutdown prepares the orderly end of a node. It takes up to a second, in which the loops go on: at the end
 // the lease must cover what runs here until the next process has its own (L3). The voters receive a shutdown notice,
 // also of a node that owns nothing, and do not take the silence of this process for a failure. It does not wait for the
 // next leader, which may take the whole second.
 func (n *Node) announceShutdown() {
-	ctx, cancel := context.WithTimeout(n.ctx, shutdownTime)
+	ctx, cancel := context.WithTimeout(n.ctx, shutdownTimeout)
 	defer cancel()
 	var notice sync.WaitGroup
-	notice.Go(func() { n.leases.End(ctx) })
-	if n.raft.IsLeader() && !n.votesAlone() {
+	notice.Go(func() { n.leases.ExtendForRestart(ctx) })
+	if n.raft.IsLeader() && !n.isOnlyVoter() {
 		n.logError("handing leadership over", n.raft.TransferLeadership(ctx, ""))
 	}
-	n.logError("leaving gossip", n.directory.Leave(true))
+	n.logError("leaving gossip", n.directory.StopGossip(true))
 	notice.Wait()
 }
 
@@ -40,29 +40,29 @@ func (n *Node) announceShutdown() {
 // Where the kernel's gate enforces that lease, and nothing has to be killed, the lease is first made long enough for
 // the restart (L3).
 func (n *Node) Abandon(err error) {
-	exclusive, timing := n.actor.Deadline.Exclusive(), n.actor.Times.Own()
+	exclusive, timing := n.reconciler.deadline.exclusiveResources(), n.reconciler.timing.Local()
 	if timing.Layer == lease.Gate && len(exclusive) == 0 && cluster.Owns(n.raft.State(), n.id.Name) {
 		ctx, cancel := context.WithTimeout(n.ctx, timing.Lease/2)
-		n.leases.End(ctx)
+		n.leases.ExtendForRestart(ctx)
 		cancel()
 	}
 	n.leases.Abandon() // a kill may take long: meanwhile nothing starts, and the lease is not extended
-	supervisor.KillAll(n.actor.Deadline.Exclusive(), 0, n.Log)
+	supervisor.KillAll(n.reconciler.deadline.exclusiveResources(), 0, n.Log)
 	n.fail(err)
 }
 
 // Leave hands over what this node owns and returns when it owns nothing, or ctx ends. For patience it waits for
 // standbys that are ready.
-func (n *Node) Leave(ctx context.Context, patience time.Duration) error {
-	defer n.actor.Leave(patience)()
-	defer n.actor.Addresses.CutDrains()
-	timing := n.actor.Times.InForce()
+func (n *Node) Leave(ctx context.Context, standbyTimeout time.Duration) error {
+	defer n.reconciler.beginLeave(standbyTimeout)()
+	defer n.reconciler.vips.resetDrainingConns()
+	timing := n.reconciler.timing.Current()
 	look := time.NewTicker(timing.Patient / 4)
 	defer look.Stop()
 	// A new agent does not know yet what its predecessor held. It waits for that, but no longer than such a lease can
 	// last.
 	caughtUp, _ := n.leases.CaughtUp()
-	expiry := time.After(leaveWait(timing.Longest, n.leases.Uptime(), caughtUp, n.raft.Leader()))
+	expiry := time.After(catchUpTimeout(timing.Longest, n.leases.Uptime(), caughtUp, n.raft.Leader()))
 	for expired := false; ; {
 		changed := n.raft.Changed()
 		st, owns := n.raft.State(), ""
@@ -72,10 +72,10 @@ func (n *Node) Leave(ctx context.Context, patience time.Duration) error {
 			}
 		}
 		known, longer := n.leases.CaughtUp()
-		if owns == "" && (known || expired) || n.leases.Held() {
+		if owns == "" && (known || expired) || n.leases.IsStartBlocked() {
 			break
 		}
-		if futile(known, expired, n.leases.Remaining(), n.raft.Leader(), n.leases.Reports.Get(n.id.Name).Content()) {
+		if isHandoverFutile(known, expired, n.leases.Remaining(), n.raft.Leader(), n.leases.Reports.Get(n.id.Name).Content()) {
 			return fmt.Errorf("group %s is still given to this node: nobody can take it over in order, and the lease has ended",
 				owns)
 		}
@@ -95,17 +95,17 @@ func (n *Node) Leave(ctx context.Context, patience time.Duration) error {
 	return nil
 }
 
-// leaveWait is how long a stopping agent waits to learn what it owns. Without a leader it cannot learn that, so it
+// catchUpTimeout is how long a stopping agent waits to learn what it owns. Without a leader it cannot learn that, so it
 // waits only while a lease of the previous process may still be valid.
-func leaveWait(longest, uptime time.Duration, caughtUp bool, leader string) time.Duration {
+func catchUpTimeout(longest, uptime time.Duration, caughtUp bool, leader string) time.Duration {
 	if caughtUp || leader != "" {
 		return longest
 	}
 	return max(0, longest-uptime)
 }
 
-// askToStop carries the ID of the agent process to the leader. The answer is true when the node may stop.
-var askToStop = transport.Kind[string, bool]{Name: "may-stop"}
+// mayStopRPC carries the ID of the agent process to the leader. The answer is true when the node may stop.
+var mayStopRPC = transport.Kind[string, bool]{Name: "may-stop"}
 
 // ReleaseVote follows Leave. With dynamic quorum it waits until the remaining member keeps quorum without this node,
 // or until ctx ends. Then it hands the leadership over.
@@ -120,7 +120,7 @@ func (n *Node) ReleaseVote(ctx context.Context) error {
 			return fmt.Errorf("waiting for the votes to change: %w", ctx.Err())
 		}
 	}
-	if n.raft.IsLeader() && !n.votesAlone() {
+	if n.raft.IsLeader() && !n.isOnlyVoter() {
 		n.logError("handing leadership over", n.raft.TransferLeadership(ctx, ""))
 	}
 	return nil
@@ -129,7 +129,7 @@ func (n *Node) ReleaseVote(ctx context.Context) error {
 // mayStop asks the leader once whether this node may stop.
 func (n *Node) mayStop(ctx context.Context) bool {
 	st := n.raft.State()
-	if !st.DynamicQuorum() || n.leases.Held() {
+	if !st.DynamicQuorum() || n.leases.IsStartBlocked() {
 		return true
 	}
 	var granted bool
@@ -139,7 +139,7 @@ func (n *Node) mayStop(ctx context.Context) bool {
 	case n.id.Name:
 		granted, err = n.controller.Members.MayStop(leader, n.leases.Process)
 	default:
-		granted, err = transport.Ask(ctx, n.network.Slow, leader, askToStop, n.leases.Process, time.Second)
+		granted, err = transport.Ask(ctx, n.network.Slow, leader, mayStopRPC, n.leases.Process, time.Second)
 	}
 	if err != nil { // an election may be in progress; once the lease has expired, the quorum is already lost
 		return !slices.Contains(st.Voters.Names, n.id.Name) || n.leases.Remaining() == 0
@@ -147,11 +147,11 @@ func (n *Node) mayStop(ctx context.Context) bool {
 	return granted
 }
 
-// futile reports that a leaving agent has nothing left to hand over, whatever its state says: its lease has expired,
+// isHandoverFutile reports that a leaving agent has nothing left to hand over, whatever its state says: its lease has expired,
 // nothing of its groups runs here, and there is no leader, as when all nodes are switched off. If it knows a leader,
 // this may be temporary; after a whole lease it is not, as for a node that was removed. Until then a new agent does not
 // know what the previous process held.
-func futile(known, expired bool, left time.Duration, leader string, r cluster.Report) bool {
+func isHandoverFutile(known, expired bool, left time.Duration, leader string, r cluster.Report) bool {
 	if left > 0 || !expired && (!known || leader != "") {
 		return false
 	}

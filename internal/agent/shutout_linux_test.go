@@ -13,10 +13,10 @@ import (
 func TestARemovedNodeComesBackWithAToken(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t)
-	_, err := d.backend.Joins.Token(t.Context(), api.Write{NewToken: api.NewToken{Rejoin: "never"}})
+	_, err := d.backend.Joins.CreateToken(t.Context(), api.Write{NewToken: api.NewToken{Rejoin: "never"}})
 	refused(t, err, api.CodeNotFound, "node never is not a member", "run hactl token, without --rejoin")
 	d.commit(cluster.Command{Kind: cluster.CmdRemoveNode, Node: "c"})
-	r, err := d.backend.Joins.Token(t.Context(), api.Write{NewToken: api.NewToken{Rejoin: "c"}})
+	r, err := d.backend.Joins.CreateToken(t.Context(), api.Write{NewToken: api.NewToken{Rejoin: "c"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func TestARemovedWitnessComesBackAsNoMember(t *testing.T) {
 	if _, err := d.backend.Write(t.Context(), api.Write{Verb: api.VerbRemove, Node: "v", Force: true}); err != nil {
 		t.Fatal(err)
 	}
-	r, err := d.backend.Joins.Token(t.Context(), api.Write{NewToken: api.NewToken{Rejoin: "v"}})
+	r, err := d.backend.Joins.CreateToken(t.Context(), api.Write{NewToken: api.NewToken{Rejoin: "v"}})
 	if err != nil {
 		t.Fatal(err)
 	}

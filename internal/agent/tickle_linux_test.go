@@ -69,7 +69,7 @@ func (g *gated) silentService() {
 func (g *gated) knows(node string, want int) {
 	g.t.Helper()
 	g.until(fmt.Sprintf("%s knows of %d connections", node, want), func() error {
-		if got, known := g.nodes[node].n.actor.Addresses.Tickles.Known()["web/ip"]; got != want || !known && want > 0 {
+		if got, known := g.nodes[node].n.reconciler.vips.tickles.Known()["web/ip"]; got != want || !known && want > 0 {
 			return fmt.Errorf("%d, known %v", got, known)
 		}
 		return nil
@@ -77,7 +77,7 @@ func (g *gated) knows(node string, want int) {
 }
 
 // told is how many lists a node has.
-func (g *gated) told(node string) int { return len(g.nodes[node].n.actor.Addresses.Tickles.Known()) }
+func (g *gated) told(node string) int { return len(g.nodes[node].n.reconciler.vips.tickles.Known()) }
 
 // From end to end through agents: what the owner has open the others know, also one that was started again; when the
 // owner is lost clients notice within a second of the takeover, and the record says how many were told.
@@ -156,7 +156,7 @@ func TestClientsOfALostOwnerNotice(t *testing.T) {
 		}
 		return nil
 	})
-	tk := g.nodes["a"].n.actor.Addresses.Tickles
+	tk := g.nodes["a"].n.reconciler.vips.tickles
 	if got := tk.Lost(vip.Spec{Group: "web", Resource: "ip", Address: theVIP}, 1<<40); len(got) != 0 {
 		t.Errorf("after a planned move %v are taken for clients of a lost owner", got)
 	}

@@ -17,46 +17,46 @@ import (
 
 // Questions about the Tomcats of a node.
 var (
-	askTomcats = transport.Kind[struct{}, tomcatlint.Facts]{Name: "tomcats"}
-	askSession = transport.Kind[tomcatlint.Session, tomcatlint.Session]{Name: "session"}
+	tomcatFactsRPC = transport.Kind[struct{}, tomcatlint.Facts]{Name: "tomcats"}
+	sessionRPC     = transport.Kind[tomcatlint.Session, tomcatlint.Session]{Name: "session"}
 )
 
 const (
-	tomcatsWait = 3 * time.Second
-	sessionWait = 5 * time.Second
-	trapsWait   = 15 * time.Second // for all of it
+	tomcatFactsTimeout = 3 * time.Second
+	sessionTimeout     = 5 * time.Second
+	lintTimeout        = 15 * time.Second // for all of it
 )
 
-// answerTraps has a node answer the questions of others. A Tomcat may trust whoever asks it from its own machine, so no
+// registerLintHandlers has a node answer the questions of others. A Tomcat may trust whoever asks it from its own machine, so no
 // witness chooses what that is.
-func answerTraps(s *transport.Server, witness func(node string) bool) {
-	transport.Handle(s, askTomcats, func(ctx context.Context, _ string, _ struct{}) (tomcatlint.Facts, error) {
-		return ownTomcats(ctx)
+func registerLintHandlers(s *transport.Server, isWitness func(node string) bool) {
+	transport.Handle(s, tomcatFactsRPC, func(ctx context.Context, _ string, _ struct{}) (tomcatlint.Facts, error) {
+		return localTomcatFacts(ctx)
 	})
-	transport.Handle(s, askSession, func(ctx context.Context, from string, s tomcatlint.Session) (tomcatlint.Session, error) {
-		if witness(from) {
+	transport.Handle(s, sessionRPC, func(ctx context.Context, from string, s tomcatlint.Session) (tomcatlint.Session, error) {
+		if isWitness(from) {
 			return s, errors.New("ask a member: this node tries no session for a witness")
 		}
-		ctx, cancel := context.WithTimeout(ctx, sessionWait)
+		ctx, cancel := context.WithTimeout(ctx, sessionTimeout)
 		defer cancel()
 		return s.Try(ctx)
 	})
 }
 
-// ownTomcats takes no longer than another node waits for it.
-func ownTomcats(ctx context.Context) (tomcatlint.Facts, error) {
-	ctx, cancel := context.WithTimeout(ctx, tomcatsWait)
+// localTomcatFacts takes no longer than another node waits for it.
+func localTomcatFacts(ctx context.Context) (tomcatlint.Facts, error) {
+	ctx, cancel := context.WithTimeout(ctx, tomcatFactsTimeout)
 	defer cancel()
 	return tomcatlint.Look(ctx)
 }
 
-// theClock is what is read of the traps.Facts of a witness.
-type theClock struct {
+// witnessFacts is what is read of the traps.Facts of a witness.
+type witnessFacts struct {
 	Now time.Time `json:"now"`
 }
 
-// inspector looks for traps on all nodes.
-type inspector struct {
+// tomcatLinter looks for traps on all nodes.
+type tomcatLinter struct {
 	node      string // this one
 	state     func() cluster.State
 	links     *transport.Links
@@ -64,9 +64,9 @@ type inspector struct {
 	witness   func(node string) bool
 }
 
-// look leaves a node out that does not answer.
-func (i inspector) look(ctx context.Context) []tomcatlint.Finding {
-	ctx, cancel := context.WithTimeout(ctx, trapsWait)
+// lint leaves a node out that does not answer.
+func (i tomcatLinter) lint(ctx context.Context) []tomcatlint.Finding {
+	ctx, cancel := context.WithTimeout(ctx, lintTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var asked sync.WaitGroup
@@ -76,14 +76,14 @@ func (i inspector) look(ctx context.Context) []tomcatlint.Finding {
 			begun, f, err := time.Now(), tomcatlint.Facts{}, error(nil)
 			switch {
 			case name == i.node:
-				f, err = ownTomcats(ctx)
+				f, err = localTomcatFacts(ctx)
 			case i.witness(name): // a stolen one would invent a million Tomcats
-				var said theClock
-				said, err = transport.Ask(ctx, i.links, name, transport.Kind[struct{}, theClock]{Name: askTomcats.Name}, struct{}{},
-					tomcatsWait)
+				var said witnessFacts
+				said, err = transport.Ask(ctx, i.links, name, transport.Kind[struct{}, witnessFacts]{Name: tomcatFactsRPC.Name}, struct{}{},
+					tomcatFactsTimeout)
 				f.Now = said.Now
 			default:
-				f, err = transport.Ask(ctx, i.links, name, askTomcats, struct{}{}, tomcatsWait)
+				f, err = transport.Ask(ctx, i.links, name, tomcatFactsRPC, struct{}{}, tomcatFactsTimeout)
 			}
 			if err != nil {
 				return
@@ -95,18 +95,18 @@ func (i inspector) look(ctx context.Context) []tomcatlint.Finding {
 		})
 	}
 	asked.Wait()
-	return slices.Concat(tomcatlint.Clocks(nodes), tomcatlint.Find(nodes, i.fronts(ctx)), tomcatlint.Sessions(ctx, nodes, i.try))
+	return slices.Concat(tomcatlint.Clocks(nodes), tomcatlint.Find(nodes, i.balancerMembers(ctx)), tomcatlint.Sessions(ctx, nodes, i.trySession))
 }
 
-func (i inspector) try(ctx context.Context, node string, s tomcatlint.Session) (tomcatlint.Session, error) {
+func (i tomcatLinter) trySession(ctx context.Context, node string, s tomcatlint.Session) (tomcatlint.Session, error) {
 	if node == i.node {
 		return s.Try(ctx)
 	}
-	return transport.Ask(ctx, i.links, node, askSession, s, sessionWait)
+	return transport.Ask(ctx, i.links, node, sessionRPC, s, sessionTimeout)
 }
 
-// fronts are the Tomcats as the web servers in front know them.
-func (i inspector) fronts(ctx context.Context) (all []tomcatlint.Member) {
+// balancerMembers are the Tomcats as the web servers in front know them.
+func (i tomcatLinter) balancerMembers(ctx context.Context) (all []tomcatlint.Member) {
 	for page, members := range i.balancers.Pages() { // order-free: sorted below
 		for _, m := range members {
 			addresses, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", m.Host)

@@ -30,7 +30,7 @@ func TestANodeWithoutAVoteTakesPart(t *testing.T) {
 	c.do(api.Write{Verb: api.VerbApply, Config: c.webConfig(fmt.Sprintf("preferred_owners = [%q]", spare))})
 	first := c.serving(spare, 0)
 	// nothing is waited for: a lease that is not renewed has ended by then
-	time.Sleep(2 * c.nodes[spare].n.actor.Times.InForce().Longest)
+	time.Sleep(2 * c.nodes[spare].n.reconciler.timing.Current().Longest)
 	if again := c.serving(spare, 0); again != first {
 		t.Errorf("%+v was followed by %+v: the lease of a node without a vote has ended", first, again)
 	}

@@ -169,7 +169,7 @@ func TestACluster(t *testing.T) {
 			node(st, next.name).State != "up" || st.Stale || group(st).State != "online" {
 			t.Errorf("right after the election: %v, %+v", err, st)
 		}
-		stopped, longest := time.Now(), next.n.actor.Times.InForce().Longest
+		stopped, longest := time.Now(), next.n.reconciler.timing.Current().Longest
 		c.until("no promise of the stopped leader is left", func() error {
 			if left := longest - time.Since(stopped); left > 0 {
 				return errors.New(left.String())
@@ -302,7 +302,7 @@ func (c *theCluster) lost(t *testing.T) {
 	old := c.serving("", 0)
 	owner := c.nodes[old.node]
 	before := time.Now() // the last heartbeat of the owner comes after this
-	timing := owner.n.actor.Times.InForce()
+	timing := owner.n.reconciler.timing.Current()
 	owner.stop()
 	var took time.Duration
 	measured := c.timing(t, map[string]string{"a": "b", "b": "a"}[old.node], "detected",

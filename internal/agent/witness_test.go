@@ -55,9 +55,9 @@ func linksTo(t *testing.T, s *transport.Server, from string) *transport.Links {
 // A Tomcat may trust requests from its own machine.
 func TestAWitnessHasNoTomcatAsked(t *testing.T) {
 	s := &transport.Server{}
-	answerTraps(s, isWitness)
+	registerLintHandlers(s, isWitness)
 	l := linksTo(t, s, "w")
-	_, err := transport.Ask(t.Context(), l, "n1", askSession, tomcatlint.Session{Page: "/manager"}, time.Second)
+	_, err := transport.Ask(t.Context(), l, "n1", sessionRPC, tomcatlint.Session{Page: "/manager"}, time.Second)
 	if err == nil || !strings.Contains(err.Error(), "witness") {
 		t.Errorf("%v", err)
 	}
@@ -67,9 +67,9 @@ func TestAWitnessHasNoTomcatAsked(t *testing.T) {
 func TestAWitnessIsToldNothingAboutFiles(t *testing.T) {
 	for from, refused := range map[string]bool{"n2": false, "w": true} {
 		n := &members.Network{}
-		openFiles(identity.Identity{Name: "n1"},
+		newDriftChecker(identity.Identity{Name: "n1"},
 			&members.Directory{Guest: func(node string) bool { return !isWitness(node) }}, n, func() {})
-		_, err := transport.Ask(t.Context(), linksTo(t, &n.Server, from), "n1", askFiles, drift.Question{}, time.Minute)
+		_, err := transport.Ask(t.Context(), linksTo(t, &n.Server, from), "n1", filesRPC, drift.Question{}, time.Minute)
 		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "witness") {
 			t.Errorf("%s: %v", from, err)
 		}
@@ -78,14 +78,14 @@ func TestAWitnessIsToldNothingAboutFiles(t *testing.T) {
 
 func TestNoTomcatOfAWitnessIsBelieved(t *testing.T) {
 	s := &transport.Server{}
-	transport.Handle(s, askTomcats, func(context.Context, string, struct{}) (tomcatlint.Facts, error) {
+	transport.Handle(s, tomcatFactsRPC, func(context.Context, string, struct{}) (tomcatlint.Facts, error) {
 		return tomcatlint.Facts{Now: time.Now(), Tomcats: []tomcatlint.Tomcat{{Fault: "invented"}}}, nil
 	})
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"n2": {}, "w": {}}}
-	i := inspector{node: "n1", state: func() cluster.State { return st }, links: linksTo(t, s, "n1"),
+	i := tomcatLinter{node: "n1", state: func() cluster.State { return st }, links: linksTo(t, s, "n1"),
 		balancers: &balancer.Keeper{}, witness: isWitness}
 	var tomcats []string
-	for _, f := range i.look(t.Context()) {
+	for _, f := range i.lint(t.Context()) {
 		if strings.Contains(f.Text, "invented") {
 			tomcats = append(tomcats, f.Subject)
 		}

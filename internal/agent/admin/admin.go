@@ -44,7 +44,7 @@ type Backend struct {
 	Controller *controller.Controller
 	Devices    *controller.Devices
 	Leader     *apply.Leader
-	Joins      *members.Joins
+	Joins      *members.Registrar
 	Rotation   *members.Rotation
 	Reader     *Reader
 	Post       *notify.Post
@@ -178,7 +178,7 @@ func (b *Backend) Write(ctx context.Context, w api.Write) (api.Reply, error) {
 		api.VerbRolling:  b.rolling, api.VerbTurn: b.turn, api.VerbRollingEnd: b.rolled,
 		api.VerbUser: b.Joins.AddUser, api.VerbUserRemove: b.Joins.RemoveUser,
 		api.VerbPassword: b.Joins.SetPassword,
-		api.VerbToken:    b.Joins.Token, api.VerbNotifyTest: b.notifyTest,
+		api.VerbToken:    b.Joins.CreateToken, api.VerbNotifyTest: b.notifyTest,
 		api.VerbFence: b.fence, api.VerbKeys: b.Rotation.Rotate,
 	}[w.Verb]
 	if !ok {

@@ -85,7 +85,7 @@ func survives(s api.Status) string {
 
 // guardWarnings explains why an only voter starts nothing after a boot.
 func (r *Reader) guardWarnings(st cluster.State) []string {
-	if !r.Leases.Held() {
+	if !r.Leases.IsStartBlocked() {
 		return nil
 	}
 	return []string{fmt.Sprintf("%s starts nothing yet, because the cluster may have continued on %s. It starts its "+

@@ -137,7 +137,7 @@ func (c *Controller) Turn(ctx context.Context) (wait time.Duration) {
 	if c.lead(ctx) {
 		//safeguard:silent-uncalled
 		c.greeter.greet()
-		if c.cfg.Leases.Held() { // the cluster may have continued elsewhere, so this node must not fence or place anything
+		if c.cfg.Leases.IsStartBlocked() { // the cluster may have continued elsewhere, so this node must not fence or place anything
 			return wait
 		}
 		if next := c.decide(ctx); !next.IsZero() {
@@ -215,7 +215,7 @@ func (c *Controller) lead(ctx context.Context) bool {
 func (c *Controller) known() scheduler.Known {
 	all := c.cfg.Leases.Reports.All()
 	k := scheduler.Known{Nodes: make(map[string]scheduler.Received, len(all)), Cleared: c.cfg.Leases.Cleared(),
-		Listening: c.cfg.Leases.Reports.Listening(c.cfg.Timing().Suspect * 3 / 4), Wall: time.Now(),
+		Listening: c.cfg.Leases.Reports.ReceivingSince(c.cfg.Timing().Suspect * 3 / 4), Wall: time.Now(),
 		GraceUntil: c.cfg.Leases.GraceUntil()}
 	for node, r := range all {
 		k.Nodes[node] = r.Received()

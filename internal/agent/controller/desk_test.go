@@ -112,9 +112,9 @@ func newDesk(t *testing.T, text string) *desk {
 		t.Fatal(err)
 	}
 	d.timing = next.Timing
-	d.leases = heartbeat.New(heartbeat.Config{Ctx: t.Context(), Name: "a", Began: d.now, Clock: d.clock,
+	d.leases = heartbeat.New(heartbeat.Config{Ctx: t.Context(), Name: "a", StartedAt: d.now, Clock: d.clock,
 		Suspend: clock.NewSuspendDetector(func() time.Duration { return 0 }), Log: log, Timing: timing,
-		Longest: d.timing.Longest, File: filepath.Join(t.TempDir(), "lease"), Renewed: func(time.Time) {}, Wake: func() {}})
+		LongestPromise: d.timing.Longest, LeaseFile: filepath.Join(t.TempDir(), "lease"), Renewed: func(time.Time) {}, Wake: func() {}})
 	t.Cleanup(d.leases.Close)
 	d.Controller = New(Config{Ctx: t.Context(), Name: "a", Clock: d.clock, Log: log, Timing: timing,
 		Leases:  d.leases,
@@ -193,7 +193,7 @@ func (d *desk) word(node string, change ...func(*heartbeat.Heartbeat)) heartbeat
 
 // hears has the voter take a heartbeat, and returns its promise; nil: it promises nothing.
 func (d *desk) hears(node string, b heartbeat.Heartbeat) *lease.Answer {
-	a, err := d.leases.Answer(d.t.Context(), node, b)
+	a, err := d.leases.HandleHeartbeat(d.t.Context(), node, b)
 	if err != nil {
 		d.t.Fatal(err)
 	}
@@ -285,7 +285,7 @@ func TestWhatWasDecidedInAnotherTermIsNotCarriedOut(t *testing.T) {
 // lease (S1).
 func TestAForcedRemovalWaitsForTheLease(t *testing.T) {
 	d := newDesk(t, text)
-	d.leases.Say(cluster.Report{Enforcement: cluster.Enforcement{Gate: true}})
+	d.leases.SetReport(cluster.Report{Enforcement: cluster.Enforcement{Gate: true}})
 	_, wait := d.owned()
 	d.commit(cluster.Command{Kind: cluster.CmdAdmin, Node: "c",
 		Order: cluster.Order{Admin: cluster.AdminPaused}})
@@ -296,11 +296,11 @@ func TestAForcedRemovalWaitsForTheLease(t *testing.T) {
 	if got := d.owner(); got != "a" {
 		t.Fatalf("the group is with %q", got)
 	}
-	if _, may := d.leases.Until("web"); may {
+	if _, may := d.leases.Expiry("web"); may {
 		t.Error("a holds a lease while the removed node does")
 	}
 	d.pass(wait + d.timing.Heartbeat)
-	if _, may := d.leases.Until("web"); !may {
+	if _, may := d.leases.Expiry("web"); !may {
 		t.Error("a may not act although the removed node is out")
 	}
 }

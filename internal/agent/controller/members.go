@@ -155,7 +155,7 @@ func gossipAt(addresses, former []string) (out []string) {
 // mayChange reports whether the voters may change again (internal/lease/DESIGN.md, "Voters"): every lease by the previous set
 // has expired. While no group has an owner there is none.
 func (m *Members) mayChange(st cluster.State) bool {
-	leads, now, longest := !m.c.since().IsZero(), m.c.cfg.Clock(), m.c.cfg.Leases.Longest()
+	leads, now, longest := !m.c.since().IsZero(), m.c.cfg.Clock(), m.c.cfg.Leases.LongestPromise()
 	applied := func(node string) uint64 { return m.c.cfg.Leases.Reports.Get(node).Applied }
 	m.mu.Lock()
 	defer m.mu.Unlock()

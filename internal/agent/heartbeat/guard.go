@@ -8,19 +8,19 @@ import (
 
 // isReady reports whether a new process may begin to act on a state (internal/lease/DESIGN.md, rule 7). The caller holds mu.
 func (k *Keeper) isReady(st cluster.State) bool {
-	return k.copy.log.Ready(st.Index) && !k.isGuarded(st)
+	return k.replica.log.Ready(st.Index) && !k.isGuarded(st)
 }
 
 func (k *Keeper) isGuarded(st cluster.State) bool {
-	return !k.mayStart && k.cfg.Guarded != nil && k.cfg.Guarded(st)
+	return !k.mayStart && k.cfg.NeedsBootGuard != nil && k.cfg.NeedsBootGuard(st)
 }
 
-// Held reports whether only the boot guard keeps this process from taking a lease.
-func (k *Keeper) Held() bool {
+// IsStartBlocked reports whether only the boot guard keeps this process from taking a lease.
+func (k *Keeper) IsStartBlocked() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	c := &k.copy
-	return c.ready.IsZero() && c.log != nil && k.isGuarded(c.state) && c.log.Ready(c.state.Index)
+	c := &k.replica
+	return c.caughtUpAt.IsZero() && c.log != nil && k.isGuarded(c.state) && c.log.Ready(c.state.Index)
 }
 
 // AllowStart ends the hold of the boot guard.
@@ -28,7 +28,7 @@ func (k *Keeper) AllowStart() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.mayStart = true
-	k.follow(k.copy.state)
+	k.applyLocked(k.replica.state)
 	k.cfg.Wake()
 	k.leader.Kick()
 }
@@ -37,8 +37,8 @@ func (k *Keeper) AllowStart() {
 func (k *Keeper) Revoke() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.ended, k.former.until = true, time.Time{}
-	k.carry(k.machine.Drop())
+	k.abandoned, k.inherited.until = true, time.Time{}
+	k.applyEffects(k.machine.Drop())
 	k.cfg.Wake()
 }
 
@@ -46,5 +46,5 @@ func (k *Keeper) Revoke() {
 func (k *Keeper) Report() cluster.Report {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.out.report
+	return k.sender.report
 }

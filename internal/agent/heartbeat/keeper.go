@@ -23,24 +23,24 @@ import (
 // errNotOwner: the state does not give the group to this node.
 var errNotOwner = errors.New("this node no longer owns the group")
 
-// idle is the wait between two ticks of a process that takes no lease any more.
-const idle = 2 * time.Second
+// abandonedTickInterval is the wait between two ticks of a process that takes no lease any more.
+const abandonedTickInterval = 2 * time.Second
 
 // Config of a Keeper. Everything is required unless it says otherwise.
 type Config struct {
-	Ctx     context.Context // of the node: heartbeats in flight end with it
-	Name    string
-	Began   time.Time // this process, by Clock
-	Clock   clock.Clock
-	Suspend *clock.SuspendDetector // used by nothing else
-	Log     *slog.Logger
-	Timing  func() lease.Timing   // in force
-	Longest time.Duration         // the longest lease that a process of this node may have promised
-	File    string                // holds the end of the lease for the next process
-	Pauses  *diagnostics.Recorder // optional: receives the heartbeats of other nodes
+	Ctx            context.Context // of the node: heartbeats in flight end with it
+	Name           string
+	StartedAt      time.Time // this process, by Clock
+	Clock          clock.Clock
+	Suspend        *clock.SuspendDetector // used by nothing else
+	Log            *slog.Logger
+	Timing         func() lease.Timing   // in force
+	LongestPromise time.Duration         // the longest lease that a process of this node may have promised
+	LeaseFile      string                // holds the end of the lease for the next process
+	Pauses         *diagnostics.Recorder // optional: receives the heartbeats of other nodes
 
-	// Guarded reports whether a state requires AllowStart before the first lease after a boot. Optional.
-	Guarded func(cluster.State) bool
+	// NeedsBootGuard reports whether a state requires AllowStart before the first lease after a boot. Optional.
+	NeedsBootGuard func(cluster.State) bool
 
 	Links *transport.Links
 	Sides *transport.Links            // to the other addresses of voters that have several
@@ -73,21 +73,21 @@ type Keeper struct {
 	Process string // random, one per process
 	Reports Reports
 
-	cfg    Config
-	leader Leader
-	out    sender
-	wake   chan struct{} // the timer must be set again
+	cfg        Config
+	leader     Leader
+	sender     sender
+	timerReset chan struct{} // the timer must be set again
 
-	mu      sync.Mutex
-	copy    replica
-	machine *lease.Machine
-	needs   lease.Needs
-	next    time.Time     // tick
-	first   time.Time     // when this process can hold a lease for the first time
-	longer  chan struct{} // closed and replaced when the lease was extended
-	former  inheritance
-	ended   bool   // see Abandon
-	returns uint64 // see Returns
+	mu            sync.Mutex
+	replica       replica
+	machine       *lease.Machine
+	needs         lease.Needs
+	nextTick      time.Time     // tick
+	firstLeaseAt  time.Time     // when this process can hold a lease for the first time
+	leaseChanged  chan struct{} // closed and replaced when the lease was extended
+	inherited     inheritedLease
+	abandoned     bool   // see Abandon
+	memberReturns uint64 // see Returns
 
 	stopwatch diagnostics.Stopwatch
 	mayStart  bool // the boot guard has no objection
@@ -95,13 +95,13 @@ type Keeper struct {
 
 // replica is this node's copy of the state, as the machine knows it.
 type replica struct {
-	log   Log // nil: not open yet
-	state cluster.State
-	ready time.Time // when it had reached the end of the log on this node's disk; zero: it has not
+	log        Log // nil: not open yet
+	state      cluster.State
+	caughtUpAt time.Time // when it had reached the end of the log on this node's disk; zero: it has not
 }
 
-// inheritance is what a process of this node leaves to the next one.
-type inheritance struct {
+// inheritedLease is what a process of this node leaves to the next one.
+type inheritedLease struct {
 	file  *supervisor.LeaseFile
 	until time.Time // end of the previous process's lease; zero once this process holds its own
 }
@@ -110,13 +110,13 @@ type inheritance struct {
 func New(cfg Config) *Keeper {
 	id := make([]byte, 8)
 	rand.Read(id)
-	k := &Keeper{Process: hex.EncodeToString(id), cfg: cfg, wake: make(chan struct{}, 1), longer: make(chan struct{})}
+	k := &Keeper{Process: hex.EncodeToString(id), cfg: cfg, timerReset: make(chan struct{}, 1), leaseChanged: make(chan struct{})}
 	k.Reports.self, k.Reports.clock = cfg.Name, cfg.Clock
-	k.out = sender{k: k, lines: map[string]*line{}}
+	k.sender = sender{k: k, destinations: map[string]*destination{}}
 	now := cfg.Clock()
-	k.machine = lease.NewMachine(cfg.Name, k.Process, cfg.Timing(), cfg.Longest, now)
-	k.former.file, k.former.until = supervisor.OpenLeaseFile(cfg.File, now, cfg.Longest)
-	k.mayStart = !k.former.until.IsZero() // only the agent was restarted, and its lease is still valid
+	k.machine = lease.NewMachine(cfg.Name, k.Process, cfg.Timing(), cfg.LongestPromise, now)
+	k.inherited.file, k.inherited.until = supervisor.OpenLeaseFile(cfg.LeaseFile, now, cfg.LongestPromise)
+	k.mayStart = !k.inherited.until.IsZero() // only the agent was restarted, and its lease is still valid
 	return k
 }
 
@@ -124,36 +124,36 @@ func New(cfg Config) *Keeper {
 func (k *Keeper) Open(log Log, leader Leader) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.leader, k.copy.log = leader, log
-	k.follow(log.State()) // not an older one: what was applied before this call is not told again
+	k.leader, k.replica.log = leader, log
+	k.applyLocked(log.State()) // not an older one: what was applied before this call is not told again
 }
 
 // Close comes last.
-func (k *Keeper) Close() { k.former.file.Close() }
+func (k *Keeper) Close() { k.inherited.file.Close() }
 
-// Loop sends ticks to the machine until ctx ends.
-func (k *Keeper) Loop(ctx context.Context) {
-	defer k.out.close()
+// Run sends ticks to the machine until ctx ends.
+func (k *Keeper) Run(ctx context.Context) {
+	defer k.sender.close()
 	opened := k.cfg.Clock()
 	timer := clock.NewTimer()
 	defer timer.Close()
 	k.Step(lease.Tick{})
-	for told := false; ; {
+	for logged := false; ; {
 		k.mu.Lock()
-		next, first, ready := k.next, k.first, k.copy.ready
+		next, first, ready := k.nextTick, k.firstLeaseAt, k.replica.caughtUpAt
 		k.mu.Unlock()
-		if !told && !first.IsZero() {
+		if !logged && !first.IsZero() {
 			// Until then only the rest of the previous process's lease covers what runs here: a slow start shows as an
 			// outage.
-			at := func(t time.Time) time.Duration { return t.Sub(k.cfg.Began).Round(100 * time.Microsecond) }
+			at := func(t time.Time) time.Duration { return t.Sub(k.cfg.StartedAt).Round(100 * time.Microsecond) }
 			k.cfg.Log.Info("this agent holds a lease", "opened", at(opened), "caught_up", at(ready), "lease", at(first))
-			told = true
+			logged = true
 		}
 		timer.Reset(next.Sub(k.cfg.Clock()))
 		select {
 		case <-ctx.Done():
 			return
-		case <-k.wake:
+		case <-k.timerReset:
 		case <-timer.C:
 			k.Step(lease.Tick{})
 		}
@@ -164,58 +164,58 @@ func (k *Keeper) Loop(ctx context.Context) {
 func (k *Keeper) Applied(st cluster.State) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.follow(st)
+	k.applyLocked(st)
 }
 
-func (k *Keeper) follow(st cluster.State) {
-	if k.copy.log == nil || st.Index < k.copy.state.Index {
+func (k *Keeper) applyLocked(st cluster.State) {
+	if k.replica.log == nil || st.Index < k.replica.state.Index {
 		return
 	}
 	k.noteRecordedReturns(st)
-	if k.copy.state = st; k.copy.ready.IsZero() && k.isReady(st) {
-		k.copy.ready = k.cfg.Clock()
+	if k.replica.state = st; k.replica.caughtUpAt.IsZero() && k.isReady(st) {
+		k.replica.caughtUpAt = k.cfg.Clock()
 	}
-	k.take(lease.Applied{State: st.Lease(k.cfg.Name, !k.copy.ready.IsZero())})
+	k.stepLocked(lease.Applied{State: st.Lease(k.cfg.Name, !k.replica.caughtUpAt.IsZero())})
 }
 
 // Step passes an event to the machine.
 func (k *Keeper) Step(e lease.Event) lease.Effects {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.take(e)
+	return k.stepLocked(e)
 }
 
-// take is Step for a caller that holds mu.
-func (k *Keeper) take(e lease.Event) lease.Effects {
-	k.resumed()
-	if k.copy.ready.IsZero() && k.copy.log != nil && k.isReady(k.copy.state) {
-		k.follow(k.copy.state) // the end of the log was never committed, and was dropped
+// stepLocked is Step for a caller that holds mu.
+func (k *Keeper) stepLocked(e lease.Event) lease.Effects {
+	k.dropLeaseAfterSuspend()
+	if k.replica.caughtUpAt.IsZero() && k.replica.log != nil && k.isReady(k.replica.state) {
+		k.applyLocked(k.replica.state) // the end of the log was never committed, and was dropped
 		k.cfg.Wake()
 	}
 	//safeguard:abandoned-renews
-	if k.ended {
-		k.next = k.cfg.Clock().Add(idle)
-		return lease.Effects{Wake: k.next}
+	if k.abandoned {
+		k.nextTick = k.cfg.Clock().Add(abandonedTickInterval)
+		return lease.Effects{Wake: k.nextTick}
 	}
-	return k.carry(k.machine.Step(e, k.cfg.Clock()))
+	return k.applyEffects(k.machine.Step(e, k.cfg.Clock()))
 }
 
-// carry executes the effects of the machine. The caller holds mu.
-func (k *Keeper) carry(out lease.Effects) lease.Effects {
-	k.stopwatch.Advance(k.cfg.Clock(), k.next)
+// applyEffects executes the effects of the machine. The caller holds mu.
+func (k *Keeper) applyEffects(effects lease.Effects) lease.Effects {
+	k.stopwatch.Advance(k.cfg.Clock(), k.nextTick)
 	//safeguard:blind-owner-renews
-	if out.Heartbeat != nil && !k.out.yields {
-		k.out.beat(*out.Heartbeat)
+	if effects.Heartbeat != nil && !k.sender.yields {
+		k.sender.broadcast(*effects.Heartbeat)
 	}
-	if out.Lease { // another end of it, or a clearance
+	if effects.Lease { // another end of it, or a clearance
 		until, now := k.machine.Until(), k.cfg.Clock()
-		k.former.file.Leave(until)
-		if k.first.IsZero() && !k.copy.ready.IsZero() && until.After(now) {
-			k.first = now
+		k.inherited.file.Leave(until)
+		if k.firstLeaseAt.IsZero() && !k.replica.caughtUpAt.IsZero() && until.After(now) {
+			k.firstLeaseAt = now
 		}
-		close(k.longer)
-		k.longer = make(chan struct{})
-		for _, gs := range k.copy.state.Groups { // order-free
+		close(k.leaseChanged)
+		k.leaseChanged = make(chan struct{})
+		for _, gs := range k.replica.state.Groups { // order-free
 			if gs.Taken > 0 { // it may be cleared now
 				k.leader.Kick()
 				k.cfg.Wake()
@@ -224,68 +224,68 @@ func (k *Keeper) carry(out lease.Effects) lease.Effects {
 		}
 		k.cfg.Renewed(until)
 	}
-	if out.Wake.Before(k.next) || k.next.IsZero() {
-		clock.Wake(k.wake)
+	if effects.Wake.Before(k.nextTick) || k.nextTick.IsZero() {
+		clock.Wake(k.timerReset)
 	}
-	k.next = out.Wake
-	return out
+	k.nextTick = effects.Wake
+	return effects
 }
 
-// resumed drops the lease after this machine was suspended. The kernel enforces the end of a lease by ticks, which do
+// dropLeaseAfterSuspend drops the lease after this machine was suspended. The kernel enforces the end of a lease by ticks, which do
 // not count during a suspend, so it would end the lease too late. The call comes before every use of the lease. The
 // caller holds mu.
-func (k *Keeper) resumed() {
+func (k *Keeper) dropLeaseAfterSuspend() {
 	slept := k.cfg.Suspend.Detect()
 	//safeguard:suspend-unnoticed
 	if slept == 0 {
 		return
 	}
-	if now := k.cfg.Clock(); k.former.until.After(now) {
-		k.former.until = now // it has ended, but there was one: what the former process started must end
+	if now := k.cfg.Clock(); k.inherited.until.After(now) {
+		k.inherited.until = now // it has ended, but there was one: what the former process started must end
 	}
-	k.former.file.Leave(k.cfg.Clock())
-	if k.ended {
-		k.carry(k.machine.Drop())
+	k.inherited.file.Leave(k.cfg.Clock())
+	if k.abandoned {
+		k.applyEffects(k.machine.Drop())
 	} else {
-		k.carry(k.machine.Step(lease.Suspended{}, k.cfg.Clock()))
+		k.applyEffects(k.machine.Step(lease.Suspended{}, k.cfg.Clock()))
 	}
 	k.cfg.Log.Warn("this machine was suspended; its lease has expired", "suspended", slept)
 	k.cfg.Wake()
 }
 
-// Say sets the report for the voters; a change is sent at once.
-func (k *Keeper) Say(report cluster.Report) {
+// SetReport sets the report for the voters; a change is sent at once.
+func (k *Keeper) SetReport(report cluster.Report) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.out.say(report) {
-		k.take(lease.News{})
+	if k.sender.setReport(report) {
+		k.stepLocked(lease.News{})
 	}
 }
 
-// Need sets what the lease is for; Ending is left to End. A node that yields sends no heartbeats, so that the others
+// SetNeeds sets what the lease is for; Ending is left to End. A node that yields sends no heartbeats, so that the others
 // take its groups over. It still votes.
-func (k *Keeper) Need(n lease.Needs, yields bool) {
+func (k *Keeper) SetNeeds(n lease.Needs, yields bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.out.yields, n.Ending = yields, k.needs.Ending
+	k.sender.yields, n.Ending = yields, k.needs.Ending
 	if n != k.needs {
 		k.needs = n
-		k.take(lease.Needed{Needs: k.needs})
+		k.stepLocked(lease.Needed{Needs: k.needs})
 	}
 }
 
-// End asks for a lease that lasts until the next process has its own, and waits for it. From now on every heartbeat
+// ExtendForRestart asks for a lease that lasts until the next process has its own, and waits for it. From now on every heartbeat
 // reports that this process ends in order.
-func (k *Keeper) End(ctx context.Context) {
+func (k *Keeper) ExtendForRestart(ctx context.Context) {
 	k.mu.Lock()
 	t := k.cfg.Timing()
 	enough := k.cfg.Clock().Add(t.Usable(t.Longest))
 	k.needs.Ending = true
-	k.take(lease.Needed{Needs: k.needs})
+	k.stepLocked(lease.Needed{Needs: k.needs})
 	k.mu.Unlock()
 	for {
 		k.mu.Lock()
-		longer, until := k.longer, k.machine.Until()
+		leaseChanged, until := k.leaseChanged, k.machine.Until()
 		k.mu.Unlock()
 		if !until.Before(enough) {
 			return
@@ -293,7 +293,7 @@ func (k *Keeper) End(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-longer:
+		case <-leaseChanged:
 		}
 	}
 }
@@ -305,8 +305,8 @@ func (k *Keeper) GraceUntil() time.Time {
 	return k.machine.GraceUntil()
 }
 
-// Longest is the longest lease that this node may promise, or may have promised lately.
-func (k *Keeper) Longest() time.Duration {
+// LongestPromise is the longest lease that this node may promise, or may have promised lately.
+func (k *Keeper) LongestPromise() time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.machine.Longest()
@@ -316,12 +316,12 @@ func (k *Keeper) Longest() time.Duration {
 func (k *Keeper) Abandon() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.ended = true
+	k.abandoned = true
 }
 
-// Abandoned reports whether Abandon was called.
-func (k *Keeper) Abandoned() bool {
+// IsAbandoned reports whether Abandon was called.
+func (k *Keeper) IsAbandoned() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.ended
+	return k.abandoned
 }

@@ -46,10 +46,10 @@ func newBench(t *testing.T) *bench {
 	if b.timing, err = lease.Derive(lease.Fast, lease.Address, lease.Overrides{}); err != nil {
 		t.Fatal(err)
 	}
-	b.Keeper = New(Config{Ctx: t.Context(), Name: "a", Began: b.now, Clock: func() time.Time { return b.now },
+	b.Keeper = New(Config{Ctx: t.Context(), Name: "a", StartedAt: b.now, Clock: func() time.Time { return b.now },
 		Suspend: clock.NewSuspendDetector(func() time.Duration { return b.slept }), Log: slog.New(slog.DiscardHandler),
-		Timing: func() lease.Timing { return b.timing }, Longest: b.timing.Longest,
-		File: filepath.Join(t.TempDir(), "lease"), Ways: func(string) []string { return nil },
+		Timing: func() lease.Timing { return b.timing }, LongestPromise: b.timing.Longest,
+		LeaseFile: filepath.Join(t.TempDir(), "lease"), Ways: func(string) []string { return nil },
 		Renewed: func(time.Time) {}, Wake: func() { b.woken++ }})
 	t.Cleanup(b.Close)
 	b.Open(b, b)
@@ -92,7 +92,7 @@ func (b *bench) owned() (epoch uint64, wait time.Duration) {
 	b.t.Helper()
 	b.commit(cluster.Command{Kind: cluster.CmdAssign, Group: "web", Node: "b", Epoch: b.st.Groups["web"].Epoch})
 	b.number++
-	a, err := b.Answer(b.t.Context(), "b", Heartbeat{Heartbeat: lease.Heartbeat{Process: "of b", Number: b.number,
+	a, err := b.HandleHeartbeat(b.t.Context(), "b", Heartbeat{Heartbeat: lease.Heartbeat{Process: "of b", Number: b.number,
 		Bound: b.timing.Lease, Applied: b.st.Index, Voters: b.st.Voters.Index}})
 	if err != nil || a.Promise == nil {
 		b.t.Fatalf("node b is promised nothing: %+v, %v", a, err)
@@ -110,7 +110,7 @@ func (b *bench) takenBy(node string) {
 func TestANodeActsByNoStateThatEndsBeforeItsLog(t *testing.T) {
 	b := newBench(t)
 	b.end = b.st.Index + 1
-	b.copy.ready = time.Time{}
+	b.replica.caughtUpAt = time.Time{}
 	st, _ := b.st.Apply(cluster.Command{Kind: cluster.CmdNode, Node: "d",
 		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "d"}}})
 	b.st, b.st.Index = st, b.end // Raft has applied it
@@ -131,12 +131,12 @@ func TestAWitnessDoesNotMoveLeadership(t *testing.T) {
 		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "w", Role: cluster.RoleWitness}}})
 	for i, voter := range []string{"removed", "w", "b"} {
 		i /= 2 // only the member counts
-		b.out.answered(voter, &line{}, Heartbeat{}, Answer{Closed: true})
+		b.sender.handleAnswer(voter, &destination{}, Heartbeat{}, Answer{Closed: true})
 		if b.closed != i {
 			t.Errorf("after the word of %s the port is closed %d times", voter, b.closed)
 		}
 		before := b.Reports.All()["a"].Number
-		b.out.answered(voter, &line{}, Heartbeat{Version: 1}, Answer{})
+		b.sender.handleAnswer(voter, &destination{}, Heartbeat{Version: 1}, Answer{})
 		if sent := b.Reports.All()["a"].Number - before; sent != uint64(i) {
 			t.Errorf("%s lacks the report, and %d heartbeats are sent at once", voter, sent)
 		}
@@ -149,9 +149,9 @@ func TestALeaseIsForWhatTheStateGives(t *testing.T) {
 	_, wait := b.owned()
 	want := func(when string, want bool) {
 		t.Helper()
-		all, _ := b.Leased(b.st)
+		all, _ := b.GroupLeases(b.st)
 		_, whole := all["web"]
-		if _, one := b.Until("web"); whole != want || one != want || b.Remaining() == 0 {
+		if _, one := b.Expiry("web"); whole != want || one != want || b.Remaining() == 0 {
 			t.Errorf("%s: the act loop holds a lease: %v, the address: %v; %v are left of the lease",
 				when, whole, one, b.Remaining())
 		}
@@ -164,13 +164,13 @@ func TestALeaseIsForWhatTheStateGives(t *testing.T) {
 	want("b holds a lease for a moment more", false)
 	b.pass(b.timing.Heartbeat)
 	want("b is out", true)
-	if all, _ := b.Leased(old); len(all) > 0 {
+	if all, _ := b.GroupLeases(old); len(all) > 0 {
 		t.Errorf("by a state that is old: %v", all)
 	}
 	mine := b.st
 	b.takenBy("c")
 	want("c owns it", false)
-	if all, _ := b.Leased(mine); len(all) > 0 {
+	if all, _ := b.GroupLeases(mine); len(all) > 0 {
 		t.Errorf("by a state from before it lost the group: %v", all)
 	}
 }
@@ -182,7 +182,7 @@ func TestNothingOfALeaseOutlivesASuspend(t *testing.T) {
 	before := b.Remaining()
 	b.slept = 20 * time.Millisecond
 	// this voter has promised another one at once
-	if left := b.Remaining(); left <= before || !b.Inherited().IsZero() {
+	if left := b.Remaining(); left <= before || !b.InheritedExpiry().IsZero() {
 		t.Errorf("%v of the lease were left, and %v are after the suspend", before, left)
 	}
 }
@@ -208,8 +208,8 @@ func TestAShutdownNoticeIsInEachHeartbeat(t *testing.T) {
 	if b.Reports.Get("a").Ending {
 		t.Error("it ends before it was asked to")
 	}
-	b.End(t.Context())
-	b.Need(lease.Needs{Exclusive: true}, false)
+	b.ExtendForRestart(t.Context())
+	b.SetNeeds(lease.Needs{Exclusive: true}, false)
 	for range 3 {
 		if r := b.Reports.Get("a"); !r.Ending || b.Remaining() <= b.timing.Patient {
 			t.Errorf("ending: %v, lease %v", r.Ending, b.Remaining())
@@ -224,12 +224,12 @@ func TestTheNextProcessInheritsTheLease(t *testing.T) {
 	end := b.now.Add(b.Remaining())
 	next := New(b.cfg)
 	defer next.Close()
-	if got := next.Inherited(); clock.BootID() != "" && !got.Equal(end) {
+	if got := next.InheritedExpiry(); clock.BootID() != "" && !got.Equal(end) {
 		t.Errorf("inherited until %v, want %v", got, end)
 	}
 	next.Open(b, b)
 	next.Step(lease.Tick{})
-	if got := next.Inherited(); !got.IsZero() || next.Remaining() == 0 {
+	if got := next.InheritedExpiry(); !got.IsZero() || next.Remaining() == 0 {
 		t.Errorf("with a lease of its own for %v it still counts on %v", next.Remaining(), got)
 	}
 }
@@ -253,7 +253,7 @@ func TestWhatIsHandedOver(t *testing.T) {
 			epoch, _ := b.owned()
 			b.commit(cluster.Command{Kind: cluster.CmdRelease, Group: "web", Epoch: epoch, Node: "b", Reason: c.reason})
 			b.commit(cluster.Command{Kind: cluster.CmdReleased, Group: "web", Epoch: epoch, Node: "b", Reason: c.reason})
-			if got := b.Proven("web"); got != c.want {
+			if got := b.WasHeldByLastOwner("web"); got != c.want {
 				t.Errorf("handed over: %v, want %v (%+v)", got, c.want, b.st.Groups["web"])
 			}
 		})

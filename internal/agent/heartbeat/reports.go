@@ -12,15 +12,15 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-// Reported is the newest report of a node.
-type Reported struct {
+// Record is the newest report of a node.
+type Record struct {
 	Heartbeat
-	At    time.Time // of the heartbeat
-	Since time.Time // since when heartbeats arrive without a gap
-	stuck time.Time // as leader.Received.Stuck
-	index uint64    // of this node's own state at that time
-	knew  uint64    // newest Raft index that any process of the node had applied
-	id    string    // of the node, as it has said last
+	At         time.Time // of the heartbeat
+	Since      time.Time // since when heartbeats arrive without a gap
+	stuckSince time.Time // as leader.Received.Stuck
+	localIndex uint64    // of this node's own state at that time
+	maxApplied uint64    // newest Raft index that any process of the node had applied
+	nodeID     string    // of the node, as it has said last
 }
 
 // Reports holds the reports of all nodes. Every voter receives them, so a new leader knows them at once.
@@ -28,93 +28,93 @@ type Reports struct {
 	self  string // this node
 	clock clock.Clock
 
-	mu     sync.Mutex
-	of     map[string]Reported
-	former map[string][]string // node -> its previous processes, the newest last
-	last   time.Time           // when the newest heartbeat of any other node arrived
-	clear  time.Time           // since when these arrive without a gap
+	mu             sync.Mutex
+	byNode         map[string]Record
+	replaced       map[string][]string // node -> its previous processes, the newest last
+	lastReceived   time.Time           // when the newest heartbeat of any other node arrived
+	receivingSince time.Time           // since when these arrive without a gap
 }
 
-// maxFormer bounds how many processes of a node are remembered. No heartbeat is so late that this many processes have
+// maxReplacedProcesses bounds how many processes of a node are remembered. No heartbeat is so late that this many processes have
 // ended since.
-const maxFormer = 16
+const maxReplacedProcesses = 16
 
-// take keeps a heartbeat unless a newer one has arrived. known is the version of the report that this node has now.
-func (r *Reports) take(node string, b Heartbeat, index uint64, gap time.Duration) (old, now Reported, known uint64) {
+// store keeps a heartbeat unless a newer one has arrived. known is the version of the report that this node has now.
+func (r *Reports) store(node string, hb Heartbeat, localIndex uint64, gap time.Duration) (old, latest Record, known uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.of == nil {
-		r.of, r.former = map[string]Reported{}, map[string][]string{}
+	if r.byNode == nil {
+		r.byNode, r.replaced = map[string]Record{}, map[string][]string{}
 	}
-	old = r.of[node]
-	same := old.Process == b.Process
+	old = r.byNode[node]
+	sameProcess := old.Process == hb.Process
 	//safeguard:older-report-believed
 	//safeguard:replaced-report-believed
-	if same && b.Number <= old.Number || slices.Contains(r.former[node], b.Process) {
+	if sameProcess && hb.Number <= old.Number || slices.Contains(r.replaced[node], hb.Process) {
 		return old, old, old.Version
 	}
-	now = Reported{Heartbeat: b, At: r.clock(), Since: old.Since, index: index, knew: max(old.knew, b.Applied), id: old.id}
-	if b.Report != nil && b.Report.ID != old.id { // another machine has that name now
-		now.knew, now.id = b.Applied, b.Report.ID
+	latest = Record{Heartbeat: hb, At: r.clock(), Since: old.Since, localIndex: localIndex, maxApplied: max(old.maxApplied, hb.Applied), nodeID: old.nodeID}
+	if hb.Report != nil && hb.Report.ID != old.nodeID { // another machine has that name now
+		latest.maxApplied, latest.nodeID = hb.Applied, hb.Report.ID
 	}
-	if !same || now.At.Sub(old.At) > gap {
-		now.Since = now.At
-	} else if b.Applied < index && b.Applied == old.Applied {
-		now.stuck = cmp.Or(old.stuck, now.At)
+	if !sameProcess || latest.At.Sub(old.At) > gap {
+		latest.Since = latest.At
+	} else if hb.Applied < localIndex && hb.Applied == old.Applied {
+		latest.stuckSince = cmp.Or(old.stuckSince, latest.At)
 	}
-	if !same {
-		all := append(r.former[node], old.Process)
-		r.former[node] = all[max(0, len(all)-maxFormer):]
+	if !sameProcess {
+		all := append(r.replaced[node], old.Process)
+		r.replaced[node] = all[max(0, len(all)-maxReplacedProcesses):]
 	}
 	if node != r.self {
-		if now.At.Sub(r.last) > gap {
-			r.clear = now.At
+		if latest.At.Sub(r.lastReceived) > gap {
+			r.receivingSince = latest.At
 		}
-		r.last = now.At
+		r.lastReceived = latest.At
 	}
-	if b.Report == nil {
-		now.Report = &cluster.Report{}
-		if same {
-			now.Report, now.Version = old.Report, old.Version
+	if hb.Report == nil {
+		latest.Report = &cluster.Report{}
+		if sameProcess {
+			latest.Report, latest.Version = old.Report, old.Version
 		} else {
-			now.Version = 0
+			latest.Version = 0
 		}
 	}
-	r.of[node] = now
-	return old, now, now.Version
+	r.byNode[node] = latest
+	return old, latest, latest.Version
 }
 
-// Listening is since when this node receives heartbeats of others without a gap. A node that was paused cannot tell
+// ReceivingSince is since when this node receives heartbeats of others without a gap. A node that was paused cannot tell
 // whether another one was silent.
-func (r *Reports) Listening(gap time.Duration) time.Time {
+func (r *Reports) ReceivingSince(gap time.Duration) time.Time {
 	now := r.clock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if now.Sub(r.last) > gap {
+	if now.Sub(r.lastReceived) > gap {
 		return now
 	}
-	return r.clear
+	return r.receivingSince
 }
 
 // Get is the newest report of a node; the zero value: there is none.
-func (r *Reports) Get(node string) Reported {
+func (r *Reports) Get(node string) Record {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.of[node]
+	return r.byNode[node]
 }
 
-// Knew is the newest Raft index that a node has applied in any of its processes, as far as this node has heard.
-func (r *Reports) Knew(node string) uint64 { return r.Get(node).knew }
+// MaxApplied is the newest Raft index that a node has applied in any of its processes, as far as this node has heard.
+func (r *Reports) MaxApplied(node string) uint64 { return r.Get(node).maxApplied }
 
 // All are the newest reports, by node.
-func (r *Reports) All() map[string]Reported {
+func (r *Reports) All() map[string]Record {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return maps.Clone(r.of)
+	return maps.Clone(r.byNode)
 }
 
 // Content is the report.
-func (r Reported) Content() cluster.Report {
+func (r Record) Content() cluster.Report {
 	if r.Report == nil {
 		return cluster.Report{}
 	}
@@ -122,7 +122,7 @@ func (r Reported) Content() cluster.Report {
 }
 
 // Received is the input of the leader.
-func (r Reported) Received() scheduler.Received {
+func (r Record) Received() scheduler.Received {
 	return scheduler.Received{At: r.At, Process: r.Process, Report: r.Content(), Expired: r.Expired, Ending: r.Ending,
-		Stuck: r.stuck}
+		Stuck: r.stuckSince}
 }

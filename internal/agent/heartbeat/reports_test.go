@@ -31,7 +31,7 @@ func TestWhatAReplacedProcessSaysLateCountsForNothing(t *testing.T) {
 	} {
 		b := Heartbeat{Report: &cluster.Report{Config: c.says}, Version: c.says}
 		b.Process, b.Number = c.process, c.number
-		if _, now, known := r.take("b", b, 0, time.Second); known != c.want || now.Content().Config != c.want ||
+		if _, now, known := r.store("b", b, 0, time.Second); known != c.want || now.Content().Config != c.want ||
 			r.Get("b").Content().Config != c.want {
 			t.Errorf("%s: version %d is known, report %d, want %d", c.name, known, now.Content().Config, c.want)
 		}
@@ -47,7 +47,7 @@ func TestANodeIsStuckWhileItLacksADecisionAndAppliesNone(t *testing.T) {
 	}{{5, 5, 0}, {5, 5, 0}, {5, 7, 1002}, {5, 9, 1002}, {6, 9, 0}, {6, 9, 1005}, {9, 9, 0}} {
 		b := Heartbeat{}
 		b.Process, b.Number, b.Applied = "one", uint64(i+1), c.applied
-		_, got, _ := r.take("b", b, c.index, time.Minute)
+		_, got, _ := r.store("b", b, c.index, time.Minute)
 		if since := got.Received().Stuck; max(0, since.Unix()) != c.stuck {
 			t.Errorf("heartbeat %d: stuck since %v", i, since)
 		}
@@ -64,8 +64,8 @@ func TestWhatANodeKnewIsNotExpectedOfTheNextOneOfItsName(t *testing.T) {
 	}{{"first", 900, 900}, {"first", 5, 900}, {"second", 7, 7}} {
 		b := Heartbeat{Report: &cluster.Report{ID: c.id}}
 		b.Process, b.Applied = fmt.Sprint(i), c.applied
-		if r.take("w", b, 0, time.Second); r.Knew("w") != c.want {
-			t.Errorf("heartbeat %d: it knew %d, want %d", i, r.Knew("w"), c.want)
+		if r.store("w", b, 0, time.Second); r.MaxApplied("w") != c.want {
+			t.Errorf("heartbeat %d: it knew %d, want %d", i, r.MaxApplied("w"), c.want)
 		}
 	}
 }

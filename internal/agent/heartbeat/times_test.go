@@ -14,9 +14,9 @@ import (
 	"hacluster/vip"
 )
 
-func openTimes(t *testing.T, dir string) *Times {
+func openTimes(t *testing.T, dir string) *TimingStore {
 	t.Helper()
-	times, err := OpenTimes(dir, slog.New(slog.DiscardHandler))
+	times, err := OpenTimingStore(dir, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,25 +40,25 @@ func TestTheNextProcessKnowsTheTiming(t *testing.T) {
 		first := openTimes(t, dir)
 		var notified lease.Timing
 		first.OnChange = func(t lease.Timing) { notified = t }
-		go first.Keep(t.Context(), b.Keeper)
-		if first.InForce() != lan || first.Promised != lan.Longest {
-			t.Errorf("a new node begins with %+v", first.InForce())
+		go first.Run(t.Context(), b.Keeper)
+		if first.Current() != lan || first.Promised != lan.Longest {
+			t.Errorf("a new node begins with %+v", first.Current())
 		}
-		if first.Follow(standard, b.Keeper); b.Longest() != standard.Longest || notified != standard {
-			t.Errorf("after a change: %+v, Raft's %+v", first.InForce(), notified)
+		if first.Update(standard, b.Keeper); b.LongestPromise() != standard.Longest || notified != standard {
+			t.Errorf("after a change: %+v, Raft's %+v", first.Current(), notified)
 		}
-		if first.Follow(lan, b.Keeper); notified != lan {
+		if first.Update(lan, b.Keeper); notified != lan {
 			t.Error("Raft was not notified of the change back")
 		}
-		time.Sleep(2 * keepEvery)
+		time.Sleep(2 * saveInterval)
 		synctest.Wait()
-		if next := openTimes(t, dir); next.InForce() != lan || next.Promised != standard.Longest {
-			t.Errorf("the next process goes by %+v and clears nothing for %v", next.InForce(), next.Promised)
+		if next := openTimes(t, dir); next.Current() != lan || next.Promised != standard.Longest {
+			t.Errorf("the next process goes by %+v and clears nothing for %v", next.Current(), next.Promised)
 		}
-		first.turn.Lock() // Keep reads the clock of the bench
+		first.mu.Lock() // Keep reads the clock of the bench
 		b.pass(3 * standard.Longest)
-		first.turn.Unlock()
-		time.Sleep(keepEvery)
+		first.mu.Unlock()
+		time.Sleep(saveInterval)
 		synctest.Wait()
 		if next := openTimes(t, dir); next.Promised != lan.Longest {
 			t.Errorf("when the long promises have expired the next process still waits %v", next.Promised)
@@ -69,11 +69,11 @@ func TestTheNextProcessKnowsTheTiming(t *testing.T) {
 // Another version of had may refuse a timing that this one knew. What was promised by it lasts all the same.
 func TestATimingThatIsRefusedStillCounts(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, timesFile), []byte(`{"longest_lease": 19000000000}`), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, timingFile), []byte(`{"longest_lease": 19000000000}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if times := openTimes(t, dir); times.InForce().Profile != lease.Standard || times.Promised != 19*time.Second {
-		t.Errorf("%+v, promises of %v", times.InForce(), times.Promised)
+	if times := openTimes(t, dir); times.Current().Profile != lease.Standard || times.Promised != 19*time.Second {
+		t.Errorf("%+v, promises of %v", times.Current(), times.Promised)
 	}
 }
 
@@ -81,18 +81,18 @@ func TestNothingLongerIsPromisedWhileTheDiskRefusesIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir, b, standard := filepath.Join(t.TempDir(), "missing"), newBench(t), profile(t, lease.Standard)
 		times := openTimes(t, dir)
-		go times.Keep(t.Context(), b.Keeper)
+		go times.Run(t.Context(), b.Keeper)
 		promises := func() bool {
 			return b.Step(lease.Received{From: "b", Heartbeat: lease.Heartbeat{Bound: standard.Lease, Applied: b.st.Index,
 				Voters: b.st.Voters.Index}}).Answer != nil
 		}
-		if times.Follow(standard, b.Keeper); promises() {
+		if times.Update(standard, b.Keeper); promises() {
 			t.Error("the next process would not know of these promises")
 		}
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if time.Sleep(2 * keepEvery); !promises() {
+		if time.Sleep(2 * saveInterval); !promises() {
 			t.Error("the disk is not tried again")
 		}
 	})
@@ -122,17 +122,17 @@ func TestANodeHasItsOwnLeases(t *testing.T) {
 		"voters that promise too little": {short, vip.Lateness{Own: true}, 0,
 			"none, and without it its leases need 2.35s, and longest_lease is 2s", ""},
 	} {
-		times := Times{Lateness: c.here}
-		times.now.Store(&c.cluster)
+		times := TimingStore{Lateness: c.here}
+		times.current.Store(&c.cluster)
 		r := cluster.Enforcement{NoGate: "none"}
-		times.Enforce(&r)
-		if r.Bound != c.bound || r.NoGate != c.noGate || times.Layer() != c.layer || times.InForce() != c.cluster {
-			t.Errorf("%s: %+v, layer %q", name, r, times.Layer())
+		times.ReportEnforcement(&r)
+		if r.Bound != c.bound || r.NoGate != c.noGate || times.DescribeLifetimeLayer() != c.layer || times.Current() != c.cluster {
+			t.Errorf("%s: %+v, layer %q", name, r, times.DescribeLifetimeLayer())
 		}
-		if times.Unmeasured() != (c.here.Own && !c.here.Measured) {
-			t.Errorf("%s: unmeasured %t", name, times.Unmeasured())
+		if times.IsLifetimeUnmeasured() != (c.here.Own && !c.here.Measured) {
+			t.Errorf("%s: unmeasured %t", name, times.IsLifetimeUnmeasured())
 		}
-		if own := times.Own(); (own == c.cluster) != !c.here.Own || c.bound > 0 && own.Lease != c.bound {
+		if own := times.Local(); (own == c.cluster) != !c.here.Own || c.bound > 0 && own.Lease != c.bound {
 			t.Errorf("%s: its own timing is %+v", name, own)
 		}
 	}

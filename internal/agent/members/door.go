@@ -9,8 +9,8 @@ import (
 	"hacluster/internal/pki"
 )
 
-// Door decides which nodes and users may connect to this one.
-type Door struct {
+// Authorizer decides which nodes and users may connect to this one.
+type Authorizer struct {
 	Known func() cluster.State // the newest list of members that this node has
 
 	mu     sync.Mutex
@@ -33,7 +33,7 @@ func (g guest) isMember() bool { return cluster.Role(g.Admission.Role) == cluste
 const maxSponsorChain = 8
 
 // Allow lets members in, by their keys.
-func (d *Door) Allow(id pki.Identity) error {
+func (d *Authorizer) Allow(id pki.Identity) error {
 	st := d.Known()
 	_, revoked := st.Revoked[id.NodeID]
 	node, member := st.Nodes[id.Name]
@@ -50,7 +50,7 @@ func (d *Door) Allow(id pki.Identity) error {
 }
 
 // AllowUser lets users in, by their keys.
-func (d *Door) AllowUser(u pki.User) error {
+func (d *Authorizer) AllowUser(u pki.User) error {
 	//safeguard:user-stays
 	if d.Known().Users[u.Name].ID != u.KeyID {
 		return fmt.Errorf("%s is no user of the cluster, or not any more: hactl user list shows them", u.Name)
@@ -59,7 +59,7 @@ func (d *Door) AllowUser(u pki.User) error {
 }
 
 // admit reports whether a node may connect as a guest. It also forgets the guests that are no longer sponsored.
-func (d *Door) admit(st cluster.State, id pki.Identity) bool {
+func (d *Authorizer) admit(st cluster.State, id pki.Identity) bool {
 	g := guest{id, id.AdmittedBy()}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -77,7 +77,7 @@ func (d *Door) admit(st cluster.State, id pki.Identity) bool {
 
 // isSponsored reports whether a chain of admissions, all newer than st, leads from a guest to a current member.
 // Removing that member therefore locks out every node in the chain. The caller holds d.mu.
-func (d *Door) isSponsored(st cluster.State, g guest) bool {
+func (d *Authorizer) isSponsored(st cluster.State, g guest) bool {
 	for range maxSponsorChain {
 		if g.sponsor == "" || g.Admission.Index <= st.Index {
 			return false
@@ -98,8 +98,8 @@ func (d *Door) isSponsored(st cluster.State, g guest) bool {
 	return false
 }
 
-// Guest reports whether a node that is not in the state yet was admitted as a member.
-func (d *Door) Guest(node string) bool {
+// IsGuest reports whether a node that is not in the state yet was admitted as a member.
+func (d *Authorizer) IsGuest(node string) bool {
 	st := d.Known()
 	d.mu.Lock()
 	defer d.mu.Unlock()

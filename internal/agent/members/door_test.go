@@ -10,7 +10,7 @@ import (
 )
 
 func TestWhoIsAUser(t *testing.T) {
-	d := &Door{Known: func() cluster.State {
+	d := &Authorizer{Known: func() cluster.State {
 		return cluster.State{Admitted: cluster.Admitted{Users: cluster.Users{"anna": {ID: "k2"}}}}
 	}}
 	for name, c := range map[string]struct {
@@ -36,7 +36,7 @@ func TestANodeHasPlainAddresses(t *testing.T) {
 	}
 	for _, wrong := range []string{"$(reboot):7400", "fe80::1%$(reboot):7400", "[fe80::1%$(reboot)]:7400", "a;b:7400",
 		"a"} {
-		_, err := (&Joins{}).Join(t.Context(), api.Join{Name: "x", CSR: csr, Addresses: []string{"10.0.0.1:7400", wrong}})
+		_, err := (&Registrar{}).Join(t.Context(), api.Join{Name: "x", CSR: csr, Addresses: []string{"10.0.0.1:7400", wrong}})
 		if e := (*api.Error)(nil); !errors.As(err, &e) || e.Code != api.CodeInvalid {
 			t.Errorf("%s: %v", wrong, err)
 		}
@@ -69,7 +69,7 @@ func TestANewMemberIsAGuestOfWhoDoesNotKnowIt(t *testing.T) {
 		return c
 	}
 	a := issue("a", func(id pki.Identity) pki.Identity { return id })
-	d := &Door{Known: func() cluster.State {
+	d := &Authorizer{Known: func() cluster.State {
 		return cluster.State{Index: 1, Nodes: map[string]cluster.NodeState{"a": {ID: a.Identity.NodeID,
 			Role: cluster.RoleMember}}}
 	}}
@@ -84,7 +84,7 @@ func TestANewMemberIsAGuestOfWhoDoesNotKnowIt(t *testing.T) {
 		if err := d.Allow(node.Identity); err != nil {
 			t.Fatal(err)
 		}
-		if got := d.Guest(name); got != (role == cluster.RoleMember) {
+		if got := d.IsGuest(name); got != (role == cluster.RoleMember) {
 			t.Errorf("%s, a %s: %t", name, role, got)
 		}
 	}

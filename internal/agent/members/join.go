@@ -17,9 +17,9 @@ import (
 	"hacluster/internal/text"
 )
 
-// Joins admits nodes and users, where this node leads.
-type Joins struct {
-	Ring *Ring
+// Registrar admits nodes and users, where this node leads.
+type Registrar struct {
+	Keys *KeyStore
 	Raft interface {
 		State() cluster.State
 		AddNonvoter(ctx context.Context, name string) error
@@ -30,7 +30,7 @@ type Joins struct {
 
 // Join admits a node that shows a token. A name that is taken is refused unless the node has the right to come back:
 // with a wiped disk it has forgotten the votes it gave.
-func (s *Joins) Join(ctx context.Context, j api.Join) (api.Joined, error) {
+func (s *Registrar) Join(ctx context.Context, j api.Join) (api.Joined, error) {
 	err := pki.CheckName(j.Name)
 	if err != nil {
 		return api.Joined{}, api.Errorf(api.CodeInvalid, "choose another with --name", "%v", err)
@@ -50,7 +50,7 @@ func (s *Joins) Join(ctx context.Context, j api.Join) (api.Joined, error) {
 	if refusal != nil {
 		return api.Joined{}, refusal
 	}
-	keys := s.Ring.now.Load()
+	keys := s.Keys.current.Load()
 	var key []byte
 	if j.Role != cluster.RoleWitness {
 		if key, err = keys.ca.KeyPEM(); err != nil {
@@ -58,7 +58,7 @@ func (s *Joins) Join(ctx context.Context, j api.Join) (api.Joined, error) {
 		}
 	}
 	if a.Replaces != "" {
-		if err := s.detach(ctx, j.Name); err != nil {
+		if err := s.removeOldVoter(ctx, j.Name); err != nil {
 			return api.Joined{}, err
 		}
 	}
@@ -75,7 +75,7 @@ func (s *Joins) Join(ctx context.Context, j api.Join) (api.Joined, error) {
 		return api.Joined{}, e
 	}
 	st = s.Raft.State()
-	cert, err := s.Ring.certify(st, j)
+	cert, err := s.Keys.issueNodeCert(st, j)
 	if err != nil {
 		return api.Joined{}, err
 	}
@@ -84,51 +84,51 @@ func (s *Joins) Join(ctx context.Context, j api.Join) (api.Joined, error) {
 			fmt.Sprintf("run hactl token --rejoin %s on a member, then hactl node rejoin with it", j.Name),
 			"node %s was admitted, but not added to the Raft group: %v", j.Name, err)
 	}
-	return api.Joined{Cluster: st.Cluster, ClusterID: st.ID, Incarnation: st.Incarnation, CA: keys.cert, CAKey: key,
+	return api.Joined{Cluster: st.Cluster, ClusterID: st.ID, Incarnation: st.Incarnation, CA: keys.caCert, CAKey: key,
 		Cert: cert, Gossip: keys.gossip, Nodes: maps.Clone(st.Nodes), Index: st.Index}, nil
 }
 
 // checkToken refuses a token that is unknown, used, expired, or for another node or role.
-func (s *Joins) checkToken(st cluster.State, j api.Join) (id string, kept cluster.Token, refusal *api.Error) {
-	const again = "make a new one on a member with hactl token"
+func (s *Registrar) checkToken(st cluster.State, j api.Join) (id string, stored cluster.Token, refusal *api.Error) {
+	const newTokenHint = "make a new one on a member with hactl token"
 	token, err := pki.ParseToken(j.Token)
 	if err != nil {
-		return "", kept, api.Errorf(api.CodeUnauthorized, again, "%v", err)
+		return "", stored, api.Errorf(api.CodeUnauthorized, newTokenHint, "%v", err)
 	}
-	kept, ok := st.Tokens[token.ID]
-	role := kept.Role // that of a removed node is not in the state, and a member gets the key of the authority
-	if e := removal(st, kept.Rejoin); role == "" && e != nil && e.Reason.Cause == cluster.CauseWitness {
+	stored, ok := st.Tokens[token.ID]
+	role := stored.Role // that of a removed node is not in the state, and a member gets the key of the authority
+	if e := lastRemoval(st, stored.Rejoin); role == "" && e != nil && e.Reason.Cause == cluster.CauseWitness {
 		role = cluster.RoleWitness
 	}
 	switch {
-	case !ok || !token.Matches(kept.Hash):
-		return "", kept, api.Errorf(api.CodeUnauthorized, again, "the join token is not known to this cluster")
-	case kept.Used == j.Name: // by this machine, when the command was interrupted
-		return "", kept, api.Errorf(api.CodeUnauthorized, "make a new one on a member with hactl token --rejoin "+j.Name,
+	case !ok || !token.Matches(stored.Hash):
+		return "", stored, api.Errorf(api.CodeUnauthorized, newTokenHint, "the join token is not known to this cluster")
+	case stored.Used == j.Name: // by this machine, when the command was interrupted
+		return "", stored, api.Errorf(api.CodeUnauthorized, "make a new one on a member with hactl token --rejoin "+j.Name,
 			"node %s has joined with this token already", j.Name)
-	case kept.Used != "":
-		return "", kept, api.Errorf(api.CodeUnauthorized, again, "the join token was used by node %s already", kept.Used)
-	case kept.Expired(time.Now()):
-		return "", kept, api.Errorf(api.CodeUnauthorized, again,
+	case stored.Used != "":
+		return "", stored, api.Errorf(api.CodeUnauthorized, newTokenHint, "the join token was used by node %s already", stored.Used)
+	case stored.Expired(time.Now()):
+		return "", stored, api.Errorf(api.CodeUnauthorized, newTokenHint,
 			"the join token has expired: it was good from %s to %s by the clock of the leader",
-			kept.Made.Local().Format(time.DateTime), kept.Expires.Local().Format(time.DateTime))
-	case kept.Rejoin != "" && kept.Rejoin != j.Name:
-		return "", kept, api.Errorf(api.CodeRefused, "make one with hactl token",
-			"the token lets node %s come back and nobody else", kept.Rejoin)
+			stored.Made.Local().Format(time.DateTime), stored.Expires.Local().Format(time.DateTime))
+	case stored.Rejoin != "" && stored.Rejoin != j.Name:
+		return "", stored, api.Errorf(api.CodeRefused, "make one with hactl token",
+			"the token lets node %s come back and nobody else", stored.Rejoin)
 	case role != j.Role && role != "":
 		hint := fmt.Sprintf("join with --role %s", role)
-		if kept.Rejoin == "" { // a node comes back in the role it had
+		if stored.Rejoin == "" { // a node comes back in the role it had
 			hint += fmt.Sprintf(", or make a token with hactl token --role %s", j.Role)
 		}
-		return "", kept, api.Errorf(api.CodeRefused, hint, "the join token is for a %s, not for a %s", role,
+		return "", stored, api.Errorf(api.CodeRefused, hint, "the join token is for a %s, not for a %s", role,
 			cmp.Or(j.Role, "node without a role"))
 	}
-	return token.ID, kept, nil
+	return token.ID, stored, nil
 }
 
 // checkName refuses a name or an address that another node has. back says that the token lets this name come back.
-func (s *Joins) checkName(st cluster.State, j api.Join, back bool) *api.Error {
-	if old, taken := st.Nodes[j.Name]; taken && old.ID != j.ID && !back {
+func (s *Registrar) checkName(st cluster.State, j api.Join, isRejoin bool) *api.Error {
+	if old, taken := st.Nodes[j.Name]; taken && old.ID != j.ID && !isRejoin {
 		return api.Errorf(api.CodeRefused, fmt.Sprintf("if this machine is to take the place of %s, "+
 			"run hactl token --rejoin %s on a member and join with that token; else choose another --name", j.Name, j.Name),
 			"the name %s belongs to a member with another identity", j.Name)
@@ -145,12 +145,12 @@ func (s *Joins) checkName(st cluster.State, j api.Join, back bool) *api.Error {
 	return nil
 }
 
-// mostOwn is how many tokens a witness gets for itself within api.OwnToken: each is an event of the history, and its
+// maxWitnessTokens is how many tokens a witness gets for itself within api.OwnToken: each is an event of the history, and its
 // use leaves a revoked identity in the state.
-const mostOwn = 10
+const maxWitnessTokens = 10
 
-// removal is the newest event in which a node of that name was removed; nil: the history has none.
-func removal(st cluster.State, name string) *cluster.Event {
+// lastRemoval is the newest event in which a node of that name was removed; nil: the history has none.
+func lastRemoval(st cluster.State, name string) *cluster.Event {
 	for i, e := range slices.Backward(st.Events) {
 		if e.Kind == string(cluster.CmdRemoveNode) && e.Node == name {
 			return &st.Events[i]
@@ -159,8 +159,8 @@ func removal(st cluster.State, name string) *cluster.Event {
 	return nil
 }
 
-// tokensOf counts the tokens for the return of a node that have not expired, used or not.
-func tokensOf(st cluster.State, node string) (n int) {
+// countRejoinTokens counts the tokens for the return of a node that have not expired, used or not.
+func countRejoinTokens(st cluster.State, node string) (n int) {
 	for _, t := range st.Tokens { // order-free: counts
 		if t.Rejoin == node && !t.Expired(time.Now()) {
 			n++
@@ -169,37 +169,37 @@ func tokensOf(st cluster.State, node string) (n int) {
 	return n
 }
 
-// Token makes a token that admits a node.
-func (s *Joins) Token(ctx context.Context, w api.Write) (api.Reply, error) {
+// CreateToken makes a token that admits a node.
+func (s *Registrar) CreateToken(ctx context.Context, w api.Write) (api.Reply, error) {
 	ttl := w.TTL
 	if ttl <= 0 {
 		ttl = time.Hour
 	}
 	role := cmp.Or(w.Role, cluster.RoleMember)
-	what := fmt.Sprintf("join token for one %s, valid for %s", role, ttl)
+	description := fmt.Sprintf("join token for one %s, valid for %s", role, ttl)
 	if w.Rejoin != "" {
 		st := s.Raft.State()
 		old, ok := st.Nodes[w.Rejoin]
-		own := w.Role == cluster.RoleWitness // a witness asks for itself; hactl sends no role with --rejoin
-		if !ok && (own || removal(st, w.Rejoin) == nil) {
+		requestedByWitness := w.Role == cluster.RoleWitness // a witness asks for itself; hactl sends no role with --rejoin
+		if !ok && (requestedByWitness || lastRemoval(st, w.Rejoin) == nil) {
 			return api.Reply{}, api.Errorf(api.CodeNotFound,
 				"hactl node list shows the members; for another machine run hactl token, without --rejoin",
 				"node %s is not a member", w.Rejoin)
 		}
-		if own && tokensOf(st, w.Rejoin) >= mostOwn {
+		if requestedByWitness && countRejoinTokens(st, w.Rejoin) >= maxWitnessTokens {
 			return api.Reply{}, api.Errorf(api.CodeNotReady,
 				"wait until they have expired, or run hactl token --rejoin "+w.Rejoin+" on a member",
-				"node %s has got %d tokens for itself lately", w.Rejoin, mostOwn)
+				"node %s has got %d tokens for itself lately", w.Rejoin, maxWitnessTokens)
 		}
-		role, what = old.Role, fmt.Sprintf("token with which %s can come back, valid for %s", w.Rejoin, ttl)
+		role, description = old.Role, fmt.Sprintf("token with which %s can come back, valid for %s", w.Rejoin, ttl)
 	}
-	token := pki.NewToken(s.Ring.Authority())
+	token := pki.NewToken(s.Keys.CAFingerprint())
 	err := s.Controller.Orders.Commit(ctx, cluster.Command{Kind: cluster.CmdToken, ID: token.ID,
 		Admission: cluster.Admission{Token: &cluster.Token{Hash: token.Hash(), Role: role, Rejoin: w.Rejoin,
 			Made: time.Now(), Expires: time.Now().Add(ttl)}},
-		Reason: cluster.Reason{Rule: cluster.RuleNode, Text: "a " + what}})
+		Reason: cluster.Reason{Rule: cluster.RuleNode, Text: "a " + description}})
 	if err != nil {
 		return api.Reply{}, err
 	}
-	return api.Reply{Message: what, Token: token.String()}, nil
+	return api.Reply{Message: description, Token: token.String()}, nil
 }

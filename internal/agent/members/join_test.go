@@ -18,11 +18,11 @@ func TestAJoinInTheWrongRoleIsToldTheRightOne(t *testing.T) {
 		Admitted: cluster.Admitted{Tokens: map[string]cluster.Token{token.ID: {Hash: token.Hash(),
 			Role: cluster.RoleWitness, Rejoin: "witness", Made: time.Now(), Expires: time.Now().Add(time.Hour)}}}}
 	j := api.Join{Token: token.String(), Name: "witness", Role: cluster.RoleMember}
-	if _, _, refusal := (&Joins{}).checkToken(st, j); refusal == nil || refusal.Hint != "join with --role witness" {
+	if _, _, refusal := (&Registrar{}).checkToken(st, j); refusal == nil || refusal.Hint != "join with --role witness" {
 		t.Errorf("got %+v", refusal)
 	}
 	j.Role = cluster.RoleWitness
-	if _, _, refusal := (&Joins{}).checkToken(st, j); refusal != nil {
+	if _, _, refusal := (&Registrar{}).checkToken(st, j); refusal != nil {
 		t.Errorf("with the right role: %v", refusal)
 	}
 }
@@ -39,11 +39,11 @@ func TestARemovedWitnessGetsNoToken(t *testing.T) {
 	removed := cluster.State{Events: []cluster.Event{{Kind: string(cluster.CmdRemoveNode), Node: "w"}}}
 	many := cluster.State{Nodes: map[string]cluster.NodeState{"w": {Role: cluster.RoleWitness}},
 		Admitted: cluster.Admitted{Tokens: map[string]cluster.Token{}}}
-	for range mostOwn {
+	for range maxWitnessTokens {
 		many.Tokens[pki.NewID()] = cluster.Token{Rejoin: "w", Made: time.Now(), Expires: time.Now().Add(time.Minute)}
 	}
 	for name, st := range map[string]cluster.State{"a removed one": removed, "one that has many": many} {
-		_, err := (&Joins{Raft: replicated(st)}).Token(t.Context(), api.Write{Verb: api.VerbToken,
+		_, err := (&Registrar{Raft: replicated(st)}).CreateToken(t.Context(), api.Write{Verb: api.VerbToken,
 			NewToken: api.NewToken{Rejoin: "w", Role: cluster.RoleWitness}})
 		if err == nil {
 			t.Errorf("%s gets a token", name)
@@ -55,7 +55,7 @@ func TestANodeComesBackAtItsAddressWhoeverClaimsIt(t *testing.T) {
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"a": {Addresses: []string{"a:7400"}},
 		"w": {Role: cluster.RoleWitness, Addresses: []string{"w:7400", "a:7400"}}}}
 	for addr, refused := range map[string]bool{"a:7400": false, "w:7400": true} {
-		if got := (&Joins{}).checkName(st, api.Join{Name: "a", Addresses: []string{addr}}, true); (got != nil) != refused {
+		if got := (&Registrar{}).checkName(st, api.Join{Name: "a", Addresses: []string{addr}}, true); (got != nil) != refused {
 			t.Errorf("at %s: %v", addr, got)
 		}
 	}

@@ -23,14 +23,14 @@ import (
 	"hacluster/internal/transport"
 )
 
-// callTime bounds a call to another node.
-const callTime = time.Second
+// rpcTimeout bounds a call to another node.
+const rpcTimeout = time.Second
 
-// askHello only opens a connection.
-var askHello = transport.Kind[struct{}, struct{}]{Name: "hello", Prompt: true}
+// helloRPC only opens a connection.
+var helloRPC = transport.Kind[struct{}, struct{}]{Name: "hello", Prompt: true}
 
-// askAddresses asks a node for its addresses.
-var askAddresses = transport.Kind[struct{}, []string]{Name: "addresses"}
+// addressesRPC asks a node for its addresses.
+var addressesRPC = transport.Kind[struct{}, []string]{Name: "addresses"}
 
 // Config of a Network.
 type Config struct {
@@ -41,75 +41,75 @@ type Config struct {
 	AllowUser   func(pki.User) error
 	Timing      func() lease.Timing // in force
 	Log         *slog.Logger
-	News        func()                              // called when another set of ports is closed; must not wait
-	Through     func(transport.Dial) transport.Dial // tests only: wraps the connections of Links; nil: nothing does
+	OnChange    func()                              // called when another set of ports is closed; must not wait
+	WrapDial    func(transport.Dial) transport.Dial // tests only: wraps the connections of Links; nil: nothing does
 }
 
 // Network holds this node's connections.
 type Network struct {
-	Dialer *transport.Dialer
-	Mux    *transport.Mux // the cluster port
-	Links  *transport.Links
-	Sides  *transport.Links // to the other addresses of peers that have several
+	Dialer     *transport.Dialer
+	Mux        *transport.Mux // the cluster port
+	Links      *transport.Links
+	Alternates *transport.Links // to the other addresses of peers that have several
 	// Slow are for questions whose answers may be long or late: no heartbeat waits for them, or loses its connection.
-	Slow   *transport.Links
-	Server transport.Server // answers requests over links of others
-	Ports  *controller.Ports
-	Spares *Spares
+	Slow       *transport.Links
+	Server     transport.Server // answers requests over links of others
+	Ports      *controller.Ports
+	Redundancy *RedundancyMonitor
 
-	cfg      Config
-	paths    *transport.Paths
-	uncalled text.LogLimiter               // logs calls that were asked for and failed
-	removed  atomic.Int64                  // nodes whose certificates are revoked
-	users    atomic.Pointer[cluster.Users] // as of the newest state
+	cfg          Config
+	paths        *transport.Paths
+	callBackLog  text.LogLimiter               // logs calls that were asked for and failed
+	revokedCount atomic.Int64                  // nodes whose certificates are revoked
+	users        atomic.Pointer[cluster.Users] // as of the newest state
 }
 
-// Open opens the cluster port. No request is answered yet.
-func Open(cfg Config) (*Network, error) {
+// OpenNetwork opens the cluster port. No request is answered yet.
+func OpenNetwork(cfg Config) (*Network, error) {
 	n := &Network{cfg: cfg, paths: &transport.Paths{Resolve: cfg.Directory.Resolve}}
-	dead := func() time.Duration { return 2 * cfg.Timing().RaftHeartbeat }
+	deadAfter := func() time.Duration { return 2 * cfg.Timing().RaftHeartbeat }
 	n.Dialer = &transport.Dialer{Credentials: cfg.Credentials, Resolve: cfg.Directory.Resolve,
-		Recorded: cfg.Directory.Recorded, Allow: cfg.Allow, Timeout: callTime, DeadAfter: dead, Paths: n.paths,
-		Hosts: cfg.Directory.hosts, Back: n.back, Carriers: n.carriers, Detour: func() { n.Ports.Kick() }}
-	n.Ports = controller.NewPorts(cfg.Directory.Others, n.Callable, cfg.News)
+		Recorded: cfg.Directory.RecordedAddresses, Allow: cfg.Allow, Timeout: rpcTimeout, DeadAfter: deadAfter, Paths: n.paths,
+		Hosts: cfg.Directory.hosts, Back: n.requestCallBack, Carriers: n.relayCandidates, Detour: func() { n.Ports.Kick() }}
+	n.Ports = controller.NewPorts(cfg.Directory.OtherNodes, n.CheckPort, cfg.OnChange)
 	dial := func(ctx context.Context, to string) (net.Conn, error) {
 		return n.Dialer.Dial(ctx, to, transport.ALPNLease)
 	}
-	if cfg.Through != nil {
-		dial = cfg.Through(dial)
+	if cfg.WrapDial != nil {
+		dial = cfg.WrapDial(dial)
 	}
 	n.Links, n.Slow = &transport.Links{Back: n.callBack, Dial: dial}, &transport.Links{Back: n.callBack, Dial: dial}
-	n.Sides = &transport.Links{Small: true, Dial: func(ctx context.Context, way string) (net.Conn, error) {
-		to, addr, _ := strings.Cut(way, "@")
+	n.Alternates = &transport.Links{Small: true, Dial: func(ctx context.Context, route string) (net.Conn, error) {
+		to, addr, _ := strings.Cut(route, "@")
 		return n.Dialer.To(ctx, to, addr, transport.ALPNLease)
 	}}
-	n.Spares = newSpares(n)
+	n.Redundancy = newSpares(n)
 	n.Server.Who = func(c net.Conn) (string, bool) {
 		id, ok := transport.PeerOf(c)
 		return id.Name, ok
 	}
-	n.Server.Small = cfg.Directory.Witness
-	transport.Handle(&n.Server, askHello, func(context.Context, string, struct{}) (struct{}, error) { return struct{}{}, nil })
-	transport.Handle(&n.Server, askAddresses, func(context.Context, string, struct{}) ([]string, error) {
-		return cfg.Directory.own(), nil
+	n.Server.Small = cfg.Directory.IsWitness
+	transport.Handle(&n.Server, helloRPC, func(context.Context, string, struct{}) (struct{}, error) { return struct{}{}, nil })
+	transport.Handle(&n.Server, addressesRPC, func(context.Context, string, struct{}) ([]string, error) {
+		return cfg.Directory.localAddresses(), nil
 	})
 	var err error
-	n.Mux, err = transport.Listen(cfg.Directory.own(),
-		transport.Config{Credentials: cfg.Credentials, Allow: cfg.Allow, AllowUser: cfg.AllowUser, Ours: cfg.Directory.Ours,
-			Log: cfg.Log, DeadAfter: dead, Paths: n.paths, Hosts: cfg.Directory.hosts})
+	n.Mux, err = transport.Listen(cfg.Directory.localAddresses(),
+		transport.Config{Credentials: cfg.Credentials, Allow: cfg.Allow, AllowUser: cfg.AllowUser, Ours: cfg.Directory.IsClusterAddress,
+			Log: cfg.Log, DeadAfter: deadAfter, Paths: n.paths, Hosts: cfg.Directory.hosts})
 	if err == nil {
-		n.Mux.Carry(n.Dialer, cfg.Directory.Ends)
+		n.Mux.Carry(n.Dialer, cfg.Directory.RelayTargets)
 	}
 	return n, err
 }
 
-// maxCarriers bounds the nodes that are asked at a time to carry a connection.
-const maxCarriers = 2
+// maxRelays bounds the nodes that are asked at a time to carry a connection.
+const maxRelays = 2
 
-// carriers are nodes that this one is connected to, and which may reach another one that it does not reach.
-func (n *Network) carriers(to string) (out []string) {
-	for _, node := range n.cfg.Directory.Others() {
-		if node != to && len(out) < maxCarriers && n.Links.Conn(node) != nil {
+// relayCandidates are nodes that this one is connected to, and which may reach another one that it does not reach.
+func (n *Network) relayCandidates(to string) (out []string) {
+	for _, node := range n.cfg.Directory.OtherNodes() {
+		if node != to && len(out) < maxRelays && n.Links.Conn(node) != nil {
 			out = append(out, node)
 		}
 	}
@@ -119,7 +119,7 @@ func (n *Network) carriers(to string) (out []string) {
 // Close ends every connection.
 func (n *Network) Close() error {
 	n.Links.Close()
-	n.Sides.Close()
+	n.Alternates.Close()
 	n.Slow.Close()
 	if n.Mux == nil {
 		return nil
@@ -130,16 +130,16 @@ func (n *Network) Close() error {
 // Applied follows each change of the state: it closes the connections of a removed node or user.
 func (n *Network) Applied(st cluster.State) {
 	users := n.users.Swap(&st.Users)
-	if removed := int64(len(st.Revoked)); n.removed.Swap(removed) != removed ||
+	if removed := int64(len(st.Revoked)); n.revokedCount.Swap(removed) != removed ||
 		users != nil && !maps.Equal(*users, st.Users) {
 		n.Mux.Recheck()
 	}
 }
 
-// Ways are the addresses of a node that the connection to it does not use, as NODE@HOST:PORT. Heartbeats go there as
+// AlternateRoutes are the addresses of a node that the connection to it does not use, as NODE@HOST:PORT. Heartbeats go there as
 // well: when a network goes silent, a lease ends before its connection is known to be dead.
-func (n *Network) Ways(node string) (out []string) {
-	addrs, used := n.cfg.Directory.Recorded(node), ""
+func (n *Network) AlternateRoutes(node string) (out []string) {
+	addrs, used := n.cfg.Directory.RecordedAddresses(node), ""
 	if len(addrs) < 2 {
 		return nil
 	}
@@ -154,8 +154,8 @@ func (n *Network) Ways(node string) (out []string) {
 	return out
 }
 
-// Callable opens a connection to a node and closes it. Where that works, no other node needs to carry any.
-func (n *Network) Callable(ctx context.Context, node string) error {
+// CheckPort opens a connection to a node and closes it. Where that works, no other node needs to carry any.
+func (n *Network) CheckPort(ctx context.Context, node string) error {
 	c, err := n.Dialer.Direct(ctx, node, transport.ALPNAPI)
 	if err == nil {
 		c.Close()
@@ -164,14 +164,14 @@ func (n *Network) Callable(ctx context.Context, node string) error {
 	return err
 }
 
-// Addresses returns the addresses (host:port) of another node, as it says itself. A witness has to answer at a new
+// QueryAddresses returns the addresses (host:port) of another node, as it says itself. A witness has to answer at a new
 // first one: `hactl rolling run` reboots the machine that has it.
-func (n *Network) Addresses(ctx context.Context, node string) ([]string, error) {
-	all, err := transport.Ask(ctx, n.Links, node, askAddresses, struct{}{}, callTime)
+func (n *Network) QueryAddresses(ctx context.Context, node string) ([]string, error) {
+	all, err := transport.Ask(ctx, n.Links, node, addressesRPC, struct{}{}, rpcTimeout)
 	if err = cmp.Or(err, config.CheckAddresses(all)); err != nil {
 		return nil, err
 	}
-	if n.cfg.Directory.Witness(node) && slices.Index(n.cfg.Directory.Recorded(node), all[0]) != 0 {
+	if n.cfg.Directory.IsWitness(node) && slices.Index(n.cfg.Directory.RecordedAddresses(node), all[0]) != 0 {
 		c, err := n.Dialer.To(ctx, node, all[0], transport.ALPNAPI)
 		if err != nil {
 			return nil, err
@@ -181,27 +181,27 @@ func (n *Network) Addresses(ctx context.Context, node string) ([]string, error) 
 	return all, nil
 }
 
-// Greet opens a connection to a node that has none to this one.
-func (n *Network) Greet(ctx context.Context, node string) {
+// EnsureConnected opens a connection to a node that has none to this one.
+func (n *Network) EnsureConnected(ctx context.Context, node string) {
 	if !n.Server.Called(node) {
-		transport.Ask(ctx, n.Links, node, askHello, struct{}{}, callTime)
+		transport.Ask(ctx, n.Links, node, helloRPC, struct{}{}, rpcTimeout)
 	}
 }
 
-// back asks a node to call this one; see wire.Dialer.Back.
-func (n *Network) back(ctx context.Context, to, alpn string) (*transport.Conn, error) {
+// requestCallBack asks a node to call this one; see wire.Dialer.Back.
+func (n *Network) requestCallBack(ctx context.Context, to, alpn string) (*transport.Conn, error) {
 	return n.Mux.Await(ctx, to, alpn, func() error { return n.Server.Call(to, alpn) })
 }
 
 // callBack opens the connection that a peer has asked for.
 func (n *Network) callBack(to, alpn string) {
-	ctx, cancel := context.WithTimeout(n.cfg.Ctx, callTime)
+	ctx, cancel := context.WithTimeout(n.cfg.Ctx, rpcTimeout)
 	defer cancel()
 	err := n.Mux.CallBack(ctx, n.Dialer, to, alpn)
 	if err == nil || n.cfg.Ctx.Err() != nil {
 		return
 	}
-	if unlogged, yes := n.uncalled.Allow("", time.Now()); yes {
+	if unlogged, ok := n.callBackLog.Allow("", time.Now()); ok {
 		n.cfg.Log.Warn("calling a node that cannot call this one", "err", err, "unlogged", unlogged)
 	}
 }

@@ -29,7 +29,7 @@ type Directory struct {
 	cfg    config.Node
 	id     identity.Identity
 	log    *slog.Logger
-	kept   identity.Peers
+	saved  identity.Peers
 	hosts  *transport.Hosts
 	raft   atomic.Pointer[raft.Raft] // nil until Raft is open; questions may come before
 	gossip atomic.Pointer[gossip.Membership]
@@ -38,11 +38,11 @@ type Directory struct {
 // OpenDirectory reads the kept list. A damaged one is like none: the log has the nodes, too, and the list is written
 // anew.
 func OpenDirectory(cfg config.Node, id identity.Identity, log *slog.Logger) *Directory {
-	kept, err := identity.LoadPeers(cfg.DataDir)
+	saved, err := identity.LoadPeers(cfg.DataDir)
 	if err != nil {
 		log.Warn("the kept list of nodes cannot be used", "err", err)
 	}
-	d := &Directory{cfg: cfg, id: id, log: log, kept: kept, hosts: transport.NewHosts(kept.IPs)}
+	d := &Directory{cfg: cfg, id: id, log: log, saved: saved, hosts: transport.NewHosts(saved.IPs)}
 	for _, text := range cfg.Addresses {
 		if a, err := netip.ParseAddr(text); err == nil {
 			d.IPs = append(d.IPs, a.Unmap().WithZone(""))
@@ -51,18 +51,18 @@ func OpenDirectory(cfg config.Node, id identity.Identity, log *slog.Logger) *Dir
 	return d
 }
 
-// Since is the entry of the log by which the kept list was made: that of this node's admission, or a later one.
-func (d *Directory) Since() uint64 { return d.kept.Index }
+// SavedIndex is the entry of the log by which the kept list was made: that of this node's admission, or a later one.
+func (d *Directory) SavedIndex() uint64 { return d.saved.Index }
 
-// Follow makes the directory use the state as well.
-func (d *Directory) Follow(r *raft.Raft) { d.raft.Store(r) }
+// SetRaft makes the directory use the state as well.
+func (d *Directory) SetRaft(r *raft.Raft) { d.raft.Store(r) }
 
-// Gossip joins the gossip of the cluster, once the cluster port is open. It calls news when Members has changed.
-func (d *Directory) Gossip(version string, key []byte, news func()) error {
-	first := d.own()[0]
+// StartGossip joins the gossip of the cluster, once the cluster port is open. It calls news when Members has changed.
+func (d *Directory) StartGossip(version string, key []byte, onChange func()) error {
+	first := d.localAddresses()[0]
 	ip, _, _ := net.SplitHostPort(cmp.Or(d.hosts.IP(first), first))
 	m, err := gossip.Open(gossip.Config{Name: d.cfg.Name, Role: d.cfg.Role, Version: version,
-		Port: d.cfg.GossipPort, Key: key, Advertise: []string{ip}, Addresses: d.own(), Join: d.gossips, Changed: news,
+		Port: d.cfg.GossipPort, Key: key, Advertise: []string{ip}, Addresses: d.localAddresses(), Join: d.gossipSeeds, Changed: onChange,
 		Log: d.log})
 	if err == nil {
 		d.gossip.Store(m)
@@ -73,32 +73,32 @@ func (d *Directory) Gossip(version string, key []byte, news func()) error {
 // Rekey switches gossip to another key.
 func (d *Directory) Rekey(key []byte) error { return d.gossip.Load().Rekey(key) }
 
-// Leave ends gossip; with notice it reports to the others that this node ends in order. A second call does nothing.
-func (d *Directory) Leave(notice bool) error {
+// StopGossip ends gossip; with notice it reports to the others that this node ends in order. A second call does nothing.
+func (d *Directory) StopGossip(graceful bool) error {
 	if m := d.gossip.Load(); m != nil {
-		return m.Close(notice)
+		return m.Close(graceful)
 	}
 	return nil
 }
 
-// Members are the members that gossip knows: hints only.
-func (d *Directory) Members() []gossip.Member {
+// GossipMembers are the members that gossip knows: hints only.
+func (d *Directory) GossipMembers() []gossip.Member {
 	if m := d.gossip.Load(); m != nil {
 		return m.Members()
 	}
 	return nil
 }
 
-// own are this node's addresses, with the port of the cluster.
-func (d *Directory) own() (out []string) {
+// localAddresses are this node's addresses, with the port of the cluster.
+func (d *Directory) localAddresses() (out []string) {
 	for _, a := range d.cfg.Addresses {
 		out = append(out, net.JoinHostPort(a, strconv.Itoa(d.cfg.Port)))
 	}
 	return out
 }
 
-// gossips are the addresses at which other nodes gossip.
-func (d *Directory) gossips() []string {
+// gossipSeeds are the addresses at which other nodes gossip.
+func (d *Directory) gossipSeeds() []string {
 	var out []string
 	for name, node := range d.State().Nodes {
 		if name != d.id.Name {
@@ -106,7 +106,7 @@ func (d *Directory) gossips() []string {
 		}
 	}
 	if len(out) == 0 {
-		for _, node := range d.kept.Nodes {
+		for _, node := range d.saved.Nodes {
 			out = append(out, node.Gossip...)
 		}
 	}
@@ -128,15 +128,15 @@ func (d *Directory) Known() cluster.State {
 	if r := d.raft.Load(); r != nil {
 		st = r.Known()
 	}
-	if st.Index < d.kept.Index {
-		st = cluster.State{Index: d.kept.Index, Nodes: d.kept.Nodes}
+	if st.Index < d.saved.Index {
+		st = cluster.State{Index: d.saved.Index, Nodes: d.saved.Nodes}
 	}
 	return st
 }
 
-// Witness reports whether a node votes and never leads. Who is not known as a member has no more rights: a witness that
+// IsWitness reports whether a node votes and never leads. Who is not known as a member has no more rights: a witness that
 // is being removed, or that this node does not know yet.
-func (d *Directory) Witness(node string) bool {
+func (d *Directory) IsWitness(node string) bool {
 	if node == d.id.Name {
 		return d.id.Role == cluster.RoleWitness
 	}
@@ -146,8 +146,8 @@ func (d *Directory) Witness(node string) bool {
 	return d.Guest == nil || !d.Guest(node)
 }
 
-// Others are the other members.
-func (d *Directory) Others() (out []string) {
+// OtherNodes are the other members.
+func (d *Directory) OtherNodes() (out []string) {
 	for node := range d.State().Nodes {
 		if node != d.id.Name {
 			out = append(out, node)
@@ -160,13 +160,13 @@ func (d *Directory) Others() (out []string) {
 func (d *Directory) Resolve(node string) []string {
 	st := d.State()
 	out := slices.Clone(st.Nodes[node].Addresses)
-	for _, m := range d.Members() {
+	for _, m := range d.GossipMembers() {
 		if m.Name == node && config.CheckAddresses(m.Addresses) == nil { // they are sent in clear text, to where they lead
 			out = append(out, m.Addresses...)
 		}
 	}
-	if st.Index < d.kept.Index || len(st.Nodes[node].Addresses) == 0 {
-		out = append(out, d.kept.Nodes[node].Addresses...)
+	if st.Index < d.saved.Index || len(st.Nodes[node].Addresses) == 0 {
+		out = append(out, d.saved.Nodes[node].Addresses...)
 	}
 	var unique []string
 	for _, a := range out {
@@ -177,24 +177,24 @@ func (d *Directory) Resolve(node string) []string {
 	return unique
 }
 
-// Recorded are the addresses of a node in the state. Unlike those of gossip, no other node can have made them up.
-func (d *Directory) Recorded(node string) []string { return d.Known().Nodes[node].Addresses }
+// RecordedAddresses are the addresses of a node in the state. Unlike those of gossip, no other node can have made them up.
+func (d *Directory) RecordedAddresses(node string) []string { return d.Known().Nodes[node].Addresses }
 
-// Ends are the addresses of a node to which this one carries a connection of the caller. Those of gossip may lead by
+// RelayTargets are the addresses of a node to which this one carries a connection of the caller. Those of gossip may lead by
 // way of a thief. A stolen witness could name any address as its own, and reach what listens on this machine only.
-func (d *Directory) Ends(caller, node string) []string {
-	if d.Witness(caller) && d.Witness(node) {
+func (d *Directory) RelayTargets(caller, node string) []string {
+	if d.IsWitness(caller) && d.IsWitness(node) {
 		return nil
 	}
-	return d.Recorded(node)
+	return d.RecordedAddresses(node)
 }
 
-// Ours reports whether an address is one of a node of the cluster, or of this machine itself.
-func (d *Directory) Ours(a netip.Addr) bool {
+// IsClusterAddress reports whether an address is one of a node of the cluster, or of this machine itself.
+func (d *Directory) IsClusterAddress(a netip.Addr) bool {
 	if a.IsLoopback() {
 		return true
 	}
-	for _, nodes := range []map[string]cluster.NodeState{d.State().Nodes, d.kept.Nodes} {
+	for _, nodes := range []map[string]cluster.NodeState{d.State().Nodes, d.saved.Nodes} {
 		for _, node := range nodes {
 			for _, text := range node.Addresses {
 				at, err := netip.ParseAddrPort(cmp.Or(d.hosts.IP(text), text))
@@ -207,16 +207,16 @@ func (d *Directory) Ours(a netip.Addr) bool {
 	return false
 }
 
-// Keep writes the other nodes to disk. The next start needs them: the state may be empty until a leader responds, the
+// PersistPeers writes the other nodes to disk. The next start needs them: the state may be empty until a leader responds, the
 // founder never received a list, and a node with a damaged store must know whom to ask.
-func (d *Directory) Keep(ctx context.Context) {
-	last, r := d.kept, d.raft.Load()
+func (d *Directory) PersistPeers(ctx context.Context) {
+	last, r := d.saved, d.raft.Load()
 	for ctx.Err() == nil {
 		changed := r.Changed()
 		st := r.State()
 		next := d.peers(st)
 		same := reflect.DeepEqual(next.Nodes, last.Nodes) && maps.Equal(next.IPs, last.IPs)
-		if st.Index >= d.kept.Index && len(next.Nodes) > 0 && !same {
+		if st.Index >= d.saved.Index && len(next.Nodes) > 0 && !same {
 			if err := identity.SavePeers(d.cfg.DataDir, next); err != nil {
 				d.log.Warn("keeping the list of nodes", "err", err)
 			}
@@ -234,7 +234,7 @@ func (d *Directory) Keep(ctx context.Context) {
 func (d *Directory) peers(st cluster.State) identity.Peers {
 	next := identity.Peers{Index: st.Index, Nodes: maps.Clone(st.Nodes), IPs: map[string]string{}}
 	delete(next.Nodes, d.id.Name)
-	addresses := d.own()
+	addresses := d.localAddresses()
 	for name, node := range next.Nodes {
 		node.Lost, node.Admin = false, "" // only where it is
 		next.Nodes[name] = node

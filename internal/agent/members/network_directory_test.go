@@ -29,12 +29,12 @@ func TestADamagedListOfNodesPreventsNoStart(t *testing.T) {
 // A node that carries a connection passes on whatever it is sent. The shutdown port of Tomcat listens on loopback.
 func TestAWitnessIsCarriedToMembersOnly(t *testing.T) {
 	d := &Directory{id: identity.Identity{Name: "a", Role: cluster.RoleMember},
-		kept: identity.Peers{Index: 1, Nodes: map[string]cluster.NodeState{
+		saved: identity.Peers{Index: 1, Nodes: map[string]cluster.NodeState{
 			"b": {Role: cluster.RoleMember, Addresses: []string{"10.0.0.2:7400"}},
 			"w": {Role: cluster.RoleWitness, Addresses: []string{"127.0.0.1:8005"}}}}}
-	for way, want := range map[[2]string]int{{"w", "b"}: 1, {"w", "w"}: 0, {"w", "x"}: 0, {"b", "w"}: 1} {
-		if got := d.Ends(way[0], way[1]); len(got) != want {
-			t.Errorf("%s to %s: %v", way[0], way[1], got)
+	for route, want := range map[[2]string]int{{"w", "b"}: 1, {"w", "w"}: 0, {"w", "x"}: 0, {"b", "w"}: 1} {
+		if got := d.RelayTargets(route[0], route[1]); len(got) != want {
+			t.Errorf("%s to %s: %v", route[0], route[1], got)
 		}
 	}
 }
@@ -53,7 +53,7 @@ func TestTheIPsOfHostNamesAreKept(t *testing.T) {
 	if !maps.Equal(got.IPs, want) {
 		t.Errorf("got %v", got.IPs)
 	}
-	if d.kept = got; !d.Ours(netip.MustParseAddr("10.0.0.2")) || d.Ours(netip.MustParseAddr("10.0.0.3")) {
+	if d.saved = got; !d.IsClusterAddress(netip.MustParseAddr("10.0.0.2")) || d.IsClusterAddress(netip.MustParseAddr("10.0.0.3")) {
 		t.Error("a node with a host name must not be kept waiting as a stranger is")
 	}
 }

@@ -17,89 +17,89 @@ import (
 	"hacluster/internal/transport"
 )
 
-// maxLinks bounds the addresses that are sent and accepted; a node has few.
-const maxLinks = 64
+// maxReportedLinks bounds the addresses that are sent and accepted; a node has few.
+const maxReportedLinks = 64
 
-// sendTries bounds how often a peer is sent the same link state. A peer that does not receive it notices the dead
+// maxSendAttempts bounds how often a peer is sent the same link state. A peer that does not receive it notices the dead
 // connections later.
-const sendTries = 5
+const maxSendAttempts = 5
 
-// linksOut lists a node's addresses on interfaces without a carrier; its other addresses have one.
-type linksOut struct {
-	Boot string       `json:"boot"` // the process that reports it
-	Seq  uint64       `json:"seq"`  // orders the reports of one process
-	Out  []netip.Addr `json:"out,omitempty"`
+// linkReport lists a node's addresses on interfaces without a carrier; its other addresses have one.
+type linkReport struct {
+	Process string       `json:"boot"` // the process that reports it
+	Seq     uint64       `json:"seq"`  // orders the reports of one process
+	Down    []netip.Addr `json:"out,omitempty"`
 }
 
-// LinkState closes the connections of this node on a network whose cable is out, at once, because the kernel reports
+// LinkMonitor closes the connections of this node on a network whose cable is out, at once, because the kernel reports
 // the carrier. The peers learn of it over another network. Otherwise each end would wait for DeadAfter before it tried
 // another address. This is only about latency: no lease, vote or decision depends on it, and a wrong report costs only
 // the connections to its sender.
-type LinkState struct {
+type LinkMonitor struct {
 	LinkConfig
 
-	logged text.LogLimiter
-	wake   chan struct{}
-	mu     sync.Mutex
-	said   linksOut            // newest; Seq 0: no link was ever out
-	began  time.Time           // when the first of the current outages began
-	heard  map[string]linksOut // node -> newest
+	logLimit  text.LogLimiter
+	wake      chan struct{}
+	mu        sync.Mutex
+	local     linkReport            // newest; Seq 0: no link was ever out
+	downSince time.Time             // when the first of the current outages began
+	peers     map[string]linkReport // node -> newest
 }
 
-// LinkConfig of a LinkState.
+// LinkConfig of a LinkMonitor.
 type LinkConfig struct {
-	Net     *Network
-	Process string                       // this one, as its leases name it
-	Out     func() ([]netip.Addr, error) // addresses of this node that are out
-	Clock   clock.Clock
-	Record  func(cluster.Step) // writes to the cluster's history
+	Net           *Network
+	Process       string                       // this one, as its leases name it
+	DownAddresses func() ([]netip.Addr, error) // addresses of this node that are out
+	Clock         clock.Clock
+	Record        func(cluster.Step) // writes to the cluster's history
 }
 
-// askLinks reports which networks the sender has lost or regained.
-var askLinks = transport.Kind[linksOut, struct{}]{Name: "links"}
+// linksRPC reports which networks the sender has lost or regained.
+var linksRPC = transport.Kind[linkReport, struct{}]{Name: "links"}
 
-// NewLinkState also answers the link reports of other nodes.
-func NewLinkState(c LinkConfig) *LinkState {
-	l := &LinkState{LinkConfig: c, wake: make(chan struct{}, 1), heard: map[string]linksOut{}}
-	transport.Handle(&c.Net.Server, askLinks, func(_ context.Context, from string, said linksOut) (_ struct{}, _ error) {
-		l.hear(from, said)
+// NewLinkMonitor also answers the link reports of other nodes.
+func NewLinkMonitor(c LinkConfig) *LinkMonitor {
+	l := &LinkMonitor{LinkConfig: c, wake: make(chan struct{}, 1), peers: map[string]linkReport{}}
+	transport.Handle(&c.Net.Server, linksRPC, func(_ context.Context, from string, report linkReport) (_ struct{}, _ error) {
+		l.handleReport(from, report)
 		return
 	})
 	return l
 }
 
-// Follow checks the interfaces after an event of one. It is quick, because the events wait for it.
-func (l *LinkState) Follow() {
-	out, err := l.Out()
+// Check checks the interfaces after an event of one. It is quick, because the events wait for it.
+func (l *LinkMonitor) Check() {
+	out, err := l.DownAddresses()
 	if err != nil {
 		l.Net.cfg.Log.Warn("asking which links are down", "err", err)
 		return
 	}
 	l.Net.paths.Out(out)
 	out = slices.DeleteFunc(out, func(a netip.Addr) bool { return !slices.Contains(l.Net.cfg.Directory.IPs, a) })
-	out = out[:min(len(out), maxLinks)]
+	out = out[:min(len(out), maxReportedLinks)]
 	l.mu.Lock()
-	news := !slices.Equal(out, l.said.Out)
-	was, began, now := l.said.Out, l.began, l.Clock()
+	news := !slices.Equal(out, l.local.Down)
+	was, began, now := l.local.Down, l.downSince, l.Clock()
 	if news {
-		l.said = linksOut{Boot: l.Process, Seq: l.said.Seq + 1, Out: out}
+		l.local = linkReport{Process: l.Process, Seq: l.local.Seq + 1, Down: out}
 	}
 	if news && len(was) == 0 {
-		l.began = now
+		l.downSince = now
 	}
 	l.mu.Unlock()
 	if !news {
 		return
 	}
 	if len(was) > 0 && len(out) == 0 {
-		l.back(joinAddresses(was), now.Sub(began))
+		l.recordRecovery(joinAddresses(was), now.Sub(began))
 	}
 	l.Net.cfg.Log.Info("links of this node", "out", out)
 	clock.Wake(l.wake)
 }
 
-// Loop sends each change to every other node.
-func (l *LinkState) Loop(ctx context.Context) {
+// Run sends each change to every other node.
+func (l *LinkMonitor) Run(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -113,40 +113,40 @@ func (l *LinkState) Loop(ctx context.Context) {
 
 // sendAll sends the newest link state to every other node, until all have acknowledged it. It returns true if the
 // state has changed meanwhile, and must be sent again.
-func (l *LinkState) sendAll(ctx context.Context) (again bool) {
-	ctx, end := context.WithCancel(ctx)
-	defer end()
+func (l *LinkMonitor) sendAll(ctx context.Context) (again bool) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	l.mu.Lock()
-	said := l.said
+	report := l.local
 	l.mu.Unlock()
-	if len(said.Out) == len(l.Net.cfg.Directory.IPs) {
+	if len(report.Down) == len(l.Net.cfg.Directory.IPs) {
 		return false // no network is left to send it over
 	}
-	var telling sync.WaitGroup
-	for _, node := range l.Net.cfg.Directory.Others() {
-		telling.Go(func() { l.tell(ctx, node, said) })
+	var wg sync.WaitGroup
+	for _, node := range l.Net.cfg.Directory.OtherNodes() {
+		wg.Go(func() { l.send(ctx, node, report) })
 	}
-	told := make(chan struct{})
+	done := make(chan struct{})
 	go func() {
-		telling.Wait()
-		close(told)
+		wg.Wait()
+		close(done)
 	}()
 	select {
-	case <-told:
+	case <-done:
 		return false
 	case <-l.wake:
-		end()
-		<-told
+		cancel()
+		<-done
 		return true
 	}
 }
 
-// tell sends the link state to one node until it answers. A refusal is an answer, of a version that does not know the
+// send sends the link state to one node until it answers. A refusal is an answer, of a version that does not know the
 // message.
-func (l *LinkState) tell(ctx context.Context, to string, said linksOut) {
+func (l *LinkMonitor) send(ctx context.Context, to string, report linkReport) {
 	limit := l.Net.cfg.Timing().Suspect
-	for range sendTries {
-		_, err := transport.Ask(ctx, l.Net.Links, to, askLinks, said, limit)
+	for range maxSendAttempts {
+		_, err := transport.Ask(ctx, l.Net.Links, to, linksRPC, report, limit)
 		if err == nil || errors.As(err, new(transport.Refusal)) {
 			return
 		}
@@ -156,30 +156,30 @@ func (l *LinkState) tell(ctx context.Context, to string, said linksOut) {
 	}
 }
 
-// hear accepts a peer's report about its own links.
-func (l *LinkState) hear(from string, said linksOut) {
+// handleReport accepts a peer's report about its own links.
+func (l *LinkMonitor) handleReport(from string, report linkReport) {
 	l.mu.Lock()
-	old := l.heard[from]
-	news := old.Boot != said.Boot || old.Seq < said.Seq
-	if news {
-		l.heard[from] = said
+	old := l.peers[from]
+	isNew := old.Process != report.Process || old.Seq < report.Seq
+	if isNew {
+		l.peers[from] = report
 	}
 	l.mu.Unlock()
-	if !news {
+	if !isNew {
 		return
 	}
-	out := said.Out[:min(len(said.Out), maxLinks)]
-	l.Net.paths.PeerOut(from, out)
-	if unlogged, yes := l.logged.Allow(fmt.Sprint(from, len(out) > 0), time.Now()); yes {
-		l.Net.cfg.Log.Info("links of another node", "node", from, "out", fmt.Sprintf("%.45s", out), "unlogged", unlogged)
+	down := report.Down[:min(len(report.Down), maxReportedLinks)]
+	l.Net.paths.PeerOut(from, down)
+	if unlogged, ok := l.logLimit.Allow(fmt.Sprint(from, len(down) > 0), time.Now()); ok {
+		l.Net.cfg.Log.Info("links of another node", "node", from, "out", fmt.Sprintf("%.45s", down), "unlogged", unlogged)
 	}
 }
 
-// back records a repaired link, now that other nodes can be reached.
-func (l *LinkState) back(what string, out time.Duration) {
-	if out >= reconcile.Brief {
-		l.Record(cluster.Step{Resource: what, Kind: cluster.StepLink,
-			Why: fmt.Sprintf("interface without a carrier: %s", what), For: out, At: time.Now()})
+// recordRecovery records a repaired link, now that other nodes can be reached.
+func (l *LinkMonitor) recordRecovery(addresses string, downtime time.Duration) {
+	if downtime >= reconcile.Brief {
+		l.Record(cluster.Step{Resource: addresses, Kind: cluster.StepLink,
+			Why: fmt.Sprintf("interface without a carrier: %s", addresses), For: downtime, At: time.Now()})
 	}
 }
 

@@ -16,12 +16,12 @@ import (
 // told is what another node is told, to be heard.
 type told struct {
 	node   string
-	said   linksOut
+	said   linkReport
 	answer chan error
 }
 
-// cabled is a node with two addresses, what its kernel says of its linksOut, and what it tells others.
-func cabled(t *testing.T) (l *LinkState, words chan told, out *[]netip.Addr) {
+// cabled is a node with two addresses, what its kernel says of its linkReport, and what it tells others.
+func cabled(t *testing.T) (l *LinkMonitor, words chan told, out *[]netip.Addr) {
 	t.Helper()
 	timing, err := lease.Derive(lease.Standard, lease.Gate, lease.Overrides{}) // patient with this machine
 	if err != nil {
@@ -34,8 +34,8 @@ func cabled(t *testing.T) (l *LinkState, words chan told, out *[]netip.Addr) {
 	n.Links = &transport.Links{Dial: func(_ context.Context, node string) (net.Conn, error) {
 		near, far := net.Pipe()
 		s := &transport.Server{Who: func(net.Conn) (string, bool) { return "a", true }}
-		transport.Handle(s, askLinks, func(ctx context.Context, _ string, said linksOut) (_ struct{}, err error) {
-			w := told{node, said, make(chan error)}
+		transport.Handle(s, linksRPC, func(ctx context.Context, _ string, report linkReport) (_ struct{}, err error) {
+			w := told{node, report, make(chan error)}
 			select {
 			case words <- w:
 			case <-t.Context().Done():
@@ -52,20 +52,20 @@ func cabled(t *testing.T) (l *LinkState, words chan told, out *[]netip.Addr) {
 	}}
 	t.Cleanup(n.Links.Close)
 	out = new([]netip.Addr)
-	l = NewLinkState(LinkConfig{Net: n, Process: "one", Clock: clock.Now,
-		Out: func() ([]netip.Addr, error) { return *out, nil }})
+	l = NewLinkMonitor(LinkConfig{Net: n, Process: "one", Clock: clock.Now,
+		DownAddresses: func() ([]netip.Addr, error) { return *out, nil }})
 	return l, words, out
 }
 
 // say is what the node has to say after an event of the kernel; false: nothing.
-func (c *LinkState) news(t *testing.T) (linksOut, bool) {
+func (c *LinkMonitor) news(t *testing.T) (linkReport, bool) {
 	t.Helper()
-	c.Follow()
+	c.Check()
 	select {
 	case <-c.wake:
-		return c.said, true
+		return c.local, true
 	default:
-		return linksOut{}, false
+		return linkReport{}, false
 	}
 }
 
@@ -83,17 +83,17 @@ func TestWhatANodeSaysOfItsCables(t *testing.T) {
 		t.Error("it speaks of an address at which nobody calls it")
 	}
 	*out = []netip.Addr{first, docker}
-	said, any := c.news(t)
-	if !any || len(said.Out) != 1 || said.Out[0] != first {
-		t.Errorf("said %+v, %v", said, any)
+	report, any := c.news(t)
+	if !any || len(report.Down) != 1 || report.Down[0] != first {
+		t.Errorf("said %+v, %v", report, any)
 	}
 	if _, any := c.news(t); any {
 		t.Error("it says the same again")
 	}
 	*out = nil
 	back, any := c.news(t)
-	if !any || len(back.Out) != 0 || back.Seq <= said.Seq || back.Boot != said.Boot {
-		t.Errorf("said %+v after %+v", back, said)
+	if !any || len(back.Down) != 0 || back.Seq <= report.Seq || back.Process != report.Process {
+		t.Errorf("said %+v after %+v", back, report)
 	}
 }
 
@@ -101,14 +101,14 @@ func TestWhatANodeSaysOfItsCables(t *testing.T) {
 func TestAPeerIsToldOfCablesUntilItHears(t *testing.T) {
 	t.Parallel()
 	l, words, _ := cabled(t)
-	said := linksOut{Boot: "x", Seq: 1, Out: []netip.Addr{netip.MustParseAddr("198.18.0.1")}}
+	report := linkReport{Process: "x", Seq: 1, Down: []netip.Addr{netip.MustParseAddr("198.18.0.1")}}
 	for name, answer := range map[string]error{"it hears": nil, "it is too old to": transport.ErrUnknown} {
 		t.Run(name, func(t *testing.T) {
 			done := make(chan struct{})
-			go func() { defer close(done); l.tell(t.Context(), "b", said) }()
+			go func() { defer close(done); l.send(t.Context(), "b", report) }()
 			<-words // lost
 			w := <-words
-			if w.node != "b" || w.said.Seq != 1 || len(w.said.Out) != 1 {
+			if w.node != "b" || w.said.Seq != 1 || len(w.said.Down) != 1 {
 				t.Errorf("told %+v", w)
 			}
 			w.answer <- answer
@@ -127,9 +127,9 @@ func TestAPeerIsToldOfCablesUntilItHears(t *testing.T) {
 func TestAnOldWordAboutCablesIsNoNews(t *testing.T) {
 	t.Parallel()
 	l, _, _ := cabled(t)
-	hear := func(boot string, seq uint64) linksOut {
-		l.hear("b", linksOut{Boot: boot, Seq: seq})
-		return l.heard["b"]
+	hear := func(boot string, seq uint64) linkReport {
+		l.handleReport("b", linkReport{Process: boot, Seq: seq})
+		return l.peers["b"]
 	}
 	for _, c := range []struct {
 		boot string
@@ -137,8 +137,8 @@ func TestAnOldWordAboutCablesIsNoNews(t *testing.T) {
 		want string
 	}{{"x", 2, "x"}, {"x", 1, "x"}, {"y", 1, "y"}} {
 		got := hear(c.boot, c.seq)
-		if got.Boot != c.want || got.Boot == "x" && got.Seq != 2 {
-			t.Errorf("after %s %d it goes by %s %d", c.boot, c.seq, got.Boot, got.Seq)
+		if got.Process != c.want || got.Process == "x" && got.Seq != 2 {
+			t.Errorf("after %s %d it goes by %s %d", c.boot, c.seq, got.Process, got.Seq)
 		}
 	}
 }

@@ -16,59 +16,59 @@ import (
 )
 
 const (
-	spareEvery = 5 * time.Second // between two checks of the other nodes' addresses
-	spareTries = 3               // that must all fail
-	spareNamed = 4               // addresses that a warning names
+	redundancyCheckInterval = 5 * time.Second // between two checks of the other nodes' addresses
+	routeFailureThreshold   = 3               // that must all fail
+	maxRoutesInWarning      = 4               // addresses that a warning names
 )
 
-// Spares notices when another node answers at some of its addresses only, or when this one has lost an address. The
+// RedundancyMonitor notices when another node answers at some of its addresses only, or when this one has lost an address. The
 // cluster goes on over the others, so nobody would see that a network is out before the last one fails, too.
 //
 // An address counts only once it has answered: a cable between two nodes leads nowhere from a third one.
-type Spares struct {
-	Own       []netip.Addr                                // of this node, by had.toml
+type RedundancyMonitor struct {
+	localIPs  []netip.Addr                                // of this node, by had.toml
 	Others    func() []string                             // nodes
 	Addresses func(node string) []string                  // HOST:PORT
 	Used      func(node string) string                    // the one in use, or where it calls from; empty: no answer
 	Ask       func(ctx context.Context, way string) error // NODE@HOST:PORT
 	Keep      func(ways map[string]bool)                  // ends the connections to all others
-	News      func()                                      // Warnings have changed; must not wait
+	onChange  func()                                      // Warnings have changed; must not wait
 
-	failed map[string]int // failures in a row of the addresses that have answered; of the loop only
-	mu     sync.Mutex
-	silent []string     // sorted
-	absent []netip.Addr // those of Own that are on no interface
+	failures    map[string]int // failures in a row of the addresses that have answered; of the loop only
+	mu          sync.Mutex
+	unreachable []string     // sorted
+	absent      []netip.Addr // those of Own that are on no interface
 }
 
 // newSpares watches the addresses of the nodes that n is connected to.
-func newSpares(n *Network) *Spares {
+func newSpares(n *Network) *RedundancyMonitor {
 	known := n.cfg.Directory
-	return &Spares{Own: known.IPs, Others: known.Others, Addresses: known.Recorded, News: n.cfg.News,
-		Keep: n.Sides.Keep,
+	return &RedundancyMonitor{localIPs: known.IPs, Others: known.OtherNodes, Addresses: known.RecordedAddresses, onChange: n.cfg.OnChange,
+		Keep: n.Alternates.Keep,
 		Used: func(node string) string {
 			if c := n.Links.Conn(node); c != nil {
 				return c.RemoteAddr().String()
 			}
 			return ""
 		},
-		Ask: func(ctx context.Context, way string) error {
-			_, err := transport.Ask(ctx, n.Sides, way, askHello, struct{}{}, callTime)
+		Ask: func(ctx context.Context, route string) error {
+			_, err := transport.Ask(ctx, n.Alternates, route, helloRPC, struct{}{}, rpcTimeout)
 			return err
 		}}
 }
 
-// Loop checks until ctx ends.
-func (s *Spares) Loop(ctx context.Context) {
-	for clock.Sleep(ctx, spareEvery) {
+// Run checks until ctx ends.
+func (s *RedundancyMonitor) Run(ctx context.Context) {
+	for clock.Sleep(ctx, redundancyCheckInterval) {
 		s.check(ctx)
 	}
 }
 
 // check asks every other node at each address that is not in use.
-func (s *Spares) check(ctx context.Context) {
-	was, silent := s.failed, []string(nil)
-	s.failed = map[string]int{}
-	ways := map[string]bool{}
+func (s *RedundancyMonitor) check(ctx context.Context) {
+	was, silent := s.failures, []string(nil)
+	s.failures = map[string]int{}
+	routes := map[string]bool{}
 	for _, node := range s.Others() {
 		used, addresses := s.Used(node), s.Addresses(node)
 		if len(addresses) < 2 {
@@ -76,13 +76,13 @@ func (s *Spares) check(ctx context.Context) {
 		}
 		some, dead := false, []string(nil)
 		for _, a := range addresses {
-			way := node + "@" + a
-			ways[way] = true
-			failures, answered := was[way]
+			route := node + "@" + a
+			routes[route] = true
+			failures, answered := was[route]
 			switch {
 			case used == "": // the node is away, which says nothing about a network
 				failures = 0
-			case a == used || s.Ask(ctx, way) == nil:
+			case a == used || s.Ask(ctx, route) == nil:
 				failures, answered, some = 0, true, true
 			default:
 				failures++
@@ -90,28 +90,28 @@ func (s *Spares) check(ctx context.Context) {
 			if !answered {
 				continue
 			}
-			if s.failed[way] = failures; failures >= spareTries {
-				dead = append(dead, way)
+			if s.failures[route] = failures; failures >= routeFailureThreshold {
+				dead = append(dead, route)
 			}
 		}
 		if some { // else no network is out: its port is closed, and it calls the others; see controller.Ports
 			silent = append(silent, dead...)
 		}
 	}
-	s.Keep(ways)
+	s.Keep(routes)
 	slices.Sort(silent)
-	absent := netutil.MissingAddresses(s.Own)
+	absent := netutil.MissingAddresses(s.localIPs)
 	s.mu.Lock()
-	news := !slices.Equal(s.silent, silent) || !slices.Equal(s.absent, absent)
-	s.silent, s.absent = silent, absent
+	news := !slices.Equal(s.unreachable, silent) || !slices.Equal(s.absent, absent)
+	s.unreachable, s.absent = silent, absent
 	s.mu.Unlock()
 	if news && ctx.Err() == nil {
-		s.News()
+		s.onChange()
 	}
 }
 
 // Warnings names the addresses that this node has lost, and those at which others no longer answer.
-func (s *Spares) Warnings() (out []string) {
+func (s *RedundancyMonitor) Warnings() (out []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.absent) > 0 {
@@ -119,12 +119,12 @@ func (s *Spares) Warnings() (out []string) {
 			"machine got another address, write that to `addresses` in had.toml and restart had; else give it back")
 	}
 	var where []string
-	for i, way := range s.silent {
-		if i == spareNamed {
-			where = append(where, fmt.Sprintf("%d more", len(s.silent)-i))
+	for i, route := range s.unreachable {
+		if i == maxRoutesInWarning {
+			where = append(where, fmt.Sprintf("%d more", len(s.unreachable)-i))
 			break
 		}
-		node, addr, _ := strings.Cut(way, "@")
+		node, addr, _ := strings.Cut(route, "@")
 		where = append(where, node+" at "+addr)
 	}
 	if len(where) == 0 {

@@ -11,18 +11,18 @@ import (
 // The cluster goes on over the other network, so only a warning shows that the next failure separates the nodes.
 func TestANetworkThatIsOutIsToldWhileTheOtherOneServes(t *testing.T) {
 	used, out, news := "10.0.0.2:7400", map[string]bool{"b@10.0.9.2:7400": true}, 0
-	s := &Spares{Others: func() []string { return []string{"b"} }, News: func() { news++ }, Keep: func(map[string]bool) {},
+	s := &RedundancyMonitor{Others: func() []string { return []string{"b"} }, onChange: func() { news++ }, Keep: func(map[string]bool) {},
 		Used:      func(string) string { return used },
 		Addresses: func(string) []string { return []string{"10.0.0.2:7400", "10.0.1.2:7400", "10.0.9.2:7400"} },
-		Ask: func(_ context.Context, way string) error {
-			if out[way] {
+		Ask: func(_ context.Context, route string) error {
+			if out[route] {
 				return errors.New("no answer")
 			}
 			return nil
 		}}
 	want := func(when, address string) {
 		t.Helper()
-		for range spareTries {
+		for range routeFailureThreshold {
 			s.check(t.Context())
 		}
 		text := strings.Join(s.Warnings(), "\n")
@@ -52,8 +52,8 @@ func TestANetworkThatIsOutIsToldWhileTheOtherOneServes(t *testing.T) {
 
 // A machine that got another address by DHCP calls the others, but nobody can call it: that is no matter of firewalls.
 func TestAnAddressThatTheMachineLostIsNamed(t *testing.T) {
-	s := &Spares{Own: []netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("192.0.2.1")},
-		Others: func() []string { return nil }, News: func() {}, Keep: func(map[string]bool) {}}
+	s := &RedundancyMonitor{localIPs: []netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("192.0.2.1")},
+		Others: func() []string { return nil }, onChange: func() {}, Keep: func(map[string]bool) {}}
 	s.check(t.Context())
 	if text := strings.Join(s.Warnings(), "\n"); !strings.HasPrefix(text, "no interface has 192.0.2.1, ") {
 		t.Errorf("%q", text)

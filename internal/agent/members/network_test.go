@@ -19,15 +19,15 @@ import (
 // would run commands on the members.
 func TestWhoIsNoMemberHasTheRightsOfAWitness(t *testing.T) {
 	d := &Directory{id: identity.Identity{Name: "a", Role: cluster.RoleMember},
-		kept: identity.Peers{Index: 1, Nodes: map[string]cluster.NodeState{"b": {Role: cluster.RoleMember},
+		saved: identity.Peers{Index: 1, Nodes: map[string]cluster.NodeState{"b": {Role: cluster.RoleMember},
 			"w": {Role: cluster.RoleWitness}}}}
 	for node, want := range map[string]bool{"a": false, "b": false, "w": true, "removed": true, "guest": true} {
-		if got := d.Witness(node); got != want {
+		if got := d.IsWitness(node); got != want {
 			t.Errorf("%s: %t", node, got)
 		}
 	}
 	d.Guest = func(node string) bool { return node == "guest" }
-	if d.Witness("guest") || !d.Witness("removed") {
+	if d.IsWitness("guest") || !d.IsWitness("removed") {
 		t.Error("a member that was admitted while this node was away is none")
 	}
 }
@@ -50,7 +50,7 @@ func TestNoNodeFillsTheLogWithItsLinks(t *testing.T) {
 	l, _, _ := cabled(t)
 	l.Net.cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
 	for seq := range uint64(100) {
-		l.hear("w", linksOut{Seq: seq, Out: []netip.Addr{netip.IPv6Loopback().WithZone(strings.Repeat("x", 40_000))}})
+		l.handleReport("w", linkReport{Seq: seq, Down: []netip.Addr{netip.IPv6Loopback().WithZone(strings.Repeat("x", 40_000))}})
 	}
 	if log.Len() == 0 || log.Len() > 2000 {
 		t.Errorf("%d bytes", log.Len())
@@ -60,20 +60,20 @@ func TestNoNodeFillsTheLogWithItsLinks(t *testing.T) {
 func TestAWitnessHasToAnswerAtTheAddressThatItClaims(t *testing.T) {
 	const former, other = "127.0.0.1:1", "127.0.0.2:1" // nobody listens
 	for first, believed := range map[string]bool{former: true, other: false} {
-		d := &Directory{kept: identity.Peers{Index: 1, Nodes: map[string]cluster.NodeState{
+		d := &Directory{saved: identity.Peers{Index: 1, Nodes: map[string]cluster.NodeState{
 			"w": {Role: cluster.RoleWitness, Addresses: []string{former, other}}}}}
 		n := &Network{cfg: Config{Directory: d}, Dialer: &transport.Dialer{Credentials: &pki.Credentials{}}}
 		n.Links = &transport.Links{Dial: func(context.Context, string) (net.Conn, error) {
 			near, far := net.Pipe()
 			s := &transport.Server{Who: func(net.Conn) (string, bool) { return "a", true }}
-			transport.Handle(s, askAddresses, func(context.Context, string, struct{}) ([]string, error) {
+			transport.Handle(s, addressesRPC, func(context.Context, string, struct{}) ([]string, error) {
 				return []string{first}, nil
 			})
 			go s.Conn(t.Context(), far)
 			return near, nil
 		}}
 		t.Cleanup(n.Links.Close)
-		if _, err := n.Addresses(t.Context(), "w"); (err == nil) != believed {
+		if _, err := n.QueryAddresses(t.Context(), "w"); (err == nil) != believed {
 			t.Errorf("%s: %v", first, err)
 		}
 	}

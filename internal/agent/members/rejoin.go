@@ -13,33 +13,33 @@ import (
 	"hacluster/internal/text"
 )
 
-// Right is the right by which a node is admitted.
-type Right struct {
+// Grant is the right by which a node is admitted.
+type Grant struct {
 	Token    string // id of the token to spend
 	Replaces string // former identity of the member of that name; empty: the name is new
 }
 
 // Admit decides whether a node may be admitted, and by what right.
-func (s *Joins) Admit(st cluster.State, j api.Join) (a Right, refusal *api.Error) {
-	var kept cluster.Token
-	if a.Token, kept, refusal = s.checkToken(st, j); refusal != nil {
+func (s *Registrar) Admit(st cluster.State, j api.Join) (a Grant, refusal *api.Error) {
+	var stored cluster.Token
+	if a.Token, stored, refusal = s.checkToken(st, j); refusal != nil {
 		return a, refusal
 	}
 	old, member := st.Nodes[j.Name]
-	back := member && kept.Rejoin == j.Name
-	if refusal := s.checkName(st, j, back); refusal != nil {
+	isRejoin := member && stored.Rejoin == j.Name
+	if refusal := s.checkName(st, j, isRejoin); refusal != nil {
 		return a, refusal
 	}
-	if !back || old.ID == j.ID {
+	if !isRejoin || old.ID == j.ID {
 		return a, nil
 	}
 	a.Replaces = old.ID
-	return a, cmp.Or(s.Controller.Members.Spared(j.Name), s.checkGone(st, j.Name))
+	return a, cmp.Or(s.Controller.Members.Spared(j.Name), s.checkOldIdentityGone(st, j.Name))
 }
 
-// checkGone refuses while the former identity may still hold a lease: it sends heartbeats, or its groups have not been
+// checkOldIdentityGone refuses while the former identity may still hold a lease: it sends heartbeats, or its groups have not been
 // taken over.
-func (s *Joins) checkGone(st cluster.State, name string) *api.Error {
+func (s *Registrar) checkOldIdentityGone(st cluster.State, name string) *api.Error {
 	silent, seen, ok := s.Controller.Silence(name)
 	limit := 2 * s.Timing().Suspect
 	switch {
@@ -70,9 +70,9 @@ func (s *Joins) checkGone(st cluster.State, name string) *api.Error {
 	return nil
 }
 
-// detach removes the former identity's vote. That comes first: from then on no majority counts votes that were lost
+// removeOldVoter removes the former identity's vote. That comes first: from then on no majority counts votes that were lost
 // with the disk, and the name is free in the Raft group. A second try repeats it.
-func (s *Joins) detach(ctx context.Context, name string) error {
+func (s *Registrar) removeOldVoter(ctx context.Context, name string) error {
 	if err := s.Controller.Members.Remove(ctx, name); err != nil {
 		return api.Errorf(api.CodeNoQuorum,
 			"bring a majority of the other nodes up, then try again; if they are gone for good see hactl quorum force",
@@ -82,7 +82,7 @@ func (s *Joins) detach(ctx context.Context, name string) error {
 }
 
 // command is the one entry that makes the node a member.
-func (a Right) command(j api.Join) cluster.Command {
+func (a Grant) command(j api.Join) cluster.Command {
 	c := cluster.Command{Kind: cluster.CmdNode, Node: j.Name,
 		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: j.ID, Role: j.Role, Addresses: j.Addresses,
 			Gossip: j.Gossip, Version: j.Version}},

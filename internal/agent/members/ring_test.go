@@ -52,22 +52,22 @@ func TestAnInterruptedReplacementOfKeysIsFinished(t *testing.T) {
 		}
 	}
 	must(writeKeys(cfg.TLS, made()))
-	r, err := OpenRing(cfg, cluster.RoleMember)
+	r, err := OpenKeyStore(cfg, cluster.RoleMember)
 	must(err)
 	next := made()
-	must(r.keep(next))
-	if r, err = OpenRing(cfg, cluster.RoleMember); err != nil || r.Authority() == next.fingerprint() {
+	must(r.stage(next))
+	if r, err = OpenKeyStore(cfg, cluster.RoleMember); err != nil || r.CAFingerprint() == next.fingerprint() {
 		t.Fatalf("it goes by keys that are not in force (%v)", err)
 	}
-	next.InForce = true
-	must(r.keep(next))
+	next.Committed = true
+	must(r.stage(next))
 	for _, file := range []string{cfg.TLS.CA, cfg.TLS.Cert, cfg.TLS.GossipKey} {
 		must(os.WriteFile(file, nil, 0o600))
 	}
-	r, err = OpenRing(cfg, cluster.RoleMember)
+	r, err = OpenKeyStore(cfg, cluster.RoleMember)
 	must(err)
-	if r.Authority() != next.fingerprint() || string(r.Gossip()) != string(next.Gossip) || len(r.Seals()) != 2 {
-		t.Errorf("authority %s, want %s; %d seals", r.Authority(), next.fingerprint(), len(r.Seals()))
+	if r.CAFingerprint() != next.fingerprint() || string(r.GossipKey()) != string(next.Gossip) || len(r.Seals()) != 2 {
+		t.Errorf("authority %s, want %s; %d seals", r.CAFingerprint(), next.fingerprint(), len(r.Seals()))
 	}
 	if _, err := os.Stat(filepath.Join(cfg.DataDir, identity.NextKeys)); !os.IsNotExist(err) {
 		t.Errorf("%s is left: %v", identity.NextKeys, err)
@@ -81,20 +81,20 @@ func TestKeysThatDoNotBelongTogetherAreNotTaken(t *testing.T) {
 	if err := writeKeys(cfg.TLS, old); err != nil {
 		t.Fatal(err)
 	}
-	r, err := OpenRing(cfg, cluster.RoleMember)
+	r, err := OpenKeyStore(cfg, cluster.RoleMember)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for name, wrong := range map[string]keyring{"no key": {CA: next.CA, Cert: next.Cert, Gossip: next.Gossip},
 		"another certificate": {CA: next.CA, CAKey: next.CAKey, Cert: old.Cert, Gossip: next.Gossip}} {
-		if err := r.take(wrong); err == nil {
+		if err := r.install(wrong); err == nil {
 			t.Errorf("%s: taken", name)
 		}
-		if _, err := OpenRing(cfg, cluster.RoleMember); err != nil {
+		if _, err := OpenKeyStore(cfg, cluster.RoleMember); err != nil {
 			t.Errorf("%s: the node cannot start again: %v", name, err)
 		}
 	}
-	if err := r.take(next); err != nil || r.Authority() != next.fingerprint() {
+	if err := r.install(next); err != nil || r.CAFingerprint() != next.fingerprint() {
 		t.Errorf("the right ones: %v", err)
 	}
 }
@@ -102,11 +102,11 @@ func TestKeysThatDoNotBelongTogetherAreNotTaken(t *testing.T) {
 // The unit of the agent may protect /etc. Then the node keeps its keys, goes on with them, and says why.
 func TestKeysThatCannotBeWrittenAreNotTaken(t *testing.T) {
 	gone := filepath.Join(t.TempDir(), "gone", "ca.crt")
-	r := &Ring{cfg: config.Node{DataDir: t.TempDir(), TLS: config.TLSFiles{CA: gone}}}
-	if err := r.take(keyring{}); err == nil || !slices.Equal(r.Warnings(), []string{err.Error()}) {
+	r := &KeyStore{cfg: config.Node{DataDir: t.TempDir(), TLS: config.TLSFiles{CA: gone}}}
+	if err := r.install(keyring{}); err == nil || !slices.Equal(r.Warnings(), []string{err.Error()}) {
 		t.Errorf("%v, warnings %q", err, r.Warnings())
 	}
-	if _, err := loadKeys(r.cfg.DataDir); err == nil {
+	if _, err := loadStagedKeys(r.cfg.DataDir); err == nil {
 		t.Error("the next start would try to write them, and fail")
 	}
 }

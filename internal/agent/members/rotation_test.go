@@ -42,13 +42,13 @@ func TestKeysThatWereReplacedAreNotFetched(t *testing.T) {
 	if err := writeKeys(cfg.TLS, made()); err != nil {
 		t.Fatal(err)
 	}
-	ring, err := OpenRing(cfg, cluster.RoleMember)
+	ring, err := OpenKeyStore(cfg, cluster.RoleMember)
 	if err != nil {
 		t.Fatal(err)
 	}
 	theCluster := &inForce{}
 	theCluster.st.Keys, theCluster.st.Nodes = "former", map[string]cluster.NodeState{"b": {}}
-	theCluster.log.Keys = ring.Authority()
+	theCluster.log.Keys = ring.CAFingerprint()
 	links := &transport.Links{Dial: func(_ context.Context, node string) (net.Conn, error) {
 		t.Errorf("%s was asked", node)
 		return nil, errors.ErrUnsupported
@@ -56,7 +56,7 @@ func TestKeysThatWereReplacedAreNotFetched(t *testing.T) {
 	defer links.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	(&Rotation{Ring: ring, Raft: theCluster, Links: links, Log: slog.New(slog.DiscardHandler)}).Follow(ctx)
+	(&Rotation{Keys: ring, Raft: theCluster, Links: links, Log: slog.New(slog.DiscardHandler)}).Run(ctx)
 }
 
 // Several administrators may replace the keys at once. New keys are only on the disk of the node that made them, until
@@ -66,15 +66,15 @@ func TestKeysAreOnDiskUntilTheirDecisionIsTaken(t *testing.T) {
 	if err := writeKeys(cfg.TLS, made()); err != nil {
 		t.Fatal(err)
 	}
-	ring, err := OpenRing(cfg, cluster.RoleMember)
+	ring, err := OpenKeyStore(cfg, cluster.RoleMember)
 	if err != nil {
 		t.Fatal(err)
 	}
 	theCluster := &inForce{}
-	r := &Rotation{Ring: ring, Raft: theCluster, Rekey: func([]byte) error { return nil }, Log: slog.New(slog.DiscardHandler),
+	r := &Rotation{Keys: ring, Raft: theCluster, Rekey: func([]byte) error { return nil }, Log: slog.New(slog.DiscardHandler),
 		Commit: func(_ context.Context, cmd cluster.Command) error {
 			time.Sleep(time.Millisecond) // a round trip
-			if k, err := loadKeys(cfg.DataDir); err != nil || k.fingerprint() != cmd.ID {
+			if k, err := loadStagedKeys(cfg.DataDir); err != nil || k.fingerprint() != cmd.ID {
 				t.Errorf("decided on keys that are on no disk: %v", err)
 			}
 			theCluster.mu.Lock()
@@ -86,13 +86,13 @@ func TestKeysAreOnDiskUntilTheirDecisionIsTaken(t *testing.T) {
 	for range 8 {
 		next := made()
 		all.Go(func() {
-			if err := r.decide(t.Context(), next); err != nil {
+			if err := r.stageAndCommit(t.Context(), next); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 	all.Wait()
-	if made, err := r.takeOwn(theCluster.st.Keys); !made || err != nil {
+	if made, err := r.installStaged(theCluster.st.Keys); !made || err != nil {
 		t.Errorf("the keys in force are lost: %v", err)
 	}
 }
@@ -103,21 +103,21 @@ func TestOtherKeysAreNoAnswer(t *testing.T) {
 	if err := writeKeys(cfg.TLS, made()); err != nil {
 		t.Fatal(err)
 	}
-	ring, err := OpenRing(cfg, cluster.RoleMember)
+	ring, err := OpenKeyStore(cfg, cluster.RoleMember)
 	if err != nil {
 		t.Fatal(err)
 	}
 	theCluster, other, log := &inForce{}, made(), slog.New(slog.DiscardHandler)
 	theCluster.st.Keys, theCluster.st.Nodes = "wanted", map[string]cluster.NodeState{"b": {}}
 	liar := &transport.Server{Who: func(net.Conn) (string, bool) { return "a", true }}
-	transport.Handle(liar, askKeys, func(context.Context, string, keysAsk) (keyring, error) { return other, nil })
+	transport.Handle(liar, keysRPC, func(context.Context, string, keysRequest) (keyring, error) { return other, nil })
 	links := &transport.Links{Dial: func(context.Context, string) (net.Conn, error) {
 		here, there := net.Pipe()
 		go liar.Conn(t.Context(), there)
 		return here, nil
 	}}
 	defer links.Close()
-	err = (&Rotation{Ring: ring, Raft: theCluster, Links: links, Log: log}).fetch(t.Context(), "wanted")
+	err = (&Rotation{Keys: ring, Raft: theCluster, Links: links, Log: log}).fetch(t.Context(), "wanted")
 	if err == nil || !strings.Contains(err.Error(), "other keys") {
 		t.Errorf("got %v", err)
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // AddUser makes the certificate of a user, whose key the cluster admits from then on.
-func (s *Joins) AddUser(ctx context.Context, w api.Write) (api.Reply, error) {
+func (s *Registrar) AddUser(ctx context.Context, w api.Write) (api.Reply, error) {
 	id, err := pki.RequestID(w.CSR, w.User)
 	if err != nil {
 		return api.Reply{}, api.Errorf(api.CodeInvalid, "use `hactl user add`", "%v", err)
@@ -27,13 +27,13 @@ func (s *Joins) AddUser(ctx context.Context, w api.Write) (api.Reply, error) {
 			user.Nodes = append(user.Nodes, n.ID)
 		}
 	}
-	keys := s.Ring.now.Load()
+	keys := s.Keys.current.Load()
 	cert, err := keys.ca.IssueUser(w.CSR, user)
 	if err != nil {
 		return api.Reply{}, api.Errorf(api.CodeInvalid, "choose another name", "%v", err)
 	}
 	reply := api.Reply{Message: fmt.Sprintf("user %s has the role %s", w.User, w.UserRole),
-		Cert: slices.Concat(cert, keys.cert)}
+		Cert: slices.Concat(cert, keys.caCert)}
 	return reply, s.Controller.Orders.Carry(ctx, w, cluster.Command{Kind: cluster.CmdUser, ID: w.User,
 		Admission: cluster.Admission{User: &cluster.User{ID: id, Role: string(w.UserRole), Made: time.Now()}},
 		Reason:    cluster.Reason{Rule: cluster.RuleNode, Text: reply.Message}})
@@ -41,11 +41,11 @@ func (s *Joins) AddUser(ctx context.Context, w api.Write) (api.Reply, error) {
 
 // SetPassword lets a user sign in to the console by a password. The cluster never sees it: hactl sends what argon2id
 // makes of it.
-func (s *Joins) SetPassword(ctx context.Context, w api.Write) (api.Reply, error) {
+func (s *Registrar) SetPassword(ctx context.Context, w api.Write) (api.Reply, error) {
 	if err := secret.ValidateHash(w.Password); err != nil {
 		return api.Reply{}, api.Errorf(api.CodeInvalid, "use `hactl user passwd`", "this is no password: %v", err)
 	}
-	user, err := s.user(w.User)
+	user, err := s.lookUpUser(w.User)
 	if err != nil {
 		return api.Reply{}, err
 	}
@@ -56,7 +56,7 @@ func (s *Joins) SetPassword(ctx context.Context, w api.Write) (api.Reply, error)
 		Reason:    cluster.Reason{Rule: cluster.RuleNode, Text: reply.Message}})
 }
 
-func (s *Joins) user(name string) (cluster.User, error) {
+func (s *Registrar) lookUpUser(name string) (cluster.User, error) {
 	user, known := s.Raft.State().Users[name]
 	if !known {
 		return user, api.Errorf(api.CodeNotFound, "`hactl user list` lists them", "there is no user %q", name)
@@ -65,8 +65,8 @@ func (s *Joins) user(name string) (cluster.User, error) {
 }
 
 // RemoveUser makes the cluster refuse a user.
-func (s *Joins) RemoveUser(ctx context.Context, w api.Write) (api.Reply, error) {
-	if _, err := s.user(w.User); err != nil {
+func (s *Registrar) RemoveUser(ctx context.Context, w api.Write) (api.Reply, error) {
+	if _, err := s.lookUpUser(w.User); err != nil {
 		return api.Reply{}, err
 	}
 	reply := api.Reply{Message: "user " + w.User + " is removed; the certificate is refused from now on, and so are " +

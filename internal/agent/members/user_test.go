@@ -16,7 +16,7 @@ func TestAUserThatThereIsNotIsLookedFor(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &Joins{Raft: replicated(cluster.State{})}
+	s := &Registrar{Raft: replicated(cluster.State{})}
 	for _, order := range []func(context.Context, api.Write) (api.Reply, error){s.RemoveUser, s.SetPassword} {
 		_, err := order(t.Context(), api.Write{About: api.About{NewUser: api.NewUser{User: "ana", Password: kept}}})
 		if err == nil || !strings.Contains(api.AsError(err).Hint, "hactl user list") {
