@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"hacluster/internal/backoff"
 )
 
 // Fold is the known health of one resource: a value, changed only by building a new one, without a clock. The
@@ -64,7 +66,9 @@ const longestShort = 3
 
 // graceEnd is when a start takes too long. The time doubles with each start that ended for that reason: the service may
 // only be slow, and would otherwise be killed for ever.
-func (f Fold) graceEnd() time.Time { return f.started.Add(f.grace << min(f.short, longestShort)) }
+func (f Fold) graceEnd() time.Time {
+	return f.started.Add(backoff.WithMaxDoublings(f.grace, longestShort).Delay(f.short))
+}
 
 // Ready reports whether the service has come up since the start: it has passed a probe, or still answered one when its
 // grace was over. A probe of its process or of another machine passes at once, so it counts only if no other is
@@ -282,7 +286,7 @@ func (f Fold) SilentUntil(limit time.Duration) (end time.Time) {
 		if p.source == FromSystem || p.source == FromElsewhere || !p.condemned || p.doubtful() || p.silence.IsZero() {
 			continue
 		}
-		until := f.silentSince(p).Add(limit << min(p.vain, longestVain))
+		until := f.silentSince(p).Add(backoff.WithMaxDoublings(limit, longestVain).Delay(p.vain))
 		if end.IsZero() || until.Before(end) {
 			end = until
 		}
@@ -302,7 +306,7 @@ func (f Fold) BlockedUntil(limit time.Duration) (end time.Time) {
 		if p.source == FromSystem || p.aside() || !p.condemned || p.doubtful() || !unanswered {
 			continue
 		}
-		if until := p.ill.Add(limit << min(p.missed, longestVain)); end.IsZero() || until.Before(end) {
+		if until := p.ill.Add(backoff.WithMaxDoublings(limit, longestVain).Delay(p.missed)); end.IsZero() || until.Before(end) {
 			end = until
 		}
 	}

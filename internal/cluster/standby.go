@@ -1,6 +1,10 @@
 package cluster
 
-import "time"
+import (
+	"time"
+
+	"hacluster/internal/backoff"
+)
 
 // The history tells when a hot standby fails, and when it is ready again: until then a failure of the owner is an
 // outage. The newest event about a standby is the memory of this: a standby without one counts as ready.
@@ -56,7 +60,7 @@ func (s State) StandbyHistories(now time.Time) map[StandbyOf]StandbyHistory {
 				t.events++
 			}
 			if t.Next = e.Time; t.events > 1 {
-				t.Next = e.Time.Add(min(firstFlap<<min(t.events-2, 10), LongestFlap))
+				t.Next = e.Time.Add(backoff.Policy{Initial: firstFlap, Max: LongestFlap}.Delay(t.events - 2))
 			}
 			told[of] = t
 		}

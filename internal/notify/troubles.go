@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"hacluster/internal/backoff"
 )
 
 const (
@@ -44,7 +46,7 @@ func (t *troubles) note(err error, leads bool, now time.Time) (gone bool) {
 		t.failed, t.next, t.missed = 0, time.Time{}, leads
 		return true
 	}
-	t.next = now.Add(min(firstPause<<min(t.failed-1, 10), longestPause))
+	t.next = now.Add(backoff.Policy{Initial: firstPause, Max: longestPause}.Delay(t.failed - 1))
 	return false
 }
 

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/backoff"
+
 	"golang.org/x/sys/unix"
 
 	"hacluster/internal/clock"
@@ -65,7 +67,8 @@ func SystemdCgroup() string { return strings.TrimSuffix(systemdCgroupOf(1), "/in
 
 // KillService kills all processes in the cgroup of a service until the kernel reports it as empty, or ctx ends.
 func KillService(ctx context.Context, unit string) error {
-	for wait := time.Millisecond; ; wait = min(2*wait, 25*time.Millisecond) {
+	delays := backoff.Policy{Initial: time.Millisecond, Max: 25 * time.Millisecond}
+	for wait := delays.Initial; ; wait = delays.Next(wait) {
 		dirs, err := ServiceCgroups(unit)
 		if err != nil {
 			return err

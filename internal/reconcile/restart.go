@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/backoff"
+
 	"hacluster/internal/cluster"
 )
 
@@ -61,7 +63,7 @@ func (r *reconciler) pause(res cluster.ResourcePolicy, lr Resource) time.Duratio
 		if at.Before(owned) || next.Sub(at) >= short || pause >= longestPause {
 			break
 		}
-		pause = max(2*pause, 100*time.Millisecond)
+		pause = backoff.Policy{Initial: 100 * time.Millisecond, Max: backoff.Unlimited}.Next(pause)
 		next, short = at, cluster.SteadyAfter+longestPause // the time between two restarts includes a pause
 	}
 	return min(pause, max(longestPause, res.RestartDelay))

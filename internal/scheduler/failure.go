@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/backoff"
+
 	"hacluster/internal/cluster"
 )
 
@@ -240,11 +242,7 @@ func bypassed(g cluster.GroupPolicy, r cluster.GroupReport) bool {
 
 // rest is the pause after that many unsuccessful rounds.
 func rest(g cluster.GroupPolicy, rounds int) time.Duration {
-	rest := firstRest
-	for ; rounds > 0 && rest < g.RetryPeriod; rounds-- {
-		rest *= 2
-	}
-	return min(rest, g.RetryPeriod)
+	return backoff.Policy{Initial: firstRest, Max: g.RetryPeriod}.Delay(rounds)
 }
 
 func (f *failure) failover(to string, c cluster.Command) {

@@ -7,6 +7,8 @@ import (
 	"cmp"
 	"time"
 
+	"hacluster/internal/backoff"
+
 	"hacluster/internal/cluster"
 )
 
@@ -36,11 +38,11 @@ func (v ViewOfFenced) Next(epoch uint64) time.Time {
 	if v.Ended.IsZero() {
 		return time.Time{}
 	}
-	pause := firstPause
-	for i := 1; v.For == epoch && i < v.Failed && pause < maxPause; i++ {
-		pause *= 2
+	doublings := 0
+	if v.For == epoch {
+		doublings = v.Failed - 1
 	}
-	return v.Ended.Add(min(pause, maxPause))
+	return v.Ended.Add(backoff.Policy{Initial: firstPause, Max: maxPause}.Delay(doublings))
 }
 
 // Order is one node to be fenced now.

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/backoff"
+
 	"golang.org/x/sys/unix"
 
 	"hacluster/internal/clock"
@@ -148,7 +150,8 @@ func (f *finder) findUnmanaged(ctx context.Context, b resources.Boundary, maxAge
 func (f *finder) killEscaped(ctx context.Context, b resources.Boundary, known []proc.ID) error {
 	targets := slices.Clone(known)
 	scopes := map[string]bool{} // A session stays a target after the process that identified it has exited.
-	for wait := time.Millisecond; ; wait = min(2*wait, 25*time.Millisecond) {
+	delays := backoff.Policy{Initial: time.Millisecond, Max: 25 * time.Millisecond}
+	for wait := delays.Initial; ; wait = delays.Next(wait) {
 		members, err := f.sessionMembers(ctx, b, known, scopes)
 		for _, p := range members {
 			if !slices.Contains(targets, p) {

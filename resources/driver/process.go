@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"hacluster/internal/backoff"
+
 	"hacluster/internal/clock"
 	"hacluster/internal/proc"
 	"hacluster/resources"
@@ -190,7 +192,8 @@ func (d *process) killAll(ctx context.Context, r Record) error {
 	if r.PID > 0 {
 		known[proc.ID{PID: r.PID, Start: r.Start}] = true
 	}
-	for wait := time.Millisecond; ; wait = min(2*wait, 25*time.Millisecond) {
+	delays := backoff.Policy{Initial: time.Millisecond, Max: 25 * time.Millisecond}
+	for wait := delays.Initial; ; wait = delays.Next(wait) {
 		r.Family().Kill()
 		members, _ := r.Family().Members() // kill the known processes even if the list is incomplete: gone reports that below
 		for _, m := range members {
@@ -225,7 +228,8 @@ func (d *process) killAll(ctx context.Context, r Record) error {
 
 // waitEmpty waits until no process of the start is left or ctx ends.
 func (d *process) waitEmpty(ctx context.Context, r Record) {
-	for wait := 2 * time.Millisecond; ; wait = min(2*wait, 25*time.Millisecond) {
+	delays := backoff.Policy{Initial: 2 * time.Millisecond, Max: 25 * time.Millisecond}
+	for wait := delays.Initial; ; wait = delays.Next(wait) {
 		if ok, err := r.Family().IsEmpty(); err != nil || ok || !clock.Sleep(ctx, wait) {
 			return
 		}

@@ -8,6 +8,8 @@ import (
 	"os"
 	"time"
 
+	"hacluster/internal/backoff"
+
 	sdbus "github.com/coreos/go-systemd/v22/dbus"
 	"golang.org/x/sys/unix"
 
@@ -85,7 +87,8 @@ func (d *Driver) killByBus(ctx context.Context, answered chan<- struct{}) error 
 	if _, err := s.StopUnitContext(ctx, d.unit, stopMode(ctx, s, p), nil); err != nil && !IsNoSuchUnit(err) {
 		d.log.Warn("stop job was refused, killing without it", "err", err)
 	}
-	for wait := 2 * time.Millisecond; ; wait = min(2*wait, 50*time.Millisecond) {
+	delays := backoff.Policy{Initial: 2 * time.Millisecond, Max: 50 * time.Millisecond}
+	for wait := delays.Initial; ; wait = delays.Next(wait) {
 		killErr := s.KillUnitWithTarget(ctx, d.unit, sdbus.All, int32(unix.SIGKILL))
 		if IsNothingToKill(killErr) {
 			killErr = nil

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/backoff"
+
 	sdbus "github.com/coreos/go-systemd/v22/dbus"
 	"github.com/godbus/dbus/v5"
 
@@ -180,7 +182,8 @@ func (d *Driver) stop(ctx context.Context) error {
 		return err
 	}
 	ending := func() bool { return left.exiting && len(left.Procs) == 0 && left.state == "" }
-	for wait := time.Millisecond; ending() && clock.Sleep(ctx, wait); wait *= 2 {
+	delays := backoff.Policy{Initial: time.Millisecond, Max: backoff.Unlimited}
+	for wait := delays.Initial; ending() && clock.Sleep(ctx, wait); wait = delays.Next(wait) {
 		if left, err = d.Left(ctx); err != nil {
 			return err
 		}

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/backoff"
+
 	"github.com/godbus/dbus/v5"
 
 	"hacluster/internal/clock"
@@ -17,7 +19,8 @@ import (
 // been missed. It ends only with ctx.
 func (d *Driver) Watch(ctx context.Context, wake func()) error {
 	quiet := false
-	for wait := 50 * time.Millisecond; ; wait = min(2*wait, 2*time.Second) {
+	delays := backoff.Policy{Initial: 50 * time.Millisecond, Max: 2 * time.Second}
+	for wait := delays.Initial; ; wait = delays.Next(wait) {
 		began := time.Now()
 		err := d.watch(ctx, wake)
 		if ctx.Err() != nil {

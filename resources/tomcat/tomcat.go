@@ -13,6 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"hacluster/internal/backoff"
+
 	"hacluster/internal/clock"
 	"hacluster/internal/java"
 	"hacluster/resources"
@@ -73,7 +75,7 @@ func (d *driver) Start(ctx context.Context, epoch uint64) error {
 	if d.logs.begun && !d.logs.started { // the last start did not end, though it may have been one by hand
 		d.silent = max(d.silent, 1)
 	}
-	patience := d.pending << min(d.silent, mostDoubled) // it may only be slow, and would be killed for ever
+	patience := backoff.WithMaxDoublings(d.pending, mostDoubled).Delay(d.silent) // it may only be slow, and would be killed for ever
 	d.mu.Unlock()
 	defer func() {
 		d.mu.Lock()

@@ -18,7 +18,7 @@ import (
 
 // pure are the packages whose functions are arithmetic on their arguments.
 var pure = []string{"internal/lease", "internal/cluster", "internal/scheduler", "internal/reconcile",
-	"internal/supervisor/deadline", "raft/votes"}
+	"internal/supervisor/deadline", "raft/votes", "internal/backoff", "internal/timefmt"}
 
 // values are packages whose types a pure package may use: plain data.
 var values = []string{"health", "resources"}

@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"hacluster/internal/backoff"
+
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/transport"
@@ -200,7 +202,7 @@ func (p *tellee) knows(l List) bool {
 func (t *Teller) tellOne(ctx context.Context, p *tellee, lists []List) {
 	for _, l := range lists {
 		if _, err := transport.Ask(ctx, t.Links, p.name, Ask, l, tellTimeout); err != nil {
-			p.pause = min(max(tellPause, 2*p.pause), tellLongest)
+			p.pause = backoff.Policy{Initial: tellPause, Max: tellLongest}.Next(p.pause)
 			p.next = t.Clock().Add(p.pause)
 			t.Log.Debug("telling of connections", "peer", p.name, "group", l.Group, "err", err)
 			return

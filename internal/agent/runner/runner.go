@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"hacluster/internal/backoff"
+
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
@@ -123,7 +125,8 @@ func (r *Runner) Ask() {
 
 // watch keeps the driver's event stream open.
 func (r *Runner) watch(w resources.Watcher) {
-	for wait := 100 * time.Millisecond; r.ctx.Err() == nil; wait = min(2*wait, 10*time.Second) {
+	delays := backoff.Policy{Initial: 100 * time.Millisecond, Max: 10 * time.Second}
+	for wait := delays.Initial; r.ctx.Err() == nil; wait = delays.Next(wait) {
 		err := w.Watch(r.ctx, r.event)
 		if r.ctx.Err() != nil {
 			return

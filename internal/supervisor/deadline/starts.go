@@ -3,6 +3,8 @@ package deadline
 import (
 	"slices"
 	"time"
+
+	"hacluster/internal/backoff"
 )
 
 const (
@@ -65,6 +67,6 @@ func (s *Starts) Ended(code int, ran time.Duration) (After, time.Duration) {
 		return Renew, 0
 	}
 	pause := s.pause
-	s.pause = min(max(2*pause, minPause), maxPause)
+	s.pause = backoff.Policy{Initial: minPause, Max: maxPause}.Next(pause)
 	return StartAgain, pause
 }
