@@ -26,8 +26,8 @@ type Announcer struct {
 	closed bool
 }
 
-// OpenOfArp prepares an Announcer. It opens no socket yet.
-func OpenOfArp(vips *Manager) *Announcer { return &Announcer{vips: vips} }
+// NewAnnouncer prepares an Announcer. It opens no socket yet.
+func NewAnnouncer(vips *Manager) *Announcer { return &Announcer{vips: vips} }
 
 // Close frees the socket; call it once, after Rivals and Conflict have returned.
 func (a *Announcer) Close() error {
@@ -53,16 +53,16 @@ func (a *Announcer) Announce(s Spec) error {
 }
 
 func (a *Announcer) announce(s Spec) error {
-	v, err := a.vips.See()
+	v, err := a.vips.Snapshot()
 	if err != nil {
 		return err
 	}
 	//safeguard:announce-unheld
-	link, err := v.Where(s)
+	link, err := v.HeldLink(s)
 	if err == nil {
 		err = talks(link)
 	}
-	if err != nil || link.Silent {
+	if err != nil || link.NoARP {
 		return err
 	}
 	var frames [][]byte
@@ -76,7 +76,7 @@ func (a *Announcer) announce(s Spec) error {
 
 // talks refuses an interface that has neighbours but is no Ethernet.
 func talks(link Link) error {
-	if !link.Silent && !link.Ethernet {
+	if !link.NoARP && !link.Ethernet {
 		return fmt.Errorf("interface %s is not an Ethernet: %w", link.Name, errors.ErrUnsupported)
 	}
 	return nil
@@ -132,7 +132,7 @@ func networkOrder(v uint16) uint16 {
 // wire is the interface on the link of an address, and the link-layer addresses of this node: a second interface on
 // the same link may answer for the address.
 func (a *Announcer) wire(s Spec) (link Link, own map[string]bool, err error) {
-	v, err := a.vips.See()
+	v, err := a.vips.Snapshot()
 	if err == nil {
 		link, err = v.Resolve(s)
 	}
@@ -150,14 +150,14 @@ func probe(ip netip.Addr, link Link) []byte {
 	return dadSolicitation(ip, link.MAC)
 }
 
-// Rivals calls heard for every frame in which another machine uses the address, until ctx ends; then it returns nil.
+// WatchConflicts calls heard for every frame in which another machine uses the address, until ctx ends; then it returns nil.
 // Such a frame is an announcement, a request with the address as sender, or the answer to Probe.
-func (a *Announcer) Rivals(ctx context.Context, s Spec, heard func(Holder)) error {
+func (a *Announcer) WatchConflicts(ctx context.Context, s Spec, heard func(Holder)) error {
 	link, own, err := a.wire(s)
 	if err != nil {
 		return fmt.Errorf("listening for other holders of VIP %s: %w", s, err)
 	}
-	if link.Silent {
+	if link.NoARP {
 		<-ctx.Done()
 		return nil
 	}
@@ -182,7 +182,7 @@ func (a *Announcer) Rivals(ctx context.Context, s Spec, heard func(Holder)) erro
 // Probe asks once who has an address that this node holds. Its own kernel does not answer.
 func (a *Announcer) Probe(s Spec) error {
 	link, _, err := a.wire(s)
-	if err == nil && !link.Silent {
+	if err == nil && !link.NoARP {
 		err = a.send(link, [][]byte{probe(s.Address.Addr(), link)})
 	}
 	if err != nil {

@@ -21,22 +21,22 @@ func TestClientFollowsTheAnnouncementAtOnce(t *testing.T) {
 	for _, s := range w.both() {
 		ip := s.Address.Addr()
 		viptest.Must(t, w.m1.Add(s, 30*time.Second))
-		w.Ask(ip)
+		w.SendDatagram(ip)
 		testutil.EventuallyWithin(t, 3*time.Second, "the client resolves "+ip.String(),
-			func() bool { return w.Neighbour(ip) == mac1 })
+			func() bool { return w.CachedMAC(ip) == mac1 })
 		for _, move := range []struct {
 			from, to *node
 			mac      string
 		}{{w.m1, w.m2, mac2}, {w.m2, w.m1, mac1}} {
 			viptest.Must(t, move.from.Remove(s))
 			viptest.Must(t, move.to.Add(s, 30*time.Second))
-			if got := w.Neighbour(ip); got == move.mac {
+			if got := w.CachedMAC(ip); got == move.mac {
 				t.Fatalf("the client knows the new owner of %s before the announcement", ip)
 			}
 			start := time.Now()
 			viptest.Must(t, move.to.Announce(s))
 			testutil.EventuallyWithin(t, 500*time.Millisecond, "the client's entry of "+ip.String()+" follows",
-				func() bool { return w.Neighbour(ip) == move.mac })
+				func() bool { return w.CachedMAC(ip) == move.mac })
 			t.Logf("entry of %s followed within %v", ip, time.Since(start))
 		}
 	}
@@ -81,7 +81,7 @@ func TestConflictFindsAHolderAndNoAbsentOne(t *testing.T) {
 		if h, found, err := w.m1.Conflict(ctx, s, 200*time.Millisecond); found || err != nil {
 			t.Errorf("%s: the holder conflicts with itself: %v, %v, %v", s, h, found, err)
 		}
-		if got := w.Neighbour(s.Address.Addr()); got != "" && got != w.MAC(w.N1) {
+		if got := w.CachedMAC(s.Address.Addr()); got != "" && got != w.MAC(w.N1) {
 			t.Errorf("%s: the probe changed the client's cache to %s", s, got)
 		}
 	}
@@ -113,8 +113,8 @@ func TestConflictsFindsTheFewThatAreHeldAmongMany(t *testing.T) {
 func TestOwnSecondInterfaceIsNoConflict(t *testing.T) {
 	t.Parallel()
 	w := newWorldOfArp(t)
-	w.IP(w.SW, "link", "add", "p1b", "type", "veth", "peer", "name", "eth1", "netns", w.N1)
-	w.IP(w.SW, "link", "set", "p1b", "master", "br0", "up")
+	w.IP(w.Switch, "link", "add", "p1b", "type", "veth", "peer", "name", "eth1", "netns", w.N1)
+	w.IP(w.Switch, "link", "set", "p1b", "master", "br0", "up")
 	w.IP(w.N1, "link", "set", "eth1", "up")
 	viptest.Must(t, w.m1.Add(w.v4, 30*time.Second))
 	if h, found, err := w.m1.Conflict(context.Background(), w.v4, 300*time.Millisecond); found || err != nil {

@@ -32,7 +32,7 @@ func (a *Announcer) Conflict(ctx context.Context, s Spec, wait time.Duration) (H
 // result is valid for the others.
 func (a *Announcer) Conflicts(ctx context.Context, specs []Spec, wait time.Duration) (map[netip.Addr]Holder,
 	error) {
-	v, err := a.vips.See()
+	v, err := a.vips.Snapshot()
 	if err != nil {
 		return nil, fmt.Errorf("probing for other holders: %w", err)
 	}
@@ -50,7 +50,7 @@ func (a *Announcer) Conflicts(ctx context.Context, specs []Spec, wait time.Durat
 		}
 		if w := (wire{link.Index, s.Address.Addr().Is4()}); err != nil {
 			errs = append(errs, fmt.Errorf("probing for another holder of VIP %s: %w", s, err))
-		} else if !link.Silent {
+		} else if !link.NoARP {
 			links[w], wanted[w] = link, append(wanted[w], s.Address.Addr())
 		}
 	}

@@ -18,7 +18,7 @@ func TestAnotherHolderIsHeard(t *testing.T) {
 		viptest.Must(t, w.m1.Add(s, 30*time.Second))
 		ctx, end := context.WithCancel(t.Context())
 		heard, ended := make(chan Holder, 100), make(chan error)
-		go func() { ended <- w.m1.Rivals(ctx, s, func(h Holder) { heard <- h }) }()
+		go func() { ended <- w.m1.WatchConflicts(ctx, s, func(h Holder) { heard <- h }) }()
 		hears := func(what string, do func() error) {
 			t.Helper()
 			testutil.EventuallyWithin(t, 10*time.Second, what, func() bool {
@@ -46,7 +46,7 @@ func TestAnotherHolderIsHeard(t *testing.T) {
 		}
 		viptest.Must(t, w.m1.Announce(s))
 		viptest.Must(t, w.m2.Probe(s))
-		w.Ask(s.Address.Addr())
+		w.SendDatagram(s.Address.Addr())
 		select {
 		case h := <-heard:
 			t.Errorf("%s: heard %+v, but nobody else uses the address", s, h)

@@ -25,8 +25,8 @@ type Announcer struct {
 // address already.
 const most = 8
 
-// OpenOfArp returns the Announcer for the addresses of a Manager.
-func OpenOfArp(vips *Manager) *Announcer { return &Announcer{vips: vips} }
+// NewAnnouncer returns the Announcer for the addresses of a Manager.
+func NewAnnouncer(vips *Manager) *Announcer { return &Announcer{vips: vips} }
 
 // Close waits for the questions.
 func (a *Announcer) Close() error {
@@ -37,22 +37,22 @@ func (a *Announcer) Close() error {
 // Announce asks the gateway and other neighbours, and does not wait for their answers. vip.ErrGone: the address is not
 // here.
 func (a *Announcer) Announce(s Spec) error {
-	v, err := a.vips.See()
+	v, err := a.vips.Snapshot()
 	if err != nil {
 		return err
 	}
-	link, err := v.Where(s)
+	link, err := v.HeldLink(s)
 	if err != nil {
 		return fmt.Errorf("announcing VIP %s: %w", s, err)
 	}
-	if link.Silent {
+	if link.NoARP {
 		return nil
 	}
 	known, err := neighbours(s.Address, link.Index)
 	if err != nil {
 		return fmt.Errorf("announcing VIP %s: %w", s, err)
 	}
-	from := Sockaddr(s.Address.Addr())
+	from := toSockaddr(s.Address.Addr())
 	for _, to := range known {
 		a.tasks.Go(func() { _ = resolve(&to, &from) }) // its answer does not matter
 	}
@@ -61,17 +61,17 @@ func (a *Announcer) Announce(s Spec) error {
 
 // Conflict asks the network whether another machine has the address, and waits that long for the answer.
 func (a *Announcer) Conflict(ctx context.Context, s Spec, wait time.Duration) (Holder, bool, error) {
-	v, err := a.vips.See()
+	v, err := a.vips.Snapshot()
 	if err != nil {
 		return Holder{}, false, err
 	}
 	link, err := v.Resolve(s)
-	if err != nil || link.Silent {
+	if err != nil || link.NoARP {
 		return Holder{}, false, err
 	}
 	answers := make(chan net.HardwareAddr, 1)
 	a.tasks.Go(func() {
-		to := neighbour{Address: Sockaddr(s.Address.Addr()), InterfaceIndex: uint32(link.Index)}
+		to := neighbour{Address: toSockaddr(s.Address.Addr()), InterfaceIndex: uint32(link.Index)}
 		if resolve(&to, nil) == nil {
 			answers <- to.mac()
 		}
@@ -116,9 +116,9 @@ func (a *Announcer) Conflicts(ctx context.Context, specs []Spec, wait time.Durat
 	return held, errors.Join(errs...)
 }
 
-// Rivals reports nothing: Windows itself watches for other users of its addresses, and the table of addresses shows
+// WatchConflicts reports nothing: Windows itself watches for other users of its addresses, and the table of addresses shows
 // what it finds.
-func (*Announcer) Rivals(ctx context.Context, _ Spec, _ func(Holder)) error {
+func (*Announcer) WatchConflicts(ctx context.Context, _ Spec, _ func(Holder)) error {
 	<-ctx.Done()
 	return nil
 }
@@ -172,7 +172,7 @@ func neighbours(subnet netip.Prefix, index int) (out []neighbour, err error) {
 	defer windows.FreeMibTable(unsafe.Pointer(t))
 	var others []neighbour
 	for _, n := range unsafe.Slice(&t.Table[0], t.NumEntries) {
-		at := FromSockaddr(n.Address)
+		at := fromSockaddr(n.Address)
 		switch {
 		case int(n.InterfaceIndex) != index || n.PhysicalAddressLength == 0 || at.IsMulticast() ||
 			n.PhysicalAddress[0]&1 != 0:

@@ -26,11 +26,11 @@ func TestWithoutAnAnswer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := OpenOfArp(m)
+	a := NewAnnouncer(m)
 	if _, err := neighbours(netip.MustParsePrefix("127.0.0.0/8"), 1); err != nil {
 		t.Error(err)
 	}
-	v, err := m.See()
+	v, err := m.Snapshot()
 	if err != nil {
 		t.Fatal(err)
 	}

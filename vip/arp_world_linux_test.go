@@ -10,14 +10,14 @@ import (
 
 // worldOfArp is that of viptest with an Announcer on both nodes.
 type worldOfArp struct {
-	*viptest.World
+	*viptest.Network
 	v4, v6 Spec
 	m1, m2 *node
 }
 
 func newWorldOfArp(t *testing.T) *worldOfArp {
 	t.Helper()
-	w := &worldOfArp{World: viptest.New(t), v4: Spec{Group: "web", Resource: "ip", Address: viptest.V4},
+	w := &worldOfArp{Network: viptest.New(t), v4: Spec{Group: "web", Resource: "ip", Address: viptest.V4},
 		v6: Spec{Group: "web", Resource: "ip6", Address: viptest.V6}}
 	w.m1, w.m2 = w.open(w.N1), w.open(w.N2)
 	return w
@@ -39,7 +39,7 @@ func (w *worldOfArp) open(ns string) *node {
 		m.Manager, err = Open(slog.New(slog.DiscardHandler))
 		return err
 	})
-	m.Announcer = OpenOfArp(m.Manager)
+	m.Announcer = NewAnnouncer(m.Manager)
 	w.T.Cleanup(func() {
 		if err := errors.Join(m.Announcer.Close(), m.Manager.Close()); err != nil {
 			w.T.Errorf("closing: %v", err)

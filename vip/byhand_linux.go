@@ -9,9 +9,9 @@ import (
 	"hacluster/vip/internal/nl"
 )
 
-// RemoveByHand removes a copy, set by somebody else, of an address that this node holds. It would stay when the
+// RemoveForeign removes a copy, set by somebody else, of an address that this node holds. It would stay when the
 // lifetime of ours ends.
-func (m *Manager) RemoveByHand(s Spec) error {
+func (m *Manager) RemoveForeign(s Spec) error {
 	m.change.Lock()
 	defer m.change.Unlock()
 	there, err := m.find(s.Address.Addr())

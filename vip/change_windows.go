@@ -11,8 +11,6 @@ import (
 
 // The calls that change the table of addresses. What they return is not believed: their callers read the table.
 
-var iphlpapi = windows.NewLazySystemDLL("iphlpapi.dll")
-
 var (
 	initializeUnicastIpAddressEntry = iphlpapi.NewProc("InitializeUnicastIpAddressEntry")
 	createUnicastIpAddressEntry     = iphlpapi.NewProc("CreateUnicastIpAddressEntry")

@@ -29,7 +29,7 @@ var renewals struct {
 func renewAddress(r *windows.MibUnicastIpAddressRow) error {
 	renewals.Lock()
 	defer renewals.Unlock()
-	a, next := FromSockaddr(r.Address), *r
+	a, next := fromSockaddr(r.Address), *r
 	if renewals.ends[a] != nil {
 		return nil // the next one counts
 	}
@@ -51,7 +51,7 @@ func renewAddress(r *windows.MibUnicastIpAddressRow) error {
 // deleteAddress waits for a renewal, which would bring the address back.
 func deleteAddress(r *windows.MibUnicastIpAddressRow) error {
 	renewals.Lock()
-	end := renewals.ends[FromSockaddr(r.Address)]
+	end := renewals.ends[fromSockaddr(r.Address)]
 	renewals.Unlock()
 	if end != nil {
 		<-end

@@ -13,8 +13,8 @@ const maxDescribed = 500
 
 // Describe lists the interfaces of this node with their addresses, and its routes, for people. With an error it returns
 // what could be read.
-func Describe(m *Manager) (string, error) {
-	v, err := m.See()
+func (m *Manager) Describe() (string, error) {
+	v, err := m.Snapshot()
 	if err != nil {
 		return "", err
 	}
@@ -25,7 +25,7 @@ func Describe(m *Manager) (string, error) {
 	return v.describe() + "\n" + routes, err
 }
 
-func (v Sight) describe() string {
+func (v Snapshot) describe() string {
 	var b strings.Builder
 	for n, index := range slices.Sorted(maps.Keys(v.links)) {
 		if n == maxDescribed {

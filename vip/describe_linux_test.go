@@ -11,7 +11,7 @@ func TestANodeIsDescribed(t *testing.T) {
 	if err := w.m1.Add(w.v4, time.Minute); err != nil {
 		t.Fatal(err)
 	}
-	text, err := Describe(w.m1)
+	text, err := w.m1.Describe()
 	if err != nil {
 		t.Fatal(err)
 	}

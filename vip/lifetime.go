@@ -11,20 +11,20 @@ import (
 	"hacluster/internal/lease"
 )
 
-// Lateness is how late this machine removes addresses.
-type Lateness struct {
-	Own      bool          // it is not that of Linux, so this node needs leases of its own length
-	Measured bool          // with Own: else nothing is known
-	Most     time.Duration // with Measured
+// ExpiryDelay is how late this machine removes addresses.
+type ExpiryDelay struct {
+	NeedsMeasurement bool          // it is not that of Linux, so this node needs leases of its own length
+	Measured         bool          // with Own: else nothing is known
+	Max              time.Duration // with Measured
 }
 
 // Slack is how late this machine must be expected to be, and whether its lifetimes count as a layer that ends a lease.
 // Zero is as late as Linux.
-func (l Lateness) Slack() (late time.Duration, counts bool) {
-	if !l.Own {
+func (l ExpiryDelay) Slack() (late time.Duration, counts bool) {
+	if !l.NeedsMeasurement {
 		return 0, true
 	}
-	late = 2 * l.Most // a few measurements do not show the worst
+	late = 2 * l.Max // a few measurements do not show the worst
 	if !l.Measured || late > lease.Unmeasured {
 		return lease.Unmeasured, false
 	}
@@ -38,10 +38,10 @@ const (
 	look     = 5 * time.Millisecond
 )
 
-// Measure adds an address and renews it, as an agent does, and then leaves it alone, as a frozen one does. It returns
+// MeasureExpiryDelay adds an address and renews it, as an agent does, and then leaves it alone, as a frozen one does. It returns
 // the longest time from the end of the lifetime to the removal, also with the error that it was too long. The address
 // must be free, and is gone afterwards.
-func Measure(m *Manager, s Spec) (most time.Duration, err error) {
+func (m *Manager) MeasureExpiryDelay(s Spec) (most time.Duration, err error) {
 	for try := range tries {
 		late, err := once(m, s, time.Duration(try)*time.Second/tries)
 		if err != nil {

@@ -1,4 +1,4 @@
 package vip
 
-// Of is the same on every machine.
-func Of() (Lateness, error) { return Lateness{}, nil }
+// LoadExpiryDelay is the same on every machine.
+func LoadExpiryDelay() (ExpiryDelay, error) { return ExpiryDelay{}, nil }

@@ -21,9 +21,9 @@ func build() string {
 	return fmt.Sprintf("%d.%d.%d", v.MajorVersion, v.MinorVersion, v.BuildNumber)
 }
 
-// Of returns the result of the last measurement.
-func Of() (Lateness, error) {
-	l := Lateness{Own: true}
+// LoadExpiryDelay returns the result of the last measurement.
+func LoadExpiryDelay() (ExpiryDelay, error) {
+	l := ExpiryDelay{NeedsMeasurement: true}
 	k, err := registry.OpenKey(registry.LOCAL_MACHINE, key, registry.QUERY_VALUE)
 	if err == nil {
 		defer k.Close()
@@ -32,7 +32,7 @@ func Of() (Lateness, error) {
 			_, err = fmt.Sscan(text, &on, &most)
 		}
 		if err == nil {
-			l.Most, err = time.ParseDuration(most)
+			l.Max, err = time.ParseDuration(most)
 		}
 		l.Measured = err == nil && on == build()
 	}
@@ -45,8 +45,8 @@ func Of() (Lateness, error) {
 	return l, nil
 }
 
-// Keep keeps a measurement; zero: there is none.
-func Keep(most time.Duration) error {
+// SaveExpiryDelay keeps a measurement; zero: there is none.
+func SaveExpiryDelay(most time.Duration) error {
 	k, _, err := registry.CreateKey(registry.LOCAL_MACHINE, key, registry.SET_VALUE)
 	if err != nil {
 		return err

@@ -8,22 +8,22 @@ import (
 )
 
 func TestTheResultIsOfThisWindows(t *testing.T) {
-	check := func(when string, want Lateness) {
+	check := func(when string, want ExpiryDelay) {
 		t.Helper()
-		if got, err := Of(); got != want || err != nil {
+		if got, err := LoadExpiryDelay(); got != want || err != nil {
 			t.Errorf("%s: %+v, %v; want %+v", when, got, err, want)
 		}
 	}
 	keep := func(most time.Duration) {
 		t.Helper()
-		if err := Keep(most); err != nil {
+		if err := SaveExpiryDelay(most); err != nil {
 			t.Error(err)
 		}
 	}
 	keep(0)
-	check("never measured", Lateness{Own: true})
+	check("never measured", ExpiryDelay{NeedsMeasurement: true})
 	keep(70 * time.Millisecond)
-	check("measured", Lateness{Own: true, Measured: true, Most: 70 * time.Millisecond})
+	check("measured", ExpiryDelay{NeedsMeasurement: true, Measured: true, Max: 70 * time.Millisecond})
 	k, err := registry.OpenKey(registry.LOCAL_MACHINE, key, registry.SET_VALUE)
 	if err != nil {
 		t.Fatal(err)
@@ -32,7 +32,7 @@ func TestTheResultIsOfThisWindows(t *testing.T) {
 	if err := k.SetStringValue(value, "6.3.9600 70ms"); err != nil {
 		t.Fatal(err)
 	}
-	check("measured on another version", Lateness{Own: true, Most: 70 * time.Millisecond})
+	check("measured on another version", ExpiryDelay{NeedsMeasurement: true, Max: 70 * time.Millisecond})
 	keep(0)
-	check("measured again, without a result", Lateness{Own: true})
+	check("measured again, without a result", ExpiryDelay{NeedsMeasurement: true})
 }

@@ -35,7 +35,7 @@ func (m *Manager) Renew(specs []Spec, lifetime time.Duration) error {
 
 // Present reports whether this node holds the address in working order. ErrForeign: somebody else added it.
 func (m *Manager) Present(s Spec) (bool, error) {
-	v, err := m.See()
+	v, err := m.Snapshot()
 	if err != nil {
 		return false, err
 	}
@@ -45,7 +45,7 @@ func (m *Manager) Present(s Spec) (bool, error) {
 // Resolve finds the interface of an address: the named one, else the one that has another address of the same subnet.
 // The error wraps ErrNoInterface and lists the candidates.
 func (m *Manager) Resolve(s Spec) (Link, error) {
-	v, err := m.See()
+	v, err := m.Snapshot()
 	if err != nil {
 		return Link{}, fmt.Errorf("finding the interface of VIP %s: %w", s, err)
 	}
@@ -53,7 +53,7 @@ func (m *Manager) Resolve(s Spec) (Link, error) {
 }
 
 func (m *Manager) resolve(s Spec) (Link, error) {
-	v, err := m.See()
+	v, err := m.Snapshot()
 	if err != nil {
 		return Link{}, err
 	}
@@ -79,7 +79,7 @@ func choose(s Spec, links map[int]kernelLink, addrs []kernelAddr) (Link, error) 
 			if err != nil || !sure || rank[l.index] >= contains {
 				return l.link(rank[l.index] > 0), nil
 			}
-			right.Astray = fmt.Sprintf("interface is %q, but its subnet is that of %s", l.name, right.Name)
+			right.Mismatch = fmt.Sprintf("interface is %q, but its subnet is that of %s", l.name, right.Name)
 			return right, nil
 		}
 		return Link{}, fmt.Errorf("%w: there is no interface %q; there are: %s", ErrNoInterface, s.Interface,
@@ -134,7 +134,7 @@ func fit(s Spec, a kernelAddr) int {
 
 func (l kernelLink) link(inSubnet bool) Link {
 	return Link{Name: l.name, Index: l.index, Up: l.up(), Carrier: l.carrier(), MAC: l.mac, InSubnet: inSubnet,
-		Silent: l.flags&(iffLoopback|iffNoARP) != 0, Ethernet: l.hardware == hardwareEthernet && len(l.mac) == 6}
+		NoARP: l.flags&(iffLoopback|iffNoARP) != 0, Ethernet: l.hardware == hardwareEthernet && len(l.mac) == 6}
 }
 
 // describe lists all interfaces with their addresses, for error messages.

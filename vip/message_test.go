@@ -106,14 +106,14 @@ func TestAddressesThatCannotFloatAreRefused(t *testing.T) {
 
 func TestRemoversAreNamedWithTheSetting(t *testing.T) {
 	root := fstest.MapFS{"run/systemd/netif/state": {}, "run/NetworkManager/devices/2": {}}
-	text := RemovedBy(root, "eth0")
+	text := DescribeRemovers(root, "eth0")
 	for _, want := range []string{"systemd-networkd runs here", "KeepConfiguration=static", "NetworkManager runs here",
 		"unmanaged-devices=interface-name:eth0"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q lacks %q", text, want)
 		}
 	}
-	if text := RemovedBy(fstest.MapFS{}, ""); !strings.Contains(text, "no program known") {
+	if text := DescribeRemovers(fstest.MapFS{}, ""); !strings.Contains(text, "no program known") {
 		t.Errorf("on a host without such programs: %q", text)
 	}
 }

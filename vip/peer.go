@@ -28,8 +28,8 @@ func ParsePeer(s string) (p Peer, err error) {
 	return p, err
 }
 
-// Reaches refuses a peer to which no rule could forward the packets for the address.
-func (p Peer) Reaches(a netip.Addr) error {
+// ValidateFor refuses a peer to which no rule could forward the packets for the address.
+func (p Peer) ValidateFor(a netip.Addr) error {
 	if p.Address.Is4() != a.Is4() || len(p.MAC) != 6 {
 		return fmt.Errorf("%s cannot be reached by what is sent to %s: an address of the same family and an Ethernet "+
 			"address are needed", p, a)

@@ -22,9 +22,9 @@ var removers = []struct {
 	{"run/dhcpcd", "dhcpcd", "add \"denyinterfaces %s\" (dhcpcd.conf(5)) where the interface has a fixed address"},
 }
 
-// RemovedBy names the programs on this host that usually remove addresses that they did not add, and what to change, in
+// DescribeRemovers names the programs on this host that usually remove addresses that they did not add, and what to change, in
 // one sentence for the log. root is the file system of the host: os.DirFS("/").
-func RemovedBy(root fs.FS, ifname string) string {
+func DescribeRemovers(root fs.FS, ifname string) string {
 	var found []string
 	for _, r := range removers {
 		if _, err := fs.Stat(root, r.running); err == nil {

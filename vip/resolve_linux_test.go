@@ -64,8 +64,8 @@ func TestInterfaceIsChosenBySubnet(t *testing.T) {
 			if c.want != "" && (err != nil || l.Name != c.want) {
 				t.Errorf("got %q, %v, want %s", l.Name, err, c.want)
 			}
-			if astray := c.iface != "" && c.want != "" && c.want != c.iface; astray != (l.Astray != "") {
-				t.Errorf("astray: %q", l.Astray)
+			if astray := c.iface != "" && c.want != "" && c.want != c.iface; astray != (l.Mismatch != "") {
+				t.Errorf("astray: %q", l.Mismatch)
 			}
 			for _, text := range c.texts {
 				if err == nil || !errors.Is(err, ErrNoInterface) || !strings.Contains(err.Error(), text) {

@@ -194,17 +194,17 @@ func (r *route) listLinks() (map[int]kernelLink, error) {
 // linkName returns the name of an interface.
 func (r *route) linkName(index int) string {
 	links, _ := r.links() // then only its number is known
-	return Sight{links: links}.linkName(index)
+	return Snapshot{links: links}.linkName(index)
 }
 
-// See reads the state from the kernel. The result is from after the call began, never from before. Simultaneous
+// Snapshot reads the state from the kernel. The result is from after the call began, never from before. Simultaneous
 // callers share it.
-func (m *Manager) See() (v Sight, err error) {
+func (m *Manager) Snapshot() (v Snapshot, err error) {
 	if v.links, err = m.route.links(); err == nil {
 		v.addrs, err = m.route.addresses()
 	}
 	if err != nil {
-		return Sight{}, fmt.Errorf("looking at this node's addresses: %w", err)
+		return Snapshot{}, fmt.Errorf("looking at this node's addresses: %w", err)
 	}
 	return v, nil
 }

@@ -61,7 +61,7 @@ func newRow(s Spec, link Link) (r row, err error) {
 		return r, err
 	}
 	r.InterfaceLuid, r.InterfaceIndex = on.InterfaceLuid, on.InterfaceIndex
-	r.Address = Sockaddr(s.Address.Addr())
+	r.Address = toSockaddr(s.Address.Addr())
 	r.OnLinkPrefixLength = uint8(s.hostPrefix().Bits())
 	if !link.InSubnet { // then nothing else tells Windows that the clients of the subnet are on this link
 		r.OnLinkPrefixLength = uint8(s.Address.Bits())
@@ -72,12 +72,12 @@ func newRow(s Spec, link Link) (r row, err error) {
 	return r, nil
 }
 
-func (r *row) addr() netip.Addr { return FromSockaddr(r.Address) }
+func (r *row) addr() netip.Addr { return fromSockaddr(r.Address) }
 
 // RenewalCreates reports whether Windows creates a missing address when it is renewed, and removes it again. Renewals
 // are described for existing addresses only.
 func RenewalCreates(s Spec) (bool, error) {
-	v, err := (&Manager{}).See()
+	v, err := (&Manager{}).Snapshot()
 	if err != nil {
 		return false, err
 	}
@@ -100,8 +100,8 @@ func RenewalCreates(s Spec) (bool, error) {
 	return true, r.remove()
 }
 
-// Sockaddr is the address as a SOCKADDR_INET of Windows, which has room for both families.
-func Sockaddr(a netip.Addr) (s windows.RawSockaddrInet6) {
+// toSockaddr is the address as a SOCKADDR_INET of Windows, which has room for both families.
+func toSockaddr(a netip.Addr) (s windows.RawSockaddrInet6) {
 	if a.Is4() {
 		*(*windows.RawSockaddrInet4)(unsafe.Pointer(&s)) = windows.RawSockaddrInet4{Family: windows.AF_INET, Addr: a.As4()}
 		return s
@@ -109,8 +109,8 @@ func Sockaddr(a netip.Addr) (s windows.RawSockaddrInet6) {
 	return windows.RawSockaddrInet6{Family: windows.AF_INET6, Addr: a.As16()}
 }
 
-// FromSockaddr is the reverse of Sockaddr.
-func FromSockaddr(s windows.RawSockaddrInet6) netip.Addr {
+// fromSockaddr is the reverse of Sockaddr.
+func fromSockaddr(s windows.RawSockaddrInet6) netip.Addr {
 	if s.Family == windows.AF_INET {
 		return netip.AddrFrom4((*windows.RawSockaddrInet4)(unsafe.Pointer(&s)).Addr)
 	}

@@ -21,19 +21,19 @@ var (
 func TestSockaddr(t *testing.T) {
 	for _, text := range []string{"10.0.0.5", "fd00:1::5"} {
 		a := netip.MustParseAddr(text)
-		if got := FromSockaddr(Sockaddr(a)); got != a {
+		if got := fromSockaddr(toSockaddr(a)); got != a {
 			t.Errorf("%s became %s", a, got)
 		}
 	}
 }
 
 func TestWhatDiffersBetweenTwoMoments(t *testing.T) {
-	at := func(up bool, addrs ...string) Sight {
+	at := func(up bool, addrs ...string) Snapshot {
 		l := kernelLink{name: "Ethernet", index: 7, flags: iffUp}
 		if up {
 			l.flags |= iffLowerUp
 		}
-		v := Sight{links: map[int]kernelLink{7: l}}
+		v := Snapshot{links: map[int]kernelLink{7: l}}
 		var all []kernelAddr
 		for _, a := range addrs {
 			all = append(all, kernelAddr{prefix: netip.MustParsePrefix(a), index: 7})
@@ -42,7 +42,7 @@ func TestWhatDiffersBetweenTwoMoments(t *testing.T) {
 		return v
 	}
 	before := at(true, "10.0.0.1/24", "10.0.0.5/32")
-	for now, want := range map[*Sight][2]bool{
+	for now, want := range map[*Snapshot][2]bool{
 		new(at(true, "10.0.0.1/24", "10.0.0.5/32")):  {},
 		new(at(false, "10.0.0.1/24", "10.0.0.5/32")): {true, false},
 		new(at(true, "10.0.0.1/24", "10.0.0.6/32")):  {false, true},

@@ -55,13 +55,13 @@ func (t addressTable) present(ip netip.Addr, name func(index int) string) (kerne
 	return kernelAddr{}, ErrGone
 }
 
-// Sight is the state of this node's interfaces and addresses at one moment, for callers with several questions.
-type Sight struct {
+// Snapshot is the state of this node's interfaces and addresses at one moment, for callers with several questions.
+type Snapshot struct {
 	links map[int]kernelLink
 	addrs addressTable
 }
 
-func (v Sight) linkName(index int) string {
+func (v Snapshot) linkName(index int) string {
 	if l := v.links[index]; l.name != "" {
 		return l.name
 	}
@@ -69,7 +69,7 @@ func (v Sight) linkName(index int) string {
 }
 
 // Resolve is Manager.Resolve at that moment.
-func (v Sight) Resolve(s Spec) (Link, error) {
+func (v Snapshot) Resolve(s Spec) (Link, error) {
 	l, err := v.resolve(s)
 	if err != nil {
 		return Link{}, fmt.Errorf("finding the interface of VIP %s: %w", s, err)
@@ -77,7 +77,7 @@ func (v Sight) Resolve(s Spec) (Link, error) {
 	return l, nil
 }
 
-func (v Sight) resolve(s Spec) (Link, error) {
+func (v Snapshot) resolve(s Spec) (Link, error) {
 	if err := s.validate(); err != nil {
 		return Link{}, err
 	}
@@ -85,7 +85,7 @@ func (v Sight) resolve(s Spec) (Link, error) {
 }
 
 // Present is Manager.Present at that moment.
-func (v Sight) Present(s Spec) (bool, error) {
+func (v Snapshot) Present(s Spec) (bool, error) {
 	_, err := v.addrs.present(s.Address.Addr(), v.linkName)
 	if errors.Is(err, ErrGone) {
 		return false, nil
@@ -96,8 +96,8 @@ func (v Sight) Present(s Spec) (bool, error) {
 	return true, nil
 }
 
-// Where returns the interface on which this node holds the address. ErrGone and ErrForeign when it does not.
-func (v Sight) Where(s Spec) (Link, error) {
+// HeldLink returns the interface on which this node holds the address. ErrGone and ErrForeign when it does not.
+func (v Snapshot) HeldLink(s Spec) (Link, error) {
 	a, err := v.addrs.present(s.Address.Addr(), v.linkName)
 	if err != nil {
 		return Link{}, err
@@ -112,7 +112,7 @@ func (v Sight) Where(s Spec) (Link, error) {
 }
 
 // MACs returns the link-layer addresses of this node.
-func (v Sight) MACs() map[string]bool {
+func (v Snapshot) MACs() map[string]bool {
 	own := map[string]bool{}
 	for _, l := range v.links {
 		own[string(l.mac)] = true
@@ -121,7 +121,7 @@ func (v Sight) MACs() map[string]bool {
 }
 
 // Peer returns how other nodes reach this node on the link of an address.
-func (v Sight) Peer(s Spec) (Peer, error) {
+func (v Snapshot) Peer(s Spec) (Peer, error) {
 	link, err := v.resolve(s)
 	if err != nil {
 		return Peer{}, err
@@ -136,11 +136,11 @@ func (v Sight) Peer(s Spec) (Peer, error) {
 	if rank == 0 {
 		return Peer{}, fmt.Errorf("interface %s has no address in the subnet of %s", link.Name, s.Address)
 	}
-	return best, best.Reaches(s.Address.Addr())
+	return best, best.ValidateFor(s.Address.Addr())
 }
 
-// ByHand finds an address on this node that was not added by had, as the kernel has it; false: there is none.
-func (v Sight) ByHand(s Spec) (set Held, found bool) {
+// FindForeign finds an address on this node that was not added by had, as the kernel has it; false: there is none.
+func (v Snapshot) FindForeign(s Spec) (set Held, found bool) {
 	for _, a := range v.addrs.at(s.Address.Addr()) {
 		if !a.ours() {
 			return a.held(v.links), true
@@ -151,7 +151,7 @@ func (v Sight) ByHand(s Spec) (set Held, found bool) {
 
 // Held lists the addresses of had on this node, as the kernel has them.
 func (m *Manager) Held() ([]Held, error) {
-	v, err := m.See()
+	v, err := m.Snapshot()
 	if err != nil {
 		return nil, fmt.Errorf("asking which VIPs are held: %w", err)
 	}

@@ -53,7 +53,7 @@ func reachAgain(m *Manager, specs []Spec) {
 	if !slices.ContainsFunc(specs, named) {
 		return
 	}
-	v, err := m.See()
+	v, err := m.Snapshot()
 	if err != nil {
 		m.log.Debug("looking for the routes of addresses", "err", err)
 		return
@@ -89,7 +89,7 @@ func (m *Manager) leave(s Spec) error {
 	if s.Interface == "" || s.Address.IsSingleIP() {
 		return nil
 	}
-	v, err := m.See()
+	v, err := m.Snapshot()
 	if err != nil {
 		return err
 	}

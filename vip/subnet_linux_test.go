@@ -20,14 +20,14 @@ func TestANamedInterfaceNeedsNoAddressOfTheSubnet(t *testing.T) {
 		{"198.19.0.3/24", "198.19.0.100/24", "198.19.0.101/24", "198.19.0.0/24", "-4"},
 		{"fd00:19::3/64", "fd00:19::100/64", "fd00:19::101/64", "fd00:19::/64", "-6"},
 	} {
-		w.IP(w.C, c.family, "addr", "add", c.client, "dev", "eth0", "nodad")
+		w.IP(w.Client, c.family, "addr", "add", c.client, "dev", "eth0", "nodad")
 		first, second := Spec{Address: netip.MustParsePrefix(c.first), Interface: "eth0"},
 			Spec{Address: netip.MustParsePrefix(c.second), Interface: "eth0"}
 		routes := func() string { t.Helper(); return w.IP(w.N1, c.family, "route", "show", c.subnet) }
 		for _, s := range []Spec{first, second} {
 			viptest.Must(t, w.m1.Add(s, 10*time.Second))
 			testutil.EventuallyWithin(t, 5*time.Second, "the client is answered by "+s.String(), func() bool {
-				return w.Reaches(w.C, s.Address.Addr(), time.Second)
+				return w.CanConnect(w.Client, s.Address.Addr(), time.Second)
 			})
 		}
 		viptest.Must(t, w.m1.Remove(first))
@@ -47,7 +47,7 @@ func TestTheRouteOfANamedInterfaceComesBack(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.Serve(w.N1)
-	w.IP(w.C, "addr", "add", "198.19.0.3/24", "dev", "eth0")
+	w.IP(w.Client, "addr", "add", "198.19.0.3/24", "dev", "eth0")
 	s := Spec{Address: netip.MustParsePrefix("198.19.0.100/24"), Interface: "eth0"}
 	viptest.Must(t, w.m1.Add(s, 10*time.Second))
 	for _, loss := range [][][]string{{{"route", "del", "198.19.0.0/24"}},
@@ -55,12 +55,12 @@ func TestTheRouteOfANamedInterfaceComesBack(t *testing.T) {
 		for _, step := range loss {
 			w.IP(w.N1, step...)
 		}
-		if w.Reaches(w.C, s.Address.Addr(), 100*time.Millisecond) {
+		if w.CanConnect(w.Client, s.Address.Addr(), 100*time.Millisecond) {
 			t.Errorf("after %v the client is answered without a route: the test shows nothing", loss)
 		}
 		testutil.EventuallyWithin(t, 5*time.Second, "the client is answered again", func() bool {
 			viptest.Must(t, w.m1.Renew([]Spec{s}, 10*time.Second))
-			return w.Reaches(w.C, s.Address.Addr(), time.Second)
+			return w.CanConnect(w.Client, s.Address.Addr(), time.Second)
 		})
 	}
 }

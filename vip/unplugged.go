@@ -9,7 +9,7 @@ import (
 // Unplugged lists the addresses of this node that are only on interfaces that are down or without a carrier. The
 // result is from after the call began.
 func (m *Manager) Unplugged() ([]netip.Addr, error) {
-	v, err := m.See()
+	v, err := m.Snapshot()
 	if err != nil {
 		return nil, fmt.Errorf("asking for interfaces without a carrier: %w", err)
 	}

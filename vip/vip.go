@@ -84,15 +84,15 @@ type Link struct {
 	Up      bool             // administratively up
 	Carrier bool             // it has a carrier
 	MAC     net.HardwareAddr // empty where the interface has none
-	// Silent: the interface has no neighbours (loopback, NOARP), so there is nothing to announce and no conflict is
+	// NoARP: the interface has no neighbours (loopback, NOARP), so there is nothing to announce and no conflict is
 	// possible.
-	Silent   bool
+	NoARP    bool
 	Ethernet bool
 	// InSubnet: the interface has an address in the VIP's subnet. It can be false only for an interface that was chosen
 	// by name; then the node answers clients by any route it has to them.
 	InSubnet bool
-	// Astray says why this is not the interface that was named: that lacks the subnet. Empty: it is, or none was.
-	Astray string
+	// Mismatch says why this is not the interface that was named: that lacks the subnet. Empty: it is, or none was.
+	Mismatch string
 }
 
 // Held is one of our addresses as the kernel has it.

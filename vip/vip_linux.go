@@ -27,7 +27,7 @@ type Manager struct {
 
 // Open prepares a Manager; the error names what the operating system lacks.
 func Open(log *slog.Logger) (*Manager, error) {
-	ns, err := nl.Here()
+	ns, err := nl.CurrentNamespace()
 	if err != nil {
 		return nil, fmt.Errorf("opening the address manager: %w", err)
 	}

@@ -30,7 +30,7 @@ func TestAddAndRemoveAreIdempotentAndReadBack(t *testing.T) {
 		if ok, err := w.m1.Present(s); !ok || err != nil {
 			t.Errorf("Present(%s) = %v, %v after Add", s, ok, err)
 		}
-		if !w.There(w.N1, s.Address) {
+		if !w.HasAddress(w.N1, s.Address) {
 			t.Errorf("%s is not on the node after Add", s)
 		}
 	}
@@ -49,7 +49,7 @@ func TestAddAndRemoveAreIdempotentAndReadBack(t *testing.T) {
 		for range 3 {
 			viptest.Must(t, w.m1.Remove(s))
 		}
-		if ok, err := w.m1.Present(s); ok || err != nil || w.There(w.N1, s.Address) {
+		if ok, err := w.m1.Present(s); ok || err != nil || w.HasAddress(w.N1, s.Address) {
 			t.Errorf("Present(%s) = %v, %v after Remove", s, ok, err)
 		}
 	}
@@ -138,7 +138,7 @@ func TestForeignInsertionDelaysTheKernelByLessThanASecond(t *testing.T) {
 	w.IP(w.N1, "addr", "add", "198.18.0.200/32", "dev", "eth0")
 	inserted := time.Now()
 	testutil.EventuallyWithin(t, 3*time.Second, "the kernel removes the address",
-		func() bool { return !w.There(w.N1, w.v4.Address) })
+		func() bool { return !w.HasAddress(w.N1, w.v4.Address) })
 	t.Logf("lifetime 1s ended after %v, %v after a foreign insertion", time.Since(start), time.Since(inserted))
 	if d := time.Since(inserted); d > 1300*time.Millisecond {
 		t.Errorf("the address outlived a foreign insertion by %v, want at most 1s and the rounding of 250ms", d)
@@ -151,7 +151,7 @@ func TestLifetimeBelowASecondIsRefused(t *testing.T) {
 	if err := w.m1.Add(w.v4, 999*time.Millisecond); !errors.Is(err, ErrLifetime) {
 		t.Errorf("Add with 999ms: %v, want ErrLifetime", err)
 	}
-	if w.There(w.N1, w.v4.Address) {
+	if w.HasAddress(w.N1, w.v4.Address) {
 		t.Error("the address is there after a refused Add")
 	}
 	viptest.Must(t, w.m1.Add(w.v4, 20*time.Second))
@@ -173,7 +173,7 @@ func TestRenewKeepsAndNeverRecreates(t *testing.T) {
 		viptest.Must(t, w.m1.Renew(w.both(), 1100*time.Millisecond))
 	}
 	for _, s := range w.both() {
-		if !w.There(w.N1, s.Address) {
+		if !w.HasAddress(w.N1, s.Address) {
 			t.Errorf("%s is gone although it was renewed", s)
 		}
 	}
@@ -183,7 +183,7 @@ func TestRenewKeepsAndNeverRecreates(t *testing.T) {
 		strings.Contains(err.Error(), w.v6.Address.String()) {
 		t.Errorf("Renew after the IPv4 address was deleted: %v, want ErrGone for it only", err)
 	}
-	if w.There(w.N1, w.v4.Address) {
+	if w.HasAddress(w.N1, w.v4.Address) {
 		t.Error("Renew created the address again")
 	}
 	if held, err := w.m1.Held(); err != nil || len(held) != 1 || held[0].Valid < 4*time.Second {
@@ -212,7 +212,7 @@ func TestRenewalOfAnAddressThatJustVanishedIsRefusedByTheKernel(t *testing.T) {
 		t.Errorf("arm = %v, want ErrGone for both", errs)
 	}
 	for _, s := range w.both() {
-		if w.There(w.N1, s.Address) {
+		if w.HasAddress(w.N1, s.Address) {
 			t.Errorf("the renewal created %s", s)
 		}
 	}
@@ -251,7 +251,7 @@ func TestFrozenHolderLosesTheAddressAndDoesNotBringItBack(t *testing.T) {
 	start := time.Now()
 	for _, s := range w.both() {
 		testutil.EventuallyWithin(t, 2*time.Second, "the kernel removes "+s.String(),
-			func() bool { return !w.There(w.N1, s.Address) })
+			func() bool { return !w.HasAddress(w.N1, s.Address) })
 	}
 	t.Logf("both addresses were gone %v after the freeze", time.Since(start))
 	if d := time.Since(start); d > 1350*time.Millisecond {
@@ -264,7 +264,7 @@ func TestFrozenHolderLosesTheAddressAndDoesNotBringItBack(t *testing.T) {
 		}
 	}
 	for _, s := range w.both() {
-		if w.There(w.N1, s.Address) {
+		if w.HasAddress(w.N1, s.Address) {
 			t.Errorf("%s came back after the thaw", s)
 		}
 	}
@@ -287,7 +287,7 @@ func TestLateArmingIsUndone(t *testing.T) {
 	if errs := <-armed; !errors.Is(errors.Join(errs...), ErrLate) {
 		t.Errorf("a late renewal: %v, want ErrLate", errs)
 	}
-	if w.There(w.N1, w.v4.Address) {
+	if w.HasAddress(w.N1, w.v4.Address) {
 		t.Error("the address is there after a late renewal")
 	}
 
@@ -297,7 +297,7 @@ func TestLateArmingIsUndone(t *testing.T) {
 	if err := w.m1.verify(w.v4, link, clock.Now()); !errors.Is(err, ErrLate) {
 		t.Errorf("a late Add: %v, want ErrLate", err)
 	}
-	if w.There(w.N1, w.v4.Address) {
+	if w.HasAddress(w.N1, w.v4.Address) {
 		t.Error("the address is there after a late Add")
 	}
 }

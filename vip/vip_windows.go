@@ -28,14 +28,14 @@ func (*Manager) Namespace() nl.Namespace { return nl.Namespace{} }
 // Close does nothing. The addresses stay until their lifetime ends.
 func (*Manager) Close() error { return nil }
 
-// See reads the state from Windows.
-func (*Manager) See() (v Sight, err error) {
+// Snapshot reads the state from Windows.
+func (*Manager) Snapshot() (v Snapshot, err error) {
 	all, err := rows()
 	if err == nil {
 		v.links, err = links()
 	}
 	if err != nil {
-		return Sight{}, fmt.Errorf("looking at this machine's addresses: %w", err)
+		return Snapshot{}, fmt.Errorf("looking at this machine's addresses: %w", err)
 	}
 	v.addrs = table(all)
 	return v, nil
@@ -159,8 +159,8 @@ func (m *Manager) renew(specs []Spec, deadline time.Time) (errs []error) {
 // gone. It is no error when the address was not there.
 func (m *Manager) Remove(s Spec) error { return m.remove(s, func(row) bool { return true }) }
 
-// RemoveByHand removes a copy, set by somebody else, of an address that this node holds.
-func (m *Manager) RemoveByHand(s Spec) error {
+// RemoveForeign removes a copy, set by somebody else, of an address that this node holds.
+func (m *Manager) RemoveForeign(s Spec) error {
 	return m.remove(s, func(r row) bool { return !r.ours })
 }
 

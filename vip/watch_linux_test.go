@@ -89,8 +89,8 @@ func TestWatchAndResolveReportTheLink(t *testing.T) {
 		change      []string
 		up, carrier bool
 	}{
-		{w.SW, []string{"p1", "down"}, true, false}, // the cable
-		{w.SW, []string{"p1", "up"}, true, true},
+		{w.Switch, []string{"p1", "down"}, true, false}, // the cable
+		{w.Switch, []string{"p1", "up"}, true, true},
 		{w.N1, []string{"eth0", "address", "02:00:00:00:00:77"}, true, true},
 		{w.N1, []string{"eth0", "down"}, false, false}, // the administrator
 	} {

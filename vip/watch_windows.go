@@ -26,7 +26,7 @@ func (m *Manager) Watch(ctx context.Context, changed func(links bool)) error {
 		return err
 	}
 	defer stop()
-	last, err := m.See()
+	last, err := m.Snapshot()
 	if err != nil {
 		return err
 	}
@@ -40,7 +40,7 @@ func (m *Manager) Watch(ctx context.Context, changed func(links bool)) error {
 		case <-news:
 		case <-tick.C:
 		}
-		now, err := m.See()
+		now, err := m.Snapshot()
 		if err != nil {
 			m.log.Warn("watching addresses and interfaces", "err", err)
 			continue
@@ -53,7 +53,7 @@ func (m *Manager) Watch(ctx context.Context, changed func(links bool)) error {
 }
 
 // differ reports what is not the same at two moments, lifetimes aside.
-func differ(last, now Sight) (links, addrs bool) {
+func differ(last, now Snapshot) (links, addrs bool) {
 	links = !maps.EqualFunc(last.links, now.links, func(a, b kernelLink) bool {
 		return a.name == b.name && a.flags == b.flags
 	})

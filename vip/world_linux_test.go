@@ -10,14 +10,14 @@ import (
 
 // world is that of viptest with a Manager on both nodes.
 type world struct {
-	*viptest.World
+	*viptest.Network
 	v4, v6 Spec
 	m1, m2 *Manager
 }
 
 func newWorld(t *testing.T) *world {
 	t.Helper()
-	w := &world{World: viptest.New(t), v4: Spec{Group: "web", Resource: "ip", Address: viptest.V4},
+	w := &world{Network: viptest.New(t), v4: Spec{Group: "web", Resource: "ip", Address: viptest.V4},
 		v6: Spec{Group: "web", Resource: "ip6", Address: viptest.V6}}
 	w.m1, w.m2 = w.open(w.N1), w.open(w.N2)
 	return w

@@ -310,11 +310,11 @@ func TestReleaseLeavesNoGate(t *testing.T) {
 	}
 	defer k.Close()
 	s := vip.Spec{Address: netip.MustParsePrefix("198.18.1.100/24")}
-	if err := errors.Join(k.Gate.SetUp(), k.Gate.Guard(s.Address.Addr()), k.VIPs.Add(s, time.Minute)); err != nil {
+	if err := errors.Join(k.Filter.SetUp(), k.Filter.Guard(s.Address.Addr()), k.VIPs.Add(s, time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 	want(t, exitOK, []string{"release"}, "removed 198.18.1.100/32 from d2")
-	if _, err := k.Gate.Entries(); !errors.Is(err, filter.ErrNoGate) {
+	if _, err := k.Filter.Entries(); !errors.Is(err, filter.ErrNotSetUp) {
 		t.Errorf("the gate after the release: %v", err)
 	}
 	if there, err := k.VIPs.Present(s); there || err != nil {

@@ -93,7 +93,7 @@ func (v *selftest) run() error {
 
 // verdict says what a member on this machine does with the result.
 func (v *selftest) verdict() error {
-	known, err := vip.Of()
+	known, err := vip.LoadExpiryDelay()
 	if err != nil {
 		return err
 	}
@@ -163,10 +163,10 @@ func (v *selftest) addresses() error {
 		seen = "it creates the address; had notices that and removes it"
 	}
 	v.check("renewal of a missing address", seen, err)
-	late, err := vip.Measure(k.VIPs, s)
+	late, err := k.VIPs.MeasureExpiryDelay(s)
 	v.check("an address that nobody renews is removed",
 		fmt.Sprintf("up to %v after its lifetime", late.Round(time.Millisecond)), err)
-	return vip.Keep(late)
+	return vip.SaveExpiryDelay(late)
 }
 
 // usable adds an address and measures the time until a program can listen at it.

@@ -77,7 +77,7 @@ func NewAddresses(c AddressConfig) *vipSet {
 func (s *vipSet) newDriver(group string, r runner.Address) resources.Driver {
 	spec := vip.Spec{Group: group, Resource: r.Name, Address: r.Spec.Address, Interface: r.Spec.Interface}
 	log := s.log.With("group", group, "resource", r.Name)
-	conns := address.NewOfDrain(address.ConfigOfDrain{Spec: spec, VIPs: s.stack.VIPs, Gate: s.filter, Forwards: s.stack.Forwards,
+	conns := address.NewOfDrain(address.ConfigOfDrain{Spec: spec, VIPs: s.stack.VIPs, Gate: s.filter, Forwards: s.stack.Forwarder,
 		Conns: s.stack.Conns, Node: s.nodeName, Clock: s.clock, Log: log, Wake: s.Wake,
 		Plan: func() (cluster.GroupState, bool) { return s.drainPlan(group) }})
 	c := address.Config{Spec: spec, VIPs: s.stack.VIPs, ARP: s.stack.ARP, Gate: s.filter, Clock: s.clock, Log: log,
@@ -120,7 +120,7 @@ func (s *vipSet) prepareForwarding(st cluster.State) {
 		}
 		s.forwardingPrepared[name] = gs.Epoch
 		s.Go(func() {
-			if err := s.stack.Forwards.Ready(); err != nil {
+			if err := s.stack.Forwarder.Ready(); err != nil {
 				s.log.Warn("setting up the forwarding of connections", "err", err)
 			}
 		})
@@ -203,7 +203,7 @@ func (s *vipSet) muteExpired(all []address.Kept, filtered bool) {
 			if s.leases.Remaining() > 0 { // the lease is back: muting hundreds of addresses would delay their return
 				continue
 			}
-			if err = s.stack.Forwards.Mute(addr, conns.Expiry, 2*address.Backup); err != nil {
+			if err = s.stack.Forwarder.Mute(addr, conns.MuteLeaseExpired, 2*address.Backup); err != nil {
 				s.log.Warn("do not flush the packet rules while this node has no lease", "vip", addr, "err", err)
 			}
 		}
@@ -211,7 +211,7 @@ func (s *vipSet) muteExpired(all []address.Kept, filtered bool) {
 	}
 	for addr := range s.muted {
 		if !muted[addr] {
-			s.stack.Forwards.Unmute(addr, conns.Expiry)
+			s.stack.Forwarder.Unmute(addr, conns.MuteLeaseExpired)
 		}
 	}
 	s.muted = muted
@@ -219,7 +219,7 @@ func (s *vipSet) muteExpired(all []address.Kept, filtered bool) {
 
 // addToReport adds the state of drains to a report: how others reach this node, and which connections finish here.
 func (s *vipSet) addToReport(report cluster.Report) {
-	forwards := s.filter.Binds() && s.stack.Forwards.Supported() == nil
+	forwards := s.filter.Binds() && s.stack.Forwarder.Supported() == nil
 	for _, a := range s.drivers() {
 		g, ok := report.Groups[a.Spec.Group]
 		if !ok {

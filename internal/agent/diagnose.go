@@ -9,14 +9,13 @@ import (
 
 	"hacluster/internal/agent/diagnostics"
 	"hacluster/internal/api"
-	"hacluster/vip"
 	"hacluster/vip/filter"
 )
 
 // diagnose describes this node for those who help from afar. It reads, and runs no program.
 func (n *Node) diagnose(ctx context.Context) (d api.Diagnosis) {
 	var err error
-	if d.Network, err = vip.Describe(n.stack.VIPs); err != nil {
+	if d.Network, err = n.stack.VIPs.Describe(); err != nil {
 		d.Network += err.Error() + "\n"
 	}
 	d.Gate = n.describeFilter()
@@ -36,24 +35,24 @@ const maxDiagnosticsBytes = 4 << 20
 // describeFilter lists the addresses behind the gate. Its rules are the same on every node, so it is enough to know that
 // they are complete.
 func (n *Node) describeFilter() string {
-	entries, err := n.stack.Gate.Entries()
-	if errors.Is(err, filter.ErrNoGate) {
+	entries, err := n.stack.Filter.Entries()
+	if errors.Is(err, filter.ErrNotSetUp) {
 		return err.Error() + "\n"
 	}
 	var b strings.Builder
 	if err != nil {
 		fmt.Fprintln(&b, err)
 	} else {
-		fmt.Fprintln(&b, filter.Whole)
+		fmt.Fprintln(&b, filter.IntactMessage)
 	}
 	for _, e := range entries {
 		if e.Alive {
-			fmt.Fprintf(&b, "%s  open for %v\n", e.Address, e.Left.Round(time.Millisecond))
+			fmt.Fprintf(&b, "%s  open for %v\n", e.Address, e.Remaining.Round(time.Millisecond))
 		} else {
 			fmt.Fprintf(&b, "%s  closed\n", e.Address)
 		}
 	}
-	drains, err := n.stack.Forwards.Drains()
+	drains, err := n.stack.Forwarder.Drains()
 	if err != nil {
 		fmt.Fprintln(&b, err)
 	}

@@ -195,7 +195,7 @@ func TestAMoveShutsAndAReleaseLeavesNoTable(t *testing.T) {
 			_, err = s.Release()
 			return errors.Join(err, s.TakeDown(), s.Close())
 		})
-		if out := g.nft(name, "list", "tables"); err != nil || strings.Contains(out, filter.Table) {
+		if out := g.nft(name, "list", "tables"); err != nil || strings.Contains(out, filter.TableName) {
 			t.Errorf("%s: %v, tables left: %s", name, err, out)
 		}
 	}
@@ -290,7 +290,7 @@ func TestTheLayerChangesWhileServing(t *testing.T) {
 				return errors.New(string(l))
 			}
 			out := g.nft("a", "list", "tables")
-			if there := strings.Contains(out, filter.Table); there != (layer != "address") {
+			if there := strings.Contains(out, filter.TableName); there != (layer != "address") {
 				return fmt.Errorf("tables: %s", out)
 			}
 			return nil
@@ -319,7 +319,7 @@ func TestASuspendEndsTheLease(t *testing.T) {
 
 // guards checks the gate of a node: that the address is behind it, and whether it is open.
 func (g *gated) guards(node string, open bool) error {
-	entries, err := g.nodes[node].n.stack.Gate.Entries()
+	entries, err := g.nodes[node].n.stack.Filter.Entries()
 	if err != nil {
 		return err
 	}

@@ -124,9 +124,9 @@ func (n *Node) openActor(begun time.Time, times *heartbeat.TimingStore, devices 
 		Clock: n.clock, Record: steps.add})
 	answerPeers(n, tickles)
 	doors := address.NewOfGate(address.ConfigOfGate{Timing: times.Local,
-		Unsupported: filter.Supported(), VIPs: n.stack.VIPs, Gate: n.stack.Gate,
+		Unsupported: filter.Supported(), VIPs: n.stack.VIPs, Gate: n.stack.Filter,
 		Conns: n.stack.Conns, Clock: n.clock, Required: times.Local().Layer == lease.Gate,
-		Log: n.Log, Down: n.stack.Forwards.TakeDown})
+		Log: n.Log, Down: n.stack.Forwarder.TakeDown})
 	addresses := NewAddresses(AddressConfig{Timing: times.Current,
 		nodeName: name, IPs: n.directory.IPs, clock: n.clock, log: n.Log,
 		State: n.directory.State, stack: n.stack, filter: doors, leases: n.leases, tickles: tickles, Record: steps.add,

@@ -19,11 +19,11 @@ func TestALeaseIsProlongedWithoutAWholeRound(t *testing.T) {
 	for end := clock.Now().Add(4 * time.Second); clock.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		until, _ := n.leases.Expiry("web")
 		grants[until], wholes[n.reconciler.lastFullPassTime()] = true, true
-		entries, err := n.stack.Gate.Entries()
+		entries, err := n.stack.Filter.Entries()
 		if err != nil || len(entries) != 1 {
 			t.Fatalf("the gate has %v (%v)", entries, err)
 		}
-		behind = append(behind, until.Sub(clock.Now().Add(entries[0].Left)))
+		behind = append(behind, until.Sub(clock.Now().Add(entries[0].Remaining)))
 	}
 	slices.Sort(behind)
 	median := behind[len(behind)/2]

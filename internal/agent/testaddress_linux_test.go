@@ -29,9 +29,9 @@ type testAddress struct {
 func newTestAddress(t *testing.T) *testAddress {
 	b := addresstest.New(t)
 	m, log := b.Stack.VIPs, slog.New(slog.DiscardHandler)
-	front := address.NewOfGate(address.ConfigOfGate{Unsupported: filter.Supported(), VIPs: m, Gate: b.Stack.Gate, Conns: b.Stack.Conns,
+	front := address.NewOfGate(address.ConfigOfGate{Unsupported: filter.Supported(), VIPs: m, Gate: b.Stack.Filter, Conns: b.Stack.Conns,
 		Clock: clock.Now, Log: log,
-		Down: b.Stack.Forwards.TakeDown})
+		Down: b.Stack.Forwarder.TakeDown})
 	a := address.New(address.Config{VIPs: m, ARP: b.Stack.ARP, Gate: front,
 		Spec: addresstest.Spec, Lease: endlessLease, Clock: clock.Now, Log: log,
 		Possible: true, Wake: func() {}, Record: func(cluster.Step) {}})

@@ -25,7 +25,7 @@ type rules struct{ p *proc }
 
 func (r rules) there() error {
 	if m := r.p.m; !m.gate || m.flushed {
-		return filter.ErrNoGate
+		return filter.ErrNotSetUp
 	}
 	return nil
 }
@@ -96,7 +96,7 @@ func (r rules) arm(addrs []netip.Addr, until time.Time, fresh bool) error {
 		return err
 	}
 	timeout, readAt := p.timeout(until), m.ticks()
-	if timeout < filter.Least {
+	if timeout < filter.MinTimeout {
 		return filter.ErrLate
 	}
 	if p.unlucky(); !p.runs() {
@@ -260,7 +260,7 @@ func (p *proc) shutDrain(i int, to *machine, timeout time.Duration) error {
 	p.gate.Lasting(addressOf(i))
 	return p.gate.GiveAway(addressOf(i), func() error {
 		if !p.m.drainTo(i, to, timeout) {
-			return filter.ErrNoGate
+			return filter.ErrNotSetUp
 		}
 		return nil
 	})

@@ -16,7 +16,7 @@ const goingOn = resetStates &^ (1<<unix.BPF_TCP_FIN_WAIT2 | 1<<unix.BPF_TCP_SYN_
 
 // Connections lists the open TCP connections of this node to an address.
 func (k *Table) Connections(a netip.Addr) ([]Conn, error) {
-	conns, err := k.connections(nl.Plain(a))
+	conns, err := k.connections(nl.Canonical(a))
 	if err != nil {
 		return nil, fmt.Errorf("listing the connections to %s: %w", a, err)
 	}

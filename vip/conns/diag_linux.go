@@ -36,15 +36,15 @@ type socket struct {
 // diag is a socket to the kernel's socket monitoring.
 type diag struct {
 	*nl.Socket
-	end time.Time // after it a list or a reset ends with ErrResetLate
+	end time.Time // after it a list or a reset ends with ErrResetTimeout
 }
 
 func (k *Table) openDiag() (*diag, error) {
 	s, err := k.ns.Open(unix.NETLINK_INET_DIAG)
 	if errors.Is(err, unix.EPROTONOSUPPORT) {
-		return nil, fmt.Errorf("%w: %w", ErrNoReset, err)
+		return nil, fmt.Errorf("%w: %w", ErrResetUnsupported, err)
 	}
-	return &diag{Socket: s, end: time.Now().Add(nl.AnswerTimeout)}, err
+	return &diag{Socket: s, end: time.Now().Add(nl.ReplyTimeout)}, err
 }
 
 // listAll lists the connections of one local address in some states.
@@ -66,7 +66,7 @@ func (s *diag) listBy(filter []byte, states uint32) ([]socket, error) {
 	var found []socket
 	err := s.List(nl.AppendMessage(nil, tcpDiag, unix.NLM_F_DUMP, 0, body), func(data []byte) error {
 		if !time.Now().Before(s.end) {
-			return ErrResetLate
+			return ErrResetTimeout
 		}
 		if len(data) >= idOffset+idLen {
 			found = append(found, socket{data[0], data[1], [idLen]byte(data[idOffset:])})
@@ -75,7 +75,7 @@ func (s *diag) listBy(filter []byte, states uint32) ([]socket, error) {
 	})
 	switch {
 	case errors.Is(err, unix.ENOENT): // the kernel module for TCP is missing
-		return nil, fmt.Errorf("%w: %w", ErrNoReset, err)
+		return nil, fmt.Errorf("%w: %w", ErrResetUnsupported, err)
 	case err != nil:
 		return nil, err
 	}
@@ -107,7 +107,7 @@ func (s *diag) destroy(socks []socket) (int, error) {
 				n--
 				switch err := nl.AckError(h.Flags, data); {
 				case errors.Is(err, unix.EOPNOTSUPP), errors.Is(err, unix.EPERM):
-					return fmt.Errorf("%w: %w", ErrNoReset, err)
+					return fmt.Errorf("%w: %w", ErrResetUnsupported, err)
 				case err != nil && !errors.Is(err, unix.ENOENT):
 					errs = append(errs, err)
 				}

@@ -9,26 +9,26 @@ import (
 	"time"
 )
 
-// Longest is the longest time that connections may continue on a node that has given its address away.
-const Longest = time.Hour
+// MaxDrainTime is the longest time that connections may continue on a node that has given its address away.
+const MaxDrainTime = time.Hour
 
-// TableOfForward is the name of the tables, one in family ip and one in ip6, that exist while connections are forwarded.
-const TableOfForward = "had-drain"
+// drainTableName is the name of the tables, one in family ip and one in ip6, that exist while connections are forwarded.
+const drainTableName = "had-drain"
 
 // Drain is what the kernel does for an address whose connections are on two nodes.
 type Drain struct {
 	Address netip.Addr
 	// the new owner, if this node gave the address away: new connections are forwarded to it; else invalid
-	There netip.Addr
+	NewOwner netip.Addr
 	// the old owner, if this node took the address: connections unknown here are forwarded to it; else invalid
-	Back netip.Addr
-	Left time.Duration // until the kernel ends the longer of the two automatically
+	OldOwner  netip.Addr
+	Remaining time.Duration // until the kernel ends the longer of the two automatically
 }
 
-// Reason is why an address is muted.
-type Reason uint8
+// MuteReason is why an address is muted.
+type MuteReason uint8
 
 const (
-	Draining Reason = 1 << iota // it is here for its open connections only
-	Expiry                      // it waits for the next lease
+	MuteDraining     MuteReason = 1 << iota // it is here for its open connections only
+	MuteLeaseExpired                        // it waits for the next lease
 )

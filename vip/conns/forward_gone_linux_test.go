@@ -20,10 +20,10 @@ func TestTwoMayRemoveTheTablesAtOnce(t *testing.T) {
 		var both sync.WaitGroup
 		for _, m := range []*nodeOfForward{w.m1, other} {
 			both.Go(func() {
-				if err := m.Forwards.TakeDown(); err != nil {
+				if err := m.Forwarder.TakeDown(); err != nil {
 					t.Error(err)
 				}
-				if err := m.Gate.TakeDown(); err != nil {
+				if err := m.Filter.TakeDown(); err != nil {
 					t.Error(err)
 				}
 			})

@@ -31,12 +31,12 @@ type held struct {
 	times  int
 }
 
-// HoldOpenings receives the packets that open connections to an address, from right before DrainTo. The caller must
+// RelaySYNs receives the packets that open connections to an address, from right before DrainTo. The caller must
 // call run, which sends each packet to the new owner several times until ctx ends. Without it, packets that arrive
 // before the new owner has opened its gate would be lost, and the client would retry only after a second. This node
 // answers none of them, so only the owner with the open gate does. own lists the connections that this node has right
 // after DrainTo: the packets that opened those are not forwarded.
-func (f *Forwards) HoldOpenings(s vip.Spec, to vip.Peer) (run func(ctx context.Context, own []Conn) error,
+func (f *Forwarder) RelaySYNs(s vip.Spec, to vip.Peer) (run func(ctx context.Context, own []Conn) error,
 	err error) {
 	link, err := f.vips.Resolve(s)
 	if err != nil {
@@ -103,7 +103,7 @@ func etherType(a netip.Addr) uint16 {
 }
 
 // holdSocket receives the packets that open TCP connections to the address, without the link's header.
-func (f *Forwards) holdSocket(a netip.Addr, index int) (fd int, err error) {
+func (f *Forwarder) holdSocket(a netip.Addr, index int) (fd int, err error) {
 	err = f.vips.Namespace().Do(func() (err error) {
 		fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0) // receives nothing until it is bound
 		return err

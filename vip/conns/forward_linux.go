@@ -19,26 +19,26 @@ import (
 	"hacluster/vip/internal/nl"
 )
 
-// Forwards is what this node forwards to other nodes. It is safe for concurrent use.
-type Forwards struct {
+// Forwarder is what this node forwards to other nodes. It is safe for concurrent use.
+type Forwarder struct {
 	vips  *vip.Manager
-	gate  *filter.Gate
+	gate  *filter.Filter
 	conns *Table
 
 	mu    sync.Mutex
 	rules filter.Conn
-	mute  *filter.Mute
-	muted map[netip.Addr]Reason // all that hold for it
+	mute  *filter.Muter
+	muted map[netip.Addr]MuteReason // all that hold for it
 }
 
-// OpenOfForward prepares Forwards for the addresses of a Manager behind their gate. It opens no socket yet.
-func OpenOfForward(vips *vip.Manager, gate *filter.Gate, conns *Table) *Forwards {
-	return &Forwards{vips: vips, gate: gate, conns: conns, rules: filter.OpenOfNft(vips.Namespace()),
-		mute: filter.OpenMute(vips.Namespace()), muted: map[netip.Addr]Reason{}}
+// NewForwarder prepares Forwards for the addresses of a Manager behind their gate. It opens no socket yet.
+func NewForwarder(vips *vip.Manager, gate *filter.Filter, conns *Table) *Forwarder {
+	return &Forwarder{vips: vips, gate: gate, conns: conns, rules: filter.NewConn(vips.Namespace()),
+		mute: filter.NewMuter(vips.Namespace()), muted: map[netip.Addr]MuteReason{}}
 }
 
 // Close frees the sockets. The kernel continues to forward.
-func (f *Forwards) Close() error {
+func (f *Forwarder) Close() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return errors.Join(f.rules.Close(), f.mute.Close())
@@ -46,7 +46,7 @@ func (f *Forwards) Close() error {
 
 // Supported is nil where the kernel can forward connections to a node that has given its address away. The kernel is
 // asked once.
-func (*Forwards) Supported() error { return supported() }
+func (*Forwarder) Supported() error { return supported() }
 
 var supported = sync.OnceValue(func() error {
 	c, err := nftables.New()
@@ -66,7 +66,7 @@ var supported = sync.OnceValue(func() error {
 })
 
 // Ready sets up the tables that forward, still without elements. Existing elements stay.
-func (f *Forwards) Ready() error {
+func (f *Forwarder) Ready() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err := f.ready(); err != nil {
@@ -78,11 +78,11 @@ func (f *Forwards) Ready() error {
 // Mute keeps an address behind a closed gate silent if somebody flushes the packet rules. That lasts until
 // Unmute for each reason, or the end of this process, and for the newest d at most. EndDrain unmutes for Draining.
 // It needs Linux 5.12.
-func (f *Forwards) Mute(a netip.Addr, why Reason, d time.Duration) error {
+func (f *Forwarder) Mute(a netip.Addr, why MuteReason, d time.Duration) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.muted[nl.Plain(a)] |= why
-	if err := f.mute.Add(nl.Plain(a), d); err != nil {
+	f.muted[nl.Canonical(a)] |= why
+	if err := f.mute.Add(nl.Canonical(a), d); err != nil {
 		return fmt.Errorf("protecting %s from a flush of the packet rules: %w", a, err)
 	}
 	return nil
@@ -90,20 +90,20 @@ func (f *Forwards) Mute(a netip.Addr, why Reason, d time.Duration) error {
 
 // Unmute lets an address answer again, unless it is muted for another reason. It asks the kernel nothing where nothing
 // is muted.
-func (f *Forwards) Unmute(a netip.Addr, why Reason) {
+func (f *Forwarder) Unmute(a netip.Addr, why MuteReason) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.unmute(nl.Plain(a), why)
+	f.unmute(nl.Canonical(a), why)
 }
 
-func (f *Forwards) unmute(a netip.Addr, why Reason) {
+func (f *Forwarder) unmute(a netip.Addr, why MuteReason) {
 	if f.muted[a] &^= why; f.muted[a] == 0 {
 		delete(f.muted, a)
 		f.mute.Remove(a)
 	}
 }
 
-func (f *Forwards) ready() error {
+func (f *Forwarder) ready() error {
 	if f.rules.Check(tables()) == nil {
 		return nil
 	}
@@ -118,7 +118,7 @@ func laneOf(a netip.Addr) lane {
 }
 
 // elementsOf lists the elements for an address in each of the sets.
-func (f *Forwards) elementsOf(a netip.Addr, sets []*nftables.Set) (map[*nftables.Set][]nftables.SetElement, error) {
+func (f *Forwarder) elementsOf(a netip.Addr, sets []*nftables.Set) (map[*nftables.Set][]nftables.SetElement, error) {
 	l, found := laneOf(a), map[*nftables.Set][]nftables.SetElement{}
 	for _, s := range sets {
 		elems, err := f.rules.Elements(s)
@@ -140,7 +140,7 @@ func (f *Forwards) elementsOf(a netip.Addr, sets []*nftables.Set) (map[*nftables
 
 // exchange removes the elements for an address from some sets and adds what add collects, in one transaction.
 // add gets the elements that were found. Those of the set mine are not removed.
-func (f *Forwards) exchange(a netip.Addr, sets []*nftables.Set,
+func (f *Forwarder) exchange(a netip.Addr, sets []*nftables.Set,
 	add func(*nftables.Conn, map[*nftables.Set][]nftables.SetElement) error) error {
 	for try := 1; ; try++ {
 		remove, err := f.elementsOf(a, sets)
@@ -155,7 +155,7 @@ func (f *Forwards) exchange(a netip.Addr, sets []*nftables.Set,
 			}
 			return errors.Join(err, add(c, remove))
 		})
-		if err == nil || try == filter.Tries || !errors.Is(err, unix.ENOENT) {
+		if err == nil || try == filter.MaxAttempts || !errors.Is(err, unix.ENOENT) {
 			return err
 		}
 	}
@@ -165,16 +165,16 @@ func (f *Forwards) exchange(a netip.Addr, sets []*nftables.Set,
 // but open TCP connections, and forwards new connections to the new owner. Both end automatically after d. The
 // address stays, and must get a lifetime that ends with the drain. self is this node on the link. DrainTo reads back
 // that the gate is closed.
-func (f *Forwards) DrainTo(a netip.Addr, self, to vip.Peer, d time.Duration) error {
+func (f *Forwarder) DrainTo(a netip.Addr, self, to vip.Peer, d time.Duration) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	a = nl.Plain(a)
-	err := errors.Join(self.Reaches(a), to.Reaches(a), validate(d))
+	a = nl.Canonical(a)
+	err := errors.Join(self.ValidateFor(a), to.ValidateFor(a), validate(d))
 	if err == nil {
 		err = f.drainTo(a, self, to, d)
 	}
 	if errors.Is(err, unix.ENOENT) {
-		err = errors.Join(filter.ErrNoGate, err)
+		err = errors.Join(filter.ErrNotSetUp, err)
 	}
 	if err != nil {
 		return fmt.Errorf("giving %s away with its connections: %w", a, err)
@@ -184,24 +184,24 @@ func (f *Forwards) DrainTo(a netip.Addr, self, to vip.Peer, d time.Duration) err
 
 // validate checks how long a drain is to last.
 func validate(d time.Duration) error {
-	if d < filter.Least || d > Longest {
-		return fmt.Errorf("a drain of %v: want %v to %v", d, filter.Least, Longest)
+	if d < filter.MinTimeout || d > MaxDrainTime {
+		return fmt.Errorf("a drain of %v: want %v to %v", d, filter.MinTimeout, MaxDrainTime)
 	}
 	return nil
 }
 
-func (f *Forwards) drainTo(a netip.Addr, self, to vip.Peer, d time.Duration) error {
+func (f *Forwarder) drainTo(a netip.Addr, self, to vip.Peer, d time.Duration) error {
 	if err := f.ready(); err != nil {
 		return err
 	}
-	_ = f.mute.Ready() // now, while the gate is open; Mute tries again, and says why it cannot
+	_ = f.mute.SetUp() // now, while the gate is open; Mute tries again, and says why it cannot
 	l := laneOf(a)
 	sets := append(l.nodes(), l.theirs)
 	err := f.exchange(a, sets, func(c *nftables.Conn, had map[*nftables.Set][]nftables.SetElement) error {
 		//safeguard:drain-there-outlives
 		errs := []error{c.SetAddElements(l.there, pairs(a.AsSlice(), to.Address.AsSlice(), d)), l.hear(c, a, to, d),
 			//safeguard:drain-gate-unread 17 lines
-			filter.LetFinish(c, a, d)}
+			filter.BeginDrain(c, a, d)}
 		// A node that gives back what it took a moment ago still gets packets for connections of the node it took it from.
 		//safeguard:drain-back-ends-early
 		for _, s := range []*nftables.Set{l.back, l.from} {
@@ -212,7 +212,7 @@ func (f *Forwards) drainTo(a netip.Addr, self, to vip.Peer, d time.Duration) err
 		}
 		if a.Is4() {
 			//safeguard:drain-asks-as-owner
-			errs = append(errs, c.SetAddElements(filter.Asks, pairs(a.AsSlice(), self.Address.AsSlice(), d)))
+			errs = append(errs, c.SetAddElements(filter.ARPSenders, pairs(a.AsSlice(), self.Address.AsSlice(), d)))
 		}
 		return errors.Join(errs...)
 	})
@@ -231,11 +231,11 @@ func (l lane) hear(c *nftables.Conn, a netip.Addr, p vip.Peer, d time.Duration) 
 // TakeFrom prepares this node for an address that another node gives away with its connections. Until d has expired,
 // TCP packets for the address that belong to no connection known here are forwarded to the old owner. Call it before
 // the gate is opened and the address is announced.
-func (f *Forwards) TakeFrom(a netip.Addr, old vip.Peer, d time.Duration) error {
+func (f *Forwarder) TakeFrom(a netip.Addr, old vip.Peer, d time.Duration) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	a = nl.Plain(a)
-	err := errors.Join(old.Reaches(a), validate(d))
+	a = nl.Canonical(a)
+	err := errors.Join(old.ValidateFor(a), validate(d))
 	if err == nil {
 		err = f.takeFrom(a, old, d)
 	}
@@ -245,7 +245,7 @@ func (f *Forwards) TakeFrom(a netip.Addr, old vip.Peer, d time.Duration) error {
 	return nil
 }
 
-func (f *Forwards) takeFrom(a netip.Addr, old vip.Peer, d time.Duration) error {
+func (f *Forwarder) takeFrom(a netip.Addr, old vip.Peer, d time.Duration) error {
 	if err := f.ready(); err != nil {
 		return err
 	}
@@ -264,7 +264,7 @@ func (f *Forwards) takeFrom(a netip.Addr, old vip.Peer, d time.Duration) error {
 				key := k.Key()
 				have[string(key)] = true
 				//safeguard:drain-own-forgotten
-				fresh = append(fresh, nftables.SetElement{Key: key, Timeout: 2 * Longest})
+				fresh = append(fresh, nftables.SetElement{Key: key, Timeout: 2 * MaxDrainTime})
 			}
 			var over []nftables.SetElement
 			for _, e := range had[l.mine] {
@@ -292,20 +292,20 @@ func inParts(change func(*nftables.Set, []nftables.SetElement) error, s *nftable
 // EndDrain ends what DrainTo or TakeFrom began for the address. The gate stays as it is, but an address whose gate is
 // closed is now closed for open connections too. It is no error when there was nothing to end. The tables are removed
 // with the last address.
-func (f *Forwards) EndDrain(a netip.Addr) error {
+func (f *Forwarder) EndDrain(a netip.Addr) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.unmute(nl.Plain(a), Draining)
-	if err := f.endDrain(nl.Plain(a)); err != nil && !errors.Is(err, filter.ErrMissing) {
+	f.unmute(nl.Canonical(a), MuteDraining)
+	if err := f.endDrain(nl.Canonical(a)); err != nil && !errors.Is(err, filter.ErrMissing) {
 		return fmt.Errorf("ending the drain of %v: %w", a, err)
 	}
 	return nil
 }
 
-func (f *Forwards) endDrain(a netip.Addr) error {
+func (f *Forwarder) endDrain(a netip.Addr) error {
 	// There may be a million connections. Without these sets nothing is forwarded, and the next drain drops old ones.
 	err := f.exchange(a, laneOf(a).nodes(), func(c *nftables.Conn, _ map[*nftables.Set][]nftables.SetElement) error {
-		return filter.EndFinish(c, a)
+		return filter.EndDrain(c, a)
 	})
 	if err != nil && !errors.Is(err, filter.ErrMissing) {
 		return err
@@ -318,7 +318,7 @@ func (f *Forwards) endDrain(a netip.Addr) error {
 }
 
 // TakeDown ends everything that DrainTo and TakeFrom began.
-func (f *Forwards) TakeDown() error {
+func (f *Forwarder) TakeDown() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	_ = f.mute.Close() // the socket is gone in any case
@@ -333,7 +333,7 @@ func (f *Forwards) TakeDown() error {
 
 // Drains lists the addresses whose connections are on two nodes, as the kernel has them; it is empty where there is
 // no table.
-func (f *Forwards) Drains() ([]Drain, error) {
+func (f *Forwarder) Drains() ([]Drain, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	all, err := f.drains()
@@ -343,7 +343,7 @@ func (f *Forwards) Drains() ([]Drain, error) {
 	return all, err
 }
 
-func (f *Forwards) drains() ([]Drain, error) {
+func (f *Forwarder) drains() ([]Drain, error) {
 	var all []Drain
 	for _, l := range lanes {
 		by := map[netip.Addr]*Drain{}
@@ -361,10 +361,10 @@ func (f *Forwards) drains() ([]Drain, error) {
 				if by[a] == nil {
 					by[a] = &Drain{Address: a}
 				}
-				if by[a].Left = max(by[a].Left, e.Expires); s == l.there {
-					by[a].There = node
+				if by[a].Remaining = max(by[a].Remaining, e.Expires); s == l.there {
+					by[a].NewOwner = node
 				} else {
-					by[a].Back = node
+					by[a].OldOwner = node
 				}
 			}
 		}

@@ -49,7 +49,7 @@ func newDrainWorld(t *testing.T) *drainWorld {
 		viptest.Must(t, m.Guard(w.Addrs()...))
 		d.peers[i] = map[netip.Addr]vip.Peer{}
 		for _, s := range w.both() {
-			seen, err := m.See()
+			seen, err := m.Snapshot()
 			viptest.Must(t, err)
 			p, err := seen.Peer(s)
 			viptest.Must(t, err)
@@ -67,7 +67,7 @@ func newDrainWorld(t *testing.T) *drainWorld {
 	}
 	for _, s := range w.both() {
 		viptest.Must(t, d.m[0].Add(s, time.Hour))
-		viptest.Must(t, d.m[0].OpenUntil([]netip.Addr{s.Address.Addr()}, viptest.Soon(time.Hour)))
+		viptest.Must(t, d.m[0].OpenUntil([]netip.Addr{s.Address.Addr()}, viptest.FromNow(time.Hour)))
 		viptest.Must(t, d.m[0].Announce(s))
 	}
 	return d
@@ -117,7 +117,7 @@ func (d *drainWorld) dial(a netip.Addr) (net.Conn, error) { return d.dialFor(a, 
 func (d *drainWorld) dialFor(a netip.Addr, bound time.Duration) (net.Conn, error) {
 	var c net.Conn
 	var err error
-	d.In(d.C, func() error {
+	d.In(d.Client, func() error {
 		c, err = net.DialTimeout("tcp", netip.AddrPortFrom(a, servicePort).String(), bound)
 		return nil
 	})
@@ -234,7 +234,7 @@ func (d *drainWorld) move() {
 		viptest.Must(d.T, d.m[to].TakeFrom(a, d.peers[from][a], drainFor))
 		taken := time.Now()
 		viptest.Must(d.T, d.m[to].Add(s, time.Hour))
-		viptest.Must(d.T, d.m[to].OpenUntil([]netip.Addr{a}, viptest.Soon(time.Hour)))
+		viptest.Must(d.T, d.m[to].OpenUntil([]netip.Addr{a}, viptest.FromNow(time.Hour)))
 		viptest.Must(d.T, d.m[to].Announce(s))
 		d.T.Logf("%s from node%d: given away in %v, taken in %v, open in %v", a, from, given.Sub(began), taken.Sub(given),
 			time.Since(taken))
@@ -299,7 +299,7 @@ func TestConnectionsFinishWhereTheyBeganAndNewOnesGoToTheNewOwner(t *testing.T) 
 			t.Errorf("node%d still forwards %v, %v", i, left, err)
 		}
 		for _, family := range []string{"ip", "ip6"} {
-			if tables := d.NFT(d.ns[i], "list", "tables", family); strings.Contains(tables, TableOfForward) {
+			if tables := d.NFT(d.ns[i], "list", "tables", family); strings.Contains(tables, drainTableName) {
 				t.Errorf("node%d still has the table %q", i, tables)
 			}
 		}
@@ -348,7 +348,7 @@ func TestADrainedAddressIsSilentAndTakesNothingNew(t *testing.T) {
 		}
 	}
 	for _, a := range d.Addrs() {
-		if c, err := d.dialFor(a, viptest.Blink); err == nil {
+		if c, err := d.dialFor(a, viptest.NoReplyTimeout); err == nil {
 			c.Close()
 			t.Errorf("%s: a new connection was answered", a)
 		}
@@ -367,7 +367,7 @@ func TestADrainedAddressIsSilentAndTakesNothingNew(t *testing.T) {
 	}
 	left, err := d.m[0].Drains()
 	viptest.Must(t, err)
-	if len(left) != 2 || !left[0].There.IsValid() || left[0].Back.IsValid() {
+	if len(left) != 2 || !left[0].NewOwner.IsValid() || left[0].OldOwner.IsValid() {
 		t.Errorf("drains %+v, want both addresses given away", left)
 	}
 	if n, err := d.m[0].Connections(d.Addrs()[0]); err != nil || len(n) != 1 ||
@@ -395,8 +395,8 @@ func TestAMutedAddressStaysSilentAfterAFlush(t *testing.T) {
 	for _, s := range d.both() {
 		a := s.Address.Addr()
 		viptest.Must(t, d.m[0].DrainTo(a, d.peers[0][a], d.peers[1][a], time.Minute))
-		viptest.Must(t, d.m[0].Mute(a, Draining, time.Minute))
-		d.m[0].Unmute(a, Expiry) // another reason has ended
+		viptest.Must(t, d.m[0].Mute(a, MuteDraining, time.Minute))
+		d.m[0].Unmute(a, MuteLeaseExpired) // another reason has ended
 	}
 	testutil.Run(t, "ip", "netns", "exec", d.N1, "nft", "flush ruleset")
 	for _, muted := range []bool{true, false} {
@@ -460,7 +460,7 @@ func TestAConnectionOpenedBetweenTheGatesIsNotLost(t *testing.T) {
 		c, err := d.dial(a) // the client knows the neighbour
 		viptest.Must(t, err)
 		defer c.Close()
-		run, err := d.m[0].HoldOpenings(s, d.peers[1][a])
+		run, err := d.m[0].RelaySYNs(s, d.peers[1][a])
 		viptest.Must(t, err)
 		last, err := d.dial(a) // heard, and answered here: must not be sent on
 		viptest.Must(t, err)
@@ -475,7 +475,7 @@ func TestAConnectionOpenedBetweenTheGatesIsNotLost(t *testing.T) {
 		viptest.Must(t, d.m[1].Add(s, time.Hour))
 		opened := make(chan error, 1)
 		began := time.Now()
-		time.AfterFunc(60*time.Millisecond, func() { opened <- d.m[1].OpenUntil([]netip.Addr{a}, viptest.Soon(time.Hour)) })
+		time.AfterFunc(60*time.Millisecond, func() { opened <- d.m[1].OpenUntil([]netip.Addr{a}, viptest.FromNow(time.Hour)) })
 		between, err := d.dial(a) // nobody announces: it goes to the old owner
 		took := time.Since(began)
 		viptest.Must(t, <-opened)

@@ -68,7 +68,7 @@ func TestAConnectionThatHasEndedIsForgottenSoon(t *testing.T) {
 			}
 			return noted[0].Expires
 		}
-		if got := left(); got <= Longest {
+		if got := left(); got <= MaxDrainTime {
 			t.Errorf("%s: an open connection is forgotten in %v", a, got)
 		}
 		c.Close()

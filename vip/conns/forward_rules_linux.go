@@ -36,7 +36,7 @@ var lanes = []lane{
 }
 
 func newLane(f nftables.TableFamily, key nftables.SetDatatype, addresses, hops, id uint32) lane {
-	t := &nftables.Table{Family: f, Name: TableOfForward}
+	t := &nftables.Table{Family: f, Name: drainTableName}
 	conn := nftables.MustConcatSetType(key, key, nftables.TypeMark) // source, destination, both ports
 	seen := func(name string, id uint32) *nftables.Set {
 		return &nftables.Set{Table: t, Name: name, KeyType: conn, Concatenation: true, HasTimeout: true, Dynamic: true,
@@ -59,7 +59,7 @@ func (l lane) sets() []*nftables.Set {
 func (l lane) nodes() []*nftables.Set {
 	all := []*nftables.Set{l.there, l.back, l.from}
 	if l.table.Family == nftables.TableFamilyIPv4 {
-		all = append(all, filter.Asks)
+		all = append(all, filter.ARPSenders)
 	}
 	return all
 }
@@ -115,17 +115,17 @@ func (l lane) stranger() []expr.Any {
 var forward = append([]expr.Any{&expr.Dup{RegAddr: 2}}, filter.Drop...)
 
 // closing matches a segment with the flag FIN or RST.
-var closing = filter.Flags(0x05, expr.CmpOpNeq, 0)
+var closing = filter.TCPFlags(0x05, expr.CmpOpNeq, 0)
 
 // chain returns the rules that forward: see "Connections on two nodes" in vip/DESIGN.md.
 func (l lane) chain() filter.Chain {
 	return filter.NewChain(l.table, "drain", nftables.ChainHookPrerouting, priority,
 		filter.Join(filter.Loopback, filter.Accept),
-		filter.Join(filter.TCP, l.to(l.there), filter.Opening, l.note(l.theirs, 2*Longest)),
+		filter.Join(filter.TCP, l.to(l.there), filter.SYN, l.note(l.theirs, 2*MaxDrainTime)),
 		//safeguard:drain-openings-dropped
-		filter.Join(filter.TCP, filter.Opening, l.stranger(), l.to(l.there), forward),
-		filter.Join(filter.TCP, l.to(l.back), filter.Opening, l.note(l.mine, 2*Longest)),
-		filter.Join(filter.TCP, filter.Opening, filter.Accept),
+		filter.Join(filter.TCP, filter.SYN, l.stranger(), l.to(l.there), forward),
+		filter.Join(filter.TCP, l.to(l.back), filter.SYN, l.note(l.mine, 2*MaxDrainTime)),
+		filter.Join(filter.TCP, filter.SYN, filter.Accept),
 		filter.Join(filter.TCP, closing, l.known(l.theirs), l.note(l.theirs, afterEnd)),
 		filter.Join(filter.TCP, closing, l.known(l.mine), l.note(l.mine, afterEnd)),
 		//safeguard:drain-theirs-dropped
@@ -139,7 +139,7 @@ func (l lane) chain() filter.Chain {
 // tables returns all tables for forwarding.
 func tables() (t filter.Tables) {
 	for _, l := range lanes {
-		t.Known, t.Sets, t.Chains = append(t.Known, l.theirs), append(t.Sets, l.sets()...), append(t.Chains, l.chain())
+		t.Markers, t.Sets, t.Chains = append(t.Markers, l.theirs), append(t.Sets, l.sets()...), append(t.Chains, l.chain())
 	}
 	return t
 }

@@ -22,11 +22,11 @@ func TestAClientThatDidNotHearOfTheMoveIsForwarded(t *testing.T) {
 	d := newDrainWorld(t)
 	d.settled()
 	for _, s := range d.both() {
-		d.IP(d.C, "neigh", "replace", s.Address.Addr().String(), "lladdr", d.MAC(d.N1), "dev", "eth0", "nud", "permanent")
+		d.IP(d.Client, "neigh", "replace", s.Address.Addr().String(), "lladdr", d.MAC(d.N1), "dev", "eth0", "nud", "permanent")
 	}
 	// which would answer the new owner's question to the old one
 	for _, client := range []string{"198.18.0.3", "fd00:18::3"} {
-		d.IP(d.N2, "neigh", "replace", client, "lladdr", d.MAC(d.C), "dev", "eth0", "nud", "permanent")
+		d.IP(d.N2, "neigh", "replace", client, "lladdr", d.MAC(d.Client), "dev", "eth0", "nud", "permanent")
 	}
 	d.move()
 	for _, a := range d.Addrs() {
@@ -49,10 +49,10 @@ func TestAConnectionSurvivesAnAddressThatGoesBackAndForth(t *testing.T) {
 	d := newDrainWorld(t)
 	d.settled()
 	for _, s := range d.both() {
-		d.IP(d.C, "neigh", "replace", s.Address.Addr().String(), "lladdr", d.MAC(d.N1), "dev", "eth0", "nud", "permanent")
+		d.IP(d.Client, "neigh", "replace", s.Address.Addr().String(), "lladdr", d.MAC(d.N1), "dev", "eth0", "nud", "permanent")
 	}
 	for _, client := range []string{"198.18.0.3", "fd00:18::3"} {
-		d.IP(d.N2, "neigh", "replace", client, "lladdr", d.MAC(d.C), "dev", "eth0", "nud", "permanent")
+		d.IP(d.N2, "neigh", "replace", client, "lladdr", d.MAC(d.Client), "dev", "eth0", "nud", "permanent")
 	}
 	d.move()
 	open := map[netip.Addr]net.Conn{}
@@ -90,7 +90,7 @@ func TestTheOldOwnerAsksForNeighboursUnderItsOwnName(t *testing.T) {
 	if got, err := askNode(c, "name"); err != nil || got != "node0" {
 		t.Errorf("an open connection is answered by %q, %v", got, err)
 	}
-	if got, want := d.Neighbour(a), d.MAC(d.N2); got != want {
+	if got, want := d.CachedMAC(a), d.MAC(d.N2); got != want {
 		t.Errorf("the client believes %s at %s, want %s", a, got, want)
 	}
 }
@@ -105,7 +105,7 @@ func TestForwardingBackEndsAutomatically(t *testing.T) {
 	}
 	left, err := d.m[1].Drains()
 	viptest.Must(t, err)
-	if len(left) != 2 || !left[0].Back.IsValid() || left[0].There.IsValid() || left[0].Left > time.Second {
+	if len(left) != 2 || !left[0].OldOwner.IsValid() || left[0].NewOwner.IsValid() || left[0].Remaining > time.Second {
 		t.Errorf("drains %+v, want both addresses taken, for a second", left)
 	}
 	testutil.EventuallyWithin(t, 2*time.Second, "the end of forwarding", func() bool {
@@ -149,11 +149,11 @@ func TestTheGateOfADrainLetsNothingNewIn(t *testing.T) {
 		if a.Is4() {
 			family = "ip"
 		}
-		d.NFT(d.N1, "delete", "table", family, TableOfForward)
+		d.NFT(d.N1, "delete", "table", family, drainTableName)
 		if got, err := askNode(c, "name"); err != nil || got != "node0" {
 			t.Errorf("%s: an open connection is answered by %q, %v", a, got, err)
 		}
-		if c, err := d.dialFor(a, viptest.Blink); err == nil {
+		if c, err := d.dialFor(a, viptest.NoReplyTimeout); err == nil {
 			c.Close()
 			t.Errorf("%s: a new connection was answered", a)
 		}
@@ -237,7 +237,7 @@ func (d *drainWorld) stray(a netip.Addr, n int) {
 	if a.Is4() {
 		family, to = unix.AF_INET, &unix.SockaddrInet4{Addr: a.As4()}
 	}
-	d.In(d.C, func() error {
+	d.In(d.Client, func() error {
 		fd, err := unix.Socket(family, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_TCP)
 		if err != nil {
 			return err

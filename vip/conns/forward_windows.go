@@ -10,45 +10,45 @@ import (
 	"hacluster/vip/internal/nl"
 )
 
-// Forwards has no implementation on Windows yet; what needs an address returns an error.
-type Forwards struct{}
+// Forwarder has no implementation on Windows yet; what needs an address returns an error.
+type Forwarder struct{}
 
-// OpenOfForward does nothing on Windows.
-func OpenOfForward(*vip.Manager, *filter.Gate, *Table) *Forwards { return &Forwards{} }
+// NewForwarder does nothing on Windows.
+func NewForwarder(*vip.Manager, *filter.Filter, *Table) *Forwarder { return &Forwarder{} }
 
 // Close does nothing.
-func (*Forwards) Close() error { return nil }
+func (*Forwarder) Close() error { return nil }
 
 // Supported always fails on Windows.
-func (*Forwards) Supported() error { return nl.ErrWindows }
+func (*Forwarder) Supported() error { return nl.ErrWindows }
 
 // Ready always fails on Windows.
-func (*Forwards) Ready() error { return nl.ErrWindows }
+func (*Forwarder) Ready() error { return nl.ErrWindows }
 
 // DrainTo always fails on Windows.
-func (*Forwards) DrainTo(netip.Addr, vip.Peer, vip.Peer, time.Duration) error {
+func (*Forwarder) DrainTo(netip.Addr, vip.Peer, vip.Peer, time.Duration) error {
 	return nl.ErrWindows
 }
 
 // Mute always fails on Windows.
-func (*Forwards) Mute(netip.Addr, Reason, time.Duration) error { return nl.ErrWindows }
+func (*Forwarder) Mute(netip.Addr, MuteReason, time.Duration) error { return nl.ErrWindows }
 
 // Unmute does nothing.
-func (*Forwards) Unmute(netip.Addr, Reason) {}
+func (*Forwarder) Unmute(netip.Addr, MuteReason) {}
 
 // TakeFrom always fails on Windows.
-func (*Forwards) TakeFrom(netip.Addr, vip.Peer, time.Duration) error { return nl.ErrWindows }
+func (*Forwarder) TakeFrom(netip.Addr, vip.Peer, time.Duration) error { return nl.ErrWindows }
 
 // EndDrain always fails on Windows.
-func (*Forwards) EndDrain(netip.Addr) error { return nl.ErrWindows }
+func (*Forwarder) EndDrain(netip.Addr) error { return nl.ErrWindows }
 
 // TakeDown does nothing.
-func (*Forwards) TakeDown() error { return nil }
+func (*Forwarder) TakeDown() error { return nil }
 
 // Drains returns none.
-func (*Forwards) Drains() ([]Drain, error) { return nil, nil }
+func (*Forwarder) Drains() ([]Drain, error) { return nil, nil }
 
-// HoldOpenings always fails on Windows.
-func (*Forwards) HoldOpenings(vip.Spec, vip.Peer) (func(context.Context, []Conn) error, error) {
+// RelaySYNs always fails on Windows.
+func (*Forwarder) RelaySYNs(vip.Spec, vip.Peer) (func(context.Context, []Conn) error, error) {
 	return nil, nl.ErrWindows
 }

@@ -12,14 +12,14 @@ import (
 
 // worldOfForward is that of viptest with all that a planned move needs on both nodes.
 type worldOfForward struct {
-	*viptest.World
+	*viptest.Network
 	v4, v6 vip.Spec
 	m1, m2 *nodeOfForward
 }
 
 func newWorldOfForward(t *testing.T) *worldOfForward {
 	t.Helper()
-	w := &worldOfForward{World: viptest.New(t), v4: vip.Spec{Group: "web", Resource: "ip", Address: viptest.V4},
+	w := &worldOfForward{Network: viptest.New(t), v4: vip.Spec{Group: "web", Resource: "ip", Address: viptest.V4},
 		v6: vip.Spec{Group: "web", Resource: "ip6", Address: viptest.V6}}
 	w.m1, w.m2 = w.open(w.N1), w.open(w.N2)
 	return w
@@ -31,9 +31,9 @@ func (w *worldOfForward) both() []vip.Spec { return []vip.Spec{w.v4, w.v6} }
 type nodeOfForward struct {
 	*vip.Manager
 	*vip.Announcer
-	*filter.Gate
+	*filter.Filter
 	*Table
-	*Forwards
+	*Forwarder
 }
 
 // open opens it in a namespace.
@@ -44,12 +44,12 @@ func (w *worldOfForward) open(ns string) *nodeOfForward {
 		m.Manager, err = vip.Open(slog.New(slog.DiscardHandler))
 		return err
 	})
-	m.Announcer = vip.OpenOfArp(m.Manager)
-	m.Gate = filter.Open(m.Namespace())
-	m.Table = Open(m.Namespace())
-	m.Forwards = OpenOfForward(m.Manager, m.Gate, m.Table)
+	m.Announcer = vip.NewAnnouncer(m.Manager)
+	m.Filter = filter.New(m.Namespace())
+	m.Table = NewTable(m.Namespace())
+	m.Forwarder = NewForwarder(m.Manager, m.Filter, m.Table)
 	w.T.Cleanup(func() {
-		if err := errors.Join(m.Forwards.Close(), m.Gate.Close(), m.Announcer.Close(),
+		if err := errors.Join(m.Forwarder.Close(), m.Filter.Close(), m.Announcer.Close(),
 			m.Manager.Close()); err != nil {
 			w.T.Errorf("closing: %v", err)
 		}

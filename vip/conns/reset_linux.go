@@ -23,8 +23,8 @@ const resetStates = 1<<unix.BPF_TCP_ESTABLISHED | 1<<unix.BPF_TCP_SYN_SENT | 1<<
 	1<<unix.BPF_TCP_FIN_WAIT1 | 1<<unix.BPF_TCP_FIN_WAIT2 | 1<<unix.BPF_TCP_CLOSE_WAIT | 1<<unix.BPF_TCP_LAST_ACK |
 	1<<unix.BPF_TCP_CLOSING | 1<<unix.BPF_TCP_NEW_SYN_RECV
 
-// ErrNoReset: this kernel cannot close sockets of other processes, or this process lacks the right to request it.
-var ErrNoReset = errors.New("this kernel does not reset connections (CONFIG_INET_DIAG_DESTROY, CAP_NET_ADMIN): " +
+// ErrResetUnsupported: this kernel cannot close sockets of other processes, or this process lacks the right to request it.
+var ErrResetUnsupported = errors.New("this kernel does not reset connections (CONFIG_INET_DIAG_DESTROY, CAP_NET_ADMIN): " +
 	"clients of an address that leaves wait for their own timeouts")
 
 // ResetSupported is nil where the kernel has what Reset needs.
@@ -42,7 +42,7 @@ func (k *Table) ResetSupported() error {
 // Reset closes every TCP connection of this node's address a and returns how many were closed. The kernel sends
 // resets, so the other side learns of it at once instead of waiting for a timeout. Call it when the gate is closed
 // and the address is still here: then nothing new gets in, and the resets get out. It returns after resetLimit at the
-// latest. Errors: ErrNoReset, ErrResetLate.
+// latest. Errors: ErrResetUnsupported, ErrResetTimeout.
 func (k *Table) Reset(a netip.Addr) (int, error) {
 	s, err := k.openDiag()
 	if err == nil {
@@ -50,7 +50,7 @@ func (k *Table) Reset(a netip.Addr) (int, error) {
 		var n int
 		if n, err = inTime(resetLimit, func() (int, error) {
 			defer s.Close()
-			return s.reset(nl.Plain(a))
+			return s.reset(nl.Canonical(a))
 		}); err == nil {
 			return n, nil
 		}
@@ -76,7 +76,7 @@ func inTime(limit time.Duration, f func() (int, error)) (int, error) {
 	case o := <-done:
 		return o.n, o.err
 	case <-late.C:
-		return 0, ErrResetLate
+		return 0, ErrResetTimeout
 	}
 }
 
@@ -89,7 +89,7 @@ func (s *diag) reset(a netip.Addr) (int, error) {
 	n := 0
 	for len(all) > 0 {
 		if !time.Now().Before(s.end) {
-			return n, ErrResetLate
+			return n, ErrResetTimeout
 		}
 		batch := all[:min(resetBatch, len(all))]
 		all = all[len(batch):]

@@ -37,7 +37,7 @@ func (w *world) listen4(ns string, port uint16) {
 func (w *world) dial(to netip.AddrPort) net.Conn {
 	w.T.Helper()
 	var c net.Conn
-	w.In(w.C, func() (err error) {
+	w.In(w.Client, func() (err error) {
 		c, err = net.DialTimeout("tcp", to.String(), 5*time.Second)
 		return err
 	})
@@ -67,7 +67,7 @@ func TestReleaseResetsIdleConnectionsAtOnce(t *testing.T) {
 	w := newGated(t)
 	const port4 = 8
 	w.listen4(w.N1, port4)
-	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(time.Minute)))
+	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	v4, v6 := w.Addrs()[0], w.Addrs()[1]
 	other := w.dial(netip.AddrPortFrom(netip.MustParseAddr("198.18.0.1"), viptest.Port))
 	ends := map[string]<-chan ending{
@@ -85,7 +85,7 @@ func TestReleaseResetsIdleConnectionsAtOnce(t *testing.T) {
 		defer close(done)
 		for ctx.Err() == nil {
 			for _, a := range w.Addrs() {
-				if w.Reaches(w.C, a, 20*time.Millisecond) {
+				if w.CanConnect(w.Client, a, 20*time.Millisecond) {
 					newcomers <- a
 				}
 			}
@@ -115,7 +115,7 @@ func TestReleaseResetsIdleConnectionsAtOnce(t *testing.T) {
 			t.Errorf("%s: the client still waits", name)
 		}
 	}
-	<-time.After(viptest.Blink) // in which newcomers go on trying
+	<-time.After(viptest.NoReplyTimeout) // in which newcomers go on trying
 	stop()
 	<-done
 	close(newcomers)
@@ -127,7 +127,7 @@ func TestReleaseResetsIdleConnectionsAtOnce(t *testing.T) {
 	}
 	t.Logf("the release took %v", took)
 	if !viptest.Echo(t, other, "other", 2*time.Second) ||
-		!w.Reaches(w.C, netip.MustParseAddr("198.18.0.1"), 2*time.Second) {
+		!w.CanConnect(w.Client, netip.MustParseAddr("198.18.0.1"), 2*time.Second) {
 		t.Error("a connection of another address, or a listener, was ended too")
 	}
 }
@@ -135,10 +135,10 @@ func TestReleaseResetsIdleConnectionsAtOnce(t *testing.T) {
 func TestThousandConnectionsAreResetInTime(t *testing.T) {
 	w := newGated(t) // not parallel: it is about time
 	const many = 1000
-	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(time.Minute)))
+	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	for _, a := range w.Addrs() {
 		var ends []<-chan ending
-		w.In(w.C, func() error {
+		w.In(w.Client, func() error {
 			for range many {
 				c, err := net.DialTimeout("tcp", netip.AddrPortFrom(a, viptest.Port).String(), 5*time.Second)
 				if err != nil {
@@ -157,7 +157,7 @@ func TestThousandConnectionsAreResetInTime(t *testing.T) {
 			if err == nil {
 				break
 			}
-			if !errors.Is(err, ErrResetLate) || try == 20 {
+			if !errors.Is(err, ErrResetTimeout) || try == 20 {
 				t.Fatal(err)
 			}
 		}
@@ -178,13 +178,13 @@ func TestThousandConnectionsAreResetInTime(t *testing.T) {
 func TestResetDoesNothingWhenTimeHasExpired(t *testing.T) {
 	t.Parallel()
 	w := newGated(t)
-	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(time.Minute)))
+	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	c := w.dial(netip.AddrPortFrom(w.Addrs()[0], viptest.Port))
 	s, err := w.m1.openDiag()
 	viptest.Must(t, err)
 	defer s.Close()
 	s.end = time.Now()
-	if n, err := s.reset(w.Addrs()[0]); n != 0 || !errors.Is(err, ErrResetLate) {
+	if n, err := s.reset(w.Addrs()[0]); n != 0 || !errors.Is(err, ErrResetTimeout) {
 		t.Errorf("reset when time has expired = %d, %v", n, err)
 	}
 	if !viptest.Echo(t, c, "still", 2*time.Second) {
@@ -196,7 +196,7 @@ func TestResetDoesNothingWhenTimeHasExpired(t *testing.T) {
 func TestAListOfSocketsThatIsLateOrFailsIsAnError(t *testing.T) {
 	t.Parallel()
 	w := newGated(t)
-	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(time.Minute)))
+	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	w.dial(netip.AddrPortFrom(w.Addrs()[0], viptest.Port))
 	sound := localFilter(w.Addrs()[0])
 	for name, c := range map[string]struct {
@@ -205,7 +205,7 @@ func TestAListOfSocketsThatIsLateOrFailsIsAnError(t *testing.T) {
 		want   error
 	}{
 		"in time":              {sound, time.Minute, nil},
-		"the time has expired": {sound, 0, ErrResetLate},
+		"the time has expired": {sound, 0, ErrResetTimeout},
 		"the kernel refuses":   {make([]byte, len(sound)), time.Minute, unix.EINVAL},
 	} {
 		s, err := w.m1.openDiag()
@@ -222,7 +222,7 @@ func TestResetSaysWhatIsMissing(t *testing.T) {
 	t.Parallel()
 	w := newGated(t)
 	viptest.Must(t, w.m1.ResetSupported())
-	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(time.Minute)))
+	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	w.dial(netip.AddrPortFrom(w.Addrs()[0], viptest.Port))
 	s, err := w.m1.openDiag()
 	viptest.Must(t, err)
@@ -234,7 +234,7 @@ func TestResetSaysWhatIsMissing(t *testing.T) {
 		if err := unix.Capset(&header, &none[0]); err != nil {
 			return err
 		}
-		if n, err := s.reset(w.Addrs()[0]); n != 0 || !errors.Is(err, ErrNoReset) {
+		if n, err := s.reset(w.Addrs()[0]); n != 0 || !errors.Is(err, ErrResetUnsupported) {
 			t.Errorf("reset without rights = %d, %v, want ErrNoReset", n, err)
 		}
 		return nil
@@ -246,7 +246,7 @@ func TestResetIsNotWaitedForLongerThanItsLimit(t *testing.T) {
 	defer close(end)
 	begun := time.Now()
 	_, err := inTime(resetLimit, func() (int, error) { <-end; return 0, nil })
-	if took := time.Since(begun); !errors.Is(err, ErrResetLate) || took > time.Second {
+	if took := time.Since(begun); !errors.Is(err, ErrResetTimeout) || took > time.Second {
 		t.Errorf("what does not end was waited for %v: %v", took, err)
 	}
 }

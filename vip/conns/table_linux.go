@@ -5,5 +5,5 @@ import "hacluster/vip/internal/nl"
 // Table is the kernel's table of TCP connections in one network namespace. It is safe for concurrent use.
 type Table struct{ ns nl.Namespace }
 
-// Open prepares a Table.
-func Open(ns nl.Namespace) *Table { return &Table{ns} }
+// NewTable prepares a Table.
+func NewTable(ns nl.Namespace) *Table { return &Table{ns} }

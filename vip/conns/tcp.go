@@ -8,8 +8,8 @@ import (
 	"net/netip"
 )
 
-// ErrResetLate: the time for it expired before all connections of an address were reset.
-var ErrResetLate = errors.New("not all connections were reset in time")
+// ErrResetTimeout: the time for it expired before all connections of an address were reset.
+var ErrResetTimeout = errors.New("not all connections were reset in time")
 
 // Conn is one TCP connection to a floating address, as this node has it.
 type Conn struct {

@@ -7,15 +7,15 @@ import (
 	"hacluster/vip/internal/nl"
 )
 
-// ErrNoReset: had resets no connections on Windows.
-var ErrNoReset = errors.New("connections are not reset on Windows: clients of an address that leaves wait for their " +
+// ErrResetUnsupported: had resets no connections on Windows.
+var ErrResetUnsupported = errors.New("connections are not reset on Windows: clients of an address that leaves wait for their " +
 	"own timeouts")
 
 // Table has no implementation on Windows yet; what needs an address returns an error.
 type Table struct{}
 
-// Open does nothing on Windows.
-func Open(nl.Namespace) *Table { return &Table{} }
+// NewTable does nothing on Windows.
+func NewTable(nl.Namespace) *Table { return &Table{} }
 
 // Connections always fails on Windows.
 func (*Table) Connections(netip.Addr) ([]Conn, error) { return nil, nl.ErrWindows }
@@ -24,7 +24,7 @@ func (*Table) Connections(netip.Addr) ([]Conn, error) { return nil, nl.ErrWindow
 func (*Table) ResetSupported() error { return nil }
 
 // Reset always fails on Windows.
-func (*Table) Reset(netip.Addr) (int, error) { return 0, ErrNoReset }
+func (*Table) Reset(netip.Addr) (int, error) { return 0, ErrResetUnsupported }
 
 // Waiting lists none.
 func (*Table) Waiting([]netip.Addr) (map[netip.Addr][]Waiting, error) { return nil, nil }

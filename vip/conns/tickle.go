@@ -14,15 +14,15 @@ type Waiting struct {
 	Cookie uint64 // of this one socket, never used again
 }
 
-// Ages finds the newest connections of an address, because the kernel does not report their age: it compares each
+// AgeTracker finds the newest connections of an address, because the kernel does not report their age: it compares each
 // list with the one before. The zero value is ready.
-type Ages struct {
+type AgeTracker struct {
 	look  uint64
 	since map[uint64]uint64 // cookie -> number of the list in which it first appeared
 }
 
 // Newest returns at most MaxTickles of the connections found. The order is the same for the same connections.
-func (a *Ages) Newest(found []Waiting) []Conn {
+func (a *AgeTracker) Newest(found []Waiting) []Conn {
 	a.look++
 	since := make(map[uint64]uint64, len(found))
 	for _, w := range found {

@@ -59,7 +59,7 @@ func (k *Table) Unknown(a netip.Addr, conns []Conn) ([]Conn, error) {
 		return nil, fmt.Errorf("listing the sockets of %s: %w", a, err)
 	}
 	defer s.Close()
-	socks, err := s.listAll(nl.Plain(a), anySocket)
+	socks, err := s.listAll(nl.Canonical(a), anySocket)
 	if err != nil {
 		return nil, fmt.Errorf("listing the sockets of %s: %w", a, err)
 	}
@@ -88,7 +88,7 @@ func localsFilter(addrs []netip.Addr) []byte {
 	const jump = 4
 	var b []byte
 	for i := len(addrs) - 1; i >= 0; i-- {
-		one := localFilter(nl.Plain(addrs[i]))
+		one := localFilter(nl.Canonical(addrs[i]))
 		if len(b) > 0 {
 			binary.NativeEndian.PutUint16(one[2:], uint16(len(one)+jump)) // no match: to the next condition
 			one = append(one, condJump, jump)
@@ -110,7 +110,7 @@ type Tickler struct {
 
 // Tickler opens a socket that sends tickles from an address, which must be on this node.
 func (k *Table) Tickler(a netip.Addr) (*Tickler, error) {
-	t := &Tickler{local: nl.Plain(a)}
+	t := &Tickler{local: nl.Canonical(a)}
 	var at unix.Sockaddr
 	family := unix.AF_INET6
 	if t.local.Is4() {

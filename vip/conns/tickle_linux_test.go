@@ -82,7 +82,7 @@ func TestTheNewestConnectionsAreKept(t *testing.T) {
 		return Waiting{Conn{Local: netip.MustParseAddrPort("198.18.0.100:80"),
 			Remote: netip.AddrPortFrom(netip.MustParseAddr("198.18.0.3"), uint16(i))}, uint64(100000 - i)}
 	}
-	var a Ages
+	var a AgeTracker
 	var found []Waiting
 	for i := range MaxTickles + 10 {
 		if found = append(found, conn(i)); i == MaxTickles-5 {
@@ -166,7 +166,7 @@ func lostOwner(t *testing.T, listener bool) {
 	if len(known[v4]) != 4 || len(known[v6]) != 2 || len(known) != 2 {
 		t.Fatalf("listed %v", known)
 	}
-	w.IP(w.SW, "link", "set", "p1", "down") // no FIN, no RST
+	w.IP(w.Switch, "link", "set", "p1", "down") // no FIN, no RST
 	var ends, hang []<-chan ending
 	for i := range kinds {
 		ends, hang = append(ends, broken(tickled[i])), append(hang, broken(left[i]))
@@ -178,7 +178,7 @@ func lostOwner(t *testing.T, listener bool) {
 	var own net.Conn
 	if listener {
 		w.Serve(w.N2)
-		if own, err = w.Connect(w.C, v4, 5*time.Second); err != nil {
+		if own, err = w.Connect(w.Client, v4, 5*time.Second); err != nil {
 			t.Fatal(err)
 		}
 		defer own.Close()
@@ -235,10 +235,10 @@ func TestSocketsOfThisNodeAreKnownAndOutliveATickle(t *testing.T) {
 	}
 	w.Serve(w.N1)
 	for _, a := range w.Addrs() {
-		live, err := w.Connect(w.C, a, 5*time.Second)
+		live, err := w.Connect(w.Client, a, 5*time.Second)
 		viptest.Must(t, err)
 		defer live.Close()
-		over, err := w.Connect(w.C, a, 5*time.Second)
+		over, err := w.Connect(w.Client, a, 5*time.Second)
 		viptest.Must(t, err)
 		remote := func(c net.Conn) Conn {
 			return Conn{Local: netip.AddrPortFrom(a, viptest.Port), Remote: netip.MustParseAddrPort(c.LocalAddr().String())}
@@ -271,7 +271,7 @@ func TestSocketsOfThisNodeAreKnownAndOutliveATickle(t *testing.T) {
 func (w *world) dialFrom(port int, to netip.AddrPort) net.Conn {
 	w.T.Helper()
 	var c net.Conn
-	w.In(w.C, func() (err error) {
+	w.In(w.Client, func() (err error) {
 		d := net.Dialer{Timeout: 5 * time.Second, LocalAddr: &net.TCPAddr{Port: port}}
 		c, err = d.Dial("tcp", to.String())
 		return err
@@ -315,7 +315,7 @@ func TestAFormerTurnDoesNotAnswerForALostOwner(t *testing.T) {
 		viptest.Must(t, w.m2.Add(spec, time.Minute))
 		viptest.Must(t, w.m2.Announce(spec))
 		waits := broken(w.dialFrom(40001+i, to))
-		w.IP(w.SW, "link", "set", "p2", "down")
+		w.IP(w.Switch, "link", "set", "p2", "down")
 		viptest.Must(t, w.m1.Add(spec, time.Minute))
 		viptest.Must(t, w.m1.Announce(spec))
 		if !inTimeWait() {
@@ -343,7 +343,7 @@ func TestAFormerTurnDoesNotAnswerForALostOwner(t *testing.T) {
 			t.Errorf("%s: the client still waits", a)
 		}
 		viptest.Must(t, l.Close())
-		w.IP(w.SW, "link", "set", "p2", "up")
+		w.IP(w.Switch, "link", "set", "p2", "up")
 	}
 }
 
@@ -371,10 +371,10 @@ func TestAClientThatHasSaidAllStillWaits(t *testing.T) {
 func TestNoTickleLeavesFromAnAddressThatIsNotHeld(t *testing.T) {
 	t.Parallel()
 	w := newGated(t)
-	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(time.Minute)))
+	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	conns, ticklers := map[netip.Addr][]Conn{}, map[netip.Addr]*Tickler{}
 	for _, a := range w.Addrs() {
-		w.Reaches(w.C, a, time.Second) // so that the client's address is resolved
+		w.CanConnect(w.Client, a, time.Second) // so that the client's address is resolved
 		client := netip.MustParseAddr("198.18.0.3")
 		if a.Is6() {
 			client = netip.MustParseAddr("fd00:18::3")
@@ -415,7 +415,7 @@ func TestNoTickleLeavesFromAnAddressThatIsNotHeld(t *testing.T) {
 	if now := settled(); now != before {
 		t.Errorf("%d packets left from behind a shut gate", now-before)
 	}
-	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(time.Minute)))
+	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	for _, s := range w.both() {
 		viptest.Must(t, w.m1.Remove(s))
 	}
@@ -452,11 +452,11 @@ func TestConnectionsOfManyAddressesAreToldApart(t *testing.T) {
 	}
 	at := []int{0, 1, 17, 38, 39}
 	for _, i := range at {
-		c, err := w.Connect(w.C, addrs[i], 5*time.Second)
+		c, err := w.Connect(w.Client, addrs[i], 5*time.Second)
 		viptest.Must(t, err)
 		defer c.Close()
 	}
-	c, err := w.Connect(w.C, netip.MustParseAddr("198.18.0.1"), 5*time.Second)
+	c, err := w.Connect(w.Client, netip.MustParseAddr("198.18.0.1"), 5*time.Second)
 	viptest.Must(t, err)
 	defer c.Close()
 	found, err := w.m1.Waiting(addrs)

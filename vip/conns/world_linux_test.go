@@ -14,14 +14,14 @@ import (
 
 // world is that of viptest with all that tickles and resets need on both nodes.
 type world struct {
-	*viptest.World
+	*viptest.Network
 	v4, v6 vip.Spec
 	m1, m2 *node
 }
 
 func newWorld(t *testing.T) *world {
 	t.Helper()
-	w := &world{World: viptest.New(t), v4: vip.Spec{Group: "web", Resource: "ip", Address: viptest.V4},
+	w := &world{Network: viptest.New(t), v4: vip.Spec{Group: "web", Resource: "ip", Address: viptest.V4},
 		v6: vip.Spec{Group: "web", Resource: "ip6", Address: viptest.V6}}
 	w.m1, w.m2 = w.open(w.N1), w.open(w.N2)
 	return w
@@ -33,7 +33,7 @@ func (w *world) both() []vip.Spec { return []vip.Spec{w.v4, w.v6} }
 type node struct {
 	*vip.Manager
 	*vip.Announcer
-	*filter.Gate
+	*filter.Filter
 	*Table
 }
 
@@ -45,11 +45,11 @@ func (w *world) open(ns string) *node {
 		m.Manager, err = vip.Open(slog.New(slog.DiscardHandler))
 		return err
 	})
-	m.Announcer = vip.OpenOfArp(m.Manager)
-	m.Gate = filter.Open(m.Namespace())
-	m.Table = Open(m.Namespace())
+	m.Announcer = vip.NewAnnouncer(m.Manager)
+	m.Filter = filter.New(m.Namespace())
+	m.Table = NewTable(m.Namespace())
 	w.T.Cleanup(func() {
-		if err := errors.Join(m.Gate.Close(), m.Announcer.Close(), m.Manager.Close()); err != nil {
+		if err := errors.Join(m.Filter.Close(), m.Announcer.Close(), m.Manager.Close()); err != nil {
 			w.T.Errorf("closing: %v", err)
 		}
 	})

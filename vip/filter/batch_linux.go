@@ -106,7 +106,7 @@ func (c *batch) SetDeleteElements(s *nftables.Set, elems []nftables.SetElement) 
 
 // commit sends the transaction and reads the result. The kernel handles it within the system call. It reports each
 // failed message, and it acknowledges the last message about elements, which requests that.
-func (g *Gate) commit(c *batch) error {
+func (g *Filter) commit(c *batch) error {
 	c.frame(unix.NFNL_MSG_BATCH_END)
 	if g.sock == nil {
 		s, err := g.ns.Open(unix.NETLINK_NETFILTER)

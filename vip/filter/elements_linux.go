@@ -20,7 +20,7 @@ type elements interface {
 }
 
 // change sends what add collects for the addresses, in as many transactions as they need. doing begins an error.
-func (g *Gate) change(doing string, addrs []netip.Addr, add func(elements, lane, []nftables.SetElement) error) error {
+func (g *Filter) change(doing string, addrs []netip.Addr, add func(elements, lane, []nftables.SetElement) error) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for some := range slices.Chunk(addrs, batchMost) {
@@ -30,7 +30,7 @@ func (g *Gate) change(doing string, addrs []netip.Addr, add func(elements, lane,
 			err = g.commit(c)
 		}
 		if errors.Is(err, unix.ENOENT) {
-			err = errors.Join(ErrNoGate, err)
+			err = errors.Join(ErrNotSetUp, err)
 		}
 		if err != nil {
 			return fmt.Errorf("%s %s: %w", doing, few(some), err)
@@ -54,7 +54,7 @@ func byLane(addrs []netip.Addr, add func(lane, []nftables.SetElement) error) err
 	for _, l := range lanes {
 		var e []nftables.SetElement
 		for _, a := range addrs {
-			if key := nl.Plain(a).AsSlice(); uint32(len(key)) == l.managed.KeyType.Bytes {
+			if key := nl.Canonical(a).AsSlice(); uint32(len(key)) == l.managed.KeyType.Bytes {
 				e = append(e, nftables.SetElement{Key: key})
 			}
 		}
@@ -78,8 +78,8 @@ func lasting(e []nftables.SetElement, d time.Duration) []nftables.SetElement {
 }
 
 // list returns the elements of a set that have not expired, with the time they have left (0 in permanent sets).
-// ErrNoGate: the set does not exist.
-func (g *Gate) list(s *nftables.Set) (map[netip.Addr]time.Duration, error) {
+// ErrNotSetUp: the set does not exist.
+func (g *Filter) list(s *nftables.Set) (map[netip.Addr]time.Duration, error) {
 	elems, err := g.rules.Elements(s)
 	all := map[netip.Addr]time.Duration{}
 	for _, e := range elems {
@@ -91,16 +91,16 @@ func (g *Gate) list(s *nftables.Set) (map[netip.Addr]time.Duration, error) {
 	return all, missing(err)
 }
 
-// missing adds ErrNoGate to an error that says so in the words of nf_tables.
+// missing adds ErrNotSetUp to an error that says so in the words of nf_tables.
 func missing(err error) error {
 	if errors.Is(err, ErrMissing) {
-		return fmt.Errorf("%w: %w", ErrNoGate, err)
+		return fmt.Errorf("%w: %w", ErrNotSetUp, err)
 	}
 	return err
 }
 
 // proven returns the addresses whose gate is open.
-func (g *Gate) proven() (map[netip.Addr]bool, error) {
+func (g *Filter) proven() (map[netip.Addr]bool, error) {
 	if _, err := g.list(arp4.managed); err != nil {
 		return nil, err
 	}

@@ -8,9 +8,9 @@ import (
 	"github.com/google/nftables"
 )
 
-// LetFinish adds to a transaction that the gate is closed for an address, except for open TCP connections, which may
+// BeginDrain adds to a transaction that the gate is closed for an address, except for open TCP connections, which may
 // pass for the duration d. CheckShut reads back that it is closed.
-func LetFinish(tx *nftables.Conn, a netip.Addr, d time.Duration) error {
+func BeginDrain(tx *nftables.Conn, a netip.Addr, d time.Duration) error {
 	return byLane([]netip.Addr{a}, func(l lane, e []nftables.SetElement) error {
 		//safeguard:drain-gate-open
 		err := shut(tx, l, e)
@@ -22,13 +22,13 @@ func LetFinish(tx *nftables.Conn, a netip.Addr, d time.Duration) error {
 	})
 }
 
-// EndFinish adds to a transaction the end of what LetFinish allowed.
-func EndFinish(tx *nftables.Conn, a netip.Addr) error {
+// EndDrain adds to a transaction the end of what BeginDrain allowed.
+func EndDrain(tx *nftables.Conn, a netip.Addr) error {
 	return byLane([]netip.Addr{a}, func(l lane, e []nftables.SetElement) error {
 		if l.pass == nil {
 			return nil
 		}
 		//safeguard:drain-pass-stays
-		return errors.Join(tx.SetAddElements(l.pass, lasting(e, Least)), tx.SetDeleteElements(l.pass, e))
+		return errors.Join(tx.SetAddElements(l.pass, lasting(e, MinTimeout)), tx.SetDeleteElements(l.pass, e))
 	})
 }

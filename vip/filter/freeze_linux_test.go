@@ -33,9 +33,9 @@ func TestGateHolder(t *testing.T) {
 	fd, err := unix.Open("/run/netns/"+ns, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	viptest.Must(t, err)
 	viptest.Must(t, unix.Setns(fd, unix.CLONE_NEWNET))
-	here, err := nl.Here()
+	here, err := nl.CurrentNamespace()
 	viptest.Must(t, err)
-	m := Open(here)
+	m := New(here)
 	addrs := []netip.Addr{netip.MustParseAddr("198.18.0.100"), netip.MustParseAddr("fd00:18::100")}
 	until := clock.Now().Add(300 * time.Millisecond)
 	viptest.Must(t, m.OpenUntil(addrs, until))
@@ -82,7 +82,7 @@ func TestGateClosesWhileItsHolderIsFrozenAndStaysClosed(t *testing.T) {
 		})
 		hear(t, said, "open")
 		for _, a := range w.Addrs() {
-			if !w.Reaches(w.C, a, time.Second) {
+			if !w.CanConnect(w.Client, a, time.Second) {
 				t.Fatalf("%s is not reachable while its holder runs", a)
 			}
 		}
@@ -93,7 +93,7 @@ func TestGateClosesWhileItsHolderIsFrozenAndStaysClosed(t *testing.T) {
 		testutil.EventuallyWithin(t, 2*time.Second, "the stop ends", func() bool { return clock.Now().After(stopped.Add(freeze)) })
 		if freeze > 300*time.Millisecond {
 			for _, a := range w.Addrs() {
-				if w.alive(w.m1, a) || w.Reaches(w.C, a, viptest.Blink) {
+				if w.alive(w.m1, a) || w.CanConnect(w.Client, a, viptest.NoReplyTimeout) {
 					t.Errorf("%s is open %v after its holder was frozen", a, freeze)
 				}
 			}
@@ -105,7 +105,7 @@ func TestGateClosesWhileItsHolderIsFrozenAndStaysClosed(t *testing.T) {
 			viptest.Must(t, holder.Process.Signal(unix.SIGCONT))
 			hear(t, said, ErrLate.Error())   // with the lease of before the stop
 			hear(t, said, ErrClosed.Error()) // with a new lease: the gate stays closed all the same
-			if w.alive(w.m1, w.Addrs()[0]) || w.Reaches(w.C, w.Addrs()[0], viptest.Blink) {
+			if w.alive(w.m1, w.Addrs()[0]) || w.CanConnect(w.Client, w.Addrs()[0], viptest.NoReplyTimeout) {
 				t.Error("the thawed holder opened the gate again")
 			}
 		} else {
@@ -118,7 +118,7 @@ func TestGateClosesWhileItsHolderIsFrozenAndStaysClosed(t *testing.T) {
 			}
 			viptest.Must(t, holder.Process.Kill())
 		}
-		s.End()
+		s.Stop()
 		_ = holder.Wait()
 		close(ended)
 		viptest.Must(t, w.m1.Shut(w.Addrs()...))

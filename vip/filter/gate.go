@@ -10,30 +10,30 @@ import (
 )
 
 var (
-	// ErrNoGate: had's nf_tables tables do not exist. Either SetUp was never called, or somebody flushed the whole
+	// ErrNotSetUp: had's nf_tables tables do not exist. Either SetUp was never called, or somebody flushed the whole
 	// ruleset (`nft flush ruleset`, a restart of nftables.service). Nothing is gated until SetUp and Guard are called
 	// again.
-	ErrNoGate = errors.New("the kernel gate is not set up")
+	ErrNotSetUp = errors.New("the kernel gate is not set up")
 	// ErrClosed: the gate for the address has closed, and a renewal does not reopen it.
 	ErrClosed = errors.New("the kernel gate has closed")
 	// ErrLate: too little of the lease is left, or the message arrived too late.
 	ErrLate = errors.New("the lease ends before the gate could be opened")
 )
 
-// Table is the name of had's own tables, one in family inet and one in family arp.
-const Table = "had"
+// TableName is the name of had's own tables, one in family inet and one in family arp.
+const TableName = "had"
 
 // ticketLife is the longest time that a message to the gate may take; the kernel refuses it afterwards. The gate
 // closes this much before the end of the lease: see "The gate" in vip/DESIGN.md.
 const ticketLife = 25 * time.Millisecond
 
-// Least is the shortest time for which the gate is opened. The kernel could round less than two ticks at 100 Hz down
+// MinTimeout is the shortest time for which the gate is opened. The kernel could round less than two ticks at 100 Hz down
 // to 0, which means forever.
-const Least = 20 * time.Millisecond
+const MinTimeout = 20 * time.Millisecond
 
 // Entry is one guarded address as the kernel has it.
 type Entry struct {
-	Address netip.Addr
-	Alive   bool          // packets for it pass
-	Left    time.Duration // until the gate closes automatically, in milliseconds; 0 when it is closed
+	Address   netip.Addr
+	Alive     bool          // packets for it pass
+	Remaining time.Duration // until the gate closes automatically, in milliseconds; 0 when it is closed
 }

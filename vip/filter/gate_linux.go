@@ -17,9 +17,9 @@ import (
 	"hacluster/vip/internal/nl"
 )
 
-// Gate is the kernel gate of one network namespace. It is safe for concurrent use. Its own state only decides which
+// Filter is the kernel gate of one network namespace. It is safe for concurrent use. Its own state only decides which
 // of the two alive sets is written next.
-type Gate struct {
+type Filter struct {
 	mu    sync.Mutex
 	ns    nl.Namespace
 	rules Conn
@@ -30,18 +30,18 @@ type Gate struct {
 	stall func() // tests only: pauses the process between reading the clock and sending the message
 }
 
-// Open prepares a Gate. It opens no socket yet.
-func Open(ns nl.Namespace) *Gate { return &Gate{ns: ns, rules: OpenOfNft(ns)} }
+// New prepares a Gate. It opens no socket yet.
+func New(ns nl.Namespace) *Filter { return &Filter{ns: ns, rules: NewConn(ns)} }
 
 // Close frees the sockets. The tables stay in the kernel.
-func (g *Gate) Close() error {
+func (g *Filter) Close() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return errors.Join(g.rules.Close(), g.forget())
 }
 
 // forget closes the socket for elements, because answers may be left in it after an error. The caller holds mu.
-func (g *Gate) forget() (err error) {
+func (g *Filter) forget() (err error) {
 	if g.sock != nil {
 		err = g.sock.Close()
 		g.sock = nil
@@ -86,12 +86,12 @@ func Supported() error {
 	return nil
 }
 
-// Whole tells administrators what is known of the gate when Entries returns no error.
-const Whole = "all rules of the tables inet had and arp had are there"
+// IntactMessage tells administrators what is known of the gate when Entries returns no error.
+const IntactMessage = "all rules of the tables inet had and arp had are there"
 
 // SetUp creates had's tables, sets and rules. It takes over those of a previous process with all live elements, and
-// no packet is lost. Call it again after ErrNoGate. It fails when the tables belong to somebody else.
-func (g *Gate) SetUp() error {
+// no packet is lost. Call it again after ErrNotSetUp. It fails when the tables belong to somebody else.
+func (g *Filter) SetUp() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if err := g.rules.SetUp(tables()); err != nil {
@@ -102,7 +102,7 @@ func (g *Gate) SetUp() error {
 
 // Guard puts addresses under the gate, which is closed for them until it is opened. Call it before the address is
 // added to an interface. For an address that is already served, call OpenUntil first.
-func (g *Gate) Guard(addrs ...netip.Addr) error {
+func (g *Filter) Guard(addrs ...netip.Addr) error {
 	return g.change("guarding", addrs, func(c elements, l lane, e []nftables.SetElement) error {
 		return c.SetAddElements(l.managed, e)
 	})
@@ -110,7 +110,7 @@ func (g *Gate) Guard(addrs ...netip.Addr) error {
 
 // Unguard removes addresses from the gate, after they were removed from the node. It is no error when they were not
 // guarded.
-func (g *Gate) Unguard(addrs ...netip.Addr) error {
+func (g *Filter) Unguard(addrs ...netip.Addr) error {
 	return g.change("ungating", addrs, func(c elements, l lane, e []nftables.SetElement) error {
 		// Deleting a missing element would abort the transaction; adding an existing one does nothing.
 		return errors.Join(c.SetAddElements(l.managed, e), c.SetDeleteElements(l.managed, e))
@@ -119,7 +119,7 @@ func (g *Gate) Unguard(addrs ...netip.Addr) error {
 
 // Shut closes the gate for the addresses at once, and reads back that it is closed. A renewal that arrives later is
 // refused. It is no error when the gate was closed already.
-func (g *Gate) Shut(addrs ...netip.Addr) error {
+func (g *Filter) Shut(addrs ...netip.Addr) error {
 	err := g.change("shutting the gate for", addrs, func(c elements, l lane, e []nftables.SetElement) error {
 		return shut(c, l, e)
 	})
@@ -133,17 +133,17 @@ func (g *Gate) Shut(addrs ...netip.Addr) error {
 func shut(c elements, l lane, e []nftables.SetElement) error {
 	var errs []error
 	for _, s := range l.timed() {
-		errs = append(errs, c.SetAddElements(s, lasting(e, Least)), c.SetDeleteElements(s, e))
+		errs = append(errs, c.SetAddElements(s, lasting(e, MinTimeout)), c.SetDeleteElements(s, e))
 	}
 	return errors.Join(errs...)
 }
 
 // CheckShut reads back that the gate is closed.
-func (g *Gate) CheckShut(addrs ...netip.Addr) error {
+func (g *Filter) CheckShut(addrs ...netip.Addr) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, a := range addrs {
-		delete(g.ends, nl.Plain(a))
+		delete(g.ends, nl.Canonical(a))
 	}
 	for _, l := range lanes {
 		for _, s := range l.timed() {
@@ -156,7 +156,7 @@ func (g *Gate) CheckShut(addrs ...netip.Addr) error {
 			}
 			for _, a := range addrs {
 				//safeguard:gate-shut-unread
-				if _, there := left[nl.Plain(a)]; there {
+				if _, there := left[nl.Canonical(a)]; there {
 					return fmt.Errorf("shutting the gate for %s: it is open again", a)
 				}
 			}
@@ -166,28 +166,28 @@ func (g *Gate) CheckShut(addrs ...netip.Addr) error {
 }
 
 // ShutAll closes the gate for every guarded address. Where there is no gate it does nothing.
-func (g *Gate) ShutAll() error {
+func (g *Filter) ShutAll() error {
 	addrs, err := g.guarded()
 	if err == nil && len(addrs) > 0 {
 		err = g.Shut(addrs...)
 	}
-	if errors.Is(err, ErrNoGate) {
+	if errors.Is(err, ErrNotSetUp) {
 		return nil
 	}
 	return err
 }
 
-// guarded lists the addresses under the gate, without checking that its rules are complete. ErrNoGate when there is
+// guarded lists the addresses under the gate, without checking that its rules are complete. ErrNotSetUp when there is
 // no gate, when tables of this name belong to somebody else, or when this kernel has no nf_tables.
-func (g *Gate) guarded() ([]netip.Addr, error) {
+func (g *Filter) guarded() ([]netip.Addr, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	c, err := g.rules.Begin()
 	if err != nil {
 		return nil, fmt.Errorf("asking the kernel gate: %w", err)
 	}
-	if there, err := Ours(c, inet4.managed); err != nil || !there {
-		return nil, errors.Join(ErrNoGate, err, g.rules.Close())
+	if there, err := hasOwnTable(c, inet4.managed); err != nil || !there {
+		return nil, errors.Join(ErrNotSetUp, err, g.rules.Close())
 	}
 	var all []netip.Addr
 	for _, l := range []lane{inet4, inet6} {
@@ -204,24 +204,24 @@ func (g *Gate) guarded() ([]netip.Addr, error) {
 }
 
 // OpenUntil opens the gate for the addresses until an instant of the boot-time clock, whether it was open or not. The
-// caller must hold a lease until then. Errors: ErrLate, ErrNoGate.
-func (g *Gate) OpenUntil(addrs []netip.Addr, until time.Time) error {
+// caller must hold a lease until then. Errors: ErrLate, ErrNotSetUp.
+func (g *Filter) OpenUntil(addrs []netip.Addr, until time.Time) error {
 	return g.arming(addrs, until, true)
 }
 
 // RenewUntil keeps the gate open until an instant of the boot-time clock. It never reopens a closed gate: those
-// addresses are reported as ErrClosed, and the others are renewed. Errors: ErrClosed, ErrLate, ErrNoGate.
-func (g *Gate) RenewUntil(addrs []netip.Addr, until time.Time) error {
+// addresses are reported as ErrClosed, and the others are renewed. Errors: ErrClosed, ErrLate, ErrNotSetUp.
+func (g *Filter) RenewUntil(addrs []netip.Addr, until time.Time) error {
 	//safeguard:gate-reopened
 	return g.arming(addrs, until, false)
 }
 
-func (g *Gate) arming(addrs []netip.Addr, until time.Time, fresh bool) error {
+func (g *Filter) arming(addrs []netip.Addr, until time.Time, fresh bool) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	all := make([]netip.Addr, len(addrs))
 	for i, a := range addrs {
-		all[i] = nl.Plain(a)
+		all[i] = nl.Canonical(a)
 	}
 	var errs []error
 	//safeguard:gate-side-by-message
@@ -239,7 +239,7 @@ func (g *Gate) arming(addrs []netip.Addr, until time.Time, fresh bool) error {
 
 // armSome renews or opens as many addresses as fit into one transaction. Those whose gate had closed are reported as
 // ErrClosed, and the others are renewed.
-func (g *Gate) armSome(todo []netip.Addr, until time.Time, fresh bool) error {
+func (g *Filter) armSome(todo []netip.Addr, until time.Time, fresh bool) error {
 	var gone []error
 	for try := 0; len(todo) > 0; {
 		err := g.armGate(todo, until, fresh)
@@ -263,7 +263,7 @@ func (g *Gate) armSome(todo []netip.Addr, until time.Time, fresh bool) error {
 				return !proven[a]
 			})
 		}
-		if try++; len(todo) == before && try >= Tries {
+		if try++; len(todo) == before && try >= MaxAttempts {
 			return fmt.Errorf("opening the kernel gate: %w: the message was under way for over %v, %d times",
 				ErrLate, ticketLife, try)
 		}
@@ -273,7 +273,7 @@ func (g *Gate) armSome(todo []netip.Addr, until time.Time, fresh bool) error {
 
 // armGate is one attempt. ENOENT: the ticket had expired, the gate was closed for an address to renew, or the tables
 // do not exist.
-func (g *Gate) armGate(addrs []netip.Addr, until time.Time, fresh bool) error {
+func (g *Filter) armGate(addrs []netip.Addr, until time.Time, fresh bool) error {
 	ticket := []nftables.SetElement{{Key: make([]byte, 4)}}
 	rand.Read(ticket[0].Key)
 	c := newBatch()
@@ -287,7 +287,7 @@ func (g *Gate) armGate(addrs []netip.Addr, until time.Time, fresh bool) error {
 	// only once: for the zero time Sub saturates, and a second subtraction would overflow to a very long time.
 	//safeguard:gate-no-margin
 	left := until.Sub(clock.Now().Add(ticketLife))
-	if left < Least {
+	if left < MinTimeout {
 		return ErrLate
 	}
 	if g.stall != nil {
@@ -319,7 +319,7 @@ func (g *Gate) armGate(addrs []netip.Addr, until time.Time, fresh bool) error {
 
 // sides returns the alive sets that must be written. It is one set while the other still covers the address, so that
 // no packet is dropped in between. It is both when an older entry could outlive the new one.
-func (g *Gate) sides(addrs []netip.Addr, until time.Time) []int {
+func (g *Filter) sides(addrs []netip.Addr, until time.Time) []int {
 	for _, a := range addrs {
 		//safeguard:gate-one-side
 		if end, ok := g.ends[a]; !ok || until.Before(end) {
@@ -346,9 +346,9 @@ func arm(c *batch, l lane, sides []int, e []nftables.SetElement, fresh bool) err
 	return errors.Join(errs...)
 }
 
-// Entries lists the guarded addresses as the kernel has them. ErrNoGate when there is no gate, or its rules were
+// Entries lists the guarded addresses as the kernel has them. ErrNotSetUp when there is no gate, or its rules were
 // removed.
-func (g *Gate) Entries() ([]Entry, error) {
+func (g *Filter) Entries() ([]Entry, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if err := missing(g.rules.Check(tables())); err != nil {
@@ -365,7 +365,7 @@ func (g *Gate) Entries() ([]Entry, error) {
 		}
 		for a := range found[2] {
 			left := max(found[0][a], found[1][a])
-			all = append(all, Entry{Address: a, Alive: left > 0, Left: left})
+			all = append(all, Entry{Address: a, Alive: left > 0, Remaining: left})
 		}
 	}
 	slices.SortFunc(all, func(a, b Entry) int { return a.Address.Compare(b.Address) })
@@ -374,7 +374,7 @@ func (g *Gate) Entries() ([]Entry, error) {
 
 // TakeDown deletes had's tables, and with them the gate. Call it after the addresses were released. It is no error
 // when there are no tables.
-func (g *Gate) TakeDown() error {
+func (g *Filter) TakeDown() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if err := g.rules.Drop(tables()); err != nil {

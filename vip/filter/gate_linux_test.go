@@ -24,13 +24,13 @@ func TestGateIsClosedUnlessOpenAndLeavesOtherAddressesAlone(t *testing.T) {
 	w := newGated(t)
 	own := []netip.Addr{netip.MustParseAddr("198.18.0.1"), netip.MustParseAddr("fd00:18::1")}
 	for _, a := range w.Addrs() {
-		if w.Reaches(w.C, a, viptest.Blink) || w.alive(w.m1, a) {
+		if w.CanConnect(w.Client, a, viptest.NoReplyTimeout) || w.alive(w.m1, a) {
 			t.Errorf("%s is reachable before it was opened", a)
 		}
 	}
-	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(time.Minute)))
+	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	for _, a := range w.Addrs() {
-		if !w.Reaches(w.C, a, 2*time.Second) || !w.alive(w.m1, a) {
+		if !w.CanConnect(w.Client, a, 2*time.Second) || !w.alive(w.m1, a) {
 			t.Errorf("%s is not reachable although it was opened", a)
 		}
 	}
@@ -40,20 +40,20 @@ func TestGateIsClosedUnlessOpenAndLeavesOtherAddressesAlone(t *testing.T) {
 	heard := w.Received.Load()
 	for _, a := range w.Addrs() {
 		s := w.Stream(a, time.Millisecond) // the client knows the neighbour: its datagrams do arrive
-		if w.Reaches(w.C, a, viptest.Blink) || w.alive(w.m1, a) {
+		if w.CanConnect(w.Client, a, viptest.NoReplyTimeout) || w.alive(w.m1, a) {
 			t.Errorf("%s is reachable after it was shut", a)
 		}
 		testutil.EventuallyWithin(t, time.Second, "some datagrams", func() bool { return s.Sent.Load() > 50 })
-		s.End()
+		s.Stop()
 		if n := w.Received.Load() - heard; n != 0 {
 			t.Errorf("%s: %d datagrams got in after it was shut", a, n)
 		}
-		if w.Reaches(w.N1, a, viptest.Blink) {
+		if w.CanConnect(w.N1, a, viptest.NoReplyTimeout) {
 			t.Errorf("%s is reachable on the node itself after it was shut", a)
 		}
 	}
 	for _, a := range own {
-		if !w.Reaches(w.C, a, 2*time.Second) {
+		if !w.CanConnect(w.Client, a, 2*time.Second) {
 			t.Errorf("%s, which is not guarded, is not reachable", a)
 		}
 	}
@@ -61,7 +61,7 @@ func TestGateIsClosedUnlessOpenAndLeavesOtherAddressesAlone(t *testing.T) {
 		viptest.Must(t, w.m1.Unguard(w.Addrs()...))
 	}
 	for _, a := range w.Addrs() {
-		if !w.Reaches(w.C, a, 2*time.Second) {
+		if !w.CanConnect(w.Client, a, 2*time.Second) {
 			t.Errorf("%s is not reachable although it is not guarded any more", a)
 		}
 	}
@@ -75,14 +75,14 @@ func TestGateClosesToTheMillisecondAndNeverLate(t *testing.T) {
 		s := w.Stream(a, time.Millisecond)
 		var early []time.Duration
 		for range 20 {
-			end := viptest.Soon(d)
+			end := viptest.FromNow(d)
 			viptest.Must(t, w.m1.OpenUntil([]netip.Addr{a}, end))
 			testutil.EventuallyWithin(t, 2*time.Second, "the gate closes", func() bool { return !w.alive(w.m1, a) })
 			testutil.EventuallyWithin(t, 2*time.Second, "the lease ends",
 				func() bool { return clock.Now().After(end.Add(20 * time.Millisecond)) })
 			early = append(early, time.Duration(end.UnixNano()-s.Last.Load()))
 		}
-		s.End()
+		s.Stop()
 		slices.Sort(early)
 		t.Logf("%s: open for %v, last echo before the end: median %v, %v to %v", a, d, early[10], early[0], early[19])
 		// An echo takes its way after it has passed the gate.
@@ -98,10 +98,10 @@ func TestGateClosesToTheMillisecondAndNeverLate(t *testing.T) {
 func TestRenewalLosesNothing(t *testing.T) {
 	t.Parallel()
 	w := newGated(t)
-	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(400*time.Millisecond)))
+	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(400*time.Millisecond)))
 	var streams []*viptest.Stream
 	for _, a := range w.Addrs() {
-		viptest.Must(t, nilUnless(w.Reaches(w.C, a, 2*time.Second), "first connection")) // resolves the neighbour
+		viptest.Must(t, nilUnless(w.CanConnect(w.Client, a, 2*time.Second), "first connection")) // resolves the neighbour
 		streams = append(streams, w.Stream(a, 500*time.Microsecond))
 	}
 	end := time.Now().Add(3 * time.Second)
@@ -115,7 +115,7 @@ func TestRenewalLosesNothing(t *testing.T) {
 			for time.Now().Before(end) {
 				<-tick.C
 				n++
-				if !w.Reaches(w.C, a, 800*time.Millisecond) { // less than the second after which a lost SYN is sent again
+				if !w.CanConnect(w.Client, a, 800*time.Millisecond) { // less than the second after which a lost SYN is sent again
 					bad++
 				}
 			}
@@ -127,12 +127,12 @@ func TestRenewalLosesNothing(t *testing.T) {
 	defer tick.Stop()
 	for time.Now().Before(end) {
 		<-tick.C
-		viptest.Must(t, w.m1.RenewUntil(w.Addrs(), viptest.Soon(400*time.Millisecond)))
+		viptest.Must(t, w.m1.RenewUntil(w.Addrs(), viptest.FromNow(400*time.Millisecond)))
 	}
-	viptest.Must(t, w.m1.RenewUntil(w.Addrs(), viptest.Soon(5*time.Second)))
+	viptest.Must(t, w.m1.RenewUntil(w.Addrs(), viptest.FromNow(5*time.Second)))
 	clients.Wait()
 	for i, a := range w.Addrs() {
-		streams[i].End()
+		streams[i].Stop()
 		n, _ := connects.Load(i)
 		bad, _ := lost.Load(i)
 		t.Logf("%s: %v connects, %v lost; %d datagrams", a, n, bad, streams[i].Sent.Load())
@@ -155,24 +155,24 @@ func TestRenewalNeverOpensWhatHasClosed(t *testing.T) {
 	t.Parallel()
 	w := newGated(t)
 	a, b := w.Addrs()[0], w.Addrs()[1]
-	renew := func(addrs ...netip.Addr) error { return w.m1.RenewUntil(addrs, viptest.Soon(2*time.Minute)) }
+	renew := func(addrs ...netip.Addr) error { return w.m1.RenewUntil(addrs, viptest.FromNow(2*time.Minute)) }
 
 	if err := renew(a); !errors.Is(err, ErrClosed) || w.alive(w.m1, a) {
 		t.Errorf("renewing what was never open = %v, want ErrClosed", err)
 	}
-	viptest.Must(t, w.m1.OpenUntil([]netip.Addr{a}, viptest.Soon(200*time.Millisecond)))
-	viptest.Must(t, w.m1.OpenUntil([]netip.Addr{b}, viptest.Soon(time.Minute)))
+	viptest.Must(t, w.m1.OpenUntil([]netip.Addr{a}, viptest.FromNow(200*time.Millisecond)))
+	viptest.Must(t, w.m1.OpenUntil([]netip.Addr{b}, viptest.FromNow(time.Minute)))
 	testutil.EventuallyWithin(t, time.Second, "the gate closes", func() bool { return !w.alive(w.m1, a) })
 	err := renew(a, b)
 	if !errors.Is(err, ErrClosed) || !strings.Contains(err.Error(), a.String()) ||
 		strings.Contains(err.Error(), b.String()) {
 		t.Errorf("renewing one that closed and one that is open = %v, want ErrClosed for %s only", err, a)
 	}
-	if w.alive(w.m1, a) || !w.alive(w.m1, b) || w.Reaches(w.C, a, viptest.Blink) || !w.Reaches(w.C, b, time.Second) {
+	if w.alive(w.m1, a) || !w.alive(w.m1, b) || w.CanConnect(w.Client, a, viptest.NoReplyTimeout) || !w.CanConnect(w.Client, b, time.Second) {
 		t.Errorf("after it: %s must be closed and %s open", a, b)
 	}
 	for _, e := range gateOf(t, w.m1) {
-		if e.Address == b && e.Left < 90*time.Second {
+		if e.Address == b && e.Remaining < 90*time.Second {
 			t.Errorf("%s was not renewed because %s had closed: %+v", b, a, e)
 		}
 	}
@@ -187,18 +187,18 @@ func TestMessageInTransitTooLongIsRefused(t *testing.T) {
 	w := newGated(t)
 	for name, arm := range map[string]func([]netip.Addr, time.Time) error{"OpenUntil": w.m1.OpenUntil,
 		"RenewUntil": w.m1.RenewUntil} {
-		viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(5*time.Second)))
+		viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(5*time.Second)))
 		stops := 0
 		w.m1.stall = func() { // as if the process was stopped between the clock and the message, each time
 			stops++
 			begin := time.Now()
 			testutil.EventuallyWithin(t, time.Second, "the stop", func() bool { return time.Since(begin) > 2*ticketLife })
 		}
-		if err := arm(w.Addrs(), viptest.Soon(30*time.Second)); !errors.Is(err, ErrLate) || stops != Tries {
-			t.Errorf("%s stopped %d times = %v, want ErrLate after %d tries", name, stops, err, Tries)
+		if err := arm(w.Addrs(), viptest.FromNow(30*time.Second)); !errors.Is(err, ErrLate) || stops != MaxAttempts {
+			t.Errorf("%s stopped %d times = %v, want ErrLate after %d tries", name, stops, err, MaxAttempts)
 		}
 		for _, e := range gateOf(t, w.m1) {
-			if e.Left > 5*time.Second {
+			if e.Remaining > 5*time.Second {
 				t.Errorf("%s: the late message was taken: %+v", name, e)
 			}
 		}
@@ -210,7 +210,7 @@ func TestMessageInTransitTooLongIsRefused(t *testing.T) {
 				stall()
 			}
 		}
-		end := viptest.Soon(10 * time.Second)
+		end := viptest.FromNow(10 * time.Second)
 		viptest.Must(t, arm(w.Addrs(), end))
 		endsWith(t, w.m1, end)
 		// Stopped, but not too long: it is not refused and still does not end late.
@@ -218,12 +218,12 @@ func TestMessageInTransitTooLongIsRefused(t *testing.T) {
 			begin := time.Now()
 			testutil.EventuallyWithin(t, time.Second, "the stop", func() bool { return time.Since(begin) > ticketLife/2 })
 		}
-		end = viptest.Soon(20 * time.Second)
+		end = viptest.FromNow(20 * time.Second)
 		viptest.Must(t, arm(w.Addrs(), end))
 		endsWith(t, w.m1, end)
 		w.m1.stall = nil
 	}
-	for name, end := range map[string]time.Time{"at the end of the lease": viptest.Soon(ticketLife), "without one": {},
+	for name, end := range map[string]time.Time{"at the end of the lease": viptest.FromNow(ticketLife), "without one": {},
 		"long after it": time.Unix(-1<<40, 0)} {
 		if err := w.m1.OpenUntil(w.Addrs(), end); !errors.Is(err, ErrLate) {
 			t.Errorf("OpenUntil %s = %v, want ErrLate", name, err)
@@ -236,7 +236,7 @@ func endsWith(t *testing.T, m *node, end time.Time) {
 	t.Helper()
 	left := end.Sub(clock.Now())
 	for _, e := range gateOf(t, m) {
-		if e.Left > left || e.Left < left-150*time.Millisecond {
+		if e.Remaining > left || e.Remaining < left-150*time.Millisecond {
 			t.Errorf("%+v, but the lease has %v left", e, left)
 		}
 	}
@@ -253,9 +253,9 @@ func TestRenewalCanShortenAndSoCanANewProcess(t *testing.T) {
 	t.Parallel()
 	w := newGated(t)
 	for name, next := range map[string]*node{"the same process": w.m1, "a new process": w.open(w.N1)} {
-		viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(time.Minute)))
-		viptest.Must(t, w.m1.RenewUntil(w.Addrs(), viptest.Soon(2*time.Minute)))
-		viptest.Must(t, next.RenewUntil(w.Addrs(), viptest.Soon(200*time.Millisecond)))
+		viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
+		viptest.Must(t, w.m1.RenewUntil(w.Addrs(), viptest.FromNow(2*time.Minute)))
+		viptest.Must(t, next.RenewUntil(w.Addrs(), viptest.FromNow(200*time.Millisecond)))
 		testutil.EventuallyWithin(t, time.Second, name+" shortens the time", func() bool {
 			return !w.alive(w.m1, w.Addrs()[0]) && !w.alive(w.m1, w.Addrs()[1])
 		})
@@ -265,26 +265,26 @@ func TestRenewalCanShortenAndSoCanANewProcess(t *testing.T) {
 func TestNewProcessTakesOverAnOpenGateWithoutALoss(t *testing.T) {
 	t.Parallel()
 	w := newGated(t)
-	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(20*time.Second)))
+	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(20*time.Second)))
 	var streams []*viptest.Stream
 	for _, a := range w.Addrs() {
-		viptest.Must(t, nilUnless(w.Reaches(w.C, a, 2*time.Second), "first connection"))
+		viptest.Must(t, nilUnless(w.CanConnect(w.Client, a, 2*time.Second), "first connection"))
 		streams = append(streams, w.Stream(a, 200*time.Microsecond))
 	}
 	for begin := time.Now(); time.Since(begin) < time.Second; {
 		next := w.open(w.N1)
 		viptest.Must(t, next.SetUp())
 		viptest.Must(t, next.Guard(w.Addrs()...))
-		viptest.Must(t, next.RenewUntil(w.Addrs(), viptest.Soon(20*time.Second)))
+		viptest.Must(t, next.RenewUntil(w.Addrs(), viptest.FromNow(20*time.Second)))
 	}
 	for i, s := range streams {
-		s.End()
+		s.Stop()
 		testutil.EventuallyWithin(t, 2*time.Second, fmt.Sprintf("stream %d: the last echoes", i),
 			func() bool { return s.Got.Load() == s.Sent.Load() })
 		t.Logf("%d of %d datagrams answered", s.Got.Load(), s.Sent.Load())
 	}
 	for _, e := range gateOf(t, w.m1) {
-		if !e.Alive || e.Left < 15*time.Second {
+		if !e.Alive || e.Remaining < 15*time.Second {
 			t.Errorf("after the takeover: %+v", e)
 		}
 	}
@@ -293,21 +293,21 @@ func TestNewProcessTakesOverAnOpenGateWithoutALoss(t *testing.T) {
 func TestEstablishedConnectionsMakeNoProgressWhileTheGateIsClosed(t *testing.T) {
 	t.Parallel()
 	w := newGated(t)
-	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(time.Minute)))
+	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	for _, a := range w.Addrs() {
-		c, err := w.Connect(w.C, a, 2*time.Second)
+		c, err := w.Connect(w.Client, a, 2*time.Second)
 		viptest.Must(t, err)
 		t.Cleanup(func() { c.Close() })
 		if !viptest.Echo(t, c, "open", 2*time.Second) {
 			t.Fatalf("%s: no echo while open", a)
 		}
 		viptest.Must(t, w.m1.Shut(a))
-		if viptest.Echo(t, c, "shut", 2*viptest.Blink) {
+		if viptest.Echo(t, c, "shut", 2*viptest.NoReplyTimeout) {
 			t.Errorf("%s: an established connection goes on while the gate is closed", a)
 		}
-		viptest.Must(t, w.m1.OpenUntil([]netip.Addr{a}, viptest.Soon(time.Minute)))
+		viptest.Must(t, w.m1.OpenUntil([]netip.Addr{a}, viptest.FromNow(time.Minute)))
 		viptest.Must(t, c.SetDeadline(time.Now().Add(10*time.Second)))
-		if !viptest.Answered(c, "shut") {
+		if !viptest.Receives(c, "shut") {
 			t.Errorf("%s: the connection did not go on after the gate was opened again", a)
 		}
 	}
@@ -323,8 +323,8 @@ func TestGateLeavesTheRulesOfOthersAlone(t *testing.T) {
 	before := w.NFT(w.N1, "list", "ruleset")
 	viptest.Must(t, w.m1.SetUp())
 	viptest.Must(t, w.m1.Guard(w.Addrs()...))
-	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(time.Minute)))
-	viptest.Must(t, w.m1.RenewUntil(w.Addrs(), viptest.Soon(time.Minute)))
+	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
+	viptest.Must(t, w.m1.RenewUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	viptest.Must(t, w.m1.Shut(w.Addrs()...))
 	for range 2 {
 		viptest.Must(t, w.m1.TakeDown())
@@ -332,7 +332,7 @@ func TestGateLeavesTheRulesOfOthersAlone(t *testing.T) {
 	if after := w.NFT(w.N1, "list", "ruleset"); after != before {
 		t.Errorf("the rules before:\n%s\nand after:\n%s", before, after)
 	}
-	if _, err := w.m1.Entries(); !errors.Is(err, ErrNoGate) {
+	if _, err := w.m1.Entries(); !errors.Is(err, ErrNotSetUp) {
 		t.Errorf("Gate without a gate = %v, want ErrNoGate", err)
 	}
 	w.NFT(w.N1, "add table inet had; add chain inet had mine")
@@ -353,27 +353,27 @@ func TestFlushedRulesetIsNoticedAndFixed(t *testing.T) {
 	w := newGated(t)
 	for name, damage := range map[string]string{"ruleset": "flush ruleset", "arp table": "delete table arp had",
 		"inet table": "delete table inet had"} {
-		viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(time.Minute)))
+		viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 		w.NFT(w.N1, damage)
-		if err := w.m1.RenewUntil(w.Addrs(), viptest.Soon(time.Minute)); !errors.Is(err, ErrNoGate) {
+		if err := w.m1.RenewUntil(w.Addrs(), viptest.FromNow(time.Minute)); !errors.Is(err, ErrNotSetUp) {
 			t.Errorf("%s flushed: RenewUntil = %v, want ErrNoGate", name, err)
 		}
-		if err := w.m1.Guard(w.Addrs()...); !errors.Is(err, ErrNoGate) {
+		if err := w.m1.Guard(w.Addrs()...); !errors.Is(err, ErrNotSetUp) {
 			t.Errorf("%s flushed: Guard = %v, want ErrNoGate", name, err)
 		}
-		if _, err := w.m1.Entries(); !errors.Is(err, ErrNoGate) {
+		if _, err := w.m1.Entries(); !errors.Is(err, ErrNotSetUp) {
 			t.Errorf("%s flushed: Gate = %v, want ErrNoGate", name, err)
 		}
 		viptest.Must(t, w.m1.SetUp())
 		viptest.Must(t, w.m1.Guard(w.Addrs()...))
 	}
 	w.NFT(w.N1, "flush table arp had") // takes the rules, leaves the sets
-	if _, err := w.m1.Entries(); !errors.Is(err, ErrNoGate) {
+	if _, err := w.m1.Entries(); !errors.Is(err, ErrNotSetUp) {
 		t.Errorf("rules flushed: Gate = %v, want ErrNoGate", err)
 	}
 	viptest.Must(t, w.m1.SetUp())
 	viptest.Must(t, w.m1.Shut(w.Addrs()...))
-	if w.Reaches(w.C, w.Addrs()[0], viptest.Blink) {
+	if w.CanConnect(w.Client, w.Addrs()[0], viptest.NoReplyTimeout) {
 		t.Error("the fixed gate lets traffic pass")
 	}
 }
@@ -417,22 +417,22 @@ func benchmarkRenew(b *testing.B, n int) (err error) {
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		return err
 	}
-	ns, err := nl.Here()
+	ns, err := nl.CurrentNamespace()
 	if err != nil {
 		return err
 	}
-	m := Open(ns)
+	m := New(ns)
 	defer func() { err = errors.Join(err, m.Close(), ns.Close()) }()
 	var addrs []netip.Addr
 	for a := netip.MustParseAddr("198.18.1.1"); len(addrs) < n; a = a.Next() {
 		addrs = append(addrs, a)
 	}
-	if err := errors.Join(m.SetUp(), m.Guard(addrs...), m.OpenUntil(addrs, viptest.Soon(time.Minute))); err != nil {
+	if err := errors.Join(m.SetUp(), m.Guard(addrs...), m.OpenUntil(addrs, viptest.FromNow(time.Minute))); err != nil {
 		return err
 	}
 	b.ResetTimer()
 	for range b.N {
-		if err := m.RenewUntil(addrs, viptest.Soon(time.Minute)); err != nil {
+		if err := m.RenewUntil(addrs, viptest.FromNow(time.Minute)); err != nil {
 			return err
 		}
 	}
@@ -443,6 +443,6 @@ func TestShuttingIsReadBack(t *testing.T) {
 	t.Parallel()
 	w := newGated(t)
 	other := w.open(w.N1)
-	open := func() error { return other.OpenUntil(w.Addrs(), viptest.Soon(10*time.Second)) }
-	viptest.Against(t, open, func() error { return w.m1.Shut(w.Addrs()...) }, "open again")
+	open := func() error { return other.OpenUntil(w.Addrs(), viptest.FromNow(10*time.Second)) }
+	viptest.ExpectReadBack(t, open, func() error { return w.m1.Shut(w.Addrs()...) }, "open again")
 }

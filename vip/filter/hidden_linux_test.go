@@ -38,11 +38,11 @@ func TestGuardedAddressOnTheInterfaceIsInvisible(t *testing.T) {
 	announce()
 	for _, s := range w.both() {
 		a := s.Address.Addr()
-		w.Ask(a)
-		if holder, found, err := w.m2.Conflict(context.Background(), s, viptest.Blink); found || err != nil {
+		w.SendDatagram(a)
+		if holder, found, err := w.m2.Conflict(context.Background(), s, viptest.NoReplyTimeout); found || err != nil {
 			t.Errorf("%s: a probe was answered by %v, %v", a, holder, err)
 		}
-		if mac := w.Neighbour(a); mac != "" {
+		if mac := w.CachedMAC(a); mac != "" {
 			t.Errorf("%s was resolved to %s", a, mac)
 		}
 		client := w.clientIn(s)
@@ -50,7 +50,7 @@ func TestGuardedAddressOnTheInterfaceIsInvisible(t *testing.T) {
 			t.Errorf("%s: the node has taken note of who asked: %s", a, line)
 		}
 		// Local programs that insist on the VIP as their source, or advertise it; without the need to resolve the client.
-		w.IP(w.N1, "neigh", "replace", client.String(), "lladdr", w.MAC(w.C), "dev", "eth0", "nud", "permanent")
+		w.IP(w.N1, "neigh", "replace", client.String(), "lladdr", w.MAC(w.Client), "dev", "eth0", "nud", "permanent")
 		w.In(w.N1, func() error { return speakAs(t, a, client) })
 	}
 	// Whatever left before this marker, which has one VIP in its payload, was seen before it.
@@ -65,18 +65,18 @@ func TestGuardedAddressOnTheInterfaceIsInvisible(t *testing.T) {
 	})
 	testutil.EventuallyWithin(t, 2*time.Second, "the marker", func() bool { return seen.Load() > 0 })
 	marked := time.Now() // frames of different processors may overtake each other a little
-	testutil.EventuallyWithin(t, time.Second, "the rest", func() bool { return time.Since(marked) > viptest.Blink })
+	testutil.EventuallyWithin(t, time.Second, "the rest", func() bool { return time.Since(marked) > viptest.NoReplyTimeout })
 	if n := seen.Load() - 1; n != 0 {
 		t.Errorf("the node sent %d frames with a closed VIP in them", n)
 	}
-	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.Soon(time.Minute)))
+	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	announce()
 	testutil.EventuallyWithin(t, 2*time.Second, "the kernel announces both VIPs once they are open",
 		func() bool { return seen.Load() >= 3 })
 	for _, a := range w.Addrs() {
-		w.Ask(a)
+		w.SendDatagram(a)
 		testutil.EventuallyWithin(t, 5*time.Second, a.String()+" is resolved once it is open",
-			func() bool { return w.Neighbour(a) == w.MAC(w.N1) })
+			func() bool { return w.CachedMAC(a) == w.MAC(w.N1) })
 	}
 }
 
@@ -126,11 +126,11 @@ func TestStandbyForwardsToTheOwnerAndHearsItsAnnouncement(t *testing.T) {
 		viptest.Must(t, w.m2.Add(s, time.Minute))
 	}
 	w.Serve(w.N2)
-	w.IP(w.C, "route", "add", "198.18.0.100/32", "via", "198.18.0.1")
-	w.IP(w.C, "-6", "route", "add", "fd00:18::100/128", "via", "fd00:18::1")
+	w.IP(w.Client, "route", "add", "198.18.0.100/32", "via", "198.18.0.1")
+	w.IP(w.Client, "-6", "route", "add", "fd00:18::100/128", "via", "fd00:18::1")
 	for _, s := range w.both() {
 		a := s.Address.Addr()
-		if !w.Reaches(w.C, a, 3*time.Second) {
+		if !w.CanConnect(w.Client, a, 3*time.Second) {
 			t.Errorf("%s: a standby stops what it forwards to the owner", a)
 		}
 		w.IP(w.N1, "neigh", "replace", a.String(), "lladdr", "02:00:00:00:00:99", "dev", "eth0", "nud", "stale")

@@ -32,9 +32,9 @@ func TestAGateOfAThousandAddresses(t *testing.T) {
 		t.Fatalf("%d are guarded, %d open: %v", len(entries), open(), err)
 	}
 	const first = 10 * time.Second
-	viptest.Must(t, w.m1.OpenUntil(all, viptest.Soon(first)))
+	viptest.Must(t, w.m1.OpenUntil(all, viptest.FromNow(first)))
 	for range 2 {
-		viptest.Must(t, w.m1.RenewUntil(all, viptest.Soon(time.Minute)))
+		viptest.Must(t, w.m1.RenewUntil(all, viptest.FromNow(time.Minute)))
 		if n := open(); n != len(all) {
 			t.Fatalf("%d of %d are open", n, len(all))
 		}

@@ -12,24 +12,24 @@ import (
 	"hacluster/vip/internal/nl"
 )
 
-// Mute keeps silent the addresses that are here behind a closed gate, also when the gate is flushed. Its
+// Muter keeps silent the addresses that are here behind a closed gate, also when the gate is flushed. Its
 // tables belong to this process: `nft flush ruleset` spares them, and they end with it. They only drop what a closed
 // gate drops, too. Only one goroutine may use it at a time.
 //
 // Every error ends all of it. So no fault leaves an address silent that has come back.
-type Mute struct {
+type Muter struct {
 	rules Conn
 	ready bool
 	held  map[netip.Addr]bool
 }
 
-// OpenMute prepares a Mute. It opens no socket yet.
-func OpenMute(ns nl.Namespace) *Mute {
-	return &Mute{rules: OpenOfNft(ns), held: map[netip.Addr]bool{}}
+// NewMuter prepares a Mute. It opens no socket yet.
+func NewMuter(ns nl.Namespace) *Muter {
+	return &Muter{rules: NewConn(ns), held: map[netip.Addr]bool{}}
 }
 
-// Ready sets up the tables, still without addresses. It needs Linux 5.12.
-func (m *Mute) Ready() error {
+// SetUp sets up the tables, still without addresses. It needs Linux 5.12.
+func (m *Muter) SetUp() error {
 	if m.ready {
 		return nil
 	}
@@ -41,8 +41,8 @@ func (m *Mute) Ready() error {
 }
 
 // Add mutes an address until Remove, and for d at most.
-func (m *Mute) Add(a netip.Addr, d time.Duration) error {
-	if err := m.Ready(); err != nil {
+func (m *Muter) Add(a netip.Addr, d time.Duration) error {
+	if err := m.SetUp(); err != nil {
 		return err
 	}
 	m.held[a] = true
@@ -50,7 +50,7 @@ func (m *Mute) Add(a netip.Addr, d time.Duration) error {
 }
 
 // Remove lets an address answer again. The tables go with the last one.
-func (m *Mute) Remove(a netip.Addr) {
+func (m *Muter) Remove(a netip.Addr) {
 	was := m.held[a]
 	switch delete(m.held, a); {
 	case m.ready && len(m.held) == 0:
@@ -63,7 +63,7 @@ func (m *Mute) Remove(a netip.Addr) {
 }
 
 // change replaces the elements of an address; without a time it only removes them.
-func (m *Mute) change(a netip.Addr, d time.Duration) error {
+func (m *Muter) change(a netip.Addr, d time.Duration) error {
 	sets := []*nftables.Set{muted6}
 	if a.Is4() {
 		sets = []*nftables.Set{muted4, mutedARP}
@@ -84,15 +84,15 @@ func (m *Mute) change(a netip.Addr, d time.Duration) error {
 }
 
 // Close ends all of it.
-func (m *Mute) Close() error {
+func (m *Muter) Close() error {
 	m.ready = false
 	clear(m.held)
 	return m.rules.Close()
 }
 
 var (
-	muteInet = &nftables.Table{Family: nftables.TableFamilyINet, Name: Table + "-mute"}
-	muteARP  = &nftables.Table{Family: nftables.TableFamilyARP, Name: Table + "-mute"}
+	muteInet = &nftables.Table{Family: nftables.TableFamilyINet, Name: TableName + "-mute"}
+	muteARP  = &nftables.Table{Family: nftables.TableFamilyARP, Name: TableName + "-mute"}
 
 	muted4   = &nftables.Set{Table: muteInet, Name: "muted4", KeyType: nftables.TypeIPAddr, HasTimeout: true, ID: 1}
 	muted6   = &nftables.Set{Table: muteInet, Name: "muted6", KeyType: nftables.TypeIP6Addr, HasTimeout: true, ID: 2}
@@ -106,10 +106,10 @@ func muteTables() Tables {
 	muted := func(s *nftables.Set, base expr.PayloadBase, offset uint32) []expr.Any {
 		return append(Load(base, offset, s.KeyType.Bytes), in(s)...)
 	}
-	return Tables{Known: []*nftables.Set{muted4, mutedARP}, Sets: []*nftables.Set{muted4, muted6, mutedARP},
+	return Tables{Markers: []*nftables.Set{muted4, mutedARP}, Sets: []*nftables.Set{muted4, muted6, mutedARP},
 		Chains: []Chain{
 			NewChain(muteInet, "in", nftables.ChainHookPrerouting, priorityIn+1,
-				Join(TCP, NotOpening, Accept),
+				Join(TCP, NotSYN, Accept),
 				Join(Loopback, Accept),
 				Join(v4, muted(muted4, network, 16), local(false), Drop),
 				Join(v6, muted(muted6, network, 24), local(false), Drop),

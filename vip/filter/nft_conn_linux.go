@@ -17,8 +17,8 @@ import (
 	"hacluster/vip/internal/nl"
 )
 
-// Tries bounds how often an operation is repeated after a change by another program made it fail.
-const Tries = 3
+// MaxAttempts bounds how often an operation is repeated after a change by another program made it fail.
+const MaxAttempts = 3
 
 // ErrMissing: a set or a rule does not exist.
 var ErrMissing = errors.New("nf_tables is incomplete")
@@ -34,8 +34,8 @@ type Conn struct {
 // hundreds of thousands of elements, and the kernel refuses one that is longer than the buffer.
 const most = 1 << 29
 
-// OpenOfNft prepares a Conn. It opens no socket yet.
-func OpenOfNft(ns nl.Namespace) Conn { return Conn{ns: ns} }
+// NewConn prepares a Conn. It opens no socket yet.
+func NewConn(ns nl.Namespace) Conn { return Conn{ns: ns} }
 
 // Begin starts a transaction or a series of requests. It opens the socket when there is none.
 func (c *Conn) Begin() (*nftables.Conn, error) {
@@ -52,7 +52,7 @@ func (c *Conn) Begin() (*nftables.Conn, error) {
 			return nil, fmt.Errorf("opening a netlink socket: %w", err)
 		}
 	}
-	if err := c.sock.SetDeadline(time.Now().Add(nl.AnswerTimeout)); err != nil {
+	if err := c.sock.SetDeadline(time.Now().Add(nl.ReplyTimeout)); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	return c.conn, nil
@@ -75,7 +75,7 @@ func (c *Conn) Change(collect func(*nftables.Conn) error) error {
 
 // Elements lists the elements of a set that have not expired. ErrMissing: the set does not exist.
 func (c *Conn) Elements(s *nftables.Set) (elems []nftables.SetElement, err error) {
-	for range Tries {
+	for range MaxAttempts {
 		var tx *nftables.Conn
 		if tx, err = c.Begin(); err != nil {
 			return nil, err
@@ -126,17 +126,17 @@ func (c *Conn) Close() (err error) {
 
 // Tables is a group of tables that belong together, with their sets and chains.
 type Tables struct {
-	Known  []*nftables.Set // one in each table: a table of this name without it belongs to somebody else
-	Sets   []*nftables.Set
-	Chains []Chain
+	Markers []*nftables.Set // one in each table: a table of this name without it belongs to somebody else
+	Sets    []*nftables.Set
+	Chains  []Chain
 }
 
 // SetUp creates what does not exist yet. Existing elements of sets stay. Each chain gets all its rules at once, in a
 // transaction of its own, because the library cannot read the echo of many rules.
 func (c *Conn) SetUp(t Tables) error {
 	return c.fill(t, func(tx *nftables.Conn) error {
-		for _, s := range t.Known {
-			if _, err := Ours(tx, s); err != nil {
+		for _, s := range t.Markers {
+			if _, err := hasOwnTable(tx, s); err != nil {
 				return err
 			}
 			tx.AddTable(s.Table)
@@ -182,10 +182,10 @@ func (c *Conn) fill(t Tables, first func(*nftables.Conn) error) error {
 // Drop removes tables with all their content. It is no error when they do not exist. The agent and the supervisor
 // both call it at the end of a lease, so a table may disappear meanwhile; then Drop lists the tables again.
 func (c *Conn) Drop(t Tables) (err error) {
-	for range Tries {
+	for range MaxAttempts {
 		err = c.Change(func(tx *nftables.Conn) error {
-			for _, s := range t.Known {
-				there, err := Ours(tx, s)
+			for _, s := range t.Markers {
+				there, err := hasOwnTable(tx, s)
 				if err != nil {
 					return err
 				}
@@ -202,9 +202,9 @@ func (c *Conn) Drop(t Tables) (err error) {
 	return err
 }
 
-// Ours reports whether the table of a set exists. A table without the set is an error, because it belongs to somebody
+// hasOwnTable reports whether the table of a set exists. A table without the set is an error, because it belongs to somebody
 // else.
-func Ours(tx *nftables.Conn, s *nftables.Set) (bool, error) {
+func hasOwnTable(tx *nftables.Conn, s *nftables.Set) (bool, error) {
 	tables, err := tx.ListTablesOfFamily(s.Table.Family)
 	if err != nil {
 		return false, err

@@ -15,7 +15,7 @@ const tableOwner = 2
 
 // SetUpOwned creates tables that only this Conn can change or flush. They end with its socket, so also with any error.
 func (c *Conn) SetUpOwned(t Tables) error {
-	for _, s := range t.Known {
+	for _, s := range t.Markers {
 		if err := c.own(s.Table); err != nil {
 			return errors.Join(fmt.Errorf("creating table %s: %w", s.Table.Name, err), c.Close())
 		}

@@ -30,10 +30,10 @@ var (
 
 	// TCP matches the protocol.
 	TCP = Meta(expr.MetaKeyL4PROTO, unix.IPPROTO_TCP)
-	// Opening matches a segment that opens a TCP connection: it has the flag SYN and not ACK.
-	Opening = Flags(0x12, expr.CmpOpEq, 0x02)
-	// NotOpening matches every other segment.
-	NotOpening = Flags(0x12, expr.CmpOpNeq, 0x02)
+	// SYN matches a segment that opens a TCP connection: it has the flag SYN and not ACK.
+	SYN = TCPFlags(0x12, expr.CmpOpEq, 0x02)
+	// NotSYN matches every other segment.
+	NotSYN = TCPFlags(0x12, expr.CmpOpNeq, 0x02)
 	// Loopback matches packets from this node itself.
 	Loopback = []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyIIFTYPE, Register: 1},
@@ -44,8 +44,8 @@ var (
 // Join makes one rule of several parts.
 func Join(parts ...[]expr.Any) []expr.Any { return slices.Concat(parts...) }
 
-// Flags compares the flags of a TCP segment that are in the mask. RFC 9293: they are at offset 13.
-func Flags(mask byte, op expr.CmpOp, value byte) []expr.Any {
+// TCPFlags compares the flags of a TCP segment that are in the mask. RFC 9293: they are at offset 13.
+func TCPFlags(mask byte, op expr.CmpOp, value byte) []expr.Any {
 	return append(Load(expr.PayloadBaseTransportHeader, 13, 1),
 		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{mask}, Xor: []byte{0}},
 		&expr.Cmp{Op: op, Register: 1, Data: []byte{value}})

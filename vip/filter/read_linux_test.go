@@ -14,7 +14,7 @@ func TestTheGateIsReadFromTheKernel(t *testing.T) {
 	t.Parallel()
 	w := newGated(t)
 	m := w.m1
-	viptest.Must(t, m.OpenUntil(w.Addrs(), viptest.Soon(time.Minute)))
+	viptest.Must(t, m.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	left, err := m.list(inet4.managed)
@@ -29,18 +29,18 @@ func TestTheGateIsReadFromTheKernel(t *testing.T) {
 	}
 	gone := *inet4.managed
 	gone.Name = "nothing"
-	if got, err := m.list(&gone); !errors.Is(err, ErrNoGate) {
+	if got, err := m.list(&gone); !errors.Is(err, ErrNotSetUp) {
 		t.Errorf("a set that is missing: %v, %v", got, err)
 	}
 	if err := m.rules.Check(tables()); err != nil {
 		t.Error(err)
 	}
-	testutil.Run(t, "ip", "netns", "exec", w.N1, "nft", "flush", "chain", "inet", Table, "out")
-	if err := missing(m.rules.Check(tables())); !errors.Is(err, ErrNoGate) {
+	testutil.Run(t, "ip", "netns", "exec", w.N1, "nft", "flush", "chain", "inet", TableName, "out")
+	if err := missing(m.rules.Check(tables())); !errors.Is(err, ErrNotSetUp) {
 		t.Errorf("without the rules of one chain: %v", err)
 	}
-	testutil.Run(t, "ip", "netns", "exec", w.N1, "nft", "delete", "table", "arp", Table)
-	if err := missing(m.rules.Check(tables())); !errors.Is(err, ErrNoGate) {
+	testutil.Run(t, "ip", "netns", "exec", w.N1, "nft", "delete", "table", "arp", TableName)
+	if err := missing(m.rules.Check(tables())); !errors.Is(err, ErrNotSetUp) {
 		t.Errorf("without a table: %v", err)
 	}
 }

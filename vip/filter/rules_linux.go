@@ -35,8 +35,8 @@ type lane struct {
 }
 
 var (
-	inetTable = &nftables.Table{Family: nftables.TableFamilyINet, Name: Table}
-	arpTable  = &nftables.Table{Family: nftables.TableFamilyARP, Name: Table}
+	inetTable = &nftables.Table{Family: nftables.TableFamilyINet, Name: TableName}
+	arpTable  = &nftables.Table{Family: nftables.TableFamilyARP, Name: TableName}
 
 	inet4 = newLane(inetTable, "4", nftables.TypeIPAddr, 1, true)
 	inet6 = newLane(inetTable, "6", nftables.TypeIP6Addr, 11, true)
@@ -46,9 +46,9 @@ var (
 
 	lanes = []lane{inet4, inet6, arp4}
 
-	// Asks holds the sender address that the kernel uses when it looks for a neighbour for a connection that continues
+	// ARPSenders holds the sender address that the kernel uses when it looks for a neighbour for a connection that continues
 	// here. It is the node's own address, because the floating one would update the client's cache with the wrong node.
-	Asks = &nftables.Set{Table: arpTable, Name: "asks", KeyType: nftables.TypeIPAddr, DataType: nftables.TypeIPAddr,
+	ARPSenders = &nftables.Set{Table: arpTable, Name: "asks", KeyType: nftables.TypeIPAddr, DataType: nftables.TypeIPAddr,
 		IsMap: true, HasTimeout: true, ID: 41}
 )
 
@@ -82,7 +82,7 @@ func (l lane) timed() []*nftables.Set {
 
 // tables is all the gate consists of.
 func tables() Tables {
-	t := Tables{Known: []*nftables.Set{inet4.managed, arp4.managed}, Sets: []*nftables.Set{tickets, Asks},
+	t := Tables{Markers: []*nftables.Set{inet4.managed, arp4.managed}, Sets: []*nftables.Set{tickets, ARPSenders},
 		Chains: chains()}
 	for _, l := range lanes {
 		t.Sets = append(t.Sets, l.sets()...)
@@ -107,8 +107,8 @@ func chains() []Chain {
 	return []Chain{
 		NewChain(inetTable, "in", nftables.ChainHookPrerouting, priorityIn,
 			//safeguard:drain-accepts
-			ongoing(v4, inet4, 16, NotOpening),
-			ongoing(v6, inet6, 24, NotOpening),
+			ongoing(v4, inet4, 16, NotSYN),
+			ongoing(v6, inet6, 24, NotSYN),
 			ongoing(v4, inet4, 16, Loopback),
 			ongoing(v6, inet6, 24, Loopback),
 			Join(v4, closed(inet4, expr.PayloadBaseNetworkHeader, 16), local(false), Drop),
@@ -135,7 +135,7 @@ func chains() []Chain {
 		NewChain(arpTable, "out", nftables.ChainHookRef(arpOut), 0,
 			Join(match(expr.PayloadBaseNetworkHeader, 0, request...), Load(expr.PayloadBaseNetworkHeader, 14, 4),
 				[]expr.Any{
-					&expr.Lookup{SourceRegister: 1, DestRegister: 2, IsDestRegSet: true, SetName: Asks.Name, SetID: Asks.ID},
+					&expr.Lookup{SourceRegister: 1, DestRegister: 2, IsDestRegSet: true, SetName: ARPSenders.Name, SetID: ARPSenders.ID},
 					&expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: 2,
 						Base: expr.PayloadBaseNetworkHeader, Offset: 14, Len: 4},
 				}, Accept),
@@ -146,7 +146,7 @@ func chains() []Chain {
 }
 
 // tcpReset matches a segment that resets its connection.
-var tcpReset = Flags(0x04, expr.CmpOpNeq, 0)
+var tcpReset = TCPFlags(0x04, expr.CmpOpNeq, 0)
 
 // match compares bytes of the packet.
 func match(base expr.PayloadBase, offset uint32, value ...byte) []expr.Any {

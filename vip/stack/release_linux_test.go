@@ -15,13 +15,13 @@ import (
 
 // gated is a node with an echo server and both VIPs, guarded and closed.
 type gated struct {
-	*viptest.World
+	*viptest.Network
 	*Stack
 }
 
 func newGated(t *testing.T) gated {
 	t.Helper()
-	w := gated{World: viptest.New(t)}
+	w := gated{Network: viptest.New(t)}
 	if _, err := exec.LookPath("nft"); err != nil {
 		t.Skip("needs nft (nftables)")
 	}
@@ -30,8 +30,8 @@ func newGated(t *testing.T) gated {
 		return err
 	})
 	t.Cleanup(func() { viptest.Must(t, w.Close()) })
-	viptest.Must(t, w.Gate.SetUp())
-	viptest.Must(t, w.Gate.Guard(w.Addrs()...))
+	viptest.Must(t, w.Filter.SetUp())
+	viptest.Must(t, w.Filter.Guard(w.Addrs()...))
 	for _, a := range []netip.Prefix{viptest.V4, viptest.V6} {
 		viptest.Must(t, w.VIPs.Add(vip.Spec{Address: a}, time.Minute))
 	}
@@ -43,12 +43,12 @@ func newGated(t *testing.T) gated {
 func TestReleaseShutsTheGateAndRemovesTheAddresses(t *testing.T) {
 	t.Parallel()
 	w := newGated(t)
-	viptest.Must(t, w.Gate.OpenUntil(w.Addrs(), viptest.Soon(time.Minute)))
+	viptest.Must(t, w.Filter.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	w.In(w.N1, func() error {
 		_, err := Release()
 		return err
 	})
-	entries, err := w.Gate.Entries()
+	entries, err := w.Filter.Entries()
 	viptest.Must(t, err)
 	for _, e := range entries {
 		if e.Alive {
@@ -57,15 +57,15 @@ func TestReleaseShutsTheGateAndRemovesTheAddresses(t *testing.T) {
 	}
 	for _, p := range []netip.Prefix{viptest.V4, viptest.V6} {
 		a := p.Addr()
-		if w.There(w.N1, p) {
+		if w.HasAddress(w.N1, p) {
 			t.Errorf("%s is there after the release", a)
 		}
 		// an agent that was stopped before it added the address, and goes on
 		viptest.Must(t, w.VIPs.Add(vip.Spec{Address: p}, time.Minute))
-		if err := w.Gate.RenewUntil([]netip.Addr{a}, viptest.Soon(time.Minute)); !errors.Is(err, filter.ErrClosed) {
+		if err := w.Filter.RenewUntil([]netip.Addr{a}, viptest.FromNow(time.Minute)); !errors.Is(err, filter.ErrClosed) {
 			t.Errorf("renewing after the release = %v, want ErrClosed", err)
 		}
-		if w.Reaches(w.C, a, viptest.Blink) {
+		if w.CanConnect(w.Client, a, viptest.NoReplyTimeout) {
 			t.Errorf("%s answers after the release", a)
 		}
 	}

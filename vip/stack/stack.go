@@ -19,11 +19,11 @@ const shutFirst = 50 * time.Millisecond
 
 // Stack is the network stack of one namespace: that of the thread that called Open.
 type Stack struct {
-	VIPs     *vip.Manager
-	ARP      *vip.Announcer
-	Gate     *filter.Gate
-	Conns    *conns.Table
-	Forwards *conns.Forwards
+	VIPs      *vip.Manager
+	ARP       *vip.Announcer
+	Filter    *filter.Filter
+	Conns     *conns.Table
+	Forwarder *conns.Forwarder
 }
 
 // Open opens all parts; the error names what the operating system lacks.
@@ -32,21 +32,21 @@ func Open(log *slog.Logger) (*Stack, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Stack{VIPs: m, ARP: vip.OpenOfArp(m), Gate: filter.Open(m.Namespace()), Conns: conns.Open(m.Namespace())}
-	s.Forwards = conns.OpenOfForward(m, s.Gate, s.Conns)
+	s := &Stack{VIPs: m, ARP: vip.NewAnnouncer(m), Filter: filter.New(m.Namespace()), Conns: conns.NewTable(m.Namespace())}
+	s.Forwarder = conns.NewForwarder(m, s.Filter, s.Conns)
 	return s, nil
 }
 
 // Close frees the sockets; call it once, after all calls have returned. Addresses and tables stay in the kernel.
 func (s *Stack) Close() error {
-	return errors.Join(s.Forwards.Close(), s.Gate.Close(), s.ARP.Close(), s.VIPs.Close())
+	return errors.Join(s.Forwarder.Close(), s.Filter.Close(), s.ARP.Close(), s.VIPs.Close())
 }
 
 // Release closes the gate and removes every address that had ever added on this node. An error of the gate does not
 // stop the removal of the addresses. A missing gate is no error.
 func (s *Stack) Release() ([]vip.Held, error) {
 	shut := make(chan error, 1)
-	go func() { shut <- s.Gate.ShutAll() }()
+	go func() { shut <- s.Filter.ShutAll() }()
 	var gate error
 	waited := true
 	select {
@@ -58,11 +58,11 @@ func (s *Stack) Release() ([]vip.Held, error) {
 	if !waited {
 		gate = <-shut
 	}
-	return swept, errors.Join(err, gate, s.Forwards.TakeDown())
+	return swept, errors.Join(err, gate, s.Forwarder.TakeDown())
 }
 
 // TakeDown deletes had's tables: call it after Release. It is no error when there are no tables.
-func (s *Stack) TakeDown() error { return errors.Join(s.Gate.TakeDown(), s.Forwards.TakeDown()) }
+func (s *Stack) TakeDown() error { return errors.Join(s.Filter.TakeDown(), s.Forwarder.TakeDown()) }
 
 // Release does the same as the method Release, for callers without an open Stack.
 func Release() ([]vip.Held, error) {

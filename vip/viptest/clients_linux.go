@@ -22,20 +22,20 @@ import (
 const (
 	// Port is the port of the echo servers of a World.
 	Port = 7
-	// Blink is how long a client waits where no answer is expected.
-	Blink = 150 * time.Millisecond
+	// NoReplyTimeout is how long a client waits where no answer is expected.
+	NoReplyTimeout = 150 * time.Millisecond
 )
 
 // Addrs are the two VIPs without their prefix.
-func (w *World) Addrs() []netip.Addr {
+func (w *Network) Addrs() []netip.Addr {
 	return []netip.Addr{V4.Addr(), V6.Addr()}
 }
 
-// Soon returns an instant of the clock by which leases end.
-func Soon(d time.Duration) time.Time { return clock.Now().Add(d) }
+// FromNow returns an instant of the clock by which leases end.
+func FromNow(d time.Duration) time.Time { return clock.Now().Add(d) }
 
 // Serve echoes UDP and TCP on every address of a namespace.
-func (w *World) Serve(ns string) {
+func (w *Network) Serve(ns string) {
 	w.T.Helper()
 	var tcp net.Listener
 	w.In(ns, func() (err error) {
@@ -92,7 +92,7 @@ func (w *World) Serve(ns string) {
 }
 
 // Connect opens a TCP connection from a namespace.
-func (w *World) Connect(ns string, a netip.Addr, bound time.Duration) (net.Conn, error) {
+func (w *Network) Connect(ns string, a netip.Addr, bound time.Duration) (net.Conn, error) {
 	var c net.Conn
 	var err error
 	w.In(ns, func() error {
@@ -102,8 +102,8 @@ func (w *World) Connect(ns string, a netip.Addr, bound time.Duration) (net.Conn,
 	return c, err
 }
 
-// Reaches reports whether a connection can be opened.
-func (w *World) Reaches(ns string, a netip.Addr, bound time.Duration) bool {
+// CanConnect reports whether a connection can be opened.
+func (w *Network) CanConnect(ns string, a netip.Addr, bound time.Duration) bool {
 	c, err := w.Connect(ns, a, bound)
 	if err == nil {
 		c.Close()
@@ -119,11 +119,11 @@ func Echo(t *testing.T, c net.Conn, text string, bound time.Duration) bool {
 		t.Logf("writing: %v", err)
 		return false
 	}
-	return Answered(c, text)
+	return Receives(c, text)
 }
 
-// Answered reports whether a text is received.
-func Answered(c net.Conn, text string) bool {
+// Receives reports whether a text is received.
+func Receives(c net.Conn, text string) bool {
 	b := make([]byte, len(text))
 	for got := 0; got < len(b); {
 		n, err := c.Read(b[got:])
@@ -146,10 +146,10 @@ type Stream struct {
 }
 
 // Stream starts a stream from the client.
-func (w *World) Stream(a netip.Addr, pace time.Duration) *Stream {
+func (w *Network) Stream(a netip.Addr, pace time.Duration) *Stream {
 	w.T.Helper()
 	s := &Stream{stop: make(chan struct{})}
-	w.In(w.C, func() (err error) {
+	w.In(w.Client, func() (err error) {
 		s.conn, err = net.Dial("udp", netip.AddrPortFrom(a, Port).String())
 		return err
 	})
@@ -180,12 +180,12 @@ func (w *World) Stream(a netip.Addr, pace time.Duration) *Stream {
 			s.Got.Add(1)
 		}
 	}()
-	w.T.Cleanup(func() { s.End(); s.conn.Close() })
+	w.T.Cleanup(func() { s.Stop(); s.conn.Close() })
 	return s
 }
 
-// End stops sending; echoes are still received.
-func (s *Stream) End() {
+// Stop stops sending; echoes are still received.
+func (s *Stream) Stop() {
 	select {
 	case <-s.stop:
 	default:
@@ -195,12 +195,12 @@ func (s *Stream) End() {
 }
 
 // Capture counts the frames from a link-layer address that carry one of the VIPs anywhere, as the client sees them.
-func (w *World) Capture(from string) *atomic.Int64 {
+func (w *Network) Capture(from string) *atomic.Int64 {
 	w.T.Helper()
 	mac, err := net.ParseMAC(from)
 	Must(w.T, err)
 	var fd int
-	w.In(w.C, func() (err error) {
+	w.In(w.Client, func() (err error) {
 		const all = unix.ETH_P_ALL<<8 | unix.ETH_P_ALL>>8
 		fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, all)
 		if err != nil {
@@ -235,7 +235,7 @@ func (w *World) Capture(from string) *atomic.Int64 {
 }
 
 // NFT runs the command-line tool in a namespace, independent of the tested library.
-func (w *World) NFT(ns string, args ...string) string {
+func (w *Network) NFT(ns string, args ...string) string {
 	w.T.Helper()
 	return testutil.Run(w.T, "ip", append([]string{"netns", "exec", ns, "nft"}, args...)...)
 }

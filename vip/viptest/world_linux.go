@@ -23,32 +23,32 @@ var (
 	V6 = netip.MustParsePrefix("fd00:18::100/64")
 )
 
-// World is two holders and a client on one bridge, each in its own network namespace.
-type World struct {
-	T             *testing.T
-	SW, N1, N2, C string       // the bridge, the holders and the client
-	Received      atomic.Int64 // datagrams that reached an echo server
+// Network is two holders and a client on one bridge, each in its own network namespace.
+type Network struct {
+	T                      *testing.T
+	Switch, N1, N2, Client string       // the bridge, the holders and the client
+	Received               atomic.Int64 // datagrams that reached an echo server
 }
 
-var worlds atomic.Int32
+var networkCount atomic.Int32
 
 // New creates a World that ends with the test.
-func New(t *testing.T) *World {
+func New(t *testing.T) *Network {
 	t.Helper()
-	need(t)
-	id := fmt.Sprintf("had-vip%d-%d-", os.Getpid(), worlds.Add(1))
-	w := &World{T: t, SW: id + "sw", N1: id + "n1", N2: id + "n2", C: id + "c"}
-	for _, ns := range []string{w.SW, w.N1, w.N2, w.C} {
+	requireRootAndIP(t)
+	id := fmt.Sprintf("had-vip%d-%d-", os.Getpid(), networkCount.Add(1))
+	w := &Network{T: t, Switch: id + "sw", N1: id + "n1", N2: id + "n2", Client: id + "c"}
+	for _, ns := range []string{w.Switch, w.N1, w.N2, w.Client} {
 		testutil.Run(t, "ip", "netns", "add", ns)
 		t.Cleanup(func() { testutil.Run(t, "ip", "netns", "del", ns) })
 		w.IP(ns, "link", "set", "lo", "up")
 	}
-	w.IP(w.SW, "link", "add", "br0", "type", "bridge", "mcast_snooping", "0")
-	w.IP(w.SW, "link", "set", "br0", "up")
-	for i, ns := range []string{w.N1, w.N2, w.C} {
+	w.IP(w.Switch, "link", "add", "br0", "type", "bridge", "mcast_snooping", "0")
+	w.IP(w.Switch, "link", "set", "br0", "up")
+	for i, ns := range []string{w.N1, w.N2, w.Client} {
 		port := fmt.Sprintf("p%d", i+1)
-		w.IP(w.SW, "link", "add", port, "type", "veth", "peer", "name", "eth0", "netns", ns)
-		w.IP(w.SW, "link", "set", port, "master", "br0", "up")
+		w.IP(w.Switch, "link", "add", port, "type", "veth", "peer", "name", "eth0", "netns", ns)
+		w.IP(w.Switch, "link", "set", port, "master", "br0", "up")
 		w.IP(ns, "addr", "add", fmt.Sprintf("198.18.0.%d/24", i+1), "dev", "eth0")
 		w.IP(ns, "-6", "addr", "add", fmt.Sprintf("fd00:18::%d/64", i+1), "dev", "eth0", "nodad")
 		w.IP(ns, "link", "set", "eth0", "up")
@@ -56,8 +56,8 @@ func New(t *testing.T) *World {
 	return w
 }
 
-// need skips the test where it cannot run.
-func need(t *testing.T) {
+// requireRootAndIP skips the test where it cannot run.
+func requireRootAndIP(t *testing.T) {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
@@ -68,7 +68,7 @@ func need(t *testing.T) {
 }
 
 // In runs f on a thread in the namespace; the thread ends with it.
-func (w *World) In(ns string, f func() error) {
+func (w *Network) In(ns string, f func() error) {
 	w.T.Helper()
 	if err := testutil.InNamespace(ns, f); err != nil {
 		w.T.Fatalf("in namespace %s: %v", ns, err)
@@ -76,13 +76,13 @@ func (w *World) In(ns string, f func() error) {
 }
 
 // IP runs iproute2 in a namespace.
-func (w *World) IP(ns string, args ...string) string {
+func (w *Network) IP(ns string, args ...string) string {
 	w.T.Helper()
 	return testutil.Run(w.T, "ip", append([]string{"-n", ns}, args...)...)
 }
 
 // MAC is the link-layer address of eth0.
-func (w *World) MAC(ns string) string {
+func (w *Network) MAC(ns string) string {
 	w.T.Helper()
 	f := strings.Fields(w.IP(ns, "-o", "link", "show", "eth0"))
 	for i := range f {
@@ -94,10 +94,10 @@ func (w *World) MAC(ns string) string {
 	return ""
 }
 
-// Neighbour returns the link-layer address that the client has cached for an address; it is empty when there is none.
-func (w *World) Neighbour(a netip.Addr) string {
+// CachedMAC returns the link-layer address that the client has cached for an address; it is empty when there is none.
+func (w *Network) CachedMAC(a netip.Addr) string {
 	w.T.Helper()
-	f := strings.Fields(w.IP(w.C, "neigh", "show", "to", a.String(), "dev", "eth0"))
+	f := strings.Fields(w.IP(w.Client, "neigh", "show", "to", a.String(), "dev", "eth0"))
 	for i := range f {
 		if f[i] == "lladdr" {
 			return f[i+1]
@@ -106,10 +106,10 @@ func (w *World) Neighbour(a netip.Addr) string {
 	return ""
 }
 
-// Ask makes the client resolve the address by sending a datagram to it.
-func (w *World) Ask(a netip.Addr) {
+// SendDatagram makes the client resolve the address by sending a datagram to it.
+func (w *Network) SendDatagram(a netip.Addr) {
 	w.T.Helper()
-	w.In(w.C, func() error {
+	w.In(w.Client, func() error {
 		conn, err := net.Dial("udp", netip.AddrPortFrom(a, 9).String())
 		if err != nil {
 			return err
@@ -120,8 +120,8 @@ func (w *World) Ask(a netip.Addr) {
 	})
 }
 
-// There reports the state of a namespace according to iproute2, independent of the tested code.
-func (w *World) There(ns string, a netip.Prefix) bool {
+// HasAddress reports the state of a namespace according to iproute2, independent of the tested code.
+func (w *Network) HasAddress(ns string, a netip.Prefix) bool {
 	w.T.Helper()
 	return strings.Contains(w.IP(ns, "-o", "addr", "show"), " "+a.Addr().String()+"/")
 }
@@ -134,9 +134,9 @@ func Must(t *testing.T, err error) {
 	}
 }
 
-// Against runs an operation that must be read back, while another goroutine undoes it all the time, until the
+// ExpectReadBack runs an operation that must be read back, while another goroutine undoes it all the time, until the
 // operation reports that. A result that is not read back would never show it.
-func Against(t *testing.T, undo func() error, do func() error, want string) {
+func ExpectReadBack(t *testing.T, undo func() error, do func() error, want string) {
 	t.Helper()
 	over := make(chan struct{})
 	var other sync.WaitGroup

@@ -356,7 +356,7 @@ func (a *Address) Miss(state cluster.ResourceState, owned bool, leased time.Time
 	a.mu.Unlock()
 	if gone && !a.lingers.Load() {
 		a.Log.Warn("a floating address was removed behind our back; putting it back", "vip", a.Spec.Address,
-			"usually", vip.RemovedBy(os.DirFS("/"), a.Spec.Interface))
+			"usually", vip.DescribeRemovers(os.DirFS("/"), a.Spec.Interface))
 	}
 }
 

@@ -40,7 +40,7 @@ func newAddress(t *testing.T) (a *Address, mine, other string) {
 	mine, other = testutil.NewNamespacePair(t)
 	testutil.Run(t, "ip", "-n", mine, "addr", "add", "198.18.0.1/24", "dev", "eth0")
 	s, log := openIn(t, mine), slog.New(slog.DiscardHandler)
-	m, front := s.VIPs, NewOfGate(ConfigOfGate{Unsupported: filter.Supported(), VIPs: s.VIPs, Gate: s.Gate, Conns: s.Conns,
+	m, front := s.VIPs, NewOfGate(ConfigOfGate{Unsupported: filter.Supported(), VIPs: s.VIPs, Gate: s.Filter, Conns: s.Conns,
 		Clock: clock.Now, Log: log})
 	a = New(Config{VIPs: m, ARP: s.ARP, Gate: front, Spec: vip.Spec{Group: "web", Resource: "ip",
 		Address: theVIP}, Lease: leased(true), Clock: clock.Now, Log: log, Possible: true, Wake: func() {},

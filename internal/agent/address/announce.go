@@ -143,7 +143,7 @@ func (v *voice) entitled() bool {
 // watchRivals listens for other holders of the address, until ctx ends.
 func (v *voice) watchRivals(ctx context.Context) {
 	for ctx.Err() == nil {
-		if err := v.ARP.Rivals(ctx, v.Spec, v.contested); err != nil {
+		if err := v.ARP.WatchConflicts(ctx, v.Spec, v.contested); err != nil {
 			// the interface is gone: the status reports it
 			v.Log.Debug("listening for conflicts", "vip", v.Spec.Address, "err", err)
 		}

@@ -29,7 +29,7 @@ type ConfigOfDrain struct {
 	Spec     vip.Spec
 	VIPs     *vip.Manager
 	Gate     *KeeperOfGate
-	Forwards *conns.Forwards
+	Forwards *conns.Forwarder
 	Conns    *conns.Table
 	Node     string // this one
 	Clock    clock.Clock
@@ -107,7 +107,7 @@ func (c *Connections) giveAway(plan *cluster.Drain) error {
 	if err := c.Forwards.Ready(); err != nil {
 		return err
 	}
-	held, err := c.Forwards.HoldOpenings(c.Spec, to)
+	held, err := c.Forwards.RelaySYNs(c.Spec, to)
 	if err != nil {
 		c.Log.Warn("new connections that come before the new owner is ready take a second longer",
 			"vip", c.Spec.Address, "err", err)
@@ -134,7 +134,7 @@ func (c *Connections) giveAway(plan *cluster.Drain) error {
 
 // mute keeps the address silent between a flush of the packet rules and the look that notices it (S1).
 func (c *Connections) mute(d time.Duration) {
-	if err := c.Forwards.Mute(c.Spec.Address.Addr(), conns.Draining, d); err != nil {
+	if err := c.Forwards.Mute(c.Spec.Address.Addr(), conns.MuteDraining, d); err != nil {
 		c.Log.Warn("do not flush the packet rules while connections finish", "vip", c.Spec.Address, "err", err)
 	}
 }
@@ -170,7 +170,7 @@ func (c *Connections) hold(run func(context.Context, []conns.Conn) error, own []
 func (c *Connections) TakeOver() {
 	addr := c.Spec.Address.Addr()
 	//safeguard:mute-stays
-	defer c.Forwards.Unmute(addr, conns.Draining) // also of a drain that nobody has adopted
+	defer c.Forwards.Unmute(addr, conns.MuteDraining) // also of a drain that nobody has adopted
 	gs, _ := c.Plan()
 	plan := Taken(gs, c.Node)
 	//safeguard:drain-left-behind
@@ -212,15 +212,15 @@ func (c *Connections) adopt() {
 		if k.Address != c.Spec.Address.Addr() {
 			continue
 		}
-		giving, open := k.There.IsValid(), 0
+		giving, open := k.NewOwner.IsValid(), 0
 		if giving {
-			c.mute(k.Left)
+			c.mute(k.Remaining)
 			conns, _ := c.Conns.Connections(k.Address)
 			open = len(conns)
 		}
-		d := Adopt(giving, open, k.Left, c.Clock())
+		d := Adopt(giving, open, k.Remaining, c.Clock())
 		if giving {
-			d.Report.Until = time.Now().Add(k.Left - Overtime)
+			d.Report.Until = time.Now().Add(k.Remaining - Overtime)
 		}
 		c.begin(d)
 	}

@@ -34,7 +34,7 @@ func newBench(t *testing.T) *bench {
 	t.Helper()
 	b := &bench{testAddress: newTestAddress(t)}
 	b.attach()
-	seen, err := b.VIPs.See()
+	seen, err := b.VIPs.Snapshot()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +49,7 @@ func newBench(t *testing.T) *bench {
 // attach gives the address its connections.
 func (b *bench) attach() {
 	b.Connections = NewOfDrain(ConfigOfDrain{Spec: b.Address.Spec, VIPs: b.Address.VIPs, Gate: b.Address.Gate,
-		Forwards: b.Stack.Forwards, Conns: b.Stack.Conns, Node: "a", Clock: clock.Now, Log: slog.New(slog.DiscardHandler),
+		Forwards: b.Stack.Forwarder, Conns: b.Stack.Conns, Node: "a", Clock: clock.Now, Log: slog.New(slog.DiscardHandler),
 		Wake: func() {}, Plan: b.plan})
 	b.Address.Drain = b.Connections
 }
@@ -336,7 +336,7 @@ func TestAChangeOfTheLayerLeavesADrainAlone(t *testing.T) {
 	b.say(cluster.GroupState{Owner: "b", Epoch: d.Epoch + 1, Phase: cluster.PhaseOwned})
 	b.ended(2 * time.Second)
 	keep()
-	if _, err := b.Stack.Gate.Entries(); !errors.Is(err, filter.ErrNoGate) {
+	if _, err := b.Stack.Filter.Entries(); !errors.Is(err, filter.ErrNotSetUp) {
 		t.Error("after the drain the gate is still there, which the configuration does without")
 	}
 }
@@ -429,9 +429,9 @@ func (b *bench) nextProcess(gated bool) {
 	b.T.Helper()
 	b.Address.Close()
 	c := b.Address.Config
-	c.Gate = NewOfGate(ConfigOfGate{Unsupported: filter.Supported(), VIPs: c.VIPs, Gate: b.Stack.Gate, Conns: b.Stack.Conns,
+	c.Gate = NewOfGate(ConfigOfGate{Unsupported: filter.Supported(), VIPs: c.VIPs, Gate: b.Stack.Filter, Conns: b.Stack.Conns,
 		Clock: clock.Now,
-		Log:   slog.New(slog.DiscardHandler), Down: b.Stack.Forwards.TakeDown})
+		Log:   slog.New(slog.DiscardHandler), Down: b.Stack.Forwarder.TakeDown})
 	if c.Gate.Follow(gated, gated, 0); gated {
 		if _, err := c.Gate.Guard(addresstest.Address.Addr()); err != nil {
 			b.T.Fatal(err)
@@ -471,8 +471,8 @@ func TestAMoveBackEndsTheDrain(t *testing.T) {
 	default:
 		t.Error("the first drain goes on beside the move back")
 	}
-	if left, err := b.Forwards.Drains(); err != nil || len(left) != 1 || !left[0].Back.IsValid() ||
-		left[0].There.IsValid() {
+	if left, err := b.Forwards.Drains(); err != nil || len(left) != 1 || !left[0].OldOwner.IsValid() ||
+		left[0].NewOwner.IsValid() {
 		t.Errorf("%+v, %v, want only what belongs to b sent back", left, err)
 	}
 	b.GoesOn(c)
@@ -513,7 +513,7 @@ func TestTheNewOwnerForwardsUntilTheDrainIsRecorded(t *testing.T) {
 	b := newBench(t)
 	b.start(2, b.planned("b", "a", 1, time.Minute))
 	for range 3 {
-		if left, err := b.Forwards.Drains(); err != nil || len(left) != 1 || left[0].Back.String() != "198.18.0.9" {
+		if left, err := b.Forwards.Drains(); err != nil || len(left) != 1 || left[0].OldOwner.String() != "198.18.0.9" {
 			t.Fatalf("%+v, %v, want what a does not know sent to b", left, err)
 		}
 		time.Sleep(Every) // it looks meanwhile

@@ -123,7 +123,7 @@ func (f *fitness) sees(link vip.Link, err error, now time.Time) string {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.astray = link.Astray
+	f.astray = link.Mismatch
 	//safeguard:unfit-unreported
 	f.link, f.away, f.linked = text, away, f.linked || !away
 	if text == "" {

@@ -137,7 +137,7 @@ func (g *KeeperOfGate) Follow(wanted, required bool, longest time.Duration) {
 func (g *KeeperOfGate) look() {
 	begun := g.Clock()
 	entries, err := g.Gate.Entries()
-	if err != nil && !errors.Is(err, filter.ErrNoGate) {
+	if err != nil && !errors.Is(err, filter.ErrNotSetUp) {
 		g.Log.Warn("the kernel gate does not answer", "err", err)
 		return // no answer is no evidence
 	}
@@ -200,7 +200,7 @@ func (g *KeeperOfGate) Guard(a netip.Addr) (bool, error) {
 		return g.guarded[a], nil
 	case err == nil:
 		err = g.putBehind(a)
-		if errors.Is(err, filter.ErrNoGate) {
+		if errors.Is(err, filter.ErrNotSetUp) {
 			g.gone(err)
 			err = g.putBehind(a)
 		}
@@ -237,7 +237,7 @@ func (g *KeeperOfGate) openAll(addrs []netip.Addr, until time.Time) error {
 		return filter.ErrLate
 	}
 	err := g.Gate.OpenUntil(addrs, until)
-	if errors.Is(err, filter.ErrNoGate) {
+	if errors.Is(err, filter.ErrNotSetUp) {
 		g.gone(err)
 	}
 	if err == nil {
@@ -272,7 +272,7 @@ func (g *KeeperOfGate) Shut(a netip.Addr) {
 	if g.Unsupported != nil || !g.guarded[a] {
 		return
 	}
-	if err := g.Gate.Shut(a); err != nil && !errors.Is(err, filter.ErrNoGate) {
+	if err := g.Gate.Shut(a); err != nil && !errors.Is(err, filter.ErrNotSetUp) {
 		g.Log.Error("shutting the kernel gate", "vip", a, "err", err)
 	}
 }

@@ -30,7 +30,7 @@ func (g *KeeperOfGate) GiveAway(a netip.Addr, shut func() error) error {
 	}
 	delete(g.armed, a)
 	err := shut()
-	if errors.Is(err, filter.ErrNoGate) {
+	if errors.Is(err, filter.ErrNotSetUp) {
 		g.gone(err)
 	}
 	return err

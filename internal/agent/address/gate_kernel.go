@@ -43,7 +43,7 @@ type kernel struct {
 func (k *kernel) Stands(a netip.Addr) bool {
 	entries, err := k.Gate.Entries()
 	//safeguard:drain-gate-gone 2 lines
-	if errors.Is(err, filter.ErrNoGate) {
+	if errors.Is(err, filter.ErrNotSetUp) {
 		return false
 	}
 	for _, e := range entries {
@@ -74,11 +74,11 @@ func (k *kernel) Reset(a netip.Addr) (late bool) {
 	//safeguard:gone-unreset
 	n, err := k.Conns.Reset(a)
 	switch {
-	case errors.Is(err, conns.ErrNoReset): // the status reports it
+	case errors.Is(err, conns.ErrResetUnsupported): // the status reports it
 	case err != nil:
 		k.Log.Warn("resetting connections of an address that leaves", "vip", a, "err", err)
 	case n > 0:
 		k.Log.Info("reset the connections of an address that leaves", "vip", a, "connections", n)
 	}
-	return errors.Is(err, conns.ErrResetLate)
+	return errors.Is(err, conns.ErrResetTimeout)
 }

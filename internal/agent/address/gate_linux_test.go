@@ -50,9 +50,9 @@ func newBenchOfGate(t *testing.T, prepare ...string) *benchOfGate {
 	}
 	t.Cleanup(func() { s.Close() })
 	b.vips = s.VIPs
-	b.KeeperOfGate = NewOfGate(ConfigOfGate{Unsupported: filter.Supported(), VIPs: s.VIPs, Gate: s.Gate, Conns: s.Conns,
+	b.KeeperOfGate = NewOfGate(ConfigOfGate{Unsupported: filter.Supported(), VIPs: s.VIPs, Gate: s.Filter, Conns: s.Conns,
 		Clock: clock.Now,
-		Log:   slog.New(slog.DiscardHandler), Down: s.Forwards.TakeDown})
+		Log:   slog.New(slog.DiscardHandler), Down: s.Forwarder.TakeDown})
 	return b
 }
 

@@ -66,7 +66,7 @@ func (g *KeeperOfGate) guard(fronts []Front) {
 		err = errors.Join(err, g.putBehind(closed...))
 	}
 	switch {
-	case errors.Is(err, filter.ErrNoGate):
+	case errors.Is(err, filter.ErrNotSetUp):
 		g.gone(err)
 	case err != nil:
 		g.Log.Error("guarding addresses", "err", err)
@@ -94,7 +94,7 @@ func (g *KeeperOfGate) renew(fronts []Front) (reopened []netip.Addr) {
 	switch {
 	case err == nil:
 		g.opened(addrs, until)
-	case errors.Is(err, filter.ErrNoGate):
+	case errors.Is(err, filter.ErrNotSetUp):
 		g.gone(err)
 	case errors.Is(err, filter.ErrClosed):
 		return g.reopen(addrs, mine, until)
@@ -150,7 +150,7 @@ func (g *KeeperOfGate) unguard(fronts []Front) {
 	if len(leave) == 0 {
 		return
 	}
-	if err := g.Gate.Unguard(leave...); err != nil && !errors.Is(err, filter.ErrNoGate) {
+	if err := g.Gate.Unguard(leave...); err != nil && !errors.Is(err, filter.ErrNotSetUp) {
 		g.Log.Warn("taking addresses from under the kernel gate", "err", err)
 		return
 	}

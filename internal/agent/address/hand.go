@@ -9,9 +9,9 @@ import (
 )
 
 // byHand notes the settings of the address on this node that were made by hand; nil: none.
-func (a *Address) byHand(v vip.Sight) *vip.Held {
+func (a *Address) byHand(v vip.Snapshot) *vip.Held {
 	var found *vip.Held
-	if set, ok := v.ByHand(a.Spec); ok {
+	if set, ok := v.FindForeign(a.Spec); ok {
 		found = &set
 	}
 	a.hand.Store(found)

@@ -213,7 +213,7 @@ func (k *Keeper) removeOrphans(all []Kept) {
 			continue
 		}
 		if one.hand.Load() != nil && one.Local().State == cluster.StateOnline {
-			if err := k.VIPs.RemoveByHand(one.Spec); err != nil {
+			if err := k.VIPs.RemoveForeign(one.Spec); err != nil {
 				k.Log.Warn("replacing what was set by hand", "err", err)
 			}
 			one.Ask()

@@ -11,7 +11,7 @@ import (
 
 // Status asks the kernel. An address on a link without carrier serves nobody, and one behind a closed gate is not held.
 func (a *Address) Status(context.Context) (resources.Status, error) {
-	v, err := a.VIPs.See()
+	v, err := a.VIPs.Snapshot()
 	if err != nil {
 		a.reachedBy("")
 		return resources.Status{Detail: "not known"}, err
@@ -23,7 +23,7 @@ func (a *Address) Status(context.Context) (resources.Status, error) {
 	}
 	link, linkErr := v.Resolve(a.Spec)
 	detail := ""
-	here, err := v.Where(a.Spec)
+	here, err := v.HeldLink(a.Spec)
 	if linkErr != nil && err == nil && here.InSubnet { // a second interface fits now, or this one has got another name
 		detail, link, linkErr = "; if it leaves it cannot come back: "+linkErr.Error(), here, nil
 	}

@@ -256,7 +256,7 @@ func TestTicklesEndWithTheRightToTheAddress(t *testing.T) {
 			}
 		}, 10},
 		"the gate is shut": {func(b *benchOfTickle, _ func()) {
-			if err := b.Stack.Gate.Shut(addresstest.Address.Addr()); err != nil {
+			if err := b.Stack.Filter.Shut(addresstest.Address.Addr()); err != nil {
 				b.T.Error(err)
 			}
 		}, 10},

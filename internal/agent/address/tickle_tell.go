@@ -71,7 +71,7 @@ func NewOfTickle(c ConfigOfTickle) *Teller {
 
 // telling is the list of one address that this node sends. Only the loop uses it.
 type telling struct {
-	ages conns.Ages
+	ages conns.AgeTracker
 	list List // Seq 0: nothing was found yet
 }
 

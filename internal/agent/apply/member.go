@@ -137,7 +137,7 @@ func unusable(ctx context.Context, programs []string) map[string]string {
 // answers from the network. Empty: one can, and none answers.
 func (m *Member) addresses(ctx context.Context, specs []vip.Spec) (places, users []string) {
 	places, users = make([]string, len(specs)), make([]string, len(specs))
-	v, err := m.VIPs.See()
+	v, err := m.VIPs.Snapshot()
 	if err != nil {
 		return slices.Repeat([]string{err.Error()}, len(specs)), users
 	}
@@ -145,8 +145,8 @@ func (m *Member) addresses(ctx context.Context, specs []vip.Spec) (places, users
 	for i, s := range specs {
 		if link, err := v.Resolve(s); err != nil {
 			places[i] = err.Error()
-		} else if link.Astray != "" {
-			places[i] = vip.ErrNoInterface.Error() + ": " + link.Astray
+		} else if link.Mismatch != "" {
+			places[i] = vip.ErrNoInterface.Error() + ": " + link.Mismatch
 		}
 		if here, err := v.Present(s); here || errors.Is(err, vip.ErrForeign) {
 			users[i] = mine

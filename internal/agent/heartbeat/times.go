@@ -28,7 +28,7 @@ type TimingStore struct {
 	// OnChange is called with each new timing. It is optional, and must be set before the first call of Follow.
 	OnChange func(lease.Timing)
 	Promised time.Duration // the longest lease that former processes may have promised
-	Lateness vip.Lateness
+	Lateness vip.ExpiryDelay
 
 	dir     string
 	log     *slog.Logger
@@ -54,7 +54,7 @@ func OpenTimingStore(dir string, log *slog.Logger) (*TimingStore, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t.Lateness, err = vip.Of(); err != nil {
+	if t.Lateness, err = vip.LoadExpiryDelay(); err != nil {
 		log.Warn("the result of had selftest cannot be used", "err", err)
 	}
 	saved.Promised = max(saved.Promised, saved.Longest)
@@ -95,7 +95,7 @@ func (t *TimingStore) Local() lease.Timing {
 
 // local returns why the voters would not promise so much, too: then this node can hold no address.
 func (t *TimingStore) local() (lease.Timing, error) {
-	if !t.Lateness.Own {
+	if !t.Lateness.NeedsMeasurement {
 		return t.Current(), nil
 	}
 	late, _ := t.Lateness.Slack()
@@ -107,14 +107,16 @@ func (t *TimingStore) DescribeLifetimeLayer() string {
 	switch _, counts := t.Lateness.Slack(); {
 	case !counts:
 		return ""
-	case t.Lateness.Own:
-		return fmt.Sprintf("address lifetime (measured: ends up to %v late)", cluster.Round(t.Lateness.Most))
+	case t.Lateness.NeedsMeasurement:
+		return fmt.Sprintf("address lifetime (measured: ends up to %v late)", cluster.Round(t.Lateness.Max))
 	}
 	return "address lifetime"
 }
 
 // IsLifetimeUnmeasured reports that the lifetime of addresses might count here, and nobody has measured it.
-func (t *TimingStore) IsLifetimeUnmeasured() bool { return t.Lateness.Own && !t.Lateness.Measured }
+func (t *TimingStore) IsLifetimeUnmeasured() bool {
+	return t.Lateness.NeedsMeasurement && !t.Lateness.Measured
+}
 
 // UnmeasuredWarning is what an administrator does about that.
 const UnmeasuredWarning = "only the agent and its supervisor end a lease here, and a silent node is replaced later: " +
@@ -123,13 +125,13 @@ const UnmeasuredWarning = "only the agent and its supervisor end a lease here, a
 // ReportEnforcement adds to a report how the end of this node's lease is enforced, if it has leases of its own length.
 func (t *TimingStore) ReportEnforcement(r *cluster.Enforcement) {
 	if t.Lateness.Measured && t.DescribeLifetimeLayer() == "" {
-		r.NoGate += fmt.Sprintf(", and addresses go up to %v late, too late for a lease", cluster.Round(t.Lateness.Most))
+		r.NoGate += fmt.Sprintf(", and addresses go up to %v late, too late for a lease", cluster.Round(t.Lateness.Max))
 	}
 	own, err := t.local()
 	switch {
 	case err != nil:
 		r.NoGate += ", and without it " + err.Error()
-	case t.Lateness.Own:
+	case t.Lateness.NeedsMeasurement:
 		r.Bound = own.Lease
 	}
 }

@@ -108,18 +108,18 @@ func TestANodeHasItsOwnLeases(t *testing.T) {
 	short.Longest = 2 * time.Second
 	for name, c := range map[string]struct {
 		cluster lease.Timing
-		here    vip.Lateness
+		here    vip.ExpiryDelay
 		bound   time.Duration
 		noGate  string
 		layer   string
 	}{
-		"Linux":          {gate, vip.Lateness{}, 0, "none", "address lifetime"},
-		"never measured": {gate, vip.Lateness{Own: true}, 2350 * time.Millisecond, "none", ""},
-		"measured": {gate, vip.Lateness{Own: true, Measured: true, Most: 70 * time.Millisecond},
+		"Linux":          {gate, vip.ExpiryDelay{}, 0, "none", "address lifetime"},
+		"never measured": {gate, vip.ExpiryDelay{NeedsMeasurement: true}, 2350 * time.Millisecond, "none", ""},
+		"measured": {gate, vip.ExpiryDelay{NeedsMeasurement: true, Measured: true, Max: 70 * time.Millisecond},
 			1600 * time.Millisecond, "none", "address lifetime (measured: ends up to 70ms late)"},
-		"measured, too late": {gate, vip.Lateness{Own: true, Measured: true, Most: 1700 * time.Millisecond},
+		"measured, too late": {gate, vip.ExpiryDelay{NeedsMeasurement: true, Measured: true, Max: 1700 * time.Millisecond},
 			2350 * time.Millisecond, "none, and addresses go up to 1.7s late, too late for a lease", ""},
-		"voters that promise too little": {short, vip.Lateness{Own: true}, 0,
+		"voters that promise too little": {short, vip.ExpiryDelay{NeedsMeasurement: true}, 0,
 			"none, and without it its leases need 2.35s, and longest_lease is 2s", ""},
 	} {
 		times := TimingStore{Lateness: c.here}
@@ -129,10 +129,10 @@ func TestANodeHasItsOwnLeases(t *testing.T) {
 		if r.Bound != c.bound || r.NoGate != c.noGate || times.DescribeLifetimeLayer() != c.layer || times.Current() != c.cluster {
 			t.Errorf("%s: %+v, layer %q", name, r, times.DescribeLifetimeLayer())
 		}
-		if times.IsLifetimeUnmeasured() != (c.here.Own && !c.here.Measured) {
+		if times.IsLifetimeUnmeasured() != (c.here.NeedsMeasurement && !c.here.Measured) {
 			t.Errorf("%s: unmeasured %t", name, times.IsLifetimeUnmeasured())
 		}
-		if own := times.Local(); (own == c.cluster) != !c.here.Own || c.bound > 0 && own.Lease != c.bound {
+		if own := times.Local(); (own == c.cluster) != !c.here.NeedsMeasurement || c.bound > 0 && own.Lease != c.bound {
 			t.Errorf("%s: its own timing is %+v", name, own)
 		}
 	}

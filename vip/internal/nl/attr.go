@@ -32,5 +32,5 @@ func AppendAttr(b []byte, kind uint16, v []byte) []byte {
 	return b
 }
 
-// Plain returns an address in the form of the kernel's tables.
-func Plain(a netip.Addr) netip.Addr { return a.Unmap().WithZone("") }
+// Canonical returns an address in the form of the kernel's tables.
+func Canonical(a netip.Addr) netip.Addr { return a.Unmap().WithZone("") }

@@ -12,8 +12,8 @@ import (
 // and a socket that is opened later, on any thread, must belong to the right one.
 type Namespace struct{ fd int }
 
-// Here returns the namespace of the calling thread. Close it when no more sockets are opened in it.
-func Here() (Namespace, error) {
+// CurrentNamespace returns the namespace of the calling thread. Close it when no more sockets are opened in it.
+func CurrentNamespace() (Namespace, error) {
 	fd, err := unix.Open("/proc/thread-self/ns/net", unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return Namespace{}, fmt.Errorf("opening the network namespace: %w", err)

@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// AnswerTimeout bounds the wait for the kernel. It answers within the system call; a longer wait means that the
+// ReplyTimeout bounds the wait for the kernel. It answers within the system call; a longer wait means that the
 // answer was lost.
-const AnswerTimeout = 2 * time.Second
+const ReplyTimeout = 2 * time.Second
 
 // ErrInterrupted: the listed objects changed while the kernel listed them.
 var ErrInterrupted = errors.New("the list was interrupted by a change")
@@ -37,7 +37,7 @@ func (n Namespace) Open(protocol int) (*Socket, error) {
 	if err != nil {
 		return nil, fmt.Errorf("opening a netlink socket: %w", err)
 	}
-	timeout := unix.NsecToTimeval(int64(AnswerTimeout))
+	timeout := unix.NsecToTimeval(int64(ReplyTimeout))
 	err = unix.SetsockoptTimeval(s.fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &timeout)
 	if err == nil {
 		err = unix.Connect(s.fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}) // no messages from others: netlink(7)

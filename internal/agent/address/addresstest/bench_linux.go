@@ -46,7 +46,7 @@ func New(t *testing.T) *Bench {
 		b.Stack, err = stack.Open(log)
 		return err
 	})
-	if err := b.Stack.Forwards.Supported(); err != nil {
+	if err := b.Stack.Forwarder.Supported(); err != nil {
 		t.Skip("needs a kernel that can duplicate packets:", err)
 	}
 	m := b.Stack.VIPs
