@@ -23,41 +23,41 @@ const defaultAJPPort = 8009
 // KindAJP asks for a CPONG, which a connector gives only when one of its worker threads is free.
 const KindAJP Kind = "ajp"
 
-var ajpType = Type{Kind: KindAJP, Keys: []string{"host", "port", "max_latency", "timeout_min"}, Target: "port",
+var ajpType = Type{Kind: KindAJP, Keys: []string{"host", "port", "max_latency", "timeout_min"}, SettingsHint: "port",
 	Level: IsAlive, Fall: 3, Rise: 2, Source: FromService,
 	Parse: func(t *schema.Table, s *Spec, _ string) {
-		s.Host = host(t, "127.0.0.1")
+		s.Host = parseHost(t, "127.0.0.1")
 		s.Port = t.Int("port", defaultAJPPort, 1, 65535)
 		s.MaxLatency = parseMaxLatency(t, s.Timeout)
 	},
-	Ask: func(s Spec, _ Units) Asker { return talk(s, askAJP) }}
+	NewCheck: func(s Spec, _ UnitStateFunc) CheckFunc { return newTCPCheck(s, checkAJP) }}
 
-func askAJP(_ context.Context, conn net.Conn) Answer {
+func checkAJP(_ context.Context, conn net.Conn) Observation {
 	if _, err := conn.Write(cping); err != nil {
-		return judge(fmt.Errorf("sending CPING: %w", err))
+		return classifyError(fmt.Errorf("sending CPING: %w", err))
 	}
-	if err := readPong(conn); err != nil {
-		return judge(fmt.Errorf("waiting for CPONG: %w", err))
+	if err := readCPong(conn); err != nil {
+		return classifyError(fmt.Errorf("waiting for CPONG: %w", err))
 	}
-	return say(Pass, "CPONG from %s", conn.RemoteAddr())
+	return observef(Pass, "CPONG from %s", conn.RemoteAddr())
 }
 
-// readPong reads the five bytes of a CPONG and nothing more. It stops at the first wrong byte, so that it does not
+// readCPong reads the five bytes of a CPONG and nothing more. It stops at the first wrong byte, so that it does not
 // wait for a peer that sends half a frame of another protocol.
-func readPong(r io.Reader) error {
+func readCPong(r io.Reader) error {
 	got := make([]byte, 0, len(cpong))
 	for len(got) < len(cpong) {
 		n, err := r.Read(got[len(got):cap(got)])
 		got = got[:len(got)+n]
 		if !bytes.HasPrefix(cpong, got) {
-			return fmt.Errorf("%w: got % x", errWrong, got)
+			return fmt.Errorf("%w: got % x", errWrongResponse, got)
 		}
 		if len(got) == len(cpong) {
 			break
 		}
 		switch {
 		case err != nil && len(got) > 0:
-			return malformed(fmt.Errorf("it ends after %d bytes: %w", len(got), err))
+			return wrongResponse(fmt.Errorf("it ends after %d bytes: %w", len(got), err))
 		case errors.Is(err, io.EOF):
 			return errors.New("the peer closed the connection")
 		case err != nil:

@@ -64,13 +64,13 @@ func FuzzReadPong(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		want := bytes.HasPrefix(b, cpong)
 		whole := bytes.NewReader(b)
-		if err := readPong(whole); (err == nil) != want {
+		if err := readCPong(whole); (err == nil) != want {
 			t.Errorf("whole % x: %v", b, err)
 		}
 		if read := len(b) - whole.Len(); read > len(cpong) {
 			t.Errorf("read %d bytes", read)
 		}
-		if err := readPong(iotest.OneByteReader(bytes.NewReader(b))); (err == nil) != want {
+		if err := readCPong(iotest.OneByteReader(bytes.NewReader(b))); (err == nil) != want {
 			t.Errorf("byte by byte % x: %v", b, err)
 		}
 	})

@@ -14,7 +14,7 @@ import (
 
 func TestAWebServerNeedsAMemberThatCanServe(t *testing.T) {
 	jk := httpdtest.New(t, "tomcat1", "tomcat2")
-	p := New(Spec{Kind: KindBalancer, URL: jk.URL, Timeout: 10 * time.Second}, nil)
+	p := NewProbe(Spec{Kind: KindBalancer, URL: jk.URL, Timeout: 10 * time.Second}, nil)
 	for _, c := range []struct {
 		first, second string // states
 		activation    string // of the second
@@ -43,7 +43,7 @@ func TestAWebServerNeedsAMemberThatCanServe(t *testing.T) {
 
 // Without a source a type would prove nothing: a service that hangs would be left alone.
 func TestEachTypeSaysWhoAnswers(t *testing.T) {
-	sources := []Source{FromService, FromKernel, FromSystem, FromCommand, FromElsewhere}
+	sources := []Source{FromService, FromKernel, FromSystem, FromCommand, FromOtherHost}
 	for _, typ := range Types {
 		if !slices.Contains(sources, typ.Source) {
 			t.Errorf("type %s has the source %q: use one of %v (DESIGN.md, who answers)", typ.Kind, typ.Source, sources)
@@ -53,7 +53,7 @@ func TestEachTypeSaysWhoAnswers(t *testing.T) {
 
 // A frozen httpd gives no status page, so this probe finds it, and `hactl timing` may say so.
 func TestABalancerProbeSeesAHang(t *testing.T) {
-	if !(Spec{Kind: KindBalancer}).SeesHang() || (Spec{Kind: KindTCP}).SeesHang() {
+	if !(Spec{Kind: KindBalancer}).DetectsHang() || (Spec{Kind: KindTCP}).DetectsHang() {
 		t.Error("a probe of type balancer needs an answer of httpd, one of type tcp only that of its kernel")
 	}
 }

@@ -14,14 +14,14 @@ import (
 	"time"
 )
 
-// fault is a network error with the outcome that it proves.
-type fault struct {
+// classifiedError is a network error with the outcome that it proves.
+type classifiedError struct {
 	outcome Outcome
 	err     error
 }
 
-func (f *fault) Error() string { return f.err.Error() }
-func (f *fault) Unwrap() error { return f.err }
+func (f *classifiedError) Error() string { return f.err.Error() }
+func (f *classifiedError) Unwrap() error { return f.err }
 
 // dial connects to the first address of host that accepts. net.Dialer would report the error of the first address;
 // dial reports the one that proves most. With "localhost" on a machine without IPv6, the first error is "cannot
@@ -31,34 +31,34 @@ func (s Spec) dial(ctx context.Context, host, port string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	here := slices.ContainsFunc(addrs, local)
-	if s.Own && !here { // as when its cable is out: the default route would lead to silence, or to another machine
-		return nil, &fault{outcome: Skip, err: fmt.Errorf("%s is %s: %w", OwnAddress, host, errNotHere)}
+	here := slices.ContainsFunc(addrs, isLocalAddress)
+	if s.UsesOwnAddress && !here { // as when its cable is out: the default route would lead to silence, or to another machine
+		return nil, &classifiedError{outcome: Skip, err: fmt.Errorf("%s is %s: %w", OwnAddress, host, errAddressNotLocal)}
 	}
 	if remote, ok := ctx.Value(remoteKey{}).(*atomic.Bool); ok {
 		remote.Store(!here)
 	}
-	var worst *fault
+	var worst *classifiedError
 	for i, addr := range addrs {
 		conn, err := dialOne(ctx, net.JoinHostPort(addr.String(), port), len(addrs)-i)
 		if err == nil {
 			return conn, nil
 		}
-		if f := connectFault(err); worst == nil || proofRank(f.outcome) > proofRank(worst.outcome) {
+		if f := classifyConnectError(err); worst == nil || evidenceRank(f.outcome) > evidenceRank(worst.outcome) {
 			worst = f
 		}
 	}
 	return nil, worst
 }
 
-var errNotHere = errors.New("no interface of this node has that address in use")
+var errAddressNotLocal = errors.New("no interface of this node has that address in use")
 
 // remoteKey is that of a flag in the context of a check: dial says by it whether the host is another machine.
 type remoteKey struct{}
 
-// local reports whether this machine can use the address now. To bind it would prove nothing: former hosts of
+// isLocalAddress reports whether this machine can use the address now. To bind it would prove nothing: former hosts of
 // keepalived often have ip_nonlocal_bind.
-func local(addr netip.Addr) bool {
+func isLocalAddress(addr netip.Addr) bool {
 	if addr.IsLoopback() || addr.IsUnspecified() {
 		return true
 	}
@@ -78,9 +78,9 @@ func local(addr netip.Addr) bool {
 }
 
 // dialOne gives each address an equal share of the remaining time.
-func dialOne(ctx context.Context, addr string, left int) (net.Conn, error) {
-	if end, ok := ctx.Deadline(); ok && left > 1 {
-		share, cancel := context.WithTimeout(ctx, time.Until(end)/time.Duration(left))
+func dialOne(ctx context.Context, addr string, remainingAddrs int) (net.Conn, error) {
+	if end, ok := ctx.Deadline(); ok && remainingAddrs > 1 {
+		share, cancel := context.WithTimeout(ctx, time.Until(end)/time.Duration(remainingAddrs))
 		defer cancel()
 		ctx = share
 	}
@@ -99,18 +99,18 @@ func resolve(ctx context.Context, host string) ([]netip.Addr, error) {
 		err = fmt.Errorf("no address for %q", host)
 	}
 	if err != nil {
-		return nil, &fault{outcome: Skip, err: fmt.Errorf("resolving %q: %w", host, err)}
+		return nil, &classifiedError{outcome: Skip, err: fmt.Errorf("resolving %q: %w", host, err)}
 	}
-	const most = 8
-	addrs = addrs[:min(len(addrs), most)]
+	const maxAddrs = 8
+	addrs = addrs[:min(len(addrs), maxAddrs)]
 	for i := range addrs {
 		addrs[i] = addrs[i].Unmap()
 	}
 	return addrs, nil
 }
 
-// proofRank orders the outcomes of a failed connection by how much they prove about the service.
-func proofRank(o Outcome) int {
+// evidenceRank orders the outcomes of a failed connection by how much they prove about the service.
+func evidenceRank(o Outcome) int {
 	switch o {
 	case Timeout: // a busy service may listen at one address only, and the other one refuses
 		return 2
@@ -120,25 +120,25 @@ func proofRank(o Outcome) int {
 	return 0
 }
 
-// connectFault classifies an error from before the peer could answer. Only an error that a peer (or its host) caused
+// classifyConnectError classifies an error from before the peer could answer. Only an error that a peer (or its host) caused
 // is evidence. All others, such as a lack of file descriptors or of a route, are faults of this node.
-func connectFault(err error) *fault {
+func classifyConnectError(err error) *classifiedError {
 	switch {
 	case isAny(err, peerErrors):
-		return &fault{outcome: Fail, err: err}
+		return &classifiedError{outcome: Fail, err: err}
 	case isTimeout(err):
-		return &fault{outcome: Timeout, err: err}
+		return &classifiedError{outcome: Timeout, err: err}
 	}
-	return &fault{outcome: Skip, err: err}
+	return &classifiedError{outcome: Skip, err: err}
 }
 
-// errWrong marks an answer that is not the wanted one. Who gives it lives, and is not killed for it.
-var errWrong = errors.New("wrong answer")
+// errWrongResponse marks an answer that is not the wanted one. Who gives it lives, and is not killed for it.
+var errWrongResponse = errors.New("wrong answer")
 
-// judge turns an error on an open connection into an answer. The peer is responsible for it, unless the fault is
+// classifyError turns an error on an open connection into an answer. The peer is responsible for it, unless the fault is
 // known to be ours. What is not known otherwise is Fail: the service is dead.
-func judge(err error) Answer {
-	var f *fault
+func classifyError(err error) Observation {
+	var f *classifiedError
 	var roots x509.SystemRootsError
 	var untrusted *tls.CertificateVerificationError
 	var op *net.OpError
@@ -146,33 +146,33 @@ func judge(err error) Answer {
 	alert := errors.As(err, &op) && (op.Op == "remote error" || op.Op == "local error")
 	switch {
 	case errors.As(err, &f):
-		return Answer{Outcome: f.outcome, Detail: f.Error(), Broken: errors.Is(f, errNotHere)}
+		return Observation{Outcome: f.outcome, Detail: f.Error(), Broken: errors.Is(f, errAddressNotLocal)}
 	case isTimeout(err):
-		return say(Timeout, "no answer in time")
-	case isAny(err, ownErrors), errors.As(err, &roots), errors.Is(err, context.Canceled):
-		return say(Skip, "%v", err)
-	case errors.Is(err, errWrong), errors.As(err, &untrusted), errors.As(err, new(tls.RecordHeaderError)), alert:
-		return say(Wrong, "%v", err)
+		return observef(Timeout, "no answer in time")
+	case isAny(err, localErrors), errors.As(err, &roots), errors.Is(err, context.Canceled):
+		return observef(Skip, "%v", err)
+	case errors.Is(err, errWrongResponse), errors.As(err, &untrusted), errors.As(err, new(tls.RecordHeaderError)), alert:
+		return observef(Wrong, "%v", err)
 	}
-	return say(Fail, "%v", err)
+	return observef(Fail, "%v", err)
 }
 
-// malformed marks an error within an answer as a wrong answer, also its early end: Tomcat breaks a page off that loses
+// wrongResponse marks an error within an answer as a wrong answer, also its early end: Tomcat breaks a page off that loses
 // its database after the first 8 KB. A server that has died refuses the next check. A timeout stays one; see judge.
-func malformed(err error) error { return fmt.Errorf("%w: %w", errWrong, err) }
+func wrongResponse(err error) error { return fmt.Errorf("%w: %w", errWrongResponse, err) }
 
-// unreadable is malformed, unless the time is up: the library takes half a line for a wrong one.
-func unreadable(ctx context.Context, err error) error {
+// wrongResponseOrTimeout is malformed, unless the time is up: the library takes half a line for a wrong one.
+func wrongResponseOrTimeout(ctx context.Context, err error) error {
 	if end, limited := ctx.Deadline(); limited && !time.Now().Before(end) {
 		return context.DeadlineExceeded
 	}
-	return malformed(err)
+	return wrongResponse(err)
 }
 
 func isTimeout(err error) bool {
 	var ne net.Error
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) ||
-		isAny(err, silenceErrors) || (errors.As(err, &ne) && ne.Timeout())
+		isAny(err, timeoutErrors) || (errors.As(err, &ne) && ne.Timeout())
 }
 
 func isAny(err error, targets []error) bool {
@@ -182,8 +182,8 @@ func isAny(err error, targets []error) bool {
 // deadlined is implemented by connections and by socket files.
 type deadlined interface{ SetDeadline(t time.Time) error }
 
-// bind ends all reads and writes of c when ctx ends, for whatever reason. Call the returned function when done.
-func bind(ctx context.Context, c deadlined) (release func()) {
+// bindDeadline ends all reads and writes of c when ctx ends, for whatever reason. Call the returned function when done.
+func bindDeadline(ctx context.Context, c deadlined) (release func()) {
 	if end, ok := ctx.Deadline(); ok {
 		// The guard around the check still bounds a connection that does not support deadlines.
 		_ = c.SetDeadline(end)

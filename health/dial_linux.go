@@ -7,11 +7,11 @@ import "syscall"
 var peerErrors = []error{syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.ECONNABORTED, syscall.EHOSTUNREACH,
 	syscall.EHOSTDOWN, syscall.EPIPE}
 
-// silenceErrors mean that nobody answered.
-var silenceErrors = []error{syscall.ETIMEDOUT}
+// timeoutErrors mean that nobody answered.
+var timeoutErrors = []error{syscall.ETIMEDOUT}
 
-// ownErrors are shortages and prohibitions of this node: the request was never sent.
-var ownErrors = []error{
+// localErrors are shortages and prohibitions of this node: the request was never sent.
+var localErrors = []error{
 	syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.EADDRNOTAVAIL, syscall.EACCES,
 	syscall.EPERM, syscall.ENETUNREACH, syscall.ENETDOWN, syscall.EAFNOSUPPORT, syscall.EINVAL,
 }

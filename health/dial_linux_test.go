@@ -20,7 +20,7 @@ func TestATentativeAddressIsNotOfThisMachineYet(t *testing.T) {
 	testutil.Run(t, "ip", "-n", here, "address", "add", "fd00::3/64", "dev", "eth0")
 	err := testutil.InNamespace(here, func() error {
 		for addr, want := range map[string]bool{"fd00::1": true, "fd00::2": true, "fd00::3": false, "fd00::4": false} {
-			if local(netip.MustParseAddr(addr)) != want {
+			if isLocalAddress(netip.MustParseAddr(addr)) != want {
 				t.Errorf("%s is local: %t", addr, !want)
 			}
 		}

@@ -24,9 +24,9 @@ func TestASilentNameServerProvesNothing(t *testing.T) {
 
 func TestACheckSaysWhetherItAskedAnotherMachine(t *testing.T) {
 	for host, want := range map[string]bool{"127.0.0.1": false, "0.0.0.0": false, "192.0.2.1": true} {
-		p := New(Spec{Kind: KindTCP, Host: host, Port: 9, Timeout: time.Minute}, nil)
-		ask := p.ask
-		p.ask = func(ctx context.Context) Answer { // an interrupted Check would not wait for this on a busy machine
+		p := NewProbe(Spec{Kind: KindTCP, Host: host, Port: 9, Timeout: time.Minute}, nil)
+		ask := p.check
+		p.check = func(ctx context.Context) Observation { // an interrupted Check would not wait for this on a busy machine
 			ended, end := context.WithCancel(ctx)
 			end() // so that nothing is sent
 			return ask(ended)
@@ -42,10 +42,10 @@ func TestAnOwnAddressThatIsGoneProvesNothing(t *testing.T) {
 	for _, s := range []Spec{{Kind: KindTCP, Host: OwnAddress, Port: 9}, {Kind: KindAJP, Host: OwnAddress, Port: 9},
 		{Kind: KindHTTP, URL: "http://{address}:9/"}, {Kind: KindBalancer, URL: "http://{address}:9/"}} {
 		s.Timeout = brief
-		got := check(t, s.On("192.0.2.1"))
+		got := check(t, s.ForNode("192.0.2.1"))
 		if expect(t, got, Skip, "no interface of this node has"); !got.Broken {
 			t.Errorf("%s: a start waits for it", s.Kind)
 		}
-		expect(t, check(t, s.On("127.0.0.1")), Fail, "")
+		expect(t, check(t, s.ForNode("127.0.0.1")), Fail, "")
 	}
 }

@@ -6,11 +6,11 @@ import "golang.org/x/sys/windows"
 var peerErrors = []error{windows.WSAECONNREFUSED, windows.WSAECONNRESET, windows.WSAECONNABORTED,
 	windows.WSAEHOSTUNREACH, windows.WSAEHOSTDOWN}
 
-// silenceErrors mean that nobody answered.
-var silenceErrors = []error{windows.WSAETIMEDOUT}
+// timeoutErrors mean that nobody answered.
+var timeoutErrors = []error{windows.WSAETIMEDOUT}
 
-// ownErrors are shortages and prohibitions of this node.
-var ownErrors = []error{
+// localErrors are shortages and prohibitions of this node.
+var localErrors = []error{
 	windows.WSAEMFILE, windows.WSAENOBUFS, windows.WSAEADDRNOTAVAIL, windows.WSAEACCES, windows.WSAENETUNREACH,
 	windows.WSAENETDOWN, windows.WSAEAFNOSUPPORT, windows.WSAEINVAL,
 }

@@ -19,12 +19,12 @@ func spec(name string, kind Kind) Spec {
 
 // story feeds lines such as "ajp timeout timeout pass", one second between the results of a line, and "start" which
 // starts the resource. Each line begins a second after the one before.
-func story(f Fold, lines ...string) (Fold, time.Time) {
+func story(f Tracker, lines ...string) (Tracker, time.Time) {
 	now := t0
 	for _, line := range lines {
 		words := strings.Fields(line)
 		if words[0] == "start" {
-			f = f.Started(now)
+			f = f.WithStart(now)
 			continue
 		}
 		for _, w := range words[1:] {
@@ -44,7 +44,7 @@ func TestVerdict(t *testing.T) {
 		specs []Spec
 		story []string
 		later time.Duration // time of the verdict after the last result
-		want  Verdict
+		want  Status
 		why   string // contained in the reason
 	}{
 		{"no probe knows nothing", nil, nil, 0, Unknown, "no probe"},
@@ -65,17 +65,17 @@ func TestVerdict(t *testing.T) {
 		{"a skip between neither counts nor forgives", []Spec{web}, []string{"web fail skip fail skip fail"}, 0, Dead, ""},
 		{"skips after one failure do not condemn", []Spec{web},
 			[]string{"web pass fail skip skip"}, 0, Failing, ""},
-		{"one pass does not acquit when rise is two", []Spec{web}, []string{"web timeout timeout timeout pass"}, 0, Unwell,
+		{"one pass does not acquit when rise is two", []Spec{web}, []string{"web timeout timeout timeout pass"}, 0, Unhealthy,
 			"passed 1 of the 2"},
 		{"rise passes acquit", []Spec{web}, []string{"web timeout timeout timeout pass pass"}, 0, Healthy, ""},
-		{"rise counts from the last failure", []Spec{web}, []string{"web fail fail fail pass fail pass"}, 0, Unwell, ""},
+		{"rise counts from the last failure", []Spec{web}, []string{"web fail fail fail pass fail pass"}, 0, Unhealthy, ""},
 		{"a gone process is dead whatever else times out", []Spec{web, proc},
 			[]string{"proc pass fail", "web timeout timeout timeout"}, 0, Dead, "proc failed"},
 		{"what answers is not gone", []Spec{web, proc}, []string{"web pass", "proc pass fail fail"},
-			0, Unwell, "proc failed"},
-		{"nor is what was not asked yet", []Spec{web, proc}, []string{"proc fail"}, 0, Unwell, "proc failed"},
+			0, Unhealthy, "proc failed"},
+		{"nor is what was not asked yet", []Spec{web, proc}, []string{"proc fail"}, 0, Unhealthy, "proc failed"},
 		{"whatever it speaks", []Spec{spec("jk", KindBalancer), proc}, []string{"jk pass", "proc pass fail"},
-			0, Unwell, "proc failed"},
+			0, Unhealthy, "proc failed"},
 		{"until it answers no more", []Spec{web, proc},
 			[]string{"web pass", "proc pass fail", "web fail"}, 0, Dead, "proc failed"},
 		{"a living process with a silent service is hung", []Spec{web, proc},
@@ -88,12 +88,12 @@ func TestVerdict(t *testing.T) {
 		{"mixed failures that end in a refusal are dead", []Spec{web}, []string{"web timeout timeout fail"}, 0, Dead, ""},
 		{"a refusal beside an answer is hung, for something is still there", []Spec{web, tcp},
 			[]string{"web fail fail fail", "tcp pass"}, 0, Hung, ""},
-		{"wrong answers are unwell", []Spec{web}, []string{"web pass wrong wrong wrong"}, 0, Unwell, "3 in a row"},
-		{"a wrong answer after a silence is one", []Spec{web}, []string{"web timeout timeout wrong"}, 0, Unwell, ""},
+		{"wrong answers are unwell", []Spec{web}, []string{"web pass wrong wrong wrong"}, 0, Unhealthy, "3 in a row"},
+		{"a wrong answer after a silence is one", []Spec{web}, []string{"web timeout timeout wrong"}, 0, Unhealthy, ""},
 		{"a wrong answer beside silence is hung", []Spec{web, ajp},
 			[]string{"web wrong wrong wrong", "ajp timeout timeout timeout"}, 0, Hung, ""},
 		{"a gateway that is away makes nobody hang", []Spec{web, gateway}, []string{"web pass", "gateway fail fail fail"}, 0,
-			Unwell, "gateway failed"},
+			Unhealthy, "gateway failed"},
 		{"a script that fails may mean either", []Spec{spec("own", KindScript)}, []string{"own fail fail fail"}, 0, Hung, ""},
 
 		{"a start is starting before any result", []Spec{web}, []string{"start"}, 0, Starting, "30s left"},
@@ -135,8 +135,8 @@ func TestVerdict(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			f, now := story(NewFold(tt.specs, 30*time.Second), tt.story...)
-			got, why := f.Verdict(now.Add(tt.later))
+			f, now := story(NewTracker(tt.specs, 30*time.Second), tt.story...)
+			got, why := f.Status(now.Add(tt.later))
 			if got != tt.want || !strings.Contains(why, tt.why) {
 				t.Errorf("got %s (%s), want %s (...%s...)", got, why, tt.want, tt.why)
 			}
@@ -148,36 +148,36 @@ func TestVerdict(t *testing.T) {
 }
 
 func TestResultsOfChecksThatBeganBeforeTheStartAreIgnored(t *testing.T) {
-	f := NewFold([]Spec{spec("web", KindHTTP)}, time.Minute).Started(t0)
+	f := NewTracker([]Spec{spec("web", KindHTTP)}, time.Minute).WithStart(t0)
 	old := Result{Probe: "web", Outcome: Pass, At: t0.Add(time.Second), Latency: 2 * time.Second}
-	if got, why := f.Add(old).Verdict(t0.Add(time.Second)); got != Starting {
+	if got, why := f.Add(old).Status(t0.Add(time.Second)); got != Starting {
 		t.Errorf("a pass of the old process: got %s (%s), want starting", got, why)
 	}
 	old.Latency = time.Second
-	if got, why := f.Add(old).Verdict(t0.Add(time.Second)); got != Healthy {
+	if got, why := f.Add(old).Status(t0.Add(time.Second)); got != Healthy {
 		t.Errorf("a pass of the new process: got %s (%s), want healthy", got, why)
 	}
 }
 
 func TestGraceEndsIsTheOnlyInstantTheVerdictWaitsFor(t *testing.T) {
-	f := NewFold([]Spec{spec("web", KindHTTP)}, time.Minute)
-	if got := f.GraceEnds(); !got.IsZero() {
+	f := NewTracker([]Spec{spec("web", KindHTTP)}, time.Minute)
+	if got := f.GraceDeadline(); !got.IsZero() {
 		t.Errorf("without a start: got %v, want none", got)
 	}
-	f = f.Started(t0)
-	if got, want := f.GraceEnds(), t0.Add(time.Minute); !got.Equal(want) {
+	f = f.WithStart(t0)
+	if got, want := f.GraceDeadline(), t0.Add(time.Minute); !got.Equal(want) {
 		t.Errorf("during the start: got %v, want %v", got, want)
 	}
 	f = f.Add(Result{Probe: "web", Outcome: Pass, At: t0.Add(time.Second)})
-	if got := f.GraceEnds(); !got.IsZero() {
+	if got := f.GraceDeadline(); !got.IsZero() {
 		t.Errorf("after the first pass: got %v, want none", got)
 	}
 }
 
 func TestAddLeavesTheOldValueAlone(t *testing.T) {
-	f, now := story(NewFold([]Spec{spec("web", KindHTTP)}, 0), "web fail fail")
+	f, now := story(NewTracker([]Spec{spec("web", KindHTTP)}, 0), "web fail fail")
 	_ = f.Add(Result{Probe: "web", Outcome: Fail, At: now})
-	if got, why := f.Verdict(now); got != Failing {
+	if got, why := f.Status(now); got != Failing {
 		t.Errorf("got %s (%s), want the old failing", got, why)
 	}
 }
@@ -210,17 +210,17 @@ func drawResults(t *rapid.T, specs []Spec) []Result {
 	return rs
 }
 
-func condemns(v Verdict) bool { return v == Unwell || v == Hung || v == Dead }
+func condemns(v Status) bool { return v == Unhealthy || v == Hung || v == Dead }
 
 func TestPropertyAFewSkipsChangeNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		specs := drawSpecs(t)
-		with, without := NewFold(specs, 0), NewFold(specs, 0)
+		with, without := NewTracker(specs, 0), NewTracker(specs, 0)
 		skips := map[string]int{} // in a row
 		for _, r := range drawResults(t, specs) {
 			switch r.Outcome {
 			case Skip:
-				if skips[r.Probe]++; skips[r.Probe] < outdated {
+				if skips[r.Probe]++; skips[r.Probe] < skipsUntilStale {
 					with = with.Add(r)
 				}
 			default:
@@ -229,8 +229,8 @@ func TestPropertyAFewSkipsChangeNothing(t *testing.T) {
 			}
 		}
 		now := t0.Add(time.Hour)
-		a, whyA := with.Verdict(now)
-		b, whyB := without.Verdict(now)
+		a, whyA := with.Status(now)
+		b, whyB := without.Status(now)
 		if condemns(a) != condemns(b) || condemns(a) && a != b {
 			t.Fatalf("with skips %s (%s), without %s (%s)", a, whyA, b, whyB)
 		}
@@ -240,7 +240,7 @@ func TestPropertyAFewSkipsChangeNothing(t *testing.T) {
 func TestPropertyCondemnedOnlyAfterFallFailuresInARow(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		specs := drawSpecs(t)
-		fold := NewFold(specs, 0)
+		fold := NewTracker(specs, 0)
 		row, reached := map[string]int{}, false
 		for _, r := range drawResults(t, specs) {
 			fold = fold.Add(r)
@@ -253,7 +253,7 @@ func TestPropertyCondemnedOnlyAfterFallFailuresInARow(t *testing.T) {
 			for _, s := range specs {
 				reached = reached || row[s.Name] >= s.Fall
 			}
-			if v, why := fold.Verdict(r.At); condemns(v) && !reached {
+			if v, why := fold.Status(r.At); condemns(v) && !reached {
 				t.Fatalf("%s (%s) though no probe failed its fall in a row", v, why)
 			}
 		}
@@ -264,7 +264,7 @@ func TestPropertyCondemnedOnlyAfterFallFailuresInARow(t *testing.T) {
 func TestPropertyFallFailuresInARowDoCondemn(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		specs := drawSpecs(t)
-		fold := NewFold(specs, 0)
+		fold := NewTracker(specs, 0)
 		for _, r := range drawResults(t, specs) {
 			fold = fold.Add(r)
 		}
@@ -274,7 +274,7 @@ func TestPropertyFallFailuresInARowDoCondemn(t *testing.T) {
 			fold = fold.Add(Result{Probe: bad.Name,
 				Outcome: rapid.SampledFrom([]Outcome{Wrong, Fail, Timeout}).Draw(t, "failure"), At: now})
 		}
-		if v, why := fold.Verdict(now); !condemns(v) {
+		if v, why := fold.Status(now); !condemns(v) {
 			t.Fatalf("got %s (%s) after %d failures in a row of %s", v, why, 2*bad.Fall, bad.Name)
 		}
 	})
@@ -285,8 +285,8 @@ func TestPropertyTheOrderOfIndependentProbesDoesNotMatter(t *testing.T) {
 		specs := drawSpecs(t)
 		results := drawResults(t, specs)
 		order := rapid.Permutation(specs).Draw(t, "order")
-		a := NewFold(specs, 20*time.Second).Started(t0)
-		b := NewFold(order, 20*time.Second).Started(t0)
+		a := NewTracker(specs, 20*time.Second).WithStart(t0)
+		b := NewTracker(order, 20*time.Second).WithStart(t0)
 		for _, r := range results {
 			a = a.Add(r)
 		}
@@ -298,8 +298,8 @@ func TestPropertyTheOrderOfIndependentProbesDoesNotMatter(t *testing.T) {
 			}
 		}
 		now := t0.Add(time.Duration(rapid.IntRange(0, 60).Draw(t, "now")) * time.Second)
-		va, whyA := a.Verdict(now)
-		vb, whyB := b.Verdict(now)
+		va, whyA := a.Status(now)
+		vb, whyB := b.Status(now)
 		if va != vb || whyA != whyB {
 			t.Fatalf("%s (%s) and %s (%s)", va, whyA, vb, whyB)
 		}
@@ -309,16 +309,16 @@ func TestPropertyTheOrderOfIndependentProbesDoesNotMatter(t *testing.T) {
 func TestPropertyHealthyDoesNotDependOnTheTime(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		specs := drawSpecs(t)
-		fold := NewFold(specs, 20*time.Second)
+		fold := NewTracker(specs, 20*time.Second)
 		if rapid.Bool().Draw(t, "started") {
-			fold = fold.Started(t0)
+			fold = fold.WithStart(t0)
 		}
 		for _, r := range drawResults(t, specs) {
 			fold = fold.Add(r)
 		}
-		first, _ := fold.Verdict(t0)
+		first, _ := fold.Status(t0)
 		for _, after := range []time.Duration{10 * time.Second, time.Hour} {
-			if v, why := fold.Verdict(t0.Add(after)); (v == Healthy) != (first == Healthy) {
+			if v, why := fold.Status(t0.Add(after)); (v == Healthy) != (first == Healthy) {
 				t.Fatalf("after %v: %s (%s), at first %s", after, v, why, first)
 			}
 		}
@@ -328,15 +328,15 @@ func TestPropertyHealthyDoesNotDependOnTheTime(t *testing.T) {
 func TestPropertyAStartIsNeverCondemnedBeforeItsFirstPass(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		specs := drawSpecs(t)
-		fold := NewFold(specs, time.Hour).Started(t0)
+		fold := NewTracker(specs, time.Hour).WithStart(t0)
 		for _, r := range drawResults(t, specs) {
 			if r.Outcome == Pass || r.Outcome == Warn {
 				continue
 			}
 			fold = fold.Add(r)
 			// the service; until then a probe of another machine may end the start, and kills nothing
-			asked := slices.ContainsFunc(fold.probes, func(p standing) bool { return p.failing() && p.source != FromElsewhere })
-			if v, why := fold.Verdict(r.At); v != Starting && (asked || v != Unwell) {
+			asked := slices.ContainsFunc(fold.probes, func(p probeState) bool { return p.lastFailed() && p.source != FromOtherHost })
+			if v, why := fold.Status(r.At); v != Starting && (asked || v != Unhealthy) {
 				t.Fatalf("got %s (%s), want starting", v, why)
 			}
 		}
@@ -369,12 +369,12 @@ func TestSilenceIsBorneForAWhile(t *testing.T) {
 			2 * time.Second, limit},
 		"a gateway is not the service": {[]string{"gateway timeout timeout timeout"}, 0, 0},
 	} {
-		f, _ := story(NewFold([]Spec{web, ajp, gateway}, 0), c.story...)
+		f, _ := story(NewTracker([]Spec{web, ajp, gateway}, 0), c.story...)
 		want := time.Time{}
 		if c.since > 0 {
 			want = t0.Add(c.since + c.limit)
 		}
-		if got := f.SilentUntil(limit); !got.Equal(want) {
+		if got := f.HangDeadline(limit); !got.Equal(want) {
 			t.Errorf("%s: until %v, want %v", name, got, want)
 		}
 	}
@@ -383,13 +383,13 @@ func TestSilenceIsBorneForAWhile(t *testing.T) {
 // A request for another page shows which of the two it is: an overloaded server answers it as late.
 func TestASlowServiceIsNotBlocked(t *testing.T) {
 	for late, blocked := range map[time.Duration]bool{time.Millisecond: true, 4 * time.Second: false} {
-		f := NewFold([]Spec{spec("web", KindHTTP)}, 0)
+		f := NewTracker([]Spec{spec("web", KindHTTP)}, 0)
 		for i := range 5 {
 			at := t0.Add(time.Duration(i) * 5 * time.Second)
 			f = f.Add(Result{Probe: "web", Outcome: Timeout, At: at, Latency: time.Second})
 			f = f.Add(Result{Probe: "web", Outcome: Late, At: at, Latency: late})
 		}
-		if end := f.BlockedUntil(time.Minute); end.IsZero() == blocked || blocked && !end.Equal(t0.Add(59*time.Second)) {
+		if end := f.BlockedDeadline(time.Minute); end.IsZero() == blocked || blocked && !end.Equal(t0.Add(59*time.Second)) {
 			t.Errorf("with another page after %v: until %v", late, end)
 		}
 	}
@@ -404,11 +404,11 @@ func TestAProbeOfAnotherMachine(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		probes []asked
-		want   Verdict
+		want   Status
 		killed time.Duration // within that; 0: never
 	}{
-		"the database is down":       {[]asked{{KindTCP, false, Pass}, {KindTCP, true, Fail}}, Unwell, 0},
-		"the backend is silent":      {[]asked{{KindHTTP, false, Pass}, {KindHTTP, true, Timeout}}, Unwell, 0},
+		"the database is down":       {[]asked{{KindTCP, false, Pass}, {KindTCP, true, Fail}}, Unhealthy, 0},
+		"the backend is silent":      {[]asked{{KindHTTP, false, Pass}, {KindHTTP, true, Timeout}}, Unhealthy, 0},
 		"only the backend answers":   {[]asked{{KindHTTP, false, Fail}, {KindHTTP, true, Pass}}, Dead, time.Minute},
 		"it is frozen, not the rest": {[]asked{{KindHTTP, false, Timeout}, {KindHTTP, true, Pass}}, Hung, time.Minute},
 		"it runs on that machine":    {[]asked{{KindHTTP, true, Timeout}}, Hung, time.Minute},
@@ -421,15 +421,15 @@ func TestAProbeOfAnotherMachine(t *testing.T) {
 		for i, p := range c.probes {
 			specs = append(specs, spec(fmt.Sprint(i), p.kind))
 		}
-		f, now := NewFold(specs, 0), t0
+		f, now := NewTracker(specs, 0), t0
 		for end := t0.Add(cmp.Or(c.killed, time.Hour)); now.Before(end); now = now.Add(time.Second) {
 			for i, p := range c.probes {
 				f = f.Add(Result{Probe: fmt.Sprint(i), Outcome: p.outcome, Remote: p.remote, At: now})
 			}
 		}
 		due := func(end time.Time) bool { return !end.IsZero() && end.Before(now) }
-		killed := due(f.SilentUntil(30*time.Second)) || due(f.BlockedUntil(5*time.Minute))
-		if v, why := f.Verdict(now); v != c.want || killed != (c.killed > 0) {
+		killed := due(f.HangDeadline(30*time.Second)) || due(f.BlockedDeadline(5*time.Minute))
+		if v, why := f.Status(now); v != c.want || killed != (c.killed > 0) {
 			t.Errorf("%s: %s (%s), killed: %v", name, v, why, killed)
 		}
 	}
@@ -439,24 +439,24 @@ func TestAProbeOfAnotherMachine(t *testing.T) {
 func TestAStartBesideAProbeOfAnotherMachine(t *testing.T) {
 	for name, c := range map[string]struct {
 		web, db []Outcome
-		want    Verdict
+		want    Status
 	}{
-		"the database is down":           {[]Outcome{Pass}, []Outcome{Fail, Fail, Fail}, Unwell},
+		"the database is down":           {[]Outcome{Pass}, []Outcome{Fail, Fail, Fail}, Unhealthy},
 		"it has not been decided yet":    {[]Outcome{Pass}, []Outcome{Fail}, Starting},
 		"the service is not up either":   {[]Outcome{Fail}, []Outcome{Fail, Fail, Fail}, Starting},
 		"only the database is up":        {[]Outcome{Fail}, []Outcome{Pass}, Starting},
 		"it goes down during the start":  {[]Outcome{Fail}, []Outcome{Pass, Fail, Fail, Fail}, Starting},
 		"it comes back during the start": {[]Outcome{Pass}, []Outcome{Fail, Fail, Fail, Pass}, Healthy},
 	} {
-		f := NewFold([]Spec{spec("web", KindHTTP), spec("db", KindTCP)}, time.Minute).Started(t0)
+		f := NewTracker([]Spec{spec("web", KindHTTP), spec("db", KindTCP)}, time.Minute).WithStart(t0)
 		for _, o := range c.web {
 			f = f.Add(Result{Probe: "web", Outcome: o, At: t0})
 		}
 		for _, o := range c.db {
 			f = f.Add(Result{Probe: "db", Outcome: o, Remote: true, At: t0})
 		}
-		if v, why := f.Verdict(t0); v != c.want || f.Ready() != (c.web[0] == Pass) {
-			t.Errorf("%s: %s (%s), ready: %v", name, v, why, f.Ready())
+		if v, why := f.Status(t0); v != c.want || f.HasComeUp() != (c.web[0] == Pass) {
+			t.Errorf("%s: %s (%s), ready: %v", name, v, why, f.HasComeUp())
 		}
 	}
 }
@@ -473,10 +473,10 @@ func TestWhichStartGetsMoreTime(t *testing.T) {
 		"it answered for long":      {"web " + strings.Repeat("wrong ", 70) + "fail fail fail", false, time.Minute},
 		"the probe may be wrong":    {"web fail fail fail", true, time.Minute},
 	} {
-		f := NewFold([]Spec{spec("web", KindHTTP), spec("proc", KindProcess)}, time.Minute)
-		f, _ = story(f.Untried(func(string) bool { return c.untried }), "start", "proc pass", c.story)
+		f := NewTracker([]Spec{spec("web", KindHTTP), spec("proc", KindProcess)}, time.Minute)
+		f, _ = story(f.WithUnproven(func(string) bool { return c.untried }), "start", "proc pass", c.story)
 		again := t0.Add(time.Hour)
-		if got := f.Started(again).GraceEnds().Sub(again); got != c.want {
+		if got := f.WithStart(again).GraceDeadline().Sub(again); got != c.want {
 			t.Errorf("%s: the second start has %v", name, got)
 		}
 	}
@@ -489,9 +489,9 @@ func TestAWrongAnswerIsNotALateOne(t *testing.T) {
 		"web pass timeout timeout timeout": false,
 		"web timeout timeout timeout":      true, // it has never passed
 	} {
-		f, _ := story(NewFold([]Spec{spec("web", KindHTTP)}, time.Minute).Untried(func(string) bool { return true }),
+		f, _ := story(NewTracker([]Spec{spec("web", KindHTTP)}, time.Minute).WithUnproven(func(string) bool { return true }),
 			"start", told)
-		if got := f.AnswersWrongly(); got != want {
+		if got := f.IsDownWithErrors(); got != want {
 			t.Errorf("%s: %v", told, got)
 		}
 	}
@@ -502,31 +502,31 @@ func TestAProbeThatNeverPassedKillsNothing(t *testing.T) {
 	web, proc := spec("web", KindHTTP), spec("proc", KindProcess)
 	for name, c := range map[string]struct {
 		story []string
-		want  Verdict
+		want  Status
 		why   string
 	}{
-		"refused ever since": {[]string{"start", "web fail fail fail"}, Unwell,
+		"refused ever since": {[]string{"start", "web fail fail fail"}, Unhealthy,
 			"the probe web has never passed since it was configured: check its port and path: seen fail"},
-		"silent ever since":        {[]string{"start", "web timeout timeout timeout"}, Unwell, "never passed"},
-		"a wrong path is answered": {[]string{"start", "web wrong wrong wrong"}, Unwell, "never passed"},
-		"one answer is late":       {[]string{"start", "web wrong wrong wrong timeout timeout"}, Unwell, "never passed"},
+		"silent ever since":        {[]string{"start", "web timeout timeout timeout"}, Unhealthy, "never passed"},
+		"a wrong path is answered": {[]string{"start", "web wrong wrong wrong"}, Unhealthy, "never passed"},
+		"one answer is late":       {[]string{"start", "web wrong wrong wrong timeout timeout"}, Unhealthy, "never passed"},
 		"a wrong path is answered no more": {[]string{"start", "web wrong wrong wrong timeout timeout timeout"}, Hung,
 			"web did not answer, 3 in a row (3 condemn); it answered before, but never as wanted"},
 		"nor after a restart": {[]string{"start", "web wrong", "start", "web timeout timeout timeout"}, Hung,
 			"answered before"},
-		"it answers again":          {[]string{"start", "web wrong timeout timeout timeout wrong"}, Unwell, "never passed"},
-		"looks for another process": {[]string{"start", "proc fail fail fail"}, Unwell, "check its settings"},
+		"it answers again":          {[]string{"start", "web wrong timeout timeout timeout wrong"}, Unhealthy, "never passed"},
+		"looks for another process": {[]string{"start", "proc fail fail fail"}, Unhealthy, "check its settings"},
 		"it was started again since": {[]string{"start", "web fail fail fail", "start", "web fail fail fail"},
-			Unwell, "never passed"},
+			Unhealthy, "never passed"},
 		"it passed once":             {[]string{"start", "web pass fail fail fail"}, Dead, "3 in a row"},
 		"it passed before the start": {[]string{"start", "web pass", "start", "web fail fail fail"}, Dead, "3 in a row"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f, now := story(NewFold([]Spec{web, proc}, time.Minute).Untried(func(string) bool { return true }), c.story...)
-			if got, why := f.Verdict(now.Add(time.Minute)); got != c.want || !strings.Contains(why, c.why) {
+			f, now := story(NewTracker([]Spec{web, proc}, time.Minute).WithUnproven(func(string) bool { return true }), c.story...)
+			if got, why := f.Status(now.Add(time.Minute)); got != c.want || !strings.Contains(why, c.why) {
 				t.Errorf("got %s (%s), want %s (%s)", got, why, c.want, c.why)
 			}
-			if silent := !f.SilentUntil(time.Minute).IsZero(); silent != (c.want != Unwell) {
+			if silent := !f.HangDeadline(time.Minute).IsZero(); silent != (c.want != Unhealthy) {
 				t.Errorf("it is killed for its silence: %v", silent)
 			}
 		})
@@ -538,15 +538,15 @@ func TestTheMarkOfAProbeIsWhatItAsks(t *testing.T) {
 		Header: map[string]string{"a": "1", "b": "2"}}
 	slower, other := a, a
 	slower.Timeout, slower.Fall, other.URL = time.Minute, 5, "http://127.0.0.1:8081/"
-	if a.Mark() != slower.Mark() || a.Mark() == other.Mark() {
-		t.Errorf("%s, slower %s, another port %s", a.Mark(), slower.Mark(), other.Mark())
+	if a.Fingerprint() != slower.Fingerprint() || a.Fingerprint() == other.Fingerprint() {
+		t.Errorf("%s, slower %s, another port %s", a.Fingerprint(), slower.Fingerprint(), other.Fingerprint())
 	}
 	// After an upgrade a probe with another mark counts as one that has never passed.
 	secrets := Spec{Kind: KindHTTP, URL: "http://probe:s3cret@{address}/?token=s3cret"}
-	if got, want := secrets.Mark(), "946659d81a8a8d74"; got != want {
+	if got, want := secrets.Fingerprint(), "946659d81a8a8d74"; got != want {
 		t.Errorf("the mark is %s, former versions have %s: it depends on how secrets are shown", got, want)
 	}
-	if got, want := a.Mark(), "b0c613f60bb87c5f"; got != want {
+	if got, want := a.Fingerprint(), "b0c613f60bb87c5f"; got != want {
 		t.Errorf("the mark is %s, former versions have %s: a key that is not set must not count", got, want)
 	}
 }
@@ -555,13 +555,13 @@ func TestTheMarkOfAProbeIsWhatItAsks(t *testing.T) {
 func TestAServiceWithWrongAnswersHasTheSameTimeForAPauseAsAHealthyOne(t *testing.T) {
 	for _, c := range []struct {
 		then string
-		want Verdict
-	}{{" timeout", Unwell}, {" fail fail", Unwell}, {" timeout timeout timeout", Hung}, {" fail fail fail", Dead}} {
-		f, now := story(NewFold([]Spec{spec("web", KindHTTP)}, 0), "web pass"+strings.Repeat(" wrong", 310)+c.then)
-		if got, why := f.Verdict(now); got != c.want {
+		want Status
+	}{{" timeout", Unhealthy}, {" fail fail", Unhealthy}, {" timeout timeout timeout", Hung}, {" fail fail fail", Dead}} {
+		f, now := story(NewTracker([]Spec{spec("web", KindHTTP)}, 0), "web pass"+strings.Repeat(" wrong", 310)+c.then)
+		if got, why := f.Status(now); got != c.want {
 			t.Errorf("after%s: %s (%s), want %s", c.then, got, why, c.want)
 		}
-		if left := f.BlockedUntil(5 * time.Minute).Sub(now); left < 4*time.Minute {
+		if left := f.BlockedDeadline(5 * time.Minute).Sub(now); left < 4*time.Minute {
 			t.Errorf("after%s it counts as blocked in %s", c.then, left)
 		}
 	}
@@ -570,29 +570,29 @@ func TestAServiceWithWrongAnswersHasTheSameTimeForAPauseAsAHealthyOne(t *testing
 // A script fails while the port is closed, and misses its tool once the service answers.
 func TestFailuresDoNotOutlastAProbeThatCannotBeAskedAnyMore(t *testing.T) {
 	for _, before := range []string{"web fail fail fail", "web pass timeout timeout timeout", "web wrong wrong wrong"} {
-		f, now := story(NewFold([]Spec{spec("web", KindHTTP)}, 0), before+" skip skip")
-		if got, _ := f.Verdict(now); got == Unknown {
+		f, now := story(NewTracker([]Spec{spec("web", KindHTTP)}, 0), before+" skip skip")
+		if got, _ := f.Status(now); got == Unknown {
 			t.Errorf("%s: two skips have ended the verdict", before)
 		}
 		f = f.Add(Result{Probe: "web", Outcome: Skip, Broken: true, At: now})
-		got, why := f.Verdict(now)
-		if got != Unknown || !f.Blind() || !f.SilentUntil(time.Second).IsZero() || !f.BlockedUntil(time.Second).IsZero() {
-			t.Errorf("%s: %s (%s), blind: %v", before, got, why, f.Blind())
+		got, why := f.Status(now)
+		if got != Unknown || !f.HasNoWorkingProbe() || !f.HangDeadline(time.Second).IsZero() || !f.BlockedDeadline(time.Second).IsZero() {
+			t.Errorf("%s: %s (%s), blind: %v", before, got, why, f.HasNoWorkingProbe())
 		}
 	}
 }
 
 // A port that accepts connections says nothing of the errors that another probe saw until it broke.
 func TestAShallowProbeDoesNotAcquit(t *testing.T) {
-	f := NewFold([]Spec{{Name: "page", Kind: KindHTTP, Fall: 2}, {Name: "port", Kind: KindTCP}}, 0)
+	f := NewTracker([]Spec{{Name: "page", Kind: KindHTTP, Fall: 2}, {Name: "port", Kind: KindTCP}}, 0)
 	for i, step := range []struct {
 		page Outcome
-		want Verdict
-	}{{Pass, Healthy}, {Wrong, Failing}, {Wrong, Unwell}, {Skip, Unwell}, {Skip, Unwell}, {Skip, Unknown},
+		want Status
+	}{{Pass, Healthy}, {Wrong, Failing}, {Wrong, Unhealthy}, {Skip, Unhealthy}, {Skip, Unhealthy}, {Skip, Unknown},
 		{Skip, Unknown}, {Pass, Healthy}, {Skip, Healthy}, {Skip, Healthy}, {Skip, Healthy}} {
 		now := t0.Add(time.Duration(i) * time.Second)
 		f = f.Add(Result{Probe: "page", Outcome: step.page, At: now}).Add(Result{Probe: "port", Outcome: Pass, At: now})
-		if got, why := f.Verdict(now); got != step.want {
+		if got, why := f.Status(now); got != step.want {
 			t.Errorf("result %d, %s: %s, want %s: %s", i, step.page, got, step.want, why)
 		}
 	}

@@ -31,65 +31,65 @@ const (
 const KindHTTP Kind = "http"
 
 var httpType = Type{Kind: KindHTTP, Keys: []string{"url", "status", "body", "header", "want_header", "max_latency",
-	"timeout_min", "ca_file", "server_name"}, Target: "port and path",
-	Level: IsAlive, Fall: 3, Rise: 2, Source: FromService, Parse: parseHTTP, Ask: newHTTP}
+	"timeout_min", "ca_file", "server_name"}, SettingsHint: "port and path",
+	Level: IsAlive, Fall: 3, Rise: 2, Source: FromService, Parse: parseHTTP, NewCheck: newHTTPCheck}
 
-// newHTTP builds a probe that requests a page. Redirects count as answers and are not followed. There is no proxy,
+// newHTTPCheck builds a probe that requests a page. Redirects count as answers and are not followed. There is no proxy,
 // and no connection is kept.
-func newHTTP(s Spec, _ Units) Asker {
-	return func(ctx context.Context) Answer {
-		req, err := s.request(ctx)
+func newHTTPCheck(s Spec, _ UnitStateFunc) CheckFunc {
+	return func(ctx context.Context) Observation {
+		req, err := s.newRequest(ctx)
 		if err != nil {
-			return say(Skip, "%v", err)
+			return observef(Skip, "%v", err)
 		}
 		resp, err := s.roundTrip(req)
 		if err != nil {
-			return s.unanswered(err)
+			return s.classifyRequestError(err)
 		}
 		defer resp.Body.Close()
-		return s.judgeResponse(resp)
+		return s.classifyResponse(resp)
 	}
 }
 
-// unanswered judges an error of roundTrip, which may quote a line of the server.
-func (s Spec) unanswered(err error) Answer {
-	a := judge(err)
+// classifyRequestError judges an error of roundTrip, which may quote a line of the server.
+func (s Spec) classifyRequestError(err error) Observation {
+	a := classifyError(err)
 	a.Detail = secret.RedactKnown(a.Detail, s.Secrets())
 	return a
 }
 
-// connectionEnded reports an error of the connection, as opposed to one in what was received.
-func connectionEnded(err error) bool {
+// isConnectionError reports an error of the connection, as opposed to one in what was received.
+func isConnectionError(err error) bool {
 	return isAny(err, []error{io.EOF, io.ErrUnexpectedEOF}) || errors.As(err, new(*net.OpError))
 }
 
-// nowhere is a page that no application has.
-const nowhere = "/had-probe"
+// missingPagePath is a page that no application has.
+const missingPagePath = "/had-probe"
 
-// elsewhere asks the same server for a page that it does not have. It answers 404 unless it hangs as a whole.
-func elsewhere(s Spec) Asker {
+// newMissingPageCheck asks the same server for a page that it does not have. It answers 404 unless it hangs as a whole.
+func newMissingPageCheck(s Spec) CheckFunc {
 	s.Body, s.WantHeader = "", nil
 	if u, err := url.Parse(s.URL); err == nil {
-		u.Path, u.RawPath, u.RawQuery = nowhere, "", ""
+		u.Path, u.RawPath, u.RawQuery = missingPagePath, "", ""
 		s.URL = u.String()
 	}
-	return newHTTP(s, nil)
+	return newHTTPCheck(s, nil)
 }
 
 // roundTrip sends one request on a new connection, without proxy, redirects or cookies: a kept connection can still
 // work when the service accepts no new ones. The CA file is read each time. Its errors are for judge.
 func (s Spec) roundTrip(req *http.Request) (*http.Response, error) {
-	conf, err := secret.ClientTLSConfig(req.Context(), s.CAFile, cmp.Or(s.ServerName, s.AskedHost()))
+	conf, err := secret.ClientTLSConfig(req.Context(), s.CAFile, cmp.Or(s.ServerName, s.TargetHost()))
 	if err != nil {
-		return nil, &fault{outcome: Skip, err: err}
+		return nil, &classifiedError{outcome: Skip, err: err}
 	}
 	port := cmp.Or(req.URL.Port(), map[string]string{"http": "80", "https": "443"}[req.URL.Scheme])
 	conn, err := s.dial(req.Context(), req.URL.Hostname(), port)
 	if err != nil {
 		return nil, err
 	}
-	release := bind(req.Context(), conn)
-	end := closer(func() error { release(); return conn.Close() })
+	release := bindDeadline(req.Context(), conn)
+	end := closerFunc(func() error { release(); return conn.Close() })
 	resp, err := exchange(conn, conf, req)
 	if err != nil {
 		end()
@@ -105,9 +105,9 @@ func (s Spec) roundTrip(req *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-type closer func() error
+type closerFunc func() error
 
-func (c closer) Close() error { return c() }
+func (c closerFunc) Close() error { return c() }
 
 // exchange writes a request and reads the header of its answer. http.Transport would not say whether the server has
 // said anything, and it drops an answer that comes before the request is written.
@@ -116,14 +116,14 @@ func exchange(conn net.Conn, conf *tls.Config, req *http.Request) (*http.Respons
 	if req.URL.Scheme == "https" {
 		// The alert by which a server refuses a client can get lost: Windows drops it when the reset follows.
 		conf.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			unanswered = withoutCertificate
+			unanswered = explainClientCertReset
 			return new(tls.Certificate), nil
 		}
 		secure := tls.Client(conn, conf)
-		if err := secure.Handshake(); connectionEnded(err) {
+		if err := secure.Handshake(); isConnectionError(err) {
 			return nil, unanswered(err)
 		} else if err != nil {
-			return nil, malformed(err)
+			return nil, wrongResponse(err)
 		}
 		conn = secure
 	}
@@ -138,9 +138,9 @@ func exchange(conn net.Conn, conf *tls.Config, req *http.Request) (*http.Respons
 		resp, err := http.ReadResponse(in, req)
 		switch {
 		case err != nil && limited.N == 0:
-			return nil, malformed(fmt.Errorf("its header has more than %d bytes", maxHeader))
+			return nil, wrongResponse(fmt.Errorf("its header has more than %d bytes", maxHeader))
 		case err != nil:
-			return nil, unreadable(req.Context(), err)
+			return nil, wrongResponseOrTimeout(req.Context(), err)
 		case resp.StatusCode/100 != 1 || resp.StatusCode == http.StatusSwitchingProtocols:
 			limited.N = math.MaxInt64
 			return resp, nil
@@ -148,21 +148,21 @@ func exchange(conn net.Conn, conf *tls.Config, req *http.Request) (*http.Respons
 	}
 }
 
-// withoutCertificate takes the reset of a server that has asked for a client's certificate for its refusal.
-func withoutCertificate(err error) error {
+// explainClientCertReset takes the reset of a server that has asked for a client's certificate for its refusal.
+func explainClientCertReset(err error) error {
 	if !isAny(err, peerErrors) {
 		return err
 	}
-	return malformed(fmt.Errorf("certificate required, and a probe has none: %w", err))
+	return wrongResponse(fmt.Errorf("certificate required, and a probe has none: %w", err))
 }
 
-func (s Spec) request(ctx context.Context) (*http.Request, error) {
+func (s Spec) newRequest(ctx context.Context) (*http.Request, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.URL, nil)
 	if err != nil {
 		return nil, err
 	}
 	req.Header.Set("User-Agent", "had-probe")
-	logIn(req)
+	setBasicAuthFromURL(req)
 	for name, value := range s.Header {
 		if strings.EqualFold(name, "Host") {
 			req.Host = value
@@ -173,41 +173,41 @@ func (s Spec) request(ctx context.Context) (*http.Request, error) {
 	return req, nil
 }
 
-// logIn uses the user of the URL, as http.Client does.
-func logIn(req *http.Request) {
+// setBasicAuthFromURL uses the user of the URL, as http.Client does.
+func setBasicAuthFromURL(req *http.Request) {
 	if u := req.URL.User; u != nil {
 		password, _ := u.Password()
 		req.SetBasicAuth(u.Username(), password)
 	}
 }
 
-// judgeResponse reads the body even when no pattern is configured: a server that stops in the middle of a small
+// classifyResponse reads the body even when no pattern is configured: a server that stops in the middle of a small
 // answer hangs as much as one that never begins.
-func (s Spec) judgeResponse(resp *http.Response) Answer {
-	if !s.accepts(resp.StatusCode) {
-		return say(Wrong, "status %s%s", strings.TrimSpace(resp.Status), s.words(resp.Body))
+func (s Spec) classifyResponse(resp *http.Response) Observation {
+	if !s.acceptsStatus(resp.StatusCode) {
+		return observef(Wrong, "status %s%s", strings.TrimSpace(resp.Status), s.bodyExcerpt(resp.Body))
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.WantHeader)) { // so that each check names the same fault
-		if !slices.ContainsFunc(resp.Header.Values(name), func(v string) bool { return fits(s.WantHeader[name], v) }) {
+		if !slices.ContainsFunc(resp.Header.Values(name), func(v string) bool { return matchesPattern(s.WantHeader[name], v) }) {
 			got := secret.Redact(secret.RedactKnown(resp.Header.Get(name), s.Secrets())) // the server may echo it
-			return say(Wrong, "status %s, but header %s is %q", resp.Status, name, got)
+			return observef(Wrong, "status %s, but header %s is %q", resp.Status, name, got)
 		}
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
 	if err != nil {
-		return judge(unreadable(resp.Request.Context(), fmt.Errorf("status %s, but the page breaks off after %d bytes: %w",
+		return classifyError(wrongResponseOrTimeout(resp.Request.Context(), fmt.Errorf("status %s, but the page breaks off after %d bytes: %w",
 			strings.TrimSpace(resp.Status), len(body), err)))
 	}
-	if !fits(s.Body, string(body)) {
-		return say(Wrong, "status %s, but the first %d bytes of the body do not match %q", resp.Status, len(body), s.Body)
+	if !matchesPattern(s.Body, string(body)) {
+		return observef(Wrong, "status %s, but the first %d bytes of the body do not match %q", resp.Status, len(body), s.Body)
 	}
-	return say(Pass, "status %s", resp.Status)
+	return observef(Pass, "status %s", resp.Status)
 }
 
-// words is the beginning of a refusal, which says what is wrong, unless it is a page for a browser.
-func (s Spec) words(body io.Reader) string {
-	theText, _ := io.ReadAll(io.LimitReader(body, maxBody))
-	line := text.Abbreviate(secret.Redact(secret.RedactKnown(string(theText), s.Secrets())), 120)
+// bodyExcerpt is the beginning of a refusal, which says what is wrong, unless it is a page for a browser.
+func (s Spec) bodyExcerpt(body io.Reader) string {
+	content, _ := io.ReadAll(io.LimitReader(body, maxBody))
+	line := text.Abbreviate(secret.Redact(secret.RedactKnown(string(content), s.Secrets())), 120)
 	if line == "" || line[0] == '<' {
 		return ""
 	}
@@ -229,7 +229,7 @@ func (s Spec) Secrets() map[string]string {
 	maps.DeleteFunc(all, func(name, value string) bool {
 		return len(value) < secret.MinRedactLength && !secret.IsSensitiveName(name)
 	})
-	if req, err := s.request(context.Background()); err == nil {
+	if req, err := s.newRequest(context.Background()); err == nil {
 		_, all["credentials"], _ = strings.Cut(req.Header.Get("Authorization"), " ")
 		_, all["password"], _ = req.BasicAuth()
 		for _, c := range req.Cookies() {
@@ -241,13 +241,13 @@ func (s Spec) Secrets() map[string]string {
 	return all
 }
 
-// fits reports whether a text matches a pattern, which parseHTTP has checked.
-func fits(pattern, text string) bool {
+// matchesPattern reports whether a text matches a pattern, which parseHTTP has checked.
+func matchesPattern(pattern, text string) bool {
 	ok, _ := regexp.MatchString(pattern, text)
 	return ok
 }
 
-func (s Spec) accepts(code int) bool {
+func (s Spec) acceptsStatus(code int) bool {
 	if len(s.Status) == 0 {
 		return code >= 200 && code < 400
 	}

@@ -13,27 +13,27 @@ import (
 
 // parseHTTP reads the keys of a probe of type http.
 func parseHTTP(t *schema.Table, s *Spec, _ string) {
-	parseTarget(t, s, "http://127.0.0.1:8080/health")
+	parseURLAndTLS(t, s, "http://127.0.0.1:8080/health")
 	s.Status = parseStatus(t)
 	s.Body = t.Str("body", "")
-	if reason := patternFault(s.Body); reason != "" {
-		t.Fault("body", patternHint, "%s", reason)
+	if reason := validatePattern(s.Body); reason != "" {
+		t.Errorf("body", patternHint, "%s", reason)
 	}
-	s.Header = t.Texts("header", headerFault)
-	s.WantHeader = t.Texts("want_header", func(name, value string) (string, string) {
-		if reason, hint := headerFault(name, ""); reason != "" {
+	s.Header = t.StringMap("header", validateHeader)
+	s.WantHeader = t.StringMap("want_header", func(name, value string) (string, string) {
+		if reason, hint := validateHeader(name, ""); reason != "" {
 			return reason, hint
 		}
-		return patternFault(value), patternHint
+		return validatePattern(value), patternHint
 	})
 	s.MaxLatency = parseMaxLatency(t, s.Timeout)
 }
 
-// parseTarget reads the URL, and how its certificate is checked.
-func parseTarget(t *schema.Table, s *Spec, example string) {
+// parseURLAndTLS reads the URL, and how its certificate is checked.
+func parseURLAndTLS(t *schema.Table, s *Spec, example string) {
 	secure := false
 	hint := "write it like \"" + example + "\""
-	if raw, ok := t.Required("url", hint); ok {
+	if raw, ok := t.RequiredStr("url", hint); ok {
 		s.URL = raw
 		secure = checkURL(t, *s, hint)
 	}
@@ -41,7 +41,7 @@ func parseTarget(t *schema.Table, s *Spec, example string) {
 	s.ServerName = t.Str("server_name", "")
 	for _, key := range []string{"ca_file", "server_name"} {
 		if t.Has(key) && s.URL != "" && !secure {
-			t.Fault(key, "use an https URL, or remove the key", "applies to https only, and the URL is %s", shown(s.URL))
+			t.Errorf(key, "use an https URL, or remove the key", "applies to https only, and the URL is %s", redactURL(s.URL))
 		}
 	}
 }
@@ -49,34 +49,34 @@ func parseTarget(t *schema.Table, s *Spec, example string) {
 // checkURL reports faults of a probe's URL, and whether the URL is https.
 func checkURL(t *schema.Table, s Spec, hint string) (secure bool) {
 	raw := s.URL
-	u, err := url.Parse(s.On("127.0.0.1").URL)
+	u, err := url.Parse(s.ForNode("127.0.0.1").URL)
 	switch {
-	case err != nil && login.MatchString(raw):
-		t.Fault("url", "in a password write `/` as %2F, `%` as %25, and so on", "%s is not a URL", shown(raw))
+	case err != nil && urlLoginPattern.MatchString(raw):
+		t.Errorf("url", "in a password write `/` as %2F, `%` as %25, and so on", "%s is not a URL", redactURL(raw))
 		return false
 	case err != nil:
-		t.Fault("url", hint, "%s is not a URL", shown(raw))
+		t.Errorf("url", hint, "%s is not a URL", redactURL(raw))
 		return false
 	case u.Scheme != "http" && u.Scheme != "https":
-		t.Fault("url", hint, "%s is neither http nor https", shown(raw))
+		t.Errorf("url", hint, "%s is neither http nor https", redactURL(raw))
 	case u.Hostname() == "":
-		t.Fault("url", hint, "%s names no host", shown(raw))
+		t.Errorf("url", hint, "%s names no host", redactURL(raw))
 	case strings.ContainsFunc(u.Hostname(), func(r rune) bool { return r > unicode.MaxASCII }):
-		t.Fault("url", "write the name as the name server knows it (xn--...)", "the host of %s is not in ASCII", shown(raw))
+		t.Errorf("url", "write the name as the name server knows it (xn--...)", "the host of %s is not in ASCII", redactURL(raw))
 	case u.Port() != "":
 		if port, err := strconv.Atoi(u.Port()); err != nil || port < 1 || port > 65535 {
-			t.Fault("url", "use a port of 1 to 65535", "port %s is out of range", u.Port())
+			t.Errorf("url", "use a port of 1 to 65535", "port %s is out of range", u.Port())
 		}
 	}
 	return u.Scheme == "https"
 }
 
-// shown is a URL for a message, without its password. The URL may be faulty, so url.Redacted does not help.
-func shown(raw string) string {
-	return schema.Show(secret.Redact(login.ReplaceAllString(raw, "${1}(hidden)@")))
+// redactURL is a URL for a message, without its password. The URL may be faulty, so url.Redacted does not help.
+func redactURL(raw string) string {
+	return schema.FormatValue(secret.Redact(urlLoginPattern.ReplaceAllString(raw, "${1}(hidden)@")))
 }
 
-var login = regexp.MustCompile(`^((?:\w+://)?[^:/@]*:).*@`)
+var urlLoginPattern = regexp.MustCompile(`^((?:\w+://)?[^:/@]*:).*@`)
 
 func parseStatus(t *schema.Table) []int {
 	const hint = "write it like [200, 302]"
@@ -86,11 +86,11 @@ func parseStatus(t *schema.Table) []int {
 	}
 	array, ok := v.([]any)
 	if !ok {
-		t.Fault("status", hint, "%s is not an array of numbers", schema.Show(v))
+		t.Errorf("status", hint, "%s is not an array of numbers", schema.FormatValue(v))
 		return nil
 	}
 	if len(array) == 0 {
-		t.Fault("status", "remove the key to accept 200 to 399", "the array is empty")
+		t.Errorf("status", "remove the key to accept 200 to 399", "the array is empty")
 	}
 	var all []int
 	for i, v := range array {
@@ -98,9 +98,9 @@ func parseStatus(t *schema.Table) []int {
 		n, ok := v.(int64)
 		switch {
 		case !ok:
-			t.FaultAt(line, "status", hint, "%s is not a whole number", schema.Show(v))
+			t.ErrorfAt(line, "status", hint, "%s is not a whole number", schema.FormatValue(v))
 		case n < 100 || n > 599:
-			t.FaultAt(line, "status", "use 100 to 599", "%d is no HTTP status", n)
+			t.ErrorfAt(line, "status", "use 100 to 599", "%d is no HTTP status", n)
 		default:
 			all = append(all, int(n))
 		}
@@ -110,7 +110,7 @@ func parseStatus(t *schema.Table) []int {
 
 const patternHint = "the syntax is described at https://pkg.go.dev/regexp/syntax"
 
-func patternFault(pattern string) string {
+func validatePattern(pattern string) string {
 	if _, err := regexp.Compile(pattern); err != nil {
 		return err.Error()
 	}
@@ -120,7 +120,7 @@ func patternFault(pattern string) string {
 // headerPattern is a field name of RFC 9110 section 5.1.
 var headerPattern = regexp.MustCompile("^[A-Za-z0-9!#$%&'*+.^_`|~-]+$")
 
-func headerFault(name, value string) (reason, hint string) {
+func validateHeader(name, value string) (reason, hint string) {
 	if !headerPattern.MatchString(name) {
 		return "not a header name", "use letters, digits and hyphens"
 	}

@@ -189,7 +189,7 @@ func TestAShortHeaderIsNotTakenForASecret(t *testing.T) {
 
 func TestTheOwnAddressMayFollowALogin(t *testing.T) {
 	s := Spec{URL: "http://had:pw@{address}/jk-status"}
-	if url, host := s.On("10.0.0.1").URL, s.AskedHost(); url != "http://had:pw@10.0.0.1/jk-status" || host != OwnAddress {
+	if url, host := s.ForNode("10.0.0.1").URL, s.TargetHost(); url != "http://had:pw@10.0.0.1/jk-status" || host != OwnAddress {
 		t.Errorf("%s asks %s", url, host)
 	}
 }

@@ -13,18 +13,18 @@ import (
 	"hacluster/internal/netutil"
 )
 
-// resend is the interval at which a request is repeated: one lost packet is no evidence.
-const resend = 200 * time.Millisecond
+// echoInterval is the interval at which a request is repeated: one lost packet is no evidence.
+const echoInterval = 200 * time.Millisecond
 
-// ErrSilent says that requests were sent, and none was answered.
-var ErrSilent = errors.New("did not answer")
+// errNoEchoReply says that requests were sent, and none was answered.
+var errNoEchoReply = errors.New("did not answer")
 
-// Ping sends echo requests until one is answered. When ctx ends first, the error wraps ErrSilent. Any other error is
+// Ping sends echo requests until one is answered. When ctx ends first, the error wraps errNoEchoReply. Any other error is
 // that of the operating system: a request was not sent, or was refused on its way.
-func Ping(ctx context.Context, to netip.Addr) error { return pingOfIcmp(ctx, to) }
+func Ping(ctx context.Context, to netip.Addr) error { return sendEchoRequests(ctx, to) }
 
-func silent(to netip.Addr, requests int) error {
-	return fmt.Errorf("%s %w %d echo requests", to, ErrSilent, requests)
+func noEchoReplyError(to netip.Addr, requests int) error {
+	return fmt.Errorf("%s %w %d echo requests", to, errNoEchoReply, requests)
 }
 
 // ICMP echo, RFC 792 and RFC 4443.

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-func pingOfIcmp(ctx context.Context, to netip.Addr) error {
+func sendEchoRequests(ctx context.Context, to netip.Addr) error {
 	f, raw, err := Open(to)
 	if err != nil {
 		return fmt.Errorf("opening an ICMP socket to %s: %w", to, err)
@@ -24,7 +24,7 @@ func pingOfIcmp(ctx context.Context, to netip.Addr) error {
 		if _, err := f.Write(Echo(to.Is6(), uint16(os.Getpid()), seq, payload)); err != nil {
 			return fmt.Errorf("sending an echo request to %s: %w", to, err)
 		}
-		next := time.Now().Add(resend)
+		next := time.Now().Add(echoInterval)
 		if end, ok := ctx.Deadline(); ok && end.Before(next) {
 			next = end
 		}
@@ -46,7 +46,7 @@ func pingOfIcmp(ctx context.Context, to netip.Addr) error {
 			}
 		}
 		if end, ok := ctx.Deadline(); ctx.Err() != nil || ok && !time.Now().Before(end) {
-			return silent(to, int(seq))
+			return noEchoReplyError(to, int(seq))
 		}
 	}
 }

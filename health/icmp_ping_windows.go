@@ -25,8 +25,8 @@ var (
 // ipReqTimedOut is IP_REQ_TIMED_OUT: nobody answered.
 const ipReqTimedOut = windows.Errno(11010)
 
-// pingOfIcmp waits twice as long for each further answer: a call does not see the late answer to the one before.
-func pingOfIcmp(ctx context.Context, to netip.Addr) error {
+// sendEchoRequests waits twice as long for each further answer: a call does not see the late answer to the one before.
+func sendEchoRequests(ctx context.Context, to netip.Addr) error {
 	open := icmpCreateFile
 	if to.Is6() {
 		open = icmp6CreateFile
@@ -36,12 +36,12 @@ func pingOfIcmp(ctx context.Context, to netip.Addr) error {
 		return fmt.Errorf("opening ICMP: %w", err)
 	}
 	defer icmpCloseHandle.Call(h)
-	for n, wait := 1, resend; ; n, wait = n+1, 2*wait {
+	for n, wait := 1, echoInterval; ; n, wait = n+1, 2*wait {
 		if end, ok := ctx.Deadline(); ok {
 			wait = min(wait, time.Until(end))
 		}
 		if wait < time.Millisecond || ctx.Err() != nil {
-			return silent(to, n-1)
+			return noEchoReplyError(to, n-1)
 		}
 		next := time.After(wait)
 		answered, err := echoOnce(h, to, wait)

@@ -19,14 +19,14 @@ func TestASlowServiceIsNotSilent(t *testing.T) {
 	for name, c := range map[string]struct {
 		kind    Kind
 		takes   time.Duration
-		verdict Verdict
+		verdict Status
 		why     string
 		silent  bool
 	}{
-		"slow": {kind: KindHTTP, takes: 5 * time.Second, verdict: Unwell,
+		"slow": {kind: KindHTTP, takes: 5 * time.Second, verdict: Unhealthy,
 			why: "answers other requests, the newest after 5s"},
 		"hangs": {kind: KindHTTP, takes: time.Hour, verdict: Hung, why: "page did not answer", silent: true},
-		"a slow web server in front": {kind: KindBalancer, takes: 5 * time.Second, verdict: Unwell,
+		"a slow web server in front": {kind: KindBalancer, takes: 5 * time.Second, verdict: Unhealthy,
 			why: "answers other requests, the newest after 5s"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -34,23 +34,23 @@ func TestASlowServiceIsNotSilent(t *testing.T) {
 				spec := Spec{Name: "page", Kind: c.kind, Interval: time.Second, Timeout: time.Second, Fall: 3}
 				var asked atomic.Int32
 				build := func(s Spec) *Probe {
-					return newProbe(s, func(ctx context.Context) Answer {
+					return newProbeWithCheck(s, func(ctx context.Context) Observation {
 						if asked.Add(1); !clock.Sleep(ctx, c.takes) {
-							return say(Timeout, "no answer")
+							return observef(Timeout, "no answer")
 						}
-						return say(Pass, "status 200")
+						return observef(Pass, "status 200")
 					})
 				}
-				fold := NewFold([]Spec{spec}, 0)
+				fold := NewTracker([]Spec{spec}, 0)
 				fold = fold.Add(Result{Probe: "page", Outcome: Pass, At: time.Now()})
 				r := newRunner([]Spec{spec}, build, func(res Result) { fold = fold.Add(res) }, time.Now)
 				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 				defer cancel()
 				r.Run(ctx)
-				if v, why := fold.Verdict(time.Now()); v != c.verdict || !strings.Contains(why, c.why) {
+				if v, why := fold.Status(time.Now()); v != c.verdict || !strings.Contains(why, c.why) {
 					t.Errorf("it is %s: %s", v, why)
 				}
-				if end := fold.SilentUntil(30 * time.Second); !end.After(time.Now()) != c.silent {
+				if end := fold.HangDeadline(30 * time.Second); !end.After(time.Now()) != c.silent {
 					t.Errorf("silent for too long at %v, it is %v", end, time.Now())
 				}
 				if n, most := asked.Load(), int32(2*60+2*60/5+2); n > most {
@@ -66,7 +66,7 @@ func TestAStartIsNoSlowService(t *testing.T) {
 	spec := Spec{Name: "page", Kind: KindHTTP, Interval: time.Second, Timeout: time.Second, Fall: 3, Rise: 1}
 	began := time.Now()
 	at := func(s int) time.Time { return began.Add(time.Duration(s) * time.Second) }
-	fold := NewFold([]Spec{spec}, 2*time.Minute).Started(began)
+	fold := NewTracker([]Spec{spec}, 2*time.Minute).WithStart(began)
 	for s := 2; s < 9; s++ {
 		fold = fold.Add(Result{Probe: "page", Outcome: Timeout, Latency: time.Second, At: at(s)})
 	}
@@ -75,7 +75,7 @@ func TestAStartIsNoSlowService(t *testing.T) {
 	for s := 60; s < 64; s++ {
 		fold = fold.Add(Result{Probe: "page", Outcome: Timeout, Latency: time.Second, At: at(s)})
 	}
-	if v, why := fold.Verdict(at(64)); v != Hung {
+	if v, why := fold.Status(at(64)); v != Hung {
 		t.Errorf("it is %s: %s", v, why)
 	}
 }
@@ -87,7 +87,7 @@ func TestAnAnswerFromBeforeAFreezeProvesNothing(t *testing.T) {
 	spec := Spec{Name: "page", Kind: KindHTTP, Interval: every, Timeout: 250 * time.Millisecond, Fall: 3, Rise: 1}
 	for name, between := range map[string]time.Duration{"a minute before": time.Minute, "just before": 0} {
 		now := time.Unix(1000, 0)
-		fold := NewFold([]Spec{spec}, 0).Add(Result{Probe: "page", Outcome: Pass, At: now})
+		fold := NewTracker([]Spec{spec}, 0).Add(Result{Probe: "page", Outcome: Pass, At: now})
 		add := func(after time.Duration, o Outcome, took time.Duration) {
 			now = now.Add(after)
 			fold = fold.Add(Result{Probe: "page", Outcome: o, Latency: took, At: now})
@@ -101,7 +101,7 @@ func TestAnAnswerFromBeforeAFreezeProvesNothing(t *testing.T) {
 		for range 3 { // frozen
 			add(every, Timeout, spec.Timeout)
 		}
-		if v, why := fold.Verdict(now); v != Hung || strings.Contains(why, "other requests") {
+		if v, why := fold.Status(now); v != Hung || strings.Contains(why, "other requests") {
 			t.Errorf("%s: it is %s: %s", name, v, why)
 		}
 	}
@@ -110,8 +110,8 @@ func TestAnAnswerFromBeforeAFreezeProvesNothing(t *testing.T) {
 // A service was paused for 25 s, and went on. Its next hang is not borne for twice as long.
 func TestOneLongPauseExcusesNoHang(t *testing.T) {
 	spec := Spec{Name: "page", Kind: KindHTTP, Interval: time.Second, Timeout: time.Second, Fall: 3, Rise: 1}
-	for passes, want := range map[int]Verdict{15: Hung, 1: Unwell, 0: Unwell} { // an overloaded one is quick at times
-		fold, now := NewFold([]Spec{spec}, 0), t0
+	for passes, want := range map[int]Status{15: Hung, 1: Unhealthy, 0: Unhealthy} { // an overloaded one is quick at times
+		fold, now := NewTracker([]Spec{spec}, 0), t0
 		add := func(times int, o Outcome, took time.Duration) {
 			for range times {
 				now = now.Add(time.Second)
@@ -122,7 +122,7 @@ func TestOneLongPauseExcusesNoHang(t *testing.T) {
 		add(1, Late, 25*time.Second)
 		add(passes, Pass, time.Millisecond)
 		add(15, Timeout, time.Second)
-		if v, why := fold.Verdict(now); v != want {
+		if v, why := fold.Status(now); v != want {
 			t.Errorf("after %d passes it is %s: %s", passes, v, why)
 		}
 	}
@@ -138,18 +138,18 @@ func TestAPageThatHangsIsNotAServerThatHangs(t *testing.T) {
 	defer close(done)
 	spec := Spec{Name: "page", Kind: KindHTTP, URL: srv.URL + "/health?deep=1", Interval: 50 * time.Millisecond,
 		Timeout: 50 * time.Millisecond, Fall: 2}
-	fold := NewFold([]Spec{spec}, 0).Add(Result{Probe: "page", Outcome: Pass, At: time.Now()})
+	fold := NewTracker([]Spec{spec}, 0).Add(Result{Probe: "page", Outcome: Pass, At: time.Now()})
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	NewRunner([]Spec{spec}, nil, func(r Result) {
 		if fold = fold.Add(r); r.Outcome != Late {
 			return
 		}
-		if v, _ := fold.Verdict(time.Now()); v == Unwell {
+		if v, _ := fold.Status(time.Now()); v == Unhealthy {
 			cancel()
 		}
 	}, time.Now).Run(ctx)
-	if v, why := fold.Verdict(time.Now()); v != Unwell || !strings.Contains(why, "answers other requests") {
+	if v, why := fold.Status(time.Now()); v != Unhealthy || !strings.Contains(why, "answers other requests") {
 		t.Errorf("it is %s: %s", v, why)
 	}
 }
@@ -160,13 +160,13 @@ func TestAStartThatTookTooLongGetsMoreTime(t *testing.T) {
 	spec := Spec{Name: "page", Kind: KindHTTP, Interval: time.Second, Timeout: time.Second, Fall: 3, Rise: 1}
 	for outcome, name := range map[Outcome]string{Timeout: "it is silent", Fail: "it refuses connections"} {
 		t.Run(name, func(t *testing.T) {
-			fold, begun := NewFold([]Spec{spec}, grace), time.Now()
+			fold, begun := NewTracker([]Spec{spec}, grace), time.Now()
 			killed := func(at time.Time) bool {
-				v, _ := fold.Verdict(at)
-				return v == Dead || v == Hung && !at.Before(fold.SilentUntil(limit))
+				v, _ := fold.Status(at)
+				return v == Dead || v == Hung && !at.Before(fold.HangDeadline(limit))
 			}
 			for _, want := range []time.Duration{grace, 2 * grace, 4 * grace} {
-				fold = fold.Started(begun)
+				fold = fold.WithStart(begun)
 				now := begun
 				for !killed(now) && now.Sub(begun) < time.Hour {
 					now = now.Add(time.Second)
@@ -177,8 +177,8 @@ func TestAStartThatTookTooLongGetsMoreTime(t *testing.T) {
 				}
 				begun = now
 			}
-			fold = fold.Started(begun).Add(Result{Probe: "page", Outcome: Pass, At: begun.Add(time.Minute)})
-			if end := fold.Started(begun).GraceEnds(); !end.Equal(begun.Add(grace)) {
+			fold = fold.WithStart(begun).Add(Result{Probe: "page", Outcome: Pass, At: begun.Add(time.Minute)})
+			if end := fold.WithStart(begun).GraceDeadline(); !end.Equal(begun.Add(grace)) {
 				t.Errorf("after a start that succeeded it may take %v", end.Sub(begun))
 			}
 		})
@@ -189,14 +189,14 @@ func TestAStartThatTookTooLongGetsMoreTime(t *testing.T) {
 func TestAServiceThatWasSlowIsDeadWhenItRefuses(t *testing.T) {
 	spec := Spec{Name: "page", Kind: KindHTTP, Interval: time.Second, Timeout: time.Second, Fall: 3, Rise: 1}
 	at := func(s int) time.Time { return time.Unix(int64(1000+s), 0) }
-	fold := NewFold([]Spec{spec}, 0).Add(Result{Probe: "page", Outcome: Pass, At: at(0)}).
+	fold := NewTracker([]Spec{spec}, 0).Add(Result{Probe: "page", Outcome: Pass, At: at(0)}).
 		Add(Result{Probe: "page", Outcome: Timeout, Latency: time.Second, At: at(1)}).
 		Add(Result{Probe: "page", Outcome: Late, Latency: 2 * time.Second, At: at(3)}).
 		Add(Result{Probe: "page", Outcome: Pass, At: at(4)})
 	// An overloaded service may reset connections, so it gets twice the time that it needed.
-	for s, want := range []Verdict{Failing, Failing, Unwell, Unwell, Unwell, Dead} {
+	for s, want := range []Status{Failing, Failing, Unhealthy, Unhealthy, Unhealthy, Dead} {
 		fold = fold.Add(Result{Probe: "page", Outcome: Fail, At: at(10 + s)})
-		if v, why := fold.Verdict(at(10 + s)); v != want {
+		if v, why := fold.Status(at(10 + s)); v != want {
 			t.Errorf("after %d s it is %s, want %s: %s", s, v, want, why)
 		}
 	}
@@ -207,17 +207,17 @@ func TestAStuckWaitForALateAnswerHoldsNoCheckBack(t *testing.T) {
 		var calls, results atomic.Int32
 		release := make(chan struct{})
 		defer close(release)
-		ask := func(context.Context) Answer {
+		ask := func(context.Context) Observation {
 			switch calls.Add(1) {
 			case 1:
-				return say(Timeout, "no answer")
+				return observef(Timeout, "no answer")
 			case 2:
 				<-release // deaf to its context
 			}
-			return say(Pass, "ok")
+			return observef(Pass, "ok")
 		}
 		spec := Spec{Name: "page", Kind: KindAJP, Interval: time.Second, Timeout: time.Second, Fall: 3}
-		r := newRunner([]Spec{spec}, func(s Spec) *Probe { return newProbe(s, ask) }, func(Result) { results.Add(1) },
+		r := newRunner([]Spec{spec}, func(s Spec) *Probe { return newProbeWithCheck(s, ask) }, func(Result) { results.Add(1) },
 			time.Now)
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()

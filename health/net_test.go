@@ -114,10 +114,10 @@ func check(t *testing.T, s Spec) Result {
 	if s.Timeout == 0 {
 		s.Timeout = 5 * time.Second
 	}
-	p := New(s, driver.UnitState)
+	p := NewProbe(s, driver.UnitState)
 	begin := time.Now()
 	r := p.Check(context.Background())
-	if took := time.Since(begin); took > s.Timeout+Epsilon+slack {
+	if took := time.Since(begin); took > s.Timeout+cleanupTimeout+slack {
 		t.Errorf("the check took %v, timeout %v", took, s.Timeout)
 	}
 	// 0 is less than a tick of the clock of Windows
@@ -318,7 +318,7 @@ func TestHTTPOpensANewConnectionForEachCheckAndUsesNoProxy(t *testing.T) {
 	}
 	srv.Start()
 	t.Cleanup(srv.Close)
-	p := New(Spec{Name: "web", Kind: KindHTTP, URL: srv.URL, Timeout: 5 * time.Second}, nil)
+	p := NewProbe(Spec{Name: "web", Kind: KindHTTP, URL: srv.URL, Timeout: 5 * time.Second}, nil)
 	for range 3 {
 		expect(t, p.Check(t.Context()), Pass, "")
 	}

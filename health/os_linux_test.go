@@ -186,7 +186,7 @@ func TestJudgeUnit(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.active+" "+tt.sub+" "+tt.load, func(t *testing.T) {
-			if got := judgeUnit("a.service", tt.active, tt.sub, tt.load); got.Outcome != tt.want {
+			if got := classifyUnitState("a.service", tt.active, tt.sub, tt.load); got.Outcome != tt.want {
 				t.Errorf("got %s (%s), want %s", got.Outcome, got.Detail, tt.want)
 			}
 		})
@@ -228,7 +228,7 @@ func inNamespace(t *testing.T, f func()) {
 }
 
 func TestPing(t *testing.T) {
-	ask := func(to string) Answer {
+	ask := func(to string) Observation {
 		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		defer cancel()
 		return ping(ctx, netip.MustParseAddr(to)) // not through New: the guard would change the thread
@@ -283,7 +283,7 @@ func TestNoInterfaceNoEvidence(t *testing.T) {
 
 // The kernel shows a process as a zombie when its first thread has ended, although the others go on.
 func TestAProcessLivesWhileOneOfItsThreadsDoes(t *testing.T) {
-	if a := judgeStat(7, proc.Stat{State: 'Z', Threads: 2}); a.Outcome != Pass {
+	if a := classifyProcessState(7, proc.Stat{State: 'Z', Threads: 2}); a.Outcome != Pass {
 		t.Errorf("%+v", a)
 	}
 }

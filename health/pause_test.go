@@ -21,13 +21,13 @@ func TestAProbeOutlastsAPauseButNotACrash(t *testing.T) {
 	} {
 		r, checks := c.result, 0
 		r.Probe, r.At = "p", time.Unix(1000, 0)
-		f := NewFold([]Spec{{Name: "p", Kind: c.kind, Fall: 3, FailureDelay: 10500 * time.Millisecond}}, 0)
+		f := NewTracker([]Spec{{Name: "p", Kind: c.kind, Fall: 3, FailureDelay: 10500 * time.Millisecond}}, 0)
 		f = f.Add(r).Add(Result{Probe: "p", Outcome: Pass, At: r.At}) // an earlier failure must not count
 		r.At = r.At.Add(time.Minute)
 		for verdict := Failing; verdict == Failing && checks < 100; checks++ {
 			r.At = r.At.Add(time.Second)
 			f = f.Add(r)
-			verdict, _ = f.Verdict(r.At)
+			verdict, _ = f.Status(r.At)
 		}
 		if checks != c.want {
 			t.Errorf("%s: unhealthy after %d checks, want %d", name, checks, c.want)

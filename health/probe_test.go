@@ -13,22 +13,22 @@ import (
 	"hacluster/internal/clock"
 )
 
-func guarded(timeout time.Duration, ask Asker) *Probe {
-	return newProbe(Spec{Name: "probe", Timeout: timeout}, ask)
+func guarded(timeout time.Duration, ask CheckFunc) *Probe {
+	return newProbeWithCheck(Spec{Name: "probe", Timeout: timeout}, ask)
 }
 
 func TestAStuckCheckIsLeftBehindAndOnlyOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan bool)
 		var calls atomic.Int32
-		g := guarded(time.Second, func(context.Context) Answer {
+		g := guarded(time.Second, func(context.Context) Observation {
 			calls.Add(1)
 			<-release // deaf to its context
-			return say(Pass, "at last")
+			return observef(Pass, "at last")
 		})
 		begin := time.Now()
 		expect(t, g.Check(context.Background()), Timeout, "itself is stuck")
-		if took := time.Since(begin); took != time.Second+Epsilon {
+		if took := time.Since(begin); took != time.Second+cleanupTimeout {
 			t.Errorf("took %v, want timeout plus Epsilon", took)
 		}
 		begin = time.Now()
@@ -53,8 +53,8 @@ func TestAStuckCheckIsLeftBehindAndOnlyOnce(t *testing.T) {
 func TestAnOperatingSystemThatIsStuckIsNoEvidence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan bool)
-		g := newProbe(Spec{Name: "probe", Kind: KindProcess, Timeout: time.Second},
-			func(context.Context) Answer { <-release; return Answer{} })
+		g := newProbeWithCheck(Spec{Name: "probe", Kind: KindProcess, Timeout: time.Second},
+			func(context.Context) Observation { <-release; return Observation{} })
 		expect(t, g.Check(context.Background()), Skip, "stuck")
 		expect(t, g.Check(context.Background()), Skip, "still stuck")
 		close(release)
@@ -68,7 +68,7 @@ func TestAnInterruptedCheckIsNoEvidence(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 				defer cancel()
 				g := guarded(time.Second,
-					func(ctx context.Context) Answer { <-ctx.Done(); return Answer{Outcome: own, Detail: "x"} })
+					func(ctx context.Context) Observation { <-ctx.Done(); return Observation{Outcome: own, Detail: "x"} })
 				expect(t, g.Check(ctx), Skip, "interrupted")
 			})
 		})
@@ -77,7 +77,7 @@ func TestAnInterruptedCheckIsNoEvidence(t *testing.T) {
 
 func TestASecondCheckAtTheSameTimeIsNotStarted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := guarded(time.Second, func(ctx context.Context) Answer { <-ctx.Done(); return say(Timeout, "late") })
+		g := guarded(time.Second, func(ctx context.Context) Observation { <-ctx.Done(); return observef(Timeout, "late") })
 		first := make(chan Result)
 		go func() { first <- g.Check(context.Background()) }()
 		synctest.Wait()
@@ -91,17 +91,17 @@ func TestAFrozenAgentCondemnsNobodyButNotTwiceInARow(t *testing.T) {
 	g := guarded(time.Second, nil)
 	late := time.Now().Add(-10 * time.Second)
 	for i, want := range []Outcome{Skip, Timeout, Skip, Timeout} {
-		if got := g.excuse(say(Timeout, "late"), late, time.Second); got.Outcome != want {
+		if got := g.excuseAgentPause(observef(Timeout, "late"), late, time.Second); got.Outcome != want {
 			t.Errorf("check %d: got %s, want %s", i, got.Outcome, want)
 		}
 	}
-	if got := g.excuse(say(Fail, "refused"), late, time.Second); got.Outcome != Fail {
+	if got := g.excuseAgentPause(observef(Fail, "refused"), late, time.Second); got.Outcome != Fail {
 		t.Errorf("an answer is an answer: got %s, want fail", got.Outcome)
 	}
 }
 
 func TestAProbeOfALaterVersionIsNoEvidence(t *testing.T) {
-	expect(t, New(Spec{Kind: "later", Timeout: time.Second}, nil).Check(t.Context()), Skip, `no probes of type "later"`)
+	expect(t, NewProbe(Spec{Kind: "later", Timeout: time.Second}, nil).Check(t.Context()), Skip, `no probes of type "later"`)
 }
 
 func TestWhatAnErrorProves(t *testing.T) {
@@ -126,10 +126,10 @@ func TestWhatAnErrorProves(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.err.Error(), func(t *testing.T) {
 			err := fmt.Errorf("wrapped: %w", tt.err)
-			if got := connectFault(err).outcome; got != tt.connect {
+			if got := classifyConnectError(err).outcome; got != tt.connect {
 				t.Errorf("connecting: got %s, want %s", got, tt.connect)
 			}
-			if got := judge(err).Outcome; got != tt.talk {
+			if got := classifyError(err).Outcome; got != tt.talk {
 				t.Errorf("talking: got %s, want %s", got, tt.talk)
 			}
 		})
@@ -140,12 +140,12 @@ func TestACheckWaitsAsLongAsTheServiceWasSeenToNeed(t *testing.T) {
 	const ms = time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
 		needs := 80 * ms
-		g := newProbe(Spec{Name: "probe", Timeout: time.Second, TimeoutMin: 100 * ms, Fall: 3},
-			func(ctx context.Context) Answer {
+		g := newProbeWithCheck(Spec{Name: "probe", Timeout: time.Second, TimeoutMin: 100 * ms, Fall: 3},
+			func(ctx context.Context) Observation {
 				if !clock.Sleep(ctx, needs) {
-					return say(Timeout, "no answer")
+					return observef(Timeout, "no answer")
 				}
-				return say(Pass, "answered")
+				return observef(Pass, "answered")
 			})
 		for _, step := range []struct {
 			needs, waits time.Duration
@@ -179,7 +179,7 @@ func TestAProbeAsksItsOwnNode(t *testing.T) {
 		{Spec{URL: "http://{address}:8080/{address}"}, "10.0.0.11", "", "http://10.0.0.11:8080/{address}"},
 		{Spec{URL: "https://{address}/idm"}, "fd00::11", "", "https://[fd00::11]/idm"},
 	} {
-		if got := c.spec.On(c.address); got.Host != c.host || got.URL != c.page {
+		if got := c.spec.ForNode(c.address); got.Host != c.host || got.URL != c.page {
 			t.Errorf("%+v on %s: host %q, URL %q", c.spec, c.address, got.Host, got.URL)
 		}
 	}

@@ -16,44 +16,46 @@ import (
 // KindProcess checks whether a process runs.
 const KindProcess Kind = "process"
 
-var processType = Type{Kind: KindProcess, Keys: []string{"pid_file", "process"}, Target: "settings",
-	Level: LooksAlive, Fall: 1, Rise: 1, Source: FromSystem, Ask: newProcess,
+var processType = Type{Kind: KindProcess, Keys: []string{"pid_file", "process"}, SettingsHint: "settings",
+	Level: LooksAlive, Fall: 1, Rise: 1, Source: FromSystem, NewCheck: newProcessCheck,
 	Parse: func(t *schema.Table, s *Spec, _ string) {
 		s.PIDFile = schema.Absolute(t, "pid_file")
 		s.Process = t.Str("process", "")
 		if !t.Has("pid_file") && s.Process == "" {
-			t.Fault("process", "write one of the two, or both: the name then guards against a recycled process id",
+			t.Errorf("process", "write one of the two, or both: the name then guards against a recycled process id",
 				"a process probe needs pid_file or process")
 		}
 	}}
 
-func sameName(is, want string) bool { return is == want[:min(len(want), proc.MaxNameLength)] }
+func matchesProcessName(actual, want string) bool {
+	return actual == want[:min(len(want), proc.MaxNameLength)]
+}
 
-// rewritten is how long a service may take from emptying its pid file to writing it.
-const rewritten = 20 * time.Millisecond
+// pidFileRewriteDelay is how long a service may take from emptying its pid file to writing it.
+const pidFileRewriteDelay = 20 * time.Millisecond
 
 // readPID returns the process that a pid file names; 0: none, and the answer says why.
-func readPID(path string) (int, Answer) {
-	b, err := readSmall(path)
+func readPID(path string) (int, Observation) {
+	b, err := readSmallFile(path)
 	if err == nil && len(b) == 0 {
-		time.Sleep(rewritten)
-		b, err = readSmall(path)
+		time.Sleep(pidFileRewriteDelay)
+		b, err = readSmallFile(path)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return 0, say(Fail, "pid file %s is not there", path)
+		return 0, observef(Fail, "pid file %s is not there", path)
 	}
 	if err != nil {
-		return 0, say(Skip, "reading the pid file: %v", err)
+		return 0, observef(Skip, "reading the pid file: %v", err)
 	}
 	pid, err := parsePID(b)
 	if err != nil {
-		return 0, say(Fail, "pid file %s: %v", path, err)
+		return 0, observef(Fail, "pid file %s: %v", path, err)
 	}
-	return pid, Answer{}
+	return pid, Observation{}
 }
 
-// readSmall reads at most 4 KiB of a regular file.
-func readSmall(path string) ([]byte, error) {
+// readSmallFile reads at most 4 KiB of a regular file.
+func readSmallFile(path string) ([]byte, error) {
 	f, err := fsutil.OpenRegular(path)
 	if err != nil {
 		return nil, err

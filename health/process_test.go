@@ -23,7 +23,7 @@ func FuzzJudgeScript(f *testing.F) {
 	f.Add(127, []byte("\xff\x00not found"))
 	f.Add(-1, []byte("|"))
 	f.Fuzz(func(t *testing.T, code int, out []byte) {
-		a := judgeScript(code, true, out)
+		a := classifyExitCode(code, true, out)
 		want, ok := map[int]Outcome{0: Pass, 1: Warn, 3: Skip, 126: Skip, 127: Skip}[code]
 		if !ok {
 			want = Fail
@@ -31,14 +31,14 @@ func FuzzJudgeScript(f *testing.F) {
 		if a.Outcome != want {
 			t.Errorf("exit code %d gave %s, want %s", code, a.Outcome, want)
 		}
-		if text := firstLine(out); strings.ContainsAny(text, "\n|") || len(text) > maxDetail {
+		if text := statusLine(out); strings.ContainsAny(text, "\n|") || len(text) > maxDetail {
 			t.Errorf("%q gave %q", out, text)
 		}
 	})
 }
 
 func TestAPasswordThatAScriptPrintsIsHidden(t *testing.T) {
-	a := judgeScript(2, false, []byte("cannot reach https://idm:hunter2|x@db/ by jdbc:x://db?user=u&password=hunter3\n"))
+	a := classifyExitCode(2, false, []byte("cannot reach https://idm:hunter2|x@db/ by jdbc:x://db?user=u&password=hunter3\n"))
 	if strings.Contains(a.Detail, "hunter") || !strings.Contains(a.Detail, "cannot reach https://idm:") {
 		t.Errorf("got %q", a.Detail)
 	}

@@ -13,11 +13,11 @@ import (
 type Observer func(Result)
 
 const (
-	// spread bounds the random wait before a probe's first check, so that not all fire at once.
-	spread = 500 * time.Millisecond
-	// minGap is the least time between the beginnings of two checks of one probe, however often it is kicked. Otherwise
+	// maxInitialJitter bounds the random wait before a probe's first check, so that not all fire at once.
+	maxInitialJitter = 500 * time.Millisecond
+	// minCheckGap is the least time between the beginnings of two checks of one probe, however often it is kicked. Otherwise
 	// a burst of events could collect Fall failures within a few milliseconds.
-	minGap = 100 * time.Millisecond
+	minCheckGap = 100 * time.Millisecond
 )
 
 // Runner runs the probes of one resource. The only timers are those of the probes' intervals.
@@ -30,15 +30,15 @@ type Runner struct {
 
 // scheduledProbe is one probe with its pending request for an immediate check.
 type scheduledProbe struct {
-	spec  Spec
-	probe *Probe
-	kick  chan bool // true: by an event, so the check may trigger others; false: by another probe
+	spec          Spec
+	probe         *Probe
+	checkRequests chan bool // true: by an event, so the check may trigger others; false: by another probe
 }
 
 // NewRunner builds the probes; units is as in New. Result.At comes from clock. An Interval of 0 or less counts as one
 // second.
-func NewRunner(specs []Spec, units Units, o Observer, clock func() time.Time) *Runner {
-	return newRunner(specs, func(s Spec) *Probe { return New(s, units) }, o, clock)
+func NewRunner(specs []Spec, units UnitStateFunc, o Observer, clock func() time.Time) *Runner {
+	return newRunner(specs, func(s Spec) *Probe { return NewProbe(s, units) }, o, clock)
 }
 
 func newRunner(specs []Spec, build func(Spec) *Probe, o Observer, clock func() time.Time) *Runner {
@@ -47,22 +47,22 @@ func newRunner(specs []Spec, build func(Spec) *Probe, o Observer, clock func() t
 		if s.Interval <= 0 {
 			s.Interval = time.Second
 		}
-		r.probes = append(r.probes, &scheduledProbe{spec: s, probe: build(s), kick: make(chan bool, 1)})
+		r.probes = append(r.probes, &scheduledProbe{spec: s, probe: build(s), checkRequests: make(chan bool, 1)})
 	}
 	return r
 }
 
-// Kick requests an immediate check of every probe, after an event of the operating system. Kicks before the check
+// CheckNow requests an immediate check of every probe, after an event of the operating system. Kicks before the check
 // begins count as one; a kick during a check causes another check after it.
-func (r *Runner) Kick() { r.wake(func(Spec) bool { return true }, true) }
+func (r *Runner) CheckNow() { r.requestChecks(func(Spec) bool { return true }, true) }
 
-func (r *Runner) wake(which func(Spec) bool, mayTrigger bool) {
+func (r *Runner) requestChecks(which func(Spec) bool, mayTrigger bool) {
 	for _, s := range r.probes {
 		if !which(s.spec) {
 			continue
 		}
 		select {
-		case s.kick <- mayTrigger:
+		case s.checkRequests <- mayTrigger:
 		default:
 		}
 	}
@@ -73,21 +73,21 @@ func (r *Runner) wake(which func(Spec) bool, mayTrigger bool) {
 func (r *Runner) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	for _, s := range r.probes {
-		wg.Go(func() { r.watch(ctx, s) })
+		wg.Go(func() { r.runProbe(ctx, s) })
 	}
 	wg.Wait()
 }
 
-// watch checks on a fixed grid of intervals from the first check on. A kicked check is an extra one, and a check that
+// runProbe checks on a fixed grid of intervals from the first check on. A kicked check is an extra one, and a check that
 // takes longer than the interval skips points of the grid. After a timeout the newest skipped point is made up for at
 // once. Otherwise, where the timeout equals the interval, finding a hang would take twice as long as Fall promises.
-func (r *Runner) watch(ctx context.Context, s *scheduledProbe) {
-	next := time.Now().Add(rand.N(min(s.spec.Interval, spread)))
+func (r *Runner) runProbe(ctx context.Context, s *scheduledProbe) {
+	next := time.Now().Add(rand.N(min(s.spec.Interval, maxInitialJitter)))
 	timer := time.NewTimer(time.Until(next))
 	defer timer.Stop()
 	var begun time.Time
-	var slow late
-	defer slow.stop()
+	var followUp followUp
+	defer followUp.stop()
 	healthy := false
 	for {
 		mayTrigger := true
@@ -95,8 +95,8 @@ func (r *Runner) watch(ctx context.Context, s *scheduledProbe) {
 		case <-ctx.Done():
 			return
 		case <-timer.C:
-		case mayTrigger = <-s.kick:
-			if !clock.Sleep(ctx, min(minGap, s.spec.Interval)-time.Since(begun)) {
+		case mayTrigger = <-s.checkRequests:
+			if !clock.Sleep(ctx, min(minCheckGap, s.spec.Interval)-time.Since(begun)) {
 				return
 			}
 		}
@@ -106,17 +106,17 @@ func (r *Runner) watch(ctx context.Context, s *scheduledProbe) {
 			return
 		}
 		r.deliver(res)
-		slow.follow(ctx, s, res.Outcome, r.deliver)
-		healthy = r.follow(s, res, healthy, mayTrigger)
-		slow.spare(ctx, s.spec)
-		next = following(next, begun, time.Now(), s.spec.Interval, res.Outcome)
+		followUp.update(ctx, s, res.Outcome, r.deliver)
+		healthy = r.triggerRelatedProbes(s, res, healthy, mayTrigger)
+		followUp.throttleDuringStartup(ctx, s.spec)
+		next = nextCheckTime(next, begun, time.Now(), s.spec.Interval, res.Outcome)
 		timer.Reset(time.Until(next))
 	}
 }
 
-// following returns the grid point of the next check. next is the point of the last check (a kicked one may have
+// nextCheckTime returns the grid point of the next check. next is the point of the last check (a kicked one may have
 // begun before it), which ended now with an outcome.
-func following(next, begun, now time.Time, interval time.Duration, o Outcome) time.Time {
+func nextCheckTime(next, begun, now time.Time, interval time.Duration, o Outcome) time.Time {
 	late := now.Sub(next)
 	if late < 0 {
 		return next
@@ -136,9 +136,9 @@ func (r *Runner) deliver(res Result) {
 	r.observe(res)
 }
 
-// follow triggers the probes that can confirm or refute the last result of one probe. Checks that it triggered do not
+// triggerRelatedProbes triggers the probes that can confirm or refute the last result of one probe. Checks that it triggered do not
 // trigger others, so two failing probes do not trigger each other for ever. It returns whether the probe passes now.
-func (r *Runner) follow(s *scheduledProbe, res Result, healthy, mayTrigger bool) bool {
+func (r *Runner) triggerRelatedProbes(s *scheduledProbe, res Result, healthy, mayTrigger bool) bool {
 	if res.Outcome == Skip {
 		return healthy
 	}
@@ -148,15 +148,15 @@ func (r *Runner) follow(s *scheduledProbe, res Result, healthy, mayTrigger bool)
 	}
 	// After a failure of the looks-alive probe, or its first pass after failures, the is-alive probe shows what it means.
 	if s.spec.Level == LooksAlive && (!ok || !healthy) {
-		r.wake(func(o Spec) bool { return o.Level == IsAlive }, false)
+		r.requestChecks(func(o Spec) bool { return o.Level == IsAlive }, false)
 	}
 	// A service whose process is gone cannot answer (Fold.responded).
 	if !ok && s.spec.Source() == FromSystem {
-		r.wake(func(o Spec) bool { return o.Source() == FromService || o.Source() == FromKernel }, false)
+		r.requestChecks(func(o Spec) bool { return o.Source() == FromService || o.Source() == FromKernel }, false)
 	}
-	// AJP timed out: the answer to HTTP distinguishes a busy pool from a hang (Fold.busyAJP).
+	// AJP timed out: the answer to HTTP distinguishes a busy pool from a hang (Fold.isAJPPoolBusy).
 	if s.spec.Kind == KindAJP && res.Outcome == Timeout {
-		r.wake(func(o Spec) bool { return o.Kind == KindHTTP }, false)
+		r.requestChecks(func(o Spec) bool { return o.Kind == KindHTTP }, false)
 	}
 	return ok
 }

@@ -29,13 +29,13 @@ func newService() *service {
 // build makes guarded probes of the service: the fake is behind the same guard as a real question.
 func (w *service) build(s Spec) *Probe {
 	s.Timeout = max(s.Timeout, time.Second)
-	return newProbe(s, func(ctx context.Context) Answer {
+	return newProbeWithCheck(s, func(ctx context.Context) Observation {
 		w.mu.Lock()
 		w.begun[s.Name] = append(w.begun[s.Name], time.Now())
 		takes, outcome := w.takes[s.Name], w.outcome[s.Name]
 		w.mu.Unlock()
 		clock.Sleep(ctx, takes)
-		return say(outcome, "seen")
+		return observef(outcome, "seen")
 	})
 }
 
@@ -76,8 +76,8 @@ func TestChecksKeepTheirGridHoweverLongTheyTake(t *testing.T) {
 		begin := time.Now()
 		time.Sleep(100 * time.Second)
 		stop()
-		if first := w.begins("a")[0].Sub(begin); first < 0 || first >= spread {
-			t.Errorf("the first check came after %v, want less than %v", first, spread)
+		if first := w.begins("a")[0].Sub(begin); first < 0 || first >= maxInitialJitter {
+			t.Errorf("the first check came after %v, want less than %v", first, maxInitialJitter)
 		}
 		if n := w.count("a"); n != 100 {
 			t.Errorf("got %d checks in 100 intervals", n)
@@ -116,7 +116,7 @@ func TestAHangIsKnownAfterFallTimeouts(t *testing.T) {
 		w.outcome["a"], w.takes["a"] = Timeout, time.Hour
 		_, stop := w.start(t, every("a", time.Second, IsAlive))
 		begin := time.Now()
-		time.Sleep(20*time.Second + spread)
+		time.Sleep(20*time.Second + maxInitialJitter)
 		hung := w.count("a")
 		if hung < 20 || hung > 21 {
 			t.Errorf("%d checks of a second each in 20 seconds", hung)
@@ -154,7 +154,7 @@ func TestFollowing(t *testing.T) {
 		"made up for, in time again":     {sec, sec + 1, sec + sec/2, Timeout, 2 * sec},
 		"kicked, beyond its point":       {sec, sec / 2, sec + sec/4, Timeout, sec},
 	} {
-		if got := following(at(c.next), at(c.begun), at(c.now), sec, c.o); !got.Equal(at(c.want)) {
+		if got := nextCheckTime(at(c.next), at(c.begun), at(c.now), sec, c.o); !got.Equal(at(c.want)) {
 			t.Errorf("%s: %s, want %s", name, got.Sub(t0), c.want)
 		}
 	}
@@ -168,7 +168,7 @@ func TestProbesDoNotAllFireAtOnce(t *testing.T) {
 			w.outcome["a"] = Pass
 			begin := time.Now()
 			_, stop := w.start(t, every("a", time.Second, IsAlive))
-			time.Sleep(spread)
+			time.Sleep(maxInitialJitter)
 			stop()
 			firsts[w.begins("a")[0].Sub(begin)] = true
 		}
@@ -251,19 +251,19 @@ func TestAKickChecksEverythingAtOnceAndABurstOfKicksIsOneEachMinGap(t *testing.T
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
 		a, b := w.count("a"), w.count("b")
-		r.Kick()
+		r.CheckNow()
 		synctest.Wait()
 		if w.count("a") == a || w.count("b") == b {
 			t.Fatal("a kick must check at once")
 		}
 		a = w.count("a")
 		for range 1000 {
-			r.Kick()
+			r.CheckNow()
 			time.Sleep(time.Millisecond)
 		}
 		synctest.Wait()
 		if got := w.count("a") - a; got < 5 || got > 10 {
-			t.Errorf("got %d checks in a second of kicks, want about one each %v", got, minGap)
+			t.Errorf("got %d checks in a second of kicks, want about one each %v", got, minCheckGap)
 		}
 	})
 }
@@ -272,7 +272,7 @@ func TestRunEndsSoonAlsoWithAStuckCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan bool)
 		build := func(s Spec) *Probe {
-			return guarded(time.Minute, func(context.Context) Answer { <-release; return Answer{} })
+			return guarded(time.Minute, func(context.Context) Observation { <-release; return Observation{} })
 		}
 		var got []Result
 		ctx, cancel := context.WithCancel(t.Context())
@@ -283,8 +283,8 @@ func TestRunEndsSoonAlsoWithAStuckCheck(t *testing.T) {
 		begin := time.Now()
 		cancel()
 		<-done
-		if took := time.Since(begin); took > Epsilon {
-			t.Errorf("took %v, want at most %v", took, Epsilon)
+		if took := time.Since(begin); took > cleanupTimeout {
+			t.Errorf("took %v, want at most %v", took, cleanupTimeout)
 		}
 		if len(got) != 0 {
 			t.Errorf("got results %v, want none", got)
@@ -301,7 +301,7 @@ func TestOneStuckProbeDelaysNoOther(t *testing.T) {
 		w.outcome["good"] = Pass
 		build := func(s Spec) *Probe {
 			if s.Name == "stuck" {
-				return guarded(time.Second, func(context.Context) Answer { <-release; return Answer{} })
+				return guarded(time.Second, func(context.Context) Observation { <-release; return Observation{} })
 			}
 			return w.build(s)
 		}
@@ -325,13 +325,13 @@ func TestAHangIsKnownAfterFallIntervals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newService()
 		s := Spec{Name: "web", Kind: KindHTTP, Level: IsAlive, Interval: time.Second, Timeout: time.Second, Fall: 3, Rise: 2}
-		fold := NewFold([]Spec{s}, 0)
+		fold := NewTracker([]Spec{s}, 0)
 		var hungAt time.Time
 		w.outcome["web"] = Pass
 		ctx, cancel := context.WithCancel(t.Context())
 		r := newRunner([]Spec{s}, w.build, func(res Result) {
 			fold = fold.Add(res)
-			if v, _ := fold.Verdict(res.At); v == Hung && hungAt.IsZero() {
+			if v, _ := fold.Status(res.At); v == Hung && hungAt.IsZero() {
 				hungAt = res.At
 			}
 		}, time.Now)
@@ -383,14 +383,14 @@ func TestAServiceThatStartsBehindItsPortIsSpared(t *testing.T) {
 			ready := time.Now().Add(time.Minute + 1500*time.Millisecond)
 			spec := Spec{Name: "web", Kind: KindHTTP, Interval: 300 * time.Millisecond, Timeout: 250 * time.Millisecond, Fall: 3}
 			build := func(s Spec) *Probe {
-				return newProbe(s, func(ctx context.Context) Answer {
+				return newProbeWithCheck(s, func(ctx context.Context) Observation {
 					switch {
 					case asked.Add(1) == 1:
-						return say(before, "seen")
+						return observef(before, "seen")
 					case clock.Sleep(ctx, time.Until(ready)):
-						return say(Pass, "seen")
+						return observef(Pass, "seen")
 					}
-					return say(Timeout, "seen")
+					return observef(Timeout, "seen")
 				})
 			}
 			ctx, cancel := context.WithDeadline(t.Context(), ready.Add(time.Minute))

@@ -58,48 +58,48 @@ type Spec struct {
 	// It comes from the timing profile, and is zero for a probe with its own interval or fall.
 	FailureDelay time.Duration
 
-	Own bool // On has put the address of this node into Host or URL
+	UsesOwnAddress bool // On has put the address of this node into Host or URL
 }
 
 // Source returns who answers the probe; empty for an unknown kind.
 func (s Spec) Source() Source { return s.Kind.Type().Source }
 
-// SeesHang reports that the probe detects a service that runs and does not answer.
-func (s Spec) SeesHang() bool { return s.Source() == FromService || s.Source() == FromCommand }
+// DetectsHang reports that the probe detects a service that runs and does not answer.
+func (s Spec) DetectsHang() bool { return s.Source() == FromService || s.Source() == FromCommand }
 
 // OwnAddress stands in a host or URL for the address by which the other nodes reach the one that probes. A service that
 // listens there, and not on 127.0.0.1, has the same configuration for every node.
 const OwnAddress = "{address}"
 
-// ownHost matches a URL up to that host, which no parser takes for one. A login may stand before it.
-var ownHost = regexp.MustCompile(`^([^/]*//(?:[^/?#]*@)?)` + regexp.QuoteMeta(OwnAddress))
+// ownAddressURLPattern matches a URL up to that host, which no parser takes for one. A login may stand before it.
+var ownAddressURLPattern = regexp.MustCompile(`^([^/]*//(?:[^/?#]*@)?)` + regexp.QuoteMeta(OwnAddress))
 
-// On returns the probe as it runs on the node with that address.
-func (s Spec) On(address string) Spec {
-	s.Own = s.AskedHost() == OwnAddress
+// ForNode returns the probe as it runs on the node with that address.
+func (s Spec) ForNode(address string) Spec {
+	s.UsesOwnAddress = s.TargetHost() == OwnAddress
 	if s.Host == OwnAddress {
 		s.Host = address
 	}
 	if strings.Contains(address, ":") { // RFC 3986 section 3.2.2
 		address = "[" + address + "]"
 	}
-	if m := ownHost.FindStringSubmatch(s.URL); m != nil {
+	if m := ownAddressURLPattern.FindStringSubmatch(s.URL); m != nil {
 		s.URL = m[1] + address + s.URL[len(m[0]):]
 	}
 	return s
 }
 
-// host reads the machine to ask.
-func host(t *schema.Table, def string) string {
+// parseHost reads the machine to ask.
+func parseHost(t *schema.Table, def string) string {
 	if t.Value("host") == OwnAddress {
 		return OwnAddress
 	}
 	return schema.Host(t, "host", def)
 }
 
-// AskedHost returns the machine that the probe asks, which may be OwnAddress; empty: none, or the node itself.
-func (s Spec) AskedHost() string {
-	if ownHost.MatchString(s.URL) {
+// TargetHost returns the machine that the probe asks, which may be OwnAddress; empty: none, or the node itself.
+func (s Spec) TargetHost() string {
+	if ownAddressURLPattern.MatchString(s.URL) {
 		return OwnAddress
 	}
 	if u, err := url.Parse(s.URL); err == nil && s.URL != "" {
@@ -108,16 +108,16 @@ func (s Spec) AskedHost() string {
 	return s.Host
 }
 
-// AsksThisMachine reports whether the probe surely asks the node on which it runs. Any other host may be that one, too.
-func (s Spec) AsksThisMachine() bool {
-	host := s.AskedHost()
+// TargetsLocalNode reports whether the probe surely asks the node on which it runs. Any other host may be that one, too.
+func (s Spec) TargetsLocalNode() bool {
+	host := s.TargetHost()
 	at, err := netip.ParseAddr(host)
 	return host == OwnAddress || host == "localhost" || err == nil && at.IsLoopback()
 }
 
-// AskedPort returns the port that the probe asks; 0: none.
-func (s Spec) AskedPort() int {
-	u, err := url.Parse(s.On("127.0.0.1").URL)
+// TargetPort returns the port that the probe asks; 0: none.
+func (s Spec) TargetPort() int {
+	u, err := url.Parse(s.ForNode("127.0.0.1").URL)
 	if err != nil || s.URL == "" {
 		return s.Port
 	}
@@ -127,9 +127,9 @@ func (s Spec) AskedPort() int {
 	return map[string]int{"http": 80, "https": 443}[u.Scheme]
 }
 
-// Mark identifies what the probe asks and which answer it expects. Its name, interval and limits do not count. Nodes of
+// Fingerprint identifies what the probe asks and which answer it expects. Its name, interval and limits do not count. Nodes of
 // different versions compare it, so it leaves out the keys that are not set: one of them may not know them.
-func (s Spec) Mark() string {
+func (s Spec) Fingerprint() string {
 	s.Name, s.Level, s.Interval, s.Timeout, s.TimeoutMin, s.Fall, s.Rise, s.MaxLatency = "", "", 0, 0, 0, 0, 0, 0
 	h, unset := fnv.New64a(), schema.Properties(Spec{})
 	for i, p := range schema.Properties(s) {
@@ -146,8 +146,8 @@ type Outcome string
 // Passed reports that the check speaks for the service, if only with a warning.
 func (o Outcome) Passed() bool { return o == Pass || o == Warn }
 
-// answered reports that the service has responded in time, as wanted or not.
-func (o Outcome) answered() bool { return o.Passed() || o == Wrong }
+// isResponse reports that the service has responded in time, as wanted or not.
+func (o Outcome) isResponse() bool { return o.Passed() || o == Wrong }
 
 // Failed reports that the check speaks against the service.
 func (o Outcome) Failed() bool { return o == Wrong || o == Fail || o == Timeout }
@@ -173,16 +173,16 @@ type Result struct {
 	At      time.Time
 }
 
-// Verdict is the combined result of the probes.
-type Verdict string
+// Status is the combined result of the probes.
+type Status string
 
 const (
-	Unknown  Verdict = "unknown"
-	Starting Verdict = "starting" // not passed since the start, and still within its grace
-	Healthy  Verdict = "healthy"
-	Degraded Verdict = "degraded" // passes with warnings
-	Failing  Verdict = "failing"  // the newest check failed, and fall has not been reached
-	Unwell   Verdict = "unwell"   // it answers, but not as wanted
-	Hung     Verdict = "hung"     // it runs and does not answer
-	Dead     Verdict = "dead"     // it refuses connections, or its process is gone
+	Unknown   Status = "unknown"
+	Starting  Status = "starting" // not passed since the start, and still within its grace
+	Healthy   Status = "healthy"
+	Degraded  Status = "degraded" // passes with warnings
+	Failing   Status = "failing"  // the newest check failed, and fall has not been reached
+	Unhealthy Status = "unwell"   // it answers, but not as wanted
+	Hung      Status = "hung"     // it runs and does not answer
+	Dead      Status = "dead"     // it refuses connections, or its process is gone
 )

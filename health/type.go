@@ -10,17 +10,17 @@ import (
 
 // Type is the definition of one type of probe. Each has a file of its own.
 type Type struct {
-	Kind   Kind
-	Keys   []string // keys of [[group.resource.probe]] for this type; those of other types are refused
-	Target string   // what to check first when a probe has never passed
+	Kind         Kind
+	Keys         []string // keys of [[group.resource.probe]] for this type; those of other types are refused
+	SettingsHint string   // what to check first when a probe has never passed
 	// Defaults. A check that costs the service nothing is looks-alive; one that makes it work is is-alive. The operating
 	// system does not report a missing process by accident, but a network loses packets.
 	Level      Level
 	Fall, Rise int
 	Source     Source // who answers: it decides what a result proves
 	// Parse reads the keys. unit is that of the resource; empty: it has none.
-	Parse func(t *schema.Table, s *Spec, unit string)
-	Ask   func(s Spec, units Units) Asker // s is as Parse has made it
+	Parse    func(t *schema.Table, s *Spec, unit string)
+	NewCheck func(s Spec, units UnitStateFunc) CheckFunc // s is as Parse has made it
 }
 
 // Source is who answers a probe.
@@ -36,7 +36,7 @@ const (
 	// a command of the administrator: it may fail for other reasons than the service
 	FromCommand Source = "command"
 	// another host
-	FromElsewhere Source = "elsewhere"
+	FromOtherHost Source = "elsewhere"
 )
 
 // Types lists them in the order of docs/configuration.md.
@@ -58,11 +58,11 @@ func (k Kind) Type() Type {
 	return Type{}
 }
 
-// Asker runs one check. It should return when ctx ends, but need not.
-type Asker func(ctx context.Context) Answer
+// CheckFunc runs one check. It should return when ctx ends, but need not.
+type CheckFunc func(ctx context.Context) Observation
 
-// Answer is the result of one check, without its times.
-type Answer struct {
+// Observation is the result of one check, without its times.
+type Observation struct {
 	Outcome Outcome
 	Detail  string // the observation
 	Broken  bool   // the check itself cannot run; with Warn: the service lives, and no more could be seen
@@ -72,8 +72,8 @@ type Answer struct {
 func parseMaxLatency(t *schema.Table, timeout time.Duration) time.Duration {
 	d := t.Duration("max_latency", 0, schema.Positive)
 	if d > timeout {
-		t.Fault("max_latency", "a slow answer must still arrive in time: shorten max_latency or lengthen timeout",
-			"max_latency %s is longer than the timeout %s", schema.Human(d), schema.Human(timeout))
+		t.Errorf("max_latency", "a slow answer must still arrive in time: shorten max_latency or lengthen timeout",
+			"max_latency %s is longer than the timeout %s", schema.FormatDuration(d), schema.FormatDuration(timeout))
 	}
 	return d
 }

@@ -21,7 +21,7 @@ var addressType = Type{Kind: KindAddress, Keys: []string{"address", "interface",
 // readAddress reads a floating address with its prefix length.
 func readAddress(t *schema.Table) netip.Prefix {
 	const hint = `write it with its prefix length, like "10.0.0.5/24"`
-	s, ok := t.Required("address", "write the floating address with its prefix length, like \"10.0.0.5/24\"")
+	s, ok := t.RequiredStr("address", "write the floating address with its prefix length, like \"10.0.0.5/24\"")
 	if !ok {
 		return netip.Prefix{}
 	}
@@ -30,19 +30,19 @@ func readAddress(t *schema.Table) netip.Prefix {
 		before, _, slash := strings.Cut(s, "/")
 		switch a, err := netip.ParseAddr(before); {
 		case err != nil:
-			t.Fault("address", hint, "%s is not an IP address", schema.Show(s))
+			t.Errorf("address", hint, "%s is not an IP address", schema.FormatValue(s))
 		case a.Zone() != "":
-			t.Fault("address", `remove the zone and name the interface by interface = "eth0"`, "%s has a zone", schema.Show(s))
+			t.Errorf("address", `remove the zone and name the interface by interface = "eth0"`, "%s has a zone", schema.FormatValue(s))
 		case slash:
-			t.Fault("address", fmt.Sprintf("use /1 to /%d", a.BitLen()), "%s has a prefix length that does not exist",
-				schema.Show(s))
+			t.Errorf("address", fmt.Sprintf("use /1 to /%d", a.BitLen()), "%s has a prefix length that does not exist",
+				schema.FormatValue(s))
 		default:
-			t.Fault("address", hint, "%s has no prefix length", schema.Show(s))
+			t.Errorf("address", hint, "%s has no prefix length", schema.FormatValue(s))
 		}
 		return netip.Prefix{}
 	}
 	if reason, hint := prefixFault(p); reason != "" {
-		t.Fault("address", hint, "%v %s", p, reason)
+		t.Errorf("address", hint, "%v %s", p, reason)
 		return netip.Prefix{}
 	}
 	return p

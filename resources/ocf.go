@@ -38,10 +38,10 @@ var ocfType = Type{Kind: KindOCF, Keys: []string{"agent", "params", "secrets", "
 		StoppedInterval: time.Minute},
 	Parse: func(t *schema.Table, s *Spec) {
 		s.Agent = Agent{Name: agentName(t), Params: schema.Params(t.Sub("params"), "/etc/had/secrets"),
-			Secrets: t.Texts("secrets", schema.SecretParam), Level: t.Int("check_level", 0, 0, 1000)}
+			Secrets: t.StringMap("secrets", schema.ValidateSecretParam), Level: t.Int("check_level", 0, 0, 1000)}
 		for name := range s.Agent.Secrets {
 			if _, twice := s.Agent.Params[name]; twice {
-				t.Fault("secrets", "remove it from params", "%s is in secrets and in params", name)
+				t.Errorf("secrets", "remove it from params", "%s is in secrets and in params", name)
 			}
 		}
 		if floats(s.Agent.Name) {
@@ -52,14 +52,14 @@ var ocfType = Type{Kind: KindOCF, Keys: []string{"agent", "params", "secrets", "
 var agentPattern = regexp.MustCompile(`^[A-Za-z0-9_-]+:[A-Za-z0-9._-]+$`)
 
 func agentName(t *schema.Table) string {
-	name, ok := t.Required("agent", `name one of "hactl agent list", like "heartbeat:pgsql"`)
+	name, ok := t.RequiredStr("agent", `name one of "hactl agent list", like "heartbeat:pgsql"`)
 	name = strings.TrimPrefix(name, "ocf:") // as Pacemaker writes it
 	if ok && !schema.IsAbs(name) && !agentPattern.MatchString(name) {
 		hint := `write it like "heartbeat:pgsql", or the whole path of one of your own`
 		if agentPattern.MatchString("heartbeat:" + name) {
 			hint = fmt.Sprintf(`write "heartbeat:%s": the provider comes first`, name)
 		}
-		t.Fault("agent", hint, "%s is neither PROVIDER:TYPE nor an absolute path", schema.Show(name))
+		t.Errorf("agent", hint, "%s is neither PROVIDER:TYPE nor an absolute path", schema.FormatValue(name))
 	}
 	return name
 }
@@ -83,7 +83,7 @@ func (s *Spec) float(t *schema.Table) {
 	s.Kind, s.Agent, s.Tickle = KindAddress, Agent{}, true
 	for name := range p {
 		if !slices.Contains([]string{"ip", "ipv6addr", "cidr_netmask", "nic"}, name) {
-			t.Sub("params").Fault(name, "remove it", "had carries the address itself, and has no such setting")
+			t.Sub("params").Errorf(name, "remove it", "had carries the address itself, and has no such setting")
 		}
 	}
 	text := p["ip"] + p["ipv6addr"]
@@ -101,11 +101,11 @@ func (s *Spec) float(t *schema.Table) {
 	}
 	switch {
 	case err != nil && p["cidr_netmask"] == "":
-		t.Fault("params", "add cidr_netmask, like 24; or "+instead, "the address has no prefix length")
+		t.Errorf("params", "add cidr_netmask, like 24; or "+instead, "the address has no prefix length")
 	case err != nil:
-		t.Fault("params", instead, "%s is not an address with its prefix length", schema.Show(text))
+		t.Errorf("params", instead, "%s is not an address with its prefix length", schema.FormatValue(text))
 	case reason != "":
-		t.Fault("params", hint, "%v %s", prefix, reason)
+		t.Errorf("params", hint, "%v %s", prefix, reason)
 	}
 	s.Address, s.Interface = prefix, p["nic"]
 }

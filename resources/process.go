@@ -23,7 +23,7 @@ var stopSignals = []string{"SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP", "SIGUSR1", 
 // parseSurroundings reads the working directory, environment and user of a program.
 func (s *Spec) parseSurroundings(t *schema.Table) {
 	s.Dir = schema.Absolute(t, "dir")
-	s.Env = t.Texts("env", func(name, value string) (reason, hint string) {
+	s.Env = t.StringMap("env", func(name, value string) (reason, hint string) {
 		if name == "" || strings.ContainsAny(name, "=\x00") || strings.ContainsRune(value, 0) {
 			return "not an environment variable", `remove "=" and NUL characters`
 		}

@@ -14,9 +14,9 @@ var serviceType = Type{Kind: KindWindowsService, Keys: []string{"unit", "start",
 	Required: []string{"unit"},
 	Parse: func(t *schema.Table, s *Spec) {
 		const hint = `name the service, like "Tomcat10": Get-Service shows the names`
-		s.Unit, _ = t.Required("unit", hint)
+		s.Unit, _ = t.RequiredStr("unit", hint)
 		if strings.ContainsAny(s.Unit, "/\\\x00\n") { // CreateService refuses slashes
-			t.Fault("unit", hint, "%s is not the name of a service", schema.Show(s.Unit))
+			t.Errorf("unit", hint, "%s is not the name of a service", schema.FormatValue(s.Unit))
 		}
 		s.Start = schema.Arguments(t, "start", `["first", "second"]`)
 	}}

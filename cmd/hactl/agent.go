@@ -92,7 +92,7 @@ func (e *env) showAgent(ctx context.Context, name string) error {
 	var times []string
 	for _, action := range []string{"start", "stop", "monitor"} {
 		if d := m.Timeout(action); d > 0 {
-			times = append(times, action+" "+schema.Human(d))
+			times = append(times, action+" "+schema.FormatDuration(d))
 		}
 	}
 	e.printf("\nTime limits  %s\n\n[[group.resource]]\nname = \"service\"\ntype = \"ocf\"\nagent = %q\n",
@@ -104,9 +104,9 @@ func (e *env) showAgent(ctx context.Context, name string) error {
 }
 
 // agentsHere checks the agents of a configuration on this machine. Those that are not installed here are not checked.
-func agentsHere(ctx context.Context, c config.Cluster) (faults map[config.Name][]resources.AgentProblem,
+func agentsHere(ctx context.Context, c config.Cluster) (faults map[config.ResourceID][]resources.AgentProblem,
 	absent []string) {
-	faults = map[config.Name][]resources.AgentProblem{}
+	faults = map[config.ResourceID][]resources.AgentProblem{}
 	for _, g := range c.Groups {
 		for _, r := range g.Resources {
 			if r.Spec.Kind != resources.KindOCF {
@@ -116,7 +116,7 @@ func agentsHere(ctx context.Context, c config.Cluster) (faults map[config.Name][
 				absent = append(absent, r.Spec.Agent.Name)
 				continue
 			}
-			faults[config.Name{Group: g.Name, Resource: r.Name}] = ocf.Check(ctx, r.Spec.Agent)
+			faults[config.ResourceID{Group: g.Name, Resource: r.Name}] = ocf.Check(ctx, r.Spec.Agent)
 		}
 	}
 	return faults, absent

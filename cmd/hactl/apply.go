@@ -59,7 +59,7 @@ func (v *applyVerb) run(ctx context.Context) error {
 		}
 	}
 	// The leader checks again, against the existing nodes; this check finds a mistake without asking it.
-	if _, err := config.ParseCluster(v.File, text, config.Known{Hidden: true}); err != nil {
+	if _, err := config.ParseCluster(v.File, text, config.Environment{AllowHiddenSecrets: true}); err != nil {
 		if v.Text != "" {
 			return &localError{err: fmt.Errorf("%s does not fit this version: %w", v.File, err), code: api.CodeInvalid,
 				hint: "take it from `hactl config export`, correct it, and apply that file"}
@@ -122,7 +122,7 @@ func clusterOf(file string, layer lease.Layer) (config.Cluster, error) {
 	if err != nil {
 		return config.Cluster{}, fmt.Errorf("reading the configuration: %w", err)
 	}
-	c, err := config.ParseCluster(file, text, config.Known{KernelLease: layer, Hidden: true})
+	c, err := config.ParseCluster(file, text, config.Environment{KernelLease: layer, AllowHiddenSecrets: true})
 	if err != nil {
 		return config.Cluster{}, faulty(file, err)
 	}
@@ -131,7 +131,7 @@ func clusterOf(file string, layer lease.Layer) (config.Cluster, error) {
 
 // faulty shows all faults of a file.
 func faulty(file string, err error) error {
-	faults := schema.Faults(err)
+	faults := schema.Errors(err)
 	if len(faults) == 0 {
 		return err
 	}

@@ -264,7 +264,7 @@ func (v *bundleVerb) collect(ctx context.Context, c *api.Client, s *source) {
 	})
 	screen("cluster.toml", false, func(e *env) error {
 		f, err := c.Config(ctx)
-		text, _ := config.Publish(f.Text)
+		text, _ := config.Redact(f.Text)
 		s.values = secretsOf(f)
 		e.printf("%s", text)
 		return err
@@ -334,7 +334,7 @@ func (v *bundleVerb) localSecrets() (values []string) {
 // program may repeat one line of a value, or a login without its scheme.
 func secretsOf(f api.Config) (all []string) {
 	for _, c := range append(f.Former, f) {
-		_, values := config.Publish(c.Text)
+		_, values := config.Redact(c.Text)
 		for _, value := range append(values, fenceSecrets(c.Text)...) {
 			all = append(append(all, value), strings.Split(value, "\n")...)
 			if words := strings.Fields(value); len(words) == 2 {
@@ -347,7 +347,7 @@ func secretsOf(f api.Config) (all []string) {
 
 // fenceSecrets are the passwords of fence devices, as far as this machine has their files.
 func fenceSecrets(text string) (values []string) {
-	c, err := config.ParseCluster("cluster.toml", []byte(text), config.Known{InForce: true})
+	c, err := config.ParseCluster("cluster.toml", []byte(text), config.Environment{AlreadyApplied: true})
 	if err != nil {
 		return nil
 	}

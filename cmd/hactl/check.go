@@ -57,7 +57,7 @@ func (v *checkVerb) run(ctx context.Context) error {
 		}
 		c.Kind, c.Name, what = "node", n.Name, fmt.Sprintf("node %s, %s", n.Name, n.Role)
 	} else {
-		cl, err := config.ParseCluster(v.File, text, config.Known{Nodes: v.nodes(), Hidden: true})
+		cl, err := config.ParseCluster(v.File, text, config.Environment{NodeAddresses: v.nodes(), AllowHiddenSecrets: true})
 		if err != nil {
 			return faulty(v.File, err)
 		}
@@ -114,11 +114,11 @@ func (v *checkVerb) ask(ctx context.Context, name, theText string) (alone string
 // alone checks with what this machine has: its OCF agents, and whether a watchdog guards it. The other owners are
 // taken to be set up like this one.
 func (v *checkVerb) alone(ctx context.Context, text []byte, c config.Cluster) (absent []string, err error) {
-	known := config.Known{Nodes: v.nodes(), Hidden: true}
-	known.Agents, absent = agentsHere(ctx, c)
+	known := config.Environment{NodeAddresses: v.nodes(), AllowHiddenSecrets: true}
+	known.AgentErrors, absent = agentsHere(ctx, c)
 	if n, err := config.LoadNode(v.Config); err != nil || n.Watchdog.Mode == watchdog.Off {
-		if known.Unguarded = c.Nodes; len(c.Nodes)+len(c.Fences) == 0 { // else a device may be for each of them
-			known.Unguarded = []string{"its owner"}
+		if known.WithoutWatchdog = c.Nodes; len(c.Nodes)+len(c.Fences) == 0 { // else a device may be for each of them
+			known.WithoutWatchdog = []string{"its owner"}
 		}
 	}
 	_, err = config.ParseCluster(v.File, text, known)

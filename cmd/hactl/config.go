@@ -153,7 +153,7 @@ func differences(from, to api.Config) []string {
 	var parsed [2]config.Cluster
 	for i, f := range []api.Config{from, to} {
 		var err error
-		if parsed[i], err = config.ParseCluster("cluster.toml", []byte(f.Text), config.Known{InForce: true}); err != nil {
+		if parsed[i], err = config.ParseCluster("cluster.toml", []byte(f.Text), config.Environment{AlreadyApplied: true}); err != nil {
 			return []string{fmt.Sprintf("this hactl cannot read configuration %d", f.Version)}
 		}
 	}

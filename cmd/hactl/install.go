@@ -82,7 +82,7 @@ func placeOf(c *cli.Context) (place, error) {
 	p := place{Dir: dir, Node: n, Instance: c.String("instance")}
 	p.Start = !c.Bool("no-start") && p.config() == config.InstanceFile(p.Instance)
 	if _, err := config.ParseNode(p.config(), n.Encode()); err != nil {
-		f := schema.Faults(err)
+		f := schema.Errors(err)
 		if len(f) == 0 {
 			return place{}, err
 		}

@@ -385,7 +385,7 @@ func (v *forceVerb) rejoinTokens(ctx context.Context, nodes []string) map[string
 // whenGroupsStart describes how long a newly started agent waits before it takes over the groups of lost nodes.
 func whenGroupsStart(st cluster.State) string {
 	const expired = "when the old leases have expired"
-	c, err := config.Applied(st)
+	c, err := config.ParseApplied(st)
 	if err != nil {
 		return expired
 	}

@@ -194,6 +194,6 @@ func (v *renderVerb) cluster(ctx context.Context) (config.Cluster, []string, err
 		nodes = append(nodes, n.Name)
 		v.Hosts[n.Name] = cmp.Or(v.Hosts[n.Name], firstHost(n.Addresses))
 	}
-	c, err := config.ParseCluster("cluster.toml", []byte(all[0].Text), config.Known{InForce: true, Hidden: true})
+	c, err := config.ParseCluster("cluster.toml", []byte(all[0].Text), config.Environment{AlreadyApplied: true, AllowHiddenSecrets: true})
 	return c, nodes, err
 }

@@ -149,7 +149,7 @@ func (v *timingVerb) timing(ctx context.Context) (t lease.Timing, groups []confi
 	if err != nil || f.Version == 0 {
 		return st.Timing, nil, slower, err
 	}
-	parsed, err := config.ParseCluster("cluster.toml", []byte(f.Text), config.Known{InForce: true})
+	parsed, err := config.ParseCluster("cluster.toml", []byte(f.Text), config.Environment{AlreadyApplied: true})
 	return st.Timing, parsed.Groups, slower, err
 }
 
@@ -195,13 +195,13 @@ func loadOf(g config.Group, given api.Load) (l api.Load, assumes string, hangs b
 			continue
 		}
 		if r.RunOn == cluster.RunOnOwner {
-			l.Cold, l.Hung = true, max(l.Hung, r.Hung)
+			l.Cold, l.Hung = true, max(l.Hung, r.HungTimeout)
 			if r.Exclusive {
 				l.StopBudget = max(l.StopBudget, r.StopBudget)
 			}
 		}
 		// the fastest probe of each service, and of these the slowest
-		probes := slices.DeleteFunc(slices.Clone(r.Probes), func(p health.Spec) bool { return !p.SeesHang() })
+		probes := slices.DeleteFunc(slices.Clone(r.Probes), func(p health.Spec) bool { return !p.DetectsHang() })
 		if len(probes) == 0 {
 			continue
 		}

@@ -32,8 +32,8 @@ func TestApplyDecidesWhichKernelLeaseCounts(t *testing.T) {
 	inForceNow := func(want lease.Layer) {
 		t.Helper()
 		st := d.raft.State()
-		c, err := config.Applied(st)
-		got := config.LayerInForce(st)
+		c, err := config.ParseApplied(st)
+		got := config.AppliedLayer(st)
 		if err != nil || got != want || c.Timing.Layer != want || st.Policy.NeedsGate != (want == lease.Gate) {
 			t.Fatalf("in force: %s, timing %s, needs the gate %v (%v), want %s", got, c.Timing.Layer, st.Policy.NeedsGate, err,
 				want)

@@ -12,7 +12,7 @@ import (
 func (n *Node) buildBalancers() {
 	n.balancers = balancer.New(balancer.Config{Node: n.id.Name, Clock: n.clock, Log: n.Log,
 		Leads: func() bool { return leads(n.controller)() }, News: func() { n.controller.Kick() },
-		Behind: func(port int) []string { return n.told.cluster().Behind(port) },
+		Behind: func(port int) []string { return n.told.cluster().GroupsOnPort(port) },
 		Healthy: func(node string, port int) bool {
 			silent, said, _, _ := n.controller.Alive()
 			last, seen := silent[node]
@@ -30,7 +30,7 @@ func (n *Node) buildBalancers() {
 
 // isHealthyAtPort reports that a service runs on a node whose probes of a port pass. Ready is also true of what need not run.
 func isHealthyAtPort(c config.Cluster, port int, r cluster.Report) bool {
-	return slices.ContainsFunc(c.Answering(port), func(n config.Name) bool {
+	return slices.ContainsFunc(c.ResourcesOnPort(port), func(n config.ResourceID) bool {
 		res := r.Groups[n.Group].Resources[n.Resource]
 		return res.State == cluster.StateOnline && res.Verdict == cluster.VerdictHealthy
 	})
@@ -41,13 +41,13 @@ func isHealthyAtPort(c config.Cluster, port int, r cluster.Report) bool {
 // users would lose their sessions, and make the next one slow.
 func balancerCondition(c config.Cluster, port int, node string, r cluster.Report,
 	maintenance cluster.Maintenances) balancer.Condition {
-	switch behind := c.Behind(port); {
+	switch behind := c.GroupsOnPort(port); {
 	case areGroupsReady(r, behind):
 		return balancer.Ready
 	case len(behind) == 0:
 		return balancer.Unknown
 	}
-	for _, n := range c.Answering(port) {
+	for _, n := range c.ResourcesOnPort(port) {
 		res := r.Groups[n.Group].Resources[n.Resource]
 		if (res.Wrong || res.Verdict == cluster.VerdictStarting) && maintenance.Of(n.Group, n.Resource, node) == nil {
 			return balancer.Unwell

@@ -17,13 +17,13 @@ func TestOneBrokenApplicationKeepsNoOtherOneOutOfTheBalancer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := config.ParseCluster(file, text, config.Known{})
+	c, err := config.ParseCluster(file, text, config.Environment{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	r := cluster.Report{Groups: map[string]cluster.GroupReport{"selfservice": {Ready: true}, "operator": {}}}
 	for port, want := range map[int]bool{8009: true, 8019: false, 8443: false} {
-		if got := areGroupsReady(r, c.Behind(port)); got != want {
+		if got := areGroupsReady(r, c.GroupsOnPort(port)); got != want {
 			t.Errorf("port %d gets requests: %v", port, got)
 		}
 	}
@@ -40,7 +40,7 @@ standby = "hot"
 resource = [
   { name = "tomcat", type = "systemd", unit = "t", run_on = "every-node", probe = [{ type = "ajp", port = 8009 }] },
   { name = "httpd", type = "systemd", unit = "h", run_on = "every-node" },
-]`), config.Known{})
+]`), config.Environment{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -126,7 +126,7 @@ func isUnreachable(err error) bool {
 
 // virtualIPInUse reports whether another machine answers for a virtual IP of the cluster.
 func (g *bootGuard) virtualIPInUse(ctx context.Context) bool {
-	c, err := config.Applied(g.n.raft.State())
+	c, err := config.ParseApplied(g.n.raft.State())
 	if err != nil {
 		return false // this node cannot start anything either
 	}

@@ -166,7 +166,7 @@ func (n *Node) openActor(begun time.Time, times *heartbeat.TimingStore, devices 
 // configure passes a new configuration to the parts beside the actor. c is nil if this agent cannot read it.
 func configure(n *Node, devices *controller.Devices, clients *reachabilityMonitor, st cluster.State, c *config.Cluster) {
 	if c == nil { // this node may lead all the same, and then no other one sends messages
-		n.notifier.Configure(config.Receivers(st))
+		n.notifier.Configure(config.AppliedReceivers(st))
 		return
 	}
 	if n.id.Role != cluster.RoleWitness { // a witness never leads
@@ -198,7 +198,7 @@ func (n *Node) newRunners(steps *stepQueue, addresses *vipSet) *runner.Set {
 	runners := runner.NewSet(runner.SetConfig{Node: n.id.Name, Host: n.Config.Addresses[0],
 		StateDir: filepath.Join(n.Config.DataDir, "resources"),
 		RunDir:   filepath.Join(filepath.Dir(n.Config.Socket), "resources"), Log: n.Log, Clock: n.clock, Wake: n.waker.Wake,
-		Until: n.leases.Expiry, Record: steps.add, Parse: config.Applied, Address: addresses.newDriver})
+		Until: n.leases.Expiry, Record: steps.add, Parse: config.ParseApplied, Address: addresses.newDriver})
 	runners.Probed = []runner.Probed{n.diagnostics.Note}
 	runners.Examiner = diagnostics.New(n.Config.DataDir, isDiskAlmostFull, n.Log)
 	return runners

@@ -43,7 +43,7 @@ type clientEndpoint struct{ group, addr string }
 func (o *reachabilityMonitor) configure(c config.Cluster) {
 	var all []clientEndpoint
 	for _, g := range c.Groups {
-		for _, r := range g.Needed() {
+		for _, r := range g.EssentialResources() {
 			if virtualIP := r.Spec.Address.Addr(); virtualIP.IsValid() {
 				all = append(all, clientEndpoints(g, virtualIP)...)
 			}
@@ -53,9 +53,9 @@ func (o *reachabilityMonitor) configure(c config.Cluster) {
 }
 
 func clientEndpoints(g config.Group, virtualIP netip.Addr) (out []clientEndpoint) {
-	for _, r := range g.Needed() {
+	for _, r := range g.EssentialResources() {
 		for _, p := range r.Probes {
-			at := clientEndpoint{g.Name, netip.AddrPortFrom(virtualIP, uint16(p.AskedPort())).String()}
+			at := clientEndpoint{g.Name, netip.AddrPortFrom(virtualIP, uint16(p.TargetPort())).String()}
 			if isWebProbe(p) && probesOwnNode(p, virtualIP) && !slices.Contains(out, at) {
 				out = append(out, at)
 			}
@@ -70,8 +70,8 @@ func isWebProbe(p health.Spec) bool { return p.URL != "" || p.Kind == health.Kin
 
 // probesOwnNode reports whether a probe asks the node itself.
 func probesOwnNode(p health.Spec, virtualIP netip.Addr) bool {
-	at, err := netip.ParseAddr(p.AskedHost())
-	return p.AsksThisMachine() || err == nil && at == virtualIP
+	at, err := netip.ParseAddr(p.TargetHost())
+	return p.TargetsLocalNode() || err == nil && at == virtualIP
 }
 
 // run tries until ctx ends.

@@ -129,7 +129,7 @@ resource = [
   {name = "exporter", type = "systemd", unit = "b", restart_action = "none", probe = [{type = "ajp", port = 9100}]},
   {name = "vip", type = "address", address = "10.0.0.5/24"},
   {name = "extra", type = "address", address = "10.0.1.5/24", restart_action = "none"},
-]`), config.Known{})
+]`), config.Environment{})
 	if err != nil {
 		t.Fatal(err)
 	}

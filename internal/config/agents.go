@@ -11,15 +11,15 @@ import (
 )
 
 // checkAgents reports what no possible owner can run of the resources of agents, by the names of group and resource.
-func checkAgents(groups []*parsedGroup, faults map[Name][]resources.AgentProblem) {
+func checkAgents(groups []*parsedGroup, errs map[ResourceID][]resources.AgentProblem) {
 	for _, p := range groups {
 		for _, r := range p.resources {
-			for _, f := range faults[Name{p.g.Name, r.r.Name}] {
-				t, key := r.t, f.Key
+			for _, f := range errs[ResourceID{p.group.Name, r.resource.Name}] {
+				t, key := r.table, f.Key
 				if f.Param != "" {
 					t, key = t.Sub(f.Key), f.Param
 				}
-				t.Fault(key, f.Hint, "%s", f.Reason)
+				t.Errorf(key, f.Hint, "%s", f.Reason)
 			}
 		}
 	}
@@ -38,73 +38,73 @@ func agentType(a resources.Agent) string { return a.Name[strings.LastIndexAny(a.
 // resource-agents, because the rules for these agents apply by name.
 func checkAgentNames(p *parsedGroup) {
 	for _, r := range p.resources {
-		agent := r.r.Spec.Agent
+		agent := r.resource.Spec.Agent
 		if _, kind, stock := strings.Cut(path.Clean(agent.Name), "/ocf/resource.d/heartbeat/"); stock {
-			r.t.Fault("agent", `write "heartbeat:`+kind+`"`, "a path is for agents of your own")
+			r.table.Errorf("agent", `write "heartbeat:`+kind+`"`, "a path is for agents of your own")
 		} else if slices.Contains(addressAgents, agentType(agent)) {
-			r.t.Fault("agent", `use type = "address" on a layer 2 network, or a load balancer in a cloud`,
+			r.table.Errorf("agent", `use type = "address" on a layer 2 network, or a load balancer in a cloud`,
 				"%s adds an IP address that does not expire with the lease, so two nodes could answer for it", agent.Name)
 		}
 	}
 }
 
-// onDevice are the agents whose resource is on a device that several machines reach. Two that write to it destroy it.
+// deviceParamByAgent are the agents whose resource is on a device that several machines reach. Two that write to it destroy it.
 // Each has the parameter that names the device.
-var onDevice = map[string]string{"Filesystem": "device", "LVM": "volgrpname", "LVM-activate": "vgname", "ZFS": "pool",
+var deviceParamByAgent = map[string]string{"Filesystem": "device", "LVM": "volgrpname", "LVM-activate": "vgname", "ZFS": "pool",
 	"Raid1": "raiddev", "mdraid": "md_dev"}
 
-// ownServer are the file systems that a server shares out, or that are on no device.
-var ownServer = []string{"nfs", "nfs4", "cifs", "smbfs", "smb3", "glusterfs", "ceph", "tmpfs", "overlay",
+// devicelessFilesystems are the file systems that a server shares out, or that are on no device.
+var devicelessFilesystems = []string{"nfs", "nfs4", "cifs", "smbfs", "smb3", "glusterfs", "ceph", "tmpfs", "overlay",
 	"none", "bind", "efs", "aznfs", "lustre", "sshfs", "fuse.sshfs", "cvfs"}
 
 // Device names what a resource writes to, if that is a device. A copy of such an agent counts, too, if it has kept its
 // name.
 func (r Resource) Device() (name string, uses bool) {
 	a := r.Spec.Agent
-	param, uses := onDevice[agentType(a)]
-	return a.Params[param], uses && !slices.Contains(ownServer, a.Params["fstype"]) &&
+	param, uses := deviceParamByAgent[agentType(a)]
+	return a.Params[param], uses && !slices.Contains(devicelessFilesystems, a.Params["fstype"]) &&
 		!slices.Contains(strings.Split(a.Params["options"], ","), "bind")
 }
 
-// checkDevicesOnce reports a device that two nodes would use at once, unless the file says that they may.
-func checkDevicesOnce(groups []*parsedGroup) {
+// checkConcurrentDeviceUse reports a device that two nodes would use at once, unless the file says that they may.
+func checkConcurrentDeviceUse(groups []*parsedGroup) {
 	const unless = "; only if each node has a device of its own, or the file system is made for that, " +
 		"add exclusive = false"
 	users, shared := map[string]string{}, map[string]bool{} // by device
 	for _, p := range groups {
 		for _, r := range p.resources {
-			device, uses := r.r.Device()
-			shares := r.t.Has("exclusive") && !r.r.Exclusive
+			device, uses := r.resource.Device()
+			shares := r.table.Has("exclusive") && !r.resource.Exclusive
 			switch other := users[device]; {
 			case !uses:
-			case r.r.RunOn == cluster.RunOnEveryNode && !shares:
-				r.t.Fault("run_on", "remove it"+unless, "all nodes would write to the device at once, which destroys its data")
-			case device != "" && other != "" && other != p.g.Name && !(shares && shared[device]):
-				r.t.Fault("params", "use it in one group"+unless+" to both",
+			case r.resource.RunOn == cluster.RunOnEveryNode && !shares:
+				r.table.Errorf("run_on", "remove it"+unless, "all nodes would write to the device at once, which destroys its data")
+			case device != "" && other != "" && other != p.group.Name && !(shares && shared[device]):
+				r.table.Errorf("params", "use it in one group"+unless+" to both",
 					"group %s has the device %s, too: two nodes would write to it", other, device)
 			default:
-				users[device], shared[device] = p.g.Name, shares
+				users[device], shared[device] = p.group.Name, shares
 			}
 		}
 	}
 }
 
-// checkSharedDevices reports shared devices on nodes with neither a fence device nor a watchdog. A file system may
+// checkSharedDevicesAreFenced reports shared devices on nodes with neither a fence device nor a watchdog. A file system may
 // refuse to be unmounted, and a frozen node writes its buffers when it wakes up.
-func checkSharedDevices(groups []*parsedGroup, policy fence.Policy, devices []*parsedFence, unguarded []string) {
+func checkSharedDevicesAreFenced(groups []*parsedGroup, policy fence.Policy, devices []*parsedFence, unguarded []string) {
 	left := slices.DeleteFunc(slices.Clone(unguarded), func(node string) bool {
 		return policy != fence.Never && slices.ContainsFunc(devices, func(p *parsedFence) bool {
-			_, ok := p.d.Nodes[node]
+			_, ok := p.device.Nodes[node]
 			return ok
 		})
 	})
 	for _, p := range groups {
 		for _, r := range p.resources {
 			open := slices.DeleteFunc(slices.Clone(left), func(node string) bool {
-				return len(r.r.Owners) > 0 && !slices.Contains(r.r.Owners, node)
+				return len(r.resource.PossibleOwners) > 0 && !slices.Contains(r.resource.PossibleOwners, node)
 			})
-			if _, uses := r.r.Device(); uses && r.r.Exclusive && len(open) > 0 {
-				r.t.Fault("agent",
+			if _, uses := r.resource.Device(); uses && r.resource.Exclusive && len(open) > 0 {
+				r.table.Errorf("agent",
 					`add a [[fence]] for it, or write [watchdog] mode = "required" into its had.toml and restart had`,
 					"nothing stops %s from writing to the shared device after its lease", strings.Join(open, " and "))
 			}

@@ -55,7 +55,7 @@ func TestASharedDeviceNeedsSomethingThatEndsItsNode(t *testing.T) {
 		if strings.Contains(text, "every-node") {
 			text = strings.Replace(text, `name = "db"`, "name = \"db\"\nstandby = \"hot\"", 1)
 		}
-		_, err := ParseCluster("x.toml", []byte(text), Known{Unguarded: c.unguarded})
+		_, err := ParseCluster("x.toml", []byte(text), Environment{WithoutWatchdog: c.unguarded})
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: %v, want %q", name, err, c.want)
 		}
@@ -63,7 +63,7 @@ func TestASharedDeviceNeedsSomethingThatEndsItsNode(t *testing.T) {
 }
 
 func TestWhatNodesSayOfAnAgentHasItsLine(t *testing.T) {
-	_, err := ParseCluster("x.toml", []byte(onDisk), Known{Agents: map[Name][]resources.AgentProblem{{"db", "disk"}: {
+	_, err := ParseCluster("x.toml", []byte(onDisk), Environment{AgentErrors: map[ResourceID][]resources.AgentProblem{{"db", "disk"}: {
 		{Key: "params", Param: "device", Reason: "is wrong", Hint: "fix it"}, {Key: "agent", Reason: "is absent",
 			Hint: "install it"}}}})
 	want := "x.toml:12: group.resource.agent: is absent: install it\n" +
@@ -104,10 +104,10 @@ params = { ip = "10.0.0.5", cidr_netmask = "255.255.254.0", nic = "eth1" }
 func TestAnInstalledAgentIsNotNamedByItsPath(t *testing.T) {
 	for _, path := range []string{"/usr/lib/ocf/resource.d/heartbeat/IPaddr2", "/lib/ocf/resource.d/heartbeat//IPaddr2"} {
 		text := []byte(strings.Replace(onDisk, "heartbeat:Filesystem", path, 1))
-		if _, err := ParseCluster("x.toml", text, Known{}); !strings.Contains(fmt.Sprint(err), `write "heartbeat:IPaddr2"`) {
+		if _, err := ParseCluster("x.toml", text, Environment{}); !strings.Contains(fmt.Sprint(err), `write "heartbeat:IPaddr2"`) {
 			t.Errorf("%s: %v", path, err)
 		}
-		if _, err := ParseCluster("x.toml", text, Known{InForce: true}); err != nil {
+		if _, err := ParseCluster("x.toml", text, Environment{AlreadyApplied: true}); err != nil {
 			t.Errorf("%s, in force: %v", path, err)
 		}
 	}
@@ -122,7 +122,7 @@ func TestOCFAgentsThatAddAnIPAddressAreRefused(t *testing.T) {
 		"heartbeat:gcp-vpc-move-route": true, "heartbeat:awsvip": false, "heartbeat:pgsql": false,
 	} {
 		text := strings.Replace(onDisk, "heartbeat:Filesystem", agent, 1)
-		_, err := ParseCluster("x.toml", []byte(text), Known{})
+		_, err := ParseCluster("x.toml", []byte(text), Environment{})
 		if (err != nil) != refused || refused && !strings.HasPrefix(err.Error(), "x.toml:12: group.resource.agent: ") {
 			t.Errorf("%s: got %v, want refused = %t", agent, err, refused)
 		}

@@ -9,7 +9,7 @@ import (
 
 // A state from before there was a choice means the address lifetime.
 func TestAnOldStateMeansTheAddressLifetime(t *testing.T) {
-	c, err := Applied(cluster.State{Configured: cluster.Configured{ConfigText: "name = \"lab\"\n"}})
+	c, err := ParseApplied(cluster.State{Configured: cluster.Configured{ConfigText: "name = \"lab\"\n"}})
 	if err != nil || c.Timing.Layer != lease.Address {
 		t.Errorf("%s, %v", c.Timing.Layer, err)
 	}
@@ -20,7 +20,7 @@ func TestReceiversAreReadFromAConfigurationOfALaterVersion(t *testing.T) {
 future = 1
 notify = [{ name = "new", type = "pigeon" }, { name = "ops", type = "webhook", url = "https://example.org/" }]
 `}}
-	if got := Receivers(st); len(got) != 1 || got[0].Name != "ops" {
+	if got := AppliedReceivers(st); len(got) != 1 || got[0].Name != "ops" {
 		t.Errorf("%+v", got)
 	}
 }

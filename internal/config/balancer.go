@@ -15,44 +15,44 @@ const passwordSecret = "password"
 
 // parsedBalancer is a [[balancer]] with its position in the file.
 type parsedBalancer struct {
-	t *schema.Table
-	b balancer.Balancer
+	table    *schema.Table
+	balancer balancer.Balancer
 }
 
 func parseBalancer(t *schema.Table) *parsedBalancer {
 	const example = `["https://web1.example.org/jk-status"]`
-	p := &parsedBalancer{t: t}
-	b := &p.b
+	p := &parsedBalancer{table: t}
+	b := &p.balancer
 	b.Name = parseName(t, "balancer")
 	urls := t.List("url", example)
 	for _, e := range urls {
 		u, err := url.Parse(e.Value)
 		switch {
 		case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "":
-			t.FaultAt(e.Line, "url", "write it like "+example, "%s is not the address of a web server", schema.Show(e.Value))
+			t.ErrorfAt(e.Line, "url", "write it like "+example, "%s is not the address of a web server", schema.FormatValue(e.Value))
 		case u.User != nil:
-			t.FaultAt(e.Line, "url", `use username = "had" and secrets = { password = "/etc/had/balancer/password" }`,
+			t.ErrorfAt(e.Line, "url", `use username = "had" and secrets = { password = "/etc/had/balancer/password" }`,
 				"this file is shown and copied in clear text")
 		case t.Has("ca_file") && u.Scheme != "https":
-			t.FaultAt(e.Line, "url", "use https, or remove ca_file", "ca_file applies to https only")
+			t.ErrorfAt(e.Line, "url", "use https, or remove ca_file", "ca_file applies to https only")
 		}
 	}
-	if b.URLs = schema.Values(urls); !t.Has("url") || t.Empty("url") {
-		t.Fault("url", "write it like "+example, "name the status page of each web server")
+	if b.URLs = schema.Values(urls); !t.Has("url") || t.IsEmptyArray("url") {
+		t.Errorf("url", "write it like "+example, "name the status page of each web server")
 	}
 	b.Access.Username = t.Str("username", "")
-	b.Access.PasswordFile = t.Texts("secrets", func(name, path string) (reason, hint string) {
+	b.Access.PasswordFile = t.StringMap("secrets", func(name, path string) (reason, hint string) {
 		if name != passwordSecret {
-			return schema.Show(name) + " is not used", "the only secret here is called " + passwordSecret
+			return schema.FormatValue(name) + " is not used", "the only secret here is called " + passwordSecret
 		}
-		return notifySecretFault(name, path)
+		return validateSecretFile(name, path)
 	})[passwordSecret]
 	if (b.Access.Username == "") != (b.Access.PasswordFile == "") {
-		t.Fault("username", `write both: username = "had" and secrets = { password = "/etc/had/balancer/password" }`,
+		t.Errorf("username", `write both: username = "had" and secrets = { password = "/etc/had/balancer/password" }`,
 			"a login needs a name and a password")
 	}
 	b.Access.CAFile = schema.Absolute(t, "ca_file")
-	b.Members = t.Texts("members", func(_, member string) (reason, hint string) {
+	b.Members = t.StringMap("members", func(_, member string) (reason, hint string) {
 		if member == "" {
 			return "the name is empty", "write the name or the route of its member"
 		}
@@ -62,7 +62,7 @@ func parseBalancer(t *schema.Table) *parsedBalancer {
 	b.Quiet = t.Duration("quiet", balancer.DefaultQuiet, 0)
 	b.Requests = t.Duration("requests", balancer.DefaultRequests, 0)
 	b.Busy = t.Int("busy", 0, 0, 1_000_000)
-	t.Done()
+	t.RejectUnknownKeys()
 	return p
 }
 
@@ -70,49 +70,49 @@ func parseBalancer(t *schema.Table) *parsedBalancer {
 func checkBalancers(all []*parsedBalancer, owners roster) {
 	names, urls := map[string]bool{}, map[string]string{}
 	for _, p := range all {
-		checkTwice(p.t, "there are two balancers", p.b.Name, names)
-		for _, u := range p.b.URLs {
+		checkUniqueName(p.table, "there are two balancers", p.balancer.Name, names)
+		for _, u := range p.balancer.URLs {
 			if other, ok := urls[u]; ok {
-				p.t.Fault("url", "name each page once", "%s is also a page of balancer %s", u, other)
+				p.table.Errorf("url", "name each page once", "%s is also a page of balancer %s", u, other)
 			}
-			urls[u] = p.b.Name
+			urls[u] = p.balancer.Name
 		}
-		for _, node := range slices.Sorted(maps.Keys(p.b.Members)) {
-			owners.check(p.t, "members", []schema.Elem{{Value: node, Line: p.t.Line("members")}})
+		for _, node := range slices.Sorted(maps.Keys(p.balancer.Members)) {
+			owners.checkOwnerNames(p.table, "members", []schema.Elem{{Value: node, Line: p.table.Line("members")}})
 		}
 	}
 }
 
-// Behind are the groups whose services answer at a port, as far as their probes ask it.
-func (c Cluster) Behind(port int) (groups []string) {
-	for _, n := range c.Answering(port) {
+// GroupsOnPort are the groups whose services answer at a port, as far as their probes ask it.
+func (c Cluster) GroupsOnPort(port int) (groups []string) {
+	for _, n := range c.ResourcesOnPort(port) {
 		groups = append(groups, n.Group)
 	}
 	return slices.Compact(groups)
 }
 
-// Answering are these services, in the order of the file.
-func (c Cluster) Answering(port int) (all []Name) {
+// ResourcesOnPort are these services, in the order of the file.
+func (c Cluster) ResourcesOnPort(port int) (all []ResourceID) {
 	for _, g := range c.Groups {
 		for _, r := range g.Resources {
-			if slices.ContainsFunc(r.Probes, func(p health.Spec) bool { return port != 0 && p.AskedPort() == port }) {
-				all = append(all, Name{g.Name, r.Name})
+			if slices.ContainsFunc(r.Probes, func(p health.Spec) bool { return port != 0 && p.TargetPort() == port }) {
+				all = append(all, ResourceID{g.Name, r.Name})
 			}
 		}
 	}
 	return all
 }
 
-func balancerFact(b balancer.Balancer) fact {
-	return fact{scope: "balancer " + b.Name, what: " (" + schema.Words(b.URLs) + ")", properties: []schema.Property{
-		{Name: "url", Value: schema.Words(b.URLs)},
+func flattenBalancer(b balancer.Balancer) diffObject {
+	return diffObject{scope: "balancer " + b.Name, summary: " (" + schema.FormatList(b.URLs) + ")", properties: []schema.Property{
+		{Name: "url", Value: schema.FormatList(b.URLs)},
 		{Name: "username", Value: b.Access.Username},
 		{Name: "password", Value: b.Access.PasswordFile},
 		{Name: "ca_file", Value: b.Access.CAFile},
-		{Name: "members", Value: schema.Pairs(b.Members)},
-		{Name: "sessions", Value: schema.Human(b.Sessions)},
-		{Name: "quiet", Value: schema.Human(b.Quiet)},
-		{Name: "requests", Value: schema.Human(b.Requests)},
-		{Name: "busy", Value: schema.Show(int64(b.Busy))},
+		{Name: "members", Value: schema.FormatMap(b.Members)},
+		{Name: "sessions", Value: schema.FormatDuration(b.Sessions)},
+		{Name: "quiet", Value: schema.FormatDuration(b.Quiet)},
+		{Name: "requests", Value: schema.FormatDuration(b.Requests)},
+		{Name: "busy", Value: schema.FormatValue(int64(b.Busy))},
 	}}
 }

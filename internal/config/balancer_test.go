@@ -20,7 +20,7 @@ func TestAPortTellsWhichGroupsServeThere(t *testing.T) {
 		c.Groups = append(c.Groups, g)
 	}
 	for port, want := range map[int][]string{8009: {"selfservice"}, 8019: {"operator"}, 443: {"site"}, 80: nil, 0: nil} {
-		if got := c.Behind(port); !slices.Equal(got, want) {
+		if got := c.GroupsOnPort(port); !slices.Equal(got, want) {
 			t.Errorf("port %d: %q, want %q", port, got, want)
 		}
 	}

@@ -20,15 +20,15 @@ const (
 	defaultRetryPeriod       = time.Hour
 	defaultPriority          = 2000
 
-	defaultRestartThreshold = 1
-	defaultRestartPeriod    = 15 * time.Minute
-	defaultRestartDelay     = 500 * time.Millisecond
-	defaultPendingTimeout   = 3 * time.Minute
-	defaultDeadlockTimeout  = 30 * time.Second
-	defaultHungTimeout      = 30 * time.Second
-	defaultStopBudget       = time.Second
-	defaultLooksAlive       = time.Second
-	defaultIsAlive          = 5 * time.Second
+	defaultRestartThreshold   = 1
+	defaultRestartPeriod      = 15 * time.Minute
+	defaultRestartDelay       = 500 * time.Millisecond
+	defaultPendingTimeout     = 3 * time.Minute
+	defaultDeadlockTimeout    = 30 * time.Second
+	defaultHungTimeout        = 30 * time.Second
+	defaultStopBudget         = time.Second
+	defaultLooksAliveInterval = time.Second
+	defaultIsAliveInterval    = 5 * time.Second
 
 	defaultProbeTimeout = time.Second // or the interval, when that is shorter
 
@@ -40,61 +40,61 @@ const (
 
 // ParseCluster reads the text of cluster.toml; file is its name in messages. The error joins every fault of the text
 // (see strict.Faults). Owners are checked against the lists in the file or, without such lists, against known.
-func ParseCluster(file string, text []byte, known Known) (Cluster, error) {
-	t, err := schema.Open(file, text, clusterFile())
+func ParseCluster(file string, text []byte, env Environment) (Cluster, error) {
+	t, err := schema.Open(file, text, clusterSchema())
 	if err != nil {
 		return Cluster{}, err
 	}
 	c := Cluster{Name: parseName(t, "cluster")}
-	c.KernelLease, c.Timing = parseTiming(t, known.KernelLease)
+	c.KernelLease, c.Timing = parseTiming(t, env.KernelLease)
 	c.GroupWaitDelay = t.Duration("group_wait_delay", defaultGroupWaitDelay, 0)
 	c.StaticQuorum = !t.Bool("dynamic_quorum", true)
 	nodes, witnesses := t.List("nodes", `["tomcat1", "tomcat2"]`), t.List("witnesses", `["witness"]`)
 	c.Nodes, c.Witnesses = schema.Values(nodes), schema.Values(witnesses)
 	c.FencePolicy = schema.Enum(t, "fence_policy", defaultFencePolicy, fence.Policies)
 	c.FenceAction = schema.Enum(t, "fence_action", defaultFenceAction, fence.Actions)
-	fences, receivers := parseEach(t, "fence", parseFence), parseEach(t, "notify", parseNotify)
+	fences, receivers := parseEach(t, "fence", parseFence), parseEach(t, "notify", parseReceiver)
 	balancers, groups := parseEach(t, "balancer", parseBalancer), parseEach(t, "group", parseGroup)
-	t.Done()
-	owners := newRoster(t, nodes, witnesses, known)
-	checkRelations(groups, owners, known.Nodes)
-	checkInstalled(groups, known.Absent)
-	checkPlaced(groups, known.Unplaced)
-	checkAgents(groups, known.Agents)
-	checkContained(groups, known.Uncontained)
-	checkSharedDevices(groups, c.FencePolicy, fences, known.Unguarded)
-	if !known.InForce {
+	t.RejectUnknownKeys()
+	owners := newRoster(t, nodes, witnesses, env)
+	checkRelations(groups, owners, env.NodeAddresses)
+	checkUnitsInstalled(groups, env.MissingUnits)
+	checkVIPsUsable(groups, env.UnusableVIPs)
+	checkAgents(groups, env.AgentErrors)
+	checkContained(groups, env.Uncontained)
+	checkSharedDevicesAreFenced(groups, c.FencePolicy, fences, env.WithoutWatchdog)
+	if !env.AlreadyApplied {
 		checkCircularProbes(groups)
 		checkFencedInTime(t, c)
-		checkDevicesOnce(groups)
+		checkConcurrentDeviceUse(groups)
 		for _, p := range groups {
-			checkNeeded(p)
+			checkSideResourceDependencies(p)
 			checkAgentNames(p)
 		}
-		if !known.Hidden {
+		if !env.AllowHiddenSecrets {
 			schema.RefuseHidden(t)
 		}
 	}
 	checkFences(t, c.FencePolicy, fences, owners)
-	checkNotify(receivers, groups)
+	checkReceivers(receivers, groups)
 	checkBalancers(balancers, owners)
 	if err := t.Err(); err != nil {
 		return Cluster{}, err
 	}
 	for _, p := range fences {
-		c.Fences = append(c.Fences, p.d)
+		c.Fences = append(c.Fences, p.device)
 	}
 	for _, p := range receivers {
-		c.Receivers = append(c.Receivers, p.r)
+		c.Receivers = append(c.Receivers, p.receiver)
 	}
 	for _, p := range balancers {
-		c.Balancers = append(c.Balancers, p.b)
+		c.Balancers = append(c.Balancers, p.balancer)
 	}
 	for _, p := range groups {
-		for _, r := range p.g.Resources {
+		for _, r := range p.group.Resources {
 			delayProbeFailures(r.Probes, c.Timing)
 		}
-		c.Groups = append(c.Groups, p.g)
+		c.Groups = append(c.Groups, p.group)
 	}
 	return c, nil
 }
@@ -109,42 +109,42 @@ func parseEach[T any](t *schema.Table, key string, parse func(*schema.Table) T) 
 
 // parsedGroup is a group with its position in the file, for the relations that are checked after all groups are read.
 type parsedGroup struct {
-	t         *schema.Table
-	g         Group
-	preferred []schema.Elem
-	after     []schema.Elem
-	resources []*parsedResource
+	table           *schema.Table
+	group           Group
+	preferredOwners []schema.Elem
+	startAfter      []schema.Elem
+	resources       []*parsedResource
 }
 
 func parseGroup(t *schema.Table) *parsedGroup {
-	p := &parsedGroup{t: t}
-	g := &p.g.GroupPolicy
+	p := &parsedGroup{table: t}
+	g := &p.group.GroupPolicy
 	g.Name = parseName(t, "group")
-	p.preferred = t.List("preferred_owners", `["tomcat1", "tomcat2"]`)
-	g.PreferredOwners = schema.Values(p.preferred)
+	p.preferredOwners = t.List("preferred_owners", `["tomcat1", "tomcat2"]`)
+	g.PreferredOwners = schema.Values(p.preferredOwners)
 	g.FailoverThreshold = parseFailoverThreshold(t)
 	g.FailoverPeriod = t.Duration("failover_period", defaultFailoverPeriod, schema.Positive)
 	g.AutoFailback = schema.Enum(t, "auto_failback", "prevent", failbacks) == "allow"
-	g.FailbackFrom, g.FailbackTo = parseWindow(t)
+	g.FailbackFrom, g.FailbackTo = parseFailbackWindow(t)
 	g.RetryPeriod = parseRetryPeriod(t)
 	g.Priority = parsePriority(t)
 	g.AntiAffinity = schema.Values(t.List("anti_affinity", `["tomcat"]`))
-	p.after = t.List("start_after", `["database"]`)
-	g.StartAfter = schema.Values(p.after)
+	p.startAfter = t.List("start_after", `["database"]`)
+	g.StartAfter = schema.Values(p.startAfter)
 	g.EnforceAntiAffinity = t.Bool("enforce_anti_affinity", false)
 	if g.EnforceAntiAffinity && len(g.AntiAffinity) == 0 {
-		t.Fault("enforce_anti_affinity", `add anti_affinity = ["class"], or remove the key`,
+		t.Errorf("enforce_anti_affinity", `add anti_affinity = ["class"], or remove the key`,
 			"there is no anti_affinity to enforce")
 	}
 	g.Standby = schema.Enum(t, "standby", cluster.StandbyCold, standbys)
 	p.resources = parseEach(t, "resource", func(t *schema.Table) *parsedResource { return parseResource(t, *g) })
-	p.g.Files = parseEach(t, "files", parseFiles)
-	t.Done()
+	p.group.Files = parseEach(t, "files", parseFiles)
+	t.RejectUnknownKeys()
 	defaultDependencies(p)
 	defaultRestartActions(p)
 	parseFreezeTimeouts(p.resources)
 	for _, r := range p.resources {
-		p.g.Resources = append(p.g.Resources, r.r)
+		p.group.Resources = append(p.group.Resources, r.resource)
 	}
 	return p
 }
@@ -158,31 +158,31 @@ func parseFailoverThreshold(t *schema.Table) int {
 	n, ok := v.(int64)
 	switch {
 	case !ok:
-		t.Fault("failover_threshold", hint, "%s is not a whole number", schema.Show(v))
+		t.Errorf("failover_threshold", hint, "%s is not a whole number", schema.FormatValue(v))
 	case n < -1 || n > 1_000_000:
-		t.Fault("failover_threshold", hint, "%d is out of range", n)
+		t.Errorf("failover_threshold", hint, "%d is out of range", n)
 	default:
 		return int(n)
 	}
 	return defaultFailoverThreshold
 }
 
-// parseWindow reads "22-4": from 22:00 until 04:00 by the leader's local clock.
-func parseWindow(t *schema.Table) (from, to int) {
+// parseFailbackWindow reads "22-4": from 22:00 until 04:00 by the leader's local clock.
+func parseFailbackWindow(t *schema.Table) (from, to int) {
 	const hint = `write two different hours of 0 to 23 like "22-4"`
 	if !t.Has("failback_window") {
 		return -1, -1
 	}
-	before := t.Faults()
+	before := t.ErrorCount()
 	s := t.Str("failback_window", "")
-	if t.Faults() > before {
+	if t.ErrorCount() > before {
 		return -1, -1
 	}
 	a, b, ok := strings.Cut(s, "-")
 	from, errFrom := strconv.Atoi(strings.TrimSpace(a))
 	to, errTo := strconv.Atoi(strings.TrimSpace(b))
 	if !ok || errFrom != nil || errTo != nil || from < 0 || from > 23 || to < 0 || to > 23 || from == to {
-		t.Fault("failback_window", hint, "%q is not a window of hours", s)
+		t.Errorf("failback_window", hint, "%q is not a window of hours", s)
 		return -1, -1
 	}
 	return from, to
@@ -204,8 +204,8 @@ func parsePriority(t *schema.Table) int {
 	if n, ok := v.(int64); ok && slices.Contains(priorities, int(n)) {
 		return int(n)
 	}
-	t.Fault("priority", "use 0 (no automatic start), 1000 (low), 2000 (medium) or 3000 (high)",
-		"%s is not a priority", schema.Show(v))
+	t.Errorf("priority", "use 0 (no automatic start), 1000 (low), 2000 (medium) or 3000 (high)",
+		"%s is not a priority", schema.FormatValue(v))
 	return defaultPriority
 }
 
@@ -214,8 +214,8 @@ func parsePriority(t *schema.Table) int {
 func defaultRestartActions(p *parsedGroup) {
 	policy := p.policy()
 	for _, r := range p.resources {
-		if policy.Everywhere() && !r.t.Has("restart_action") {
-			r.r.RestartAction = cluster.RestartOnly
+		if policy.Everywhere() && !r.table.Has("restart_action") {
+			r.resource.RestartAction = cluster.RestartOnly
 		}
 	}
 }
@@ -223,7 +223,7 @@ func defaultRestartActions(p *parsedGroup) {
 // policy has the resources of the group as they are read so far, and nothing else.
 func (p *parsedGroup) policy() (g cluster.GroupPolicy) {
 	for _, r := range p.resources {
-		g.Resources = append(g.Resources, r.r.ResourcePolicy)
+		g.Resources = append(g.Resources, r.resource.ResourcePolicy)
 	}
 	return g
 }
@@ -235,38 +235,38 @@ func defaultDependencies(p *parsedGroup) {
 	group := p.policy()
 	var services []cluster.Expr
 	for _, r := range p.resources {
-		if !r.r.ResourcePolicy.Address && r.r.Name != "" && !group.Side(r.r.ResourcePolicy) {
-			services = append(services, cluster.Expr{Name: r.r.Name})
+		if !r.resource.ResourcePolicy.Address && r.resource.Name != "" && !group.Side(r.resource.ResourcePolicy) {
+			services = append(services, cluster.Expr{Name: r.resource.Name})
 		}
 	}
-	edges := p.edges()
+	edges := p.dependencyGraph()
 	var add []*parsedResource
 	for _, r := range p.resources {
-		needed := slices.ContainsFunc(services, func(s cluster.Expr) bool { return reaches(edges, s.Name, r.r.Name) })
-		if r.r.ResourcePolicy.Address && !r.t.Has("depends_on") && len(services) > 0 && !needed {
+		needed := slices.ContainsFunc(services, func(s cluster.Expr) bool { return hasPath(edges, s.Name, r.resource.Name) })
+		if r.resource.ResourcePolicy.Address && !r.table.Has("depends_on") && len(services) > 0 && !needed {
 			add = append(add, r)
 		}
 	}
 	for _, r := range add {
 		if len(services) == 1 {
-			r.r.DependsOn = &services[0]
+			r.resource.DependsOn = &services[0]
 		} else {
-			r.r.DependsOn = &cluster.Expr{All: slices.Clone(services)}
+			r.resource.DependsOn = &cluster.Expr{All: slices.Clone(services)}
 		}
 	}
 }
 
-// edges lists what each resource of the group depends on.
-func (p *parsedGroup) edges() map[string][]string {
+// dependencyGraph lists what each resource of the group depends on.
+func (p *parsedGroup) dependencyGraph() map[string][]string {
 	edges := map[string][]string{}
 	for _, r := range p.resources {
-		edges[r.r.Name] = Names(r.r.DependsOn)
+		edges[r.resource.Name] = exprNames(r.resource.DependsOn)
 	}
 	return edges
 }
 
-// reaches reports whether a path leads from one name to another along the edges.
-func reaches(edges map[string][]string, from, to string) bool {
+// hasPath reports whether a path leads from one name to another along the edges.
+func hasPath(edges map[string][]string, from, to string) bool {
 	seen := map[string]bool{}
 	var walk func(name string) bool
 	walk = func(name string) bool {

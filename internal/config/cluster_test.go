@@ -21,7 +21,7 @@ import (
 
 func mustParse(t *testing.T, text string) Cluster {
 	t.Helper()
-	c, err := ParseCluster("cluster.toml", []byte(text), Known{})
+	c, err := ParseCluster("cluster.toml", []byte(text), Environment{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +78,7 @@ address = "10.0.0.5/24"`)
 			GroupPolicy: cluster.GroupPolicy{Name: "idm", FailoverThreshold: -1, FailoverPeriod: 6 * time.Hour,
 				FailbackFrom: -1, FailbackTo: -1, RetryPeriod: time.Hour, Priority: 2000, Standby: cluster.StandbyCold},
 			Resources: []Resource{
-				{ResourcePolicy: tomcat, Spec: spec, Hung: 30 * time.Second, Deadlock: 30 * time.Second, Probes: []health.Spec{
+				{ResourcePolicy: tomcat, Spec: spec, HungTimeout: 30 * time.Second, DeadlockTimeout: 30 * time.Second, Probes: []health.Spec{
 					{Name: "systemd", Kind: health.KindSystemd, Level: health.LooksAlive, Interval: time.Second, Timeout: time.Second,
 						Fall: 1, Rise: 1, Unit: "tomcat10.service", FailureDelay: standard.FailureDelay()},
 					{Name: "ajp", Kind: health.KindAJP, Level: health.IsAlive, Interval: 5 * time.Second, Timeout: time.Second,
@@ -86,7 +86,7 @@ address = "10.0.0.5/24"`)
 					{Name: "tcp", Kind: health.KindTCP, Level: health.LooksAlive, Interval: 300 * time.Millisecond,
 						Timeout: 300 * time.Millisecond, Fall: 3, Rise: 2, Host: "127.0.0.1", Port: 8080},
 				}},
-				{ResourcePolicy: vip, Spec: address, Hung: 30 * time.Second, Deadlock: 30 * time.Second},
+				{ResourcePolicy: vip, Spec: address, HungTimeout: 30 * time.Second, DeadlockTimeout: 30 * time.Second},
 			},
 		}}}
 	if d := cmp.Diff(want, c, cmp.Comparer(func(a, b netip.Prefix) bool { return a == b })); d != "" {
@@ -130,7 +130,7 @@ func TestAnAddressFollowsTheServicesUnlessTheyFollowIt(t *testing.T) {
 	} {
 		got := map[string]string{}
 		for _, r := range mustParse(t, "name = \"c\"\n[[group]]\nname = \"g\"\n"+c.text).Groups[0].Resources {
-			got[r.Name] = Format(r.DependsOn)
+			got[r.Name] = formatExpr(r.DependsOn)
 		}
 		if d := cmp.Diff(c.want, got); d != "" {
 			t.Errorf("%s:\n%s", c.name, d)
@@ -168,11 +168,11 @@ func TestPolicyOfEveryKey(t *testing.T) {
 		t.Errorf("web: %+v", web)
 	}
 	app, _ := web.Resource("app")
-	if got := Format(app.DependsOn); got != "disk and (httpd or vip6)" {
+	if got := formatExpr(app.DependsOn); got != "disk and (httpd or vip6)" {
 		t.Errorf("app depends on %q", got)
 	}
 	vip4, _ := web.Resource("vip4")
-	if got := Format(vip4.DependsOn); got != "httpd and app and disk and db" || !vip4.Address {
+	if got := formatExpr(vip4.DependsOn); got != "httpd and app and disk and db" || !vip4.Address {
 		t.Errorf("vip4 depends on %q, address %v", got, vip4.Address)
 	}
 }
@@ -182,20 +182,20 @@ func TestOwnersAreCheckedAgainstTheCluster(t *testing.T) {
 		"[[group.resource]]\nname = \"v\"\ntype = \"address\"\naddress = \"10.0.0.5/24\"\n"
 	for _, c := range []struct {
 		name, nodes string
-		known       Known
+		known       Environment
 		want        string
 	}{
-		{"nobody knows", "", Known{}, ""},
-		{"all known", "", Known{Members: []string{"n1", "n2"}}, ""},
-		{"not a member", "", Known{Members: []string{"n1", "n3"}},
+		{"nobody knows", "", Environment{}, ""},
+		{"all known", "", Environment{Members: []string{"n1", "n2"}}, ""},
+		{"not a member", "", Environment{Members: []string{"n1", "n3"}},
 			`cluster.toml:5: group.preferred_owners: node "n2" does not exist in the cluster: did you mean "n1"?`},
-		{"a witness", "", Known{Members: []string{"n1"}, Witnesses: []string{"n2"}},
+		{"a witness", "", Environment{Members: []string{"n1"}, Witnesses: []string{"n2"}},
 			`cluster.toml:5: group.preferred_owners: "n2" is a witness: remove it: a witness votes and owns nothing`},
-		{"expected later", `nodes = ["n1", "n2"]`, Known{Members: []string{"n1"}}, ""},
-		{"listed as a member", `nodes = ["n1", "n2"]`, Known{Witnesses: []string{"n2"}}, `"n2" is a witness of the cluster`},
-		{"listed as a witness", "nodes = [\"n1\", \"n2\"]\nwitnesses = [\"n3\"]", Known{Members: []string{"n3"}},
+		{"expected later", `nodes = ["n1", "n2"]`, Environment{Members: []string{"n1"}}, ""},
+		{"listed as a member", `nodes = ["n1", "n2"]`, Environment{Witnesses: []string{"n2"}}, `"n2" is a witness of the cluster`},
+		{"listed as a witness", "nodes = [\"n1\", \"n2\"]\nwitnesses = [\"n3\"]", Environment{Members: []string{"n3"}},
 			`"n3" is a member of the cluster, not a witness`},
-		{"the address of a node", "", Known{Nodes: map[netip.Addr]string{netip.MustParseAddr("10.0.0.5"): "n2"}},
+		{"the address of a node", "", Environment{NodeAddresses: map[netip.Addr]string{netip.MustParseAddr("10.0.0.5"): "n2"}},
 			"cluster.toml:9: group.resource.address: 10.0.0.5 is also the address of node n2, " +
 				"by which the other nodes reach it: give each its own address"},
 	} {
@@ -210,8 +210,8 @@ func TestOwnersAreCheckedAgainstTheCluster(t *testing.T) {
 }
 
 func TestAFileThatIsTooLargeIsRefused(t *testing.T) {
-	_, err := ParseCluster("cluster.toml", slices.Repeat([]byte("# fill\n"), 1<<20/7+1), Known{})
-	if len(schema.Faults(err)) != 1 || !strings.Contains(err.Error(), "the limit is 1048576") {
+	_, err := ParseCluster("cluster.toml", slices.Repeat([]byte("# fill\n"), 1<<20/7+1), Environment{})
+	if len(schema.Errors(err)) != 1 || !strings.Contains(err.Error(), "the limit is 1048576") {
 		t.Error(err)
 	}
 }
@@ -300,10 +300,10 @@ func TestTheManualNamesTheTypesOfEachKey(t *testing.T) {
 	}
 	for section, c := range map[string]struct {
 		types  []string
-		fields fields
+		fields typesByKey
 	}{
-		"[[group.resource]]":       {schema.Strings(resources.Kinds()), resourceFields()},
-		"[[group.resource.probe]]": {schema.Strings(health.Kinds()), probeFields()},
+		"[[group.resource]]":       {schema.Strings(resources.Kinds()), resourceTypesByKey()},
+		"[[group.resource.probe]]": {schema.Strings(health.Kinds()), probeTypesByKey()},
 	} {
 		_, text, _ := strings.Cut(string(doc), "\n### "+section+"\n")
 		text, _, _ = strings.Cut(text, "\n###")
@@ -341,7 +341,7 @@ func TestTheManualNamesTheTypesOfEachKey(t *testing.T) {
 func FuzzCluster(f *testing.F) {
 	seedFuzz(f, "testdata/*.toml")
 	f.Fuzz(func(t *testing.T, text []byte) {
-		c, err := ParseCluster("cluster.toml", text, Known{Members: []string{"tomcat1", "tomcat2"},
+		c, err := ParseCluster("cluster.toml", text, Environment{Members: []string{"tomcat1", "tomcat2"},
 			Witnesses: []string{"witness"}})
 		if err != nil {
 			checkFaults(t, string(text), err)
@@ -368,7 +368,7 @@ func TestAUnitThatNoNodeHasIsAFault(t *testing.T) {
 		"type = \"systemd\"\nunit = \"tomcat01\"\n"
 	near := NearestUnit("tomcat01.service", []string{"tomcat10.socket", "ssh.service", "tomcat10.service"})
 	_, err := ParseCluster("x.toml", []byte(text),
-		Known{Absent: map[string]Absent{"tomcat01.service": {Nodes: []string{"n1", "n2"}, Nearest: near}}})
+		Environment{MissingUnits: map[string]MissingUnit{"tomcat01.service": {Nodes: []string{"n1", "n2"}, Nearest: near}}})
 	want :=
 		`x.toml:7: group.resource.unit: unit tomcat01.service is not installed on n1 and n2: did you mean "tomcat10.service"?`
 	if err == nil || err.Error() != want {
@@ -387,8 +387,8 @@ func TestASlipInAKeyIsOneFault(t *testing.T) {
 	for _, c := range [][2]string{{`standby = "hot"`, "hott = true"}, {"run_on", "runon"}, {"\ntype", "\ntyp"},
 		{"unit", "uint"}, {"url", "ulr"}, {"\naddress", "\nadress"},
 		{"[[group]]", "[[gruop]]"}, {"name = \"tomcat\"", "nmae = \"tomcat\""}} {
-		_, err := ParseCluster("x.toml", []byte(strings.Replace(string(text), c[0], c[1], 1)), Known{})
-		if faults := schema.Faults(err); len(faults) != 1 || faults[0].Reason != "unknown key" {
+		_, err := ParseCluster("x.toml", []byte(strings.Replace(string(text), c[0], c[1], 1)), Environment{})
+		if errs := schema.Errors(err); len(errs) != 1 || errs[0].Reason != "unknown key" {
 			t.Errorf("%s for %s:\n%v", c[1], c[0], err)
 		}
 	}

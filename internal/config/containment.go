@@ -6,11 +6,11 @@ type Uncontained struct {
 }
 
 // checkContained reports the exclusive units whose service a possible owner could not kill.
-func checkContained(groups []*parsedGroup, uncontained map[Name]Uncontained) {
+func checkContained(groups []*parsedGroup, uncontained map[ResourceID]Uncontained) {
 	for _, p := range groups {
 		for _, r := range p.resources {
-			if u, ok := uncontained[Name{p.g.Name, r.r.Name}]; ok {
-				r.t.Fault("unit", u.Remedy, "on %s, %s", u.Node, u.Cause)
+			if u, ok := uncontained[ResourceID{p.group.Name, r.resource.Name}]; ok {
+				r.table.Errorf("unit", u.Remedy, "on %s, %s", u.Node, u.Cause)
 			}
 		}
 	}

@@ -12,17 +12,17 @@ import (
 	"hacluster/internal/schema"
 )
 
-// maxDepth bounds the parentheses of a depends_on expression.
-const maxDepth = 50
+// maxExprDepth bounds the parentheses of a depends_on expression.
+const maxExprDepth = 50
 
-// Parse reads `a`, `a and b`, `a or b` with parentheses; `and` binds tighter than `or`. An empty text is no
+// parseExpr reads `a`, `a and b`, `a or b` with parentheses; `and` binds tighter than `or`. An empty text is no
 // dependency: nil. It does not check whether the names exist.
-func Parse(text string) (*cluster.Expr, error) {
-	p := parser{tokens: tokens(text)}
+func parseExpr(text string) (*cluster.Expr, error) {
+	p := exprParser{tokens: tokenizeExpr(text)}
 	if len(p.tokens) == 0 {
 		return nil, nil
 	}
-	e, err := p.or(0)
+	e, err := p.parseOr(0)
 	if err != nil {
 		return nil, err
 	}
@@ -32,15 +32,15 @@ func Parse(text string) (*cluster.Expr, error) {
 	return &e, nil
 }
 
-// Format renders an expression so that Parse reads it back; nil renders as "".
-func Format(e *cluster.Expr) string {
+// formatExpr renders an expression so that Parse reads it back; nil renders as "".
+func formatExpr(e *cluster.Expr) string {
 	if e == nil {
 		return ""
 	}
 	join := func(children []cluster.Expr, word string, wrap func(cluster.Expr) bool) string {
 		parts := make([]string, len(children))
 		for i := range children {
-			parts[i] = Format(&children[i])
+			parts[i] = formatExpr(&children[i])
 			if wrap(children[i]) {
 				parts[i] = "(" + parts[i] + ")"
 			}
@@ -57,8 +57,8 @@ func Format(e *cluster.Expr) string {
 	}
 }
 
-// Names lists the names of an expression, each once, in order.
-func Names(e *cluster.Expr) []string {
+// exprNames lists the names of an expression, each once, in order.
+func exprNames(e *cluster.Expr) []string {
 	var all []string
 	var walk func(e cluster.Expr)
 	walk = func(e cluster.Expr) {
@@ -78,35 +78,35 @@ func Names(e *cluster.Expr) []string {
 	return all
 }
 
-// tokens splits at white space and parentheses.
-func tokens(text string) []string {
+// tokenizeExpr splits at white space and parentheses.
+func tokenizeExpr(text string) []string {
 	text = strings.ReplaceAll(strings.ReplaceAll(text, "(", " ( "), ")", " ) ")
 	return strings.Fields(text)
 }
 
-type parser struct {
+type exprParser struct {
 	tokens []string
 	pos    int
 }
 
-func (p *parser) peek() string {
+func (p *exprParser) peek() string {
 	if p.pos < len(p.tokens) {
 		return p.tokens[p.pos]
 	}
 	return ""
 }
 
-// or reads terms joined by "or"; a single term is returned as it is.
-func (p *parser) or(depth int) (cluster.Expr, error) {
-	return p.chain("or", depth, p.and, func(all []cluster.Expr) cluster.Expr { return cluster.Expr{Any: all} })
+// parseOr reads terms joined by "or"; a single term is returned as it is.
+func (p *exprParser) parseOr(depth int) (cluster.Expr, error) {
+	return p.parseChain("or", depth, p.parseAnd, func(all []cluster.Expr) cluster.Expr { return cluster.Expr{Any: all} })
 }
 
-func (p *parser) and(depth int) (cluster.Expr, error) {
-	return p.chain("and", depth, p.term, func(all []cluster.Expr) cluster.Expr { return cluster.Expr{All: all} })
+func (p *exprParser) parseAnd(depth int) (cluster.Expr, error) {
+	return p.parseChain("and", depth, p.parseTerm, func(all []cluster.Expr) cluster.Expr { return cluster.Expr{All: all} })
 }
 
-// chain reads operands of one level, and builds a node when there is more than one.
-func (p *parser) chain(word string, depth int, next func(int) (cluster.Expr, error),
+// parseChain reads operands of one level, and builds a node when there is more than one.
+func (p *exprParser) parseChain(word string, depth int, next func(int) (cluster.Expr, error),
 	build func([]cluster.Expr) cluster.Expr) (cluster.Expr, error) {
 	first, err := next(depth)
 	if err != nil {
@@ -127,16 +127,16 @@ func (p *parser) chain(word string, depth int, next func(int) (cluster.Expr, err
 	return build(all), nil
 }
 
-func (p *parser) term(depth int) (cluster.Expr, error) {
+func (p *exprParser) parseTerm(depth int) (cluster.Expr, error) {
 	switch t := p.peek(); t {
 	case "":
 		return cluster.Expr{}, errors.New("a resource name is missing at the end")
 	case "(":
-		if depth == maxDepth {
-			return cluster.Expr{}, fmt.Errorf("more than %d parentheses are nested", maxDepth)
+		if depth == maxExprDepth {
+			return cluster.Expr{}, fmt.Errorf("more than %d parentheses are nested", maxExprDepth)
 		}
 		p.pos++
-		e, err := p.or(depth + 1)
+		e, err := p.parseOr(depth + 1)
 		if err != nil {
 			return cluster.Expr{}, err
 		}
@@ -149,7 +149,7 @@ func (p *parser) term(depth int) (cluster.Expr, error) {
 		return cluster.Expr{}, fmt.Errorf("%q stands where a resource name should be", t)
 	default:
 		if !schema.IsName(t) {
-			return cluster.Expr{}, fmt.Errorf("%s is not a resource name", schema.Show(t))
+			return cluster.Expr{}, fmt.Errorf("%s is not a resource name", schema.FormatValue(t))
 		}
 		p.pos++
 		return cluster.Expr{Name: t}, nil

@@ -28,7 +28,7 @@ func TestDependsOnIsReadWithAndBeforeOr(t *testing.T) {
 		"(a or b) or (c)":     {Any: []cluster.Expr{{Any: []cluster.Expr{a, b}}, c}},
 		" ( a and b ) or(c) ": {Any: []cluster.Expr{{All: []cluster.Expr{a, b}}, c}},
 	} {
-		got, err := Parse(text)
+		got, err := parseExpr(text)
 		if err != nil {
 			t.Errorf("%q: %v", text, err)
 		} else if d := cmp.Diff(want, got); d != "" {
@@ -53,7 +53,7 @@ func TestDependsOnIsRefused(t *testing.T) {
 		"a and \x00":               "not a resource name",
 		"a\u00a0b or \u2003and a-": "",
 	} {
-		if e, err := Parse(text); err == nil || !strings.Contains(err.Error(), want) {
+		if e, err := parseExpr(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, %v, want %q", text, e, err, want)
 		}
 	}
@@ -65,19 +65,19 @@ func FuzzDependsOn(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		e, err := Parse(text)
+		e, err := parseExpr(text)
 		if err != nil {
 			if strings.ContainsAny(err.Error(), "\n\r") {
 				t.Errorf("more than one line: %q", err)
 			}
 			return
 		}
-		again, err := Parse(Format(e))
+		again, err := parseExpr(formatExpr(e))
 		if err != nil {
-			t.Fatalf("%q -> %q: %v", text, Format(e), err)
+			t.Fatalf("%q -> %q: %v", text, formatExpr(e), err)
 		}
 		if d := cmp.Diff(e, again); d != "" {
-			t.Errorf("%q -> %q:\n%s", text, Format(e), d)
+			t.Errorf("%q -> %q:\n%s", text, formatExpr(e), d)
 		}
 	})
 }

@@ -15,7 +15,7 @@ resource = [{ name = "vip", type = "address", address = "10.0.0.5/24" },
   { name = "tomcat", type = "systemd", unit = "tomcat.service", %s }]`
 	for keys, want := range map[string]string{`restart_action = "restart"`: "tomcat, side true",
 		`restart_action = "none"`: "logs and tomcat, side false", `depends_on = "logs"`: "refused"} {
-		c, err := ParseCluster("cluster.toml", fmt.Appendf(nil, text, keys), Known{})
+		c, err := ParseCluster("cluster.toml", fmt.Appendf(nil, text, keys), Environment{})
 		if err != nil {
 			if want != "refused" || !strings.Contains(err.Error(), "others depend on logs") {
 				t.Errorf("%s: %v", keys, err)
@@ -25,7 +25,7 @@ resource = [{ name = "vip", type = "address", address = "10.0.0.5/24" },
 		g := c.Policy().Groups[0]
 		vip, _ := g.Resource("vip")
 		logs, _ := g.Resource("logs")
-		if got := fmt.Sprintf("%s, side %t", Format(vip.DependsOn), g.Side(logs)); got != want {
+		if got := fmt.Sprintf("%s, side %t", formatExpr(vip.DependsOn), g.Side(logs)); got != want {
 			t.Errorf("%s: %s, want %s", keys, got, want)
 		}
 	}

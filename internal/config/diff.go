@@ -15,8 +15,8 @@ import (
 // Objects are matched by name. The order of groups and probes is not compared, because it has no effect. No lines:
 // nothing changes.
 func Diff(old, new Cluster) []string {
-	names := Renamed(old, new)
-	before, after := facts(old.Rename(names)), facts(new)
+	names := DetectRenames(old, new)
+	before, after := flatten(old.Rename(names)), flatten(new)
 	var lines []string
 	add := func(scope, format string, args ...any) {
 		line := fmt.Sprintf(format, args...)
@@ -32,30 +32,30 @@ func Diff(old, new Cluster) []string {
 			add("", "group %s: resource %s: renamed %s", r.Group, r.Resource, r.To)
 		}
 	}
-	gone := func(all []fact, other []fact, word string) {
+	gone := func(all []diffObject, other []diffObject, word string) {
 		for _, f := range all {
-			if find(other, f.scope) == nil && (f.parent == "" || find(other, f.parent) != nil) {
-				add(f.scope, "%s%s", word, f.what)
+			if findObject(other, f.scope) == nil && (f.parent == "" || findObject(other, f.parent) != nil) {
+				add(f.scope, "%s%s", word, f.summary)
 			}
 		}
 	}
 	gone(before, after, "removed")
 	for _, f := range after {
-		was := find(before, f.scope)
+		was := findObject(before, f.scope)
 		if was == nil {
 			continue
 		}
 		for i, p := range f.properties {
 			from := was.properties[i]
-			if p.Name == orderOfResources && !reordered(from.Value, p.Value) {
+			if p.Name == orderOfResources && !haveSameNames(from.Value, p.Value) {
 				continue // something was added or removed, which has its own line
 			}
 			switch {
 			case from.Value == p.Value:
-			case from.Shown() == p.Shown():
-				add(f.scope, "%s %s: a value that is not shown has changed", p.Name, p.Shown())
+			case from.DisplayValue() == p.DisplayValue():
+				add(f.scope, "%s %s: a value that is not shown has changed", p.Name, p.DisplayValue())
 			default:
-				add(f.scope, "%s %s -> %s", p.Name, cmp.Or(from.Shown(), "none"), cmp.Or(p.Shown(), "none"))
+				add(f.scope, "%s %s -> %s", p.Name, cmp.Or(from.DisplayValue(), "none"), cmp.Or(p.DisplayValue(), "none"))
 			}
 		}
 	}
@@ -63,25 +63,25 @@ func Diff(old, new Cluster) []string {
 	return lines
 }
 
-// fact is one object of a flattened configuration: the cluster, a group, a resource or a probe.
-type fact struct {
+// diffObject is one object of a flattened configuration: the cluster, a group, a resource or a probe.
+type diffObject struct {
 	scope      string // "group idm: resource vip"
 	parent     string // scope of the object that contains it
-	what       string // " (systemd tomcat10.service)", for added and removed
+	summary    string // " (systemd tomcat10.service)", for added and removed
 	properties []schema.Property
 }
 
 const orderOfResources = "order of resources"
 
-// reordered reports whether two lists hold the same names.
-func reordered(a, b string) bool {
+// haveSameNames reports whether two lists hold the same names.
+func haveSameNames(a, b string) bool {
 	x, y := strings.Split(a, ", "), strings.Split(b, ", ")
 	slices.Sort(x)
 	slices.Sort(y)
 	return slices.Equal(x, y)
 }
 
-func find(all []fact, scope string) *fact {
+func findObject(all []diffObject, scope string) *diffObject {
 	for i := range all {
 		if all[i].scope == scope {
 			return &all[i]
@@ -90,44 +90,44 @@ func find(all []fact, scope string) *fact {
 	return nil
 }
 
-// facts flattens a configuration; the properties of one kind of object always have the same number and order.
-func facts(c Cluster) []fact {
+// flatten flattens a configuration; the properties of one kind of object always have the same number and order.
+func flatten(c Cluster) []diffObject {
 	t := c.Timing
-	all := []fact{{properties: []schema.Property{
+	all := []diffObject{{properties: []schema.Property{
 		{Name: "name", Value: c.Name},
 		{Name: "timing", Value: string(t.Profile)},
 		{Name: "kernel_lease", Value: string(c.KernelLease)},
 		{Name: "kernel lease in force", Value: string(t.Layer)},
-		{Name: "heartbeat", Value: schema.Human(t.Heartbeat)}, {Name: "lease", Value: schema.Human(t.Lease)},
-		{Name: "patient_lease", Value: schema.Human(t.Patient)},
-		{Name: "longest_lease", Value: schema.Human(t.Longest)},
-		{Name: "suspect", Value: schema.Human(t.Suspect)}, {Name: "raft_heartbeat", Value: schema.Human(t.RaftHeartbeat)},
-		{Name: "raft_election", Value: schema.Human(t.RaftElection)},
-		{Name: "raft_leader_lease", Value: schema.Human(t.RaftLease)},
-		{Name: "group_wait_delay", Value: schema.Human(c.GroupWaitDelay)},
+		{Name: "heartbeat", Value: schema.FormatDuration(t.Heartbeat)}, {Name: "lease", Value: schema.FormatDuration(t.Lease)},
+		{Name: "patient_lease", Value: schema.FormatDuration(t.Patient)},
+		{Name: "longest_lease", Value: schema.FormatDuration(t.Longest)},
+		{Name: "suspect", Value: schema.FormatDuration(t.Suspect)}, {Name: "raft_heartbeat", Value: schema.FormatDuration(t.RaftHeartbeat)},
+		{Name: "raft_election", Value: schema.FormatDuration(t.RaftElection)},
+		{Name: "raft_leader_lease", Value: schema.FormatDuration(t.RaftLease)},
+		{Name: "group_wait_delay", Value: schema.FormatDuration(c.GroupWaitDelay)},
 		{Name: "dynamic_quorum", Value: strconv.FormatBool(!c.StaticQuorum)},
-		{Name: "nodes", Value: schema.Words(c.Nodes)},
-		{Name: "witnesses", Value: schema.Words(c.Witnesses)},
+		{Name: "nodes", Value: schema.FormatList(c.Nodes)},
+		{Name: "witnesses", Value: schema.FormatList(c.Witnesses)},
 		{Name: "fence_policy", Value: string(c.FencePolicy)},
 		{Name: "fence_action", Value: string(c.FenceAction)},
 	}}}
 	for _, d := range c.Fences {
-		all = append(all, fenceFact(d))
+		all = append(all, flattenFence(d))
 	}
 	for _, r := range c.Receivers {
-		all = append(all, notifyFact(r))
+		all = append(all, flattenReceiver(r))
 	}
 	for _, b := range c.Balancers {
-		all = append(all, balancerFact(b))
+		all = append(all, flattenBalancer(b))
 	}
 	for _, g := range c.Groups {
-		all = append(all, groupFact(g))
+		all = append(all, flattenGroup(g))
 		for _, r := range g.Resources {
-			f := resourceFact(r)
+			f := flattenResource(r)
 			f.parent, f.scope = "group "+g.Name, "group "+g.Name+": resource "+r.Name
 			all = append(all, f)
 			for _, p := range r.Probes {
-				pf := probeFact(p)
+				pf := flattenProbe(p)
 				pf.parent, pf.scope = f.scope, f.scope+": probe "+p.Name
 				all = append(all, pf)
 			}
@@ -136,7 +136,7 @@ func facts(c Cluster) []fact {
 	return all
 }
 
-func groupFact(g Group) fact {
+func flattenGroup(g Group) diffObject {
 	var names []string
 	for _, r := range g.Resources {
 		names = append(names, r.Name)
@@ -145,7 +145,7 @@ func groupFact(g Group) fact {
 	if g.FailbackFrom >= 0 {
 		window = fmt.Sprintf("%d-%d", g.FailbackFrom, g.FailbackTo)
 	}
-	failback, threshold, retry := "prevent", strconv.Itoa(g.FailoverThreshold), schema.Human(g.RetryPeriod)
+	failback, threshold, retry := "prevent", strconv.Itoa(g.FailoverThreshold), schema.FormatDuration(g.RetryPeriod)
 	if g.AutoFailback {
 		failback = "allow"
 	}
@@ -155,24 +155,24 @@ func groupFact(g Group) fact {
 	if g.RetryPeriod == 0 {
 		retry = "never"
 	}
-	return fact{scope: "group " + g.Name, what: " (" + schema.Words(names) + ")", properties: []schema.Property{
-		{Name: "preferred_owners", Value: schema.Words(g.PreferredOwners)},
+	return diffObject{scope: "group " + g.Name, summary: " (" + schema.FormatList(names) + ")", properties: []schema.Property{
+		{Name: "preferred_owners", Value: schema.FormatList(g.PreferredOwners)},
 		{Name: "failover_threshold", Value: threshold},
-		{Name: "failover_period", Value: schema.Human(g.FailoverPeriod)},
+		{Name: "failover_period", Value: schema.FormatDuration(g.FailoverPeriod)},
 		{Name: "auto_failback", Value: failback},
 		{Name: "failback_window", Value: window},
 		{Name: "retry_period_on_failure", Value: retry},
 		{Name: "priority", Value: strconv.Itoa(g.Priority)},
-		{Name: "anti_affinity", Value: schema.Words(g.AntiAffinity)},
-		{Name: "start_after", Value: schema.Words(g.StartAfter)},
+		{Name: "anti_affinity", Value: schema.FormatList(g.AntiAffinity)},
+		{Name: "start_after", Value: schema.FormatList(g.StartAfter)},
 		{Name: "enforce_anti_affinity", Value: strconv.FormatBool(g.EnforceAntiAffinity)},
 		{Name: "standby", Value: string(g.Standby)},
-		{Name: "files", Value: filesOf(g)},
-		{Name: orderOfResources, Value: schema.Words(names)},
+		{Name: "files", Value: formatFiles(g)},
+		{Name: orderOfResources, Value: schema.FormatList(names)},
 	}}
 }
 
-func resourceFact(r Resource) fact {
+func flattenResource(r Resource) diffObject {
 	s, what := r.Spec, string(r.Spec.Kind)
 	if s.Address.IsValid() {
 		what += " " + s.Address.String()
@@ -180,27 +180,27 @@ func resourceFact(r Resource) fact {
 	if s.Unit != "" {
 		what += " " + s.Unit
 	}
-	pending := schema.Human(r.PendingTimeout)
+	pending := schema.FormatDuration(r.PendingTimeout)
 	if s.PendingTimeout == 0 {
 		pending = "of the agent"
 	}
-	return fact{what: " (" + what + ")", properties: append(schema.Properties(s), []schema.Property{
-		{Name: "depends_on", Value: Format(r.DependsOn)},
+	return diffObject{summary: " (" + what + ")", properties: append(schema.Properties(s), []schema.Property{
+		{Name: "depends_on", Value: formatExpr(r.DependsOn)},
 		{Name: "run_on", Value: string(r.RunOn)},
 		{Name: "exclusive", Value: strconv.FormatBool(r.Exclusive)},
-		{Name: "possible_owners", Value: schema.Words(r.Owners)},
+		{Name: "possible_owners", Value: schema.FormatList(r.PossibleOwners)},
 		{Name: "restart_action", Value: string(r.RestartAction)},
 		{Name: "restart_threshold", Value: strconv.Itoa(r.RestartThreshold)},
-		{Name: "restart_period", Value: schema.Human(r.RestartPeriod)},
-		{Name: "restart_delay", Value: schema.Human(r.RestartDelay)},
+		{Name: "restart_period", Value: schema.FormatDuration(r.RestartPeriod)},
+		{Name: "restart_delay", Value: schema.FormatDuration(r.RestartDelay)},
 		{Name: "pending_timeout", Value: pending},
-		{Name: "stop_budget", Value: schema.Human(r.StopBudget)},
-		{Name: "freeze_timeout", Value: schema.Human(r.FreezeTimeout)},
-		{Name: "hung_timeout", Value: schema.Human(r.Hung)},
-		{Name: "deadlock_timeout", Value: schema.Human(r.Deadlock)},
+		{Name: "stop_budget", Value: schema.FormatDuration(r.StopBudget)},
+		{Name: "freeze_timeout", Value: schema.FormatDuration(r.FreezeTimeout)},
+		{Name: "hung_timeout", Value: schema.FormatDuration(r.HungTimeout)},
+		{Name: "deadlock_timeout", Value: schema.FormatDuration(r.DeadlockTimeout)},
 	}...)}
 }
 
-func probeFact(p health.Spec) fact {
-	return fact{what: " (" + string(p.Kind) + ")", properties: schema.Properties(p)}
+func flattenProbe(p health.Spec) diffObject {
+	return diffObject{summary: " (" + string(p.Kind) + ")", properties: schema.Properties(p)}
 }

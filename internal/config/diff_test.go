@@ -109,14 +109,14 @@ var unseen = []string{"Fences.Name", "Groups.GroupPolicy.Name",
 
 // What the diff says is printed and kept in the history: no password may be in it.
 func TestDiffHidesSecrets(t *testing.T) {
-	was := probeFact(health.Spec{URL: "http://me:old@h/",
+	was := flattenProbe(health.Spec{URL: "http://me:old@h/",
 		Header: map[string]string{"Authorization": "Basic old"}}).properties
-	is := probeFact(health.Spec{URL: "http://me:new@h/",
+	is := flattenProbe(health.Spec{URL: "http://me:new@h/",
 		Header: map[string]string{"Authorization": "Basic new"}}).properties
-	env := resourceFact(Resource{Spec: resources.Spec{Env: map[string]string{"DB_PASSWORD": "old"}}}).properties
+	env := flattenResource(Resource{Spec: resources.Spec{Env: map[string]string{"DB_PASSWORD": "old"}}}).properties
 	for i, p := range append(is, env...) {
-		if strings.Contains(p.Shown(), "new") || strings.Contains(p.Shown(), "old") {
-			t.Errorf("%s shows %q", p.Name, p.Shown())
+		if strings.Contains(p.DisplayValue(), "new") || strings.Contains(p.DisplayValue(), "old") {
+			t.Errorf("%s shows %q", p.Name, p.DisplayValue())
 		}
 		if hidden := p.Name == "url" || p.Name == "header"; i < len(is) && hidden && p.Value == was[i].Value {
 			t.Errorf("%s: the change of a hidden value is not seen", p.Name)
@@ -179,7 +179,7 @@ func change(t *testing.T, path string, v reflect.Value) {
 		m.SetMapIndex(reflect.ValueOf("x"), reflect.New(v.Type().Elem()).Elem())
 		v.Set(m)
 	case reflect.Pointer:
-		e, err := Parse("x")
+		e, err := parseExpr("x")
 		if err != nil {
 			t.Fatal(err)
 		}

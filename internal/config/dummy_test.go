@@ -21,8 +21,10 @@ func TestANewTypeIsOneValue(t *testing.T) {
 	health.Types = append(slices.Clone(probes), health.Type{Kind: "dummy", Keys: []string{"host"}, Level: health.IsAlive,
 		Fall: 5, Rise: 1,
 		Parse: func(t *schema.Table, s *health.Spec, _ string) { s.Host = schema.Host(t, "host", "localhost") },
-		Ask: func(s health.Spec, _ health.Units) health.Asker {
-			return func(context.Context) health.Answer { return health.Answer{Outcome: health.Pass, Detail: s.Host} }
+		NewCheck: func(s health.Spec, _ health.UnitStateFunc) health.CheckFunc {
+			return func(context.Context) health.Observation {
+				return health.Observation{Outcome: health.Pass, Detail: s.Host}
+			}
 		}})
 	text := func(more string) string {
 		return `
@@ -44,16 +46,16 @@ host = "gateway"
 	if r.Spec.Kind != "dummy" || len(r.Spec.Command) != 1 || r.Probes[0].Fall != 5 || r.Probes[0].Host != "gateway" {
 		t.Errorf("%+v", r)
 	}
-	_, err := ParseCluster("x.toml", []byte(text(`unit = "a.service"`)), Known{})
+	_, err := ParseCluster("x.toml", []byte(text(`unit = "a.service"`)), Environment{})
 	if err == nil || !strings.Contains(err.Error(), "and this resource is of type dummy") {
 		t.Errorf("a key of another type: %v", err)
 	}
 	changed := mustParse(t, strings.Replace(text(""), "/bin/app", "/bin/other", 1))
 	if lines := Diff(c, changed); len(lines) != 1 || !strings.Contains(lines[0], "command /bin/app -> /bin/other") ||
-		!Restarts(r, changed.Groups[0].Resources[0]) {
+		!NeedsRestart(r, changed.Groups[0].Resources[0]) {
 		t.Errorf("the diff says %q", lines)
 	}
-	if got := health.New(r.Probes[0], nil).Check(t.Context()); got.Outcome != health.Pass || got.Detail != "gateway" {
+	if got := health.NewProbe(r.Probes[0], nil).Check(t.Context()); got.Outcome != health.Pass || got.Detail != "gateway" {
 		t.Errorf("it answers %+v", got)
 	}
 }

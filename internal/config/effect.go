@@ -6,26 +6,26 @@ import (
 	"hacluster/resources"
 )
 
-// Restarts reports that a running resource uses its new settings only after a restart. All other settings, above all
+// NeedsRestart reports that a running resource uses its new settings only after a restart. All other settings, above all
 // limits and probes, take effect at once: the new settings still control the same object of the operating system.
-func Restarts(old, new Resource) bool {
+func NeedsRestart(old, new Resource) bool {
 	is := schema.Properties(new.Spec)
 	for i, was := range schema.Properties(old.Spec) {
-		if was.Restarts && was.Value != is[i].Value {
+		if was.NeedsRestart && was.Value != is[i].Value {
 			return true
 		}
 	}
 	return false
 }
 
-// Sole reports that two nodes must never have the resource at the same time (S1, S2).
-func (r Resource) Sole() bool {
+// IsSingleInstance reports that two nodes must never have the resource at the same time (S1, S2).
+func (r Resource) IsSingleInstance() bool {
 	return r.RunOn == cluster.RunOnOwner && (r.Exclusive || r.ResourcePolicy.Address)
 }
 
-// Restarted lists the existing resources that a new configuration restarts or stops.
-func Restarted(old, new Cluster) (out []cluster.Restart) {
-	old = old.Rename(Renamed(old, new))
+// RequiredRestarts lists the existing resources that a new configuration restarts or stops.
+func RequiredRestarts(old, new Cluster) (out []cluster.Restart) {
+	old = old.Rename(DetectRenames(old, new))
 	for _, g := range old.Groups {
 		for _, r := range g.Resources {
 			if _, ok := new.Resource(g.Name, r.Name); !ok && new.group(g.Name) != nil {
@@ -36,7 +36,7 @@ func Restarted(old, new Cluster) (out []cluster.Restart) {
 	}
 	for _, g := range new.Groups {
 		for _, r := range g.Resources {
-			if was, ok := old.Resource(g.Name, r.Name); ok && Restarts(was, r) {
+			if was, ok := old.Resource(g.Name, r.Name); ok && NeedsRestart(was, r) {
 				if r.Spec.Kind == resources.KindShared { // the group that runs the unit does not wait for this one
 					r.RunOn = cluster.RunOnOwner
 				}

@@ -27,7 +27,7 @@ func TestOnlyWhatAResourceIsStartedWithRestartsIt(t *testing.T) {
 			return
 		}
 		change(t, path, v)
-		if got, want := Restarts(base(), r), slices.Contains(restarts, path); got != want {
+		if got, want := NeedsRestart(base(), r), slices.Contains(restarts, path); got != want {
 			t.Errorf("a change of %s restarts the resource: %v, want %v", path, got, want)
 		}
 	}

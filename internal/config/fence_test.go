@@ -60,7 +60,7 @@ func TestSecretsAreRefusedWithoutBeingRepeated(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := ParseCluster("cluster.toml", text, Known{}); err == nil || strings.Contains(err.Error(), "hunter2") {
+	if _, err := ParseCluster("cluster.toml", text, Environment{}); err == nil || strings.Contains(err.Error(), "hunter2") {
 		t.Errorf("%v", err)
 	}
 }

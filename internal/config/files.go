@@ -10,8 +10,8 @@ import (
 	"hacluster/internal/schema"
 )
 
-// numbered matches which of several elements with the same name is meant.
-var numbered = regexp.MustCompile(`\[\d+\]`)
+// elementIndexPattern matches which of several elements with the same name is meant.
+var elementIndexPattern = regexp.MustCompile(`\[\d+\]`)
 
 // parseFiles reads a [[group.files]].
 func parseFiles(t *schema.Table) drift.Files {
@@ -19,47 +19,47 @@ func parseFiles(t *schema.Table) drift.Files {
 	f := drift.Files{Require: t.Bool("require", false)}
 	paths := t.List("paths", example)
 	if len(paths) == 0 {
-		t.Fault("paths", "name files or folders: paths = "+example, "there is nothing to compare")
+		t.Errorf("paths", "name files or folders: paths = "+example, "there is nothing to compare")
 	}
 	for _, p := range paths {
 		if _, err := filepath.Match(p.Value, ""); err != nil || !schema.IsAbs(p.Value) {
-			t.FaultAt(p.Line, "paths", "write it like "+example, "%q is no absolute path or pattern", p.Value)
+			t.ErrorfAt(p.Line, "paths", "write it like "+example, "%q is no absolute path or pattern", p.Value)
 		}
 		f.Paths = append(f.Paths, p.Value)
 	}
 	for _, p := range t.List("except", `["*.log", "work"]`) {
 		if _, err := filepath.Match(p.Value, ""); err != nil {
-			t.FaultAt(p.Line, "except", `write it like "*.log"`, "%q is no pattern", p.Value)
+			t.ErrorfAt(p.Line, "except", `write it like "*.log"`, "%q is no pattern", p.Value)
 		}
 		f.Except = append(f.Except, p.Value)
 	}
 	for _, v := range t.List("differ", `["server.xml //Engine/@jvmRoute"]`) {
 		file, path, ok := strings.Cut(v.Value, " ")
 		path = strings.TrimSpace(path)
-		if !ok || path == "" || strings.ContainsAny(numbered.ReplaceAllString(path, ""), "[]() ") {
-			t.FaultAt(v.Line, "differ", `write a file and an attribute, an element or a property, like `+
+		if !ok || path == "" || strings.ContainsAny(elementIndexPattern.ReplaceAllString(path, ""), "[]() ") {
+			t.ErrorfAt(v.Line, "differ", `write a file and an attribute, an element or a property, like `+
 				`"server.xml //Engine/@jvmRoute" or "idm.properties node.name"`, "%q names no value", v.Value)
 		}
 		f.Differ = append(f.Differ, drift.Value{File: file, Path: path})
 	}
-	t.Done()
+	t.RejectUnknownKeys()
 	return f
 }
 
-// filesOf are all files of a group in one line.
-func filesOf(g Group) string {
+// formatFiles are all files of a group in one line.
+func formatFiles(g Group) string {
 	var all []string
 	for _, f := range g.Files {
-		text := schema.Words(f.Paths)
+		text := schema.FormatList(f.Paths)
 		if len(f.Except) > 0 {
-			text += " except " + schema.Words(f.Except)
+			text += " except " + schema.FormatList(f.Except)
 		}
 		if len(f.Differ) > 0 {
 			var values []string
 			for _, v := range f.Differ {
 				values = append(values, v.String())
 			}
-			text += "; must differ: " + schema.Words(values)
+			text += "; must differ: " + schema.FormatList(values)
 		}
 		all = append(all, text+"; require "+strconv.FormatBool(f.Require))
 	}

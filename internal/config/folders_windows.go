@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// folders are where a node keeps had.toml and its certificates, its data, and what a reboot may delete.
-func folders() (etc, data, run string) {
+// defaultDirs are where a node keeps had.toml and its certificates, its data, and what a reboot may delete.
+func defaultDirs() (etc, data, run string) {
 	all, err := windows.KnownFolderPath(windows.FOLDERID_ProgramData, 0)
 	if err != nil {
 		// The environment is not asked: a user could change it. A path without a drive would depend on the current one.

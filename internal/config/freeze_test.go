@@ -29,7 +29,7 @@ func TestFreezeTimeout(t *testing.T) {
 		{"freeze_timeout = '5m'\n" + mount, 0, true},
 		{script + "freeze_timeout = '5m'\n", 0, true},
 	} {
-		cluster, err := ParseCluster("cluster.toml", []byte(head+c.text), Known{})
+		cluster, err := ParseCluster("cluster.toml", []byte(head+c.text), Environment{})
 		if c.refused {
 			if err == nil || !strings.Contains(err.Error(), "freeze_timeout") {
 				t.Errorf("%q: error %v", c.text, err)

@@ -19,7 +19,7 @@ func parse(file string, text []byte) (any, error) {
 	if strings.HasPrefix(base, "had") || strings.Contains(base, "-node-") {
 		return ParseNode(base, text)
 	}
-	return ParseCluster(base, text, Known{})
+	return ParseCluster(base, text, Environment{})
 }
 
 func glob(t *testing.T, pattern string, least int) []string {
@@ -62,21 +62,21 @@ func TestWrongFilesAreRefusedWithTheExactText(t *testing.T) {
 
 // inLinuxFolders gives a text the folders of Linux, which the expected texts have.
 func inLinuxFolders(text string) string {
-	etc, data, _ := folders()
+	etc, data, _ := defaultDirs()
 	return filepath.ToSlash(strings.NewReplacer(data, "/var/lib/had", etc, "/etc/had").Replace(text))
 }
 
 // checkFaults looks at what every fault must have: an order, a line inside the file, a key and what to do.
 func checkFaults(t *testing.T, text string, err error) {
 	t.Helper()
-	faults := schema.Faults(err)
-	if len(faults) == 0 {
+	errs := schema.Errors(err)
+	if len(errs) == 0 {
 		t.Fatalf("no faults in %v", err)
 	}
-	if !slices.IsSortedFunc(faults, func(a, b schema.Fault) int { return a.Line - b.Line }) {
-		t.Errorf("not ordered by line: %v", faults)
+	if !slices.IsSortedFunc(errs, func(a, b schema.Error) int { return a.Line - b.Line }) {
+		t.Errorf("not ordered by line: %v", errs)
 	}
-	for _, f := range faults {
+	for _, f := range errs {
 		syntax := strings.HasPrefix(f.Reason, "not valid TOML: ")
 		if f.Line < 1 || f.Line > strings.Count(text, "\n")+1 || f.Reason == "" || f.Hint == "" || f.Key == "" && !syntax {
 			t.Errorf("incomplete fault %+v", f)

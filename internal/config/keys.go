@@ -11,12 +11,12 @@ import (
 	"hacluster/resources"
 )
 
-func nodeFile() *schema.Schema {
+func nodeSchema() *schema.Schema {
 	return &schema.Schema{Name: "had.toml", Root: "node", Keys: nodeKeys, Order: tableOrder, Title: tableTitle,
 		Other: &schema.Schema{Name: "cluster.toml", Root: "cluster", Keys: clusterKeys()}}
 }
 
-func clusterFile() *schema.Schema {
+func clusterSchema() *schema.Schema {
 	return &schema.Schema{Name: "cluster.toml", Root: "cluster", Keys: clusterKeys(), Order: tableOrder, Title: tableTitle,
 		Other: &schema.Schema{Name: "had.toml", Root: "node", Keys: nodeKeys}, Secret: secretKeys(),
 		Private: []string{"notify.url", "notify.header"}}
@@ -35,14 +35,14 @@ func secretKeys() (all []string) {
 
 // HideSecrets replaces the secrets in the text of a cluster.toml, and returns how many there are. ParseCluster refuses
 // such a text.
-func HideSecrets(text string) (shown string, hidden int) { return clusterFile().Hide(text) }
+func HideSecrets(text string) (shown string, hidden int) { return clusterSchema().Hide(text) }
 
 // RevealSecrets puts back what HideSecrets has replaced, from the configuration in force.
-func RevealSecrets(text, inForce string) string { return clusterFile().Reveal(text, inForce) }
+func RevealSecrets(text, current string) string { return clusterSchema().Reveal(text, current) }
 
-// Publish is HideSecrets for readers outside of the cluster: without comments. It also returns the values that it has
+// Redact is HideSecrets for readers outside of the cluster: without comments. It also returns the values that it has
 // hidden.
-func Publish(text string) (shown string, values []string) { return clusterFile().Publish(text) }
+func Redact(text string) (shown string, values []string) { return clusterSchema().Redact(text) }
 
 // nodeKeys are the keys of had.toml by table, in the order of docs/configuration.md.
 var nodeKeys = map[string][]string{
@@ -65,18 +65,18 @@ func clusterKeys() map[string][]string {
 			"raft_election", "raft_leader_lease"},
 		"fence": {"name", "agent", "nodes", "params", "secrets", "method", "level", "delay", "timeout",
 			"retries", "retry_delay"},
-		"notify": withTypes([]string{"name", "type", "events", "groups", "secrets", "timeout", "leaderless_after"},
-			notifyFields()),
+		"notify": withTypeSpecificKeys([]string{"name", "type", "events", "groups", "secrets", "timeout", "leaderless_after"},
+			receiverTypesByKey()),
 		"balancer": {"name", "url", "username", "secrets", "ca_file", "members", "sessions", "quiet", "requests", "busy"},
 		"group": {"name", "preferred_owners", "failover_threshold", "failover_period", "auto_failback", "failback_window",
 			"retry_period_on_failure", "priority", "anti_affinity", "enforce_anti_affinity", "start_after", "standby",
 			"resource", "files"},
 		"group.files": {"paths", "except", "differ", "require"},
-		"group.resource": withTypes([]string{"name", "type", "depends_on", "run_on", "possible_owners", "restart_action",
+		"group.resource": withTypeSpecificKeys([]string{"name", "type", "depends_on", "run_on", "possible_owners", "restart_action",
 			"restart_threshold", "restart_period", "restart_delay", "pending_timeout", "hung_timeout", "deadlock_timeout",
-			"stop_budget", "persistent_state", "looks_alive_interval", "is_alive_interval", "probe"}, resourceFields()),
-		"group.resource.probe": withTypes([]string{"name", "type", "level", "interval", "timeout", "fall", "rise"},
-			probeFields()),
+			"stop_budget", "persistent_state", "looks_alive_interval", "is_alive_interval", "probe"}, resourceTypesByKey()),
+		"group.resource.probe": withTypeSpecificKeys([]string{"name", "type", "level", "interval", "timeout", "fall", "rise"},
+			probeTypesByKey()),
 	}
 }
 
@@ -93,33 +93,33 @@ var tableTitle = map[string]string{
 	"group.files": "[[group.files]]",
 }
 
-// fields lists the keys that only some types have, each with these types.
-type fields map[string][]string
+// typesByKey lists the keys that only some types have, each with these types.
+type typesByKey map[string][]string
 
-func (f fields) add(typ string, keys []string) {
+func (f typesByKey) add(typ string, keys []string) {
 	for _, key := range keys {
 		f[key] = append(f[key], typ)
 	}
 }
 
-func resourceFields() fields {
-	f := fields{}
+func resourceTypesByKey() typesByKey {
+	f := typesByKey{}
 	for _, t := range resources.Types {
 		f.add(string(t.Kind), t.Keys)
 	}
 	return f
 }
 
-func probeFields() fields {
-	f := fields{}
+func probeTypesByKey() typesByKey {
+	f := typesByKey{}
 	for _, t := range health.Types {
 		f.add(string(t.Kind), t.Keys)
 	}
 	return f
 }
 
-// withTypes returns the keys that all types have, and those of each type.
-func withTypes(common []string, f fields) []string {
+// withTypeSpecificKeys returns the keys that all types have, and those of each type.
+func withTypeSpecificKeys(common []string, f typesByKey) []string {
 	return append(common, slices.Sorted(maps.Keys(f))...)
 }
 
@@ -141,16 +141,16 @@ const nameHint = "use 1 to 63 lower-case letters, digits and hyphens, with a let
 // CheckName returns why a file could not have this name for a cluster, and what to do.
 func CheckName(name string) error {
 	if !schema.IsName(name) {
-		return fmt.Errorf("%s is not a name: %s", schema.Show(name), nameHint)
+		return fmt.Errorf("%s is not a name: %s", schema.FormatValue(name), nameHint)
 	}
 	return nil
 }
 
 // parseName reads a required name.
 func parseName(t *schema.Table, what string) string {
-	s, ok := t.Required("name", "give the "+what+" a name")
+	s, ok := t.RequiredStr("name", "give the "+what+" a name")
 	if ok && !schema.IsName(s) {
-		t.Fault("name", nameHint, "%s is not a name", schema.Show(s))
+		t.Errorf("name", nameHint, "%s is not a name", schema.FormatValue(s))
 	}
 	return s
 }

@@ -22,13 +22,13 @@ func NodeFile() string { return InstanceFile("") }
 // InstanceFile is where the had.toml of an instance is: a further agent of this machine, the witness of one more
 // cluster.
 func InstanceFile(instance string) string {
-	etc, _, _ := foldersOf(instance)
+	etc, _, _ := instanceDirs(instance)
 	return filepath.Join(etc, "had.toml")
 }
 
-// foldersOf returns the folders of an instance; that without a name is the node.
-func foldersOf(instance string) (etc, data, run string) {
-	etc, data, run = folders()
+// instanceDirs returns the folders of an instance; that without a name is the node.
+func instanceDirs(instance string) (etc, data, run string) {
+	etc, data, run = defaultDirs()
 	if instance != "" {
 		at := "@" + instance
 		etc, data, run = etc+at, data+at, run+at
@@ -41,7 +41,7 @@ func DefaultNode() Node { return DefaultInstance("") }
 
 // DefaultInstance is DefaultNode in the folders of an instance.
 func DefaultInstance(instance string) Node {
-	etc, data, run := foldersOf(instance)
+	etc, data, run := instanceDirs(instance)
 	tls := filepath.Join(etc, "tls")
 	return Node{
 		Role:       cluster.RoleMember,
@@ -69,7 +69,7 @@ func LoadNode(file string) (Node, error) {
 	}
 	n, err := ParseNode(file, text)
 	if err == nil && n.Watchdog.Mode == watchdog.Required && !hasWatchdog {
-		err = schema.Fault{File: file, Key: "watchdog.mode", Reason: `"required" is for Linux: had uses no watchdog here`,
+		err = schema.Error{File: file, Key: "watchdog.mode", Reason: `"required" is for Linux: had uses no watchdog here`,
 			Hint: "remove the table [watchdog]"}
 	}
 	return n, err
@@ -78,7 +78,7 @@ func LoadNode(file string) (Node, error) {
 // ParseNode does what LoadNode does, for a text that was already read. file is its name in messages, and relative
 // paths are relative to its folder.
 func ParseNode(file string, text []byte) (Node, error) {
-	t, err := schema.Open(file, text, nodeFile())
+	t, err := schema.Open(file, text, nodeSchema())
 	if err != nil {
 		return Node{}, err
 	}
@@ -93,15 +93,15 @@ func ParseNode(file string, text []byte) (Node, error) {
 		if !t.Has(key) {
 			key = "port"
 		}
-		t.Fault(key, "gossip needs its own port, on TCP as well as UDP", "port and gossip_port are both %d", n.Port)
+		t.Errorf(key, "gossip needs its own port, on TCP as well as UDP", "port and gossip_port are both %d", n.Port)
 	}
-	n.DataDir = filePath(t, "data_dir", n.DataDir)
-	n.Socket = filePath(t, "socket", n.Socket)
+	n.DataDir = parseFilePath(t, "data_dir", n.DataDir)
+	n.Socket = parseFilePath(t, "socket", n.Socket)
 	tls := t.Sub("tls")
-	n.TLS.CA = filePath(tls, "ca", n.TLS.CA)
-	n.TLS.Cert = filePath(tls, "cert", n.TLS.Cert)
-	n.TLS.Key = filePath(tls, "key", n.TLS.Key)
-	n.TLS.GossipKey = filePath(tls, "gossip_key", n.TLS.GossipKey)
+	n.TLS.CA = parseFilePath(tls, "ca", n.TLS.CA)
+	n.TLS.Cert = parseFilePath(tls, "cert", n.TLS.Cert)
+	n.TLS.Key = parseFilePath(tls, "key", n.TLS.Key)
+	n.TLS.GossipKey = parseFilePath(tls, "gossip_key", n.TLS.GossipKey)
 	log := t.Sub("log")
 	n.Log.Level = schema.Enum(log, "level", n.Log.Level, logLevels)
 	n.Log.Format = schema.Enum(log, "format", n.Log.Format, logFormats)
@@ -111,57 +111,57 @@ func ParseNode(file string, text []byte) (Node, error) {
 	n.Metrics = parseListen(metrics, metricsPort, n.Port, n.GossipPort)
 	console := t.Sub("console")
 	n.Console = parseConsole(console, n)
-	t.Done()
-	tls.Done()
-	log.Done()
-	watchdog.Done()
-	metrics.Done()
-	console.Done()
+	t.RejectUnknownKeys()
+	tls.RejectUnknownKeys()
+	log.RejectUnknownKeys()
+	watchdog.RejectUnknownKeys()
+	metrics.RejectUnknownKeys()
+	console.RejectUnknownKeys()
 	if err := t.Err(); err != nil {
 		return Node{}, err
 	}
 	return n, nil
 }
 
-// filePath reads a path; a relative one is relative to the folder of the file, not to where the agent was started.
-func filePath(t *schema.Table, key, def string) string {
+// parseFilePath reads a path; a relative one is relative to the folder of the file, not to where the agent was started.
+func parseFilePath(t *schema.Table, key, def string) string {
 	path := t.Str(key, def)
 	if t.Has(key) && path == "" {
-		t.Fault(key, "remove the key to use the default "+def, "the path is empty")
+		t.Errorf(key, "remove the key to use the default "+def, "the path is empty")
 		return def
 	}
 	if path == def {
 		return path
 	}
-	return inFolder(filepath.Dir(t.File()), path)
+	return resolvePath(filepath.Dir(t.File()), path)
 }
 
-// inFolder is the path that a file in a folder means. On Windows a path that begins with one separator lacks its drive:
+// resolvePath is the path that a file in a folder means. On Windows a path that begins with one separator lacks its drive:
 // it is that of the folder, not the current one.
-func inFolder(folder, path string) string {
+func resolvePath(dir, path string) string {
 	separators := len(path) - len(strings.TrimLeft(path, `/\`))
 	switch {
-	case separators == 1 && len(folder) > 1 && folder[1] == ':':
-		return folder[:2] + path
+	case separators == 1 && len(dir) > 1 && dir[1] == ':':
+		return dir[:2] + path
 	case separators > 0, schema.IsAbs(path):
 		return path
 	}
-	return filepath.Join(folder, path)
+	return filepath.Join(dir, path)
 }
 
 func parseNodeAddresses(t *schema.Table) []string {
 	const example = `addresses = ["10.0.0.11"]`
 	if !t.Has("addresses") {
-		t.Fault("addresses", "write where the other nodes reach this one: "+example, "is missing")
+		t.Errorf("addresses", "write where the other nodes reach this one: "+example, "is missing")
 		return nil
 	}
 	elems := t.List("addresses", example)
-	if t.Empty("addresses") {
-		t.Fault("addresses", "write where the other nodes reach this one: "+example, "is empty")
+	if t.IsEmptyArray("addresses") {
+		t.Errorf("addresses", "write where the other nodes reach this one: "+example, "is empty")
 	}
 	for _, e := range elems {
-		if reason, hint := schema.HostFault(e.Value); reason != "" {
-			t.FaultAt(e.Line, "addresses", hint, "%q %s", e.Value, reason)
+		if reason, hint := schema.ValidateHost(e.Value); reason != "" {
+			t.ErrorfAt(e.Line, "addresses", hint, "%q %s", e.Value, reason)
 		}
 	}
 	return schema.Values(elems)
@@ -185,7 +185,7 @@ func CheckAddresses(all []string) error {
 		if err != nil {
 			return err
 		}
-		if reason, _ := schema.HostFault(host); reason != "" || !plainAddress.MatchString(a) {
+		if reason, _ := schema.ValidateHost(host); reason != "" || !plainAddress.MatchString(a) {
 			return fmt.Errorf("%q is no address of a node", a)
 		}
 	}
@@ -196,31 +196,31 @@ func CheckAddresses(all []string) error {
 // relative one is read back relative to the folder of the new file.
 func (n Node) Encode() []byte {
 	var b bytes.Buffer
-	p := func(format string, args ...any) { fmt.Fprintf(&b, format, args...) }
+	printf := func(format string, args ...any) { fmt.Fprintf(&b, format, args...) }
 	addresses := make([]string, len(n.Addresses))
 	for i, a := range n.Addresses {
 		addresses[i] = quote(a)
 	}
-	p("# had.toml: what this machine is. The groups are in cluster.toml, which `hactl apply` gives to all nodes.\n\n")
-	p("# The name of this node in the cluster; it never changes.\nname = %s\n\n", quote(n.Name))
-	p("# member: may own groups. witness: votes only, for the third place of a two-node cluster.\nrole = %s\n\n",
+	printf("# had.toml: what this machine is. The groups are in cluster.toml, which `hactl apply` gives to all nodes.\n\n")
+	printf("# The name of this node in the cluster; it never changes.\nname = %s\n\n", quote(n.Name))
+	printf("# member: may own groups. witness: votes only, for the third place of a two-node cluster.\nrole = %s\n\n",
 		quote(string(n.Role)))
-	p("# Where the other nodes reach this one, best network first: IPs or host names, never a floating address.\n")
-	p("addresses = [%s]\n\n", strings.Join(addresses, ", "))
-	p("# TCP, mutual TLS: Raft, leases and API.\nport = %d\n\n", n.Port)
-	p("# TCP and UDP, encrypted: discovery.\ngossip_port = %d\n\n", n.GossipPort)
-	p("# The replicated state. One agent, one folder; never copy it to another node.\ndata_dir = %s\n\n", quote(n.DataDir))
-	p("# Local control by hactl; the permissions of the folder decide who may use it.\nsocket = %s\n\n", quote(n.Socket))
-	p("# Written by `hactl init` and `hactl join`.\n[tls]\nca = %s\ncert = %s\nkey = %s\ngossip_key = %s\n\n",
+	printf("# Where the other nodes reach this one, best network first: IPs or host names, never a floating address.\n")
+	printf("addresses = [%s]\n\n", strings.Join(addresses, ", "))
+	printf("# TCP, mutual TLS: Raft, leases and API.\nport = %d\n\n", n.Port)
+	printf("# TCP and UDP, encrypted: discovery.\ngossip_port = %d\n\n", n.GossipPort)
+	printf("# The replicated state. One agent, one folder; never copy it to another node.\ndata_dir = %s\n\n", quote(n.DataDir))
+	printf("# Local control by hactl; the permissions of the folder decide who may use it.\nsocket = %s\n\n", quote(n.Socket))
+	printf("# Written by `hactl init` and `hactl join`.\n[tls]\nca = %s\ncert = %s\nkey = %s\ngossip_key = %s\n\n",
 		quote(n.TLS.CA), quote(n.TLS.Cert), quote(n.TLS.Key), quote(n.TLS.GossipKey))
-	p("[log]\n# debug, info, warn or error.\nlevel = %s\n# text or json.\nformat = %s\n", quote(n.Log.Level),
+	printf("[log]\n# debug, info, warn or error.\nlevel = %s\n# text or json.\nformat = %s\n", quote(n.Log.Level),
 		quote(n.Log.Format))
 	if hasWatchdog || n.Watchdog != DefaultNode().Watchdog {
-		p("\n# Resets this node when the agent makes no progress. off, auto (where there is one) or required.\n[watchdog]\n"+
+		printf("\n# Resets this node when the agent makes no progress. off, auto (where there is one) or required.\n[watchdog]\n"+
 			"mode = %s\ndevice = %s\n", quote(string(n.Watchdog.Mode)), quote(n.Watchdog.Device))
-		p("# Whole seconds without a sign of life.\ntimeout = %s\n", quote(schema.Human(n.Watchdog.Timeout)))
+		printf("# Whole seconds without a sign of life.\ntimeout = %s\n", quote(schema.FormatDuration(n.Watchdog.Timeout)))
 	}
-	n.encodePorts(&b)
+	n.encodeListeners(&b)
 	return b.Bytes()
 }
 

@@ -61,11 +61,11 @@ func TestPathsOfBothSystems(t *testing.T) {
 		{`C:\ProgramData\had`, `\\server\share`, `\\server\share`},
 		{"/srv", "had", filepath.Join("/srv", "had")},
 	} {
-		got := inFolder(c.folder, c.path)
+		got := resolvePath(c.folder, c.path)
 		if got != c.want {
 			t.Errorf("%s in %s: got %s, want %s", c.path, c.folder, got, c.want)
 		}
-		if again := inFolder(c.folder, got); again != got {
+		if again := resolvePath(c.folder, got); again != got {
 			t.Errorf("%s is written as it is and read back as %s", got, again)
 		}
 	}
@@ -91,7 +91,7 @@ func TestDefaultPathsAreWhole(t *testing.T) {
 func TestAFileThatCannotBeReadSaysWhy(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "had.toml")
 	_, err := LoadNode(file)
-	if !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), file) || schema.Faults(err) != nil {
+	if !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), file) || schema.Errors(err) != nil {
 		t.Error(err)
 	}
 }

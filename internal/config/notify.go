@@ -18,11 +18,11 @@ import (
 	"hacluster/internal/text"
 )
 
-const maxNotifyTime = time.Minute
+const maxNotifyTimeout = time.Minute
 
-// notifyFields are the keys that only some types have, each with these types.
-func notifyFields() fields {
-	f := fields{}
+// receiverTypesByKey are the keys that only some types have, each with these types.
+func receiverTypesByKey() typesByKey {
+	f := typesByKey{}
 	f.add(string(notify.Webhook), []string{"url", "header", "body"})
 	f.add(string(notify.Command), []string{"command"})
 	f.add(string(notify.Mail), []string{"server", "encryption", "from", "to", "username"})
@@ -38,47 +38,47 @@ var (
 		`(?i)(^|\.)(slack\.com|office\.com|logic\.azure\.com|powerplatform\.com|discord\.com)$`)
 )
 
-const inFile = "write the value into a file on every node, for its owner only, and name it by " +
+const secretFileHint = "write the value into a file on every node, for its owner only, and name it by " +
 	`secrets = { token = "/etc/had/notify/token" }; here it is {{.Secret.token}}`
 
-// parsedNotify is a [[notify]] with its position in the file.
-type parsedNotify struct {
-	t      *schema.Table
-	groups []schema.Elem
-	r      notify.Receiver
+// parsedReceiver is a [[notify]] with its position in the file.
+type parsedReceiver struct {
+	table    *schema.Table
+	groups   []schema.Elem
+	receiver notify.Receiver
 }
 
-func parseNotify(t *schema.Table) *parsedNotify {
-	p := &parsedNotify{t: t}
-	r := &p.r
+func parseReceiver(t *schema.Table) *parsedReceiver {
+	p := &parsedReceiver{table: t}
+	r := &p.receiver
 	r.Name = parseName(t, "receiver")
 	r.Type = schema.RequiredEnum(t, "type", "use ", notify.Types)
-	r.Events = parseKinds(t)
+	r.Events = parseEventKinds(t)
 	p.groups = t.List("groups", `["web"]`)
 	r.Groups = schema.Values(p.groups)
-	r.Secrets = t.Texts("secrets", notifySecretFault)
+	r.Secrets = t.StringMap("secrets", validateSecretFile)
 	r.Timeout = t.Duration("timeout", notify.DefaultTimeout, time.Second)
-	if r.Timeout > maxNotifyTime {
-		t.Fault("timeout", "use at most "+schema.Human(maxNotifyTime), "%s is too long", schema.Human(r.Timeout))
+	if r.Timeout > maxNotifyTimeout {
+		t.Errorf("timeout", "use at most "+schema.FormatDuration(maxNotifyTimeout), "%s is too long", schema.FormatDuration(r.Timeout))
 	}
 	r.Leaderless = t.Duration("leaderless_after", notify.DefaultLeaderless, time.Second)
 	if r.Type != "" {
-		t.Only(notifyFields(), string(r.Type), "receiver", func(string) string { return "" })
+		t.RejectKeysOfOtherTypes(receiverTypesByKey(), string(r.Type), "receiver", func(string) string { return "" })
 	}
 	switch r.Type {
 	case notify.Webhook:
-		r.HTTP = parseRequest(t, r.Secrets)
+		r.HTTP = parseWebhook(t, r.Secrets)
 	case notify.Command:
 		r.Command = schema.RequiredCommand(t, "command")
 	case notify.Mail:
-		r.Mail = parseLetter(t, r.Secrets)
+		r.Mail = parseMail(t, r.Secrets)
 	}
-	t.Done()
+	t.RejectUnknownKeys()
 	return p
 }
 
-// parseKinds reads which news a receiver is told.
-func parseKinds(t *schema.Table) (out []notify.Kind) {
+// parseEventKinds reads which news a receiver is told.
+func parseEventKinds(t *schema.Table) (out []notify.Kind) {
 	if !t.Has("events") {
 		return notify.DefaultKinds
 	}
@@ -89,28 +89,28 @@ func parseKinds(t *schema.Table) (out []notify.Kind) {
 			out = append(out, notify.Kind(e.Value))
 			continue
 		}
-		hint := cmp.Or(text.DidYouMean(e.Value, words), "use "+schema.Or(notify.Kinds))
-		t.FaultAt(e.Line, "events", hint, "%s is no kind of event", schema.Show(e.Value))
+		hint := cmp.Or(text.DidYouMean(e.Value, words), "use "+schema.FormatChoices(notify.Kinds))
+		t.ErrorfAt(e.Line, "events", hint, "%s is no kind of event", schema.FormatValue(e.Value))
 	}
-	if t.Empty("events") {
-		t.Fault("events", "name some, or remove the key", "the receiver would be told nothing")
+	if t.IsEmptyArray("events") {
+		t.Errorf("events", "name some, or remove the key", "the receiver would be told nothing")
 	}
 	return out
 }
 
-func notifySecretFault(name, path string) (reason, hint string) {
+func validateSecretFile(name, path string) (reason, hint string) {
 	if !secretPattern.MatchString(name) {
-		return schema.Show(name) + " cannot be used as {{.Secret.NAME}}", "use letters, digits and _"
+		return schema.FormatValue(name) + " cannot be used as {{.Secret.NAME}}", "use letters, digits and _"
 	}
 	if !schema.IsAbs(path) {
-		return schema.Show(path) + " is not an absolute path", "write the whole path of a file whose first line is the secret"
+		return schema.FormatValue(path) + " is not an absolute path", "write the whole path of a file whose first line is the secret"
 	}
 	return "", ""
 }
 
-// parseRequest reads the templates of a webhook.
-func parseRequest(t *schema.Table, secrets map[string]string) (r notify.Request) {
-	r.URL, _ = t.Required("url", `write it like "https://example.org/hook"`)
+// parseWebhook reads the templates of a webhook.
+func parseWebhook(t *schema.Table, secrets map[string]string) (r notify.Request) {
+	r.URL, _ = t.RequiredStr("url", `write it like "https://example.org/hook"`)
 	checkTemplate(t, "url", r.URL, secrets, false)
 	if u, err := url.Parse(r.URL); r.URL != "" && r.URL != schema.Hidden && !strings.Contains(r.URL, "{{") {
 		password := false
@@ -119,21 +119,21 @@ func parseRequest(t *schema.Table, secrets map[string]string) (r notify.Request)
 		}
 		switch {
 		case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "":
-			t.Fault("url", `write it like "https://example.org/hook"`, "it is not the address of a web server")
+			t.Errorf("url", `write it like "https://example.org/hook"`, "it is not the address of a web server")
 		case password || secretHosts.MatchString(u.Hostname()):
-			t.Fault("url", inFile, "the address is a secret, and this file is shown and copied in clear text")
+			t.Errorf("url", secretFileHint, "the address is a secret, and this file is shown and copied in clear text")
 		}
 	}
-	r.Header = t.Texts("header", func(name, value string) (reason, hint string) {
+	r.Header = t.StringMap("header", func(name, value string) (reason, hint string) {
 		err := notify.CheckTemplate(value, secrets, false)
 		switch {
 		case !headerPattern.MatchString(name):
-			return schema.Show(name) + " is not the name of a header", "use letters, digits and hyphens"
+			return schema.FormatValue(name) + " is not the name of a header", "use letters, digits and hyphens"
 		case err != nil:
 			return err.Error(), templateHint
 		case value == schema.Hidden: // see Known.Hidden
 		case (secretHeader.MatchString(name) || secret.IsSensitiveName(name)) && !strings.Contains(value, ".Secret."):
-			return "this file is shown and copied to all nodes in clear text", inFile
+			return "this file is shown and copied to all nodes in clear text", secretFileHint
 		}
 		return "", ""
 	})
@@ -152,69 +152,69 @@ const templateHint = "see docs/configuration.md for what a template can use"
 
 func checkTemplate(t *schema.Table, key, text string, secrets map[string]string, isJSON bool) {
 	if err := notify.CheckTemplate(text, secrets, isJSON); err != nil {
-		t.Fault(key, templateHint, "%v", err)
+		t.Errorf(key, templateHint, "%v", err)
 	}
 }
 
-// parseLetter reads where mail goes.
-func parseLetter(t *schema.Table, secrets map[string]string) (l notify.Letter) {
-	l.Server, _ = t.Required("server", `write it like "mail.example.org:587"`)
+// parseMail reads where mail goes.
+func parseMail(t *schema.Table, secrets map[string]string) (l notify.Letter) {
+	l.Server, _ = t.RequiredStr("server", `write it like "mail.example.org:587"`)
 	host, port, err := net.SplitHostPort(l.Server)
 	if n, bad := strconv.ParseUint(port, 10, 16); l.Server != "" && (err != nil || bad != nil || n == 0 || host == "") {
-		t.Fault("server", `write it like "mail.example.org:587"`, "%s has no host with a port", schema.Show(l.Server))
+		t.Errorf("server", `write it like "mail.example.org:587"`, "%s has no host with a port", schema.FormatValue(l.Server))
 	}
 	l.Encryption = schema.Enum(t, "encryption", notify.StartTLS, notify.Encryptions)
-	l.From, _ = t.Required("from", `write it like "had@example.org"`)
-	if err := addressFault(l.From); l.From != "" && err != nil {
-		t.Fault("from", `write it like "had@example.org"`, "%v", err)
+	l.From, _ = t.RequiredStr("from", `write it like "had@example.org"`)
+	if err := validateMailAddress(l.From); l.From != "" && err != nil {
+		t.Errorf("from", `write it like "had@example.org"`, "%v", err)
 	}
 	to := t.List("to", `["oncall@example.org"]`)
 	for _, e := range to {
-		if err := addressFault(e.Value); err != nil {
-			t.FaultAt(e.Line, "to", `write it like ["oncall@example.org"]`, "%v", err)
+		if err := validateMailAddress(e.Value); err != nil {
+			t.ErrorfAt(e.Line, "to", `write it like ["oncall@example.org"]`, "%v", err)
 		}
 	}
-	if l.To = schema.Values(to); !t.Has("to") || t.Empty("to") {
-		t.Fault("to", `write it like ["oncall@example.org"]`, "nobody would get the mail")
+	if l.To = schema.Values(to); !t.Has("to") || t.IsEmptyArray("to") {
+		t.Errorf("to", `write it like ["oncall@example.org"]`, "nobody would get the mail")
 	}
 	l.Username = t.Str("username", "")
 	_, has := secrets[notify.PasswordSecret]
 	switch {
 	case l.Username != "" && !has:
-		t.Fault("username", `add secrets = { password = "/etc/had/notify/mail" }`, "there is no password for it")
+		t.Errorf("username", `add secrets = { password = "/etc/had/notify/mail" }`, "there is no password for it")
 	case l.Username != "" && l.Encryption == notify.Plain:
-		t.Fault("encryption", `use "starttls" or "tls"`, "the password would be sent in clear text")
+		t.Errorf("encryption", `use "starttls" or "tls"`, "the password would be sent in clear text")
 	}
 	return l
 }
 
-func addressFault(s string) error {
+func validateMailAddress(s string) error {
 	if a, err := mail.ParseAddress(s); err != nil || a.Address != s || strings.ContainsAny(s, " \r\n") {
-		return errors.New(schema.Show(s) + " is not a mail address")
+		return errors.New(schema.FormatValue(s) + " is not a mail address")
 	}
 	return nil
 }
 
-// checkNotify reports receivers with the same name, and groups that do not exist.
-func checkNotify(receivers []*parsedNotify, groups []*parsedGroup) {
+// checkReceivers reports receivers with the same name, and groups that do not exist.
+func checkReceivers(receivers []*parsedReceiver, groups []*parsedGroup) {
 	var known []string
 	for _, g := range groups {
-		known = append(known, g.g.Name)
+		known = append(known, g.group.Name)
 	}
 	names := map[string]bool{}
 	for _, p := range receivers {
-		checkTwice(p.t, "there are two receivers", p.r.Name, names)
+		checkUniqueName(p.table, "there are two receivers", p.receiver.Name, names)
 		for _, e := range p.groups {
 			if !slices.Contains(known, e.Value) {
 				hint := cmp.Or(text.DidYouMean(e.Value, known), "the groups are: "+strings.Join(known, ", "))
-				p.t.FaultAt(e.Line, "groups", hint, "group %q does not exist", e.Value)
+				p.table.ErrorfAt(e.Line, "groups", hint, "group %q does not exist", e.Value)
 			}
 		}
 	}
 }
 
-// receivers are the names, which the replicated state needs.
-func (c Cluster) receivers() (out []string) {
+// receiverNames are the names, which the replicated state needs.
+func (c Cluster) receiverNames() (out []string) {
 	for _, r := range c.Receivers {
 		out = append(out, r.Name)
 	}
@@ -222,22 +222,22 @@ func (c Cluster) receivers() (out []string) {
 	return out
 }
 
-func notifyFact(r notify.Receiver) fact {
-	return fact{scope: "notify " + r.Name, what: " (" + string(r.Type) + ")", properties: []schema.Property{
+func flattenReceiver(r notify.Receiver) diffObject {
+	return diffObject{scope: "notify " + r.Name, summary: " (" + string(r.Type) + ")", properties: []schema.Property{
 		{Name: "type", Value: string(r.Type)},
-		{Name: "events", Value: schema.Words(schema.Strings(r.Events))},
-		{Name: "groups", Value: schema.Words(r.Groups)},
-		{Name: "timeout", Value: schema.Human(r.Timeout)},
-		{Name: "leaderless_after", Value: schema.Human(r.Leaderless)},
-		{Name: "secrets", Value: schema.Pairs(r.Secrets)},
-		{Name: "url", Value: schema.Origin(r.HTTP.URL)},
-		{Name: "header", Value: schema.Secrets(r.HTTP.Header)},
-		{Name: "body", Value: schema.OneLine(r.HTTP.Body)},
-		{Name: "command", Value: schema.CommandLine(r.Command)},
+		{Name: "events", Value: schema.FormatList(schema.Strings(r.Events))},
+		{Name: "groups", Value: schema.FormatList(r.Groups)},
+		{Name: "timeout", Value: schema.FormatDuration(r.Timeout)},
+		{Name: "leaderless_after", Value: schema.FormatDuration(r.Leaderless)},
+		{Name: "secrets", Value: schema.FormatMap(r.Secrets)},
+		{Name: "url", Value: schema.FormatURLOrigin(r.HTTP.URL)},
+		{Name: "header", Value: schema.FormatSecretMap(r.HTTP.Header)},
+		{Name: "body", Value: schema.EscapeControls(r.HTTP.Body)},
+		{Name: "command", Value: schema.FormatCommand(r.Command)},
 		{Name: "server", Value: r.Mail.Server},
 		{Name: "encryption", Value: string(r.Mail.Encryption)},
 		{Name: "from", Value: r.Mail.From},
-		{Name: "to", Value: schema.Words(r.Mail.To)},
+		{Name: "to", Value: schema.FormatList(r.Mail.To)},
 		{Name: "username", Value: r.Mail.Username},
 	}}
 }

@@ -13,12 +13,12 @@ import (
 func (c Cluster) Policy() cluster.Policy {
 	p := cluster.Policy{SuspectAfter: c.Timing.Suspect, PauseTolerance: c.Timing.PauseTolerance(),
 		GroupWaitDelay: c.GroupWaitDelay, StaticQuorum: c.StaticQuorum,
-		NeedsGate: c.Timing.Layer == lease.Gate, Fencing: c.fencing(), Receivers: c.receivers()}
+		NeedsGate: c.Timing.Layer == lease.Gate, Fencing: c.fencingPolicy(), Receivers: c.receiverNames()}
 	for _, g := range c.Groups {
 		policy := g.GroupPolicy
 		policy.PreferredOwners = slices.Clone(policy.PreferredOwners)
 		policy.AntiAffinity = slices.Clone(policy.AntiAffinity)
-		policy.PossibleOwners, _ = g.possible()
+		policy.PossibleOwners, _ = g.possibleOwners()
 		policy.Resources = g.policies()
 		p.Groups = append(p.Groups, policy)
 	}
@@ -33,24 +33,24 @@ func (g Group) policies() (all []cluster.ResourcePolicy) {
 	return all
 }
 
-// Needed returns the resources that the clients of the group need: all but the side resources.
-func (g Group) Needed() []Resource {
+// EssentialResources returns the resources that the clients of the group need: all but the side resources.
+func (g Group) EssentialResources() []Resource {
 	policy := cluster.GroupPolicy{Resources: g.policies()}
 	return slices.DeleteFunc(slices.Clone(g.Resources), func(r Resource) bool { return policy.Side(r.ResourcePolicy) })
 }
 
-// possible returns the intersection of the resources' owners, in the order of the first list. limited is false when
+// possibleOwners returns the intersection of the resources' owners, in the order of the first list. limited is false when
 // no resource names any; then every member is possible.
-func (g Group) possible() (owners []string, limited bool) {
+func (g Group) possibleOwners() (owners []string, limited bool) {
 	for _, r := range g.Resources {
-		if len(r.Owners) == 0 {
+		if len(r.PossibleOwners) == 0 {
 			continue
 		}
 		if !limited {
-			owners, limited = slices.Clone(r.Owners), true
+			owners, limited = slices.Clone(r.PossibleOwners), true
 			continue
 		}
-		owners = slices.DeleteFunc(owners, func(name string) bool { return !slices.Contains(r.Owners, name) })
+		owners = slices.DeleteFunc(owners, func(name string) bool { return !slices.Contains(r.PossibleOwners, name) })
 	}
 	return owners, limited
 }

@@ -35,12 +35,12 @@ func parseListen(t *schema.Table, port int, used ...int) (all []string) {
 		at, err := netip.ParseAddrPort(e.Value)
 		switch {
 		case err != nil || at.Port() == 0:
-			t.FaultAt(e.Line, key, fmt.Sprintf(`write it like %s; "0.0.0.0:%d" is every address of this node`, example, port),
+			t.ErrorfAt(e.Line, key, fmt.Sprintf(`write it like %s; "0.0.0.0:%d" is every address of this node`, example, port),
 				"%q is not an IP address with a port", e.Value)
 		case slices.Contains(used, int(at.Port())):
-			t.FaultAt(e.Line, key, fmt.Sprintf("take another one, like %d", port), "the agent uses port %d itself", at.Port())
+			t.ErrorfAt(e.Line, key, fmt.Sprintf("take another one, like %d", port), "the agent uses port %d itself", at.Port())
 		case slices.Contains(all, at.String()):
-			t.FaultAt(e.Line, key, "remove one", "%s is listed twice", at)
+			t.ErrorfAt(e.Line, key, "remove one", "%s is listed twice", at)
 		default:
 			all = append(all, at.String())
 		}
@@ -54,18 +54,18 @@ func parseConsole(t *schema.Table, n Node) Console {
 	for _, at := range n.Metrics {
 		used = append(used, int(netip.MustParseAddrPort(at).Port()))
 	}
-	c := Console{Listen: parseListen(t, consolePort, used...), Cert: filePath(t, "cert", ""), Key: filePath(t, "key", "")}
+	c := Console{Listen: parseListen(t, consolePort, used...), Cert: parseFilePath(t, "cert", ""), Key: parseFilePath(t, "key", "")}
 	if n.Role == cluster.RoleWitness && len(c.Listen) > 0 {
-		t.Fault("listen", "open it on the members", "a witness has none of the keys that the console needs")
+		t.Errorf("listen", "open it on the members", "a witness has none of the keys that the console needs")
 	}
 	if (c.Cert == "") != (c.Key == "") {
-		t.Fault("cert", "write both, or none: then the cluster makes the certificate", "a certificate needs its key")
+		t.Errorf("cert", "write both, or none: then the cluster makes the certificate", "a certificate needs its key")
 	}
 	return c
 }
 
-// encodePorts writes the tables of the ports for others, or comments that show how.
-func (n Node) encodePorts(to io.Writer) {
+// encodeListeners writes the tables of the ports for others, or comments that show how.
+func (n Node) encodeListeners(to io.Writer) {
 	table := func(name, what string, listen []string, port int) {
 		fmt.Fprintf(to, "\n# %s; nowhere by default.\n", what)
 		if len(listen) == 0 {

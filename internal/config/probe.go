@@ -16,9 +16,9 @@ type probeIntervals struct{ looksAlive, isAlive time.Duration }
 // its own interval or fall is left alone: the administrator has chosen how fast it fails.
 func delayProbeFailures(probes []health.Spec, timing lease.Timing) {
 	for i, p := range probes {
-		interval := defaultLooksAlive
+		interval := defaultLooksAliveInterval
 		if p.Level == health.IsAlive {
-			interval = defaultIsAlive
+			interval = defaultIsAliveInterval
 		}
 		if p.Interval == interval && p.Fall == p.Kind.Type().Fall {
 			probes[i].FailureDelay = timing.FailureDelay()
@@ -32,7 +32,7 @@ func parseProbes(t *schema.Table, s resources.Spec, intervals probeIntervals) []
 	for _, p := range t.Tables("probe") {
 		spec := parseProbe(p, s, intervals)
 		if spec.Name != "" && seen[spec.Name] {
-			p.Fault("name", "give each probe of the resource its own name (without one it is called by its type)",
+			p.Errorf("name", "give each probe of the resource its own name (without one it is called by its type)",
 				"resource %s has two probes called %q", s.Name, spec.Name)
 		}
 		seen[spec.Name] = true
@@ -54,36 +54,36 @@ func parseProbe(t *schema.Table, r resources.Spec, intervals probeIntervals) hea
 		interval = intervals.isAlive
 	}
 	s.Interval = t.Duration("interval", interval, minInterval)
-	parsePatience(t, &s)
+	parseProbeTimeouts(t, &s)
 	s.Fall = t.Int("fall", def.Fall, 1, 1000)
 	s.Rise = t.Int("rise", def.Rise, 1, 1000)
 	if s.Kind != "" {
-		t.Only(probeFields(), string(s.Kind), "probe", func(string) string { return "" })
+		t.RejectKeysOfOtherTypes(probeTypesByKey(), string(s.Kind), "probe", func(string) string { return "" })
 		def.Parse(t, &s, r.Unit)
 	}
-	t.Done()
+	t.RejectUnknownKeys()
 	return s
 }
 
-// parsePatience reads how long a check waits. Where the wait adapts to the service, only its floor must fit into the
+// parseProbeTimeouts reads how long a check waits. Where the wait adapts to the service, only its floor must fit into the
 // interval: a check that takes longer skips the following ones.
-func parsePatience(t *schema.Table, s *health.Spec) {
+func parseProbeTimeouts(t *schema.Table, s *health.Spec) {
 	if !t.Has("timeout_min") {
 		s.Timeout = t.Duration("timeout", min(defaultProbeTimeout, s.Interval), schema.Positive)
 		if s.Timeout > s.Interval {
-			t.Fault("timeout", "shorten the timeout or lengthen the interval",
-				"timeout %s is longer than the interval %s", schema.Human(s.Timeout), schema.Human(s.Interval))
+			t.Errorf("timeout", "shorten the timeout or lengthen the interval",
+				"timeout %s is longer than the interval %s", schema.FormatDuration(s.Timeout), schema.FormatDuration(s.Interval))
 		}
 		return
 	}
 	s.TimeoutMin = t.Duration("timeout_min", 0, minTimeout)
 	s.Timeout = t.Duration("timeout", max(defaultProbeTimeout, s.TimeoutMin), schema.Positive)
 	if s.TimeoutMin > s.Interval {
-		t.Fault("timeout_min", "shorten timeout_min or lengthen the interval",
-			"timeout_min %s is longer than the interval %s", schema.Human(s.TimeoutMin), schema.Human(s.Interval))
+		t.Errorf("timeout_min", "shorten timeout_min or lengthen the interval",
+			"timeout_min %s is longer than the interval %s", schema.FormatDuration(s.TimeoutMin), schema.FormatDuration(s.Interval))
 	}
 	if s.TimeoutMin > s.Timeout {
-		t.Fault("timeout_min", "it is the least a check waits, timeout the most",
-			"timeout_min %s is longer than the timeout %s", schema.Human(s.TimeoutMin), schema.Human(s.Timeout))
+		t.Errorf("timeout_min", "it is the least a check waits, timeout the most",
+			"timeout_min %s is longer than the timeout %s", schema.FormatDuration(s.TimeoutMin), schema.FormatDuration(s.Timeout))
 	}
 }

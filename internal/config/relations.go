@@ -23,11 +23,11 @@ type roster struct {
 }
 
 // newRoster joins the lists of the file with the members that the cluster knows, and reports contradictions.
-func newRoster(t *schema.Table, nodes, witnesses []schema.Elem, known Known) roster {
-	r := roster{members: schema.Values(nodes), witnesses: append(schema.Values(witnesses), known.Witnesses...),
+func newRoster(t *schema.Table, nodes, witnesses []schema.Elem, env Environment) roster {
+	r := roster{members: schema.Values(nodes), witnesses: append(schema.Values(witnesses), env.Witnesses...),
 		source: "nodes"}
 	if !t.Has("nodes") {
-		r.members, r.source = known.Members, "the cluster"
+		r.members, r.source = env.Members, "the cluster"
 	}
 	for _, list := range []struct {
 		key   string
@@ -35,41 +35,41 @@ func newRoster(t *schema.Table, nodes, witnesses []schema.Elem, known Known) ros
 	}{{"nodes", nodes}, {"witnesses", witnesses}} {
 		for _, e := range list.elems {
 			if !schema.IsName(e.Value) {
-				t.FaultAt(e.Line, list.key, nameHint, "%s is not a name", schema.Show(e.Value))
+				t.ErrorfAt(e.Line, list.key, nameHint, "%s is not a name", schema.FormatValue(e.Value))
 			}
 		}
 	}
 	for _, e := range witnesses {
 		switch {
 		case slices.Contains(schema.Values(nodes), e.Value):
-			t.FaultAt(e.Line, "witnesses", "list it once", "%q is in nodes and in witnesses", e.Value)
-		case slices.Contains(known.Members, e.Value):
-			t.FaultAt(e.Line, "witnesses", "the role is set when a node joins: move the name to nodes",
+			t.ErrorfAt(e.Line, "witnesses", "list it once", "%q is in nodes and in witnesses", e.Value)
+		case slices.Contains(env.Members, e.Value):
+			t.ErrorfAt(e.Line, "witnesses", "the role is set when a node joins: move the name to nodes",
 				"%q is a member of the cluster, not a witness", e.Value)
 		}
 	}
 	for _, e := range nodes {
-		if slices.Contains(known.Witnesses, e.Value) {
-			t.FaultAt(e.Line, "nodes", "the role is set when a node joins: move the name to witnesses",
+		if slices.Contains(env.Witnesses, e.Value) {
+			t.ErrorfAt(e.Line, "nodes", "the role is set when a node joins: move the name to witnesses",
 				"%q is a witness of the cluster", e.Value)
 		}
 	}
 	return r
 }
 
-// check reports names that cannot be owners.
-func (r roster) check(t *schema.Table, key string, owners []schema.Elem) {
+// checkOwnerNames reports names that cannot be owners.
+func (r roster) checkOwnerNames(t *schema.Table, key string, owners []schema.Elem) {
 	for _, e := range owners {
 		switch {
 		case slices.Contains(r.witnesses, e.Value):
-			t.FaultAt(e.Line, key, "remove it: a witness votes and owns nothing", "%q is a witness", e.Value)
+			t.ErrorfAt(e.Line, key, "remove it: a witness votes and owns nothing", "%q is a witness", e.Value)
 		case len(r.members) == 0 || slices.Contains(r.members, e.Value):
 			if !schema.IsName(e.Value) {
-				t.FaultAt(e.Line, key, nameHint, "%s is not a name", schema.Show(e.Value))
+				t.ErrorfAt(e.Line, key, nameHint, "%s is not a name", schema.FormatValue(e.Value))
 			}
 		default:
 			hint := cmp.Or(text.DidYouMean(e.Value, r.members), "known members: "+strings.Join(r.members, ", "))
-			t.FaultAt(e.Line, key, hint, "node %q does not exist in %s", e.Value, r.source)
+			t.ErrorfAt(e.Line, key, hint, "node %q does not exist in %s", e.Value, r.source)
 		}
 	}
 }
@@ -83,24 +83,24 @@ func checkRelations(groups []*parsedGroup, owners roster, nodes map[netip.Addr]s
 	}
 	units := map[string]string{}
 	for _, p := range groups {
-		checkTwice(p.t, "there are two groups", p.g.Name, names)
-		owners.check(p.t, "preferred_owners", p.preferred)
+		checkUniqueName(p.table, "there are two groups", p.group.Name, names)
+		owners.checkOwnerNames(p.table, "preferred_owners", p.preferredOwners)
 		for _, r := range p.resources {
-			owners.check(r.t, "possible_owners", r.owners)
-			checkUnique(p, r, addresses, units)
+			owners.checkOwnerNames(r.table, "possible_owners", r.possibleOwners)
+			checkUniqueAddressAndUnit(p, r, addresses, units)
 		}
-		if p.unknown() { // the other checks may pass once that key is right
+		if p.hasUnknownKey() { // the other checks may pass once that key is right
 			continue
 		}
-		checkMembers(p)
+		checkResourceNames(p)
 		for _, r := range p.resources {
-			checkRetry(p, r)
+			checkRetryPeriod(p, r)
 		}
 		checkOwners(p, owners)
 		checkStandby(p)
 		checkDependencies(p)
 	}
-	checkOrder(groups)
+	checkStartOrder(groups)
 	checkSharedUnits(groups, units)
 }
 
@@ -108,85 +108,85 @@ func checkRelations(groups []*parsedGroup, owners roster, nodes map[netip.Addr]s
 func checkSharedUnits(groups []*parsedGroup, units map[string]string) {
 	for _, p := range groups {
 		for _, r := range p.resources {
-			if unit := r.r.Spec.Unit; unit != "" && r.r.Spec.Kind == resources.KindShared && units[unit] == "" {
-				r.t.Fault("unit", `write type = "systemd" in one of the groups that use it`, "no resource runs %s", unit)
+			if unit := r.resource.Spec.Unit; unit != "" && r.resource.Spec.Kind == resources.KindShared && units[unit] == "" {
+				r.table.Errorf("unit", `write type = "systemd" in one of the groups that use it`, "no resource runs %s", unit)
 			}
 		}
 	}
 }
 
-// checkOrder reports groups that are to start after one that does not exist, or after each other.
-func checkOrder(groups []*parsedGroup) {
+// checkStartOrder reports groups that are to start after one that does not exist, or after each other.
+func checkStartOrder(groups []*parsedGroup) {
 	byName, after := map[string]*parsedGroup{}, map[string][]string{}
 	var names []string
 	for _, p := range groups {
-		byName[p.g.Name] = p
-		names = append(names, p.g.Name)
-		after[p.g.Name] = p.g.StartAfter
+		byName[p.group.Name] = p
+		names = append(names, p.group.Name)
+		after[p.group.Name] = p.group.StartAfter
 	}
 	for _, p := range groups {
-		for _, e := range p.after {
+		for _, e := range p.startAfter {
 			if byName[e.Value] == nil {
-				p.t.FaultAt(e.Line, "start_after", cmp.Or(text.DidYouMean(e.Value, names), "groups: "+strings.Join(names, ", ")),
+				p.table.ErrorfAt(e.Line, "start_after", cmp.Or(text.DidYouMean(e.Value, names), "groups: "+strings.Join(names, ", ")),
 					"there is no group %q", e.Value)
 			}
 		}
 	}
-	for _, cycle := range cycles(names, after) {
-		byName[cycle[0]].t.Fault("start_after", "remove one of them", "the groups wait for each other: %s",
+	for _, cycle := range findCycles(names, after) {
+		byName[cycle[0]].table.Errorf("start_after", "remove one of them", "the groups wait for each other: %s",
 			strings.Join(cycle, " -> "))
 	}
 }
 
-// unknown reports that the group or one of its resources has an unknown key.
-func (p *parsedGroup) unknown() bool {
-	return p.t.Unknown() || slices.ContainsFunc(p.resources, func(r *parsedResource) bool { return r.t.Unknown() })
+// hasUnknownKey reports that the group or one of its resources has an unknown key.
+func (p *parsedGroup) hasUnknownKey() bool {
+	return p.table.HasUnknownKey() || slices.ContainsFunc(p.resources, func(r *parsedResource) bool { return r.table.HasUnknownKey() })
 }
 
-// checkMembers reports an empty group and resources with the same name.
-func checkMembers(p *parsedGroup) {
-	if len(p.resources) == 0 && (!p.t.Has("resource") || p.t.Empty("resource")) {
-		p.t.Fault("resource", "add at least one [[group.resource]] below it, or remove the group",
-			"group %q has no resources", p.g.Name)
+// checkResourceNames reports an empty group and resources with the same name.
+func checkResourceNames(p *parsedGroup) {
+	if len(p.resources) == 0 && (!p.table.Has("resource") || p.table.IsEmptyArray("resource")) {
+		p.table.Errorf("resource", "add at least one [[group.resource]] below it, or remove the group",
+			"group %q has no resources", p.group.Name)
 	}
 	seen := map[string]bool{}
 	for _, r := range p.resources {
-		checkTwice(r.t, "group "+p.g.Name+" has two resources", r.r.Name, seen)
+		checkUniqueName(r.table, "group "+p.group.Name+" has two resources", r.resource.Name, seen)
 	}
 }
 
-// checkTwice reports a name that one of the same kind has already. two begins the message, and seen has the names so
+// checkUniqueName reports a name that one of the same kind has already. two begins the message, and seen has the names so
 // far.
-func checkTwice(t *schema.Table, two, name string, seen map[string]bool) {
+func checkUniqueName(t *schema.Table, messagePrefix, name string, seen map[string]bool) {
 	if name != "" && seen[name] {
-		t.Fault("name", "rename one of them", "%s called %q", two, name)
+		t.Errorf("name", "rename one of them", "%s called %q", messagePrefix, name)
 	}
 	seen[name] = true
 }
 
-// checkUnique reports settings that only one resource of the whole cluster may have.
-func checkUnique(p *parsedGroup, r *parsedResource, addresses map[netip.Addr]string, units map[string]string) {
-	here := "resource " + r.r.Name + " of group " + p.g.Name
-	if a := r.r.Spec.Address.Addr(); r.r.Spec.Address.IsValid() {
+// checkUniqueAddressAndUnit reports settings that only one resource of the whole cluster may have.
+func checkUniqueAddressAndUnit(p *parsedGroup, r *parsedResource, addresses map[netip.Addr]string, units map[string]string) {
+	here := "resource " + r.resource.Name + " of group " + p.group.Name
+	if a := r.resource.Spec.Address.Addr(); r.resource.Spec.Address.IsValid() {
 		if other, ok := addresses[a]; ok {
-			r.t.Fault("address", "give each its own address", "%v is also the address of %s", a, other)
+			r.table.Errorf("address", "give each its own address", "%v is also the address of %s", a, other)
 		}
 		addresses[a] = here
 	}
-	if unit := r.r.Spec.Unit; unit != "" && r.r.Spec.Kind != resources.KindShared {
+	if unit := r.resource.Spec.Unit; unit != "" && r.resource.Spec.Kind != resources.KindShared {
 		if other, ok := units[unit]; ok {
-			r.t.Fault("unit", `one resource runs the unit; in other groups use it with type = "shared"`,
+			r.table.Errorf("unit", `one resource runs the unit; in other groups use it with type = "shared"`,
 				"%s is also the unit of %s", unit, other)
 		}
 		units[unit] = here
 	}
 }
 
-// checkInstalled reports units that no node has.
-func checkInstalled(groups []*parsedGroup, absent map[string]Absent) {
+// checkUnitsInstalled reports units that no node has.
+func checkUnitsInstalled(groups []*parsedGroup, missing map[string]MissingUnit) {
 	for _, p := range groups {
 		for _, r := range p.resources {
-			a, ok := absent[r.r.Spec.Unit]
+			a, ok := missing[r.resource.Spec.Unit]
 			if !ok {
 				continue
 			}
@@ -194,55 +194,55 @@ func checkInstalled(groups []*parsedGroup, absent map[string]Absent) {
 			if a.Nearest != "" {
 				hint = fmt.Sprintf("did you mean %q?", a.Nearest)
 			}
-			r.t.Fault("unit", hint, "unit %s is not installed on %s", r.r.Spec.Unit, strings.Join(a.Nodes, " and "))
+			r.table.Errorf("unit", hint, "unit %s is not installed on %s", r.resource.Spec.Unit, strings.Join(a.Nodes, " and "))
 		}
 	}
 }
 
-// checkPlaced reports addresses that no node can hold.
-func checkPlaced(groups []*parsedGroup, unplaced map[netip.Prefix]string) {
+// checkVIPsUsable reports addresses that no node can hold.
+func checkVIPsUsable(groups []*parsedGroup, unusable map[netip.Prefix]string) {
 	for _, p := range groups {
 		for _, r := range p.resources {
-			if why, ok := unplaced[r.r.Spec.Address]; ok && r.r.Spec.Address.IsValid() {
-				r.t.Fault("address", `correct it, or set or remove interface = "..."`, "no node can carry %s: %s",
-					r.r.Spec.Address, why)
+			if why, ok := unusable[r.resource.Spec.Address]; ok && r.resource.Spec.Address.IsValid() {
+				r.table.Errorf("address", `correct it, or set or remove interface = "..."`, "no node can carry %s: %s",
+					r.resource.Spec.Address, why)
 			}
 		}
 	}
 }
 
-// checkRetry reports a retry that would begin before the restarts of the last round have expired.
-func checkRetry(p *parsedGroup, r *parsedResource) {
-	retry, period := p.g.RetryPeriod, r.r.RestartPeriod
+// checkRetryPeriod reports a retry that would begin before the restarts of the last round have expired.
+func checkRetryPeriod(p *parsedGroup, r *parsedResource) {
+	retry, period := p.group.RetryPeriod, r.resource.RestartPeriod
 	if retry == 0 || retry >= period {
 		return
 	}
-	t, key := r.t, "restart_period"
-	if p.t.Has("retry_period_on_failure") {
-		t, key = p.t, "retry_period_on_failure"
+	t, key := r.table, "restart_period"
+	if p.table.Has("retry_period_on_failure") {
+		t, key = p.table, "retry_period_on_failure"
 	}
-	t.Fault(key, `lengthen retry_period_on_failure, shorten restart_period, or write retry_period_on_failure = "never"`,
+	t.Errorf(key, `lengthen retry_period_on_failure, shorten restart_period, or write retry_period_on_failure = "never"`,
 		"retry_period_on_failure %s is shorter than the restart_period %s of resource %s",
-		schema.Human(retry), schema.Human(period), r.r.Name)
+		schema.FormatDuration(retry), schema.FormatDuration(period), r.resource.Name)
 }
 
 // checkOwners reports a group without a possible owner, and preferred owners that are not possible.
 func checkOwners(p *parsedGroup, owners roster) {
-	possible, limited := p.g.possible()
+	possible, limited := p.group.possibleOwners()
 	if !limited {
 		return
 	}
 	if len(possible) == 0 {
-		p.t.Fault("resource", "let their possible_owners share at least one node",
-			"no node is a possible owner of all resources of group %s", p.g.Name)
+		p.table.Errorf("resource", "let their possible_owners share at least one node",
+			"no node is a possible owner of all resources of group %s", p.group.Name)
 		return
 	}
-	for _, e := range p.preferred {
+	for _, e := range p.preferredOwners {
 		exists := len(owners.members) == 0 || slices.Contains(owners.members, e.Value)
 		if exists && !slices.Contains(possible, e.Value) && !slices.Contains(owners.witnesses, e.Value) {
-			p.t.FaultAt(e.Line, "preferred_owners",
+			p.table.ErrorfAt(e.Line, "preferred_owners",
 				"add it to possible_owners of every resource that has them, or remove it here",
-				"%q is not a possible owner of group %s", e.Value, p.g.Name)
+				"%q is not a possible owner of group %s", e.Value, p.group.Name)
 		}
 	}
 }
@@ -251,18 +251,18 @@ func checkOwners(p *parsedGroup, owners roster) {
 func checkStandby(p *parsedGroup) {
 	everywhere := false
 	for _, r := range p.resources {
-		if r.r.RunOn != cluster.RunOnEveryNode || r.r.ResourcePolicy.Address {
+		if r.resource.RunOn != cluster.RunOnEveryNode || r.resource.ResourcePolicy.Address {
 			continue
 		}
 		everywhere = true
-		if p.g.Standby == cluster.StandbyCold {
-			r.t.Fault("run_on", `write standby = "hot" in the group, or run_on = "owner" here`,
-				"resource %s runs on every node, and the standby of group %s is cold", r.r.Name, p.g.Name)
+		if p.group.Standby == cluster.StandbyCold {
+			r.table.Errorf("run_on", `write standby = "hot" in the group, or run_on = "owner" here`,
+				"resource %s runs on every node, and the standby of group %s is cold", r.resource.Name, p.group.Name)
 		}
 	}
-	if p.g.Standby == cluster.StandbyHot && !everywhere && len(p.resources) > 0 {
-		p.t.Fault("standby", `write run_on = "every-node" for the service that is to be ready, or standby = "cold"`,
-			"the standby is hot, and no resource of group %s runs on every node", p.g.Name)
+	if p.group.Standby == cluster.StandbyHot && !everywhere && len(p.resources) > 0 {
+		p.table.Errorf("standby", `write run_on = "every-node" for the service that is to be ready, or standby = "cold"`,
+			"the standby is hot, and no resource of group %s runs on every node", p.group.Name)
 	}
 }
 
@@ -271,25 +271,25 @@ func checkDependencies(p *parsedGroup) {
 	byName := map[string]*parsedResource{}
 	var names []string
 	for _, r := range p.resources {
-		name := r.r.Name
+		name := r.resource.Name
 		byName[name] = r
 		names = append(names, name)
 	}
 	for _, r := range p.resources {
-		for _, name := range Names(r.r.DependsOn) {
+		for _, name := range exprNames(r.resource.DependsOn) {
 			other, ok := byName[name]
 			switch {
 			case !ok:
 				hint := cmp.Or(text.DidYouMean(name, names), "resources of the group: "+strings.Join(names, ", "))
-				r.t.Fault("depends_on", hint, "there is no resource %q in group %s", name, p.g.Name)
-			case r.r.RunOn == cluster.RunOnEveryNode && other.r.RunOn == cluster.RunOnOwner:
-				r.t.Fault("depends_on", "a standby could never start: turn the dependency round, or run both on every node",
-					"resource %s runs on every node, and %s on the owner only", r.r.Name, name)
+				r.table.Errorf("depends_on", hint, "there is no resource %q in group %s", name, p.group.Name)
+			case r.resource.RunOn == cluster.RunOnEveryNode && other.resource.RunOn == cluster.RunOnOwner:
+				r.table.Errorf("depends_on", "a standby could never start: turn the dependency round, or run both on every node",
+					"resource %s runs on every node, and %s on the owner only", r.resource.Name, name)
 			}
 		}
 	}
-	for _, cycle := range cycles(names, p.edges()) {
-		byName[cycle[0]].t.Fault("depends_on", "remove one of the dependencies",
+	for _, cycle := range findCycles(names, p.dependencyGraph()) {
+		byName[cycle[0]].table.Errorf("depends_on", "remove one of the dependencies",
 			"the resources depend on each other in a circle: %s", strings.Join(cycle, " -> "))
 	}
 }
@@ -300,27 +300,27 @@ func checkCircularProbes(groups []*parsedGroup) {
 	for _, p := range groups {
 		for _, r := range p.resources {
 			for _, a := range p.resources {
-				everywhere := r.r.RunOn == cluster.RunOnEveryNode
-				if a.r.Spec.Address.IsValid() && asks(r.r.Probes, a.r.Spec.Address.Addr()) &&
-					(everywhere || reaches(p.edges(), a.r.Name, r.r.Name)) {
-					r.t.Fault("probe", "ask 127.0.0.1 or another address that every node has",
-						"it asks %v, which is only where %s is online", a.r.Spec.Address.Addr(), r.r.Name)
+				everywhere := r.resource.RunOn == cluster.RunOnEveryNode
+				if a.resource.Spec.Address.IsValid() && anyProbeTargets(r.resource.Probes, a.resource.Spec.Address.Addr()) &&
+					(everywhere || hasPath(p.dependencyGraph(), a.resource.Name, r.resource.Name)) {
+					r.table.Errorf("probe", "ask 127.0.0.1 or another address that every node has",
+						"it asks %v, which is only where %s is online", a.resource.Spec.Address.Addr(), r.resource.Name)
 				}
 			}
 		}
 	}
 }
 
-// asks reports that one of the probes uses the address.
-func asks(probes []health.Spec, a netip.Addr) bool {
+// anyProbeTargets reports that one of the probes uses the address.
+func anyProbeTargets(probes []health.Spec, a netip.Addr) bool {
 	return slices.ContainsFunc(probes, func(s health.Spec) bool {
-		got, err := netip.ParseAddr(s.AskedHost())
+		got, err := netip.ParseAddr(s.TargetHost())
 		return err == nil && got == a
 	})
 }
 
-// cycles returns one path for each cycle that a depth-first search in the order of names finds.
-func cycles(names []string, edges map[string][]string) [][]string {
+// findCycles returns one path for each cycle that a depth-first search in the order of names finds.
+func findCycles(names []string, edges map[string][]string) [][]string {
 	var found [][]string
 	done := map[string]bool{}
 	var walk func(path []string)
@@ -343,25 +343,25 @@ func cycles(names []string, edges map[string][]string) [][]string {
 	return found
 }
 
-// checkNeeded reports a service that is never restarted although others need it. They would stop with it for good, and
+// checkSideResourceDependencies reports a service that is never restarted although others need it. They would stop with it for good, and
 // no failure of theirs would move the group.
-func checkNeeded(p *parsedGroup) {
-	g, edges := p.policy(), p.edges()
-	if len(edges) < len(p.resources) || len(cycles(slices.Sorted(maps.Keys(edges)), edges)) > 0 {
+func checkSideResourceDependencies(p *parsedGroup) {
+	g, edges := p.policy(), p.dependencyGraph()
+	if len(edges) < len(p.resources) || len(findCycles(slices.Sorted(maps.Keys(edges)), edges)) > 0 {
 		return // a name twice, or a circle: that is told already, and needed would not end
 	}
 	for i, r := range g.Resources {
-		if g.Side(r) && needed(g, r) {
-			p.resources[i].t.Fault("restart_action", "leave restart_action out, or take "+r.Name+" out of depends_on",
+		if g.Side(r) && hasEssentialDependent(g, r) {
+			p.resources[i].table.Errorf("restart_action", "leave restart_action out, or take "+r.Name+" out of depends_on",
 				"others depend on %s, so its failure would stop them, and nothing would be restarted or moved", r.Name)
 		}
 	}
 }
 
-// needed reports whether something that clients need cannot run without a side resource.
-func needed(g cluster.GroupPolicy, side cluster.ResourcePolicy) bool {
-	kept := func(name string) bool { r, _ := g.Resource(name); return !g.Side(r) }
+// hasEssentialDependent reports whether something that clients need cannot run without a side resource.
+func hasEssentialDependent(g cluster.GroupPolicy, side cluster.ResourcePolicy) bool {
+	isEssential := func(name string) bool { r, _ := g.Resource(name); return !g.Side(r) }
 	return slices.ContainsFunc(g.Resources, func(o cluster.ResourcePolicy) bool {
-		return o.DependsOn.Mentions(side.Name) && !o.DependsOn.Satisfied(kept) && (!g.Side(o) || needed(g, o))
+		return o.DependsOn.Mentions(side.Name) && !o.DependsOn.Satisfied(isEssential) && (!g.Side(o) || hasEssentialDependent(g, o))
 	})
 }

@@ -7,10 +7,10 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// Renamed lists what a new configuration only renames: groups first, then resources, by the new names of their
+// DetectRenames lists what a new configuration only renames: groups first, then resources, by the new names of their
 // groups. A resource is the same if it controls the same unit, command or address; a group is the same if it has most
 // of these resources.
-func Renamed(old, new Cluster) (out []cluster.Rename) {
+func DetectRenames(old, new Cluster) (out []cluster.Rename) {
 	for _, g := range old.Groups {
 		if new.group(g.Name) != nil {
 			continue
@@ -19,7 +19,7 @@ func Renamed(old, new Cluster) (out []cluster.Rename) {
 		for _, h := range new.Groups {
 			taken := old.group(h.Name) != nil || slices.ContainsFunc(out,
 				func(r cluster.Rename) bool { return r.To == h.Name })
-			if n := inCommon(g, h); !taken && n > most {
+			if n := countCommonResources(g, h); !taken && n > most {
 				to, most = h.Name, n
 			}
 		}
@@ -29,46 +29,46 @@ func Renamed(old, new Cluster) (out []cluster.Rename) {
 	}
 	for _, g := range old.Rename(out).Groups {
 		if h := new.group(g.Name); h != nil {
-			out = append(out, renamedIn(g, *h)...)
+			out = append(out, detectResourceRenames(g, *h)...)
 		}
 	}
 	return out
 }
 
-// renamedIn lists the resources of one group that continue under a new name.
-func renamedIn(old, new Group) (out []cluster.Rename) {
-	is := Successors(Cluster{Groups: []Group{old}}, Cluster{Groups: []Group{new}})
+// detectResourceRenames lists the resources of one group that continue under a new name.
+func detectResourceRenames(old, new Group) (out []cluster.Rename) {
+	successors := Successors(Cluster{Groups: []Group{old}}, Cluster{Groups: []Group{new}})
 	has := func(g Group, name string) bool {
 		return slices.ContainsFunc(g.Resources, func(r Resource) bool { return r.Name == name })
 	}
 	for _, r := range old.Resources {
-		if to, ok := is[Name{old.Name, r.Name}]; ok && !has(new, r.Name) && !has(old, to.Resource) {
+		if to, ok := successors[ResourceID{old.Name, r.Name}]; ok && !has(new, r.Name) && !has(old, to.Resource) {
 			out = append(out, cluster.Rename{Group: old.Name, Resource: r.Name, To: to.Resource})
 		}
 	}
 	return out
 }
 
-// Name identifies a resource.
-type Name struct{ Group, Resource string }
+// ResourceID identifies a resource.
+type ResourceID struct{ Group, Resource string }
 
 // Successors returns the new name of each resource that a new configuration renames. The new one controls the same
 // unit, command or address, and nothing restarts.
-func Successors(old, new Cluster) map[Name]Name {
-	goesOn := func(n Name) bool { // under its own name
+func Successors(old, new Cluster) map[ResourceID]ResourceID {
+	goesOn := func(n ResourceID) bool { // under its own name
 		was, ok := old.Resource(n.Group, n.Resource)
 		is, known := new.Resource(n.Group, n.Resource)
-		return ok && known && !Restarts(was, is)
+		return ok && known && !NeedsRestart(was, is)
 	}
-	out, taken := map[Name]Name{}, map[Name]bool{}
+	out, taken := map[ResourceID]ResourceID{}, map[ResourceID]bool{}
 	for _, g := range old.Groups {
 		for _, r := range g.Resources {
-			free := func(n Name) bool {
+			free := func(n ResourceID) bool {
 				_, used := old.Resource(n.Group, n.Resource) // what a node has noted under that name would be overwritten
 				return !taken[n] && !goesOn(n) && !(used && r.Spec.Kind.Type().TrackedByName)
 			}
-			if was := (Name{g.Name, r.Name}); !goesOn(was) {
-				if is, ok := new.drives(r, free); ok {
+			if was := (ResourceID{g.Name, r.Name}); !goesOn(was) {
+				if is, ok := new.findSuccessor(r, free); ok {
 					out[was], taken[is] = is, true
 				}
 			}
@@ -77,22 +77,22 @@ func Successors(old, new Cluster) map[Name]Name {
 	return out
 }
 
-// drives finds the first resource that controls the same object as another, and may be its successor.
-func (c Cluster) drives(r Resource, free func(Name) bool) (Name, bool) {
+// findSuccessor finds the first resource that controls the same object as another, and may be its successor.
+func (c Cluster) findSuccessor(r Resource, isAvailable func(ResourceID) bool) (ResourceID, bool) {
 	for _, g := range c.Groups {
 		for _, o := range g.Resources {
-			if n := (Name{g.Name, o.Name}); !Restarts(r, o) && free(n) {
+			if n := (ResourceID{g.Name, o.Name}); !NeedsRestart(r, o) && isAvailable(n) {
 				return n, true
 			}
 		}
 	}
-	return Name{}, false
+	return ResourceID{}, false
 }
 
-// inCommon counts the resources of a whose objects b controls, too.
-func inCommon(a, b Group) (n int) {
+// countCommonResources counts the resources of a whose objects b controls, too.
+func countCommonResources(a, b Group) (n int) {
 	for _, r := range a.Resources {
-		if slices.ContainsFunc(b.Resources, func(o Resource) bool { return !Restarts(r, o) }) {
+		if slices.ContainsFunc(b.Resources, func(o Resource) bool { return !NeedsRestart(r, o) }) {
 			n++
 		}
 	}

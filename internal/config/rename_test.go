@@ -23,7 +23,7 @@ name = "cron"
 type = "systemd"
 unit = "idm-cron"
 `
-	got := Restarted(mustParse(t, old), mustParse(t, `name = "idm"
+	got := RequiredRestarts(mustParse(t, old), mustParse(t, `name = "idm"
 [[group]]
 name = "idm"
 standby = "hot"
@@ -54,18 +54,18 @@ func TestSuccessors(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		old, new Cluster
-		want     map[Name]Name
+		want     map[ResourceID]ResourceID
 	}{
-		"nothing changed": {cluster("a", "x", "1"), cluster("a", "x", "1"), map[Name]Name{}},
-		"another name":    {cluster("a", "x", "1"), cluster("a", "y", "1"), map[Name]Name{{"a", "x"}: {"a", "y"}}},
-		"another thing":   {cluster("a", "x", "1"), cluster("a", "y", "2"), map[Name]Name{}},
-		"another group":   {cluster("a", "x", "1"), cluster("b", "x", "1"), map[Name]Name{{"a", "x"}: {"b", "x"}}},
+		"nothing changed": {cluster("a", "x", "1"), cluster("a", "x", "1"), map[ResourceID]ResourceID{}},
+		"another name":    {cluster("a", "x", "1"), cluster("a", "y", "1"), map[ResourceID]ResourceID{{"a", "x"}: {"a", "y"}}},
+		"another thing":   {cluster("a", "x", "1"), cluster("a", "y", "2"), map[ResourceID]ResourceID{}},
+		"another group":   {cluster("a", "x", "1"), cluster("b", "x", "1"), map[ResourceID]ResourceID{{"a", "x"}: {"b", "x"}}},
 		"into a group": {cluster("a", "x", "1", "b", "y", "2"), cluster("b", "y", "2", "b", "x", "1"),
-			map[Name]Name{{"a", "x"}: {"b", "x"}}},
+			map[ResourceID]ResourceID{{"a", "x"}: {"b", "x"}}},
 		"names are swapped": {cluster("a", "x", "1", "a", "y", "2"), cluster("a", "x", "2", "a", "y", "1"),
-			map[Name]Name{{"a", "x"}: {"a", "y"}, {"a", "y"}: {"a", "x"}}},
+			map[ResourceID]ResourceID{{"a", "x"}: {"a", "y"}, {"a", "y"}: {"a", "x"}}},
 		"one of two": {cluster("a", "x", "1", "a", "y", "1"), cluster("a", "z", "1"),
-			map[Name]Name{{"a", "x"}: {"a", "z"}}},
+			map[ResourceID]ResourceID{{"a", "x"}: {"a", "z"}}},
 	} {
 		if got := Successors(c.old, c.new); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: %v, want %v", name, got, c.want)
@@ -88,7 +88,7 @@ resource = [{ name = "httpd", type = %q, unit = %q, run_on = "every-node" }]`, g
 	}
 	want := []cluster.Restart{{Group: "web", Resource: "httpd", RunOn: cluster.RunOnEveryNode},
 		{Group: "shop", Resource: "httpd", RunOn: cluster.RunOnOwner}}
-	if got := Restarted(file("apache2"), file("httpd")); !reflect.DeepEqual(got, want) {
+	if got := RequiredRestarts(file("apache2"), file("httpd")); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

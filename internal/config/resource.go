@@ -8,17 +8,17 @@ import (
 
 // parsedResource is a resource with its position in the file.
 type parsedResource struct {
-	t      *schema.Table
-	r      Resource
-	owners []schema.Elem
+	table          *schema.Table
+	resource       Resource
+	possibleOwners []schema.Elem
 }
 
 func parseResource(t *schema.Table, g cluster.GroupPolicy) *parsedResource {
-	p := &parsedResource{t: t}
-	r, policy := &p.r, &p.r.ResourcePolicy
+	p := &parsedResource{table: t}
+	r, policy := &p.resource, &p.resource.ResourcePolicy
 	policy.Name = parseName(t, "resource")
 	if policy.Name == "and" || policy.Name == "or" {
-		t.Fault("name", "choose another", "%q is a word of depends_on expressions", policy.Name)
+		t.Errorf("name", "choose another", "%q is a word of depends_on expressions", policy.Name)
 	}
 	kind := schema.RequiredEnum(t, "type", "say what the resource is: ", resources.Kinds())
 	policy.DependsOn = parseDependsOn(t)
@@ -29,28 +29,28 @@ func parseResource(t *schema.Table, g cluster.GroupPolicy) *parsedResource {
 	policy.RunOn = schema.Enum(t, "run_on", where, runOns)
 	policy.Address = kind == resources.KindAddress || resources.IsAddressAgent(t, kind)
 	policy.Exclusive = parseExclusive(t, policy)
-	p.owners = t.List("possible_owners", `["tomcat1", "tomcat2"]`)
-	r.Owners = schema.Values(p.owners)
-	if t.Empty("possible_owners") {
-		t.Fault("possible_owners", "remove the key to allow every member", "the array is empty")
+	p.possibleOwners = t.List("possible_owners", `["tomcat1", "tomcat2"]`)
+	r.PossibleOwners = schema.Values(p.possibleOwners)
+	if t.IsEmptyArray("possible_owners") {
+		t.Errorf("possible_owners", "remove the key to allow every member", "the array is empty")
 	}
 	parseRestart(t, policy, g.Standby)
 	if !t.Bool("persistent_state", true) {
-		t.Fault("persistent_state", "remove the key",
+		t.Errorf("persistent_state", "remove the key",
 			"what an administrator took offline always stays so until hactl brings it online: false is not supported")
 	}
-	r.Hung = t.Duration("hung_timeout", defaultHungTimeout, schema.Positive)
-	r.Deadlock = t.Duration("deadlock_timeout", defaultDeadlockTimeout, schema.Positive)
+	r.HungTimeout = t.Duration("hung_timeout", defaultHungTimeout, schema.Positive)
+	r.DeadlockTimeout = t.Duration("deadlock_timeout", defaultDeadlockTimeout, schema.Positive)
 	intervals := probeIntervals{
-		looksAlive: t.Duration("looks_alive_interval", defaultLooksAlive, minInterval),
-		isAlive:    t.Duration("is_alive_interval", defaultIsAlive, minInterval),
+		looksAlive: t.Duration("looks_alive_interval", defaultLooksAliveInterval, minInterval),
+		isAlive:    t.Duration("is_alive_interval", defaultIsAliveInterval, minInterval),
 	}
 	r.Spec = resources.Spec{Group: g.Name, Name: policy.Name, Kind: kind,
 		EveryNode:      policy.RunOn == cluster.RunOnEveryNode,
 		PendingTimeout: policy.PendingTimeout, StopBudget: policy.StopBudget}
 	if kind != "" {
 		typ := kind.Type()
-		t.Only(resourceFields(), string(kind), "resource", func(key string) string {
+		t.RejectKeysOfOtherTypes(resourceTypesByKey(), string(kind), "resource", func(key string) string {
 			if typ.ForeignKeyHint == nil {
 				return ""
 			}
@@ -65,20 +65,20 @@ func parseResource(t *schema.Table, g cluster.GroupPolicy) *parsedResource {
 		r.Spec.PendingTimeout = 0
 	}
 	r.Probes = parseProbes(t, r.Spec, intervals)
-	t.Done()
+	t.RejectUnknownKeys()
 	return p
 }
 
 func parseDependsOn(t *schema.Table) *cluster.Expr {
-	before := t.Faults()
+	before := t.ErrorCount()
 	text := t.Str("depends_on", "")
-	if t.Faults() > before {
+	if t.ErrorCount() > before {
 		return nil
 	}
-	e, err := Parse(text)
+	e, err := parseExpr(text)
 	if err != nil {
-		t.Fault("depends_on", `join names of this group with "and" or "or", like "db and (cache or disk)"`,
-			"%s: %v", schema.Show(text), err)
+		t.Errorf("depends_on", `join names of this group with "and" or "or", like "db and (cache or disk)"`,
+			"%s: %v", schema.FormatValue(text), err)
 		return nil
 	}
 	return e
@@ -89,11 +89,11 @@ func parseDependsOn(t *schema.Table) *cluster.Expr {
 func parseExclusive(t *schema.Table, policy *cluster.ResourcePolicy) bool {
 	everywhere := policy.RunOn == cluster.RunOnEveryNode
 	if policy.Address && everywhere {
-		t.Fault("run_on", `use run_on = "owner"`, "a floating address cannot be on every node")
+		t.Errorf("run_on", `use run_on = "owner"`, "a floating address cannot be on every node")
 	}
 	exclusive := t.Bool("exclusive", !policy.Address && !everywhere)
 	if exclusive && everywhere && !policy.Address {
-		t.Fault("exclusive", `remove one of the two`,
+		t.Errorf("exclusive", `remove one of the two`,
 			`an exclusive resource runs on one node only, and run_on is "every-node"`)
 	}
 	return exclusive && !policy.Address

@@ -61,11 +61,11 @@ func TestAURLWithTheOwnAddressHidesItsSecretsAndNoMore(t *testing.T) {
 	for login, want := range map[string]string{"": "", "probe:s3cret@": "probe:********@"} {
 		text := strings.Replace(withSecrets, "probe:s3cret@127.0.0.1", login+"{address}", 1)
 		shown, _ := HideSecrets(text)
-		_, err := ParseCluster("c", []byte(shown), Known{Hidden: true})
+		_, err := ParseCluster("c", []byte(shown), Environment{AllowHiddenSecrets: true})
 		if !strings.Contains(shown, "//"+want+"{address}:8443/") || err != nil || RevealSecrets(shown, text) != text {
 			t.Errorf("%v:\n%s", err, shown)
 		}
-		if _, values := Publish(text); slices.ContainsFunc(values, func(v string) bool { return strings.Contains(v, "/") }) {
+		if _, values := Redact(text); slices.ContainsFunc(values, func(v string) bool { return strings.Contains(v, "/") }) {
 			t.Errorf("a bundle would hide %q in its logs", values)
 		}
 	}
@@ -78,7 +78,7 @@ func TestAURLWithTheOwnAddressHidesItsSecretsAndNoMore(t *testing.T) {
 
 func TestAPasswordThatSpoilsItsURLIsNamedAsTheCause(t *testing.T) {
 	text := strings.Replace(withSecrets, "s3cret@127.0.0.1:8443/a@b", "s3cret%@{address}", 1)
-	_, err := ParseCluster("c", []byte(text), Known{})
+	_, err := ParseCluster("c", []byte(text), Environment{})
 	if got := fmt.Sprint(err); !strings.Contains(got, "%25") || !strings.Contains(got, "@{address}") ||
 		strings.Contains(got, "s3cret") {
 		t.Error(got)
@@ -100,16 +100,16 @@ func TestHiddenSecretsAreKept(t *testing.T) {
 
 // A text that was printed for reading would replace every password by stars.
 func TestATextWithHiddenSecretsIsRefused(t *testing.T) {
-	if _, err := ParseCluster("cluster.toml", []byte(withSecrets), Known{}); err != nil {
+	if _, err := ParseCluster("cluster.toml", []byte(withSecrets), Environment{}); err != nil {
 		t.Fatal(err)
 	}
 	text, hidden := HideSecrets(withSecrets)
-	_, err := ParseCluster("cluster.toml", []byte(text), Known{})
-	faults := schema.Faults(err)
-	if len(faults) != hidden {
-		t.Fatalf("%d faults for %d hidden values: %v", len(faults), hidden, err)
+	_, err := ParseCluster("cluster.toml", []byte(text), Environment{})
+	errs := schema.Errors(err)
+	if len(errs) != hidden {
+		t.Fatalf("%d faults for %d hidden values: %v", len(errs), hidden, err)
 	}
-	if got, want := faults[0].Error(), "cluster.toml:9: group.resource.env.DB_PASSWORD: ******** stands for a secret "+
+	if got, want := errs[0].Error(), "cluster.toml:9: group.resource.env.DB_PASSWORD: ******** stands for a secret "+
 		"that was not printed: write the value; `hactl config export` prints the file with all values"; got != want {
 		t.Errorf("got %s\nwant %s", got, want)
 	}
@@ -117,7 +117,7 @@ func TestATextWithHiddenSecretsIsRefused(t *testing.T) {
 
 // What leaves the cluster has no comment: it may be an old line with a password.
 func TestWhatIsPublishedHasNeitherSecretsNorComments(t *testing.T) {
-	got, values := Publish("\ufeff" + withSecrets + "# env = { DB_PASSWORD = \"former\" }\n" +
+	got, values := Redact("\ufeff" + withSecrets + "# env = { DB_PASSWORD = \"former\" }\n" +
 		"[[group]]\nname = \"#1\" # s3cret")
 	want := `
 name = "idm"
@@ -157,15 +157,15 @@ func FuzzHide(f *testing.F) {
 		f.Add(string(text))
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		c, err := ParseCluster("c", []byte(text), Known{InForce: true})
+		c, err := ParseCluster("c", []byte(text), Environment{AlreadyApplied: true})
 		if err != nil {
 			return
 		}
-		if published, _ := Publish(text); strings.Contains(published, "#") && !strings.Contains(text, "#") {
+		if published, _ := Redact(text); strings.Contains(published, "#") && !strings.Contains(text, "#") {
 			t.Fatalf("%s\nfrom\n%s", published, text)
 		}
 		shown, hidden := HideSecrets(text)
-		d, err := ParseCluster("c", []byte(shown), Known{InForce: true})
+		d, err := ParseCluster("c", []byte(shown), Environment{AlreadyApplied: true})
 		if err != nil || len(d.Groups) != len(c.Groups) {
 			t.Fatalf("%v\n%s\nfrom\n%s", err, shown, text)
 		}
@@ -199,11 +199,11 @@ secrets = { token = "/etc/had/notify/token" }
 header = { X-Gotify-Key = "s3cret", Authorization = "Bearer {{.Secret.token}}" }
 `
 	shown, _ := HideSecrets(text)
-	_, err := ParseCluster("c", []byte(shown), Known{Hidden: true})
+	_, err := ParseCluster("c", []byte(shown), Environment{AllowHiddenSecrets: true})
 	if strings.Contains(shown, "s3cret") || err != nil || RevealSecrets(shown, text) != text {
 		t.Errorf("%v:\n%s", err, shown)
 	}
-	if _, err := ParseCluster("c", []byte(shown), Known{}); len(schema.Faults(err)) != 3 {
+	if _, err := ParseCluster("c", []byte(shown), Environment{}); len(schema.Errors(err)) != 3 {
 		t.Errorf("a text for reading, applied without the values: %v", err)
 	}
 }

@@ -35,7 +35,7 @@ func (k KernelLease) Layers() []lease.Layer {
 // parseProfile reads the key timing.
 func parseProfile(t *schema.Table) lease.Profile {
 	if t.Value("timing") == "wan" {
-		t.Fault("timing", `write timing = "standard"`, `the profile "wan" was replaced by "standard"`)
+		t.Errorf("timing", `write timing = "standard"`, `the profile "wan" was replaced by "standard"`)
 		return lease.Standard
 	}
 	return schema.Enum(t, "timing", lease.Standard, lease.Profiles)
@@ -43,65 +43,65 @@ func parseProfile(t *schema.Table) lease.Profile {
 
 // parseTiming reads the profile, the layer and the overrides, which must be valid on every layer that the key can
 // select. known is the layer that was selected; a layer that the key cannot select is ignored.
-func parseTiming(t *schema.Table, known lease.Layer) (KernelLease, lease.Timing) {
+func parseTiming(t *schema.Table, selected lease.Layer) (KernelLease, lease.Timing) {
 	profile := parseProfile(t)
 	kernel := schema.Enum(t, "kernel_lease", KernelAuto, kernelLeases)
-	o := t.Sub("timing_override")
-	before := t.Faults()
-	get := func(key string) time.Duration { return o.Duration(key, 0, schema.Positive) }
+	overrideTable := t.Sub("timing_override")
+	before := t.ErrorCount()
+	get := func(key string) time.Duration { return overrideTable.Duration(key, 0, schema.Positive) }
 	overrides := lease.Overrides{
 		Heartbeat: get("heartbeat"), Lease: get("lease"), Patient: get("patient_lease"), Longest: get("longest_lease"),
 		Suspect:       get("suspect"),
 		RaftHeartbeat: get("raft_heartbeat"), RaftElection: get("raft_election"), RaftLease: get("raft_leader_lease"),
 	}
-	o.Done()
+	overrideTable.RejectUnknownKeys()
 	layers := kernel.Layers()
-	timings, faults := map[lease.Layer]lease.Timing{}, map[lease.Layer][]string{}
+	timings, errs := map[lease.Layer]lease.Timing{}, map[lease.Layer][]string{}
 	for _, l := range layers {
 		timing, err := lease.Derive(profile, l, overrides)
 		timings[l] = timing
 		if err != nil {
-			faults[l] = strings.Split(err.Error(), "\n")
+			errs[l] = strings.Split(err.Error(), "\n")
 		}
 	}
-	if t.Faults() == before { // sums of values that are themselves wrong would only confuse
-		reportTimings(t, o, layers, faults)
+	if t.ErrorCount() == before { // sums of values that are themselves wrong would only confuse
+		reportTimingErrors(t, overrideTable, layers, errs)
 	}
-	if !slices.Contains(layers, known) {
-		known = layers[0]
+	if !slices.Contains(layers, selected) {
+		selected = layers[0]
 	}
-	return kernel, timings[known]
+	return kernel, timings[selected]
 }
 
-// reportTimings reports every fault once. A fault that exists only on some of the layers is reported with their names.
-func reportTimings(t, o *schema.Table, layers []lease.Layer, faults map[lease.Layer][]string) {
+// reportTimingErrors reports every fault once. A fault that exists only on some of the layers is reported with their names.
+func reportTimingErrors(t, overrideTable *schema.Table, layers []lease.Layer, errs map[lease.Layer][]string) {
 	for i, l := range layers {
-		for _, fault := range faults[l] {
+		for _, violation := range errs[l] {
 			everywhere := true
 			for _, other := range layers {
-				everywhere = everywhere && slices.Contains(faults[other], fault)
+				everywhere = everywhere && slices.Contains(errs[other], violation)
 			}
 			switch {
 			case !everywhere:
-				reportTiming(t, o, "with kernel_lease "+string(l)+": "+fault, fault)
+				reportTimingError(t, overrideTable, "with kernel_lease "+string(l)+": "+violation, violation)
 			case i == 0:
-				reportTiming(t, o, fault, fault)
+				reportTimingError(t, overrideTable, violation, violation)
 			}
 		}
 	}
 }
 
-// reportTiming reports a violated relation, at the override that comes first in it.
-func reportTiming(t, o *schema.Table, reason, relation string) {
+// reportTimingError reports a violated relation, at the override that comes first in it.
+func reportTimingError(t, overrideTable *schema.Table, reason, relation string) {
 	hint := "change the override, or remove it and choose another timing profile"
 	if reason != relation {
 		hint = "change or remove the override, or write the kernel_lease that it is meant for"
 	}
 	for _, word := range strings.Fields(relation) {
-		if o.Has(word) {
-			o.Fault(word, hint, "%s", reason)
+		if overrideTable.Has(word) {
+			overrideTable.Errorf(word, hint, "%s", reason)
 			return
 		}
 	}
-	t.Fault("timing_override", hint, "%s", reason)
+	t.Errorf("timing_override", hint, "%s", reason)
 }

@@ -34,7 +34,7 @@ func TestTheKernelLeaseIsWhatTheKeyCameTo(t *testing.T) {
 		"the gate, nothing known":             {`kernel_lease = "gate"`, "", lease.Gate},
 		"the lifetime, and all had the gate":  {`kernel_lease = "address"`, lease.Gate, lease.Address},
 	} {
-		got, err := ParseCluster("cluster.toml", []byte("name = \"idm\"\n"+c.keys+"\n"+oneGroup), Known{KernelLease: c.known})
+		got, err := ParseCluster("cluster.toml", []byte("name = \"idm\"\n"+c.keys+"\n"+oneGroup), Environment{KernelLease: c.known})
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
@@ -57,12 +57,12 @@ func TestAnAcceptedFileHoldsOnEveryLayerItCanComeTo(t *testing.T) {
 				text += key + " = \"" + (time.Duration(rapid.IntRange(10, 1500).Draw(t, key)) * time.Millisecond).String() + "\"\n"
 			}
 		}
-		if _, err := ParseCluster("cluster.toml", []byte(text), Known{}); err != nil {
+		if _, err := ParseCluster("cluster.toml", []byte(text), Environment{}); err != nil {
 			return
 		}
 		accepted++
 		for _, l := range lease.Layers {
-			c, err := ParseCluster("cluster.toml", []byte(text), Known{KernelLease: l})
+			c, err := ParseCluster("cluster.toml", []byte(text), Environment{KernelLease: l})
 			if err != nil {
 				t.Fatalf("with %s: %v", l, err)
 			}

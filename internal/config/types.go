@@ -74,35 +74,35 @@ type Group struct {
 // Resource is one [[group.resource]].
 type Resource struct {
 	cluster.ResourcePolicy
-	Spec     resources.Spec
-	Owners   []string      // possible_owners of this resource; empty: all
-	Hung     time.Duration // hung_timeout: a service that answers no probe for this long is killed and restarted
-	Deadlock time.Duration // deadlock_timeout: a driver call over its bound is abandoned after this additional time
-	Probes   []health.Spec
+	Spec            resources.Spec
+	PossibleOwners  []string      // possible_owners of this resource; empty: all
+	HungTimeout     time.Duration // hung_timeout: a service that answers no probe for this long is killed and restarted
+	DeadlockTimeout time.Duration // deadlock_timeout: a driver call over its bound is abandoned after this additional time
+	Probes          []health.Spec
 }
 
-// Known is what the cluster knows in addition to the file. The zero value checks owners only against the lists in the
+// Environment is what the cluster knows in addition to the file. The zero value checks owners only against the lists in the
 // file.
-type Known struct {
-	Members   []string
-	Witnesses []string
-	Nodes     map[netip.Addr]string             // addresses by which members reach each other, with the name of the node
-	Absent    map[string]Absent                 // systemd units that no possible owner has
-	Unplaced  map[netip.Prefix]string           // addresses that no possible owner can hold, and why
-	Agents    map[Name][]resources.AgentProblem // what is wrong with the agents of resources on every possible owner
-	Unguarded []string                          // members without a watchdog
+type Environment struct {
+	Members         []string
+	Witnesses       []string
+	NodeAddresses   map[netip.Addr]string                   // addresses by which members reach each other, with the name of the node
+	MissingUnits    map[string]MissingUnit                  // systemd units that no possible owner has
+	UnusableVIPs    map[netip.Prefix]string                 // addresses that no possible owner can hold, and why
+	AgentErrors     map[ResourceID][]resources.AgentProblem // what is wrong with the agents of resources on every possible owner
+	WithoutWatchdog []string                                // members without a watchdog
 	// Uncontained lists the exclusive units whose service a possible owner could not kill.
-	Uncontained map[Name]Uncontained
+	Uncontained map[ResourceID]Uncontained
 	// KernelLease is the layer that kernel_lease = "auto" selected when the configuration was applied; empty: the
 	// address lifetime.
 	KernelLease lease.Layer
 	// the configuration was applied, perhaps by an older version: faults that are not fatal are accepted
-	InForce bool
-	Hidden  bool // the leader puts hidden secrets back (RevealSecrets)
+	AlreadyApplied     bool
+	AllowHiddenSecrets bool // the leader puts hidden secrets back (RevealSecrets)
 }
 
-// Absent tells on which nodes a systemd unit was not found.
-type Absent struct {
+// MissingUnit tells on which nodes a systemd unit was not found.
+type MissingUnit struct {
 	Nodes   []string
 	Nearest string // the most similar unit on one of them; may be empty
 }

@@ -158,7 +158,7 @@ func (p *picture) advise() {
 		switch {
 		case slices.Contains(p.Todo, w):
 			continue
-		case strings.Contains(w, health.Left):
+		case strings.Contains(w, health.LeftToStart):
 		case strings.Contains(w, " is "+cluster.VerdictHung): // for hung_timeout
 			w += ": had starts it again if it does not recover"
 		default:

@@ -282,7 +282,7 @@ func (w *world) befall(e Event) {
 		t.changed()
 	case Hangs:
 		t.hangs = true
-		if !slices.ContainsFunc(t.Probes, health.Spec.SeesHang) {
+		if !slices.ContainsFunc(t.Probes, health.Spec.DetectsHang) {
 			w.tell("nothing detects that",
 				"no probe of "+e.Resource+" asks the service itself: add one of type http, ajp or script")
 		}

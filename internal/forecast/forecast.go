@@ -82,7 +82,7 @@ func (c Cluster) Play(events []Event) Result {
 	}
 	for _, g := range c.Groups {
 		for _, r := range g.Resources {
-			last = max(last, longest+r.Hung)
+			last = max(last, longest+r.HungTimeout)
 		}
 	}
 	for end := w.now + last; w.now < end && !(w.calm() && w.now-w.newest >= settles+c.Timing.Longest); {
@@ -138,7 +138,7 @@ func Parse(v api.View, f api.Config, history []cluster.Event) (Cluster, error) {
 			"no configuration is in force yet")
 	}
 	c, err := config.ParseCluster("cluster.toml", []byte(f.Text),
-		config.Known{KernelLease: config.LayerInForce(v.State), InForce: true, Hidden: true})
+		config.Environment{KernelLease: config.AppliedLayer(v.State), AlreadyApplied: true, AllowHiddenSecrets: true})
 	return Living(v, c, history), err
 }
 

@@ -49,7 +49,7 @@ type call struct {
 }
 
 func newThing(n *node, group string, r config.Resource, report cluster.GroupReport) *thing {
-	c := reconcile.Config{ResourcePolicy: r.ResourcePolicy, Probes: r.Probes, Hung: r.Hung}
+	c := reconcile.Config{ResourcePolicy: r.ResourcePolicy, Probes: r.Probes, Hung: r.HungTimeout}
 	t := &thing{n: n, group: group, c: c, Machine: reconcile.New(c),
 		real: real{fails: map[int]int{}, asks: map[int]bool{}, since: boot.Add(-time.Hour)}}
 	rr := report.Resources[r.Name]
@@ -272,7 +272,7 @@ func (t *thing) watch(after ...time.Duration) {
 	}
 }
 
-func (t *thing) verdict() health.Verdict {
+func (t *thing) verdict() health.Status {
 	v, _ := t.Verdict(t.n.w.clock())
 	return v
 }
@@ -311,8 +311,8 @@ func (t *thing) answer(i int) health.Outcome {
 	switch p := t.Probes[i]; {
 	case t.fails[i] > 0:
 		return health.Fail
-	case p.Source() == health.FromSystem, p.Source() == health.FromElsewhere:
-	case t.hangs && p.SeesHang():
+	case p.Source() == health.FromSystem, p.Source() == health.FromOtherHost:
+	case t.hangs && p.DetectsHang():
 		return health.Timeout
 	case t.sick:
 		return health.Wrong

@@ -28,7 +28,7 @@ func xml() *page { return &page{open: "<!-- ", next: "     ", end: " -->"} }
 func (p *page) say(format string, args ...any) {
 	for i, a := range args {
 		if d, ok := a.(time.Duration); ok {
-			args[i] = schema.Human(d)
+			args[i] = schema.FormatDuration(d)
 		}
 	}
 	p.comment(fmt.Sprintf(format, args...))

@@ -193,10 +193,10 @@ func pool(g config.Group, r config.Resource, nodes []string, o Choice) (Pool, er
 		Reply: cmp.Or(o.Reply, Defaults.Reply), Retry: cmp.Or(o.Retry, Defaults.Retry)}}
 	var errs []error
 	webNamed := o.HTTP+o.HTTPS != 0
-	unsure := func(p health.Spec) bool { return p.Kind == health.KindHTTP && !p.AsksThisMachine() }
+	unsure := func(p health.Spec) bool { return p.Kind == health.KindHTTP && !p.TargetsLocalNode() }
 	if i := slices.IndexFunc(r.Probes, unsure); i >= 0 && !webNamed {
 		errs = append(errs, fmt.Errorf("a probe of %s in group %s asks %s, which may be Tomcat or not: name Tomcat's port "+
-			"with --http-port or --https-port", r.Name, g.Name, r.Probes[i].AskedHost()))
+			"with --http-port or --https-port", r.Name, g.Name, r.Probes[i].TargetHost()))
 	}
 	for _, c := range []struct {
 		protocol string
@@ -207,9 +207,9 @@ func pool(g config.Group, r config.Resource, nodes []string, o Choice) (Pool, er
 			continue // the other one may be that of httpd
 		}
 		for _, probe := range ofTomcat(r.Probes, c.protocol, c.named) {
-			if *c.port = cmp.Or(*c.port, probe.AskedPort()); *c.port != probe.AskedPort() {
+			if *c.port = cmp.Or(*c.port, probe.TargetPort()); *c.port != probe.TargetPort() {
 				errs = append(errs, fmt.Errorf("the probes of %s in group %s ask the ports %d and %d: name Tomcat's with --%s-port",
-					r.Name, g.Name, *c.port, probe.AskedPort(), c.protocol))
+					r.Name, g.Name, *c.port, probe.TargetPort(), c.protocol))
 			}
 			if path := p.learn(probe); o.Path == "" && path != "" && path != p.Path {
 				errs = append(errs, fmt.Errorf("the probes of %s in group %s ask below %s and %s: name the application with --path",
@@ -218,13 +218,13 @@ func pool(g config.Group, r config.Resource, nodes []string, o Choice) (Pool, er
 		}
 	}
 	for _, probe := range r.Probes {
-		if port := probe.AskedPort(); !slices.Contains(append([]int{0, p.AJP, p.HTTP, p.HTTPS}, p.Others...), port) {
+		if port := probe.TargetPort(); !slices.Contains(append([]int{0, p.AJP, p.HTTP, p.HTTPS}, p.Others...), port) {
 			p.Others = append(p.Others, port)
 		}
 	}
 	p.Path = cmp.Or(p.Path, "/")
 	p.Clients = slices.ContainsFunc(g.Resources, func(r config.Resource) bool { return r.ResourcePolicy.Address })
-	policy := cluster.GroupPolicy{PossibleOwners: r.Owners}
+	policy := cluster.GroupPolicy{PossibleOwners: r.PossibleOwners}
 	for _, name := range nodes {
 		if policy.Possible(name) {
 			p.Nodes = append(p.Nodes, Member{Name: name, Host: o.Hosts[name]})
@@ -237,8 +237,8 @@ func pool(g config.Group, r config.Resource, nodes []string, o Choice) (Pool, er
 func (p *Pool) learn(probe health.Spec) (path string) {
 	if probe.Kind == health.KindAJP {
 		p.Own = probe.Host == health.OwnAddress
-	} else if u, err := url.Parse(probe.On("127.0.0.1").URL); err == nil {
-		p.Open = p.Open || u.Scheme == "http" && probe.AskedHost() != "127.0.0.1" && probe.AskedHost() != "localhost"
+	} else if u, err := url.Parse(probe.ForNode("127.0.0.1").URL); err == nil {
+		p.Open = p.Open || u.Scheme == "http" && probe.TargetHost() != "127.0.0.1" && probe.TargetHost() != "localhost"
 		path = application(u)
 		p.Path = cmp.Or(p.Path, path)
 	}
@@ -253,8 +253,8 @@ func ofTomcat(probes []health.Spec, protocol string, named int) []health.Spec {
 		scheme, _, _ := strings.Cut(strings.ToLower(p.URL), ":")
 		switch {
 		case p.Kind != health.KindAJP && p.Kind != health.KindHTTP, cmp.Or(scheme, "ajp") != protocol:
-		case named != 0 && p.AskedPort() != named:
-		case p.AsksThisMachine():
+		case named != 0 && p.TargetPort() != named:
+		case p.TargetsLocalNode():
 			own = append(own, p)
 		case named != 0:
 			others = append(others, p)

@@ -28,8 +28,8 @@ func TestAProbeOfAnotherMachineChangesNothing(t *testing.T) {
 	for _, own := range []health.Spec{web("http://{address}:8080/idm/health"), web("http://localhost:81/idm/health"),
 		ajp(health.OwnAddress, 8009), {Kind: health.KindTCP, Port: 8080}} {
 		want, _ := probed(Choice{}, own)
-		if own.Kind != health.KindTCP && want.AJP+want.HTTP != own.AskedPort() || own.URL != "" && want.Path != "/idm" {
-			t.Errorf("of %s follows %+v", own.AskedHost(), want)
+		if own.Kind != health.KindTCP && want.AJP+want.HTTP != own.TargetPort() || own.URL != "" && want.Path != "/idm" {
+			t.Errorf("of %s follows %+v", own.TargetHost(), want)
 		}
 		for _, other := range []health.Spec{web("https://sso.example:9443/auth/health"), web("http://db:8080/db/health"),
 			web("http://db:9200/db/health"), ajp("db", 8009), ajp("db", 8010), web("https://10.0.0.5/idm/health")} {
@@ -37,7 +37,7 @@ func TestAProbeOfAnotherMachineChangesNothing(t *testing.T) {
 				got, err := probed(Choice{}, probes...)
 				got.Others, want.Others = nil, nil
 				if (err != nil) != (other.Kind == health.KindHTTP) || !reflect.DeepEqual(got, want) {
-					t.Errorf("%s changes what follows from %s: %+v, %v", other.AskedHost(), own.AskedHost(), got, err)
+					t.Errorf("%s changes what follows from %s: %+v, %v", other.TargetHost(), own.TargetHost(), got, err)
 				}
 			}
 		}

@@ -98,7 +98,7 @@ type = "systemd"
 unit = "tomcat10.service"
 run_on = "every-node"
 probe = [%s, { type = "http", url = "http://127.0.0.1:%d/idm/health" }]
-`, probe, free(t))), config.Known{})
+`, probe, free(t))), config.Environment{})
 	if err != nil {
 		t.Fatal(err)
 	}

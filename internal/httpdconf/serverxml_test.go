@@ -27,7 +27,7 @@ name = "idm"
 name = "tomcat"
 type = "systemd"
 unit = "tomcat10.service"
-probe = [%s { name = "plain", type = "http", url = "http://%s:8080/" }]`, c.other, c.host), config.Known{})
+probe = [%s { name = "plain", type = "http", url = "http://%s:8080/" }]`, c.other, c.host), config.Environment{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -156,7 +156,7 @@ func (m *Machine) finish(a Answered) {
 	switch {
 	case kind == ActStart && err == nil:
 		m.expected, m.used = true, false
-		m.fold = m.fold.Started(m.now)
+		m.fold = m.fold.WithStart(m.now)
 	case kind == ActStart && errors.Is(err, resources.ErrNoLease):
 	case kind == ActStart:
 		m.fail("start: " + err.Error())

@@ -111,7 +111,7 @@ func TestWhatServedUnderTheFormerAgentIsProbedWithoutAStatus(t *testing.T) {
 		if lr := m.Local(time.Unix(10, 0)); m.Running() != served || served && lr.State != cluster.StateOnline {
 			t.Errorf("it served: %v; it is %s, and probed: %v", served, lr.State, m.Running())
 		}
-		m.Step(ClusterView{Proven: []string{m.Probes[0].Mark()}}, time.Unix(10, 0), true)
+		m.Step(ClusterView{Proven: []string{m.Probes[0].Fingerprint()}}, time.Unix(10, 0), true)
 		for s := int64(15); s <= 60 && m.Running(); s += 5 {
 			m.Step(ProbedOfResource{health.Result{Probe: "http", Outcome: health.Timeout, At: time.Unix(s, 0)}}, time.Unix(s, 0), true)
 		}

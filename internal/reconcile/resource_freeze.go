@@ -36,10 +36,10 @@ func (m *Machine) noteFreeze(st resources.Status) {
 		m.frozenSince = st.Freeze.Since
 	case was && st.Running:
 		// Probe results and their timeouts from before the thaw describe the freeze, not the health of the service.
-		ready := m.fold.Ready()
-		m.fold = m.fold.Started(m.now)
+		ready := m.fold.HasComeUp()
+		m.fold = m.fold.WithStart(m.now)
 		if ready {
-			m.fold = m.fold.Served()
+			m.fold = m.fold.WithStartCompleted()
 		}
 		m.out.Steps = append(m.out.Steps, cluster.Step{Kind: cluster.StepThawed, For: m.now.Sub(m.frozenSince)})
 	case was: // it was killed while frozen, which is not a failure of the service

@@ -173,9 +173,9 @@ type Call struct {
 // New returns the Machine of a resource about which nothing is known yet.
 func New(c Config) *Machine {
 	m := &Machine{Config: c, outage: c.Before, Blind: Blind{}}
-	m.fold, m.marks = health.NewFold(c.Probes, c.PendingTimeout), make(map[string]string, len(c.Probes))
+	m.fold, m.marks = health.NewTracker(c.Probes, c.PendingTimeout), make(map[string]string, len(c.Probes))
 	for _, p := range c.Probes {
-		m.marks[p.Name] = p.Mark()
+		m.marks[p.Name] = p.Fingerprint()
 	}
 	return m
 }
@@ -237,7 +237,7 @@ func (m *Machine) answered(a Answered) {
 		// What served under the former agent counts as running, if probes can show that it does not.
 		if m.believed == 0 && !m.known && m.Needed && len(m.Probes) > 0 && m.doing == "" {
 			m.saw(resources.Status{Running: true})
-			m.fold = m.fold.Served()
+			m.fold = m.fold.WithStartCompleted()
 		}
 		if watched(m) && m.doing == "" { // a status may wait for a stop
 			m.out.Steps = append(m.out.Steps, m.Blind.note(health.Result{Probe: statusProbe, Outcome: health.Skip,

@@ -71,7 +71,7 @@ func TestAStartThatHasEndedDoesNotBeginAgain(t *testing.T) {
 	m := New(Config{Probes: []health.Spec{{Name: "own", Kind: health.KindScript, Fall: 3, Rise: 2}},
 		ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: 3 * time.Minute}})
 	m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, now, true)
-	m.fold = m.fold.Started(now) // as after a start of its own
+	m.fold = m.fold.WithStart(now) // as after a start of its own
 	if lr := m.Local(now); lr.State != cluster.StateOnlinePending {
 		t.Fatalf("at its start it is %s", lr.State)
 	}
@@ -108,8 +108,8 @@ func TestABlockedServiceIsRestartedInTheEnd(t *testing.T) {
 
 // The words go to the leader, whose package knows no probes.
 func TestVerdictsHaveOneWord(t *testing.T) {
-	for here, there := range map[health.Verdict]string{health.Failing: cluster.VerdictFailing,
-		health.Hung: cluster.VerdictHung, health.Unwell: cluster.VerdictUnwell,
+	for here, there := range map[health.Status]string{health.Failing: cluster.VerdictFailing,
+		health.Hung: cluster.VerdictHung, health.Unhealthy: cluster.VerdictUnwell,
 		health.Starting: cluster.VerdictStarting, health.Unknown: cluster.VerdictUnknown,
 		health.Healthy: cluster.VerdictHealthy} {
 		if string(here) != there {

@@ -51,21 +51,21 @@ type Outage struct {
 // interrupted reports whether clients wait for a start that nobody has ordered, although no failure was seen: the lease
 // had expired and has come back, or the agent is new. What that one finds may have served all the time, so it counts
 // only if it deploys or refuses its probes.
-func interrupted(m *Machine, verdict health.Verdict) bool {
+func interrupted(m *Machine, verdict health.Status) bool {
 	deploys := m.status.Pending && !m.status.Progress.IsZero() && m.leased && m.outage.since.IsZero()
 	own := m.doing == ActStart || !m.used
-	return m.Needed && (deploys || starts(m, verdict) && (own || m.fold.Refuses() && !m.fold.Doubted()))
+	return m.Needed && (deploys || starts(m, verdict) && (own || m.fold.HasFailedSinceStart() && !m.fold.OnlyUnprovenProbesFail()))
 }
 
 // account notes the beginning and the end of an outage. It comes after judge.
 func (m *Machine) account() {
 	defer m.recordOpenOutage()
-	verdict, why := m.fold.Verdict(m.now)
+	verdict, why := m.fold.Status(m.now)
 	if m.outage.doubt.due(doubted(m, verdict) && m.leased && m.failure == "" && m.doing == "" && m.status.Running, m.now) {
 		m.out.Steps = append(m.out.Steps, cluster.Step{Kind: cluster.StepProbe, Why: why, For: lasting})
 	}
 	runs := m.status.Running && m.doing == "" // else the results are those of the former start
-	erring := m.outage.wrong.lasts(runs && verdict == health.Starting && m.fold.Errs(), m.now)
+	erring := m.outage.wrong.lasts(runs && verdict == health.Starting && m.fold.HasWrongResponse(), m.now)
 	switch {
 	case m.failure != "":
 		m.outage.ill(m.now, m.sign, m.failure)
@@ -96,8 +96,8 @@ func (m *Machine) account() {
 		if !m.status.Pending && !m.outage.anew {
 			m.outage.end() // it was stopped
 		}
-	case m.fold.Blind():
-		if m.outage.open && len(m.Probes) > 0 && m.fold.Ready() {
+	case m.fold.HasNoWorkingProbe():
+		if m.outage.open && len(m.Probes) > 0 && m.fold.HasComeUp() {
 			break // its probes have broken after its start, and that ends nothing
 		}
 		if up, proven := up(m); proven && len(m.Probes) > 0 {
@@ -111,19 +111,19 @@ func (m *Machine) account() {
 			m.took = max(1, m.now.Sub(m.begun))
 		}
 		m.serves(m.now)
-	case (verdict == health.Unwell || verdict == health.Hung) && m.fold.Recovers(): // the reason stays what it was
+	case (verdict == health.Unhealthy || verdict == health.Hung) && m.fold.IsRecovering(): // the reason stays what it was
 	case verdict != health.Starting && verdict != health.Unknown:
 		m.outage.ill(m.now, m.sign, why)
 	}
 }
 
 // awaited reports whether clients wait for the first start since their group has come here.
-func awaited(m *Machine, verdict health.Verdict) bool {
+func awaited(m *Machine, verdict health.Status) bool {
 	return starts(m, verdict) && m.outage.well.Before(m.outage.owned)
 }
 
 // starts reports whether a service starts for the clients of this node, and that is no part of an outage yet.
-func starts(m *Machine, verdict health.Verdict) bool {
+func starts(m *Machine, verdict health.Status) bool {
 	begun := m.doing == ActStart || m.doing == "" && m.known && m.status.Running && verdict == health.Starting
 	return begun && m.leased && !m.Address && m.outage.since.IsZero()
 }
@@ -160,7 +160,7 @@ func (d *doubt) due(so bool, now time.Time) bool {
 // up is since when a running service without probes serves. A process may end at once, for example because another one
 // has its port: proven reports that this one has not.
 func up(m *Machine) (since time.Time, proven bool) {
-	began := m.fold.Since()
+	began := m.fold.StartedAt()
 	if m.Address || began.Before(m.outage.since) {
 		return m.now, true
 	}
@@ -170,7 +170,7 @@ func up(m *Machine) (since time.Time, proven bool) {
 
 // runsUnprobed reports whether a service without probes runs, or did until it was stopped. Nothing speaks against it.
 func runsUnprobed(m *Machine) bool {
-	return m.failure == "" && m.fold.Blind() && (m.status.Running || m.doing == ActStop)
+	return m.failure == "" && m.fold.HasNoWorkingProbe() && (m.status.Running || m.doing == ActStop)
 }
 
 // recordOpenOutage records once that an outage goes on. Otherwise the history would be silent until its end.
@@ -180,7 +180,7 @@ func (m *Machine) recordOpenOutage() {
 		return
 	}
 	// Between two checks that are far apart nothing shows that a failure goes on.
-	if verdict, _ := m.fold.Verdict(m.now); verdict == health.Failing && !o.failed && !m.missed {
+	if verdict, _ := m.fold.Status(m.now); verdict == health.Failing && !o.failed && !m.missed {
 		return
 	}
 	//safeguard:outage-open
@@ -196,7 +196,7 @@ func (m *Machine) recordOpenOutage() {
 
 // restarted is when a service that failed, or was stopped, was started again; false: it does not run, or goes on.
 func restarted(m *Machine) (began time.Time, ok bool) {
-	began = cmp.Or(m.begun, m.fold.Since()) // the grace of the probes may begin later, when it has deployed
+	began = cmp.Or(m.begun, m.fold.StartedAt()) // the grace of the probes may begin later, when it has deployed
 	return began, m.failure == "" && m.doing == "" && m.status.Running && began.After(m.outage.since)
 }
 

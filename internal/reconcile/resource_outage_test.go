@@ -140,7 +140,7 @@ func TestALongStartAfterAFailoverIsAnOutage(t *testing.T) {
 			ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
 		view := c.view
 		if !c.untried {
-			view.Proven = []string{m.Probes[0].Mark()}
+			view.Proven = []string{m.Probes[0].Fingerprint()}
 		}
 		m.Step(ClusterView{Away: true}, began, false)
 		startOwned(m, view, began)
@@ -173,7 +173,7 @@ func slowStart(m *Machine, ready int) string {
 func probed(needed bool) (*Machine, ClusterView) {
 	m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}, Needed: needed,
 		ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
-	return m, ClusterView{Proven: []string{m.Probes[0].Mark()}}
+	return m, ClusterView{Proven: []string{m.Probes[0].Fingerprint()}}
 }
 
 // E1: the lease ends and returns while another voter is away. The owner stays, so no decision tells of the outage.

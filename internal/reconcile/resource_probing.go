@@ -9,7 +9,7 @@ import (
 
 // probing holds the results of the probes.
 type probing struct {
-	fold   health.Fold
+	fold   health.Tracker
 	marks  map[string]string // of the probes, by name
 	proven []string          // those that have passed since they were configured; sorted, never changed in place
 	trusts bool              // trust was called
@@ -39,11 +39,11 @@ func patience(hung time.Duration) time.Duration { return max(blockedFactor*hung,
 // stuck reports whether a service is to be started again because it does not answer. hung is for how long one may
 // be silent.
 func (p *probing) stuck(now time.Time, hung time.Duration) bool {
-	verdict, _ := p.fold.Verdict(now)
-	blocked := p.fold.BlockedUntil(patience(hung))
-	return verdict == health.Hung && !now.Before(p.fold.SilentUntil(hung)) ||
+	verdict, _ := p.fold.Status(now)
+	blocked := p.fold.BlockedDeadline(patience(hung))
+	return verdict == health.Hung && !now.Before(p.fold.HangDeadline(hung)) ||
 		//safeguard:blocked-for-ever
-		(verdict == health.Hung || verdict == health.Unwell) && !blocked.IsZero() && !now.Before(blocked)
+		(verdict == health.Hung || verdict == health.Unhealthy) && !blocked.IsZero() && !now.Before(blocked)
 }
 
 // trust sets which probes have passed on some node since they were configured. The others may be wrong themselves.
@@ -58,7 +58,7 @@ func (p *probing) trust(marks []string) {
 			p.prove(m)
 		}
 	}
-	p.fold = p.fold.Untried(func(probe string) bool { return !slices.Contains(p.proven, p.marks[probe]) })
+	p.fold = p.fold.WithUnproven(func(probe string) bool { return !slices.Contains(p.proven, p.marks[probe]) })
 }
 
 // prove notes that the probe with this mark has passed.

@@ -37,21 +37,21 @@ func (m *Machine) saw(st resources.Status) {
 	}
 	// A start by another process may still be in progress: its grace counts from when it was made.
 	//safeguard:adopted-without-grace
-	if st.Running && st.Since.Sub(m.fold.Since()) > 0 && m.doing == "" {
-		m.fold, m.used, m.launch = m.fold.Started(st.Since), true, launch{begun: st.Since}
+	if st.Running && st.Since.Sub(m.fold.StartedAt()) > 0 && m.doing == "" {
+		m.fold, m.used, m.launch = m.fold.WithStart(st.Since), true, launch{begun: st.Since}
 		//safeguard:new-start-old-failure
 		if st.Since.After(m.failedAt) {
 			m.failure = "" // somebody has started it again
 		}
 		//safeguard:new-probe-new-start
 		if cameUp(m) {
-			m.fold = m.fold.Served()
+			m.fold = m.fold.WithStartCompleted()
 		}
 	}
 	// The probes have rested during a start by hand. Their results are of its beginning, and its grace may be used up.
 	//safeguard:deployed-by-hand-killed
 	if deployed {
-		m.fold = m.fold.Started(m.now)
+		m.fold = m.fold.WithStart(m.now)
 	}
 }
 
@@ -65,7 +65,7 @@ func (m *Machine) judge() {
 	if m.isFrozen() {
 		return
 	}
-	verdict, why := m.fold.Verdict(m.now)
+	verdict, why := m.fold.Status(m.now)
 	//safeguard:killed-after-recovery
 	if passes(verdict) && len(m.Probes) > 0 && m.status.Running && !m.test && m.doing == "" {
 		m.failure = "" // it was left alone, and has recovered
@@ -76,7 +76,7 @@ func (m *Machine) judge() {
 	if !m.known || m.doing != "" || m.failure != "" {
 		return
 	}
-	if verdict == health.Unwell && !m.status.Running { // it answered until now: that it has ended is another trouble
+	if verdict == health.Unhealthy && !m.status.Running { // it answered until now: that it has ended is another trouble
 		m.sign = m.now
 	}
 	switch {
@@ -96,25 +96,25 @@ func (m *Machine) judge() {
 		}
 	//safeguard:unwell-killed
 	case verdict == health.Dead, m.stuck(m.now, m.Hung):
-		if why = string(verdict) + ": " + why; !m.fold.Ready() && m.PendingTimeout > 0 {
+		if why = string(verdict) + ": " + why; !m.fold.HasComeUp() && m.PendingTimeout > 0 {
 			why += fmt.Sprintf("; it did not become ready: if its start takes longer, raise pending_timeout (%s)",
 				m.PendingTimeout)
 		}
 		m.fail(why)
 	default:
 		m.expected = true
-		if passes(verdict) || doubted(m, verdict) || m.fold.Blind() {
+		if passes(verdict) || doubted(m, verdict) || m.fold.HasNoWorkingProbe() {
 			m.sign = time.Time{}
 		}
 	}
 }
 
 // passes reports that no probe speaks against a service. One that warns has passed.
-func passes(v health.Verdict) bool { return v == health.Healthy || v == health.Degraded }
+func passes(v health.Status) bool { return v == health.Healthy || v == health.Degraded }
 
 // doubted reports that only probes that have never passed speak against a service. That is no sign of a failure.
-func doubted(m *Machine, v health.Verdict) bool {
-	return (v == health.Failing || v == health.Unwell) && m.fold.Doubted()
+func doubted(m *Machine, v health.Status) bool {
+	return (v == health.Failing || v == health.Unhealthy) && m.fold.OnlyUnprovenProbesFail()
 }
 
 func (m *Machine) fail(why string) {
@@ -169,19 +169,19 @@ func (l *launch) Launched() (begun time.Time, took time.Duration) { return l.beg
 func (m *Machine) Settled() bool { return m.known && m.doing == "" }
 
 // Verdict is what the probes say at now, and why.
-func (p *probing) Verdict(now time.Time) (health.Verdict, string) { return p.fold.Verdict(now) }
+func (p *probing) Verdict(now time.Time) (health.Status, string) { return p.fold.Status(now) }
 
 // Starting reports whether clients wait for the resource to pass its probes. What somebody else has started may serve
 // already, unless there is a sign against that.
 func (m *Machine) Starting(now time.Time) bool {
-	verdict, _ := m.fold.Verdict(now)
+	verdict, _ := m.fold.Status(now)
 	return verdict == health.Starting && (!m.used || !m.sign.IsZero())
 }
 
 // GraceEnds is when the verdict may change by time alone.
 func (m *Machine) GraceEnds() time.Time {
-	end := m.fold.GraceEnds()
-	for _, at := range []time.Time{m.fold.SilentUntil(m.Hung), m.fold.BlockedUntil(patience(m.Hung))} {
+	end := m.fold.GraceDeadline()
+	for _, at := range []time.Time{m.fold.HangDeadline(m.Hung), m.fold.BlockedDeadline(patience(m.Hung))} {
 		if end.IsZero() || !at.IsZero() && at.Before(end) {
 			end = at
 		}
@@ -200,7 +200,7 @@ func (f *failing) Signs() (sign, trouble time.Time) {
 
 // Local is the resource's part of the node's report at now.
 func (m *Machine) Local(now time.Time) Resource {
-	verdict, why := m.fold.Verdict(now)
+	verdict, why := m.fold.Status(now)
 	lr := Resource{Probed: Probed{Proven: m.proven},
 		Failures: Failures{Failure: m.failure, Restarts: m.restarts, FailedAt: m.failedAt, Down: m.outage.open},
 		//safeguard:unknown-is-offline
@@ -224,7 +224,7 @@ func (m *Machine) Local(now time.Time) Resource {
 	case m.status.Running && verdict == health.Starting && m.used:
 		// It may have been serving for long. Resources that depend on it may stay, but must not start before its state
 		// is known.
-		if lr.State = cluster.StateUnknown; m.fold.Refuses() {
+		if lr.State = cluster.StateUnknown; m.fold.HasFailedSinceStart() {
 			lr.Unwell = why
 		}
 	case m.status.Running && verdict == health.Starting, m.status.Pending:
@@ -249,9 +249,9 @@ func (m *Machine) Local(now time.Time) Resource {
 }
 
 // describe adds to a state the health of the resource, and the reasons.
-func (m *Machine) describe(lr *Resource, verdict health.Verdict, why string) {
+func (m *Machine) describe(lr *Resource, verdict health.Status, why string) {
 	if m.status.Running && len(m.Probes) > 0 && !m.isFrozen() {
-		lr.Verdict, lr.Wrong = string(verdict), verdict == health.Unwell && m.fold.AnswersWrongly()
+		lr.Verdict, lr.Wrong = string(verdict), verdict == health.Unhealthy && m.fold.IsDownWithErrors()
 		if verdict != health.Healthy && m.failure == "" {
 			lr.Detail = why
 		}
@@ -263,14 +263,14 @@ func (m *Machine) describe(lr *Resource, verdict health.Verdict, why string) {
 	}
 	// A standby that was well when its probes could last be asked is still the best guess.
 	m.ready = lr.Healthy || online && (verdict == health.Unknown && m.ready ||
-		(verdict == health.Degraded || verdict == health.Failing) && m.fold.Confirmed())
+		(verdict == health.Degraded || verdict == health.Failing) && m.fold.AllProbesHavePassed())
 	lr.Ready = m.ready
 	if lr.ByHand = m.status.ManualStop && !m.heeded && m.doing == ""; lr.ByHand && !m.status.Pending {
 		if lr.Detail = cluster.StoppedByHand + m.Resume; m.status.Ineligible != "" {
 			lr.Detail = cluster.StoppedByHand + m.status.Ineligible + "; then " + m.Resume
 		}
 	}
-	if online && (verdict == health.Unwell || verdict == health.Hung) && !m.fold.Recovers() {
+	if online && (verdict == health.Unhealthy || verdict == health.Hung) && !m.fold.IsRecovering() {
 		lr.Unwell = string(verdict) + ": " + why
 	}
 	if m.trouble != "" {

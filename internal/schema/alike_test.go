@@ -16,10 +16,10 @@ name = "changed"
 resource = [{ address = "y" }]
 [[group]]
 name = "new"`
-	if got := Alike("group", one, other); !maps.Equal(got, map[string]bool{"same": true}) {
+	if got := EqualTables("group", one, other); !maps.Equal(got, map[string]bool{"same": true}) {
 		t.Error(got)
 	}
-	if got := Alike("group", "", other); len(got) > 0 {
+	if got := EqualTables("group", "", other); len(got) > 0 {
 		t.Errorf("without a former text: %v", got)
 	}
 }

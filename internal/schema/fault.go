@@ -12,8 +12,8 @@ import (
 	"unicode/utf8"
 )
 
-// Fault is one error in a file, with advice.
-type Fault struct {
+// Error is one error in a file, with advice.
+type Error struct {
 	File   string
 	Line   int    // from 1; 0: the fault has no line
 	Key    string // dotted, without indices: group.resource.unit; empty: syntax
@@ -22,7 +22,7 @@ type Fault struct {
 }
 
 // Error renders the fault on one line: file:line: key: reason: hint.
-func (f Fault) Error() string {
+func (f Error) Error() string {
 	var b strings.Builder
 	b.WriteString(f.File)
 	if f.Line > 0 {
@@ -33,11 +33,11 @@ func (f Fault) Error() string {
 			b.WriteString(": " + part)
 		}
 	}
-	return OneLine(b.String())
+	return EscapeControls(b.String())
 }
 
-// OneLine escapes characters that would break a message into lines or control the terminal.
-func OneLine(s string) string {
+// EscapeControls escapes characters that would break a message into lines or control the terminal.
+func EscapeControls(s string) string {
 	if !strings.ContainsFunc(s, unicode.IsControl) {
 		return s
 	}
@@ -53,35 +53,35 @@ func OneLine(s string) string {
 	return b.String()
 }
 
-// Faults returns the faults inside an error of this package, ordered by line; nil for errors of other kinds, such as a
+// Errors returns the faults inside an error of this package, ordered by line; nil for errors of other kinds, such as a
 // file that cannot be read.
-func Faults(err error) []Fault {
+func Errors(err error) []Error {
 	var joined interface{ Unwrap() []error }
 	if errors.As(err, &joined) {
-		var all []Fault
+		var all []Error
 		for _, e := range joined.Unwrap() {
-			all = append(all, Faults(e)...)
+			all = append(all, Errors(e)...)
 		}
 		return all
 	}
-	if f, ok := errors.AsType[Fault](err); ok {
-		return []Fault{f}
+	if f, ok := errors.AsType[Error](err); ok {
+		return []Error{f}
 	}
 	return nil
 }
 
-// Join orders the faults by line and joins them; nil when there are none.
-func Join(faults []Fault) error {
-	faults = slices.SortedStableFunc(slices.Values(faults), func(a, b Fault) int { return cmp.Compare(a.Line, b.Line) })
+// joinErrors orders the faults by line and joins them; nil when there are none.
+func joinErrors(all []Error) error {
+	all = slices.SortedStableFunc(slices.Values(all), func(a, b Error) int { return cmp.Compare(a.Line, b.Line) })
 	var errs []error
-	for _, f := range slices.Compact(faults) {
+	for _, f := range slices.Compact(all) {
 		errs = append(errs, f)
 	}
 	return errors.Join(errs...)
 }
 
-// Show renders a decoded TOML value for a message.
-func Show(v any) string {
+// FormatValue renders a decoded TOML value for a message.
+func FormatValue(v any) string {
 	switch v := v.(type) {
 	case string:
 		if utf8.RuneCountInString(v) > 60 {
@@ -99,8 +99,8 @@ func Show(v any) string {
 	}
 }
 
-// Human renders a duration as it is written in a file: 1h, not 1h0m0s.
-func Human(d time.Duration) string {
+// FormatDuration renders a duration as it is written in a file: 1h, not 1h0m0s.
+func FormatDuration(d time.Duration) string {
 	s := d.String()
 	if strings.HasSuffix(s, "m0s") {
 		s = s[:len(s)-2]
@@ -120,8 +120,8 @@ func Strings[S ~string](words []S) []string {
 	return all
 }
 
-// Or renders words for a sentence: a, b or c.
-func Or[S ~string](words []S) string {
+// FormatChoices renders words for a sentence: a, b or c.
+func FormatChoices[S ~string](words []S) string {
 	all := Strings(words)
 	if len(all) < 2 {
 		return strings.Join(all, "")

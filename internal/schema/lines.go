@@ -9,22 +9,22 @@ import (
 // it. It is a scanner, not a parser, and is only used for text that the decoder has accepted. On any other text it
 // ends, but may be wrong.
 type lineIndex struct {
-	at    map[string]int // path -> line from 1
-	elems map[string]int // path of an array of tables -> how many headers were seen
-	texts []place        // every string, in order
+	lineByPath  map[string]int // path -> line from 1
+	tableCounts map[string]int // path of an array of tables -> how many headers were seen
+	spans       []stringSpan   // every string, in order
 }
 
-// child returns the path of a key inside the table at path. NUL cannot occur in a TOML key unescaped, and an escaped
+// childPath returns the path of a key inside the table at path. NUL cannot occur in a TOML key unescaped, and an escaped
 // one only makes two faults share a line.
-func child(path, key string) string { return path + "\x00" + key }
+func childPath(path, key string) string { return path + "\x00" + key }
 
-// element returns the path of the n-th element of the array at path.
-func element(path string, n int) string { return path + "\x01" + strconv.Itoa(n) }
+// elementPath returns the path of the n-th element of the array at path.
+func elementPath(path string, n int) string { return path + "\x01" + strconv.Itoa(n) }
 
 // line returns the line of the path, or of the nearest enclosing table that has one.
 func (x *lineIndex) line(path string) int {
 	for {
-		if n, ok := x.at[path]; ok {
+		if n, ok := x.lineByPath[path]; ok {
 			return n
 		}
 		i := strings.LastIndexAny(path, "\x00\x01")
@@ -37,7 +37,7 @@ func (x *lineIndex) line(path string) int {
 
 // indexLines scans the whole text.
 func indexLines(text string) *lineIndex {
-	x := &lineIndex{at: map[string]int{}, elems: map[string]int{}}
+	x := &lineIndex{lineByPath: map[string]int{}, tableCounts: map[string]int{}}
 	s := &lineScanner{text: strings.TrimPrefix(text, "\ufeff"), line: 1, index: x}
 	table := ""
 	for {
@@ -46,24 +46,24 @@ func indexLines(text string) *lineIndex {
 			return x
 		}
 		if s.text[s.pos] == '[' {
-			table = s.header()
+			table = s.scanHeader()
 			continue
 		}
-		s.keyValue(table)
+		s.scanKeyValue(table)
 	}
 }
 
 // resolve turns the parts of a header or dotted key into a path, and enters the newest element of arrays of tables.
 // The line of a table is that of its first mention. The last part gets the present line when it is defined here and
 // not only part of a longer path.
-func (x *lineIndex) resolve(path string, parts []string, line int, passing bool) string {
+func (x *lineIndex) resolve(path string, parts []string, line int, isPrefix bool) string {
 	for i, part := range parts {
-		path = child(path, part)
-		if _, ok := x.at[path]; !ok || i == len(parts)-1 && !passing {
-			x.at[path] = line
+		path = childPath(path, part)
+		if _, ok := x.lineByPath[path]; !ok || i == len(parts)-1 && !isPrefix {
+			x.lineByPath[path] = line
 		}
-		if n := x.elems[path]; n > 0 {
-			path = element(path, n-1)
+		if n := x.tableCounts[path]; n > 0 {
+			path = elementPath(path, n-1)
 		}
 	}
 	return path
@@ -76,10 +76,10 @@ type lineScanner struct {
 	index *lineIndex
 }
 
-func (s *lineScanner) peek(prefix string) bool { return strings.HasPrefix(s.text[s.pos:], prefix) }
+func (s *lineScanner) hasPrefix(prefix string) bool { return strings.HasPrefix(s.text[s.pos:], prefix) }
 
-// step skips one byte and counts the line that it may end.
-func (s *lineScanner) step() {
+// advance skips one byte and counts the line that it may end.
+func (s *lineScanner) advance() {
 	if s.text[s.pos] == '\n' {
 		s.line++
 	}
@@ -95,7 +95,7 @@ func (s *lineScanner) skipBlank(separators string) {
 				s.pos++
 			}
 		case strings.IndexByte(" \t\r\n", c) >= 0, strings.IndexByte(separators, c) >= 0:
-			s.step()
+			s.advance()
 		default:
 			return
 		}
@@ -108,14 +108,14 @@ func (s *lineScanner) skipSpace() {
 	}
 }
 
-// header reads [a.b] or [[a.b]] and returns the path of the table that it opens.
-func (s *lineScanner) header() string {
-	line, array := s.line, s.peek("[[")
+// scanHeader reads [a.b] or [[a.b]] and returns the path of the table that it opens.
+func (s *lineScanner) scanHeader() string {
+	line, array := s.line, s.hasPrefix("[[")
 	s.pos++
 	if array {
 		s.pos++
 	}
-	parts := s.key()
+	parts := s.scanKey()
 	for s.pos < len(s.text) && s.text[s.pos] == ']' {
 		s.pos++
 	}
@@ -123,34 +123,34 @@ func (s *lineScanner) header() string {
 		return s.index.resolve("", parts, line, false)
 	}
 	last := len(parts) - 1
-	path := child(s.index.resolve("", parts[:last], line, true), parts[last])
-	if _, ok := s.index.at[path]; !ok {
-		s.index.at[path] = line
+	path := childPath(s.index.resolve("", parts[:last], line, true), parts[last])
+	if _, ok := s.index.lineByPath[path]; !ok {
+		s.index.lineByPath[path] = line
 	}
-	n := s.index.elems[path]
-	s.index.elems[path] = n + 1
-	path = element(path, n)
-	s.index.at[path] = line
+	n := s.index.tableCounts[path]
+	s.index.tableCounts[path] = n + 1
+	path = elementPath(path, n)
+	s.index.lineByPath[path] = line
 	return path
 }
 
-// keyValue reads one "key = value" of the table.
-func (s *lineScanner) keyValue(table string) {
+// scanKeyValue reads one "key = value" of the table.
+func (s *lineScanner) scanKeyValue(table string) {
 	line, before := s.line, s.pos
-	path := s.index.resolve(table, s.key(), line, false)
+	path := s.index.resolve(table, s.scanKey(), line, false)
 	s.skipSpace()
 	if s.pos < len(s.text) && s.text[s.pos] == '=' {
 		s.pos++
 	}
 	s.skipSpace()
-	s.value(path)
+	s.scanValue(path)
 	if s.pos == before { // not TOML: always move on
-		s.step()
+		s.advance()
 	}
 }
 
-// key reads a dotted key and returns its parts.
-func (s *lineScanner) key() []string {
+// scanKey reads a dotted key and returns its parts.
+func (s *lineScanner) scanKey() []string {
 	var parts []string
 	for {
 		s.skipSpace()
@@ -160,7 +160,7 @@ func (s *lineScanner) key() []string {
 		start := s.pos
 		switch s.text[s.pos] {
 		case '"', '\'':
-			s.quoted()
+			s.skipString()
 			part, err := unquote(s.text[start:s.pos])
 			if err != nil {
 				part = s.text[start:s.pos]
@@ -180,46 +180,46 @@ func (s *lineScanner) key() []string {
 	}
 }
 
-// quoted skips a string of any of the four kinds.
-func (s *lineScanner) quoted() {
+// skipString skips a string of any of the four kinds.
+func (s *lineScanner) skipString() {
 	quote := s.text[s.pos : s.pos+1]
 	triple := strings.Repeat(quote, 3)
-	if s.peek(triple) {
+	if s.hasPrefix(triple) {
 		s.pos += 3
-		s.until(triple, quote == `"`)
-		for i := 0; i < 2 && s.peek(quote); i++ { // up to two quotes may precede the closing three
+		s.skipPast(triple, quote == `"`)
+		for i := 0; i < 2 && s.hasPrefix(quote); i++ { // up to two quotes may precede the closing three
 			s.pos++
 		}
 		return
 	}
 	s.pos++
-	s.until(quote, quote == `"`)
+	s.skipPast(quote, quote == `"`)
 }
 
-// until skips everything up to and including the end mark.
-func (s *lineScanner) until(end string, escapes bool) {
+// skipPast skips everything up to and including the end mark.
+func (s *lineScanner) skipPast(end string, escapes bool) {
 	for s.pos < len(s.text) {
-		if s.peek(end) {
+		if s.hasPrefix(end) {
 			s.pos += len(end)
 			return
 		}
 		if escapes && s.text[s.pos] == '\\' && s.pos+1 < len(s.text) {
-			s.step()
+			s.advance()
 		}
-		s.step()
+		s.advance()
 	}
 }
 
-// value skips one value and records the lines of its elements.
-func (s *lineScanner) value(path string) {
+// scanValue skips one value and records the lines of its elements.
+func (s *lineScanner) scanValue(path string) {
 	if s.pos >= len(s.text) {
 		return
 	}
 	switch s.text[s.pos] {
 	case '"', '\'':
 		from := s.pos
-		s.quoted()
-		s.index.texts = append(s.index.texts, place{path, from, s.pos})
+		s.skipString()
+		s.index.spans = append(s.index.spans, stringSpan{path, from, s.pos})
 	case '[':
 		s.pos++
 		for n := 0; ; n++ {
@@ -228,10 +228,10 @@ func (s *lineScanner) value(path string) {
 				return
 			}
 			before := s.pos
-			s.index.at[element(path, n)] = s.line
-			s.value(element(path, n))
+			s.index.lineByPath[elementPath(path, n)] = s.line
+			s.scanValue(elementPath(path, n))
 			if s.pos == before {
-				s.step()
+				s.advance()
 			}
 		}
 	case '{':
@@ -241,7 +241,7 @@ func (s *lineScanner) value(path string) {
 			if s.closed('}') {
 				return
 			}
-			s.keyValue(path)
+			s.scanKeyValue(path)
 		}
 	default:
 		for s.pos < len(s.text) && strings.IndexByte(",]}#\n", s.text[s.pos]) < 0 {

@@ -51,9 +51,9 @@ func TestEveryKeyHasTheLineWhereItStands(t *testing.T) {
 		for _, part := range parts {
 			switch part := part.(type) {
 			case string:
-				p = child(p, part)
+				p = childPath(p, part)
 			case int:
-				p = element(p, part)
+				p = elementPath(p, part)
 			}
 		}
 		return p
@@ -101,7 +101,7 @@ func FuzzLines(f *testing.F) {
 		lines := strings.Split(text, "\n")
 		var walk func(path, key string, v any)
 		walk = func(path, key string, v any) {
-			n, ok := x.at[path]
+			n, ok := x.lineByPath[path]
 			if path != "" && (!ok || n < 1 || n > len(lines)) {
 				t.Fatalf("%q has line %d (%v) of %d\n%s", path, n, ok, len(lines), text)
 			}
@@ -113,15 +113,15 @@ func FuzzLines(f *testing.F) {
 			switch v := v.(type) {
 			case map[string]any:
 				for k, e := range v {
-					walk(child(path, k), k, e)
+					walk(childPath(path, k), k, e)
 				}
 			case []map[string]any:
 				for i, e := range v {
-					walk(element(path, i), "", e)
+					walk(elementPath(path, i), "", e)
 				}
 			case []any:
 				for i, e := range v {
-					walk(element(path, i), "", e)
+					walk(elementPath(path, i), "", e)
 				}
 			}
 		}
@@ -137,7 +137,7 @@ func TestLinesOfALargeFileAreIndexedInLinearTime(t *testing.T) {
 	}
 	start := time.Now()
 	x := indexLines(b.String())
-	if got := x.line(child(element(child("", "group"), 19999), "name")); got != 40000 {
+	if got := x.line(childPath(elementPath(childPath("", "group"), 19999), "name")); got != 40000 {
 		t.Errorf("line %d, want 40000", got)
 	}
 	if d := time.Since(start); d > 5*time.Second {

@@ -16,13 +16,13 @@ import (
 
 // Property is one key of a configuration with its value, for display and comparison.
 type Property struct {
-	Name     string
-	Value    string // rendered; text after a zero byte is compared and never shown
-	Restarts bool   // a service uses it only after a restart
+	Name         string
+	Value        string // rendered; text after a zero byte is compared and never shown
+	NeedsRestart bool   // a service uses it only after a restart
 }
 
-// Shown returns the part of a value that may be printed.
-func (p Property) Shown() string {
+// DisplayValue returns the part of a value that may be printed.
+func (p Property) DisplayValue() string {
 	value, _, _ := strings.Cut(p.Value, "\x00")
 	return value
 }
@@ -46,25 +46,25 @@ func Properties(of any) (all []Property) {
 			all = append(all, Properties(v.Field(i).Interface())...)
 			continue
 		}
-		p := Property{Name: name, Restarts: has("restart")}
+		p := Property{Name: name, NeedsRestart: has("restart")}
 		switch x := v.Field(i).Interface().(type) {
 		case []string:
-			if p.Value = Words(x); has("command") {
-				p.Value = CommandLine(x)
+			if p.Value = FormatList(x); has("command") {
+				p.Value = FormatCommand(x)
 			}
 		case []int:
 			words := make([]string, len(x))
 			for i, n := range x {
 				words[i] = strconv.Itoa(n)
 			}
-			p.Value = Words(words)
+			p.Value = FormatList(words)
 		case map[string]string:
-			if p.Value = Pairs(x); has("secret") {
-				p.Value = Secrets(x)
+			if p.Value = FormatMap(x); has("secret") {
+				p.Value = FormatSecretMap(x)
 			}
 		case time.Duration:
 			if x != 0 {
-				p.Value = Human(x)
+				p.Value = FormatDuration(x)
 			}
 		case int:
 			if x != 0 {
@@ -76,7 +76,7 @@ func Properties(of any) (all []Property) {
 			}
 		case string:
 			if p.Value = x; has("secret") {
-				p.Value = secretURL(x)
+				p.Value = formatSecretURL(x)
 			}
 		default:
 			p.Value = fmt.Sprint(x)
@@ -86,11 +86,11 @@ func Properties(of any) (all []Property) {
 	return all
 }
 
-// Words renders a list of names, which hold no commas.
-func Words(all []string) string { return strings.Join(all, ", ") }
+// FormatList renders a list of names, which hold no commas.
+func FormatList(all []string) string { return strings.Join(all, ", ") }
 
-// CommandLine renders program and arguments so that two different ones never look alike.
-func CommandLine(args []string) string {
+// FormatCommand renders program and arguments so that two different ones never look alike.
+func FormatCommand(args []string) string {
 	quoted := make([]string, len(args))
 	for i, a := range args {
 		quoted[i] = a
@@ -101,8 +101,8 @@ func CommandLine(args []string) string {
 	return strings.Join(quoted, " ")
 }
 
-// Pairs renders a table of strings.
-func Pairs(m map[string]string) string {
+// FormatMap renders a table of strings.
+func FormatMap(m map[string]string) string {
 	var all []string
 	for _, k := range slices.Sorted(maps.Keys(m)) {
 		all = append(all, k+"="+strconv.Quote(m[k]))
@@ -110,16 +110,16 @@ func Pairs(m map[string]string) string {
 	return strings.Join(all, ", ")
 }
 
-// Secrets shows only the names, because values of an environment and of request headers may be passwords.
-func Secrets(m map[string]string) string {
+// FormatSecretMap shows only the names, because values of an environment and of request headers may be passwords.
+func FormatSecretMap(m map[string]string) string {
 	if len(m) == 0 {
 		return ""
 	}
-	return Words(slices.Sorted(maps.Keys(m))) + "\x00" + Pairs(m)
+	return FormatList(slices.Sorted(maps.Keys(m))) + "\x00" + FormatMap(m)
 }
 
-// Origin shows only the scheme and the host of a URL, because the path of a webhook may be its secret.
-func Origin(raw string) string {
+// FormatURLOrigin shows only the scheme and the host of a URL, because the path of a webhook may be its secret.
+func FormatURLOrigin(raw string) string {
 	u, err := url.Parse(raw)
 	switch {
 	case raw == "":
@@ -130,8 +130,8 @@ func Origin(raw string) string {
 	return u.Scheme + "://" + u.Host + "\x00" + raw
 }
 
-func secretURL(raw string) string {
-	if shown := secret.RedactQuery(password.ReplaceAllString(raw, "${1}xxxxx@"), Hidden); shown != raw {
+func formatSecretURL(raw string) string {
+	if shown := secret.RedactQuery(urlPasswordPattern.ReplaceAllString(raw, "${1}xxxxx@"), Hidden); shown != raw {
 		return shown + "\x00" + raw
 	}
 	return raw

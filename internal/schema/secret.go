@@ -15,14 +15,14 @@ import (
 // Hidden stands for a secret value in a text that was made for reading.
 const Hidden = "********"
 
-// place is where a string stands in a text, with its quotes.
-type place struct {
+// stringSpan is where a string stands in a text, with its quotes.
+type stringSpan struct {
 	path     string // in the line index
 	from, to int
 }
 
 // key returns the dotted key of a path, without indices.
-func (p place) key() string {
+func (p stringSpan) key() string {
 	parts := strings.Split(p.path, "\x00")[1:]
 	for i := range parts {
 		parts[i], _, _ = strings.Cut(parts[i], "\x01")
@@ -30,9 +30,9 @@ func (p place) key() string {
 	return strings.Join(parts, ".")
 }
 
-// secrets returns the places of all strings that are secret, or that contain a password.
-func (s *Schema) secrets(x *lineIndex) []place {
-	return slices.DeleteFunc(slices.Clone(x.texts), func(p place) bool {
+// secretSpans returns the places of all strings that are secret, or that contain a password.
+func (s *Schema) secretSpans(x *lineIndex) []stringSpan {
+	return slices.DeleteFunc(slices.Clone(x.spans), func(p stringSpan) bool {
 		key := p.key()
 		return !slices.ContainsFunc(slices.Concat(s.Secret, s.Private), func(hidden string) bool {
 			return key == hidden || strings.HasPrefix(key, hidden+".")
@@ -49,9 +49,9 @@ func (s *Schema) Hide(text string) (shown string, hidden int) {
 		b.WriteString("\ufeff")
 	}
 	at := 0
-	for _, p := range s.secrets(indexLines(text)) {
+	for _, p := range s.secretSpans(indexLines(text)) {
 		quoted := text[p.from:p.to]
-		masked := s.hide(p, quoted)
+		masked := s.mask(p, quoted)
 		if masked != quoted {
 			hidden++
 		}
@@ -68,8 +68,8 @@ func (s *Schema) Reveal(text, from string) string {
 	text, bom := strings.CutPrefix(text, "\ufeff")
 	from = strings.TrimPrefix(from, "\ufeff")
 	known, index := map[string]string{}, indexLines(from)
-	for _, p := range s.secrets(index) {
-		known[index.named(from, p.path)] = from[p.from:p.to]
+	for _, p := range s.secretSpans(index) {
+		known[index.pathByNames(from, p.path)] = from[p.from:p.to]
 	}
 	var b strings.Builder
 	if bom {
@@ -77,9 +77,9 @@ func (s *Schema) Reveal(text, from string) string {
 	}
 	at := 0
 	index = indexLines(text)
-	for _, p := range s.secrets(index) {
-		value, ok := known[index.named(text, p.path)]
-		if ok && s.hide(p, value) == text[p.from:p.to] {
+	for _, p := range s.secretSpans(index) {
+		value, ok := known[index.pathByNames(text, p.path)]
+		if ok && s.mask(p, value) == text[p.from:p.to] {
 			b.WriteString(text[at:p.from] + value)
 			at = p.to
 		}
@@ -88,10 +88,10 @@ func (s *Schema) Reveal(text, from string) string {
 	return b.String()
 }
 
-// named replaces the positions in a path by the names of the tables there, so that it fits a text in another order.
-func (x *lineIndex) named(text, path string) string {
+// pathByNames replaces the positions in a path by the names of the tables there, so that it fits a text in another order.
+func (x *lineIndex) pathByNames(text, path string) string {
 	names := map[string]string{}
-	for _, p := range x.texts {
+	for _, p := range x.spans {
 		if table, ok := strings.CutSuffix(p.path, "\x00name"); ok {
 			names[table] = text[p.from:p.to]
 		}
@@ -110,18 +110,18 @@ func (x *lineIndex) named(text, path string) string {
 	return out
 }
 
-// password is that of a URL, which ends at the last @ before the path.
-var password = regexp.MustCompile(`(://[^:/?#@]*:)[^/?#]*@`)
+// urlPasswordPattern is that of a URL, which ends at the last @ before the path.
+var urlPasswordPattern = regexp.MustCompile(`(://[^:/?#@]*:)[^/?#]*@`)
 
-// placeholder is a host like {address}, which is filled in later.
-var placeholder = regexp.MustCompile(`([/@])\{(\w+)\}`)
+// hostPlaceholderPattern is a host like {address}, which is filled in later.
+var hostPlaceholderPattern = regexp.MustCompile(`([/@])\{(\w+)\}`)
 
 func parseURL(raw string) (*url.URL, error) {
-	return url.Parse(placeholder.ReplaceAllString(raw, "$1$2"))
+	return url.Parse(hostPlaceholderPattern.ReplaceAllString(raw, "$1$2"))
 }
 
-// hide masks the quoted string at a place, or only its password and tokens when the key has a URL.
-func (s *Schema) hide(p place, quoted string) string {
+// mask masks the quoted string at a place, or only its password and tokens when the key has a URL.
+func (s *Schema) mask(p stringSpan, quoted string) string {
 	const masked = `"` + Hidden + `"`
 	if !slices.Contains(s.Secret, p.key()) {
 		return masked
@@ -136,8 +136,8 @@ func (s *Schema) hide(p place, quoted string) string {
 			return quoted
 		}
 	}
-	if password.MatchString(quoted) {
-		return password.ReplaceAllString(quoted, "${1}"+Hidden+"@")
+	if urlPasswordPattern.MatchString(quoted) {
+		return urlPasswordPattern.ReplaceAllString(quoted, "${1}"+Hidden+"@")
 	}
 	return masked // written with escapes
 }
@@ -151,9 +151,9 @@ func unquote(quoted string) (string, error) {
 
 // RefuseHidden reports every secret whose value is Hidden: the text was printed for reading.
 func RefuseHidden(t *Table) {
-	for _, p := range t.doc.schema.secrets(t.doc.lines) {
+	for _, p := range t.doc.schema.secretSpans(t.doc.lines) {
 		if strings.Contains(t.doc.text[p.from:p.to], Hidden) {
-			t.doc.faults = append(t.doc.faults, Fault{File: t.doc.file, Line: t.doc.lines.line(p.path), Key: p.key(),
+			t.doc.errs = append(t.doc.errs, Error{File: t.doc.file, Line: t.doc.lines.line(p.path), Key: p.key(),
 				Reason: Hidden + " stands for a secret that was not printed",
 				Hint:   "write the value; `hactl config export` prints the file with all values"})
 		}

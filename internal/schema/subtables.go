@@ -11,11 +11,11 @@ import (
 
 // Sub opens a table; an absent one is empty, so that its defaults apply.
 func (t *Table) Sub(key string) *Table {
-	s := &Table{doc: t.doc, kind: key, path: child(t.path, key), key: t.dotted(key), m: map[string]any{}}
-	if v, ok := t.m[key]; ok {
-		if s.m, ok = v.(map[string]any); !ok {
-			s.m = map[string]any{}
-			t.Fault(key, "write it as a table: ["+s.key+"]", "%s is not a table", Show(v))
+	s := &Table{doc: t.doc, kind: key, path: childPath(t.path, key), key: t.dottedKey(key), values: map[string]any{}}
+	if v, ok := t.values[key]; ok {
+		if s.values, ok = v.(map[string]any); !ok {
+			s.values = map[string]any{}
+			t.Errorf(key, "write it as a table: ["+s.key+"]", "%s is not a table", FormatValue(v))
 		}
 	}
 	return s
@@ -23,11 +23,11 @@ func (t *Table) Sub(key string) *Table {
 
 // Tables opens an array of tables.
 func (t *Table) Tables(key string) []*Table {
-	v, ok := t.m[key]
+	v, ok := t.values[key]
 	if !ok {
 		return nil
 	}
-	path, dotted := child(t.path, key), t.dotted(key)
+	path, dotted := childPath(t.path, key), t.dottedKey(key)
 	var maps []map[string]any
 	switch v := v.(type) {
 	case []map[string]any:
@@ -36,37 +36,37 @@ func (t *Table) Tables(key string) []*Table {
 		for i, e := range v {
 			m, ok := e.(map[string]any)
 			if !ok {
-				t.FaultAt(t.doc.lines.line(element(path, i)), key, "begin each with [["+dotted+"]]", "%s is not a table", Show(e))
+				t.ErrorfAt(t.doc.lines.line(elementPath(path, i)), key, "begin each with [["+dotted+"]]", "%s is not a table", FormatValue(e))
 				m = nil
 			}
 			maps = append(maps, m) // keeps the indices of the others
 		}
 	default:
-		t.Fault(key, "begin each with [["+dotted+"]], in double brackets", "%s is not an array of tables", Show(v))
+		t.Errorf(key, "begin each with [["+dotted+"]], in double brackets", "%s is not an array of tables", FormatValue(v))
 	}
 	var all []*Table
 	for i, m := range maps {
 		if m != nil {
-			all = append(all, &Table{doc: t.doc, kind: dotted, path: element(path, i), key: dotted, m: m})
+			all = append(all, &Table{doc: t.doc, kind: dotted, path: elementPath(path, i), key: dotted, values: m})
 		}
 	}
 	return all
 }
 
-// Done reports the unknown keys. Earlier messages about a key of which one of them is a misspelling are removed,
+// RejectUnknownKeys reports the unknown keys. Earlier messages about a key of which one of them is a misspelling are removed,
 // because they would mislead.
-func (t *Table) Done() {
-	for _, key := range slices.Sorted(maps.Keys(t.m)) {
+func (t *Table) RejectUnknownKeys() {
+	for _, key := range slices.Sorted(maps.Keys(t.values)) {
 		if slices.Contains(t.doc.schema.Keys[t.kind], key) {
 			continue
 		}
 		if meant := text.ClosestMatch(key, t.doc.schema.Keys[t.kind]); meant != "" {
 			line := t.Line(meant)
-			t.doc.faults = slices.DeleteFunc(t.doc.faults,
-				func(f Fault) bool { return f.Line == line && f.Key == t.dotted(meant) })
+			t.doc.errs = slices.DeleteFunc(t.doc.errs,
+				func(f Error) bool { return f.Line == line && f.Key == t.dottedKey(meant) })
 		}
-		t.Fault(key, unknownHint(t, key), "unknown key")
-		t.unknown = true
+		t.Errorf(key, unknownHint(t, key), "unknown key")
+		t.hasUnknownKey = true
 	}
 }
 
@@ -86,13 +86,13 @@ func unknownHint(t *Table, key string) string {
 	return "known here: " + strings.Join(known.Keys[t.kind], ", ")
 }
 
-// Only reports keys that do not apply to this type of resource or probe. instead returns where the type has its own
+// RejectKeysOfOtherTypes reports keys that do not apply to this type of resource or probe. instead returns where the type has its own
 // place for such a setting; empty: it has none.
-func (t *Table) Only(applies map[string][]string, typ, what string, instead func(key string) string) {
-	for _, key := range slices.Sorted(maps.Keys(applies)) {
-		if types := applies[key]; t.Has(key) && !slices.Contains(types, typ) {
-			t.Fault(key, cmp.Or(instead(key), "remove it, or change the type"), "applies to type %s, and this %s is of type %s",
-				Or(types), what, typ)
+func (t *Table) RejectKeysOfOtherTypes(typesByKey map[string][]string, typ, what string, hintFor func(key string) string) {
+	for _, key := range slices.Sorted(maps.Keys(typesByKey)) {
+		if types := typesByKey[key]; t.Has(key) && !slices.Contains(types, typ) {
+			t.Errorf(key, cmp.Or(hintFor(key), "remove it, or change the type"), "applies to type %s, and this %s is of type %s",
+				FormatChoices(types), what, typ)
 		}
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"hacluster/internal/text"
 )
 
-// maxText bounds a configuration file, because it is sent through Raft and read from peers.
-const maxText = 1 << 20
+// maxFileSize bounds a configuration file, because it is sent through Raft and read from peers.
+const maxFileSize = 1 << 20
 
 // Schema describes one kind of file.
 type Schema struct {
@@ -40,28 +40,28 @@ type document struct {
 	text   string // without a byte order mark
 	lines  *lineIndex
 	schema *Schema
-	faults []Fault
+	errs   []Error
 }
 
 // Open decodes the text and returns its top-level table. Only a syntax error hides the other faults. After everything
 // has been read, Err of the top-level table has all faults.
 func Open(file string, text []byte, schema *Schema) (*Table, error) {
 	d := &document{file: file, schema: schema}
-	if len(text) > maxText {
-		return nil, Join([]Fault{{File: file, Reason: fmt.Sprintf("the file has %d bytes", len(text)),
-			Hint: fmt.Sprintf("the limit is %d", maxText)}})
+	if len(text) > maxFileSize {
+		return nil, joinErrors([]Error{{File: file, Reason: fmt.Sprintf("the file has %d bytes", len(text)),
+			Hint: fmt.Sprintf("the limit is %d", maxFileSize)}})
 	}
 	m := map[string]any{}
 	if _, err := toml.Decode(string(text), &m); err != nil {
-		return nil, Join([]Fault{syntaxFault(file, err)})
+		return nil, joinErrors([]Error{syntaxError(file, err)})
 	}
 	d.text = strings.TrimPrefix(string(text), "\ufeff")
 	d.lines = indexLines(d.text)
-	return &Table{doc: d, kind: schema.Root, m: m}, nil
+	return &Table{doc: d, kind: schema.Root, values: m}, nil
 }
 
-// Alike has the names of the tables of a top-level array that say the same in two texts, whatever their keys mean.
-func Alike(key, one, other string) map[string]bool {
+// EqualTables has the names of the tables of a top-level array that say the same in two texts, whatever their keys mean.
+func EqualTables(key, one, other string) map[string]bool {
 	tables := func(text string) (list []map[string]any) {
 		var top map[string]toml.Primitive
 		if meta, err := toml.Decode(text, &top); err != nil || meta.PrimitiveDecode(top[key], &list) != nil {
@@ -81,8 +81,8 @@ func Alike(key, one, other string) map[string]bool {
 	return alike
 }
 
-func syntaxFault(file string, err error) Fault {
-	f := Fault{File: file, Line: 1, Reason: "not valid TOML: " + err.Error(),
+func syntaxError(file string, err error) Error {
+	f := Error{File: file, Line: 1, Reason: "not valid TOML: " + err.Error(),
 		Hint: "the rest of the file is checked once this is right"}
 	if p, ok := errors.AsType[toml.ParseError](err); ok {
 		reason := p.Message
@@ -108,51 +108,51 @@ func syntaxFault(file string, err error) Fault {
 // Table is one table of the document with typed access to its keys. Every getter returns the default when the key is
 // absent or wrong, and reports what is wrong.
 type Table struct {
-	doc  *document
-	kind string // selects the list of known keys
-	path string // in the line index
-	key  string // dotted, for messages; empty at the root
-	m    map[string]any
+	doc    *document
+	kind   string // selects the list of known keys
+	path   string // in the line index
+	key    string // dotted, for messages; empty at the root
+	values map[string]any
 
-	unknown bool // Done has found an unknown key
+	hasUnknownKey bool // Done has found an unknown key
 }
 
 // Err joins all faults of the file, including those of other tables.
-func (t *Table) Err() error { return Join(t.doc.faults) }
+func (t *Table) Err() error { return joinErrors(t.doc.errs) }
 
-// Faults returns the number of faults, by which a caller sees whether a value that it read was valid.
-func (t *Table) Faults() int { return len(t.doc.faults) }
+// ErrorCount returns the number of faults, by which a caller sees whether a value that it read was valid.
+func (t *Table) ErrorCount() int { return len(t.doc.errs) }
 
 // File returns the name of the file, as in messages.
 func (t *Table) File() string { return t.doc.file }
 
-// Unknown reports that Done has found an unknown key.
-func (t *Table) Unknown() bool { return t.unknown }
+// HasUnknownKey reports that Done has found an unknown key.
+func (t *Table) HasUnknownKey() bool { return t.hasUnknownKey }
 
 // Value returns the value of the key as the TOML decoder gives it; nil: there is none.
-func (t *Table) Value(key string) any { return t.m[key] }
+func (t *Table) Value(key string) any { return t.values[key] }
 
-// Names returns the existing keys, sorted.
-func (t *Table) Names() []string { return slices.Sorted(maps.Keys(t.m)) }
+// Keys returns the existing keys, sorted.
+func (t *Table) Keys() []string { return slices.Sorted(maps.Keys(t.values)) }
 
-// Empty reports that the key is an array without elements.
-func (t *Table) Empty(key string) bool {
-	array, ok := t.m[key].([]any)
+// IsEmptyArray reports that the key is an array without elements.
+func (t *Table) IsEmptyArray(key string) bool {
+	array, ok := t.values[key].([]any)
 	return ok && len(array) == 0
 }
 
 // Has reports whether the key exists, whatever its value.
-func (t *Table) Has(key string) bool { _, ok := t.m[key]; return ok }
+func (t *Table) Has(key string) bool { _, ok := t.values[key]; return ok }
 
 // Line returns the line of the key, or of the table when the key is missing.
-func (t *Table) Line(key string) int { return t.doc.lines.line(child(t.path, key)) }
+func (t *Table) Line(key string) int { return t.doc.lines.line(childPath(t.path, key)) }
 
 // ElementLine returns the line of an element of an array, from 0.
 func (t *Table) ElementLine(key string, i int) int {
-	return t.doc.lines.line(element(child(t.path, key), i))
+	return t.doc.lines.line(elementPath(childPath(t.path, key), i))
 }
 
-func (t *Table) dotted(key string) string {
+func (t *Table) dottedKey(key string) string {
 	if key == "" { // TOML allows it
 		key = `""`
 	}
@@ -162,31 +162,31 @@ func (t *Table) dotted(key string) string {
 	return t.key + "." + key
 }
 
-// Fault reports an error in a key. The hint gives advice.
-func (t *Table) Fault(key, hint, format string, args ...any) {
-	t.FaultAt(t.Line(key), key, hint, format, args...)
+// Errorf reports an error in a key. The hint gives advice.
+func (t *Table) Errorf(key, hint, format string, args ...any) {
+	t.ErrorfAt(t.Line(key), key, hint, format, args...)
 }
 
-// FaultAt is Fault for another line than that of the key, such as that of an element.
-func (t *Table) FaultAt(line int, key, hint, format string, args ...any) {
+// ErrorfAt is Fault for another line than that of the key, such as that of an element.
+func (t *Table) ErrorfAt(line int, key, hint, format string, args ...any) {
 	reason := fmt.Sprintf(format, args...)
-	t.doc.faults = append(t.doc.faults, Fault{File: t.doc.file, Line: line, Key: t.dotted(key),
+	t.doc.errs = append(t.doc.errs, Error{File: t.doc.file, Line: line, Key: t.dottedKey(key),
 		Reason: reason, Hint: hint})
 }
 
 // Str reads a string, which may be empty; see Required.
 func (t *Table) Str(key, def string) string {
-	v, ok := t.m[key]
+	v, ok := t.values[key]
 	if !ok {
 		return def
 	}
 	s, ok := v.(string)
 	if !ok {
-		t.Fault(key, stringHint(v), "%s is not a string", Show(v))
+		t.Errorf(key, stringHint(v), "%s is not a string", FormatValue(v))
 		return def
 	}
 	if strings.ContainsRune(s, 0) {
-		t.Fault(key, "remove it", "the string contains a NUL character")
+		t.Errorf(key, "remove it", "the string contains a NUL character")
 		return def
 	}
 	return s
@@ -201,19 +201,19 @@ func stringHint(v any) string {
 	}
 }
 
-// Required reads a string that must exist and not be empty.
-func (t *Table) Required(key, hint string) (string, bool) {
+// RequiredStr reads a string that must exist and not be empty.
+func (t *Table) RequiredStr(key, hint string) (string, bool) {
 	if !t.Has(key) {
-		t.Fault(key, hint, "is missing")
+		t.Errorf(key, hint, "is missing")
 		return "", false
 	}
-	before := len(t.doc.faults)
+	before := len(t.doc.errs)
 	s := t.Str(key, "")
-	if len(t.doc.faults) > before {
+	if len(t.doc.errs) > before {
 		return "", false
 	}
 	if s == "" {
-		t.Fault(key, hint, "is empty")
+		t.Errorf(key, hint, "is empty")
 		return "", false
 	}
 	return s, true
@@ -221,7 +221,7 @@ func (t *Table) Required(key, hint string) (string, bool) {
 
 // Enum reads one of a list of words.
 func Enum[S ~string](t *Table, key string, def S, words []S) S {
-	v, ok := t.m[key]
+	v, ok := t.values[key]
 	if !ok {
 		return def
 	}
@@ -231,22 +231,22 @@ func Enum[S ~string](t *Table, key string, def S, words []S) S {
 	}
 	all := Strings(words)
 	if hint := text.DidYouMean(s, all); hint != "" {
-		t.Fault(key, hint, "%s is not one of %s", Show(v), strings.Join(all, ", "))
+		t.Errorf(key, hint, "%s is not one of %s", FormatValue(v), strings.Join(all, ", "))
 	} else {
-		t.Fault(key, "use "+Or(words), "%s is not known here", Show(v))
+		t.Errorf(key, "use "+FormatChoices(words), "%s is not known here", FormatValue(v))
 	}
 	return def
 }
 
 // Bool reads true or false.
 func (t *Table) Bool(key string, def bool) bool {
-	v, ok := t.m[key]
+	v, ok := t.values[key]
 	if !ok {
 		return def
 	}
 	b, ok := v.(bool)
 	if !ok {
-		t.Fault(key, "write true or false, without quotes", "%s is not a boolean", Show(v))
+		t.Errorf(key, "write true or false, without quotes", "%s is not a boolean", FormatValue(v))
 		return def
 	}
 	return b
@@ -254,17 +254,17 @@ func (t *Table) Bool(key string, def bool) bool {
 
 // Int reads a whole number between low and high.
 func (t *Table) Int(key string, def, low, high int) int {
-	v, ok := t.m[key]
+	v, ok := t.values[key]
 	if !ok {
 		return def
 	}
 	n, ok := v.(int64)
 	if !ok {
-		t.Fault(key, "write it as digits, without quotes", "%s is not a whole number", Show(v))
+		t.Errorf(key, "write it as digits, without quotes", "%s is not a whole number", FormatValue(v))
 		return def
 	}
 	if n < int64(low) || n > int64(high) {
-		t.Fault(key, fmt.Sprintf("use %d to %d", low, high), "%d is out of range", n)
+		t.Errorf(key, fmt.Sprintf("use %d to %d", low, high), "%d is out of range", n)
 		return def
 	}
 	return int(n)
@@ -272,25 +272,25 @@ func (t *Table) Int(key string, def, low, high int) int {
 
 // Duration reads a string such as "5s" that must be at least low; low 0 allows zero, low 1ns asks for any positive one.
 func (t *Table) Duration(key string, def, low time.Duration) time.Duration {
-	v, ok := t.m[key]
+	v, ok := t.values[key]
 	if !ok {
 		return def
 	}
 	s, isString := v.(string)
 	d, err := time.ParseDuration(s)
 	if !isString || err != nil {
-		t.Fault(key, `write it like "5s" or "500ms"`, "%s is not a duration", Show(v))
+		t.Errorf(key, `write it like "5s" or "500ms"`, "%s is not a duration", FormatValue(v))
 		return def
 	}
 	switch {
 	case d >= low:
-		return min(d, longest)
+		return min(d, maxDuration)
 	case d < 0:
-		t.Fault(key, "a duration cannot run backwards", "%s is negative", Show(v))
+		t.Errorf(key, "a duration cannot run backwards", "%s is negative", FormatValue(v))
 	case low > time.Nanosecond:
-		t.Fault(key, "use at least "+Human(low), "%s is too short", Show(v))
+		t.Errorf(key, "use at least "+FormatDuration(low), "%s is too short", FormatValue(v))
 	default:
-		t.Fault(key, "it must be greater than zero", "%s is zero", Show(v))
+		t.Errorf(key, "it must be greater than zero", "%s is zero", FormatValue(v))
 	}
 	return def
 }
@@ -319,13 +319,13 @@ func Arguments(t *Table, key, example string) []string {
 }
 
 func readList(t *Table, key, example string, repeats bool) []Elem {
-	v, ok := t.m[key]
+	v, ok := t.values[key]
 	if !ok {
 		return nil
 	}
 	array, ok := v.([]any)
 	if !ok {
-		t.Fault(key, "write it like "+example, "%s is not an array of strings", Show(v))
+		t.Errorf(key, "write it like "+example, "%s is not an array of strings", FormatValue(v))
 		return nil
 	}
 	var all []Elem
@@ -334,11 +334,11 @@ func readList(t *Table, key, example string, repeats bool) []Elem {
 		s, ok := v.(string)
 		switch {
 		case !ok:
-			t.FaultAt(line, key, "write it like "+example, "element %d is %s, not a string", i+1, Show(v))
+			t.ErrorfAt(line, key, "write it like "+example, "element %d is %s, not a string", i+1, FormatValue(v))
 		case s == "" && !repeats, strings.ContainsRune(s, 0):
-			t.FaultAt(line, key, "remove it", "element %d is empty or contains a NUL character", i+1)
+			t.ErrorfAt(line, key, "remove it", "element %d is empty or contains a NUL character", i+1)
 		case !repeats && slices.ContainsFunc(all, func(e Elem) bool { return e.Value == s }):
-			t.FaultAt(line, key, "remove one", "%s is listed twice", Show(s))
+			t.ErrorfAt(line, key, "remove one", "%s is listed twice", FormatValue(s))
 		default:
 			all = append(all, Elem{s, line})
 		}
@@ -350,39 +350,39 @@ func readList(t *Table, key, example string, repeats bool) []Elem {
 func (t *Table) Command(key string) []string {
 	args := Arguments(t, key, commandExample)
 	if t.Has(key) && len(args) == 0 {
-		if v, ok := t.m[key].([]any); ok && len(v) == 0 {
-			t.Fault(key, "write it like "+commandExample, "the command is empty")
+		if v, ok := t.values[key].([]any); ok && len(v) == 0 {
+			t.Errorf(key, "write it like "+commandExample, "the command is empty")
 		}
 		return nil
 	}
 	if len(args) > 0 && (args[0] == "" || strings.Contains(args[0], "/") && !IsAbs(args[0])) {
-		t.Fault(key, wholePath, "%s is not an absolute path", Show(args[0]))
+		t.Errorf(key, absolutePathHint, "%s is not an absolute path", FormatValue(args[0]))
 	}
 	return args
 }
 
-// Texts reads a table of strings; check returns the reason why an entry is wrong, or "".
-func (t *Table) Texts(key string, check func(name, value string) (reason, hint string)) map[string]string {
-	v, ok := t.m[key]
+// StringMap reads a table of strings; check returns the reason why an entry is wrong, or "".
+func (t *Table) StringMap(key string, check func(name, value string) (reason, hint string)) map[string]string {
+	v, ok := t.values[key]
 	if !ok {
 		return nil
 	}
 	m, ok := v.(map[string]any)
 	if !ok {
-		t.Fault(key, fmt.Sprintf(`write it like %s = { NAME = "value" }`, key), "%s is not a table of strings", Show(v))
+		t.Errorf(key, fmt.Sprintf(`write it like %s = { NAME = "value" }`, key), "%s is not a table of strings", FormatValue(v))
 		return nil
 	}
 	all := map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(m)) {
 		v := m[name]
-		line := t.doc.lines.line(child(child(t.path, key), name))
+		line := t.doc.lines.line(childPath(childPath(t.path, key), name))
 		s, ok := v.(string)
 		if !ok {
-			t.FaultAt(line, key+"."+name, stringHint(v), "the value is not a string") // and may be a secret
+			t.ErrorfAt(line, key+"."+name, stringHint(v), "the value is not a string") // and may be a secret
 			continue
 		}
 		if reason, hint := check(name, s); reason != "" {
-			t.FaultAt(line, key+"."+name, hint, "%s", reason)
+			t.ErrorfAt(line, key+"."+name, hint, "%s", reason)
 			continue
 		}
 		all[name] = s

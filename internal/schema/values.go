@@ -11,12 +11,12 @@ import (
 // Positive is the shortest duration that is not zero, for Table.Duration.
 const Positive = time.Nanosecond
 
-// longest is what longer durations count as. Who writes one means "never", and multiples of it must not overflow.
-const longest = 365 * 24 * time.Hour
+// maxDuration is what longer durations count as. Who writes one means "never", and multiples of it must not overflow.
+const maxDuration = 365 * 24 * time.Hour
 
 const (
-	commandExample = `["/usr/local/bin/program", "argument"]`
-	wholePath      = "write the whole path: the file is the same on every node, the working directory is not"
+	commandExample   = `["/usr/local/bin/program", "argument"]`
+	absolutePathHint = "write the whole path: the file is the same on every node, the working directory is not"
 )
 
 // IsAbs reports whether a path is absolute on either operating system: a file may be checked on one and used on the
@@ -29,8 +29,8 @@ func IsAbs(path string) bool {
 // Absolute reads a path that must mean the same on every node.
 func Absolute(t *Table, key string) string {
 	path := t.Str(key, "")
-	if t.Has(key) && t.m[key] == path && !IsAbs(path) {
-		t.Fault(key, wholePath, "%s is not an absolute path", Show(path))
+	if t.Has(key) && t.values[key] == path && !IsAbs(path) {
+		t.Errorf(key, absolutePathHint, "%s is not an absolute path", FormatValue(path))
 	}
 	return path
 }
@@ -38,7 +38,7 @@ func Absolute(t *Table, key string) string {
 // RequiredCommand reads a command that must exist.
 func RequiredCommand(t *Table, key string) []string {
 	if !t.Has(key) {
-		t.Fault(key, "write it like "+commandExample, "is missing")
+		t.Errorf(key, "write it like "+commandExample, "is missing")
 		return nil
 	}
 	return t.Command(key)
@@ -47,7 +47,7 @@ func RequiredCommand(t *Table, key string) []string {
 // RequiredEnum is Enum for a required key; it returns S("") when the key is missing or wrong.
 func RequiredEnum[S ~string](t *Table, key, hint string, words []S) S {
 	if !t.Has(key) {
-		t.Fault(key, hint+Or(words), "is missing")
+		t.Errorf(key, hint+FormatChoices(words), "is missing")
 		return ""
 	}
 	return Enum(t, key, "", words)
@@ -63,7 +63,7 @@ func Unit(t *Table, key, def string) string {
 	if !t.Has(key) && def != "" {
 		return def
 	}
-	unit, ok := t.Required(key, `name the systemd unit, like "tomcat10.service"`)
+	unit, ok := t.RequiredStr(key, `name the systemd unit, like "tomcat10.service"`)
 	if !ok {
 		return ""
 	}
@@ -71,10 +71,10 @@ func Unit(t *Table, key, def string) string {
 		unit += ".service"
 	}
 	if !unitPattern.MatchString(unit) {
-		t.Fault(key, `write it like "tomcat10.service"`, "%s is not a systemd unit", Show(unit))
+		t.Errorf(key, `write it like "tomcat10.service"`, "%s is not a systemd unit", FormatValue(unit))
 	} else if name, suffix, template := strings.Cut(unit, "@."); template {
-		t.Fault(key, fmt.Sprintf("name one instance of it, like %q", name+"@1."+suffix),
-			"%s is a template, which cannot be started", Show(unit))
+		t.Errorf(key, fmt.Sprintf("name one instance of it, like %q", name+"@1."+suffix),
+			"%s is a template, which cannot be started", FormatValue(unit))
 	}
 	return unit
 }
@@ -89,17 +89,17 @@ func Host(t *Table, key, def string) string {
 	if !t.Has(key) {
 		return host
 	}
-	if reason, hint := HostFault(host); reason != "" {
+	if reason, hint := ValidateHost(host); reason != "" {
 		if _, err := netip.ParseAddrPort(host); err == nil {
 			hint = "write the host alone; the port is the key port"
 		}
-		t.Fault(key, hint, "%q %s", host, reason)
+		t.Errorf(key, hint, "%q %s", host, reason)
 	}
 	return host
 }
 
-// HostFault describes the fault of an IP address or host name of one machine.
-func HostFault(s string) (reason, hint string) {
+// ValidateHost describes the fault of an IP address or host name of one machine.
+func ValidateHost(s string) (reason, hint string) {
 	ip, err := netip.ParseAddr(s)
 	switch {
 	case err == nil && (ip.IsUnspecified() || ip.IsMulticast()):

@@ -38,8 +38,8 @@ func (n *Neighbors) Add(spec resources.Spec, probes []health.Spec) {
 		return
 	}
 	for _, p := range probes {
-		if p.AsksThisMachine() {
-			n.Ports = append(n.Ports, p.AskedPort())
+		if p.TargetsLocalNode() {
+			n.Ports = append(n.Ports, p.TargetPort())
 		}
 		if p.PIDFile != "" {
 			n.PIDFiles = append(n.PIDFiles, p.PIDFile)
@@ -50,9 +50,9 @@ func (n *Neighbors) Add(spec resources.Spec, probes []health.Spec) {
 // portProbes returns the probes that connect to a port of this node.
 func (s Service) portProbes() (probes []health.Spec) {
 	for _, p := range s.Probes {
-		address, err := netip.ParseAddr(p.AskedHost())
-		isLocal := p.AsksThisMachine() || err == nil && s.VIPs[address]
-		if isLocal && p.AskedPort() != 0 {
+		address, err := netip.ParseAddr(p.TargetHost())
+		isLocal := p.TargetsLocalNode() || err == nil && s.VIPs[address]
+		if isLocal && p.TargetPort() != 0 {
 			probes = append(probes, p)
 		}
 	}
@@ -62,7 +62,7 @@ func (s Service) portProbes() (probes []health.Spec) {
 // responds runs the probes of local ports once, and reports whether none of them fails.
 func (s Service) responds(ctx context.Context) bool {
 	return !slices.ContainsFunc(s.portProbes(), func(p health.Spec) bool {
-		return !health.New(p.On(s.Host), nil).Check(ctx).Outcome.Passed()
+		return !health.NewProbe(p.ForNode(s.Host), nil).Check(ctx).Outcome.Passed()
 	})
 }
 

@@ -232,8 +232,8 @@ func (f *finder) footprint(ctx context.Context, b resources.Boundary, maxAge tim
 
 	allPorts := true
 	for _, probe := range probes {
-		port := probe.AskedPort()
-		holders := f.holders.listeningOn(probe.On(f.Host).AskedHost(), port, maxAge)
+		port := probe.TargetPort()
+		holders := f.holders.listeningOn(probe.ForNode(f.Host).TargetHost(), port, maxAge)
 		switch {
 		case len(holders) == 0:
 			allPorts = false

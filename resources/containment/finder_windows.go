@@ -36,8 +36,8 @@ func (f *finder) findUnmanaged(ctx context.Context, _ resources.Boundary, _ time
 		return nil
 	}
 	for _, p := range local.portProbes() {
-		if !slices.Contains(f.Neighbors().Ports, p.AskedPort()) {
-			return unmanagedViolation(f.Spec, fmt.Sprintf("a process responds on port %d", p.AskedPort()))
+		if !slices.Contains(f.Neighbors().Ports, p.TargetPort()) {
+			return unmanagedViolation(f.Spec, fmt.Sprintf("a process responds on port %d", p.TargetPort()))
 		}
 	}
 	return nil

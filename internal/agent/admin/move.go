@@ -118,7 +118,7 @@ func sameFiles(ctx context.Context, b *Backend, w api.Write, to string) error {
 
 // requiring are the groups whose files must be equal. An invalid configuration is reported elsewhere.
 func requiring(st cluster.State) (groups []string) {
-	c, _ := config.Applied(st)
+	c, _ := config.ParseApplied(st)
 	for _, g := range c.Groups {
 		if slices.ContainsFunc(g.Files, func(f drift.Files) bool { return f.Require }) {
 			groups = append(groups, g.Name)

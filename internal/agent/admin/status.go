@@ -56,11 +56,11 @@ func (r *Reader) configuration(st cluster.State) *parsed {
 	if p := r.parsed.Load(); p != nil && p.text == st.ConfigText && p.layer == st.KernelLease {
 		return p
 	}
-	c, err := config.Applied(st)
+	c, err := config.ParseApplied(st)
 	p := &parsed{text: st.ConfigText, layer: st.KernelLease, Cluster: c}
 	if err == nil { // else the agent warns that it cannot read it
-		_, err = config.ParseCluster("cluster.toml", []byte(p.text), config.Known{KernelLease: config.LayerInForce(st)})
-		for _, f := range schema.Faults(err) {
+		_, err = config.ParseCluster("cluster.toml", []byte(p.text), config.Environment{KernelLease: config.AppliedLayer(st)})
+		for _, f := range schema.Errors(err) {
 			p.outdated = append(p.outdated, "this version would refuse the configuration in force: "+f.Error())
 		}
 	}

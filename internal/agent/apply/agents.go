@@ -53,18 +53,18 @@ func (m *Member) examine(ctx context.Context, specs []resources.Spec) verdicts {
 // checkAgents asks every possible owner about new resources of agents. It adds to known what none of them can run, and
 // returns a warning where only some cannot.
 func (l *Leader) checkAgents(ctx context.Context, st cluster.State, old, next config.Cluster,
-	known *config.Known) (warnings []string) {
+	known *config.Environment) (warnings []string) {
 	ask := l.specs(next, func(group string, r config.Resource) []string {
-		if was, known := old.Resource(group, r.Name); r.Spec.Kind != resources.KindOCF || known && !config.Restarts(was, r) {
+		if was, known := old.Resource(group, r.Name); r.Spec.Kind != resources.KindOCF || known && !config.NeedsRestart(was, r) {
 			return nil
 		}
-		return st.Owners(cluster.GroupPolicy{PossibleOwners: r.Owners})
+		return st.Owners(cluster.GroupPolicy{PossibleOwners: r.PossibleOwners})
 	})
 	said := askEach(ctx, l, ask, askAgents, l.Self.examine, agentWait)
-	known.Agents = map[config.Name][]resources.AgentProblem{}
+	known.AgentErrors = map[config.ResourceID][]resources.AgentProblem{}
 	for _, node := range slices.Sorted(maps.Keys(said)) {
 		if !said[node].Guarded {
-			known.Unguarded = append(known.Unguarded, node)
+			known.WithoutWatchdog = append(known.WithoutWatchdog, node)
 		}
 	}
 	for _, g := range next.Groups {
@@ -88,7 +88,7 @@ func (l *Leader) checkAgents(ctx context.Context, st cluster.State, old, next co
 				}
 			}
 			if asked > 0 && !able {
-				known.Agents[config.Name{Group: g.Name, Resource: r.Name}] = faults
+				known.AgentErrors[config.ResourceID{Group: g.Name, Resource: r.Name}] = faults
 			} else {
 				warnings = append(warnings, no...)
 			}

@@ -50,7 +50,7 @@ func (l *Leader) Apply(ctx context.Context, w api.Write) (api.Reply, error) {
 			st.ConfigVersion, w.IfVersion)
 	}
 	w.Config = config.RevealSecrets(w.Config, st.ConfigText)
-	known := config.Known{Nodes: nodeAddresses(ctx, st.Nodes)}
+	known := config.Environment{NodeAddresses: nodeAddresses(ctx, st.Nodes)}
 	for _, name := range slices.Sorted(maps.Keys(st.Nodes)) {
 		if st.Nodes[name].Role == cluster.RoleWitness {
 			known.Witnesses = append(known.Witnesses, name)
@@ -71,16 +71,16 @@ func (l *Leader) Apply(ctx context.Context, w api.Write) (api.Reply, error) {
 	if err := checkFences(ctx, l.Self.Node, next.Fences); err != nil {
 		return api.Reply{}, err
 	}
-	old, _ := config.Applied(st) // empty before the first one, and when this version cannot read it
+	old, _ := config.ParseApplied(st) // empty before the first one, and when this version cannot read it
 	members, err := l.checkPlaces(ctx, st, old, next)
 	if err != nil {
 		return api.Reply{}, err
 	}
-	layer, err := resolveLayer(next.KernelLease, config.LayerInForce(st), l.carriers(st))
+	layer, err := resolveLayer(next.KernelLease, config.AppliedLayer(st), l.carriers(st))
 	if err != nil {
 		return api.Reply{}, err
 	}
-	known.KernelLease, known.Absent, known.Unplaced = layer.layer, members.absent, members.unplaced
+	known.KernelLease, known.MissingUnits, known.UnusableVIPs = layer.layer, members.absent, members.unplaced
 	known.Uncontained = l.checkContainment(ctx, st, old, next)
 	members.warnings = append(members.warnings, l.checkAgents(ctx, st, old, next, &known)...)
 	if next, err = config.ParseCluster(cmp.Or(w.File, "cluster.toml"), []byte(w.Config), known); err != nil {
@@ -122,7 +122,7 @@ func (l *Leader) commitConfig(ctx context.Context, w api.Write, st cluster.State
 	evidence := append(slices.Clone(changes), layer.say())
 	c := cluster.Command{Kind: cluster.CmdConfig,
 		Configuration: cluster.Configuration{Version: st.ConfigVersion, Config: w.Config, Policy: &policy,
-			KernelLease: string(layer.layer), Renames: config.Renamed(old, next), Found: members.found, Together: together},
+			KernelLease: string(layer.layer), Renames: config.DetectRenames(old, next), Found: members.found, Together: together},
 		Reason: cluster.Reason{Rule: cluster.RuleConfig,
 			Text: fmt.Sprintf("configuration %d applied", st.ConfigVersion+1), Evidence: evidence}}
 	view, leads := l.Controller.View()
@@ -210,7 +210,7 @@ func (l *Leader) effects(st cluster.State, view scheduler.View, c cluster.Comman
 			moved = o.Typical
 		}
 	}
-	restarts, hard := scheduler.PlanRestarts(after, view, l.Clock(), config.Restarted(old, next), moved)
+	restarts, hard := scheduler.PlanRestarts(after, view, l.Clock(), config.RequiredRestarts(old, next), moved)
 	late := overdue(after, c.Renames, now.former)
 	return slices.Concat(lines, moves(after, view, l.Clock()), restarts, late), outage || hard || len(late) > 0
 }

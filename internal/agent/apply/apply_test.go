@@ -56,7 +56,7 @@ func TestApplyWarnsAboveTheTestedSize(t *testing.T) {
 func TestALeaderThatCannotReadWhatIsInForcePromisesNothing(t *testing.T) {
 	var st cluster.State
 	st.ConfigVersion, st.ConfigText = 2, "name = \"lab\"\nof_a_later_version = true\n"
-	old, _ := config.Applied(st)
+	old, _ := config.ParseApplied(st)
 	l := &Leader{Self: &Member{Node: "n1"}}
 	lines, outage := l.effects(st, scheduler.View{}, cluster.Command{}, old, config.Cluster{Name: "lab"})
 	if !outage || len(lines) != 1 {
@@ -68,7 +68,7 @@ func TestANewProbeIsTriedAlsoUnderNewNames(t *testing.T) {
 	file := func(group, resource string, port int) config.Cluster {
 		c, err := config.ParseCluster("cluster.toml", fmt.Appendf(nil, "name = \"lab\"\n[[group]]\nname = %q\n"+
 			"[[group.resource]]\nname = %q\ntype = \"systemd\"\nunit = \"app\"\n"+
-			"[[group.resource.probe]]\ntype = \"tcp\"\nport = %d\n", group, resource, port), config.Known{})
+			"[[group.resource.probe]]\ntype = \"tcp\"\nport = %d\n", group, resource, port), config.Environment{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -36,7 +36,7 @@ type exclusiveUnit struct {
 // checkContainment returns the new or changed exclusive units whose service a possible owner could not kill. Refusing
 // them here leaves a running service untouched, whereas adopting it would stop it.
 func (l *Leader) checkContainment(ctx context.Context, st cluster.State,
-	old, next config.Cluster) map[config.Name]config.Uncontained {
+	old, next config.Cluster) map[config.ResourceID]config.Uncontained {
 	services := map[string][]exclusiveUnit{}
 	checked := map[string]bool{} // by unit
 	policies := next.Policy()
@@ -48,7 +48,7 @@ func (l *Leader) checkContainment(ctx context.Context, st cluster.State,
 			}
 			service := exclusiveUnit{l.Spec(g.Name, r), r.Probes}
 			was, existed := old.Resource(g.Name, r.Name)
-			if existed && config.Restarts(was, r) {
+			if existed && config.NeedsRestart(was, r) {
 				service.Probes = nil // Its predecessor still holds the ports, and will be stopped first.
 			} else if was.Exclusive && reflect.DeepEqual(was.Probes, r.Probes) {
 				continue
@@ -73,11 +73,11 @@ func (l *Leader) checkContainment(ctx context.Context, st cluster.State,
 		requests[node] = containmentRequest{services[node], neighbors}
 	}
 	responses := askEach(ctx, l, requests, askContainment, l.Self.inspectContainment, containmentWait)
-	refused := map[config.Name]config.Uncontained{}
+	refused := map[config.ResourceID]config.Uncontained{}
 	for _, node := range slices.Sorted(maps.Keys(responses)) {
 		for _, s := range services[node] {
 			if v, ok := responses[node][s.Spec.Group+"/"+s.Spec.Name]; ok {
-				name := config.Name{Group: s.Spec.Group, Resource: s.Spec.Name}
+				name := config.ResourceID{Group: s.Spec.Group, Resource: s.Spec.Name}
 				refused[name] = config.Uncontained{Node: node, Cause: v.Cause, Remedy: v.Remedy}
 			}
 		}

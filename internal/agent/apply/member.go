@@ -212,7 +212,7 @@ func (m *Member) try(ctx context.Context, probes []health.Spec) []string {
 	var asked sync.WaitGroup
 	for i, spec := range probes {
 		asked.Go(func() {
-			r := health.New(spec.On(m.Host), driver.UnitState).Check(ctx)
+			r := health.NewProbe(spec.ForNode(m.Host), driver.UnitState).Check(ctx)
 			if r.Outcome != health.Pass && r.Outcome != health.Warn {
 				out[i] = r.Detail
 			}

@@ -19,7 +19,7 @@ import (
 // owner would start it while the old one still stops it, or does not know the new configuration yet (S1, S2). Groups
 // between which something moves must still be on one node when the configuration is applied; they are returned.
 func checkMoved(st cluster.State, old, next config.Cluster) (together [][2]string, err error) {
-	names := config.Renamed(old, next)
+	names := config.DetectRenames(old, next)
 	owner := ownersAfter(st, names)
 	before := old.Rename(names)
 	groups, added := map[string][]string{}, map[string][]string{} // by what they control; the same under a new name
@@ -41,7 +41,7 @@ func checkMoved(st cluster.State, old, next config.Cluster) (together [][2]strin
 			if err != nil {
 				return nil, err
 			}
-			if slices.Contains(now, g.Name) || !r.Sole() {
+			if slices.Contains(now, g.Name) || !r.IsSingleInstance() {
 				continue
 			}
 			from := owner[g.Name]
@@ -77,13 +77,13 @@ func checkMoved(st cluster.State, old, next config.Cluster) (together [][2]strin
 // group; succeeded: that gets a new resource which controls the same.
 func checkChanged(group string, r config.Resource, next config.Cluster, renamed, owned, succeeded bool) error {
 	is, kept := next.Resource(group, r.Name)
-	if kept && r.RunOn == cluster.RunOnEveryNode && renamed && config.Restarts(r, is) {
+	if kept && r.RunOn == cluster.RunOnEveryNode && renamed && config.NeedsRestart(r, is) {
 		return api.Errorf(api.CodeRefused, "apply it with the group's former name first, and rename it afterwards",
 			"resource %s gets other settings, and its group another name: it would stop on every node at the same time",
 			r.Name)
 	}
 	//safeguard:budget-lowered-in-a-restart
-	if kept && r.Exclusive && is.StopBudget < r.StopBudget && config.Restarts(r, is) && owned {
+	if kept && r.Exclusive && is.StopBudget < r.StopBudget && config.NeedsRestart(r, is) && owned {
 		return api.Errorf(api.CodeRefused, "apply the other settings first, and lower stop_budget afterwards",
 			"resource %s is restarted, and gets a lower stop_budget: a takeover would not wait for its kill", r.Name)
 	}
@@ -112,7 +112,7 @@ func changesGroup(group string, r config.Resource, old, next config.Cluster) str
 				_, was := old.Resource(g.Name, n.Name)
 				same = !was
 			}
-			if same && config.Restarts(r, n) {
+			if same && config.NeedsRestart(r, n) {
 				return g.Name
 			}
 		}
@@ -140,7 +140,7 @@ func ownersAfter(st cluster.State, names []cluster.Rename) map[string]string {
 func stopping(k scheduler.Cluster, kills time.Duration, old, next config.Cluster) string {
 	had, adds := objects(old), false
 	for _, g := range next.Groups {
-		adds = adds || slices.ContainsFunc(g.Resources, func(r config.Resource) bool { return r.Sole() && !had[object(r)] })
+		adds = adds || slices.ContainsFunc(g.Resources, func(r config.Resource) bool { return r.IsSingleInstance() && !had[object(r)] })
 	}
 	for _, node := range slices.Sorted(maps.Keys(k.State.Nodes)) {
 		r, runs := k.View.Nodes[node].Report, !k.View.Nodes[node].LastSeen.IsZero() && !k.Expired(node)
@@ -163,7 +163,7 @@ func killTime(st cluster.State, inForce config.Cluster) (longest time.Duration) 
 	kept := objects(inForce)
 	for _, former := range st.Former {
 		st.ConfigText = former.Text
-		c, _ := config.Applied(st) // empty, if this version cannot read it
+		c, _ := config.ParseApplied(st) // empty, if this version cannot read it
 		for _, g := range c.Groups {
 			for _, r := range g.Resources {
 				if r.Exclusive && !kept[object(r)] {
@@ -213,7 +213,7 @@ func checkConfined(k scheduler.Cluster, old, next config.Cluster) error {
 	sole := map[string]bool{}
 	for _, g := range next.Groups {
 		for _, r := range g.Resources {
-			sole[object(r)] = sole[object(r)] || r.Sole()
+			sole[object(r)] = sole[object(r)] || r.IsSingleInstance()
 		}
 	}
 	for _, g := range old.Groups {

@@ -32,7 +32,7 @@ func TestWhatRunsDoesNotMoveToAGroupElsewhere(t *testing.T) {
 				}
 			}
 		}
-		c, err := config.ParseCluster("cluster.toml", []byte(text), config.Known{})
+		c, err := config.ParseCluster("cluster.toml", []byte(text), config.Environment{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -125,7 +125,7 @@ func TestANewNameAndNewSettingsComeOneAfterTheOther(t *testing.T) {
 		c, err := config.ParseCluster("cluster.toml", []byte("name = \"lab\"\n"+
 			"[[group]]\nname = \"idm\"\nstandby = \"hot\"\n[[group.resource]]\n"+
 			"run_on = \"every-node\"\nunit = \"tomcat10.service\"\nname = \""+name+"\"\ntype = \""+unit+"\"\n"),
-			config.Known{})
+			config.Environment{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -155,7 +155,7 @@ func TestANewNameAndNewSettingsComeOneAfterTheOther(t *testing.T) {
 func TestAHotStandbyStopsBeforeItsServiceBecomesExclusive(t *testing.T) {
 	read := func(group, resource string) config.Cluster {
 		c, err := config.ParseCluster("c", []byte("name = \"lab\"\n[[group]]\nname = \"web\"\n"+group+
-			"\n[[group.resource]]\nname = \"app\"\ntype = \"process\"\ncommand = [\"/bin/app\"]\n"+resource), config.Known{})
+			"\n[[group.resource]]\nname = \"app\"\ntype = \"process\"\ncommand = [\"/bin/app\"]\n"+resource), config.Environment{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -200,7 +200,7 @@ func TestWhatMovesToAnotherGroupIsKnownAlsoWithOtherSettings(t *testing.T) {
 			text += fmt.Sprintf("[[group]]\nname = %q\nresource = [{ name = \"job\", type = \"process\", "+
 				"command = [\"/bin/%[1]s\"] }, %s]\n", group, resource)
 		}
-		c, err := config.ParseCluster("c", []byte(text), config.Known{})
+		c, err := config.ParseCluster("c", []byte(text), config.Environment{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -20,9 +20,9 @@ const placesWait = 2 * time.Second
 
 // prospects are the members' answers about a new configuration.
 type prospects struct {
-	absent            map[string]config.Absent // units that no possible owner has
-	unplaced          map[netip.Prefix]string  // addresses that none can carry, and why
-	found             map[string][]string      // by new group, where its service runs already
+	absent            map[string]config.MissingUnit // units that no possible owner has
+	unplaced          map[netip.Prefix]string       // addresses that none can carry, and why
+	found             map[string][]string           // by new group, where its service runs already
 	warnings, effects []string
 }
 

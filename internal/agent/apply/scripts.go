@@ -59,7 +59,7 @@ func (l *Leader) checkScripts(ctx context.Context, st cluster.State, old, next c
 			wait = newScriptWait
 			return members // it may run on one that is not to own it
 		}
-		return st.Owners(cluster.GroupPolicy{PossibleOwners: r.Owners})
+		return st.Owners(cluster.GroupPolicy{PossibleOwners: r.PossibleOwners})
 	})
 	ask := map[string]scripts{}
 	for node := range specs {
@@ -110,7 +110,7 @@ type newcomer struct {
 
 // newlyExclusive finds them, by GROUP/RESOURCE. A resource that keeps its name is none: its change may be a repair.
 func newlyExclusive(st cluster.State, old, next config.Cluster) map[string]newcomer {
-	fresh, names, policy := map[string]newcomer{}, config.Renamed(old, next), next.Policy()
+	fresh, names, policy := map[string]newcomer{}, config.DetectRenames(old, next), next.Policy()
 	old = old.Rename(names)
 	for _, g := range next.Groups {
 		for _, r := range g.Resources {

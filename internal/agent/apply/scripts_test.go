@@ -18,7 +18,7 @@ func TestANewScriptIsAddedOnlyIfItCannotRunTwice(t *testing.T) {
 		for _, r := range scripts {
 			text += "[[group.resource]]\ntype = \"script\"\nstop = [\"/stop\"]\nstatus = [\"/status\"]\n" + r
 		}
-		c, err := config.ParseCluster("cluster.toml", []byte(text), config.Known{})
+		c, err := config.ParseCluster("cluster.toml", []byte(text), config.Environment{})
 		if err != nil {
 			t.Fatal(err)
 		}

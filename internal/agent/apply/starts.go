@@ -13,8 +13,8 @@ import (
 
 // starts says what a configuration starts and stops besides what it restarts: resources that are new to a group, and
 // those that run on more or on fewer nodes than before.
-func starts(st cluster.State, old, next config.Cluster, down map[config.Name]bool) (lines []string) {
-	old = old.Rename(config.Renamed(old, next))
+func starts(st cluster.State, old, next config.Cluster, down map[config.ResourceID]bool) (lines []string) {
+	old = old.Rename(config.DetectRenames(old, next))
 	before, after := old.Policy(), next.Policy()
 	for _, g := range next.Groups {
 		gs, known := st.Groups[g.Name]
@@ -89,12 +89,12 @@ func moves(after cluster.State, v scheduler.View, now time.Time) (lines []string
 
 // waiting names what the clients of a group need, and will depend on something that is new or down. It stops unless
 // that runs already.
-func waiting(old config.Cluster, g config.Group, down map[config.Name]bool) (names []string) {
+func waiting(old config.Cluster, g config.Group, down map[config.ResourceID]bool) (names []string) {
 	runs := func(name string) bool {
 		_, ok := old.Resource(g.Name, name)
-		return ok && !down[config.Name{Group: g.Name, Resource: name}]
+		return ok && !down[config.ResourceID{Group: g.Name, Resource: name}]
 	}
-	for _, r := range g.Needed() {
+	for _, r := range g.EssentialResources() {
 		if was, _ := old.Resource(g.Name, r.Name); runs(r.Name) && was.DependsOn.Satisfied(runs) &&
 			!r.DependsOn.Satisfied(runs) {
 			names = append(names, r.Name)
@@ -105,15 +105,15 @@ func waiting(old config.Cluster, g config.Group, down map[config.Name]bool) (nam
 
 // awaited names the services that the clients of a group need from now on, and that are new or down. Until they are
 // online the group is not, and a balancer that asks for it sends no clients.
-func awaited(old config.Cluster, g config.Group, down map[config.Name]bool) (names []string) {
+func awaited(old config.Cluster, g config.Group, down map[config.ResourceID]bool) (names []string) {
 	var before []config.Resource
 	if i := slices.IndexFunc(old.Groups, func(o config.Group) bool { return o.Name == g.Name }); i >= 0 {
-		before = old.Groups[i].Needed()
+		before = old.Groups[i].EssentialResources()
 	}
-	for _, r := range g.Needed() {
+	for _, r := range g.EssentialResources() {
 		_, was := old.Resource(g.Name, r.Name)
 		side := !slices.ContainsFunc(before, func(o config.Resource) bool { return o.Name == r.Name })
-		if !r.Address && (!was || side && down[config.Name{Group: g.Name, Resource: r.Name}]) {
+		if !r.Address && (!was || side && down[config.ResourceID{Group: g.Name, Resource: r.Name}]) {
 			names = append(names, r.Name)
 		}
 	}
@@ -126,7 +126,7 @@ func orphaned(old config.Cluster, g config.Group) (names []string) {
 	stays := func(name string) bool {
 		return slices.ContainsFunc(g.Resources, func(r config.Resource) bool { return r.Name == name })
 	}
-	for _, r := range g.Needed() {
+	for _, r := range g.EssentialResources() {
 		if was, _ := old.Resource(g.Name, r.Name); !r.Address && !was.DependsOn.Satisfied(stays) {
 			names = append(names, r.Name)
 		}
@@ -136,14 +136,14 @@ func orphaned(old config.Cluster, g config.Group) (names []string) {
 
 // causesOutage reports that the clients of a group in use reach nobody, for a while at least: it loses a floating
 // address that no group has afterwards, or all its services, or it waits for a new one.
-func causesOutage(st cluster.State, old, next config.Cluster, down map[config.Name]bool) bool {
+func causesOutage(st cluster.State, old, next config.Cluster, down map[config.ResourceID]bool) bool {
 	kept := map[string]bool{}
 	for _, g := range next.Groups {
 		for _, r := range g.Resources {
 			kept[object(r)] = true
 		}
 	}
-	renamed := old.Rename(config.Renamed(old, next))
+	renamed := old.Rename(config.DetectRenames(old, next))
 	for i, g := range renamed.Groups {
 		if st.Groups[old.Groups[i].Name].Owner == "" {
 			continue
@@ -160,11 +160,11 @@ func causesOutage(st cluster.State, old, next config.Cluster, down map[config.Na
 			continue
 		}
 		stays := func(r config.Resource) bool { // a side resource replaces no service
-			return !r.Address && slices.ContainsFunc(g.Needed(), func(o config.Resource) bool { return o.Name == r.Name })
+			return !r.Address && slices.ContainsFunc(g.EssentialResources(), func(o config.Resource) bool { return o.Name == r.Name })
 		}
 		n := next.Groups[j]
 		if len(waiting(renamed, n, down)) > 0 || len(awaited(renamed, n, down)) > 0 || len(orphaned(renamed, n)) > 0 ||
-			slices.ContainsFunc(g.Needed(), gone) && !slices.ContainsFunc(n.Needed(), stays) {
+			slices.ContainsFunc(g.EssentialResources(), gone) && !slices.ContainsFunc(n.EssentialResources(), stays) {
 			return true
 		}
 	}
@@ -173,19 +173,19 @@ func causesOutage(st cluster.State, old, next config.Cluster, down map[config.Na
 
 // present is what the owners report before a configuration, by its names.
 type present struct {
-	down   map[config.Name]bool // resources that are not online
-	former map[string]bool      // groups that go on by the settings of an earlier one
+	down   map[config.ResourceID]bool // resources that are not online
+	former map[string]bool            // groups that go on by the settings of an earlier one
 }
 
 func reported(st cluster.State, v scheduler.View, old, next config.Cluster) present {
-	p := present{map[config.Name]bool{}, map[string]bool{}}
-	for i, g := range old.Rename(config.Renamed(old, next)).Groups {
+	p := present{map[config.ResourceID]bool{}, map[string]bool{}}
+	for i, g := range old.Rename(config.DetectRenames(old, next)).Groups {
 		was := old.Groups[i]
 		r := v.Nodes[st.Groups[was.Name].Owner].Report.Groups[was.Name]
 		p.former[g.Name] = r.Former
 		for j, res := range g.Resources {
 			rr, said := r.Resources[was.Resources[j].Name]
-			p.down[config.Name{Group: g.Name, Resource: res.Name}] = said && rr.State != cluster.StateOnline
+			p.down[config.ResourceID{Group: g.Name, Resource: res.Name}] = said && rr.State != cluster.StateOnline
 		}
 	}
 	return p

@@ -23,7 +23,7 @@ func TestWhatStartsOrStopsOnAStandbyIsSaid(t *testing.T) {
 					string(rune('1'+i)) + "\"]\nrun_on = \"" + on + "\"\n"
 			}
 		}
-		c, err := config.ParseCluster("cluster.toml", []byte(text), config.Known{})
+		c, err := config.ParseCluster("cluster.toml", []byte(text), config.Environment{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -32,7 +32,7 @@ func TestWhatStartsOrStopsOnAStandbyIsSaid(t *testing.T) {
 	st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: "n1", Phase: cluster.PhaseOwned}}}
 	st.Nodes = map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}, "n2": {Role: cluster.RoleMember}}
 	onN1 := file("every-node")
-	onN1.Groups[0].Resources[0].Owners = []string{"n1"}
+	onN1.Groups[0].Resources[0].PossibleOwners = []string{"n1"}
 	for name, c := range map[string]struct {
 		old, next config.Cluster
 		want      string
@@ -64,7 +64,7 @@ func TestAGroupThatLosesItsAddressOrServiceHasAnOutage(t *testing.T) {
 				text += "[[group.resource]]\nname = \"vip\"\ntype = \"address\"\naddress = \"" + address + "\"\n"
 			}
 		}
-		c, err := config.ParseCluster("cluster.toml", []byte(text), config.Known{})
+		c, err := config.ParseCluster("cluster.toml", []byte(text), config.Environment{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -176,7 +176,7 @@ func TestAMoveThatANewPreferenceCausesIsSaid(t *testing.T) {
 		"for its start there: n2 is preferred over n1 and is well again"} {
 		c, err := config.ParseCluster("cluster.toml", []byte("name = \"lab\"\n[[group]]\nname = \"web\"\n"+
 			"preferred_owners = [\""+preferred+"\"]\nauto_failback = \"allow\"\n"+
-			"[[group.resource]]\nname = \"app\"\ntype = \"process\"\ncommand = [\"/bin/app\"]\n"), config.Known{})
+			"[[group.resource]]\nname = \"app\"\ntype = \"process\"\ncommand = [\"/bin/app\"]\n"), config.Environment{})
 		if err != nil {
 			t.Fatal(err)
 		}

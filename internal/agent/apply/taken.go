@@ -50,7 +50,7 @@ func checkTaken(specs []vip.Spec, old config.Cluster, said map[string]lacks) err
 func checkRunning(st cluster.State, old, next config.Cluster,
 	said map[string]lacks) (found map[string][]string, effects []string, err error) {
 	found = map[string][]string{}
-	names, known := config.Renamed(old, next), unitsOf(old)
+	names, known := config.DetectRenames(old, next), unitsOf(old)
 	for _, g := range next.Groups {
 		gs, exists := st.Groups[formerName(names, g.Name)]
 		owner := gs.Owner

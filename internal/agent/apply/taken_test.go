@@ -43,7 +43,7 @@ func TestAnAddressThatAnotherMachineUsesIsRefused(t *testing.T) {
 func TestAServiceThatRunsAlreadyIsSaid(t *testing.T) {
 	file := func(group string) config.Cluster {
 		c, err := config.ParseCluster("cluster.toml", []byte("name = \"lab\"\n[[group]]\nname = \""+group+
-			"\"\n[[group.resource]]\nname = \"apache\"\ntype = \"systemd\"\nunit = \"apache2\"\n"), config.Known{})
+			"\"\n[[group.resource]]\nname = \"apache\"\ntype = \"systemd\"\nunit = \"apache2\"\n"), config.Environment{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -23,17 +23,17 @@ type trial struct {
 // trials are, by node, the new probes of a configuration for services that are online there and stay.
 func trials(st cluster.State, reports map[string]cluster.Report, old, next config.Cluster) map[string][]trial {
 	out := map[string][]trial{}
-	for i, g := range old.Rename(config.Renamed(old, next)).Groups {
+	for i, g := range old.Rename(config.DetectRenames(old, next)).Groups {
 		former := old.Groups[i] // by its names the state and the reports know it
 		owner := st.Groups[former.Name].Owner
 		for j, was := range g.Resources {
 			r, stays := next.Resource(g.Name, was.Name)
-			if !stays || config.Restarts(was, r) ||
+			if !stays || config.NeedsRestart(was, r) ||
 				reports[owner].Groups[former.Name].Resources[former.Resources[j].Name].State != cluster.StateOnline {
 				continue
 			}
 			for _, p := range r.Probes {
-				if !slices.ContainsFunc(was.Probes, func(o health.Spec) bool { return o.Mark() == p.Mark() }) {
+				if !slices.ContainsFunc(was.Probes, func(o health.Spec) bool { return o.Fingerprint() == p.Fingerprint() }) {
 					out[owner] = append(out[owner], trial{r.Name, p})
 				}
 			}
@@ -57,7 +57,7 @@ func (l *Leader) tryProbes(ctx context.Context, st cluster.State, old, next conf
 			if i < len(said) && said[i] != "" {
 				warnings = append(warnings,
 					fmt.Sprintf("the probe %s of resource %s does not pass on %s, where it runs now: %s; check its %s",
-						t.probe.Name, t.resource, node, said[i], t.probe.Kind.Type().Target))
+						t.probe.Name, t.resource, node, said[i], t.probe.Kind.Type().SettingsHint))
 			}
 		}
 	}

@@ -28,11 +28,11 @@ func unitsOf(c config.Cluster) (out []string) {
 // lackingUnits returns the units that no possible owner of their group has. If some have one, there is a warning for
 // the others.
 func lackingUnits(next config.Cluster, owners map[string][]string,
-	said map[string]lacks) (absent map[string]config.Absent, warnings []string) {
-	absent = map[string]config.Absent{}
+	said map[string]lacks) (absent map[string]config.MissingUnit, warnings []string) {
+	absent = map[string]config.MissingUnit{}
 	for _, g := range next.Groups {
 		for _, u := range unitsOf(config.Cluster{Groups: []config.Group{g}}) {
-			a := config.Absent{}
+			a := config.MissingUnit{}
 			for _, node := range owners[g.Name] {
 				if near, no := said[node].Absent[u]; no {
 					a.Nodes, a.Nearest = append(a.Nodes, node), cmp.Or(a.Nearest, near)

@@ -16,21 +16,21 @@ import (
 // does not count.
 func TestAUnitMustBeInstalled(t *testing.T) {
 	next, err := config.ParseCluster("x.toml", []byte("name = \"lab\"\n[[group]]\nname = \"web\"\n[[group.resource]]\n"+
-		"name = \"s\"\ntype = \"systemd\"\nunit = \"tomcat01\"\n"), config.Known{})
+		"name = \"s\"\ntype = \"systemd\"\nunit = \"tomcat01\"\n"), config.Environment{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	without := lacks{Absent: map[string]string{"tomcat01.service": "tomcat10.service"}}
-	onlyB := map[string]config.Absent{"tomcat01.service": {Nodes: []string{"b"}, Nearest: "tomcat10.service"}}
+	onlyB := map[string]config.MissingUnit{"tomcat01.service": {Nodes: []string{"b"}, Nearest: "tomcat10.service"}}
 	member := cluster.NodeState{Role: cluster.RoleMember}
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"a": member, "b": member}}
 	for name, c := range map[string]struct {
 		said   map[string]lacks
-		absent map[string]config.Absent
+		absent map[string]config.MissingUnit
 		warn   []string
 	}{
 		"no node has it": {map[string]lacks{"a": without, "b": without},
-			map[string]config.Absent{"tomcat01.service": {Nodes: []string{"a", "b"}, Nearest: "tomcat10.service"}}, nil},
+			map[string]config.MissingUnit{"tomcat01.service": {Nodes: []string{"a", "b"}, Nearest: "tomcat10.service"}}, nil},
 		"one has it": {map[string]lacks{"a": {}, "b": without}, nil,
 			[]string{"group web cannot move to every node: unit tomcat01.service is not installed on b"}},
 		"one did not answer":  {map[string]lacks{"b": without}, onlyB, nil},
@@ -61,7 +61,7 @@ func TestAProgramThatOneMemberLacksIsAWarning(t *testing.T) {
 		return "[[group.resource]]\nname = \"" + name + "\"\ntype = \"process\"\ncommand = [\"/opt/" + name + "\"]\n" + more
 	}
 	next, err := config.ParseCluster("x.toml", []byte("name = \"lab\"\n[[group]]\nname = \"web\"\n"+resource("job", "")+
-		resource("mounted", "depends_on = \"job\"\n")), config.Known{})
+		resource("mounted", "depends_on = \"job\"\n")), config.Environment{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,7 +88,7 @@ func TestOnlyAServiceCanBeExclusive(t *testing.T) {
 	for keys, refused := range map[string]bool{`"job"`: false, `"job.timer"`: true, `"job.socket"`: true,
 		`"data.mount"`: true, "'job.timer'\nexclusive = false": false} {
 		next, err := config.ParseCluster("x.toml", []byte("name = 'lab'\n[[group]]\nname = 'web'\n"+
-			"[[group.resource]]\nname = 's'\ntype = 'systemd'\nunit = "+keys), config.Known{})
+			"[[group.resource]]\nname = 's'\ntype = 'systemd'\nunit = "+keys), config.Environment{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -100,7 +100,7 @@ func TestOnlyAServiceCanBeExclusive(t *testing.T) {
 
 func TestAUnitOfEveryNodeMustNotStartOneOfTheOwner(t *testing.T) {
 	next, err := config.ParseCluster("x.toml", []byte("name = 'lab'\n[[group]]\nname = 'web'\n"+
-		"[[group.resource]]\nname = 's'\ntype = 'tomcat'\nunit = 'tomcat10'"), config.Known{})
+		"[[group.resource]]\nname = 's'\ntype = 'tomcat'\nunit = 'tomcat10'"), config.Environment{})
 	if err != nil {
 		t.Fatal(err)
 	}

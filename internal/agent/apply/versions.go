@@ -18,7 +18,7 @@ type draft struct {
 
 // read parses a draft as an agent does: without what the leader knows of the nodes.
 func (d draft) read() error {
-	_, err := config.Applied(cluster.State{Configured: cluster.Configured{ConfigText: d.Text,
+	_, err := config.ParseApplied(cluster.State{Configured: cluster.Configured{ConfigText: d.Text,
 		KernelLease: d.KernelLease}})
 	return err
 }

@@ -107,7 +107,7 @@ func newDesk(t *testing.T, text string) *desk {
 	d := &desk{t: t, now: clock.Now(), log: &memory{term: 3}}
 	timing := func() lease.Timing { return d.timing }
 	log := slog.New(slog.DiscardHandler)
-	next, err := config.ParseCluster("cluster.toml", []byte(text), config.Known{Members: []string{"a", "b", "c"}})
+	next, err := config.ParseCluster("cluster.toml", []byte(text), config.Environment{Members: []string{"a", "b", "c"}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -147,8 +147,8 @@ func (c calls) whileLeased(ctx context.Context, grace time.Duration) (context.Co
 
 // deadlock is how long after its bound a call is abandoned.
 func (c calls) deadlock() time.Duration {
-	if c.Resource.Deadlock > 0 {
-		return c.Resource.Deadlock
+	if c.Resource.DeadlockTimeout > 0 {
+		return c.Resource.DeadlockTimeout
 	}
 	return deadlockTimeout
 }

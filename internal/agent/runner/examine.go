@@ -46,7 +46,7 @@ type examination struct {
 
 // heard notes a result of a probe, and the verdict that follows from it: it begins to examine a service that does not
 // answer, and ends with the trouble. The caller holds the lock of r, as for the other methods.
-func (x *examination) heard(r *Runner, res health.Result, verdict health.Verdict) {
+func (x *examination) heard(r *Runner, res health.Result, verdict health.Status) {
 	if r.Examiner == nil {
 		return
 	}
@@ -60,7 +60,7 @@ func (x *examination) heard(r *Runner, res health.Result, verdict health.Verdict
 			x.end(r.Examiner)
 		}
 		return
-	case health.Hung, health.Unwell, health.Dead:
+	case health.Hung, health.Unhealthy, health.Dead:
 		x.severe = true
 		x.tell(r)
 	}
@@ -103,7 +103,7 @@ func (x *examination) heard(r *Runner, res health.Result, verdict health.Verdict
 // asksElsewhere reports that the service has nothing to do with what the probe of that name found.
 func asksElsewhere(probes []health.Spec, name string) bool {
 	return slices.ContainsFunc(probes, func(p health.Spec) bool {
-		return p.Name == name && p.Source() == health.FromElsewhere
+		return p.Name == name && p.Source() == health.FromOtherHost
 	})
 }
 

@@ -141,7 +141,7 @@ func TestAHangIsExaminedSoonAfterAPassingTrouble(t *testing.T) {
 		locked(r, func() {
 			r.Examiner, r.Clock = x, func() time.Time { return time.Unix(1000, passed.Load()) }
 		})
-		hears := func(v health.Verdict, after time.Duration, want int) {
+		hears := func(v health.Status, after time.Duration, want int) {
 			t.Helper()
 			passed.Add(int64(after))
 			res := health.Result{Probe: "http", Outcome: health.Timeout}
@@ -160,10 +160,10 @@ func TestAHangIsExaminedSoonAfterAPassingTrouble(t *testing.T) {
 		hears(health.Hung, time.Second, 2) // nothing followed from the one before
 		hears(health.Healthy, time.Second, 2)
 		hears(health.Hung, time.Second, 2)
-		hears(health.Unwell, examineSoon, 2)
+		hears(health.Unhealthy, examineSoon, 2)
 		hears(health.Hung, time.Second, 3)
 		hears(health.Healthy, time.Second, 3)
-		hears(health.Unwell, examineAgain, 4)
+		hears(health.Unhealthy, examineAgain, 4)
 	})
 }
 

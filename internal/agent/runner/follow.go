@@ -49,7 +49,7 @@ func (s *Set) Follow(st cluster.State, behind bool) (c config.Cluster, ok bool) 
 			"version", st.ConfigVersion, "err", err)
 		s.faults = []string{fmt.Sprintf("this agent cannot read configuration %d, and its log says why: upgrade it, "+
 			"or correct the file", st.ConfigVersion)}
-		s.unchanged = config.Unchanged(s.text, st.ConfigText)
+		s.unchanged = config.UnchangedGroups(s.text, st.ConfigText)
 		return c, false
 	}
 	s.turned, s.later, s.text = true, map[key]opening{}, st.ConfigText
@@ -90,7 +90,7 @@ func (s *Set) replace(st cluster.State, behind bool, wanted map[key]opening, nam
 		case ok && !renamed && reflect.DeepEqual(o.res, old.Resource) && o.possible == old.Possible:
 			delete(wanted, k)
 			continue
-		case ok && !config.Restarts(old.Resource, o.res):
+		case ok && !config.NeedsRestart(old.Resource, o.res):
 			adopted[to] = old
 		case ok && !renamed && (behind || s.defers(st, k, old, o.res)):
 			s.later[k] = o
@@ -155,7 +155,7 @@ func renamed(live []*Runner, next config.Cluster) map[key]key {
 // Following is the version of the configuration in use; 0: none that this agent could read. retiring is
 // placement.Report.Retiring.
 func (s *Set) Following() (version uint64, retiring bool) {
-	retiring = slices.ContainsFunc(s.retiring, func(old *Runner) bool { return old.Resource.Sole() })
+	retiring = slices.ContainsFunc(s.retiring, func(old *Runner) bool { return old.Resource.IsSingleInstance() })
 	if len(s.faults) > 0 {
 		return 0, retiring
 	}
@@ -183,7 +183,7 @@ func (s *Set) retire() {
 	for k, o := range s.waiting {
 		//safeguard:successor-beside
 		if !slices.ContainsFunc(s.retiring, func(old *Runner) bool {
-			return key{old.Group, old.Resource.Name} == k || !config.Restarts(old.Resource, o.res) ||
+			return key{old.Group, old.Resource.Name} == k || !config.NeedsRestart(old.Resource, o.res) ||
 				o.fresh && old.Group == k.group && !old.Resource.Address && !o.res.ResourcePolicy.Address
 		}) {
 			delete(s.waiting, k)
@@ -212,7 +212,7 @@ func (s *Set) KillUnleased(leased map[string]time.Time, inherited time.Time) {
 		}
 		lr := old.Local()
 		gone := lr.State == cluster.StateOffline || lr.State == cluster.StateFailed && !lr.Running
-		if !gone && lr.Doing != reconcile.ActKill && old.Resource.Sole() {
+		if !gone && lr.Doing != reconcile.ActKill && old.Resource.IsSingleInstance() {
 			old.Perform(reconcile.Action{Kind: reconcile.ActKill, Group: old.Group, Resource: old.Resource.Name,
 				Why: "no longer in the configuration, and this node holds no lease for the group"})
 		}

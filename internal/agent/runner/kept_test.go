@@ -28,7 +28,7 @@ func TestTheNextAgentKnowsWhatWasNeeded(t *testing.T) {
 // A wrong probe, or a hang, in the first minutes of a service must not look like its start to the next agent.
 func TestTheNextAgentKnowsThatAServiceHadComeUp(t *testing.T) {
 	s, started := resources.Spec{RunDir: t.TempDir(), Group: "web", Name: "tomcat"}, clock.FromBoot(time.Hour)
-	agent := func(since time.Time, answer health.Outcome) health.Verdict {
+	agent := func(since time.Time, answer health.Outcome) health.Status {
 		k, now := keptOf(s, opening{}), since.Add(10*time.Second)
 		m := reconcile.New(reconcile.Config{Before: k.outage, Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP}},
 			ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
@@ -40,9 +40,9 @@ func TestTheNextAgentKnowsThatAServiceHadComeUp(t *testing.T) {
 		verdict, _ := m.Verdict(now)
 		return verdict
 	}
-	got := []health.Verdict{agent(started, health.Wrong), agent(started, health.Wrong), agent(started, health.Pass),
+	got := []health.Status{agent(started, health.Wrong), agent(started, health.Wrong), agent(started, health.Pass),
 		agent(started, health.Wrong), agent(started.Add(time.Second), health.Wrong)}
-	want := []health.Verdict{health.Starting, health.Starting, health.Healthy, health.Unwell, health.Starting}
+	want := []health.Status{health.Starting, health.Starting, health.Healthy, health.Unhealthy, health.Starting}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

@@ -216,7 +216,7 @@ func look(r *Runner) { tell(r, reconcile.ClusterView{}) }
 // tell is a round with news of the cluster.
 func tell(r *Runner, t reconcile.ClusterView) {
 	for _, p := range r.Resource.Probes {
-		t.Proven = append(t.Proven, p.Mark())
+		t.Proven = append(t.Proven, p.Fingerprint())
 	}
 	r.gather(t)
 }

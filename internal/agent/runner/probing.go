@@ -27,7 +27,7 @@ func (r *Runner) probe(run bool) {
 	ctx, cancel := context.WithCancel(r.ctx)
 	specs := make([]health.Spec, len(r.Resource.Probes))
 	for i, s := range r.Resource.Probes {
-		specs[i] = s.On(r.Host)
+		specs[i] = s.ForNode(r.Host)
 	}
 	prober := health.NewRunner(specs, driver.UnitState, r.result, r.Clock)
 	r.probes.prober, r.probes.stop = prober, cancel

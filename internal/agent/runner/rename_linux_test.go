@@ -20,7 +20,7 @@ func TestARenamedServiceRunsOn(t *testing.T) {
 	s := newSet(t)
 	s.Parse = func(st cluster.State) (config.Cluster, error) {
 		return config.ParseCluster("cluster.toml", []byte(st.ConfigText),
-			config.Known{KernelLease: lease.Gate, InForce: true})
+			config.Environment{KernelLease: lease.Gate, AlreadyApplied: true})
 	}
 	defer s.Close()
 	st := text("web", "app")

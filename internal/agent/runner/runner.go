@@ -85,7 +85,7 @@ func New(c Config) *Runner {
 	c.Log = c.Log.With("group", c.Group, "resource", c.Resource.Name)
 	r := &Runner{Config: c, kick: make(chan struct{}, 1)}
 	r.machine = reconcile.New(reconcile.Config{ResourcePolicy: c.Resource.ResourcePolicy, Probes: c.Resource.Probes,
-		Hung: c.Resource.Hung, Before: c.kept.outage, Needed: c.kept.needed, Log: logOf(c.Spec),
+		Hung: c.Resource.HungTimeout, Before: c.kept.outage, Needed: c.kept.needed, Log: logOf(c.Spec),
 		Resume: fmt.Sprintf("hactl resource online %s takes it back, and so does %s",
 			c.Resource.Name, text.StartCommand(c.Resource.Spec.Unit))})
 	r.calls = newCalls(&r.Config, &r.workers)
@@ -143,7 +143,7 @@ func (r *Runner) event() {
 	prober := r.probes.prober
 	r.mu.Unlock()
 	if prober != nil {
-		prober.Kick()
+		prober.CheckNow()
 	}
 }
 
@@ -176,7 +176,7 @@ func (r *Runner) pace() time.Duration {
 	default:
 		return nextLook(r.Resource.ResourcePolicy.Address)
 	}
-	r.probes.prober.Kick()
+	r.probes.prober.CheckNow()
 	return startingEvery
 }
 

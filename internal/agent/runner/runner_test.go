@@ -453,7 +453,7 @@ func TestEachStepOfTheEscalationIsNoted(t *testing.T) {
 
 func TestTheDeadlockTimeoutIsTheResources(t *testing.T) {
 	res := service()
-	res.Deadlock = 5 * time.Second
+	res.DeadlockTimeout = 5 * time.Second
 	inBubble(t, res, nil, func(t *testing.T, m *machine, r *Runner) {
 		m.start = hang(3*time.Minute, errors.New("at last"))
 		do(r, reconcile.ActStart)

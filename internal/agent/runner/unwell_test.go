@@ -49,7 +49,7 @@ func TestAProbeThatPassesIsToldOnce(t *testing.T) {
 	inBubble(t, res, func(m *machine) { m.running = true }, func(t *testing.T, _ *machine, r *Runner) {
 		r.gather(reconcile.ClusterView{})
 		settle(time.Second)
-		if lr := wantState(t, r, cluster.StateOnline); !slices.Equal(lr.Proven, []string{res.Probes[0].Mark()}) {
+		if lr := wantState(t, r, cluster.StateOnline); !slices.Equal(lr.Proven, []string{res.Probes[0].Fingerprint()}) {
 			t.Errorf("it passes: %+v", lr)
 		}
 		remove(t, file)
