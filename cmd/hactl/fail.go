@@ -76,7 +76,7 @@ func (v *failVerb) expected(ctx context.Context, w api.Write) string {
 	if err != nil {
 		return "what follows is not known: " + err.Error()
 	}
-	r := c.Play([]forecast.Event{{Text: w.Resource + " fails", What: forecast.Tested, Group: w.Group, Resource: w.Resource,
+	r := c.Play([]forecast.Event{{Text: w.Resource + " fails", Kind: forecast.FailsForTest, Group: w.Group, Resource: w.Resource,
 		Node: w.Node}})
 	i := slices.IndexFunc(r.Groups, func(g forecast.Outcome) bool { return g.Group == w.Group })
 	if i < 0 {

@@ -48,8 +48,8 @@ func (v *simulateVerb) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	cluster.Start = v.Start
-	events, err := cluster.Parse(v.Events)
+	cluster.StartDuration = v.Start
+	events, err := cluster.ParseEvents(v.Events)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (v *simulateVerb) cluster(ctx context.Context) (forecast.Cluster, error) {
 	if err != nil {
 		return forecast.Cluster{}, err
 	}
-	return forecast.Fresh(c, v.Now()), nil
+	return forecast.FromConfig(c, v.Now()), nil
 }
 
 // living is the cluster as an agent knows it.
@@ -122,7 +122,7 @@ func (e *env) living(ctx context.Context) (forecast.Cluster, error) {
 		if err != nil {
 			return forecast.Cluster{}, err
 		}
-		return forecast.Parse(view, f, history)
+		return forecast.FromAPI(view, f, history)
 	})
 }
 

@@ -65,7 +65,7 @@ type Config struct {
 type reconciler struct {
 	Config
 	checkpoint *checkpointStore // set before Loop
-	phases     runner.Phases
+	phases     runner.PhaseTimer
 
 	lastPass           atomic.Pointer[fullPass]
 	released           map[string]uint64 // epochs that this process has released; only the loop uses it
@@ -79,7 +79,7 @@ type reconciler struct {
 // New makes an actor. It does nothing before Loop.
 func New(c Config) *reconciler {
 	c.vips.runners = c.runners
-	return &reconciler{Config: c, phases: runner.Phases{Node: c.nodeName, Clock: c.clock}, released: map[string]uint64{}}
+	return &reconciler{Config: c, phases: runner.PhaseTimer{Node: c.nodeName, Clock: c.clock}, released: map[string]uint64{}}
 }
 
 // sinceLastPass is how long ago the loop finished a round.
@@ -177,11 +177,11 @@ func (a *reconciler) runPass() time.Time {
 	resources, wake := a.runners.Local(st)
 	leased, cleared := a.leases.GroupLeases(st)
 	local := reconcile.Local{Node: a.nodeName, Leaving: a.leaving.Load(), Leased: leased, Cleared: cleared,
-		Tenures: a.runners.Begin(st, leased), Resources: resources, Released: a.released, Behind: behind}
-	local.Inherited, local.Gated = a.leases.InheritedExpiry(), a.vips.filter.Ends(a.leases.Remaining() > 0)
-	plan := reconcile.Node(st.Policy, st, local, a.clock())
+		Tenures: a.runners.Begin(st, leased), Resources: resources, Released: a.released, Stale: behind}
+	local.InheritedLease, local.FilterEnforced = a.leases.InheritedExpiry(), a.vips.filter.Ends(a.leases.Remaining() > 0)
+	plan := reconcile.PlanGroups(st.Policy, st, local, a.clock())
 	a.recordReleases(plan)
-	a.runners.KillUnleased(local.Leased, local.Inherited)
+	a.runners.KillUnleased(local.Leased, local.InheritedLease)
 	holding := a.armDeadline(st, local, plan) // before anything starts
 	for _, action := range plan.Actions {
 		//safeguard:thaw-without-supervisor
@@ -218,8 +218,8 @@ func (a *reconciler) applyConfig(st cluster.State, behind, wasBehind bool) {
 	if current && (news || wasBehind) {
 		a.vips.removeLeftovers()
 	}
-	if former := a.runners.Former(); current && (news || wasBehind || !maps.Equal(former, a.runners.Kept)) {
-		a.runners.Kept = former
+	if former := a.runners.Outdated(); current && (news || wasBehind || !maps.Equal(former, a.runners.SavedOutdated)) {
+		a.runners.SavedOutdated = former
 		a.checkpoint.save(checkpoint{st, former})
 	}
 	if specs, news := a.runners.Exclusive(); news { // before anything starts with new settings
@@ -246,7 +246,7 @@ func (a *reconciler) recordReleases(plan reconcile.Plan) {
 func (a *reconciler) completeReport(r *cluster.Report, st cluster.State, caughtUp bool) {
 	for _, p := range st.Policy.Groups {
 		// With former settings it might take an address that is another group's by now (S1).
-		if g, ok := r.Groups[p.Name]; ok && !a.runners.Knows(p.Name) && len(p.Resources) > 0 {
+		if g, ok := r.Groups[p.Name]; ok && !a.runners.HasCurrentSettings(p.Name) && len(p.Resources) > 0 {
 			g.Unfit = p.Resources[0].Name + ": its agent cannot read the configuration"
 			r.Groups[p.Name] = g
 		}
@@ -264,11 +264,11 @@ func (a *reconciler) completeReport(r *cluster.Report, st cluster.State, caughtU
 	a.steps.addSupervisorActions(a.deadline.supervisor.Actions(), a.vips.wasRemovedByAgent)
 	r.Steps = a.steps.pending(st, a.nodeName)
 	if caughtUp {
-		a.phases.Begin()
+		a.phases.Enable()
 	}
-	a.phases.Report(*r, st, a.runners.All())
+	a.phases.AddToReport(*r, st, a.runners.All())
 	a.Report(r)
-	runner.Starts(*r, st, a.runners.All())
+	runner.AddStartTimes(*r, st, a.runners.All())
 }
 
 // isConfigUnreadable reports that there is a configuration, and that this process could read none. It can neither serve a group nor
@@ -287,10 +287,10 @@ func (a *reconciler) armDeadline(st cluster.State, local reconcile.Local, plan r
 		holding[group] = true
 	}
 	h, blind := a.deadline.holding(holding, local.Leased), a.isConfigUnreadable(st)
-	h.Inherited = local.Inherited
-	a.leases.SetNeeds(lease.Needs{Exclusive: h.Exclusive, Vain: plan.Vain}, blind && cluster.Owns(st, a.nodeName))
+	h.Inherited = local.InheritedLease
+	a.leases.SetNeeds(lease.Needs{Exclusive: h.Exclusive, Vain: plan.OwnsUnavailable}, blind && cluster.Owns(st, a.nodeName))
 	//safeguard:blind-agent-disarms
-	if !h.Held && st.ConfigVersion == 0 && local.Behind || blind {
+	if !h.Held && st.ConfigVersion == 0 && local.Stale || blind {
 		return nil // without a configuration it is unknown what the previous process ran
 	}
 	a.deadline.send(h, a.clock())

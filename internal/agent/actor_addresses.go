@@ -83,7 +83,7 @@ func (s *vipSet) newDriver(group string, r runner.Address) resources.Driver {
 	c := address.Config{Spec: spec, VIPs: s.stack.VIPs, ARP: s.stack.ARP, Gate: s.filter, Clock: s.clock, Log: log,
 		Wake: s.Wake, CarrierDelay: func() time.Duration { return s.Timing().CarrierDelay() },
 		Lease:  address.Lease{Until: s.leases.Expiry, Fresh: s.leases.Renew, Proven: s.leases.WasHeldByLastOwner},
-		Record: s.Record, Limiter: s.limiter, Possible: r.Possible, Born: r.Born, Drain: conns,
+		Record: s.Record, Limiter: s.limiter, Possible: r.PossibleOwner, Born: r.AddedAtEpoch, Drain: conns,
 		AddRate: s.addRate, Own: slices.Contains(s.IPs, r.Spec.Address.Addr())}
 	//safeguard:tickle-switched-on
 	if r.Spec.Tickle {
@@ -159,7 +159,7 @@ func (s *vipSet) maintain(st cluster.State, local reconcile.Local,
 	s.announceAfterReturn()
 	s.tickles.Follow(st, local, tickled)
 	//safeguard:expired-unmuted
-	s.muteExpired(all, local.Gated)
+	s.muteExpired(all, local.FilterEnforced)
 	return s.keeper.Keep(all)
 }
 
@@ -196,7 +196,7 @@ func (s *vipSet) muteExpired(all []address.Kept, filtered bool) {
 		if waits := s.muted[addr] || filtered && k.Mine && !k.Leased.IsZero(); !waits || k.Leased.After(now) {
 			continue
 		}
-		if gone := k.Runner != nil && !k.Local().Running && !k.Lingers(); gone {
+		if gone := k.Runner != nil && !k.Snapshot().Running && !k.Lingers(); gone {
 			continue
 		}
 		if !s.muted[addr] && err == nil { // an old kernel would refuse each of them
@@ -269,7 +269,7 @@ func (s *vipSet) removeLeftovers() {
 func (s *vipSet) refreshStatus() {
 	for _, r := range s.runners.All() {
 		if r.Resource.ResourcePolicy.Address {
-			r.Ask()
+			r.Refresh()
 		}
 	}
 }

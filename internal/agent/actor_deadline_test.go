@@ -37,7 +37,7 @@ func TestWhoKnowsNoConfigurationDoesNotSayThatNothingIsHeld(t *testing.T) {
 			a := &reconciler{Config: Config{clock: clock.Now, runners: runner.NewSet(runner.SetConfig{}),
 				leases: &heartbeat.Keeper{}, deadline: newSupervisorDeadline(man, nil, nil)}, hasConfig: c.config == 1}
 			a.armDeadline(cluster.State{Configured: cluster.Configured{ConfigVersion: c.config}},
-				reconcile.Local{Behind: !c.ready}, reconcile.Plan{})
+				reconcile.Local{Stale: !c.ready}, reconcile.Plan{})
 			if len(man.told) != c.want || len(man.told) > 0 && !man.told[0].IsZero() {
 				t.Errorf("told %v, want %d words that nothing is held", man.told, c.want)
 			}

@@ -35,7 +35,7 @@ func (n *Node) buildMetrics() {
 			defer cancel()
 			return n.backend.Local(ctx)
 		}})
-	n.reconciler.runners.Probed = append(n.reconciler.runners.Probed, port.Probed)
+	n.reconciler.runners.ProbeObservers = append(n.reconciler.runners.ProbeObservers, port.Probed)
 	n.background = append(n.background, port.Loop)
 }
 

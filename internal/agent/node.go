@@ -112,7 +112,7 @@ type life struct {
 // onStateChange is called by Raft after every entry.
 func (n *Node) onStateChange(st cluster.State) {
 	n.network.Applied(st)
-	if e, news := n.reconciler.phases.Seen(st); news {
+	if e, news := n.reconciler.phases.ObserveState(st); news {
 		n.controller.Moves.Seen(e) // each event is measured once
 	}
 	n.leases.Applied(st) // before anything acts by it

@@ -84,7 +84,7 @@ func Open(o Options) (_ *Node, err error) {
 	times.OnChange = func(t lease.Timing) { n.logError("failed to change the Raft timers", n.raft.SetTiming(t)) }
 	leaderless.Raft = n.raft
 	n.background = append(n.background, leaderless.Loop, func(ctx context.Context) { times.Run(ctx, n.leases) })
-	n.reconciler.checkpoint, n.reconciler.runners.Kept = openCheckpointStore(n.Config.DataDir, n.id.ClusterID, n.raft.State(), n.Log)
+	n.reconciler.checkpoint, n.reconciler.runners.SavedOutdated = openCheckpointStore(n.Config.DataDir, n.id.ClusterID, n.raft.State(), n.Log)
 	n.openBackend(ring, devices, leaderless)
 	n.buildMetrics()
 	n.background = append(n.background, (&bootGuard{n: n, authority: ring.CAFingerprint}).run)
@@ -198,8 +198,8 @@ func (n *Node) newRunners(steps *stepQueue, addresses *vipSet) *runner.Set {
 	runners := runner.NewSet(runner.SetConfig{Node: n.id.Name, Host: n.Config.Addresses[0],
 		StateDir: filepath.Join(n.Config.DataDir, "resources"),
 		RunDir:   filepath.Join(filepath.Dir(n.Config.Socket), "resources"), Log: n.Log, Clock: n.clock, Wake: n.waker.Wake,
-		Until: n.leases.Expiry, Record: steps.add, Parse: config.ParseApplied, Address: addresses.newDriver})
-	runners.Probed = []runner.Probed{n.diagnostics.Note}
+		LeaseEnd: n.leases.Expiry, Record: steps.add, Parse: config.ParseApplied, NewAddressDriver: addresses.newDriver})
+	runners.ProbeObservers = []runner.ProbeObserver{n.diagnostics.Note}
 	runners.Examiner = diagnostics.New(n.Config.DataDir, isDiskAlmostFull, n.Log)
 	return runners
 }

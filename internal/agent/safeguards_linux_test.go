@@ -68,7 +68,7 @@ func TestNothingIsPromisedWhileAFormerConfigurationRuns(t *testing.T) {
 	testutil.EventuallySucceeds(t, "it is promised when the former service is gone", func() error {
 		d.pass(100 * time.Millisecond) // a kill that could not be proven is tried again after a pause
 		for _, s := range d.reconciler.runners.Retiring() {
-			s.Ask()
+			s.Refresh()
 		}
 		d.reconciler.runPass()
 		if d.leases.Reports.Get(d.id.Name).Content().Groups["web"].Released != gs.Epoch {

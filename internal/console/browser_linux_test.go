@@ -147,7 +147,7 @@ func seen(t testing.TB) api.View {
 	if err != nil {
 		t.Fatal(err)
 	}
-	fresh := forecast.Fresh(c, time.Now())
+	fresh := forecast.FromConfig(c, time.Now())
 	return api.View{State: fresh.State, Timing: fresh.Timing, At: fresh.Wall}
 }
 

@@ -202,11 +202,11 @@ func (c *Console) simulate(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	cluster, err := forecast.Parse(c.View(), f, history)
+	cluster, err := forecast.FromAPI(c.View(), f, history)
 	if err != nil {
 		return nil, err
 	}
-	events, err := cluster.Parse(r.URL.Query()["event"])
+	events, err := cluster.ParseEvents(r.URL.Query()["event"])
 	if err != nil {
 		return nil, err
 	}

@@ -18,7 +18,7 @@ import (
 type Event struct {
 	Text     string
 	After    time.Duration // since the one before
-	What     What
+	Kind     EventKind
 	Node     string // of a service or a probe: empty is the owner of its group
 	Group    string
 	Resource string
@@ -26,26 +26,26 @@ type Event struct {
 	Times    int // a probe: how often it fails
 }
 
-// What happens.
-type What string
+// EventKind happens.
+type EventKind string
 
 // What can happen, in the words in which it is asked for.
 const (
-	Dies    What = "dies"    // a node loses its power; a service ends
-	Forever What = "breaks"  // a service ends, and does not start again
-	Hangs   What = "hangs"   // a service does not answer
-	Fails   What = "fails"   // a probe
-	Returns What = "returns" // a node, with power and cable
-	Cable   What = "loses its cable"
-	Drained What = "is drained"
-	Resumed What = "is resumed"
+	Dies       EventKind = "dies"    // a node loses its power; a service ends
+	Breaks     EventKind = "breaks"  // a service ends, and does not start again
+	Hangs      EventKind = "hangs"   // a service does not answer
+	Fails      EventKind = "fails"   // a probe
+	Returns    EventKind = "returns" // a node, with power and cable
+	LosesCable EventKind = "loses its cable"
+	Drained    EventKind = "is drained"
+	Resumed    EventKind = "is resumed"
 
-	Tested What = "fails for a test" // hactl resource fail --test
+	FailsForTest EventKind = "fails for a test" // hactl resource fail --test
 )
 
 var (
-	ofNodes    = []What{Dies, Returns, Cable, Drained, Resumed}
-	ofServices = []What{Dies, Forever, Hangs}
+	ofNodes    = []EventKind{Dies, Returns, LosesCable, Drained, Resumed}
+	ofServices = []EventKind{Dies, Breaks, Hangs}
 )
 
 // Grammar is how events are written, one a line.
@@ -66,9 +66,9 @@ const (
 	maxTimes  = 1000
 )
 
-// Parse reads events. Several in one text are separated by commas. The error is an *api.Error that says what is
+// ParseEvents reads events. Several in one text are separated by commas. The error is an *api.Error that says what is
 // understood.
-func (c Cluster) Parse(texts []string) ([]Event, error) {
+func (c Cluster) ParseEvents(texts []string) ([]Event, error) {
 	var out []Event
 	var waited time.Duration
 	for _, text := range texts {
@@ -118,7 +118,7 @@ func (c Cluster) parse(words []string) (e Event, err error) {
 			return no(c.names(), "there is no node %s", e.Node)
 		}
 	}
-	e.What = What(strings.Join(rest, " "))
+	e.Kind = EventKind(strings.Join(rest, " "))
 	_, node := c.State.Nodes[subject]
 	switch {
 	case rest[0] == string(Fails):
@@ -126,27 +126,27 @@ func (c Cluster) parse(words []string) (e Event, err error) {
 	case node && (kind == "" || kind == "node") && e.Node == "":
 		e.Node = subject
 		switch {
-		case !slices.Contains(ofNodes, e.What):
-			return no("a node "+phrases(ofNodes), "%q is not understood of a node", e.What)
-		case e.What == Drained && c.State.Nodes[subject].Role == cluster.RoleWitness:
+		case !slices.Contains(ofNodes, e.Kind):
+			return no("a node "+phrases(ofNodes), "%q is not understood of a node", e.Kind)
+		case e.Kind == Drained && c.State.Nodes[subject].Role == cluster.RoleWitness:
 			return no("name a member, or write: "+subject+" dies", "a witness owns nothing that could move away")
 		}
 		return e, nil
-	case subject == "leader" && e.What == Dies:
+	case subject == "leader" && e.Kind == Dies:
 		return e, nil
 	}
 	if e.Group, e.Resource, err = c.resource(subject); err != nil {
 		return no(c.names(), "%v", err)
 	}
-	if !slices.Contains(ofServices, e.What) {
-		return no("a service "+phrases(ofServices)+", and a probe of it fails", "%q is not understood of a service", e.What)
+	if !slices.Contains(ofServices, e.Kind) {
+		return no("a service "+phrases(ofServices)+", and a probe of it fails", "%q is not understood of a service", e.Kind)
 	}
 	return e, nil
 }
 
 // probe reads the rest of "RESOURCE/NAME fails N times".
 func (c Cluster) probe(e Event, subject string, rest []string, no refuse) (Event, error) {
-	e.What, e.Times = Fails, 1
+	e.Kind, e.Times = Fails, 1
 	counted := len(rest) == 2 && strings.TrimSuffix(rest[1], "s") == "time"
 	if counted {
 		e.Times, _ = strconv.Atoi(rest[0])
@@ -171,7 +171,7 @@ func (c Cluster) probe(e Event, subject string, rest []string, no refuse) (Event
 }
 
 // phrases lists what is understood.
-func phrases(all []What) string {
+func phrases(all []EventKind) string {
 	words := make([]string, len(all))
 	for i, w := range all {
 		words[i] = string(w)
@@ -247,12 +247,12 @@ func (w *world) happen(e Event) {
 	}
 	admin := cluster.Command{Kind: cluster.CmdAdmin, Node: n.name, Order: cluster.Order{Admin: cluster.AdminUp},
 		Reason: cluster.Reason{Rule: cluster.RuleNode, Text: "an administrator: " + e.Text}}
-	switch e.What {
+	switch e.Kind {
 	case Dies:
 		n.die()
 	case Returns:
 		n.back()
-	case Cable:
+	case LosesCable:
 		n.cut = true
 		n.plugged()
 		w.disturbed()
@@ -275,10 +275,10 @@ func (w *world) befall(e Event) {
 		w.tell(fmt.Sprintf("nothing changes: %s does not run on %s", e.Resource, e.Node), "")
 		return
 	}
-	switch e.What {
-	case Dies, Forever:
+	switch e.Kind {
+	case Dies, Breaks:
 		t.off()
-		t.ended, t.broken = "its process has ended", e.What == Forever
+		t.ended, t.broken = "its process has ended", e.Kind == Breaks
 		t.changed()
 	case Hangs:
 		t.hangs = true
@@ -292,7 +292,7 @@ func (w *world) befall(e Event) {
 				t.fails[i] = e.Times
 			}
 		}
-	case Tested:
+	case FailsForTest:
 		if w.leader == nil {
 			return
 		}

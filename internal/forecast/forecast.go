@@ -20,14 +20,14 @@ import (
 
 // Cluster is what a forecast begins with.
 type Cluster struct {
-	State  cluster.State
-	Groups []config.Group // those of State, with their probes
-	Timing lease.Timing
-	Leader string                  // node that leads; empty: one is elected
-	Nodes  map[string]api.NodeView // how they are; nil: nothing runs yet, and nothing fails
-	Wall   time.Time
-	Start  time.Duration            // how long a service takes to start; 0: as Took
-	Took   map[string]time.Duration // by group: how long it took lately
+	State          cluster.State
+	Groups         []config.Group // those of State, with their probes
+	Timing         lease.Timing
+	Leader         string                  // node that leads; empty: one is elected
+	Nodes          map[string]api.NodeView // how they are; nil: nothing runs yet, and nothing fails
+	Wall           time.Time
+	StartDuration  time.Duration            // how long a service takes to start; 0: as Took
+	ObservedStarts map[string]time.Duration // by group: how long it took lately
 }
 
 // Result is what would follow.
@@ -91,8 +91,8 @@ func (c Cluster) Play(events []Event) Result {
 	return w.result()
 }
 
-// Fresh is a new cluster with a configuration, in which all is well.
-func Fresh(c config.Cluster, wall time.Time) Cluster {
+// FromConfig is a new cluster with a configuration, in which all is well.
+func FromConfig(c config.Cluster, wall time.Time) Cluster {
 	members, witnesses := slices.Clone(c.Nodes), slices.Clone(c.Witnesses)
 	for _, g := range c.Policy().Groups {
 		for _, name := range slices.Concat(g.PreferredOwners, g.PossibleOwners) {
@@ -131,24 +131,24 @@ func Fresh(c config.Cluster, wall time.Time) Cluster {
 	return Cluster{State: st, Groups: c.Groups, Timing: c.Timing, Wall: wall}
 }
 
-// Parse is Living, with the configuration in force as the cluster keeps it.
-func Parse(v api.View, f api.Config, history []cluster.Event) (Cluster, error) {
+// FromAPI is Living, with the configuration in force as the cluster keeps it.
+func FromAPI(v api.View, f api.Config, history []cluster.Event) (Cluster, error) {
 	if f.Version == 0 || f.Version != v.State.ConfigVersion {
 		return Cluster{}, api.Errorf(api.CodeRefused, "apply one: hactl apply FILE; or simulate one: --file FILE",
 			"no configuration is in force yet")
 	}
 	c, err := config.ParseCluster("cluster.toml", []byte(f.Text),
 		config.Environment{KernelLease: config.AppliedLayer(v.State), AlreadyApplied: true, AllowHiddenSecrets: true})
-	return Living(v, c, history), err
+	return FromView(v, c, history), err
 }
 
-// Living is the cluster that a view shows, with its configuration and its history.
-func Living(v api.View, c config.Cluster, history []cluster.Event) Cluster {
+// FromView is the cluster that a view shows, with its configuration and its history.
+func FromView(v api.View, c config.Cluster, history []cluster.Event) Cluster {
 	out := Cluster{State: v.State, Groups: c.Groups, Timing: v.Timing, Leader: v.Leader, Nodes: v.Nodes, Wall: v.At,
-		Took: map[string]time.Duration{}}
+		ObservedStarts: map[string]time.Duration{}}
 	for _, e := range history {
 		if g, ok := v.State.Policy.Group(e.Group); ok && !g.Warm() && e.Moves() && e.Took.Acquired > 0 {
-			out.Took[e.Group] = e.Took.Acquired + e.Took.Online // its services start before its address is there
+			out.ObservedStarts[e.Group] = e.Took.Acquired + e.Took.Online // its services start before its address is there
 		}
 	}
 	return out
@@ -171,4 +171,6 @@ func (c Cluster) starting() (notes []string) {
 }
 
 // starts is how long a service of a group takes to start; 0: not known.
-func (c Cluster) starts(group string) time.Duration { return cmp.Or(c.Start, c.Took[group]) }
+func (c Cluster) starts(group string) time.Duration {
+	return cmp.Or(c.StartDuration, c.ObservedStarts[group])
+}

@@ -56,14 +56,14 @@ func theCluster(t testing.TB) Cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	out := Fresh(c, time.Date(2026, 5, 4, 12, 0, 0, 0, time.UTC))
-	out.Start = 2 * time.Second
+	out := FromConfig(c, time.Date(2026, 5, 4, 12, 0, 0, 0, time.UTC))
+	out.StartDuration = 2 * time.Second
 	return out
 }
 
 func play(t *testing.T, c Cluster, texts ...string) Result {
 	t.Helper()
-	events, err := c.Parse(texts)
+	events, err := c.ParseEvents(texts)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +146,7 @@ func living(t *testing.T, texts ...string) Cluster {
 	c := theCluster(t)
 	w := newWorld(c)
 	w.run(20 * time.Second)
-	events, err := c.Parse(append(texts, "w returns"))
+	events, err := c.ParseEvents(append(texts, "w returns"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -159,7 +159,7 @@ func living(t *testing.T, texts ...string) Cluster {
 	for name, b := range w.leader.heard {
 		view.Nodes[name] = api.NodeView{Silent: w.clock().Sub(b.At), Report: b.Report}
 	}
-	out := Living(view, config.Cluster{Groups: c.Groups}, []cluster.Event{
+	out := FromView(view, config.Cluster{Groups: c.Groups}, []cluster.Event{
 		{Kind: string(cluster.CmdAssign), Group: "db", Took: cluster.Took{Acquired: 3 * time.Second}}})
 	return out
 }
@@ -201,7 +201,7 @@ func TestALivingClusterIsTakenAsItIs(t *testing.T) {
 
 // A test does what a failure does.
 func TestATestIsForeseen(t *testing.T) {
-	r := theCluster(t).Play([]Event{{Text: "a test", What: Tested, Group: "web", Resource: "tomcat"}})
+	r := theCluster(t).Play([]Event{{Text: "a test", Kind: FailsForTest, Group: "web", Resource: "tomcat"}})
 	if web := r.of("web"); web.Owner != "n2" || !strings.Contains(r.String(), "failed in a test") {
 		t.Errorf("%+v:\n%s", web, r)
 	}
@@ -226,11 +226,11 @@ func TestWhatIsNotUnderstood(t *testing.T) {
 		"w is drained":                       "name a member",
 	} {
 		var refusal *api.Error
-		if _, err := c.Parse([]string{text}); !errors.As(err, &refusal) || !strings.Contains(refusal.Hint, want) {
+		if _, err := c.ParseEvents([]string{text}); !errors.As(err, &refusal) || !strings.Contains(refusal.Hint, want) {
 			t.Errorf("%q: %v, want the advice %q", text, err, want)
 		}
 	}
-	if _, err := c.Parse(strings.Split(strings.Repeat("n1 dies,", 30), ",")); err == nil {
+	if _, err := c.ParseEvents(strings.Split(strings.Repeat("n1 dies,", 30), ",")); err == nil {
 		t.Error("any number of events is taken")
 	}
 }
@@ -242,9 +242,9 @@ func FuzzParse(f *testing.F) {
 	}
 	c := theCluster(f)
 	f.Fuzz(func(t *testing.T, text string) {
-		events, err := c.Parse([]string{text})
+		events, err := c.ParseEvents([]string{text})
 		for _, e := range events {
-			if e.What == "" || e.After < 0 || e.After > maxAfter || e.Times > maxTimes {
+			if e.Kind == "" || e.After < 0 || e.After > maxAfter || e.Times > maxTimes {
 				t.Errorf("%q: %+v", text, e)
 			}
 		}

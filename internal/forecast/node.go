@@ -272,7 +272,7 @@ func (n *node) turn() {
 		n.inherited, until = time.Time{}, now.Add(time.Hour) // guard watches its end
 	}
 	local := reconcile.Local{Node: n.name, Leased: map[string]time.Time{}, Cleared: map[string]time.Time{},
-		Released: maps.Clone(n.released), Inherited: n.inherited, Tenures: n.tenures}
+		Released: maps.Clone(n.released), InheritedLease: n.inherited, Tenures: n.tenures}
 	for group, gs := range st.Groups { // order-free: fills other maps
 		since, cleared := n.lease.Cleared(gs.Taken)
 		if gs.Owner != n.name || !cleared || until.IsZero() {
@@ -282,10 +282,10 @@ func (n *node) turn() {
 			local.Cleared[group] = since
 		}
 	}
-	news := reconcile.Begin(n.tenures, st, local.Leased, now)
+	news := reconcile.UpdateTenures(n.tenures, st, local.Leased, now)
 	wake := time.Time{}
 	local.Resources, wake = n.gather(news)
-	plan := reconcile.Node(st.Policy, st, local, now)
+	plan := reconcile.PlanGroups(st.Policy, st, local, now)
 	maps.Copy(n.released, plan.Released)
 	for _, a := range plan.Actions {
 		n.of[key{a.Group, a.Resource}].perform(a)
@@ -313,7 +313,7 @@ func (n *node) gather(news map[string]bool) (out map[string]map[string]reconcile
 			out[t.group] = map[string]reconcile.Resource{}
 		}
 		out[t.group][t.Name] = t.gather(n.state.Groups[t.group], news[t.group])
-		if end := t.GraceEnds(); end.After(now) && (wake.IsZero() || end.Before(wake)) {
+		if end := t.NextHealthChange(); end.After(now) && (wake.IsZero() || end.Before(wake)) {
 			wake = end
 		}
 	}
@@ -329,7 +329,7 @@ func (n *node) tell(plan reconcile.Plan) {
 	r.Enforcement, r.Config, r.Boot = n.enforce, n.state.ConfigVersion, strconv.Itoa(n.boots)
 	n.steps = slices.DeleteFunc(n.steps, func(s cluster.Step) bool { return n.state.Recorded(n.name, s) })
 	r.Steps = slices.Clone(n.steps)
-	needs := lease.Needs{Vain: plan.Vain}
+	needs := lease.Needs{Vain: plan.OwnsUnavailable}
 	for _, t := range n.things {
 		needs.Exclusive = needs.Exclusive || t.Exclusive && !t.Address && t.on
 	}

@@ -16,7 +16,7 @@ import (
 type thing struct {
 	*reconcile.Machine
 	n     *node
-	c     reconcile.Config
+	c     reconcile.MachineConfig
 	group string
 	calls []*call
 	past  []time.Time // restarts that this node had reported before
@@ -49,8 +49,8 @@ type call struct {
 }
 
 func newThing(n *node, group string, r config.Resource, report cluster.GroupReport) *thing {
-	c := reconcile.Config{ResourcePolicy: r.ResourcePolicy, Probes: r.Probes, Hung: r.HungTimeout}
-	t := &thing{n: n, group: group, c: c, Machine: reconcile.New(c),
+	c := reconcile.MachineConfig{ResourcePolicy: r.ResourcePolicy, Probes: r.Probes, HungTimeout: r.HungTimeout}
+	t := &thing{n: n, group: group, c: c, Machine: reconcile.NewMachine(c),
 		real: real{fails: map[int]int{}, asks: map[int]bool{}, since: boot.Add(-time.Hour)}}
 	rr := report.Resources[r.Name]
 	switch rr.State {
@@ -72,7 +72,7 @@ func newThing(n *node, group string, r config.Resource, report cluster.GroupRepo
 
 // open begins to judge it: a new process of the agent finds what runs.
 func (t *thing) open() {
-	t.Machine, t.calls = reconcile.New(t.c), nil
+	t.Machine, t.calls = reconcile.NewMachine(t.c), nil
 	clear(t.asks)
 	t.look()
 }
@@ -99,8 +99,8 @@ func (t *thing) serves() bool {
 
 // look asks the operating system.
 func (t *thing) look() {
-	number := t.Question()
-	t.n.after(hop, func() { t.drive(reconcile.Answered{Question: number, Status: t.status()}) })
+	number := t.NextQuery()
+	t.n.after(hop, func() { t.drive(reconcile.StatusReceived{Query: number, Status: t.status()}) })
 }
 
 func (t *thing) status() resources.Status {
@@ -117,7 +117,7 @@ func (t *thing) status() resources.Status {
 // changed is an event of the operating system.
 func (t *thing) changed() {
 	t.n.after(t.n.w.steps.Event, func() {
-		t.drive(reconcile.Changed{})
+		t.drive(reconcile.StatusChanged{})
 		t.look()
 	})
 }
@@ -142,8 +142,8 @@ func (t *thing) carry(out reconcile.Effects) {
 	if out.Call.Number != 0 {
 		t.call(&call{Call: out.Call})
 	}
-	if out.Question != 0 {
-		t.n.after(hop, func() { t.drive(reconcile.Answered{Question: out.Question, Status: t.status()}) })
+	if out.Query != 0 {
+		t.n.after(hop, func() { t.drive(reconcile.StatusReceived{Query: out.Query, Status: t.status()}) })
 	}
 	if !out.Wake.IsZero() {
 		t.n.after(out.Wake.Sub(now), func() { t.drive(reconcile.Tick{}) })
@@ -205,19 +205,19 @@ func (t *thing) end(c *call, err error) {
 	if !c.over {
 		c.over = true
 		t.calls = slices.DeleteFunc(t.calls, func(o *call) bool { return o == c })
-		t.drive(reconcile.Ended{Call: c.Number, Err: err})
+		t.drive(reconcile.CallReturned{Call: c.Number, Err: err})
 	}
 }
 
 // perform is what the agent decided to do about it.
 func (t *thing) perform(a reconcile.Action) {
-	out := t.Step(reconcile.Asked{Action: a}, t.n.w.clock(), t.n.holds(t.group))
-	if out.Begun && !t.Address && a.Kind != reconcile.ActStop {
+	out := t.Step(reconcile.ActionRequested{Action: a}, t.n.w.clock(), t.n.holds(t.group))
+	if out.Accepted && !t.Address && a.Kind != reconcile.ActStop {
 		t.n.w.tell(map[reconcile.ActionKind]string{reconcile.ActStart: t.n.name + " starts " + t.Name,
 			reconcile.ActFreeze: t.n.name + " freezes " + t.Name, reconcile.ActThaw: t.n.name + " thaws " + t.Name,
-			reconcile.ActKill: t.n.name + " kills " + t.Name}[a.Kind], a.Why)
+			reconcile.ActKill: t.n.name + " kills " + t.Name}[a.Kind], a.Reason)
 	}
-	if g := t.n.w.group(t.group); out.Begun && !t.Address && a.Kind == reconcile.ActStart && g != nil && g.down > 0 {
+	if g := t.n.w.group(t.group); out.Accepted && !t.Address && a.Kind == reconcile.ActStart && g != nil && g.down > 0 {
 		g.starts = true
 	}
 	t.carry(out)
@@ -226,28 +226,28 @@ func (t *thing) perform(a reconcile.Action) {
 // gather is its part in a round of the agent.
 func (t *thing) gather(gs cluster.GroupState, owned bool) reconcile.Resource {
 	n, now := t.n, t.n.w.clock()
-	told := reconcile.ClusterView{Anew: n.rounds[t.group] != gs.Round,
-		Away:   gs.Owner != n.name,
-		Orders: gs.OnlineOrders(t.Name, n.name), Proven: gs.Proven[t.Name], Staged: gs.StagedOn(t.Name, n.name)}
-	if told.Anew {
+	told := reconcile.ClusterView{NewRound: n.rounds[t.group] != gs.Round,
+		NotOwner:       gs.Owner != n.name,
+		OnlineRequests: gs.OnlineOrders(t.Name, n.name), Proven: gs.Proven[t.Name], TestFailure: gs.StagedOn(t.Name, n.name)}
+	if told.NewRound {
 		t.past = nil
 	}
-	if t.lost && t.Settled() && t.away() == "" {
-		t.lost, told.Overcome = false, true
+	if t.lost && t.IsSettled() && t.away() == "" {
+		t.lost, told.CauseResolved = false, true
 	}
 	t.carry(t.Step(told, now, n.holds(t.group)))
 	if owned {
-		t.carry(t.Step(reconcile.Owned{}, now, n.holds(t.group)))
+		t.carry(t.Step(reconcile.TenureStarted{}, now, n.holds(t.group)))
 	}
-	lr := t.Local(now)
+	lr := t.Snapshot(now)
 	lr.Restarts = slices.Concat(t.past, lr.Restarts)
-	lr.Wall = n.w.Wall.Add(lr.Since.Sub(boot))
+	lr.SinceWall = n.w.Wall.Add(lr.Since.Sub(boot))
 	if t.Address {
 		if t.on {
 			t.held = now
 		}
-		lr.Unfit, lr.Held = t.away(), t.held
-		if t.lost && lr.State == cluster.StateFailed && lr.Doing == "" {
+		lr.Ineligible, lr.LastHeld = t.away(), t.held
+		if t.lost && lr.State == cluster.StateFailed && lr.Action == "" {
 			lr.Cause = cluster.CauseUnfit
 		}
 	}
@@ -265,7 +265,7 @@ func (t *thing) watch(after ...time.Duration) {
 		if len(after) > 0 {
 			wait = after[0]
 		}
-		if t.Running() && !t.asks[i] && (t.fails[i] > 0 || t.verdict() != health.Healthy || t.answer(i) != health.Pass) {
+		if t.IsRunning() && !t.asks[i] && (t.fails[i] > 0 || t.verdict() != health.Healthy || t.answer(i) != health.Pass) {
 			t.asks[i] = true
 			t.n.after(wait, func() { t.ask(i) })
 		}
@@ -273,7 +273,7 @@ func (t *thing) watch(after ...time.Duration) {
 }
 
 func (t *thing) verdict() health.Status {
-	v, _ := t.Verdict(t.n.w.clock())
+	v, _ := t.Health(t.n.w.clock())
 	return v
 }
 
@@ -288,7 +288,7 @@ func (t *thing) ask(i int) {
 	}
 	t.n.after(took, func() {
 		t.asks[i] = false
-		if !t.Running() {
+		if !t.IsRunning() {
 			return
 		}
 		now := t.n.w.clock()
@@ -296,9 +296,9 @@ func (t *thing) ask(i int) {
 		if out != health.Pass {
 			r.Detail = map[health.Outcome]string{health.Timeout: "no answer", health.Fail: "no connection"}[out]
 		}
-		t.carry(t.Step(reconcile.ProbedOfResource{Result: r}, now, t.n.holds(t.group)))
+		t.carry(t.Step(reconcile.ProbeCompleted{Result: r}, now, t.n.holds(t.group)))
 		t.n.kick()
-		if t.Starting(now) {
+		if t.IsStarting(now) {
 			t.watch(starting)
 		} else {
 			t.watch(max(0, p.Interval-took))

@@ -21,10 +21,10 @@ func TestTheAddressGoesWhenWhatStandsOnItCannotBeStopped(t *testing.T) {
 		step   cluster.StepKind
 	}{
 		"while it is stopped in order the address stays": {Resource{State: cluster.StateOfflinePending, Running: true,
-			Doing: ActStop}, "", ""},
-		"while it is killed too": {Resource{State: cluster.StateOfflinePending, Running: true, Doing: ActKill}, "", ""},
+			Action: ActStop}, "", ""},
+		"while it is killed too": {Resource{State: cluster.StateOfflinePending, Running: true, Action: ActKill}, "", ""},
 		"when that cannot be proven it goes": {Resource{State: cluster.StateOfflinePending, Running: true,
-			Doing: ActKill, Blocked: "stuck"}, "stop ip", cluster.StepAddress},
+			Action: ActKill, Blocked: "stuck"}, "stop ip", cluster.StepAddress},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(t)
@@ -33,11 +33,11 @@ func TestTheAddressGoesWhenWhatStandsOnItCannotBeStopped(t *testing.T) {
 			b.set("ip", online)
 			b.set("tomcat", c.tomcat)
 			b.releasing()
-			p := Node(b.p, b.s, b.l, b.now)
+			p := PlanGroups(b.p, b.s, b.l, b.now)
 			if got := asked(p); got != c.want {
 				t.Fatalf("asked for %q, want %q", got, c.want)
 			}
-			if c.step != "" && (p.Actions[0].Step != c.step || !strings.Contains(p.Actions[0].Why, "tomcat: stuck")) {
+			if c.step != "" && (p.Actions[0].Step != c.step || !strings.Contains(p.Actions[0].Reason, "tomcat: stuck")) {
 				t.Errorf("got %+v, want step %s that names what is stuck", p.Actions[0], c.step)
 			}
 			if p.Report.Groups["web"].Released != 0 || !p.Report.Groups["web"].Holding {

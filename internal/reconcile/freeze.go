@@ -12,8 +12,8 @@ import (
 // epoch, or killed without being thawed.
 
 // freezeOrKill ends the execution of an exclusive resource, or of an address, for which this node holds no lease.
-func (r *reconciler) freezeOrKill(res cluster.ResourcePolicy, lr Resource) {
-	if lr.Doing == ActKill {
+func (r *groupPlanner) freezeOrKill(res cluster.ResourcePolicy, lr Resource) {
+	if lr.Action == ActKill {
 		return
 	}
 	expired := r.leaseEnd()
@@ -25,8 +25,8 @@ func (r *reconciler) freezeOrKill(res cluster.ResourcePolicy, lr Resource) {
 }
 
 // handleFrozen decides about a resource that is frozen, or is being frozen or thawed.
-func (r *reconciler) handleFrozen(res cluster.ResourcePolicy, lr Resource) {
-	if lr.Doing == ActKill {
+func (r *groupPlanner) handleFrozen(res cluster.ResourcePolicy, lr Resource) {
+	if lr.Action == ActKill {
 		return
 	}
 	if why := r.whyNotFrozen(res, lr, lr.Freeze.Since); why != "" {
@@ -35,10 +35,10 @@ func (r *reconciler) handleFrozen(res cluster.ResourcePolicy, lr Resource) {
 	}
 	r.wakeAt(lr.Freeze.Since.Add(res.FreezeTimeout))
 	switch {
-	case lr.Doing == ActFreeze:
+	case lr.Action == ActFreeze:
 	//safeguard:thaw-without-lease
 	case r.act:
-		if lr.Doing == "" && r.mayRun(res) && res.DependsOn.Satisfied(r.sustained) {
+		if lr.Action == "" && r.mayRun(res) && res.DependsOn.Satisfied(r.sustained) {
 			r.do(ActThaw, res, false, "the lease was renewed")
 			r.actions[len(r.actions)-1].LeaseEnd = r.l.Leased[r.g.Name]
 		}
@@ -47,13 +47,13 @@ func (r *reconciler) handleFrozen(res cluster.ResourcePolicy, lr Resource) {
 	}
 }
 
-func (r *reconciler) freeze(res cluster.ResourcePolicy, expired time.Time) {
+func (r *groupPlanner) freeze(res cluster.ResourcePolicy, expired time.Time) {
 	r.do(ActFreeze, res, false, "the lease has expired")
 	r.actions[len(r.actions)-1].LeaseEnd = expired
 }
 
 // whyNotFrozen returns why a resource whose lease expired at the given instant must be killed. Empty: it may be frozen.
-func (r *reconciler) whyNotFrozen(res cluster.ResourcePolicy, lr Resource, expired time.Time) string {
+func (r *groupPlanner) whyNotFrozen(res cluster.ResourcePolicy, lr Resource, expired time.Time) string {
 	switch {
 	//safeguard:frozen-for-ever
 	case !r.now.Before(expired.Add(res.FreezeTimeout)):
@@ -62,11 +62,11 @@ func (r *reconciler) whyNotFrozen(res cluster.ResourcePolicy, lr Resource, expir
 		return "had is stopping"
 	case lr.State == cluster.StateFailed:
 		return "it has failed"
-	case lr.Changing, lr.Doing == ActStart, lr.Doing == ActStop:
+	case lr.Changing, lr.Action == ActStart, lr.Action == ActStop:
 		return "it was being started or stopped"
 	case !res.DependsOn.Satisfied(r.survivesFreeze):
 		return "a resource that it depends on has stopped"
-	case r.l.Behind && !r.act: // the owner in the state may be outdated
+	case r.l.Stale && !r.act: // the owner in the state may be outdated
 		return ""
 	//safeguard:thaw-in-another-epoch
 	case r.gs.Owner != r.l.Node, r.epochChangedSince(expired):
@@ -81,26 +81,26 @@ func (r *reconciler) whyNotFrozen(res cluster.ResourcePolicy, lr Resource, expir
 
 // epochChangedSince reports whether the group is known to have another epoch than at the given instant. A process that
 // holds a lease always knows that.
-func (r *reconciler) epochChangedSince(at time.Time) bool {
+func (r *groupPlanner) epochChangedSince(at time.Time) bool {
 	t, known := r.l.Tenures[r.g.Name]
 	return known && (t.Epoch != r.gs.Epoch || !t.OnNode.Before(at))
 }
 
 // survivesFreeze reports whether a frozen service will find a dependency as it left it. An address has no state.
-func (r *reconciler) survivesFreeze(name string) bool {
+func (r *groupPlanner) survivesFreeze(name string) bool {
 	res, _ := r.g.Resource(name)
 	lr := r.local[name]
 	return res.Address || r.left(name) || lr.Running && lr.State != cluster.StateFailed
 }
 
 // hadLease reports whether this process, or the previous one, may have held a lease for the group.
-func (r *reconciler) hadLease() bool {
-	return r.l.Tenures[r.g.Name].Epoch > 0 || !r.l.Inherited.IsZero()
+func (r *groupPlanner) hadLease() bool {
+	return r.l.Tenures[r.g.Name].Epoch > 0 || !r.l.InheritedLease.IsZero()
 }
 
 // leaseEnd returns when the lease of this node expired. A lease that was dropped, as after a suspend, expires now.
-func (r *reconciler) leaseEnd() time.Time {
-	for _, end := range []time.Time{r.l.Leased[r.g.Name], r.l.Inherited} {
+func (r *groupPlanner) leaseEnd() time.Time {
+	for _, end := range []time.Time{r.l.Leased[r.g.Name], r.l.InheritedLease} {
 		if !end.IsZero() && end.Before(r.now) {
 			return end
 		}

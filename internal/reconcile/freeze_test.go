@@ -27,10 +27,10 @@ func TestFreezeThawOrKill(t *testing.T) {
 		}
 	}
 	expired, frozen := (*bench).expired, frozenFor(10*time.Second)
-	newAgent := func(b *bench) { b.l.Tenures, b.l.Leased, b.l.Behind = nil, nil, true }
+	newAgent := func(b *bench) { b.l.Tenures, b.l.Leased, b.l.Stale = nil, nil, true }
 	cameBack := func(b *bench) {
 		b.group(func(g *cluster.GroupState) { g.Epoch += 2 })
-		Begin(b.l.Tenures, b.s, b.l.Leased, b.now)
+		UpdateTenures(b.l.Tenures, b.s, b.l.Leased, b.now)
 	}
 	for name, c := range map[string]struct {
 		steps []step
@@ -39,10 +39,10 @@ func TestFreezeThawOrKill(t *testing.T) {
 		"the lease expires": {[]step{expired}, ActFreeze},
 		"freeze_timeout is 0": {[]step{expired,
 			policy("tomcat", func(r *cluster.ResourcePolicy) { r.FreezeTimeout = 0 })}, ActKill},
-		"it expires during a start":    {[]step{expired, tomcat(func(r *Resource) { r.Doing = ActStart })}, ActKill},
+		"it expires during a start":    {[]step{expired, tomcat(func(r *Resource) { r.Action = ActStart })}, ActKill},
 		"it expires in a switchover":   {[]step{expired, (*bench).releasing}, ActKill},
 		"it was started at boot":       {[]step{newAgent}, ActKill},
-		"the inherited lease expires":  {[]step{newAgent, func(b *bench) { b.l.Inherited = b.now }}, ActFreeze},
+		"the inherited lease expires":  {[]step{newAgent, func(b *bench) { b.l.InheritedLease = b.now }}, ActFreeze},
 		"frozen without a lease":       {[]step{frozen, expired}, ""},
 		"frozen in part":               {[]step{frozen, expired, tomcat(func(r *Resource) { r.Freeze.Confirmed = false })}, ActFreeze},
 		"frozen, the lease is renewed": {[]step{frozen}, ActThaw},
@@ -65,11 +65,11 @@ func TestFreezeThawOrKill(t *testing.T) {
 			b.set("tomcat", online)
 			b.set("disk", online)
 			b.l.Tenures = map[string]Tenure{}
-			Begin(b.l.Tenures, b.s, b.l.Leased, b.now.Add(-30*time.Minute))
+			UpdateTenures(b.l.Tenures, b.s, b.l.Leased, b.now.Add(-30*time.Minute))
 			for _, s := range c.steps {
 				s(b)
 			}
-			plan := Node(b.p, b.s, b.l, b.now)
+			plan := PlanGroups(b.p, b.s, b.l, b.now)
 			got := map[string]ActionKind{}
 			for _, a := range plan.Actions {
 				got[a.Resource] = a.Kind

@@ -8,7 +8,7 @@ import (
 )
 
 func TestANodeRespectsAStopByHand(t *testing.T) {
-	stopped := Resource{State: cluster.StateOffline, ByHand: true}
+	stopped := Resource{State: cluster.StateOffline, StoppedManually: true}
 	for name, c := range map[string]struct {
 		setup   func(b *bench)
 		actions string
@@ -17,7 +17,7 @@ func TestANodeRespectsAStopByHand(t *testing.T) {
 		"where the group is owned": {func(b *bench) { b.set("disk", online); b.set("tomcat", stopped) }, "", "tomcat"},
 		"while it is restarted": {func(b *bench) {
 			b.set("disk", online)
-			b.set("tomcat", Resource{State: cluster.StateOnlinePending, Running: true, ByHand: true})
+			b.set("tomcat", Resource{State: cluster.StateOnlinePending, Running: true, StoppedManually: true})
 		}, "", "tomcat"},
 		"on a standby":           {func(b *bench) { b.elsewhere(); b.set("log", stopped) }, "", "log"},
 		"where the group is not": {func(b *bench) { b.elsewhere(); b.set("tomcat", stopped) }, "", ""},
@@ -33,9 +33,9 @@ func TestANodeRespectsAStopByHand(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(t)
-			b.all(Resource{State: cluster.StateOffline, Doing: ActStart}) // nothing is to be asked of the others
+			b.all(Resource{State: cluster.StateOffline, Action: ActStart}) // nothing is to be asked of the others
 			c.setup(b)
-			plan := Node(b.p, b.s, b.l, b.now)
+			plan := PlanGroups(b.p, b.s, b.l, b.now)
 			var did []string
 			for _, a := range plan.Actions {
 				did = append(did, string(a.Kind)+" "+a.Resource)

@@ -18,12 +18,12 @@ type Local struct {
 	Resources map[string]map[string]Resource // group -> resource
 	Released  map[string]uint64              // group -> newest epoch that this process has released
 	// a gate of the kernel shuts the addresses of this node when its lease ends; after that end, this was just checked
-	Gated   bool
-	Tenures map[string]Tenure // group -> since when this process holds a lease for it
+	FilterEnforced bool
+	Tenures        map[string]Tenure // group -> since when this process holds a lease for it
 	// end of the previous process's lease, while this one has none: what runs stays, nothing starts
-	Inherited time.Time
+	InheritedLease time.Time
 	// State is older than this process: only the end of a lease counts, nothing else is started or stopped
-	Behind bool
+	Stale bool
 }
 
 // Tenure is since when a process holds a lease for an epoch of a group, by its node's clock.
@@ -34,8 +34,8 @@ type Tenure struct {
 	OnNode time.Time
 }
 
-// Begin records the epochs for which a process holds a lease now, and returns the groups whose epoch is new to it.
-func Begin(tenures map[string]Tenure, s cluster.State, leased map[string]time.Time,
+// UpdateTenures records the epochs for which a process holds a lease now, and returns the groups whose epoch is new to it.
+func UpdateTenures(tenures map[string]Tenure, s cluster.State, leased map[string]time.Time,
 	now time.Time) (news map[string]bool) {
 	// order-free: fills maps
 	for group := range leased {
@@ -53,46 +53,39 @@ func Begin(tenures map[string]Tenure, s cluster.State, leased map[string]time.Ti
 // Resource is what the operating system and the probes report of a resource, and what the executor is doing.
 type Resource struct {
 	State cluster.ResourceState // from the OS and the executor, never from memory alone
-	Probed
-	Failures
-	Detail  string
-	Since   time.Time // since when State is what it is
-	Blocked string    // its stop or kill cannot be proven
-	Unfit   string    // why it could not run here now, by the system or the network; empty as soon as it could
-	Taken   bool      // Unfit says that another machine answers for the address
-	Held    time.Time // an address: when it last served here; zero: never by this process
-	ByHand  bool      // an administrator stopped it in order, or restarts it
-	Restart bool      // with ByHand: it is about to run again
+
+	Healthy       bool // probes and OS events agree that it serves
+	Ready         bool // healthy, or no probe reports otherwise
+	Health        string
+	Proven        []string // marks of its probes that have passed since they were configured, here or elsewhere; sorted
+	Unhealthy     string   // it runs, but its probes fail: why; empty: they do not
+	WrongResponse bool     // as placement.ResourceReport
+
+	Failure  string        // why State is failed
+	Cause    cluster.Cause // of the failure
+	Restarts []time.Time   // newest last
+	FailedAt time.Time     // when it failed last
+	Down     bool          // as placement.ResourceReport
+
+	Detail          string
+	Since           time.Time // since when State is what it is
+	Blocked         string    // its stop or kill cannot be proven
+	Ineligible      string    // why it could not run here now, by the system or the network; empty as soon as it could
+	AddressConflict bool      // Unfit says that another machine answers for the address
+	LastHeld        time.Time // an address: when it last served here; zero: never by this process
+	StoppedManually bool      // an administrator stopped it in order, or restarts it
+	Restarting      bool      // with StoppedManually: it is about to run again
 	// it runs with the settings of a former configuration, until the group has left (State.Defers)
-	Former  bool
-	Running bool       // the OS reports that something of it runs, or cannot exclude it
-	Doing   ActionKind // action the executor is running, empty: none
-	Wall    time.Time  // wall clock of the last change of State
+	Outdated  bool
+	Running   bool       // the OS reports that something of it runs, or cannot exclude it
+	Action    ActionKind // action the executor is running, empty: none
+	SinceWall time.Time  // wall clock of the last change of State
 
 	Freeze   resources.FreezeState // also active, but not confirmed, during a freeze or a thaw
 	Changing bool                  // the OS reports that it is starting or stopping
 
 	// Unmanaged describes an instance of an exclusive service that runs although the resource is stopped.
 	Unmanaged string
-}
-
-// Probed is what the probes of a resource say.
-type Probed struct {
-	Healthy bool // probes and OS events agree that it serves
-	Ready   bool // healthy, or no probe reports otherwise
-	Verdict string
-	Proven  []string // marks of its probes that have passed since they were configured, here or elsewhere; sorted
-	Unwell  string   // it runs, but its probes fail: why; empty: they do not
-	Wrong   bool     // as placement.ResourceReport
-}
-
-// Failures are those of a resource on this node.
-type Failures struct {
-	Failure  string        // why State is failed
-	Cause    cluster.Cause // of the failure
-	Restarts []time.Time   // newest last
-	FailedAt time.Time     // when it failed last
-	Down     bool          // as placement.ResourceReport
 }
 
 // ActionKind is what the executor can do to a resource.
@@ -116,15 +109,15 @@ type Action struct {
 	Epoch    uint64
 	Restart  bool             // counts as a restart
 	Step     cluster.StepKind // the action is this step of the escalation; empty: of none
-	Why      string
+	Reason   string
 	LeaseEnd time.Time // ActFreeze: of the lease that has expired; ActThaw: of the lease that allows it
 }
 
 // Plan is what a node should do and report now.
 type Plan struct {
-	Actions  []Action
-	Report   cluster.Report
-	Released map[string]uint64 // releases: group -> epoch; the caller must keep them in Local.Released from now on
-	Wake     time.Time         // reconcile again no later than this; zero: only on events
-	Vain     bool              // this node owns a group that it does not serve
+	Actions         []Action
+	Report          cluster.Report
+	Released        map[string]uint64 // releases: group -> epoch; the caller must keep them in Local.Released from now on
+	Wake            time.Time         // reconcile again no later than this; zero: only on events
+	OwnsUnavailable bool              // this node owns a group that it does not serve
 }

@@ -7,9 +7,9 @@ import (
 )
 
 // order says when a resource may go, in view of those that need it.
-type order struct{ *reconciler }
+type order struct{ *groupPlanner }
 
-func (r *reconciler) order() order { return order{r} }
+func (r *groupPlanner) order() order { return order{r} }
 
 // dependents are the resources that need this one. A wanted resource with an alternative dependency does not.
 func (r order) dependents(res cluster.ResourcePolicy) []cluster.ResourcePolicy {

@@ -10,10 +10,10 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// Node is every node's half: the actions to start now, the report, the epochs to release, and when to call it
+// PlanGroups is every node's half: the actions to start now, the report, the epochs to release, and when to call it
 // again. now is this node's boot-time clock. It is level-triggered: an action whose goal is reached is not requested
 // again.
-func Node(p cluster.Policy, s cluster.State, l Local, now time.Time) Plan {
+func PlanGroups(p cluster.Policy, s cluster.State, l Local, now time.Time) Plan {
 	plan := Plan{Released: map[string]uint64{}, Report: cluster.Report{Node: l.Node, ID: s.Nodes[l.Node].ID,
 		Leaving: l.Leaving, Groups: make(map[string]cluster.GroupReport, len(p.Groups))}}
 	for _, g := range p.Groups {
@@ -29,7 +29,7 @@ func Node(p cluster.Policy, s cluster.State, l Local, now time.Time) Plan {
 			r.resource(res)
 		}
 		plan.Actions = append(plan.Actions, r.actions...)
-		plan.Vain = plan.Vain || r.mine && !gs.Offline && !r.online()
+		plan.OwnsUnavailable = plan.OwnsUnavailable || r.mine && !gs.Offline && !r.online()
 		plan.Report.Groups[g.Name] = (&reporter{r}).tell()
 		if r.promise > 0 {
 			plan.Released[g.Name] = r.promise
@@ -42,16 +42,16 @@ func Node(p cluster.Policy, s cluster.State, l Local, now time.Time) Plan {
 }
 
 // online reports whether everything runs and responds here that the group is wanted for.
-func (r *reconciler) online() bool {
+func (r *groupPlanner) online() bool {
 	return !slices.ContainsFunc(r.g.Resources, func(res cluster.ResourcePolicy) bool {
 		lr := r.local[res.Name]
-		return (lr.State != cluster.StateOnline || lr.Verdict == cluster.VerdictHung) &&
+		return (lr.State != cluster.StateOnline || lr.Health == cluster.VerdictHung) &&
 			res.RestartAction != cluster.RestartNone && !r.gs.ResourceOffline(res.Name, r.l.Node) && !r.gs.Resources[res.Name]
 	})
 }
 
-// reconciler works on one group on one node; it lives for one call.
-type reconciler struct {
+// groupPlanner works on one group on one node; it lives for one call.
+type groupPlanner struct {
 	g     cluster.GroupPolicy
 	gs    cluster.GroupState
 	node  cluster.NodeState
@@ -84,8 +84,8 @@ type rights struct {
 }
 
 func newReconciler(g cluster.GroupPolicy, gs cluster.GroupState, node cluster.NodeState, l Local,
-	now time.Time) *reconciler {
-	r := &reconciler{g: g, gs: gs, node: node, l: l, now: now, local: l.Resources[g.Name], released: l.Released[g.Name]}
+	now time.Time) *groupPlanner {
+	r := &groupPlanner{g: g, gs: gs, node: node, l: l, now: now, local: l.Resources[g.Name], released: l.Released[g.Name]}
 	//safeguard:promise-broken
 	r.mine = gs.Owner == l.Node && gs.Phase == cluster.PhaseOwned && r.released < gs.Epoch
 	until, leased := l.Leased[g.Name]
@@ -108,13 +108,13 @@ func newReconciler(g cluster.GroupPolicy, gs cluster.GroupState, node cluster.No
 		r.wakeAt(until)
 	}
 	r.unleased = !r.act && !releasing
-	if end := until.Add(shutFor); r.mine && l.Gated && leased && !until.After(now) && end.After(now) {
+	if end := until.Add(shutFor); r.mine && l.FilterEnforced && leased && !until.After(now) && end.After(now) {
 		r.shut = true
 		r.wakeAt(now.Add(shutLook))
 	}
-	if l.Inherited.After(now) {
+	if l.InheritedLease.After(now) {
 		r.inherited = true
-		r.wakeAt(l.Inherited)
+		r.wakeAt(l.InheritedLease)
 	}
 	return r
 }
@@ -126,14 +126,14 @@ const shutFor = time.Second
 // shutLook is the interval at which the gate is checked meanwhile.
 const shutLook = 100 * time.Millisecond
 
-func (r *reconciler) wakeAt(at time.Time) {
+func (r *groupPlanner) wakeAt(at time.Time) {
 	if at.After(r.now) && (r.wake.IsZero() || at.Before(r.wake)) {
 		r.wake = at
 	}
 }
 
 // wanted reports whether the resource should be online here, dependencies aside.
-func (r *reconciler) wanted(res cluster.ResourcePolicy) bool {
+func (r *groupPlanner) wanted(res cluster.ResourcePolicy) bool {
 	if r.gs.Offline || r.gs.ResourceOffline(res.Name, r.l.Node) {
 		return false
 	}
@@ -145,7 +145,7 @@ func (r *reconciler) wanted(res cluster.ResourcePolicy) bool {
 }
 
 // mayRun reports whether no other node can still run the resource, if it is exclusive.
-func (r *reconciler) mayRun(res cluster.ResourcePolicy) bool {
+func (r *groupPlanner) mayRun(res cluster.ResourcePolicy) bool {
 	//safeguard:start-beside-kill
 	return !res.Exclusive || !r.alone.After(r.now)
 }
@@ -153,22 +153,22 @@ func (r *reconciler) mayRun(res cluster.ResourcePolicy) bool {
 // sustained reports whether the resource is online and may stay so: it is wanted, and so are all its dependencies. A
 // resource that is about to stop counts as offline; otherwise a chain of dependents would wait for each other for
 // ever.
-func (r *reconciler) sustained(name string) bool {
+func (r *groupPlanner) sustained(name string) bool {
 	return r.stands(name, len(r.g.Resources), func(lr Resource) bool { return lr.State == cluster.StateOnline })
 }
 
 // maySustain is also true if the state is still unknown, as after a restart of the agent. That is enough to stay
 // online, but not to go online. And it is true of an address that another program has just removed, as networkd does
 // for milliseconds: it is put back at once, and a service that needs it would take much longer to start again.
-func (r *reconciler) maySustain(name string) bool {
+func (r *groupPlanner) maySustain(name string) bool {
 	return r.stands(name, len(r.g.Resources), func(lr Resource) bool {
 		switch lr.State {
 		case cluster.StateOnline, cluster.StateInitializing, cluster.StateUnknown, cluster.StateFrozen, "":
 			return true
 		case cluster.StateOffline, cluster.StateOnlinePending:
-			end := lr.Held.Add(putBack)
+			end := lr.LastHeld.Add(putBack)
 			r.wakeAt(end)
-			return !lr.Held.IsZero() && end.After(r.now)
+			return !lr.LastHeld.IsZero() && end.After(r.now)
 		}
 		return false
 	})
@@ -178,22 +178,22 @@ func (r *reconciler) maySustain(name string) bool {
 const putBack = time.Second
 
 // stands checks the resource and all its dependencies; depth ends a cycle, which config refuses.
-func (r *reconciler) stands(name string, depth int, up func(Resource) bool) bool {
+func (r *groupPlanner) stands(name string, depth int, up func(Resource) bool) bool {
 	res, ok := r.g.Resource(name)
 	lr := r.local[name]
 	// what depends on a resource that an administrator works on stays as it is
-	standing := up(lr) || (lr.State == cluster.StateFailed || lr.ByHand) && r.left(name)
+	standing := up(lr) || (lr.State == cluster.StateFailed || lr.StoppedManually) && r.left(name)
 	return ok && depth > 0 && standing && (r.wanted(res) || r.inherited) &&
 		res.DependsOn.Satisfied(func(dep string) bool { return r.stands(dep, depth-1, up) })
 }
 
-func (r *reconciler) resource(res cluster.ResourcePolicy) {
+func (r *groupPlanner) resource(res cluster.ResourcePolicy) {
 	lr := r.local[res.Name]
 	if lr.Freeze.Active() {
 		r.handleFrozen(res, lr)
 		return
 	}
-	if r.l.Behind && res.RunOn == cluster.RunOnEveryNode {
+	if r.l.Stale && res.RunOn == cluster.RunOnEveryNode {
 		return // what runs on the owner only ends with its lease, and without one it is not started
 	}
 	if !r.wanted(res) {
@@ -202,7 +202,7 @@ func (r *reconciler) resource(res cluster.ResourcePolicy) {
 	}
 	switch lr.State {
 	case cluster.StateOffline:
-		if lr.Doing == "" && !lr.ByHand && lr.Unfit == "" && r.mayRun(res) && res.DependsOn.Satisfied(r.sustained) {
+		if lr.Action == "" && !lr.StoppedManually && lr.Ineligible == "" && r.mayRun(res) && res.DependsOn.Satisfied(r.sustained) {
 			r.do(ActStart, res, false, "wanted online")
 		}
 	case cluster.StateOnline, cluster.StateOnlinePending:
@@ -218,10 +218,12 @@ func (r *reconciler) resource(res cluster.ResourcePolicy) {
 }
 
 // left reports whether the resource is left alone, whatever becomes of it, because an administrator works on it.
-func (r *reconciler) left(resource string) bool { return r.maintained != nil && r.maintained(resource) }
+func (r *groupPlanner) left(resource string) bool {
+	return r.maintained != nil && r.maintained(resource)
+}
 
 // down takes a resource offline: in order while this node is responsible for the group, otherwise at once.
-func (r *reconciler) down(res cluster.ResourcePolicy, lr Resource) {
+func (r *groupPlanner) down(res cluster.ResourcePolicy, lr Resource) {
 	switch {
 	case lr.State == cluster.StateOffline, lr.State == cluster.StateUnknown && !lr.Running:
 	case r.order().stopsUnseen(res, lr):
@@ -241,14 +243,14 @@ func (r *reconciler) down(res cluster.ResourcePolicy, lr Resource) {
 	case res.RunOn == cluster.RunOnOwner && r.unleased && (res.Address || res.Exclusive):
 		r.freezeOrKill(res, lr)
 	case lr.State == cluster.StateFailed:
-		if lr.Doing != ActKill {
+		if lr.Action != ActKill {
 			r.do(ActKill, res, false, "failed and no longer wanted")
 		}
-	case lr.Doing == ActStop && !res.Address && r.overdue(res, lr):
+	case lr.Action == ActStop && !res.Address && r.overdue(res, lr):
 		r.do(ActKill, res, false, "it does not stop, and an administrator does not wait for it")
 	case r.order().unused(res):
 		r.stop(res, lr, "no longer wanted here")
-	case res.Address && res.RunOn == cluster.RunOnOwner && lr.Doing == "":
+	case res.Address && res.RunOn == cluster.RunOnOwner && lr.Action == "":
 		if why := r.blockedAbove(res); why != "" { // clients must not stay connected to a service that is half stopped
 			r.do(ActStop, res, false, why)
 			r.actions[len(r.actions)-1].Step = cluster.StepAddress
@@ -259,7 +261,7 @@ func (r *reconciler) down(res cluster.ResourcePolicy, lr Resource) {
 // mayHaveRun reports whether this process or the one before it may have had a lease of the group: then what it has not
 // seen yet may run, and a busy system may not tell before the lease ends. A process that has a lease of its own no
 // longer knows of the one before, and the group may just have been taken from that.
-func (r *reconciler) mayHaveRun(res cluster.ResourcePolicy) bool {
+func (r *groupPlanner) mayHaveRun(res cluster.ResourcePolicy) bool {
 	//safeguard:taken-from-the-former-process
 	taken := r.gs.Taken > 0 && r.node.Loss > 0 && !r.foreign(res)
 	return taken || r.hadLease()
@@ -267,7 +269,7 @@ func (r *reconciler) mayHaveRun(res cluster.ResourcePolicy) bool {
 
 // overdue reports whether a stopping resource is to be killed now: an administrator ordered it, and the stop has
 // lasted as long as a kill may take.
-func (r *reconciler) overdue(res cluster.ResourcePolicy, lr Resource) bool {
+func (r *groupPlanner) overdue(res cluster.ResourcePolicy, lr Resource) bool {
 	if r.gs.Phase != cluster.PhaseReleasing || r.gs.Owner != r.l.Node {
 		return false
 	}
@@ -275,23 +277,23 @@ func (r *reconciler) overdue(res cluster.ResourcePolicy, lr Resource) bool {
 		r.wakeAt(soon)
 		return false
 	}
-	r.announce(res, lr.Wall.Add(res.PendingTimeout))
+	r.announce(res, lr.SinceWall.Add(res.PendingTimeout))
 	return r.gs.Kill
 }
 
-func (r *reconciler) stop(res cluster.ResourcePolicy, lr Resource, why string) {
-	if lr.Doing == "" || lr.Doing == ActStart {
+func (r *groupPlanner) stop(res cluster.ResourcePolicy, lr Resource, why string) {
+	if lr.Action == "" || lr.Action == ActStart {
 		r.do(ActStop, res, false, why)
 	}
 }
 
-func (r *reconciler) do(kind ActionKind, res cluster.ResourcePolicy, restart bool, why string) {
+func (r *groupPlanner) do(kind ActionKind, res cluster.ResourcePolicy, restart bool, why string) {
 	r.actions = append(r.actions, Action{Kind: kind, Group: r.g.Name, Resource: res.Name, Epoch: r.gs.Epoch,
-		Restart: restart, Why: why})
+		Restart: restart, Reason: why})
 }
 
 // blockedAbove returns a resource that depends on res and is not proven stopped; empty: there is none.
-func (r *reconciler) blockedAbove(res cluster.ResourcePolicy) string {
+func (r *groupPlanner) blockedAbove(res cluster.ResourcePolicy) string {
 	for _, other := range r.g.Resources {
 		if lr := r.local[other.Name]; lr.Blocked != "" && other.DependsOn.Mentions(res.Name) {
 			return fmt.Sprintf("%s: %s", other.Name, lr.Blocked)
@@ -303,9 +305,9 @@ func (r *reconciler) blockedAbove(res cluster.ResourcePolicy) string {
 // foreign reports whether a resource was started here before the cluster managed it: the group is new, and this node
 // has never owned it. It is never killed. A state from before the last lease of this node does not tell that: the
 // former process may have started it since, and then it must end with that lease (S2).
-func (r *reconciler) foreign(res cluster.ResourcePolicy) bool {
+func (r *groupPlanner) foreign(res cluster.ResourcePolicy) bool {
 	//safeguard:former-start-is-foreign
-	if r.l.Behind && !r.l.Inherited.IsZero() {
+	if r.l.Stale && !r.l.InheritedLease.IsZero() {
 		return false
 	}
 	return res.RunOn == cluster.RunOnOwner && !res.Address &&

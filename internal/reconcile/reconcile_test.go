@@ -19,7 +19,7 @@ type bench struct {
 	now time.Time
 }
 
-var online = Resource{State: cluster.StateOnline, Running: true, Probed: Probed{Healthy: true, Ready: true}}
+var online = Resource{State: cluster.StateOnline, Running: true, Healthy: true, Ready: true}
 
 func newBench(t *testing.T) *bench {
 	t.Helper()
@@ -95,7 +95,7 @@ func (b *bench) elsewhere() {
 }
 
 func (b *bench) failed(name string, ago time.Duration, restarts ...time.Duration) {
-	lr := Resource{State: cluster.StateFailed, Failures: Failures{Failure: "process gone", FailedAt: b.now.Add(-ago)}}
+	lr := Resource{State: cluster.StateFailed, Failure: "process gone", FailedAt: b.now.Add(-ago)}
 	for _, r := range restarts {
 		lr.Restarts = append(lr.Restarts, b.now.Add(-r))
 	}
@@ -117,9 +117,9 @@ func asked(p Plan) string {
 
 // TestReconcile has every rule of the node as a sentence.
 func TestReconcile(t *testing.T) {
-	pending := Resource{State: cluster.StateOnlinePending, Running: true, Doing: ActStart}
-	stopping := Resource{State: cluster.StateOfflinePending, Running: true, Doing: ActStop}
-	killing := Resource{State: cluster.StateOfflinePending, Running: true, Doing: ActKill}
+	pending := Resource{State: cluster.StateOnlinePending, Running: true, Action: ActStart}
+	stopping := Resource{State: cluster.StateOfflinePending, Running: true, Action: ActStop}
+	killing := Resource{State: cluster.StateOfflinePending, Running: true, Action: ActKill}
 	offline := Resource{State: cluster.StateOffline}
 	for name, c := range map[string]struct {
 		set  func(b *bench)
@@ -138,10 +138,10 @@ func TestReconcile(t *testing.T) {
 		"but not what the former owner has to kill": {func(b *bench) { b.taken(time.Second); b.set("disk", online) }, ""},
 		"until that is certainly done": {func(b *bench) { b.taken(time.Second + 10*time.Millisecond); b.set("disk", online) },
 			"start tomcat"},
-		"a process that just began starts nothing": {func(b *bench) { b.noLease(); b.l.Inherited = b.now.Add(1) }, ""},
+		"a process that just began starts nothing": {func(b *bench) { b.noLease(); b.l.InheritedLease = b.now.Add(1) }, ""},
 		"a restarted agent adopts what runs": {
-			func(b *bench) { b.all(online); b.noLease(); b.l.Inherited = b.now.Add(1) }, ""},
-		"and no longer than its predecessor's lease": {func(b *bench) { b.all(online); b.noLease(); b.l.Inherited = b.now },
+			func(b *bench) { b.all(online); b.noLease(); b.l.InheritedLease = b.now.Add(1) }, ""},
+		"and no longer than its predecessor's lease": {func(b *bench) { b.all(online); b.noLease(); b.l.InheritedLease = b.now },
 			"kill ip, kill tomcat"},
 		"a promise is kept": {func(b *bench) { b.l.Released["web"] = 1 }, ""},
 		"a promise of an older epoch does not bind": {
@@ -228,8 +228,8 @@ func TestReconcile(t *testing.T) {
 			func(b *bench) { b.failed("log", time.Second, 3*time.Second, 2*time.Second) }, "start disk"},
 		"not where it would fail of the same": {func(b *bench) {
 			b.set("disk", Resource{State: cluster.StateFailed,
-				Failures: Failures{FailedAt: b.now.Add(-500 * time.Millisecond), Cause: cluster.CauseUnfit},
-				Unfit:    "no carrier"})
+				FailedAt: b.now.Add(-500 * time.Millisecond), Cause: cluster.CauseUnfit,
+				Ineligible: "no carrier"})
 		}, ""},
 		"restarts are counted": {func(b *bench) {
 			b.set("disk", online)
@@ -270,7 +270,7 @@ func TestReconcile(t *testing.T) {
 		}, ""},
 		"a dependent stops when what it needs is gone": {func(b *bench) {
 			b.all(online)
-			b.set("disk", Resource{State: cluster.StateOfflinePending, Running: true, Doing: ActStop})
+			b.set("disk", Resource{State: cluster.StateOfflinePending, Running: true, Action: ActStop})
 		}, "stop ip"},
 		"a chain goes down from its end": {func(b *bench) { b.all(online); b.failed("disk", time.Minute) }, "stop ip"},
 		"a chain goes down, next": {func(b *bench) { b.all(online); b.set("ip", offline); b.failed("disk", time.Minute) },
@@ -306,12 +306,12 @@ func TestReconcile(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(t)
 			c.set(b)
-			plan := Node(b.p, b.s, b.l, b.now)
+			plan := PlanGroups(b.p, b.s, b.l, b.now)
 			if got := asked(plan); got != c.want {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
 			for _, a := range plan.Actions {
-				if a.Group != "web" || a.Why == "" || a.Epoch != b.s.Groups["web"].Epoch {
+				if a.Group != "web" || a.Reason == "" || a.Epoch != b.s.Groups["web"].Epoch {
 					t.Errorf("unexplained: %+v", a)
 				}
 			}
@@ -335,10 +335,10 @@ func TestAReplayEndsOnlyWhatHasNoLease(t *testing.T) {
 	} {
 		b := newBench(t)
 		b.all(online)
-		b.l.Behind = true
+		b.l.Stale = true
 		c.set(b)
 		var did []string
-		for _, a := range Node(b.p, b.s, b.l, b.now).Actions {
+		for _, a := range PlanGroups(b.p, b.s, b.l, b.now).Actions {
 			did = append(did, string(a.Kind)+" "+a.Resource)
 		}
 		if got := strings.Join(did, ", "); got != c.want {
@@ -360,7 +360,7 @@ func TestAPromiseIsMadeWhenAllIsProvenOffline(t *testing.T) {
 			b.set("tomcat", Resource{State: cluster.StateFailed, Running: true})
 		}, 0},
 		"not while something is done": {func(b *bench) {
-			b.set("disk", Resource{State: cluster.StateOffline, Doing: ActStart})
+			b.set("disk", Resource{State: cluster.StateOffline, Action: ActStart})
 		}, 0},
 		"not while a state is not known": {func(b *bench) { b.set("disk", Resource{State: cluster.StateUnknown}) }, 0},
 		"not before the OS has been asked": {func(b *bench) {
@@ -381,7 +381,7 @@ func TestAPromiseIsMadeWhenAllIsProvenOffline(t *testing.T) {
 			b := newBench(t)
 			b.releasing()
 			c.set(b)
-			plan := Node(b.p, b.s, b.l, b.now)
+			plan := PlanGroups(b.p, b.s, b.l, b.now)
 			if got := plan.Released["web"]; got != c.want {
 				t.Errorf("promises %d, want %d", got, c.want)
 			}
@@ -424,34 +424,34 @@ func TestTheNodeReports(t *testing.T) {
 			}},
 		"the carrier is gone": {func(b *bench) {
 			b.set("disk", Resource{State: cluster.StateFailed,
-				Failures: Failures{Failure: "no carrier", Cause: cluster.CauseUnfit}})
+				Failure: "no carrier", Cause: cluster.CauseUnfit})
 		}, func(r cluster.GroupReport) bool { return r.Trouble != "" && r.Cause == cluster.CauseUnfit }},
 		"a failure that was a test says so": {func(b *bench) {
 			b.set("disk", Resource{State: cluster.StateFailed,
-				Failures: Failures{Failure: "a test", Cause: cluster.CauseTest}})
+				Failure: "a test", Cause: cluster.CauseTest})
 		}, func(r cluster.GroupReport) bool { return r.Trouble != "" && r.Cause == cluster.CauseTest }},
 		"the carrier is gone, and something else failed": {func(b *bench) {
 			b.set("disk", Resource{State: cluster.StateFailed,
-				Failures: Failures{Failure: "no carrier", Cause: cluster.CauseUnfit}})
+				Failure: "no carrier", Cause: cluster.CauseUnfit})
 			b.failed("tomcat", 0)
 		}, func(r cluster.GroupReport) bool { return r.Trouble != "" && r.Cause == cluster.CauseOther }},
-		"the cable is out at a standby": {func(b *bench) { b.elsewhere(); b.set("disk", Resource{Unfit: "no carrier"}) },
+		"the cable is out at a standby": {func(b *bench) { b.elsewhere(); b.set("disk", Resource{Ineligible: "no carrier"}) },
 			func(r cluster.GroupReport) bool { return r.Unfit == "disk: no carrier" && r.Trouble == "" }},
-		"what runs on every node is not kept from it": {func(b *bench) { b.set("log", Resource{Unfit: "no carrier"}) },
+		"what runs on every node is not kept from it": {func(b *bench) { b.set("log", Resource{Ineligible: "no carrier"}) },
 			func(r cluster.GroupReport) bool { return r.Unfit == "" }},
 		"why a hot standby does not start": {func(b *bench) {
 			b.elsewhere()
-			b.set("log", Resource{State: cluster.StateOffline, Unfit: "masked"})
+			b.set("log", Resource{State: cluster.StateOffline, Ineligible: "masked"})
 		}, func(r cluster.GroupReport) bool { return r.Resources["log"].Unfit == "masked" }},
 		"an address that it never held": {func(b *bench) {}, func(r cluster.GroupReport) bool { return r.Unheld }},
 		"an address that it held a moment ago": {func(b *bench) {
-			b.set("ip", Resource{State: cluster.StateOffline, Held: b.now.Add(-JustHeld)})
+			b.set("ip", Resource{State: cluster.StateOffline, LastHeld: b.now.Add(-RecentlyHeldPeriod)})
 		}, func(r cluster.GroupReport) bool { return !r.Unheld }},
 		"an address that it held a moment ago, and another machine has": {func(b *bench) {
-			b.set("ip", Resource{State: cluster.StateFailed, Held: b.now.Add(-time.Second), Taken: true})
+			b.set("ip", Resource{State: cluster.StateFailed, LastHeld: b.now.Add(-time.Second), AddressConflict: true})
 		}, func(r cluster.GroupReport) bool { return r.Unheld }},
 		"an address that it held long ago": {func(b *bench) {
-			b.set("ip", Resource{State: cluster.StateFailed, Held: b.now.Add(-JustHeld - 1)})
+			b.set("ip", Resource{State: cluster.StateFailed, LastHeld: b.now.Add(-RecentlyHeldPeriod - 1)})
 		}, func(r cluster.GroupReport) bool { return r.Unheld }},
 		"an address that it holds": {func(b *bench) { b.set("ip", online) },
 			func(r cluster.GroupReport) bool { return !r.Unheld }},
@@ -484,7 +484,7 @@ func TestTheNodeReports(t *testing.T) {
 			return r.Trouble == cluster.TroubleGivenUp && r.Resource == "log"
 		}},
 		"what is unwell hides no failure": {func(b *bench) {
-			b.set("log", Resource{State: cluster.StateOnline, Running: true, Probed: Probed{Unwell: "http: status 503"}})
+			b.set("log", Resource{State: cluster.StateOnline, Running: true, Unhealthy: "http: status 503"})
 			b.resource("tomcat", func(r *cluster.ResourcePolicy) { r.RestartAction = cluster.RestartOnly })
 			b.failed("tomcat", 0, time.Minute)
 		}, func(r cluster.GroupReport) bool {
@@ -506,7 +506,7 @@ func TestTheNodeReports(t *testing.T) {
 			b := newBench(t)
 			c.set(b)
 			b.l.Leaving = true
-			plan := Node(b.p, b.s, b.l, b.now)
+			plan := PlanGroups(b.p, b.s, b.l, b.now)
 			if got := plan.Report.Groups["web"]; !c.want(got) {
 				t.Errorf("got %+v", got)
 			}
@@ -525,7 +525,7 @@ func TestTheNodeWakesWhenSomethingIsDue(t *testing.T) {
 	}{
 		"when its lease ends":                   {func(b *bench) {}, time.Second},
 		"when its lease ends while it releases": {func(b *bench) { b.releasing() }, time.Second},
-		"when its predecessor's lease ends": {func(b *bench) { b.noLease(); b.l.Inherited = b.now.Add(time.Minute) },
+		"when its predecessor's lease ends": {func(b *bench) { b.noLease(); b.l.InheritedLease = b.now.Add(time.Minute) },
 			time.Minute},
 		"when the restart is due": {func(b *bench) {
 			b.set("disk", online)
@@ -539,13 +539,13 @@ func TestTheNodeWakesWhenSomethingIsDue(t *testing.T) {
 	} {
 		b := newBench(t)
 		c.set(b)
-		if got := Node(b.p, b.s, b.l, b.now).Wake.Sub(b.now); got != c.want {
+		if got := PlanGroups(b.p, b.s, b.l, b.now).Wake.Sub(b.now); got != c.want {
 			t.Errorf("%s: wakes after %v, want %v", name, got, c.want)
 		}
 	}
 	b := newBench(t)
 	b.elsewhere()
-	if got := Node(b.p, b.s, b.l, b.now).Wake; !got.IsZero() {
+	if got := PlanGroups(b.p, b.s, b.l, b.now).Wake; !got.IsZero() {
 		t.Errorf("with nothing due it wakes at %v", got)
 	}
 }
@@ -575,8 +575,8 @@ func TestANodeKnowsWhetherItServes(t *testing.T) {
 		gs.Owner, gs.Offline = c.owner, c.offline
 		s.Groups["web"] = gs
 		l := Local{Node: "n1", Resources: map[string]map[string]Resource{
-			"web": {"app": {State: c.state, Probed: Probed{Verdict: c.verdict}}}}}
-		if got := Node(p, s, l, now).Vain; got != c.want {
+			"web": {"app": {State: c.state, Health: c.verdict}}}}
+		if got := PlanGroups(p, s, l, now).OwnsUnavailable; got != c.want {
 			t.Errorf("%s: in vain %v, want %v", name, got, c.want)
 		}
 	}
@@ -598,10 +598,10 @@ func TestWhatTheFormerProcessStartedEndsWithItsLease(t *testing.T) {
 		"the lease lasts":            {now.Add(time.Second), 0},
 		"no process had a lease yet": {time.Time{}, 0},
 	} {
-		l := Local{Node: "n1", Behind: true, Inherited: c.inherited, Resources: map[string]map[string]Resource{
+		l := Local{Node: "n1", Stale: true, InheritedLease: c.inherited, Resources: map[string]map[string]Resource{
 			"web": {"app": {State: cluster.StateOnline, Running: true}}}}
 		kills := 0
-		got := Node(p, s, l, now).Actions
+		got := PlanGroups(p, s, l, now).Actions
 		for _, a := range got {
 			if a.Kind == ActKill {
 				kills++

@@ -36,7 +36,7 @@ func TestADependencyThatIsNotKnownYetNeitherStopsNorStartsWhatNeedsIt(t *testing
 				"service": {State: c.service, Running: true}, "vip": {State: c.vip, Running: c.vip == cluster.StateOnline},
 			}}}
 		got := ActionKind("")
-		for _, a := range Node(p, s, l, now).Actions {
+		for _, a := range PlanGroups(p, s, l, now).Actions {
 			if a.Resource == "vip" {
 				got = a.Kind
 			}
@@ -61,7 +61,7 @@ func TestADependencyOutlivesWhatRunsAndIsNotKnownYet(t *testing.T) {
 			Resources: map[string]map[string]Resource{"web": {
 				"disk": {State: cluster.StateOnline, Running: true}, "service": {State: service, Running: true},
 			}}}
-		for _, a := range Node(p, s, l, now).Actions {
+		for _, a := range PlanGroups(p, s, l, now).Actions {
 			if a.Resource != "service" || a.Kind != ActStop {
 				t.Errorf("service %s: %s %s", service, a.Kind, a.Resource)
 			}
@@ -91,7 +91,7 @@ func TestADependencyWaitsForAllThatMayStillUseIt(t *testing.T) {
 	} {
 		l := Local{Node: "n1", Leased: map[string]time.Time{"web": now.Add(time.Second)},
 			Resources: map[string]map[string]Resource{"web": {"disk": online, "db": c.db, "app": c.app}}}
-		actions := Node(p, s, l, now).Actions
+		actions := PlanGroups(p, s, l, now).Actions
 		if slices.ContainsFunc(actions, func(a Action) bool { return a.Resource == "disk" }) != c.stops {
 			t.Errorf("%s: %+v", name, actions)
 		}
@@ -102,7 +102,7 @@ func TestADependencyWaitsForAllThatMayStillUseIt(t *testing.T) {
 	for _, db := range []Resource{offline, {State: cluster.StateInitializing, Running: true}} {
 		l := Local{Node: "n1", Leased: map[string]time.Time{"web": now.Add(time.Second)},
 			Resources: map[string]map[string]Resource{"web": {"disk": {State: cluster.StateFailed}, "db": db, "app": online}}}
-		if a := Node(p, s, l, now).Actions; len(a) == 0 || a[0].Resource != "disk" || a[0].Kind != ActStart {
+		if a := PlanGroups(p, s, l, now).Actions; len(a) == 0 || a[0].Resource != "disk" || a[0].Kind != ActStart {
 			t.Errorf("with a db that is %s the disk is not repaired: %+v", db.State, a)
 		}
 	}
@@ -132,7 +132,7 @@ func TestTheOwnerStopsWhatItsStatusNeverShowed(t *testing.T) {
 			Resources: map[string]map[string]Resource{"web": {"disk": {State: c.disk},
 				"app": {State: cluster.StateInitializing, Running: true, Detail: "status unknown"}}}}
 		got := ""
-		for _, a := range Node(p, s, l, now).Actions {
+		for _, a := range PlanGroups(p, s, l, now).Actions {
 			got += string(a.Kind) + " " + a.Resource
 		}
 		if got != c.want {
@@ -157,9 +157,9 @@ func TestAnExclusiveServiceThatIsNotKnownYetEndsWithTheLease(t *testing.T) {
 		"its lease has ended":              {func(l *Local) { l.Leased = map[string]time.Time{"web": now} }, 1},
 		"and it has another owner already": {func(*Local) {}, 1},
 		"the lease of the previous process holds": {func(l *Local) {
-			l.Tenures, l.Inherited = nil, now.Add(time.Second)
+			l.Tenures, l.InheritedLease = nil, now.Add(time.Second)
 		}, 0},
-		"that one has ended":                              {func(l *Local) { l.Tenures, l.Inherited = nil, now }, 1},
+		"that one has ended":                              {func(l *Local) { l.Tenures, l.InheritedLease = nil, now }, 1},
 		"it never had one to begin":                       {func(l *Local) { l.Tenures = nil }, 0},
 		"and it is being taken from the previous process": {func(l *Local) { l.Tenures = nil }, 1},
 		"and it is being taken from another node":         {func(l *Local) { l.Tenures = nil }, 0},
@@ -180,7 +180,7 @@ func TestAnExclusiveServiceThatIsNotKnownYetEndsWithTheLease(t *testing.T) {
 		l := Local{Node: "n1", Tenures: map[string]Tenure{"web": {Epoch: 6}}, Resources: map[string]map[string]Resource{
 			"web": {"service": {State: cluster.StateInitializing, Running: true}}}}
 		c.change(&l)
-		got := Node(p, s, l, now).Actions
+		got := PlanGroups(p, s, l, now).Actions
 		if len(got) != c.want || c.want == 1 && got[0].Kind != ActKill {
 			t.Errorf("%s: %+v", name, got)
 		}
@@ -197,8 +197,8 @@ func TestWhatNeedsAnAddressStaysWhileThatIsPutBack(t *testing.T) {
 		Groups: map[string]cluster.GroupState{"web": {Owner: "n1", Epoch: 1, Phase: cluster.PhaseOwned}}}
 	for away, want := range map[time.Duration]string{10 * time.Millisecond: "start vip",
 		time.Minute: "start vip, stop tomcat"} {
-		plan := Node(p, s, Local{Node: "n1", Leased: map[string]time.Time{"web": now.Add(time.Hour)},
-			Resources: map[string]map[string]Resource{"web": {"vip": {State: cluster.StateOffline, Held: now.Add(-away)},
+		plan := PlanGroups(p, s, Local{Node: "n1", Leased: map[string]time.Time{"web": now.Add(time.Hour)},
+			Resources: map[string]map[string]Resource{"web": {"vip": {State: cluster.StateOffline, LastHeld: now.Add(-away)},
 				"tomcat": {State: cluster.StateOnline, Running: true}}}}, now)
 		var got []string
 		for _, a := range plan.Actions {

@@ -13,11 +13,11 @@ import (
 // there.
 func (r *reporter) byHand(res cluster.ResourcePolicy, lr Resource) bool {
 	return r.gs.Needs(r.g, res) &&
-		(lr.ByHand && (r.mine || res.RunOn == cluster.RunOnEveryNode) || r.gs.ResourceOffline(res.Name, r.l.Node))
+		(lr.StoppedManually && (r.mine || res.RunOn == cluster.RunOnEveryNode) || r.gs.ResourceOffline(res.Name, r.l.Node))
 }
 
 // reporter says how one group stands on this node, after the actions were decided.
-type reporter struct{ *reconciler }
+type reporter struct{ *groupPlanner }
 
 // tell returns the report of the group, and releases the epoch once nothing of the group is left here.
 func (r *reporter) tell() cluster.GroupReport {
@@ -34,7 +34,7 @@ func (r *reporter) tell() cluster.GroupReport {
 			out.Proven[res.Name] = lr.Proven
 		}
 		//safeguard:promise-during-start 2 lines
-		if res.RunOn == cluster.RunOnOwner && (lr.Running || lr.Doing != "" ||
+		if res.RunOn == cluster.RunOnOwner && (lr.Running || lr.Action != "" ||
 			lr.State != cluster.StateOffline && lr.State != cluster.StateFailed) {
 			out.Holding = true
 		}
@@ -45,9 +45,9 @@ func (r *reporter) tell() cluster.GroupReport {
 			}
 		}
 		if out.ByHand == "" && r.byHand(res, lr) {
-			out.ByHand, out.Restart = res.Name, lr.Restart
+			out.ByHand, out.Restart = res.Name, lr.Restarting
 		}
-		out.Former = out.Former || lr.Former
+		out.Former = out.Former || lr.Outdated
 		if lr.Blocked != "" && lr.Running { // a resource that has ended since blocks nothing
 			out.Blocked = res.Name + ": " + lr.Blocked
 		}
@@ -58,9 +58,9 @@ func (r *reporter) tell() cluster.GroupReport {
 			described.Detail = lr.Unmanaged
 			out.Resources[res.Name] = described
 		}
-		if res.RunOn == cluster.RunOnOwner && res.RestartAction != cluster.RestartNone && lr.Unfit != "" &&
+		if res.RunOn == cluster.RunOnOwner && res.RestartAction != cluster.RestartNone && lr.Ineligible != "" &&
 			out.Unfit == "" {
-			out.Unfit, out.Taken = res.Name+": "+lr.Unfit, lr.Taken
+			out.Unfit, out.Taken = res.Name+": "+lr.Ineligible, lr.AddressConflict
 		}
 		out.Unheld = out.Unheld || r.unheld(res, lr)
 		if r.mine && r.wanted(res) {
@@ -90,25 +90,25 @@ func (r *reporter) isStandby() bool { return r.gs.Owner != r.l.Node && r.g.Possi
 
 // describe returns the report of one resource.
 func (r *reporter) describe(res cluster.ResourcePolicy, lr Resource) cluster.ResourceReport {
-	rr := cluster.ResourceReport{State: lr.State, Verdict: lr.Verdict, Detail: lr.Detail,
-		Wrong: lr.Wrong, Down: lr.Down, Since: lr.Wall, Next: r.next[res.Name], Restarts: r.lately(res, lr),
+	rr := cluster.ResourceReport{State: lr.State, Verdict: lr.Health, Detail: lr.Detail,
+		Wrong: lr.WrongResponse, Down: lr.Down, Since: lr.SinceWall, Next: r.next[res.Name], Restarts: r.lately(res, lr),
 		Spared: lr.State == cluster.StateFailed && r.wanted(res) && r.left(res.Name),
-		Left:   lr.State == cluster.StateFailed && (lr.Running || lr.Doing != "")}
+		Left:   lr.State == cluster.StateFailed && (lr.Running || lr.Action != "")}
 	if res.RunOn == cluster.RunOnEveryNode && r.wanted(res) &&
 		(lr.State == cluster.StateOffline || lr.State == cluster.StateInitializing) {
-		rr.Unfit = lr.Unfit
+		rr.Unfit = lr.Ineligible
 	}
 	return rr
 }
 
-// JustHeld is how long after its last use a floating address counts as free without a probe of the network.
-const JustHeld = time.Minute
+// RecentlyHeldPeriod is how long after its last use a floating address counts as free without a probe of the network.
+const RecentlyHeldPeriod = time.Minute
 
 // unheld reports whether this node owns the group but has not held the address lately, or another machine uses it
 // since. The next owner must then probe the network for it (RFC 5227).
 func (r *reporter) unheld(res cluster.ResourcePolicy, lr Resource) bool {
 	return res.Address && r.gs.Owner == r.l.Node && !r.gs.Resources[res.Name] &&
-		(lr.Taken || r.now.Sub(lr.Held) > JustHeld) &&
+		(lr.AddressConflict || r.now.Sub(lr.LastHeld) > RecentlyHeldPeriod) &&
 		lr.State != cluster.StateOnline && lr.State != cluster.StateInitializing && lr.State != cluster.StateUnknown
 }
 
@@ -150,7 +150,7 @@ func (r *reporter) trouble(out *cluster.GroupReport, res cluster.ResourcePolicy,
 	}
 	out.Trouble, out.Resource = kind, res.Name
 	// the detail adds where its log is, and its last words
-	if more, ok := strings.CutPrefix(lr.Detail, strings.TrimPrefix(why, lr.Verdict+": ")); ok && why != "" {
+	if more, ok := strings.CutPrefix(lr.Detail, strings.TrimPrefix(why, lr.Health+": ")); ok && why != "" {
 		why += more
 	}
 	out.Evidence = []string{fmt.Sprintf("%s on %s: %s", res.Name, r.l.Node, why)}
@@ -159,20 +159,20 @@ func (r *reporter) trouble(out *cluster.GroupReport, res cluster.ResourcePolicy,
 func (r *reporter) troubleOf(res cluster.ResourcePolicy, lr Resource) (cluster.Trouble, string) {
 	failed := lr.State == cluster.StateFailed
 	switch {
-	case lr.Unfit != "" && (failed || lr.State == cluster.StateOffline && lr.Doing == ""):
+	case lr.Ineligible != "" && (failed || lr.State == cluster.StateOffline && lr.Action == ""):
 		// A short loss of an interface is no reason to start a service on another node.
 		if until := lr.FailedAt.Add(res.RestartDelay); failed && until.After(r.now) {
 			r.wakeAt(until)
-			return cluster.TroubleFailing, lr.Unfit
+			return cluster.TroubleFailing, lr.Ineligible
 		}
-		return cluster.TroubleUnfit, lr.Unfit
+		return cluster.TroubleUnfit, lr.Ineligible
 	case failed && (r.spent(res, lr) || res.RunOn == cluster.RunOnEveryNode && lr.Blocked != ""):
 		// a resource that cannot be killed is not restarted either
 		return cluster.TroubleGivenUp, lr.Failure
 	case failed:
 		return cluster.TroubleFailing, lr.Failure
-	case lr.Unwell != "":
-		return cluster.TroubleUnwell, lr.Unwell
+	case lr.Unhealthy != "":
+		return cluster.TroubleUnwell, lr.Unhealthy
 	case res.RunOn == cluster.RunOnEveryNode && lr.State == cluster.StateOnlinePending:
 		// Another node may have it ready. Both nodes may also have started together and be ready soon.
 		until := lr.Since.Add(longStart)

@@ -34,10 +34,10 @@ func (m *Machine) begin(a Action) {
 	if m.doing == ActKill || m.doing == a.Kind || m.doing == ActStop && a.Kind == ActStart {
 		return
 	}
-	m.out.Begun, m.out.Cancel = true, len(m.calls) > 0
+	m.out.Accepted, m.out.Cancel = true, len(m.calls) > 0
 	m.action = action{doing: a.Kind, epoch: a.Epoch, leaseEnd: a.LeaseEnd, calls: m.calls, newest: m.newest}
 	if a.Step != "" {
-		m.escalate(a.Step, a.Why)
+		m.escalate(a.Step, a.Reason)
 	}
 	switch a.Kind {
 	case ActStart:
@@ -69,7 +69,7 @@ func (m *Machine) make(kind ActionKind) {
 	m.call, m.called, m.killing = m.newest, true, kind == ActKill
 	m.calls = append(m.calls, m.newest)
 	m.out.Call = Call{Number: m.newest, Kind: kind, Epoch: m.epoch, LeaseEnd: m.leaseEnd,
-		Overran: kind == ActKill && m.doing == ActStop}
+		AfterFailedStop: kind == ActKill && m.doing == ActStop}
 }
 
 // proceed takes the next step of the action, if it can be taken now.
@@ -90,13 +90,13 @@ func (m *Machine) proceed() {
 		m.again = false
 		m.make(ActKill)
 	default:
-		m.confirm = m.Question()
-		m.out.Question = m.confirm
+		m.confirm = m.NextQuery()
+		m.out.Query = m.confirm
 	}
 }
 
 // ended handles the end of a call.
-func (m *Machine) ended(e Ended) {
+func (m *Machine) ended(e CallReturned) {
 	m.calls = slices.DeleteFunc(m.calls, func(n uint64) bool { return n == e.Call })
 	if e.Call == m.call {
 		m.call, m.err = 0, e.Err
@@ -126,16 +126,16 @@ func (m *Machine) unproven(err error) {
 	if m.blocked == "" { // the attempts that follow are the same step
 		m.escalate(cluster.StepBlocked, err.Error())
 	}
-	m.blocked, m.pause, m.out.News = "cannot be proven stopped: "+err.Error(), m.now.Add(killRetry), true
+	m.blocked, m.pause, m.out.Reconcile = "cannot be proven stopped: "+err.Error(), m.now.Add(killRetry), true
 }
 
 // confirms reports whether an answer shows the result of the action: it was asked for after the last call.
-func (a *action) confirms(r Answered) bool {
-	return a.confirm != 0 && (r.Question == a.confirm || r.Question > a.confirm && r.Err == nil)
+func (a *action) confirms(r StatusReceived) bool {
+	return a.confirm != 0 && (r.Query == a.confirm || r.Query > a.confirm && r.Err == nil)
 }
 
 // finish ends the action.
-func (m *Machine) finish(a Answered) {
+func (m *Machine) finish(a StatusReceived) {
 	if m.isFreezingOrThawing() {
 		m.finishFreezeOrThaw(a)
 		return
@@ -143,7 +143,7 @@ func (m *Machine) finish(a Answered) {
 	kind, err := m.doing, m.err
 	m.action = action{newest: m.newest}
 	switch {
-	case a.Err == nil && a.Question > m.believed:
+	case a.Err == nil && a.Query > m.believed:
 		m.saw(a.Status)
 	case a.Err != nil && err == nil: // the driver has confirmed the goal, and no answer contradicts it
 		m.saw(resources.Status{Running: kind == ActStart})
@@ -152,7 +152,7 @@ func (m *Machine) finish(a Answered) {
 		//safeguard:failed-start-stopped
 		m.known = false
 	}
-	m.believed = max(m.believed, a.Question)
+	m.believed = max(m.believed, a.Query)
 	switch {
 	case kind == ActStart && err == nil:
 		m.expected, m.used = true, false
@@ -170,7 +170,7 @@ func (m *Machine) finish(a Answered) {
 		}
 		m.status.Failed, m.forgiven = false, true
 	}
-	m.out.News, m.out.Ended, m.out.Err = true, kind, err
+	m.out.Reconcile, m.out.Finished, m.out.Err = true, kind, err
 	m.judge()
 }
 

@@ -31,7 +31,7 @@ type blindness struct {
 }
 
 // watched reports whether a failure of the resource would matter: it runs, or may do so for the clients of this node.
-func watched(m *Machine) bool { return m.Running() || !m.known && m.leased }
+func watched(m *Machine) bool { return m.IsRunning() || !m.known && m.leased }
 
 // note takes a result, and returns the step for the history once in a series. In a maintenance nobody would be woken,
 // so that waits for its end.

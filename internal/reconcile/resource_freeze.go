@@ -50,12 +50,12 @@ func (m *Machine) noteFreeze(st resources.Status) {
 // killInstead replaces a freeze or a thaw that has failed with a kill.
 func (m *Machine) killInstead(err error) {
 	m.begin(Action{Kind: ActKill, Epoch: m.epoch, Step: cluster.StepNotFrozen,
-		Why: fmt.Sprintf("failed to %s it: %v", m.doing, err)})
-	m.out.News = true
+		Reason: fmt.Sprintf("failed to %s it: %v", m.doing, err)})
+	m.out.Reconcile = true
 }
 
 // finishFreezeOrThaw ends such an action with the status that was read after its call.
-func (m *Machine) finishFreezeOrThaw(a Answered) {
+func (m *Machine) finishFreezeOrThaw(a StatusReceived) {
 	kind, err := m.doing, m.err
 	if kind == ActFreeze && a.Err != nil && !m.status.Freeze.Active() {
 		m.killInstead(a.Err) // only the status shows under which lease the service was frozen first
@@ -63,7 +63,7 @@ func (m *Machine) finishFreezeOrThaw(a Answered) {
 	}
 	m.action = action{newest: m.newest}
 	switch st := m.status; {
-	case a.Question <= m.believed:
+	case a.Query <= m.believed:
 	case a.Err == nil:
 		m.saw(a.Status)
 	case errors.Is(err, resources.ErrNoLease): // nothing was thawed
@@ -74,8 +74,8 @@ func (m *Machine) finishFreezeOrThaw(a Answered) {
 		st.Freeze.Confirmed = true
 		m.saw(st)
 	}
-	m.believed = max(m.believed, a.Question)
-	m.out.News, m.out.Ended, m.out.Err = true, kind, err
+	m.believed = max(m.believed, a.Query)
+	m.out.Reconcile, m.out.Finished, m.out.Err = true, kind, err
 	m.judge()
 }
 

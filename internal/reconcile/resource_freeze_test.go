@@ -11,10 +11,10 @@ import (
 )
 
 func runningMachine(now time.Time) *Machine {
-	m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 1, Rise: 2}}, Hung: 30 * time.Second,
+	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 1, Rise: 2}}, HungTimeout: 30 * time.Second,
 		ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: 3 * time.Minute}})
-	m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, now, true)
-	m.Step(ProbedOfResource{health.Result{Probe: "web", Outcome: health.Pass, At: now}}, now, true)
+	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, now, true)
+	m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Pass, At: now}}, now, true)
 	return m
 }
 
@@ -25,8 +25,8 @@ func frozenStatus(since time.Time) resources.Status {
 func TestAFailedFreezeBecomesAKill(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	m := runningMachine(now)
-	out := m.Step(Asked{Action{Kind: ActFreeze, LeaseEnd: now}}, now, false)
-	out = m.Step(Ended{Call: out.Call.Number, Err: errors.ErrUnsupported}, now, false)
+	out := m.Step(ActionRequested{Action{Kind: ActFreeze, LeaseEnd: now}}, now, false)
+	out = m.Step(CallReturned{Call: out.Call.Number, Err: errors.ErrUnsupported}, now, false)
 	if out.Call.Kind != ActKill {
 		t.Errorf("the next call is %+v", out.Call)
 	}
@@ -36,28 +36,28 @@ func TestProbesAndTheirTimeoutsAreSuspendedWhileFrozen(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	m, frozen := runningMachine(now), frozenStatus(now)
 	// The supervisor froze the service, and a probe noticed that before the agent did.
-	m.Step(ProbedOfResource{health.Result{Probe: "web", Outcome: health.Timeout, At: now}}, now, false)
+	m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Timeout, At: now}}, now, false)
 	for range 10 {
 		now = now.Add(5 * time.Second)
-		m.Step(Answered{Question: m.Question(), Status: frozen}, now, false)
+		m.Step(StatusReceived{Query: m.NextQuery(), Status: frozen}, now, false)
 	}
-	if lr := m.Local(now); lr.State != cluster.StateFrozen || m.Running() {
-		t.Fatalf("state %s (%s), probed: %t", lr.State, lr.Detail, m.Running())
+	if lr := m.Snapshot(now); lr.State != cluster.StateFrozen || m.IsRunning() {
+		t.Fatalf("state %s (%s), probed: %t", lr.State, lr.Detail, m.IsRunning())
 	}
-	out := m.Step(Asked{Action{Kind: ActThaw, LeaseEnd: now.Add(time.Second)}}, now, true)
-	out = m.Step(Ended{Call: out.Call.Number}, now, true)
-	m.Step(Answered{Question: out.Question, Status: resources.Status{Running: true}}, now, true)
-	if lr := m.Local(now); lr.State != cluster.StateOnline || lr.Unwell != "" || !m.Running() {
-		t.Errorf("after the thaw: state %s (%s), probed: %t", lr.State, lr.Detail, m.Running())
+	out := m.Step(ActionRequested{Action{Kind: ActThaw, LeaseEnd: now.Add(time.Second)}}, now, true)
+	out = m.Step(CallReturned{Call: out.Call.Number}, now, true)
+	m.Step(StatusReceived{Query: out.Query, Status: resources.Status{Running: true}}, now, true)
+	if lr := m.Snapshot(now); lr.State != cluster.StateOnline || lr.Unhealthy != "" || !m.IsRunning() {
+		t.Errorf("after the thaw: state %s (%s), probed: %t", lr.State, lr.Detail, m.IsRunning())
 	}
 }
 
 func TestAKillByTheSupervisorWhileFrozenIsNoFailure(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	m := runningMachine(now)
-	m.Step(Answered{Question: m.Question(), Status: frozenStatus(now)}, now, false)
-	m.Step(Answered{Question: m.Question(), Status: resources.Status{Failed: true}}, now, false)
-	if lr := m.Local(now); lr.State != cluster.StateOffline {
+	m.Step(StatusReceived{Query: m.NextQuery(), Status: frozenStatus(now)}, now, false)
+	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Failed: true}}, now, false)
+	if lr := m.Snapshot(now); lr.State != cluster.StateOffline {
 		t.Errorf("state %s (%s)", lr.State, lr.Detail)
 	}
 }

@@ -12,14 +12,14 @@ import (
 	"hacluster/resources"
 )
 
-// Config is what decisions about a resource depend on.
-type Config struct {
+// MachineConfig is what decisions about a resource depend on.
+type MachineConfig struct {
 	cluster.ResourcePolicy
-	Probes []health.Spec
-	Hung   time.Duration // hung_timeout
-	Resume string        // how an administrator takes it back after a stop by hand
-	Log    string        // where an administrator of this node reads what it has written; empty: nowhere
-	Before Outage        // of the previous Machine, to be continued
+	Probes      []health.Spec
+	HungTimeout time.Duration // hung_timeout
+	ResumeHint  string        // how an administrator takes it back after a stop by hand
+	LogHint     string        // where an administrator of this node reads what it has written; empty: nowhere
+	Outage      Outage        // of the previous Machine, to be continued
 	// Needed reports that it has served the clients of this node, and no decision has ended that. Step changes it, and the
 	// next agent is to begin with it.
 	Needed bool
@@ -29,7 +29,7 @@ type Config struct {
 // takes an event and returns what is to be done. Not safe for concurrent use. Instants are the node's own boot-time
 // clock.
 type Machine struct {
-	Config
+	MachineConfig
 	moment
 	action
 	sight
@@ -96,83 +96,83 @@ type hand struct {
 type Event interface{ event() }
 
 type (
-	// Asked is an action that reconcile.Node wants. It is ignored if the same or a stronger one is in progress.
-	Asked struct{ Action Action }
-	// Ended is the end of a call of the driver, also of a cancelled one. Every call must end.
-	Ended struct {
+	// ActionRequested is an action that reconcile.Node wants. It is ignored if the same or a stronger one is in progress.
+	ActionRequested struct{ Action Action }
+	// CallReturned is the end of a call of the driver, also of a cancelled one. Every call must end.
+	CallReturned struct {
 		Call uint64
 		Err  error // nil: the operating system has confirmed the goal
 	}
-	// Answered is the answer of the operating system to a question.
-	Answered struct {
-		Question uint64
-		Status   resources.Status
-		Err      error // why there is none
+	// StatusReceived is the answer of the operating system to a question.
+	StatusReceived struct {
+		Query  uint64
+		Status resources.Status
+		Err    error // why there is none
 	}
-	// Changed is an event of the operating system: something may have changed.
-	Changed struct{}
-	// ProbedOfResource is the result of a probe.
-	ProbedOfResource struct{ Result health.Result }
+	// StatusChanged is an event of the operating system: something may have changed.
+	StatusChanged struct{}
+	// ProbeCompleted is the result of a probe.
+	ProbeCompleted struct{ Result health.Result }
 	// ClusterView is the cluster's part of what is known about the resource.
 	ClusterView struct {
-		Anew     bool     // a new round of the group's restarts has begun
-		Away     bool     // its group is on another node, or on none
-		Unwanted bool     // the group is known to be away, or the resource is ordered offline
-		Overcome bool     // what made it fail is gone, as its driver reports
-		Orders   uint64   // number of orders to bring it online
-		Rescued  bool     // its group has come here without a plan
-		Proven   []string // marks of the probes that have passed on some node
-		Staged   cluster.Staged
-		Dark     bool // the group has not been served since there was no majority: that will have an event
-		Spared   bool // a maintenance covers it
+		NewRound       bool     // a new round of the group's restarts has begun
+		NotOwner       bool     // its group is on another node, or on none
+		Unwanted       bool     // the group is known to be away, or the resource is ordered offline
+		CauseResolved  bool     // what made it fail is gone, as its driver reports
+		OnlineRequests uint64   // number of orders to bring it online
+		FailedOver     bool     // its group has come here without a plan
+		Proven         []string // marks of the probes that have passed on some node
+		TestFailure    cluster.Staged
+		QuorumOutage   bool // the group has not been served since there was no majority: that will have an event
+		InMaintenance  bool // a maintenance covers it
 	}
-	// Owned reports that this process holds a lease for a new epoch of the group: it serves the clients from now on.
-	Owned struct{}
-	// LastWords is what the resource wrote before it failed.
-	LastWords struct{ Words string }
+	// TenureStarted reports that this process holds a lease for a new epoch of the group: it serves the clients from now on.
+	TenureStarted struct{}
+	// LogCollected is what the resource wrote before it failed.
+	LogCollected struct{ Lines string }
 	// Tick reports that the time of Effects.Wake has come.
 	Tick struct{}
 )
 
-func (Asked) event()            {}
-func (Ended) event()            {}
-func (Answered) event()         {}
-func (Changed) event()          {}
-func (ProbedOfResource) event() {}
-func (ClusterView) event()      {}
-func (Owned) event()            {}
-func (LastWords) event()        {}
-func (Tick) event()             {}
+func (ActionRequested) event() {}
+func (CallReturned) event()    {}
+func (StatusReceived) event()  {}
+func (StatusChanged) event()   {}
+func (ProbeCompleted) event()  {}
+func (ClusterView) event()     {}
+func (TenureStarted) event()   {}
+func (LogCollected) event()    {}
+func (Tick) event()            {}
 
 // Effects is what is to be done now, in this order.
 type Effects struct {
-	Cancel   bool      // the calls in progress
-	Call     Call      // to be made; Number 0: none
-	Question uint64    // to be asked at once, whatever other question is in progress; 0: none
-	Wake     time.Time // of the next Tick; zero: none is needed
+	Cancel bool      // the calls in progress
+	Call   Call      // to be made; Number 0: none
+	Query  uint64    // to be asked at once, whatever other question is in progress; 0: none
+	Wake   time.Time // of the next Tick; zero: none is needed
 
-	Begun   bool           // the action that was asked for has begun
-	News    bool           // the next round of the act loop is due: an action has ended, or is blocked
-	Ended   ActionKind     // the action that has ended; empty: none
-	Err     error          // of that action
-	Failure string         // why the resource has just failed; empty: it has not
-	Up      time.Time      // Outage.Up, for the next agent; zero: it has not changed
-	Steps   []cluster.Step // for the cluster's history, without names and time
+	Accepted   bool           // the action that was asked for has begun
+	Reconcile  bool           // the next round of the act loop is due: an action has ended, or is blocked
+	Finished   ActionKind     // the action that has ended; empty: none
+	Err        error          // of that action
+	Failure    string         // why the resource has just failed; empty: it has not
+	ReadyStart time.Time      // Outage.Up, for the next agent; zero: it has not changed
+	Steps      []cluster.Step // for the cluster's history, without names and time
 }
 
 // Call is a call of the driver.
 type Call struct {
-	Number  uint64
-	Kind    ActionKind
-	Epoch   uint64
-	Overran bool // a kill after a stop that did not succeed: a script has only the stop budget left
+	Number          uint64
+	Kind            ActionKind
+	Epoch           uint64
+	AfterFailedStop bool // a kill after a stop that did not succeed: a script has only the stop budget left
 
 	LeaseEnd time.Time // as in reconcile.Action
 }
 
-// New returns the Machine of a resource about which nothing is known yet.
-func New(c Config) *Machine {
-	m := &Machine{Config: c, outage: c.Before, Blind: Blind{}}
+// NewMachine returns the Machine of a resource about which nothing is known yet.
+func NewMachine(c MachineConfig) *Machine {
+	m := &Machine{MachineConfig: c, outage: c.Outage, Blind: Blind{}}
 	m.fold, m.marks = health.NewTracker(c.Probes, c.PendingTimeout), make(map[string]string, len(c.Probes))
 	for _, p := range c.Probes {
 		m.marks[p.Name] = p.Fingerprint()
@@ -184,15 +184,15 @@ func New(c Config) *Machine {
 func (m *Machine) Step(e Event, now time.Time, leased bool) Effects {
 	m.moment = moment{now: now, leased: leased}
 	switch e := e.(type) {
-	case Asked:
+	case ActionRequested:
 		m.begin(e.Action)
-	case Ended:
+	case CallReturned:
 		m.ended(e)
-	case Answered:
+	case StatusReceived:
 		m.answered(e)
-	case Changed:
+	case StatusChanged:
 		m.suspect(now)
-	case ProbedOfResource:
+	case ProbeCompleted:
 		if m.isFrozen() {
 			break
 		}
@@ -202,11 +202,11 @@ func (m *Machine) Step(e Event, now time.Time, leased bool) Effects {
 		m.judge()
 	case ClusterView:
 		m.follow(e)
-	case Owned:
+	case TenureStarted:
 		m.outage.owned = now
 		m.outage.retell()
-	case LastWords:
-		if m.words = e.Words; m.words != "" {
+	case LogCollected:
+		if m.words = e.Lines; m.words != "" {
 			m.out.Steps = append(m.out.Steps, cluster.Step{Kind: cluster.StepWords, Why: m.words})
 		}
 	case Tick:
@@ -218,14 +218,14 @@ func (m *Machine) Step(e Event, now time.Time, leased bool) Effects {
 	return m.out
 }
 
-// Question numbers a question to the operating system that begins now. A late answer may be outdated.
-func (m *Machine) Question() uint64 {
+// NextQuery numbers a question to the operating system that begins now. A late answer may be outdated.
+func (m *Machine) NextQuery() uint64 {
 	m.asked++
 	return m.asked
 }
 
 // answered evaluates an answer.
-func (m *Machine) answered(a Answered) {
+func (m *Machine) answered(a StatusReceived) {
 	if m.confirms(a) {
 		m.finish(a)
 		return
@@ -244,8 +244,8 @@ func (m *Machine) answered(a Answered) {
 				Detail: a.Err.Error()}, m.now, !m.outage.spared.IsZero())...)
 		}
 	//safeguard:old-status-believed 2 lines
-	case a.Question > m.believed:
-		m.believed = a.Question
+	case a.Query > m.believed:
+		m.believed = a.Query
 		m.saw(a.Status)
 		m.trouble = ""
 		delete(m.Blind, statusProbe)
@@ -256,44 +256,44 @@ func (m *Machine) answered(a Answered) {
 // follow applies the cluster's part of what is known.
 func (m *Machine) follow(t ClusterView) {
 	switch o := &m.outage; {
-	case t.Spared:
+	case t.InMaintenance:
 		o.spared = m.now
 	case !o.spared.IsZero() && m.now.Sub(o.spared) >= lasting:
 		o.spared = time.Time{}
 		o.retell()
 	}
-	if m.outage.dark && !t.Dark { // its event has said that all is served
+	if m.outage.dark && !t.QuorumOutage { // its event has said that all is served
 		m.outage.retell()
 	}
-	m.outage.dark = t.Dark
+	m.outage.dark = t.QuorumOutage
 	m.Needed = m.Needed && !t.Unwanted
-	if m.ordered(t.Staged, m.orders == nil) && m.Settled() && m.status.Running && m.failure == "" {
-		m.fail(t.Staged.Why)
+	if m.ordered(t.TestFailure, m.orders == nil) && m.IsSettled() && m.status.Running && m.failure == "" {
+		m.fail(t.TestFailure.Why)
 		m.test = true
 		m.account()
 	}
 	//safeguard:standby-outage-inherited
-	if t.Away { // the next lease may be there before the event Owned
+	if t.NotOwner { // the next lease may be there before the event Owned
 		m.outage.owned = m.now
 	}
-	idle := t.Away && m.RunOn != cluster.RunOnEveryNode // a failure here no longer counts
-	if t.Anew || idle {
-		m.forget(t.Anew)
+	idle := t.NotOwner && m.RunOn != cluster.RunOnEveryNode // a failure here no longer counts
+	if t.NewRound || idle {
+		m.forget(t.NewRound)
 	}
 	if idle {
 		m.outage.end()
 		m.account() // the group may be back before the next answer
 	}
 	// Orders from before this process's first check are older than what it finds.
-	if m.orders != nil && *m.orders != t.Orders {
+	if m.orders != nil && *m.orders != t.OnlineRequests {
 		m.heeded = true
 	}
-	m.orders, m.rescued = &t.Orders, t.Rescued
+	m.orders, m.rescued = &t.OnlineRequests, t.FailedOver
 	m.trust(t.Proven)
-	if t.Overcome && m.Settled() { // it starts again without a penalty
+	if t.CauseResolved && m.IsSettled() { // it starts again without a penalty
 		m.failure, m.restarts, m.status.Failed = "", nil, false
 	}
-	if !m.GraceEnds().IsZero() {
+	if !m.NextHealthChange().IsZero() {
 		m.judge()
 	}
 	m.recordOpenOutage() // nothing else happens to a service that is stopped

@@ -30,17 +30,17 @@ func TestOnlyWhatIsDeadOrSilentForLongHasFailed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			now := time.Unix(1_000_000, 0)
 			probes := []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 2}}
-			m := New(Config{Probes: probes, Hung: hung})
-			m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, now, true)
+			m := NewMachine(MachineConfig{Probes: probes, HungTimeout: hung})
+			m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, now, true)
 			for end := now.Add(c.lasts); !now.After(end); now = now.Add(time.Second) {
-				m.Step(ProbedOfResource{health.Result{Probe: "web", Outcome: c.outcome, At: now}}, now, true)
+				m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: c.outcome, At: now}}, now, true)
 			}
-			lr := m.Local(now)
+			lr := m.Snapshot(now)
 			if !strings.HasPrefix(lr.Failure, c.failed) || c.failed == "" && lr.Failure != "" {
 				t.Errorf("failure %q, want %q", lr.Failure, c.failed)
 			}
-			if !strings.HasPrefix(lr.Unwell, c.unwell) || c.unwell == "" && lr.Unwell != "" {
-				t.Errorf("unwell %q, want %q", lr.Unwell, c.unwell)
+			if !strings.HasPrefix(lr.Unhealthy, c.unwell) || c.unwell == "" && lr.Unhealthy != "" {
+				t.Errorf("unwell %q, want %q", lr.Unhealthy, c.unwell)
 			}
 			if c.failed == "" && (lr.State != cluster.StateOnline || lr.Ready != (c.unwell == "")) {
 				t.Errorf("state %s, ready %v", lr.State, lr.Ready)
@@ -52,14 +52,14 @@ func TestOnlyWhatIsDeadOrSilentForLongHasFailed(t *testing.T) {
 // A new agent finds a standby that has answered 404 for an hour. A drain waits for it, and must go on waiting.
 func TestWhatHasNeverPassedForThisAgentIsNotReady(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
-	m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 2}}})
-	m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, now, false)
+	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 2}}})
+	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, now, false)
 	for i, c := range []struct {
 		outcome health.Outcome
 		ready   bool
 	}{{health.Wrong, false}, {health.Wrong, false}, {health.Pass, true}, {health.Wrong, true}} {
-		m.Step(ProbedOfResource{health.Result{Probe: "web", Outcome: c.outcome, At: now}}, now, false)
-		if lr := m.Local(now); lr.Ready != c.ready {
+		m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: c.outcome, At: now}}, now, false)
+		if lr := m.Snapshot(now); lr.Ready != c.ready {
 			t.Errorf("after check %d: ready %t, %s", i+1, lr.Ready, lr.Detail)
 		}
 	}
@@ -68,20 +68,20 @@ func TestWhatHasNeverPassedForThisAgentIsNotReady(t *testing.T) {
 // The start has ended without a probe that could not be asked. If it began again, the address would be taken away.
 func TestAStartThatHasEndedDoesNotBeginAgain(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
-	m := New(Config{Probes: []health.Spec{{Name: "own", Kind: health.KindScript, Fall: 3, Rise: 2}},
+	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "own", Kind: health.KindScript, Fall: 3, Rise: 2}},
 		ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: 3 * time.Minute}})
-	m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, now, true)
+	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, now, true)
 	m.fold = m.fold.WithStart(now) // as after a start of its own
-	if lr := m.Local(now); lr.State != cluster.StateOnlinePending {
+	if lr := m.Snapshot(now); lr.State != cluster.StateOnlinePending {
 		t.Fatalf("at its start it is %s", lr.State)
 	}
 	now = now.Add(time.Minute)
-	m.Step(ProbedOfResource{health.Result{Probe: "own", Outcome: health.Skip, Broken: true, At: now}}, now, true)
-	if lr := m.Local(now); lr.State != cluster.StateOnline {
+	m.Step(ProbeCompleted{health.Result{Probe: "own", Outcome: health.Skip, Broken: true, At: now}}, now, true)
+	if lr := m.Snapshot(now); lr.State != cluster.StateOnline {
 		t.Fatalf("without its script it is %s", lr.State)
 	}
-	m.Step(ProbedOfResource{health.Result{Probe: "own", Outcome: health.Fail, At: now}}, now, true)
-	if lr := m.Local(now); lr.State != cluster.StateUnknown || lr.Failure != "" {
+	m.Step(ProbeCompleted{health.Result{Probe: "own", Outcome: health.Fail, At: now}}, now, true)
+	if lr := m.Snapshot(now); lr.State != cluster.StateUnknown || lr.Failure != "" {
 		t.Errorf("after one failed check it is %s: %s", lr.State, lr.Detail)
 	}
 }
@@ -92,13 +92,13 @@ func TestABlockedServiceIsRestartedInTheEnd(t *testing.T) {
 	const hung = 30 * time.Second
 	for name, leased := range map[string]bool{"a standby": false, "the owner": true} {
 		now := time.Unix(1_000_000, 0)
-		m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 2}}, Hung: hung,
+		m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 2}}, HungTimeout: hung,
 			ResourcePolicy: cluster.ResourcePolicy{RunOn: cluster.RunOnEveryNode}})
-		m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, now, leased)
+		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, now, leased)
 		begun := now
-		for ; m.Local(now).Failure == "" && now.Sub(begun) < time.Hour; now = now.Add(time.Second) {
-			m.Step(ProbedOfResource{health.Result{Probe: "web", Outcome: health.Timeout, At: now, Latency: time.Second}}, now, leased)
-			m.Step(ProbedOfResource{health.Result{Probe: "web", Outcome: health.Late, At: now, Latency: time.Millisecond}}, now, leased)
+		for ; m.Snapshot(now).Failure == "" && now.Sub(begun) < time.Hour; now = now.Add(time.Second) {
+			m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Timeout, At: now, Latency: time.Second}}, now, leased)
+			m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Late, At: now, Latency: time.Millisecond}}, now, leased)
 		}
 		if took := now.Sub(begun); took != 5*time.Minute {
 			t.Errorf("%s: after %v", name, took)
@@ -121,7 +121,7 @@ func TestVerdictsHaveOneWord(t *testing.T) {
 func TestALongOutageIsToldHoweverSoon(t *testing.T) {
 	now := time.Now()
 	for lasted, told := range map[time.Duration]int{notable - time.Second: 0, notable: 1} {
-		m := New(Config{})
+		m := NewMachine(MachineConfig{})
 		m.outage = Outage{since: now.Add(-lasted), told: now.Add(-time.Minute)}
 		m.moment = moment{now: now, leased: true}
 		m.serves(now)
@@ -142,7 +142,7 @@ func TestAnOutageCountsFromWhenTheNodeHasTheGroup(t *testing.T) {
 			"it had failed before this node had a lease for the group: gone"},
 		"it had the group": {time.Hour, 31 * time.Second, "gone"},
 	} {
-		m := New(Config{})
+		m := NewMachine(MachineConfig{})
 		m.outage = Outage{since: now.Add(-31 * time.Second), failed: true, why: "gone"}
 		m.outage.owned = now.Add(-c.owned)
 		m.moment = moment{now: now, leased: true}
@@ -161,9 +161,9 @@ func TestAnOutageOutlivesAChangeOfProbes(t *testing.T) {
 		failed bool
 		told   int
 	}{"it was taken for failed": {true, 1}, "only the probes spoke": {false, 0}} {
-		old := New(Config{Before: Outage{since: now.Add(-time.Minute), why: "dead: refused", failed: c.failed}})
-		next := New(Config{Before: old.Unended(now, false)})
-		out := next.Step(Answered{Question: next.Question(), Status: resources.Status{Running: true}}, now, true)
+		old := NewMachine(MachineConfig{Outage: Outage{since: now.Add(-time.Minute), why: "dead: refused", failed: c.failed}})
+		next := NewMachine(MachineConfig{Outage: old.OutageForSuccessor(now, false)})
+		out := next.Step(StatusReceived{Query: next.NextQuery(), Status: resources.Status{Running: true}}, now, true)
 		if len(out.Steps) != c.told {
 			t.Errorf("%s: %d outages are told, want %d: %+v", name, len(out.Steps), c.told, out.Steps)
 		}
@@ -173,14 +173,14 @@ func TestAnOutageOutlivesAChangeOfProbes(t *testing.T) {
 // A service without probes counts as served only after a while. Who stops it sooner begins no outage in the past.
 func TestTwoRestartsAreNotOneOutage(t *testing.T) {
 	now := time.Unix(1000, 0)
-	m := New(Config{Before: Outage{since: now.Add(-9 * time.Second), why: "it was started anew with other settings"}})
+	m := NewMachine(MachineConfig{Outage: Outage{since: now.Add(-9 * time.Second), why: "it was started anew with other settings"}})
 	runs := resources.Status{Running: true, Since: now.Add(-7 * time.Second)}
-	m.Step(Answered{Question: m.Question(), Status: runs}, now, true)
-	if o := m.Unended(now, true); !o.since.Equal(now) {
+	m.Step(StatusReceived{Query: m.NextQuery(), Status: runs}, now, true)
+	if o := m.OutageForSuccessor(now, true); !o.since.Equal(now) {
 		t.Errorf("the next outage has begun %v before the stop", now.Sub(o.since))
 	}
-	m.Step(Asked{Action: Action{Kind: ActStop}}, now, true)
-	if out := m.Step(Answered{Question: m.Question()}, now, true); len(out.Steps) > 0 {
+	m.Step(ActionRequested{Action: Action{Kind: ActStop}}, now, true)
+	if out := m.Step(StatusReceived{Query: m.NextQuery()}, now, true); len(out.Steps) > 0 {
 		t.Errorf("its stop is told as %+v", out.Steps)
 	}
 }
@@ -189,39 +189,39 @@ func TestTwoRestartsAreNotOneOutage(t *testing.T) {
 func TestANewProbeIsNoNewStart(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	begun := now.Add(-time.Minute)
-	probed := func(c Config, o health.Outcome) *Machine {
+	probed := func(c MachineConfig, o health.Outcome) *Machine {
 		c.Probes, c.PendingTimeout = []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}, 3*time.Minute
-		m := New(c)
+		m := NewMachine(c)
 		begun = begun.Add(time.Microsecond) // as another driver finds it
-		m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true, Since: begun}}, now, true)
+		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true, Since: begun}}, now, true)
 		for range 3 {
 			now = now.Add(time.Second)
-			m.Step(ProbedOfResource{health.Result{Probe: "web", Outcome: o, At: now}}, now, true)
+			m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: o, At: now}}, now, true)
 		}
 		return m
 	}
 	for outcome, want := range map[health.Outcome]cluster.ResourceState{
 		health.Pass: cluster.StateOnline, health.Fail: cluster.StateUnknown} {
-		old := probed(Config{}, outcome)
-		next := probed(Config{Before: old.Unended(now, false)}, health.Wrong)
-		if lr := next.Local(now); lr.State != want || lr.Unwell == "" {
-			t.Errorf("%s before: %s, unwell %q, want %s", outcome, lr.State, lr.Unwell, want)
+		old := probed(MachineConfig{}, outcome)
+		next := probed(MachineConfig{Outage: old.OutageForSuccessor(now, false)}, health.Wrong)
+		if lr := next.Snapshot(now); lr.State != want || lr.Unhealthy == "" {
+			t.Errorf("%s before: %s, unwell %q, want %s", outcome, lr.State, lr.Unhealthy, want)
 		}
 	}
 }
 
 // A start by hand may take as long as one by the cluster, which counts from its last sign of life.
 func TestAStartByHandThatGoesOnIsNotKilled(t *testing.T) {
-	begun, m := time.Unix(1_000_000, 0), New(Config{ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
+	begun, m := time.Unix(1_000_000, 0), NewMachine(MachineConfig{ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
 	for _, c := range []struct {
 		at, progress time.Duration
 		want         cluster.ResourceState
 	}{{0, 0, cluster.StateOnlinePending}, {50, 45, cluster.StateOnlinePending},
 		{100, 45, cluster.StateOnlinePending}, {106, 45, cluster.StateFailed}} {
 		now := begun.Add(c.at * time.Second)
-		m.Step(Answered{Question: m.Question(), Status: resources.Status{Pending: true, PID: 7,
+		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Pending: true, PID: 7,
 			Progress: begun.Add(c.progress * time.Second)}}, now, true)
-		if got := m.Local(now).State; got != c.want {
+		if got := m.Snapshot(now).State; got != c.want {
 			t.Errorf("after %ds: %s, want %s", c.at, got, c.want)
 		}
 	}
@@ -230,20 +230,20 @@ func TestAStartByHandThatGoesOnIsNotKilled(t *testing.T) {
 // Its port was closed when the JVM began. That says nothing when its applications are deployed, minutes later.
 func TestALongStartByHandIsNotKilledAtItsEnd(t *testing.T) {
 	begun := time.Unix(1_000_000, 0)
-	m := New(Config{ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}, Hung: 10 * time.Second,
+	m := NewMachine(MachineConfig{ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}, HungTimeout: 10 * time.Second,
 		Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 2}}})
-	m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true, Since: begun}}, begun, true)
+	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true, Since: begun}}, begun, true)
 	for range 3 {
-		m.Step(ProbedOfResource{health.Result{Probe: "web", Outcome: health.Fail, At: begun}}, begun, true)
+		m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Fail, At: begun}}, begun, true)
 	}
 	now := begun
 	for range 4 {
 		now = now.Add(30 * time.Second)
-		m.Step(Answered{Question: m.Question(), Status: resources.Status{Pending: true, Since: begun, Progress: now}}, now,
+		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Pending: true, Since: begun, Progress: now}}, now,
 			true)
 	}
-	m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true, Since: begun}}, now, true)
-	if got := m.Local(now); got.State == cluster.StateFailed {
+	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true, Since: begun}}, now, true)
+	if got := m.Snapshot(now); got.State == cluster.StateFailed {
 		t.Errorf("%+v", got)
 	}
 }
@@ -251,8 +251,8 @@ func TestALongStartByHandIsNotKilledAtItsEnd(t *testing.T) {
 // What hung while nobody was to restart it, as in maintenance, and answers again, is not killed afterwards.
 func TestAHungServiceThatRecoversHasNotFailed(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
-	m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 2}}, Hung: 10 * time.Second})
-	m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, now, true)
+	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 2}}, HungTimeout: 10 * time.Second})
+	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, now, true)
 	for _, c := range []struct {
 		outcome health.Outcome
 		times   int
@@ -261,9 +261,9 @@ func TestAHungServiceThatRecoversHasNotFailed(t *testing.T) {
 		{health.Pass, 2, cluster.StateOnline}} {
 		for range c.times {
 			now = now.Add(time.Second)
-			m.Step(ProbedOfResource{health.Result{Probe: "web", Outcome: c.outcome, At: now}}, now, true)
+			m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: c.outcome, At: now}}, now, true)
 		}
-		if got := m.Local(now).State; got != c.want {
+		if got := m.Snapshot(now).State; got != c.want {
 			t.Fatalf("after %d times %s it is %s, want %s", c.times, c.outcome, got, c.want)
 		}
 	}
@@ -271,10 +271,10 @@ func TestAHungServiceThatRecoversHasNotFailed(t *testing.T) {
 
 // What failed while nobody was to restart it, as in maintenance, and was started by an administrator, has not failed.
 func TestAStartByHandEndsTheFailure(t *testing.T) {
-	begun, m := time.Unix(1_000_000, 0), New(Config{})
+	begun, m := time.Unix(1_000_000, 0), NewMachine(MachineConfig{})
 	see := func(after time.Duration, st resources.Status) cluster.ResourceState {
-		m.Step(Answered{Question: m.Question(), Status: st}, begun.Add(after), true)
-		return m.Local(begun.Add(after)).State
+		m.Step(StatusReceived{Query: m.NextQuery(), Status: st}, begun.Add(after), true)
+		return m.Snapshot(begun.Add(after)).State
 	}
 	see(time.Minute, resources.Status{Running: true, Since: begun})
 	if got := see(2*time.Minute, resources.Status{Failed: true}); got != cluster.StateFailed {
@@ -289,9 +289,9 @@ func TestAStartByHandEndsTheFailure(t *testing.T) {
 // Clients do not care who stopped the service (E1).
 func TestAStopByHandIsAnOutage(t *testing.T) {
 	now := time.Unix(1000, 0)
-	m := New(Config{})
+	m := NewMachine(MachineConfig{})
 	for i, st := range []resources.Status{{Running: true}, {ManualStop: true}, {Running: true}} {
-		out := m.Step(Answered{Question: m.Question(), Status: st}, now.Add(time.Duration(i)*time.Minute), true)
+		out := m.Step(StatusReceived{Query: m.NextQuery(), Status: st}, now.Add(time.Duration(i)*time.Minute), true)
 		if i < 2 && len(out.Steps) > 0 || i == 2 && (len(out.Steps) != 1 || out.Steps[0].For != time.Minute ||
 			out.Steps[0].Why != "it was stopped by hand") {
 			t.Errorf("after %d minutes: %+v", i, out.Steps)
@@ -302,10 +302,10 @@ func TestAStopByHandIsAnOutage(t *testing.T) {
 // A start by hand ends the reproach, not the outage.
 func TestWhatWasStartedAgainIsNotStoppedByHand(t *testing.T) {
 	now := time.Unix(1000, 0)
-	m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}},
+	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}},
 		ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
 	answered := func(st resources.Status) Effects {
-		return m.Step(Answered{Question: m.Question(), Status: st}, now, true)
+		return m.Step(StatusReceived{Query: m.NextQuery(), Status: st}, now, true)
 	}
 	answered(resources.Status{Running: true, Since: now.Add(-time.Hour)})
 	answered(resources.Status{ManualStop: true})
@@ -316,7 +316,7 @@ func TestWhatWasStartedAgainIsNotStoppedByHand(t *testing.T) {
 		t.Errorf("while it starts: %+v", out.Steps)
 	}
 	now = now.Add(2 * time.Second)
-	out := m.Step(ProbedOfResource{health.Result{Probe: "web", Outcome: health.Pass, At: now}}, now, true)
+	out := m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Pass, At: now}}, now, true)
 	if len(out.Steps) != 1 || out.Steps[0].For != 20*time.Second || out.Steps[0].Why !=
 		"it was stopped by hand; its last start took 17s" {
 		t.Errorf("when it serves: %+v", out.Steps)
@@ -326,7 +326,7 @@ func TestWhatWasStartedAgainIsNotStoppedByHand(t *testing.T) {
 // A process whose port another one has ends at once, and has never served: without a probe its start proves nothing.
 func TestWhatEndsAtOnceHasNotServed(t *testing.T) {
 	began := time.Unix(1000, 0)
-	now, m := began, New(Config{})
+	now, m := began, NewMachine(MachineConfig{})
 	var told []cluster.Step
 	step := func(e Event) Effects {
 		out := m.Step(e, now, true)
@@ -334,20 +334,20 @@ func TestWhatEndsAtOnceHasNotServed(t *testing.T) {
 		return out
 	}
 	start := func() {
-		out := step(Ended{Call: step(Asked{Action{Kind: ActStart, Restart: true}}).Call.Number})
-		step(Answered{Question: out.Question, Status: resources.Status{Running: true}})
+		out := step(CallReturned{Call: step(ActionRequested{Action{Kind: ActStart, Restart: true}}).Call.Number})
+		step(StatusReceived{Query: out.Query, Status: resources.Status{Running: true}})
 	}
 	for range 3 {
 		start()
 		now = now.Add(500 * time.Millisecond)
-		step(Answered{Question: m.Question(), Status: resources.Status{Failed: true, Detail: "exit status 98"}})
+		step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Failed: true, Detail: "exit status 98"}})
 		now = now.Add(500 * time.Millisecond)
 	}
 	if start(); len(told) > 0 {
 		t.Fatalf("it is said to serve: %+v", told)
 	}
 	now = now.Add(cluster.SteadyAfter)
-	step(Answered{Question: m.Question(), Status: resources.Status{Running: true}})
+	step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}})
 	if len(told) != 1 || told[0].Kind != cluster.StepServes || told[0].For != 2500*time.Millisecond {
 		t.Errorf("it stays up: %+v", told)
 	}
@@ -364,8 +364,8 @@ func TestNothingStartsAfterTheLease(t *testing.T) {
 		"after its end":        {false, cluster.RunOnOwner, ""},
 		"what runs everywhere": {false, cluster.RunOnEveryNode, ActStart},
 	} {
-		m := New(Config{ResourcePolicy: cluster.ResourcePolicy{RunOn: c.runOn}})
-		out := m.Step(Asked{Action{Kind: ActStart, Epoch: 7}}, time.Unix(1000, 0), c.leased)
+		m := NewMachine(MachineConfig{ResourcePolicy: cluster.ResourcePolicy{RunOn: c.runOn}})
+		out := m.Step(ActionRequested{Action{Kind: ActStart, Epoch: 7}}, time.Unix(1000, 0), c.leased)
 		if out.Call.Kind != c.want {
 			t.Errorf("%s: the driver is asked to %q, want %q", name, out.Call.Kind, c.want)
 		}
@@ -375,39 +375,39 @@ func TestNothingStartsAfterTheLease(t *testing.T) {
 // S2: a start that was replaced by a stop, and that by a kill, may still bring the service up. The kill of before then
 // proves nothing.
 func TestAKillIsRepeatedWhenEveryReplacedCallHasEnded(t *testing.T) {
-	now, m := time.Unix(1000, 0), New(Config{})
+	now, m := time.Unix(1000, 0), NewMachine(MachineConfig{})
 	ask := func(kind ActionKind) Effects {
-		return m.Step(Asked{Action{Kind: kind}}, now, true)
+		return m.Step(ActionRequested{Action{Kind: kind}}, now, true)
 	}
 	start := ask(ActStart).Call
 	if out := ask(ActStop); !out.Cancel || out.Call.Number != 0 {
 		t.Fatalf("the stop does not wait for the start: %+v", out)
 	}
 	first := ask(ActKill).Call
-	if out := m.Step(Ended{Call: first.Number}, now, true); out.Call.Number != 0 || out.Question != 0 {
+	if out := m.Step(CallReturned{Call: first.Number}, now, true); out.Call.Number != 0 || out.Query != 0 {
 		t.Errorf("the kill does not wait for the start: %+v", out)
 	}
-	if out := m.Step(Ended{Call: start.Number}, now, true); out.Call.Kind != ActKill {
+	if out := m.Step(CallReturned{Call: start.Number}, now, true); out.Call.Kind != ActKill {
 		t.Errorf("the kill is not repeated: %+v", out)
 	}
 }
 
 // It is not started before its state is known. A group that came for it would wait for ever.
 func TestAResourceThatWasNeverSeenIsUnfit(t *testing.T) {
-	now, m := time.Unix(1_000_000, 0), New(Config{})
+	now, m := time.Unix(1_000_000, 0), NewMachine(MachineConfig{})
 	broken := errors.New("exit status 127")
 	for i, c := range []struct {
 		err   error
 		unfit bool
 	}{{broken, true}, {nil, false}, {broken, false}} {
-		m.Step(Answered{Question: m.Question(), Err: c.err}, now, false)
-		if got := m.Local(now).Unfit; (got != "") != c.unfit {
+		m.Step(StatusReceived{Query: m.NextQuery(), Err: c.err}, now, false)
+		if got := m.Snapshot(now).Ineligible; (got != "") != c.unfit {
 			t.Errorf("answer %d: unfit %q", i, got)
 		}
 	}
-	m = New(Config{ResourcePolicy: cluster.ResourcePolicy{DependsOn: &cluster.Expr{Name: "disk"}}})
-	m.Step(Answered{Question: m.Question(), Err: broken}, now, false)
-	if got := m.Local(now).Unfit; got != "" {
+	m = NewMachine(MachineConfig{ResourcePolicy: cluster.ResourcePolicy{DependsOn: &cluster.Expr{Name: "disk"}}})
+	m.Step(StatusReceived{Query: m.NextQuery(), Err: broken}, now, false)
+	if got := m.Snapshot(now).Ineligible; got != "" {
 		t.Errorf("its script is on a disk that the owner has: unfit %q", got)
 	}
 }

@@ -9,9 +9,9 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// Brief is the longest outage that is not recorded in the history. An outage that counted as a failure is always
+// MinRecordedOutage is the longest outage that is not recorded in the history. An outage that counted as a failure is always
 // recorded.
-const Brief = time.Second
+const MinRecordedOutage = time.Second
 
 // quietFor is how long further outages that ended automatically are only counted: a check that fails now and then must
 // not fill the history.
@@ -27,9 +27,9 @@ const lasting = 8 * time.Second
 // Outage is a time in which a service did not serve, and after which it serves again on the same node (E1). One that
 // ends with a change of owner has an event of its own.
 type Outage struct {
-	// Up is when the newest run that has passed its probes was started; zero: none is known. Other probes, and the next
+	// ReadyStart is when the newest run that has passed its probes was started; zero: none is known. Other probes, and the next
 	// agent, give that run no more time to start.
-	Up time.Time
+	ReadyStart time.Time
 
 	owned  time.Time // since when this process holds a lease for the newest epoch: earlier clients were not this node's
 	since  time.Time // the first bad sign; zero: none
@@ -184,7 +184,7 @@ func (m *Machine) recordOpenOutage() {
 		return
 	}
 	//safeguard:outage-open
-	if lasted := m.now.Sub(m.Unserved()); lasted >= lasting {
+	if lasted := m.now.Sub(m.UnavailableSince()); lasted >= lasting {
 		o.open = true
 		why := o.why
 		if began, again := restarted(m); again {
@@ -200,9 +200,9 @@ func restarted(m *Machine) (began time.Time, ok bool) {
 	return began, m.failure == "" && m.doing == "" && m.status.Running && began.After(m.outage.since)
 }
 
-// Unended is the open outage for the Machine with the next settings, which may end it. An outage that only the probes
+// OutageForSuccessor is the open outage for the Machine with the next settings, which may end it. An outage that only the probes
 // reported may have been none. Restarts says that the resource is stopped at now for the next settings.
-func (m *Machine) Unended(now time.Time, restarts bool) Outage {
+func (m *Machine) OutageForSuccessor(now time.Time, restarts bool) Outage {
 	o := m.outage
 	if restarts {
 		if runsUnprobed(m) && !o.open {
@@ -221,8 +221,8 @@ func (m *Machine) Unended(now time.Time, restarts bool) Outage {
 	return o
 }
 
-// Unserved is since when this node's clients have not been served, through all restarts; zero: they are.
-func (m *Machine) Unserved() time.Time {
+// UnavailableSince is since when this node's clients have not been served, through all restarts; zero: they are.
+func (m *Machine) UnavailableSince() time.Time {
 	if o := m.outage; !o.since.IsZero() && o.since.Before(o.owned) {
 		return o.owned
 	}
@@ -256,7 +256,7 @@ func (m *Machine) serves(end time.Time) {
 	if !since.IsZero() && since.Before(o.owned) {
 		since, why = o.owned, "it had failed before this node had a lease for the group: "+why
 	}
-	if took := end.Sub(began); again && took >= Brief {
+	if took := end.Sub(began); again && took >= MinRecordedOutage {
 		why += fmt.Sprintf("; its last start took %s", cluster.Round(took))
 	}
 	lasted := end.Sub(since)
@@ -264,7 +264,7 @@ func (m *Machine) serves(end time.Time) {
 	case since.IsZero(), !m.leased, o.dark, lasted < 0:
 		return
 	case failed, open, arrived && lasted >= lasting: // who was told of it is told of its end
-	case lasted < Brief, arrived: // the event of the failover has told it
+	case lasted < MinRecordedOutage, arrived: // the event of the failover has told it
 		return
 	default:
 		if !o.told.IsZero() && m.now.Sub(o.told) < quietFor && lasted < notable {

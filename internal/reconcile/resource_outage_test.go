@@ -26,13 +26,13 @@ func told(m *Machine, leased bool, seconds int, event func(second int, now time.
 
 // startOwned gives the node the group of a stopped resource, and starts that.
 func startOwned(m *Machine, view ClusterView, now time.Time) {
-	m.Step(Answered{Question: m.Question()}, now, true)
+	m.Step(StatusReceived{Query: m.NextQuery()}, now, true)
 	m.Step(view, now, true)
-	m.Step(Owned{}, now, true)
-	call := m.Step(Asked{Action{Kind: ActStart}}, now, true).Call
-	m.Step(Answered{Question: m.Question()}, now, true)
-	question := m.Step(Ended{Call: call.Number}, now, true).Question
-	m.Step(Answered{Question: question, Status: resources.Status{Running: true}}, now, true)
+	m.Step(TenureStarted{}, now, true)
+	call := m.Step(ActionRequested{Action{Kind: ActStart}}, now, true).Call
+	m.Step(StatusReceived{Query: m.NextQuery()}, now, true)
+	question := m.Step(CallReturned{Call: call.Number}, now, true).Query
+	m.Step(StatusReceived{Query: question, Status: resources.Status{Running: true}}, now, true)
 }
 
 // A probe that has never passed may have a wrong path: clients are served, and nobody is woken for an outage.
@@ -46,15 +46,15 @@ func TestAProbeThatHasNeverPassedIsNoOutage(t *testing.T) {
 		"it did before":     {3, true, "11: down, 21: serves"},
 		"nobody waits here": {0, false, ""},
 	} {
-		m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
+		m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
 		m.Step(ClusterView{}, time.Unix(999_999, 0), c.leased)
-		m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), c.leased)
+		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), c.leased)
 		got := told(m, c.leased, 22, func(s int, now time.Time) Event {
 			r := health.Result{Probe: "web", Outcome: health.Wrong, At: now}
 			if s < c.passed || s > 20 {
 				r.Outcome = health.Pass
 			}
-			return ProbedOfResource{r}
+			return ProbeCompleted{r}
 		})
 		if got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
@@ -64,26 +64,26 @@ func TestAProbeThatHasNeverPassedIsNoOutage(t *testing.T) {
 
 // A probe that warns has passed: clients are served.
 func TestAWarningIsNoOutage(t *testing.T) {
-	m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
-	m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
+	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
+	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
 	got := told(m, true, 22, func(_ int, now time.Time) Event {
-		return ProbedOfResource{health.Result{Probe: "web", Outcome: health.Warn, At: now}}
+		return ProbeCompleted{health.Result{Probe: "web", Outcome: health.Warn, At: now}}
 	})
-	if got != "" || !m.Unserved().IsZero() {
-		t.Errorf("told %q; unserved since %v", got, m.Unserved())
+	if got != "" || !m.UnavailableSince().IsZero() {
+		t.Errorf("told %q; unserved since %v", got, m.UnavailableSince())
 	}
 }
 
 // A service has been slow for long, and misses a check now and then. Each miss is an outage of its own, and too short.
 func TestAMissAmongWarningsIsNoLongOutage(t *testing.T) {
-	m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
-	m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
+	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
+	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
 	got := told(m, true, 22, func(s int, now time.Time) Event {
 		r := health.Result{Probe: "web", Outcome: health.Warn, At: now}
 		if s == 2 || s == 20 {
 			r.Outcome = health.Timeout
 		}
-		return ProbedOfResource{r}
+		return ProbeCompleted{r}
 	})
 	if strings.Contains(got, string(cluster.StepDown)) {
 		t.Errorf("told %s", got)
@@ -97,17 +97,17 @@ func TestAnOutageThatGoesOnIsToldAgain(t *testing.T) {
 		want string
 	}{
 		"nothing happens": {nil, "11: down"},
-		"a maintenance ends": {map[int]Event{14: ClusterView{Spared: true}, 15: ClusterView{}, 22: ClusterView{}},
+		"a maintenance ends": {map[int]Event{14: ClusterView{InMaintenance: true}, 15: ClusterView{}, 22: ClusterView{}},
 			"11: down, 22: down"},
-		"its group has returned": {map[int]Event{15: Owned{}}, "11: down, 23: down"},
+		"its group has returned": {map[int]Event{15: TenureStarted{}}, "11: down, 23: down"},
 	} {
-		m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
-		m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
+		m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
+		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
 		got := told(m, true, 30, func(s int, now time.Time) Event {
 			if e := c.at[s]; e != nil {
 				return e
 			}
-			return ProbedOfResource{health.Result{Probe: "web", At: now,
+			return ProbeCompleted{health.Result{Probe: "web", At: now,
 				Outcome: map[bool]health.Outcome{true: health.Pass, false: health.Wrong}[s < 3]}}
 		})
 		if got != c.want {
@@ -119,7 +119,7 @@ func TestAnOutageThatGoesOnIsToldAgain(t *testing.T) {
 // Clients wait for a start after a failover, and a message about it may say that they are not served. So its end must
 // be told, too. Nobody is woken for a planned move, unless the service has come up and answers wrongly.
 func TestALongStartAfterAFailoverIsAnOutage(t *testing.T) {
-	rescued, planned := ClusterView{Rescued: true}, ClusterView{}
+	rescued, planned := ClusterView{FailedOver: true}, ClusterView{}
 	for name, c := range map[string]struct {
 		view    ClusterView
 		untried bool // the probe has never passed
@@ -128,7 +128,7 @@ func TestALongStartAfterAFailoverIsAnOutage(t *testing.T) {
 		want    string
 	}{
 		"it takes long":                          {rescued, false, 0, 20, "8: down, 20: serves"},
-		"there was no majority":                  {ClusterView{Dark: true}, false, 0, 20, "8: down"},
+		"there was no majority":                  {ClusterView{QuorumOutage: true}, false, 0, 20, "8: down"},
 		"it is soon ready":                       {rescued, false, 0, 5, ""},
 		"a planned move":                         {planned, false, 0, 20, ""},
 		"a planned move, and it warms up":        {planned, false, 5, 20, ""},
@@ -136,13 +136,13 @@ func TestALongStartAfterAFailoverIsAnOutage(t *testing.T) {
 		"a probe with a wrong path":              {planned, true, 15, 20, ""},
 	} {
 		began := time.Unix(1_000_000, 0)
-		m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}},
+		m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}},
 			ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
 		view := c.view
 		if !c.untried {
 			view.Proven = []string{m.Probes[0].Fingerprint()}
 		}
-		m.Step(ClusterView{Away: true}, began, false)
+		m.Step(ClusterView{NotOwner: true}, began, false)
 		startOwned(m, view, began)
 		got := told(m, true, 30, func(s int, now time.Time) Event {
 			r := health.Result{Probe: "web", Outcome: health.Fail, At: now}
@@ -151,10 +151,10 @@ func TestALongStartAfterAFailoverIsAnOutage(t *testing.T) {
 			} else if s >= c.takes-c.wrong {
 				r.Outcome = health.Wrong
 			}
-			if down := m.Local(now).Down; down != (c.want != "" && s > 8 && s <= c.takes) && c.wrong == 0 {
+			if down := m.Snapshot(now).Down; down != (c.want != "" && s > 8 && s <= c.takes) && c.wrong == 0 {
 				t.Errorf("%s: after %d s the report says down: %v", name, s, down)
 			}
-			return ProbedOfResource{r}
+			return ProbeCompleted{r}
 		})
 		if got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
@@ -165,13 +165,13 @@ func TestALongStartAfterAFailoverIsAnOutage(t *testing.T) {
 // slowStart plays the probes of a service that passes from that second on.
 func slowStart(m *Machine, ready int) string {
 	return told(m, true, 30, func(s int, now time.Time) Event {
-		return ProbedOfResource{health.Result{Probe: "web", At: now,
+		return ProbeCompleted{health.Result{Probe: "web", At: now,
 			Outcome: map[bool]health.Outcome{false: health.Fail, true: health.Pass}[s >= ready]}}
 	})
 }
 
 func probed(needed bool) (*Machine, ClusterView) {
-	m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}, Needed: needed,
+	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}, Needed: needed,
 		ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
 	return m, ClusterView{Proven: []string{m.Probes[0].Fingerprint()}}
 }
@@ -188,7 +188,7 @@ func TestAStartThatNobodyHasOrderedIsAnOutage(t *testing.T) {
 		"it was killed":                          {ActKill, false, ClusterView{}, outage},
 		"the lease was back when the kill began": {ActKill, true, ClusterView{}, outage},
 		"it was stopped without a lease":         {ActStop, false, ClusterView{}, outage},
-		"the owners are not known yet":           {ActKill, false, ClusterView{Away: true, Orders: 1}, outage},
+		"the owners are not known yet":           {ActKill, false, ClusterView{NotOwner: true, OnlineRequests: 1}, outage},
 		"it was stopped by order":                {ActStop, true, ClusterView{}, ""},
 		"the group was elsewhere meanwhile":      {ActKill, false, ClusterView{Unwanted: true}, ""},
 	} {
@@ -196,9 +196,9 @@ func TestAStartThatNobodyHasOrderedIsAnOutage(t *testing.T) {
 		before := began.Add(-time.Second)
 		m, view := probed(false)
 		startOwned(m, view, before)
-		m.Step(ProbedOfResource{health.Result{Probe: "web", Outcome: health.Pass, At: before}}, before, true)
-		call := m.Step(Asked{Action{Kind: c.ended}}, before, c.leased).Call
-		m.Step(Answered{Question: m.Step(Ended{Call: call.Number}, before, true).Question}, before, true)
+		m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Pass, At: before}}, before, true)
+		call := m.Step(ActionRequested{Action{Kind: c.ended}}, before, c.leased).Call
+		m.Step(StatusReceived{Query: m.Step(CallReturned{Call: call.Number}, before, true).Query}, before, true)
 		m.Step(c.then, before, true)
 		startOwned(m, view, began)
 		if got := slowStart(m, 20); got != c.want {
@@ -216,10 +216,10 @@ func TestANewAgentTellsOfAStartThatNobodyHasOrdered(t *testing.T) {
 	}{{true, 0, ""}, {true, 20, "10: down, 20: serves"}, {false, 20, ""}} {
 		began := time.Unix(1_000_000, 0)
 		m, view := probed(c.needed)
-		m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true, Since: began.Add(-time.Second)}},
+		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true, Since: began.Add(-time.Second)}},
 			began, true)
 		m.Step(view, began, true)
-		m.Step(Owned{}, began, true)
+		m.Step(TenureStarted{}, began, true)
 		if got := slowStart(m, c.ready); got != c.want {
 			t.Errorf("%+v: %s", c, got)
 		}
@@ -228,11 +228,11 @@ func TestANewAgentTellsOfAStartThatNobodyHasOrdered(t *testing.T) {
 
 // Its cable was out, another node has served meanwhile, and the group returns before the address is asked again.
 func TestTheTimeOnAnotherNodeIsNoOutage(t *testing.T) {
-	m := New(Config{ResourcePolicy: cluster.ResourcePolicy{Address: true, RunOn: cluster.RunOnOwner}})
+	m := NewMachine(MachineConfig{ResourcePolicy: cluster.ResourcePolicy{Address: true, RunOn: cluster.RunOnOwner}})
 	begun := time.Unix(1_000_000, 0)
-	m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, begun, true)
-	m.Step(Answered{Question: m.Question(), Status: resources.Status{Failed: true, Detail: "no carrier"}}, begun, true)
-	m.Step(ClusterView{Away: true}, begun.Add(time.Second), false)
+	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, begun, true)
+	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Failed: true, Detail: "no carrier"}}, begun, true)
+	m.Step(ClusterView{NotOwner: true}, begun.Add(time.Second), false)
 	if steps := m.Step(ClusterView{}, begun.Add(12*time.Second), true).Steps; len(steps) > 0 {
 		t.Errorf("told %+v", steps)
 	}
@@ -241,12 +241,12 @@ func TestTheTimeOnAnotherNodeIsNoOutage(t *testing.T) {
 // Somebody stopped it here long ago. The lease of the next move may be there before the event that announces it.
 func TestAStopByHandOnAStandbyIsNoOutageOfTheNextOwner(t *testing.T) {
 	for runOn, want := range map[cluster.RunOn]string{cluster.RunOnOwner: "", cluster.RunOnEveryNode: "8: down"} {
-		m := New(Config{ResourcePolicy: cluster.ResourcePolicy{RunOn: runOn}})
+		m := NewMachine(MachineConfig{ResourcePolicy: cluster.ResourcePolicy{RunOn: runOn}})
 		before := time.Unix(1_000_000, 0)
 		for _, ago := range []time.Duration{time.Hour, 0} {
-			m.Step(Answered{Question: m.Question(), Status: resources.Status{ManualStop: true}}, before.Add(-ago), false)
-			m.Step(ClusterView{Away: true}, before.Add(-ago), false)
-			m.Step(Answered{Question: m.Question(), Status: resources.Status{ManualStop: true}}, before.Add(-ago), false)
+			m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{ManualStop: true}}, before.Add(-ago), false)
+			m.Step(ClusterView{NotOwner: true}, before.Add(-ago), false)
+			m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{ManualStop: true}}, before.Add(-ago), false)
 		}
 		if got := told(m, true, 10, func(int, time.Time) Event { return ClusterView{} }); got != want {
 			t.Errorf("%s: told %q, want %q", runOn, got, want)
@@ -257,18 +257,18 @@ func TestAStopByHandOnAStandbyIsNoOutageOfTheNextOwner(t *testing.T) {
 // A probe has a wrong path, and Java pauses for a moment. Clients were served until then.
 func TestAnOutageDoesNotBeginWithAProbeThatHasNeverPassed(t *testing.T) {
 	for pause, want := range map[int]string{1: "9: probe, 21: serves, 29: probe", 12: "9: probe, 28: down"} {
-		m := New(Config{Probes: []health.Spec{
+		m := NewMachine(MachineConfig{Probes: []health.Spec{
 			{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}, {Name: "ajp", Kind: health.KindAJP, Fall: 3, Rise: 1}}})
 		m.Step(ClusterView{}, time.Unix(999_999, 0), true)
-		m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
+		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
 		got := told(m, true, 30, func(s int, now time.Time) Event {
 			switch {
 			case 0 < s && s < 20:
-				return ProbedOfResource{health.Result{Probe: "web", Outcome: health.Wrong, At: now}}
+				return ProbeCompleted{health.Result{Probe: "web", Outcome: health.Wrong, At: now}}
 			case 20 <= s && s < 20+pause:
-				return ProbedOfResource{health.Result{Probe: "ajp", Outcome: health.Timeout, At: now}}
+				return ProbeCompleted{health.Result{Probe: "ajp", Outcome: health.Timeout, At: now}}
 			}
-			return ProbedOfResource{health.Result{Probe: "ajp", Outcome: health.Pass, At: now}}
+			return ProbeCompleted{health.Result{Probe: "ajp", Outcome: health.Pass, At: now}}
 		})
 		if got != want {
 			t.Errorf("a pause of %d s: %s, want %s", pause, got, want)
@@ -278,11 +278,11 @@ func TestAnOutageDoesNotBeginWithAProbeThatHasNeverPassed(t *testing.T) {
 
 // Probes rest meanwhile, and it counts as failed only after pending_timeout.
 func TestAServiceThatHangsInItsOwnShutdownIsAnOutage(t *testing.T) {
-	var c Config
+	var c MachineConfig
 	c.PendingTimeout = 3 * time.Minute
-	m := New(c)
+	m := NewMachine(c)
 	got := told(m, true, 22, func(s int, _ time.Time) Event {
-		return Answered{Question: m.Question(), Status: resources.Status{Running: s < 3, Pending: s >= 3}}
+		return StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: s < 3, Pending: s >= 3}}
 	})
 	if got != "11: down" {
 		t.Errorf("got %q", got)
@@ -291,17 +291,17 @@ func TestAServiceThatHangsInItsOwnShutdownIsAnOutage(t *testing.T) {
 
 // An event for each attempt would push everything else out of the history within half an hour.
 func TestAStopThatStaysBlockedIsRecordedOnce(t *testing.T) {
-	m, refused := New(Config{}), errors.New("target is busy")
+	m, refused := NewMachine(MachineConfig{}), errors.New("target is busy")
 	got := told(m, true, 12, func(s int, _ time.Time) Event {
 		switch s % 5 {
 		case 0:
-			return Asked{Action{Kind: ActStop}}
+			return ActionRequested{Action{Kind: ActStop}}
 		case 3: // the pause has ended
 			return Tick{}
 		case 4:
-			return Answered{Question: m.Question(), Status: resources.Status{Running: true}}
+			return StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}
 		}
-		return Ended{Call: m.call, Err: refused}
+		return CallReturned{Call: m.call, Err: refused}
 	})
 	if got != "1: kill, 2: blocked" {
 		t.Errorf("got %q", got)
@@ -311,41 +311,41 @@ func TestAStopThatStaysBlockedIsRecordedOnce(t *testing.T) {
 // The script of the only probe is missing on a cold standby. Its address must not wait for pending_timeout.
 func TestAStartWaitsForNoProbeThatIsBroken(t *testing.T) {
 	began := time.Unix(1_000_000, 0)
-	m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindScript, Fall: 3, Rise: 1}},
+	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindScript, Fall: 3, Rise: 1}},
 		ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
-	startOwned(m, ClusterView{Rescued: true}, began)
+	startOwned(m, ClusterView{FailedOver: true}, began)
 	got := told(m, true, 25, func(s int, now time.Time) Event {
-		if lr := m.Local(now); (lr.State == cluster.StateOnline) != (s > 10) {
+		if lr := m.Snapshot(now); (lr.State == cluster.StateOnline) != (s > 10) {
 			t.Errorf("after %d s it is %s", s, lr.State)
 		}
-		return ProbedOfResource{health.Result{Probe: "web", Outcome: health.Skip, Broken: true, At: now}}
+		return ProbeCompleted{health.Result{Probe: "web", Outcome: health.Skip, Broken: true, At: now}}
 	})
-	if m.Local(began.Add(25 * time.Second)).Down {
+	if m.Snapshot(began.Add(25 * time.Second)).Down {
 		t.Errorf("its outage has no end: %s", got)
 	}
 	// The script could not run because of the start, and that goes on.
 	for s := 25; s < 59; s++ {
 		now := began.Add(time.Duration(s) * time.Second)
-		m.Step(ProbedOfResource{health.Result{Probe: "web", Outcome: health.Fail, At: now}}, now, true)
-		if lr := m.Local(now); lr.Verdict != cluster.VerdictStarting {
-			t.Fatalf("after %d s it is %s", s, lr.Verdict)
+		m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Fail, At: now}}, now, true)
+		if lr := m.Snapshot(now); lr.Health != cluster.VerdictStarting {
+			t.Fatalf("after %d s it is %s", s, lr.Health)
 		}
 	}
 }
 
 // The group had come to a broken application, and has left again. That was repaired, and its planned start is slow.
 func TestWrongAnswersOfAFormerStartAreNoOutage(t *testing.T) {
-	m := New(Config{ResourcePolicy: cluster.ResourcePolicy{RunOn: cluster.RunOnOwner, PendingTimeout: time.Hour},
+	m := NewMachine(MachineConfig{ResourcePolicy: cluster.ResourcePolicy{RunOn: cluster.RunOnOwner, PendingTimeout: time.Hour},
 		Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
 	view, now := ClusterView{Proven: []string{m.marks["web"]}}, time.Unix(999_900, 0)
 	startOwned(m, view, now)
-	m.Step(ProbedOfResource{health.Result{Probe: "web", Outcome: health.Wrong, At: now}}, now, true)
-	call := m.Step(Asked{Action{Kind: ActStop}}, now, true).Call
-	m.Step(Answered{Question: m.Step(Ended{Call: call.Number}, now, true).Question}, now, true)
-	m.Step(ClusterView{Away: true, Unwanted: true}, now, false)
+	m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Wrong, At: now}}, now, true)
+	call := m.Step(ActionRequested{Action{Kind: ActStop}}, now, true).Call
+	m.Step(StatusReceived{Query: m.Step(CallReturned{Call: call.Number}, now, true).Query}, now, true)
+	m.Step(ClusterView{NotOwner: true, Unwanted: true}, now, false)
 	startOwned(m, view, time.Unix(999_999, 0))
 	if got := told(m, true, 20, func(_ int, now time.Time) Event {
-		return ProbedOfResource{health.Result{Probe: "web", Outcome: health.Fail, At: now}}
+		return ProbeCompleted{health.Result{Probe: "web", Outcome: health.Fail, At: now}}
 	}); got != "" {
 		t.Errorf("told %s", got)
 	}
@@ -361,14 +361,14 @@ func TestOnlyAFailedCheckShowsThatAFailureGoesOn(t *testing.T) {
 		"two pauses":      {map[int]health.Outcome{2: health.Timeout, 7: health.Timeout, 12: health.Pass}, "12: serves"},
 		"it does not end": {map[int]health.Outcome{2: health.Wrong, 17: health.Wrong}, "17: down"},
 	} {
-		m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
-		m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
+		m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
+		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
 		c.checks[0] = health.Pass
 		got := told(m, true, 20, func(s int, now time.Time) Event {
 			if o, ok := c.checks[s]; ok {
-				return ProbedOfResource{health.Result{Probe: "web", Outcome: o, At: now}}
+				return ProbeCompleted{health.Result{Probe: "web", Outcome: o, At: now}}
 			}
-			return Answered{Question: m.Question(), Status: resources.Status{Running: true}}
+			return StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}
 		})
 		if got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
@@ -379,11 +379,11 @@ func TestOnlyAFailedCheckShowsThatAFailureGoesOn(t *testing.T) {
 // While its probes cannot be asked a service is neither healthy nor repaired, and a standby stays what it was.
 func TestAProbeThatBreaksEndsNoOutage(t *testing.T) {
 	for before, want := range map[health.Outcome]string{health.Pass: "", health.Wrong: "11: down, 26: serves"} {
-		m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
-		m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
+		m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
+		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
 		got := told(m, true, 30, func(s int, now time.Time) Event {
-			if lr := m.Local(now); s == 25 && (lr.Verdict != string(health.Unknown) || lr.Ready != (before == health.Pass)) {
-				t.Errorf("after %s: %s, ready: %t", before, lr.Verdict, lr.Ready)
+			if lr := m.Snapshot(now); s == 25 && (lr.Health != string(health.Unknown) || lr.Ready != (before == health.Pass)) {
+				t.Errorf("after %s: %s, ready: %t", before, lr.Health, lr.Ready)
 			}
 			r := health.Result{Probe: "web", Outcome: health.Pass, At: now}
 			if 3 <= s && s < 15 {
@@ -391,7 +391,7 @@ func TestAProbeThatBreaksEndsNoOutage(t *testing.T) {
 			} else if 15 <= s && s <= 25 {
 				r.Outcome, r.Broken = health.Skip, true
 			}
-			return ProbedOfResource{r}
+			return ProbeCompleted{r}
 		})
 		if got != want {
 			t.Errorf("after %s: %s, want %s", before, got, want)
@@ -401,17 +401,17 @@ func TestAProbeThatBreaksEndsNoOutage(t *testing.T) {
 
 // The address waits for a probe that cannot be asked, so clients were not served from the start of the process on.
 func TestAnOutageLastsWhileAStartWaitsForABrokenProbe(t *testing.T) {
-	m := New(Config{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}},
+	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}},
 		ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
 	began := time.Unix(1_000_000, 0)
-	m.Step(ClusterView{Away: true}, began, false)
-	startOwned(m, ClusterView{Rescued: true}, began)
+	m.Step(ClusterView{NotOwner: true}, began, false)
+	startOwned(m, ClusterView{FailedOver: true}, began)
 	m.Step(Tick{}, began, true)
 	var lasted time.Duration
 	for s := range 30 {
 		now := began.Add(time.Duration(s) * time.Second)
 		result := health.Result{Probe: "web", Outcome: health.Skip, Broken: true, At: now}
-		for _, step := range m.Step(ProbedOfResource{result}, now, true).Steps {
+		for _, step := range m.Step(ProbeCompleted{result}, now, true).Steps {
 			if step.Kind == cluster.StepServes {
 				lasted = step.For
 			}
@@ -424,17 +424,17 @@ func TestAnOutageLastsWhileAStartWaitsForABrokenProbe(t *testing.T) {
 
 // The end of a time without a majority is told as soon as the service runs. It may stop again before that is proven.
 func TestAnOutageIsToldAgainAfterTheEndOfADarkTime(t *testing.T) {
-	m := New(Config{})
-	m.Step(Answered{Question: m.Question(), Status: resources.Status{Running: true}}, time.Unix(999_900, 0), true)
+	m := NewMachine(MachineConfig{})
+	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, time.Unix(999_900, 0), true)
 	got := told(m, true, 30, func(s int, now time.Time) Event {
 		status := resources.Status{ManualStop: true}
 		switch {
 		case s == 12, s == 16:
-			return ClusterView{Dark: s == 12}
+			return ClusterView{QuorumOutage: s == 12}
 		case 14 <= s && s < 20:
 			status = resources.Status{Running: true, Since: time.Unix(1_000_014, 0)}
 		}
-		return Answered{Question: m.Question(), Status: status}
+		return StatusReceived{Query: m.NextQuery(), Status: status}
 	})
 	if want := "8: down, 20: down"; got != want {
 		t.Errorf("got %s, want %s", got, want)

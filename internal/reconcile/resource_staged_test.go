@@ -11,25 +11,25 @@ import (
 
 // A test happens once, as a real failure would, and only a real one is counted.
 func TestAStagedFailureIsNotCounted(t *testing.T) {
-	now, m := time.Unix(1000, 0), New(Config{})
+	now, m := time.Unix(1000, 0), NewMachine(MachineConfig{})
 	step := func(e Event) Effects { return m.Step(e, now, true) }
 	restart := func(err error) {
 		t.Helper()
 		for _, kind := range []ActionKind{ActKill, ActStart} {
-			call := step(Asked{Action{Kind: kind, Restart: kind == ActStart}}).Call
+			call := step(ActionRequested{Action{Kind: kind, Restart: kind == ActStart}}).Call
 			if kind == ActKill {
-				step(Answered{Question: step(Ended{Call: call.Number}).Question})
+				step(StatusReceived{Query: step(CallReturned{Call: call.Number}).Query})
 				continue
 			}
-			out := step(Ended{Call: call.Number, Err: err})
-			step(Answered{Question: out.Question, Status: resources.Status{Running: err == nil}})
+			out := step(CallReturned{Call: call.Number, Err: err})
+			step(StatusReceived{Query: out.Query, Status: resources.Status{Running: err == nil}})
 		}
 	}
 	seen := func(event uint64) Resource {
-		step(ClusterView{Staged: cluster.Staged{Event: event, Why: "a test, ordered by anna"}})
-		return m.Local(now)
+		step(ClusterView{TestFailure: cluster.Staged{Event: event, Why: "a test, ordered by anna"}})
+		return m.Snapshot(now)
 	}
-	step(Answered{Question: m.Question(), Status: resources.Status{Running: true}})
+	step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}})
 	if lr := seen(7); lr.State != cluster.StateOnline {
 		t.Fatalf("what the previous process may have done is done again: %+v", lr)
 	}
@@ -46,11 +46,11 @@ func TestAStagedFailureIsNotCounted(t *testing.T) {
 	}
 	seen(9)
 	restart(errors.New("it does not start"))
-	if lr := m.Local(now); lr.State != cluster.StateFailed || lr.Cause != cluster.CauseOther {
+	if lr := m.Snapshot(now); lr.State != cluster.StateFailed || lr.Cause != cluster.CauseOther {
 		t.Fatalf("that it does not start again is no test: %+v", lr)
 	}
 	restart(nil)
-	if lr := m.Local(now); len(lr.Restarts) != 1 {
+	if lr := m.Snapshot(now); len(lr.Restarts) != 1 {
 		t.Errorf("%d restarts, want that after the real failure", len(lr.Restarts))
 	}
 }

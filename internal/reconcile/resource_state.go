@@ -56,7 +56,7 @@ func (m *Machine) saw(st resources.Status) {
 }
 
 // cameUp reports that what runs now has passed its probes: these, or those of a former Machine or agent.
-func cameUp(m *Machine) bool { return m.status.Since.Sub(m.outage.Up).Abs() < sameStart }
+func cameUp(m *Machine) bool { return m.status.Since.Sub(m.outage.ReadyStart).Abs() < sameStart }
 
 // judge decides from the OS and the probes whether the resource has failed.
 func (m *Machine) judge() {
@@ -70,7 +70,7 @@ func (m *Machine) judge() {
 	if passes(verdict) && len(m.Probes) > 0 && m.status.Running && !m.test && m.doing == "" {
 		m.failure = "" // it was left alone, and has recovered
 		if !cameUp(m) {
-			m.outage.Up, m.out.Up = m.status.Since, m.status.Since
+			m.outage.ReadyStart, m.out.ReadyStart = m.status.Since, m.status.Since
 		}
 	}
 	if !m.known || m.doing != "" || m.failure != "" {
@@ -95,7 +95,7 @@ func (m *Machine) judge() {
 			m.expected = false
 		}
 	//safeguard:unwell-killed
-	case verdict == health.Dead, m.stuck(m.now, m.Hung):
+	case verdict == health.Dead, m.stuck(m.now, m.HungTimeout):
 		if why = string(verdict) + ": " + why; !m.fold.HasComeUp() && m.PendingTimeout > 0 {
 			why += fmt.Sprintf("; it did not become ready: if its start takes longer, raise pending_timeout (%s)",
 				m.PendingTimeout)
@@ -154,34 +154,34 @@ func (m *Machine) forget(all bool) {
 // runs reports whether something of the resource runs, whether it serves or not: it must not be reported as ended.
 func runs(st resources.Status) bool { return st.Running || st.Pending || st.Leftovers }
 
-// Running reports whether the operating system says that the resource runs and is not frozen: only then is it
+// IsRunning reports whether the operating system says that the resource runs and is not frozen: only then is it
 // probed.
-func (m *Machine) Running() bool { return m.known && m.status.Running && !m.isFrozen() }
+func (m *Machine) IsRunning() bool { return m.known && m.status.Running && !m.isFrozen() }
 
 // PID is the main process; 0: there is none, or it is not known.
 func (s *sight) PID() int { return s.status.PID }
 
-// Launched is when the newest start began, zero: it is not known, and how long it took until the probes passed; 0: they
+// LastStart is when the newest start began, zero: it is not known, and how long it took until the probes passed; 0: they
 // have not.
-func (l *launch) Launched() (begun time.Time, took time.Duration) { return l.begun, l.took }
+func (l *launch) LastStart() (begun time.Time, took time.Duration) { return l.begun, l.took }
 
-// Settled reports whether the state of the resource is known and no action is in progress.
-func (m *Machine) Settled() bool { return m.known && m.doing == "" }
+// IsSettled reports whether the state of the resource is known and no action is in progress.
+func (m *Machine) IsSettled() bool { return m.known && m.doing == "" }
 
-// Verdict is what the probes say at now, and why.
-func (p *probing) Verdict(now time.Time) (health.Status, string) { return p.fold.Status(now) }
+// Health is what the probes say at now, and why.
+func (p *probing) Health(now time.Time) (health.Status, string) { return p.fold.Status(now) }
 
-// Starting reports whether clients wait for the resource to pass its probes. What somebody else has started may serve
+// IsStarting reports whether clients wait for the resource to pass its probes. What somebody else has started may serve
 // already, unless there is a sign against that.
-func (m *Machine) Starting(now time.Time) bool {
+func (m *Machine) IsStarting(now time.Time) bool {
 	verdict, _ := m.fold.Status(now)
 	return verdict == health.Starting && (!m.used || !m.sign.IsZero())
 }
 
-// GraceEnds is when the verdict may change by time alone.
-func (m *Machine) GraceEnds() time.Time {
+// NextHealthChange is when the verdict may change by time alone.
+func (m *Machine) NextHealthChange() time.Time {
 	end := m.fold.GraceDeadline()
-	for _, at := range []time.Time{m.fold.HangDeadline(m.Hung), m.fold.BlockedDeadline(patience(m.Hung))} {
+	for _, at := range []time.Time{m.fold.HangDeadline(m.HungTimeout), m.fold.BlockedDeadline(patience(m.HungTimeout))} {
 		if end.IsZero() || !at.IsZero() && at.Before(end) {
 			end = at
 		}
@@ -189,23 +189,23 @@ func (m *Machine) GraceEnds() time.Time {
 	return end
 }
 
-// Signs returns the first sign of the newest trouble, and an instant that names the trouble: when it was detected as a
+// FailureTimes returns the first sign of the newest trouble, and an instant that names the trouble: when it was detected as a
 // failure, or the sign itself while the service still runs, as a frozen one does.
-func (f *failing) Signs() (sign, trouble time.Time) {
+func (f *failing) FailureTimes() (sign, trouble time.Time) {
 	if f.failedAt.Before(f.sign) {
 		return f.sign, f.sign
 	}
 	return f.sign, f.failedAt
 }
 
-// Local is the resource's part of the node's report at now.
-func (m *Machine) Local(now time.Time) Resource {
+// Snapshot is the resource's part of the node's report at now.
+func (m *Machine) Snapshot(now time.Time) Resource {
 	verdict, why := m.fold.Status(now)
-	lr := Resource{Probed: Probed{Proven: m.proven},
-		Failures: Failures{Failure: m.failure, Restarts: m.restarts, FailedAt: m.failedAt, Down: m.outage.open},
+	lr := Resource{Proven: m.proven,
+		Failure: m.failure, Restarts: m.restarts, FailedAt: m.failedAt, Down: m.outage.open,
 		//safeguard:unknown-is-offline
-		Doing: m.doing, Running: !m.known || runs(m.status), Detail: m.status.Detail,
-		Blocked: m.blocked, Unfit: m.status.Ineligible, Restart: m.status.Restarting,
+		Action: m.doing, Running: !m.known || runs(m.status), Detail: m.status.Detail,
+		Blocked: m.blocked, Ineligible: m.status.Ineligible, Restarting: m.status.Restarting,
 		Freeze: m.freezeState(), Changing: m.status.Pending || m.status.Leftovers, Unmanaged: m.status.Unmanaged}
 	switch {
 	case m.isFreezingOrThawing(), m.isFrozen() && m.doing == "" && m.failure == "":
@@ -225,7 +225,7 @@ func (m *Machine) Local(now time.Time) Resource {
 		// It may have been serving for long. Resources that depend on it may stay, but must not start before its state
 		// is known.
 		if lr.State = cluster.StateUnknown; m.fold.HasFailedSinceStart() {
-			lr.Unwell = why
+			lr.Unhealthy = why
 		}
 	case m.status.Running && verdict == health.Starting, m.status.Pending:
 		lr.State = cluster.StateOnlinePending
@@ -235,8 +235,8 @@ func (m *Machine) Local(now time.Time) Resource {
 		lr.State = cluster.StateOffline
 	}
 	m.describe(&lr, verdict, why)
-	if m.Log != "" && (lr.State == cluster.StateFailed || lr.Unwell != "") {
-		lr.Detail += "; its log there: " + m.Log
+	if m.LogHint != "" && (lr.State == cluster.StateFailed || lr.Unhealthy != "") {
+		lr.Detail += "; its log there: " + m.LogHint
 	}
 	if lr.State == cluster.StateFailed && m.words != "" {
 		lr.Detail += ", which says: " + m.words
@@ -251,7 +251,7 @@ func (m *Machine) Local(now time.Time) Resource {
 // describe adds to a state the health of the resource, and the reasons.
 func (m *Machine) describe(lr *Resource, verdict health.Status, why string) {
 	if m.status.Running && len(m.Probes) > 0 && !m.isFrozen() {
-		lr.Verdict, lr.Wrong = string(verdict), verdict == health.Unhealthy && m.fold.IsDownWithErrors()
+		lr.Health, lr.WrongResponse = string(verdict), verdict == health.Unhealthy && m.fold.IsDownWithErrors()
 		if verdict != health.Healthy && m.failure == "" {
 			lr.Detail = why
 		}
@@ -265,19 +265,19 @@ func (m *Machine) describe(lr *Resource, verdict health.Status, why string) {
 	m.ready = lr.Healthy || online && (verdict == health.Unknown && m.ready ||
 		(verdict == health.Degraded || verdict == health.Failing) && m.fold.AllProbesHavePassed())
 	lr.Ready = m.ready
-	if lr.ByHand = m.status.ManualStop && !m.heeded && m.doing == ""; lr.ByHand && !m.status.Pending {
-		if lr.Detail = cluster.StoppedByHand + m.Resume; m.status.Ineligible != "" {
-			lr.Detail = cluster.StoppedByHand + m.status.Ineligible + "; then " + m.Resume
+	if lr.StoppedManually = m.status.ManualStop && !m.heeded && m.doing == ""; lr.StoppedManually && !m.status.Pending {
+		if lr.Detail = cluster.StoppedByHand + m.ResumeHint; m.status.Ineligible != "" {
+			lr.Detail = cluster.StoppedByHand + m.status.Ineligible + "; then " + m.ResumeHint
 		}
 	}
 	if online && (verdict == health.Unhealthy || verdict == health.Hung) && !m.fold.IsRecovering() {
-		lr.Unwell = string(verdict) + ": " + why
+		lr.Unhealthy = string(verdict) + ": " + why
 	}
 	if m.trouble != "" {
 		// It is not started before its state is known, so no group must come for it. What it depends on may bring the
 		// answer, as a disk with its script does.
 		if lr.Detail = m.trouble; lr.State == cluster.StateInitializing && m.DependsOn == nil {
-			lr.Unfit = m.trouble
+			lr.Ineligible = m.trouble
 		}
 	}
 	if m.blocked != "" {

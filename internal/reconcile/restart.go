@@ -10,14 +10,14 @@ import (
 )
 
 // failed applies the local half of the failure algorithm: terminate, then restart within the limits.
-func (r *reconciler) failed(res cluster.ResourcePolicy, lr Resource) {
+func (r *groupPlanner) failed(res cluster.ResourcePolicy, lr Resource) {
 	if lr.Running {
-		if lr.Doing != ActKill {
+		if lr.Action != ActKill {
 			r.do(ActKill, res, false, "failed: "+lr.Failure)
 		}
 		return
 	}
-	if lr.Doing != "" || lr.Unfit != "" || !r.mayRun(res) || r.halted(res, lr) || !res.DependsOn.Satisfied(r.sustained) ||
+	if lr.Action != "" || lr.Ineligible != "" || !r.mayRun(res) || r.halted(res, lr) || !res.DependsOn.Satisfied(r.sustained) ||
 		!r.order().dependentsDown(res) {
 		return
 	}
@@ -26,14 +26,14 @@ func (r *reconciler) failed(res cluster.ResourcePolicy, lr Resource) {
 	if at.After(r.now) {
 		r.wakeAt(at)
 		if pause > time.Second { // a shorter one ends before anybody reads it
-			r.announce(res, lr.Wall.Add(at.Sub(lr.Since))) // both are times of the failure
+			r.announce(res, lr.SinceWall.Add(at.Sub(lr.Since))) // both are times of the failure
 		}
 		return
 	}
 	r.do(ActStart, res, true, "restart after: "+lr.Failure)
 }
 
-func (r *reconciler) announce(res cluster.ResourcePolicy, at time.Time) {
+func (r *groupPlanner) announce(res cluster.ResourcePolicy, at time.Time) {
 	if r.next == nil {
 		r.next = map[string]time.Time{}
 	}
@@ -46,7 +46,7 @@ const longestPause = 30 * time.Second
 // pause is what comes before the next restart: restart_delay. For a resource that is restarted without limit it
 // doubles with each consecutive restart after which the resource did not stay up. Restarts before the node owned the
 // group do not count: no client waited then.
-func (r *reconciler) pause(res cluster.ResourcePolicy, lr Resource) time.Duration {
+func (r *groupPlanner) pause(res cluster.ResourcePolicy, lr Resource) time.Duration {
 	pause := res.RestartDelay
 	if res.RunOn != cluster.RunOnEveryNode {
 		return pause
@@ -71,7 +71,7 @@ func (r *reconciler) pause(res cluster.ResourcePolicy, lr Resource) time.Duratio
 
 // halted reports whether the resource is not restarted here now. A resource that runs on every node is always
 // restarted: it is the standby of the other nodes, and leaving it dead gains nothing.
-func (r *reconciler) halted(res cluster.ResourcePolicy, lr Resource) bool {
+func (r *groupPlanner) halted(res cluster.ResourcePolicy, lr Resource) bool {
 	switch {
 	case res.RestartAction == cluster.RestartNone:
 		return true
@@ -83,7 +83,7 @@ func (r *reconciler) halted(res cluster.ResourcePolicy, lr Resource) bool {
 }
 
 // lately counts the restarts on this node within restart_period.
-func (r *reconciler) lately(res cluster.ResourcePolicy, lr Resource) (n int) {
+func (r *groupPlanner) lately(res cluster.ResourcePolicy, lr Resource) (n int) {
 	for _, at := range lr.Restarts {
 		if r.now.Sub(at) < res.RestartPeriod {
 			n++
@@ -94,7 +94,7 @@ func (r *reconciler) lately(res cluster.ResourcePolicy, lr Resource) (n int) {
 
 // spent reports whether restart_threshold restarts within restart_period were made. It sets the wake time to when the
 // oldest no longer counts.
-func (r *reconciler) spent(res cluster.ResourcePolicy, lr Resource) bool {
+func (r *groupPlanner) spent(res cluster.ResourcePolicy, lr Resource) bool {
 	n := r.lately(res, lr)
 	if n > 0 {
 		r.wakeAt(lr.Restarts[len(lr.Restarts)-n].Add(res.RestartPeriod))

@@ -18,7 +18,7 @@ func TestUnmanagedInstanceBlocksOnlyAStandby(t *testing.T) {
 	found := map[string]map[string]Resource{"g": {"job": {State: cluster.StateOffline, Unmanaged: "process 7"}}}
 
 	for node, want := range map[string]bool{"owner": false, "standby": true, "other": false} {
-		plan := Node(policy, state, Local{Node: node, Resources: found}, time.Unix(1, 0))
+		plan := PlanGroups(policy, state, Local{Node: node, Resources: found}, time.Unix(1, 0))
 		report := plan.Report.Groups["g"]
 		if blocked := report.Blocked != ""; blocked != want {
 			t.Errorf("%s: blocked is %v, want %v", node, blocked, want)

@@ -168,7 +168,7 @@ func TestAnOwnerThatMayBeItNoLongerServesUntilAStandbyIsReady(t *testing.T) {
 	l := reconcile.Local{Node: "n1", Leased: map[string]time.Time{"web": sc.now.Add(time.Second)},
 		Resources: map[string]map[string]reconcile.Resource{"web": {
 			"tomcat": {State: cluster.StateOnline, Running: true}, "ip": {State: cluster.StateOnline, Running: true}}}}
-	if plan := reconcile.Node(sc.s.Policy, sc.s, l, sc.now); len(plan.Actions) > 0 {
+	if plan := reconcile.PlanGroups(sc.s.Policy, sc.s, l, sc.now); len(plan.Actions) > 0 {
 		t.Errorf("n1 does %+v", plan.Actions)
 	}
 	sc.hot("n2")

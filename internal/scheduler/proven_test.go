@@ -18,10 +18,10 @@ func TestAProbeThatPassedIsKeptOnce(t *testing.T) {
 	res := g.Resources[0].Name
 	local := reconcile.Local{Node: "n1",
 		Resources: map[string]map[string]reconcile.Resource{
-			g.Name: {res: {State: cluster.StateOnline, Probed: reconcile.Probed{Proven: []string{"http"}}}}}}
+			g.Name: {res: {State: cluster.StateOnline, Proven: []string{"http"}}}}}
 	heard := clustertest.Wall
 	decide := func(config uint64, former bool) []cluster.Command {
-		r := reconcile.Node(s.Policy, s, local, clustertest.Wall).Report
+		r := reconcile.PlanGroups(s.Policy, s, local, clustertest.Wall).Report
 		r.Config = config
 		told := r.Groups[g.Name]
 		told.Former = former

@@ -81,7 +81,7 @@ func (e *estate) report() {
 	e.view = ViewOfLeader{Self: e.names[len(e.names)-1], LeaderSince: e.now.Add(-time.Hour), Wall: clustertest.Wall,
 		Nodes: map[string]Node{}}
 	for _, name := range e.names {
-		e.view.Nodes[name] = Node{LastSeen: e.now, Report: reconcile.Node(e.state.Policy, e.state, e.local(name),
+		e.view.Nodes[name] = Node{LastSeen: e.now, Report: reconcile.PlanGroups(e.state.Policy, e.state, e.local(name),
 			e.now).Report}
 	}
 }
@@ -89,12 +89,12 @@ func (e *estate) report() {
 func (e *estate) local(name string) reconcile.Local {
 	l := reconcile.Local{Node: name, Leased: map[string]time.Time{}, Resources: map[string]map[string]reconcile.Resource{}}
 	for _, g := range e.state.Policy.Groups {
-		lr := reconcile.Resource{State: cluster.StateOffline, Wall: clustertest.Wall}
+		lr := reconcile.Resource{State: cluster.StateOffline, SinceWall: clustertest.Wall}
 		if e.state.Groups[g.Name].Owner == name {
 			l.Leased[g.Name] = e.now.Add(testLease)
 			lr = reconcile.Resource{State: cluster.StateOnline,
-				Probed: reconcile.Probed{Healthy: true, Ready: true, Verdict: "healthy"}, Running: true, Detail: "serves",
-				Wall: clustertest.Wall}
+				Healthy: true, Ready: true, Health: "healthy", Running: true, Detail: "serves",
+				SinceWall: clustertest.Wall}
 		}
 		l.Resources[g.Name] = map[string]reconcile.Resource{"ip": lr, "app": lr}
 	}
@@ -152,7 +152,7 @@ var steps = []struct {
 	{"reconcile", func(tb testing.TB, nodes, groups int) func() {
 		e := newEstate(tb, nodes, groups)
 		l := e.local(e.names[0])
-		return func() { reconcile.Node(e.state.Policy, e.state, l, e.now) }
+		return func() { reconcile.PlanGroups(e.state.Policy, e.state, l, e.now) }
 	}},
 	{"check", func(tb testing.TB, nodes, groups int) func() {
 		e := newEstate(tb, nodes, groups)

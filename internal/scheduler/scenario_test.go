@@ -173,7 +173,7 @@ func (w *fakeWorld) command(verb string, args []string) error {
 			n.local[arg(1)] = map[string]reconcile.Resource{}
 		}
 		n.local[arg(1)][arg(2)] = reconcile.Resource{State: cluster.StateOnline, Running: true,
-			Probed: reconcile.Probed{Healthy: true, Ready: true}, Since: w.clock()}
+			Healthy: true, Ready: true, Since: w.clock()}
 	case "fail":
 		w.failResource(arg(0), arg(1), arg(2))
 	case "unfit":
@@ -194,7 +194,7 @@ func (w *fakeWorld) command(verb string, args []string) error {
 	case "stuck": // its stop cannot be proven
 		n := w.nodes[arg(0)]
 		lr := n.local[arg(1)][arg(2)]
-		lr.Blocked, lr.State, lr.Doing, lr.Running = "process 12 is in state D", cluster.StateOfflinePending, "", true
+		lr.Blocked, lr.State, lr.Action, lr.Running = "process 12 is in state D", cluster.StateOfflinePending, "", true
 		n.local[arg(1)][arg(2)] = lr
 	case "unstuck":
 		w.nodes[arg(0)].local[arg(1)][arg(2)] = reconcile.Resource{State: cluster.StateOffline}
@@ -410,7 +410,7 @@ resource web ip address
 config
 run 2s`)
 	w.nodes["n1"].local["web"]["app"] = reconcile.Resource{State: cluster.StateFailed, Running: true,
-		Failures: reconcile.Failures{Failure: "hung", FailedAt: w.clock()}, Blocked: "process 12 is in state D"}
+		Failure: "hung", FailedAt: w.clock(), Blocked: "process 12 is in state D"}
 	w.play("run 1s")
 	if owner := w.state.Groups["web"].Owner; owner != "n2" {
 		t.Errorf("%s owns the group", owner)

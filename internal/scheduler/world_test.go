@@ -270,31 +270,31 @@ func (w *fakeWorld) act(n *fakeNode) {
 			leased[group] = n.until
 		}
 	}
-	reconcile.Begin(n.tenures, n.known, leased, w.clock())
+	reconcile.UpdateTenures(n.tenures, n.known, leased, w.clock())
 	l := reconcile.Local{Tenures: n.tenures, Node: n.name, Leaving: n.leaving, Leased: leased, Cleared: w.cleared(n.name),
 		Resources: n.local, Released: maps.Clone(n.released)}
-	plan := reconcile.Node(n.known.Policy, n.known, l, w.clock())
+	plan := reconcile.PlanGroups(n.known.Policy, n.known, l, w.clock())
 	for _, group := range slices.Sorted(maps.Keys(plan.Released)) {
 		n.released[group] = plan.Released[group]
 		w.say("%s: promises epoch %d of %s away", n.name, plan.Released[group], group)
 	}
 	for _, a := range plan.Actions {
 		lr := n.local[a.Group][a.Resource]
-		if lr.Doing == a.Kind {
+		if lr.Action == a.Kind {
 			w.t.Errorf("%s is asked to %s %s/%s while it does", n.name, a.Kind, a.Group, a.Resource)
 		}
-		lr.Doing, lr.State = a.Kind, cluster.StateOfflinePending
+		lr.Action, lr.State = a.Kind, cluster.StateOfflinePending
 		if a.Kind == reconcile.ActStart {
 			lr.State = cluster.StateOnlinePending
 		}
 		if a.Kind == reconcile.ActStop {
-			lr.Since, lr.Wall = w.clock(), w.wall()
+			lr.Since, lr.SinceWall = w.clock(), w.wall()
 		}
 		if a.Restart {
 			lr.Restarts = append(slices.Clone(lr.Restarts), w.clock())
 		}
 		n.local[a.Group][a.Resource] = lr
-		w.say("%s: %s %s/%s epoch %d (%s)", n.name, a.Kind, a.Group, a.Resource, a.Epoch, a.Why)
+		w.say("%s: %s %s/%s epoch %d (%s)", n.name, a.Kind, a.Group, a.Resource, a.Epoch, a.Reason)
 	}
 	if !n.cut {
 		v := w.seen[n.name]
@@ -323,27 +323,27 @@ func (w *fakeWorld) complete(n *fakeNode) {
 			}
 			key := g.Name + "/" + r.Name
 			switch {
-			case lr.Doing == reconcile.ActStart && n.broken[key]:
-				lr.State, lr.Running, lr.Failure, lr.FailedAt, lr.Since, lr.Wall = cluster.StateFailed, false,
+			case lr.Action == reconcile.ActStart && n.broken[key]:
+				lr.State, lr.Running, lr.Failure, lr.FailedAt, lr.Since, lr.SinceWall = cluster.StateFailed, false,
 					"it does not start",
 					w.clock(), w.clock(), w.wall()
-			case lr.Doing == reconcile.ActStart:
+			case lr.Action == reconcile.ActStart:
 				lr = reconcile.Resource{State: cluster.StateOnline, Running: true,
-					Probed: reconcile.Probed{Healthy: true, Ready: true}, Since: w.clock(),
-					Failures: reconcile.Failures{Restarts: lr.Restarts}, Unfit: lr.Unfit}
+					Healthy: true, Ready: true, Since: w.clock(),
+					Restarts: lr.Restarts, Ineligible: lr.Ineligible}
 			case lr.Blocked != "":
 				continue
-			case lr.Doing == reconcile.ActStop && n.slow[key]:
+			case lr.Action == reconcile.ActStop && n.slow[key]:
 				n.local[g.Name][r.Name] = lr
 				continue
-			case lr.Doing != "":
+			case lr.Action != "":
 				lr = reconcile.Resource{State: cluster.StateOffline,
-					Failures: reconcile.Failures{Restarts: lr.Restarts, Failure: lr.Failure, FailedAt: lr.FailedAt}, Unfit: lr.Unfit}
+					Restarts: lr.Restarts, Failure: lr.Failure, FailedAt: lr.FailedAt, Ineligible: lr.Ineligible}
 				if lr.Failure != "" {
 					lr.State = cluster.StateFailed
 				}
 			}
-			lr.Doing = ""
+			lr.Action = ""
 			if again {
 				lr.Restarts = nil
 			}
@@ -362,7 +362,7 @@ func (w *fakeWorld) failResource(node, group, resource string) {
 	lr := n.local[group][resource]
 	lr.State, lr.Running, lr.Healthy, lr.Ready, lr.Failure, lr.FailedAt = cluster.StateFailed, false, false, false,
 		"process gone", w.clock()
-	lr.Since, lr.Wall = w.clock(), w.wall()
+	lr.Since, lr.SinceWall = w.clock(), w.wall()
 	n.local[group][resource] = lr
 }
 
@@ -372,7 +372,7 @@ func (w *fakeWorld) unfit(node, group, resource, why string) {
 		w.failResource(node, group, resource)
 	}
 	lr := w.nodes[node].local[group][resource]
-	if lr.Unfit = why; why == "" && lr.State == cluster.StateFailed {
+	if lr.Ineligible = why; why == "" && lr.State == cluster.StateFailed {
 		lr.State, lr.Failure = cluster.StateOffline, ""
 	}
 	w.nodes[node].local[group][resource] = lr
@@ -381,12 +381,12 @@ func (w *fakeWorld) unfit(node, group, resource, why string) {
 // unwell has the probes of a running resource condemn it, until why is empty.
 func (w *fakeWorld) unwell(node, group, resource, why string) {
 	lr := w.nodes[node].local[group][resource]
-	lr.Unwell, lr.Healthy, lr.Ready, lr.Verdict = why, why == "", why == "", ""
-	switch lr.Wrong = strings.HasPrefix(why, "wrong"); {
+	lr.Unhealthy, lr.Healthy, lr.Ready, lr.Health = why, why == "", why == "", ""
+	switch lr.WrongResponse = strings.HasPrefix(why, "wrong"); {
 	case strings.HasPrefix(why, "hung"):
-		lr.Verdict = cluster.VerdictHung
+		lr.Health = cluster.VerdictHung
 	case strings.HasPrefix(why, "starting"): // its Runner found it in the middle of its start
-		lr.State, lr.Verdict = cluster.StateUnknown, cluster.VerdictStarting
+		lr.State, lr.Health = cluster.StateUnknown, cluster.VerdictStarting
 	case lr.State == cluster.StateUnknown:
 		lr.State = cluster.StateOnline
 	}

@@ -29,8 +29,8 @@ func (p *proc) perform(a reconcile.Action) {
 }
 
 func (p *proc) asked(i int, a reconcile.Action) {
-	out := p.runners[i].Step(reconcile.Asked{Action: a}, p.m.clock(), p.holdsLease(i))
-	if out.Begun && a.Kind != reconcile.ActThaw {
+	out := p.runners[i].Step(reconcile.ActionRequested{Action: a}, p.m.clock(), p.holdsLease(i))
+	if out.Accepted && a.Kind != reconcile.ActThaw {
 		p.checkSpared(i, a.Kind)
 	}
 	p.carry(i, out)

@@ -222,7 +222,7 @@ func (p *proc) act() {
 			}
 		}
 	}
-	for group := range reconcile.Begin(p.tenures, *st, leased, now) { // order-free
+	for group := range reconcile.UpdateTenures(p.tenures, *st, leased, now) { // order-free
 		t := p.tenures[group]
 		if saved := p.m.tenures[group]; saved.Epoch == t.Epoch {
 			t.OnNode = saved.OnNode
@@ -231,9 +231,9 @@ func (p *proc) act() {
 	}
 	resources, wake := p.local(st, mask)
 	local := reconcile.Local{Tenures: p.tenures, Node: p.m.name, Leaving: p.leaving, Leased: leased, Cleared: cleared,
-		Gated: p.gate.Ends(mask != 0), Resources: resources, Released: p.released,
-		Inherited: p.inherited, Behind: p.behind}
-	plan := reconcile.Node(st.Policy, *st, local, now)
+		FilterEnforced: p.gate.Ends(mask != 0), Resources: resources, Released: p.released,
+		InheritedLease: p.inherited, Stale: p.behind}
+	plan := reconcile.PlanGroups(st.Policy, *st, local, now)
 	for group, epoch := range plan.Released { // order-free
 		p.released[group] = epoch
 		p.bounce()
@@ -243,7 +243,7 @@ func (p *proc) act() {
 	}
 	p.holding(&plan)
 	p.tellSupervisor(until, mask)
-	if needs := (lease.Needs{Exclusive: p.deadly(), Ending: p.needs.Ending, Vain: plan.Vain}); needs != p.needs {
+	if needs := (lease.Needs{Exclusive: p.deadly(), Ending: p.needs.Ending, Vain: plan.OwnsUnavailable}); needs != p.needs {
 		p.needs = needs
 		p.step(lease.Needed{Needs: needs})
 	}

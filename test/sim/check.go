@@ -199,7 +199,7 @@ func (w *World) offline() string {
 		for _, r := range g.Resources {
 			if i := w.index(g.Name, r.Name); w.keys[i].side {
 				continue
-			} else if !m.serves(i) || !m.proc.runners[i].Settled() || m.things[i].ends != 0 {
+			} else if !m.serves(i) || !m.proc.runners[i].IsSettled() || m.things[i].ends != 0 {
 				missing = append(missing, g.Name+"/"+r.Name+" is not served by its owner "+gs.Owner)
 			}
 		}

@@ -140,8 +140,8 @@ func (p *proc) fronts(until time.Time, mask uint64) []address.Front {
 			continue
 		}
 		f := address.Front{Addr: addressOf(i), Group: k.group, Possible: !p.m.witness}
-		f.Absent = s.Settled() && (!p.m.things[i].on || s.silent() && p.w.opt.Weak == WeakDrainLayer)
-		if mask&(1<<k.g) != 0 && s.Settled() && p.online(i) {
+		f.Absent = s.IsSettled() && (!p.m.things[i].on || s.silent() && p.w.opt.Weak == WeakDrainLayer)
+		if mask&(1<<k.g) != 0 && s.IsSettled() && p.online(i) {
 			gs := p.state.Groups[k.group]
 			f.Until, f.Mine = until, gs.Owner == p.m.name && p.released[k.group] < gs.Epoch
 		}

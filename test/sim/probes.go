@@ -43,13 +43,13 @@ func (m *machine) answer(i int) health.Outcome {
 
 // watchHealth probes a service until it is known to be healthy.
 func (p *proc) watchHealth(i int, s *runner, after time.Duration) {
-	if s.probing || !p.w.probed(i) || !s.Running() {
+	if s.probing || !p.w.probed(i) || !s.IsRunning() {
 		return
 	}
 	s.probing = true
 	p.w.timer(p.m.span(after), &p.actor, func() {
 		s.probing = false
-		if !s.Running() {
+		if !s.IsRunning() {
 			return
 		}
 		now := p.m.clock()
@@ -60,14 +60,14 @@ func (p *proc) watchHealth(i int, s *runner, after time.Duration) {
 		if p.m.things[i].freeze.Confirmed {
 			p.ask(i) // as after any timeout of a probe
 		}
-		before, _ := s.Verdict(now)
-		p.drive(i, reconcile.ProbedOfResource{Result: r})
-		verdict, _ := s.Verdict(now)
+		before, _ := s.Health(now)
+		p.drive(i, reconcile.ProbeCompleted{Result: r})
+		verdict, _ := s.Health(now)
 		if before != verdict {
 			p.kickAct()
 		}
 		switch {
-		case s.Starting(now):
+		case s.IsStarting(now):
 			p.watchHealth(i, s, startLooks)
 		case verdict != health.Healthy || p.m.answer(i) != health.Pass:
 			p.watchHealth(i, s, probeEvery)

@@ -38,11 +38,11 @@ const lookEvery = 5 * time.Second // between two questions without an event
 // openRunners makes the runners of a new process. They find what runs.
 func (p *proc) openRunners() {
 	for i := range p.w.keys {
-		c := reconcile.Config{ResourcePolicy: p.w.keys[i].policy}
+		c := reconcile.MachineConfig{ResourcePolicy: p.w.keys[i].policy}
 		if p.w.probed(i) {
-			c.Probes, c.Hung = p.w.probes(), hungTimeout
+			c.Probes, c.HungTimeout = p.w.probes(), hungTimeout
 		}
-		p.runners[i].Machine = reconcile.New(c)
+		p.runners[i].Machine = reconcile.NewMachine(c)
 	}
 	p.look()
 }
@@ -86,11 +86,11 @@ func (p *proc) carry(i int, out reconcile.Effects) {
 		p.w.timer(max(10*time.Microsecond, p.m.span(out.Wake.Sub(p.m.clock()))), &p.actor,
 			func() { p.drive(i, reconcile.Tick{}) })
 	}
-	if out.News || out.Failure != "" { // a Runner wakes the act loop whenever the state of its resource changes
+	if out.Reconcile || out.Failure != "" { // a Runner wakes the act loop whenever the state of its resource changes
 		p.kickAct()
 	}
-	if out.Question != 0 {
-		p.question(i, out.Question, nil)
+	if out.Query != 0 {
+		p.question(i, out.Query, nil)
 	}
 }
 
@@ -116,7 +116,7 @@ func (p *proc) end(c *call, err error) {
 			break
 		}
 	}
-	p.drive(c.i, reconcile.Ended{Call: c.Number, Err: err})
+	p.drive(c.i, reconcile.CallReturned{Call: c.Number, Err: err})
 }
 
 // ask has the operating system asked soon, after an event of it.
@@ -128,7 +128,7 @@ func (p *proc) ask(i int) {
 	}
 	s.busy = true
 	p.w.after(p.w.upTo(200*time.Microsecond), &p.actor, func() {
-		p.question(i, s.Question(), func() {
+		p.question(i, s.NextQuery(), func() {
 			if s.busy = false; s.kicked {
 				s.kicked = false
 				p.ask(i)
@@ -139,7 +139,7 @@ func (p *proc) ask(i int) {
 
 // question asks the operating system. It looks now; a busy one answers late, or not at all.
 func (p *proc) question(i int, number uint64, then func()) {
-	a := reconcile.Answered{Question: number, Status: p.status(i)}
+	a := reconcile.StatusReceived{Query: number, Status: p.status(i)}
 	answer := func() {
 		s := &p.runners[i]
 		p.drive(i, a)
@@ -187,15 +187,15 @@ func (p *proc) local(st *cluster.State, mask uint64) (out map[string]map[string]
 	for i := range p.w.keys {
 		k, s := &p.w.keys[i], &p.runners[i]
 		gs := st.Groups[k.group]
-		told := reconcile.ClusterView{Anew: p.rounds[k.group] != gs.Round, Away: gs.Owner != p.m.name,
-			Proven: gs.Proven[k.resource], Staged: gs.StagedOn(k.resource, p.m.name),
-			Rescued: gs.Owner == p.m.name && gs.Why.Unplanned()}
-		if s.unfit && s.Settled() && p.m.unfit(i) == "" {
-			s.unfit, told.Overcome = false, true
+		told := reconcile.ClusterView{NewRound: p.rounds[k.group] != gs.Round, NotOwner: gs.Owner != p.m.name,
+			Proven: gs.Proven[k.resource], TestFailure: gs.StagedOn(k.resource, p.m.name),
+			FailedOver: gs.Owner == p.m.name && gs.Why.Unplanned()}
+		if s.unfit && s.IsSettled() && p.m.unfit(i) == "" {
+			s.unfit, told.CauseResolved = false, true
 		}
 		p.carry(i, s.Step(told, now, mask&(1<<k.g) != 0))
-		lr := s.Local(now)
-		if end := s.GraceEnds(); end.After(now) && (wake.IsZero() || end.Before(wake)) {
+		lr := s.Snapshot(now)
+		if end := s.NextHealthChange(); end.After(now) && (wake.IsZero() || end.Before(wake)) {
 			wake = end
 		}
 		of := out[k.group]
@@ -204,7 +204,7 @@ func (p *proc) local(st *cluster.State, mask uint64) (out map[string]map[string]
 			out[k.group] = of
 		}
 		if k.address {
-			if lr.Unfit = p.m.unfit(i); s.unfit && lr.State == cluster.StateFailed && lr.Doing == "" {
+			if lr.Ineligible = p.m.unfit(i); s.unfit && lr.State == cluster.StateFailed && lr.Action == "" {
 				lr.Cause = cluster.CauseUnfit
 			}
 		}

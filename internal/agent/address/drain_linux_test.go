@@ -344,10 +344,10 @@ func TestAChangeOfTheLayerLeavesADrainAlone(t *testing.T) {
 // offline is what the address looks like to who runs it.
 type offline struct{}
 
-func (offline) Local() reconcile.Resource {
+func (offline) Snapshot() reconcile.Resource {
 	return reconcile.Resource{State: cluster.StateOffline}
 }
-func (offline) Ask() {}
+func (offline) Refresh() {}
 
 // staysShut keeps the address as the act loop does and checks that it stays behind its gate. It returns the keeping.
 func (b *bench) staysShut() (keep func()) {

@@ -220,7 +220,7 @@ func (f *fitness) interfaceFor(ctx context.Context) error {
 // not tried before.
 func (f *fitness) asks(epoch uint64, first bool) bool {
 	held, given := f.lastHeld()
-	here := !held.IsZero() && f.Clock().Sub(held) <= reconcile.JustHeld && !given
+	here := !held.IsZero() && f.Clock().Sub(held) <= reconcile.RecentlyHeldPeriod && !given
 	return !here && !(first && epoch > f.Born && f.Lease.Proven(f.Spec.Group))
 }
 
@@ -270,13 +270,13 @@ func (f *fitness) claimed(by vip.Holder) {
 
 // Inform adds the causes that keep the address from this node.
 func (a *Address) Inform(lr reconcile.Resource) reconcile.Resource {
-	lr.Unfit, lr.Taken = a.fit.unfit(a.Clock())
+	lr.Ineligible, lr.AddressConflict = a.fit.unfit(a.Clock())
 	if lr.State == cluster.StateFailed &&
-		lr.Doing != reconcile.ActStart { // the cause stays while the address is removed
+		lr.Action != reconcile.ActStart { // the cause stays while the address is removed
 		lr.Cause, lr.FailedAt = cmp.Or(lr.Cause, a.fit.cause()), a.fit.failedAt(lr.FailedAt)
 	}
 	if lr.State != cluster.StateOnline { // else it changes with each check
-		lr.Held, _ = a.fit.lastHeld()
+		lr.LastHeld, _ = a.fit.lastHeld()
 	}
 	return lr
 }

@@ -11,7 +11,7 @@ import (
 // idle is the Runner of an address that is offline.
 type idle struct{ Runner }
 
-func (idle) Local() reconcile.Resource { return reconcile.Resource{} }
+func (idle) Snapshot() reconcile.Resource { return reconcile.Resource{} }
 
 // An address that somebody has set by hand on a node that does not own it: a warning says what to do, the gate
 // silences it, and a start replaces it. Where no gate does, it is removed at once, unless this node can never own it.

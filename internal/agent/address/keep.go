@@ -43,8 +43,8 @@ type Kept struct {
 
 // Runner acts on an address.
 type Runner interface {
-	Local() reconcile.Resource
-	Ask() // has the kernel asked about it again
+	Snapshot() reconcile.Resource
+	Refresh() // has the kernel asked about it again
 }
 
 // front describes the address for the gate.
@@ -53,10 +53,10 @@ func (k Kept) front() Front {
 	if k.Runner == nil {
 		return f
 	}
-	lr := k.Local()
+	lr := k.Snapshot()
 	f.Group, f.Possible = k.Spec.Group, k.Possible && !k.Own
 	//safeguard:drain-layer
-	f.Absent = !lr.Running && lr.Doing == "" && !k.lingers.Load() && !k.finishing()
+	f.Absent = !lr.Running && lr.Action == "" && !k.lingers.Load() && !k.finishing()
 	if !k.Leased.IsZero() && lr.State == cluster.StateOnline {
 		f.Until, f.Mine = k.Leased, k.Mine
 	}
@@ -112,8 +112,8 @@ func (k *Keeper) checkCarriers(all []Kept) (next time.Time) {
 		case deadline.IsZero(), one.Runner == nil:
 		case k.Clock().Before(deadline):
 			next = clock.Earliest(next, deadline)
-		case one.Local().State == cluster.StateOnline:
-			one.Ask()
+		case one.Snapshot().State == cluster.StateOnline:
+			one.Refresh()
 		}
 	}
 	return next
@@ -122,7 +122,7 @@ func (k *Keeper) checkCarriers(all []Kept) (next time.Time) {
 func askAll(all []Kept) {
 	for _, one := range all {
 		if one.Runner != nil {
-			one.Ask()
+			one.Refresh()
 		}
 	}
 }
@@ -212,22 +212,22 @@ func (k *Keeper) removeOrphans(all []Kept) {
 		if one.Runner == nil {
 			continue
 		}
-		if one.hand.Load() != nil && one.Local().State == cluster.StateOnline {
+		if one.hand.Load() != nil && one.Snapshot().State == cluster.StateOnline {
 			if err := k.VIPs.RemoveForeign(one.Spec); err != nil {
 				k.Log.Warn("replacing what was set by hand", "err", err)
 			}
-			one.Ask()
+			one.Refresh()
 		}
 		if !one.lingers.Load() {
 			continue
 		}
-		if lr := one.Local(); one.Wanted && one.Leased.After(now) || lr.Doing != "" || lr.State != cluster.StateOffline {
+		if lr := one.Snapshot(); one.Wanted && one.Leased.After(now) || lr.Action != "" || lr.State != cluster.StateOffline {
 			continue
 		}
 		if err := one.remove(); err != nil {
 			k.Log.Error("removing an address behind a closed gate", "vip", one.Spec.Address, "err", err)
 		}
-		one.Ask()
+		one.Refresh()
 	}
 }
 

@@ -16,10 +16,10 @@ import (
 // online is what an address that serves looks like to who runs it.
 type online struct{}
 
-func (online) Local() reconcile.Resource {
+func (online) Snapshot() reconcile.Resource {
 	return reconcile.Resource{State: cluster.StateOnline, Running: true}
 }
-func (online) Ask() {}
+func (online) Refresh() {}
 
 // The kernel has one lock for all changes of addresses, and the driver of a network card may hold it for seconds. The
 // act loop must go on meanwhile: else the gate closes, and the supervisor kills services.

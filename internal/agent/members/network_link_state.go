@@ -177,7 +177,7 @@ func (l *LinkMonitor) handleReport(from string, report linkReport) {
 
 // recordRecovery records a repaired link, now that other nodes can be reached.
 func (l *LinkMonitor) recordRecovery(addresses string, downtime time.Duration) {
-	if downtime >= reconcile.Brief {
+	if downtime >= reconcile.MinRecordedOutage {
 		l.Record(cluster.Step{Resource: addresses, Kind: cluster.StepLink,
 			Why: fmt.Sprintf("interface without a carrier: %s", addresses), For: downtime, At: time.Now()})
 	}

@@ -13,8 +13,8 @@ import (
 func (r *Runner) Perform(a reconcile.Action) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.ctx.Err() == nil && r.advance(reconcile.Asked{Action: a}).Begun {
-		r.Log.Info("acting", "action", a.Kind, "epoch", a.Epoch, "reason", a.Why)
+	if r.ctx.Err() == nil && r.advance(reconcile.ActionRequested{Action: a}).Accepted {
+		r.Log.Info("acting", "action", a.Kind, "epoch", a.Epoch, "reason", a.Reason)
 		if a.Kind == reconcile.ActKill && a.Step == "" {
 			r.recordKill(a)
 		}
@@ -32,13 +32,13 @@ func (r *Runner) recordKill(a reconcile.Action) {
 	if !alive || r.Record == nil {
 		return
 	}
-	if r.Resource.RunOn == cluster.RunOnEveryNode && !r.Owner() {
+	if r.Resource.RunOn == cluster.RunOnEveryNode && !r.HoldsLease() {
 		if r.Clock().Sub(r.standbyKilled) < standbyKillInterval {
 			return
 		}
 		r.standbyKilled = r.Clock()
 	}
-	why := a.Why
+	why := a.Reason
 	if failed {
 		why = "it was marked as failed" // the failure has a record of its own, with the details
 	}
@@ -49,10 +49,10 @@ func (r *Runner) recordKill(a reconcile.Action) {
 func (r *Runner) step(e reconcile.Event) {
 	r.mu.Lock()
 	out := r.advance(e)
-	r.probe(r.machine.Running())
+	r.probe(r.machine.IsRunning())
 	r.mu.Unlock()
-	if out.News {
-		r.Ask()
+	if out.Reconcile {
+		r.Refresh()
 		r.Wake()
 		return
 	}
@@ -62,8 +62,8 @@ func (r *Runner) step(e reconcile.Event) {
 // advance gives an event to the machine and carries out what it asks for. The caller holds mu.
 func (r *Runner) advance(e reconcile.Event) reconcile.Effects {
 	now := r.Clock()
-	out := r.machine.Step(e, now, r.Owner())
-	if err := errors.Join(r.kept.note(r.machine.Needed), r.kept.noteUp(out.Up)); err != nil {
+	out := r.machine.Step(e, now, r.HoldsLease())
+	if err := errors.Join(r.kept.note(r.machine.Needed), r.kept.noteUp(out.ReadyStart)); err != nil {
 		r.Log.Warn("the next agent may misjudge an outage", "err", err)
 	}
 	if out.Cancel {
@@ -72,10 +72,10 @@ func (r *Runner) advance(e reconcile.Event) reconcile.Effects {
 	}
 	if out.Call.Number != 0 {
 		ctx := r.acting
-		r.work(func() { r.step(reconcile.Ended{Call: out.Call.Number, Err: r.calls.make(ctx, out.Call)}) })
+		r.work(func() { r.step(reconcile.CallReturned{Call: out.Call.Number, Err: r.calls.make(ctx, out.Call)}) })
 	}
-	if out.Question != 0 {
-		r.work(func() { r.question(out.Question) })
+	if out.Query != 0 {
+		r.work(func() { r.question(out.Query) })
 	}
 	if !out.Wake.IsZero() {
 		r.work(func() {
@@ -88,7 +88,7 @@ func (r *Runner) advance(e reconcile.Event) reconcile.Effects {
 	}
 	r.tell(out)
 	if out.Failure != "" && r.Examiner != nil { // no decision waits for it
-		r.work(func() { r.step(reconcile.LastWords{Words: r.Examiner.Words(r.ctx, r.Spec, out.Failure)}) })
+		r.work(func() { r.step(reconcile.LogCollected{Lines: r.Examiner.Words(r.ctx, r.Spec, out.Failure)}) })
 	}
 	return out
 }
@@ -106,7 +106,7 @@ func (c *Config) tell(out reconcile.Effects) {
 		c.Log.Error("resource failed", "reason", out.Failure)
 	}
 	if out.Err != nil {
-		c.Log.Warn("action did not succeed", "action", out.Ended, "err", out.Err)
+		c.Log.Warn("action did not succeed", "action", out.Finished, "err", out.Err)
 	}
 	for _, s := range out.Steps {
 		s.Group, s.Resource, s.At = c.Group, c.Resource.Name, time.Now()
@@ -138,12 +138,12 @@ func (c *Config) tell(out reconcile.Effects) {
 func (r *Runner) owns() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.advance(reconcile.Owned{})
+	r.advance(reconcile.TenureStarted{})
 }
 
 // unended is the open outage, for the Runner with the next settings. Restarts says that the resource stops for them.
 func (r *Runner) unended(restarts bool) reconcile.Outage {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.machine.Unended(r.Clock(), restarts)
+	return r.machine.OutageForSuccessor(r.Clock(), restarts)
 }

@@ -38,7 +38,7 @@ func TestWhatIsAdoptedInTheMiddleOfItsStartIsGivenTheRestOfItsTime(t *testing.T)
 	adopt := func(m *machine) { m.running, m.status = true, runsSince(20*time.Second) }
 	inBubble(t, probed(file), adopt, func(t *testing.T, m *machine, r *Runner) {
 		settle(39 * time.Second)
-		if lr := wantState(t, r, cluster.StateUnknown); lr.Verdict != string(health.Starting) || lr.Ready ||
+		if lr := wantState(t, r, cluster.StateUnknown); lr.Health != string(health.Starting) || lr.Ready ||
 			lr.Failure != "" {
 			t.Errorf("59 s of 60 s after its start: %+v", lr)
 		}
@@ -111,7 +111,7 @@ func TestAServiceThatSomebodyElseStartedHasItsTime(t *testing.T) {
 			m.set(true, false)
 			synctest.Wait()
 			settle(50 * time.Second)
-			if lr := wantState(t, r, cluster.StateUnknown); lr.Verdict != string(health.Starting) || lr.Failure != "" {
+			if lr := wantState(t, r, cluster.StateUnknown); lr.Health != string(health.Starting) || lr.Failure != "" {
 				t.Errorf("50 s after its start: %+v", lr)
 			}
 			settle(11 * time.Second)

@@ -52,7 +52,7 @@ func (c calls) make(ctx context.Context, call reconcile.Call) error {
 		return resources.Freeze(ctx, c.guarded(), call.LeaseEnd, c.Resource.StopBudget)
 	case call.Kind == reconcile.ActThaw:
 		return c.thaw(ctx, call.LeaseEnd)
-	case call.Overran && c.Resource.Spec.Scripted():
+	case call.AfterFailedStop && c.Resource.Spec.Scripted():
 		return c.kill(ctx, c.Resource.StopBudget)
 	}
 	return c.kill(ctx, c.killLimit())
@@ -135,7 +135,7 @@ func (c calls) whileLeased(ctx context.Context, grace time.Duration) (context.Co
 	}
 	c.workers.Go(func() {
 		defer cancel()
-		for c.Owner() {
+		for c.HoldsLease() {
 			if !clock.Sleep(ctx, leaseLook) {
 				return
 			}

@@ -15,7 +15,7 @@ func (s *Set) newContainmentGuard(c Config) *containment.Guard {
 	}
 	self := key{c.Group, c.Resource.Name}
 	return containment.NewGuard(c.Driver, containment.Service{Spec: c.Spec, Probes: c.Resource.Probes, Host: s.Host,
-		VIPs: s.Addresses(), Neighbors: func() containment.Neighbors { return s.neighbors(self) }}, c.Owner)
+		VIPs: s.Addresses(), Neighbors: func() containment.Neighbors { return s.neighbors(self) }}, c.HoldsLease)
 }
 
 // publishRunners makes the current runners available to neighbors. The caller holds s.publishing.
@@ -32,7 +32,7 @@ func (s *Set) neighbors(self key) (n containment.Neighbors) {
 		if (key{r.Group, r.Resource.Name}) == self {
 			continue
 		}
-		if lr := r.Local(); lr.Running || lr.Doing != "" {
+		if lr := r.Snapshot(); lr.Running || lr.Action != "" {
 			n.Add(r.Spec, r.Resource.Probes)
 		}
 	}

@@ -66,10 +66,10 @@ func (x *examination) heard(r *Runner, res health.Result, verdict health.Status)
 	}
 	tooSoon := now.Before(x.next) && (verdict != health.Hung || now.Before(x.urgent))
 	if !res.Outcome.Failed() || !x.begun.IsZero() || tooSoon || asksElsewhere(r.Resource.Probes, res.Probe) ||
-		verdict == health.Starting && r.machine.GraceEnds().Sub(now) > lastMoment {
+		verdict == health.Starting && r.machine.NextHealthChange().Sub(now) > lastMoment {
 		return
 	}
-	if s := r.machine.Local(now).State; s == cluster.StateOfflinePending || s == cluster.StateOffline {
+	if s := r.machine.Snapshot(now).State; s == cluster.StateOfflinePending || s == cluster.StateOffline {
 		return // a service that is stopped closes its ports before it ends
 	}
 	pid := r.machine.PID()

@@ -85,10 +85,10 @@ func TestAServiceThatDoesNotAnswerIsExaminedBesideEverythingElse(t *testing.T) {
 		}
 		settle(examineSoon)
 		remove(t, file)
-		for r.Local().State != cluster.StateFailed {
+		for r.Snapshot().State != cluster.StateFailed {
 			settle(100 * time.Millisecond)
 		}
-		if d := r.Local().Detail; !strings.HasSuffix(d, cluster.Meanwhile+"all threads wait") || len(told()) > 0 {
+		if d := r.Snapshot().Detail; !strings.HasSuffix(d, cluster.Meanwhile+"all threads wait") || len(told()) > 0 {
 			t.Errorf("while it is still being examined: detail %q, told %+v", d, told())
 		}
 		do(r, reconcile.ActKill)
@@ -101,7 +101,7 @@ func TestAServiceThatDoesNotAnswerIsExaminedBesideEverythingElse(t *testing.T) {
 			well()
 			do(r, reconcile.ActStart)
 			settle(wait)
-			if lr := r.Local(); strings.Contains(lr.Detail, "threads") {
+			if lr := r.Snapshot(); strings.Contains(lr.Detail, "threads") {
 				t.Errorf("of a service that is well: %q", lr.Detail)
 			}
 			remove(t, file)
@@ -123,7 +123,7 @@ func TestAServiceThatDoesNotBecomeReadyIsExaminedBeforeItIsKilled(t *testing.T) 
 		look(r)
 		settle(r.Resource.PendingTimeout - lastMoment - time.Second)
 		files, _ := x.did()
-		if lr := wantState(t, r, cluster.StateOnlinePending); len(files) > 0 || lr.Verdict != string(health.Starting) {
+		if lr := wantState(t, r, cluster.StateOnlinePending); len(files) > 0 || lr.Health != string(health.Starting) {
 			t.Errorf("examined %v, %+v", files, lr)
 		}
 		settle(3 * time.Second)

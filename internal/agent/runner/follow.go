@@ -87,7 +87,7 @@ func (s *Set) replace(st cluster.State, behind bool, wanted map[key]opening, nam
 		}
 		o, ok := wanted[to]
 		switch {
-		case ok && !renamed && reflect.DeepEqual(o.res, old.Resource) && o.possible == old.Possible:
+		case ok && !renamed && reflect.DeepEqual(o.res, old.Resource) && o.possible == old.PossibleOwner:
 			delete(wanted, k)
 			continue
 		case ok && !config.NeedsRestart(old.Resource, o.res):
@@ -162,14 +162,14 @@ func (s *Set) Following() (version uint64, retiring bool) {
 	return s.version, retiring
 }
 
-// Knows reports whether this agent has read the settings of a group that are in force.
-func (s *Set) Knows(group string) bool { return len(s.faults) == 0 || s.unchanged[group] }
+// HasCurrentSettings reports whether this agent has read the settings of a group that are in force.
+func (s *Set) HasCurrentSettings(group string) bool { return len(s.faults) == 0 || s.unchanged[group] }
 
 // retire stops the resources of a former configuration, and forgets each once the OS reports that nothing of it is
 // left.
 func (s *Set) retire() {
 	s.retiring = slices.DeleteFunc(s.retiring, func(old *Runner) bool {
-		lr := old.Local()
+		lr := old.Snapshot()
 		gone := lr.State == cluster.StateOffline && !old.Lingers() || lr.State == cluster.StateFailed && !lr.Running
 		if gone {
 			s.closeRunner(old)
@@ -192,10 +192,10 @@ func (s *Set) retire() {
 		}
 	}
 	for _, old := range s.retiring {
-		doing := old.Local().Doing
+		doing := old.Snapshot().Action
 		if (doing == "" || doing == reconcile.ActStart) && !s.stops.waits(old, slices.Concat(s.retiring, s.All())) {
 			old.Perform(reconcile.Action{Kind: reconcile.ActStop, Group: old.Group, Resource: old.Resource.Name,
-				Why: "no longer in the configuration"})
+				Reason: "no longer in the configuration"})
 		}
 	}
 }
@@ -210,27 +210,27 @@ func (s *Set) KillUnleased(leased map[string]time.Time, inherited time.Time) {
 		if until, ok := leased[old.Group]; ok && until.After(now) || inherited.After(now) {
 			continue
 		}
-		lr := old.Local()
+		lr := old.Snapshot()
 		gone := lr.State == cluster.StateOffline || lr.State == cluster.StateFailed && !lr.Running
-		if !gone && lr.Doing != reconcile.ActKill && old.Resource.IsSingleInstance() {
+		if !gone && lr.Action != reconcile.ActKill && old.Resource.IsSingleInstance() {
 			old.Perform(reconcile.Action{Kind: reconcile.ActKill, Group: old.Group, Resource: old.Resource.Name,
-				Why: "no longer in the configuration, and this node holds no lease for the group"})
+				Reason: "no longer in the configuration, and this node holds no lease for the group"})
 		}
 	}
 }
 
 // open makes the Runner of a resource.
 func (s *Set) open(k key, o opening) {
-	c := Config{Group: k.group, Resource: o.res, Possible: o.possible, Log: s.Log, Clock: s.Clock, Wake: s.Wake,
-		Record: s.Record, Probed: s.Probed, Host: s.Host, Examiner: s.Examiner, Text: o.text, Spec: s.Spec(k.group, o.res),
-		kept: keptOf(s.Spec(k.group, o.res), o), Owner: func() bool {
-			until, ok := s.Until(k.group)
+	c := Config{Group: k.group, Resource: o.res, PossibleOwner: o.possible, Log: s.Log, Clock: s.Clock, Wake: s.Wake,
+		Record: s.Record, ProbeObservers: s.ProbeObservers, Host: s.Host, Examiner: s.Examiner, ConfigText: o.text, Spec: s.Spec(k.group, o.res),
+		kept: keptOf(s.Spec(k.group, o.res), o), HoldsLease: func() bool {
+			until, ok := s.LeaseEnd(k.group)
 			return ok && s.Clock().Before(until)
 		}}
 	var err error
 	switch {
 	case o.res.ResourcePolicy.Address:
-		c.Driver = s.Address(k.group, Address{o.res, o.possible, o.epoch})
+		c.Driver = s.NewAddressDriver(k.group, Address{o.res, o.possible, o.epoch})
 	case o.witness: // scripts, and the files that they need, are on members only
 		c.Driver = undriven{errWitness}
 	default:
@@ -253,7 +253,7 @@ func (s *Set) defers(st cluster.State, k key, old *Runner, next config.Resource)
 	if next.RunOn != cluster.RunOnEveryNode || !st.Defers(k.group, s.Node) {
 		return false
 	}
-	lr := old.Local()
+	lr := old.Snapshot()
 	return lr.Running && lr.State != cluster.StateFailed // a stopped resource starts with the new settings
 }
 
@@ -276,7 +276,7 @@ func (s *Set) succeed(st cluster.State) {
 			o.deferred = now
 			s.later[k] = o
 		}
-		if defers || old.Local().Ready && mayReturn(st.Groups[k.group], now.Sub(o.deferred)) {
+		if defers || old.Snapshot().Ready && mayReturn(st.Groups[k.group], now.Sub(o.deferred)) {
 			continue
 		}
 		delete(s.later, k)
@@ -287,25 +287,25 @@ func (s *Set) succeed(st cluster.State) {
 	}
 }
 
-// Former is what runs here with another configuration than the newest one, as GROUP/RESOURCE, and the text of that
+// Outdated is what runs here with another configuration than the newest one, as GROUP/RESOURCE, and the text of that
 // configuration. The next agent must know it: otherwise it would take what runs for what is configured now.
-func (s *Set) Former() map[string]string {
+func (s *Set) Outdated() map[string]string {
 	if len(s.later)+len(s.retiring) == 0 {
 		return nil
 	}
 	out := map[string]string{}
 	for k := range s.later {
-		out[k.group+"/"+k.resource] = s.live[k].Text
+		out[k.group+"/"+k.resource] = s.live[k].ConfigText
 	}
 	for _, old := range s.retiring {
-		out[old.Group+"/"+old.Resource.Name] = old.Text
+		out[old.Group+"/"+old.Resource.Name] = old.ConfigText
 	}
 	return out
 }
 
 // recall opens, unchanged, the resources that the previous agent ran with former settings.
 func (s *Set) recall(st cluster.State, next func(key, config.Resource) opening) {
-	for name, text := range s.Kept {
+	for name, text := range s.SavedOutdated {
 		group, resource, _ := strings.Cut(name, "/")
 		was := st
 		was.ConfigText = text

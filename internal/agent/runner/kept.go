@@ -38,8 +38,8 @@ func keptOf(s resources.Spec, o opening) kept {
 	k.needed = err == nil
 	text, _ := os.ReadFile(k.stem + upFile) // without it a young service gets the rest of its time to start
 	since, thisBoot := strings.CutPrefix(string(text), clock.BootID()+" ")
-	if up, err := time.ParseDuration(since); err == nil && thisBoot && k.outage.Up.IsZero() {
-		k.outage.Up = clock.FromBoot(up)
+	if up, err := time.ParseDuration(since); err == nil && thisBoot && k.outage.ReadyStart.IsZero() {
+		k.outage.ReadyStart = clock.FromBoot(up)
 	}
 	return k
 }

@@ -30,14 +30,14 @@ func TestTheNextAgentKnowsThatAServiceHadComeUp(t *testing.T) {
 	s, started := resources.Spec{RunDir: t.TempDir(), Group: "web", Name: "tomcat"}, clock.FromBoot(time.Hour)
 	agent := func(since time.Time, answer health.Outcome) health.Status {
 		k, now := keptOf(s, opening{}), since.Add(10*time.Second)
-		m := reconcile.New(reconcile.Config{Before: k.outage, Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP}},
+		m := reconcile.NewMachine(reconcile.MachineConfig{Outage: k.outage, Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP}},
 			ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
-		m.Step(reconcile.Answered{Question: m.Question(), Status: resources.Status{Running: true, Since: since}}, now, true)
-		out := m.Step(reconcile.ProbedOfResource{Result: health.Result{Probe: "web", Outcome: answer, At: now}}, now, true)
-		if err := k.noteUp(out.Up); err != nil {
+		m.Step(reconcile.StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true, Since: since}}, now, true)
+		out := m.Step(reconcile.ProbeCompleted{Result: health.Result{Probe: "web", Outcome: answer, At: now}}, now, true)
+		if err := k.noteUp(out.ReadyStart); err != nil {
 			t.Fatal(err)
 		}
-		verdict, _ := m.Verdict(now)
+		verdict, _ := m.Health(now)
 		return verdict
 	}
 	got := []health.Status{agent(started, health.Wrong), agent(started, health.Wrong), agent(started, health.Pass),

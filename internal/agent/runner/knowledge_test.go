@@ -24,18 +24,18 @@ func TestWhatAFailedServiceLeftCountsAsRunning(t *testing.T) {
 		do(r, reconcile.ActStart)
 		left := resources.Status{Failed: true, Leftovers: true, Detail: "1 process is left"}
 		m.answer(func(context.Context) (resources.Status, error) { return left, nil })
-		r.Ask()
+		r.Refresh()
 		synctest.Wait()
 		if lr := wantState(t, r, cluster.StateFailed); !lr.Running {
 			t.Errorf("got %+v, want it to count as running", lr)
 		}
-		tell(r, reconcile.ClusterView{Anew: true}) // a new round, or a group that has moved away
+		tell(r, reconcile.ClusterView{NewRound: true}) // a new round, or a group that has moved away
 		if lr := wantState(t, r, cluster.StateFailed); !lr.Running {
 			t.Errorf("forgotten with a process that is left: %+v", lr)
 		}
 		m.answer(nil)
 		do(r, reconcile.ActKill)
-		if lr := r.Local(); lr.Running {
+		if lr := r.Snapshot(); lr.Running {
 			t.Errorf("after the kill: %+v", lr)
 		}
 		wantLog(t, m, "0s start 7, 0s kill")
@@ -47,16 +47,16 @@ func TestWhatAFailedServiceLeftCountsAsRunning(t *testing.T) {
 func TestAStopByHandIsNoFailure(t *testing.T) {
 	inBubble(t, service(), nil, func(t *testing.T, m *machine, r *Runner) {
 		do(r, reconcile.ActStart)
-		tell(r, reconcile.ClusterView{Orders: 3})
+		tell(r, reconcile.ClusterView{OnlineRequests: 3})
 		m.answer(func(context.Context) (resources.Status, error) { return resources.Status{ManualStop: true}, nil })
-		r.Ask()
+		r.Refresh()
 		synctest.Wait()
-		tell(r, reconcile.ClusterView{Orders: 3})
-		if lr := wantState(t, r, cluster.StateOffline); !lr.ByHand || lr.Failure != "" {
+		tell(r, reconcile.ClusterView{OnlineRequests: 3})
+		if lr := wantState(t, r, cluster.StateOffline); !lr.StoppedManually || lr.Failure != "" {
 			t.Errorf("got %+v, want a stop by hand", lr)
 		}
-		tell(r, reconcile.ClusterView{Orders: 4})
-		if lr := wantState(t, r, cluster.StateOffline); lr.ByHand {
+		tell(r, reconcile.ClusterView{OnlineRequests: 4})
+		if lr := wantState(t, r, cluster.StateOffline); lr.StoppedManually {
 			t.Errorf("after the order to bring it online: %+v", lr)
 		}
 		m.answer(nil)
@@ -71,15 +71,15 @@ func TestACauseThatIsGoneEndsTheFailure(t *testing.T) {
 		m.answer(func(context.Context) (resources.Status, error) {
 			return resources.Status{Failed: true, Ineligible: "unit x is masked"}, nil
 		})
-		r.Ask()
+		r.Refresh()
 		synctest.Wait()
-		if lr := wantState(t, r, cluster.StateFailed); lr.Unfit == "" {
+		if lr := wantState(t, r, cluster.StateFailed); lr.Ineligible == "" {
 			t.Errorf("got %+v, want it unfit", lr)
 		}
 		m.answer(nil)
-		r.Ask()
+		r.Refresh()
 		synctest.Wait()
-		if lr := wantState(t, r, cluster.StateOffline); lr.Unfit != "" || lr.Failure != "" {
+		if lr := wantState(t, r, cluster.StateOffline); lr.Ineligible != "" || lr.Failure != "" {
 			t.Errorf("after the cause is gone: %+v", lr)
 		}
 	})
@@ -93,7 +93,7 @@ type informed struct {
 
 func (i *informed) Inform(lr reconcile.Resource) reconcile.Resource {
 	if !i.over.Load() {
-		lr.Unfit = "in use by another machine"
+		lr.Ineligible = "in use by another machine"
 	}
 	return lr
 }
@@ -111,12 +111,12 @@ func TestAFailureThatIsOvercomeIsForgotten(t *testing.T) {
 		r.Perform(reconcile.Action{Kind: reconcile.ActStart, Restart: true})
 		synctest.Wait()
 		look(r)
-		if lr := wantState(t, r, cluster.StateFailed); lr.Unfit == "" || len(lr.Restarts) != 1 {
+		if lr := wantState(t, r, cluster.StateFailed); lr.Ineligible == "" || len(lr.Restarts) != 1 {
 			t.Errorf("%+v", lr)
 		}
 		drv.over.Store(true)
 		look(r)
-		if lr := wantState(t, r, cluster.StateOffline); lr.Failure != "" || len(lr.Restarts) != 0 || lr.Unfit != "" {
+		if lr := wantState(t, r, cluster.StateOffline); lr.Failure != "" || len(lr.Restarts) != 0 || lr.Ineligible != "" {
 			t.Errorf("left of it: %+v", lr)
 		}
 	})
@@ -151,10 +151,10 @@ func TestABrokenCheckWarnsAndMovesNothing(t *testing.T) {
 func TestAStartThatFailsAfterAStopByHandIsAFailure(t *testing.T) {
 	inBubble(t, service(), nil, func(t *testing.T, m *machine, r *Runner) {
 		m.answer(func(context.Context) (resources.Status, error) { return resources.Status{ManualStop: true}, nil })
-		tell(r, reconcile.ClusterView{Orders: 3})
-		r.Ask()
+		tell(r, reconcile.ClusterView{OnlineRequests: 3})
+		r.Refresh()
 		synctest.Wait()
-		tell(r, reconcile.ClusterView{Orders: 4})
+		tell(r, reconcile.ClusterView{OnlineRequests: 4})
 		m.start = hang(0, errors.New("result exit-code"))
 		do(r, reconcile.ActStart)
 		settle(statusEvery)
@@ -190,7 +190,7 @@ func TestAStartWithoutALeaseIsNoFailure(t *testing.T) {
 	}{"before it": {false, nil}, "during it": {true, fmt.Errorf("adding 198.18.0.100: %w", resources.ErrNoLease)}} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, service(), nil, func(t *testing.T, m *machine, r *Runner) {
-				locked(r, func() { r.Owner, m.start = func() bool { return c.leased }, hang(0, c.start) })
+				locked(r, func() { r.HoldsLease, m.start = func() bool { return c.leased }, hang(0, c.start) })
 				do(r, reconcile.ActStart)
 				if lr := wantState(t, r, cluster.StateOffline); lr.Failure != "" {
 					t.Errorf("failure %q", lr.Failure)
@@ -220,7 +220,7 @@ func TestTheKillOfAScriptHasTimeWhileTheLeaseLives(t *testing.T) {
 			res.Spec.Kind = c.kind
 			inBubble(t, res, func(m *machine) { m.running = true }, func(t *testing.T, m *machine, r *Runner) {
 				begun := time.Now()
-				locked(r, func() { r.Owner = func() bool { return time.Since(begun) < c.leased } })
+				locked(r, func() { r.HoldsLease = func() bool { return time.Since(begun) < c.leased } })
 				m.kill = func(ctx context.Context) error {
 					select {
 					case <-ctx.Done():
@@ -230,10 +230,10 @@ func TestTheKillOfAScriptHasTimeWhileTheLeaseLives(t *testing.T) {
 					}
 				}
 				do(r, reconcile.ActKill)
-				for r.Local().Doing != "" && r.Local().Blocked == "" {
+				for r.Snapshot().Action != "" && r.Snapshot().Blocked == "" {
 					settle(leaseLook)
 				}
-				took, blocked := time.Since(begun), r.Local().Blocked
+				took, blocked := time.Since(begun), r.Snapshot().Blocked
 				limit := min(slowEnd, c.leased+res.StopBudget)
 				if c.kind == resources.KindScript {
 					limit = min(res.PendingTimeout, c.leased+res.StopBudget)

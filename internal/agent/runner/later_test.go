@@ -44,7 +44,7 @@ func TestTheOwnerGoesOnByFormerSettings(t *testing.T) {
 					Nodes:  map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}, "n2": {Role: cluster.RoleMember}}}
 				s.succeed(st)
 				local, _ := s.Local(st)
-				if lr := local["web"]["svc"]; lr.Former != c.want || (s.live[k] == old) != c.want ||
+				if lr := local["web"]["svc"]; lr.Outdated != c.want || (s.live[k] == old) != c.want ||
 					(len(s.retiring) == 0) != c.want {
 					t.Errorf("former settings: %+v, %d retiring", lr, len(s.retiring))
 				}

@@ -162,8 +162,8 @@ func service() config.Resource {
 
 // observe makes a Runner over a driver.
 func observe(res config.Resource, drv resources.Driver, log *slog.Logger, wake func()) *Runner {
-	return New(Config{Group: "web", Resource: res, Driver: drv, Possible: true, Log: log, Clock: time.Now, Wake: wake,
-		Owner: func() bool { return true }})
+	return New(Config{Group: "web", Resource: res, Driver: drv, PossibleOwner: true, Log: log, Clock: time.Now, Wake: wake,
+		HoldsLease: func() bool { return true }})
 }
 
 // inBubble runs a test in a bubble with a Runner over a machine. That nothing of the Runner is left behind is
@@ -206,7 +206,7 @@ func (s *steps) told() []cluster.Step {
 
 // do performs an action and returns when all that can happen without time passing has.
 func do(r *Runner, kind reconcile.ActionKind) {
-	r.Perform(reconcile.Action{Kind: kind, Group: "web", Resource: r.Resource.Name, Epoch: 7, Why: "test"})
+	r.Perform(reconcile.Action{Kind: kind, Group: "web", Resource: r.Resource.Name, Epoch: 7, Reason: "test"})
 	synctest.Wait()
 }
 
@@ -236,9 +236,9 @@ func settle(d time.Duration) {
 
 func wantState(t *testing.T, r *Runner, want cluster.ResourceState) reconcile.Resource {
 	t.Helper()
-	lr := r.Local()
+	lr := r.Snapshot()
 	if lr.State != want {
-		t.Errorf("state is %s (failure %q, detail %q, doing %q), want %s", lr.State, lr.Failure, lr.Detail, lr.Doing, want)
+		t.Errorf("state is %s (failure %q, detail %q, doing %q), want %s", lr.State, lr.Failure, lr.Detail, lr.Action, want)
 	}
 	return lr
 }

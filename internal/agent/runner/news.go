@@ -23,33 +23,33 @@ type informer interface {
 	Overcome() bool
 }
 
-// Local is this resource's part of the node's report.
-func (r *Runner) Local() reconcile.Resource {
+// Snapshot is this resource's part of the node's report.
+func (r *Runner) Snapshot() reconcile.Resource {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.local()
+	return r.snapshotLocked()
 }
 
-// local is Local; the caller holds mu.
-func (r *Runner) local() reconcile.Resource {
-	lr := r.machine.Local(r.Clock())
+// snapshotLocked is Local; the caller holds mu.
+func (r *Runner) snapshotLocked() reconcile.Resource {
+	lr := r.machine.Snapshot(r.Clock())
 	if i, ok := r.Driver.(informer); ok {
 		lr = i.Inform(lr)
 	}
-	if lr.State == cluster.StateFailed || lr.Unwell != "" {
+	if lr.State == cluster.StateFailed || lr.Unhealthy != "" {
 		lr.Detail = r.examination.explain(lr.Detail)
 	}
 	wall := time.Now().Round(0).Add(lr.Since.Sub(r.Clock())) // by the clock as it is: it may have been set since
 	if !lr.Since.Equal(r.shown.since) || wall.Sub(r.shown.wall).Abs() > time.Second {
 		r.shown = shown{lr.Since, wall}
 	}
-	lr.Wall = r.shown.wall
+	lr.SinceWall = r.shown.wall
 	return lr
 }
 
 // picture is the current one. The caller holds mu.
 func (r *Runner) picture() picture {
-	return picture{local: r.local(), grace: r.machine.GraceEnds(), lingers: r.Lingers()}
+	return picture{local: r.snapshotLocked(), grace: r.machine.NextHealthChange(), lingers: r.Lingers()}
 }
 
 // gather accepts the cluster's part, and is the resource's part in a round of the act loop, which will not be woken for
@@ -57,9 +57,9 @@ func (r *Runner) picture() picture {
 func (r *Runner) gather(t reconcile.ClusterView) (reconcile.Resource, time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if i, ok := r.Driver.(informer); ok && r.machine.Settled() && i.Overcome() {
+	if i, ok := r.Driver.(informer); ok && r.machine.IsSettled() && i.Overcome() {
 		r.Log.Info("what kept the resource away is gone")
-		t.Overcome = true
+		t.CauseResolved = true
 	}
 	r.advance(t)
 	r.gathered = r.picture() // a later change wakes the loop

@@ -93,10 +93,10 @@ func TestAddressesAreDueTogether(t *testing.T) {
 // A machine may boot with a wrong clock, which is set when it reaches a time server.
 func TestAClockThatIsSetMakesNoResourceOlder(t *testing.T) {
 	inBubble(t, service(), nil, func(t *testing.T, _ *machine, r *Runner) {
-		began := r.Local().Wall
+		began := r.Snapshot().SinceWall
 		locked(r, func() { r.shown.wall = began.AddDate(-10, 0, 0) }) // as the clock was then
 		settle(time.Minute)
-		if got := r.Local().Wall; !got.Equal(began) {
+		if got := r.Snapshot().SinceWall; !got.Equal(began) {
 			t.Errorf("its state began %v too early", began.Sub(got))
 		}
 	})

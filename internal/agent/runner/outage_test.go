@@ -35,12 +35,12 @@ func TestAnOutageThatEndsOnTheSpotIsTold(t *testing.T) {
 				history.record(s)
 			}
 		}
-		locked(r, func() { r.Owner, r.Record = owner.Load, record })
+		locked(r, func() { r.HoldsLease, r.Record = owner.Load, record })
 		outage := func(lasts time.Duration) {
 			t.Helper()
 			remove(t, file)
 			settle(lasts)
-			if lr := r.Local(); lr.State == cluster.StateFailed {
+			if lr := r.Snapshot(); lr.State == cluster.StateFailed {
 				do(r, reconcile.ActKill)
 				r.Perform(reconcile.Action{Kind: reconcile.ActStart, Restart: true})
 			}
@@ -98,7 +98,7 @@ func TestAnOutageOutlivesTheSettings(t *testing.T) {
 		m, k := newMachine(), key{"web", "svc"}
 		m.running = true
 		s := newSet(t)
-		s.Until = func(string) (time.Time, bool) { return time.Now().Add(time.Minute), true }
+		s.LeaseEnd = func(string) (time.Time, bool) { return time.Now().Add(time.Minute), true }
 		defer s.Close()
 		s.live[k] = observe(service(), m, discard(), func() {})
 		synctest.Wait()
@@ -115,7 +115,7 @@ func TestAnOutageOutlivesTheSettings(t *testing.T) {
 		settle(2 * time.Second)
 		var history steps
 		r := New(Config{Group: "web", Resource: service(), Driver: newMachine(), Log: discard(), Clock: time.Now,
-			Wake: func() {}, Owner: func() bool { return true }, Record: history.record,
+			Wake: func() {}, HoldsLease: func() bool { return true }, Record: history.record,
 			kept: kept{outage: s.waiting[k].outage}})
 		defer r.Close()
 		synctest.Wait()

@@ -10,10 +10,10 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// Phases measure this node's part in changes of owner, by its own clock: how long it took to detect a failure, to
+// PhaseTimer measure this node's part in changes of owner, by its own clock: how long it took to detect a failure, to
 // release a group and to acquire one. The times go with the next report, for administrators and benchmarks
 // (phases.Took). Nothing waits for them and no decision depends on them. Both exported fields are required.
-type Phases struct {
+type PhaseTimer struct {
 	Node  string // this one
 	Clock clock.Clock
 
@@ -39,9 +39,9 @@ type announcer interface {
 	Moments() (epoch uint64, opened, announced time.Time, tickled int)
 }
 
-// Seen notes the newest event of a state that was just applied. It returns the event, and false if that was seen
+// ObserveState notes the newest event of a state that was just applied. It returns the event, and false if that was seen
 // before.
-func (p *Phases) Seen(st cluster.State) (e cluster.Event, news bool) {
+func (p *PhaseTimer) ObserveState(st cluster.State) (e cluster.Event, news bool) {
 	if len(st.Events) == 0 || st.Seq == p.newest.Swap(st.Seq) {
 		return e, false
 	}
@@ -50,7 +50,7 @@ func (p *Phases) Seen(st cluster.State) (e cluster.Event, news bool) {
 	return e, true
 }
 
-func (p *Phases) seen(e cluster.Event) {
+func (p *PhaseTimer) seen(e cluster.Event) {
 	gives := e.Kind == string(cluster.CmdRelease) && e.From == p.Node
 	if !gives && !(e.Moves() && e.To == p.Node) {
 		return
@@ -67,8 +67,8 @@ func (p *Phases) seen(e cluster.Event) {
 	p.of[e.Group] = o
 }
 
-// Begin makes events count from now on. Call it when this process has the decisions from before its start.
-func (p *Phases) Begin() {
+// Enable makes events count from now on. Call it when this process has the decisions from before its start.
+func (p *PhaseTimer) Enable() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.live {
@@ -76,8 +76,8 @@ func (p *Phases) Begin() {
 	}
 }
 
-// Report adds the times to the next report.
-func (p *Phases) Report(report cluster.Report, st cluster.State, all []*Runner) {
+// AddToReport adds the times to the next report.
+func (p *PhaseTimer) AddToReport(report cluster.Report, st cluster.State, all []*Runner) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.live {
@@ -132,14 +132,14 @@ func (o *ownPart) detected(all []*Runner, group string, r cluster.GroupReport, n
 }
 
 // unserved notes since when the ill groups have not served. What their clients do not need does not count.
-func (p *Phases) unserved(ill map[string]cluster.GroupPolicy, st cluster.State, all []*Runner) {
+func (p *PhaseTimer) unserved(ill map[string]cluster.GroupPolicy, st cluster.State, all []*Runner) {
 	for _, r := range all {
 		g := ill[r.Group]
 		if res, ok := g.Resource(r.Resource.Name); !ok || g.Side(res) || !g.Wanted(st.Groups[r.Group], res.Name) {
 			continue
 		}
 		r.mu.Lock()
-		since := r.machine.Unserved()
+		since := r.machine.UnavailableSince()
 		r.mu.Unlock()
 		if o := p.of[r.Group]; !since.IsZero() && (o.ill.IsZero() || since.Before(o.ill)) {
 			o.ill = since
@@ -186,13 +186,13 @@ func allOnline(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupRepo
 func (r *Runner) signs() (sign, trouble time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.machine.Signs()
+	return r.machine.FailureTimes()
 }
 
-// Starts completes the report for groups that have not been served since there was no majority: their event tells how
+// AddStartTimes completes the report for groups that have not been served since there was no majority: their event tells how
 // long the newest starts took. What was not started since then went on all the time, whatever this process has seen.
 // The leader may judge by the same report that tells it of that time, so the report does not wait for its decision.
-func Starts(report cluster.Report, st cluster.State, all []*Runner) {
+func AddStartTimes(report cluster.Report, st cluster.State, all []*Runner) {
 	own := report.Leaderless
 	untold := own.Since.After(st.Dark.Since)
 	for _, r := range all {
@@ -205,7 +205,7 @@ func Starts(report cluster.Report, st cluster.State, all []*Runner) {
 			continue
 		}
 		r.mu.Lock()
-		begun, took := r.machine.Launched()
+		begun, took := r.machine.LastStart()
 		r.mu.Unlock()
 		//safeguard:went-on-is-outage
 		if rr.Start = took; begun.IsZero() || r.Clock().Sub(begun) > time.Since(dark.Since) {

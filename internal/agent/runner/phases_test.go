@@ -23,21 +23,21 @@ func (o *opened) Moments() (epoch uint64, opened, announced time.Time, tickled i
 }
 
 // lapped is a node with one group of an address and a service, by a clock of the test.
-func lapped(now *time.Time) (*Phases, *opened, *Runner, func(cluster.GroupReport) cluster.Own,
+func lapped(now *time.Time) (*PhaseTimer, *opened, *Runner, func(cluster.GroupReport) cluster.Own,
 	cluster.State) {
 	clock := func() time.Time { return *now }
 	a := &opened{}
 	service := &Runner{Config: Config{Group: "web", Clock: clock}}
 	service.Resource.Name = "app"
-	service.machine = reconcile.New(reconcile.Config{})
+	service.machine = reconcile.NewMachine(reconcile.MachineConfig{})
 	all := []*Runner{{Config: Config{Group: "web", Driver: a}}, service}
-	p := &Phases{Node: "n2", Clock: clock}
+	p := &PhaseTimer{Node: "n2", Clock: clock}
 	st := cluster.State{Policy: cluster.Policy{Groups: []cluster.GroupPolicy{
 		{Name: "web", Resources: []cluster.ResourcePolicy{{Name: "vip", Address: true}, {Name: "app"}}}}},
 		Groups: map[string]cluster.GroupState{"web": {Owner: "n2", Epoch: 5, Phase: cluster.PhaseOwned}}}
 	return p, a, service, func(r cluster.GroupReport) cluster.Own {
 		report := cluster.Report{Groups: map[string]cluster.GroupReport{"web": r}}
-		p.Report(report, st, all)
+		p.AddToReport(report, st, all)
 		return report.Groups["web"].Phases
 	}, st
 }
@@ -54,7 +54,7 @@ func TestANodeMeasuresItsOwnPart(t *testing.T) {
 	p, a, _, tell, st := lapped(&now)
 	taken := cluster.Event{Kind: string(cluster.CmdTakeover), Group: "web", From: "n1", To: "n2", Epoch: 5}
 	p.seen(taken) // read again from the log of a former time
-	p.Begin()
+	p.Enable()
 	if got := tell(webReport(cluster.StateOnline)); got != (cluster.Own{}) {
 		t.Fatalf("what this process did not do was measured: %+v", got)
 	}
@@ -88,13 +88,13 @@ func TestANodeMeasuresItsOwnPart(t *testing.T) {
 func TestAFailureIsMeasuredFromItsFirstSign(t *testing.T) {
 	now := time.Unix(1000, 0)
 	p, _, service, tell, _ := lapped(&now)
-	p.Begin()
+	p.Enable()
 	sees := func(st resources.Status) {
-		service.machine.Step(reconcile.Answered{Question: service.machine.Question(), Status: st}, now, true)
+		service.machine.Step(reconcile.StatusReceived{Query: service.machine.NextQuery(), Status: st}, now, true)
 	}
-	service.machine.Step(reconcile.Changed{}, now, true)
+	service.machine.Step(reconcile.StatusChanged{}, now, true)
 	now = now.Add(200 * ms)
-	service.machine.Step(reconcile.Changed{}, now, true)
+	service.machine.Step(reconcile.StatusChanged{}, now, true)
 	sees(resources.Status{Failed: true})
 	now = now.Add(ms)
 	want := cluster.Own{Took: cluster.Took{Detected: 201 * ms}}
@@ -105,9 +105,9 @@ func TestAFailureIsMeasuredFromItsFirstSign(t *testing.T) {
 		}
 		now = now.Add(time.Hour)
 	}
-	service.machine.Step(reconcile.ClusterView{Anew: true}, now, true)
+	service.machine.Step(reconcile.ClusterView{NewRound: true}, now, true)
 	sees(resources.Status{Running: true})
-	if sign, _ := service.machine.Signs(); !sign.IsZero() {
+	if sign, _ := service.machine.FailureTimes(); !sign.IsZero() {
 		t.Error("it is well, and the sign of a failure stays")
 	}
 }
@@ -116,8 +116,8 @@ func TestAFailureIsMeasuredFromItsFirstSign(t *testing.T) {
 func TestAnOwnerSaysHowLongItHadNotServed(t *testing.T) {
 	now := time.Unix(1000, 0)
 	p, _, service, tell, _ := lapped(&now)
-	p.Begin()
-	service.machine.Step(reconcile.Answered{Question: service.machine.Question(), Status: resources.Status{Failed: true}},
+	p.Enable()
+	service.machine.Step(reconcile.StatusReceived{Query: service.machine.NextQuery(), Status: resources.Status{Failed: true}},
 		now, true)
 	failed := webReport(cluster.StateOnline)
 	failed.Resources["app"] = cluster.ResourceReport{State: cluster.StateFailed}
@@ -142,8 +142,8 @@ func TestADetectionNeedsNoFailure(t *testing.T) {
 	for _, outcome := range []health.Outcome{health.Timeout, health.Wrong} {
 		now := time.Unix(1000, 0)
 		p, _, service, tell, _ := lapped(&now)
-		p.Begin()
-		service.machine.Step(reconcile.ProbedOfResource{Result: health.Result{Probe: "web", Outcome: outcome, At: now,
+		p.Enable()
+		service.machine.Step(reconcile.ProbeCompleted{Result: health.Result{Probe: "web", Outcome: outcome, At: now,
 			Latency: 100 * ms}}, now, true)
 		now = now.Add(2 * time.Second)
 		got := tell(cluster.GroupReport{Problem: cluster.Problem{Trouble: cluster.TroubleUnwell, Resource: "app"}})
@@ -162,8 +162,8 @@ func TestWhatWentOnHadNoOutage(t *testing.T) {
 		since bool
 	}{"it went on": {time.Hour, false}, "it was started": {10 * time.Second, true}} {
 		app := &Runner{Config: Config{Group: "web", Clock: func() time.Time { return now }}}
-		app.Resource.Name, app.machine = "app", reconcile.New(reconcile.Config{})
-		app.machine.Step(reconcile.Answered{Question: app.machine.Question(),
+		app.Resource.Name, app.machine = "app", reconcile.NewMachine(reconcile.MachineConfig{})
+		app.machine.Step(reconcile.StatusReceived{Query: app.machine.NextQuery(),
 			Status: resources.Status{Running: true, Since: now.Add(-c.begun)}}, now, true)
 		dark := cluster.Dark{Since: now.Add(-time.Minute)}
 		for told, f := range map[bool]cluster.Failures{true: {Dark: &dark}, false: {}} {
@@ -171,7 +171,7 @@ func TestWhatWentOnHadNoOutage(t *testing.T) {
 				"app": {State: cluster.StateOnline, Since: now}}}
 			report := cluster.Report{Groups: map[string]cluster.GroupReport{"web": web},
 				Leaderless: cluster.Leaderless{Since: dark.Since, Until: now}}
-			Starts(report, cluster.State{Groups: map[string]cluster.GroupState{"web": {Failures: f}}}, []*Runner{app})
+			AddStartTimes(report, cluster.State{Groups: map[string]cluster.GroupState{"web": {Failures: f}}}, []*Runner{app})
 			if got := report.Groups["web"].Resources["app"].Since; got.IsZero() == c.since {
 				t.Errorf("%s, reported by the leader %v: online since %v", name, told, got)
 			}
@@ -183,11 +183,11 @@ func TestWhatWentOnHadNoOutage(t *testing.T) {
 func TestAnOutageLastsUntilTheGroupIsOnline(t *testing.T) {
 	now := time.Unix(1000, 0)
 	p, _, service, tell, _ := lapped(&now)
-	p.Begin()
-	service.machine.Step(reconcile.Answered{Question: service.machine.Question(), Status: resources.Status{Failed: true}},
+	p.Enable()
+	service.machine.Step(reconcile.StatusReceived{Query: service.machine.NextQuery(), Status: resources.Status{Failed: true}},
 		now, true)
 	tell(webReport(cluster.StateOffline))
-	now, service.machine = now.Add(5*time.Second), reconcile.New(reconcile.Config{})
+	now, service.machine = now.Add(5*time.Second), reconcile.NewMachine(reconcile.MachineConfig{})
 	tell(webReport(cluster.StateOffline))
 	p.seen(cluster.Event{Kind: string(cluster.CmdRelease), Group: "web", From: "n2", To: "n1", Epoch: 5})
 	if got := tell(cluster.GroupReport{Released: 5}).Unserved; got != 5*time.Second {

@@ -34,22 +34,22 @@ func (r *Runner) probe(run bool) {
 	r.workers.Go(func() { prober.Run(ctx) })
 }
 
-// Probed is called after each check. It must not wait.
-type Probed func(group, resource string, res health.Result)
+// ProbeObserver is called after each check. It must not wait.
+type ProbeObserver func(group, resource string, res health.Result)
 
 func (r *Runner) result(res health.Result) {
 	if res.Outcome == health.Timeout && r.Resource.FreezeTimeout > 0 {
-		r.Ask() // the supervisor may have frozen the service just as the lease was renewed
+		r.Refresh() // the supervisor may have frozen the service just as the lease was renewed
 	}
-	for _, tell := range r.Probed {
+	for _, tell := range r.ProbeObservers {
 		if res.Outcome != health.Skip && res.Outcome != health.Late {
 			tell(r.Group, r.Resource.Name, res)
 		}
 	}
 	r.mu.Lock()
-	before, _ := r.machine.Verdict(r.Clock())
-	r.advance(reconcile.ProbedOfResource{Result: res})
-	after, why := r.machine.Verdict(r.Clock())
+	before, _ := r.machine.Health(r.Clock())
+	r.advance(reconcile.ProbeCompleted{Result: res})
+	after, why := r.machine.Health(r.Clock())
 	r.examination.heard(r, res, after)
 	r.mu.Unlock()
 	if before != after {

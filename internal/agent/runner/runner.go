@@ -30,22 +30,22 @@ const (
 
 // Config of a Runner. Everything is required unless its comment has a "nil".
 type Config struct {
-	Group    string
-	Resource config.Resource
-	Driver   resources.Driver
-	Possible bool // this node may own the group
-	Log      *slog.Logger
-	Clock    clock.Clock
-	Wake     func()             // of the act loop: something has changed
-	Owner    func() bool        // this node holds the lease for the group
-	Record   func(cluster.Step) // writes to the cluster's history; nil: nothing is written
-	Probed   []Probed           // nil: nobody counts
-	Host     string             // of this node, for probes that ask it at its own address
-	Examiner Examiner           // nil: nobody finds out why it does not serve
+	Group          string
+	Resource       config.Resource
+	Driver         resources.Driver
+	PossibleOwner  bool // this node may own the group
+	Log            *slog.Logger
+	Clock          clock.Clock
+	Wake           func()             // of the act loop: something has changed
+	HoldsLease     func() bool        // this node holds the lease for the group
+	Record         func(cluster.Step) // writes to the cluster's history; nil: nothing is written
+	ProbeObservers []ProbeObserver    // nil: nobody counts
+	Host           string             // of this node, for probes that ask it at its own address
+	Examiner       Examiner           // nil: nobody finds out why it does not serve
 
-	Spec resources.Spec // by which the supervisor kills it
-	Text string         // of the configuration that Resource is from
-	kept kept
+	Spec       resources.Spec // by which the supervisor kills it
+	ConfigText string         // of the configuration that Resource is from
+	kept       kept
 
 	containment *containment.Guard // nil unless the resource is an exclusive service
 }
@@ -84,9 +84,9 @@ type shown struct {
 func New(c Config) *Runner {
 	c.Log = c.Log.With("group", c.Group, "resource", c.Resource.Name)
 	r := &Runner{Config: c, kick: make(chan struct{}, 1)}
-	r.machine = reconcile.New(reconcile.Config{ResourcePolicy: c.Resource.ResourcePolicy, Probes: c.Resource.Probes,
-		Hung: c.Resource.HungTimeout, Before: c.kept.outage, Needed: c.kept.needed, Log: logOf(c.Spec),
-		Resume: fmt.Sprintf("hactl resource online %s takes it back, and so does %s",
+	r.machine = reconcile.NewMachine(reconcile.MachineConfig{ResourcePolicy: c.Resource.ResourcePolicy, Probes: c.Resource.Probes,
+		HungTimeout: c.Resource.HungTimeout, Outage: c.kept.outage, Needed: c.kept.needed, LogHint: logOf(c.Spec),
+		ResumeHint: fmt.Sprintf("hactl resource online %s takes it back, and so does %s",
 			c.Resource.Name, text.StartCommand(c.Resource.Spec.Unit))})
 	r.calls = newCalls(&r.Config, &r.workers)
 	r.ctx, r.cancel = context.WithCancel(context.Background())
@@ -95,7 +95,7 @@ func New(c Config) *Runner {
 	if w, ok := c.Driver.(resources.Watcher); ok {
 		r.workers.Go(func() { r.watch(w) })
 	}
-	if c.Possible {
+	if c.PossibleOwner {
 		r.workers.Go(r.guard)
 	}
 	return r
@@ -118,8 +118,8 @@ func (r *Runner) Close() {
 	}
 }
 
-// Ask has the OS asked again soon.
-func (r *Runner) Ask() {
+// Refresh has the OS asked again soon.
+func (r *Runner) Refresh() {
 	clock.Wake(r.kick)
 }
 
@@ -137,9 +137,9 @@ func (r *Runner) watch(w resources.Watcher) {
 }
 
 func (r *Runner) event() {
-	r.Ask()
+	r.Refresh()
 	r.mu.Lock()
-	r.advance(reconcile.Changed{})
+	r.advance(reconcile.StatusChanged{})
 	prober := r.probes.prober
 	r.mu.Unlock()
 	if prober != nil {
@@ -168,8 +168,8 @@ func (r *Runner) pace() time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch calls := r.Resource.Spec.Kind.Type().Calls; {
-	case r.probes.prober != nil && r.machine.Starting(r.Clock()):
-	case calls.RunningInterval > 0 && r.machine.Running():
+	case r.probes.prober != nil && r.machine.IsStarting(r.Clock()):
+	case calls.RunningInterval > 0 && r.machine.IsRunning():
 		return calls.RunningInterval
 	case calls.RunningInterval > 0:
 		return calls.StoppedInterval
@@ -192,7 +192,7 @@ func nextLook(address bool) time.Duration {
 // refresh asks the OS once.
 func (r *Runner) refresh() {
 	r.mu.Lock()
-	number := r.machine.Question()
+	number := r.machine.NextQuery()
 	r.mu.Unlock()
 	r.question(number)
 }
@@ -201,7 +201,7 @@ func (r *Runner) refresh() {
 func (r *Runner) question(number uint64) {
 	st, err := r.calls.status(r.ctx)
 	if r.ctx.Err() == nil {
-		r.step(reconcile.Answered{Question: number, Status: st, Err: err})
+		r.step(reconcile.StatusReceived{Query: number, Status: st, Err: err})
 	}
 }
 

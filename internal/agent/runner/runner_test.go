@@ -68,8 +68,8 @@ func TestAKillDuringAHungStartKillsAtOnceAndAgainWhenTheStartIsGone(t *testing.T
 		do(r, reconcile.ActStart) // a kill wins over whatever is asked meanwhile
 		do(r, reconcile.ActStop)
 		settle(2 * time.Second)
-		if lr := wantState(t, r, cluster.StateOfflinePending); lr.Doing != reconcile.ActKill {
-			t.Errorf("doing %q before the start is gone: the kill is not proven yet", lr.Doing)
+		if lr := wantState(t, r, cluster.StateOfflinePending); lr.Action != reconcile.ActKill {
+			t.Errorf("doing %q before the start is gone: the kill is not proven yet", lr.Action)
 		}
 		settle(10 * time.Second)
 		wantState(t, r, cluster.StateOffline)
@@ -144,7 +144,7 @@ func TestAKillThatCannotBeProvenBlocksUntilOneCan(t *testing.T) {
 			t.Errorf("blocked %q, running %v", lr.Blocked, lr.Running)
 		}
 		settle(killRetry) // before another attempt
-		if lr := r.Local(); lr.Blocked == "" || !lr.Running || lr.Doing != "" {
+		if lr := r.Snapshot(); lr.Blocked == "" || !lr.Running || lr.Action != "" {
 			t.Errorf("after the attempt: %+v", lr)
 		}
 		m.kill = nil
@@ -161,11 +161,11 @@ func TestAKillThatHangsBlocksWhenALargeProcessWouldHaveEnded(t *testing.T) {
 		m.kill = untilCancelled
 		do(r, reconcile.ActKill)
 		settle(slowEnd - time.Millisecond)
-		if b := r.Local().Blocked; b != "" {
+		if b := r.Snapshot().Blocked; b != "" {
 			t.Errorf("blocked early: %s", b)
 		}
 		settle(time.Millisecond)
-		if b := r.Local().Blocked; b == "" {
+		if b := r.Snapshot().Blocked; b == "" {
 			t.Error("not blocked although its time has expired")
 		}
 		settle(killRetry)
@@ -194,12 +194,12 @@ func TestAServiceThatVanishesHasFailed(t *testing.T) {
 				}
 				m.set(false, c.failed)
 				synctest.Wait()
-				tell(r, reconcile.ClusterView{Away: true})
+				tell(r, reconcile.ClusterView{NotOwner: true})
 				if lr := wantState(t, r, cluster.StateOffline); len(lr.Restarts) != 1 {
 					t.Error("the restarts were forgotten with the failure")
 				}
-				tell(r, reconcile.ClusterView{Anew: true})
-				if lr := r.Local(); len(lr.Restarts) != 0 {
+				tell(r, reconcile.ClusterView{NewRound: true})
+				if lr := r.Snapshot(); len(lr.Restarts) != 0 {
 					t.Error("the restarts were kept over a new round")
 				}
 			})
@@ -245,18 +245,18 @@ func TestProbesBeginAndEndWithTheResourceAndSayWhenItIsHealthy(t *testing.T) {
 			t.Errorf("before the first probe: %+v", lr)
 		}
 		settle(2 * time.Second)
-		if lr := wantState(t, r, cluster.StateOnline); !lr.Healthy || lr.Verdict != string(health.Healthy) {
+		if lr := wantState(t, r, cluster.StateOnline); !lr.Healthy || lr.Health != string(health.Healthy) {
 			t.Errorf("after the first probe: %+v", lr)
 		}
 		do(r, reconcile.ActStop)
 		settle(time.Second)
-		if lr := wantState(t, r, cluster.StateOffline); probing(r) || lr.Verdict != "" {
+		if lr := wantState(t, r, cluster.StateOffline); probing(r) || lr.Health != "" {
 			t.Errorf("stopped, and still probed: %+v", lr)
 		}
 		remove(t, file)
 		do(r, reconcile.ActStart)
 		settle(10 * time.Second)
-		if lr := wantState(t, r, cluster.StateOnlinePending); lr.Ready || lr.Verdict != string(health.Starting) {
+		if lr := wantState(t, r, cluster.StateOnlinePending); lr.Ready || lr.Health != string(health.Starting) {
 			t.Errorf("started, and its probe does not pass yet: %+v", lr)
 		}
 		write(t, file, fmt.Sprint(os.Getpid()))
@@ -266,17 +266,17 @@ func TestProbesBeginAndEndWithTheResourceAndSayWhenItIsHealthy(t *testing.T) {
 		}
 		remove(t, file)
 		settle(time.Second)
-		if lr := wantState(t, r, cluster.StateOnline); lr.Healthy || !lr.Ready || lr.Verdict != string(health.Failing) {
+		if lr := wantState(t, r, cluster.StateOnline); lr.Healthy || !lr.Ready || lr.Health != string(health.Failing) {
 			t.Errorf("one failure of two: %+v", lr)
 		}
 		settle(time.Second)
 		if lr := wantState(t, r, cluster.StateFailed); !strings.HasPrefix(lr.Failure, "dead: ") || !lr.Running {
 			t.Errorf("condemned by its probe: %+v", lr)
 		}
-		tell(r, reconcile.ClusterView{Away: true})
+		tell(r, reconcile.ClusterView{NotOwner: true})
 		wantState(t, r, cluster.StateFailed) // it still runs: nothing to forget
 		do(r, reconcile.ActKill)
-		tell(r, reconcile.ClusterView{Away: true})
+		tell(r, reconcile.ClusterView{NotOwner: true})
 		wantState(t, r, cluster.StateOffline)
 	})
 }
@@ -308,7 +308,7 @@ func TestAHungQuestionForTheStatusDoesNotHoldUpAKill(t *testing.T) {
 	inBubble(t, service(), func(m *machine) { m.running = true }, func(t *testing.T, m *machine, r *Runner) {
 		hung := make(chan struct{})
 		m.answer(func(context.Context) (resources.Status, error) { <-hung; return resources.Status{}, nil })
-		r.Ask()
+		r.Refresh()
 		synctest.Wait()
 		do(r, reconcile.ActKill)
 		wantLog(t, m, "0s kill")
@@ -316,11 +316,11 @@ func TestAHungQuestionForTheStatusDoesNotHoldUpAKill(t *testing.T) {
 			t.Error("the kill waits for the question")
 		}
 		settle(time.Minute)
-		lr := r.Local()
+		lr := r.Snapshot()
 		if !strings.HasPrefix(lr.Detail, "status unknown: the call does not return") {
 			t.Errorf("the hang does not show: %+v", lr)
 		}
-		if lr.Doing != "" {
+		if lr.Action != "" {
 			t.Error("the action never ends")
 		}
 		close(hung)
@@ -352,7 +352,7 @@ func TestAnAnswerFromBeforeAnActionIsNotTakenForTheStateAfterIt(t *testing.T) {
 					}
 					return st, nil
 				})
-				r.Ask()
+				r.Refresh()
 				synctest.Wait()
 				do(r, c.act)
 				wantState(t, r, c.want)
@@ -428,7 +428,7 @@ func TestEachStepOfTheEscalationIsNoted(t *testing.T) {
 		m.stop, m.kill = untilCancelled, hang(0, errors.New("process 12 is in state D"))
 		do(r, reconcile.ActStop)
 		settle(time.Minute)
-		if lr := r.Local(); lr.Detail != "blocked: a human is needed: cannot be proven stopped: process 12 is in state D" {
+		if lr := r.Snapshot(); lr.Detail != "blocked: a human is needed: cannot be proven stopped: process 12 is in state D" {
 			t.Errorf("detail %q", lr.Detail)
 		}
 		settle(killRetry)

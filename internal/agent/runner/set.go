@@ -27,34 +27,34 @@ func (k key) compare(o key) int {
 
 // SetConfig of a Set. All of it is required, but for the last two.
 type SetConfig struct {
-	Node     string // this one
-	Host     string // by which the other nodes reach it
-	StateDir string
-	RunDir   string // gone after a reboot
-	Log      *slog.Logger
-	Clock    clock.Clock
-	Wake     func()                                         // of the act loop
-	Until    func(group string) (time.Time, bool)           // the end of this node's lease for a group
-	Record   func(cluster.Step)                             // writes to the cluster's history
-	Parse    func(cluster.State) (config.Cluster, error)    // reads the configuration of a state
-	Address  func(group string, a Address) resources.Driver // makes the driver of a floating address
-	Probed   []Probed                                       // nil: nobody counts
-	Examiner Examiner                                       // nil: nobody finds out why a service does not serve
+	Node             string // this one
+	Host             string // by which the other nodes reach it
+	StateDir         string
+	RunDir           string // gone after a reboot
+	Log              *slog.Logger
+	Clock            clock.Clock
+	Wake             func()                                         // of the act loop
+	LeaseEnd         func(group string) (time.Time, bool)           // the end of this node's lease for a group
+	Record           func(cluster.Step)                             // writes to the cluster's history
+	Parse            func(cluster.State) (config.Cluster, error)    // reads the configuration of a state
+	NewAddressDriver func(group string, a Address) resources.Driver // makes the driver of a floating address
+	ProbeObservers   []ProbeObserver                                // nil: nobody counts
+	Examiner         Examiner                                       // nil: nobody finds out why a service does not serve
 }
 
 // Address is a floating address that needs a driver.
 type Address struct {
 	config.Resource
-	Possible bool   // this node may own its group
-	Born     uint64 // epoch of the group when the configuration came with the address
+	PossibleOwner bool   // this node may own its group
+	AddedAtEpoch  uint64 // epoch of the group when the configuration came with the address
 }
 
 // Set holds all resources of this node. Only the act loop uses it; each Runner is safe for concurrent use.
 type Set struct {
 	SetConfig
-	// Kept is what runs here with another configuration than the newest one, as Former last returned it, or did in the
+	// SavedOutdated is what runs here with another configuration than the newest one, as Former last returned it, or did in the
 	// previous agent.
-	Kept map[string]string
+	SavedOutdated map[string]string
 
 	reading
 	rounds  map[string]uint64
@@ -149,23 +149,23 @@ func (s *Set) Local(st cluster.State) (out map[string]map[string]reconcile.Resou
 	now := s.Clock()
 	for k, r := range s.live {
 		gs := st.Groups[k.group]
-		lr, end := r.gather(reconcile.ClusterView{Anew: s.rounds[k.group] != gs.Round,
-			Away:     gs.Owner != s.Node,
-			Unwanted: !s.behind && (gs.Owner != s.Node || gs.ResourceOffline(k.resource, s.Node)),
-			Orders:   gs.OnlineOrders(k.resource, s.Node), Proven: gs.Proven[k.resource],
-			Staged: gs.StagedOn(k.resource, s.Node), Rescued: gs.Owner == s.Node && gs.Why.Unplanned(),
-			Dark: gs.Dark != nil, Spared: st.Maintenance.Of(k.group, k.resource, s.Node) != nil})
+		lr, end := r.gather(reconcile.ClusterView{NewRound: s.rounds[k.group] != gs.Round,
+			NotOwner:       gs.Owner != s.Node,
+			Unwanted:       !s.behind && (gs.Owner != s.Node || gs.ResourceOffline(k.resource, s.Node)),
+			OnlineRequests: gs.OnlineOrders(k.resource, s.Node), Proven: gs.Proven[k.resource],
+			TestFailure: gs.StagedOn(k.resource, s.Node), FailedOver: gs.Owner == s.Node && gs.Why.Unplanned(),
+			QuorumOutage: gs.Dark != nil, InMaintenance: st.Maintenance.Of(k.group, k.resource, s.Node) != nil})
 		if end.After(now) {
 			wake = clock.Earliest(wake, end)
 		}
-		_, lr.Former = s.later[k]
+		_, lr.Outdated = s.later[k]
 		note(k, lr)
 	}
 	for name, gs := range st.Groups {
 		s.rounds[name] = gs.Round
 	}
 	for k := range s.waiting { // the new one must not start until the old one is gone
-		note(k, reconcile.Resource{State: cluster.StateOfflinePending, Running: true, Wall: time.Now(),
+		note(k, reconcile.Resource{State: cluster.StateOfflinePending, Running: true, SinceWall: time.Now(),
 			Detail: "the former configuration of it is being stopped"})
 	}
 	return out, wake
@@ -175,7 +175,7 @@ func (s *Set) Local(st cluster.State) (out map[string]map[string]reconcile.Resou
 // these times for all groups.
 func (s *Set) Begin(st cluster.State, leased map[string]time.Time) map[string]reconcile.Tenure {
 	now := s.Clock()
-	if news := reconcile.Begin(s.tenures, st, leased, now); len(news) > 0 {
+	if news := reconcile.UpdateTenures(s.tenures, st, leased, now); len(news) > 0 {
 		for k, r := range s.live {
 			if news[k.group] {
 				r.owns()

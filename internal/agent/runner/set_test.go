@@ -31,7 +31,7 @@ func changed(t *testing.T, m *machine) (*Set, key) {
 // newSet are the resources of node n1, which has no lease.
 func newSet(t *testing.T) *Set {
 	return NewSet(SetConfig{Node: "n1", StateDir: t.TempDir(), Log: discard(), Clock: time.Now, Wake: func() {},
-		Until: func(string) (time.Time, bool) { return time.Time{}, false }})
+		LeaseEnd: func(string) (time.Time, bool) { return time.Time{}, false }})
 }
 
 // S2: of a resource whose settings changed two must never run, the old one and the new.
@@ -134,7 +134,7 @@ func TestARetiredResourceStopsAfterWhatNeedsIt(t *testing.T) {
 				if c.stopped {
 					r.Perform(reconcile.Action{Kind: reconcile.ActStop})
 				}
-				for synctest.Wait(); old.Local().Running && time.Since(begun) < time.Hour; synctest.Wait() {
+				for synctest.Wait(); old.Snapshot().Running && time.Since(begun) < time.Hour; synctest.Wait() {
 					settle(time.Second)
 					s.retire()
 				}
@@ -211,12 +211,12 @@ func TestAFailedStartWithoutAnAnswerMayRun(t *testing.T) {
 			return errors.New("timed out")
 		}
 		do(r, reconcile.ActStart)
-		if lr := r.Local(); !lr.Running || lr.State == cluster.StateOffline {
+		if lr := r.Snapshot(); !lr.Running || lr.State == cluster.StateOffline {
 			t.Errorf("taken for stopped: %+v", lr)
 		}
 		m.answer(nil)
 		settle(statusEvery)
-		if lr := r.Local(); lr.Running {
+		if lr := r.Snapshot(); lr.Running {
 			t.Errorf("the OS says that nothing runs, and it is not believed: %+v", lr)
 		}
 	})
@@ -236,7 +236,7 @@ func TestANodeBecomesAPossibleOwner(t *testing.T) {
 		st := cluster.State{Nodes: map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}}}
 		st.ConfigVersion, st.Policy.Groups = uint64(i+1), []cluster.GroupPolicy{{Name: "web", PossibleOwners: owners}}
 		s.Follow(st, false)
-		if r := s.live[k]; r == nil || r.Possible != slices.Contains(owners, "n1") || len(s.retiring) > 0 {
+		if r := s.live[k]; r == nil || r.PossibleOwner != slices.Contains(owners, "n1") || len(s.retiring) > 0 {
 			t.Errorf("with %v: %+v, %d are stopped", owners, r, len(s.retiring))
 		}
 	}

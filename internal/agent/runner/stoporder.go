@@ -43,9 +43,9 @@ func (so stopOrder) waits(old *Runner, all []*Runner) bool {
 	}
 	for _, r := range all {
 		if slices.ContainsFunc(t.users, func(k key) bool { return k.group == r.Group }) {
-			lr := r.Local()
+			lr := r.Snapshot()
 			used = used || lr.Running && slices.Contains(t.users, key{r.Group, r.Resource.Name})
-			busy = busy || lr.Doing == reconcile.ActStop || lr.Doing == reconcile.ActKill ||
+			busy = busy || lr.Action == reconcile.ActStop || lr.Action == reconcile.ActKill ||
 				lr.State == cluster.StateInitializing
 		}
 	}

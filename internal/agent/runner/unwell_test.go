@@ -24,14 +24,14 @@ func TestAProbeThatHasNeverPassedIsNoProofOfAFailure(t *testing.T) {
 		r.gather(reconcile.ClusterView{})
 		settle(10 * time.Second)
 		if lr := wantState(t, r, cluster.StateOnline); lr.Ready ||
-			!strings.Contains(lr.Unwell, "never passed since it was configured") {
+			!strings.Contains(lr.Unhealthy, "never passed since it was configured") {
 			t.Errorf("after a restart of the agent: %+v", lr)
 		}
 		do(r, reconcile.ActStop)
 		do(r, reconcile.ActStart)
 		settle(2 * time.Minute)
 		r.gather(reconcile.ClusterView{})
-		if lr := wantState(t, r, cluster.StateOnline); lr.Unwell == "" || len(lr.Proven) > 0 {
+		if lr := wantState(t, r, cluster.StateOnline); lr.Unhealthy == "" || len(lr.Proven) > 0 {
 			t.Errorf("after a restart of the service: %+v", lr)
 		}
 	})
@@ -64,10 +64,10 @@ func TestWhatFailedNamesItsLog(t *testing.T) {
 		text.TailLogCommand("tomcat10.service"): {Kind: resources.KindSystemd, Unit: "tomcat10.service"},
 		filepath.Join("/var/lib/x", "app.log"):  {Kind: resources.KindProcess, StateDir: "/var/lib/x", Name: "app"},
 	} {
-		m, now := reconcile.New(reconcile.Config{Log: logOf(spec)}), time.Unix(1000, 0)
+		m, now := reconcile.NewMachine(reconcile.MachineConfig{LogHint: logOf(spec)}), time.Unix(1000, 0)
 		sees := func(st resources.Status) string {
-			m.Step(reconcile.Answered{Question: m.Question(), Status: st}, now, true)
-			return m.Local(now).Detail
+			m.Step(reconcile.StatusReceived{Query: m.NextQuery(), Status: st}, now, true)
+			return m.Snapshot(now).Detail
 		}
 		if got := sees(resources.Status{Running: true}); strings.Contains(got, want) {
 			t.Errorf("nothing has failed: %q", got)
