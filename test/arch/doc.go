@@ -1,3 +1,3 @@
-// Package arch holds the tests that look at the whole tree instead of running it: which package may import which,
-// what the pure packages must not do, and whether the code keeps the rules of CONTRIBUTING.md.
+// Package arch tests rules that apply to the whole source tree: the import layers, the purity of the core,
+// and the links and generated tables in the documentation.
 package arch

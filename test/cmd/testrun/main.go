@@ -1,207 +1,152 @@
-// Command testrun is how scripts/test runs tests: it runs `go test`, or reads the events of a test that ran elsewhere
-// (test2json), says what passed, failed and was skipped without an excuse, and counts.
+// Command testrun runs `go test` for scripts/test and summarizes the results.
 //
 //	testrun [FLAGS] -packages "PACKAGE..." -- GO-TEST-FLAGS...
-//	testrun [FLAGS] <EVENTS
 //
-// A test that fails beside others, which take its processor, is run again alone; and then once more if the machine
-// itself was paused, as `labctl stalls` sees it. Final are two nodes that answered for one address (S1), a service
-// that ran twice (S2), a data race
-// and a panic.
+// It adds three things to `go test`:
+//
+//   - It can run only the tests that a build tag adds.
+//   - A test that skips with a reason beginning with "needs " counts as failed, because scripts/test must have
+//     installed what the test needs.
+//   - It retries a test that failed while the hypervisor had paused the machine, as measured by `labctl stalls`.
+//     It never retries a unit test, a split brain (S1, S2), a data race or a crash.
 package main
 
 import (
-	"bufio"
-	"bytes"
 	"context"
-	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"os/signal"
+	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 )
 
-func main() { os.Exit(run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr)) }
-
-// plan is what a run of tests was asked for.
-type plan struct {
-	rules    rules
-	flags    []string // of go test
-	out      io.Writer
-	packages []string
-	beside   bool   // other stages run at the same time
-	watch    *watch // nil: nobody watches for stalls, so nothing is run again
+func main() {
+	if err := run(); err != nil {
+		fmt.Fprintln(os.Stderr, "testrun:", err)
+		os.Exit(1)
+	}
 }
 
-func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	fs := flag.NewFlagSet("testrun", flag.ContinueOnError)
-	fs.SetOutput(stderr)
-	packages := fs.String("packages", "", "what go test is to run; without it the events come on standard input")
-	skips := fs.String("skips", "", "`file` of the skips that are no fault: package or -, pattern, reason")
-	root := fs.Bool("root", false, "a skip that needs root is a fault")
-	labctl := fs.String("labctl", "", "`program` that watches for stalls")
-	beside := fs.Bool("beside", false, "other tests run at the same time")
-	counts := fs.String("counts", "", "`file` to write to: passed, failed, skipped, run again")
-	reasons := fs.String("reasons", "", "`file` to append to: why tests failed")
-	if err := fs.Parse(args); err != nil {
-		return 2
-	}
+func run() error {
+	packageList := flag.String("packages", "", "import `paths` of the packages to test, separated by spaces")
+	only := flag.String("only", "", "run only the tests in files that require this build `tag`")
+	allowSkips := flag.Bool("allow-skips", false, "accept tests that skip because they lack root or a program")
+	labctl := flag.String("labctl", "", "`path` of labctl, which measures stalls; without it no test is retried")
+	reportDir := flag.String("report", "", "append to the files counts and failures in this `directory`")
+	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	allowed, err := readRules(*skips, *root)
-	if err != nil {
-		fmt.Fprintln(stderr, "testrun:", err)
-		return 2
-	}
-	p := plan{rules: allowed, flags: fs.Args(), out: stdout, packages: strings.Fields(*packages), beside: *beside}
-	j := newResults(allowed, stdout)
-	failed := false
-	if len(p.packages) == 0 {
-		err = j.read(stdin)
-	} else {
-		if *labctl != "" {
-			if p.watch = startWatch(ctx, *labctl); p.watch != nil {
-				defer p.watch.close()
-			}
-		}
-		err = p.test(ctx, j, p.packages)
-	}
-	if err != nil && j.sum().failed == 0 { // no test failed, but the command did
-		failed = true
-		fmt.Fprintln(stdout, err)
-	}
-	j.close()
-	again := p.again(ctx, j)
-	sum := j.sum()
-	if err := writeAll(*counts, *reasons, sum, again, j.reasons()); err != nil {
-		fmt.Fprintln(stderr, "testrun:", err)
-		return 2
-	}
-	if failed || sum.failed > 0 || sum.passed == 0 {
-		return 1
-	}
-	return 0
-}
 
-// test runs go test and takes its events. The error has what it said besides.
-func (p plan) test(ctx context.Context, j *results, packages []string, more ...string) error {
-	args := append([]string{"test", "-json"}, packages...)
-	args = append(append(args, p.flags...), more...)
-	cmd := exec.CommandContext(ctx, "go", args...)
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // it ends its tests
-	var said bytes.Buffer
-	cmd.Stderr = &said
-	out, err := cmd.StdoutPipe()
+	packages := strings.Fields(*packageList)
+	tagged, err := findTaggedTests(packages)
 	if err != nil {
 		return err
 	}
-	if err := cmd.Start(); err != nil {
+	pattern := ""
+	if *only != "" {
+		packages, pattern = tagged.selectByTag(*only)
+	}
+	if len(packages) == 0 {
+		return errors.New("no package contains the requested tests")
+	}
+	monitor := &stallMonitor{}
+	if *labctl != "" {
+		if err := monitor.start(ctx, *labctl); err != nil {
+			fmt.Println("Stalls of this machine cannot be measured, so no test will be retried:", err)
+		}
+		defer monitor.stop()
+	}
+
+	r := runner{goFlags: flag.Args(), allowSkips: *allowSkips}
+	rs, err := r.goTest(ctx, packages, pattern)
+	if err != nil && rs.sum().failed == 0 {
 		return err
 	}
-	err = j.read(out)
-	if end := cmd.Wait(); err == nil && end != nil {
-		err = fmt.Errorf("go %s: %w\n%s", strings.Join(args, " "), end, said.Bytes())
-	}
-	return err
-}
-
-// again runs again what failed where the machine may be the cause, and says how many tests that were.
-func (p plan) again(ctx context.Context, j *results) (tests int) {
-	if p.watch == nil {
-		return 0
-	}
-	for _, r := range j.failed() {
-		r.beside = r.beside || p.beside
-		for tries := 0; tries < mostTries && ctx.Err() == nil; tries++ {
-			excuse := r.mayRetry(p.watch.stalls())
-			if excuse == "" {
-				break
-			}
-			if tries == 0 {
-				tests++
-			}
-			fmt.Fprintf(p.out, "  %s failed %s; once more, alone\n", r.name, excuse)
-			next := newResults(p.rules, p.out)
-			err := p.test(ctx, next, []string{r.pkg}, "-count=1", "-run", "^"+r.name+"$") // no result of before
-			next.close()
-			r.retried(next, err)
-			if r.failed == 0 {
-				break
-			}
+	var retries []string
+	for _, failed := range rs.failed() {
+		if tagged[testID{failed.pkg, failed.name}] != "" {
+			retries = append(retries, r.retryAfterStall(ctx, failed, monitor)...)
 		}
 	}
-	return tests
-}
-
-// watch collects what labctl stalls says.
-type watch struct {
-	cmd    *exec.Cmd
-	reader sync.WaitGroup
-	mu     sync.Mutex
-	seen   []stall
-}
-
-// startWatch returns nil where it is not permitted to watch.
-func startWatch(ctx context.Context, labctl string) *watch {
-	cmd := exec.CommandContext(ctx, labctl, "stalls")
-	out, err := cmd.StdoutPipe()
-	if err != nil || cmd.Start() != nil {
-		return nil
-	}
-	lines := bufio.NewScanner(out)
-	if !lines.Scan() { // the first says that it watches
-		_ = cmd.Wait()
-		return nil
-	}
-	w := &watch{cmd: cmd}
-	w.reader.Go(func() {
-		for lines.Scan() {
-			var s stall
-			if json.Unmarshal(lines.Bytes(), &s) == nil {
-				w.mu.Lock()
-				w.seen = append(w.seen, s)
-				w.mu.Unlock()
-			}
-		}
-	})
-	return w
-}
-
-func (w *watch) close() {
-	_ = w.cmd.Process.Kill()
-	w.reader.Wait()
-	_ = w.cmd.Wait() // killed
-}
-
-func (w *watch) stalls() []stall {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return slices.Clone(w.seen)
-}
-
-// writeAll writes the two files; an empty name is none.
-func writeAll(counts, reasons string, sum tally, again int, why string) error {
-	if counts != "" {
-		if err := os.WriteFile(counts, fmt.Appendln(nil, sum.passed, sum.failed, sum.skipped, again), 0o644); err != nil {
+	if *reportDir != "" {
+		if err := writeReport(*reportDir, rs, retries); err != nil {
 			return err
 		}
 	}
-	if reasons == "" {
-		return nil
+	if sum := rs.sum(); sum.failed > 0 || sum.passed == 0 {
+		return fmt.Errorf("%d tests passed and %d failed", sum.passed, sum.failed)
 	}
-	f, err := os.OpenFile(reasons, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
+	return nil
+}
+
+// runner runs `go test` with a fixed set of flags.
+type runner struct {
+	goFlags    []string
+	allowSkips bool
+}
+
+// goTest runs the tests that match pattern, or all tests if pattern is empty. The results are valid even if it
+// returns an error, which it does whenever `go test` fails.
+func (r runner) goTest(ctx context.Context, packages []string, pattern string) (*results, error) {
+	rs := newResults(r.allowSkips, os.Stdout)
+	defer rs.finish()
+	args := slices.Concat([]string{"test", "-json"}, packages, r.goFlags)
+	if pattern != "" {
+		args = append(args, "-run", pattern)
+	}
+	cmd := exec.CommandContext(ctx, "go", args...)
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // lets the tests clean up
+	cmd.Stderr = os.Stderr
+	events, err := cmd.StdoutPipe()
+	if err != nil {
+		return rs, err
+	}
+	if err := cmd.Start(); err != nil {
+		return rs, err
+	}
+	readErr := rs.read(events)
+	if err := cmd.Wait(); err != nil {
+		return rs, fmt.Errorf("running go test: %w", err)
+	}
+	return rs, readErr
+}
+
+// retryAfterStall runs a failed test again for as long as its latest run overlapped a stall, up to maxRetries times.
+// It returns a line for each retry.
+func (r runner) retryAfterStall(ctx context.Context, test *result, monitor *stallMonitor) (retries []string) {
+	for len(retries) < maxRetries && test.failed > 0 && ctx.Err() == nil {
+		reason := test.retryReason(monitor.stalls())
+		if reason == "" {
+			break
+		}
+		line := fmt.Sprintf("RETRY %s %s: it failed %s\n", test.pkg, test.name, reason)
+		fmt.Print(line)
+		retries = append(retries, line)
+		test.applyRetry(r.goTest(ctx, []string{test.pkg}, "^"+test.name+"$"))
+	}
+	return retries
+}
+
+// writeReport appends the numbers of passed, failed and skipped tests and of retries to dir/counts, and a
+// description of each retry and failure to dir/failures.
+func writeReport(dir string, rs *results, retries []string) error {
+	sum := rs.sum()
+	return errors.Join(
+		appendToFile(filepath.Join(dir, "counts"), fmt.Sprintln(sum.passed, sum.failed, sum.skipped, len(retries))),
+		appendToFile(filepath.Join(dir, "failures"), strings.Join(retries, "")+rs.failureSummary()),
+	)
+}
+
+func appendToFile(path, text string) error {
+	f, err := os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteString(why)
-	if e := f.Close(); err == nil {
-		err = e
-	}
-	return err
+	_, err = f.WriteString(text)
+	return errors.Join(err, f.Close())
 }

@@ -11,40 +11,38 @@ import (
 )
 
 const (
-	leastStall  = 100 * time.Millisecond // shorter ones excuse nothing
-	mostTries   = 2                      // beyond the first
-	mostReasons = 15                     // lines of each failure
+	minStall        = 100 * time.Millisecond // shorter stalls do not justify a retry
+	maxRetries      = 2
+	maxSummaryLines = 15 // per failure in the summary
 )
 
-// stall is a time in which the machine was paused (labctl stalls).
-type stall struct{ Start, End time.Time }
+// interval is a period of wall-clock time. `labctl stalls` prints each pause of the machine in this form.
+type interval struct{ Start, End time.Time }
 
-func (s stall) length() time.Duration { return s.End.Sub(s.Start) }
+func (s interval) length() time.Duration { return s.End.Sub(s.Start) }
 
-// result is what a test with its subtests came to.
+// result is the outcome of a top-level test and its subtests.
 type result struct {
 	pkg, name string
 	tally
-	began  time.Time
-	spans  []stall // in which it ran, without those in which others did
-	beside bool    // other tests ran at the same time
-	grave  string  // why it is not run again
-	why    []string
+	runningSince time.Time
+	intervals    []interval // when the test ran, excluding the time that it waited in t.Parallel
+	finalBecause string     // why the failure must not be retried; empty if it may be
+	explanation  []string
 }
 
-// pause notes that the test itself, no subtest, has stopped running.
-func (r *result) pause(e event) {
-	if e.Test == r.name && !r.began.IsZero() {
-		r.beside = r.beside || e.Action == "pause" // t.Parallel
-		r.spans = append(r.spans, stall{r.began, e.Time})
-		r.began = time.Time{}
+// endInterval records that the top-level test has finished or is waiting in t.Parallel.
+func (r *result) endInterval(e event) {
+	if e.Test == r.name && !r.runningSince.IsZero() {
+		r.intervals = append(r.intervals, interval{r.runningSince, e.Time})
+		r.runningSince = time.Time{}
 	}
 }
 
-// worst is the longest stall that overlapped the test.
-func (r *result) worst(all []stall) (out stall) {
-	for _, s := range all {
-		for _, span := range r.spans {
+// longestStall returns the longest stall that overlapped the test.
+func (r *result) longestStall(stalls []interval) (out interval) {
+	for _, s := range stalls {
+		for _, span := range r.intervals {
 			if s.Start.Before(span.End) && s.End.After(span.Start) && s.length() > out.length() {
 				out = s
 			}
@@ -53,79 +51,79 @@ func (r *result) worst(all []stall) (out stall) {
 	return out
 }
 
-// mayRetry says why the failure may be the machine's; empty: it is the test's.
-func (r *result) mayRetry(all []stall) string {
-	worst := r.worst(all)
+// retryReason describes the stall that justifies a retry. It returns "" if the failure is final.
+func (r *result) retryReason(stalls []interval) string {
+	worst := r.longestStall(stalls)
 	switch {
-	case r.grave != "":
+	case r.finalBecause != "":
 		return ""
-	case worst.length() >= leastStall:
+	case worst.length() >= minStall:
 		return fmt.Sprintf("while the machine was paused for %d ms at %s", worst.length().Milliseconds(),
 			worst.Start.Format("15:04:05"))
-	case r.beside:
-		return "beside other tests"
 	}
 	return ""
 }
 
-// retried replaces the result by that of another run. One that ran nothing, or in which go test itself failed, is no
-// pass.
-func (r *result) retried(next *results, err error) {
+// applyRetry replaces the result with that of a retry. A retry that ran no test, or in which `go test` itself
+// failed with err, does not count as a pass.
+func (r *result) applyRetry(next *results, err error) {
 	sum := next.sum()
 	n := next.result(r.pkg, r.name)
 	if sum.failed == 0 && (err != nil || n.passed == 0) {
-		r.grave = "it cannot be run alone"
+		r.finalBecause = "it cannot be run alone"
 		return
 	}
-	r.tally, r.spans, r.grave, r.beside = sum, n.spans, n.grave, false
+	r.tally = sum
+	r.intervals = n.intervals
+	r.finalBecause = n.finalBecause
 	if sum.failed > 0 {
-		r.why = append(r.why, "    and once more:\n")
+		r.explanation = append(r.explanation, "    in the retry:\n")
 		for _, one := range next.failed() {
-			r.why = append(r.why, one.why...)
-			if one.grave != "" {
-				r.grave = one.grave
+			r.explanation = append(r.explanation, one.explanation...)
+			if one.finalBecause != "" {
+				r.finalBecause = one.finalBecause
 			}
 		}
 	}
 }
 
 var (
-	saidLine  = regexp.MustCompile(`^ *([A-Za-z0-9_]+_test\.go):([0-9]+): (.*)`)
-	justLogs  = regexp.MustCompile(`^[^"]*\.Logf?\(`)
-	crashLine = regexp.MustCompile(`^\s*(panic|fatal error|goleak): |WARNING: DATA RACE`)
+	messageLine = regexp.MustCompile(`^ *([A-Za-z0-9_]+_test\.go):([0-9]+): (.*)`)
+	logCall     = regexp.MustCompile(`^[^"]*\.Logf?\(`)
+	crashLine   = regexp.MustCompile(`^\s*(panic|fatal error|goleak): |WARNING: DATA RACE`)
 )
 
-// lastLogged is the last thing that a test said in its log, which is why it was skipped.
+// lastLogged returns the last message in the log of a test. For a skipped test this is the reason.
 func lastLogged(log string) (out string) {
 	for line := range strings.Lines(log) {
-		if m := saidLine.FindStringSubmatch(line); m != nil {
+		if m := messageLine.FindStringSubmatch(line); m != nil {
 			out = m[3]
 		}
 	}
 	return out
 }
 
-// why picks from the log of a failed test the lines that tell why: what it said where the source does not just log,
-// with a few lines of what follows, and how a crash or a list of leaked goroutines begins.
-func why(pkg, log string, source func(pkg, file string, line int) string) (out []string) {
-	more := 0
+// failureLines extracts the lines that explain a failure: messages that do not come from t.Log, with a few
+// continuation lines, and the beginning of a crash report or of a list of leaked goroutines.
+func failureLines(pkg, log string, source func(pkg, file string, line int) string) (out []string) {
+	linesToKeep := 0
 	for line := range strings.Lines(log) {
-		m := saidLine.FindStringSubmatch(line)
+		m := messageLine.FindStringSubmatch(line)
 		switch {
 		case m != nil:
-			more = 0
+			linesToKeep = 0
 			n, _ := strconv.Atoi(m[2])
-			if justLogs.MatchString(source(pkg, m[1], n)) {
+			if logCall.MatchString(source(pkg, m[1], n)) {
 				continue
 			}
-			more = 3
+			linesToKeep = 3
 		case crashLine.MatchString(line):
-			more = 12
-		case more == 0 || strings.HasPrefix(strings.TrimSpace(line), "---"):
-			more = 0
+			linesToKeep = 12
+		case linesToKeep == 0 || strings.HasPrefix(strings.TrimSpace(line), "---"):
+			linesToKeep = 0
 			continue
 		default:
-			more--
+			linesToKeep--
 		}
 		if len(line) > 400 {
 			line = line[:400] + "...\n"
@@ -135,15 +133,16 @@ func why(pkg, log string, source func(pkg, file string, line int) string) (out [
 	return out
 }
 
-// sourceLine is a line of a file of this module, for a run from its top; empty when it cannot be read.
+// sourceLine returns one line of a file in this module, or "" if the file cannot be read. The working
+// directory must be the root of the module.
 func sourceLine(pkg, file string, line int) string {
-	_, dir, _ := strings.Cut(pkg, "/")
-	text, err := os.ReadFile(filepath.Join(filepath.FromSlash(dir), file))
+	text, err := os.ReadFile(filepath.Join(packageDir(pkg), file))
 	if err != nil {
 		return ""
 	}
 	for s := range strings.Lines(string(text)) {
-		if line--; line == 0 {
+		line--
+		if line == 0 {
 			return s
 		}
 	}

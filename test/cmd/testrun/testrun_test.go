@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"fmt"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -13,12 +12,13 @@ var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
 
 func at(seconds float64) time.Time { return noon.Add(time.Duration(seconds * float64(time.Second))) }
 
-// hear takes events written as "SECONDS ACTION PACKAGE TEST OUTPUT", "-" for no test.
-func hear(t *testing.T, r rules, lines string) (*results, string) {
+// replay feeds events of the form "SECONDS ACTION PACKAGE TEST OUTPUT" to a new results. A TEST of "-" means
+// the package.
+func replay(t *testing.T, allowSkips bool, lines string) (*results, string) {
 	t.Helper()
 	var out bytes.Buffer
-	j := newResults(r, &out)
-	j.source = func(_, _ string, line int) string {
+	rs := newResults(allowSkips, &out)
+	rs.source = func(_, _ string, line int) string {
 		if line < 10 {
 			return "\tt.Logf("
 		}
@@ -41,24 +41,21 @@ func hear(t *testing.T, r rules, lines string) (*results, string) {
 		fmt.Fprintf(&events, "{\"Time\":%q,\"Action\":%q,\"Package\":%q,\"Test\":%q,\"Elapsed\":1.5,\"Output\":\"%s\"}\n",
 			at(seconds).Format(time.RFC3339Nano), w[1], w[2], strings.TrimPrefix(w[3], "-"), output)
 	}
-	if err := j.read(&events); err != nil {
+	if err := rs.read(&events); err != nil {
 		t.Fatal(err)
 	}
-	j.close()
-	return j, out.String()
+	rs.finish()
+	return rs, out.String()
 }
 
-var needs = rules{root: true, list: []rule{{"p", regexp.MustCompile("^TestVM"), "by hand"}}}
-
-// TestWhatIsCountedAndSaid has streams of events, what they count, what is printed and why it failed.
-func TestWhatIsCountedAndSaid(t *testing.T) {
+func TestCountsAndOutput(t *testing.T) {
 	for title, c := range map[string]struct {
 		events string
 		want   tally
 		out    string
 		why    string
 	}{
-		"all well": {"0 run p TestA\n0 pass p TestA\n0 run p TestA/x\n0 pass p TestA/x\n1 pass p -",
+		"all tests pass": {"0 run p TestA\n0 pass p TestA\n0 run p TestA/x\n0 pass p TestA/x\n1 pass p -",
 			tally{2, 0, 0}, "  ok    p                                     1.5 s  2 tests\n", ""},
 		"a failure shows its log and its reason": {"0 run p TestA\n0 output p TestA     a_test.go:3: a log\n" +
 			"0 output p TestA     a_test.go:30: wrong\n0 output p TestA         more of it\n" +
@@ -69,11 +66,8 @@ func TestWhatIsCountedAndSaid(t *testing.T) {
 		"a subtest fails with its test": {"0 run p TestA\n0 run p TestA/x\n0 output p TestA/x     a_test.go:30: wrong\n" +
 			"0 fail p TestA/x\n0 fail p TestA\n1 fail p -", tally{0, 2, 0},
 			"    a_test.go:30: wrong\n  FAIL  p                                 \n", "FAIL p TestA\n    a_test.go:30: wrong\n"},
-		"an excused skip": {"0 run p TestVM\n0 output p TestVM     a_test.go:3: needs a VM\n" +
-			"0 skip p TestVM\n0 run p TestB\n0 pass p TestB\n1 pass p -",
-			tally{1, 0, 1}, "  ok    p                                     1.5 s  1 tests\n    skipped TestVM: by hand\n", ""},
 		"a skip that says no need": {"0 run p TestC\n0 output p TestC     a_test.go:3: later\n0 skip p TestC\n1 pass p -",
-			tally{0, 0, 1}, "  ok    p                                     1.5 s  0 tests\n    skipped TestC: says: later\n",
+			tally{0, 0, 1}, "  ok    p                                     1.5 s  0 tests\n    skipped TestC: later\n",
 			""},
 		"a skip that must run": {"0 run p TestC\n0 output p TestC     a_test.go:3: needs root\n0 skip p TestC\n1 pass p -",
 			tally{0, 1, 0},
@@ -91,80 +85,73 @@ func TestWhatIsCountedAndSaid(t *testing.T) {
 			tally{0, 1, 0}, "  FAIL  p                                 \n", "FAIL p TestA\n    see its output above\n"},
 	} {
 		t.Run(title, func(t *testing.T) {
-			j, out := hear(t, needs, c.events)
-			if got := j.sum(); got != c.want {
+			rs, out := replay(t, false, c.events)
+			if got := rs.sum(); got != c.want {
 				t.Errorf("counted %+v, want %+v", got, c.want)
 			}
 			if out != c.out {
 				t.Errorf("printed\n%q, want\n%q", out, c.out)
 			}
-			if got := j.reasons(); got != c.why {
+			if got := rs.failureSummary(); got != c.why {
 				t.Errorf("because\n%q, want\n%q", got, c.why)
 			}
 		})
 	}
-	user, _ := hear(t, rules{}, "0 run p TestC\n0 output p TestC     a_test.go:3: needs root\n0 skip p TestC\n1 pass p -")
+	user, _ := replay(t, true, "0 run p TestC\n0 output p TestC     a_test.go:3: needs root\n0 skip p TestC\n1 pass p -")
 	if got := user.sum(); got != (tally{0, 0, 1}) {
-		t.Errorf("without root %+v", got)
+		t.Errorf("with -allow-skips %+v", got)
 	}
 }
 
-// TestWhatMayBeRunAgain: what failed beside other tests; and alone, what failed while the machine was paused.
-func TestWhatMayBeRunAgain(t *testing.T) {
+func TestRetryOnlyAfterStall(t *testing.T) {
 	const failure = "10 run p TestA\n12 output p TestA     a_test.go:30: %s\n14 fail p TestA\n15 fail p -"
-	stood := stall{at(11), at(11.962)}
+	pause := interval{at(11), at(11.962)}
 	for title, c := range map[string]struct {
 		events string
-		stall  stall
+		stall  interval
 		want   bool
 	}{
-		"it was paused during it":     {fmt.Sprintf(failure, "late"), stood, true},
-		"it was paused when it began": {fmt.Sprintf(failure, "late"), stall{at(9), at(10.01)}, true},
-		"it did not":                  {fmt.Sprintf(failure, "late"), stall{}, false},
-		"it was paused before":        {fmt.Sprintf(failure, "late"), stall{at(8), at(9)}, false},
-		"it was paused after":         {fmt.Sprintf(failure, "late"), stall{at(14), at(15)}, false},
-		"not for long enough":         {fmt.Sprintf(failure, "late"), stall{at(11), at(11.09)}, false},
-		"two nodes answered":          {fmt.Sprintf(failure, "for 1ms (S1)"), stood, false},
-		"a service ran twice":         {fmt.Sprintf(failure, "for 1ms (S2)"), stood, false},
+		"it was paused during it":     {fmt.Sprintf(failure, "late"), pause, true},
+		"it was paused when it began": {fmt.Sprintf(failure, "late"), interval{at(9), at(10.01)}, true},
+		"it did not":                  {fmt.Sprintf(failure, "late"), interval{}, false},
+		"it was paused before":        {fmt.Sprintf(failure, "late"), interval{at(8), at(9)}, false},
+		"it was paused after":         {fmt.Sprintf(failure, "late"), interval{at(14), at(15)}, false},
+		"not for long enough":         {fmt.Sprintf(failure, "late"), interval{at(11), at(11.09)}, false},
+		"two nodes answered":          {fmt.Sprintf(failure, "for 1ms (S1)"), pause, false},
+		"a service ran twice":         {fmt.Sprintf(failure, "for 1ms (S2)"), pause, false},
 		"two nodes answered in a subtest": {"10 run p TestA\n10 run p TestA/x\n11 output p TestA/x a_test.go:30: (S1)\n" +
-			"12 fail p TestA/x\n14 fail p TestA\n15 fail p -", stood, false},
+			"12 fail p TestA/x\n14 fail p TestA\n15 fail p -", pause, false},
 		"a data race, reported with another": {"9 output p TestB WARNING: DATA RACE\n9 pass p TestB\n" +
-			fmt.Sprintf(failure, "late"), stood, false},
+			fmt.Sprintf(failure, "late"), pause, false},
 		"a data race in another package": {"9 output q TestB WARNING: DATA RACE\n9 pass q TestB\n" +
-			fmt.Sprintf(failure, "late"), stood, true},
-		"it crashed":          {"10 run p TestA\n12 output p TestA panic: no\n14 fail p TestA\n15 fail p -", stood, false},
-		"the package crashed": {"10 run p TestA\n12 output p - fatal error: no\n15 fail p -", stood, false},
+			fmt.Sprintf(failure, "late"), pause, true},
+		"it crashed":          {"10 run p TestA\n12 output p TestA panic: no\n14 fail p TestA\n15 fail p -", pause, false},
+		"the package crashed": {"10 run p TestA\n12 output p - fatal error: no\n15 fail p -", pause, false},
 		"a skip that must run": {"10 run p TestA\n12 output p TestA a_test.go:3: needs root\n" +
-			"14 skip p TestA\n15 pass p -", stood, false},
+			"14 skip p TestA\n15 pass p -", pause, false},
 		"after a subtest": {"10 run p TestA\n10 run p TestA/x\n10.5 pass p TestA/x\n" +
-			"14 fail p TestA\n15 fail p -", stood, true},
-		"while others ran": {"9 run p TestA\n10 pause p TestA\n13 cont p TestA\n14 fail p TestA\n15 fail p -", stood, false},
+			"14 fail p TestA\n15 fail p -", pause, true},
+		"while others ran": {"9 run p TestA\n10 pause p TestA\n13 cont p TestA\n14 fail p TestA\n15 fail p -", pause, false},
 		"two nodes answered beside others": {"9 run p TestA\n10 pause p TestA\n13 cont p TestA\n" +
-			"13 output p TestA a_test.go:30: (S1)\n14 fail p TestA\n15 fail p -", stood, false},
+			"13 output p TestA a_test.go:30: (S1)\n14 fail p TestA\n15 fail p -", pause, false},
 	} {
 		t.Run(title, func(t *testing.T) {
-			j, _ := hear(t, needs, c.events)
-			if n := len(j.failed()); n != 1 {
+			rs, _ := replay(t, false, c.events)
+			if n := len(rs.failed()); n != 1 {
 				t.Fatalf("%d failures", n)
 			}
-			r := j.failed()[0]
-			for _, r.beside = range []bool{true, false} {
-				if got := r.mayRetry(nil); (got != "") != (r.grave == "" && r.beside) {
-					t.Errorf("beside others %v: %q, %q", r.beside, got, r.grave)
-				}
-			}
-			if got := r.mayRetry([]stall{c.stall}); (got != "") != c.want {
-				t.Errorf("run again: %q, %q, ran %v", got, r.grave, r.spans)
+			r := rs.failed()[0]
+			if got := r.retryReason([]interval{c.stall}); (got != "") != c.want {
+				t.Errorf("run again: %q, %q, ran %v", got, r.finalBecause, r.intervals)
 			}
 		})
 	}
 }
 
-// TestWhatASecondRunComesTo: it replaces the first, and a failure that the machine has no part in is final.
-func TestWhatASecondRunComesTo(t *testing.T) {
+func TestRetryReplacesResult(t *testing.T) {
 	const first = "10 run p TestA\n10 run p TestA/x\n12 fail p TestA/x\n14 fail p TestA\n14 run p TestB\n" +
 		"14 pass p TestB\n15 fail p -"
-	all := []stall{{at(11), at(12)}, {at(51), at(52)}}
+	stalls := []interval{{at(11), at(12)}, {at(51), at(52)}}
 	for title, c := range map[string]struct {
 		second string
 		err    error
@@ -186,17 +173,17 @@ func TestWhatASecondRunComesTo(t *testing.T) {
 			tally{1, 2, 0}, false},
 	} {
 		t.Run(title, func(t *testing.T) {
-			j, _ := hear(t, needs, first)
-			r := j.failed()[0]
-			if r.mayRetry(all) == "" {
+			rs, _ := replay(t, false, first)
+			r := rs.failed()[0]
+			if r.retryReason(stalls) == "" {
 				t.Fatal("not run again")
 			}
-			next, _ := hear(t, needs, c.second)
-			r.retried(next, c.err)
-			if got := j.sum(); got != c.want {
+			next, _ := replay(t, false, c.second)
+			r.applyRetry(next, c.err)
+			if got := rs.sum(); got != c.want {
 				t.Errorf("counted %+v, want %+v", got, c.want)
 			}
-			if got := r.failed > 0 && r.mayRetry(all) != ""; got != c.again {
+			if got := r.failed > 0 && r.retryReason(stalls) != ""; got != c.again {
 				t.Errorf("a third time: %v", got)
 			}
 		})
