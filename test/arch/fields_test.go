@@ -15,7 +15,7 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the fields of the JSON into the manual")
 
-// documentedFields are the types behind `-o json`, by what the manual calls them.
+// documentedFields lists the types that `hactl -o json` prints, with their headings in the manual.
 var documentedFields = []struct{ file, name, heading string }{
 	{"../../internal/api/status.go", "Status", "`status`"},
 	{"../../internal/api/status.go", "Quorum", "`quorum`"},
@@ -32,9 +32,9 @@ var documentedFields = []struct{ file, name, heading string }{
 	{"../../internal/cluster/reason.go", "Reason", "`why` and `reason`"},
 }
 
-// TestTheManualHasTheFieldsOfTheJSON writes them from the code with -rewrite, so that a field that goes or gets
-// another name is seen.
-func TestTheManualHasTheFieldsOfTheJSON(t *testing.T) {
+// The table of JSON fields in the manual is generated from the field comments. Run the test with -rewrite to
+// update it.
+func TestManualListsJSONFields(t *testing.T) {
 	const begin, end = "<!-- fields -->\n", "<!-- /fields -->\n"
 	text, err := os.ReadFile("../../docs/cli.md")
 	if err != nil {
@@ -63,7 +63,7 @@ func TestTheManualHasTheFieldsOfTheJSON(t *testing.T) {
 	}
 }
 
-// fieldsOf are the names in JSON of a struct's fields, and their comments, which stand above a field or beside it.
+// fieldsOf returns the JSON name and the comment of each field of a struct.
 func fieldsOf(t *testing.T, file, name string) (out [][2]string) {
 	t.Helper()
 	f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ParseComments)
@@ -76,7 +76,7 @@ func fieldsOf(t *testing.T, file, name string) (out [][2]string) {
 			return true
 		}
 		for _, field := range spec.Type.(*ast.StructType).Fields.List {
-			if len(field.Names) == 0 { // its fields are those of the struct
+			if len(field.Names) == 0 { // JSON flattens an embedded struct.
 				out = append(out, fieldsOf(t, file, field.Type.(*ast.Ident).Name)...)
 				continue
 			}

@@ -11,18 +11,17 @@ import (
 // linuxWords are commands and accounts that an administrator of a Windows node does not have.
 var linuxWords = regexp.MustCompile(`\b(systemctl|journalctl|apt|apt-get|dnf|sudo|as root|needs root)\b`)
 
-// speaksLinux lists files that are for every operating system, and whose texts are for Linux only.
-var speaksLinux = map[string]bool{
-	"resources/systemd.go": true, // advises about one
+// linuxOnlyFiles are compiled for every operating system, but their messages appear only on Linux.
+var linuxOnlyFiles = map[string]bool{
+	"resources/systemd.go": true,
 }
 
-// TestHintsAreForThisOperatingSystem finds advice that is of no use on Windows. Package internal/text has the words of
-// both systems.
-func TestHintsAreForThisOperatingSystem(t *testing.T) {
+// Advice in portable code must also work on Windows. Package internal/text has the commands for each system.
+func TestPortableCodeHasNoLinuxAdvice(t *testing.T) {
 	files := sourceFiles(t)
 	product := linkedPackages(files, "cmd/had", "cmd/hactl")
 	for _, f := range files {
-		if f.isTest || strings.HasSuffix(f.path, "_linux.go") || speaksLinux[f.path] || !product[f.pkg] {
+		if f.isTest || strings.HasSuffix(f.path, "_linux.go") || linuxOnlyFiles[f.path] || !product[f.pkg] {
 			continue
 		}
 		ast.Inspect(f.file, func(n ast.Node) bool {

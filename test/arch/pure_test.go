@@ -16,47 +16,48 @@ import (
 	"testing"
 )
 
-// pure are the packages whose functions are arithmetic on their arguments.
-var pure = []string{"internal/lease", "internal/cluster", "internal/scheduler", "internal/reconcile",
+// purePackages make up the core. Their results depend only on their arguments, which lets the simulator run
+// them.
+var purePackages = []string{"internal/lease", "internal/cluster", "internal/scheduler", "internal/reconcile",
 	"internal/supervisor/deadline", "raft/votes", "internal/backoff", "internal/timefmt"}
 
-// values are packages whose types a pure package may use: plain data.
-var values = []string{"health", "resources"}
+// dataPackages are not pure, but pure packages may use their plain data types.
+var dataPackages = []string{"health", "resources"}
 
-// pureImports are what they may import from the standard library.
+// pureImports are the standard library packages that a pure package may import.
 var pureImports = []string{"cmp", "errors", "fmt", "maps", "math", "reflect", "slices", "strconv", "strings", "time"}
 
-// impure are the functions of those that look at something outside their arguments.
-var impure = []string{"time.Now", "time.Since",
+// impureNames are the members of pureImports that use the clock, the time zone or the terminal.
+var impureNames = []string{"time.Now", "time.Since",
 	"time.Until", "time.After", "time.AfterFunc", "time.Sleep", "time.Tick", "time.NewTimer", "time.NewTicker",
 	"time.Local", "time.LoadLocation", "fmt.Print", "fmt.Println", "fmt.Printf", "fmt.Scan", "fmt.Scanln", "fmt.Scanf"}
 
-// orderFree before a loop over a map says that its outcome does not depend on the order, and why.
+// orderFree begins a comment that explains why the result of the following loop does not depend on map order.
 const orderFree = "// order-free:"
 
-// library reads the standard library from its source, each package of it once: that takes longer than all the rest.
-var library = importer.ForCompiler(fset, "source", nil)
+// standardLibrary is shared by all tests, because importing from source is slow.
+var standardLibrary = importer.ForCompiler(fset, "source", nil)
 
-// A test that was built with -trimpath does not know where those sources are.
+// A binary built with -trimpath does not know GOROOT, which the source importer needs.
 func init() {
 	if root, err := exec.Command("go", "env", "GOROOT").Output(); err == nil {
 		build.Default.GOROOT = strings.TrimSpace(string(root))
 	}
 }
 
-// declared finds what pure packages import. Of this module's packages it reads the declarations, and not what they need
-// for themselves: for package health that would be the network.
-type declared struct {
+// shallowImporter resolves the imports of a pure package. To stay fast, it checks only the declarations of
+// this module's packages and replaces their other dependencies with empty packages.
+type shallowImporter struct {
 	files []source
 	known map[string]*types.Package
 }
 
-func (d declared) Import(name string) (*types.Package, error) {
+func (d shallowImporter) Import(name string) (*types.Package, error) {
 	if slices.Contains(pureImports, name) {
-		return library.Import(name)
+		return standardLibrary.Import(name)
 	}
-	pkg, mine := strings.CutPrefix(name, module+"/")
-	if !mine {
+	pkg, inModule := strings.CutPrefix(name, module+"/")
+	if !inModule {
 		outside := types.NewPackage(name, path.Base(name))
 		outside.MarkComplete()
 		return outside, nil
@@ -77,7 +78,7 @@ func (d declared) Import(name string) (*types.Package, error) {
 
 func TestPurePackagesStayPure(t *testing.T) {
 	files := sourceFiles(t)
-	for _, pkg := range pure {
+	for _, pkg := range purePackages {
 		var parsed []*ast.File
 		texts := map[string][]byte{}
 		for _, f := range files {
@@ -89,14 +90,13 @@ func TestPurePackagesStayPure(t *testing.T) {
 		if len(parsed) == 0 {
 			t.Fatalf("package %s has no files", pkg)
 		}
-		for _, fault := range impurities(t, pkg, parsed, texts) {
+		for _, fault := range findImpurities(t, pkg, parsed, texts) {
 			t.Error(fault)
 		}
 	}
 }
 
-// TestImpurityIsSeen breaks every rule once.
-func TestImpurityIsSeen(t *testing.T) {
+func TestEachImpurityIsDetected(t *testing.T) {
 	for name, c := range map[string]struct{ src, want string }{
 		"a clock":                  {"import \"time\"\nfunc f() time.Time { return time.Now() }", "time.Now"},
 		"a clock under a new name": {"import clock \"time\"\nvar f = clock.Since", "time.Since"},
@@ -123,56 +123,56 @@ func TestImpurityIsSeen(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		got := strings.Join(impurities(t, "p", []*ast.File{file}, map[string][]byte{"p/p.go": text}), "\n")
+		got := strings.Join(findImpurities(t, "p", []*ast.File{file}, map[string][]byte{"p/p.go": text}), "\n")
 		if c.want == "" && got != "" || !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want something about %q", name, got, c.want)
 		}
 	}
 }
 
-// impurities lists everything in the files of a package that a pure package must not have.
-func impurities(t *testing.T, pkg string, files []*ast.File, texts map[string][]byte) (faults []string) {
+// findImpurities returns a message for each construct in the files that a pure package must not use.
+func findImpurities(t *testing.T, pkg string, files []*ast.File, texts map[string][]byte) (faults []string) {
 	t.Helper()
 	info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}}
 	all := sourceFiles(t)
-	if _, err := (&types.Config{Importer: declared{all, map[string]*types.Package{}}}).Check(path.Join(module, pkg), fset,
+	if _, err := (&types.Config{Importer: shallowImporter{all, map[string]*types.Package{}}}).Check(path.Join(module, pkg), fset,
 		files, info); err != nil {
 		t.Fatalf("checking package %s: %v", pkg, err)
 	}
-	fault := func(at token.Pos, format string, args ...any) {
+	report := func(at token.Pos, format string, args ...any) {
 		faults = append(faults, fmt.Sprintf("%s: %s", fset.Position(at), fmt.Sprintf(format, args...)))
 	}
 	for _, file := range files {
 		for _, spec := range file.Imports {
 			if p, _ := strconv.Unquote(spec.Path.Value); !slices.Contains(pureImports, p) &&
-				!slices.Contains(slices.Concat(pure, values), strings.TrimPrefix(p, module+"/")) {
-				fault(spec.Pos(), "imports %s: a pure package may not", p)
+				!slices.Contains(slices.Concat(purePackages, dataPackages), strings.TrimPrefix(p, module+"/")) {
+				report(spec.Pos(), "imports %s: a pure package may not", p)
 			}
 		}
 		ast.Inspect(file, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.GoStmt:
-				fault(n.Pos(), "starts a goroutine")
+				report(n.Pos(), "starts a goroutine")
 			case *ast.SelectStmt:
-				fault(n.Pos(), "select")
+				report(n.Pos(), "select")
 			case *ast.ChanType:
-				fault(n.Pos(), "a channel")
+				report(n.Pos(), "a channel")
 			case *ast.SendStmt:
-				fault(n.Pos(), "sends on a channel")
+				report(n.Pos(), "sends on a channel")
 			case *ast.UnaryExpr:
 				if n.Op == token.ARROW {
-					fault(n.Pos(), "receives from a channel")
+					report(n.Pos(), "receives from a channel")
 				}
 			case *ast.Ident:
-				if obj := info.Uses[n]; obj != nil && obj.Pkg() != nil && slices.Contains(impure, obj.Pkg().Path()+"."+obj.Name()) {
+				if obj := info.Uses[n]; obj != nil && obj.Pkg() != nil && slices.Contains(impureNames, obj.Pkg().Path()+"."+obj.Name()) {
 					if sig, ok := obj.Type().(*types.Signature); !ok || sig.Recv() == nil { // Time.After is a comparison
-						fault(n.Pos(), "%s.%s", obj.Pkg().Path(), obj.Name())
+						report(n.Pos(), "%s.%s", obj.Pkg().Path(), obj.Name())
 					}
 				}
 			case *ast.RangeStmt:
 				at := fset.Position(n.Pos())
-				if inMapOrder(info, n.X) && !excused(texts[at.Filename], at.Line) {
-					fault(n.Pos(), "ranges over a map in map order: sort the keys, or write \"%s why\" above it", orderFree)
+				if inMapOrder(info, n.X) && !hasOrderFreeComment(texts[at.Filename], at.Line) {
+					report(n.Pos(), "ranges over a map in map order: sort the keys, or write \"%s why\" above it", orderFree)
 				}
 			}
 			return true
@@ -181,7 +181,7 @@ func impurities(t *testing.T, pkg string, files []*ast.File, texts map[string][]
 	return faults
 }
 
-// inMapOrder says whether ranging over the expression visits a map in its random order.
+// inMapOrder reports whether ranging over x visits a map in random order.
 func inMapOrder(info *types.Info, x ast.Expr) bool {
 	if _, ok := info.Types[x].Type.Underlying().(*types.Map); ok {
 		return true
@@ -198,8 +198,8 @@ func inMapOrder(info *types.Info, x ast.Expr) bool {
 	return obj != nil && obj.Pkg() != nil && obj.Pkg().Path() == "maps"
 }
 
-// excused says whether the line above gives a reason why the order does not matter.
-func excused(text []byte, line int) bool {
+// hasOrderFreeComment reports whether an orderFree comment with a reason precedes the given line.
+func hasOrderFreeComment(text []byte, line int) bool {
 	lines := strings.Split(string(text), "\n")
 	if line < 2 || line-2 >= len(lines) {
 		return false

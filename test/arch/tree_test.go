@@ -17,22 +17,23 @@ const module = "hacluster"
 // source is one Go file of the tree.
 type source struct {
 	path   string // relative to the root, with slashes
-	pkg    string // folder, relative to the root
+	pkg    string // directory, relative to the root
 	isTest bool
 	text   []byte
 	file   *ast.File
 }
 
-// fset has every position; all is the tree, which is read once: under the race detector that takes seconds.
+// The tree is parsed once and shared by all tests.
 var (
-	fset = token.NewFileSet()
-	all  = sync.OnceValues(parse)
+	fset       = token.NewFileSet()
+	parsedTree = sync.OnceValues(parseTree)
 )
 
-// tree is every Go file, whatever it is built for. Who looks at it must not change it.
+// sourceFiles returns every Go file of the module, regardless of build constraints. Callers must not modify
+// the result.
 func sourceFiles(t *testing.T) []source {
 	t.Helper()
-	out, err := all()
+	out, err := parsedTree()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +43,7 @@ func sourceFiles(t *testing.T) []source {
 	return out
 }
 
-func parse() (out []source, err error) {
+func parseTree() (out []source, err error) {
 	root := filepath.Join("..", "..")
 	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {

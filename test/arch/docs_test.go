@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func read(t *testing.T, name string) string {
+func readFile(t *testing.T, name string) string {
 	t.Helper()
 	b, err := os.ReadFile(name)
 	if err != nil {
@@ -18,8 +18,8 @@ func read(t *testing.T, name string) string {
 	return string(b)
 }
 
-// blocks are the fenced blocks of a document in the given language.
-func blocks(text, language string) (out []string) {
+// codeBlocks returns the fenced code blocks of a Markdown document that are in the given language.
+func codeBlocks(text, language string) (out []string) {
 	for _, m := range regexp.MustCompile("(?ms)^```([a-z]*)\n(.*?)^```$").FindAllStringSubmatch(text, -1) {
 		if m[1] == language {
 			out = append(out, m[2])
@@ -28,23 +28,23 @@ func blocks(text, language string) (out []string) {
 	return out
 }
 
-func TestTheReadmeShowsTheMinimalExample(t *testing.T) {
+func TestReadmeShowsMinimalExample(t *testing.T) {
 	t.Chdir("../..")
-	got := blocks(read(t, "README.md"), "toml")
-	want := read(t, "examples/minimal/cluster.toml")
+	got := codeBlocks(readFile(t, "README.md"), "toml")
+	want := readFile(t, "examples/minimal/cluster.toml")
 	if len(got) != 1 || got[0] != want {
 		t.Errorf("README.md shows %q, examples/minimal/cluster.toml is %q", got, want)
 	}
 }
 
-// anchor is what a heading is called in a link, as common renderers do it.
+// anchor returns the URL fragment that GitHub generates for a heading.
 func anchor(heading string) string {
 	s := strings.ToLower(strings.TrimSpace(strings.TrimLeft(heading, "#")))
 	s = regexp.MustCompile("[^a-z0-9 _-]").ReplaceAllString(s, "")
 	return strings.ReplaceAll(s, " ", "-")
 }
 
-func TestLinksLeadSomewhere(t *testing.T) {
+func TestDocumentationLinksResolve(t *testing.T) {
 	t.Chdir("../..")
 	docs, err := filepath.Glob("docs/*.md")
 	if err != nil {
@@ -56,7 +56,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, doc := range slices.Concat(docs, examples, []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md"}) {
-		for _, m := range link.FindAllStringSubmatch(read(t, doc), -1) {
+		for _, m := range link.FindAllStringSubmatch(readFile(t, doc), -1) {
 			target, part, _ := strings.Cut(m[1], "#")
 			if strings.Contains(target, "://") {
 				continue
@@ -70,7 +70,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 				continue
 			}
 			found := part == ""
-			for line := range strings.Lines(readIfText(t, file)) {
+			for line := range strings.Lines(readMarkdown(t, file)) {
 				found = found || strings.HasPrefix(line, "#") && anchor(line) == part
 			}
 			if !found {
@@ -80,11 +80,11 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	}
 }
 
-// readIfText is the text of a document, nothing for a folder.
-func readIfText(t *testing.T, name string) string {
+// readMarkdown returns the content of a Markdown file, or "" for any other path.
+func readMarkdown(t *testing.T, name string) string {
 	t.Helper()
 	if filepath.Ext(name) != ".md" {
 		return ""
 	}
-	return read(t, name)
+	return readFile(t, name)
 }

@@ -7,20 +7,20 @@ import (
 	"testing"
 )
 
-func TestEveryPackageSaysWhatItIs(t *testing.T) {
+func TestEveryPackageHasDocComment(t *testing.T) {
 	files := sourceFiles(t)
-	said, packages := map[string]bool{}, map[string]bool{}
+	documented, packages := map[string]bool{}, map[string]bool{}
 	for _, f := range files {
 		if f.isTest {
 			continue
 		}
 		packages[f.pkg] = true
 		if f.file.Doc != nil && len(strings.TrimSpace(f.file.Doc.Text())) > 30 {
-			said[f.pkg] = true
+			documented[f.pkg] = true
 		}
 	}
 	for pkg := range packages {
-		if !said[pkg] {
+		if !documented[pkg] {
 			t.Errorf("package %s has no comment that says what it owns", pkg)
 		}
 	}
