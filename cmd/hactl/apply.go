@@ -66,7 +66,7 @@ func (v *applyVerb) run(ctx context.Context) error {
 		}
 		return faulty(v.File, err)
 	}
-	w := api.Write{Verb: api.VerbApply, Config: string(text), File: v.File, IfVersion: v.IfVersion, DryRun: true}
+	w := api.ApplyRequest{Config: string(text), File: v.File, IfVersion: v.IfVersion, DryRun: true}
 	plan, err := v.write(ctx, w)
 	if err != nil {
 		return err

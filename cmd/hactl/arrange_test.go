@@ -10,9 +10,9 @@ import (
 
 // An order for one node must never become one for all of them, nor a move at night one that happens now.
 func TestAnOrderIsNotWidenedByItsFlags(t *testing.T) {
-	var got []api.Write
+	var got []api.Request
 	w := tomcats()
-	w.OnWrite = func(_ *apitest.World, r api.Write) (api.Reply, error) {
+	w.OnWrite = func(_ *apitest.World, r api.Request) (api.Reply, error) {
 		got = append(got, r)
 		return api.Reply{Message: "m"}, nil
 	}
@@ -29,7 +29,7 @@ func TestAnOrderIsNotWidenedByItsFlags(t *testing.T) {
 	for _, line := range []string{"resource offline tomcat -n n2", "resource -n n2 offline tomcat",
 		"maintenance on -n n2", "maintenance --node n2 on"} {
 		got = nil
-		if sit(t, w).hactl(bounded(t), strings.Fields(line)...); len(got) != 1 || got[0].Node != "n2" {
+		if sit(t, w).hactl(bounded(t), strings.Fields(line)...); len(got) != 1 || got[0].Info().Names.Node != "n2" {
 			t.Errorf("%s: %+v", line, got)
 		}
 	}

@@ -17,7 +17,7 @@ func balancerCommand(e *env) *cli.Command {
 	order := func(name, usage string) *cli.Command {
 		return &cli.Command{Name: name, Usage: usage, ArgsUsage: "NODE", Flags: []cli.Flag{waitFlag, e.dryRun()},
 			Action: withArg("node", func(c *cli.Context, node string) error {
-				return e.order(c.Context, api.Write{Verb: api.VerbBalancer, Node: node, Action: name}, c.Bool("wait"),
+				return e.order(c.Context, api.BalancerRequest{Node: node, Action: name}, c.Bool("wait"),
 					balancedAs(name, node))
 			})}
 	}

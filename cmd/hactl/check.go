@@ -101,7 +101,7 @@ func (v *checkVerb) ask(ctx context.Context, name, theText string) (alone string
 	case st.Cluster != name:
 		return fmt.Sprintf("This node is in cluster %s: run it on a node of %s.", st.Cluster, name), nil
 	}
-	_, err = v.write(ctx, api.Write{Verb: api.VerbApply, Config: theText, File: v.File, DryRun: true})
+	_, err = v.write(ctx, api.ApplyRequest{Config: theText, File: v.File, DryRun: true})
 	if refusal := (*api.Error)(nil); errors.As(err, &refusal) {
 		switch refusal.Code {
 		case api.CodeNoQuorum, api.CodeTimeout, api.CodeUnreachable, api.CodeUnauthorized:

@@ -54,8 +54,8 @@ func TestCheckAsksTheClusterThatTheFileIsFor(t *testing.T) {
 		t.Fatal(err)
 	}
 	w := tomcats()
-	w.OnWrite = func(_ *apitest.World, wr api.Write) (api.Reply, error) {
-		if !wr.DryRun || wr.Verb != api.VerbApply || wr.Config != text {
+	w.OnWrite = func(_ *apitest.World, wr api.Request) (api.Reply, error) {
+		if apply, ok := wr.(api.ApplyRequest); !ok || !apply.DryRun || apply.Config != text {
 			t.Errorf("check wrote %+v", wr)
 		}
 		refusal := api.Errorf(api.CodeInvalid, "fix it", "the configuration has faults")
@@ -80,7 +80,7 @@ func TestCheckAsksTheClusterThatTheFileIsFor(t *testing.T) {
 		}
 	}
 	w = tomcats()
-	w.OnWrite = func(*apitest.World, api.Write) (api.Reply, error) {
+	w.OnWrite = func(*apitest.World, api.Request) (api.Reply, error) {
 		return api.Reply{}, api.Errorf(api.CodeUnauthorized, "", "this needs the role admin")
 	}
 	d = sit(t, w)

@@ -66,10 +66,11 @@ func TestAFileWithHiddenSecretsIsAsGoodAsAnyOther(t *testing.T) {
 // Between the plan and the order somebody else may apply a configuration, with which the order would do something else.
 func TestWhatIsAppliedIsWhatWasPlanned(t *testing.T) {
 	w := tomcats()
-	w.OnWrite = func(*apitest.World, api.Write) (api.Reply, error) { return api.Reply{Message: "m", Version: 7}, nil }
+	w.OnWrite = func(*apitest.World, api.Request) (api.Reply, error) { return api.Reply{Message: "m", Version: 7}, nil }
 	d := sit(t, w)
 	d.hactl(bounded(t), "apply", "testdata/cluster.toml")
-	if all := w.Writes(); len(all) != 2 || all[0].IfVersion != 0 || all[1].IfVersion != 7 {
+	all := w.Writes()
+	if len(all) != 2 || all[0].(api.ApplyRequest).IfVersion != 0 || all[1].(api.ApplyRequest).IfVersion != 7 {
 		t.Errorf("%+v", all)
 	}
 }

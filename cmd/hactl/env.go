@@ -193,15 +193,15 @@ func (e *env) history(ctx context.Context, since uint64) ([]cluster.Event, error
 	})
 }
 
-func (e *env) write(ctx context.Context, w api.Write) (api.Reply, error) {
-	if w.Verb == api.VerbApply {
+func (e *env) write(ctx context.Context, w api.Request) (api.Reply, error) {
+	if _, ok := w.(api.ApplyRequest); ok {
 		return e.writeWithin(ctx, applyTimeout, w)
 	}
 	return e.writeWithin(ctx, defaultTimeout, w)
 }
 
 // order sends a write, prints the reply and, with wait, follows until the goal is reached.
-func (e *env) order(ctx context.Context, w api.Write, wait bool, g goal) error {
+func (e *env) order(ctx context.Context, w api.Request, wait bool, g goal) error {
 	reply, err := e.write(ctx, w)
 	if err != nil {
 		return err
@@ -210,8 +210,10 @@ func (e *env) order(ctx context.Context, w api.Write, wait bool, g goal) error {
 }
 
 // writeWithin is write for what takes longer than others.
-func (e *env) writeWithin(ctx context.Context, limit time.Duration, w api.Write) (api.Reply, error) {
-	w.DryRun = w.DryRun || e.DryRun
+func (e *env) writeWithin(ctx context.Context, limit time.Duration, w api.Request) (api.Reply, error) {
+	if e.DryRun {
+		w = api.AsDryRun(w)
+	}
 	reply, err := ask(ctx, e, limit, func(c *api.Client, ctx context.Context) (api.Reply, error) {
 		return whenLed(ctx, e, func() (api.Reply, error) { return c.Write(ctx, w) })
 	})

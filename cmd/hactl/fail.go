@@ -45,7 +45,7 @@ func (v *failVerb) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	w := api.Write{Verb: api.VerbResourceFail, Group: group, Resource: name, Node: v.Node, DryRun: true}
+	w := api.FailResourceRequest{Group: group, Resource: name, Node: v.Node, DryRun: true}
 	if v.DryRun || !v.Yes {
 		plan, err := v.write(ctx, w)
 		if err != nil {
@@ -71,7 +71,7 @@ func (v *failVerb) run(ctx context.Context) error {
 }
 
 // expected says what follows, and what clients notice.
-func (v *failVerb) expected(ctx context.Context, w api.Write) string {
+func (v *failVerb) expected(ctx context.Context, w api.FailResourceRequest) string {
 	c, err := v.living(ctx)
 	if err != nil {
 		return "what follows is not known: " + err.Error()

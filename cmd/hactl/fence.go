@@ -73,7 +73,7 @@ func (v *fenceVerb) run(ctx context.Context) error {
 			return err
 		}
 	}
-	reply, err := v.send(ctx, api.Write{Verb: api.VerbFence, Node: v.Node, Action: v.Action})
+	reply, err := v.send(ctx, api.FenceRequest{Node: v.Node, Action: v.Action})
 	if err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func (v *fenceVerb) run(ctx context.Context) error {
 
 // send is write for calls that take minutes. An answer without a result comes from an agent that does not support
 // fencing.
-func (v *fenceVerb) send(ctx context.Context, w api.Write) (api.Reply, error) {
+func (v *fenceVerb) send(ctx context.Context, w api.Request) (api.Reply, error) {
 	reply, err := v.writeWithin(ctx, fenceTimeout, w)
 	if err == nil && reply.Fenced == nil {
 		err = refusef("upgrade the agent", "the agent answered without a result: %s", reply.Message)
@@ -136,7 +136,7 @@ func (v *fenceVerb) explain(n api.NodeStatus, st api.Status) {
 
 // check asks the devices and prints their answers.
 func (v *fenceVerb) check(ctx context.Context) error {
-	reply, err := v.send(ctx, api.Write{Verb: api.VerbFenceCheck, Node: v.Node})
+	reply, err := v.send(ctx, api.FenceCheckRequest{Node: v.Node})
 	if err != nil {
 		return err
 	}

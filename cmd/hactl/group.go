@@ -16,10 +16,10 @@ var drainFlag = &cli.DurationFlag{Name: "drain-timeout", Value: 30 * time.Second
 	Usage: "how long open connections may finish on the old owner (hot standby); 0: they end with the move"}
 
 func groupCommand(e *env) *cli.Command {
-	admin := func(name, usage string, verb api.Verb) *cli.Command {
+	admin := func(name, usage string, wantOffline bool) *cli.Command {
 		return &cli.Command{Name: name, Usage: usage, ArgsUsage: "GROUP", Flags: []cli.Flag{waitFlag, e.dryRun()},
 			Action: withArg("group", func(c *cli.Context, group string) error {
-				return e.switchGroup(c.Context, verb, group, c.Bool("wait"))
+				return e.switchGroup(c.Context, wantOffline, group, c.Bool("wait"))
 			})}
 	}
 	return &cli.Command{Name: "group", Usage: "show and move groups, set them on- or offline", Subcommands: []*cli.Command{
@@ -48,10 +48,10 @@ func groupCommand(e *env) *cli.Command {
 			}},
 		{Name: "cancel", Usage: "cancel the planned move of a group, and its pin", ArgsUsage: "GROUP",
 			Flags: []cli.Flag{e.dryRun()}, Action: withArg("group", func(c *cli.Context, group string) error {
-				return e.order(c.Context, api.Write{Verb: api.VerbMoveCancel, Group: group}, false, nil)
+				return e.order(c.Context, api.CancelMoveRequest{Group: group}, false, nil)
 			})},
-		admin("online", "bring a group online, and keep it online", api.VerbGroupOnline),
-		admin("offline", "take a group offline; it stays so until `online`", api.VerbGroupOffline),
+		admin("online", "bring a group online, and keep it online", false),
+		admin("offline", "take a group offline; it stays so until `online`", true),
 	}}
 }
 
@@ -148,8 +148,8 @@ func (v *groupMove) run(ctx context.Context) error {
 	}
 	ctx, cancel := v.bounded(ctx, patience)
 	defer cancel()
-	reply, err := v.whenReady(ctx, api.Write{Verb: api.VerbMove, Group: v.Group, Node: v.To, Force: v.Force,
-		Moving: api.Moving{Drain: v.Drain, At: v.At, Pin: v.Pin}})
+	reply, err := v.whenReady(ctx, api.MoveRequest{Group: v.Group, Node: v.To, Force: v.Force,
+		Drain: v.Drain, At: v.At, Pin: v.Pin})
 	if err != nil {
 		return err
 	}
@@ -161,16 +161,16 @@ func (v *groupMove) run(ctx context.Context) error {
 }
 
 // switchGroup brings a group online or takes it offline.
-func (e *env) switchGroup(ctx context.Context, verb api.Verb, group string, wait bool) error {
+func (e *env) switchGroup(ctx context.Context, wantOffline bool, group string, wait bool) error {
 	before, err := e.groupBefore(ctx, group, wait)
 	if err != nil {
 		return err
 	}
 	goal := online(group, before)
-	if verb == api.VerbGroupOffline {
+	if wantOffline {
 		goal = offline(group)
 	}
-	return e.order(ctx, api.Write{Verb: verb, Group: group}, wait, goal)
+	return e.order(ctx, api.GroupStateRequest{Offline: wantOffline, Group: group}, wait, goal)
 }
 
 // groupBefore returns the state of the group before a write that is waited for.

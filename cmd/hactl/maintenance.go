@@ -11,7 +11,7 @@ import (
 )
 
 func maintenanceCommand(e *env) *cli.Command {
-	verb := func(name, usage string, verb api.Verb, more ...cli.Flag) *cli.Command {
+	verb := func(name, usage string, more ...cli.Flag) *cli.Command {
 		return &cli.Command{Name: name, Usage: usage, Flags: append([]cli.Flag{
 			nodeFlag("what runs on this `NODE`"),
 			&cli.StringFlag{Name: "group", Usage: "this `GROUP`"},
@@ -21,24 +21,23 @@ func maintenanceCommand(e *env) *cli.Command {
 					return usagef(fmt.Sprintf("say what %[1]s is: --group %[1]s, --node %[1]s or --resource %[1]s", of),
 						"%s takes no argument, not %q", name, of)
 				}
-				return (&maintenance{env: e, Verb: verb, Node: c.String("node"), Group: c.String("group"),
+				return (&maintenance{env: e, Off: name == "off", Node: c.String("node"), Group: c.String("group"),
 					Resource: c.String("resource"), For: c.Duration("for"), Reason: c.String("reason")}).run(c.Context)
 			}}
 	}
 	return &cli.Command{Name: "maintenance", Usage: "work on something while the cluster leaves it alone",
 		Subcommands: []*cli.Command{
 			verb("on", "restart and move nothing because of a failure; without a flag: in the whole cluster",
-				api.VerbMaintenanceOn,
 				&cli.DurationFlag{Name: "for", Usage: "it ends automatically after this `TIME`, for example 2h"},
 				&cli.StringFlag{Name: "reason", Usage: "`TEXT` for others who look at the cluster"}),
-			verb("off", "go on as always; without a flag: everywhere", api.VerbMaintenanceOff),
+			verb("off", "go on as always; without a flag: everywhere"),
 		}}
 }
 
 // maintenance is `hactl maintenance on` and `off`. At most one of Node, Group and Resource is set.
 type maintenance struct {
 	*env
-	Verb                  api.Verb // required
+	Off                   bool
 	Node, Group, Resource string
 	For                   time.Duration // 0: until it is ended
 	Reason                string
@@ -58,7 +57,7 @@ func (v *maintenance) run(ctx context.Context) error {
 	if v.For < 0 {
 		return usagef("use a time like 30m or 2h", "--for %v is not positive", v.For)
 	}
-	w := api.Write{Verb: v.Verb, Node: v.Node, Group: v.Group, Occasion: api.Occasion{For: v.For, Reason: v.Reason}}
+	w := api.MaintenanceRequest{Off: v.Off, Node: v.Node, Group: v.Group, For: v.For, Reason: v.Reason}
 	if v.Resource != "" {
 		st, err := v.status(ctx)
 		if err != nil {

@@ -14,7 +14,7 @@ import (
 )
 
 func nodeCommand(e *env) *cli.Command {
-	admin := func(name, usage string, verb api.Verb, flags ...cli.Flag) *cli.Command {
+	admin := func(name, usage string, verb nodeAction, flags ...cli.Flag) *cli.Command {
 		return &cli.Command{Name: name, Usage: usage, ArgsUsage: "NODE", Flags: append(flags, e.dryRun()),
 			Action: withArg("node", func(c *cli.Context, node string) error {
 				return (&nodeAdmin{env: e, Verb: verb, Node: node, Drain: c.Duration("drain-timeout"), Force: c.Bool("force"),
@@ -26,19 +26,28 @@ func nodeCommand(e *env) *cli.Command {
 		Subcommands: []*cli.Command{
 			{Name: "list", Usage: "all nodes", Action: list(e, func(st api.Status) []api.NodeStatus { return st.Nodes },
 				func(_ api.Status, all []api.NodeStatus) { e.nodesTable(all) })},
-			admin("pause", "place nothing more on a node; what it owns stays", api.VerbPause, waitFlag),
-			admin("drain", "pause a node and move away what it owns", api.VerbDrain, waitFlag, drainFlag,
+			admin("pause", "place nothing more on a node; what it owns stays", nodePause, waitFlag),
+			admin("drain", "pause a node and move away what it owns", nodeDrain, waitFlag, drainFlag,
 				&cli.StringFlag{Name: "to", Usage: "the `NODE` for its groups; those that it cannot take go to another one"},
 				force("at once, also to a standby that is not ready; what no other node can take goes offline")),
-			admin("resume", "let a node own groups again", api.VerbResume, waitFlag, drainFlag,
+			admin("resume", "let a node own groups again", nodeResume, waitFlag, drainFlag,
 				&cli.StringFlag{Name: "failback", Value: failbackPolicy, Usage: "`WHEN` groups return that a drain has moved " +
 					"away: immediate (as soon as the node is ready), or policy (as auto_failback says)"}),
-			admin("remove", "take a node out of the cluster for good", api.VerbRemove,
+			admin("remove", "take a node out of the cluster for good", nodeRemove,
 				force("also a node that is up, or a lost one that owns a group")),
 			rejoinCommand(e),
 			fenceCommand(e),
 		}}
 }
+
+type nodeAction int
+
+const (
+	nodePause nodeAction = iota
+	nodeDrain
+	nodeResume
+	nodeRemove
+)
 
 // Values of --failback.
 const (
@@ -49,8 +58,8 @@ const (
 // nodeAdmin is `hactl node pause`, `drain`, `resume` and `remove`.
 type nodeAdmin struct {
 	*env
-	Verb  api.Verb // required
-	Node  string   // required
+	Verb  nodeAction // required
+	Node  string     // required
 	Drain time.Duration
 	To    string // of drain: the first choice for its groups
 	Force bool
@@ -102,7 +111,7 @@ func (v *nodeAdmin) failback(ctx context.Context) error {
 }
 
 func (v *nodeAdmin) act(ctx context.Context) error {
-	if v.Verb == api.VerbDrain && v.Wait {
+	if v.Verb == nodeDrain && v.Wait {
 		v.Finish = v.Drain
 		before, err := v.status(ctx)
 		if err != nil {
@@ -117,8 +126,20 @@ func (v *nodeAdmin) act(ctx context.Context) error {
 			}
 		}
 	}
-	return v.order(ctx, api.Write{Verb: v.Verb, Node: v.Node, Force: v.Force,
-		Moving: api.Moving{Drain: v.Drain, To: v.To}}, v.Wait, v.goal)
+	return v.order(ctx, v.request(), v.Wait, v.goal)
+}
+
+func (v *nodeAdmin) request() api.Request {
+	switch v.Verb {
+	case nodeDrain:
+		return api.DrainRequest{Node: v.Node, To: v.To, Force: v.Force, Drain: v.Drain}
+	case nodeResume:
+		return api.ResumeRequest{Node: v.Node}
+	case nodeRemove:
+		return api.RemoveNodeRequest{Node: v.Node, Force: v.Force}
+	default:
+		return api.PauseRequest{Node: v.Node}
+	}
 }
 
 // goal is reached when the node has the state that the verb requested.
@@ -129,7 +150,7 @@ func (v *nodeAdmin) goal(st api.Status) (string, bool, error) {
 	}
 	where := n.Name + " is " + n.State
 	switch v.Verb {
-	case api.VerbDrain:
+	case nodeDrain:
 		if where, done := drained(st, n); !done {
 			return where, false, nil
 		}
@@ -137,7 +158,7 @@ func (v *nodeAdmin) goal(st api.Status) (string, bool, error) {
 			return "clients finish on " + n.Name + ": " + n.Clients, false, nil
 		}
 		return v.elsewhere(st, n)
-	case api.VerbPause:
+	case nodePause:
 		return where, n.State == api.NodePaused || n.State == api.NodeDown, nil
 	}
 	for _, g := range st.Groups {

@@ -36,7 +36,7 @@ func TestADrainIsWaitedForAsLongAsItsClientsMayFinish(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const finish = 30 * time.Minute
 		w := tomcats() // in which the drain never ends
-		w.OnWrite = func(*apitest.World, api.Write) (api.Reply, error) { return api.Reply{Finish: finish}, nil }
+		w.OnWrite = func(*apitest.World, api.Request) (api.Reply, error) { return api.Reply{Finish: finish}, nil }
 		srv, l := api.NewServer(w, api.Options{Node: "n1"}).HTTP(), make(pipes)
 		srv.ConnContext = apitest.Admin
 		go srv.Serve(l)
@@ -74,7 +74,7 @@ func TestAnOwnerThatDoesNotServeIsNotReady(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	v := nodeAdmin{Verb: api.VerbResume, Node: st.Groups[0].Owner}
+	v := nodeAdmin{Verb: nodeResume, Node: st.Groups[0].Owner}
 	for state, want := range map[string]bool{"online": true, "pending": false, "failed": false} {
 		st.Groups[0].State = state
 		if where, done, _ := v.goal(st); done != want {

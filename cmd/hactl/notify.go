@@ -30,7 +30,7 @@ func notifyCommand(e *env) *cli.Command {
 // notify sends a test message to a receiver, or to all.
 func (e *env) notify(ctx context.Context, receiver string) error {
 	reply, err := e.writeWithin(ctx, notifyTimeout,
-		api.Write{Verb: api.VerbNotifyTest, About: api.About{Receiver: receiver}})
+		api.NotifyTestRequest{Receiver: receiver})
 	if err != nil {
 		return err
 	}

@@ -26,8 +26,9 @@ func TestMomentsToCome(t *testing.T) {
 // What a user writes as local time reaches the cluster as an instant, and comes back as local time.
 func TestAMoveIsPlanned(t *testing.T) {
 	w := tomcats()
-	w.OnWrite = func(_ *apitest.World, wr api.Write) (api.Reply, error) {
-		return api.Reply{Message: "group web moves to n2 at " + wr.At.UTC().Format(time.RFC3339)}, nil
+	w.OnWrite = func(_ *apitest.World, wr api.Request) (api.Reply, error) {
+		move, _ := wr.(api.MoveRequest)
+		return api.Reply{Message: "group web moves to n2 at " + move.At.UTC().Format(time.RFC3339)}, nil
 	}
 	d := sit(t, w)
 	e := d.env()
@@ -38,7 +39,7 @@ func TestAMoveIsPlanned(t *testing.T) {
 	if code := e.run(bounded(t), args); code != 0 || !strings.Contains(d.Out.String(), " "+clock+":00") {
 		t.Errorf("exit code %d: %s%s", code, d.Out, d.Err)
 	}
-	if wr := w.Writes()[0]; wr.Node != "n2" || !wr.At.Equal(at) || !wr.Pin.Equal(at.Add(time.Hour)) {
+	if wr := w.Writes()[0].(api.MoveRequest); wr.Node != "n2" || !wr.At.Equal(at) || !wr.Pin.Equal(at.Add(time.Hour)) {
 		t.Errorf("written: %+v", wr)
 	}
 	e = d.env() // at 03:00, and then until 06:00 of that night
@@ -46,7 +47,8 @@ func TestAMoveIsPlanned(t *testing.T) {
 	now := time.Now().UTC()
 	hour := func(after time.Duration) string { return now.Add(after).Format("15:04") }
 	args = []string{"group", "move", "web", "--at", hour(-time.Hour), "--pin-until", hour(2 * time.Hour)}
-	if code := e.run(bounded(t), args); code != 0 || w.Writes()[1].Pin.Sub(w.Writes()[1].At) != 3*time.Hour {
+	if code := e.run(bounded(t), args); code != 0 ||
+		w.Writes()[1].(api.MoveRequest).Pin.Sub(w.Writes()[1].(api.MoveRequest).At) != 3*time.Hour {
 		t.Errorf("exit code %d: %s%s, %v", code, d.Out, d.Err, w.Writes())
 	}
 	for _, bad := range []string{"--at 2020-01-01", "--at 2062-01-01", "--at 2020-01-01 --pin-until 2062-01-01",
@@ -57,11 +59,11 @@ func TestAMoveIsPlanned(t *testing.T) {
 		}
 	}
 	if code := d.hactl(bounded(t), "group", "cancel", "web"); code != 0 ||
-		w.Writes()[len(w.Writes())-1].Verb != api.VerbMoveCancel {
+		w.Writes()[len(w.Writes())-1] != (api.CancelMoveRequest{Group: "web"}) {
 		t.Errorf("exit code %d: %s%s, %v", code, d.Out, d.Err, w.Writes())
 	}
 	if code := d.hactl(bounded(t), "node", "drain", "n1", "--to", "n2"); code != 0 ||
-		w.Writes()[len(w.Writes())-1].To != "n2" {
+		w.Writes()[len(w.Writes())-1].(api.DrainRequest).To != "n2" {
 		t.Errorf("exit code %d: %s%s, %v", code, d.Out, d.Err, w.Writes())
 	}
 }

@@ -364,7 +364,7 @@ const rejoinDays = 7
 func (v *forceVerb) rejoinTokens(ctx context.Context, nodes []string) map[string]string {
 	tokens := map[string]string{}
 	for _, name := range nodes {
-		w := api.Write{Verb: api.VerbToken, NewToken: api.NewToken{Rejoin: name, TTL: rejoinDays * 24 * time.Hour}}
+		w := api.TokenRequest{Rejoin: name, TTL: rejoinDays * 24 * time.Hour}
 		reply, err := ask(ctx, v.env, defaultTimeout, func(c *api.Client, ctx context.Context) (api.Reply, error) {
 			for { // the agent has just started, and must first open its socket and elect itself
 				reply, err := c.Write(ctx, w)

@@ -334,8 +334,8 @@ func (v *rejoinVerb) askOnce(ctx context.Context, r remains, members []string,
 func (v *rejoinVerb) ownToken(ctx context.Context, r remains, addr string) error {
 	client := dialMember(r.cred, addr)
 	defer client.Close()
-	reply, err := client.Write(ctx, api.Write{Verb: api.VerbToken, NewToken: api.NewToken{Rejoin: r.id.Name,
-		TTL: 10 * time.Minute}})
+	reply, err := client.Write(ctx, api.TokenRequest{Rejoin: r.id.Name,
+		TTL: 10 * time.Minute})
 	if err != nil {
 		return err
 	}

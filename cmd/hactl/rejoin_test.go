@@ -27,8 +27,8 @@ func broken(t *testing.T) (*founder, machine, *desk) {
 		t.Fatal(d.Err)
 	}
 	f.world.Answer(func(world *apitest.World) {
-		world.OnWrite = func(_ *apitest.World, w api.Write) (api.Reply, error) {
-			if w.Verb != api.VerbToken || w.Rejoin != "n2" {
+		world.OnWrite = func(_ *apitest.World, w api.Request) (api.Reply, error) {
+			if req, ok := w.(api.TokenRequest); !ok || req.Rejoin != "n2" {
 				t.Errorf("asked for %+v", w)
 			}
 			return api.Reply{Token: f.token.String()}, nil

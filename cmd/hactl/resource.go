@@ -13,11 +13,11 @@ import (
 )
 
 func resourceCommand(e *env) *cli.Command {
-	admin := func(name, usage string, verb api.Verb) *cli.Command {
+	admin := func(name, usage string, wantOffline bool) *cli.Command {
 		return &cli.Command{Name: name, Usage: usage, ArgsUsage: "RESOURCE",
 			Flags: []cli.Flag{nodeFlag("on this `NODE` only (default: on every node)"), waitFlag, e.dryRun()},
 			Action: withArg("resource", func(c *cli.Context, r string) error {
-				return e.switchResource(c.Context, verb, r, c.String("node"), c.Bool("wait"))
+				return e.switchResource(c.Context, wantOffline, r, c.String("node"), c.Bool("wait"))
 			})}
 	}
 	return &cli.Command{Name: "resource", Usage: "list resources, set them on- or offline", Subcommands: []*cli.Command{
@@ -29,15 +29,15 @@ func resourceCommand(e *env) *cli.Command {
 				}
 				e.resourcesTable(all)
 			})},
-		admin("online", "bring a resource online, also one that was stopped by hand", api.VerbResourceOnline),
-		admin("offline", "take a resource offline; it stays so until `online`", api.VerbResourceOffline),
+		admin("online", "bring a resource online, also one that was stopped by hand", false),
+		admin("offline", "take a resource offline; it stays so until `online`", true),
 		failCommand(e),
 	}}
 }
 
 // switchResource brings a resource online or takes it offline. It is given by its name, or as GROUP/RESOURCE. Without
 // a node it is that on every node.
-func (e *env) switchResource(ctx context.Context, verb api.Verb, resource, node string, wait bool) error {
+func (e *env) switchResource(ctx context.Context, wantOffline bool, resource, node string, wait bool) error {
 	st, err := e.status(ctx)
 	if err != nil {
 		return err
@@ -47,10 +47,10 @@ func (e *env) switchResource(ctx context.Context, verb api.Verb, resource, node 
 		return err
 	}
 	want := cluster.StateOnline
-	if verb == api.VerbResourceOffline {
+	if wantOffline {
 		want = cluster.StateOffline
 	}
-	return e.order(ctx, api.Write{Verb: verb, Group: group, Resource: name, Node: node}, wait,
+	return e.order(ctx, api.ResourceStateRequest{Offline: wantOffline, Group: group, Resource: name, Node: node}, wait,
 		resourceIs(group, name, node, want))
 }
 

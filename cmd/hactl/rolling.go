@@ -45,7 +45,7 @@ func rollingCommand(e *env) *cli.Command {
 			{Name: "end", Usage: "end a run before its time; the node that is worked on stays drained",
 				Flags: []cli.Flag{e.dryRun()},
 				Action: withoutArgs(func(c *cli.Context) error {
-					return e.order(c.Context, api.Write{Verb: api.VerbRollingEnd}, false, nil)
+					return e.order(c.Context, api.AbortRollingRequest{}, false, nil)
 				})},
 		}}
 }
@@ -127,7 +127,7 @@ func (v *rollingRun) run(ctx context.Context) error {
 			return err
 		}
 	}
-	reply, err := v.write(ctx, api.Write{Verb: api.VerbRolling, Rolling: &v.Run})
+	reply, err := v.write(ctx, api.StartRollingRequest{Rolling: &v.Run})
 	if err != nil {
 		return err
 	}

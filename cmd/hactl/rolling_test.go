@@ -96,7 +96,7 @@ func TestARunThatTookAFailureSaysSo(t *testing.T) {
 				s.Rolling.Post, s.Rolling.Turns[1].Step = "", cluster.Ready
 			}
 		})
-		w.OnWrite = func(w *apitest.World, _ api.Write) (api.Reply, error) {
+		w.OnWrite = func(w *apitest.World, _ api.Request) (api.Reply, error) {
 			w.Update(func(s *api.Status) { s.Rolling = nil })
 			return api.Reply{Message: "m"}, nil
 		}
@@ -126,8 +126,8 @@ func TestARunThatEndsBetweenTwoLooksIsDone(t *testing.T) {
 			})
 		}
 		begin(c.turns)
-		w.OnWrite = func(w *apitest.World, r api.Write) (api.Reply, error) {
-			switch r.Rolling.Turns[0].Step {
+		w.OnWrite = func(w *apitest.World, r api.Request) (api.Reply, error) {
+			switch reportedTurn(r).Step {
 			case cluster.Failed:
 				begin(c.then)
 				return api.Reply{}, api.Errorf(api.CodeRefused, "", "node n1 is done")
@@ -148,7 +148,7 @@ func TestNodesOfARunMayHaveSpacesBetweenThem(t *testing.T) {
 	w := tomcats()
 	d := sit(t, w)
 	if code := d.hactl(bounded(t), "rolling", "run", "--dry-run", "--nodes", "n1, n2", "--", "true"); code != 0 ||
-		len(w.Writes()[0].Rolling.Turns) != 2 {
+		len(w.Writes()[0].(api.StartRollingRequest).Rolling.Turns) != 2 {
 		t.Errorf("exit code %d: %s", code, d.Err)
 	}
 }
@@ -171,8 +171,8 @@ func TestANodeThatDoesNotGetReadyEndsTheRun(t *testing.T) {
 		s.Rolling = &api.RollingStatus{Waits: "tomcat answers 404", Run: cluster.Run{Command: []string{"true"},
 			Turns: []cluster.Turn{{Node: "n1", Step: cluster.Back}, {Node: "n2"}}}}
 	})
-	w.OnWrite = func(w *apitest.World, r api.Write) (api.Reply, error) {
-		if turn := r.Rolling.Turns[0]; turn.Step != cluster.Failed || !strings.Contains(turn.Why, "answers 404") {
+	w.OnWrite = func(w *apitest.World, r api.Request) (api.Reply, error) {
+		if turn := reportedTurn(r); turn.Step != cluster.Failed || !strings.Contains(turn.Why, "answers 404") {
 			t.Errorf("told %+v", turn)
 		}
 		w.Update(func(s *api.Status) { s.Rolling.Stopped = "n1 is not ready" })
@@ -254,8 +254,8 @@ func TestTheCommandsOfSomebodyElseAreNotRun(t *testing.T) {
 			w.Happen(cluster.Event{Kind: string(cluster.CmdRolling),
 				Reason: cluster.Reason{Evidence: []string{"ordered by " + c.by}}})
 			w.Update(begin)
-			w.OnWrite = func(w *apitest.World, r api.Write) (api.Reply, error) {
-				if r.Verb == api.VerbTurn && r.Rolling.Turns[0].Step == cluster.Ran {
+			w.OnWrite = func(w *apitest.World, r api.Request) (api.Reply, error) {
+				if reportedTurn(r).Step == cluster.Ran {
 					w.Update(func(s *api.Status) { s.Rolling = nil })
 				}
 				return api.Reply{Message: "m"}, nil
@@ -280,7 +280,7 @@ func TestACommandIsNotRunWhenItsTurnHasPassed(t *testing.T) {
 			Turns: []cluster.Turn{{Node: "n1", Step: cluster.Runs}}}}
 	})
 	asked := 0
-	w.OnWrite = func(w *apitest.World, _ api.Write) (api.Reply, error) {
+	w.OnWrite = func(w *apitest.World, _ api.Request) (api.Reply, error) {
 		if asked++; asked < 3 {
 			return api.Reply{}, api.Errorf(api.CodeNotReady, "", "the command waits")
 		}
@@ -305,7 +305,7 @@ func TestACommandThatFailsAfterTheBootStopsTheRun(t *testing.T) {
 			s.Rolling = &api.RollingStatus{Run: cluster.Run{Command: []string{"sh", "-c", "exit " + code},
 				Reboot: true, Turns: []cluster.Turn{{Node: "n1", Step: cluster.Free}}}}
 		})
-		w.OnWrite = func(w *apitest.World, _ api.Write) (api.Reply, error) {
+		w.OnWrite = func(w *apitest.World, _ api.Request) (api.Reply, error) {
 			w.Update(func(s *api.Status) { s.Rolling = nil }) // it has booted, and was the last one
 			return api.Reply{}, nil
 		}
@@ -362,15 +362,15 @@ func TestACommandThatMayStillRunIsNotRunAgain(t *testing.T) {
 				s.Rolling = &api.RollingStatus{Run: cluster.Run{Command: []string{"sh", "-c", "echo {node} >> " + file},
 					Turns: []cluster.Turn{{Node: "n1", Step: c.step}, {Node: "n2"}}}}
 			})
-			w.OnWrite = func(w *apitest.World, r api.Write) (api.Reply, error) {
-				if r.Rolling.Turns[0].Step == cluster.Ran {
+			w.OnWrite = func(w *apitest.World, r api.Request) (api.Reply, error) {
+				if reportedTurn(r).Step == cluster.Ran {
 					w.Update(func(s *api.Status) {
 						next := cluster.Runs // by the other one
 						if c.step == cluster.Runs {
 							next = cluster.Free
 						}
 						s.Rolling.Turns = []cluster.Turn{{Node: "n1", Step: cluster.Done}, {Node: "n2", Step: next}}
-						if r.Rolling.Turns[0].Node == "n2" {
+						if reportedTurn(r).Node == "n2" {
 							s.Rolling = nil
 						}
 					})
@@ -413,4 +413,12 @@ func TestATimeoutEndsAllThatTheCommandHasStarted(t *testing.T) {
 			t.Errorf("process %d runs on (%v)", pid, err)
 		}
 	}
+}
+
+// reportedTurn returns the turn that req reports, or the zero Turn for other kinds of requests.
+func reportedTurn(req api.Request) cluster.Turn {
+	if req, ok := req.(api.RollingTurnRequest); ok {
+		return req.Rolling.Turns[0]
+	}
+	return cluster.Turn{}
 }

@@ -46,8 +46,8 @@ func tokenCommand(e *env) *cli.Command {
 }
 
 func (v *tokenVerb) run(ctx context.Context) error {
-	r, err := v.write(ctx, api.Write{Verb: api.VerbToken, NewToken: api.NewToken{Role: v.Role, TTL: v.TTL,
-		Rejoin: v.Rejoin}})
+	r, err := v.write(ctx, api.TokenRequest{Role: v.Role, TTL: v.TTL,
+		Rejoin: v.Rejoin})
 	if err != nil {
 		return err
 	}

@@ -184,7 +184,7 @@ func (v *rollingRun) tell(ctx context.Context, now cluster.Turn, step cluster.St
 // report brings a node to a step. False without an error: the run is beyond it. The cluster may be without a leader for
 // a moment.
 func (v *rollingRun) report(ctx context.Context, now cluster.Turn) (taken bool, err error) {
-	w := api.Write{Verb: api.VerbTurn, Rolling: &cluster.Run{Turns: []cluster.Turn{now}}}
+	w := api.RollingTurnRequest{Rolling: &cluster.Run{Turns: []cluster.Turn{now}}}
 	for shown := ""; ; {
 		_, err := v.write(ctx, w)
 		var refusal *api.Error

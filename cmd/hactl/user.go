@@ -69,8 +69,8 @@ func (v *userVerb) add(ctx context.Context) error {
 		return err
 	}
 	f.Close()
-	r, err := v.write(ctx, api.Write{Verb: api.VerbUser, About: api.About{NewUser: api.NewUser{User: v.Name,
-		UserRole: v.Role, CSR: csr}}})
+	r, err := v.write(ctx, api.AddUserRequest{User: v.Name,
+		UserRole: v.Role, CSR: csr})
 	if err != nil {
 		return errors.Join(err, os.Remove(v.File))
 	}
@@ -138,11 +138,10 @@ func (v *userVerb) passwd(ctx context.Context) error {
 	if err != nil {
 		return usagef(fmt.Sprintf("take %d characters or more", secret.MinPasswordLength), "the password: %v", err)
 	}
-	return v.order(ctx, api.Write{Verb: api.VerbPassword,
-		About: api.About{NewUser: api.NewUser{User: v.Name, Password: kept}}}, false, nil)
+	return v.order(ctx, api.SetPasswordRequest{User: v.Name, Password: kept}, false, nil)
 }
 
 func (v *userVerb) remove(ctx context.Context) error {
-	return v.order(ctx, api.Write{Verb: api.VerbUserRemove, About: api.About{NewUser: api.NewUser{User: v.Name}}}, false,
+	return v.order(ctx, api.RemoveUserRequest{User: v.Name}, false,
 		nil)
 }

@@ -19,13 +19,13 @@ import (
 )
 
 func TestExitCodes(t *testing.T) {
-	refuse := func(code api.Code) func(*apitest.World, api.Write) (api.Reply, error) {
-		return func(*apitest.World, api.Write) (api.Reply, error) { return api.Reply{}, api.Errorf(code, "", "no") }
+	refuse := func(code api.Code) func(*apitest.World, api.Request) (api.Reply, error) {
+		return func(*apitest.World, api.Request) (api.Reply, error) { return api.Reply{}, api.Errorf(code, "", "no") }
 	}
 	for _, c := range []struct {
 		args  string
 		world func(*api.Status)
-		write func(*apitest.World, api.Write) (api.Reply, error)
+		write func(*apitest.World, api.Request) (api.Reply, error)
 		want  int
 	}{
 		{args: "", want: 0},

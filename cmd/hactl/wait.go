@@ -77,7 +77,7 @@ func (e *env) warn(r api.Reply) {
 
 // whenReady repeats a write that was refused only because a standby is not ready yet, until it is ready or time has
 // run out.
-func (e *env) whenReady(ctx context.Context, w api.Write) (api.Reply, error) {
+func (e *env) whenReady(ctx context.Context, w api.Request) (api.Reply, error) {
 	again, cancel := repeating(ctx, math.MaxInt64)
 	defer cancel()
 	said := ""

@@ -22,7 +22,7 @@ type staged struct {
 	stages  []func(*api.Status)
 }
 
-func (s *staged) Write(ctx context.Context, w api.Write) (api.Reply, error) {
+func (s *staged) Write(ctx context.Context, w api.Request) (api.Reply, error) {
 	s.started = true
 	return s.World.Write(ctx, w)
 }
@@ -234,7 +234,7 @@ func TestWaitFollowsUntilItIsDone(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := tomcats()
-			w.OnWrite = func(*apitest.World, api.Write) (api.Reply, error) { return c.reply, nil }
+			w.OnWrite = func(*apitest.World, api.Request) (api.Reply, error) { return c.reply, nil }
 			if c.before != nil {
 				w.Update(c.before)
 			}
@@ -253,7 +253,7 @@ func TestWaitFollowsUntilItIsDone(t *testing.T) {
 // Agents write times for everybody; a person reads those of the clock on the wall, wherever they stand.
 func TestTimesAreThoseOfWhoReads(t *testing.T) {
 	w := tomcats()
-	w.OnWrite = func(w *apitest.World, _ api.Write) (api.Reply, error) {
+	w.OnWrite = func(w *apitest.World, _ api.Request) (api.Reply, error) {
 		w.Update(unowned)
 		return api.Reply{Message: "next try at 2026-03-01T12:00:30Z", Warnings: []string{"since 2026-03-01T11:00:00Z"}}, nil
 	}
@@ -289,7 +289,7 @@ func TestWaitTellsNoNewsWhereOnlyFiguresChange(t *testing.T) {
 
 func TestWaitTellsWhatItWaitsForAndSurvivesALeaderThatIsAway(t *testing.T) {
 	w := tomcats()
-	w.OnWrite = func(w *apitest.World, _ api.Write) (api.Reply, error) {
+	w.OnWrite = func(w *apitest.World, _ api.Request) (api.Reply, error) {
 		w.Update(releasing)
 		w.Fail(errAway)
 		return api.Reply{Message: "web moves", Target: "n2"}, nil
@@ -348,7 +348,7 @@ func TestAnElectionIsWaitedOut(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w, calls := tomcats(), atomic.Int64{}
-			w.OnWrite = func(*apitest.World, api.Write) (api.Reply, error) {
+			w.OnWrite = func(*apitest.World, api.Request) (api.Reply, error) {
 				if calls.Add(1) <= c.times {
 					return api.Reply{}, c.refusal
 				}
@@ -384,7 +384,7 @@ func TestAMoveWaitsForAReadyStandby(t *testing.T) {
 		{"group move web --timeout 1s", math.MaxInt, exitFailed},
 	} {
 		w, calls := tomcats(), atomic.Int64{}
-		w.OnWrite = func(*apitest.World, api.Write) (api.Reply, error) {
+		w.OnWrite = func(*apitest.World, api.Request) (api.Reply, error) {
 			if calls.Add(1) <= c.times {
 				return api.Reply{}, starting
 			}
@@ -473,9 +473,9 @@ func TestTheConfigurationInForceIsPrinted(t *testing.T) {
 
 func TestADryRunChangesNothingAndWaitsForNothing(t *testing.T) {
 	w := tomcats()
-	w.OnWrite = func(_ *apitest.World, r api.Write) (api.Reply, error) {
-		if !r.DryRun {
-			t.Errorf("%s is no dry run", r.Verb)
+	w.OnWrite = func(_ *apitest.World, r api.Request) (api.Reply, error) {
+		if !r.Info().DryRun {
+			t.Errorf("%T is not a dry run", r)
 		}
 		return api.Reply{Message: "it would", Effects: []string{"nobody is served"}}, nil
 	}
@@ -505,15 +505,15 @@ func TestAResumedNodeGetsBackWhatADrainMovedAway(t *testing.T) {
 			g.Move = &api.Move{From: "n1", To: "n2", Reason: cluster.Reason{Rule: c.rule}}
 		})
 		moves := 0
-		w.OnWrite = func(w *apitest.World, r api.Write) (api.Reply, error) {
-			if r.Verb == api.VerbMove {
+		w.OnWrite = func(w *apitest.World, r api.Request) (api.Reply, error) {
+			if r, ok := r.(api.MoveRequest); ok {
 				moves++
 				w.Update(func(s *api.Status) {
 					s.Groups[0].Owner, s.Groups[0].Epoch = r.Node, 9
 					s.Groups[0].Notes = []string{"draining 3 connections on n2 until 12:00:30"} // which it does not wait for
 				})
 			}
-			return api.Reply{Message: string(r.Verb)}, nil
+			return api.Reply{Message: r.Info().Endpoint}, nil
 		}
 		d := sit(t, w)
 		if code := d.hactl(bounded(t), "node", "resume", "n1", "--failback", c.flag); code != 0 || moves != c.moves {

@@ -73,18 +73,18 @@ func TestWhoMayComeInAndWhoMustStayOut(t *testing.T) {
 		y := c.add("y")
 		_, _, _, err = y.ask(good, "y")
 		refused(t, err, api.CodeUnauthorized, "was used by node x", "hactl token")
-		c.do(api.Write{Verb: api.VerbRemove, Node: "x", Force: true}) // it never came
+		c.do(api.RemoveNodeRequest{Node: "x", Force: true}) // it never came
 	})
 	t.Run("without a certificate there is nothing", func(t *testing.T) { c.t = t; c.strangers(t) })
 	t.Run("garbage changes nothing", func(t *testing.T) { c.t = t; c.garbage(t) })
 	t.Run("a living node is not removed by mistake", func(t *testing.T) {
 		c.t = t
 		follower := c.follower()
-		_, err := c.write(api.Write{Verb: api.VerbRemove, Node: follower.name})
+		_, err := c.write(api.RemoveNodeRequest{Node: follower.name})
 		refused(t, err, api.CodeRefused, "is up", "drain")
-		_, err = c.write(api.Write{Verb: api.VerbRemove, Node: c.leader().name})
+		_, err = c.write(api.RemoveNodeRequest{Node: c.leader().name})
 		refused(t, err, api.CodeRefused, "is up", "drain")
-		_, err = c.write(api.Write{Verb: api.VerbRemove, Node: "nobody"})
+		_, err = c.write(api.RemoveNodeRequest{Node: "nobody"})
 		refused(t, err, api.CodeNotFound, "nobody", "the nodes are")
 	})
 	t.Run("another name than that of its certificate counts for nothing", func(t *testing.T) {
@@ -289,7 +289,7 @@ func (c *theCluster) removed(t *testing.T) {
 	if _, err := transport.Ask(t.Context(), links, leader.name, heartbeat.RPC, heartbeat.Heartbeat{}, time.Second); err != nil {
 		t.Fatal(err)
 	}
-	c.do(api.Write{Verb: api.VerbRemove, Node: gone.name, Force: true})
+	c.do(api.RemoveNodeRequest{Node: gone.name, Force: true})
 	members := c.running()
 	for _, m := range members {
 		if m == gone {
@@ -317,8 +317,7 @@ func (c *theCluster) removed(t *testing.T) {
 	if st, err := old.Status(t.Context()); err == nil {
 		t.Errorf("the old API connection still answers: %+v", st)
 	}
-	if r, err := old.Write(t.Context(), api.Write{Verb: api.VerbToken,
-		NewToken: api.NewToken{Role: cluster.RoleMember}}); err == nil {
+	if r, err := old.Write(t.Context(), api.TokenRequest{Role: cluster.RoleMember}); err == nil {
 		t.Errorf("the old API connection still writes: %+v", r)
 	}
 	if a, err := transport.Ask(t.Context(), links, leader.name, heartbeat.RPC, heartbeat.Heartbeat{Version: 1},
@@ -354,12 +353,12 @@ func TestAWitnessOnlyReads(t *testing.T) {
 		if _, err := client.Status(t.Context()); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
-		for _, write := range []api.Write{{Verb: api.VerbApply, Config: "name = \"lab\"\n"}, {Verb: api.VerbToken},
-			{Verb: api.VerbToken, NewToken: api.NewToken{Rejoin: "a"}}, {Verb: api.VerbRemove, Node: "a"}} {
+		for _, write := range []api.Request{api.ApplyRequest{Config: "name = \"lab\"\n"}, api.TokenRequest{},
+			api.TokenRequest{Rejoin: "a"}, api.RemoveNodeRequest{Node: "a"}} {
 			_, err := client.Write(t.Context(), write)
 			refused(t, err, api.CodeRefused, "w is a witness", "on a member")
 		}
-		_, err := client.Write(t.Context(), api.Write{Verb: api.VerbApply, Config: strings.Repeat("#", 100_000)})
+		_, err := client.Write(t.Context(), api.ApplyRequest{Config: strings.Repeat("#", 100_000)})
 		if client == w.client {
 			refused(t, err, api.CodeRefused, "w is a witness", "on a member")
 		} else {
@@ -367,8 +366,7 @@ func TestAWitnessOnlyReads(t *testing.T) {
 			_, err := client.Diagnosis(t.Context())
 			refused(t, err, api.CodeRefused, "does not see logs", "on a member")
 		}
-		if r, err := client.Write(t.Context(), api.Write{Verb: api.VerbToken,
-			NewToken: api.NewToken{Rejoin: "w"}}); err != nil || r.Token == "" {
+		if r, err := client.Write(t.Context(), api.TokenRequest{Rejoin: "w"}); err != nil || r.Token == "" {
 			t.Errorf("%s gives no token with which the witness comes back: %v", name, err)
 		}
 	}

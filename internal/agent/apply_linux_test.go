@@ -27,7 +27,7 @@ func TestApplyDecidesWhichKernelLeaseCounts(t *testing.T) {
 	d := newDesk(t)
 	text := d.Node.raft.State().ConfigText
 	apply := func(text string) (api.Reply, error) {
-		return d.Node.backend.Leader.Apply(t.Context(), api.Write{Config: text})
+		return d.Node.backend.Leader.Apply(t.Context(), api.ApplyRequest{Config: text})
 	}
 	inForceNow := func(want lease.Layer) {
 		t.Helper()

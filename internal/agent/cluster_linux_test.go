@@ -362,7 +362,7 @@ func (c *theCluster) running() (out []*member) {
 }
 
 // write sends a write to a running member that does not lead, so that every one of them is forwarded.
-func (c *theCluster) write(w api.Write) (api.Reply, error) {
+func (c *theCluster) write(w api.Request) (api.Reply, error) {
 	c.t.Helper()
 	var via *member
 	for _, m := range c.running() {
@@ -376,12 +376,13 @@ func (c *theCluster) write(w api.Write) (api.Reply, error) {
 
 // do is write for a write that must be accepted. While leadership moves it says so, and is repeated. It may have been
 // carried out all the same.
-func (c *theCluster) do(w api.Write) (r api.Reply) {
+func (c *theCluster) do(w api.Request) (r api.Reply) {
 	c.t.Helper()
 	tries := 0
-	c.until(string(w.Verb)+" is accepted", func() (err error) {
+	c.until(w.Info().Endpoint+" is accepted", func() (err error) {
 		r, err = c.write(w)
-		if tries++; tries > 1 && w.Verb == api.VerbRemove && err != nil &&
+		_, isRemove := w.(api.RemoveNodeRequest)
+		if tries++; tries > 1 && isRemove && err != nil &&
 			(strings.Contains(err.Error(), "not a member") || strings.Contains(err.Error(), "there is no node")) {
 			return nil
 		}
@@ -396,7 +397,7 @@ func (c *theCluster) do(w api.Write) (r api.Reply) {
 
 func (c *theCluster) token(role cluster.Role) string {
 	c.t.Helper()
-	return c.do(api.Write{Verb: api.VerbToken, NewToken: api.NewToken{Role: role}}).Token
+	return c.do(api.TokenRequest{Role: role}).Token
 }
 
 // state is the newest state that any node has applied.

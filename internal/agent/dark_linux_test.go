@@ -27,7 +27,7 @@ func TestAnOutageOfAllNodesIsTold(t *testing.T) {
 		}
 	}))
 	defer web.Close()
-	c.do(api.Write{Verb: api.VerbApply, Config: c.webConfig("") + fmt.Sprintf(
+	c.do(api.ApplyRequest{Config: c.webConfig("") + fmt.Sprintf(
 		"probe = [{ type = \"http\", url = %q, interval = \"200ms\", timeout = \"150ms\" }]\n", web.URL)})
 	served := c.serving("", 0)
 	newest := c.state().Seq

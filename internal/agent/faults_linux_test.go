@@ -58,7 +58,7 @@ func (b *breaker) set(broken bool) {
 func formOnA(t *testing.T, config func(c *theCluster) string, more ...string) *theCluster {
 	t.Helper()
 	c := form(t, append([]string{"a", "b", "w"}, more...)...)
-	c.do(api.Write{Verb: api.VerbApply, Config: config(c)})
+	c.do(api.ApplyRequest{Config: config(c)})
 	c.serving("a", 0)
 	c.until("who owns nothing leads, and all are well", func() error {
 		if l := c.leader(); l.name == "a" {
@@ -97,7 +97,7 @@ func TestAnOwnerWithoutLeaseKillsBeforeAnotherStarts(t *testing.T) {
 			a.cable.set(false)
 			c.serving("", 0)
 			c.until("a can be moved to", func() error {
-				_, err := c.write(api.Write{Verb: api.VerbMove, Group: "web", Node: "a"})
+				_, err := c.write(api.MoveRequest{Group: "web", Node: "a"})
 				return err
 			})
 			continue
@@ -126,7 +126,7 @@ func TestAMoveWaitsForAStopThatTakesLong(t *testing.T) {
 		return strings.Replace(stubborn, "restart_delay", "pending_timeout = \"2s\"\nrestart_delay", 1)
 	})
 	old := c.serving("a", 0)
-	c.do(api.Write{Verb: api.VerbMove, Group: "web", Node: "b"})
+	c.do(api.MoveRequest{Group: "web", Node: "b"})
 	begin := time.Now()
 	c.until("the old owner's process is gone", func() error {
 		starts := c.starts() // fails the test at a second instance

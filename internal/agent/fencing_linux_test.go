@@ -16,7 +16,7 @@ import (
 func TestAConfigurationWithoutItsAgentsIsRefused(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t)
-	_, err := d.Node.backend.Leader.Apply(t.Context(), api.Write{Config: d.raft.State().ConfigText +
+	_, err := d.Node.backend.Leader.Apply(t.Context(), api.ApplyRequest{Config: d.raft.State().ConfigText +
 		"\n[[fence]]\nname = \"strip\"\nagent = \"fence_nowhere\"\nnodes = { b = { plug = \"b\" } }\n"})
 	var refused *api.Error
 	if !errors.As(err, &refused) || refused.Code != api.CodeRefused || len(refused.Faults) != 1 ||
@@ -42,7 +42,7 @@ func TestNobodyCountsOnANodeThatIsBeingFenced(t *testing.T) {
 		t.Fatal(err)
 	}
 	// Without a group: its owner would hand the leadership over, and that ends a fencing.
-	c.do(api.Write{Verb: api.VerbApply, Config: fmt.Sprintf("name = \"lab\"\n[[fence]]\nname = \"strip\"\n"+
+	c.do(api.ApplyRequest{Config: fmt.Sprintf("name = \"lab\"\n[[fence]]\nname = \"strip\"\n"+
 		"agent = %q\ntimeout = \"60s\"\nnodes = { a = { plug = \"a\" }, b = { plug = \"b\" } }\n", agent)})
 	c.allVote()
 	leader, other := c.leader(), "a"
@@ -51,7 +51,7 @@ func TestNobodyCountsOnANodeThatIsBeingFenced(t *testing.T) {
 	}
 	var ordered sync.WaitGroup
 	t.Cleanup(ordered.Wait)
-	ordered.Go(func() { leader.client.Write(t.Context(), api.Write{Verb: api.VerbFence, Node: other}) })
+	ordered.Go(func() { leader.client.Write(t.Context(), api.FenceRequest{Node: other}) })
 	c.until("it is being fenced, and the vote of the witness is needed", func() error {
 		st, err := leader.client.Status(t.Context())
 		if n, _ := st.FindNode(other); err != nil || !slices.Contains(n.Flags, api.FlagBeingFenced) || !st.Needs("w") {
@@ -59,9 +59,9 @@ func TestNobodyCountsOnANodeThatIsBeingFenced(t *testing.T) {
 		}
 		return nil
 	})
-	_, err := c.write(api.Write{Verb: api.VerbRemove, Node: "w", Force: true})
+	_, err := c.write(api.RemoveNodeRequest{Node: "w", Force: true})
 	refused(t, err, api.CodeRefused, "node "+other+" is being fenced", "let had run on w")
-	token := c.do(api.Write{Verb: api.VerbToken, NewToken: api.NewToken{Rejoin: "w"}}).Token
+	token := c.do(api.TokenRequest{Rejoin: "w"}).Token
 	_, _, _, err = c.nodes["w"].askVia(leader, token, "w")
 	refused(t, err, api.CodeRefused, "node "+other+" is being fenced", "let had run on w")
 }

@@ -73,7 +73,7 @@ func TestARestartedAgentActsOnNoFormerConfiguration(t *testing.T) {
 		// a group must be offline to be taken out; site only gets another name, and its orders with it
 		for name := range c.state().Groups {
 			if name != "site" {
-				c.do(api.Write{Verb: api.VerbGroupOffline, Group: name})
+				c.do(api.GroupStateRequest{Offline: true, Group: name})
 			}
 		}
 		c.until("what is taken out is offline", func() error {
@@ -84,7 +84,7 @@ func TestARestartedAgentActsOnNoFormerConfiguration(t *testing.T) {
 			}
 			return nil
 		})
-		c.do(api.Write{Verb: api.VerbApply, Config: text})
+		c.do(api.ApplyRequest{Config: text})
 		c.until("every node follows it", func() error {
 			for _, m := range c.running() {
 				if st := m.n.raft.State(); st.ConfigText != text ||
@@ -95,7 +95,7 @@ func TestARestartedAgentActsOnNoFormerConfiguration(t *testing.T) {
 			return nil
 		})
 	}
-	c.do(api.Write{Verb: api.VerbGroupOnline, Group: "www"}) // its new name does not take back that it is to be offline
+	c.do(api.GroupStateRequest{Group: "www"}) // its new name does not take back that it is to be offline
 	steady()
 	for range 4 {
 		for _, name := range []string{"a", "b"} {
@@ -136,7 +136,7 @@ func TestARestartedAgentKnowsWhatRunsByFormerSettings(t *testing.T) {
 	apply := func(v string) {
 		t.Helper()
 		text := strings.Replace(c.renamed("www", 0), "run_on =", `env = { V = "`+v+`" }`+"\nrun_on =", 1)
-		c.do(api.Write{Verb: api.VerbApply, Config: strings.Replace(text, "echo start ", "echo start$V ", 1)})
+		c.do(api.ApplyRequest{Config: strings.Replace(text, "echo start ", "echo start$V ", 1)})
 	}
 	runs := func(v string, nodes ...string) {
 		t.Helper()
@@ -187,7 +187,7 @@ func TestARestartedAgentKnowsWhatRunsByFormerSettings(t *testing.T) {
 func TestAnAgentThatCannotReadTheConfigurationGivesItsGroupsUp(t *testing.T) {
 	t.Parallel()
 	c, r := form(t, "a", "b", "w"), newReceiver(t)
-	c.do(api.Write{Verb: api.VerbApply, Config: c.webConfig("") +
+	c.do(api.ApplyRequest{Config: c.webConfig("") +
 		fmt.Sprintf("\n[[notify]]\nname = \"ops\"\ntype = \"webhook\"\nurl = \"http://%s/\"\n", r.at)})
 	first := c.serving("", 0)
 	st := c.state()
@@ -223,7 +223,7 @@ func TestAnAgentThatCannotReadTheConfigurationGivesItsGroupsUp(t *testing.T) {
 	if told, err := owner.n.notifier.Test(t.Context(), "ops"); err != nil || told[0].Err != nil {
 		t.Errorf("while it leads nobody is told anything: %v, %+v", err, told)
 	}
-	_, err := c.write(api.Write{Verb: api.VerbMove, Group: "web", Node: owner.name})
+	_, err := c.write(api.MoveRequest{Group: "web", Node: owner.name})
 	if err == nil || !strings.Contains(err.Error(), "cannot read the configuration") {
 		t.Errorf("the group is moved back: %v", err)
 	}
@@ -233,7 +233,7 @@ func TestAnAgentThatCannotReadTheConfigurationGivesItsGroupsUp(t *testing.T) {
 func TestAnAgentThatCannotReadTheConfigurationGetsNoNewGroup(t *testing.T) {
 	t.Parallel()
 	c := form(t, "a", "b", "w")
-	c.do(api.Write{Verb: api.VerbApply, Config: c.webConfig("")})
+	c.do(api.ApplyRequest{Config: c.webConfig("")})
 	c.serving("", 0)
 	st := c.state()
 	policy, mail := st.Policy, st.Policy.Groups[0]

@@ -54,7 +54,7 @@ func TestRemovingAMemberRevokesTheCertificatesThatItForged(t *testing.T) {
 		}
 	}
 
-	c.do(api.Write{Verb: api.VerbRemove, Node: stolen.name, Force: true})
+	c.do(api.RemoveNodeRequest{Node: stolen.name, Force: true})
 	c.until("the removal is applied", func() error {
 		if _, member := leader.n.raft.State().Nodes[stolen.name]; member {
 			return errors.New("not yet")
@@ -67,7 +67,7 @@ func TestRemovingAMemberRevokesTheCertificatesThatItForged(t *testing.T) {
 		"a connection that was already open":     open,
 		"a certificate forged after the removal": connect(stolen.forge("third", first)),
 	} {
-		if _, err := client.Write(t.Context(), api.Write{Verb: api.VerbToken}); err == nil {
+		if _, err := client.Write(t.Context(), api.TokenRequest{}); err == nil {
 			t.Errorf("%s obtained a join token", name)
 		}
 	}

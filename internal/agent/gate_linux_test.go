@@ -174,7 +174,7 @@ func TestAnAddressWithoutALeaseStaysSilentInAFlush(t *testing.T) {
 // A planned move hands the address over shut; had release leaves nothing of ours in the kernel.
 func TestAMoveShutsAndAReleaseLeavesNoTable(t *testing.T) {
 	g := newGated(t, `timing = "fast"`)
-	g.do(api.Write{Verb: api.VerbMove, Group: "web", Node: "b"})
+	g.do(api.MoveRequest{Group: "web", Node: "b"})
 	g.online("b")
 	if err := g.guards("a", false); err != nil { // shut, not only left to end with the lease
 		t.Error(err)
@@ -221,9 +221,9 @@ func TestAPlannedMoveResetsConnections(t *testing.T) {
 	}
 	for _, step := range []struct {
 		from string
-		w    api.Write
-	}{{"a", api.Write{Verb: api.VerbMove, Group: "web", Node: "b"}},
-		{"b", api.Write{Verb: api.VerbGroupOffline, Group: "web"}}} {
+		w    api.Request
+	}{{"a", api.MoveRequest{Group: "web", Node: "b"}},
+		{"b", api.GroupStateRequest{Offline: true, Group: "web"}}} {
 		g.online(step.from)
 		var c net.Conn
 		if err := within(g.client, func() (err error) {
@@ -246,13 +246,13 @@ func TestAPlannedMoveResetsConnections(t *testing.T) {
 		select {
 		case err := <-ended:
 			last, _ := p.newest(step.from)
-			t.Logf("%s: %v, %v after its last answer", step.w.Verb, err, at.Sub(last))
+			t.Logf("%s: %v, %v after its last answer", step.w.Info().Endpoint, err, at.Sub(last))
 			if !errors.Is(err, unix.ECONNRESET) || at.Sub(last) > 50*time.Millisecond {
-				t.Errorf("%s: the connection ended with %v, %v after the last answer of %s", step.w.Verb,
+				t.Errorf("%s: the connection ended with %v, %v after the last answer of %s", step.w.Info().Endpoint,
 					err, at.Sub(last), step.from)
 			}
 		case <-time.After(5 * time.Second):
-			t.Errorf("%s: the client still waits", step.w.Verb)
+			t.Errorf("%s: the client still waits", step.w.Info().Endpoint)
 		}
 		p.close()
 	}
@@ -379,7 +379,7 @@ func TestAKilledAgentHasALeaseAgainInTime(t *testing.T) {
 			// on a busy machine it took too long
 			if gs := g.state().Groups["web"]; gs.Owner != "a" || gs.Phase != cluster.PhaseOwned {
 				moved++
-				_, err := g.write(api.Write{Verb: api.VerbMove, Group: "web", Node: "a"})
+				_, err := g.write(api.MoveRequest{Group: "web", Node: "a"})
 				return errors.Join(err, errors.New("it does not yet"))
 			}
 			return nil

@@ -114,7 +114,7 @@ func openIn(ns string, log *slog.Logger) (s *stack.Stack, err error) {
 // apply makes the address a group that prefers a. keys are of the cluster.
 func (g *gated) apply(keys string) {
 	g.t.Helper()
-	g.do(api.Write{Verb: api.VerbApply, Config: fmt.Sprintf("name = \"lab\"\n"+
+	g.do(api.ApplyRequest{Config: fmt.Sprintf("name = \"lab\"\n"+
 		"%s\n\n[[group]]\nname = \"web\"\npreferred_owners = [\"a\", \"b\"]\n\n"+
 		"[[group.resource]]\nname = \"ip\"\ntype = \"address\"\naddress = %q\n", keys, theVIP)})
 }

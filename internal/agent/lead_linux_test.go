@@ -57,7 +57,7 @@ func newDesk(t *testing.T, more ...func(*Options)) *desk {
 				Addresses: []string{name + ":1"}}}})
 	}
 	if _, err := n.backend.Leader.Apply(t.Context(),
-		api.Write{Config: c.webConfig(`preferred_owners = ["b", "c"]`)}); err != nil {
+		api.ApplyRequest{Config: c.webConfig(`preferred_owners = ["b", "c"]`)}); err != nil {
 		t.Fatal(err)
 	}
 	d.pass(2 * n.reconciler.timing.Current().Longest) // the promises of the previous processes have expired

@@ -90,7 +90,7 @@ func TestAReceiverMissesNothing(t *testing.T) {
 	for i, k := range notify.Kinds {
 		kinds[i] = fmt.Sprintf("%q", k)
 	}
-	c.do(api.Write{Verb: api.VerbApply, Config: c.webConfig("") + fmt.Sprintf("\n[[notify]]\nname = \"ops\"\n"+
+	c.do(api.ApplyRequest{Config: c.webConfig("") + fmt.Sprintf("\n[[notify]]\nname = \"ops\"\n"+
 		"type = \"webhook\"\nurl = \"http://%s/\"\nleaderless_after = \"1s\"\nevents = [%s]\n", r.at,
 		strings.Join(kinds, ", "))})
 	first := c.state().Seq
@@ -105,7 +105,7 @@ func TestAReceiverMissesNothing(t *testing.T) {
 	r.deafTo(nil)
 	other := map[string]string{"a": "b", "b": "a"}
 	for range 3 {
-		c.do(api.Write{Verb: api.VerbMove, Group: "web", Node: other[last.node]})
+		c.do(api.MoveRequest{Group: "web", Node: other[last.node]})
 		last = c.serving(other[last.node], last.epoch)
 	}
 	c.until("the status names the receiver", func() error {
@@ -126,7 +126,7 @@ func TestAReceiverMissesNothing(t *testing.T) {
 	lose(c.leader())
 	lose(c.nodes[last.node])
 	r.up()
-	if reply := c.do(api.Write{Verb: api.VerbNotifyTest}); len(reply.Notified) != 1 ||
+	if reply := c.do(api.NotifyTestRequest{}); len(reply.Notified) != 1 ||
 		reply.Notified[0].Answer != "200 OK" {
 		t.Errorf("test: %+v", reply)
 	}

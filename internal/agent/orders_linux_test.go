@@ -15,8 +15,8 @@ import (
 func TestARollingRunAsksAgain(t *testing.T) {
 	t.Parallel()
 	c := form(t, "a", "b", "w")
-	c.do(api.Write{Verb: api.VerbApply, Config: "name = \"lab\"\n"})
-	c.do(api.Write{Verb: api.VerbRolling, Rolling: &cluster.Run{Command: []string{"reboot"},
+	c.do(api.ApplyRequest{Config: "name = \"lab\"\n"})
+	c.do(api.StartRollingRequest{Rolling: &cluster.Run{Command: []string{"reboot"},
 		Turns: []cluster.Turn{{Node: "b"}}}})
 	c.until("b is free", func() error {
 		if now := c.state().Rolling.Now(); now.Step != cluster.Free {
@@ -24,14 +24,13 @@ func TestARollingRunAsksAgain(t *testing.T) {
 		}
 		return nil
 	})
-	runs := api.Write{Verb: api.VerbTurn,
-		Rolling: &cluster.Run{Turns: []cluster.Turn{{Node: "b", Step: cluster.Runs}}}}
+	runs := api.RollingTurnRequest{Rolling: &cluster.Run{Turns: []cluster.Turn{{Node: "b", Step: cluster.Runs}}}}
 	c.do(runs)
 	c.nodes["w"].stop()
 	c.wantNode("w", "down", "")
 	_, err := c.write(runs)
 	refused(t, err, api.CodeNotReady, "there would be no majority", "hactl status")
-	c.do(api.Write{Verb: api.VerbResume, Node: "b"})
+	c.do(api.ResumeRequest{Node: "b"})
 	_, err = c.write(runs)
 	refused(t, err, api.CodeRefused, "it was resumed", "--continue")
 }
@@ -45,7 +44,7 @@ func TestTheOnlyVoterIsRemoved(t *testing.T) { removeLeaderOfTwo(t, "") }
 func removeLeaderOfTwo(t *testing.T, settings string) {
 	t.Parallel()
 	c := form(t, "a", "b")
-	c.do(api.Write{Verb: api.VerbApply, Config: settings + c.webConfig("")})
+	c.do(api.ApplyRequest{Config: settings + c.webConfig("")})
 	c.until("the group has an owner", func() error {
 		if c.state().Groups["web"].Owner == "" {
 			return errors.New("it has none")
@@ -53,15 +52,15 @@ func removeLeaderOfTwo(t *testing.T, settings string) {
 		return nil
 	})
 	goes, stays := c.leader().name, c.follower()
-	c.do(api.Write{Verb: api.VerbDrain, Node: goes})
+	c.do(api.DrainRequest{Node: goes})
 	c.until("it is removed", func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		_, err := stays.client.Write(ctx, api.Write{Verb: api.VerbRemove, Node: goes, Force: true})
+		_, err := stays.client.Write(ctx, api.RemoveNodeRequest{Node: goes, Force: true})
 		return err
 	})
 	c.until("the other one decides alone", func() error {
-		_, err := stays.client.Write(t.Context(), api.Write{Verb: api.VerbPause, Node: stays.name})
+		_, err := stays.client.Write(t.Context(), api.PauseRequest{Node: stays.name})
 		return err
 	})
 }
@@ -73,7 +72,7 @@ func TestTheLeaderIsRemovedByTheNextOne(t *testing.T) {
 	c.allVote()
 	goes, stays := c.leader().name, c.follower()
 	c.until("it is removed", func() error {
-		_, err := stays.client.Write(t.Context(), api.Write{Verb: api.VerbRemove, Node: goes, Force: true})
+		_, err := stays.client.Write(t.Context(), api.RemoveNodeRequest{Node: goes, Force: true})
 		if err != nil && !api.AsError(err).Untried && api.AsError(err).Code == api.CodeRefused {
 			t.Fatal(err)
 		}
@@ -90,14 +89,14 @@ func TestAnOwnerThatIsUpIsNotRemoved(t *testing.T) {
 	c := form(t, "a", "b", "c")
 	c.allVote()
 	goes := c.follower().name
-	c.do(api.Write{Verb: api.VerbApply, Config: c.webConfig("") + fmt.Sprintf("possible_owners = [%q]\n", goes)})
+	c.do(api.ApplyRequest{Config: c.webConfig("") + fmt.Sprintf("possible_owners = [%q]\n", goes)})
 	c.until("the group has its owner", func() error {
 		if g := c.state().Groups["web"]; g.Owner != goes || g.Phase != cluster.PhaseOwned {
 			return fmt.Errorf("%+v", g)
 		}
 		return nil
 	})
-	remove := api.Write{Verb: api.VerbRemove, Node: goes, Force: true}
+	remove := api.RemoveNodeRequest{Node: goes, Force: true}
 	_, err := c.write(remove)
 	refused(t, err, api.CodeRefused, "is up and owns group web", "hactl group offline web")
 	// Nor is one that has been silent for a moment.
@@ -115,7 +114,7 @@ func TestAnOwnerThatIsUpIsNotRemoved(t *testing.T) {
 	})
 	c.nodes[goes].cable.set(false)
 	refused(t, <-answer, api.CodeRefused, "is up and owns group web", "drain")
-	c.do(api.Write{Verb: api.VerbGroupOffline, Group: "web"})
+	c.do(api.GroupStateRequest{Offline: true, Group: "web"})
 	c.until("it is removed", func() error {
 		_, err := c.write(remove)
 		return err

@@ -16,8 +16,8 @@ func TestApplyRefusesAnAddressWithoutAPlace(t *testing.T) {
 	t.Parallel()
 	g := newGated(t, `timing = "lan"`)
 	before := g.state().ConfigVersion
-	config := func(address, more string) api.Write {
-		return api.Write{Verb: api.VerbApply, Config: fmt.Sprintf("name = \"lab\"\ntiming = \"lan\"\n[[group]]\n"+
+	config := func(address, more string) api.Request {
+		return api.ApplyRequest{Config: fmt.Sprintf("name = \"lab\"\ntiming = \"lan\"\n[[group]]\n"+
 			"name = \"web\"\npreferred_owners = [\"a\", \"b\"]\n"+
 			"[[group.resource]]\nname = \"ip\"\ntype = \"address\"\naddress = %q\n%s", address, more)}
 	}
@@ -56,7 +56,7 @@ func TestApplyRefusesTheAddressOfANode(t *testing.T) {
 	d.commit(cluster.Command{Kind: cluster.CmdNode, Node: "b",
 		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "b", Role: cluster.RoleMember,
 			Addresses: []string{"198.18.0.12:7400"}}}})
-	_, err := d.Node.backend.Leader.Apply(t.Context(), api.Write{Config: "name = \"lab\"\n[[group]]\nname = \"web\"\n" +
+	_, err := d.Node.backend.Leader.Apply(t.Context(), api.ApplyRequest{Config: "name = \"lab\"\n[[group]]\nname = \"web\"\n" +
 		"[[group.resource]]\nname = \"ip\"\ntype = \"address\"\naddress = \"198.18.0.12/24\"\n"})
 	var e *api.Error
 	if !errors.As(err, &e) || !strings.Contains(fmt.Sprint(e.Faults), "198.18.0.12 is also the address of node b") {

@@ -40,7 +40,7 @@ func TestALeaderThatDropsNewConnectionsIsReplaced(t *testing.T) {
 		t.Skip("the full run has it")
 	}
 	c := form(t, "a", "b", "w")
-	c.do(api.Write{Verb: api.VerbApply, Config: c.webConfig("")})
+	c.do(api.ApplyRequest{Config: c.webConfig("")})
 	first := c.serving("", 0)
 	closed := c.leader()
 	allow := closed.dropNew()

@@ -16,7 +16,7 @@ func (c *theCluster) replaceDisk(name string) {
 	m := c.nodes[name]
 	m.stop()
 	m.must(os.RemoveAll(m.cfg.DataDir))
-	token := c.do(api.Write{Verb: api.VerbToken, NewToken: api.NewToken{Rejoin: name}}).Token
+	token := c.do(api.TokenRequest{Rejoin: name}).Token
 	c.until(name+" is admitted again", func() error {
 		via := c.running()[0]
 		joined, key, id, err := m.askVia(via, token, name)
@@ -50,7 +50,7 @@ func (c *theCluster) allVote() {
 func (c *theCluster) replaceMachine(name, next string) {
 	c.t.Helper()
 	c.nodes[name].stop()
-	c.do(api.Write{Verb: api.VerbRemove, Node: name, Force: true})
+	c.do(api.RemoveNodeRequest{Node: name, Force: true})
 	m := c.add(next)
 	token := c.token(m.cfg.Role)
 	joined, key, id, err := m.askVia(c.running()[0], token, next)

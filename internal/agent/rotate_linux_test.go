@@ -49,11 +49,11 @@ func (c *theCluster) haveKeys() {
 func TestKeysAreReplacedWithoutAnOutage(t *testing.T) {
 	t.Parallel()
 	c := form(t, "a", "b", "w")
-	c.do(api.Write{Verb: api.VerbApply, Config: "name = \"lab\"\n"})
+	c.do(api.ApplyRequest{Config: "name = \"lab\"\n"})
 	old := c.token(cluster.RoleMember)
 	leader := c.leader()
 	term, gossip := leader.n.raft.Term(), string(leader.n.backend.Rotation.Keys.GossipKey())
-	if r := c.do(api.Write{Verb: api.VerbKeys}); len(r.Warnings) > 0 {
+	if r := c.do(api.RotateKeysRequest{}); len(r.Warnings) > 0 {
 		t.Errorf("with all nodes up: %+v", r)
 	}
 	c.haveKeys()
@@ -70,7 +70,7 @@ func TestKeysAreReplacedWithoutAnOutage(t *testing.T) {
 	b := c.nodes["b"] // is away the second time
 	b.stop()
 	since := time.Now()
-	if r := c.do(api.Write{Verb: api.VerbKeys}); len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "not yet on b") {
+	if r := c.do(api.RotateKeysRequest{}); len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "not yet on b") {
 		t.Errorf("without b: %+v", r)
 	}
 	if took := time.Since(since); took > 8*time.Second {
@@ -82,7 +82,7 @@ func TestKeysAreReplacedWithoutAnOutage(t *testing.T) {
 		}
 		return nil
 	})
-	if r, err := c.write(api.Write{Verb: api.VerbKeys}); err == nil || !strings.Contains(err.Error(), "b has been down") {
+	if r, err := c.write(api.RotateKeysRequest{}); err == nil || !strings.Contains(err.Error(), "b has been down") {
 		t.Errorf("replaced twice while b is away: %+v, %v", r, err)
 	}
 	b.start()
@@ -115,7 +115,7 @@ func TestKeysAreReplacedTwiceAtOnce(t *testing.T) {
 		var both sync.WaitGroup
 		for range 3 {
 			both.Go(func() {
-				if _, err := c.write(api.Write{Verb: api.VerbKeys}); err != nil {
+				if _, err := c.write(api.RotateKeysRequest{}); err != nil {
 					t.Log(err)
 				}
 			})

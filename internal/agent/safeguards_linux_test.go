@@ -31,7 +31,7 @@ func TestNothingIsPromisedWhileAFormerConfigurationRuns(t *testing.T) {
 	}
 	apply := func(config string) {
 		t.Helper()
-		if _, err := d.Node.backend.Leader.Apply(t.Context(), api.Write{Config: config}); err != nil {
+		if _, err := d.Node.backend.Leader.Apply(t.Context(), api.ApplyRequest{Config: config}); err != nil {
 			t.Fatal(err)
 		}
 		d.reconciler.runPass()
@@ -87,7 +87,7 @@ func TestANodeComesBackOnlyWhenItsFormerSelfIsGone(t *testing.T) {
 	limit := 2 * d.reconciler.timing.Current().Suspect
 	tokens := map[string]string{}
 	for _, node := range []string{"b", "c"} {
-		r, err := d.backend.Joins.CreateToken(t.Context(), api.Write{NewToken: api.NewToken{Rejoin: node}})
+		r, err := d.backend.Joins.CreateToken(t.Context(), api.TokenRequest{Rejoin: node})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,10 +13,10 @@ import (
 func TestARemovedNodeComesBackWithAToken(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t)
-	_, err := d.backend.Joins.CreateToken(t.Context(), api.Write{NewToken: api.NewToken{Rejoin: "never"}})
+	_, err := d.backend.Joins.CreateToken(t.Context(), api.TokenRequest{Rejoin: "never"})
 	refused(t, err, api.CodeNotFound, "node never is not a member", "run hactl token, without --rejoin")
 	d.commit(cluster.Command{Kind: cluster.CmdRemoveNode, Node: "c"})
-	r, err := d.backend.Joins.CreateToken(t.Context(), api.Write{NewToken: api.NewToken{Rejoin: "c"}})
+	r, err := d.backend.Joins.CreateToken(t.Context(), api.TokenRequest{Rejoin: "c"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,10 +40,10 @@ func TestARemovedWitnessComesBackAsNoMember(t *testing.T) {
 	d := newDesk(t)
 	d.commit(cluster.Command{Kind: cluster.CmdNode, Node: "v",
 		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "old", Role: cluster.RoleWitness}}})
-	if _, err := d.backend.Write(t.Context(), api.Write{Verb: api.VerbRemove, Node: "v", Force: true}); err != nil {
+	if _, err := d.backend.Write(t.Context(), api.RemoveNodeRequest{Node: "v", Force: true}); err != nil {
 		t.Fatal(err)
 	}
-	r, err := d.backend.Joins.CreateToken(t.Context(), api.Write{NewToken: api.NewToken{Rejoin: "v"}})
+	r, err := d.backend.Joins.CreateToken(t.Context(), api.TokenRequest{Rejoin: "v"})
 	if err != nil {
 		t.Fatal(err)
 	}

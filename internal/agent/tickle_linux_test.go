@@ -142,7 +142,7 @@ func TestClientsOfALostOwnerNotice(t *testing.T) {
 	g.whoWaits(1)
 	g.knows("a", 1)
 	g.until("a can take it", func() error {
-		_, err := g.write(api.Write{Verb: api.VerbMove, Group: "web", Node: "a"})
+		_, err := g.write(api.MoveRequest{Group: "web", Node: "a"})
 		return err
 	})
 	g.online("a")

@@ -44,12 +44,12 @@ func TestAWrongPortInANewProbeEndsNothing(t *testing.T) {
 			return fmt.Errorf("%s, %+v", st.Health, group(st).Resources)
 		})
 	}
-	if r := c.do(api.Write{Verb: api.VerbApply, Config: config(web.URL)}); len(r.Warnings) > 0 {
+	if r := c.do(api.ApplyRequest{Config: config(web.URL)}); len(r.Warnings) > 0 {
 		t.Errorf("nothing runs yet, and there are warnings: %q", r.Warnings)
 	}
 	served := c.serving("", 0)
 	says("it is well", "healthy", "")
-	r := c.do(api.Write{Verb: api.VerbApply, Config: config(wrong)})
+	r := c.do(api.ApplyRequest{Config: config(wrong)})
 	if len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "does not pass on "+served.node) ||
 		!strings.Contains(r.Warnings[0], "refused; check its port") {
 		t.Errorf("warnings: %q", r.Warnings)
@@ -72,7 +72,7 @@ func TestAWrongPortInANewProbeEndsNothing(t *testing.T) {
 	if s := c.starts(); len(s) != 2 {
 		t.Errorf("%d starts, want 2: the service is killed for a probe", len(s))
 	}
-	if r := c.do(api.Write{Verb: api.VerbApply, Config: config(web.URL)}); len(r.Warnings) > 0 {
+	if r := c.do(api.ApplyRequest{Config: config(web.URL)}); len(r.Warnings) > 0 {
 		t.Errorf("the correction has warnings: %q", r.Warnings)
 	}
 	says("the correction heals it", "healthy", "")

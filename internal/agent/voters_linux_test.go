@@ -27,7 +27,7 @@ func TestANodeWithoutAVoteTakesPart(t *testing.T) {
 	if voters != 3 || spare == "" {
 		t.Fatalf("%d of 4 nodes vote", voters)
 	}
-	c.do(api.Write{Verb: api.VerbApply, Config: c.webConfig(fmt.Sprintf("preferred_owners = [%q]", spare))})
+	c.do(api.ApplyRequest{Config: c.webConfig(fmt.Sprintf("preferred_owners = [%q]", spare))})
 	first := c.serving(spare, 0)
 	// nothing is waited for: a lease that is not renewed has ended by then
 	time.Sleep(2 * c.nodes[spare].n.reconciler.timing.Current().Longest)
@@ -42,7 +42,7 @@ func TestANodeWithoutAVoteTakesPart(t *testing.T) {
 		}
 	}
 	leaves.stop()
-	c.do(api.Write{Verb: api.VerbRemove, Node: leaves.name, Force: true})
+	c.do(api.RemoveNodeRequest{Node: leaves.name, Force: true})
 	c.until("the node votes in the place of the removed one", func() error {
 		st, err := c.leader().client.Status(t.Context())
 		if err != nil {

@@ -26,28 +26,28 @@ func TestACluster(t *testing.T) {
 		c.t = t
 	}
 	step("a configuration with faults is refused with all of them", func(t *testing.T) {
-		_, err := c.write(api.Write{Verb: api.VerbApply, Config: "name = \"lab\"\nfoo = 1\nbar = 2\n", File: "x.toml"})
+		_, err := c.write(api.ApplyRequest{Config: "name = \"lab\"\nfoo = 1\nbar = 2\n", File: "x.toml"})
 		refused(t, err, api.CodeInvalid, "faults", "fix")
 		var e *api.Error
 		if errors.As(err, &e) && len(e.Faults) != 2 {
 			t.Errorf("faults: %q", e.Faults)
 		}
-		_, err = c.write(api.Write{Verb: api.VerbApply, Config: strings.Replace(c.webConfig(""), `"lab"`, `"other"`, 1)})
+		_, err = c.write(api.ApplyRequest{Config: strings.Replace(c.webConfig(""), `"lab"`, `"other"`, 1)})
 		refused(t, err, api.CodeRefused, `"other"`, `name = "lab"`)
 	})
 	step("a configuration brings its group online", func(t *testing.T) {
 		config := c.webConfig(`preferred_owners = ["a", "b"]`)
-		if r := c.do(api.Write{Verb: api.VerbApply, Config: config, DryRun: true}); c.state().ConfigVersion != 0 ||
+		if r := c.do(api.ApplyRequest{Config: config, DryRun: true}); c.state().ConfigVersion != 0 ||
 			len(r.Changes) == 0 {
 			t.Errorf("dry run: %+v, version %d", r, c.state().ConfigVersion)
 		}
-		if r := c.do(api.Write{Verb: api.VerbApply, Config: config}); r.Version != 1 || r.Already {
+		if r := c.do(api.ApplyRequest{Config: config}); r.Version != 1 || r.Already {
 			t.Errorf("applied: %+v", r)
 		}
 		if s := c.serving("a", 0); s.epoch != 1 {
 			t.Errorf("epoch %d at the first start", s.epoch)
 		}
-		if r := c.do(api.Write{Verb: api.VerbApply, Config: config}); !r.Already || r.Version != 1 {
+		if r := c.do(api.ApplyRequest{Config: config}); !r.Already || r.Version != 1 {
 			t.Errorf("applied again: %+v", r)
 		}
 	})
@@ -69,7 +69,7 @@ func TestACluster(t *testing.T) {
 		for _, dry := range []bool{true, false} {
 			var err error
 			c.until("a leader has answered", func() error { // it may just be changing
-				_, err = c.write(api.Write{Verb: api.VerbApply, Config: script("exit 0"), DryRun: dry})
+				_, err = c.write(api.ApplyRequest{Config: script("exit 0"), DryRun: dry})
 				if e := (*api.Error)(nil); errors.As(err, &e) && e.Untried {
 					return err
 				}
@@ -77,23 +77,23 @@ func TestACluster(t *testing.T) {
 			})
 			refused(t, err, api.CodeRefused, "does not tell", "only for what runs on its own node")
 		}
-		c.do(api.Write{Verb: api.VerbApply, Config: script("test $HAD_NODE = a"), DryRun: true})
+		c.do(api.ApplyRequest{Config: script("test $HAD_NODE = a"), DryRun: true})
 	})
 	step("a move", func(t *testing.T) {
 		old := c.serving("a", 0)
 		measured := c.timing(t, "b", "decided", "committed", "released", "handover", "acquired")
-		c.do(api.Write{Verb: api.VerbMove, Group: "web", Node: "b"})
+		c.do(api.MoveRequest{Group: "web", Node: "b"})
 		s := c.serving("b", old.epoch)
 		measured()
 		if alive(old.pid) || s.epoch <= old.epoch {
 			t.Errorf("from %+v to %+v", old, s)
 		}
-		if r := c.do(api.Write{Verb: api.VerbMove, Group: "web", Node: "b"}); !r.Already {
+		if r := c.do(api.MoveRequest{Group: "web", Node: "b"}); !r.Already {
 			t.Errorf("moved again: %+v", r)
 		}
-		_, err := c.write(api.Write{Verb: api.VerbMove, Group: "web", Node: "w"})
+		_, err := c.write(api.MoveRequest{Group: "web", Node: "w"})
 		refused(t, err, api.CodeRefused, "w", "")
-		_, err = c.write(api.Write{Verb: api.VerbMove, Group: "none", Node: "a"})
+		_, err = c.write(api.MoveRequest{Group: "none", Node: "a"})
 		refused(t, err, api.CodeNotFound, "none", "")
 	})
 	step("a process that dies is started again, and the second time the group fails over", func(t *testing.T) {
@@ -119,30 +119,30 @@ func TestACluster(t *testing.T) {
 		}
 	})
 	step("a drain", func(t *testing.T) {
-		c.do(api.Write{Verb: api.VerbGroupOnline, Group: "web"}) // b is given up on no more
+		c.do(api.GroupStateRequest{Group: "web"}) // b is given up on no more
 		old := c.serving("a", 0)
-		c.do(api.Write{Verb: api.VerbDrain, Node: "a"})
+		c.do(api.DrainRequest{Node: "a"})
 		c.serving("b", old.epoch)
 		c.wantNode("a", "paused", "drained")
-		if r := c.do(api.Write{Verb: api.VerbDrain, Node: "a"}); !r.Already {
+		if r := c.do(api.DrainRequest{Node: "a"}); !r.Already {
 			t.Errorf("drained again: %+v", r)
 		}
-		c.do(api.Write{Verb: api.VerbResume, Node: "a"})
+		c.do(api.ResumeRequest{Node: "a"})
 		c.wantNode("a", "up", "")
 	})
 	step("a pause moves nothing", func(t *testing.T) {
 		old := c.serving("b", 0)
-		c.do(api.Write{Verb: api.VerbPause, Node: "b"})
+		c.do(api.PauseRequest{Node: "b"})
 		c.wantNode("b", "paused", "")
 		if s := c.serving("b", 0); s != old {
 			t.Errorf("%+v became %+v", old, s)
 		}
-		c.do(api.Write{Verb: api.VerbResume, Node: "b"})
+		c.do(api.ResumeRequest{Node: "b"})
 		c.wantNode("b", "up", "")
 	})
 	step("a group goes offline and online", func(t *testing.T) {
 		old := c.serving("b", 0)
-		c.do(api.Write{Verb: api.VerbGroupOffline, Group: "web"})
+		c.do(api.GroupStateRequest{Offline: true, Group: "web"})
 		c.until("it is offline", func() error {
 			st, err := c.running()[0].client.Status(t.Context())
 			if g := group(st); err != nil || g.State != "offline" || alive(old.pid) {
@@ -150,14 +150,14 @@ func TestACluster(t *testing.T) {
 			}
 			return nil
 		})
-		c.do(api.Write{Verb: api.VerbGroupOnline, Group: "web"})
+		c.do(api.GroupStateRequest{Group: "web"})
 		c.serving("", old.epoch)
 	})
 	step("the history", c.history)
 	step("a leader stops and the lease lives on", func(t *testing.T) {
 		leader := c.leader()
 		other := map[string]string{"a": "b", "b": "a"}[leader.name]
-		c.do(api.Write{Verb: api.VerbMove, Group: "web", Node: other}) // who leads owns nothing, after a while
+		c.do(api.MoveRequest{Group: "web", Node: other}) // who leads owns nothing, after a while
 		old := c.serving(other, 0)
 		leader.stop()
 		next := c.leader()
@@ -277,7 +277,7 @@ func (c *theCluster) history(t *testing.T) {
 	old := c.serving("", 0)
 	to := map[string]string{"a": "b", "b": "a"}[old.node]
 	before := c.state().Seq
-	c.do(api.Write{Verb: api.VerbMove, Group: "web", Node: to})
+	c.do(api.MoveRequest{Group: "web", Node: to})
 	var kinds []string
 	c.until("the history has the whole move", func() error {
 		events, err := c.nodes["a"].client.Events(t.Context(), before)
@@ -328,7 +328,7 @@ func (c *theCluster) lost(t *testing.T) {
 	c.wantNode(old.node, "down", "")
 	for _, m := range c.running() {
 		if m != c.leader() { // without it there would be no majority left, not even for its removal
-			_, err := c.write(api.Write{Verb: api.VerbRemove, Node: m.name, Force: true})
+			_, err := c.write(api.RemoveNodeRequest{Node: m.name, Force: true})
 			refused(t, err, api.CodeRefused, "is up", "bring back")
 		}
 	}
@@ -374,7 +374,7 @@ func (c *theCluster) quorumLost(t *testing.T) {
 		}
 		return nil
 	})
-	_, err := left.client.Write(t.Context(), api.Write{Verb: api.VerbMove, Group: "web"})
+	_, err := left.client.Write(t.Context(), api.MoveRequest{Group: "web"})
 	refused(t, err, api.CodeNoQuorum, "no leader", "majority")
 	if !api.AsError(err).Untried {
 		t.Error("it is not said that nothing was begun")

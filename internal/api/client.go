@@ -117,34 +117,43 @@ func (c *Client) Events(ctx context.Context, since uint64) ([]cluster.Event, err
 	return get[[]cluster.Event](ctx, c, fmt.Sprintf("/v1/events?since=%d", since))
 }
 
-// Write sends a write to the path of its verb.
-func (c *Client) Write(ctx context.Context, w Write) (r Reply, err error) {
-	v, ok := writes[w.Verb]
-	if !ok {
-		return r, Errorf(CodeInvalid, "use one of the Verb constants", "the verb %q is unknown", w.Verb).complete()
-	}
-	parts := map[string]string{"{group}": w.Group, "{node}": w.Node, "{resource}": w.Resource, "{user}": w.User}
-	path := v.path
-	for placeholder, value := range parts {
-		if strings.Contains(v.path, placeholder) && (value == "" || value == "." || value == "..") {
-			return r, Errorf(CodeInvalid, "name one that `hactl status` shows", "%q is no name for a %s", value,
-				strings.Trim(placeholder, "{}")).complete()
-		}
-		path = strings.Replace(path, placeholder, url.PathEscape(value), 1)
-	}
-	body, err := v.body(w)
+// Write sends a request and returns the reply. After an error with CodeTimeout, the request may have taken effect.
+func (c *Client) Write(ctx context.Context, req Request) (Reply, error) {
+	info := req.Info()
+	method, pattern, _ := strings.Cut(info.Endpoint, " ")
+	path, err := expandPath(pattern, info.Names)
 	if err != nil {
-		return r, err
+		return Reply{}, err
 	}
-	sent := false
-	err = c.call(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GotConn: func(httptrace.GotConnInfo) { sent = true }}), v.method, path, body, &r)
-	var e *Error
-	if sent && errors.As(err, &e) && e.Code == CodeUnreachable { // the agent ended after it had got the order
+	connected := false
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GotConn: func(httptrace.GotConnInfo) { connected = true },
+	})
+	var reply Reply
+	err = c.call(ctx, method, path, req, &reply)
+	if e, ok := errors.AsType[*Error](err); ok && connected && e.Code == CodeUnreachable {
+		// The agent may have received the request before the connection broke, so the outcome is unknown.
 		e = &Error{Code: CodeTimeout, Message: c.name + " ended the connection before it answered", cause: e}
-		return r, e.complete()
+		return reply, e.complete()
 	}
-	return r, err
+	return reply, err
+}
+
+// expandPath replaces the placeholders in a path pattern. It rejects names that would select a different endpoint.
+func expandPath(pattern string, names Names) (string, error) {
+	values := map[string]string{"group": names.Group, "node": names.Node, "resource": names.Resource, "user": names.User}
+	path := pattern
+	for kind, name := range values {
+		placeholder := "{" + kind + "}"
+		if !strings.Contains(pattern, placeholder) {
+			continue
+		}
+		if name == "" || name == "." || name == ".." {
+			return "", Errorf(CodeInvalid, "name one that `hactl status` shows", "%q is no name for a %s", name, kind).complete()
+		}
+		path = strings.Replace(path, placeholder, url.PathEscape(name), 1)
+	}
+	return path, nil
 }
 
 // PostJoin is POST /v1/join.

@@ -44,7 +44,7 @@ func TestAGroupThatServesNobodyIsDownUnlessThatIsPlanned(t *testing.T) {
 			on("process", online), on("address", online)), false},
 		"its service is online, with no address": {pending(cluster.RuleStay, 0, on("systemd", online),
 			on("process", off)), false},
-		"it is to be offline":                    {GroupStatus{State: "pending", Ordered: Ordered{Offline: true}}, false},
+		"it is to be offline":                    {GroupStatus{State: "pending", Offline: true}, false},
 		"nobody owns it":                         {GroupStatus{State: "offline"}, true},
 		"its service does not answer":            {hangs(on("address", online)), true},
 		"one of its services does":               {hangs(on("process", online), on("address", online)), false},

@@ -2,11 +2,17 @@ package api
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"net/http/httptest"
 	"testing"
 )
+
+// acceptingBackend accepts every write.
+type acceptingBackend struct{ Backend }
+
+func (acceptingBackend) Write(context.Context, Request) (Reply, error) { return Reply{}, nil }
 
 // FuzzRequests sends any body to any write: the answer is an accepted write or a complete refusal, never a panic.
 func FuzzRequests(f *testing.F) {
@@ -26,8 +32,18 @@ func FuzzRequests(f *testing.F) {
 			}
 		}
 		check("join", readJSON(bytes.NewReader(b), &Join{}))
-		for verb, v := range writes {
-			check(string(verb), v.parse(bytes.NewReader(b), &Write{Verb: verb}))
+		server := &Server{backend: acceptingBackend{}}
+		for _, r := range routes {
+			if r.method == "GET" || r.path == "/v1/join" {
+				continue
+			}
+			response := httptest.NewRecorder()
+			r.serve(server, response, httptest.NewRequest(r.method, "/", bytes.NewReader(b)))
+			var err error
+			if e := refusal(response.Code, response.Body.Bytes()); e != nil {
+				err = e
+			}
+			check(r.path, err)
 		}
 	})
 }

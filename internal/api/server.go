@@ -79,13 +79,6 @@ func answer(f func(*Server, *http.Request) (any, error)) func(*Server, http.Resp
 	}
 }
 
-// order is the route of a write.
-func order(v Verb, role localsock.Role) route {
-	w := writes[v]
-	return route{w.method, w.path, role,
-		answer(func(s *Server, r *http.Request) (any, error) { return w.handle(s, r, v) })}
-}
-
 // routes is the whole API, in the order of the documentation.
 var routes = []route{
 	{"GET", "/v1/status", localsock.Viewer, answer((*Server).status)},
@@ -106,33 +99,41 @@ var routes = []route{
 	{"GET", "/v1/traps", localsock.Viewer, answer((*Server).traps)},
 	{"GET", "/v1/console", localsock.Viewer, answer(consoleLink)},
 	{"GET", "/v1/view", localsock.Viewer, answer((*Server).view)},
-	order(VerbApply, localsock.Admin),
-	order(VerbMove, localsock.Operator),
-	order(VerbMoveCancel, localsock.Operator),
-	order(VerbGroupOnline, localsock.Operator),
-	order(VerbGroupOffline, localsock.Operator),
-	order(VerbResourceOnline, localsock.Operator),
-	order(VerbResourceOffline, localsock.Operator),
-	order(VerbResourceFail, localsock.Operator),
-	order(VerbPause, localsock.Operator),
-	order(VerbDrain, localsock.Operator),
-	order(VerbResume, localsock.Operator),
-	order(VerbRemove, localsock.Admin),
-	order(VerbFence, localsock.Admin),
-	order(VerbBalancer, localsock.Operator),
-	order(VerbMaintenanceOn, localsock.Operator),
-	order(VerbMaintenanceOff, localsock.Operator),
-	order(VerbRolling, localsock.Operator),
-	order(VerbTurn, localsock.Operator),
-	order(VerbRollingEnd, localsock.Operator),
-	order(VerbKeys, localsock.Admin),
-	order(VerbFenceCheck, localsock.Operator),
-	order(VerbNotifyTest, localsock.Operator),
-	order(VerbToken, localsock.Admin),
+	writeRoute(localsock.Admin, func(Names) ApplyRequest { return ApplyRequest{} }),
+	writeRoute(localsock.Operator, func(n Names) MoveRequest { return MoveRequest{Group: n.Group} }),
+	writeRoute(localsock.Operator, func(n Names) CancelMoveRequest { return CancelMoveRequest{Group: n.Group} }),
+	writeRoute(localsock.Operator, func(n Names) GroupStateRequest { return GroupStateRequest{Group: n.Group} }),
+	writeRoute(localsock.Operator, func(n Names) GroupStateRequest {
+		return GroupStateRequest{Group: n.Group, Offline: true}
+	}),
+	writeRoute(localsock.Operator, func(n Names) ResourceStateRequest {
+		return ResourceStateRequest{Group: n.Group, Resource: n.Resource}
+	}),
+	writeRoute(localsock.Operator, func(n Names) ResourceStateRequest {
+		return ResourceStateRequest{Group: n.Group, Resource: n.Resource, Offline: true}
+	}),
+	writeRoute(localsock.Operator, func(n Names) FailResourceRequest {
+		return FailResourceRequest{Group: n.Group, Resource: n.Resource}
+	}),
+	writeRoute(localsock.Operator, func(n Names) PauseRequest { return PauseRequest{Node: n.Node} }),
+	writeRoute(localsock.Operator, func(n Names) DrainRequest { return DrainRequest{Node: n.Node} }),
+	writeRoute(localsock.Operator, func(n Names) ResumeRequest { return ResumeRequest{Node: n.Node} }),
+	writeRoute(localsock.Admin, func(n Names) RemoveNodeRequest { return RemoveNodeRequest{Node: n.Node} }),
+	writeRoute(localsock.Admin, func(n Names) FenceRequest { return FenceRequest{Node: n.Node} }),
+	writeRoute(localsock.Operator, func(n Names) BalancerRequest { return BalancerRequest{Node: n.Node} }),
+	writeRoute(localsock.Operator, func(Names) MaintenanceRequest { return MaintenanceRequest{} }),
+	writeRoute(localsock.Operator, func(Names) MaintenanceRequest { return MaintenanceRequest{Off: true} }),
+	writeRoute(localsock.Operator, func(Names) StartRollingRequest { return StartRollingRequest{} }),
+	writeRoute(localsock.Operator, func(Names) RollingTurnRequest { return RollingTurnRequest{} }),
+	writeRoute(localsock.Operator, func(Names) AbortRollingRequest { return AbortRollingRequest{} }),
+	writeRoute(localsock.Admin, func(Names) RotateKeysRequest { return RotateKeysRequest{} }),
+	writeRoute(localsock.Operator, func(Names) FenceCheckRequest { return FenceCheckRequest{} }),
+	writeRoute(localsock.Operator, func(Names) NotifyTestRequest { return NotifyTestRequest{} }),
+	writeRoute(localsock.Admin, func(Names) TokenRequest { return TokenRequest{} }),
 	{"GET", "/v1/users", localsock.Viewer, answer((*Server).users)},
-	order(VerbUser, localsock.Admin),
-	order(VerbUserRemove, localsock.Admin),
-	order(VerbPassword, localsock.Admin),
+	writeRoute(localsock.Admin, func(Names) AddUserRequest { return AddUserRequest{} }),
+	writeRoute(localsock.Admin, func(n Names) RemoveUserRequest { return RemoveUserRequest{User: n.User} }),
+	writeRoute(localsock.Admin, func(n Names) SetPasswordRequest { return SetPasswordRequest{User: n.User} }),
 	{"POST", "/v1/join", anybody, answer((*Server).join)},
 }
 

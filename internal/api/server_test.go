@@ -43,7 +43,7 @@ func serve(t *testing.T, w *apitest.World, o api.Options) (*api.Client, string) 
 func tomcats() *apitest.World {
 	w := &apitest.World{}
 	w.Update(func(s *api.Status) { *s = apitest.Tomcats(noon) })
-	w.OnWrite = func(_ *apitest.World, wr api.Write) (api.Reply, error) {
+	w.OnWrite = func(_ *apitest.World, wr api.Request) (api.Reply, error) {
 		return api.Reply{Message: "done", Epoch: 5}, nil
 	}
 	return w
@@ -171,7 +171,7 @@ func TestAnErrorOfTheBackendIsACompleteRefusal(t *testing.T) {
 
 func TestAPanicIsA500AndIsLogged(t *testing.T) {
 	w := tomcats()
-	w.OnWrite = func(*apitest.World, api.Write) (api.Reply, error) { panic("boom") }
+	w.OnWrite = func(*apitest.World, api.Request) (api.Reply, error) { panic("boom") }
 	var log bytes.Buffer
 	rec, e := ask(api.NewServer(w, api.Options{Log: slog.New(slog.NewTextHandler(&log, nil))}), "POST",
 		"/v1/groups/web/move", "")
@@ -241,26 +241,26 @@ func TestAWriteArrivesAsItWasSent(t *testing.T) {
 	w := tomcats()
 	c, _ := serve(t, w, api.Options{})
 	later := time.Now().UTC().Truncate(time.Second).Add(time.Hour)
-	want := []api.Write{
-		{Verb: api.VerbApply, Config: "name = \"x\"\n", File: "c.toml", DryRun: true},
-		{Verb: api.VerbMove, Group: "web", Node: "n2", Force: true},
-		{Verb: api.VerbMove, Group: "a b/c", Node: ""},
-		{Verb: api.VerbMove, Group: "web", Moving: api.Moving{Drain: time.Second, At: later, Pin: later.Add(time.Hour)}},
-		{Verb: api.VerbMoveCancel, Group: "web", DryRun: true},
-		{Verb: api.VerbGroupOnline, Group: "web"},
-		{Verb: api.VerbGroupOffline, Group: "web", Force: true},
-		{Verb: api.VerbResourceOnline, Group: "web", Resource: "tomcat"},
-		{Verb: api.VerbResourceOffline, Group: "web", Resource: "tomcat", Node: "n1", DryRun: true},
-		{Verb: api.VerbPause, Node: "n1"},
-		{Verb: api.VerbDrain, Node: "n1", Force: true, Moving: api.Moving{To: "n2"}},
-		{Verb: api.VerbResume, Node: "n1"},
-		{Verb: api.VerbRemove, Node: "n1", Force: true},
-		{Verb: api.VerbFence, Node: "n2", Action: "off"},
-		{Verb: api.VerbFence, Node: "n2", DryRun: true},
-		{Verb: api.VerbKeys},
-		{Verb: api.VerbFenceCheck},
-		{Verb: api.VerbFenceCheck, Node: "n2"},
-		{Verb: api.VerbToken, NewToken: api.NewToken{Role: cluster.RoleWitness, TTL: time.Hour}},
+	want := []api.Request{
+		api.ApplyRequest{Config: "name = \"x\"\n", File: "c.toml", DryRun: true},
+		api.MoveRequest{Group: "web", Node: "n2", Force: true},
+		api.MoveRequest{Group: "a b/c", Node: ""},
+		api.MoveRequest{Group: "web", Drain: time.Second, At: later, Pin: later.Add(time.Hour)},
+		api.CancelMoveRequest{Group: "web", DryRun: true},
+		api.GroupStateRequest{Group: "web"},
+		api.GroupStateRequest{Offline: true, Group: "web", Force: true},
+		api.ResourceStateRequest{Group: "web", Resource: "tomcat"},
+		api.ResourceStateRequest{Offline: true, Group: "web", Resource: "tomcat", Node: "n1", DryRun: true},
+		api.PauseRequest{Node: "n1"},
+		api.DrainRequest{Node: "n1", Force: true, To: "n2"},
+		api.ResumeRequest{Node: "n1"},
+		api.RemoveNodeRequest{Node: "n1", Force: true},
+		api.FenceRequest{Node: "n2", Action: "off"},
+		api.FenceRequest{Node: "n2", DryRun: true},
+		api.RotateKeysRequest{},
+		api.FenceCheckRequest{},
+		api.FenceCheckRequest{Node: "n2"},
+		api.TokenRequest{Role: cluster.RoleWitness, TTL: time.Hour},
 	}
 	for _, wr := range want {
 		if r, err := c.Write(bounded(t), wr); err != nil || r.Epoch != 5 {
@@ -270,8 +270,8 @@ func TestAWriteArrivesAsItWasSent(t *testing.T) {
 	if d := cmp.Diff(want, w.Writes()); d != "" {
 		t.Fatal(d)
 	}
-	for _, wr := range []api.Write{{Verb: "fly"}, {Verb: api.VerbMove}, {Verb: api.VerbMove, Group: ".."},
-		{Verb: api.VerbPause, Group: "web"}} {
+	for _, wr := range []api.Request{api.MoveRequest{}, api.MoveRequest{Group: ".."},
+		api.PauseRequest{}} {
 		_, err := c.Write(bounded(t), wr)
 		var e *api.Error
 		if !errors.As(err, &e) || e.Code != api.CodeInvalid || e.Hint == "" {
@@ -354,7 +354,7 @@ func TestWhatGoesWrongBetweenClientAndAgentIsTold(t *testing.T) {
 	})
 	t.Run("an agent that ends while it carries out an order", func(t *testing.T) {
 		c := answer(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
-		_, err := c.Write(bounded(t), api.Write{Verb: api.VerbMoveCancel, Group: "web"})
+		_, err := c.Write(bounded(t), api.CancelMoveRequest{Group: "web"})
 		check(t, err, api.CodeTimeout, "the call may have taken effect")
 	})
 	t.Run("not JSON", func(t *testing.T) {
@@ -429,9 +429,9 @@ func TestARefusalSurvivesTheWire(t *testing.T) {
 	w := tomcats()
 	want := &api.Error{Status: 400, Code: api.CodeInvalid, Message: "2 faults", Hint: "correct them",
 		Faults: []string{"a", "b"}}
-	w.OnWrite = func(*apitest.World, api.Write) (api.Reply, error) { return api.Reply{}, want }
+	w.OnWrite = func(*apitest.World, api.Request) (api.Reply, error) { return api.Reply{}, want }
 	c, _ := serve(t, w, api.Options{})
-	_, err := c.Write(bounded(t), api.Write{Verb: api.VerbApply, Config: "x"})
+	_, err := c.Write(bounded(t), api.ApplyRequest{Config: "x"})
 	var got *api.Error
 	if !errors.As(err, &got) {
 		t.Fatal(err)
@@ -466,7 +466,7 @@ func TestALargeConfigurationFitsIntoARequest(t *testing.T) {
 	c, _ := serve(t, tomcats(), api.Options{})
 	const line = "name = \"web\"\n"
 	all := strings.Repeat(line, (1<<20)/len(line))
-	if _, err := c.Write(bounded(t), api.Write{Verb: api.VerbApply, Config: all}); err != nil {
+	if _, err := c.Write(bounded(t), api.ApplyRequest{Config: all}); err != nil {
 		t.Error(err)
 	}
 }

@@ -13,31 +13,26 @@ import (
 
 // Status is GET /v1/status.
 type Status struct {
-	Cluster string        `json:"cluster"`          // its name
-	Profile lease.Profile `json:"profile"`          // of the timing: fast, lan, standard
-	Timing  lease.Timing  `json:"timing,omitzero"`  // the timing in force, in nanoseconds
-	Health  Health        `json:"health"`           // healthy, degraded, down
-	Quorum  Quorum        `json:"quorum"`           // the losses that the cluster can still survive
-	Leader  string        `json:"leader,omitempty"` // node that leads; absent: none is known
-	Node    string        `json:"node"`             // that answered
-	Stale   bool          `json:"stale"`            // answered without the leader, from this node's copy
-	At      time.Time     `json:"at"`               // wall clock of the answering node
-	Config  uint64        `json:"config"`           // version applied
-	Nodes   []NodeStatus  `json:"nodes"`            // by name
-	Groups  []GroupStatus `json:"groups"`           // by name
-	Attention
-	LastEvent *cluster.Event `json:"last_event,omitempty"` // the newest of the history
-	// without a leader only: the last entry in the log of the answering node
-	Log *Log `json:"log,omitempty"`
-}
-
-// Attention is what an administrator should know first.
-type Attention struct {
-	Warnings []string `json:"warnings,omitempty"` // faults, with advice
+	Cluster  string        `json:"cluster"`            // its name
+	Profile  lease.Profile `json:"profile"`            // of the timing: fast, lan, standard
+	Timing   lease.Timing  `json:"timing,omitzero"`    // the timing in force, in nanoseconds
+	Health   Health        `json:"health"`             // healthy, degraded, down
+	Quorum   Quorum        `json:"quorum"`             // the losses that the cluster can still survive
+	Leader   string        `json:"leader,omitempty"`   // node that leads; absent: none is known
+	Node     string        `json:"node"`               // that answered
+	Stale    bool          `json:"stale"`              // answered without the leader, from this node's copy
+	At       time.Time     `json:"at"`                 // wall clock of the answering node
+	Config   uint64        `json:"config"`             // version applied
+	Nodes    []NodeStatus  `json:"nodes"`              // by name
+	Groups   []GroupStatus `json:"groups"`             // by name
+	Warnings []string      `json:"warnings,omitempty"` // faults, with advice
 	// what administrators work on, and the cluster leaves alone
 	Maintenance cluster.Maintenances `json:"maintenance,omitempty"`
-	Rolling     *RollingStatus       `json:"rolling,omitempty"`   // work on one node after the other
-	Balancers   []balancer.Server    `json:"balancers,omitempty"` // web servers in front of the cluster
+	Rolling     *RollingStatus       `json:"rolling,omitempty"`    // work on one node after the other
+	Balancers   []balancer.Server    `json:"balancers,omitempty"`  // web servers in front of the cluster
+	LastEvent   *cluster.Event       `json:"last_event,omitempty"` // the newest of the history
+	// without a leader only: the last entry in the log of the answering node
+	Log *Log `json:"log,omitempty"`
 }
 
 // RollingStatus is a rolling run.
@@ -94,8 +89,12 @@ type NodeStatus struct {
 	Lease     time.Duration `json:"lease_ns"`          // remaining time of its lease, at least; 0: none
 	Groups    []string      `json:"groups,omitempty"`  // that it owns
 	Clients   string        `json:"clients,omitempty"` // what they still do there, by way of web servers in front
-	Enforcement
-	Config uint64 `json:"config,omitempty"` // version of the configuration that it uses; 0: unknown
+	Release   string        `json:"release,omitempty"` // the layers that enforce it, besides the gate
+	Gate      bool          `json:"gate"`              // its kernel supports the gate
+	NoGate    string        `json:"no_gate,omitempty"` // why not
+	// of a node with longer leases, for lack of a gate: from its last heartbeat until another acts
+	TakeoverWait time.Duration `json:"takeover_wait_ns,omitempty"`
+	Config       uint64        `json:"config,omitempty"` // version of the configuration that it uses; 0: unknown
 
 	Pauses []cluster.Pause `json:"pauses,omitempty"` // of the last 14 days, oldest first
 }
@@ -127,15 +126,6 @@ func (n NodeStatus) Responds() bool { return n.State == NodeUp || n.State == Nod
 // IsDrainFlag reports whether a flag says that a node is drained, or is being drained.
 func IsDrainFlag(flag string) bool { return flag == FlagDrained || flag == FlagDraining }
 
-// Enforcement is how the end of a node's lease is enforced there.
-type Enforcement struct {
-	Release string `json:"release,omitempty"` // the layers that enforce it, besides the gate
-	Gate    bool   `json:"gate"`              // its kernel supports the gate
-	NoGate  string `json:"no_gate,omitempty"` // why not
-	// of a node with longer leases, for lack of a gate: from its last heartbeat until another acts
-	TakeoverWait time.Duration `json:"takeover_wait_ns,omitempty"`
-}
-
 // GroupStatus is one group.
 type GroupStatus struct {
 	Name string `json:"name"` // of the group
@@ -146,7 +136,11 @@ type GroupStatus struct {
 	Phase cluster.Phase `json:"phase"`           // unowned, owned, releasing
 	// time of that decision, or end of the newest time without a majority
 	Since time.Time `json:"since"`
-	Ordered
+	// an administrator took it offline, or it has priority 0 and was never started
+	Offline bool `json:"wanted_offline,omitempty"`
+	// the planned move: `at`, `to`, and `pin_until` if it is to stay there
+	Plan   *cluster.Plan `json:"plan,omitempty"`
+	Pinned time.Time     `json:"pinned_until,omitzero"` // until then it leaves its owner for a failure only
 	// a round of attempts has failed: the next one begins after a pause
 	GaveUp bool `json:"gave_up,omitempty"`
 	// nodes on which something runs with its previous settings, until another node has taken over
@@ -157,8 +151,9 @@ type GroupStatus struct {
 	Standbys  []StandbyStatus  `json:"standbys,omitempty"`  // possible owners, best first, then the others
 	Resources []ResourceStatus `json:"resources"`           // each on its owner, or on each node where it runs
 	// nodes on which a service should be stopped but may still run
-	Blocked []string `json:"blocked_on,omitempty"`
-	History
+	Blocked []string       `json:"blocked_on,omitempty"`
+	Move    *Move          `json:"move,omitempty"`   // newest change of owner in the history
+	Outage  *cluster.Event `json:"outage,omitempty"` // newest later outage without a change of owner
 }
 
 // Values of GroupStatus.State.
@@ -170,21 +165,6 @@ const (
 	GroupFailed  = "failed"
 	GroupUnknown = "unknown"
 )
-
-// History is what last interrupted a group.
-type History struct {
-	Move   *Move          `json:"move,omitempty"`   // newest change of owner in the history
-	Outage *cluster.Event `json:"outage,omitempty"` // newest later outage without a change of owner
-}
-
-// Ordered is what administrators have ordered for a group.
-type Ordered struct {
-	// an administrator took it offline, or it has priority 0 and was never started
-	Offline bool `json:"wanted_offline,omitempty"`
-	// the planned move: `at`, `to`, and `pin_until` if it is to stay there
-	Plan   *cluster.Plan `json:"plan,omitempty"`
-	Pinned time.Time     `json:"pinned_until,omitzero"` // until then it leaves its owner for a failure only
-}
 
 // StandbyStatus is a node that could take a group.
 type StandbyStatus struct {

@@ -53,12 +53,12 @@ func night(st *api.Status) {
 		{Name: "witness", Role: cluster.RoleWitness, State: "up"}}
 	st.Groups = []api.GroupStatus{
 		{Name: "idm", State: "online", Owner: "tomcat1", Since: at, Addresses: []string{"10.0.0.5"}, Resources: tomcat,
-			Standbys: []api.StandbyStatus{{Node: "tomcat2", Ready: true}}, History: api.History{Move: &move},
+			Standbys: []api.StandbyStatus{{Node: "tomcat2", Ready: true}}, Move: &move,
 			Why: move.Reason},
 		{Name: "batch", State: "failed", Owner: "tomcat1", Since: at, Resources: tomcat,
 			Standbys: []api.StandbyStatus{{Node: "tomcat2", Why: "drained"}},
 			Notes:    []string{"given up until 14:10: `hactl group online batch` tries again"}},
-		{Name: "report", State: "offline", Since: at, Ordered: api.Ordered{Offline: true}}}
+		{Name: "report", State: "offline", Since: at, Offline: true}}
 	st.Warnings = []string{"group batch has no node to fail over to (tomcat2: drained)",
 		"tomcat2 takes no group: `hactl node resume tomcat2` when the work on it is done"}
 	st.LastEvent = &cluster.Event{Seq: 1, Time: at, Group: "idm", Reason: move.Reason}
@@ -177,7 +177,7 @@ func TestTheConsoleInABrowser(t *testing.T) {
 	port := freePort(t)
 	one, stop := served(t, ca, "tomcat1", "127.0.0.2", port)
 	two, _ := served(t, ca, "tomcat2", "127.0.0.3", port)
-	ordered := make(chan api.Write, 9)
+	ordered := make(chan api.Request, 9)
 	for _, s := range []*site{one, two} {
 		s.world.Happen(cluster.Event{Time: time.Now().Add(-3 * time.Minute), Kind: "takeover", Group: "idm",
 			From: "tomcat2", To: "tomcat1", Epoch: 4, Took: cluster.Took{Detected: 402 * time.Millisecond},
@@ -185,9 +185,9 @@ func TestTheConsoleInABrowser(t *testing.T) {
 				Evidence: []string{"its lease has expired on 2 of 3 voters",
 					"the rest is on tomcat2 in /var/lib/had/evidence/20261222-idm-tomcat.txt"}}})
 		s.world.Answer(func(w *apitest.World) {
-			w.OnWrite = func(_ *apitest.World, order api.Write) (api.Reply, error) {
+			w.OnWrite = func(_ *apitest.World, order api.Request) (api.Reply, error) {
 				ordered <- order
-				return api.Reply{Message: "group " + order.Group + " moves to " + order.Node}, nil
+				return api.Reply{Message: "group " + order.Info().Names.Group + " moves to " + order.Info().Names.Node}, nil
 			}
 		})
 	}
@@ -227,11 +227,11 @@ func TestTheConsoleInABrowser(t *testing.T) {
 
 	do(t, admin, chromedp.Click("#move-idm"), chromedp.WaitVisible("#ask h3"))
 	shoot(t, admin, "plan")
-	if order := <-ordered; !order.DryRun || order.Group != "idm" || order.Node != "tomcat2" {
+	if order := (<-ordered).(api.MoveRequest); !order.DryRun || order.Group != "idm" || order.Node != "tomcat2" {
 		t.Errorf("the plan was asked for by %+v", order)
 	}
 	do(t, admin, chromedp.Click("#ask .first"), chromedp.WaitNotVisible("#ask"))
-	if order := <-ordered; order.DryRun || order.Verb != api.VerbMove || order.Node != "tomcat2" {
+	if order := (<-ordered).(api.MoveRequest); order.DryRun || order.Node != "tomcat2" {
 		t.Errorf("the order was %+v", order)
 	}
 
@@ -273,7 +273,7 @@ func TestTheConsoleInABrowser(t *testing.T) {
 	}
 	do(t, admin, chromedp.SendKeys("#text", "# mine\n"))
 	one.world.Answer(func(w *apitest.World) {
-		w.OnWrite = func(_ *apitest.World, order api.Write) (api.Reply, error) {
+		w.OnWrite = func(_ *apitest.World, order api.Request) (api.Reply, error) {
 			ordered <- order
 			return api.Reply{}, &api.Error{Code: api.CodeInvalid, Message: "cluster.toml has a fault",
 				Faults: []string{"cluster.toml:2: name: a fault"}}
@@ -283,7 +283,7 @@ func TestTheConsoleInABrowser(t *testing.T) {
 	one.world.Update(func(st *api.Status) { st.Groups[0].Owner = "tomcat1" })
 	get(t, admin, chromedp.Poll[bool](`document.title.includes("degraded")`))
 	do(t, admin, chromedp.Click("#apply"), chromedp.Click("#faults button"))
-	if order := <-ordered; !order.DryRun || order.IfVersion != 1 || !strings.Contains(order.Config, "# mine") {
+	if order := (<-ordered).(api.ApplyRequest); !order.DryRun || order.IfVersion != 1 || !strings.Contains(order.Config, "# mine") {
 		t.Errorf("the configuration was checked with %+v", order)
 	}
 	if line := get(t, admin, chromedp.Evaluate[string](`getSelection().toString()`)); line != "[[group]]" {
@@ -421,8 +421,8 @@ func TestThePageKeepsUpWhateverIsLost(t *testing.T) {
 	ctx := newTab(t, browser)
 	s, _ := served(t, ca, "tomcat1", "127.0.0.6", "7403")
 	s.world.Answer(func(w *apitest.World) {
-		w.OnWrite = func(_ *apitest.World, order api.Write) (api.Reply, error) {
-			return api.Reply{Message: "plan for " + order.Group}, nil
+		w.OnWrite = func(_ *apitest.World, order api.Request) (api.Reply, error) {
+			return api.Reply{Message: "plan for " + order.Info().Names.Group}, nil
 		}
 	})
 	do(t, ctx, chromedp.Navigate("https://127.0.0.6:7403/#"+s.link(t, local(localsock.Admin))),

@@ -213,7 +213,7 @@ func TestASessionMakesNoLinks(t *testing.T) {
 func TestAPageDoesWhatItsUserMay(t *testing.T) {
 	s := newSite(t, "n1")
 	s.world.Answer(func(w *apitest.World) {
-		w.OnWrite = func(*apitest.World, api.Write) (api.Reply, error) { return api.Reply{Message: "m"}, nil }
+		w.OnWrite = func(*apitest.World, api.Request) (api.Reply, error) { return api.Reply{Message: "m"}, nil }
 	})
 	move := func(c *http.Client, header ...string) int {
 		code, _ := s.call(t, c, "POST", "/v1/groups/web/move", "{}", header...)

@@ -28,7 +28,7 @@ func woken() (api.Status, []cluster.Event) {
 	return api.Status{Node: "b", Leader: "w", At: night.Add(time.Minute), Config: 1,
 		Quorum: api.Quorum{Voters: 3, Alive: 3, Needed: 2},
 		Nodes:  []api.NodeStatus{{Name: "a", State: "up", Voter: true}, {Name: "b", State: "up", Voter: true}},
-		Groups: []api.GroupStatus{{Name: "web", State: "online", Owner: "b", Since: night, History: api.History{Move: &m},
+		Groups: []api.GroupStatus{{Name: "web", State: "online", Owner: "b", Since: night, Move: &m,
 			Why: m.Reason, Standbys: []api.StandbyStatus{{Node: "a", Ready: true}},
 			Resources: []api.ResourceStatus{tomcat("a"), tomcat("b")}}},
 	}, []cluster.Event{failover}

@@ -55,8 +55,10 @@ func TestValidate(t *testing.T) {
 			"kernel-lease : gate"},
 		"gate, and one is slower": {func(s *api.Status) {
 			gate(s)
-			s.Nodes[1].Enforcement = api.Enforcement{Release: "agent, supervisor only", NoGate: "Windows has no gate",
-				TakeoverWait: 2 * time.Second}
+			n := &s.Nodes[1]
+			n.Release = "agent, supervisor only"
+			n.Gate, n.NoGate = false, "Windows has no gate"
+			n.TakeoverWait = 2 * time.Second
 		}, "ok", "kernel-lease n2: Windows has no gate: agent, supervisor only; when it is silent it is replaced after 2s"},
 		"another configuration": {func(s *api.Status) { s.Nodes[2].Config = 6 }, "warn",
 			"config w1: follows version 6, not 7"},

@@ -276,7 +276,7 @@ func (a *arena) amiss(ctx context.Context) string {
 			continue
 		}
 		if slices.ContainsFunc(flags, api.IsDrainFlag) {
-			_, _ = a.write(ctx, api.Write{Verb: api.VerbResume, Node: n.Name}) // again in a moment
+			_, _ = a.write(ctx, api.ResumeRequest{Node: n.Name}) // again in a moment
 		}
 		return fmt.Sprintf("node %s is %s %v", n.Name, n.State, flags)
 	}

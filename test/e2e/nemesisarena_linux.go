@@ -125,7 +125,7 @@ func (a *arena) apply(ctx context.Context, p Plan) error {
 	if a.have.Timing == p.Timing && a.have.Layer == p.Layer {
 		return nil
 	}
-	r, err := a.write(ctx, api.Write{Verb: api.VerbApply, Config: a.render(p), File: "cluster.toml"})
+	r, err := a.write(ctx, api.ApplyRequest{Config: a.render(p), File: "cluster.toml"})
 	if err == nil {
 		a.have, a.wants = p, max(r.Version, a.wants)
 	}
@@ -134,7 +134,7 @@ func (a *arena) apply(ctx context.Context, p Plan) error {
 
 // write asks the nodes one after the other until one carries it out: hactl would have to be started in a node that
 // may be frozen.
-func (a *arena) write(ctx context.Context, w api.Write) (r api.Reply, err error) {
+func (a *arena) write(ctx context.Context, w api.Request) (r api.Reply, err error) {
 	err = errors.New("no agent answers")
 	for _, node := range []string{"witness", Nodes[0], Nodes[1]} {
 		one, cancel := context.WithTimeout(ctx, 1500*time.Millisecond)

@@ -254,8 +254,7 @@ func diskFull(h *hit) (func() error, string, error) {
 		n := 0
 		for ; time.Now().Before(end) && h.ctx.Err() == nil; n++ {
 			// refused is as good
-			_, _ = h.write(h.ctx, api.Write{Verb: api.VerbToken,
-				NewToken: api.NewToken{TTL: time.Minute + time.Duration(n)*time.Second}})
+			_, _ = h.write(h.ctx, api.TokenRequest{TTL: time.Minute + time.Duration(n)*time.Second})
 			time.Sleep(50 * time.Millisecond)
 		}
 		return fmt.Sprintf("%d writes", n)
@@ -284,12 +283,12 @@ func refusesToStop(h *hit) (func() error, string, error) {
 	if err := os.WriteFile(h.refusal(h.Node), nil, 0o644); err != nil {
 		return nil, "", err
 	}
-	h.later(api.Write{Verb: api.VerbMove, Group: Only, Node: Other(h.Node)})
+	h.later(api.MoveRequest{Group: Only, Node: Other(h.Node)})
 	return func() error { return os.Remove(h.refusal(h.Node)) }, "", nil
 }
 
 // later asks for something beside the timeline: with a second fault there may be nobody to answer for a while.
-func (h *hit) later(w api.Write) {
+func (h *hit) later(w api.Request) {
 	h.soon(func() string {
 		if _, err := h.write(h.ctx, w); err != nil {
 			return "refused: " + err.Error()
@@ -303,14 +302,14 @@ func groupMoved(h *hit) (func() error, string, error) {
 	if h.Role == RoleHolder {
 		group = Only
 	}
-	h.later(api.Write{Verb: api.VerbMove, Group: group, Node: Other(h.Node)})
+	h.later(api.MoveRequest{Group: group, Node: Other(h.Node)})
 	return nil, "", nil
 }
 
 func drained(h *hit) (func() error, string, error) {
-	h.later(api.Write{Verb: api.VerbDrain, Node: h.Node})
+	h.later(api.DrainRequest{Node: h.Node})
 	return func() error {
-		_, err := h.write(h.ctx, api.Write{Verb: api.VerbResume, Node: h.Node})
+		_, err := h.write(h.ctx, api.ResumeRequest{Node: h.Node})
 		return err // no leader just now: converge asks again
 	}, "", nil
 }
@@ -328,7 +327,7 @@ func configurationApplied(h *hit) (func() error, string, error) {
 	text := h.render(p)
 	h.have = Plan{} // whether it came through or not: the next round puts its own in force
 	h.soon(func() string {
-		if _, err := h.write(h.ctx, api.Write{Verb: api.VerbApply, Config: text, File: "cluster.toml"}); err != nil {
+		if _, err := h.write(h.ctx, api.ApplyRequest{Config: text, File: "cluster.toml"}); err != nil {
 			return "refused: " + err.Error()
 		}
 		return "to " + p.Timing + " " + p.Layer

@@ -308,7 +308,7 @@ func TestKilledMinorityLosesNothing(t *testing.T) { // S4
 			ttl := time.Hour + time.Duration(i)*time.Second // makes the event's text unique
 			client := api.NewSocketClient(r.socket(Nodes[i%len(Nodes)]))
 			one, done := context.WithTimeout(ctx, time.Second)
-			_, err := client.Write(one, api.Write{Verb: api.VerbToken, NewToken: api.NewToken{TTL: ttl}})
+			_, err := client.Write(one, api.TokenRequest{TTL: ttl})
 			done()
 			client.Close()
 			mu.Lock()

@@ -146,12 +146,12 @@ func (b *Backend) Events(_ context.Context, since uint64) ([]cluster.Event, <-ch
 }
 
 // Write implements api.Backend.
-func (b *Backend) Write(ctx context.Context, w api.Write) (api.Reply, error) {
+func (b *Backend) Write(ctx context.Context, w api.Request) (api.Reply, error) {
 	if err := b.mayWrite(ctx, &w); err != nil {
 		return api.Reply{}, err
 	}
-	if w.Verb == api.VerbFenceCheck { // it runs the agents
-		return b.fenceCheck(ctx, w)
+	if check, ok := w.(api.FenceCheckRequest); ok { // it runs the agents
+		return b.fenceCheck(ctx, check)
 	}
 	r, done, err := forward(ctx, b, func(ctx context.Context, c *api.Client) (api.Reply, error) {
 		c.For = api.Who(ctx)
@@ -163,33 +163,67 @@ func (b *Backend) Write(ctx context.Context, w api.Write) (api.Reply, error) {
 	if err := b.leads(); err != nil {
 		return api.Reply{}, err
 	}
-	if err := named(b.Raft.State(), w); err != nil {
+	if err := named(b.Raft.State(), w.Info().Names); err != nil {
 		return api.Reply{}, err
 	}
 	b.Controller.AwaitHeartbeats(ctx)
-	do, ok := map[api.Verb]func(context.Context, api.Write) (api.Reply, error){
-		api.VerbApply: b.Leader.Apply, api.VerbMove: b.move, api.VerbMoveCancel: b.cancelPlan,
-		api.VerbGroupOnline: b.groupAdmin, api.VerbGroupOffline: b.groupAdmin,
-		api.VerbResourceOnline: b.groupAdmin, api.VerbResourceOffline: b.groupAdmin,
-		api.VerbResourceFail: b.resourceFail,
-		api.VerbPause:        b.nodeAdmin, api.VerbDrain: b.nodeAdmin, api.VerbResume: b.nodeAdmin, api.VerbRemove: b.remove,
-		api.VerbMaintenanceOn: b.maintenance, api.VerbMaintenanceOff: b.maintenance,
-		api.VerbBalancer: b.Balancers.order,
-		api.VerbRolling:  b.rolling, api.VerbTurn: b.turn, api.VerbRollingEnd: b.rolled,
-		api.VerbUser: b.Joins.AddUser, api.VerbUserRemove: b.Joins.RemoveUser,
-		api.VerbPassword: b.Joins.SetPassword,
-		api.VerbToken:    b.Joins.CreateToken, api.VerbNotifyTest: b.notifyTest,
-		api.VerbFence: b.fence, api.VerbKeys: b.Rotation.Rotate,
-	}[w.Verb]
-	if !ok {
-		return api.Reply{}, api.Errorf(api.CodeInvalid, "see hactl help", "the verb %q is unknown to this agent", w.Verb)
-	}
 	before := b.Raft.State().Index
-	reply, err := do(ctx, w)
-	if st := b.Raft.State(); err == nil && !w.DryRun && st.Index > before {
+	reply, err := b.dispatch(ctx, w)
+	if st := b.Raft.State(); err == nil && !w.Info().DryRun && st.Index > before {
 		reply.StoredOnlyOn = b.awaitSecondCopy(ctx, st)
 	}
 	return reply, err
+}
+
+// dispatch calls the handler for a request on the leader.
+func (b *Backend) dispatch(ctx context.Context, req api.Request) (api.Reply, error) {
+	switch req := req.(type) {
+	case api.ApplyRequest:
+		return b.Leader.Apply(ctx, req)
+	case api.MoveRequest:
+		return b.move(ctx, req)
+	case api.CancelMoveRequest:
+		return b.cancelPlan(ctx, req)
+	case api.GroupStateRequest:
+		return b.groupAdmin(ctx, api.ResourceStateRequest{Group: req.Group, Offline: req.Offline, DryRun: req.DryRun})
+	case api.ResourceStateRequest:
+		return b.groupAdmin(ctx, req)
+	case api.FailResourceRequest:
+		return b.resourceFail(ctx, req)
+	case api.PauseRequest:
+		return b.nodeAdmin(ctx, cluster.AdminPaused, api.DrainRequest{Node: req.Node, DryRun: req.DryRun})
+	case api.DrainRequest:
+		return b.nodeAdmin(ctx, cluster.AdminDrain, req)
+	case api.ResumeRequest:
+		return b.nodeAdmin(ctx, cluster.AdminUp, api.DrainRequest{Node: req.Node, DryRun: req.DryRun})
+	case api.RemoveNodeRequest:
+		return b.remove(ctx, req)
+	case api.MaintenanceRequest:
+		return b.maintenance(ctx, req)
+	case api.BalancerRequest:
+		return b.Balancers.order(ctx, req)
+	case api.StartRollingRequest:
+		return b.rolling(ctx, req)
+	case api.RollingTurnRequest:
+		return b.turn(ctx, req)
+	case api.AbortRollingRequest:
+		return b.rolled(ctx, req)
+	case api.AddUserRequest:
+		return b.Joins.AddUser(ctx, req)
+	case api.RemoveUserRequest:
+		return b.Joins.RemoveUser(ctx, req)
+	case api.SetPasswordRequest:
+		return b.Joins.SetPassword(ctx, req)
+	case api.TokenRequest:
+		return b.Joins.CreateToken(ctx, req)
+	case api.NotifyTestRequest:
+		return b.notifyTest(ctx, req)
+	case api.FenceRequest:
+		return b.fence(ctx, req)
+	case api.RotateKeysRequest:
+		return b.Rotation.Rotate(ctx, req)
+	}
+	return api.Reply{}, api.Errorf(api.CodeInvalid, "see hactl help", "the request %T is unknown to this agent", req)
 }
 
 // Join implements api.Backend.
@@ -209,16 +243,17 @@ func (b *Backend) Join(ctx context.Context, j api.Join) (api.Joined, error) {
 // mayWrite refuses writes from a witness: a stolen one must not be able to change what the members run. A witness may
 // only get a token for itself, with which it comes back as a witness. The role tells the leader who has asked: it may
 // know already that the witness was removed.
-func (b *Backend) mayWrite(ctx context.Context, w *api.Write) error {
+func (b *Backend) mayWrite(ctx context.Context, w *api.Request) error {
 	from := b.Node
 	if peer, ok := transport.PeerFrom(ctx); ok {
 		from = peer.Name
 	}
+	token, isToken := (*w).(api.TokenRequest)
 	switch {
 	case !b.Witness(from):
 		return nil
-	case w.Verb == api.VerbToken && w.Rejoin == from:
-		w.Role, w.TTL = cluster.RoleWitness, api.OwnToken
+	case isToken && token.Rejoin == from:
+		*w = api.TokenRequest{Rejoin: from, Role: cluster.RoleWitness, TTL: api.OwnToken}
 		return nil
 	}
 	return api.Errorf(api.CodeRefused, "run the command on a member",
@@ -226,7 +261,7 @@ func (b *Backend) mayWrite(ctx context.Context, w *api.Write) error {
 }
 
 // named refuses a command about a node, a group or a resource that does not exist.
-func named(st cluster.State, w api.Write) error {
+func named(st cluster.State, w api.Names) error {
 	if _, ok := st.Nodes[w.Node]; !ok && w.Node != "" {
 		return api.Unknown("node", w.Node, slices.Sorted(maps.Keys(st.Nodes)))
 	}
@@ -256,8 +291,8 @@ func (b *Backend) leads() error {
 	return nil
 }
 
-func (b *Backend) groupAdmin(ctx context.Context, w api.Write) (api.Reply, error) {
-	offline := w.Verb == api.VerbGroupOffline || w.Verb == api.VerbResourceOffline
+func (b *Backend) groupAdmin(ctx context.Context, w api.ResourceStateRequest) (api.Reply, error) {
+	offline := w.Offline
 	word, rule := "online", cluster.RuleOnline
 	if offline {
 		word, rule = "offline", cluster.RuleOffline
@@ -283,7 +318,7 @@ func (b *Backend) groupAdmin(ctx context.Context, w api.Write) (api.Reply, error
 }
 
 // unserved says what clients lose by an order to take a group or a resource offline. Nobody is notified of that.
-func unserved(st cluster.State, w api.Write) []string {
+func unserved(st cluster.State, w api.ResourceStateRequest) []string {
 	gs := st.Groups[w.Group]
 	g, _ := st.Policy.Group(w.Group)
 	res, _ := g.Resource(w.Resource)

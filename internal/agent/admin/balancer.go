@@ -18,7 +18,7 @@ type Balancers struct {
 }
 
 // order carries out `hactl balancer drain`, `disable` and `activate`.
-func (b Balancers) order(ctx context.Context, w api.Write) (api.Reply, error) {
+func (b Balancers) order(ctx context.Context, w api.BalancerRequest) (api.Reply, error) {
 	st := b.Raft.State()
 	has, most := b.Has(w.Node)
 	if !has {

@@ -47,10 +47,10 @@ resource = [{ name = "vip", type = "address", address = "10.0.0.5/24" }]`
 		{Group: "mail", What: drift.Unread}:                 false,
 	} {
 		b.Drift = func(context.Context, string, string) []drift.Difference { return []drift.Difference{found} }
-		if err := sameFiles(t.Context(), b, api.Write{Group: "web"}, "n2"); (err != nil) != refused {
+		if err := sameFiles(t.Context(), b, api.MoveRequest{Group: "web"}, "n2"); (err != nil) != refused {
 			t.Errorf("%+v: %v", found, err)
 		}
-		if got := otherFiles(t.Context(), b, api.Write{Node: "n1"}); len(got) > 0 != found.Required {
+		if got := otherFiles(t.Context(), b, api.DrainRequest{Node: "n1"}); len(got) > 0 != found.Required {
 			t.Errorf("a drain with %+v: %q", found, got)
 		}
 	}

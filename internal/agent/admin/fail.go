@@ -10,7 +10,7 @@ import (
 )
 
 // resourceFail has a resource fail, so that an administrator sees what follows.
-func (b *Backend) resourceFail(ctx context.Context, w api.Write) (api.Reply, error) {
+func (b *Backend) resourceFail(ctx context.Context, w api.FailResourceRequest) (api.Reply, error) {
 	st := b.Raft.State()
 	view, leads := b.Controller.View()
 	if !leads {

@@ -14,7 +14,7 @@ import (
 )
 
 // fence executes an administrator's order and waits for the outcome. The order goes on when the caller goes away.
-func (b *Backend) fence(ctx context.Context, w api.Write) (api.Reply, error) {
+func (b *Backend) fence(ctx context.Context, w api.FenceRequest) (api.Reply, error) {
 	st := b.Raft.State()
 	action := cluster.FenceAction(cmp.Or(w.Action, string(st.Policy.Fencing.Action), string(cluster.FenceReboot)))
 	var result chan fence.Report
@@ -62,9 +62,9 @@ func sayFenced(r fence.Report) api.Reply {
 
 // fenceCheck asks every device of a node, or of all nodes, for its status. Nothing is changed. This node asks, not the
 // leader: any member may come to lead.
-func (b *Backend) fenceCheck(ctx context.Context, w api.Write) (api.Reply, error) {
+func (b *Backend) fenceCheck(ctx context.Context, w api.FenceCheckRequest) (api.Reply, error) {
 	st := b.Raft.State()
-	if err := named(st, w); err != nil {
+	if err := named(st, w.Info().Names); err != nil {
 		return api.Reply{}, err
 	}
 	f, err := b.Devices.Get(ctx)

@@ -12,13 +12,13 @@ import (
 )
 
 // maintenance begins or ends that of a node, a group, a resource or the cluster.
-func (b *Backend) maintenance(ctx context.Context, w api.Write) (api.Reply, error) {
+func (b *Backend) maintenance(ctx context.Context, w api.MaintenanceRequest) (api.Reply, error) {
 	m := cluster.Maintenance{Scope: cluster.Scope{Node: w.Node, Group: w.Group, Resource: w.Resource},
 		Reason: strings.TrimSpace(w.Reason)}
 	c := cluster.Command{Kind: cluster.CmdMaintained, Order: cluster.Order{Maintenance: &m}}
 	st := b.Raft.State()
 	text := fmt.Sprintf("the maintenance of %s has ended", m.Scope)
-	if w.Verb == api.VerbMaintenanceOff {
+	if w.Off {
 		over := st.Maintenance.Of(w.Group, w.Resource, w.Node)
 		switch {
 		case m.Scope == cluster.Scope{} && len(st.Maintenance) > 0:
@@ -43,7 +43,7 @@ func (b *Backend) maintenance(ctx context.Context, w api.Write) (api.Reply, erro
 	}
 	c.Reason = cluster.Reason{Rule: cluster.RuleMaintenance, Text: text}
 	reply := api.Reply{Message: text}
-	if w.Verb == api.VerbMaintenanceOn {
+	if !w.Off {
 		reply.Warnings = shortened(st.Maintenance, m)
 	}
 	return reply, b.Controller.Orders.Carry(ctx, w, c)

@@ -14,16 +14,16 @@ func TestTheEndOfAMaintenanceThatThereIsNot(t *testing.T) {
 	of := func(s cluster.Scope) cluster.Maintenances { return cluster.Maintenances{{Scope: s}} }
 	for name, c := range map[string]struct {
 		all        cluster.Maintenances
-		w          api.Write
+		w          api.MaintenanceRequest
 		want, hint string // of a refusal; empty: it is none
 	}{
-		"nothing is":            {nil, api.Write{Node: "n1"}, "", ""},
-		"another node is":       {of(cluster.Scope{Node: "n2"}), api.Write{Node: "n1"}, "", ""},
-		"the cluster is":        {of(cluster.Scope{}), api.Write{Node: "n1"}, "the cluster is", "`hactl maintenance off`"},
-		"the group of it is":    {of(cluster.Scope{Group: "g"}), api.Write{Group: "g", Resource: "r"}, "group g is", "g`"},
-		"a resource of it only": {of(cluster.Scope{Group: "g", Resource: "r"}), api.Write{Group: "g"}, "", ""},
+		"nothing is":            {nil, api.MaintenanceRequest{Node: "n1"}, "", ""},
+		"another node is":       {of(cluster.Scope{Node: "n2"}), api.MaintenanceRequest{Node: "n1"}, "", ""},
+		"the cluster is":        {of(cluster.Scope{}), api.MaintenanceRequest{Node: "n1"}, "the cluster is", "`hactl maintenance off`"},
+		"the group of it is":    {of(cluster.Scope{Group: "g"}), api.MaintenanceRequest{Group: "g", Resource: "r"}, "group g is", "g`"},
+		"a resource of it only": {of(cluster.Scope{Group: "g", Resource: "r"}), api.MaintenanceRequest{Group: "g"}, "", ""},
 	} {
-		c.w.Verb = api.VerbMaintenanceOff
+		c.w.Off = true
 		b := &Backend{Raft: configuredOfAdmin{state: cluster.State{Works: cluster.Works{Maintenance: c.all}}}}
 		r, err := b.maintenance(t.Context(), c.w)
 		told := api.Error{}
@@ -42,7 +42,7 @@ func TestWhoResumesANodeIsToldOfItsMaintenance(t *testing.T) {
 	st.Maintenance = cluster.Maintenances{{Scope: cluster.Scope{Node: "n1"}}}
 	b := &Backend{Raft: configuredOfAdmin{state: st}}
 	for node, want := range map[string]bool{"n1": true, "n2": false} {
-		r, err := b.nodeAdmin(t.Context(), api.Write{Verb: api.VerbResume, Node: node})
+		r, err := b.nodeAdmin(t.Context(), cluster.AdminUp, api.DrainRequest{Node: node})
 		if err != nil || strings.Contains(strings.Join(r.Warnings, ""), "`hactl maintenance off --node n1`") != want {
 			t.Errorf("%s: %+v, %v", node, r, err)
 		}

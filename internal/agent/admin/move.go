@@ -18,7 +18,7 @@ import (
 )
 
 // move starts a move of a group, plans it for later, or kills what does not stop in one.
-func (b *Backend) move(ctx context.Context, w api.Write) (api.Reply, error) {
+func (b *Backend) move(ctx context.Context, w api.MoveRequest) (api.Reply, error) {
 	st := b.Raft.State()
 	if w.At.IsZero() && !w.DryRun {
 		b.Controller.Moves.Because(w.Group, cluster.RuleMove, 0, b.Clock())
@@ -68,7 +68,7 @@ func (b *Backend) move(ctx context.Context, w api.Write) (api.Reply, error) {
 
 // moving is the reply to a move. undrained is why open connections cannot finish; empty: nobody has asked for that, or
 // they can.
-func moving(w api.Write, c cluster.Command, gs cluster.GroupState, undrained string, now time.Time) api.Reply {
+func moving(w api.MoveRequest, c cluster.Command, gs cluster.GroupState, undrained string, now time.Time) api.Reply {
 	reply := api.Reply{Message: fmt.Sprintf("group %s moves to %s", w.Group, c.Node), Epoch: c.Epoch, Target: c.Node}
 	if w.DryRun {
 		reply.Message = fmt.Sprintf("group %s would move to %s", w.Group, c.Node)
@@ -89,7 +89,7 @@ func moving(w api.Write, c cluster.Command, gs cluster.GroupState, undrained str
 }
 
 // sameFiles refuses a move to a node on which files differ that must not, or may differ.
-func sameFiles(ctx context.Context, b *Backend, w api.Write, to string) error {
+func sameFiles(ctx context.Context, b *Backend, w api.MoveRequest, to string) error {
 	if w.Force || !slices.Contains(requiring(b.Raft.State()), w.Group) {
 		return nil
 	}
@@ -128,7 +128,7 @@ func requiring(st cluster.State) (groups []string) {
 }
 
 // otherFiles warns a drain of nodes with other files. It is not refused, because that is how a new version is deployed.
-func otherFiles(ctx context.Context, b *Backend, w api.Write) (warnings []string) {
+func otherFiles(ctx context.Context, b *Backend, w api.DrainRequest) (warnings []string) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // a file system that hangs may be the reason for the drain
 	defer cancel()
 	st := b.Raft.State()

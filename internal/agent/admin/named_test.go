@@ -16,15 +16,15 @@ func TestAnUnknownNameIsAnsweredWithTheKnownOnes(t *testing.T) {
 		Policy: cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "idm",
 			Resources: []cluster.ResourcePolicy{{Name: "tomcat"}, {Name: "vip"}}}}}}
 	for _, c := range []struct {
-		w          api.Write
+		w          api.Names
 		want, hint string // empty: it is not refused
 	}{
-		{w: api.Write{}},
-		{w: api.Write{Group: "idm", Node: "n2", Resource: "vip"}},
-		{api.Write{Group: "web"}, `there is no group "web"`, "the groups are: idm"},
-		{api.Write{Group: "idn", Node: "n1"}, `there is no group "idn"`, `did you mean "idm"? the groups are: idm`},
-		{api.Write{Node: "tomcat1"}, `there is no node "tomcat1"`, "the nodes are: n1, n2"},
-		{api.Write{Group: "idm", Resource: "tomcta"}, `there is no resource "tomcta"`,
+		{w: api.Names{}},
+		{w: api.Names{Group: "idm", Node: "n2", Resource: "vip"}},
+		{api.Names{Group: "web"}, `there is no group "web"`, "the groups are: idm"},
+		{api.Names{Group: "idn", Node: "n1"}, `there is no group "idn"`, `did you mean "idm"? the groups are: idm`},
+		{api.Names{Node: "tomcat1"}, `there is no node "tomcat1"`, "the nodes are: n1, n2"},
+		{api.Names{Group: "idm", Resource: "tomcta"}, `there is no resource "tomcta"`,
 			`did you mean "tomcat"? the resources are: tomcat, vip`},
 	} {
 		err, got := named(st, c.w), &api.Error{}

@@ -15,9 +15,7 @@ import (
 	"hacluster/internal/text"
 )
 
-func (b *Backend) nodeAdmin(ctx context.Context, w api.Write) (api.Reply, error) {
-	admin := map[api.Verb]cluster.Admin{api.VerbPause: cluster.AdminPaused, api.VerbDrain: cluster.AdminDrain,
-		api.VerbResume: cluster.AdminUp}[w.Verb]
+func (b *Backend) nodeAdmin(ctx context.Context, admin cluster.Admin, w api.DrainRequest) (api.Reply, error) {
 	theText := map[cluster.Admin]string{cluster.AdminPaused: "is paused: nothing is placed there",
 		cluster.AdminDrain: "is drained: what it owns moves away",
 		cluster.AdminUp:    "takes groups again"}[admin]
@@ -113,7 +111,7 @@ func (b *Backend) foresee(c cluster.Command) (text string) {
 
 // remove removes a node for good. A living one must be drained first; for a dead one the administrator must confirm
 // that it is dead.
-func (b *Backend) remove(ctx context.Context, w api.Write) (api.Reply, error) {
+func (b *Backend) remove(ctx context.Context, w api.RemoveNodeRequest) (api.Reply, error) {
 	st := b.Raft.State()
 	quorum := concerned(b.Reader.Status(), w.Node)
 	//safeguard:majority-removed
@@ -171,7 +169,7 @@ const detour = 4 * time.Second
 
 // ownsNothing refuses to remove an owner, unless an administrator says that it is dead. One that is up has to give its
 // groups away first: once it is removed, nobody learns whether they have stopped there.
-func ownsNothing(ctx context.Context, b *Backend, st cluster.State, w api.Write) error {
+func ownsNothing(ctx context.Context, b *Backend, st cluster.State, w api.RemoveNodeRequest) error {
 	for _, name := range slices.Sorted(maps.Keys(st.Groups)) {
 		switch {
 		case st.Groups[name].Owner != w.Node:

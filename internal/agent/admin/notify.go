@@ -8,7 +8,7 @@ import (
 )
 
 // notifyTest sends a test message, and says what the receivers answer.
-func (b *Backend) notifyTest(ctx context.Context, w api.Write) (api.Reply, error) {
+func (b *Backend) notifyTest(ctx context.Context, w api.NotifyTestRequest) (api.Reply, error) {
 	answers, err := b.Post.Test(ctx, w.Receiver)
 	switch {
 	case err != nil && w.Receiver == "":

@@ -11,7 +11,7 @@ import (
 )
 
 // plan orders a move for later. now is why it would be refused at present; nil: it would not.
-func (b *Backend) plan(ctx context.Context, w api.Write, to string, now *scheduler.Refusal) (api.Reply, error) {
+func (b *Backend) plan(ctx context.Context, w api.MoveRequest, to string, now *scheduler.Refusal) (api.Reply, error) {
 	text := fmt.Sprintf("group %s moves to %s at %s", w.Group, to, w.At.UTC().Format(time.RFC3339))
 	if !w.Pin.IsZero() {
 		text += " and stays there until " + w.Pin.UTC().Format(time.RFC3339)
@@ -26,7 +26,7 @@ func (b *Backend) plan(ctx context.Context, w api.Write, to string, now *schedul
 }
 
 // pin keeps a group on the node that owns it.
-func (b *Backend) pin(ctx context.Context, w api.Write, gs cluster.GroupState) (api.Reply, error) {
+func (b *Backend) pin(ctx context.Context, w api.MoveRequest, gs cluster.GroupState) (api.Reply, error) {
 	text := fmt.Sprintf("group %s stays on %s until %s", w.Group, gs.Owner, w.Pin.UTC().Format(time.RFC3339))
 	return api.Reply{Message: text, Target: gs.Owner, Epoch: gs.Epoch}, b.Controller.Orders.Carry(ctx, w,
 		cluster.Command{Kind: cluster.CmdPlanned, Group: w.Group, Node: gs.Owner,
@@ -35,7 +35,7 @@ func (b *Backend) pin(ctx context.Context, w api.Write, gs cluster.GroupState) (
 }
 
 // cancelPlan cancels the planned move of a group, and its pin.
-func (b *Backend) cancelPlan(ctx context.Context, w api.Write) (api.Reply, error) {
+func (b *Backend) cancelPlan(ctx context.Context, w api.CancelMoveRequest) (api.Reply, error) {
 	gs := b.Raft.State().Groups[w.Group]
 	if gs.Plan == nil && gs.Pinned.IsZero() {
 		return api.Reply{Message: "nothing is planned for group " + w.Group, Already: true}, nil

@@ -14,7 +14,7 @@ import (
 )
 
 // rolling begins a run.
-func (b *Backend) rolling(ctx context.Context, w api.Write) (api.Reply, error) {
+func (b *Backend) rolling(ctx context.Context, w api.StartRollingRequest) (api.Reply, error) {
 	st, r := b.Raft.State(), *w.Rolling
 	r.Turns = inOrder(st, r.Turns)
 	var names []string
@@ -46,7 +46,7 @@ func inOrder(st cluster.State, turns []cluster.Turn) []cluster.Turn {
 }
 
 // turn notes what hactl says of the command on the present node.
-func (b *Backend) turn(ctx context.Context, w api.Write) (api.Reply, error) {
+func (b *Backend) turn(ctx context.Context, w api.RollingTurnRequest) (api.Reply, error) {
 	t, st := w.Rolling.Turns[0], b.Raft.State()
 	if now := st.Rolling.Now(); now != nil && now.Node == t.Node && t.Step == cluster.Runs &&
 		(now.Step == cluster.Free || now.Step == cluster.Runs) {
@@ -74,7 +74,7 @@ func (b *Backend) turn(ctx context.Context, w api.Write) (api.Reply, error) {
 }
 
 // rolled ends the run before its time.
-func (b *Backend) rolled(ctx context.Context, w api.Write) (api.Reply, error) {
+func (b *Backend) rolled(ctx context.Context, w api.AbortRollingRequest) (api.Reply, error) {
 	st := b.Raft.State()
 	r := st.Rolling
 	if r == nil {

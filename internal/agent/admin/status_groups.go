@@ -50,7 +50,7 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, sinc
 	reports map[string]cluster.Report, notes []string, suspect time.Duration) api.GroupStatus {
 	gs := st.Groups[g.Name]
 	out := api.GroupStatus{Name: g.Name, Owner: gs.Owner, Epoch: gs.Epoch, Phase: gs.Phase, Since: gs.Since, Why: gs.Why,
-		Ordered: api.Ordered{Offline: gs.Offline, Plan: gs.Plan}, GaveUp: gs.Failed}
+		Offline: gs.Offline, Plan: gs.Plan, GaveUp: gs.Failed}
 	out.Why.Everywhere = g.Everywhere()
 	if gs.Pinned.After(time.Now()) {
 		out.Pinned = gs.Pinned

@@ -18,7 +18,7 @@ func (r *Reader) nodes(st cluster.State, since map[string]time.Duration, reports
 		node := st.Nodes[name]
 		ns := api.NodeStatus{Name: name, Role: node.Role, Leader: name == r.Raft.Leader(), Voter: voters[name],
 			Addresses: node.Addresses, Version: reports[name].Version, LastSeen: -1, Config: reports[name].Config,
-			Enforcement: api.Enforcement{Gate: reports[name].Gate, NoGate: reports[name].NoGate}}
+			Gate: reports[name].Gate, NoGate: reports[name].NoGate}
 		own := t
 		if reports[name].Bound > 0 && node.Role == cluster.RoleMember {
 			own.Lease = reports[name].Bound

@@ -134,7 +134,7 @@ func TestWhatIsPlannedIsShownUntilItHasEnded(t *testing.T) {
 			Pinned: time.Now().Add(after)}}}}
 		got := groupStatus(cluster.GroupPolicy{Name: "web"}, st, config.Cluster{}, nil, nil, nil, time.Second)
 		if got.Plan != plan || got.Pinned.IsZero() == want {
-			t.Errorf("%s from now: %+v", after, got.Ordered)
+			t.Errorf("%s from now: %+v", after, got)
 		}
 	}
 }
@@ -162,7 +162,7 @@ func TestANodeWithoutRequestsSaysTheWayBack(t *testing.T) {
 
 func TestARemovedNodeSaysTheWayBack(t *testing.T) {
 	st := api.Status{Node: "n1", Stale: true, Nodes: []api.NodeStatus{{Name: "n1", State: "up"},
-		{Name: "n2", State: "unknown"}}, Attention: api.Attention{Warnings: []string{"quorum force"}}}
+		{Name: "n2", State: "unknown"}}, Warnings: []string{"quorum force"}}
 	shutOut(&st, "n2")
 	v := explain.Of(st, nil)
 	if len(v.Checks) != 1 || v.Verdict != explain.Fault || v.Checks[0].Subject != "n1" ||

@@ -16,13 +16,13 @@ func TestAnOrderSaysThatClientsAreNotServed(t *testing.T) {
 		resource, node string
 		said           int
 	}{{"", "", 1}, {"app", "", 1}, {"app", "n1", 1}, {"app", "n2", 0}} {
-		var w api.Write
+		var w api.ResourceStateRequest
 		w.Group, w.Resource, w.Node = "web", c.resource, c.node
 		if got := unserved(st, w); len(got) != c.said {
 			t.Errorf("%+v: %q", c, got)
 		}
 	}
-	var w api.Write
+	var w api.ResourceStateRequest
 	w.Group, w.Resource, w.Node = "web", "app", "n1"
 	promises := func() bool { return strings.Contains(unserved(st, w)[0], "hot standby") }
 	cold := promises()

@@ -41,7 +41,7 @@ type Leader struct {
 }
 
 // Apply checks a configuration against the members and commits it.
-func (l *Leader) Apply(ctx context.Context, w api.Write) (api.Reply, error) {
+func (l *Leader) Apply(ctx context.Context, w api.ApplyRequest) (api.Reply, error) {
 	l.awaitTakeovers(ctx)
 	st := l.Raft.State()
 	if w.IfVersion > 0 && w.IfVersion != st.ConfigVersion {
@@ -93,7 +93,7 @@ func (l *Leader) Apply(ctx context.Context, w api.Write) (api.Reply, error) {
 }
 
 // commitConfig puts a checked configuration in force, unless it already is or this is a dry run.
-func (l *Leader) commitConfig(ctx context.Context, w api.Write, st cluster.State, old, next config.Cluster,
+func (l *Leader) commitConfig(ctx context.Context, w api.ApplyRequest, st cluster.State, old, next config.Cluster,
 	layer resolution, members prospects) (api.Reply, error) {
 	together, err := checkMoved(st, old, next)
 	if err != nil {

@@ -22,7 +22,7 @@ func TestTheFileOfAnotherClusterIsNamedAsThat(t *testing.T) {
 	var st cluster.State
 	st.Cluster = "one"
 	l := Leader{Self: &Member{Node: "a"}, Raft: still(st)}
-	_, err := l.Apply(t.Context(), api.Write{Config: "name = \"two\"\n" +
+	_, err := l.Apply(t.Context(), api.ApplyRequest{Config: "name = \"two\"\n" +
 		"[[fence]]\nname = \"strip\"\nagent = \"fence_nowhere\"\nnodes = { b = { plug = \"b\" } }\n"})
 	if err == nil || !strings.Contains(err.Error(), `the file is for cluster "two", this is "one"`) {
 		t.Error(err)

@@ -49,8 +49,8 @@ func (o *Orders) Commit(ctx context.Context, cmd cluster.Command) error {
 }
 
 // Carry commits the command of a write. A dry run asks the same state machine, and is refused where the write would be.
-func (o *Orders) Carry(ctx context.Context, w api.Write, cmd cluster.Command) error {
-	if !w.DryRun {
+func (o *Orders) Carry(ctx context.Context, w api.Request, cmd cluster.Command) error {
+	if !w.Info().DryRun {
 		return o.Commit(ctx, cmd)
 	}
 	cmd.At = time.Now()

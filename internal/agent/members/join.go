@@ -170,7 +170,7 @@ func countRejoinTokens(st cluster.State, node string) (n int) {
 }
 
 // CreateToken makes a token that admits a node.
-func (s *Registrar) CreateToken(ctx context.Context, w api.Write) (api.Reply, error) {
+func (s *Registrar) CreateToken(ctx context.Context, w api.TokenRequest) (api.Reply, error) {
 	ttl := w.TTL
 	if ttl <= 0 {
 		ttl = time.Hour

@@ -43,8 +43,7 @@ func TestARemovedWitnessGetsNoToken(t *testing.T) {
 		many.Tokens[pki.NewID()] = cluster.Token{Rejoin: "w", Made: time.Now(), Expires: time.Now().Add(time.Minute)}
 	}
 	for name, st := range map[string]cluster.State{"a removed one": removed, "one that has many": many} {
-		_, err := (&Registrar{Raft: replicated(st)}).CreateToken(t.Context(), api.Write{Verb: api.VerbToken,
-			NewToken: api.NewToken{Rejoin: "w", Role: cluster.RoleWitness}})
+		_, err := (&Registrar{Raft: replicated(st)}).CreateToken(t.Context(), api.TokenRequest{Rejoin: "w", Role: cluster.RoleWitness})
 		if err == nil {
 			t.Errorf("%s gets a token", name)
 		}

@@ -56,7 +56,7 @@ type Raft interface {
 }
 
 // Rotate makes a new authority and a new gossip key, and waits until the nodes that are up use them.
-func (r *Rotation) Rotate(ctx context.Context, w api.Write) (api.Reply, error) {
+func (r *Rotation) Rotate(ctx context.Context, w api.RotateKeysRequest) (api.Reply, error) {
 	st := r.Raft.State()
 	//safeguard:rotated-twice
 	if err := checkLastRotationComplete(st); err != nil {

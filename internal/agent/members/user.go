@@ -14,7 +14,7 @@ import (
 )
 
 // AddUser makes the certificate of a user, whose key the cluster admits from then on.
-func (s *Registrar) AddUser(ctx context.Context, w api.Write) (api.Reply, error) {
+func (s *Registrar) AddUser(ctx context.Context, w api.AddUserRequest) (api.Reply, error) {
 	id, err := pki.RequestID(w.CSR, w.User)
 	if err != nil {
 		return api.Reply{}, api.Errorf(api.CodeInvalid, "use `hactl user add`", "%v", err)
@@ -41,7 +41,7 @@ func (s *Registrar) AddUser(ctx context.Context, w api.Write) (api.Reply, error)
 
 // SetPassword lets a user sign in to the console by a password. The cluster never sees it: hactl sends what argon2id
 // makes of it.
-func (s *Registrar) SetPassword(ctx context.Context, w api.Write) (api.Reply, error) {
+func (s *Registrar) SetPassword(ctx context.Context, w api.SetPasswordRequest) (api.Reply, error) {
 	if err := secret.ValidateHash(w.Password); err != nil {
 		return api.Reply{}, api.Errorf(api.CodeInvalid, "use `hactl user passwd`", "this is no password: %v", err)
 	}
@@ -65,7 +65,7 @@ func (s *Registrar) lookUpUser(name string) (cluster.User, error) {
 }
 
 // RemoveUser makes the cluster refuse a user.
-func (s *Registrar) RemoveUser(ctx context.Context, w api.Write) (api.Reply, error) {
+func (s *Registrar) RemoveUser(ctx context.Context, w api.RemoveUserRequest) (api.Reply, error) {
 	if _, err := s.lookUpUser(w.User); err != nil {
 		return api.Reply{}, err
 	}

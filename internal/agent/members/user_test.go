@@ -1,7 +1,6 @@
 package members
 
 import (
-	"context"
 	"strings"
 	"testing"
 
@@ -17,8 +16,9 @@ func TestAUserThatThereIsNotIsLookedFor(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := &Registrar{Raft: replicated(cluster.State{})}
-	for _, order := range []func(context.Context, api.Write) (api.Reply, error){s.RemoveUser, s.SetPassword} {
-		_, err := order(t.Context(), api.Write{About: api.About{NewUser: api.NewUser{User: "ana", Password: kept}}})
+	_, removeErr := s.RemoveUser(t.Context(), api.RemoveUserRequest{User: "ana"})
+	_, passwordErr := s.SetPassword(t.Context(), api.SetPasswordRequest{User: "ana", Password: kept})
+	for _, err := range []error{removeErr, passwordErr} {
 		if err == nil || !strings.Contains(api.AsError(err).Hint, "hactl user list") {
 			t.Errorf("%+v", err)
 		}

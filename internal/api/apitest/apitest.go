@@ -19,16 +19,16 @@ import (
 
 // World is the backend. Its zero value answers an empty status and refuses writes and joins.
 type World struct {
-	OnWrite func(*World, api.Write) (api.Reply, error) // nil: refused
-	OnJoin  func(api.Join) (api.Joined, error)         // nil: refused
-	File    string                                     // cluster.toml in force; empty: it only has a name
+	OnWrite func(*World, api.Request) (api.Reply, error) // nil: refused
+	OnJoin  func(api.Join) (api.Joined, error)           // nil: refused
+	File    string                                       // cluster.toml in force; empty: it only has a name
 
 	mu      sync.Mutex
 	status  api.Status
 	err     error
 	events  []cluster.Event
 	changed chan struct{}
-	writes  []api.Write
+	writes  []api.Request
 }
 
 // Update changes the status that the cluster answers.
@@ -65,10 +65,10 @@ func (w *World) Happen(events ...cluster.Event) {
 }
 
 // Writes returns what was written so far.
-func (w *World) Writes() []api.Write {
+func (w *World) Writes() []api.Request {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return append([]api.Write(nil), w.writes...)
+	return append([]api.Request(nil), w.writes...)
 }
 
 // Status is part of api.Backend.
@@ -93,7 +93,7 @@ func (w *World) Answer(change func(w *World)) {
 }
 
 // Write is part of api.Backend.
-func (w *World) Write(_ context.Context, wr api.Write) (api.Reply, error) {
+func (w *World) Write(_ context.Context, wr api.Request) (api.Reply, error) {
 	w.mu.Lock()
 	w.writes = append(w.writes, wr)
 	answer := w.OnWrite
@@ -166,7 +166,7 @@ func Tomcats(now time.Time) api.Status {
 	node := func(name, ip string, role cluster.Role) api.NodeStatus {
 		return api.NodeStatus{Name: name, Role: role, State: "up", Voter: true,
 			Version: "0.2.0", Addresses: []string{ip + ":7400"}, LastSeen: 90 * time.Millisecond, Lease: 1300 * time.Millisecond,
-			Config: 7, Enforcement: api.Enforcement{Release: "agent, kernel lifetime", NoGate: "no nf_tables in this kernel"}}
+			Config: 7, Release: "agent, kernel lifetime", NoGate: "no nf_tables in this kernel"}
 	}
 	timing, err := lease.Derive(lease.LAN, lease.Address, lease.Overrides{})
 	if err != nil {
