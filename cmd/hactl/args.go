@@ -80,7 +80,7 @@ func refuseRepeated(c *cli.Context) error {
 			continue
 		}
 		if _, many := f.(*cli.StringSliceFlag); seen[f] && !many {
-			return usagef("it takes one value: "+helpHint(c), "%s is given twice", cliutil.Dashed(name))
+			return usagef("it takes one value: "+helpHint(c), "%s is given twice", cliutil.FlagWithDashes(name))
 		}
 		if seen[f] = true; !hasValue {
 			i++

@@ -12,7 +12,7 @@ import (
 func TestAnOrderIsNotWidenedByItsFlags(t *testing.T) {
 	var got []api.Request
 	w := tomcats()
-	w.OnWrite = func(_ *apitest.World, r api.Request) (api.Reply, error) {
+	w.OnWrite = func(_ *apitest.Backend, r api.Request) (api.Reply, error) {
 		got = append(got, r)
 		return api.Reply{Message: "m"}, nil
 	}

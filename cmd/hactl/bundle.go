@@ -194,7 +194,7 @@ func (v *bundleVerb) ask(ctx context.Context, s *source) {
 				c := dialMember(cred, a)
 				if s.role == cluster.RoleWitness {
 					c = dialNode(cred, a)
-					c.Most = witnessAnswer
+					c.MaxResponseBytes = witnessAnswer
 				}
 				clients = append(clients, c)
 			}

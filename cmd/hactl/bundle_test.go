@@ -66,7 +66,7 @@ func TestABundleHasEveryNodeAndNoSecret(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.world.File = `name = "prod"
+	f.world.ConfigText = `name = "prod"
 # password = "comment-s3cret"
 [[fence]]
 name = "bmc"
@@ -100,7 +100,7 @@ header = { Authorization = "Bearer header-s3cret" }
 		st.Nodes = st.Nodes[:2]
 		st.Groups[0].Resources[1].Detail = all
 	})
-	f.world.Happen(cluster.Event{Kind: "config", Time: noon, Reason: cluster.Reason{Rule: "config", Text: all}})
+	f.world.AddEvents(cluster.Event{Kind: "config", Time: noon, Reason: cluster.Reason{Rule: "config", Text: all}})
 
 	d := lone()
 	archive := filepath.Join(t.TempDir(), "b.tar.gz")
@@ -143,7 +143,7 @@ func TestABundleOnlyCopiesWhatAWitnessSays(t *testing.T) {
 		t.Fatal(d.Err)
 	}
 	f.becomeWitness(t)
-	f.world.File = "name = 'prod'\n[[notify]]\nname = 'chat'\ntype = 'webhook'\nurl = 'https://example.org/'\n"
+	f.world.ConfigText = "name = 'prod'\n[[notify]]\nname = 'chat'\ntype = 'webhook'\nurl = 'https://example.org/'\n"
 	ask := func(role cluster.Role) *source {
 		v := &bundleVerb{env: d.env()}
 		v.Config, v.Socket = m.path("etc/had.toml"), m.path("none")

@@ -54,7 +54,7 @@ func TestCheckAsksTheClusterThatTheFileIsFor(t *testing.T) {
 		t.Fatal(err)
 	}
 	w := tomcats()
-	w.OnWrite = func(_ *apitest.World, wr api.Request) (api.Reply, error) {
+	w.OnWrite = func(_ *apitest.Backend, wr api.Request) (api.Reply, error) {
 		if apply, ok := wr.(api.ApplyRequest); !ok || !apply.DryRun || apply.Config != text {
 			t.Errorf("check wrote %+v", wr)
 		}
@@ -80,7 +80,7 @@ func TestCheckAsksTheClusterThatTheFileIsFor(t *testing.T) {
 		}
 	}
 	w = tomcats()
-	w.OnWrite = func(*apitest.World, api.Request) (api.Reply, error) {
+	w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) {
 		return api.Reply{}, api.Errorf(api.CodeUnauthorized, "", "this needs the role admin")
 	}
 	d = sit(t, w)

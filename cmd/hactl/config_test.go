@@ -12,34 +12,34 @@ import (
 
 func TestConfigHidesSecretsUnlessAsked(t *testing.T) {
 	w := tomcats()
-	w.File = "name = \"idm\"\n[[group]]\nname = \"g\"\n[[group.resource]]\nname = \"app\"\ntype = \"process\"\n" +
+	w.ConfigText = "name = \"idm\"\n[[group]]\nname = \"g\"\n[[group.resource]]\nname = \"app\"\ntype = \"process\"\n" +
 		"command = [\"/bin/app\"]\nenv = { PASSWORD = \"s3cret\" } # of the database\n"
 	d := sit(t, w)
 	for _, c := range []struct {
 		args, out, err string
 	}{
-		{"config show", strings.ReplaceAll(w.File, "s3cret", "********"),
+		{"config show", strings.ReplaceAll(w.ConfigText, "s3cret", "********"),
 			"1 secret value hidden; applied again, they keep their value"},
-		{"config export", w.File, ""},
+		{"config export", w.ConfigText, ""},
 	} {
 		if code := d.hactl(bounded(t), strings.Fields(c.args)...); code != 0 || d.Out.String() != c.out ||
 			!strings.Contains(d.Err.String(), c.err) || c.err == "" && d.Err.String() != "" {
 			t.Errorf("%s: exit code %d\n%s%s", c.args, code, d.Out, d.Err)
 		}
 	}
-	w.File += "# ****************\n"
+	w.ConfigText += "# ****************\n"
 	if code := d.hactl(bounded(t), "config", "export"); code != 0 {
 		t.Errorf("with stars in a comment: exit code %d\n%s", code, d.Err)
 	}
-	shown := w.File // what an agent answers to others than an admin
-	w.File = strings.ReplaceAll(shown, "s3cret", "********")
+	shown := w.ConfigText // what an agent answers to others than an admin
+	w.ConfigText = strings.ReplaceAll(shown, "s3cret", "********")
 	if code := d.hactl(bounded(t), "config", "export"); code == 0 || !strings.Contains(d.Err.String(), "role admin") {
 		t.Errorf("without the right to see secrets: exit code %d\n%s%s", code, d.Out, d.Err)
 	}
 	if d.hactl(bounded(t), "config", "diff", "7", "7"); !strings.Contains(d.Out.String(), "or in secrets") {
 		t.Errorf("without the right to see secrets two may look the same: %s", d.Out)
 	}
-	w.File = shown
+	w.ConfigText = shown
 	if d.hactl(bounded(t), "config", "show", "-o", "json"); strings.Contains(d.Out.String(), "s3cret") ||
 		!strings.Contains(d.Out.String(), `"hidden": 1`) {
 		t.Errorf("%s", d.Out)
@@ -66,7 +66,9 @@ func TestAFileWithHiddenSecretsIsAsGoodAsAnyOther(t *testing.T) {
 // Between the plan and the order somebody else may apply a configuration, with which the order would do something else.
 func TestWhatIsAppliedIsWhatWasPlanned(t *testing.T) {
 	w := tomcats()
-	w.OnWrite = func(*apitest.World, api.Request) (api.Reply, error) { return api.Reply{Message: "m", Version: 7}, nil }
+	w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) {
+		return api.Reply{Message: "m", Version: 7}, nil
+	}
 	d := sit(t, w)
 	d.hactl(bounded(t), "apply", "testdata/cluster.toml")
 	all := w.Writes()

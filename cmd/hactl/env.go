@@ -160,7 +160,7 @@ func (e *env) connect() (*api.Client, error) {
 		}
 	}
 	e.client = api.NewSocketClient(path)
-	e.client.Idle = idle
+	e.client.NoAgentHint = idle
 	return e.client, nil
 }
 

@@ -113,6 +113,6 @@ func tested(before api.Status, group, resource, node string) goal {
 		case r.Name != "" && r.State != cluster.StateOnline:
 			return fmt.Sprintf("%s; %s is %s on %s", at(g), resource, r.State, node), false, nil
 		}
-		return at(g), g.Whole(), nil
+		return at(g), g.IsComplete(), nil
 	}
 }

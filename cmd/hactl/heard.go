@@ -31,8 +31,8 @@ type heard struct {
 
 // standing is the only part of a status that is decoded: the node may be a stolen witness; see api.Client.Get.
 type standing struct {
-	Leader string   `json:"leader"`
-	Log    *api.Log `json:"log"`
+	Leader string           `json:"leader"`
+	Log    *api.LogPosition `json:"log"`
 }
 
 // position returns the last entry in its log; false when it did not report it.

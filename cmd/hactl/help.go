@@ -35,7 +35,7 @@ Exit codes:
 // manCommand is the hidden `hactl __man`, for packages.
 func manCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "__man", Hidden: true, Action: func(*cli.Context) error {
-		e.printf("%s", cliutil.Page(e.app(), version, cliutil.Note{Title: "exit status", Text: exitCodes},
+		e.printf("%s", cliutil.ManPage(e.app(), version, cliutil.Note{Title: "exit status", Text: exitCodes},
 			cliutil.Note{Title: "examples", Text: examples},
 			cliutil.Note{Title: "see also", Text: "had(8), /usr/share/doc/had/docs/cli.md"}))
 		return nil
@@ -126,7 +126,7 @@ func helpCommands(b *strings.Builder, cs []*cli.Command) {
 func helpFlags(b *strings.Builder, title string, flags []cli.Flag) {
 	var rows [][2]string
 	for _, f := range flags {
-		label, usage := cliutil.Flag(f)
+		label, usage := cliutil.DescribeFlag(f)
 		rows = append(rows, [2]string{label, usage})
 	}
 	helpRows(b, title, rows)

@@ -58,8 +58,8 @@ func (v *joinVerb) run(ctx context.Context) error {
 	defer cancel()
 	client := api.NewClient("the node at "+v.Member, joinAt(v.Member, v.Token))
 	defer client.Close()
-	j, err := whenLed(asking, v.env, func() (api.Joined, error) {
-		return client.PostJoin(asking, api.Join{Token: v.Token.String(), Name: v.Node.Name, Role: v.Node.Role, CSR: csr,
+	j, err := whenLed(asking, v.env, func() (api.JoinResponse, error) {
+		return client.PostJoin(asking, api.JoinRequest{Token: v.Token.String(), Name: v.Node.Name, Role: v.Node.Role, CSR: csr,
 			Version: version, Addresses: v.peers(v.Node.Port), Gossip: v.peers(v.Node.GossipPort)})
 	})
 	if err != nil {
@@ -127,7 +127,7 @@ func joinAt(addr string, token pki.Token) api.Dial {
 }
 
 // verifyJoined checks the answer of the cluster before any of it is written.
-func verifyJoined(j api.Joined, key []byte, id identity.Identity, fingerprint string) error {
+func verifyJoined(j api.JoinResponse, key []byte, id identity.Identity, fingerprint string) error {
 	ca, err := pki.ParseCert(j.CA)
 	if err == nil && id.Role != cluster.RoleWitness {
 		_, err = pki.ParseCA(j.CA, j.CAKey)

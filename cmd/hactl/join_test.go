@@ -142,7 +142,7 @@ func TestInitSaysWhatComesNext(t *testing.T) {
 type founder struct {
 	refuses atomic.Bool // the certificates of all nodes
 	machine
-	world *apitest.World
+	world *apitest.Backend
 	cred  *pki.Credentials
 	addr  string
 	token pki.Token
@@ -181,17 +181,17 @@ func found(t *testing.T) *founder {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.world.OnJoin = func(j api.Join) (api.Joined, error) {
+	f.world.OnJoin = func(j api.JoinRequest) (api.JoinResponse, error) {
 		tok, err := pki.ParseToken(j.Token)
 		if err != nil || !tok.Matches(f.token.Hash()) {
-			return api.Joined{}, api.Errorf(api.CodeUnauthorized, "make a new one: hactl token",
+			return api.JoinResponse{}, api.Errorf(api.CodeUnauthorized, "make a new one: hactl token",
 				"the token is not known, or was used")
 		}
 		cert, err := ca.Issue(j.CSR, pki.Identity{Cluster: "prod", ClusterID: f.cred.Identity.ClusterID, Name: j.Name})
 		if err != nil {
-			return api.Joined{}, err
+			return api.JoinResponse{}, err
 		}
-		return api.Joined{Cluster: "prod", ClusterID: f.cred.Identity.ClusterID,
+		return api.JoinResponse{Cluster: "prod", ClusterID: f.cred.Identity.ClusterID,
 			CA: caPEM, CAKey: caKey, Cert: cert, Gossip: gossip,
 			Nodes: map[string]cluster.NodeState{"n1": {ID: f.cred.Identity.NodeID, Role: cluster.RoleMember,
 				Addresses: []string{f.addr}}}}, nil
@@ -217,7 +217,7 @@ func (f *founder) listen(t *testing.T) {
 	full, join := api.NewServer(f.world, api.Options{Node: "n1", Version: "0.2.0",
 		Diagnose: func(context.Context) api.Diagnosis { return f.diagnosis }}).HTTP(),
 		api.NewJoinServer(f.world, api.Options{}).HTTP()
-	full.ConnContext = apitest.Admin
+	full.ConnContext = apitest.AdminConnContext
 	go func() { done <- full.Serve(mux.Listener(transport.ALPNAPI)) }()
 	go func() { done <- join.Serve(mux.Listener(transport.ALPNJoin)) }()
 	t.Cleanup(func() {
@@ -293,9 +293,9 @@ func TestARefusedJoinWritesNothing(t *testing.T) {
 func TestNobodyJoinsByWayOfAWitness(t *testing.T) {
 	f := found(t)
 	f.becomeWitness(t)
-	f.world.OnJoin = func(j api.Join) (api.Joined, error) {
+	f.world.OnJoin = func(j api.JoinRequest) (api.JoinResponse, error) {
 		t.Errorf("the witness knows %s", j.Token)
-		return api.Joined{}, errors.New("no")
+		return api.JoinResponse{}, errors.New("no")
 	}
 	m, d := machine{t.TempDir()}, lone()
 	code := d.hactl(bounded(t), m.args("join", "n2", f.addr, "--token", f.token.String())...)

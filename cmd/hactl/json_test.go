@@ -31,7 +31,7 @@ func TestJSONIsAllThatIsPrintedAndHasNoNullForAList(t *testing.T) {
 			s.Groups[0].Owner, s.Groups[0].Standbys = "n2", []api.StandbyStatus{{Node: "n1", Ready: true}}
 			s.Groups[0].Move = &api.Move{From: "n1", To: "n2", Reason: cluster.Reason{Rule: cluster.RuleDrain}}
 		})
-		w.OnWrite = func(w *apitest.World, _ api.Request) (api.Reply, error) {
+		w.OnWrite = func(w *apitest.Backend, _ api.Request) (api.Reply, error) {
 			w.Update(func(s *api.Status) { s.Rolling = nil })
 			return api.Reply{Message: "m"}, nil
 		}

@@ -114,9 +114,9 @@ func onUsage(c *cli.Context, err error, _ bool) error {
 	if m := invalid.FindStringSubmatch(theText); m != nil {
 		switch lookup(flags, m[2]).(type) {
 		case *cli.DurationFlag:
-			return usagef("write it like 90s, 30m or 2h", "%s %s is not a time", cliutil.Dashed(m[2]), m[1])
+			return usagef("write it like 90s, 30m or 2h", "%s %s is not a time", cliutil.FlagWithDashes(m[2]), m[1])
 		case *cli.IntFlag, *cli.Uint64Flag:
-			return usagef("write it like 3", "%s %s is not a number", cliutil.Dashed(m[2]), m[1])
+			return usagef("write it like 3", "%s %s is not a number", cliutil.FlagWithDashes(m[2]), m[1])
 		}
 	}
 	if m := undefined.FindStringSubmatch(theText); m != nil {
@@ -124,9 +124,9 @@ func onUsage(c *cli.Context, err error, _ bool) error {
 		for _, f := range flags {
 			names = append(names, f.Names()...)
 		}
-		theText = "there is no option " + cliutil.Dashed(m[1])
+		theText = "there is no option " + cliutil.FlagWithDashes(m[1])
 		if meant := text.ClosestMatch(m[1], names); meant != "" {
-			hint = fmt.Sprintf("did you mean %s? %s", cliutil.Dashed(meant), hint)
+			hint = fmt.Sprintf("did you mean %s? %s", cliutil.FlagWithDashes(meant), hint)
 		}
 	}
 	return usagef(hint, "%s", theText)

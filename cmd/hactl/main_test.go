@@ -78,10 +78,10 @@ func bounded(t *testing.T) context.Context {
 	return ctx
 }
 
-func tomcats() *apitest.World {
-	w := &apitest.World{}
-	w.Update(func(s *api.Status) { *s = apitest.Tomcats(noon) })
-	w.OnWrite = func(*apitest.World, api.Request) (api.Reply, error) { return api.Reply{Message: "done"}, nil }
+func tomcats() *apitest.Backend {
+	w := &apitest.Backend{}
+	w.Update(func(s *api.Status) { *s = apitest.HealthyStatus(noon) })
+	w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) { return api.Reply{Message: "done"}, nil }
 	return w
 }
 
@@ -115,12 +115,12 @@ func (d *desk) screen(args []string, code int) string {
 	return strings.ReplaceAll(b.String(), d.sock, "/run/had/had.sock")
 }
 
-func history(w *apitest.World) {
+func history(w *apitest.Backend) {
 	at := func(ago time.Duration, kind string, e cluster.Event) cluster.Event {
 		e.Time, e.Kind, e.By = noon.Add(-ago), kind, "w1"
 		return e
 	}
-	w.Happen(
+	w.AddEvents(
 		at(49*time.Hour, "config",
 			cluster.Event{Reason: cluster.Reason{Rule: cluster.RuleConfig, Text: "configuration 7 applied"}}),
 		at(2*time.Hour, "assign", cluster.Event{Group: "web", To: "n2", Epoch: 3,
@@ -133,7 +133,7 @@ func history(w *apitest.World) {
 			Reason: cluster.Reason{Rule: cluster.RuleEscalation, Cause: cluster.CauseOutage,
 				Text: "tomcat on n2 serves again after 2m20s: hung: no answer"}}),
 		at(12*time.Second, "takeover", cluster.Event{Group: "web", From: "n2", To: "n1", Epoch: 4,
-			Reason: apitest.Tomcats(noon).Groups[0].Why}),
+			Reason: apitest.HealthyStatus(noon).Groups[0].Why}),
 	)
 }
 
@@ -226,7 +226,7 @@ var screens = []struct {
 	name  string
 	args  string
 	world func(*api.Status)
-	write func(*apitest.World, api.Request) (api.Reply, error)
+	write func(*apitest.Backend, api.Request) (api.Reply, error)
 	code  int
 }{
 	{name: "status-healthy", args: "status"},
@@ -260,19 +260,19 @@ var screens = []struct {
 	{name: "group-show", args: "group show web"},
 	{name: "group-show-crowded", args: "group show " + strings.Repeat("verylongname", 5), world: crowd},
 	{name: "group-show-missing", args: "group show shop", code: 1},
-	{name: "group-move", args: "group move web --to n2", write: func(*apitest.World, api.Request) (api.Reply, error) {
+	{name: "group-move", args: "group move web --to n2", write: func(*apitest.Backend, api.Request) (api.Reply, error) {
 		return api.Reply{Message: "web moves from n1 to n2", Epoch: 5, Target: "n2"}, nil
 	}},
 	{name: "group-move-refused", args: "group move web --to w1", code: 1,
-		write: func(*apitest.World, api.Request) (api.Reply, error) {
+		write: func(*apitest.Backend, api.Request) (api.Reply, error) {
 			return api.Reply{}, api.Errorf(api.CodeRefused, "choose n1 or n2", "w1 is a witness: it owns nothing")
 		}},
 	{name: "group-move-refused-json", args: "group move web --to w1 -o json", code: 1,
-		write: func(*apitest.World, api.Request) (api.Reply, error) {
+		write: func(*apitest.Backend, api.Request) (api.Reply, error) {
 			return api.Reply{}, api.Errorf(api.CodeRefused, "choose n1 or n2", "w1 is a witness: it owns nothing")
 		}},
 	{name: "group-move-no-quorum", args: "group move web", code: 2,
-		write: func(*apitest.World, api.Request) (api.Reply, error) {
+		write: func(*apitest.Backend, api.Request) (api.Reply, error) {
 			return api.Reply{}, api.Errorf(api.CodeNoQuorum, "start n2 or w1", "nothing can be decided: 1 of 3 voters answers")
 		}},
 	{name: "why", args: "why web", world: timed},
@@ -307,7 +307,7 @@ var screens = []struct {
 	{name: "status-gate", args: "status", world: gated},
 	{name: "status-faults", args: "status", code: 2, world: ill},
 	{name: "apply-gate", args: "apply testdata/cluster.toml",
-		write: func(_ *apitest.World, w api.Request) (api.Reply, error) {
+		write: func(_ *apitest.Backend, w api.Request) (api.Reply, error) {
 			return api.Reply{Message: "configuration 8 is in force; kernel lease: gate", Version: 8, Warnings: []string{
 				"node n2 does not respond: it cannot own anything until it says that its kernel carries the gate"}}, nil
 		}},
@@ -338,7 +338,7 @@ var screens = []struct {
 	{name: "balancer-status-json", args: "balancer status -o json", code: 1, world: balanced},
 	{name: "balancer-none", args: "balancer status"},
 	{name: "node-fence-json", args: "node fence n2 --yes -o json", write: fencing(true)},
-	{name: "token", args: "token --role witness", write: func(*apitest.World, api.Request) (api.Reply, error) {
+	{name: "token", args: "token --role witness", write: func(*apitest.Backend, api.Request) (api.Reply, error) {
 		return api.Reply{Message: "token made", Token: "had2.0123456789ab.00112233445566778899aabbccddeeff.FINGERPRINT"}, nil
 	}},
 	{name: "check-cluster", args: "check testdata/cluster.toml"},
@@ -349,7 +349,7 @@ var screens = []struct {
 	{name: "apply-dry-run", args: "apply testdata/cluster.toml --dry-run", write: applying},
 	{name: "apply", args: "apply testdata/cluster.toml", write: applying},
 	{name: "apply-refused", args: "apply testdata/cluster.toml", code: 1,
-		write: func(*apitest.World, api.Request) (api.Reply, error) {
+		write: func(*apitest.Backend, api.Request) (api.Reply, error) {
 			e := api.Errorf(api.CodeInvalid, "", "the configuration has 2 faults")
 			e.Faults = []string{"cluster.toml:7: group.preferred_owners: there is no node n9",
 				"cluster.toml:12: group.resource.unit: is missing"}
@@ -363,7 +363,7 @@ var screens = []struct {
 	{name: "no-subcommand", args: "node", code: 64},
 }
 
-func applying(_ *apitest.World, w api.Request) (api.Reply, error) {
+func applying(_ *apitest.Backend, w api.Request) (api.Reply, error) {
 	r := api.Reply{Message: "configuration 8 would be applied", Version: 8,
 		Changes: []string{"group web: priority 2000 -> 3000", "group shop: new"}}
 	if !w.Info().DryRun {
@@ -373,23 +373,23 @@ func applying(_ *apitest.World, w api.Request) (api.Reply, error) {
 }
 
 // notified is the answer of a leader with two receivers.
-func notified(*apitest.World, api.Request) (api.Reply, error) {
-	return api.Reply{Message: "sent from node n1; 1 of 2 did not take it", Notified: []api.Notified{
+func notified(*apitest.Backend, api.Request) (api.Reply, error) {
+	return api.Reply{Message: "sent from node n1; 1 of 2 did not take it", Notified: []api.NotifyResult{
 		{Receiver: "slack", Answer: "200 OK: ok"},
 		{Receiver: "mail", Fault: "mail.example.org:587: logging in: 535 5.7.8 Error: authentication failed"}}}, nil
 }
 
 // fencing is what devices say: the board of n2 answers or not.
-func fencing(confirmed bool) func(*apitest.World, api.Request) (api.Reply, error) {
-	return func(_ *apitest.World, w api.Request) (api.Reply, error) {
+func fencing(confirmed bool) func(*apitest.Backend, api.Request) (api.Reply, error) {
+	return func(_ *apitest.Backend, w api.Request) (api.Reply, error) {
 		if _, ok := w.(api.FenceCheckRequest); ok {
-			return api.Reply{Message: "asked from node n1", Fenced: &api.Fenced{Confirmed: false, Health: []api.FenceHealth{
+			return api.Reply{Message: "asked from node n1", Fenced: &api.FenceResult{Confirmed: false, Health: []api.FenceHealth{
 				{Node: "n1", Device: "bmc", Level: 1, State: "on"}, {Node: "n1", Device: "pdu", Level: 2, State: "on"},
 				{Node: "n2", Device: "bmc", Level: 1, State: "unknown",
 					Fault: "the agent was killed at its timeout: context deadline exceeded"},
 				{Node: "n2", Device: "pdu", Level: 2}}}}, nil
 		}
-		f := &api.Fenced{Confirmed: confirmed, Reason: "confirmed by bmc (level 1)",
+		f := &api.FenceResult{Confirmed: confirmed, Reason: "confirmed by bmc (level 1)",
 			Devices: []string{"bmc (fence_ipmilan, level 1) off, try 1, 1.204s: exit code 0: Success: Powered OFF",
 				"bmc (fence_ipmilan, level 1) status, try 1, 311ms: off",
 				"bmc (fence_ipmilan, level 1) on, try 1, 1.18s: exit code 0: Success: Powered ON"}}

@@ -162,7 +162,7 @@ func (v *nodeAdmin) goal(st api.Status) (string, bool, error) {
 		return where, n.State == api.NodePaused || n.State == api.NodeDown, nil
 	}
 	for _, g := range st.Groups {
-		if g.Owner == n.Name && !g.Offline && (g.Down(st.At) || !g.Whole()) { // whatever other nodes serve
+		if g.Owner == n.Name && !g.Offline && (g.IsDown(st.At) || !g.IsComplete()) { // whatever other nodes serve
 			return where + ", but " + at(g), false, nil
 		}
 	}
@@ -214,7 +214,7 @@ func (v *nodeAdmin) elsewhere(st api.Status, n api.NodeStatus) (string, bool, er
 			return where + ", but " + at(g), false, nil
 		}
 	}
-	if st.Needs(n.Name) { // also where a voter was lost during the drain
+	if st.ShutdownLosesQuorum(n.Name) { // also where a voter was lost during the drain
 		where += voteNeeded
 	}
 	return where, true, nil

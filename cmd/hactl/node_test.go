@@ -36,9 +36,9 @@ func TestADrainIsWaitedForAsLongAsItsClientsMayFinish(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const finish = 30 * time.Minute
 		w := tomcats() // in which the drain never ends
-		w.OnWrite = func(*apitest.World, api.Request) (api.Reply, error) { return api.Reply{Finish: finish}, nil }
+		w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) { return api.Reply{Finish: finish}, nil }
 		srv, l := api.NewServer(w, api.Options{Node: "n1"}).HTTP(), make(pipes)
-		srv.ConnContext = apitest.Admin
+		srv.ConnContext = apitest.AdminConnContext
 		go srv.Serve(l)
 		defer srv.Close()
 		d, begun := lone(), time.Now()
@@ -54,7 +54,7 @@ func TestADrainIsWaitedForAsLongAsItsClientsMayFinish(t *testing.T) {
 // A script stops the node next, and reads no progress.
 func TestAScriptIsWarnedThatTheVoteOfADrainedNodeHasBecomeNeeded(t *testing.T) {
 	for alive, want := range map[int]int{3: 0, 2: 1} {
-		d := sit(t, &staged{World: tomcats(), stages: []func(*api.Status){func(s *api.Status) {
+		d := sit(t, &staged{Backend: tomcats(), stages: []func(*api.Status){func(s *api.Status) {
 			s.Nodes[0].State, s.Nodes[0].Groups, s.Groups[0].Owner, s.Quorum.Alive = "paused", nil, "n2", alive
 		}}})
 		code := d.hactl(bounded(t), strings.Fields("node drain n1 --wait -o json")...)

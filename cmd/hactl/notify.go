@@ -50,7 +50,7 @@ func (e *env) notify(ctx context.Context, receiver string) error {
 		e.render(t)
 		e.printf("\n%s\n", reply.Message)
 	}
-	if slices.ContainsFunc(reply.Notified, func(a api.Notified) bool { return a.Fault != "" }) {
+	if slices.ContainsFunc(reply.Notified, func(a api.NotifyResult) bool { return a.Fault != "" }) {
 		return exitError(exitFailed)
 	}
 	return nil

@@ -63,7 +63,7 @@ func overview(st api.Status, all bool) (shown api.Status, told []note, rest stri
 // urgency is the place of a group in the overview: the lowest first.
 func urgency(g api.GroupStatus, st api.Status) int {
 	switch {
-	case g.Down(st.At):
+	case g.IsDown(st.At):
 		return 0
 	case g.State != api.GroupOnline && !g.Offline:
 		return 1
@@ -78,7 +78,7 @@ func urgency(g api.GroupStatus, st api.Status) int {
 }
 
 func troubled(r api.ResourceStatus) bool {
-	return r.State != cluster.StateOnline || r.Sick()
+	return r.State != cluster.StateOnline || r.IsFailing()
 }
 
 // note is a text that holds for these groups.

@@ -26,7 +26,7 @@ func TestMomentsToCome(t *testing.T) {
 // What a user writes as local time reaches the cluster as an instant, and comes back as local time.
 func TestAMoveIsPlanned(t *testing.T) {
 	w := tomcats()
-	w.OnWrite = func(_ *apitest.World, wr api.Request) (api.Reply, error) {
+	w.OnWrite = func(_ *apitest.Backend, wr api.Request) (api.Reply, error) {
 		move, _ := wr.(api.MoveRequest)
 		return api.Reply{Message: "group web moves to n2 at " + move.At.UTC().Format(time.RFC3339)}, nil
 	}

@@ -29,7 +29,7 @@ func survivors() (remains, []heard) {
 		}
 	}
 	others[0] = heard{Name: "n2", Voter: true, At: "n2:7400",
-		Status: &standing{Log: &api.Log{Term: 4, Index: 89, Applied: 88}}}
+		Status: &standing{Log: &api.LogPosition{Term: 4, Index: 89, Applied: 88}}}
 	return r, others
 }
 
@@ -50,7 +50,7 @@ func TestForceAsksWhatACarefulColleagueWouldAsk(t *testing.T) {
 		{name: "another survivor has a longer log", lost: "n3,n4,n5", want: "n2 knows more",
 			change: func(_ *forceVerb, o []heard) { o[0].Status.Log.Index = 91 }},
 		{name: "another survivor has a later term", lost: "n3,n4,n5", want: "n2 knows more",
-			change: func(_ *forceVerb, o []heard) { o[0].Status.Log = &api.Log{Term: 5, Index: 3} }},
+			change: func(_ *forceVerb, o []heard) { o[0].Status.Log = &api.LogPosition{Term: 5, Index: 3} }},
 		{name: "one without a vote has a longer log", lost: "n3,n4,n5", want: "n2 knows more",
 			change: func(_ *forceVerb, o []heard) { o[0].Status.Log.Index, o[0].Voter = 91, false }},
 		{name: "and that is accepted", lost: "n3,n4,n5", typed: "yes\nyes\nprod\n",

@@ -248,7 +248,7 @@ func (v *rejoinVerb) replace(ctx context.Context, r remains, members []string,
 		return identity.Identity{}, err
 	}
 	p := place{Node: r.node}
-	want := api.Join{Name: r.id.Name, Role: r.id.Role, CSR: csr, Version: version,
+	want := api.JoinRequest{Name: r.id.Name, Role: r.id.Role, CSR: csr, Version: version,
 		Addresses: p.peers(r.node.Port), Gossip: p.peers(r.node.GossipPort)}
 	j, err := v.ask(ctx, r, members, want)
 	if err != nil {
@@ -273,7 +273,7 @@ const hangsUpFor = 65 * time.Second
 
 // ask tries the members in turn until one answers. While there is no leader, as after a restart, it waits. It also
 // waits while they hang up: the agent of a removed node was refused again and again until it was stopped for this.
-func (v *rejoinVerb) ask(ctx context.Context, r remains, members []string, want api.Join) (api.Joined, error) {
+func (v *rejoinVerb) ask(ctx context.Context, r remains, members []string, want api.JoinRequest) (api.JoinResponse, error) {
 	begun, said := time.Now(), v.JSON
 	for tries := 0; ; {
 		once, cancel := v.bounded(ctx, 3*defaultTimeout)
@@ -303,7 +303,7 @@ func (v *rejoinVerb) ask(ctx context.Context, r remains, members []string, want 
 // askOnce works in two steps, so that the old certificate is refused only when it is no longer needed: with it the
 // node gets a token for itself, and with the token the new identity.
 func (v *rejoinVerb) askOnce(ctx context.Context, r remains, members []string,
-	want api.Join) (j api.Joined, err error) {
+	want api.JoinRequest) (j api.JoinResponse, err error) {
 	for _, addr := range members {
 		if v.Token.ID == "" {
 			err = v.ownToken(ctx, r, addr)

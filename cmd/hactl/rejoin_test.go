@@ -26,8 +26,8 @@ func broken(t *testing.T) (*founder, machine, *desk) {
 	if code := d.hactl(bounded(t), m.args("join", "n2", f.addr, "--token", f.token.String())...); code != 0 {
 		t.Fatal(d.Err)
 	}
-	f.world.Answer(func(world *apitest.World) {
-		world.OnWrite = func(_ *apitest.World, w api.Request) (api.Reply, error) {
+	f.world.SetHandlers(func(world *apitest.Backend) {
+		world.OnWrite = func(_ *apitest.Backend, w api.Request) (api.Reply, error) {
 			if req, ok := w.(api.TokenRequest); !ok || req.Rejoin != "n2" {
 				t.Errorf("asked for %+v", w)
 			}
@@ -157,11 +157,11 @@ func TestARejoinThatIsNotWantedChangesNothing(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			join := f.world.OnJoin
-			defer f.world.Answer(func(w *apitest.World) { w.OnJoin = join })
+			defer f.world.SetHandlers(func(w *apitest.Backend) { w.OnJoin = join })
 			if tc.refuse {
-				f.world.Answer(func(w *apitest.World) {
-					w.OnJoin = func(api.Join) (api.Joined, error) {
-						return api.Joined{}, api.Errorf(api.CodeRefused, "wait", "node n2 still owns group web")
+				f.world.SetHandlers(func(w *apitest.Backend) {
+					w.OnJoin = func(api.JoinRequest) (api.JoinResponse, error) {
+						return api.JoinResponse{}, api.Errorf(api.CodeRefused, "wait", "node n2 still owns group web")
 					}
 				})
 			}

@@ -52,7 +52,7 @@ func TestTheExamplesAreAsRendered(t *testing.T) {
 // TestRenderOfTheLivingCluster takes addresses and the node from the agent that answers.
 func TestRenderOfTheLivingCluster(t *testing.T) {
 	w := tomcats()
-	w.File = `name = "idm"
+	w.ConfigText = `name = "idm"
 [[group]]
 name = "web"
 standby = "hot"

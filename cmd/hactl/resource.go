@@ -67,7 +67,7 @@ func findResource(st api.Status, arg string) (group, name string, err error) {
 	}
 	switch len(in) {
 	case 0:
-		return "", "", api.Unknown("resource", arg, names)
+		return "", "", api.UnknownNameError("resource", arg, names)
 	case 1:
 		return in[0], name, nil
 	}

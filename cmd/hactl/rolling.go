@@ -235,7 +235,7 @@ func turnText(r *api.RollingStatus, now cluster.Turn) string {
 			done++
 		}
 	}
-	text := fmt.Sprintf("%s (%d of %d done)", api.TurnWords(now), done, len(r.Turns))
+	text := fmt.Sprintf("%s (%d of %d done)", api.DescribeTurn(now), done, len(r.Turns))
 	if r.Waits != "" {
 		text += "; " + r.Waits
 	}
@@ -276,7 +276,7 @@ func (v *rollingRun) adopt(ctx context.Context, r cluster.Run) error {
 	if v.Yes || strings.HasPrefix(by, text.AdminAccount+" on ") {
 		return nil
 	}
-	lines := slices.DeleteFunc([]string{r.Pre, api.Line(r.Command), r.Post}, func(s string) bool { return s == "" })
+	lines := slices.DeleteFunc([]string{r.Pre, api.QuoteCommand(r.Command), r.Post}, func(s string) bool { return s == "" })
 	return v.asker().yes(ctx, clean("this run was begun by "+by+": "+strings.Join(lines, "; "))+
 		"\nRun that here, with your rights?", "--yes")
 }

@@ -40,10 +40,10 @@ func TestARollingRunSaysThatItsAgentIsGone(t *testing.T) {
 		}
 	}
 	look("the command for n1 has ended (0 of 1 done)")
-	w.Fail(errAway)
+	w.SetReadError(errAway)
 	look("the leader is away\n  what to do: if this agent stays away, press Ctrl-C here, and run `hactl rolling run " +
 		"--continue` on another node")
-	w.Fail(nil)
+	w.SetReadError(nil)
 	look("the agent answers again")
 	stop()
 	if code := <-done; code != exitFailed || strings.Count(d.Err.String(), "what to do: if") != 1 {
@@ -96,7 +96,7 @@ func TestARunThatTookAFailureSaysSo(t *testing.T) {
 				s.Rolling.Post, s.Rolling.Turns[1].Step = "", cluster.Ready
 			}
 		})
-		w.OnWrite = func(w *apitest.World, _ api.Request) (api.Reply, error) {
+		w.OnWrite = func(w *apitest.Backend, _ api.Request) (api.Reply, error) {
 			w.Update(func(s *api.Status) { s.Rolling = nil })
 			return api.Reply{Message: "m"}, nil
 		}
@@ -126,7 +126,7 @@ func TestARunThatEndsBetweenTwoLooksIsDone(t *testing.T) {
 			})
 		}
 		begin(c.turns)
-		w.OnWrite = func(w *apitest.World, r api.Request) (api.Reply, error) {
+		w.OnWrite = func(w *apitest.Backend, r api.Request) (api.Reply, error) {
 			switch reportedTurn(r).Step {
 			case cluster.Failed:
 				begin(c.then)
@@ -171,7 +171,7 @@ func TestANodeThatDoesNotGetReadyEndsTheRun(t *testing.T) {
 		s.Rolling = &api.RollingStatus{Waits: "tomcat answers 404", Run: cluster.Run{Command: []string{"true"},
 			Turns: []cluster.Turn{{Node: "n1", Step: cluster.Back}, {Node: "n2"}}}}
 	})
-	w.OnWrite = func(w *apitest.World, r api.Request) (api.Reply, error) {
+	w.OnWrite = func(w *apitest.Backend, r api.Request) (api.Reply, error) {
 		if turn := reportedTurn(r); turn.Step != cluster.Failed || !strings.Contains(turn.Why, "answers 404") {
 			t.Errorf("told %+v", turn)
 		}
@@ -251,10 +251,10 @@ func TestTheCommandsOfSomebodyElseAreNotRun(t *testing.T) {
 				s.Rolling = &api.RollingStatus{Run: cluster.Run{Command: []string{"touch", file},
 					Turns: []cluster.Turn{{Node: "n1", Step: cluster.Free}}}}
 			}
-			w.Happen(cluster.Event{Kind: string(cluster.CmdRolling),
+			w.AddEvents(cluster.Event{Kind: string(cluster.CmdRolling),
 				Reason: cluster.Reason{Evidence: []string{"ordered by " + c.by}}})
 			w.Update(begin)
-			w.OnWrite = func(w *apitest.World, r api.Request) (api.Reply, error) {
+			w.OnWrite = func(w *apitest.Backend, r api.Request) (api.Reply, error) {
 				if reportedTurn(r).Step == cluster.Ran {
 					w.Update(func(s *api.Status) { s.Rolling = nil })
 				}
@@ -280,7 +280,7 @@ func TestACommandIsNotRunWhenItsTurnHasPassed(t *testing.T) {
 			Turns: []cluster.Turn{{Node: "n1", Step: cluster.Runs}}}}
 	})
 	asked := 0
-	w.OnWrite = func(w *apitest.World, _ api.Request) (api.Reply, error) {
+	w.OnWrite = func(w *apitest.Backend, _ api.Request) (api.Reply, error) {
 		if asked++; asked < 3 {
 			return api.Reply{}, api.Errorf(api.CodeNotReady, "", "the command waits")
 		}
@@ -305,7 +305,7 @@ func TestACommandThatFailsAfterTheBootStopsTheRun(t *testing.T) {
 			s.Rolling = &api.RollingStatus{Run: cluster.Run{Command: []string{"sh", "-c", "exit " + code},
 				Reboot: true, Turns: []cluster.Turn{{Node: "n1", Step: cluster.Free}}}}
 		})
-		w.OnWrite = func(w *apitest.World, _ api.Request) (api.Reply, error) {
+		w.OnWrite = func(w *apitest.Backend, _ api.Request) (api.Reply, error) {
 			w.Update(func(s *api.Status) { s.Rolling = nil }) // it has booted, and was the last one
 			return api.Reply{}, nil
 		}
@@ -356,13 +356,13 @@ func TestACommandThatMayStillRunIsNotRunAgain(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, file := tomcats(), filepath.Join(t.TempDir(), "file")
-			w.Happen(cluster.Event{Kind: string(cluster.CmdRolling),
+			w.AddEvents(cluster.Event{Kind: string(cluster.CmdRolling),
 				Reason: cluster.Reason{Evidence: []string{"ordered by root on n1"}}})
 			w.Update(func(s *api.Status) {
 				s.Rolling = &api.RollingStatus{Run: cluster.Run{Command: []string{"sh", "-c", "echo {node} >> " + file},
 					Turns: []cluster.Turn{{Node: "n1", Step: c.step}, {Node: "n2"}}}}
 			})
-			w.OnWrite = func(w *apitest.World, r api.Request) (api.Reply, error) {
+			w.OnWrite = func(w *apitest.Backend, r api.Request) (api.Reply, error) {
 				if reportedTurn(r).Step == cluster.Ran {
 					w.Update(func(s *api.Status) {
 						next := cluster.Runs // by the other one

@@ -61,7 +61,7 @@ func (v *statusVerb) settled(ctx context.Context) (api.Status, error) {
 	doubting, stop := context.WithTimeout(ctx, v.Doubts)
 	defer stop()
 	st, err := v.status(ctx)
-	for err == nil && st.Unsure() && v.pause(doubting) {
+	for err == nil && st.IsDownUncertain() && v.pause(doubting) {
 		if again, err := v.status(ctx); err == nil { // else the former answer says more than the error
 			st = again
 		}
@@ -124,7 +124,7 @@ func (v *statusVerb) footer(st api.Status, told []note, rs []api.ResourceStatus)
 		}
 	}
 	if r := st.Rolling; r != nil {
-		text := "rolling run `" + api.Line(r.Command) + "`: "
+		text := "rolling run `" + api.QuoteCommand(r.Command) + "`: "
 		if now := r.Now(); now != nil {
 			text += turnText(r, *now) + "; `hactl rolling run --continue` goes on if it was interrupted"
 		} else {
@@ -133,7 +133,7 @@ func (v *statusVerb) footer(st api.Status, told []note, rs []api.ResourceStatus)
 		say(yellow, "Note", text)
 	}
 	for _, m := range st.Maintenance {
-		say(yellow, "Note", api.Maintained(m))
+		say(yellow, "Note", api.DescribeMaintenance(m))
 	}
 	said := false // a note contains the text of the newest event
 	for _, n := range told {

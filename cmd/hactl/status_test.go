@@ -13,14 +13,14 @@ import (
 
 // recovering is a cluster whose first answers say "down", for the reason that change gives.
 type recovering struct {
-	*apitest.World
+	*apitest.Backend
 	change func(*api.Status)
 	downs  int32 // answers
 	asked  atomic.Int32
 }
 
 func (r *recovering) Status(context.Context) (api.Status, error) {
-	st := apitest.Tomcats(noon)
+	st := apitest.HealthyStatus(noon)
 	if r.asked.Add(1) <= r.downs {
 		st.Health = api.HealthDown
 		r.change(&st)
@@ -50,7 +50,7 @@ func TestStatusAsksAgainBeforeItCallsDownWhatIsNotKnown(t *testing.T) {
 		"a majority that stays away":    {stale, 1 << 30, 20 * time.Millisecond, exitDown},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d := sit(t, &recovering{World: tomcats(), change: c.change, downs: c.downs})
+			d := sit(t, &recovering{Backend: tomcats(), change: c.change, downs: c.downs})
 			e := d.env()
 			e.Doubts = c.doubts
 			if got := e.run(bounded(t), []string{"status"}); got != c.want {

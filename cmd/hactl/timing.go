@@ -21,10 +21,10 @@ import (
 // timingVerb is `hactl timing`.
 type timingVerb struct {
 	*env
-	Profile string   // empty: what the cluster uses
-	Layer   string   // with a profile or a file: address or gate; empty: address, which every kernel supports
-	File    string   // cluster.toml; empty: the one in force
-	Load    api.Load // Start and Stop, which no configuration knows
+	Profile string       // empty: what the cluster uses
+	Layer   string       // with a profile or a file: address or gate; empty: address, which every kernel supports
+	File    string       // cluster.toml; empty: the one in force
+	Load    api.Workload // Start and Stop, which no configuration knows
 }
 
 func timingCommand(e *env) *cli.Command {
@@ -38,7 +38,7 @@ func timingCommand(e *env) *cli.Command {
 		},
 		Action: withoutArgs(func(c *cli.Context) error {
 			return (&timingVerb{env: e, Profile: c.String("profile"), Layer: c.String("kernel-lease"), File: c.String("file"),
-				Load: api.Load{Start: c.Duration("start"), Stop: c.Duration("stop")}}).run(c.Context)
+				Load: api.Workload{Start: c.Duration("start"), Stop: c.Duration("stop")}}).run(c.Context)
 		})}
 }
 
@@ -154,15 +154,15 @@ func (v *timingVerb) timing(ctx context.Context) (t lease.Timing, groups []confi
 }
 
 // assumes describes the group of the options.
-func assumes(l api.Load) string {
+func assumes(l api.Workload) string {
 	if l.Start+l.Stop == 0 {
-		return api.Assumed
+		return api.DefaultAssumptions
 	}
 	return fmt.Sprintf("a cold standby that starts in %s, with the default hung_timeout of 30s", l.Start)
 }
 
 // ofGroups computes the outages of the groups from their own probes. Equal groups share an entry.
-func ofGroups(t lease.Timing, groups []config.Group, given api.Load) (out []api.GroupTiming) {
+func ofGroups(t lease.Timing, groups []config.Group, given api.Workload) (out []api.GroupTiming) {
 	for _, g := range groups {
 		l, assumes, hangs := loadOf(g, given)
 		if i := slices.IndexFunc(out, func(o api.GroupTiming) bool { return o.Assumes == assumes }); i >= 0 {
@@ -187,7 +187,7 @@ func exclusive(g config.Group) bool {
 
 // loadOf reads from the configuration what a group adds to the cluster's own times, and describes it. hangs reports
 // that a hang of its services is detected. given has what only the administrator knows.
-func loadOf(g config.Group, given api.Load) (l api.Load, assumes string, hangs bool) {
+func loadOf(g config.Group, given api.Workload) (l api.Workload, assumes string, hangs bool) {
 	var slowest time.Duration // to detect a hang
 	assumes = "hot standby; no probe detects a hang"
 	for _, r := range g.Resources {

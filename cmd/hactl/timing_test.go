@@ -46,7 +46,7 @@ func TestTimingUsesTheProbesOfTheGroups(t *testing.T) {
 		t.Fatal(err)
 	}
 	w := tomcats()
-	w.File = probedGroups
+	w.ConfigText = probedGroups
 	d := sit(t, w)
 	web := "Group web: hot standby; the probe ajp of tomcat detects a hang: every 200ms, 5 failures in a row, timeout " +
 		"100ms"
@@ -75,7 +75,7 @@ func TestTimingUsesTheProbesOfTheGroups(t *testing.T) {
 // The longer lease of an owner of exclusive services is no measure for a node without a gate.
 func TestTimingComparesANodeWithoutAGateWithTheOthers(t *testing.T) {
 	w := tomcats()
-	w.File = probedGroups
+	w.ConfigText = probedGroups
 	w.Update(func(s *api.Status) {
 		gated(s)
 		s.Nodes[1].TakeoverWait = time.Minute

@@ -60,7 +60,7 @@ func (v *tokenVerb) run(ctx context.Context) error {
 			role, removed = n.Role, false
 		}
 		if role == cluster.RoleWitness && st.Node == v.Rejoin {
-			v.TTL = api.OwnToken
+			v.TTL = api.WitnessTokenTTL
 		}
 		asked := st.Node
 		for _, n := range st.Nodes {

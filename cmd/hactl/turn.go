@@ -245,7 +245,7 @@ func (v *rollingRun) command(ctx context.Context, st api.Status, node string, ar
 	cmd.Env = append(os.Environ(), "HAD_NODE="+node, "HAD_ADDRESS="+address)
 	cmd.Stdout, cmd.Stderr = v.Err, v.Err
 	if err := runWhole(cmd); err != nil {
-		return fmt.Errorf("%s: %w", api.Line(args), err)
+		return fmt.Errorf("%s: %w", api.QuoteCommand(args), err)
 	}
 	return nil
 }

@@ -19,13 +19,13 @@ import (
 )
 
 func TestExitCodes(t *testing.T) {
-	refuse := func(code api.Code) func(*apitest.World, api.Request) (api.Reply, error) {
-		return func(*apitest.World, api.Request) (api.Reply, error) { return api.Reply{}, api.Errorf(code, "", "no") }
+	refuse := func(code api.Code) func(*apitest.Backend, api.Request) (api.Reply, error) {
+		return func(*apitest.Backend, api.Request) (api.Reply, error) { return api.Reply{}, api.Errorf(code, "", "no") }
 	}
 	for _, c := range []struct {
 		args  string
 		world func(*api.Status)
-		write func(*apitest.World, api.Request) (api.Reply, error)
+		write func(*apitest.Backend, api.Request) (api.Reply, error)
 		want  int
 	}{
 		{args: "", want: 0},
@@ -168,7 +168,7 @@ func TestEventsFollowShowsWhatHappensUntilTheTimeout(t *testing.T) {
 			}
 		}
 		wait("node-lost")
-		w.Happen(cluster.Event{Time: noon, Kind: "note", Node: node, Reason: cluster.Reason{Text: "hello"}})
+		w.AddEvents(cluster.Event{Time: noon, Kind: "note", Node: node, Reason: cluster.Reason{Text: "hello"}})
 		wait(want)
 		stop() // Ctrl-C
 		if code := <-done; code != 0 {
@@ -210,7 +210,7 @@ func TestStatusIsWatchedUntilCtrlC(t *testing.T) {
 	}{
 		{0, nil, "Cluster"}, {8, nil, "\x1b[H"}, {0, []string{"-o", "json"}, `{"cluster":`},
 	} {
-		w.Fail(nil)
+		w.SetReadError(nil)
 		e := d.env()
 		e.Height = c.height
 		ctx, stop := context.WithCancel(bounded(t))
@@ -226,7 +226,7 @@ func TestStatusIsWatchedUntilCtrlC(t *testing.T) {
 			}
 		}
 		wait(3, d.Out.String, c.again)
-		w.Fail(api.Errorf(api.CodeUnreachable, "", "gone"))
+		w.SetReadError(api.Errorf(api.CodeUnreachable, "", "gone"))
 		where := d.Out
 		if len(c.args) > 0 {
 			where = d.Err
@@ -241,7 +241,7 @@ func TestStatusIsWatchedUntilCtrlC(t *testing.T) {
 
 func TestEventsThatAreNoLongerKeptAreMissedAloud(t *testing.T) {
 	w := tomcats()
-	w.Happen(cluster.Event{Seq: 5, Time: noon, Kind: "note"})
+	w.AddEvents(cluster.Event{Seq: 5, Time: noon, Kind: "note"})
 	d := sit(t, w)
 	e := d.env()
 	ctx, stop := context.WithCancel(bounded(t))
@@ -250,7 +250,7 @@ func TestEventsThatAreNoLongerKeptAreMissedAloud(t *testing.T) {
 	for !strings.Contains(d.Out.String(), "    5  ") && ctx.Err() == nil {
 		time.Sleep(time.Millisecond) // polling a condition, bounded by ctx
 	}
-	w.Happen(cluster.Event{Seq: 9, Time: noon, Kind: "note"})
+	w.AddEvents(cluster.Event{Seq: 9, Time: noon, Kind: "note"})
 	for !strings.Contains(d.Err.String(), "3 events between 5 and 9 are no longer kept") && ctx.Err() == nil {
 		time.Sleep(time.Millisecond)
 	}
@@ -264,7 +264,7 @@ func TestEventsThatAreNoLongerKeptAreMissedAloud(t *testing.T) {
 // E1: who asks about a Sunday that is no longer kept must not believe that nothing happened then.
 func TestAHistoryThatBeginsLaterThanAskedSaysSo(t *testing.T) {
 	w := tomcats()
-	w.Happen(cluster.Event{Seq: 5, Time: noon.Add(-time.Hour), Kind: "note"})
+	w.AddEvents(cluster.Event{Seq: 5, Time: noon.Add(-time.Hour), Kind: "note"})
 	for since, says := range map[string]bool{"2h": true, "10m": false, "0": true, "4": false} {
 		d := sit(t, w)
 		code := d.hactl(bounded(t), "events", "--since", since)

@@ -183,11 +183,11 @@ func moved(name, target string, before api.GroupStatus) goal {
 		settled := g.Phase == cluster.PhaseOwned && (g.Epoch > before.Epoch || g.Owner == target)
 		there := g.Owner == target || target == "" && g.Owner != before.Owner
 		switch {
-		case settled && there && g.Whole():
+		case settled && there && g.IsComplete():
 			return fmt.Sprintf("%s is online on %s", g.Name, g.Owner), true, nil
 		case settled && g.GaveUp, takenOff(g, before):
 			return "", false, gaveUp(g)
-		case settled && !there && g.Whole():
+		case settled && !there && g.IsComplete():
 			return "", false, refusef("see `hactl group show "+g.Name+"`", "%s is online on %s instead: %s",
 				g.Name, g.Owner, g.Why.Text)
 		}
@@ -225,7 +225,7 @@ func online(name string, before api.GroupStatus) goal {
 		switch {
 		case err != nil:
 			return "", false, err
-		case g.Whole():
+		case g.IsComplete():
 			return at(g), true, nil
 		case g.GaveUp && !g.Since.Equal(before.Since), takenOff(g, before): // not before: this command is to fix that
 			return "", false, gaveUp(g)
@@ -266,7 +266,7 @@ func stopped(r api.ResourceStatus) bool {
 
 // serving reports that clients get all of a group that they are to get, if not from its owner then from another node.
 func serving(g api.GroupStatus) bool {
-	return g.Whole() || g.Why.Everywhere && g.State == api.GroupPartial && g.HasReadyStandby()
+	return g.IsComplete() || g.Why.Everywhere && g.State == api.GroupPartial && g.HasReadyStandby()
 }
 
 // forHuman is how long `apply --wait` waits for what a person may have to fix: a probe that has never passed, and a
@@ -294,12 +294,12 @@ func applied(version uint64, before api.Status, now func() time.Time) goal {
 			switch {
 			case g.GaveUp && !g.Since.Equal(old.Since):
 				return "", false, gaveUp(g)
-			case !serving(g) && !g.OfflineAsOrdered(), neverPassed(g) != "":
+			case !serving(g) && !g.IsOfflineAsRequested(), neverPassed(g) != "":
 				if probe := neverPassed(g); late && probe != "" {
 					return "", false, refusef("correct the probe and apply the file again", "%s: %s", at(g), probe)
 				}
 				return at(g), false, nil
-			case !g.Whole() && starts(g, g.Owner): // the others serve meanwhile
+			case !g.IsComplete() && starts(g, g.Owner): // the others serve meanwhile
 				return at(g), false, nil
 			case undecided(g, late) != "":
 				return at(g) + "; " + undecided(g, late), false, nil

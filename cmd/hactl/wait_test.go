@@ -17,24 +17,24 @@ import (
 
 // staged is a world in which a write starts something; every status asked for after it shows the next stage.
 type staged struct {
-	*apitest.World
+	*apitest.Backend
 	started bool
 	stages  []func(*api.Status)
 }
 
 func (s *staged) Write(ctx context.Context, w api.Request) (api.Reply, error) {
 	s.started = true
-	return s.World.Write(ctx, w)
+	return s.Backend.Write(ctx, w)
 }
 
 func (s *staged) Status(ctx context.Context) (api.Status, error) {
 	if s.started && len(s.stages) > 0 {
 		if s.stages[0] != nil {
-			s.World.Update(s.stages[0])
+			s.Backend.Update(s.stages[0])
 		}
 		s.stages = s.stages[1:]
 	}
-	return s.World.Status(ctx)
+	return s.Backend.Status(ctx)
 }
 
 func group(f func(*api.GroupStatus)) func(*api.Status) {
@@ -234,11 +234,11 @@ func TestWaitFollowsUntilItIsDone(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := tomcats()
-			w.OnWrite = func(*apitest.World, api.Request) (api.Reply, error) { return c.reply, nil }
+			w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) { return c.reply, nil }
 			if c.before != nil {
 				w.Update(c.before)
 			}
-			d := sit(t, &staged{World: w, stages: c.stages})
+			d := sit(t, &staged{Backend: w, stages: c.stages})
 			code := d.hactl(bounded(t), strings.Fields(c.args)...)
 			if code != c.code || !strings.Contains(d.Out.String(), c.out) || !strings.Contains(d.Err.String(), c.err) {
 				t.Fatalf("got %d, want %d\nout: %s\nerr: %s", code, c.code, d.Out, d.Err)
@@ -253,7 +253,7 @@ func TestWaitFollowsUntilItIsDone(t *testing.T) {
 // Agents write times for everybody; a person reads those of the clock on the wall, wherever they stand.
 func TestTimesAreThoseOfWhoReads(t *testing.T) {
 	w := tomcats()
-	w.OnWrite = func(w *apitest.World, _ api.Request) (api.Reply, error) {
+	w.OnWrite = func(w *apitest.Backend, _ api.Request) (api.Reply, error) {
 		w.Update(unowned)
 		return api.Reply{Message: "next try at 2026-03-01T12:00:30Z", Warnings: []string{"since 2026-03-01T11:00:00Z"}}, nil
 	}
@@ -289,9 +289,9 @@ func TestWaitTellsNoNewsWhereOnlyFiguresChange(t *testing.T) {
 
 func TestWaitTellsWhatItWaitsForAndSurvivesALeaderThatIsAway(t *testing.T) {
 	w := tomcats()
-	w.OnWrite = func(w *apitest.World, _ api.Request) (api.Reply, error) {
+	w.OnWrite = func(w *apitest.Backend, _ api.Request) (api.Reply, error) {
 		w.Update(releasing)
-		w.Fail(errAway)
+		w.SetReadError(errAway)
 		return api.Reply{Message: "web moves", Target: "n2"}, nil
 	}
 	d := sit(t, w)
@@ -312,7 +312,7 @@ func TestWaitTellsWhatItWaitsForAndSurvivesALeaderThatIsAway(t *testing.T) {
 		}
 	}
 	look("the leader is away")
-	w.Fail(nil)
+	w.SetReadError(nil)
 	look("web is pending on n1, which is releasing it")
 	w.Update(starting)
 	w.Update(onN2)
@@ -323,7 +323,7 @@ func TestWaitTellsWhatItWaitsForAndSurvivesALeaderThatIsAway(t *testing.T) {
 
 // A moment without a leader is waited out, where nothing was begun: what may have taken effect is not repeated.
 func TestAnElectionIsWaitedOut(t *testing.T) {
-	untried := api.Untried("bring nodes back", "the cluster has no leader")
+	untried := api.UntriedErrorf("bring nodes back", "the cluster has no leader")
 	for _, c := range []struct {
 		name    string
 		args    string
@@ -348,7 +348,7 @@ func TestAnElectionIsWaitedOut(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w, calls := tomcats(), atomic.Int64{}
-			w.OnWrite = func(*apitest.World, api.Request) (api.Reply, error) {
+			w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) {
 				if calls.Add(1) <= c.times {
 					return api.Reply{}, c.refusal
 				}
@@ -384,7 +384,7 @@ func TestAMoveWaitsForAReadyStandby(t *testing.T) {
 		{"group move web --timeout 1s", math.MaxInt, exitFailed},
 	} {
 		w, calls := tomcats(), atomic.Int64{}
-		w.OnWrite = func(*apitest.World, api.Request) (api.Reply, error) {
+		w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) {
 			if calls.Add(1) <= c.times {
 				return api.Reply{}, starting
 			}
@@ -404,7 +404,7 @@ func TestAMoveWaitsForAReadyStandby(t *testing.T) {
 // minutes to be told so.
 func TestApplyDoesNotWaitForAPerson(t *testing.T) {
 	now := noon
-	st := apitest.Tomcats(noon)
+	st := apitest.HealthyStatus(noon)
 	st.Nodes[0].State, st.Groups[0].Owner = "up", "n2"
 	st.Groups[0].Standbys = []api.StandbyStatus{{Node: "n1", Why: "tomcat is failed"}}
 	look := applied(st.Config, st, func() time.Time { return now })
@@ -432,7 +432,7 @@ func TestApplyDoesNotWaitForAPerson(t *testing.T) {
 }
 
 func TestAnApplyHasNotSettledWhileOneOfAllTomcatsStarts(t *testing.T) {
-	st := apitest.Tomcats(noon)
+	st := apitest.HealthyStatus(noon)
 	g := &st.Groups[0]
 	g.Why.Everywhere, g.State, g.Standbys = true, "partial-online", []api.StandbyStatus{{Node: "n2", Ready: true}}
 	g.Resources = []api.ResourceStatus{{Node: g.Owner, Name: "tomcat", State: cluster.StateOnlinePending}}
@@ -442,7 +442,7 @@ func TestAnApplyHasNotSettledWhileOneOfAllTomcatsStarts(t *testing.T) {
 }
 
 func TestAnApplyHasNotSettledWhileAProbeFails(t *testing.T) {
-	now, st := noon, apitest.Tomcats(noon)
+	now, st := noon, apitest.HealthyStatus(noon)
 	g := &st.Groups[0]
 	g.Standbys, g.Resources = nil, []api.ResourceStatus{{Node: g.Owner, Name: "tomcat", State: cluster.StateOnline,
 		Verdict: cluster.VerdictFailing, Detail: "http failed, 1 in a row"}}
@@ -473,7 +473,7 @@ func TestTheConfigurationInForceIsPrinted(t *testing.T) {
 
 func TestADryRunChangesNothingAndWaitsForNothing(t *testing.T) {
 	w := tomcats()
-	w.OnWrite = func(_ *apitest.World, r api.Request) (api.Reply, error) {
+	w.OnWrite = func(_ *apitest.Backend, r api.Request) (api.Reply, error) {
 		if !r.Info().DryRun {
 			t.Errorf("%T is not a dry run", r)
 		}
@@ -505,7 +505,7 @@ func TestAResumedNodeGetsBackWhatADrainMovedAway(t *testing.T) {
 			g.Move = &api.Move{From: "n1", To: "n2", Reason: cluster.Reason{Rule: c.rule}}
 		})
 		moves := 0
-		w.OnWrite = func(w *apitest.World, r api.Request) (api.Reply, error) {
+		w.OnWrite = func(w *apitest.Backend, r api.Request) (api.Reply, error) {
 			if r, ok := r.(api.MoveRequest); ok {
 				moves++
 				w.Update(func(s *api.Status) {
@@ -548,7 +548,7 @@ func TestAGroupIsOfflineWhenItsStandbysHaveStopped(t *testing.T) {
 }
 
 func TestApplyWaitsUntilJoinedNodesVote(t *testing.T) {
-	st := apitest.Tomcats(noon)
+	st := apitest.HealthyStatus(noon)
 	for pending, want := range map[string]bool{"": true, "n3 is waiting for its vote": false} {
 		st.Quorum.Pending = pending
 		if where, done, err := applied(st.Config, st, time.Now)(st); done != want || err != nil {

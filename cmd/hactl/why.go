@@ -148,7 +148,7 @@ func fromTo(from, to string) string {
 
 // took prints the time of each phase of a move.
 func (e *env) took(m api.Move) {
-	longest, ok := m.Longest()
+	longest, ok := m.LongestPhase()
 	if !ok {
 		e.item("Took", "not measured: the leader changed meanwhile")
 		return

@@ -74,7 +74,7 @@ func TestABenchmarkCanStackWhatWhyPrints(t *testing.T) {
 
 func TestLongEventsSayWhatTheyTook(t *testing.T) {
 	w := tomcats()
-	w.Happen(cluster.Event{Time: noon, Kind: "takeover", Group: "web", From: "n1", To: "n2", By: "w1",
+	w.AddEvents(cluster.Event{Time: noon, Kind: "takeover", Group: "web", From: "n1", To: "n2", By: "w1",
 		Took: cluster.Took{Committed: 2 * time.Millisecond, Tickled: 12}},
 		cluster.Event{Time: noon, Kind: "release", Group: "web", From: "n2",
 			Took: cluster.Took{Decided: time.Millisecond}})

@@ -65,7 +65,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 				return nil
 			}},
 			&cli.Command{Name: "__man", Hidden: true, Action: func(c *cli.Context) error { // for packages
-				fmt.Fprint(c.App.Writer, cliutil.Page(c.App, version, cliutil.Note{Title: "see also",
+				fmt.Fprint(c.App.Writer, cliutil.ManPage(c.App, version, cliutil.Note{Title: "see also",
 					Text: "hactl(8), systemd.service(5), /usr/share/doc/had/docs/operations.md"}))
 				return nil
 			}},

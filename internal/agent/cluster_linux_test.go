@@ -246,13 +246,13 @@ func (m *member) found() {
 }
 
 // ask does the asking half of hactl join, under any name.
-func (m *member) ask(token, name string) (joined api.Joined, key []byte, id identity.Identity, err error) {
+func (m *member) ask(token, name string) (joined api.JoinResponse, key []byte, id identity.Identity, err error) {
 	m.c.t.Helper()
 	return m.askVia(m.c.nodes[m.c.order[0]], token, name)
 }
 
 func (m *member) askVia(via *member, token,
-	name string) (joined api.Joined, key []byte, id identity.Identity, err error) {
+	name string) (joined api.JoinResponse, key []byte, id identity.Identity, err error) {
 	m.c.t.Helper()
 	asker := name
 	if pki.CheckName(name) != nil {
@@ -269,14 +269,14 @@ func (m *member) askVia(via *member, token,
 		return transport.DialJoin(ctx, via.peers(via.cfg.Port), parsed.Fingerprint)
 	})
 	defer client.Close()
-	joined, err = client.PostJoin(m.c.t.Context(), api.Join{Token: token, Name: name, Role: m.cfg.Role, CSR: csr,
+	joined, err = client.PostJoin(m.c.t.Context(), api.JoinRequest{Token: token, Name: name, Role: m.cfg.Role, CSR: csr,
 		Version: "test", Addresses: m.peers(m.cfg.Port), Gossip: m.peers(m.cfg.GossipPort)})
 	id.ClusterID = joined.ClusterID
 	return joined, key, id, err
 }
 
 // keep does the writing half of hactl join.
-func (m *member) keep(j api.Joined, key []byte, id identity.Identity) {
+func (m *member) keep(j api.JoinResponse, key []byte, id identity.Identity) {
 	m.c.t.Helper()
 	m.store(id, j.CA, j.CAKey, j.Cert, key, j.Gossip)
 	m.must(identity.SavePeers(m.cfg.DataDir, identity.Peers{Index: j.Index, Nodes: j.Nodes}))

@@ -54,7 +54,7 @@ func TestNobodyCountsOnANodeThatIsBeingFenced(t *testing.T) {
 	ordered.Go(func() { leader.client.Write(t.Context(), api.FenceRequest{Node: other}) })
 	c.until("it is being fenced, and the vote of the witness is needed", func() error {
 		st, err := leader.client.Status(t.Context())
-		if n, _ := st.FindNode(other); err != nil || !slices.Contains(n.Flags, api.FlagBeingFenced) || !st.Needs("w") {
+		if n, _ := st.FindNode(other); err != nil || !slices.Contains(n.Flags, api.FlagBeingFenced) || !st.ShutdownLosesQuorum("w") {
 			return fmt.Errorf("%v: %+v, %+v", err, n.Flags, st.Quorum)
 		}
 		return nil

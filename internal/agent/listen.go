@@ -78,7 +78,7 @@ func (n *Node) listen() ([]func(), error) {
 	}
 	// A build with cgo asks a directory for the groups, which may be slow or away: the lease must not wait for it.
 	go func() {
-		n.logError("opening the control socket for others than root", localsock.Share(n.Config.Socket))
+		n.logError("opening the control socket for others than root", localsock.GrantGroupAccess(n.Config.Socket))
 	}()
 	b, o := n.backend, api.Options{Node: n.id.Name, Version: n.Version, Log: n.Log, Diagnose: n.diagnose,
 		Drift: func(ctx context.Context) []drift.Difference { return n.drift.differences(ctx, "", "") },
@@ -122,8 +122,8 @@ func (n *Node) listen() ([]func(), error) {
 
 // localCaller is a person on this machine.
 func (n *Node) localCaller(c net.Conn) api.Caller {
-	return api.Caller{Role: sync.OnceValue(func() localsock.Role { return localsock.RoleOf(c) }), Name: func() string {
-		if who := localsock.User(c); who != "" {
+	return api.Caller{Role: sync.OnceValue(func() localsock.Role { return localsock.PeerRole(c) }), Name: func() string {
+		if who := localsock.PeerName(c); who != "" {
 			return who + " on " + n.id.Name
 		}
 		return ""

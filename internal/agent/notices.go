@@ -87,20 +87,20 @@ func (d *restartGrace) shouldWait(now time.Time) bool {
 // notificationSummary is the cluster for a message, as the leader knows it. Without a leader it is what points to the cause.
 func (n *Node) notificationSummary(ctx context.Context) notify.Now {
 	st, err := n.backend.Status(ctx)
-	for err == nil && !st.Stale && st.Unsure() && n.restartGrace.shouldWait(n.clock()) && clock.Sleep(ctx, 200*time.Millisecond) {
+	for err == nil && !st.Stale && st.IsDownUncertain() && n.restartGrace.shouldWait(n.clock()) && clock.Sleep(ctx, 200*time.Millisecond) {
 		st, err = n.backend.Status(ctx)
 	}
 	if err != nil {
 		return notify.Now{}
 	}
-	out := notify.Now{Margin: st.Quorum.Margin, Removed: st.ShutOut() != ""}
+	out := notify.Now{Margin: st.Quorum.Margin, Removed: st.EvictionWarning() != ""}
 	for _, g := range st.Groups {
 		ready := slices.IndexFunc(g.Standbys, func(s api.StandbyStatus) bool { return s.Ready })
-		if g.Why.Everywhere && ready >= 0 && (g.State == api.GroupPartial || g.Unwell() != "") {
+		if g.Why.Everywhere && ready >= 0 && (g.State == api.GroupPartial || g.UnhealthyResource() != "") {
 			g.Owner, g.Resources = g.Standbys[ready].Node, nil // that one serves, whatever the owner lacks
 		}
 		out.Groups = append(out.Groups, notify.Group{Name: g.Name, Owner: g.Owner, State: g.State,
-			Served: isGroupAvailable(g, st.At), Settled: isGroupSettled(g), Ordered: g.Offline, Unwell: g.Unwell(), Standby: ready >= 0})
+			Served: isGroupAvailable(g, st.At), Settled: isGroupSettled(g), Ordered: g.Offline, Unwell: g.UnhealthyResource(), Standby: ready >= 0})
 	}
 	return out
 }
@@ -109,9 +109,9 @@ func (n *Node) notificationSummary(ctx context.Context) notify.Now {
 // which takes long when its disk hangs.
 func isGroupAvailable(g api.GroupStatus, at time.Time) bool {
 	if g.State == api.GroupPending && g.Phase == cluster.PhaseReleasing {
-		return g.Served()
+		return g.IsAvailable()
 	}
-	return (g.State == api.GroupOnline || g.State == api.GroupPartial) && !g.Down(at)
+	return (g.State == api.GroupOnline || g.State == api.GroupPartial) && !g.IsDown(at)
 }
 
 // isGroupSettled reports that a group is not on its way. One that has failed is tried again: only the history says that this

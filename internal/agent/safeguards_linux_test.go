@@ -96,7 +96,7 @@ func TestANodeComesBackOnlyWhenItsFormerSelfIsGone(t *testing.T) {
 	refused := func(when, node, want string) {
 		t.Helper()
 		got := ""
-		if _, e := d.backend.Joins.Admit(d.raft.State(), api.Join{Token: tokens[node], Name: node, ID: "new",
+		if _, e := d.backend.Joins.Admit(d.raft.State(), api.JoinRequest{Token: tokens[node], Name: node, ID: "new",
 			Role: cluster.RoleMember}); e != nil {
 			got = e.Message
 		}

@@ -24,12 +24,12 @@ func TestARemovedNodeComesBackWithAToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, role := range []cluster.Role{cluster.RoleMember, cluster.RoleWitness} {
-		if a, refusal := d.backend.Joins.Admit(d.raft.State(), api.Join{Token: r.Token, Name: "c", ID: "new",
+		if a, refusal := d.backend.Joins.Admit(d.raft.State(), api.JoinRequest{Token: r.Token, Name: "c", ID: "new",
 			Role: role}); refusal != nil || a.Replaces != "" {
 			t.Errorf("as a %s: %+v, %v", role, a, refusal)
 		}
 	}
-	if _, refusal := d.backend.Joins.Admit(d.raft.State(), api.Join{Token: r.Token, Name: "x", ID: "new",
+	if _, refusal := d.backend.Joins.Admit(d.raft.State(), api.JoinRequest{Token: r.Token, Name: "x", ID: "new",
 		Role: cluster.RoleMember}); refusal == nil {
 		t.Error("another node came in with it")
 	}
@@ -48,7 +48,7 @@ func TestARemovedWitnessComesBackAsNoMember(t *testing.T) {
 		t.Fatal(err)
 	}
 	for role, want := range map[cluster.Role]bool{cluster.RoleMember: false, cluster.RoleWitness: true} {
-		_, refusal := d.backend.Joins.Admit(d.raft.State(), api.Join{Token: r.Token, Name: "v", ID: "new", Role: role})
+		_, refusal := d.backend.Joins.Admit(d.raft.State(), api.JoinRequest{Token: r.Token, Name: "v", ID: "new", Role: role})
 		if (refusal == nil) != want {
 			t.Errorf("as a %s: %v", role, refusal)
 		}

@@ -13,8 +13,8 @@ import (
 type Backend interface {
 	// forwarded to the leader where there is one
 	Status(ctx context.Context) (Status, error)
-	Write(ctx context.Context, req Request) (Reply, error) // forwarded to the leader
-	Join(ctx context.Context, j Join) (Joined, error)      // forwarded to the leader
+	Write(ctx context.Context, req Request) (Reply, error)         // forwarded to the leader
+	Join(ctx context.Context, j JoinRequest) (JoinResponse, error) // forwarded to the leader
 	Config(ctx context.Context) (Config, error)
 	// newer than since; the channel closes at the next change
 	Events(ctx context.Context, since uint64) ([]cluster.Event, <-chan struct{}, error)

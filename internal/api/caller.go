@@ -15,8 +15,8 @@ const (
 	userHeader      = "Had-User"         // Caller.User
 )
 
-// maxName bounds the name of a caller, in bytes: it goes into the history.
-const maxName = 200
+// maxCallerName bounds the name of a caller, in bytes: it goes into the history.
+const maxCallerName = 200
 
 // Caller is who sent a request, as the listener knows it. The zero Caller may do nothing.
 type Caller struct {
@@ -42,20 +42,20 @@ func callerOf(ctx context.Context) Caller {
 	return c
 }
 
-// Who returns who gave the order that ctx belongs to; empty: not known. It may look at files.
-func Who(ctx context.Context) string {
+// CallerName returns who gave the order that ctx belongs to; empty: not known. It may look at files.
+func CallerName(ctx context.Context) string {
 	if name := callerOf(ctx).Name; name != nil {
 		return name()
 	}
 	return ""
 }
 
-// User returns the key of the user who calls, as Caller.User.
-func User(ctx context.Context) string { return callerOf(ctx).User }
+// CallerUserID returns the key of the user who calls, as Caller.User.
+func CallerUserID(ctx context.Context) string { return callerOf(ctx).User }
 
-// May reports whether the role of the caller is enough where another one is needed.
-func May(ctx context.Context, needed localsock.Role) bool {
-	return callerOf(ctx).role().May(needed)
+// HasRole reports whether the role of the caller is enough where another one is needed.
+func HasRole(ctx context.Context, needed localsock.Role) bool {
+	return callerOf(ctx).role().Includes(needed)
 }
 
 func (c Caller) role() localsock.Role {
@@ -73,16 +73,16 @@ func ForwardedBy(ctx context.Context) string {
 	return by
 }
 
-// forwarded finds out for whom a node has forwarded a call. Anybody can send the headers, and only nodes are believed.
+// contextForForwarded finds out for whom a node has forwarded a call. Anybody can send the headers, and only nodes are believed.
 // The role of a user is asked again here: the other node may not know yet that the user was removed.
-func (s *Server) forwarded(r *http.Request) context.Context {
+func (s *Server) contextForForwarded(r *http.Request) context.Context {
 	ctx, c := r.Context(), callerOf(r.Context())
 	//safeguard:header-believed
 	if c.Node == "" || r.Header.Get(forwardedHeader) == "" {
 		return ctx
 	}
 	ctx = context.WithValue(ctx, forwardedKey{}, c.Node)
-	switch who := text.Abbreviate(r.Header.Get(callerHeader), maxName); {
+	switch who := text.Abbreviate(r.Header.Get(callerHeader), maxCallerName); {
 	case c.Witness: // a stolen one would write any name into the history, and claim any user
 		return ctx
 	case who == "":

@@ -20,13 +20,13 @@ import (
 
 // forwardProbe sees who calls.
 type forwardProbe struct {
-	*apitest.World
+	*apitest.Backend
 	by string
 }
 
 func (f *forwardProbe) Status(ctx context.Context) (api.Status, error) {
-	f.by = api.ForwardedBy(ctx) + " for " + api.Who(ctx)
-	return f.World.Status(ctx)
+	f.by = api.ForwardedBy(ctx) + " for " + api.CallerName(ctx)
+	return f.Backend.Status(ctx)
 }
 
 // TestOnlyNodesSpeakForOthers: anybody can send the headers of a forwarded call.
@@ -54,7 +54,7 @@ func TestOnlyNodesSpeakForOthers(t *testing.T) {
 		"nobody":                            {api.Caller{}, "n3", "anna", "k1", "", "the caller has no role"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := &forwardProbe{World: tomcats()}
+			w := &forwardProbe{Backend: tomcats()}
 			srv := httptest.NewUnstartedServer(api.NewServer(w, api.Options{Users: users}))
 			srv.Config.ConnContext = func(ctx context.Context, _ net.Conn) context.Context { return api.WithCaller(ctx, c.from) }
 			srv.Start()
@@ -64,7 +64,7 @@ func TestOnlyNodesSpeakForOthers(t *testing.T) {
 				return d.DialContext(ctx, "tcp", srv.Listener.Addr().String())
 			})
 			defer client.Close()
-			client.By, client.For, client.User = c.by, c.who, c.user
+			client.ForwardedBy, client.CallerName, client.CallerUserID = c.by, c.who, c.user
 			_, err := client.Status(bounded(t))
 			if w.by != c.want || (err == nil) != (c.fault == "") || err != nil && !strings.Contains(err.Error(), c.fault) {
 				t.Errorf("got %q, %v, want %q, %q", w.by, err, c.want, c.fault)

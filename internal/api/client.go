@@ -23,21 +23,21 @@ import (
 	"hacluster/internal/tomcatlint"
 )
 
-// maxAnswer bounds what a client reads of one answer, in bytes.
-const maxAnswer = 64 << 20
+// maxResponseBytes bounds what a client reads of one answer, in bytes.
+const maxResponseBytes = 64 << 20
 
 // Dial opens a connection to an agent: plain over its socket, or mutual TLS that is already negotiated.
 type Dial func(ctx context.Context) (net.Conn, error)
 
 // Client calls one agent. All errors of its methods are *Error. It is safe for concurrent use.
 type Client struct {
-	By   string // name of the node on whose behalf calls are forwarded; see ForwardedBy
-	For  string // person for whom calls are forwarded; see Who
-	User string // and the key of that person, of a user of the cluster
-	Idle string // what to do when no agent is there; empty: to start it
-	Most int    // bytes of one answer; 0: 64 MB
-	http *http.Client
-	name string // for messages
+	ForwardedBy      string // name of the node on whose behalf calls are forwarded; see ForwardedBy
+	CallerName       string // person for whom calls are forwarded; see Who
+	CallerUserID     string // and the key of that person, of a user of the cluster
+	NoAgentHint      string // what to do when no agent is there; empty: to start it
+	MaxResponseBytes int    // bytes of one answer; 0: 64 MB
+	http             *http.Client
+	name             string // for messages
 }
 
 // NewClient returns a client that uses connections from dial; name identifies the agent in messages.
@@ -134,7 +134,7 @@ func (c *Client) Write(ctx context.Context, req Request) (Reply, error) {
 	if e, ok := errors.AsType[*Error](err); ok && connected && e.Code == CodeUnreachable {
 		// The agent may have received the request before the connection broke, so the outcome is unknown.
 		e = &Error{Code: CodeTimeout, Message: c.name + " ended the connection before it answered", cause: e}
-		return reply, e.complete()
+		return reply, e.withDefaults()
 	}
 	return reply, err
 }
@@ -149,7 +149,7 @@ func expandPath(pattern string, names Names) (string, error) {
 			continue
 		}
 		if name == "" || name == "." || name == ".." {
-			return "", Errorf(CodeInvalid, "name one that `hactl status` shows", "%q is no name for a %s", name, kind).complete()
+			return "", Errorf(CodeInvalid, "name one that `hactl status` shows", "%q is no name for a %s", name, kind).withDefaults()
 		}
 		path = strings.Replace(path, placeholder, url.PathEscape(name), 1)
 	}
@@ -157,7 +157,7 @@ func expandPath(pattern string, names Names) (string, error) {
 }
 
 // PostJoin is POST /v1/join.
-func (c *Client) PostJoin(ctx context.Context, j Join) (r Joined, err error) {
+func (c *Client) PostJoin(ctx context.Context, j JoinRequest) (r JoinResponse, err error) {
 	err = c.call(ctx, "POST", "/v1/join", j, &r)
 	return r, err
 }
@@ -168,8 +168,8 @@ func get[T any](ctx context.Context, c *Client, path string) (v T, err error) {
 	return v, err
 }
 
-// request builds one HTTP request. The host is a placeholder; dial decides where it is sent.
-func (c *Client) request(ctx context.Context, method, path string, body any) (*http.Request, error) {
+// newRequest builds one HTTP request. The host is a placeholder; dial decides where it is sent.
+func (c *Client) newRequest(ctx context.Context, method, path string, body any) (*http.Request, error) {
 	var r io.Reader
 	if body != nil {
 		b, err := json.Marshal(body)
@@ -185,9 +185,9 @@ func (c *Client) request(ctx context.Context, method, path string, body any) (*h
 	if body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}
-	if c.By != "" {
-		req.Header.Set(forwardedHeader, c.By)
-		for header, value := range map[string]string{callerHeader: c.For, userHeader: c.User} {
+	if c.ForwardedBy != "" {
+		req.Header.Set(forwardedHeader, c.ForwardedBy)
+		for header, value := range map[string]string{callerHeader: c.CallerName, userHeader: c.CallerUserID} {
 			if value != "" {
 				req.Header.Set(header, value)
 			}
@@ -199,23 +199,23 @@ func (c *Client) request(ctx context.Context, method, path string, body any) (*h
 // call sends one request and decodes the answer into v. Fields that v does not know are ignored: the agent may be
 // newer.
 func (c *Client) call(ctx context.Context, method, path string, body, v any) error {
-	req, err := c.request(ctx, method, path, body)
+	req, err := c.newRequest(ctx, method, path, body)
 	if err != nil {
 		return AsError(err)
 	}
 	res, err := c.http.Do(req)
 	if err != nil {
-		return c.transport(ctx, err)
+		return c.transportError(ctx, err)
 	}
 	defer res.Body.Close()
-	b, err := io.ReadAll(http.MaxBytesReader(nil, res.Body, int64(cmp.Or(c.Most, maxAnswer))))
+	b, err := io.ReadAll(http.MaxBytesReader(nil, res.Body, int64(cmp.Or(c.MaxResponseBytes, maxResponseBytes))))
 	if large, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return Errorf(CodeInternal, "run hactl on that node", "%s gave an answer of more than %d bytes", c.name, large.Limit)
 	}
 	if err != nil {
-		return c.transport(ctx, fmt.Errorf("reading the answer: %w", err))
+		return c.transportError(ctx, fmt.Errorf("reading the answer: %w", err))
 	}
-	if e := refusal(res.StatusCode, b); e != nil {
+	if e := responseError(res.StatusCode, b); e != nil {
 		return e
 	}
 	if err := json.Unmarshal(b, v); err != nil {
@@ -226,24 +226,24 @@ func (c *Client) call(ctx context.Context, method, path string, body, v any) err
 	return nil
 }
 
-// refusal returns the error in an answer, or nil.
-func refusal(status int, body []byte) *Error {
+// responseError returns the error in an answer, or nil.
+func responseError(status int, body []byte) *Error {
 	if status >= 200 && status < 300 {
 		return nil
 	}
 	var eb errorBody
 	if err := json.Unmarshal(body, &eb); err == nil && eb.Error != nil {
 		eb.Error.Status = status
-		return eb.Error.complete()
+		return eb.Error.withDefaults()
 	}
 	return (&Error{Status: status, Code: CodeInternal,
-		Message: fmt.Sprintf("the agent answered HTTP %d without a reason", status)}).complete()
+		Message: fmt.Sprintf("the agent answered HTTP %d without a reason", status)}).withDefaults()
 }
 
-// transport turns a failed exchange into an *Error with advice.
-func (c *Client) transport(ctx context.Context, err error) *Error {
+// transportError turns a failed exchange into an *Error with advice.
+func (c *Client) transportError(ctx context.Context, err error) *Error {
 	if known, ok := errors.AsType[*Error](err); ok {
-		return known.complete() // dial gave a more precise error
+		return known.withDefaults() // dial gave a more precise error
 	}
 	if uerr, ok := errors.AsType[*url.Error](err); ok {
 		err = uerr.Err // the placeholder URL means nothing to a reader
@@ -254,7 +254,7 @@ func (c *Client) transport(ctx context.Context, err error) *Error {
 			what = " had not answered yet when this was interrupted"
 		}
 		return (&Error{Code: CodeTimeout, Message: c.name + what,
-			cause: errors.Join(ctx.Err(), err)}).complete()
+			cause: errors.Join(ctx.Err(), err)}).withDefaults()
 	}
 	var remote *net.OpError
 	if errors.As(err, &remote) && remote.Op == "remote error" { // an alert of TLS
@@ -265,10 +265,10 @@ func (c *Client) transport(ctx context.Context, err error) *Error {
 	e := &Error{Code: CodeUnreachable, Message: fmt.Sprintf("%s cannot be reached: %v", c.name, err), cause: err}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		e.Hint = cmp.Or(c.Idle, "start the agent (`"+text.StartCommand("had")+"`); if it ends again at once, `"+text.TailLogCommand("had")+
+		e.Hint = cmp.Or(c.NoAgentHint, "start the agent (`"+text.StartCommand("had")+"`); if it ends again at once, `"+text.TailLogCommand("had")+
 			"` says why; or name its socket with --socket, or another node with --node")
 	case errors.Is(err, fs.ErrPermission):
-		e.Hint = "run hactl as " + text.AdminAccount + localsock.Others
+		e.Hint = "run hactl as " + text.AdminAccount + localsock.GroupHint
 	}
-	return e.complete()
+	return e.withDefaults()
 }

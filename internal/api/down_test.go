@@ -53,7 +53,7 @@ func TestAGroupThatServesNobodyIsDownUnlessThatIsPlanned(t *testing.T) {
 			Resources: []ResourceStatus{on("systemd", off), on("address", off)}}, false},
 	} {
 		c.g.Owner = "n1"
-		if got := c.g.Down(now); got != c.want {
+		if got := c.g.IsDown(now); got != c.want {
 			t.Errorf("%s: down %v", name, got)
 		}
 	}

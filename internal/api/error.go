@@ -42,8 +42,8 @@ const (
 	CodeUnreachable  Code = "unreachable"  // no answer from any agent; made by the client only
 )
 
-// codes has the HTTP status of each code, and the hint for a refusal without one: every refusal gives advice.
-var codes = map[Code]struct {
+// codeDefaults has the HTTP status of each code, and the hint for a refusal without one: every refusal gives advice.
+var codeDefaults = map[Code]struct {
 	status int
 	hint   string
 }{
@@ -67,9 +67,9 @@ func Errorf(code Code, hint, format string, args ...any) *Error {
 	return &Error{Code: code, Message: fmt.Sprintf(format, args...), Hint: hint}
 }
 
-// Untried is Errorf for a refusal before anything was begun, for example during an election: the same call may be
+// UntriedErrorf is Errorf for a refusal before anything was begun, for example during an election: the same call may be
 // repeated.
-func Untried(hint, format string, args ...any) *Error {
+func UntriedErrorf(hint, format string, args ...any) *Error {
 	e := Errorf(CodeNoQuorum, hint, format, args...)
 	e.Untried = true
 	return e
@@ -92,22 +92,22 @@ func AsError(err error) *Error {
 		if prefix, ok := strings.CutSuffix(err.Error(), e.Message); ok && prefix != "" {
 			c.Message = err.Error() // keep the text that was wrapped around it
 		}
-		return c.complete()
+		return c.withDefaults()
 	}
 	code := CodeInternal
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
 		code = CodeTimeout
 	}
-	return (&Error{Code: code, Message: err.Error(), cause: err}).complete()
+	return (&Error{Code: code, Message: err.Error(), cause: err}).withDefaults()
 }
 
-func (e *Error) complete() *Error {
+func (e *Error) withDefaults() *Error {
 	if e.Code == "" {
 		e.Code = CodeInternal
 	}
-	known, ok := codes[e.Code]
+	known, ok := codeDefaults[e.Code]
 	if !ok {
-		known = codes[CodeInternal]
+		known = codeDefaults[CodeInternal]
 	}
 	if e.Status == 0 {
 		e.Status = known.status
@@ -154,16 +154,16 @@ func writeJSON(w http.ResponseWriter, status int, v any) {
 	w.Write(append(b, '\n'))
 }
 
-// mostNamed is how many names a refusal lists.
-const mostNamed = 12
+// maxListedNames is how many names a refusal lists.
+const maxListedNames = 12
 
-// Unknown is the refusal of a name that nothing of a kind has: node, group or resource. names are those that there are.
-func Unknown(kind, name string, names []string) *Error {
+// UnknownNameError is the refusal of a name that nothing of a kind has: node, group or resource. names are those that there are.
+func UnknownNameError(kind, name string, names []string) *Error {
 	hint := fmt.Sprintf("the %ss are: %s", kind, strings.Join(names, ", "))
 	switch {
 	case len(names) == 0:
 		hint = fmt.Sprintf("there is no %s yet: `hactl apply cluster.toml`", kind)
-	case len(names) > mostNamed:
+	case len(names) > maxListedNames:
 		hint = fmt.Sprintf("`hactl %s list` shows all", kind)
 	}
 	if name == "" {

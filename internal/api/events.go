@@ -14,14 +14,14 @@ import (
 	"hacluster/internal/localsock"
 )
 
-// streamWrite bounds one write to a follower. A follower that does not read is disconnected, because it would use
+// streamWriteTimeout bounds one write to a follower. A follower that does not read is disconnected, because it would use
 // memory.
-const streamWrite = 10 * time.Second
+const streamWriteTimeout = 10 * time.Second
 
-// events answers with the events newer than since: a JSON list, or a stream that goes on (server-sent events, see
+// handleEvents answers with the events newer than since: a JSON list, or a stream that goes on (server-sent events, see
 // https://html.spec.whatwg.org/multipage/server-sent-events.html).
-func (s *Server) events(w http.ResponseWriter, r *http.Request) {
-	since, follow, err := eventsQuery(r)
+func (s *Server) handleEvents(w http.ResponseWriter, r *http.Request) {
+	since, follow, err := parseEventsQuery(r)
 	if err != nil {
 		writeError(w, err)
 		return
@@ -51,10 +51,10 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, since uint64, ev
 	changed <-chan struct{}) error {
 	rc := http.NewResponseController(w)
 	send := func(b []byte) error {
-		if !May(r.Context(), localsock.Viewer) {
+		if !HasRole(r.Context(), localsock.Viewer) {
 			return errors.New("the follower has no role any more")
 		}
-		if err := rc.SetWriteDeadline(time.Now().Add(streamWrite)); err != nil {
+		if err := rc.SetWriteDeadline(time.Now().Add(streamWriteTimeout)); err != nil {
 			return fmt.Errorf("bounding the write: %w", err)
 		}
 		if _, err := w.Write(b); err != nil {
@@ -65,8 +65,8 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, since uint64, ev
 	if err := send([]byte("retry: 1000\n\n")); err != nil {
 		return err
 	}
-	beat := time.NewTicker(s.opt.Heartbeat)
-	defer beat.Stop()
+	keepAlive := time.NewTicker(s.opt.KeepAliveInterval)
+	defer keepAlive.Stop()
 	for {
 		var buf bytes.Buffer
 		for _, e := range events {
@@ -87,7 +87,7 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, since uint64, ev
 			if events, changed, err = s.backend.Events(r.Context(), since); err != nil {
 				return fmt.Errorf("reading events: %w", err)
 			}
-		case <-beat.C:
+		case <-keepAlive.C:
 			if err := send([]byte(": alive\n\n")); err != nil {
 				return err
 			}
@@ -107,8 +107,8 @@ func encodeEvent(buf *bytes.Buffer, e cluster.Event) error {
 	return nil
 }
 
-// eventsQuery reads since and follow. Last-Event-ID wins over since: a client that reconnects repeats its first URL.
-func eventsQuery(r *http.Request) (since uint64, follow bool, err error) {
+// parseEventsQuery reads since and follow. Last-Event-ID wins over since: a client that reconnects repeats its first URL.
+func parseEventsQuery(r *http.Request) (since uint64, follow bool, err error) {
 	q := r.URL.Query()
 	for k := range q {
 		if k != "since" && k != "follow" {

@@ -56,8 +56,8 @@ func until(t *testing.T, sc *bufio.Scanner, prefix string) (lines []string) {
 
 func TestAStreamSendsOldAndNewEventsAndStaysAlive(t *testing.T) {
 	w := tomcats()
-	w.Happen(cluster.Event{Kind: "note"}, cluster.Event{Kind: "note"})
-	_, sock := serve(t, w, api.Options{Heartbeat: 20 * time.Millisecond})
+	w.AddEvents(cluster.Event{Kind: "note"}, cluster.Event{Kind: "note"})
+	_, sock := serve(t, w, api.Options{KeepAliveInterval: 20 * time.Millisecond})
 	for _, c := range []struct {
 		name, path string
 		header     map[string]string
@@ -78,15 +78,15 @@ func TestAStreamSendsOldAndNewEventsAndStaysAlive(t *testing.T) {
 	}
 	sc := stream(t, sock, "/v1/events?follow=1&since=2", nil)
 	until(t, sc, ": alive")
-	w.Happen(cluster.Event{Kind: "note"})
+	w.AddEvents(cluster.Event{Kind: "note"})
 	until(t, sc, "id: 3")
 	until(t, sc, `data: {"seq":3`)
 }
 
 func TestAStreamOutlivesTheTimeARequestMayTakeToArrive(t *testing.T) {
 	srv := httptest.NewUnstartedServer(nil)
-	srv.Config = api.NewServer(tomcats(), api.Options{Heartbeat: 10 * time.Millisecond}).HTTP()
-	srv.Config.ConnContext = apitest.Admin
+	srv.Config = api.NewServer(tomcats(), api.Options{KeepAliveInterval: 10 * time.Millisecond}).HTTP()
+	srv.Config.ConnContext = apitest.AdminConnContext
 	srv.Config.ReadTimeout = 50 * time.Millisecond
 	srv.Start()
 	defer srv.Close()

@@ -31,7 +31,7 @@ func FuzzRequests(f *testing.F) {
 				t.Fatalf("%s refuses %q without a reason: %#v", what, b, err)
 			}
 		}
-		check("join", readJSON(bytes.NewReader(b), &Join{}))
+		check("join", readJSON(bytes.NewReader(b), &JoinRequest{}))
 		server := &Server{backend: acceptingBackend{}}
 		for _, r := range routes {
 			if r.method == "GET" || r.path == "/v1/join" {
@@ -40,7 +40,7 @@ func FuzzRequests(f *testing.F) {
 			response := httptest.NewRecorder()
 			r.serve(server, response, httptest.NewRequest(r.method, "/", bytes.NewReader(b)))
 			var err error
-			if e := refusal(response.Code, response.Body.Bytes()); e != nil {
+			if e := responseError(response.Code, response.Body.Bytes()); e != nil {
 				err = e
 			}
 			check(r.path, err)
@@ -54,7 +54,7 @@ func FuzzAnswers(f *testing.F) {
 	f.Add(200, []byte(`{}`))
 	f.Add(404, []byte(`{"error":null}`))
 	f.Fuzz(func(t *testing.T, status int, b []byte) {
-		if e := refusal(status, b); e != nil && (e.Message == "" || e.Hint == "" || e.Code == "") {
+		if e := responseError(status, b); e != nil && (e.Message == "" || e.Hint == "" || e.Code == "") {
 			t.Fatalf("incomplete: %+v", e)
 		}
 	})
@@ -69,7 +69,7 @@ func FuzzEventsQuery(f *testing.F) {
 		r := httptest.NewRequest("GET", "/v1/events", nil)
 		r.URL.RawQuery = query
 		r.Header.Set("Last-Event-ID", last)
-		if _, _, err := eventsQuery(r); err != nil && AsError(err).Code != CodeInvalid {
+		if _, _, err := parseEventsQuery(r); err != nil && AsError(err).Code != CodeInvalid {
 			t.Fatal(err)
 		}
 	})

@@ -11,8 +11,8 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// Join is the request of a new node with its token, sent over TLS without a client certificate, with its own ALPN.
-type Join struct {
+// JoinRequest is the request of a new node with its token, sent over TLS without a client certificate, with its own ALPN.
+type JoinRequest struct {
 	Token     string       `json:"token"`
 	Name      string       `json:"name"`
 	ID        string       `json:"-"` // of the key in the request, as computed by the node that admits
@@ -23,8 +23,8 @@ type Join struct {
 	Version   string       `json:"version"`
 }
 
-// Joined is the answer.
-type Joined struct {
+// JoinResponse is the answer.
+type JoinResponse struct {
 	Cluster   string `json:"cluster"`
 	ClusterID string `json:"cluster_id"`
 	// Incarnation is State.Incarnation; the node keeps it in its identity.
@@ -37,14 +37,14 @@ type Joined struct {
 	Index       uint64                       `json:"index"` // of the state from which Nodes is taken
 }
 
-// Tries counts what each source of requests has tried in vain.
-type Tries interface {
+// FailureLimiter counts what each source of requests has tried in vain.
+type FailureLimiter interface {
 	Left(from netip.Addr, now time.Time) time.Duration // how long it has to wait; 0: it may try
 	Failed(from netip.Addr, now time.Time)
 }
 
-func (s *Server) join(r *http.Request) (any, error) {
-	var j Join
+func (s *Server) handleJoin(r *http.Request) (any, error) {
+	var j JoinRequest
 	if err := readJSON(r.Body, &j); err != nil {
 		return nil, err
 	}
@@ -63,16 +63,16 @@ func (s *Server) join(r *http.Request) (any, error) {
 		e.Faults = faults
 		return nil, e
 	}
-	return s.limited(r, j)
+	return s.joinWithRateLimit(r, j)
 }
 
-// limited passes on a join, unless its source has shown too many wrong tokens.
-func (s *Server) limited(r *http.Request, j Join) (Joined, error) {
-	from, forwarded := remote(r), ForwardedBy(r.Context()) != ""
+// joinWithRateLimit passes on a join, unless its source has shown too many wrong tokens.
+func (s *Server) joinWithRateLimit(r *http.Request, j JoinRequest) (JoinResponse, error) {
+	from, forwarded := remoteAddr(r), ForwardedBy(r.Context()) != ""
 	if s.opt.Tokens != nil && !forwarded {
 		//safeguard:tokens-unlimited
 		if left := s.opt.Tokens.Left(from, time.Now()); left > 0 {
-			return Joined{}, Errorf(CodeNotReady, fmt.Sprintf("wait for %s, then join with a new token of `hactl token`",
+			return JoinResponse{}, Errorf(CodeNotReady, fmt.Sprintf("wait for %s, then join with a new token of `hactl token`",
 				left.Round(time.Second)), "too many wrong tokens came from %s", from)
 		}
 	}
@@ -87,8 +87,8 @@ func (s *Server) limited(r *http.Request, j Join) (Joined, error) {
 	return joined, err
 }
 
-// remote is the address that a request comes from.
-func remote(r *http.Request) netip.Addr {
+// remoteAddr is the address that a request comes from.
+func remoteAddr(r *http.Request) netip.Addr {
 	at, _ := netip.ParseAddrPort(r.RemoteAddr)
 	return at.Addr().Unmap().WithZone("")
 }

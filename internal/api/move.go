@@ -37,13 +37,13 @@ type MovePhase struct {
 func NewMove(e cluster.Event, took cluster.Took, done bool) Move {
 	m := Move{Seq: e.Seq, Time: e.Time, Group: e.Group, From: e.From, To: e.To, Epoch: e.Epoch, Leader: e.By, Done: done,
 		Reason: e.Reason, Phases: []MovePhase{}, Tickled: took.Tickled}
-	witness := e.From
+	detector := e.From
 	if e.Kind == string(cluster.CmdTakeover) { // the owner reported nothing
-		witness = e.By
+		detector = e.By
 	}
 	m.Part = took.Committed == 0 || e.Kind == string(cluster.CmdReleased) && took.Handover == 0
 	for _, p := range []MovePhase{
-		{"detected", witness, took.Detected},
+		{"detected", detector, took.Detected},
 		{"decided", e.By, took.Decided},
 		{"committed", e.By, took.Committed},
 		{"released", e.From, took.Released},
@@ -61,8 +61,8 @@ func NewMove(e cluster.Event, took cluster.Took, done bool) Move {
 	return m
 }
 
-// Longest returns the phase that took longest; ok is false where none was measured.
-func (m Move) Longest() (longest MovePhase, ok bool) {
+// LongestPhase returns the phase that took longest; ok is false where none was measured.
+func (m Move) LongestPhase() (longest MovePhase, ok bool) {
 	for _, p := range m.Phases {
 		if p.Took > longest.Took {
 			longest, ok = p, true
@@ -71,9 +71,9 @@ func (m Move) Longest() (longest MovePhase, ok bool) {
 	return longest, ok
 }
 
-// Unserved is about how long clients were not served during the move: until they could find the new owner. Of a planned
+// Downtime is about how long clients were not served during the move: until they could find the new owner. Of a planned
 // one only the part counts in which the former owner had let go.
-func (m Move) Unserved() (d time.Duration) {
+func (m Move) Downtime() (d time.Duration) {
 	planned := true
 	for _, p := range m.Phases {
 		switch p.Name {

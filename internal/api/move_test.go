@@ -28,7 +28,7 @@ func TestPhasesOfAMoveCanBeStacked(t *testing.T) {
 	if len(m.Phases) != len(want) || sum != m.Total || m.Part {
 		t.Errorf("%+v", m)
 	}
-	if longest, ok := m.Longest(); !ok || longest.Name != "acquired" {
+	if longest, ok := m.LongestPhase(); !ok || longest.Name != "acquired" {
 		t.Errorf("the longest is %+v", longest)
 	}
 
@@ -42,7 +42,7 @@ func TestPhasesOfAMoveCanBeStacked(t *testing.T) {
 		t.Error("nobody measured the handing on, and the total does not say so")
 	}
 	m = NewMove(e, cluster.Took{}, true)
-	if _, ok := m.Longest(); ok {
+	if _, ok := m.LongestPhase(); ok {
 		t.Error("of nothing something took longest")
 	}
 	if b, err := json.Marshal(m); err != nil || !json.Valid(b) || m.Phases == nil {

@@ -9,14 +9,14 @@ type Reply struct {
 	Version uint64   `json:"version,omitempty"` // apply
 	Changes []string `json:"changes,omitempty"` // apply: the differences
 	// apply: what restarts, in which order, and the effect on clients; empty: nothing restarts
-	Effects  []string   `json:"effects,omitempty"`
-	Outage   bool       `json:"outage,omitempty"` // apply: clients notice more than a move
-	Token    string     `json:"token,omitempty"`
-	Cert     []byte     `json:"cert,omitempty"` // user-add: PEM, with that of the authority
-	Target   string     `json:"target,omitempty"`
-	Already  bool       `json:"already,omitempty"`  // nothing to do
-	Fenced   *Fenced    `json:"fenced,omitempty"`   // fence and fence-check
-	Notified []Notified `json:"notified,omitempty"` // notify-test
+	Effects  []string       `json:"effects,omitempty"`
+	Outage   bool           `json:"outage,omitempty"` // apply: clients notice more than a move
+	Token    string         `json:"token,omitempty"`
+	Cert     []byte         `json:"cert,omitempty"` // user-add: PEM, with that of the authority
+	Target   string         `json:"target,omitempty"`
+	Already  bool           `json:"already,omitempty"`  // nothing to do
+	Fenced   *FenceResult   `json:"fenced,omitempty"`   // fence and fence-check
+	Notified []NotifyResult `json:"notified,omitempty"` // notify-test
 	// drain: how long clients of a balancer may take to leave
 	Finish time.Duration `json:"finish_ns,omitempty"`
 
@@ -25,15 +25,15 @@ type Reply struct {
 	StoredOnlyOn string `json:"stored_only_on,omitempty"`
 }
 
-// Notified is what a receiver of notifications has answered.
-type Notified struct {
+// NotifyResult is what a receiver of notifications has answered.
+type NotifyResult struct {
 	Receiver string `json:"receiver"`
 	Answer   string `json:"answer,omitempty"`
 	Fault    string `json:"fault,omitempty"` // why it did not take the message
 }
 
-// Fenced is the result of a fencing, or of a check of the devices.
-type Fenced struct {
+// FenceResult is the result of a fencing, or of a check of the devices.
+type FenceResult struct {
 	Confirmed bool          `json:"confirmed"` // every device of one level confirmed it; of a check: no device has a fault
 	Reason    string        `json:"reason,omitempty"`
 	Devices   []string      `json:"devices,omitempty"` // the answer of each, in order

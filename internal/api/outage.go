@@ -25,8 +25,8 @@ type GroupTiming struct {
 	Outages []Outage `json:"outages"`
 }
 
-// Assumed describes the group of a Load that nothing is known about.
-const Assumed = "a hot standby, and a default HTTP probe: every 5s, 3 failures in a row, timeout 1s"
+// DefaultAssumptions describes the group of a Load that nothing is known about.
+const DefaultAssumptions = "a hot standby, and a default HTTP probe: every 5s, 3 failures in a row, timeout 1s"
 
 // Outage is the time without service for clients after one kind of fault.
 type Outage struct {
@@ -47,8 +47,8 @@ const (
 	FaultPlannedMove  = "planned-move"
 )
 
-// Load is the time that a group adds to the cluster's own times. All fields are optional.
-type Load struct {
+// Workload is the time that a group adds to the cluster's own times. All fields are optional.
+type Workload struct {
 	Cold         bool          // a service runs on the owner only
 	StopBudget   time.Duration // longest kill of an exclusive resource
 	Start        time.Duration // cold standby: from start to serving
@@ -60,30 +60,32 @@ type Load struct {
 	Hung         time.Duration // cold standby: hung_timeout; 0: 30s
 }
 
-// hot reports that only addresses are bound to the owner.
-func (l Load) hot() bool { return !l.Cold && l.StopBudget == 0 && l.Start == 0 && l.Stop == 0 }
+// isHotStandby reports that only addresses are bound to the owner.
+func (l Workload) isHotStandby() bool {
+	return !l.Cold && l.StopBudget == 0 && l.Start == 0 && l.Stop == 0
+}
 
-// span is a best, typical and worst duration.
-type span [3]time.Duration
+// estimate is a best, typical and worst duration.
+type estimate [3]time.Duration
 
-func (a span) plus(b span) span { return span{a[0] + b[0], a[1] + b[1], a[2] + b[2]} }
-func same(d time.Duration) span { return span{d, d, d} }
+func (a estimate) plus(b estimate) estimate { return estimate{a[0] + b[0], a[1] + b[1], a[2] + b[2]} }
+func exactly(d time.Duration) estimate      { return estimate{d, d, d} }
 
-func (a span) outage(fault, how string) Outage { return Outage{fault, a[0], a[1], a[2], how} }
+func (a estimate) outage(fault, how string) Outage { return Outage{fault, a[0], a[1], a[2], how} }
 
 // Durations of single steps on a quiet LAN with disks that sync in a few milliseconds. The worst one is that of a
 // loaded machine and not a bound: only the lease arithmetic gives bounds.
 var (
 	// from an event of the operating system to the report at the leader
-	stepEvent = span{3 * time.Millisecond, 10 * time.Millisecond, 20 * time.Millisecond}
+	stepEvent = estimate{3 * time.Millisecond, 10 * time.Millisecond, 20 * time.Millisecond}
 	// one Raft entry on a majority of disks, applied at the owner
-	stepCommit = span{5 * time.Millisecond, 12 * time.Millisecond, 40 * time.Millisecond}
+	stepCommit = estimate{5 * time.Millisecond, 12 * time.Millisecond, 40 * time.Millisecond}
 	// address added, neighbours informed, first connection
-	stepAnnounce = span{5 * time.Millisecond, 10 * time.Millisecond, 30 * time.Millisecond}
+	stepAnnounce = estimate{5 * time.Millisecond, 10 * time.Millisecond, 30 * time.Millisecond}
 	// address removed and read back
-	stepRelease = span{3 * time.Millisecond, 8 * time.Millisecond, 30 * time.Millisecond}
+	stepRelease = estimate{3 * time.Millisecond, 8 * time.Millisecond, 30 * time.Millisecond}
 	// leader wakes and decides
-	stepDecide = span{0, 5 * time.Millisecond, 20 * time.Millisecond}
+	stepDecide = estimate{0, 5 * time.Millisecond, 20 * time.Millisecond}
 	// an unowned group appears on its owner
 	placeCost = stepDecide.plus(stepCommit).plus(stepAnnounce)
 	// release, released, acquire
@@ -104,30 +106,30 @@ var (
 //   - planned-move: the old owner releases, reads back, and the new one acquires; no time is waited.
 //
 // A cold standby adds the start of the service to each, and its orderly stop to a planned move.
-func Outages(t lease.Timing, l Load) []Outage {
+func Outages(t lease.Timing, l Workload) []Outage {
 	orDefault(&l.Interval, 5*time.Second)
 	orDefault(&l.Timeout, time.Second)
 	if l.Fall <= 0 {
 		l.Fall = 3
 	}
-	wait, start := t.TakeoverWait(l.StopBudget), same(l.Start)
-	lost := span{wait - t.Heartbeat, wait - t.Heartbeat/2, wait + t.Election()}.plus(placeCost).plus(start)
-	agent := span{0, 0, lost[2] - t.Served()}
-	died := stepEvent.plus(span{0, 0, t.Heartbeat}).plus(moveCost).plus(start)
+	wait, start := t.TakeoverWait(l.StopBudget), exactly(l.Start)
+	lost := estimate{wait - t.Heartbeat, wait - t.Heartbeat/2, wait + t.Election()}.plus(placeCost).plus(start)
+	agent := estimate{0, 0, lost[2] - t.Served()}
+	died := stepEvent.plus(estimate{0, 0, t.Heartbeat}).plus(moveCost).plus(start)
 
 	every := max(l.Interval, l.Timeout)
 	n := time.Duration(l.Fall)
 	for (n-1)*every+l.Timeout < l.FailureDelay {
 		n++
 	}
-	seen := span{(n-1)*every + l.Timeout, (n-1)*every + every/2 + l.Timeout, n*every + l.Timeout}
-	if !l.hot() {
+	seen := estimate{(n-1)*every + l.Timeout, (n-1)*every + every/2 + l.Timeout, n*every + l.Timeout}
+	if !l.isHotStandby() {
 		orDefault(&l.Hung, 30*time.Second)
-		seen = span{l.Hung, l.Hung + every/2, l.Hung + every}
+		seen = estimate{l.Hung, l.Hung + every/2, l.Hung + every}
 	}
 	hung := seen.plus(moveCost).plus(start)
 
-	moved := moveCost.plus(start).plus(same(l.Stop))
+	moved := moveCost.plus(start).plus(exactly(l.Stop))
 	return []Outage{
 		lost.outage(FaultNodeLoss,
 			"the lease less the age of the last heartbeat, the stop budget, commit and announce; worst: the owner also led"),
@@ -141,7 +143,7 @@ func Outages(t lease.Timing, l Load) []Outage {
 
 // SharedLoss is the node-loss of a group without exclusive resources whose owner also runs one of another group: the
 // lease of such a node is longer, so that a pause does not kill the exclusive service.
-func SharedLoss(t lease.Timing, l Load) Outage {
+func SharedLoss(t lease.Timing, l Workload) Outage {
 	t.Lease = t.Patient
 	o := Outages(t, l)[0]
 	o.Fault = FaultSharedLoss
@@ -156,10 +158,10 @@ func orDefault(d *time.Duration, v time.Duration) {
 	}
 }
 
-// Typical are durations of single steps on a quiet LAN.
-type Typical struct{ Event, Decide, Commit, Release, Announce time.Duration }
+// StepDurations are durations of single steps on a quiet LAN.
+type StepDurations struct{ Event, Decide, Commit, Release, Announce time.Duration }
 
 // TypicalSteps are those from which Outages adds up what is typical.
-func TypicalSteps() Typical {
-	return Typical{stepEvent[1], stepDecide[1], stepCommit[1], stepRelease[1], stepAnnounce[1]}
+func TypicalSteps() StepDurations {
+	return StepDurations{stepEvent[1], stepDecide[1], stepCommit[1], stepRelease[1], stepAnnounce[1]}
 }

@@ -12,8 +12,8 @@ import (
 	"hacluster/internal/tomcatlint"
 )
 
-// load reads the status from the backend and makes sure that lists are lists in JSON, never null.
-func (s *Server) load(r *http.Request) (Status, error) {
+// loadStatus reads the status from the backend and makes sure that lists are lists in JSON, never null.
+func (s *Server) loadStatus(r *http.Request) (Status, error) {
 	st, err := s.backend.Status(r.Context())
 	if err != nil {
 		return Status{}, err
@@ -27,36 +27,36 @@ func (s *Server) load(r *http.Request) (Status, error) {
 	return st, nil
 }
 
-func (s *Server) status(r *http.Request) (any, error) { return s.load(r) }
+func (s *Server) handleStatus(r *http.Request) (any, error) { return s.loadStatus(r) }
 
-func (s *Server) nodes(r *http.Request) (any, error) {
-	st, err := s.load(r)
+func (s *Server) handleNodes(r *http.Request) (any, error) {
+	st, err := s.loadStatus(r)
 	return st.Nodes, err
 }
 
-func (s *Server) node(r *http.Request) (any, error) {
-	st, err := s.load(r)
+func (s *Server) handleNode(r *http.Request) (any, error) {
+	st, err := s.loadStatus(r)
 	if err != nil {
 		return nil, err
 	}
 	return st.FindNode(r.PathValue("node"))
 }
 
-func (s *Server) groups(r *http.Request) (any, error) {
-	st, err := s.load(r)
+func (s *Server) handleGroups(r *http.Request) (any, error) {
+	st, err := s.loadStatus(r)
 	return st.Groups, err
 }
 
-func (s *Server) group(r *http.Request) (any, error) {
-	st, err := s.load(r)
+func (s *Server) handleGroup(r *http.Request) (any, error) {
+	st, err := s.loadStatus(r)
 	if err != nil {
 		return nil, err
 	}
 	return st.FindGroup(r.PathValue("group"))
 }
 
-func (s *Server) resources(r *http.Request) (any, error) {
-	st, err := s.load(r)
+func (s *Server) handleResources(r *http.Request) (any, error) {
+	st, err := s.loadStatus(r)
 	return st.AllResources(), err
 }
 
@@ -73,9 +73,9 @@ type GroupHealth struct {
 	Phase cluster.Phase `json:"phase"`
 }
 
-// groupHealth answers 200 only on the node that serves the group.
-func (s *Server) groupHealth(w http.ResponseWriter, r *http.Request) {
-	st, err := s.load(r)
+// handleGroupHealth answers 200 only on the node that serves the group.
+func (s *Server) handleGroupHealth(w http.ResponseWriter, r *http.Request) {
+	st, err := s.loadStatus(r)
 	if err != nil {
 		writeError(w, err)
 		return
@@ -106,7 +106,7 @@ func (st Status) GroupHealth(group, node string) (GroupHealth, error) {
 		h.Why = "no node owns the group"
 	case g.Owner != node:
 		h.Why = "the owner is " + g.Owner
-	case g.State != GroupOnline && !g.lacksSideOnly():
+	case g.State != GroupOnline && !g.lacksOnlySideResources():
 		h.Why = "the group is " + g.State + " here"
 	case g.Phase != cluster.PhaseOwned:
 		h.Why = "the group is being released here"
@@ -118,7 +118,7 @@ func (st Status) GroupHealth(group, node string) (GroupHealth, error) {
 	return h, nil
 }
 
-func (s *Server) users(*http.Request) (any, error) {
+func (s *Server) handleUsers(*http.Request) (any, error) {
 	users := cluster.Users{}
 	for name, u := range s.opt.Users() {
 		u.Password = "" // a weak one could be guessed from it
@@ -127,16 +127,16 @@ func (s *Server) users(*http.Request) (any, error) {
 	return users, nil
 }
 
-func (s *Server) config(r *http.Request) (any, error) { return s.backend.Config(r.Context()) }
+func (s *Server) handleConfig(r *http.Request) (any, error) { return s.backend.Config(r.Context()) }
 
-// diagnoseLimit bounds the time of a diagnosis.
-const diagnoseLimit = 3 * time.Second
+// diagnosisTimeout bounds the time of a diagnosis.
+const diagnosisTimeout = 3 * time.Second
 
-func (s *Server) diagnosis(r *http.Request) (any, error) {
+func (s *Server) handleDiagnosis(r *http.Request) (any, error) {
 	if s.opt.Diagnose == nil {
 		return Diagnosis{}, nil
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), diagnoseLimit)
+	ctx, cancel := context.WithTimeout(r.Context(), diagnosisTimeout)
 	defer cancel()
 	return s.opt.Diagnose(ctx), nil
 }
@@ -167,14 +167,14 @@ func evidence(s *Server, r *http.Request) (any, error) {
 	return Evidence{text}, nil
 }
 
-func (s *Server) drift(r *http.Request) (any, error) {
+func (s *Server) handleDrift(r *http.Request) (any, error) {
 	if s.opt.Drift == nil {
 		return []drift.Difference{}, nil
 	}
 	return s.opt.Drift(r.Context()), nil
 }
 
-func (s *Server) traps(r *http.Request) (any, error) {
+func (s *Server) handleTraps(r *http.Request) (any, error) {
 	if s.opt.Traps == nil {
 		return []tomcatlint.Finding{}, nil
 	}
@@ -194,7 +194,7 @@ func consoleLink(s *Server, r *http.Request) (any, error) {
 	return s.opt.Console(r.Context())
 }
 
-func (s *Server) version(*http.Request) (any, error) {
+func (s *Server) handleVersion(*http.Request) (any, error) {
 	return Version{Version: s.opt.Version, Go: runtime.Version(), OS: runtime.GOOS, Arch: runtime.GOARCH,
 		Node: s.opt.Node}, nil
 }

@@ -9,8 +9,8 @@ import (
 	"hacluster/internal/text"
 )
 
-// EndMaintenance is the command that ends a maintenance.
-func EndMaintenance(m cluster.Maintenance) string {
+// MaintenanceOffCommand is the command that ends a maintenance.
+func MaintenanceOffCommand(m cluster.Maintenance) string {
 	end := "hactl maintenance off"
 	switch {
 	case m.Node != "":
@@ -23,8 +23,8 @@ func EndMaintenance(m cluster.Maintenance) string {
 	return end
 }
 
-// Maintained describes a maintenance: until when, why, and what ends it.
-func Maintained(m cluster.Maintenance) string {
+// DescribeMaintenance describes a maintenance: until when, why, and what ends it.
+func DescribeMaintenance(m cluster.Maintenance) string {
 	text := m.String() + " is in maintenance"
 	if !m.Until.IsZero() {
 		text += " until " + m.Until.UTC().Format(time.RFC3339)
@@ -32,7 +32,7 @@ func Maintained(m cluster.Maintenance) string {
 	if m.Reason != "" {
 		text += " (" + m.Reason + ")"
 	}
-	return text + ", so the cluster leaves it alone: `" + EndMaintenance(m) + "` ends that"
+	return text + ", so the cluster leaves it alone: `" + MaintenanceOffCommand(m) + "` ends that"
 }
 
 // Remedy is what to do about a node that is not as it should be; empty: nothing.
@@ -47,7 +47,7 @@ func (n NodeStatus) Remedy() string {
 		return fmt.Sprintf("%s gets no requests of web servers: `hactl balancer activate %[1]s` when the work on it is done",
 			n.Name)
 	case n.State == NodeDown && slices.Contains(n.Flags, FlagMustRejoin):
-		return n.Name + " " + MustRejoin(n.Name)
+		return n.Name + " " + RejoinAdvice(n.Name)
 	case n.State == NodeDown:
 		return fmt.Sprintf("%s is down: start it, or its agent (`%s`), or look at its network", n.Name, text.StartCommand("had"))
 	}

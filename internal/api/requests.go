@@ -40,16 +40,16 @@ func AsDryRun(req Request) Request {
 	return clone.Interface().(Request)
 }
 
-// OwnToken is the lifetime of a token that a witness requests for itself, regardless of the requested TTL.
-const OwnToken = 10 * time.Minute
+// WitnessTokenTTL is the lifetime of a token that a witness requests for itself, regardless of the requested TTL.
+const WitnessTokenTTL = 10 * time.Minute
 
 const (
-	// maxAhead is how far in the future a switchover, the end of a pin or the end of maintenance mode may be.
-	maxAhead = 30 * 24 * time.Hour
-	// maxDrain limits how long connections may stay on the previous owner.
-	maxDrain = 50 * time.Minute
-	// maxTTL limits the lifetime of a join token.
-	maxTTL = 7 * 24 * time.Hour
+	// maxScheduleAhead is how far in the future a switchover, the end of a pin or the end of maintenance mode may be.
+	maxScheduleAhead = 30 * 24 * time.Hour
+	// maxDrainTimeout limits how long connections may stay on the previous owner.
+	maxDrainTimeout = 50 * time.Minute
+	// maxTokenTTL limits the lifetime of a join token.
+	maxTokenTTL = 7 * 24 * time.Hour
 )
 
 // ApplyRequest replaces the cluster configuration.
@@ -93,10 +93,10 @@ func (r MoveRequest) Info() RequestInfo {
 }
 
 func (r MoveRequest) validate() error {
-	if err := checkTimes(r.At, r.Pin); err != nil {
+	if err := validateSchedule(r.At, r.Pin); err != nil {
 		return err
 	}
-	return checkDrain(r.Drain)
+	return validateDrainTimeout(r.Drain)
 }
 
 // CancelMoveRequest cancels the scheduled switchover of a group and unpins the group.
@@ -191,7 +191,7 @@ func (r DrainRequest) Info() RequestInfo {
 	return RequestInfo{Endpoint: "POST /v1/nodes/{node}/drain", Names: Names{Node: r.Node}, DryRun: r.DryRun}
 }
 
-func (r DrainRequest) validate() error { return checkDrain(r.Drain) }
+func (r DrainRequest) validate() error { return validateDrainTimeout(r.Drain) }
 
 // ResumeRequest makes a paused or drained node eligible again.
 type ResumeRequest struct {
@@ -277,7 +277,7 @@ func (r MaintenanceRequest) validate() error {
 	case r.Node != "" && r.Group != "" || r.Resource != "" && r.Group == "":
 		return Errorf(CodeInvalid, "name a node, or a group, or a resource with its group",
 			"a maintenance covers one of them")
-	case r.For < 0 || r.For > maxAhead:
+	case r.For < 0 || r.For > maxScheduleAhead:
 		return Errorf(CodeInvalid, "use a time up to 720h (30 days), or none: then it lasts until it is ended",
 			"a maintenance cannot last %v", r.For)
 	}
@@ -371,7 +371,7 @@ func (r *TokenRequest) validate() error {
 	case r.Role != cluster.RoleMember && r.Role != cluster.RoleWitness:
 		return Errorf(CodeInvalid, "use member or witness", "role %q is unknown", r.Role)
 	}
-	if r.TTL < 0 || r.TTL > maxTTL {
+	if r.TTL < 0 || r.TTL > maxTokenTTL {
 		return Errorf(CodeInvalid, "use a time from 1s to 168h (one week)", "a token cannot live for %v", r.TTL)
 	}
 	return nil
@@ -422,13 +422,13 @@ func validateRun(run *cluster.Run) error {
 	if run == nil || len(run.Turns) == 0 {
 		return Errorf(CodeInvalid, "use `hactl rolling run`", "a rolling run needs nodes")
 	}
-	return checkDrain(run.Finish)
+	return validateDrainTimeout(run.Finish)
 }
 
-// checkTimes checks when a group is to move, and until when it is to stay there. Zero: not given.
-func checkTimes(at, pin time.Time) error {
+// validateSchedule checks when a group is to move, and until when it is to stay there. Zero: not given.
+func validateSchedule(at, pin time.Time) error {
 	for _, t := range []time.Time{at, pin} {
-		if d := time.Until(t); !t.IsZero() && (d < -time.Minute || d > maxAhead) { // the clocks may differ a little
+		if d := time.Until(t); !t.IsZero() && (d < -time.Minute || d > maxScheduleAhead) { // the clocks may differ a little
 			return Errorf(CodeInvalid, "use a time within the next 30 days", "%s is past, or too far ahead",
 				t.UTC().Format(time.RFC3339))
 		}
@@ -439,8 +439,8 @@ func checkTimes(at, pin time.Time) error {
 	return nil
 }
 
-func checkDrain(d time.Duration) error {
-	if d < 0 || d > maxDrain {
+func validateDrainTimeout(d time.Duration) error {
+	if d < 0 || d > maxDrainTimeout {
 		return Errorf(CodeInvalid, "use a time from 0 (not at all) to 50m", "connections cannot go on for %v", d)
 	}
 	return nil

@@ -7,19 +7,19 @@ import (
 	"hacluster/internal/localsock"
 )
 
-const anybody localsock.Role = "anybody" // what the request contains decides
+const noRoleRequired localsock.Role = "anybody" // what the request contains decides
 
-// admit refuses a caller whose role is not enough for a route.
-func (r route) admit(ctx context.Context) error {
+// authorize refuses a caller whose role is not enough for a route.
+func (r route) authorize(ctx context.Context) error {
 	needed, role := r.role, callerOf(ctx).role()
-	if callerOf(ctx).Witness && r.method == http.MethodGet && !localsock.Viewer.May(needed) {
+	if callerOf(ctx).Witness && r.method == http.MethodGet && !localsock.Viewer.Includes(needed) {
 		return Errorf(CodeRefused, "ask on a member", "a witness does not see logs and files of a member")
 	}
 	//safeguard:role-unasked
-	if needed == anybody || role.May(needed) {
+	if needed == noRoleRequired || role.Includes(needed) {
 		return nil
 	}
-	who, has := Who(ctx), "has no role in this cluster"
+	who, has := CallerName(ctx), "has no role in this cluster"
 	if who == "" {
 		who = "the caller"
 	}

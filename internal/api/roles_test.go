@@ -18,7 +18,7 @@ import (
 
 func TestEveryRequestHasARole(t *testing.T) {
 	for _, r := range routes {
-		if r.role != anybody && !localsock.Admin.May(r.role) {
+		if r.role != noRoleRequired && !localsock.Admin.Includes(r.role) {
 			t.Errorf("%s %s has the role %q: say in the table who may send it", r.method, r.path, r.role)
 		}
 	}
@@ -62,35 +62,35 @@ func TestARoleDecidesWhatACallerMay(t *testing.T) {
 			t.Errorf("%s: %s %s: %d %s", c.role, c.method, c.path, rec.Code, rec.Body)
 		}
 	}
-	err := route{role: localsock.Operator}.admit(WithCaller(context.Background(), Caller{
+	err := route{role: localsock.Operator}.authorize(WithCaller(context.Background(), Caller{
 		Name: func() string { return "anna on n1" }, Role: func() localsock.Role { return localsock.Viewer }}))
 	var e *Error
 	if !errors.As(err, &e) || e.Message != "this needs the role operator, and anna on n1 has the role viewer" ||
 		!strings.Contains(e.Hint, "hactl user add NAME --role operator") || !strings.Contains(e.Hint, "group had-operator") {
 		t.Errorf("%v: %+v", err, e)
 	}
-	if err := (route{}).admit(WithCaller(context.Background(),
+	if err := (route{}).authorize(WithCaller(context.Background(),
 		Caller{Role: func() localsock.Role { return localsock.Admin }})); err == nil {
 		t.Error("a request without a role is for everybody")
 	}
 }
 
-// wrong refuses every token, and counts.
-type wrong struct {
+// rejectingBackend refuses every token, and counts.
+type rejectingBackend struct {
 	Backend
-	asked int
+	calls int
 }
 
-func (w *wrong) Join(context.Context, Join) (Joined, error) {
-	w.asked++
-	return Joined{}, Errorf(CodeUnauthorized, "", "the join token is not known to this cluster")
+func (w *rejectingBackend) Join(context.Context, JoinRequest) (JoinResponse, error) {
+	w.calls++
+	return JoinResponse{}, Errorf(CodeUnauthorized, "", "the join token is not known to this cluster")
 }
 
-// three may fail.
-type three struct{ failed int }
+// threeFailureLimiter may fail.
+type threeFailureLimiter struct{ failed int }
 
-func (t *three) Failed(netip.Addr, time.Time) { t.failed++ }
-func (t *three) Left(netip.Addr, time.Time) time.Duration {
+func (t *threeFailureLimiter) Failed(netip.Addr, time.Time) { t.failed++ }
+func (t *threeFailureLimiter) Left(netip.Addr, time.Time) time.Duration {
 	if t.failed < 3 {
 		return 0
 	}
@@ -99,7 +99,7 @@ func (t *three) Left(netip.Addr, time.Time) time.Duration {
 
 func TestWrongTokensAreLimited(t *testing.T) {
 	var log bytes.Buffer
-	w, tries := &wrong{}, &three{}
+	w, tries := &rejectingBackend{}, &threeFailureLimiter{}
 	s := NewJoinServer(w, Options{Tokens: tries, Log: slog.New(slog.NewTextHandler(&log, nil))})
 	last := httptest.NewRecorder()
 	for range 5 {
@@ -107,9 +107,9 @@ func TestWrongTokensAreLimited(t *testing.T) {
 		s.ServeHTTP(last, httptest.NewRequest("POST", "/v1/join",
 			strings.NewReader(`{"token":"t","name":"n","addresses":["a"],"csr":"AA=="}`)))
 	}
-	if w.asked != 3 || last.Code != 409 ||
+	if w.calls != 3 || last.Code != 409 ||
 		!strings.Contains(last.Body.String(), "too many wrong tokens came from 192.0.2.1") {
-		t.Errorf("%d were looked at; at last %d %s", w.asked, last.Code, last.Body)
+		t.Errorf("%d were looked at; at last %d %s", w.calls, last.Code, last.Body)
 	}
 	if n := strings.Count(log.String(), "refusing a join token"); n != 3 || !strings.Contains(log.String(), "192.0.2.1") {
 		t.Errorf("%d are in the log: %s", n, &log)

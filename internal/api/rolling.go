@@ -6,8 +6,8 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// TurnWords says how far the node is whose turn it is in a rolling run.
-func TurnWords(t cluster.Turn) string {
+// DescribeTurn says how far the node is whose turn it is in a rolling run.
+func DescribeTurn(t cluster.Turn) string {
 	switch t.Step {
 	case cluster.Waits:
 		return t.Node + " is next"
@@ -23,14 +23,14 @@ func TurnWords(t cluster.Turn) string {
 	return t.Node + " is " + string(t.Step)
 }
 
-// plain characters mean themselves in a shell; {node} is replaced before.
-const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-+=:,./@%{}"
+// shellSafe characters mean themselves in a shell; {node} is replaced before.
+const shellSafe = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-+=:,./@%{}"
 
-// Line is a command as one would type it: an argument that a shell would change is in quotes.
-func Line(command []string) string {
+// QuoteCommand is a command as one would type it: an argument that a shell would change is in quotes.
+func QuoteCommand(command []string) string {
 	out := make([]string, len(command))
 	for i, arg := range command {
-		if out[i] = arg; arg == "" || strings.Trim(arg, plain) != "" {
+		if out[i] = arg; arg == "" || strings.Trim(arg, shellSafe) != "" {
 			out[i] = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
 		}
 	}

@@ -12,7 +12,7 @@ func TestACommandIsShownAsItIsTyped(t *testing.T) {
 		"sh -c 'echo broken; exit 3'":                       {"sh", "-c", "echo broken; exit 3"},
 		`echo 'it'\''s' ''`:                                 {"echo", "it's", ""},
 	} {
-		if got := Line(command); got != want {
+		if got := QuoteCommand(command); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
@@ -26,7 +26,7 @@ func TestEachStepOfATurnHasWords(t *testing.T) {
 		cluster.Back:  "n1 is resuming",
 		cluster.Ready: "n1 is ready", cluster.Done: "n1 is done", cluster.Failed: "n1 has failed",
 	} {
-		if got := TurnWords(cluster.Turn{Node: "n1", Step: step}); got != want {
+		if got := DescribeTurn(cluster.Turn{Node: "n1", Step: step}); got != want {
 			t.Errorf("step %q: got %s, want %s", step, got, want)
 		}
 	}

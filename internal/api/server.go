@@ -21,47 +21,47 @@ import (
 // MaxBody bounds every request body, in bytes. It has room for the longest configuration, as JSON writes it.
 const MaxBody = 2 << 20
 
-// maxUntrusted is the same for who joins, and for a witness, which may be stolen. A body can take twenty times its size
+// maxUntrustedBody is the same for who joins, and for a witness, which may be stolen. A body can take twenty times its size
 // when it is decoded.
-const maxUntrusted = 16 << 10
+const maxUntrustedBody = 16 << 10
 
 // The calls of all who may give no orders are answered at this rate in all, after a burst. Otherwise a stolen witness
 // or a viewer could take the time that the agent needs for its lease.
 const (
-	viewerCalls = 50 // in a second
-	viewerBurst = 200
-	viewerWait  = 3 * time.Second // bounds how many wait: one that has hung up may not be noticed
+	viewerRate    = 50 // in a second
+	viewerBurst   = 200
+	viewerMaxWait = 3 * time.Second // bounds how many wait: one that has hung up may not be noticed
 )
 
 // Options of a server. All are optional.
 type Options struct {
-	Node      string        // name of this node: group health answers 200 only for groups it owns. Empty: Status().Node
-	Version   string        // of the agent
-	Log       *slog.Logger  // nil: discard
-	Heartbeat time.Duration // between two comments on a silent event stream; 0: 10s
+	Node              string        // name of this node: group health answers 200 only for groups it owns. Empty: Status().Node
+	Version           string        // of the agent
+	Log               *slog.Logger  // nil: discard
+	KeepAliveInterval time.Duration // between two comments on a silent event stream; 0: 10s
 	// for those who help from afar: it reads, and runs nothing; nil: the node knows nothing
 	Diagnose func(context.Context) Diagnosis
 	Drift    func(context.Context) []drift.Difference   // of all nodes; nil: nothing is compared
 	Traps    func(context.Context) []tomcatlint.Finding // between web servers and Tomcats; nil: nothing is known
 	Console  func(context.Context) (ConsoleLink, error) // nil: this node has none
-	Memory   Memory                                     // nil: the node remembers nothing
+	Memory   Diagnostics                                // nil: the node remembers nothing
 	View     func() View                                // nil: the node knows nothing
 	Users    func() cluster.Users                       // as this node knows them; nil: there are none
-	Tokens   Tries                                      // counts wrong join tokens; nil: they are not limited
+	Tokens   FailureLimiter                             // counts wrong join tokens; nil: they are not limited
 }
 
-// Memory is what the nodes remember of their services.
-type Memory interface {
+// Diagnostics is what the nodes remember of their services.
+type Diagnostics interface {
 	Latency(ctx context.Context, group string, at time.Time) []Latency
 	Evidence(ctx context.Context, node, file string) (string, error)
 }
 
 // Server answers the API over a Backend. It is an http.Handler.
 type Server struct {
-	backend Backend
-	opt     Options
-	mux     *http.ServeMux
-	viewers *rate.Limiter
+	backend       Backend
+	opt           Options
+	mux           *http.ServeMux
+	viewerLimiter *rate.Limiter
 }
 
 // route is one path of the API.
@@ -71,8 +71,8 @@ type route struct {
 	serve        func(*Server, http.ResponseWriter, *http.Request)
 }
 
-// answer serves what a function returns.
-func answer(f func(*Server, *http.Request) (any, error)) func(*Server, http.ResponseWriter, *http.Request) {
+// jsonHandler serves what a function returns.
+func jsonHandler(f func(*Server, *http.Request) (any, error)) func(*Server, http.ResponseWriter, *http.Request) {
 	return func(s *Server, w http.ResponseWriter, r *http.Request) {
 		v, err := f(s, r)
 		Respond(w, v, err)
@@ -81,24 +81,24 @@ func answer(f func(*Server, *http.Request) (any, error)) func(*Server, http.Resp
 
 // routes is the whole API, in the order of the documentation.
 var routes = []route{
-	{"GET", "/v1/status", localsock.Viewer, answer((*Server).status)},
-	{"GET", "/v1/nodes", localsock.Viewer, answer((*Server).nodes)},
-	{"GET", "/v1/nodes/{node}", localsock.Viewer, answer((*Server).node)},
-	{"GET", "/v1/groups", localsock.Viewer, answer((*Server).groups)},
-	{"GET", "/v1/groups/{group}", localsock.Viewer, answer((*Server).group)},
-	{"GET", "/v1/groups/{group}/health", localsock.Viewer, (*Server).groupHealth},
-	{"GET", "/v1/groups/{group}/latency", localsock.Viewer, answer(latency)},
+	{"GET", "/v1/status", localsock.Viewer, jsonHandler((*Server).handleStatus)},
+	{"GET", "/v1/nodes", localsock.Viewer, jsonHandler((*Server).handleNodes)},
+	{"GET", "/v1/nodes/{node}", localsock.Viewer, jsonHandler((*Server).handleNode)},
+	{"GET", "/v1/groups", localsock.Viewer, jsonHandler((*Server).handleGroups)},
+	{"GET", "/v1/groups/{group}", localsock.Viewer, jsonHandler((*Server).handleGroup)},
+	{"GET", "/v1/groups/{group}/health", localsock.Viewer, (*Server).handleGroupHealth},
+	{"GET", "/v1/groups/{group}/latency", localsock.Viewer, jsonHandler(latency)},
 	// logs may say more than everybody should know
-	{"GET", "/v1/nodes/{node}/evidence/{file}", localsock.Operator, answer(evidence)},
-	{"GET", "/v1/resources", localsock.Viewer, answer((*Server).resources)},
-	{"GET", "/v1/events", localsock.Viewer, (*Server).events},
-	{"GET", "/v1/version", localsock.Viewer, answer((*Server).version)},
-	{"GET", "/v1/config", localsock.Viewer, answer((*Server).config)},
-	{"GET", "/v1/diagnosis", localsock.Admin, answer((*Server).diagnosis)},
-	{"GET", "/v1/drift", localsock.Operator, answer((*Server).drift)},
-	{"GET", "/v1/traps", localsock.Viewer, answer((*Server).traps)},
-	{"GET", "/v1/console", localsock.Viewer, answer(consoleLink)},
-	{"GET", "/v1/view", localsock.Viewer, answer((*Server).view)},
+	{"GET", "/v1/nodes/{node}/evidence/{file}", localsock.Operator, jsonHandler(evidence)},
+	{"GET", "/v1/resources", localsock.Viewer, jsonHandler((*Server).handleResources)},
+	{"GET", "/v1/events", localsock.Viewer, (*Server).handleEvents},
+	{"GET", "/v1/version", localsock.Viewer, jsonHandler((*Server).handleVersion)},
+	{"GET", "/v1/config", localsock.Viewer, jsonHandler((*Server).handleConfig)},
+	{"GET", "/v1/diagnosis", localsock.Admin, jsonHandler((*Server).handleDiagnosis)},
+	{"GET", "/v1/drift", localsock.Operator, jsonHandler((*Server).handleDrift)},
+	{"GET", "/v1/traps", localsock.Viewer, jsonHandler((*Server).handleTraps)},
+	{"GET", "/v1/console", localsock.Viewer, jsonHandler(consoleLink)},
+	{"GET", "/v1/view", localsock.Viewer, jsonHandler((*Server).handleView)},
 	writeRoute(localsock.Admin, func(Names) ApplyRequest { return ApplyRequest{} }),
 	writeRoute(localsock.Operator, func(n Names) MoveRequest { return MoveRequest{Group: n.Group} }),
 	writeRoute(localsock.Operator, func(n Names) CancelMoveRequest { return CancelMoveRequest{Group: n.Group} }),
@@ -130,11 +130,11 @@ var routes = []route{
 	writeRoute(localsock.Operator, func(Names) FenceCheckRequest { return FenceCheckRequest{} }),
 	writeRoute(localsock.Operator, func(Names) NotifyTestRequest { return NotifyTestRequest{} }),
 	writeRoute(localsock.Admin, func(Names) TokenRequest { return TokenRequest{} }),
-	{"GET", "/v1/users", localsock.Viewer, answer((*Server).users)},
+	{"GET", "/v1/users", localsock.Viewer, jsonHandler((*Server).handleUsers)},
 	writeRoute(localsock.Admin, func(Names) AddUserRequest { return AddUserRequest{} }),
 	writeRoute(localsock.Admin, func(n Names) RemoveUserRequest { return RemoveUserRequest{User: n.User} }),
 	writeRoute(localsock.Admin, func(n Names) SetPasswordRequest { return SetPasswordRequest{User: n.User} }),
-	{"POST", "/v1/join", anybody, answer((*Server).join)},
+	{"POST", "/v1/join", noRoleRequired, jsonHandler((*Server).handleJoin)},
 }
 
 // NewServer returns the whole API. It serves those whom the listener has introduced by WithCaller, as far as their role
@@ -144,7 +144,7 @@ func NewServer(b Backend, o Options) *Server { return newServer(b, o, routes) }
 // NewJoinServer returns only POST /v1/join, for peers that have no certificate yet.
 func NewJoinServer(b Backend, o Options) *Server {
 	s := newServer(b, o, slices.DeleteFunc(slices.Clone(routes), func(r route) bool { return r.path != "/v1/join" }))
-	s.viewers.SetLimit(rate.Inf) // its listener slows a flood down, and lets each machine have its turn
+	s.viewerLimiter.SetLimit(rate.Inf) // its listener slows a flood down, and lets each machine have its turn
 	return s
 }
 
@@ -155,10 +155,10 @@ func newServer(b Backend, o Options, rs []route) *Server {
 	if o.Users == nil {
 		o.Users = func() cluster.Users { return nil }
 	}
-	if o.Heartbeat <= 0 {
-		o.Heartbeat = 10 * time.Second
+	if o.KeepAliveInterval <= 0 {
+		o.KeepAliveInterval = 10 * time.Second
 	}
-	s := &Server{backend: b, opt: o, mux: http.NewServeMux(), viewers: rate.NewLimiter(viewerCalls, viewerBurst)}
+	s := &Server{backend: b, opt: o, mux: http.NewServeMux(), viewerLimiter: rate.NewLimiter(viewerRate, viewerBurst)}
 	allowed := map[string][]string{}
 	var list []string
 	for _, r := range rs {
@@ -182,7 +182,7 @@ func newServer(b Backend, o Options, rs []route) *Server {
 // handler turns the function of a route into an HTTP handler.
 func (s *Server) handler(r route) http.HandlerFunc {
 	return func(w http.ResponseWriter, req *http.Request) {
-		if err := r.admit(req.Context()); err != nil {
+		if err := r.authorize(req.Context()); err != nil {
 			writeError(w, err)
 			return
 		}
@@ -204,8 +204,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			"stack", string(debug.Stack()))
 		writeError(w, Errorf(CodeInternal, "", "the agent failed on %s %s", r.Method, r.URL.Path))
 	}()
-	r = r.WithContext(s.forwarded(r))
-	if !s.awaitTurn(r.Context()) {
+	r = r.WithContext(s.contextForForwarded(r))
+	if !s.waitForRateLimit(r.Context()) {
 		w.Header().Set("Connection", "close") // further calls on it would be refused without a limit
 		writeError(w, Errorf(CodeTimeout, "ask less often", "too many calls of viewers wait"))
 		return
@@ -216,21 +216,21 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if r.Body != nil && (callerOf(r.Context()).Witness || r.URL.Path == "/v1/join") {
-		r.Body = http.MaxBytesReader(w, r.Body, maxUntrusted)
+		r.Body = http.MaxBytesReader(w, r.Body, maxUntrustedBody)
 	} else if r.Body != nil {
 		r.Body = http.MaxBytesReader(w, r.Body, MaxBody)
 	}
 	s.mux.ServeHTTP(w, r)
 }
 
-// awaitTurn lets a caller wait who may give no orders. false: too many wait already.
-func (s *Server) awaitTurn(ctx context.Context) bool {
-	if c := callerOf(ctx); !c.Witness && c.role().May(localsock.Operator) {
+// waitForRateLimit lets a caller wait who may give no orders. false: too many wait already.
+func (s *Server) waitForRateLimit(ctx context.Context) bool {
+	if c := callerOf(ctx); !c.Witness && c.role().Includes(localsock.Operator) {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, viewerWait)
+	ctx, cancel := context.WithTimeout(ctx, viewerMaxWait)
 	defer cancel()
-	return s.viewers.Wait(ctx) == nil
+	return s.viewerLimiter.Wait(ctx) == nil
 }
 
 // HTTP returns an http.Server around s with every read bounded.

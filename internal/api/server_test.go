@@ -32,7 +32,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 // serve puts a world behind a real server on a control socket, and returns a client for it.
-func serve(t *testing.T, w *apitest.World, o api.Options) (*api.Client, string) {
+func serve(t *testing.T, w *apitest.Backend, o api.Options) (*api.Client, string) {
 	t.Helper()
 	sock := apitest.Serve(t, w, o)
 	c := api.NewSocketClient(sock)
@@ -40,10 +40,10 @@ func serve(t *testing.T, w *apitest.World, o api.Options) (*api.Client, string) 
 	return c, sock
 }
 
-func tomcats() *apitest.World {
-	w := &apitest.World{}
-	w.Update(func(s *api.Status) { *s = apitest.Tomcats(noon) })
-	w.OnWrite = func(_ *apitest.World, wr api.Request) (api.Reply, error) {
+func tomcats() *apitest.Backend {
+	w := &apitest.Backend{}
+	w.Update(func(s *api.Status) { *s = apitest.HealthyStatus(noon) })
+	w.OnWrite = func(_ *apitest.Backend, wr api.Request) (api.Reply, error) {
 		return api.Reply{Message: "done", Epoch: 5}, nil
 	}
 	return w
@@ -57,7 +57,7 @@ func bounded(t *testing.T) context.Context {
 
 // ask sends one raw request of an administrator to a handler.
 func ask(h http.Handler, method, path, body string) (*httptest.ResponseRecorder, *api.Error) {
-	return askAs(apitest.As(context.Background(), localsock.Admin), h, method, path, body)
+	return askAs(apitest.WithRole(context.Background(), localsock.Admin), h, method, path, body)
 }
 
 func askAs(caller context.Context, h http.Handler, method, path, body string) (*httptest.ResponseRecorder, *api.Error) {
@@ -160,7 +160,7 @@ func TestAnErrorOfTheBackendIsACompleteRefusal(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := tomcats()
-			w.Fail(c.err)
+			w.SetReadError(c.err)
 			rec, e := ask(api.NewServer(w, api.Options{}), "GET", "/v1/status", "")
 			if rec.Code != c.status || e == nil || e.Code != c.code || !strings.Contains(e.Message, c.text) || e.Hint == "" {
 				t.Fatalf("got %d %+v", rec.Code, e)
@@ -171,7 +171,7 @@ func TestAnErrorOfTheBackendIsACompleteRefusal(t *testing.T) {
 
 func TestAPanicIsA500AndIsLogged(t *testing.T) {
 	w := tomcats()
-	w.OnWrite = func(*apitest.World, api.Request) (api.Reply, error) { panic("boom") }
+	w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) { panic("boom") }
 	var log bytes.Buffer
 	rec, e := ask(api.NewServer(w, api.Options{Log: slog.New(slog.NewTextHandler(&log, nil))}), "POST",
 		"/v1/groups/web/move", "")
@@ -282,10 +282,10 @@ func TestAWriteArrivesAsItWasSent(t *testing.T) {
 
 func TestTheClientReadsWhatTheServerWrites(t *testing.T) {
 	w := tomcats()
-	w.Happen(cluster.Event{Kind: "note"})
+	w.AddEvents(cluster.Event{Kind: "note"})
 	c, _ := serve(t, w, api.Options{Node: "n1", Version: "1.2.3"})
 	st, err := c.Status(bounded(t))
-	if d := cmp.Diff(apitest.Tomcats(noon), st); d != "" || err != nil {
+	if d := cmp.Diff(apitest.HealthyStatus(noon), st); d != "" || err != nil {
 		t.Fatal(err, d)
 	}
 	if v, err := c.Version(bounded(t)); err != nil || v.Version != "1.2.3" {
@@ -386,8 +386,8 @@ func TestOutagesAreOrderedAndHoldTheLease(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		hot := api.Outages(timing, api.Load{})
-		cold := api.Outages(timing, api.Load{Start: 4 * time.Second, StopBudget: time.Second})
+		hot := api.Outages(timing, api.Workload{})
+		cold := api.Outages(timing, api.Workload{Start: 4 * time.Second, StopBudget: time.Second})
 		for i, o := range hot {
 			if o.Best > o.Typical || o.Typical > o.Worst || o.Best < 0 || o.How == "" {
 				t.Errorf("%s: %+v is not ordered", p, o)
@@ -416,7 +416,7 @@ func TestOutagesAreOrderedAndHoldTheLease(t *testing.T) {
 		{lease.Fast, lease.Gate, 160 * time.Millisecond}} {
 		timing, _ := lease.Derive(c.p, c.l, lease.Overrides{})
 		for i, limit := range map[int]time.Duration{0: c.loss, 2: 150 * time.Millisecond, 4: 100 * time.Millisecond} {
-			if o := api.Outages(timing, api.Load{})[i]; o.Typical > limit {
+			if o := api.Outages(timing, api.Workload{})[i]; o.Typical > limit {
 				t.Errorf("%s, %s: %+v exceeds %v", c.p, c.l, o, limit)
 			}
 		}
@@ -429,7 +429,7 @@ func TestARefusalSurvivesTheWire(t *testing.T) {
 	w := tomcats()
 	want := &api.Error{Status: 400, Code: api.CodeInvalid, Message: "2 faults", Hint: "correct them",
 		Faults: []string{"a", "b"}}
-	w.OnWrite = func(*apitest.World, api.Request) (api.Reply, error) { return api.Reply{}, want }
+	w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) { return api.Reply{}, want }
 	c, _ := serve(t, w, api.Options{})
 	_, err := c.Write(bounded(t), api.ApplyRequest{Config: "x"})
 	var got *api.Error
@@ -455,7 +455,7 @@ func TestNeeds(t *testing.T) {
 	} {
 		st := api.Status{Quorum: api.Quorum{Voters: 3, Needed: 2, Alive: c.alive},
 			Nodes: []api.NodeStatus{{Name: "n1", Voter: c.voter, State: c.state}}}
-		if got := st.Needs("n1"); got != c.want {
+		if got := st.ShutdownLosesQuorum("n1"); got != c.want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}

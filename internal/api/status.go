@@ -32,7 +32,7 @@ type Status struct {
 	Balancers   []balancer.Server    `json:"balancers,omitempty"`  // web servers in front of the cluster
 	LastEvent   *cluster.Event       `json:"last_event,omitempty"` // the newest of the history
 	// without a leader only: the last entry in the log of the answering node
-	Log *Log `json:"log,omitempty"`
+	Log *LogPosition `json:"log,omitempty"`
 }
 
 // RollingStatus is a rolling run.
@@ -41,9 +41,9 @@ type RollingStatus struct {
 	Waits string `json:"waits,omitempty"` // what the present node waits for
 }
 
-// Log is the position of the last entry in a node's log. When a majority is permanently lost, the survivor with the
+// LogPosition is the position of the last entry in a node's log. When a majority is permanently lost, the survivor with the
 // greatest term, then index, has all decisions.
-type Log struct {
+type LogPosition struct {
 	Term    uint64 `json:"term"`
 	Index   uint64 `json:"index"`
 	Applied uint64 `json:"applied"`
@@ -190,8 +190,8 @@ type ResourceStatus struct {
 	Left    bool      `json:"left,omitempty"`   // it has failed, and is not proven to have ended
 }
 
-// MustRejoin is the advice for a node that a forced quorum left behind. The text follows the name of the node.
-func MustRejoin(node string) string {
+// RejoinAdvice is the advice for a node that a forced quorum left behind. The text follows the name of the node.
+func RejoinAdvice(node string) string {
 	return fmt.Sprintf("must rejoin, because the quorum was forced. If %s was the only voter, start it with its network "+
 		"connected. Otherwise keep had disabled there until it has rejoined. Run `hactl node rejoin --token TOKEN` on "+
 		"%[1]s. To get a new token, run `hactl token --rejoin %[1]s` here.", node)
@@ -242,7 +242,7 @@ func (st Status) FindNode(name string) (NodeStatus, error) {
 		}
 		names = append(names, n.Name)
 	}
-	return NodeStatus{}, Unknown("node", name, names)
+	return NodeStatus{}, UnknownNameError("node", name, names)
 }
 
 // FindGroup returns the named group, or a refusal that lists the existing groups.
@@ -258,11 +258,11 @@ func (st Status) FindGroup(name string) (GroupStatus, error) {
 		return GroupStatus{}, Errorf(CodeNoQuorum, "hactl status shows who is missing",
 			"this node does not know the groups before it has heard a leader")
 	}
-	return GroupStatus{}, Unknown("group", name, names)
+	return GroupStatus{}, UnknownNameError("group", name, names)
 }
 
-// Needs reports whether the cluster would lose quorum even by a graceful shutdown of this node.
-func (st Status) Needs(node string) bool {
+// ShutdownLosesQuorum reports whether the cluster would lose quorum even by a graceful shutdown of this node.
+func (st Status) ShutdownLosesQuorum(node string) bool {
 	// Changing the votes takes time, so it cannot rely on a voter that is being fenced or accepts no connections.
 	votesCanChange := st.Quorum.Dynamic && st.HasOtherMember(node) && len(st.Quorum.Closed) == 0
 	return st.CrashLosesQuorum(node) && !votesCanChange
@@ -278,16 +278,18 @@ func (st Status) HasOtherMember(node string) bool {
 // CrashLosesQuorum reports whether the cluster would have no majority without the vote of this node.
 func (st Status) CrashLosesQuorum(node string) bool {
 	n, err := st.FindNode(node)
-	spare := st.Quorum.Spare()
+	spare := st.Quorum.FailureTolerance()
 	if slices.Contains(st.Quorum.Closed, node) { // the others lose nothing that they could count on
 		spare = st.Quorum.Alive - len(st.Quorum.Closed) + 1 - st.Quorum.Needed
 	}
 	return err == nil && n.Voter && n.State != NodeDown && spare <= 0
 }
 
-// Spare is how many voters may fail; negative: there is no majority. One that the others cannot call votes now, but
+// FailureTolerance is how many voters may fail; negative: there is no majority. One that the others cannot call votes now, but
 // after the loss of another node it can neither lead nor be led.
-func (q Quorum) Spare() int { return max(q.Alive-len(q.Closed), min(q.Alive, q.Needed)) - q.Needed }
+func (q Quorum) FailureTolerance() int {
+	return max(q.Alive-len(q.Closed), min(q.Alive, q.Needed)) - q.Needed
+}
 
 // AllResources returns the resources of all groups, in the order of the groups.
 func (st Status) AllResources() []ResourceStatus {
@@ -301,8 +303,8 @@ func (st Status) AllResources() []ResourceStatus {
 	return all
 }
 
-// ShutOut is the warning of a node that the other nodes refuse; empty: they do not.
-func (s Status) ShutOut() string {
+// EvictionWarning is the warning of a node that the other nodes refuse; empty: they do not.
+func (s Status) EvictionWarning() string {
 	for _, w := range s.Warnings {
 		if text, ok := strings.CutPrefix(w, s.Node+": "); ok && strings.HasPrefix(text, ShutOutWarning) {
 			return text

@@ -24,7 +24,7 @@ type NodeView struct {
 	Report cluster.Report `json:"report"`
 }
 
-func (s *Server) view(*http.Request) (any, error) {
+func (s *Server) handleView(*http.Request) (any, error) {
 	if s.opt.View == nil {
 		return View{}, nil
 	}

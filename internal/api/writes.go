@@ -28,7 +28,7 @@ func writeRoute[R Request](role localsock.Role, newRequest func(Names) R) route 
 		}
 		return s.backend.Write(r.Context(), req)
 	}
-	return route{method: method, path: pattern, role: role, serve: answer(serve)}
+	return route{method: method, path: pattern, role: role, serve: jsonHandler(serve)}
 }
 
 // A validator is a request with constraints that can be checked without the cluster state.
@@ -45,11 +45,11 @@ func readRequest[R Request](body io.Reader, req *R) error {
 	// The API requires exact field names, whereas encoding/json ignores their case.
 	var fields map[string]json.RawMessage
 	if err := json.Unmarshal(raw, &fields); err != nil {
-		return jsonFault(err)
+		return invalidJSONError(err)
 	}
 	for name := range fields {
 		if !hasJSONField(reflect.TypeFor[R](), name) {
-			return jsonFault(fmt.Errorf("json: unknown field %q", name))
+			return invalidJSONError(fmt.Errorf("json: unknown field %q", name))
 		}
 	}
 	if err := readJSON(bytes.NewReader(raw), req); err != nil {
@@ -77,13 +77,13 @@ func readJSON(r io.Reader, v any) error {
 	if r == nil {
 		return nil
 	}
-	if err := decode(r, v); err != nil && !errors.Is(err, io.EOF) {
-		return jsonFault(err)
+	if err := decodeStrict(r, v); err != nil && !errors.Is(err, io.EOF) {
+		return invalidJSONError(err)
 	}
 	return nil
 }
 
-func decode(r io.Reader, v any) error {
+func decodeStrict(r io.Reader, v any) error {
 	d := json.NewDecoder(r)
 	d.DisallowUnknownFields()
 	if err := d.Decode(v); err != nil {
@@ -97,8 +97,8 @@ func decode(r io.Reader, v any) error {
 	return errors.New("there is more after the JSON value")
 }
 
-// jsonFault turns a decoding error into a refusal that names the field.
-func jsonFault(err error) error {
+// invalidJSONError turns a decoding error into a refusal that names the field.
+func invalidJSONError(err error) error {
 	var (
 		tooLarge *http.MaxBytesError
 		kind     *json.UnmarshalTypeError

@@ -9,8 +9,8 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// Flag returns the names of a flag with a placeholder for its value, and its meaning with its default.
-func Flag(f cli.Flag) (label, usage string) {
+// DescribeFlag returns the names of a flag with a placeholder for its value, and its meaning with its default.
+func DescribeFlag(f cli.Flag) (label, usage string) {
 	doc, ok := f.(cli.DocGenerationFlag)
 	if !ok {
 		return f.Names()[0], ""
@@ -38,7 +38,7 @@ func Flag(f cli.Flag) (label, usage string) {
 	}
 	var names []string
 	for _, n := range f.Names() {
-		names = append(names, Dashed(n))
+		names = append(names, FlagWithDashes(n))
 	}
 	label = strings.Join(names, ", ")
 	if doc.TakesValue() {
@@ -47,28 +47,28 @@ func Flag(f cli.Flag) (label, usage string) {
 	return label, usage
 }
 
-// Dashed is the name of a flag as people write it: -n, --node.
-func Dashed(name string) string {
+// FlagWithDashes is the name of a flag as people write it: -n, --node.
+func FlagWithDashes(name string) string {
 	if len(name) == 1 {
 		return "-" + name
 	}
 	return "--" + name
 }
 
-// Page returns the man page of a program, in section 8. Each of the notes is a section that stands as it is.
-func Page(app *cli.App, version string, notes ...Note) string {
+// ManPage returns the man page of a program, in section 8. Each of the notes is a section that stands as it is.
+func ManPage(app *cli.App, version string, notes ...Note) string {
 	p := &page{}
-	p.line(".TH %s 8 \"\" \"had %s\" \"failover cluster\"", strings.ToUpper(app.Name), escape(version))
-	p.line(".SH NAME\n%s \\- %s", app.Name, escape(app.Usage))
-	p.line(".SH SYNOPSIS\n.B %s\nCOMMAND [options] [arguments]", app.Name)
+	p.writeLine(".TH %s 8 \"\" \"had %s\" \"failover cluster\"", strings.ToUpper(app.Name), escape(version))
+	p.writeLine(".SH NAME\n%s \\- %s", app.Name, escape(app.Usage))
+	p.writeLine(".SH SYNOPSIS\n.B %s\nCOMMAND [options] [arguments]", app.Name)
 	if len(app.Flags) > 0 {
-		p.line(".SH GLOBAL OPTIONS")
-		p.flags(app.Flags)
+		p.writeLine(".SH GLOBAL OPTIONS")
+		p.writeFlags(app.Flags)
 	}
-	p.line(".SH COMMANDS")
-	p.commands(app.Name, app.Commands)
+	p.writeLine(".SH COMMANDS")
+	p.writeCommands(app.Name, app.Commands)
 	for _, n := range notes {
-		p.line(".SH %s\n.nf\n%s\n.fi", strings.ToUpper(n.Title), text(n.Text))
+		p.writeLine(".SH %s\n.nf\n%s\n.fi", strings.ToUpper(n.Title), escapeLines(n.Text))
 	}
 	return p.String()
 }
@@ -78,30 +78,30 @@ type Note struct{ Title, Text string }
 
 type page struct{ strings.Builder }
 
-func (p *page) line(format string, args ...any) { fmt.Fprintf(p, format+"\n", args...) }
+func (p *page) writeLine(format string, args ...any) { fmt.Fprintf(p, format+"\n", args...) }
 
-func (p *page) commands(prefix string, all []*cli.Command) {
+func (p *page) writeCommands(prefix string, all []*cli.Command) {
 	for _, c := range all {
 		name := prefix + " " + c.Name
 		switch {
 		case c.Hidden:
 		case len(c.Subcommands) > 0:
-			p.commands(name, c.Subcommands)
+			p.writeCommands(name, c.Subcommands)
 		default:
-			p.line(".SS %s", escape(strings.TrimSpace(name+" "+c.ArgsUsage)))
-			p.line("%s.", text(c.Usage))
+			p.writeLine(".SS %s", escape(strings.TrimSpace(name+" "+c.ArgsUsage)))
+			p.writeLine("%s.", escapeLines(c.Usage))
 			if c.Description != "" {
-				p.line(".PP\n%s", text(c.Description))
+				p.writeLine(".PP\n%s", escapeLines(c.Description))
 			}
-			p.flags(c.Flags)
+			p.writeFlags(c.Flags)
 		}
 	}
 }
 
-func (p *page) flags(all []cli.Flag) {
+func (p *page) writeFlags(all []cli.Flag) {
 	for _, f := range all {
-		label, usage := Flag(f)
-		p.line(".TP\n.B %s\n%s", escape(label), text(usage))
+		label, usage := DescribeFlag(f)
+		p.writeLine(".TP\n.B %s\n%s", escape(label), escapeLines(usage))
 	}
 }
 
@@ -110,8 +110,8 @@ func escape(s string) string {
 	return strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "`", `\(ga`, "^", `\(ha`, "~", `\(ti`).Replace(s)
 }
 
-// text escapes lines; one that begins with a dot would be a request.
-func text(s string) string {
+// escapeLines escapes lines; one that begins with a dot would be a request.
+func escapeLines(s string) string {
 	lines := strings.Split(strings.Trim(s, "\n"), "\n")
 	for i, l := range lines {
 		if lines[i] = escape(l); strings.HasPrefix(l, ".") {

@@ -9,7 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-func program() *cli.App {
+func exampleApp() *cli.App {
 	return &cli.App{Name: "tool", Usage: "does ~all~ of it",
 		Flags: []cli.Flag{&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Value: "table", Usage: "table or json"}},
 		Commands: []*cli.Command{
@@ -23,8 +23,8 @@ func program() *cli.App {
 
 func TestFlagsAreDescribed(t *testing.T) {
 	got := map[string]string{}
-	for _, f := range append(program().Flags, program().Commands[0].Subcommands[0].Flags...) {
-		label, usage := Flag(f)
+	for _, f := range append(exampleApp().Flags, exampleApp().Commands[0].Subcommands[0].Flags...) {
+		label, usage := DescribeFlag(f)
 		got[label] = usage
 	}
 	for label, want := range map[string]string{"--output, -o OUTPUT": "table or json (default: table)",
@@ -36,7 +36,7 @@ func TestFlagsAreDescribed(t *testing.T) {
 }
 
 func TestAPageHasEveryCommandAndReadsAsItWasWritten(t *testing.T) {
-	page := Page(program(), "v1.2.3", Note{"exit status", "0    done\n.5   half"})
+	page := ManPage(exampleApp(), "v1.2.3", Note{"exit status", "0    done\n.5   half"})
 	if strings.Contains(page, "secret") {
 		t.Error("a hidden command is shown")
 	}

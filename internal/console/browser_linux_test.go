@@ -158,7 +158,7 @@ func served(t testing.TB, ca *pki.CA, node, host, port string) (s *site, stop fu
 	s.Certificate = func() (*tls.Certificate, error) { return ca.Serving([]string{host}, time.Hour) }
 	s.world.Update(night)
 	view := seen(t)
-	s.world.File, s.View = file, func() api.View { return view }
+	s.world.ConfigText, s.View = file, func() api.View { return view }
 	s.world.Update(func(st *api.Status) { st.Config = view.State.ConfigVersion })
 	ctx, stop := context.WithCancel(t.Context())
 	go s.Loop(ctx)
@@ -179,13 +179,13 @@ func TestTheConsoleInABrowser(t *testing.T) {
 	two, _ := served(t, ca, "tomcat2", "127.0.0.3", port)
 	ordered := make(chan api.Request, 9)
 	for _, s := range []*site{one, two} {
-		s.world.Happen(cluster.Event{Time: time.Now().Add(-3 * time.Minute), Kind: "takeover", Group: "idm",
+		s.world.AddEvents(cluster.Event{Time: time.Now().Add(-3 * time.Minute), Kind: "takeover", Group: "idm",
 			From: "tomcat2", To: "tomcat1", Epoch: 4, Took: cluster.Took{Detected: 402 * time.Millisecond},
 			Reason: cluster.Reason{Rule: "node-lost", Text: "node tomcat2 is lost",
 				Evidence: []string{"its lease has expired on 2 of 3 voters",
 					"the rest is on tomcat2 in /var/lib/had/evidence/20261222-idm-tomcat.txt"}}})
-		s.world.Answer(func(w *apitest.World) {
-			w.OnWrite = func(_ *apitest.World, order api.Request) (api.Reply, error) {
+		s.world.SetHandlers(func(w *apitest.Backend) {
+			w.OnWrite = func(_ *apitest.Backend, order api.Request) (api.Reply, error) {
 				ordered <- order
 				return api.Reply{Message: "group " + order.Info().Names.Group + " moves to " + order.Info().Names.Node}, nil
 			}
@@ -272,8 +272,8 @@ func TestTheConsoleInABrowser(t *testing.T) {
 		t.Errorf("the page of the configuration ends with %q", text)
 	}
 	do(t, admin, chromedp.SendKeys("#text", "# mine\n"))
-	one.world.Answer(func(w *apitest.World) {
-		w.OnWrite = func(_ *apitest.World, order api.Request) (api.Reply, error) {
+	one.world.SetHandlers(func(w *apitest.Backend) {
+		w.OnWrite = func(_ *apitest.Backend, order api.Request) (api.Reply, error) {
 			ordered <- order
 			return api.Reply{}, &api.Error{Code: api.CodeInvalid, Message: "cluster.toml has a fault",
 				Faults: []string{"cluster.toml:2: name: a fault"}}
@@ -420,8 +420,8 @@ func TestThePageKeepsUpWhateverIsLost(t *testing.T) {
 	browser, ca := browsing(t)
 	ctx := newTab(t, browser)
 	s, _ := served(t, ca, "tomcat1", "127.0.0.6", "7403")
-	s.world.Answer(func(w *apitest.World) {
-		w.OnWrite = func(_ *apitest.World, order api.Request) (api.Reply, error) {
+	s.world.SetHandlers(func(w *apitest.Backend) {
+		w.OnWrite = func(_ *apitest.Backend, order api.Request) (api.Reply, error) {
 			return api.Reply{Message: "plan for " + order.Info().Names.Group}, nil
 		}
 	})

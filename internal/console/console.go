@@ -56,7 +56,7 @@ type Config struct {
 	Seal        func(text []byte) []byte     // by which the others know that this node has made a pass
 	Sealed      func(text, seal []byte) bool // by a node that is a member now
 	Certificate func() (*tls.Certificate, error)
-	Tries       api.Tries                  // counts wrong links
+	Tries       api.FailureLimiter         // counts wrong links
 	Shut        func(at string, err error) // reports that an address cannot be listened on; see places.Serve
 }
 
@@ -233,14 +233,14 @@ func (c *Console) config(r *http.Request) (any, error) {
 func (c *Console) Link(ctx context.Context) (api.ConsoleLink, error) {
 	role := localsock.Role("")
 	for _, r := range localsock.Roles {
-		if api.May(ctx, r) {
+		if api.HasRole(ctx, r) {
 			role = r
 		}
 	}
 	if role == "" {
 		return api.ConsoleLink{}, errors.New("the caller has no role")
 	}
-	link := c.sign(pass{Use: useLink, Node: c.Node, Who: api.Who(ctx), User: api.User(ctx), Role: role}, linkLasts)
+	link := c.sign(pass{Use: useLink, Node: c.Node, Who: api.CallerName(ctx), User: api.CallerUserID(ctx), Role: role}, linkLasts)
 	out := api.ConsoleLink{Lasts: linkLasts}
 	for _, host := range c.Hosts {
 		out.URLs = append(out.URLs, c.at(host)+"/#"+link)

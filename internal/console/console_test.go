@@ -35,14 +35,14 @@ import (
 type site struct {
 	*Console
 	url   string
-	world *apitest.World
+	world *apitest.Backend
 	users cluster.Users
 	gone  map[string]time.Time    // nodes that were removed
 	keys  map[*http.Client]string // of the sessions of browsers
 }
 
 func newSite(t testing.TB, node string) *site {
-	s := &site{world: &apitest.World{}, keys: map[*http.Client]string{}}
+	s := &site{world: &apitest.Backend{}, keys: map[*http.Client]string{}}
 	s.users = cluster.Users{"anna": {ID: "key of anna", Role: "operator"}}
 	s.world.Update(func(st *api.Status) {
 		st.Cluster, st.Node, st.Groups = "idm", node, []api.GroupStatus{{Name: "web", State: "online", Owner: "n1"}}
@@ -212,8 +212,8 @@ func TestASessionMakesNoLinks(t *testing.T) {
 
 func TestAPageDoesWhatItsUserMay(t *testing.T) {
 	s := newSite(t, "n1")
-	s.world.Answer(func(w *apitest.World) {
-		w.OnWrite = func(*apitest.World, api.Request) (api.Reply, error) { return api.Reply{Message: "m"}, nil }
+	s.world.SetHandlers(func(w *apitest.Backend) {
+		w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) { return api.Reply{Message: "m"}, nil }
 	})
 	move := func(c *http.Client, header ...string) int {
 		code, _ := s.call(t, c, "POST", "/v1/groups/web/move", "{}", header...)
@@ -452,10 +452,10 @@ func TestAStreamOfEventsEndsWithItsSession(t *testing.T) {
 	c := s.browser(t)
 	s.call(t, c, "POST", "/session", s.link(t, local(localsock.Viewer)))
 	lines := s.follow(t, c, "/v1/events?follow=1")
-	s.world.Happen(cluster.Event{Reason: cluster.Reason{Text: "before"}})
+	s.world.AddEvents(cluster.Event{Reason: cluster.Reason{Text: "before"}})
 	await(t, lines, "before")
 	s.call(t, c, "DELETE", "/session", "")
-	s.world.Happen(cluster.Event{Reason: cluster.Reason{Text: "afterwards"}})
+	s.world.AddEvents(cluster.Event{Reason: cluster.Reason{Text: "afterwards"}})
 	for lines.Scan() {
 		if lines.Text() != "" {
 			t.Fatalf("somebody who has signed out reads %s", lines.Text())

@@ -54,7 +54,7 @@ func (c *Console) live(w http.ResponseWriter, r *http.Request) {
 
 	first, _ := c.visitor(r)                      // its end is noticed below
 	from, _, _ := net.SplitHostPort(r.RemoteAddr) // a machine that wakes up in another network has left its pages open
-	who, browser := api.Who(r.Context()), first.Key+" "+from
+	who, browser := api.CallerName(r.Context()), first.Key+" "+from
 	if !c.open(who, browser, 1) {
 		fmt.Fprint(w, "event: over\ndata: busy\n\n")
 		return
@@ -137,8 +137,8 @@ func (c *Console) picture(st api.Status, p pass) picture {
 	}
 	pic := picture{Status: st, Groups: make([]card, len(st.Groups)), Role: c.role(p), Person: p.Who, Others: c.others()}
 	for i, g := range st.Groups {
-		_, sick := g.SickOnOwner()
-		pic.Groups[i] = card{GroupStatus: g, Sick: sick, Down: g.Down(at)}
+		_, sick := g.FailingOnOwner()
+		pic.Groups[i] = card{GroupStatus: g, Sick: sick, Down: g.IsDown(at)}
 	}
 	pic.advise()
 	return pic
@@ -152,7 +152,7 @@ func (p *picture) advise() {
 		}
 	}
 	for _, m := range p.Maintenance {
-		p.Todo = append(p.Todo, api.Maintained(m))
+		p.Todo = append(p.Todo, api.DescribeMaintenance(m))
 	}
 	for _, w := range p.Warnings {
 		switch {

@@ -140,7 +140,7 @@ func (x explaining) now() string {
 // trouble is a resource on the owner that is not as it should be, if possible one that clients need; nil: all are.
 func (x explaining) trouble() (found *api.ResourceStatus) {
 	for i, r := range x.g.Resources {
-		if r.Node == x.g.Owner && !x.g.Offline && (r.Sick() || r.Verdict == cluster.VerdictStarting || stoppedByHand(r)) &&
+		if r.Node == x.g.Owner && !x.g.Offline && (r.IsFailing() || r.Verdict == cluster.VerdictStarting || stoppedByHand(r)) &&
 			(found == nil || found.Side) {
 			found = &x.g.Resources[i]
 		}

@@ -16,7 +16,7 @@ func (x explaining) outage(story *cluster.Event) string {
 	switch {
 	case x.g.Offline:
 		return since(x.g.Since) + ", on purpose"
-	case x.g.State != api.GroupOnline && x.g.State != api.GroupPartial && !x.g.Served():
+	case x.g.State != api.GroupOnline && x.g.State != api.GroupPartial && !x.g.IsAvailable():
 		return since(x.failing()) + ", and it goes on"
 	case x.trouble() != nil && !x.trouble().Side:
 		if u := (cluster.State{Events: x.events}).Unended()[x.g.Name]; u.Sign() == cluster.SignBad && !u.Moved {
@@ -71,10 +71,10 @@ func (x explaining) former() string {
 	case m == nil || m.To == "" || x.g.Why.Everywhere:
 		return noOutage
 	}
-	if e := x.unservedBefore(m); e != nil && (m.From == "" || m.Time.Sub(e.Time) > m.Unserved()) {
+	if e := x.unservedBefore(m); e != nil && (m.From == "" || m.Time.Sub(e.Time) > m.Downtime()) {
 		d := m.Time.Sub(e.Time)
 		if m.From == "" {
-			d += m.Unserved()
+			d += m.Downtime()
 		}
 		purpose := ""
 		if e.Reason.Rule == cluster.RuleOffline {
@@ -86,7 +86,7 @@ func (x explaining) former() string {
 	if m.From == "" {
 		return noOutage
 	}
-	took, d := "not measured", m.Unserved()
+	took, d := "not measured", m.Downtime()
 	if x.started != nil { // the address may have come before the service
 		d = max(d, x.started.Time.Sub(m.Time))
 	}

@@ -25,7 +25,7 @@ func (x explaining) remedies() (out []string) {
 	}
 	m := x.st.Maintenance.Of(x.g.Name, what.Name, what.Node)
 	if m != nil && (t != nil || x.node(x.g.Owner).State == api.NodeDown) {
-		out = append(out, api.Maintained(*m))
+		out = append(out, api.DescribeMaintenance(*m))
 	}
 	if t != nil {
 		out = append(out, x.repair(*t)...)
@@ -54,7 +54,7 @@ func (x explaining) remedies() (out []string) {
 	}
 	if len(out) == 0 && x.g.State != api.GroupOnline {
 		if m := x.st.Maintenance.Within(x.g.Name, x.g.Owner); m != nil && len(x.g.Notes) > 0 {
-			return []string{api.Maintained(*m)}
+			return []string{api.DescribeMaintenance(*m)}
 		}
 		if slices.ContainsFunc(x.g.Notes, func(note string) bool { return strings.Contains(note, "hactl ") }) {
 			return []string{"read the note: it says what the group waits for, and which command ends that"}

@@ -40,7 +40,7 @@ type Validation struct {
 // Of checks a running cluster by its status, and adds what its nodes have found. Every check has at least one line,
 // even without a fault.
 func Of(st api.Status, found []tomcatlint.Finding) Validation {
-	if text := st.ShutOut(); text != "" {
+	if text := st.EvictionWarning(); text != "" {
 		return Validation{Cluster: st.Cluster, Verdict: Fault, Checks: []Check{finding(Fault, "member", st.Node, "%s", text)}}
 	}
 	v := Validation{Cluster: st.Cluster, Verdict: OK}
@@ -109,7 +109,7 @@ func checkNodes(st api.Status) (out []Check) {
 				"if it runs, its firewall must let in (inbound) TCP %s", strings.Join(n.Addresses, " and ")))
 		default:
 			if slices.Contains(n.Flags, api.FlagMustRejoin) {
-				out = append(out, finding(Fault, "member", n.Name, "%s", api.MustRejoin(n.Name)))
+				out = append(out, finding(Fault, "member", n.Name, "%s", api.RejoinAdvice(n.Name)))
 				break
 			}
 			out = append(out, finding(Fault, "member", n.Name,
@@ -133,7 +133,7 @@ func checkNodes(st api.Status) (out []Check) {
 func checkQuorum(st api.Status) []Check {
 	q := st.Quorum
 	v := OK
-	switch spare := q.Spare(); {
+	switch spare := q.FailureTolerance(); {
 	case spare < 0:
 		v = Fault
 	case spare == 0:
@@ -244,7 +244,7 @@ func checkGroups(st api.Status) []Check {
 	}
 	var out []Check
 	for _, g := range st.Groups {
-		r, sick := g.SickOnOwner()
+		r, sick := g.FailingOnOwner()
 		keptOut := slices.IndexFunc(st.Warnings,
 			func(w string) bool { return strings.HasPrefix(w, cluster.KeptOutOf+g.Name+" ") })
 		switch {
@@ -255,9 +255,9 @@ func checkGroups(st api.Status) []Check {
 			out = append(out, finding(Warn, "group", g.Name, "%s", st.Warnings[keptOut]))
 		case g.State == api.GroupOnline:
 			out = append(out, finding(OK, "group", g.Name, "online on %s", g.Owner))
-		case g.OfflineAsOrdered():
+		case g.IsOfflineAsRequested():
 			out = append(out, finding(OK, "group", g.Name, "offline, until hactl group online %s", g.Name))
-		case !g.Down(st.At):
+		case !g.IsDown(st.At):
 			out = append(out, finding(Warn, "group", g.Name, "%s: look again in a moment, or hactl group show %s",
 				g.State, g.Name))
 		case len(g.Notes) > 0: // their text contains reason and advice

@@ -92,7 +92,7 @@ func TestValidate(t *testing.T) {
 		}, "ok", "report : no node warns"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			st := apitest.Tomcats(time.Unix(0, 0))
+			st := apitest.HealthyStatus(time.Unix(0, 0))
 			c.set(&st)
 			v := Of(st, nil)
 			if v.Verdict != c.want {

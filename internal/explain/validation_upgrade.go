@@ -111,7 +111,7 @@ func (u Upgrade) before(st api.Status, next UpgradeNode) (waits []string) {
 	for _, n := range st.Nodes {
 		switch {
 		case slices.Contains(n.Flags, api.FlagMustRejoin):
-			waits = append(waits, n.Name+" "+api.MustRejoin(n.Name))
+			waits = append(waits, n.Name+" "+api.RejoinAdvice(n.Name))
 		case n.State == api.NodeJoining:
 			waits = append(waits, n.Name+" has joined and has not responded yet: start had there")
 		case !n.Responds():
@@ -120,7 +120,7 @@ func (u Upgrade) before(st api.Status, next UpgradeNode) (waits []string) {
 		}
 	}
 	for _, g := range st.Groups {
-		if !g.Whole() && !g.OfflineAsOrdered() {
+		if !g.IsComplete() && !g.IsOfflineAsRequested() {
 			waits = append(waits, fmt.Sprintf("group %s is %s: `hactl why %s`", g.Name, g.State, g.Name))
 		}
 	}

@@ -87,7 +87,7 @@ func TestUpgrade(t *testing.T) {
 		"nobody leads": {func(s *api.Status) { s.Stale, s.Leader = true, "" }, "", "", "n1 knows no leader"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			st := apitest.Tomcats(time.Unix(0, 0))
+			st := apitest.HealthyStatus(time.Unix(0, 0))
 			c.set(&st)
 			u := UpgradeOf(st, c.to)
 			if u.Next != c.next || u.Done != (c.next+c.wait == "") || (len(u.Waits) > 0) != (c.wait != "") {

@@ -23,7 +23,7 @@ type world struct {
 	story
 	now   time.Duration
 	queue queue
-	steps api.Typical
+	steps api.StepDurations
 	nodes map[string]*node
 	names []string // of the nodes, sorted
 	truth cluster.State

@@ -41,10 +41,10 @@ func TestTheCallerHasAName(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := User(c); !strings.HasSuffix(got, me.Username) {
+	if got := PeerName(c); !strings.HasSuffix(got, me.Username) {
 		t.Errorf("the caller is %q, want %q", got, me.Username)
 	}
-	if role := RoleOf(c); role != Admin {
+	if role := PeerRole(c); role != Admin {
 		t.Errorf("the user of the agent is %q", role)
 	}
 }
@@ -68,7 +68,7 @@ func TestGroupsMayUseTheSocket(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := Share(path); err != nil {
+	if err := GrantGroupAccess(path); err != nil {
 		t.Fatal(err)
 	}
 	for name, c := range map[string]struct {
@@ -82,7 +82,7 @@ func TestGroupsMayUseTheSocket(t *testing.T) {
 		connected := make(chan error)
 		go func() {
 			runtime.LockOSThread() // never unlocked: the thread ends with its identity
-			err := become(60123, c.groups)
+			err := setThreadCredentials(60123, c.groups)
 			if err == nil {
 				_, err = Dial(t.Context(), path)
 			}
@@ -98,20 +98,20 @@ func TestGroupsMayUseTheSocket(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if role := RoleOf(conn); role != c.want || User(conn) != "user 60123" {
-			t.Errorf("%s: %q is %q, want %q", name, User(conn), role, c.want)
+		if role := PeerRole(conn); role != c.want || PeerName(conn) != "user 60123" {
+			t.Errorf("%s: %q is %q, want %q", name, PeerName(conn), role, c.want)
 		}
 		conn.Close()
 	}
 }
 
-// become changes the user of this thread only: package syscall would change that of the whole process.
-func become(id uintptr, groups []uint32) error {
+// setThreadCredentials changes the user of this thread only: package syscall would change that of the whole process.
+func setThreadCredentials(id uintptr, groups []uint32) error {
 	for _, call := range [][4]uintptr{
 		{unix.SYS_SETGROUPS, uintptr(len(groups)), uintptr(unsafe.Pointer(&groups[0])), 0},
 		{unix.SYS_SETRESGID, id, id, id}, {unix.SYS_SETRESUID, id, id, id}} {
-		if _, _, no := unix.RawSyscall(call[0], call[1], call[2], call[3]); no != 0 {
-			return no
+		if _, _, errno := unix.RawSyscall(call[0], call[1], call[2], call[3]); errno != 0 {
+			return errno
 		}
 	}
 	return nil
@@ -119,7 +119,7 @@ func become(id uintptr, groups []uint32) error {
 
 func TestAUserHasAFewConnections(t *testing.T) {
 	l := &listener{open: map[uint32]int{}}
-	for range mostOpen {
+	for range maxConnsPerUser {
 		if !l.count(1000, 1) || !l.count(0, 1) {
 			t.Fatal("refused too early")
 		}

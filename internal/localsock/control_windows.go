@@ -18,23 +18,23 @@ import (
 	"hacluster/internal/clock"
 )
 
-// prefix is a part of the pipe namespace in which only administrators can create a pipe. So no other user can take the
+// pipePrefix is a part of the pipe namespace in which only administrators can create a pipe. So no other user can take the
 // name before the agent does, and receive what hactl sends.
-const prefix = `\\.\pipe\ProtectedPrefix\Administrators\`
+const pipePrefix = `\\.\pipe\ProtectedPrefix\Administrators\`
 
-// rights gives the pipe to SYSTEM and the administrators of this machine, and to nobody else.
-const rights = "D:P(A;;GA;;;SY)(A;;GA;;;BA)"
+// pipeSDDL gives the pipe to SYSTEM and the administrators of this machine, and to nobody else.
+const pipeSDDL = "D:P(A;;GA;;;SY)(A;;GA;;;BA)"
 
-// buffer is the size of each direction of a pipe, in bytes.
-const buffer = 64 << 10
+// pipeBufferSize is the size of each direction of a pipe, in bytes.
+const pipeBufferSize = 64 << 10
 
-// pipe is the name of the pipe for a path. Windows ignores case in it, as in the path.
-func pipe(path string) (*uint16, addr, error) {
+// pipeName is the name of the pipe for a path. Windows ignores case in it, as in the path.
+func pipeName(path string) (*uint16, addr, error) {
 	full, err := filepath.Abs(path)
 	if err != nil {
 		return nil, "", err
 	}
-	name := prefix + strings.NewReplacer(`\`, "-", ":", "").Replace(full)
+	name := pipePrefix + strings.NewReplacer(`\`, "-", ":", "").Replace(full)
 	p, err := windows.UTF16PtrFromString(name)
 	return p, addr(name), err
 }
@@ -66,7 +66,7 @@ func (c conn) Read(b []byte) (int, error) {
 // Dial connects to the agent that listens at the path. The error wraps fs.ErrNotExist when none does, and
 // fs.ErrPermission when this user may not.
 func Dial(ctx context.Context, path string) (net.Conn, error) {
-	name, a, err := pipe(path)
+	name, a, err := pipeName(path)
 	if err != nil {
 		return nil, err
 	}
@@ -101,14 +101,14 @@ type listener struct {
 
 // Listen opens the pipe. If another agent has it the error is ErrInUse.
 func Listen(path string) (net.Listener, error) {
-	name, a, err := pipe(path)
+	name, a, err := pipeName(path)
 	if err != nil {
 		return nil, err
 	}
-	if answers(path) {
+	if isInUse(path) {
 		return nil, fmt.Errorf("pipe %s: %w", a, ErrInUse)
 	}
-	sd, err := windows.SecurityDescriptorFromString(rights)
+	sd, err := windows.SecurityDescriptorFromString(pipeSDDL)
 	if err != nil {
 		return nil, err
 	}
@@ -126,12 +126,12 @@ func Listen(path string) (net.Listener, error) {
 	return l, nil
 }
 
-// answerWait is far longer than a pipe that somebody listens at can be busy.
-const answerWait = 100 * time.Millisecond
+// inUseProbeTimeout is far longer than a pipe that somebody listens at can be busy.
+const inUseProbeTimeout = 100 * time.Millisecond
 
-// answers reports whether somebody listens at the path.
-func answers(path string) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), answerWait)
+// isInUse reports whether somebody listens at the path.
+func isInUse(path string) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), inUseProbeTimeout)
 	defer cancel()
 	c, err := Dial(ctx, path)
 	if err == nil {
@@ -142,7 +142,7 @@ func answers(path string) bool {
 
 func (l *listener) instance() (windows.Handle, error) {
 	return windows.CreateNamedPipe(l.name, windows.PIPE_ACCESS_DUPLEX|windows.FILE_FLAG_OVERLAPPED,
-		windows.PIPE_TYPE_BYTE|windows.PIPE_REJECT_REMOTE_CLIENTS, windows.PIPE_UNLIMITED_INSTANCES, buffer, buffer, 0,
+		windows.PIPE_TYPE_BYTE|windows.PIPE_REJECT_REMOTE_CLIENTS, windows.PIPE_UNLIMITED_INSTANCES, pipeBufferSize, pipeBufferSize, 0,
 		l.rights)
 }
 

@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// mostOpen bounds the connections of one user, except root: who may only look must not leave the agent without memory.
-const mostOpen = 64
+// maxConnsPerUser bounds the connections of one user, except root: who may only look must not leave the agent without memory.
+const maxConnsPerUser = 64
 
 // listener counts the connections of each user.
 type listener struct {
@@ -23,8 +23,8 @@ func (l *listener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		if who, _, err := peer(c); err == nil && l.count(who.Uid, 1) {
-			return &conn{UnixConn: c.(*net.UnixConn), leave: sync.OnceFunc(func() { l.count(who.Uid, -1) })}, nil
+		if cred, _, err := peerCredentials(c); err == nil && l.count(cred.Uid, 1) {
+			return &conn{UnixConn: c.(*net.UnixConn), leave: sync.OnceFunc(func() { l.count(cred.Uid, -1) })}, nil
 		}
 		c.Close()
 	}
@@ -34,7 +34,7 @@ func (l *listener) Accept() (net.Conn, error) {
 func (l *listener) count(user uint32, more int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if more > 0 && user != 0 && l.open[user] >= mostOpen {
+	if more > 0 && user != 0 && l.open[user] >= maxConnsPerUser {
 		return false
 	}
 	if l.open[user] += more; l.open[user] == 0 {

@@ -14,9 +14,9 @@ const (
 // Roles are all of them, the least first.
 var Roles = []Role{Viewer, Operator, Admin}
 
-// May reports whether this role is enough where another one is needed. An unknown role is never enough, and nothing is
+// Includes reports whether this role is enough where another one is needed. An unknown role is never enough, and nothing is
 // enough for an unknown one.
-func (r Role) May(needed Role) bool {
+func (r Role) Includes(needed Role) bool {
 	n := slices.Index(Roles, needed)
 	return n >= 0 && slices.Index(Roles, r) >= n
 }

@@ -5,11 +5,11 @@ import "testing"
 func TestWhatARoleMay(t *testing.T) {
 	for i, r := range Roles {
 		for j, needed := range Roles {
-			if r.May(needed) != (i >= j) {
-				t.Errorf("%s where %s is needed: %t", r, needed, r.May(needed))
+			if r.Includes(needed) != (i >= j) {
+				t.Errorf("%s where %s is needed: %t", r, needed, r.Includes(needed))
 			}
 		}
-		if r.May("") || Role("").May(r) || Role("king").May(r) {
+		if r.Includes("") || Role("").Includes(r) || Role("king").Includes(r) {
 			t.Errorf("an unknown role counts as %s", r)
 		}
 	}

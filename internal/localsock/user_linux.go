@@ -16,14 +16,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Others names who may use the agent besides root, for a hint.
-const Others = ", or as a member of the group had-view, had-operator or had-admin"
+// GroupHint names who may use the agent besides root, for a hint.
+const GroupHint = ", or as a member of the group had-view, had-operator or had-admin"
 
-// nobody is the login of a process that no login began (loginuid_read of the kernel).
-const nobody = "4294967295"
+// unsetLoginUID is the login of a process that no login began (loginuid_read of the kernel).
+const unsetLoginUID = "4294967295"
 
-// peer returns the process at the other end of the local socket, and the groups of its user beside its own group.
-func peer(c net.Conn) (who *unix.Ucred, groups []uint32, err error) {
+// peerCredentials returns the process at the other end of the local socket, and the groups of its user beside its own group.
+func peerCredentials(c net.Conn) (cred *unix.Ucred, groups []uint32, err error) {
 	conn, ok := c.(syscall.Conn)
 	if !ok {
 		return nil, nil, errors.New("no unix socket")
@@ -33,12 +33,12 @@ func peer(c net.Conn) (who *unix.Ucred, groups []uint32, err error) {
 		return nil, nil, err
 	}
 	ask := func(fd uintptr) {
-		if who, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
+		if cred, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
 			groups, err = peerGroups(fd)
 		}
 	}
 	failed := raw.Control(ask)
-	return who, groups, errors.Join(failed, err)
+	return cred, groups, errors.Join(failed, err)
 }
 
 // peerGroups is SO_PEERGROUPS of socket(7): as they were when the process connected.
@@ -46,51 +46,51 @@ func peerGroups(fd uintptr) ([]uint32, error) {
 	groups := make([]uint32, 32)
 	for {
 		size := uint32(4 * len(groups))
-		_, _, no := unix.Syscall6(unix.SYS_GETSOCKOPT, fd, unix.SOL_SOCKET, unix.SO_PEERGROUPS,
+		_, _, errno := unix.Syscall6(unix.SYS_GETSOCKOPT, fd, unix.SOL_SOCKET, unix.SO_PEERGROUPS,
 			uintptr(unsafe.Pointer(&groups[0])), uintptr(unsafe.Pointer(&size)), 0)
 		switch {
-		case no == 0:
+		case errno == 0:
 			return groups[:size/4], nil
-		case no != unix.ERANGE || int(size) <= 4*len(groups):
-			return nil, os.NewSyscallError("getsockopt", no)
+		case errno != unix.ERANGE || int(size) <= 4*len(groups):
+			return nil, os.NewSyscallError("getsockopt", errno)
 		}
 		groups = make([]uint32, size/4)
 	}
 }
 
-// User names the person at the other end of the local socket, for people who read the history: "anna as root" after
+// PeerName names the person at the other end of the local socket, for people who read the history: "anna as root" after
 // sudo or su. It is empty when that cannot be told.
-func User(c net.Conn) string {
-	who, _, err := peer(c)
+func PeerName(c net.Conn) string {
+	cred, _, err := peerCredentials(c)
 	if err != nil {
 		return ""
 	}
-	uid := strconv.FormatUint(uint64(who.Uid), 10)
-	login, err := os.ReadFile(fmt.Sprintf("/proc/%d/loginuid", who.Pid)) // proc_pid_loginuid(5): it survives sudo and su
-	if id := strings.TrimSpace(string(login)); err == nil && id != nobody && id != uid {
-		return name(id) + " as " + name(uid)
+	uid := strconv.FormatUint(uint64(cred.Uid), 10)
+	login, err := os.ReadFile(fmt.Sprintf("/proc/%d/loginuid", cred.Pid)) // proc_pid_loginuid(5): it survives sudo and su
+	if id := strings.TrimSpace(string(login)); err == nil && id != unsetLoginUID && id != uid {
+		return userName(id) + " as " + userName(uid)
 	}
-	return name(uid)
+	return userName(uid)
 }
 
-func name(uid string) string {
+func userName(uid string) string {
 	if u, err := user.LookupId(uid); err == nil {
 		return u.Username
 	}
 	return "user " + uid
 }
 
-// RoleOf is what the person at the other end of the local socket may do: everything as root and as the user of the
+// PeerRole is what the person at the other end of the local socket may do: everything as root and as the user of the
 // agent, else as a member of Groups.
-func RoleOf(c net.Conn) Role {
-	who, groups, err := peer(c)
+func PeerRole(c net.Conn) Role {
+	cred, groups, err := peerCredentials(c)
 	if err != nil {
 		return ""
 	}
-	if who.Uid == 0 || int(who.Uid) == os.Geteuid() {
+	if cred.Uid == 0 || int(cred.Uid) == os.Geteuid() {
 		return Admin
 	}
-	groups = append(groups, who.Gid)
+	groups = append(groups, cred.Gid)
 	for _, role := range slices.Backward(Roles) {
 		if id, ok := groupID(Groups[role]); ok && slices.Contains(groups, id) {
 			return role
@@ -108,9 +108,9 @@ func groupID(name string) (uint32, bool) {
 	return uint32(id), err == nil
 }
 
-// Share lets the members of Groups connect to the socket at a path, as far as this machine has these groups. The kernel
+// GrantGroupAccess lets the members of Groups connect to the socket at a path, as far as this machine has these groups. The kernel
 // keeps out everybody else, so that no other user can keep the agent busy.
-func Share(path string) error {
+func GrantGroupAccess(path string) error {
 	var ids []uint32
 	for _, role := range Roles {
 		if id, ok := groupID(Groups[role]); ok {
@@ -120,15 +120,15 @@ func Share(path string) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	if err := unix.Setxattr(path, "system.posix_acl_access", accessList(ids), 0); err != nil {
+	if err := unix.Setxattr(path, "system.posix_acl_access", encodeACL(ids), 0); err != nil {
 		return fmt.Errorf("giving the groups of had access to %s: %w", path, err)
 	}
 	return nil
 }
 
-// accessList lets the owner of a file and some groups read and write it, and nobody else: acl(5), in the form of
+// encodeACL lets the owner of a file and some groups read and write it, and nobody else: acl(5), in the form of
 // linux/posix_acl_xattr.h.
-func accessList(groups []uint32) []byte {
+func encodeACL(groups []uint32) []byte {
 	const (
 		version                                      = 2
 		userObj, groupObj, group, mask, other        = 0x01, 0x04, 0x08, 0x10, 0x20

@@ -62,7 +62,7 @@ func TestTheDiskOfTheStandbyHangs(t *testing.T) { // L1, S1
 	r.served("the owner's service killed", 10*time.Second, func() { r.kill(owner, "/testservice") })
 	r.until("no voter may fail", func() (bool, string) {
 		st, err := r.Status(r.ctx)
-		return err == nil && slices.Contains(st.Quorum.Closed, standby) && st.Quorum.Spare() == 0,
+		return err == nil && slices.Contains(st.Quorum.Closed, standby) && st.Quorum.FailureTolerance() == 0,
 			fmt.Sprintf("%+v, %v", st.Quorum, err)
 	})
 	thaw()

@@ -148,7 +148,7 @@ var incidents = []incident{
 			r.applies(strings.ReplaceAll(text, "port = 8009", "port = 8010"))
 			r.sees("the probe has failed on the owner", func(st api.Status, g api.GroupStatus) bool {
 				return slices.ContainsFunc(g.Resources, func(rs api.ResourceStatus) bool {
-					return rs.Node == g.Owner && rs.Sick() && strings.Contains(rs.Detail, "8010")
+					return rs.Node == g.Owner && rs.IsFailing() && strings.Contains(rs.Detail, "8010")
 				})
 			})
 		}, repair: func(r *incidentCluster) { r.order("config", "rollback", "--allow-outage") }},

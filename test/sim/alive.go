@@ -17,7 +17,7 @@ import (
 // bound is the worst case of `hactl timing` for a group that starts that many services, one after the other; 0: its
 // standby is ready.
 func (w *World) bound(t lease.Timing, services int) time.Duration {
-	load := api.Load{Interval: probeEvery, Timeout: probeTimeout, Fall: probeFall, FailureDelay: w.timing.FailureDelay()}
+	load := api.Workload{Interval: probeEvery, Timeout: probeTimeout, Fall: probeFall, FailureDelay: w.timing.FailureDelay()}
 	if services > 0 {
 		load.StopBudget, load.Start, load.Stop = longestBudget, time.Duration(services)*(w.starts[1]+startLooks),
 			time.Duration(services)*t.Patient

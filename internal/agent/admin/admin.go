@@ -69,7 +69,7 @@ func forward[T any](ctx context.Context, b *Backend,
 		return out, false, nil
 	}
 	if by := api.ForwardedBy(ctx); by != "" {
-		return out, true, api.Untried("try again in a second",
+		return out, true, api.UntriedErrorf("try again in a second",
 			"%s took %s for the leader, which says it is %s", by, b.Node, leader)
 	}
 	var reached atomic.Bool // an abandoned call may still be dialing
@@ -82,10 +82,10 @@ func forward[T any](ctx context.Context, b *Backend,
 		}
 		return c, err
 	})
-	client.By, client.User = b.Node, api.User(ctx)
+	client.ForwardedBy, client.CallerUserID = b.Node, api.CallerUserID(ctx)
 	defer client.Close()
 	if out, err = call(ctx, client); err != nil && !reached.Load() && ctx.Err() == nil {
-		err = api.Untried(api.NoQuorumAdvice,
+		err = api.UntriedErrorf(api.NoQuorumAdvice,
 			"the leader cannot be reached: %v", err)
 	}
 	return out, true, err
@@ -125,7 +125,7 @@ func (b *Backend) Local(ctx context.Context) api.Status {
 // Config implements api.Backend from this node's copy. Only administrators see the secrets.
 func (b *Backend) Config(ctx context.Context) (api.Config, error) {
 	text := func(full string) string { return full }
-	if !api.May(ctx, localsock.Admin) {
+	if !api.HasRole(ctx, localsock.Admin) {
 		text = func(full string) string { masked, _ := config.HideSecrets(full); return masked }
 	}
 	st := b.Raft.State()
@@ -154,7 +154,7 @@ func (b *Backend) Write(ctx context.Context, w api.Request) (api.Reply, error) {
 		return b.fenceCheck(ctx, check)
 	}
 	r, done, err := forward(ctx, b, func(ctx context.Context, c *api.Client) (api.Reply, error) {
-		c.For = api.Who(ctx)
+		c.CallerName = api.CallerName(ctx)
 		return c.Write(ctx, w)
 	})
 	if done {
@@ -227,15 +227,15 @@ func (b *Backend) dispatch(ctx context.Context, req api.Request) (api.Reply, err
 }
 
 // Join implements api.Backend.
-func (b *Backend) Join(ctx context.Context, j api.Join) (api.Joined, error) {
-	out, done, err := forward(ctx, b, func(ctx context.Context, c *api.Client) (api.Joined, error) {
+func (b *Backend) Join(ctx context.Context, j api.JoinRequest) (api.JoinResponse, error) {
+	out, done, err := forward(ctx, b, func(ctx context.Context, c *api.Client) (api.JoinResponse, error) {
 		return c.PostJoin(ctx, j)
 	})
 	if done {
 		return out, err
 	}
 	if err := b.leads(); err != nil {
-		return api.Joined{}, err
+		return api.JoinResponse{}, err
 	}
 	return b.Joins.Join(ctx, j)
 }
@@ -253,7 +253,7 @@ func (b *Backend) mayWrite(ctx context.Context, w *api.Request) error {
 	case !b.Witness(from):
 		return nil
 	case isToken && token.Rejoin == from:
-		*w = api.TokenRequest{Rejoin: from, Role: cluster.RoleWitness, TTL: api.OwnToken}
+		*w = api.TokenRequest{Rejoin: from, Role: cluster.RoleWitness, TTL: api.WitnessTokenTTL}
 		return nil
 	}
 	return api.Errorf(api.CodeRefused, "run the command on a member",
@@ -263,18 +263,18 @@ func (b *Backend) mayWrite(ctx context.Context, w *api.Request) error {
 // named refuses a command about a node, a group or a resource that does not exist.
 func named(st cluster.State, w api.Names) error {
 	if _, ok := st.Nodes[w.Node]; !ok && w.Node != "" {
-		return api.Unknown("node", w.Node, slices.Sorted(maps.Keys(st.Nodes)))
+		return api.UnknownNameError("node", w.Node, slices.Sorted(maps.Keys(st.Nodes)))
 	}
 	g, ok := st.Policy.Group(w.Group)
 	if !ok && w.Group != "" {
-		return api.Unknown("group", w.Group, slices.Sorted(maps.Keys(st.Groups)))
+		return api.UnknownNameError("group", w.Group, slices.Sorted(maps.Keys(st.Groups)))
 	}
 	if _, ok := g.Resource(w.Resource); !ok && w.Resource != "" {
 		var names []string
 		for _, r := range g.Resources {
 			names = append(names, r.Name)
 		}
-		return api.Unknown("resource", w.Resource, names)
+		return api.UnknownNameError("resource", w.Resource, names)
 	}
 	return nil
 }
@@ -286,7 +286,7 @@ func (b *Backend) leads() error {
 	case !b.Raft.IsLeader():
 		return controller.NoLeader()
 	case b.Raft.State().ID == "":
-		return api.Untried("try again in a second", "the cluster is just being founded")
+		return api.UntriedErrorf("try again in a second", "the cluster is just being founded")
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ func (b *Backend) fence(ctx context.Context, w api.FenceRequest) (api.Reply, err
 		return api.Reply{}, controller.NoLeader()
 	case refusal != nil && refusal.Leads && !w.DryRun:
 		if err := b.Raft.TransferLeadership(ctx, ""); err == nil {
-			return api.Reply{}, api.Untried("repeat the command in a few seconds",
+			return api.Reply{}, api.UntriedErrorf("repeat the command in a few seconds",
 				"node %s leads and cannot fence itself; another node leads now", w.Node)
 		}
 		fallthrough
@@ -47,7 +47,7 @@ func (b *Backend) fence(ctx context.Context, w api.FenceRequest) (api.Reply, err
 }
 
 func sayFenced(r fence.Report) api.Reply {
-	reply := api.Reply{Target: r.Node, Fenced: &api.Fenced{Confirmed: r.Confirmed, Reason: r.Reason,
+	reply := api.Reply{Target: r.Node, Fenced: &api.FenceResult{Confirmed: r.Confirmed, Reason: r.Reason,
 		Devices: r.Lines()}}
 	switch {
 	case r.Confirmed && r.Action == fence.On:
@@ -82,7 +82,7 @@ func (b *Backend) fenceCheck(ctx context.Context, w api.FenceCheckRequest) (api.
 		asking.Go(func() { all[i] = f.Examine(ctx, node) })
 	}
 	asking.Wait()
-	out := &api.Fenced{Confirmed: true}
+	out := &api.FenceResult{Confirmed: true}
 	now, _ := b.Status(ctx) // without it no node is known to run
 	for _, h := range slices.Concat(all...) {
 		if n, _ := now.FindNode(h.Node); h.State == fence.StateOff && n.Responds() {

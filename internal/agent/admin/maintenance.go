@@ -25,7 +25,7 @@ func (b *Backend) maintenance(ctx context.Context, w api.MaintenanceRequest) (ap
 			text = "every maintenance has ended"
 		case slices.ContainsFunc(st.Maintenance, func(o cluster.Maintenance) bool { return o.Scope == m.Scope }):
 		case over != nil:
-			return api.Reply{}, api.Errorf(api.CodeRefused, "`"+api.EndMaintenance(*over)+"` ends that",
+			return api.Reply{}, api.Errorf(api.CodeRefused, "`"+api.MaintenanceOffCommand(*over)+"` ends that",
 				"%s is in maintenance because %s is", m.Scope, over.Scope)
 		default:
 			return api.Reply{Message: m.Scope.String() + " is not in maintenance", Already: true}, nil

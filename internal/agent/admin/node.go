@@ -56,7 +56,7 @@ func (b *Backend) nodeAdmin(ctx context.Context, admin cluster.Admin, w api.Drai
 	}
 	if m := b.Raft.State().Maintenance.Of("", "", w.Node); m != nil && admin == cluster.AdminUp {
 		reply.Warnings = []string{"a service that fails on " + w.Node + " is not restarted, and nobody is told: " +
-			api.Maintained(*m)}
+			api.DescribeMaintenance(*m)}
 	}
 	if reply.Already {
 		return reply, nil
@@ -91,7 +91,7 @@ func ownersCanStore(st cluster.State, view scheduler.View, rests string) error {
 
 // needed warns that the cluster needs the vote of a node that is being drained: its drain is safe, its reboot is not.
 func needed(st api.Status, node string) []string {
-	if !st.Needs(node) {
+	if !st.ShutdownLosesQuorum(node) {
 		return nil
 	}
 	return []string{fmt.Sprintf("do not stop %s or had there before another voter is back: without its vote there is no "+
@@ -130,15 +130,15 @@ func (b *Backend) remove(ctx context.Context, w api.RemoveNodeRequest) (api.Repl
 	}
 	if w.Node == b.Node && !w.DryRun {
 		if err := b.Raft.TransferLeadership(ctx, ""); err != nil { // on a busy machine the next try may succeed
-			return api.Reply{}, api.Untried("another member must be up and have a vote. With two members, drain this node first",
+			return api.Reply{}, api.UntriedErrorf("another member must be up and have a vote. With two members, drain this node first",
 				"node %s leads the cluster and cannot remove itself: %v", w.Node, err)
 		}
-		return api.Reply{}, api.Untried("drain it, and repeat the command",
+		return api.Reply{}, api.UntriedErrorf("drain it, and repeat the command",
 			"node %s leads and cannot remove itself; another node leads now", w.Node)
 	}
 	// A removed node is refused at once. Where its vote is needed, the leader has to take that before it steps down.
 	if quorum.Alive <= quorum.Needed && !w.DryRun && !b.Controller.Members.Removable(w.Node) {
-		return api.Reply{}, api.Untried("try again in some seconds; if it stays so, switch that node off and see "+
+		return api.Reply{}, api.UntriedErrorf("try again in some seconds; if it stays so, switch that node off and see "+
 			"`hactl quorum force`", "node %s is not removed yet: the voters have to confirm a change first", w.Node)
 	}
 	reply := api.Reply{Message: fmt.Sprintf("node %s is removed; its certificate is refused from now on", w.Node)}

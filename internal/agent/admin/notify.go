@@ -21,7 +21,7 @@ func (b *Backend) notifyTest(ctx context.Context, w api.NotifyTestRequest) (api.
 	reply := api.Reply{Message: "sent from node " + b.Node, Target: b.Node}
 	failed := 0
 	for _, a := range answers {
-		told := api.Notified{Receiver: a.Receiver, Answer: a.Answer}
+		told := api.NotifyResult{Receiver: a.Receiver, Answer: a.Answer}
 		if a.Err != nil {
 			told.Fault = a.Err.Error()
 			failed++

@@ -21,7 +21,7 @@ func (b *Backend) rolling(ctx context.Context, w api.StartRollingRequest) (api.R
 	for _, t := range r.Turns {
 		names = append(names, t.Node)
 	}
-	text := fmt.Sprintf("%s: on %s, one after the other", api.Line(r.Command), strings.Join(names, ", "))
+	text := fmt.Sprintf("%s: on %s, one after the other", api.QuoteCommand(r.Command), strings.Join(names, ", "))
 	return api.Reply{Message: text}, b.Controller.Orders.Carry(ctx, w, cluster.Command{Kind: cluster.CmdRolling,
 		Order: cluster.Order{Rolling: &r}, Reason: cluster.Reason{Rule: cluster.RuleRolling, Text: text}})
 }
@@ -64,7 +64,7 @@ func (b *Backend) turn(ctx context.Context, w api.RollingTurnRequest) (api.Reply
 				"the command waits for %s: %s", t.Node, why)
 		}
 	}
-	text := "rolling run: " + api.TurnWords(t)
+	text := "rolling run: " + api.DescribeTurn(t)
 	if t.Why != "" {
 		text += ": " + t.Why
 	}

@@ -85,7 +85,7 @@ func (r *Reader) Status() api.Status {
 	s.Profile, s.Maintenance = s.Timing.Profile, st.Maintenance
 	if !leading && s.Leader == "" {
 		at := r.Raft.Position()
-		s.Log = &api.Log{Term: at.Term, Index: at.Index, Applied: at.Applied}
+		s.Log = &api.LogPosition{Term: at.Term, Index: at.Index, Applied: at.Applied}
 	}
 	if !leading {
 		since = map[string]time.Duration{}
@@ -154,14 +154,14 @@ func summary(s api.Status) api.Health {
 	}
 	for _, g := range s.Groups {
 		switch {
-		case g.Down(s.At):
+		case g.IsDown(s.At):
 			return api.HealthDown
-		case g.State != api.GroupOnline && !g.OfflineAsOrdered(),
+		case g.State != api.GroupOnline && !g.IsOfflineAsRequested(),
 			slices.ContainsFunc(g.Notes, func(note string) bool { return strings.HasPrefix(note, api.BlockedOn) }):
 			h = api.HealthDegraded
 		}
 		for _, r := range g.Resources {
-			if r.Node == g.Owner && r.Sick() {
+			if r.Node == g.Owner && r.IsFailing() {
 				h = api.HealthDegraded
 			}
 		}

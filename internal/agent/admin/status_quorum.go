@@ -64,7 +64,7 @@ func (r *Reader) quorum(since map[string]time.Duration, reports map[string]clust
 		}
 	}
 	q.Needed = q.Voters/2 + 1
-	switch spare := q.Spare(); {
+	switch spare := q.FailureTolerance(); {
 	case !leading && r.Raft.Leader() == "":
 		q.Lost = time.Now().Add(-r.Alone())
 		others := r.othersAlive(servers)

@@ -60,7 +60,7 @@ func survives(s api.Status) string {
 	for _, n := range s.Nodes {
 		switch {
 		case !n.Responds():
-		case !s.HasOtherMember(n.Name), s.Needs(n.Name):
+		case !s.HasOtherMember(n.Name), s.ShutdownLosesQuorum(n.Name):
 			fatal = append(fatal, n.Name)
 		case s.CrashLosesQuorum(n.Name):
 			shutdownOnly = append(shutdownOnly, n.Name)

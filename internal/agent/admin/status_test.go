@@ -296,7 +296,7 @@ func TestAGroupIsNotDownForWhatClientsDoNotNeedOrWhatWasOrdered(t *testing.T) {
 			Resources: map[string]cluster.ResourceReport{"tomcat": {State: c.tomcat}, "logs": {State: c.logs}}}}}}
 		s := groupStatus(g, st, config.Cluster{}, map[string]time.Duration{"a": 0}, reports, nil, time.Second)
 		if got := fmt.Sprintf("%s %s, whole %t, %d notes", s.State, summary(api.Status{Groups: []api.GroupStatus{s}}),
-			s.Whole(), len(s.Notes)); got != c.want {
+			s.IsComplete(), len(s.Notes)); got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
 		}
 	}

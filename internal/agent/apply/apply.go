@@ -205,7 +205,7 @@ func (l *Leader) effects(st cluster.State, view scheduler.View, c cluster.Comman
 	lines, outage := starts(st, old, next, now.down), causesOutage(st, old, next, now.down)
 	after, _ := l.Raft.State().Apply(c)
 	moved := time.Duration(0)
-	for _, o := range api.Outages(l.Timing(), api.Load{}) {
+	for _, o := range api.Outages(l.Timing(), api.Workload{}) {
 		if o.Fault == api.FaultPlannedMove {
 			moved = o.Typical
 		}

@@ -79,7 +79,7 @@ func TestAPlannedMoveIsDivided(t *testing.T) {
 	want := cluster.Took{Decided: ms, Committed: 4 * ms, Released: 3 * ms, Handover: 6 * ms, Acquired: 4 * ms,
 		Announced: 2 * ms, Online: ms, Network: 4 * ms}
 	m := w.Status(e, cluster.Own{})
-	if longest, _ := m.Longest(); !m.Done || m.Part || m.Total != w.now.Sub(begun) || longest.Name != "handover" {
+	if longest, _ := m.LongestPhase(); !m.Done || m.Part || m.Total != w.now.Sub(begun) || longest.Name != "handover" {
 		t.Errorf("of %s: %+v", w.now.Sub(begun), m)
 	}
 
@@ -106,7 +106,7 @@ func TestWhatAnOwnerWaitedIsAPartOfItsMove(t *testing.T) {
 		w.pass(4)
 		e := w.commit(cluster.CmdRelease, "n1", "n2", 4)
 		w.say("n1", cluster.GroupReport{Released: 4, Phases: cluster.Own{Epoch: 4, Unserved: unserved}})
-		if got := w.Status(e, cluster.Own{}).Unserved(); got != want {
+		if got := w.Status(e, cluster.Own{}).Downtime(); got != want {
 			t.Errorf("the owner says %s: got %s, want %s", unserved, got, want)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 // NoLeader is the answer to a command that only the leader can execute.
 func NoLeader() error {
-	return api.Untried(api.NoQuorumAdvice,
+	return api.UntriedErrorf(api.NoQuorumAdvice,
 		"the cluster has no leader: fewer than a majority of its voters can reach each other")
 }
 
@@ -22,7 +22,7 @@ type Orders struct{ c *Controller }
 
 // orderedBy is the evidence of who has given an order; none if that is not known.
 func orderedBy(ctx context.Context) []string {
-	if who := api.Who(ctx); who != "" {
+	if who := api.CallerName(ctx); who != "" {
 		return []string{"ordered by " + who}
 	}
 	return nil
@@ -37,7 +37,7 @@ func (o *Orders) Commit(ctx context.Context, cmd cluster.Command) error {
 	var other raft.ErrNotLeader
 	switch {
 	case errors.As(err, &other):
-		return api.Untried("try again", "the leader changed before the command was begun")
+		return api.UntriedErrorf("try again", "the leader changed before the command was begun")
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return api.Errorf(api.CodeTimeout, "hactl status and hactl events show whether it was carried out",
 			"no majority confirmed the command in time")

@@ -30,66 +30,66 @@ type Registrar struct {
 
 // Join admits a node that shows a token. A name that is taken is refused unless the node has the right to come back:
 // with a wiped disk it has forgotten the votes it gave.
-func (s *Registrar) Join(ctx context.Context, j api.Join) (api.Joined, error) {
+func (s *Registrar) Join(ctx context.Context, j api.JoinRequest) (api.JoinResponse, error) {
 	err := pki.CheckName(j.Name)
 	if err != nil {
-		return api.Joined{}, api.Errorf(api.CodeInvalid, "choose another with --name", "%v", err)
+		return api.JoinResponse{}, api.Errorf(api.CodeInvalid, "choose another with --name", "%v", err)
 	}
 	if err := config.CheckAddresses(j.Addresses); err != nil {
-		return api.Joined{}, api.Errorf(api.CodeInvalid, "correct --address", "%v", err)
+		return api.JoinResponse{}, api.Errorf(api.CodeInvalid, "correct --address", "%v", err)
 	}
 	if err := config.CheckAddresses(j.Gossip); err != nil && len(j.Gossip) > 0 {
-		return api.Joined{}, api.Errorf(api.CodeInvalid, "correct --address", "gossip: %v", err)
+		return api.JoinResponse{}, api.Errorf(api.CodeInvalid, "correct --address", "gossip: %v", err)
 	}
 	j.Version = text.Abbreviate(j.Version, 100) // every node keeps it
 	if j.ID, err = pki.RequestID(j.CSR, j.Name); err != nil {
-		return api.Joined{}, api.Errorf(api.CodeInvalid, "run hactl join again", "%v", err)
+		return api.JoinResponse{}, api.Errorf(api.CodeInvalid, "run hactl join again", "%v", err)
 	}
 	st := s.Raft.State()
 	a, refusal := s.Admit(st, j)
 	if refusal != nil {
-		return api.Joined{}, refusal
+		return api.JoinResponse{}, refusal
 	}
 	keys := s.Keys.current.Load()
 	var key []byte
 	if j.Role != cluster.RoleWitness {
 		if key, err = keys.ca.KeyPEM(); err != nil {
-			return api.Joined{}, err
+			return api.JoinResponse{}, err
 		}
 	}
 	if a.Replaces != "" {
 		if err := s.removeOldVoter(ctx, j.Name); err != nil {
-			return api.Joined{}, err
+			return api.JoinResponse{}, err
 		}
 	}
 	if err := s.Controller.Orders.Commit(ctx, cluster.Command{Kind: cluster.CmdUseToken, ID: a.Token, Node: j.Name,
 		Reason: cluster.Reason{Rule: cluster.RuleNode,
 			Text: fmt.Sprintf("node %s joins with a token", j.Name)}}); err != nil {
-		return api.Joined{}, err
+		return api.JoinResponse{}, err
 	}
 	if err := s.Controller.Orders.Commit(ctx, a.command(j)); err != nil {
 		e := api.AsError(err)
 		if e.Untried { // the token is spent by now
 			e.Untried, e.Hint = false, "make a new token on a member with hactl token, then join with it"
 		}
-		return api.Joined{}, e
+		return api.JoinResponse{}, e
 	}
 	st = s.Raft.State()
 	cert, err := s.Keys.issueNodeCert(st, j)
 	if err != nil {
-		return api.Joined{}, err
+		return api.JoinResponse{}, err
 	}
 	if err := s.Raft.AddNonvoter(ctx, j.Name); err != nil {
-		return api.Joined{}, api.Errorf(api.CodeNoQuorum,
+		return api.JoinResponse{}, api.Errorf(api.CodeNoQuorum,
 			fmt.Sprintf("run hactl token --rejoin %s on a member, then hactl node rejoin with it", j.Name),
 			"node %s was admitted, but not added to the Raft group: %v", j.Name, err)
 	}
-	return api.Joined{Cluster: st.Cluster, ClusterID: st.ID, Incarnation: st.Incarnation, CA: keys.caCert, CAKey: key,
+	return api.JoinResponse{Cluster: st.Cluster, ClusterID: st.ID, Incarnation: st.Incarnation, CA: keys.caCert, CAKey: key,
 		Cert: cert, Gossip: keys.gossip, Nodes: maps.Clone(st.Nodes), Index: st.Index}, nil
 }
 
 // checkToken refuses a token that is unknown, used, expired, or for another node or role.
-func (s *Registrar) checkToken(st cluster.State, j api.Join) (id string, stored cluster.Token, refusal *api.Error) {
+func (s *Registrar) checkToken(st cluster.State, j api.JoinRequest) (id string, stored cluster.Token, refusal *api.Error) {
 	const newTokenHint = "make a new one on a member with hactl token"
 	token, err := pki.ParseToken(j.Token)
 	if err != nil {
@@ -127,7 +127,7 @@ func (s *Registrar) checkToken(st cluster.State, j api.Join) (id string, stored 
 }
 
 // checkName refuses a name or an address that another node has. back says that the token lets this name come back.
-func (s *Registrar) checkName(st cluster.State, j api.Join, isRejoin bool) *api.Error {
+func (s *Registrar) checkName(st cluster.State, j api.JoinRequest, isRejoin bool) *api.Error {
 	if old, taken := st.Nodes[j.Name]; taken && old.ID != j.ID && !isRejoin {
 		return api.Errorf(api.CodeRefused, fmt.Sprintf("if this machine is to take the place of %s, "+
 			"run hactl token --rejoin %s on a member and join with that token; else choose another --name", j.Name, j.Name),

@@ -17,7 +17,7 @@ func TestAJoinInTheWrongRoleIsToldTheRightOne(t *testing.T) {
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"witness": {Role: cluster.RoleWitness}},
 		Admitted: cluster.Admitted{Tokens: map[string]cluster.Token{token.ID: {Hash: token.Hash(),
 			Role: cluster.RoleWitness, Rejoin: "witness", Made: time.Now(), Expires: time.Now().Add(time.Hour)}}}}
-	j := api.Join{Token: token.String(), Name: "witness", Role: cluster.RoleMember}
+	j := api.JoinRequest{Token: token.String(), Name: "witness", Role: cluster.RoleMember}
 	if _, _, refusal := (&Registrar{}).checkToken(st, j); refusal == nil || refusal.Hint != "join with --role witness" {
 		t.Errorf("got %+v", refusal)
 	}
@@ -54,7 +54,7 @@ func TestANodeComesBackAtItsAddressWhoeverClaimsIt(t *testing.T) {
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"a": {Addresses: []string{"a:7400"}},
 		"w": {Role: cluster.RoleWitness, Addresses: []string{"w:7400", "a:7400"}}}}
 	for addr, refused := range map[string]bool{"a:7400": false, "w:7400": true} {
-		if got := (&Registrar{}).checkName(st, api.Join{Name: "a", Addresses: []string{addr}}, true); (got != nil) != refused {
+		if got := (&Registrar{}).checkName(st, api.JoinRequest{Name: "a", Addresses: []string{addr}}, true); (got != nil) != refused {
 			t.Errorf("at %s: %v", addr, got)
 		}
 	}

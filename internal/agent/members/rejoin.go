@@ -20,7 +20,7 @@ type Grant struct {
 }
 
 // Admit decides whether a node may be admitted, and by what right.
-func (s *Registrar) Admit(st cluster.State, j api.Join) (a Grant, refusal *api.Error) {
+func (s *Registrar) Admit(st cluster.State, j api.JoinRequest) (a Grant, refusal *api.Error) {
 	var stored cluster.Token
 	if a.Token, stored, refusal = s.checkToken(st, j); refusal != nil {
 		return a, refusal
@@ -82,7 +82,7 @@ func (s *Registrar) removeOldVoter(ctx context.Context, name string) error {
 }
 
 // command is the one entry that makes the node a member.
-func (a Grant) command(j api.Join) cluster.Command {
+func (a Grant) command(j api.JoinRequest) cluster.Command {
 	c := cluster.Command{Kind: cluster.CmdNode, Node: j.Name,
 		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: j.ID, Role: j.Role, Addresses: j.Addresses,
 			Gossip: j.Gossip, Version: j.Version}},

@@ -65,7 +65,7 @@ func (r *KeyStore) GossipKey() []byte { return r.current.Load().gossip }
 func (r *KeyStore) CAFingerprint() string { return r.current.Load().fingerprint }
 
 // issueNodeCert makes the certificate of a node that is a member in the state. With it this node vouches for the membership.
-func (r *KeyStore) issueNodeCert(st cluster.State, j api.Join) ([]byte, error) {
+func (r *KeyStore) issueNodeCert(st cluster.State, j api.JoinRequest) ([]byte, error) {
 	id, err := r.Credentials.Admit(pki.Identity{Cluster: st.Cluster, ClusterID: st.ID, Name: j.Name, NodeID: j.ID},
 		string(j.Role), st.Index)
 	if err != nil {

@@ -194,7 +194,7 @@ func (r *Rotation) handleKeysRequest(to string, req keysRequest) (k keyring, err
 	case id != node.ID:
 		return k, fmt.Errorf("the request is not for the key of %s", to)
 	}
-	cert, err := r.Keys.issueNodeCert(st, api.Join{Name: to, ID: node.ID, Role: node.Role, CSR: req.CSR})
+	cert, err := r.Keys.issueNodeCert(st, api.JoinRequest{Name: to, ID: node.ID, Role: node.Role, CSR: req.CSR})
 	if err != nil {
 		return k, err
 	}

@@ -178,9 +178,9 @@ func theCluster(v *values, st api.Status) {
 		v.add(standbys, float64(ready), g.Name)
 		v.add(state, 1, g.Name, g.State)
 		v.is(blocked, len(g.Blocked) > 0, g.Name)
-		v.is(down, g.Down(st.At), g.Name)
+		v.is(down, g.IsDown(st.At), g.Name)
 		others := g.Why.Everywhere && ready > 0 // they serve in its place
-		v.is(unwell, g.Unwell() != "" && !others && st.Maintenance.Of(g.Name, g.Unwell(), g.Owner) == nil, g.Name)
+		v.is(unwell, g.UnhealthyResource() != "" && !others && st.Maintenance.Of(g.Name, g.UnhealthyResource(), g.Owner) == nil, g.Name)
 		v.is(kept, st.Maintenance.Of(g.Name, "", "") != nil, g.Name)
 		for i, r := range g.Resources {
 			if i == 0 || g.Resources[i-1].Name != r.Name { // it is listed for each node
@@ -207,7 +207,7 @@ func theCluster(v *values, st api.Status) {
 	v.add(voters, float64(st.Quorum.Voters))
 	v.add(alive, float64(st.Quorum.Alive))
 	v.add(needed, float64(st.Quorum.Needed))
-	v.add(spare, float64(st.Quorum.Spare()))
+	v.add(spare, float64(st.Quorum.FailureTolerance()))
 	v.is(noHTTPD, slices.ContainsFunc(st.Balancers, func(s balancer.Server) bool { return s.Outage }))
 	v.add(warnings, float64(len(st.Warnings)))
 }

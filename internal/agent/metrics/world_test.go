@@ -40,7 +40,7 @@ func (w *world) Term() uint64         { return 3 }
 func (w *world) Ready(uint64) bool    { return true }
 
 func newWorld() *world {
-	st := apitest.Tomcats(time.Now())
+	st := apitest.HealthyStatus(time.Now())
 	move := api.NewMove(*st.LastEvent, cluster.Took{Detected: 300 * time.Millisecond, Committed: 4 * time.Millisecond,
 		Acquired: time.Millisecond}, true)
 	st.Groups[0].Move = &move

@@ -17,11 +17,11 @@ import (
 	"hacluster/internal/localsock"
 )
 
-// World is the backend. Its zero value answers an empty status and refuses writes and joins.
-type World struct {
-	OnWrite func(*World, api.Request) (api.Reply, error) // nil: refused
-	OnJoin  func(api.Join) (api.Joined, error)           // nil: refused
-	File    string                                       // cluster.toml in force; empty: it only has a name
+// Backend is the backend. Its zero value answers an empty status and refuses writes and joins.
+type Backend struct {
+	OnWrite    func(*Backend, api.Request) (api.Reply, error)  // nil: refused
+	OnJoin     func(api.JoinRequest) (api.JoinResponse, error) // nil: refused
+	ConfigText string                                          // cluster.toml in force; empty: it only has a name
 
 	mu      sync.Mutex
 	status  api.Status
@@ -32,21 +32,21 @@ type World struct {
 }
 
 // Update changes the status that the cluster answers.
-func (w *World) Update(f func(*api.Status)) {
+func (w *Backend) Update(f func(*api.Status)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f(&w.status)
 }
 
-// Fail makes reads fail with err; nil ends that.
-func (w *World) Fail(err error) {
+// SetReadError makes reads fail with err; nil ends that.
+func (w *Backend) SetReadError(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.err = err
 }
 
-// Happen adds events; their numbers continue unless they have one.
-func (w *World) Happen(events ...cluster.Event) {
+// AddEvents adds events; their numbers continue unless they have one.
+func (w *Backend) AddEvents(events ...cluster.Event) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, e := range events {
@@ -65,14 +65,14 @@ func (w *World) Happen(events ...cluster.Event) {
 }
 
 // Writes returns what was written so far.
-func (w *World) Writes() []api.Request {
+func (w *Backend) Writes() []api.Request {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return append([]api.Request(nil), w.writes...)
 }
 
 // Status is part of api.Backend.
-func (w *World) Status(ctx context.Context) (api.Status, error) {
+func (w *Backend) Status(ctx context.Context) (api.Status, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.err != nil {
@@ -85,15 +85,15 @@ func (w *World) Status(ctx context.Context) (api.Status, error) {
 	return st, ctx.Err()
 }
 
-// Answer changes the functions that answer writes and joins while the world is served.
-func (w *World) Answer(change func(w *World)) {
+// SetHandlers changes the functions that answer writes and joins while the world is served.
+func (w *Backend) SetHandlers(change func(w *Backend)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	change(w)
 }
 
 // Write is part of api.Backend.
-func (w *World) Write(_ context.Context, wr api.Request) (api.Reply, error) {
+func (w *Backend) Write(_ context.Context, wr api.Request) (api.Reply, error) {
 	w.mu.Lock()
 	w.writes = append(w.writes, wr)
 	answer := w.OnWrite
@@ -105,28 +105,28 @@ func (w *World) Write(_ context.Context, wr api.Request) (api.Reply, error) {
 }
 
 // Join is part of api.Backend.
-func (w *World) Join(_ context.Context, j api.Join) (api.Joined, error) {
+func (w *Backend) Join(_ context.Context, j api.JoinRequest) (api.JoinResponse, error) {
 	w.mu.Lock()
 	answer := w.OnJoin
 	w.mu.Unlock()
 	if answer == nil {
-		return api.Joined{}, api.Errorf(api.CodeUnauthorized, "make a new token: hactl token", "the token is not valid")
+		return api.JoinResponse{}, api.Errorf(api.CodeUnauthorized, "make a new token: hactl token", "the token is not valid")
 	}
 	return answer(j)
 }
 
 // Config is part of api.Backend.
-func (w *World) Config(context.Context) (api.Config, error) {
+func (w *Backend) Config(context.Context) (api.Config, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.err != nil || w.status.Config == 0 {
 		return api.Config{}, w.err
 	}
-	return api.Config{Version: w.status.Config, Text: cmp.Or(w.File, "name = \"idm\"\n")}, nil
+	return api.Config{Version: w.status.Config, Text: cmp.Or(w.ConfigText, "name = \"idm\"\n")}, nil
 }
 
 // Events is part of api.Backend.
-func (w *World) Events(_ context.Context, since uint64) ([]cluster.Event, <-chan struct{}, error) {
+func (w *Backend) Events(_ context.Context, since uint64) ([]cluster.Event, <-chan struct{}, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.err != nil {
@@ -153,16 +153,16 @@ func Serve(t testing.TB, b api.Backend, o api.Options) (socket string) {
 		t.Fatal(err)
 	}
 	srv := api.NewServer(b, o).HTTP()
-	srv.ConnContext = Admin
+	srv.ConnContext = AdminConnContext
 	done := make(chan error, 1)
 	go func() { done <- srv.Serve(l) }()
 	t.Cleanup(func() { srv.Close(); <-done })
 	return socket
 }
 
-// Tomcats returns the status of a healthy cluster at the given instant: two Tomcat nodes and a witness, a hot standby
+// HealthyStatus returns the status of a healthy cluster at the given instant: two Tomcat nodes and a witness, a hot standby
 // group web owned by n1.
-func Tomcats(now time.Time) api.Status {
+func HealthyStatus(now time.Time) api.Status {
 	node := func(name, ip string, role cluster.Role) api.NodeStatus {
 		return api.NodeStatus{Name: name, Role: role, State: "up", Voter: true,
 			Version: "0.2.0", Addresses: []string{ip + ":7400"}, LastSeen: 90 * time.Millisecond, Lease: 1300 * time.Millisecond,
@@ -196,10 +196,12 @@ func Tomcats(now time.Time) api.Status {
 	return st
 }
 
-// Admin introduces whoever connects as an administrator, for http.Server.ConnContext.
-func Admin(ctx context.Context, _ net.Conn) context.Context { return As(ctx, localsock.Admin) }
+// AdminConnContext introduces whoever connects as an administrator, for http.Server.ConnContext.
+func AdminConnContext(ctx context.Context, _ net.Conn) context.Context {
+	return WithRole(ctx, localsock.Admin)
+}
 
-// As introduces the caller as somebody with a role.
-func As(ctx context.Context, role localsock.Role) context.Context {
+// WithRole introduces the caller as somebody with a role.
+func WithRole(ctx context.Context, role localsock.Role) context.Context {
 	return api.WithCaller(ctx, api.Caller{Role: func() localsock.Role { return role }})
 }
