@@ -1,6 +1,3 @@
-// This file executes the decisions about the groups, within this node's lease. Package placement makes the
-// decisions.
-
 package agent
 
 import (
@@ -20,17 +17,19 @@ import (
 	"hacluster/internal/reconcile"
 )
 
-// maxIdleInterval is how long the act loop sleeps without an event; a safety net, never the mechanism.
+// maxIdleInterval is the longest time between two passes of the reconcile loop. It is only a safety net:
+// every relevant event wakes the loop.
 const maxIdleInterval = 2 * time.Second
 
-// The agent has real-time priority, so a busy act loop takes its processor away from the services. It also delays the
-// agent's own heartbeats. Therefore the loop rests between rounds, and handles all events of that time in one round.
+// The agent has real-time priority, so a busy reconcile loop takes the processor away from the services, and
+// delays the agent's own heartbeats. The loop is therefore throttled: it pauses after a pass, and handles all
+// events of that pause in the next pass.
 //
-// With few resources it rests only after a round that took longer than slowPassThreshold, as long as the round took and at most
-// maxThrottleDelay. With many resources it rests after every round, manyResourcesFactor as long and at most manyResourcesMaxDelay: each start wakes the
-// loop, and each round causes status queries and a report that cost more than the round itself.
+// With few resources it pauses only after a slow pass, for as long as the pass took. With many resources it
+// pauses after every pass, for a multiple of that time: each start wakes the loop, and each pass causes
+// status queries and a report that cost more than the pass itself.
 //
-// The expiry of a lease does not wait for a rest, because the nftables filter and the supervisor enforce it.
+// Throttling does not delay the expiry of a lease, because the nftables filter and the supervisor enforce it.
 const (
 	slowPassThreshold     = 10 * time.Millisecond
 	maxThrottleDelay      = 50 * time.Millisecond
@@ -82,16 +81,17 @@ func New(c Config) *reconciler {
 	return &reconciler{Config: c, phases: runner.PhaseTimer{Node: c.nodeName, Clock: c.clock}, released: map[string]uint64{}}
 }
 
-// sinceLastPass is how long ago the loop finished a round.
+// sinceLastPass returns the time since the loop last completed a pass.
 func (a *reconciler) sinceLastPass() time.Duration {
 	return a.clock().Sub(time.Unix(0, a.lastProgress.Load()))
 }
 
-// lastFullPassTime is when the newest whole round began: see prolong. It is for tests, and there must have been such a round.
+// lastFullPassTime returns when the latest full pass began. It is for tests, and panics before the first
+// pass.
 func (a *reconciler) lastFullPassTime() time.Time { return a.lastPass.Load().at }
 
-// beginLeave makes this node release its groups. For patience it waits for standbys that are ready. The returned function
-// ends that.
+// beginLeave makes this node release its groups. For up to standbyTimeout it keeps the groups that have no
+// ready standby. The returned function cancels that timer.
 func (a *reconciler) beginLeave(standbyTimeout time.Duration) (cancel func() bool) {
 	a.leaving.Store(true)
 	a.waker.Wake()
@@ -101,12 +101,13 @@ func (a *reconciler) beginLeave(standbyTimeout time.Duration) (cancel func() boo
 	}).Stop
 }
 
-// run gathers, decides, acts and waits. It is level-triggered: an event only wakes it.
+// run is the reconcile loop. It is level-triggered: an event only wakes it, and each pass examines
+// everything.
 func (a *reconciler) run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	var due time.Time          // of the next round, if nothing wakes the loop
-	var throttle time.Duration // in progress
+	var due time.Time          // time of the next pass if no event arrives
+	var throttle time.Duration // length of the current pause; zero if there is none
 	for {
 		wake := a.waker.wakeups
 		if throttle > 0 {
@@ -142,7 +143,8 @@ func (a *reconciler) run(ctx context.Context) {
 	}
 }
 
-// throttleDelay is how long the loop rests after a round over so many resources.
+// throttleDelay returns how long the loop pauses after a pass, given its duration and the number of
+// resources.
 func throttleDelay(took time.Duration, resources int) time.Duration {
 	switch {
 	case resources >= manyResources:
@@ -153,15 +155,16 @@ func throttleDelay(took time.Duration, resources int) time.Duration {
 	return 0
 }
 
-// runPass runs one round and returns when the next one is due.
+// runPass gathers the local state, lets package reconcile decide, and starts the resulting actions. It
+// returns when the next pass is due, or the zero time if only an event requires one.
 func (a *reconciler) runPass() time.Time {
-	a.handleSuspend() // before a lease is used
+	a.handleSuspend() // must precede any use of the lease
 	//safeguard:abandoned-acts
 	if left := a.leases.Remaining(); left > 0 && a.leases.IsAbandoned() {
-		return a.clock().Add(left) // until then killed resources are not started again, and addresses stay
+		return a.clock().Add(left) // until the expiry, killed resources stay down and the VIPs stay in place
 	}
 	began, st := a.clock(), a.State()
-	caughtUp, _ := a.leases.CaughtUp() // before the lease is read: a change in between takes another round
+	caughtUp, _ := a.leases.CaughtUp() // read before the lease, so that a change in between causes another pass
 	wasBehind := a.checkpoint.now != nil
 	st, behind := a.checkpoint.effectiveState(st, caughtUp)
 	if err := st.Check(); err != nil {
@@ -182,11 +185,11 @@ func (a *reconciler) runPass() time.Time {
 	plan := reconcile.PlanGroups(st.Policy, st, local, a.clock())
 	a.recordReleases(plan)
 	a.runners.KillUnleased(local.Leased, local.InheritedLease)
-	holding := a.armDeadline(st, local, plan) // before anything starts
+	holding := a.armDeadline(st, local, plan) // must precede the start of any resource
 	for _, action := range plan.Actions {
 		//safeguard:thaw-without-supervisor
 		if action.Kind == reconcile.ActThaw && !a.deadline.supervisor.Armed() {
-			continue // a later round repeats the action
+			continue // a later pass repeats the action
 		}
 		a.runners.Perform(action)
 	}
@@ -199,8 +202,8 @@ func (a *reconciler) runPass() time.Time {
 	return clock.Earliest(plan.Wake, wake)
 }
 
-// applyConfig has the parts of this node take up the configuration of a state. behind: the state is older than this
-// process. starting: it was so until this round.
+// applyConfig passes the configuration in st to the components of this node. behind is true while st is the
+// checkpoint of the previous process, and wasBehind is true if that was the case before this pass.
 func (a *reconciler) applyConfig(st cluster.State, behind, wasBehind bool) {
 	c, news := a.runners.Follow(st, behind)
 	if !news && !a.hasConfig && a.unreadableVersion != st.ConfigVersion {
@@ -222,12 +225,13 @@ func (a *reconciler) applyConfig(st cluster.State, behind, wasBehind bool) {
 		a.runners.SavedOutdated = former
 		a.checkpoint.save(checkpoint{st, former})
 	}
-	if specs, news := a.runners.Exclusive(); news { // before anything starts with new settings
+	if specs, news := a.runners.Exclusive(); news { // must precede any start with new settings
 		a.deadline.setExclusiveResources(specs)
 	}
 }
 
-// recordReleases notes the epochs that a plan releases. It takes back those of which a former resource has not stopped yet.
+// recordReleases records the epochs that plan releases. If a resource of a previous configuration may still
+// run, it withdraws the release of that group from the plan's report instead (S2).
 func (a *reconciler) recordReleases(plan reconcile.Plan) {
 	for _, group := range slices.Sorted(maps.Keys(plan.Released)) {
 		//safeguard:promise-while-retiring
@@ -242,10 +246,10 @@ func (a *reconciler) recordReleases(plan reconcile.Plan) {
 	}
 }
 
-// completeReport adds to the report of a round what the pure plan does not know. up: the node has caught up with the log.
+// completeReport adds to the report of a pass the facts that package reconcile does not know.
 func (a *reconciler) completeReport(r *cluster.Report, st cluster.State, caughtUp bool) {
 	for _, p := range st.Policy.Groups {
-		// With former settings it might take an address that is another group's by now (S1).
+		// With outdated settings this node might add a VIP that now belongs to another group (S1).
 		if g, ok := r.Groups[p.Name]; ok && !a.runners.HasCurrentSettings(p.Name) && len(p.Resources) > 0 {
 			g.Unfit = p.Resources[0].Name + ": its agent cannot read the configuration"
 			r.Groups[p.Name] = g
@@ -271,13 +275,14 @@ func (a *reconciler) completeReport(r *cluster.Report, st cluster.State, caughtU
 	runner.AddStartTimes(*r, st, a.runners.All())
 }
 
-// isConfigUnreadable reports that there is a configuration, and that this process could read none. It can neither serve a group nor
-// release it.
+// isConfigUnreadable reports whether the cluster has a configuration but this process has never been able to
+// parse one. Such a process can neither run a group nor release it.
 func (a *reconciler) isConfigUnreadable(st cluster.State) bool {
 	return !a.hasConfig && st.ConfigVersion > 0
 }
 
-// armDeadline sends the supervisor the deadline of what is held here or about to be started, and returns the groups.
+// armDeadline sends the supervisor the deadline of the groups that this node holds or is about to start, and
+// returns those groups.
 func (a *reconciler) armDeadline(st cluster.State, local reconcile.Local, plan reconcile.Plan) (holding map[string]bool) {
 	holding = map[string]bool{}
 	for group, r := range plan.Report.Groups {
@@ -291,26 +296,26 @@ func (a *reconciler) armDeadline(st cluster.State, local reconcile.Local, plan r
 	a.leases.SetNeeds(lease.Needs{Exclusive: h.Exclusive, Vain: plan.OwnsUnavailable}, blind && cluster.Owns(st, a.nodeName))
 	//safeguard:blind-agent-disarms
 	if !h.Held && st.ConfigVersion == 0 && local.Stale || blind {
-		return nil // without a configuration it is unknown what the previous process ran
+		return nil // the previous process may have left resources running, so its deadline must stand
 	}
 	a.deadline.send(h, a.clock())
 	return holding
 }
 
-// handleSuspend comes first in every round. After a suspend of this machine the lease has expired, whatever else is known,
-// and the kernel's own timeouts will end too late by the time of the suspend. True: it was suspended.
+// handleSuspend reports whether the machine was suspended since the last call. If so, it removes all VIPs and
+// drops the lease: the kernel's timeouts do not count time in suspend, so they would expire too late.
 func (a *reconciler) handleSuspend() bool {
 	if a.deadline.suspend.Detect() == 0 {
 		return false
 	}
 	//safeguard:gate-held-through-suspend 2 lines
 	a.vips.releaseAll()
-	a.leases.Remaining() // it drops the lease
+	a.leases.Remaining() // called for its effect: the keeper notices the suspend and drops the lease
 	a.vips.refreshStatus()
 	return true
 }
 
-// stopOnBrokenInvariant ends an agent whose state broke an invariant: it releases everything and stops.
+// stopOnBrokenInvariant removes all VIPs and stops the agent, because the replicated state cannot be trusted.
 func (a *reconciler) stopOnBrokenInvariant(err error) {
 	a.log.Error("an invariant of the replicated state is broken; giving up all addresses and stopping", "err", err)
 	a.vips.releaseAll()

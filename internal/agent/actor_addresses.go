@@ -25,7 +25,7 @@ import (
 	"hacluster/vip/stack"
 )
 
-// vipDriver is a floating address of this node, with the handling of its connections.
+// vipDriver is the resource driver of a virtual IP, together with the draining of its connections.
 type vipDriver struct {
 	*address.Address
 	conns *address.Connections
@@ -73,7 +73,7 @@ func NewAddresses(c AddressConfig) *vipSet {
 		keeper: address.Keeper{VIPs: c.stack.VIPs, Gate: c.filter, Clock: c.clock, Log: c.log, Go: c.Go}}
 }
 
-// newDriver makes the driver of a floating address.
+// newDriver creates the driver of a virtual IP.
 func (s *vipSet) newDriver(group string, r runner.Address) resources.Driver {
 	spec := vip.Spec{Group: group, Resource: r.Name, Address: r.Spec.Address, Interface: r.Spec.Interface}
 	log := s.log.With("group", group, "resource", r.Name)
@@ -93,7 +93,7 @@ func (s *vipSet) newDriver(group string, r runner.Address) resources.Driver {
 	return vipDriver{address.New(c), conns}
 }
 
-// drivers are the addresses of the configuration in force, online or not.
+// drivers returns the drivers of all VIPs in the current configuration, whether online or not.
 func (s *vipSet) drivers() (out []vipDriver) {
 	for _, r := range s.runners.All() {
 		if a, ok := r.Driver.(vipDriver); ok {
@@ -103,17 +103,18 @@ func (s *vipSet) drivers() (out []vipDriver) {
 	return out
 }
 
-// drainPlan is the state of a group with the plan in force for its connections; known is false while this node's copy
-// of it may be old.
+// drainPlan returns the state of a group, including the current plan for draining its connections. known is
+// false while this node's copy of the state may be stale.
 func (s *vipSet) drainPlan(group string) (gs cluster.GroupState, known bool) {
 	st := s.State()
 	known, _ = s.leases.CaughtUp()
 	return address.Planned(&st, group), known
 }
 
-// prepareForwarding sets up the forwarding tables while the old owner of a group is still releasing it to this node.
+// prepareForwarding sets up the forwarding tables early, while the old owner of a group is still releasing it
+// to this node.
 func (s *vipSet) prepareForwarding(st cluster.State) {
-	// order-free: each group once
+	// order-free: each group is handled independently
 	for name, gs := range st.Groups {
 		if d := gs.Drain; d == nil || gs.Phase != cluster.PhaseReleasing || d.To != s.nodeName || s.forwardingPrepared[name] == gs.Epoch {
 			continue
@@ -127,8 +128,8 @@ func (s *vipSet) prepareForwarding(st cluster.State) {
 	}
 }
 
-// maintain is the part of the floating addresses in a round of the act loop. It returns when the next round is due, and the
-// fronts of the gate.
+// maintain brings the filter and the lifetimes of the VIPs in line with the lease. The reconcile loop calls
+// it in every full pass. It returns when it must be called again, and the entries that the filter now has.
 func (s *vipSet) maintain(st cluster.State, local reconcile.Local,
 	released map[string]uint64) (time.Time, []address.Front) {
 	var all []address.Kept
@@ -163,8 +164,8 @@ func (s *vipSet) maintain(st cluster.State, local reconcile.Local,
 	return s.keeper.Keep(all)
 }
 
-// announceAfterReturn announces the addresses again when a member is back. If its clock was stopped, it has answered
-// for them until now, and clients may have learned its hardware address.
+// announceAfterReturn announces the VIPs again when a member has returned. If the member's clock was stopped,
+// it has answered for the VIPs until now, and clients may have learned its hardware address.
 func (s *vipSet) announceAfterReturn() {
 	returns := s.leases.MemberReturns()
 	if returns == s.memberReturns {
@@ -176,8 +177,8 @@ func (s *vipSet) announceAfterReturn() {
 	}
 }
 
-// announceAgain restarts the announcements of the addresses that this node holds, at most once per second. The series
-// lasts several seconds, so it also covers the calls that are ignored. Any goroutine may call it.
+// announceAgain restarts the announcements of the VIPs that this node holds, at most once per second. The
+// series lasts several seconds, so it also covers the calls that are ignored. Any goroutine may call it.
 func (s *vipSet) announceAgain() {
 	if kept := s.snapshot.Load(); kept != nil && s.announceRate.Allow() {
 		for _, a := range *kept {
@@ -186,8 +187,9 @@ func (s *vipSet) announceAgain() {
 	}
 }
 
-// muteExpired keeps silent the addresses that wait behind the gate for the next lease, also if somebody flushes the packet
-// rules: another node may serve them by now (S1). That ends with the address, or before the gate opens again.
+// muteExpired silences the VIPs that remain behind the closed filter after their lease has expired. Another
+// node may have them by now, and a flush of the nftables rules would remove the filter (S1). A VIP is unmuted
+// when it is removed, or before the filter opens again. filtered is true if the filter enforces the lease.
 func (s *vipSet) muteExpired(all []address.Kept, filtered bool) {
 	now, muted := s.clock(), map[netip.Addr]bool{}
 	var err error
@@ -199,8 +201,8 @@ func (s *vipSet) muteExpired(all []address.Kept, filtered bool) {
 		if gone := k.Runner != nil && !k.Snapshot().Running && !k.Lingers(); gone {
 			continue
 		}
-		if !s.muted[addr] && err == nil { // an old kernel would refuse each of them
-			if s.leases.Remaining() > 0 { // the lease is back: muting hundreds of addresses would delay their return
+		if !s.muted[addr] && err == nil { // stop after the first error: an old kernel refuses every attempt
+			if s.leases.Remaining() > 0 { // the lease is back, and muting hundreds of VIPs would delay their return
 				continue
 			}
 			if err = s.stack.Forwarder.Mute(addr, conns.MuteLeaseExpired, 2*address.Backup); err != nil {
@@ -217,7 +219,8 @@ func (s *vipSet) muteExpired(all []address.Kept, filtered bool) {
 	s.muted = muted
 }
 
-// addToReport adds the state of drains to a report: how others reach this node, and which connections finish here.
+// addToReport adds the state of connection draining to a report: where other nodes can forward packets to
+// this node, and which connections are still draining here.
 func (s *vipSet) addToReport(report cluster.Report) {
 	forwards := s.filter.Binds() && s.stack.Forwarder.Supported() == nil
 	for _, a := range s.drivers() {
@@ -238,7 +241,7 @@ func (s *vipSet) addToReport(report cluster.Report) {
 	}
 }
 
-// resetDrainingConns resets the connections that still finish on this node. Any goroutine may call it.
+// resetDrainingConns resets the connections that are still draining on this node. Any goroutine may call it.
 func (s *vipSet) resetDrainingConns() {
 	if kept := s.snapshot.Load(); kept != nil {
 		for _, a := range *kept {
@@ -247,16 +250,17 @@ func (s *vipSet) resetDrainingConns() {
 	}
 }
 
-// wasRemovedByAgent reports whether this agent removed a floating address itself when the supervisor did.
+// wasRemovedByAgent reports whether this agent had already begun to remove a VIP at the given time.
 func (s *vipSet) wasRemovedByAgent(addr netip.Addr, at time.Time) bool {
 	return slices.ContainsFunc(s.drivers(), func(a vipDriver) bool { return a.GaveUp(addr, at) })
 }
 
-// removeLeftovers removes addresses that carry our mark and belong to no resource of this node.
+// removeLeftovers removes the addresses that an agent added and that no longer belong to a resource.
 func (s *vipSet) removeLeftovers() {
 	known := s.runners.Addresses()
 	swept, err := s.stack.VIPs.Sweep(func(p netip.Prefix) bool { return known[p.Addr()] })
-	// An agent that may not change the network, had@NAME, sees the addresses of the member on its machine.
+	// An unprivileged agent (had@NAME) sees the VIPs of the member on the same machine, and may not remove
+	// them.
 	if err != nil && !errors.Is(err, fs.ErrPermission) {
 		s.log.Error("removing leftover addresses", "err", err)
 	}
@@ -265,7 +269,7 @@ func (s *vipSet) removeLeftovers() {
 	}
 }
 
-// refreshStatus makes the runners ask the kernel about every floating address.
+// refreshStatus makes the runner of each VIP query the kernel again.
 func (s *vipSet) refreshStatus() {
 	for _, r := range s.runners.All() {
 		if r.Resource.ResourcePolicy.Address {
@@ -274,25 +278,26 @@ func (s *vipSet) refreshStatus() {
 	}
 }
 
-// releaseAll closes the gate and removes all addresses.
+// releaseAll closes the filter and removes all VIPs.
 func (s *vipSet) releaseAll() {
 	if _, err := s.stack.Release(); err != nil {
 		s.log.Error("removing addresses", "err", err)
 	}
 }
 
-// watchKernel asks the kernel about the addresses again after each of its events, and calls links after those of interfaces.
+// watchKernel wakes the reconcile loop whenever the kernel reports a change of addresses or links, until ctx
+// is canceled. For a change of links it calls onLinkChange first.
 func (s *vipSet) watchKernel(ctx context.Context, onLinkChange func()) {
 	changed := func() {
 		s.kernelChanged.Store(true)
 		s.Wake()
 	}
-	recheck := time.AfterFunc(time.Hour, changed) // no event tells that an interface has stayed away
+	recheck := time.AfterFunc(time.Hour, changed) // no event reports that an interface has stayed down
 	defer recheck.Stop()
 	for ctx.Err() == nil {
 		err := s.stack.VIPs.Watch(ctx, func(isLinkEvent bool) {
 			if isLinkEvent {
-				onLinkChange() // first: the report of the failure must not be sent into a dead network
+				onLinkChange() // first, so that the failure is not reported over the dead network
 			}
 			changed()
 			recheck.Reset(address.LinkPatience * 5 / 4)

@@ -8,17 +8,17 @@ import (
 	"hacluster/internal/clock"
 )
 
-// waker wakes the act loop.
+// A waker wakes the reconcile loop. Its methods never block.
 type waker struct {
-	wakeups chan struct{} // for a whole round
+	wakeups chan struct{} // requests a full pass
 
-	ctx          context.Context // of the node
+	ctx          context.Context // canceled when the agent stops
 	log          *slog.Logger
-	leaseChanged chan struct{} // the end of the lease has changed
-	alarm        *clock.Alarm  // rings at the end of the lease, also when the machine was asleep then
+	leaseChanged chan struct{} // signals that the lease has a new expiry
+	alarm        *clock.Alarm  // fires when the lease expires; unlike a Go timer, it counts time in suspend
 }
 
-// newWaker comes first of all: every part with news for the act loop rings it.
+// newWaker must be called before the other components are built: they use it to trigger the reconcile loop.
 func newWaker(ctx context.Context, log *slog.Logger) (*waker, error) {
 	b := &waker{wakeups: make(chan struct{}, 1), ctx: ctx, log: log, leaseChanged: make(chan struct{}, 1)}
 	var err error
@@ -26,12 +26,12 @@ func newWaker(ctx context.Context, log *slog.Logger) (*waker, error) {
 	return b, err
 }
 
-// Wake wakes the act loop. It does not wait.
+// Wake requests a full pass of the reconcile loop.
 func (b *waker) Wake() {
 	clock.Wake(b.wakeups)
 }
 
-// LeaseChanged handles another end of the lease.
+// LeaseChanged signals that the lease now expires at until, and sets the alarm for that time.
 func (b *waker) LeaseChanged(until time.Time) {
 	//safeguard:alarm-unset
 	if err := b.alarm.Set(until); err != nil && b.ctx.Err() == nil {
@@ -40,5 +40,5 @@ func (b *waker) LeaseChanged(until time.Time) {
 	clock.Wake(b.leaseChanged)
 }
 
-// Close ends the alarm.
+// Close stops the alarm.
 func (b *waker) Close() error { return b.alarm.Close() }

@@ -12,16 +12,18 @@ import (
 	"hacluster/resources"
 )
 
-// Supervisor receives the deadline of what this node holds. At the deadline it removes everything, whatever the agent
-// does. Its methods must not block.
+// Supervisor is the agent's connection to its supervisor process. When the deadline passes, the supervisor
+// removes the VIPs and stops the exclusive resources, even if the agent is frozen or dead. All times are on
+// the boot-time clock. The methods must not block.
 type Supervisor interface {
-	Deadline(until time.Time) // boot-time clock; replaces the former deadline; zero: nothing is held
-	// The same where the kernel's gate enforces the lease; slept: in suspend since boot, when the lease was won.
+	Deadline(until time.Time) // replaces the deadline; zero means that nothing is held
+	// The following variant sets a deadline later than the lease, for use when the nftables filter enforces
+	// the lease. slept is the total time in suspend when the lease was obtained.
 	Backup(until, lease time.Time, slept time.Duration)
-	Exclusive(specs []resources.Spec) // what to kill at the deadline, besides removing the addresses
-	Armed() bool                      // the latest deadline and list were delivered
-	Alive()                           // the act loop makes progress
-	Actions() []supervisor.Action     // since the last call
+	Exclusive(specs []resources.Spec) // sets the resources to stop at the deadline
+	Armed() bool                      // reports whether the latest deadline and resources were delivered
+	Alive()                           // signals that the reconcile loop is making progress
+	Actions() []supervisor.Action     // returns what the supervisor has done since the last call
 }
 
 type noSupervisor struct{}
@@ -33,17 +35,17 @@ func (noSupervisor) Armed() bool                            { return true }
 func (noSupervisor) Alive()                                 {}
 func (noSupervisor) Actions() []supervisor.Action           { return nil }
 
-// supervisorDeadline keeps the supervisor's input: the deadline of what is held here, and what to kill then.
+// supervisorDeadline keeps the supervisor informed of the current deadline and of the resources to stop then.
 type supervisorDeadline struct {
-	suspend *clock.SuspendDetector // only the act loop may ask it for news
+	suspend *clock.SuspendDetector // only the reconcile loop may consume its notifications
 
 	supervisor Supervisor
 	filter     *address.KeeperOfGate
-	exclusive  atomic.Pointer[[]resources.Spec] // of the configuration in force
+	exclusive  atomic.Pointer[[]resources.Spec] // from the current configuration
 	agent      deadline.Agent
 }
 
-// newSupervisorDeadline accepts nil for no supervisor.
+// newSupervisorDeadline accepts a nil Supervisor for an agent that runs without one.
 func newSupervisorDeadline(s Supervisor, g *address.KeeperOfGate, suspend *clock.SuspendDetector) *supervisorDeadline {
 	if s == nil {
 		s = noSupervisor{}
@@ -51,7 +53,7 @@ func newSupervisorDeadline(s Supervisor, g *address.KeeperOfGate, suspend *clock
 	return &supervisorDeadline{supervisor: s, filter: g, suspend: suspend}
 }
 
-// exclusiveResources are the resources that must not outlive their lease.
+// exclusiveResources returns the resources that must not outlive their lease. Any goroutine may call it.
 func (d *supervisorDeadline) exclusiveResources() []resources.Spec {
 	if p := d.exclusive.Load(); p != nil {
 		return *p
@@ -59,13 +61,13 @@ func (d *supervisorDeadline) exclusiveResources() []resources.Spec {
 	return nil
 }
 
-// setExclusiveResources replaces the resources that are killed at the deadline.
+// setExclusiveResources replaces the resources that the supervisor stops at the deadline.
 func (d *supervisorDeadline) setExclusiveResources(specs []resources.Spec) {
 	d.exclusive.Store(&specs)
 	d.supervisor.Exclusive(specs)
 }
 
-// holding describes the groups that are held here, by the ends of their leases.
+// holding summarizes the groups that this node holds. leased maps each group to the expiry of its lease.
 func (d *supervisorDeadline) holding(groups map[string]bool, leased map[string]time.Time) (h deadline.Holding) {
 	h.Lease, h.Held = heldUntil(groups, leased)
 	h.Exclusive = slices.ContainsFunc(d.exclusiveResources(), func(s resources.Spec) bool { return groups[s.Group] })
@@ -80,14 +82,15 @@ func (d *supervisorDeadline) send(h deadline.Holding, now time.Time) {
 	switch until, send := d.agent.Step(h, now); {
 	case !send:
 	case until.After(h.Lease):
-		// at the start of this round: the lease was read later, and a suspend since then must count
+		// The suspend time is that at the start of this pass. The lease was read later, so the supervisor
+		// notices any suspend since then.
 		d.supervisor.Backup(until, h.Lease, d.suspend.Total())
 	default:
 		d.supervisor.Deadline(until)
 	}
 }
 
-// enforcementWarning is why the end of this node's lease may not end its exclusive resources; empty: it does.
+// enforcementWarning explains why exclusive resources might outlive the lease. It is empty if they cannot.
 func (d *supervisorDeadline) enforcementWarning() string {
 	if _, none := d.supervisor.(noSupervisor); none && len(d.exclusiveResources()) > 0 {
 		return "no supervisor stands behind its agent (had run --alone)"

@@ -10,17 +10,19 @@ import (
 	"hacluster/internal/supervisor"
 )
 
-// stepQueue keeps the steps after failed stops until the cluster's history has them.
+// stepQueue holds local occurrences (cluster.Step), such as the escalation of a failed stop, until the leader
+// has recorded them in the event log. The node repeats them in each report until then.
 type stepQueue struct {
 	mu    sync.Mutex
 	steps []cluster.Step
 	wake  func()
 }
 
-// newStepQueue takes wake to wake the act loop, which reports the steps.
+// newStepQueue returns an empty queue. It calls wake after each new step, so that the step is reported
+// promptly.
 func newStepQueue(wake func()) *stepQueue { return &stepQueue{wake: wake} }
 
-// add adds a step.
+// add queues a step. If the queue is full, as may happen without a leader, the oldest step is dropped.
 func (l *stepQueue) add(s cluster.Step) {
 	l.mu.Lock()
 	l.steps = append(l.steps, s)
@@ -45,7 +47,7 @@ func (l *stepQueue) addSupervisorActions(told []supervisor.Action, gaveUp func(a
 	}
 }
 
-// pending are the steps that the history of the state does not have yet; the others are forgotten.
+// pending drops the steps that st has recorded for node, and returns the rest.
 func (l *stepQueue) pending(st cluster.State, node string) []cluster.Step {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -53,7 +55,7 @@ func (l *stepQueue) pending(st cluster.State, node string) []cluster.Step {
 	//safeguard:escalation-forgets
 	l.steps = slices.DeleteFunc(l.steps, func(s cluster.Step) bool { return st.Recorded(node, s) })
 	if len(l.steps) == 0 {
-		return nil // equal to the previous report, so that nothing is sent for it
+		return nil // an empty slice would differ from the previous report, which would be sent again
 	}
 	return slices.Clone(l.steps)
 }

@@ -13,28 +13,30 @@ import (
 	"hacluster/internal/pki"
 )
 
-// checkpointFile holds the state whose configuration this node followed last. A new agent replays its log, with
-// configurations that are no longer in force; what runs here was started with this one.
+// checkpointFile holds the state whose configuration this node applied last. A restarted agent replays its
+// Raft log, which contains outdated configurations. Until it has caught up it acts on the checkpoint, because
+// the running resources were started with that configuration.
 const checkpointFile = "followed.json"
 
-// checkpoint is the content of that file.
+// checkpoint is the content of checkpointFile.
 type checkpoint struct {
 	cluster.State
-	// GROUP/RESOURCE of what was started with another configuration and still runs: its text
+	// Former lists the resources that still run with the settings of an earlier configuration. It maps
+	// GROUP/RESOURCE to the text of that configuration.
 	Former map[string]string `json:"former,omitempty"`
 }
 
-// checkpointStore holds the state that the previous process acted by, and saves that of this one for the next.
+// checkpointStore holds the checkpoint of the previous process, and saves checkpoints for the next one.
 type checkpointStore struct {
 	dir     string
 	log     *slog.Logger
-	initial cluster.State   // as at the start; never changed
-	now     *cluster.State  // before; nil once this process has caught up; only the act loop uses it
-	pending chan checkpoint // to be written
+	initial cluster.State   // loaded at startup and never changed
+	now     *cluster.State  // this process has reached the end of its log; used only by the reconcile loop
+	pending chan checkpoint // holds the checkpoint that is waiting to be written
 }
 
-// openCheckpointStore also returns what runs here with another configuration, as runner.Set.Kept. Without a file for this
-// cluster it uses the state of the newest snapshot.
+// openCheckpointStore loads the checkpoint from dir, and also returns its Former field. If there is no valid
+// checkpoint for this cluster, it uses snapshot, the state of the latest Raft snapshot.
 func openCheckpointStore(dir, clusterID string, snapshot cluster.State, log *slog.Logger) (*checkpointStore, map[string]string) {
 	m := &checkpointStore{dir: dir, log: log, pending: make(chan checkpoint, 1)}
 	last := m.load(clusterID, snapshot)
@@ -51,13 +53,14 @@ func (m *checkpointStore) load(clusterID string, snapshot cluster.State) checkpo
 	if err = errors.Join(err, st.Check()); err == nil && st.ID == clusterID {
 		return st
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // else it has followed nothing of this cluster yet
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a new node has no checkpoint
 		m.log.Warn("what this node followed last is not known", "file", checkpointFile, "err", err)
 	}
 	return checkpoint{State: snapshot}
 }
 
-// runWriter writes it to disk, outside of the act loop, which waits for no disk.
+// runWriter writes checkpoints until ctx is canceled. It has its own goroutine so that a slow disk cannot
+// stall the reconcile loop.
 func (m *checkpointStore) runWriter(ctx context.Context) {
 	for {
 		select {
@@ -76,8 +79,8 @@ func (m *checkpointStore) runWriter(ctx context.Context) {
 	}
 }
 
-// effectiveState is the state to act by. Until this process has reached the end of its own log, it is the one that the
-// previous process followed, and behind is true.
+// effectiveState returns the state to act on. Until this process has reached the end of its own log, that is
+// the checkpoint of the previous process, and behind is true.
 func (m *checkpointStore) effectiveState(now cluster.State, caughtUp bool) (st cluster.State, behind bool) {
 	if caughtUp {
 		m.now = nil
@@ -88,7 +91,7 @@ func (m *checkpointStore) effectiveState(now cluster.State, caughtUp bool) (st c
 	return *m.now, true
 }
 
-// save has the state of a configuration written to disk, or that of a newer one.
+// save queues a checkpoint for writing, and discards an older one that is still waiting.
 func (m *checkpointStore) save(st checkpoint) {
 	select {
 	case <-m.pending:
@@ -97,8 +100,8 @@ func (m *checkpointStore) save(st checkpoint) {
 	m.pending <- st
 }
 
-// latestState is the newest state that this node knows, for administrators. Before it has a leader, a new process has no more
-// than the newest snapshot from Raft.
+// latestState returns current or the initial checkpoint, whichever is newer, for status output. Without a
+// leader, Raft gives a new process only the state of its latest snapshot.
 func (m *checkpointStore) latestState(current cluster.State) cluster.State {
 	if current.Index >= m.initial.Index {
 		return current

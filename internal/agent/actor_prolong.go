@@ -10,25 +10,26 @@ import (
 	"hacluster/internal/reconcile"
 )
 
-// fullPassInterval is the longest time between two whole rounds of the act loop while leases are only renewed. It bounds the
-// delay of work that no event starts, above all the lifetime of the addresses behind the gate (floatingip.BackupGain).
+// fullPassInterval is the longest time between two full passes while nothing but the lease changes. It bounds
+// the delay of work that no event triggers, above all the renewal of the address lifetimes behind the filter.
 const fullPassInterval = address.BackupGain
 
-// fullPass holds the input of the newest whole round of the act loop. The lease is extended ten times a second, and in
-// almost all of these rounds nothing else has changed, so prolong only moves the ends that this round has set. With
-// whole rounds alone, three nodes with 300 groups took 18 % of a core each instead of 10 %, and 900 groups never came
-// online on the same machine. Only the act loop sets it.
+// fullPass records the input of the latest full pass of the reconcile loop.
+//
+// The lease is renewed up to ten times per second, and usually nothing else has changed. extendDeadlines then
+// only moves the deadlines that the full pass has set. Without this fast path, three nodes with 300 groups
+// used 18 % of a core each instead of 10 %, and 900 groups never came online on the same machine.
 type fullPass struct {
 	at       time.Time
-	index    uint64                // of the state
-	caughtUp bool                  // that state showed what this node owns
-	leased   map[string]time.Time  // groups with a lease of this node, and its end
-	addrs    map[netip.Addr]string // addresses whose gate it kept open, and their groups
+	index    uint64                // Raft index of the state
+	caughtUp bool                  // the node had reached the end of its log
+	leased   map[string]time.Time  // group -> lease expiry
+	addrs    map[netip.Addr]string // VIP -> group, for each VIP whose filter was kept open
 	holding  map[string]bool       // groups that run here and must not outlive the lease
 }
 
-// extendDeadlines handles a renewed lease. False: something else has changed, or may have, and a whole round is due. It does
-// what a whole round would do about the renewal, and opens and starts nothing.
+// extendDeadlines passes a renewed lease on to the filter and the supervisor. It opens and starts nothing. It
+// returns false if anything else may have changed, in which case the caller must run a full pass.
 func (a *reconciler) extendDeadlines() bool {
 	now, last := a.clock(), a.lastPass.Load()
 	//safeguard:prolong-never
@@ -72,8 +73,8 @@ func (a *reconciler) extendDeadlines() bool {
 	return true
 }
 
-// heldUntil is the deadline of what is held: as long as the lease of every group that has one. held reports that
-// something is.
+// heldUntil returns the earliest lease expiry among the held groups, and whether any group is held. The time
+// is zero if none of them has a lease.
 func heldUntil(holding map[string]bool, leased map[string]time.Time) (until time.Time, held bool) {
 	for group, here := range holding {
 		if !here {
@@ -87,7 +88,7 @@ func heldUntil(holding map[string]bool, leased map[string]time.Time) (until time
 	return until, held
 }
 
-// recordFullPass notes the input of a whole round.
+// recordFullPass saves the input of a full pass for extendDeadlines.
 func (a *reconciler) recordFullPass(began time.Time, caughtUp bool, st cluster.State, local reconcile.Local, fronts []address.Front,
 	holding map[string]bool) {
 	addrs := map[netip.Addr]string{}

@@ -8,7 +8,7 @@ import (
 	"hacluster/internal/config"
 )
 
-// buildBalancers makes the part that tells the web servers in front which nodes get requests.
+// buildBalancers creates the component that enables and disables nodes in the Apache load balancers.
 func (n *Node) buildBalancers() {
 	n.balancers = balancer.New(balancer.Config{Node: n.id.Name, Clock: n.clock, Log: n.Log,
 		Leads: func() bool { return leads(n.controller)() }, News: func() { n.controller.Kick() },
@@ -28,7 +28,8 @@ func (n *Node) buildBalancers() {
 		}})
 }
 
-// isHealthyAtPort reports that a service runs on a node whose probes of a port pass. Ready is also true of what need not run.
+// isHealthyAtPort reports whether a service that is probed at port is online and healthy in a node's report.
+// GroupReport.Ready is not enough, because it is also true for services that do not have to run.
 func isHealthyAtPort(c config.Cluster, port int, r cluster.Report) bool {
 	return slices.ContainsFunc(c.ResourcesOnPort(port), func(n config.ResourceID) bool {
 		res := r.Groups[n.Group].Resources[n.Resource]
@@ -36,9 +37,11 @@ func isHealthyAtPort(c config.Cluster, port int, r cluster.Report) bool {
 	})
 }
 
-// balancerCondition is that of the services at a port, on a node that is not silent. One that starts counts as unwell: an
-// application that cannot be deployed answers 404 for all of its time to start. One that is only slow does not: its
-// users would lose their sessions, and make the next one slow.
+// balancerCondition classifies the services at a port of a reachable node.
+//
+// A starting service counts as unhealthy, because an application that cannot be deployed answers 404 for its
+// whole start timeout. A slow service does not: its users would lose their sessions and overload the next
+// node.
 func balancerCondition(c config.Cluster, port int, node string, r cluster.Report,
 	maintenance cluster.Maintenances) balancer.Condition {
 	switch behind := c.GroupsOnPort(port); {
@@ -69,10 +72,10 @@ func (t *told) follow(c config.Cluster) {
 	t.balancers.Configure(c.Balancers)
 }
 
-// areGroupsReady reports whether all that runs on every node is online on a node, as far as it belongs to the groups behind a
-// port: another application may be broken there for long. Where no probe asks that port, all groups count.
+// areGroupsReady reports whether the given groups are ready in a node's report. Other groups are ignored,
+// because an unrelated application may be broken for a long time. If groups is empty, all groups count.
 func areGroupsReady(r cluster.Report, groups []string) bool {
-	for name, g := range r.Groups { // order-free: all are, or not
+	for name, g := range r.Groups { // order-free: tests all groups
 		if !g.Ready && (len(groups) == 0 || slices.Contains(groups, name)) {
 			return false
 		}

@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	consoleCertLifetime   = 397 * 24 * time.Hour // browsers accept no longer one
+	consoleCertLifetime   = 397 * 24 * time.Hour // the longest validity that browsers accept
 	consoleCertRenewalAge = 30 * 24 * time.Hour
-	certReloadInterval    = time.Minute // files and the authority may be replaced, and the clock may be set
+	certReloadInterval    = time.Minute // the files or the CA may be replaced, and the clock may be set
 )
 
-// openConsole makes the pages for browsers; nil: there are to be none.
+// buildConsole creates the web console. It returns nil if the console is not configured.
 func openConsole(n *Node) *console.Console {
 	c := n.Config.Console
 	if len(c.Listen) == 0 {
@@ -51,26 +51,27 @@ func openConsole(n *Node) *console.Console {
 		}, Certificate: cert.get, Tries: &n.tokenAttempts, Shut: n.listenErrors.reporter("console", n.Log, n.waker.Wake)})
 }
 
-// newPassSigner signs what the other members are to believe: the length of this node's public key, the key, and the signature.
+// newPassSigner returns a function that signs console passes, so that the other members accept them. Its
+// result consists of one byte with the length of this node's public key, the key, and the signature.
 func newPassSigner(own *pki.Credentials) func(text []byte) []byte {
 	return func(text []byte) []byte {
 		by, sig, err := own.Sign(text)
 		if err != nil {
-			return nil // nobody believes it
+			return nil // an empty signature never verifies
 		}
 		return slices.Concat([]byte{byte(len(by))}, by, sig)
 	}
 }
 
-// isSignedByMember reports whether a node has signed a text that is a member now. One that was removed still has the secrets that
-// all members share.
+// isSignedByMember reports whether seal, made by newPassSigner, is the signature of a current member on text.
+// A shared secret would not do, because a removed node still has all shared secrets.
 func isSignedByMember(st cluster.State, text, seal []byte) bool {
 	if len(seal) == 0 || len(seal) < 1+int(seal[0]) {
 		return false
 	}
 	id := pki.SignedBy(text, seal[1:1+int(seal[0])], seal[1+int(seal[0]):])
 	_, revoked := st.Revoked[id]
-	for _, n := range st.Nodes { // order-free: each key is of one node
+	for _, n := range st.Nodes { // order-free: IDs are unique
 		//safeguard:pass-of-anybody
 		if id != "" && n.ID == id && n.Role == cluster.RoleMember {
 			return !revoked
@@ -79,8 +80,9 @@ func isSignedByMember(st cluster.State, text, seal []byte) bool {
 	return false
 }
 
-// canKeepCertificate reports whether the last certificate may stay in place of a new one: browsers that accept it without its
-// authority warn again of each new one.
+// canKeepCertificate reports whether the last certificate may be used instead of next: it has the same CA and
+// is recent. Browsers that do not trust the CA warn about each new certificate, so replacements should be
+// rare.
 func canKeepCertificate(last, next *tls.Certificate) bool {
 	if last == nil || !bytes.Equal(last.Certificate[1], next.Certificate[1]) {
 		return false
@@ -89,7 +91,7 @@ func canKeepCertificate(last, next *tls.Certificate) bool {
 	return 0 <= age && age < consoleCertRenewalAge
 }
 
-// certificateCache is made anew after a while. One that cannot be replaced is kept.
+// certificateCache reloads a certificate every certReloadInterval. If that fails, it keeps the previous one.
 type certificateCache struct {
 	load func(last *tls.Certificate) (*tls.Certificate, error)
 

@@ -12,7 +12,7 @@ import (
 	"hacluster/vip/filter"
 )
 
-// diagnose describes this node for those who help from afar. It reads, and runs no program.
+// diagnose collects this node's diagnostics for a support request. It changes nothing and runs no program.
 func (n *Node) diagnose(ctx context.Context) (d api.Diagnosis) {
 	var err error
 	if d.Network, err = n.stack.VIPs.Describe(); err != nil {
@@ -29,11 +29,11 @@ func (n *Node) diagnose(ctx context.Context) (d api.Diagnosis) {
 	return d
 }
 
-// maxDiagnosticsBytes bounds what a diagnosis has of services that did not answer, in bytes.
+// maxDiagnosticsBytes limits the size of the captures of hung services that diagnose includes.
 const maxDiagnosticsBytes = 4 << 20
 
-// describeFilter lists the addresses behind the gate. Its rules are the same on every node, so it is enough to know that
-// they are complete.
+// describeFilter lists the VIPs in the nftables filter and the connection drains. The rules are the same on
+// every node, so it only states whether they are complete.
 func (n *Node) describeFilter() string {
 	entries, err := n.stack.Filter.Entries()
 	if errors.Is(err, filter.ErrNotSetUp) {

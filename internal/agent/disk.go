@@ -1,6 +1,3 @@
-// This file warns before the disk of a node is full: the agent ends when it cannot store a decision, so its groups
-// would move for a reason that nobody saw coming. It also says when the disk does not answer at all.
-
 package agent
 
 import (
@@ -21,36 +18,39 @@ import (
 
 const (
 	diskCheckInterval = 10 * time.Second
-	minFreeBytes      = 200 << 20 // bytes, or
-	minFreeDivisor    = 20        // a part of the file system, whichever is less
-	minFreeInodes     = 100       // files for which there is room: each start of a process needs one
+	minFreeBytes      = 200 << 20 // a disk is almost full if it has less free space than this
+	minFreeDivisor    = 20        // and also less than its size divided by this
+	minFreeInodes     = 100       // each start of a process creates a file
 
 	diskCheckFile    = "disk-check"
 	diskWriteTimeout = 3 * time.Second // for one small write
 )
 
-// diskMonitor observes the file system of the data directory.
+// diskMonitor warns when the file system of the data directory is almost full, hangs or refuses writes. The
+// agent stops when it cannot store a log entry, so without the warning its groups would fail over
+// unexpectedly.
 type diskMonitor struct {
-	dir      string // required
-	onChange func() // required: Warnings have changed
-	// requiredFile is a file in Dir without which the next agent does not start. This one has it open. Empty: none.
+	dir      string // the data directory
+	onChange func() // called when a warning appears or disappears, or hasFailed changes
+	// requiredFile optionally names a file in dir that the next agent needs in order to start. The running
+	// agent has the file open, so it would not notice a deletion otherwise.
 	requiredFile string
 
 	status atomic.Pointer[diskStatus]
 }
 
-// diskStatus is the result of one check. The zero value is that of a disk that works.
+// diskStatus is the result of one check. The zero value describes a healthy disk.
 type diskStatus struct {
 	warning string
 	failed  bool
 }
 
-// failedDiskStatus is the finding about a disk that stores nothing; why is the first half of the sentence.
+// failedDiskStatus describes a disk that cannot store anything. why is the first half of the warning.
 func failedDiskStatus(why string) diskStatus {
 	return diskStatus{why + " nothing can be decided for this node", true}
 }
 
-// run asks at intervals. A disk that hangs stops only this loop.
+// run checks the disk periodically until ctx is canceled. A hung disk blocks only this loop.
 func (d *diskMonitor) run(ctx context.Context) { d.runWith(ctx, d.check) }
 
 func (d *diskMonitor) runWith(ctx context.Context, ask func() diskStatus) {
@@ -84,8 +84,8 @@ func (d *diskMonitor) setStatus(now diskStatus) {
 
 func (d *diskMonitor) currentStatus() diskStatus { return *cmp.Or(d.status.Load(), &diskStatus{}) }
 
-// check writes to the disk. In a quiet cluster nothing else writes, and the next decision may be the failover that
-// needs this node.
+// check writes a small file. In an idle cluster nothing else writes, so a broken disk would otherwise be
+// noticed only during the next failover.
 func (d *diskMonitor) check() diskStatus {
 	f, writeErr := os.Create(filepath.Join(d.dir, diskCheckFile))
 	if writeErr == nil {
@@ -97,13 +97,13 @@ func (d *diskMonitor) check() diskStatus {
 		return diskStatus{warning: file + " was deleted, so had will not start there again: while one more voter may " +
 			"fail, move its groups away, stop had, and run `hactl node rejoin`"}
 	}
-	if writeErr == nil || errors.Is(writeErr, syscall.ENOSPC) { // on a full disk the store has its reserve
+	if writeErr == nil || errors.Is(writeErr, syscall.ENOSPC) { // on a full disk the Raft store still has its reserve
 		return diskStatus{warning: checkFreeSpace(d.dir)}
 	}
 	return failedDiskStatus(fmt.Sprintf("the disk cannot be written (%v); until it is repaired", writeErr))
 }
 
-// isDiskAlmostFull reports that hardly any room is left where dir is: had itself needs that.
+// isDiskAlmostFull reports whether so little space is left in dir that it must be saved for the agent itself.
 func isDiskAlmostFull(dir string) bool {
 	return checkFreeSpace(dir) != ""
 }
@@ -116,7 +116,7 @@ func checkFreeSpace(dir string) string {
 	return freeSpaceWarning(dir, free, total, files)
 }
 
-// Warnings are what administrators must do about the disk.
+// Warnings returns the current warning about the disk, if there is one.
 func (d *diskMonitor) Warnings() []string {
 	if w := d.currentStatus().warning; w != "" {
 		return []string{w}
@@ -124,10 +124,10 @@ func (d *diskMonitor) Warnings() []string {
 	return nil
 }
 
-// hasFailed reports that the disk hangs, or refuses to be written.
+// hasFailed reports whether the disk hangs or refuses writes.
 func (d *diskMonitor) hasFailed() bool { return d.currentStatus().failed }
 
-// freeSpaceWarning returns the warning for that many bytes, and files that can be made; empty: there is room.
+// freeSpaceWarning returns a warning if free bytes or inodes are running out, and an empty string otherwise.
 func freeSpaceWarning(dir string, free, total, files uint64) string {
 	if files < minFreeInodes {
 		return fmt.Sprintf("%s: only %d more files can be made where %s is (`df -i`); delete some: without a file no "+

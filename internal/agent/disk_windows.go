@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// diskSpace returns the free bytes and the size of the volume that holds dir. It can have any number of files.
+// diskSpace returns the free and total bytes of the volume that holds dir. Windows has no inode limit.
 func diskSpace(dir string) (free, total, files uint64, err error) {
 	name, err := windows.UTF16PtrFromString(dir)
 	if err == nil {

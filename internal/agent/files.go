@@ -16,7 +16,8 @@ import (
 	"hacluster/internal/transport"
 )
 
-// Questions about files. The first time a large file is read takes long.
+// filesRPC queries the files of a group's owner, and driftRPC makes a node compare its files with the
+// owner's. Both can be slow when a large file is read for the first time.
 var (
 	filesRPC = transport.Kind[drift.Question, drift.Answer]{Name: "files"}
 	driftRPC = transport.Kind[drift.Question, []drift.Difference]{Name: "drift"}
@@ -25,10 +26,11 @@ var (
 const (
 	filesRPCTimeout = 10 * time.Second
 	driftRPCTimeout = 2 * filesRPCTimeout
-	compareTimeout  = driftRPCTimeout - 2*time.Second // of one node, whose answer has to arrive in time
+	compareTimeout  = driftRPCTimeout - 2*time.Second // leaves time for the response to driftRPC to arrive
 )
 
-// driftChecker compares the files of this node with those of the owners.
+// driftChecker connects package drift, which compares this node's files with those of each group's owner, to
+// the other nodes.
 type driftChecker struct {
 	*drift.Guard
 	id        identity.Identity
@@ -49,7 +51,7 @@ func newDriftChecker(id identity.Identity, d *members.Directory, net *members.Ne
 			return transport.Ask(ctx, f.links, node, filesRPC, q, filesRPCTimeout)
 		}})
 	transport.Handle(&net.Server, filesRPC, func(ctx context.Context, from string, q drift.Question) (drift.Answer, error) {
-		if d.IsWitness(from) { // from the sums it could guess passwords
+		if d.IsWitness(from) { // a stolen witness could guess passwords from the checksums
 			return drift.Answer{}, errors.New("a witness has no files to compare")
 		}
 		return f.Answer(ctx, q), nil
@@ -57,7 +59,7 @@ func newDriftChecker(id identity.Identity, d *members.Directory, net *members.Ne
 	transport.Handle(&net.Server, driftRPC, func(ctx context.Context, from string,
 		q drift.Question) ([]drift.Difference, error) {
 		all := slices.Clone(f.compareLocal(ctx, q.Group))
-		if d.IsWitness(from) { // it learns what differs, and not the values
+		if d.IsWitness(from) { // a witness may learn what differs, but not the values
 			for i := range all {
 				all[i].Here, all[i].There = drift.Hidden, drift.Hidden
 			}
@@ -67,7 +69,8 @@ func newDriftChecker(id identity.Identity, d *members.Directory, net *members.Ne
 	return f
 }
 
-// compareLocal compares what can be read in time: a file system may hang. No group: all.
+// compareLocal compares this node's files for one group, or for all groups if group is empty. It has a
+// timeout because a file system may hang.
 func (f *driftChecker) compareLocal(ctx context.Context, group string) []drift.Difference {
 	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
@@ -77,7 +80,7 @@ func (f *driftChecker) compareLocal(ctx context.Context, group string) []drift.D
 	return f.Look(ctx)
 }
 
-// configure sets what is compared. Files count on possible owners only.
+// configure selects the files to compare: those of the groups that this node can own.
 func (f *driftChecker) configure(c config.Cluster) {
 	groups := map[string][]drift.Files{}
 	for _, g := range c.Groups {
@@ -88,8 +91,8 @@ func (f *driftChecker) configure(c config.Cluster) {
 	f.Configure(groups)
 }
 
-// differences asks nodes how their files differ from those of the owners: all members, or only one about one
-// group.
+// differences collects from the members how their files differ from the owners' files. If onlyNode or group
+// is not empty, it restricts the query.
 func (f *driftChecker) differences(ctx context.Context, onlyNode, group string) []drift.Difference {
 	var mu sync.Mutex
 	var wg sync.WaitGroup

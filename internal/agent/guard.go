@@ -28,11 +28,13 @@ const (
 	historyPath       = "/v1/history"
 	historyTimeout    = 2 * time.Second
 	bootGuardInterval = time.Second
-	// supersededStopTimeout bounds the wait for resources that are neither exclusive nor addresses.
+	// supersededStopTimeout bounds the wait for resources that are neither exclusive nor VIPs.
 	supersededStopTimeout = 30 * time.Second
 )
 
-// bootGuard runs votes.Guard while this node is the only voter.
+// bootGuard prevents a split brain under dynamic quorum. After a boot, the only voter must not start its
+// groups before it has checked that the other member did not continue without it. votes.Guard decides, and
+// bootGuard gathers its input.
 type bootGuard struct {
 	n         *Node
 	authority func() string // fingerprint of the cluster CA

@@ -23,7 +23,7 @@ import (
 	"hacluster/internal/transport"
 )
 
-// buildMetrics makes the port for monitoring and load balancers, if there is to be one.
+// buildMetrics creates the endpoint for monitoring and load balancers, if it is configured.
 func (n *Node) buildMetrics() {
 	if len(n.Config.Metrics) == 0 {
 		return
@@ -39,8 +39,8 @@ func (n *Node) buildMetrics() {
 	n.background = append(n.background, port.Loop)
 }
 
-// listenErrors has a warning for each port that cannot be opened. Nothing else shows that on a standby, and a load
-// balancer would find no owner after a failover.
+// listenErrors holds a warning for each port that cannot be opened. Nothing else would reveal the problem on
+// a standby, and after a failover a load balancer would find no owner.
 type listenErrors struct {
 	mu        sync.Mutex
 	byAddress map[string]string
@@ -52,7 +52,8 @@ func (s *listenErrors) Warnings() []string {
 	return slices.Sorted(maps.Values(s.byAddress))
 }
 
-// reporter notes whether the ports of a table of had.toml are open.
+// reporter returns a callback that records the result of each attempt to open a port. table names the table
+// of had.toml that configures the port.
 func (s *listenErrors) reporter(table string, log *slog.Logger, onChange func()) func(addr string, err error) {
 	return func(addr string, err error) {
 		defer onChange()
@@ -70,13 +71,15 @@ func (s *listenErrors) reporter(table string, log *slog.Logger, onChange func())
 	}
 }
 
-// listen opens the local socket and returns its servers and those of the cluster port's protocols.
+// listen opens the control socket. It returns one function for each server, on that socket and on the cluster
+// port. Each function serves until the agent stops.
 func (n *Node) listen() ([]func(), error) {
 	local, err := localsock.Listen(n.Config.Socket)
 	if err != nil {
 		return nil, err
 	}
-	// A build with cgo asks a directory for the groups, which may be slow or away: the lease must not wait for it.
+	// With cgo, looking up the groups may query a slow or unreachable directory service. The first lease must
+	// not wait for that.
 	go func() {
 		n.logError("opening the control socket for others than root", localsock.GrantGroupAccess(n.Config.Socket))
 	}()
@@ -120,7 +123,7 @@ func (n *Node) listen() ([]func(), error) {
 	}, nil
 }
 
-// localCaller is a person on this machine.
+// localCaller identifies the operating system user at the other end of the control socket.
 func (n *Node) localCaller(c net.Conn) api.Caller {
 	return api.Caller{Role: sync.OnceValue(func() localsock.Role { return localsock.PeerRole(c) }), Name: func() string {
 		if who := localsock.PeerName(c); who != "" {
@@ -130,7 +133,7 @@ func (n *Node) localCaller(c net.Conn) api.Caller {
 	}}
 }
 
-// fromNode is another node, or a person who may read its key.
+// nodeCaller identifies a caller with a node certificate: another agent, or a person who can read its key.
 func fromNode(witness func(node string) bool) func(net.Conn) api.Caller {
 	return func(c net.Conn) api.Caller {
 		peer, ok := transport.PeerOf(c)
@@ -148,7 +151,7 @@ func fromNode(witness func(node string) bool) func(net.Conn) api.Caller {
 	}
 }
 
-// userCaller is somebody with a certificate of `hactl user add`.
+// userCaller identifies a caller with a certificate from `hactl user add`.
 func (n *Node) userCaller(c net.Conn) api.Caller {
 	user, ok := transport.UserOf(c)
 	if !ok {
@@ -161,5 +164,5 @@ func (n *Node) userCaller(c net.Conn) api.Caller {
 		}}
 }
 
-// users are those that this node knows.
+// users returns the users of the cluster, as far as this node knows them.
 func (n *Node) users() cluster.Users { return n.directory.Known().Users }

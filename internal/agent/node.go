@@ -1,5 +1,9 @@
-// Package agent is one node of the cluster. It makes the parts of an agent, connects them and starts their loops. Each
-// loop gathers, decides, acts and waits; package placement makes the decisions.
+// Package agent runs one node of the cluster. It builds the components of the agent, connects them (open.go)
+// and runs their loops (node.go), including the reconcile loop that starts and stops resources
+// (reconciler.go).
+//
+// The decisions are made by the pure packages scheduler, reconcile and lease. This package and its
+// subpackages gather their input and carry out their results. See DESIGN.md.
 package agent
 
 import (
@@ -29,27 +33,27 @@ import (
 	"hacluster/vip/stack"
 )
 
-// Options of a node. Config and Version are required.
+// Options configures a Node. Only Config and Version are required.
 type Options struct {
 	Config     config.Node
 	Version    string
-	Log        *slog.Logger // nil: discard
-	Supervisor Supervisor   // nil: no supervisor enforces the end of leases
+	Log        *slog.Logger // nil discards the log
+	Supervisor Supervisor   // nil if the agent runs without a supervisor
 
-	Watchdog *watchdog.Info // that the supervisor feeds; nil: none
+	Watchdog *watchdog.Info // the watchdog that the supervisor feeds, if any
 
-	DescribeService func(context.Context) string // state of the agent's service, for a diagnosis; nil: unknown
-	RecentLog       func() string                // newest part of the log, for a diagnosis; nil: unknown
+	DescribeService func(context.Context) string // returns the state of the agent's system service, for diagnostics
+	RecentLog       func() string                // returns the last lines of the log, for diagnostics
 
-	Warnings func() []string // about the agent's service; nil: none
+	Warnings func() []string // returns warnings about the agent's system service
 
-	clock         clock.Clock                              // tests only; nil: boottime.Now
-	suspendedTime func() time.Duration                     // tests only: time in suspend since boot; nil: by the clocks
-	openStack     func(*slog.Logger) (*stack.Stack, error) // tests only: of another network namespace; nil: stack.Open
-	wrapDial      func(transport.Dial) transport.Dial      // tests only: wraps the connections to other agents
+	clock         clock.Clock                              // replaces clock.Now
+	suspendedTime func() time.Duration                     // replaces the measured time in suspend since boot
+	openStack     func(*slog.Logger) (*stack.Stack, error) // replaces stack.Open, to use another network namespace
+	wrapDial      func(transport.Dial) transport.Dial      // wraps the RPC connections to other agents
 }
 
-// describeEnforcement names what enforces the end of a lease.
+// describeEnforcement lists the mechanisms that enforce the expiry of a lease on this node, for the status.
 func (o Options) describeEnforcement(t *heartbeat.TimingStore) string {
 	text := "agent"
 	if o.Supervisor != nil {
@@ -109,18 +113,19 @@ type life struct {
 	loops      sync.WaitGroup
 }
 
-// onStateChange is called by Raft after every entry.
+// onStateChange is called by Raft after it has applied an entry.
 func (n *Node) onStateChange(st cluster.State) {
 	n.network.Applied(st)
 	if e, news := n.reconciler.phases.ObserveState(st); news {
 		n.controller.Moves.Seen(e) // each event is measured once
 	}
-	n.leases.Applied(st) // before anything acts by it
+	n.leases.Applied(st) // the lease must know the state before any loop acts on it
 	n.waker.Wake()
 	n.controller.Kick()
 }
 
-// Run runs all loops until ctx ends or the node cannot go on; the error is the reason.
+// Run runs the agent until ctx is canceled, and then returns nil. It returns an error if the agent cannot
+// continue. In both cases it closes the Node.
 func (n *Node) Run(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() {
 		n.announceShutdown()
@@ -142,7 +147,8 @@ func (n *Node) Run(ctx context.Context) error {
 	select {
 	case <-n.ctx.Done():
 	case <-n.raft.Done():
-		// Without its store this node can decide nothing: it releases what it holds, and the others go on.
+		// Without its store this node cannot follow decisions, so it releases its VIPs and the other nodes
+		// continue.
 		n.fail(fmt.Errorf("raft has stopped: %w", n.raft.Err()))
 		n.reconciler.vips.releaseAll()
 	}
@@ -160,7 +166,8 @@ func (n *Node) logError(what string, err error) {
 	}
 }
 
-// bootstrapCluster writes the first entries of a new cluster, and retries until they are committed.
+// bootstrapCluster commits the first entries of a new cluster, retrying as needed. It does nothing unless
+// `hactl init` has marked this node as the founder.
 func (n *Node) bootstrapCluster(ctx context.Context) {
 	boot, founder, err := identity.LoadBootstrap(n.Config.DataDir)
 	if err != nil || !founder {
@@ -196,10 +203,12 @@ func (n *Node) bootstrapCluster(ctx context.Context) {
 	}
 }
 
-// SinceLastPass is how long ago the act loop finished a round.
+// SinceLastPass returns the time since the reconcile loop last completed a pass. A large value indicates a
+// hang.
 func (n *Node) SinceLastPass() time.Duration { return n.reconciler.sinceLastPass() }
 
-// close ends everything that Open and Run started. Resources on this node go on running, under their lease.
+// close stops everything that Open and Run have started, even if Open failed halfway. Resources keep running
+// for as long as their lease lasts.
 func (n *Node) close() {
 	n.cancel(context.Canceled)
 	if n.directory != nil {
@@ -222,7 +231,7 @@ func (n *Node) close() {
 		n.reconciler.runners.Close()
 	}
 	//safeguard:abandoned-start
-	if n.leases != nil && n.leases.IsAbandoned() { // a start may have been on its way when Abandon killed
+	if n.leases != nil && n.leases.IsAbandoned() { // a start may have been in progress when Abandon killed
 		supervisor.KillAll(n.reconciler.deadline.exclusiveResources(), 0, n.Log)
 	}
 	if n.stack != nil {

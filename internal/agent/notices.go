@@ -15,7 +15,7 @@ import (
 	"hacluster/internal/transport"
 )
 
-// buildNotifier makes the part that tells the receivers of notifications what happens.
+// buildNotifier creates the component that sends notifications.
 func (n *Node) buildNotifier() {
 	n.notifier = notify.New(notify.Config{Ctx: n.ctx, Node: n.id.Name, Cluster: n.id.Cluster, Clock: n.clock, Log: n.Log,
 		Witness: n.id.Role == cluster.RoleWitness, Go: n.loops.Go, Now: n.notificationSummary, News: n.waker.Wake,
@@ -28,15 +28,15 @@ func (n *Node) buildNotifier() {
 	})
 }
 
-// relayRPC is from the leader to a member: send this for me.
+// relayRPC makes a member send a notification on behalf of the leader.
 var relayRPC = transport.Kind[notify.Errand, string]{Name: "send"}
 
-// maxRelays bounds the members that try a message: its receiver may be down.
+// maxRelays limits how many members try to send one notification, because the receiver itself may be down.
 const maxRelays = 2
 
-// relay has messages sent by other members. The leader may be the node that has lost the network of the receiver.
+// relay sends notifications through other members, in case only the leader has lost the receiver's network.
 type relay struct {
-	node  string // this one
+	node  string // name of this node
 	state func() cluster.State
 	links *transport.Links
 }
@@ -62,19 +62,21 @@ func leads(c *controller.Controller) func() bool {
 	}
 }
 
-// The restart of an agent looks like an outage, and has ended after restartGracePeriod.
+// The restart of an agent looks like an outage for up to restartGracePeriod. Notifications wait that long, at
+// most once per restartGraceInterval.
 const (
 	restartGracePeriod   = 3 * time.Second
 	restartGraceInterval = 15 * time.Second
 )
 
-// restartGrace is the wait for the end of such a restart. Messages share it: a lost node has one for each of its groups.
+// restartGrace is the wait for a possible agent restart. All notifications share one wait, because a lost
+// node causes one notification for each of its groups.
 type restartGrace struct {
 	mu    sync.Mutex
 	began time.Time
 }
 
-// shouldWait reports whether a message is to wait at now.
+// shouldWait reports whether a notification should still wait. It starts a new grace period if one is due.
 func (d *restartGrace) shouldWait(now time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -84,7 +86,8 @@ func (d *restartGrace) shouldWait(now time.Time) bool {
 	return now.Sub(d.began) < restartGracePeriod
 }
 
-// notificationSummary is the cluster for a message, as the leader knows it. Without a leader it is what points to the cause.
+// notificationSummary returns the state of the cluster for inclusion in a notification. It is the leader's
+// view, or this node's own view if there is no leader.
 func (n *Node) notificationSummary(ctx context.Context) notify.Now {
 	st, err := n.backend.Status(ctx)
 	for err == nil && !st.Stale && st.IsDownUncertain() && n.restartGrace.shouldWait(n.clock()) && clock.Sleep(ctx, 200*time.Millisecond) {
@@ -97,7 +100,8 @@ func (n *Node) notificationSummary(ctx context.Context) notify.Now {
 	for _, g := range st.Groups {
 		ready := slices.IndexFunc(g.Standbys, func(s api.StandbyStatus) bool { return s.Ready })
 		if g.Why.Everywhere && ready >= 0 && (g.State == api.GroupPartial || g.UnhealthyResource() != "") {
-			g.Owner, g.Resources = g.Standbys[ready].Node, nil // that one serves, whatever the owner lacks
+			// the standby handles requests, whatever is wrong on the owner
+			g.Owner, g.Resources = g.Standbys[ready].Node, nil
 		}
 		out.Groups = append(out.Groups, notify.Group{Name: g.Name, Owner: g.Owner, State: g.State,
 			Served: isGroupAvailable(g, st.At), Settled: isGroupSettled(g), Ordered: g.Offline, Unwell: g.UnhealthyResource(), Standby: ready >= 0})
@@ -105,8 +109,8 @@ func (n *Node) notificationSummary(ctx context.Context) notify.Now {
 	return out
 }
 
-// isGroupAvailable reports that clients of a group get answers. An owner that is to release it serves until it has learned that,
-// which takes long when its disk hangs.
+// isGroupAvailable reports whether clients of a group get responses. An owner that must release the group
+// keeps running it until it has applied that decision, which takes long if its disk hangs.
 func isGroupAvailable(g api.GroupStatus, at time.Time) bool {
 	if g.State == api.GroupPending && g.Phase == cluster.PhaseReleasing {
 		return g.IsAvailable()
@@ -114,8 +118,8 @@ func isGroupAvailable(g api.GroupStatus, at time.Time) bool {
 	return (g.State == api.GroupOnline || g.State == api.GroupPartial) && !g.IsDown(at)
 }
 
-// isGroupSettled reports that a group is not on its way. One that has failed is tried again: only the history says that this
-// lasts. A message that came before would say that clients are not served, and nobody would be told of the end.
+// isGroupSettled reports whether a group is in a stable state. A failed group is not, because it will be
+// retried. A notification sent before the retry would report an outage whose end is never reported.
 func isGroupSettled(g api.GroupStatus) bool {
 	return g.Offline || g.Phase != cluster.PhaseReleasing && (g.State == api.GroupOnline || g.State == api.GroupPartial)
 }

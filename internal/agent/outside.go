@@ -1,6 +1,3 @@
-// This file tries from this node whether a group of another one accepts connections at its floating address, as
-// clients do. Probes ask a service on its own machine: they do not see a firewall that keeps clients out.
-
 package agent
 
 import (
@@ -20,15 +17,16 @@ import (
 
 const (
 	reachabilityInterval = 10 * time.Second
-	unreachableThreshold = 3               // in a row that fail before it is told: the service may restart
-	reachabilityTimeout  = 2 * time.Second // for one connection
+	unreachableThreshold = 3               // consecutive failures before a warning, so that a restart causes none
+	reachabilityTimeout  = 2 * time.Second // for one connection attempt
 )
 
-// reachabilityMonitor tries the groups of other nodes.
+// reachabilityMonitor connects to the VIPs of the groups that other nodes own, as a client would. Probes run
+// on the service's own machine, so they cannot detect a firewall that blocks clients.
 type reachabilityMonitor struct {
-	nodeName string // this one
+	nodeName string
 	State    func() cluster.State
-	onChange func() // unreachableEndpoints has changed; must not wait
+	onChange func() // called when unreachableEndpoints changes; must not block
 	// Own is the report of this node, and whether it holds a lease.
 	Own func() (r cluster.Report, leased bool)
 
@@ -36,10 +34,11 @@ type reachabilityMonitor struct {
 	unreachable atomic.Pointer[map[string]string]
 }
 
-// clientEndpoint is where clients connect.
+// clientEndpoint is an address (VIP:port) to which the clients of a group connect.
 type clientEndpoint struct{ group, addr string }
 
-// configure follows the configuration: what probes ask on the node itself, clients ask at the floating addresses.
+// configure derives the endpoints from the probes: if a probe checks a port on the node itself, clients are
+// assumed to use that port at the VIPs.
 func (o *reachabilityMonitor) configure(c config.Cluster) {
 	var all []clientEndpoint
 	for _, g := range c.Groups {
@@ -64,17 +63,18 @@ func clientEndpoints(g config.Group, virtualIP netip.Addr) (out []clientEndpoint
 	return out
 }
 
-// isWebProbe reports whether a probe asks a web server or Tomcat. Other servers may punish connections that never log in:
-// MariaDB locks a host out after a hundred (max_connect_errors), and so the application of a standby.
+// isWebProbe reports whether a probe checks a web server or Tomcat. Other servers may penalize connections
+// that never log in: MariaDB blocks a host after 100 of them (max_connect_errors), which would lock out the
+// standby.
 func isWebProbe(p health.Spec) bool { return p.URL != "" || p.Kind == health.KindAJP }
 
-// probesOwnNode reports whether a probe asks the node itself.
+// probesOwnNode reports whether a probe targets the node that runs it, directly or through the VIP.
 func probesOwnNode(p health.Spec, virtualIP netip.Addr) bool {
 	at, err := netip.ParseAddr(p.TargetHost())
 	return p.TargetsLocalNode() || err == nil && at == virtualIP
 }
 
-// run tries until ctx ends.
+// run checks the endpoints periodically until ctx is canceled.
 func (o *reachabilityMonitor) run(ctx context.Context) {
 	failed := map[clientEndpoint]int{}
 	for clock.Sleep(ctx, reachabilityInterval) {
@@ -89,8 +89,8 @@ func (o *reachabilityMonitor) run(ctx context.Context) {
 	}
 }
 
-// check tries each entrance once. failed counts the failures in a row, but only of entrances that this node has reached
-// before: any other may be closed to it on purpose.
+// check tries each endpoint once and updates failed, which counts consecutive failures. Only endpoints that
+// this node has reached before are counted, because the others may be blocked on purpose.
 func (o *reachabilityMonitor) check(failed map[clientEndpoint]int, dial func(at string) error) {
 	endpoints := o.endpoints.Load()
 	if endpoints == nil {
@@ -102,15 +102,17 @@ func (o *reachabilityMonitor) check(failed map[clientEndpoint]int, dial func(at 
 		g, incident := st.Groups[e.group], incidents[e.group]
 		failures, everReached := failed[e]
 		switch {
-		case g.Phase != cluster.PhaseOwned || g.Owner == o.nodeName || len(g.Resources) > 0: // an administrator stopped some
+		case g.Phase != cluster.PhaseOwned || g.Owner == o.nodeName || len(g.Resources) > 0:
+			// an administrator has stopped some of its resources
 			failures = 0
-		case g.Drain != nil: // its former owner still has the address, and would reach itself
+		case g.Drain != nil: // the previous owner still has the VIP and would connect to itself
 			failures = 0
-		case incident.Sign() == cluster.SignBad: // known to be down: these tries would still count when it is back
+		case incident.Sign() == cluster.SignBad:
+			// the group is known to be down, so a failure says nothing about a firewall
 			failures = 0
 		case dial(e.addr) == nil:
 			failures, everReached = 0, true
-		case o.isCutOff(e.group, g.Owner): // these tries would still count when the network is back
+		case o.isCutOff(e.group, g.Owner): // the network is down, so the failure says nothing about a firewall
 			failures = 0
 		default:
 			failures++
@@ -128,13 +130,13 @@ func (o *reachabilityMonitor) check(failed map[clientEndpoint]int, dial func(at 
 	}
 }
 
-// isCutOff reports that this node may not reach the network of a group's clients, or does not reach its owner at all.
+// isCutOff reports whether this node may have lost the client network of a group, or cannot reach its owner.
 func (o *reachabilityMonitor) isCutOff(group, owner string) bool {
 	r, leased := o.Own()
 	return !leased || r.Groups[group].Broken() || slices.Contains(r.Unreached, owner)
 }
 
-// unreachableEndpoints has, by group, an address that this node reached before, and does not any more.
+// unreachableEndpoints maps groups to an endpoint that this node could reach before and no longer can.
 func (o *reachabilityMonitor) unreachableEndpoints() map[string]string {
 	if k := o.unreachable.Load(); k != nil {
 		return *k

@@ -16,13 +16,13 @@ import (
 	"hacluster/internal/transport"
 )
 
-// shutdownTimeout bounds the orderly end of a node, without leaving gossip.
+// shutdownTimeout bounds announceShutdown, apart from the time needed to leave gossip.
 const shutdownTimeout = time.Second
 
-// announceShutdown prepares the orderly end of a node. It takes up to a second, in which the loops go on: at the end
-// the lease must cover what runs here until the next process has its own (L3). The voters receive a shutdown notice,
-// also of a node that owns nothing, and do not take the silence of this process for a failure. It does not wait for the
-// next leader, which may take the whole second.
+// announceShutdown prepares a graceful stop while the loops are still running. It extends the lease to cover
+// the running resources until the next process has its own lease (L3). It also sends the voters a shutdown
+// notice, even if this node owns nothing, so that they do not treat its silence as a failure. The notice is
+// sent concurrently with the leadership transfer, which may use up the whole timeout.
 func (n *Node) announceShutdown() {
 	ctx, cancel := context.WithTimeout(n.ctx, shutdownTimeout)
 	defer cancel()
@@ -35,10 +35,11 @@ func (n *Node) announceShutdown() {
 	notice.Wait()
 }
 
-// Abandon ends an agent whose supervisor has died: if the agent were frozen now, nothing would remove what it holds. It
-// kills exclusive resources and ends. The addresses stay for the rest of their lease, for the next agent to adopt.
-// Where the kernel's gate enforces that lease, and nothing has to be killed, the lease is first made long enough for
-// the restart (L3).
+// Abandon stops an agent whose supervisor has died, and makes Run return err. If the agent froze now, nothing
+// would stop its exclusive resources, so Abandon kills them.
+//
+// The VIPs stay until the lease expires, and the next agent adopts them. If the nftables filter enforces the
+// lease and nothing has to be killed, the lease is first extended to cover the restart (L3).
 func (n *Node) Abandon(err error) {
 	exclusive, timing := n.reconciler.deadline.exclusiveResources(), n.reconciler.timing.Local()
 	if timing.Layer == lease.Gate && len(exclusive) == 0 && cluster.Owns(n.raft.State(), n.id.Name) {
@@ -46,21 +47,22 @@ func (n *Node) Abandon(err error) {
 		n.leases.ExtendForRestart(ctx)
 		cancel()
 	}
-	n.leases.Abandon() // a kill may take long: meanwhile nothing starts, and the lease is not extended
+	n.leases.Abandon() // a kill may be slow; meanwhile nothing must start and the lease must not be renewed
 	supervisor.KillAll(n.reconciler.deadline.exclusiveResources(), 0, n.Log)
 	n.fail(err)
 }
 
-// Leave hands over what this node owns and returns when it owns nothing, or ctx ends. For patience it waits for
-// standbys that are ready.
+// Leave hands this node's groups over to other nodes, and returns nil once it owns none. It waits up to
+// standbyTimeout for standbys to become ready. It returns an error if ctx is canceled or no handover is
+// possible.
 func (n *Node) Leave(ctx context.Context, standbyTimeout time.Duration) error {
 	defer n.reconciler.beginLeave(standbyTimeout)()
 	defer n.reconciler.vips.resetDrainingConns()
 	timing := n.reconciler.timing.Current()
 	look := time.NewTicker(timing.Patient / 4)
 	defer look.Stop()
-	// A new agent does not know yet what its predecessor held. It waits for that, but no longer than such a lease can
-	// last.
+	// A new agent does not know yet what the previous process owned. It waits to find out, but no longer than
+	// that process's lease can last.
 	caughtUp, _ := n.leases.CaughtUp()
 	expiry := time.After(catchUpTimeout(timing.Longest, n.leases.Uptime(), caughtUp, n.raft.Leader()))
 	for expired := false; ; {

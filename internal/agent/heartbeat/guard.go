@@ -23,7 +23,7 @@ func (k *Keeper) IsStartBlocked() bool {
 	return c.caughtUpAt.IsZero() && c.log != nil && k.isGuarded(c.state) && c.log.Ready(c.state.Index)
 }
 
-// AllowStart ends the hold of the boot guard.
+// AllowStart lets this process take a lease after the boot guard has found no objection.
 func (k *Keeper) AllowStart() {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -1,5 +1,6 @@
-// Package heartbeat keeps this node's lease and answers the heartbeats of other nodes. lease.Machine decides; this package
-// sends, waits and reports. Heartbeats also carry each node's report of itself.
+// Package heartbeat maintains this node's lease and answers the heartbeats of other nodes. lease.Machine
+// makes the decisions, and this package provides its timers and network. Heartbeats also carry each node's
+// status report.
 package heartbeat
 
 import (
@@ -20,23 +21,23 @@ import (
 	"hacluster/raft"
 )
 
-// errNotOwner: the state does not give the group to this node.
+// errNotOwner means that the replicated state does not assign the group to this node.
 var errNotOwner = errors.New("this node no longer owns the group")
 
-// abandonedTickInterval is the wait between two ticks of a process that takes no lease any more.
+// abandonedTickInterval is the time between ticks once this process no longer renews its lease.
 const abandonedTickInterval = 2 * time.Second
 
-// Config of a Keeper. Everything is required unless it says otherwise.
+// Config configures a Keeper. Fields are required unless they are marked as optional.
 type Config struct {
-	Ctx            context.Context // of the node: heartbeats in flight end with it
+	Ctx            context.Context // cancels the heartbeats in flight when the agent stops
 	Name           string
-	StartedAt      time.Time // this process, by Clock
+	StartedAt      time.Time // when this process started, by Clock
 	Clock          clock.Clock
-	Suspend        *clock.SuspendDetector // used by nothing else
+	Suspend        *clock.SuspendDetector // must not be shared, because each suspend is reported only once
 	Log            *slog.Logger
-	Timing         func() lease.Timing   // in force
-	LongestPromise time.Duration         // the longest lease that a process of this node may have promised
-	LeaseFile      string                // holds the end of the lease for the next process
+	Timing         func() lease.Timing   // returns the current timing of this node
+	LongestPromise time.Duration         // the longest lease that a previous process may have promised
+	LeaseFile      string                // path of the file that passes the lease expiry to the next process
 	Pauses         *diagnostics.Recorder // optional: receives the heartbeats of other nodes
 
 	// NeedsBootGuard reports whether a state requires AllowStart before the first lease after a boot. Optional.
@@ -50,63 +51,64 @@ type Config struct {
 	Wake    func()                // called when the lease may cover other groups; must not wait
 }
 
-// Log is this node's copy of the replicated log.
+// Log is this node's copy of the replicated log. *raft.Raft implements it.
 type Log interface {
 	State() cluster.State
-	Ready(index uint64) bool         // a state that ends there has reached the end of the log on this node's disk
-	Servers() ([]raft.Server, error) // by the newest configuration, committed or not
+	Ready(index uint64) bool         // reports whether a state at index includes the whole log on this node's disk
+	Servers() ([]raft.Server, error) // returns the latest Raft configuration, committed or not
 	IsLeader() bool
-	Remind(node string) // of the committed entries
+	Remind(node string) // sends the commit index to a follower
 }
 
-// Leader is the controller of this node, which sleeps while another node leads. Its methods must not wait, nor call the
-// Keeper.
+// Leader is this node's controller, which is idle while another node leads. Its methods must not block or
+// call the Keeper.
 type Leader interface {
-	Kick()                                         // something has changed that a leader must check
-	Reported(node string, old, now cluster.Report) // a node reports something else
-	Closed(node string) bool                       // a majority of the voters cannot open connections to it
-	ReportedClosed()                               // a leader reports that of this node
+	Kick()                                         // signals a change that a leader must examine
+	Reported(node string, old, now cluster.Report) // signals that the report of a node has changed
+	Closed(node string) bool                       // reports whether a quorum cannot connect to the node
+	ReportedClosed()                               // signals that a quorum cannot connect to this node
 }
 
-// Keeper runs both ends of the lease protocol on this node.
+// Keeper runs both sides of the lease protocol on this node: it requests this node's lease, and promises
+// leases to other nodes. It is safe for concurrent use. All times are on the clock Config.Clock.
 type Keeper struct {
-	Process string // random, one per process
+	Process string // random ID of this agent process
 	Reports Reports
 
 	cfg        Config
 	leader     Leader
 	sender     sender
-	timerReset chan struct{} // the timer must be set again
+	timerReset chan struct{} // signals that nextTick has moved to an earlier time
 
 	mu            sync.Mutex
 	replica       replica
 	machine       *lease.Machine
 	needs         lease.Needs
-	nextTick      time.Time     // tick
-	firstLeaseAt  time.Time     // when this process can hold a lease for the first time
-	leaseChanged  chan struct{} // closed and replaced when the lease was extended
+	nextTick      time.Time
+	firstLeaseAt  time.Time     // when this process first held a usable lease
+	leaseChanged  chan struct{} // closed and replaced when the expiry or a clearance changes
 	inherited     inheritedLease
-	abandoned     bool   // see Abandon
-	memberReturns uint64 // see Returns
+	abandoned     bool   // set by Abandon and Revoke
+	memberReturns uint64 // see MemberReturns
 
 	stopwatch diagnostics.Stopwatch
 	mayStart  bool // the boot guard has no objection
 }
 
-// replica is this node's copy of the state, as the machine knows it.
+// replica is the replicated state as it was last passed to the lease machine.
 type replica struct {
-	log        Log // nil: not open yet
+	log        Log // nil before Open
 	state      cluster.State
-	caughtUpAt time.Time // when it had reached the end of the log on this node's disk; zero: it has not
+	caughtUpAt time.Time // when state reached the end of the log on this node's disk; zero until then
 }
 
-// inheritedLease is what a process of this node leaves to the next one.
+// inheritedLease passes the lease from one agent process to the next.
 type inheritedLease struct {
 	file  *supervisor.LeaseFile
-	until time.Time // end of the previous process's lease; zero once this process holds its own
+	until time.Time // expiry of the previous process's lease; zero once this process has its own
 }
 
-// New makes a Keeper. It promises nothing and sends no heartbeat before Open.
+// New creates a Keeper. It makes no promise and sends no heartbeat before Open.
 func New(cfg Config) *Keeper {
 	id := make([]byte, 8)
 	rand.Read(id)
@@ -120,18 +122,18 @@ func New(cfg Config) *Keeper {
 	return k
 }
 
-// Open starts to follow the state. It comes before Loop.
+// Open connects the Keeper to the log and the controller. It must be called before Run.
 func (k *Keeper) Open(log Log, leader Leader) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.leader, k.replica.log = leader, log
-	k.applyLocked(log.State()) // not an older one: what was applied before this call is not told again
+	k.applyLocked(log.State()) // Applied has ignored all states until now
 }
 
-// Close comes last.
+// Close closes the lease file. It must be called after Run has returned.
 func (k *Keeper) Close() { k.inherited.file.Close() }
 
-// Run sends ticks to the machine until ctx ends.
+// Run drives the timers of the lease machine until ctx is canceled.
 func (k *Keeper) Run(ctx context.Context) {
 	defer k.sender.close()
 	opened := k.cfg.Clock()
@@ -143,8 +145,8 @@ func (k *Keeper) Run(ctx context.Context) {
 		next, first, ready := k.nextTick, k.firstLeaseAt, k.replica.caughtUpAt
 		k.mu.Unlock()
 		if !logged && !first.IsZero() {
-			// Until then only the rest of the previous process's lease covers what runs here: a slow start shows as an
-			// outage.
+			// Until the first lease, only the remainder of the inherited lease covers the running resources.
+			// These times help to explain an outage that a slow start has caused.
 			at := func(t time.Time) time.Duration { return t.Sub(k.cfg.StartedAt).Round(100 * time.Microsecond) }
 			k.cfg.Log.Info("this agent holds a lease", "opened", at(opened), "caught_up", at(ready), "lease", at(first))
 			logged = true
@@ -160,7 +162,8 @@ func (k *Keeper) Run(ctx context.Context) {
 	}
 }
 
-// Applied accepts a newer state. It is called for each state, in order, before anything acts by it.
+// Applied passes a new state to the Keeper. It must be called for each state, in order, before any other
+// component acts on that state.
 func (k *Keeper) Applied(st cluster.State) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -178,7 +181,7 @@ func (k *Keeper) applyLocked(st cluster.State) {
 	k.stepLocked(lease.Applied{State: st.Lease(k.cfg.Name, !k.replica.caughtUpAt.IsZero())})
 }
 
-// Step passes an event to the machine.
+// Step passes an event to the lease machine, carries out the effects and returns them.
 func (k *Keeper) Step(e lease.Event) lease.Effects {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -189,7 +192,7 @@ func (k *Keeper) Step(e lease.Event) lease.Effects {
 func (k *Keeper) stepLocked(e lease.Event) lease.Effects {
 	k.dropLeaseAfterSuspend()
 	if k.replica.caughtUpAt.IsZero() && k.replica.log != nil && k.isReady(k.replica.state) {
-		k.applyLocked(k.replica.state) // the end of the log was never committed, and was dropped
+		k.applyLocked(k.replica.state) // Raft has dropped an uncommitted tail of the log, so the state is now complete
 		k.cfg.Wake()
 	}
 	//safeguard:abandoned-renews
@@ -200,14 +203,14 @@ func (k *Keeper) stepLocked(e lease.Event) lease.Effects {
 	return k.applyEffects(k.machine.Step(e, k.cfg.Clock()))
 }
 
-// applyEffects executes the effects of the machine. The caller holds mu.
+// applyEffects carries out the effects of a step of the lease machine, and returns them. The caller holds mu.
 func (k *Keeper) applyEffects(effects lease.Effects) lease.Effects {
 	k.stopwatch.Advance(k.cfg.Clock(), k.nextTick)
 	//safeguard:blind-owner-renews
 	if effects.Heartbeat != nil && !k.sender.yields {
 		k.sender.broadcast(*effects.Heartbeat)
 	}
-	if effects.Lease { // another end of it, or a clearance
+	if effects.Lease {
 		until, now := k.machine.Until(), k.cfg.Clock()
 		k.inherited.file.Leave(until)
 		if k.firstLeaseAt.IsZero() && !k.replica.caughtUpAt.IsZero() && until.After(now) {
@@ -215,8 +218,8 @@ func (k *Keeper) applyEffects(effects lease.Effects) lease.Effects {
 		}
 		close(k.leaseChanged)
 		k.leaseChanged = make(chan struct{})
-		for _, gs := range k.replica.state.Groups { // order-free
-			if gs.Taken > 0 { // it may be cleared now
+		for _, gs := range k.replica.state.Groups { // order-free: searches for any takeover
+			if gs.Taken > 0 { // the takeover may be cleared now
 				k.leader.Kick()
 				k.cfg.Wake()
 				break
@@ -231,9 +234,9 @@ func (k *Keeper) applyEffects(effects lease.Effects) lease.Effects {
 	return effects
 }
 
-// dropLeaseAfterSuspend drops the lease after this machine was suspended. The kernel enforces the end of a lease by ticks, which do
-// not count during a suspend, so it would end the lease too late. The call comes before every use of the lease. The
-// caller holds mu.
+// dropLeaseAfterSuspend drops the lease if the machine has been suspended. The kernel's timeouts do not count
+// time in suspend, so they would enforce the expiry too late. It must be called before every use of the
+// lease. The caller holds mu.
 func (k *Keeper) dropLeaseAfterSuspend() {
 	slept := k.cfg.Suspend.Detect()
 	//safeguard:suspend-unnoticed
@@ -241,7 +244,7 @@ func (k *Keeper) dropLeaseAfterSuspend() {
 		return
 	}
 	if now := k.cfg.Clock(); k.inherited.until.After(now) {
-		k.inherited.until = now // it has ended, but there was one: what the former process started must end
+		k.inherited.until = now // expired rather than zero, so that inherited resources are stopped
 	}
 	k.inherited.file.Leave(k.cfg.Clock())
 	if k.abandoned {
@@ -253,7 +256,7 @@ func (k *Keeper) dropLeaseAfterSuspend() {
 	k.cfg.Wake()
 }
 
-// SetReport sets the report for the voters; a change is sent at once.
+// SetReport sets the report that heartbeats carry. A changed report is sent immediately.
 func (k *Keeper) SetReport(report cluster.Report) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -262,8 +265,8 @@ func (k *Keeper) SetReport(report cluster.Report) {
 	}
 }
 
-// SetNeeds sets what the lease is for; Ending is left to End. A node that yields sends no heartbeats, so that the others
-// take its groups over. It still votes.
+// SetNeeds describes what the lease must cover. n.Ending is ignored; only ExtendForRestart sets it. If yields
+// is true, this node stops sending heartbeats so that other nodes take over its groups. It still votes.
 func (k *Keeper) SetNeeds(n lease.Needs, yields bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -274,8 +277,8 @@ func (k *Keeper) SetNeeds(n lease.Needs, yields bool) {
 	}
 }
 
-// ExtendForRestart asks for a lease that lasts until the next process has its own, and waits for it. From now on every heartbeat
-// reports that this process ends in order.
+// ExtendForRestart requests a lease that lasts until the next process has its own, and waits until that lease
+// is granted or ctx is canceled. From then on every heartbeat carries a shutdown notice.
 func (k *Keeper) ExtendForRestart(ctx context.Context) {
 	k.mu.Lock()
 	t := k.cfg.Timing()
@@ -298,28 +301,28 @@ func (k *Keeper) ExtendForRestart(ctx context.Context) {
 	}
 }
 
-// GraceUntil is as lease.Machine.GraceUntil.
+// GraceUntil returns the result of lease.Machine.GraceUntil.
 func (k *Keeper) GraceUntil() time.Time {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.machine.GraceUntil()
 }
 
-// LongestPromise is the longest lease that this node may promise, or may have promised lately.
+// LongestPromise returns the longest lease that this node may promise, or may have promised recently.
 func (k *Keeper) LongestPromise() time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.machine.Longest()
 }
 
-// Abandon stops every extension of the lease: no supervisor enforces its end any more.
+// Abandon permanently stops renewing the lease. It is for an agent whose supervisor has died.
 func (k *Keeper) Abandon() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.abandoned = true
 }
 
-// IsAbandoned reports whether Abandon was called.
+// IsAbandoned reports whether Abandon or Revoke has been called.
 func (k *Keeper) IsAbandoned() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()

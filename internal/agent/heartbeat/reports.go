@@ -12,34 +12,38 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-// Record is the newest report of a node.
+// A Record is the latest heartbeat of a node, completed with its latest report and with facts about its
+// arrival.
 type Record struct {
 	Heartbeat
-	At         time.Time // of the heartbeat
-	Since      time.Time // since when heartbeats arrive without a gap
-	stuckSince time.Time // as leader.Received.Stuck
-	localIndex uint64    // of this node's own state at that time
-	maxApplied uint64    // newest Raft index that any process of the node had applied
-	nodeID     string    // of the node, as it has said last
+	At         time.Time // when the heartbeat arrived
+	Since      time.Time // since when the node's heartbeats have arrived without a gap
+	stuckSince time.Time // since when the node has lagged without applying an entry; zero if it does not
+	localIndex uint64    // Raft index of the receiver's state when the heartbeat arrived
+	maxApplied uint64    // highest Raft index that any process of the node has applied
+	nodeID     string    // ID in the node's latest report
 }
 
-// Reports holds the reports of all nodes. Every voter receives them, so a new leader knows them at once.
+// Reports holds the latest Record of each node. Every voter receives all reports, so a new leader has them
+// immediately. It is safe for concurrent use.
 type Reports struct {
-	self  string // this node
+	self  string // name of this node
 	clock clock.Clock
 
 	mu             sync.Mutex
 	byNode         map[string]Record
-	replaced       map[string][]string // node -> its previous processes, the newest last
-	lastReceived   time.Time           // when the newest heartbeat of any other node arrived
-	receivingSince time.Time           // since when these arrive without a gap
+	replaced       map[string][]string // node -> IDs of its previous processes, oldest first
+	lastReceived   time.Time           // when the latest heartbeat of any other node arrived
+	receivingSince time.Time           // since when such heartbeats have arrived without a gap
 }
 
-// maxReplacedProcesses bounds how many processes of a node are remembered. No heartbeat is so late that this many processes have
-// ended since.
+// maxReplacedProcesses limits how many previous processes of a node are remembered. No heartbeat is delayed
+// for this many restarts.
 const maxReplacedProcesses = 16
 
-// store keeps a heartbeat unless a newer one has arrived. known is the version of the report that this node has now.
+// store records a heartbeat, unless it is older than the stored one or comes from a process that has been
+// replaced. A silence longer than gap counts as an interruption. It returns the node's record before and
+// after the call, and the version of the report that is now stored.
 func (r *Reports) store(node string, hb Heartbeat, localIndex uint64, gap time.Duration) (old, latest Record, known uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -54,7 +58,7 @@ func (r *Reports) store(node string, hb Heartbeat, localIndex uint64, gap time.D
 		return old, old, old.Version
 	}
 	latest = Record{Heartbeat: hb, At: r.clock(), Since: old.Since, localIndex: localIndex, maxApplied: max(old.maxApplied, hb.Applied), nodeID: old.nodeID}
-	if hb.Report != nil && hb.Report.ID != old.nodeID { // another machine has that name now
+	if hb.Report != nil && hb.Report.ID != old.nodeID { // another machine has taken over the name
 		latest.maxApplied, latest.nodeID = hb.Applied, hb.Report.ID
 	}
 	if !sameProcess || latest.At.Sub(old.At) > gap {
@@ -84,8 +88,9 @@ func (r *Reports) store(node string, hb Heartbeat, localIndex uint64, gap time.D
 	return old, latest, latest.Version
 }
 
-// ReceivingSince is since when this node receives heartbeats of others without a gap. A node that was paused cannot tell
-// whether another one was silent.
+// ReceivingSince returns since when this node has received heartbeats of other nodes with no silence longer
+// than gap. Before that time this node may have been paused, so it cannot tell whether another node was
+// silent.
 func (r *Reports) ReceivingSince(gap time.Duration) time.Time {
 	now := r.clock()
 	r.mu.Lock()
@@ -96,24 +101,24 @@ func (r *Reports) ReceivingSince(gap time.Duration) time.Time {
 	return r.receivingSince
 }
 
-// Get is the newest report of a node; the zero value: there is none.
+// Get returns the latest record of a node, or the zero Record if there is none.
 func (r *Reports) Get(node string) Record {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.byNode[node]
 }
 
-// MaxApplied is the newest Raft index that a node has applied in any of its processes, as far as this node has heard.
+// MaxApplied returns the highest Raft index that any process of a node has reported as applied.
 func (r *Reports) MaxApplied(node string) uint64 { return r.Get(node).maxApplied }
 
-// All are the newest reports, by node.
+// All returns a copy of the latest records, by node name.
 func (r *Reports) All() map[string]Record {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return maps.Clone(r.byNode)
 }
 
-// Content is the report.
+// Content returns the node's report, or the zero Report if none has arrived.
 func (r Record) Content() cluster.Report {
 	if r.Report == nil {
 		return cluster.Report{}
@@ -121,7 +126,7 @@ func (r Record) Content() cluster.Report {
 	return *r.Report
 }
 
-// Received is the input of the leader.
+// Received converts the record to the input of the scheduler.
 func (r Record) Received() scheduler.Received {
 	return scheduler.Received{At: r.At, Process: r.Process, Report: r.Content(), Expired: r.Expired, Ending: r.Ending,
 		Stuck: r.stuckSince}

@@ -5,8 +5,8 @@ import (
 	"hacluster/internal/lease"
 )
 
-// handleRefusal handles the refusal of a voter. If it revokes the lease, the act loop stops everything that the lease covered.
-// The caller holds mu.
+// handleRefusal processes a voter's refusal. If that revokes the lease, the reconcile loop stops everything
+// that the lease covered. The caller holds mu.
 func (k *Keeper) handleRefusal(voter string, r lease.Refused) {
 	until := k.machine.Until()
 	out := k.stepLocked(r)
@@ -25,7 +25,7 @@ func (k *Keeper) handleRefusal(voter string, r lease.Refused) {
 	}
 }
 
-// MemberReturns counts how often a member came back after it had been unreachable.
+// MemberReturns counts how often a member has returned after being unreachable.
 func (k *Keeper) MemberReturns() uint64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()

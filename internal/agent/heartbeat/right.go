@@ -8,8 +8,9 @@ import (
 	"hacluster/internal/lease"
 )
 
-// GroupLeases is the end of this node's lease, which may just have expired, for each group that the state gives it. For
-// groups that were taken over, cleared is since when it is known that former owners hold no lease.
+// GroupLeases returns the lease expiry of each group that st assigns to this node and that the lease covers.
+// An expiry may be in the past. For groups that were taken over, cleared holds the time since which the
+// previous owners are known to have no lease.
 func (k *Keeper) GroupLeases(st cluster.State) (until, cleared map[string]time.Time) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -27,7 +28,8 @@ func (k *Keeper) GroupLeases(st cluster.State) (until, cleared map[string]time.T
 	return until, cleared
 }
 
-// Cleared is since when it is known that the former owners of groups that were taken over hold no lease.
+// Cleared returns, for each group whose takeover has been cleared, the time since which its previous owners
+// are known to have no lease.
 func (k *Keeper) Cleared() map[string]time.Time {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -40,8 +42,9 @@ func (k *Keeper) Cleared() map[string]time.Time {
 	return out
 }
 
-// groupLease is the end of this node's lease for an epoch of a group. The newest state that its heartbeats name must agree:
-// heartbeats win nothing for a group that this node has lost. The caller holds mu.
+// groupLease returns this node's lease for the epoch in gs. The latest state must agree with gs: heartbeats
+// are sent on the basis of that state, so they obtain no lease for a group that this node has since lost. The
+// caller holds mu.
 func (k *Keeper) groupLease(group string, gs cluster.GroupState) (until, cleared time.Time, ok bool) {
 	latest := k.replica.state.Groups[group]
 	//safeguard:lease-by-an-old-state
@@ -51,7 +54,8 @@ func (k *Keeper) groupLease(group string, gs cluster.GroupState) (until, cleared
 	return k.machine.For(gs.Owner, gs.Taken)
 }
 
-// Expiry is the end of the lease for a group that this node owns; false: it holds none.
+// Expiry returns when this node's lease for a group expires. It returns false if the lease does not cover the
+// group, or the group is being released.
 func (k *Keeper) Expiry(group string) (time.Time, bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -64,7 +68,8 @@ func (k *Keeper) Expiry(group string) (time.Time, bool) {
 	return until, ok
 }
 
-// Renew asks for a longer lease and waits for it. Errors: errNotOwner, that of ctx.
+// Renew sends a heartbeat immediately, waits for a valid lease for the group, and returns its expiry. It
+// fails if this node does not own the group or ctx is canceled.
 func (k *Keeper) Renew(ctx context.Context, group string) (time.Time, error) {
 	for {
 		k.mu.Lock()
@@ -85,15 +90,16 @@ func (k *Keeper) Renew(ctx context.Context, group string) (time.Time, error) {
 	}
 }
 
-// WasHeldByLastOwner reports whether the last owner had the addresses of the group until it released them or its lease expired. It
-// is false for a group that had no owner, and for a group of a node that was removed by force.
+// WasHeldByLastOwner reports whether the last owner held the group's VIPs until it released them or its lease
+// expired. If not, another machine may have them. It is false for a group that had no owner, or whose owner
+// was removed by force.
 func (k *Keeper) WasHeldByLastOwner(group string) bool {
 	k.mu.Lock()
 	st := k.replica.state
 	k.mu.Unlock()
 	gs := st.Groups[group]
 	if _, revoked := st.Revoked[st.Nodes[gs.LastOwner].ID]; revoked {
-		return false // by a forced quorum: only the administrator says that the owner is gone
+		return false // after a forced quorum, only the administrator's word shows that the owner is gone
 	}
 	switch gs.Why.Rule {
 	case cluster.RuleStart, cluster.RuleNode, cluster.RuleConfig:
@@ -103,8 +109,8 @@ func (k *Keeper) WasHeldByLastOwner(group string) bool {
 	return !gs.Why.Unheld
 }
 
-// InheritedExpiry is when the previous process's lease ends, until this process has its own lease and a state that is new
-// enough to act by it.
+// InheritedExpiry returns when the previous process's lease expires. Once this process has caught up and has
+// its own lease, it forgets the inherited one and returns the zero time.
 func (k *Keeper) InheritedExpiry() time.Time {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -114,17 +120,18 @@ func (k *Keeper) InheritedExpiry() time.Time {
 	return k.inherited.until
 }
 
-// CaughtUp reports whether the state shows what this node owns. The channel is closed when the lease was extended.
+// CaughtUp reports whether the state has reached the end of the local log, and so shows what this node owns.
+// The channel is closed at the next change of the lease.
 func (k *Keeper) CaughtUp() (bool, <-chan struct{}) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return !k.replica.caughtUpAt.IsZero(), k.leaseChanged
 }
 
-// Uptime is how long this process has been running.
+// Uptime returns how long this process has been running.
 func (k *Keeper) Uptime() time.Duration { return k.cfg.Clock().Sub(k.cfg.StartedAt) }
 
-// Remaining is what is left of the lease, zero when there is none.
+// Remaining returns the time until the lease expires, or zero if there is no valid lease.
 func (k *Keeper) Remaining() time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()

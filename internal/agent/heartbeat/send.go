@@ -14,51 +14,52 @@ import (
 	"hacluster/internal/transport"
 )
 
-// Heartbeat is a heartbeat with the sender's report.
+// Heartbeat is a heartbeat of the lease protocol, extended with the sender's report.
 type Heartbeat struct {
 	lease.Heartbeat
-	Version uint64          `json:"version"`           // of the report, as the sender's process counts
-	Report  *cluster.Report `json:"report,omitempty"`  // nil: unchanged since that version
-	Expired []string        `json:"expired,omitempty"` // of a voter: nodes to which it promises nothing any more; sorted
-	// this process ends in order: its silence is no sign of a failure
+	Version uint64          `json:"version"`           // version of the report, counted per process
+	Report  *cluster.Report `json:"report,omitempty"`  // nil if the receiver already has that version
+	Expired []string        `json:"expired,omitempty"` // sorted nodes to which the sender's promise has expired
+	// Ending is the shutdown notice: the process is stopping gracefully, so its silence does not indicate a
+	// failure.
 	Ending bool `json:"ending,omitempty"`
-	// how long the process has been running, without its pauses
+	// Running is how long the process has been running, not counting its pauses.
 	Running time.Duration `json:"running_ns"`
 }
 
 // Answer is a voter's answer to a heartbeat.
 type Answer struct {
-	Promise *lease.Answer  `json:"promise,omitempty"` // nil: nothing is promised
-	Refusal *lease.Refusal `json:"refusal,omitempty"` // why not, if the sender must stop
+	Promise *lease.Answer  `json:"promise,omitempty"` // nil if the voter promises nothing
+	Refusal *lease.Refusal `json:"refusal,omitempty"` // set if the sender must give up its lease
 	Known   uint64         `json:"known"`             // version of the sender's report that the voter has
-	Closed  bool           `json:"closed,omitempty"`  // from a leader: a majority cannot open connections to the sender
+	Closed  bool           `json:"closed,omitempty"`  // set by a leader if a quorum cannot connect to the sender
 }
 
-// RPC sends a heartbeat to a voter.
+// RPC carries a heartbeat to a voter.
 var RPC = transport.Kind[Heartbeat, Answer]{Name: "heartbeat", Prompt: true}
 
-// maxInFlight bounds the heartbeats in flight to one voter.
+// maxInFlight limits the unanswered heartbeats to one address of a voter.
 const maxInFlight = 8
 
-// sender sends heartbeats to the other voters, and receives theirs. The Keeper's mu guards its fields.
+// sender sends heartbeats to the other voters and processes their answers. Keeper.mu guards its fields.
 type sender struct {
 	k            *Keeper
 	inFlight     sync.WaitGroup
-	closed       bool                    // nothing is sent any more
-	yields       bool                    // see Keeper.Need
-	destinations map[string]*destination // by voter, and by its further addresses
+	closed       bool                    // no more heartbeats are sent
+	yields       bool                    // see Keeper.SetNeeds
+	destinations map[string]*destination // by voter name or alternate route
 	report       cluster.Report
-	version      uint64 // of report
+	version      uint64 // incremented when report changes
 }
 
-// destination holds the heartbeats in flight to one address of a voter.
+// destination tracks the heartbeats to one address of a voter.
 type destination struct {
-	slots         chan struct{} // bounds the heartbeats that are not answered yet
-	lastNumber    uint64        // number of the newest heartbeat that was to go there
-	reportVersion uint64        // version of the report that it has
+	slots         chan struct{} // semaphore with one element for each unanswered heartbeat
+	lastNumber    uint64        // number of the latest heartbeat meant for this address
+	reportVersion uint64        // version of the report that the voter has confirmed
 }
 
-// setReport sets the report for the next heartbeats; true: it has changed.
+// setReport sets the report for the next heartbeats, and reports whether it has changed.
 func (s *sender) setReport(report cluster.Report) bool {
 	news := s.version == 0 || !s.report.Same(report)
 	if s.report = report; news {
@@ -67,7 +68,7 @@ func (s *sender) setReport(report cluster.Report) bool {
 	return news
 }
 
-// close waits for the answers to heartbeats in flight. Nothing is sent afterwards, whatever the machine asks for.
+// close stops sending and waits for the heartbeats in flight. The caller must not hold Keeper.mu.
 func (s *sender) close() {
 	s.k.mu.Lock()
 	s.closed = true
@@ -75,7 +76,8 @@ func (s *sender) close() {
 	s.inFlight.Wait()
 }
 
-// broadcast sends a heartbeat to every other voter.
+// broadcast records a heartbeat locally and sends it to every address of every other voter. The caller holds
+// Keeper.mu.
 func (s *sender) broadcast(h lease.Heartbeat) {
 	hb := Heartbeat{Heartbeat: h, Version: s.version, Expired: s.k.machine.Expired(), Ending: s.k.needs.Ending}
 	hb.Running = s.k.stopwatch.Running()
@@ -102,7 +104,7 @@ func (s *sender) broadcast(h lease.Heartbeat) {
 	maps.DeleteFunc(s.destinations, func(_ string, l *destination) bool { return l.lastNumber != h.Number })
 }
 
-// send sends a heartbeat to one address of a voter.
+// send sends a heartbeat over one route, in the background. The caller holds Keeper.mu.
 func (s *sender) send(links *transport.Links, voter, route string, hb Heartbeat) {
 	to := s.destinations[route]
 	if to == nil {
@@ -113,7 +115,7 @@ func (s *sender) send(links *transport.Links, voter, route string, hb Heartbeat)
 	select {
 	case to.slots <- struct{}{}:
 	default:
-		return // enough in flight: the voter does not answer
+		return // the voter is not answering
 	}
 	if to.reportVersion != s.version || s.version == 0 {
 		report := s.report
@@ -133,16 +135,17 @@ func (s *sender) send(links *transport.Links, voter, route string, hb Heartbeat)
 	})
 }
 
-// handleAnswer handles a voter's answer to a heartbeat.
+// handleAnswer processes a voter's answer to hb.
 func (s *sender) handleAnswer(voter string, to *destination, hb Heartbeat, a Answer) {
 	s.k.mu.Lock()
 	defer s.k.mu.Unlock()
-	witness := s.k.replica.state.Nodes[voter].Role != cluster.RoleMember // or was one, and has just been removed
-	// One that may lead needs the whole report at once. A stolen witness would ask for it without an end.
+	witness := s.k.replica.state.Nodes[voter].Role != cluster.RoleMember // includes a witness that has just been removed
+	// A member may become leader, so it gets a missing report immediately. A witness does not, because a
+	// stolen one could request it endlessly.
 	if to.reportVersion = a.Known; a.Known < hb.Version && hb.Report == nil && !witness {
 		s.k.stepLocked(lease.News{})
 	}
-	if a.Closed && !witness { // that never leads: it was stolen, and lies
+	if a.Closed && !witness { // a witness never leads, so only a stolen one would claim this
 		s.k.leader.ReportedClosed()
 	}
 	if a.Refusal != nil {
@@ -153,7 +156,7 @@ func (s *sender) handleAnswer(voter string, to *destination, hb Heartbeat, a Ans
 	}
 }
 
-// HandleHeartbeat answers a heartbeat of another node.
+// HandleHeartbeat answers a heartbeat of another node and records its report. The error is always nil.
 func (k *Keeper) HandleHeartbeat(_ context.Context, from string, hb Heartbeat) (Answer, error) {
 	k.mu.Lock()
 	out := k.stepLocked(lease.Received{From: from, Heartbeat: hb.Heartbeat})
@@ -164,7 +167,8 @@ func (k *Keeper) HandleHeartbeat(_ context.Context, from string, hb Heartbeat) (
 		Closed: k.leader.Closed(from)}, nil
 }
 
-// recordHeartbeat keeps a node's report, and returns which version of it is known. index is that of this node's own state.
+// recordHeartbeat stores a node's heartbeat and notifies the controller of changes. index is the Raft index
+// of the local state. It returns the version of the node's report that is now stored.
 func (s *sender) recordHeartbeat(node string, hb Heartbeat, index uint64) uint64 {
 	old, latest, known := s.k.Reports.store(node, hb, index, s.k.cfg.Timing().Suspect)
 	if old.Number == latest.Number && old.Process == latest.Process {
@@ -175,7 +179,7 @@ func (s *sender) recordHeartbeat(node string, hb Heartbeat, index uint64) uint64
 	}
 	newProcess := old.Process != latest.Process
 	if (newProcess || latest.Applied < old.localIndex) && node != s.k.cfg.Name && s.k.replica.log.IsLeader() {
-		s.k.replica.log.Remind(node) // a new process does not know what is committed, and another one has missed a hint
+		s.k.replica.log.Remind(node) // the node does not know the commit index yet, or has missed an update
 	}
 	if newProcess || old.Version != latest.Version {
 		s.k.leader.Reported(node, old.Content(), latest.Content())

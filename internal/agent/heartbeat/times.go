@@ -23,31 +23,34 @@ import (
 
 const timingFile = "timing.json"
 
-// TimingStore holds the timing in force on this node. The next process begins with it.
+// TimingStore holds the current timing of this node, and saves it for the next process.
 type TimingStore struct {
-	// OnChange is called with each new timing. It is optional, and must be set before the first call of Follow.
+	// OnChange is called with each new timing. It is optional, and must be set before the first call of
+	// Update.
 	OnChange func(lease.Timing)
-	Promised time.Duration // the longest lease that former processes may have promised
+	Promised time.Duration // the longest lease that previous processes may have promised
 	Lateness vip.ExpiryDelay
 
 	dir     string
 	log     *slog.Logger
-	mu      sync.Mutex // to change now and kept, and the file with them
+	mu      sync.Mutex // serializes changes of current, saved and the file
 	current atomic.Pointer[lease.Timing]
-	saved   savedTiming // zero: the disk has refused it
+	saved   savedTiming // content of the file; zero if the last write failed
 }
 
-// savedTiming is what is on disk.
+// savedTiming is the content of timingFile.
 type savedTiming struct {
 	lease.Timing
-	// Promised is the longest lease that a process of this node may have promised lately. The next process clears
-	// nothing for that long.
+	// Promised is the longest lease that this node may have promised recently. The next process does not know
+	// the promises themselves, so it clears no takeover for that long.
 	Promised time.Duration `json:"promised"`
 }
 
-// OpenTimingStore reads the timing that was in force in this node's last run. A new node uses the lan profile until it has
-// the cluster's configuration. No group runs before that, so a long lease would protect nothing. It would only delay
-// the first takeover and changes of the voters (lease rules 7 and 8) in a cluster that then selects a shorter lease.
+// OpenTimingStore loads the timing of this node's last run from dir.
+//
+// A new node uses the lan profile until it has the cluster's configuration. No group runs before that, so a
+// long lease would protect nothing. It would only delay the first takeover and changes of the voters (lease
+// rules 7 and 8) in a cluster that then selects a shorter lease.
 func OpenTimingStore(dir string, log *slog.Logger) (*TimingStore, error) {
 	t := &TimingStore{dir: dir, log: log}
 	saved, err := t.load()
@@ -84,16 +87,18 @@ func (t *TimingStore) load() (savedTiming, error) {
 	return saved, nil
 }
 
-// Current is the timing in force.
+// Current returns the timing of the cluster.
 func (t *TimingStore) Current() lease.Timing { return *t.current.Load() }
 
-// Local is the timing of this node's own leases: the one in force, or a slower one on a system without a gate.
+// Local returns the timing of this node's own lease. It equals Current on Linux, and is slower on a system
+// that has no nftables filter.
 func (t *TimingStore) Local() lease.Timing {
 	own, _ := t.local()
 	return own
 }
 
-// local returns why the voters would not promise so much, too: then this node can hold no address.
+// local is like Local, but also returns an error if the voters would not promise such a long lease. This node
+// cannot hold a VIP in that case.
 func (t *TimingStore) local() (lease.Timing, error) {
 	if !t.Lateness.NeedsMeasurement {
 		return t.Current(), nil
@@ -102,7 +107,8 @@ func (t *TimingStore) local() (lease.Timing, error) {
 	return t.Current().Lifetimes(late)
 }
 
-// DescribeLifetimeLayer describes the lifetime of addresses as a layer that ends a lease here; empty: it does not count as one.
+// DescribeLifetimeLayer describes the address lifetime as an enforcement layer, for the status. It is empty
+// if the lifetime cannot be relied on here.
 func (t *TimingStore) DescribeLifetimeLayer() string {
 	switch _, counts := t.Lateness.Slack(); {
 	case !counts:
@@ -113,16 +119,17 @@ func (t *TimingStore) DescribeLifetimeLayer() string {
 	return "address lifetime"
 }
 
-// IsLifetimeUnmeasured reports that the lifetime of addresses might count here, and nobody has measured it.
+// IsLifetimeUnmeasured reports whether the address lifetime must be measured before this node can rely on it.
 func (t *TimingStore) IsLifetimeUnmeasured() bool {
 	return t.Lateness.NeedsMeasurement && !t.Lateness.Measured
 }
 
-// UnmeasuredWarning is what an administrator does about that.
+// UnmeasuredWarning is the warning to show while IsLifetimeUnmeasured is true.
 const UnmeasuredWarning = "only the agent and its supervisor end a lease here, and a silent node is replaced later: " +
 	"run had selftest FREE-ADDRESS/PREFIX, which measures the lifetime of addresses, then " + text.RestartAgentCommand
 
-// ReportEnforcement adds to a report how the end of this node's lease is enforced, if it has leases of its own length.
+// ReportEnforcement adds this node's own lease duration to r, or the reason why it cannot have one. It
+// changes nothing on a node that uses the timing of the cluster.
 func (t *TimingStore) ReportEnforcement(r *cluster.Enforcement) {
 	if t.Lateness.Measured && t.DescribeLifetimeLayer() == "" {
 		r.NoGate += fmt.Sprintf(", and addresses go up to %v late, too late for a lease", cluster.Round(t.Lateness.Max))
@@ -136,7 +143,7 @@ func (t *TimingStore) ReportEnforcement(r *cluster.Enforcement) {
 	}
 }
 
-// Update applies the timing of a new configuration to this node and its leases.
+// Update saves the timing of a new configuration and applies it to k.
 func (t *TimingStore) Update(next lease.Timing, k *Keeper) {
 	if next == t.Current() {
 		return
@@ -151,10 +158,10 @@ func (t *TimingStore) Update(next lease.Timing, k *Keeper) {
 	}
 }
 
-// saveInterval is the pause between two checks of the file.
+// saveInterval is the time between checks of whether the file is up to date.
 const saveInterval = 10 * time.Second
 
-// Run runs until ctx ends. It writes the file again when longer promises have expired, or after the disk refused it.
+// Run rewrites the file when long promises have expired or the last write has failed, until ctx is canceled.
 func (t *TimingStore) Run(ctx context.Context, k *Keeper) {
 	for clock.Sleep(ctx, saveInterval) {
 		t.mu.Lock()
@@ -165,7 +172,8 @@ func (t *TimingStore) Run(ctx context.Context, k *Keeper) {
 	}
 }
 
-// saveAndApply puts a timing in force, and on disk first. The caller holds turn.
+// saveAndApply writes a timing to disk and then makes it current. If the write fails, the lease machine makes
+// no longer promises than before, because the next process would not know about them. The caller holds mu.
 func (t *TimingStore) saveAndApply(next savedTiming, k *Keeper) {
 	text, err := json.MarshalIndent(next, "", "  ")
 	if err == nil {

@@ -9,9 +9,9 @@ import (
 	"hacluster/internal/pki"
 )
 
-// Authorizer decides which nodes and users may connect to this one.
+// Authorizer decides which nodes and users may connect to this node.
 type Authorizer struct {
-	Known func() cluster.State // the newest list of members that this node has
+	Known func() cluster.State // returns the latest membership that this node has; see Directory.Known
 
 	mu     sync.Mutex
 	guests map[string]guest // by NodeID
@@ -32,7 +32,8 @@ func (g guest) isMember() bool { return cluster.Role(g.Admission.Role) == cluste
 // maxSponsorChain limits the admissions between a guest and a known member. It also ends cycles.
 const maxSponsorChain = 8
 
-// Allow lets members in, by their keys.
+// Allow accepts a node whose key belongs to a node of the cluster or to a guest. Otherwise the error explains
+// how the node can join.
 func (d *Authorizer) Allow(id pki.Identity) error {
 	st := d.Known()
 	_, revoked := st.Revoked[id.NodeID]
@@ -49,7 +50,7 @@ func (d *Authorizer) Allow(id pki.Identity) error {
 	return fmt.Errorf("node %s is not a member of the cluster: run hactl join on it", id.Name)
 }
 
-// AllowUser lets users in, by their keys.
+// AllowUser returns an error unless the key is the current key of the named user.
 func (d *Authorizer) AllowUser(u pki.User) error {
 	//safeguard:user-stays
 	if d.Known().Users[u.Name].ID != u.KeyID {
@@ -103,7 +104,7 @@ func (d *Authorizer) IsGuest(node string) bool {
 	st := d.Known()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, g := range d.guests { // order-free: is there one
+	for _, g := range d.guests { // order-free: searches for any match
 		if g.Name == node && g.isMember() && d.isSponsored(st, g) {
 			return true
 		}

@@ -17,7 +17,8 @@ import (
 	"hacluster/internal/text"
 )
 
-// Registrar admits nodes and users, where this node leads.
+// Registrar admits nodes and manages users. Its methods must be called on the leader, and return refusals as
+// *api.Error.
 type Registrar struct {
 	Keys *KeyStore
 	Raft interface {
@@ -25,11 +26,11 @@ type Registrar struct {
 		AddNonvoter(ctx context.Context, name string) error
 	}
 	Controller *controller.Controller
-	Timing     func() lease.Timing // in force
+	Timing     func() lease.Timing // returns the current timing
 }
 
-// Join admits a node that shows a token. A name that is taken is refused unless the node has the right to come back:
-// with a wiped disk it has forgotten the votes it gave.
+// Join admits a node that presents a valid token, and returns its certificate and the cluster's keys. A name
+// that is in use requires a rejoin token, because a node with a wiped disk has forgotten its votes.
 func (s *Registrar) Join(ctx context.Context, j api.JoinRequest) (api.JoinResponse, error) {
 	err := pki.CheckName(j.Name)
 	if err != nil {
@@ -41,7 +42,7 @@ func (s *Registrar) Join(ctx context.Context, j api.JoinRequest) (api.JoinRespon
 	if err := config.CheckAddresses(j.Gossip); err != nil && len(j.Gossip) > 0 {
 		return api.JoinResponse{}, api.Errorf(api.CodeInvalid, "correct --address", "gossip: %v", err)
 	}
-	j.Version = text.Abbreviate(j.Version, 100) // every node keeps it
+	j.Version = text.Abbreviate(j.Version, 100) // the version is stored on every node
 	if j.ID, err = pki.RequestID(j.CSR, j.Name); err != nil {
 		return api.JoinResponse{}, api.Errorf(api.CodeInvalid, "run hactl join again", "%v", err)
 	}
@@ -69,7 +70,7 @@ func (s *Registrar) Join(ctx context.Context, j api.JoinRequest) (api.JoinRespon
 	}
 	if err := s.Controller.Orders.Commit(ctx, a.command(j)); err != nil {
 		e := api.AsError(err)
-		if e.Untried { // the token is spent by now
+		if e.Untried { // the token is already spent, so a retry would fail
 			e.Untried, e.Hint = false, "make a new token on a member with hactl token, then join with it"
 		}
 		return api.JoinResponse{}, e
@@ -96,14 +97,14 @@ func (s *Registrar) checkToken(st cluster.State, j api.JoinRequest) (id string, 
 		return "", stored, api.Errorf(api.CodeUnauthorized, newTokenHint, "%v", err)
 	}
 	stored, ok := st.Tokens[token.ID]
-	role := stored.Role // that of a removed node is not in the state, and a member gets the key of the authority
+	role := stored.Role // empty in the rejoin token of a removed node
 	if e := lastRemoval(st, stored.Rejoin); role == "" && e != nil && e.Reason.Cause == cluster.CauseWitness {
 		role = cluster.RoleWitness
 	}
 	switch {
 	case !ok || !token.Matches(stored.Hash):
 		return "", stored, api.Errorf(api.CodeUnauthorized, newTokenHint, "the join token is not known to this cluster")
-	case stored.Used == j.Name: // by this machine, when the command was interrupted
+	case stored.Used == j.Name: // an earlier attempt of this machine was interrupted
 		return "", stored, api.Errorf(api.CodeUnauthorized, "make a new one on a member with hactl token --rejoin "+j.Name,
 			"node %s has joined with this token already", j.Name)
 	case stored.Used != "":
@@ -117,7 +118,7 @@ func (s *Registrar) checkToken(st cluster.State, j api.JoinRequest) (id string, 
 			"the token lets node %s come back and nobody else", stored.Rejoin)
 	case role != j.Role && role != "":
 		hint := fmt.Sprintf("join with --role %s", role)
-		if stored.Rejoin == "" { // a node comes back in the role it had
+		if stored.Rejoin == "" { // a rejoining node must keep its role
 			hint += fmt.Sprintf(", or make a token with hactl token --role %s", j.Role)
 		}
 		return "", stored, api.Errorf(api.CodeRefused, hint, "the join token is for a %s, not for a %s", role,
@@ -126,7 +127,8 @@ func (s *Registrar) checkToken(st cluster.State, j api.JoinRequest) (id string, 
 	return token.ID, stored, nil
 }
 
-// checkName refuses a name or an address that another node has. back says that the token lets this name come back.
+// checkName refuses a name or an address that belongs to another node. isRejoin is true if the token allows
+// the replacement of the node with this name.
 func (s *Registrar) checkName(st cluster.State, j api.JoinRequest, isRejoin bool) *api.Error {
 	if old, taken := st.Nodes[j.Name]; taken && old.ID != j.ID && !isRejoin {
 		return api.Errorf(api.CodeRefused, fmt.Sprintf("if this machine is to take the place of %s, "+
@@ -135,7 +137,8 @@ func (s *Registrar) checkName(st cluster.State, j api.JoinRequest, isRejoin bool
 	}
 	for _, name := range slices.Sorted(maps.Keys(st.Nodes)) {
 		for _, addr := range st.Nodes[name].Addresses {
-			// A stolen witness can record the address of a member as its own, too.
+			// A node may always keep its recorded addresses, because a stolen witness could claim them as
+			// well.
 			if name != j.Name && slices.Contains(j.Addresses, addr) && !slices.Contains(st.Nodes[j.Name].Addresses, addr) {
 				return api.Errorf(api.CodeRefused, "give this node its own address with --address",
 					"address %s belongs to node %s", addr, name)
@@ -145,11 +148,11 @@ func (s *Registrar) checkName(st cluster.State, j api.JoinRequest, isRejoin bool
 	return nil
 }
 
-// maxWitnessTokens is how many tokens a witness gets for itself within api.OwnToken: each is an event of the history, and its
-// use leaves a revoked identity in the state.
+// maxWitnessTokens limits the unexpired rejoin tokens that a witness can request for itself. Each token adds
+// an event to the log, and its use adds a revoked identity to the state.
 const maxWitnessTokens = 10
 
-// lastRemoval is the newest event in which a node of that name was removed; nil: the history has none.
+// lastRemoval returns the latest event that removed the named node, or nil if there is none.
 func lastRemoval(st cluster.State, name string) *cluster.Event {
 	for i, e := range slices.Backward(st.Events) {
 		if e.Kind == string(cluster.CmdRemoveNode) && e.Node == name {
@@ -159,7 +162,7 @@ func lastRemoval(st cluster.State, name string) *cluster.Event {
 	return nil
 }
 
-// countRejoinTokens counts the tokens for the return of a node that have not expired, used or not.
+// countRejoinTokens counts the unexpired rejoin tokens of a node, whether used or not.
 func countRejoinTokens(st cluster.State, node string) (n int) {
 	for _, t := range st.Tokens { // order-free: counts
 		if t.Rejoin == node && !t.Expired(time.Now()) {
@@ -169,7 +172,8 @@ func countRejoinTokens(st cluster.State, node string) (n int) {
 	return n
 }
 
-// CreateToken makes a token that admits a node.
+// CreateToken creates a single-use token with which a node can join or rejoin. The default lifetime is one
+// hour.
 func (s *Registrar) CreateToken(ctx context.Context, w api.TokenRequest) (api.Reply, error) {
 	ttl := w.TTL
 	if ttl <= 0 {
@@ -180,7 +184,7 @@ func (s *Registrar) CreateToken(ctx context.Context, w api.TokenRequest) (api.Re
 	if w.Rejoin != "" {
 		st := s.Raft.State()
 		old, ok := st.Nodes[w.Rejoin]
-		requestedByWitness := w.Role == cluster.RoleWitness // a witness asks for itself; hactl sends no role with --rejoin
+		requestedByWitness := w.Role == cluster.RoleWitness // hactl sends no role with --rejoin
 		if !ok && (requestedByWitness || lastRemoval(st, w.Rejoin) == nil) {
 			return api.Reply{}, api.Errorf(api.CodeNotFound,
 				"hactl node list shows the members; for another machine run hactl token, without --rejoin",

@@ -1,6 +1,3 @@
-// This file connects this node with the others: it finds them, keeps a connection to each, and closes the
-// connections on a network whose cable is out.
-
 package members
 
 import (
@@ -23,48 +20,50 @@ import (
 	"hacluster/internal/transport"
 )
 
-// rpcTimeout bounds a call to another node.
+// rpcTimeout bounds a connection attempt or a small request to another node.
 const rpcTimeout = time.Second
 
-// helloRPC only opens a connection.
+// helloRPC does nothing. It is used to open or test a connection.
 var helloRPC = transport.Kind[struct{}, struct{}]{Name: "hello", Prompt: true}
 
-// addressesRPC asks a node for its addresses.
+// addressesRPC queries the addresses at which a node listens.
 var addressesRPC = transport.Kind[struct{}, []string]{Name: "addresses"}
 
-// Config of a Network.
+// Config configures a Network. All fields but WrapDial are required.
 type Config struct {
-	Ctx         context.Context // of the node
+	Ctx         context.Context // canceled when the agent stops
 	Directory   *Directory
 	Credentials *pki.Credentials
 	Allow       func(pki.Identity) error
 	AllowUser   func(pki.User) error
-	Timing      func() lease.Timing // in force
+	Timing      func() lease.Timing // returns the current timing
 	Log         *slog.Logger
-	OnChange    func()                              // called when another set of ports is closed; must not wait
-	WrapDial    func(transport.Dial) transport.Dial // tests only: wraps the connections of Links; nil: nothing does
+	OnChange    func()                              // called when the reachability of peers changes; must not block
+	WrapDial    func(transport.Dial) transport.Dial // lets tests intercept the connections of Links and Slow
 }
 
-// Network holds this node's connections.
+// Network holds the cluster port and this node's connections to the other nodes.
 type Network struct {
 	Dialer     *transport.Dialer
 	Mux        *transport.Mux // the cluster port
 	Links      *transport.Links
-	Alternates *transport.Links // to the other addresses of peers that have several
-	// Slow are for questions whose answers may be long or late: no heartbeat waits for them, or loses its connection.
+	Alternates *transport.Links // connections to the other addresses of peers that have several
+	// Slow carries requests whose responses may be large or late, so that they cannot delay heartbeats or
+	// break their connection.
 	Slow       *transport.Links
-	Server     transport.Server // answers requests over links of others
+	Server     transport.Server // handles the requests of other nodes
 	Ports      *controller.Ports
 	Redundancy *RedundancyMonitor
 
 	cfg          Config
 	paths        *transport.Paths
-	callBackLog  text.LogLimiter               // logs calls that were asked for and failed
-	revokedCount atomic.Int64                  // nodes whose certificates are revoked
-	users        atomic.Pointer[cluster.Users] // as of the newest state
+	callBackLog  text.LogLimiter               // rate limit for logging failures of callBack
+	revokedCount atomic.Int64                  // number of revoked nodes in the latest state
+	users        atomic.Pointer[cluster.Users] // users in the latest state
 }
 
-// OpenNetwork opens the cluster port. No request is answered yet.
+// OpenNetwork opens the cluster port. Requests are not handled until the caller starts Network.Server. The
+// caller must close the Network even if there is an error.
 func OpenNetwork(cfg Config) (*Network, error) {
 	n := &Network{cfg: cfg, paths: &transport.Paths{Resolve: cfg.Directory.Resolve}}
 	deadAfter := func() time.Duration { return 2 * cfg.Timing().RaftHeartbeat }
@@ -103,10 +102,11 @@ func OpenNetwork(cfg Config) (*Network, error) {
 	return n, err
 }
 
-// maxRelays bounds the nodes that are asked at a time to carry a connection.
+// maxRelays limits how many nodes are tried as relays for one connection.
 const maxRelays = 2
 
-// relayCandidates are nodes that this one is connected to, and which may reach another one that it does not reach.
+// relayCandidates returns connected nodes that might relay a connection to a node that is not directly
+// reachable.
 func (n *Network) relayCandidates(to string) (out []string) {
 	for _, node := range n.cfg.Directory.OtherNodes() {
 		if node != to && len(out) < maxRelays && n.Links.Conn(node) != nil {
@@ -116,7 +116,7 @@ func (n *Network) relayCandidates(to string) (out []string) {
 	return out
 }
 
-// Close ends every connection.
+// Close closes the cluster port and all connections.
 func (n *Network) Close() error {
 	n.Links.Close()
 	n.Alternates.Close()
@@ -127,7 +127,7 @@ func (n *Network) Close() error {
 	return n.Mux.Close()
 }
 
-// Applied follows each change of the state: it closes the connections of a removed node or user.
+// Applied must be called with each new state. It closes the connections of removed nodes and users.
 func (n *Network) Applied(st cluster.State) {
 	users := n.users.Swap(&st.Users)
 	if removed := int64(len(st.Revoked)); n.revokedCount.Swap(removed) != removed ||
@@ -136,8 +136,8 @@ func (n *Network) Applied(st cluster.State) {
 	}
 }
 
-// AlternateRoutes are the addresses of a node that the connection to it does not use, as NODE@HOST:PORT. Heartbeats go there as
-// well: when a network goes silent, a lease ends before its connection is known to be dead.
+// AlternateRoutes returns the addresses of a node that its main connection does not use, as NODE@HOST:PORT.
+// Heartbeats use them as well: when a network fails silently, a lease would expire before TCP notices.
 func (n *Network) AlternateRoutes(node string) (out []string) {
 	addrs, used := n.cfg.Directory.RecordedAddresses(node), ""
 	if len(addrs) < 2 {
@@ -154,7 +154,8 @@ func (n *Network) AlternateRoutes(node string) (out []string) {
 	return out
 }
 
-// CheckPort opens a connection to a node and closes it. Where that works, no other node needs to carry any.
+// CheckPort tests whether a direct connection to a node can be opened. If so, it stops using relays for that
+// node.
 func (n *Network) CheckPort(ctx context.Context, node string) error {
 	c, err := n.Dialer.Direct(ctx, node, transport.ALPNAPI)
 	if err == nil {
@@ -164,8 +165,8 @@ func (n *Network) CheckPort(ctx context.Context, node string) error {
 	return err
 }
 
-// QueryAddresses returns the addresses (host:port) of another node, as it says itself. A witness has to answer at a new
-// first one: `hactl rolling run` reboots the machine that has it.
+// QueryAddresses returns the addresses (HOST:PORT) that another node claims to have. If a witness claims a
+// new first address, it must respond there, because `hactl rolling run` reboots the machine at that address.
 func (n *Network) QueryAddresses(ctx context.Context, node string) ([]string, error) {
 	all, err := transport.Ask(ctx, n.Links, node, addressesRPC, struct{}{}, rpcTimeout)
 	if err = cmp.Or(err, config.CheckAddresses(all)); err != nil {
@@ -181,19 +182,20 @@ func (n *Network) QueryAddresses(ctx context.Context, node string) ([]string, er
 	return all, nil
 }
 
-// EnsureConnected opens a connection to a node that has none to this one.
+// EnsureConnected connects to a node unless that node has connected to this one. It ignores failures.
 func (n *Network) EnsureConnected(ctx context.Context, node string) {
 	if !n.Server.Called(node) {
 		transport.Ask(ctx, n.Links, node, helloRPC, struct{}{}, rpcTimeout)
 	}
 }
 
-// requestCallBack asks a node to call this one; see wire.Dialer.Back.
+// requestCallBack uses an existing connection to make a node open a new connection to this node. That works
+// when a firewall blocks only one direction.
 func (n *Network) requestCallBack(ctx context.Context, to, alpn string) (*transport.Conn, error) {
 	return n.Mux.Await(ctx, to, alpn, func() error { return n.Server.Call(to, alpn) })
 }
 
-// callBack opens the connection that a peer has asked for.
+// callBack opens the connection that a peer has requested with requestCallBack.
 func (n *Network) callBack(to, alpn string) {
 	ctx, cancel := context.WithTimeout(n.cfg.Ctx, rpcTimeout)
 	defer cancel()

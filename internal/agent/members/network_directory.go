@@ -20,23 +20,23 @@ import (
 	"hacluster/raft"
 )
 
-// Directory knows the other nodes and their addresses: from the state, from gossip, and from the list that this node
-// kept in its last run.
+// Directory knows the other nodes and their addresses. Its sources are the replicated state, gossip, and the
+// peer list that the previous process saved.
 type Directory struct {
-	IPs   []netip.Addr           // of this node, at which it listens
-	Guest func(node string) bool // a member that the state does not have yet; nil: there is none
+	IPs   []netip.Addr           // the IP addresses at which this node listens
+	Guest func(node string) bool // optional; see Authorizer.IsGuest
 
 	cfg    config.Node
 	id     identity.Identity
 	log    *slog.Logger
 	saved  identity.Peers
 	hosts  *transport.Hosts
-	raft   atomic.Pointer[raft.Raft] // nil until Raft is open; questions may come before
+	raft   atomic.Pointer[raft.Raft] // nil until SetRaft; connections may arrive before that
 	gossip atomic.Pointer[gossip.Membership]
 }
 
-// OpenDirectory reads the kept list. A damaged one is like none: the log has the nodes, too, and the list is written
-// anew.
+// OpenDirectory loads the saved peer list. A damaged list is treated as empty: the log also has the nodes,
+// and PersistPeers writes the list again.
 func OpenDirectory(cfg config.Node, id identity.Identity, log *slog.Logger) *Directory {
 	saved, err := identity.LoadPeers(cfg.DataDir)
 	if err != nil {
@@ -51,13 +51,16 @@ func OpenDirectory(cfg config.Node, id identity.Identity, log *slog.Logger) *Dir
 	return d
 }
 
-// SavedIndex is the entry of the log by which the kept list was made: that of this node's admission, or a later one.
+// SavedIndex returns the Raft index of the saved peer list. It is at least the index of this node's
+// admission.
 func (d *Directory) SavedIndex() uint64 { return d.saved.Index }
 
-// SetRaft makes the directory use the state as well.
+// SetRaft adds the replicated state as a source. Raft is opened later than the Directory because it needs the
+// network.
 func (d *Directory) SetRaft(r *raft.Raft) { d.raft.Store(r) }
 
-// StartGossip joins the gossip of the cluster, once the cluster port is open. It calls news when Members has changed.
+// StartGossip joins the cluster's gossip. The cluster port must be open. onChange is called when the result
+// of GossipMembers changes.
 func (d *Directory) StartGossip(version string, key []byte, onChange func()) error {
 	first := d.localAddresses()[0]
 	ip, _, _ := net.SplitHostPort(cmp.Or(d.hosts.IP(first), first))
@@ -73,7 +76,8 @@ func (d *Directory) StartGossip(version string, key []byte, onChange func()) err
 // Rekey switches gossip to another key.
 func (d *Directory) Rekey(key []byte) error { return d.gossip.Load().Rekey(key) }
 
-// StopGossip ends gossip; with notice it reports to the others that this node ends in order. A second call does nothing.
+// StopGossip stops gossiping. If graceful is true, it announces the shutdown first. A second call does
+// nothing.
 func (d *Directory) StopGossip(graceful bool) error {
 	if m := d.gossip.Load(); m != nil {
 		return m.Close(graceful)
@@ -81,7 +85,7 @@ func (d *Directory) StopGossip(graceful bool) error {
 	return nil
 }
 
-// GossipMembers are the members that gossip knows: hints only.
+// GossipMembers returns the nodes known to gossip. The result is only a hint, because any node can forge it.
 func (d *Directory) GossipMembers() []gossip.Member {
 	if m := d.gossip.Load(); m != nil {
 		return m.Members()
@@ -89,7 +93,7 @@ func (d *Directory) GossipMembers() []gossip.Member {
 	return nil
 }
 
-// localAddresses are this node's addresses, with the port of the cluster.
+// localAddresses returns the addresses of this node's cluster port, as HOST:PORT.
 func (d *Directory) localAddresses() (out []string) {
 	for _, a := range d.cfg.Addresses {
 		out = append(out, net.JoinHostPort(a, strconv.Itoa(d.cfg.Port)))
@@ -97,7 +101,7 @@ func (d *Directory) localAddresses() (out []string) {
 	return out
 }
 
-// gossipSeeds are the addresses at which other nodes gossip.
+// gossipSeeds returns the gossip addresses of the other nodes.
 func (d *Directory) gossipSeeds() []string {
 	var out []string
 	for name, node := range d.State().Nodes {
@@ -113,7 +117,7 @@ func (d *Directory) gossipSeeds() []string {
 	return out
 }
 
-// State is the newest state, the zero State before Raft is open.
+// State returns the latest applied state, or the zero State before SetRaft.
 func (d *Directory) State() cluster.State {
 	if r := d.raft.Load(); r != nil {
 		return r.State()
@@ -121,8 +125,8 @@ func (d *Directory) State() cluster.State {
 	return cluster.State{}
 }
 
-// Known is the newest list of members that this node has. A new node has only the list from its join, until it has the
-// log up to that point.
+// Known returns the latest membership that this node has, including log entries that it has not applied yet.
+// Until its log reaches the saved peer list, as on a new node, the result holds only that list.
 func (d *Directory) Known() cluster.State {
 	var st cluster.State
 	if r := d.raft.Load(); r != nil {
@@ -134,8 +138,8 @@ func (d *Directory) Known() cluster.State {
 	return st
 }
 
-// IsWitness reports whether a node votes and never leads. Who is not known as a member has no more rights: a witness that
-// is being removed, or that this node does not know yet.
+// IsWitness reports whether a node has only the rights of a witness. This is also true for unknown nodes, so
+// that a witness gains no rights while it is being removed or before this node has learned of it.
 func (d *Directory) IsWitness(node string) bool {
 	if node == d.id.Name {
 		return d.id.Role == cluster.RoleWitness
@@ -146,7 +150,7 @@ func (d *Directory) IsWitness(node string) bool {
 	return d.Guest == nil || !d.Guest(node)
 }
 
-// OtherNodes are the other members.
+// OtherNodes returns the names of all other nodes, including witnesses, in no particular order.
 func (d *Directory) OtherNodes() (out []string) {
 	for node := range d.State().Nodes {
 		if node != d.id.Name {
@@ -156,12 +160,14 @@ func (d *Directory) OtherNodes() (out []string) {
 	return out
 }
 
-// Resolve finds a node's addresses: from the state, from gossip, and from the kept list while the state is older.
+// Resolve returns the addresses at which to try a node: those in the state, then those from gossip, and then
+// the saved ones if the state is older or has none.
 func (d *Directory) Resolve(node string) []string {
 	st := d.State()
 	out := slices.Clone(st.Nodes[node].Addresses)
 	for _, m := range d.GossipMembers() {
-		if m.Name == node && config.CheckAddresses(m.Addresses) == nil { // they are sent in clear text, to where they lead
+		// validated because they are sent in clear text to the host that they name
+		if m.Name == node && config.CheckAddresses(m.Addresses) == nil {
 			out = append(out, m.Addresses...)
 		}
 	}
@@ -177,11 +183,14 @@ func (d *Directory) Resolve(node string) []string {
 	return unique
 }
 
-// RecordedAddresses are the addresses of a node in the state. Unlike those of gossip, no other node can have made them up.
+// RecordedAddresses returns the addresses of a node in the state. Unlike gossip, other nodes cannot forge
+// them.
 func (d *Directory) RecordedAddresses(node string) []string { return d.Known().Nodes[node].Addresses }
 
-// RelayTargets are the addresses of a node to which this one carries a connection of the caller. Those of gossip may lead by
-// way of a thief. A stolen witness could name any address as its own, and reach what listens on this machine only.
+// RelayTargets returns the addresses of node to which this node relays connections for caller.
+//
+// Addresses from gossip are excluded, because they may lead to an attacker. Nothing is relayed from a witness
+// to a witness: a stolen one could claim any address, and so reach services that listen only on this machine.
 func (d *Directory) RelayTargets(caller, node string) []string {
 	if d.IsWitness(caller) && d.IsWitness(node) {
 		return nil
@@ -189,7 +198,7 @@ func (d *Directory) RelayTargets(caller, node string) []string {
 	return d.RecordedAddresses(node)
 }
 
-// IsClusterAddress reports whether an address is one of a node of the cluster, or of this machine itself.
+// IsClusterAddress reports whether an address is a loopback address or belongs to a node of the cluster.
 func (d *Directory) IsClusterAddress(a netip.Addr) bool {
 	if a.IsLoopback() {
 		return true
@@ -207,8 +216,9 @@ func (d *Directory) IsClusterAddress(a netip.Addr) bool {
 	return false
 }
 
-// PersistPeers writes the other nodes to disk. The next start needs them: the state may be empty until a leader responds, the
-// founder never received a list, and a node with a damaged store must know whom to ask.
+// PersistPeers saves the peer list whenever it changes, until ctx is canceled. The next start needs the list:
+// the state may be empty until a leader responds, and a node with a damaged store must know which nodes to
+// contact.
 func (d *Directory) PersistPeers(ctx context.Context) {
 	last, r := d.saved, d.raft.Load()
 	for ctx.Err() == nil {
@@ -230,13 +240,13 @@ func (d *Directory) PersistPeers(ctx context.Context) {
 	}
 }
 
-// peers is what is kept of a state: where the other nodes are.
+// peers returns the peer list for a state, including the IP addresses that host names last resolved to.
 func (d *Directory) peers(st cluster.State) identity.Peers {
 	next := identity.Peers{Index: st.Index, Nodes: maps.Clone(st.Nodes), IPs: map[string]string{}}
 	delete(next.Nodes, d.id.Name)
 	addresses := d.localAddresses()
 	for name, node := range next.Nodes {
-		node.Lost, node.Admin = false, "" // only where it is
+		node.Lost, node.Admin = false, "" // a change of status should not cause a write
 		next.Nodes[name] = node
 		addresses = append(addresses, node.Addresses...)
 	}

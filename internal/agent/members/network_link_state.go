@@ -17,48 +17,50 @@ import (
 	"hacluster/internal/transport"
 )
 
-// maxReportedLinks bounds the addresses that are sent and accepted; a node has few.
+// maxReportedLinks limits the addresses in a linkReport, both sent and accepted.
 const maxReportedLinks = 64
 
-// maxSendAttempts bounds how often a peer is sent the same link state. A peer that does not receive it notices the dead
+// maxSendAttempts limits how often one report is sent to a peer. A peer that misses it only notices the dead
 // connections later.
 const maxSendAttempts = 5
 
-// linkReport lists a node's addresses on interfaces without a carrier; its other addresses have one.
+// linkReport lists a node's addresses whose interface has no carrier.
 type linkReport struct {
-	Process string       `json:"boot"` // the process that reports it
+	Process string       `json:"boot"` // ID of the reporting process
 	Seq     uint64       `json:"seq"`  // orders the reports of one process
 	Down    []netip.Addr `json:"out,omitempty"`
 }
 
-// LinkMonitor closes the connections of this node on a network whose cable is out, at once, because the kernel reports
-// the carrier. The peers learn of it over another network. Otherwise each end would wait for DeadAfter before it tried
-// another address. This is only about latency: no lease, vote or decision depends on it, and a wrong report costs only
-// the connections to its sender.
+// LinkMonitor closes this node's connections on a network as soon as the kernel reports the loss of carrier,
+// and notifies the peers over another network. Otherwise both ends would wait for a timeout before trying
+// another address.
+//
+// This only reduces latency. No lease, vote or decision depends on it, and a false report affects only the
+// connections to its sender.
 type LinkMonitor struct {
 	LinkConfig
 
 	logLimit  text.LogLimiter
 	wake      chan struct{}
 	mu        sync.Mutex
-	local     linkReport            // newest; Seq 0: no link was ever out
-	downSince time.Time             // when the first of the current outages began
-	peers     map[string]linkReport // node -> newest
+	local     linkReport            // this node's latest report; Seq is 0 if no link was ever down
+	downSince time.Time             // since when at least one link has been down
+	peers     map[string]linkReport // latest report of each other node
 }
 
-// LinkConfig of a LinkMonitor.
+// LinkConfig configures a LinkMonitor. All fields are required.
 type LinkConfig struct {
 	Net           *Network
-	Process       string                       // this one, as its leases name it
-	DownAddresses func() ([]netip.Addr, error) // addresses of this node that are out
+	Process       string                       // ID of this agent process
+	DownAddresses func() ([]netip.Addr, error) // returns the local addresses whose interface has no carrier
 	Clock         clock.Clock
-	Record        func(cluster.Step) // writes to the cluster's history
+	Record        func(cluster.Step) // adds an event to the cluster's event log
 }
 
-// linksRPC reports which networks the sender has lost or regained.
+// linksRPC delivers a linkReport.
 var linksRPC = transport.Kind[linkReport, struct{}]{Name: "links"}
 
-// NewLinkMonitor also answers the link reports of other nodes.
+// NewLinkMonitor creates a LinkMonitor and registers its handler for the reports of other nodes.
 func NewLinkMonitor(c LinkConfig) *LinkMonitor {
 	l := &LinkMonitor{LinkConfig: c, wake: make(chan struct{}, 1), peers: map[string]linkReport{}}
 	transport.Handle(&c.Net.Server, linksRPC, func(_ context.Context, from string, report linkReport) (_ struct{}, _ error) {
@@ -68,7 +70,8 @@ func NewLinkMonitor(c LinkConfig) *LinkMonitor {
 	return l
 }
 
-// Check checks the interfaces after an event of one. It is quick, because the events wait for it.
+// Check examines the interfaces after a link event. It does not wait for the network, because it delays
+// further events.
 func (l *LinkMonitor) Check() {
 	out, err := l.DownAddresses()
 	if err != nil {
@@ -98,7 +101,7 @@ func (l *LinkMonitor) Check() {
 	clock.Wake(l.wake)
 }
 
-// Run sends each change to every other node.
+// Run sends each change to all other nodes until ctx is canceled.
 func (l *LinkMonitor) Run(ctx context.Context) {
 	for {
 		select {
@@ -111,8 +114,8 @@ func (l *LinkMonitor) Run(ctx context.Context) {
 	}
 }
 
-// sendAll sends the newest link state to every other node, until all have acknowledged it. It returns true if the
-// state has changed meanwhile, and must be sent again.
+// sendAll sends the latest report to all other nodes. It stops early and returns true if the report changes
+// meanwhile.
 func (l *LinkMonitor) sendAll(ctx context.Context) (again bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -141,8 +144,8 @@ func (l *LinkMonitor) sendAll(ctx context.Context) (again bool) {
 	}
 }
 
-// send sends the link state to one node until it answers. A refusal is an answer, of a version that does not know the
-// message.
+// send delivers a report to one node, with retries. A refusal is final: it comes from a version that does not
+// know the request.
 func (l *LinkMonitor) send(ctx context.Context, to string, report linkReport) {
 	limit := l.Net.cfg.Timing().Suspect
 	for range maxSendAttempts {
@@ -156,7 +159,7 @@ func (l *LinkMonitor) send(ctx context.Context, to string, report linkReport) {
 	}
 }
 
-// handleReport accepts a peer's report about its own links.
+// handleReport applies a peer's report about its links, unless a newer one has already arrived.
 func (l *LinkMonitor) handleReport(from string, report linkReport) {
 	l.mu.Lock()
 	old := l.peers[from]
@@ -175,7 +178,8 @@ func (l *LinkMonitor) handleReport(from string, report linkReport) {
 	}
 }
 
-// recordRecovery records a repaired link, now that other nodes can be reached.
+// recordRecovery records a link outage after it has ended, when the leader is reachable again. Brief outages
+// are ignored.
 func (l *LinkMonitor) recordRecovery(addresses string, downtime time.Duration) {
 	if downtime >= reconcile.MinRecordedOutage {
 		l.Record(cluster.Step{Resource: addresses, Kind: cluster.StepLink,

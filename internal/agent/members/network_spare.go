@@ -16,15 +16,17 @@ import (
 )
 
 const (
-	redundancyCheckInterval = 5 * time.Second // between two checks of the other nodes' addresses
-	routeFailureThreshold   = 3               // that must all fail
-	maxRoutesInWarning      = 4               // addresses that a warning names
+	redundancyCheckInterval = 5 * time.Second
+	routeFailureThreshold   = 3 // consecutive failures before a warning
+	maxRoutesInWarning      = 4
 )
 
-// RedundancyMonitor notices when another node answers at some of its addresses only, or when this one has lost an address. The
-// cluster goes on over the others, so nobody would see that a network is out before the last one fails, too.
+// RedundancyMonitor warns when another node responds at only some of its addresses, or when this node has
+// lost an address. The cluster continues over the remaining network, so the failure would otherwise go
+// unnoticed until that network fails, too.
 //
-// An address counts only once it has answered: a cable between two nodes leads nowhere from a third one.
+// An address is monitored only after it has responded once, because a direct cable between two nodes is never
+// reachable from a third one.
 type RedundancyMonitor struct {
 	localIPs  []netip.Addr                                // of this node, by had.toml
 	Others    func() []string                             // nodes
@@ -57,7 +59,7 @@ func newSpares(n *Network) *RedundancyMonitor {
 		}}
 }
 
-// Run checks until ctx ends.
+// Run checks the addresses periodically until ctx is canceled.
 func (s *RedundancyMonitor) Run(ctx context.Context) {
 	for clock.Sleep(ctx, redundancyCheckInterval) {
 		s.check(ctx)
@@ -110,7 +112,7 @@ func (s *RedundancyMonitor) check(ctx context.Context) {
 	}
 }
 
-// Warnings names the addresses that this node has lost, and those at which others no longer answer.
+// Warnings describes the addresses that this node has lost, and those at which other nodes no longer respond.
 func (s *RedundancyMonitor) Warnings() (out []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -13,13 +13,13 @@ import (
 	"hacluster/internal/text"
 )
 
-// Grant is the right by which a node is admitted.
+// A Grant is the permission for a node to join.
 type Grant struct {
-	Token    string // id of the token to spend
-	Replaces string // former identity of the member of that name; empty: the name is new
+	Token    string // ID of the token to spend
+	Replaces string // ID of the node that is replaced; empty if there is none
 }
 
-// Admit decides whether a node may be admitted, and by what right.
+// Admit decides whether a node may join. It changes nothing.
 func (s *Registrar) Admit(st cluster.State, j api.JoinRequest) (a Grant, refusal *api.Error) {
 	var stored cluster.Token
 	if a.Token, stored, refusal = s.checkToken(st, j); refusal != nil {
@@ -37,8 +37,8 @@ func (s *Registrar) Admit(st cluster.State, j api.JoinRequest) (a Grant, refusal
 	return a, cmp.Or(s.Controller.Members.Spared(j.Name), s.checkOldIdentityGone(st, j.Name))
 }
 
-// checkOldIdentityGone refuses while the former identity may still hold a lease: it sends heartbeats, or its groups have not been
-// taken over.
+// checkOldIdentityGone refuses a rejoin while the node's old identity may still hold a lease: it has sent a
+// heartbeat recently, or its groups have not been taken over.
 func (s *Registrar) checkOldIdentityGone(st cluster.State, name string) *api.Error {
 	silent, seen, ok := s.Controller.Silence(name)
 	limit := 2 * s.Timing().Suspect
@@ -56,7 +56,7 @@ func (s *Registrar) checkOldIdentityGone(st cluster.State, name string) *api.Err
 				text.StopCommand("had")),
 			"node %s may be up under its former identity: its last word is only %s old and %s of silence are needed", name,
 			silent.Round(time.Millisecond), limit)
-		e.Untried = true // a script stops had and rejoins at once
+		e.Untried = true // lets hactl retry, for scripts that stop had and rejoin immediately
 		return e
 	}
 	for _, group := range slices.Sorted(maps.Keys(st.Groups)) {
@@ -70,8 +70,8 @@ func (s *Registrar) checkOldIdentityGone(st cluster.State, name string) *api.Err
 	return nil
 }
 
-// removeOldVoter removes the former identity's vote. That comes first: from then on no majority counts votes that were lost
-// with the disk, and the name is free in the Raft group. A second try repeats it.
+// removeOldVoter removes the old identity from the Raft group. This is the first step of a rejoin: afterwards
+// no quorum counts on votes that were lost with the disk, and the name is free. It is safe to repeat.
 func (s *Registrar) removeOldVoter(ctx context.Context, name string) error {
 	if err := s.Controller.Members.Remove(ctx, name); err != nil {
 		return api.Errorf(api.CodeNoQuorum,
@@ -81,7 +81,7 @@ func (s *Registrar) removeOldVoter(ctx context.Context, name string) error {
 	return nil
 }
 
-// command is the one entry that makes the node a member.
+// command returns the log entry that adds or replaces the node.
 func (a Grant) command(j api.JoinRequest) cluster.Command {
 	c := cluster.Command{Kind: cluster.CmdNode, Node: j.Name,
 		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: j.ID, Role: j.Role, Addresses: j.Addresses,

@@ -1,5 +1,9 @@
-// Package members decides who belongs to the cluster. It keeps the cluster's secrets on this node and replaces them,
-// admits new nodes, and refuses all others.
+// Package members manages who belongs to the cluster and how this node reaches them.
+//
+//   - Registrar admits nodes and users, and Authorizer checks each connection.
+//   - KeyStore holds the cluster CA and the gossip key, and Rotation replaces them.
+//   - Directory knows the addresses of the nodes, and Network holds the connections to them.
+//   - LinkMonitor and RedundancyMonitor detect the failure of one of several networks.
 package members
 
 import (
@@ -22,13 +26,13 @@ import (
 )
 
 const (
-	previousKeySuffix = ".former" // after the name of the authority's key: the previous one
+	previousKeySuffix = ".former" // appended to the file name of the previous CA key
 	sealPurpose       = "log"
 )
 
 func caKeyFile(files config.TLSFiles) string { return filepath.Join(filepath.Dir(files.CA), "ca.key") }
 
-// KeyStore holds the cluster's secrets on this node.
+// KeyStore holds this node's credentials and its copy of the cluster CA and the gossip key.
 type KeyStore struct {
 	Credentials *pki.Credentials
 
@@ -36,10 +40,10 @@ type KeyStore struct {
 	role    cluster.Role
 	current atomic.Pointer[clusterKeys]
 
-	writeWarning atomic.Pointer[string] // why new keys cannot be written here; nil: nothing is known against it
+	writeWarning atomic.Pointer[string] // why new keys could not be written; nil if there was no failure
 }
 
-// OpenKeyStore reads the files. It first finishes a replacement that a crash has interrupted.
+// OpenKeyStore loads the keys. It first completes an installation of new keys that a crash has interrupted.
 func OpenKeyStore(cfg config.Node, role cluster.Role) (*KeyStore, error) {
 	r := &KeyStore{cfg: cfg, role: role}
 	err := r.finishInstall()
@@ -54,17 +58,18 @@ func OpenKeyStore(cfg config.Node, role cluster.Role) (*KeyStore, error) {
 	return r, err
 }
 
-// Seals are the secrets by which members recognise what members have written to the log. They are derived from the
-// authority's key, which witnesses do not have. The previous authority's secret seals older entries.
+// Seals returns the secrets with which members authenticate log entries: the current one, then the previous
+// one for older entries. They are derived from the CA key, which witnesses do not have.
 func (r *KeyStore) Seals() [][]byte { return r.current.Load().seals }
 
-// GossipKey is the key of gossip.
+// GossipKey returns the key that encrypts gossip.
 func (r *KeyStore) GossipKey() []byte { return r.current.Load().gossip }
 
-// CAFingerprint is the fingerprint of the authority that this node has.
+// CAFingerprint returns the fingerprint of the CA that is installed on this node.
 func (r *KeyStore) CAFingerprint() string { return r.current.Load().fingerprint }
 
-// issueNodeCert makes the certificate of a node that is a member in the state. With it this node vouches for the membership.
+// issueNodeCert issues the certificate of a node that st contains. The certificate includes an admission
+// signed by this node, for peers whose state is older.
 func (r *KeyStore) issueNodeCert(st cluster.State, j api.JoinRequest) ([]byte, error) {
 	id, err := r.Credentials.Admit(pki.Identity{Cluster: st.Cluster, ClusterID: st.ID, Name: j.Name, NodeID: j.ID},
 		string(j.Role), st.Index)
@@ -74,7 +79,7 @@ func (r *KeyStore) issueNodeCert(st cluster.State, j api.JoinRequest) ([]byte, e
 	return r.current.Load().ca.Issue(j.CSR, id)
 }
 
-// IssueServerCert makes a certificate by which browsers know this node, of the cluster's authority.
+// IssueServerCert issues a certificate for the web console from the cluster CA. It fails on a witness.
 func (r *KeyStore) IssueServerCert(hosts []string, lifetime time.Duration) (*tls.Certificate, error) {
 	ca := r.current.Load().ca
 	if ca == nil {
@@ -83,7 +88,8 @@ func (r *KeyStore) IssueServerCert(hosts []string, lifetime time.Duration) (*tls
 	return ca.Serving(hosts, lifetime)
 }
 
-// checkWritable tries whether the files can be replaced. Once new keys are in force here, they have to be.
+// checkWritable tests whether the key files can be replaced, and updates the warning. Once a keyring is
+// staged as committed, the agent cannot start without replacing them.
 func (r *KeyStore) checkWritable() error {
 	f, err := os.CreateTemp(filepath.Dir(r.cfg.TLS.CA), ".new-keys-")
 	if err != nil {
@@ -96,7 +102,7 @@ func (r *KeyStore) checkWritable() error {
 	return errors.Join(f.Close(), os.Remove(f.Name()))
 }
 
-// Warnings are for the status of this node.
+// Warnings returns a warning if new keys could not be written.
 func (r *KeyStore) Warnings() []string {
 	if text := r.writeWarning.Load(); text != nil {
 		return []string{*text}
@@ -104,7 +110,7 @@ func (r *KeyStore) Warnings() []string {
 	return nil
 }
 
-// install puts a keyring in force. After a crash the next start completes it.
+// install replaces the keys on disk and in memory. After a crash, the next start completes the installation.
 func (r *KeyStore) install(k keyring) error {
 	//safeguard:keys-unwritable
 	if err := r.checkWritable(); err != nil {
@@ -131,8 +137,8 @@ func (r *KeyStore) install(k keyring) error {
 	return nil
 }
 
-// validate refuses a keyring with which this node could not start again. It may come from a witness, and that may have
-// been stolen. Nobody can make a whole one without the authority's key.
+// validate refuses a keyring with which this node could not start again. The keyring may come from a stolen
+// witness, which cannot forge a consistent one because it lacks the CA key.
 func (r *KeyStore) validate(k keyring) error {
 	key, err := os.ReadFile(r.cfg.TLS.Key)
 	if err != nil {
@@ -151,12 +157,11 @@ func (r *KeyStore) validate(k keyring) error {
 	return nil
 }
 
-// clusterKeys is a node's part of the cluster's secrets. Members can admit others; a witness cannot, because it never
-// leads.
+// clusterKeys is a node's copy of the shared secrets. A witness never admits nodes, so it has no CA key.
 type clusterKeys struct {
 	caCert      []byte   // PEM
 	ca          *pki.CA  // nil on a witness
-	seals       [][]byte // of this authority, then of the previous one
+	seals       [][]byte // derived from the current CA key, then from the previous one
 	gossip      []byte
 	fingerprint string
 }
@@ -200,13 +205,13 @@ func loadClusterKeys(files config.TLSFiles, role cluster.Role) (*clusterKeys, er
 	return a, nil
 }
 
-// keyring is what a node receives at a rotation.
+// keyring is the set of keys that a node receives in a rotation.
 type keyring struct {
 	CA        []byte `json:"ca"`               // PEM
 	CAKey     []byte `json:"ca_key,omitempty"` // PEM; members only
-	Cert      []byte `json:"cert"`             // PEM, for the key that the node has
+	Cert      []byte `json:"cert"`             // PEM; certifies the node's existing key
 	Gossip    []byte `json:"gossip"`
-	Committed bool   `json:"in_force,omitempty"` // in identity.NextKeys: the files of [tls] are being replaced
+	Committed bool   `json:"in_force,omitempty"` // set in the staging file once the installation has begun
 }
 
 func (k keyring) fingerprint() string {
@@ -217,7 +222,7 @@ func (k keyring) fingerprint() string {
 	return pki.Fingerprint(ca)
 }
 
-// stage writes a keyring to disk, for finish.
+// stage writes a keyring to the staging file, replacing any other.
 func (r *KeyStore) stage(k keyring) error {
 	text, err := json.Marshal(k)
 	if err != nil {
@@ -234,7 +239,8 @@ func loadStagedKeys(dir string) (k keyring, err error) {
 	return k, err
 }
 
-// finishInstall writes the files of a keyring that is in force; without one it does nothing.
+// finishInstall copies a committed keyring from the staging file to the key files. It does nothing if there
+// is no such keyring.
 func (r *KeyStore) finishInstall() error {
 	k, err := loadStagedKeys(r.cfg.DataDir)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && !k.Committed {
@@ -252,7 +258,7 @@ func (r *KeyStore) finishInstall() error {
 func writeKeys(files config.TLSFiles, k keyring) error {
 	if len(k.CAKey) > 0 {
 		path := caKeyFile(files)
-		if old, err := os.ReadFile(path); err == nil && !bytes.Equal(old, k.CAKey) { // else a run before the crash did this
+		if old, err := os.ReadFile(path); err == nil && !bytes.Equal(old, k.CAKey) { // equal after an interrupted attempt
 			if err := pki.WriteFile(path+previousKeySuffix, old); err != nil {
 				return err
 			}

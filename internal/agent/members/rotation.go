@@ -18,26 +18,26 @@ import (
 	"hacluster/internal/transport"
 )
 
-// The authority and the gossip key are replaced without an outage, and in any order, because nodes know each other by
-// their own keys, which stay. The state has only the fingerprint of the authority in force. A node with another
-// authority asks the others for its new keys.
-
-// keysRequest asks a member for the keys of an authority.
+// keysRequest requests the keys that belong to a CA.
 type keysRequest struct {
-	Fingerprint string `json:"authority"`     // fingerprint
-	CSR         []byte `json:"csr,omitempty"` // DER; none: only asks whether the node has the keys
+	Fingerprint string `json:"authority"`     // identifies the CA
+	CSR         []byte `json:"csr,omitempty"` // DER; if empty, only checks that the node has the keys
 }
 
 const (
 	fetchRetryInterval  = 2 * time.Second
-	distributionTimeout = 5 * time.Second // for the nodes that are up; hactl waits for 10 s
-	// a node that is lost sooner after a rotation may not have the keys
+	distributionTimeout = 5 * time.Second // must be shorter than the 10 s that hactl waits
+	// A node that is lost within distributionWindow after a rotation may not have the new keys.
 	distributionWindow = 10 * time.Second
 )
 
-// Rotation replaces the authority and the gossip key.
+// Rotation replaces the cluster CA and the gossip key.
+//
+// Nodes can switch in any order without an outage, because they recognize each other by their node keys,
+// which do not change. The replicated state holds only the fingerprint of the current CA. A node with a
+// different CA fetches the new keys from the other nodes.
 type Rotation struct {
-	Node   string // this one
+	Node   string // name of this node
 	Keys   *KeyStore
 	Links  *transport.Links
 	Raft   Raft
@@ -45,17 +45,18 @@ type Rotation struct {
 	Rekey  func(gossip []byte) error // switches gossip to another key
 	Log    *slog.Logger
 
-	stagingMu sync.Mutex // to use identity.NextKeys, which has room for one keyring
+	stagingMu sync.Mutex // guards the staging file, which holds only one keyring
 }
 
-// Raft is the replicated state.
+// Raft provides the replicated state. *raft.Raft implements it.
 type Raft interface {
 	State() cluster.State
-	Known() cluster.State     // after a start: by the whole log on disk, which State may not have reached yet
+	Known() cluster.State     // includes entries on disk that State has not reached after a start
 	Changed() <-chan struct{} // closed when State changes
 }
 
-// Rotate makes a new authority and a new gossip key, and waits until the nodes that are up use them.
+// Rotate creates a new CA and gossip key, and waits until the reachable nodes have installed them. It must be
+// called on the leader.
 func (r *Rotation) Rotate(ctx context.Context, w api.RotateKeysRequest) (api.Reply, error) {
 	st := r.Raft.State()
 	//safeguard:rotated-twice
@@ -95,15 +96,16 @@ func (r *Rotation) Rotate(ctx context.Context, w api.RotateKeysRequest) (api.Rep
 	return reply, nil
 }
 
-// stageAndCommit puts a keyring in force that is on no other disk yet.
+// stageAndCommit saves a new keyring, which no other node has yet, and commits its fingerprint.
 func (r *Rotation) stageAndCommit(ctx context.Context, next keyring) error {
 	//safeguard:keys-decided-meanwhile 2 lines
 	r.stagingMu.Lock()
 	defer r.stagingMu.Unlock()
-	if _, err := r.installStaged(r.Raft.State().Keys); err != nil { // of a decision just before
+	// do not overwrite the keys of a rotation just committed
+	if _, err := r.installStaged(r.Raft.State().Keys); err != nil {
 		return err
 	}
-	if err := r.Keys.stage(next); err != nil { // before another node asks for them
+	if err := r.Keys.stage(next); err != nil { // the keys must be on disk before they are committed
 		return err
 	}
 	return r.Commit(ctx, cluster.Command{Kind: cluster.CmdKeys, ID: next.fingerprint(),
@@ -111,7 +113,7 @@ func (r *Rotation) stageAndCommit(ctx context.Context, next keyring) error {
 			Text: "an administrator replaced the authority and the gossip key; join tokens from before are void"}})
 }
 
-// installStaged puts the keys of an authority in force here if they were made here.
+// installStaged installs the staged keyring if it has the given fingerprint, and reports whether it has.
 func (r *Rotation) installStaged(fingerprint string) (staged bool, err error) {
 	k, err := loadStagedKeys(r.Keys.cfg.DataDir)
 	if err != nil || k.fingerprint() != fingerprint {
@@ -120,8 +122,9 @@ func (r *Rotation) installStaged(fingerprint string) (staged bool, err error) {
 	return true, r.install(k)
 }
 
-// checkLastRotationComplete refuses a second rotation while a member that is down lacks the keys of the first: it could not take up
-// decisions that only a witness has when it returns (raft/DESIGN.md, Witnesses).
+// checkLastRotationComplete refuses another rotation while a member that is down lacks the keys of the last
+// one. On its return that member could not verify log entries that only a witness has (raft/DESIGN.md,
+// Witnesses).
 func checkLastRotationComplete(st cluster.State) error {
 	for _, name := range slices.Sorted(maps.Keys(st.Nodes)) {
 		if n := st.Nodes[name]; n.Lost && n.Role == cluster.RoleMember && mayHaveMissedRotation(st.Events, name) {
@@ -132,9 +135,9 @@ func checkLastRotationComplete(st cluster.State) error {
 	return nil
 }
 
-// mayHaveMissedRotation reports whether a node that is lost may have been so already when the keys were replaced last.
+// mayHaveMissedRotation reports whether a lost node may already have been down during the last rotation.
 func mayHaveMissedRotation(events []cluster.Event, node string) bool {
-	var firstEventAfter time.Time // the first news of the node since
+	var firstEventAfter time.Time // the node's first loss or return after the rotation; zero if there is none
 	for _, e := range slices.Backward(events) {
 		switch {
 		case e.Kind == string(cluster.CmdKeys):
@@ -146,7 +149,8 @@ func mayHaveMissedRotation(events []cluster.Event, node string) bool {
 	return false
 }
 
-// awaitKeys waits until all nodes that are not lost have the keys of an authority, and returns those that do not.
+// awaitKeys waits up to distributionTimeout until every node that is not lost has the keys. It returns the
+// nodes that lack them, including lost ones.
 func (r *Rotation) awaitKeys(ctx context.Context, fingerprint string) []string {
 	ctx, cancel := context.WithTimeout(ctx, distributionTimeout)
 	defer cancel()
@@ -171,14 +175,14 @@ func (r *Rotation) awaitKeys(ctx context.Context, fingerprint string) []string {
 
 var keysRPC = transport.Kind[keysRequest, keyring]{Name: "keys"}
 
-// RegisterHandlers makes a server answer the questions of other nodes.
+// RegisterHandlers makes s answer other nodes' requests for keys.
 func (r *Rotation) RegisterHandlers(s *transport.Server) {
 	transport.Handle(s, keysRPC, func(_ context.Context, from string, ask keysRequest) (keyring, error) {
 		return r.handleKeysRequest(from, ask)
 	})
 }
 
-// handleKeysRequest answers keysRequest.
+// handleKeysRequest returns the keyring for the requesting node. A witness does not get the CA key.
 func (r *Rotation) handleKeysRequest(to string, req keysRequest) (k keyring, err error) {
 	keys, st := r.Keys.current.Load(), r.Raft.State()
 	node := st.Nodes[to]
@@ -205,12 +209,12 @@ func (r *Rotation) handleKeysRequest(to string, req keysRequest) (k keyring, err
 	return k, err
 }
 
-// Run fetches the keys of the authority in force.
+// Run installs new keys whenever the state names a different CA, until ctx is canceled.
 func (r *Rotation) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		changed := r.Raft.Changed()
 		var again <-chan time.Time
-		// After a start the state is that of the snapshot, whose keys may have been replaced since.
+		// After a start, the state comes from the snapshot, and later log entries may have replaced its keys.
 		if want := r.Raft.State().Keys; want != "" && want != r.Keys.CAFingerprint() && want == r.Raft.Known().Keys {
 			if err := r.fetch(ctx, want); err != nil {
 				if ctx.Err() == nil {
@@ -227,7 +231,8 @@ func (r *Rotation) Run(ctx context.Context) {
 	}
 }
 
-// fetch takes the keys of an authority from this node's disk if they were made here, else from another node.
+// fetch installs the keys with the given fingerprint: from the staging file if this node created them, and
+// otherwise from another node.
 func (r *Rotation) fetch(ctx context.Context, fingerprint string) error {
 	r.stagingMu.Lock()
 	staged, err := r.installStaged(fingerprint)
@@ -259,7 +264,7 @@ func (r *Rotation) fetch(ctx context.Context, fingerprint string) error {
 	return err
 }
 
-// installFetched puts the keys of another node in force here, unless a later decision was made here meanwhile.
+// installFetched installs keys from another node, unless a later rotation has been committed meanwhile.
 func (r *Rotation) installFetched(k keyring) error {
 	r.stagingMu.Lock()
 	defer r.stagingMu.Unlock()
@@ -269,7 +274,7 @@ func (r *Rotation) installFetched(k keyring) error {
 	return r.install(k)
 }
 
-// install puts a keyring in force on this node.
+// install installs a keyring and switches gossip to its key. The caller holds stagingMu.
 func (r *Rotation) install(k keyring) error {
 	if err := r.Keys.install(k); err != nil {
 		return err

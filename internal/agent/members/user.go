@@ -13,7 +13,7 @@ import (
 	"hacluster/internal/secret"
 )
 
-// AddUser makes the certificate of a user, whose key the cluster admits from then on.
+// AddUser issues a certificate for a user and registers the user's key with the cluster.
 func (s *Registrar) AddUser(ctx context.Context, w api.AddUserRequest) (api.Reply, error) {
 	id, err := pki.RequestID(w.CSR, w.User)
 	if err != nil {
@@ -22,7 +22,8 @@ func (s *Registrar) AddUser(ctx context.Context, w api.AddUserRequest) (api.Repl
 	st := s.Raft.State()
 	user := pki.User{Cluster: st.Cluster, ClusterID: st.ID, Name: w.User}
 	for _, name := range slices.Sorted(maps.Keys(st.Nodes)) {
-		// The user trusts the keys that are named here. With that of a stolen witness, a thief could pose as a member.
+		// The user will trust the nodes listed here. Witnesses are left out, so that a stolen one cannot pose
+		// as a member.
 		if n := st.Nodes[name]; n.Role != cluster.RoleWitness {
 			user.Nodes = append(user.Nodes, n.ID)
 		}
@@ -39,8 +40,8 @@ func (s *Registrar) AddUser(ctx context.Context, w api.AddUserRequest) (api.Repl
 		Reason:    cluster.Reason{Rule: cluster.RuleNode, Text: reply.Message}})
 }
 
-// SetPassword lets a user sign in to the console by a password. The cluster never sees it: hactl sends what argon2id
-// makes of it.
+// SetPassword sets a user's password for the console. The request holds an argon2id hash, so the cluster
+// never sees the password.
 func (s *Registrar) SetPassword(ctx context.Context, w api.SetPasswordRequest) (api.Reply, error) {
 	if err := secret.ValidateHash(w.Password); err != nil {
 		return api.Reply{}, api.Errorf(api.CodeInvalid, "use `hactl user passwd`", "this is no password: %v", err)
@@ -64,7 +65,7 @@ func (s *Registrar) lookUpUser(name string) (cluster.User, error) {
 	return user, nil
 }
 
-// RemoveUser makes the cluster refuse a user.
+// RemoveUser revokes a user's access.
 func (s *Registrar) RemoveUser(ctx context.Context, w api.RemoveUserRequest) (api.Reply, error) {
 	if _, err := s.lookUpUser(w.User); err != nil {
 		return api.Reply{}, err
