@@ -1,5 +1,6 @@
-// Package api is the only interface for hactl: HTTP and JSON over mutual TLS or the local socket, a typed client, and
-// the event stream. It decides nothing; a Backend does.
+// Package api defines the agent's HTTP API: the JSON types, the server, the client and the event stream. The
+// API is served over mutual TLS and over the local socket. This package authorizes and validates requests,
+// and leaves all decisions about the cluster to a Backend.
 package api
 
 import (
@@ -7,68 +8,90 @@ import (
 	"time"
 
 	"hacluster/internal/cluster"
+	"hacluster/internal/lease"
 )
 
-// Backend is what the server serves. node implements it.
+// Backend is the part of the agent that a Server exposes.
 type Backend interface {
-	// forwarded to the leader where there is one
+	// Status returns the leader's status, or this node's stale copy if no leader is reachable.
 	Status(ctx context.Context) (Status, error)
-	Write(ctx context.Context, req Request) (Reply, error)         // forwarded to the leader
-	Join(ctx context.Context, j JoinRequest) (JoinResponse, error) // forwarded to the leader
+	Write(ctx context.Context, req Request) (Reply, error)         // Forwarded to the leader.
+	Join(ctx context.Context, j JoinRequest) (JoinResponse, error) // Forwarded to the leader.
 	Config(ctx context.Context) (Config, error)
-	// newer than since; the channel closes at the next change
+	// Events returns the events with a sequence number above since, and a channel that is closed when there
+	// may be more.
 	Events(ctx context.Context, since uint64) ([]cluster.Event, <-chan struct{}, error)
 }
 
-// Config is GET /v1/config: the configuration in force, and those before it.
+// Config is the response to GET /v1/config. It contains the current configuration and its previous versions.
 type Config struct {
-	Version uint64    `json:"version"`          // counts the applied ones; 0: none was applied yet
-	Text    string    `json:"text"`             // cluster.toml as it was applied, with everything that stands in it
-	At      time.Time `json:"at,omitzero"`      // when it was applied
-	By      string    `json:"by,omitempty"`     // the leader of then
-	Former  []Config  `json:"former,omitempty"` // newest first
+	Version uint64    `json:"version"`          // 0 means that no configuration has been applied.
+	Text    string    `json:"text"`             // The content of cluster.toml.
+	At      time.Time `json:"at,omitzero"`      // When this version was applied.
+	By      string    `json:"by,omitempty"`     // The leader at that time.
+	Former  []Config  `json:"former,omitempty"` // Previous versions, latest first.
 }
 
-// Latency is part of GET /v1/groups/{group}/latency: how long one probe took on one node.
+// Latency is the response time history of one probe on one node. GET /v1/groups/{group}/latency returns a
+// list of them.
 type Latency struct {
 	Node     string          `json:"node"`
 	Resource string          `json:"resource"`
 	Probe    string          `json:"probe"`
-	Minutes  []LatencyMinute `json:"minutes"` // oldest first; one without a check is left out
+	Minutes  []LatencyMinute `json:"minutes"` // Oldest first. Minutes without a check are omitted.
 }
 
-// LatencyMinute is the worst check of a minute.
+// LatencyMinute records the slowest check within one minute.
 type LatencyMinute struct {
-	At     time.Time     `json:"at"` // when it began
+	At     time.Time     `json:"at"` // The start of the minute.
 	Worst  time.Duration `json:"worst_ns"`
-	Failed bool          `json:"failed,omitempty"` // a check did not pass
+	Failed bool          `json:"failed,omitempty"` // At least one check failed.
 }
 
-// Evidence is GET /v1/nodes/{node}/evidence/{file}: what a service did while it did not answer.
+// Evidence is the response to GET /v1/nodes/{node}/evidence/{file}. It contains diagnostics, such as a thread
+// dump, that were captured while a service was not responding.
 type Evidence struct {
 	Text string `json:"text"`
 }
 
-// ConsoleLink is GET /v1/console: with one of these addresses the caller signs in to the console, once.
+// ConsoleLink is the response to GET /v1/console. It contains a single-use link that signs the caller in to
+// the web console.
 type ConsoleLink struct {
-	URLs  []string      `json:"urls"` // by the addresses of the answering node, best first
+	URLs  []string      `json:"urls"` // One for each address of the node, preferred first.
 	Lasts time.Duration `json:"lasts_ns"`
 }
 
-// Diagnosis is GET /v1/diagnosis: what only the answering node knows of itself. The texts are for people, and bounded.
+// Diagnosis is the response to GET /v1/diagnosis. It describes the responding node in human-readable texts of
+// limited size.
 type Diagnosis struct {
-	Network  string            `json:"network"`            // interfaces with their addresses, and routes
-	Gate     string            `json:"gate"`               // had's rules in the kernel
-	Service  string            `json:"service"`            // state of the agent's service
-	Log      string            `json:"log"`                // newest part of the agent's log
-	Evidence map[string]string `json:"evidence,omitempty"` // by file: what services did that did not answer
+	Network  string            `json:"network"`            // Interfaces, addresses and routes.
+	Gate     string            `json:"gate"`               // The rules of the nftables filter.
+	Service  string            `json:"service"`            // The state of the agent's service.
+	Log      string            `json:"log"`                // The end of the agent's log.
+	Evidence map[string]string `json:"evidence,omitempty"` // Diagnostics of hung services, by file name.
 }
 
-// Version is GET /v1/version.
+// Version is the response to GET /v1/version.
 type Version struct {
 	Version string `json:"version"`
 	Go      string `json:"go"`
 	OS      string `json:"os"`
 	Arch    string `json:"arch"`
 	Node    string `json:"node,omitempty"`
+}
+
+// View is the response to GET /v1/view. It contains the inputs of the scheduler, so that `hactl simulate` can
+// compute a forecast without putting load on an agent.
+type View struct {
+	State  cluster.State       `json:"state"`            // Without events, tokens, users and configuration text.
+	Leader string              `json:"leader,omitempty"` // The current leader. Absent if unknown.
+	Timing lease.Timing        `json:"timing"`
+	At     time.Time           `json:"at"` // The time on the responding node.
+	Nodes  map[string]NodeView `json:"nodes"`
+}
+
+// NodeView is the latest heartbeat of a node.
+type NodeView struct {
+	Silent time.Duration  `json:"silent_ns"` // The age of the heartbeat. Negative if there was none.
+	Report cluster.Report `json:"report"`
 }

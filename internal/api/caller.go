@@ -8,23 +8,27 @@ import (
 	"hacluster/internal/text"
 )
 
-// Headers of a call that a node forwards to the leader.
+// A node sets these headers when it forwards a request to the leader.
 const (
-	forwardedHeader = "Had-Forwarded-By" // the node
-	callerHeader    = "Had-Caller"       // the person for whom; see Who
-	userHeader      = "Had-User"         // Caller.User
+	forwardedHeader = "Had-Forwarded-By" // The name of the forwarding node.
+	callerHeader    = "Had-Caller"       // Caller.Name of the original caller.
+	userHeader      = "Had-User"         // Caller.User of the original caller.
 )
 
-// maxCallerName bounds the name of a caller, in bytes: it goes into the history.
+// maxCallerName limits the length of a forwarded caller name, in bytes, because the name is stored in the
+// event log.
 const maxCallerName = 200
 
-// Caller is who sent a request, as the listener knows it. The zero Caller may do nothing.
+// Caller is the sender of a request, as authenticated by the listener. The zero Caller has no permissions.
+//
+// Name and Role are evaluated on demand: looking up a name can be slow, and a role can be revoked while the
+// connection is open.
 type Caller struct {
-	Name    func() string         // as people write it: "anna on n1"; nil: not known
-	Role    func() localsock.Role // at this moment; nil: none
-	User    string                // ID of the key of a user's certificate; empty: no user of the cluster
-	Node    string                // a node of the cluster, which may forward the calls of others; empty: no node
-	Witness bool                  // that node is one: it reads as a viewer, and has nothing long to say
+	Name    func() string         // A display name such as "anna on n1". It is nil if unknown.
+	Role    func() localsock.Role // It is nil if the caller has no role.
+	User    string                // The key ID of the user certificate, if the caller has one.
+	Node    string                // Set if the caller is a node. Only nodes may forward requests.
+	Witness bool                  // Node is a witness, which is trusted less than a member.
 }
 
 type (
@@ -32,7 +36,7 @@ type (
 	forwardedKey struct{}
 )
 
-// WithCaller remembers who calls.
+// WithCaller returns a context that carries the authenticated caller.
 func WithCaller(ctx context.Context, c Caller) context.Context {
 	return context.WithValue(ctx, callerKey{}, c)
 }
@@ -42,7 +46,8 @@ func callerOf(ctx context.Context) Caller {
 	return c
 }
 
-// CallerName returns who gave the order that ctx belongs to; empty: not known. It may look at files.
+// CallerName returns the display name of the caller, or "" if it is unknown. It may read the system's user
+// database.
 func CallerName(ctx context.Context) string {
 	if name := callerOf(ctx).Name; name != nil {
 		return name()
@@ -50,10 +55,10 @@ func CallerName(ctx context.Context) string {
 	return ""
 }
 
-// CallerUserID returns the key of the user who calls, as Caller.User.
+// CallerUserID returns the key ID of the caller's user certificate, or "" if there is none.
 func CallerUserID(ctx context.Context) string { return callerOf(ctx).User }
 
-// HasRole reports whether the role of the caller is enough where another one is needed.
+// HasRole reports whether the caller has at least the needed role.
 func HasRole(ctx context.Context, needed localsock.Role) bool {
 	return callerOf(ctx).role().Includes(needed)
 }
@@ -73,25 +78,29 @@ func ForwardedBy(ctx context.Context) string {
 	return by
 }
 
-// contextForForwarded finds out for whom a node has forwarded a call. Anybody can send the headers, and only nodes are believed.
-// The role of a user is asked again here: the other node may not know yet that the user was removed.
+// contextForForwarded returns the context of r, with the original caller if r was forwarded. Any client can
+// send the forwarding headers, so they are accepted only from nodes. A user's role is looked up again because
+// the forwarding node may not know yet that the user was removed.
 func (s *Server) contextForForwarded(r *http.Request) context.Context {
-	ctx, c := r.Context(), callerOf(r.Context())
+	ctx := r.Context()
+	c := callerOf(ctx)
 	//safeguard:header-believed
 	if c.Node == "" || r.Header.Get(forwardedHeader) == "" {
 		return ctx
 	}
 	ctx = context.WithValue(ctx, forwardedKey{}, c.Node)
-	switch who := text.Abbreviate(r.Header.Get(callerHeader), maxCallerName); {
-	case c.Witness: // a stolen one would write any name into the history, and claim any user
+	who := text.Abbreviate(r.Header.Get(callerHeader), maxCallerName)
+	switch {
+	case c.Witness: // A compromised witness could otherwise impersonate any user.
 		return ctx
 	case who == "":
 		c.Name = nil
 	default:
 		c.Name = func() string { return who }
 	}
+	c.User = r.Header.Get(userHeader)
 	//safeguard:role-of-the-past
-	if c.User = r.Header.Get(userHeader); c.User != "" {
+	if c.User != "" {
 		c.Role = func() localsock.Role { return localsock.Role(s.opt.Users().Role(c.User)) }
 	}
 	return WithCaller(ctx, c)

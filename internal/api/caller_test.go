@@ -18,19 +18,19 @@ import (
 	"hacluster/internal/localsock"
 )
 
-// forwardProbe sees who calls.
-type forwardProbe struct {
+// callerRecorder records the caller of Status.
+type callerRecorder struct {
 	*apitest.Backend
 	by string
 }
 
-func (f *forwardProbe) Status(ctx context.Context) (api.Status, error) {
+func (f *callerRecorder) Status(ctx context.Context) (api.Status, error) {
 	f.by = api.ForwardedBy(ctx) + " for " + api.CallerName(ctx)
 	return f.Backend.Status(ctx)
 }
 
-// TestOnlyNodesSpeakForOthers: anybody can send the headers of a forwarded call.
-func TestOnlyNodesSpeakForOthers(t *testing.T) {
+// Any client can send the forwarding headers.
+func TestOnlyNodesMayForwardRequests(t *testing.T) {
 	ben := api.Caller{Name: func() string { return "ben on n1" },
 		Role: func() localsock.Role { return localsock.Viewer }}
 	node := api.Caller{Node: "n3", Name: func() string { return "root on n3" },
@@ -40,7 +40,7 @@ func TestOnlyNodesSpeakForOthers(t *testing.T) {
 	users := func() cluster.Users { return cluster.Users{"anna": {ID: "k1", Role: "viewer"}} }
 	for name, c := range map[string]struct {
 		from          api.Caller
-		by, who, user string // headers
+		by, who, user string // The forwarding headers.
 		want          string
 		fault         string
 	}{
@@ -54,7 +54,7 @@ func TestOnlyNodesSpeakForOthers(t *testing.T) {
 		"nobody":                            {api.Caller{}, "n3", "anna", "k1", "", "the caller has no role"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := &forwardProbe{Backend: tomcats()}
+			w := &callerRecorder{Backend: healthyBackend()}
 			srv := httptest.NewUnstartedServer(api.NewServer(w, api.Options{Users: users}))
 			srv.Config.ConnContext = func(ctx context.Context, _ net.Conn) context.Context { return api.WithCaller(ctx, c.from) }
 			srv.Start()
@@ -65,7 +65,7 @@ func TestOnlyNodesSpeakForOthers(t *testing.T) {
 			})
 			defer client.Close()
 			client.ForwardedBy, client.CallerName, client.CallerUserID = c.by, c.who, c.user
-			_, err := client.Status(bounded(t))
+			_, err := client.Status(testContext(t))
 			if w.by != c.want || (err == nil) != (c.fault == "") || err != nil && !strings.Contains(err.Error(), c.fault) {
 				t.Errorf("got %q, %v, want %q, %q", w.by, err, c.want, c.fault)
 			}
@@ -73,8 +73,8 @@ func TestOnlyNodesSpeakForOthers(t *testing.T) {
 	}
 }
 
-// A stolen witness or a viewer could keep the agent so busy that it loses its lease. Who may give orders never waits.
-func TestAFloodOfViewersIsSlowedDown(t *testing.T) {
+// A compromised witness or a viewer could otherwise keep the agent so busy that it loses its lease.
+func TestViewersAreRateLimited(t *testing.T) {
 	as := func(role localsock.Role) func() localsock.Role { return func() localsock.Role { return role } }
 	for name, c := range map[string]struct {
 		from api.Caller
@@ -85,7 +85,7 @@ func TestAFloodOfViewersIsSlowedDown(t *testing.T) {
 		"an operator": {api.Caller{Role: as(localsock.Operator)}, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s, begin := api.NewServer(tomcats(), api.Options{}), time.Now()
+			s, begin := api.NewServer(healthyBackend(), api.Options{}), time.Now()
 			for range 700 {
 				w := httptest.NewRecorder()
 				s.ServeHTTP(w, httptest.NewRequestWithContext(api.WithCaller(t.Context(), c.from), "GET", "/v1/version", nil))
@@ -100,15 +100,15 @@ func TestAFloodOfViewersIsSlowedDown(t *testing.T) {
 	}
 }
 
-// Those who wait take memory, also after they have hung up.
-func TestOnlySomeCallsWait(t *testing.T) {
+// Waiting requests use memory even after their clients have disconnected.
+func TestRateLimitQueueIsBounded(t *testing.T) {
 	for name, c := range map[string]struct {
 		server   func(api.Backend, api.Options) *api.Server
 		answered int32
 		took     time.Duration
 	}{"viewers": {api.NewServer, 350, 3 * time.Second}, "joins": {api.NewJoinServer, 1000, 0}} {
 		synctest.Test(t, func(t *testing.T) {
-			s, begin := c.server(tomcats(), api.Options{}), time.Now()
+			s, begin := c.server(healthyBackend(), api.Options{}), time.Now()
 			var calls sync.WaitGroup
 			var answered atomic.Int32
 			for range 1000 {
@@ -120,7 +120,7 @@ func TestOnlySomeCallsWait(t *testing.T) {
 				})
 			}
 			calls.Wait()
-			// the last one is due at the very end of its time
+			// The last request is due exactly at its deadline, so it may go either way.
 			if n, took := answered.Load(), time.Since(begin); n < c.answered-1 || n > c.answered || took > c.took {
 				t.Errorf("%s: %d calls were answered, within %s", name, n, took)
 			}

@@ -23,21 +23,21 @@ import (
 	"hacluster/internal/tomcatlint"
 )
 
-// maxResponseBytes bounds what a client reads of one answer, in bytes.
+// maxResponseBytes is the default of Client.MaxResponseBytes.
 const maxResponseBytes = 64 << 20
 
-// Dial opens a connection to an agent: plain over its socket, or mutual TLS that is already negotiated.
+// Dial opens a connection to an agent, either to its local socket or with a completed TLS handshake.
 type Dial func(ctx context.Context) (net.Conn, error)
 
 // Client calls one agent. All errors of its methods are *Error. It is safe for concurrent use.
 type Client struct {
-	ForwardedBy      string // name of the node on whose behalf calls are forwarded; see ForwardedBy
-	CallerName       string // person for whom calls are forwarded; see Who
-	CallerUserID     string // and the key of that person, of a user of the cluster
-	NoAgentHint      string // what to do when no agent is there; empty: to start it
-	MaxResponseBytes int    // bytes of one answer; 0: 64 MB
+	ForwardedBy      string // The name of this node, if it forwards requests.
+	CallerName       string // The original caller of forwarded requests.
+	CallerUserID     string // The key ID of that caller's user certificate, if any.
+	NoAgentHint      string // Replaces the default hint for a missing socket.
+	MaxResponseBytes int    // 0 means 64 MiB.
 	http             *http.Client
-	name             string // for messages
+	name             string // Identifies the agent in error messages.
 }
 
 // NewClient returns a client that uses connections from dial; name identifies the agent in messages.
@@ -61,58 +61,58 @@ func NewSocketClient(path string) *Client {
 // Close drops idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// Status is GET /v1/status.
+// Status returns the status of the cluster.
 func (c *Client) Status(ctx context.Context) (Status, error) {
 	return get[Status](ctx, c, "/v1/status")
 }
 
-// Get decodes the answer at a path like /v1/status into v. It is for an agent that is not trusted: of a small answer
-// the types of this package can take gigabytes.
+// Get decodes the response at a path such as /v1/status into v. Use it with a minimal type to query an
+// untrusted agent: a small response can take gigabytes when it is decoded into the types of this package.
 func (c *Client) Get(ctx context.Context, path string, v any) error {
 	return c.call(ctx, "GET", path, nil, v)
 }
 
-// Config is GET /v1/config.
+// Config returns the current and the previous configurations.
 func (c *Client) Config(ctx context.Context) (Config, error) {
 	return get[Config](ctx, c, "/v1/config")
 }
 
-// Users is GET /v1/users.
+// Users returns the users of the cluster, without their password hashes.
 func (c *Client) Users(ctx context.Context) (cluster.Users, error) {
 	return get[cluster.Users](ctx, c, "/v1/users")
 }
 
-// Diagnosis is GET /v1/diagnosis.
+// Diagnosis returns the agent's local diagnostics.
 func (c *Client) Diagnosis(ctx context.Context) (Diagnosis, error) {
 	return get[Diagnosis](ctx, c, "/v1/diagnosis")
 }
 
-// Console is GET /v1/console.
+// Console creates a sign-in link for the web console.
 func (c *Client) Console(ctx context.Context) (ConsoleLink, error) {
 	return get[ConsoleLink](ctx, c, "/v1/console")
 }
 
-// Traps is GET /v1/traps.
+// Traps returns the findings of the Apache and Tomcat configuration checks.
 func (c *Client) Traps(ctx context.Context) ([]tomcatlint.Finding, error) {
 	return get[[]tomcatlint.Finding](ctx, c, "/v1/traps")
 }
 
-// Drift is GET /v1/drift.
+// Drift returns the differences between the files of the nodes.
 func (c *Client) Drift(ctx context.Context) ([]drift.Difference, error) {
 	return get[[]drift.Difference](ctx, c, "/v1/drift")
 }
 
-// View is GET /v1/view.
+// View returns the inputs of the scheduler.
 func (c *Client) View(ctx context.Context) (View, error) {
 	return get[View](ctx, c, "/v1/view")
 }
 
-// Version is GET /v1/version.
+// Version returns the version of the agent.
 func (c *Client) Version(ctx context.Context) (Version, error) {
 	return get[Version](ctx, c, "/v1/version")
 }
 
-// Events is GET /v1/events: the events newer than since.
+// Events returns the events with a sequence number above since.
 func (c *Client) Events(ctx context.Context, since uint64) ([]cluster.Event, error) {
 	return get[[]cluster.Event](ctx, c, fmt.Sprintf("/v1/events?since=%d", since))
 }
@@ -156,19 +156,19 @@ func expandPath(pattern string, names Names) (string, error) {
 	return path, nil
 }
 
-// PostJoin is POST /v1/join.
+// PostJoin asks the cluster to admit a node.
 func (c *Client) PostJoin(ctx context.Context, j JoinRequest) (r JoinResponse, err error) {
 	err = c.call(ctx, "POST", "/v1/join", j, &r)
 	return r, err
 }
 
-// get returns the answer at a path.
 func get[T any](ctx context.Context, c *Client, path string) (v T, err error) {
 	err = c.Get(ctx, path, &v)
 	return v, err
 }
 
-// newRequest builds one HTTP request. The host is a placeholder; dial decides where it is sent.
+// newRequest builds an HTTP request. The host in its URL is a placeholder, because the Dial function chooses
+// the destination.
 func (c *Client) newRequest(ctx context.Context, method, path string, body any) (*http.Request, error) {
 	var r io.Reader
 	if body != nil {
@@ -187,17 +187,18 @@ func (c *Client) newRequest(ctx context.Context, method, path string, body any) 
 	}
 	if c.ForwardedBy != "" {
 		req.Header.Set(forwardedHeader, c.ForwardedBy)
-		for header, value := range map[string]string{callerHeader: c.CallerName, userHeader: c.CallerUserID} {
-			if value != "" {
-				req.Header.Set(header, value)
-			}
+		if c.CallerName != "" {
+			req.Header.Set(callerHeader, c.CallerName)
+		}
+		if c.CallerUserID != "" {
+			req.Header.Set(userHeader, c.CallerUserID)
 		}
 	}
 	return req, nil
 }
 
-// call sends one request and decodes the answer into v. Fields that v does not know are ignored: the agent may be
-// newer.
+// call sends a request and decodes the response into v. It ignores unknown fields because the agent may be
+// newer than the client.
 func (c *Client) call(ctx context.Context, method, path string, body, v any) error {
 	req, err := c.newRequest(ctx, method, path, body)
 	if err != nil {
@@ -226,7 +227,7 @@ func (c *Client) call(ctx context.Context, method, path string, body, v any) err
 	return nil
 }
 
-// responseError returns the error in an answer, or nil.
+// responseError returns the error that a response describes, or nil for a 2xx status.
 func responseError(status int, body []byte) *Error {
 	if status >= 200 && status < 300 {
 		return nil
@@ -240,13 +241,13 @@ func responseError(status int, body []byte) *Error {
 		Message: fmt.Sprintf("the agent answered HTTP %d without a reason", status)}).withDefaults()
 }
 
-// transportError turns a failed exchange into an *Error with advice.
+// transportError converts a connection error into an *Error with a hint.
 func (c *Client) transportError(ctx context.Context, err error) *Error {
 	if known, ok := errors.AsType[*Error](err); ok {
-		return known.withDefaults() // dial gave a more precise error
+		return known.withDefaults() // The Dial function has already classified the error.
 	}
 	if uerr, ok := errors.AsType[*url.Error](err); ok {
-		err = uerr.Err // the placeholder URL means nothing to a reader
+		err = uerr.Err // Omit the placeholder URL from the message.
 	}
 	if ctx.Err() != nil {
 		what := " did not answer in time"
@@ -257,7 +258,7 @@ func (c *Client) transportError(ctx context.Context, err error) *Error {
 			cause: errors.Join(ctx.Err(), err)}).withDefaults()
 	}
 	var remote *net.OpError
-	if errors.As(err, &remote) && remote.Op == "remote error" { // an alert of TLS
+	if errors.As(err, &remote) && remote.Op == "remote error" { // crypto/tls reports a TLS alert this way.
 		return &Error{Code: CodeUnauthorized, Message: fmt.Sprintf("%s refuses the certificate: %v", c.name, err), cause: err,
 			Hint: "it is of a node or a user that was removed, or of another cluster; an administrator sees them with " +
 				"`hactl node list` and `hactl user list`"}

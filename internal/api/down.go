@@ -7,10 +7,11 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// plannedDowntimeGrace is how long a planned move or a first start may take before the group counts as down.
+// plannedDowntimeGrace is how long a switchover or a first start may take before the group counts as down.
 const plannedDowntimeGrace = 30 * time.Second
 
-// IsDown reports that clients of a group that should be online are not served, unless that is planned.
+// IsDown reports whether the group should be online but is unavailable. Brief planned downtime does not
+// count.
 func (g GroupStatus) IsDown(at time.Time) bool {
 	switch g.State {
 	case GroupFailed, GroupUnknown:
@@ -19,15 +20,15 @@ func (g GroupStatus) IsDown(at time.Time) bool {
 		return !g.Offline && !g.allResourcesTakenOffline()
 	case GroupPending:
 		return !g.Offline && !g.IsAvailable() && !g.isPlannedTransition(at)
-	case GroupPartial: // by order, or because something does not answer
+	case GroupPartial: // A resource was taken offline or is hung.
 		return slices.ContainsFunc(g.Resources, func(r ResourceStatus) bool { return g.clientsNeed(r) && r.isHung() }) &&
 			!g.IsAvailable() && !(g.Why.Everywhere && g.HasReadyStandby())
 	}
 	return false
 }
 
-// IsDownUncertain reports that the verdict "down" may rest on what is not known yet. So it is during an election, and until a
-// restarted agent has found what runs. Clients are served in both cases.
+// IsDownUncertain reports whether HealthDown may only reflect missing information. That happens during an
+// election and until a restarted agent has found its running resources. Clients are unaffected in both cases.
 func (s Status) IsDownUncertain() bool {
 	return s.Health == HealthDown && (s.Stale || slices.ContainsFunc(s.Groups, func(g GroupStatus) bool {
 		return slices.ContainsFunc(g.Resources, func(r ResourceStatus) bool {
@@ -36,7 +37,8 @@ func (s Status) IsDownUncertain() bool {
 	}))
 }
 
-// UnhealthyResource is a resource that clients need, and that gives wrong answers on the owner; empty: none does.
+// UnhealthyResource returns the name of a resource that clients need and that responds with errors on the
+// owner, or "" if there is none.
 func (g GroupStatus) UnhealthyResource() string {
 	for _, r := range g.Resources {
 		if g.clientsNeed(r) && r.Verdict == cluster.VerdictUnwell {
@@ -46,7 +48,7 @@ func (g GroupStatus) UnhealthyResource() string {
 	return ""
 }
 
-// FailingOnOwner returns the first resource that clients need and that is Sick on the owner.
+// FailingOnOwner returns the first resource that clients need and that is failing on the owner.
 func (g GroupStatus) FailingOnOwner() (ResourceStatus, bool) {
 	for _, r := range g.Resources {
 		if g.clientsNeed(r) && r.IsFailing() {
@@ -56,31 +58,32 @@ func (g GroupStatus) FailingOnOwner() (ResourceStatus, bool) {
 	return ResourceStatus{}, false
 }
 
-// HasReadyStandby reports that another node could take the group now.
+// HasReadyStandby reports whether another node could take over the group now.
 func (g GroupStatus) HasReadyStandby() bool {
 	return slices.ContainsFunc(g.Standbys, func(s StandbyStatus) bool { return s.Ready })
 }
 
-// IsOfflineAsRequested reports that the group is to be offline, and has stopped.
+// IsOfflineAsRequested reports whether the group was taken offline and has stopped.
 func (g GroupStatus) IsOfflineAsRequested() bool { return g.State == GroupOffline && g.Offline }
 
-// allResourcesTakenOffline reports that administrators have taken offline each resource that clients need.
+// allResourcesTakenOffline reports whether the group still has an owner, but every resource that clients need
+// was taken offline individually.
 func (g GroupStatus) allResourcesTakenOffline() bool {
 	return g.State == GroupOffline && g.Phase == cluster.PhaseOwned
 }
 
-// clientsNeed reports whether clients depend on that resource on that node.
+// clientsNeed reports whether r is on the owner and is not a side resource.
 func (g GroupStatus) clientsNeed(r ResourceStatus) bool { return r.Node == g.Owner && !r.Side }
 
 func (r ResourceStatus) isHung() bool { return r.Verdict == cluster.VerdictHung }
 
-// IsFailing reports that a resource does not serve as it should, and that nobody has ordered that.
+// IsFailing reports whether the resource has failed, is unhealthy or is hung.
 func (r ResourceStatus) IsFailing() bool {
 	return r.State == cluster.StateFailed || r.Verdict == cluster.VerdictUnwell || r.isHung()
 }
 
-// IsComplete reports that all of the group is online that should be: administrators may have taken resources of it offline,
-// and one that clients do not need may have failed.
+// IsComplete reports whether everything that should be online is online. It disregards side resources and
+// resources that an administrator took offline.
 func (g GroupStatus) IsComplete() bool {
 	return g.State == GroupOnline || g.allResourcesTakenOffline() || g.State == GroupPartial &&
 		!slices.ContainsFunc(g.Resources, func(r ResourceStatus) bool {
@@ -88,35 +91,66 @@ func (g GroupStatus) IsComplete() bool {
 		})
 }
 
-// lacksOnlySideResources reports that all is online that clients need, while a side resource is down or starts.
+// lacksOnlySideResources reports whether everything that clients need is online while a side resource is not.
 func (g GroupStatus) lacksOnlySideResources() bool {
-	lacks := map[bool]bool{} // by whether it is a side resource
-	for _, r := range g.Resources {
-		if r.Node == g.Owner && (r.State != cluster.StateOnline || r.isHung()) {
-			lacks[r.Side] = true
-		}
+	incomplete := g.State == GroupPartial || g.State == GroupPending
+	if !incomplete || g.Offline {
+		return false
 	}
-	return (g.State == GroupPartial || g.State == GroupPending) && !g.Offline && lacks[true] && !lacks[false]
+	sideIsDown := false
+	for _, r := range g.Resources {
+		if r.Node != g.Owner || r.isUp() {
+			continue
+		}
+		if !r.Side {
+			return false
+		}
+		sideIsDown = true
+	}
+	return sideIsDown
 }
 
-// IsAvailable reports that clients reach a part of the group: one of its addresses and one of its services, if it has them.
+func (r ResourceStatus) isUp() bool { return r.State == cluster.StateOnline && !r.isHung() }
+
+// IsAvailable reports whether clients can use the group at all: on the owner, at least one address and at
+// least one service are up. A group that has no address, or no service, is judged by what it has.
 func (g GroupStatus) IsAvailable() bool {
-	here, online := map[bool]bool{}, map[bool]bool{} // of addresses, and of services
+	var addresses, services tally
 	for _, r := range g.Resources {
-		if g.clientsNeed(r) {
-			address := r.Type == "address"
-			here[address], online[address] = true, online[address] || r.State == cluster.StateOnline && !r.isHung()
+		if !g.clientsNeed(r) {
+			continue
+		}
+		if r.Type == "address" {
+			addresses.add(r.isUp())
+		} else {
+			services.add(r.isUp())
 		}
 	}
-	return len(here) > 0 && here[true] == online[true] && here[false] == online[false]
+	if addresses.total+services.total == 0 {
+		return false
+	}
+	return !addresses.allDown() && !services.allDown()
 }
 
-// isPlannedTransition reports whether a planned move or a first start is under way.
+// tally counts resources and how many of them are up.
+type tally struct{ total, up int }
+
+func (t *tally) add(up bool) {
+	t.total++
+	if up {
+		t.up++
+	}
+}
+
+func (t *tally) allDown() bool { return t.total > 0 && t.up == 0 }
+
+// isPlannedTransition reports whether a switchover or a first start is in progress and within its grace
+// period.
 func (g GroupStatus) isPlannedTransition(at time.Time) bool {
 	switch g.Why.Rule {
 	case cluster.RuleStart, cluster.RuleMove, cluster.RuleDrain, cluster.RuleFailback, cluster.RuleOnline,
 		cluster.RuleNotPossible, cluster.RuleRenew, cluster.RuleNodeLeaving, cluster.RuleConfig:
-	default: // something has failed
+	default: // The last decision was caused by a failure.
 		return false
 	}
 	arrived := g.Phase == cluster.PhaseOwned && g.Move != nil && g.Move.Epoch == g.Epoch && g.Move.Done

@@ -7,7 +7,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-func TestAGroupThatServesNobodyIsDownUnlessThatIsPlanned(t *testing.T) {
+func TestGroupIsDown(t *testing.T) {
 	now := time.Unix(1000, 0)
 	on := func(kind string, state cluster.ResourceState) ResourceStatus {
 		return ResourceStatus{Type: kind, Node: "n1", State: state}
@@ -59,8 +59,8 @@ func TestAGroupThatServesNobodyIsDownUnlessThatIsPlanned(t *testing.T) {
 	}
 }
 
-// An outer balancer asks this. Else a failed log shipper would leave it without any node.
-func TestTheOwnerServesWithoutItsSideResource(t *testing.T) {
+// Otherwise a failed log shipper would leave an external load balancer without any healthy node.
+func TestGroupHealthIgnoresSideResources(t *testing.T) {
 	for _, c := range []struct {
 		side  bool
 		state string

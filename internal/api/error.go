@@ -11,38 +11,38 @@ import (
 	"hacluster/internal/text"
 )
 
-// Error is the body of every refused call: {"error": {...}}.
+// Error describes a failed request. It is sent as {"error": {...}}.
 type Error struct {
-	Status  int      `json:"-"`              // HTTP status; 0: derived from Code
-	Code    Code     `json:"code"`           // stable word
-	Message string   `json:"message"`        // what failed and why
-	Hint    string   `json:"hint,omitempty"` // advice
+	Status  int      `json:"-"` // The HTTP status. If it is 0, Code determines it.
+	Code    Code     `json:"code"`
+	Message string   `json:"message"`        // What failed and why.
+	Hint    string   `json:"hint,omitempty"` // What the user can do about it.
 	Faults  []string `json:"faults,omitempty"`
-	// nothing was begun: no leader is known now, or the previous one is gone
+	// Untried means that the request never reached a leader, so it is safe to retry.
 	Untried bool `json:"untried,omitempty"`
 
-	cause error // local only, never sent
+	cause error // The local cause, which is never sent.
 }
 
-// Code is the stable word for a refusal, for scripts. Messages and hints may change between releases, codes do not.
+// Code classifies an Error for scripts. Messages and hints may change between releases, but codes do not.
 type Code string
 
 const (
-	CodeNoQuorum Code = "no-quorum"          // 503: no decision is possible now
-	CodeNotFound Code = "not-found"          // 404
-	CodeMethod   Code = "method-not-allowed" // 405
-	CodeInvalid  Code = "invalid"            // 400: the request itself is wrong; Faults lists all of it
-	CodeTooLarge Code = "too-large"          // 413
-	CodeRefused  Code = "refused"            // 409: understood, but not possible now
-	// 409: nothing was begun; the same call will be accepted later
+	CodeNoQuorum Code = "no-quorum" // The cluster cannot make decisions now.
+	CodeNotFound Code = "not-found"
+	CodeMethod   Code = "method-not-allowed"
+	CodeInvalid  Code = "invalid" // The request is malformed. Faults may have details.
+	CodeTooLarge Code = "too-large"
+	CodeRefused  Code = "refused" // The state of the cluster does not allow the request.
+	// CodeNotReady means that nothing was changed and that the same request will be accepted later.
 	CodeNotReady     Code = "not-ready"
-	CodeUnauthorized Code = "unauthorized" // 403
-	CodeTimeout      Code = "timeout"      // 504: the outcome is unknown
-	CodeInternal     Code = "internal"     // 500
-	CodeUnreachable  Code = "unreachable"  // no answer from any agent; made by the client only
+	CodeUnauthorized Code = "unauthorized"
+	CodeTimeout      Code = "timeout" // The outcome is unknown.
+	CodeInternal     Code = "internal"
+	CodeUnreachable  Code = "unreachable" // No agent responded. Only the client uses this code.
 )
 
-// codeDefaults has the HTTP status of each code, and the hint for a refusal without one: every refusal gives advice.
+// codeDefaults holds the HTTP status and the default hint of each code.
 var codeDefaults = map[Code]struct {
 	status int
 	hint   string
@@ -62,13 +62,13 @@ var codeDefaults = map[Code]struct {
 	CodeUnreachable: {http.StatusBadGateway, "check that the agent runs: `" + text.StatusCommand("had") + "`"},
 }
 
-// Errorf returns a refusal with a hint that gives advice; an empty hint selects that of the code.
+// Errorf returns an Error with a formatted message. An empty hint selects the default hint of the code.
 func Errorf(code Code, hint, format string, args ...any) *Error {
 	return &Error{Code: code, Message: fmt.Sprintf(format, args...), Hint: hint}
 }
 
-// UntriedErrorf is Errorf for a refusal before anything was begun, for example during an election: the same call may be
-// repeated.
+// UntriedErrorf returns a CodeNoQuorum error for a request that had no effect and can be retried, for example
+// during an election.
 func UntriedErrorf(hint, format string, args ...any) *Error {
 	e := Errorf(CodeNoQuorum, hint, format, args...)
 	e.Untried = true
@@ -81,8 +81,8 @@ func (e *Error) Error() string { return e.Message }
 // Unwrap returns the local error behind a timeout or an unreachable agent, if any.
 func (e *Error) Unwrap() error { return e.cause }
 
-// AsError returns err as a complete refusal, with status, code, message and hint all set; nil for nil. An error that
-// is no *Error becomes timeout when a deadline or a cancelled context caused it, else internal.
+// AsError converts err into an Error whose status, code, message and hint are all set. It returns nil for
+// nil. Context errors get CodeTimeout, and other errors that wrap no *Error get CodeInternal.
 func AsError(err error) *Error {
 	if err == nil {
 		return nil
@@ -90,7 +90,7 @@ func AsError(err error) *Error {
 	if e, ok := errors.AsType[*Error](err); ok {
 		c := *e
 		if prefix, ok := strings.CutSuffix(err.Error(), e.Message); ok && prefix != "" {
-			c.Message = err.Error() // keep the text that was wrapped around it
+			c.Message = err.Error() // Keep the context that wrapping added.
 		}
 		return c.withDefaults()
 	}
@@ -126,7 +126,7 @@ type errorBody struct {
 	Error *Error `json:"error"`
 }
 
-// Respond answers as the API does: with v, or with a refusal.
+// Respond writes err in the API's error format or, if err is nil, v as JSON.
 func Respond(w http.ResponseWriter, v any, err error) {
 	if err != nil {
 		writeError(w, err)
@@ -135,13 +135,12 @@ func Respond(w http.ResponseWriter, v any, err error) {
 	writeJSON(w, http.StatusOK, v)
 }
 
-// writeError answers with a refusal.
 func writeError(w http.ResponseWriter, err error) {
 	e := AsError(err)
 	writeJSON(w, e.Status, errorBody{e})
 }
 
-// writeJSON answers with v, indented, because people read the API with curl too.
+// writeJSON writes v as the response. The JSON is indented for people who use curl.
 func writeJSON(w http.ResponseWriter, status int, v any) {
 	b, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
@@ -154,10 +153,11 @@ func writeJSON(w http.ResponseWriter, status int, v any) {
 	w.Write(append(b, '\n'))
 }
 
-// maxListedNames is how many names a refusal lists.
+// maxListedNames is the maximum number of names that a hint lists.
 const maxListedNames = 12
 
-// UnknownNameError is the refusal of a name that nothing of a kind has: node, group or resource. names are those that there are.
+// UnknownNameError returns a CodeNotFound error whose hint suggests the existing names. kind is "node",
+// "group" or "resource".
 func UnknownNameError(kind, name string, names []string) *Error {
 	hint := fmt.Sprintf("the %ss are: %s", kind, strings.Join(names, ", "))
 	switch {

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,12 +15,12 @@ import (
 	"hacluster/internal/localsock"
 )
 
-// streamWriteTimeout bounds one write to a follower. A follower that does not read is disconnected, because it would use
-// memory.
+// streamWriteTimeout limits each write to an event stream, so that a client that stops reading is
+// disconnected.
 const streamWriteTimeout = 10 * time.Second
 
-// handleEvents answers with the events newer than since: a JSON list, or a stream that goes on (server-sent events, see
-// https://html.spec.whatwg.org/multipage/server-sent-events.html).
+// handleEvents responds with a JSON list of events or, on request, with a stream of server-sent events
+// (https://html.spec.whatwg.org/multipage/server-sent-events.html).
 func (s *Server) handleEvents(w http.ResponseWriter, r *http.Request) {
 	since, follow, err := parseEventsQuery(r)
 	if err != nil {
@@ -46,7 +47,7 @@ func (s *Server) handleEvents(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// stream writes events until the connection ends, the backend refuses, or the caller has lost the role.
+// stream writes events until the connection closes, the backend fails or the caller's role is revoked.
 func (s *Server) stream(w http.ResponseWriter, r *http.Request, since uint64, events []cluster.Event,
 	changed <-chan struct{}) error {
 	rc := http.NewResponseController(w)
@@ -107,7 +108,8 @@ func encodeEvent(buf *bytes.Buffer, e cluster.Event) error {
 	return nil
 }
 
-// parseEventsQuery reads since and follow. Last-Event-ID wins over since: a client that reconnects repeats its first URL.
+// parseEventsQuery parses the parameters of GET /v1/events. The Last-Event-ID header overrides since, because
+// a client that reconnects repeats its original URL.
 func parseEventsQuery(r *http.Request) (since uint64, follow bool, err error) {
 	q := r.URL.Query()
 	for k := range q {
@@ -115,19 +117,10 @@ func parseEventsQuery(r *http.Request) (since uint64, follow bool, err error) {
 			return 0, false, Errorf(CodeInvalid, "the parameters are since=N and follow=1", "the parameter %q is unknown", k)
 		}
 	}
-	number := func(name, v string, dst *uint64) {
-		if v == "" || err != nil {
-			return
-		}
-		n, perr := strconv.ParseUint(v, 10, 64)
-		if perr != nil {
-			err = Errorf(CodeInvalid, "use the number (seq) of an event; 0 for all",
-				"%s %q is not the number of an event", name, v)
-		}
-		*dst = n
+	since, err = parseEventNumber("since", cmp.Or(q.Get("since"), "0"))
+	if lastID := r.Header.Get("Last-Event-ID"); lastID != "" && err == nil {
+		since, err = parseEventNumber("Last-Event-ID", lastID)
 	}
-	number("since", q.Get("since"), &since)
-	number("Last-Event-ID", r.Header.Get("Last-Event-ID"), &since)
 	switch v := q.Get("follow"); v {
 	case "", "0", "false":
 		follow = strings.Contains(r.Header.Get("Accept"), "text/event-stream")
@@ -137,4 +130,13 @@ func parseEventsQuery(r *http.Request) (since uint64, follow bool, err error) {
 		err = Errorf(CodeInvalid, "use follow=1 or follow=0", "follow %q is neither 0 nor 1", v)
 	}
 	return since, follow, err
+}
+
+func parseEventNumber(name, value string) (uint64, error) {
+	n, err := strconv.ParseUint(value, 10, 64)
+	if err != nil {
+		return 0, Errorf(CodeInvalid, "use the number (seq) of an event; 0 for all",
+			"%s %q is not the number of an event", name, value)
+	}
+	return n, nil
 }

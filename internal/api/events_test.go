@@ -16,8 +16,8 @@ import (
 	"hacluster/internal/localsock"
 )
 
-// stream opens the raw event stream.
-func stream(t *testing.T, sock, path string, header map[string]string) *bufio.Scanner {
+// openStream opens the raw event stream.
+func openStream(t *testing.T, sock, path string, header map[string]string) *bufio.Scanner {
 	t.Helper()
 	tr := &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return localsock.Dial(ctx, sock)
@@ -41,8 +41,8 @@ func stream(t *testing.T, sock, path string, header map[string]string) *bufio.Sc
 	return bufio.NewScanner(res.Body)
 }
 
-// until returns the lines up to the first that has the prefix.
-func until(t *testing.T, sc *bufio.Scanner, prefix string) (lines []string) {
+// readUntil returns the lines up to the first that has the prefix.
+func readUntil(t *testing.T, sc *bufio.Scanner, prefix string) (lines []string) {
 	t.Helper()
 	for sc.Scan() {
 		lines = append(lines, sc.Text())
@@ -54,8 +54,8 @@ func until(t *testing.T, sc *bufio.Scanner, prefix string) (lines []string) {
 	return nil
 }
 
-func TestAStreamSendsOldAndNewEventsAndStaysAlive(t *testing.T) {
-	w := tomcats()
+func TestStreamSendsEventsAndKeepAlives(t *testing.T) {
+	w := healthyBackend()
 	w.AddEvents(cluster.Event{Kind: "note"}, cluster.Event{Kind: "note"})
 	_, sock := serve(t, w, api.Options{KeepAliveInterval: 20 * time.Millisecond})
 	for _, c := range []struct {
@@ -68,29 +68,29 @@ func TestAStreamSendsOldAndNewEventsAndStaysAlive(t *testing.T) {
 		{"last event id wins over since", "/v1/events?since=0&follow=1", map[string]string{"Last-Event-ID": "1"}, "id: 2"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			sc := stream(t, sock, c.path, c.header)
-			lines := until(t, sc, "id: ")
+			sc := openStream(t, sock, c.path, c.header)
+			lines := readUntil(t, sc, "id: ")
 			if got := lines[len(lines)-1]; got != c.first || lines[0] != "retry: 1000" {
 				t.Fatalf("got %q, want first %q", lines, c.first)
 			}
-			until(t, sc, ": alive")
+			readUntil(t, sc, ": alive")
 		})
 	}
-	sc := stream(t, sock, "/v1/events?follow=1&since=2", nil)
-	until(t, sc, ": alive")
+	sc := openStream(t, sock, "/v1/events?follow=1&since=2", nil)
+	readUntil(t, sc, ": alive")
 	w.AddEvents(cluster.Event{Kind: "note"})
-	until(t, sc, "id: 3")
-	until(t, sc, `data: {"seq":3`)
+	readUntil(t, sc, "id: 3")
+	readUntil(t, sc, `data: {"seq":3`)
 }
 
-func TestAStreamOutlivesTheTimeARequestMayTakeToArrive(t *testing.T) {
+func TestStreamOutlivesReadTimeout(t *testing.T) {
 	srv := httptest.NewUnstartedServer(nil)
-	srv.Config = api.NewServer(tomcats(), api.Options{KeepAliveInterval: 10 * time.Millisecond}).HTTP()
+	srv.Config = api.NewServer(healthyBackend(), api.Options{KeepAliveInterval: 10 * time.Millisecond}).HTTP()
 	srv.Config.ConnContext = apitest.AdminConnContext
 	srv.Config.ReadTimeout = 50 * time.Millisecond
 	srv.Start()
 	defer srv.Close()
-	ctx, cancel := context.WithCancel(bounded(t))
+	ctx, cancel := context.WithCancel(testContext(t))
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, "GET", srv.URL+"/v1/events?follow=1", nil)
 	if err != nil {
@@ -103,6 +103,6 @@ func TestAStreamOutlivesTheTimeARequestMayTakeToArrive(t *testing.T) {
 	defer res.Body.Close()
 	sc := bufio.NewScanner(res.Body)
 	for range 20 {
-		until(t, sc, ": alive")
+		readUntil(t, sc, ": alive")
 	}
 }

@@ -14,7 +14,7 @@ type acceptingBackend struct{ Backend }
 
 func (acceptingBackend) Write(context.Context, Request) (Reply, error) { return Reply{}, nil }
 
-// FuzzRequests sends any body to any write: the answer is an accepted write or a complete refusal, never a panic.
+// FuzzRequests checks that every write endpoint either accepts a body or returns a complete error.
 func FuzzRequests(f *testing.F) {
 	for _, s := range []string{"", "{}", `{"to":"n2","force":true}`, `{"config":"x","dry_run":true}`,
 		`{"role":"witness","ttl_ns":1}`, `[1]`, "null", "{\"to\":\xff}",
@@ -48,8 +48,8 @@ func FuzzRequests(f *testing.F) {
 	})
 }
 
-// FuzzAnswers lets a client read any answer.
-func FuzzAnswers(f *testing.F) {
+// FuzzResponseError checks that the client turns any error response into a complete error.
+func FuzzResponseError(f *testing.F) {
 	f.Add(500, []byte(`{"error":{"code":"internal","message":"m"}}`))
 	f.Add(200, []byte(`{}`))
 	f.Add(404, []byte(`{"error":null}`))
@@ -60,7 +60,6 @@ func FuzzAnswers(f *testing.F) {
 	})
 }
 
-// FuzzEventsQuery lets anyone ask for events.
 func FuzzEventsQuery(f *testing.F) {
 	f.Add("since=1&follow=1", "2")
 	f.Add("since=-1", "")

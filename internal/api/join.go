@@ -11,11 +11,12 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// JoinRequest is the request of a new node with its token, sent over TLS without a client certificate, with its own ALPN.
+// JoinRequest asks the cluster to admit a node. The node has no certificate yet, so it uses a separate ALPN
+// protocol and authenticates with the token.
 type JoinRequest struct {
 	Token     string       `json:"token"`
 	Name      string       `json:"name"`
-	ID        string       `json:"-"` // of the key in the request, as computed by the node that admits
+	ID        string       `json:"-"` // The ID of the key in CSR, computed by the receiver.
 	Role      cluster.Role `json:"role"`
 	Addresses []string     `json:"addresses"` // host:port
 	Gossip    []string     `json:"gossip"`
@@ -23,23 +24,23 @@ type JoinRequest struct {
 	Version   string       `json:"version"`
 }
 
-// JoinResponse is the answer.
+// JoinResponse gives an admitted node its credentials and its peers.
 type JoinResponse struct {
 	Cluster   string `json:"cluster"`
 	ClusterID string `json:"cluster_id"`
-	// Incarnation is State.Incarnation; the node keeps it in its identity.
+	// Incarnation is cluster.State.Incarnation. The node stores it with its identity.
 	Incarnation string                       `json:"incarnation,omitempty"`
 	CA          []byte                       `json:"ca"`     // PEM
-	CAKey       []byte                       `json:"ca_key"` // PEM; with it every node can admit further nodes
+	CAKey       []byte                       `json:"ca_key"` // PEM. The node needs it to admit further nodes.
 	Cert        []byte                       `json:"cert"`   // PEM
-	Gossip      []byte                       `json:"gossip"` // key
+	Gossip      []byte                       `json:"gossip"` // The gossip encryption key.
 	Nodes       map[string]cluster.NodeState `json:"nodes"`
-	Index       uint64                       `json:"index"` // of the state from which Nodes is taken
+	Index       uint64                       `json:"index"` // The Raft index at which Nodes was read.
 }
 
-// FailureLimiter counts what each source of requests has tried in vain.
+// FailureLimiter blocks a source address temporarily after repeated failures.
 type FailureLimiter interface {
-	Left(from netip.Addr, now time.Time) time.Duration // how long it has to wait; 0: it may try
+	Left(from netip.Addr, now time.Time) time.Duration // The remaining wait, or 0 if not blocked.
 	Failed(from netip.Addr, now time.Time)
 }
 
@@ -49,13 +50,17 @@ func (s *Server) handleJoin(r *http.Request) (any, error) {
 		return nil, err
 	}
 	var faults []string
-	for _, f := range []struct {
-		name  string
-		empty bool
-	}{{"token", j.Token == ""}, {"name", j.Name == ""}, {"addresses", len(j.Addresses) == 0}, {"csr", len(j.CSR) == 0}} {
-		if f.empty {
-			faults = append(faults, f.name+" is missing")
-		}
+	if j.Token == "" {
+		faults = append(faults, "token is missing")
+	}
+	if j.Name == "" {
+		faults = append(faults, "name is missing")
+	}
+	if len(j.Addresses) == 0 {
+		faults = append(faults, "addresses is missing")
+	}
+	if len(j.CSR) == 0 {
+		faults = append(faults, "csr is missing")
 	}
 	if faults != nil {
 		e := Errorf(CodeInvalid, "join with `hactl join ADDRESS --token TOKEN`", "the join request is incomplete: %s",
@@ -66,9 +71,11 @@ func (s *Server) handleJoin(r *http.Request) (any, error) {
 	return s.joinWithRateLimit(r, j)
 }
 
-// joinWithRateLimit passes on a join, unless its source has shown too many wrong tokens.
+// joinWithRateLimit passes a join request to the backend unless its source has sent too many invalid tokens.
+// A forwarded request is exempt, because the node that received it first has applied the limit.
 func (s *Server) joinWithRateLimit(r *http.Request, j JoinRequest) (JoinResponse, error) {
-	from, forwarded := remoteAddr(r), ForwardedBy(r.Context()) != ""
+	from := remoteAddr(r)
+	forwarded := ForwardedBy(r.Context()) != ""
 	if s.opt.Tokens != nil && !forwarded {
 		//safeguard:tokens-unlimited
 		if left := s.opt.Tokens.Left(from, time.Now()); left > 0 {
@@ -87,7 +94,6 @@ func (s *Server) joinWithRateLimit(r *http.Request, j JoinRequest) (JoinResponse
 	return joined, err
 }
 
-// remoteAddr is the address that a request comes from.
 func remoteAddr(r *http.Request) netip.Addr {
 	at, _ := netip.ParseAddrPort(r.RemoteAddr)
 	return at.Addr().Unmap().WithZone("")

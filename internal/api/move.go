@@ -1,6 +1,7 @@
 package api
 
 import (
+	"slices"
 	"time"
 
 	"hacluster/internal/cluster"
@@ -8,40 +9,41 @@ import (
 
 // Move is one change of a group's owner, with its reason and the time of its phases.
 type Move struct {
-	Seq    uint64         `json:"seq"`  // of its event
-	Time   time.Time      `json:"time"` // wall clock of the leader that decided it
+	Seq    uint64         `json:"seq"`  // The sequence number of the event.
+	Time   time.Time      `json:"time"` // By the leader's wall clock.
 	Group  string         `json:"group"`
-	From   string         `json:"from,omitempty"` // the previous owner; empty: none
-	To     string         `json:"to,omitempty"`   // the new owner; empty: none
+	From   string         `json:"from,omitempty"` // The previous owner, if any.
+	To     string         `json:"to,omitempty"`   // The new owner, if any.
 	Epoch  uint64         `json:"epoch"`
-	Leader string         `json:"leader,omitempty"` // that decided it
-	Done   bool           `json:"done"`             // the new owner has reported its end; or there is none
-	Part   bool           `json:"part,omitempty"`   // phases before the end are not known: the leader changed meanwhile
-	Total  time.Duration  `json:"total_ns"`         // sum of the phases
-	Phases []MovePhase    `json:"phases"`           // those that were measured, in order
+	Leader string         `json:"leader,omitempty"` // The leader that made the decision.
+	Done   bool           `json:"done"`             // The new owner has finished, or there is no new owner.
+	Part   bool           `json:"part,omitempty"`   // Early phases are missing because the leader changed.
+	Total  time.Duration  `json:"total_ns"`         // The sum of the phases.
+	Phases []MovePhase    `json:"phases"`           // The measured phases, in chronological order.
 	Reason cluster.Reason `json:"reason"`
 
-	// clients that waited on connections to a lost owner and got a tickle from the new one
+	// Tickled counts the connections to a lost owner for which the new owner sent a tickle ACK.
 	Tickled int `json:"tickled,omitempty"`
 }
 
 // MovePhase is one part of the time that a move took. The parts of a Move add up to its duration.
 type MovePhase struct {
-	// detected, decided, committed, released, handover, acquired, announced, online, network
+	// Name is one of the phases that NewMove lists.
 	Name string        `json:"name"`
-	Node string        `json:"node,omitempty"` // node whose clock measured it; empty: more than one
+	Node string        `json:"node,omitempty"` // The node that measured it. Empty if several did.
 	Took time.Duration `json:"took_ns"`
 }
 
-// NewMove builds the Move for a recorded change of owner (placement.Event.Moves), with the time of its phases.
+// NewMove builds a Move from the event that changed the owner and from the measured phases.
 func NewMove(e cluster.Event, took cluster.Took, done bool) Move {
 	m := Move{Seq: e.Seq, Time: e.Time, Group: e.Group, From: e.From, To: e.To, Epoch: e.Epoch, Leader: e.By, Done: done,
 		Reason: e.Reason, Phases: []MovePhase{}, Tickled: took.Tickled}
 	detector := e.From
-	if e.Kind == string(cluster.CmdTakeover) { // the owner reported nothing
+	if e.Kind == string(cluster.CmdTakeover) { // The owner was lost, so the leader detected it.
 		detector = e.By
 	}
-	m.Part = took.Committed == 0 || e.Kind == string(cluster.CmdReleased) && took.Handover == 0
+	handoverMissing := e.Kind == string(cluster.CmdReleased) && took.Handover == 0
+	m.Part = took.Committed == 0 || handoverMissing
 	for _, p := range []MovePhase{
 		{"detected", detector, took.Detected},
 		{"decided", e.By, took.Decided},
@@ -61,7 +63,7 @@ func NewMove(e cluster.Event, took cluster.Took, done bool) Move {
 	return m
 }
 
-// LongestPhase returns the phase that took longest; ok is false where none was measured.
+// LongestPhase returns the phase that took longest. It returns false if no phase was measured.
 func (m Move) LongestPhase() (longest MovePhase, ok bool) {
 	for _, p := range m.Phases {
 		if p.Took > longest.Took {
@@ -71,25 +73,22 @@ func (m Move) LongestPhase() (longest MovePhase, ok bool) {
 	return longest, ok
 }
 
-// Downtime is about how long clients were not served during the move: until they could find the new owner. Of a planned
-// one only the part counts in which the former owner had let go.
-func (m Move) Downtime() (d time.Duration) {
-	planned := true
+// Downtime estimates how long clients could reach neither owner. In a switchover, the previous owner keeps
+// handling requests until the decision is committed.
+func (m Move) Downtime() time.Duration {
+	isFailover := slices.ContainsFunc(m.Phases, func(p MovePhase) bool { return p.Name == "detected" })
+	var downtime time.Duration
 	for _, p := range m.Phases {
 		switch p.Name {
-		case "detected":
-			planned = false
 		case "network", "online":
-			continue
-		}
-		d += p.Took
-	}
-	if planned {
-		for _, p := range m.Phases {
-			if p.Name == "decided" || p.Name == "committed" {
-				d -= p.Took
+		// These phases do not delay the announcement of the new owner.
+		case "decided", "committed":
+			if isFailover {
+				downtime += p.Took
 			}
+		default:
+			downtime += p.Took
 		}
 	}
-	return d
+	return downtime
 }

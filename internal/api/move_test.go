@@ -8,8 +8,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// TestPhasesOfAMoveCanBeStacked: they are in order, each is somebody's, none is empty, and their sum is the total.
-func TestPhasesOfAMoveCanBeStacked(t *testing.T) {
+func TestMovePhasesAddUpToTotal(t *testing.T) {
 	const ms = time.Millisecond
 	e := cluster.Event{Seq: 7, Kind: string(cluster.CmdReleased), Group: "web", From: "n1",
 		To: "n2", Epoch: 5, By: "w1"}

@@ -2,49 +2,51 @@ package api
 
 import "time"
 
-// Reply is the answer to an accepted write. With --wait, hactl follows the status from here.
+// Reply is the response to an accepted Request. The change may still be in progress; Status shows when it is
+// complete.
 type Reply struct {
-	Message string   `json:"message"`           // one sentence
-	Epoch   uint64   `json:"epoch,omitempty"`   // group verbs: the epoch decided on
-	Version uint64   `json:"version,omitempty"` // apply
-	Changes []string `json:"changes,omitempty"` // apply: the differences
-	// apply: what restarts, in which order, and the effect on clients; empty: nothing restarts
+	Message string   `json:"message"`           // A summary in one sentence.
+	Epoch   uint64   `json:"epoch,omitempty"`   // The group's epoch at the time of the decision.
+	Version uint64   `json:"version,omitempty"` // The configuration version (ApplyRequest).
+	Changes []string `json:"changes,omitempty"` // The configuration differences (ApplyRequest).
+	// Effects describes what stops or restarts, in order, and the impact on clients.
 	Effects  []string       `json:"effects,omitempty"`
-	Outage   bool           `json:"outage,omitempty"` // apply: clients notice more than a move
+	Outage   bool           `json:"outage,omitempty"` // Applying causes more downtime than a switchover.
 	Token    string         `json:"token,omitempty"`
-	Cert     []byte         `json:"cert,omitempty"` // user-add: PEM, with that of the authority
+	Cert     []byte         `json:"cert,omitempty"` // The user and CA certificates in PEM (AddUserRequest).
 	Target   string         `json:"target,omitempty"`
-	Already  bool           `json:"already,omitempty"`  // nothing to do
-	Fenced   *FenceResult   `json:"fenced,omitempty"`   // fence and fence-check
-	Notified []NotifyResult `json:"notified,omitempty"` // notify-test
-	// drain: how long clients of a balancer may take to leave
+	Already  bool           `json:"already,omitempty"`  // The cluster was already in the requested state.
+	Fenced   *FenceResult   `json:"fenced,omitempty"`   // For FenceRequest and FenceCheckRequest.
+	Notified []NotifyResult `json:"notified,omitempty"` // For NotifyTestRequest.
+	// Finish is how long the clients of a load balancer may take to leave a drained node.
 	Finish time.Duration `json:"finish_ns,omitempty"`
 
-	Warnings []string `json:"warnings,omitempty"` // accepted, with a description of what does not work yet
-	// the only voter, if no other member has stored the change yet
+	Warnings []string `json:"warnings,omitempty"` // Problems that did not prevent the request.
+	// StoredOnlyOn names the only voter if no other member has stored the change yet.
 	StoredOnlyOn string `json:"stored_only_on,omitempty"`
 }
 
-// NotifyResult is what a receiver of notifications has answered.
+// NotifyResult is the result of sending a test notification to one receiver.
 type NotifyResult struct {
 	Receiver string `json:"receiver"`
 	Answer   string `json:"answer,omitempty"`
-	Fault    string `json:"fault,omitempty"` // why it did not take the message
+	Fault    string `json:"fault,omitempty"` // The error, if delivery failed.
 }
 
-// FenceResult is the result of a fencing, or of a check of the devices.
+// FenceResult is the result of a fence operation or of a device check. An operation is confirmed when all
+// devices of one level have confirmed it. A check is confirmed when no device has failed.
 type FenceResult struct {
-	Confirmed bool          `json:"confirmed"` // every device of one level confirmed it; of a check: no device has a fault
+	Confirmed bool          `json:"confirmed"`
 	Reason    string        `json:"reason,omitempty"`
-	Devices   []string      `json:"devices,omitempty"` // the answer of each, in order
-	Health    []FenceHealth `json:"health,omitempty"`  // of a check
+	Devices   []string      `json:"devices,omitempty"` // The response of each device, in order.
+	Health    []FenceHealth `json:"health,omitempty"`  // Set only for a check.
 }
 
-// FenceHealth is one device for one node.
+// FenceHealth is the result of querying one fence device about one node.
 type FenceHealth struct {
 	Node   string `json:"node"`
 	Device string `json:"device"`
 	Level  int    `json:"level"`
-	State  string `json:"state,omitempty"` // on, off, unknown; empty: the agent cannot report it
-	Fault  string `json:"fault,omitempty"` // why it could not be asked
+	State  string `json:"state,omitempty"` // "on", "off" or "unknown". Empty if the fence agent cannot tell.
+	Fault  string `json:"fault,omitempty"` // The error, if the query failed.
 }

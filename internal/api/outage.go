@@ -9,126 +9,116 @@ import (
 // TimingReport is the output of `hactl timing`: the values derived from the profile and their effect on clients.
 type TimingReport struct {
 	Timing         lease.Timing  `json:"timing"`
-	TakeoverWait   time.Duration `json:"takeover_wait_ns"`   // for a group without exclusive resources
-	PauseTolerance time.Duration `json:"pause_tolerance_ns"` // longest pause that causes no failover and no restart
-	Assumes        string        `json:"assumes"`            // for which group the outages are, in words
+	TakeoverWait   time.Duration `json:"takeover_wait_ns"`   // For a group without exclusive resources.
+	PauseTolerance time.Duration `json:"pause_tolerance_ns"` // The longest pause without a failover or restart.
+	Assumes        string        `json:"assumes"`            // Describes the group that Outages applies to.
 	Outages        []Outage      `json:"outages"`
-	Groups         []GroupTiming `json:"groups,omitempty"` // those of the configuration
-	// by node: those that have no gate, and therefore longer leases than the others
+	Groups         []GroupTiming `json:"groups,omitempty"` // Estimates for the configured groups.
+	// Slower holds the takeover wait of each node that has a longer lease because it lacks the nftables
+	// filter.
 	Slower map[string]time.Duration `json:"slower_ns,omitempty"`
 }
 
-// GroupTiming has the outages of groups with equal standbys and probes.
+// GroupTiming holds the downtime estimates for groups with the same standby mode and probe settings.
 type GroupTiming struct {
 	Groups  []string `json:"groups"`
 	Assumes string   `json:"assumes"`
 	Outages []Outage `json:"outages"`
 }
 
-// DefaultAssumptions describes the group of a Load that nothing is known about.
+// DefaultAssumptions describes the zero Workload.
 const DefaultAssumptions = "a hot standby, and a default HTTP probe: every 5s, 3 failures in a row, timeout 1s"
 
-// Outage is the time without service for clients after one kind of fault.
+// Outage is the estimated downtime after one kind of failure.
 type Outage struct {
-	Fault   string        `json:"fault"` // stable word
+	Fault   string        `json:"fault"` // One of the Fault constants.
 	Best    time.Duration `json:"best_ns"`
 	Typical time.Duration `json:"typical_ns"`
 	Worst   time.Duration `json:"worst_ns"`
-	How     string        `json:"how"` // the parts of the sum
+	How     string        `json:"how"` // Explains how the estimate is computed.
 }
 
 // Values of Outage.Fault. Outages describes them.
 const (
 	FaultNodeLoss     = "node-loss"
-	FaultSharedLoss   = "shared-loss" // see SharedLoss
+	FaultSharedLoss   = "shared-loss" // See SharedLoss.
 	FaultAgentLoss    = "agent-loss"
 	FaultProcessDeath = "process-death"
 	FaultHang         = "hang"
 	FaultPlannedMove  = "planned-move"
 )
 
-// Workload is the time that a group adds to the cluster's own times. All fields are optional.
+// Workload holds the properties of a group that affect its downtime. All fields are optional.
 type Workload struct {
-	Cold         bool          // a service runs on the owner only
-	StopBudget   time.Duration // longest kill of an exclusive resource
-	Start        time.Duration // cold standby: from start to serving
-	Stop         time.Duration // cold standby: orderly stop before a planned move
-	Interval     time.Duration // of the probe that detects a hang; 0: 5s
-	Timeout      time.Duration // of that probe; 0: 1s
-	Fall         int           // of that probe; 0: 3
-	FailureDelay time.Duration // of that probe: see health.Spec
-	Hung         time.Duration // cold standby: hung_timeout; 0: 30s
+	Cold         bool          // A service runs only on the owner.
+	StopBudget   time.Duration // The longest time that killing an exclusive resource may take.
+	Start        time.Duration // The start time of the service on a cold standby.
+	Stop         time.Duration // The graceful stop before a switchover to a cold standby.
+	Interval     time.Duration // The interval of the probe that detects a hang. The default is 5s.
+	Timeout      time.Duration // The timeout of that probe. The default is 1s.
+	Fall         int           // The failure threshold of that probe. The default is 3.
+	FailureDelay time.Duration // The failure delay of that probe.
+	Hung         time.Duration // hung_timeout, which applies with a cold standby. The default is 30s.
 }
 
-// isHotStandby reports that only addresses are bound to the owner.
+// isHotStandby reports whether a failover has to move only virtual IPs.
 func (l Workload) isHotStandby() bool {
 	return !l.Cold && l.StopBudget == 0 && l.Start == 0 && l.Stop == 0
 }
 
-// estimate is a best, typical and worst duration.
-type estimate [3]time.Duration
+// estimate is a duration in the best, the typical and the worst case.
+type estimate struct{ best, typical, worst time.Duration }
 
-func (a estimate) plus(b estimate) estimate { return estimate{a[0] + b[0], a[1] + b[1], a[2] + b[2]} }
-func exactly(d time.Duration) estimate      { return estimate{d, d, d} }
+func (a estimate) plus(b estimate) estimate {
+	return estimate{a.best + b.best, a.typical + b.typical, a.worst + b.worst}
+}
 
-func (a estimate) outage(fault, how string) Outage { return Outage{fault, a[0], a[1], a[2], how} }
+func exactly(d time.Duration) estimate { return estimate{d, d, d} }
 
-// Durations of single steps on a quiet LAN with disks that sync in a few milliseconds. The worst one is that of a
-// loaded machine and not a bound: only the lease arithmetic gives bounds.
+func (a estimate) outage(fault, how string) Outage {
+	return Outage{Fault: fault, Best: a.best, Typical: a.typical, Worst: a.worst, How: how}
+}
+
+// These are the durations of single steps on a quiet LAN with disks that sync in a few milliseconds. The
+// worst case is that of a loaded machine. It is not a guarantee: only the lease arithmetic gives bounds.
 var (
-	// from an event of the operating system to the report at the leader
+	// stepEvent lasts from an operating system event until the leader has the report.
 	stepEvent = estimate{3 * time.Millisecond, 10 * time.Millisecond, 20 * time.Millisecond}
-	// one Raft entry on a majority of disks, applied at the owner
+	// stepCommit lasts until a quorum has stored a Raft entry and the owner has applied it.
 	stepCommit = estimate{5 * time.Millisecond, 12 * time.Millisecond, 40 * time.Millisecond}
-	// address added, neighbours informed, first connection
+	// stepAnnounce covers adding and announcing a VIP, up to the first connection.
 	stepAnnounce = estimate{5 * time.Millisecond, 10 * time.Millisecond, 30 * time.Millisecond}
-	// address removed and read back
+	// stepRelease covers removing a VIP and verifying that it is gone.
 	stepRelease = estimate{3 * time.Millisecond, 8 * time.Millisecond, 30 * time.Millisecond}
-	// leader wakes and decides
+	// stepDecide covers waking the leader and running the scheduler.
 	stepDecide = estimate{0, 5 * time.Millisecond, 20 * time.Millisecond}
-	// an unowned group appears on its owner
+	// placeCost is the time to assign a group that has no owner.
 	placeCost = stepDecide.plus(stepCommit).plus(stepAnnounce)
-	// release, released, acquire
+	// moveCost is the time to release a group on one node and acquire it on another.
 	moveCost = stepDecide.plus(stepCommit).plus(stepRelease).plus(stepCommit).plus(stepAnnounce)
 )
 
-// Outages estimates what clients see, for:
+// Outages estimates the downtime for each kind of failure:
 //
 //   - node-loss: the voters wait until their promises to the owner have expired: the whole lease, or up to one
-//     heartbeat less. At worst the owner also led: then a leader is elected first, which takes up to three heartbeat
+//     heartbeat less. At worst the owner was the leader: then a leader is elected first, which takes up to three heartbeat
 //     timeouts of Raft and one election.
-//   - agent-loss: an agent that is started again before its lease has expired adopts what runs, and nobody notices. At
+//   - agent-loss: an agent that is started again before its lease has expired adopts what runs, without downtime. At
 //     worst it never returns: the address is served until the kernel ends it, and the rest is as for node-loss.
 //   - process-death: an event of the operating system, then a move. At worst the event was lost and the next report,
-//     one heartbeat later, tells.
+//     one heartbeat later, reveals the exit.
 //   - hang: `fall` probes in a row must fail, the last one by its timeout, then a move. Without a standby that is
 //     ready, the service is left alone until it has been silent for hung_timeout.
 //   - planned-move: the old owner releases, reads back, and the new one acquires; no time is waited.
 //
 // A cold standby adds the start of the service to each, and its orderly stop to a planned move.
 func Outages(t lease.Timing, l Workload) []Outage {
-	orDefault(&l.Interval, 5*time.Second)
-	orDefault(&l.Timeout, time.Second)
-	if l.Fall <= 0 {
-		l.Fall = 3
-	}
-	wait, start := t.TakeoverWait(l.StopBudget), exactly(l.Start)
+	wait := t.TakeoverWait(l.StopBudget)
+	start := exactly(l.Start)
 	lost := estimate{wait - t.Heartbeat, wait - t.Heartbeat/2, wait + t.Election()}.plus(placeCost).plus(start)
-	agent := estimate{0, 0, lost[2] - t.Served()}
+	agent := estimate{0, 0, lost.worst - t.Served()}
 	died := stepEvent.plus(estimate{0, 0, t.Heartbeat}).plus(moveCost).plus(start)
-
-	every := max(l.Interval, l.Timeout)
-	n := time.Duration(l.Fall)
-	for (n-1)*every+l.Timeout < l.FailureDelay {
-		n++
-	}
-	seen := estimate{(n-1)*every + l.Timeout, (n-1)*every + every/2 + l.Timeout, n*every + l.Timeout}
-	if !l.isHotStandby() {
-		orDefault(&l.Hung, 30*time.Second)
-		seen = estimate{l.Hung, l.Hung + every/2, l.Hung + every}
-	}
-	hung := seen.plus(moveCost).plus(start)
-
+	hung := l.hangDetection().plus(moveCost).plus(start)
 	moved := moveCost.plus(start).plus(exactly(l.Stop))
 	return []Outage{
 		lost.outage(FaultNodeLoss,
@@ -152,16 +142,38 @@ func SharedLoss(t lease.Timing, l Workload) Outage {
 	return o
 }
 
-func orDefault(d *time.Duration, v time.Duration) {
-	if *d <= 0 {
-		*d = v
+// hangDetection estimates the time from the start of a hang until the cluster acts on it.
+func (l Workload) hangDetection() estimate {
+	timeout := positiveOr(l.Timeout, time.Second)
+	period := max(positiveOr(l.Interval, 5*time.Second), timeout)
+	shortest := positiveOr(l.Hung, 30*time.Second)
+	if l.isHotStandby() {
+		shortest = time.Duration(positiveOr(l.Fall, 3)-1)*period + timeout
+		for shortest < l.FailureDelay {
+			shortest += period
+		}
 	}
+	// The hang can begin at any point between two checks.
+	return estimate{best: shortest, typical: shortest + period/2, worst: shortest + period}
 }
 
-// StepDurations are durations of single steps on a quiet LAN.
+func positiveOr[T int | time.Duration](value, fallback T) T {
+	if value <= 0 {
+		return fallback
+	}
+	return value
+}
+
+// StepDurations holds the durations of the steps of a failover.
 type StepDurations struct{ Event, Decide, Commit, Release, Announce time.Duration }
 
-// TypicalSteps are those from which Outages adds up what is typical.
+// TypicalSteps returns the durations on a quiet LAN, on which Outage.Typical is based.
 func TypicalSteps() StepDurations {
-	return StepDurations{stepEvent[1], stepDecide[1], stepCommit[1], stepRelease[1], stepAnnounce[1]}
+	return StepDurations{
+		Event:    stepEvent.typical,
+		Decide:   stepDecide.typical,
+		Commit:   stepCommit.typical,
+		Release:  stepRelease.typical,
+		Announce: stepAnnounce.typical,
+	}
 }

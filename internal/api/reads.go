@@ -12,7 +12,8 @@ import (
 	"hacluster/internal/tomcatlint"
 )
 
-// loadStatus reads the status from the backend and makes sure that lists are lists in JSON, never null.
+// loadStatus returns the backend's status with nil slices replaced, so that they are encoded as [] instead of
+// null.
 func (s *Server) loadStatus(r *http.Request) (Status, error) {
 	st, err := s.backend.Status(r.Context())
 	if err != nil {
@@ -60,20 +61,19 @@ func (s *Server) handleResources(r *http.Request) (any, error) {
 	return st.AllResources(), err
 }
 
-// GroupHealth is GET /v1/groups/{g}/health, for external load balancers. The answer is 200 only on a node that serves
-// the group.
+// GroupHealth is the response to GET /v1/groups/{group}/health, which is a health check for external load
+// balancers.
 type GroupHealth struct {
 	Group string        `json:"group"`
-	Node  string        `json:"node"` // that answered
+	Node  string        `json:"node"` // The responding node.
 	Owner string        `json:"owner,omitempty"`
 	State string        `json:"state"`
 	Epoch uint64        `json:"epoch"`
-	Serve bool          `json:"serve"` // status is 200
+	Serve bool          `json:"serve"` // The HTTP status is 200 if true and 503 otherwise.
 	Why   string        `json:"why"`
 	Phase cluster.Phase `json:"phase"`
 }
 
-// handleGroupHealth answers 200 only on the node that serves the group.
 func (s *Server) handleGroupHealth(w http.ResponseWriter, r *http.Request) {
 	st, err := s.loadStatus(r)
 	if err != nil {
@@ -121,7 +121,7 @@ func (st Status) GroupHealth(group, node string) (GroupHealth, error) {
 func (s *Server) handleUsers(*http.Request) (any, error) {
 	users := cluster.Users{}
 	for name, u := range s.opt.Users() {
-		u.Password = "" // a weak one could be guessed from it
+		u.Password = "" // A weak password could be recovered from its hash.
 		users[name] = u
 	}
 	return users, nil
@@ -129,7 +129,6 @@ func (s *Server) handleUsers(*http.Request) (any, error) {
 
 func (s *Server) handleConfig(r *http.Request) (any, error) { return s.backend.Config(r.Context()) }
 
-// diagnosisTimeout bounds the time of a diagnosis.
 const diagnosisTimeout = 3 * time.Second
 
 func (s *Server) handleDiagnosis(r *http.Request) (any, error) {
@@ -141,8 +140,8 @@ func (s *Server) handleDiagnosis(r *http.Request) (any, error) {
 	return s.opt.Diagnose(ctx), nil
 }
 
-// latency is around the instant ?at=TIME, by default now.
-func latency(s *Server, r *http.Request) (any, error) {
+// handleLatency returns the probe latencies around the time in the parameter "at", which defaults to now.
+func (s *Server) handleLatency(r *http.Request) (any, error) {
 	at := time.Now()
 	if text := r.URL.Query().Get("at"); text != "" {
 		var err error
@@ -156,7 +155,7 @@ func latency(s *Server, r *http.Request) (any, error) {
 	return s.opt.Memory.Latency(r.Context(), r.PathValue("group"), at), nil
 }
 
-func evidence(s *Server, r *http.Request) (any, error) {
+func (s *Server) handleEvidence(r *http.Request) (any, error) {
 	if s.opt.Memory == nil {
 		return Evidence{}, nil
 	}
@@ -181,8 +180,9 @@ func (s *Server) handleTraps(r *http.Request) (any, error) {
 	return s.opt.Traps(r.Context()), nil
 }
 
-func consoleLink(s *Server, r *http.Request) (any, error) {
-	// The requests of a page do not show from which node its link came, so no limit of a witness would hold there.
+func (s *Server) handleConsoleLink(r *http.Request) (any, error) {
+	// A console session does not record which node requested its link, so it would bypass the restrictions on
+	// a witness.
 	//safeguard:witness-signs-in
 	if callerOf(r.Context()).Witness {
 		return nil, Errorf(CodeRefused, "ask on a member", "a witness gets no link to the console")
@@ -197,4 +197,11 @@ func consoleLink(s *Server, r *http.Request) (any, error) {
 func (s *Server) handleVersion(*http.Request) (any, error) {
 	return Version{Version: s.opt.Version, Go: runtime.Version(), OS: runtime.GOOS, Arch: runtime.GOARCH,
 		Node: s.opt.Node}, nil
+}
+
+func (s *Server) handleView(*http.Request) (any, error) {
+	if s.opt.View == nil {
+		return View{}, nil
+	}
+	return s.opt.View(), nil
 }

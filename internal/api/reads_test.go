@@ -2,12 +2,12 @@ package api
 
 import "testing"
 
-func TestAVoterThatNobodyCanCallIsNoReserve(t *testing.T) {
+func TestFailureToleranceExcludesClosedVoters(t *testing.T) {
 	for _, c := range []struct {
 		alive  int
 		closed []string
 		spare  int
-		a, b   bool // are needed
+		a, b   bool // Whether shutting down node a or b loses quorum.
 	}{
 		{3, nil, 1, false, false},
 		{3, []string{"b"}, 0, true, false},

@@ -3,13 +3,14 @@ package api
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"hacluster/internal/cluster"
 	"hacluster/internal/text"
 )
 
-// MaintenanceOffCommand is the command that ends a maintenance.
+// MaintenanceOffCommand returns the hactl command that turns m off.
 func MaintenanceOffCommand(m cluster.Maintenance) string {
 	end := "hactl maintenance off"
 	switch {
@@ -23,7 +24,7 @@ func MaintenanceOffCommand(m cluster.Maintenance) string {
 	return end
 }
 
-// DescribeMaintenance describes a maintenance: until when, why, and what ends it.
+// DescribeMaintenance returns a sentence with the scope, expiry and reason of m, and how to turn it off.
 func DescribeMaintenance(m cluster.Maintenance) string {
 	text := m.String() + " is in maintenance"
 	if !m.Until.IsZero() {
@@ -35,7 +36,7 @@ func DescribeMaintenance(m cluster.Maintenance) string {
 	return text + ", so the cluster leaves it alone: `" + MaintenanceOffCommand(m) + "` ends that"
 }
 
-// Remedy is what to do about a node that is not as it should be; empty: nothing.
+// Remedy returns advice for a node that needs attention, or "".
 func (n NodeStatus) Remedy() string {
 	switch {
 	case n.State != NodeDown && slices.Contains(n.Flags, FlagQuarantine):
@@ -52,4 +53,37 @@ func (n NodeStatus) Remedy() string {
 		return fmt.Sprintf("%s is down: start it, or its agent (`%s`), or look at its network", n.Name, text.StartCommand("had"))
 	}
 	return ""
+}
+
+// DescribeTurn describes the progress of one node in a rolling run.
+func DescribeTurn(t cluster.Turn) string {
+	switch t.Step {
+	case cluster.Waits:
+		return t.Node + " is next"
+	case cluster.Free:
+		return t.Node + " is free for the command"
+	case cluster.Runs:
+		return "the command runs for " + t.Node
+	case cluster.Ran:
+		return "the command for " + t.Node + " has ended"
+	case cluster.Failed:
+		return t.Node + " has failed"
+	}
+	return t.Node + " is " + string(t.Step)
+}
+
+// shellSafe lists the characters that need no quoting. It includes braces because placeholders such as {node}
+// are replaced before a shell sees them.
+const shellSafe = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-+=:,./@%{}"
+
+// QuoteCommand formats a command for display, with POSIX shell quoting where it is needed.
+func QuoteCommand(command []string) string {
+	out := make([]string, len(command))
+	for i, arg := range command {
+		out[i] = arg
+		if arg == "" || strings.Trim(arg, shellSafe) != "" {
+			out[i] = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
+		}
+	}
+	return strings.Join(out, " ")
 }

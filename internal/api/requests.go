@@ -274,7 +274,7 @@ func (r MaintenanceRequest) Info() RequestInfo {
 
 func (r MaintenanceRequest) validate() error {
 	switch {
-	case r.Node != "" && r.Group != "" || r.Resource != "" && r.Group == "":
+	case r.Node != "" && r.Group != "", r.Resource != "" && r.Group == "":
 		return Errorf(CodeInvalid, "name a node, or a group, or a resource with its group",
 			"a maintenance covers one of them")
 	case r.For < 0 || r.For > maxScheduleAhead:
@@ -425,10 +425,14 @@ func validateRun(run *cluster.Run) error {
 	return validateDrainTimeout(run.Finish)
 }
 
-// validateSchedule checks when a group is to move, and until when it is to stay there. Zero: not given.
+// validateSchedule checks the time of a switchover and the end of its pin. Either may be zero.
 func validateSchedule(at, pin time.Time) error {
 	for _, t := range []time.Time{at, pin} {
-		if d := time.Until(t); !t.IsZero() && (d < -time.Minute || d > maxScheduleAhead) { // the clocks may differ a little
+		if t.IsZero() {
+			continue
+		}
+		const clockSkew = time.Minute
+		if d := time.Until(t); d < -clockSkew || d > maxScheduleAhead { // the clocks may differ a little
 			return Errorf(CodeInvalid, "use a time within the next 30 days", "%s is past, or too far ahead",
 				t.UTC().Format(time.RFC3339))
 		}

@@ -1,28 +1,30 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 
 	"hacluster/internal/localsock"
 )
 
-const noRoleRequired localsock.Role = "anybody" // what the request contains decides
+// noRoleRequired marks a route whose handler authenticates the request by its content.
+const noRoleRequired localsock.Role = "anybody"
 
-// authorize refuses a caller whose role is not enough for a route.
+// authorize returns an error unless the caller may use the route. A witness may read only what a viewer may
+// read.
 func (r route) authorize(ctx context.Context) error {
-	needed, role := r.role, callerOf(ctx).role()
-	if callerOf(ctx).Witness && r.method == http.MethodGet && !localsock.Viewer.Includes(needed) {
+	caller := callerOf(ctx)
+	needed, role := r.role, caller.role()
+	if caller.Witness && r.method == http.MethodGet && !localsock.Viewer.Includes(needed) {
 		return Errorf(CodeRefused, "ask on a member", "a witness does not see logs and files of a member")
 	}
 	//safeguard:role-unasked
 	if needed == noRoleRequired || role.Includes(needed) {
 		return nil
 	}
-	who, has := CallerName(ctx), "has no role in this cluster"
-	if who == "" {
-		who = "the caller"
-	}
+	who := cmp.Or(CallerName(ctx), "the caller")
+	has := "has no role in this cluster"
 	if role != "" {
 		has = "has the role " + string(role)
 	}

@@ -16,7 +16,7 @@ import (
 	"hacluster/internal/localsock"
 )
 
-func TestEveryRequestHasARole(t *testing.T) {
+func TestEveryRouteHasRole(t *testing.T) {
 	for _, r := range routes {
 		if r.role != noRoleRequired && !localsock.Admin.Includes(r.role) {
 			t.Errorf("%s %s has the role %q: say in the table who may send it", r.method, r.path, r.role)
@@ -24,8 +24,8 @@ func TestEveryRequestHasARole(t *testing.T) {
 	}
 }
 
-// TestTheManualHasEveryRequest: the advice for a request that is not understood leads there.
-func TestTheManualHasEveryRequest(t *testing.T) {
+// The hint for a malformed request refers to this table in the manual.
+func TestEveryRouteIsDocumented(t *testing.T) {
 	doc, err := os.ReadFile("../../docs/cli.md")
 	if err != nil {
 		t.Fatal(err)
@@ -40,7 +40,7 @@ func TestTheManualHasEveryRequest(t *testing.T) {
 	}
 }
 
-func TestARoleDecidesWhatACallerMay(t *testing.T) {
+func TestRoutesRequireRole(t *testing.T) {
 	for _, c := range []struct {
 		role         localsock.Role
 		method, path string
@@ -75,7 +75,7 @@ func TestARoleDecidesWhatACallerMay(t *testing.T) {
 	}
 }
 
-// rejectingBackend refuses every token, and counts.
+// rejectingBackend rejects every join token and counts the attempts.
 type rejectingBackend struct {
 	Backend
 	calls int
@@ -86,7 +86,7 @@ func (w *rejectingBackend) Join(context.Context, JoinRequest) (JoinResponse, err
 	return JoinResponse{}, Errorf(CodeUnauthorized, "", "the join token is not known to this cluster")
 }
 
-// threeFailureLimiter may fail.
+// threeFailureLimiter blocks all sources after three failures.
 type threeFailureLimiter struct{ failed int }
 
 func (t *threeFailureLimiter) Failed(netip.Addr, time.Time) { t.failed++ }
@@ -97,7 +97,7 @@ func (t *threeFailureLimiter) Left(netip.Addr, time.Time) time.Duration {
 	return time.Minute
 }
 
-func TestWrongTokensAreLimited(t *testing.T) {
+func TestInvalidJoinTokensAreRateLimited(t *testing.T) {
 	var log bytes.Buffer
 	w, tries := &rejectingBackend{}, &threeFailureLimiter{}
 	s := NewJoinServer(w, Options{Tokens: tries, Log: slog.New(slog.NewTextHandler(&log, nil))})

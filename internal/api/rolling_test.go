@@ -6,7 +6,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-func TestACommandIsShownAsItIsTyped(t *testing.T) {
+func TestQuoteCommand(t *testing.T) {
 	for want, command := range map[string][]string{
 		"ssh root@{address} 'apt-get -y upgrade && reboot'": {"ssh", "root@{address}", "apt-get -y upgrade && reboot"},
 		"sh -c 'echo broken; exit 3'":                       {"sh", "-c", "echo broken; exit 3"},
@@ -18,7 +18,7 @@ func TestACommandIsShownAsItIsTyped(t *testing.T) {
 	}
 }
 
-func TestEachStepOfATurnHasWords(t *testing.T) {
+func TestDescribeTurn(t *testing.T) {
 	for step, want := range map[cluster.StepOfRolling]string{
 		cluster.Waits: "n1 is next", cluster.Drains: "n1 is draining",
 		cluster.Free: "n1 is free for the command",

@@ -18,45 +18,47 @@ import (
 	"hacluster/internal/tomcatlint"
 )
 
-// MaxBody bounds every request body, in bytes. It has room for the longest configuration, as JSON writes it.
+// MaxBody limits the size of a request body, in bytes. It is enough for the largest configuration after JSON
+// escaping.
 const MaxBody = 2 << 20
 
-// maxUntrustedBody is the same for who joins, and for a witness, which may be stolen. A body can take twenty times its size
-// when it is decoded.
+// maxUntrustedBody is the lower limit that applies to join requests and to a witness, which may be
+// compromised. A body can take twenty times its size in memory when it is decoded.
 const maxUntrustedBody = 16 << 10
 
-// The calls of all who may give no orders are answered at this rate in all, after a burst. Otherwise a stolen witness
-// or a viewer could take the time that the agent needs for its lease.
+// Viewers, witnesses and callers without a role share one rate limit. Otherwise they could use up the CPU
+// time that the agent needs to renew its lease.
 const (
-	viewerRate    = 50 // in a second
+	viewerRate    = 50 // Requests per second.
 	viewerBurst   = 200
-	viewerMaxWait = 3 * time.Second // bounds how many wait: one that has hung up may not be noticed
+	viewerMaxWait = 3 * time.Second // Bounds the queue, which may include disconnected clients.
 )
 
-// Options of a server. All are optional.
+// Options configures a Server. All fields are optional. An endpoint whose callback is nil returns an empty
+// result.
 type Options struct {
-	Node              string        // name of this node: group health answers 200 only for groups it owns. Empty: Status().Node
-	Version           string        // of the agent
-	Log               *slog.Logger  // nil: discard
-	KeepAliveInterval time.Duration // between two comments on a silent event stream; 0: 10s
-	// for those who help from afar: it reads, and runs nothing; nil: the node knows nothing
+	Node              string // The name of this node. The default is Status.Node.
+	Version           string // The version of the agent.
+	Log               *slog.Logger
+	KeepAliveInterval time.Duration // The time between comments on an event stream. The default is 10s.
+	// Diagnose collects this node's diagnostics. It must not change anything.
 	Diagnose func(context.Context) Diagnosis
-	Drift    func(context.Context) []drift.Difference   // of all nodes; nil: nothing is compared
-	Traps    func(context.Context) []tomcatlint.Finding // between web servers and Tomcats; nil: nothing is known
-	Console  func(context.Context) (ConsoleLink, error) // nil: this node has none
-	Memory   Diagnostics                                // nil: the node remembers nothing
-	View     func() View                                // nil: the node knows nothing
-	Users    func() cluster.Users                       // as this node knows them; nil: there are none
-	Tokens   FailureLimiter                             // counts wrong join tokens; nil: they are not limited
+	Drift    func(context.Context) []drift.Difference   // Compares the files of all nodes.
+	Traps    func(context.Context) []tomcatlint.Finding // Checks Apache and Tomcat configurations.
+	Console  func(context.Context) (ConsoleLink, error) // If nil, requests for a link are refused.
+	Memory   Diagnostics
+	View     func() View
+	Users    func() cluster.Users // Returns this node's copy of the users.
+	Tokens   FailureLimiter       // Limits attempts with invalid join tokens.
 }
 
-// Diagnostics is what the nodes remember of their services.
+// Diagnostics gives access to what the nodes have recorded about their services.
 type Diagnostics interface {
 	Latency(ctx context.Context, group string, at time.Time) []Latency
 	Evidence(ctx context.Context, node, file string) (string, error)
 }
 
-// Server answers the API over a Backend. It is an http.Handler.
+// Server is the http.Handler of the API.
 type Server struct {
 	backend       Backend
 	opt           Options
@@ -64,14 +66,14 @@ type Server struct {
 	viewerLimiter *rate.Limiter
 }
 
-// route is one path of the API.
+// route is one endpoint of the API.
 type route struct {
 	method, path string
-	role         localsock.Role // that the caller needs; empty: it is for nobody
+	role         localsock.Role // The minimum role. An empty role denies all callers.
 	serve        func(*Server, http.ResponseWriter, *http.Request)
 }
 
-// jsonHandler serves what a function returns.
+// jsonHandler adapts a function that returns a value or an error to route.serve.
 func jsonHandler(f func(*Server, *http.Request) (any, error)) func(*Server, http.ResponseWriter, *http.Request) {
 	return func(s *Server, w http.ResponseWriter, r *http.Request) {
 		v, err := f(s, r)
@@ -87,9 +89,9 @@ var routes = []route{
 	{"GET", "/v1/groups", localsock.Viewer, jsonHandler((*Server).handleGroups)},
 	{"GET", "/v1/groups/{group}", localsock.Viewer, jsonHandler((*Server).handleGroup)},
 	{"GET", "/v1/groups/{group}/health", localsock.Viewer, (*Server).handleGroupHealth},
-	{"GET", "/v1/groups/{group}/latency", localsock.Viewer, jsonHandler(latency)},
-	// logs may say more than everybody should know
-	{"GET", "/v1/nodes/{node}/evidence/{file}", localsock.Operator, jsonHandler(evidence)},
+	{"GET", "/v1/groups/{group}/latency", localsock.Viewer, jsonHandler((*Server).handleLatency)},
+	// Diagnostics contain logs, which may be too sensitive for viewers.
+	{"GET", "/v1/nodes/{node}/evidence/{file}", localsock.Operator, jsonHandler((*Server).handleEvidence)},
 	{"GET", "/v1/resources", localsock.Viewer, jsonHandler((*Server).handleResources)},
 	{"GET", "/v1/events", localsock.Viewer, (*Server).handleEvents},
 	{"GET", "/v1/version", localsock.Viewer, jsonHandler((*Server).handleVersion)},
@@ -97,7 +99,7 @@ var routes = []route{
 	{"GET", "/v1/diagnosis", localsock.Admin, jsonHandler((*Server).handleDiagnosis)},
 	{"GET", "/v1/drift", localsock.Operator, jsonHandler((*Server).handleDrift)},
 	{"GET", "/v1/traps", localsock.Viewer, jsonHandler((*Server).handleTraps)},
-	{"GET", "/v1/console", localsock.Viewer, jsonHandler(consoleLink)},
+	{"GET", "/v1/console", localsock.Viewer, jsonHandler((*Server).handleConsoleLink)},
 	{"GET", "/v1/view", localsock.Viewer, jsonHandler((*Server).handleView)},
 	writeRoute(localsock.Admin, func(Names) ApplyRequest { return ApplyRequest{} }),
 	writeRoute(localsock.Operator, func(n Names) MoveRequest { return MoveRequest{Group: n.Group} }),
@@ -137,14 +139,13 @@ var routes = []route{
 	{"POST", "/v1/join", noRoleRequired, jsonHandler((*Server).handleJoin)},
 }
 
-// NewServer returns the whole API. It serves those whom the listener has introduced by WithCaller, as far as their role
-// allows.
+// NewServer returns a server for the whole API. The listener must identify each caller with WithCaller.
 func NewServer(b Backend, o Options) *Server { return newServer(b, o, routes) }
 
 // NewJoinServer returns only POST /v1/join, for peers that have no certificate yet.
 func NewJoinServer(b Backend, o Options) *Server {
 	s := newServer(b, o, slices.DeleteFunc(slices.Clone(routes), func(r route) bool { return r.path != "/v1/join" }))
-	s.viewerLimiter.SetLimit(rate.Inf) // its listener slows a flood down, and lets each machine have its turn
+	s.viewerLimiter.SetLimit(rate.Inf) // The join listener has its own limit, which is fair between sources.
 	return s
 }
 
@@ -159,6 +160,12 @@ func newServer(b Backend, o Options, rs []route) *Server {
 		o.KeepAliveInterval = 10 * time.Second
 	}
 	s := &Server{backend: b, opt: o, mux: http.NewServeMux(), viewerLimiter: rate.NewLimiter(viewerRate, viewerBurst)}
+	s.register(rs)
+	return s
+}
+
+// register adds the routes to the mux, along with JSON error responses for unknown methods and paths.
+func (s *Server) register(rs []route) {
 	allowed := map[string][]string{}
 	var list []string
 	for _, r := range rs {
@@ -176,10 +183,9 @@ func newServer(b Backend, o Options, rs []route) *Server {
 	s.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		writeError(w, Errorf(CodeNotFound, "the routes are: "+strings.Join(list, ", "), "there is no %s", r.URL.Path))
 	})
-	return s
 }
 
-// handler turns the function of a route into an HTTP handler.
+// handler returns a handler that authorizes the caller and then serves the route.
 func (s *Server) handler(r route) http.HandlerFunc {
 	return func(w http.ResponseWriter, req *http.Request) {
 		if err := r.authorize(req.Context()); err != nil {
@@ -190,7 +196,7 @@ func (s *Server) handler(r route) http.HandlerFunc {
 	}
 }
 
-// ServeHTTP answers one call. A panic in a handler becomes a 500 and a log record, and the agent continues.
+// ServeHTTP implements http.Handler. A panic in a handler is logged and results in status 500.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer func() {
 		p := recover()
@@ -206,24 +212,30 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}()
 	r = r.WithContext(s.contextForForwarded(r))
 	if !s.waitForRateLimit(r.Context()) {
-		w.Header().Set("Connection", "close") // further calls on it would be refused without a limit
+		w.Header().Set("Connection", "close") // Otherwise the client could trigger rejections at any rate.
 		writeError(w, Errorf(CodeTimeout, "ask less often", "too many calls of viewers wait"))
 		return
 	}
-	// ServeMux would answer an unclean path with a redirect in HTML.
-	if p := r.URL.Path; !strings.HasPrefix(p, "/") || (p != "/" && path.Clean(p) != p) {
+	// ServeMux would respond to a non-canonical path with an HTML redirect instead of JSON.
+	if p := r.URL.Path; !strings.HasPrefix(p, "/") || path.Clean(p) != p {
 		writeError(w, Errorf(CodeNotFound, "use a path without //, . and a slash at the end", "there is no %s", p))
 		return
 	}
-	if r.Body != nil && (callerOf(r.Context()).Witness || r.URL.Path == "/v1/join") {
-		r.Body = http.MaxBytesReader(w, r.Body, maxUntrustedBody)
-	} else if r.Body != nil {
-		r.Body = http.MaxBytesReader(w, r.Body, MaxBody)
+	if r.Body != nil {
+		r.Body = http.MaxBytesReader(w, r.Body, bodyLimit(r))
 	}
 	s.mux.ServeHTTP(w, r)
 }
 
-// waitForRateLimit lets a caller wait who may give no orders. false: too many wait already.
+func bodyLimit(r *http.Request) int64 {
+	if callerOf(r.Context()).Witness || r.URL.Path == "/v1/join" {
+		return maxUntrustedBody
+	}
+	return MaxBody
+}
+
+// waitForRateLimit delays an unprivileged caller as needed. It returns false if the delay would exceed
+// viewerMaxWait.
 func (s *Server) waitForRateLimit(ctx context.Context) bool {
 	if c := callerOf(ctx); !c.Witness && c.role().Includes(localsock.Operator) {
 		return true
@@ -233,7 +245,7 @@ func (s *Server) waitForRateLimit(ctx context.Context) bool {
 	return s.viewerLimiter.Wait(ctx) == nil
 }
 
-// HTTP returns an http.Server around s with every read bounded.
+// HTTP returns an http.Server for s with read timeouts and a header size limit.
 func (s *Server) HTTP() *http.Server {
 	return &http.Server{
 		Handler:           s,
@@ -243,6 +255,6 @@ func (s *Server) HTTP() *http.Server {
 		MaxHeaderBytes:    64 << 10,
 		ErrorLog:          slog.NewLogLogger(s.opt.Log.Handler(), slog.LevelDebug),
 
-		DisableGeneralOptionsHandler: true, // it would answer without the limit of viewers
+		DisableGeneralOptionsHandler: true, // "OPTIONS *" would bypass the rate limit.
 	}
 }

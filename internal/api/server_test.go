@@ -23,7 +23,6 @@ import (
 	"hacluster/internal/api"
 	"hacluster/internal/api/apitest"
 	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
 	"hacluster/internal/localsock"
 )
 
@@ -31,7 +30,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-// serve puts a world behind a real server on a control socket, and returns a client for it.
+// serve serves the backend on a local socket and returns a client and the socket path.
 func serve(t *testing.T, w *apitest.Backend, o api.Options) (*api.Client, string) {
 	t.Helper()
 	sock := apitest.Serve(t, w, o)
@@ -40,7 +39,7 @@ func serve(t *testing.T, w *apitest.Backend, o api.Options) (*api.Client, string
 	return c, sock
 }
 
-func tomcats() *apitest.Backend {
+func healthyBackend() *apitest.Backend {
 	w := &apitest.Backend{}
 	w.Update(func(s *api.Status) { *s = apitest.HealthyStatus(noon) })
 	w.OnWrite = func(_ *apitest.Backend, wr api.Request) (api.Reply, error) {
@@ -49,18 +48,18 @@ func tomcats() *apitest.Backend {
 	return w
 }
 
-func bounded(t *testing.T) context.Context {
+func testContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// ask sends one raw request of an administrator to a handler.
-func ask(h http.Handler, method, path, body string) (*httptest.ResponseRecorder, *api.Error) {
-	return askAs(apitest.WithRole(context.Background(), localsock.Admin), h, method, path, body)
+// sendAsAdmin sends a raw request to a handler with the admin role.
+func sendAsAdmin(h http.Handler, method, path, body string) (*httptest.ResponseRecorder, *api.Error) {
+	return sendAs(apitest.WithRole(context.Background(), localsock.Admin), h, method, path, body)
 }
 
-func askAs(caller context.Context, h http.Handler, method, path, body string) (*httptest.ResponseRecorder, *api.Error) {
+func sendAs(caller context.Context, h http.Handler, method, path, body string) (*httptest.ResponseRecorder, *api.Error) {
 	rec := httptest.NewRecorder()
 	h.ServeHTTP(rec, httptest.NewRequest(method, path, strings.NewReader(body)).WithContext(caller))
 	var b struct{ Error *api.Error }
@@ -68,13 +67,13 @@ func askAs(caller context.Context, h http.Handler, method, path, body string) (*
 	return rec, b.Error
 }
 
-func TestEveryRouteAnswersAndEveryRefusalSaysWhatToDo(t *testing.T) {
+func TestRouteResponses(t *testing.T) {
 	big := `{"config":"` + strings.Repeat("x", api.MaxBody) + `"}`
 	for _, c := range []struct {
 		name, method, path, body string
 		status                   int
 		code                     api.Code
-		text                     string // in the answer
+		text                     string // Expected in the response.
 	}{
 		{"status", "GET", "/v1/status", "", 200, "", `"leader": "w1"`},
 		{"nodes", "GET", "/v1/nodes", "", 200, "", `"name": "n2"`},
@@ -124,7 +123,7 @@ func TestEveryRouteAnswersAndEveryRefusalSaysWhatToDo(t *testing.T) {
 		{"too large", "POST", "/v1/config", big, 413, api.CodeTooLarge, "send at most 2097152 bytes"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			rec, e := ask(api.NewServer(tomcats(), api.Options{Node: "n1", Version: "1.2.3"}), c.method, c.path, c.body)
+			rec, e := sendAsAdmin(api.NewServer(healthyBackend(), api.Options{Node: "n1", Version: "1.2.3"}), c.method, c.path, c.body)
 			if rec.Code != c.status || !strings.Contains(rec.Body.String(), c.text) {
 				t.Fatalf("got %d %s, want %d with %q", rec.Code, rec.Body, c.status, c.text)
 			}
@@ -141,7 +140,7 @@ func TestEveryRouteAnswersAndEveryRefusalSaysWhatToDo(t *testing.T) {
 	}
 }
 
-func TestAnErrorOfTheBackendIsACompleteRefusal(t *testing.T) {
+func TestBackendErrorsGetDefaults(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		err    error
@@ -159,9 +158,9 @@ func TestAnErrorOfTheBackendIsACompleteRefusal(t *testing.T) {
 		{"an empty one", &api.Error{}, 500, api.CodeInternal, "no reason"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := tomcats()
+			w := healthyBackend()
 			w.SetReadError(c.err)
-			rec, e := ask(api.NewServer(w, api.Options{}), "GET", "/v1/status", "")
+			rec, e := sendAsAdmin(api.NewServer(w, api.Options{}), "GET", "/v1/status", "")
 			if rec.Code != c.status || e == nil || e.Code != c.code || !strings.Contains(e.Message, c.text) || e.Hint == "" {
 				t.Fatalf("got %d %+v", rec.Code, e)
 			}
@@ -169,11 +168,11 @@ func TestAnErrorOfTheBackendIsACompleteRefusal(t *testing.T) {
 	}
 }
 
-func TestAPanicIsA500AndIsLogged(t *testing.T) {
-	w := tomcats()
+func TestPanicIsLoggedAndReturns500(t *testing.T) {
+	w := healthyBackend()
 	w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) { panic("boom") }
 	var log bytes.Buffer
-	rec, e := ask(api.NewServer(w, api.Options{Log: slog.New(slog.NewTextHandler(&log, nil))}), "POST",
+	rec, e := sendAsAdmin(api.NewServer(w, api.Options{Log: slog.New(slog.NewTextHandler(&log, nil))}), "POST",
 		"/v1/groups/web/move", "")
 	if rec.Code != 500 || e == nil || e.Code != api.CodeInternal || strings.Contains(rec.Body.String(), "boom") {
 		t.Fatalf("got %d %s", rec.Code, rec.Body)
@@ -183,7 +182,7 @@ func TestAPanicIsA500AndIsLogged(t *testing.T) {
 	}
 }
 
-func TestGroupHealthIs200OnlyWhereTheGroupServes(t *testing.T) {
+func TestGroupHealthIs200OnlyOnOnlineOwner(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		node   string
@@ -202,11 +201,11 @@ func TestGroupHealthIs200OnlyWhereTheGroupServes(t *testing.T) {
 			"its lease has ended"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := tomcats()
+			w := healthyBackend()
 			if c.change != nil {
 				w.Update(c.change)
 			}
-			rec, _ := ask(api.NewServer(w, api.Options{Node: c.node}), "GET", "/v1/groups/web/health", "")
+			rec, _ := sendAsAdmin(api.NewServer(w, api.Options{Node: c.node}), "GET", "/v1/groups/web/health", "")
 			var h api.GroupHealth
 			if err := json.Unmarshal(rec.Body.Bytes(), &h); err != nil || rec.Code != c.status ||
 				!strings.Contains(h.Why, c.why) || h.Serve != (c.status == 200) {
@@ -214,31 +213,31 @@ func TestGroupHealthIs200OnlyWhereTheGroupServes(t *testing.T) {
 			}
 		})
 	}
-	rec, e := ask(api.NewServer(tomcats(), api.Options{}), "GET", "/v1/groups/x/health", "")
+	rec, e := sendAsAdmin(api.NewServer(healthyBackend(), api.Options{}), "GET", "/v1/groups/x/health", "")
 	if rec.Code != 404 || e == nil {
 		t.Fatalf("an unknown group: %d %s", rec.Code, rec.Body)
 	}
 }
 
-func TestTheJoinServerServesNothingElse(t *testing.T) {
-	s := api.NewJoinServer(tomcats(), api.Options{})
+func TestJoinServerServesOnlyJoin(t *testing.T) {
+	s := api.NewJoinServer(healthyBackend(), api.Options{})
 	for _, path := range []string{"/v1/status", "/v1/events", "/v1/config", "/v1/tokens", "/v1/groups/web/move"} {
 		for _, method := range []string{"GET", "POST"} {
-			if rec, e := ask(s, method, path, ""); rec.Code != 404 || e == nil || strings.Contains(e.Hint, "tokens") {
+			if rec, e := sendAsAdmin(s, method, path, ""); rec.Code != 404 || e == nil || strings.Contains(e.Hint, "tokens") {
 				t.Errorf("%s %s: got %d %s", method, path, rec.Code, rec.Body)
 			}
 		}
 	}
-	if rec, _ := ask(s, "POST", "/v1/join", `{}`); rec.Code != 400 {
+	if rec, _ := sendAsAdmin(s, "POST", "/v1/join", `{}`); rec.Code != 400 {
 		t.Errorf("join: got %d %s", rec.Code, rec.Body)
 	}
-	if rec, _ := ask(s, "POST", "/v1/join", `{"addresses":[""`+strings.Repeat(`,""`, 50_000)+`]}`); rec.Code != 413 {
+	if rec, _ := sendAsAdmin(s, "POST", "/v1/join", `{"addresses":[""`+strings.Repeat(`,""`, 50_000)+`]}`); rec.Code != 413 {
 		t.Errorf("a long one is decoded, from anybody: %d", rec.Code)
 	}
 }
 
-func TestAWriteArrivesAsItWasSent(t *testing.T) {
-	w := tomcats()
+func TestRequestRoundTrip(t *testing.T) {
+	w := healthyBackend()
 	c, _ := serve(t, w, api.Options{})
 	later := time.Now().UTC().Truncate(time.Second).Add(time.Hour)
 	want := []api.Request{
@@ -263,7 +262,7 @@ func TestAWriteArrivesAsItWasSent(t *testing.T) {
 		api.TokenRequest{Role: cluster.RoleWitness, TTL: time.Hour},
 	}
 	for _, wr := range want {
-		if r, err := c.Write(bounded(t), wr); err != nil || r.Epoch != 5 {
+		if r, err := c.Write(testContext(t), wr); err != nil || r.Epoch != 5 {
 			t.Fatalf("%+v: got %+v, %v", wr, r, err)
 		}
 	}
@@ -272,7 +271,7 @@ func TestAWriteArrivesAsItWasSent(t *testing.T) {
 	}
 	for _, wr := range []api.Request{api.MoveRequest{}, api.MoveRequest{Group: ".."},
 		api.PauseRequest{}} {
-		_, err := c.Write(bounded(t), wr)
+		_, err := c.Write(testContext(t), wr)
 		var e *api.Error
 		if !errors.As(err, &e) || e.Code != api.CodeInvalid || e.Hint == "" {
 			t.Errorf("%+v: got %v", wr, err)
@@ -280,26 +279,26 @@ func TestAWriteArrivesAsItWasSent(t *testing.T) {
 	}
 }
 
-func TestTheClientReadsWhatTheServerWrites(t *testing.T) {
-	w := tomcats()
+func TestResponseRoundTrip(t *testing.T) {
+	w := healthyBackend()
 	w.AddEvents(cluster.Event{Kind: "note"})
 	c, _ := serve(t, w, api.Options{Node: "n1", Version: "1.2.3"})
-	st, err := c.Status(bounded(t))
+	st, err := c.Status(testContext(t))
 	if d := cmp.Diff(apitest.HealthyStatus(noon), st); d != "" || err != nil {
 		t.Fatal(err, d)
 	}
-	if v, err := c.Version(bounded(t)); err != nil || v.Version != "1.2.3" {
+	if v, err := c.Version(testContext(t)); err != nil || v.Version != "1.2.3" {
 		t.Fatal(v, err)
 	}
-	if ev, err := c.Events(bounded(t), 0); err != nil || len(ev) != 1 {
+	if ev, err := c.Events(testContext(t), 0); err != nil || len(ev) != 1 {
 		t.Fatal(ev, err)
 	}
-	if ev, err := c.Events(bounded(t), 1); err != nil || len(ev) != 0 {
+	if ev, err := c.Events(testContext(t), 1); err != nil || len(ev) != 0 {
 		t.Fatal(ev, err)
 	}
 }
 
-func TestWhatGoesWrongBetweenClientAndAgentIsTold(t *testing.T) {
+func TestClientClassifiesTransportErrors(t *testing.T) {
 	answer := func(t *testing.T, h http.HandlerFunc) *api.Client {
 		srv := httptest.NewServer(h)
 		t.Cleanup(srv.Close)
@@ -318,14 +317,14 @@ func TestWhatGoesWrongBetweenClientAndAgentIsTold(t *testing.T) {
 		}
 	}
 	t.Run("no socket", func(t *testing.T) {
-		_, err := api.NewSocketClient(filepath.Join(t.TempDir(), "none")).Status(bounded(t))
+		_, err := api.NewSocketClient(filepath.Join(t.TempDir(), "none")).Status(testContext(t))
 		check(t, err, api.CodeUnreachable, "start the agent")
 	})
 	t.Run("dial knows better", func(t *testing.T) {
 		c := api.NewClient("x", func(context.Context) (net.Conn, error) {
 			return nil, api.Errorf(api.CodeUnauthorized, "h", "m")
 		})
-		_, err := c.Status(bounded(t))
+		_, err := c.Status(testContext(t))
 		check(t, err, api.CodeUnauthorized, "m")
 	})
 	t.Run("no answer in time", func(t *testing.T) {
@@ -339,7 +338,7 @@ func TestWhatGoesWrongBetweenClientAndAgentIsTold(t *testing.T) {
 		}
 	})
 	t.Run("interrupted before an answer", func(t *testing.T) {
-		ctx, cancel := context.WithCancel(bounded(t))
+		ctx, cancel := context.WithCancel(testContext(t))
 		c := answer(t, func(_ http.ResponseWriter, r *http.Request) { cancel(); <-r.Context().Done() })
 		_, err := c.Status(ctx)
 		check(t, err, api.CodeTimeout, "interrupted")
@@ -349,89 +348,41 @@ func TestWhatGoesWrongBetweenClientAndAgentIsTold(t *testing.T) {
 			w.Header().Set("Content-Length", "1000")
 			io.WriteString(w, "{")
 		})
-		_, err := c.Status(bounded(t))
+		_, err := c.Status(testContext(t))
 		check(t, err, api.CodeUnreachable, "reading the answer")
 	})
 	t.Run("an agent that ends while it carries out an order", func(t *testing.T) {
 		c := answer(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
-		_, err := c.Write(bounded(t), api.CancelMoveRequest{Group: "web"})
+		_, err := c.Write(testContext(t), api.CancelMoveRequest{Group: "web"})
 		check(t, err, api.CodeTimeout, "the call may have taken effect")
 	})
 	t.Run("not JSON", func(t *testing.T) {
 		c := answer(t, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "<html>") })
-		_, err := c.Status(bounded(t))
+		_, err := c.Status(testContext(t))
 		check(t, err, api.CodeInternal, "is not understood")
 	})
 	t.Run("a refusal of someone else", func(t *testing.T) {
 		c := answer(t, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "nginx", http.StatusBadGateway) })
-		_, err := c.Status(bounded(t))
+		_, err := c.Status(testContext(t))
 		check(t, err, api.CodeInternal, "HTTP 502")
 	})
 	t.Run("a newer agent", func(t *testing.T) {
 		c := answer(t, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, `{"cluster":"c","new_field":1}`) })
-		if st, err := c.Status(bounded(t)); err != nil || st.Cluster != "c" {
+		if st, err := c.Status(testContext(t)); err != nil || st.Cluster != "c" {
 			t.Fatal(st, err)
 		}
 	})
 }
 
-func TestOutagesAreOrderedAndHoldTheLease(t *testing.T) {
-	for _, c := range []struct {
-		p lease.Profile
-		l lease.Layer
-	}{{lease.Fast, lease.Address}, {lease.Fast, lease.Gate}, {lease.LAN, lease.Address}, {lease.LAN, lease.Gate},
-		{lease.Standard, lease.Address}, {lease.Standard, lease.Gate}} {
-		p := string(c.p) + ", " + string(c.l)
-		timing, err := lease.Derive(c.p, c.l, lease.Overrides{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		hot := api.Outages(timing, api.Workload{})
-		cold := api.Outages(timing, api.Workload{Start: 4 * time.Second, StopBudget: time.Second})
-		for i, o := range hot {
-			if o.Best > o.Typical || o.Typical > o.Worst || o.Best < 0 || o.How == "" {
-				t.Errorf("%s: %+v is not ordered", p, o)
-			}
-			if cold[i].Worst < o.Worst+4*time.Second {
-				t.Errorf("%s: a cold %s is no slower: %+v", p, o.Fault, cold[i])
-			}
-		}
-		min := timing.TakeoverWait(0) - timing.Heartbeat
-		if hot[0].Fault != "node-loss" || hot[0].Best < min ||
-			cold[0].Best < timing.TakeoverWait(time.Second)-timing.Heartbeat {
-			t.Errorf("%s: %+v, %+v promise less than the lease, %v", p, hot[0], cold[0], min)
-		}
-		if worst := timing.TakeoverWait(0) + timing.Election(); hot[0].Worst < worst ||
-			hot[1].Worst < hot[0].Worst-timing.Served() {
-			t.Errorf("%s: %+v, %+v say less than what a new leader waits, %v", p, hot[0], hot[1], worst)
-		}
-	}
-	// What each profile promises.
-	for _, c := range []struct {
-		p    lease.Profile
-		l    lease.Layer
-		loss time.Duration
-	}{{lease.LAN, lease.Address, 2600 * time.Millisecond}, {lease.LAN, lease.Gate, 2600 * time.Millisecond},
-		{lease.Standard, lease.Address, 13 * time.Second}, {lease.Standard, lease.Gate, 13 * time.Second},
-		{lease.Fast, lease.Gate, 160 * time.Millisecond}} {
-		timing, _ := lease.Derive(c.p, c.l, lease.Overrides{})
-		for i, limit := range map[int]time.Duration{0: c.loss, 2: 150 * time.Millisecond, 4: 100 * time.Millisecond} {
-			if o := api.Outages(timing, api.Workload{})[i]; o.Typical > limit {
-				t.Errorf("%s, %s: %+v exceeds %v", c.p, c.l, o, limit)
-			}
-		}
-	}
-}
-
 var ignoreUnexported = cmpopts.IgnoreUnexported(api.Error{})
 
-func TestARefusalSurvivesTheWire(t *testing.T) {
-	w := tomcats()
+func TestErrorRoundTrip(t *testing.T) {
+	w := healthyBackend()
 	want := &api.Error{Status: 400, Code: api.CodeInvalid, Message: "2 faults", Hint: "correct them",
 		Faults: []string{"a", "b"}}
 	w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) { return api.Reply{}, want }
 	c, _ := serve(t, w, api.Options{})
-	_, err := c.Write(bounded(t), api.ApplyRequest{Config: "x"})
+	_, err := c.Write(testContext(t), api.ApplyRequest{Config: "x"})
 	var got *api.Error
 	if !errors.As(err, &got) {
 		t.Fatal(err)
@@ -441,7 +392,7 @@ func TestARefusalSurvivesTheWire(t *testing.T) {
 	}
 }
 
-func TestNeeds(t *testing.T) {
+func TestShutdownLosesQuorum(t *testing.T) {
 	for name, c := range map[string]struct {
 		voter bool
 		state string
@@ -461,12 +412,12 @@ func TestNeeds(t *testing.T) {
 	}
 }
 
-// A configuration may have 1 MiB, and JSON writes its quotes and line ends with two characters.
-func TestALargeConfigurationFitsIntoARequest(t *testing.T) {
-	c, _ := serve(t, tomcats(), api.Options{})
+// A configuration may be 1 MiB long, and JSON escaping doubles its quotes and newlines.
+func TestLargestConfigFitsInRequest(t *testing.T) {
+	c, _ := serve(t, healthyBackend(), api.Options{})
 	const line = "name = \"web\"\n"
 	all := strings.Repeat(line, (1<<20)/len(line))
-	if _, err := c.Write(bounded(t), api.ApplyRequest{Config: all}); err != nil {
+	if _, err := c.Write(testContext(t), api.ApplyRequest{Config: all}); err != nil {
 		t.Error(err)
 	}
 }

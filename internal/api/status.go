@@ -11,186 +11,191 @@ import (
 	"hacluster/internal/lease"
 )
 
-// Status is GET /v1/status.
+// Status is the response to GET /v1/status.
+//
+// The field reference in docs/cli.md is generated from the field comments in this file. To update it, run `go
+// test ./test/arch -rewrite`.
 type Status struct {
-	Cluster  string        `json:"cluster"`            // its name
-	Profile  lease.Profile `json:"profile"`            // of the timing: fast, lan, standard
-	Timing   lease.Timing  `json:"timing,omitzero"`    // the timing in force, in nanoseconds
-	Health   Health        `json:"health"`             // healthy, degraded, down
-	Quorum   Quorum        `json:"quorum"`             // the losses that the cluster can still survive
-	Leader   string        `json:"leader,omitempty"`   // node that leads; absent: none is known
-	Node     string        `json:"node"`               // that answered
-	Stale    bool          `json:"stale"`              // answered without the leader, from this node's copy
-	At       time.Time     `json:"at"`                 // wall clock of the answering node
-	Config   uint64        `json:"config"`             // version applied
-	Nodes    []NodeStatus  `json:"nodes"`              // by name
-	Groups   []GroupStatus `json:"groups"`             // by name
-	Warnings []string      `json:"warnings,omitempty"` // faults, with advice
-	// what administrators work on, and the cluster leaves alone
+	Cluster  string        `json:"cluster"`            // The name of the cluster.
+	Profile  lease.Profile `json:"profile"`            // The timing profile: fast, lan or standard.
+	Timing   lease.Timing  `json:"timing,omitzero"`    // The current timing settings, in nanoseconds.
+	Health   Health        `json:"health"`             // One of healthy, degraded or down.
+	Quorum   Quorum        `json:"quorum"`             // The voters and the failures that can be tolerated.
+	Leader   string        `json:"leader,omitempty"`   // The current leader. Absent if unknown.
+	Node     string        `json:"node"`               // The node that responded.
+	Stale    bool          `json:"stale"`              // True if the node responded without reaching a leader.
+	At       time.Time     `json:"at"`                 // The time on the responding node.
+	Config   uint64        `json:"config"`             // The version of the current configuration.
+	Nodes    []NodeStatus  `json:"nodes"`              // All nodes, sorted by name.
+	Groups   []GroupStatus `json:"groups"`             // All groups, sorted by name.
+	Warnings []string      `json:"warnings,omitempty"` // Current problems, with advice.
+	// The nodes, groups and resources that are in maintenance mode.
 	Maintenance cluster.Maintenances `json:"maintenance,omitempty"`
-	Rolling     *RollingStatus       `json:"rolling,omitempty"`    // work on one node after the other
-	Balancers   []balancer.Server    `json:"balancers,omitempty"`  // web servers in front of the cluster
-	LastEvent   *cluster.Event       `json:"last_event,omitempty"` // the newest of the history
-	// without a leader only: the last entry in the log of the answering node
+	Rolling     *RollingStatus       `json:"rolling,omitempty"`    // The rolling run in progress.
+	Balancers   []balancer.Server    `json:"balancers,omitempty"`  // The load balancers in front of the cluster.
+	LastEvent   *cluster.Event       `json:"last_event,omitempty"` // The latest event.
+	// The position of the responding node's Raft log. Present only without a leader.
 	Log *LogPosition `json:"log,omitempty"`
 }
 
-// RollingStatus is a rolling run.
+// RollingStatus is the progress of a rolling run.
 type RollingStatus struct {
 	cluster.Run
-	Waits string `json:"waits,omitempty"` // what the present node waits for
+	Waits string `json:"waits,omitempty"` // What the current node is waiting for.
 }
 
-// LogPosition is the position of the last entry in a node's log. When a majority is permanently lost, the survivor with the
-// greatest term, then index, has all decisions.
+// LogPosition identifies the last entry in a node's Raft log. After quorum is lost permanently, the survivor
+// with the highest term, and then the highest index, has the most complete log.
 type LogPosition struct {
 	Term    uint64 `json:"term"`
 	Index   uint64 `json:"index"`
 	Applied uint64 `json:"applied"`
 }
 
-// Health summarises a status; hactl status exits with 0, 1 or 2 according to it.
+// Health summarizes a Status. It determines whether `hactl status` exits with 0, 1 or 2.
 type Health string
 
 const (
 	HealthOK       Health = "healthy"
 	HealthDegraded Health = "degraded"
-	HealthDown     Health = "down" // a group is down, or there is no quorum
+	HealthDown     Health = "down" // A group is down, or there is no quorum.
 )
 
-// Quorum describes in numbers and words which losses the cluster can still survive.
+// Quorum describes the voters and the failures that the cluster can tolerate.
 type Quorum struct {
-	Voters int    `json:"voters"` // nodes that vote
-	Alive  int    `json:"alive"`  // of them respond
-	Needed int    `json:"needed"` // a majority
-	Margin string `json:"margin"` // the same in words: "one more voter may fail"
-	// of those that respond, the ones that nobody can call, whose disk fails, or that are being fenced
+	Voters int    `json:"voters"` // The number of voting nodes.
+	Alive  int    `json:"alive"`  // The number of voters that respond.
+	Needed int    `json:"needed"` // The number of voters that quorum requires.
+	Margin string `json:"margin"` // A summary such as "one more voter may fail".
+	// Voters that respond but accept no connections, have a failing disk or are being fenced.
 	Closed []string `json:"closed,omitempty"`
-	// without a leader only: when the answering node last knew one
+	// When the responding node last had a leader. Present only without a leader.
 	Lost time.Time `json:"lost,omitzero"`
 
-	Dynamic   bool   `json:"dynamic,omitempty"`    // dynamic quorum is on, and the cluster has two members
-	OnlyVoter string `json:"only_voter,omitempty"` // the voter, if just one of several nodes votes
-	Pending   string `json:"pending,omitempty"`    // the change of voters that is in progress, in words
-	Survives  string `json:"survives,omitempty"`   // which failures the cluster survives now, in words
+	Dynamic   bool   `json:"dynamic,omitempty"`    // True if dynamic quorum is on and there are two members.
+	OnlyVoter string `json:"only_voter,omitempty"` // The voter, if only one of several nodes votes.
+	Pending   string `json:"pending,omitempty"`    // A description of the voter change in progress.
+	Survives  string `json:"survives,omitempty"`   // A description of the failures that can be tolerated now.
 }
 
-// NodeStatus is one node.
+// NodeStatus is the status of one node.
 type NodeStatus struct {
-	Name      string        `json:"name"`              // of the node
-	Role      cluster.Role  `json:"role"`              // member, witness
-	State     string        `json:"state"`             // up, down, paused, joining; unknown without a leader
-	Flags     []string      `json:"flags,omitempty"`   // draining, drained, isolated, leaving, ...
-	Leader    bool          `json:"leader"`            // it leads
-	Voter     bool          `json:"voter"`             // it votes
-	Version   string        `json:"version,omitempty"` // of its agent
-	Addresses []string      `json:"addresses"`         // host:port, best first
-	LastSeen  time.Duration `json:"last_seen_ns"`      // since its last heartbeat to the leader; negative: never
-	Lease     time.Duration `json:"lease_ns"`          // remaining time of its lease, at least; 0: none
-	Groups    []string      `json:"groups,omitempty"`  // that it owns
-	Clients   string        `json:"clients,omitempty"` // what they still do there, by way of web servers in front
-	Release   string        `json:"release,omitempty"` // the layers that enforce it, besides the gate
-	Gate      bool          `json:"gate"`              // its kernel supports the gate
-	NoGate    string        `json:"no_gate,omitempty"` // why not
-	// of a node with longer leases, for lack of a gate: from its last heartbeat until another acts
+	Name      string        `json:"name"`              // The name of the node.
+	Role      cluster.Role  `json:"role"`              // Either member or witness.
+	State     string        `json:"state"`             // One of up, down, paused, joining, or unknown (no leader).
+	Flags     []string      `json:"flags,omitempty"`   // Details such as draining, drained, isolated or leaving.
+	Leader    bool          `json:"leader"`            // True if the node is the leader.
+	Voter     bool          `json:"voter"`             // True if the node has a vote.
+	Version   string        `json:"version,omitempty"` // The version of the node's agent.
+	Addresses []string      `json:"addresses"`         // The node's addresses as host:port, preferred first.
+	LastSeen  time.Duration `json:"last_seen_ns"`      // The age of the last heartbeat. Negative if there was none.
+	Lease     time.Duration `json:"lease_ns"`          // The minimum time left on the lease, or 0 without one.
+	Groups    []string      `json:"groups,omitempty"`  // The groups that the node owns.
+	Clients   string        `json:"clients,omitempty"` // The remaining client activity through load balancers.
+	Release   string        `json:"release,omitempty"` // What enforces lease expiry besides the nftables filter.
+	Gate      bool          `json:"gate"`              // True if the kernel supports the nftables filter.
+	NoGate    string        `json:"no_gate,omitempty"` // Why the nftables filter is not supported.
+	// The time from the last heartbeat until a takeover, if it is longer because the node lacks the nftables
+	// filter.
 	TakeoverWait time.Duration `json:"takeover_wait_ns,omitempty"`
-	Config       uint64        `json:"config,omitempty"` // version of the configuration that it uses; 0: unknown
+	Config       uint64        `json:"config,omitempty"` // The configuration version in use, if known.
 
-	Pauses []cluster.Pause `json:"pauses,omitempty"` // of the last 14 days, oldest first
+	Pauses []cluster.Pause `json:"pauses,omitempty"` // Pauses of the node in the last 14 days, oldest first.
 }
 
 // Values of NodeStatus.State.
 const (
 	NodeUp      = "up"
-	NodePaused  = "paused" // it responds, and takes no group
+	NodePaused  = "paused" // The node responds but takes over no groups.
 	NodeDown    = "down"
-	NodeJoining = "joining" // it has not responded since it joined
-	NodeUnknown = "unknown" // only a leader knows it
+	NodeJoining = "joining" // The node has not responded since it joined.
+	NodeUnknown = "unknown" // There is no leader to provide the state.
 )
 
-// Those of NodeStatus.Flags on which other packages act.
+// These are the values of NodeStatus.Flags that other packages test for.
 const (
-	FlagDraining    = "draining"     // groups or connections are still leaving it
-	FlagDrained     = "drained"      // the drain has finished
-	FlagLeaving     = "leaving"      // its agent hands over and ends
-	FlagMustRejoin  = "must-rejoin"  // a forced quorum left it behind
-	FlagQuarantine  = "quarantine"   // it was lost again and again
-	FlagBeingFenced = "being-fenced" // a device may switch it off at any moment
-	FlagFenced      = "fenced"       // a device has switched it off, and it has been silent since
-	FlagNoRequests  = "no-requests"  // `hactl balancer` has taken it out of the web servers in front
+	FlagDraining    = "draining"     // Groups or connections are still leaving the node.
+	FlagDrained     = "drained"      // The drain has finished.
+	FlagLeaving     = "leaving"      // The agent is handing over its groups before it exits.
+	FlagMustRejoin  = "must-rejoin"  // Quorum was forced without this node.
+	FlagQuarantine  = "quarantine"   // The node was lost repeatedly.
+	FlagBeingFenced = "being-fenced" // A fence device may power the node off at any moment.
+	FlagFenced      = "fenced"       // The node was fenced and has not responded since.
+	FlagNoRequests  = "no-requests"  // `hactl balancer` has taken the node out of rotation.
 )
 
-// Responds reports that the leader receives the heartbeats of the node.
+// Responds reports whether the leader receives the node's heartbeats.
 func (n NodeStatus) Responds() bool { return n.State == NodeUp || n.State == NodePaused }
 
 // IsDrainFlag reports whether a flag says that a node is drained, or is being drained.
 func IsDrainFlag(flag string) bool { return flag == FlagDrained || flag == FlagDraining }
 
-// GroupStatus is one group.
+// GroupStatus is the status of one group.
 type GroupStatus struct {
-	Name string `json:"name"` // of the group
-	// online, offline, failed, partial-online, pending, unknown
+	Name string `json:"name"` // The name of the group.
+	// One of online, offline, failed, partial-online, pending or unknown.
 	State string        `json:"state"`
-	Owner string        `json:"owner,omitempty"` // node that owns it; absent: none
-	Epoch uint64        `json:"epoch"`           // grows with each change of owner
-	Phase cluster.Phase `json:"phase"`           // unowned, owned, releasing
-	// time of that decision, or end of the newest time without a majority
+	Owner string        `json:"owner,omitempty"` // The node that owns the group, if any.
+	Epoch uint64        `json:"epoch"`           // A counter that increases with each change of owner.
+	Phase cluster.Phase `json:"phase"`           // One of unowned, owned or releasing.
+	// When the phase began or, if later, when quorum was restored.
 	Since time.Time `json:"since"`
-	// an administrator took it offline, or it has priority 0 and was never started
+	// True if an administrator took the group offline, or if it has priority 0 and was never started.
 	Offline bool `json:"wanted_offline,omitempty"`
-	// the planned move: `at`, `to`, and `pin_until` if it is to stay there
+	// The scheduled switchover: `at`, `to` and optionally `pin_until`.
 	Plan   *cluster.Plan `json:"plan,omitempty"`
-	Pinned time.Time     `json:"pinned_until,omitzero"` // until then it leaves its owner for a failure only
-	// a round of attempts has failed: the next one begins after a pause
+	Pinned time.Time     `json:"pinned_until,omitzero"` // Until this time only a failure moves the group.
+	// True if a round of start attempts has failed. The next round begins after a backoff.
 	GaveUp bool `json:"gave_up,omitempty"`
-	// nodes on which something runs with its previous settings, until another node has taken over
+	// Nodes on which a resource keeps its previous settings until another node has taken over.
 	Former    []string         `json:"former_settings,omitempty"`
-	Addresses []string         `json:"addresses,omitempty"` // its floating addresses
-	Why       cluster.Reason   `json:"why"`                 // the newest decision about it
-	Notes     []string         `json:"notes,omitempty"`     // current information, with advice
-	Standbys  []StandbyStatus  `json:"standbys,omitempty"`  // possible owners, best first, then the others
-	Resources []ResourceStatus `json:"resources"`           // each on its owner, or on each node where it runs
-	// nodes on which a service should be stopped but may still run
+	Addresses []string         `json:"addresses,omitempty"` // The virtual IPs of the group.
+	Why       cluster.Reason   `json:"why"`                 // The reason for the latest decision about the group.
+	Notes     []string         `json:"notes,omitempty"`     // Further information and advice.
+	Standbys  []StandbyStatus  `json:"standbys,omitempty"`  // Other nodes, with the best candidate first.
+	Resources []ResourceStatus `json:"resources"`           // One entry for each resource and node that runs it.
+	// Nodes on which a service should be stopped but may still be running.
 	Blocked []string       `json:"blocked_on,omitempty"`
-	Move    *Move          `json:"move,omitempty"`   // newest change of owner in the history
-	Outage  *cluster.Event `json:"outage,omitempty"` // newest later outage without a change of owner
+	Move    *Move          `json:"move,omitempty"`   // The latest change of owner.
+	Outage  *cluster.Event `json:"outage,omitempty"` // The latest outage since that change of owner.
 }
 
 // Values of GroupStatus.State.
 const (
 	GroupOnline  = "online"
-	GroupPartial = "partial-online" // a resource is offline by order, or does not answer
-	GroupPending = "pending"        // it starts, stops or moves
+	GroupPartial = "partial-online" // A resource was taken offline or is hung.
+	GroupPending = "pending"        // The group is starting, stopping or moving.
 	GroupOffline = "offline"
 	GroupFailed  = "failed"
 	GroupUnknown = "unknown"
 )
 
-// StandbyStatus is a node that could take a group.
+// StandbyStatus describes whether a node can take over a group.
 type StandbyStatus struct {
-	Node    string `json:"node"`              // its name
-	Ready   bool   `json:"ready"`             // the group would move there if it had to leave its owner now
-	Why     string `json:"why,omitempty"`     // why not
-	Rescues bool   `json:"rescues,omitempty"` // it would all the same if no other node could take the group
+	Node    string `json:"node"`              // The name of the node.
+	Ready   bool   `json:"ready"`             // True if the node could take over the group now.
+	Why     string `json:"why,omitempty"`     // Why the node is not ready.
+	Rescues bool   `json:"rescues,omitempty"` // True if the node would still be used as a last resort.
 }
 
-// ResourceStatus is a resource, on its owner or on each node where it runs.
+// ResourceStatus is the status of one resource on one node.
 type ResourceStatus struct {
-	Group string `json:"group"` // its group
-	Name  string `json:"name"`  // of the resource
-	Type  string `json:"type"`  // as in cluster.toml
-	Node  string `json:"node"`  // node that reports it
-	// initializing, online, offline, failed, online-pending, offline-pending, frozen, unknown
+	Group string `json:"group"` // The group that the resource belongs to.
+	Name  string `json:"name"`  // The name of the resource.
+	Type  string `json:"type"`  // The resource type, as in cluster.toml.
+	Node  string `json:"node"`  // The node that reports this status.
+	// One of initializing, online, offline, failed, online-pending, offline-pending, frozen or unknown.
 	State cluster.ResourceState `json:"state"`
-	// of its probes: healthy, degraded, failing, unwell, starting, hung, dead, ...
+	// The health status, such as healthy, degraded, failing, unwell, starting, hung or dead.
 	Verdict string    `json:"verdict,omitempty"`
-	Detail  string    `json:"detail,omitempty"` // text from the operating system or a probe
-	Since   time.Time `json:"since,omitzero"`   // when the state began, by the clock of the node
-	Side    bool      `json:"side,omitempty"`   // clients do not need it: a side resource (restart_action none)
-	Left    bool      `json:"left,omitempty"`   // it has failed, and is not proven to have ended
+	Detail  string    `json:"detail,omitempty"` // A message from the operating system or a probe.
+	Since   time.Time `json:"since,omitzero"`   // When the state began, by the node's clock.
+	Side    bool      `json:"side,omitempty"`   // True if clients do not need the resource (restart_action none).
+	Left    bool      `json:"left,omitempty"`   // True if the resource has failed and may still be running.
 }
 
-// RejoinAdvice is the advice for a node that a forced quorum left behind. The text follows the name of the node.
+// RejoinAdvice returns the advice for a node without which quorum was forced. The caller prepends the node's
+// name.
 func RejoinAdvice(node string) string {
 	return fmt.Sprintf("must rejoin, because the quorum was forced. If %s was the only voter, start it with its network "+
 		"connected. Otherwise keep had disabled there until it has rejoined. Run `hactl node rejoin --token TOKEN` on "+
@@ -204,11 +209,12 @@ const NoQuorumAdvice = "run `hactl status` to see which voters are missing. Star
 // LostVoterAdvice says what to do if this node cannot reach the only voter. Otherwise it returns "".
 func (st Status) LostVoterAdvice() string {
 	voter := st.Quorum.OnlyVoter
-	if !st.Stale || st.Leader != "" || voter == "" || voter == st.Node {
+	leaderless := st.Stale && st.Leader == ""
+	if !leaderless || voter == "" || voter == st.Node {
 		return ""
 	}
 	survivor := "a surviving member"
-	for _, n := range st.Nodes { // this node may be the witness, which cannot force the quorum
+	for _, n := range st.Nodes { // This node may be the witness, which cannot force quorum.
 		if n.Name != voter && n.Role == cluster.RoleMember && survivor != st.Node {
 			survivor = n.Name
 		}
@@ -217,23 +223,25 @@ func (st Status) LostVoterAdvice() string {
 		"make sure that it is powered off and run `hactl quorum force` on %s.", voter, survivor)
 }
 
-// BlockedOn begins the note of a group that waits for a human, followed by the node.
+// BlockedOn is the prefix of the note for a group that needs manual intervention. The node name follows.
 const BlockedOn = "blocked on "
 
-// FailedOn begins the note about a cold standby on which a group failed when it was there last, followed by the node.
+// FailedOn is the prefix of the note about a cold standby on which the group last failed. The node name
+// follows.
 const FailedOn = "it failed on "
 
-// DrainingNote begins the note of a group whose connections still finish on a former owner.
+// DrainingNote is the prefix of the note for a group that still has connections on its previous owner.
 const DrainingNote = "draining "
 
-// ShutOutWarning begins the warning of a node that the other nodes refuse. Its information about the cluster is
-// outdated.
+// ShutOutWarning is the prefix of the warning of a node that its peers reject. The status from such a node is
+// stale.
 const ShutOutWarning = "this node is no member any more, says"
 
-// NoGateWarning begins the warning of a node that cannot own groups while the gate is in force.
+// NoGateWarning is the prefix of the warning for a node that cannot own groups because it lacks the nftables
+// filter.
 const NoGateWarning = "its kernel does not carry the gate"
 
-// FindNode returns the named node, or a refusal that lists the existing nodes.
+// FindNode returns the named node, or an *Error that lists the existing nodes.
 func (st Status) FindNode(name string) (NodeStatus, error) {
 	var names []string
 	for _, n := range st.Nodes {
@@ -245,7 +253,7 @@ func (st Status) FindNode(name string) (NodeStatus, error) {
 	return NodeStatus{}, UnknownNameError("node", name, names)
 }
 
-// FindGroup returns the named group, or a refusal that lists the existing groups.
+// FindGroup returns the named group, or an *Error that lists the existing groups.
 func (st Status) FindGroup(name string) (GroupStatus, error) {
 	var names []string
 	for _, g := range st.Groups {
@@ -275,20 +283,28 @@ func (st Status) HasOtherMember(node string) bool {
 	})
 }
 
-// CrashLosesQuorum reports whether the cluster would have no majority without the vote of this node.
+// CrashLosesQuorum reports whether the cluster would lose quorum if the node failed without warning.
 func (st Status) CrashLosesQuorum(node string) bool {
 	n, err := st.FindNode(node)
+	if err != nil || !n.Voter || n.State == NodeDown {
+		return false
+	}
 	spare := st.Quorum.FailureTolerance()
-	if slices.Contains(st.Quorum.Closed, node) { // the others lose nothing that they could count on
+	if slices.Contains(st.Quorum.Closed, node) { // Do not subtract this node twice.
 		spare = st.Quorum.Alive - len(st.Quorum.Closed) + 1 - st.Quorum.Needed
 	}
-	return err == nil && n.Voter && n.State != NodeDown && spare <= 0
+	return spare <= 0
 }
 
-// FailureTolerance is how many voters may fail; negative: there is no majority. One that the others cannot call votes now, but
-// after the loss of another node it can neither lead nor be led.
+// FailureTolerance returns how many more voters may fail. It is negative without quorum. A voter in Closed
+// counts toward the current quorum but not as a reserve, because it could neither become leader nor follow a
+// new one.
 func (q Quorum) FailureTolerance() int {
-	return max(q.Alive-len(q.Closed), min(q.Alive, q.Needed)) - q.Needed
+	if q.Alive < q.Needed {
+		return q.Alive - q.Needed
+	}
+	reliable := q.Alive - len(q.Closed)
+	return max(reliable-q.Needed, 0)
 }
 
 // AllResources returns the resources of all groups, in the order of the groups.
@@ -303,7 +319,7 @@ func (st Status) AllResources() []ResourceStatus {
 	return all
 }
 
-// EvictionWarning is the warning of a node that the other nodes refuse; empty: they do not.
+// EvictionWarning returns the warning that the responding node is rejected by its peers, or "" if it is not.
 func (s Status) EvictionWarning() string {
 	for _, w := range s.Warnings {
 		if text, ok := strings.CutPrefix(w, s.Node+": "); ok && strings.HasPrefix(text, ShutOutWarning) {

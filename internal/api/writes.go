@@ -71,8 +71,8 @@ func hasJSONField(structType reflect.Type, name string) bool {
 	return false
 }
 
-// readJSON reads one JSON value strictly: a field that v does not have, a value of the wrong type and anything after
-// the value are refused. An empty body is {}.
+// readJSON decodes one JSON value into v. It returns an *Error for unknown fields, wrong types and trailing
+// data. An empty body leaves v unchanged.
 func readJSON(r io.Reader, v any) error {
 	if r == nil {
 		return nil
@@ -97,7 +97,7 @@ func decodeStrict(r io.Reader, v any) error {
 	return errors.New("there is more after the JSON value")
 }
 
-// invalidJSONError turns a decoding error into a refusal that names the field.
+// invalidJSONError converts a decoding error into an *Error that names the offending field.
 func invalidJSONError(err error) error {
 	var (
 		tooLarge *http.MaxBytesError

@@ -1,5 +1,3 @@
-// This file owns the word by which a program names the version it was built from.
-
 package cliutil
 
 import (
@@ -10,8 +8,9 @@ import (
 	"golang.org/x/mod/semver"
 )
 
-// Version is what the linker set, else the release that `go install` fetched or whose tag the checkout has, else the
-// commit of the checkout, with a "+" where files had been changed since; else "dev". Only releases have an order.
+// Version returns the version of the program. It uses the first of these that is available: the value set by
+// the linker, the module's release version, the Git commit (followed by "+" if the checkout was modified),
+// and "dev". Only release versions can be compared.
 func Version(linked string) string {
 	info, _ := debug.ReadBuildInfo()
 	return version(linked, info)

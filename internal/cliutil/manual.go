@@ -1,4 +1,5 @@
-// Package cliutil describes the command line of a program: its flags for help texts, and all of it as a man page.
+// Package cliutil provides what the had and hactl command lines share: the version string, flag descriptions
+// and man pages.
 package cliutil
 
 import (
@@ -9,7 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// DescribeFlag returns the names of a flag with a placeholder for its value, and its meaning with its default.
+// DescribeFlag returns a label such as "--node, -n NODE" and the flag's usage text with its default value.
 func DescribeFlag(f cli.Flag) (label, usage string) {
 	doc, ok := f.(cli.DocGenerationFlag)
 	if !ok {
@@ -31,7 +32,8 @@ func DescribeFlag(f cli.Flag) (label, usage string) {
 		}
 		placeholder = cmp.Or(placeholder, "TIME")
 	case *cli.IntFlag:
-		def, placeholder = fmt.Sprint(t.Value), cmp.Or(placeholder, "N")
+		def = fmt.Sprint(t.Value)
+		placeholder = cmp.Or(placeholder, "N")
 	}
 	if def != "" && !strings.Contains(usage, "(default") {
 		usage += " (default: " + def + ")"
@@ -47,7 +49,7 @@ func DescribeFlag(f cli.Flag) (label, usage string) {
 	return label, usage
 }
 
-// FlagWithDashes is the name of a flag as people write it: -n, --node.
+// FlagWithDashes returns a flag name as it is typed, such as -n or --node.
 func FlagWithDashes(name string) string {
 	if len(name) == 1 {
 		return "-" + name
@@ -55,7 +57,7 @@ func FlagWithDashes(name string) string {
 	return "--" + name
 }
 
-// ManPage returns the man page of a program, in section 8. Each of the notes is a section that stands as it is.
+// ManPage returns a section 8 man page in roff format. Each note becomes a preformatted section.
 func ManPage(app *cli.App, version string, notes ...Note) string {
 	p := &page{}
 	p.writeLine(".TH %s 8 \"\" \"had %s\" \"failover cluster\"", strings.ToUpper(app.Name), escape(version))
@@ -105,16 +107,17 @@ func (p *page) writeFlags(all []cli.Flag) {
 	}
 }
 
-// escape keeps characters that roff would interpret or replace by others (groff_char(7)).
+// escape protects characters that roff would interpret or replace. See groff_char(7).
 func escape(s string) string {
 	return strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "`", `\(ga`, "^", `\(ha`, "~", `\(ti`).Replace(s)
 }
 
-// escapeLines escapes lines; one that begins with a dot would be a request.
+// escapeLines escapes multi-line text, including leading dots, which roff would treat as requests.
 func escapeLines(s string) string {
 	lines := strings.Split(strings.Trim(s, "\n"), "\n")
 	for i, l := range lines {
-		if lines[i] = escape(l); strings.HasPrefix(l, ".") {
+		lines[i] = escape(l)
+		if strings.HasPrefix(l, ".") {
 			lines[i] = `\&` + lines[i]
 		}
 	}

@@ -1,14 +1,16 @@
-// Package localsock carries the connections between hactl and the agent of the same machine: over a unix socket for root
-// and the members of some groups, or over a named pipe for SYSTEM and administrators. Both are named by the path of
-// had.toml's key "socket". On Windows no file is there: the name of the pipe is made from the path.
+// Package localsock connects hactl to the agent on the same machine and identifies the caller.
+//
+// On Linux it uses a Unix socket that root and the members of Groups can open. On Windows it uses a named
+// pipe that SYSTEM and administrators can open. Both are identified by the "socket" path in had.toml. On
+// Windows the pipe name is derived from the path, and no file is created.
 package localsock
 
 import "errors"
 
-// ErrInUse says that another agent listens at the path.
+// ErrInUse means that another agent is listening at the path.
 var ErrInUse = errors.New("another had is running on this node")
 
-// Groups of a Linux machine whose members may use the agent, by what they may do.
+// Groups maps each role to the Linux group that grants it.
 var Groups = map[Role]string{
 	Viewer:   "had-view",
 	Operator: "had-operator",

@@ -35,11 +35,11 @@ func dial(t *testing.T, path string) net.Conn {
 	return c
 }
 
-// TestOneConnectionCarriesManyRequests: net/http ends the background read of a request by a deadline.
-func TestOneConnectionCarriesManyRequests(t *testing.T) {
+// net/http interrupts its background read with a deadline, which must not break the connection.
+func TestHTTPConnectionIsReused(t *testing.T) {
 	path, l := listen(t)
 	server := http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		time.Sleep(5 * time.Millisecond) // until the background read has begun
+		time.Sleep(5 * time.Millisecond) // Let the background read begin.
 		if err := r.Context().Err(); err != nil {
 			t.Errorf("request %s: %v", r.URL.Path, err)
 		}
@@ -72,7 +72,7 @@ func TestOneConnectionCarriesManyRequests(t *testing.T) {
 	}
 }
 
-func TestASecondAgentIsRefused(t *testing.T) {
+func TestListenFailsWhileInUse(t *testing.T) {
 	path, l := listen(t)
 	if second, err := Listen(path); !errors.Is(err, ErrInUse) {
 		t.Errorf("got %v, %v, want %v", second, err, ErrInUse)
@@ -87,14 +87,13 @@ func TestASecondAgentIsRefused(t *testing.T) {
 	again.Close()
 }
 
-func TestNobodyListens(t *testing.T) {
+func TestDialWithoutListener(t *testing.T) {
 	if _, err := Dial(context.Background(), filepath.Join(t.TempDir(), "had.sock")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("got %v, want %v", err, fs.ErrNotExist)
 	}
 }
 
-// TestClientsThatLeaveAtOnce must not end the agent's server.
-func TestClientsThatLeaveAtOnce(t *testing.T) {
+func TestAcceptSurvivesImmediateDisconnect(t *testing.T) {
 	path, l := listen(t)
 	dial(t, path).Close()
 	done := make(chan error, 1)

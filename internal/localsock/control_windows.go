@@ -18,17 +18,17 @@ import (
 	"hacluster/internal/clock"
 )
 
-// pipePrefix is a part of the pipe namespace in which only administrators can create a pipe. So no other user can take the
-// name before the agent does, and receive what hactl sends.
+// pipePrefix is a namespace in which only administrators can create pipes. This keeps other users from taking
+// the name before the agent does and receiving what hactl sends.
 const pipePrefix = `\\.\pipe\ProtectedPrefix\Administrators\`
 
-// pipeSDDL gives the pipe to SYSTEM and the administrators of this machine, and to nobody else.
+// pipeSDDL grants access only to SYSTEM and the local administrators.
 const pipeSDDL = "D:P(A;;GA;;;SY)(A;;GA;;;BA)"
 
 // pipeBufferSize is the size of each direction of a pipe, in bytes.
 const pipeBufferSize = 64 << 10
 
-// pipeName is the name of the pipe for a path. Windows ignores case in it, as in the path.
+// pipeName derives the name of the pipe from a socket path. Both are case-insensitive.
 func pipeName(path string) (*uint16, addr, error) {
 	full, err := filepath.Abs(path)
 	if err != nil {
@@ -53,8 +53,8 @@ type conn struct {
 func (c conn) LocalAddr() net.Addr  { return c.addr }
 func (c conn) RemoteAddr() net.Addr { return c.addr }
 
-// Read returns errors that are a net.Error. net/http ends its background read by a deadline, and takes any other error
-// for a client that has gone: then each further request on the connection is cancelled.
+// Read wraps errors as net.Error. net/http interrupts its background read with a deadline and treats any
+// other kind of error as a disconnect, which would cancel all later requests on the connection.
 func (c conn) Read(b []byte) (int, error) {
 	n, err := c.File.Read(b)
 	if err != nil && err != io.EOF {
@@ -63,21 +63,21 @@ func (c conn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Dial connects to the agent that listens at the path. The error wraps fs.ErrNotExist when none does, and
-// fs.ErrPermission when this user may not.
+// Dial connects to the agent at path. The error wraps fs.ErrNotExist if the socket does not exist, and
+// fs.ErrPermission if the user may not open it.
 func Dial(ctx context.Context, path string) (net.Conn, error) {
 	name, a, err := pipeName(path)
 	if err != nil {
 		return nil, err
 	}
 	for {
-		// An anonymous caller cannot be impersonated by whoever has the other end.
+		// SECURITY_ANONYMOUS keeps the server from impersonating this client.
 		h, err := windows.CreateFile(name, windows.GENERIC_READ|windows.GENERIC_WRITE, 0, nil, windows.OPEN_EXISTING,
 			windows.FILE_FLAG_OVERLAPPED|windows.SECURITY_SQOS_PRESENT|windows.SECURITY_ANONYMOUS, 0)
 		if err == nil {
 			return conn{os.NewFile(uintptr(h), string(a)), a}, nil
 		}
-		if !errors.Is(err, windows.ERROR_PIPE_BUSY) { // the agent is about to create the next instance
+		if !errors.Is(err, windows.ERROR_PIPE_BUSY) { // A busy pipe is about to get its next instance.
 			return nil, &net.OpError{Op: "dial", Net: "pipe", Addr: a, Err: err}
 		}
 		if !clock.Sleep(ctx, 5*time.Millisecond) {
@@ -92,14 +92,14 @@ type listener struct {
 	addr   addr
 	rights *windows.SecurityAttributes
 
-	closing func() error // wakes Accept; may be called twice
+	signalStop func() error // Interrupts Accept. It is idempotent.
 
-	mu   sync.Mutex // held by Accept while it waits
+	mu   sync.Mutex // Accept holds it while waiting.
 	stop windows.Handle
-	next windows.Handle // 0: closed
+	next windows.Handle // The instance for the next client, or 0 after Close.
 }
 
-// Listen opens the pipe. If another agent has it the error is ErrInUse.
+// Listen creates the pipe. It returns ErrInUse if another agent is listening.
 func Listen(path string) (net.Listener, error) {
 	name, a, err := pipeName(path)
 	if err != nil {
@@ -114,22 +114,23 @@ func Listen(path string) (net.Listener, error) {
 	}
 	l := &listener{name: name, addr: a, rights: &windows.SecurityAttributes{SecurityDescriptor: sd}}
 	l.rights.Length = uint32(unsafe.Sizeof(*l.rights))
-	// It need not be the first instance: Windows keeps those of a killed agent until their clients have gone, too.
-	if l.next, err = l.instance(); err != nil {
+	// Do not require the first instance: Windows keeps the instances of a killed agent until their clients
+	// disconnect.
+	if l.next, err = l.createInstance(); err != nil {
 		return nil, fmt.Errorf("opening the control pipe %s: %w", a, err)
 	}
 	if l.stop, err = windows.CreateEvent(nil, 1, 0, nil); err != nil {
 		windows.CloseHandle(l.next)
 		return nil, err
 	}
-	l.closing = sync.OnceValue(func() error { return windows.SetEvent(l.stop) })
+	l.signalStop = sync.OnceValue(func() error { return windows.SetEvent(l.stop) })
 	return l, nil
 }
 
-// inUseProbeTimeout is far longer than a pipe that somebody listens at can be busy.
+// inUseProbeTimeout is far longer than the pipe of a running agent can be busy.
 const inUseProbeTimeout = 100 * time.Millisecond
 
-// isInUse reports whether somebody listens at the path.
+// isInUse reports whether an agent is listening at path.
 func isInUse(path string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), inUseProbeTimeout)
 	defer cancel()
@@ -140,29 +141,29 @@ func isInUse(path string) bool {
 	return err == nil
 }
 
-func (l *listener) instance() (windows.Handle, error) {
+func (l *listener) createInstance() (windows.Handle, error) {
 	return windows.CreateNamedPipe(l.name, windows.PIPE_ACCESS_DUPLEX|windows.FILE_FLAG_OVERLAPPED,
 		windows.PIPE_TYPE_BYTE|windows.PIPE_REJECT_REMOTE_CLIENTS, windows.PIPE_UNLIMITED_INSTANCES, pipeBufferSize, pipeBufferSize, 0,
 		l.rights)
 }
 
-// Accept waits for a client, and for Close.
+// Accept waits until a client connects or the listener is closed.
 func (l *listener) Accept() (net.Conn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.next == 0 {
 		return nil, net.ErrClosed
 	}
-	err := l.connected()
-	for errors.Is(err, windows.ERROR_NO_DATA) { // a client has come and gone
+	err := l.waitForClient()
+	for errors.Is(err, windows.ERROR_NO_DATA) { // The client has already disconnected.
 		if err = windows.DisconnectNamedPipe(l.next); err == nil {
-			err = l.connected()
+			err = l.waitForClient()
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	next, err := l.instance()
+	next, err := l.createInstance()
 	if err != nil {
 		return nil, fmt.Errorf("opening the control pipe for the next client: %w", err)
 	}
@@ -171,8 +172,8 @@ func (l *listener) Accept() (net.Conn, error) {
 	return c, nil
 }
 
-// connected waits until a client has opened the instance.
-func (l *listener) connected() error {
+// waitForClient waits until a client opens the next instance or the listener is closed.
+func (l *listener) waitForClient() error {
 	event, err := windows.CreateEvent(nil, 1, 0, nil)
 	if err != nil {
 		return err
@@ -182,25 +183,25 @@ func (l *listener) connected() error {
 	err = windows.ConnectNamedPipe(l.next, o)
 	if errors.Is(err, windows.ERROR_IO_PENDING) {
 		which, werr := windows.WaitForMultipleObjects([]windows.Handle{event, l.stop}, false, windows.INFINITE)
-		ended := werr != nil || which != windows.WAIT_OBJECT_0
-		if ended {
+		closed := werr != nil || which != windows.WAIT_OBJECT_0
+		if closed {
 			windows.CancelIoEx(l.next, o)
 		}
 		var n uint32
-		err = windows.GetOverlappedResult(l.next, o, &n, true) // the system writes to o until then
-		if ended {
+		err = windows.GetOverlappedResult(l.next, o, &n, true) // Windows may write to o until this returns.
+		if closed {
 			return errors.Join(net.ErrClosed, werr)
 		}
 	}
-	if errors.Is(err, windows.ERROR_PIPE_CONNECTED) { // it was faster
+	if errors.Is(err, windows.ERROR_PIPE_CONNECTED) { // The client connected before ConnectNamedPipe.
 		return nil
 	}
 	return err
 }
 
-// Close ends Accept. Connections stay open.
+// Close interrupts Accept. Accepted connections stay open.
 func (l *listener) Close() error {
-	err := l.closing()
+	err := l.signalStop()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.next != 0 {

@@ -5,10 +5,11 @@ import (
 	"time"
 )
 
-// TestAClientOfTheFormerAgentStays: a command keeps its end of a connection while somebody selects text in its window.
-// Windows then keeps the agent's end too, after the agent was killed. The next agent must not wait for the command: its
-// lease would end. Wine forgets the agent's end, so here it is that of a listener which never accepts.
-func TestAClientOfTheFormerAgentStays(t *testing.T) {
+// A console program is suspended, with its connection open, while the user selects text in its window.
+// Windows then keeps the server end even after the agent is killed. The next agent must not wait for it, or
+// its lease would expire. Wine discards the server end, so this test uses a listener that never accepts
+// instead.
+func TestListenIgnoresClientOfPreviousAgent(t *testing.T) {
 	path, _ := listen(t)
 	dial(t, path)
 	began := time.Now()

@@ -2,20 +2,19 @@ package localsock
 
 import "slices"
 
-// Role is what a person, or a program, may do with the cluster. Each role may do what those before it may.
+// Role determines what a caller may do. Each role includes the permissions of the lower roles.
 type Role string
 
 const (
-	Viewer   Role = "viewer"   // looks at everything but secrets
-	Operator Role = "operator" // moves, stops, starts and maintains
-	Admin    Role = "admin"    // also changes the configuration, the members, the keys and the users
+	Viewer   Role = "viewer"   // Can read everything except secrets.
+	Operator Role = "operator" // Can also move, start and stop groups, and use maintenance mode.
+	Admin    Role = "admin"    // Can also change the configuration, nodes, keys and users.
 )
 
-// Roles are all of them, the least first.
+// Roles lists all roles from lowest to highest.
 var Roles = []Role{Viewer, Operator, Admin}
 
-// Includes reports whether this role is enough where another one is needed. An unknown role is never enough, and nothing is
-// enough for an unknown one.
+// Includes reports whether r has the permissions of needed. It returns false if either role is unknown.
 func (r Role) Includes(needed Role) bool {
 	n := slices.Index(Roles, needed)
 	return n >= 0 && slices.Index(Roles, r) >= n

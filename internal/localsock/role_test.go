@@ -2,7 +2,7 @@ package localsock
 
 import "testing"
 
-func TestWhatARoleMay(t *testing.T) {
+func TestRoleIncludes(t *testing.T) {
 	for i, r := range Roles {
 		for j, needed := range Roles {
 			if r.Includes(needed) != (i >= j) {

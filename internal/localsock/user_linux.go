@@ -16,13 +16,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// GroupHint names who may use the agent besides root, for a hint.
+// GroupHint completes the hint "run hactl as root".
 const GroupHint = ", or as a member of the group had-view, had-operator or had-admin"
 
-// unsetLoginUID is the login of a process that no login began (loginuid_read of the kernel).
+// unsetLoginUID is the content of /proc/PID/loginuid for a process outside any login session.
 const unsetLoginUID = "4294967295"
 
-// peerCredentials returns the process at the other end of the local socket, and the groups of its user beside its own group.
+// peerCredentials returns the credentials and supplementary groups of the process at the other end of c.
 func peerCredentials(c net.Conn) (cred *unix.Ucred, groups []uint32, err error) {
 	conn, ok := c.(syscall.Conn)
 	if !ok {
@@ -32,16 +32,17 @@ func peerCredentials(c net.Conn) (cred *unix.Ucred, groups []uint32, err error) 
 	if err != nil {
 		return nil, nil, err
 	}
-	ask := func(fd uintptr) {
+	query := func(fd uintptr) {
 		if cred, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
 			groups, err = peerGroups(fd)
 		}
 	}
-	failed := raw.Control(ask)
-	return cred, groups, errors.Join(failed, err)
+	controlErr := raw.Control(query)
+	return cred, groups, errors.Join(controlErr, err)
 }
 
-// peerGroups is SO_PEERGROUPS of socket(7): as they were when the process connected.
+// peerGroups returns the supplementary groups that the peer had when it connected. See SO_PEERGROUPS in
+// socket(7).
 func peerGroups(fd uintptr) ([]uint32, error) {
 	groups := make([]uint32, 32)
 	for {
@@ -58,15 +59,15 @@ func peerGroups(fd uintptr) ([]uint32, error) {
 	}
 }
 
-// PeerName names the person at the other end of the local socket, for people who read the history: "anna as root" after
-// sudo or su. It is empty when that cannot be told.
+// PeerName returns the name of the user at the other end of c for the event log, or "" if it is unknown.
+// After sudo or su it has the form "anna as root".
 func PeerName(c net.Conn) string {
 	cred, _, err := peerCredentials(c)
 	if err != nil {
 		return ""
 	}
 	uid := strconv.FormatUint(uint64(cred.Uid), 10)
-	login, err := os.ReadFile(fmt.Sprintf("/proc/%d/loginuid", cred.Pid)) // proc_pid_loginuid(5): it survives sudo and su
+	login, err := os.ReadFile(fmt.Sprintf("/proc/%d/loginuid", cred.Pid)) // The login UID survives sudo and su.
 	if id := strings.TrimSpace(string(login)); err == nil && id != unsetLoginUID && id != uid {
 		return userName(id) + " as " + userName(uid)
 	}
@@ -80,8 +81,8 @@ func userName(uid string) string {
 	return "user " + uid
 }
 
-// PeerRole is what the person at the other end of the local socket may do: everything as root and as the user of the
-// agent, else as a member of Groups.
+// PeerRole returns the role of the user at the other end of c. Root and the agent's own user are
+// administrators. Other users get the highest role that their groups grant, or "".
 func PeerRole(c net.Conn) Role {
 	cred, groups, err := peerCredentials(c)
 	if err != nil {
@@ -108,8 +109,8 @@ func groupID(name string) (uint32, bool) {
 	return uint32(id), err == nil
 }
 
-// GrantGroupAccess lets the members of Groups connect to the socket at a path, as far as this machine has these groups. The kernel
-// keeps out everybody else, so that no other user can keep the agent busy.
+// GrantGroupAccess lets the members of Groups connect to the socket at path. It skips groups that do not
+// exist. The kernel rejects all other users, so they cannot put load on the agent.
 func GrantGroupAccess(path string) error {
 	var ids []uint32
 	for _, role := range Roles {
@@ -126,8 +127,8 @@ func GrantGroupAccess(path string) error {
 	return nil
 }
 
-// encodeACL lets the owner of a file and some groups read and write it, and nobody else: acl(5), in the form of
-// linux/posix_acl_xattr.h.
+// encodeACL returns an ACL that grants read and write access only to the owner and the given groups. See
+// acl(5) and linux/posix_acl_xattr.h.
 func encodeACL(groups []uint32) []byte {
 	const (
 		version                                      = 2

@@ -2,13 +2,13 @@ package localsock
 
 import "net"
 
-// GroupHint is empty: nobody else may use the agent.
+// GroupHint is empty because no group grants access on Windows.
 const GroupHint = ""
 
-// PeerName does not ask the pipe's client who it is. Only administrators can open the pipe.
+// PeerName returns a fixed name. Clients connect anonymously, and only administrators can open the pipe.
 func PeerName(net.Conn) string { return "administrator" }
 
-// PeerRole is that of an administrator.
+// PeerRole returns Admin because only administrators can open the pipe.
 func PeerRole(net.Conn) Role { return Admin }
 
 // GrantGroupAccess does nothing: the pipe is for administrators only.

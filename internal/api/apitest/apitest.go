@@ -1,5 +1,5 @@
-// Package apitest simulates a cluster by its status only: it is an api.Backend for tests of the API and of hactl. It
-// decides nothing; a test sets the answers of the cluster and changes them while a client reads.
+// Package apitest provides a fake api.Backend for tests of the API and its clients. The fake makes no
+// decisions: a test sets its responses, and may change them while a client is reading.
 package apitest
 
 import (
@@ -17,11 +17,11 @@ import (
 	"hacluster/internal/localsock"
 )
 
-// Backend is the backend. Its zero value answers an empty status and refuses writes and joins.
+// Backend is a fake api.Backend. Its zero value returns an empty status and rejects writes and joins.
 type Backend struct {
-	OnWrite    func(*Backend, api.Request) (api.Reply, error)  // nil: refused
-	OnJoin     func(api.JoinRequest) (api.JoinResponse, error) // nil: refused
-	ConfigText string                                          // cluster.toml in force; empty: it only has a name
+	OnWrite    func(*Backend, api.Request) (api.Reply, error)
+	OnJoin     func(api.JoinRequest) (api.JoinResponse, error)
+	ConfigText string // The default has only a cluster name.
 
 	mu      sync.Mutex
 	status  api.Status
@@ -31,120 +31,121 @@ type Backend struct {
 	writes  []api.Request
 }
 
-// Update changes the status that the cluster answers.
-func (w *Backend) Update(f func(*api.Status)) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	f(&w.status)
+// Update changes the status under the backend's lock.
+func (b *Backend) Update(f func(*api.Status)) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	f(&b.status)
 }
 
-// SetReadError makes reads fail with err; nil ends that.
-func (w *Backend) SetReadError(err error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.err = err
+// SetReadError makes all reads fail with err, or succeed again if err is nil.
+func (b *Backend) SetReadError(err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.err = err
 }
 
-// AddEvents adds events; their numbers continue unless they have one.
-func (w *Backend) AddEvents(events ...cluster.Event) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+// AddEvents appends events to the log and numbers those that have no sequence number.
+func (b *Backend) AddEvents(events ...cluster.Event) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	for _, e := range events {
 		if e.Seq == 0 {
 			e.Seq = 1
-			if n := len(w.events); n > 0 {
-				e.Seq = w.events[n-1].Seq + 1
+			if n := len(b.events); n > 0 {
+				e.Seq = b.events[n-1].Seq + 1
 			}
 		}
-		w.events = append(w.events, e)
+		b.events = append(b.events, e)
 	}
-	if w.changed != nil {
-		close(w.changed)
-		w.changed = nil
+	if b.changed != nil {
+		close(b.changed)
+		b.changed = nil
 	}
 }
 
-// Writes returns what was written so far.
-func (w *Backend) Writes() []api.Request {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return append([]api.Request(nil), w.writes...)
+// Writes returns the requests received so far.
+func (b *Backend) Writes() []api.Request {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return append([]api.Request(nil), b.writes...)
 }
 
-// Status is part of api.Backend.
-func (w *Backend) Status(ctx context.Context) (api.Status, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.err != nil {
-		return api.Status{}, w.err
+// Status implements api.Backend.
+func (b *Backend) Status(ctx context.Context) (api.Status, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.err != nil {
+		return api.Status{}, b.err
 	}
 	// Copy the parts that a test may change in place while the answer is encoded.
-	st := w.status
+	st := b.status
 	st.Nodes = append([]api.NodeStatus(nil), st.Nodes...)
 	st.Groups = append([]api.GroupStatus(nil), st.Groups...)
 	return st, ctx.Err()
 }
 
-// SetHandlers changes the functions that answer writes and joins while the world is served.
-func (w *Backend) SetHandlers(change func(w *Backend)) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	change(w)
+// SetHandlers calls change under the backend's lock, so that it can set OnWrite and OnJoin while the server
+// is running.
+func (b *Backend) SetHandlers(change func(w *Backend)) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	change(b)
 }
 
-// Write is part of api.Backend.
-func (w *Backend) Write(_ context.Context, wr api.Request) (api.Reply, error) {
-	w.mu.Lock()
-	w.writes = append(w.writes, wr)
-	answer := w.OnWrite
-	w.mu.Unlock()
-	if answer == nil {
+// Write implements api.Backend.
+func (b *Backend) Write(_ context.Context, req api.Request) (api.Reply, error) {
+	b.mu.Lock()
+	b.writes = append(b.writes, req)
+	handler := b.OnWrite
+	b.mu.Unlock()
+	if handler == nil {
 		return api.Reply{}, api.Errorf(api.CodeRefused, "", "this cluster takes no writes")
 	}
-	return answer(w, wr)
+	return handler(b, req)
 }
 
-// Join is part of api.Backend.
-func (w *Backend) Join(_ context.Context, j api.JoinRequest) (api.JoinResponse, error) {
-	w.mu.Lock()
-	answer := w.OnJoin
-	w.mu.Unlock()
-	if answer == nil {
+// Join implements api.Backend.
+func (b *Backend) Join(_ context.Context, j api.JoinRequest) (api.JoinResponse, error) {
+	b.mu.Lock()
+	handler := b.OnJoin
+	b.mu.Unlock()
+	if handler == nil {
 		return api.JoinResponse{}, api.Errorf(api.CodeUnauthorized, "make a new token: hactl token", "the token is not valid")
 	}
-	return answer(j)
+	return handler(j)
 }
 
-// Config is part of api.Backend.
-func (w *Backend) Config(context.Context) (api.Config, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.err != nil || w.status.Config == 0 {
-		return api.Config{}, w.err
+// Config implements api.Backend.
+func (b *Backend) Config(context.Context) (api.Config, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.err != nil || b.status.Config == 0 {
+		return api.Config{}, b.err
 	}
-	return api.Config{Version: w.status.Config, Text: cmp.Or(w.ConfigText, "name = \"idm\"\n")}, nil
+	return api.Config{Version: b.status.Config, Text: cmp.Or(b.ConfigText, "name = \"idm\"\n")}, nil
 }
 
-// Events is part of api.Backend.
-func (w *Backend) Events(_ context.Context, since uint64) ([]cluster.Event, <-chan struct{}, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.err != nil {
-		return nil, nil, w.err
+// Events implements api.Backend.
+func (b *Backend) Events(_ context.Context, since uint64) ([]cluster.Event, <-chan struct{}, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.err != nil {
+		return nil, nil, b.err
 	}
-	if w.changed == nil {
-		w.changed = make(chan struct{})
+	if b.changed == nil {
+		b.changed = make(chan struct{})
 	}
 	var out []cluster.Event
-	for _, e := range w.events {
+	for _, e := range b.events {
 		if e.Seq > since {
 			out = append(out, e)
 		}
 	}
-	return out, w.changed, nil
+	return out, b.changed, nil
 }
 
-// Serve answers the API on a control socket until the test ends. Whoever connects is an administrator.
+// Serve serves the API on a local socket until the test ends. Every client gets the admin role.
 func Serve(t testing.TB, b api.Backend, o api.Options) (socket string) {
 	t.Helper()
 	socket = filepath.Join(t.TempDir(), "had.sock")
@@ -160,8 +161,8 @@ func Serve(t testing.TB, b api.Backend, o api.Options) (socket string) {
 	return socket
 }
 
-// HealthyStatus returns the status of a healthy cluster at the given instant: two Tomcat nodes and a witness, a hot standby
-// group web owned by n1.
+// HealthyStatus returns the status of a cluster with the Tomcat nodes n1 and n2 and the witness w1. Node n1
+// owns the group "web", and n2 is its hot standby.
 func HealthyStatus(now time.Time) api.Status {
 	node := func(name, ip string, role cluster.Role) api.NodeStatus {
 		return api.NodeStatus{Name: name, Role: role, State: "up", Voter: true,
@@ -170,7 +171,7 @@ func HealthyStatus(now time.Time) api.Status {
 	}
 	timing, err := lease.Derive(lease.LAN, lease.Address, lease.Overrides{})
 	if err != nil {
-		panic(err) // the default profile is valid
+		panic(err) // The built-in profiles are valid.
 	}
 	st := api.Status{Cluster: "prod", Profile: lease.LAN, Timing: timing, Health: api.HealthOK, Leader: "w1",
 		Node: "n1", At: now, Config: 7, Quorum: api.Quorum{Voters: 3, Alive: 3, Needed: 2, Margin: "one more node may fail"},
@@ -196,12 +197,12 @@ func HealthyStatus(now time.Time) api.Status {
 	return st
 }
 
-// AdminConnContext introduces whoever connects as an administrator, for http.Server.ConnContext.
+// AdminConnContext is an http.Server.ConnContext that gives every client the admin role.
 func AdminConnContext(ctx context.Context, _ net.Conn) context.Context {
 	return WithRole(ctx, localsock.Admin)
 }
 
-// WithRole introduces the caller as somebody with a role.
+// WithRole returns a context for an anonymous caller with the given role.
 func WithRole(ctx context.Context, role localsock.Role) context.Context {
 	return api.WithCaller(ctx, api.Caller{Role: func() localsock.Role { return role }})
 }

@@ -4,11 +4,11 @@ package main
 
 var roleMutants = []weakening{
 	{"header-believed", "anybody may say for whom a request is",
-		"if r.Header.Get(forwardedHeader) == \"\" {", tests("internal/api", "TestOnlyNodesSpeakForOthers")},
+		"if r.Header.Get(forwardedHeader) == \"\" {", tests("internal/api", "TestOnlyNodesMayForwardRequests")},
 	{"role-of-the-past", "a removed user may go on by way of a node that does not know it yet",
-		"if c.User = r.Header.Get(userHeader); false {", tests("internal/api", "TestOnlyNodesSpeakForOthers")},
+		"if false {", tests("internal/api", "TestOnlyNodesMayForwardRequests")},
 	{"role-unasked", "everybody who reaches the agent may do everything",
-		"if true {", tests("internal/api", "TestARoleDecidesWhatACallerMay")},
+		"if true {", tests("internal/api", "TestRoutesRequireRole")},
 	{"user-as-node", "a user may take part in what nodes say to each other",
 		"case false:", tests("internal/transport", "TestUsersSpeakToTheAPIOnly")},
 	{"user-stays", "the certificate of a removed user is accepted",
@@ -16,7 +16,7 @@ var roleMutants = []weakening{
 	{"server-unproven", "a user tells everything to whoever answers",
 		"case !slices.Contains(u.Nodes, id.NodeID) && ca == nil:", tests("internal/pki", "TestAUserKnowsTheCluster")},
 	{"tokens-unlimited", "anybody may try join tokens without end",
-		"if left := time.Duration(0); left > 0 {", tests("internal/api", "TestWrongTokensAreLimited")},
+		"if left := time.Duration(0); left > 0 {", tests("internal/api", "TestInvalidJoinTokensAreRateLimited")},
 	{"refused-again", "anybody may show certificates without end",
 		"if false {", tests("internal/transport", "TestRefusedCertificatesAreLimited")},
 	{"link-used-twice", "a link to the console that somebody has read over the shoulder of another works again",
