@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/schema"
 )
 
@@ -73,7 +75,7 @@ func parseMaxLatency(t *schema.Table, timeout time.Duration) time.Duration {
 	d := t.Duration("max_latency", 0, schema.Positive)
 	if d > timeout {
 		t.Errorf("max_latency", "a slow answer must still arrive in time: shorten max_latency or lengthen timeout",
-			"max_latency %s is longer than the timeout %s", schema.FormatDuration(d), schema.FormatDuration(timeout))
+			"max_latency %s is longer than the timeout %s", timefmt.Setting(d), timefmt.Setting(timeout))
 	}
 	return d
 }

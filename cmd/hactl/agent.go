@@ -6,10 +6,11 @@ import (
 	"errors"
 	"strings"
 
+	"hacluster/internal/timefmt"
+
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/config"
-	"hacluster/internal/schema"
 	"hacluster/internal/text"
 	"hacluster/resources"
 	"hacluster/resources/ocf"
@@ -92,7 +93,7 @@ func (e *env) showAgent(ctx context.Context, name string) error {
 	var times []string
 	for _, action := range []string{"start", "stop", "monitor"} {
 		if d := m.Timeout(action); d > 0 {
-			times = append(times, action+" "+schema.FormatDuration(d))
+			times = append(times, action+" "+timefmt.Setting(d))
 		}
 	}
 	e.printf("\nTime limits  %s\n\n[[group.resource]]\nname = \"service\"\ntype = \"ocf\"\nagent = %q\n",

@@ -14,6 +14,8 @@ import (
 	"sync"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/api"
@@ -306,7 +308,7 @@ func (v *bundleVerb) index(cluster string, all []*source, at time.Time) string {
 	e := *v.env
 	e.Out, e.Color, e.Width = &out, false, 160
 	host, _ := os.Hostname()
-	e.printf("cluster %s at %s, collected on %s by hactl %s\n\n", cluster, at.UTC().Format(time.RFC3339), host, version)
+	e.printf("cluster %s at %s, collected on %s by hactl %s\n\n", cluster, timefmt.Timestamp(at), host, version)
 	t := table{head: []string{"NODE", "ANSWERS", "VERSION", "DETAIL"}}
 	for _, s := range all {
 		answers := "no"

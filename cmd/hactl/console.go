@@ -4,6 +4,8 @@ import (
 	"context"
 	"strings"
 
+	"hacluster/internal/timefmt"
+
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/api"
@@ -29,6 +31,6 @@ func (v *consoleVerb) run(ctx context.Context) error {
 	}
 	v.printf("%s\n", strings.Join(link.URLs, "\n"))
 	v.progress("Good for %s and one browser. If it warns of the certificate, import the file tls/ca.crt of the node "+
-		"there.", short(link.Lasts))
+		"there.", timefmt.Duration(link.Lasts))
 	return nil
 }

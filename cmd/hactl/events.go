@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/api"
@@ -207,8 +209,8 @@ func (v *eventsVerb) line(ev cluster.Event) {
 			v.printf("       not %s\n", wrap(v.local(r.Node+": "+r.Why), 11, 11))
 		}
 		if m := api.NewMove(ev, ev.Took, true); ev.Moves() && len(m.Phases) > 0 {
-			v.printf("       took %s: %s\n", precise(m.Total),
-				wrap(strings.Join(tookParts(m), ", "), 12+len(precise(m.Total))+2, 12))
+			v.printf("       took %s: %s\n", timefmt.Duration(m.Total),
+				wrap(strings.Join(tookParts(m), ", "), 12+len(timefmt.Duration(m.Total))+2, 12))
 			if m.Tickled > 0 {
 				v.printf("       %s\n", tickled(m))
 			}

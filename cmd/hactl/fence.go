@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/api"
@@ -111,7 +113,7 @@ func (v *fenceVerb) send(ctx context.Context, w api.Request) (api.Reply, error) 
 func (v *fenceVerb) explain(n api.NodeStatus, st api.Status) {
 	heard := "never heard by the present leader"
 	if n.LastSeen >= 0 {
-		heard = "heard " + short(n.LastSeen) + " ago"
+		heard = "heard " + timefmt.Duration(n.LastSeen) + " ago"
 	}
 	v.item("Node", n.Name+" ("+string(n.Role)+"), "+n.State+", "+heard)
 	v.item("Owns", cmp.Or(strings.Join(n.Groups, ", "), "nothing"))

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/api"
@@ -84,7 +86,7 @@ func (v *rollingRun) hear(err error) {
 		v.lost = time.Now()
 	case !v.alone && time.Since(v.lost) >= v.Elects:
 		v.alone = true
-		v.progress("no answer for %s: %s", short(time.Since(v.lost)), clean(err.Error()))
+		v.progress("no answer for %s: %s", timefmt.Duration(time.Since(v.lost)), clean(err.Error()))
 		v.progress("  what to do: if this agent stays away, press Ctrl-C here, and run `hactl rolling run --continue` on " +
 			"another node")
 	}
@@ -176,7 +178,7 @@ func (v *rollingRun) steer(ctx context.Context) error {
 				return refusef("repair it and `hactl node resume` it; then run the command with --nodes "+strings.Join(failed, ","),
 					"the run has ended, and it has failed on %s", strings.Join(failed, " and "))
 			}
-			return v.accepted(ctx, api.Reply{Message: "every node is done after " + short(time.Since(begun))}, false, nil)
+			return v.accepted(ctx, api.Reply{Message: "every node is done after " + timefmt.Duration(time.Since(begun))}, false, nil)
 		case st.Rolling.Stopped != "":
 			return refusef("`hactl rolling end`; then repair it, `hactl node resume` it, and run the rest with --nodes",
 				"the run has stopped: %s", st.Rolling.Stopped)
@@ -184,7 +186,7 @@ func (v *rollingRun) steer(ctx context.Context) error {
 			last = st.Rolling
 			now := *last.Now()
 			if text := turnText(st.Rolling, now) + stuck(st, now); plot(text) != said {
-				v.progress("%6s  %s", short(time.Since(begun)), clean(text))
+				v.progress("%6s  %s", timefmt.Duration(time.Since(begun)), clean(text))
 				said = plot(text)
 			}
 			if err := v.act(ctx, st, now); err != nil && ctx.Err() == nil {
@@ -194,7 +196,7 @@ func (v *rollingRun) steer(ctx context.Context) error {
 		if !v.pause(ctx) {
 			const hint = "`hactl rolling run --continue` goes on, `hactl rolling end` ends it"
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				return api.Errorf(api.CodeTimeout, hint, "not done after %s", short(time.Since(begun)))
+				return api.Errorf(api.CodeTimeout, hint, "not done after %s", timefmt.Duration(time.Since(begun)))
 			}
 			return refusef(hint, "interrupted")
 		}

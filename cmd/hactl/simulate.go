@@ -8,10 +8,11 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/api"
-	"hacluster/internal/cluster"
 	"hacluster/internal/forecast"
 	"hacluster/internal/lease"
 )
@@ -135,7 +136,7 @@ func (v *simulateVerb) step(s forecast.Step) {
 	if s.Again > 0 {
 		text += fmt.Sprintf(" (and %s later)", count(s.Again, "time"))
 	}
-	v.printf("%7s  %s\n", cluster.Round(s.At), v.paint(bold, wrap(text, 9, 9)))
+	v.printf("%7s  %s\n", timefmt.Duration(s.At), v.paint(bold, wrap(text, 9, 9)))
 	if why != "" {
 		v.printf("         %s\n", wrap(v.local(why), 9, 9))
 	}
@@ -149,7 +150,7 @@ func noticed(g forecast.Outcome) string {
 	case g.Outage == 0:
 		return "nothing"
 	case g.Starts:
-		return fmt.Sprintf("about %s, and the start of the service", cluster.Round(g.Outage))
+		return fmt.Sprintf("about %s, and the start of the service", timefmt.Duration(g.Outage))
 	}
-	return fmt.Sprintf("about %s", cluster.Round(g.Outage))
+	return fmt.Sprintf("about %s", timefmt.Duration(g.Outage))
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"hacluster/internal/timefmt"
+
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/api"
@@ -199,13 +201,13 @@ func (e *env) nodesTable(nodes []api.NodeStatus) {
 		seen := ""
 		switch {
 		case n.LastSeen >= 0:
-			seen = short(n.LastSeen) + " ago"
+			seen = timefmt.Duration(n.LastSeen) + " ago"
 		case n.State == api.NodeDown || n.State == api.NodeJoining: // otherwise nobody here can know it
 			seen = "never"
 		}
 		lease := ""
 		if n.Lease > 0 {
-			lease = short(n.Lease)
+			lease = timefmt.Duration(n.Lease)
 		}
 		role := string(n.Role)
 		if n.Leader {

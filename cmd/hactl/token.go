@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/api"
@@ -85,12 +87,12 @@ func (v *tokenVerb) run(ctx context.Context) error {
 			"On %[1]s, with had stopped, as "+text.AdminAccount+", with that token for TOKEN:\n"+
 			"  hactl node rejoin %[3]s --token TOKEN\nOr on a new machine that takes its place:\n"+
 			"  hactl join %[3]s --token TOKEN --name %[1]s --address ITS_OWN_ADDRESS%[4]s", v.Rejoin,
-			short(v.TTL), clean(address), asRole)
+			timefmt.Duration(v.TTL), clean(address), asRole)
 		return nil
 	}
 	v.progress("Good for one %s within %s; whoever has it can join, keep it secret.\n"+
 		"On the new machine, as "+text.AdminAccount+", with that token for TOKEN:\n"+
-		"  hactl join %s --token TOKEN --address ITS_OWN_ADDRESS%s", v.Role, short(v.TTL), clean(address), asRole)
+		"  hactl join %s --token TOKEN --address ITS_OWN_ADDRESS%s", v.Role, timefmt.Duration(v.TTL), clean(address), asRole)
 	return nil
 }
 

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
 )
@@ -104,10 +106,10 @@ func (v *rollingRun) returns(ctx context.Context, now cluster.Turn, waits string
 			return nil
 		}
 		return refusef("look at that machine; then `hactl rolling run --continue` goes on, `hactl rolling end` ends the run",
-			"%s has not booted %s after the command", now.Node, short(took))
+			"%s has not booted %s after the command", now.Node, timefmt.Duration(took))
 	}
 	if took >= v.Within {
-		return v.tell(ctx, now, cluster.Failed, fmt.Errorf("not ready %s after the command: %s", short(took), waits))
+		return v.tell(ctx, now, cluster.Failed, fmt.Errorf("not ready %s after the command: %s", timefmt.Duration(took), waits))
 	}
 	if took >= warnAfter && !v.warned {
 		v.warned = true

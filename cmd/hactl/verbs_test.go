@@ -413,18 +413,6 @@ func TestCompletionScriptsAreAcceptedByTheirShells(t *testing.T) {
 	}
 }
 
-func TestDurationsForPeople(t *testing.T) {
-	for d, want := range map[time.Duration]string{
-		-3 * time.Second: "-3.0s", 0: "0ms", 90 * time.Millisecond: "90ms", 1300 * time.Millisecond: "1.3s",
-		12 * time.Second:  "12s",
-		185 * time.Second: "3m05s", 130 * time.Minute: "2h10m", time.Hour: "1h00m", 123 * time.Hour: "5d3h",
-	} {
-		if got := short(d); got != want {
-			t.Errorf("%v: got %q, want %q", d, got, want)
-		}
-	}
-}
-
 // FuzzTable renders anything: no line is wider than the terminal and none moves the cursor.
 func FuzzTable(f *testing.F) {
 	f.Add("online", "a\x1b[2J", "ééé\n", 3)

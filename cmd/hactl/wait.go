@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"github.com/urfave/cli/v2"
 
 	"hacluster/health"
@@ -52,7 +54,7 @@ func (e *env) accepted(ctx context.Context, r api.Reply, wait bool, g goal) erro
 			r.Warnings = append(r.Warnings, where)
 		}
 		if !e.JSON {
-			e.say(reached + " after " + short(took) + strings.TrimPrefix(where, reached))
+			e.say(reached + " after " + timefmt.Duration(took) + strings.TrimPrefix(where, reached))
 			return nil
 		}
 	}
@@ -125,7 +127,7 @@ func (e *env) follow(ctx context.Context, g goal) (where string, took time.Durat
 			where = err.Error()
 		}
 		if took = time.Since(start); took >= time.Second && plot(where) != said && ctx.Err() == nil && !e.JSON {
-			e.progress("%6s  %s", short(took), clean(where))
+			e.progress("%6s  %s", timefmt.Duration(took), clean(where))
 			said = plot(where)
 		}
 		if !e.pause(ctx) {
@@ -133,7 +135,7 @@ func (e *env) follow(ctx context.Context, g goal) (where string, took time.Durat
 				return where, took, refusef("it goes on without hactl: see `hactl status`", "interrupted: %s", where)
 			}
 			return where, took, api.Errorf(api.CodeTimeout, "it goes on: see `hactl status`; a longer --timeout waits longer",
-				"not done after %s: %s", short(took), where)
+				"not done after %s: %s", timefmt.Duration(took), where)
 		}
 	}
 }

@@ -1,9 +1,10 @@
 package main
 
 import (
-	"fmt"
 	"regexp"
 	"time"
+
+	"hacluster/internal/timefmt"
 
 	"github.com/urfave/cli/v2"
 )
@@ -17,7 +18,10 @@ func (e *env) ago(t time.Time) string {
 	if d < 0 { // the clocks of two machines differ
 		d = 0
 	}
-	return short(d) + " ago"
+	if d >= 10*time.Second {
+		d = d.Truncate(time.Second)
+	}
+	return timefmt.Duration(d) + " ago"
 }
 
 // clock returns t as local time: only the hour for today, else with the date.
@@ -84,25 +88,4 @@ func exact(d time.Duration) string {
 		return d.Round(time.Millisecond).String()
 	}
 	return d.Round(10 * time.Millisecond).String()
-}
-
-// short formats a duration for people: 90ms, 1.3s, 12s, 3m05s, 2h10m, 5d3h.
-func short(d time.Duration) string {
-	switch {
-	case d < 0:
-		return "-" + short(-d)
-	case d < time.Millisecond:
-		return "0ms"
-	case d < time.Second:
-		return fmt.Sprintf("%dms", d.Milliseconds())
-	case d < 10*time.Second:
-		return fmt.Sprintf("%d.%ds", int(d.Seconds()), int(d.Milliseconds()/100)%10)
-	case d < time.Minute:
-		return fmt.Sprintf("%ds", int(d.Seconds()))
-	case d < time.Hour:
-		return fmt.Sprintf("%dm%02ds", int(d.Minutes()), int(d.Seconds())%60)
-	case d < 48*time.Hour:
-		return fmt.Sprintf("%dh%02dm", int(d.Hours()), int(d.Minutes())%60)
-	}
-	return fmt.Sprintf("%dd%dh", int(d.Hours())/24, int(d.Hours())%24)
 }

@@ -5,7 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
+
+	"hacluster/internal/timefmt"
 
 	"github.com/urfave/cli/v2"
 
@@ -172,12 +173,12 @@ func (e *env) took(m api.Move) {
 	if m.Tickled > 0 {
 		e.item("Clients", tickled(m))
 	}
-	e.item("Longest", fmt.Sprintf("%s%s: %s of %s", longest.Name, by, precise(longest.Took), precise(m.Total)))
+	e.item("Longest", fmt.Sprintf("%s%s: %s of %s", longest.Name, by, timefmt.Duration(longest.Took), timefmt.Duration(m.Total)))
 }
 
 func tookParts(m api.Move) (parts []string) {
 	for _, p := range m.Phases {
-		parts = append(parts, p.Name+" "+precise(p.Took))
+		parts = append(parts, p.Name+" "+timefmt.Duration(p.Took))
 	}
 	return parts
 }
@@ -195,16 +196,5 @@ func total(m api.Move) string {
 	case !m.Done: // or its end was not reported
 		word = "so far"
 	}
-	return word + " " + precise(m.Total)
-}
-
-// precise formats a measured time: 0.3ms, 974ms, 10.4s, 3m05s.
-func precise(d time.Duration) string {
-	switch {
-	case d < 100*time.Millisecond:
-		return fmt.Sprintf("%.1fms", d.Seconds()*1000)
-	case d >= time.Second && d < time.Minute:
-		return fmt.Sprintf("%.1fs", d.Seconds())
-	}
-	return short(d)
+	return word + " " + timefmt.Duration(m.Total)
 }

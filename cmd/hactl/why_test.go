@@ -99,15 +99,6 @@ func TestWhySaysHowManyClientsWereTickled(t *testing.T) {
 	}
 }
 
-func TestATimeIsReadable(t *testing.T) {
-	for d, want := range map[time.Duration]string{300 * time.Microsecond: "0.3ms", 974 * time.Millisecond: "974ms",
-		10428 * time.Millisecond: "10.4s", 185 * time.Second: "3m05s"} {
-		if got := precise(d); got != want {
-			t.Errorf("%d ns: %s, want %s", d, got, want)
-		}
-	}
-}
-
 // Whoever is woken at night reads a screen of 15 lines: what matters least is left out, and the way to it is shown.
 func TestAnExplanationIsShort(t *testing.T) {
 	long := strings.Repeat("a long sentence ", 20)

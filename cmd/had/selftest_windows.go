@@ -12,10 +12,11 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sys/windows"
 
-	"hacluster/internal/cluster"
 	"hacluster/internal/lease"
 	"hacluster/internal/text"
 	"hacluster/vip"
@@ -106,7 +107,7 @@ func (v *selftest) verdict() error {
 		return err
 	}
 	fmt.Fprintf(v.to, "%s.\nWhen it is silent, another node replaces it after %v (with timing fast). "+
-		"If had runs here, run %s.\n", lifetimes(known.Measured, counts), cluster.Round(t.TakeoverWait(0)),
+		"If had runs here, run %s.\n", lifetimes(known.Measured, counts), timefmt.Duration(t.TakeoverWait(0)),
 		text.RestartAgentCommand)
 	return nil
 }

@@ -4,7 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/httpd"
 )
 
@@ -60,13 +61,13 @@ func (l leaving) next(d Drain, a aim, c clients, now time.Time) leaving {
 	l.over = c.last || l.phase == httpd.Stopped && (left <= 0 || !c.untold && !c.unsure && c.busy <= d.Busy)
 	switch {
 	case l.phase == httpd.Disabled:
-		l.text = fmt.Sprintf("clients with a session may go on for another %s", cluster.Round(d.Sessions-now.Sub(l.since)))
+		l.text = fmt.Sprintf("clients with a session may go on for another %s", timefmt.Duration(d.Sessions-now.Sub(l.since)))
 	case c.unsure:
-		l.text = fmt.Sprintf("a web server does not answer, and is given another %s", cluster.Round(left))
+		l.text = fmt.Sprintf("a web server does not answer, and is given another %s", timefmt.Duration(left))
 	case c.busy == 0:
 		l.text = "no request is under way, and the web servers are being told"
 	default:
-		l.text = fmt.Sprintf("%d requests are under way, for another %s at most", c.busy, cluster.Round(left))
+		l.text = fmt.Sprintf("%d requests are under way, for another %s at most", c.busy, timefmt.Duration(left))
 	}
 	return l
 }

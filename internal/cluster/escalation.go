@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"hacluster/internal/timefmt"
 )
 
 // StepKind is one step of the escalation after a stop that did not succeed. A step that is not proven leads to the next
@@ -82,10 +84,10 @@ func (s Step) Reason(node string) Reason {
 	switch s.Kind {
 	case StepServes:
 		return Reason{Rule: RuleEscalation, Cause: CauseOutage,
-			Text: fmt.Sprintf("%s serves again after %s: %s", what, Round(s.For), s.Why), Evidence: evidence[1:]}
+			Text: fmt.Sprintf("%s serves again after %s: %s", what, timefmt.Duration(s.For), s.Why), Evidence: evidence[1:]}
 	case StepDown:
 		return Reason{Rule: RuleEscalation, Cause: CauseDown,
-			Text: fmt.Sprintf("%s has not served for %s: %s", what, Round(s.For), s.Why), Evidence: evidence[1:]}
+			Text: fmt.Sprintf("%s has not served for %s: %s", what, timefmt.Duration(s.For), s.Why), Evidence: evidence[1:]}
 	case StepWords: // without the time: a service that ends again and again for one reason is recorded once
 		return Reason{Rule: RuleWords, Text: fmt.Sprintf("the last words of %s: %s", what, s.Why)}
 	case StepKilled:
@@ -103,12 +105,12 @@ func (s Step) Reason(node string) Reason {
 			Text: fmt.Sprintf("a failure of %s may go unnoticed: %s", what, s.Why)}
 	case StepThawed:
 		return Reason{Rule: RuleObserved, Evidence: evidence[1:], Text: fmt.Sprintf(
-			"%s was frozen for %s because the lease had expired, and continues without a restart", what, Round(s.For))}
+			"%s was frozen for %s because the lease had expired, and continues without a restart", what, timefmt.Duration(s.For))}
 	case StepNotFrozen:
 		return Reason{Rule: RuleEscalation, Cause: CauseKilled, Text: fmt.Sprintf("had killed %s: %s", what, s.Why),
 			Evidence: evidence[1:]}
 	case StepLink:
-		return Reason{Rule: RuleObserved, Text: fmt.Sprintf("the cable of %s was out for %s: %s", node, Round(s.For), s.Why),
+		return Reason{Rule: RuleObserved, Text: fmt.Sprintf("the cable of %s was out for %s: %s", node, timefmt.Duration(s.For), s.Why),
 			Evidence: evidence[1:]}
 	case StepConflict:
 		evidence[0] = "heard by " + node + ", which goes on serving and announces the address again (RFC 5227)"

@@ -178,17 +178,6 @@ type ResourceReport struct {
 	Start time.Duration `json:"start_ns,omitempty"`
 }
 
-// Round is a duration as a person reads it: 970ms, 10.4s, 1m5s.
-func Round(d time.Duration) time.Duration {
-	switch {
-	case d < time.Second:
-		return d.Round(10 * time.Millisecond)
-	case d < time.Minute:
-		return d.Round(100 * time.Millisecond)
-	}
-	return d.Round(time.Second)
-}
-
 // Leaderless is the newest time for which a node knew no leader, if it was long enough for leases to end. Both instants
 // are of the node's wall clock, for people.
 type Leaderless struct {

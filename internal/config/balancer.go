@@ -5,6 +5,8 @@ import (
 	"net/url"
 	"slices"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/health"
 	"hacluster/internal/balancer"
 	"hacluster/internal/schema"
@@ -110,9 +112,9 @@ func flattenBalancer(b balancer.Balancer) diffObject {
 		{Name: "password", Value: b.Access.PasswordFile},
 		{Name: "ca_file", Value: b.Access.CAFile},
 		{Name: "members", Value: schema.FormatMap(b.Members)},
-		{Name: "sessions", Value: schema.FormatDuration(b.Sessions)},
-		{Name: "quiet", Value: schema.FormatDuration(b.Quiet)},
-		{Name: "requests", Value: schema.FormatDuration(b.Requests)},
+		{Name: "sessions", Value: timefmt.Setting(b.Sessions)},
+		{Name: "quiet", Value: timefmt.Setting(b.Quiet)},
+		{Name: "requests", Value: timefmt.Setting(b.Requests)},
 		{Name: "busy", Value: schema.FormatValue(int64(b.Busy))},
 	}}
 }

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/health"
 	"hacluster/internal/schema"
 )
@@ -98,13 +100,13 @@ func flatten(c Cluster) []diffObject {
 		{Name: "timing", Value: string(t.Profile)},
 		{Name: "kernel_lease", Value: string(c.KernelLease)},
 		{Name: "kernel lease in force", Value: string(t.Layer)},
-		{Name: "heartbeat", Value: schema.FormatDuration(t.Heartbeat)}, {Name: "lease", Value: schema.FormatDuration(t.Lease)},
-		{Name: "patient_lease", Value: schema.FormatDuration(t.Patient)},
-		{Name: "longest_lease", Value: schema.FormatDuration(t.Longest)},
-		{Name: "suspect", Value: schema.FormatDuration(t.Suspect)}, {Name: "raft_heartbeat", Value: schema.FormatDuration(t.RaftHeartbeat)},
-		{Name: "raft_election", Value: schema.FormatDuration(t.RaftElection)},
-		{Name: "raft_leader_lease", Value: schema.FormatDuration(t.RaftLease)},
-		{Name: "group_wait_delay", Value: schema.FormatDuration(c.GroupWaitDelay)},
+		{Name: "heartbeat", Value: timefmt.Setting(t.Heartbeat)}, {Name: "lease", Value: timefmt.Setting(t.Lease)},
+		{Name: "patient_lease", Value: timefmt.Setting(t.Patient)},
+		{Name: "longest_lease", Value: timefmt.Setting(t.Longest)},
+		{Name: "suspect", Value: timefmt.Setting(t.Suspect)}, {Name: "raft_heartbeat", Value: timefmt.Setting(t.RaftHeartbeat)},
+		{Name: "raft_election", Value: timefmt.Setting(t.RaftElection)},
+		{Name: "raft_leader_lease", Value: timefmt.Setting(t.RaftLease)},
+		{Name: "group_wait_delay", Value: timefmt.Setting(c.GroupWaitDelay)},
 		{Name: "dynamic_quorum", Value: strconv.FormatBool(!c.StaticQuorum)},
 		{Name: "nodes", Value: schema.FormatList(c.Nodes)},
 		{Name: "witnesses", Value: schema.FormatList(c.Witnesses)},
@@ -145,7 +147,7 @@ func flattenGroup(g Group) diffObject {
 	if g.FailbackFrom >= 0 {
 		window = fmt.Sprintf("%d-%d", g.FailbackFrom, g.FailbackTo)
 	}
-	failback, threshold, retry := "prevent", strconv.Itoa(g.FailoverThreshold), schema.FormatDuration(g.RetryPeriod)
+	failback, threshold, retry := "prevent", strconv.Itoa(g.FailoverThreshold), timefmt.Setting(g.RetryPeriod)
 	if g.AutoFailback {
 		failback = "allow"
 	}
@@ -158,7 +160,7 @@ func flattenGroup(g Group) diffObject {
 	return diffObject{scope: "group " + g.Name, summary: " (" + schema.FormatList(names) + ")", properties: []schema.Property{
 		{Name: "preferred_owners", Value: schema.FormatList(g.PreferredOwners)},
 		{Name: "failover_threshold", Value: threshold},
-		{Name: "failover_period", Value: schema.FormatDuration(g.FailoverPeriod)},
+		{Name: "failover_period", Value: timefmt.Setting(g.FailoverPeriod)},
 		{Name: "auto_failback", Value: failback},
 		{Name: "failback_window", Value: window},
 		{Name: "retry_period_on_failure", Value: retry},
@@ -180,7 +182,7 @@ func flattenResource(r Resource) diffObject {
 	if s.Unit != "" {
 		what += " " + s.Unit
 	}
-	pending := schema.FormatDuration(r.PendingTimeout)
+	pending := timefmt.Setting(r.PendingTimeout)
 	if s.PendingTimeout == 0 {
 		pending = "of the agent"
 	}
@@ -191,13 +193,13 @@ func flattenResource(r Resource) diffObject {
 		{Name: "possible_owners", Value: schema.FormatList(r.PossibleOwners)},
 		{Name: "restart_action", Value: string(r.RestartAction)},
 		{Name: "restart_threshold", Value: strconv.Itoa(r.RestartThreshold)},
-		{Name: "restart_period", Value: schema.FormatDuration(r.RestartPeriod)},
-		{Name: "restart_delay", Value: schema.FormatDuration(r.RestartDelay)},
+		{Name: "restart_period", Value: timefmt.Setting(r.RestartPeriod)},
+		{Name: "restart_delay", Value: timefmt.Setting(r.RestartDelay)},
 		{Name: "pending_timeout", Value: pending},
-		{Name: "stop_budget", Value: schema.FormatDuration(r.StopBudget)},
-		{Name: "freeze_timeout", Value: schema.FormatDuration(r.FreezeTimeout)},
-		{Name: "hung_timeout", Value: schema.FormatDuration(r.HungTimeout)},
-		{Name: "deadlock_timeout", Value: schema.FormatDuration(r.DeadlockTimeout)},
+		{Name: "stop_budget", Value: timefmt.Setting(r.StopBudget)},
+		{Name: "freeze_timeout", Value: timefmt.Setting(r.FreezeTimeout)},
+		{Name: "hung_timeout", Value: timefmt.Setting(r.HungTimeout)},
+		{Name: "deadlock_timeout", Value: timefmt.Setting(r.DeadlockTimeout)},
 	}...)}
 }
 

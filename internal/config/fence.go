@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/cluster"
 	"hacluster/internal/fence"
 	"hacluster/internal/schema"
@@ -64,7 +66,7 @@ func parseFence(t *schema.Table) *parsedFence {
 func parseFenceDuration(t *schema.Table, key string, def, low time.Duration) time.Duration {
 	d := t.Duration(key, def, low)
 	if d > maxFenceDuration {
-		t.Errorf(key, "use at most "+schema.FormatDuration(maxFenceDuration), "%s is too long", schema.FormatDuration(d))
+		t.Errorf(key, "use at most "+timefmt.Setting(maxFenceDuration), "%s is too long", timefmt.Setting(d))
 	}
 	return d
 }
@@ -133,7 +135,7 @@ func checkFencedInTime(t *schema.Table, c Cluster) {
 	if c.FencePolicy == fence.Always && c.Timing.Patient > 0 && c.Timing.Suspect >= c.Timing.Patient {
 		t.Errorf("fence_policy", "lower suspect in timing_override, or raise lease and patient_lease beyond it",
 			"%q would fence no owner: its lease of %s ends before suspect %s", c.FencePolicy,
-			schema.FormatDuration(c.Timing.Patient), schema.FormatDuration(c.Timing.Suspect))
+			timefmt.Setting(c.Timing.Patient), timefmt.Setting(c.Timing.Suspect))
 	}
 }
 
@@ -158,15 +160,15 @@ func parseWatchdog(t *schema.Table, def Watchdog) Watchdog {
 		Device: parseFilePath(t, "device", def.Device)}
 	w.Timeout = t.Duration("timeout", def.Timeout, time.Second)
 	if w.Timeout > watchdog.MaxTimeout {
-		t.Errorf("timeout", "use 5s to 10m", "%s is too long", schema.FormatDuration(w.Timeout))
+		t.Errorf("timeout", "use 5s to 10m", "%s is too long", timefmt.Setting(w.Timeout))
 	}
 	if w.Timeout < watchdog.MinTimeout {
 		t.Errorf("timeout", "use 5s to 10m", "%s is shorter than a restart of had may take: it would reset a healthy machine",
-			schema.FormatDuration(w.Timeout))
+			timefmt.Setting(w.Timeout))
 	}
 	if w.Timeout%time.Second != 0 {
 		t.Errorf("timeout", "watchdog devices count whole seconds", "%s is not a whole number of seconds",
-			schema.FormatDuration(w.Timeout))
+			timefmt.Setting(w.Timeout))
 	}
 	return w
 }
@@ -183,9 +185,9 @@ func flattenFence(d fence.Device) diffObject {
 		{Name: "secrets", Value: schema.FormatMap(d.Secrets)},
 		{Name: "method", Value: string(d.Method)},
 		{Name: "level", Value: strconv.Itoa(d.Level)},
-		{Name: "delay", Value: schema.FormatDuration(d.Delay)},
-		{Name: "timeout", Value: schema.FormatDuration(d.Timeout)},
+		{Name: "delay", Value: timefmt.Setting(d.Delay)},
+		{Name: "timeout", Value: timefmt.Setting(d.Timeout)},
 		{Name: "retries", Value: strconv.Itoa(d.Retries)},
-		{Name: "retry_delay", Value: schema.FormatDuration(d.RetryDelay)},
+		{Name: "retry_delay", Value: timefmt.Setting(d.RetryDelay)},
 	}}
 }

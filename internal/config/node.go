@@ -11,6 +11,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/cluster"
 	"hacluster/internal/schema"
 	"hacluster/internal/watchdog"
@@ -218,7 +220,7 @@ func (n Node) Encode() []byte {
 	if hasWatchdog || n.Watchdog != DefaultNode().Watchdog {
 		printf("\n# Resets this node when the agent makes no progress. off, auto (where there is one) or required.\n[watchdog]\n"+
 			"mode = %s\ndevice = %s\n", quote(string(n.Watchdog.Mode)), quote(n.Watchdog.Device))
-		printf("# Whole seconds without a sign of life.\ntimeout = %s\n", quote(schema.FormatDuration(n.Watchdog.Timeout)))
+		printf("# Whole seconds without a sign of life.\ntimeout = %s\n", quote(timefmt.Setting(n.Watchdog.Timeout)))
 	}
 	n.encodeListeners(&b)
 	return b.Bytes()

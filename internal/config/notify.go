@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/notify"
 	"hacluster/internal/schema"
 	"hacluster/internal/secret"
@@ -59,7 +61,7 @@ func parseReceiver(t *schema.Table) *parsedReceiver {
 	r.Secrets = t.StringMap("secrets", validateSecretFile)
 	r.Timeout = t.Duration("timeout", notify.DefaultTimeout, time.Second)
 	if r.Timeout > maxNotifyTimeout {
-		t.Errorf("timeout", "use at most "+schema.FormatDuration(maxNotifyTimeout), "%s is too long", schema.FormatDuration(r.Timeout))
+		t.Errorf("timeout", "use at most "+timefmt.Setting(maxNotifyTimeout), "%s is too long", timefmt.Setting(r.Timeout))
 	}
 	r.Leaderless = t.Duration("leaderless_after", notify.DefaultLeaderless, time.Second)
 	if r.Type != "" {
@@ -227,8 +229,8 @@ func flattenReceiver(r notify.Receiver) diffObject {
 		{Name: "type", Value: string(r.Type)},
 		{Name: "events", Value: schema.FormatList(schema.Strings(r.Events))},
 		{Name: "groups", Value: schema.FormatList(r.Groups)},
-		{Name: "timeout", Value: schema.FormatDuration(r.Timeout)},
-		{Name: "leaderless_after", Value: schema.FormatDuration(r.Leaderless)},
+		{Name: "timeout", Value: timefmt.Setting(r.Timeout)},
+		{Name: "leaderless_after", Value: timefmt.Setting(r.Leaderless)},
 		{Name: "secrets", Value: schema.FormatMap(r.Secrets)},
 		{Name: "url", Value: schema.FormatURLOrigin(r.HTTP.URL)},
 		{Name: "header", Value: schema.FormatSecretMap(r.HTTP.Header)},

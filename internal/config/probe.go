@@ -3,6 +3,8 @@ package config
 import (
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/health"
 	"hacluster/internal/lease"
 	"hacluster/internal/schema"
@@ -72,7 +74,7 @@ func parseProbeTimeouts(t *schema.Table, s *health.Spec) {
 		s.Timeout = t.Duration("timeout", min(defaultProbeTimeout, s.Interval), schema.Positive)
 		if s.Timeout > s.Interval {
 			t.Errorf("timeout", "shorten the timeout or lengthen the interval",
-				"timeout %s is longer than the interval %s", schema.FormatDuration(s.Timeout), schema.FormatDuration(s.Interval))
+				"timeout %s is longer than the interval %s", timefmt.Setting(s.Timeout), timefmt.Setting(s.Interval))
 		}
 		return
 	}
@@ -80,10 +82,10 @@ func parseProbeTimeouts(t *schema.Table, s *health.Spec) {
 	s.Timeout = t.Duration("timeout", max(defaultProbeTimeout, s.TimeoutMin), schema.Positive)
 	if s.TimeoutMin > s.Interval {
 		t.Errorf("timeout_min", "shorten timeout_min or lengthen the interval",
-			"timeout_min %s is longer than the interval %s", schema.FormatDuration(s.TimeoutMin), schema.FormatDuration(s.Interval))
+			"timeout_min %s is longer than the interval %s", timefmt.Setting(s.TimeoutMin), timefmt.Setting(s.Interval))
 	}
 	if s.TimeoutMin > s.Timeout {
 		t.Errorf("timeout_min", "it is the least a check waits, timeout the most",
-			"timeout_min %s is longer than the timeout %s", schema.FormatDuration(s.TimeoutMin), schema.FormatDuration(s.Timeout))
+			"timeout_min %s is longer than the timeout %s", timefmt.Setting(s.TimeoutMin), timefmt.Setting(s.Timeout))
 	}
 }

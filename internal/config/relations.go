@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/health"
 	"hacluster/internal/cluster"
 	"hacluster/internal/schema"
@@ -223,7 +225,7 @@ func checkRetryPeriod(p *parsedGroup, r *parsedResource) {
 	}
 	t.Errorf(key, `lengthen retry_period_on_failure, shorten restart_period, or write retry_period_on_failure = "never"`,
 		"retry_period_on_failure %s is shorter than the restart_period %s of resource %s",
-		schema.FormatDuration(retry), schema.FormatDuration(period), r.resource.Name)
+		timefmt.Setting(retry), timefmt.Setting(period), r.resource.Name)
 }
 
 // checkOwners reports a group without a possible owner, and preferred owners that are not possible.

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/api"
 	"hacluster/internal/balancer"
 	"hacluster/internal/cluster"
@@ -44,7 +46,7 @@ func Group(st api.Status, events []cluster.Event, g api.GroupStatus) Explanation
 	if down := balancer.Down(events); len(down) > 0 && g.Why.Everywhere && !g.Offline {
 		first := down[slices.Min(slices.Collect(maps.Keys(down)))]
 		e.Why, e.When = string(first.Reason.Rule)+": "+first.Reason.Text, first.Time
-		e.Outage = "for clients that come by way of httpd, since before " + stamp(first.Time) + ", and it goes on"
+		e.Outage = "for clients that come by way of httpd, since before " + timefmt.Timestamp(first.Time) + ", and it goes on"
 		return e
 	}
 	story := x.story()
@@ -88,11 +90,8 @@ func since(t time.Time) string {
 	if t.IsZero() { // an agent of another version does not say it
 		return "for an unknown time"
 	}
-	return "since " + stamp(t)
+	return "since " + timefmt.Timestamp(t)
 }
-
-// stamp is an instant in a text; hactl shows it in the time zone of its reader.
-func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 // explaining is what an explanation is made from.
 type explaining struct {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
 )
@@ -20,13 +22,13 @@ func (x explaining) outage(story *cluster.Event) string {
 		return since(x.failing()) + ", and it goes on"
 	case x.trouble() != nil && !x.trouble().Side:
 		if u := (cluster.State{Events: x.events}).Unended()[x.g.Name]; u.Sign() == cluster.SignBad && !u.Moved {
-			return "clients reach it, but may get errors, since before " + stamp(u.Time)
+			return "clients reach it, but may get errors, since before " + timefmt.Timestamp(u.Time)
 		}
 		return "clients reach it, but may get errors"
 	case story.Reason.Rule == cluster.RuleConflict:
 		return "some clients reach the other machine instead"
 	case story.Reason.Rule == cluster.RuleKeptOut:
-		return "clients may not reach it, since up to a minute before " + stamp(story.Time)
+		return "clients may not reach it, since up to a minute before " + timefmt.Timestamp(story.Time)
 	case m != nil && story.Seq > m.Seq && story != x.g.Outage && !x.ofMove(story):
 		if former := x.former(); former != noOutage {
 			return "none because of this; the newest one: " + former
@@ -57,9 +59,9 @@ func (x explaining) ended() string {
 		}
 	}
 	if first == nil || end.Reason.Cause != cluster.CauseServed { // the others name their length
-		return "it ended at " + stamp(end.Time)
+		return "it ended at " + timefmt.Timestamp(end.Time)
 	}
-	return fmt.Sprintf("it began before %s, and ended before %s", stamp(first.Time), stamp(end.Time))
+	return fmt.Sprintf("it began before %s, and ended before %s", timefmt.Timestamp(first.Time), timefmt.Timestamp(end.Time))
 }
 
 // former describes the newest outage that has ended.
@@ -80,8 +82,8 @@ func (x explaining) former() string {
 		if e.Reason.Rule == cluster.RuleOffline {
 			purpose = " on purpose"
 		}
-		return fmt.Sprintf("at least %s%s, until it went to %s at %s; before that: %s", cluster.Round(d), purpose, m.To,
-			stamp(m.Time), e.Reason.Text)
+		return fmt.Sprintf("at least %s%s, until it went to %s at %s; before that: %s", timefmt.Duration(d), purpose, m.To,
+			timefmt.Timestamp(m.Time), e.Reason.Text)
 	}
 	if m.From == "" {
 		return noOutage
@@ -92,16 +94,16 @@ func (x explaining) former() string {
 	}
 	switch {
 	case d >= shortest && m.Part:
-		took = "at least " + cluster.Round(d).String()
+		took = "at least " + timefmt.Duration(d)
 	case d >= shortest:
-		took = "about " + cluster.Round(d).String()
+		took = "about " + timefmt.Duration(d)
 	case d > 0 && !m.Part:
 		took = "less than " + shortest.String()
 	}
 	if m.From == m.To {
-		return fmt.Sprintf("%s, at %s, when it was to leave %s and stayed", took, stamp(m.Time), m.From)
+		return fmt.Sprintf("%s, at %s, when it was to leave %s and stayed", took, timefmt.Timestamp(m.Time), m.From)
 	}
-	return fmt.Sprintf("%s, at %s, when it went from %s to %s", took, stamp(m.Time), m.From, m.To)
+	return fmt.Sprintf("%s, at %s, when it went from %s to %s", took, timefmt.Timestamp(m.Time), m.From, m.To)
 }
 
 // unservedBefore is the oldest event since which the group was not served until a move; nil: the history has none.

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
 )
@@ -19,7 +21,7 @@ const (
 // pauseAndKill returns sentences about the pause and the kill that belong to an event, as far as there are any.
 func (x explaining) pauseAndKill(story *cluster.Event) (sentences []string) {
 	if p, found := x.findPause(story); found {
-		sentences = append(sentences, p.String()+" at "+stamp(p.Start()))
+		sentences = append(sentences, p.String()+" at "+timefmt.Timestamp(p.Start()))
 	}
 	if kill := x.findKill(story); kill != nil {
 		sentences = append(sentences, kill.Reason.Text)

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/health"
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
@@ -128,7 +130,7 @@ func (x explaining) repair(r api.ResourceStatus) (out []string) {
 	}
 	for _, change := range config.Reason.Evidence {
 		if strings.HasPrefix(change, "group "+x.g.Name+":") {
-			back := fmt.Sprintf("if it began at %s with %s (%s, ...): `hactl config rollback`", stamp(config.Time),
+			back := fmt.Sprintf("if it began at %s with %s (%s, ...): `hactl config rollback`", timefmt.Timestamp(config.Time),
 				config.Reason.Text, change)
 			if strings.Contains(r.Detail, health.NeverPassed) { // only the first remedy is sure to fit on the screen
 				return append([]string{back}, out...)

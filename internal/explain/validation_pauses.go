@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
 	"hacluster/internal/lease"
@@ -20,7 +22,7 @@ func checkPauses(st api.Status) (out []Check) {
 		longest := slices.MaxFunc(n.Pauses, func(a, b cluster.Pause) int { return cmp.Compare(a.Length, b.Length) })
 		verdict, advice := judgePause(n.Name, longest.Length, st.Timing)
 		out = append(out, finding(verdict, "pauses", n.Name, "%s at %s, its longest pause in the last 14 days. %s",
-			longest, longest.Start().UTC().Format(time.RFC3339), advice))
+			longest, timefmt.Timestamp(longest.Start()), advice))
 	}
 	if len(out) == 0 {
 		out = append(out, finding(OK, "pauses", "", "no pause of a node was recorded in the last 14 days"))

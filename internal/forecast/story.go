@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/cluster"
 )
 
@@ -68,7 +70,7 @@ func (w *world) look() {
 		case node != "" && g.down > 0:
 			if lasted := w.now - g.down; lasted > 0 {
 				g.outage += lasted
-				w.tell(fmt.Sprintf("%s serves the clients of group %s again, after %s", node, g.Name, cluster.Round(lasted)), "")
+				w.tell(fmt.Sprintf("%s serves the clients of group %s again, after %s", node, g.Name, timefmt.Duration(lasted)), "")
 			}
 			g.down = 0
 		}

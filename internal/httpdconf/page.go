@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/schema"
+	"hacluster/internal/timefmt"
 )
 
 // page is a file of configuration in which a comment above each line gives its reason.
@@ -28,7 +28,7 @@ func xml() *page { return &page{open: "<!-- ", next: "     ", end: " -->"} }
 func (p *page) say(format string, args ...any) {
 	for i, a := range args {
 		if d, ok := a.(time.Duration); ok {
-			args[i] = schema.FormatDuration(d)
+			args[i] = timefmt.Setting(d)
 		}
 	}
 	p.comment(fmt.Sprintf(format, args...))

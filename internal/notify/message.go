@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/cluster"
 	"hacluster/internal/text"
 )
@@ -180,7 +182,7 @@ func compose(st cluster.State, i int, now Now) Message {
 		more = append(more, now.Margin)
 	}
 	m.Advice = join(append([]string{m.Advice}, more...))
-	return m.finish(fmt.Sprintf("event %d of %s%s; `hactl events --since %d --long` shows it", e.Seq, stamp(e.Time),
+	return m.finish(fmt.Sprintf("event %d of %s%s; `hactl events --since %d --long` shows it", e.Seq, timefmt.Timestamp(e.Time),
 		epoch(e.Epoch), e.Seq-1))
 }
 
@@ -190,8 +192,6 @@ func epoch(n uint64) string {
 	}
 	return fmt.Sprintf(", epoch %d", n)
 }
-
-func stamp(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
 
 // join makes one line of what is not empty.
 func join(parts []string) string {
@@ -247,7 +247,7 @@ func trial(cluster string, now Now, at time.Time) Message {
 // alone is what a node tells itself: that it has known no leader for a while, or that it knows one again. Nobody else
 // may be able to.
 func alone(theCluster, node string, since time.Duration, over bool, now Now, at time.Time) Message {
-	lasted := cluster.Round(since)
+	lasted := timefmt.Duration(since)
 	m := Message{Cluster: theCluster, Kind: Majority, Severity: Critical, Subject: "majority at " + node, Time: at,
 		Place: Place{Node: node},
 		Words: Words{Title: node + " has no majority of the nodes",

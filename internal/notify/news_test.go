@@ -169,7 +169,7 @@ func TestWhatAMessageSays(t *testing.T) {
 				}
 			}
 			for _, part := range []string{m.Title, text.OneLine(m.What), m.Clients, m.Advice,
-				"event 1 of 2026-12-21 03:12:10 UTC"} {
+				"event 1 of 2026-12-21T03:12:10Z"} {
 				if !strings.Contains(m.Text, part) {
 					t.Errorf("the text lacks %q:\n%s", part, m.Text)
 				}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/health"
 	"hacluster/internal/cluster"
 )
@@ -188,7 +190,7 @@ func (m *Machine) recordOpenOutage() {
 		o.open = true
 		why := o.why
 		if began, again := restarted(m); again {
-			why += fmt.Sprintf("; it was started again %s ago, and is not ready yet", cluster.Round(m.now.Sub(began)))
+			why += fmt.Sprintf("; it was started again %s ago, and is not ready yet", timefmt.Duration(m.now.Sub(began)))
 		}
 		m.out.Steps = append(m.out.Steps, cluster.Step{Kind: cluster.StepDown, Why: why, For: lasted})
 	}
@@ -257,7 +259,7 @@ func (m *Machine) serves(end time.Time) {
 		since, why = o.owned, "it had failed before this node had a lease for the group: "+why
 	}
 	if took := end.Sub(began); again && took >= MinRecordedOutage {
-		why += fmt.Sprintf("; its last start took %s", cluster.Round(took))
+		why += fmt.Sprintf("; its last start took %s", timefmt.Duration(took))
 	}
 	lasted := end.Sub(since)
 	switch {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/cluster"
 )
 
@@ -109,7 +111,7 @@ func (k *facts) unfitForAll(node string) string {
 		if v.LastSeen.IsZero() {
 			return "not seen since this leader was elected"
 		}
-		return fmt.Sprintf("silent for %s", cluster.Round(k.Now.Sub(v.LastSeen))) // also before its election
+		return fmt.Sprintf("silent for %s", timefmt.Duration(k.Now.Sub(v.LastSeen))) // also before its election
 	case v.Report.Leaving:
 		return "its agent is stopping"
 	//safeguard:deaf-target

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/cluster"
 	"hacluster/internal/cluster/clustertest"
 )
@@ -142,7 +144,7 @@ func TestAnOutageLastsUntilTheGroupIsServed(t *testing.T) {
 				t.Fatalf("got %+v", got)
 			}
 			lasted := got[0].Took.Online
-			if c.want != "" && !strings.Contains(c.want, fmt.Sprint("(", cluster.Round(lasted), ")")) {
+			if c.want != "" && !strings.Contains(c.want, fmt.Sprint("(", timefmt.Duration(lasted), ")")) {
 				t.Errorf("it lasted %v", lasted)
 			}
 			before := sc.s.Seq

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/cluster"
 )
 
@@ -45,7 +47,7 @@ func unaware(d *decider, g cluster.GroupPolicy, gs cluster.GroupState) (proof, b
 	}
 	text := fmt.Sprintf("%s has not learned that it owns group %s, perhaps because its disk hangs", gs.Owner, g.Name)
 	return proof{cluster.RuleNodeLost, text, text, isDeaf, []string{fmt.Sprintf(
-		"%s sends heartbeats, and has applied no decision for %s", gs.Owner, cluster.Round(d.Now.Sub(stuck)))}}, true
+		"%s sends heartbeats, and has applied no decision for %s", gs.Owner, timefmt.Duration(d.Now.Sub(stuck)))}}, true
 }
 
 // undrained returns the node that gets a group back which its drain has sent to a deaf node; empty: none. Without

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/cluster"
 )
 
@@ -183,7 +185,7 @@ func (d *decider) awaitPreferred(g cluster.GroupPolicy, gs cluster.GroupState) b
 	}
 	d.wakeAt(until)
 	d.note(g, "waits for its preferred owner %s (%s) for another %s", first, cmp.Or(d.unfit(first, g), unreported),
-		cluster.Round(until.Sub(d.Now)))
+		timefmt.Duration(until.Sub(d.Now)))
 	return true
 }
 

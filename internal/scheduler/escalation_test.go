@@ -89,15 +89,6 @@ func TestStepsOfAnEscalationAreRecordedOnce(t *testing.T) {
 	}
 }
 
-func TestATimeInATextIsReadable(t *testing.T) {
-	for d, want := range map[time.Duration]string{974 * time.Millisecond: "970ms", 10428 * time.Millisecond: "10.4s",
-		70430 * time.Millisecond: "1m10s"} {
-		if got := cluster.Round(d).String(); got != want {
-			t.Errorf("%d ns: %s, want %s", d, got, want)
-		}
-	}
-}
-
 // The history forgets; the last report of a node that died does not change any more.
 func TestTheLastStepOfADeadNodeIsNoNews(t *testing.T) {
 	sc := newScene(t)

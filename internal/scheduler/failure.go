@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/backoff"
 
 	"hacluster/internal/cluster"
@@ -111,7 +113,7 @@ func (f *failure) restless() bool {
 	f.wakeWall(until)
 	f.note(f.g, "resource %s is not well on %s, and the group has moved %d times within %s for that: "+
 		"it stays there until %s; at once: hactl group move %s", f.r.Resource, f.gs.Owner, cluster.MaxUnwell, unwellPeriod,
-		Stamp(until), f.g.Name)
+		timefmt.Timestamp(until), f.g.Name)
 	return true
 }
 
@@ -295,7 +297,7 @@ func (f *failure) retryLater() bool {
 		return true
 	case 0 < wait && wait <= most: // else the clock was set meanwhile
 		f.wakeWall(at)
-		f.note(f.g, "has failed; next try at %s, or at once by hactl group online %s", Stamp(at),
+		f.note(f.g, "has failed; next try at %s, or at once by hactl group online %s", timefmt.Timestamp(at),
 			f.g.Name)
 		return true
 	case since != "":

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/cluster"
 )
 
@@ -93,7 +95,7 @@ func (f *fencer) fenceWhy(g cluster.GroupPolicy, gs cluster.GroupState) string {
 		f.wakeAt(f.Now.Add(limit - quiet + time.Millisecond))
 		return ""
 	}
-	silence := fmt.Sprintf("silent for %s", cluster.Round(f.Silent(gs.Owner)))
+	silence := fmt.Sprintf("silent for %s", timefmt.Duration(f.Silent(gs.Owner)))
 	if why := f.doubt(g, gs.Owner); why != "" && !gs.Offline {
 		return silence + ", and " + why
 	}
@@ -189,7 +191,7 @@ func (f *fencer) order(o Order) {
 		f.out.Yield = fmt.Sprintf("%s cannot fence itself: %s", o.Node, strings.Join(o.Why.Evidence, "; "))
 	case why == "" && next.After(f.Now):
 		f.wakeAt(next)
-		why = fmt.Sprintf("%s; next attempt in %s", view.Why, cluster.Round(next.Sub(f.Now)))
+		why = fmt.Sprintf("%s; next attempt in %s", view.Why, timefmt.Duration(next.Sub(f.Now)))
 		if !view.Off.IsZero() && view.Failed == 0 {
 			why = "it sent a heartbeat after that was " + why
 		}
@@ -280,7 +282,7 @@ func PlanFence(p cluster.Policy, s cluster.State, v View, now time.Time, node st
 	if d.Speaking(node) {
 		o.Why.Evidence = append(o.Why.Evidence, "it sends heartbeats")
 	} else {
-		o.Why.Evidence = append(o.Why.Evidence, fmt.Sprintf("silent for %s", cluster.Round(d.Silent(node))))
+		o.Why.Evidence = append(o.Why.Evidence, fmt.Sprintf("silent for %s", timefmt.Duration(d.Silent(node))))
 	}
 	return o, nil
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/cluster"
 )
 
@@ -42,7 +44,7 @@ func (h *history) leaderless() {
 		if off = off && u.Off; slices.Contains(h.State.Voters.Names, name) {
 			voters++
 		}
-		evidence = append(evidence, fmt.Sprintf("%s: %s for %s", name, u.Why, cluster.Round(u.Until.Sub(u.Since))))
+		evidence = append(evidence, fmt.Sprintf("%s: %s for %s", name, u.Why, timefmt.Duration(u.Until.Sub(u.Since))))
 	}
 	if 2*voters <= len(h.State.Voters.Names) || !dark.Since.Before(dark.Until) || !dark.Since.After(h.State.Dark.Until) {
 		return
@@ -101,9 +103,9 @@ func (h *history) served(g cluster.GroupPolicy, gs cluster.GroupState) {
 		c.Took.Online = until.Sub(from)
 		c.Reason = cluster.Reason{Rule: cluster.RuleNoMajority, Cause: cluster.CauseOutage,
 			Text:     fmt.Sprintf("group %s was not served %s: %s", g.Name, Span(from, until), gs.Dark.Why),
-			Evidence: []string{"there was a majority again at " + Stamp(gs.Dark.Until)}}
+			Evidence: []string{"there was a majority again at " + timefmt.Timestamp(gs.Dark.Until)}}
 		if longest >= time.Second {
-			c.Reason.Text += fmt.Sprintf("; %s needed %s to start", slowest, cluster.Round(longest))
+			c.Reason.Text += fmt.Sprintf("; %s needed %s to start", slowest, timefmt.Duration(longest))
 		}
 	}
 	h.propose(c)

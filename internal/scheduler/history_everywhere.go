@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/cluster"
 )
 
@@ -41,7 +43,7 @@ func (h *history) everywhere(groups []cluster.GroupPolicy) {
 			}
 			c.Reason = cluster.Reason{Rule: cluster.RuleEscalation, Cause: cluster.CauseDown,
 				Text: fmt.Sprintf("no node serves group %s: %s is down on %s, and no other node is ready any more", g.Name,
-					c.Resource, gs.Owner), Evidence: []string{"since " + Stamp(h.View.Wall)}}
+					c.Resource, gs.Owner), Evidence: []string{"since " + timefmt.Timestamp(h.View.Wall)}}
 			h.propose(c)
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/cluster"
 )
 
@@ -55,7 +57,7 @@ func (h *history) nodes() {
 			}
 			if f := n.Loses(h.View.Wall); !ordered && n.Role != cluster.RoleWitness && f.Quarantined(h.View.Wall) {
 				text += fmt.Sprintf(", %d times lately: until %s it is the last choice for every group; at once: "+
-					"hactl node resume %s", len(f.Losses), Stamp(f.Quarantine), name)
+					"hactl node resume %s", len(f.Losses), timefmt.Timestamp(f.Quarantine), name)
 			}
 			if w := diskFull(n.Role, h.View.Nodes[name].Report); w != "" && !stops {
 				text += "; before that it warned: " + w
@@ -63,7 +65,7 @@ func (h *history) nodes() {
 			h.propose(cluster.Command{Kind: cluster.CmdNodeSeen, Node: name,
 				Observed: cluster.Observed{Lost: true, Steady: ordered},
 				Reason: cluster.Reason{Rule: cluster.RuleObserved, Cause: cause, Text: text,
-					Evidence: []string{fmt.Sprintf("no heartbeat for %s", cluster.Round(h.Silent(name)))}}})
+					Evidence: []string{fmt.Sprintf("no heartbeat for %s", timefmt.Duration(h.Silent(name)))}}})
 		default:
 			h.wakeAt(h.Now.Add(limit - h.Silent(name)))
 		}
@@ -156,6 +158,6 @@ func notBack(e cluster.Event, ago time.Duration) cluster.Reason {
 		after = "it was lost once more"
 	}
 	return cluster.Reason{Rule: cluster.RuleObserved, Cause: cluster.CauseAway,
-		Text:     fmt.Sprintf("node %s is not back %s after %s", e.Node, cluster.Round(ago), after),
+		Text:     fmt.Sprintf("node %s is not back %s after %s", e.Node, timefmt.Duration(ago), after),
 		Evidence: []string{fmt.Sprintf("event %d: %s", e.Seq, e.Reason.Text)}}
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/cluster"
 )
 
@@ -99,7 +101,7 @@ func stuck(h *history, g *cluster.GroupPolicy) {
 				Epoch: gs.Epoch, Reason: cluster.Reason{Rule: cluster.RuleEscalation, Cause: cluster.CauseDown,
 					Text: fmt.Sprintf("group %s has been leaving %s for %s, and %s has not stopped; "+
 						"`hactl group move %[1]s --force` kills it", g.Name, gs.Owner, slowStop, res.Name),
-					Evidence: []string{"since " + Stamp(gs.Since)}}})
+					Evidence: []string{"since " + timefmt.Timestamp(gs.Since)}}})
 			return
 		}
 	}
@@ -127,7 +129,7 @@ func (h *history) stranded(o Omission, told cluster.Unended) {
 		h.wakeAt(h.Now.Add(left))
 		return
 	}
-	node, evidence := h.WorkedOn(cmp.Or(gs.Owner, gs.LastOwner)), append(o.Evidence, "since "+Stamp(since))
+	node, evidence := h.WorkedOn(cmp.Or(gs.Owner, gs.LastOwner)), append(o.Evidence, "since "+timefmt.Timestamp(since))
 	switch {
 	case told.Maintained && h.State.Maintenance.Of(o.Group, "", node) == nil:
 		evidence = append(evidence, "it has outlasted a maintenance")

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/cluster"
 )
 
@@ -133,7 +135,7 @@ func (h *history) standbyReason(g *cluster.GroupPolicy, node, resource string, r
 	}
 	if resource == "" {
 		return cluster.Reason{Rule: cluster.RuleStandby, Cause: cluster.CauseReady,
-			Text: fmt.Sprintf(back, node, g.Name, cluster.Round(ago))}
+			Text: fmt.Sprintf(back, node, g.Name, timefmt.Duration(ago))}
 	}
 	rr := r.Resources[resource]
 	what := map[string]string{cluster.VerdictHung: "does not answer", cluster.VerdictUnwell: "is not well"}[rr.Verdict]

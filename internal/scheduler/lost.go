@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/cluster"
 )
 
@@ -26,7 +28,7 @@ type proof struct {
 func (d *decider) gone(g cluster.GroupPolicy, gs cluster.GroupState) (proof, bool) {
 	// heard as a voter, too
 	silent, owner := d.Now.Sub(cmp.Or(d.View.Nodes[gs.Owner].LastSeen, d.View.LeaderSince)), gs.Owner
-	except, fell := fmt.Sprintf("silent for %s", cluster.Round(silent)),
+	except, fell := fmt.Sprintf("silent for %s", timefmt.Duration(silent)),
 		fmt.Sprintf("%s fell silent while it gave up group %s; ", owner, g.Name)
 	if d.deaf(owner, deafAfter) {
 		except = isDeaf
@@ -36,14 +38,14 @@ func (d *decider) gone(g cluster.GroupPolicy, gs cluster.GroupState) (proof, boo
 	case d.fenced(owner):
 		return proof{cluster.RuleFenced, owner + " was fenced",
 			fmt.Sprintf("%s had not given up group %s; it was fenced", owner, g.Name), except,
-			[]string{d.View.Fenced[owner].Why, fmt.Sprintf("%s was last heard %s ago", owner, cluster.Round(silent))}}, true
+			[]string{d.View.Fenced[owner].Why, fmt.Sprintf("%s was last heard %s ago", owner, timefmt.Duration(silent))}}, true
 	case !d.Expired(owner):
 		return unaware(d, g, gs)
 	//safeguard:grace-after-lost-quorum
 	case d.Now.Before(d.View.GraceUntil):
 		d.wakeAt(d.View.GraceUntil)
 		d.note(g, "quorum has just returned, so its owner %s has another %s to reconnect", owner,
-			cluster.Round(d.View.GraceUntil.Sub(d.Now)))
+			timefmt.Duration(d.View.GraceUntil.Sub(d.Now)))
 		return proof{}, false
 	default:
 		//safeguard:take-in-doubt

@@ -3,6 +3,8 @@ package scheduler
 import (
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/cluster"
 )
 
@@ -24,7 +26,7 @@ func (d *decider) awaitOthers(g cluster.GroupPolicy, since time.Time) bool {
 		//safeguard:start-order
 		if gs := d.State.Groups[name]; ok && !gs.Offline && !d.Online(other, gs) {
 			d.wakeWall(until)
-			d.note(g, "waits for group %s, until %s at most", name, Stamp(until))
+			d.note(g, "waits for group %s, until %s at most", name, timefmt.Timestamp(until))
 			return true
 		}
 	}

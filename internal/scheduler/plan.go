@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/cluster"
 )
 
@@ -19,7 +21,7 @@ func (d *planner) plans(groups []cluster.GroupPolicy) {
 		if d.Pinned(gs) && !d.decided[g.Name] {
 			d.wakeWall(gs.Pinned)
 			d.note(g, "stays on %s until %s, unless it fails there; `hactl group cancel %s` ends that", gs.Owner,
-				Stamp(gs.Pinned), g.Name)
+				timefmt.Timestamp(gs.Pinned), g.Name)
 		}
 		if gs.Plan != nil && !d.decided[g.Name] {
 			d.carryOut(g, gs, *gs.Plan)
@@ -38,7 +40,7 @@ func Unattended(s cluster.State, group, to string) *Refusal {
 func (d *planner) carryOut(g cluster.GroupPolicy, gs cluster.GroupState, p cluster.Plan) {
 	if p.At.After(d.View.Wall) {
 		d.wakeWall(p.At)
-		d.note(g, "moves to %s at %s; `hactl group cancel %s` cancels it", p.To, Stamp(p.At), g.Name)
+		d.note(g, "moves to %s at %s; `hactl group cancel %s` cancels it", p.To, timefmt.Timestamp(p.At), g.Name)
 		return
 	}
 	c, refusal := PlanMove(d.Policy, d.State, d.View, d.Now, g.Name, p.To)
@@ -56,19 +58,19 @@ func (d *planner) carryOut(g cluster.GroupPolicy, gs cluster.GroupState, p clust
 		c = cluster.Command{Kind: cluster.CmdPlanned, Group: g.Name, Epoch: gs.Epoch,
 			Reason: cluster.Reason{Rule: cluster.RulePlan,
 				Text: fmt.Sprintf("the move of group %s to %s, planned for %s, is given up: %s", g.Name, p.To,
-					Stamp(p.At), why)}}
+					timefmt.Timestamp(p.At), why)}}
 	case refusal != nil:
 		d.wakeWall(end)
 		d.note(g, "its move to %s, planned for %s, waits until %s at most: %s; `hactl group cancel %s` cancels it", p.To,
-			Stamp(p.At), Stamp(end), refusal.Why, g.Name)
+			timefmt.Timestamp(p.At), timefmt.Timestamp(end), refusal.Why, g.Name)
 		return
 	case c.Kind == "":
 		c = cluster.Command{Kind: cluster.CmdPlanned, Group: g.Name, Epoch: gs.Epoch, Node: p.To,
 			Reason: cluster.Reason{Rule: cluster.RulePlan,
-				Text: fmt.Sprintf("group %s is on %s already, where it was to move at %s", g.Name, p.To, Stamp(p.At))}}
+				Text: fmt.Sprintf("group %s is on %s already, where it was to move at %s", g.Name, p.To, timefmt.Timestamp(p.At))}}
 	default:
 		PlanDrain(d.Policy, d.State, d.View, &c, p.Drain)
-		c.Reason.Text = fmt.Sprintf("group %s moves to %s, as planned for %s", g.Name, p.To, Stamp(p.At))
+		c.Reason.Text = fmt.Sprintf("group %s moves to %s, as planned for %s", g.Name, p.To, timefmt.Timestamp(p.At))
 	}
 	c.Plan = &p
 	d.propose(c)

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/cluster"
 )
 
@@ -58,7 +60,7 @@ func (d *decider) stopping(g cluster.GroupPolicy, gs cluster.GroupState, r clust
 	for _, res := range g.Resources {
 		if rr := r.Resources[res.Name]; rr.State == cluster.StateOfflinePending && !rr.Next.IsZero() && !gs.Kill {
 			d.note(g, "resource %s is being stopped on %s; killed at %s; at once: hactl group move %s --force", res.Name,
-				gs.Owner, Stamp(rr.Next), g.Name)
+				gs.Owner, timefmt.Timestamp(rr.Next), g.Name)
 		}
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/cluster"
 )
 
@@ -85,7 +87,7 @@ func PlanRestarts(s cluster.State, v View, now time.Time, restarts []cluster.Res
 		tell(addresses, "changes on %s at once: open connections to the former address end", owner)
 		if gs := s.Groups[g.Name]; d.Pinned(gs) {
 			tell(rolling, "restarts on the standby first; %s, to which the group is pinned, goes on by its former settings "+
-				"until %s", owner, Stamp(gs.Pinned))
+				"until %s", owner, timefmt.Timestamp(gs.Pinned))
 		} else if to, rejected := d.choose(g, owner, "it owns the group"); to != "" {
 			tell(rolling, "restarts on the standby first; when %s is ready the group moves there (an outage of about %s), then "+
 				"it restarts on %s", to, moved, owner)

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/cluster"
 )
 
@@ -76,7 +78,7 @@ func NotReady(g cluster.GroupPolicy, r cluster.GroupReport) string {
 func LastStart(s cluster.State, group string) string {
 	for _, e := range slices.Backward(s.Events) {
 		if took := e.Took.Acquired + e.Took.Online; e.Group == group && e.Moves() && took > 0 {
-			return fmt.Sprintf(" (its last start took %s)", cluster.Round(took))
+			return fmt.Sprintf(" (its last start took %s)", timefmt.Duration(took))
 		}
 	}
 	return ""
@@ -100,13 +102,10 @@ func Next(g cluster.GroupPolicy, next time.Time) string {
 	if next.IsZero() {
 		return ""
 	}
-	return fmt.Sprintf("; next try at %s, or at once by hactl group online %s", Stamp(next), g.Name)
+	return fmt.Sprintf("; next try at %s, or at once by hactl group online %s", timefmt.Timestamp(next), g.Name)
 }
 
 // Span writes a time with its length.
 func Span(from, to time.Time) string {
-	return fmt.Sprintf("from %s to %s (%s)", Stamp(from), Stamp(to), cluster.Round(to.Sub(from)))
+	return fmt.Sprintf("from %s to %s (%s)", timefmt.Timestamp(from), timefmt.Timestamp(to), timefmt.Duration(to.Sub(from)))
 }
-
-// Stamp writes a time as hactl converts it to the time zone of the reader.
-func Stamp(at time.Time) string { return at.UTC().Format(time.RFC3339) }

@@ -99,18 +99,6 @@ func FormatValue(v any) string {
 	}
 }
 
-// FormatDuration renders a duration as it is written in a file: 1h, not 1h0m0s.
-func FormatDuration(d time.Duration) string {
-	s := d.String()
-	if strings.HasSuffix(s, "m0s") {
-		s = s[:len(s)-2]
-	}
-	if strings.HasSuffix(s, "h0m") {
-		s = s[:len(s)-2]
-	}
-	return s
-}
-
 // Strings returns the words of an enum as strings.
 func Strings[S ~string](words []S) []string {
 	all := make([]string, len(words))

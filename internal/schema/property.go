@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/secret"
 )
 
@@ -64,7 +66,7 @@ func Properties(of any) (all []Property) {
 			}
 		case time.Duration:
 			if x != 0 {
-				p.Value = FormatDuration(x)
+				p.Value = timefmt.Setting(x)
 			}
 		case int:
 			if x != 0 {

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"github.com/BurntSushi/toml"
 
 	"hacluster/internal/text"
@@ -288,7 +290,7 @@ func (t *Table) Duration(key string, def, low time.Duration) time.Duration {
 	case d < 0:
 		t.Errorf(key, "a duration cannot run backwards", "%s is negative", FormatValue(v))
 	case low > time.Nanosecond:
-		t.Errorf(key, "use at least "+FormatDuration(low), "%s is too short", FormatValue(v))
+		t.Errorf(key, "use at least "+timefmt.Setting(low), "%s is too short", FormatValue(v))
 	default:
 		t.Errorf(key, "it must be greater than zero", "%s is zero", FormatValue(v))
 	}

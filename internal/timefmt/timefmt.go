@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Duration rounds a measured duration and formats it with at most two units: 0.3ms, 974ms, 10.4s, 3m05s, 2h10m, 5d3h.
+// Duration rounds a measured duration and formats it with at most two units: 0.3ms, 974ms, 10.4s, 3m5s, 2h10m, 5d3h.
 func Duration(d time.Duration) string {
 	if d < 0 {
 		return "-" + Duration(d.Abs())
@@ -17,12 +17,10 @@ func Duration(d time.Duration) string {
 	switch {
 	case d > 0 && d < time.Millisecond:
 		return fmt.Sprintf("%.1fms", d.Seconds()*1000)
-	case d < time.Minute:
-		return d.String()
 	case d < time.Hour:
-		return fmt.Sprintf("%dm%02ds", int(d.Minutes()), int(d.Seconds())%60)
+		return d.String()
 	case d < 48*time.Hour:
-		return fmt.Sprintf("%dh%02dm", int(d.Hours()), int(d.Minutes())%60)
+		return fmt.Sprintf("%dh%dm", int(d.Hours()), int(d.Minutes())%60)
 	default:
 		return fmt.Sprintf("%dd%dh", int(d.Hours())/24, int(d.Hours())%24)
 	}

@@ -17,8 +17,8 @@ func mustParse(t *testing.T, s string) time.Duration {
 func TestDuration(t *testing.T) {
 	for input, want := range map[string]string{
 		"0s": "0s", "20us": "0s", "310us": "0.3ms", "4.26ms": "4.3ms", "90ms": "90ms", "974.4ms": "974ms",
-		"999.9ms": "1s", "1.34s": "1.3s", "10.44s": "10.4s", "12s": "12s", "59.99s": "1m00s", "185.4s": "3m05s",
-		"130m": "2h10m", "123h": "5d3h", "-2s": "-2s",
+		"999.9ms": "1s", "1.34s": "1.3s", "10.44s": "10.4s", "12s": "12s", "59.99s": "1m0s", "185.4s": "3m5s",
+		"130m": "2h10m", "123h": "5d3h", "-2s": "-2s", "1h": "1h0m", "70.43s": "1m10s",
 	} {
 		if got := Duration(mustParse(t, input)); got != want {
 			t.Errorf("Duration(%s) = %s, want %s", input, got, want)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/agent/controller"
 	"hacluster/internal/api"
 	"hacluster/internal/balancer"
@@ -28,7 +30,7 @@ func (b Balancers) order(ctx context.Context, w api.BalancerRequest) (api.Reply,
 	}
 	order := cluster.OrderOfBalancing(w.Action)
 	text := map[string]string{
-		"drain":    fmt.Sprintf("gets no new sessions, and no requests after %s at the latest", cluster.Round(most)),
+		"drain":    fmt.Sprintf("gets no new sessions, and no requests after %s at the latest", timefmt.Duration(most)),
 		"disable":  "gets no requests any more; those under way may finish",
 		"activate": "gets requests again when its service is ready"}[w.Action]
 	if text == "" {

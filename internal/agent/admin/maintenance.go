@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
 )
@@ -35,7 +37,7 @@ func (b *Backend) maintenance(ctx context.Context, w api.MaintenanceRequest) (ap
 		text = fmt.Sprintf("%s is in maintenance: what fails there is neither restarted nor moved", m.Scope)
 		if w.For > 0 {
 			m.Until = time.Now().Add(w.For).Round(time.Second)
-			text += ", until " + m.Until.UTC().Format(time.RFC3339)
+			text += ", until " + timefmt.Timestamp(m.Until)
 		}
 		if m.Reason != "" {
 			text += " (" + m.Reason + ")"
@@ -57,7 +59,7 @@ func shortened(all cluster.Maintenances, m cluster.Maintenance) []string {
 		}
 		text := "this replaces a maintenance without an end"
 		if !o.Until.IsZero() {
-			text = "this replaces a maintenance until " + o.Until.UTC().Format(time.RFC3339)
+			text = "this replaces a maintenance until " + timefmt.Timestamp(o.Until)
 		}
 		if o.Reason != "" {
 			text += " (" + o.Reason + ")"

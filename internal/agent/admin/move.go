@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/agent/controller"
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
@@ -80,10 +82,10 @@ func moving(w api.MoveRequest, c cluster.Command, gs cluster.GroupState, undrain
 		reply.Message += "; open connections end with it, because " + undrained
 	}
 	if !w.Pin.IsZero() {
-		reply.Message += "; it stays there until " + w.Pin.UTC().Format(time.RFC3339)
+		reply.Message += "; it stays there until " + timefmt.Timestamp(w.Pin)
 	} else if gs.Pinned.After(now) {
 		reply.Warnings = []string{fmt.Sprintf("it was to stay on %s until %s: this move ends that", gs.Owner,
-			gs.Pinned.UTC().Format(time.RFC3339))}
+			timefmt.Timestamp(gs.Pinned))}
 	}
 	return reply
 }

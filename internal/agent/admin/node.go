@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/api"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
@@ -47,7 +49,7 @@ func (b *Backend) nodeAdmin(ctx context.Context, admin cluster.Admin, w api.Drai
 		c.Drain = &cluster.Drain{Timeout: w.Drain, To: w.To}
 		reply.Message += b.foresee(c)
 		if has, most := b.Balancers.Has(w.Node); has && !w.Force {
-			reply.Message += "; its clients may finish first, for " + cluster.Round(most).String() + " at most"
+			reply.Message += "; its clients may finish first, for " + timefmt.Duration(most) + " at most"
 			reply.Finish = most
 		}
 		reply.Warnings = append(needed(b.Reader.Status(), w.Node), otherFiles(ctx, b, w)...)

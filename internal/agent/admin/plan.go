@@ -3,7 +3,8 @@ package admin
 import (
 	"context"
 	"fmt"
-	"time"
+
+	"hacluster/internal/timefmt"
 
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
@@ -12,9 +13,9 @@ import (
 
 // plan orders a move for later. now is why it would be refused at present; nil: it would not.
 func (b *Backend) plan(ctx context.Context, w api.MoveRequest, to string, now *scheduler.Refusal) (api.Reply, error) {
-	text := fmt.Sprintf("group %s moves to %s at %s", w.Group, to, w.At.UTC().Format(time.RFC3339))
+	text := fmt.Sprintf("group %s moves to %s at %s", w.Group, to, timefmt.Timestamp(w.At))
 	if !w.Pin.IsZero() {
-		text += " and stays there until " + w.Pin.UTC().Format(time.RFC3339)
+		text += " and stays there until " + timefmt.Timestamp(w.Pin)
 	}
 	reply := api.Reply{Message: text, Target: to}
 	if now != nil {
@@ -27,7 +28,7 @@ func (b *Backend) plan(ctx context.Context, w api.MoveRequest, to string, now *s
 
 // pin keeps a group on the node that owns it.
 func (b *Backend) pin(ctx context.Context, w api.MoveRequest, gs cluster.GroupState) (api.Reply, error) {
-	text := fmt.Sprintf("group %s stays on %s until %s", w.Group, gs.Owner, w.Pin.UTC().Format(time.RFC3339))
+	text := fmt.Sprintf("group %s stays on %s until %s", w.Group, gs.Owner, timefmt.Timestamp(w.Pin))
 	return api.Reply{Message: text, Target: gs.Owner, Epoch: gs.Epoch}, b.Controller.Orders.Carry(ctx, w,
 		cluster.Command{Kind: cluster.CmdPlanned, Group: w.Group, Node: gs.Owner,
 			Order:  cluster.Order{Plan: &cluster.Plan{Pin: w.Pin}},

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
@@ -159,7 +161,7 @@ func groupNotes(g cluster.GroupPolicy, st cluster.State, reports map[string]clus
 	if gs.Failed && !gs.Offline {
 		text := gs.Why.Text
 		if !gs.RetryAt.IsZero() {
-			text += "; it is tried again at " + gs.RetryAt.UTC().Format(time.RFC3339)
+			text += "; it is tried again at " + timefmt.Timestamp(gs.RetryAt)
 		}
 		out = append(out, text+"; to try at once: `hactl group online "+g.Name+"`")
 	}
@@ -173,7 +175,7 @@ func budgetNote(b scheduler.Budget) string {
 	}
 	return fmt.Sprintf("%d of %d failovers are left until %s (failover_threshold); further ones wait for the next "+
 		"try of the group, unless a hot standby is ready", max(0, b.Limit-b.Used), b.Limit,
-		b.Until.UTC().Format(time.RFC3339))
+		timefmt.Timestamp(b.Until))
 }
 
 // standbys lists where each group would move, by the decision and in the words of placement.
@@ -226,5 +228,5 @@ func groupState(gs cluster.GroupState, states []cluster.ResourceState, all bool)
 // drainNote describes which connections finish on which node.
 func drainNote(node string, r *cluster.DrainReport) string {
 	return fmt.Sprintf(api.DrainingNote+"%d connections on %s until %s", r.Left, node,
-		r.Until.UTC().Format(time.RFC3339))
+		timefmt.Timestamp(r.Until))
 }

@@ -3,7 +3,8 @@ package admin
 import (
 	"fmt"
 	"slices"
-	"time"
+
+	"hacluster/internal/timefmt"
 
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
@@ -62,7 +63,7 @@ func untried(g cluster.GroupPolicy, gs api.GroupStatus,
 			e.Reason.Rule == cluster.RuleFailover && e.Reason.Cause == cluster.CauseOther {
 			out = append(out, fmt.Sprintf(api.FailedOn+"%s at %s, and has not run there since; a move shows whether it "+
 				"can, while clients wait for the start: `hactl group move %s %[1]s`", s.Node,
-				e.Time.UTC().Format(time.RFC3339), g.Name))
+				timefmt.Timestamp(e.Time), g.Name))
 		}
 	}
 	return out

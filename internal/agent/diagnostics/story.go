@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/text"
 )
 
@@ -170,7 +172,7 @@ func exhausted(log string, since, now time.Time) string {
 			if at.Before(since.Truncate(time.Second)) {
 				return ""
 			}
-			return short(kind+what) + " at " + at.UTC().Format(time.RFC3339)
+			return short(kind+what) + " at " + timefmt.Timestamp(at)
 		}
 		return short(kind + what)
 	}

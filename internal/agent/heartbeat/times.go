@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"hacluster/internal/timefmt"
+
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/lease"
@@ -114,7 +116,7 @@ func (t *TimingStore) DescribeLifetimeLayer() string {
 	case !counts:
 		return ""
 	case t.Lateness.NeedsMeasurement:
-		return fmt.Sprintf("address lifetime (measured: ends up to %v late)", cluster.Round(t.Lateness.Max))
+		return fmt.Sprintf("address lifetime (measured: ends up to %v late)", timefmt.Duration(t.Lateness.Max))
 	}
 	return "address lifetime"
 }
@@ -132,7 +134,7 @@ const UnmeasuredWarning = "only the agent and its supervisor end a lease here, a
 // changes nothing on a node that uses the timing of the cluster.
 func (t *TimingStore) ReportEnforcement(r *cluster.Enforcement) {
 	if t.Lateness.Measured && t.DescribeLifetimeLayer() == "" {
-		r.NoGate += fmt.Sprintf(", and addresses go up to %v late, too late for a lease", cluster.Round(t.Lateness.Max))
+		r.NoGate += fmt.Sprintf(", and addresses go up to %v late, too late for a lease", timefmt.Duration(t.Lateness.Max))
 	}
 	own, err := t.local()
 	switch {
