@@ -5,9 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/schema"
+	"hacluster/internal/timefmt"
 )
 
 // Type is the definition of one type of probe. Each has a file of its own.

@@ -11,10 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 // act runs a command where it is this process's turn.

@@ -81,7 +81,7 @@ func TestLongEventsSayWhatTheyTook(t *testing.T) {
 	d := sit(t, w)
 	d.hactl(bounded(t), "events", "--long")
 	if got := d.Out.String(); strings.Count(got, "took") != 1 ||
-		!strings.Contains(got, "took 2.0ms: committed 2.0ms\n       tickled 12 clients of the lost owner\n") {
+		!strings.Contains(got, "took 2ms: committed 2ms\n       tickled 12 clients of the lost owner\n") {
 		t.Error(got)
 	}
 }

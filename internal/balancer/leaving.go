@@ -4,9 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/httpd"
+	"hacluster/internal/timefmt"
 )
 
 // leaving is how far the members of one node are on their way out of one [[balancer]]. Instants are of the node's

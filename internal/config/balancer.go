@@ -5,11 +5,10 @@ import (
 	"net/url"
 	"slices"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/health"
 	"hacluster/internal/balancer"
 	"hacluster/internal/schema"
+	"hacluster/internal/timefmt"
 )
 
 // passwordSecret names the secret with which had logs in to the status pages.

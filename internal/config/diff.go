@@ -7,10 +7,9 @@ import (
 	"strconv"
 	"strings"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/health"
 	"hacluster/internal/schema"
+	"hacluster/internal/timefmt"
 )
 
 // Diff lists in one line each what the new configuration changes, for an administrator who is about to apply it.

@@ -6,11 +6,10 @@ import (
 	"strconv"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/cluster"
 	"hacluster/internal/fence"
 	"hacluster/internal/schema"
+	"hacluster/internal/timefmt"
 	"hacluster/internal/watchdog"
 )
 

@@ -11,10 +11,9 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/cluster"
 	"hacluster/internal/schema"
+	"hacluster/internal/timefmt"
 	"hacluster/internal/watchdog"
 )
 

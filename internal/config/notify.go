@@ -12,12 +12,11 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/notify"
 	"hacluster/internal/schema"
 	"hacluster/internal/secret"
 	"hacluster/internal/text"
+	"hacluster/internal/timefmt"
 )
 
 const maxNotifyTimeout = time.Minute

@@ -3,11 +3,10 @@ package config
 import (
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/health"
 	"hacluster/internal/lease"
 	"hacluster/internal/schema"
+	"hacluster/internal/timefmt"
 	"hacluster/resources"
 )
 

@@ -8,12 +8,11 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/health"
 	"hacluster/internal/cluster"
 	"hacluster/internal/schema"
 	"hacluster/internal/text"
+	"hacluster/internal/timefmt"
 	"hacluster/resources"
 )
 

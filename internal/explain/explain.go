@@ -10,11 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/api"
 	"hacluster/internal/balancer"
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 // Explanation is what somebody who is woken at night needs to know about one group.

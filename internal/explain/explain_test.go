@@ -46,12 +46,12 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 	}{
 		"a failover that has ended": {nil, "online on b; a can take it over", "failover: tomcat failed on a",
 			"tomcat on a: ended unexpectedly: exit status 3",
-			"about 300ms, at 2026-03-01T03:00:00Z, when it went from a to b", ""},
+			"about 303ms, at 2026-03-01T03:00:00Z, when it went from a to b", ""},
 		"a move that came to nothing": {func(_ *api.Status, g *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			g.Move.From = g.Move.To
 			return events
-		}, "online on b", "", "", "about 300ms, at 2026-03-01T03:00:00Z, when it was to leave b and stayed", ""},
+		}, "online on b", "", "", "about 303ms, at 2026-03-01T03:00:00Z, when it was to leave b and stayed", ""},
 		"the only httpd is down": {func(_ *api.Status, g *api.GroupStatus, events []cluster.Event) []cluster.Event {
 			g.Why.Everywhere = true
 			return append(events, cluster.Event{Seq: 10, Reason: cluster.Reason{Rule: cluster.RuleBalancer,
@@ -61,7 +61,7 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			return append(events, event(10, cluster.CmdNote, "a", cluster.Reason{Rule: cluster.RuleWords,
 				Text: "no memory"}))
 		}, "online on b; a can take it over", "failover: tomcat failed on a",
-			"tomcat on a: ended unexpectedly: exit status 3|no memory", "about 300ms", ""},
+			"tomcat on a: ended unexpectedly: exit status 3|no memory", "about 303ms", ""},
 		"what it did instead of an answer": {func(_ *api.Status, g *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			g.Move.Reason.Evidence = []string{"tomcat on a: hung" + cluster.Meanwhile + "2 threads wait"}
@@ -72,7 +72,7 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			later.Time = night.Add(time.Hour)
 			return append(events, event(10, cluster.CmdNote, "a", found), later)
 		}, "online on b; a can take it over", "failover: tomcat failed on a",
-			"tomcat on a failed its probes: 9 threads wait; the rest is on a in /x.txt|tomcat on a: hung", "about 300ms", ""},
+			"tomcat on a failed its probes: 9 threads wait; the rest is on a in /x.txt|tomcat on a: hung", "about 303ms", ""},
 		"a witness is lost later": {func(st *api.Status, _ *api.GroupStatus, events []cluster.Event) []cluster.Event {
 			st.Nodes, st.Quorum.Alive = append(st.Nodes, api.NodeStatus{Name: "w", State: "down", Voter: true}), 2
 			return append(events, event(10, cluster.CmdNodeSeen, "w", cluster.Reason{Rule: "observed",
@@ -83,7 +83,7 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			events []cluster.Event) []cluster.Event {
 			g.Move.Reason = cluster.Reason{Rule: cluster.RuleNodeLeaving, Text: "the agent on a is stopping"}
 			return append(events, event(10, cluster.CmdNodeSeen, "a", cluster.Reason{Rule: "observed", Text: "stopped"}))
-		}, "online on b", "observed: stopped", "", "about 300ms", ""},
+		}, "online on b", "observed: stopped", "", "about 303ms", ""},
 		"a witness is restarted as planned": {func(st *api.Status, _ *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			st.Nodes = append(st.Nodes, api.NodeStatus{Name: "w", State: "down"})
@@ -95,17 +95,17 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			return append(events, event(10, cluster.CmdNodeSeen, "w", cluster.Reason{Rule: "observed",
 				Text: "w is lost"}),
 				event(11, cluster.CmdNodeSeen, "w", cluster.Reason{Rule: "observed", Cause: cluster.CauseReady}))
-		}, "online on b", "failover: tomcat failed on a", "tomcat on a: ended", "about 300ms", ""},
+		}, "online on b", "failover: tomcat failed on a", "tomcat on a: ended", "about 303ms", ""},
 		"the former owner is lost again and again": {func(st *api.Status, _ *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			st.Nodes[0].Flags = []string{api.FlagQuarantine}
 			return append(events, event(10, cluster.CmdNodeSeen, "a", cluster.Reason{Rule: "observed", Text: "3 times"}))
-		}, "online on b", "observed: 3 times", "", "about 300ms", "lost again and again"},
+		}, "online on b", "observed: 3 times", "", "about 303ms", "lost again and again"},
 		"the former owner is still unwell": {func(_ *api.Status, _ *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			return append(events, event(10, cluster.CmdNote, "a", cluster.Reason{Rule: cluster.RuleStandby,
 				Text: "a cannot take group web"}))
-		}, "online on b", "failover: tomcat failed on a", "", "about 300ms", ""},
+		}, "online on b", "failover: tomcat failed on a", "", "about 303ms", ""},
 		"the last words of a standby": {func(_ *api.Status, _ *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			return append(events, event(90, cluster.CmdNote, "a", cluster.Reason{Rule: cluster.RuleStandby,
@@ -296,9 +296,9 @@ func TestAnOutageIsLongerThanTheMoveThatEndsIt(t *testing.T) {
 		"it was down on its owner": {"a", []cluster.Event{came, down},
 			"at least 5m0s, until it went to b at 2026-03-01T03:00:00Z; before that: note"},
 		"but that had ended": {"a", []cluster.Event{came, down,
-			before(4, cluster.CmdNote, "", "", cluster.CauseOutage)}, "about 300ms"},
+			before(4, cluster.CmdNote, "", "", cluster.CauseOutage)}, "about 303ms"},
 		"it was down on an earlier owner": {"a", []cluster.Event{down, before(4, cluster.CmdTakeover, "b", "a", "")},
-			"about 300ms"},
+			"about 303ms"},
 		"it was on no node": {"", []cluster.Event{came, before(3, cluster.CmdReleased, "a", "", "")},
 			"at least 3m0s, until it went to b at 2026-03-01T03:00:00Z; before that: released"},
 		"its owner was removed by force":     {"", []cluster.Event{came, removed}, "at least 2m0s"},

@@ -6,10 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 // outage says how long clients were not served the last time, or since when they are not.

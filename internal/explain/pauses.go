@@ -5,10 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 const (

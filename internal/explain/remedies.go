@@ -6,11 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/health"
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 // remedies are what is left to do.

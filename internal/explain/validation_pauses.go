@@ -6,11 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
 	"hacluster/internal/lease"
+	"hacluster/internal/timefmt"
 )
 
 // checkPauses compares each node's longest recorded pause with the timing profiles.

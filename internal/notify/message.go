@@ -7,10 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/cluster"
 	"hacluster/internal/text"
+	"hacluster/internal/timefmt"
 )
 
 // Severity is how urgent a message is, in words that PagerDuty has as well.

@@ -5,10 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/health"
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 // MinRecordedOutage is the longest outage that is not recorded in the history. An outage that counted as a failure is always

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"hacluster/internal/backoff"
-
 	"hacluster/internal/cluster"
 )
 

@@ -7,9 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 // choice chooses the owners of groups, and knows what has been placed so far. It lives for one call.

@@ -6,10 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/cluster"
 	"hacluster/internal/cluster/clustertest"
+	"hacluster/internal/timefmt"
 )
 
 // lostMajority are the commands about times without a majority that are proposed now.

@@ -5,9 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 // A node whose disk hangs still sends heartbeats and reports that it is ready, but no decision reaches it. For the

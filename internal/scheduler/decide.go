@@ -7,9 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 // Decision is what the leader should do now.

@@ -6,11 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/backoff"
-
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 // firstRest is the pause after the first unsuccessful round of tries. Each further round doubles it, up to

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"hacluster/internal/backoff"
-
 	"hacluster/internal/cluster"
 )
 

@@ -7,9 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 // off reports whether a device confirmed that the node was stopped and no heartbeat came since.

@@ -6,9 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 // leaderless records that there was no majority for a while, as soon as there is one again. If any node knew a leader

@@ -4,9 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 // everywhere records that no node serves a group that runs on all of them, and that one does again. Only the owner

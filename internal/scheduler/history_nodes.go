@@ -7,9 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 // lostAfter is how many times longer than a suspected node a lost one has been silent.

@@ -8,9 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 // outages records which groups no node can take, unless the history tells that they are down. It also records the end

@@ -7,9 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 // standbys records which standbys cannot take their groups, and which are ready again.

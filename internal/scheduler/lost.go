@@ -6,9 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 // proof says why an owner that did not release the group can no longer act.

@@ -3,9 +3,8 @@ package scheduler
 import (
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 // awaitOthers waits for the groups after which this one starts: for group_wait_delay at most since it has no owner,

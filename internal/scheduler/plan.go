@@ -4,9 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 // planPatience is how late a planned move may begin. After that it would be an outage at a time that nobody has chosen.

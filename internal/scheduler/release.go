@@ -5,9 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 // releasing waits for the owner's report, or for the proof that it can no longer act.

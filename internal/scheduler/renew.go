@@ -5,9 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 // connectionsFinish is how long open connections may continue on the old owner after an automatic move.

@@ -9,9 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 // Rejected lists the nodes that were not chosen, and why.

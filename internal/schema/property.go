@@ -11,9 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/secret"
+	"hacluster/internal/timefmt"
 )
 
 // Property is one key of a configuration with its value, for display and comparison.

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"hacluster/internal/backoff"
-
 	"hacluster/internal/clock"
 	"hacluster/internal/proc"
 	"hacluster/resources"

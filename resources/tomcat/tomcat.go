@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"hacluster/internal/backoff"
-
 	"hacluster/internal/clock"
 	"hacluster/internal/java"
 	"hacluster/resources"

@@ -4,12 +4,11 @@ import (
 	"context"
 	"fmt"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/agent/controller"
 	"hacluster/internal/api"
 	"hacluster/internal/balancer"
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 // Balancers orders what the web servers in front of the cluster do with its nodes.

@@ -7,10 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 // maintenance begins or ends that of a node, a group, a resource or the cluster.

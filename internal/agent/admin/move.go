@@ -9,14 +9,13 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/agent/controller"
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/drift"
 	"hacluster/internal/scheduler"
+	"hacluster/internal/timefmt"
 )
 
 // move starts a move of a group, plans it for later, or kills what does not stop in one.

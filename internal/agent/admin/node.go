@@ -8,13 +8,12 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/api"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/scheduler"
 	"hacluster/internal/text"
+	"hacluster/internal/timefmt"
 )
 
 func (b *Backend) nodeAdmin(ctx context.Context, admin cluster.Admin, w api.DrainRequest) (api.Reply, error) {

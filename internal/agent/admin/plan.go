@@ -4,11 +4,10 @@ import (
 	"context"
 	"fmt"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
 	"hacluster/internal/scheduler"
+	"hacluster/internal/timefmt"
 )
 
 // plan orders a move for later. now is why it would be refused at present; nil: it would not.

@@ -6,12 +6,11 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/scheduler"
+	"hacluster/internal/timefmt"
 )
 
 // targets are the nodes to which each group would move now; nil where this node does not lead.

@@ -4,10 +4,9 @@ import (
 	"fmt"
 	"slices"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 // newestOutages are, by group, the events of outages that ended where they began and where the group still is.

@@ -9,9 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/text"
+	"hacluster/internal/timefmt"
 )
 
 // ofRequests matches the names of threads that serve requests: of Tomcat, Jetty, and Undertow (WildFly).

@@ -13,13 +13,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/lease"
 	"hacluster/internal/pki"
 	"hacluster/internal/text"
+	"hacluster/internal/timefmt"
 	"hacluster/vip"
 )
 

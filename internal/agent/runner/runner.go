@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"hacluster/internal/backoff"
-
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
