@@ -432,7 +432,7 @@ func validateSchedule(at, pin time.Time) error {
 			continue
 		}
 		const clockSkew = time.Minute
-		if d := time.Until(t); d < -clockSkew || d > maxScheduleAhead { // the clocks may differ a little
+		if d := time.Until(t); d < -clockSkew || d > maxScheduleAhead {
 			return Errorf(CodeInvalid, "use a time within the next 30 days", "%s is past, or too far ahead",
 				t.UTC().Format(time.RFC3339))
 		}
