@@ -14,7 +14,7 @@ import (
 	"hacluster/resources"
 )
 
-// tickle = false leaves the clients of a lost owner to their own timeouts.
+// With tickle = false, the clients of a lost owner are left to their own timeouts.
 func TestTickleCanBeSwitchedOff(t *testing.T) {
 	b := newTestAddress(t)
 	all := NewAddresses(AddressConfig{nodeName: "a", log: slog.New(slog.DiscardHandler), clock: clock.Now, stack: b.Stack,

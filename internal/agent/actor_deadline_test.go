@@ -11,7 +11,7 @@ import (
 	"hacluster/internal/reconcile"
 )
 
-// listener notes what a supervisor is told.
+// recordingSupervisor records the deadlines that it receives.
 type listener struct {
 	noSupervisor
 	told []time.Time
@@ -19,8 +19,8 @@ type listener struct {
 
 func (l *listener) Deadline(until time.Time) { l.told = append(l.told, until) }
 
-// S2: an agent that was started again and has heard of no configuration knows nothing of what its predecessor ran.
-// The deadline stands until it knows better: its word would disarm the supervisor.
+// A restarted agent without a configuration does not know what the previous process left running. It must not
+// report that nothing is held, because that would disarm the supervisor (S2).
 func TestWhoKnowsNoConfigurationDoesNotSayThatNothingIsHeld(t *testing.T) {
 	for name, c := range map[string]struct {
 		config uint64

@@ -16,7 +16,7 @@ func TestStepsAreForgottenWhenTheHistoryHasThem(t *testing.T) {
 	vip := netip.MustParseAddr("10.0.0.5")
 	begun := func(a netip.Addr, by time.Time) bool { return a == vip && !by.Before(time.Unix(2, 0)) }
 	l.addSupervisorActions([]supervisor.Action{{Group: "web", Resource: "svc", Why: "cannot be proven", At: time.Unix(1, 0)},
-		// it had: both act at the end of a lease
+		// The agent did remove this VIP: both processes act when a lease expires.
 		{Why: "the agent had not acted", At: time.Unix(2, 0), Removed: []netip.Addr{vip}}}, begun)
 	steps := l.pending(cluster.State{}, "n1")
 	if len(steps) != 1 || steps[0].Kind != cluster.StepSupervisor {
@@ -41,7 +41,7 @@ func TestStepsAreForgottenWhenTheHistoryHasThem(t *testing.T) {
 	}
 }
 
-// recorded is a history with one step in it, as a leader records it.
+// stateWithStep returns a state in which a leader has recorded one step.
 func recorded(node string, step cluster.Step) (cluster.State, error) {
 	st := cluster.State{}
 	v := scheduler.View{Nodes: map[string]scheduler.Node{

@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// Rounds that take long leave half of the time to others, with many resources most of it, and no round is put off for
-// long.
+// After a slow pass the loop yields half of the time, and with many resources most of it. No pause is long.
 func TestALongRoundIsFollowedByARest(t *testing.T) {
 	for took, want := range map[time.Duration]struct{ few, many time.Duration }{
 		time.Millisecond:      {0, manyResourcesFactor * time.Millisecond},

@@ -11,8 +11,7 @@ import (
 	"hacluster/internal/lease"
 )
 
-// The addresses of a machine that was suspended go first thing. Its lease ends as well:
-// TestNothingOfALeaseOutlivesASuspend.
+// TestSuspendDropsLease in package heartbeat covers the effect on the lease.
 func TestResumed(t *testing.T) {
 	b := newTestAddress(t)
 	var slept time.Duration

@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// What manages the network takes all addresses away and sets its own again, three times in a row: each time the
-// address is put back at once. Then an interface is deleted and made again on one node, and on the other. With the
-// limits that users get the group is served whenever a node can (L1).
+// A network manager flushes all addresses three times, and each time the agent restores the VIP without a
+// failover. Then the interface is deleted and recreated on each node in turn. With the default failover
+// limits, the group must be available whenever a node can run it (L1).
 func TestInterfacesComeAndGo(t *testing.T) {
 	t.Parallel()
 	g := newGated(t, `timing = "lan"`)
-	for range 3 { // networkctl reconfigure
+	for range 3 { // like networkctl reconfigure
 		sh(t, "ip", "-n", nsOf(t, "a"), "addr", "flush", "dev", "eth0")
 		sh(t, "ip", "-n", nsOf(t, "a"), "addr", "add", "198.18.0.1/24", "dev", "eth0")
 		g.online("a")

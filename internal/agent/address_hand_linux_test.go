@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// Somebody has set the address by hand on the standby (ip addr add). The gate silences it, the status warns, and when
-// the owner is lost the standby replaces it by its own. Beside the address on its owner it goes at once, and so it
-// does where no gate would silence it.
+// An administrator adds the VIP on the standby with `ip addr add`. The filter silences it, the status warns,
+// and after a failover the agent replaces it with its own. On the owner, or without the filter, the agent
+// removes it immediately.
 func TestTheAddressWasSetByHandOnTheStandby(t *testing.T) {
 	t.Parallel()
 	g := newGated(t, `timing = "fast"`)

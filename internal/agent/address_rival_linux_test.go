@@ -11,8 +11,8 @@ import (
 	"hacluster/internal/explain"
 )
 
-// A machine outside of the cluster gets the address by hand, silently. The owner asks now and then, and the event,
-// the status and validate name it.
+// A machine outside the cluster gets the VIP without announcing it. The owner's periodic check finds the
+// machine, and the event log, the status and the validation name it.
 func TestAThirdMachineHasTheAddress(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the full run has it")

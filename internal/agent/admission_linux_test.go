@@ -65,15 +65,15 @@ func TestWhoMayComeInAndWhoMustStayOut(t *testing.T) {
 		refused(t, err, api.CodeRefused, "belongs to node b", "--address")
 		x.cfg.Addresses = saved
 
-		if _, _, _, err = x.ask(good, "x"); err != nil { // none of the refusals has spent it
+		if _, _, _, err = x.ask(good, "x"); err != nil { // the refusals have not spent the token
 			t.Fatal(err)
 		}
-		_, _, _, err = x.ask(good, "x") // the first command was interrupted before it had the answer
+		_, _, _, err = x.ask(good, "x") // as if the first command had been interrupted
 		refused(t, err, api.CodeUnauthorized, "has joined with this token", "hactl token --rejoin x")
 		y := c.add("y")
 		_, _, _, err = y.ask(good, "y")
 		refused(t, err, api.CodeUnauthorized, "was used by node x", "hactl token")
-		c.do(api.RemoveNodeRequest{Node: "x", Force: true}) // it never came
+		c.do(api.RemoveNodeRequest{Node: "x", Force: true}) // its agent never started
 	})
 	t.Run("without a certificate there is nothing", func(t *testing.T) { c.t = t; c.strangers(t) })
 	t.Run("garbage changes nothing", func(t *testing.T) { c.t = t; c.garbage(t) })
@@ -94,7 +94,7 @@ func TestWhoMayComeInAndWhoMustStayOut(t *testing.T) {
 		if leader == from {
 			from = c.nodes["c"]
 		}
-		// What a node says of another is filed under its own name.
+		// A report that claims another name is stored under the name in the sender's certificate.
 		if _, err := transport.Ask(t.Context(), from.n.network.Links, leader.name, heartbeat.RPC,
 			heartbeat.Heartbeat{Version: 1, Report: &cluster.Report{Node: "nobody"}}, time.Second); err != nil {
 			t.Fatal(err)
@@ -112,7 +112,7 @@ func TestWhoMayComeInAndWhoMustStayOut(t *testing.T) {
 	}
 }
 
-// authority is what the files of a member have of it.
+// loadCA reads the cluster CA from a member's files.
 func (m *member) authority() *pki.CA {
 	m.c.t.Helper()
 	cert, err := os.ReadFile(m.cfg.TLS.CA)
@@ -124,7 +124,7 @@ func (m *member) authority() *pki.CA {
 	return ca
 }
 
-// follower is a node that does not lead and is not a, by which the others join.
+// follower returns a node that is neither the leader nor a, through which the others join.
 func (c *theCluster) follower() *member {
 	leader := c.leader()
 	for _, m := range c.running() {
@@ -136,11 +136,11 @@ func (c *theCluster) follower() *member {
 	return nil
 }
 
-// hello is a question as a member would ask it.
+// helloFrame is a valid request in the RPC framing.
 const hello = "\x00\x00\x00\x17{\"id\":1,\"kind\":\"hello\"}"
 
-// strangers try every protocol of the cluster port with no certificate, with one of another cluster, and with those
-// that somebody can make who has the files of a former member: the authority's key is among them.
+// checkStrangersRejected tries every protocol of the cluster port without a certificate, with one of another
+// cluster, and with ones forged from the CA key, which a removed member still has.
 func (c *theCluster) strangers(t *testing.T) {
 	addr := c.nodes["a"].peers(7400)[0]
 	other, err := pki.NewCA("lab", "another")
@@ -174,7 +174,7 @@ func (c *theCluster) strangers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if id, err = self.Admit(self.Identity, string(cluster.RoleMember), 1<<40); err != nil { // on its own word
+		if id, err = self.Admit(self.Identity, string(cluster.RoleMember), 1<<40); err != nil { // self-admitted
 			t.Fatal(err)
 		}
 		if cert, err = ca.Issue(csr, id); err != nil {
@@ -192,7 +192,7 @@ func (c *theCluster) strangers(t *testing.T) {
 			conn, err := tls.Dial("tcp", addr, &tls.Config{InsecureSkipVerify: true, Certificates: certs,
 				NextProtos: []string{alpn}, MinVersion: tls.VersionTLS13})
 			if err != nil {
-				continue // refused at once is as good
+				continue // a refused handshake is fine, too
 			}
 			conn.SetDeadline(time.Now().Add(patienceOfNode))
 			io.WriteString(conn, hello)
@@ -203,7 +203,7 @@ func (c *theCluster) strangers(t *testing.T) {
 			conn.Close()
 		}
 	}
-	// The join protocol asks for no certificate, and serves nothing but joins.
+	// The join protocol requires no certificate, so it must not expose the rest of the API.
 	conn, err := tls.Dial("tcp", addr, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{transport.ALPNJoin},
 		MinVersion: tls.VersionTLS13})
 	if err != nil {
@@ -228,7 +228,7 @@ func (c *theCluster) strangers(t *testing.T) {
 	client.CloseIdleConnections()
 }
 
-// garbage on the port, and inside of a lease connection of a member.
+// checkGarbageIgnored sends garbage to the cluster port, and inside an authenticated RPC connection.
 func (c *theCluster) garbage(t *testing.T) {
 	leader := c.leader()
 	term, index, members := leader.n.raft.Term(), c.state().Index, len(c.state().Nodes)
@@ -260,7 +260,7 @@ func (c *theCluster) garbage(t *testing.T) {
 		}
 		conn.Close()
 	}
-	// A question of a later version is refused in words, and the connection lives.
+	// A request from a later version gets an error message, and the connection stays usable.
 	for range 2 {
 		_, err := transport.Ask(t.Context(), member.n.network.Links, leader.name,
 			transport.Kind[int, int]{Name: "of a later version"}, 1, time.Second)
@@ -275,7 +275,8 @@ func (c *theCluster) garbage(t *testing.T) {
 	}
 }
 
-// removed keeps every kind of connection of a node, removes the node, and tries them and new ones.
+// checkRemovedNodeRejected opens connections as a node, removes that node, and then tries both the existing
+// connections and new ones.
 func (c *theCluster) removed(t *testing.T) {
 	gone, leader := c.follower(), c.leader()
 	dialer, links := gone.n.network.Dialer, gone.n.network.Links
@@ -330,11 +331,12 @@ func (c *theCluster) removed(t *testing.T) {
 		t.Errorf("%v, %+v", err, st.Nodes)
 	}
 	gone.end()
-	<-gone.ran // on its own or because it was told to
+	<-gone.ran // it may already have stopped with an error
 	gone.n = nil
 }
 
-// Who steals a witness can look at everything and change nothing, whichever node is asked, and cannot admit anybody.
+// A stolen witness can read the status, but cannot change anything or admit a node, whichever agent it
+// connects to.
 func TestAWitnessOnlyReads(t *testing.T) {
 	t.Parallel()
 	c := form(t, "a", "b", "w")

@@ -12,7 +12,7 @@ import (
 	"hacluster/internal/lease"
 )
 
-// reportGate lets a node of the desk say whether its kernel carries the gate; why is empty: it does.
+// reportFilter makes a node report whether it supports the nftables filter. why is empty if it does.
 func (d *desk) reportGate(node, why string) {
 	says := cluster.Report{Enforcement: cluster.Enforcement{Gate: why == "", NoGate: why}}
 	if node == d.id.Name {
@@ -22,7 +22,8 @@ func (d *desk) reportGate(node, why string) {
 	d.beats(node, func(b *heartbeat.Heartbeat) { b.Report = &says })
 }
 
-// One layer of the kernel counts for the whole cluster, and it is decided when a configuration is applied.
+// One kernel mechanism enforces the lease in the whole cluster. It is selected when a configuration is
+// applied.
 func TestApplyDecidesWhichKernelLeaseCounts(t *testing.T) {
 	d := newDesk(t)
 	text := d.Node.raft.State().ConfigText
@@ -39,7 +40,7 @@ func TestApplyDecidesWhichKernelLeaseCounts(t *testing.T) {
 				want)
 		}
 	}
-	inForceNow(lease.Address) // b and c have never spoken
+	inForceNow(lease.Address) // b and c have not reported yet
 	for _, name := range []string{"a", "b"} {
 		d.reportGate(name, "")
 	}
@@ -54,7 +55,7 @@ func TestApplyDecidesWhichKernelLeaseCounts(t *testing.T) {
 	inForceNow(lease.Address)
 
 	d.reportGate("c", "")
-	r, err = apply(text) // the same text, and auto comes to something else
+	r, err = apply(text) // the text is the same, but "auto" now selects the filter
 	if err != nil || r.Already || !strings.HasSuffix(r.Message, "kernel lease: gate") ||
 		!slices.Contains(r.Changes, "kernel lease in force address -> gate") {
 		t.Fatalf("once c can: %+v, %v", r, err)
@@ -64,7 +65,7 @@ func TestApplyDecidesWhichKernelLeaseCounts(t *testing.T) {
 		t.Fatalf("again: %+v, %v", r, err)
 	}
 
-	d.pass(2 * d.reconciler.timing.Current().Suspect) // all but the leader's own word is old
+	d.pass(2 * d.reconciler.timing.Current().Suspect) // the reports of b and c become stale
 	d.reportGate("a", "")
 	if r, err = apply(text); err != nil || !r.Already {
 		t.Fatalf("nodes that are away do not end the gate: %+v, %v", r, err)

@@ -10,7 +10,7 @@ import (
 	"hacluster/internal/config"
 )
 
-// Two applications run on Tomcats of their own: one that is broken must not keep the other one out of httpd.
+// Two applications have separate Tomcats. A failure of one must not take the other out of the load balancer.
 func TestOneBrokenApplicationKeepsNoOtherOneOutOfTheBalancer(t *testing.T) {
 	const file = "../../examples/tomcat-two-applications/cluster.toml"
 	text, err := os.ReadFile(file)

@@ -31,28 +31,29 @@ import (
 	"hacluster/vip/stack"
 )
 
-// patienceOfNode bounds every wait for a condition; nothing here takes nearly as long.
+// ioTimeout bounds waits that normally end immediately.
 const patienceOfNode = 20 * time.Second
 
-// theCluster is whole nodes in one process, over loopback TLS, each with an address of its own.
+// testCluster runs complete agents in this process. They connect over TLS, each from its own loopback
+// address.
 type theCluster struct {
 	t     *testing.T
 	dir   string
-	net   int // 127.0.net.0/24, and its gossip ports: clusters of parallel tests do not meet
+	net   int // selects 127.0.net.0/24 and the gossip ports, which keeps parallel tests apart
 	nodes map[string]*member
 	order []string
 }
 
-// member is one node of a cluster, running or not.
+// testNode is one node of a testCluster. Its agent may be running or stopped.
 type member struct {
 	c      *theCluster
 	name   string
 	cfg    config.Node
 	client *api.Client
 	cable  *breaker
-	stack  func(*slog.Logger) (*stack.Stack, error) // nil: this process's
-	alone  bool                                     // without a supervisor
-	slept  atomic.Int64                             // time that this node spent in suspend, ns
+	stack  func(*slog.Logger) (*stack.Stack, error) // nil means the network namespace of this process
+	alone  bool
+	slept  atomic.Int64 // simulated time in suspend, in nanoseconds
 
 	n          *Node
 	end        context.CancelFunc
@@ -60,7 +61,7 @@ type member struct {
 	supervisor *localSupervisor
 }
 
-// localSupervisor is a supervisor in the same process. The real one has its own process; package supervisor tests that.
+// localSupervisor is an in-process stand-in for the supervisor. Package supervisor tests the real one.
 type localSupervisor struct {
 	log   *slog.Logger
 	mu    sync.Mutex
@@ -72,8 +73,8 @@ type localSupervisor struct {
 	armedQueries atomic.Int64 // calls of Armed
 }
 
-// later is how long after the deadline the supervisor acts: what a living agent should have done is then done, and a
-// test sees it if not.
+// supervisorDelay is how long after the deadline localSupervisor acts. The agent should have acted by then,
+// and a test can observe if it has not.
 const later = 200 * time.Millisecond
 
 func (u *localSupervisor) Alive() {}
@@ -113,7 +114,7 @@ func (u *localSupervisor) Deadline(until time.Time) {
 	})
 }
 
-// disarm ends the former deadline. The caller holds mu.
+// disarm cancels the current deadline. The caller holds mu.
 func (u *localSupervisor) disarm() {
 	if u.timer != nil && u.timer.Stop() {
 		u.kills.Done()
@@ -121,7 +122,7 @@ func (u *localSupervisor) disarm() {
 	u.timer = nil
 }
 
-// close kills at once and waits for what is under way.
+// close kills the exclusive resources and waits for any kill in progress.
 func (u *localSupervisor) close() {
 	u.mu.Lock()
 	u.disarm()
@@ -138,13 +139,14 @@ func newCluster(t *testing.T) *theCluster {
 	return &theCluster{t: t, dir: t.TempDir(), net: int(clusters.Add(1)) % 250, nodes: map[string]*member{}}
 }
 
-// form makes a cluster: the first name founds it, the others join in order. A name that begins with w is a witness.
+// startCluster forms a cluster. The first node creates it and the others join in order. A node whose name
+// begins with w is a witness.
 func form(t *testing.T, names ...string) *theCluster {
 	t.Helper()
 	return formWith(t, nil, names...)
 }
 
-// formWith is form; each member goes through prepare before it starts.
+// startClusterWith is like startCluster, but calls prepare for each node before it starts.
 func formWith(t *testing.T, prepare func(*member), names ...string) *theCluster {
 	t.Helper()
 	needNetwork(t)
@@ -167,7 +169,7 @@ func formWith(t *testing.T, prepare func(*member), names ...string) *theCluster 
 		}
 		m.start()
 	}
-	voters := len(names) // as package raft deals out the votes
+	voters := len(names) // the same rule as in package votes
 	if voters > 2 {
 		voters = min((voters-1)|1, votes.Max)
 	}
@@ -192,7 +194,7 @@ func formWith(t *testing.T, prepare func(*member), names ...string) *theCluster 
 	return c
 }
 
-// add makes the settings of a node without making it a member.
+// add creates the settings of a node, without joining or starting it.
 func (c *theCluster) add(name string) *member {
 	dir := filepath.Join(c.dir, name)
 	cfg := config.DefaultNode()
@@ -226,7 +228,7 @@ func (m *member) peers(port int) []string {
 	return []string{net.JoinHostPort(m.cfg.Addresses[0], strconv.Itoa(port))}
 }
 
-// found does what hactl init does.
+// initCluster does the work of `hactl init`.
 func (m *member) found() {
 	m.c.t.Helper()
 	key, csr, err := pki.NewCSR(m.name)
@@ -245,7 +247,7 @@ func (m *member) found() {
 		Gossip: m.peers(m.cfg.GossipPort)}))
 }
 
-// ask does the asking half of hactl join, under any name.
+// requestJoin sends the request of `hactl join` to the first node, under the given name.
 func (m *member) ask(token, name string) (joined api.JoinResponse, key []byte, id identity.Identity, err error) {
 	m.c.t.Helper()
 	return m.askVia(m.c.nodes[m.c.order[0]], token, name)
@@ -275,7 +277,7 @@ func (m *member) askVia(via *member, token,
 	return joined, key, id, err
 }
 
-// keep does the writing half of hactl join.
+// saveJoin writes the files that `hactl join` writes.
 func (m *member) keep(j api.JoinResponse, key []byte, id identity.Identity) {
 	m.c.t.Helper()
 	m.store(id, j.CA, j.CAKey, j.Cert, key, j.Gossip)
@@ -296,7 +298,7 @@ func (m *member) store(id identity.Identity, ca, caKey, cert, key, gossip []byte
 	m.must(identity.Save(m.cfg.DataDir, id))
 }
 
-// start runs the agent.
+// start starts the agent and waits until its API responds.
 func (m *member) start() {
 	m.c.t.Helper()
 	o := Options{Config: m.cfg, Version: "test", Log: m.log(), Supervisor: m.supervisor, openStack: m.stack,
@@ -306,8 +308,8 @@ func (m *member) start() {
 	}
 	n, err := Open(o)
 	for end := time.Now().Add(time.Second); errors.Is(err, syscall.EADDRINUSE) && time.Now().Before(end); {
-		// a process that another test is starting has the port of the former agent until it is executed: a fork has every
-		// file of this process, which no agent shares with another outside of tests
+		// A child process of a parallel test holds the previous agent's port between fork and exec. This
+		// happens only in tests, where agents share a process.
 		time.Sleep(10 * time.Millisecond)
 		n, err = Open(o)
 	}
@@ -321,7 +323,7 @@ func (m *member) start() {
 	})
 }
 
-// stop ends the agent without handing anything over; what runs goes on running.
+// stop stops the agent as for a restart: it hands nothing over, and resources keep running.
 func (m *member) stop() {
 	m.c.t.Helper()
 	if m.n == nil {
@@ -334,8 +336,8 @@ func (m *member) stop() {
 	m.n = nil
 }
 
-// close ends the nodes one after the other: while others still hear its shutdown notice, none takes the second that
-// one takes at most.
+// close stops the nodes one at a time. That is faster, because a node that still has quorum does not wait for
+// shutdownTimeout.
 func (c *theCluster) close() {
 	for _, name := range c.order {
 		m := c.nodes[name]
@@ -345,13 +347,13 @@ func (c *theCluster) close() {
 	}
 }
 
-// until waits for a condition.
+// waitFor waits until ok returns nil, and fails the test after a timeout.
 func (c *theCluster) until(what string, ok func() error) {
 	c.t.Helper()
 	testutil.EventuallySucceeds(c.t, what, ok)
 }
 
-// running is the nodes whose agents run, in order.
+// running returns the nodes whose agents are running, in the order in which they were added.
 func (c *theCluster) running() (out []*member) {
 	for _, name := range c.order {
 		if c.nodes[name].n != nil {
@@ -361,7 +363,7 @@ func (c *theCluster) running() (out []*member) {
 	return out
 }
 
-// write sends a write to a running member that does not lead, so that every one of them is forwarded.
+// write sends a request to a running member. It prefers a follower, so that forwarding is exercised.
 func (c *theCluster) write(w api.Request) (api.Reply, error) {
 	c.t.Helper()
 	var via *member
@@ -374,8 +376,8 @@ func (c *theCluster) write(w api.Request) (api.Reply, error) {
 	return via.client.Write(c.t.Context(), w)
 }
 
-// do is write for a write that must be accepted. While leadership moves it says so, and is repeated. It may have been
-// carried out all the same.
+// mustWrite sends a request that must succeed. It retries while there is no leader. An attempt that failed
+// for that reason may still have taken effect.
 func (c *theCluster) do(w api.Request) (r api.Reply) {
 	c.t.Helper()
 	tries := 0
@@ -400,7 +402,7 @@ func (c *theCluster) token(role cluster.Role) string {
 	return c.do(api.TokenRequest{Role: role}).Token
 }
 
-// state is the newest state that any node has applied.
+// state returns the latest state that any node has applied.
 func (c *theCluster) state() (st cluster.State) {
 	for _, m := range c.running() {
 		if s := m.n.raft.State(); s.Index > st.Index {
@@ -425,15 +427,15 @@ func (c *theCluster) leader() *member {
 	return leader
 }
 
-// service is one start of the test service: who started it, for which epoch, and its process.
+// serviceStart records one start of the test service.
 type serviceStart struct {
 	node  string
 	epoch uint64
 	pid   int
 }
 
-// webConfig is a cluster with one group, whose service runs once at most: a second instance at the same time finds the
-// lock taken and says so.
+// webConfig returns a configuration with the group web and one exclusive service. The service takes a lock,
+// so a concurrent second instance is detected. more holds additional keys of the group.
 func (c *theCluster) webConfig(more string) string {
 	script := fmt.Sprintf(`cd %s; exec 9>>lock; flock -n 9 || { echo "$HAD_NODE" >>double; exit 1; }; `+
 		`echo "$HAD_NODE $HAD_EPOCH $$" >>starts; exec sleep 1000`, c.dir)
@@ -452,7 +454,7 @@ command = ["/bin/sh", "-c", '''%s''']
 `, more, script)
 }
 
-// starts are the starts of the service so far; it fails the test if two ever ran at once (S2).
+// starts returns all starts of the service so far. It fails the test if two instances ever overlapped (S2).
 func (c *theCluster) starts() (out []serviceStart) {
 	c.t.Helper()
 	if text, err := os.ReadFile(filepath.Join(c.dir, "double")); err == nil {
@@ -472,8 +474,8 @@ func (c *theCluster) starts() (out []serviceStart) {
 	return out
 }
 
-// serving waits until the group is online on the node (empty: anywhere) for an epoch that was not seen before, or any
-// if after is 0, and returns the start that serves.
+// waitOnline waits until the group web is online on node, with an epoch higher than after. An empty node
+// matches any node. It returns the running instance.
 func (c *theCluster) serving(node string, after uint64) serviceStart {
 	c.t.Helper()
 	var last serviceStart
@@ -533,7 +535,7 @@ func (c *theCluster) kill(pid int) {
 	}
 }
 
-// refused checks the code of an error and that it says what to do.
+// wantRefusal checks the code, the message and the hint of an API error.
 func refused(t *testing.T, err error, code api.Code, text, hint string) {
 	t.Helper()
 	var e *api.Error

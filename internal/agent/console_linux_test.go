@@ -20,7 +20,7 @@ import (
 	"hacluster/internal/transport"
 )
 
-// Who steals a witness does not get into the console of a member.
+// A stolen witness must not give access to the console of a member.
 func TestAWitnessGetsNoLink(t *testing.T) {
 	t.Parallel()
 	c := formWith(t, func(m *member) {
@@ -38,7 +38,7 @@ func TestAWitnessGetsNoLink(t *testing.T) {
 	}
 }
 
-// A node that was removed still has the key of the authority, which all members have.
+// A removed member still has the CA key, so a secret derived from that key must not be enough to sign in.
 func TestNobodySignsHimselfInWithTheFilesOfAFormerMember(t *testing.T) {
 	t.Parallel()
 	c := formWith(t, func(m *member) { m.cfg.Console.Listen = []string{m.cfg.Addresses[0] + ":7403"} }, "a")

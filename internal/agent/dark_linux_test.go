@@ -14,8 +14,8 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// E1: all nodes go down at once, and the history says for how long clients were without the group: until its service
-// has started, however early there is a majority again, and whoever leads by then.
+// All nodes go down together. The event log must show how long the group was unavailable: until its service
+// had started, regardless of when quorum returned or which node leads (E1).
 func TestAnOutageOfAllNodesIsTold(t *testing.T) {
 	t.Parallel()
 	c := form(t, "a", "b", "w")
@@ -37,7 +37,7 @@ func TestAnOutageOfAllNodesIsTold(t *testing.T) {
 	c.kill(served.pid)
 	up.Store(false)
 	down := time.Now()
-	time.Sleep(3 * time.Second) // as long as the machines are off
+	time.Sleep(3 * time.Second) // the machines are off
 	for _, name := range c.order {
 		if name != served.node {
 			c.nodes[name].start()
@@ -51,7 +51,7 @@ func TestAnOutageOfAllNodesIsTold(t *testing.T) {
 		}
 		return nil
 	})
-	time.Sleep(2 * time.Second) // as long as its start takes
+	time.Sleep(2 * time.Second) // the service is starting
 	up.Store(true)
 	lasted := time.Since(down)
 	var told []cluster.Event

@@ -54,7 +54,7 @@ func TestADiskThatIsAlmostFullIsAWarning(t *testing.T) {
 	}
 }
 
-// The agent goes on with what it has open, and nothing else would show that before its next start.
+// The agent keeps using the open file, so nothing else would reveal the deletion before the next start.
 func TestAFileThatWasDeletedIsAWarning(t *testing.T) {
 	d := diskMonitor{dir: t.TempDir(), requiredFile: diskCheckFile}
 	if w := d.check().warning; strings.Contains(w, "deleted") {
@@ -68,7 +68,8 @@ func TestAFileThatWasDeletedIsAWarning(t *testing.T) {
 
 func TestADiskThatRefusesIsAWarning(t *testing.T) {
 	d := diskMonitor{dir: t.TempDir()}
-	if err := os.Mkdir(filepath.Join(d.dir, diskCheckFile), 0o700); err != nil { // no permission keeps root from writing
+	// unlike a permission, this also stops root
+	if err := os.Mkdir(filepath.Join(d.dir, diskCheckFile), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if f := d.check(); !f.failed || !strings.Contains(f.warning, "cannot be written") {

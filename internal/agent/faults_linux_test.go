@@ -15,15 +15,15 @@ import (
 	"hacluster/internal/transport"
 )
 
-// breaker stands between a node and the lease connections that it makes to others.
+// breaker can cut a node's outgoing RPC connections, which carry its heartbeats. Raft is not affected.
 type breaker struct {
 	mu     sync.Mutex
 	broken bool
-	times  int        // that this was set
-	conns  []net.Conn // made since
+	times  int        // incremented by set
+	conns  []net.Conn // opened since the last call of set
 }
 
-// before puts it before the connections of a node.
+// wrap routes the connections of dial through the breaker.
 func (b *breaker) before(dial transport.Dial) transport.Dial {
 	return func(ctx context.Context, to string) (net.Conn, error) {
 		b.mu.Lock()
@@ -43,7 +43,7 @@ func (b *breaker) before(dial transport.Dial) transport.Dial {
 	}
 }
 
-// set ends the connections that there are. While it is broken there are no others.
+// set closes the existing connections. While broken is true, new connections fail.
 func (b *breaker) set(broken bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -54,7 +54,7 @@ func (b *breaker) set(broken bool) {
 	b.times++
 }
 
-// formOnA is form with the group online on a, led by another.
+// startClusterOwnedByA returns a healthy cluster in which a owns the group and another node leads.
 func formOnA(t *testing.T, config func(c *theCluster) string, more ...string) *theCluster {
 	t.Helper()
 	c := form(t, append([]string{"a", "b", "w"}, more...)...)
@@ -75,13 +75,13 @@ func formOnA(t *testing.T, config func(c *theCluster) string, more ...string) *t
 
 func webOnA(c *theCluster) string { return c.webConfig(`preferred_owners = ["a", "b"]`) }
 
-// The owner's heartbeats do not get through, all else does: it kills what is exclusive when its lease ends, and only
-// then another starts it. The service tells if there were ever two (S2).
+// Only the owner's heartbeats are blocked. It must kill the exclusive service when its lease expires, before
+// another node starts that service (S2).
 func TestAnOwnerWithoutLeaseKillsBeforeAnotherStarts(t *testing.T) {
 	t.Parallel()
 	c := formOnA(t, webOnA)
 	a := c.nodes["a"]
-	d := a.n.reconciler.timing.Current().Patient // something is killed at its end
+	d := a.n.reconciler.timing.Current().Patient // the lease of a node with an exclusive service
 	for {
 		old, term := c.serving("a", 0), c.leader().n.raft.Term()
 		begin := time.Now()
@@ -93,7 +93,7 @@ func TestAnOwnerWithoutLeaseKillsBeforeAnotherStarts(t *testing.T) {
 			return nil
 		})
 		died := time.Since(begin)
-		if a.n.raft.Term() != term { // this machine was so busy that there was an election: begin again
+		if a.n.raft.Term() != term { // an election has disturbed the measurement, so start again
 			a.cable.set(false)
 			c.serving("", 0)
 			c.until("a can be moved to", func() error {
@@ -102,9 +102,9 @@ func TestAnOwnerWithoutLeaseKillsBeforeAnotherStarts(t *testing.T) {
 			})
 			continue
 		}
-		s := c.serving("b", old.epoch) // fails the test if two ever ran at once
+		s := c.serving("b", old.epoch) // fails the test if two instances overlapped
 		took := time.Since(begin)
-		a.cable.set(false) // earlier it might have its lease again before the voters' promises to it have expired
+		a.cable.set(false) // any earlier, and a might renew its lease before the promises expire
 		if died > d+later+500*time.Millisecond {
 			t.Errorf("the service lived for %v without an answer, the lease lasts %v", died, d)
 		}
@@ -118,7 +118,7 @@ func TestAnOwnerWithoutLeaseKillsBeforeAnotherStarts(t *testing.T) {
 	}
 }
 
-// While anything of the group is left on the old owner it does not promise the epoch away, and nobody else begins (S2).
+// The old owner does not release the epoch while any resource of the group still runs (S2).
 func TestAMoveWaitsForAStopThatTakesLong(t *testing.T) {
 	t.Parallel()
 	c := formOnA(t, func(c *theCluster) string {
@@ -129,9 +129,9 @@ func TestAMoveWaitsForAStopThatTakesLong(t *testing.T) {
 	c.do(api.MoveRequest{Group: "web", Node: "b"})
 	begin := time.Now()
 	c.until("the old owner's process is gone", func() error {
-		starts := c.starts() // fails the test at a second instance
+		starts := c.starts() // fails the test if two instances overlapped
 		gs := c.state().Groups["web"]
-		// In this order: what is read later is true later.
+		// The process is checked last: if it is alive now, it was alive when the state was read.
 		if alive(old.pid) {
 			if gs.Phase != cluster.PhaseReleasing && gs.Epoch != old.epoch || len(starts) > 1 {
 				t.Fatalf("the process lives, and the state is %+v, starts %+v", gs, starts)

@@ -25,7 +25,7 @@ func TestAConfigurationWithoutItsAgentsIsRefused(t *testing.T) {
 	}
 }
 
-// slowAgent is a fence agent that answers nothing but its description.
+// slowAgent is a fence agent that hangs in every action except metadata.
 const slowAgent = `#!/bin/sh
 grep -qx action=metadata || exec sleep 60
 echo '<resource-agent name="fence_slow"><parameters><parameter name="plug"/></parameters>'
@@ -33,7 +33,7 @@ echo '<actions><action name="on"/><action name="off"/><action name="reboot"/><ac
 echo '</resource-agent>'
 `
 
-// A command to a device cannot be taken back, so the node may go off although it is up.
+// A command to a fence device cannot be canceled, so the node may lose power even though it is up.
 func TestNobodyCountsOnANodeThatIsBeingFenced(t *testing.T) {
 	t.Parallel()
 	c := form(t, "a", "b", "w")
@@ -41,7 +41,7 @@ func TestNobodyCountsOnANodeThatIsBeingFenced(t *testing.T) {
 	if err := os.WriteFile(agent, []byte(slowAgent), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	// Without a group: its owner would hand the leadership over, and that ends a fencing.
+	// There is no group, because its owner would transfer the leadership, which cancels a fence operation.
 	c.do(api.ApplyRequest{Config: fmt.Sprintf("name = \"lab\"\n[[fence]]\nname = \"strip\"\n"+
 		"agent = %q\ntimeout = \"60s\"\nnodes = { a = { plug = \"a\" }, b = { plug = \"b\" } }\n", agent)})
 	c.allVote()

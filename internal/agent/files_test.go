@@ -12,7 +12,8 @@ import (
 	"hacluster/internal/transport"
 )
 
-// The first time a large file is read takes long. The connection of the heartbeats used to end with the question.
+// Reading a large file can time out, which closes the connection. That must not be the connection of the
+// heartbeats.
 func TestALateAnswerAboutFilesLeavesTheHeartbeatsAlone(t *testing.T) {
 	hello := transport.Kind[struct{}, struct{}]{Name: "hello"}
 	other := &transport.Server{Who: func(net.Conn) (string, bool) { return "n1", true }}

@@ -14,8 +14,8 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// renamed is a cluster whose group has one service on every node, which a script drives as systemd does a unit: by
-// its own name, whatever the group is called.
+// unitConfig returns a configuration whose group runs one service on every node, plus more unrelated groups.
+// Like a systemd unit, the service is identified by its own name and not by that of the group.
 func (c *theCluster) renamed(group string, more int) string {
 	unit := filepath.Join(c.dir, "unit")
 	text := fmt.Sprintf(`name = "lab"
@@ -38,14 +38,14 @@ status = ["/bin/sh", "-c", "test -e %[2]s.$HAD_NODE || exit 3"]
 	return text
 }
 
-// log is what was done to the unit on a node.
+// unitLog returns the starts and stops of the service of unitConfig on a node.
 func (c *theCluster) unitLog(node string) string {
 	text, _ := os.ReadFile(filepath.Join(c.dir, "unit."+node+".log"))
 	return strings.Join(strings.Fields(string(text)), " ")
 }
 
-// TestARestartedAgentActsOnNoFormerConfiguration: the log since the last snapshot begins with a group that has
-// another name now. Replaying it stops nothing and starts nothing, on the owner and on the standby.
+// The log since the last snapshot begins with a group that has since been renamed. Replaying the log must not
+// stop or start anything, on the owner or on the standby.
 func TestARestartedAgentActsOnNoFormerConfiguration(t *testing.T) {
 	t.Parallel()
 	c := form(t, "a", "b", "w")
@@ -70,7 +70,7 @@ func TestARestartedAgentActsOnNoFormerConfiguration(t *testing.T) {
 		})
 	}
 	for _, text := range []string{c.renamed("site", 4), c.renamed("www", 0)} {
-		// a group must be offline to be taken out; site only gets another name, and its orders with it
+		// A group must be offline before it is removed. site is only renamed.
 		for name := range c.state().Groups {
 			if name != "site" {
 				c.do(api.GroupStateRequest{Offline: true, Group: name})
@@ -95,7 +95,7 @@ func TestARestartedAgentActsOnNoFormerConfiguration(t *testing.T) {
 			return nil
 		})
 	}
-	c.do(api.GroupStateRequest{Group: "www"}) // its new name does not take back that it is to be offline
+	c.do(api.GroupStateRequest{Group: "www"}) // a renamed group keeps its requested state
 	steady()
 	for range 4 {
 		for _, name := range []string{"a", "b"} {
@@ -128,8 +128,8 @@ func TestARestartedAgentActsOnNoFormerConfiguration(t *testing.T) {
 	}
 }
 
-// TestARestartedAgentKnowsWhatRunsByFormerSettings: the owner waits for its standby, which is down, before it takes
-// new settings up. Its agent is restarted meanwhile.
+// The owner postpones new settings while its standby is down. It must remember that across restarts of its
+// agent.
 func TestARestartedAgentKnowsWhatRunsByFormerSettings(t *testing.T) {
 	t.Parallel()
 	c := form(t, "a", "b", "w")
@@ -183,7 +183,7 @@ func TestARestartedAgentKnowsWhatRunsByFormerSettings(t *testing.T) {
 	runs("2", "a", "b")
 }
 
-// S2, L1: a former version starts on the owner, while keys are in force that it does not know.
+// An older version starts on the owner, and the configuration has keys that it does not know (S2, L1).
 func TestAnAgentThatCannotReadTheConfigurationGivesItsGroupsUp(t *testing.T) {
 	t.Parallel()
 	c, r := form(t, "a", "b", "w"), newReceiver(t)
@@ -206,7 +206,8 @@ func TestAnAgentThatCannotReadTheConfigurationGivesItsGroupsUp(t *testing.T) {
 	}
 	c.until("the owner keeps the configuration before", warns)
 	owner.stop()
-	if err := os.Remove(filepath.Join(owner.cfg.DataDir, "followed.json")); err != nil { // of the newer version
+	// the older version could not read it either
+	if err := os.Remove(filepath.Join(owner.cfg.DataDir, "followed.json")); err != nil {
 		t.Fatal(err)
 	}
 	owner.start()
@@ -229,7 +230,7 @@ func TestAnAgentThatCannotReadTheConfigurationGivesItsGroupsUp(t *testing.T) {
 	}
 }
 
-// L1: a member was away when keys came into force that it does not know, with a new group.
+// A new configuration adds a group, and has keys that a member does not know (L1).
 func TestAnAgentThatCannotReadTheConfigurationGetsNoNewGroup(t *testing.T) {
 	t.Parallel()
 	c := form(t, "a", "b", "w")

@@ -23,8 +23,8 @@ import (
 	"hacluster/vip/stack"
 )
 
-// With everything that could act frozen, the kernel ends the lease to the millisecond: nobody is answered any more,
-// by packet or at the link layer, before the takeover; and the thawed agent does not bring it back.
+// When the agent is frozen, the kernel enforces the lease: the owner stops answering IP and ARP before the
+// takeover. It must not answer again when the agent thaws (S1).
 func TestAFrozenOwnerStopsAnsweringBeforeItsLeaseEnds(t *testing.T) {
 	g := newGated(t, `timing = "fast"`)
 	if l := g.nodes["b"].n.reconciler.timing.Current(); l.Layer != lease.Gate {
@@ -43,14 +43,14 @@ func TestAFrozenOwnerStopsAnsweringBeforeItsLeaseEnds(t *testing.T) {
 	p := g.ping(time.Millisecond)
 	defer p.close()
 	g.answers(p, "a", 20)
-	g.nodes["b"].stop() // nobody takes over: the client goes on asking the frozen node
+	g.nodes["b"].stop() // without a takeover, the client keeps sending to the frozen node
 	_, n := p.newest("a")
 	g.answers(p, "a", n+50)
 	frozen := clock.Now()
 	if err := g.child.Process.Signal(unix.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	d := g.nodes["w"].n.reconciler.timing.Current().Patient // of three voters one is away
+	d := g.nodes["w"].n.reconciler.timing.Current().Patient // the lease while one of three voters is down
 	g.until("the lease has expired", func() error {
 		if left := d - clock.Now().Sub(frozen) + 100*time.Millisecond; left > 0 {
 			return fmt.Errorf("%v left", left)
@@ -86,10 +86,10 @@ func TestAFrozenOwnerStopsAnsweringBeforeItsLeaseEnds(t *testing.T) {
 	}
 }
 
-// patient has a lease that a busy machine keeps, too: for what must cost the client nothing.
+// tolerantTiming has a lease that even a busy machine keeps. It is for tests in which no packet may be lost.
 const patient = "timing = \"fast\"\nkernel_lease = \"gate\"\ntiming_override = { lease = \"1s\" }"
 
-// An agent that is replaced leaves the gate as it is: no packet is lost.
+// A restart of the agent leaves the filter open, so no packet is lost (L3).
 func TestARestartOfTheAgentLosesNothing(t *testing.T) {
 	t.Parallel()
 	g := newGated(t, `timing = "lan"`)
@@ -110,8 +110,8 @@ func TestARestartOfTheAgentLosesNothing(t *testing.T) {
 	g.allFrom(p, "a")
 }
 
-// Somebody takes the whole rule set away, as each restart of nftables.service does: the client does not notice, and
-// the gate is there again within a renewal on the owner, within gateEvery elsewhere.
+// Each restart of nftables.service flushes the rule set. Clients must not be affected. The owner restores the
+// filter with its next renewal, and other nodes with their periodic check.
 func TestAFlushedRuleSetIsFixed(t *testing.T) {
 	t.Parallel()
 	g := newGated(t, patient)
@@ -136,7 +136,8 @@ func TestAFlushedRuleSetIsFixed(t *testing.T) {
 	g.allFrom(p, "a")
 }
 
-// S1: the address stays for a second after its lease, while another node may serve it. Only the gate kept it silent.
+// A VIP remains for one second after its lease has expired, while another node may already have it. It must
+// stay silent even if a flush removes the filter (S1).
 func TestAnAddressWithoutALeaseStaysSilentInAFlush(t *testing.T) {
 	t.Parallel()
 	g := newGated(t, `timing = "lan"`)
@@ -171,12 +172,12 @@ func TestAnAddressWithoutALeaseStaysSilentInAFlush(t *testing.T) {
 	}
 }
 
-// A planned move hands the address over shut; had release leaves nothing of ours in the kernel.
+// A switchover closes the old owner's filter, and `had release` removes all of the agent's tables.
 func TestAMoveShutsAndAReleaseLeavesNoTable(t *testing.T) {
 	g := newGated(t, `timing = "fast"`)
 	g.do(api.MoveRequest{Group: "web", Node: "b"})
 	g.online("b")
-	if err := g.guards("a", false); err != nil { // shut, not only left to end with the lease
+	if err := g.guards("a", false); err != nil { // closed now, without waiting for the expiry
 		t.Error(err)
 	}
 	p := g.ping(time.Millisecond)
@@ -204,8 +205,8 @@ func TestAMoveShutsAndAReleaseLeavesNoTable(t *testing.T) {
 	}
 }
 
-// What cannot be saved is reset at once: a client that only waits learns of a planned move, and of the group going
-// offline, within 50 ms of the address leaving, and nothing new was accepted where it left.
+// Connections that cannot be drained are reset. An idle client learns of a switchover, or of the group going
+// offline, within 50 ms after the VIP stops answering.
 func TestAPlannedMoveResetsConnections(t *testing.T) {
 	t.Parallel()
 	g := newGated(t, `timing = "lan"`)
@@ -258,12 +259,12 @@ func TestAPlannedMoveResetsConnections(t *testing.T) {
 	}
 }
 
-// While the gate is the kernel lease and cannot be set up, an owner gives its address up before its lease could end
-// unseen, and says why; another node takes over.
+// If the lease depends on the filter and the filter cannot be installed, the owner gives up its VIP and
+// reports the reason. Another node takes over.
 func TestAnOwnerWithoutAGateGivesUp(t *testing.T) {
 	t.Parallel()
 	g := newGated(t, `timing = "fast"`)
-	g.nft("a", "delete table inet had; add table inet had; add chain inet had mine") // somebody else's now
+	g.nft("a", "delete table inet had; add table inet had; add chain inet had mine") // now a foreign table
 	g.online("b")
 	if out := sh(t, "ip", "-n", nsOf(t, "a"), "-4", "-o", "addr"); strings.Contains(out, theVIP.Addr().String()) {
 		t.Errorf("a still has it: %s", out)
@@ -273,7 +274,8 @@ func TestAnOwnerWithoutAGateGivesUp(t *testing.T) {
 	}
 }
 
-// The kernel lease is changed while the address is served, there and back: no packet is lost and the timing follows.
+// kernel_lease is changed back and forth while the VIP is in use. The timing must follow, and no packet may
+// be lost.
 func TestTheLayerChangesWhileServing(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the full run has it")
@@ -296,13 +298,13 @@ func TestTheLayerChangesWhileServing(t *testing.T) {
 			return nil
 		})
 		_, n := p.newest("a")
-		g.answers(p, "a", n+3000) // longer than any lifetime that the layer before may have armed
+		g.answers(p, "a", n+3000) // longer than any lifetime that the previous setting may have left
 		t.Logf("%s: longest without an answer so far: %v", layer, p.longest())
 	}
 	g.allFrom(p, "a")
 }
 
-// A machine that was suspended, for however short, has lost its lease before it does anything else.
+// Even a short suspend invalidates the lease.
 func TestASuspendEndsTheLease(t *testing.T) {
 	t.Parallel()
 	g := newGated(t, `timing = "lan"`)
@@ -317,7 +319,7 @@ func TestASuspendEndsTheLease(t *testing.T) {
 	g.online("a")
 }
 
-// guards checks the gate of a node: that the address is behind it, and whether it is open.
+// checkFilter returns an error unless the node's filter contains exactly the VIP, open or closed as given.
 func (g *gated) guards(node string, open bool) error {
 	entries, err := g.nodes[node].n.stack.Filter.Entries()
 	if err != nil {
@@ -329,7 +331,7 @@ func (g *gated) guards(node string, open bool) error {
 	return nil
 }
 
-// answers waits until a node has answered so often.
+// waitForReplies waits until a node has sent n replies in total.
 func (g *gated) answers(p *pinger, node string, n int) {
 	g.t.Helper()
 	g.until(fmt.Sprintf("%s has answered %d times", node, n), func() error {
@@ -340,7 +342,7 @@ func (g *gated) answers(p *pinger, node string, n int) {
 	})
 }
 
-// quiet waits until the cluster has settled: the node that owns nothing leads.
+// waitForOtherLeader waits until the leadership has settled on a node other than the owner.
 func (g *gated) quiet(owner string) {
 	g.t.Helper()
 	g.until("a node that owns nothing leads", func() error {
@@ -351,19 +353,18 @@ func (g *gated) quiet(owner string) {
 	})
 }
 
-// raceDetector says that this program was built with it.
+// isRaceEnabled reports whether this binary was built with the race detector.
 func raceDetector() bool {
 	info, ok := debug.ReadBuildInfo()
 	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }
 
-// A killed agent is started again by its supervisor; until it has a lease of its own only what is left of the old one
-// keeps the address. This measures how long that takes.
+// After an agent is killed, only the remainder of its lease covers the VIP until the next agent has a lease.
+// This test measures that time, so it needs a quiet machine.
 func TestAKilledAgentHasALeaseAgainInTime(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the full run has it")
 	}
-	// Without heartbeats: with them the voters may say sooner that the gates are shut.
 	g := newGated(t, "timing = \"lan\"\nkernel_lease = \"gate\"")
 	g.apart()
 	g.online("a")
@@ -376,7 +377,7 @@ func TestAKilledAgentHasALeaseAgainInTime(t *testing.T) {
 	back := func() {
 		t.Helper()
 		g.until("a owns the group", func() error {
-			// on a busy machine it took too long
+			// If a restart was too slow, the group has failed over.
 			if gs := g.state().Groups["web"]; gs.Owner != "a" || gs.Phase != cluster.PhaseOwned {
 				moved++
 				_, err := g.write(api.MoveRequest{Group: "web", Node: "a"})
@@ -410,7 +411,7 @@ func TestAKilledAgentHasALeaseAgainInTime(t *testing.T) {
 	if testing.Short() { // other tests run beside it
 		limit *= 2
 	}
-	// Users have no race detector, which makes a start three times as long: with it only what clients notice is compared.
+	// The race detector triples the startup time, so with it only the client impact is checked.
 	if !raceDetector() && took[len(took)/2] > limit {
 		t.Errorf("half of the agents took longer than %v: %v", limit, took)
 	}

@@ -26,20 +26,21 @@ import (
 	"hacluster/vip/stack"
 )
 
-// gated is a cluster a, b, w whose members hold addresses in network namespaces of their own, with a client on the same
-// bridge. The nodes talk to each other over this process's loopback. Member a may run in a process of its own.
+// vipCluster is a cluster of a, b and w with a real VIP. Each member has a network namespace for the VIP, on
+// a bridge shared with a client. The agents communicate over this process's loopback interface. The agent of
+// a can be moved to a child process.
 type gated struct {
 	*theCluster
-	client string // namespace
+	client string // name of the client's network namespace
 	child  *exec.Cmd
 }
 
 var theVIP = netip.MustParsePrefix("198.18.0.100/24")
 
-// ttl tells in an answer which node gave it.
+// nodeTTL gives each member a different IP TTL, which identifies the sender of a reply.
 var ttl = map[string]int{"a": 101, "b": 102}
 
-// nsOf is a namespace that a test shares with its subtests only, so that tests can run side by side.
+// netnsName returns a namespace name that is unique to the top-level test, so that tests can run in parallel.
 func nsOf(t *testing.T, name string) string {
 	test, _, _ := strings.Cut(t.Name(), "/")
 	return fmt.Sprintf("had-node%d-%x-%s", os.Getpid(), crc32.ChecksumIEEE([]byte(test)), name)
@@ -47,7 +48,8 @@ func nsOf(t *testing.T, name string) string {
 
 var sh, within = testutil.Run, testutil.InNamespace
 
-// newGated makes the namespaces and the cluster, and brings the address online on a.
+// startVIPCluster creates the namespaces and the cluster, and brings the VIP online on a. keys holds
+// top-level keys of the configuration.
 func newGated(t *testing.T, keys string) *gated {
 	t.Helper()
 	needNetwork(t)
@@ -91,10 +93,10 @@ func often(times int) int {
 	return times
 }
 
-// formGated is form with addresses in namespaces: a witness has none.
+// startAgentsInNamespaces starts a cluster whose members manage VIPs in their own namespaces.
 func formGated(t *testing.T) *theCluster {
 	c := formWith(t, func(m *member) {
-		m.alone = true // nothing but the kernel ends a lease, and nobody starts an agent again for another timing
+		m.alone = true // so that only the kernel enforces the lease of a frozen agent
 		if m.name != "w" {
 			m.stack = func(log *slog.Logger) (*stack.Stack, error) { return openIn(nsOf(t, m.name), log) }
 		}
@@ -102,7 +104,7 @@ func formGated(t *testing.T) *theCluster {
 	return c
 }
 
-// openIn opens what the kernel has for the addresses of a namespace.
+// openStackIn opens the network stack of a namespace.
 func openIn(ns string, log *slog.Logger) (s *stack.Stack, err error) {
 	err = within(ns, func() (err error) {
 		s, err = stack.Open(log)
@@ -111,7 +113,7 @@ func openIn(ns string, log *slog.Logger) (s *stack.Stack, err error) {
 	return s, err
 }
 
-// apply makes the address a group that prefers a. keys are of the cluster.
+// apply configures a group with the VIP that prefers a. keys holds top-level keys of the configuration.
 func (g *gated) apply(keys string) {
 	g.t.Helper()
 	g.do(api.ApplyRequest{Config: fmt.Sprintf("name = \"lab\"\n"+
@@ -119,7 +121,7 @@ func (g *gated) apply(keys string) {
 		"[[group.resource]]\nname = \"ip\"\ntype = \"address\"\naddress = %q\n", keys, theVIP)})
 }
 
-// online waits until the node holds the address and the client gets an answer from it.
+// waitForVIP waits until the client gets a reply from node at the VIP.
 func (g *gated) online(node string) {
 	g.t.Helper()
 	p := g.ping(time.Millisecond)
@@ -139,7 +141,7 @@ func (g *gated) nft(node string, args ...string) string {
 	return sh(g.t, "ip", append([]string{"netns", "exec", nsOf(g.t, node), "nft"}, args...)...)
 }
 
-// resolves says whether anybody answers for the address at the link layer.
+// hasARPResponder reports whether any machine answers ARP requests for the VIP.
 func (g *gated) resolves() bool {
 	g.t.Helper()
 	s, err := openIn(g.client, discard())
@@ -156,19 +158,19 @@ func (g *gated) resolves() bool {
 
 var pingers atomic.Int32
 
-// pinger is a client that sends an echo request at a steady pace and notes who answers.
+// pinger sends ICMP echo requests to the VIP at a fixed interval, and records which node replies.
 type pinger struct {
-	id      uint16 // in its requests: a raw socket gets everybody's answers
+	id      uint16 // ICMP identifier; a raw socket also receives the replies to other pingers
 	fd      int
 	stop    chan struct{}
-	enough  chan struct{} // nothing more is sent
+	enough  chan struct{} // closed to stop sending while still receiving
 	workers sync.WaitGroup
 
 	mu   sync.Mutex
 	sent int
-	last map[int]time.Time // TTL of the answers -> boot time of the newest
+	last map[int]time.Time // TTL -> time of the latest reply
 	got  map[int]int
-	gap  time.Duration // longest between two answers
+	gap  time.Duration // longest time between two replies
 	prev time.Time
 }
 
@@ -181,7 +183,7 @@ func (g *gated) ping(pace time.Duration) *pinger {
 		if err != nil {
 			return err
 		}
-		// a receiver that waits for the CPU loses nothing
+		// A large buffer prevents losses while the receiver waits for the CPU.
 		_ = unix.SetsockoptInt(p.fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 16<<20)
 		return unix.SetsockoptTimeval(p.fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &unix.Timeval{Usec: 20_000})
 	})
@@ -209,7 +211,7 @@ func (p *pinger) send(pace time.Duration) {
 		binary.BigEndian.PutUint16(b[6:], seq)
 		sum := uint32(8)<<8 + uint32(p.id) + uint32(seq)
 		binary.BigEndian.PutUint16(b[2:], ^uint16(sum+sum>>16))
-		p.count(1) // before the answer can be there
+		p.count(1) // before the reply can arrive
 		if unix.Sendto(p.fd, b, 0, &unix.SockaddrInet4{Addr: theVIP.Addr().As4()}) != nil {
 			p.count(-1)
 		}
@@ -246,21 +248,21 @@ func (p *pinger) receive() {
 	}
 }
 
-// newest is when the node answered last, and how often it has.
+// repliesFrom returns the time of a node's latest reply, and the number of its replies.
 func (p *pinger) newest(node string) (time.Time, int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.last[ttl[node]], p.got[ttl[node]]
 }
 
-// longest is the longest time between two answers, until now.
+// longestGap returns the longest time without a reply so far.
 func (p *pinger) longest() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return max(p.gap, clock.Now().Sub(p.prev))
 }
 
-// allFrom ends the requests and checks that the node answered every one.
+// wantAllAnsweredBy stops sending and checks that node has answered every request.
 func (g *gated) allFrom(p *pinger, node string) {
 	g.t.Helper()
 	close(p.enough)
@@ -294,13 +296,14 @@ func (p *pinger) close() {
 
 const childVariable = "HAD_TEST_NODE_PROCESS"
 
-// order is what a node in a process of its own is to be.
+// childConfig configures an agent in a child process.
 type childOrder struct {
 	Config config.Node
 	NetNS  string
 }
 
-// TestNodeProcess is no test: it is the agent that other tests start, stop, kill and thaw.
+// TestNodeProcess is not a test. It is the main function of the child process that other tests kill and
+// freeze.
 func TestNodeProcess(t *testing.T) {
 	text := os.Getenv(childVariable)
 	if text == "" {
@@ -319,14 +322,14 @@ func TestNodeProcess(t *testing.T) {
 	t.Log(n.Run(context.Background()))
 }
 
-// apart runs a in a process of its own from now on.
+// moveToChildProcess restarts the agent of a in a child process.
 func (g *gated) apart() {
 	g.t.Helper()
 	g.nodes["a"].stop()
 	g.spawn()
 }
 
-// spawn starts the process.
+// startChild starts the agent of a in a child process.
 func (g *gated) spawn() {
 	g.t.Helper()
 	m := g.nodes["a"]

@@ -15,15 +15,15 @@ import (
 	"hacluster/resources/driver"
 )
 
-// desk is a node that leads a cluster of one voter, without its loops and with a clock that is stopped: every step
-// is taken by the test.
+// steppedNode is the leader of a cluster with one voter. Its loops do not run and its clock stands still, so
+// the test performs every step.
 type desk struct {
 	t *testing.T
 	*Node
 	mu     sync.Mutex
 	now    time.Time
-	number uint64 // of the newest heartbeat that another node has sent
-	end    func() // closes the node once: a second time would close descriptors that other tests have by then
+	number uint64 // number of the latest simulated heartbeat
+	end    func() // closes the node at most once, because other tests may reuse its file descriptors
 }
 
 func newDesk(t *testing.T, more ...func(*Options)) *desk {
@@ -51,7 +51,7 @@ func newDesk(t *testing.T, more ...func(*Options)) *desk {
 	})
 	d.commit(cluster.Command{Kind: cluster.CmdInit, ID: n.id.ClusterID,
 		Admission: cluster.Admission{Cluster: "lab"}})
-	for _, name := range []string{"a", "b", "c"} { // only a is there; b and c are what the test says of them
+	for _, name := range []string{"a", "b", "c"} { // b and c exist only as simulated heartbeats
 		d.commit(cluster.Command{Kind: cluster.CmdNode, Node: name,
 			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: name, Role: cluster.RoleMember,
 				Addresses: []string{name + ":1"}}}})
@@ -60,7 +60,7 @@ func newDesk(t *testing.T, more ...func(*Options)) *desk {
 		api.ApplyRequest{Config: c.webConfig(`preferred_owners = ["b", "c"]`)}); err != nil {
 		t.Fatal(err)
 	}
-	d.pass(2 * n.reconciler.timing.Current().Longest) // the promises of the previous processes have expired
+	d.pass(2 * n.reconciler.timing.Current().Longest) // wait out any promises of a previous process
 	return d
 }
 
@@ -70,7 +70,7 @@ func (d *desk) clock() time.Time {
 	return d.now
 }
 
-// pass lets time pass on the desk's clock. The node's own part in the lease protocol goes on meanwhile.
+// advance moves the clock forward, and delivers the ticks of the lease protocol on the way.
 func (d *desk) pass(t time.Duration) {
 	set := func(now time.Time) {
 		d.mu.Lock()
@@ -92,7 +92,7 @@ func (d *desk) commit(c cluster.Command) {
 	}
 }
 
-// word is the heartbeat that a node sends now: it is well and holds nothing, unless change says otherwise.
+// newHeartbeat returns the heartbeat of a healthy node that holds nothing, modified by change.
 func (d *desk) word(node string, change ...func(*heartbeat.Heartbeat)) heartbeat.Heartbeat {
 	st := d.raft.State()
 	d.number++
@@ -106,7 +106,7 @@ func (d *desk) word(node string, change ...func(*heartbeat.Heartbeat)) heartbeat
 	return b
 }
 
-// hears has the voter take a heartbeat, and returns its promise; nil: it promises nothing.
+// deliver passes a heartbeat to the node and returns its promise, or nil if it makes none.
 func (d *desk) hears(node string, b heartbeat.Heartbeat) *lease.Answer {
 	a, err := d.leases.HandleHeartbeat(d.t.Context(), node, b)
 	if err != nil {
@@ -115,23 +115,23 @@ func (d *desk) hears(node string, b heartbeat.Heartbeat) *lease.Answer {
 	return a.Promise
 }
 
-// beats has a node send a heartbeat.
+// sendHeartbeat simulates a heartbeat from another node.
 func (d *desk) beats(node string, change ...func(*heartbeat.Heartbeat)) *lease.Answer {
 	return d.hears(node, d.word(node, change...))
 }
 
-// well has the node itself say what others say with beats.
+// reportHealthy sets the node's own report to that of a healthy node.
 func (d *desk) well() {
 	d.leases.SetReport(cluster.Report{Enforcement: cluster.Enforcement{Gate: true}})
 }
 
-// leads says that the node leads, and knows what was decided before.
+// isLeader reports whether the node leads and has applied all earlier decisions.
 func (d *desk) leads() bool {
 	_, leads := d.controller.View()
 	return leads
 }
 
-// owned gives the group to b, which is promised a lease, and returns its epoch and how long the promise lasts.
+// assignToB makes b the owner of the group and promises it a lease.
 func (d *desk) owned() (epoch uint64, wait time.Duration) {
 	d.t.Helper()
 	d.beats("b")
@@ -147,7 +147,7 @@ func (d *desk) owned() (epoch uint64, wait time.Duration) {
 // promised is how long a voter keeps to a lease of that length.
 func promised(bound time.Duration) time.Duration { return bound + bound/200 }
 
-// The timers of the runtime stop in suspend; what wakes the agent at the end of its lease does not (S1).
+// Go timers stop during a suspend, so a separate alarm must wake the agent when its lease expires (S1).
 func TestTheEndOfALeaseWakesTheAgent(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t)
@@ -156,7 +156,7 @@ func TestTheEndOfALeaseWakesTheAgent(t *testing.T) {
 	d.mu.Unlock()
 	d.leases.Step(lease.News{})
 	select {
-	case <-d.waker.wakeups: // for the lease itself
+	case <-d.waker.wakeups: // discard the wakeup caused by the new lease
 	default:
 	}
 	end := d.clock().Add(d.leases.Remaining())
@@ -170,8 +170,8 @@ func TestTheEndOfALeaseWakesTheAgent(t *testing.T) {
 	}
 }
 
-// An agent whose supervisor has died kills what is exclusive, and a kill may take long. Until it has ended it starts
-// nothing again: nobody stands behind it (S1, S2). The simulator found what happened else.
+// An agent whose supervisor has died kills its exclusive resources, which may take long. It must not restart
+// them meanwhile, because no supervisor would stop them (S1, S2). The simulator found this case.
 func TestAnAbandonedAgentBeginsNothing(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t)
@@ -181,8 +181,8 @@ func TestAnAbandonedAgentBeginsNothing(t *testing.T) {
 	}
 }
 
-// A start that was on its way when the abandoned agent killed what is exclusive must not outlive the agent (S2). The
-// simulator found that it did.
+// A start that is in progress when an abandoned agent kills its resources must not outlive the agent (S2).
+// The simulator found this case.
 func TestAnAbandonedAgentLeavesNothingThatItStarted(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t)

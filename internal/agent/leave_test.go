@@ -7,7 +7,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// An agent that is stopped waits only for what somebody could take.
+// A stopping agent waits only while another node could still take its groups.
 func TestWhenAnAgentThatLeavesHasNothingToHandOver(t *testing.T) {
 	holds := cluster.Report{Groups: map[string]cluster.GroupReport{"web": {Holding: true}}}
 	empty := cluster.Report{Groups: map[string]cluster.GroupReport{"web": {}}}

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A standby whose port for load balancers is shut looks well in every other way, until the group moves there.
+// A standby that cannot open its port for load balancers looks healthy otherwise, until a failover.
 func TestTheStatusWarnsOfAPortThatCannotBeOpened(t *testing.T) {
 	t.Parallel()
 	var taken net.Listener

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// testLog writes to the test's log, and to nowhere once the test has ended.
+// testLog writes to the test's log. It discards output during cleanup unless HAD_TEST_LOG is set.
 type testLog struct{ t testing.TB }
 
 func (l testLog) Write(b []byte) (int, error) {

@@ -10,11 +10,11 @@ import (
 
 func TestMain(m *testing.M) {
 	testutil.IsolateNetwork()
-	// memberlist does not join its probes at the end; each ends with its own timeout.
+	// memberlist does not wait for its probes when it shuts down. Each one exits after its own timeout.
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).triggerFunc"))
 }
 
-// needNetwork skips where a test cannot have a network namespace of its own.
+// needNetwork skips the test unless the process has its own network namespace.
 func needNetwork(t *testing.T) {
 	t.Helper()
 	testutil.RequireIsolatedNetwork(t)

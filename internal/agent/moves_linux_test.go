@@ -9,9 +9,9 @@ import (
 	"hacluster/internal/api"
 )
 
-// timing begins to measure a change of owner from outside; the function that it returns compares that with the
-// record, which must have these phases, and network maybe. A leader that has changed meanwhile cannot know them all,
-// and has to say so.
+// measureMove starts timing a change of owner. The returned function checks that the cluster's own record
+// fits that time and has the phases in want, plus an optional network phase. After a change of leader the
+// record may be marked as partial instead.
 func (c *theCluster) timing(t *testing.T, to string, want ...string) func() {
 	t.Helper()
 	term, begun := c.leader().n.raft.Term(), time.Now()
@@ -46,7 +46,8 @@ func (c *theCluster) timing(t *testing.T, to string, want ...string) func() {
 	}
 }
 
-// rode: what became known after an event was written came into the history with later commands.
+// checkMoveTimesRecorded checks that later commands have added the measured times to the events of earlier
+// moves.
 func (c *theCluster) rode(t *testing.T) {
 	whole := 0
 	for _, e := range c.state().Events {

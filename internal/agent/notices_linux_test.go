@@ -16,7 +16,7 @@ import (
 	"hacluster/internal/notify"
 )
 
-// receiver is a web server that can be down, and keeps what it was told.
+// receiver is a webhook receiver that records its notifications and can be taken down.
 type receiver struct {
 	t      *testing.T
 	at     string
@@ -25,7 +25,7 @@ type receiver struct {
 
 	mu   sync.Mutex
 	told []notify.Message
-	deaf func(node string) bool // nil: to none
+	deaf func(node string) bool // selects the senders to reject; nil accepts all
 }
 
 func newReceiver(t *testing.T) *receiver {
@@ -78,13 +78,13 @@ func (r *receiver) all() []notify.Message {
 	return slices.Clone(r.told)
 }
 
-// A receiver is down while the group moves, its owner is lost, and the leader changes. When it is up again it is told
-// all of it, in order.
+// A receiver is down during switchovers, failovers and changes of leader. When it returns, it gets all
+// notifications in order.
 func TestAReceiverMissesNothing(t *testing.T) {
 	t.Parallel()
 	c := form(t, "a", "b", "w")
 	r := newReceiver(t)
-	// as if whoever leads had lost that network
+	// Simulate a leader that has lost the receiver's network.
 	r.deafTo(func(name string) bool { return c.nodes[name].n.raft.IsLeader() })
 	kinds := make([]string, len(notify.Kinds))
 	for i, k := range notify.Kinds {
@@ -132,7 +132,7 @@ func TestAReceiverMissesNothing(t *testing.T) {
 	}
 	c.toldAll(r, first)
 
-	for _, name := range []string{"a", "b"} { // the worst case: only the witness can tell it
+	for _, name := range []string{"a", "b"} { // only the witness is left to send notifications
 		c.nodes[name].stop()
 	}
 	c.tells(r, "lab: w has no majority of the nodes")
@@ -142,7 +142,8 @@ func TestAReceiverMissesNothing(t *testing.T) {
 	c.tells(r, "lab: w belongs to a majority again")
 }
 
-// toldAll waits until the receiver has everything after an event that happened to the group or a node.
+// waitForAllEvents waits until the receiver has every group or node event with a sequence number above after,
+// and checks their order.
 func (c *theCluster) toldAll(r *receiver, after uint64) {
 	c.t.Helper()
 	var seen []uint64
@@ -166,7 +167,7 @@ func (c *theCluster) toldAll(r *receiver, after uint64) {
 	c.t.Logf("told %d messages about %d events", len(r.all()), len(seen))
 }
 
-// tells waits for a message with this title.
+// waitForNotification waits for a notification with the given title.
 func (c *theCluster) tells(r *receiver, title string) {
 	c.t.Helper()
 	c.until(title, func() error {

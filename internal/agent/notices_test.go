@@ -8,7 +8,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// The first start after a failover may fail and the second one work, a second later.
+// After a failover, the first start may fail and the next one succeed a second later.
 func TestAMessageWaitsForAGroupThatIsTriedAgain(t *testing.T) {
 	for state, want := range map[string]bool{"online": true, "pending": false, "failed": false} {
 		g := api.GroupStatus{State: state}

@@ -11,7 +11,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// A node was free for the command when hactl was interrupted. When it goes on, the witness is down.
+// A node was cleared for the command when hactl was interrupted. When hactl continues, the witness is down.
 func TestARollingRunAsksAgain(t *testing.T) {
 	t.Parallel()
 	c := form(t, "a", "b", "w")
@@ -35,8 +35,8 @@ func TestARollingRunAsksAgain(t *testing.T) {
 	refused(t, err, api.CodeRefused, "it was resumed", "--continue")
 }
 
-// The manual says how one of two voters is removed: drained, and by force. While a group has an owner, the new leader
-// has to wait before it changes the voters.
+// This follows the manual for removing one of two voters: drain, then remove by force. While a group has an
+// owner, the new leader must wait before it changes the voters.
 func TestOneOfTwoVotersIsRemoved(t *testing.T) { removeLeaderOfTwo(t, "dynamic_quorum = false\n") }
 
 func TestTheOnlyVoterIsRemoved(t *testing.T) { removeLeaderOfTwo(t, "") }
@@ -65,7 +65,7 @@ func removeLeaderOfTwo(t *testing.T, settings string) {
 	})
 }
 
-// The manual has one order of steps for all nodes, and a drained member mostly leads.
+// The manual has the same removal procedure for all nodes, and a drained member is usually the leader.
 func TestTheLeaderIsRemovedByTheNextOne(t *testing.T) {
 	t.Parallel()
 	c := form(t, "a", "b", "c")
@@ -83,7 +83,7 @@ func TestTheLeaderIsRemovedByTheNextOne(t *testing.T) {
 	})
 }
 
-// A drain that has failed is easily overlooked, and the next step of the manual has --force.
+// A failed drain is easy to overlook, and the next step in the manual uses --force.
 func TestAnOwnerThatIsUpIsNotRemoved(t *testing.T) {
 	t.Parallel()
 	c := form(t, "a", "b", "c")
@@ -99,7 +99,7 @@ func TestAnOwnerThatIsUpIsNotRemoved(t *testing.T) {
 	remove := api.RemoveNodeRequest{Node: goes, Force: true}
 	_, err := c.write(remove)
 	refused(t, err, api.CodeRefused, "is up and owns group web", "hactl group offline web")
-	// Nor is one that has been silent for a moment.
+	// An owner that is unreachable only briefly is not removed either.
 	answer, leader := make(chan error, 1), c.leader()
 	c.nodes[goes].cable.set(true)
 	go func() {

@@ -12,7 +12,7 @@ import (
 	"hacluster/resources"
 )
 
-// The database, which a tcp probe asks, is never tried: it would lock this node out.
+// The database, which has a TCP probe, must never be contacted, because it would block this node.
 func TestClientsThatAreKeptOut(t *testing.T) {
 	owner, stopped := "a", map[string]bool{}
 	news := 0
@@ -70,7 +70,7 @@ func TestClientsThatAreKeptOut(t *testing.T) {
 	}
 }
 
-// Nobody is woken for a firewall by tries that say nothing about one.
+// Failures that have another explanation must not cause a warning about a firewall.
 func TestTriesThatProveNothing(t *testing.T) {
 	owned := cluster.GroupState{Owner: "a", Phase: cluster.PhaseOwned}
 	moved := owned
@@ -98,7 +98,7 @@ func TestTriesThatProveNothing(t *testing.T) {
 		for _, s := range steps {
 			o.State = func() cluster.State { return s.st }
 			o.Own = func() (r cluster.Report, leased bool) {
-				for _, e := range s.st.Events { // each names a node that is not reached
+				for _, e := range s.st.Events { // each event names an unreachable node
 					r.Unreached = append(r.Unreached, e.Node)
 				}
 				return r, !slices.Contains(r.Unreached, "b")
@@ -118,7 +118,7 @@ func TestTriesThatProveNothing(t *testing.T) {
 	}
 }
 
-// An exporter that dies is no outage, and neither is a second address that cannot be had.
+// The failure of an optional resource, such as an exporter or a second VIP, is not an outage.
 func TestSideResourcesAreNotTried(t *testing.T) {
 	c, err := config.ParseCluster("cluster.toml", []byte(`
 name = "idm"

@@ -10,7 +10,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// An address that no node can carry is refused before it takes its group down. One that some nodes cannot carry is
+// A VIP that fits no node is refused before it can take its group down. If it fits only some nodes, there is
 // a warning.
 func TestApplyRefusesAnAddressWithoutAPlace(t *testing.T) {
 	t.Parallel()

@@ -8,14 +8,13 @@ import (
 	"hacluster/internal/clock"
 )
 
-// A node at rest renews its lease and the gate of its address ten times a second, and runs a whole round for few of
-// these.
+// An idle node renews its lease and its filter ten times per second. Few of these renewals need a full pass.
 func TestALeaseIsProlongedWithoutAWholeRound(t *testing.T) {
 	g := newGated(t, `timing = "lan"`)
 	g.quiet("a")
 	n := g.nodes["a"].n
 	grants, wholes := map[time.Time]bool{}, map[time.Time]bool{}
-	var behind []time.Duration // the gate, what the kernel was told, behind the lease
+	var behind []time.Duration // how long before the lease the filter would close
 	for end := clock.Now().Add(4 * time.Second); clock.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		until, _ := n.leases.Expiry("web")
 		grants[until], wholes[n.reconciler.lastFullPassTime()] = true, true

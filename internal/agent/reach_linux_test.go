@@ -11,7 +11,8 @@ import (
 	"hacluster/internal/api"
 )
 
-// dropNew drops new connections to a node's cluster port until the test ends or it is called back; older ones pass.
+// dropNewConnections blocks new connections to a node's cluster port until allow is called or the test ends.
+// Established connections keep working.
 func (m *member) dropNew() (allow func()) {
 	m.c.t.Helper()
 	table := fmt.Sprintf("hostfw%d", m.c.net)
@@ -27,14 +28,14 @@ func (m *member) dropNew() (allow func()) {
 	return allow
 }
 
-// breakLinks ends the lease connections that a node has made.
+// breakLinks closes the node's outgoing RPC connections.
 func (m *member) breakLinks() {
 	m.cable.set(true)
 	m.cable.set(false)
 }
 
-// TestALeaderThatDropsNewConnectionsIsReplaced: a firewall rule is loaded late on the leader, and every lease
-// connection to it breaks. Another node leads soon, and the status names port and direction.
+// A firewall rule is loaded late on the leader, and then the RPC connections to it break. Another node must
+// become leader, and the status must name the port and the direction.
 func TestALeaderThatDropsNewConnectionsIsReplaced(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the full run has it")
@@ -59,7 +60,7 @@ func TestALeaderThatDropsNewConnectionsIsReplaced(t *testing.T) {
 		return nil
 	})
 	c.until("the status names port and direction", func() error {
-		if closed.n.raft.IsLeader() { // chance may elect it again, and it hands over at once
+		if closed.n.raft.IsLeader() { // it may be elected again, and then transfers the leadership again
 			return errors.New(closed.name + " leads again")
 		}
 		st, err := c.leader().client.Status(t.Context())
@@ -75,7 +76,7 @@ func TestALeaderThatDropsNewConnectionsIsReplaced(t *testing.T) {
 		}
 		return fmt.Errorf("warnings %q", st.Warnings)
 	})
-	t.Logf("the service: %+v, then %+v", first, c.serving("", 0)) // TestFirewallOnTheLeader counts what clients miss
+	t.Logf("the service: %+v, then %+v", first, c.serving("", 0)) // an end-to-end test measures the client impact
 	allow()
 	c.until("the warning ends", func() error {
 		st, err := c.leader().client.Status(t.Context())

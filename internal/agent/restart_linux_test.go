@@ -29,7 +29,7 @@ func (c *theCluster) replaceDisk(name string) {
 	c.allVote()
 }
 
-// allVote waits until every node that runs is up and votes.
+// waitAllVoting waits until every running node is up and has a vote.
 func (c *theCluster) allVote() {
 	c.t.Helper()
 	c.until("all nodes are up and vote", func() error {
@@ -60,7 +60,7 @@ func (c *theCluster) replaceMachine(name, next string) {
 	c.allVote()
 }
 
-// compact makes every node begin its next start with the members of now.
+// compact takes a snapshot on every node, so that its next start begins with the current membership.
 func (c *theCluster) compact() {
 	c.t.Helper()
 	c.token(cluster.RoleMember) // a snapshot needs a command after the last change of voters
@@ -69,7 +69,7 @@ func (c *theCluster) compact() {
 	}
 }
 
-// The snapshot of each node knows only who was there before (S4, L1).
+// Each node's snapshot contains only the identities from before the replacements (S4, L1).
 func TestAClusterOfReplacedNodesSurvivesItsRestart(t *testing.T) {
 	for name, replace := range map[string]func(*theCluster){
 		"disks of a, b":           func(c *theCluster) { c.replaceDisk("a"); c.replaceDisk("b") },
@@ -100,8 +100,8 @@ func TestAClusterOfReplacedNodesSurvivesItsRestart(t *testing.T) {
 	}
 }
 
-// e is away while the disks of a and b are replaced, and c and d, who know of it, are gone when it returns: the three
-// that are left are a majority, and e has to believe two keys that it has never seen.
+// e is down while the disks of a and b are replaced. When e returns, c and d are down. The remaining three
+// nodes form a quorum only if e accepts two keys that it has never seen.
 func TestAnAbsentNodeAdmitsWhoAMemberHasAdmitted(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the full run has it")

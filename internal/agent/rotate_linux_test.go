@@ -15,12 +15,12 @@ import (
 	"hacluster/internal/pki"
 )
 
-// haveKeys waits until the running nodes have the authority in force, in memory and in their files, and gossip with
-// one key.
+// waitForCurrentKeys waits until all running nodes have the current CA in memory and on disk, and can gossip
+// with each other.
 func (c *theCluster) haveKeys() {
 	c.t.Helper()
 	c.until("all have the new keys", func() error {
-		want := c.state().Keys // of no node while all of them have just been started
+		want := c.state().Keys // empty right after a restart of all nodes
 		if want == "" {
 			return errors.New("nobody has applied the log yet")
 		}
@@ -67,7 +67,7 @@ func TestKeysAreReplacedWithoutAnOutage(t *testing.T) {
 		t.Errorf("the witness has got the authority's key: %v", err)
 	}
 
-	b := c.nodes["b"] // is away the second time
+	b := c.nodes["b"] // b misses the second rotation
 	b.stop()
 	since := time.Now()
 	if r := c.do(api.RotateKeysRequest{}); len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "not yet on b") {
@@ -106,8 +106,8 @@ func TestKeysAreReplacedWithoutAnOutage(t *testing.T) {
 	c.leader()
 }
 
-// Two administrators may replace the keys at once. In the end all nodes have those in force, which are on no disk but
-// the leader's at first.
+// Several administrators rotate the keys concurrently. Every node must end up with the committed keys, which
+// at first exist only on the leader's disk.
 func TestKeysAreReplacedTwiceAtOnce(t *testing.T) {
 	t.Parallel()
 	c := form(t, "a", "b", "w")

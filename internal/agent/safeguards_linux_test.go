@@ -14,18 +14,18 @@ import (
 	"hacluster/internal/testutil"
 )
 
-// While a resource of a former configuration is not proven gone, the group is not promised away (S2).
+// A group is not released until the resources of its previous configuration are known to have stopped (S2).
 func TestNothingIsPromisedWhileAFormerConfigurationRuns(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t)
-	d.pass(d.raft.State().Policy.GroupWaitDelay) // for the preferred owner, which does not come
+	d.pass(d.raft.State().Policy.GroupWaitDelay) // the preferred owners never appear
 	d.well()
 	d.controller.Turn(t.Context())
 	gs := d.raft.State().Groups["web"]
 	if gs.Owner != "a" {
 		t.Fatalf("owner %q", gs.Owner)
 	}
-	runs := filepath.Join(t.TempDir(), "runs") // the former service does while the file is there
+	runs := filepath.Join(t.TempDir(), "runs") // the old service counts as running while this file exists
 	if err := os.WriteFile(runs, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +36,7 @@ func TestNothingIsPromisedWhileAFormerConfigurationRuns(t *testing.T) {
 		}
 		d.reconciler.runPass()
 	}
-	d.reconciler.runPass() // it follows the first one
+	d.reconciler.runPass() // applies the first configuration
 	config := d.raft.State().ConfigText
 	apply(config + fmt.Sprintf("\n[[group.resource]]\nname = \"former\"\ntype = \"script\"\nstart = [\"/bin/true\"]\n"+
 		"stop = [\"/bin/false\"]\nstatus = [\"/bin/sh\", \"-c\", \"test -e %s || exit 3\"]\n", runs))
@@ -66,7 +66,7 @@ func TestNothingIsPromisedWhileAFormerConfigurationRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	testutil.EventuallySucceeds(t, "it is promised when the former service is gone", func() error {
-		d.pass(100 * time.Millisecond) // a kill that could not be proven is tried again after a pause
+		d.pass(100 * time.Millisecond) // an unconfirmed kill is retried after a delay
 		for _, s := range d.reconciler.runners.Retiring() {
 			s.Refresh()
 		}
@@ -78,8 +78,8 @@ func TestNothingIsPromisedWhileAFormerConfigurationRuns(t *testing.T) {
 	})
 }
 
-// A machine that lost its disk comes back under a new identity. Until its former self is proven gone there would be
-// two of them, with one name (S1, S4).
+// A machine that has lost its disk rejoins with a new identity. Unless the old identity is known to be gone,
+// two nodes could have the same name (S1, S4).
 func TestANodeComesBackOnlyWhenItsFormerSelfIsGone(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t)
@@ -112,7 +112,8 @@ func TestANodeComesBackOnlyWhenItsFormerSelfIsGone(t *testing.T) {
 	d.pass(1)
 	refused("when it has been silent", "c", "")
 	refused("while it owns something", "b", "still owns group web")
-	// A time that cannot be written down: nobody knows what became of the proposal.
+	// A time that cannot be encoded makes the proposal fail with an unknown outcome, so the controller stops
+	// acting as leader.
 	never := time.Date(100_000, 1, 1, 0, 0, 0, 0, time.UTC)
 	if _, err := d.controller.Propose(t.Context(), cluster.Command{Kind: cluster.CmdNote, At: never}); err == nil {
 		t.Fatal("the proposal was to fail")

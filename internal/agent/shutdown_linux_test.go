@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// shutdownNotices restarts the leader, which owns the group or nothing: whoever leads next knows that it ended in
-// order. A machine that is paused may cost one shutdown notice, not three.
+// checkShutdownNotices restarts the leader, once as owner and once as standby. The next leader must know that
+// the shutdown was graceful. A pause of the machine can lose a notice, so each case has three attempts.
 func (c *theCluster) shutdownNotices(t *testing.T) {
 	for _, owns := range []bool{true, false} {
 		if !c.shutdownNotice(t, owns) {
@@ -24,7 +24,7 @@ func (c *theCluster) shutdownNotice(t *testing.T, owns bool) (known bool) {
 		}
 		c.until(stops.name+" leads", func() error {
 			switch heard, _, _, leads := stops.n.controller.Alive(); {
-			case leads && len(heard) == len(c.state().Nodes): // the voters answer it, so that it can hand over
+			case leads && len(heard) == len(c.state().Nodes): // all nodes are connected, so a transfer is possible
 				return nil
 			case stops.n.raft.IsLeader():
 				return errors.New("just elected")

@@ -8,8 +8,7 @@ import (
 	"hacluster/internal/pki"
 )
 
-// The way that status names works: a node that was removed gets a token for itself, and comes in with it under a new
-// identity.
+// This follows the advice in the status: a removed node gets a rejoin token and joins with a new identity.
 func TestARemovedNodeComesBackWithAToken(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t)

@@ -17,7 +17,7 @@ import (
 	"hacluster/vip"
 )
 
-// whoWaits opens connections that nobody says anything on.
+// openIdleConnections opens n connections from the client to the VIP.
 func (g *gated) whoWaits(n int) (out []net.Conn) {
 	g.t.Helper()
 	for range n {
@@ -35,7 +35,7 @@ func (g *gated) whoWaits(n int) (out []net.Conn) {
 	return out
 }
 
-// silentService accepts connections on both members.
+// startDiscardService accepts connections on both members and never responds.
 func (g *gated) silentService() {
 	g.t.Helper()
 	for _, name := range []string{"a", "b"} {
@@ -65,7 +65,7 @@ func (g *gated) silentService() {
 	}
 }
 
-// knows waits until a node was told of so many connections.
+// waitForKnownConnections waits until a node has received a list of want connections from the owner.
 func (g *gated) knows(node string, want int) {
 	g.t.Helper()
 	g.until(fmt.Sprintf("%s knows of %d connections", node, want), func() error {
@@ -76,11 +76,11 @@ func (g *gated) knows(node string, want int) {
 	})
 }
 
-// told is how many lists a node has.
+// connectionLists returns how many connection lists a node has received.
 func (g *gated) told(node string) int { return len(g.nodes[node].n.reconciler.vips.tickles.Known()) }
 
-// From end to end through agents: what the owner has open the others know, also one that was started again; when the
-// owner is lost clients notice within a second of the takeover, and the record says how many were told.
+// The standby knows the owner's connections, even after its own restart. When the owner is lost, tickle ACKs
+// reset the clients within a second of the takeover, and the record of the move counts them.
 func TestClientsOfALostOwnerNotice(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the full run has it")
@@ -137,7 +137,7 @@ func TestClientsOfALostOwnerNotice(t *testing.T) {
 		}
 		return nil
 	})
-	// A move that was planned is none: the old owner says it itself.
+	// A switchover needs no tickle ACKs, because the old owner resets the connections itself.
 	g.nodes["a"].start()
 	g.whoWaits(1)
 	g.knows("a", 1)

@@ -12,8 +12,8 @@ import (
 	"hacluster/internal/api"
 )
 
-// A new probe with a wrong port: apply says so, and nothing ends the service that answers its users, whoever starts
-// again.
+// A new probe has a wrong port. The apply command warns, and the working service is never killed for that
+// probe, even after a restart of the agent or the service.
 func TestAWrongPortInANewProbeEndsNothing(t *testing.T) {
 	t.Parallel()
 	c := form(t, "a", "b", "w")

@@ -8,7 +8,7 @@ import (
 	"hacluster/internal/api"
 )
 
-// A node without a vote has a lease, owns a group through many renewals, and gets a vote when a voter is removed.
+// A non-voter holds a lease, keeps a group through many renewals, and gets a vote when a voter is removed.
 func TestANodeWithoutAVoteTakesPart(t *testing.T) {
 	t.Parallel()
 	c := form(t, "a", "b", "c", "d")
@@ -29,7 +29,7 @@ func TestANodeWithoutAVoteTakesPart(t *testing.T) {
 	}
 	c.do(api.ApplyRequest{Config: c.webConfig(fmt.Sprintf("preferred_owners = [%q]", spare))})
 	first := c.serving(spare, 0)
-	// nothing is waited for: a lease that is not renewed has ended by then
+	// A lease that was not renewed would have expired after this time.
 	time.Sleep(2 * c.nodes[spare].n.reconciler.timing.Current().Longest)
 	if again := c.serving(spare, 0); again != first {
 		t.Errorf("%+v was followed by %+v: the lease of a node without a vote has ended", first, again)

@@ -13,8 +13,8 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// One cluster goes through what an administrator and fate do to it. Each step leaves it well, with the group online;
-// the service itself tells when it is ever started twice (S2).
+// One cluster goes through a series of operations and failures. Each step leaves it healthy with the group
+// online. The service itself detects a second instance (S2).
 func TestACluster(t *testing.T) {
 	t.Parallel()
 	c := form(t, "a", "b", "w")
@@ -68,7 +68,7 @@ func TestACluster(t *testing.T) {
 		}
 		for _, dry := range []bool{true, false} {
 			var err error
-			c.until("a leader has answered", func() error { // it may just be changing
+			c.until("a leader has answered", func() error { // the leader may be changing
 				_, err = c.write(api.ApplyRequest{Config: script("exit 0"), DryRun: dry})
 				if e := (*api.Error)(nil); errors.As(err, &e) && e.Untried {
 					return err
@@ -119,7 +119,7 @@ func TestACluster(t *testing.T) {
 		}
 	})
 	step("a drain", func(t *testing.T) {
-		c.do(api.GroupStateRequest{Group: "web"}) // b is given up on no more
+		c.do(api.GroupStateRequest{Group: "web"}) // clears the failure recorded for b
 		old := c.serving("a", 0)
 		c.do(api.DrainRequest{Node: "a"})
 		c.serving("b", old.epoch)
@@ -157,14 +157,14 @@ func TestACluster(t *testing.T) {
 	step("a leader stops and the lease lives on", func(t *testing.T) {
 		leader := c.leader()
 		other := map[string]string{"a": "b", "b": "a"}[leader.name]
-		c.do(api.MoveRequest{Group: "web", Node: other}) // who leads owns nothing, after a while
+		c.do(api.MoveRequest{Group: "web", Node: other}) // the leader must not be the owner
 		old := c.serving(other, 0)
 		leader.stop()
 		next := c.leader()
 		if next == leader {
 			t.Fatal("the stopped node leads")
 		}
-		// It has just been elected: what it says is true all the same.
+		// The status must be correct even right after the election.
 		if st, err := next.client.Status(t.Context()); err != nil || node(st, old.node).State != "up" ||
 			node(st, next.name).State != "up" || st.Stale || group(st).State != "online" {
 			t.Errorf("right after the election: %v, %+v", err, st)
@@ -200,7 +200,7 @@ func TestACluster(t *testing.T) {
 	step("a majority that is lost takes everything away", c.quorumLost)
 }
 
-// tellsTheSame compares what the nodes say of the cluster, on the wire.
+// checkStatusOnAllNodes checks that every node returns the same status.
 func (c *theCluster) tellsTheSame(t *testing.T) {
 	c.serving("a", 0)
 	if n := len(c.nodes["w"].n.leases.Reports.Get("w").Content().Groups); n > 0 {
@@ -255,7 +255,7 @@ func (c *theCluster) wantNode(name, state, flag string) {
 	})
 }
 
-// history reads the events of every node, from the beginning and from the middle, and follows a move.
+// checkEventLog reads the events from every node at several offsets, and then follows a switchover.
 func (c *theCluster) history(t *testing.T) {
 	want := c.state().Events
 	for i, e := range want {
@@ -297,11 +297,11 @@ func (c *theCluster) history(t *testing.T) {
 	c.serving(to, old.epoch)
 }
 
-// lost: nobody may take the group before every copy of the lost owner's lease has run out (S1, S2).
+// checkOwnerLoss checks that no node takes the group before the lost owner's lease has expired (S1, S2).
 func (c *theCluster) lost(t *testing.T) {
 	old := c.serving("", 0)
 	owner := c.nodes[old.node]
-	before := time.Now() // the last heartbeat of the owner comes after this
+	before := time.Now() // the owner's last heartbeat comes after this
 	timing := owner.n.reconciler.timing.Current()
 	owner.stop()
 	var took time.Duration
@@ -318,7 +318,7 @@ func (c *theCluster) lost(t *testing.T) {
 		}
 		return nil
 	})
-	// An agent that is asked to end has the longest lease.
+	// An agent that stops gracefully obtains the longest lease.
 	if earliest := timing.Longest - 2*timing.Heartbeat; took < earliest {
 		t.Errorf("taken over after %v, not before %v", took, earliest)
 	}
@@ -327,7 +327,7 @@ func (c *theCluster) lost(t *testing.T) {
 	c.rode(t)
 	c.wantNode(old.node, "down", "")
 	for _, m := range c.running() {
-		if m != c.leader() { // without it there would be no majority left, not even for its removal
+		if m != c.leader() { // removing the follower would lose quorum
 			_, err := c.write(api.RemoveNodeRequest{Node: m.name, Force: true})
 			refused(t, err, api.CodeRefused, "is up", "bring back")
 		}
@@ -349,7 +349,7 @@ func (c *theCluster) lost(t *testing.T) {
 	})
 }
 
-// quorumLost: what is left of a cluster without a majority may do nothing, and says so.
+// checkQuorumLoss checks that a node without quorum stops its service, refuses requests and reports why.
 func (c *theCluster) quorumLost(t *testing.T) {
 	old := c.serving("", 0)
 	left := c.nodes[old.node]

@@ -40,7 +40,7 @@ func TestAWitnessReportsNothingThatMembersDo(t *testing.T) {
 	}
 }
 
-// linksTo are links whose every call reaches s, as one of the node from.
+// linksTo returns links on which every request reaches s and appears to come from the named node.
 func linksTo(t *testing.T, s *transport.Server, from string) *transport.Links {
 	s.Who = func(net.Conn) (string, bool) { return from, true }
 	l := &transport.Links{Dial: func(context.Context, string) (net.Conn, error) {
@@ -63,7 +63,7 @@ func TestAWitnessHasNoTomcatAsked(t *testing.T) {
 	}
 }
 
-// From the sums of files it could guess passwords.
+// A stolen witness could guess passwords from the checksums of files.
 func TestAWitnessIsToldNothingAboutFiles(t *testing.T) {
 	for from, refused := range map[string]bool{"n2": false, "w": true} {
 		n := &members.Network{}
@@ -95,7 +95,8 @@ func TestNoTomcatOfAWitnessIsBelieved(t *testing.T) {
 	}
 }
 
-// Every text of a report is filled, so that one which is added later is not forgotten.
+// The test fills every string in the report by reflection, so that it also covers fields that are added
+// later.
 func TestAWitnessIsBrief(t *testing.T) {
 	long := cluster.DiskFull + "\n" + strings.Repeat("\xffx", 30_000)
 	said := cluster.Report{Warnings: slices.Repeat([]string{long}, 100)}
@@ -111,7 +112,7 @@ func TestAWitnessIsBrief(t *testing.T) {
 		}
 	}
 	fill(reflect.ValueOf(&said).Elem())
-	said.Leaderless.Since = time.Now().In(time.FixedZone("", 24*3600)) // JSON can hold neither
+	said.Leaderless.Since = time.Now().In(time.FixedZone("", 24*3600)) // JSON cannot encode these two times
 	said.Leaderless.Until = time.Date(9999, 12, 31, 23, 0, 0, 0, time.FixedZone("", -2*3600))
 	hear := believed(isWitness, func(_ context.Context, _ string, b heartbeat.Heartbeat) (heartbeat.Answer, error) {
 		text, err := json.Marshal(b)

@@ -12,19 +12,19 @@ import (
 	"hacluster/raft"
 )
 
-// bench is the Keeper of node a, the only voter of three members, by a clock that is stopped. The test is the log,
-// and the other nodes.
+// fixture is the Keeper of node a, the only voter among three members, with a manual clock. It also acts as
+// the Keeper's Log, Leader and Waker.
 type bench struct {
 	*Keeper
 	t      *testing.T
 	now    time.Time
 	slept  time.Duration
 	st     cluster.State
-	number uint64 // of the newest heartbeat that another node has sent
+	number uint64 // number of the latest simulated heartbeat
 	timing lease.Timing
 	woken  int
-	end    uint64 // of the log on disk
-	closed int    // how often a leader is taken to have said that nobody can call this node
+	end    uint64 // last index of the log on disk
+	closed int    // how often the Keeper has reported this node's port as closed
 }
 
 func (b *bench) State() cluster.State    { return b.st }
@@ -62,11 +62,11 @@ func newBench(t *testing.T) *bench {
 	b.commit(cluster.Command{Kind: cluster.CmdConfig,
 		Configuration: cluster.Configuration{Policy: &cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web"}}}}})
 	b.commit(cluster.Command{Kind: cluster.CmdGroupAdmin, Group: "web"})
-	b.pass(2 * b.timing.Longest) // the promises of the previous processes have expired
+	b.pass(2 * b.timing.Longest) // wait out any promises of a previous process
 	return b
 }
 
-// commit has a command applied.
+// commit applies a command and passes the new state to the Keeper.
 func (b *bench) commit(c cluster.Command) {
 	b.t.Helper()
 	b.st.Index++
@@ -78,7 +78,7 @@ func (b *bench) commit(c cluster.Command) {
 	b.Applied(st)
 }
 
-// pass lets time pass.
+// advance moves the clock forward, and delivers the ticks on the way.
 func (b *bench) pass(t time.Duration) {
 	end := b.now.Add(t)
 	for next := b.Step(lease.Tick{}).Wake; !next.After(end); next = b.Step(lease.Tick{}).Wake {
@@ -87,7 +87,8 @@ func (b *bench) pass(t time.Duration) {
 	b.now = end
 }
 
-// owned gives the group to node b, which is promised a lease, and returns its epoch and how long the promise lasts.
+// assignToB makes b the owner of the group and promises it a lease. It returns the epoch and the duration of
+// the promise.
 func (b *bench) owned() (epoch uint64, wait time.Duration) {
 	b.t.Helper()
 	b.commit(cluster.Command{Kind: cluster.CmdAssign, Group: "web", Node: "b", Epoch: b.st.Groups["web"].Epoch})
@@ -100,13 +101,14 @@ func (b *bench) owned() (epoch uint64, wait time.Duration) {
 	return b.st.Groups["web"].Epoch, b.timing.Lease + b.timing.Lease/200
 }
 
-// takenBy takes the group from its owner.
+// takeOver commits a takeover of the group by node.
 func (b *bench) takenBy(node string) {
 	b.t.Helper()
 	b.commit(cluster.Command{Kind: cluster.CmdTakeover, Group: "web", Epoch: b.st.Groups["web"].Epoch, Node: node})
 }
 
-// Raft has a newer state for a moment before the Keeper gets it. That one may show that this node has lost its groups.
+// Raft applies a state shortly before the Keeper receives it. That state may show that this node has lost its
+// groups.
 func TestANodeActsByNoStateThatEndsBeforeItsLog(t *testing.T) {
 	b := newBench(t)
 	b.end = b.st.Index + 1
@@ -124,7 +126,7 @@ func TestANodeActsByNoStateThatEndsBeforeItsLog(t *testing.T) {
 	}
 }
 
-// Who has stolen a witness could otherwise send leadership to and fro for ever.
+// Otherwise a stolen witness could move the leadership back and forth forever.
 func TestAWitnessDoesNotMoveLeadership(t *testing.T) {
 	b := newBench(t)
 	b.commit(cluster.Command{Kind: cluster.CmdNode, Node: "w",
@@ -143,7 +145,8 @@ func TestAWitnessDoesNotMoveLeadership(t *testing.T) {
 	}
 }
 
-// The lease of a node is for what the state gives it, and only once nobody before it holds a lease for that (S1, S2).
+// A lease covers only the groups that the state assigns to the node, and only after the lease of the previous
+// owner has expired (S1, S2).
 func TestALeaseIsForWhatTheStateGives(t *testing.T) {
 	b := newBench(t)
 	_, wait := b.owned()
@@ -175,19 +178,19 @@ func TestALeaseIsForWhatTheStateGives(t *testing.T) {
 	}
 }
 
-// What enforces the end of a lease stops while the machine sleeps: nothing of a lease counts after that (S1).
+// The kernel's timeouts stop during a suspend, so a lease from before the suspend must not be used (S1).
 func TestNothingOfALeaseOutlivesASuspend(t *testing.T) {
 	b := newBench(t)
 	b.pass(b.timing.Heartbeat / 2)
 	before := b.Remaining()
 	b.slept = 20 * time.Millisecond
-	// this voter has promised another one at once
+	// As the only voter, the node immediately gets a new lease, which shows that the old one was dropped.
 	if left := b.Remaining(); left <= before || !b.InheritedExpiry().IsZero() {
 		t.Errorf("%v of the lease were left, and %v are after the suspend", before, left)
 	}
 }
 
-// Nobody stands behind an agent whose supervisor has died: its lease gets no longer (S1, S2).
+// An agent whose supervisor has died must not extend its lease (S1, S2).
 func TestAnAbandonedAgentGetsNoLongerLease(t *testing.T) {
 	b := newBench(t)
 	end := b.now.Add(b.Remaining())
@@ -202,7 +205,7 @@ func TestAnAbandonedAgentGetsNoLongerLease(t *testing.T) {
 	}
 }
 
-// Once a process has said that it ends, each heartbeat says so, and its lease lasts until the next one has its own.
+// After ExtendForRestart, every heartbeat carries the shutdown notice and requests a long lease.
 func TestAShutdownNoticeIsInEachHeartbeat(t *testing.T) {
 	b := newBench(t)
 	if b.Reports.Get("a").Ending {
@@ -218,7 +221,7 @@ func TestAShutdownNoticeIsInEachHeartbeat(t *testing.T) {
 	}
 }
 
-// The next process knows until when the lease of this one lasts, and forgets it once it has its own (L3).
+// The next process knows when this process's lease expires, and forgets that once it has its own lease (L3).
 func TestTheNextProcessInheritsTheLease(t *testing.T) {
 	b := newBench(t)
 	end := b.now.Add(b.Remaining())
@@ -234,7 +237,6 @@ func TestTheNextProcessInheritsTheLease(t *testing.T) {
 	}
 }
 
-// What the last owner had just held is handed over. Nothing else is.
 func TestWhatIsHandedOver(t *testing.T) {
 	for name, c := range map[string]struct {
 		reason cluster.Reason

@@ -9,14 +9,14 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// What a process said last may come after its successor has spoken. It says nothing of that one (S2).
+// The last heartbeat of a process may arrive after the first one of its successor. It must be ignored (S2).
 func TestWhatAReplacedProcessSaysLateCountsForNothing(t *testing.T) {
 	r := Reports{clock: clock.Now}
 	for _, c := range []struct {
 		name         string
 		process      string
 		number, says uint64
-		want         uint64 // what is known of the node then
+		want         uint64 // version of the stored report afterwards
 	}{
 		{"the first report", "one", 5, 1, 1},
 		{"a newer one", "one", 7, 2, 2},
@@ -43,7 +43,7 @@ func TestANodeIsStuckWhileItLacksADecisionAndAppliesNone(t *testing.T) {
 	r := Reports{clock: func() time.Time { return now }}
 	for i, c := range []struct {
 		applied, index uint64
-		stuck          int64 // since which second; 0: it is not
+		stuck          int64 // Unix time; 0 if the node is not stuck
 	}{{5, 5, 0}, {5, 5, 0}, {5, 7, 1002}, {5, 9, 1002}, {6, 9, 0}, {6, 9, 1005}, {9, 9, 0}} {
 		b := Heartbeat{}
 		b.Process, b.Number, b.Applied = "one", uint64(i+1), c.applied
@@ -55,7 +55,7 @@ func TestANodeIsStuckWhileItLacksADecisionAndAppliesNone(t *testing.T) {
 	}
 }
 
-// Else the machine that replaces a node would seem to have lost its disk, and lose its vote.
+// Otherwise the replacement of a node would appear to have lost its disk, and would lose its vote.
 func TestWhatANodeKnewIsNotExpectedOfTheNextOneOfItsName(t *testing.T) {
 	r := Reports{clock: clock.Now}
 	for i, c := range []struct {

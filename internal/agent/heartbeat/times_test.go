@@ -32,8 +32,7 @@ func profile(t *testing.T, p lease.Profile) lease.Timing {
 	return timing
 }
 
-// The next process clears nothing for as long as this one may have promised, and begins with the timing that was in
-// force.
+// The next process starts with the current timing, and knows how long the promises of this process may last.
 func TestTheNextProcessKnowsTheTiming(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir, b, lan, standard := t.TempDir(), newBench(t), profile(t, lease.LAN), profile(t, lease.Standard)
@@ -55,7 +54,7 @@ func TestTheNextProcessKnowsTheTiming(t *testing.T) {
 		if next := openTimes(t, dir); next.Current() != lan || next.Promised != standard.Longest {
 			t.Errorf("the next process goes by %+v and clears nothing for %v", next.Current(), next.Promised)
 		}
-		first.mu.Lock() // Keep reads the clock of the bench
+		first.mu.Lock() // Run reads the fixture's clock
 		b.pass(3 * standard.Longest)
 		first.mu.Unlock()
 		time.Sleep(saveInterval)
@@ -66,7 +65,7 @@ func TestTheNextProcessKnowsTheTiming(t *testing.T) {
 	})
 }
 
-// Another version of had may refuse a timing that this one knew. What was promised by it lasts all the same.
+// Another version may reject the saved timing. The promises made under that timing must still be honored.
 func TestATimingThatIsRefusedStillCounts(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, timingFile), []byte(`{"longest_lease": 19000000000}`), 0o600); err != nil {
@@ -98,7 +97,7 @@ func TestNothingLongerIsPromisedWhileTheDiskRefusesIt(t *testing.T) {
 	})
 }
 
-// A node without a gate, whose system is not Linux, has leases of its own length and reports that.
+// A node on a system without nftables has its own lease duration, and reports it.
 func TestANodeHasItsOwnLeases(t *testing.T) {
 	gate, err := lease.Derive(lease.Fast, lease.Gate, lease.Overrides{})
 	if err != nil {
@@ -138,7 +137,7 @@ func TestANodeHasItsOwnLeases(t *testing.T) {
 	}
 }
 
-// Without an address had selftest measures nothing, and the warning would stay.
+// `had selftest` measures nothing without an address, so the warning would stay.
 func TestTheWarningNamesAnAddress(t *testing.T) {
 	if !strings.Contains(UnmeasuredWarning, "had selftest FREE-ADDRESS/PREFIX") {
 		t.Error(UnmeasuredWarning)

@@ -28,7 +28,7 @@ func TestWhoIsAUser(t *testing.T) {
 	}
 }
 
-// People put the address of a node into commands, and `hactl rolling run --pre` into those of a shell.
+// Node addresses end up in shell commands, for example with `hactl rolling run --pre`.
 func TestANodeHasPlainAddresses(t *testing.T) {
 	_, csr, err := pki.NewCSR("x")
 	if err != nil {
@@ -43,7 +43,7 @@ func TestANodeHasPlainAddresses(t *testing.T) {
 	}
 }
 
-// A node that was away meanwhile must follow a new member when it leads, and no new witness.
+// A node that missed a join must be able to follow the new member as leader, but not a new witness.
 func TestANewMemberIsAGuestOfWhoDoesNotKnowIt(t *testing.T) {
 	ca, err := pki.NewCA("shop", "c0ffee")
 	if err != nil {

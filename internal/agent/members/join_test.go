@@ -11,7 +11,7 @@ import (
 	"hacluster/internal/pki"
 )
 
-// The advice was to make a token for the wrong role, with which the next join is refused as well.
+// The hint must not suggest a token for the wrong role, because that join would be refused as well.
 func TestAJoinInTheWrongRoleIsToldTheRightOne(t *testing.T) {
 	token := pki.NewToken(strings.Repeat("0", 64))
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"witness": {Role: cluster.RoleWitness}},
@@ -27,14 +27,14 @@ func TestAJoinInTheWrongRoleIsToldTheRightOne(t *testing.T) {
 	}
 }
 
-// replicated is a state in place of Raft.
+// fixedState is a Raft whose state never changes.
 type replicated cluster.State
 
 func (r replicated) State() cluster.State                    { return cluster.State(r) }
 func (replicated) AddNonvoter(context.Context, string) error { return nil }
 
-// A witness may get a token for itself. One that was stolen asks until its removal, and another node may not know yet
-// that it was removed.
+// A witness may request rejoin tokens for itself. A stolen one would do so repeatedly, even after its
+// removal.
 func TestARemovedWitnessGetsNoToken(t *testing.T) {
 	removed := cluster.State{Events: []cluster.Event{{Kind: string(cluster.CmdRemoveNode), Node: "w"}}}
 	many := cluster.State{Nodes: map[string]cluster.NodeState{"w": {Role: cluster.RoleWitness}},

@@ -13,7 +13,7 @@ import (
 	"hacluster/internal/identity"
 )
 
-// After a power cut a file may be empty. This one only helps a start, so it must not prevent one.
+// A power failure can leave the file empty. The file is only an aid, so it must not prevent a start.
 func TestADamagedListOfNodesPreventsNoStart(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "peers.json"), nil, 0o600); err != nil {
@@ -26,7 +26,7 @@ func TestADamagedListOfNodesPreventsNoStart(t *testing.T) {
 	}
 }
 
-// A node that carries a connection passes on whatever it is sent. The shutdown port of Tomcat listens on loopback.
+// A relay forwards any data, and Tomcat's shutdown port listens on the loopback address.
 func TestAWitnessIsCarriedToMembersOnly(t *testing.T) {
 	d := &Directory{id: identity.Identity{Name: "a", Role: cluster.RoleMember},
 		saved: identity.Peers{Index: 1, Nodes: map[string]cluster.NodeState{
@@ -39,7 +39,7 @@ func TestAWitnessIsCarriedToMembersOnly(t *testing.T) {
 	}
 }
 
-// The next start may find no name server. A name that no node has any more is forgotten.
+// DNS may be unavailable at the next start. Names that no node uses any more are dropped.
 func TestTheIPsOfHostNamesAreKept(t *testing.T) {
 	dir, want := t.TempDir(), map[string]string{"a.example:7400": "10.0.0.1:7400", "b.example:7400": "10.0.0.2:7400"}
 	before := maps.Clone(want)

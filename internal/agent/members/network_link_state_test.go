@@ -13,17 +13,18 @@ import (
 	"hacluster/internal/transport"
 )
 
-// told is what another node is told, to be heard.
+// sentReport is a report that has reached a peer, which waits for the test to supply its answer.
 type told struct {
 	node   string
 	said   linkReport
 	answer chan error
 }
 
-// cabled is a node with two addresses, what its kernel says of its linkReport, and what it tells others.
+// newTestLinkMonitor returns the monitor of a node with two addresses, a channel with the reports that it
+// sends, and the list of addresses that its kernel reports as down.
 func cabled(t *testing.T) (l *LinkMonitor, words chan told, out *[]netip.Addr) {
 	t.Helper()
-	timing, err := lease.Derive(lease.Standard, lease.Gate, lease.Overrides{}) // patient with this machine
+	timing, err := lease.Derive(lease.Standard, lease.Gate, lease.Overrides{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +58,7 @@ func cabled(t *testing.T) (l *LinkMonitor, words chan told, out *[]netip.Addr) {
 	return l, words, out
 }
 
-// say is what the node has to say after an event of the kernel; false: nothing.
+// checkForReport simulates a link event and returns the report to be sent, if there is one.
 func (c *LinkMonitor) news(t *testing.T) (linkReport, bool) {
 	t.Helper()
 	c.Check()
@@ -69,8 +70,7 @@ func (c *LinkMonitor) news(t *testing.T) (linkReport, bool) {
 	}
 }
 
-// A node says which of the addresses it listens at are out, and that they are in again; what others do not know of,
-// and what they have heard, it does not say.
+// A node reports only changes, and only for addresses at which it listens.
 func TestWhatANodeSaysOfItsCables(t *testing.T) {
 	t.Parallel()
 	c, _, out := cabled(t)
@@ -97,7 +97,7 @@ func TestWhatANodeSaysOfItsCables(t *testing.T) {
 	}
 }
 
-// A peer that does not answer is told again, one that does not know the message is not.
+// A report is sent again after a timeout, but not after a refusal.
 func TestAPeerIsToldOfCablesUntilItHears(t *testing.T) {
 	t.Parallel()
 	l, words, _ := cabled(t)
@@ -106,7 +106,7 @@ func TestAPeerIsToldOfCablesUntilItHears(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			done := make(chan struct{})
 			go func() { defer close(done); l.send(t.Context(), "b", report) }()
-			<-words // lost
+			<-words // the first attempt gets no answer
 			w := <-words
 			if w.node != "b" || w.said.Seq != 1 || len(w.said.Down) != 1 {
 				t.Errorf("told %+v", w)
@@ -123,7 +123,7 @@ func TestAPeerIsToldOfCablesUntilItHears(t *testing.T) {
 	}
 }
 
-// Words of one process count in its order; those of another process are newer.
+// Reports of one process are ordered by Seq. A report from another process always counts as newer.
 func TestAnOldWordAboutCablesIsNoNews(t *testing.T) {
 	t.Parallel()
 	l, _, _ := cabled(t)

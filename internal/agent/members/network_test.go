@@ -15,8 +15,8 @@ import (
 	"hacluster/internal/transport"
 )
 
-// A witness has no more rights while it is being removed, or where it is not known yet: what is refused from witnesses
-// would run commands on the members.
+// A witness must not gain rights while it is being removed or is still unknown. The requests that are denied
+// to witnesses can run commands on the members.
 func TestWhoIsNoMemberHasTheRightsOfAWitness(t *testing.T) {
 	d := &Directory{id: identity.Identity{Name: "a", Role: cluster.RoleMember},
 		saved: identity.Peers{Index: 1, Nodes: map[string]cluster.NodeState{"b": {Role: cluster.RoleMember},
@@ -32,7 +32,7 @@ func TestWhoIsNoMemberHasTheRightsOfAWitness(t *testing.T) {
 	}
 }
 
-// A node that is cut off asks again and again to be called. The log must keep what came before.
+// An isolated node requests callbacks continuously. The failures must not push older lines out of the log.
 func TestCallsThatFailDoNotFloodTheLog(t *testing.T) {
 	var log bytes.Buffer
 	n := &Network{cfg: Config{Ctx: t.Context(), Log: slog.New(slog.NewTextHandler(&log, nil))},
@@ -58,7 +58,7 @@ func TestNoNodeFillsTheLogWithItsLinks(t *testing.T) {
 }
 
 func TestAWitnessHasToAnswerAtTheAddressThatItClaims(t *testing.T) {
-	const former, other = "127.0.0.1:1", "127.0.0.2:1" // nobody listens
+	const former, other = "127.0.0.1:1", "127.0.0.2:1" // nothing listens there
 	for first, believed := range map[string]bool{former: true, other: false} {
 		d := &Directory{saved: identity.Peers{Index: 1, Nodes: map[string]cluster.NodeState{
 			"w": {Role: cluster.RoleWitness, Addresses: []string{former, other}}}}}

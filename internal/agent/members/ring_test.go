@@ -12,7 +12,7 @@ import (
 	"hacluster/internal/pki"
 )
 
-// keyrings makes the place of a node's secrets, and keyrings that fit there.
+// newKeyringFactory returns the configuration of a node, and a function that creates valid keyrings for it.
 func keyrings(t *testing.T) (config.Node, func() keyring) {
 	t.Helper()
 	dir := t.TempDir()
@@ -42,7 +42,7 @@ func keyrings(t *testing.T) (config.Node, func() keyring) {
 	}
 }
 
-// A crash while the files are replaced: some are new, some are not.
+// A crash during an installation leaves a mix of old and new files.
 func TestAnInterruptedReplacementOfKeysIsFinished(t *testing.T) {
 	cfg, made := keyrings(t)
 	must := func(err error) {
@@ -74,7 +74,7 @@ func TestAnInterruptedReplacementOfKeysIsFinished(t *testing.T) {
 	}
 }
 
-// A node asks all others for the new keys, and one of them may be a stolen witness.
+// A node requests new keys from all other nodes, and one of them may be a stolen witness.
 func TestKeysThatDoNotBelongTogetherAreNotTaken(t *testing.T) {
 	cfg, made := keyrings(t)
 	old, next := made(), made()
@@ -99,7 +99,7 @@ func TestKeysThatDoNotBelongTogetherAreNotTaken(t *testing.T) {
 	}
 }
 
-// The unit of the agent may protect /etc. Then the node keeps its keys, goes on with them, and says why.
+// The agent's unit may make /etc read-only. The node must then continue with its old keys and warn.
 func TestKeysThatCannotBeWrittenAreNotTaken(t *testing.T) {
 	gone := filepath.Join(t.TempDir(), "gone", "ca.crt")
 	r := &KeyStore{cfg: config.Node{DataDir: t.TempDir(), TLS: config.TLSFiles{CA: gone}}}

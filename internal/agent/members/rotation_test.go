@@ -14,11 +14,11 @@ import (
 	"hacluster/internal/transport"
 )
 
-// inForce is a replicated state that takes a moment to decide.
+// fakeRaft is a replicated state that the test sets directly.
 type inForce struct {
 	mu  sync.Mutex
 	st  cluster.State
-	log cluster.State // if it has keys: st is that of the snapshot
+	log cluster.State // if Keys is set, the state at the end of the log, while st is the snapshot
 }
 
 func (f *inForce) Known() cluster.State {
@@ -36,7 +36,8 @@ func (f *inForce) State() cluster.State {
 	return f.st
 }
 
-// After a start the keys of the snapshot are not taken from a node that has missed their replacement.
+// After a start, the snapshot may name old keys. They must not be fetched from a node that missed the
+// rotation.
 func TestKeysThatWereReplacedAreNotFetched(t *testing.T) {
 	cfg, made := keyrings(t)
 	if err := writeKeys(cfg.TLS, made()); err != nil {
@@ -59,8 +60,8 @@ func TestKeysThatWereReplacedAreNotFetched(t *testing.T) {
 	(&Rotation{Keys: ring, Raft: theCluster, Links: links, Log: slog.New(slog.DiscardHandler)}).Run(ctx)
 }
 
-// Several administrators may replace the keys at once. New keys are only on the disk of the node that made them, until
-// the others ask for them: the next ones must not take their place before they are in force there.
+// New keys exist only in the staging file of the node that created them. A concurrent rotation must not
+// overwrite them before they are installed.
 func TestKeysAreOnDiskUntilTheirDecisionIsTaken(t *testing.T) {
 	cfg, made := keyrings(t)
 	if err := writeKeys(cfg.TLS, made()); err != nil {
@@ -97,7 +98,7 @@ func TestKeysAreOnDiskUntilTheirDecisionIsTaken(t *testing.T) {
 	}
 }
 
-// Without an error nobody would ask again, and this node would keep the keys that a thief has.
+// Without an error the fetch would not be retried, and the node would keep keys that may have been stolen.
 func TestOtherKeysAreNoAnswer(t *testing.T) {
 	cfg, made := keyrings(t)
 	if err := writeKeys(cfg.TLS, made()); err != nil {

@@ -9,7 +9,7 @@ import (
 	"hacluster/internal/secret"
 )
 
-// Whoever takes a right away and misspells the name has to find the right one.
+// An administrator who misspells a name while revoking access must learn how to find the right one.
 func TestAUserThatThereIsNotIsLookedFor(t *testing.T) {
 	kept, err := secret.HashPassword("a long password")
 	if err != nil {
