@@ -12,16 +12,16 @@ import (
 )
 
 // recordingSupervisor records the deadlines that it receives.
-type listener struct {
+type recordingSupervisor struct {
 	noSupervisor
-	told []time.Time
+	deadlines []time.Time
 }
 
-func (l *listener) Deadline(until time.Time) { l.told = append(l.told, until) }
+func (l *recordingSupervisor) Deadline(until time.Time) { l.deadlines = append(l.deadlines, until) }
 
 // A restarted agent without a configuration does not know what the previous process left running. It must not
 // report that nothing is held, because that would disarm the supervisor (S2).
-func TestWhoKnowsNoConfigurationDoesNotSayThatNothingIsHeld(t *testing.T) {
+func TestAgentWithoutConfigKeepsSupervisorArmed(t *testing.T) {
 	for name, c := range map[string]struct {
 		config uint64
 		ready  bool
@@ -33,13 +33,13 @@ func TestWhoKnowsNoConfigurationDoesNotSayThatNothingIsHeld(t *testing.T) {
 		"a configuration is known":                   {1, false, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			man := &listener{}
+			recorder := &recordingSupervisor{}
 			a := &reconciler{Config: Config{clock: clock.Now, runners: runner.NewSet(runner.SetConfig{}),
-				leases: &heartbeat.Keeper{}, deadline: newSupervisorDeadline(man, nil, nil)}, hasConfig: c.config == 1}
+				leases: &heartbeat.Keeper{}, deadline: newSupervisorDeadline(recorder, nil, nil)}, hasConfig: c.config == 1}
 			a.armDeadline(cluster.State{Configured: cluster.Configured{ConfigVersion: c.config}},
 				reconcile.Local{Stale: !c.ready}, reconcile.Plan{})
-			if len(man.told) != c.want || len(man.told) > 0 && !man.told[0].IsZero() {
-				t.Errorf("told %v, want %d words that nothing is held", man.told, c.want)
+			if len(recorder.deadlines) != c.want || len(recorder.deadlines) > 0 && !recorder.deadlines[0].IsZero() {
+				t.Errorf("told %v, want %d words that nothing is held", recorder.deadlines, c.want)
 			}
 		})
 	}

@@ -11,7 +11,7 @@ import (
 	"hacluster/internal/supervisor"
 )
 
-func TestStepsAreForgottenWhenTheHistoryHasThem(t *testing.T) {
+func TestStepQueueDropsRecordedSteps(t *testing.T) {
 	l := newStepQueue(func() {})
 	vip := netip.MustParseAddr("10.0.0.5")
 	begun := func(a netip.Addr, by time.Time) bool { return a == vip && !by.Before(time.Unix(2, 0)) }
@@ -22,7 +22,7 @@ func TestStepsAreForgottenWhenTheHistoryHasThem(t *testing.T) {
 	if len(steps) != 1 || steps[0].Kind != cluster.StepSupervisor {
 		t.Fatalf("the supervisor's word is lost: %+v", steps)
 	}
-	sc, err := recorded("n1", steps[0])
+	sc, err := stateWithStep("n1", steps[0])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +42,7 @@ func TestStepsAreForgottenWhenTheHistoryHasThem(t *testing.T) {
 }
 
 // stateWithStep returns a state in which a leader has recorded one step.
-func recorded(node string, step cluster.Step) (cluster.State, error) {
+func stateWithStep(node string, step cluster.Step) (cluster.State, error) {
 	st := cluster.State{}
 	v := scheduler.View{Nodes: map[string]scheduler.Node{
 		node: {Report: cluster.Report{Steps: []cluster.Step{step}}}}}
@@ -54,7 +54,7 @@ func recorded(node string, step cluster.Step) (cluster.State, error) {
 	return st, nil
 }
 
-func TestAKillByTheSupervisorIsRecordedAsAKill(t *testing.T) {
+func TestSupervisorKillIsRecorded(t *testing.T) {
 	l := newStepQueue(func() {})
 	l.addSupervisorActions([]supervisor.Action{{Killed: true}}, nil)
 	if steps := l.pending(cluster.State{}, "n1"); len(steps) != 1 || steps[0].Reason("n1").Cause != cluster.CauseKilled {

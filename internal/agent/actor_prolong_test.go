@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestUntilWhenWhatIsHeldMayLive(t *testing.T) {
+func TestHeldUntil(t *testing.T) {
 	at := func(s int) time.Time { return time.Unix(int64(s), 0) }
 	for name, c := range map[string]struct {
 		holding map[string]bool

@@ -6,7 +6,7 @@ import (
 )
 
 // After a slow pass the loop yields half of the time, and with many resources most of it. No pause is long.
-func TestALongRoundIsFollowedByARest(t *testing.T) {
+func TestThrottleDelay(t *testing.T) {
 	for took, want := range map[time.Duration]struct{ few, many time.Duration }{
 		time.Millisecond:      {0, manyResourcesFactor * time.Millisecond},
 		slowPassThreshold:     {0, manyResourcesFactor * slowPassThreshold},

@@ -12,7 +12,7 @@ import (
 )
 
 // TestSuspendDropsLease in package heartbeat covers the effect on the lease.
-func TestResumed(t *testing.T) {
+func TestSuspendRemovesVIPs(t *testing.T) {
 	b := newTestAddress(t)
 	var slept time.Duration
 	a := New(Config{nodeName: "a", clock: clock.Now, runners: runner.NewSet(runner.SetConfig{}),

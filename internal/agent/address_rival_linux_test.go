@@ -13,21 +13,21 @@ import (
 
 // A machine outside the cluster gets the VIP without announcing it. The owner's periodic check finds the
 // machine, and the event log, the status and the validation name it.
-func TestAThirdMachineHasTheAddress(t *testing.T) {
+func TestVIPConflictIsReported(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the full run has it")
 	}
-	g := newGated(t, `timing = "lan"`)
-	third, sw := nsOf(t, "third"), nsOf(t, "sw")
+	g := startVIPCluster(t, `timing = "lan"`)
+	third, sw := netnsName(t, "third"), netnsName(t, "sw")
 	sh(t, "ip", "netns", "add", third)
 	t.Cleanup(func() { sh(t, "ip", "netns", "del", third) })
 	sh(t, "ip", "-n", sw, "link", "add", "p9", "type", "veth", "peer", "name", "eth0", "netns", third)
 	sh(t, "ip", "-n", sw, "link", "set", "p9", "master", "br0", "up")
-	sh(t, "ip", "-n", third, "addr", "add", theVIP.String(), "dev", "eth0")
+	sh(t, "ip", "-n", third, "addr", "add", testVIP.String(), "dev", "eth0")
 	sh(t, "ip", "-n", third, "link", "set", "eth0", "up")
 	mac := strings.TrimSpace(sh(t, "ip", "netns", "exec", third, "cat", "/sys/class/net/eth0/address"))
 	begun := time.Now()
-	g.until("it is told", func() error {
+	g.waitFor("it is told", func() error {
 		st, err := g.nodes["b"].client.Status(t.Context())
 		if err != nil {
 			return err

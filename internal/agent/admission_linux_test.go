@@ -23,14 +23,14 @@ import (
 	"hacluster/internal/transport"
 )
 
-func TestWhoMayComeInAndWhoMustStayOut(t *testing.T) {
+func TestNodeAuthentication(t *testing.T) {
 	t.Parallel()
-	c := form(t, "a", "b", "c")
+	c := startCluster(t, "a", "b", "c")
 	a := c.nodes["a"]
 	t.Run("a token opens once, for its role, a free name and a free address", func(t *testing.T) {
 		c.t = t
 		x := c.add("x")
-		good := c.token(cluster.RoleMember)
+		good := c.newToken(cluster.RoleMember)
 		parsed, err := pki.ParseToken(good)
 		if err != nil {
 			t.Fatal(err)
@@ -45,15 +45,15 @@ func TestWhoMayComeInAndWhoMustStayOut(t *testing.T) {
 		}{
 			"a wrong secret":   {wrong.String(), "x", api.CodeUnauthorized, "not known", "hactl token"},
 			"an unknown token": {unknown.String(), "x", api.CodeUnauthorized, "not known", "hactl token"},
-			"another role": {c.token(cluster.RoleWitness), "x", api.CodeRefused, "is for a witness, not for a member",
+			"another role": {c.newToken(cluster.RoleWitness), "x", api.CodeRefused, "is for a witness, not for a member",
 				"--role member"},
 			"a taken name": {good, "b", api.CodeRefused, "the name b belongs to a member", "--rejoin b"},
 			"a bad name":   {good, "../x", api.CodeInvalid, "", "--name"},
 		} {
 			t.Run(name, func(t *testing.T) {
 				before := c.state().Nodes
-				_, _, _, err := x.ask(f.token, f.as)
-				refused(t, err, f.code, f.text, f.hint)
+				_, _, _, err := x.requestJoin(f.token, f.as)
+				wantRefusal(t, err, f.code, f.text, f.hint)
 				if now := c.state().Nodes; len(now) != len(before) {
 					t.Errorf("members: %v", now)
 				}
@@ -61,31 +61,31 @@ func TestWhoMayComeInAndWhoMustStayOut(t *testing.T) {
 		}
 		saved := x.cfg.Addresses
 		x.cfg.Addresses = c.nodes["b"].cfg.Addresses
-		_, _, _, err = x.ask(good, "x")
-		refused(t, err, api.CodeRefused, "belongs to node b", "--address")
+		_, _, _, err = x.requestJoin(good, "x")
+		wantRefusal(t, err, api.CodeRefused, "belongs to node b", "--address")
 		x.cfg.Addresses = saved
 
-		if _, _, _, err = x.ask(good, "x"); err != nil { // the refusals have not spent the token
+		if _, _, _, err = x.requestJoin(good, "x"); err != nil { // the refusals have not spent the token
 			t.Fatal(err)
 		}
-		_, _, _, err = x.ask(good, "x") // as if the first command had been interrupted
-		refused(t, err, api.CodeUnauthorized, "has joined with this token", "hactl token --rejoin x")
+		_, _, _, err = x.requestJoin(good, "x") // as if the first command had been interrupted
+		wantRefusal(t, err, api.CodeUnauthorized, "has joined with this token", "hactl token --rejoin x")
 		y := c.add("y")
-		_, _, _, err = y.ask(good, "y")
-		refused(t, err, api.CodeUnauthorized, "was used by node x", "hactl token")
-		c.do(api.RemoveNodeRequest{Node: "x", Force: true}) // its agent never started
+		_, _, _, err = y.requestJoin(good, "y")
+		wantRefusal(t, err, api.CodeUnauthorized, "was used by node x", "hactl token")
+		c.mustWrite(api.RemoveNodeRequest{Node: "x", Force: true}) // its agent never started
 	})
-	t.Run("without a certificate there is nothing", func(t *testing.T) { c.t = t; c.strangers(t) })
-	t.Run("garbage changes nothing", func(t *testing.T) { c.t = t; c.garbage(t) })
+	t.Run("without a certificate there is nothing", func(t *testing.T) { c.t = t; c.checkStrangersRejected(t) })
+	t.Run("garbage changes nothing", func(t *testing.T) { c.t = t; c.checkGarbageIgnored(t) })
 	t.Run("a living node is not removed by mistake", func(t *testing.T) {
 		c.t = t
 		follower := c.follower()
 		_, err := c.write(api.RemoveNodeRequest{Node: follower.name})
-		refused(t, err, api.CodeRefused, "is up", "drain")
+		wantRefusal(t, err, api.CodeRefused, "is up", "drain")
 		_, err = c.write(api.RemoveNodeRequest{Node: c.leader().name})
-		refused(t, err, api.CodeRefused, "is up", "drain")
+		wantRefusal(t, err, api.CodeRefused, "is up", "drain")
 		_, err = c.write(api.RemoveNodeRequest{Node: "nobody"})
-		refused(t, err, api.CodeNotFound, "nobody", "the nodes are")
+		wantRefusal(t, err, api.CodeNotFound, "nobody", "the nodes are")
 	})
 	t.Run("another name than that of its certificate counts for nothing", func(t *testing.T) {
 		c.t = t
@@ -95,25 +95,25 @@ func TestWhoMayComeInAndWhoMustStayOut(t *testing.T) {
 			from = c.nodes["c"]
 		}
 		// A report that claims another name is stored under the name in the sender's certificate.
-		if _, err := transport.Ask(t.Context(), from.n.network.Links, leader.name, heartbeat.RPC,
+		if _, err := transport.Ask(t.Context(), from.agent.network.Links, leader.name, heartbeat.RPC,
 			heartbeat.Heartbeat{Version: 1, Report: &cluster.Report{Node: "nobody"}}, time.Second); err != nil {
 			t.Fatal(err)
 		}
-		_, reports, _, _ := leader.n.controller.Alive()
+		_, reports, _, _ := leader.agent.controller.Alive()
 		if _, ok := reports["nobody"]; ok || reports[from.name].Node != from.name {
 			t.Errorf("reports: %+v", reports)
 		}
 	})
 	c.t = t
-	t.Run("a removed node's certificate gets nothing", func(t *testing.T) { c.t = t; c.removed(t) })
+	t.Run("a removed node's certificate gets nothing", func(t *testing.T) { c.t = t; c.checkRemovedNodeRejected(t) })
 	c.t = t
-	if got := a.n.raft.State(); len(got.Nodes) != 2 {
+	if got := a.agent.raft.State(); len(got.Nodes) != 2 {
 		t.Errorf("members at the end: %v", got.Nodes)
 	}
 }
 
 // loadCA reads the cluster CA from a member's files.
-func (m *member) authority() *pki.CA {
+func (m *testNode) loadCA() *pki.CA {
 	m.c.t.Helper()
 	cert, err := os.ReadFile(m.cfg.TLS.CA)
 	m.must(err)
@@ -125,7 +125,7 @@ func (m *member) authority() *pki.CA {
 }
 
 // follower returns a node that is neither the leader nor a, through which the others join.
-func (c *theCluster) follower() *member {
+func (c *testCluster) follower() *testNode {
 	leader := c.leader()
 	for _, m := range c.running() {
 		if m != leader && m.name != "a" {
@@ -137,12 +137,12 @@ func (c *theCluster) follower() *member {
 }
 
 // helloFrame is a valid request in the RPC framing.
-const hello = "\x00\x00\x00\x17{\"id\":1,\"kind\":\"hello\"}"
+const helloFrame = "\x00\x00\x00\x17{\"id\":1,\"kind\":\"hello\"}"
 
 // checkStrangersRejected tries every protocol of the cluster port without a certificate, with one of another
 // cluster, and with ones forged from the CA key, which a removed member still has.
-func (c *theCluster) strangers(t *testing.T) {
-	addr := c.nodes["a"].peers(7400)[0]
+func (c *testCluster) checkStrangersRejected(t *testing.T) {
+	addr := c.nodes["a"].addresses(7400)[0]
 	other, err := pki.NewCA("lab", "another")
 	if err != nil {
 		t.Fatal(err)
@@ -165,7 +165,7 @@ func (c *theCluster) strangers(t *testing.T) {
 			t.Fatal(err)
 		}
 		a := c.nodes["a"]
-		ca, id := a.authority(), pki.Identity{Cluster: a.n.id.Cluster, ClusterID: a.n.id.ClusterID, Name: name}
+		ca, id := a.loadCA(), pki.Identity{Cluster: a.agent.id.Cluster, ClusterID: a.agent.id.ClusterID, Name: name}
 		cert, err := ca.Issue(csr, id)
 		if err != nil {
 			t.Fatal(err)
@@ -194,8 +194,8 @@ func (c *theCluster) strangers(t *testing.T) {
 			if err != nil {
 				continue // a refused handshake is fine, too
 			}
-			conn.SetDeadline(time.Now().Add(patienceOfNode))
-			io.WriteString(conn, hello)
+			conn.SetDeadline(time.Now().Add(ioTimeout))
+			io.WriteString(conn, helloFrame)
 			io.WriteString(conn, "GET /v1/status HTTP/1.1\r\nHost: x\r\n\r\n")
 			if b, err := io.ReadAll(conn); len(b) > 0 || errors.Is(err, os.ErrDeadlineExceeded) {
 				t.Errorf("certificate %s, %s: got %q, %v", name, alpn, b, err)
@@ -229,17 +229,17 @@ func (c *theCluster) strangers(t *testing.T) {
 }
 
 // checkGarbageIgnored sends garbage to the cluster port, and inside an authenticated RPC connection.
-func (c *theCluster) garbage(t *testing.T) {
+func (c *testCluster) checkGarbageIgnored(t *testing.T) {
 	leader := c.leader()
-	term, index, members := leader.n.raft.Term(), c.state().Index, len(c.state().Nodes)
-	addr := leader.peers(7400)[0]
+	term, index, members := leader.agent.raft.Term(), c.state().Index, len(c.state().Nodes)
+	addr := leader.addresses(7400)[0]
 	for _, g := range []string{"", "\n", "GET / HTTP/1.0\r\n\r\n", strings.Repeat("\x16\x03\x01\xff", 4096),
 		string(bytes.Repeat([]byte{0}, 70000))} {
 		conn, err := net.Dial("tcp", addr)
 		if err != nil {
 			t.Fatal(err)
 		}
-		conn.SetDeadline(time.Now().Add(patienceOfNode))
+		conn.SetDeadline(time.Now().Add(ioTimeout))
 		io.WriteString(conn, g)
 		conn.(*net.TCPConn).CloseWrite()
 		if _, err := io.Copy(io.Discard, conn); errors.Is(err, os.ErrDeadlineExceeded) {
@@ -249,11 +249,11 @@ func (c *theCluster) garbage(t *testing.T) {
 	}
 	member := c.follower()
 	for _, g := range []string{"\x00\x00\x00\x00", "\xff\xff\xff\xff", "\x00\x00\x00\x02[]", "GET / HTTP/1.0\r\n\r\n"} {
-		conn, err := member.n.network.Dialer.Dial(t.Context(), leader.name, transport.ALPNLease)
+		conn, err := member.agent.network.Dialer.Dial(t.Context(), leader.name, transport.ALPNLease)
 		if err != nil {
 			t.Fatal(err)
 		}
-		conn.SetDeadline(time.Now().Add(patienceOfNode))
+		conn.SetDeadline(time.Now().Add(ioTimeout))
 		io.WriteString(conn, g)
 		if b, err := io.ReadAll(conn); errors.Is(err, os.ErrDeadlineExceeded) || len(b) > 0 {
 			t.Errorf("lease connection, %q: %q, %v", g, b, err)
@@ -262,24 +262,24 @@ func (c *theCluster) garbage(t *testing.T) {
 	}
 	// A request from a later version gets an error message, and the connection stays usable.
 	for range 2 {
-		_, err := transport.Ask(t.Context(), member.n.network.Links, leader.name,
+		_, err := transport.Ask(t.Context(), member.agent.network.Links, leader.name,
 			transport.Kind[int, int]{Name: "of a later version"}, 1, time.Second)
 		if err == nil || !strings.Contains(err.Error(), "upgrade") {
 			t.Errorf("an unknown question: %v", err)
 		}
 	}
-	if got := c.leader(); got != leader || got.n.raft.Term() != term || c.state().Index != index ||
+	if got := c.leader(); got != leader || got.agent.raft.Term() != term || c.state().Index != index ||
 		len(c.state().Nodes) != members {
-		t.Errorf("%s leads term %d with index %d; it was %s, %d, %d", got.name, got.n.raft.Term(), c.state().Index,
+		t.Errorf("%s leads term %d with index %d; it was %s, %d, %d", got.name, got.agent.raft.Term(), c.state().Index,
 			leader.name, term, index)
 	}
 }
 
 // checkRemovedNodeRejected opens connections as a node, removes that node, and then tries both the existing
 // connections and new ones.
-func (c *theCluster) removed(t *testing.T) {
+func (c *testCluster) checkRemovedNodeRejected(t *testing.T) {
 	gone, leader := c.follower(), c.leader()
-	dialer, links := gone.n.network.Dialer, gone.n.network.Links
+	dialer, links := gone.agent.network.Dialer, gone.agent.network.Links
 	old := api.NewClient(leader.name, func(ctx context.Context) (net.Conn, error) {
 		return dialer.Dial(ctx, leader.name, transport.ALPNAPI)
 	})
@@ -290,14 +290,14 @@ func (c *theCluster) removed(t *testing.T) {
 	if _, err := transport.Ask(t.Context(), links, leader.name, heartbeat.RPC, heartbeat.Heartbeat{}, time.Second); err != nil {
 		t.Fatal(err)
 	}
-	c.do(api.RemoveNodeRequest{Node: gone.name, Force: true})
+	c.mustWrite(api.RemoveNodeRequest{Node: gone.name, Force: true})
 	members := c.running()
 	for _, m := range members {
 		if m == gone {
 			continue
 		}
-		c.until(m.name+" knows of the removal", func() error {
-			if _, member := m.n.raft.State().Nodes[gone.name]; member {
+		c.waitFor(m.name+" knows of the removal", func() error {
+			if _, member := m.agent.raft.State().Nodes[gone.name]; member {
 				return errors.New("not yet")
 			}
 			return nil
@@ -307,8 +307,8 @@ func (c *theCluster) removed(t *testing.T) {
 			if err != nil {
 				continue
 			}
-			conn.SetDeadline(time.Now().Add(patienceOfNode))
-			io.WriteString(conn, hello)
+			conn.SetDeadline(time.Now().Add(ioTimeout))
+			io.WriteString(conn, helloFrame)
 			if b, err := io.ReadAll(conn); len(b) > 0 || errors.Is(err, os.ErrDeadlineExceeded) {
 				t.Errorf("new connection to %s, %s: %q, %v", m.name, alpn, b, err)
 			}
@@ -330,16 +330,16 @@ func (c *theCluster) removed(t *testing.T) {
 		func(n api.NodeStatus) bool { return n.Name == gone.name }) {
 		t.Errorf("%v, %+v", err, st.Nodes)
 	}
-	gone.end()
-	<-gone.ran // it may already have stopped with an error
-	gone.n = nil
+	gone.cancel()
+	<-gone.done // it may already have stopped with an error
+	gone.agent = nil
 }
 
 // A stolen witness can read the status, but cannot change anything or admit a node, whichever agent it
 // connects to.
-func TestAWitnessOnlyReads(t *testing.T) {
+func TestWitnessIsReadOnly(t *testing.T) {
 	t.Parallel()
-	c := form(t, "a", "b", "w")
+	c := startCluster(t, "a", "b", "w")
 	w := c.nodes["w"]
 	if _, err := os.Stat(filepath.Join(filepath.Dir(w.cfg.TLS.CA), "ca.key")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the authority's key is on the witness: %v", err)
@@ -347,7 +347,7 @@ func TestAWitnessOnlyReads(t *testing.T) {
 	clients := map[string]*api.Client{"its own agent": w.client}
 	for _, name := range []string{"a", "b"} {
 		clients[name] = api.NewClient(name, func(ctx context.Context) (net.Conn, error) {
-			return w.n.network.Dialer.Dial(ctx, name, transport.ALPNAPI)
+			return w.agent.network.Dialer.Dial(ctx, name, transport.ALPNAPI)
 		})
 		defer clients[name].Close()
 	}
@@ -358,30 +358,30 @@ func TestAWitnessOnlyReads(t *testing.T) {
 		for _, write := range []api.Request{api.ApplyRequest{Config: "name = \"lab\"\n"}, api.TokenRequest{},
 			api.TokenRequest{Rejoin: "a"}, api.RemoveNodeRequest{Node: "a"}} {
 			_, err := client.Write(t.Context(), write)
-			refused(t, err, api.CodeRefused, "w is a witness", "on a member")
+			wantRefusal(t, err, api.CodeRefused, "w is a witness", "on a member")
 		}
 		_, err := client.Write(t.Context(), api.ApplyRequest{Config: strings.Repeat("#", 100_000)})
 		if client == w.client {
-			refused(t, err, api.CodeRefused, "w is a witness", "on a member")
+			wantRefusal(t, err, api.CodeRefused, "w is a witness", "on a member")
 		} else {
-			refused(t, err, api.CodeTooLarge, "too large", "at most")
+			wantRefusal(t, err, api.CodeTooLarge, "too large", "at most")
 			_, err := client.Diagnosis(t.Context())
-			refused(t, err, api.CodeRefused, "does not see logs", "on a member")
+			wantRefusal(t, err, api.CodeRefused, "does not see logs", "on a member")
 		}
 		if r, err := client.Write(t.Context(), api.TokenRequest{Rejoin: "w"}); err != nil || r.Token == "" {
 			t.Errorf("%s gives no token with which the witness comes back: %v", name, err)
 		}
 	}
-	if _, err := w.n.diagnostics.Evidence(t.Context(), "a", "file"); err == nil || !strings.Contains(err.Error(), "witness") {
+	if _, err := w.agent.diagnostics.Evidence(t.Context(), "a", "file"); err == nil || !strings.Contains(err.Error(), "witness") {
 		t.Errorf("it asks for the log of a service: %v", err)
 	}
 }
 
-func TestAnAgentDoesNotStartOnADiskThatForgot(t *testing.T) {
+func TestOpenRefusesWipedDataDir(t *testing.T) {
 	needNetwork(t)
-	c := &theCluster{t: t, dir: t.TempDir(), nodes: map[string]*member{}}
+	c := &testCluster{t: t, dir: t.TempDir(), nodes: map[string]*testNode{}}
 	m := c.add("a")
-	m.found()
+	m.initCluster()
 	if err := os.RemoveAll(m.cfg.DataDir); err != nil {
 		t.Fatal(err)
 	}
@@ -391,12 +391,12 @@ func TestAnAgentDoesNotStartOnADiskThatForgot(t *testing.T) {
 	}
 }
 
-func TestTwoAgentsDoNotShareANode(t *testing.T) {
+func TestOpenRefusesSecondAgent(t *testing.T) {
 	needNetwork(t)
-	c := &theCluster{t: t, dir: t.TempDir(), nodes: map[string]*member{}}
+	c := &testCluster{t: t, dir: t.TempDir(), nodes: map[string]*testNode{}}
 	t.Cleanup(c.close)
 	m := c.add("a")
-	m.found()
+	m.initCluster()
 	m.start()
 	n, err := Open(Options{Config: m.cfg, Version: "test", Log: m.log()})
 	if err == nil {

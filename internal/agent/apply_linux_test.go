@@ -13,19 +13,19 @@ import (
 )
 
 // reportFilter makes a node report whether it supports the nftables filter. why is empty if it does.
-func (d *desk) reportGate(node, why string) {
+func (d *steppedNode) reportFilter(node, why string) {
 	says := cluster.Report{Enforcement: cluster.Enforcement{Gate: why == "", NoGate: why}}
 	if node == d.id.Name {
 		d.leases.SetReport(says)
 		return
 	}
-	d.beats(node, func(b *heartbeat.Heartbeat) { b.Report = &says })
+	d.sendHeartbeat(node, func(b *heartbeat.Heartbeat) { b.Report = &says })
 }
 
 // One kernel mechanism enforces the lease in the whole cluster. It is selected when a configuration is
 // applied.
-func TestApplyDecidesWhichKernelLeaseCounts(t *testing.T) {
-	d := newDesk(t)
+func TestApplySelectsKernelLease(t *testing.T) {
+	d := newSteppedNode(t)
 	text := d.Node.raft.State().ConfigText
 	apply := func(text string) (api.Reply, error) {
 		return d.Node.backend.Leader.Apply(t.Context(), api.ApplyRequest{Config: text})
@@ -42,19 +42,19 @@ func TestApplyDecidesWhichKernelLeaseCounts(t *testing.T) {
 	}
 	inForceNow(lease.Address) // b and c have not reported yet
 	for _, name := range []string{"a", "b"} {
-		d.reportGate(name, "")
+		d.reportFilter(name, "")
 	}
-	d.reportGate("c", "no nf_tables")
+	d.reportFilter("c", "no nf_tables")
 	r, err := apply(text)
 	if err != nil || !r.Already || !strings.Contains(r.Message, "because node c: no nf_tables") {
 		t.Fatalf("while c cannot: %+v, %v", r, err)
 	}
 	gate := strings.Replace(text, `timing = "lan"`, "timing = \"lan\"\nkernel_lease = \"gate\"", 1)
 	_, err = apply(gate)
-	refused(t, err, api.CodeRefused, "node c", "nf_tables")
+	wantRefusal(t, err, api.CodeRefused, "node c", "nf_tables")
 	inForceNow(lease.Address)
 
-	d.reportGate("c", "")
+	d.reportFilter("c", "")
 	r, err = apply(text) // the text is the same, but "auto" now selects the filter
 	if err != nil || r.Already || !strings.HasSuffix(r.Message, "kernel lease: gate") ||
 		!slices.Contains(r.Changes, "kernel lease in force address -> gate") {
@@ -65,8 +65,8 @@ func TestApplyDecidesWhichKernelLeaseCounts(t *testing.T) {
 		t.Fatalf("again: %+v, %v", r, err)
 	}
 
-	d.pass(2 * d.reconciler.timing.Current().Suspect) // the reports of b and c become stale
-	d.reportGate("a", "")
+	d.advance(2 * d.reconciler.timing.Current().Suspect) // the reports of b and c become stale
+	d.reportFilter("a", "")
 	if r, err = apply(text); err != nil || !r.Already {
 		t.Fatalf("nodes that are away do not end the gate: %+v, %v", r, err)
 	}
@@ -74,7 +74,7 @@ func TestApplyDecidesWhichKernelLeaseCounts(t *testing.T) {
 		t.Fatalf("gate, and two are away: %+v, %v", r, err)
 	}
 	inForceNow(lease.Gate)
-	d.reportGate("b", "the tables belong to somebody else")
+	d.reportFilter("b", "the tables belong to somebody else")
 	if r, err = apply(text); err != nil || !strings.Contains(r.Message,
 		"because node b: the tables belong to somebody else") {
 		t.Fatalf("b cannot any more: %+v, %v", r, err)

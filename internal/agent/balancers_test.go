@@ -11,7 +11,7 @@ import (
 )
 
 // Two applications have separate Tomcats. A failure of one must not take the other out of the load balancer.
-func TestOneBrokenApplicationKeepsNoOtherOneOutOfTheBalancer(t *testing.T) {
+func TestBalancerIgnoresUnrelatedGroups(t *testing.T) {
 	const file = "../../examples/tomcat-two-applications/cluster.toml"
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -32,7 +32,7 @@ func TestOneBrokenApplicationKeepsNoOtherOneOutOfTheBalancer(t *testing.T) {
 	}
 }
 
-func TestWhichServiceIsTakenOutOfTheBalancer(t *testing.T) {
+func TestBalancerCondition(t *testing.T) {
 	c, err := config.ParseCluster("x.toml", []byte(`name = "idm"
 [[group]]
 name = "idm"

@@ -32,32 +32,32 @@ import (
 )
 
 // ioTimeout bounds waits that normally end immediately.
-const patienceOfNode = 20 * time.Second
+const ioTimeout = 20 * time.Second
 
 // testCluster runs complete agents in this process. They connect over TLS, each from its own loopback
 // address.
-type theCluster struct {
+type testCluster struct {
 	t     *testing.T
 	dir   string
 	net   int // selects 127.0.net.0/24 and the gossip ports, which keeps parallel tests apart
-	nodes map[string]*member
+	nodes map[string]*testNode
 	order []string
 }
 
 // testNode is one node of a testCluster. Its agent may be running or stopped.
-type member struct {
-	c      *theCluster
-	name   string
-	cfg    config.Node
-	client *api.Client
-	cable  *breaker
-	stack  func(*slog.Logger) (*stack.Stack, error) // nil means the network namespace of this process
-	alone  bool
-	slept  atomic.Int64 // simulated time in suspend, in nanoseconds
+type testNode struct {
+	c            *testCluster
+	name         string
+	cfg          config.Node
+	client       *api.Client
+	breaker      *breaker
+	stack        func(*slog.Logger) (*stack.Stack, error) // nil means the network namespace of this process
+	noSupervisor bool
+	slept        atomic.Int64 // simulated time in suspend, in nanoseconds
 
-	n          *Node
-	end        context.CancelFunc
-	ran        chan error
+	agent      *Node
+	cancel     context.CancelFunc
+	done       chan error
 	supervisor *localSupervisor
 }
 
@@ -75,7 +75,7 @@ type localSupervisor struct {
 
 // supervisorDelay is how long after the deadline localSupervisor acts. The agent should have acted by then,
 // and a test can observe if it has not.
-const later = 200 * time.Millisecond
+const supervisorDelay = 200 * time.Millisecond
 
 func (u *localSupervisor) Alive() {}
 
@@ -102,7 +102,7 @@ func (u *localSupervisor) Deadline(until time.Time) {
 		return
 	}
 	u.kills.Add(1)
-	u.timer = time.AfterFunc(max(0, until.Sub(clock.Now()))+later, func() {
+	u.timer = time.AfterFunc(max(0, until.Sub(clock.Now()))+supervisorDelay, func() {
 		defer u.kills.Done()
 		if u.unreachable.Load() {
 			return
@@ -134,20 +134,20 @@ func (u *localSupervisor) close() {
 
 var clusters atomic.Int32
 
-func newCluster(t *testing.T) *theCluster {
+func newCluster(t *testing.T) *testCluster {
 	t.Helper()
-	return &theCluster{t: t, dir: t.TempDir(), net: int(clusters.Add(1)) % 250, nodes: map[string]*member{}}
+	return &testCluster{t: t, dir: t.TempDir(), net: int(clusters.Add(1)) % 250, nodes: map[string]*testNode{}}
 }
 
 // startCluster forms a cluster. The first node creates it and the others join in order. A node whose name
 // begins with w is a witness.
-func form(t *testing.T, names ...string) *theCluster {
+func startCluster(t *testing.T, names ...string) *testCluster {
 	t.Helper()
-	return formWith(t, nil, names...)
+	return startClusterWith(t, nil, names...)
 }
 
 // startClusterWith is like startCluster, but calls prepare for each node before it starts.
-func formWith(t *testing.T, prepare func(*member), names ...string) *theCluster {
+func startClusterWith(t *testing.T, prepare func(*testNode), names ...string) *testCluster {
 	t.Helper()
 	needNetwork(t)
 	c := newCluster(t)
@@ -158,14 +158,14 @@ func formWith(t *testing.T, prepare func(*member), names ...string) *theCluster 
 			prepare(m)
 		}
 		if i == 0 {
-			m.found()
+			m.initCluster()
 		} else {
-			token := c.token(m.cfg.Role)
-			joined, key, id, err := m.ask(token, name)
+			token := c.newToken(m.cfg.Role)
+			joined, key, id, err := m.requestJoin(token, name)
 			if err != nil {
 				t.Fatalf("%s joins: %v", name, err)
 			}
-			m.keep(joined, key, id)
+			m.saveJoin(joined, key, id)
 		}
 		m.start()
 	}
@@ -173,7 +173,7 @@ func formWith(t *testing.T, prepare func(*member), names ...string) *theCluster 
 	if voters > 2 {
 		voters = min((voters-1)|1, votes.Max)
 	}
-	c.until("every node is up, and as many vote as are to", func() error {
+	c.waitFor("every node is up, and as many vote as are to", func() error {
 		st, err := c.nodes[names[0]].client.Status(t.Context())
 		if err != nil {
 			return err
@@ -195,7 +195,7 @@ func formWith(t *testing.T, prepare func(*member), names ...string) *theCluster 
 }
 
 // add creates the settings of a node, without joining or starting it.
-func (c *theCluster) add(name string) *member {
+func (c *testCluster) add(name string) *testNode {
 	dir := filepath.Join(c.dir, name)
 	cfg := config.DefaultNode()
 	cfg.Name, cfg.Addresses = name, []string{fmt.Sprintf("127.0.%d.%d", c.net, len(c.order)+1)}
@@ -206,30 +206,30 @@ func (c *theCluster) add(name string) *member {
 	}
 	tls := func(file string) string { return filepath.Join(dir, "tls", file) }
 	cfg.TLS = config.TLSFiles{CA: tls("ca.crt"), Cert: tls("node.crt"), Key: tls("node.key"), GossipKey: tls("gossip.key")}
-	m := &member{c: c, name: name, cfg: cfg, client: api.NewSocketClient(cfg.Socket), cable: &breaker{}}
+	m := &testNode{c: c, name: name, cfg: cfg, client: api.NewSocketClient(cfg.Socket), breaker: &breaker{}}
 	m.supervisor = &localSupervisor{log: m.log()}
 	c.nodes[name] = m
 	c.order = append(c.order, name)
 	return m
 }
 
-func (m *member) log() *slog.Logger {
+func (m *testNode) log() *slog.Logger {
 	return slog.New(slog.NewTextHandler(testLog{m.c.t}, nil)).With("on", m.name)
 }
 
-func (m *member) must(err error) {
+func (m *testNode) must(err error) {
 	m.c.t.Helper()
 	if err != nil {
 		m.c.t.Fatalf("%s: %v", m.name, err)
 	}
 }
 
-func (m *member) peers(port int) []string {
+func (m *testNode) addresses(port int) []string {
 	return []string{net.JoinHostPort(m.cfg.Addresses[0], strconv.Itoa(port))}
 }
 
 // initCluster does the work of `hactl init`.
-func (m *member) found() {
+func (m *testNode) initCluster() {
 	m.c.t.Helper()
 	key, csr, err := pki.NewCSR(m.name)
 	m.must(err)
@@ -242,18 +242,18 @@ func (m *member) found() {
 	m.must(err)
 	cert, err := ca.Issue(csr, pki.Identity{Cluster: id.Cluster, ClusterID: id.ClusterID, Name: m.name})
 	m.must(err)
-	m.store(id, ca.CertPEM(), caKey, cert, key, pki.NewGossipKey())
-	m.must(identity.SaveBootstrap(m.cfg.DataDir, identity.Bootstrap{Addresses: m.peers(m.cfg.Port),
-		Gossip: m.peers(m.cfg.GossipPort)}))
+	m.saveIdentity(id, ca.CertPEM(), caKey, cert, key, pki.NewGossipKey())
+	m.must(identity.SaveBootstrap(m.cfg.DataDir, identity.Bootstrap{Addresses: m.addresses(m.cfg.Port),
+		Gossip: m.addresses(m.cfg.GossipPort)}))
 }
 
 // requestJoin sends the request of `hactl join` to the first node, under the given name.
-func (m *member) ask(token, name string) (joined api.JoinResponse, key []byte, id identity.Identity, err error) {
+func (m *testNode) requestJoin(token, name string) (joined api.JoinResponse, key []byte, id identity.Identity, err error) {
 	m.c.t.Helper()
-	return m.askVia(m.c.nodes[m.c.order[0]], token, name)
+	return m.requestJoinVia(m.c.nodes[m.c.order[0]], token, name)
 }
 
-func (m *member) askVia(via *member, token,
+func (m *testNode) requestJoinVia(via *testNode, token,
 	name string) (joined api.JoinResponse, key []byte, id identity.Identity, err error) {
 	m.c.t.Helper()
 	asker := name
@@ -268,23 +268,23 @@ func (m *member) askVia(via *member, token,
 	id.NodeID, err = pki.RequestID(csr, asker)
 	m.must(err)
 	client := api.NewClient("the cluster", func(ctx context.Context) (net.Conn, error) {
-		return transport.DialJoin(ctx, via.peers(via.cfg.Port), parsed.Fingerprint)
+		return transport.DialJoin(ctx, via.addresses(via.cfg.Port), parsed.Fingerprint)
 	})
 	defer client.Close()
 	joined, err = client.PostJoin(m.c.t.Context(), api.JoinRequest{Token: token, Name: name, Role: m.cfg.Role, CSR: csr,
-		Version: "test", Addresses: m.peers(m.cfg.Port), Gossip: m.peers(m.cfg.GossipPort)})
+		Version: "test", Addresses: m.addresses(m.cfg.Port), Gossip: m.addresses(m.cfg.GossipPort)})
 	id.ClusterID = joined.ClusterID
 	return joined, key, id, err
 }
 
 // saveJoin writes the files that `hactl join` writes.
-func (m *member) keep(j api.JoinResponse, key []byte, id identity.Identity) {
+func (m *testNode) saveJoin(j api.JoinResponse, key []byte, id identity.Identity) {
 	m.c.t.Helper()
-	m.store(id, j.CA, j.CAKey, j.Cert, key, j.Gossip)
+	m.saveIdentity(id, j.CA, j.CAKey, j.Cert, key, j.Gossip)
 	m.must(identity.SavePeers(m.cfg.DataDir, identity.Peers{Index: j.Index, Nodes: j.Nodes}))
 }
 
-func (m *member) store(id identity.Identity, ca, caKey, cert, key, gossip []byte) {
+func (m *testNode) saveIdentity(id identity.Identity, ca, caKey, cert, key, gossip []byte) {
 	m.c.t.Helper()
 	t := m.cfg.TLS
 	m.must(os.MkdirAll(filepath.Dir(t.CA), 0o700))
@@ -299,11 +299,11 @@ func (m *member) store(id identity.Identity, ca, caKey, cert, key, gossip []byte
 }
 
 // start starts the agent and waits until its API responds.
-func (m *member) start() {
+func (m *testNode) start() {
 	m.c.t.Helper()
 	o := Options{Config: m.cfg, Version: "test", Log: m.log(), Supervisor: m.supervisor, openStack: m.stack,
-		wrapDial: m.cable.before, suspendedTime: func() time.Duration { return time.Duration(m.slept.Load()) }}
-	if m.alone {
+		wrapDial: m.breaker.wrap, suspendedTime: func() time.Duration { return time.Duration(m.slept.Load()) }}
+	if m.noSupervisor {
 		o.Supervisor = nil
 	}
 	n, err := Open(o)
@@ -315,30 +315,30 @@ func (m *member) start() {
 	}
 	m.must(err)
 	ctx, end := context.WithCancel(context.Background())
-	m.n, m.end, m.ran = n, end, make(chan error, 1)
-	go func() { m.ran <- n.Run(ctx) }()
-	m.c.until(m.name+" answers", func() error {
+	m.agent, m.cancel, m.done = n, end, make(chan error, 1)
+	go func() { m.done <- n.Run(ctx) }()
+	m.c.waitFor(m.name+" answers", func() error {
 		_, err := m.client.Version(m.c.t.Context())
 		return err
 	})
 }
 
 // stop stops the agent as for a restart: it hands nothing over, and resources keep running.
-func (m *member) stop() {
+func (m *testNode) stop() {
 	m.c.t.Helper()
-	if m.n == nil {
+	if m.agent == nil {
 		return
 	}
-	m.end()
-	if err := <-m.ran; err != nil {
+	m.cancel()
+	if err := <-m.done; err != nil {
 		m.c.t.Errorf("%s ended: %v", m.name, err)
 	}
-	m.n = nil
+	m.agent = nil
 }
 
 // close stops the nodes one at a time. That is faster, because a node that still has quorum does not wait for
 // shutdownTimeout.
-func (c *theCluster) close() {
+func (c *testCluster) close() {
 	for _, name := range c.order {
 		m := c.nodes[name]
 		m.client.Close()
@@ -348,15 +348,15 @@ func (c *theCluster) close() {
 }
 
 // waitFor waits until ok returns nil, and fails the test after a timeout.
-func (c *theCluster) until(what string, ok func() error) {
+func (c *testCluster) waitFor(what string, ok func() error) {
 	c.t.Helper()
 	testutil.EventuallySucceeds(c.t, what, ok)
 }
 
 // running returns the nodes whose agents are running, in the order in which they were added.
-func (c *theCluster) running() (out []*member) {
+func (c *testCluster) running() (out []*testNode) {
 	for _, name := range c.order {
-		if c.nodes[name].n != nil {
+		if c.nodes[name].agent != nil {
 			out = append(out, c.nodes[name])
 		}
 	}
@@ -364,11 +364,11 @@ func (c *theCluster) running() (out []*member) {
 }
 
 // write sends a request to a running member. It prefers a follower, so that forwarding is exercised.
-func (c *theCluster) write(w api.Request) (api.Reply, error) {
+func (c *testCluster) write(w api.Request) (api.Reply, error) {
 	c.t.Helper()
-	var via *member
+	var via *testNode
 	for _, m := range c.running() {
-		leader := m.n.raft.Leader()
+		leader := m.agent.raft.Leader()
 		if m.cfg.Role != cluster.RoleWitness && (via == nil || leader != "" && leader != m.name) {
 			via = m
 		}
@@ -378,10 +378,10 @@ func (c *theCluster) write(w api.Request) (api.Reply, error) {
 
 // mustWrite sends a request that must succeed. It retries while there is no leader. An attempt that failed
 // for that reason may still have taken effect.
-func (c *theCluster) do(w api.Request) (r api.Reply) {
+func (c *testCluster) mustWrite(w api.Request) (r api.Reply) {
 	c.t.Helper()
 	tries := 0
-	c.until(w.Info().Endpoint+" is accepted", func() (err error) {
+	c.waitFor(w.Info().Endpoint+" is accepted", func() (err error) {
 		r, err = c.write(w)
 		_, isRemove := w.(api.RemoveNodeRequest)
 		if tries++; tries > 1 && isRemove && err != nil &&
@@ -397,27 +397,27 @@ func (c *theCluster) do(w api.Request) (r api.Reply) {
 	return r
 }
 
-func (c *theCluster) token(role cluster.Role) string {
+func (c *testCluster) newToken(role cluster.Role) string {
 	c.t.Helper()
-	return c.do(api.TokenRequest{Role: role}).Token
+	return c.mustWrite(api.TokenRequest{Role: role}).Token
 }
 
 // state returns the latest state that any node has applied.
-func (c *theCluster) state() (st cluster.State) {
+func (c *testCluster) state() (st cluster.State) {
 	for _, m := range c.running() {
-		if s := m.n.raft.State(); s.Index > st.Index {
+		if s := m.agent.raft.State(); s.Index > st.Index {
 			st = s
 		}
 	}
 	return st
 }
 
-func (c *theCluster) leader() *member {
+func (c *testCluster) leader() *testNode {
 	c.t.Helper()
-	var leader *member
-	c.until("there is a leader", func() error {
+	var leader *testNode
+	c.waitFor("there is a leader", func() error {
 		for _, m := range c.running() {
-			if m.n.raft.IsLeader() {
+			if m.agent.raft.IsLeader() {
 				leader = m
 				return nil
 			}
@@ -436,7 +436,7 @@ type serviceStart struct {
 
 // webConfig returns a configuration with the group web and one exclusive service. The service takes a lock,
 // so a concurrent second instance is detected. more holds additional keys of the group.
-func (c *theCluster) webConfig(more string) string {
+func (c *testCluster) webConfig(more string) string {
 	script := fmt.Sprintf(`cd %s; exec 9>>lock; flock -n 9 || { echo "$HAD_NODE" >>double; exit 1; }; `+
 		`echo "$HAD_NODE $HAD_EPOCH $$" >>starts; exec sleep 1000`, c.dir)
 	return fmt.Sprintf(`name = "lab"
@@ -455,7 +455,7 @@ command = ["/bin/sh", "-c", '''%s''']
 }
 
 // starts returns all starts of the service so far. It fails the test if two instances ever overlapped (S2).
-func (c *theCluster) starts() (out []serviceStart) {
+func (c *testCluster) starts() (out []serviceStart) {
 	c.t.Helper()
 	if text, err := os.ReadFile(filepath.Join(c.dir, "double")); err == nil {
 		c.t.Fatalf("a second instance was started while one ran, by %s (S2)", strings.TrimSpace(string(text)))
@@ -476,10 +476,10 @@ func (c *theCluster) starts() (out []serviceStart) {
 
 // waitOnline waits until the group web is online on node, with an epoch higher than after. An empty node
 // matches any node. It returns the running instance.
-func (c *theCluster) serving(node string, after uint64) serviceStart {
+func (c *testCluster) waitOnline(node string, after uint64) serviceStart {
 	c.t.Helper()
 	var last serviceStart
-	c.until(fmt.Sprintf("web serves on %q after epoch %d", node, after), func() error {
+	c.waitFor(fmt.Sprintf("web serves on %q after epoch %d", node, after), func() error {
 		starts := c.starts()
 		if len(starts) == 0 {
 			return errors.New("never started")
@@ -490,14 +490,14 @@ func (c *theCluster) serving(node string, after uint64) serviceStart {
 		case gs.Phase != cluster.PhaseOwned || gs.Owner != last.node || node != "" && last.node != node ||
 			gs.Epoch <= after:
 			return fmt.Errorf("owner %q, epoch %d, phase %s, last start %+v", gs.Owner, gs.Epoch, gs.Phase, last)
-		case !alive(last.pid):
+		case !isAlive(last.pid):
 			return fmt.Errorf("process %d is gone", last.pid)
 		}
 		st, err := c.running()[0].client.Status(c.t.Context())
 		if err != nil {
 			return err
 		}
-		if g := group(st); g.State != "online" || g.Owner != last.node {
+		if g := webStatus(st); g.State != "online" || g.Owner != last.node {
 			return fmt.Errorf("the status says %s on %q (%+v)", g.State, g.Owner, g.Resources)
 		}
 		return nil
@@ -505,7 +505,7 @@ func (c *theCluster) serving(node string, after uint64) serviceStart {
 	return last
 }
 
-func group(st api.Status) api.GroupStatus {
+func webStatus(st api.Status) api.GroupStatus {
 	for _, g := range st.Groups {
 		if g.Name == "web" {
 			return g
@@ -514,7 +514,7 @@ func group(st api.Status) api.GroupStatus {
 	return api.GroupStatus{}
 }
 
-func node(st api.Status, name string) api.NodeStatus {
+func nodeStatus(st api.Status, name string) api.NodeStatus {
 	for _, n := range st.Nodes {
 		if n.Name == name {
 			return n
@@ -523,12 +523,12 @@ func node(st api.Status, name string) api.NodeStatus {
 	return api.NodeStatus{}
 }
 
-func alive(pid int) bool {
+func isAlive(pid int) bool {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	return err == nil && !strings.Contains(string(text), ") Z ")
 }
 
-func (c *theCluster) kill(pid int) {
+func (c *testCluster) kill(pid int) {
 	c.t.Helper()
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		c.t.Fatal(err)
@@ -536,7 +536,7 @@ func (c *theCluster) kill(pid int) {
 }
 
 // wantRefusal checks the code, the message and the hint of an API error.
-func refused(t *testing.T, err error, code api.Code, text, hint string) {
+func wantRefusal(t *testing.T, err error, code api.Code, text, hint string) {
 	t.Helper()
 	var e *api.Error
 	if !errors.As(err, &e) || e.Code != code || !strings.Contains(e.Message, text) || !strings.Contains(e.Hint, hint) {

@@ -21,16 +21,16 @@ import (
 )
 
 // A stolen witness must not give access to the console of a member.
-func TestAWitnessGetsNoLink(t *testing.T) {
+func TestWitnessGetsNoConsoleLink(t *testing.T) {
 	t.Parallel()
-	c := formWith(t, func(m *member) {
+	c := startClusterWith(t, func(m *testNode) {
 		if m.name == "a" {
 			m.cfg.Console.Listen = []string{m.cfg.Addresses[0] + ":7403"}
 		}
 	}, "a", "w")
 	w := c.nodes["w"]
 	client := api.NewClient("a", func(ctx context.Context) (net.Conn, error) {
-		return w.n.network.Dialer.Dial(ctx, "a", transport.ALPNAPI)
+		return w.agent.network.Dialer.Dial(ctx, "a", transport.ALPNAPI)
 	})
 	defer client.Close()
 	if link, err := client.Console(t.Context()); err == nil || !strings.Contains(err.Error(), "a witness gets no link") {
@@ -39,9 +39,9 @@ func TestAWitnessGetsNoLink(t *testing.T) {
 }
 
 // A removed member still has the CA key, so a secret derived from that key must not be enough to sign in.
-func TestNobodySignsHimselfInWithTheFilesOfAFormerMember(t *testing.T) {
+func TestConsoleRejectsPassForgedWithCAKey(t *testing.T) {
 	t.Parallel()
-	c := formWith(t, func(m *member) { m.cfg.Console.Listen = []string{m.cfg.Addresses[0] + ":7403"} }, "a")
+	c := startClusterWith(t, func(m *testNode) { m.cfg.Console.Listen = []string{m.cfg.Addresses[0] + ":7403"} }, "a")
 	a := c.nodes["a"]
 	key, err := os.ReadFile(filepath.Join(filepath.Dir(a.cfg.TLS.CA), "ca.key"))
 	a.must(err)
@@ -54,7 +54,7 @@ func TestNobodySignsHimselfInWithTheFilesOfAFormerMember(t *testing.T) {
 	seal.Write(append([]byte("console"), pass...))
 	browser := &http.Client{Transport: &http.Transport{DisableKeepAlives: true,
 		TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
-	c.until("the console answers", func() error {
+	c.waitFor("the console answers", func() error {
 		r, err := http.NewRequest("GET", "https://"+a.cfg.Addresses[0]+":7403/v1/diagnosis?key=mine", nil)
 		a.must(err)
 		r.Header.Set("Cookie", "__Host-had="+plain.EncodeToString(pass)+"."+plain.EncodeToString(seal.Sum(nil)))
@@ -69,7 +69,7 @@ func TestNobodySignsHimselfInWithTheFilesOfAFormerMember(t *testing.T) {
 	})
 }
 
-func TestOnlyMembersMakePasses(t *testing.T) {
+func TestOnlyMembersCanSignPasses(t *testing.T) {
 	key, csr, err := pki.NewCSR("a")
 	if err != nil {
 		t.Fatal(err)

@@ -9,7 +9,7 @@ import (
 	"hacluster/internal/pki"
 )
 
-func TestTheConsoleFollowsANewAuthorityAndTheClock(t *testing.T) {
+func TestConsoleCertificateRenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		made := func(ca *pki.CA) *tls.Certificate {
 			c, err := ca.Serving([]string{"10.0.0.11"}, consoleCertLifetime)

@@ -16,9 +16,9 @@ import (
 
 // All nodes go down together. The event log must show how long the group was unavailable: until its service
 // had started, regardless of when quorum returned or which node leads (E1).
-func TestAnOutageOfAllNodesIsTold(t *testing.T) {
+func TestOutageOfAllNodesIsRecorded(t *testing.T) {
 	t.Parallel()
-	c := form(t, "a", "b", "w")
+	c := startCluster(t, "a", "b", "w")
 	var up atomic.Bool
 	up.Store(true)
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -27,9 +27,9 @@ func TestAnOutageOfAllNodesIsTold(t *testing.T) {
 		}
 	}))
 	defer web.Close()
-	c.do(api.ApplyRequest{Config: c.webConfig("") + fmt.Sprintf(
+	c.mustWrite(api.ApplyRequest{Config: c.webConfig("") + fmt.Sprintf(
 		"probe = [{ type = \"http\", url = %q, interval = \"200ms\", timeout = \"150ms\" }]\n", web.URL)})
-	served := c.serving("", 0)
+	served := c.waitOnline("", 0)
 	newest := c.state().Seq
 	for _, name := range c.order {
 		c.nodes[name].stop()
@@ -45,7 +45,7 @@ func TestAnOutageOfAllNodesIsTold(t *testing.T) {
 	}
 	c.leader()
 	c.nodes[served.node].start()
-	c.until("the service starts", func() error {
+	c.waitFor("the service starts", func() error {
 		if s := c.starts(); s[len(s)-1] == served {
 			return errors.New("not yet")
 		}
@@ -55,7 +55,7 @@ func TestAnOutageOfAllNodesIsTold(t *testing.T) {
 	up.Store(true)
 	lasted := time.Since(down)
 	var told []cluster.Event
-	c.until("the outage is told", func() error {
+	c.waitFor("the outage is told", func() error {
 		told = nil
 		for _, e := range c.state().Events {
 			if e.Seq > newest && e.Reason.Cause == cluster.CauseOutage {

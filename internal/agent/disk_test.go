@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-func TestADiskThatDoesNotAnswerIsAWarning(t *testing.T) {
+func TestHungDiskWarning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		news, answer := 0, make(chan diskStatus)
@@ -31,7 +31,7 @@ func TestADiskThatDoesNotAnswerIsAWarning(t *testing.T) {
 	})
 }
 
-func TestADiskThatIsAlmostFullIsAWarning(t *testing.T) {
+func TestFreeSpaceWarning(t *testing.T) {
 	const mb = 1 << 20
 	for name, c := range map[string]struct {
 		free, total, files uint64
@@ -55,7 +55,7 @@ func TestADiskThatIsAlmostFullIsAWarning(t *testing.T) {
 }
 
 // The agent keeps using the open file, so nothing else would reveal the deletion before the next start.
-func TestAFileThatWasDeletedIsAWarning(t *testing.T) {
+func TestDeletedStoreWarning(t *testing.T) {
 	d := diskMonitor{dir: t.TempDir(), requiredFile: diskCheckFile}
 	if w := d.check().warning; strings.Contains(w, "deleted") {
 		t.Errorf("while it is there: %s", w)
@@ -66,7 +66,7 @@ func TestAFileThatWasDeletedIsAWarning(t *testing.T) {
 	}
 }
 
-func TestADiskThatRefusesIsAWarning(t *testing.T) {
+func TestUnwritableDiskWarning(t *testing.T) {
 	d := diskMonitor{dir: t.TempDir()}
 	// unlike a permission, this also stops root
 	if err := os.Mkdir(filepath.Join(d.dir, diskCheckFile), 0o700); err != nil {

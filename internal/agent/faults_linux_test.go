@@ -17,22 +17,22 @@ import (
 
 // breaker can cut a node's outgoing RPC connections, which carry its heartbeats. Raft is not affected.
 type breaker struct {
-	mu     sync.Mutex
-	broken bool
-	times  int        // incremented by set
-	conns  []net.Conn // opened since the last call of set
+	mu         sync.Mutex
+	broken     bool
+	generation int        // incremented by set
+	conns      []net.Conn // opened since the last call of set
 }
 
 // wrap routes the connections of dial through the breaker.
-func (b *breaker) before(dial transport.Dial) transport.Dial {
+func (b *breaker) wrap(dial transport.Dial) transport.Dial {
 	return func(ctx context.Context, to string) (net.Conn, error) {
 		b.mu.Lock()
-		times := b.times
+		generation := b.generation
 		b.mu.Unlock()
 		conn, err := dial(ctx, to)
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		if err == nil && (b.broken || times != b.times) {
+		if err == nil && (b.broken || generation != b.generation) {
 			conn.Close()
 			return nil, errors.New("broken")
 		}
@@ -51,16 +51,16 @@ func (b *breaker) set(broken bool) {
 		conn.Close()
 	}
 	b.broken, b.conns = broken, nil
-	b.times++
+	b.generation++
 }
 
 // startClusterOwnedByA returns a healthy cluster in which a owns the group and another node leads.
-func formOnA(t *testing.T, config func(c *theCluster) string, more ...string) *theCluster {
+func startClusterOwnedByA(t *testing.T, config func(c *testCluster) string, more ...string) *testCluster {
 	t.Helper()
-	c := form(t, append([]string{"a", "b", "w"}, more...)...)
-	c.do(api.ApplyRequest{Config: config(c)})
-	c.serving("a", 0)
-	c.until("who owns nothing leads, and all are well", func() error {
+	c := startCluster(t, append([]string{"a", "b", "w"}, more...)...)
+	c.mustWrite(api.ApplyRequest{Config: config(c)})
+	c.waitOnline("a", 0)
+	c.waitFor("who owns nothing leads, and all are well", func() error {
 		if l := c.leader(); l.name == "a" {
 			return errors.New(l.name + " leads")
 		}
@@ -73,45 +73,45 @@ func formOnA(t *testing.T, config func(c *theCluster) string, more ...string) *t
 	return c
 }
 
-func webOnA(c *theCluster) string { return c.webConfig(`preferred_owners = ["a", "b"]`) }
+func webOnA(c *testCluster) string { return c.webConfig(`preferred_owners = ["a", "b"]`) }
 
 // Only the owner's heartbeats are blocked. It must kill the exclusive service when its lease expires, before
 // another node starts that service (S2).
-func TestAnOwnerWithoutLeaseKillsBeforeAnotherStarts(t *testing.T) {
+func TestExpiredOwnerKillsServiceBeforeTakeover(t *testing.T) {
 	t.Parallel()
-	c := formOnA(t, webOnA)
+	c := startClusterOwnedByA(t, webOnA)
 	a := c.nodes["a"]
-	d := a.n.reconciler.timing.Current().Patient // the lease of a node with an exclusive service
+	d := a.agent.reconciler.timing.Current().Patient // the lease of a node with an exclusive service
 	for {
-		old, term := c.serving("a", 0), c.leader().n.raft.Term()
+		old, term := c.waitOnline("a", 0), c.leader().agent.raft.Term()
 		begin := time.Now()
-		a.cable.set(true)
-		c.until("the service has ended", func() error {
-			if alive(old.pid) && a.n.raft.Term() == term {
+		a.breaker.set(true)
+		c.waitFor("the service has ended", func() error {
+			if isAlive(old.pid) && a.agent.raft.Term() == term {
 				return errors.New("it lives")
 			}
 			return nil
 		})
 		died := time.Since(begin)
-		if a.n.raft.Term() != term { // an election has disturbed the measurement, so start again
-			a.cable.set(false)
-			c.serving("", 0)
-			c.until("a can be moved to", func() error {
+		if a.agent.raft.Term() != term { // an election has disturbed the measurement, so start again
+			a.breaker.set(false)
+			c.waitOnline("", 0)
+			c.waitFor("a can be moved to", func() error {
 				_, err := c.write(api.MoveRequest{Group: "web", Node: "a"})
 				return err
 			})
 			continue
 		}
-		s := c.serving("b", old.epoch) // fails the test if two instances overlapped
+		s := c.waitOnline("b", old.epoch) // fails the test if two instances overlapped
 		took := time.Since(begin)
-		a.cable.set(false) // any earlier, and a might renew its lease before the promises expire
-		if died > d+later+500*time.Millisecond {
+		a.breaker.set(false) // any earlier, and a might renew its lease before the promises expire
+		if died > d+supervisorDelay+500*time.Millisecond {
 			t.Errorf("the service lived for %v without an answer, the lease lasts %v", died, d)
 		}
 		t.Logf("lease %v: ended after %v, served by b after %v", d, died.Round(time.Millisecond),
 			took.Round(time.Millisecond))
-		c.wantNode("a", "up", "")
-		if again := c.serving("b", 0); again != s {
+		c.waitForNodeState("a", "up", "")
+		if again := c.waitOnline("b", 0); again != s {
 			t.Errorf("the return of the old owner moved the group: %+v", again)
 		}
 		return
@@ -119,20 +119,20 @@ func TestAnOwnerWithoutLeaseKillsBeforeAnotherStarts(t *testing.T) {
 }
 
 // The old owner does not release the epoch while any resource of the group still runs (S2).
-func TestAMoveWaitsForAStopThatTakesLong(t *testing.T) {
+func TestSwitchoverWaitsForSlowStop(t *testing.T) {
 	t.Parallel()
-	c := formOnA(t, func(c *theCluster) string {
+	c := startClusterOwnedByA(t, func(c *testCluster) string {
 		stubborn := strings.Replace(webOnA(c), "exec sleep", `trap "" TERM; exec sleep`, 1)
 		return strings.Replace(stubborn, "restart_delay", "pending_timeout = \"2s\"\nrestart_delay", 1)
 	})
-	old := c.serving("a", 0)
-	c.do(api.MoveRequest{Group: "web", Node: "b"})
+	old := c.waitOnline("a", 0)
+	c.mustWrite(api.MoveRequest{Group: "web", Node: "b"})
 	begin := time.Now()
-	c.until("the old owner's process is gone", func() error {
+	c.waitFor("the old owner's process is gone", func() error {
 		starts := c.starts() // fails the test if two instances overlapped
 		gs := c.state().Groups["web"]
 		// The process is checked last: if it is alive now, it was alive when the state was read.
-		if alive(old.pid) {
+		if isAlive(old.pid) {
 			if gs.Phase != cluster.PhaseReleasing && gs.Epoch != old.epoch || len(starts) > 1 {
 				t.Fatalf("the process lives, and the state is %+v, starts %+v", gs, starts)
 			}
@@ -141,7 +141,7 @@ func TestAMoveWaitsForAStopThatTakesLong(t *testing.T) {
 		return nil
 	})
 	took := time.Since(begin)
-	c.serving("b", old.epoch)
+	c.waitOnline("b", old.epoch)
 	if took < time.Second {
 		t.Errorf("the stop took %v: it was no orderly one", took)
 	}

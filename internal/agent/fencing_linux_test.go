@@ -13,9 +13,9 @@ import (
 	"hacluster/internal/api"
 )
 
-func TestAConfigurationWithoutItsAgentsIsRefused(t *testing.T) {
+func TestApplyRefusesMissingFenceAgent(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newSteppedNode(t)
 	_, err := d.Node.backend.Leader.Apply(t.Context(), api.ApplyRequest{Config: d.raft.State().ConfigText +
 		"\n[[fence]]\nname = \"strip\"\nagent = \"fence_nowhere\"\nnodes = { b = { plug = \"b\" } }\n"})
 	var refused *api.Error
@@ -34,17 +34,17 @@ echo '</resource-agent>'
 `
 
 // A command to a fence device cannot be canceled, so the node may lose power even though it is up.
-func TestNobodyCountsOnANodeThatIsBeingFenced(t *testing.T) {
+func TestNodeBeingFencedDoesNotCountForQuorum(t *testing.T) {
 	t.Parallel()
-	c := form(t, "a", "b", "w")
+	c := startCluster(t, "a", "b", "w")
 	agent := filepath.Join(t.TempDir(), "fence_slow")
 	if err := os.WriteFile(agent, []byte(slowAgent), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	// There is no group, because its owner would transfer the leadership, which cancels a fence operation.
-	c.do(api.ApplyRequest{Config: fmt.Sprintf("name = \"lab\"\n[[fence]]\nname = \"strip\"\n"+
+	c.mustWrite(api.ApplyRequest{Config: fmt.Sprintf("name = \"lab\"\n[[fence]]\nname = \"strip\"\n"+
 		"agent = %q\ntimeout = \"60s\"\nnodes = { a = { plug = \"a\" }, b = { plug = \"b\" } }\n", agent)})
-	c.allVote()
+	c.waitAllVoting()
 	leader, other := c.leader(), "a"
 	if leader.name == other {
 		other = "b"
@@ -52,7 +52,7 @@ func TestNobodyCountsOnANodeThatIsBeingFenced(t *testing.T) {
 	var ordered sync.WaitGroup
 	t.Cleanup(ordered.Wait)
 	ordered.Go(func() { leader.client.Write(t.Context(), api.FenceRequest{Node: other}) })
-	c.until("it is being fenced, and the vote of the witness is needed", func() error {
+	c.waitFor("it is being fenced, and the vote of the witness is needed", func() error {
 		st, err := leader.client.Status(t.Context())
 		if n, _ := st.FindNode(other); err != nil || !slices.Contains(n.Flags, api.FlagBeingFenced) || !st.ShutdownLosesQuorum("w") {
 			return fmt.Errorf("%v: %+v, %+v", err, n.Flags, st.Quorum)
@@ -60,8 +60,8 @@ func TestNobodyCountsOnANodeThatIsBeingFenced(t *testing.T) {
 		return nil
 	})
 	_, err := c.write(api.RemoveNodeRequest{Node: "w", Force: true})
-	refused(t, err, api.CodeRefused, "node "+other+" is being fenced", "let had run on w")
-	token := c.do(api.TokenRequest{Rejoin: "w"}).Token
-	_, _, _, err = c.nodes["w"].askVia(leader, token, "w")
-	refused(t, err, api.CodeRefused, "node "+other+" is being fenced", "let had run on w")
+	wantRefusal(t, err, api.CodeRefused, "node "+other+" is being fenced", "let had run on w")
+	token := c.mustWrite(api.TokenRequest{Rejoin: "w"}).Token
+	_, _, _, err = c.nodes["w"].requestJoinVia(leader, token, "w")
+	wantRefusal(t, err, api.CodeRefused, "node "+other+" is being fenced", "let had run on w")
 }

@@ -14,7 +14,7 @@ import (
 
 // Reading a large file can time out, which closes the connection. That must not be the connection of the
 // heartbeats.
-func TestALateAnswerAboutFilesLeavesTheHeartbeatsAlone(t *testing.T) {
+func TestDriftTimeoutKeepsHeartbeatConnection(t *testing.T) {
 	hello := transport.Kind[struct{}, struct{}]{Name: "hello"}
 	other := &transport.Server{Who: func(net.Conn) (string, bool) { return "n1", true }}
 	transport.Handle(other, hello, func(context.Context, string, struct{}) (struct{}, error) { return struct{}{}, nil })

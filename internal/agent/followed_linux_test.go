@@ -16,7 +16,7 @@ import (
 
 // unitConfig returns a configuration whose group runs one service on every node, plus more unrelated groups.
 // Like a systemd unit, the service is identified by its own name and not by that of the group.
-func (c *theCluster) renamed(group string, more int) string {
+func (c *testCluster) unitConfig(group string, more int) string {
 	unit := filepath.Join(c.dir, "unit")
 	text := fmt.Sprintf(`name = "lab"
 
@@ -39,19 +39,19 @@ status = ["/bin/sh", "-c", "test -e %[2]s.$HAD_NODE || exit 3"]
 }
 
 // unitLog returns the starts and stops of the service of unitConfig on a node.
-func (c *theCluster) unitLog(node string) string {
+func (c *testCluster) unitLog(node string) string {
 	text, _ := os.ReadFile(filepath.Join(c.dir, "unit."+node+".log"))
 	return strings.Join(strings.Fields(string(text)), " ")
 }
 
 // The log since the last snapshot begins with a group that has since been renamed. Replaying the log must not
 // stop or start anything, on the owner or on the standby.
-func TestARestartedAgentActsOnNoFormerConfiguration(t *testing.T) {
+func TestRestartIgnoresReplayedConfigs(t *testing.T) {
 	t.Parallel()
-	c := form(t, "a", "b", "w")
+	c := startCluster(t, "a", "b", "w")
 	steady := func() {
 		t.Helper()
-		c.until("the service runs on both", func() error {
+		c.waitFor("the service runs on both", func() error {
 			st, err := c.running()[0].client.Status(t.Context())
 			if err != nil {
 				return err
@@ -69,14 +69,14 @@ func TestARestartedAgentActsOnNoFormerConfiguration(t *testing.T) {
 			return nil
 		})
 	}
-	for _, text := range []string{c.renamed("site", 4), c.renamed("www", 0)} {
+	for _, text := range []string{c.unitConfig("site", 4), c.unitConfig("www", 0)} {
 		// A group must be offline before it is removed. site is only renamed.
 		for name := range c.state().Groups {
 			if name != "site" {
-				c.do(api.GroupStateRequest{Offline: true, Group: name})
+				c.mustWrite(api.GroupStateRequest{Offline: true, Group: name})
 			}
 		}
-		c.until("what is taken out is offline", func() error {
+		c.waitFor("what is taken out is offline", func() error {
 			for name, gs := range c.state().Groups {
 				if gs.Owner != "" && name != "site" {
 					return errors.New(name + " is not")
@@ -84,18 +84,18 @@ func TestARestartedAgentActsOnNoFormerConfiguration(t *testing.T) {
 			}
 			return nil
 		})
-		c.do(api.ApplyRequest{Config: text})
-		c.until("every node follows it", func() error {
+		c.mustWrite(api.ApplyRequest{Config: text})
+		c.waitFor("every node follows it", func() error {
 			for _, m := range c.running() {
-				if st := m.n.raft.State(); st.ConfigText != text ||
-					m.n.leases.Reports.Get(m.name).Content().Config != st.ConfigVersion {
+				if st := m.agent.raft.State(); st.ConfigText != text ||
+					m.agent.leases.Reports.Get(m.name).Content().Config != st.ConfigVersion {
 					return errors.New(m.name + " does not")
 				}
 			}
 			return nil
 		})
 	}
-	c.do(api.GroupStateRequest{Group: "www"}) // a renamed group keeps its requested state
+	c.mustWrite(api.GroupStateRequest{Group: "www"}) // a renamed group keeps its requested state
 	steady()
 	for range 4 {
 		for _, name := range []string{"a", "b"} {
@@ -103,9 +103,9 @@ func TestARestartedAgentActsOnNoFormerConfiguration(t *testing.T) {
 			m := c.nodes[name]
 			m.stop()
 			m.start()
-			c.until(name+" acts again", func() error {
-				if st := m.n.raft.State(); m.n.leases.Reports.Get(m.name).Content().Config != st.ConfigVersion ||
-					m.n.leases.Reports.Get(m.name).Applied < st.Index || st.ConfigVersion == 0 {
+			c.waitFor(name+" acts again", func() error {
+				if st := m.agent.raft.State(); m.agent.leases.Reports.Get(m.name).Content().Config != st.ConfigVersion ||
+					m.agent.leases.Reports.Get(m.name).Applied < st.Index || st.ConfigVersion == 0 {
 					return errors.New("not yet")
 				}
 				return nil
@@ -130,17 +130,17 @@ func TestARestartedAgentActsOnNoFormerConfiguration(t *testing.T) {
 
 // The owner postpones new settings while its standby is down. It must remember that across restarts of its
 // agent.
-func TestARestartedAgentKnowsWhatRunsByFormerSettings(t *testing.T) {
+func TestRestartRemembersOutdatedResources(t *testing.T) {
 	t.Parallel()
-	c := form(t, "a", "b", "w")
+	c := startCluster(t, "a", "b", "w")
 	apply := func(v string) {
 		t.Helper()
-		text := strings.Replace(c.renamed("www", 0), "run_on =", `env = { V = "`+v+`" }`+"\nrun_on =", 1)
-		c.do(api.ApplyRequest{Config: strings.Replace(text, "echo start ", "echo start$V ", 1)})
+		text := strings.Replace(c.unitConfig("www", 0), "run_on =", `env = { V = "`+v+`" }`+"\nrun_on =", 1)
+		c.mustWrite(api.ApplyRequest{Config: strings.Replace(text, "echo start ", "echo start$V ", 1)})
 	}
 	runs := func(v string, nodes ...string) {
 		t.Helper()
-		c.until("the service runs with "+v, func() error {
+		c.waitFor("the service runs with "+v, func() error {
 			for _, name := range nodes {
 				if log := c.unitLog(name); !strings.HasSuffix(log, "start"+v) {
 					return fmt.Errorf("%s: %s", name, log)
@@ -152,7 +152,7 @@ func TestARestartedAgentKnowsWhatRunsByFormerSettings(t *testing.T) {
 	apply("1")
 	runs("1", "a", "b")
 	owner := ""
-	c.until("somebody owns it", func() error {
+	c.waitFor("somebody owns it", func() error {
 		if owner = c.state().Groups["www"].Owner; owner == "" {
 			return errors.New("nobody")
 		}
@@ -162,8 +162,8 @@ func TestARestartedAgentKnowsWhatRunsByFormerSettings(t *testing.T) {
 	c.nodes[other].stop()
 	apply("2")
 	m := c.nodes[owner]
-	c.until("the owner follows it", func() error {
-		if st := m.n.raft.State(); st.ConfigVersion != 2 || m.n.leases.Reports.Get(m.name).Content().Config != 2 {
+	c.waitFor("the owner follows it", func() error {
+		if st := m.agent.raft.State(); st.ConfigVersion != 2 || m.agent.leases.Reports.Get(m.name).Content().Config != 2 {
 			return errors.New("not yet")
 		}
 		return nil
@@ -171,8 +171,8 @@ func TestARestartedAgentKnowsWhatRunsByFormerSettings(t *testing.T) {
 	for range 2 {
 		m.stop()
 		m.start()
-		c.until("its agent acts again", func() error {
-			if m.n.leases.Reports.Get(m.name).Content().Config != 2 {
+		c.waitFor("its agent acts again", func() error {
+			if m.agent.leases.Reports.Get(m.name).Content().Config != 2 {
 				return errors.New("not yet")
 			}
 			return nil
@@ -184,44 +184,44 @@ func TestARestartedAgentKnowsWhatRunsByFormerSettings(t *testing.T) {
 }
 
 // An older version starts on the owner, and the configuration has keys that it does not know (S2, L1).
-func TestAnAgentThatCannotReadTheConfigurationGivesItsGroupsUp(t *testing.T) {
+func TestUnreadableConfigCausesFailover(t *testing.T) {
 	t.Parallel()
-	c, r := form(t, "a", "b", "w"), newReceiver(t)
-	c.do(api.ApplyRequest{Config: c.webConfig("") +
-		fmt.Sprintf("\n[[notify]]\nname = \"ops\"\ntype = \"webhook\"\nurl = \"http://%s/\"\n", r.at)})
-	first := c.serving("", 0)
+	c, r := startCluster(t, "a", "b", "w"), newReceiver(t)
+	c.mustWrite(api.ApplyRequest{Config: c.webConfig("") +
+		fmt.Sprintf("\n[[notify]]\nname = \"ops\"\ntype = \"webhook\"\nurl = \"http://%s/\"\n", r.addr)})
+	first := c.waitOnline("", 0)
 	st := c.state()
-	c.until("a newer version has applied a configuration", func() error {
-		_, err := c.leader().n.raft.Propose(t.Context(), cluster.Command{Kind: cluster.CmdConfig, At: time.Now(),
+	c.waitFor("a newer version has applied a configuration", func() error {
+		_, err := c.leader().agent.raft.Propose(t.Context(), cluster.Command{Kind: cluster.CmdConfig, At: time.Now(),
 			Configuration: cluster.Configuration{Version: st.ConfigVersion, Config: "future = 1\n" + st.ConfigText,
 				Policy: &st.Policy, KernelLease: st.KernelLease}})
 		return err
 	})
 	owner := c.nodes[first.node]
 	warns := func() error {
-		if w := owner.n.leases.Reports.Get(owner.name).Content().Warnings; !strings.Contains(fmt.Sprint(w), "cannot read") {
+		if w := owner.agent.leases.Reports.Get(owner.name).Content().Warnings; !strings.Contains(fmt.Sprint(w), "cannot read") {
 			return fmt.Errorf("it warns of %q", w)
 		}
 		return nil
 	}
-	c.until("the owner keeps the configuration before", warns)
+	c.waitFor("the owner keeps the configuration before", warns)
 	owner.stop()
 	// the older version could not read it either
 	if err := os.Remove(filepath.Join(owner.cfg.DataDir, "followed.json")); err != nil {
 		t.Fatal(err)
 	}
 	owner.start()
-	c.until("it leads, and must decide against itself", func() error {
-		if owner.n.raft.IsLeader() {
+	c.waitFor("it leads, and must decide against itself", func() error {
+		if owner.agent.raft.IsLeader() {
 			return nil
 		}
-		return cmp.Or(c.leader().n.raft.TransferLeadership(t.Context(), owner.name), errors.New("handed over"))
+		return cmp.Or(c.leader().agent.raft.TransferLeadership(t.Context(), owner.name), errors.New("handed over"))
 	})
-	if next := c.serving("", first.epoch); next.node == first.node || alive(first.pid) {
+	if next := c.waitOnline("", first.epoch); next.node == first.node || isAlive(first.pid) {
 		t.Errorf("after %+v: %+v", first, next)
 	}
-	c.until("it says why", warns)
-	if told, err := owner.n.notifier.Test(t.Context(), "ops"); err != nil || told[0].Err != nil {
+	c.waitFor("it says why", warns)
+	if told, err := owner.agent.notifier.Test(t.Context(), "ops"); err != nil || told[0].Err != nil {
 		t.Errorf("while it leads nobody is told anything: %v, %+v", err, told)
 	}
 	_, err := c.write(api.MoveRequest{Group: "web", Node: owner.name})
@@ -231,23 +231,23 @@ func TestAnAgentThatCannotReadTheConfigurationGivesItsGroupsUp(t *testing.T) {
 }
 
 // A new configuration adds a group, and has keys that a member does not know (L1).
-func TestAnAgentThatCannotReadTheConfigurationGetsNoNewGroup(t *testing.T) {
+func TestUnreadableConfigBlocksNewGroups(t *testing.T) {
 	t.Parallel()
-	c := form(t, "a", "b", "w")
-	c.do(api.ApplyRequest{Config: c.webConfig("")})
-	c.serving("", 0)
+	c := startCluster(t, "a", "b", "w")
+	c.mustWrite(api.ApplyRequest{Config: c.webConfig("")})
+	c.waitOnline("", 0)
 	st := c.state()
 	policy, mail := st.Policy, st.Policy.Groups[0]
 	mail.Name, mail.Priority = "mail", 0
 	policy.Groups = append(policy.Groups[:1:1], mail)
-	c.until("a newer version has applied a configuration", func() error {
-		_, err := c.leader().n.raft.Propose(t.Context(), cluster.Command{Kind: cluster.CmdConfig, At: time.Now(),
+	c.waitFor("a newer version has applied a configuration", func() error {
+		_, err := c.leader().agent.raft.Propose(t.Context(), cluster.Command{Kind: cluster.CmdConfig, At: time.Now(),
 			Configuration: cluster.Configuration{Version: st.ConfigVersion, Config: "future = 1\n" + st.ConfigText,
 				Policy: &policy, KernelLease: st.KernelLease}})
 		return err
 	})
-	c.until("b can take the group that it knows, and no other", func() error {
-		r := c.nodes["b"].n.leases.Reports.Get("b").Content()
+	c.waitFor("b can take the group that it knows, and no other", func() error {
+		r := c.nodes["b"].agent.leases.Reports.Get("b").Content()
 		if r.Config != 0 || r.Groups["web"].Unfit != "" || r.Groups["mail"].Unfit == "" {
 			return fmt.Errorf("it reports %+v", r.Groups)
 		}

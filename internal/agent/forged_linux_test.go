@@ -14,7 +14,7 @@ import (
 )
 
 // forge uses the CA of a member to create credentials whose admission names a log index far in the future.
-func (m *member) forge(name string, sponsor *pki.Credentials) *pki.Credentials {
+func (m *testNode) forge(name string, sponsor *pki.Credentials) *pki.Credentials {
 	key, csr, err := pki.NewCSR(name)
 	m.must(err)
 	id := sponsor.Identity
@@ -23,7 +23,7 @@ func (m *member) forge(name string, sponsor *pki.Credentials) *pki.Credentials {
 	m.must(err)
 	id, err = sponsor.Admit(id, string(cluster.RoleMember), 1<<40)
 	m.must(err)
-	ca := m.authority()
+	ca := m.loadCA()
 	cert, err := ca.Issue(csr, id)
 	m.must(err)
 	forged, err := pki.NewCredentials(ca.CertPEM(), cert, key)
@@ -31,14 +31,14 @@ func (m *member) forge(name string, sponsor *pki.Credentials) *pki.Credentials {
 	return forged
 }
 
-func TestRemovingAMemberRevokesTheCertificatesThatItForged(t *testing.T) {
+func TestRemovalRevokesForgedCertificates(t *testing.T) {
 	t.Parallel()
-	c := form(t, "a", "b", "c")
+	c := startCluster(t, "a", "b", "c")
 	stolen, leader := c.follower(), c.leader()
 	connect := func(as *pki.Credentials) *api.Client {
 		dialer := tls.Dialer{Config: as.Client(leader.name, func(pki.Identity) error { return nil }, transport.ALPNAPI)}
 		client := api.NewClient(leader.name, func(ctx context.Context) (net.Conn, error) {
-			return dialer.DialContext(ctx, "tcp", leader.peers(7400)[0])
+			return dialer.DialContext(ctx, "tcp", leader.addresses(7400)[0])
 		})
 		t.Cleanup(func() { client.Close() })
 		return client
@@ -54,9 +54,9 @@ func TestRemovingAMemberRevokesTheCertificatesThatItForged(t *testing.T) {
 		}
 	}
 
-	c.do(api.RemoveNodeRequest{Node: stolen.name, Force: true})
-	c.until("the removal is applied", func() error {
-		if _, member := leader.n.raft.State().Nodes[stolen.name]; member {
+	c.mustWrite(api.RemoveNodeRequest{Node: stolen.name, Force: true})
+	c.waitFor("the removal is applied", func() error {
+		if _, member := leader.agent.raft.State().Nodes[stolen.name]; member {
 			return errors.New("not yet")
 		}
 		return nil
@@ -71,10 +71,10 @@ func TestRemovingAMemberRevokesTheCertificatesThatItForged(t *testing.T) {
 			t.Errorf("%s obtained a join token", name)
 		}
 	}
-	if !leader.n.directory.IsWitness("first") {
+	if !leader.agent.directory.IsWitness("first") {
 		t.Error("the forged node still has the rights of a member")
 	}
-	stolen.end()
-	<-stolen.ran
-	stolen.n = nil
+	stolen.cancel()
+	<-stolen.done
+	stolen.agent = nil
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // If the agent thawed a service and then died, a supervisor that does not know the new lease would not stop it (S2).
-func TestAThawWaitsForTheSupervisor(t *testing.T) {
+func TestThawWaitsForSupervisor(t *testing.T) {
 	t.Parallel()
 	dir, err := proc.NewCgroup(fmt.Sprint("thaw-test-", os.Getpid()))
 	if err != nil {
@@ -19,12 +19,12 @@ func TestAThawWaitsForTheSupervisor(t *testing.T) {
 	}
 	defer os.Remove(dir)
 
-	c := formOnA(t, func(c *theCluster) string {
+	c := startClusterOwnedByA(t, func(c *testCluster) string {
 		return strings.Replace(webOnA(c), `freeze_timeout = "0s"`, `freeze_timeout = "5m"`, 1)
 	})
-	owner, before := c.nodes["a"], c.serving("a", 0)
+	owner, before := c.nodes["a"], c.waitOnline("a", 0)
 	checkFrozen := func() error {
-		report := owner.n.leases.Reports.Get("a").Report
+		report := owner.agent.leases.Reports.Get("a").Report
 		if state := report.Groups["web"].Resources["svc"].State; state != cluster.StateFrozen {
 			return fmt.Errorf("the service is %s", state)
 		}
@@ -32,15 +32,15 @@ func TestAThawWaitsForTheSupervisor(t *testing.T) {
 	}
 	dropHeartbeats := func(drop bool) {
 		for _, m := range c.running() {
-			m.cable.set(drop)
+			m.breaker.set(drop)
 		}
 	}
 
 	owner.supervisor.unreachable.Store(true)
 	dropHeartbeats(true)
-	c.until("the service is frozen", checkFrozen)
+	c.waitFor("the service is frozen", checkFrozen)
 	dropHeartbeats(false)
-	c.until("the agent has postponed the thaw several times", func() error {
+	c.waitFor("the agent has postponed the thaw several times", func() error {
 		if err := checkFrozen(); err != nil {
 			t.Fatalf("before the supervisor has the new lease: %v", err)
 		}
@@ -51,7 +51,7 @@ func TestAThawWaitsForTheSupervisor(t *testing.T) {
 	})
 
 	owner.supervisor.unreachable.Store(false)
-	if after := c.serving("a", 0); after != before {
+	if after := c.waitOnline("a", 0); after != before {
 		t.Errorf("the service was restarted: %+v, then %+v", before, after)
 	}
 }

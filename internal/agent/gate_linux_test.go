@@ -25,100 +25,100 @@ import (
 
 // When the agent is frozen, the kernel enforces the lease: the owner stops answering IP and ARP before the
 // takeover. It must not answer again when the agent thaws (S1).
-func TestAFrozenOwnerStopsAnsweringBeforeItsLeaseEnds(t *testing.T) {
-	g := newGated(t, `timing = "fast"`)
-	if l := g.nodes["b"].n.reconciler.timing.Current(); l.Layer != lease.Gate {
+func TestFrozenOwnerIsSilentAfterExpiry(t *testing.T) {
+	g := startVIPCluster(t, `timing = "fast"`)
+	if l := g.nodes["b"].agent.reconciler.timing.Current(); l.Layer != lease.Gate {
 		t.Fatalf("the kernel lease in force is %s", l.Layer)
 	}
-	g.apart()
+	g.moveToChildProcess()
 	apart := clock.Now()
-	g.online("a")
-	g.quiet("a")
-	g.until("what the agent before this one asked for at its end has expired", func() error {
-		if left := g.nodes["w"].n.reconciler.timing.Current().Longest - clock.Now().Sub(apart); left > 0 {
+	g.waitForVIP("a")
+	g.waitForOtherLeader("a")
+	g.waitFor("what the agent before this one asked for at its end has expired", func() error {
+		if left := g.nodes["w"].agent.reconciler.timing.Current().Longest - clock.Now().Sub(apart); left > 0 {
 			return fmt.Errorf("%v left", left)
 		}
 		return nil
 	})
 	p := g.ping(time.Millisecond)
 	defer p.close()
-	g.answers(p, "a", 20)
+	g.waitForReplies(p, "a", 20)
 	g.nodes["b"].stop() // without a takeover, the client keeps sending to the frozen node
-	_, n := p.newest("a")
-	g.answers(p, "a", n+50)
+	_, n := p.repliesFrom("a")
+	g.waitForReplies(p, "a", n+50)
 	frozen := clock.Now()
 	if err := g.child.Process.Signal(unix.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	d := g.nodes["w"].n.reconciler.timing.Current().Patient // the lease while one of three voters is down
-	g.until("the lease has expired", func() error {
+	d := g.nodes["w"].agent.reconciler.timing.Current().Patient // the lease while one of three voters is down
+	g.waitFor("the lease has expired", func() error {
 		if left := d - clock.Now().Sub(frozen) + 100*time.Millisecond; left > 0 {
 			return fmt.Errorf("%v left", left)
 		}
 		return nil
 	})
-	last, _ := p.newest("a")
+	last, _ := p.repliesFrom("a")
 	t.Logf("lease %v: the frozen owner answered last %v after the freeze", d, last.Sub(frozen))
 	if last.Sub(frozen) > d {
 		t.Errorf("the frozen owner answered %v after the freeze; its lease lasted %v at most (S1)", last.Sub(frozen), d)
 	}
-	if g.resolves() {
+	if g.hasARPResponder() {
 		t.Error("somebody answers for the address at the link layer (S1)")
 	}
 	g.nodes["b"].start()
-	g.answers(p, "b", 20)
-	_, before := p.newest("a")
+	g.waitForReplies(p, "b", 20)
+	_, before := p.repliesFrom("a")
 	if err := g.child.Process.Signal(unix.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
 	thawed := clock.Now()
-	g.until("the thawed node has taken its address away", func() error {
+	g.waitFor("the thawed node has taken its address away", func() error {
 		if clock.Now().Sub(thawed) < 500*time.Millisecond {
 			return errors.New("it may still do something foolish")
 		}
-		if out := sh(t, "ip", "-n", nsOf(t, "a"), "-4", "-o", "addr"); strings.Contains(out, theVIP.Addr().String()) {
+		if out := sh(t, "ip", "-n", netnsName(t, "a"), "-4", "-o", "addr"); strings.Contains(out, testVIP.Addr().String()) {
 			return errors.New(out)
 		}
 		return nil
 	})
-	if _, after := p.newest("a"); after != before {
+	if _, after := p.repliesFrom("a"); after != before {
 		t.Errorf("the thawed node answered %d times (S1)", after-before)
 	}
 }
 
 // tolerantTiming has a lease that even a busy machine keeps. It is for tests in which no packet may be lost.
-const patient = "timing = \"fast\"\nkernel_lease = \"gate\"\ntiming_override = { lease = \"1s\" }"
+const tolerantTiming = "timing = \"fast\"\nkernel_lease = \"gate\"\ntiming_override = { lease = \"1s\" }"
 
 // A restart of the agent leaves the filter open, so no packet is lost (L3).
-func TestARestartOfTheAgentLosesNothing(t *testing.T) {
+func TestAgentRestartLosesNoPackets(t *testing.T) {
 	t.Parallel()
-	g := newGated(t, `timing = "lan"`)
-	g.quiet("a")
+	g := startVIPCluster(t, `timing = "lan"`)
+	g.waitForOtherLeader("a")
 	p := g.ping(time.Millisecond)
 	defer p.close()
-	g.answers(p, "a", 100)
+	g.waitForReplies(p, "a", 100)
 	for range often(3) {
 		g.nodes["a"].stop()
-		shown := sh(t, "ip", "-n", nsOf(t, "a"), "-o", "addr", "show", "to", theVIP.Addr().String())
+		shown := sh(t, "ip", "-n", netnsName(t, "a"), "-o", "addr", "show", "to", testVIP.Addr().String())
 		if !regexp.MustCompile(`valid_lft [3-9]sec`).MatchString(shown) {
 			t.Errorf("the address goes before the lease that the next agent inherits: %s", shown)
 		}
 		g.nodes["a"].start()
-		_, n := p.newest("a")
-		g.answers(p, "a", n+500)
+		_, n := p.repliesFrom("a")
+		g.waitForReplies(p, "a", n+500)
 	}
-	g.allFrom(p, "a")
+	g.wantAllAnsweredBy(p, "a")
 }
 
 // Each restart of nftables.service flushes the rule set. Clients must not be affected. The owner restores the
 // filter with its next renewal, and other nodes with their periodic check.
-func TestAFlushedRuleSetIsFixed(t *testing.T) {
+func TestFlushedFilterIsRestored(t *testing.T) {
 	t.Parallel()
-	g := newGated(t, patient)
-	g.quiet("a")
+	g := startVIPCluster(t, tolerantTiming)
+	g.waitForOtherLeader("a")
 	p := g.ping(time.Millisecond)
 	defer p.close()
-	g.answers(p, "a", 100)
+	g.waitForReplies(p, "a", 100)
 	for i, damage := range []string{"flush ruleset", "delete table inet had", "flush table arp had"} {
 		for _, node := range []string{"a", "b"} {
 			if node == "b" && i > 0 && testing.Short() { // it takes gateEvery, whatever the damage was
@@ -126,28 +126,28 @@ func TestAFlushedRuleSetIsFixed(t *testing.T) {
 			}
 			g.nft(node, damage)
 			flushed := time.Now()
-			g.until(fmt.Sprintf("%s on %s is fixed", damage, node), func() error { return g.guards(node, node == "a") })
+			g.waitFor(fmt.Sprintf("%s on %s is fixed", damage, node), func() error { return g.checkFilter(node, node == "a") })
 			t.Logf("%s on %s: fixed after %v", damage, node, time.Since(flushed).Round(time.Millisecond))
 			if node == "a" && i == 0 && time.Since(flushed) > time.Second {
 				t.Errorf("an owner's gate was away for %v", time.Since(flushed))
 			}
 		}
 	}
-	g.allFrom(p, "a")
+	g.wantAllAnsweredBy(p, "a")
 }
 
 // A VIP remains for one second after its lease has expired, while another node may already have it. It must
 // stay silent even if a flush removes the filter (S1).
-func TestAnAddressWithoutALeaseStaysSilentInAFlush(t *testing.T) {
+func TestExpiredVIPStaysSilentAfterFlush(t *testing.T) {
 	t.Parallel()
-	g := newGated(t, `timing = "lan"`)
-	a, p := g.nodes["a"].n, g.ping(time.Millisecond)
+	g := startVIPCluster(t, `timing = "lan"`)
+	a, p := g.nodes["a"].agent, g.ping(time.Millisecond)
 	defer p.close()
-	g.answers(p, "a", 100)
+	g.waitForReplies(p, "a", 100)
 	g.nodes["b"].stop()
 	g.nodes["w"].stop()
 	var ended time.Time
-	g.until("a round has seen the end of the lease", func() error {
+	g.waitFor("a round has seen the end of the lease", func() error {
 		if ended.IsZero() && a.leases.Remaining() == 0 {
 			ended = a.clock()
 		}
@@ -156,10 +156,10 @@ func TestAnAddressWithoutALeaseStaysSilentInAFlush(t *testing.T) {
 		}
 		return nil
 	})
-	_, before := p.newest("a")
+	_, before := p.repliesFrom("a")
 	g.nft("a", "flush ruleset")
-	g.until("the address is gone, and nothing is muted", func() error {
-		if left := sh(t, "ip", "-n", nsOf(t, "a"), "-o", "addr", "show", "to", theVIP.Addr().String()); left != "" {
+	g.waitFor("the address is gone, and nothing is muted", func() error {
+		if left := sh(t, "ip", "-n", netnsName(t, "a"), "-o", "addr", "show", "to", testVIP.Addr().String()); left != "" {
 			return errors.New(left)
 		}
 		if tables := g.nft("a", "list", "tables"); strings.Contains(tables, "-mute") {
@@ -167,28 +167,28 @@ func TestAnAddressWithoutALeaseStaysSilentInAFlush(t *testing.T) {
 		}
 		return nil
 	})
-	if _, n := p.newest("a"); n != before {
+	if _, n := p.repliesFrom("a"); n != before {
 		t.Errorf("it answered %d times without a lease", n-before)
 	}
 }
 
 // A switchover closes the old owner's filter, and `had release` removes all of the agent's tables.
-func TestAMoveShutsAndAReleaseLeavesNoTable(t *testing.T) {
-	g := newGated(t, `timing = "fast"`)
-	g.do(api.MoveRequest{Group: "web", Node: "b"})
-	g.online("b")
-	if err := g.guards("a", false); err != nil { // closed now, without waiting for the expiry
+func TestSwitchoverClosesFilterAndReleaseRemovesIt(t *testing.T) {
+	g := startVIPCluster(t, `timing = "fast"`)
+	g.mustWrite(api.MoveRequest{Group: "web", Node: "b"})
+	g.waitForVIP("b")
+	if err := g.checkFilter("a", false); err != nil { // closed now, without waiting for the expiry
 		t.Error(err)
 	}
 	p := g.ping(time.Millisecond)
 	defer p.close()
-	g.answers(p, "b", 50)
-	if _, n := p.newest("a"); n != 0 {
+	g.waitForReplies(p, "b", 50)
+	if _, n := p.repliesFrom("a"); n != 0 {
 		t.Errorf("a answered %d times (S1)", n)
 	}
 	for _, name := range []string{"a", "b"} {
 		g.nodes[name].stop()
-		err := within(nsOf(t, name), func() error {
+		err := inNetns(netnsName(t, name), func() error {
 			s, err := stack.Open(discard())
 			if err != nil {
 				return err
@@ -200,19 +200,19 @@ func TestAMoveShutsAndAReleaseLeavesNoTable(t *testing.T) {
 			t.Errorf("%s: %v, tables left: %s", name, err, out)
 		}
 	}
-	if g.resolves() {
+	if g.hasARPResponder() {
 		t.Error("somebody answers after the release")
 	}
 }
 
 // Connections that cannot be drained are reset. An idle client learns of a switchover, or of the group going
 // offline, within 50 ms after the VIP stops answering.
-func TestAPlannedMoveResetsConnections(t *testing.T) {
+func TestSwitchoverResetsConnections(t *testing.T) {
 	t.Parallel()
-	g := newGated(t, `timing = "lan"`)
+	g := startVIPCluster(t, `timing = "lan"`)
 	server := map[string]net.Listener{}
 	for _, name := range []string{"a", "b"} {
-		if err := within(nsOf(t, name), func() (err error) {
+		if err := inNetns(netnsName(t, name), func() (err error) {
 			server[name], err = net.Listen("tcp", ":80")
 			return err
 		}); err != nil {
@@ -225,17 +225,17 @@ func TestAPlannedMoveResetsConnections(t *testing.T) {
 		w    api.Request
 	}{{"a", api.MoveRequest{Group: "web", Node: "b"}},
 		{"b", api.GroupStateRequest{Offline: true, Group: "web"}}} {
-		g.online(step.from)
+		g.waitForVIP(step.from)
 		var c net.Conn
-		if err := within(g.client, func() (err error) {
-			c, err = net.DialTimeout("tcp", netip.AddrPortFrom(theVIP.Addr(), 80).String(), 5*time.Second)
+		if err := inNetns(g.client, func() (err error) {
+			c, err = net.DialTimeout("tcp", netip.AddrPortFrom(testVIP.Addr(), 80).String(), 5*time.Second)
 			return err
 		}); err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { c.Close() })
 		p := g.ping(time.Millisecond)
-		g.answers(p, step.from, 20)
+		g.waitForReplies(p, step.from, 20)
 		ended := make(chan error, 1)
 		var at time.Time
 		go func() {
@@ -243,10 +243,10 @@ func TestAPlannedMoveResetsConnections(t *testing.T) {
 			at = clock.Now()
 			ended <- err
 		}()
-		g.do(step.w)
+		g.mustWrite(step.w)
 		select {
 		case err := <-ended:
-			last, _ := p.newest(step.from)
+			last, _ := p.repliesFrom(step.from)
 			t.Logf("%s: %v, %v after its last answer", step.w.Info().Endpoint, err, at.Sub(last))
 			if !errors.Is(err, unix.ECONNRESET) || at.Sub(last) > 50*time.Millisecond {
 				t.Errorf("%s: the connection ended with %v, %v after the last answer of %s", step.w.Info().Endpoint,
@@ -261,34 +261,34 @@ func TestAPlannedMoveResetsConnections(t *testing.T) {
 
 // If the lease depends on the filter and the filter cannot be installed, the owner gives up its VIP and
 // reports the reason. Another node takes over.
-func TestAnOwnerWithoutAGateGivesUp(t *testing.T) {
+func TestOwnerWithoutFilterFailsOver(t *testing.T) {
 	t.Parallel()
-	g := newGated(t, `timing = "fast"`)
+	g := startVIPCluster(t, `timing = "fast"`)
 	g.nft("a", "delete table inet had; add table inet had; add chain inet had mine") // now a foreign table
-	g.online("b")
-	if out := sh(t, "ip", "-n", nsOf(t, "a"), "-4", "-o", "addr"); strings.Contains(out, theVIP.Addr().String()) {
+	g.waitForVIP("b")
+	if out := sh(t, "ip", "-n", netnsName(t, "a"), "-4", "-o", "addr"); strings.Contains(out, testVIP.Addr().String()) {
 		t.Errorf("a still has it: %s", out)
 	}
-	if ok, why := g.nodes["a"].n.reconciler.vips.filter.Carries(); ok || !strings.Contains(why, "not had's") {
+	if ok, why := g.nodes["a"].agent.reconciler.vips.filter.Carries(); ok || !strings.Contains(why, "not had's") {
 		t.Errorf("a says %v, %q of its gate", ok, why)
 	}
 }
 
 // kernel_lease is changed back and forth while the VIP is in use. The timing must follow, and no packet may
 // be lost.
-func TestTheLayerChangesWhileServing(t *testing.T) {
+func TestKernelLeaseChangeLosesNoPackets(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the full run has it")
 	}
-	g := newGated(t, `timing = "fast"`)
-	g.quiet("a")
+	g := startVIPCluster(t, `timing = "fast"`)
+	g.waitForOtherLeader("a")
 	p := g.ping(time.Millisecond)
 	defer p.close()
 	layers := []string{"address", "gate", "address", "auto"}
 	for _, layer := range layers {
 		g.apply("timing = \"fast\"\nkernel_lease = \"" + layer + "\"")
-		g.until("a has taken up "+layer, func() error {
-			if l := g.nodes["a"].n.reconciler.timing.Current().Layer; (l == lease.Gate) != (layer != "address") {
+		g.waitFor("a has taken up "+layer, func() error {
+			if l := g.nodes["a"].agent.reconciler.timing.Current().Layer; (l == lease.Gate) != (layer != "address") {
 				return errors.New(string(l))
 			}
 			out := g.nft("a", "list", "tables")
@@ -297,45 +297,45 @@ func TestTheLayerChangesWhileServing(t *testing.T) {
 			}
 			return nil
 		})
-		_, n := p.newest("a")
-		g.answers(p, "a", n+3000) // longer than any lifetime that the previous setting may have left
-		t.Logf("%s: longest without an answer so far: %v", layer, p.longest())
+		_, n := p.repliesFrom("a")
+		g.waitForReplies(p, "a", n+3000) // longer than any lifetime that the previous setting may have left
+		t.Logf("%s: longest without an answer so far: %v", layer, p.longestGap())
 	}
-	g.allFrom(p, "a")
+	g.wantAllAnsweredBy(p, "a")
 }
 
 // Even a short suspend invalidates the lease.
-func TestASuspendEndsTheLease(t *testing.T) {
+func TestVIPIsRestoredAfterSuspend(t *testing.T) {
 	t.Parallel()
-	g := newGated(t, `timing = "lan"`)
-	g.quiet("a")
+	g := startVIPCluster(t, `timing = "lan"`)
+	g.waitForOtherLeader("a")
 	g.nodes["a"].slept.Store(int64(100 * time.Millisecond))
-	g.until("the address was taken away and put back under another lease", func() error {
-		if g.nodes["a"].n.reconciler.deadline.suspend.Total() == 0 {
+	g.waitFor("the address was taken away and put back under another lease", func() error {
+		if g.nodes["a"].agent.reconciler.deadline.suspend.Total() == 0 {
 			return errors.New("not noticed")
 		}
-		return g.guards("a", true)
+		return g.checkFilter("a", true)
 	})
-	g.online("a")
+	g.waitForVIP("a")
 }
 
 // checkFilter returns an error unless the node's filter contains exactly the VIP, open or closed as given.
-func (g *gated) guards(node string, open bool) error {
-	entries, err := g.nodes[node].n.stack.Filter.Entries()
+func (g *vipCluster) checkFilter(node string, open bool) error {
+	entries, err := g.nodes[node].agent.stack.Filter.Entries()
 	if err != nil {
 		return err
 	}
-	if len(entries) != 1 || entries[0].Address != theVIP.Addr() || entries[0].Alive != open {
+	if len(entries) != 1 || entries[0].Address != testVIP.Addr() || entries[0].Alive != open {
 		return fmt.Errorf("%s: the gate is %+v, want open %v", node, entries, open)
 	}
 	return nil
 }
 
 // waitForReplies waits until a node has sent n replies in total.
-func (g *gated) answers(p *pinger, node string, n int) {
+func (g *vipCluster) waitForReplies(p *pinger, node string, n int) {
 	g.t.Helper()
-	g.until(fmt.Sprintf("%s has answered %d times", node, n), func() error {
-		if _, got := p.newest(node); got < n {
+	g.waitFor(fmt.Sprintf("%s has answered %d times", node, n), func() error {
+		if _, got := p.repliesFrom(node); got < n {
 			return fmt.Errorf("%d", got)
 		}
 		return nil
@@ -343,9 +343,9 @@ func (g *gated) answers(p *pinger, node string, n int) {
 }
 
 // waitForOtherLeader waits until the leadership has settled on a node other than the owner.
-func (g *gated) quiet(owner string) {
+func (g *vipCluster) waitForOtherLeader(owner string) {
 	g.t.Helper()
-	g.until("a node that owns nothing leads", func() error {
+	g.waitFor("a node that owns nothing leads", func() error {
 		if l := g.leader(); l.name == owner {
 			return errors.New(l.name + " leads")
 		}
@@ -354,21 +354,21 @@ func (g *gated) quiet(owner string) {
 }
 
 // isRaceEnabled reports whether this binary was built with the race detector.
-func raceDetector() bool {
+func isRaceEnabled() bool {
 	info, ok := debug.ReadBuildInfo()
 	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }
 
 // After an agent is killed, only the remainder of its lease covers the VIP until the next agent has a lease.
 // This test measures that time, so it needs a quiet machine.
-func TestAKilledAgentHasALeaseAgainInTime(t *testing.T) {
+func TestKilledAgentRegainsLeaseInTime(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the full run has it")
 	}
-	g := newGated(t, "timing = \"lan\"\nkernel_lease = \"gate\"")
-	g.apart()
-	g.online("a")
-	g.quiet("a")
+	g := startVIPCluster(t, "timing = \"lan\"\nkernel_lease = \"gate\"")
+	g.moveToChildProcess()
+	g.waitForVIP("a")
+	g.waitForOtherLeader("a")
 	p := g.ping(time.Millisecond)
 	defer p.close()
 	file := supervisor.LeaseFilePath(g.nodes["a"].cfg.Socket)
@@ -376,7 +376,7 @@ func TestAKilledAgentHasALeaseAgainInTime(t *testing.T) {
 	moved := 0
 	back := func() {
 		t.Helper()
-		g.until("a owns the group", func() error {
+		g.waitFor("a owns the group", func() error {
 			// If a restart was too slow, the group has failed over.
 			if gs := g.state().Groups["web"]; gs.Owner != "a" || gs.Phase != cluster.PhaseOwned {
 				moved++
@@ -388,16 +388,16 @@ func TestAKilledAgentHasALeaseAgainInTime(t *testing.T) {
 	}
 	for range 7 {
 		back()
-		_, n := p.newest("a")
-		g.answers(p, "a", n+300)
+		_, n := p.repliesFrom("a")
+		g.waitForReplies(p, "a", n+300)
 		killed := clock.Now()
 		if err := g.child.Process.Kill(); err != nil {
 			t.Fatal(err)
 		}
 		_ = g.child.Wait()
 		old := supervisor.ReadLeaseFile(file)
-		g.spawn()
-		g.until("the next agent has a lease", func() error {
+		g.startChild()
+		g.waitFor("the next agent has a lease", func() error {
 			if !supervisor.ReadLeaseFile(file).After(old) {
 				return errors.New("none yet")
 			}
@@ -412,12 +412,12 @@ func TestAKilledAgentHasALeaseAgainInTime(t *testing.T) {
 		limit *= 2
 	}
 	// The race detector triples the startup time, so with it only the client impact is checked.
-	if !raceDetector() && took[len(took)/2] > limit {
+	if !isRaceEnabled() && took[len(took)/2] > limit {
 		t.Errorf("half of the agents took longer than %v: %v", limit, took)
 	}
 	back()
-	g.online("a")
+	g.waitForVIP("a")
 	if moved == 0 {
-		g.allFrom(p, "a")
+		g.wantAllAnsweredBy(p, "a")
 	}
 }

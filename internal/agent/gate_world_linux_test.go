@@ -29,28 +29,28 @@ import (
 // vipCluster is a cluster of a, b and w with a real VIP. Each member has a network namespace for the VIP, on
 // a bridge shared with a client. The agents communicate over this process's loopback interface. The agent of
 // a can be moved to a child process.
-type gated struct {
-	*theCluster
+type vipCluster struct {
+	*testCluster
 	client string // name of the client's network namespace
 	child  *exec.Cmd
 }
 
-var theVIP = netip.MustParsePrefix("198.18.0.100/24")
+var testVIP = netip.MustParsePrefix("198.18.0.100/24")
 
 // nodeTTL gives each member a different IP TTL, which identifies the sender of a reply.
-var ttl = map[string]int{"a": 101, "b": 102}
+var nodeTTL = map[string]int{"a": 101, "b": 102}
 
 // netnsName returns a namespace name that is unique to the top-level test, so that tests can run in parallel.
-func nsOf(t *testing.T, name string) string {
+func netnsName(t *testing.T, name string) string {
 	test, _, _ := strings.Cut(t.Name(), "/")
 	return fmt.Sprintf("had-node%d-%x-%s", os.Getpid(), crc32.ChecksumIEEE([]byte(test)), name)
 }
 
-var sh, within = testutil.Run, testutil.InNamespace
+var sh, inNetns = testutil.Run, testutil.InNamespace
 
 // startVIPCluster creates the namespaces and the cluster, and brings the VIP online on a. keys holds
 // top-level keys of the configuration.
-func newGated(t *testing.T, keys string) *gated {
+func startVIPCluster(t *testing.T, keys string) *vipCluster {
 	t.Helper()
 	needNetwork(t)
 	for _, tool := range []string{"ip", "nft"} {
@@ -58,30 +58,30 @@ func newGated(t *testing.T, keys string) *gated {
 			t.Skip("needs " + tool)
 		}
 	}
-	g := &gated{client: nsOf(t, "client")}
-	sw := nsOf(t, "sw")
-	for _, ns := range []string{sw, g.client, nsOf(t, "a"), nsOf(t, "b")} {
+	g := &vipCluster{client: netnsName(t, "client")}
+	sw := netnsName(t, "sw")
+	for _, ns := range []string{sw, g.client, netnsName(t, "a"), netnsName(t, "b")} {
 		sh(t, "ip", "netns", "add", ns)
 		t.Cleanup(func() { sh(t, "ip", "netns", "del", ns) })
 		sh(t, "ip", "-n", ns, "link", "set", "lo", "up")
 	}
 	sh(t, "ip", "-n", sw, "link", "add", "br0", "type", "bridge", "mcast_snooping", "0")
 	sh(t, "ip", "-n", sw, "link", "set", "br0", "up")
-	for i, ns := range []string{nsOf(t, "a"), nsOf(t, "b"), g.client} {
+	for i, ns := range []string{netnsName(t, "a"), netnsName(t, "b"), g.client} {
 		port := fmt.Sprintf("p%d", i)
 		sh(t, "ip", "-n", sw, "link", "add", port, "type", "veth", "peer", "name", "eth0", "netns", ns)
 		sh(t, "ip", "-n", sw, "link", "set", port, "master", "br0", "up")
 		sh(t, "ip", "-n", ns, "addr", "add", fmt.Sprintf("198.18.0.%d/24", i+1), "dev", "eth0")
 		sh(t, "ip", "-n", ns, "link", "set", "eth0", "up")
 	}
-	for node, hops := range ttl {
-		sh(t, "ip", "netns", "exec", nsOf(t, node), "sh", "-c",
+	for node, hops := range nodeTTL {
+		sh(t, "ip", "netns", "exec", netnsName(t, node), "sh", "-c",
 			fmt.Sprintf("echo %d >/proc/sys/net/ipv4/ip_default_ttl", hops))
 	}
-	g.theCluster = formGated(t)
-	t.Cleanup(g.endChild)
+	g.testCluster = startAgentsInNamespaces(t)
+	t.Cleanup(g.killChild)
 	g.apply(keys)
-	g.online("a")
+	g.waitForVIP("a")
 	return g
 }
 
@@ -94,19 +94,19 @@ func often(times int) int {
 }
 
 // startAgentsInNamespaces starts a cluster whose members manage VIPs in their own namespaces.
-func formGated(t *testing.T) *theCluster {
-	c := formWith(t, func(m *member) {
-		m.alone = true // so that only the kernel enforces the lease of a frozen agent
+func startAgentsInNamespaces(t *testing.T) *testCluster {
+	c := startClusterWith(t, func(m *testNode) {
+		m.noSupervisor = true // so that only the kernel enforces the lease of a frozen agent
 		if m.name != "w" {
-			m.stack = func(log *slog.Logger) (*stack.Stack, error) { return openIn(nsOf(t, m.name), log) }
+			m.stack = func(log *slog.Logger) (*stack.Stack, error) { return openStackIn(netnsName(t, m.name), log) }
 		}
 	}, "a", "b", "w")
 	return c
 }
 
 // openStackIn opens the network stack of a namespace.
-func openIn(ns string, log *slog.Logger) (s *stack.Stack, err error) {
-	err = within(ns, func() (err error) {
+func openStackIn(ns string, log *slog.Logger) (s *stack.Stack, err error) {
+	err = inNetns(ns, func() (err error) {
 		s, err = stack.Open(log)
 		return err
 	})
@@ -114,20 +114,20 @@ func openIn(ns string, log *slog.Logger) (s *stack.Stack, err error) {
 }
 
 // apply configures a group with the VIP that prefers a. keys holds top-level keys of the configuration.
-func (g *gated) apply(keys string) {
+func (g *vipCluster) apply(keys string) {
 	g.t.Helper()
-	g.do(api.ApplyRequest{Config: fmt.Sprintf("name = \"lab\"\n"+
+	g.mustWrite(api.ApplyRequest{Config: fmt.Sprintf("name = \"lab\"\n"+
 		"%s\n\n[[group]]\nname = \"web\"\npreferred_owners = [\"a\", \"b\"]\n\n"+
-		"[[group.resource]]\nname = \"ip\"\ntype = \"address\"\naddress = %q\n", keys, theVIP)})
+		"[[group.resource]]\nname = \"ip\"\ntype = \"address\"\naddress = %q\n", keys, testVIP)})
 }
 
 // waitForVIP waits until the client gets a reply from node at the VIP.
-func (g *gated) online(node string) {
+func (g *vipCluster) waitForVIP(node string) {
 	g.t.Helper()
 	p := g.ping(time.Millisecond)
 	defer p.close()
-	g.until("the client is answered by "+node, func() error {
-		if _, n := p.newest(node); n == 0 {
+	g.waitFor("the client is answered by "+node, func() error {
+		if _, n := p.repliesFrom(node); n == 0 {
 			gs := g.state().Groups["web"]
 			return fmt.Errorf("no answer; owner %q, phase %s, why %s", gs.Owner, gs.Phase, gs.Why.Text)
 		}
@@ -136,20 +136,20 @@ func (g *gated) online(node string) {
 }
 
 // nft runs the command-line tool in a node's namespace.
-func (g *gated) nft(node string, args ...string) string {
+func (g *vipCluster) nft(node string, args ...string) string {
 	g.t.Helper()
-	return sh(g.t, "ip", append([]string{"netns", "exec", nsOf(g.t, node), "nft"}, args...)...)
+	return sh(g.t, "ip", append([]string{"netns", "exec", netnsName(g.t, node), "nft"}, args...)...)
 }
 
 // hasARPResponder reports whether any machine answers ARP requests for the VIP.
-func (g *gated) resolves() bool {
+func (g *vipCluster) hasARPResponder() bool {
 	g.t.Helper()
-	s, err := openIn(g.client, discard())
+	s, err := openStackIn(g.client, discard())
 	if err != nil {
 		g.t.Fatal(err)
 	}
 	defer s.Close()
-	_, found, err := s.ARP.Conflict(g.t.Context(), vip.Spec{Address: theVIP}, 60*time.Millisecond)
+	_, found, err := s.ARP.Conflict(g.t.Context(), vip.Spec{Address: testVIP}, 60*time.Millisecond)
 	if err != nil {
 		g.t.Fatal(err)
 	}
@@ -160,11 +160,11 @@ var pingers atomic.Int32
 
 // pinger sends ICMP echo requests to the VIP at a fixed interval, and records which node replies.
 type pinger struct {
-	id      uint16 // ICMP identifier; a raw socket also receives the replies to other pingers
-	fd      int
-	stop    chan struct{}
-	enough  chan struct{} // closed to stop sending while still receiving
-	workers sync.WaitGroup
+	id          uint16 // ICMP identifier; a raw socket also receives the replies to other pingers
+	fd          int
+	stop        chan struct{}
+	stopSending chan struct{} // closed to stop sending while still receiving
+	workers     sync.WaitGroup
 
 	mu   sync.Mutex
 	sent int
@@ -174,11 +174,11 @@ type pinger struct {
 	prev time.Time
 }
 
-func (g *gated) ping(pace time.Duration) *pinger {
+func (g *vipCluster) ping(pace time.Duration) *pinger {
 	g.t.Helper()
-	p := &pinger{id: uint16(pingers.Add(1)), stop: make(chan struct{}), enough: make(chan struct{}),
+	p := &pinger{id: uint16(pingers.Add(1)), stop: make(chan struct{}), stopSending: make(chan struct{}),
 		last: map[int]time.Time{}, got: map[int]int{}}
-	err := within(g.client, func() (err error) {
+	err := inNetns(g.client, func() (err error) {
 		p.fd, err = unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_ICMP)
 		if err != nil {
 			return err
@@ -204,7 +204,7 @@ func (p *pinger) send(pace time.Duration) {
 		select {
 		case <-p.stop:
 			return
-		case <-p.enough:
+		case <-p.stopSending:
 			return
 		case <-tick.C:
 		}
@@ -212,7 +212,7 @@ func (p *pinger) send(pace time.Duration) {
 		sum := uint32(8)<<8 + uint32(p.id) + uint32(seq)
 		binary.BigEndian.PutUint16(b[2:], ^uint16(sum+sum>>16))
 		p.count(1) // before the reply can arrive
-		if unix.Sendto(p.fd, b, 0, &unix.SockaddrInet4{Addr: theVIP.Addr().As4()}) != nil {
+		if unix.Sendto(p.fd, b, 0, &unix.SockaddrInet4{Addr: testVIP.Addr().As4()}) != nil {
 			p.count(-1)
 		}
 	}
@@ -234,7 +234,7 @@ func (p *pinger) receive() {
 		default:
 		}
 		if err != nil || n < 28 || b[20] != 0 || binary.BigEndian.Uint16(b[24:]) != p.id ||
-			netip.AddrFrom4([4]byte(b[12:16])) != theVIP.Addr() {
+			netip.AddrFrom4([4]byte(b[12:16])) != testVIP.Addr() {
 			continue
 		}
 		now := clock.Now()
@@ -249,31 +249,31 @@ func (p *pinger) receive() {
 }
 
 // repliesFrom returns the time of a node's latest reply, and the number of its replies.
-func (p *pinger) newest(node string) (time.Time, int) {
+func (p *pinger) repliesFrom(node string) (time.Time, int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.last[ttl[node]], p.got[ttl[node]]
+	return p.last[nodeTTL[node]], p.got[nodeTTL[node]]
 }
 
 // longestGap returns the longest time without a reply so far.
-func (p *pinger) longest() time.Duration {
+func (p *pinger) longestGap() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return max(p.gap, clock.Now().Sub(p.prev))
 }
 
 // wantAllAnsweredBy stops sending and checks that node has answered every request.
-func (g *gated) allFrom(p *pinger, node string) {
+func (g *vipCluster) wantAllAnsweredBy(p *pinger, node string) {
 	g.t.Helper()
-	close(p.enough)
-	_, before := p.newest(node)
+	close(p.stopSending)
+	_, before := p.repliesFrom(node)
 	since, missing := time.Now(), 0
-	g.until("the last answers have come", func() error {
-		if _, n := p.newest(node); n != before {
+	g.waitFor("the last answers have come", func() error {
+		if _, n := p.repliesFrom(node); n != before {
 			before, since = n, time.Now()
 		}
 		p.mu.Lock()
-		missing = p.sent - p.got[ttl[node]]
+		missing = p.sent - p.got[nodeTTL[node]]
 		p.mu.Unlock()
 		if missing > 0 && time.Since(since) < time.Second {
 			return fmt.Errorf("%d are missing", missing)
@@ -297,7 +297,7 @@ func (p *pinger) close() {
 const childVariable = "HAD_TEST_NODE_PROCESS"
 
 // childConfig configures an agent in a child process.
-type childOrder struct {
+type childConfig struct {
 	Config config.Node
 	NetNS  string
 }
@@ -309,13 +309,13 @@ func TestNodeProcess(t *testing.T) {
 	if text == "" {
 		return
 	}
-	var o childOrder
+	var o childConfig
 	if err := json.Unmarshal([]byte(text), &o); err != nil {
 		t.Fatal(err)
 	}
 	n, err := Open(Options{Config: o.Config, Version: "test",
 		Log:       slog.New(slog.NewTextHandler(os.Stderr, nil)).With("on", o.Config.Name),
-		openStack: func(log *slog.Logger) (*stack.Stack, error) { return openIn(o.NetNS, log) }})
+		openStack: func(log *slog.Logger) (*stack.Stack, error) { return openStackIn(o.NetNS, log) }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -323,17 +323,17 @@ func TestNodeProcess(t *testing.T) {
 }
 
 // moveToChildProcess restarts the agent of a in a child process.
-func (g *gated) apart() {
+func (g *vipCluster) moveToChildProcess() {
 	g.t.Helper()
 	g.nodes["a"].stop()
-	g.spawn()
+	g.startChild()
 }
 
 // startChild starts the agent of a in a child process.
-func (g *gated) spawn() {
+func (g *vipCluster) startChild() {
 	g.t.Helper()
 	m := g.nodes["a"]
-	text, err := json.Marshal(childOrder{Config: m.cfg, NetNS: nsOf(g.t, "a")})
+	text, err := json.Marshal(childConfig{Config: m.cfg, NetNS: netnsName(g.t, "a")})
 	if err != nil {
 		g.t.Fatal(err)
 	}
@@ -349,7 +349,7 @@ func (g *gated) spawn() {
 	}
 }
 
-func (g *gated) endChild() {
+func (g *vipCluster) killChild() {
 	if g.child != nil {
 		_ = g.child.Process.Kill()
 		_ = g.child.Wait()

@@ -17,22 +17,22 @@ import (
 
 // steppedNode is the leader of a cluster with one voter. Its loops do not run and its clock stands still, so
 // the test performs every step.
-type desk struct {
+type steppedNode struct {
 	t *testing.T
 	*Node
-	mu     sync.Mutex
-	now    time.Time
-	number uint64 // number of the latest simulated heartbeat
-	end    func() // closes the node at most once, because other tests may reuse its file descriptors
+	mu        sync.Mutex
+	now       time.Time
+	number    uint64 // number of the latest simulated heartbeat
+	closeOnce func() // closes the node at most once, because other tests may reuse its file descriptors
 }
 
-func newDesk(t *testing.T, more ...func(*Options)) *desk {
+func newSteppedNode(t *testing.T, more ...func(*Options)) *steppedNode {
 	t.Helper()
 	needNetwork(t)
 	c := newCluster(t)
 	m := c.add("a")
-	m.found()
-	d := &desk{t: t, now: clock.Now()}
+	m.initCluster()
+	d := &steppedNode{t: t, now: clock.Now()}
 	o := Options{Config: m.cfg, Version: "test", Log: m.log(), clock: d.clock}
 	for _, change := range more {
 		change(&o)
@@ -41,10 +41,10 @@ func newDesk(t *testing.T, more ...func(*Options)) *desk {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.Node, d.end = n, sync.OnceFunc(n.close)
-	t.Cleanup(d.end)
+	d.Node, d.closeOnce = n, sync.OnceFunc(n.close)
+	t.Cleanup(d.closeOnce)
 	testutil.EventuallySucceeds(t, "the node leads", func() error {
-		if n.controller.Turn(t.Context()); !d.leads() {
+		if n.controller.Turn(t.Context()); !d.isLeader() {
 			return errors.New("not yet")
 		}
 		return nil
@@ -60,18 +60,18 @@ func newDesk(t *testing.T, more ...func(*Options)) *desk {
 		api.ApplyRequest{Config: c.webConfig(`preferred_owners = ["b", "c"]`)}); err != nil {
 		t.Fatal(err)
 	}
-	d.pass(2 * n.reconciler.timing.Current().Longest) // wait out any promises of a previous process
+	d.advance(2 * n.reconciler.timing.Current().Longest) // wait out any promises of a previous process
 	return d
 }
 
-func (d *desk) clock() time.Time {
+func (d *steppedNode) clock() time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.now
 }
 
 // advance moves the clock forward, and delivers the ticks of the lease protocol on the way.
-func (d *desk) pass(t time.Duration) {
+func (d *steppedNode) advance(t time.Duration) {
 	set := func(now time.Time) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
@@ -84,7 +84,7 @@ func (d *desk) pass(t time.Duration) {
 	set(end)
 }
 
-func (d *desk) commit(c cluster.Command) {
+func (d *steppedNode) commit(c cluster.Command) {
 	d.t.Helper()
 	c.At = time.Now()
 	if res, err := d.controller.Propose(d.t.Context(), c); err != nil || res.Why != "" {
@@ -93,7 +93,7 @@ func (d *desk) commit(c cluster.Command) {
 }
 
 // newHeartbeat returns the heartbeat of a healthy node that holds nothing, modified by change.
-func (d *desk) word(node string, change ...func(*heartbeat.Heartbeat)) heartbeat.Heartbeat {
+func (d *steppedNode) newHeartbeat(node string, change ...func(*heartbeat.Heartbeat)) heartbeat.Heartbeat {
 	st := d.raft.State()
 	d.number++
 	b := heartbeat.Heartbeat{Heartbeat: lease.Heartbeat{Process: "of " + node, Number: d.number,
@@ -107,7 +107,7 @@ func (d *desk) word(node string, change ...func(*heartbeat.Heartbeat)) heartbeat
 }
 
 // deliver passes a heartbeat to the node and returns its promise, or nil if it makes none.
-func (d *desk) hears(node string, b heartbeat.Heartbeat) *lease.Answer {
+func (d *steppedNode) deliver(node string, b heartbeat.Heartbeat) *lease.Answer {
 	a, err := d.leases.HandleHeartbeat(d.t.Context(), node, b)
 	if err != nil {
 		d.t.Fatal(err)
@@ -116,29 +116,29 @@ func (d *desk) hears(node string, b heartbeat.Heartbeat) *lease.Answer {
 }
 
 // sendHeartbeat simulates a heartbeat from another node.
-func (d *desk) beats(node string, change ...func(*heartbeat.Heartbeat)) *lease.Answer {
-	return d.hears(node, d.word(node, change...))
+func (d *steppedNode) sendHeartbeat(node string, change ...func(*heartbeat.Heartbeat)) *lease.Answer {
+	return d.deliver(node, d.newHeartbeat(node, change...))
 }
 
 // reportHealthy sets the node's own report to that of a healthy node.
-func (d *desk) well() {
+func (d *steppedNode) reportHealthy() {
 	d.leases.SetReport(cluster.Report{Enforcement: cluster.Enforcement{Gate: true}})
 }
 
 // isLeader reports whether the node leads and has applied all earlier decisions.
-func (d *desk) leads() bool {
+func (d *steppedNode) isLeader() bool {
 	_, leads := d.controller.View()
 	return leads
 }
 
 // assignToB makes b the owner of the group and promises it a lease.
-func (d *desk) owned() (epoch uint64, wait time.Duration) {
+func (d *steppedNode) assignToB() (epoch uint64, wait time.Duration) {
 	d.t.Helper()
-	d.beats("b")
-	d.beats("c")
+	d.sendHeartbeat("b")
+	d.sendHeartbeat("c")
 	d.controller.Turn(d.t.Context())
 	gs := d.raft.State().Groups["web"]
-	if gs.Owner != "b" || d.beats("b") == nil {
+	if gs.Owner != "b" || d.sendHeartbeat("b") == nil {
 		d.t.Fatalf("owner %q, epoch %d, or it is promised nothing", gs.Owner, gs.Epoch)
 	}
 	return gs.Epoch, promised(d.reconciler.timing.Current().Lease)
@@ -148,9 +148,9 @@ func (d *desk) owned() (epoch uint64, wait time.Duration) {
 func promised(bound time.Duration) time.Duration { return bound + bound/200 }
 
 // Go timers stop during a suspend, so a separate alarm must wake the agent when its lease expires (S1).
-func TestTheEndOfALeaseWakesTheAgent(t *testing.T) {
+func TestLeaseExpiryWakesReconciler(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newSteppedNode(t)
 	d.mu.Lock()
 	d.now = clock.Now()
 	d.mu.Unlock()
@@ -162,7 +162,7 @@ func TestTheEndOfALeaseWakesTheAgent(t *testing.T) {
 	end := d.clock().Add(d.leases.Remaining())
 	select {
 	case <-d.waker.wakeups:
-	case <-time.After(patienceOfNode):
+	case <-time.After(ioTimeout):
 		t.Fatal("the lease has ended, and nothing woke the agent")
 	}
 	if now := clock.Now(); now.Before(end) {
@@ -172,9 +172,9 @@ func TestTheEndOfALeaseWakesTheAgent(t *testing.T) {
 
 // An agent whose supervisor has died kills its exclusive resources, which may take long. It must not restart
 // them meanwhile, because no supervisor would stop them (S1, S2). The simulator found this case.
-func TestAnAbandonedAgentBeginsNothing(t *testing.T) {
+func TestAbandonedAgentStartsNothing(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newSteppedNode(t)
 	d.leases.Abandon()
 	if next, end := d.reconciler.runPass(), d.clock().Add(d.leases.Remaining()); !next.Equal(end) {
 		t.Errorf("acts again in %v, want the end of the lease in %v", next.Sub(d.clock()), end.Sub(d.clock()))
@@ -183,9 +183,9 @@ func TestAnAbandonedAgentBeginsNothing(t *testing.T) {
 
 // A start that is in progress when an abandoned agent kills its resources must not outlive the agent (S2).
 // The simulator found this case.
-func TestAnAbandonedAgentLeavesNothingThatItStarted(t *testing.T) {
+func TestAbandonedAgentKillsLateStart(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newSteppedNode(t)
 	d.reconciler.runPass()
 	specs := d.reconciler.deadline.exclusiveResources()
 	if len(specs) != 1 {
@@ -199,7 +199,7 @@ func TestAnAbandonedAgentLeavesNothingThatItStarted(t *testing.T) {
 	if err := svc.Start(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
-	d.end()
+	d.closeOnce()
 	if st, err := svc.Status(t.Context()); err != nil || st.Running {
 		t.Errorf("%+v, %v", st, err)
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // A stopping agent waits only while another node could still take its groups.
-func TestWhenAnAgentThatLeavesHasNothingToHandOver(t *testing.T) {
+func TestIsHandoverFutile(t *testing.T) {
 	holds := cluster.Report{Groups: map[string]cluster.GroupReport{"web": {Holding: true}}}
 	empty := cluster.Report{Groups: map[string]cluster.GroupReport{"web": {}}}
 	for name, c := range map[string]struct {
@@ -32,7 +32,7 @@ func TestWhenAnAgentThatLeavesHasNothingToHandOver(t *testing.T) {
 	}
 }
 
-func TestLeaveWait(t *testing.T) {
+func TestCatchUpTimeout(t *testing.T) {
 	const longest = 12 * time.Second
 	for name, c := range map[string]struct {
 		uptime   time.Duration

@@ -8,10 +8,10 @@ import (
 )
 
 // A standby that cannot open its port for load balancers looks healthy otherwise, until a failover.
-func TestTheStatusWarnsOfAPortThatCannotBeOpened(t *testing.T) {
+func TestStatusWarnsOfListenError(t *testing.T) {
 	t.Parallel()
 	var taken net.Listener
-	c := formWith(t, func(m *member) {
+	c := startClusterWith(t, func(m *testNode) {
 		if m.name != "b" {
 			return
 		}
@@ -31,7 +31,7 @@ func TestTheStatusWarnsOfAPortThatCannotBeOpened(t *testing.T) {
 			return nil
 		}
 	}
-	c.until("the status warns", warns(true))
+	c.waitFor("the status warns", warns(true))
 	taken.Close()
-	c.until("the warning has ended", warns(false))
+	c.waitFor("the warning has ended", warns(false))
 }

@@ -12,21 +12,21 @@ import (
 // measureMove starts timing a change of owner. The returned function checks that the cluster's own record
 // fits that time and has the phases in want, plus an optional network phase. After a change of leader the
 // record may be marked as partial instead.
-func (c *theCluster) timing(t *testing.T, to string, want ...string) func() {
+func (c *testCluster) measureMove(t *testing.T, to string, want ...string) func() {
 	t.Helper()
-	term, begun := c.leader().n.raft.Term(), time.Now()
+	term, begun := c.leader().agent.raft.Term(), time.Now()
 	return func() {
 		t.Helper()
 		var m api.Move
-		c.until("the move is measured", func() error {
+		c.waitFor("the move is measured", func() error {
 			st, err := c.running()[0].client.Status(t.Context())
 			if err != nil {
 				return err
 			}
-			if g := group(st); g.Move == nil || g.Move.Epoch != g.Epoch || g.Move.To != to || !g.Move.Done {
+			if g := webStatus(st); g.Move == nil || g.Move.Epoch != g.Epoch || g.Move.To != to || !g.Move.Done {
 				return fmt.Errorf("epoch %d, %+v", g.Epoch, g.Move)
 			}
-			m = *group(st).Move
+			m = *webStatus(st).Move
 			return nil
 		})
 		var got []string
@@ -36,7 +36,7 @@ func (c *theCluster) timing(t *testing.T, to string, want ...string) func() {
 			}
 		}
 		switch took := time.Since(begun); {
-		case m.Part && c.leader().n.raft.Term() != term:
+		case m.Part && c.leader().agent.raft.Term() != term:
 			t.Logf("the leader changed: %v of %v are known, %q", m.Total, took, got)
 		case m.Part || !slices.Equal(got, want) || m.Total > took && want[0] != "detected":
 			t.Errorf("in %v: %+v, want %q", took, m, want)
@@ -48,7 +48,7 @@ func (c *theCluster) timing(t *testing.T, to string, want ...string) func() {
 
 // checkMoveTimesRecorded checks that later commands have added the measured times to the events of earlier
 // moves.
-func (c *theCluster) rode(t *testing.T) {
+func (c *testCluster) checkMoveTimesRecorded(t *testing.T) {
 	whole := 0
 	for _, e := range c.state().Events {
 		if e.Took.Acquired > 0 {

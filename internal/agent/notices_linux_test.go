@@ -19,17 +19,17 @@ import (
 // receiver is a webhook receiver that records its notifications and can be taken down.
 type receiver struct {
 	t      *testing.T
-	at     string
+	addr   string
 	server *http.Server
 	served sync.WaitGroup
 
-	mu   sync.Mutex
-	told []notify.Message
-	deaf func(node string) bool // selects the senders to reject; nil accepts all
+	mu       sync.Mutex
+	messages []notify.Message
+	rejects  func(node string) bool // selects the senders to reject; nil accepts all
 }
 
 func newReceiver(t *testing.T) *receiver {
-	r := &receiver{t: t, at: "127.0.0.1:0"}
+	r := &receiver{t: t, addr: "127.0.0.1:0"}
 	r.up()
 	t.Cleanup(r.down)
 	return r
@@ -37,11 +37,11 @@ func newReceiver(t *testing.T) *receiver {
 
 func (r *receiver) up() {
 	r.t.Helper()
-	ln, err := net.Listen("tcp", r.at)
+	ln, err := net.Listen("tcp", r.addr)
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	r.at, r.server = ln.Addr().String(), &http.Server{Handler: http.HandlerFunc(r.hear)}
+	r.addr, r.server = ln.Addr().String(), &http.Server{Handler: http.HandlerFunc(r.handle)}
 	server := r.server
 	r.served.Go(func() { _ = server.Serve(ln) })
 }
@@ -51,103 +51,103 @@ func (r *receiver) down() {
 	r.served.Wait()
 }
 
-func (r *receiver) hear(w http.ResponseWriter, req *http.Request) {
+func (r *receiver) handle(w http.ResponseWriter, req *http.Request) {
 	var m notify.Message
 	if err := json.NewDecoder(req.Body).Decode(&m); err != nil {
 		r.t.Error(err)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.deaf != nil && r.deaf(m.By) {
+	if r.rejects != nil && r.rejects(m.By) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		return
 	}
-	r.told = append(r.told, m)
+	r.messages = append(r.messages, m)
 	r.t.Logf("told: %s", m.Text)
 }
 
-func (r *receiver) deafTo(nodes func(string) bool) {
+func (r *receiver) rejectSenders(nodes func(string) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.deaf = nodes
+	r.rejects = nodes
 }
 
 func (r *receiver) all() []notify.Message {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Clone(r.told)
+	return slices.Clone(r.messages)
 }
 
 // A receiver is down during switchovers, failovers and changes of leader. When it returns, it gets all
 // notifications in order.
-func TestAReceiverMissesNothing(t *testing.T) {
+func TestNotificationsSurviveReceiverOutage(t *testing.T) {
 	t.Parallel()
-	c := form(t, "a", "b", "w")
+	c := startCluster(t, "a", "b", "w")
 	r := newReceiver(t)
 	// Simulate a leader that has lost the receiver's network.
-	r.deafTo(func(name string) bool { return c.nodes[name].n.raft.IsLeader() })
+	r.rejectSenders(func(name string) bool { return c.nodes[name].agent.raft.IsLeader() })
 	kinds := make([]string, len(notify.Kinds))
 	for i, k := range notify.Kinds {
 		kinds[i] = fmt.Sprintf("%q", k)
 	}
-	c.do(api.ApplyRequest{Config: c.webConfig("") + fmt.Sprintf("\n[[notify]]\nname = \"ops\"\n"+
-		"type = \"webhook\"\nurl = \"http://%s/\"\nleaderless_after = \"1s\"\nevents = [%s]\n", r.at,
+	c.mustWrite(api.ApplyRequest{Config: c.webConfig("") + fmt.Sprintf("\n[[notify]]\nname = \"ops\"\n"+
+		"type = \"webhook\"\nurl = \"http://%s/\"\nleaderless_after = \"1s\"\nevents = [%s]\n", r.addr,
 		strings.Join(kinds, ", "))})
 	first := c.state().Seq
-	last := c.serving("", 0)
-	c.until("the start is told", func() error {
+	last := c.waitOnline("", 0)
+	c.waitFor("the start is told", func() error {
 		if len(r.all()) == 0 {
 			return errors.New("not yet")
 		}
 		return nil
 	})
 	r.down()
-	r.deafTo(nil)
+	r.rejectSenders(nil)
 	other := map[string]string{"a": "b", "b": "a"}
 	for range 3 {
-		c.do(api.MoveRequest{Group: "web", Node: other[last.node]})
-		last = c.serving(other[last.node], last.epoch)
+		c.mustWrite(api.MoveRequest{Group: "web", Node: other[last.node]})
+		last = c.waitOnline(other[last.node], last.epoch)
 	}
-	c.until("the status names the receiver", func() error {
+	c.waitFor("the status names the receiver", func() error {
 		st, err := c.running()[0].client.Status(t.Context())
 		if err != nil || !strings.Contains(strings.Join(st.Warnings, "\n"), "notify ops takes no messages") {
 			return fmt.Errorf("%v, %q", err, st.Warnings)
 		}
 		return nil
 	})
-	lose := func(m *member) {
+	lose := func(m *testNode) {
 		m.stop()
-		last = c.serving(other[m.name], 0)
-		c.wantNode(m.name, "down", "")
+		last = c.waitOnline(other[m.name], 0)
+		c.waitForNodeState(m.name, "down", "")
 		m.start()
-		c.wantNode(m.name, "up", "")
+		c.waitForNodeState(m.name, "up", "")
 	}
 	lose(c.nodes[last.node])
 	lose(c.leader())
 	lose(c.nodes[last.node])
 	r.up()
-	if reply := c.do(api.NotifyTestRequest{}); len(reply.Notified) != 1 ||
+	if reply := c.mustWrite(api.NotifyTestRequest{}); len(reply.Notified) != 1 ||
 		reply.Notified[0].Answer != "200 OK" {
 		t.Errorf("test: %+v", reply)
 	}
-	c.toldAll(r, first)
+	c.waitForAllEvents(r, first)
 
 	for _, name := range []string{"a", "b"} { // only the witness is left to send notifications
 		c.nodes[name].stop()
 	}
-	c.tells(r, "lab: w has no majority of the nodes")
+	c.waitForNotification(r, "lab: w has no majority of the nodes")
 	for _, name := range []string{"a", "b"} {
 		c.nodes[name].start()
 	}
-	c.tells(r, "lab: w belongs to a majority again")
+	c.waitForNotification(r, "lab: w belongs to a majority again")
 }
 
 // waitForAllEvents waits until the receiver has every group or node event with a sequence number above after,
 // and checks their order.
-func (c *theCluster) toldAll(r *receiver, after uint64) {
+func (c *testCluster) waitForAllEvents(r *receiver, after uint64) {
 	c.t.Helper()
 	var seen []uint64
-	c.until("everything is told", func() error {
+	c.waitFor("everything is told", func() error {
 		seen = nil
 		for _, m := range r.all() {
 			if m.Event > 0 && !slices.Contains(seen, m.Event) {
@@ -168,9 +168,9 @@ func (c *theCluster) toldAll(r *receiver, after uint64) {
 }
 
 // waitForNotification waits for a notification with the given title.
-func (c *theCluster) tells(r *receiver, title string) {
+func (c *testCluster) waitForNotification(r *receiver, title string) {
 	c.t.Helper()
-	c.until(title, func() error {
+	c.waitFor(title, func() error {
 		if !slices.ContainsFunc(r.all(), func(m notify.Message) bool { return m.Title == title }) {
 			return errors.New("not told yet")
 		}

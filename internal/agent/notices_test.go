@@ -9,7 +9,7 @@ import (
 )
 
 // After a failover, the first start may fail and the next one succeed a second later.
-func TestAMessageWaitsForAGroupThatIsTriedAgain(t *testing.T) {
+func TestFailedGroupIsNotSettled(t *testing.T) {
 	for state, want := range map[string]bool{"online": true, "pending": false, "failed": false} {
 		g := api.GroupStatus{State: state}
 		if g.Phase = cluster.PhaseOwned; isGroupSettled(g) != want {
@@ -18,7 +18,7 @@ func TestAMessageWaitsForAGroupThatIsTriedAgain(t *testing.T) {
 	}
 }
 
-func TestAnOwnerServesUntilItBeginsToRelease(t *testing.T) {
+func TestGroupIsAvailableUntilReleaseBegins(t *testing.T) {
 	for address, want := range map[cluster.ResourceState]bool{cluster.StateOnline: true, cluster.StateOffline: false,
 		cluster.StateUnknown: false} {
 		g := api.GroupStatus{State: api.GroupPending, Phase: cluster.PhaseReleasing, Owner: "a",
@@ -30,7 +30,7 @@ func TestAnOwnerServesUntilItBeginsToRelease(t *testing.T) {
 	}
 }
 
-func TestMessagesShareTheirWaitForARestart(t *testing.T) {
+func TestNotificationsShareRestartGrace(t *testing.T) {
 	var d restartGrace
 	for _, c := range []struct {
 		second int64

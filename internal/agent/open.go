@@ -109,7 +109,7 @@ func (n *Node) openActor(begun time.Time, times *heartbeat.TimingStore, devices 
 	n.background = append(n.background, recorder.Loop)
 	n.leases = heartbeat.New(heartbeat.Config{Ctx: n.ctx, Name: name, StartedAt: begun, Clock: n.clock,
 		Suspend: clock.NewSuspendDetector(n.suspendedTime), Log: n.Log, Timing: times.Local, LongestPromise: times.Promised,
-		LeaseFile: supervisor.LeaseFilePath(n.Config.Socket), Links: net.Links, Sides: net.Alternates, Ways: net.AlternateRoutes,
+		LeaseFile: supervisor.LeaseFilePath(n.Config.Socket), Links: net.Links, Alternates: net.Alternates, Ways: net.AlternateRoutes,
 		NeedsBootGuard: func(st cluster.State) bool { return votes.Partner(st, name) != "" },
 		Pauses:         recorder, Renewed: n.waker.LeaseChanged, Wake: n.waker.Wake})
 	n.buildBalancers()
@@ -184,7 +184,7 @@ func answerPeers(n *Node, tickles *address.Teller) {
 	registerLintHandlers(&net.Server, n.directory.IsWitness)
 	n.diagnostics = &diagnostics.Memory{Node: n.id.Name, Data: n.Config.DataDir, State: n.directory.State, Links: net.Slow}
 	n.diagnostics.Serve(&net.Server, n.directory.IsWitness)
-	transport.Handle(&net.Server, heartbeat.RPC, believed(n.directory.IsWitness, n.leases.HandleHeartbeat))
+	transport.Handle(&net.Server, heartbeat.RPC, withWitnessSanitizing(n.directory.IsWitness, n.leases.HandleHeartbeat))
 	transport.Handle(&net.Server, mayStopRPC, func(_ context.Context, from, process string) (bool, error) {
 		return n.controller.Members.MayStop(from, process)
 	})

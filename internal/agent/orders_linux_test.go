@@ -12,71 +12,71 @@ import (
 )
 
 // A node was cleared for the command when hactl was interrupted. When hactl continues, the witness is down.
-func TestARollingRunAsksAgain(t *testing.T) {
+func TestRollingRunRechecksQuorum(t *testing.T) {
 	t.Parallel()
-	c := form(t, "a", "b", "w")
-	c.do(api.ApplyRequest{Config: "name = \"lab\"\n"})
-	c.do(api.StartRollingRequest{Rolling: &cluster.Run{Command: []string{"reboot"},
+	c := startCluster(t, "a", "b", "w")
+	c.mustWrite(api.ApplyRequest{Config: "name = \"lab\"\n"})
+	c.mustWrite(api.StartRollingRequest{Rolling: &cluster.Run{Command: []string{"reboot"},
 		Turns: []cluster.Turn{{Node: "b"}}}})
-	c.until("b is free", func() error {
+	c.waitFor("b is free", func() error {
 		if now := c.state().Rolling.Now(); now.Step != cluster.Free {
 			return fmt.Errorf("it is %q", now.Step)
 		}
 		return nil
 	})
 	runs := api.RollingTurnRequest{Rolling: &cluster.Run{Turns: []cluster.Turn{{Node: "b", Step: cluster.Runs}}}}
-	c.do(runs)
+	c.mustWrite(runs)
 	c.nodes["w"].stop()
-	c.wantNode("w", "down", "")
+	c.waitForNodeState("w", "down", "")
 	_, err := c.write(runs)
-	refused(t, err, api.CodeNotReady, "there would be no majority", "hactl status")
-	c.do(api.ResumeRequest{Node: "b"})
+	wantRefusal(t, err, api.CodeNotReady, "there would be no majority", "hactl status")
+	c.mustWrite(api.ResumeRequest{Node: "b"})
 	_, err = c.write(runs)
-	refused(t, err, api.CodeRefused, "it was resumed", "--continue")
+	wantRefusal(t, err, api.CodeRefused, "it was resumed", "--continue")
 }
 
 // This follows the manual for removing one of two voters: drain, then remove by force. While a group has an
 // owner, the new leader must wait before it changes the voters.
-func TestOneOfTwoVotersIsRemoved(t *testing.T) { removeLeaderOfTwo(t, "dynamic_quorum = false\n") }
+func TestRemoveOneOfTwoVoters(t *testing.T) { removeLeaderOfTwo(t, "dynamic_quorum = false\n") }
 
-func TestTheOnlyVoterIsRemoved(t *testing.T) { removeLeaderOfTwo(t, "") }
+func TestRemoveOnlyVoter(t *testing.T) { removeLeaderOfTwo(t, "") }
 
 func removeLeaderOfTwo(t *testing.T, settings string) {
 	t.Parallel()
-	c := form(t, "a", "b")
-	c.do(api.ApplyRequest{Config: settings + c.webConfig("")})
-	c.until("the group has an owner", func() error {
+	c := startCluster(t, "a", "b")
+	c.mustWrite(api.ApplyRequest{Config: settings + c.webConfig("")})
+	c.waitFor("the group has an owner", func() error {
 		if c.state().Groups["web"].Owner == "" {
 			return errors.New("it has none")
 		}
 		return nil
 	})
 	goes, stays := c.leader().name, c.follower()
-	c.do(api.DrainRequest{Node: goes})
-	c.until("it is removed", func() error {
+	c.mustWrite(api.DrainRequest{Node: goes})
+	c.waitFor("it is removed", func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		_, err := stays.client.Write(ctx, api.RemoveNodeRequest{Node: goes, Force: true})
 		return err
 	})
-	c.until("the other one decides alone", func() error {
+	c.waitFor("the other one decides alone", func() error {
 		_, err := stays.client.Write(t.Context(), api.PauseRequest{Node: stays.name})
 		return err
 	})
 }
 
 // The manual has the same removal procedure for all nodes, and a drained member is usually the leader.
-func TestTheLeaderIsRemovedByTheNextOne(t *testing.T) {
+func TestRemoveLeader(t *testing.T) {
 	t.Parallel()
-	c := form(t, "a", "b", "c")
-	c.allVote()
+	c := startCluster(t, "a", "b", "c")
+	c.waitAllVoting()
 	goes, stays := c.leader().name, c.follower()
-	c.until("it is removed", func() error {
+	c.waitFor("it is removed", func() error {
 		_, err := stays.client.Write(t.Context(), api.RemoveNodeRequest{Node: goes, Force: true})
 		if err != nil && !api.AsError(err).Untried && api.AsError(err).Code == api.CodeRefused {
 			t.Fatal(err)
 		}
-		if _, member := stays.n.raft.State().Nodes[goes]; member {
+		if _, member := stays.agent.raft.State().Nodes[goes]; member {
 			return fmt.Errorf("it is a member: %v", err)
 		}
 		return nil
@@ -84,13 +84,13 @@ func TestTheLeaderIsRemovedByTheNextOne(t *testing.T) {
 }
 
 // A failed drain is easy to overlook, and the next step in the manual uses --force.
-func TestAnOwnerThatIsUpIsNotRemoved(t *testing.T) {
+func TestRemoveRefusesRunningOwner(t *testing.T) {
 	t.Parallel()
-	c := form(t, "a", "b", "c")
-	c.allVote()
+	c := startCluster(t, "a", "b", "c")
+	c.waitAllVoting()
 	goes := c.follower().name
-	c.do(api.ApplyRequest{Config: c.webConfig("") + fmt.Sprintf("possible_owners = [%q]\n", goes)})
-	c.until("the group has its owner", func() error {
+	c.mustWrite(api.ApplyRequest{Config: c.webConfig("") + fmt.Sprintf("possible_owners = [%q]\n", goes)})
+	c.waitFor("the group has its owner", func() error {
 		if g := c.state().Groups["web"]; g.Owner != goes || g.Phase != cluster.PhaseOwned {
 			return fmt.Errorf("%+v", g)
 		}
@@ -98,24 +98,24 @@ func TestAnOwnerThatIsUpIsNotRemoved(t *testing.T) {
 	})
 	remove := api.RemoveNodeRequest{Node: goes, Force: true}
 	_, err := c.write(remove)
-	refused(t, err, api.CodeRefused, "is up and owns group web", "hactl group offline web")
+	wantRefusal(t, err, api.CodeRefused, "is up and owns group web", "hactl group offline web")
 	// An owner that is unreachable only briefly is not removed either.
 	answer, leader := make(chan error, 1), c.leader()
-	c.nodes[goes].cable.set(true)
+	c.nodes[goes].breaker.set(true)
 	go func() {
 		_, err := leader.client.Write(t.Context(), remove)
 		answer <- err
 	}()
-	c.until("it has been silent for longer than a lease", func() error {
-		if silent, _, _, _ := leader.n.controller.Alive(); silent[goes] < 1500*time.Millisecond && len(answer) == 0 {
+	c.waitFor("it has been silent for longer than a lease", func() error {
+		if silent, _, _, _ := leader.agent.controller.Alive(); silent[goes] < 1500*time.Millisecond && len(answer) == 0 {
 			return fmt.Errorf("for %v", silent[goes])
 		}
 		return nil
 	})
-	c.nodes[goes].cable.set(false)
-	refused(t, <-answer, api.CodeRefused, "is up and owns group web", "drain")
-	c.do(api.GroupStateRequest{Offline: true, Group: "web"})
-	c.until("it is removed", func() error {
+	c.nodes[goes].breaker.set(false)
+	wantRefusal(t, <-answer, api.CodeRefused, "is up and owns group web", "drain")
+	c.mustWrite(api.GroupStateRequest{Offline: true, Group: "web"})
+	c.waitFor("it is removed", func() error {
 		_, err := c.write(remove)
 		return err
 	})

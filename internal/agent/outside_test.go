@@ -13,7 +13,7 @@ import (
 )
 
 // The database, which has a TCP probe, must never be contacted, because it would block this node.
-func TestClientsThatAreKeptOut(t *testing.T) {
+func TestBlockedEndpointIsReported(t *testing.T) {
 	owner, stopped := "a", map[string]bool{}
 	news := 0
 	o := &reachabilityMonitor{nodeName: "b", onChange: func() { news++ },
@@ -71,7 +71,7 @@ func TestClientsThatAreKeptOut(t *testing.T) {
 }
 
 // Failures that have another explanation must not cause a warning about a firewall.
-func TestTriesThatProveNothing(t *testing.T) {
+func TestReachabilityIgnoresExplainedFailures(t *testing.T) {
 	owned := cluster.GroupState{Owner: "a", Phase: cluster.PhaseOwned}
 	moved := owned
 	moved.Drain = &cluster.Drain{Node: "b", To: "a"}
@@ -119,7 +119,7 @@ func TestTriesThatProveNothing(t *testing.T) {
 }
 
 // The failure of an optional resource, such as an exporter or a second VIP, is not an outage.
-func TestSideResourcesAreNotTried(t *testing.T) {
+func TestReachabilitySkipsOptionalResources(t *testing.T) {
 	c, err := config.ParseCluster("cluster.toml", []byte(`
 name = "idm"
 [[group]]
@@ -140,7 +140,7 @@ resource = [
 	}
 }
 
-func TestAProbeOfTheNodesOwnAddressNamesAnEntrance(t *testing.T) {
+func TestProbesOwnNode(t *testing.T) {
 	for url, want := range map[string]bool{"http://{address}:8080/": true, "http://10.9.9.9:8080/": false} {
 		if got := probesOwnNode(health.Spec{URL: url}, netip.MustParseAddr("10.0.0.5")); got != want {
 			t.Errorf("%s: %v", url, got)

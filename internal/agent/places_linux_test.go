@@ -12,9 +12,9 @@ import (
 
 // A VIP that fits no node is refused before it can take its group down. If it fits only some nodes, there is
 // a warning.
-func TestApplyRefusesAnAddressWithoutAPlace(t *testing.T) {
+func TestApplyRefusesUnusableVIP(t *testing.T) {
 	t.Parallel()
-	g := newGated(t, `timing = "lan"`)
+	g := startVIPCluster(t, `timing = "lan"`)
 	before := g.state().ConfigVersion
 	config := func(address, more string) api.Request {
 		return api.ApplyRequest{Config: fmt.Sprintf("name = \"lab\"\ntiming = \"lan\"\n[[group]]\n"+
@@ -38,21 +38,21 @@ func TestApplyRefusesAnAddressWithoutAPlace(t *testing.T) {
 	fault(err, `198.18.0.100/24: there is no interface "eth7"`)
 	sh(t, "ip", "-n", g.client, "addr", "add", "198.18.0.77/24", "dev", "eth0")
 	_, err = g.write(config("198.18.0.77/24", ""))
-	refused(t, err, api.CodeRefused,
+	wantRefusal(t, err, api.CodeRefused,
 		"the address 198.18.0.77 of group web is in use by the machine with the hardware address ", "choose a free address")
 	if after := g.state().ConfigVersion; after != before {
 		t.Errorf("configuration %d is in force, was %d", after, before)
 	}
-	g.online("a")
-	sh(t, "ip", "-n", nsOf(t, "a"), "addr", "add", "198.19.0.1/24", "dev", "eth0")
+	g.waitForVIP("a")
+	sh(t, "ip", "-n", netnsName(t, "a"), "addr", "add", "198.19.0.1/24", "dev", "eth0")
 	r, err := g.write(config("198.19.0.100/24", ""))
 	if err != nil || !strings.Contains(fmt.Sprint(r.Warnings), "group web cannot move to every node: b: ") {
 		t.Errorf("%+v, %v", r, err)
 	}
 }
 
-func TestApplyRefusesTheAddressOfANode(t *testing.T) {
-	d := newDesk(t)
+func TestApplyRefusesNodeAddressAsVIP(t *testing.T) {
+	d := newSteppedNode(t)
 	d.commit(cluster.Command{Kind: cluster.CmdNode, Node: "b",
 		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "b", Role: cluster.RoleMember,
 			Addresses: []string{"198.18.0.12:7400"}}}})

@@ -9,15 +9,15 @@ import (
 )
 
 // An idle node renews its lease and its filter ten times per second. Few of these renewals need a full pass.
-func TestALeaseIsProlongedWithoutAWholeRound(t *testing.T) {
-	g := newGated(t, `timing = "lan"`)
-	g.quiet("a")
-	n := g.nodes["a"].n
-	grants, wholes := map[time.Time]bool{}, map[time.Time]bool{}
+func TestRenewalNeedsNoFullPass(t *testing.T) {
+	g := startVIPCluster(t, `timing = "lan"`)
+	g.waitForOtherLeader("a")
+	n := g.nodes["a"].agent
+	grants, fullPasses := map[time.Time]bool{}, map[time.Time]bool{}
 	var behind []time.Duration // how long before the lease the filter would close
 	for end := clock.Now().Add(4 * time.Second); clock.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		until, _ := n.leases.Expiry("web")
-		grants[until], wholes[n.reconciler.lastFullPassTime()] = true, true
+		grants[until], fullPasses[n.reconciler.lastFullPassTime()] = true, true
 		entries, err := n.stack.Filter.Entries()
 		if err != nil || len(entries) != 1 {
 			t.Fatalf("the gate has %v (%v)", entries, err)
@@ -27,9 +27,9 @@ func TestALeaseIsProlongedWithoutAWholeRound(t *testing.T) {
 	slices.Sort(behind)
 	median := behind[len(behind)/2]
 	t.Logf("%d renewals, %d whole rounds; the gate shuts %v before the end of the lease (median of %d)", len(grants),
-		len(wholes), median, len(behind))
-	if len(grants) < 10 || 2*len(wholes) > len(grants) {
-		t.Errorf("%d renewals, %d whole rounds", len(grants), len(wholes))
+		len(fullPasses), median, len(behind))
+	if len(grants) < 10 || 2*len(fullPasses) > len(grants) {
+		t.Errorf("%d renewals, %d whole rounds", len(grants), len(fullPasses))
 	}
 	if median > n.reconciler.timing.Current().Heartbeat {
 		t.Errorf("the gate shuts %v before the end of the lease: it does not follow the renewals", median)

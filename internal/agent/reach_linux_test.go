@@ -13,7 +13,7 @@ import (
 
 // dropNewConnections blocks new connections to a node's cluster port until allow is called or the test ends.
 // Established connections keep working.
-func (m *member) dropNew() (allow func()) {
+func (m *testNode) dropNewConnections() (allow func()) {
 	m.c.t.Helper()
 	table := fmt.Sprintf("hostfw%d", m.c.net)
 	rules := fmt.Sprintf("table inet %s {\n chain input {\n type filter hook input priority 0; policy accept;\n"+
@@ -29,29 +29,29 @@ func (m *member) dropNew() (allow func()) {
 }
 
 // breakLinks closes the node's outgoing RPC connections.
-func (m *member) breakLinks() {
-	m.cable.set(true)
-	m.cable.set(false)
+func (m *testNode) breakLinks() {
+	m.breaker.set(true)
+	m.breaker.set(false)
 }
 
 // A firewall rule is loaded late on the leader, and then the RPC connections to it break. Another node must
 // become leader, and the status must name the port and the direction.
-func TestALeaderThatDropsNewConnectionsIsReplaced(t *testing.T) {
+func TestFirewalledLeaderIsReplaced(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the full run has it")
 	}
-	c := form(t, "a", "b", "w")
-	c.do(api.ApplyRequest{Config: c.webConfig("")})
-	first := c.serving("", 0)
+	c := startCluster(t, "a", "b", "w")
+	c.mustWrite(api.ApplyRequest{Config: c.webConfig("")})
+	first := c.waitOnline("", 0)
 	closed := c.leader()
-	allow := closed.dropNew()
+	allow := closed.dropNewConnections()
 	for _, m := range c.running() {
 		if m != closed {
 			m.breakLinks()
 		}
 	}
-	c.until("another node leads", func() error {
-		if closed.n.raft.IsLeader() {
+	c.waitFor("another node leads", func() error {
+		if closed.agent.raft.IsLeader() {
 			return errors.New(closed.name + " leads")
 		}
 		if c.leader() == closed {
@@ -59,8 +59,8 @@ func TestALeaderThatDropsNewConnectionsIsReplaced(t *testing.T) {
 		}
 		return nil
 	})
-	c.until("the status names port and direction", func() error {
-		if closed.n.raft.IsLeader() { // it may be elected again, and then transfers the leadership again
+	c.waitFor("the status names port and direction", func() error {
+		if closed.agent.raft.IsLeader() { // it may be elected again, and then transfers the leadership again
 			return errors.New(closed.name + " leads again")
 		}
 		st, err := c.leader().client.Status(t.Context())
@@ -76,9 +76,9 @@ func TestALeaderThatDropsNewConnectionsIsReplaced(t *testing.T) {
 		}
 		return fmt.Errorf("warnings %q", st.Warnings)
 	})
-	t.Logf("the service: %+v, then %+v", first, c.serving("", 0)) // an end-to-end test measures the client impact
+	t.Logf("the service: %+v, then %+v", first, c.waitOnline("", 0)) // an end-to-end test measures the client impact
 	allow()
-	c.until("the warning ends", func() error {
+	c.waitFor("the warning ends", func() error {
 		st, err := c.leader().client.Status(t.Context())
 		if err != nil || strings.Contains(strings.Join(st.Warnings, " "), "new connections") {
 			return fmt.Errorf("%q, %v", st.Warnings, err)
@@ -87,17 +87,17 @@ func TestALeaderThatDropsNewConnectionsIsReplaced(t *testing.T) {
 	})
 }
 
-func TestTheAddressOfANodeChanges(t *testing.T) {
+func TestNodeAddressChangeIsRecorded(t *testing.T) {
 	for who, names := range map[string][]string{"another node": {"b", "a", "w"}, "the leader": {"a"}} {
 		t.Run(who, func(t *testing.T) {
 			t.Parallel()
-			c := form(t, names...)
+			c := startCluster(t, names...)
 			m := c.nodes[names[0]]
 			m.stop()
 			m.cfg.Addresses = []string{fmt.Sprintf("127.0.%d.77", c.net)}
 			m.start()
-			c.until("the state has the new address", func() error {
-				if got := c.state().Nodes[m.name].Addresses; !slices.Equal(got, m.peers(m.cfg.Port)) {
+			c.waitFor("the state has the new address", func() error {
+				if got := c.state().Nodes[m.name].Addresses; !slices.Equal(got, m.addresses(m.cfg.Port)) {
 					return fmt.Errorf("it has %v", got)
 				}
 				return nil

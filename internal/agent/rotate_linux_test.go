@@ -17,23 +17,23 @@ import (
 
 // waitForCurrentKeys waits until all running nodes have the current CA in memory and on disk, and can gossip
 // with each other.
-func (c *theCluster) haveKeys() {
+func (c *testCluster) waitForCurrentKeys() {
 	c.t.Helper()
-	c.until("all have the new keys", func() error {
+	c.waitFor("all have the new keys", func() error {
 		want := c.state().Keys // empty right after a restart of all nodes
 		if want == "" {
 			return errors.New("nobody has applied the log yet")
 		}
 		for _, m := range c.running() {
 			files, err := pki.LoadCredentials(m.cfg.TLS.CA, m.cfg.TLS.Cert, m.cfg.TLS.Key)
-			if err != nil || pki.Fingerprint(files.CA()) != want || m.n.backend.Rotation.Keys.CAFingerprint() != want {
+			if err != nil || pki.Fingerprint(files.CA()) != want || m.agent.backend.Rotation.Keys.CAFingerprint() != want {
 				return fmt.Errorf("%s: %v", m.name, err)
 			}
 			if m.cfg.Role == cluster.RoleMember {
-				m.authority()
+				m.loadCA()
 			}
 			alive := 0
-			for _, g := range m.n.directory.GossipMembers() {
+			for _, g := range m.agent.directory.GossipMembers() {
 				if g.Alive {
 					alive++
 				}
@@ -46,21 +46,21 @@ func (c *theCluster) haveKeys() {
 	})
 }
 
-func TestKeysAreReplacedWithoutAnOutage(t *testing.T) {
+func TestKeyRotationWithoutOutage(t *testing.T) {
 	t.Parallel()
-	c := form(t, "a", "b", "w")
-	c.do(api.ApplyRequest{Config: "name = \"lab\"\n"})
-	old := c.token(cluster.RoleMember)
+	c := startCluster(t, "a", "b", "w")
+	c.mustWrite(api.ApplyRequest{Config: "name = \"lab\"\n"})
+	old := c.newToken(cluster.RoleMember)
 	leader := c.leader()
-	term, gossip := leader.n.raft.Term(), string(leader.n.backend.Rotation.Keys.GossipKey())
-	if r := c.do(api.RotateKeysRequest{}); len(r.Warnings) > 0 {
+	term, gossip := leader.agent.raft.Term(), string(leader.agent.backend.Rotation.Keys.GossipKey())
+	if r := c.mustWrite(api.RotateKeysRequest{}); len(r.Warnings) > 0 {
 		t.Errorf("with all nodes up: %+v", r)
 	}
-	c.haveKeys()
+	c.waitForCurrentKeys()
 	got := c.leader()
-	renewed := string(got.n.backend.Rotation.Keys.GossipKey()) != gossip
-	if got != leader || got.n.raft.Term() != term || !renewed {
-		t.Errorf("%s leads term %d, it was %s, %d; the gossip key is new: %v", got.name, got.n.raft.Term(), leader.name, term,
+	renewed := string(got.agent.backend.Rotation.Keys.GossipKey()) != gossip
+	if got != leader || got.agent.raft.Term() != term || !renewed {
+		t.Errorf("%s leads term %d, it was %s, %d; the gossip key is new: %v", got.name, got.agent.raft.Term(), leader.name, term,
 			renewed)
 	}
 	if _, err := os.Stat(filepath.Join(filepath.Dir(c.nodes["w"].cfg.TLS.CA), "ca.key")); !errors.Is(err, os.ErrNotExist) {
@@ -70,13 +70,13 @@ func TestKeysAreReplacedWithoutAnOutage(t *testing.T) {
 	b := c.nodes["b"] // b misses the second rotation
 	b.stop()
 	since := time.Now()
-	if r := c.do(api.RotateKeysRequest{}); len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "not yet on b") {
+	if r := c.mustWrite(api.RotateKeysRequest{}); len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "not yet on b") {
 		t.Errorf("without b: %+v", r)
 	}
 	if took := time.Since(since); took > 8*time.Second {
 		t.Errorf("without b it took %s, and hactl waits for 10 s", took)
 	}
-	c.until("b is lost", func() error {
+	c.waitFor("b is lost", func() error {
 		if !c.state().Nodes["b"].Lost {
 			return errors.New("not yet")
 		}
@@ -86,15 +86,15 @@ func TestKeysAreReplacedWithoutAnOutage(t *testing.T) {
 		t.Errorf("replaced twice while b is away: %+v, %v", r, err)
 	}
 	b.start()
-	c.haveKeys()
+	c.waitForCurrentKeys()
 
 	x := c.add("x")
-	if _, _, _, err := x.ask(old, "x"); err == nil {
+	if _, _, _, err := x.requestJoin(old, "x"); err == nil {
 		t.Error("a token from before is still good")
 	}
-	joined, key, id, err := x.ask(c.token(cluster.RoleMember), "x")
+	joined, key, id, err := x.requestJoin(c.newToken(cluster.RoleMember), "x")
 	x.must(err)
-	x.keep(joined, key, id)
+	x.saveJoin(joined, key, id)
 	x.start()
 	for _, m := range c.running() {
 		m.stop()
@@ -102,15 +102,15 @@ func TestKeysAreReplacedWithoutAnOutage(t *testing.T) {
 	for _, name := range c.order {
 		c.nodes[name].start()
 	}
-	c.haveKeys()
+	c.waitForCurrentKeys()
 	c.leader()
 }
 
 // Several administrators rotate the keys concurrently. Every node must end up with the committed keys, which
 // at first exist only on the leader's disk.
-func TestKeysAreReplacedTwiceAtOnce(t *testing.T) {
+func TestConcurrentKeyRotations(t *testing.T) {
 	t.Parallel()
-	c := form(t, "a", "b", "w")
+	c := startCluster(t, "a", "b", "w")
 	for range often(5) {
 		var both sync.WaitGroup
 		for range 3 {
@@ -121,6 +121,6 @@ func TestKeysAreReplacedTwiceAtOnce(t *testing.T) {
 			})
 		}
 		both.Wait()
-		c.haveKeys()
+		c.waitForCurrentKeys()
 	}
 }

@@ -15,11 +15,11 @@ import (
 )
 
 // A group is not released until the resources of its previous configuration are known to have stopped (S2).
-func TestNothingIsPromisedWhileAFormerConfigurationRuns(t *testing.T) {
+func TestReleaseWaitsForRetiredResources(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
-	d.pass(d.raft.State().Policy.GroupWaitDelay) // the preferred owners never appear
-	d.well()
+	d := newSteppedNode(t)
+	d.advance(d.raft.State().Policy.GroupWaitDelay) // the preferred owners never appear
+	d.reportHealthy()
 	d.controller.Turn(t.Context())
 	gs := d.raft.State().Groups["web"]
 	if gs.Owner != "a" {
@@ -66,7 +66,7 @@ func TestNothingIsPromisedWhileAFormerConfigurationRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	testutil.EventuallySucceeds(t, "it is promised when the former service is gone", func() error {
-		d.pass(100 * time.Millisecond) // an unconfirmed kill is retried after a delay
+		d.advance(100 * time.Millisecond) // an unconfirmed kill is retried after a delay
 		for _, s := range d.reconciler.runners.Retiring() {
 			s.Refresh()
 		}
@@ -80,10 +80,10 @@ func TestNothingIsPromisedWhileAFormerConfigurationRuns(t *testing.T) {
 
 // A machine that has lost its disk rejoins with a new identity. Unless the old identity is known to be gone,
 // two nodes could have the same name (S1, S4).
-func TestANodeComesBackOnlyWhenItsFormerSelfIsGone(t *testing.T) {
+func TestRejoinWaitsUntilOldIdentityIsGone(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
-	d.owned()
+	d := newSteppedNode(t)
+	d.assignToB()
 	limit := 2 * d.reconciler.timing.Current().Suspect
 	tokens := map[string]string{}
 	for _, node := range []string{"b", "c"} {
@@ -104,12 +104,12 @@ func TestANodeComesBackOnlyWhenItsFormerSelfIsGone(t *testing.T) {
 			t.Errorf("%s, %s: %q, want %q", when, node, got, want)
 		}
 	}
-	d.pass(time.Second)
-	d.beats("c")
+	d.advance(time.Second)
+	d.sendHeartbeat("c")
 	refused("while it speaks", "c", "may be up under its former identity")
-	d.pass(limit - 1)
+	d.advance(limit - 1)
 	refused("a moment too early", "c", "may be up under its former identity")
-	d.pass(1)
+	d.advance(1)
 	refused("when it has been silent", "c", "")
 	refused("while it owns something", "b", "still owns group web")
 	// A time that cannot be encoded makes the proposal fail with an unknown outcome, so the controller stops
@@ -119,10 +119,10 @@ func TestANodeComesBackOnlyWhenItsFormerSelfIsGone(t *testing.T) {
 		t.Fatal("the proposal was to fail")
 	}
 	refused("without a leader", "c", "has just been elected")
-	if d.controller.Turn(t.Context()); !d.leads() {
+	if d.controller.Turn(t.Context()); !d.isLeader() {
 		t.Fatal("it does not lead again")
 	}
 	refused("by a leader that has just been elected", "c", "cannot know before")
-	d.pass(limit)
+	d.advance(limit)
 	refused("by a leader that has waited for it", "c", "")
 }

@@ -8,33 +8,33 @@ import (
 
 // checkShutdownNotices restarts the leader, once as owner and once as standby. The next leader must know that
 // the shutdown was graceful. A pause of the machine can lose a notice, so each case has three attempts.
-func (c *theCluster) shutdownNotices(t *testing.T) {
+func (c *testCluster) checkShutdownNotices(t *testing.T) {
 	for _, owns := range []bool{true, false} {
-		if !c.shutdownNotice(t, owns) {
+		if !c.tryShutdownNotice(t, owns) {
 			t.Errorf("no leader knows that the former one ended in order, which owned the group: %v", owns)
 		}
 	}
 }
 
-func (c *theCluster) shutdownNotice(t *testing.T, owns bool) (known bool) {
+func (c *testCluster) tryShutdownNotice(t *testing.T, owns bool) (known bool) {
 	for tries := 0; tries < 3 && !known; tries++ {
-		stops := c.nodes[c.serving("", 0).node]
+		stops := c.nodes[c.waitOnline("", 0).node]
 		if !owns {
 			stops = c.nodes[map[string]string{"a": "b", "b": "a"}[stops.name]]
 		}
-		c.until(stops.name+" leads", func() error {
-			switch heard, _, _, leads := stops.n.controller.Alive(); {
+		c.waitFor(stops.name+" leads", func() error {
+			switch heard, _, _, leads := stops.agent.controller.Alive(); {
 			case leads && len(heard) == len(c.state().Nodes): // all nodes are connected, so a transfer is possible
 				return nil
-			case stops.n.raft.IsLeader():
+			case stops.agent.raft.IsLeader():
 				return errors.New("just elected")
 			}
-			return cmp.Or(c.leader().n.raft.TransferLeadership(t.Context(), stops.name), errors.New("handed over"))
+			return cmp.Or(c.leader().agent.raft.TransferLeadership(t.Context(), stops.name), errors.New("handed over"))
 		})
 		stops.stop()
-		known = c.leader().n.leases.Reports.Get(stops.name).Ending
+		known = c.leader().agent.leases.Reports.Get(stops.name).Ending
 		stops.start()
-		c.wantNode(stops.name, "up", "")
+		c.waitForNodeState(stops.name, "up", "")
 	}
 	return known
 }

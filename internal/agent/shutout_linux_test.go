@@ -9,11 +9,11 @@ import (
 )
 
 // This follows the advice in the status: a removed node gets a rejoin token and joins with a new identity.
-func TestARemovedNodeComesBackWithAToken(t *testing.T) {
+func TestRemovedNodeCanRejoin(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newSteppedNode(t)
 	_, err := d.backend.Joins.CreateToken(t.Context(), api.TokenRequest{Rejoin: "never"})
-	refused(t, err, api.CodeNotFound, "node never is not a member", "run hactl token, without --rejoin")
+	wantRefusal(t, err, api.CodeNotFound, "node never is not a member", "run hactl token, without --rejoin")
 	d.commit(cluster.Command{Kind: cluster.CmdRemoveNode, Node: "c"})
 	r, err := d.backend.Joins.CreateToken(t.Context(), api.TokenRequest{Rejoin: "c"})
 	if err != nil {
@@ -34,9 +34,9 @@ func TestARemovedNodeComesBackWithAToken(t *testing.T) {
 	}
 }
 
-func TestARemovedWitnessComesBackAsNoMember(t *testing.T) {
+func TestRemovedWitnessCannotRejoinAsMember(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newSteppedNode(t)
 	d.commit(cluster.Command{Kind: cluster.CmdNode, Node: "v",
 		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "old", Role: cluster.RoleWitness}}})
 	if _, err := d.backend.Write(t.Context(), api.RemoveNodeRequest{Node: "v", Force: true}); err != nil {

@@ -18,11 +18,11 @@ import (
 )
 
 // openIdleConnections opens n connections from the client to the VIP.
-func (g *gated) whoWaits(n int) (out []net.Conn) {
+func (g *vipCluster) openIdleConnections(n int) (out []net.Conn) {
 	g.t.Helper()
 	for range n {
-		if err := within(g.client, func() error {
-			c, err := net.DialTimeout("tcp4", netip.AddrPortFrom(theVIP.Addr(), 9).String(), 5*time.Second)
+		if err := inNetns(g.client, func() error {
+			c, err := net.DialTimeout("tcp4", netip.AddrPortFrom(testVIP.Addr(), 9).String(), 5*time.Second)
 			if err == nil {
 				out = append(out, c)
 				g.t.Cleanup(func() { c.Close() })
@@ -36,11 +36,11 @@ func (g *gated) whoWaits(n int) (out []net.Conn) {
 }
 
 // startDiscardService accepts connections on both members and never responds.
-func (g *gated) silentService() {
+func (g *vipCluster) startDiscardService() {
 	g.t.Helper()
 	for _, name := range []string{"a", "b"} {
 		var ln net.Listener
-		if err := within(nsOf(g.t, name), func() (err error) {
+		if err := inNetns(netnsName(g.t, name), func() (err error) {
 			ln, err = net.Listen("tcp4", ":9")
 			return err
 		}); err != nil {
@@ -66,10 +66,10 @@ func (g *gated) silentService() {
 }
 
 // waitForKnownConnections waits until a node has received a list of want connections from the owner.
-func (g *gated) knows(node string, want int) {
+func (g *vipCluster) waitForKnownConnections(node string, want int) {
 	g.t.Helper()
-	g.until(fmt.Sprintf("%s knows of %d connections", node, want), func() error {
-		if got, known := g.nodes[node].n.reconciler.vips.tickles.Known()["web/ip"]; got != want || !known && want > 0 {
+	g.waitFor(fmt.Sprintf("%s knows of %d connections", node, want), func() error {
+		if got, known := g.nodes[node].agent.reconciler.vips.tickles.Known()["web/ip"]; got != want || !known && want > 0 {
 			return fmt.Errorf("%d, known %v", got, known)
 		}
 		return nil
@@ -77,28 +77,30 @@ func (g *gated) knows(node string, want int) {
 }
 
 // connectionLists returns how many connection lists a node has received.
-func (g *gated) told(node string) int { return len(g.nodes[node].n.reconciler.vips.tickles.Known()) }
+func (g *vipCluster) connectionLists(node string) int {
+	return len(g.nodes[node].agent.reconciler.vips.tickles.Known())
+}
 
 // The standby knows the owner's connections, even after its own restart. When the owner is lost, tickle ACKs
 // reset the clients within a second of the takeover, and the record of the move counts them.
-func TestClientsOfALostOwnerNotice(t *testing.T) {
+func TestTickleResetsClientsOfLostOwner(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the full run has it")
 	}
-	g := newGated(t, `timing = "lan"`)
-	g.silentService()
-	g.quiet("a")
-	waits := g.whoWaits(3)
-	g.knows("b", 3)
-	if n := g.told("w"); n != 0 {
+	g := startVIPCluster(t, `timing = "lan"`)
+	g.startDiscardService()
+	g.waitForOtherLeader("a")
+	waits := g.openIdleConnections(3)
+	g.waitForKnownConnections("b", 3)
+	if n := g.connectionLists("w"); n != 0 {
 		t.Errorf("a witness was told %d lists", n)
 	}
 	waits[2].Close()
-	g.knows("b", 2)
+	g.waitForKnownConnections("b", 2)
 	g.nodes["b"].stop()
 	g.nodes["b"].start()
-	g.knows("b", 2)
-	if n := g.told("a"); n != 0 {
+	g.waitForKnownConnections("b", 2)
+	if n := g.connectionLists("a"); n != 0 {
 		t.Errorf("the owner was told %d lists", n)
 	}
 	p := g.ping(time.Millisecond)
@@ -114,7 +116,7 @@ func TestClientsOfALostOwnerNotice(t *testing.T) {
 		}()
 	}
 	g.nodes["a"].stop()
-	g.answers(p, "b", 1)
+	g.waitForReplies(p, "b", 1)
 	taken := time.Now()
 	for range 2 {
 		select {
@@ -127,7 +129,7 @@ func TestClientsOfALostOwnerNotice(t *testing.T) {
 			t.Fatal("a client waits on")
 		}
 	}
-	g.until("the record of the move says it", func() error {
+	g.waitFor("the record of the move says it", func() error {
 		st, err := g.nodes["b"].client.Status(t.Context())
 		if err != nil {
 			return err
@@ -139,14 +141,14 @@ func TestClientsOfALostOwnerNotice(t *testing.T) {
 	})
 	// A switchover needs no tickle ACKs, because the old owner resets the connections itself.
 	g.nodes["a"].start()
-	g.whoWaits(1)
-	g.knows("a", 1)
-	g.until("a can take it", func() error {
+	g.openIdleConnections(1)
+	g.waitForKnownConnections("a", 1)
+	g.waitFor("a can take it", func() error {
 		_, err := g.write(api.MoveRequest{Group: "web", Node: "a"})
 		return err
 	})
-	g.online("a")
-	g.until("the move is done", func() error {
+	g.waitForVIP("a")
+	g.waitFor("the move is done", func() error {
 		st, err := g.nodes["b"].client.Status(t.Context())
 		if err != nil {
 			return err
@@ -156,8 +158,8 @@ func TestClientsOfALostOwnerNotice(t *testing.T) {
 		}
 		return nil
 	})
-	tk := g.nodes["a"].n.reconciler.vips.tickles
-	if got := tk.Lost(vip.Spec{Group: "web", Resource: "ip", Address: theVIP}, 1<<40); len(got) != 0 {
+	tk := g.nodes["a"].agent.reconciler.vips.tickles
+	if got := tk.Lost(vip.Spec{Group: "web", Resource: "ip", Address: testVIP}, 1<<40); len(got) != 0 {
 		t.Errorf("after a planned move %v are taken for clients of a lost owner", got)
 	}
 }

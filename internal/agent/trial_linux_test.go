@@ -14,9 +14,9 @@ import (
 
 // A new probe has a wrong port. The apply command warns, and the working service is never killed for that
 // probe, even after a restart of the agent or the service.
-func TestAWrongPortInANewProbeEndsNothing(t *testing.T) {
+func TestMisconfiguredProbeKillsNothing(t *testing.T) {
 	t.Parallel()
-	c := form(t, "a", "b", "w")
+	c := startCluster(t, "a", "b", "w")
 	web := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer web.Close()
 	closed, err := net.Listen("tcp", "127.0.0.1:0")
@@ -31,25 +31,25 @@ func TestAWrongPortInANewProbeEndsNothing(t *testing.T) {
 	}
 	says := func(what, health, text string) {
 		t.Helper()
-		c.until(what, func() error {
+		c.waitFor(what, func() error {
 			st, err := c.running()[0].client.Status(t.Context())
 			if err != nil {
 				return err
 			}
-			for _, r := range group(st).Resources {
+			for _, r := range webStatus(st).Resources {
 				if string(st.Health) == health && strings.Contains(r.Verdict+": "+r.Detail, text) {
 					return nil
 				}
 			}
-			return fmt.Errorf("%s, %+v", st.Health, group(st).Resources)
+			return fmt.Errorf("%s, %+v", st.Health, webStatus(st).Resources)
 		})
 	}
-	if r := c.do(api.ApplyRequest{Config: config(web.URL)}); len(r.Warnings) > 0 {
+	if r := c.mustWrite(api.ApplyRequest{Config: config(web.URL)}); len(r.Warnings) > 0 {
 		t.Errorf("nothing runs yet, and there are warnings: %q", r.Warnings)
 	}
-	served := c.serving("", 0)
+	served := c.waitOnline("", 0)
 	says("it is well", "healthy", "")
-	r := c.do(api.ApplyRequest{Config: config(wrong)})
+	r := c.mustWrite(api.ApplyRequest{Config: config(wrong)})
 	if len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "does not pass on "+served.node) ||
 		!strings.Contains(r.Warnings[0], "refused; check its port") {
 		t.Errorf("warnings: %q", r.Warnings)
@@ -59,10 +59,10 @@ func TestAWrongPortInANewProbeEndsNothing(t *testing.T) {
 
 	c.nodes[served.node].stop()
 	c.nodes[served.node].start()
-	c.wantNode(served.node, "up", "")
+	c.waitForNodeState(served.node, "up", "")
 	says("and so it does after a restart of the agent", "degraded", never)
 	c.kill(served.pid)
-	c.until("it was started again", func() error {
+	c.waitFor("it was started again", func() error {
 		if s := c.starts(); s[len(s)-1] == served {
 			return errors.New("not yet")
 		}
@@ -72,7 +72,7 @@ func TestAWrongPortInANewProbeEndsNothing(t *testing.T) {
 	if s := c.starts(); len(s) != 2 {
 		t.Errorf("%d starts, want 2: the service is killed for a probe", len(s))
 	}
-	if r := c.do(api.ApplyRequest{Config: config(web.URL)}); len(r.Warnings) > 0 {
+	if r := c.mustWrite(api.ApplyRequest{Config: config(web.URL)}); len(r.Warnings) > 0 {
 		t.Errorf("the correction has warnings: %q", r.Warnings)
 	}
 	says("the correction heals it", "healthy", "")

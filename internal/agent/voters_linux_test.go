@@ -9,9 +9,9 @@ import (
 )
 
 // A non-voter holds a lease, keeps a group through many renewals, and gets a vote when a voter is removed.
-func TestANodeWithoutAVoteTakesPart(t *testing.T) {
+func TestNonvoterOwnsGroupAndIsPromoted(t *testing.T) {
 	t.Parallel()
-	c := form(t, "a", "b", "c", "d")
+	c := startCluster(t, "a", "b", "c", "d")
 	spare, voters := "", 0
 	st, err := c.nodes["a"].client.Status(t.Context())
 	if err != nil {
@@ -27,23 +27,23 @@ func TestANodeWithoutAVoteTakesPart(t *testing.T) {
 	if voters != 3 || spare == "" {
 		t.Fatalf("%d of 4 nodes vote", voters)
 	}
-	c.do(api.ApplyRequest{Config: c.webConfig(fmt.Sprintf("preferred_owners = [%q]", spare))})
-	first := c.serving(spare, 0)
+	c.mustWrite(api.ApplyRequest{Config: c.webConfig(fmt.Sprintf("preferred_owners = [%q]", spare))})
+	first := c.waitOnline(spare, 0)
 	// A lease that was not renewed would have expired after this time.
-	time.Sleep(2 * c.nodes[spare].n.reconciler.timing.Current().Longest)
-	if again := c.serving(spare, 0); again != first {
+	time.Sleep(2 * c.nodes[spare].agent.reconciler.timing.Current().Longest)
+	if again := c.waitOnline(spare, 0); again != first {
 		t.Errorf("%+v was followed by %+v: the lease of a node without a vote has ended", first, again)
 	}
 
-	var leaves *member
+	var leaves *testNode
 	for _, m := range c.running() {
 		if m != c.leader() && m.name != spare && m.name != "a" {
 			leaves = m
 		}
 	}
 	leaves.stop()
-	c.do(api.RemoveNodeRequest{Node: leaves.name, Force: true})
-	c.until("the node votes in the place of the removed one", func() error {
+	c.mustWrite(api.RemoveNodeRequest{Node: leaves.name, Force: true})
+	c.waitFor("the node votes in the place of the removed one", func() error {
 		st, err := c.leader().client.Status(t.Context())
 		if err != nil {
 			return err
@@ -55,7 +55,7 @@ func TestANodeWithoutAVoteTakesPart(t *testing.T) {
 		}
 		return nil
 	})
-	if again := c.serving(spare, 0); again != first {
+	if again := c.waitOnline(spare, 0); again != first {
 		t.Errorf("%+v was followed by %+v: getting a vote was noticed", first, again)
 	}
 }

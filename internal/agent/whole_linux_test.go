@@ -15,9 +15,9 @@ import (
 
 // One cluster goes through a series of operations and failures. Each step leaves it healthy with the group
 // online. The service itself detects a second instance (S2).
-func TestACluster(t *testing.T) {
+func TestClusterLifecycle(t *testing.T) {
 	t.Parallel()
-	c := form(t, "a", "b", "w")
+	c := startCluster(t, "a", "b", "w")
 	step := func(name string, run func(t *testing.T)) {
 		t.Helper()
 		if !t.Run(name, func(t *testing.T) { c.t = t; run(t) }) {
@@ -27,39 +27,39 @@ func TestACluster(t *testing.T) {
 	}
 	step("a configuration with faults is refused with all of them", func(t *testing.T) {
 		_, err := c.write(api.ApplyRequest{Config: "name = \"lab\"\nfoo = 1\nbar = 2\n", File: "x.toml"})
-		refused(t, err, api.CodeInvalid, "faults", "fix")
+		wantRefusal(t, err, api.CodeInvalid, "faults", "fix")
 		var e *api.Error
 		if errors.As(err, &e) && len(e.Faults) != 2 {
 			t.Errorf("faults: %q", e.Faults)
 		}
 		_, err = c.write(api.ApplyRequest{Config: strings.Replace(c.webConfig(""), `"lab"`, `"other"`, 1)})
-		refused(t, err, api.CodeRefused, `"other"`, `name = "lab"`)
+		wantRefusal(t, err, api.CodeRefused, `"other"`, `name = "lab"`)
 	})
 	step("a configuration brings its group online", func(t *testing.T) {
 		config := c.webConfig(`preferred_owners = ["a", "b"]`)
-		if r := c.do(api.ApplyRequest{Config: config, DryRun: true}); c.state().ConfigVersion != 0 ||
+		if r := c.mustWrite(api.ApplyRequest{Config: config, DryRun: true}); c.state().ConfigVersion != 0 ||
 			len(r.Changes) == 0 {
 			t.Errorf("dry run: %+v, version %d", r, c.state().ConfigVersion)
 		}
-		if r := c.do(api.ApplyRequest{Config: config}); r.Version != 1 || r.Already {
+		if r := c.mustWrite(api.ApplyRequest{Config: config}); r.Version != 1 || r.Already {
 			t.Errorf("applied: %+v", r)
 		}
-		if s := c.serving("a", 0); s.epoch != 1 {
+		if s := c.waitOnline("a", 0); s.epoch != 1 {
 			t.Errorf("epoch %d at the first start", s.epoch)
 		}
-		if r := c.do(api.ApplyRequest{Config: config}); !r.Already || r.Version != 1 {
+		if r := c.mustWrite(api.ApplyRequest{Config: config}); !r.Already || r.Version != 1 {
 			t.Errorf("applied again: %+v", r)
 		}
 	})
 	step("leadership goes to the node that owns nothing", func(t *testing.T) {
-		c.until("b leads, which owns nothing", func() error {
+		c.waitFor("b leads, which owns nothing", func() error {
 			if l := c.leader(); l.name != "b" {
 				return errors.New(l.name + " leads")
 			}
 			return nil
 		})
 	})
-	step("every node tells the same", c.tellsTheSame)
+	step("every node tells the same", c.checkStatusOnAllNodes)
 	step("a status command that says 0 everywhere is refused", func(t *testing.T) {
 		script := func(status string) string {
 			return c.webConfig(`preferred_owners = ["a", "b"]`) +
@@ -68,50 +68,50 @@ func TestACluster(t *testing.T) {
 		}
 		for _, dry := range []bool{true, false} {
 			var err error
-			c.until("a leader has answered", func() error { // the leader may be changing
+			c.waitFor("a leader has answered", func() error { // the leader may be changing
 				_, err = c.write(api.ApplyRequest{Config: script("exit 0"), DryRun: dry})
 				if e := (*api.Error)(nil); errors.As(err, &e) && e.Untried {
 					return err
 				}
 				return nil
 			})
-			refused(t, err, api.CodeRefused, "does not tell", "only for what runs on its own node")
+			wantRefusal(t, err, api.CodeRefused, "does not tell", "only for what runs on its own node")
 		}
-		c.do(api.ApplyRequest{Config: script("test $HAD_NODE = a"), DryRun: true})
+		c.mustWrite(api.ApplyRequest{Config: script("test $HAD_NODE = a"), DryRun: true})
 	})
 	step("a move", func(t *testing.T) {
-		old := c.serving("a", 0)
-		measured := c.timing(t, "b", "decided", "committed", "released", "handover", "acquired")
-		c.do(api.MoveRequest{Group: "web", Node: "b"})
-		s := c.serving("b", old.epoch)
+		old := c.waitOnline("a", 0)
+		measured := c.measureMove(t, "b", "decided", "committed", "released", "handover", "acquired")
+		c.mustWrite(api.MoveRequest{Group: "web", Node: "b"})
+		s := c.waitOnline("b", old.epoch)
 		measured()
-		if alive(old.pid) || s.epoch <= old.epoch {
+		if isAlive(old.pid) || s.epoch <= old.epoch {
 			t.Errorf("from %+v to %+v", old, s)
 		}
-		if r := c.do(api.MoveRequest{Group: "web", Node: "b"}); !r.Already {
+		if r := c.mustWrite(api.MoveRequest{Group: "web", Node: "b"}); !r.Already {
 			t.Errorf("moved again: %+v", r)
 		}
 		_, err := c.write(api.MoveRequest{Group: "web", Node: "w"})
-		refused(t, err, api.CodeRefused, "w", "")
+		wantRefusal(t, err, api.CodeRefused, "w", "")
 		_, err = c.write(api.MoveRequest{Group: "none", Node: "a"})
-		refused(t, err, api.CodeNotFound, "none", "")
+		wantRefusal(t, err, api.CodeNotFound, "none", "")
 	})
 	step("a process that dies is started again, and the second time the group fails over", func(t *testing.T) {
-		first := c.serving("b", 0)
+		first := c.waitOnline("b", 0)
 		c.kill(first.pid)
-		c.until("it was started again", func() error {
+		c.waitFor("it was started again", func() error {
 			if s := c.starts(); s[len(s)-1] == first {
 				return errors.New("not yet")
 			}
 			return nil
 		})
-		second := c.serving("b", 0)
+		second := c.waitOnline("b", 0)
 		if second.epoch != first.epoch {
 			t.Errorf("the restart on the same node changed the epoch: %+v, %+v", first, second)
 		}
-		measured := c.timing(t, "a", "detected", "decided", "committed", "released", "handover", "acquired")
+		measured := c.measureMove(t, "a", "detected", "decided", "committed", "released", "handover", "acquired")
 		c.kill(second.pid)
-		c.serving("a", second.epoch)
+		c.waitOnline("a", second.epoch)
 		measured()
 		why := c.state().Groups["web"].Why
 		if why.Rule != cluster.RuleFailover || len(why.Evidence) == 0 {
@@ -119,96 +119,96 @@ func TestACluster(t *testing.T) {
 		}
 	})
 	step("a drain", func(t *testing.T) {
-		c.do(api.GroupStateRequest{Group: "web"}) // clears the failure recorded for b
-		old := c.serving("a", 0)
-		c.do(api.DrainRequest{Node: "a"})
-		c.serving("b", old.epoch)
-		c.wantNode("a", "paused", "drained")
-		if r := c.do(api.DrainRequest{Node: "a"}); !r.Already {
+		c.mustWrite(api.GroupStateRequest{Group: "web"}) // clears the failure recorded for b
+		old := c.waitOnline("a", 0)
+		c.mustWrite(api.DrainRequest{Node: "a"})
+		c.waitOnline("b", old.epoch)
+		c.waitForNodeState("a", "paused", "drained")
+		if r := c.mustWrite(api.DrainRequest{Node: "a"}); !r.Already {
 			t.Errorf("drained again: %+v", r)
 		}
-		c.do(api.ResumeRequest{Node: "a"})
-		c.wantNode("a", "up", "")
+		c.mustWrite(api.ResumeRequest{Node: "a"})
+		c.waitForNodeState("a", "up", "")
 	})
 	step("a pause moves nothing", func(t *testing.T) {
-		old := c.serving("b", 0)
-		c.do(api.PauseRequest{Node: "b"})
-		c.wantNode("b", "paused", "")
-		if s := c.serving("b", 0); s != old {
+		old := c.waitOnline("b", 0)
+		c.mustWrite(api.PauseRequest{Node: "b"})
+		c.waitForNodeState("b", "paused", "")
+		if s := c.waitOnline("b", 0); s != old {
 			t.Errorf("%+v became %+v", old, s)
 		}
-		c.do(api.ResumeRequest{Node: "b"})
-		c.wantNode("b", "up", "")
+		c.mustWrite(api.ResumeRequest{Node: "b"})
+		c.waitForNodeState("b", "up", "")
 	})
 	step("a group goes offline and online", func(t *testing.T) {
-		old := c.serving("b", 0)
-		c.do(api.GroupStateRequest{Offline: true, Group: "web"})
-		c.until("it is offline", func() error {
+		old := c.waitOnline("b", 0)
+		c.mustWrite(api.GroupStateRequest{Offline: true, Group: "web"})
+		c.waitFor("it is offline", func() error {
 			st, err := c.running()[0].client.Status(t.Context())
-			if g := group(st); err != nil || g.State != "offline" || alive(old.pid) {
-				return fmt.Errorf("%v, %s, process alive: %v", err, g.State, alive(old.pid))
+			if g := webStatus(st); err != nil || g.State != "offline" || isAlive(old.pid) {
+				return fmt.Errorf("%v, %s, process alive: %v", err, g.State, isAlive(old.pid))
 			}
 			return nil
 		})
-		c.do(api.GroupStateRequest{Group: "web"})
-		c.serving("", old.epoch)
+		c.mustWrite(api.GroupStateRequest{Group: "web"})
+		c.waitOnline("", old.epoch)
 	})
-	step("the history", c.history)
+	step("the history", c.checkEventLog)
 	step("a leader stops and the lease lives on", func(t *testing.T) {
 		leader := c.leader()
 		other := map[string]string{"a": "b", "b": "a"}[leader.name]
-		c.do(api.MoveRequest{Group: "web", Node: other}) // the leader must not be the owner
-		old := c.serving(other, 0)
+		c.mustWrite(api.MoveRequest{Group: "web", Node: other}) // the leader must not be the owner
+		old := c.waitOnline(other, 0)
 		leader.stop()
 		next := c.leader()
 		if next == leader {
 			t.Fatal("the stopped node leads")
 		}
 		// The status must be correct even right after the election.
-		if st, err := next.client.Status(t.Context()); err != nil || node(st, old.node).State != "up" ||
-			node(st, next.name).State != "up" || st.Stale || group(st).State != "online" {
+		if st, err := next.client.Status(t.Context()); err != nil || nodeStatus(st, old.node).State != "up" ||
+			nodeStatus(st, next.name).State != "up" || st.Stale || webStatus(st).State != "online" {
 			t.Errorf("right after the election: %v, %+v", err, st)
 		}
-		stopped, longest := time.Now(), next.n.reconciler.timing.Current().Longest
-		c.until("no promise of the stopped leader is left", func() error {
+		stopped, longest := time.Now(), next.agent.reconciler.timing.Current().Longest
+		c.waitFor("no promise of the stopped leader is left", func() error {
 			if left := longest - time.Since(stopped); left > 0 {
 				return errors.New(left.String())
 			}
 			return nil
 		})
-		if s := c.serving(old.node, 0); s != old {
+		if s := c.waitOnline(old.node, 0); s != old {
 			t.Errorf("%+v became %+v", old, s)
 		}
 		leader.start()
-		c.wantNode(leader.name, "up", "")
+		c.waitForNodeState(leader.name, "up", "")
 	})
 	step("an agent that starts again takes up what runs", func(t *testing.T) {
-		old := c.serving("", 0)
+		old := c.waitOnline("", 0)
 		epoch := c.state().Groups["web"].Epoch
 		c.nodes[old.node].stop()
-		if !alive(old.pid) {
+		if !isAlive(old.pid) {
 			t.Fatal("the end of the agent ended the service")
 		}
 		c.nodes[old.node].start()
-		c.wantNode(old.node, "up", "")
-		if s := c.serving(old.node, 0); s != old || c.state().Groups["web"].Epoch != epoch {
+		c.waitForNodeState(old.node, "up", "")
+		if s := c.waitOnline(old.node, 0); s != old || c.state().Groups["web"].Epoch != epoch {
 			t.Errorf("%+v became %+v, epoch %d became %d", old, s, epoch, c.state().Groups["web"].Epoch)
 		}
 	})
-	step("the agent of a leader announces its shutdown to the next one", c.shutdownNotices)
-	step("an agent that is lost loses its group after the takeover wait", c.lost)
-	step("a majority that is lost takes everything away", c.quorumLost)
+	step("the agent of a leader announces its shutdown to the next one", c.checkShutdownNotices)
+	step("an agent that is lost loses its group after the takeover wait", c.checkOwnerLoss)
+	step("a majority that is lost takes everything away", c.checkQuorumLoss)
 }
 
 // checkStatusOnAllNodes checks that every node returns the same status.
-func (c *theCluster) tellsTheSame(t *testing.T) {
-	c.serving("a", 0)
-	if n := len(c.nodes["w"].n.leases.Reports.Get("w").Content().Groups); n > 0 {
+func (c *testCluster) checkStatusOnAllNodes(t *testing.T) {
+	c.waitOnline("a", 0)
+	if n := len(c.nodes["w"].agent.leases.Reports.Get("w").Content().Groups); n > 0 {
 		t.Errorf("the witness reports %d groups: members do not read the heartbeats of a large cluster", n)
 	}
 	for _, m := range c.running() {
 		var st api.Status
-		c.until(m.name+" tells what the leader knows", func() (err error) { // a leader may just have been elected
+		c.waitFor(m.name+" tells what the leader knows", func() (err error) { // a leader may just have been elected
 			if st, err = m.client.Status(t.Context()); err == nil && st.Stale {
 				err = errors.New("it tells what it knows itself")
 			}
@@ -225,7 +225,7 @@ func (c *theCluster) tellsTheSame(t *testing.T) {
 				t.Fatalf("%s: no %s in %s", m.name, want, b)
 			}
 		}
-		g := group(st)
+		g := webStatus(st)
 		if len(g.Standbys) != 1 || g.Standbys[0].Node != "b" || !g.Standbys[0].Ready || len(g.Resources) != 1 ||
 			g.Resources[0].Type != "process" {
 			t.Errorf("%s: group %+v", m.name, g)
@@ -243,11 +243,11 @@ func (c *theCluster) tellsTheSame(t *testing.T) {
 	}
 }
 
-func (c *theCluster) wantNode(name, state, flag string) {
+func (c *testCluster) waitForNodeState(name, state, flag string) {
 	c.t.Helper()
-	c.until(fmt.Sprintf("node %s is %s %s", name, state, flag), func() error {
+	c.waitFor(fmt.Sprintf("node %s is %s %s", name, state, flag), func() error {
 		st, err := c.running()[0].client.Status(c.t.Context())
-		if n := node(st, name); err != nil || n.State != state || flag != "" && !slices.Contains(n.Flags, flag) ||
+		if n := nodeStatus(st, name); err != nil || n.State != state || flag != "" && !slices.Contains(n.Flags, flag) ||
 			flag == "" && len(n.Flags) > 0 {
 			return fmt.Errorf("%v, %s, %q", err, n.State, n.Flags)
 		}
@@ -256,7 +256,7 @@ func (c *theCluster) wantNode(name, state, flag string) {
 }
 
 // checkEventLog reads the events from every node at several offsets, and then follows a switchover.
-func (c *theCluster) history(t *testing.T) {
+func (c *testCluster) checkEventLog(t *testing.T) {
 	want := c.state().Events
 	for i, e := range want {
 		if e.Seq != uint64(i+1) || e.Reason.Text == "" || e.Time.IsZero() {
@@ -265,7 +265,7 @@ func (c *theCluster) history(t *testing.T) {
 	}
 	for _, m := range c.running() {
 		for _, since := range []uint64{0, uint64(len(want) / 2), want[len(want)-1].Seq} {
-			c.until("the node has caught up", func() error {
+			c.waitFor("the node has caught up", func() error {
 				got, err := m.client.Events(t.Context(), since)
 				if err != nil || len(got) < len(want)-int(since) || len(got) > 0 && got[0].Seq != since+1 {
 					return fmt.Errorf("%v, %d events since %d", err, len(got), since)
@@ -274,12 +274,12 @@ func (c *theCluster) history(t *testing.T) {
 			})
 		}
 	}
-	old := c.serving("", 0)
+	old := c.waitOnline("", 0)
 	to := map[string]string{"a": "b", "b": "a"}[old.node]
 	before := c.state().Seq
-	c.do(api.MoveRequest{Group: "web", Node: to})
+	c.mustWrite(api.MoveRequest{Group: "web", Node: to})
 	var kinds []string
-	c.until("the history has the whole move", func() error {
+	c.waitFor("the history has the whole move", func() error {
 		events, err := c.nodes["a"].client.Events(t.Context(), before)
 		kinds = nil
 		for _, e := range events {
@@ -294,20 +294,20 @@ func (c *theCluster) history(t *testing.T) {
 		i > slices.Index(kinds, string(cluster.CmdReleased)) {
 		t.Errorf("%q: release must come before released", kinds)
 	}
-	c.serving(to, old.epoch)
+	c.waitOnline(to, old.epoch)
 }
 
 // checkOwnerLoss checks that no node takes the group before the lost owner's lease has expired (S1, S2).
-func (c *theCluster) lost(t *testing.T) {
-	old := c.serving("", 0)
+func (c *testCluster) checkOwnerLoss(t *testing.T) {
+	old := c.waitOnline("", 0)
 	owner := c.nodes[old.node]
 	before := time.Now() // the owner's last heartbeat comes after this
-	timing := owner.n.reconciler.timing.Current()
+	timing := owner.agent.reconciler.timing.Current()
 	owner.stop()
 	var took time.Duration
-	measured := c.timing(t, map[string]string{"a": "b", "b": "a"}[old.node], "detected",
+	measured := c.measureMove(t, map[string]string{"a": "b", "b": "a"}[old.node], "detected",
 		"decided", "committed", "acquired")
-	c.until("the group is taken over", func() error {
+	c.waitFor("the group is taken over", func() error {
 		gs := c.state().Groups["web"]
 		took = time.Since(before)
 		if gs.Owner == old.node {
@@ -322,20 +322,20 @@ func (c *theCluster) lost(t *testing.T) {
 	if earliest := timing.Longest - 2*timing.Heartbeat; took < earliest {
 		t.Errorf("taken over after %v, not before %v", took, earliest)
 	}
-	c.serving("", old.epoch)
+	c.waitOnline("", old.epoch)
 	measured()
-	c.rode(t)
-	c.wantNode(old.node, "down", "")
+	c.checkMoveTimesRecorded(t)
+	c.waitForNodeState(old.node, "down", "")
 	for _, m := range c.running() {
 		if m != c.leader() { // removing the follower would lose quorum
 			_, err := c.write(api.RemoveNodeRequest{Node: m.name, Force: true})
-			refused(t, err, api.CodeRefused, "is up", "bring back")
+			wantRefusal(t, err, api.CodeRefused, "is up", "bring back")
 		}
 	}
 	t.Logf("lease %v, taken over %v after the loss", timing.Longest, took.Round(time.Millisecond))
 	owner.start()
-	c.wantNode(old.node, "up", "")
-	c.until("the loss and the return are in the history", func() error {
+	c.waitForNodeState(old.node, "up", "")
+	c.waitFor("the loss and the return are in the history", func() error {
 		var kinds []string
 		for _, e := range c.state().Events {
 			if e.Seq > 0 && e.Node == old.node && e.Kind == string(cluster.CmdNodeSeen) {
@@ -350,39 +350,39 @@ func (c *theCluster) lost(t *testing.T) {
 }
 
 // checkQuorumLoss checks that a node without quorum stops its service, refuses requests and reports why.
-func (c *theCluster) quorumLost(t *testing.T) {
-	old := c.serving("", 0)
+func (c *testCluster) checkQuorumLoss(t *testing.T) {
+	old := c.waitOnline("", 0)
 	left := c.nodes[old.node]
 	for _, m := range c.running() {
 		if m != left {
 			m.stop()
 		}
 	}
-	c.until("the lease has ended and the service with it", func() error {
-		if alive(old.pid) {
+	c.waitFor("the lease has ended and the service with it", func() error {
+		if isAlive(old.pid) {
 			return errors.New("it runs")
 		}
 		return nil
 	})
-	c.until("it knows that it is alone", func() error {
+	c.waitFor("it knows that it is alone", func() error {
 		st, err := left.client.Status(t.Context())
-		n := node(st, left.name)
+		n := nodeStatus(st, left.name)
 		if err != nil || !st.Stale || st.Health != api.HealthDown || st.Leader != "" ||
 			!slices.Contains(n.Flags, "isolated") || n.Lease != 0 ||
-			!strings.HasPrefix(st.Quorum.Margin, "no quorum") || node(st, "w").State != "unknown" {
+			!strings.HasPrefix(st.Quorum.Margin, "no quorum") || nodeStatus(st, "w").State != "unknown" {
 			return fmt.Errorf("%v, stale %v, %s, leader %q, %+v, %+v", err, st.Stale, st.Health, st.Leader, n, st.Quorum)
 		}
 		return nil
 	})
 	_, err := left.client.Write(t.Context(), api.MoveRequest{Group: "web"})
-	refused(t, err, api.CodeNoQuorum, "no leader", "majority")
+	wantRefusal(t, err, api.CodeNoQuorum, "no leader", "majority")
 	if !api.AsError(err).Untried {
 		t.Error("it is not said that nothing was begun")
 	}
 	for _, m := range c.nodes {
-		if m.n == nil {
+		if m.agent == nil {
 			m.start()
 		}
 	}
-	c.serving("", 0)
+	c.waitOnline("", 0)
 }

@@ -10,8 +10,8 @@ import (
 	"hacluster/internal/text"
 )
 
-// hearing answers a heartbeat of a node.
-type hearing = func(ctx context.Context, from string, b heartbeat.Heartbeat) (heartbeat.Answer, error)
+// heartbeatHandler answers a heartbeat of a node.
+type heartbeatHandler = func(ctx context.Context, from string, b heartbeat.Heartbeat) (heartbeat.Answer, error)
 
 // dropMemberOnlyFields leaves out of a witness's report what only members have to say. Of a large cluster that would be more than
 // members read from a witness at a time.
@@ -48,9 +48,9 @@ func truncateTexts(r cluster.Report) cluster.Report {
 	return r
 }
 
-// believed makes every witness modest and brief. Who has stolen one could write into the history what he likes, and
+// withWitnessSanitizing makes every witness modest and brief. Who has stolen one could write into the history what he likes, and
 // have the cluster believe a probe that has never passed.
-func believed(witness func(node string) bool, answer hearing) hearing {
+func withWitnessSanitizing(witness func(node string) bool, answer heartbeatHandler) heartbeatHandler {
 	return func(ctx context.Context, from string, b heartbeat.Heartbeat) (heartbeat.Answer, error) {
 		if !witness(from) {
 			return answer(ctx, from, b)

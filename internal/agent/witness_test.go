@@ -22,9 +22,9 @@ import (
 
 func isWitness(node string) bool { return node == "w" }
 
-func TestAWitnessReportsNothingThatMembersDo(t *testing.T) {
+func TestWitnessReportLosesMemberOnlyFields(t *testing.T) {
 	var got cluster.Report
-	hear := believed(isWitness, func(_ context.Context, _ string, b heartbeat.Heartbeat) (heartbeat.Answer, error) {
+	hear := withWitnessSanitizing(isWitness, func(_ context.Context, _ string, b heartbeat.Heartbeat) (heartbeat.Answer, error) {
 		got = *b.Report
 		return heartbeat.Answer{}, nil
 	})
@@ -53,7 +53,7 @@ func linksTo(t *testing.T, s *transport.Server, from string) *transport.Links {
 }
 
 // A Tomcat may trust requests from its own machine.
-func TestAWitnessHasNoTomcatAsked(t *testing.T) {
+func TestWitnessCannotRequestSessionCheck(t *testing.T) {
 	s := &transport.Server{}
 	registerLintHandlers(s, isWitness)
 	l := linksTo(t, s, "w")
@@ -64,7 +64,7 @@ func TestAWitnessHasNoTomcatAsked(t *testing.T) {
 }
 
 // A stolen witness could guess passwords from the checksums of files.
-func TestAWitnessIsToldNothingAboutFiles(t *testing.T) {
+func TestWitnessCannotQueryFiles(t *testing.T) {
 	for from, refused := range map[string]bool{"n2": false, "w": true} {
 		n := &members.Network{}
 		newDriftChecker(identity.Identity{Name: "n1"},
@@ -76,7 +76,7 @@ func TestAWitnessIsToldNothingAboutFiles(t *testing.T) {
 	}
 }
 
-func TestNoTomcatOfAWitnessIsBelieved(t *testing.T) {
+func TestTomcatsOfWitnessAreIgnored(t *testing.T) {
 	s := &transport.Server{}
 	transport.Handle(s, tomcatFactsRPC, func(context.Context, string, struct{}) (tomcatlint.Facts, error) {
 		return tomcatlint.Facts{Now: time.Now(), Tomcats: []tomcatlint.Tomcat{{Fault: "invented"}}}, nil
@@ -97,7 +97,7 @@ func TestNoTomcatOfAWitnessIsBelieved(t *testing.T) {
 
 // The test fills every string in the report by reflection, so that it also covers fields that are added
 // later.
-func TestAWitnessIsBrief(t *testing.T) {
+func TestWitnessTextsAreTruncated(t *testing.T) {
 	long := cluster.DiskFull + "\n" + strings.Repeat("\xffx", 30_000)
 	said := cluster.Report{Warnings: slices.Repeat([]string{long}, 100)}
 	var fill func(v reflect.Value)
@@ -114,7 +114,7 @@ func TestAWitnessIsBrief(t *testing.T) {
 	fill(reflect.ValueOf(&said).Elem())
 	said.Leaderless.Since = time.Now().In(time.FixedZone("", 24*3600)) // JSON cannot encode these two times
 	said.Leaderless.Until = time.Date(9999, 12, 31, 23, 0, 0, 0, time.FixedZone("", -2*3600))
-	hear := believed(isWitness, func(_ context.Context, _ string, b heartbeat.Heartbeat) (heartbeat.Answer, error) {
+	hear := withWitnessSanitizing(isWitness, func(_ context.Context, _ string, b heartbeat.Heartbeat) (heartbeat.Answer, error) {
 		text, err := json.Marshal(b)
 		if len(text) > 8<<10 || strings.Contains(string(text), `\n`) {
 			t.Errorf("%d bytes are believed: %.200s", len(text), text)

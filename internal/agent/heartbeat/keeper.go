@@ -43,9 +43,9 @@ type Config struct {
 	// NeedsBootGuard reports whether a state requires AllowStart before the first lease after a boot. Optional.
 	NeedsBootGuard func(cluster.State) bool
 
-	Links *transport.Links
-	Sides *transport.Links            // to the other addresses of voters that have several
-	Ways  func(voter string) []string // these addresses, as Sides names them
+	Links      *transport.Links
+	Alternates *transport.Links            // to the other addresses of voters that have several
+	Ways       func(voter string) []string // these addresses, as Sides names them
 
 	Renewed func(until time.Time) // called with each other end of the lease; must not wait
 	Wake    func()                // called when the lease may cover other groups; must not wait

@@ -10,13 +10,13 @@ import (
 )
 
 // The last heartbeat of a process may arrive after the first one of its successor. It must be ignored (S2).
-func TestWhatAReplacedProcessSaysLateCountsForNothing(t *testing.T) {
+func TestStaleHeartbeatsAreIgnored(t *testing.T) {
 	r := Reports{clock: clock.Now}
 	for _, c := range []struct {
-		name         string
-		process      string
-		number, says uint64
-		want         uint64 // version of the stored report afterwards
+		name            string
+		process         string
+		number, version uint64
+		want            uint64 // version of the stored report afterwards
 	}{
 		{"the first report", "one", 5, 1, 1},
 		{"a newer one", "one", 7, 2, 2},
@@ -29,25 +29,25 @@ func TestWhatAReplacedProcessSaysLateCountsForNothing(t *testing.T) {
 		{"the second process again", "two", 9, 9, 5},
 		{"the third goes on", "three", 2, 6, 6},
 	} {
-		b := Heartbeat{Report: &cluster.Report{Config: c.says}, Version: c.says}
-		b.Process, b.Number = c.process, c.number
-		if _, now, known := r.store("b", b, 0, time.Second); known != c.want || now.Content().Config != c.want ||
+		hb := Heartbeat{Report: &cluster.Report{Config: c.version}, Version: c.version}
+		hb.Process, hb.Number = c.process, c.number
+		if _, now, known := r.store("b", hb, 0, time.Second); known != c.want || now.Content().Config != c.want ||
 			r.Get("b").Content().Config != c.want {
 			t.Errorf("%s: version %d is known, report %d, want %d", c.name, known, now.Content().Config, c.want)
 		}
 	}
 }
 
-func TestANodeIsStuckWhileItLacksADecisionAndAppliesNone(t *testing.T) {
+func TestLaggingNodeWithoutProgressIsStuck(t *testing.T) {
 	now := time.Unix(1000, 0)
 	r := Reports{clock: func() time.Time { return now }}
 	for i, c := range []struct {
 		applied, index uint64
 		stuck          int64 // Unix time; 0 if the node is not stuck
 	}{{5, 5, 0}, {5, 5, 0}, {5, 7, 1002}, {5, 9, 1002}, {6, 9, 0}, {6, 9, 1005}, {9, 9, 0}} {
-		b := Heartbeat{}
-		b.Process, b.Number, b.Applied = "one", uint64(i+1), c.applied
-		_, got, _ := r.store("b", b, c.index, time.Minute)
+		hb := Heartbeat{}
+		hb.Process, hb.Number, hb.Applied = "one", uint64(i+1), c.applied
+		_, got, _ := r.store("b", hb, c.index, time.Minute)
 		if since := got.Received().Stuck; max(0, since.Unix()) != c.stuck {
 			t.Errorf("heartbeat %d: stuck since %v", i, since)
 		}
@@ -56,15 +56,15 @@ func TestANodeIsStuckWhileItLacksADecisionAndAppliesNone(t *testing.T) {
 }
 
 // Otherwise the replacement of a node would appear to have lost its disk, and would lose its vote.
-func TestWhatANodeKnewIsNotExpectedOfTheNextOneOfItsName(t *testing.T) {
+func TestMaxAppliedResetsWithNewIdentity(t *testing.T) {
 	r := Reports{clock: clock.Now}
 	for i, c := range []struct {
 		id            string
 		applied, want uint64
 	}{{"first", 900, 900}, {"first", 5, 900}, {"second", 7, 7}} {
-		b := Heartbeat{Report: &cluster.Report{ID: c.id}}
-		b.Process, b.Applied = fmt.Sprint(i), c.applied
-		if r.store("w", b, 0, time.Second); r.MaxApplied("w") != c.want {
+		hb := Heartbeat{Report: &cluster.Report{ID: c.id}}
+		hb.Process, hb.Applied = fmt.Sprint(i), c.applied
+		if r.store("w", hb, 0, time.Second); r.MaxApplied("w") != c.want {
 			t.Errorf("heartbeat %d: it knew %d, want %d", i, r.MaxApplied("w"), c.want)
 		}
 	}

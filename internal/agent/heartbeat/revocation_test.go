@@ -9,41 +9,41 @@ import (
 	"hacluster/internal/supervisor"
 )
 
-func TestARefusalOfAMemberEndsEveryLease(t *testing.T) {
-	b := newBench(t)
-	b.commit(cluster.Command{Kind: cluster.CmdNode, Node: "w",
+func TestMemberRefusalRevokesLease(t *testing.T) {
+	f := newFixture(t)
+	f.commit(cluster.Command{Kind: cluster.CmdNode, Node: "w",
 		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "w", Role: cluster.RoleWitness}}})
-	b.inherited.until = b.now.Add(time.Second)
-	refusal := Answer{Refusal: &lease.Refusal{Lost: b.st.Index + 1}}
-	b.sender.handleAnswer("w", &destination{}, Heartbeat{}, refusal)
-	if b.Remaining() == 0 {
+	f.inherited.until = f.now.Add(time.Second)
+	refusal := Answer{Refusal: &lease.Refusal{Lost: f.st.Index + 1}}
+	f.sender.handleAnswer("w", &destination{}, Heartbeat{}, refusal)
+	if f.Remaining() == 0 {
 		t.Fatal("a witness has revoked the lease")
 	}
-	b.woken = 0
-	b.sender.handleAnswer("b", &destination{}, Heartbeat{}, refusal)
-	if b.Remaining() > 0 || b.woken == 0 {
-		t.Errorf("%s of the lease remain, the act loop was woken %d times", b.Remaining(), b.woken)
+	f.woken = 0
+	f.sender.handleAnswer("b", &destination{}, Heartbeat{}, refusal)
+	if f.Remaining() > 0 || f.woken == 0 {
+		t.Errorf("%s of the lease remain, the act loop was woken %d times", f.Remaining(), f.woken)
 	}
-	if b.InheritedExpiry().After(b.now) || supervisor.ReadLeaseFile(b.cfg.LeaseFile).After(b.now) {
+	if f.InheritedExpiry().After(f.now) || supervisor.ReadLeaseFile(f.cfg.LeaseFile).After(f.now) {
 		t.Error("the lease is still valid across a restart of the agent")
 	}
 }
 
-func TestAReturningOwnerIsRefusedAndCountedOnce(t *testing.T) {
-	b := newBench(t)
-	_, wait := b.owned()
-	stale := lease.Heartbeat{Process: "of b", Number: b.number, Bound: b.timing.Lease, Applied: b.st.Index,
-		Voters: b.st.Voters.Index}
-	b.pass(wait)
-	b.takenBy("a")
-	before := b.MemberReturns()
+func TestReturningOwnerIsRefusedAndCountedOnce(t *testing.T) {
+	f := newFixture(t)
+	_, wait := f.assignToB()
+	stale := lease.Heartbeat{Process: "of b", Number: f.number, Bound: f.timing.Lease, Applied: f.st.Index,
+		Voters: f.st.Voters.Index}
+	f.advance(wait)
+	f.takeOver("a")
+	before := f.MemberReturns()
 	for range 2 {
 		stale.Number++
-		a, _ := b.HandleHeartbeat(t.Context(), "b", Heartbeat{Heartbeat: stale})
-		if a.Refusal == nil || a.Refusal.Lost != b.st.Index {
+		a, _ := f.HandleHeartbeat(t.Context(), "b", Heartbeat{Heartbeat: stale})
+		if a.Refusal == nil || a.Refusal.Lost != f.st.Index {
 			t.Errorf("answer: %+v", a)
 		}
-		if got := b.MemberReturns() - before; got != 1 {
+		if got := f.MemberReturns() - before; got != 1 {
 			t.Errorf("%d returns", got)
 		}
 	}

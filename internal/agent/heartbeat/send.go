@@ -98,7 +98,7 @@ func (s *sender) broadcast(h lease.Heartbeat) {
 		}
 		s.send(s.k.cfg.Links, voter.Name, voter.Name, hb)
 		for _, route := range s.k.cfg.Ways(voter.Name) {
-			s.send(s.k.cfg.Sides, voter.Name, route, hb)
+			s.send(s.k.cfg.Alternates, voter.Name, route, hb)
 		}
 	}
 	maps.DeleteFunc(s.destinations, func(_ string, l *destination) bool { return l.lastNumber != h.Number })

@@ -14,7 +14,7 @@ import (
 	"hacluster/vip"
 )
 
-func openTimes(t *testing.T, dir string) *TimingStore {
+func mustOpenTimingStore(t *testing.T, dir string) *TimingStore {
 	t.Helper()
 	times, err := OpenTimingStore(dir, slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -33,59 +33,59 @@ func profile(t *testing.T, p lease.Profile) lease.Timing {
 }
 
 // The next process starts with the current timing, and knows how long the promises of this process may last.
-func TestTheNextProcessKnowsTheTiming(t *testing.T) {
+func TestTimingSurvivesRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		dir, b, lan, standard := t.TempDir(), newBench(t), profile(t, lease.LAN), profile(t, lease.Standard)
-		first := openTimes(t, dir)
+		dir, f, lan, standard := t.TempDir(), newFixture(t), profile(t, lease.LAN), profile(t, lease.Standard)
+		first := mustOpenTimingStore(t, dir)
 		var notified lease.Timing
 		first.OnChange = func(t lease.Timing) { notified = t }
-		go first.Run(t.Context(), b.Keeper)
+		go first.Run(t.Context(), f.Keeper)
 		if first.Current() != lan || first.Promised != lan.Longest {
 			t.Errorf("a new node begins with %+v", first.Current())
 		}
-		if first.Update(standard, b.Keeper); b.LongestPromise() != standard.Longest || notified != standard {
+		if first.Update(standard, f.Keeper); f.LongestPromise() != standard.Longest || notified != standard {
 			t.Errorf("after a change: %+v, Raft's %+v", first.Current(), notified)
 		}
-		if first.Update(lan, b.Keeper); notified != lan {
+		if first.Update(lan, f.Keeper); notified != lan {
 			t.Error("Raft was not notified of the change back")
 		}
 		time.Sleep(2 * saveInterval)
 		synctest.Wait()
-		if next := openTimes(t, dir); next.Current() != lan || next.Promised != standard.Longest {
+		if next := mustOpenTimingStore(t, dir); next.Current() != lan || next.Promised != standard.Longest {
 			t.Errorf("the next process goes by %+v and clears nothing for %v", next.Current(), next.Promised)
 		}
 		first.mu.Lock() // Run reads the fixture's clock
-		b.pass(3 * standard.Longest)
+		f.advance(3 * standard.Longest)
 		first.mu.Unlock()
 		time.Sleep(saveInterval)
 		synctest.Wait()
-		if next := openTimes(t, dir); next.Promised != lan.Longest {
+		if next := mustOpenTimingStore(t, dir); next.Promised != lan.Longest {
 			t.Errorf("when the long promises have expired the next process still waits %v", next.Promised)
 		}
 	})
 }
 
 // Another version may reject the saved timing. The promises made under that timing must still be honored.
-func TestATimingThatIsRefusedStillCounts(t *testing.T) {
+func TestInvalidSavedTimingKeepsPromises(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, timingFile), []byte(`{"longest_lease": 19000000000}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if times := openTimes(t, dir); times.Current().Profile != lease.Standard || times.Promised != 19*time.Second {
+	if times := mustOpenTimingStore(t, dir); times.Current().Profile != lease.Standard || times.Promised != 19*time.Second {
 		t.Errorf("%+v, promises of %v", times.Current(), times.Promised)
 	}
 }
 
-func TestNothingLongerIsPromisedWhileTheDiskRefusesIt(t *testing.T) {
+func TestLongerPromisesRequireSavedTiming(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		dir, b, standard := filepath.Join(t.TempDir(), "missing"), newBench(t), profile(t, lease.Standard)
-		times := openTimes(t, dir)
-		go times.Run(t.Context(), b.Keeper)
+		dir, f, standard := filepath.Join(t.TempDir(), "missing"), newFixture(t), profile(t, lease.Standard)
+		times := mustOpenTimingStore(t, dir)
+		go times.Run(t.Context(), f.Keeper)
 		promises := func() bool {
-			return b.Step(lease.Received{From: "b", Heartbeat: lease.Heartbeat{Bound: standard.Lease, Applied: b.st.Index,
-				Voters: b.st.Voters.Index}}).Answer != nil
+			return f.Step(lease.Received{From: "b", Heartbeat: lease.Heartbeat{Bound: standard.Lease, Applied: f.st.Index,
+				Voters: f.st.Voters.Index}}).Answer != nil
 		}
-		if times.Update(standard, b.Keeper); promises() {
+		if times.Update(standard, f.Keeper); promises() {
 			t.Error("the next process would not know of these promises")
 		}
 		if err := os.Mkdir(dir, 0o700); err != nil {
@@ -98,7 +98,7 @@ func TestNothingLongerIsPromisedWhileTheDiskRefusesIt(t *testing.T) {
 }
 
 // A node on a system without nftables has its own lease duration, and reports it.
-func TestANodeHasItsOwnLeases(t *testing.T) {
+func TestLocalTimingWithoutFilter(t *testing.T) {
 	gate, err := lease.Derive(lease.Fast, lease.Gate, lease.Overrides{})
 	if err != nil {
 		t.Fatal(err)
@@ -138,7 +138,7 @@ func TestANodeHasItsOwnLeases(t *testing.T) {
 }
 
 // `had selftest` measures nothing without an address, so the warning would stay.
-func TestTheWarningNamesAnAddress(t *testing.T) {
+func TestUnmeasuredWarningMentionsAddress(t *testing.T) {
 	if !strings.Contains(UnmeasuredWarning, "had selftest FREE-ADDRESS/PREFIX") {
 		t.Error(UnmeasuredWarning)
 	}

@@ -9,7 +9,7 @@ import (
 	"hacluster/internal/pki"
 )
 
-func TestWhoIsAUser(t *testing.T) {
+func TestAllowUser(t *testing.T) {
 	d := &Authorizer{Known: func() cluster.State {
 		return cluster.State{Admitted: cluster.Admitted{Users: cluster.Users{"anna": {ID: "k2"}}}}
 	}}
@@ -29,7 +29,7 @@ func TestWhoIsAUser(t *testing.T) {
 }
 
 // Node addresses end up in shell commands, for example with `hactl rolling run --pre`.
-func TestANodeHasPlainAddresses(t *testing.T) {
+func TestJoinRejectsUnsafeAddresses(t *testing.T) {
 	_, csr, err := pki.NewCSR("x")
 	if err != nil {
 		t.Fatal(err)
@@ -44,7 +44,7 @@ func TestANodeHasPlainAddresses(t *testing.T) {
 }
 
 // A node that missed a join must be able to follow the new member as leader, but not a new witness.
-func TestANewMemberIsAGuestOfWhoDoesNotKnowIt(t *testing.T) {
+func TestNewMemberIsAcceptedAsGuest(t *testing.T) {
 	ca, err := pki.NewCA("shop", "c0ffee")
 	if err != nil {
 		t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 )
 
 // The hint must not suggest a token for the wrong role, because that join would be refused as well.
-func TestAJoinInTheWrongRoleIsToldTheRightOne(t *testing.T) {
+func TestRejoinInWrongRoleHintsAtRightRole(t *testing.T) {
 	token := pki.NewToken(strings.Repeat("0", 64))
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"witness": {Role: cluster.RoleWitness}},
 		Admitted: cluster.Admitted{Tokens: map[string]cluster.Token{token.ID: {Hash: token.Hash(),
@@ -28,14 +28,14 @@ func TestAJoinInTheWrongRoleIsToldTheRightOne(t *testing.T) {
 }
 
 // fixedState is a Raft whose state never changes.
-type replicated cluster.State
+type fixedState cluster.State
 
-func (r replicated) State() cluster.State                    { return cluster.State(r) }
-func (replicated) AddNonvoter(context.Context, string) error { return nil }
+func (r fixedState) State() cluster.State                    { return cluster.State(r) }
+func (fixedState) AddNonvoter(context.Context, string) error { return nil }
 
 // A witness may request rejoin tokens for itself. A stolen one would do so repeatedly, even after its
 // removal.
-func TestARemovedWitnessGetsNoToken(t *testing.T) {
+func TestWitnessTokensAreLimited(t *testing.T) {
 	removed := cluster.State{Events: []cluster.Event{{Kind: string(cluster.CmdRemoveNode), Node: "w"}}}
 	many := cluster.State{Nodes: map[string]cluster.NodeState{"w": {Role: cluster.RoleWitness}},
 		Admitted: cluster.Admitted{Tokens: map[string]cluster.Token{}}}
@@ -43,14 +43,14 @@ func TestARemovedWitnessGetsNoToken(t *testing.T) {
 		many.Tokens[pki.NewID()] = cluster.Token{Rejoin: "w", Made: time.Now(), Expires: time.Now().Add(time.Minute)}
 	}
 	for name, st := range map[string]cluster.State{"a removed one": removed, "one that has many": many} {
-		_, err := (&Registrar{Raft: replicated(st)}).CreateToken(t.Context(), api.TokenRequest{Rejoin: "w", Role: cluster.RoleWitness})
+		_, err := (&Registrar{Raft: fixedState(st)}).CreateToken(t.Context(), api.TokenRequest{Rejoin: "w", Role: cluster.RoleWitness})
 		if err == nil {
 			t.Errorf("%s gets a token", name)
 		}
 	}
 }
 
-func TestANodeComesBackAtItsAddressWhoeverClaimsIt(t *testing.T) {
+func TestRejoinKeepsAddressClaimedByWitness(t *testing.T) {
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"a": {Addresses: []string{"a:7400"}},
 		"w": {Role: cluster.RoleWitness, Addresses: []string{"w:7400", "a:7400"}}}}
 	for addr, refused := range map[string]bool{"a:7400": false, "w:7400": true} {

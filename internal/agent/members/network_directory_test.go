@@ -14,7 +14,7 @@ import (
 )
 
 // A power failure can leave the file empty. The file is only an aid, so it must not prevent a start.
-func TestADamagedListOfNodesPreventsNoStart(t *testing.T) {
+func TestDamagedPeerListIsIgnored(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "peers.json"), nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -27,7 +27,7 @@ func TestADamagedListOfNodesPreventsNoStart(t *testing.T) {
 }
 
 // A relay forwards any data, and Tomcat's shutdown port listens on the loopback address.
-func TestAWitnessIsCarriedToMembersOnly(t *testing.T) {
+func TestWitnessIsRelayedOnlyToMembers(t *testing.T) {
 	d := &Directory{id: identity.Identity{Name: "a", Role: cluster.RoleMember},
 		saved: identity.Peers{Index: 1, Nodes: map[string]cluster.NodeState{
 			"b": {Role: cluster.RoleMember, Addresses: []string{"10.0.0.2:7400"}},
@@ -40,7 +40,7 @@ func TestAWitnessIsCarriedToMembersOnly(t *testing.T) {
 }
 
 // DNS may be unavailable at the next start. Names that no node uses any more are dropped.
-func TestTheIPsOfHostNamesAreKept(t *testing.T) {
+func TestResolvedIPsAreSaved(t *testing.T) {
 	dir, want := t.TempDir(), map[string]string{"a.example:7400": "10.0.0.1:7400", "b.example:7400": "10.0.0.2:7400"}
 	before := maps.Clone(want)
 	before["gone.example:7400"] = "10.0.0.3:7400"

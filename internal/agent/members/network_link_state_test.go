@@ -14,15 +14,15 @@ import (
 )
 
 // sentReport is a report that has reached a peer, which waits for the test to supply its answer.
-type told struct {
+type sentReport struct {
 	node   string
-	said   linkReport
+	report linkReport
 	answer chan error
 }
 
 // newTestLinkMonitor returns the monitor of a node with two addresses, a channel with the reports that it
 // sends, and the list of addresses that its kernel reports as down.
-func cabled(t *testing.T) (l *LinkMonitor, words chan told, out *[]netip.Addr) {
+func newTestLinkMonitor(t *testing.T) (l *LinkMonitor, sent chan sentReport, out *[]netip.Addr) {
 	t.Helper()
 	timing, err := lease.Derive(lease.Standard, lease.Gate, lease.Overrides{})
 	if err != nil {
@@ -31,14 +31,14 @@ func cabled(t *testing.T) (l *LinkMonitor, words chan told, out *[]netip.Addr) {
 	n := &Network{cfg: Config{Log: slog.New(slog.DiscardHandler), Timing: func() lease.Timing { return timing },
 		Directory: &Directory{IPs: []netip.Addr{netip.MustParseAddr("198.18.0.1"), netip.MustParseAddr("198.18.1.1")}}},
 		paths: &transport.Paths{}}
-	words = make(chan told)
+	sent = make(chan sentReport)
 	n.Links = &transport.Links{Dial: func(_ context.Context, node string) (net.Conn, error) {
 		near, far := net.Pipe()
 		s := &transport.Server{Who: func(net.Conn) (string, bool) { return "a", true }}
 		transport.Handle(s, linksRPC, func(ctx context.Context, _ string, report linkReport) (_ struct{}, err error) {
-			w := told{node, report, make(chan error)}
+			w := sentReport{node, report, make(chan error)}
 			select {
-			case words <- w:
+			case sent <- w:
 			case <-t.Context().Done():
 				return
 			}
@@ -55,11 +55,11 @@ func cabled(t *testing.T) (l *LinkMonitor, words chan told, out *[]netip.Addr) {
 	out = new([]netip.Addr)
 	l = NewLinkMonitor(LinkConfig{Net: n, Process: "one", Clock: clock.Now,
 		DownAddresses: func() ([]netip.Addr, error) { return *out, nil }})
-	return l, words, out
+	return l, sent, out
 }
 
 // checkForReport simulates a link event and returns the report to be sent, if there is one.
-func (c *LinkMonitor) news(t *testing.T) (linkReport, bool) {
+func (c *LinkMonitor) checkForReport(t *testing.T) (linkReport, bool) {
 	t.Helper()
 	c.Check()
 	select {
@@ -71,51 +71,51 @@ func (c *LinkMonitor) news(t *testing.T) (linkReport, bool) {
 }
 
 // A node reports only changes, and only for addresses at which it listens.
-func TestWhatANodeSaysOfItsCables(t *testing.T) {
+func TestLinkChangesAreReported(t *testing.T) {
 	t.Parallel()
-	c, _, out := cabled(t)
-	if _, any := c.news(t); any {
+	c, _, out := newTestLinkMonitor(t)
+	if _, ok := c.checkForReport(t); ok {
 		t.Error("it has something to say with all linksOut in")
 	}
 	first, docker := netip.MustParseAddr("198.18.0.1"), netip.MustParseAddr("198.18.7.1")
 	*out = []netip.Addr{docker}
-	if _, any := c.news(t); any {
+	if _, ok := c.checkForReport(t); ok {
 		t.Error("it speaks of an address at which nobody calls it")
 	}
 	*out = []netip.Addr{first, docker}
-	report, any := c.news(t)
-	if !any || len(report.Down) != 1 || report.Down[0] != first {
-		t.Errorf("said %+v, %v", report, any)
+	report, ok := c.checkForReport(t)
+	if !ok || len(report.Down) != 1 || report.Down[0] != first {
+		t.Errorf("said %+v, %v", report, ok)
 	}
-	if _, any := c.news(t); any {
+	if _, ok := c.checkForReport(t); ok {
 		t.Error("it says the same again")
 	}
 	*out = nil
-	back, any := c.news(t)
-	if !any || len(back.Down) != 0 || back.Seq <= report.Seq || back.Process != report.Process {
+	back, ok := c.checkForReport(t)
+	if !ok || len(back.Down) != 0 || back.Seq <= report.Seq || back.Process != report.Process {
 		t.Errorf("said %+v after %+v", back, report)
 	}
 }
 
 // A report is sent again after a timeout, but not after a refusal.
-func TestAPeerIsToldOfCablesUntilItHears(t *testing.T) {
+func TestLinkReportIsRetriedUntilAnswered(t *testing.T) {
 	t.Parallel()
-	l, words, _ := cabled(t)
+	l, sent, _ := newTestLinkMonitor(t)
 	report := linkReport{Process: "x", Seq: 1, Down: []netip.Addr{netip.MustParseAddr("198.18.0.1")}}
 	for name, answer := range map[string]error{"it hears": nil, "it is too old to": transport.ErrUnknown} {
 		t.Run(name, func(t *testing.T) {
 			done := make(chan struct{})
 			go func() { defer close(done); l.send(t.Context(), "b", report) }()
-			<-words // the first attempt gets no answer
-			w := <-words
-			if w.node != "b" || w.said.Seq != 1 || len(w.said.Down) != 1 {
+			<-sent // the first attempt gets no answer
+			w := <-sent
+			if w.node != "b" || w.report.Seq != 1 || len(w.report.Down) != 1 {
 				t.Errorf("told %+v", w)
 			}
 			w.answer <- answer
 			select {
 			case <-done:
-			case w := <-words:
-				t.Errorf("told again: %+v", w.said)
+			case w := <-sent:
+				t.Errorf("told again: %+v", w.report)
 			case <-time.After(10 * time.Second):
 				t.Error("it does not end")
 			}
@@ -124,9 +124,9 @@ func TestAPeerIsToldOfCablesUntilItHears(t *testing.T) {
 }
 
 // Reports of one process are ordered by Seq. A report from another process always counts as newer.
-func TestAnOldWordAboutCablesIsNoNews(t *testing.T) {
+func TestStaleLinkReportIsIgnored(t *testing.T) {
 	t.Parallel()
-	l, _, _ := cabled(t)
+	l, _, _ := newTestLinkMonitor(t)
 	hear := func(boot string, seq uint64) linkReport {
 		l.handleReport("b", linkReport{Process: boot, Seq: seq})
 		return l.peers["b"]

@@ -10,7 +10,7 @@ import (
 
 // The cluster continues over the other network, so only a warning shows that the next failure will partition
 // it.
-func TestANetworkThatIsOutIsToldWhileTheOtherOneServes(t *testing.T) {
+func TestLostRedundancyWarning(t *testing.T) {
 	used, out, news := "10.0.0.2:7400", map[string]bool{"b@10.0.9.2:7400": true}, 0
 	s := &RedundancyMonitor{Others: func() []string { return []string{"b"} }, onChange: func() { news++ }, Keep: func(map[string]bool) {},
 		Used:      func(string) string { return used },
@@ -53,7 +53,7 @@ func TestANetworkThatIsOutIsToldWhileTheOtherOneServes(t *testing.T) {
 
 // A machine that got a new address by DHCP can connect to the others, but not the reverse. The warning must
 // name the address instead of suggesting a firewall.
-func TestAnAddressThatTheMachineLostIsNamed(t *testing.T) {
+func TestMissingLocalAddressWarning(t *testing.T) {
 	s := &RedundancyMonitor{localIPs: []netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("192.0.2.1")},
 		Others: func() []string { return nil }, onChange: func() {}, Keep: func(map[string]bool) {}}
 	s.check(t.Context())

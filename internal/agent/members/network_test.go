@@ -17,7 +17,7 @@ import (
 
 // A witness must not gain rights while it is being removed or is still unknown. The requests that are denied
 // to witnesses can run commands on the members.
-func TestWhoIsNoMemberHasTheRightsOfAWitness(t *testing.T) {
+func TestUnknownNodeHasWitnessRights(t *testing.T) {
 	d := &Directory{id: identity.Identity{Name: "a", Role: cluster.RoleMember},
 		saved: identity.Peers{Index: 1, Nodes: map[string]cluster.NodeState{"b": {Role: cluster.RoleMember},
 			"w": {Role: cluster.RoleWitness}}}}
@@ -33,7 +33,7 @@ func TestWhoIsNoMemberHasTheRightsOfAWitness(t *testing.T) {
 }
 
 // An isolated node requests callbacks continuously. The failures must not push older lines out of the log.
-func TestCallsThatFailDoNotFloodTheLog(t *testing.T) {
+func TestFailedCallBacksDoNotFloodLog(t *testing.T) {
 	var log bytes.Buffer
 	n := &Network{cfg: Config{Ctx: t.Context(), Log: slog.New(slog.NewTextHandler(&log, nil))},
 		Dialer: &transport.Dialer{Resolve: func(string) []string { return nil }}}
@@ -45,9 +45,9 @@ func TestCallsThatFailDoNotFloodTheLog(t *testing.T) {
 	}
 }
 
-func TestNoNodeFillsTheLogWithItsLinks(t *testing.T) {
+func TestLinkReportsDoNotFloodLog(t *testing.T) {
 	var log bytes.Buffer
-	l, _, _ := cabled(t)
+	l, _, _ := newTestLinkMonitor(t)
 	l.Net.cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
 	for seq := range uint64(100) {
 		l.handleReport("w", linkReport{Seq: seq, Down: []netip.Addr{netip.IPv6Loopback().WithZone(strings.Repeat("x", 40_000))}})
@@ -57,7 +57,7 @@ func TestNoNodeFillsTheLogWithItsLinks(t *testing.T) {
 	}
 }
 
-func TestAWitnessHasToAnswerAtTheAddressThatItClaims(t *testing.T) {
+func TestWitnessMustRespondAtClaimedAddress(t *testing.T) {
 	const former, other = "127.0.0.1:1", "127.0.0.2:1" // nothing listens there
 	for first, believed := range map[string]bool{former: true, other: false} {
 		d := &Directory{saved: identity.Peers{Index: 1, Nodes: map[string]cluster.NodeState{

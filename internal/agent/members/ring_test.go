@@ -13,7 +13,7 @@ import (
 )
 
 // newKeyringFactory returns the configuration of a node, and a function that creates valid keyrings for it.
-func keyrings(t *testing.T) (config.Node, func() keyring) {
+func newKeyringFactory(t *testing.T) (config.Node, func() keyring) {
 	t.Helper()
 	dir := t.TempDir()
 	file := func(name string) string { return filepath.Join(dir, name) }
@@ -43,18 +43,18 @@ func keyrings(t *testing.T) (config.Node, func() keyring) {
 }
 
 // A crash during an installation leaves a mix of old and new files.
-func TestAnInterruptedReplacementOfKeysIsFinished(t *testing.T) {
-	cfg, made := keyrings(t)
+func TestInterruptedInstallIsCompleted(t *testing.T) {
+	cfg, newKeyring := newKeyringFactory(t)
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	must(writeKeys(cfg.TLS, made()))
+	must(writeKeys(cfg.TLS, newKeyring()))
 	r, err := OpenKeyStore(cfg, cluster.RoleMember)
 	must(err)
-	next := made()
+	next := newKeyring()
 	must(r.stage(next))
 	if r, err = OpenKeyStore(cfg, cluster.RoleMember); err != nil || r.CAFingerprint() == next.fingerprint() {
 		t.Fatalf("it goes by keys that are not in force (%v)", err)
@@ -75,9 +75,9 @@ func TestAnInterruptedReplacementOfKeysIsFinished(t *testing.T) {
 }
 
 // A node requests new keys from all other nodes, and one of them may be a stolen witness.
-func TestKeysThatDoNotBelongTogetherAreNotTaken(t *testing.T) {
-	cfg, made := keyrings(t)
-	old, next := made(), made()
+func TestInstallRejectsInconsistentKeyring(t *testing.T) {
+	cfg, newKeyring := newKeyringFactory(t)
+	old, next := newKeyring(), newKeyring()
 	if err := writeKeys(cfg.TLS, old); err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +100,7 @@ func TestKeysThatDoNotBelongTogetherAreNotTaken(t *testing.T) {
 }
 
 // The agent's unit may make /etc read-only. The node must then continue with its old keys and warn.
-func TestKeysThatCannotBeWrittenAreNotTaken(t *testing.T) {
+func TestInstallRequiresWritableDirectory(t *testing.T) {
 	gone := filepath.Join(t.TempDir(), "gone", "ca.crt")
 	r := &KeyStore{cfg: config.Node{DataDir: t.TempDir(), TLS: config.TLSFiles{CA: gone}}}
 	if err := r.install(keyring{}); err == nil || !slices.Equal(r.Warnings(), []string{err.Error()}) {

@@ -15,22 +15,22 @@ import (
 )
 
 // fakeRaft is a replicated state that the test sets directly.
-type inForce struct {
+type fakeRaft struct {
 	mu  sync.Mutex
 	st  cluster.State
 	log cluster.State // if Keys is set, the state at the end of the log, while st is the snapshot
 }
 
-func (f *inForce) Known() cluster.State {
+func (f *fakeRaft) Known() cluster.State {
 	if f.log.Keys != "" {
 		return f.log
 	}
 	return f.State()
 }
 
-func (f *inForce) Changed() <-chan struct{} { return nil }
+func (f *fakeRaft) Changed() <-chan struct{} { return nil }
 
-func (f *inForce) State() cluster.State {
+func (f *fakeRaft) State() cluster.State {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.st
@@ -38,18 +38,18 @@ func (f *inForce) State() cluster.State {
 
 // After a start, the snapshot may name old keys. They must not be fetched from a node that missed the
 // rotation.
-func TestKeysThatWereReplacedAreNotFetched(t *testing.T) {
-	cfg, made := keyrings(t)
-	if err := writeKeys(cfg.TLS, made()); err != nil {
+func TestOutdatedKeysAreNotFetched(t *testing.T) {
+	cfg, newKeyring := newKeyringFactory(t)
+	if err := writeKeys(cfg.TLS, newKeyring()); err != nil {
 		t.Fatal(err)
 	}
-	ring, err := OpenKeyStore(cfg, cluster.RoleMember)
+	store, err := OpenKeyStore(cfg, cluster.RoleMember)
 	if err != nil {
 		t.Fatal(err)
 	}
-	theCluster := &inForce{}
-	theCluster.st.Keys, theCluster.st.Nodes = "former", map[string]cluster.NodeState{"b": {}}
-	theCluster.log.Keys = ring.CAFingerprint()
+	raft := &fakeRaft{}
+	raft.st.Keys, raft.st.Nodes = "former", map[string]cluster.NodeState{"b": {}}
+	raft.log.Keys = store.CAFingerprint()
 	links := &transport.Links{Dial: func(_ context.Context, node string) (net.Conn, error) {
 		t.Errorf("%s was asked", node)
 		return nil, errors.ErrUnsupported
@@ -57,35 +57,35 @@ func TestKeysThatWereReplacedAreNotFetched(t *testing.T) {
 	defer links.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	(&Rotation{Keys: ring, Raft: theCluster, Links: links, Log: slog.New(slog.DiscardHandler)}).Run(ctx)
+	(&Rotation{Keys: store, Raft: raft, Links: links, Log: slog.New(slog.DiscardHandler)}).Run(ctx)
 }
 
 // New keys exist only in the staging file of the node that created them. A concurrent rotation must not
 // overwrite them before they are installed.
-func TestKeysAreOnDiskUntilTheirDecisionIsTaken(t *testing.T) {
-	cfg, made := keyrings(t)
-	if err := writeKeys(cfg.TLS, made()); err != nil {
+func TestConcurrentRotationsKeepStagedKeys(t *testing.T) {
+	cfg, newKeyring := newKeyringFactory(t)
+	if err := writeKeys(cfg.TLS, newKeyring()); err != nil {
 		t.Fatal(err)
 	}
-	ring, err := OpenKeyStore(cfg, cluster.RoleMember)
+	store, err := OpenKeyStore(cfg, cluster.RoleMember)
 	if err != nil {
 		t.Fatal(err)
 	}
-	theCluster := &inForce{}
-	r := &Rotation{Keys: ring, Raft: theCluster, Rekey: func([]byte) error { return nil }, Log: slog.New(slog.DiscardHandler),
+	raft := &fakeRaft{}
+	r := &Rotation{Keys: store, Raft: raft, Rekey: func([]byte) error { return nil }, Log: slog.New(slog.DiscardHandler),
 		Commit: func(_ context.Context, cmd cluster.Command) error {
 			time.Sleep(time.Millisecond) // a round trip
 			if k, err := loadStagedKeys(cfg.DataDir); err != nil || k.fingerprint() != cmd.ID {
 				t.Errorf("decided on keys that are on no disk: %v", err)
 			}
-			theCluster.mu.Lock()
-			defer theCluster.mu.Unlock()
-			theCluster.st.Keys = cmd.ID
+			raft.mu.Lock()
+			defer raft.mu.Unlock()
+			raft.st.Keys = cmd.ID
 			return nil
 		}}
 	var all sync.WaitGroup
 	for range 8 {
-		next := made()
+		next := newKeyring()
 		all.Go(func() {
 			if err := r.stageAndCommit(t.Context(), next); err != nil {
 				t.Error(err)
@@ -93,23 +93,23 @@ func TestKeysAreOnDiskUntilTheirDecisionIsTaken(t *testing.T) {
 		})
 	}
 	all.Wait()
-	if made, err := r.installStaged(theCluster.st.Keys); !made || err != nil {
+	if newKeyring, err := r.installStaged(raft.st.Keys); !newKeyring || err != nil {
 		t.Errorf("the keys in force are lost: %v", err)
 	}
 }
 
 // Without an error the fetch would not be retried, and the node would keep keys that may have been stolen.
-func TestOtherKeysAreNoAnswer(t *testing.T) {
-	cfg, made := keyrings(t)
-	if err := writeKeys(cfg.TLS, made()); err != nil {
+func TestFetchRejectsWrongKeys(t *testing.T) {
+	cfg, newKeyring := newKeyringFactory(t)
+	if err := writeKeys(cfg.TLS, newKeyring()); err != nil {
 		t.Fatal(err)
 	}
-	ring, err := OpenKeyStore(cfg, cluster.RoleMember)
+	store, err := OpenKeyStore(cfg, cluster.RoleMember)
 	if err != nil {
 		t.Fatal(err)
 	}
-	theCluster, other, log := &inForce{}, made(), slog.New(slog.DiscardHandler)
-	theCluster.st.Keys, theCluster.st.Nodes = "wanted", map[string]cluster.NodeState{"b": {}}
+	raft, other, log := &fakeRaft{}, newKeyring(), slog.New(slog.DiscardHandler)
+	raft.st.Keys, raft.st.Nodes = "wanted", map[string]cluster.NodeState{"b": {}}
 	liar := &transport.Server{Who: func(net.Conn) (string, bool) { return "a", true }}
 	transport.Handle(liar, keysRPC, func(context.Context, string, keysRequest) (keyring, error) { return other, nil })
 	links := &transport.Links{Dial: func(context.Context, string) (net.Conn, error) {
@@ -118,7 +118,7 @@ func TestOtherKeysAreNoAnswer(t *testing.T) {
 		return here, nil
 	}}
 	defer links.Close()
-	err = (&Rotation{Keys: ring, Raft: theCluster, Links: links, Log: log}).fetch(t.Context(), "wanted")
+	err = (&Rotation{Keys: store, Raft: raft, Links: links, Log: log}).fetch(t.Context(), "wanted")
 	if err == nil || !strings.Contains(err.Error(), "other keys") {
 		t.Errorf("got %v", err)
 	}

@@ -133,7 +133,7 @@ var placementMutants = []weakening{
 	{"thaw-without-lease", "a frozen service is thawed although the lease has not been renewed",
 		"case r.mine:\nr.act = true", tests("internal/reconcile", "TestFreezeThawOrKill")},
 	{"thaw-without-supervisor", "a frozen service is thawed before the supervisor has the new lease",
-		"if do.Kind == reconcile.ActThaw && !a.Deadline.supervisor.Armed() && false {", tests("internal/agent", "TestAThawWaitsForTheSupervisor")},
+		"if do.Kind == reconcile.ActThaw && !a.Deadline.supervisor.Armed() && false {", tests("internal/agent", "TestThawWaitsForSupervisor")},
 	{"thaw-in-another-epoch", "a frozen service is thawed after another node has owned its group",
 		"case r.gs.Owner != r.l.Node:", tests("internal/reconcile", "TestFreezeThawOrKill")},
 	{"frozen-for-ever", "the agent ignores freeze_timeout",
