@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -22,9 +23,10 @@ const snapshotFormat = 1
 // new meaning writes a higher one.
 const commandFormat = 0
 
+// versioned is a decoded log entry.
 type versioned struct {
-	cluster.Command
-	Format int `json:"format,omitempty"`
+	Proposal cluster.Proposal `json:"-"`
+	Format   int              `json:"format,omitempty"`
 }
 
 type snapshotFile struct {
@@ -40,7 +42,7 @@ type applied struct {
 
 // fsm adapts placement's pure state machine to the library. Only the library's one goroutine writes.
 type fsm struct {
-	apply   func(cluster.State, cluster.Command) (cluster.State, cluster.Result) // tests only: another one
+	apply   func(cluster.State, cluster.Proposal) (cluster.State, cluster.Result) // tests only: another one
 	changed func(cluster.State)
 	log     *slog.Logger
 	state   atomic.Pointer[cluster.State]
@@ -137,32 +139,34 @@ func (f *fsm) step(s cluster.State, l *hraft.Log) (next cluster.State, res clust
 			"index", l.Index, "err", err)
 		return s, cluster.Result{Why: err.Error()}
 	}
-	c := v.Command
+	c := v.Proposal
 	//safeguard:apply-any-term
 	if c.Term != 0 && c.Term != l.Term {
 		return s, cluster.Result{Stale: true, Why: fmt.Sprintf("decided in term %d, logged in term %d", c.Term, l.Term)}
 	}
 	if v.Format > commandFormat { // applying it could panic, and would then be skipped
-		f.ends(l, c.Kind)
+		f.ends(l, c.Kind())
 		return s, cluster.Result{Unknown: true, Why: fmt.Sprintf("format %d is unknown to this version", v.Format)}
 	}
 	defer func() {
 		// Otherwise the panic would repeat at every start of every node. The state is copied on write, so no change is
 		// partial.
 		if p := recover(); p != nil {
-			f.log.Error("applying a log entry panicked; it is skipped on every node", "index", l.Index, "kind", c.Kind, "err", p)
-			next, res = s, cluster.Result{Why: fmt.Sprintf("applying %s: %v", c.Kind, p)}
+			f.log.Error("applying a log entry panicked; it is skipped on every node", "index", l.Index, "kind", c.Kind(), "err", p)
+			next, res = s, cluster.Result{Why: fmt.Sprintf("applying %s: %v", c.Kind(), p)}
 		}
 	}()
 	if next, res = f.apply(s, c); res.Unknown {
-		f.ends(l, c.Kind)
+		f.ends(l, c.Kind())
 	}
 	return next, res
 }
 
 // decodeCommand also returns what could be read of an entry with an error: its format says whether it is a later one.
 func decodeCommand(b []byte) (v versioned, err error) {
-	if err := json.Unmarshal(b, &v); err != nil {
+	formatErr := json.Unmarshal(b, &v)
+	proposalErr := json.Unmarshal(b, &v.Proposal)
+	if err := cmp.Or(formatErr, proposalErr); err != nil {
 		return v, fmt.Errorf("decoding a command: %w", err)
 	}
 	return v, nil

@@ -14,15 +14,15 @@ import (
 	"hacluster/internal/cluster"
 )
 
-func newTestFSM(apply func(cluster.State, cluster.Command) (cluster.State, cluster.Result)) *fsm {
+func newTestFSM(apply func(cluster.State, cluster.Proposal) (cluster.State, cluster.Result)) *fsm {
 	f := newFSM()
 	f.apply = apply
 	return f
 }
 
 func TestEntriesThatCannotBeUnderstoodAreSkipped(t *testing.T) {
-	f := newTestFSM(func(s cluster.State, c cluster.Command) (cluster.State, cluster.Result) {
-		if c.Group == "bomb" {
+	f := newTestFSM(func(s cluster.State, c cluster.Proposal) (cluster.State, cluster.Result) {
+		if c.Group() == "bomb" {
 			s.Cluster = "half done"
 			panic("boom")
 		}
@@ -65,14 +65,16 @@ func TestSnapshotOfAnotherFormatIsRefused(t *testing.T) {
 // FuzzApply feeds log entries to the state machine as it runs in production: no panic, a state that can be written and
 // read back the same, and the index of the entry.
 func FuzzApply(f *testing.F) {
-	for _, c := range []cluster.Command{
+	for _, c := range []cluster.Proposal{
 		note("x"),
-		{Kind: cluster.CmdInit, ID: "c0ffee", Admission: cluster.Admission{Cluster: "shop"}},
-		{Kind: cluster.CmdNode, Node: "n1",
-			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "a", Role: cluster.RoleMember,
-				Admin: cluster.AdminUp}}},
-		{Kind: cluster.CmdAssign, Group: "web", Node: "n1", Epoch: 1},
-		{Kind: "later", Node: "n1"},
+		{Command: cluster.InitCluster{ID: "c0ffee", Cluster: "shop"}},
+		{Command: cluster.UpsertNode{
+			Node: "n1",
+			Info: &cluster.NodeState{ID: "a", Role: cluster.RoleMember,
+				Admin: cluster.AdminUp},
+		}},
+		{Command: cluster.Assign{Group: "web", To: "n1", Epoch: 1}},
+		{Command: cluster.UnknownCommand{Name: "later"}},
 	} {
 		b, err := json.Marshal(c)
 		if err != nil {
@@ -85,7 +87,7 @@ func FuzzApply(f *testing.F) {
 	f.Add([]byte("\x00"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		panicked := ""
-		m := newTestFSM(func(s cluster.State, c cluster.Command) (_ cluster.State, _ cluster.Result) {
+		m := newTestFSM(func(s cluster.State, c cluster.Proposal) (_ cluster.State, _ cluster.Result) {
 			defer func() {
 				if p := recover(); p != nil {
 					panicked = string(data)
@@ -140,8 +142,8 @@ func FuzzDecodeEntry(f *testing.F) {
 func TestAnEntryOfALaterVersionEndsThisMember(t *testing.T) {
 	for _, data := range []string{`{"kind":"teleport"}`, `{"kind":"note","format":1}`,
 		`{"kind":"note","node":{"another":"type"},"format":1}`, `{"kind":"note","group":"bomb","format":1}`} {
-		f := newTestFSM(func(s cluster.State, c cluster.Command) (cluster.State, cluster.Result) {
-			if c.Group == "bomb" {
+		f := newTestFSM(func(s cluster.State, c cluster.Proposal) (cluster.State, cluster.Result) {
+			if c.Group() == "bomb" {
 				panic("boom")
 			}
 			return s.Apply(c)

@@ -323,21 +323,21 @@ func (r *Raft) Snapshot(ctx context.Context) error {
 
 // Propose replicates a command and returns the result of the state machine. Leader only. ErrNotLeader means that
 // nothing was done. After ErrUnknownOutcome, or an ended ctx, it may still be applied.
-func (r *Raft) Propose(ctx context.Context, c cluster.Command) (cluster.Result, error) {
+func (r *Raft) Propose(ctx context.Context, c cluster.Proposal) (cluster.Result, error) {
 	b, err := json.Marshal(c)
 	if err != nil {
-		return cluster.Result{}, fmt.Errorf("encoding command %s: %w", c.Kind, err)
+		return cluster.Result{}, fmt.Errorf("encoding command %s: %w", c.Kind(), err)
 	}
 	var f hraft.ApplyFuture
 	if err := r.wait(ctx, func() hraft.Future {
 		f = r.raft.Apply(b, enqueueTimeout)
 		return f
 	}); err != nil {
-		return cluster.Result{}, fmt.Errorf("proposing %s: %w", c.Kind, err)
+		return cluster.Result{}, fmt.Errorf("proposing %s: %w", c.Kind(), err)
 	}
 	a, ok := f.Response().(applied)
 	if !ok {
-		return cluster.Result{}, fmt.Errorf("proposing %s: the state machine answered %T", c.Kind, f.Response())
+		return cluster.Result{}, fmt.Errorf("proposing %s: the state machine answered %T", c.Kind(), f.Response())
 	}
 	if !r.cfg.noHint {
 		r.hints.committed(f.Index(), a.term)

@@ -268,9 +268,12 @@ func (c *theCluster) until(what string, ok func() bool) {
 	testutil.Eventually(c.t, what, ok)
 }
 
-func note(text string) cluster.Command {
-	return cluster.Command{Kind: cluster.CmdNote, At: time.Unix(1, 0).UTC(),
-		Reason: cluster.Reason{Rule: cluster.RuleNode, Text: text}}
+func note(text string) cluster.Proposal {
+	return cluster.Proposal{
+		Command: cluster.RecordEvent{},
+		At:      time.Unix(1, 0).UTC(),
+		Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: text},
+	}
 }
 
 func (n *node) propose(text string) {

@@ -119,7 +119,7 @@ func replayOnce(dir string, s *store, snaps hraft.SnapshotStore) (out Found, err
 // changed, a later version of this program can do it.
 //
 // The old data is first copied to the directory keep, which must not exist.
-func Recover(dir, keep, name string, last cluster.Command) (err error) {
+func Recover(dir, keep, name string, last cluster.Proposal) (err error) {
 	s, err := openStore(filepath.Join(dir, StoreFile), false, func(error) {})
 	if err != nil {
 		return err
@@ -144,7 +144,7 @@ func Recover(dir, keep, name string, last cluster.Command) (err error) {
 // endFSM adds the last command of a history to the snapshot.
 type endFSM struct {
 	*fsm
-	last cluster.Command
+	last cluster.Proposal
 }
 
 // Snapshot implements hraft.FSM. An entry that only a later version can apply would be lost for good.

@@ -13,13 +13,13 @@ import (
 	"hacluster/internal/cluster"
 )
 
-func founding() []cluster.Command {
-	member := func(name, id string) cluster.Command {
-		return cluster.Command{Kind: cluster.CmdNode, Node: name,
-			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: id, Role: cluster.RoleMember}}}
+func founding() []cluster.Proposal {
+	member := func(name, id string) cluster.Proposal {
+		return cluster.Proposal{
+			Command: cluster.UpsertNode{Node: name, Info: &cluster.NodeState{ID: id, Role: cluster.RoleMember}},
+		}
 	}
-	return []cluster.Command{{Kind: cluster.CmdInit, ID: clusterID,
-		Admission: cluster.Admission{Cluster: "shop"}}, member("n1", "id1"),
+	return []cluster.Proposal{{Command: cluster.InitCluster{ID: clusterID, Cluster: "shop"}}, member("n1", "id1"),
 		member("n2", "id2"), member("n3", "id3")}
 }
 
@@ -43,9 +43,11 @@ func (c *theCluster) stopAll() {
 	}
 }
 
-func end(node, incarnation string) cluster.Command {
-	return cluster.Command{Kind: cluster.CmdForce, Node: node, ID: incarnation,
-		Reason: cluster.Reason{Rule: cluster.RuleQuorumForce, Text: "forced " + incarnation}}
+func end(node, incarnation string) cluster.Proposal {
+	return cluster.Proposal{
+		Command: cluster.ForceQuorum{Node: node, Incarnation: incarnation},
+		Reason:  cluster.Reason{Rule: cluster.RuleQuorumForce, Text: "forced " + incarnation},
+	}
 }
 
 func (n *node) force(incarnation string) {

@@ -174,7 +174,7 @@ func TestALeaderThatRemovesItself(t *testing.T) {
 	if reflect.ValueOf(r.shutdown()).Elem().FieldByName("raft").IsNil() {
 		t.Error("the library ended its part on its own: Close does not wait for it")
 	}
-	if _, err := r.Propose(t.Context(), cluster.Command{Kind: cluster.CmdNote}); !errors.Is(err, ErrRemoved) {
+	if _, err := r.Propose(t.Context(), cluster.Proposal{Command: cluster.RecordEvent{}}); !errors.Is(err, ErrRemoved) {
 		t.Errorf("a proposal: %v, want %v", err, ErrRemoved)
 	}
 	leader.stop()

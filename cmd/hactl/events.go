@@ -170,13 +170,13 @@ func (v *eventsVerb) choose(events []cluster.Event, age time.Duration) []cluster
 
 // about reports whether an event was requested. A time without a majority concerns every group.
 func (v *eventsVerb) about(ev cluster.Event) bool {
-	return v.Group == "" || ev.Group == v.Group || ev.Reason.Rule == cluster.RuleNoMajority
+	return v.Group == "" || ev.Group == v.Group || ev.Reason.Rule == cluster.RuleNoQuorum
 }
 
 // begins reports that an event is the first half of a change of owner whose second half is among the later ones.
 func begins(ev cluster.Event, later []cluster.Event) bool {
 	return ev.Kind == string(cluster.CmdRelease) &&
-		slices.ContainsFunc(later, func(e cluster.Event) bool { return e.Group == ev.Group && e.Moves() })
+		slices.ContainsFunc(later, func(e cluster.Event) bool { return e.Group == ev.Group && e.ChangesOwner() })
 }
 
 func (v *eventsVerb) print(events []cluster.Event) error {
@@ -208,7 +208,7 @@ func (v *eventsVerb) line(ev cluster.Event) {
 		for _, r := range alternatives(ev.Reason) {
 			v.printf("       not %s\n", wrap(v.local(r.Node+": "+r.Why), 11, 11))
 		}
-		if m := api.NewMove(ev, ev.Took, true); ev.Moves() && len(m.Phases) > 0 {
+		if m := api.NewMove(ev, ev.Took, true); ev.ChangesOwner() && len(m.Phases) > 0 {
 			v.printf("       took %s: %s\n", timefmt.Duration(m.Total),
 				wrap(strings.Join(tookParts(m), ", "), 12+len(timefmt.Duration(m.Total))+2, 12))
 			if m.Tickled > 0 {
@@ -227,7 +227,7 @@ func eventWhat(ev cluster.Event) string {
 		word = "outage"
 	case ev.Reason.Cause == cluster.CauseDown && ev.Group != "":
 		word = "down on"
-	case ev.Reason.Rule == cluster.RuleWords:
+	case ev.Reason.Rule == cluster.RuleDiagnostics:
 		word = "evidence from"
 	case ev.Reason.Rule == cluster.RuleEscalation:
 		word = "escalation"

@@ -26,8 +26,8 @@ func TestJSONIsAllThatIsPrintedAndHasNoNullForAList(t *testing.T) {
 	} {
 		w := tomcats()
 		w.Update(func(s *api.Status) {
-			s.Rolling = &api.RollingStatus{Run: cluster.Run{Command: nothing,
-				Turns: []cluster.Turn{{Node: "n1", Step: cluster.Free}}}}
+			s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: nothing,
+				Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingFree}}}}
 			s.Groups[0].Owner, s.Groups[0].Standbys = "n2", []api.StandbyStatus{{Node: "n1", Ready: true}}
 			s.Groups[0].Move = &api.Move{From: "n1", To: "n2", Reason: cluster.Reason{Rule: cluster.RuleDrain}}
 		})

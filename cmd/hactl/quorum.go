@@ -125,7 +125,7 @@ func (v *forceVerb) approve(ctx context.Context, r remains) error {
 // followsOnlyVoter returns the other member if dynamic quorum has made it the only voter, and "" otherwise.
 func (r remains) followsOnlyVoter() string {
 	voters := slices.DeleteFunc(slices.Clone(r.found.Servers), func(s raft.Server) bool { return !s.Voter })
-	if len(voters) != 1 || r.votes() || !r.found.State.DynamicQuorum() {
+	if len(voters) != 1 || r.votes() || !r.found.State.UsesDynamicQuorum() {
 		return ""
 	}
 	return voters[0].Name
@@ -321,10 +321,14 @@ func (v *forceVerb) force(r remains) (keep string, err error) {
 	next.Incarnation, next.SupersededBy = pki.NewID(), ""
 	evidence := []string{"lost: " + strings.Join(v.Lost, ", "), "this node's log: " + sayPosition(r.found.Position),
 		"the state from before is in " + keep}
-	last := cluster.Command{Kind: cluster.CmdForce, At: v.Now(), By: r.id.Name, Node: r.id.Name,
-		ID: next.Incarnation, Reason: cluster.Reason{
+	last := cluster.Proposal{
+		Command: cluster.ForceQuorum{Node: r.id.Name, Incarnation: next.Incarnation},
+		At:      v.Now(),
+		By:      r.id.Name,
+		Reason: cluster.Reason{
 			Rule: cluster.RuleQuorumForce, Text: fmt.Sprintf("an administrator let %s go on alone: the majority is lost for "+
-				"good", r.id.Name), Evidence: evidence}}
+				"good", r.id.Name), Evidence: evidence},
+	}
 	// The agent would wait for that entry (raft.Config.Admitted), and nobody is left to send it.
 	if kept, err := identity.LoadPeers(r.node.DataDir); err == nil && kept.Index > r.found.State.Index {
 		kept.Index = r.found.State.Index

@@ -117,8 +117,7 @@ func TestAForcedNodeWaitsForNoEntry(t *testing.T) {
 	r := remains{id: identity.Identity{Cluster: "prod", Name: "n1"}}
 	r.node.DataDir = t.TempDir()
 	dir, nodes := r.node.DataDir, map[string]cluster.NodeState{"n1": {ID: "n1", Role: cluster.RoleMember}}
-	admission := cluster.Command{Kind: cluster.CmdNode, Node: "n1",
-		Admission: cluster.Admission{NodeInfo: new(nodes["n1"])}}
+	admission := cluster.Proposal{Command: cluster.UpsertNode{Node: "n1", Info: new(nodes["n1"])}}
 	err := errors.Join(raft.Bootstrap(dir, "n1"), raft.Recover(dir, filepath.Join(dir, "empty"), "n1", admission),
 		identity.SavePeers(dir, identity.Peers{Index: 90, Nodes: nodes}))
 	if err != nil {

@@ -40,8 +40,8 @@ func rollingCommand(e *env) *cli.Command {
 					if c.IsSet("nodes") && len(v.Nodes) == 0 { // an empty variable of a script must not restart all of them
 						return usagef("name them, or leave out --nodes for all", "--nodes names no node")
 					}
-					v.Run = cluster.Run{Command: c.Args().Slice(), Pre: c.String("pre"), Post: c.String("post"),
-						Reboot: c.Bool("reboot"), MaxFailed: c.Int("max-failed"), Finish: c.Duration("drain-timeout")}
+					v.Run = cluster.RollingRun{Command: c.Args().Slice(), Pre: c.String("pre"), Post: c.String("post"),
+						Reboot: c.Bool("reboot"), MaxFailed: c.Int("max-failed"), DrainTimeout: c.Duration("drain-timeout")}
 					return v.run(c.Context)
 				}},
 			{Name: "end", Usage: "end a run before its time; the node that is worked on stays drained",
@@ -55,7 +55,7 @@ func rollingCommand(e *env) *cli.Command {
 // rollingRun is `hactl rolling run`. The cluster decides when a node is free; this process only runs the command.
 type rollingRun struct {
 	*env
-	Run      cluster.Run
+	Run      cluster.RollingRun
 	Nodes    []string // empty: all
 	Continue bool
 	Yes      bool
@@ -110,7 +110,7 @@ func (v *rollingRun) run(ctx context.Context) error {
 		if st.Rolling == nil {
 			return refusef("`hactl events` shows how it ended", "no rolling run is in progress")
 		}
-		if err := v.adopt(ctx, st.Rolling.Run); err != nil {
+		if err := v.adopt(ctx, st.Rolling.RollingRun); err != nil {
 			return err
 		}
 		return v.steer(ctx)
@@ -121,7 +121,7 @@ func (v *rollingRun) run(ctx context.Context) error {
 				"%s is %s, and the run would put it back into service", n.Name, why)
 		}
 		if len(v.Nodes) == 0 || slices.Contains(v.Nodes, n.Name) {
-			v.Run.Turns = append(v.Run.Turns, cluster.Turn{Node: n.Name})
+			v.Run.Turns = append(v.Run.Turns, cluster.RollingTurn{Node: n.Name})
 		}
 	}
 	for _, name := range v.Nodes {
@@ -184,7 +184,7 @@ func (v *rollingRun) steer(ctx context.Context) error {
 				"the run has stopped: %s", st.Rolling.Stopped)
 		default:
 			last = st.Rolling
-			now := *last.Now()
+			now := *last.Current()
 			if text := turnText(st.Rolling, now) + stuck(st, now); plot(text) != said {
 				v.progress("%6s  %s", timefmt.Duration(time.Since(begun)), clean(text))
 				said = plot(text)
@@ -212,15 +212,15 @@ func (v *rollingRun) undone(last *api.RollingStatus, st api.Status) (nodes, fail
 	for _, t := range last.Turns {
 		ended := t.Node == v.ran
 		switch t.Step {
-		case cluster.Done:
+		case cluster.RollingDone:
 			continue
-		case cluster.Runs: // after a reboot the leader alone goes on
+		case cluster.RollingRunning: // after a reboot the leader alone goes on
 			ended = ended || last.Reboot
-		case cluster.Ran, cluster.Back, cluster.Ready:
+		case cluster.RollingRan, cluster.RollingResuming, cluster.RollingReady:
 			ended = true
 		}
 		n, _ := st.FindNode(t.Node) // one that was removed is not up
-		if t.Step == cluster.Failed || t.Node == v.bad {
+		if t.Step == cluster.RollingFailed || t.Node == v.bad {
 			failed = append(failed, t.Node)
 		} else if _, ready := standsBy(st, n); !ended || !ready {
 			nodes = append(nodes, t.Node)
@@ -230,10 +230,10 @@ func (v *rollingRun) undone(last *api.RollingStatus, st api.Status) (nodes, fail
 }
 
 // turnText describes how far a run is.
-func turnText(r *api.RollingStatus, now cluster.Turn) string {
+func turnText(r *api.RollingStatus, now cluster.RollingTurn) string {
 	done := 0
 	for _, t := range r.Turns {
-		if t.Over() {
+		if t.IsFinished() {
 			done++
 		}
 	}
@@ -245,9 +245,9 @@ func turnText(r *api.RollingStatus, now cluster.Turn) string {
 }
 
 // stuck says why a group has not left the node that is drained; empty: the leader names no reason.
-func stuck(st api.Status, now cluster.Turn) string {
+func stuck(st api.Status, now cluster.RollingTurn) string {
 	for _, g := range st.Groups {
-		if now.Step == cluster.Drains && g.Owner == now.Node && len(g.Notes) > 0 {
+		if now.Step == cluster.RollingDraining && g.Owner == now.Node && len(g.Notes) > 0 {
 			return "; group " + g.Name + ": " + g.Notes[0]
 		}
 	}
@@ -256,7 +256,7 @@ func stuck(st api.Status, now cluster.Turn) string {
 
 // adopt makes the run of somebody else one of this process, which then runs its commands with the rights of this user.
 // Only root may do everything anyway.
-func (v *rollingRun) adopt(ctx context.Context, r cluster.Run) error {
+func (v *rollingRun) adopt(ctx context.Context, r cluster.RollingRun) error {
 	v.Run = r
 	history, err := v.history(ctx, 0)
 	if err != nil {
@@ -285,7 +285,7 @@ func (v *rollingRun) adopt(ctx context.Context, r cluster.Run) error {
 
 // ours refuses the commands of a run that has taken the place of this one: whoever may begin one would otherwise have
 // them run with the rights of this user.
-func (v *rollingRun) ours(r cluster.Run) error {
+func (v *rollingRun) ours(r cluster.RollingRun) error {
 	//safeguard:foreign-command
 	if slices.Equal(r.Command, v.Run.Command) && r.Pre == v.Run.Pre && r.Post == v.Run.Post {
 		return nil

@@ -20,8 +20,8 @@ import (
 func TestARollingRunSaysThatItsAgentIsGone(t *testing.T) {
 	w := tomcats()
 	w.Update(func(s *api.Status) {
-		s.Rolling = &api.RollingStatus{Run: cluster.Run{Command: []string{"reboot"},
-			Turns: []cluster.Turn{{Node: "n1", Step: cluster.Ran}}}}
+		s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"reboot"},
+			Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingRan}}}}
 	})
 	d := sit(t, w)
 	e := d.env()
@@ -54,18 +54,18 @@ func TestARollingRunSaysThatItsAgentIsGone(t *testing.T) {
 // Somebody else may end the run. What is left must not count as done.
 func TestARollingRunThatIsEndedSaysWhatIsLeft(t *testing.T) {
 	for name, c := range map[string]struct {
-		left cluster.StepOfRolling
+		left cluster.RollingStep
 		code int
 		want string
 	}{
-		"another node waits": {cluster.Waits, exitFailed,
+		"another node waits": {cluster.RollingWaiting, exitFailed,
 			"the run was ended before its time: n2 not done"},
-		"the last one is on its way back": {cluster.Back, 0, "every node is done"},
+		"the last one is on its way back": {cluster.RollingResuming, 0, "every node is done"},
 	} {
 		w := tomcats()
 		w.Update(func(s *api.Status) {
-			s.Rolling = &api.RollingStatus{Run: cluster.Run{Command: []string{"true"},
-				Turns: []cluster.Turn{{Node: "n1", Step: cluster.Ran}, {Node: "n2", Step: c.left}}}}
+			s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"true"},
+				Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingRan}, {Node: "n2", Step: c.left}}}}
 		})
 		d := sit(t, w)
 		e, ctx, done := d.env(), bounded(t), make(chan int, 1)
@@ -86,14 +86,14 @@ func TestARollingRunThatIsEndedSaysWhatIsLeft(t *testing.T) {
 
 // With --max-failed a run goes on after a failure. Who reads only its end must learn of it.
 func TestARunThatTookAFailureSaysSo(t *testing.T) {
-	for name, failed := range map[string]cluster.StepOfRolling{"before the last node": cluster.Failed,
-		"on the last node": cluster.Ready} {
+	for name, failed := range map[string]cluster.RollingStep{"before the last node": cluster.RollingFailed,
+		"on the last node": cluster.RollingReady} {
 		w := tomcats()
 		w.Update(func(s *api.Status) {
-			s.Rolling = &api.RollingStatus{Run: cluster.Run{Command: []string{"true"}, Post: "exit 3",
-				Turns: []cluster.Turn{{Node: "n1", Step: failed}, {Node: "n2", Step: cluster.Done}}}}
-			if failed == cluster.Failed {
-				s.Rolling.Post, s.Rolling.Turns[1].Step = "", cluster.Ready
+			s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"true"}, Post: "exit 3",
+				Turns: []cluster.RollingTurn{{Node: "n1", Step: failed}, {Node: "n2", Step: cluster.RollingDone}}}}
+			if failed == cluster.RollingFailed {
+				s.Rolling.Post, s.Rolling.Turns[1].Step = "", cluster.RollingReady
 			}
 		})
 		w.OnWrite = func(w *apitest.Backend, _ api.Request) (api.Reply, error) {
@@ -111,27 +111,27 @@ func TestARunThatTookAFailureSaysSo(t *testing.T) {
 // The leader is fast: of the last steps of a run this process sees only the end. They are no failure.
 func TestARunThatEndsBetweenTwoLooksIsDone(t *testing.T) {
 	for name, c := range map[string]struct {
-		turns, then []cluster.Turn // none: the run has ended
+		turns, then []cluster.RollingTurn // none: the run has ended
 	}{
-		"the command": {[]cluster.Turn{{Node: "n1", Step: cluster.Free}}, nil},
+		"the command": {[]cluster.RollingTurn{{Node: "n1", Step: cluster.RollingFree}}, nil},
 		"ready in the moment in which its time has expired": {
-			[]cluster.Turn{{Node: "n1", Step: cluster.Back}, {Node: "n2"}},
-			[]cluster.Turn{{Node: "n1", Step: cluster.Done}, {Node: "n2", Step: cluster.Free}}},
+			[]cluster.RollingTurn{{Node: "n1", Step: cluster.RollingResuming}, {Node: "n2"}},
+			[]cluster.RollingTurn{{Node: "n1", Step: cluster.RollingDone}, {Node: "n2", Step: cluster.RollingFree}}},
 	} {
 		w := tomcats()
-		begin := func(turns []cluster.Turn) {
+		begin := func(turns []cluster.RollingTurn) {
 			w.Update(func(s *api.Status) {
-				s.Rolling = &api.RollingStatus{Run: cluster.Run{Turns: turns,
+				s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Turns: turns,
 					Command: []string{os.Args[0], "-test.run=^$"}}}
 			})
 		}
 		begin(c.turns)
 		w.OnWrite = func(w *apitest.Backend, r api.Request) (api.Reply, error) {
 			switch reportedTurn(r).Step {
-			case cluster.Failed:
+			case cluster.RollingFailed:
 				begin(c.then)
 				return api.Reply{}, api.Errorf(api.CodeRefused, "", "node n1 is done")
-			case cluster.Ran:
+			case cluster.RollingRan:
 				w.Update(func(s *api.Status) { s.Rolling = nil })
 			}
 			return api.Reply{Message: "m"}, nil
@@ -168,11 +168,11 @@ func TestAnEmptyListOfNodesIsNotAllOfThem(t *testing.T) {
 func TestANodeThatDoesNotGetReadyEndsTheRun(t *testing.T) {
 	w := tomcats()
 	w.Update(func(s *api.Status) {
-		s.Rolling = &api.RollingStatus{Waits: "tomcat answers 404", Run: cluster.Run{Command: []string{"true"},
-			Turns: []cluster.Turn{{Node: "n1", Step: cluster.Back}, {Node: "n2"}}}}
+		s.Rolling = &api.RollingStatus{Waits: "tomcat answers 404", RollingRun: cluster.RollingRun{Command: []string{"true"},
+			Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingResuming}, {Node: "n2"}}}}
 	})
 	w.OnWrite = func(w *apitest.Backend, r api.Request) (api.Reply, error) {
-		if turn := reportedTurn(r); turn.Step != cluster.Failed || !strings.Contains(turn.Why, "answers 404") {
+		if turn := reportedTurn(r); turn.Step != cluster.RollingFailed || !strings.Contains(turn.Why, "answers 404") {
 			t.Errorf("told %+v", turn)
 		}
 		w.Update(func(s *api.Status) { s.Rolling.Stopped = "n1 is not ready" })
@@ -189,8 +189,8 @@ func TestANodeThatDoesNotGetReadyEndsTheRun(t *testing.T) {
 func TestNobodyWaitsForABootForEver(t *testing.T) {
 	w := tomcats()
 	w.Update(func(s *api.Status) {
-		s.Rolling = &api.RollingStatus{Run: cluster.Run{Command: []string{"true"}, Reboot: true,
-			Turns: []cluster.Turn{{Node: "n1", Step: cluster.Ran}, {Node: "n2"}}}}
+		s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"true"}, Reboot: true,
+			Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingRan}, {Node: "n2"}}}}
 	})
 	d := sit(t, w)
 	code := d.env().run(bounded(t), []string{"rolling", "run", "--continue", "--yes", "--ready-within", "100ms"})
@@ -207,8 +207,8 @@ func TestAnInterruptedRunSaysHowItGoesOn(t *testing.T) {
 	began := filepath.Join(t.TempDir(), "began")
 	w := tomcats()
 	w.Update(func(s *api.Status) {
-		s.Rolling = &api.RollingStatus{Run: cluster.Run{Command: []string{"true"}, Post: "touch " + began +
-			"; exec sleep 60", Turns: []cluster.Turn{{Node: "n1", Step: cluster.Ready}}}}
+		s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"true"}, Post: "touch " + began +
+			"; exec sleep 60", Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingReady}}}}
 	})
 	d := sit(t, w)
 	ctx, stop := context.WithCancel(bounded(t))
@@ -248,14 +248,14 @@ func TestTheCommandsOfSomebodyElseAreNotRun(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w, file := tomcats(), filepath.Join(t.TempDir(), "file")
 			begin := func(s *api.Status) {
-				s.Rolling = &api.RollingStatus{Run: cluster.Run{Command: []string{"touch", file},
-					Turns: []cluster.Turn{{Node: "n1", Step: cluster.Free}}}}
+				s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"touch", file},
+					Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingFree}}}}
 			}
 			w.AddEvents(cluster.Event{Kind: string(cluster.CmdRolling),
 				Reason: cluster.Reason{Evidence: []string{"ordered by " + c.by}}})
 			w.Update(begin)
 			w.OnWrite = func(w *apitest.Backend, r api.Request) (api.Reply, error) {
-				if reportedTurn(r).Step == cluster.Ran {
+				if reportedTurn(r).Step == cluster.RollingRan {
 					w.Update(func(s *api.Status) { s.Rolling = nil })
 				}
 				return api.Reply{Message: "m"}, nil
@@ -276,8 +276,8 @@ func TestACommandIsNotRunWhenItsTurnHasPassed(t *testing.T) {
 	}
 	w, file := tomcats(), filepath.Join(t.TempDir(), "file")
 	w.Update(func(s *api.Status) {
-		s.Rolling = &api.RollingStatus{Run: cluster.Run{Command: []string{"touch", file},
-			Turns: []cluster.Turn{{Node: "n1", Step: cluster.Runs}}}}
+		s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"touch", file},
+			Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingRunning}}}}
 	})
 	asked := 0
 	w.OnWrite = func(w *apitest.Backend, _ api.Request) (api.Reply, error) {
@@ -302,8 +302,8 @@ func TestACommandThatFailsAfterTheBootStopsTheRun(t *testing.T) {
 	for code, fails := range map[string]bool{"2": true, "255": false} {
 		w := tomcats()
 		w.Update(func(s *api.Status) {
-			s.Rolling = &api.RollingStatus{Run: cluster.Run{Command: []string{"sh", "-c", "exit " + code},
-				Reboot: true, Turns: []cluster.Turn{{Node: "n1", Step: cluster.Free}}}}
+			s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"sh", "-c", "exit " + code},
+				Reboot: true, Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingFree}}}}
 		})
 		w.OnWrite = func(w *apitest.Backend, _ api.Request) (api.Reply, error) {
 			w.Update(func(s *api.Status) { s.Rolling = nil }) // it has booted, and was the last one
@@ -346,30 +346,30 @@ func TestACommandThatMayStillRunIsNotRunAgain(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		args []string
-		step cluster.StepOfRolling // of n1, which comes first
+		step cluster.RollingStep // of n1, which comes first
 		runs int
 		want string
 	}{
-		"without a question":            {[]string{"--continue"}, cluster.Runs, 0, "has begun, and nobody has said"},
-		"knowingly":                     {[]string{"--continue", "--yes"}, cluster.Runs, 2, ""},
-		"after another has taken it up": {[]string{"--continue", "--yes"}, cluster.Free, 1, "another hactl"},
+		"without a question":            {[]string{"--continue"}, cluster.RollingRunning, 0, "has begun, and nobody has said"},
+		"knowingly":                     {[]string{"--continue", "--yes"}, cluster.RollingRunning, 2, ""},
+		"after another has taken it up": {[]string{"--continue", "--yes"}, cluster.RollingFree, 1, "another hactl"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, file := tomcats(), filepath.Join(t.TempDir(), "file")
 			w.AddEvents(cluster.Event{Kind: string(cluster.CmdRolling),
 				Reason: cluster.Reason{Evidence: []string{"ordered by root on n1"}}})
 			w.Update(func(s *api.Status) {
-				s.Rolling = &api.RollingStatus{Run: cluster.Run{Command: []string{"sh", "-c", "echo {node} >> " + file},
-					Turns: []cluster.Turn{{Node: "n1", Step: c.step}, {Node: "n2"}}}}
+				s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"sh", "-c", "echo {node} >> " + file},
+					Turns: []cluster.RollingTurn{{Node: "n1", Step: c.step}, {Node: "n2"}}}}
 			})
 			w.OnWrite = func(w *apitest.Backend, r api.Request) (api.Reply, error) {
-				if reportedTurn(r).Step == cluster.Ran {
+				if reportedTurn(r).Step == cluster.RollingRan {
 					w.Update(func(s *api.Status) {
-						next := cluster.Runs // by the other one
-						if c.step == cluster.Runs {
-							next = cluster.Free
+						next := cluster.RollingRunning // by the other one
+						if c.step == cluster.RollingRunning {
+							next = cluster.RollingFree
 						}
-						s.Rolling.Turns = []cluster.Turn{{Node: "n1", Step: cluster.Done}, {Node: "n2", Step: next}}
+						s.Rolling.Turns = []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingDone}, {Node: "n2", Step: next}}
 						if reportedTurn(r).Node == "n2" {
 							s.Rolling = nil
 						}
@@ -394,9 +394,9 @@ func TestATimeoutEndsAllThatTheCommandHasStarted(t *testing.T) {
 	}
 	w := tomcats()
 	w.Update(func(s *api.Status) {
-		s.Rolling = &api.RollingStatus{Run: cluster.Run{
+		s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{
 			Command: []string{"sh", "-c", "sleep 600 & echo child $!; wait"},
-			Turns:   []cluster.Turn{{Node: "n1", Step: cluster.Free}}}}
+			Turns:   []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingFree}}}}
 	})
 	d := sit(t, w)
 	code := d.env().run(bounded(t), []string{"--timeout", "500ms", "rolling", "run", "--continue", "--yes"})
@@ -416,9 +416,9 @@ func TestATimeoutEndsAllThatTheCommandHasStarted(t *testing.T) {
 }
 
 // reportedTurn returns the turn that req reports, or the zero Turn for other kinds of requests.
-func reportedTurn(req api.Request) cluster.Turn {
+func reportedTurn(req api.Request) cluster.RollingTurn {
 	if req, ok := req.(api.RollingTurnRequest); ok {
 		return req.Rolling.Turns[0]
 	}
-	return cluster.Turn{}
+	return cluster.RollingTurn{}
 }

@@ -127,7 +127,7 @@ func (v *statusVerb) footer(st api.Status, told []note, rs []api.ResourceStatus)
 	}
 	if r := st.Rolling; r != nil {
 		text := "rolling run `" + api.QuoteCommand(r.Command) + "`: "
-		if now := r.Now(); now != nil {
+		if now := r.Current(); now != nil {
 			text += turnText(r, *now) + "; `hactl rolling run --continue` goes on if it was interrupted"
 		} else {
 			text += "stopped, " + r.Stopped + "; `hactl rolling end` ends it"

@@ -17,19 +17,19 @@ import (
 )
 
 // act runs a command where it is this process's turn.
-func (v *rollingRun) act(ctx context.Context, st api.Status, now cluster.Turn) error {
-	r := st.Rolling.Run
+func (v *rollingRun) act(ctx context.Context, st api.Status, now cluster.RollingTurn) error {
+	r := st.Rolling.RollingRun
 	if err := v.ours(r); err != nil {
 		return err
 	}
-	if now.Step == cluster.Back || now.Step == cluster.Ran && r.Reboot {
+	if now.Step == cluster.RollingResuming || now.Step == cluster.RollingRan && r.Reboot {
 		return v.returns(ctx, now, st.Rolling.Waits)
 	}
 	switch now.Step {
-	case cluster.Free:
-	case cluster.Ready:
-		return v.tell(ctx, now, cluster.Done, v.shell(ctx, st, now.Node, r.Post))
-	case cluster.Runs:
+	case cluster.RollingFree:
+	case cluster.RollingReady:
+		return v.tell(ctx, now, cluster.RollingDone, v.shell(ctx, st, now.Node, r.Post))
+	case cluster.RollingRunning:
 		if v.mine == now.Node || r.Reboot && !v.sameBoot(ctx, now) {
 			return nil
 		}
@@ -43,9 +43,9 @@ func (v *rollingRun) act(ctx context.Context, st api.Status, now cluster.Turn) e
 }
 
 // work runs the command for a node, if the cluster agrees that it is still its turn.
-func (v *rollingRun) work(ctx context.Context, st api.Status, now cluster.Turn) error {
-	r := st.Rolling.Run
-	now.Step = cluster.Runs
+func (v *rollingRun) work(ctx context.Context, st api.Status, now cluster.RollingTurn) error {
+	r := st.Rolling.RollingRun
+	now.Step = cluster.RollingRunning
 	//safeguard:command-out-of-turn
 	if taken, err := v.report(ctx, now); !taken {
 		return err
@@ -69,7 +69,7 @@ func (v *rollingRun) work(ctx context.Context, st api.Status, now cluster.Turn) 
 	if err == nil {
 		v.ran = now.Node
 	}
-	return v.tell(ctx, now, cluster.Ran, err)
+	return v.tell(ctx, now, cluster.RollingRan, err)
 }
 
 // again agrees to run a command that has begun elsewhere, and of whose end nobody has told. A hactl may still be at it,
@@ -95,12 +95,12 @@ const warnAfter = time.Minute
 
 // returns ends the turn of a node that does not get ready. What was done to it may be wrong, and must not be done to
 // the others.
-func (v *rollingRun) returns(ctx context.Context, now cluster.Turn, waits string) error {
+func (v *rollingRun) returns(ctx context.Context, now cluster.RollingTurn, waits string) error {
 	if v.back != now.Node {
 		v.back, v.since, v.warned = now.Node, time.Now(), false
 	}
 	took := time.Since(v.since)
-	if now.Step == cluster.Ran { // the cluster itself takes it back when it has booted
+	if now.Step == cluster.RollingRan { // the cluster itself takes it back when it has booted
 		if took < v.Within {
 			return nil
 		}
@@ -108,7 +108,7 @@ func (v *rollingRun) returns(ctx context.Context, now cluster.Turn, waits string
 			"%s has not booted %s after the command", now.Node, timefmt.Duration(took))
 	}
 	if took >= v.Within {
-		return v.tell(ctx, now, cluster.Failed, fmt.Errorf("not ready %s after the command: %s", timefmt.Duration(took), waits))
+		return v.tell(ctx, now, cluster.RollingFailed, fmt.Errorf("not ready %s after the command: %s", timefmt.Duration(took), waits))
 	}
 	if took >= warnAfter && !v.warned {
 		v.warned = true
@@ -129,7 +129,7 @@ func (v *rollingRun) leaves(ctx context.Context, node string) bool {
 	return v.sees(ctx, leavesWithin, func(st api.Status) bool {
 		n, err := st.FindNode(node)
 		return err == nil && (n.State == api.NodeDown || slices.Contains(n.Flags, api.FlagLeaving)) ||
-			st.Rolling.Now() == nil || st.Rolling.Now().Step != cluster.Runs
+			st.Rolling.Current() == nil || st.Rolling.Current().Step != cluster.RollingRunning
 	})
 }
 
@@ -143,18 +143,18 @@ func disconnected(err error) bool {
 func (v *rollingRun) booted(ctx context.Context, node string) bool {
 	runs := false
 	return v.sees(ctx, leavesWithin, func(st api.Status) bool {
-		now := st.Rolling.Now()
-		runs = now != nil && now.Node == node && now.Step == cluster.Runs
+		now := st.Rolling.Current()
+		runs = now != nil && now.Node == node && now.Step == cluster.RollingRunning
 		return true
 	}) && !runs
 }
 
 // sameBoot reports whether a node that was to restart is up and does not.
-func (v *rollingRun) sameBoot(ctx context.Context, now cluster.Turn) bool {
+func (v *rollingRun) sameBoot(ctx context.Context, now cluster.RollingTurn) bool {
 	return !v.sees(ctx, staysFor, func(st api.Status) bool {
 		n, err := st.FindNode(now.Node)
-		t := st.Rolling.Now()
-		return err != nil || n.State == api.NodeDown || t == nil || t.Node != now.Node || t.Step != cluster.Runs
+		t := st.Rolling.Current()
+		return err != nil || n.State == api.NodeDown || t == nil || t.Node != now.Node || t.Step != cluster.RollingRunning
 	})
 }
 
@@ -172,10 +172,10 @@ func (v *rollingRun) sees(ctx context.Context, limit time.Duration, ok func(api.
 }
 
 // tell passes on what came of a command.
-func (v *rollingRun) tell(ctx context.Context, now cluster.Turn, step cluster.StepOfRolling, failed error) error {
+func (v *rollingRun) tell(ctx context.Context, now cluster.RollingTurn, step cluster.RollingStep, failed error) error {
 	now.Step = step
 	if failed != nil {
-		now.Step, now.Why = cluster.Failed, failed.Error()
+		now.Step, now.Why = cluster.RollingFailed, failed.Error()
 		v.bad = now.Node
 	}
 	_, err := v.report(ctx, now)
@@ -184,8 +184,8 @@ func (v *rollingRun) tell(ctx context.Context, now cluster.Turn, step cluster.St
 
 // report brings a node to a step. False without an error: the run is beyond it. The cluster may be without a leader for
 // a moment.
-func (v *rollingRun) report(ctx context.Context, now cluster.Turn) (taken bool, err error) {
-	w := api.RollingTurnRequest{Rolling: &cluster.Run{Turns: []cluster.Turn{now}}}
+func (v *rollingRun) report(ctx context.Context, now cluster.RollingTurn) (taken bool, err error) {
+	w := api.RollingTurnRequest{Rolling: &cluster.RollingRun{Turns: []cluster.RollingTurn{now}}}
 	for shown := ""; ; {
 		_, err := v.write(ctx, w)
 		var refusal *api.Error
@@ -209,13 +209,13 @@ func (v *rollingRun) report(ctx context.Context, now cluster.Turn) (taken bool, 
 }
 
 // past reports whether the run has gone beyond a step already: an earlier try has arrived, or the node has booted.
-func (v *rollingRun) past(ctx context.Context, told cluster.Turn) bool {
+func (v *rollingRun) past(ctx context.Context, told cluster.RollingTurn) bool {
 	st, err := v.status(ctx)
 	if err != nil || st.Rolling == nil {
 		return err == nil
 	}
-	now := st.Rolling.Now()
-	return now == nil || now.Node != told.Node || now.Step != cluster.Free && now.Step != cluster.Runs
+	now := st.Rolling.Current()
+	return now == nil || now.Node != told.Node || now.Step != cluster.RollingFree && now.Step != cluster.RollingRunning
 }
 
 func (v *rollingRun) shell(ctx context.Context, st api.Status, node, command string) error {

@@ -96,7 +96,7 @@ func (v *userVerb) list(ctx context.Context) error {
 	}
 	t := table{head: []string{"USER", "ROLE", "SINCE"}}
 	for _, name := range slices.Sorted(maps.Keys(users)) {
-		t.add(name, users[name].Role, v.clock(users[name].Made))
+		t.add(name, users[name].Role, v.clock(users[name].Created))
 	}
 	v.render(t)
 	return nil

@@ -360,7 +360,7 @@ func neverPassed(g api.GroupStatus) string {
 // When it is late, probes that have said nothing do not count: perhaps they cannot be asked.
 func undecided(g api.GroupStatus, late bool) string {
 	for _, r := range g.Resources {
-		if r.Node == g.Owner && (r.Verdict == cluster.VerdictFailing || !late && r.Verdict == string(health.Unknown)) {
+		if r.Node == g.Owner && (r.Verdict == cluster.HealthFailing || !late && r.Verdict == string(health.Unknown)) {
 			return r.Name + ": " + r.Detail
 		}
 	}
@@ -370,7 +370,7 @@ func undecided(g api.GroupStatus, late bool) string {
 // starts reports that a resource of the group is starting on the node.
 func starts(g api.GroupStatus, node string) bool {
 	return slices.ContainsFunc(g.Resources, func(r api.ResourceStatus) bool {
-		return r.Node == node && (r.State == cluster.StateOnlinePending || r.Verdict == cluster.VerdictStarting)
+		return r.Node == node && (r.State == cluster.StateOnlinePending || r.Verdict == cluster.HealthStarting)
 	})
 }
 

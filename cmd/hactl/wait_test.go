@@ -164,7 +164,7 @@ func TestWaitFollowsUntilItIsDone(t *testing.T) {
 			[]func(*api.Status){func(s *api.Status) {
 				gone(s)
 				drained(s)
-				s.Groups[0].State, s.Groups[0].Resources[2].Verdict = "partial-online", cluster.VerdictHung
+				s.Groups[0].State, s.Groups[0].Resources[2].Verdict = "partial-online", cluster.HealthHung
 			}}, 124, "", "n1 is drained, but web is partial-online on n2"},
 		{"a second drain, while the group still starts", "node drain n1 --wait --timeout 1s", api.Reply{Message: "m"},
 			func(s *api.Status) {
@@ -416,7 +416,7 @@ func TestApplyDoesNotWaitForAPerson(t *testing.T) {
 		t.Errorf("later: %q, %v, %v", where, done, err)
 	}
 	for _, r := range []api.ResourceStatus{{State: cluster.StateOnlinePending},
-		{State: cluster.StateOnline, Verdict: cluster.VerdictStarting}} {
+		{State: cluster.StateOnline, Verdict: cluster.HealthStarting}} {
 		r.Node, r.Name = "n1", "tomcat"
 		st.Groups[0].Resources = []api.ResourceStatus{r}
 		if where, done, err := look(st); done || err != nil {
@@ -445,7 +445,7 @@ func TestAnApplyHasNotSettledWhileAProbeFails(t *testing.T) {
 	now, st := noon, apitest.HealthyStatus(noon)
 	g := &st.Groups[0]
 	g.Standbys, g.Resources = nil, []api.ResourceStatus{{Node: g.Owner, Name: "tomcat", State: cluster.StateOnline,
-		Verdict: cluster.VerdictFailing, Detail: "http failed, 1 in a row"}}
+		Verdict: cluster.HealthFailing, Detail: "http failed, 1 in a row"}}
 	look := applied(st.Config, st, func() time.Time { return now })
 	for range 2 {
 		if where, done, err := look(st); done || err != nil || !strings.Contains(where, "http failed") {
@@ -453,7 +453,7 @@ func TestAnApplyHasNotSettledWhileAProbeFails(t *testing.T) {
 		}
 		now = now.Add(forHuman)
 	}
-	g.Resources[0].Verdict, g.Resources[0].Detail = cluster.VerdictUnwell, "the probe http"+health.NeverPassed
+	g.Resources[0].Verdict, g.Resources[0].Detail = cluster.HealthUnhealthy, "the probe http"+health.NeverPassed
 	if _, done, err := look(st); done || err == nil {
 		t.Errorf("the service answers, but never as a new probe wants: %v, %v", done, err)
 	}
@@ -533,7 +533,7 @@ func TestAGroupIsOfflineWhenItsStandbysHaveStopped(t *testing.T) {
 		"it stops":                 {"up", cluster.StateOfflinePending, "", false, false},
 		"it has stopped":           {"up", cluster.StateOffline, "", true, false},
 		"it had crashed":           {"up", cluster.StateFailed, "", true, false},
-		"it is about to be killed": {"up", cluster.StateFailed, cluster.VerdictHung, false, false},
+		"it is about to be killed": {"up", cluster.StateFailed, cluster.HealthHung, false, false},
 		"a heartbeat is late":      {"up", cluster.StateUnknown, "", false, false},
 		"nobody can tell":          {"down", cluster.StateUnknown, "", false, true},
 	} {

@@ -21,7 +21,7 @@ func timed(s *api.Status) {
 		Rejected: []cluster.Rejected{{Node: "w1", Why: "a witness owns nothing"}}}
 	m := api.NewMove(cluster.Event{Seq: 42, Time: g.Since,
 		Kind: "released", Group: "web", From: "n2", To: "n1", Epoch: 4, Reason: g.Why, By: "w1"},
-		cluster.Took{Detected: 708 * us, Decided: 382 * us, Committed: 5120 * us, Released: 79 * us, Handover: 1782 * us,
+		cluster.MoveDurations{Detected: 708 * us, Decided: 382 * us, Committed: 5120 * us, Released: 79 * us, Handover: 1782 * us,
 			Acquired: 2352 * us, Announced: 115 * us, Online: 3211 * us, Network: 2089 * us}, true)
 	g.Move = &m
 }
@@ -75,9 +75,9 @@ func TestABenchmarkCanStackWhatWhyPrints(t *testing.T) {
 func TestLongEventsSayWhatTheyTook(t *testing.T) {
 	w := tomcats()
 	w.AddEvents(cluster.Event{Time: noon, Kind: "takeover", Group: "web", From: "n1", To: "n2", By: "w1",
-		Took: cluster.Took{Committed: 2 * time.Millisecond, Tickled: 12}},
+		Took: cluster.MoveDurations{Committed: 2 * time.Millisecond, Tickled: 12}},
 		cluster.Event{Time: noon, Kind: "release", Group: "web", From: "n2",
-			Took: cluster.Took{Decided: time.Millisecond}})
+			Took: cluster.MoveDurations{Decided: time.Millisecond}})
 	d := sit(t, w)
 	d.hactl(bounded(t), "events", "--long")
 	if got := d.Out.String(); strings.Count(got, "took") != 1 ||

@@ -251,19 +251,19 @@ func (a *reconciler) completeReport(r *cluster.Report, st cluster.State, caughtU
 	for _, p := range st.Policy.Groups {
 		// With outdated settings this node might add a VIP that now belongs to another group (S1).
 		if g, ok := r.Groups[p.Name]; ok && !a.runners.HasCurrentSettings(p.Name) && len(p.Resources) > 0 {
-			g.Unfit = p.Resources[0].Name + ": its agent cannot read the configuration"
+			g.Ineligible = p.Resources[0].Name + ": its agent cannot read the configuration"
 			r.Groups[p.Name] = g
 		}
 	}
-	r.Config, r.Retiring = a.runners.Following()
+	r.ConfigVersion, r.Retiring = a.runners.Following()
 	r.Warnings = a.runners.Warnings()
-	if r.Unsure = a.deadline.enforcementWarning(); r.Unsure != "" {
-		r.Warnings = append(r.Warnings, r.Unsure+": an exclusive service may outlive its lease here")
+	if r.UnsafeReason = a.deadline.enforcementWarning(); r.UnsafeReason != "" {
+		r.Warnings = append(r.Warnings, r.UnsafeReason+": an exclusive service may outlive its lease here")
 	}
-	r.Gate, r.NoGate = a.vips.filter.Carries()
+	r.HasFilter, r.NoFilterReason = a.vips.filter.Carries()
 	a.timing.ReportEnforcement(&r.Enforcement)
-	r.Patient = a.leaving.Load() && !a.standbyWaitExpired.Load()
-	r.Boot, r.Booted = a.bootID, clock.SinceBoot(a.clock()) < st.Policy.GroupWaitDelay
+	r.WaitsForStandby = a.leaving.Load() && !a.standbyWaitExpired.Load()
+	r.BootID, r.RecentlyBooted = a.bootID, clock.SinceBoot(a.clock()) < st.Policy.GroupWaitDelay
 	a.vips.addToReport(*r)
 	a.steps.addSupervisorActions(a.deadline.supervisor.Actions(), a.vips.wasRemovedByAgent)
 	r.Steps = a.steps.pending(st, a.nodeName)

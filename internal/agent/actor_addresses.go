@@ -152,7 +152,7 @@ func (s *vipSet) maintain(st cluster.State, local reconcile.Local,
 		a.Miss(local.Resources[group][resource].State, owned, leased)
 		mine := owned && released[group] < gs.Epoch
 		all = append(all, address.Kept{Address: a.Address, Runner: r, Leased: leased, Mine: mine,
-			Wanted: mine && !gs.Offline && !gs.ResourceOffline(resource, s.nodeName)})
+			Wanted: mine && !gs.Offline && !gs.IsResourceOffline(resource, s.nodeName)})
 		if a.Tickle != nil {
 			tickled = append(tickled, a.Spec)
 		}

@@ -53,7 +53,7 @@ func (l *stepQueue) pending(st cluster.State, node string) []cluster.Step {
 	defer l.mu.Unlock()
 	//safeguard:escalation-repeats
 	//safeguard:escalation-forgets
-	l.steps = slices.DeleteFunc(l.steps, func(s cluster.Step) bool { return st.Recorded(node, s) })
+	l.steps = slices.DeleteFunc(l.steps, func(s cluster.Step) bool { return st.HasRecorded(node, s) })
 	if len(l.steps) == 0 {
 		return nil // an empty slice would differ from the previous report, which would be sent again
 	}

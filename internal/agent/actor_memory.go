@@ -67,7 +67,7 @@ func (m *checkpointStore) runWriter(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case st := <-m.pending:
-			st.Events, st.Seq, st.Tokens, st.State.Former = nil, 0, nil, nil
+			st.Events, st.Seq, st.Tokens, st.State.PreviousConfigs = nil, 0, nil, nil
 			text, err := json.Marshal(st)
 			if err == nil {
 				err = pki.WriteFile(filepath.Join(m.dir, checkpointFile), text)

@@ -14,7 +14,7 @@ import (
 
 // reportFilter makes a node report whether it supports the nftables filter. why is empty if it does.
 func (d *steppedNode) reportFilter(node, why string) {
-	says := cluster.Report{Enforcement: cluster.Enforcement{Gate: why == "", NoGate: why}}
+	says := cluster.Report{Enforcement: cluster.Enforcement{HasFilter: why == "", NoFilterReason: why}}
 	if node == d.id.Name {
 		d.leases.SetReport(says)
 		return
@@ -35,8 +35,8 @@ func TestApplySelectsKernelLease(t *testing.T) {
 		st := d.raft.State()
 		c, err := config.ParseApplied(st)
 		got := config.AppliedLayer(st)
-		if err != nil || got != want || c.Timing.Layer != want || st.Policy.NeedsGate != (want == lease.Gate) {
-			t.Fatalf("in force: %s, timing %s, needs the gate %v (%v), want %s", got, c.Timing.Layer, st.Policy.NeedsGate, err,
+		if err != nil || got != want || c.Timing.Layer != want || st.Policy.NeedsFilter != (want == lease.Gate) {
+			t.Fatalf("in force: %s, timing %s, needs the gate %v (%v), want %s", got, c.Timing.Layer, st.Policy.NeedsFilter, err,
 				want)
 		}
 	}

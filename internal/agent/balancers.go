@@ -33,7 +33,7 @@ func (n *Node) buildBalancers() {
 func isHealthyAtPort(c config.Cluster, port int, r cluster.Report) bool {
 	return slices.ContainsFunc(c.ResourcesOnPort(port), func(n config.ResourceID) bool {
 		res := r.Groups[n.Group].Resources[n.Resource]
-		return res.State == cluster.StateOnline && res.Verdict == cluster.VerdictHealthy
+		return res.State == cluster.StateOnline && res.Health == cluster.HealthHealthy
 	})
 }
 
@@ -52,7 +52,7 @@ func balancerCondition(c config.Cluster, port int, node string, r cluster.Report
 	}
 	for _, n := range c.ResourcesOnPort(port) {
 		res := r.Groups[n.Group].Resources[n.Resource]
-		if (res.Wrong || res.Verdict == cluster.VerdictStarting) && maintenance.Of(n.Group, n.Resource, node) == nil {
+		if (res.WrongResponse || res.Health == cluster.HealthStarting) && maintenance.Covering(n.Group, n.Resource, node) == nil {
 			return balancer.Unwell
 		}
 	}

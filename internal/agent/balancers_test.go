@@ -52,25 +52,25 @@ resource = [
 		spared            cluster.Maintenances
 		want              balancer.Condition
 	}{
-		"wrong answers":          {8009, "tomcat", cluster.VerdictUnwell, wrong, nil, balancer.Unwell},
-		"it starts":              {8009, "tomcat", cluster.VerdictStarting, false, nil, balancer.Unwell},
-		"it is only slow":        {8009, "tomcat", cluster.VerdictUnwell, slow, nil, balancer.Lost},
-		"httpd notices a hang":   {8009, "tomcat", cluster.VerdictHung, false, nil, balancer.Lost},
-		"another resource":       {8009, "httpd", cluster.VerdictUnwell, wrong, nil, balancer.Lost},
-		"no probe asks the port": {8443, "tomcat", cluster.VerdictUnwell, wrong, nil, balancer.Unknown},
-		"in maintenance": {8009, "tomcat", cluster.VerdictUnwell, wrong,
+		"wrong answers":          {8009, "tomcat", cluster.HealthUnhealthy, wrong, nil, balancer.Unwell},
+		"it starts":              {8009, "tomcat", cluster.HealthStarting, false, nil, balancer.Unwell},
+		"it is only slow":        {8009, "tomcat", cluster.HealthUnhealthy, slow, nil, balancer.Lost},
+		"httpd notices a hang":   {8009, "tomcat", cluster.HealthHung, false, nil, balancer.Lost},
+		"another resource":       {8009, "httpd", cluster.HealthUnhealthy, wrong, nil, balancer.Lost},
+		"no probe asks the port": {8443, "tomcat", cluster.HealthUnhealthy, wrong, nil, balancer.Unknown},
+		"in maintenance": {8009, "tomcat", cluster.HealthUnhealthy, wrong,
 			cluster.Maintenances{{Scope: cluster.Scope{Group: "idm"}}}, balancer.Lost},
 	} {
 		r := cluster.Report{Groups: map[string]cluster.GroupReport{"idm": {
-			Resources: map[string]cluster.ResourceReport{k.resource: {Verdict: k.verdict, Wrong: k.wrong}}}}}
+			Resources: map[string]cluster.ResourceReport{k.resource: {Health: k.verdict, WrongResponse: k.wrong}}}}}
 		if got := balancerCondition(c, k.port, "tomcat1", r, k.spared); got != k.want {
 			t.Errorf("%s: %d, want %d", name, got, k.want)
 		}
 	}
 	for res, want := range map[cluster.ResourceReport]bool{
-		{State: cluster.StateOnline, Verdict: string(health.Healthy)}: true,
-		{State: cluster.StateOnline, Verdict: cluster.VerdictHung}:    false,
-		{State: cluster.StateOffline}:                                 false,
+		{State: cluster.StateOnline, Health: string(health.Healthy)}: true,
+		{State: cluster.StateOnline, Health: cluster.HealthHung}:     false,
+		{State: cluster.StateOffline}:                                false,
 	} {
 		r := cluster.Report{Groups: map[string]cluster.GroupReport{"idm": {Ready: true,
 			Resources: map[string]cluster.ResourceReport{"tomcat": res}}}}

@@ -84,7 +84,7 @@ func (f *driftChecker) compareLocal(ctx context.Context, group string) []drift.D
 func (f *driftChecker) configure(c config.Cluster) {
 	groups := map[string][]drift.Files{}
 	for _, g := range c.Groups {
-		if len(g.Files) > 0 && f.id.Role == cluster.RoleMember && g.Possible(f.id.Name) {
+		if len(g.Files) > 0 && f.id.Role == cluster.RoleMember && g.IsPossibleOwner(f.id.Name) {
 			groups[g.Name] = g.Files
 		}
 	}

@@ -88,7 +88,7 @@ func TestRestartIgnoresReplayedConfigs(t *testing.T) {
 		c.waitFor("every node follows it", func() error {
 			for _, m := range c.running() {
 				if st := m.agent.raft.State(); st.ConfigText != text ||
-					m.agent.leases.Reports.Get(m.name).Content().Config != st.ConfigVersion {
+					m.agent.leases.Reports.Get(m.name).Content().ConfigVersion != st.ConfigVersion {
 					return errors.New(m.name + " does not")
 				}
 			}
@@ -104,7 +104,7 @@ func TestRestartIgnoresReplayedConfigs(t *testing.T) {
 			m.stop()
 			m.start()
 			c.waitFor(name+" acts again", func() error {
-				if st := m.agent.raft.State(); m.agent.leases.Reports.Get(m.name).Content().Config != st.ConfigVersion ||
+				if st := m.agent.raft.State(); m.agent.leases.Reports.Get(m.name).Content().ConfigVersion != st.ConfigVersion ||
 					m.agent.leases.Reports.Get(m.name).Applied < st.Index || st.ConfigVersion == 0 {
 					return errors.New("not yet")
 				}
@@ -163,7 +163,7 @@ func TestRestartRemembersOutdatedResources(t *testing.T) {
 	apply("2")
 	m := c.nodes[owner]
 	c.waitFor("the owner follows it", func() error {
-		if st := m.agent.raft.State(); st.ConfigVersion != 2 || m.agent.leases.Reports.Get(m.name).Content().Config != 2 {
+		if st := m.agent.raft.State(); st.ConfigVersion != 2 || m.agent.leases.Reports.Get(m.name).Content().ConfigVersion != 2 {
 			return errors.New("not yet")
 		}
 		return nil
@@ -172,7 +172,7 @@ func TestRestartRemembersOutdatedResources(t *testing.T) {
 		m.stop()
 		m.start()
 		c.waitFor("its agent acts again", func() error {
-			if m.agent.leases.Reports.Get(m.name).Content().Config != 2 {
+			if m.agent.leases.Reports.Get(m.name).Content().ConfigVersion != 2 {
 				return errors.New("not yet")
 			}
 			return nil
@@ -192,9 +192,15 @@ func TestUnreadableConfigCausesFailover(t *testing.T) {
 	first := c.waitOnline("", 0)
 	st := c.state()
 	c.waitFor("a newer version has applied a configuration", func() error {
-		_, err := c.leader().agent.raft.Propose(t.Context(), cluster.Command{Kind: cluster.CmdConfig, At: time.Now(),
-			Configuration: cluster.Configuration{Version: st.ConfigVersion, Config: "future = 1\n" + st.ConfigText,
-				Policy: &st.Policy, KernelLease: st.KernelLease}})
+		_, err := c.leader().agent.raft.Propose(t.Context(), cluster.Proposal{
+			Command: cluster.ApplyConfig{
+				BaseVersion: st.ConfigVersion,
+				Text:        "future = 1\n" + st.ConfigText,
+				Policy:      &st.Policy,
+				KernelLease: st.KernelLease,
+			},
+			At: time.Now(),
+		})
 		return err
 	})
 	owner := c.nodes[first.node]
@@ -241,14 +247,20 @@ func TestUnreadableConfigBlocksNewGroups(t *testing.T) {
 	mail.Name, mail.Priority = "mail", 0
 	policy.Groups = append(policy.Groups[:1:1], mail)
 	c.waitFor("a newer version has applied a configuration", func() error {
-		_, err := c.leader().agent.raft.Propose(t.Context(), cluster.Command{Kind: cluster.CmdConfig, At: time.Now(),
-			Configuration: cluster.Configuration{Version: st.ConfigVersion, Config: "future = 1\n" + st.ConfigText,
-				Policy: &policy, KernelLease: st.KernelLease}})
+		_, err := c.leader().agent.raft.Propose(t.Context(), cluster.Proposal{
+			Command: cluster.ApplyConfig{
+				BaseVersion: st.ConfigVersion,
+				Text:        "future = 1\n" + st.ConfigText,
+				Policy:      &policy,
+				KernelLease: st.KernelLease,
+			},
+			At: time.Now(),
+		})
 		return err
 	})
 	c.waitFor("b can take the group that it knows, and no other", func() error {
 		r := c.nodes["b"].agent.leases.Reports.Get("b").Content()
-		if r.Config != 0 || r.Groups["web"].Unfit != "" || r.Groups["mail"].Unfit == "" {
+		if r.ConfigVersion != 0 || r.Groups["web"].Ineligible != "" || r.Groups["mail"].Ineligible == "" {
 			return fmt.Errorf("it reports %+v", r.Groups)
 		}
 		return nil

@@ -49,12 +49,13 @@ func newSteppedNode(t *testing.T, more ...func(*Options)) *steppedNode {
 		}
 		return nil
 	})
-	d.commit(cluster.Command{Kind: cluster.CmdInit, ID: n.id.ClusterID,
-		Admission: cluster.Admission{Cluster: "lab"}})
+	d.commit(cluster.Proposal{Command: cluster.InitCluster{ID: n.id.ClusterID, Cluster: "lab"}})
 	for _, name := range []string{"a", "b", "c"} { // b and c exist only as simulated heartbeats
-		d.commit(cluster.Command{Kind: cluster.CmdNode, Node: name,
-			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: name, Role: cluster.RoleMember,
-				Addresses: []string{name + ":1"}}}})
+		d.commit(cluster.Proposal{Command: cluster.UpsertNode{
+			Node: name,
+			Info: &cluster.NodeState{ID: name, Role: cluster.RoleMember,
+				Addresses: []string{name + ":1"}},
+		}})
 	}
 	if _, err := n.backend.Leader.Apply(t.Context(),
 		api.ApplyRequest{Config: c.webConfig(`preferred_owners = ["b", "c"]`)}); err != nil {
@@ -84,11 +85,11 @@ func (d *steppedNode) advance(t time.Duration) {
 	set(end)
 }
 
-func (d *steppedNode) commit(c cluster.Command) {
+func (d *steppedNode) commit(c cluster.Proposal) {
 	d.t.Helper()
 	c.At = time.Now()
 	if res, err := d.controller.Propose(d.t.Context(), c); err != nil || res.Why != "" {
-		d.t.Fatalf("%s: %+v, %v", c.Kind, res, err)
+		d.t.Fatalf("%s: %+v, %v", c.Kind(), res, err)
 	}
 }
 
@@ -99,7 +100,7 @@ func (d *steppedNode) newHeartbeat(node string, change ...func(*heartbeat.Heartb
 	b := heartbeat.Heartbeat{Heartbeat: lease.Heartbeat{Process: "of " + node, Number: d.number,
 		Bound:   d.reconciler.timing.Current().Lease,
 		Applied: st.Index, Voters: st.Voters.Index},
-		Version: st.Index, Report: &cluster.Report{Enforcement: cluster.Enforcement{Gate: true}}}
+		Version: st.Index, Report: &cluster.Report{Enforcement: cluster.Enforcement{HasFilter: true}}}
 	for _, do := range change {
 		do(&b)
 	}
@@ -122,7 +123,7 @@ func (d *steppedNode) sendHeartbeat(node string, change ...func(*heartbeat.Heart
 
 // reportHealthy sets the node's own report to that of a healthy node.
 func (d *steppedNode) reportHealthy() {
-	d.leases.SetReport(cluster.Report{Enforcement: cluster.Enforcement{Gate: true}})
+	d.leases.SetReport(cluster.Report{Enforcement: cluster.Enforcement{HasFilter: true}})
 }
 
 // isLeader reports whether the node leads and has applied all earlier decisions.

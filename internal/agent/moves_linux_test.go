@@ -54,7 +54,7 @@ func (c *testCluster) checkMoveTimesRecorded(t *testing.T) {
 		if e.Took.Acquired > 0 {
 			whole++
 		}
-		if e.Took.Acquired > 0 && !e.Moves() {
+		if e.Took.Acquired > 0 && !e.ChangesOwner() {
 			t.Errorf("%+v", e)
 		}
 	}

@@ -181,14 +181,20 @@ func (n *Node) bootstrapCluster(ctx context.Context) {
 			return
 		}
 		if n.raft.IsLeader() {
-			for _, c := range []cluster.Command{
-				{Kind: cluster.CmdInit, ID: n.id.ClusterID, Admission: cluster.Admission{Cluster: n.id.Cluster},
-					Reason: cluster.Reason{Rule: cluster.RuleNode, Text: "cluster " + n.id.Cluster + " is founded"}},
-				{Kind: cluster.CmdNode, Node: n.id.Name,
-					Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: n.id.NodeID, Role: n.id.Role,
-						Addresses: boot.Addresses, Gossip: boot.Gossip, Version: n.Version}},
+			for _, c := range []cluster.Proposal{
+				{
+					Command: cluster.InitCluster{ID: n.id.ClusterID, Cluster: n.id.Cluster},
+					Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: "cluster " + n.id.Cluster + " is founded"},
+				},
+				{
+					Command: cluster.UpsertNode{
+						Node: n.id.Name,
+						Info: &cluster.NodeState{ID: n.id.NodeID, Role: n.id.Role,
+							Addresses: boot.Addresses, Gossip: boot.Gossip, Version: n.Version},
+					},
 					Reason: cluster.Reason{Rule: cluster.RuleNode,
-						Text: fmt.Sprintf("node %s is a %s now", n.id.Name, n.id.Role)}},
+						Text: fmt.Sprintf("node %s is a %s now", n.id.Name, n.id.Role)},
+				},
 			} {
 				c.At, c.By = time.Now(), n.id.Name
 				_, err := n.controller.Propose(ctx, c)

@@ -155,7 +155,7 @@ func (c *testCluster) waitForAllEvents(r *receiver, after uint64) {
 			}
 		}
 		for _, e := range c.state().Events {
-			if e.Seq > after && (e.Moves() || e.Kind == string(cluster.CmdNodeSeen)) && !slices.Contains(seen, e.Seq) {
+			if e.Seq > after && (e.ChangesOwner() || e.Kind == string(cluster.CmdNodeSeen)) && !slices.Contains(seen, e.Seq) {
 				return fmt.Errorf("event %d is missing: %s", e.Seq, e.Reason.Text)
 			}
 		}

@@ -141,7 +141,7 @@ func (n *Node) openActor(begun time.Time, times *heartbeat.TimingStore, devices 
 		deadline:   newSupervisorDeadline(n.Supervisor, doors, clock.NewSuspendDetector(n.suspendedTime)),
 		Configured: func(st cluster.State, c *config.Cluster) { configure(n, devices, clients, st, c) },
 		Report: func(r *cluster.Report) {
-			r.Version, r.Layers, r.DiskOut = n.Version, n.describeEnforcement(times), room.hasFailed()
+			r.Version, r.Layers, r.DiskFailing = n.Version, n.describeEnforcement(times), room.hasFailed()
 			r.Warnings = slices.Concat(r.Warnings, devices.Warnings(), room.Warnings(), keys(), net.Redundancy.Warnings(),
 				n.notifier.Warnings(), n.drift.Warnings(), n.balancers.Warnings(), n.listenErrors.Warnings())
 			if n.Warnings != nil {
@@ -150,7 +150,7 @@ func (n *Node) openActor(begun time.Time, times *heartbeat.TimingStore, devices 
 			if n.id.Role == cluster.RoleMember && times.IsLifetimeUnmeasured() {
 				r.Warnings = append(r.Warnings, heartbeat.UnmeasuredWarning)
 			}
-			r.Unreached, r.KeptOut, r.Leaderless = net.Ports.Unreached(), clients.unreachableEndpoints(), leaderless.Newest()
+			r.UnreachableNodes, r.UnreachableVIPs, r.Leaderless = net.Ports.Unreached(), clients.unreachableEndpoints(), leaderless.Newest()
 			r.Pauses = recorder.Pauses()
 			n.controller.Moves.Lend(*r, name)
 			if n.id.Role == cluster.RoleWitness {

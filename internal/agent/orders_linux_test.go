@@ -16,15 +16,15 @@ func TestRollingRunRechecksQuorum(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "a", "b", "w")
 	c.mustWrite(api.ApplyRequest{Config: "name = \"lab\"\n"})
-	c.mustWrite(api.StartRollingRequest{Rolling: &cluster.Run{Command: []string{"reboot"},
-		Turns: []cluster.Turn{{Node: "b"}}}})
+	c.mustWrite(api.StartRollingRequest{Rolling: &cluster.RollingRun{Command: []string{"reboot"},
+		Turns: []cluster.RollingTurn{{Node: "b"}}}})
 	c.waitFor("b is free", func() error {
-		if now := c.state().Rolling.Now(); now.Step != cluster.Free {
+		if now := c.state().Rolling.Current(); now.Step != cluster.RollingFree {
 			return fmt.Errorf("it is %q", now.Step)
 		}
 		return nil
 	})
-	runs := api.RollingTurnRequest{Rolling: &cluster.Run{Turns: []cluster.Turn{{Node: "b", Step: cluster.Runs}}}}
+	runs := api.RollingTurnRequest{Rolling: &cluster.RollingRun{Turns: []cluster.RollingTurn{{Node: "b", Step: cluster.RollingRunning}}}}
 	c.mustWrite(runs)
 	c.nodes["w"].stop()
 	c.waitForNodeState("w", "down", "")

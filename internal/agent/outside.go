@@ -97,17 +97,17 @@ func (o *reachabilityMonitor) check(failed map[clientEndpoint]int, dial func(at 
 		return
 	}
 	unreachable, st := map[string]string{}, o.State()
-	incidents := st.Unended()
+	incidents := st.OpenIncidents()
 	for _, e := range *endpoints {
 		g, incident := st.Groups[e.group], incidents[e.group]
 		failures, everReached := failed[e]
 		switch {
-		case g.Phase != cluster.PhaseOwned || g.Owner == o.nodeName || len(g.Resources) > 0:
+		case g.Phase != cluster.PhaseOwned || g.Owner == o.nodeName || len(g.OfflineResources) > 0:
 			// an administrator has stopped some of its resources
 			failures = 0
 		case g.Drain != nil: // the previous owner still has the VIP and would connect to itself
 			failures = 0
-		case incident.Sign() == cluster.SignBad:
+		case incident.Impact() == cluster.ImpactOutage:
 			// the group is known to be down, so a failure says nothing about a firewall
 			failures = 0
 		case dial(e.addr) == nil:
@@ -133,7 +133,7 @@ func (o *reachabilityMonitor) check(failed map[clientEndpoint]int, dial func(at 
 // isCutOff reports whether this node may have lost the client network of a group, or cannot reach its owner.
 func (o *reachabilityMonitor) isCutOff(group, owner string) bool {
 	r, leased := o.Own()
-	return !leased || r.Groups[group].Broken() || slices.Contains(r.Unreached, owner)
+	return !leased || r.Groups[group].HasLocalObstacle() || slices.Contains(r.UnreachableNodes, owner)
 }
 
 // unreachableEndpoints maps groups to an endpoint that this node could reach before and no longer can.

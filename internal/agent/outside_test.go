@@ -20,7 +20,7 @@ func TestBlockedEndpointIsReported(t *testing.T) {
 		Own: func() (cluster.Report, bool) { return cluster.Report{}, true },
 		State: func() cluster.State {
 			return cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: owner, Phase: cluster.PhaseOwned,
-				Wanted: cluster.Wanted{Resources: stopped}}}}
+				Wanted: cluster.Wanted{OfflineResources: stopped}}}}
 		}}
 	probe := func(url string) health.Spec { return health.Spec{Kind: health.KindHTTP, URL: url} }
 	o.configure(config.Cluster{Groups: []config.Group{{GroupPolicy: cluster.GroupPolicy{Name: "web"},
@@ -99,9 +99,9 @@ func TestReachabilityIgnoresExplainedFailures(t *testing.T) {
 			o.State = func() cluster.State { return s.st }
 			o.Own = func() (r cluster.Report, leased bool) {
 				for _, e := range s.st.Events { // each event names an unreachable node
-					r.Unreached = append(r.Unreached, e.Node)
+					r.UnreachableNodes = append(r.UnreachableNodes, e.Node)
 				}
-				return r, !slices.Contains(r.Unreached, "b")
+				return r, !slices.Contains(r.UnreachableNodes, "b")
 			}
 			for range s.looks {
 				o.check(failed, func(string) error {

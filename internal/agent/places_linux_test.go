@@ -53,9 +53,11 @@ func TestApplyRefusesUnusableVIP(t *testing.T) {
 
 func TestApplyRefusesNodeAddressAsVIP(t *testing.T) {
 	d := newSteppedNode(t)
-	d.commit(cluster.Command{Kind: cluster.CmdNode, Node: "b",
-		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "b", Role: cluster.RoleMember,
-			Addresses: []string{"198.18.0.12:7400"}}}})
+	d.commit(cluster.Proposal{Command: cluster.UpsertNode{
+		Node: "b",
+		Info: &cluster.NodeState{ID: "b", Role: cluster.RoleMember,
+			Addresses: []string{"198.18.0.12:7400"}},
+	}})
 	_, err := d.Node.backend.Leader.Apply(t.Context(), api.ApplyRequest{Config: "name = \"lab\"\n[[group]]\nname = \"web\"\n" +
 		"[[group.resource]]\nname = \"ip\"\ntype = \"address\"\naddress = \"198.18.0.12/24\"\n"})
 	var e *api.Error

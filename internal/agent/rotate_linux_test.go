@@ -20,7 +20,7 @@ import (
 func (c *testCluster) waitForCurrentKeys() {
 	c.t.Helper()
 	c.waitFor("all have the new keys", func() error {
-		want := c.state().Keys // empty right after a restart of all nodes
+		want := c.state().CAFingerprint // empty right after a restart of all nodes
 		if want == "" {
 			return errors.New("nobody has applied the log yet")
 		}

@@ -48,8 +48,8 @@ func TestReleaseWaitsForRetiredResources(t *testing.T) {
 		return nil
 	})
 	apply(config)
-	d.commit(cluster.Command{Kind: cluster.CmdGroupAdmin, Group: "web", Order: cluster.Order{Offline: true}})
-	d.commit(cluster.Command{Kind: cluster.CmdRelease, Group: "web", Epoch: gs.Epoch})
+	d.commit(cluster.Proposal{Command: cluster.SetGroupAdmin{Group: "web", Offline: true}})
+	d.commit(cluster.Proposal{Command: cluster.Release{Group: "web", Epoch: gs.Epoch}})
 	testutil.EventuallySucceeds(t, "what is configured now is offline", func() error {
 		d.reconciler.runPass()
 		local, _ := d.reconciler.runners.Local(d.raft.State())
@@ -115,7 +115,7 @@ func TestRejoinWaitsUntilOldIdentityIsGone(t *testing.T) {
 	// A time that cannot be encoded makes the proposal fail with an unknown outcome, so the controller stops
 	// acting as leader.
 	never := time.Date(100_000, 1, 1, 0, 0, 0, 0, time.UTC)
-	if _, err := d.controller.Propose(t.Context(), cluster.Command{Kind: cluster.CmdNote, At: never}); err == nil {
+	if _, err := d.controller.Propose(t.Context(), cluster.Proposal{Command: cluster.RecordEvent{}, At: never}); err == nil {
 		t.Fatal("the proposal was to fail")
 	}
 	refused("without a leader", "c", "has just been elected")

@@ -131,7 +131,7 @@ func (n *Node) ReleaseVote(ctx context.Context) error {
 // mayStop asks the leader once whether this node may stop.
 func (n *Node) mayStop(ctx context.Context) bool {
 	st := n.raft.State()
-	if !st.DynamicQuorum() || n.leases.IsStartBlocked() {
+	if !st.UsesDynamicQuorum() || n.leases.IsStartBlocked() {
 		return true
 	}
 	var granted bool

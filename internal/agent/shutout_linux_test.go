@@ -14,7 +14,7 @@ func TestRemovedNodeCanRejoin(t *testing.T) {
 	d := newSteppedNode(t)
 	_, err := d.backend.Joins.CreateToken(t.Context(), api.TokenRequest{Rejoin: "never"})
 	wantRefusal(t, err, api.CodeNotFound, "node never is not a member", "run hactl token, without --rejoin")
-	d.commit(cluster.Command{Kind: cluster.CmdRemoveNode, Node: "c"})
+	d.commit(cluster.Proposal{Command: cluster.RemoveNode{Node: "c"}})
 	r, err := d.backend.Joins.CreateToken(t.Context(), api.TokenRequest{Rejoin: "c"})
 	if err != nil {
 		t.Fatal(err)
@@ -37,8 +37,9 @@ func TestRemovedNodeCanRejoin(t *testing.T) {
 func TestRemovedWitnessCannotRejoinAsMember(t *testing.T) {
 	t.Parallel()
 	d := newSteppedNode(t)
-	d.commit(cluster.Command{Kind: cluster.CmdNode, Node: "v",
-		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "old", Role: cluster.RoleWitness}}})
+	d.commit(cluster.Proposal{
+		Command: cluster.UpsertNode{Node: "v", Info: &cluster.NodeState{ID: "old", Role: cluster.RoleWitness}},
+	})
 	if _, err := d.backend.Write(t.Context(), api.RemoveNodeRequest{Node: "v", Force: true}); err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,7 @@ type heartbeatHandler = func(ctx context.Context, from string, b heartbeat.Heart
 // dropMemberOnlyFields leaves out of a witness's report what only members have to say. Of a large cluster that would be more than
 // members read from a witness at a time.
 func dropMemberOnlyFields(r cluster.Report) cluster.Report {
-	r.Groups, r.Steps, r.KeptOut, r.Pauses = nil, nil, nil, nil
+	r.Groups, r.Steps, r.UnreachableVIPs, r.Pauses = nil, nil, nil, nil
 	return r
 }
 
@@ -33,10 +33,10 @@ func truncateTexts(r cluster.Report) cluster.Report {
 	for i, w := range r.Warnings {
 		r.Warnings[i] = text.Abbreviate(w, maxWitnessTextBytes)
 	}
-	for _, field := range []*string{&r.NoGate, &r.Unsure, &r.Layers} {
+	for _, field := range []*string{&r.NoFilterReason, &r.UnsafeReason, &r.Layers} {
 		*field = text.Abbreviate(*field, maxWitnessTextBytes)
 	}
-	for _, field := range []*string{&r.Node, &r.ID, &r.Version, &r.Boot, &r.Leaderless.Why} {
+	for _, field := range []*string{&r.Node, &r.ID, &r.Version, &r.BootID, &r.Leaderless.Why} {
 		*field = text.Abbreviate(*field, maxWitnessNameBytes)
 	}
 	for _, at := range []*time.Time{&r.Leaderless.Since, &r.Leaderless.Until} {

@@ -41,7 +41,7 @@ func (s Status) IsDownUncertain() bool {
 // owner, or "" if there is none.
 func (g GroupStatus) UnhealthyResource() string {
 	for _, r := range g.Resources {
-		if g.clientsNeed(r) && r.Verdict == cluster.VerdictUnwell {
+		if g.clientsNeed(r) && r.Verdict == cluster.HealthUnhealthy {
 			return r.Name
 		}
 	}
@@ -75,11 +75,11 @@ func (g GroupStatus) allResourcesTakenOffline() bool {
 // clientsNeed reports whether r is on the owner and is not a side resource.
 func (g GroupStatus) clientsNeed(r ResourceStatus) bool { return r.Node == g.Owner && !r.Side }
 
-func (r ResourceStatus) isHung() bool { return r.Verdict == cluster.VerdictHung }
+func (r ResourceStatus) isHung() bool { return r.Verdict == cluster.HealthHung }
 
 // IsFailing reports whether the resource has failed, is unhealthy or is hung.
 func (r ResourceStatus) IsFailing() bool {
-	return r.State == cluster.StateFailed || r.Verdict == cluster.VerdictUnwell || r.isHung()
+	return r.State == cluster.StateFailed || r.Verdict == cluster.HealthUnhealthy || r.isHung()
 }
 
 // IsComplete reports whether everything that should be online is online. It disregards side resources and

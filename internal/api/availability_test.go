@@ -20,7 +20,7 @@ func TestGroupIsDown(t *testing.T) {
 	arrived := pending(cluster.RuleMove, time.Second, on("systemd", off), on("address", online))
 	arrived.Move = &Move{Epoch: 2, Done: true}
 	hung := on("systemd", online)
-	hung.Verdict = cluster.VerdictHung
+	hung.Verdict = cluster.HealthHung
 	hangs := func(rs ...ResourceStatus) GroupStatus {
 		return GroupStatus{State: "partial-online", Resources: append(rs, hung)}
 	}

@@ -56,17 +56,17 @@ func (n NodeStatus) Remedy() string {
 }
 
 // DescribeTurn describes the progress of one node in a rolling run.
-func DescribeTurn(t cluster.Turn) string {
+func DescribeTurn(t cluster.RollingTurn) string {
 	switch t.Step {
-	case cluster.Waits:
+	case cluster.RollingWaiting:
 		return t.Node + " is next"
-	case cluster.Free:
+	case cluster.RollingFree:
 		return t.Node + " is free for the command"
-	case cluster.Runs:
+	case cluster.RollingRunning:
 		return "the command runs for " + t.Node
-	case cluster.Ran:
+	case cluster.RollingRan:
 		return "the command for " + t.Node + " has ended"
-	case cluster.Failed:
+	case cluster.RollingFailed:
 		return t.Node + " has failed"
 	}
 	return t.Node + " is " + string(t.Step)

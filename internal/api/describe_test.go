@@ -19,14 +19,14 @@ func TestQuoteCommand(t *testing.T) {
 }
 
 func TestDescribeTurn(t *testing.T) {
-	for step, want := range map[cluster.StepOfRolling]string{
-		cluster.Waits: "n1 is next", cluster.Drains: "n1 is draining",
-		cluster.Free: "n1 is free for the command",
-		cluster.Runs: "the command runs for n1", cluster.Ran: "the command for n1 has ended",
-		cluster.Back:  "n1 is resuming",
-		cluster.Ready: "n1 is ready", cluster.Done: "n1 is done", cluster.Failed: "n1 has failed",
+	for step, want := range map[cluster.RollingStep]string{
+		cluster.RollingWaiting: "n1 is next", cluster.RollingDraining: "n1 is draining",
+		cluster.RollingFree:    "n1 is free for the command",
+		cluster.RollingRunning: "the command runs for n1", cluster.RollingRan: "the command for n1 has ended",
+		cluster.RollingResuming: "n1 is resuming",
+		cluster.RollingReady:    "n1 is ready", cluster.RollingDone: "n1 is done", cluster.RollingFailed: "n1 has failed",
 	} {
-		if got := DescribeTurn(cluster.Turn{Node: "n1", Step: step}); got != want {
+		if got := DescribeTurn(cluster.RollingTurn{Node: "n1", Step: step}); got != want {
 			t.Errorf("step %q: got %s, want %s", step, got, want)
 		}
 	}

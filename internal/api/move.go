@@ -35,7 +35,7 @@ type MovePhase struct {
 }
 
 // NewMove builds a Move from the event that changed the owner and from the measured phases.
-func NewMove(e cluster.Event, took cluster.Took, done bool) Move {
+func NewMove(e cluster.Event, took cluster.MoveDurations, done bool) Move {
 	m := Move{Seq: e.Seq, Time: e.Time, Group: e.Group, From: e.From, To: e.To, Epoch: e.Epoch, Leader: e.By, Done: done,
 		Reason: e.Reason, Phases: []MovePhase{}, Tickled: took.Tickled}
 	detector := e.From

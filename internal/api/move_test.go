@@ -12,7 +12,7 @@ func TestMovePhasesAddUpToTotal(t *testing.T) {
 	const ms = time.Millisecond
 	e := cluster.Event{Seq: 7, Kind: string(cluster.CmdReleased), Group: "web", From: "n1",
 		To: "n2", Epoch: 5, By: "w1"}
-	took := cluster.Took{Detected: ms, Decided: 2 * ms, Committed: 3 * ms, Released: 4 * ms, Handover: 5 * ms,
+	took := cluster.MoveDurations{Detected: ms, Decided: 2 * ms, Committed: 3 * ms, Released: 4 * ms, Handover: 5 * ms,
 		Acquired: 9 * ms, Announced: 6 * ms, Online: 7 * ms, Network: 8 * ms}
 	m := NewMove(e, took, true)
 	want := []MovePhase{{"detected", "n1", ms}, {"decided", "w1", 2 * ms}, {"committed", "w1", 3 * ms},
@@ -31,7 +31,7 @@ func TestMovePhasesAddUpToTotal(t *testing.T) {
 		t.Errorf("the longest is %+v", longest)
 	}
 
-	took = cluster.Took{Detected: ms, Committed: ms}
+	took = cluster.MoveDurations{Detected: ms, Committed: ms}
 	e.Kind = string(cluster.CmdTakeover)
 	if m = NewMove(e, took, false); len(m.Phases) != 2 || m.Phases[0].Node != "w1" || m.Part {
 		t.Errorf("a takeover: %+v", m)
@@ -40,7 +40,7 @@ func TestMovePhasesAddUpToTotal(t *testing.T) {
 	if m = NewMove(e, took, false); !m.Part {
 		t.Error("nobody measured the handing on, and the total does not say so")
 	}
-	m = NewMove(e, cluster.Took{}, true)
+	m = NewMove(e, cluster.MoveDurations{}, true)
 	if _, ok := m.LongestPhase(); ok {
 		t.Error("of nothing something took longest")
 	}

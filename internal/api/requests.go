@@ -286,8 +286,8 @@ func (r MaintenanceRequest) validate() error {
 
 // StartRollingRequest starts a rolling run, which runs a command for one drained node at a time.
 type StartRollingRequest struct {
-	Rolling *cluster.Run `json:"rolling,omitempty"`
-	DryRun  bool         `json:"dry_run,omitempty"`
+	Rolling *cluster.RollingRun `json:"rolling,omitempty"`
+	DryRun  bool                `json:"dry_run,omitempty"`
 }
 
 // Info implements Request.
@@ -299,8 +299,8 @@ func (r StartRollingRequest) validate() error { return validateRun(r.Rolling) }
 
 // RollingTurnRequest reports the progress of the command for the current node of a rolling run.
 type RollingTurnRequest struct {
-	Rolling *cluster.Run `json:"rolling,omitempty"` // Only its first turn is used.
-	DryRun  bool         `json:"dry_run,omitempty"`
+	Rolling *cluster.RollingRun `json:"rolling,omitempty"` // Only its first turn is used.
+	DryRun  bool                `json:"dry_run,omitempty"`
 }
 
 // Info implements Request.
@@ -418,11 +418,11 @@ func (r SetPasswordRequest) Info() RequestInfo {
 	return RequestInfo{Endpoint: "POST /v1/users/{user}/password", Names: Names{User: r.User}}
 }
 
-func validateRun(run *cluster.Run) error {
+func validateRun(run *cluster.RollingRun) error {
 	if run == nil || len(run.Turns) == 0 {
 		return Errorf(CodeInvalid, "use `hactl rolling run`", "a rolling run needs nodes")
 	}
-	return validateDrainTimeout(run.Finish)
+	return validateDrainTimeout(run.DrainTimeout)
 }
 
 // validateSchedule checks the time of a switchover and the end of its pin. Either may be zero.

@@ -40,7 +40,7 @@ type Status struct {
 
 // RollingStatus is the progress of a rolling run.
 type RollingStatus struct {
-	cluster.Run
+	cluster.RollingRun
 	Waits string `json:"waits,omitempty"` // What the current node is waiting for.
 }
 

@@ -59,11 +59,11 @@ const (
 
 // aimOf follows from the replicated state only, so a new leader goes on where the last one was.
 func aimOf(st cluster.State, node string) aim {
-	n, order := st.Nodes[node], st.Balancing.Orders[node]
+	n, order := st.Nodes[node], st.Balancing.Requests[node]
 	switch {
-	case order == cluster.Disable, n.Admin == cluster.AdminDrain && n.Force:
+	case order == cluster.BalancerDisable, n.Admin == cluster.AdminDrain && n.DrainForce:
 		return aimStop
-	case order == cluster.DrainOfBalancing, n.Admin == cluster.AdminDrain:
+	case order == cluster.BalancerDrain, n.Admin == cluster.AdminDrain:
 		return aimDrain
 	case n.Admin == cluster.AdminPaused:
 		return aimPaused

@@ -44,7 +44,7 @@ const (
 type Log interface {
 	State() cluster.State
 	Changed() <-chan struct{} // closed when State changes
-	Propose(ctx context.Context, c cluster.Command) (cluster.Result, error)
+	Propose(ctx context.Context, c cluster.Proposal) (cluster.Result, error)
 }
 
 // Election reports who leads.
@@ -147,7 +147,7 @@ func (k *Keeper) turn(ctx context.Context) time.Duration {
 	}
 	switch {
 	case tables == nil,
-		len(tables) == 0 && len(k.state.State().Balancing.Taken) == 0 && len(Down(k.state.State().Events)) == 0:
+		len(tables) == 0 && len(k.state.State().Balancing.Disabled) == 0 && len(Down(k.state.State().Events)) == 0:
 		k.forget()
 		return idle
 	case !leads && k.election.Leader() == k.Node: // no event says when it knows every earlier decision
@@ -185,8 +185,8 @@ func (k *Keeper) turn(ctx context.Context) time.Duration {
 	for _, h := range services { // order-free: one is, or none
 		settling = settling || h.Condition == Unwell && !h.settled
 	}
-	if len(p.leaving)+len(p.take)+len(p.change) == 0 && !settling && !slices.ContainsFunc(st.Balancing.Taken,
-		func(t cluster.Member) bool { return known(st, t.Node) }) {
+	if len(p.leaving)+len(p.take)+len(p.change) == 0 && !settling && !slices.ContainsFunc(st.Balancing.Disabled,
+		func(t cluster.BalancerMember) bool { return known(st, t.Node) }) {
 		return idle
 	}
 	k.News()
@@ -256,13 +256,13 @@ func (k *Keeper) examine(tables []Balancer, st cluster.State, answers map[string
 // note records whom the cluster takes out before it does, so that any later leader puts them back.
 func (k *Keeper) note(ctx context.Context, st cluster.State, p plan) {
 	for _, list := range []struct {
-		all  []cluster.Member
+		all  []cluster.BalancerMember
 		out  bool
 		text string
 	}{{p.take, true, "gets no new sessions: it is "}, {p.give, false, "gets requests again"},
 		{p.lost, false, "stays out of a balancer that the cluster does not know any more; put it back there"}} {
 		for _, node := range nodes(list.all) {
-			mine := slices.DeleteFunc(slices.Clone(list.all), func(t cluster.Member) bool { return t.Node != node })
+			mine := slices.DeleteFunc(slices.Clone(list.all), func(t cluster.BalancerMember) bool { return t.Node != node })
 			text := node + " " + list.text
 			if list.out {
 				text += cmp.Or(string(aimOf(st, node)), "not healthy")
@@ -272,9 +272,12 @@ func (k *Keeper) note(ctx context.Context, st cluster.State, p plan) {
 				evidence = append(evidence, fmt.Sprintf("%s in %s of %s", t.Name, t.Balancer, t.Server))
 			}
 			limited, cancel := context.WithTimeout(ctx, proposeTimeout)
-			_, err := k.state.Propose(limited, cluster.Command{Kind: cluster.CmdTaken, Node: node,
-				Order: cluster.Order{Offline: list.out, Balancing: &cluster.StateOfBalancing{Taken: mine}}, At: time.Now(), By: k.Node,
-				Reason: cluster.Reason{Rule: cluster.RuleBalancer, Text: text, Evidence: evidence}})
+			_, err := k.state.Propose(limited, cluster.Proposal{
+				Command: cluster.RecordBalancerMembers{Node: node, Disabled: list.out, Members: mine},
+				At:      time.Now(),
+				By:      k.Node,
+				Reason:  cluster.Reason{Rule: cluster.RuleBalancer, Text: text, Evidence: evidence},
+			})
 			cancel()
 			if err != nil && ctx.Err() == nil { // the next look tries again
 				k.Log.Warn("noting the members of a balancer", "node", node, "err", err)

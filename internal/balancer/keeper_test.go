@@ -29,10 +29,11 @@ type site struct {
 
 func newSite(t *testing.T) *site {
 	s := &site{t: t, jk: httpdtest.New(t, "tomcat1", "tomcat2"), now: time.Unix(1_000_000, 0)}
-	s.apply(cluster.Command{Kind: cluster.CmdInit, ID: "id", Admission: cluster.Admission{Cluster: "idm"}})
+	s.apply(cluster.Proposal{Command: cluster.InitCluster{ID: "id", Cluster: "idm"}})
 	for _, name := range []string{"tomcat1", "tomcat2"} {
-		s.apply(cluster.Command{Kind: cluster.CmdNode, Node: name,
-			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: name, Role: cluster.RoleMember}}})
+		s.apply(cluster.Proposal{
+			Command: cluster.UpsertNode{Node: name, Info: &cluster.NodeState{ID: name, Role: cluster.RoleMember}},
+		})
 	}
 	s.elect()
 	return s
@@ -64,22 +65,22 @@ func (s *site) Changed() <-chan struct{}    { return nil }
 func (s *site) Leadership() <-chan struct{} { return nil }
 func (s *site) Leader() string              { return "tomcat2" }
 
-func (s *site) Propose(_ context.Context, c cluster.Command) (cluster.Result, error) {
+func (s *site) Propose(_ context.Context, c cluster.Proposal) (cluster.Result, error) {
 	return s.apply(c), nil
 }
 
-func (s *site) apply(c cluster.Command) cluster.Result {
+func (s *site) apply(c cluster.Proposal) cluster.Result {
 	s.st.Index++
 	st, res := s.st.Apply(c)
 	if !res.Applied && !res.Stale {
-		s.t.Errorf("%s: %+v", c.Kind, res)
+		s.t.Errorf("%s: %+v", c.Kind(), res)
 	}
 	s.st = st
 	return res
 }
 
 func (s *site) admin(node string, a cluster.Admin) {
-	s.apply(cluster.Command{Kind: cluster.CmdAdmin, Node: node, Order: cluster.Order{Admin: a}})
+	s.apply(cluster.Proposal{Command: cluster.SetNodeAdmin{Node: node, Admin: a}})
 }
 
 // ask has clients ask, and looks some times, with that much time before each.
@@ -108,7 +109,7 @@ func (s *site) want(what, activations string) {
 func TestClientsLeaveADrainedNodeFirst(t *testing.T) {
 	s := newSite(t)
 	s.jk.Changed = func() {
-		if len(s.st.Balancing.Taken) == 0 {
+		if len(s.st.Balancing.Disabled) == 0 {
 			t.Error("a member is changed before that is recorded: nobody would put it back after a crash")
 		}
 	}
@@ -150,8 +151,8 @@ func TestClientsLeaveADrainedNodeFirst(t *testing.T) {
 	s.unready = false
 	s.look(4, time.Second)
 	s.want("when it serves", "ACT ACT")
-	if why := s.Returns("tomcat1"); why != "" || len(s.st.Balancing.Taken) > 0 {
-		t.Errorf("after the end: %q, %v", why, s.st.Balancing.Taken)
+	if why := s.Returns("tomcat1"); why != "" || len(s.st.Balancing.Disabled) > 0 {
+		t.Errorf("after the end: %q, %v", why, s.st.Balancing.Disabled)
 	}
 }
 
@@ -296,17 +297,18 @@ func TestABalancerThatIsNoLongerConfigured(t *testing.T) {
 	s.Configure(nil)
 	s.look(1, time.Second)
 	last := s.st.Events[len(s.st.Events)-1]
-	if len(s.st.Balancing.Taken) > 0 || !strings.Contains(last.Reason.Text, "put it back there") {
-		t.Errorf("%v; the history says %q", s.st.Balancing.Taken, last.Reason.Text)
+	if len(s.st.Balancing.Disabled) > 0 || !strings.Contains(last.Reason.Text, "put it back there") {
+		t.Errorf("%v; the history says %q", s.st.Balancing.Disabled, last.Reason.Text)
 	}
 }
 
 // shared has a service of the cluster run on both nodes.
 func (s *site) shared() {
-	s.apply(cluster.Command{Kind: cluster.CmdConfig,
-		Configuration: cluster.Configuration{Policy: &cluster.Policy{
+	s.apply(cluster.Proposal{Command: cluster.ApplyConfig{
+		Policy: &cluster.Policy{
 			Groups: []cluster.GroupPolicy{{Name: "idm", Priority: 1, Resources: []cluster.ResourcePolicy{
-				{Name: "tomcat", RunOn: cluster.RunOnEveryNode}}}}}}})
+				{Name: "tomcat", RunOn: cluster.RunOnEveryNode}}}}},
+	}})
 }
 
 // An upgrade must not stop the only Tomcat that clients reach, however long it waits for another one.
@@ -422,8 +424,8 @@ func TestAServiceThatGivesWrongAnswersIsLeftOut(t *testing.T) {
 	s.unwell = nil
 	s.look(5, time.Second)
 	s.want("when it is healthy", "ACT ACT")
-	if len(s.st.Balancing.Taken) > 0 {
-		t.Errorf("still recorded: %v", s.st.Balancing.Taken)
+	if len(s.st.Balancing.Disabled) > 0 {
+		t.Errorf("still recorded: %v", s.st.Balancing.Disabled)
 	}
 }
 
@@ -539,14 +541,15 @@ func TestANodeThatWasRemovedGetsRequestsWhenItIsBack(t *testing.T) {
 	s := newSite(t)
 	s.admin("tomcat1", cluster.AdminDrain)
 	s.look(10, 10*time.Second)
-	s.apply(cluster.Command{Kind: cluster.CmdRemoveNode, Node: "tomcat1"})
+	s.apply(cluster.Proposal{Command: cluster.RemoveNode{Node: "tomcat1"}})
 	s.look(3, time.Second)
 	s.want("while it is no member", "STP ACT")
 	if m := s.Servers()[0].Members[0]; m.Fault || !strings.Contains(m.Why, "tomcat1 was removed") {
 		t.Errorf("the status says %+v", m)
 	}
-	s.apply(cluster.Command{Kind: cluster.CmdNode, Node: "tomcat1",
-		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "new", Role: cluster.RoleMember}}})
+	s.apply(cluster.Proposal{
+		Command: cluster.UpsertNode{Node: "tomcat1", Info: &cluster.NodeState{ID: "new", Role: cluster.RoleMember}},
+	})
 	s.look(5, time.Second)
 	s.want("when it is back", "ACT ACT")
 }
@@ -556,16 +559,17 @@ func TestTheSuccessorOfARemovedNodeGetsItsRequests(t *testing.T) {
 	s := newSite(t)
 	s.admin("tomcat1", cluster.AdminDrain)
 	s.look(10, 10*time.Second)
-	s.apply(cluster.Command{Kind: cluster.CmdRemoveNode, Node: "tomcat1"})
-	s.apply(cluster.Command{Kind: cluster.CmdNode, Node: "tomcat3",
-		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "tomcat3", Role: cluster.RoleMember}}})
+	s.apply(cluster.Proposal{Command: cluster.RemoveNode{Node: "tomcat1"}})
+	s.apply(cluster.Proposal{
+		Command: cluster.UpsertNode{Node: "tomcat3", Info: &cluster.NodeState{ID: "tomcat3", Role: cluster.RoleMember}},
+	})
 	b := s.tables[0]
 	b.Members = map[string]string{"tomcat3": "tomcat1"}
 	s.Configure([]Balancer{b})
 	s.look(5, time.Second)
 	s.want("when the new one is ready", "ACT ACT")
-	if len(s.st.Balancing.Taken) > 0 {
-		t.Errorf("still recorded: %v", s.st.Balancing.Taken)
+	if len(s.st.Balancing.Disabled) > 0 {
+		t.Errorf("still recorded: %v", s.st.Balancing.Disabled)
 	}
 }
 
@@ -632,14 +636,14 @@ func TestANodeIsNotBackWhileItsWebServerCannotBeTold(t *testing.T) {
 func TestADrainWaitsForAnOrderThatWasForgotten(t *testing.T) {
 	s := newSite(t)
 	s.shared()
-	s.st.Balancing.Orders = map[string]cluster.OrderOfBalancing{"tomcat2": cluster.DrainOfBalancing}
+	s.st.Balancing.Requests = map[string]cluster.BalancerRequest{"tomcat2": cluster.BalancerDrain}
 	s.look(10, 10*time.Second)
 	s.admin("tomcat1", cluster.AdminDrain)
 	s.ask(20, 10*time.Second)
 	if why := s.Leaves("tomcat1"); !strings.Contains(why, "no other member") {
 		t.Errorf("the only one that serves waits for %q", why)
 	}
-	s.st.Balancing.Orders = nil
+	s.st.Balancing.Requests = nil
 	s.look(20, 10*time.Second)
 	s.want("after that order", "STP ACT")
 }

@@ -73,7 +73,7 @@ func (w world) outages() (news []cluster.Reason) {
 			tell(subject, cluster.CauseServed, "a web server of "+subject+" serves again")
 		}
 	}
-	if w.st.Maintenance.Of("", "", "") != nil {
+	if w.st.Maintenance.Covering("", "", "") != nil {
 		return news
 	}
 	for _, b := range w.tables {
@@ -132,7 +132,7 @@ func (k *Keeper) record(ctx context.Context, news []cluster.Reason) {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
 	for _, r := range news {
-		c := cluster.Command{Kind: cluster.CmdNote, At: time.Now(), By: k.Node, Reason: r}
+		c := cluster.Proposal{Command: cluster.RecordEvent{}, At: time.Now(), By: k.Node, Reason: r}
 		if _, err := k.state.Propose(ctx, c); err != nil && !errors.Is(ctx.Err(), context.Canceled) {
 			k.Log.Warn("noting the outage of a balancer", "err", err)
 		}

@@ -99,7 +99,7 @@ func (h health) next(c Condition, now time.Time) health {
 
 // change is a member that is to be used otherwise.
 type change struct {
-	cluster.Member
+	cluster.BalancerMember
 	table  Balancer
 	member httpd.Member
 	to     httpd.Activation
@@ -121,9 +121,9 @@ type world struct {
 
 // plan is what is to be done. What is in take is recorded first, and carried out by the next plan.
 type plan struct {
-	take    []cluster.Member
-	give    []cluster.Member // they get requests again: the record ends
-	lost    []cluster.Member // they stay as they are, because the cluster has nothing to do with them any more
+	take    []cluster.BalancerMember
+	give    []cluster.BalancerMember // they get requests again: the record ends
+	lost    []cluster.BalancerMember // they stay as they are, because the cluster has nothing to do with them any more
 	change  []change
 	leaving map[place]leaving
 	outages []cluster.Reason // for the history
@@ -141,7 +141,7 @@ func (w world) decide() plan {
 			w.restore(&p, b, url)
 		}
 	}
-	for _, t := range w.st.Balancing.Taken {
+	for _, t := range w.st.Balancing.Disabled {
 		if !slices.ContainsFunc(w.tables, func(b Balancer) bool { return slices.Contains(b.URLs, t.Server) }) {
 			p.lost = append(p.lost, t)
 		}
@@ -168,8 +168,8 @@ func (w world) leave(p *plan, b Balancer, node string) {
 				restarting = restarting || ans.off && w.now.Sub(ans.offSince) < restartTime
 				continue
 			}
-			t := cluster.Member{Node: node, Server: url, Balancer: m.Balancer, Name: m.Name}
-			taken := slices.Contains(w.st.Balancing.Taken, t)
+			t := cluster.BalancerMember{Node: node, Server: url, Balancer: m.Balancer, Name: m.Name}
+			taken := slices.Contains(w.st.Balancing.Disabled, t)
 			o := w.others(*p, b, url, m)
 			if o.untried && (!taken || !w.leaving[place{b.Name, node}].alone) { // else a request has tried it in vain
 				o.serve = true
@@ -243,8 +243,8 @@ func (w world) others(p plan, b Balancer, url string, m httpd.Member) (all other
 		if o.Balancer != m.Balancer || o.Name == m.Name {
 			continue
 		}
-		t := cluster.Member{Node: b.node(o, w.st.Nodes), Server: url, Balancer: o.Balancer, Name: o.Name}
-		out := slices.Contains(w.st.Balancing.Taken, t) || slices.Contains(p.take, t)
+		t := cluster.BalancerMember{Node: b.node(o, w.st.Nodes), Server: url, Balancer: o.Balancer, Name: o.Name}
+		out := slices.Contains(w.st.Balancing.Disabled, t) || slices.Contains(p.take, t)
 		rests := aimOf(w.st, t.Node) != aimActive
 		gets, fails := !out && o.Activation == httpd.Active, o.State.Failed()
 		//safeguard:balancer-lost
@@ -275,12 +275,12 @@ func (w world) shun(p *plan, b Balancer, url string) {
 		if ans.err != nil || !w.shuns(*p, b, url, m) {
 			continue
 		}
-		t := cluster.Member{Node: b.node(m, w.st.Nodes), Server: url, Balancer: m.Balancer, Name: m.Name}
+		t := cluster.BalancerMember{Node: b.node(m, w.st.Nodes), Server: url, Balancer: m.Balancer, Name: m.Name}
 		to := httpd.Disabled
 		if m.Activation == httpd.Stopped || w.now.Sub(w.health[service{t.Node, m.Port}].since) >= sessionGrace {
 			to = httpd.Stopped
 		}
-		switch taken := slices.Contains(w.st.Balancing.Taken, t); {
+		switch taken := slices.Contains(w.st.Balancing.Disabled, t); {
 		case !taken && m.Activation == httpd.Active:
 			p.take = append(p.take, t)
 		case taken && m.Activation != to:
@@ -295,7 +295,7 @@ func (w world) restore(p *plan, b Balancer, url string) {
 	if ans.err != nil {
 		return
 	}
-	for _, t := range w.st.Balancing.Taken {
+	for _, t := range w.st.Balancing.Disabled {
 		i := slices.IndexFunc(ans.members, func(m httpd.Member) bool {
 			return m.Balancer == t.Balancer && m.Name == t.Name
 		})
@@ -347,7 +347,7 @@ func known(st cluster.State, node string) bool {
 }
 
 // nodes are those of some members, sorted.
-func nodes(all []cluster.Member) []string {
+func nodes(all []cluster.BalancerMember) []string {
 	var out []string
 	for _, t := range all {
 		out = append(out, t.Node)

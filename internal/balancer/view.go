@@ -61,7 +61,7 @@ func (k *Keeper) Servers() (out []Server) {
 			if a.err == nil {
 				for _, m := range a.members {
 					node := b.node(m, st.Nodes)
-					t := cluster.Member{Node: node, Server: url, Balancer: m.Balancer, Name: m.Name}
+					t := cluster.BalancerMember{Node: node, Server: url, Balancer: m.Balancer, Name: m.Name}
 					l, leaves := k.leaving[place{b.Name, node}]
 					lost := k.health[service{node, m.Port}].lost
 					s.Members = append(s.Members, Member{m.Balancer, m.Name, node, m.Activation, m.State, m.Busy,
@@ -127,9 +127,9 @@ func (k *Keeper) lacks(b Balancer, url string, nodes map[string]cluster.NodeStat
 }
 
 // trouble says why a member does not get all requests that it could.
-func (k *Keeper) trouble(st cluster.State, t cluster.Member, m httpd.Member, l leaving, lost bool) Trouble {
-	a, taken := aimOf(st, t.Node), slices.Contains(st.Balancing.Taken, t)
-	removed := slices.IndexFunc(st.Balancing.Taken, func(o cluster.Member) bool {
+func (k *Keeper) trouble(st cluster.State, t cluster.BalancerMember, m httpd.Member, l leaving, lost bool) Trouble {
+	a, taken := aimOf(st, t.Node), slices.Contains(st.Balancing.Disabled, t)
+	removed := slices.IndexFunc(st.Balancing.Disabled, func(o cluster.BalancerMember) bool {
 		return o.Server == t.Server && o.Balancer == t.Balancer && o.Name == t.Name && !known(st, o.Node)
 	})
 	ends := "`" + PutBack(st, t.Node) + "` puts it back"
@@ -147,7 +147,7 @@ func (k *Keeper) trouble(st cluster.State, t cluster.Member, m httpd.Member, l l
 	case taken:
 		return Trouble{Why: "it is " + string(a), Advice: ends}
 	case m.Activation != httpd.Active && removed >= 0 && t.Node == "":
-		return Trouble{Why: st.Balancing.Taken[removed].Node + " was removed from the cluster while it was drained",
+		return Trouble{Why: st.Balancing.Disabled[removed].Node + " was removed from the cluster while it was drained",
 			Advice: "it gets requests again when that node comes back"}
 	case m.Activation != httpd.Active && t.Node == "":
 		return Trouble{"somebody has made it " + string(m.Activation) + " in httpd", "activate it on the same page", true}
@@ -177,7 +177,7 @@ func PutBack(st cluster.State, node string) string {
 	switch {
 	case aimOf(st, node) == aimActive:
 		return ""
-	case st.Balancing.Orders[node] != "":
+	case st.Balancing.Requests[node] != "":
 		return "hactl balancer activate " + node
 	}
 	return "hactl node resume " + node
@@ -187,7 +187,7 @@ func PutBack(st cluster.State, node string) string {
 func serves(st cluster.State, node string, of []string) bool {
 	return slices.ContainsFunc(st.Policy.Groups, func(g cluster.GroupPolicy) bool {
 		return (len(of) == 0 || slices.Contains(of, g.Name)) && !st.Groups[g.Name].Offline &&
-			(st.Groups[g.Name].Owner == node || g.Warm() && g.Possible(node))
+			(st.Groups[g.Name].Owner == node || g.HasHotStandby() && g.IsPossibleOwner(node))
 	})
 }
 
@@ -219,8 +219,8 @@ func (k *Keeper) Warnings() (out []string) {
 		}
 		served := map[string]bool{} // those with a member that should serve
 		for _, m := range s.Members {
-			t := cluster.Member{Node: m.Node, Server: s.URL, Balancer: m.Balancer, Name: m.Name}
-			foreign := m.Activation != httpd.Active && !slices.Contains(st.Balancing.Taken, t)
+			t := cluster.BalancerMember{Node: m.Node, Server: s.URL, Balancer: m.Balancer, Name: m.Name}
+			foreign := m.Activation != httpd.Active && !slices.Contains(st.Balancing.Disabled, t)
 			if leads && m.Node != "" && m.Fault && (foreign || k.misses(s.URL, m)) && aimOf(st, m.Node) == aimActive {
 				out = append(out, fmt.Sprintf("balancer %s: %s at %s: %s; %s", s.Name, m.Name, s.URL, m.Why, m.Advice))
 			}
@@ -246,12 +246,12 @@ func portOf(page string) int {
 }
 
 // Inactive are the members of a node that somebody else has taken out.
-func (k *Keeper) Inactive(node string) (out []cluster.Member) {
+func (k *Keeper) Inactive(node string) (out []cluster.BalancerMember) {
 	st := k.state.State()
 	for _, s := range k.Servers() {
 		for _, m := range s.Members {
-			t := cluster.Member{Node: node, Server: s.URL, Balancer: m.Balancer, Name: m.Name}
-			if m.Node == node && m.Activation != httpd.Active && !slices.Contains(st.Balancing.Taken, t) {
+			t := cluster.BalancerMember{Node: node, Server: s.URL, Balancer: m.Balancer, Name: m.Name}
+			if m.Node == node && m.Activation != httpd.Active && !slices.Contains(st.Balancing.Disabled, t) {
 				out = append(out, t)
 			}
 		}

@@ -28,7 +28,7 @@ func (k *Keeper) Leaves(node string) string {
 	for _, b := range k.tables {
 		limit = max(limit, b.Sessions+b.Requests+2*askTimeout)
 	}
-	if a == aimActive || limit == 0 || st.Nodes[node].Force {
+	if a == aimActive || limit == 0 || st.Nodes[node].DrainForce {
 		return ""
 	}
 	var waits []string
@@ -55,7 +55,7 @@ func (k *Keeper) Returns(node string) string {
 	st := k.state.State()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, t := range st.Balancing.Taken {
+	for _, t := range st.Balancing.Disabled {
 		if t.Node != node || aimOf(st, node) != aimActive {
 			continue
 		}
@@ -79,8 +79,8 @@ func (k *Keeper) Shuns(node string) string {
 	st, shunned := k.state.State(), wait{node: node, shunned: true}
 	for _, s := range k.Servers() {
 		for _, m := range s.Members {
-			t := cluster.Member{Node: node, Server: s.URL, Balancer: m.Balancer, Name: m.Name}
-			out := aimOf(st, node) == aimActive && slices.Contains(st.Balancing.Taken, t) // since it was starting
+			t := cluster.BalancerMember{Node: node, Server: s.URL, Balancer: m.Balancer, Name: m.Name}
+			out := aimOf(st, node) == aimActive && slices.Contains(st.Balancing.Disabled, t) // since it was starting
 			if m.Node != node || !out && (m.Activation != httpd.Active || m.State != httpd.Error) {
 				continue
 			}

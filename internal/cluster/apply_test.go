@@ -11,14 +11,15 @@ import (
 )
 
 var (
-	assignN1   = cluster.Command{Kind: cluster.CmdAssign, Group: "web", Node: "n1"}
-	releaseN1  = cluster.Command{Kind: cluster.CmdRelease, Group: "web", Epoch: 1, Node: "n2"}
-	takeN2     = cluster.Command{Kind: cluster.CmdTakeover, Group: "web", Epoch: 1, Node: "n2"}
-	offlineWeb = cluster.Command{Kind: cluster.CmdGroupAdmin, Group: "web", Order: cluster.Order{Offline: true}}
-	testIP     = cluster.Command{Kind: cluster.CmdTest, Group: "web", Epoch: 1, Resource: "ip", Node: "n1",
-		Reason: cluster.Reason{Evidence: []string{"ordered by anna"}}}
-	failedWeb = cluster.Command{Kind: cluster.CmdGroupFailed, Group: "web", Epoch: 1,
-		Observed: cluster.Observed{RetryAt: clustertest.Wall.Add(time.Hour)}}
+	assignN1   = cluster.Proposal{Command: cluster.Assign{Group: "web", To: "n1"}}
+	releaseN1  = cluster.Proposal{Command: cluster.Release{Group: "web", Epoch: 1, To: "n2"}}
+	takeN2     = cluster.Proposal{Command: cluster.Takeover{Group: "web", Epoch: 1, To: "n2"}}
+	offlineWeb = cluster.Proposal{Command: cluster.SetGroupAdmin{Group: "web", Offline: true}}
+	testIP     = cluster.Proposal{
+		Command: cluster.InjectFailure{Group: "web", Epoch: 1, Resource: "ip", Node: "n1"},
+		Reason:  cluster.Reason{Evidence: []string{"ordered by anna"}},
+	}
+	failedWeb = cluster.Proposal{Command: cluster.MarkFailed{Group: "web", Epoch: 1, RetryAt: clustertest.Wall.Add(time.Hour)}}
 )
 
 // TestApply has every command as a sentence: what it needs, and what becomes of it. want begins with "applied", "stale"
@@ -27,155 +28,152 @@ func TestApply(t *testing.T) {
 	policy := func(groups ...cluster.GroupPolicy) *cluster.Policy { return &cluster.Policy{Groups: groups} }
 	web := clustertest.Group("web", clustertest.Resource("ip"))
 	for name, c := range map[string]struct {
-		before []cluster.Command
-		c      cluster.Command
+		before []cluster.Proposal
+		c      cluster.Proposal
 		want   string
 		then   func(s cluster.State) bool
 	}{
-		"an unknown command is refused": {nil, cluster.Command{Kind: "dance"}, "refused: command", nil},
-		"init happens once": {nil, cluster.Command{Kind: cluster.CmdInit, ID: "x",
-			Admission: cluster.Admission{Cluster: "c"}},
+		"an unknown command is refused": {nil, cluster.Proposal{Command: cluster.UnknownCommand{Name: "dance"}}, "refused: command", nil},
+		"init happens once": {nil, cluster.Proposal{Command: cluster.InitCluster{ID: "x", Cluster: "c"}},
 			"stale: the cluster is initialised", nil},
-		"a note makes an event": {nil, cluster.Command{Kind: cluster.CmdNote, Reason: cluster.Reason{Text: "x"}},
+		"a note makes an event": {nil, cluster.Proposal{
+			Command: cluster.RecordEvent{},
+			Reason:  cluster.Reason{Text: "x"},
+		},
 			"applied",
 			func(s cluster.State) bool { return s.Events[len(s.Events)-1].Reason.Text == "x" }},
 		"a configuration for another version is stale": {nil,
-			cluster.Command{Kind: cluster.CmdConfig,
-				Configuration: cluster.Configuration{Version: 7, Policy: policy(web)}},
+			cluster.Proposal{Command: cluster.ApplyConfig{BaseVersion: 7, Policy: policy(web)}},
 			"stale: configuration is at version 1", nil},
-		"a configuration without policy is refused": {nil, cluster.Command{Kind: cluster.CmdConfig,
-			Configuration: cluster.Configuration{Version: 1}},
+		"a configuration without policy is refused": {nil, cluster.Proposal{Command: cluster.ApplyConfig{BaseVersion: 1}},
 			"refused: configuration without policy", nil},
-		"a configuration replaces the policy": {nil, cluster.Command{Kind: cluster.CmdConfig,
-			Configuration: cluster.Configuration{Version: 1, Policy: policy(web, clustertest.Group("x")),
-				Config: "text"}}, "applied", func(s cluster.State) bool {
+		"a configuration replaces the policy": {nil, cluster.Proposal{
+			Command: cluster.ApplyConfig{BaseVersion: 1, Policy: policy(web, clustertest.Group("x")), Text: "text"},
+		}, "applied", func(s cluster.State) bool {
 			return s.ConfigVersion == 2 && s.ConfigText == "text" && s.Groups["x"].Phase == cluster.PhaseUnowned
 		}},
 		"a configuration brings the kernel lease it was resolved to": {nil,
-			cluster.Command{Kind: cluster.CmdConfig,
-				Configuration: cluster.Configuration{Version: 1, Policy: policy(web), KernelLease: "gate"}}, "applied",
+			cluster.Proposal{Command: cluster.ApplyConfig{BaseVersion: 1, Policy: policy(web), KernelLease: "gate"}}, "applied",
 			func(s cluster.State) bool { return s.KernelLease == "gate" }},
-		"a configuration without one takes the former away": {[]cluster.Command{{Kind: cluster.CmdConfig,
-			Configuration: cluster.Configuration{Version: 1, Policy: policy(web),
-				KernelLease: "gate"}}}, cluster.Command{Kind: cluster.CmdConfig,
-			Configuration: cluster.Configuration{Version: 2, Policy: policy(web)}}, "applied",
+		"a configuration without one takes the former away": {[]cluster.Proposal{{
+			Command: cluster.ApplyConfig{BaseVersion: 1, Policy: policy(web), KernelLease: "gate"},
+		}}, cluster.Proposal{Command: cluster.ApplyConfig{BaseVersion: 2, Policy: policy(web)}}, "applied",
 			func(s cluster.State) bool { return s.KernelLease == "" }},
-		"a group of priority 0 begins offline": {nil, cluster.Command{Kind: cluster.CmdConfig,
-			Configuration: cluster.Configuration{Version: 1,
-				Policy: policy(web, cluster.GroupPolicy{Name: "x"})}}, "applied",
+		"a group of priority 0 begins offline": {nil, cluster.Proposal{
+			Command: cluster.ApplyConfig{BaseVersion: 1, Policy: policy(web, cluster.GroupPolicy{Name: "x"})},
+		}, "applied",
 			func(s cluster.State) bool { return s.Groups["x"].Offline }},
-		"an owned group cannot be removed": {[]cluster.Command{assignN1},
-			cluster.Command{Kind: cluster.CmdConfig, Configuration: cluster.Configuration{Version: 1, Policy: policy()}},
+		"an owned group cannot be removed": {[]cluster.Proposal{assignN1},
+			cluster.Proposal{Command: cluster.ApplyConfig{BaseVersion: 1, Policy: policy()}},
 			"refused: group web is still owned by n1", nil},
-		"something that runs does not move to a group elsewhere": {[]cluster.Command{assignN1, {Kind: cluster.CmdConfig,
-			Configuration: cluster.Configuration{Version: 1, Policy: policy(web, clustertest.Group("x"))}}},
-			cluster.Command{Kind: cluster.CmdConfig,
-				Configuration: cluster.Configuration{Version: 2, Policy: policy(web, clustertest.Group("x")),
-					Together: [][2]string{{"web", "x"}}}}, "stale: something moves", nil},
-		"a removed group leaves its epoch behind": {[]cluster.Command{assignN1, releaseN1,
-			{Kind: cluster.CmdReleased, Group: "web", Epoch: 1}},
-			cluster.Command{Kind: cluster.CmdConfig,
-				Configuration: cluster.Configuration{Version: 1, Policy: policy()}}, "applied",
-			func(s cluster.State) bool { return s.Retired["web"] == 1 }},
-		"a group that comes back goes on from its epoch": {[]cluster.Command{assignN1, releaseN1,
-			{Kind: cluster.CmdReleased, Group: "web", Epoch: 1}, {Kind: cluster.CmdConfig,
-				Configuration: cluster.Configuration{Version: 1, Policy: policy()}}},
-			cluster.Command{Kind: cluster.CmdConfig,
-				Configuration: cluster.Configuration{Version: 2, Policy: policy(web)}}, "applied",
-			func(s cluster.State) bool { return s.Groups["web"].Epoch == 1 && len(s.Retired) == 0 }},
-		"settling ends the wait for former owners": {[]cluster.Command{assignN1, takeN2},
-			cluster.Command{Kind: cluster.CmdSettle, Group: "web",
-				Times: cluster.Times{Index: 7}}, "applied", func(s cluster.State) bool { return s.Groups["web"].Taken == 0 }},
-		"settling an earlier takeover is stale": {[]cluster.Command{assignN1, takeN2},
-			cluster.Command{Kind: cluster.CmdSettle, Group: "web", Times: cluster.Times{Index: 6}}, "stale", nil},
-		"a probe that passed is kept": {nil, cluster.Command{Kind: cluster.CmdProven, Group: "web", Resource: "ip",
-			Observed: cluster.Observed{Proven: []string{"a"}}},
+		"something that runs does not move to a group elsewhere": {[]cluster.Proposal{assignN1, {
+			Command: cluster.ApplyConfig{BaseVersion: 1, Policy: policy(web, clustertest.Group("x"))},
+		}},
+			cluster.Proposal{Command: cluster.ApplyConfig{
+				BaseVersion: 2,
+				Policy:      policy(web, clustertest.Group("x")),
+				Colocated:   [][2]string{{"web", "x"}},
+			}}, "stale: something moves", nil},
+		"a removed group leaves its epoch behind": {[]cluster.Proposal{assignN1, releaseN1,
+			{Command: cluster.ConfirmRelease{Group: "web", Epoch: 1}}},
+			cluster.Proposal{Command: cluster.ApplyConfig{BaseVersion: 1, Policy: policy()}}, "applied",
+			func(s cluster.State) bool { return s.RetiredEpochs["web"] == 1 }},
+		"a group that comes back goes on from its epoch": {[]cluster.Proposal{assignN1, releaseN1,
+			{Command: cluster.ConfirmRelease{Group: "web", Epoch: 1}}, {
+				Command: cluster.ApplyConfig{BaseVersion: 1, Policy: policy()},
+			}},
+			cluster.Proposal{Command: cluster.ApplyConfig{BaseVersion: 2, Policy: policy(web)}}, "applied",
+			func(s cluster.State) bool { return s.Groups["web"].Epoch == 1 && len(s.RetiredEpochs) == 0 }},
+		"settling ends the wait for former owners": {[]cluster.Proposal{assignN1, takeN2},
+			cluster.Proposal{Command: cluster.Settle{Group: "web", Index: 7}}, "applied", func(s cluster.State) bool { return s.Groups["web"].TakeoverIndex == 0 }},
+		"settling an earlier takeover is stale": {[]cluster.Proposal{assignN1, takeN2},
+			cluster.Proposal{Command: cluster.Settle{Group: "web", Index: 6}}, "stale", nil},
+		"a probe that passed is kept": {nil, cluster.Proposal{
+			Command: cluster.RecordProven{Group: "web", Resource: "ip", Marks: []string{"a"}},
+		},
 			"applied", func(s cluster.State) bool { return len(s.Groups["web"].Proven["ip"]) == 1 }},
-		"once": {[]cluster.Command{{Kind: cluster.CmdProven, Group: "web", Resource: "ip",
-			Observed: cluster.Observed{Proven: []string{"a"}}}},
-			cluster.Command{Kind: cluster.CmdProven, Group: "web", Resource: "ip",
-				Observed: cluster.Observed{Proven: []string{"a"}}}, "stale", nil},
+		"once": {[]cluster.Proposal{{Command: cluster.RecordProven{Group: "web", Resource: "ip", Marks: []string{"a"}}}},
+			cluster.Proposal{Command: cluster.RecordProven{Group: "web", Resource: "ip", Marks: []string{"a"}}}, "stale", nil},
 		"of a resource that is gone it is stale": {nil,
-			cluster.Command{Kind: cluster.CmdProven, Group: "web", Resource: "gone",
-				Observed: cluster.Observed{Proven: []string{"a"}}}, "stale", nil},
-		"settling without a takeover is stale": {nil, cluster.Command{Kind: cluster.CmdSettle, Group: "web",
-			Times: cluster.Times{Index: 9}},
+			cluster.Proposal{Command: cluster.RecordProven{Group: "web", Resource: "gone", Marks: []string{"a"}}}, "stale", nil},
+		"settling without a takeover is stale": {nil, cluster.Proposal{Command: cluster.Settle{Group: "web", Index: 9}},
 			"stale", nil},
 
-		"a node without information is refused": {nil, cluster.Command{Kind: cluster.CmdNode, Node: "n3"},
+		"a node without information is refused": {nil, cluster.Proposal{Command: cluster.UpsertNode{Node: "n3"}},
 			"refused: node command without node", nil},
-		"a node of an unknown role is refused": {nil, cluster.Command{Kind: cluster.CmdNode, Node: "n3",
-			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{Role: "king"}}},
+		"a node of an unknown role is refused": {nil, cluster.Proposal{
+			Command: cluster.UpsertNode{Node: "n3", Info: &cluster.NodeState{Role: "king"}},
+		},
 			"refused: node n3 has the unknown role", nil},
-		"a name belongs to one identity": {nil, cluster.Command{Kind: cluster.CmdNode, Node: "n1",
-			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "other", Role: cluster.RoleMember}}},
+		"a name belongs to one identity": {nil, cluster.Proposal{
+			Command: cluster.UpsertNode{Node: "n1", Info: &cluster.NodeState{ID: "other", Role: cluster.RoleMember}},
+		},
 			"refused: node name n1 belongs to", nil},
-		"a role is for life": {nil, cluster.Command{Kind: cluster.CmdNode, Node: "n1",
-			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "i1", Role: cluster.RoleWitness}}},
+		"a role is for life": {nil, cluster.Proposal{
+			Command: cluster.UpsertNode{Node: "n1", Info: &cluster.NodeState{ID: "i1", Role: cluster.RoleWitness}},
+		},
 			"refused: node n1 is a member", nil},
-		"an update keeps what others decided": {[]cluster.Command{{Kind: cluster.CmdAdmin, Node: "n1",
-			Order: cluster.Order{Admin: cluster.AdminDrain}}},
-			cluster.Command{Kind: cluster.CmdNode, Node: "n1",
-				Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "i1", Role: cluster.RoleMember,
-					Version: "2"}}}, "applied",
+		"an update keeps what others decided": {[]cluster.Proposal{{
+			Command: cluster.SetNodeAdmin{Node: "n1", Admin: cluster.AdminDrain},
+		}},
+			cluster.Proposal{Command: cluster.UpsertNode{
+				Node: "n1",
+				Info: &cluster.NodeState{ID: "i1", Role: cluster.RoleMember,
+					Version: "2"},
+			}}, "applied",
 			func(s cluster.State) bool {
 				return s.Nodes["n1"].Admin == cluster.AdminDrain && s.Nodes["n1"].Version == "2"
 			}},
-		"a removed identity does not come back": {[]cluster.Command{{Kind: cluster.CmdRemoveNode, Node: "n1"}},
-			cluster.Command{Kind: cluster.CmdNode, Node: "n1",
-				Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "i1", Role: cluster.RoleMember}}},
+		"a removed identity does not come back": {[]cluster.Proposal{{Command: cluster.RemoveNode{Node: "n1"}}},
+			cluster.Proposal{Command: cluster.UpsertNode{Node: "n1", Info: &cluster.NodeState{ID: "i1", Role: cluster.RoleMember}}},
 			"refused: node n1 was removed with this identity", nil},
-		"a removed name may": {[]cluster.Command{{Kind: cluster.CmdRemoveNode, Node: "n1"}},
-			cluster.Command{Kind: cluster.CmdNode, Node: "n1",
-				Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "new", Role: cluster.RoleMember}}},
+		"a removed name may": {[]cluster.Proposal{{Command: cluster.RemoveNode{Node: "n1"}}},
+			cluster.Proposal{
+				Command: cluster.UpsertNode{Node: "n1", Info: &cluster.NodeState{ID: "new", Role: cluster.RoleMember}},
+			},
 			"applied", nil},
-		"an owner is not removed": {[]cluster.Command{assignN1},
-			cluster.Command{Kind: cluster.CmdRemoveNode, Node: "n1"},
+		"an owner is not removed": {[]cluster.Proposal{assignN1},
+			cluster.Proposal{Command: cluster.RemoveNode{Node: "n1"}},
 			"refused: node n1 owns group web", nil},
-		"an owner is removed by force": {[]cluster.Command{assignN1},
-			cluster.Command{Kind: cluster.CmdRemoveNode, Node: "n1", Order: cluster.Order{Force: true}},
+		"an owner is removed by force": {[]cluster.Proposal{assignN1},
+			cluster.Proposal{Command: cluster.RemoveNode{Node: "n1", Force: true}},
 			"applied", func(s cluster.State) bool {
 				return s.Groups["web"].Phase == cluster.PhaseUnowned && s.Groups["web"].Epoch == 1 &&
 					s.Groups["web"].LastOwner == "n1"
 			}},
-		"removing a stranger is stale": {nil, cluster.Command{Kind: cluster.CmdRemoveNode, Node: "n9"}, "stale", nil},
-		"pausing a stranger is refused": {nil, cluster.Command{Kind: cluster.CmdAdmin, Node: "n9",
-			Order: cluster.Order{Admin: cluster.AdminPaused}},
+		"removing a stranger is stale": {nil, cluster.Proposal{Command: cluster.RemoveNode{Node: "n9"}}, "stale", nil},
+		"pausing a stranger is refused": {nil, cluster.Proposal{
+			Command: cluster.SetNodeAdmin{Node: "n9", Admin: cluster.AdminPaused},
+		},
 			"refused: node n9 is not a member", nil},
-		"an unknown node state is refused": {nil, cluster.Command{Kind: cluster.CmdAdmin, Node: "n1",
-			Order: cluster.Order{Admin: "tired"}},
+		"an unknown node state is refused": {nil, cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "n1", Admin: "tired"}},
 			"refused: node state", nil},
-		"a node is paused": {nil, cluster.Command{Kind: cluster.CmdAdmin, Node: "n1",
-			Order: cluster.Order{Admin: cluster.AdminPaused}},
+		"a node is paused": {nil, cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "n1", Admin: cluster.AdminPaused}},
 			"applied",
 			func(s cluster.State) bool { return s.Nodes["n1"].Admin == cluster.AdminPaused }},
-		"a node is seen lost once": {[]cluster.Command{{Kind: cluster.CmdNodeSeen, Node: "n1",
-			Observed: cluster.Observed{Lost: true}}},
-			cluster.Command{Kind: cluster.CmdNodeSeen, Node: "n1",
-				Observed: cluster.Observed{Lost: true}}, "stale", nil},
-		"offline for a group that is not there": {nil, cluster.Command{Kind: cluster.CmdGroupAdmin, Group: "x"},
+		"a node is seen lost once": {[]cluster.Proposal{{Command: cluster.SetNodeLost{Node: "n1", Lost: true}}},
+			cluster.Proposal{Command: cluster.SetNodeLost{Node: "n1", Lost: true}}, "stale", nil},
+		"offline for a group that is not there": {nil, cluster.Proposal{Command: cluster.SetGroupAdmin{Group: "x"}},
 			"refused: group x does not exist", nil},
 		"offline for a resource that is not there": {nil,
-			cluster.Command{Kind: cluster.CmdGroupAdmin, Group: "web", Resource: "x"},
+			cluster.Proposal{Command: cluster.SetGroupAdmin{Group: "web", Resource: "x"}},
 			"refused: group web has no resource x", nil},
-		"a resource goes offline": {nil, cluster.Command{Kind: cluster.CmdGroupAdmin, Group: "web", Resource: "ip",
-			Order: cluster.Order{Offline: true}}, "applied",
-			func(s cluster.State) bool { return s.Groups["web"].Resources["ip"] }},
-		"a resource that is removed does not come back offline": {[]cluster.Command{
-			{Kind: cluster.CmdGroupAdmin, Group: "web", Resource: "ip", Order: cluster.Order{Offline: true}},
-			{Kind: cluster.CmdGroupAdmin, Group: "web", Resource: "ip", Node: "n2", Order: cluster.Order{Offline: true}},
-			{Kind: cluster.CmdConfig,
-				Configuration: cluster.Configuration{Version: 1, Policy: policy(clustertest.Group("web"))}}},
-			cluster.Command{Kind: cluster.CmdConfig,
-				Configuration: cluster.Configuration{Version: 2, Policy: policy(web)}}, "applied",
-			func(s cluster.State) bool { return !s.Groups["web"].ResourceOffline("ip", "n2") }},
-		"a resource that is kept stays offline": {[]cluster.Command{
-			{Kind: cluster.CmdGroupAdmin, Group: "web", Resource: "ip", Node: "n2", Order: cluster.Order{Offline: true}}},
-			cluster.Command{Kind: cluster.CmdConfig,
-				Configuration: cluster.Configuration{Version: 1, Policy: policy(web)}}, "applied",
-			func(s cluster.State) bool { return s.Groups["web"].ResourceOffline("ip", "n2") }},
-		"online forgives": {[]cluster.Command{assignN1, failedWeb},
-			cluster.Command{Kind: cluster.CmdGroupAdmin, Group: "web"}, "applied",
+		"a resource goes offline": {nil, cluster.Proposal{
+			Command: cluster.SetGroupAdmin{Group: "web", Resource: "ip", Offline: true},
+		}, "applied",
+			func(s cluster.State) bool { return s.Groups["web"].OfflineResources["ip"] }},
+		"a resource that is removed does not come back offline": {[]cluster.Proposal{
+			{Command: cluster.SetGroupAdmin{Group: "web", Resource: "ip", Offline: true}},
+			{Command: cluster.SetGroupAdmin{Group: "web", Resource: "ip", Node: "n2", Offline: true}},
+			{Command: cluster.ApplyConfig{BaseVersion: 1, Policy: policy(clustertest.Group("web"))}}},
+			cluster.Proposal{Command: cluster.ApplyConfig{BaseVersion: 2, Policy: policy(web)}}, "applied",
+			func(s cluster.State) bool { return !s.Groups["web"].IsResourceOffline("ip", "n2") }},
+		"a resource that is kept stays offline": {[]cluster.Proposal{
+			{Command: cluster.SetGroupAdmin{Group: "web", Resource: "ip", Node: "n2", Offline: true}}},
+			cluster.Proposal{Command: cluster.ApplyConfig{BaseVersion: 1, Policy: policy(web)}}, "applied",
+			func(s cluster.State) bool { return s.Groups["web"].IsResourceOffline("ip", "n2") }},
+		"online forgives": {[]cluster.Proposal{assignN1, failedWeb},
+			cluster.Proposal{Command: cluster.SetGroupAdmin{Group: "web"}}, "applied",
 			func(s cluster.State) bool {
 				g := s.Groups["web"]
 				return !g.Failed && g.RetryAt.IsZero() && g.Round == 1
@@ -185,166 +183,156 @@ func TestApply(t *testing.T) {
 			g := s.Groups["web"]
 			return g.Phase == cluster.PhaseOwned && g.Owner == "n1" && g.Epoch == 1
 		}},
-		"assign for an old epoch is stale": {[]cluster.Command{assignN1, releaseN1,
-			{Kind: cluster.CmdReleased, Group: "web", Epoch: 1}},
+		"assign for an old epoch is stale": {[]cluster.Proposal{assignN1, releaseN1,
+			{Command: cluster.ConfirmRelease{Group: "web", Epoch: 1}}},
 			assignN1, "stale: group web is at epoch 1, not 0", nil},
-		"assign of an owned group is stale": {[]cluster.Command{assignN1},
-			cluster.Command{Kind: cluster.CmdAssign, Group: "web", Epoch: 1, Node: "n2"}, "stale: group web is owned", nil},
-		"assign to a witness is refused": {nil, cluster.Command{Kind: cluster.CmdAssign, Group: "web", Node: "w"},
+		"assign of an owned group is stale": {[]cluster.Proposal{assignN1},
+			cluster.Proposal{Command: cluster.Assign{Group: "web", Epoch: 1, To: "n2"}}, "stale: group web is owned", nil},
+		"assign to a witness is refused": {nil, cluster.Proposal{Command: cluster.Assign{Group: "web", To: "w"}},
 			"refused: node w is a witness", nil},
-		"assign to a stranger is refused": {nil, cluster.Command{Kind: cluster.CmdAssign, Group: "web", Node: "n9"},
+		"assign to a stranger is refused": {nil, cluster.Proposal{Command: cluster.Assign{Group: "web", To: "n9"}},
 			"refused: node n9 is not a member", nil},
-		"assign of an offline group is stale": {[]cluster.Command{offlineWeb}, assignN1,
+		"assign of an offline group is stale": {[]cluster.Proposal{offlineWeb}, assignN1,
 			"stale: group web is wanted offline", nil},
-		"assign of a group that is gone is stale": {nil, cluster.Command{Kind: cluster.CmdAssign, Group: "x", Node: "n1"},
+		"assign of a group that is gone is stale": {nil, cluster.Proposal{Command: cluster.Assign{Group: "x", To: "n1"}},
 			"stale: group x does not exist", nil},
-		"release keeps owner and epoch": {[]cluster.Command{assignN1}, releaseN1, "applied", func(s cluster.State) bool {
+		"release keeps owner and epoch": {[]cluster.Proposal{assignN1}, releaseN1, "applied", func(s cluster.State) bool {
 			g := s.Groups["web"]
 			return g.Phase == cluster.PhaseReleasing && g.Owner == "n1" && g.Epoch == 1 && g.MoveTo == "n2"
 		}},
-		"release of an unowned group is stale": {nil, cluster.Command{Kind: cluster.CmdRelease, Group: "web"}, "stale",
+		"release of an unowned group is stale": {nil, cluster.Proposal{Command: cluster.Release{Group: "web"}}, "stale",
 			nil},
-		"release towards a witness is refused": {[]cluster.Command{assignN1},
-			cluster.Command{Kind: cluster.CmdRelease, Group: "web", Epoch: 1, Node: "w"}, "refused", nil},
-		"a failover is counted and given up on": {[]cluster.Command{assignN1},
-			cluster.Command{Kind: cluster.CmdRelease, Group: "web", Epoch: 1,
-				Observed: cluster.Observed{Counted: true, Failing: "n1"}}, "applied",
+		"release towards a witness is refused": {[]cluster.Proposal{assignN1},
+			cluster.Proposal{Command: cluster.Release{Group: "web", Epoch: 1, To: "w"}}, "refused", nil},
+		"a failover is counted and given up on": {[]cluster.Proposal{assignN1},
+			cluster.Proposal{Command: cluster.Release{Group: "web", Epoch: 1, Counted: true, FailedOn: "n1"}}, "applied",
 			func(s cluster.State) bool {
 				g := s.Groups["web"]
-				return len(g.Failovers) == 1 && g.GivenUp["n1"].Equal(clustertest.Wall)
+				return len(g.Failovers) == 1 && g.FailedOn["n1"].Equal(clustertest.Wall)
 			}},
-		"an administrator's move forgives": {[]cluster.Command{assignN1, failedWeb},
-			cluster.Command{Kind: cluster.CmdRelease, Group: "web", Epoch: 1,
-				Reason: cluster.Reason{Rule: cluster.RuleMove}}, "applied",
+		"an administrator's move forgives": {[]cluster.Proposal{assignN1, failedWeb},
+			cluster.Proposal{
+				Command: cluster.Release{Group: "web", Epoch: 1},
+				Reason:  cluster.Reason{Rule: cluster.RuleMove},
+			}, "applied",
 			func(s cluster.State) bool { return !s.Groups["web"].Failed }},
-		"released goes to the next owner": {[]cluster.Command{assignN1, releaseN1},
-			cluster.Command{Kind: cluster.CmdReleased, Group: "web", Epoch: 1, Node: "n2"}, "applied",
+		"released goes to the next owner": {[]cluster.Proposal{assignN1, releaseN1},
+			cluster.Proposal{Command: cluster.ConfirmRelease{Group: "web", Epoch: 1, To: "n2"}}, "applied",
 			func(s cluster.State) bool {
 				g := s.Groups["web"]
 				return g.Owner == "n2" && g.Epoch == 2 && g.LastOwner == "n1" && g.MoveTo == ""
 			}},
-		"released without next owner is unowned": {[]cluster.Command{assignN1, releaseN1},
-			cluster.Command{Kind: cluster.CmdReleased, Group: "web", Epoch: 1}, "applied", func(s cluster.State) bool {
+		"released without next owner is unowned": {[]cluster.Proposal{assignN1, releaseN1},
+			cluster.Proposal{Command: cluster.ConfirmRelease{Group: "web", Epoch: 1}}, "applied", func(s cluster.State) bool {
 				g := s.Groups["web"]
 				return g.Phase == cluster.PhaseUnowned && g.Epoch == 1 && g.LastOwner == "n1"
 			}},
-		"released while wanted offline is unowned": {[]cluster.Command{assignN1, releaseN1, offlineWeb},
-			cluster.Command{Kind: cluster.CmdReleased, Group: "web", Epoch: 1, Node: "n2"}, "applied",
+		"released while wanted offline is unowned": {[]cluster.Proposal{assignN1, releaseN1, offlineWeb},
+			cluster.Proposal{Command: cluster.ConfirmRelease{Group: "web", Epoch: 1, To: "n2"}}, "applied",
 			func(s cluster.State) bool { return s.Groups["web"].Phase == cluster.PhaseUnowned }},
-		"released of an owned group is stale": {[]cluster.Command{assignN1},
-			cluster.Command{Kind: cluster.CmdReleased, Group: "web", Epoch: 1, Node: "n2"}, "stale", nil},
-		"released for an old epoch is stale": {[]cluster.Command{assignN1, releaseN1},
-			cluster.Command{Kind: cluster.CmdReleased, Group: "web", Epoch: 0, Node: "n2"}, "stale", nil},
-		"released to a witness is refused": {[]cluster.Command{assignN1, releaseN1},
-			cluster.Command{Kind: cluster.CmdReleased, Group: "web", Epoch: 1, Node: "w"}, "refused", nil},
-		"takeover from an owner": {[]cluster.Command{assignN1},
-			cluster.Command{Kind: cluster.CmdTakeover, Group: "web", Epoch: 1, Node: "n2"},
+		"released of an owned group is stale": {[]cluster.Proposal{assignN1},
+			cluster.Proposal{Command: cluster.ConfirmRelease{Group: "web", Epoch: 1, To: "n2"}}, "stale", nil},
+		"released for an old epoch is stale": {[]cluster.Proposal{assignN1, releaseN1},
+			cluster.Proposal{Command: cluster.ConfirmRelease{Group: "web", Epoch: 0, To: "n2"}}, "stale", nil},
+		"released to a witness is refused": {[]cluster.Proposal{assignN1, releaseN1},
+			cluster.Proposal{Command: cluster.ConfirmRelease{Group: "web", Epoch: 1, To: "w"}}, "refused", nil},
+		"takeover from an owner": {[]cluster.Proposal{assignN1},
+			cluster.Proposal{Command: cluster.Takeover{Group: "web", Epoch: 1, To: "n2"}},
 			"applied", func(s cluster.State) bool { return s.Groups["web"].Owner == "n2" && s.Groups["web"].Epoch == 2 }},
-		"takeover by the owner itself is a new epoch": {[]cluster.Command{assignN1},
-			cluster.Command{Kind: cluster.CmdTakeover, Group: "web", Epoch: 1, Node: "n1"}, "applied",
+		"takeover by the owner itself is a new epoch": {[]cluster.Proposal{assignN1},
+			cluster.Proposal{Command: cluster.Takeover{Group: "web", Epoch: 1, To: "n1"}}, "applied",
 			func(s cluster.State) bool { return s.Groups["web"].Owner == "n1" && s.Groups["web"].Epoch == 2 }},
-		"takeover while releasing": {[]cluster.Command{assignN1, releaseN1},
-			cluster.Command{Kind: cluster.CmdTakeover, Group: "web", Epoch: 1, Node: "n2"}, "applied",
+		"takeover while releasing": {[]cluster.Proposal{assignN1, releaseN1},
+			cluster.Proposal{Command: cluster.Takeover{Group: "web", Epoch: 1, To: "n2"}}, "applied",
 			func(s cluster.State) bool { return s.Groups["web"].Owner == "n2" && s.Groups["web"].MoveTo == "" }},
 		"takeover of an unowned group is stale": {nil,
-			cluster.Command{Kind: cluster.CmdTakeover, Group: "web", Node: "n2"}, "stale", nil},
-		"takeover for an old epoch is stale": {[]cluster.Command{assignN1},
-			cluster.Command{Kind: cluster.CmdTakeover, Group: "web", Epoch: 0, Node: "n2"}, "stale", nil},
-		"takeover by a witness is refused": {[]cluster.Command{assignN1},
-			cluster.Command{Kind: cluster.CmdTakeover, Group: "web", Epoch: 1, Node: "w"}, "refused", nil},
-		"takeover of an offline group leaves it unowned": {[]cluster.Command{assignN1, offlineWeb},
-			cluster.Command{Kind: cluster.CmdTakeover, Group: "web", Epoch: 1, Node: "n2"}, "applied",
+			cluster.Proposal{Command: cluster.Takeover{Group: "web", To: "n2"}}, "stale", nil},
+		"takeover for an old epoch is stale": {[]cluster.Proposal{assignN1},
+			cluster.Proposal{Command: cluster.Takeover{Group: "web", Epoch: 0, To: "n2"}}, "stale", nil},
+		"takeover by a witness is refused": {[]cluster.Proposal{assignN1},
+			cluster.Proposal{Command: cluster.Takeover{Group: "web", Epoch: 1, To: "w"}}, "refused", nil},
+		"takeover of an offline group leaves it unowned": {[]cluster.Proposal{assignN1, offlineWeb},
+			cluster.Proposal{Command: cluster.Takeover{Group: "web", Epoch: 1, To: "n2"}}, "applied",
 			func(s cluster.State) bool { return s.Groups["web"].Phase == cluster.PhaseUnowned }},
-		"a group fails with a retry": {[]cluster.Command{assignN1}, failedWeb, "applied", func(s cluster.State) bool {
+		"a group fails with a retry": {[]cluster.Proposal{assignN1}, failedWeb, "applied", func(s cluster.State) bool {
 			return s.Groups["web"].Failed && s.Groups["web"].RetryAt.Equal(clustertest.Wall.Add(time.Hour))
 		}},
-		"a group fails once": {[]cluster.Command{assignN1, failedWeb}, failedWeb, "stale", nil},
-		"retry is one new round": {[]cluster.Command{assignN1, failedWeb},
-			cluster.Command{Kind: cluster.CmdRetry, Group: "web", Epoch: 1}, "applied",
+		"a group fails once": {[]cluster.Proposal{assignN1, failedWeb}, failedWeb, "stale", nil},
+		"retry is one new round": {[]cluster.Proposal{assignN1, failedWeb},
+			cluster.Proposal{Command: cluster.Retry{Group: "web", Epoch: 1}}, "applied",
 			func(s cluster.State) bool { g := s.Groups["web"]; return !g.Failed && g.Retries == 1 && g.Round == 1 }},
-		"a second failure is tried again": {[]cluster.Command{assignN1, failedWeb,
-			{Kind: cluster.CmdRetry, Group: "web", Epoch: 1}},
+		"a second failure is tried again": {[]cluster.Proposal{assignN1, failedWeb,
+			{Command: cluster.Retry{Group: "web", Epoch: 1}}},
 			failedWeb, "applied", func(s cluster.State) bool {
 				return s.Groups["web"].Failed && !s.Groups["web"].RetryAt.IsZero() && s.Groups["web"].Retries == 1
 			}},
-		"a node that is back speaks for another try": {[]cluster.Command{assignN1, failedWeb,
-			{Kind: cluster.CmdNodeSeen, Node: "n2",
-				Observed: cluster.Observed{Lost: true}}}, cluster.Command{Kind: cluster.CmdNodeSeen, Node: "n2"},
+		"a node that is back speaks for another try": {[]cluster.Proposal{assignN1, failedWeb,
+			{Command: cluster.SetNodeLost{Node: "n2", Lost: true}}}, cluster.Proposal{Command: cluster.SetNodeLost{Node: "n2"}},
 			"applied",
-			func(s cluster.State) bool { return s.Groups["web"].Fresh == "node n2 is back" }},
-		"and so does one that is resumed": {[]cluster.Command{assignN1, failedWeb},
-			cluster.Command{Kind: cluster.CmdAdmin, Node: "n2",
-				Order: cluster.Order{Admin: cluster.AdminUp}}, "applied",
-			func(s cluster.State) bool { return s.Groups["web"].Fresh == "node n2 was resumed" }},
-		"and a configuration": {[]cluster.Command{assignN1, failedWeb},
-			cluster.Command{Kind: cluster.CmdConfig,
-				Configuration: cluster.Configuration{Version: 1,
-					Policy: &cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web"}}}}}, "applied",
-			func(s cluster.State) bool { return s.Groups["web"].Fresh != "" }},
-		"but not for a group that is well": {[]cluster.Command{assignN1},
-			cluster.Command{Kind: cluster.CmdAdmin, Node: "n2", Order: cluster.Order{Admin: cluster.AdminUp}},
-			"applied", func(s cluster.State) bool { return s.Groups["web"].Fresh == "" }},
-		"the rounds are forgotten when it has stayed well": {[]cluster.Command{assignN1, failedWeb,
-			{Kind: cluster.CmdRetry, Group: "web", Epoch: 1}},
-			cluster.Command{Kind: cluster.CmdGroupWell, Group: "web", Epoch: 1,
-				Observed: cluster.Observed{Steady: true}},
+			func(s cluster.State) bool { return s.Groups["web"].RetryReason == "node n2 is back" }},
+		"and so does one that is resumed": {[]cluster.Proposal{assignN1, failedWeb},
+			cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "n2", Admin: cluster.AdminUp}}, "applied",
+			func(s cluster.State) bool { return s.Groups["web"].RetryReason == "node n2 was resumed" }},
+		"and a configuration": {[]cluster.Proposal{assignN1, failedWeb},
+			cluster.Proposal{
+				Command: cluster.ApplyConfig{BaseVersion: 1, Policy: &cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web"}}}},
+			}, "applied",
+			func(s cluster.State) bool { return s.Groups["web"].RetryReason != "" }},
+		"but not for a group that is well": {[]cluster.Proposal{assignN1},
+			cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "n2", Admin: cluster.AdminUp}},
+			"applied", func(s cluster.State) bool { return s.Groups["web"].RetryReason == "" }},
+		"the rounds are forgotten when it has stayed well": {[]cluster.Proposal{assignN1, failedWeb,
+			{Command: cluster.Retry{Group: "web", Epoch: 1}}},
+			cluster.Proposal{Command: cluster.MarkRecovered{Group: "web", Epoch: 1, Steady: true}},
 			"applied", func(s cluster.State) bool { return s.Groups["web"].Retries == 0 }},
-		"and not before": {[]cluster.Command{assignN1, failedWeb, {Kind: cluster.CmdRetry, Group: "web", Epoch: 1}},
-			cluster.Command{Kind: cluster.CmdGroupWell, Group: "web", Epoch: 1}, "stale", nil},
-		"retry of a well group is stale": {[]cluster.Command{assignN1},
-			cluster.Command{Kind: cluster.CmdRetry, Group: "web", Epoch: 1}, "stale", nil},
-		"recovery clears the mark": {[]cluster.Command{assignN1, failedWeb},
-			cluster.Command{Kind: cluster.CmdGroupWell, Group: "web", Epoch: 1},
+		"and not before": {[]cluster.Proposal{assignN1, failedWeb, {Command: cluster.Retry{Group: "web", Epoch: 1}}},
+			cluster.Proposal{Command: cluster.MarkRecovered{Group: "web", Epoch: 1}}, "stale", nil},
+		"retry of a well group is stale": {[]cluster.Proposal{assignN1},
+			cluster.Proposal{Command: cluster.Retry{Group: "web", Epoch: 1}}, "stale", nil},
+		"recovery clears the mark": {[]cluster.Proposal{assignN1, failedWeb},
+			cluster.Proposal{Command: cluster.MarkRecovered{Group: "web", Epoch: 1}},
 			"applied", func(s cluster.State) bool { return !s.Groups["web"].Failed && s.Groups["web"].RetryAt.IsZero() }},
-		"recovery of a well group is stale": {[]cluster.Command{assignN1},
-			cluster.Command{Kind: cluster.CmdGroupWell, Group: "web", Epoch: 1}, "stale", nil},
+		"recovery of a well group is stale": {[]cluster.Proposal{assignN1},
+			cluster.Proposal{Command: cluster.MarkRecovered{Group: "web", Epoch: 1}}, "stale", nil},
 
-		"a token without id is refused": {nil, cluster.Command{Kind: cluster.CmdToken}, "refused", nil},
-		"a token is used once": {[]cluster.Command{{Kind: cluster.CmdToken, ID: "t",
-			Admission: joins(cluster.Token{Expires: clustertest.Wall.Add(1)})},
-			{Kind: cluster.CmdUseToken, ID: "t", Node: "n3"}},
-			cluster.Command{Kind: cluster.CmdUseToken, ID: "t", Node: "n4"},
+		"a token without id is refused": {nil, cluster.Proposal{Command: cluster.CreateToken{}}, "refused", nil},
+		"a token is used once": {[]cluster.Proposal{{Command: cluster.CreateToken{ID: "t", Token: &cluster.Token{Expires: clustertest.Wall.Add(1)}}},
+			{Command: cluster.UseToken{ID: "t", Node: "n3"}}},
+			cluster.Proposal{Command: cluster.UseToken{ID: "t", Node: "n4"}},
 			"refused: join token t was used by node n3", nil},
-		"a token expires": {[]cluster.Command{{Kind: cluster.CmdToken, ID: "t",
-			Admission: joins(cluster.Token{Expires: clustertest.Wall})}},
-			cluster.Command{Kind: cluster.CmdUseToken, ID: "t",
-				Node: "n4"}, "refused: join token t has expired", nil},
-		"a token of a clock that was ahead": {[]cluster.Command{{Kind: cluster.CmdToken, ID: "t",
-			Admission: joins(cluster.Token{Made: clustertest.Wall.AddDate(1, 0, 0),
-				Expires: clustertest.Wall.AddDate(1, 0, 0).Add(time.Hour)})}},
-			cluster.Command{Kind: cluster.CmdUseToken, ID: "t",
-				Node: "n4"}, "refused: join token t has expired", nil},
+		"a token expires": {[]cluster.Proposal{{Command: cluster.CreateToken{ID: "t", Token: &cluster.Token{Expires: clustertest.Wall}}}},
+			cluster.Proposal{Command: cluster.UseToken{ID: "t", Node: "n4"}}, "refused: join token t has expired", nil},
+		"a token of a clock that was ahead": {[]cluster.Proposal{{Command: cluster.CreateToken{ID: "t", Token: &cluster.Token{Created: clustertest.Wall.AddDate(1, 0, 0), Expires: clustertest.Wall.AddDate(1, 0, 0).Add(time.Hour)}}}},
+			cluster.Proposal{Command: cluster.UseToken{ID: "t", Node: "n4"}}, "refused: join token t has expired", nil},
 		"a token of a clock that is ahead a little": {
-			[]cluster.Command{{Kind: cluster.CmdToken, ID: "t",
-				Admission: joins(cluster.Token{Made: clustertest.Wall.Add(time.Minute),
-					Expires: clustertest.Wall.Add(time.Hour)})}},
-			cluster.Command{Kind: cluster.CmdUseToken, ID: "t",
-				Node: "n4"}, "applied", nil},
-		"an unknown token is refused": {nil, cluster.Command{Kind: cluster.CmdUseToken,
-			ID: "t"},
+			[]cluster.Proposal{{Command: cluster.CreateToken{ID: "t", Token: &cluster.Token{Created: clustertest.Wall.Add(time.Minute), Expires: clustertest.Wall.Add(time.Hour)}}}},
+			cluster.Proposal{Command: cluster.UseToken{ID: "t", Node: "n4"}}, "applied", nil},
+		"an unknown token is refused": {nil, cluster.Proposal{Command: cluster.UseToken{ID: "t"}},
 			"refused: join token t is unknown", nil},
-		"the token of a node that was removed meanwhile is refused": {nil, cluster.Command{Kind: cluster.CmdToken,
-			ID: "t", Admission: joins(cluster.Token{Rejoin: "gone", Role: cluster.RoleWitness})},
+		"the token of a node that was removed meanwhile is refused": {nil, cluster.Proposal{
+			Command: cluster.CreateToken{ID: "t", Token: &cluster.Token{Rejoin: "gone", Role: cluster.RoleWitness}},
+		},
 			"refused: node gone is not a member", nil},
-		"a removal ends the tokens of that node": {[]cluster.Command{{Kind: cluster.CmdToken, ID: "t",
-			Admission: joins(cluster.Token{Rejoin: "n2", Role: cluster.RoleMember})}},
-			cluster.Command{Kind: cluster.CmdRemoveNode, Node: "n2"},
+		"a removal ends the tokens of that node": {[]cluster.Proposal{{
+			Command: cluster.CreateToken{ID: "t", Token: &cluster.Token{Rejoin: "n2", Role: cluster.RoleMember}},
+		}},
+			cluster.Proposal{Command: cluster.RemoveNode{Node: "n2"}},
 			"applied", func(s cluster.State) bool { return len(s.Tokens) == 0 }},
-		"expired tokens go with the next, used ones stay": {[]cluster.Command{{Kind: cluster.CmdToken, ID: "t",
-			Admission: joins(cluster.Token{Expires: clustertest.Wall.Add(1)})},
-			{Kind: cluster.CmdUseToken, ID: "t", Node: "n3"},
-			{Kind: cluster.CmdToken, ID: "old", Admission: joins(cluster.Token{Expires: clustertest.Wall})}},
-			cluster.Command{Kind: cluster.CmdToken, ID: "u",
-				Admission: joins(cluster.Token{Expires: clustertest.Wall.Add(1)})},
-			"applied", func(s cluster.State) bool { return len(s.Tokens) == 2 && s.Tokens["t"].Used == "n3" }},
-		"a test names who ordered it": {[]cluster.Command{assignN1}, testIP, "applied",
+		"expired tokens go with the next, used ones stay": {[]cluster.Proposal{{
+			Command: cluster.CreateToken{ID: "t", Token: &cluster.Token{Expires: clustertest.Wall.Add(1)}},
+		},
+			{Command: cluster.UseToken{ID: "t", Node: "n3"}},
+			{Command: cluster.CreateToken{ID: "old", Token: &cluster.Token{Expires: clustertest.Wall}}}},
+			cluster.Proposal{Command: cluster.CreateToken{ID: "u", Token: &cluster.Token{Expires: clustertest.Wall.Add(1)}}},
+			"applied", func(s cluster.State) bool { return len(s.Tokens) == 2 && s.Tokens["t"].UsedBy == "n3" }},
+		"a test names who ordered it": {[]cluster.Proposal{assignN1}, testIP, "applied",
 			func(s cluster.State) bool {
 				g := s.Groups["web"]
-				return g.StagedOn("ip", "n1").Why == "a test, ordered by anna" && g.StagedOn("ip", "n2").Event == 0
+				return g.InjectedFailureOn("ip", "n1").Why == "a test, ordered by anna" && g.InjectedFailureOn("ip", "n2").Event == 0
 			}},
 		"a group without an owner is not tested": {nil, testIP, "stale: group web is at epoch 0", nil},
-		"nor is a resource that does not exist": {[]cluster.Command{assignN1},
-			cluster.Command{Kind: cluster.CmdTest, Group: "web", Epoch: 1, Resource: "x", Node: "n1"},
+		"nor is a resource that does not exist": {[]cluster.Proposal{assignN1},
+			cluster.Proposal{Command: cluster.InjectFailure{Group: "web", Epoch: 1, Resource: "x", Node: "n1"}},
 			"refused: group web has no resource x", nil},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -356,13 +344,13 @@ func TestApply(t *testing.T) {
 			s.Index++
 			seq := s.Seq
 			next, res := s.Apply(c.c)
-			if got := clustertest.Say(res); !strings.HasPrefix(got, c.want) {
+			if got := clustertest.FormatResult(res); !strings.HasPrefix(got, c.want) {
 				t.Fatalf("got %q, want %q", got, c.want)
 			}
 			if !res.Applied && !reflect.DeepEqual(next, s) {
 				t.Error("a command that was not applied changed the state")
 			}
-			if res.Applied && c.c.Kind != cluster.CmdSettle && c.c.Kind != cluster.CmdProven && next.Seq != seq+1 {
+			if res.Applied && c.c.Kind() != cluster.CmdSettle && c.c.Kind() != cluster.CmdProven && next.Seq != seq+1 {
 				t.Errorf("%d events, want one", next.Seq-seq)
 			}
 			if c.then != nil && !c.then(next) {
@@ -375,27 +363,10 @@ func TestApply(t *testing.T) {
 	}
 }
 
-// joins gives a command its token.
-func joins(t cluster.Token) cluster.Admission { return cluster.Admission{Token: &t} }
-
-func TestEveryCommandHasATable(t *testing.T) {
-	for _, kind := range []cluster.CommandKind{cluster.CmdInit, cluster.CmdConfig, cluster.CmdNode,
-		cluster.CmdRemoveNode, cluster.CmdAdmin, cluster.CmdGroupAdmin, cluster.CmdAssign,
-		cluster.CmdRelease, cluster.CmdReleased, cluster.CmdTakeover, cluster.CmdGroupFailed, cluster.CmdGroupWell,
-		cluster.CmdRetry, cluster.CmdNodeSeen, cluster.CmdToken, cluster.CmdUseToken,
-		cluster.CmdSettle, cluster.CmdProven, cluster.CmdReplaceNode, cluster.CmdKill, cluster.CmdNote,
-		cluster.CmdTest, cluster.CmdUser, cluster.CmdRemoveUser} {
-		if _, res := (cluster.State{}).Apply(cluster.Command{Kind: kind}); strings.Contains(res.Why,
-			"unknown to this version") {
-			t.Errorf("%s cannot be applied", kind)
-		}
-	}
-}
-
 func TestEventsAreBounded(t *testing.T) {
 	s := clustertest.State(t)
 	for range cluster.MaxEvents + 10 {
-		s = clustertest.Apply(t, s, cluster.Command{Kind: cluster.CmdNote})
+		s = clustertest.Apply(t, s, cluster.Proposal{Command: cluster.RecordEvent{}})
 	}
 	if len(s.Events) != cluster.MaxEvents || s.Events[len(s.Events)-1].Seq != s.Seq {
 		t.Errorf("%d events, the newest %d of %d", len(s.Events), s.Events[len(s.Events)-1].Seq, s.Seq)

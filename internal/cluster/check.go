@@ -14,14 +14,14 @@ func (s State) Check() error {
 	bad := func(n int, format string, args ...any) {
 		errs = append(errs, fmt.Errorf("invariant %d: "+format, append([]any{n}, args...)...))
 	}
-	policies := s.Policy.names()
+	policies := s.Policy.groupNames()
 	for _, name := range slices.Sorted(maps.Keys(s.Groups)) {
 		g := s.Groups[name]
 		if (g.Owner == "") != (g.Phase == PhaseUnowned) {
 			bad(2, "group %s is %s with owner %q", name, g.Phase, g.Owner)
 		}
-		if g.Owner != "" && s.mayOwn(g.Owner).Why != "" {
-			bad(3, "group %s: %s", name, s.mayOwn(g.Owner).Why)
+		if g.Owner != "" && s.checkCanOwn(g.Owner).Why != "" {
+			bad(3, "group %s: %s", name, s.checkCanOwn(g.Owner).Why)
 		}
 		if !policies[name] {
 			bad(4, "group %s has no policy", name)

@@ -8,38 +8,38 @@ import (
 	"slices"
 )
 
-// Expr is a depends_on expression: a leaf (Name) or All / Any of its children, exactly one of the three.
-type Expr struct {
-	Name string `json:"name,omitempty"`
-	All  []Expr `json:"all,omitempty"`
-	Any  []Expr `json:"any,omitempty"`
+// Dependency is a depends_on expression: a leaf (Name) or All / Any of its children, exactly one of the three.
+type Dependency struct {
+	Name string       `json:"name,omitempty"`
+	All  []Dependency `json:"all,omitempty"`
+	Any  []Dependency `json:"any,omitempty"`
 }
 
-// Satisfied reports whether the expression holds, given which resources are online. A nil expression always holds.
-func (e *Expr) Satisfied(online func(name string) bool) bool {
+// IsSatisfied reports whether the expression holds, given which resources are online. A nil expression always holds.
+func (e *Dependency) IsSatisfied(online func(name string) bool) bool {
 	switch {
 	case e == nil:
 		return true
 	case e.Name != "":
 		return online(e.Name)
 	case len(e.All) > 0:
-		return !slices.ContainsFunc(e.All, func(part Expr) bool { return !part.Satisfied(online) })
+		return !slices.ContainsFunc(e.All, func(part Dependency) bool { return !part.IsSatisfied(online) })
 	}
-	return slices.ContainsFunc(e.Any, func(part Expr) bool { return part.Satisfied(online) })
+	return slices.ContainsFunc(e.Any, func(part Dependency) bool { return part.IsSatisfied(online) })
 }
 
 // Mentions reports whether the expression names the resource.
-func (e *Expr) Mentions(name string) bool {
-	in := func(part Expr) bool { return part.Mentions(name) }
+func (e *Dependency) Mentions(name string) bool {
+	in := func(part Dependency) bool { return part.Mentions(name) }
 	return e != nil && (e.Name == name || slices.ContainsFunc(e.All, in) || slices.ContainsFunc(e.Any, in))
 }
 
 // Rename returns the expression with new names of resources.
-func (e *Expr) Rename(names map[string]string) *Expr {
+func (e *Dependency) Rename(names map[string]string) *Dependency {
 	if e == nil || len(names) == 0 {
 		return e
 	}
-	out := Expr{Name: cmp.Or(names[e.Name], e.Name)}
+	out := Dependency{Name: cmp.Or(names[e.Name], e.Name)}
 	for i := range e.All {
 		out.All = append(out.All, *e.All[i].Rename(names))
 	}

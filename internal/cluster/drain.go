@@ -2,46 +2,59 @@ package cluster
 
 import "time"
 
-// Drain describes how open connections end after a group has moved: they finish on the node that released it. It is
-// part of a group's state from the release until that node has reported the result, or until another change replaces
-// the plan.
+// Drain describes a switchover in which open connections finish on the previous owner. It is part of the group's state
+// from the Release until the EndDrain, or until another change of owner.
 type Drain struct {
 	Timeout time.Duration `json:"timeout_ns"`
-	Node    string        `json:"node"`  // that releases the group, and where the connections are
-	To      string        `json:"to"`    // that takes it, and forwards the connections
-	Epoch   uint64        `json:"epoch"` // that is released
-	// Links is how the two reach each other: node, then address resource, then what that node reported
-	// (GroupReport.Links).
+	Node    string        `json:"node"`  // the previous owner, which has the connections
+	To      string        `json:"to"`    // the next owner, which forwards their packets
+	Epoch   uint64        `json:"epoch"` // the epoch that Node releases
+	// Links holds the GroupReport.Links of both nodes, by node name.
 	Links map[string]map[string]string `json:"links"`
 }
 
-// DrainReport is a node's report on connections that finish there.
+// Drain returns the connection drain that the proposal starts, or nil if it starts none.
+func (p Proposal) Drain() *Drain {
+	release, _ := p.Command.(Release)
+	return release.Drain
+}
+
+// isPlannedFor reports whether d belongs to the switchover that ends this epoch and has this target. d may be nil.
+func (d *Drain) isPlannedFor(to string, epoch uint64) bool {
+	return d != nil && d.To == to && d.Epoch == epoch
+}
+
+// DrainReport is the previous owner's report on the progress of a Drain.
 type DrainReport struct {
-	Epoch uint64    `json:"epoch"` // that it released
-	Left  int       `json:"left"`  // connections still open
-	Total int       `json:"total"` // open when it began
-	Cut   int       `json:"cut,omitempty"`
-	Until time.Time `json:"until,omitzero"` // wall clock of that node, for display only
-	Done  bool      `json:"done,omitempty"`
-	Fault string    `json:"fault,omitempty"` // why connections could not go on
+	Epoch     uint64    `json:"epoch"`          // the epoch that the node released
+	Remaining int       `json:"left"`           // connections that are still open
+	Total     int       `json:"total"`          // connections that were open at the start
+	Cut       int       `json:"cut,omitempty"`  // connections that were reset
+	Until     time.Time `json:"until,omitzero"` // the deadline by the node's wall clock, for display only
+	Done      bool      `json:"done,omitempty"`
+	Failure   string    `json:"fault,omitempty"` // why the connections could not continue
 }
 
-// handedTo reports whether a change of owner is the one that the drain was planned for.
-func (d *Drain) handedTo(c Command, epoch uint64) bool {
-	//safeguard:drain-for-anybody
-	return d != nil && c.Kind == CmdReleased && c.Node == d.To && epoch == d.Epoch
+// EndDrain records that the connections of a Drain have finished or were reset.
+type EndDrain struct {
+	Group string `json:"group"`
+	Epoch uint64 `json:"epoch"`
 }
 
-func applyDrained(s State, c Command) (State, Result) {
-	g, res := s.current(c, PhaseOwned)
-	if res.Why != "" {
+// Kind implements Command.
+func (EndDrain) Kind() CommandKind { return CmdDrained }
+
+func (c EndDrain) subject() subject { return subject{group: c.Group, epoch: c.Epoch} }
+
+func (c EndDrain) apply(s State, p Proposal) (State, Result) {
+	g, res := s.groupAt(c.Group, c.Epoch, PhaseOwned)
+	if res.isRejected() {
 		return s, res
 	}
 	if g.Drain == nil {
 		return s, stale("no connections of group %s are being drained", c.Group)
 	}
-	c.Node = g.Drain.Node
+	about := subject{group: c.Group, node: g.Drain.Node}
 	g.Drain = nil
-	s = s.withGroup(c.Group, g)
-	return s.record(c, g.Owner, g.Owner), Result{}
+	return s.withGroup(c.Group, g).withEventAbout(about, p, g.Owner, g.Owner), Result{}
 }

@@ -27,9 +27,9 @@ const (
 	// StepThawed reports that a frozen service continues.
 	StepThawed StepKind = "thawed"
 
-	// StepServes is no step of the escalation, but is reported in the same way: the owner's service had failed, or did
+	// StepRecovered is no step of the escalation, but is reported in the same way: the owner's service had failed, or did
 	// not respond, and serves again there.
-	StepServes StepKind = "serves"
+	StepRecovered StepKind = "serves"
 
 	// StepKilled reports that had killed a running service. Without a resource, the supervisor killed what was exclusive.
 	StepKilled StepKind = "killed"
@@ -37,27 +37,27 @@ const (
 	// StepDown is no step either: the owner's service has not served for a while, and still does not.
 	StepDown StepKind = "down"
 
-	// StepProbe is no step either: a probe of the owner's service does not pass, and never did.
-	StepProbe StepKind = "probe"
+	// StepProbeNeverPassed is no step either: a probe of the owner's service does not pass, and never did.
+	StepProbeNeverPassed StepKind = "probe"
 
-	// StepBlind is no step either: a probe could not be asked for a while.
-	StepBlind StepKind = "blind"
+	// StepProbeUnavailable is no step either: a probe could not be asked for a while.
+	StepProbeUnavailable StepKind = "blind"
 
 	// StepConflict is not a step either: another machine uses a floating address that is held here.
 	StepConflict StepKind = "conflict"
 
-	// StepWords is not a step either: what a service wrote before it ended unexpectedly.
-	StepWords StepKind = "words"
+	// StepLastOutput is not a step either: what a service wrote before it ended unexpectedly.
+	StepLastOutput StepKind = "words"
 
-	// StepFound is not a step either: what a service was doing while it did not answer.
-	StepFound StepKind = "found"
+	// StepHangDiagnostics is not a step either: what a service was doing while it did not answer.
+	StepHangDiagnostics StepKind = "found"
 
 	// StepLink is not a step either: a cable of the node was disconnected. The node could not report it earlier.
 	StepLink StepKind = "cable"
 )
 
 // Meanwhile stands in the detail of a resource before what its service does while it does not answer. When all of that
-// is known, it has an event of its own (StepFound).
+// is known, it has an event of its own (StepHangDiagnostics).
 const Meanwhile = "; meanwhile "
 
 // HadToStart is the reason of an outage that is only the first start after a failover.
@@ -71,8 +71,8 @@ type Step struct {
 	Why      string    `json:"why"`
 	At       time.Time `json:"at"` // wall clock of the node, for people; distinguishes two equal steps
 
-	For  time.Duration `json:"for_ns,omitempty"` // StepServes, StepDown: length of the outage
-	File string        `json:"file,omitempty"`   // StepFound: where the rest is, on the node
+	For  time.Duration `json:"for_ns,omitempty"` // StepRecovered, StepDown: length of the outage
+	File string        `json:"file,omitempty"`   // StepHangDiagnostics: where the rest is, on the node
 }
 
 // MaxSteps bounds the steps that a node keeps for its report; the oldest are dropped first.
@@ -82,25 +82,25 @@ func (s Step) Reason(node string) Reason {
 	what := cmp.Or(s.Resource, "what is exclusive here and its addresses") + " on " + node
 	evidence := []string{s.Why, "at " + s.At.UTC().Format("2006-01-02T15:04:05.000Z07:00") + " by the clock of " + node}
 	switch s.Kind {
-	case StepServes:
+	case StepRecovered:
 		return Reason{Rule: RuleEscalation, Cause: CauseOutage,
 			Text: fmt.Sprintf("%s serves again after %s: %s", what, timefmt.Duration(s.For), s.Why), Evidence: evidence[1:]}
 	case StepDown:
 		return Reason{Rule: RuleEscalation, Cause: CauseDown,
 			Text: fmt.Sprintf("%s has not served for %s: %s", what, timefmt.Duration(s.For), s.Why), Evidence: evidence[1:]}
-	case StepWords: // without the time: a service that ends again and again for one reason is recorded once
-		return Reason{Rule: RuleWords, Text: fmt.Sprintf("the last words of %s: %s", what, s.Why)}
+	case StepLastOutput: // without the time: a service that ends again and again for one reason is recorded once
+		return Reason{Rule: RuleDiagnostics, Text: fmt.Sprintf("the last words of %s: %s", what, s.Why)}
 	case StepKilled:
 		service := cmp.Or(s.Resource, "any exclusive service that could not stay frozen")
 		return Reason{Rule: RuleEscalation, Cause: CauseKilled, Evidence: evidence[1:],
 			Text: fmt.Sprintf("had killed %s on %s: %s", service, node, s.Why)}
-	case StepFound:
-		return Reason{Rule: RuleWords, Text: what + " failed its probes: " + s.Why,
+	case StepHangDiagnostics:
+		return Reason{Rule: RuleDiagnostics, Text: what + " failed its probes: " + s.Why,
 			Evidence: []string{"the rest is on " + node + " in " + s.File}}
-	case StepProbe:
+	case StepProbeNeverPassed:
 		return Reason{Rule: RuleEscalation, Cause: CauseProbe, Text: fmt.Sprintf("%s may be well: %s", what, s.Why),
 			Evidence: evidence[1:]}
-	case StepBlind:
+	case StepProbeUnavailable:
 		return Reason{Rule: RuleEscalation, Cause: CauseWarning, Evidence: evidence[1:],
 			Text: fmt.Sprintf("a failure of %s may go unnoticed: %s", what, s.Why)}
 	case StepThawed:
@@ -127,40 +127,14 @@ func (s Step) Reason(node string) Reason {
 		Cause: map[StepKind]Cause{StepKill: CauseKilled, StepBlocked: CauseBlocked, StepCleared: CauseCleared}[s.Kind]}
 }
 
-// Recorded reports whether the step of the node is in the history.
-func (s State) Recorded(node string, step Step) bool {
-	return s.recorded(step.Group, node, step.Reason(node))
+// HasRecorded reports whether the step of the node is in the history.
+func (s State) HasRecorded(node string, step Step) bool {
+	return s.hasEvent(step.Group, node, step.Reason(node))
 }
 
-func (s State) recorded(group, node string, r Reason) bool {
+func (s State) hasEvent(group, node string, r Reason) bool {
 	return slices.ContainsFunc(s.Events, func(e Event) bool {
 		return e.Reason.Rule == r.Rule && e.Group == group && e.Node == node && e.Reason.Text == r.Text &&
 			slices.Equal(e.Reason.Evidence, r.Evidence)
 	})
-}
-
-// note records an event; it records a step of an escalation once only, because a leader may propose it again before
-// it is applied.
-func note(s State, c Command) (State, Result) {
-	known := false
-	switch c.Reason.Rule {
-	case RuleEscalation, RuleConflict, RuleObserved, RuleWords:
-		known = s.recorded(c.Group, c.Node, c.Reason)
-	case RuleFenceFailed: // two tries may fail alike
-		known = c.Reason.Cause == CauseInterrupted && s.recorded("", c.Node, c.Reason)
-	case RuleStandby:
-		history := s.StandbyHistories(c.At)[StandbyOf{c.Group, c.Node}]
-		known = history.Covers(c.Reason.Cause != CauseReady, c.Reason.Cause == CauseLeft)
-	case RuleKeptOut:
-		known = s.Unended()[c.Group].Seq > 0
-	case RuleNoMajority:
-		known = c.Dark == nil || !c.Dark.Since.After(s.Dark.Until)
-	}
-	if known {
-		return s, Result{Stale: true, Why: "it is in the history already"}
-	}
-	if c.Dark != nil {
-		s = s.darkened(*c.Dark)
-	}
-	return s.record(c, "", ""), Result{}
 }

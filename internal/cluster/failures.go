@@ -1,51 +1,212 @@
 package cluster
 
-import "time"
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
 
-func applyGroupFailed(s State, c Command) (State, Result) {
-	g, res := s.current(c, PhaseUnowned, PhaseOwned, PhaseReleasing)
-	if res.Why != "" {
+// MarkFailed records that a round of attempts to run a group has ended without success. The group stays where it is.
+type MarkFailed struct {
+	Group string `json:"group"`
+	Epoch uint64 `json:"epoch"`
+	// RetryAt is the wall-clock time of the next round, or zero if there is none.
+	RetryAt time.Time `json:"retry_at,omitzero"`
+	// FailedResources lists the resources that are not online.
+	FailedResources []string `json:"broken,omitempty"`
+}
+
+// Kind implements Command.
+func (MarkFailed) Kind() CommandKind { return CmdGroupFailed }
+
+func (c MarkFailed) subject() subject { return subject{group: c.Group, epoch: c.Epoch} }
+
+func (c MarkFailed) apply(s State, p Proposal) (State, Result) {
+	g, res := s.groupAt(c.Group, c.Epoch, PhaseUnowned, PhaseOwned, PhaseReleasing)
+	if res.isRejected() {
 		return s, res
 	}
 	if g.Failed {
 		return s, stale("group %s has failed already", c.Group)
 	}
-	g.Failed, g.Why, g.Since, g.RetryAt, g.Broken = true, c.Reason, c.At, c.RetryAt, c.Broken
-	s = s.withGroup(c.Group, g)
-	return s.record(c, g.Owner, g.Owner), Result{}
+	g.Failed = true
+	g.FailedResources = c.FailedResources
+	g.RetryAt = c.RetryAt
+	g.Why, g.Since = p.Reason, p.At
+	return s.withGroup(c.Group, g).withOwnerEvent(p, g.Owner, g.Owner), Result{}
 }
 
-func applyGroupWell(s State, c Command) (State, Result) {
-	g, res := s.current(c, PhaseOwned)
-	if res.Why != "" {
+// MarkRecovered records that a group which had failed is online again.
+type MarkRecovered struct {
+	Group string `json:"group"`
+	Epoch uint64 `json:"epoch"`
+	// Steady means that the group has been online for SteadyAfter, which resets its backoff.
+	Steady bool `json:"steady,omitempty"`
+}
+
+// Kind implements Command.
+func (MarkRecovered) Kind() CommandKind { return CmdGroupRecovered }
+
+func (c MarkRecovered) subject() subject { return subject{group: c.Group, epoch: c.Epoch} }
+
+func (c MarkRecovered) apply(s State, p Proposal) (State, Result) {
+	g, res := s.groupAt(c.Group, c.Epoch, PhaseOwned)
+	if res.isRejected() {
 		return s, res
 	}
-	if !g.Failed && (g.Retries == 0 || !c.Steady) {
+	resetsBackoff := c.Steady && g.Retries != 0
+	if !g.Failed && !resetsBackoff {
 		return s, stale("group %s is not marked as failed", c.Group)
 	}
-	g.Failed, g.RetryAt, g.Fresh = false, time.Time{}, ""
-	if c.Steady {
+	g = g.withoutFailedMark()
+	if resetsBackoff {
 		g.Retries = 0
 	}
-	g.Why, g.Since = c.Reason, c.At
-	s = s.withGroup(c.Group, g)
-	return s.record(c, g.Owner, g.Owner), Result{}
+	g.Why, g.Since = p.Reason, p.At
+	return s.withGroup(c.Group, g).withOwnerEvent(p, g.Owner, g.Owner), Result{}
 }
 
-func applyRetry(s State, c Command) (State, Result) {
-	g, res := s.current(c, PhaseUnowned, PhaseOwned)
-	if res.Why != "" {
+// Retry starts a new round of attempts for a failed group.
+type Retry struct {
+	Group string `json:"group"`
+	Epoch uint64 `json:"epoch"`
+	// Resource, if set, has failed since the group was marked as failed. This new failure resets the backoff.
+	Resource string `json:"resource,omitempty"`
+}
+
+// Kind implements Command.
+func (Retry) Kind() CommandKind { return CmdRetry }
+
+func (c Retry) subject() subject {
+	return subject{group: c.Group, epoch: c.Epoch, resource: c.Resource}
+}
+
+func (c Retry) apply(s State, p Proposal) (State, Result) {
+	old, res := s.groupAt(c.Group, c.Epoch, PhaseUnowned, PhaseOwned)
+	if res.isRejected() {
 		return s, res
 	}
-	if !g.Failed {
+	if !old.Failed {
 		return s, stale("group %s has not failed", c.Group)
 	}
-	retries, givenUp := g.Retries+1, g.GivenUp
-	g = g.forgiven()
-	g.Retries, g.GivenUp, g.Why = retries, givenUp, c.Reason // the next try is on the node where it failed longest ago
-	if c.Resource != "" {                                    // it has failed since: its pauses start anew
-		g.Retries = 0
+	g := old.withFailuresCleared()
+	g.FailedOn = old.FailedOn // The next attempt prefers the node with the oldest failure.
+	if c.Resource == "" {
+		g.Retries = old.Retries + 1
 	}
-	s = s.withGroup(c.Group, g)
-	return s.record(c, g.Owner, g.Owner), Result{}
+	g.Why = p.Reason
+	return s.withGroup(c.Group, g).withOwnerEvent(p, g.Owner, g.Owner), Result{}
+}
+
+// withoutFailedMark undoes MarkFailed, but keeps the counters of earlier failures.
+func (g GroupState) withoutFailedMark() GroupState {
+	g.Failed = false
+	g.RetryAt = time.Time{}
+	g.RetryReason = ""
+	return g
+}
+
+// withFailuresCleared starts a new round in which earlier failovers and restarts no longer count.
+func (g GroupState) withFailuresCleared() GroupState {
+	g = g.withoutFailedMark()
+	g.Retries = 0
+	g.FailedOn = nil
+	g.Failovers = nil
+	g.Round++
+	return g
+}
+
+// retryFailedGroups marks all failed groups for an immediate retry, after a change that may have removed the cause.
+func (s State) retryFailedGroups(reason string) State {
+	for _, name := range slices.Sorted(maps.Keys(s.Groups)) {
+		if g := s.Groups[name]; g.Failed && g.RetryReason == "" {
+			g.RetryReason = reason
+			s = s.withGroup(name, g)
+		}
+	}
+	return s
+}
+
+// InjectedFailure is a failure that an administrator requested as a test. The cluster reacts as to a real failure, but
+// does not count the restart or the failover, and does not avoid the node afterwards.
+type InjectedFailure struct {
+	Resource string `json:"resource"`
+	Node     string `json:"node"`
+	Event    uint64 `json:"event"` // sequence number of the request's event
+	Why      string `json:"why"`   // includes who requested the test
+}
+
+// InjectedFailureOn returns the group's latest injected failure if it is for this resource and node, and otherwise the
+// zero value.
+func (g GroupState) InjectedFailureOn(resource, node string) InjectedFailure {
+	f := g.InjectedFailure
+	if f == nil || f.Resource != resource || f.Node != node {
+		return InjectedFailure{}
+	}
+	return *f
+}
+
+// InjectFailure makes a resource fail on one node, as a test.
+type InjectFailure struct {
+	Group    string `json:"group"`
+	Epoch    uint64 `json:"epoch"`
+	Resource string `json:"resource"`
+	Node     string `json:"node"`
+}
+
+// Kind implements Command.
+func (InjectFailure) Kind() CommandKind { return CmdTest }
+
+func (c InjectFailure) subject() subject {
+	return subject{group: c.Group, epoch: c.Epoch, resource: c.Resource, node: c.Node}
+}
+
+func (c InjectFailure) apply(s State, p Proposal) (State, Result) {
+	g, res := s.groupAt(c.Group, c.Epoch, PhaseOwned)
+	if res.isRejected() {
+		return s, res
+	}
+	if !s.Policy.hasResource(c.Group, c.Resource) {
+		return s, refuse("group %s has no resource %s", c.Group, c.Resource)
+	}
+	if _, ok := s.Nodes[c.Node]; !ok {
+		return s, refuse("node %s is not a member", c.Node)
+	}
+	s = s.withEvent(p)
+	why := strings.Join(append([]string{"a test"}, p.Reason.Evidence...), ", ")
+	g.InjectedFailure = &InjectedFailure{Resource: c.Resource, Node: c.Node, Event: s.Seq, Why: why}
+	return s.withGroup(c.Group, g), Result{}
+}
+
+// RecordProven records that a probe has passed for the first time since it was configured. It adds no event.
+type RecordProven struct {
+	Group    string `json:"group"`
+	Resource string `json:"resource"`
+	// Marks identifies all probes of the resource that have passed so far.
+	Marks []string `json:"proven,omitempty"`
+}
+
+// Kind implements Command.
+func (RecordProven) Kind() CommandKind { return CmdProven }
+
+func (c RecordProven) subject() subject { return subject{group: c.Group, resource: c.Resource} }
+
+func (c RecordProven) apply(s State, p Proposal) (State, Result) {
+	g, ok := s.Groups[c.Group]
+	exists := ok && s.Policy.hasResource(c.Group, c.Resource)
+	if !exists || slices.Equal(g.Proven[c.Resource], c.Marks) {
+		return s, stale("nothing new about the probes of resource %s", c.Resource)
+	}
+	// Rebuilding the map from the policy drops the entries of removed resources.
+	policy, _ := s.Policy.Group(c.Group)
+	proven := map[string][]string{}
+	for _, res := range policy.Resources {
+		if marks := g.Proven[res.Name]; marks != nil {
+			proven[res.Name] = marks
+		}
+	}
+	proven[c.Resource] = c.Marks
+	g.Proven = proven
+	return s.withGroup(c.Group, g), Result{}
 }

@@ -12,12 +12,12 @@ func (s State) Lease(node string, ready bool) lease.State {
 	out := lease.State{Applied: s.Index, Ready: ready, Voters: s.Voters, Losses: make(map[string]uint64, len(s.Nodes))}
 	// order-free: fills another map
 	for name, n := range s.Nodes {
-		out.Losses[name] = n.Loss
+		out.Losses[name] = n.TakeoverIndex
 	}
 	// order-free: the greatest
 	for _, g := range s.Groups {
 		if g.Owner == node {
-			out.Awaits = max(out.Awaits, g.Taken)
+			out.Awaits = max(out.Awaits, g.TakeoverIndex)
 		}
 	}
 	return out
@@ -63,8 +63,8 @@ func (s State) Members() (names []string) {
 	return names
 }
 
-// DynamicQuorum reports whether one member may become the only voter.
-func (s State) DynamicQuorum() bool { return !s.Policy.StaticQuorum && len(s.Members()) == 2 }
+// UsesDynamicQuorum reports whether one member may become the only voter.
+func (s State) UsesDynamicQuorum() bool { return !s.Policy.StaticQuorum && len(s.Members()) == 2 }
 
 // OnlyVoter returns the voter if there is exactly one, and "" otherwise.
 func (s State) OnlyVoter() string {

@@ -5,22 +5,24 @@ import (
 	"time"
 )
 
-// Maintenance is a time during which the cluster leaves alone what an administrator works on: nothing that has failed
-// is restarted, and no group moves because of it. The history says what would have been done. Leases end as always, and
-// what an administrator orders is done.
+// Maintenance is a period of maintenance mode. Within its scope, failed resources are not restarted and cause no
+// failover, and the history records what would have been done. Leases still expire, and administrators' requests are
+// still carried out.
 type Maintenance struct {
-	Scope
-	Since  time.Time `json:"since"`          // wall clock of the proposer
-	Until  time.Time `json:"until,omitzero"` // the same; zero: until an administrator ends it
+	Scope // embedded to keep the JSON flat
+	// Since and Until are wall-clock times of the proposer. If Until is zero, an administrator must end the period.
+	Since  time.Time `json:"since"`
+	Until  time.Time `json:"until,omitzero"`
 	Reason string    `json:"reason,omitempty"`
-	Event  uint64    `json:"event"` // the one that says that it began
+	// Event is the sequence number of the event that marks the start.
+	Event uint64 `json:"event"`
 }
 
-// Scope is what a maintenance covers. Empty: the whole cluster.
+// Scope is what maintenance mode applies to. An empty field matches everything, so the zero Scope is the cluster.
 type Scope struct {
-	Node     string `json:"node,omitempty"` // what is on this node only
+	Node     string `json:"node,omitempty"`
 	Group    string `json:"group,omitempty"`
-	Resource string `json:"resource,omitempty"` // of the group
+	Resource string `json:"resource,omitempty"` // requires Group
 }
 
 func (s Scope) String() string {
@@ -35,97 +37,138 @@ func (s Scope) String() string {
 	return "the cluster"
 }
 
-// Maintenances are all that are in force, oldest first. They are never changed in place.
+// overlaps reports whether the scope includes any part of a group on a node.
+func (s Scope) overlaps(group, node string) bool {
+	nodeMatches := s.Node == "" || s.Node == node
+	groupMatches := s.Group == "" || s.Group == group
+	return nodeMatches && groupMatches
+}
+
+// Maintenances lists the current periods of maintenance mode, oldest first. It is never modified in place.
 type Maintenances []Maintenance
 
-// Of returns the one that covers a resource on a node; nil: none does. Without a resource it must cover all of the
-// group, and without a node it must not be about one.
-func (all Maintenances) Of(group, resource, node string) *Maintenance {
+// Covering returns the first entry that covers a resource on a node, or nil. If resource is empty, the entry must cover
+// the whole group. If node is empty, it must cover all nodes.
+func (all Maintenances) Covering(group, resource, node string) *Maintenance {
 	for i := range all {
 		m := &all[i]
-		if (m.Node == "" || m.Node == node) && (m.Group == "" || m.Group == group) &&
-			(m.Resource == "" || m.Resource == resource) {
+		if m.overlaps(group, node) && (m.Resource == "" || m.Resource == resource) {
 			return m
 		}
 	}
 	return nil
 }
 
-// Within returns one that covers any part of a group on a node; nil: none does. What fails after a move there may stay
-// down, and nobody is told. So a move that can wait does not begin meanwhile.
-func (all Maintenances) Within(group, node string) *Maintenance {
-	for i, m := range all {
-		if (m.Node == "" || m.Node == node) && (m.Group == "" || m.Group == group) {
+// Overlapping returns the first entry that covers any part of a group on a node, or nil. Moves that can wait avoid such
+// a node, because a resource that fails there stays down without a notification.
+func (all Maintenances) Overlapping(group, node string) *Maintenance {
+	for i := range all {
+		if all[i].overlaps(group, node) {
 			return &all[i]
 		}
 	}
 	return nil
 }
 
-// keep drops the others, and adds more.
-func (all Maintenances) keep(fits func(Maintenance) bool, more ...Maintenance) Maintenances {
-	out := append(slices.DeleteFunc(slices.Clone(all), func(m Maintenance) bool { return !fits(m) }), more...)
+// without returns a copy without the matching entries, or nil if none remain.
+func (all Maintenances) without(matches func(Maintenance) bool) Maintenances {
+	out := slices.DeleteFunc(slices.Clone(all), matches)
 	if len(out) == 0 {
 		return nil
 	}
 	return out
 }
 
-// follow adapts them to a new configuration.
-func (all Maintenances) follow(p Policy, renames []Rename) Maintenances {
+func (all Maintenances) withoutScope(scope Scope) Maintenances {
+	return all.without(func(m Maintenance) bool { return m.Scope == scope })
+}
+
+// with returns a copy in which m replaces any entry of the same scope.
+func (all Maintenances) with(m Maintenance) Maintenances {
+	return append(all.withoutScope(m.Scope), m)
+}
+
+// reconfigure applies the renames of a new configuration and drops the entries for removed groups and resources.
+func (all Maintenances) reconfigure(policy Policy, renames []Rename) Maintenances {
 	all = slices.Clone(all)
 	for _, r := range renames {
 		for i := range all {
-			switch m := &all[i]; {
-			case m.Group != r.Group:
-			case r.Resource == "":
+			m := &all[i]
+			if m.Group != r.Group {
+				continue
+			}
+			switch r.Resource {
+			case "":
 				m.Group = r.To
-			case r.Resource == m.Resource:
+			case m.Resource:
 				m.Resource = r.To
 			}
 		}
 	}
-	return all.keep(func(m Maintenance) bool {
-		g, ok := p.Group(m.Group)
-		if ok && m.Resource != "" {
-			_, ok = g.Resource(m.Resource)
-		}
-		return ok || m.Group == ""
-	})
+	return all.without(func(m Maintenance) bool { return m.checkConfigured(policy).isRejected() })
 }
 
-// applyMaintenance begins a maintenance, or replaces one of the same scope.
-func applyMaintenance(s State, c Command) (State, Result) {
+// checkConfigured refuses a scope that names a group or resource which the policy does not have.
+func (s Scope) checkConfigured(policy Policy) Result {
+	if s.Group == "" {
+		return Result{}
+	}
+	if _, ok := policy.Group(s.Group); !ok {
+		return refuse("group %s does not exist", s.Group)
+	}
+	if s.Resource != "" && !policy.hasResource(s.Group, s.Resource) {
+		return refuse("group %s has no resource %s", s.Group, s.Resource)
+	}
+	return Result{}
+}
+
+// StartMaintenance turns on maintenance mode. It replaces an existing period of the same scope.
+type StartMaintenance struct {
+	// Maintenance is the new period. Its fields Since and Event are set when the command is applied.
+	Maintenance *Maintenance `json:"maintenance"`
+}
+
+// Kind implements Command.
+func (StartMaintenance) Kind() CommandKind { return CmdMaintenance }
+
+func (StartMaintenance) subject() subject { return subject{} }
+
+func (c StartMaintenance) apply(s State, p Proposal) (State, Result) {
 	if c.Maintenance == nil {
 		return s, refuse("maintenance of nothing")
 	}
 	m := *c.Maintenance
-	if _, ok := s.Nodes[m.Node]; !ok && m.Node != "" {
+	if _, isMember := s.Nodes[m.Node]; m.Node != "" && !isMember {
 		return s, refuse("node %s is not a member", m.Node)
 	}
-	if g, ok := s.Policy.Group(m.Group); m.Group != "" {
-		if !ok {
-			return s, refuse("group %s does not exist", m.Group)
-		}
-		if _, ok := g.Resource(m.Resource); !ok && m.Resource != "" {
-			return s, refuse("group %s has no resource %s", m.Group, m.Resource)
-		}
+	if res := m.checkConfigured(s.Policy); res.isRejected() {
+		return s, res
 	}
-	s = s.record(c, "", "")
-	m.Since, m.Event = c.At, s.Seq
-	s.Maintenance = s.Maintenance.keep(func(o Maintenance) bool { return o.Scope != m.Scope }, m)
+	s = s.withEvent(p)
+	m.Since = p.At
+	m.Event = s.Seq
+	s.Maintenance = s.Maintenance.with(m)
 	return s, Result{}
 }
 
-// applyMaintained ends the maintenance of a scope, or all of them.
-func applyMaintained(s State, c Command) (State, Result) {
-	if c.Maintenance == nil {
-		return s, refuse("the end of which maintenance?")
+// EndMaintenance turns off maintenance mode for one scope. The zero Scope turns it off everywhere.
+type EndMaintenance struct {
+	Scope Scope `json:"maintenance"`
+}
+
+// Kind implements Command.
+func (EndMaintenance) Kind() CommandKind { return CmdEndMaintenance }
+
+func (EndMaintenance) subject() subject { return subject{} }
+
+func (c EndMaintenance) apply(s State, p Proposal) (State, Result) {
+	var remaining Maintenances
+	if c.Scope != (Scope{}) {
+		remaining = s.Maintenance.withoutScope(c.Scope)
 	}
-	before, scope := len(s.Maintenance), c.Maintenance.Scope
-	s.Maintenance = s.Maintenance.keep(func(o Maintenance) bool { return scope != Scope{} && o.Scope != scope })
-	if len(s.Maintenance) == before {
-		return s, stale("%s is not in maintenance", scope)
+	if len(remaining) == len(s.Maintenance) {
+		return s, stale("%s is not in maintenance", c.Scope)
 	}
-	return s.hope("maintenance has ended").record(c, "", ""), Result{}
+	s.Maintenance = remaining
+	return s.retryFailedGroups("maintenance has ended").withEvent(p), Result{}
 }

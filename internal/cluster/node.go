@@ -8,25 +8,93 @@ import (
 	"hacluster/internal/lease"
 )
 
-// revoke makes the cluster refuse an identity from now on.
-func (s State) revoke(id string, at time.Time) State {
-	s.Revoked = writable(s.Revoked)
-	s.Revoked[id] = at
-	return s
+// InitCluster names a new cluster. It is the first command in every log.
+type InitCluster struct {
+	Cluster string `json:"cluster"`
+	ID      string `json:"id"`
 }
 
-// applyReplaceNode gives a member a new identity in one step: at no moment is its name free for another node, and at
-// no moment are both identities valid. c.ID is the identity that is replaced.
-func applyReplaceNode(s State, c Command) (State, Result) {
-	if c.Node == "" || c.ID == "" || c.NodeInfo == nil {
+// Kind implements Command.
+func (InitCluster) Kind() CommandKind { return CmdInit }
+
+func (InitCluster) subject() subject { return subject{} }
+
+func (c InitCluster) apply(s State, p Proposal) (State, Result) {
+	if s.ID != "" {
+		return s, stale("the cluster is initialised already")
+	}
+	if c.Cluster == "" || c.ID == "" {
+		return s, refuse("init needs a cluster name and an id")
+	}
+	s.Cluster, s.ID = c.Cluster, c.ID
+	return s.withEvent(p), Result{}
+}
+
+// UpsertNode adds a node, or updates the addresses and the version of an existing one.
+type UpsertNode struct {
+	Node string     `json:"node"`
+	Info *NodeState `json:"node_info"`
+}
+
+// Kind implements Command.
+func (UpsertNode) Kind() CommandKind { return CmdNode }
+
+func (c UpsertNode) subject() subject { return subject{node: c.Node} }
+
+func (c UpsertNode) apply(s State, p Proposal) (State, Result) {
+	if c.Node == "" || c.Info == nil {
+		return s, refuse("node command without node")
+	}
+	if c.Info.Role != RoleMember && c.Info.Role != RoleWitness {
+		return s, refuse("node %s has the unknown role %q", c.Node, c.Info.Role)
+	}
+	n, exists := s.Nodes[c.Node]
+	if exists && n.ID != c.Info.ID {
+		return s, refuse("node name %s belongs to a member with another identity", c.Node)
+	}
+	if exists && n.Role != c.Info.Role {
+		return s, refuse("node %s is a %s: to change its role remove it and join again", c.Node, n.Role)
+	}
+	//safeguard:apply-revoked-returns
+	if _, revoked := s.Revoked[c.Info.ID]; revoked {
+		return s, refuse("node %s was removed with this identity: join again with a new one", c.Node)
+	}
+	if exists {
+		n.Addresses, n.Gossip = c.Info.Addresses, c.Info.Gossip
+		n.Version = c.Info.Version
+	} else {
+		n = *c.Info
+		n.Admin = AdminUp
+		n.Joined = p.At
+		n.TakeoverIndex = s.Index
+		s = s.retryFailedGroups("node " + c.Node + " has joined")
+	}
+	return s.withNode(c.Node, n).withEvent(p), Result{}
+}
+
+// ReplaceNode gives a rejoining node a new identity and revokes the old one. Both happen in one step, so the node's
+// name is never free for another machine, and the two identities are never valid at the same time.
+type ReplaceNode struct {
+	Node  string     `json:"node"`
+	OldID string     `json:"id"`
+	Info  *NodeState `json:"node_info"`
+}
+
+// Kind implements Command.
+func (ReplaceNode) Kind() CommandKind { return CmdReplaceNode }
+
+func (c ReplaceNode) subject() subject { return subject{node: c.Node} }
+
+func (c ReplaceNode) apply(s State, p Proposal) (State, Result) {
+	if c.Node == "" || c.OldID == "" || c.Info == nil {
 		return s, refuse("replace-node command without node")
 	}
 	old, ok := s.Nodes[c.Node]
-	n := *c.NodeInfo
+	n := *c.Info
 	switch {
 	case !ok:
 		return s, stale("node %s is not a member", c.Node)
-	case old.ID != c.ID:
+	case old.ID != c.OldID:
 		return s, stale("node %s has another identity by now", c.Node)
 	case old.ID == n.ID:
 		return s, refuse("node %s has that identity already", c.Node)
@@ -41,20 +109,82 @@ func applyReplaceNode(s State, c Command) (State, Result) {
 			return s, refuse("node %s owns group %s", c.Node, name)
 		}
 	}
-	n.Admin, n.Draining, n.Joined, n.Lost, n.Loss = old.Admin, old.Draining, c.At, old.Lost, s.Index
+	n.Admin = old.Admin
+	n.DrainForce, n.DrainTimeout, n.DrainTo = old.DrainForce, old.DrainTimeout, old.DrainTo
+	n.Lost = old.Lost
+	n.Joined = p.At
+	n.TakeoverIndex = s.Index
 	//safeguard:apply-two-identities
-	s = s.revoke(old.ID, c.At).withNode(c.Node, n)
-	return s.record(c, "", ""), Result{}
+	s = s.revoke(old.ID, p.At).withNode(c.Node, n)
+	return s.withEvent(p), Result{}
 }
 
-// applyForce begins a new incarnation with c.Node as the only voter. All other identities are revoked, those of
-// running nodes too: their logs differ, and they must rejoin with an empty one. The nodes stay members and owners:
-// their groups move by the ordinary rule when their leases have expired.
-func applyForce(s State, c Command) (State, Result) {
+// RemoveNode removes a node from the cluster and revokes its identity.
+type RemoveNode struct {
+	Node string `json:"node"`
+	// Force removes the node even if it owns groups. The administrator has confirmed that it holds nothing.
+	Force bool `json:"force,omitempty"`
+}
+
+// Kind implements Command.
+func (RemoveNode) Kind() CommandKind { return CmdRemoveNode }
+
+func (c RemoveNode) subject() subject { return subject{node: c.Node} }
+
+func (c RemoveNode) apply(s State, p Proposal) (State, Result) {
+	n, ok := s.Nodes[c.Node]
+	if !ok {
+		return s, stale("node %s is not a member", c.Node)
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.Groups)) {
+		g := s.Groups[name].withoutRequestsForNode(c.Node)
+		if g.Owner == c.Node {
+			//safeguard:apply-owner-removed
+			if !c.Force {
+				return s, refuse("node %s owns group %s", c.Node, name)
+			}
+			g = g.withoutOwner(p)
+			g.TakeoverIndex = s.Index
+		}
+		s = s.withGroup(name, g)
+	}
+	s.Nodes = maps.Clone(s.Nodes)
+	delete(s.Nodes, c.Node)
+	s.Maintenance = s.Maintenance.without(func(m Maintenance) bool { return m.Node == c.Node })
+	s.Balancing = s.Balancing.WithRequest(c.Node, "")
+	// A leftover rejoin token would let its holder replace a later node of the same name.
+	s.Tokens = maps.Clone(s.Tokens)
+	maps.DeleteFunc(s.Tokens, func(_ string, t Token) bool { return t.Rejoin == c.Node })
+	return s.revoke(n.ID, p.At).withEvent(p), Result{}
+}
+
+// revoke makes the cluster refuse a node identity permanently.
+func (s State) revoke(id string, at time.Time) State {
+	s.Revoked = writableCopy(s.Revoked)
+	s.Revoked[id] = at
+	return s
+}
+
+// ForceQuorum starts a new incarnation of the cluster with Node as the only voter. It is never proposed through Raft:
+// `hactl quorum force` applies it to the state on disk.
+//
+// All other identities are revoked, even those of running nodes, because their logs may differ and they must rejoin
+// with empty ones. The nodes remain members and owners, so their groups move by an ordinary takeover.
+type ForceQuorum struct {
+	Node        string `json:"node"`
+	Incarnation string `json:"id"`
+}
+
+// Kind implements Command.
+func (ForceQuorum) Kind() CommandKind { return CmdForce }
+
+func (c ForceQuorum) subject() subject { return subject{node: c.Node} }
+
+func (c ForceQuorum) apply(s State, p Proposal) (State, Result) {
 	if _, ok := s.Nodes[c.Node]; !ok {
 		return s, refuse("node %s is not a member", c.Node)
 	}
-	if c.ID == "" || c.ID == s.Incarnation {
+	if c.Incarnation == "" || c.Incarnation == s.Incarnation {
 		return s, refuse("a forced quorum needs a new incarnation")
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Nodes)) {
@@ -63,162 +193,102 @@ func applyForce(s State, c Command) (State, Result) {
 		}
 		n := s.Nodes[name]
 		n.Lost, n.Demoted = true, true
-		s = s.revoke(n.ID, c.At).withNode(name, n)
+		s = s.revoke(n.ID, p.At).withNode(name, n)
 	}
 	voters := lease.Voters{Index: s.Index, Names: []string{c.Node}}
 	s = s.SetVoters(voters)
-	s.Incarnation, s.Voters = c.ID, voters
-	s.Tokens = nil // of the former incarnation
-	return s.record(c, "", ""), Result{}
+	s.Voters = voters // SetVoters keeps the old index if the node already was the only voter.
+	s.Incarnation = c.Incarnation
+	s.Tokens = nil // They belong to the previous incarnation.
+	return s.withEvent(p), Result{}
 }
 
-// applyKeys puts another authority in force. Join tokens contain the former one.
-func applyKeys(s State, c Command) (State, Result) {
-	if c.ID == "" {
-		return s, refuse("keys command without an authority")
-	}
-	s.Keys, s.Tokens = c.ID, nil
-	return s.record(c, "", ""), Result{}
+// SetNodeAdmin pauses, drains or resumes a node.
+type SetNodeAdmin struct {
+	Node  string `json:"node"`
+	Admin Admin  `json:"admin"`
+	// Force is the new value of NodeState.DrainForce. A forced drain also kills what the node is already releasing.
+	Force bool         `json:"force,omitempty"`
+	Drain DrainOptions `json:"drain,omitzero"`
 }
 
-func applyNode(s State, c Command) (State, Result) {
-	if c.Node == "" || c.NodeInfo == nil {
-		return s, refuse("node command without node")
-	}
-	n := *c.NodeInfo
-	if n.Role != RoleMember && n.Role != RoleWitness {
-		return s, refuse("node %s has the unknown role %q", c.Node, n.Role)
-	}
-	if old, ok := s.Nodes[c.Node]; ok {
-		if old.ID != n.ID {
-			return s, refuse("node name %s belongs to a member with another identity", c.Node)
-		}
-		if old.Role != n.Role {
-			return s, refuse("node %s is a %s: to change its role remove it and join again", c.Node, old.Role)
-		}
-		n.Admin, n.Draining, n.Joined, n.Lost, n.Loss = old.Admin, old.Draining, old.Joined, old.Lost, old.Loss
-		n.Flapping, n.Demoted = old.Flapping, old.Demoted
-	} else {
-		n.Admin, n.Joined, n.Loss = AdminUp, c.At, s.Index
-	}
-	//safeguard:apply-revoked-returns
-	if _, revoked := s.Revoked[n.ID]; revoked {
-		return s, refuse("node %s was removed with this identity: join again with a new one", c.Node)
-	}
-	if _, known := s.Nodes[c.Node]; !known {
-		s = s.hope("node " + c.Node + " has joined")
-	}
-	s = s.withNode(c.Node, n)
-	return s.record(c, "", ""), Result{}
+// DrainOptions holds the new values of NodeState.DrainTimeout and NodeState.DrainTo.
+type DrainOptions struct {
+	Timeout time.Duration `json:"timeout_ns"`
+	To      string        `json:"to"`
 }
 
-func applyRemoveNode(s State, c Command) (State, Result) {
-	n, ok := s.Nodes[c.Node]
-	if !ok {
-		return s, stale("node %s is not a member", c.Node)
-	}
-	for _, name := range slices.Sorted(maps.Keys(s.Groups)) {
-		g := s.Groups[name].without(c.Node)
-		if g.Owner == c.Node {
-			//safeguard:apply-owner-removed
-			if !c.Force {
-				return s, refuse("node %s owns group %s", c.Node, name)
-			}
-			g.LastOwner, g.Owner, g.Phase, g.MoveTo, g.Why, g.Since = g.Owner, "", PhaseUnowned, "", c.Reason, c.At
-			g.Kill, g.Drain, g.Taken = false, nil, s.Index
-		}
-		s = s.withGroup(name, g)
-	}
-	s.Nodes = maps.Clone(s.Nodes)
-	delete(s.Nodes, c.Node)
-	s.Maintenance = s.Maintenance.keep(func(m Maintenance) bool { return m.Node != c.Node })
-	s.Balancing = s.Balancing.Ordered(c.Node, "")
-	// else whoever has kept a token could come back in place of a later node of that name
-	s.Tokens = maps.Clone(s.Tokens)
-	maps.DeleteFunc(s.Tokens, func(_ string, t Token) bool { return t.Rejoin == c.Node })
-	s = s.revoke(n.ID, c.At)
-	return s.record(c, "", ""), Result{}
-}
+// Kind implements Command.
+func (SetNodeAdmin) Kind() CommandKind { return CmdAdmin }
 
-func applyAdmin(s State, c Command) (State, Result) {
-	n, ok := s.Nodes[c.Node]
-	if !ok {
-		return s, refuse("node %s is not a member", c.Node)
-	}
-	if c.Admin != AdminUp && c.Admin != AdminPaused && c.Admin != AdminDrain {
-		return s, refuse("node state %q is unknown", c.Admin)
-	}
-	n.Admin, n.Draining = c.Admin, Draining{Force: c.Force}
-	if c.Drain != nil {
-		n.Finish, n.To = c.Drain.Timeout, c.Drain.To
-	}
-	if res := s.mayOwn(n.To); n.To != "" && res.Why != "" {
+func (c SetNodeAdmin) subject() subject { return subject{node: c.Node} }
+
+func (c SetNodeAdmin) apply(s State, p Proposal) (State, Result) {
+	if res := c.validate(s); res.isRejected() {
 		return s, res
 	}
-	if n.To == c.Node {
-		return s, refuse("node %s cannot take its own groups", c.Node)
-	}
-	s = s.withNode(c.Node, n)
+	n := s.Nodes[c.Node]
+	n.Admin = c.Admin
+	n.DrainForce, n.DrainTimeout, n.DrainTo = c.Force, c.Drain.Timeout, c.Drain.To
 	if c.Admin == AdminDrain && c.Force {
-		for _, name := range s.Stopping(c.Node) {
+		for _, name := range s.ReleasingGroups(c.Node) {
 			g := s.Groups[name]
 			g.Kill = true
 			s = s.withGroup(name, g)
 		}
 	}
 	if c.Admin == AdminUp {
-		//safeguard:resumed-maintained
-		s.Maintenance = s.Maintenance.keep(func(m Maintenance) bool { return m.Node != c.Node || m.Reason != rollingReason })
-		n.Flapping = Flapping{}
-		s = s.withNode(c.Node, n).hope("node " + c.Node + " was resumed")
+		// Resuming a node ends its quarantine, and the maintenance mode that a rolling run turned on.
+		n.Losses, n.QuarantinedUntil = nil, time.Time{}
+		s.Maintenance = s.Maintenance.without(func(m Maintenance) bool { return m.Node == c.Node && m.isForRollingRun() })
+		s = s.retryFailedGroups("node " + c.Node + " was resumed")
 	}
-	return s.record(c, "", ""), Result{}
+	return s.withNode(c.Node, n).withEvent(p), Result{}
 }
 
-func applyNodeSeen(s State, c Command) (State, Result) {
+func (c SetNodeAdmin) validate(s State) Result {
+	if _, ok := s.Nodes[c.Node]; !ok {
+		return refuse("node %s is not a member", c.Node)
+	}
+	if c.Admin != AdminUp && c.Admin != AdminPaused && c.Admin != AdminDrain {
+		return refuse("node state %q is unknown", c.Admin)
+	}
+	if c.Drain.To == "" {
+		return Result{}
+	}
+	if res := s.checkCanOwn(c.Drain.To); res.isRejected() {
+		return res
+	}
+	if c.Drain.To == c.Node {
+		return refuse("node %s cannot take its own groups", c.Node)
+	}
+	return Result{}
+}
+
+// SetNodeLost records that the leader has lost contact with a node, or that the node is back.
+type SetNodeLost struct {
+	Node string `json:"node"`
+	Lost bool   `json:"lost,omitempty"`
+	// Graceful means that the node was drained or its agent shut down. Such a loss does not lead to quarantine.
+	Graceful bool `json:"steady,omitempty"`
+}
+
+// Kind implements Command.
+func (SetNodeLost) Kind() CommandKind { return CmdNodeSeen }
+
+func (c SetNodeLost) subject() subject { return subject{node: c.Node} }
+
+func (c SetNodeLost) apply(s State, p Proposal) (State, Result) {
 	n, ok := s.Nodes[c.Node]
 	if !ok || n.Lost == c.Lost {
 		return s, stale("nothing new about node %s", c.Node)
 	}
-	if n.Lost = c.Lost; c.Lost && !c.Steady {
-		n.Flapping = n.Loses(c.At)
+	n.Lost = c.Lost
+	if c.Lost && !c.Graceful {
+		n.Flapping = n.WithLoss(p.At)
 	}
-	s = s.withNode(c.Node, n)
 	if !c.Lost {
-		s = s.hope("node " + c.Node + " is back")
+		s = s.retryFailedGroups("node " + c.Node + " is back")
 	}
-	return s.record(c, "", ""), Result{}
-}
-
-func applyToken(s State, c Command) (State, Result) {
-	if c.ID == "" || c.Token == nil {
-		return s, refuse("token command without token")
-	}
-	// Else a stolen witness, which gets tokens for itself, could come back after its removal. That of a node that was
-	// removed before has no role.
-	if _, member := s.Nodes[c.Token.Rejoin]; c.Token.Rejoin != "" && c.Token.Role != "" && !member {
-		return s, refuse("node %s is not a member", c.Token.Rejoin)
-	}
-	tokens := map[string]Token{}
-	maps.Copy(tokens, s.Tokens) // used ones stay: they bound how often a witness can have an identity revoked
-	maps.DeleteFunc(tokens, func(_ string, t Token) bool { return t.Expired(c.At) })
-	tokens[c.ID] = *c.Token
-	s.Tokens = tokens
-	return s.record(c, "", ""), Result{}
-}
-
-func applyUseToken(s State, c Command) (State, Result) {
-	t, ok := s.Tokens[c.ID]
-	switch {
-	case !ok:
-		return s, refuse("join token %s is unknown", c.ID)
-	case t.Used != "":
-		return s, refuse("join token %s was used by node %s already", c.ID, t.Used)
-	case t.Expired(c.At):
-		return s, refuse("join token %s has expired", c.ID)
-	}
-	t.Used = c.Node
-	s.Tokens = maps.Clone(s.Tokens)
-	s.Tokens[c.ID] = t
-	return s.record(c, "", ""), Result{}
+	return s.withNode(c.Node, n).withEvent(p), Result{}
 }

@@ -3,55 +3,55 @@ package cluster
 // The history tells that clients are not served while that goes on, and it tells the end. Whoever was woken must learn
 // of the end, also where the service came back on another node. The history itself is the memory of this.
 
-// KeptOutOf begins the text of an event of RuleKeptOut, before the name of the group.
-const KeptOutOf = "clients may be kept out of group "
+// VIPUnreachablePrefix begins the text of an event of RuleVIPUnreachable, before the name of the group.
+const VIPUnreachablePrefix = "clients may be kept out of group "
 
-// Sign is what an event says of how a group is.
-type Sign int
+// Impact is what an event says of how a group is.
+type Impact int
 
 const (
-	SignNone  Sign = iota
-	SignDoubt      // clients may be served: only probes that never passed, or other nodes, speak against it
-	SignBad        // clients are not served, and that goes on
-	SignEnd        // of either
+	ImpactNone     Impact = iota
+	ImpactPossible        // clients may be served: only probes that never passed, or other nodes, speak against it
+	ImpactOutage          // clients are not served, and that goes on
+	ImpactResolved        // of either
 )
 
-// Sign reads an event. A change of owner is no end: the next owner may not serve yet.
-func (e *Event) Sign() Sign {
+// Impact reads an event. A change of owner is no end: the next owner may not serve yet.
+func (e *Event) Impact() Impact {
 	switch c := e.Reason.Cause; {
 	case e.Group == "":
-		return SignNone
-	case c == CauseProbe, e.Reason.Rule == RuleKeptOut:
-		return SignDoubt
-	case e.Kind == string(CmdGroupFailed), c == CauseDown, c == CauseBlocked, e.FailsOver() && e.To == "":
-		return SignBad
-	case e.Kind == string(CmdGroupWell), c == CauseOutage, c == CauseServed:
-		return SignEnd
+		return ImpactNone
+	case c == CauseProbe, e.Reason.Rule == RuleVIPUnreachable:
+		return ImpactPossible
+	case e.Kind == string(CmdGroupFailed), c == CauseDown, c == CauseBlocked, e.IsFailover() && e.To == "":
+		return ImpactOutage
+	case e.Kind == string(CmdGroupRecovered), c == CauseOutage, c == CauseServed:
+		return ImpactResolved
 	}
-	return SignNone
+	return ImpactNone
 }
 
-// Unended is a trouble of a group whose end is not in the history.
-type Unended struct {
+// OpenIncident is a trouble of a group whose end is not in the history.
+type OpenIncident struct {
 	Event      // the newest that tells it
 	Moved bool // the group has had another owner since
 }
 
-// Unended are these troubles, by group. It reads the history once.
-func (s State) Unended() map[string]Unended {
-	var open map[string]Unended
+// OpenIncidents are these troubles, by group. It reads the history once.
+func (s State) OpenIncidents() map[string]OpenIncident {
+	var open map[string]OpenIncident
 	for i := range s.Events {
 		e := &s.Events[i]
-		switch sign := e.Sign(); {
-		case sign == SignBad, sign == SignDoubt:
+		switch sign := e.Impact(); {
+		case sign == ImpactOutage, sign == ImpactPossible:
 			if open == nil {
-				open = map[string]Unended{}
+				open = map[string]OpenIncident{}
 			}
-			open[e.Group] = Unended{Event: *e}
+			open[e.Group] = OpenIncident{Event: *e}
 		case len(open) == 0:
-		case sign == SignEnd:
+		case sign == ImpactResolved:
 			delete(open, e.Group)
-		case e.Moves() && e.To != "":
+		case e.ChangesOwner() && e.To != "":
 			if u, ok := open[e.Group]; ok {
 				u.Moved = true
 				open[e.Group] = u
@@ -61,24 +61,24 @@ func (s State) Unended() map[string]Unended {
 	return open
 }
 
-// Well reports whether all that a group needs is online on its owner and passes its probes.
-func (g GroupPolicy) Well(gs GroupState, r GroupReport) bool {
+// IsUp reports whether all that a group needs is online on its owner and passes its probes.
+func (g GroupPolicy) IsUp(gs GroupState, r GroupReport) bool {
 	for _, res := range g.Resources {
-		if !r.Resources[res.Name].Well() && g.Wanted(gs, res.Name) && !g.Side(res) {
+		if !r.Resources[res.Name].IsUp() && g.IsWantedOnline(gs, res.Name) && !g.IsOptional(res) {
 			return false
 		}
 	}
 	return true
 }
 
-// Well reports whether a resource is online and passes its probes.
-func (r ResourceReport) Well() bool {
+// IsUp reports whether a resource is online and passes its probes.
+func (r ResourceReport) IsUp() bool {
 	//safeguard:failing-is-served
-	ill := r.Verdict == VerdictHung || r.Verdict == VerdictUnwell || r.Verdict == VerdictFailing
+	ill := r.Health == HealthHung || r.Health == HealthUnhealthy || r.Health == HealthFailing
 	return r.State == StateOnline && !ill
 }
 
-// Healthy is stricter than Well: the resource is online, and has no probes or passes them without a warning.
-func (r ResourceReport) Healthy() bool {
-	return r.State == StateOnline && (r.Verdict == "" || r.Verdict == VerdictHealthy)
+// IsHealthy is stricter than Well: the resource is online, and has no probes or passes them without a warning.
+func (r ResourceReport) IsHealthy() bool {
+	return r.State == StateOnline && (r.Health == "" || r.Health == HealthHealthy)
 }

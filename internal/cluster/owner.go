@@ -6,16 +6,246 @@ import (
 	"time"
 )
 
-// The commands that change the owner of a group: the edges of Phase.
+const (
+	// maxFailovers limits GroupState.Failovers. It is higher than any sensible failover_threshold.
+	maxFailovers = 100
 
-// maxFailovers bounds the failure times kept for a group; more than any sensible failover_threshold.
-const maxFailovers = 100
+	// MaxUnhealthyMoves limits GroupState.UnhealthyMoves.
+	MaxUnhealthyMoves = 3
+)
 
-// MaxUnwell bounds the moves away from an unwell service that are kept for a group (GroupState.Unwell).
-const MaxUnwell = 3
+// Assign gives an unowned group to the node To.
+type Assign struct {
+	Group string `json:"group"`
+	Epoch uint64 `json:"epoch"`
+	To    string `json:"node"`
+	// Plan is set if an administrator requested the move. See Proposal.WithPlan.
+	Plan *Plan `json:"plan,omitempty"`
+}
 
-// mayOwn refuses a new owner that is not a member.
-func (s State) mayOwn(node string) Result {
+// Kind implements Command.
+func (Assign) Kind() CommandKind { return CmdAssign }
+
+func (c Assign) subject() subject {
+	return subject{group: c.Group, epoch: c.Epoch, node: c.To}
+}
+
+func (c Assign) apply(s State, p Proposal) (State, Result) {
+	g, res := s.groupAt(c.Group, c.Epoch, PhaseUnowned)
+	if res.isRejected() {
+		return s, res
+	}
+	if g.Offline {
+		return s, stale("group %s is wanted offline", c.Group)
+	}
+	g, res = g.consumePlan(c.Group, c.To, c.Plan)
+	if res.isRejected() {
+		return s, res
+	}
+	return s.setOwner(p, g, c.To)
+}
+
+// Release makes the owner stop a group. The group stays in PhaseReleasing until a ConfirmRelease or a Takeover.
+type Release struct {
+	Group string `json:"group"`
+	Epoch uint64 `json:"epoch"`
+	// To is the intended next owner. If it is empty, the leader chooses one after the release.
+	To string `json:"node,omitempty"`
+	// Counted means that the move counts against the group's failover_threshold.
+	Counted bool `json:"counted,omitempty"`
+	// FailedOn is the node on which the group has failed, if any. That node becomes the last choice for a while.
+	FailedOn string `json:"failing,omitempty"`
+	// Drain, if set, lets open connections finish on the releasing node.
+	Drain *Drain `json:"drain,omitempty"`
+	// Plan is set if an administrator requested the move. See Proposal.WithPlan.
+	Plan *Plan `json:"plan,omitempty"`
+}
+
+// Kind implements Command.
+func (Release) Kind() CommandKind { return CmdRelease }
+
+func (c Release) subject() subject {
+	return subject{group: c.Group, epoch: c.Epoch, node: c.To}
+}
+
+func (c Release) apply(s State, p Proposal) (State, Result) {
+	g, res := s.groupAt(c.Group, c.Epoch, PhaseOwned)
+	if res.isRejected() {
+		return s, res
+	}
+	if c.To != "" {
+		if res := s.checkCanOwn(c.To); res.isRejected() {
+			return s, res
+		}
+	}
+	g, res = g.consumePlan(c.Group, c.To, c.Plan)
+	if res.isRejected() {
+		return s, res
+	}
+	requestedByAdmin := p.Reason.Rule == RuleMove || p.Reason.Rule == RuleDrain
+	if requestedByAdmin {
+		g = g.withFailuresCleared()
+	}
+	g.Phase = PhaseReleasing
+	g.MoveTo = c.To
+	g.Drain = c.Drain
+	g.Why, g.Since = p.Reason, p.At
+	if c.Counted {
+		g.Failovers = appendBounded(g.Failovers, p.At, maxFailovers)
+	}
+	if p.Reason.Cause == CauseUnhealthy {
+		g.UnhealthyMoves = appendBounded(g.UnhealthyMoves, p.At, MaxUnhealthyMoves)
+	}
+	if c.FailedOn != "" {
+		g.FailedOn = writableCopy(g.FailedOn)
+		g.FailedOn[c.FailedOn] = p.At
+	}
+	return s.withGroup(c.Group, g).withOwnerEvent(p, g.Owner, c.To), Result{}
+}
+
+// Kill makes the owner of a releasing group kill the resources that have not stopped yet.
+type Kill struct {
+	Group string `json:"group"`
+	Epoch uint64 `json:"epoch"`
+}
+
+// Kind implements Command.
+func (Kill) Kind() CommandKind { return CmdKill }
+
+func (c Kill) subject() subject { return subject{group: c.Group, epoch: c.Epoch} }
+
+func (c Kill) apply(s State, p Proposal) (State, Result) {
+	g, res := s.groupAt(c.Group, c.Epoch, PhaseReleasing)
+	if res.isRejected() {
+		return s, res
+	}
+	g.Kill = true
+	return s.withGroup(c.Group, g).withOwnerEvent(p, g.Owner, g.Owner), Result{}
+}
+
+// ConfirmRelease completes a Release after the owner has reported that it holds nothing of the group.
+type ConfirmRelease struct {
+	Group string `json:"group"`
+	Epoch uint64 `json:"epoch"`
+	To    string `json:"node,omitempty"` // empty leaves the group unowned
+}
+
+// Kind implements Command.
+func (ConfirmRelease) Kind() CommandKind { return CmdReleased }
+
+func (c ConfirmRelease) subject() subject {
+	return subject{group: c.Group, epoch: c.Epoch, node: c.To}
+}
+
+func (c ConfirmRelease) apply(s State, p Proposal) (State, Result) {
+	g, res := s.groupAt(c.Group, c.Epoch, PhaseReleasing)
+	if res.isRejected() {
+		return s, res
+	}
+	return s.handOver(p, g, c.To)
+}
+
+// Takeover gives a group to the node To without waiting for its owner to release it. This is safe at any time, because
+// the next owner does not act until the voters confirm that the previous owner's lease has expired.
+type Takeover struct {
+	Group string `json:"group"`
+	Epoch uint64 `json:"epoch"`
+	To    string `json:"node,omitempty"` // empty leaves the group unowned
+}
+
+// Kind implements Command.
+func (Takeover) Kind() CommandKind { return CmdTakeover }
+
+func (c Takeover) subject() subject {
+	return subject{group: c.Group, epoch: c.Epoch, node: c.To}
+}
+
+func (c Takeover) apply(s State, p Proposal) (State, Result) {
+	g, res := s.groupAt(c.Group, c.Epoch, PhaseOwned, PhaseReleasing)
+	if res.isRejected() {
+		return s, res
+	}
+	owner := s.Nodes[g.Owner]
+	owner.TakeoverIndex = s.Index
+	g.TakeoverIndex = s.Index
+	return s.withNode(g.Owner, owner).handOver(p, g, c.To)
+}
+
+// Settle records that all takeovers of a group up to the Raft index Index have been cleared: no previous owner can
+// still act. It adds no event to the history.
+type Settle struct {
+	Group string `json:"group"`
+	Index uint64 `json:"index"`
+}
+
+// Kind implements Command.
+func (Settle) Kind() CommandKind { return CmdSettle }
+
+func (c Settle) subject() subject { return subject{group: c.Group} }
+
+func (c Settle) apply(s State, p Proposal) (State, Result) {
+	g, ok := s.Groups[c.Group]
+	if !ok || g.TakeoverIndex == 0 || g.TakeoverIndex > c.Index {
+		return s, stale("group %s is settled, or was taken over again", c.Group)
+	}
+	g.TakeoverIndex = 0
+	return s.withGroup(c.Group, g), Result{}
+}
+
+// handOver gives the proposal's group, whose state is g, to the next owner. The group becomes unowned instead if there
+// is no next owner or the group should be offline.
+func (s State) handOver(p Proposal, g GroupState, to string) (State, Result) {
+	if to != "" && !g.Offline {
+		return s.setOwner(p, g, to)
+	}
+	s = s.withGroup(p.Group(), g.withoutOwner(p))
+	return s.withEventAbout(subject{group: p.Group()}, p, g.Owner, ""), Result{}
+}
+
+// setOwner gives the proposal's group, whose state is g, to a node. It is the only way for a group to get an owner,
+// and it always raises the epoch (S3).
+func (s State) setOwner(p Proposal, g GroupState, to string) (State, Result) {
+	if res := s.checkCanOwn(to); res.isRejected() {
+		return s, res
+	}
+	from := g.Owner
+	if from != "" {
+		g.LastOwner = from
+	}
+	// Connections continue to drain only in the switchover for which the drain was planned.
+	if p.Kind() != CmdReleased || !g.Drain.isPlannedFor(to, g.Epoch) {
+		g.Drain = nil
+	}
+	if g.Failed && from != to { // The new owner starts a new round of attempts.
+		g = g.withoutFailedMark()
+		g.Round++
+	}
+	g.MovedManually = p.Reason.Rule == RuleMove && p.Reason.Cause != CauseManualStop
+	if !g.MovedManually {
+		g.PinnedUntil = time.Time{}
+	}
+	g.Phase, g.Owner = PhaseOwned, to
+	g.MoveTo = ""
+	g.Kill = false
+	//safeguard:apply-epoch-not-raised
+	g.Epoch++
+	g.Why, g.Since = p.Reason, p.At
+	return s.withGroup(p.Group(), g).withOwnerEvent(p, from, to), Result{}
+}
+
+// withoutOwner makes the group unowned, for the reason that the proposal gives.
+func (g GroupState) withoutOwner(p Proposal) GroupState {
+	g.LastOwner = g.Owner
+	g.Phase, g.Owner = PhaseUnowned, ""
+	g.MoveTo = ""
+	g.Kill = false
+	g.Drain = nil
+	g.Why, g.Since = p.Reason, p.At
+	return g
+}
+
+// checkCanOwn refuses an unknown node or a witness as an owner.
+func (s State) checkCanOwn(node string) Result {
 	n, ok := s.Nodes[node]
 	if !ok {
 		return refuse("node %s is not a member", node)
@@ -27,152 +257,13 @@ func (s State) mayOwn(node string) Result {
 	return Result{}
 }
 
-// becomeOwned is the only edge to a new owner; it raises the epoch.
-func (s State) becomeOwned(c Command, g GroupState) (State, Result) {
-	if res := s.mayOwn(c.Node); res.Why != "" {
-		return s, res
-	}
-	from := g.Owner
-	if from != "" {
-		g.LastOwner = from
-	}
-	//safeguard:drain-lost-at-hand-over
-	if !g.Drain.handedTo(c, g.Epoch) {
-		g.Drain = nil
-	}
-	if g.Failed && from != c.Node { // that round ended on another node: a new one begins here
-		g.Failed, g.RetryAt, g.Fresh = false, time.Time{}, ""
-		g.Round++
-	}
-	g.Phase, g.Owner, g.MoveTo, g.Kill = PhaseOwned, c.Node, "", false
-	if g.Moved = c.Reason.Rule == RuleMove && c.Reason.Cause != CauseHand; !g.Moved {
-		g.Pinned = time.Time{}
-	}
-	//safeguard:apply-epoch-not-raised
-	g.Epoch++
-	g.Why, g.Since = c.Reason, c.At
-	s = s.withGroup(c.Group, g)
-	return s.record(c, from, c.Node), Result{}
-}
-
-// becomeUnowned is the edge to proven free.
-func (s State) becomeUnowned(c Command, g GroupState) (State, Result) {
-	from := g.Owner
-	g.Phase, g.Owner, g.MoveTo, g.Kill, g.LastOwner, g.Drain = PhaseUnowned, "", "", false, from, nil
-	g.Why, g.Since = c.Reason, c.At
-	s = s.withGroup(c.Group, g)
-	return s.record(c, from, ""), Result{}
-}
-
-func applyAssign(s State, c Command) (State, Result) {
-	g, res := s.current(c, PhaseUnowned)
-	if res.Why != "" {
-		return s, res
-	}
-	if g.Offline {
-		return s, stale("group %s is wanted offline", c.Group)
-	}
-	if g, res = g.obey(c); res.Why != "" {
-		return s, res
-	}
-	return s.becomeOwned(c, g)
-}
-
-func applyRelease(s State, c Command) (State, Result) {
-	g, res := s.current(c, PhaseOwned)
-	if res.Why != "" {
-		return s, res
-	}
-	if c.Node != "" {
-		if res := s.mayOwn(c.Node); res.Why != "" {
-			return s, res
-		}
-	}
-	if g, res = g.obey(c); res.Why != "" {
-		return s, res
-	}
-	if c.Reason.Rule == RuleMove || c.Reason.Rule == RuleDrain { // an administrator acted: old failures no longer count
-		g = g.forgiven()
-	}
-	g.Phase, g.MoveTo, g.Why, g.Since, g.Drain = PhaseReleasing, c.Node, c.Reason, c.At, c.Drain
-	if c.Counted {
-		g.Failovers = append(slices.Clone(g.Failovers), c.At)
-		if len(g.Failovers) > maxFailovers {
-			g.Failovers = g.Failovers[len(g.Failovers)-maxFailovers:]
-		}
-	}
-	if c.Reason.Cause == CauseUnwell {
-		g.Unwell = append(slices.Clone(g.Unwell[max(0, len(g.Unwell)+1-MaxUnwell):]), c.At)
-	}
-	g = g.giveUpOn(c)
-	s = s.withGroup(c.Group, g)
-	return s.record(c, g.Owner, c.Node), Result{}
-}
-
-// applyKill makes the owner of a releasing group kill what does not stop at once.
-func applyKill(s State, c Command) (State, Result) {
-	g, res := s.current(c, PhaseReleasing)
-	if res.Why != "" {
-		return s, res
-	}
-	g.Kill = true
-	return s.withGroup(c.Group, g).record(c, g.Owner, g.Owner), Result{}
-}
-
-// Stopping returns the groups that a node is releasing, sorted.
-func (s State) Stopping(node string) (out []string) {
+// ReleasingGroups returns the sorted names of the groups that a node is releasing and is not killing yet.
+func (s State) ReleasingGroups(node string) []string {
+	var names []string
 	for _, name := range slices.Sorted(maps.Keys(s.Groups)) {
 		if g := s.Groups[name]; g.Owner == node && g.Phase == PhaseReleasing && !g.Kill {
-			out = append(out, name)
+			names = append(names, name)
 		}
 	}
-	return out
-}
-
-func (g GroupState) giveUpOn(c Command) GroupState {
-	if c.Failing == "" {
-		return g
-	}
-	g.GivenUp = writable(g.GivenUp)
-	g.GivenUp[c.Failing] = c.At
-	return g
-}
-
-// applyReleased ends the ownership after the owner reported that it holds nothing of the group any more.
-func applyReleased(s State, c Command) (State, Result) {
-	g, res := s.current(c, PhaseReleasing)
-	if res.Why != "" {
-		return s, res
-	}
-	return s.handOn(c, g)
-}
-
-// applyTakeover ends the ownership without a report of the owner, at any time: the next owner waits until the former
-// one is known to hold no lease.
-func applyTakeover(s State, c Command) (State, Result) {
-	g, res := s.current(c, PhaseOwned, PhaseReleasing)
-	if res.Why != "" {
-		return s, res
-	}
-	owner := s.Nodes[g.Owner]
-	owner.Loss, g.Taken = s.Index, s.Index
-	return s.withNode(g.Owner, owner).handOn(c, g)
-}
-
-// handOn gives the group to the next owner, or leaves it unowned.
-func (s State) handOn(c Command, g GroupState) (State, Result) {
-	if c.Node == "" || g.Offline {
-		c.Node = ""
-		return s.becomeUnowned(c, g)
-	}
-	return s.becomeOwned(c, g)
-}
-
-func applySettle(s State, c Command) (State, Result) {
-	g, ok := s.Groups[c.Group]
-	if !ok || g.Taken == 0 || g.Taken > c.Index {
-		return s, stale("group %s is settled, or was taken over again", c.Group)
-	}
-	g.Taken = 0
-	return s.withGroup(c.Group, g), Result{} // no event: not relevant for a reader
+	return names
 }

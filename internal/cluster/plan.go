@@ -2,66 +2,131 @@ package cluster
 
 import "time"
 
-// Plan is a move that an administrator has ordered for later. Its times are those of the leader's wall clock.
+// Plan is a switchover that an administrator has requested. Its times refer to the leader's wall clock.
 type Plan struct {
-	At    time.Time     `json:"at,omitzero"` // of a command: zero is now
-	To    string        `json:"to,omitempty"`
-	Drain time.Duration `json:"drain_ns,omitempty"` // as Drain.Timeout
-	Pin   time.Time     `json:"pin_until,omitzero"` // Wanted.Pinned from then on
+	// At is when a scheduled switchover is due. It is zero for an immediate one.
+	At time.Time `json:"at,omitzero"`
+	To string    `json:"to,omitempty"`
+	// DrainTimeout is how long open connections may continue on the previous owner.
+	DrainTimeout time.Duration `json:"drain_ns,omitempty"`
+	// PinUntil is the group's GroupState.PinnedUntil after the switchover.
+	PinUntil time.Time `json:"pin_until,omitzero"`
 }
 
-// obey notes what an administrator's command says beyond the owner. It ends the plan that the command carries out or
-// gives up, in the same step: so no plan is carried out twice, or after it was cancelled. It pins the group to the node
-// that the command names.
-func (g GroupState) obey(c Command) (GroupState, Result) {
-	if c.Plan == nil {
+// Plan returns the plan that the command carries out or resolves, or nil.
+func (p Proposal) Plan() *Plan {
+	switch c := p.Command.(type) {
+	case Assign:
+		return c.Plan
+	case Release:
+		return c.Plan
+	case ResolvePlan:
+		return c.Plan
+	}
+	return nil
+}
+
+// WithPlan attaches a plan to an Assign, Release or ResolvePlan command, and leaves any other command unchanged.
+// The command then pins the group as the plan says. If plan.At is set, the command is stale unless the plan is still
+// scheduled.
+func (p Proposal) WithPlan(plan Plan) Proposal {
+	switch c := p.Command.(type) {
+	case Assign:
+		c.Plan = &plan
+		p.Command = c
+	case Release:
+		c.Plan = &plan
+		p.Command = c
+	case ResolvePlan:
+		c.Plan = &plan
+		p.Command = c
+	}
+	return p
+}
+
+// consumePlan removes the scheduled switchover that a command carries out or abandons, and pins the group if the command
+// has a target. Because this is part of the same command, no plan is carried out twice or after it was canceled.
+func (g GroupState) consumePlan(group, target string, plan *Plan) (GroupState, Result) {
+	if plan == nil {
 		return g, Result{}
 	}
-	if !c.Plan.At.IsZero() {
-		//safeguard:planned-twice
-		if g.Plan == nil || !g.Plan.At.Equal(c.Plan.At) || g.Plan.To != c.Plan.To {
-			return g, stale("this is no longer planned for group %s", c.Group)
+	if !plan.At.IsZero() {
+		stillScheduled := g.Plan != nil && g.Plan.At.Equal(plan.At) && g.Plan.To == plan.To
+		if !stillScheduled {
+			return g, stale("this is no longer planned for group %s", group)
 		}
 		g.Plan = nil
 	}
-	if c.Node != "" {
-		g.Pinned = c.Plan.Pin
+	if target != "" {
+		g.PinnedUntil = plan.PinUntil
 	}
 	return g, Result{}
 }
 
-// applyPlan gives a group another plan. Without one it cancels what was planned, and the pin.
-func applyPlan(s State, c Command) (State, Result) {
+// SetPlan schedules a switchover, replacing any earlier one. If Plan is nil, it cancels both the scheduled switchover
+// and the group's pin.
+type SetPlan struct {
+	Group string `json:"group"`
+	Node  string `json:"node,omitempty"` // the node that the event names
+	Plan  *Plan  `json:"plan,omitempty"`
+}
+
+// Kind implements Command.
+func (SetPlan) Kind() CommandKind { return CmdPlan }
+
+func (c SetPlan) subject() subject { return subject{group: c.Group, node: c.Node} }
+
+func (c SetPlan) apply(s State, p Proposal) (State, Result) {
 	g, ok := s.Groups[c.Group]
 	if !ok {
 		return s, refuse("group %s does not exist", c.Group)
 	}
-	if p, _ := s.Policy.Group(c.Group); c.Plan != nil {
-		if res := s.mayOwn(c.Plan.To); res.Why != "" {
+	switch {
+	case c.Plan != nil:
+		if res := s.checkCanOwn(c.Plan.To); res.isRejected() {
 			return s, res
 		}
-		if !p.Possible(c.Plan.To) {
+		if policy, _ := s.Policy.Group(c.Group); !policy.IsPossibleOwner(c.Plan.To) {
 			return s, refuse("node %s is not a possible owner of group %s", c.Plan.To, c.Group)
 		}
-	} else if g.Plan == nil && g.Pinned.IsZero() {
+	case !g.PinnedUntil.IsZero():
+		g.MovedManually = false
+		g.PinnedUntil = time.Time{}
+	case g.Plan == nil:
 		return s, stale("nothing is planned for group %s", c.Group)
-	} else if !g.Pinned.IsZero() {
-		g.Moved, g.Pinned = false, time.Time{}
 	}
 	g.Plan = c.Plan
-	return s.withGroup(c.Group, g).record(c, "", ""), Result{}
+	return s.withGroup(c.Group, g).withEvent(p), Result{}
 }
 
-// applyPlanned ends a plan without a move: the group is on c.Node already, or, without a node, the plan is given up.
-func applyPlanned(s State, c Command) (State, Result) {
+// ResolvePlan ends a plan without moving the group. If Node is set, the group is already there and is only pinned.
+// Otherwise the plan is abandoned.
+type ResolvePlan struct {
+	Group string `json:"group"`
+	Epoch uint64 `json:"epoch,omitempty"` // informational; it is not checked
+	Node  string `json:"node,omitempty"`
+	Plan  *Plan  `json:"plan,omitempty"`
+}
+
+// Kind implements Command.
+func (ResolvePlan) Kind() CommandKind { return CmdResolvePlan }
+
+func (c ResolvePlan) subject() subject {
+	return subject{group: c.Group, epoch: c.Epoch, node: c.Node}
+}
+
+func (c ResolvePlan) apply(s State, p Proposal) (State, Result) {
 	g, ok := s.Groups[c.Group]
-	if !ok || c.Node != "" && (g.Owner != c.Node || g.Phase != PhaseOwned) {
+	isElsewhere := c.Node != "" && (g.Owner != c.Node || g.Phase != PhaseOwned)
+	if !ok || isElsewhere {
 		return s, stale("group %s is not on %s", c.Group, c.Node)
 	}
-	g, res := g.obey(c)
-	if res.Why != "" {
+	g, res := g.consumePlan(c.Group, c.Node, c.Plan)
+	if res.isRejected() {
 		return s, res
 	}
-	g.Moved = g.Moved || c.Node != ""
-	return s.withGroup(c.Group, g).record(c, "", ""), Result{}
+	if c.Node != "" {
+		g.MovedManually = true
+	}
+	return s.withGroup(c.Group, g).withEvent(p), Result{}
 }

@@ -48,10 +48,10 @@ type Policy struct {
 	GroupWaitDelay time.Duration `json:"group_wait_delay"`        // cold start: wait for the preferred owner
 	StaticQuorum   bool          `json:"static_quorum,omitempty"` // dynamic_quorum is turned off
 	// the kernel lease in force is the gate: only a node that carries it may own
-	NeedsGate bool          `json:"needs_gate,omitempty"`
-	Fencing   FencingPolicy `json:"fencing,omitzero"`
-	Groups    []GroupPolicy `json:"groups"`              // sorted by name
-	Receivers []string      `json:"receivers,omitempty"` // of notifications
+	NeedsFilter bool          `json:"needs_gate,omitempty"`
+	Fencing     FencingPolicy `json:"fencing,omitzero"`
+	Groups      []GroupPolicy `json:"groups"`              // sorted by name
+	Receivers   []string      `json:"receivers,omitempty"` // of notifications
 }
 
 // GroupPolicy is one group (WSFC: role). Durations and defaults: docs/semantics, WSFC group common properties.
@@ -77,7 +77,7 @@ type GroupPolicy struct {
 // ResourcePolicy is what package reconcile needs to know of a resource; package resources starts and stops it.
 type ResourcePolicy struct {
 	Name             string        `json:"name"`
-	DependsOn        *Expr         `json:"depends_on,omitempty"`
+	DependsOn        *Dependency   `json:"depends_on,omitempty"`
 	RunOn            RunOn         `json:"run_on"`
 	Exclusive        bool          `json:"exclusive,omitempty"` // guarantee S2
 	Address          bool          `json:"address,omitempty"`   // a floating address: needs a valid lease at all times
@@ -101,19 +101,25 @@ func (p Policy) Group(name string) (GroupPolicy, bool) {
 	return GroupPolicy{}, false
 }
 
-// Owners lists the members that may own a group with this policy, in order.
-func (s State) Owners(g GroupPolicy) []string {
+func (p Policy) hasResource(group, resource string) bool {
+	g, _ := p.Group(group)
+	_, ok := g.Resource(resource)
+	return ok
+}
+
+// PossibleOwners lists the members that may own a group with this policy, in order.
+func (s State) PossibleOwners(g GroupPolicy) []string {
 	var out []string
 	for _, name := range slices.Sorted(maps.Keys(s.Nodes)) {
-		if s.Nodes[name].Role == RoleMember && g.Possible(name) {
+		if s.Nodes[name].Role == RoleMember && g.IsPossibleOwner(name) {
 			out = append(out, name)
 		}
 	}
 	return out
 }
 
-// names are the groups that have a policy; for loops over all groups, in which Group would take quadratic time.
-func (p Policy) names() map[string]bool {
+// groupNames are the groups that have a policy; for loops over all groups, in which Group would take quadratic time.
+func (p Policy) groupNames() map[string]bool {
 	names := make(map[string]bool, len(p.Groups))
 	for i := range p.Groups {
 		names[p.Groups[i].Name] = true
@@ -121,9 +127,9 @@ func (p Policy) names() map[string]bool {
 	return names
 }
 
-// Warm reports whether a resource of the group runs on every possible owner, so that a node shows in advance whether
+// HasHotStandby reports whether a resource of the group runs on every possible owner, so that a node shows in advance whether
 // it could serve.
-func (g GroupPolicy) Warm() bool {
+func (g GroupPolicy) HasHotStandby() bool {
 	for i := range g.Resources {
 		if g.Resources[i].RunOn == RunOnEveryNode {
 			return true
@@ -133,34 +139,34 @@ func (g GroupPolicy) Warm() bool {
 }
 
 // OnlyAddressesMove reports that everything else of the group runs on every node.
-func (g GroupPolicy) OnlyAddressesMove() bool { return g.Warm() && !g.Cold() }
+func (g GroupPolicy) OnlyAddressesMove() bool { return g.HasHotStandby() && !g.NeedsColdStart() }
 
-// Cold reports that clients wait in a move, because a service that they need has to be started on the next owner.
-func (g GroupPolicy) Cold() bool {
+// NeedsColdStart reports that clients wait in a move, because a service that they need has to be started on the next owner.
+func (g GroupPolicy) NeedsColdStart() bool {
 	return slices.ContainsFunc(g.Resources,
-		func(r ResourcePolicy) bool { return !r.Address && r.RunOn != RunOnEveryNode && !g.Side(r) })
+		func(r ResourcePolicy) bool { return !r.Address && r.RunOn != RunOnEveryNode && !g.IsOptional(r) })
 }
 
-// Everywhere reports that nothing of the group is for its owner only: every node serves independently, and no client
+// RunsEverywhere reports that nothing of the group is for its owner only: every node serves independently, and no client
 // notices which one is the owner.
-func (g GroupPolicy) Everywhere() bool {
+func (g GroupPolicy) RunsEverywhere() bool {
 	return len(g.Resources) > 0 &&
 		!slices.ContainsFunc(g.Resources, func(r ResourcePolicy) bool { return r.RunOn != RunOnEveryNode })
 }
 
-// Everywhere is that of the named group.
-func (p Policy) Everywhere(group string) bool {
+// RunsEverywhere is that of the named group.
+func (p Policy) RunsEverywhere(group string) bool {
 	for i := range p.Groups {
 		if p.Groups[i].Name == group {
-			return p.Groups[i].Everywhere()
+			return p.Groups[i].RunsEverywhere()
 		}
 	}
 	return false
 }
 
-// Side reports whether clients do not need a resource: its restart_action is none, and that of another service is not;
+// IsOptional reports whether clients do not need a resource: its restart_action is none, and that of another service is not;
 // for an address, of another address. Package config refuses that they depend on it.
-func (g GroupPolicy) Side(res ResourcePolicy) bool {
+func (g GroupPolicy) IsOptional(res ResourcePolicy) bool {
 	return res.RestartAction == RestartNone && slices.ContainsFunc(g.Resources,
 		func(o ResourcePolicy) bool { return o.Address == res.Address && o.RestartAction != RestartNone })
 }
@@ -175,22 +181,22 @@ func (g GroupPolicy) Resource(name string) (ResourcePolicy, bool) {
 	return ResourcePolicy{}, false
 }
 
-// Wanted reports whether the resource is to be online on the owner: no administrator took it or its dependencies
+// IsWantedOnline reports whether the resource is to be online on the owner: no administrator took it or its dependencies
 // offline.
-func (g GroupPolicy) Wanted(gs GroupState, name string) bool {
-	return !gs.Offline && g.wanted(gs, name, len(g.Resources))
+func (g GroupPolicy) IsWantedOnline(gs GroupState, name string) bool {
+	return !gs.Offline && g.isWantedOnline(gs, name, len(g.Resources))
 }
 
-// wanted is Wanted; depth ends a cycle, which config refuses.
-func (g GroupPolicy) wanted(gs GroupState, name string, depth int) bool {
+// isWantedOnline is Wanted; depth ends a cycle, which config refuses.
+func (g GroupPolicy) isWantedOnline(gs GroupState, name string, depth int) bool {
 	res, ok := g.Resource(name)
-	return ok && depth > 0 && !gs.Resources[name] &&
-		res.DependsOn.Satisfied(func(dep string) bool { return g.wanted(gs, dep, depth-1) })
+	return ok && depth > 0 && !gs.OfflineResources[name] &&
+		res.DependsOn.IsSatisfied(func(dep string) bool { return g.isWantedOnline(gs, dep, depth-1) })
 }
 
-// Alone returns the instant from which no exclusive resource runs on a former owner whose lease expired at since:
+// ExclusiveStoppedBy returns the instant from which no exclusive resource runs on a former owner whose lease expired at since:
 // that node kills them from then on.
-func (g GroupPolicy) Alone(since time.Time) time.Time {
+func (g GroupPolicy) ExclusiveStoppedBy(since time.Time) time.Time {
 	budget := time.Duration(0)
 	for _, r := range g.Resources {
 		if r.Exclusive {
@@ -200,14 +206,14 @@ func (g GroupPolicy) Alone(since time.Time) time.Time {
 	return since.Add(budget + budget/100) // clock drift
 }
 
-// Possible reports whether the configuration allows the node to own the group.
-func (g GroupPolicy) Possible(node string) bool {
+// IsPossibleOwner reports whether the configuration allows the node to own the group.
+func (g GroupPolicy) IsPossibleOwner(node string) bool {
 	return len(g.PossibleOwners) == 0 || slices.Contains(g.PossibleOwners, node)
 }
 
-// Leaves reports whether the trouble of a resource that runs on every node moves the group to a node where it is ready.
-func (rp ResourcePolicy) Leaves(t Trouble) bool {
-	return rp.RestartAction == RestartFailoverFirst || t != TroubleFailing
+// FailsOverOn reports whether the trouble of a resource that runs on every node moves the group to a node where it is ready.
+func (rp ResourcePolicy) FailsOverOn(t Fault) bool {
+	return rp.RestartAction == RestartFailoverFirst || t != FaultFailing
 }
 
 // FenceWhen says when a node is fenced without an administrator's order.
@@ -241,7 +247,7 @@ type Restart struct {
 	Group, Resource string
 	RunOn           RunOn
 	Address         bool
-	Gone            bool // it is no longer configured: it stops
+	Removed         bool // it is no longer configured: it stops
 }
 
 // AntiAffine is the reason why a node is no target (Rejected.Why) that hosts another group of the same class.

@@ -11,7 +11,7 @@ func TestASideResourceStandsBesideOneOfItsKind(t *testing.T) {
 		for _, other := range []bool{false, true} {
 			g := cluster.GroupPolicy{Resources: []cluster.ResourcePolicy{
 				{Address: address, RestartAction: cluster.RestartNone}, {Address: other, RestartAction: cluster.RestartOnly}}}
-			if got := g.Side(g.Resources[0]); got != (address == other) {
+			if got := g.IsOptional(g.Resources[0]); got != (address == other) {
 				t.Errorf("%+v: %t", g.Resources, got)
 			}
 		}

@@ -16,11 +16,11 @@ const (
 type Flapping struct {
 	Losses []time.Time `json:"losses,omitempty"` // the newest, by the wall clock of the leader
 	// until then it is the last choice for every group; zero: it is not
-	Quarantine time.Time `json:"quarantine,omitzero"`
+	QuarantinedUntil time.Time `json:"quarantine,omitzero"`
 }
 
-// Loses notes a sudden loss.
-func (f Flapping) Loses(at time.Time) Flapping {
+// WithLoss notes a sudden loss.
+func (f Flapping) WithLoss(at time.Time) Flapping {
 	var kept []time.Time
 	for _, l := range f.Losses {
 		if age := at.Sub(l); 0 <= age && age < flapsPeriod { // a time in the future is from a clock that was wrong
@@ -34,13 +34,13 @@ func (f Flapping) Loses(at time.Time) Flapping {
 	f.Losses = append(kept, at)
 	if len(f.Losses) > flapsAllowed {
 		f.Losses = f.Losses[len(f.Losses)-flapsAllowed-1:]
-		f.Quarantine = at.Add(lasts)
+		f.QuarantinedUntil = at.Add(lasts)
 	}
 	return f
 }
 
-// Quarantined reports whether the node is in quarantine at a wall-clock time.
-func (f Flapping) Quarantined(now time.Time) bool {
-	left := f.Quarantine.Sub(now)
+// IsQuarantined reports whether the node is in quarantine at a wall-clock time.
+func (f Flapping) IsQuarantined(now time.Time) bool {
+	left := f.QuarantinedUntil.Sub(now)
 	return 0 < left && left <= lasts
 }

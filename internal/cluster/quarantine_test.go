@@ -22,13 +22,13 @@ func TestWhichLossesBeginAQuarantine(t *testing.T) {
 	} {
 		var f Flapping
 		for _, after := range c.losses {
-			f = f.Loses(start.Add(after))
+			f = f.WithLoss(start.Add(after))
 		}
 		last := start.Add(c.losses[len(c.losses)-1])
-		if got := f.Quarantined(last); got != c.want {
+		if got := f.IsQuarantined(last); got != c.want {
 			t.Errorf("%s: quarantine %v: %+v", title, got, f)
 		}
-		if f.Quarantined(last.Add(lasts)) {
+		if f.IsQuarantined(last.Add(lasts)) {
 			t.Errorf("%s: the quarantine does not end", title)
 		}
 	}

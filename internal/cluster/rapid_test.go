@@ -13,67 +13,78 @@ import (
 	"hacluster/internal/cluster/clustertest"
 )
 
-// drawCommand draws a command that is sometimes right: epochs near the present one, names that mostly exist.
-func drawCommand(t *rapid.T, s cluster.State, now time.Time) cluster.Command {
-	names := []string{"n1", "n2", "n3", "w", ""}
-	groups := []string{"a", "b", "gone"}
-	kinds := []cluster.CommandKind{cluster.CmdConfig, cluster.CmdNode, cluster.CmdRemoveNode,
-		cluster.CmdReplaceNode, cluster.CmdAdmin, cluster.CmdGroupAdmin, cluster.CmdAssign,
-		cluster.CmdAssign, cluster.CmdRelease, cluster.CmdRelease, cluster.CmdReleased, cluster.CmdReleased,
-		cluster.CmdKill, cluster.CmdTakeover, cluster.CmdGroupFailed, cluster.CmdGroupWell,
-		cluster.CmdRetry, cluster.CmdNodeSeen, cluster.CmdToken, cluster.CmdUseToken, cluster.CmdSettle,
-		cluster.CmdProven, cluster.CmdTest, cluster.CmdPlan, cluster.CmdPlan, cluster.CmdPlanned,
-		cluster.CmdNote, cluster.CmdInit, cluster.CmdUser, cluster.CmdRemoveUser, "unknown"}
-	pick := func(from []string, what string) string { return rapid.SampledFrom(from).Draw(t, what) }
-	c := cluster.Command{Kind: rapid.SampledFrom(kinds).Draw(t, "kind"), At: now, Group: pick(groups, "group"),
-		Node: pick(names, "node"),
-		Observed: cluster.Observed{Counted: rapid.Bool().Draw(t, "counted"), Lost: rapid.Bool().Draw(t, "lost"),
-			Failing: pick(names, "failing")},
-		Order: cluster.Order{Offline: rapid.Bool().Draw(t, "offline"), Force: rapid.Bool().Draw(t, "force"),
-			Admin: rapid.SampledFrom([]cluster.Admin{cluster.AdminUp, cluster.AdminPaused, cluster.AdminDrain,
-				"odd"}).Draw(t, "admin")}, ID: pick([]string{"t1", "t2"}, "id"),
-		Resource: pick([]string{"", "", "ip", "x"}, "resource")}
-	if rapid.Bool().Draw(t, "move") {
-		c.Reason.Rule = cluster.RuleMove
+// drawProposal draws a proposal that is often valid: most names exist, and the epoch is usually the current one.
+func drawProposal(t *rapid.T, s cluster.State, now time.Time) cluster.Proposal {
+	pick := func(label string, from ...string) string { return rapid.SampledFrom(from).Draw(t, label) }
+	pickNode := func(label string) string { return pick(label, "n1", "n2", "n3", "w", "") }
+	flip := func(label string) bool { return rapid.Bool().Draw(t, label) }
+	rarely := func(label string) bool { return rapid.IntRange(0, 3).Draw(t, label) == 0 }
+
+	group := pick("group", "a", "b", "gone")
+	resource := pick("resource", "", "", "ip", "x")
+	node := pickNode("node")
+	id := pick("id", "t1", "t2")
+	admin := cluster.Admin(pick("admin", "up", "paused", "drain", "odd"))
+	epoch := s.Groups[group].Epoch
+	if rarely("old epoch") && epoch > 0 {
+		epoch--
 	}
-	if rapid.Bool().Draw(t, "plan") {
-		c.Plan = &cluster.Plan{To: pick(names, "to"), Pin: now.Add(time.Hour)}
-		if rapid.Bool().Draw(t, "later") {
-			c.Plan.At = clustertest.Wall
+	var plan *cluster.Plan
+	if flip("plan") {
+		plan = &cluster.Plan{To: pickNode("to"), PinUntil: now.Add(time.Hour)}
+		if flip("scheduled") {
+			plan.At = clustertest.Wall
 		}
 	}
-	c.Epoch = s.Groups[c.Group].Epoch
-	if rapid.IntRange(0, 3).Draw(t, "old") == 0 && c.Epoch > 0 {
-		c.Epoch--
+	var policy cluster.Policy
+	for _, name := range []string{"a", "b"} {
+		if !rarely("remove group") {
+			policy.Groups = append(policy.Groups, clustertest.Group(name, clustertest.Resource("ip")))
+		}
 	}
-	c.RetryAt = now.Add(time.Hour)
-	switch c.Kind {
-	case cluster.CmdConfig:
-		c.Version = s.ConfigVersion
-		p := cluster.Policy{}
-		for _, g := range []string{"a", "b"} {
-			if rapid.IntRange(0, 3).Draw(t, "keep") > 0 {
-				p.Groups = append(p.Groups, clustertest.Group(g, clustertest.Resource("ip")))
-			}
-		}
-		c.Policy = &p
-	case cluster.CmdNode, cluster.CmdReplaceNode:
-		role := cluster.RoleMember
-		if c.Node == "w" {
-			role = cluster.RoleWitness
-		}
-		c.NodeInfo = &cluster.NodeState{ID: c.Node + pick([]string{"", "-new"}, "identity"), Role: role}
-		if c.Kind == cluster.CmdReplaceNode {
-			c.ID = s.Nodes[c.Node].ID
-		}
-	case cluster.CmdToken:
-		c.Token = &cluster.Token{Expires: now.Add(time.Minute)}
-	case cluster.CmdUser:
-		c.User = &cluster.User{ID: "k", Role: "viewer"}
-	case cluster.CmdSettle:
-		c.Index = s.Index
+	info := &cluster.NodeState{ID: node + pick("identity", "", "-new"), Role: cluster.RoleMember}
+	if node == "w" {
+		info.Role = cluster.RoleWitness
 	}
-	return c
+
+	frequent := []cluster.Command{
+		cluster.Assign{Group: group, Epoch: epoch, To: node, Plan: plan},
+		cluster.Release{Group: group, Epoch: epoch, To: node, Plan: plan,
+			Counted: flip("counted"), FailedOn: pickNode("failed on")},
+		cluster.ConfirmRelease{Group: group, Epoch: epoch, To: node},
+		cluster.SetPlan{Group: group, Node: node, Plan: plan},
+	}
+	others := []cluster.Command{
+		cluster.ApplyConfig{BaseVersion: s.ConfigVersion, Policy: &policy},
+		cluster.UpsertNode{Node: node, Info: info},
+		cluster.RemoveNode{Node: node, Force: flip("force removal")},
+		cluster.ReplaceNode{Node: node, OldID: s.Nodes[node].ID, Info: info},
+		cluster.SetNodeAdmin{Node: node, Admin: admin, Force: flip("force drain")},
+		cluster.SetGroupAdmin{Group: group, Resource: resource, Node: node, Offline: flip("offline")},
+		cluster.Kill{Group: group, Epoch: epoch},
+		cluster.Takeover{Group: group, Epoch: epoch, To: node},
+		cluster.MarkFailed{Group: group, Epoch: epoch, RetryAt: now.Add(time.Hour)},
+		cluster.MarkRecovered{Group: group, Epoch: epoch},
+		cluster.Retry{Group: group, Epoch: epoch, Resource: resource},
+		cluster.SetNodeLost{Node: node, Lost: flip("lost")},
+		cluster.CreateToken{ID: id, Token: &cluster.Token{Expires: now.Add(time.Minute)}},
+		cluster.UseToken{ID: id, Node: node},
+		cluster.Settle{Group: group, Index: s.Index},
+		cluster.RecordProven{Group: group, Resource: resource},
+		cluster.InjectFailure{Group: group, Epoch: epoch, Resource: resource, Node: node},
+		cluster.ResolvePlan{Group: group, Node: node, Plan: plan},
+		cluster.RecordEvent{Group: group, Resource: resource, Node: node},
+		cluster.InitCluster{ID: id},
+		cluster.UpsertUser{Name: id, User: &cluster.User{ID: "k", Role: "viewer"}},
+		cluster.RemoveUser{Name: id},
+		cluster.UnknownCommand{Name: "unknown"},
+	}
+	commands := slices.Concat(others, frequent, frequent)
+	p := cluster.Proposal{Command: rapid.SampledFrom(commands).Draw(t, "command"), At: now}
+	if flip("move") {
+		p.Reason.Rule = cluster.RuleMove
+	}
+	return p
 }
 
 // TestAnyCommandsKeepTheInvariants applies random commands: the invariants hold after each, epochs never fall, the
@@ -85,7 +96,7 @@ func TestAnyCommandsKeepTheInvariants(t *testing.T) {
 		now := clustertest.Wall
 		for range rapid.IntRange(1, 60).Draw(t, "commands") {
 			now = now.Add(time.Duration(rapid.IntRange(0, 100).Draw(t, "pass")) * time.Second)
-			c := drawCommand(t, s, now)
+			c := drawProposal(t, s, now)
 			s.Index++
 			before, err := json.Marshal(s)
 			if err != nil {
@@ -94,22 +105,22 @@ func TestAnyCommandsKeepTheInvariants(t *testing.T) {
 			next, res := s.Apply(c)
 			again, resAgain := s.Apply(c)
 			if !reflect.DeepEqual(next, again) || res != resAgain {
-				t.Fatalf("%s gives two results: %+v, %+v", c.Kind, res, resAgain)
+				t.Fatalf("%s gives two results: %+v, %+v", c.Kind(), res, resAgain)
 			}
 			if after, _ := json.Marshal(s); !slices.Equal(before, after) {
-				t.Fatalf("%s changed its receiver:\n%s\n%s", c.Kind, before, after)
+				t.Fatalf("%s changed its receiver:\n%s\n%s", c.Kind(), before, after)
 			}
 			if res.Applied == (res.Why != "") || res.Applied && res.Stale {
-				t.Fatalf("%s: %+v", c.Kind, res)
+				t.Fatalf("%s: %+v", c.Kind(), res)
 			}
 			if !res.Applied && !reflect.DeepEqual(next, s) {
-				t.Fatalf("%s was not applied and changed the state: %+v", c.Kind, res)
+				t.Fatalf("%s was not applied and changed the state: %+v", c.Kind(), res)
 			}
 			if err := clustertest.CheckStep(s, next); err != nil {
-				t.Fatalf("%s: %v", c.Kind, err)
+				t.Fatalf("%s: %v", c.Kind(), err)
 			}
 			if err := next.Check(); err != nil {
-				t.Fatalf("%s: %v", c.Kind, err)
+				t.Fatalf("%s: %v", c.Kind(), err)
 			}
 			for name, g := range next.Groups {
 				if g.Epoch < highest[name] {
@@ -128,7 +139,7 @@ func TestAStateSurvivesJSON(t *testing.T) {
 		var s cluster.State
 		for range rapid.IntRange(1, 40).Draw(t, "commands") {
 			s.Index++
-			s, _ = s.Apply(drawCommand(t, s, clustertest.Wall))
+			s, _ = s.Apply(drawProposal(t, s, clustertest.Wall))
 		}
 		text, err := json.Marshal(s)
 		if err != nil {
@@ -141,13 +152,13 @@ func TestAStateSurvivesJSON(t *testing.T) {
 		if again, _ := json.Marshal(back); !slices.Equal(text, again) {
 			t.Fatalf("got\n%s\nwant\n%s", again, text)
 		}
-		c := drawCommand(t, s, clustertest.Wall)
+		c := drawProposal(t, s, clustertest.Wall)
 		a, resA := s.Apply(c)
 		b, resB := back.Apply(c)
 		textA, _ := json.Marshal(a)
 		textB, _ := json.Marshal(b)
 		if resA != resB || !slices.Equal(textA, textB) {
-			t.Fatalf("%s: %+v on the state, %+v on its snapshot", c.Kind, resA, resB)
+			t.Fatalf("%s: %+v on the state, %+v on its snapshot", c.Kind(), resA, resB)
 		}
 	})
 }

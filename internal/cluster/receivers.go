@@ -2,34 +2,46 @@ package cluster
 
 import "maps"
 
-// Receivers is how far the receivers of notifications are in the history, by name: the newest event that one of them
-// has taken, or need not be told. So the next leader goes on where this one ends.
+// Receivers maps each receiver of notifications to the sequence number of the latest event that was delivered to it or
+// skipped. A new leader continues from there.
 type Receivers map[string]uint64
 
-// follow adapts them to a new configuration. A new receiver is told nothing of the past.
-func (r Receivers) follow(names []string, newest uint64) Receivers {
+// reconfigure returns the positions for a new list of receivers. A new receiver starts at latestSeq, so that it gets no
+// notifications about the past.
+func (r Receivers) reconfigure(names []string, latestSeq uint64) Receivers {
 	if len(names) == 0 {
 		return nil
 	}
 	out := Receivers{}
 	for _, name := range names {
-		at, known := r[name]
+		seq, known := r[name]
 		if !known {
-			at = newest
+			seq = latestSeq
 		}
-		out[name] = at
+		out[name] = seq
 	}
 	return out
 }
 
-// applyNotified notes how far a receiver is: c.ID is its name, c.Index the event.
-func applyNotified(s State, c Command) (State, Result) {
-	at, known := s.Receivers[c.ID]
-	//safeguard:told-backwards
-	if !known || c.Index <= at || c.Index > s.Seq {
-		return s, stale("receiver %s is at event %d of %d", c.ID, at, s.Seq)
+// AdvanceReceiver records that a receiver has been notified of the events up to Seq. It adds no event, because the
+// receiver would then have to advance again.
+type AdvanceReceiver struct {
+	Receiver string `json:"id"`
+	Seq      uint64 `json:"index"`
+}
+
+// Kind implements Command.
+func (AdvanceReceiver) Kind() CommandKind { return CmdNotified }
+
+func (AdvanceReceiver) subject() subject { return subject{} }
+
+func (c AdvanceReceiver) apply(s State, p Proposal) (State, Result) {
+	// A deposed leader must not move a receiver backwards, which would repeat notifications.
+	current, known := s.Receivers[c.Receiver]
+	if !known || c.Seq <= current || c.Seq > s.Seq {
+		return s, stale("receiver %s is at event %d of %d", c.Receiver, current, s.Seq)
 	}
 	s.Receivers = maps.Clone(s.Receivers)
-	s.Receivers[c.ID] = c.Index
-	return s, Result{} // no event: it would have to be told as well
+	s.Receivers[c.Receiver] = c.Seq
+	return s, Result{}
 }

@@ -13,8 +13,7 @@ func TestWhereReceiversAre(t *testing.T) {
 	configure := func(receivers ...string) {
 		p := s.Policy
 		p.Receivers = receivers
-		s = clustertest.Apply(t, s, cluster.Command{Kind: cluster.CmdConfig,
-			Configuration: cluster.Configuration{Policy: &p, Version: s.ConfigVersion}})
+		s = clustertest.Apply(t, s, cluster.Proposal{Command: cluster.ApplyConfig{Policy: &p, BaseVersion: s.ConfigVersion}})
 	}
 	want := func(what string, want cluster.Receivers) {
 		t.Helper()
@@ -24,8 +23,7 @@ func TestWhereReceiversAre(t *testing.T) {
 	}
 	told := func(name string, event uint64, applied bool) {
 		t.Helper()
-		next, res := s.Apply(cluster.Command{Kind: cluster.CmdNotified, ID: name,
-			Times: cluster.Times{Index: event}})
+		next, res := s.Apply(cluster.Proposal{Command: cluster.AdvanceReceiver{Receiver: name, Seq: event}})
 		if res.Applied != applied || res.Applied == res.Stale {
 			t.Errorf("%s at %d: %+v", name, event, res)
 		}
@@ -50,17 +48,16 @@ func TestWhereReceiversAre(t *testing.T) {
 
 func TestWhatIsInMaintenanceIsMarked(t *testing.T) {
 	s := clustertest.State(t)
-	on := func(scope cluster.Scope) cluster.Command {
-		return cluster.Command{Kind: cluster.CmdMaintenance,
-			Order: cluster.Order{Maintenance: &cluster.Maintenance{Scope: scope}}}
+	on := func(scope cluster.Scope) cluster.Proposal {
+		return cluster.Proposal{Command: cluster.StartMaintenance{Maintenance: &cluster.Maintenance{Scope: scope}}}
 	}
 	s = clustertest.Apply(t, s, on(cluster.Scope{Node: "n1"}))
 	for _, c := range []struct {
 		group, node string
 		want        bool
 	}{{"", "n1", true}, {"web", "n1", true}, {"", "n2", false}, {"web", "n2", false}} {
-		next := clustertest.Apply(t, s, cluster.Command{Kind: cluster.CmdNote, Group: c.group, Node: c.node})
-		if got := next.Events[len(next.Events)-1].Maintained; got != c.want {
+		next := clustertest.Apply(t, s, cluster.Proposal{Command: cluster.RecordEvent{Group: c.group, Node: c.node}})
+		if got := next.Events[len(next.Events)-1].InMaintenance; got != c.want {
 			t.Errorf("%+v: %t", c, got)
 		}
 	}

@@ -11,31 +11,33 @@ import (
 
 func TestAReplacedNodeHasOneIdentityAtATime(t *testing.T) { // S4
 	at := time.Unix(100, 0)
-	good := cluster.Command{Kind: cluster.CmdReplaceNode, Node: "n2",
-		ID: "id2", Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "id2b", Role: cluster.RoleMember}},
-		At: at}
+	good := cluster.ReplaceNode{
+		Node:  "n2",
+		OldID: "id2",
+		Info:  &cluster.NodeState{ID: "id2b", Role: cluster.RoleMember},
+	}
 	for _, tc := range []struct {
 		name, owner, why string
-		change           func(*cluster.Command)
+		change           func(*cluster.ReplaceNode)
 	}{
-		{"as it should be", "n1", "", func(*cluster.Command) {}},
-		{"while it owns a group", "n2", "owns group web", func(*cluster.Command) {}},
+		{"as it should be", "n1", "", func(*cluster.ReplaceNode) {}},
+		{"while it owns a group", "n2", "owns group web", func(*cluster.ReplaceNode) {}},
 		{"an identity that was replaced before", "", "another identity by now",
-			func(c *cluster.Command) { c.ID = "id2old" }},
+			func(c *cluster.ReplaceNode) { c.OldID = "id2old" }},
 		{"with the old identity", "", "has that identity already",
-			func(c *cluster.Command) { c.NodeInfo = &cluster.NodeState{ID: "id2", Role: cluster.RoleMember} }},
+			func(c *cluster.ReplaceNode) { c.Info = &cluster.NodeState{ID: "id2", Role: cluster.RoleMember} }},
 		{"with a revoked identity", "", "was removed with this identity",
-			func(c *cluster.Command) { c.NodeInfo = &cluster.NodeState{ID: "gone", Role: cluster.RoleMember} }},
+			func(c *cluster.ReplaceNode) { c.Info = &cluster.NodeState{ID: "gone", Role: cluster.RoleMember} }},
 		{"in another role", "", "to change its role",
-			func(c *cluster.Command) { c.NodeInfo = &cluster.NodeState{ID: "id2b", Role: cluster.RoleWitness} }},
-		{"a stranger", "", "not a member", func(c *cluster.Command) { c.Node = "n9" }},
+			func(c *cluster.ReplaceNode) { c.Info = &cluster.NodeState{ID: "id2b", Role: cluster.RoleWitness} }},
+		{"a stranger", "", "not a member", func(c *cluster.ReplaceNode) { c.Node = "n9" }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			s := clustertest.ThreeNodes(tc.owner)
 			s.Revoked = map[string]time.Time{"gone": at}
 			c := good
 			tc.change(&c)
-			next, res := s.Apply(c)
+			next, res := s.Apply(cluster.Proposal{Command: c, At: at})
 			if tc.why != "" {
 				if res.Applied || !strings.Contains(res.Why, tc.why) || next.Seq != s.Seq {
 					t.Fatalf("got %+v, want %q", res, tc.why)

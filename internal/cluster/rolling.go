@@ -1,73 +1,205 @@
 package cluster
 
-// rollingReason is of the maintenance of a node that is worked on.
-const rollingReason = "hactl rolling run"
+import (
+	"slices"
+	"time"
+)
 
-// applyRolling begins a run.
-func applyRolling(s State, c Command) (State, Result) {
-	switch {
-	case c.Rolling == nil || len(c.Rolling.Turns) == 0:
+// RollingRun is the state of `hactl rolling run`, which runs a command for one node at a time. The leader drains each
+// node and resumes it, and hactl runs the command in between. All progress is replicated, so that another hactl or
+// another leader can continue the run.
+type RollingRun struct {
+	Command []string `json:"command"`
+	// Pre and Post are shell commands that hactl runs locally, before the command and after the node is back.
+	Pre    string `json:"pre,omitempty"`
+	Post   string `json:"post,omitempty"`
+	Reboot bool   `json:"reboot,omitempty"`
+	// MaxFailed is how many nodes may fail without stopping the run.
+	MaxFailed int `json:"max_failed,omitempty"`
+	// DrainTimeout is the NodeState.DrainTimeout for each node.
+	DrainTimeout time.Duration `json:"finish_ns,omitempty"`
+	Since        time.Time     `json:"since"`
+	// Turns lists the nodes in the order in which they are processed.
+	Turns []RollingTurn `json:"turns"`
+	// Stopped is the reason why the run has stopped early, if it has.
+	Stopped string `json:"stopped,omitempty"`
+}
+
+// RollingTurn is the progress of one node in a rolling run.
+type RollingTurn struct {
+	Node   string      `json:"node"`
+	Step   RollingStep `json:"step,omitempty"`
+	BootID string      `json:"boot,omitempty"` // the node's boot ID when the command started
+	Why    string      `json:"why,omitempty"`  // the cause of RollingFailed
+}
+
+// RollingStep is a stage in a node's turn.
+type RollingStep string
+
+// The steps of a turn, in order.
+const (
+	RollingWaiting  RollingStep = ""         // The turn has not started.
+	RollingDraining RollingStep = "draining" // The leader moves the node's groups away.
+	RollingFree     RollingStep = "free"     // hactl may start the command.
+	RollingRunning  RollingStep = "running"  // The step ends when hactl reports a result or the node has rebooted.
+	RollingRan      RollingStep = "ran"      // The leader waits for the reboot, if one is expected.
+	RollingResuming RollingStep = "resuming" // The leader waits until the node could take groups.
+	RollingReady    RollingStep = "ready"    // hactl runs RollingRun.Post.
+	RollingDone     RollingStep = "done"
+	RollingFailed   RollingStep = "failed" // The node stays drained unless it was already resumed.
+)
+
+var rollingTransitions = map[RollingStep][]RollingStep{
+	RollingWaiting:  {RollingDraining},
+	RollingDraining: {RollingFree},
+	RollingFree:     {RollingRunning, RollingFailed},
+	RollingRunning:  {RollingRunning, RollingRan, RollingFailed},
+	RollingRan:      {RollingResuming},
+	RollingResuming: {RollingReady, RollingDone, RollingFailed},
+	RollingReady:    {RollingDone, RollingFailed},
+}
+
+// RollingNotePrefix starts the leader's note about a rolling run that is waiting. "NODE: reason" follows.
+const RollingNotePrefix = "rolling run: "
+
+// rollingMaintenanceReason marks the maintenance mode that a rolling run turns on for its current node.
+const rollingMaintenanceReason = "hactl rolling run"
+
+func (m Maintenance) isForRollingRun() bool { return m.Reason == rollingMaintenanceReason }
+
+// CanAdvanceTo reports whether next may follow the turn's current step.
+func (t RollingTurn) CanAdvanceTo(next RollingStep) bool {
+	return slices.Contains(rollingTransitions[t.Step], next)
+}
+
+// IsFinished reports whether the turn has succeeded or failed.
+func (t RollingTurn) IsFinished() bool { return t.Step == RollingDone || t.Step == RollingFailed }
+
+// Current returns the turn in progress. It returns nil if r is nil, has finished or has stopped.
+func (r *RollingRun) Current() *RollingTurn {
+	if r == nil || r.Stopped != "" {
+		return nil
+	}
+	i := slices.IndexFunc(r.Turns, func(t RollingTurn) bool { return !t.IsFinished() })
+	if i < 0 {
+		return nil
+	}
+	return &r.Turns[i]
+}
+
+// withTurn returns a copy of the run with one node's turn replaced. The copy is stopped if too many nodes have failed.
+func (r *RollingRun) withTurn(turn RollingTurn) *RollingRun {
+	out := *r
+	out.Turns = slices.Clone(r.Turns)
+	failed := 0
+	for i := range out.Turns {
+		if out.Turns[i].Node == turn.Node {
+			out.Turns[i] = turn
+		}
+		if out.Turns[i].Step == RollingFailed {
+			failed++
+		}
+	}
+	if failed > r.MaxFailed {
+		out.Stopped = "node " + turn.Node + " has failed: " + turn.Why
+	}
+	return &out
+}
+
+// StartRollingRun starts a rolling run. It is refused while another run exists.
+type StartRollingRun struct {
+	Run *RollingRun `json:"rolling"`
+}
+
+// Kind implements Command.
+func (StartRollingRun) Kind() CommandKind { return CmdRolling }
+
+func (StartRollingRun) subject() subject { return subject{} }
+
+func (c StartRollingRun) apply(s State, p Proposal) (State, Result) {
+	if c.Run == nil || len(c.Run.Turns) == 0 {
 		return s, refuse("a rolling run needs nodes")
-	case s.Rolling != nil:
+	}
+	if s.Rolling != nil {
 		return s, refuse("another rolling run has not ended: hactl rolling run --continue, or hactl rolling end")
 	}
-	for _, t := range c.Rolling.Turns {
-		if _, ok := s.Nodes[t.Node]; !ok {
-			return s, refuse("node %s is not a member", t.Node)
+	for _, turn := range c.Run.Turns {
+		if _, ok := s.Nodes[turn.Node]; !ok {
+			return s, refuse("node %s is not a member", turn.Node)
 		}
 	}
-	r := *c.Rolling
-	r.Since = c.At
-	s.Rolling = &r
-	return s.record(c, "", ""), Result{}
+	run := *c.Run
+	run.Since = p.At
+	s.Rolling = &run
+	return s.withEvent(p), Result{}
 }
 
-// applyTurn brings the present node to its next step.
-func applyTurn(s State, c Command) (State, Result) {
-	now := s.Rolling.Now()
-	if now == nil || c.Rolling == nil || len(c.Rolling.Turns) != 1 || c.Rolling.Turns[0].Node != now.Node {
+// AdvanceRollingRun moves the current node of the rolling run to its next step.
+type AdvanceRollingRun struct {
+	Turn RollingTurn
+}
+
+// Kind implements Command.
+func (AdvanceRollingRun) Kind() CommandKind { return CmdTurn }
+
+func (c AdvanceRollingRun) subject() subject { return subject{node: c.Turn.Node} }
+
+func (c AdvanceRollingRun) apply(s State, p Proposal) (State, Result) {
+	current := s.Rolling.Current()
+	if current == nil || current.Node != c.Turn.Node {
 		return s, stale("it is not the turn of this node")
 	}
-	next := c.Rolling.Turns[0]
-	if !now.Allows(next.Step) {
-		return s, stale("node %s is %s", now.Node, now.Step)
+	if !current.CanAdvanceTo(c.Turn.Step) {
+		return s, stale("node %s is %s", current.Node, current.Step)
 	}
-	n, ok := s.Nodes[now.Node]
-	here := Scope{Node: now.Node}
-	notHere := func(m Maintenance) bool { return m.Scope != here }
-	switch next.Step {
-	case Drains:
-		if ok && n.Role == RoleMember {
-			n.Admin, n.Draining = AdminDrain, Draining{Finish: s.Rolling.Finish}
-		}
-	case Free:
-		s.Maintenance = s.Maintenance.keep(notHere,
-			Maintenance{Scope: here, Since: c.At, Reason: rollingReason, Event: s.Seq})
-	case Back:
-		n.Admin, n.Draining = AdminUp, Draining{}
-		s.Maintenance = s.Maintenance.keep(notHere)
-		s = s.hope("node " + now.Node + " was resumed")
-	case Failed:
-		s.Maintenance = s.Maintenance.keep(notHere)
-	}
-	if ok {
-		s = s.withNode(now.Node, n)
-	}
-	s.Rolling = s.Rolling.With(next)
-	s = s.record(c, "", "")
-	if s.Rolling.Now() == nil && s.Rolling.Stopped == "" {
+	s = s.enterRollingStep(c.Turn.Node, c.Turn.Step, p.At)
+	s.Rolling = s.Rolling.withTurn(c.Turn)
+	if s.Rolling.Current() == nil && s.Rolling.Stopped == "" { // All turns are finished.
 		s.Rolling = nil
 	}
-	return s, Result{}
+	return s.withEvent(p), Result{}
 }
 
-// applyRolled ends a run before its time. A node that is being worked on stays drained.
-func applyRolled(s State, c Command) (State, Result) {
+// enterRollingStep drains or resumes a node, and turns its maintenance mode on or off, as the step requires.
+func (s State) enterRollingStep(node string, step RollingStep, now time.Time) State {
+	n, exists := s.Nodes[node] // The node may have been removed during the run.
+	scope := Scope{Node: node}
+	switch step {
+	case RollingDraining:
+		if n.Role == RoleMember {
+			n.Admin = AdminDrain
+			n.DrainForce, n.DrainTimeout, n.DrainTo = false, s.Rolling.DrainTimeout, ""
+		}
+	case RollingFree:
+		m := Maintenance{Scope: scope, Since: now, Reason: rollingMaintenanceReason, Event: s.Seq}
+		s.Maintenance = s.Maintenance.with(m)
+	case RollingResuming:
+		n.Admin = AdminUp
+		n.DrainForce, n.DrainTimeout, n.DrainTo = false, 0, ""
+		s.Maintenance = s.Maintenance.withoutScope(scope)
+		s = s.retryFailedGroups("node " + node + " was resumed")
+	case RollingFailed:
+		s.Maintenance = s.Maintenance.withoutScope(scope)
+	}
+	if exists {
+		s = s.withNode(node, n)
+	}
+	return s
+}
+
+// EndRollingRun aborts the rolling run. The current node leaves maintenance mode but stays drained.
+type EndRollingRun struct{}
+
+// Kind implements Command.
+func (EndRollingRun) Kind() CommandKind { return CmdEndRolling }
+
+func (EndRollingRun) subject() subject { return subject{} }
+
+func (c EndRollingRun) apply(s State, p Proposal) (State, Result) {
 	if s.Rolling == nil {
 		return s, stale("there is no rolling run")
 	}
-	//safeguard:rolled-maintained
-	s.Maintenance = s.Maintenance.keep(func(m Maintenance) bool { return m.Reason != rollingReason })
+	s.Maintenance = s.Maintenance.without(Maintenance.isForRollingRun)
 	s.Rolling = nil
-	return s.record(c, "", ""), Result{}
+	return s.withEvent(p), Result{}
 }

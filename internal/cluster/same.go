@@ -5,22 +5,22 @@ import (
 	"slices"
 )
 
-// Same reports whether two reports are equal. It runs in each round, for each resource of the cluster. A comparison by
+// Equal reports whether two reports are equal. It runs in each round, for each resource of the cluster. A comparison by
 // reflection was the largest part of the CPU time of an idle node with a hundred groups.
-func (r Report) Same(o Report) bool {
-	return r.Node == o.Node && r.ID == o.ID && r.Version == o.Version && r.Config == o.Config &&
-		r.Leaving == o.Leaving && r.Patient == o.Patient && r.Leaderless == o.Leaderless && r.Started == o.Started &&
+func (r Report) Equal(o Report) bool {
+	return r.Node == o.Node && r.ID == o.ID && r.Version == o.Version && r.ConfigVersion == o.ConfigVersion &&
+		r.Leaving == o.Leaving && r.WaitsForStandby == o.WaitsForStandby && r.Leaderless == o.Leaderless && r.Started == o.Started &&
 		r.Enforcement == o.Enforcement && r.Lagging == o.Lagging &&
-		slices.Equal(r.Steps, o.Steps) && slices.Equal(r.Unreached, o.Unreached) && slices.Equal(r.Warnings, o.Warnings) &&
-		maps.Equal(r.KeptOut, o.KeptOut) && slices.Equal(r.Pauses, o.Pauses) &&
-		maps.EqualFunc(r.Groups, o.Groups, GroupReport.same)
+		slices.Equal(r.Steps, o.Steps) && slices.Equal(r.UnreachableNodes, o.UnreachableNodes) && slices.Equal(r.Warnings, o.Warnings) &&
+		maps.Equal(r.UnreachableVIPs, o.UnreachableVIPs) && slices.Equal(r.Pauses, o.Pauses) &&
+		maps.EqualFunc(r.Groups, o.Groups, GroupReport.equal)
 }
 
-func (r GroupReport) same(o GroupReport) bool {
+func (r GroupReport) equal(o GroupReport) bool {
 	return r.Holding == o.Holding && r.Released == o.Released && r.Ready == o.Ready && r.Steady == o.Steady &&
-		r.Trouble == o.Trouble && r.Resource == o.Resource && r.Behind == o.Behind && r.Cause == o.Cause &&
-		r.Blocked == o.Blocked && r.ByHand == o.ByHand && r.Restart == o.Restart &&
-		r.Former == o.Former && r.Unfit == o.Unfit && r.Taken == o.Taken && r.Unheld == o.Unheld &&
+		r.Fault == o.Fault && r.Resource == o.Resource && r.FaultyHotResource == o.FaultyHotResource && r.Cause == o.Cause &&
+		r.Blocked == o.Blocked && r.StoppedManually == o.StoppedManually && r.Restarting == o.Restarting &&
+		r.StaleConfig == o.StaleConfig && r.Ineligible == o.Ineligible && r.VIPInUse == o.VIPInUse && r.VIPNotHeld == o.VIPNotHeld &&
 		slices.Equal(r.Evidence, o.Evidence) &&
 		maps.Equal(r.Resources, o.Resources) && maps.EqualFunc(r.Proven, o.Proven, slices.Equal) &&
 		maps.Equal(r.Links, o.Links) && sameDrain(r.Drain, o.Drain) && r.Phases == o.Phases

@@ -85,21 +85,21 @@ func TestReportsAreTheSameOnlyIfAllOfThemIs(t *testing.T) {
 	var a, b cluster.Report
 	filled(t, reflect.ValueOf(&a).Elem(), false)
 	filled(t, reflect.ValueOf(&b).Elem(), false)
-	if !a.Same(b) || !b.Same(a) {
+	if !a.Equal(b) || !b.Equal(a) {
 		t.Fatal("equal reports differ")
 	}
 	places := 0
 	v := reflect.ValueOf(&b).Elem()
 	differ(t, v, v, "Report", func(path string) {
 		places++
-		if same := a.Same(b); same || same != b.Same(a) {
+		if same := a.Equal(b); same || same != b.Equal(a) {
 			t.Errorf("%s alone differs: the same %v", path, same)
 		}
 	})
 	if places < 45 {
 		t.Errorf("only %d places were tried", places)
 	}
-	if !a.Same(b) {
+	if !a.Equal(b) {
 		t.Error("the report was not put back")
 	}
 	t.Logf("%d places", places)

@@ -15,13 +15,13 @@ const (
 	settleAfter = 10 * time.Second
 	// These bound the events about a standby that fails again and again. After a failure and a return, the pause
 	// before the next event doubles with each event within flapPeriod.
-	firstFlap   = time.Minute
-	LongestFlap = 30 * time.Minute
-	flapPeriod  = 6 * time.Hour
+	firstFlap            = time.Minute
+	MaxStandbyEventDelay = 30 * time.Minute
+	flapPeriod           = 6 * time.Hour
 )
 
-// StandbyOf names a standby: a node, and a group that it does not own; no group: all of the node's standbys.
-type StandbyOf struct{ Group, Node string }
+// StandbyKey names a standby: a node, and a group that it does not own; no group: all of the node's standbys.
+type StandbyKey struct{ Group, Node string }
 
 // StandbyHistory is what the history says about a standby.
 type StandbyHistory struct {
@@ -39,20 +39,20 @@ func (h StandbyHistory) Covers(failed, blocked bool) bool {
 }
 
 // StandbyHistories reads the history once.
-func (s State) StandbyHistories(now time.Time) map[StandbyOf]StandbyHistory {
-	told := map[StandbyOf]StandbyHistory{}
+func (s State) StandbyHistories(now time.Time) map[StandbyKey]StandbyHistory {
+	told := map[StandbyKey]StandbyHistory{}
 	for _, e := range s.Events {
 		switch {
-		case e.Moves():
+		case e.ChangesOwner():
 			fresh := StandbyHistory{Next: e.Time.Add(settleAfter)}
-			told[StandbyOf{e.Group, e.From}], told[StandbyOf{e.Group, e.To}] = fresh, fresh
+			told[StandbyKey{e.Group, e.From}], told[StandbyKey{e.Group, e.To}] = fresh, fresh
 		case e.Kind == string(CmdNodeSeen):
-			told[StandbyOf{Node: e.Node}] = StandbyHistory{Next: e.Time.Add(settleAfter)}
+			told[StandbyKey{Node: e.Node}] = StandbyHistory{Next: e.Time.Add(settleAfter)}
 		case e.Reason.Rule == RuleStandby:
-			of := StandbyOf{e.Group, e.Node}
+			of := StandbyKey{e.Group, e.Node}
 			t := told[of]
 			t.Failed = e.Reason.Cause != CauseReady
-			t.Blocked = e.Reason.Cause == CauseLeft
+			t.Blocked = e.Reason.Cause == CauseStandbyBlocked
 			if t.Failed {
 				t.Since = e.Time
 			}
@@ -60,7 +60,7 @@ func (s State) StandbyHistories(now time.Time) map[StandbyOf]StandbyHistory {
 				t.events++
 			}
 			if t.Next = e.Time; t.events > 1 {
-				t.Next = e.Time.Add(backoff.Policy{Initial: firstFlap, Max: LongestFlap}.Delay(t.events - 2))
+				t.Next = e.Time.Add(backoff.Policy{Initial: firstFlap, Max: MaxStandbyEventDelay}.Delay(t.events - 2))
 			}
 			told[of] = t
 		}

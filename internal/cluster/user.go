@@ -5,48 +5,73 @@ import (
 	"time"
 )
 
-// User may call the cluster from any machine, with a certificate.
+// User is a person or program that may call the API from any machine with a client certificate.
 type User struct {
-	ID       string    `json:"id"`   // of the key in the certificate
-	Role     string    `json:"role"` // a control.Role
-	Made     time.Time `json:"made"`
-	Password string    `json:"password,omitempty"` // of the console, as argon2id keeps it; empty: there is none
+	ID      string    `json:"id"`   // identifies the key in the certificate
+	Role    string    `json:"role"` // a localsock.Role
+	Created time.Time `json:"made"`
+	// Password is the argon2id hash of the console password, or empty if the user has none.
+	Password string `json:"password,omitempty"`
 }
 
-// Users are by name.
+// Users maps user names to users.
 type Users map[string]User
 
-// Role is what the user with a key may do (User.ID).
-func (u Users) Role(key string) string {
-	// order-free: each key is of one user
+// Role returns the role of the user whose User.ID is keyID, or "" if there is no such user.
+func (u Users) Role(keyID string) string {
+	// order-free: a key belongs to at most one user.
 	for _, user := range u {
-		if user.ID == key {
+		if user.ID == keyID {
 			return user.Role
 		}
 	}
 	return ""
 }
 
-// applyUser lets a user in, or sets the password of one. c.ID is the name.
-func applyUser(s State, c Command) (State, Result) {
-	switch user, known := s.Users[c.ID]; {
-	case c.ID == "" || c.User == nil || c.User.ID == "" || c.User.Role == "":
-		return s, refuse("user command without a name, a key or a role")
-	case !known && c.User.Password != "":
-		return s, refuse("there is no user %q", c.ID)
-	case known && user.ID != c.User.ID:
-		return s, refuse("there is a user %s already: run hactl user remove %s first", c.ID, c.ID)
-	}
-	s.Users = maps.Collect(maps.All(s.Users)) // a copy, never nil
-	s.Users[c.ID] = *c.User
-	return s.record(c, "", ""), Result{}
+// UpsertUser adds a user, or sets the password of an existing user.
+type UpsertUser struct {
+	Name string `json:"id"`
+	User *User  `json:"user"`
 }
 
-func applyRemoveUser(s State, c Command) (State, Result) {
-	if _, known := s.Users[c.ID]; !known {
-		return s, refuse("there is no user %q", c.ID)
+// Kind implements Command.
+func (UpsertUser) Kind() CommandKind { return CmdUser }
+
+func (UpsertUser) subject() subject { return subject{} }
+
+func (c UpsertUser) apply(s State, p Proposal) (State, Result) {
+	hasKeyAndRole := c.User != nil && c.User.ID != "" && c.User.Role != ""
+	if c.Name == "" || !hasKeyAndRole {
+		return s, refuse("user command without a name, a key or a role")
 	}
-	s.Users, s.Tokens = maps.Clone(s.Users), nil // by a join token that he has kept he would be back
-	delete(s.Users, c.ID)
-	return s.record(c, "", ""), Result{}
+	existing, exists := s.Users[c.Name]
+	if !exists && c.User.Password != "" { // A password change must not restore a user who was just removed.
+		return s, refuse("there is no user %q", c.Name)
+	}
+	if exists && existing.ID != c.User.ID {
+		return s, refuse("there is a user %s already: run hactl user remove %s first", c.Name, c.Name)
+	}
+	s.Users = writableCopy(s.Users)
+	s.Users[c.Name] = *c.User
+	return s.withEvent(p), Result{}
+}
+
+// RemoveUser removes a user. It also deletes all join tokens, because the user could regain access with one.
+type RemoveUser struct {
+	Name string `json:"id"`
+}
+
+// Kind implements Command.
+func (RemoveUser) Kind() CommandKind { return CmdRemoveUser }
+
+func (RemoveUser) subject() subject { return subject{} }
+
+func (c RemoveUser) apply(s State, p Proposal) (State, Result) {
+	if _, exists := s.Users[c.Name]; !exists {
+		return s, refuse("there is no user %q", c.Name)
+	}
+	s.Users = maps.Clone(s.Users)
+	delete(s.Users, c.Name)
+	s.Tokens = nil
+	return s.withEvent(p), Result{}
 }

@@ -9,17 +9,16 @@ import (
 
 func TestUsers(t *testing.T) {
 	s := clustertest.State(t)
-	try := func(c cluster.Command, want string) {
+	try := func(c cluster.Proposal, want string) {
 		t.Helper()
 		next, res := s.Apply(c)
-		if got := clustertest.Say(res); got != want {
-			t.Errorf("%s %q: %q, want %q", c.Kind, c.ID, got, want)
+		if got := clustertest.FormatResult(res); got != want {
+			t.Errorf("%s %+v: %q, want %q", c.Kind(), c.Command, got, want)
 		}
 		s = next
 	}
-	add := func(name, key string, role string) cluster.Command {
-		return cluster.Command{Kind: cluster.CmdUser, ID: name,
-			Admission: cluster.Admission{User: &cluster.User{ID: key, Role: role}}}
+	add := func(name, key string, role string) cluster.Proposal {
+		return cluster.Proposal{Command: cluster.UpsertUser{Name: name, User: &cluster.User{ID: key, Role: role}}}
 	}
 	try(add("anna", "k1", "operator"), "applied")
 	try(add("anna", "k2", "admin"), "refused: there is a user anna already: run hactl user remove anna first")
@@ -30,22 +29,20 @@ func TestUsers(t *testing.T) {
 	if len(s.Users) != 1 || s.Users["anna"].ID != "k1" || s.Users["anna"].Role != "operator" {
 		t.Errorf("%v", s.Users)
 	}
-	password := add("anna", "k1", "operator")
-	password.User.Password = "hash"
-	try(password, "applied")
+	password := cluster.UpsertUser{Name: "anna", User: &cluster.User{ID: "k1", Role: "operator", Password: "hash"}}
+	try(cluster.Proposal{Command: password}, "applied")
 	if s.Users["anna"].Password != "hash" {
 		t.Errorf("%v", s.Users)
 	}
-	password.ID = "ben" // who was removed meanwhile
-	try(password, `refused: there is no user "ben"`)
+	password.Name = "ben" // who was removed meanwhile
+	try(cluster.Proposal{Command: password}, `refused: there is no user "ben"`)
 	s.Tokens = map[string]cluster.Token{"hers": {Role: cluster.RoleMember}}
 	before := s
-	try(cluster.Command{Kind: cluster.CmdRemoveUser, ID: "anna"}, "applied")
+	try(cluster.Proposal{Command: cluster.RemoveUser{Name: "anna"}}, "applied")
 	if len(s.Tokens) > 0 {
 		t.Errorf("she can still join a node: %v", s.Tokens)
 	}
-	try(cluster.Command{Kind: cluster.CmdRemoveUser,
-		ID: "anna"}, `refused: there is no user "anna"`)
+	try(cluster.Proposal{Command: cluster.RemoveUser{Name: "anna"}}, `refused: there is no user "anna"`)
 	if len(s.Users) != 0 || len(before.Users) != 1 {
 		t.Errorf("%v, before %v", s.Users, before.Users)
 	}

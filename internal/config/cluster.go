@@ -214,7 +214,7 @@ func parsePriority(t *schema.Table) int {
 func defaultRestartActions(p *parsedGroup) {
 	policy := p.policy()
 	for _, r := range p.resources {
-		if policy.Everywhere() && !r.table.Has("restart_action") {
+		if policy.RunsEverywhere() && !r.table.Has("restart_action") {
 			r.resource.RestartAction = cluster.RestartOnly
 		}
 	}
@@ -233,16 +233,16 @@ func (p *parsedGroup) policy() (g cluster.GroupPolicy) {
 // to it. A side resource is left out: its failure would take the address away, and nothing would restart or move.
 func defaultDependencies(p *parsedGroup) {
 	group := p.policy()
-	var services []cluster.Expr
+	var services []cluster.Dependency
 	for _, r := range p.resources {
-		if !r.resource.ResourcePolicy.Address && r.resource.Name != "" && !group.Side(r.resource.ResourcePolicy) {
-			services = append(services, cluster.Expr{Name: r.resource.Name})
+		if !r.resource.ResourcePolicy.Address && r.resource.Name != "" && !group.IsOptional(r.resource.ResourcePolicy) {
+			services = append(services, cluster.Dependency{Name: r.resource.Name})
 		}
 	}
 	edges := p.dependencyGraph()
 	var add []*parsedResource
 	for _, r := range p.resources {
-		needed := slices.ContainsFunc(services, func(s cluster.Expr) bool { return hasPath(edges, s.Name, r.resource.Name) })
+		needed := slices.ContainsFunc(services, func(s cluster.Dependency) bool { return hasPath(edges, s.Name, r.resource.Name) })
 		if r.resource.ResourcePolicy.Address && !r.table.Has("depends_on") && len(services) > 0 && !needed {
 			add = append(add, r)
 		}
@@ -251,7 +251,7 @@ func defaultDependencies(p *parsedGroup) {
 		if len(services) == 1 {
 			r.resource.DependsOn = &services[0]
 		} else {
-			r.resource.DependsOn = &cluster.Expr{All: slices.Clone(services)}
+			r.resource.DependsOn = &cluster.Dependency{All: slices.Clone(services)}
 		}
 	}
 }

@@ -66,7 +66,7 @@ address = "10.0.0.5/24"`)
 		RestartThreshold: 1, RestartPeriod: 15 * time.Minute, RestartDelay: 500 * time.Millisecond,
 		PendingTimeout: 3 * time.Minute, StopBudget: time.Second}
 	vip := tomcat
-	vip.Name, vip.Address, vip.Exclusive, vip.DependsOn = "vip", true, false, &cluster.Expr{Name: "tomcat"}
+	vip.Name, vip.Address, vip.Exclusive, vip.DependsOn = "vip", true, false, &cluster.Dependency{Name: "tomcat"}
 	spec := resources.Spec{Group: "idm", Name: "tomcat", Kind: resources.KindSystemd, Unit: "tomcat10.service",
 		PendingTimeout: 3 * time.Minute, StopBudget: time.Second}
 	address := spec

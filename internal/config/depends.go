@@ -17,7 +17,7 @@ const maxExprDepth = 50
 
 // parseExpr reads `a`, `a and b`, `a or b` with parentheses; `and` binds tighter than `or`. An empty text is no
 // dependency: nil. It does not check whether the names exist.
-func parseExpr(text string) (*cluster.Expr, error) {
+func parseExpr(text string) (*cluster.Dependency, error) {
 	p := exprParser{tokens: tokenizeExpr(text)}
 	if len(p.tokens) == 0 {
 		return nil, nil
@@ -33,11 +33,11 @@ func parseExpr(text string) (*cluster.Expr, error) {
 }
 
 // formatExpr renders an expression so that Parse reads it back; nil renders as "".
-func formatExpr(e *cluster.Expr) string {
+func formatExpr(e *cluster.Dependency) string {
 	if e == nil {
 		return ""
 	}
-	join := func(children []cluster.Expr, word string, wrap func(cluster.Expr) bool) string {
+	join := func(children []cluster.Dependency, word string, wrap func(cluster.Dependency) bool) string {
 		parts := make([]string, len(children))
 		for i := range children {
 			parts[i] = formatExpr(&children[i])
@@ -51,17 +51,17 @@ func formatExpr(e *cluster.Expr) string {
 	case e.Name != "":
 		return e.Name
 	case len(e.All) > 0: // nested groups keep their parentheses, which are part of the value
-		return join(e.All, " and ", func(c cluster.Expr) bool { return c.Name == "" })
+		return join(e.All, " and ", func(c cluster.Dependency) bool { return c.Name == "" })
 	default:
-		return join(e.Any, " or ", func(c cluster.Expr) bool { return len(c.Any) > 0 })
+		return join(e.Any, " or ", func(c cluster.Dependency) bool { return len(c.Any) > 0 })
 	}
 }
 
 // exprNames lists the names of an expression, each once, in order.
-func exprNames(e *cluster.Expr) []string {
+func exprNames(e *cluster.Dependency) []string {
 	var all []string
-	var walk func(e cluster.Expr)
-	walk = func(e cluster.Expr) {
+	var walk func(e cluster.Dependency)
+	walk = func(e cluster.Dependency) {
 		if e.Name != "" && !slices.Contains(all, e.Name) {
 			all = append(all, e.Name)
 		}
@@ -97,27 +97,27 @@ func (p *exprParser) peek() string {
 }
 
 // parseOr reads terms joined by "or"; a single term is returned as it is.
-func (p *exprParser) parseOr(depth int) (cluster.Expr, error) {
-	return p.parseChain("or", depth, p.parseAnd, func(all []cluster.Expr) cluster.Expr { return cluster.Expr{Any: all} })
+func (p *exprParser) parseOr(depth int) (cluster.Dependency, error) {
+	return p.parseChain("or", depth, p.parseAnd, func(all []cluster.Dependency) cluster.Dependency { return cluster.Dependency{Any: all} })
 }
 
-func (p *exprParser) parseAnd(depth int) (cluster.Expr, error) {
-	return p.parseChain("and", depth, p.parseTerm, func(all []cluster.Expr) cluster.Expr { return cluster.Expr{All: all} })
+func (p *exprParser) parseAnd(depth int) (cluster.Dependency, error) {
+	return p.parseChain("and", depth, p.parseTerm, func(all []cluster.Dependency) cluster.Dependency { return cluster.Dependency{All: all} })
 }
 
 // parseChain reads operands of one level, and builds a node when there is more than one.
-func (p *exprParser) parseChain(word string, depth int, next func(int) (cluster.Expr, error),
-	build func([]cluster.Expr) cluster.Expr) (cluster.Expr, error) {
+func (p *exprParser) parseChain(word string, depth int, next func(int) (cluster.Dependency, error),
+	build func([]cluster.Dependency) cluster.Dependency) (cluster.Dependency, error) {
 	first, err := next(depth)
 	if err != nil {
-		return cluster.Expr{}, err
+		return cluster.Dependency{}, err
 	}
-	all := []cluster.Expr{first}
+	all := []cluster.Dependency{first}
 	for p.peek() == word {
 		p.pos++
 		e, err := next(depth)
 		if err != nil {
-			return cluster.Expr{}, err
+			return cluster.Dependency{}, err
 		}
 		all = append(all, e)
 	}
@@ -127,31 +127,31 @@ func (p *exprParser) parseChain(word string, depth int, next func(int) (cluster.
 	return build(all), nil
 }
 
-func (p *exprParser) parseTerm(depth int) (cluster.Expr, error) {
+func (p *exprParser) parseTerm(depth int) (cluster.Dependency, error) {
 	switch t := p.peek(); t {
 	case "":
-		return cluster.Expr{}, errors.New("a resource name is missing at the end")
+		return cluster.Dependency{}, errors.New("a resource name is missing at the end")
 	case "(":
 		if depth == maxExprDepth {
-			return cluster.Expr{}, fmt.Errorf("more than %d parentheses are nested", maxExprDepth)
+			return cluster.Dependency{}, fmt.Errorf("more than %d parentheses are nested", maxExprDepth)
 		}
 		p.pos++
 		e, err := p.parseOr(depth + 1)
 		if err != nil {
-			return cluster.Expr{}, err
+			return cluster.Dependency{}, err
 		}
 		if p.peek() != ")" {
-			return cluster.Expr{}, errors.New("a closing parenthesis is missing")
+			return cluster.Dependency{}, errors.New("a closing parenthesis is missing")
 		}
 		p.pos++
 		return e, nil
 	case ")", "and", "or":
-		return cluster.Expr{}, fmt.Errorf("%q stands where a resource name should be", t)
+		return cluster.Dependency{}, fmt.Errorf("%q stands where a resource name should be", t)
 	default:
 		if !schema.IsName(t) {
-			return cluster.Expr{}, fmt.Errorf("%s is not a resource name", schema.FormatValue(t))
+			return cluster.Dependency{}, fmt.Errorf("%s is not a resource name", schema.FormatValue(t))
 		}
 		p.pos++
-		return cluster.Expr{Name: t}, nil
+		return cluster.Dependency{Name: t}, nil
 	}
 }

@@ -9,24 +9,24 @@ import (
 	"hacluster/internal/cluster"
 )
 
-func leaf(name string) cluster.Expr { return cluster.Expr{Name: name} }
+func leaf(name string) cluster.Dependency { return cluster.Dependency{Name: name} }
 
 func TestDependsOnIsReadWithAndBeforeOr(t *testing.T) {
 	a, b, c := leaf("a"), leaf("b"), leaf("c")
-	for text, want := range map[string]*cluster.Expr{
+	for text, want := range map[string]*cluster.Dependency{
 		"":                    nil,
 		"  ":                  nil,
 		"a":                   &a,
 		"((a))":               &a,
-		"a and b":             {All: []cluster.Expr{a, b}},
-		"a or b or c":         {Any: []cluster.Expr{a, b, c}},
-		"a and b or c":        {Any: []cluster.Expr{{All: []cluster.Expr{a, b}}, c}},
-		"a and(b or c)":       {All: []cluster.Expr{a, {Any: []cluster.Expr{b, c}}}},
-		"a or b and c":        {Any: []cluster.Expr{a, {All: []cluster.Expr{b, c}}}},
-		"(a or b) and\tc":     {All: []cluster.Expr{{Any: []cluster.Expr{a, b}}, c}},
-		"a and (b and c)":     {All: []cluster.Expr{a, {All: []cluster.Expr{b, c}}}},
-		"(a or b) or (c)":     {Any: []cluster.Expr{{Any: []cluster.Expr{a, b}}, c}},
-		" ( a and b ) or(c) ": {Any: []cluster.Expr{{All: []cluster.Expr{a, b}}, c}},
+		"a and b":             {All: []cluster.Dependency{a, b}},
+		"a or b or c":         {Any: []cluster.Dependency{a, b, c}},
+		"a and b or c":        {Any: []cluster.Dependency{{All: []cluster.Dependency{a, b}}, c}},
+		"a and(b or c)":       {All: []cluster.Dependency{a, {Any: []cluster.Dependency{b, c}}}},
+		"a or b and c":        {Any: []cluster.Dependency{a, {All: []cluster.Dependency{b, c}}}},
+		"(a or b) and\tc":     {All: []cluster.Dependency{{Any: []cluster.Dependency{a, b}}, c}},
+		"a and (b and c)":     {All: []cluster.Dependency{a, {All: []cluster.Dependency{b, c}}}},
+		"(a or b) or (c)":     {Any: []cluster.Dependency{{Any: []cluster.Dependency{a, b}}, c}},
+		" ( a and b ) or(c) ": {Any: []cluster.Dependency{{All: []cluster.Dependency{a, b}}, c}},
 	} {
 		got, err := parseExpr(text)
 		if err != nil {

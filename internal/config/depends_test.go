@@ -25,7 +25,7 @@ resource = [{ name = "vip", type = "address", address = "10.0.0.5/24" },
 		g := c.Policy().Groups[0]
 		vip, _ := g.Resource("vip")
 		logs, _ := g.Resource("logs")
-		if got := fmt.Sprintf("%s, side %t", formatExpr(vip.DependsOn), g.Side(logs)); got != want {
+		if got := fmt.Sprintf("%s, side %t", formatExpr(vip.DependsOn), g.IsOptional(logs)); got != want {
 			t.Errorf("%s: %s, want %s", keys, got, want)
 		}
 	}

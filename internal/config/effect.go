@@ -30,7 +30,7 @@ func RequiredRestarts(old, new Cluster) (out []cluster.Restart) {
 		for _, r := range g.Resources {
 			if _, ok := new.Resource(g.Name, r.Name); !ok && new.group(g.Name) != nil {
 				out = append(out, cluster.Restart{Group: g.Name, Resource: r.Name, RunOn: r.RunOn,
-					Address: r.ResourcePolicy.Address, Gone: true})
+					Address: r.ResourcePolicy.Address, Removed: true})
 			}
 		}
 	}

@@ -13,7 +13,7 @@ import (
 func (c Cluster) Policy() cluster.Policy {
 	p := cluster.Policy{SuspectAfter: c.Timing.Suspect, PauseTolerance: c.Timing.PauseTolerance(),
 		GroupWaitDelay: c.GroupWaitDelay, StaticQuorum: c.StaticQuorum,
-		NeedsGate: c.Timing.Layer == lease.Gate, Fencing: c.fencingPolicy(), Receivers: c.receiverNames()}
+		NeedsFilter: c.Timing.Layer == lease.Gate, Fencing: c.fencingPolicy(), Receivers: c.receiverNames()}
 	for _, g := range c.Groups {
 		policy := g.GroupPolicy
 		policy.PreferredOwners = slices.Clone(policy.PreferredOwners)
@@ -36,7 +36,7 @@ func (g Group) policies() (all []cluster.ResourcePolicy) {
 // EssentialResources returns the resources that the clients of the group need: all but the side resources.
 func (g Group) EssentialResources() []Resource {
 	policy := cluster.GroupPolicy{Resources: g.policies()}
-	return slices.DeleteFunc(slices.Clone(g.Resources), func(r Resource) bool { return policy.Side(r.ResourcePolicy) })
+	return slices.DeleteFunc(slices.Clone(g.Resources), func(r Resource) bool { return policy.IsOptional(r.ResourcePolicy) })
 }
 
 // possibleOwners returns the intersection of the resources' owners, in the order of the first list. limited is false when

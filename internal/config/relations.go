@@ -352,7 +352,7 @@ func checkSideResourceDependencies(p *parsedGroup) {
 		return // a name twice, or a circle: that is told already, and needed would not end
 	}
 	for i, r := range g.Resources {
-		if g.Side(r) && hasEssentialDependent(g, r) {
+		if g.IsOptional(r) && hasEssentialDependent(g, r) {
 			p.resources[i].table.Errorf("restart_action", "leave restart_action out, or take "+r.Name+" out of depends_on",
 				"others depend on %s, so its failure would stop them, and nothing would be restarted or moved", r.Name)
 		}
@@ -361,8 +361,8 @@ func checkSideResourceDependencies(p *parsedGroup) {
 
 // hasEssentialDependent reports whether something that clients need cannot run without a side resource.
 func hasEssentialDependent(g cluster.GroupPolicy, side cluster.ResourcePolicy) bool {
-	isEssential := func(name string) bool { r, _ := g.Resource(name); return !g.Side(r) }
+	isEssential := func(name string) bool { r, _ := g.Resource(name); return !g.IsOptional(r) }
 	return slices.ContainsFunc(g.Resources, func(o cluster.ResourcePolicy) bool {
-		return o.DependsOn.Mentions(side.Name) && !o.DependsOn.Satisfied(isEssential) && (!g.Side(o) || hasEssentialDependent(g, o))
+		return o.DependsOn.Mentions(side.Name) && !o.DependsOn.IsSatisfied(isEssential) && (!g.IsOptional(o) || hasEssentialDependent(g, o))
 	})
 }

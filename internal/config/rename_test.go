@@ -33,7 +33,7 @@ type = "systemd"
 unit = "tomcat10"
 run_on = "every-node"
 `))
-	want := []cluster.Restart{{Group: "idm", Resource: "cron", RunOn: cluster.RunOnOwner, Gone: true}}
+	want := []cluster.Restart{{Group: "idm", Resource: "cron", RunOn: cluster.RunOnOwner, Removed: true}}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

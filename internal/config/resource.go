@@ -69,7 +69,7 @@ func parseResource(t *schema.Table, g cluster.GroupPolicy) *parsedResource {
 	return p
 }
 
-func parseDependsOn(t *schema.Table) *cluster.Expr {
+func parseDependsOn(t *schema.Table) *cluster.Dependency {
 	before := t.ErrorCount()
 	text := t.Str("depends_on", "")
 	if t.ErrorCount() > before {

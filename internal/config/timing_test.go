@@ -40,8 +40,8 @@ func TestTheKernelLeaseIsWhatTheKeyCameTo(t *testing.T) {
 			continue
 		}
 		p := got.Policy()
-		if got.Timing.Layer != c.want || p.NeedsGate != (c.want == lease.Gate) {
-			t.Errorf("%s: got %s, needs the gate: %v; want %s", name, got.Timing.Layer, p.NeedsGate, c.want)
+		if got.Timing.Layer != c.want || p.NeedsFilter != (c.want == lease.Gate) {
+			t.Errorf("%s: got %s, needs the gate: %v; want %s", name, got.Timing.Layer, p.NeedsFilter, c.want)
 		}
 	}
 }

@@ -180,7 +180,7 @@ func TestTheConsoleInABrowser(t *testing.T) {
 	ordered := make(chan api.Request, 9)
 	for _, s := range []*site{one, two} {
 		s.world.AddEvents(cluster.Event{Time: time.Now().Add(-3 * time.Minute), Kind: "takeover", Group: "idm",
-			From: "tomcat2", To: "tomcat1", Epoch: 4, Took: cluster.Took{Detected: 402 * time.Millisecond},
+			From: "tomcat2", To: "tomcat1", Epoch: 4, Took: cluster.MoveDurations{Detected: 402 * time.Millisecond},
 			Reason: cluster.Reason{Rule: "node-lost", Text: "node tomcat2 is lost",
 				Evidence: []string{"its lease has expired on 2 of 3 voters",
 					"the rest is on tomcat2 in /var/lib/had/evidence/20261222-idm-tomcat.txt"}}})

@@ -159,7 +159,7 @@ func (p *picture) advise() {
 		case slices.Contains(p.Todo, w):
 			continue
 		case strings.Contains(w, health.LeftToStart):
-		case strings.Contains(w, " is "+cluster.VerdictHung): // for hung_timeout
+		case strings.Contains(w, " is "+cluster.HealthHung): // for hung_timeout
 			w += ": had starts it again if it does not recover"
 		default:
 			p.Act = true

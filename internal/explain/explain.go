@@ -132,13 +132,13 @@ func (x explaining) now() string {
 	if len(ready) == 0 {
 		return text + "; no other node can take it over"
 	}
-	return text + "; " + strings.Join(ready, " or ") + x.g.Why.Ready()
+	return text + "; " + strings.Join(ready, " or ") + x.g.Why.ReadyPhrase()
 }
 
 // trouble is a resource on the owner that is not as it should be, if possible one that clients need; nil: all are.
 func (x explaining) trouble() (found *api.ResourceStatus) {
 	for i, r := range x.g.Resources {
-		if r.Node == x.g.Owner && !x.g.Offline && (r.IsFailing() || r.Verdict == cluster.VerdictStarting || stoppedByHand(r)) &&
+		if r.Node == x.g.Owner && !x.g.Offline && (r.IsFailing() || r.Verdict == cluster.HealthStarting || stoppedByHand(r)) &&
 			(found == nil || found.Side) {
 			found = &x.g.Resources[i]
 		}
@@ -148,7 +148,7 @@ func (x explaining) trouble() (found *api.ResourceStatus) {
 
 // stoppedByHand reports whether somebody has stopped a resource without the cluster.
 func stoppedByHand(r api.ResourceStatus) bool {
-	return r.State == cluster.StateOffline && strings.HasPrefix(r.Detail, cluster.StoppedByHand)
+	return r.State == cluster.StateOffline && strings.HasPrefix(r.Detail, cluster.StoppedManuallyPrefix)
 }
 
 // story is the event that explains the present: the newest one of a trouble that goes on, of an outage, and of a change
@@ -170,7 +170,7 @@ func (x explaining) story() *cluster.Event {
 			break
 		}
 		quarantined := slices.Contains(x.node(e.Node).Flags, api.FlagQuarantine)
-		told := !quarantined && x.ofMove(e) && last.FailsOver()
+		told := !quarantined && x.ofMove(e) && last.IsFailover()
 		subject := e.Kind + string(e.Reason.Rule) + e.Node
 		if e.Reason.Cause == cluster.CauseReady {
 			ended[subject] = true
@@ -184,7 +184,7 @@ func (x explaining) story() *cluster.Event {
 // ofMove reports whether an event tells more about the node whose failure or stop has just moved the group.
 func (x explaining) ofMove(e *cluster.Event) bool {
 	m := x.g.Move
-	return m != nil && (m.Reason.Failure() || m.Reason.Rule == cluster.RuleNodeLeaving) && m.From == e.Node &&
+	return m != nil && (m.Reason.IsFailure() || m.Reason.Rule == cluster.RuleNodeLeaving) && m.From == e.Node &&
 		e.Time.Sub(m.Time) < time.Minute && !x.g.Why.Everywhere
 }
 
@@ -199,7 +199,7 @@ func (x explaining) untold(story *cluster.Event) *cluster.Event {
 		Rule: cluster.RuleObserved, Text: fmt.Sprintf("%s on %s: %s", t.Name, t.Node, t.Detail)}}
 	over := story == x.g.Outage || m != nil && m.Done && story.Seq == m.Seq // all was online then
 	switch later := t.Since.After(story.Time); {
-	case t.Verdict == cluster.VerdictStarting:
+	case t.Verdict == cluster.HealthStarting:
 		if !over || !later || t.State != cluster.StateOnlinePending { // a part of the story, or only its agent is new
 			return nil
 		}
@@ -232,7 +232,7 @@ func (x explaining) lasts(e *cluster.Event, back bool) bool {
 		return false
 	case e.Reason.Rule == cluster.RuleStandby: // one that serves like the owner is as important when it has ended
 		return !back || x.g.Why.Everywhere
-	case e.Reason.Rule == cluster.RuleConflict, e.Reason.Rule == cluster.RuleKeptOut:
+	case e.Reason.Rule == cluster.RuleConflict, e.Reason.Rule == cluster.RuleVIPUnreachable:
 		return slices.ContainsFunc(x.st.Warnings, func(w string) bool { return strings.Contains(w, e.Reason.Text) })
 	case e.Kind == string(cluster.CmdGroupFailed):
 		return x.g.GaveUp
@@ -262,7 +262,7 @@ func (x explaining) more(story *cluster.Event) []string {
 		case cluster.CmdGroupAdmin:
 			return ordered && e.Group == story.Group && e.Seq < story.Seq
 		case cluster.CmdNote:
-			return failed && e.Reason.Rule == cluster.RuleWords && len(e.Reason.Evidence) == 0 && e.Group == x.g.Name &&
+			return failed && e.Reason.Rule == cluster.RuleDiagnostics && len(e.Reason.Evidence) == 0 && e.Group == x.g.Name &&
 				(node == "" || e.Node == node) ||
 				lost && e.Reason.Rule == cluster.RuleObserved && e.Reason.Cause != cluster.CauseReady && e.Node == node &&
 					e.Seq > story.Seq

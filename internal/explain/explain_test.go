@@ -19,7 +19,7 @@ func woken() (api.Status, []cluster.Event) {
 		To: "b",
 		Reason: cluster.Reason{Rule: cluster.RuleFailover, Text: "tomcat failed on a",
 			Evidence: []string{"tomcat on a: ended unexpectedly: exit status 3", "a" + cluster.ReadBack + "1"}}}
-	m := api.NewMove(failover, cluster.Took{Detected: 300 * time.Millisecond, Committed: time.Millisecond,
+	m := api.NewMove(failover, cluster.MoveDurations{Detected: 300 * time.Millisecond, Committed: time.Millisecond,
 		Released: time.Millisecond, Handover: time.Millisecond}, true)
 	tomcat := func(node string) api.ResourceStatus {
 		return api.ResourceStatus{Group: "web", Name: "tomcat", Type: "systemd", Node: node, State: cluster.StateOnline,
@@ -58,16 +58,16 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 				Cause: cluster.CauseDown, Text: "no web server serves", Evidence: []string{"balancer front"}}})
 		}, "online on b", "balancer: no web server serves", "", "by way of httpd", ""},
 		"its last words": {func(_ *api.Status, _ *api.GroupStatus, events []cluster.Event) []cluster.Event {
-			return append(events, event(10, cluster.CmdNote, "a", cluster.Reason{Rule: cluster.RuleWords,
+			return append(events, event(10, cluster.CmdNote, "a", cluster.Reason{Rule: cluster.RuleDiagnostics,
 				Text: "no memory"}))
 		}, "online on b; a can take it over", "failover: tomcat failed on a",
 			"tomcat on a: ended unexpectedly: exit status 3|no memory", "about 303ms", ""},
 		"what it did instead of an answer": {func(_ *api.Status, g *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			g.Move.Reason.Evidence = []string{"tomcat on a: hung" + cluster.Meanwhile + "2 threads wait"}
-			found := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepFound, Why: "9 threads wait",
+			found := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepHangDiagnostics, Why: "9 threads wait",
 				File: "/x.txt"}.Reason("a")
-			later := event(11, cluster.CmdNote, "a", cluster.Reason{Rule: cluster.RuleWords, Text: "another trouble",
+			later := event(11, cluster.CmdNote, "a", cluster.Reason{Rule: cluster.RuleDiagnostics, Text: "another trouble",
 				Evidence: []string{"x"}})
 			later.Time = night.Add(time.Hour)
 			return append(events, event(10, cluster.CmdNote, "a", found), later)
@@ -110,14 +110,14 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			events []cluster.Event) []cluster.Event {
 			return append(events, event(90, cluster.CmdNote, "a", cluster.Reason{Rule: cluster.RuleStandby,
 				Text: "tomcat has failed: exit status 1"}), event(91, cluster.CmdNote, "a", cluster.Reason{
-				Rule: cluster.RuleWords, Text: "no memory"}))
+				Rule: cluster.RuleDiagnostics, Text: "no memory"}))
 		}, "online on b", "standby: tomcat has failed", "no memory", "none because of this", ""},
 		"a standby whose last words the story has": {func(_ *api.Status, g *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			g.Standbys = []api.StandbyStatus{{Node: "a", Why: "tomcat is failed: exit status 1, which says: no memory"}}
 			return append(events, event(90, cluster.CmdNote, "a", cluster.Reason{Rule: cluster.RuleStandby,
 				Text: "tomcat has failed on a: exit status 1, which says: no memory"}), event(91, cluster.CmdNote, "a",
-				cluster.Reason{Rule: cluster.RuleWords, Text: "the last words of tomcat on a: no memory"}))
+				cluster.Reason{Rule: cluster.RuleDiagnostics, Text: "the last words of tomcat on a: no memory"}))
 		}, "online on b", "standby: tomcat has failed on a", "", "none because of this",
 			"a cannot take it over: tomcat is failed; see above"},
 		"no quorum": {func(st *api.Status, _ *api.GroupStatus, events []cluster.Event) []cluster.Event {
@@ -129,7 +129,7 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 		"both are unwell after a new configuration": {func(st *api.Status, g *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			for i := range g.Resources {
-				g.Resources[i].Verdict, g.Resources[i].Detail = cluster.VerdictUnwell, "status 500"
+				g.Resources[i].Verdict, g.Resources[i].Detail = cluster.HealthUnhealthy, "status 500"
 			}
 			st.Config, g.Standbys[0] = 2, api.StandbyStatus{Node: "a", Why: "tomcat is unwell"}
 			return append(events, event(10, cluster.CmdConfig, "", cluster.Reason{Text: "configuration 2 applied",
@@ -142,7 +142,7 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 		"both are unwell, and were well since the last apply": {func(st *api.Status, g *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			for i := range g.Resources {
-				g.Resources[i].Verdict, g.Resources[i].Detail = cluster.VerdictUnwell, "status 500"
+				g.Resources[i].Verdict, g.Resources[i].Detail = cluster.HealthUnhealthy, "status 500"
 			}
 			st.Config, g.Standbys[0] = 2, api.StandbyStatus{Node: "a", Why: "tomcat is unwell"}
 			return append([]cluster.Event{event(0, cluster.CmdConfig, "", cluster.Reason{
@@ -153,7 +153,7 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 		"a probe asks a port that is closed on both": {func(_ *api.Status, g *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			for i := range g.Resources {
-				g.Resources[i].Verdict = cluster.VerdictUnwell
+				g.Resources[i].Verdict = cluster.HealthUnhealthy
 				g.Resources[i].Detail = "the probe ajp" + health.NeverPassed + ": check its port"
 			}
 			return events
@@ -163,7 +163,7 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			events []cluster.Event) []cluster.Event {
 			detail := "the probe ajp" + health.NeverPassed
 			for i := range g.Resources {
-				g.Resources[i].Verdict, g.Resources[i].Detail = cluster.VerdictUnwell, detail
+				g.Resources[i].Verdict, g.Resources[i].Detail = cluster.HealthUnhealthy, detail
 			}
 			st.Config, g.Standbys[0] = 2, api.StandbyStatus{Node: "a", Why: "tomcat is unwell: " + detail}
 			return append(events, event(10, cluster.CmdConfig, "", cluster.Reason{Text: "configuration 2 applied",
@@ -171,7 +171,7 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 		}, "online on b, but tomcat is not well", "observed", "", "may get errors", "hactl config rollback"},
 		"both have been unwell for long": {func(_ *api.Status, g *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
-			g.Resources[1].Verdict = cluster.VerdictUnwell
+			g.Resources[1].Verdict = cluster.HealthUnhealthy
 			return append(events, event(10, cluster.CmdNote, "b", cluster.Reason{Cause: cluster.CauseDown}),
 				event(90, cluster.CmdNote, "a", cluster.Reason{Rule: cluster.RuleStandby}))
 		}, "online on b", "standby", "", "may get errors, since before 2026-03-01T03:00:10Z", "tomcat on b"},
@@ -196,14 +196,14 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			events []cluster.Event) []cluster.Event {
 			g.State = "pending"
 			g.Resources[1] = api.ResourceStatus{Name: "tomcat", Node: "b", State: cluster.StateOnlinePending,
-				Verdict: cluster.VerdictStarting, Since: night.Add(time.Minute)}
+				Verdict: cluster.HealthStarting, Since: night.Add(time.Minute)}
 			return events
 		}, "pending on b", "observed: tomcat on b was started again", "", "since 2026-03-01T03:01:00Z", "tomcat on b"},
 		"it starts where it has come to": {func(_ *api.Status, g *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			g.State, g.Move.Done = "pending", false
 			g.Resources[1] = api.ResourceStatus{Name: "tomcat", Node: "b", State: cluster.StateOnlinePending,
-				Verdict: cluster.VerdictStarting, Since: night.Add(time.Millisecond)}
+				Verdict: cluster.HealthStarting, Since: night.Add(time.Millisecond)}
 			return events
 		}, "pending on b", "failover", "", "since 2026-03-01T03:00:00Z", "tomcat on b"},
 		"one of two that both serve has failed for a while": {func(_ *api.Status, g *api.GroupStatus,
@@ -217,7 +217,7 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			st.Config, g.State = 2, "pending"
 			events = append(events, event(10, cluster.CmdConfig, "", cluster.Reason{Text: "configuration 2 applied"}))
 			for i := range g.Resources {
-				g.Resources[i].State, g.Resources[i].Detail = cluster.StateOffline, cluster.StoppedByHand+"start it"
+				g.Resources[i].State, g.Resources[i].Detail = cluster.StateOffline, cluster.StoppedManuallyPrefix+"start it"
 			}
 			return append(events, event(11, cluster.CmdNote, "b", cluster.Reason{Rule: cluster.RuleEscalation,
 				Cause: cluster.CauseDown, Text: "tomcat on b has not served for 8s: it was stopped by hand"}))
@@ -233,7 +233,7 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 		"a firewall keeps clients out": {func(st *api.Status, _ *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			st.Warnings = []string{"clients may be kept out: look at the firewall of b"}
-			return append(events, event(10, cluster.CmdNote, "b", cluster.Reason{Rule: cluster.RuleKeptOut,
+			return append(events, event(10, cluster.CmdNote, "b", cluster.Reason{Rule: cluster.RuleVIPUnreachable,
 				Cause: cluster.CauseDown, Text: "clients may be kept out"}))
 		}, "online on b", "kept-out: clients may be kept out", "", "since up to a minute before 2", "look at the firewall"},
 		"what cannot be killed": {func(_ *api.Status, g *api.GroupStatus, events []cluster.Event) []cluster.Event {
@@ -403,7 +403,7 @@ func TestAGroupThatArrivesNeedsPatience(t *testing.T) {
 func TestWhatWasFoundOutBeforeAMoveIsNotAboutANewTrouble(t *testing.T) {
 	st, events := woken()
 	found := cluster.Event{Seq: 8, Time: night.Add(-time.Minute), Kind: string(cluster.CmdNote), Group: "web",
-		Node: "b", Reason: cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepFound,
+		Node: "b", Reason: cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepHangDiagnostics,
 			Why:  "9 threads wait",
 			File: "/x.txt"}.Reason("b")}
 	g := &st.Groups[0]
@@ -433,13 +433,13 @@ func TestALongStartDoesNotHideWhyTheGroupMoved(t *testing.T) {
 	events = append(events, step(10, cluster.StepDown, 8*time.Second))
 	g := st.Groups[0]
 	g.State, g.Move.Done = "pending", false
-	g.Resources[1].State, g.Resources[1].Verdict = cluster.StateOnlinePending, cluster.VerdictStarting
+	g.Resources[1].State, g.Resources[1].Verdict = cluster.StateOnlinePending, cluster.HealthStarting
 	if x := Group(st, events, g); x.Why != "failover: tomcat failed on a" || !strings.Contains(x.Outage, "goes on") {
 		t.Errorf("during the start: %+v", x)
 	}
 
 	st, _ = woken()
-	events = append(events, step(11, cluster.StepServes, 40*time.Second))
+	events = append(events, step(11, cluster.StepRecovered, 40*time.Second))
 	g = st.Groups[0]
 	g.Outage = &events[2]
 	x := Group(st, events, g)
@@ -469,7 +469,7 @@ func TestTheWayBackIsARemedyForABrokenStartOnly(t *testing.T) {
 		events = append(events, cluster.Event{Seq: 10, Kind: string(cluster.CmdNote), Group: "web", Node: "b",
 			Reason: cluster.Step{Resource: "tomcat", Kind: cluster.StepDown, Why: why}.Reason("b")})
 		g := st.Groups[0]
-		g.Resources[1].State, g.Resources[1].Verdict = cluster.StateOnlinePending, cluster.VerdictStarting
+		g.Resources[1].State, g.Resources[1].Verdict = cluster.StateOnlinePending, cluster.HealthStarting
 		if do := Group(st, events, g).Do; slices.Contains(do, "if a would do better: `hactl group move web a`") != want {
 			t.Errorf("%s: %q", why, do)
 		}
@@ -489,7 +489,7 @@ func TestAProbeThatWarnsIsSomethingToLookAt(t *testing.T) {
 func TestWrongAnswersAreNotDatedByTheStateOfTheService(t *testing.T) {
 	st, events := woken()
 	r := &st.Groups[0].Resources[1]
-	r.Verdict, r.Since = cluster.VerdictUnwell, night.Add(30*time.Second)
+	r.Verdict, r.Since = cluster.HealthUnhealthy, night.Add(30*time.Second)
 	if e := (explaining{st: st, g: st.Groups[0], events: events}).untold(&events[0]); e == nil || !e.Time.IsZero() {
 		t.Errorf("got %+v", e)
 	}

@@ -19,14 +19,14 @@ func seen(e cluster.Event, events []cluster.Event) []string {
 		switch {
 		case f.Seq < e.Seq && f.Kind == string(cluster.CmdConfig): // what is before is about other settings
 			return e.Reason.Evidence
-		case f.Group != e.Group, later > foundAfter, e.Moves() && (later < -foundBefore || !e.FailsOver()):
-		case f.Reason.Rule == cluster.RuleWords && len(f.Reason.Evidence) > 0 && cmp.Or(e.From, e.Node, f.Node) == f.Node:
+		case f.Group != e.Group, later > foundAfter, e.ChangesOwner() && (later < -foundBefore || !e.IsFailover()):
+		case f.Reason.Rule == cluster.RuleDiagnostics && len(f.Reason.Evidence) > 0 && cmp.Or(e.From, e.Node, f.Node) == f.Node:
 			out := []string{f.Reason.Text + "; " + f.Reason.Evidence[0]}
 			for _, s := range e.Reason.Evidence {
 				out = append(out, strings.Split(s, cluster.Meanwhile)[0])
 			}
 			return out
-		case f.Seq < e.Seq && (f.Moves() || f.Sign() == cluster.SignEnd ||
+		case f.Seq < e.Seq && (f.ChangesOwner() || f.Impact() == cluster.ImpactResolved ||
 			f.Reason.Cause == cluster.CauseReady && f.Reason.Rule == e.Reason.Rule && f.Node == e.Node):
 			// what is before is about another trouble
 			return e.Reason.Evidence

@@ -17,7 +17,7 @@ func TestWhatWasFoundBelongsToOneTrouble(t *testing.T) {
 	}
 	found := func(seq uint64, after time.Duration) cluster.Event {
 		e := event(seq, cluster.CmdNote, after, "")
-		e.Reason = cluster.Step{Resource: "tomcat", Kind: cluster.StepFound, Why: "9 threads wait",
+		e.Reason = cluster.Step{Resource: "tomcat", Kind: cluster.StepHangDiagnostics, Why: "9 threads wait",
 			File: "/x"}.Reason("a")
 		return e
 	}

@@ -20,13 +20,13 @@ func (x explaining) outage(story *cluster.Event) string {
 	case x.g.State != api.GroupOnline && x.g.State != api.GroupPartial && !x.g.IsAvailable():
 		return since(x.failing()) + ", and it goes on"
 	case x.trouble() != nil && !x.trouble().Side:
-		if u := (cluster.State{Events: x.events}).Unended()[x.g.Name]; u.Sign() == cluster.SignBad && !u.Moved {
+		if u := (cluster.State{Events: x.events}).OpenIncidents()[x.g.Name]; u.Impact() == cluster.ImpactOutage && !u.Moved {
 			return "clients reach it, but may get errors, since before " + timefmt.Timestamp(u.Time)
 		}
 		return "clients reach it, but may get errors"
 	case story.Reason.Rule == cluster.RuleConflict:
 		return "some clients reach the other machine instead"
-	case story.Reason.Rule == cluster.RuleKeptOut:
+	case story.Reason.Rule == cluster.RuleVIPUnreachable:
 		return "clients may not reach it, since up to a minute before " + timefmt.Timestamp(story.Time)
 	case m != nil && story.Seq > m.Seq && story != x.g.Outage && !x.ofMove(story):
 		if former := x.former(); former != noOutage {
@@ -50,10 +50,10 @@ func (x explaining) ended() string {
 		if e.Seq >= end.Seq || e.Group != end.Group {
 			continue
 		}
-		if e.Sign() == cluster.SignEnd || e.Moves() {
+		if e.Impact() == cluster.ImpactResolved || e.ChangesOwner() {
 			break
 		}
-		if e.Sign() == cluster.SignBad {
+		if e.Impact() == cluster.ImpactOutage {
 			first = &x.events[i]
 		}
 	}
@@ -116,16 +116,16 @@ func (x explaining) unservedBefore(m *api.Move) (first *cluster.Event) {
 		case e.Kind == string(cluster.CmdRemoveNode):
 			removed[e.Node] = &x.events[i]
 		case e.Group != m.Group:
-		case e.Sign() == cluster.SignEnd:
+		case e.Impact() == cluster.ImpactResolved:
 			return first
-		case e.Moves() && ownerless:
+		case e.ChangesOwner() && ownerless:
 			if e.To != "" { // by force, which has no event of the group
 				return cmp.Or(first, removed[e.To])
 			}
 			first, ownerless = &x.events[i], false
-		case e.Moves(): // the end of what was before it is told late, or never
+		case e.ChangesOwner(): // the end of what was before it is told late, or never
 			return first
-		case e.Sign() == cluster.SignBad, lost && e.Kind == string(cluster.CmdRelease):
+		case e.Impact() == cluster.ImpactOutage, lost && e.Kind == string(cluster.CmdRelease):
 			first = &x.events[i]
 		}
 	}
@@ -155,9 +155,9 @@ func (x explaining) failing() time.Time {
 			e.Reason.Cause != cluster.CauseReady:
 			return e.Time // the owner is lost, and served until then, whatever became of the owners before it
 		case e.Group != x.g.Name:
-		case taken && e.Moves():
+		case taken && e.ChangesOwner():
 			return began
-		case e.FailsOver(), e.Reason.Cause == cluster.CauseDown, e.Kind == string(cluster.CmdGroupFailed):
+		case e.IsFailover(), e.Reason.Cause == cluster.CauseDown, e.Kind == string(cluster.CmdGroupFailed):
 			// what has not served for a while has not served in between either
 			if down.Sub(e.Time) > time.Second && e.Reason.Cause != cluster.CauseDown {
 				return began
@@ -166,7 +166,7 @@ func (x explaining) failing() time.Time {
 				began = e.Time
 			}
 			taken = taken || e.Kind == string(cluster.CmdTakeover)
-		case e.Moves(), e.Reason.Cause == cluster.CauseOutage, e.Kind == string(cluster.CmdGroupWell):
+		case e.ChangesOwner(), e.Reason.Cause == cluster.CauseOutage, e.Kind == string(cluster.CmdGroupRecovered):
 			return began
 		}
 	}

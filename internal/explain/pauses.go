@@ -32,7 +32,7 @@ func (x explaining) pauseAndKill(story *cluster.Event) (sentences []string) {
 // explained only by a pause of the previous owner, and the loss of a node only by a pause of that node.
 func (x explaining) findPause(story *cluster.Event) (latest cluster.Pause, found bool) {
 	nodes, delay := x.st.Nodes, incidentSpan
-	if story.Moves() || story.Kind == string(cluster.CmdNodeSeen) {
+	if story.ChangesOwner() || story.Kind == string(cluster.CmdNodeSeen) {
 		nodes, delay = []api.NodeStatus{x.node(cmp.Or(story.From, story.Node))}, decisionDelay
 	}
 	for _, n := range nodes {
@@ -55,7 +55,7 @@ func (x explaining) findKill(story *cluster.Event) (found *cluster.Event) {
 	}
 	from, until := story.Time.Add(-incidentSpan), x.reachableAgain(story).Add(incidentSpan)
 	for i, e := range slices.Backward(x.events) {
-		endsEarlierIncident := e.Sign() == cluster.SignEnd || e.Moves() && slices.Contains(nodes, e.To)
+		endsEarlierIncident := e.Impact() == cluster.ImpactResolved || e.ChangesOwner() && slices.Contains(nodes, e.To)
 		switch {
 		case e.Time.Before(from), e.Seq < story.Seq && e.Group == x.g.Name && endsEarlierIncident:
 			return found

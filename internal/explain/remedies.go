@@ -24,7 +24,7 @@ func (x explaining) remedies() (out []string) {
 	if t != nil {
 		what = *t
 	}
-	m := x.st.Maintenance.Of(x.g.Name, what.Name, what.Node)
+	m := x.st.Maintenance.Covering(x.g.Name, what.Name, what.Node)
 	if m != nil && (t != nil || x.node(x.g.Owner).State == api.NodeDown) {
 		out = append(out, api.DescribeMaintenance(*m))
 	}
@@ -54,7 +54,7 @@ func (x explaining) remedies() (out []string) {
 		}
 	}
 	if len(out) == 0 && x.g.State != api.GroupOnline {
-		if m := x.st.Maintenance.Within(x.g.Name, x.g.Owner); m != nil && len(x.g.Notes) > 0 {
+		if m := x.st.Maintenance.Overlapping(x.g.Name, x.g.Owner); m != nil && len(x.g.Notes) > 0 {
 			return []string{api.DescribeMaintenance(*m)}
 		}
 		if slices.ContainsFunc(x.g.Notes, func(note string) bool { return strings.Contains(note, "hactl ") }) {
@@ -69,7 +69,7 @@ func (x explaining) remedies() (out []string) {
 func (x explaining) others() (out []string) {
 	for _, n := range x.st.Nodes {
 		if text := n.Remedy(); text != "" {
-			if n.State == api.NodeDown && n.Name != x.g.Owner && x.st.Maintenance.Of("", "", n.Name) != nil {
+			if n.State == api.NodeDown && n.Name != x.g.Owner && x.st.Maintenance.Covering("", "", n.Name) != nil {
 				text = n.Name + " is down in a maintenance, as for a reboot: see that it comes back"
 			}
 			if n.Voter && n.State == api.NodeDown && x.st.Quorum.Alive <= x.st.Quorum.Needed {
@@ -84,7 +84,7 @@ func (x explaining) others() (out []string) {
 			x.trouble().Name+" ")) {
 			text := s.Node + " cannot take it over: " + s.Why
 			if slices.ContainsFunc(x.g.Resources, func(r api.ResourceStatus) bool {
-				return r.Node == s.Node && r.Verdict == cluster.VerdictHung
+				return r.Node == s.Node && r.Verdict == cluster.HealthHung
 			}) {
 				text += "; if it goes on, the cluster restarts it (hung_timeout)"
 			}
@@ -109,9 +109,9 @@ func (x explaining) repair(r api.ResourceStatus) (out []string) {
 	}
 	out = append(out, text)
 	// A start that answers wrongly for long may have a broken new version, which the former owner has not got.
-	u := (cluster.State{Events: x.events}).Unended()[x.g.Name]
+	u := (cluster.State{Events: x.events}).OpenIncidents()[x.g.Name]
 	ready := slices.IndexFunc(x.g.Standbys, func(s api.StandbyStatus) bool { return s.Ready })
-	if r.Verdict == cluster.VerdictStarting && u.Sign() == cluster.SignBad && !u.Moved && !firstStart(&u.Event) &&
+	if r.Verdict == cluster.HealthStarting && u.Impact() == cluster.ImpactOutage && !u.Moved && !firstStart(&u.Event) &&
 		ready >= 0 {
 		out = append(out, fmt.Sprintf("if %s would do better: `hactl group move %s %[1]s`", x.g.Standbys[ready].Node,
 			x.g.Name))
@@ -123,7 +123,7 @@ func (x explaining) repair(r api.ResourceStatus) (out []string) {
 	// It has been well with that configuration. The one before may be what an administrator has just got rid of.
 	if m := x.g.Move; !strings.Contains(r.Detail, health.NeverPassed) && (m != nil && m.Done && m.Seq > config.Seq ||
 		x.newest(func(e *cluster.Event) bool {
-			return e.Group == x.g.Name && e.Seq > config.Seq && e.Sign() == cluster.SignEnd
+			return e.Group == x.g.Name && e.Seq > config.Seq && e.Impact() == cluster.ImpactResolved
 		}) != nil) {
 		return out
 	}

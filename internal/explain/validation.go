@@ -246,7 +246,7 @@ func checkGroups(st api.Status) []Check {
 	for _, g := range st.Groups {
 		r, sick := g.FailingOnOwner()
 		keptOut := slices.IndexFunc(st.Warnings,
-			func(w string) bool { return strings.HasPrefix(w, cluster.KeptOutOf+g.Name+" ") })
+			func(w string) bool { return strings.HasPrefix(w, cluster.VIPUnreachablePrefix+g.Name+" ") })
 		switch {
 		case g.State == api.GroupOnline && sick:
 			out = append(out, finding(Fault, "group", g.Name, "%s is %s on %s: see hactl why %s", r.Name, r.Verdict, r.Node,

@@ -73,7 +73,7 @@ func TestValidate(t *testing.T) {
 		"a service that answers wrongly": {func(s *api.Status) {
 			s.Groups[0].Resources = []api.ResourceStatus{{Name: "tomcat", Node: s.Groups[0].Owner, Verdict: "unwell"}}
 		}, "fault", "group web: tomcat is unwell"},
-		"a firewall": {func(s *api.Status) { s.Warnings = []string{cluster.KeptOutOf + "web on n1: x"} }, "warn",
+		"a firewall": {func(s *api.Status) { s.Warnings = []string{cluster.VIPUnreachablePrefix + "web on n1: x"} }, "warn",
 			"group web: clients may be kept out"},
 		"a group on its way": {func(s *api.Status) { s.Groups[0].State = "pending" }, "warn", "group web: pending"},
 		"a group that is wanted offline": {func(s *api.Status) { s.Groups[0].State, s.Groups[0].Offline = "offline", true },

@@ -245,8 +245,10 @@ func (w *world) happen(e Event) {
 			return
 		}
 	}
-	admin := cluster.Command{Kind: cluster.CmdAdmin, Node: n.name, Order: cluster.Order{Admin: cluster.AdminUp},
-		Reason: cluster.Reason{Rule: cluster.RuleNode, Text: "an administrator: " + e.Text}}
+	admin := cluster.Proposal{
+		Command: cluster.SetNodeAdmin{Node: n.name, Admin: cluster.AdminUp},
+		Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: "an administrator: " + e.Text},
+	}
 	switch e.Kind {
 	case Dies:
 		n.die()
@@ -257,7 +259,7 @@ func (w *world) happen(e Event) {
 		n.plugged()
 		w.disturbed()
 	case Drained:
-		admin.Admin = cluster.AdminDrain
+		admin.Command = cluster.SetNodeAdmin{Node: n.name, Admin: cluster.AdminDrain}
 		w.order(admin)
 	case Resumed:
 		w.order(admin)

@@ -110,24 +110,21 @@ func FromConfig(c config.Cluster, wall time.Time) Cluster {
 		witnesses = []string{"witness"}
 	}
 	policy, st := c.Policy(), cluster.State{}
-	do := func(cmd cluster.Command) {
+	do := func(cmd cluster.Proposal) {
 		st.Index++
 		cmd.At = wall.Add(-time.Hour)
 		st, _ = st.Apply(cmd)
 	}
-	do(cluster.Command{Kind: cluster.CmdInit, ID: "new",
-		Admission: cluster.Admission{Cluster: cmp.Or(c.Name, "new")}})
+	do(cluster.Proposal{Command: cluster.InitCluster{ID: "new", Cluster: cmp.Or(c.Name, "new")}})
 	for i, name := range slices.Concat(members, witnesses) {
 		role := cluster.RoleMember
 		if i >= len(members) {
 			role = cluster.RoleWitness
 		}
-		do(cluster.Command{Kind: cluster.CmdNode, Node: name,
-			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: name, Role: role}}})
+		do(cluster.Proposal{Command: cluster.UpsertNode{Node: name, Info: &cluster.NodeState{ID: name, Role: role}}})
 	}
 	st = st.SetVoters(lease.Voters{Index: st.Index, Names: slices.Sorted(slices.Values(votes.Final(members, witnesses)))})
-	do(cluster.Command{Kind: cluster.CmdConfig,
-		Configuration: cluster.Configuration{Policy: &policy, KernelLease: string(c.Timing.Layer)}})
+	do(cluster.Proposal{Command: cluster.ApplyConfig{Policy: &policy, KernelLease: string(c.Timing.Layer)}})
 	return Cluster{State: st, Groups: c.Groups, Timing: c.Timing, Wall: wall}
 }
 
@@ -147,7 +144,7 @@ func FromView(v api.View, c config.Cluster, history []cluster.Event) Cluster {
 	out := Cluster{State: v.State, Groups: c.Groups, Timing: v.Timing, Leader: v.Leader, Nodes: v.Nodes, Wall: v.At,
 		ObservedStarts: map[string]time.Duration{}}
 	for _, e := range history {
-		if g, ok := v.State.Policy.Group(e.Group); ok && !g.Warm() && e.Moves() && e.Took.Acquired > 0 {
+		if g, ok := v.State.Policy.Group(e.Group); ok && !g.HasHotStandby() && e.ChangesOwner() && e.Took.Acquired > 0 {
 			out.ObservedStarts[e.Group] = e.Took.Acquired + e.Took.Online // its services start before its address is there
 		}
 	}
@@ -160,7 +157,7 @@ func (c Cluster) starting() (notes []string) {
 		groups := c.Nodes[node].Report.Groups
 		for _, group := range slices.Sorted(maps.Keys(groups)) {
 			for _, name := range slices.Sorted(maps.Keys(groups[group].Resources)) {
-				if r := groups[group].Resources[name]; r.Verdict == cluster.VerdictStarting ||
+				if r := groups[group].Resources[name]; r.Health == cluster.HealthStarting ||
 					r.State == cluster.StateOnlinePending {
 					notes = append(notes, name+" on "+node+" is still starting: this is the forecast for when it is ready")
 				}

@@ -160,7 +160,7 @@ func living(t *testing.T, texts ...string) Cluster {
 		view.Nodes[name] = api.NodeView{Silent: w.clock().Sub(b.At), Report: b.Report}
 	}
 	out := FromView(view, config.Cluster{Groups: c.Groups}, []cluster.Event{
-		{Kind: string(cluster.CmdAssign), Group: "db", Took: cluster.Took{Acquired: 3 * time.Second}}})
+		{Kind: string(cluster.CmdAssign), Group: "db", Took: cluster.MoveDurations{Acquired: 3 * time.Second}}})
 	return out
 }
 
@@ -169,7 +169,7 @@ func TestAForecastNamesWhatIsStillStarting(t *testing.T) {
 	c := living(t)
 	report := c.Nodes["n2"].Report.Groups["web"].Resources
 	r := report["tomcat"]
-	r.Verdict = cluster.VerdictStarting
+	r.Health = cluster.HealthStarting
 	report["tomcat"] = r
 	notes := strings.Join(play(t, c, "n1 dies").Notes, "|")
 	if !strings.Contains(notes, "tomcat on n2 is still starting") {

@@ -57,7 +57,7 @@ type beat struct {
 }
 
 func newNode(w *world, name string) *node {
-	n := &node{w: w, name: name, up: true, of: map[key]*thing{}, enforce: cluster.Enforcement{Gate: true}}
+	n := &node{w: w, name: name, up: true, of: map[key]*thing{}, enforce: cluster.Enforcement{HasFilter: true}}
 	view, known := w.Nodes[name]
 	if w.Nodes != nil {
 		n.up = known && view.Silent >= 0 && view.Silent <= max(w.Timing.Suspect, time.Second)
@@ -84,7 +84,7 @@ func (n *node) run(since time.Time) {
 		n.rounds[name] = gs.Round
 	}
 	t := w.Timing
-	if !n.enforce.Gate && n.enforce.Bound > t.Lease {
+	if !n.enforce.HasFilter && n.enforce.Bound > t.Lease {
 		t.Lease, t.Patient = n.enforce.Bound, max(t.Patient, n.enforce.Bound)
 	}
 	if since.Before(w.clock()) {
@@ -147,7 +147,7 @@ func (n *node) plugged() {
 func (n *node) know(st cluster.State) {
 	n.state, n.waits = st, false
 	for _, gs := range st.Groups { // order-free: is there one
-		n.waits = n.waits || gs.Taken > 0
+		n.waits = n.waits || gs.TakeoverIndex > 0
 	}
 	n.step(lease.Applied{State: st.Lease(n.name, true)})
 	n.kick()
@@ -215,7 +215,7 @@ func (n *node) known() scheduler.Known {
 		k.Nodes[name] = b.Received
 	}
 	for group, gs := range n.state.Groups { // order-free: fills another map
-		if since, ok := n.lease.Cleared(gs.Taken); ok && gs.Taken > 0 {
+		if since, ok := n.lease.Cleared(gs.TakeoverIndex); ok && gs.TakeoverIndex > 0 {
 			k.Cleared[group] = since
 		}
 	}
@@ -274,11 +274,11 @@ func (n *node) turn() {
 	local := reconcile.Local{Node: n.name, Leased: map[string]time.Time{}, Cleared: map[string]time.Time{},
 		Released: maps.Clone(n.released), InheritedLease: n.inherited, Tenures: n.tenures}
 	for group, gs := range st.Groups { // order-free: fills other maps
-		since, cleared := n.lease.Cleared(gs.Taken)
+		since, cleared := n.lease.Cleared(gs.TakeoverIndex)
 		if gs.Owner != n.name || !cleared || until.IsZero() {
 			continue
 		}
-		if local.Leased[group] = until; gs.Taken > 0 {
+		if local.Leased[group] = until; gs.TakeoverIndex > 0 {
 			local.Cleared[group] = since
 		}
 	}
@@ -326,14 +326,14 @@ func (n *node) gather(news map[string]bool) (out map[string]map[string]reconcile
 // tell reports a round to the others, and says what the lease is for.
 func (n *node) tell(plan reconcile.Plan) {
 	r := plan.Report
-	r.Enforcement, r.Config, r.Boot = n.enforce, n.state.ConfigVersion, strconv.Itoa(n.boots)
-	n.steps = slices.DeleteFunc(n.steps, func(s cluster.Step) bool { return n.state.Recorded(n.name, s) })
+	r.Enforcement, r.ConfigVersion, r.BootID = n.enforce, n.state.ConfigVersion, strconv.Itoa(n.boots)
+	n.steps = slices.DeleteFunc(n.steps, func(s cluster.Step) bool { return n.state.HasRecorded(n.name, s) })
 	r.Steps = slices.Clone(n.steps)
 	needs := lease.Needs{Vain: plan.OwnsUnavailable}
 	for _, t := range n.things {
 		needs.Exclusive = needs.Exclusive || t.Exclusive && !t.Address && t.on
 	}
-	news := !r.Same(n.report)
+	news := !r.Equal(n.report)
 	if n.report = r; news {
 		n.rev++
 		n.step(lease.News{})

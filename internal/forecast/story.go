@@ -86,7 +86,7 @@ func (w *world) serving(g cluster.GroupPolicy) string {
 	for _, name := range w.names {
 		n, serves := w.nodes[name], len(g.Resources) > 0
 		for _, r := range g.Resources {
-			if t := n.of[key{g.Name, r.Name}]; t == nil || g.Wanted(gs, r.Name) && !g.Side(r) && !t.serves() {
+			if t := n.of[key{g.Name, r.Name}]; t == nil || g.IsWantedOnline(gs, r.Name) && !g.IsOptional(r) && !t.serves() {
 				serves = false
 				break
 			}
@@ -140,7 +140,7 @@ func (w *world) result() Result {
 		}
 	}
 	for _, g := range w.truth.Policy.Groups {
-		if g.Everywhere() && len(out.Steps) > 0 {
+		if g.RunsEverywhere() && len(out.Steps) > 0 {
 			out.Notes = append(out.Notes, fmt.Sprintf("what clients of group %s notice depends on the web server in front: "+
 				"who has a session on the node that fails waits until httpd leaves it, and logs in again; "+
 				"if the only httpd is on that node, nobody is served", g.Name))
@@ -156,6 +156,6 @@ func (w *world) result() Result {
 // begins reports whether an event is the first half of a change of owner that is told later.
 func begins(e cluster.Event, later []Step) bool {
 	return e.Kind == string(cluster.CmdRelease) && slices.ContainsFunc(later, func(s Step) bool {
-		return s.Event != nil && s.Event.Group == e.Group && s.Event.Moves()
+		return s.Event != nil && s.Event.Group == e.Group && s.Event.ChangesOwner()
 	})
 }

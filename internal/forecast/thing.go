@@ -56,12 +56,12 @@ func newThing(n *node, group string, r config.Resource, report cluster.GroupRepo
 	switch rr.State {
 	case cluster.StateOnline, cluster.StateOnlinePending, cluster.StateUnknown, cluster.StateFrozen:
 		t.on = n.up && (rr.State != cluster.StateUnknown || report.Holding) // what is down has reported it before
-		t.hangs, t.sick = rr.Verdict == cluster.VerdictHung, rr.Verdict == cluster.VerdictUnwell
+		t.hangs, t.sick = rr.Health == cluster.HealthHung, rr.Health == cluster.HealthUnhealthy
 	case cluster.StateFailed:
 		t.ended, t.broken = "as now", true
 	}
-	t.byHand = report.ByHand == r.Name
-	if res, why := report.UnfitFor(); res == r.Name && report.Broken() {
+	t.byHand = report.StoppedManually == r.Name
+	if res, why := report.SplitIneligible(); res == r.Name && report.HasLocalObstacle() {
 		t.unfit = why
 	}
 	for range rr.Restarts {
@@ -228,7 +228,7 @@ func (t *thing) gather(gs cluster.GroupState, owned bool) reconcile.Resource {
 	n, now := t.n, t.n.w.clock()
 	told := reconcile.ClusterView{NewRound: n.rounds[t.group] != gs.Round,
 		NotOwner:       gs.Owner != n.name,
-		OnlineRequests: gs.OnlineOrders(t.Name, n.name), Proven: gs.Proven[t.Name], TestFailure: gs.StagedOn(t.Name, n.name)}
+		OnlineRequests: gs.OnlineRequestCount(t.Name, n.name), Proven: gs.Proven[t.Name], TestFailure: gs.InjectedFailureOn(t.Name, n.name)}
 	if told.NewRound {
 		t.past = nil
 	}
@@ -248,7 +248,7 @@ func (t *thing) gather(gs cluster.GroupState, owned bool) reconcile.Resource {
 		}
 		lr.Ineligible, lr.LastHeld = t.away(), t.held
 		if t.lost && lr.State == cluster.StateFailed && lr.Action == "" {
-			lr.Cause = cluster.CauseUnfit
+			lr.Cause = cluster.CauseIneligible
 		}
 	}
 	return lr

@@ -11,7 +11,7 @@ import (
 // moveVote lets the only vote follow the owner, by way of two voters, as dynamic quorum does.
 func (w *world) moveVote() {
 	voter, owner := w.truth.OnlyVoter(), w.nodes[votes.MainOwner(w.truth)]
-	if voter == "" || owner == nil || owner.name == voter || !owner.linked() || !w.truth.DynamicQuorum() {
+	if voter == "" || owner == nil || owner.name == voter || !owner.linked() || !w.truth.UsesDynamicQuorum() {
 		return
 	}
 	w.setVoters(voter, owner.name)

@@ -204,7 +204,7 @@ func (w *world) judge(l *node) {
 }
 
 // propose commits commands if the leader still leads by then.
-func (w *world) propose(l *node, commands ...cluster.Command) {
+func (w *world) propose(l *node, commands ...cluster.Proposal) {
 	w.after(w.steps.Commit, func() {
 		if w.leader != l {
 			return
@@ -230,7 +230,7 @@ func (w *world) propose(l *node, commands ...cluster.Command) {
 }
 
 // order is a command of an administrator.
-func (w *world) order(c cluster.Command) {
+func (w *world) order(c cluster.Proposal) {
 	if w.leader == nil {
 		w.tell("the order is refused: there is no leader", "")
 		return
@@ -241,7 +241,7 @@ func (w *world) order(c cluster.Command) {
 
 // fence switches a node off, as a device that works would.
 func (w *world) fence(l *node, run *scheduler.Run) {
-	w.order(cluster.Command{Kind: cluster.CmdNote, Node: run.Node, Reason: run.Why})
+	w.order(cluster.Proposal{Command: cluster.RecordEvent{Node: run.Node}, Reason: run.Why})
 	l.after(w.steps.Commit, func() {
 		if l.lead.Step(scheduler.Recorded{Run: run.Number, Received: l.heard[run.Node].Received}, w.clock()).Fence == nil {
 			return

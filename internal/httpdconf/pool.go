@@ -226,7 +226,7 @@ func pool(g config.Group, r config.Resource, nodes []string, o Choice) (Pool, er
 	p.Clients = slices.ContainsFunc(g.Resources, func(r config.Resource) bool { return r.ResourcePolicy.Address })
 	policy := cluster.GroupPolicy{PossibleOwners: r.PossibleOwners}
 	for _, name := range nodes {
-		if policy.Possible(name) {
+		if policy.IsPossibleOwner(name) {
 			p.Nodes = append(p.Nodes, Member{Name: name, Host: o.Hosts[name]})
 		}
 	}

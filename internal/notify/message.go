@@ -85,11 +85,11 @@ func (n Now) about(group string) []Group {
 
 // settled reports whether the groups that a message is about have reached the state in which they stay, or have a
 // trouble that lasts.
-func (n Now) settled(group string, troubles map[string]cluster.Unended) bool {
+func (n Now) settled(group string, troubles map[string]cluster.OpenIncident) bool {
 	return !slices.ContainsFunc(n.about(group), func(g Group) bool {
 		u, lasts := troubles[g.Name]
 		tried := group != "" && u.Kind == string(cluster.CmdGroupFailed) // again, mostly after a second
-		return !g.Settled && !(lasts && !u.Moved && !u.Moves() && !tried)
+		return !g.Settled && !(lasts && !u.Moved && !u.ChangesOwner() && !tried)
 	})
 }
 
@@ -144,9 +144,9 @@ func compose(st cluster.State, i int, now Now) Message {
 		Words: Words{Title: n.title, What: e.Reason.Text, Clients: now.clients(e.Group), Advice: n.advice}}
 	switch {
 	case m.Clients != "served by "+e.Node:
-	case e.Reason.Rule == cluster.RuleKeptOut:
+	case e.Reason.Rule == cluster.RuleVIPUnreachable:
 		m.Clients += ", if they reach it"
-	case e.Reason.Cause == cluster.CauseDown && st.Unended()[e.Group].Seq == e.Seq: // its probes do not condemn it yet
+	case e.Reason.Cause == cluster.CauseDown && st.OpenIncidents()[e.Group].Seq == e.Seq: // its probes do not condemn it yet
 		m.Clients = "probably NOT served, although " + e.Node + " has the group"
 	}
 	if e.Reason.Rule == cluster.RuleBalancer && n.human {

@@ -26,9 +26,9 @@ type news struct {
 func read(events []cluster.Event, i int, nodes map[string]cluster.NodeState) news {
 	e := &events[i]
 	switch r := e.Reason; {
-	case e.Moves():
+	case e.ChangesOwner():
 		return moved(events, i)
-	case e.Kind == string(cluster.CmdNodeSeen), r.Cause == cluster.CauseAway:
+	case e.Kind == string(cluster.CmdNodeSeen), r.Cause == cluster.CauseStillDown:
 		return seen(events, i, nodes[e.Node].Role)
 	case e.Kind == string(cluster.CmdRemoveNode) && missing(newest(events[:i], e.Node)):
 		return news{kind: Node, subject: "node " + e.Node, over: true, title: "node " + e.Node + " was removed"}
@@ -38,11 +38,11 @@ func read(events []cluster.Event, i int, nodes map[string]cluster.NodeState) new
 		return news{kind: Failed, subject: standby(e).subject, over: true,
 			title:  "what was left of group " + e.Group + on(e.Node) + " has stopped",
 			advice: "it may have run twice: look at its data, and whether its `stop_budget` is too short"}
-	case r.Cause == cluster.CauseLeft && !wasLeft(events[:i], e): // also if it was blocked as the owner already
+	case r.Cause == cluster.CauseStandbyBlocked && !wasLeft(events[:i], e): // also if it was blocked as the owner already
 		return blocked(e)
 	case r.Rule == cluster.RuleStandby, r.Cause == cluster.CauseReady:
 		return standby(e)
-	case r.Rule == cluster.RuleNoMajority && e.Group != "":
+	case r.Rule == cluster.RuleNoQuorum && e.Group != "":
 		return news{kind: Outage, subject: "group " + e.Group, over: true,
 			title: "group " + e.Group + " is served again" + on(e.Node)}
 	case leaderless(e):
@@ -67,15 +67,15 @@ func ofGroup(events []cluster.Event, i int) news {
 		group.kind, group.human, group.title = Failed, true, fmt.Sprintf("group %s has failed%s", e.Group, on(e.From))
 		group.advice = fmt.Sprintf("`hactl why %s` and the log of the service say more; when the cause is fixed: "+
 			"`hactl group online %[1]s`", e.Group)
-	case e.Kind == string(cluster.CmdGroupWell):
+	case e.Kind == string(cluster.CmdGroupRecovered):
 		group.kind, group.over, group.title = Failed, true, "group "+e.Group+" works again"+on(e.From)
-	case e.Kind == string(cluster.CmdPlanned) && e.Node == "":
+	case e.Kind == string(cluster.CmdResolvePlan) && e.Node == "":
 		return news{kind: Move, subject: "planned move of group " + e.Group,
 			title:  "a planned move of group " + e.Group + " did not take place",
 			advice: fmt.Sprintf("when the cause is gone: `hactl group move %s`, or plan it anew with --at", e.Group)}
-	case r.Cause == cluster.CauseBlocked, r.Cause == cluster.CauseLeft:
+	case r.Cause == cluster.CauseBlocked, r.Cause == cluster.CauseStandbyBlocked:
 		return blocked(e)
-	case r.Rule == cluster.RuleKeptOut:
+	case r.Rule == cluster.RuleVIPUnreachable:
 		group.kind, group.human, group.title = Outage, true, "clients may not reach group "+e.Group+on(e.Node)
 		group.advice = text.UnreachableGroupAdvice(e.Group, e.Node)
 	case r.Cause == cluster.CauseDown:
@@ -91,7 +91,7 @@ func ofGroup(events []cluster.Event, i int) news {
 	case r.Cause == cluster.CauseServed:
 		group.kind, group.over, group.title = Outage, true, "group "+e.Group+" is well again"+on(e.Node)
 		group.advice = "find out what had happened: `hactl why " + e.Group + "`"
-		if (cluster.State{Events: events[:i]}).Unended()[e.Group].Reason.Rule == cluster.RuleKeptOut {
+		if (cluster.State{Events: events[:i]}).OpenIncidents()[e.Group].Reason.Rule == cluster.RuleVIPUnreachable {
 			group.title, group.advice = "the alarm about the clients of group "+e.Group+" has ended", "try it as a client"
 		}
 	case r.Cause == cluster.CauseOutage:
@@ -169,9 +169,9 @@ func seen(events []cluster.Event, i int, role cluster.Role) news {
 		n.advice = fmt.Sprintf("free some space on its disk, then start its agent (`%s`)", text.StartCommand("had"))
 	}
 	switch e.Reason.Cause {
-	case cluster.CauseAway:
+	case cluster.CauseStillDown:
 		n.title = fmt.Sprintf("%s %s has not come back", what, e.Node)
-	case cluster.CauseAgain:
+	case cluster.CauseFlapping:
 		n.kind, n.calm = Other, true
 	case cluster.CauseStopped:
 		n.kind, n.calm, n.title, n.advice = Other, true, fmt.Sprintf("the agent of %s %s was stopped", what, e.Node), ""
@@ -186,14 +186,14 @@ func seen(events []cluster.Event, i int, role cluster.Role) news {
 
 // missing reports whether the newest event about a node tells of a trouble.
 func missing(e *cluster.Event) bool {
-	return e != nil && e.Reason.Cause != cluster.CauseReady && !e.Reason.Cause.Excuses()
+	return e != nil && e.Reason.Cause != cluster.CauseReady && !e.Reason.Cause.DelaysNotification()
 }
 
 // newest is the last of the events that says whether a node is there; nil: there is none.
 func newest(events []cluster.Event, node string) *cluster.Event {
 	for i := len(events) - 1; i >= 0; i-- {
 		if e := &events[i]; e.Node == node && (e.Kind == string(cluster.CmdNodeSeen) ||
-			e.Reason.Cause == cluster.CauseAway) {
+			e.Reason.Cause == cluster.CauseStillDown) {
 			return e
 		}
 	}
@@ -206,7 +206,7 @@ func blocked(e *cluster.Event) news {
 		title: "group " + e.Group + " is blocked" + on(e.Node),
 		advice: fmt.Sprintf("end what still runs on %s, or switch that machine off; do not stop or restart had there "+
 			"before: the group may start elsewhere", e.Node)}
-	if e.Reason.Cause == cluster.CauseLeft {
+	if e.Reason.Cause == cluster.CauseStandbyBlocked {
 		n.subject = standby(e).subject
 		n.advice = "end what still runs on " + e.Node + ", or switch that machine off: the service may run twice until then"
 	}
@@ -218,7 +218,7 @@ func blocked(e *cluster.Event) news {
 func newlyBlocked(events []cluster.Event, i int) bool {
 	e := &events[i]
 	return e.Reason.Cause == cluster.CauseBlocked && !slices.ContainsFunc(events[:i], func(b cluster.Event) bool {
-		return b.Reason.Cause == cluster.CauseBlocked && b.Group == e.Group && b.Epoch == e.Epoch && !b.Maintained
+		return b.Reason.Cause == cluster.CauseBlocked && b.Group == e.Group && b.Epoch == e.Epoch && !b.InMaintenance
 	})
 }
 
@@ -230,7 +230,7 @@ func wasLeft(before []cluster.Event, e *cluster.Event) bool {
 			continue
 		}
 		switch b.Reason.Cause {
-		case cluster.CauseLeft:
+		case cluster.CauseStandbyBlocked:
 			return true
 		case cluster.CauseBlocked, cluster.CauseCleared, cluster.CauseReady:
 			return false
@@ -277,7 +277,7 @@ func fenced(e *cluster.Event) news {
 		n.title = "node " + e.Node + " is being switched on"
 	case e.Reason.Cause == cluster.CauseSwitchedOn:
 		n.title = "node " + e.Node + " was switched on"
-	case e.Reason.Cause == cluster.CauseCalledOff:
+	case e.Reason.Cause == cluster.CauseCanceled:
 		n.title = "node " + e.Node + " was not fenced after all"
 	case e.Reason.Cause == cluster.CauseInterrupted:
 		n.title, n.human = "an order to the fence device of node "+e.Node+" has no result", true
@@ -296,8 +296,8 @@ func fenced(e *cluster.Event) news {
 // unended reports whether a trouble of a group goes on after these events.
 func unended(events []cluster.Event, group string) bool {
 	for i := len(events) - 1; i >= 0; i-- {
-		if sign := events[i].Sign(); events[i].Group == group && sign != cluster.SignNone {
-			return sign != cluster.SignEnd
+		if sign := events[i].Impact(); events[i].Group == group && sign != cluster.ImpactNone {
+			return sign != cluster.ImpactResolved
 		}
 	}
 	return false
@@ -312,15 +312,15 @@ const short = 10 * time.Second
 
 // knows reports whether the receiver was told of a trouble of the event's group that has not ended before it: of one
 // that is as bad as that, at least.
-func (r Receiver) knows(st cluster.State, i int, bad cluster.Sign) bool {
+func (r Receiver) knows(st cluster.State, i int, bad cluster.Impact) bool {
 	for j := i - 1; j >= 0; j-- {
 		if st.Events[j].Group != st.Events[i].Group {
 			continue
 		}
-		switch sign := st.Events[j].Sign(); {
-		case sign == cluster.SignEnd:
+		switch sign := st.Events[j].Impact(); {
+		case sign == cluster.ImpactResolved:
 			return false
-		case sign != cluster.SignNone && sign >= bad && r.hears(st, j, read(st.Events, j, st.Nodes).kind):
+		case sign != cluster.ImpactNone && sign >= bad && r.hears(st, j, read(st.Events, j, st.Nodes).kind):
 			return true
 		}
 	}
@@ -329,7 +329,7 @@ func (r Receiver) knows(st cluster.State, i int, bad cluster.Sign) bool {
 
 // leaderless reports whether the event is the end of a time without a majority. A long one was reported by the nodes.
 func leaderless(e *cluster.Event) bool {
-	return e.Group == "" && e.Reason.Rule == cluster.RuleNoMajority
+	return e.Group == "" && e.Reason.Rule == cluster.RuleNoQuorum
 }
 
 // recent reports whether the last of the events is a short outage soon after one that was told.
@@ -337,7 +337,7 @@ func recent(events []cluster.Event, group string) (quiet bool) {
 	var told time.Time
 	for i := range events {
 		e := &events[i]
-		if e.Group != group || e.Sign() != cluster.SignEnd && !leaderless(e) {
+		if e.Group != group || e.Impact() != cluster.ImpactResolved && !leaderless(e) {
 			continue
 		}
 		age := e.Time.Sub(told)

@@ -49,7 +49,7 @@ func failed() cluster.Event {
 }
 
 func well() cluster.Event {
-	return cluster.Event{Kind: string(cluster.CmdGroupWell), Group: "web", From: "b", To: "b",
+	return cluster.Event{Kind: string(cluster.CmdGroupRecovered), Group: "web", From: "b", To: "b",
 		Reason: because(cluster.RuleObserved, "every resource of group web is online on b again")}
 }
 
@@ -105,7 +105,7 @@ func TestWhatAMessageSays(t *testing.T) {
 		{"it is back", lost("a", cluster.CauseReady), served, Node, Info, "node a is back", "served", "nothing"},
 		{"it is back, and serves nothing yet", lost("a", cluster.CauseReady), down, Node, Info, "node a is back",
 			"NOT served", "nothing"},
-		{"a firewall", note("web", "b", because(cluster.RuleKeptOut, "x", cluster.CauseDown)), served, Outage, Critical,
+		{"a firewall", note("web", "b", because(cluster.RuleVIPUnreachable, "x", cluster.CauseDown)), served, Outage, Critical,
 			"clients may not reach group web on b", "served by b, if they reach it", "the firewall of b"},
 		{"a standby", note("web", "a", because(cluster.RuleStandby, "x has failed")), served, Standby, Warning,
 			"a cannot take group web", "served by b", "look at the service on a"},
@@ -122,9 +122,9 @@ func TestWhatAMessageSays(t *testing.T) {
 			Node, Warning, "node a is lost", "served", "free some space"},
 		{"an agent that stops", lost("a", cluster.CauseStopped), served, Other, Info, "the agent of node a was stopped",
 			"served", "nothing"},
-		{"a majority", note("", "", because(cluster.RuleNoMajority, "x")), served, Majority, Info,
+		{"a majority", note("", "", because(cluster.RuleNoQuorum, "x")), served, Majority, Info,
 			"there is a majority", "served", "events"},
-		{"the end of a power cut", note("web", "b", because(cluster.RuleNoMajority, "x", cluster.CauseOutage)), served,
+		{"the end of a power cut", note("web", "b", because(cluster.RuleNoQuorum, "x", cluster.CauseOutage)), served,
 			Outage, Info, "group web is served again on b", "served by b", "nothing"},
 		{"a standby is back, and takes the group", note("web", "b", because(cluster.RuleStandby, "x",
 			cluster.CauseReady)), down, Standby, Info, "b can take group web again", "NOT served", "nothing"},
@@ -149,7 +149,7 @@ func TestWhatAMessageSays(t *testing.T) {
 		{"a planned move", cluster.Event{Kind: string(cluster.CmdReleased), Group: "web", From: "a", To: "b",
 			Reason: because(cluster.RuleMove, "x")}, served, Move, Info, "group web has moved from a to b",
 			"served", "nothing"},
-		{"a planned move that was given up", cluster.Event{Kind: string(cluster.CmdPlanned), Group: "web",
+		{"a planned move that was given up", cluster.Event{Kind: string(cluster.CmdResolvePlan), Group: "web",
 			Reason: because(cluster.RulePlan, "x")}, served, Move, Warning, "did not take place", "served by b", "--at"},
 		{"a move to a node that does not serve", cluster.Event{Kind: string(cluster.CmdReleased), Group: "web", To: "b",
 			Reason: because(cluster.RuleDrain, "x")}, down, Move, Critical, "group web is on b", "NOT served", "hactl status"},
@@ -180,7 +180,7 @@ func TestWhatAMessageSays(t *testing.T) {
 
 func TestOnlyAClientCanTellThatItIsLetInAgain(t *testing.T) {
 	end := note("web", "b", because(cluster.RuleObserved, "x", cluster.CauseServed))
-	for rule, want := range map[cluster.Rule]string{cluster.RuleKeptOut: "try it as a client",
+	for rule, want := range map[cluster.Rule]string{cluster.RuleVIPUnreachable: "try it as a client",
 		cluster.RuleEscalation: "find out what had happened"} {
 		st := history(note("web", "b", because(rule, "x", cluster.CauseDown)), end)
 		if m := compose(st, 1, served); !m.Over || !strings.Contains(m.Advice, want) {
@@ -191,14 +191,14 @@ func TestOnlyAClientCanTellThatItIsLetInAgain(t *testing.T) {
 
 func TestAMessageWaitsForTheNextTryOfAGroupThatHasFailed(t *testing.T) {
 	tried := Now{Groups: []Group{{Name: "web", Owner: "a", State: "failed"}}}
-	if tried.settled("web", history(failed()).Unended()) {
+	if tried.settled("web", history(failed()).OpenIncidents()) {
 		t.Error("somebody is woken a second before the next try")
 	}
-	if !tried.settled("", history(failed()).Unended()) {
+	if !tried.settled("", history(failed()).OpenIncidents()) {
 		t.Error("a group that stays failed delays the messages about nodes")
 	}
 	lasts := note("web", "a", because(cluster.RuleEscalation, "x", cluster.CauseDown))
-	if !tried.settled("web", history(failed(), lasts).Unended()) {
+	if !tried.settled("web", history(failed(), lasts).OpenIncidents()) {
 		t.Error("the message waits although the outage has lasted")
 	}
 }
@@ -215,7 +215,7 @@ func kinds(st cluster.State, r Receiver) string {
 // A pager closes the incident that has the subject of a message that ends a trouble.
 func TestTheEndOfAnOutageEndsNoOtherTrouble(t *testing.T) {
 	subject := func(e cluster.Event) string { return compose(history(e), 0, Now{}).Subject }
-	left := note("web", "b", because(cluster.RuleEscalation, "x", cluster.CauseLeft))
+	left := note("web", "b", because(cluster.RuleEscalation, "x", cluster.CauseStandbyBlocked))
 	end := subject(note("web", "a", because(cluster.RuleObserved, "x", cluster.CauseServed)))
 	for _, e := range []cluster.Event{left, note("web", "a", because(cluster.RuleConflict, "x"))} {
 		if subject(e) == end {
@@ -235,12 +235,12 @@ func TestOneTroubleIsToldOnce(t *testing.T) {
 		return e
 	}
 	dark := func(at time.Duration) cluster.Event {
-		e := note("", "", because(cluster.RuleNoMajority, "x"))
+		e := note("", "", because(cluster.RuleNoQuorum, "x"))
 		e.Time = start.Add(at)
 		return e
 	}
 	after := func(at, lasted time.Duration) cluster.Event {
-		e := note("web", "a", because(cluster.RuleNoMajority, "x", cluster.CauseOutage))
+		e := note("web", "a", because(cluster.RuleNoQuorum, "x", cluster.CauseOutage))
 		e.Time, e.Took.Online = start.Add(at), lasted
 		return e
 	}
@@ -286,10 +286,10 @@ func TestOneTroubleIsToldOnce(t *testing.T) {
 			"outage 1, outage 3, outage 5"},
 		{"a restart that was announced", []cluster.Event{lost("a", cluster.CauseStopped), lost("a", cluster.CauseReady),
 			lost("a"), lost("a", cluster.CauseReady)}, "node 3, node 4"},
-		{"a node that comes and goes", []cluster.Event{lost("a", cluster.CauseAgain), lost("a", cluster.CauseReady),
+		{"a node that comes and goes", []cluster.Event{lost("a", cluster.CauseFlapping), lost("a", cluster.CauseReady),
 			lost("a")}, "node 3"},
 		{"a node that stays away", []cluster.Event{lost("a", cluster.CauseStopped),
-			note("", "a", because(cluster.RuleObserved, "x", cluster.CauseAway)), lost("a", cluster.CauseReady)},
+			note("", "a", because(cluster.RuleObserved, "x", cluster.CauseStillDown)), lost("a", cluster.CauseReady)},
 			"node 2, node 3"},
 		{"a node that is removed", []cluster.Event{lost("a"), {Kind: string(cluster.CmdRemoveNode), Node: "a"},
 			{Kind: string(cluster.CmdRemoveNode), Node: "b"}}, "node 1, node 2"},
@@ -321,7 +321,7 @@ func TestWhoIsToldWhat(t *testing.T) {
 	other := takeover("a", "b")
 	other.Group = "shop"
 	worked := lost("b")
-	worked.Maintained = true
+	worked.InMaintenance = true
 	st := history(takeover("a", "b"), other, lost("a"), worked, lost("w"))
 	for _, c := range []struct {
 		r    Receiver
@@ -382,7 +382,7 @@ func TestANodeAloneTellsOnceAndWhenItHasEnded(t *testing.T) {
 
 // Who is woken by a lost node often begins a maintenance to repair it. The incident must end all the same.
 func TestAnAlarmEndsInAMaintenance(t *testing.T) {
-	in := func(e cluster.Event) cluster.Event { e.Maintained = true; return e }
+	in := func(e cluster.Event) cluster.Event { e.InMaintenance = true; return e }
 	back := lost("a", cluster.CauseReady)
 	unready := note("web", "a", because(cluster.RuleStandby, "x"))
 	ready := note("web", "a", because(cluster.RuleStandby, "x", cluster.CauseReady))
@@ -416,7 +416,7 @@ func TestTheEndOfWhatWasLeftOnAFormerOwnerIsTold(t *testing.T) {
 		return cluster.Event{Group: "web", Node: "a", Reason: cluster.Step{Kind: kind}.Reason("a")}
 	}
 	blocked, left, cleared := step(cluster.StepBlocked), step(cluster.StepBlocked), step(cluster.StepCleared)
-	left.Reason.Cause = cluster.CauseLeft
+	left.Reason.Cause = cluster.CauseStandbyBlocked
 	ready := note("web", "a", because(cluster.RuleStandby, "x", cluster.CauseReady))
 	events := []cluster.Event{left, cleared, cleared, blocked, cleared, left, ready, ready}
 	for i, want := range []bool{false, true, false, false, false, false, true, false} {
@@ -429,8 +429,8 @@ func TestTheEndOfWhatWasLeftOnAFormerOwnerIsTold(t *testing.T) {
 
 // The alarm about the blocked owner ends when the next one serves. That the service may run twice goes on.
 func TestAStopThatStaysBlockedAfterATakeoverIsCriticalOnce(t *testing.T) {
-	standby := note("web", "a", because(cluster.RuleStandby, "x", cluster.CauseLeft))
-	for before, human := range map[cluster.Cause]bool{cluster.CauseBlocked: true, cluster.CauseLeft: false} {
+	standby := note("web", "a", because(cluster.RuleStandby, "x", cluster.CauseStandbyBlocked))
+	for before, human := range map[cluster.Cause]bool{cluster.CauseBlocked: true, cluster.CauseStandbyBlocked: false} {
 		st := history(note("web", "a", because(cluster.RuleEscalation, "x", before)), takeover("a", "b"), standby)
 		if n := read(st.Events, 2, nil); n.human != human || strings.Contains(n.advice, "twice") != human {
 			t.Errorf("after %s: %+v", before, n)

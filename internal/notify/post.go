@@ -18,7 +18,7 @@ import (
 type Log interface {
 	State() cluster.State
 	Changed() <-chan struct{} // closed when State changes
-	Propose(ctx context.Context, c cluster.Command) (cluster.Result, error)
+	Propose(ctx context.Context, c cluster.Proposal) (cluster.Result, error)
 }
 
 // Election reports who leads.
@@ -162,8 +162,11 @@ func (p *Post) warn(what, receiver string, err error) {
 func (p *Post) propose(ctx context.Context, receiver string, event uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	res, err := p.state.Propose(ctx, cluster.Command{Kind: cluster.CmdNotified, ID: receiver,
-		Times: cluster.Times{Index: event}, At: time.Now(), By: p.Node})
+	res, err := p.state.Propose(ctx, cluster.Proposal{
+		Command: cluster.AdvanceReceiver{Receiver: receiver, Seq: event},
+		At:      time.Now(),
+		By:      p.Node,
+	})
 	if err == nil && !res.Applied && !res.Stale {
 		err = fmt.Errorf("not applied: %s", res.Why)
 	}

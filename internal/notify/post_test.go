@@ -38,24 +38,25 @@ type theCluster struct {
 
 func newCluster(t *testing.T, receivers ...string) *theCluster {
 	c := &theCluster{t: t, changed: make(chan struct{}), leader: "a", now: served}
-	c.apply(cluster.Command{Kind: cluster.CmdInit, ID: "id", Admission: cluster.Admission{Cluster: "idm"}})
-	c.apply(cluster.Command{Kind: cluster.CmdConfig,
-		Configuration: cluster.Configuration{Policy: &cluster.Policy{Receivers: receivers,
-			Groups: []cluster.GroupPolicy{{Name: "web"}, {Name: "shop"}}}}})
+	c.apply(cluster.Proposal{Command: cluster.InitCluster{ID: "id", Cluster: "idm"}})
+	c.apply(cluster.Proposal{Command: cluster.ApplyConfig{
+		Policy: &cluster.Policy{Receivers: receivers,
+			Groups: []cluster.GroupPolicy{{Name: "web"}, {Name: "shop"}}},
+	}})
 	before := transport
 	transport = func() http.RoundTripper { return c }
 	t.Cleanup(func() { transport = before })
 	return c
 }
 
-func (c *theCluster) apply(cmd cluster.Command) cluster.Result {
+func (c *theCluster) apply(cmd cluster.Proposal) cluster.Result {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	cmd.At = time.Now()
 	c.st.Index++
 	st, res := c.st.Apply(cmd)
 	if !res.Applied && !res.Stale {
-		c.t.Errorf("%s: %+v", cmd.Kind, res)
+		c.t.Errorf("%s: %+v", cmd.Kind(), res)
 	}
 	c.st = st
 	c.wake()
@@ -87,8 +88,10 @@ func (c *theCluster) record(e cluster.Event) {
 
 // trouble is an event that every receiver is told; text distinguishes it.
 func (c *theCluster) trouble(group, text string) {
-	c.apply(cluster.Command{Kind: cluster.CmdNote, Group: group, Node: "a",
-		Reason: because(cluster.RuleConflict, text)})
+	c.apply(cluster.Proposal{
+		Command: cluster.RecordEvent{Group: group, Node: "a"},
+		Reason:  because(cluster.RuleConflict, text),
+	})
 }
 
 // RoundTrip is the receiver.
@@ -177,7 +180,7 @@ func (m member) leads() bool {
 	return m.leader == m.name && !m.behind
 }
 
-func (m member) Propose(_ context.Context, c cluster.Command) (cluster.Result, error) {
+func (m member) Propose(_ context.Context, c cluster.Proposal) (cluster.Result, error) {
 	if m.Leader() != m.name {
 		return cluster.Result{}, errors.New("not the leader")
 	}
@@ -495,7 +498,10 @@ func TestNewsForOthersAreNotMissed(t *testing.T) {
 			c.trouble("web", fmt.Sprint(i))
 			synctest.Wait()
 		}
-		c.apply(cluster.Command{Kind: cluster.CmdNote, Node: "a", Reason: because(cluster.RuleFenced, "it is off")})
+		c.apply(cluster.Proposal{
+			Command: cluster.RecordEvent{Node: "a"},
+			Reason:  because(cluster.RuleFenced, "it is off"),
+		})
 		synctest.Wait()
 		if told, _, noted := c.messages(); len(told) != 1 || told[0].What != "it is off" || noted != 7 {
 			t.Errorf("noted %d times, told %+v", noted, told)
@@ -528,11 +534,15 @@ func TestAnOutageThatLastsWaitsForNothing(t *testing.T) {
 		_, stop := c.run("a", hookReceiver("ops"))
 		defer stop()
 		c.set(func() { c.now = Now{Groups: []Group{{Name: "web", Owner: "a", State: "pending"}}} })
-		c.apply(cluster.Command{Kind: cluster.CmdNote, Group: "web", Node: "b",
-			Reason: because(cluster.RuleStandby, "b")})
+		c.apply(cluster.Proposal{
+			Command: cluster.RecordEvent{Group: "web", Node: "b"},
+			Reason:  because(cluster.RuleStandby, "b"),
+		})
 		time.Sleep(8 * time.Second)
-		c.apply(cluster.Command{Kind: cluster.CmdNote, Group: "web", Node: "a",
-			Reason: because(cluster.RuleEscalation, "a", cluster.CauseDown)})
+		c.apply(cluster.Proposal{
+			Command: cluster.RecordEvent{Group: "web", Node: "a"},
+			Reason:  because(cluster.RuleEscalation, "a", cluster.CauseDown),
+		})
 		time.Sleep(settleLook)
 		synctest.Wait()
 		if got := c.got("web"); len(got) != 2 {

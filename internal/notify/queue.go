@@ -44,23 +44,23 @@ func (r Receiver) pending(st cluster.State, after uint64) queue {
 // tells reports whether the receiver is told the event at i.
 func (r Receiver) tells(st cluster.State, i int) bool {
 	e := &st.Events[i]
-	switch sign := e.Sign(); {
-	case sign == cluster.SignNone:
+	switch sign := e.Impact(); {
+	case sign == cluster.ImpactNone:
 		if leaderless(e) && recent(st.Events[:i+1], e.Group) {
 			return false
 		}
-		if e.Moves() && e.Reason.Rule == cluster.RuleFailover && r.knows(st, i, cluster.SignBad) {
+		if e.ChangesOwner() && e.Reason.Rule == cluster.RuleFailover && r.knows(st, i, cluster.ImpactOutage) {
 			return false // one more try, of a group that is known to be down: its end is told
 		}
-		if e.Maintained && r.awaits(st, i) {
+		if e.InMaintenance && r.awaits(st, i) {
 			return true
 		}
-	case sign != cluster.SignEnd:
+	case sign != cluster.ImpactResolved:
 		if r.knows(st, i, sign) && !newlyBlocked(st.Events, i) {
 			return false
 		}
 	//safeguard:end-not-told
-	case r.knows(st, i, cluster.SignDoubt): // whatever kinds it wants: who was told of a trouble is told of its end
+	case r.knows(st, i, cluster.ImpactPossible): // whatever kinds it wants: who was told of a trouble is told of its end
 		return true
 	case e.Reason.Cause != cluster.CauseOutage || recent(st.Events[:i+1], e.Group):
 		return false
@@ -91,7 +91,7 @@ func (r Receiver) hears(st cluster.State, i int, k Kind) bool {
 	e := &st.Events[i]
 	switch k {
 	case Failed, Outage, Node, Standby: // who works on it knows
-		if e.Maintained {
+		if e.InMaintenance {
 			return false
 		}
 	}

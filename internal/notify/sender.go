@@ -166,7 +166,7 @@ func (s *sender) deliver(ctx context.Context) (more bool) {
 func (s *sender) settled(ctx context.Context, group string, end time.Time) Now {
 	for {
 		now := s.post.Now(ctx)
-		if now.settled(group, s.post.state.State().Unended()) || !s.post.Clock().Before(end) ||
+		if now.settled(group, s.post.state.State().OpenIncidents()) || !s.post.Clock().Before(end) ||
 			!clock.Sleep(ctx, settleLook) {
 			return now
 		}
@@ -182,7 +182,7 @@ func (s *sender) proven(ctx context.Context, group string, now Now) Now {
 		if rule := st.Groups[group].Why.Rule; !whole && (rule == cluster.RuleMove || rule == cluster.RuleDrain) {
 			return before
 		}
-		if _, lasts := st.Unended()[group]; !lasts || !whole || !s.post.Clock().Before(end) || !clock.Sleep(ctx, settleLook) {
+		if _, lasts := st.OpenIncidents()[group]; !lasts || !whole || !s.post.Clock().Before(end) || !clock.Sleep(ctx, settleLook) {
 			return now
 		}
 	}

@@ -10,7 +10,7 @@ import (
 // standsOn turns the bench's order around: the service needs the address, as with a service that binds to it.
 func standsOn(b *bench) {
 	b.resource("ip", func(r *cluster.ResourcePolicy) { r.DependsOn = nil })
-	b.resource("tomcat", func(r *cluster.ResourcePolicy) { r.DependsOn = &cluster.Expr{Name: "ip"} })
+	b.resource("tomcat", func(r *cluster.ResourcePolicy) { r.DependsOn = &cluster.Dependency{Name: "ip"} })
 }
 
 // The third step: an address goes although what stands on it cannot be proven stopped.

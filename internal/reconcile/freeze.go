@@ -38,7 +38,7 @@ func (r *groupPlanner) handleFrozen(res cluster.ResourcePolicy, lr Resource) {
 	case lr.Action == ActFreeze:
 	//safeguard:thaw-without-lease
 	case r.act:
-		if lr.Action == "" && r.mayRun(res) && res.DependsOn.Satisfied(r.sustained) {
+		if lr.Action == "" && r.mayRun(res) && res.DependsOn.IsSatisfied(r.sustained) {
 			r.do(ActThaw, res, false, "the lease was renewed")
 			r.actions[len(r.actions)-1].LeaseEnd = r.l.Leased[r.g.Name]
 		}
@@ -64,7 +64,7 @@ func (r *groupPlanner) whyNotFrozen(res cluster.ResourcePolicy, lr Resource, exp
 		return "it has failed"
 	case lr.Changing, lr.Action == ActStart, lr.Action == ActStop:
 		return "it was being started or stopped"
-	case !res.DependsOn.Satisfied(r.survivesFreeze):
+	case !res.DependsOn.IsSatisfied(r.survivesFreeze):
 		return "a resource that it depends on has stopped"
 	case r.l.Stale && !r.act: // the owner in the state may be outdated
 		return ""
@@ -73,7 +73,7 @@ func (r *groupPlanner) whyNotFrozen(res cluster.ResourcePolicy, lr Resource, exp
 		return "the group was taken over"
 	case !r.mine:
 		return "the group is leaving this node"
-	case r.gs.Offline, r.gs.ResourceOffline(res.Name, r.l.Node):
+	case r.gs.Offline, r.gs.IsResourceOffline(res.Name, r.l.Node):
 		return "it was taken offline"
 	}
 	return ""

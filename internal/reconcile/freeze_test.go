@@ -48,7 +48,7 @@ func TestFreezeThawOrKill(t *testing.T) {
 		"frozen, the lease is renewed": {[]step{frozen}, ActThaw},
 		"frozen, its address is not back yet": {[]step{frozen,
 			policy("ip", func(r *cluster.ResourcePolicy) { r.DependsOn = nil }),
-			policy("tomcat", func(r *cluster.ResourcePolicy) { r.DependsOn = &cluster.Expr{Name: "ip"} })}, ""},
+			policy("tomcat", func(r *cluster.ResourcePolicy) { r.DependsOn = &cluster.Dependency{Name: "ip"} })}, ""},
 		"frozen, a new agent with an old state": {[]step{frozen, (*bench).elsewhere, newAgent}, ""},
 		"frozen, taken over":                    {[]step{frozen, (*bench).elsewhere}, ActKill},
 		"frozen, taken over and given back":     {[]step{frozen, cameBack}, ActKill},

@@ -43,7 +43,7 @@ func TestANodeRespectsAStopByHand(t *testing.T) {
 			if got := strings.Join(did, ", "); got != c.actions {
 				t.Errorf("actions: got %q, want %q", got, c.actions)
 			}
-			if got := plan.Report.Groups["web"].ByHand; got != c.byHand {
+			if got := plan.Report.Groups["web"].StoppedManually; got != c.byHand {
 				t.Errorf("reported by hand: got %q, want %q", got, c.byHand)
 			}
 		})
@@ -51,6 +51,7 @@ func TestANodeRespectsAStopByHand(t *testing.T) {
 }
 
 func (b *bench) order(resource, node string, offline bool) {
-	b.s, _ = b.s.Apply(cluster.Command{Kind: cluster.CmdGroupAdmin, Group: "web", Resource: resource, Node: node,
-		Order: cluster.Order{Offline: offline}})
+	b.s, _ = b.s.Apply(cluster.Proposal{
+		Command: cluster.SetGroupAdmin{Group: "web", Resource: resource, Node: node, Offline: offline},
+	})
 }

@@ -15,7 +15,7 @@ func (r *groupPlanner) order() order { return order{r} }
 func (r order) dependents(res cluster.ResourcePolicy) []cluster.ResourcePolicy {
 	return slices.DeleteFunc(slices.Clone(r.g.Resources), func(other cluster.ResourcePolicy) bool {
 		return !other.DependsOn.Mentions(res.Name) || r.wanted(other) &&
-			other.DependsOn.Satisfied(func(dep string) bool { return dep != res.Name && r.maySustain(dep) })
+			other.DependsOn.IsSatisfied(func(dep string) bool { return dep != res.Name && r.maySustain(dep) })
 	})
 }
 

@@ -23,7 +23,7 @@ func PlanGroups(p cluster.Policy, s cluster.State, l Local, now time.Time) Plan 
 		}
 		r := newReconciler(g, gs, s.Nodes[l.Node], l, now)
 		if len(s.Maintenance) > 0 {
-			r.maintained = func(name string) bool { return s.Maintenance.Of(g.Name, name, l.Node) != nil }
+			r.maintained = func(name string) bool { return s.Maintenance.Covering(g.Name, name, l.Node) != nil }
 		}
 		for _, res := range g.Resources {
 			r.resource(res)
@@ -45,8 +45,8 @@ func PlanGroups(p cluster.Policy, s cluster.State, l Local, now time.Time) Plan 
 func (r *groupPlanner) online() bool {
 	return !slices.ContainsFunc(r.g.Resources, func(res cluster.ResourcePolicy) bool {
 		lr := r.local[res.Name]
-		return (lr.State != cluster.StateOnline || lr.Health == cluster.VerdictHung) &&
-			res.RestartAction != cluster.RestartNone && !r.gs.ResourceOffline(res.Name, r.l.Node) && !r.gs.Resources[res.Name]
+		return (lr.State != cluster.StateOnline || lr.Health == cluster.HealthHung) &&
+			res.RestartAction != cluster.RestartNone && !r.gs.IsResourceOffline(res.Name, r.l.Node) && !r.gs.OfflineResources[res.Name]
 	})
 }
 
@@ -92,9 +92,9 @@ func newReconciler(g cluster.GroupPolicy, gs cluster.GroupState, node cluster.No
 	since, cleared := l.Cleared[g.Name]
 	//safeguard:act-after-lease
 	//safeguard:act-beside-former
-	r.act = r.mine && leased && until.After(now) && (gs.Taken == 0 || cleared)
-	if r.act && gs.Taken > 0 { // the former owner kills its exclusive resources from then on, at the latest
-		r.alone = g.Alone(since)
+	r.act = r.mine && leased && until.After(now) && (gs.TakeoverIndex == 0 || cleared)
+	if r.act && gs.TakeoverIndex > 0 { // the former owner kills its exclusive resources from then on, at the latest
+		r.alone = g.ExclusiveStoppedBy(since)
 		r.wakeAt(r.alone)
 	}
 	if r.act {
@@ -134,12 +134,12 @@ func (r *groupPlanner) wakeAt(at time.Time) {
 
 // wanted reports whether the resource should be online here, dependencies aside.
 func (r *groupPlanner) wanted(res cluster.ResourcePolicy) bool {
-	if r.gs.Offline || r.gs.ResourceOffline(res.Name, r.l.Node) {
+	if r.gs.Offline || r.gs.IsResourceOffline(res.Name, r.l.Node) {
 		return false
 	}
 	if res.RunOn == cluster.RunOnEveryNode {
 		// an owner that the configuration no longer allows serves until the group has moved
-		return r.node.Role == cluster.RoleMember && (r.g.Possible(r.l.Node) || r.mine)
+		return r.node.Role == cluster.RoleMember && (r.g.IsPossibleOwner(r.l.Node) || r.mine)
 	}
 	return r.act
 }
@@ -184,7 +184,7 @@ func (r *groupPlanner) stands(name string, depth int, up func(Resource) bool) bo
 	// what depends on a resource that an administrator works on stays as it is
 	standing := up(lr) || (lr.State == cluster.StateFailed || lr.StoppedManually) && r.left(name)
 	return ok && depth > 0 && standing && (r.wanted(res) || r.inherited) &&
-		res.DependsOn.Satisfied(func(dep string) bool { return r.stands(dep, depth-1, up) })
+		res.DependsOn.IsSatisfied(func(dep string) bool { return r.stands(dep, depth-1, up) })
 }
 
 func (r *groupPlanner) resource(res cluster.ResourcePolicy) {
@@ -202,11 +202,11 @@ func (r *groupPlanner) resource(res cluster.ResourcePolicy) {
 	}
 	switch lr.State {
 	case cluster.StateOffline:
-		if lr.Action == "" && !lr.StoppedManually && lr.Ineligible == "" && r.mayRun(res) && res.DependsOn.Satisfied(r.sustained) {
+		if lr.Action == "" && !lr.StoppedManually && lr.Ineligible == "" && r.mayRun(res) && res.DependsOn.IsSatisfied(r.sustained) {
 			r.do(ActStart, res, false, "wanted online")
 		}
 	case cluster.StateOnline, cluster.StateOnlinePending:
-		if !res.DependsOn.Satisfied(r.maySustain) && r.order().dependentsDown(res) {
+		if !res.DependsOn.IsSatisfied(r.maySustain) && r.order().dependentsDown(res) {
 			r.stop(res, lr, "a resource it depends on is not online")
 		}
 	case cluster.StateFailed:
@@ -236,7 +236,7 @@ func (r *groupPlanner) down(res cluster.ResourcePolicy, lr Resource) {
 	//safeguard:inherited-ignored
 	case res.RunOn == cluster.RunOnOwner && r.inherited, res.Address && r.shut:
 	case r.foreign(res) && lr.State != cluster.StateFailed:
-		if !r.gs.Untouched() && r.order().unused(res) {
+		if !r.gs.IsNew() && r.order().unused(res) {
 			r.stop(res, lr, "it ran here before the cluster, and belongs elsewhere now")
 		}
 	//safeguard:gentle-without-lease
@@ -263,7 +263,7 @@ func (r *groupPlanner) down(res cluster.ResourcePolicy, lr Resource) {
 // longer knows of the one before, and the group may just have been taken from that.
 func (r *groupPlanner) mayHaveRun(res cluster.ResourcePolicy) bool {
 	//safeguard:taken-from-the-former-process
-	taken := r.gs.Taken > 0 && r.node.Loss > 0 && !r.foreign(res)
+	taken := r.gs.TakeoverIndex > 0 && r.node.TakeoverIndex > 0 && !r.foreign(res)
 	return taken || r.hadLease()
 }
 
@@ -311,5 +311,5 @@ func (r *groupPlanner) foreign(res cluster.ResourcePolicy) bool {
 		return false
 	}
 	return res.RunOn == cluster.RunOnOwner && !res.Address &&
-		(r.gs.Epoch == r.gs.Born || r.gs.Epoch == r.gs.Born+1 && r.gs.Owner != "" && r.gs.Owner != r.l.Node)
+		(r.gs.Epoch == r.gs.InitialEpoch || r.gs.Epoch == r.gs.InitialEpoch+1 && r.gs.Owner != "" && r.gs.Owner != r.l.Node)
 }

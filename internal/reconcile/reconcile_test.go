@@ -25,19 +25,17 @@ func newBench(t *testing.T) *bench {
 	t.Helper()
 	disk, tomcat, ip, log := clustertest.Resource("disk"), clustertest.Resource("tomcat"),
 		clustertest.Resource("ip"), clustertest.Resource("log")
-	tomcat.Exclusive, tomcat.DependsOn = true, &cluster.Expr{Name: "disk"}
-	ip.Address, ip.DependsOn = true, &cluster.Expr{Name: "tomcat"}
+	tomcat.Exclusive, tomcat.DependsOn = true, &cluster.Dependency{Name: "disk"}
+	ip.Address, ip.DependsOn = true, &cluster.Dependency{Name: "tomcat"}
 	log.RunOn = cluster.RunOnEveryNode
 	p := cluster.Policy{Groups: []cluster.GroupPolicy{clustertest.Group("web", ip, tomcat, disk, log)}}
 	b := &bench{p: p, now: clustertest.Boot.Add(time.Hour)}
-	for _, c := range []cluster.Command{
-		{Kind: cluster.CmdInit, ID: "id", Admission: cluster.Admission{Cluster: "c"}},
-		{Kind: cluster.CmdNode, Node: "n1",
-			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "i1", Role: cluster.RoleMember}}},
-		{Kind: cluster.CmdNode, Node: "n2",
-			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "i2", Role: cluster.RoleMember}}},
-		{Kind: cluster.CmdConfig, Configuration: cluster.Configuration{Policy: &p}},
-		{Kind: cluster.CmdAssign, Group: "web", Node: "n1"},
+	for _, c := range []cluster.Proposal{
+		{Command: cluster.InitCluster{ID: "id", Cluster: "c"}},
+		{Command: cluster.UpsertNode{Node: "n1", Info: &cluster.NodeState{ID: "i1", Role: cluster.RoleMember}}},
+		{Command: cluster.UpsertNode{Node: "n2", Info: &cluster.NodeState{ID: "i2", Role: cluster.RoleMember}}},
+		{Command: cluster.ApplyConfig{Policy: &p}},
+		{Command: cluster.Assign{Group: "web", To: "n1"}},
 	} {
 		b.s = clustertest.Apply(t, b.s, c)
 	}
@@ -79,7 +77,7 @@ func (b *bench) expired() { b.l.Leased["web"] = b.now }
 
 // taken gives the group to n1 without the word of its owner before, whose lease is known to be over since then.
 func (b *bench) taken(since ...time.Duration) {
-	b.group(func(g *cluster.GroupState) { g.Taken = 7 })
+	b.group(func(g *cluster.GroupState) { g.TakeoverIndex = 7 })
 	for _, ago := range since {
 		b.l.Cleared = map[string]time.Time{"web": b.now.Add(-ago)}
 	}
@@ -148,7 +146,7 @@ func TestReconcile(t *testing.T) {
 			func(b *bench) { b.group(func(g *cluster.GroupState) { g.Epoch = 2 }); b.l.Released["web"] = 1 }, "start disk"},
 		"a resource that is wanted offline stays so": {func(b *bench) {
 			b.set("disk", online)
-			b.group(func(g *cluster.GroupState) { g.Resources = map[string]bool{"tomcat": true} })
+			b.group(func(g *cluster.GroupState) { g.OfflineResources = map[string]bool{"tomcat": true} })
 		}, ""},
 		"a group that is wanted offline stops in order": {
 			func(b *bench) { b.all(online); b.group(func(g *cluster.GroupState) { g.Offline = true }) }, "stop ip, stop log"},
@@ -228,7 +226,7 @@ func TestReconcile(t *testing.T) {
 			func(b *bench) { b.failed("log", time.Second, 3*time.Second, 2*time.Second) }, "start disk"},
 		"not where it would fail of the same": {func(b *bench) {
 			b.set("disk", Resource{State: cluster.StateFailed,
-				FailedAt: b.now.Add(-500 * time.Millisecond), Cause: cluster.CauseUnfit,
+				FailedAt: b.now.Add(-500 * time.Millisecond), Cause: cluster.CauseIneligible,
 				Ineligible: "no carrier"})
 		}, ""},
 		"restarts are counted": {func(b *bench) {
@@ -278,15 +276,15 @@ func TestReconcile(t *testing.T) {
 		"a chain goes down, and its root is restarted": {func(b *bench) { b.failed("disk", time.Minute) }, "restart disk"},
 		"what others need goes offline after them": {func(b *bench) {
 			b.all(online)
-			b.group(func(g *cluster.GroupState) { g.Resources = map[string]bool{"tomcat": true} })
+			b.group(func(g *cluster.GroupState) { g.OfflineResources = map[string]bool{"tomcat": true} })
 		}, "stop ip"},
 		"nothing starts on what is about to go": {func(b *bench) {
 			b.set("disk", online)
 			b.set("tomcat", online)
-			b.group(func(g *cluster.GroupState) { g.Resources = map[string]bool{"disk": true} })
+			b.group(func(g *cluster.GroupState) { g.OfflineResources = map[string]bool{"disk": true} })
 		}, "stop tomcat"},
 		"a circle of dependencies ends": {func(b *bench) {
-			b.resource("disk", func(r *cluster.ResourcePolicy) { r.DependsOn = &cluster.Expr{Name: "ip"} })
+			b.resource("disk", func(r *cluster.ResourcePolicy) { r.DependsOn = &cluster.Dependency{Name: "ip"} })
 			b.all(online)
 		}, ""},
 		"an address stays while its service is not known": {
@@ -327,7 +325,7 @@ func TestAReplayEndsOnlyWhatHasNoLease(t *testing.T) {
 		want string
 	}{
 		"what runs on every node is to end": {func(b *bench) {
-			b.group(func(g *cluster.GroupState) { g.Resources = map[string]bool{"log": true} })
+			b.group(func(g *cluster.GroupState) { g.OfflineResources = map[string]bool{"log": true} })
 		}, ""},
 		"it is to start":      {func(b *bench) { b.set("log", Resource{State: cluster.StateOffline}) }, ""},
 		"the lease has ended": {(*bench).expired, "kill ip, kill tomcat"},
@@ -402,7 +400,7 @@ func TestTheNodeReports(t *testing.T) {
 		want func(r cluster.GroupReport) bool
 	}{
 		"a standby that is ready": {func(b *bench) {},
-			func(r cluster.GroupReport) bool { return r.Ready && !r.Holding && r.Trouble == "" }},
+			func(r cluster.GroupReport) bool { return r.Ready && !r.Holding && r.Fault == "" }},
 		"a standby that is not ready": {func(b *bench) {
 			b.set("log",
 				Resource{State: cluster.StateOnline, Running: true})
@@ -410,90 +408,90 @@ func TestTheNodeReports(t *testing.T) {
 			func(r cluster.GroupReport) bool { return !r.Ready }},
 		"a standby of which nothing is wanted lacks nothing": {func(b *bench) {
 			b.set("log", Resource{State: cluster.StateOffline})
-			b.group(func(g *cluster.GroupState) { g.Resources = map[string]bool{"log": true} })
+			b.group(func(g *cluster.GroupState) { g.OfflineResources = map[string]bool{"log": true} })
 		}, func(r cluster.GroupReport) bool { return r.Ready }},
 		"what it holds": {func(b *bench) { b.set("disk", online) }, func(r cluster.GroupReport) bool { return r.Holding }},
 		"a failure with restarts left": {func(b *bench) { b.failed("tomcat", 0) }, func(r cluster.GroupReport) bool {
-			return r.Trouble == cluster.TroubleFailing && r.Resource == "tomcat" && len(r.Evidence) == 1
+			return r.Fault == cluster.FaultFailing && r.Resource == "tomcat" && len(r.Evidence) == 1
 		}},
 		"a failure without restarts left": {func(b *bench) { b.failed("tomcat", 0, time.Minute) },
-			func(r cluster.GroupReport) bool { return r.Trouble == cluster.TroubleGivenUp }},
+			func(r cluster.GroupReport) bool { return r.Fault == cluster.FaultGivenUp }},
 		"the worse of two failures": {func(b *bench) { b.failed("tomcat", 0); b.failed("disk", 0, time.Minute) },
 			func(r cluster.GroupReport) bool {
-				return r.Trouble == cluster.TroubleGivenUp && r.Resource == "disk"
+				return r.Fault == cluster.FaultGivenUp && r.Resource == "disk"
 			}},
 		"the carrier is gone": {func(b *bench) {
 			b.set("disk", Resource{State: cluster.StateFailed,
-				Failure: "no carrier", Cause: cluster.CauseUnfit})
-		}, func(r cluster.GroupReport) bool { return r.Trouble != "" && r.Cause == cluster.CauseUnfit }},
+				Failure: "no carrier", Cause: cluster.CauseIneligible})
+		}, func(r cluster.GroupReport) bool { return r.Fault != "" && r.Cause == cluster.CauseIneligible }},
 		"a failure that was a test says so": {func(b *bench) {
 			b.set("disk", Resource{State: cluster.StateFailed,
 				Failure: "a test", Cause: cluster.CauseTest})
-		}, func(r cluster.GroupReport) bool { return r.Trouble != "" && r.Cause == cluster.CauseTest }},
+		}, func(r cluster.GroupReport) bool { return r.Fault != "" && r.Cause == cluster.CauseTest }},
 		"the carrier is gone, and something else failed": {func(b *bench) {
 			b.set("disk", Resource{State: cluster.StateFailed,
-				Failure: "no carrier", Cause: cluster.CauseUnfit})
+				Failure: "no carrier", Cause: cluster.CauseIneligible})
 			b.failed("tomcat", 0)
-		}, func(r cluster.GroupReport) bool { return r.Trouble != "" && r.Cause == cluster.CauseOther }},
+		}, func(r cluster.GroupReport) bool { return r.Fault != "" && r.Cause == cluster.CauseOther }},
 		"the cable is out at a standby": {func(b *bench) { b.elsewhere(); b.set("disk", Resource{Ineligible: "no carrier"}) },
-			func(r cluster.GroupReport) bool { return r.Unfit == "disk: no carrier" && r.Trouble == "" }},
+			func(r cluster.GroupReport) bool { return r.Ineligible == "disk: no carrier" && r.Fault == "" }},
 		"what runs on every node is not kept from it": {func(b *bench) { b.set("log", Resource{Ineligible: "no carrier"}) },
-			func(r cluster.GroupReport) bool { return r.Unfit == "" }},
+			func(r cluster.GroupReport) bool { return r.Ineligible == "" }},
 		"why a hot standby does not start": {func(b *bench) {
 			b.elsewhere()
 			b.set("log", Resource{State: cluster.StateOffline, Ineligible: "masked"})
-		}, func(r cluster.GroupReport) bool { return r.Resources["log"].Unfit == "masked" }},
-		"an address that it never held": {func(b *bench) {}, func(r cluster.GroupReport) bool { return r.Unheld }},
+		}, func(r cluster.GroupReport) bool { return r.Resources["log"].Ineligible == "masked" }},
+		"an address that it never held": {func(b *bench) {}, func(r cluster.GroupReport) bool { return r.VIPNotHeld }},
 		"an address that it held a moment ago": {func(b *bench) {
 			b.set("ip", Resource{State: cluster.StateOffline, LastHeld: b.now.Add(-RecentlyHeldPeriod)})
-		}, func(r cluster.GroupReport) bool { return !r.Unheld }},
+		}, func(r cluster.GroupReport) bool { return !r.VIPNotHeld }},
 		"an address that it held a moment ago, and another machine has": {func(b *bench) {
 			b.set("ip", Resource{State: cluster.StateFailed, LastHeld: b.now.Add(-time.Second), AddressConflict: true})
-		}, func(r cluster.GroupReport) bool { return r.Unheld }},
+		}, func(r cluster.GroupReport) bool { return r.VIPNotHeld }},
 		"an address that it held long ago": {func(b *bench) {
 			b.set("ip", Resource{State: cluster.StateFailed, LastHeld: b.now.Add(-RecentlyHeldPeriod - 1)})
-		}, func(r cluster.GroupReport) bool { return r.Unheld }},
+		}, func(r cluster.GroupReport) bool { return r.VIPNotHeld }},
 		"an address that it holds": {func(b *bench) { b.set("ip", online) },
-			func(r cluster.GroupReport) bool { return !r.Unheld }},
+			func(r cluster.GroupReport) bool { return !r.VIPNotHeld }},
 		"an address of which nothing is known yet": {func(b *bench) {
 			b.set("ip",
 				Resource{State: cluster.StateInitializing})
 		},
-			func(r cluster.GroupReport) bool { return !r.Unheld }},
+			func(r cluster.GroupReport) bool { return !r.VIPNotHeld }},
 		"an address that somebody else is to hold": {func(b *bench) { b.elsewhere() },
-			func(r cluster.GroupReport) bool { return !r.Unheld }},
+			func(r cluster.GroupReport) bool { return !r.VIPNotHeld }},
 		"no failure of what it does not own": {func(b *bench) { b.failed("tomcat", 0, time.Minute); b.elsewhere() },
-			func(r cluster.GroupReport) bool { return r.Trouble == "" }},
+			func(r cluster.GroupReport) bool { return r.Fault == "" }},
 		"a failure in a group that was given up for another": {func(b *bench) {
 			b.failed("tomcat", 0)
 			b.failed("disk", 0, time.Minute)
-			b.group(func(g *cluster.GroupState) { g.Failed, g.Broken = true, []string{"disk"} })
+			b.group(func(g *cluster.GroupState) { g.Failed, g.FailedResources = true, []string{"disk"} })
 		}, func(r cluster.GroupReport) bool {
-			return r.Trouble == cluster.TroubleGivenUp && r.Resource == "disk"
+			return r.Fault == cluster.FaultGivenUp && r.Resource == "disk"
 		}},
 		"what was given up since comes first": {func(b *bench) {
 			b.failed("tomcat", 0, time.Minute)
 			b.failed("disk", 0, time.Minute)
-			b.group(func(g *cluster.GroupState) { g.Failed, g.Broken = true, []string{"tomcat"} })
+			b.group(func(g *cluster.GroupState) { g.Failed, g.FailedResources = true, []string{"tomcat"} })
 		}, func(r cluster.GroupReport) bool {
-			return r.Trouble == cluster.TroubleGivenUp && r.Resource == "disk"
+			return r.Fault == cluster.FaultGivenUp && r.Resource == "disk"
 		}},
 		"what runs on every node and cannot be killed": {func(b *bench) {
 			b.set("log", Resource{State: cluster.StateFailed, Running: true, Blocked: "process 12 is in state D"})
 		}, func(r cluster.GroupReport) bool {
-			return r.Trouble == cluster.TroubleGivenUp && r.Resource == "log"
+			return r.Fault == cluster.FaultGivenUp && r.Resource == "log"
 		}},
 		"what is unwell hides no failure": {func(b *bench) {
 			b.set("log", Resource{State: cluster.StateOnline, Running: true, Unhealthy: "http: status 503"})
 			b.resource("tomcat", func(r *cluster.ResourcePolicy) { r.RestartAction = cluster.RestartOnly })
 			b.failed("tomcat", 0, time.Minute)
 		}, func(r cluster.GroupReport) bool {
-			return r.Trouble == cluster.TroubleGivenUp && r.Resource == "tomcat"
+			return r.Fault == cluster.FaultGivenUp && r.Resource == "tomcat"
 		}},
 		"a failure of what is wanted offline does not count": {func(b *bench) {
 			b.failed("tomcat", 0)
-			b.group(func(g *cluster.GroupState) { g.Resources = map[string]bool{"tomcat": true} })
-		}, func(r cluster.GroupReport) bool { return r.Trouble == "" }},
+			b.group(func(g *cluster.GroupState) { g.OfflineResources = map[string]bool{"tomcat": true} })
+		}, func(r cluster.GroupReport) bool { return r.Fault == "" }},
 		"what is blocked": {func(b *bench) {
 			b.set("disk", Resource{State: cluster.StateFailed, Running: true, Blocked: "cannot unmount"})
 		}, func(r cluster.GroupReport) bool { return r.Blocked == "disk: cannot unmount" && r.Holding }},
@@ -561,7 +559,7 @@ func TestANodeKnowsWhetherItServes(t *testing.T) {
 		want    bool
 	}{
 		"it serves":                {owner: "n1", state: cluster.StateOnline},
-		"it hangs":                 {owner: "n1", state: cluster.StateOnline, verdict: cluster.VerdictHung, want: true},
+		"it hangs":                 {owner: "n1", state: cluster.StateOnline, verdict: cluster.HealthHung, want: true},
 		"it is restarted":          {owner: "n1", state: cluster.StateOnlinePending, want: true},
 		"it failed":                {owner: "n1", state: cluster.StateFailed, want: true},
 		"it failed on the standby": {owner: "n2", state: cluster.StateFailed},

@@ -15,7 +15,7 @@ func TestADependencyThatIsNotKnownYetNeitherStopsNorStartsWhatNeedsIt(t *testing
 	now := time.Unix(1000, 0)
 	p := cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web", Resources: []cluster.ResourcePolicy{
 		{Name: "service", RunOn: cluster.RunOnEveryNode},
-		{Name: "vip", RunOn: cluster.RunOnOwner, Address: true, DependsOn: &cluster.Expr{Name: "service"}},
+		{Name: "vip", RunOn: cluster.RunOnOwner, Address: true, DependsOn: &cluster.Dependency{Name: "service"}},
 	}}}}
 	s := cluster.State{Nodes: map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}},
 		Groups: map[string]cluster.GroupState{"web": {Owner: "n1", Epoch: 1, Phase: cluster.PhaseOwned}}}
@@ -52,7 +52,7 @@ func TestADependencyOutlivesWhatRunsAndIsNotKnownYet(t *testing.T) {
 	now := time.Unix(1000, 0)
 	p := cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web", Resources: []cluster.ResourcePolicy{
 		{Name: "disk", RunOn: cluster.RunOnOwner},
-		{Name: "service", RunOn: cluster.RunOnOwner, DependsOn: &cluster.Expr{Name: "disk"}},
+		{Name: "service", RunOn: cluster.RunOnOwner, DependsOn: &cluster.Dependency{Name: "disk"}},
 	}}}}
 	s := cluster.State{Nodes: map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}},
 		Groups: map[string]cluster.GroupState{"web": {Owner: "n1", Epoch: 1, Phase: cluster.PhaseReleasing}}}
@@ -73,8 +73,8 @@ func TestADependencyWaitsForAllThatMayStillUseIt(t *testing.T) {
 	now := time.Unix(1000, 0)
 	p := cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web", Resources: []cluster.ResourcePolicy{
 		{Name: "disk", RunOn: cluster.RunOnOwner},
-		{Name: "db", RunOn: cluster.RunOnOwner, DependsOn: &cluster.Expr{Name: "disk"}},
-		{Name: "app", RunOn: cluster.RunOnOwner, DependsOn: &cluster.Expr{Name: "db"}},
+		{Name: "db", RunOn: cluster.RunOnOwner, DependsOn: &cluster.Dependency{Name: "disk"}},
+		{Name: "app", RunOn: cluster.RunOnOwner, DependsOn: &cluster.Dependency{Name: "db"}},
 	}}}}
 	s := cluster.State{Nodes: map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}},
 		Groups: map[string]cluster.GroupState{"web": {Owner: "n1", Epoch: 1, Phase: cluster.PhaseReleasing}}}
@@ -113,7 +113,7 @@ func TestTheOwnerStopsWhatItsStatusNeverShowed(t *testing.T) {
 	now := time.Unix(1000, 0)
 	p := cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web", Resources: []cluster.ResourcePolicy{
 		{Name: "disk", RunOn: cluster.RunOnOwner},
-		{Name: "app", RunOn: cluster.RunOnOwner, DependsOn: &cluster.Expr{Name: "disk"}}}}}}
+		{Name: "app", RunOn: cluster.RunOnOwner, DependsOn: &cluster.Dependency{Name: "disk"}}}}}}
 	for name, c := range map[string]struct {
 		owner string
 		phase cluster.Phase
@@ -170,10 +170,10 @@ func TestAnExclusiveServiceThatIsNotKnownYetEndsWithTheLease(t *testing.T) {
 		}
 		node := cluster.NodeState{Role: cluster.RoleMember}
 		if strings.Contains(name, "taken") {
-			gs.Taken = 20
+			gs.TakeoverIndex = 20
 		}
 		if strings.Contains(name, "taken from the previous process") {
-			node.Loss = 20
+			node.TakeoverIndex = 20
 		}
 		s := cluster.State{Nodes: map[string]cluster.NodeState{"n1": node},
 			Groups: map[string]cluster.GroupState{"web": gs}}
@@ -192,7 +192,7 @@ func TestWhatNeedsAnAddressStaysWhileThatIsPutBack(t *testing.T) {
 	now := time.Unix(1000, 0)
 	p := cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web", Resources: []cluster.ResourcePolicy{
 		{Name: "vip", RunOn: cluster.RunOnOwner, Address: true},
-		{Name: "tomcat", RunOn: cluster.RunOnOwner, DependsOn: &cluster.Expr{Name: "vip"}}}}}}
+		{Name: "tomcat", RunOn: cluster.RunOnOwner, DependsOn: &cluster.Dependency{Name: "vip"}}}}}}
 	s := cluster.State{Nodes: map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}},
 		Groups: map[string]cluster.GroupState{"web": {Owner: "n1", Epoch: 1, Phase: cluster.PhaseOwned}}}
 	for away, want := range map[time.Duration]string{10 * time.Millisecond: "start vip",

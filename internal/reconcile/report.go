@@ -13,7 +13,7 @@ import (
 // there.
 func (r *reporter) byHand(res cluster.ResourcePolicy, lr Resource) bool {
 	return r.gs.Needs(r.g, res) &&
-		(lr.StoppedManually && (r.mine || res.RunOn == cluster.RunOnEveryNode) || r.gs.ResourceOffline(res.Name, r.l.Node))
+		(lr.StoppedManually && (r.mine || res.RunOn == cluster.RunOnEveryNode) || r.gs.IsResourceOffline(res.Name, r.l.Node))
 }
 
 // reporter says how one group stands on this node, after the actions were decided.
@@ -38,16 +38,16 @@ func (r *reporter) tell() cluster.GroupReport {
 			lr.State != cluster.StateOffline && lr.State != cluster.StateFailed) {
 			out.Holding = true
 		}
-		if res.RunOn == cluster.RunOnEveryNode && !r.gs.Resources[res.Name] && !r.g.Side(res) {
+		if res.RunOn == cluster.RunOnEveryNode && !r.gs.OfflineResources[res.Name] && !r.g.IsOptional(res) {
 			standbys++
 			if lr.State == cluster.StateOnline && lr.Ready {
 				ready++
 			}
 		}
-		if out.ByHand == "" && r.byHand(res, lr) {
-			out.ByHand, out.Restart = res.Name, lr.Restarting
+		if out.StoppedManually == "" && r.byHand(res, lr) {
+			out.StoppedManually, out.Restarting = res.Name, lr.Restarting
 		}
-		out.Former = out.Former || lr.Outdated
+		out.StaleConfig = out.StaleConfig || lr.Outdated
 		if lr.Blocked != "" && lr.Running { // a resource that has ended since blocks nothing
 			out.Blocked = res.Name + ": " + lr.Blocked
 		}
@@ -59,10 +59,10 @@ func (r *reporter) tell() cluster.GroupReport {
 			out.Resources[res.Name] = described
 		}
 		if res.RunOn == cluster.RunOnOwner && res.RestartAction != cluster.RestartNone && lr.Ineligible != "" &&
-			out.Unfit == "" {
-			out.Unfit, out.Taken = res.Name+": "+lr.Ineligible, lr.AddressConflict
+			out.Ineligible == "" {
+			out.Ineligible, out.VIPInUse = res.Name+": "+lr.Ineligible, lr.AddressConflict
 		}
-		out.Unheld = out.Unheld || r.unheld(res, lr)
+		out.VIPNotHeld = out.VIPNotHeld || r.unheld(res, lr)
 		if r.mine && r.wanted(res) {
 			r.trouble(&out, res, lr)
 			if lr.State == cluster.StateFailed {
@@ -72,8 +72,8 @@ func (r *reporter) tell() cluster.GroupReport {
 	}
 	out.Steady = r.steady()
 	//safeguard:cause-mixed
-	if out.Ready = ready == standbys; len(causes) == 1 && causes[cluster.CauseUnfit] {
-		out.Cause = cluster.CauseUnfit
+	if out.Ready = ready == standbys; len(causes) == 1 && causes[cluster.CauseIneligible] {
+		out.Cause = cluster.CauseIneligible
 	}
 	if len(causes) == 1 && causes[cluster.CauseTest] {
 		out.Cause = cluster.CauseTest
@@ -86,17 +86,17 @@ func (r *reporter) tell() cluster.GroupReport {
 }
 
 // isStandby reports whether this node may own the group, but does not.
-func (r *reporter) isStandby() bool { return r.gs.Owner != r.l.Node && r.g.Possible(r.l.Node) }
+func (r *reporter) isStandby() bool { return r.gs.Owner != r.l.Node && r.g.IsPossibleOwner(r.l.Node) }
 
 // describe returns the report of one resource.
 func (r *reporter) describe(res cluster.ResourcePolicy, lr Resource) cluster.ResourceReport {
-	rr := cluster.ResourceReport{State: lr.State, Verdict: lr.Health, Detail: lr.Detail,
-		Wrong: lr.WrongResponse, Down: lr.Down, Since: lr.SinceWall, Next: r.next[res.Name], Restarts: r.lately(res, lr),
-		Spared: lr.State == cluster.StateFailed && r.wanted(res) && r.left(res.Name),
-		Left:   lr.State == cluster.StateFailed && (lr.Running || lr.Action != "")}
+	rr := cluster.ResourceReport{State: lr.State, Health: lr.Health, Detail: lr.Detail,
+		WrongResponse: lr.WrongResponse, Down: lr.Down, Since: lr.SinceWall, Next: r.next[res.Name], Restarts: r.lately(res, lr),
+		RestartSuppressed: lr.State == cluster.StateFailed && r.wanted(res) && r.left(res.Name),
+		MayStillRun:       lr.State == cluster.StateFailed && (lr.Running || lr.Action != "")}
 	if res.RunOn == cluster.RunOnEveryNode && r.wanted(res) &&
 		(lr.State == cluster.StateOffline || lr.State == cluster.StateInitializing) {
-		rr.Unfit = lr.Ineligible
+		rr.Ineligible = lr.Ineligible
 	}
 	return rr
 }
@@ -107,7 +107,7 @@ const RecentlyHeldPeriod = time.Minute
 // unheld reports whether this node owns the group but has not held the address lately, or another machine uses it
 // since. The next owner must then probe the network for it (RFC 5227).
 func (r *reporter) unheld(res cluster.ResourcePolicy, lr Resource) bool {
-	return res.Address && r.gs.Owner == r.l.Node && !r.gs.Resources[res.Name] &&
+	return res.Address && r.gs.Owner == r.l.Node && !r.gs.OfflineResources[res.Name] &&
 		(lr.AddressConflict || r.now.Sub(lr.LastHeld) > RecentlyHeldPeriod) &&
 		lr.State != cluster.StateOnline && lr.State != cluster.StateInitializing && lr.State != cluster.StateUnknown
 }
@@ -122,7 +122,7 @@ func (r *reporter) steady() bool {
 	}
 	steady := true
 	for _, res := range r.g.Resources {
-		if !r.wanted(res) || !r.g.Wanted(r.gs, res.Name) || res.RestartAction == cluster.RestartNone {
+		if !r.wanted(res) || !r.g.IsWantedOnline(r.gs, res.Name) || res.RestartAction == cluster.RestartNone {
 			continue
 		}
 		lr := r.local[res.Name]
@@ -138,17 +138,17 @@ func (r *reporter) steady() bool {
 // restart_action none is ignored: it alone stays failed.
 func (r *reporter) trouble(out *cluster.GroupReport, res cluster.ResourcePolicy, lr Resource) {
 	kind, why := r.troubleOf(res, lr)
-	if kind == cluster.TroubleNone || res.RestartAction == cluster.RestartNone {
+	if kind == cluster.FaultNone || res.RestartAction == cluster.RestartNone {
 		return
 	}
-	if out.Behind == "" && res.RunOn == cluster.RunOnEveryNode && res.RestartAction != cluster.RestartOnly &&
-		res.Leaves(kind) {
-		out.Behind = res.Name
+	if out.FaultyHotResource == "" && res.RunOn == cluster.RunOnEveryNode && res.RestartAction != cluster.RestartOnly &&
+		res.FailsOverOn(kind) {
+		out.FaultyHotResource = res.Name
 	}
-	if before, ok := r.g.Resource(out.Resource); ok && r.severity(before, out.Trouble) >= r.severity(res, kind) {
+	if before, ok := r.g.Resource(out.Resource); ok && r.severity(before, out.Fault) >= r.severity(res, kind) {
 		return
 	}
-	out.Trouble, out.Resource = kind, res.Name
+	out.Fault, out.Resource = kind, res.Name
 	// the detail adds where its log is, and its last words
 	if more, ok := strings.CutPrefix(lr.Detail, strings.TrimPrefix(why, lr.Health+": ")); ok && why != "" {
 		why += more
@@ -156,46 +156,46 @@ func (r *reporter) trouble(out *cluster.GroupReport, res cluster.ResourcePolicy,
 	out.Evidence = []string{fmt.Sprintf("%s on %s: %s", res.Name, r.l.Node, why)}
 }
 
-func (r *reporter) troubleOf(res cluster.ResourcePolicy, lr Resource) (cluster.Trouble, string) {
+func (r *reporter) troubleOf(res cluster.ResourcePolicy, lr Resource) (cluster.Fault, string) {
 	failed := lr.State == cluster.StateFailed
 	switch {
 	case lr.Ineligible != "" && (failed || lr.State == cluster.StateOffline && lr.Action == ""):
 		// A short loss of an interface is no reason to start a service on another node.
 		if until := lr.FailedAt.Add(res.RestartDelay); failed && until.After(r.now) {
 			r.wakeAt(until)
-			return cluster.TroubleFailing, lr.Ineligible
+			return cluster.FaultFailing, lr.Ineligible
 		}
-		return cluster.TroubleUnfit, lr.Ineligible
+		return cluster.FaultIneligible, lr.Ineligible
 	case failed && (r.spent(res, lr) || res.RunOn == cluster.RunOnEveryNode && lr.Blocked != ""):
 		// a resource that cannot be killed is not restarted either
-		return cluster.TroubleGivenUp, lr.Failure
+		return cluster.FaultGivenUp, lr.Failure
 	case failed:
-		return cluster.TroubleFailing, lr.Failure
+		return cluster.FaultFailing, lr.Failure
 	case lr.Unhealthy != "":
-		return cluster.TroubleUnwell, lr.Unhealthy
+		return cluster.FaultUnhealthy, lr.Unhealthy
 	case res.RunOn == cluster.RunOnEveryNode && lr.State == cluster.StateOnlinePending:
 		// Another node may have it ready. Both nodes may also have started together and be ready soon.
 		until := lr.Since.Add(longStart)
 		if !until.After(r.now) {
-			return cluster.TroubleUnwell, "it is still starting"
+			return cluster.FaultUnhealthy, "it is still starting"
 		}
 		r.wakeAt(until)
 	}
-	return cluster.TroubleNone, ""
+	return cluster.FaultNone, ""
 }
 
 // severity orders troubles: first what was given up since the round of tries ended, then what runs here only (Behind
 // covers the rest), then what may move the group, then what needs a move most.
-func (r *reporter) severity(res cluster.ResourcePolicy, t cluster.Trouble) int {
-	kind := map[cluster.Trouble]int{cluster.TroubleUnwell: 1, cluster.TroubleFailing: 2, cluster.TroubleUnfit: 3,
-		cluster.TroubleGivenUp: 4}[t]
-	if res.RestartAction != cluster.RestartOnly && t != cluster.TroubleUnwell {
+func (r *reporter) severity(res cluster.ResourcePolicy, t cluster.Fault) int {
+	kind := map[cluster.Fault]int{cluster.FaultUnhealthy: 1, cluster.FaultFailing: 2, cluster.FaultIneligible: 3,
+		cluster.FaultGivenUp: 4}[t]
+	if res.RestartAction != cluster.RestartOnly && t != cluster.FaultUnhealthy {
 		kind += 10
 	}
 	if res.RunOn == cluster.RunOnOwner {
 		kind += 20
 	}
-	if t == cluster.TroubleGivenUp && r.gs.Failed && !slices.Contains(r.gs.Broken, res.Name) {
+	if t == cluster.FaultGivenUp && r.gs.Failed && !slices.Contains(r.gs.FailedResources, res.Name) {
 		kind += 40
 	}
 	return kind

@@ -49,7 +49,7 @@ func (all Blind) note(res health.Result, now time.Time, spared bool) []cluster.S
 			if res.Probe == statusProbe {
 				what = "status"
 			}
-			return []cluster.Step{{Kind: cluster.StepBlind,
+			return []cluster.Step{{Kind: cluster.StepProbeUnavailable,
 				Why: fmt.Sprintf("its %s could not be asked for %s: %s", what, blindAfter, b.why)}}
 		}
 	default:

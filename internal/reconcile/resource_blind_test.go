@@ -71,7 +71,7 @@ func TestAStatusThatGivesNoAnswerIsTold(t *testing.T) {
 	var told []int64
 	for s := int64(10); s <= 90; s += 10 {
 		for _, step := range m.Step(StatusReceived{Query: m.NextQuery(), Err: errors.New("hangs")}, time.Unix(s, 0), true).Steps {
-			if step.Kind == cluster.StepBlind && strings.HasPrefix(step.Why, "its status") {
+			if step.Kind == cluster.StepProbeUnavailable && strings.HasPrefix(step.Why, "its status") {
 				told = append(told, s)
 			}
 		}

@@ -122,7 +122,7 @@ type (
 		OnlineRequests uint64   // number of orders to bring it online
 		FailedOver     bool     // its group has come here without a plan
 		Proven         []string // marks of the probes that have passed on some node
-		TestFailure    cluster.Staged
+		TestFailure    cluster.InjectedFailure
 		QuorumOutage   bool // the group has not been served since there was no majority: that will have an event
 		InMaintenance  bool // a maintenance covers it
 	}
@@ -207,7 +207,7 @@ func (m *Machine) Step(e Event, now time.Time, leased bool) Effects {
 		m.outage.retell()
 	case LogCollected:
 		if m.words = e.Lines; m.words != "" {
-			m.out.Steps = append(m.out.Steps, cluster.Step{Kind: cluster.StepWords, Why: m.words})
+			m.out.Steps = append(m.out.Steps, cluster.Step{Kind: cluster.StepLastOutput, Why: m.words})
 		}
 	case Tick:
 		m.proceed()

@@ -108,10 +108,10 @@ func TestABlockedServiceIsRestartedInTheEnd(t *testing.T) {
 
 // The words go to the leader, whose package knows no probes.
 func TestVerdictsHaveOneWord(t *testing.T) {
-	for here, there := range map[health.Status]string{health.Failing: cluster.VerdictFailing,
-		health.Hung: cluster.VerdictHung, health.Unhealthy: cluster.VerdictUnwell,
-		health.Starting: cluster.VerdictStarting, health.Unknown: cluster.VerdictUnknown,
-		health.Healthy: cluster.VerdictHealthy} {
+	for here, there := range map[health.Status]string{health.Failing: cluster.HealthFailing,
+		health.Hung: cluster.HealthHung, health.Unhealthy: cluster.HealthUnhealthy,
+		health.Starting: cluster.HealthStarting, health.Unknown: cluster.HealthUnknown,
+		health.Healthy: cluster.HealthHealthy} {
 		if string(here) != there {
 			t.Errorf("%q and %q", here, there)
 		}
@@ -348,7 +348,7 @@ func TestWhatEndsAtOnceHasNotServed(t *testing.T) {
 	}
 	now = now.Add(cluster.SteadyAfter)
 	step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}})
-	if len(told) != 1 || told[0].Kind != cluster.StepServes || told[0].For != 2500*time.Millisecond {
+	if len(told) != 1 || told[0].Kind != cluster.StepRecovered || told[0].For != 2500*time.Millisecond {
 		t.Errorf("it stays up: %+v", told)
 	}
 }
@@ -405,7 +405,7 @@ func TestAResourceThatWasNeverSeenIsUnfit(t *testing.T) {
 			t.Errorf("answer %d: unfit %q", i, got)
 		}
 	}
-	m = NewMachine(MachineConfig{ResourcePolicy: cluster.ResourcePolicy{DependsOn: &cluster.Expr{Name: "disk"}}})
+	m = NewMachine(MachineConfig{ResourcePolicy: cluster.ResourcePolicy{DependsOn: &cluster.Dependency{Name: "disk"}}})
 	m.Step(StatusReceived{Query: m.NextQuery(), Err: broken}, now, false)
 	if got := m.Snapshot(now).Ineligible; got != "" {
 		t.Errorf("its script is on a disk that the owner has: unfit %q", got)

@@ -63,7 +63,7 @@ func (m *Machine) account() {
 	defer m.recordOpenOutage()
 	verdict, why := m.fold.Status(m.now)
 	if m.outage.doubt.due(doubted(m, verdict) && m.leased && m.failure == "" && m.doing == "" && m.status.Running, m.now) {
-		m.out.Steps = append(m.out.Steps, cluster.Step{Kind: cluster.StepProbe, Why: why, For: lasting})
+		m.out.Steps = append(m.out.Steps, cluster.Step{Kind: cluster.StepProbeNeverPassed, Why: why, For: lasting})
 	}
 	runs := m.status.Running && m.doing == "" // else the results are those of the former start
 	erring := m.outage.wrong.lasts(runs && verdict == health.Starting && m.fold.HasWrongResponse(), m.now)
@@ -277,5 +277,5 @@ func (m *Machine) serves(end time.Time) {
 		}
 		o.told, o.more = m.now, 0
 	}
-	m.out.Steps = append(m.out.Steps, cluster.Step{Kind: cluster.StepServes, Why: why, For: lasted})
+	m.out.Steps = append(m.out.Steps, cluster.Step{Kind: cluster.StepRecovered, Why: why, For: lasted})
 }

@@ -327,7 +327,7 @@ func TestAStartWaitsForNoProbeThatIsBroken(t *testing.T) {
 	for s := 25; s < 59; s++ {
 		now := began.Add(time.Duration(s) * time.Second)
 		m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Fail, At: now}}, now, true)
-		if lr := m.Snapshot(now); lr.Health != cluster.VerdictStarting {
+		if lr := m.Snapshot(now); lr.Health != cluster.HealthStarting {
 			t.Fatalf("after %d s it is %s", s, lr.Health)
 		}
 	}
@@ -412,7 +412,7 @@ func TestAnOutageLastsWhileAStartWaitsForABrokenProbe(t *testing.T) {
 		now := began.Add(time.Duration(s) * time.Second)
 		result := health.Result{Probe: "web", Outcome: health.Skip, Broken: true, At: now}
 		for _, step := range m.Step(ProbeCompleted{result}, now, true).Steps {
-			if step.Kind == cluster.StepServes {
+			if step.Kind == cluster.StepRecovered {
 				lasted = step.For
 			}
 		}

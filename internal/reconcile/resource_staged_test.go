@@ -26,7 +26,7 @@ func TestAStagedFailureIsNotCounted(t *testing.T) {
 		}
 	}
 	seen := func(event uint64) Resource {
-		step(ClusterView{TestFailure: cluster.Staged{Event: event, Why: "a test, ordered by anna"}})
+		step(ClusterView{TestFailure: cluster.InjectedFailure{Event: event, Why: "a test, ordered by anna"}})
 		return m.Snapshot(now)
 	}
 	step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}})

@@ -125,7 +125,7 @@ func (m *Machine) fail(why string) {
 
 // ordered reports whether an administrator has ordered a failure since the last check. An order from before the first
 // one may have been carried out by the previous process.
-func (f *failing) ordered(s cluster.Staged, first bool) bool {
+func (f *failing) ordered(s cluster.InjectedFailure, first bool) bool {
 	news := s.Event > f.staged
 	f.staged = max(f.staged, s.Event)
 	//safeguard:test-again
@@ -266,8 +266,8 @@ func (m *Machine) describe(lr *Resource, verdict health.Status, why string) {
 		(verdict == health.Degraded || verdict == health.Failing) && m.fold.AllProbesHavePassed())
 	lr.Ready = m.ready
 	if lr.StoppedManually = m.status.ManualStop && !m.heeded && m.doing == ""; lr.StoppedManually && !m.status.Pending {
-		if lr.Detail = cluster.StoppedByHand + m.ResumeHint; m.status.Ineligible != "" {
-			lr.Detail = cluster.StoppedByHand + m.status.Ineligible + "; then " + m.ResumeHint
+		if lr.Detail = cluster.StoppedManuallyPrefix + m.ResumeHint; m.status.Ineligible != "" {
+			lr.Detail = cluster.StoppedManuallyPrefix + m.status.Ineligible + "; then " + m.ResumeHint
 		}
 	}
 	if online && (verdict == health.Unhealthy || verdict == health.Hung) && !m.fold.IsRecovering() {

@@ -16,7 +16,7 @@ func (r *groupPlanner) failed(res cluster.ResourcePolicy, lr Resource) {
 		}
 		return
 	}
-	if lr.Action != "" || lr.Ineligible != "" || !r.mayRun(res) || r.halted(res, lr) || !res.DependsOn.Satisfied(r.sustained) ||
+	if lr.Action != "" || lr.Ineligible != "" || !r.mayRun(res) || r.halted(res, lr) || !res.DependsOn.IsSatisfied(r.sustained) ||
 		!r.order().dependentsDown(res) {
 		return
 	}

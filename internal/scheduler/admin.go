@@ -27,20 +27,20 @@ func refusal(hint, format string, args ...any) *Refusal {
 // PlanMove turns an administrator's move into the command that starts it. An empty target means: choose. A move to
 // the present owner returns a zero Command and no error. A refusal with Soon comes with the command, for a forced
 // move. now is the leader's boot-time clock.
-func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, to string) (cluster.Command,
+func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, to string) (cluster.Proposal,
 	*Refusal) {
 	g, ok := p.Group(group)
 	if !ok {
-		return cluster.Command{}, refusal("hactl group list shows the groups", "group %s does not exist", group)
+		return cluster.Proposal{}, refusal("hactl group list shows the groups", "group %s does not exist", group)
 	}
 	gs := s.Groups[group]
 	d := newChoice(p, s, v, now)
 	d.takeOwned(p.Groups)
 	if gs.Offline {
-		return cluster.Command{}, refusal("run hactl group online "+group+" first", "group %s is offline", group)
+		return cluster.Proposal{}, refusal("run hactl group online "+group+" first", "group %s is offline", group)
 	}
 	if gs.Phase == cluster.PhaseReleasing {
-		return cluster.Command{}, refusal("wait until it is online again, or have what does not stop killed, without "+
+		return cluster.Proposal{}, refusal("wait until it is online again, or have what does not stop killed, without "+
 			"naming a node: hactl group move "+group+" --force",
 			"group %s is already leaving %s (%s)", group, gs.Owner, gs.Why.Text)
 	}
@@ -48,24 +48,28 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 	if to == "" {
 		var rejected []cluster.Rejected
 		if to, rejected = d.choose(g, gs.Owner, why); to == "" {
-			return cluster.Command{}, refusal("bring another possible owner up, or resume it with hactl node resume",
+			return cluster.Proposal{}, refusal("bring another possible owner up, or resume it with hactl node resume",
 				"no other node can take group %s: %s", group, Rejected(rejected))
 		}
 	}
 	if to == gs.Owner {
-		return cluster.Command{}, nil
+		return cluster.Proposal{}, nil
 	}
 	if refusal := d.refuseTarget(g, to); refusal != nil {
-		return cluster.Command{}, refusal
+		return cluster.Proposal{}, refusal
 	}
 	_, rejected := d.choose(g, gs.Owner, why)
 	reason := cluster.Reason{Rule: cluster.RuleMove,
 		Text:     fmt.Sprintf("an administrator moves group %s to %s", group, to),
 		Rejected: rejected}
-	c := cluster.Command{Kind: cluster.CmdRelease, Group: group, Epoch: gs.Epoch, Node: to, Reason: reason,
-		At: v.Wall, By: v.Self, Order: cluster.Order{Plan: &cluster.Plan{}}}
+	c := cluster.Proposal{
+		Command: cluster.Release{Group: group, Epoch: gs.Epoch, To: to, Plan: &cluster.Plan{}},
+		At:      v.Wall,
+		By:      v.Self,
+		Reason:  reason,
+	}
 	if gs.Phase == cluster.PhaseUnowned {
-		c.Kind = cluster.CmdAssign
+		c.Command = cluster.Assign{Group: group, Epoch: gs.Epoch, To: to, Plan: &cluster.Plan{}}
 	}
 	if why := d.awaits(g, gs, to); why != "" {
 		r := refusal("wait until it is ready, or repair it; --force sends the clients there as it is",
@@ -77,14 +81,16 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 }
 
 // PlanKill returns the command that kills the resources of a group which are still stopping; false: there are none.
-func PlanKill(s cluster.State, group, to string) (cluster.Command, bool) {
+func PlanKill(s cluster.State, group, to string) (cluster.Proposal, bool) {
 	gs := s.Groups[group]
 	if gs.Phase != cluster.PhaseReleasing || to != "" && to != gs.MoveTo {
-		return cluster.Command{}, false
+		return cluster.Proposal{}, false
 	}
-	return cluster.Command{Kind: cluster.CmdKill, Group: group, Epoch: gs.Epoch,
+	return cluster.Proposal{
+		Command: cluster.Kill{Group: group, Epoch: gs.Epoch},
 		Reason: cluster.Reason{Rule: cluster.RuleEscalation,
-			Text: fmt.Sprintf("an administrator has what does not stop of group %s on %s killed", group, gs.Owner)}}, true
+			Text: fmt.Sprintf("an administrator has what does not stop of group %s on %s killed", group, gs.Owner)},
+	}, true
 }
 
 func (ch *choice) refuseTarget(g cluster.GroupPolicy, to string) *Refusal {
@@ -115,11 +121,11 @@ func (ch *choice) refuseTarget(g cluster.GroupPolicy, to string) *Refusal {
 func (d *decider) drain(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	node, text := d.State.Nodes[gs.Owner], gs.Owner+" was drained"
 	to, rejected := d.choose(g, gs.Owner, "it is to give the group up")
-	if i := slices.IndexFunc(rejected, func(r cluster.Rejected) bool { return r.Node == node.To && !r.Unfit }); i >= 0 {
-		rejected[i] = cluster.Rejected{Node: to, Why: "the drain is to " + node.To}
-		to = node.To
+	if i := slices.IndexFunc(rejected, func(r cluster.Rejected) bool { return r.Node == node.DrainTo && !r.Ineligible }); i >= 0 {
+		rejected[i] = cluster.Rejected{Node: to, Why: "the drain is to " + node.DrainTo}
+		to = node.DrainTo
 	}
-	if !node.Force {
+	if !node.DrainForce {
 		if to == "" {
 			d.note(g, "stays on %s, which is being drained: no node can take it: %s%s; "+
 				"hactl node drain %s --force takes it offline", gs.Owner, Rejected(rejected), d.rested(g, gs.Owner),
@@ -133,10 +139,12 @@ func (d *decider) drain(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 			return false
 		}
 	}
-	c := cluster.Command{Kind: cluster.CmdRelease, Group: g.Name, Epoch: gs.Epoch, Node: to,
-		Reason: cluster.Reason{Rule: cluster.RuleDrain, Text: text, Rejected: rejected}}
-	PlanDrain(d.Policy, d.State, d.View, &c, node.Finish)
-	d.release(g, gs, to, c)
+	c := cluster.Proposal{
+		Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to},
+		Reason:  cluster.Reason{Rule: cluster.RuleDrain, Text: text, Rejected: rejected},
+	}
+	PlanDrain(d.Policy, d.State, d.View, &c, node.DrainTimeout)
+	d.place(g, c)
 	return true
 }
 
@@ -144,7 +152,7 @@ func (d *decider) drain(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 // node can serve at once; false: it stays for now.
 func (d *decider) leaving(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	to, rejected := d.rescue(g, gs.Owner, "it is to give the group up")
-	if d.View.Nodes[gs.Owner].Report.Patient {
+	if d.View.Nodes[gs.Owner].Report.WaitsForStandby {
 		why := ""
 		if to != "" {
 			why = d.unready(g, gs, to)
@@ -158,35 +166,35 @@ func (d *decider) leaving(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	}
 	why := cluster.Reason{Rule: cluster.RuleNodeLeaving, Rejected: rejected,
 		Text: fmt.Sprintf("the agent on %s is stopping", gs.Owner)}
-	if to != "" && g.Warm() && !d.readyStandby(to, g) {
+	if to != "" && g.HasHotStandby() && !d.readyStandby(to, g) {
 		why.Cause = cluster.CauseStranded
 	}
-	d.release(g, gs, to, cluster.Command{Reason: why})
+	d.release(g, gs, to, why)
 	return true
 }
 
 // Foresee returns what the leader would do with the groups that a node owns or gets after a command about that node:
 // one line for each group.
-func Foresee(s cluster.State, v View, now time.Time, c cluster.Command) (lines []string) {
+func Foresee(s cluster.State, v View, now time.Time, c cluster.Proposal) (lines []string) {
 	c.At = v.Wall
 	next, _ := s.Apply(c)
 	d, cold := Decide(next.Policy, next, v, now), map[string]bool{}
 	for _, g := range next.Policy.Groups {
-		cold[g.Name] = g.Cold()
+		cold[g.Name] = g.NeedsColdStart()
 	}
 	for _, cmd := range d.Commands {
-		if cmd.Kind == cluster.CmdRelease && (next.Groups[cmd.Group].Owner == c.Node || cmd.Node == c.Node) {
-			line := fmt.Sprintf("group %s moves to %s", cmd.Group, cmd.Node)
-			if cmd.Node == "" {
-				line = fmt.Sprintf("group %s goes offline: no other node can take it", cmd.Group)
-			} else if cold[cmd.Group] {
+		if cmd.Kind() == cluster.CmdRelease && (next.Groups[cmd.Group()].Owner == c.Node() || cmd.Node() == c.Node()) {
+			line := fmt.Sprintf("group %s moves to %s", cmd.Group(), cmd.Node())
+			if cmd.Node() == "" {
+				line = fmt.Sprintf("group %s goes offline: no other node can take it", cmd.Group())
+			} else if cold[cmd.Group()] {
 				line += ", and clients wait for its start there"
 			}
 			lines = append(lines, line)
 		}
 	}
 	for _, note := range d.Notes {
-		if group, text, _ := strings.Cut(note, ": "); next.Groups[group].Owner == c.Node {
+		if group, text, _ := strings.Cut(note, ": "); next.Groups[group].Owner == c.Node() {
 			lines = append(lines, fmt.Sprintf("group %s %s", group, text))
 		}
 	}

@@ -54,20 +54,20 @@ func TestPlanMove(t *testing.T) {
 		}, "n3", "release n3 epoch 1"},
 		"to a node that it was given up on": {func(sc *scene) {
 			sc.ownedByN1()
-			sc.state(func(g *cluster.GroupState) { g.GivenUp = map[string]time.Time{"n3": clustertest.Wall.Add(1)} })
+			sc.state(func(g *cluster.GroupState) { g.FailedOn = map[string]time.Time{"n3": clustertest.Wall.Add(1)} })
 		}, "n3", "release n3 epoch 1"},
 		"to a silent node that it was given up on": {func(sc *scene) {
 			sc.ownedByN1()
 			sc.silent("n3", time.Minute)
-			sc.state(func(g *cluster.GroupState) { g.GivenUp = map[string]time.Time{"n3": clustertest.Wall.Add(1)} })
+			sc.state(func(g *cluster.GroupState) { g.FailedOn = map[string]time.Time{"n3": clustertest.Wall.Add(1)} })
 		}, "n3", "node n3 cannot take group web: silent for 1m0s"},
 		"to a node whose cable is out": {func(sc *scene) {
 			sc.ownedByN1()
-			sc.report("n3", cluster.GroupReport{Obstacles: cluster.Obstacles{Unfit: noCable}})
+			sc.report("n3", cluster.GroupReport{Obstacles: cluster.Obstacles{Ineligible: noCable}})
 		}, "n3", "node n3 cannot take group web: " + noCable},
 		"to whoever has a cable": {func(sc *scene) {
 			sc.ownedByN1()
-			sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{Unfit: noCable}})
+			sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{Ineligible: noCable}})
 		}, "", "release n3 epoch 1"},
 		"to nobody, because there is no other": {func(sc *scene) {
 			sc.ownedByN1()
@@ -85,10 +85,10 @@ func TestPlanMove(t *testing.T) {
 				if refusal.Hint == "" {
 					t.Error("a refusal without what to do")
 				}
-				if refusal.Soon != (cmd.Kind != "") || refusal.Soon != strings.Contains(refusal.Why, "for now") {
+				if refusal.Soon != (cmd.Command != nil) || refusal.Soon != strings.Contains(refusal.Why, "for now") {
 					t.Errorf("soon: %v, with %+v", refusal.Soon, cmd)
 				}
-			case cmd.Kind != "":
+			case cmd.Command != nil:
 				got = strings.Replace(sayCommand(cmd), " web", "", 1)
 				if cmd.Reason.Rule != cluster.RuleMove {
 					t.Errorf("rule %s", cmd.Reason.Rule)
@@ -144,8 +144,9 @@ func TestDrain(t *testing.T) {
 			sc := newScene(t)
 			sc.ownedByN1()
 			c.set(sc)
-			sc.s = clustertest.Apply(t, sc.s, cluster.Command{Kind: cluster.CmdAdmin, Node: "n1",
-				Order: cluster.Order{Admin: cluster.AdminDrain, Force: c.force}})
+			sc.s = clustertest.Apply(t, sc.s, cluster.Proposal{
+				Command: cluster.SetNodeAdmin{Node: "n1", Admin: cluster.AdminDrain, Force: c.force},
+			})
 			d := sc.decide()
 			if got := said(d); got != c.want || !strings.Contains(strings.Join(d.Notes, "\n"), c.note) {
 				t.Errorf("got %q, notes %q", got, d.Notes)
@@ -184,10 +185,13 @@ func TestConnectionsFinishWhereANodeIsDrained(t *testing.T) {
 		return r
 	}(
 		sc.v.Nodes["n2"].Report.Groups["web"])
-	sc.s = clustertest.Apply(t, sc.s, cluster.Command{Kind: cluster.CmdAdmin, Node: "n1",
-		Order: cluster.Order{Admin: cluster.AdminDrain, Drain: &cluster.Drain{Timeout: 20 * time.Second}}})
+	sc.s = clustertest.Apply(t, sc.s, cluster.Proposal{Command: cluster.SetNodeAdmin{
+		Node:  "n1",
+		Admin: cluster.AdminDrain,
+		Drain: cluster.DrainOptions{Timeout: 20 * time.Second},
+	}})
 	cmds := sc.decide().Commands
-	if len(cmds) != 1 || cmds[0].Drain == nil || cmds[0].Drain.Timeout != 20*time.Second || cmds[0].Drain.Epoch != 1 {
+	if len(cmds) != 1 || cmds[0].Drain() == nil || cmds[0].Drain().Timeout != 20*time.Second || cmds[0].Drain().Epoch != 1 {
 		t.Errorf("got %+v", cmds)
 	}
 }
@@ -195,10 +199,10 @@ func TestConnectionsFinishWhereANodeIsDrained(t *testing.T) {
 func TestADrainSaysWhatItWillDo(t *testing.T) {
 	sc := newScene(t)
 	sc.ownedByN1()
-	drain := cluster.Command{Kind: cluster.CmdAdmin, Node: "n1", Order: cluster.Order{Admin: cluster.AdminDrain}}
+	drain := cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "n1", Admin: cluster.AdminDrain}}
 	disk := func(node string, out bool) {
 		n := sc.v.Nodes[node]
-		n.Report.DiskOut = out
+		n.Report.DiskFailing = out
 		sc.v.Nodes[node] = n
 	}
 	for _, c := range []struct {
@@ -217,7 +221,7 @@ func TestADrainSaysWhatItWillDo(t *testing.T) {
 			"group web goes offline: no other node can take it"},
 	} {
 		c.set()
-		drain.Force = c.force
+		drain.Command = cluster.SetNodeAdmin{Node: drain.Node(), Admin: cluster.AdminDrain, Force: c.force}
 		if got := strings.Join(Foresee(sc.s, sc.v, sc.now, drain), "\n"); got != c.want {
 			t.Errorf("got %q, want %q", got, c.want)
 		}
@@ -249,7 +253,7 @@ func TestTheFailbackAfterAResumeIsForeseen(t *testing.T) {
 	sc.group(func(g *cluster.GroupPolicy) { g.PreferredOwners, g.AutoFailback = []string{"n2"}, true })
 	sc.ownedByN1()
 	sc.node("n2", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
-	resume := cluster.Command{Kind: cluster.CmdAdmin, Node: "n2", Order: cluster.Order{Admin: cluster.AdminUp}}
+	resume := cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "n2", Admin: cluster.AdminUp}}
 	if got := fmt.Sprint(Foresee(sc.s, sc.v, sc.now, resume)); got !=
 		"[group web moves to n2, and clients wait for its start there]" {
 		t.Error(got)

@@ -17,7 +17,7 @@ type Budget struct {
 func BudgetOf(s cluster.State, g cluster.GroupPolicy, at time.Time) Budget {
 	b := Budget{Limit: g.FailoverThreshold}
 	if b.Limit < 0 {
-		b.Limit = max(1, len(s.Owners(g))-1)
+		b.Limit = max(1, len(s.PossibleOwners(g))-1)
 	}
 	for _, t := range s.Groups[g.Name].Failovers {
 		if age := at.Sub(t); 0 <= age && age < g.FailoverPeriod {

@@ -71,7 +71,7 @@ func (ch *choice) unfitFor(c *candidate, g *cluster.GroupPolicy) string {
 	switch {
 	case c.barred != "":
 		return c.barred
-	case !g.Possible(c.name):
+	case !g.IsPossibleOwner(c.name):
 		return "not a possible owner"
 	case c.resting != "":
 		return c.resting
@@ -86,18 +86,18 @@ func (ch *choice) unfitToday(c *candidate, g *cluster.GroupPolicy) string {
 	}
 	r, gs := c.reports[g.Name], ch.State.Groups[g.Name]
 	for _, res := range g.Resources { // the node reports an order only when it has learned of it
-		if r.ByHand == "" && len(gs.Resources) > 0 && gs.Needs(*g, res) && gs.ResourceOffline(res.Name, c.name) {
-			r.ByHand = res.Name
+		if r.StoppedManually == "" && len(gs.OfflineResources) > 0 && gs.Needs(*g, res) && gs.IsResourceOffline(res.Name, c.name) {
+			r.StoppedManually = res.Name
 		}
 	}
 	switch {
 	case r.Blocked != "":
 		return "blocked: " + r.Blocked
-	case r.ByHand != "":
+	case r.StoppedManually != "":
 		return KeptOff(r)
 	//safeguard:unfit-target
-	case r.Unfit != "" && !(r.Taken && ch.answered(g)):
-		return r.Unfit
+	case r.Ineligible != "" && !(r.VIPInUse && ch.answered(g)):
+		return r.Ineligible
 	}
 	return ""
 }
@@ -118,7 +118,7 @@ func (k *facts) unfitForAll(node string) string {
 		return isDeaf
 	case k.Expired(node):
 		return "the voters do not receive its heartbeats, or it does not know yet what it has lost"
-	case k.Policy.NeedsGate && !v.Report.Timely():
+	case k.Policy.NeedsFilter && !v.Report.ExpiresInTime():
 		return noGate(v.Report)
 	}
 	return ""
@@ -127,10 +127,10 @@ func (k *facts) unfitForAll(node string) string {
 // noGate returns why a node cannot enforce the kernel lease that the cluster relies on. That alone does not take a
 // group from an owner: its agent reports what it may still do.
 func noGate(r cluster.Report) string {
-	if r.NoGate == "" {
+	if r.NoFilterReason == "" {
 		return "its kernel does not carry the gate"
 	}
-	return "its kernel does not carry the gate: " + r.NoGate
+	return "its kernel does not carry the gate: " + r.NoFilterReason
 }
 
 // rank is the total order of candidates; smaller is better. The same view gives the same order on every leader.
@@ -180,21 +180,21 @@ func (ch *choice) rank(c *candidate, g *cluster.GroupPolicy) rank {
 		r.preferred = len(g.PreferredOwners)
 	}
 	r.unready = ch.lacks(g, c.name)
-	if ch.View.Nodes[c.name].Report.DiskOut {
+	if ch.View.Nodes[c.name].Report.DiskFailing {
 		r.diskOut = 1
 	}
 	if unknown(*g, c.reports[g.Name]) {
 		r.unknown = 1
 	}
-	if ch.State.Maintenance.Of(g.Name, "", c.name) != nil {
+	if ch.State.Maintenance.Covering(g.Name, "", c.name) != nil {
 		r.worked = 1
 	}
 	//safeguard:flapping-preferred
-	if ch.State.Nodes[c.name].Quarantined(ch.View.Wall) {
+	if ch.State.Nodes[c.name].IsQuarantined(ch.View.Wall) {
 		r.flaps = 1
 	}
 	if ch.FailedLately(c.name, g) {
-		r.failed = ch.State.Groups[g.Name].GivenUp[c.name].UnixMilli()
+		r.failed = ch.State.Groups[g.Name].FailedOn[c.name].UnixMilli()
 	}
 	for _, class := range g.AntiAffinity {
 		if slices.ContainsFunc(ch.placed[class][c.name], func(other string) bool { return other != g.Name }) {
@@ -220,7 +220,7 @@ func (ch *choice) choose(g cluster.GroupPolicy, except, exceptWhy string) (node 
 			why = cluster.AntiAffine
 		}
 		if why != "" {
-			rejected = append(rejected, cluster.Rejected{Node: c.name, Why: why, Unfit: c.name != except})
+			rejected = append(rejected, cluster.Rejected{Node: c.name, Why: why, Ineligible: c.name != except})
 			continue
 		}
 		if len(fit) == 0 || r.compare(best) < 0 {
@@ -278,12 +278,12 @@ func (ch *choice) rescue(g cluster.GroupPolicy, except, exceptWhy string) (strin
 
 // rescues reports whether a paused or drained node takes the group if no other node can.
 func (ch *choice) rescues(c *candidate, g *cluster.GroupPolicy) bool {
-	return g.OnlyAddressesMove() && ch.onlyRests(c, g) && !ch.State.Nodes[c.name].Force && ch.readyStandby(c.name, *g)
+	return g.OnlyAddressesMove() && ch.onlyRests(c, g) && !ch.State.Nodes[c.name].DrainForce && ch.readyStandby(c.name, *g)
 }
 
 // onlyRests reports whether nothing but an administrator's order keeps a node from a group.
 func (ch *choice) onlyRests(c *candidate, g *cluster.GroupPolicy) bool {
-	return c.barred == "" && c.resting != "" && g.Possible(c.name) && ch.unfitToday(c, g) == ""
+	return c.barred == "" && c.resting != "" && g.IsPossibleOwner(c.name) && ch.unfitToday(c, g) == ""
 }
 
 // rested says how a group can come online that only a paused or drained node could take; empty: none could.

@@ -57,7 +57,7 @@ func TestChoice(t *testing.T) {
 		"not whose kernel has no gate": {func(sc *scene) { sc.gates("n2") }, "n2",
 			"its kernel does not carry the gate: no nf_tables"},
 		"the gate is no matter where the address lifetime is in force": {
-			func(sc *scene) { sc.gates("n2"); sc.s.Policy.NeedsGate = false }, "n1", ""},
+			func(sc *scene) { sc.gates("n2"); sc.s.Policy.NeedsFilter = false }, "n1", ""},
 		"whose own leases are long enough without it": {func(sc *scene) {
 			sc.gates("n2")
 			v := sc.v.Nodes["n1"]
@@ -105,7 +105,7 @@ func TestChoice(t *testing.T) {
 		}, "n2", "the group failed there lately"},
 		"of two where it failed the one where that is longest ago": {func(sc *scene) {
 			sc.s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseUnowned,
-				Failures: cluster.Failures{GivenUp: map[string]time.Time{"n1": clustertest.Wall.Add(-time.Minute),
+				Failures: cluster.Failures{FailedOn: map[string]time.Time{"n1": clustertest.Wall.Add(-time.Minute),
 					"n2": clustertest.Wall.Add(-2 * time.Minute)}}}
 			sc.group(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1", "n2"} })
 		}, "n2", "the group failed there lately"},
@@ -127,8 +127,8 @@ func TestChoice(t *testing.T) {
 			d := sc.decide()
 			got, rejected := "", []cluster.Rejected(nil)
 			for _, cmd := range d.Commands {
-				if cmd.Group == "web" {
-					got, rejected = cmd.Node, cmd.Reason.Rejected
+				if cmd.Group() == "web" {
+					got, rejected = cmd.Node(), cmd.Reason.Rejected
 				}
 			}
 			if got != c.want {
@@ -150,9 +150,9 @@ func TestChoice(t *testing.T) {
 
 // gates puts the gate in force, which the kernels of these nodes carry.
 func (sc *scene) gates(nodes ...string) {
-	sc.s.Policy.NeedsGate = true
+	sc.s.Policy.NeedsFilter = true
 	for name, v := range sc.v.Nodes {
-		v.Report.Gate, v.Report.NoGate = slices.Contains(nodes, name), "no nf_tables"
+		v.Report.HasFilter, v.Report.NoFilterReason = slices.Contains(nodes, name), "no nf_tables"
 		sc.v.Nodes[name] = v
 	}
 }
@@ -177,7 +177,7 @@ func TestGroupsArePlacedByPriority(t *testing.T) {
 	}
 	var order []string
 	for _, c := range sc.decide().Commands {
-		order = append(order, c.Group+" on "+c.Node)
+		order = append(order, c.Group()+" on "+c.Node())
 	}
 	if want := []string{"high on n1", "aaa on n2", "web on n3"}; !slices.Equal(order, want) {
 		t.Errorf("got %v, want %v: by priority, then name, spread by number", order, want)

@@ -12,9 +12,9 @@ import (
 )
 
 // lostMajority are the commands about times without a majority that are proposed now.
-func (sc *scene) lostMajority() (out []cluster.Command) {
+func (sc *scene) lostMajority() (out []cluster.Proposal) {
 	for _, c := range sc.decide().Commands {
-		if c.Reason.Rule == cluster.RuleNoMajority || c.Kind == cluster.CmdServed {
+		if c.Reason.Rule == cluster.RuleNoQuorum || c.Kind() == cluster.CmdServed {
 			out = append(out, c)
 		}
 	}
@@ -31,7 +31,7 @@ func (sc *scene) leaderless(of map[string][2]int, off bool) {
 		}
 		if v.Report.Leaderless = (cluster.Leaderless{}); ago != [2]int{} {
 			v.Report.Leaderless = cluster.Leaderless{Since: sc.v.Wall.Add(-time.Duration(ago[0]) * time.Second),
-				Until: sc.v.Wall.Add(-time.Duration(ago[1]) * time.Second), Off: off, Why: "its machine was off"}
+				Until: sc.v.Wall.Add(-time.Duration(ago[1]) * time.Second), Rebooted: off, Why: "its machine was off"}
 		}
 		sc.v.Nodes[node] = v
 	}
@@ -98,7 +98,7 @@ func TestANodeWithoutADiskProvesNoMajority(t *testing.T) {
 	sc.ownedByN1()
 	sc.leaderless(map[string][2]int{"n1": {70, 10}, "n2": {}, "w": {70, 10}, "n3": {70, 10}}, false)
 	n := sc.v.Nodes["n2"]
-	n.Report.DiskOut = true
+	n.Report.DiskFailing = true
 	sc.v.Nodes["n2"] = n
 	if got := sc.lostMajority(); len(got) != 1 {
 		t.Errorf("got %+v", got)
@@ -130,7 +130,7 @@ func TestAnOutageLastsUntilTheGroupIsServed(t *testing.T) {
 			sc.s = clustertest.Apply(t, sc.s, sc.lostMajority()[0])
 			online := func(state cluster.ResourceState) {
 				sc.report("n1", cluster.GroupReport{Resources: map[string]cluster.ResourceReport{
-					"tomcat": {State: state, Since: at(c.online[0]), Start: c.start},
+					"tomcat": {State: state, Since: at(c.online[0]), StartDuration: c.start},
 					"ip":     {State: cluster.StateOnline, Since: at(c.online[1])}}})
 			}
 			online(cluster.StateOnlinePending)
@@ -139,7 +139,7 @@ func TestAnOutageLastsUntilTheGroupIsServed(t *testing.T) {
 			}
 			online(cluster.StateOnline)
 			got := sc.lostMajority()
-			if len(got) != 1 || got[0].Kind != cluster.CmdServed || got[0].Reason.Text != c.want {
+			if len(got) != 1 || got[0].Kind() != cluster.CmdServed || got[0].Reason.Text != c.want {
 				t.Fatalf("got %+v", got)
 			}
 			lasted := got[0].Took.Online
@@ -161,12 +161,11 @@ func TestWhatIsTakenOfflineIsNoOutage(t *testing.T) {
 	sc.ownedByN1()
 	sc.leaderless(map[string][2]int{"n1": {70, 10}, "n2": {70, 10}, "w": {70, 10}}, true)
 	sc.s = clustertest.Apply(t, sc.s, sc.lostMajority()[0])
-	if sc.s.Groups["web"].Dark == nil {
+	if sc.s.Groups["web"].QuorumLoss == nil {
 		t.Fatal("nothing is known of the outage")
 	}
-	sc.s = clustertest.Apply(t, sc.s, cluster.Command{Kind: cluster.CmdGroupAdmin, Group: "web",
-		Order: cluster.Order{Offline: true}})
-	if dark := sc.s.Groups["web"].Dark; dark != nil {
+	sc.s = clustertest.Apply(t, sc.s, cluster.Proposal{Command: cluster.SetGroupAdmin{Group: "web", Offline: true}})
+	if dark := sc.s.Groups["web"].QuorumLoss; dark != nil {
 		t.Errorf("it goes on: %+v", dark)
 	}
 }

@@ -25,7 +25,7 @@ func (k *facts) deaf(node string, long time.Duration) bool {
 
 // Deaf reports that the sender of a heartbeat stores no decisions: it says so, or has applied none for a while.
 func (h Received) Deaf(now time.Time) bool {
-	return h.Report.DiskOut || !h.Stuck.IsZero() && now.Sub(h.Stuck) >= deafAfter
+	return h.Report.DiskFailing || !h.Stuck.IsZero() && now.Sub(h.Stuck) >= deafAfter
 }
 
 // unaware is the part of decider.gone for an owner that holds a lease, and has never learned that it got a group (L1).
@@ -33,7 +33,7 @@ func unaware(d *decider, g cluster.GroupPolicy, gs cluster.GroupState) (proof, b
 	stuck := d.View.Nodes[gs.Owner].Stuck
 	if stuck.IsZero() || d.Report(gs.Owner, g.Name).Holding || d.doubt(g, gs.Owner) != "" ||
 		!slices.ContainsFunc(g.Resources, func(r cluster.ResourcePolicy) bool {
-			return r.RunOn == cluster.RunOnOwner && g.Wanted(gs, r.Name)
+			return r.RunOn == cluster.RunOnOwner && g.IsWantedOnline(gs, r.Name)
 		}) {
 		return proof{}, false
 	}
@@ -56,7 +56,7 @@ func undrained(d *decider, g cluster.GroupPolicy, gs cluster.GroupState) string 
 		return ""
 	}
 	for _, e := range slices.Backward(d.State.Events) {
-		if e.Group == g.Name && e.Moves() {
+		if e.Group == g.Name && e.ChangesOwner() {
 			return d.stays(g, cluster.GroupState{Owner: e.From})
 		}
 	}

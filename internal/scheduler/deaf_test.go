@@ -56,7 +56,7 @@ func TestADrainToADeafNodeTakesNoGroupOffline(t *testing.T) { // L1
 		sc.s.Nodes["n2"] = cluster.NodeState{Role: cluster.RoleMember, Admin: cluster.AdminDrain} // is worked on
 		sc.state(func(g *cluster.GroupState) { g.Why.Rule = cluster.RuleDrain })
 		drained := cluster.NodeState{Role: cluster.RoleMember, Admin: cluster.AdminDrain}
-		drained.Force = force
+		drained.DrainForce = force
 		sc.s.Nodes["n3"] = drained
 		sc.report("n1", cluster.GroupReport{})
 		sc.stuck("n1", takenBack)

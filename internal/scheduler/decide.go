@@ -13,7 +13,7 @@ import (
 
 // Decision is what the leader should do now.
 type Decision struct {
-	Commands []cluster.Command
+	Commands []cluster.Proposal
 	Wake     time.Time // decide again no later than this; zero: only on events
 	Notes    []string  // why nothing was done where a reader may expect something, "group: text"
 
@@ -75,23 +75,23 @@ func Decide(p cluster.Policy, s cluster.State, v View, now time.Time) Decision {
 }
 
 // propose adds a command to the decision, unless a maintenance prevents it.
-func (d *decider) propose(c cluster.Command) (proposed bool) {
-	if c.Kind == cluster.CmdReleased || c.Kind == cluster.CmdTakeover {
-		c.Reason.Unheld = d.Report(d.State.Groups[c.Group].Owner, c.Group).Unheld
+func (d *decider) propose(c cluster.Proposal) (proposed bool) {
+	if c.Kind() == cluster.CmdReleased || c.Kind() == cluster.CmdTakeover {
+		c.Reason.VIPNotHeld = d.Report(d.State.Groups[c.Group()].Owner, c.Group()).VIPNotHeld
 	}
-	if to := d.candidate[c.Node]; c.Group != "" && to != nil && to.resting != "" {
-		switch c.Kind {
+	if to := d.candidate[c.Node()]; c.Group() != "" && to != nil && to.resting != "" {
+		switch c.Kind() {
 		case cluster.CmdAssign, cluster.CmdRelease, cluster.CmdTakeover:
-			c.Reason.Text += fmt.Sprintf("; %s is %s, but no other node can serve it", c.Node, to.resting)
+			c.Reason.Text += fmt.Sprintf("; %s is %s, but no other node can serve it", c.Node(), to.resting)
 		}
 	}
 	if d.spares(c) {
 		return false
 	}
 	c.At, c.By = d.View.Wall, d.View.Self
-	if c.Group != "" {
-		d.decided[c.Group] = true
-		c.Reason.Everywhere = d.Policy.Everywhere(c.Group)
+	if c.Group() != "" {
+		d.decided[c.Group()] = true
+		c.Reason.Everywhere = d.Policy.RunsEverywhere(c.Group())
 	}
 	d.out.Commands = append(d.out.Commands, c)
 	return true
@@ -99,18 +99,18 @@ func (d *decider) propose(c cluster.Command) (proposed bool) {
 
 // place proposes a change of the owner, which counts for the groups that are decided after this one. One that a
 // maintenance prevents does not count: the group stays where it is.
-func (d *decider) place(g cluster.GroupPolicy, c cluster.Command) {
+func (d *decider) place(g cluster.GroupPolicy, c cluster.Proposal) {
 	if !d.propose(c) {
 		return
 	}
-	if owner := d.State.Groups[g.Name].Owner; c.Kind == cluster.CmdRelease {
+	if owner := d.State.Groups[g.Name].Owner; c.Kind() == cluster.CmdRelease {
 		for _, class := range g.AntiAffinity { // else another one of the class follows it for fear of it
 			d.placed[class][owner] = slices.DeleteFunc(d.placed[class][owner],
 				func(other string) bool { return other == g.Name })
 		}
 	}
-	if c.Node != "" {
-		d.take(c.Node, g)
+	if c.Node() != "" {
+		d.take(c.Node(), g)
 	}
 }
 
@@ -159,10 +159,10 @@ func (d *decider) unowned(g cluster.GroupPolicy, gs cluster.GroupState) {
 	}
 	why := cluster.Reason{Rule: cluster.RuleStart, Rejected: rejected,
 		Text: fmt.Sprintf("group %s has no owner; %s is the best choice", g.Name, to)}
-	if gs.Why.Failure() || gs.Why.Rule == cluster.RuleNodeLeaving {
+	if gs.Why.IsFailure() || gs.Why.Rule == cluster.RuleNodeLeaving {
 		why.Cause = cluster.CauseStranded
 	}
-	d.place(g, cluster.Command{Kind: cluster.CmdAssign, Group: g.Name, Epoch: gs.Epoch, Node: to, Reason: why})
+	d.place(g, cluster.Proposal{Command: cluster.Assign{Group: g.Name, Epoch: gs.Epoch, To: to}, Reason: why})
 }
 
 // awaitPreferred waits for the preferred owner of a group where everything starts: at the group's first start, and
@@ -194,8 +194,8 @@ func (d *decider) ownedBy(g cluster.GroupPolicy, gs cluster.GroupState) {
 	}
 	(&progress{d}).drained(g, gs)
 	if gs.Offline {
-		d.release(g, gs, "", cluster.Command{Reason: cluster.Reason{Rule: cluster.RuleOffline,
-			Text: "an administrator wants group " + g.Name + " offline"}})
+		d.release(g, gs, "", cluster.Reason{Rule: cluster.RuleOffline,
+			Text: "an administrator wants group " + g.Name + " offline"})
 		return
 	}
 	if !d.Speaking(gs.Owner) {
@@ -207,13 +207,13 @@ func (d *decider) ownedBy(g cluster.GroupPolicy, gs cluster.GroupState) {
 	r := d.Report(gs.Owner, g.Name)
 	switch {
 	case d.handedOver(g, gs, r):
-	case r.Trouble != cluster.TroubleNone:
+	case r.Fault != cluster.FaultNone:
 		d.trouble = r.Resource
 		(&failure{d, g, gs, r}).judge()
 		d.trouble = ""
 	case gs.Failed || gs.Retries > 0:
 		(&failure{d, g, gs, r}).recovered()
-	case r.Former:
+	case r.StaleConfig:
 		d.renew(g, gs)
 	default:
 		d.failback(g, gs)
@@ -221,9 +221,8 @@ func (d *decider) ownedBy(g cluster.GroupPolicy, gs cluster.GroupState) {
 }
 
 // release starts a planned release: the owner stops everything, reads back the result and reports it.
-func (d *decider) release(g cluster.GroupPolicy, gs cluster.GroupState, to string, c cluster.Command) {
-	c.Kind, c.Group, c.Epoch, c.Node = cluster.CmdRelease, g.Name, gs.Epoch, to
-	d.place(g, c)
+func (d *decider) release(g cluster.GroupPolicy, gs cluster.GroupState, to string, reason cluster.Reason) {
+	d.place(g, cluster.Proposal{Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to}, Reason: reason})
 }
 
 // evicted moves a group off a node that must not or should not own it any longer.
@@ -233,7 +232,7 @@ func (d *decider) evicted(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 		return d.leaving(g, gs)
 	case d.State.Nodes[gs.Owner].Admin == cluster.AdminDrain:
 		return d.drain(g, gs)
-	case g.Possible(gs.Owner):
+	case g.IsPossibleOwner(gs.Owner):
 		return false
 	}
 	text := fmt.Sprintf("%s is no longer a possible owner of group %s", gs.Owner, g.Name)
@@ -246,8 +245,8 @@ func (d *decider) evicted(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 		d.note(g, "%s; it leaves as soon as another one is ready: %s", text, why)
 		return false
 	}
-	d.release(g, gs, to, cluster.Command{Reason: cluster.Reason{Rule: cluster.RuleNotPossible, Text: text,
-		Rejected: rejected}})
+	d.release(g, gs, to, cluster.Reason{Rule: cluster.RuleNotPossible, Text: text,
+		Rejected: rejected})
 	return true
 }
 
@@ -265,7 +264,7 @@ func (d *decider) failback(g cluster.GroupPolicy, gs cluster.GroupState) {
 		if d.unfit(node, g) != "" || !d.asGood(node, gs.Owner, &g) {
 			continue
 		}
-		if gs.Moved && gs.Pinned.IsZero() {
+		if gs.MovedManually && gs.PinnedUntil.IsZero() {
 			d.note(g, "stays on %s, where an administrator moved it; hactl group move %s --to %s takes it back",
 				gs.Owner, g.Name, node)
 			return
@@ -275,8 +274,8 @@ func (d *decider) failback(g cluster.GroupPolicy, gs cluster.GroupState) {
 			d.note(g, "goes back to %s in the failback window %d-%d", node, g.FailbackFrom, g.FailbackTo)
 			return
 		}
-		d.release(g, gs, node, cluster.Command{Reason: cluster.Reason{Rule: cluster.RuleFailback,
-			Text: fmt.Sprintf("%s is preferred over %s and is well again", node, gs.Owner)}})
+		d.release(g, gs, node, cluster.Reason{Rule: cluster.RuleFailback,
+			Text: fmt.Sprintf("%s is preferred over %s and is well again", node, gs.Owner)})
 		return
 	}
 }
@@ -286,7 +285,7 @@ func (ch *choice) asGood(node, owner string, g *cluster.GroupPolicy) bool {
 	r, o := ch.rank(ch.candidate[node], g), ch.rank(ch.candidate[owner], g)
 	return r.unready == 0 && r.diskOut == 0 && r.unknown == 0 && r.flaps == 0 && r.failed == 0 &&
 		r.worked <= o.worked && r.affine <= o.affine &&
-		!ch.Report(node, g.Name).Former && !ch.Behind(node)
+		!ch.Report(node, g.Name).StaleConfig && !ch.Behind(node)
 }
 
 // inWindow reports whether an hour lies in [from, to), which may span midnight; -1 means no window.
@@ -306,8 +305,10 @@ func (d *decider) adopt(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	if node == "" {
 		return false
 	}
-	d.place(g, cluster.Command{Kind: cluster.CmdAssign, Group: g.Name, Epoch: gs.Epoch, Node: node,
+	d.place(g, cluster.Proposal{
+		Command: cluster.Assign{Group: g.Name, Epoch: gs.Epoch, To: node},
 		Reason: cluster.Reason{Rule: cluster.RuleStart,
-			Text: fmt.Sprintf("group %s is new, and its service runs on %s already", g.Name, node), Rejected: rejected}})
+			Text: fmt.Sprintf("group %s is new, and its service runs on %s already", g.Name, node), Rejected: rejected},
+	})
 	return true
 }

@@ -26,24 +26,26 @@ func newScene(t *testing.T) *scene {
 	sc := &scene{now: clustertest.Boot.Add(time.Hour)}
 	service := clustertest.Resource("tomcat")
 	ip := clustertest.Resource("ip")
-	ip.Address, ip.DependsOn = true, &cluster.Expr{Name: "tomcat"}
+	ip.Address, ip.DependsOn = true, &cluster.Dependency{Name: "tomcat"}
 	p := cluster.Policy{SuspectAfter: 600 * time.Millisecond, GroupWaitDelay: 2 * time.Minute,
 		Groups: []cluster.GroupPolicy{clustertest.Group("web", service, ip)}}
-	sc.s = clustertest.Apply(t, sc.s, cluster.Command{Kind: cluster.CmdInit, ID: "id",
-		Admission: cluster.Admission{Cluster: "c"}})
+	sc.s = clustertest.Apply(t, sc.s, cluster.Proposal{Command: cluster.InitCluster{ID: "id", Cluster: "c"}})
 	sc.v = ViewOfLeader{Self: "n3", LeaderSince: clustertest.Boot, Wall: clustertest.Wall, Nodes: map[string]Node{}}
 	for _, n := range []string{"n1", "n2", "n3", "w"} {
 		role := cluster.RoleMember
 		if n == "w" {
 			role = cluster.RoleWitness
 		}
-		sc.s = clustertest.Apply(t, sc.s, cluster.Command{Kind: cluster.CmdNode, Node: n,
-			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: n, Role: role}}})
+		sc.s = clustertest.Apply(t, sc.s, cluster.Proposal{
+			Command: cluster.UpsertNode{Node: n, Info: &cluster.NodeState{ID: n, Role: role}},
+		})
 		sc.node(n, func(n *cluster.NodeState) { n.Joined = clustertest.Wall.Add(-time.Hour) })
 		sc.v.Nodes[n] = Node{LastSeen: sc.now, Report: cluster.Report{Groups: map[string]cluster.GroupReport{}}}
 	}
-	sc.s = clustertest.Apply(t, sc.s, cluster.Command{Kind: cluster.CmdConfig,
-		Configuration: cluster.Configuration{Policy: &p}, Reason: cluster.Reason{Rule: cluster.RuleConfig}})
+	sc.s = clustertest.Apply(t, sc.s, cluster.Proposal{
+		Command: cluster.ApplyConfig{Policy: &p},
+		Reason:  cluster.Reason{Rule: cluster.RuleConfig},
+	})
 	sc.s = sc.s.SetVoters(lease.Voters{Index: 1, Names: []string{"n1", "n3", "w"}})
 	return sc
 }
@@ -100,23 +102,23 @@ func (sc *scene) firstStart() {
 	sc.ownedByN1()
 	sc.hot("n2")
 	sc.report("n1", cluster.GroupReport{Holding: true,
-		Problem: cluster.Problem{Trouble: cluster.TroubleUnwell, Resource: "tomcat", Behind: "tomcat"},
+		Problem: cluster.Problem{Fault: cluster.FaultUnhealthy, Resource: "tomcat", FaultyHotResource: "tomcat"},
 		Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateOnlinePending,
-			Verdict: cluster.VerdictStarting}}})
+			Health: cluster.HealthStarting}}})
 }
 
-func (sc *scene) trouble(kind cluster.Trouble) {
+func (sc *scene) trouble(kind cluster.Fault) {
 	sc.report("n1", cluster.GroupReport{Holding: true,
-		Problem: cluster.Problem{Trouble: kind, Resource: "tomcat", Evidence: []string{"tomcat on n1: gone"}}})
+		Problem: cluster.Problem{Fault: kind, Resource: "tomcat", Evidence: []string{"tomcat on n1: gone"}}})
 }
 
 func (sc *scene) failedOn(node string, at time.Time) {
-	sc.state(func(g *cluster.GroupState) { g.GivenUp = map[string]time.Time{node: at} })
+	sc.state(func(g *cluster.GroupState) { g.FailedOn = map[string]time.Time{node: at} })
 }
 
 func (sc *scene) booted(n string, is bool) {
 	x := sc.v.Nodes[n]
-	x.Report.Booted = is
+	x.Report.RecentlyBooted = is
 	sc.v.Nodes[n] = x
 }
 
@@ -152,7 +154,7 @@ func (sc *scene) decide() Decision {
 func said(d Decision) string {
 	var out []string
 	for _, c := range d.Commands {
-		if c.Group != "" && c.Reason.Rule != cluster.RuleStandby { // standby_test.go has those
+		if c.Group() != "" && c.Reason.Rule != cluster.RuleStandby { // standby_test.go has those
 			out = append(out, strings.Replace(sayCommand(c), " web", "", 1)+" by "+string(c.Reason.Rule))
 		}
 	}
@@ -189,7 +191,7 @@ func TestDecide(t *testing.T) {
 			func(sc *scene) { sc.state(func(g *cluster.GroupState) { g.Failed = true }) }, "", "stays so"},
 		"but not when something has changed": {
 			func(sc *scene) {
-				sc.state(func(g *cluster.GroupState) { g.Failed, g.Fresh = true, "node n2 is back" })
+				sc.state(func(g *cluster.GroupState) { g.Failed, g.RetryReason = true, "node n2 is back" })
 			},
 			"retry epoch 0 by retry", ""},
 		"a round that a wrong clock put off by a year comes now": {func(sc *scene) {
@@ -218,7 +220,7 @@ func TestDecide(t *testing.T) {
 		"not where it speaks and cannot take the group": {func(sc *scene) {
 			sc.darkSite("n2")
 			delete(sc.v.Nodes, "n1")
-			sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{Unfit: noCable}})
+			sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{Ineligible: noCable}})
 		}, "takeover n3 epoch 1 by start", ""},
 		"for another than the one it was on": {func(sc *scene) {
 			sc.darkSite("n2")
@@ -260,7 +262,7 @@ func TestDecide(t *testing.T) {
 			func(sc *scene) {
 				sc.ownedByN1()
 				sc.silent("n1", 700*time.Millisecond)
-				sc.trouble(cluster.TroubleGivenUp)
+				sc.trouble(cluster.FaultGivenUp)
 			}, "", ""},
 		"offline releases without target": {
 			func(sc *scene) { sc.ownedByN1(); sc.state(func(g *cluster.GroupState) { g.Offline = true }) },
@@ -271,7 +273,7 @@ func TestDecide(t *testing.T) {
 			sc.group(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1", "n2"} })
 			sc.report("n1", cluster.GroupReport{Holding: true,
 				Resources: map[string]cluster.ResourceReport{"ip": {State: cluster.StateOnline}}})
-			sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{Unfit: "ip: in use by n1", Taken: true}})
+			sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{Ineligible: "ip: in use by n1", VIPInUse: true}})
 			sc.node("n1", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
 		}, "release n2 epoch 1 by drain", ""},
 		"but not where the owner does not hold it: then a stranger does": {func(sc *scene) {
@@ -279,8 +281,8 @@ func TestDecide(t *testing.T) {
 			sc.group(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1", "n2"} })
 			sc.report("n1", cluster.GroupReport{Holding: true,
 				Resources: map[string]cluster.ResourceReport{"ip": {State: cluster.StateFailed}}})
-			sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{Unfit: "ip: in use by a stranger",
-				Taken: true}})
+			sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{Ineligible: "ip: in use by a stranger",
+				VIPInUse: true}})
 			sc.node("n1", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
 		}, "", "in use by a stranger"},
 		"a drained owner gives up": {func(sc *scene) {
@@ -317,148 +319,148 @@ func TestDecide(t *testing.T) {
 			"release n3 epoch 1 by not-possible", ""},
 
 		"a failing resource is restarted where it is": {
-			func(sc *scene) { sc.ownedByN1(); sc.trouble(cluster.TroubleFailing) }, "", ""},
-		"restarts are exhausted": {func(sc *scene) { sc.ownedByN1(); sc.trouble(cluster.TroubleGivenUp) },
+			func(sc *scene) { sc.ownedByN1(); sc.trouble(cluster.FaultFailing) }, "", ""},
+		"restarts are exhausted": {func(sc *scene) { sc.ownedByN1(); sc.trouble(cluster.FaultGivenUp) },
 			"release n2 epoch 1 (counted) by failover", ""},
 		"failover-first moves to a ready standby at once, which is no guess": {
-			func(sc *scene) { sc.ownedByN1(); sc.hot("n3"); sc.trouble(cluster.TroubleFailing) },
+			func(sc *scene) { sc.ownedByN1(); sc.hot("n3"); sc.trouble(cluster.FaultFailing) },
 			"release n3 epoch 1 by failover", ""},
 		"failover-first restarts without a ready standby": {
-			func(sc *scene) { sc.ownedByN1(); sc.hot(); sc.trouble(cluster.TroubleFailing) }, "", "started again there"},
+			func(sc *scene) { sc.ownedByN1(); sc.hot(); sc.trouble(cluster.FaultFailing) }, "", "started again there"},
 		"what runs on every node never moves to where it does not run": {
-			func(sc *scene) { sc.ownedByN1(); sc.hot(); sc.trouble(cluster.TroubleGivenUp) }, "", "no other node is ready"},
+			func(sc *scene) { sc.ownedByN1(); sc.hot(); sc.trouble(cluster.FaultGivenUp) }, "", "no other node is ready"},
 		"a ready standby is no matter of counters": {func(sc *scene) {
 			sc.ownedByN1()
 			sc.hot("n3")
-			sc.trouble(cluster.TroubleFailing)
+			sc.trouble(cluster.FaultFailing)
 			sc.state(func(g *cluster.GroupState) { g.Failovers = []time.Time{clustertest.Wall, clustertest.Wall} })
 		}, "release n3 epoch 1 by failover", ""},
 		"but failover_threshold 0 forbids it, too": {func(sc *scene) {
 			sc.ownedByN1()
 			sc.hot("n3")
-			sc.trouble(cluster.TroubleFailing)
+			sc.trouble(cluster.FaultFailing)
 			sc.group(func(g *cluster.GroupPolicy) { g.FailoverThreshold = 0 })
 		}, "", "started again there"},
 		"a failed group goes to a standby that is ready now": {func(sc *scene) {
 			sc.ownedByN1()
 			sc.hot("n3")
-			sc.trouble(cluster.TroubleGivenUp)
+			sc.trouble(cluster.FaultGivenUp)
 			sc.state(func(g *cluster.GroupState) { g.Failed, g.RetryAt = true, clustertest.Wall.Add(time.Hour) })
 		}, "release n3 epoch 1 by failover", ""},
 		"what is not well keeps its group where nothing is better": {
-			func(sc *scene) { sc.ownedByN1(); sc.hot(); sc.trouble(cluster.TroubleUnwell) }, "", "it keeps the group"},
+			func(sc *scene) { sc.ownedByN1(); sc.hot(); sc.trouble(cluster.FaultUnhealthy) }, "", "it keeps the group"},
 		"but not to one that begins to fail as well": {func(sc *scene) {
 			sc.ownedByN1()
 			sc.hot("n2")
 			sc.report("n2", cluster.GroupReport{Ready: true,
 				Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateOnline,
-					Verdict: cluster.VerdictFailing}}})
-			sc.trouble(cluster.TroubleUnwell)
+					Health: cluster.HealthFailing}}})
+			sc.trouble(cluster.FaultUnhealthy)
 		}, "", "it keeps the group"},
 		"what is not well gives way to a ready standby": {
-			func(sc *scene) { sc.ownedByN1(); sc.hot("n2"); sc.trouble(cluster.TroubleUnwell) },
+			func(sc *scene) { sc.ownedByN1(); sc.hot("n2"); sc.trouble(cluster.FaultUnhealthy) },
 			"release n2 epoch 1 by failover", ""},
 		"a cold standby is not known to be better than what is not well": {
-			func(sc *scene) { sc.ownedByN1(); sc.trouble(cluster.TroubleUnwell) }, "", "it keeps the group"},
-		"what cannot run here goes where it can": {func(sc *scene) { sc.ownedByN1(); sc.trouble(cluster.TroubleUnfit) },
+			func(sc *scene) { sc.ownedByN1(); sc.trouble(cluster.FaultUnhealthy) }, "", "it keeps the group"},
+		"what cannot run here goes where it can": {func(sc *scene) { sc.ownedByN1(); sc.trouble(cluster.FaultIneligible) },
 			"release n2 epoch 1 by failover", ""},
 		"what can run nowhere stays and waits": {func(sc *scene) {
 			sc.ownedByN1()
-			sc.trouble(cluster.TroubleUnfit)
-			sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{Unfit: noCable}})
-			sc.report("n3", cluster.GroupReport{Obstacles: cluster.Obstacles{Unfit: noCable}})
+			sc.trouble(cluster.FaultIneligible)
+			sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{Ineligible: noCable}})
+			sc.report("n3", cluster.GroupReport{Obstacles: cluster.Obstacles{Ineligible: noCable}})
 		}, "", "as soon as the cause is gone"},
 		"restart never moves": {func(sc *scene) {
 			sc.ownedByN1()
-			sc.trouble(cluster.TroubleGivenUp)
+			sc.trouble(cluster.FaultGivenUp)
 			sc.group(func(g *cluster.GroupPolicy) { g.Resources[0].RestartAction = cluster.RestartOnly })
 		}, "group-failed epoch 1 (retry in 1s) by stay", ""},
 		"the threshold of three members is two": {func(sc *scene) {
 			sc.ownedByN1()
-			sc.trouble(cluster.TroubleGivenUp)
+			sc.trouble(cluster.FaultGivenUp)
 			sc.state(func(g *cluster.GroupState) { g.Failovers = []time.Time{clustertest.Wall} })
 		}, "release n2 epoch 1 (counted) by failover", ""},
 		"the threshold is reached": {func(sc *scene) {
 			sc.ownedByN1()
-			sc.trouble(cluster.TroubleGivenUp)
+			sc.trouble(cluster.FaultGivenUp)
 			sc.state(func(g *cluster.GroupState) { g.Failovers = []time.Time{clustertest.Wall, clustertest.Wall} })
 		}, "group-failed epoch 1 (retry in 1s) by stay", ""},
 		"failovers fall out of the window": {func(sc *scene) {
 			sc.ownedByN1()
-			sc.trouble(cluster.TroubleGivenUp)
+			sc.trouble(cluster.FaultGivenUp)
 			sc.state(func(g *cluster.GroupState) {
 				g.Failovers = []time.Time{clustertest.Wall.Add(-6 * time.Hour), clustertest.Wall}
 			})
 		}, "release n2 epoch 1 (counted) by failover", ""},
 		"nobody is chosen whose cable is out": {func(sc *scene) {
 			sc.ownedByN1()
-			sc.trouble(cluster.TroubleGivenUp)
-			sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{Unfit: noCable}})
+			sc.trouble(cluster.FaultGivenUp)
+			sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{Ineligible: noCable}})
 		}, "release n3 epoch 1 (counted) by failover", ""},
 		"better ill than where no cable is": {func(sc *scene) {
 			sc.ownedByN1()
 			sc.hot("n2", "n3")
-			sc.trouble(cluster.TroubleGivenUp)
-			sc.report("n2", cluster.GroupReport{Ready: true, Obstacles: cluster.Obstacles{Unfit: noCable}})
-			sc.report("n3", cluster.GroupReport{Ready: true, Obstacles: cluster.Obstacles{Unfit: noCable}})
+			sc.trouble(cluster.FaultGivenUp)
+			sc.report("n2", cluster.GroupReport{Ready: true, Obstacles: cluster.Obstacles{Ineligible: noCable}})
+			sc.report("n3", cluster.GroupReport{Ready: true, Obstacles: cluster.Obstacles{Ineligible: noCable}})
 		}, "", "no other node is ready"},
 		"a free group waits for a cable": {func(sc *scene) {
 			for _, n := range []string{"n1", "n2", "n3"} {
-				sc.report(n, cluster.GroupReport{Obstacles: cluster.Obstacles{Unfit: noCable}})
+				sc.report(n, cluster.GroupReport{Obstacles: cluster.Obstacles{Ineligible: noCable}})
 			}
 		}, "", noCable},
 		"a group of a lost owner waits for a cable": {func(sc *scene) {
 			sc.ownedByN1()
 			sc.silent("n1", testWait)
-			sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{Unfit: noCable}})
-			sc.report("n3", cluster.GroupReport{Obstacles: cluster.Obstacles{Unfit: noCable}})
+			sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{Ineligible: noCable}})
+			sc.report("n3", cluster.GroupReport{Obstacles: cluster.Obstacles{Ineligible: noCable}})
 		}, "note n1 epoch 1 by escalation", noCable},
 		"an owner without cable keeps what it has until it says that it failed": {func(sc *scene) {
 			sc.ownedByN1()
-			sc.report("n1", cluster.GroupReport{Holding: true, Obstacles: cluster.Obstacles{Unfit: noCable}})
+			sc.report("n1", cluster.GroupReport{Holding: true, Obstacles: cluster.Obstacles{Ineligible: noCable}})
 		}, "", ""},
 		"a threshold of zero never moves": {func(sc *scene) {
 			sc.ownedByN1()
-			sc.trouble(cluster.TroubleGivenUp)
+			sc.trouble(cluster.FaultGivenUp)
 			sc.group(func(g *cluster.GroupPolicy) { g.FailoverThreshold = 0 })
 		}, "group-failed epoch 1 (retry in 1s) by stay", ""},
 		"no target is left": {func(sc *scene) {
 			sc.ownedByN1()
-			sc.trouble(cluster.TroubleGivenUp)
+			sc.trouble(cluster.FaultGivenUp)
 			sc.group(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1"} })
 		}, "group-failed epoch 1 (retry in 1s) by stay", ""},
 		"retry_period never": {func(sc *scene) {
 			sc.ownedByN1()
-			sc.trouble(cluster.TroubleGivenUp)
+			sc.trouble(cluster.FaultGivenUp)
 			sc.group(func(g *cluster.GroupPolicy) { g.FailoverThreshold, g.RetryPeriod = 0, 0 })
 		}, "group-failed epoch 1 by stay", ""},
 		"each round rests twice as long": {func(sc *scene) {
 			sc.ownedByN1()
-			sc.trouble(cluster.TroubleGivenUp)
+			sc.trouble(cluster.FaultGivenUp)
 			sc.group(func(g *cluster.GroupPolicy) { g.FailoverThreshold = 0 })
 			sc.state(func(g *cluster.GroupState) { g.Retries = 5 })
 		}, "group-failed epoch 1 (retry in 32s) by stay", ""},
 		"up to retry_period_on_failure": {func(sc *scene) {
 			sc.ownedByN1()
-			sc.trouble(cluster.TroubleGivenUp)
+			sc.trouble(cluster.FaultGivenUp)
 			sc.group(func(g *cluster.GroupPolicy) { g.FailoverThreshold = 0 })
 			sc.state(func(g *cluster.GroupState) { g.Retries = 1000 })
 		}, "group-failed epoch 1 (retry in 1h0m0s) by stay", ""},
 		"failovers in the future are of a wrong clock": {func(sc *scene) {
 			sc.ownedByN1()
-			sc.trouble(cluster.TroubleGivenUp)
+			sc.trouble(cluster.FaultGivenUp)
 			sc.state(func(g *cluster.GroupState) {
 				g.Failovers = []time.Time{clustertest.Wall.Add(time.Hour), clustertest.Wall.Add(365 * 24 * time.Hour)}
 			})
 		}, "release n2 epoch 1 (counted) by failover", ""},
 		"a failed group in trouble waits": {func(sc *scene) {
 			sc.ownedByN1()
-			sc.trouble(cluster.TroubleGivenUp)
+			sc.trouble(cluster.FaultGivenUp)
 			sc.state(func(g *cluster.GroupState) { g.Failed, g.RetryAt = true, clustertest.Wall.Add(1) })
 		}, "", "next try at"},
 		"a failed group in trouble is tried again": {func(sc *scene) {
 			sc.ownedByN1()
-			sc.trouble(cluster.TroubleGivenUp)
+			sc.trouble(cluster.FaultGivenUp)
 			sc.state(func(g *cluster.GroupState) { g.Failed, g.RetryAt = true, clustertest.Wall })
 		}, "retry epoch 1 by retry", ""},
 		"a failed group that is online again is well": {func(sc *scene) {
@@ -470,7 +472,7 @@ func TestDecide(t *testing.T) {
 		}, "group-well epoch 1 by observed", ""},
 		"a resource that is wanted offline does not count": {func(sc *scene) {
 			sc.ownedByN1()
-			sc.state(func(g *cluster.GroupState) { g.Retries, g.Resources = 1, map[string]bool{"ip": true} })
+			sc.state(func(g *cluster.GroupState) { g.Retries, g.OfflineResources = 1, map[string]bool{"ip": true} })
 			sc.report("n1", cluster.GroupReport{Steady: true,
 				Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateOnline}}})
 		}, "group-well for good epoch 1 by observed", ""},
@@ -520,11 +522,11 @@ func TestDecide(t *testing.T) {
 		"failback does not go where the group failed lately": {
 			func(sc *scene) { sc.prefersN2(); sc.failedOn("n2", clustertest.Wall.Add(-time.Minute)) }, "", ""},
 		"nor where it runs by former settings": {
-			func(sc *scene) { sc.prefersN2(); sc.report("n2", cluster.GroupReport{Former: true}) }, "", ""},
+			func(sc *scene) { sc.prefersN2(); sc.report("n2", cluster.GroupReport{StaleConfig: true}) }, "", ""},
 		"nor to a node whose disk does not work": {func(sc *scene) {
 			sc.prefersN2()
 			n := sc.v.Nodes["n2"]
-			n.Report.DiskOut = true
+			n.Report.DiskFailing = true
 			sc.v.Nodes["n2"] = n
 		}, "", ""},
 		"nor where it is not known what runs": {func(sc *scene) { sc.prefersN2(); sc.unreported("n2") }, "", ""},
@@ -543,7 +545,7 @@ func TestDecide(t *testing.T) {
 		}, "release n2 epoch 1 by failback", ""},
 		"nor from where an administrator moved it": {func(sc *scene) {
 			sc.prefersN2()
-			sc.state(func(g *cluster.GroupState) { g.Moved = true })
+			sc.state(func(g *cluster.GroupState) { g.MovedManually = true })
 		}, "",
 			"stays on n1, where an administrator moved it; hactl group move web --to n2 takes it back"},
 		"a new leader gives the target the time to be heard": {func(sc *scene) {
@@ -599,13 +601,13 @@ func TestDecide(t *testing.T) {
 			sc.firstStart()
 			sc.state(func(g *cluster.GroupState) { g.Why.Rule = cluster.RuleStart })
 			sc.v.Nodes["n1"].Report.Groups["web"].Resources["tomcat"] = cluster.ResourceReport{
-				State: cluster.StateUnknown, Verdict: cluster.VerdictStarting}
+				State: cluster.StateUnknown, Health: cluster.HealthStarting}
 		}, "release n2 epoch 1 by failover", ""},
 		"a restart soon after the first start is a failure, too": {func(sc *scene) {
 			sc.firstStart()
 			sc.state(func(g *cluster.GroupState) { g.Why.Rule = cluster.RuleStart })
 			sc.v.Nodes["n1"].Report.Groups["web"].Resources["tomcat"] = cluster.ResourceReport{
-				State: cluster.StateOnlinePending, Verdict: cluster.VerdictStarting, Restarts: 1}
+				State: cluster.StateOnlinePending, Health: cluster.HealthStarting, Restarts: 1}
 		}, "release n2 epoch 1 by failover", ""},
 		"after a power cut an owner that is not back is no loss": {func(sc *scene) {
 			sc.darkSite()
@@ -641,7 +643,7 @@ func TestDecide(t *testing.T) {
 					t.Errorf("unexplained: %+v", cmd)
 				}
 				if _, res := sc.s.Apply(cmd); !res.Applied {
-					t.Errorf("%s would not be applied: %+v", cmd.Kind, res)
+					t.Errorf("%s would not be applied: %+v", cmd.Kind(), res)
 				}
 			}
 		})
@@ -715,7 +717,7 @@ func TestNodesAreSeen(t *testing.T) {
 	sc.node("n3", func(n *cluster.NodeState) { n.Lost = true })
 	var got []string
 	for _, c := range sc.decide().Commands {
-		got = append(got, c.Node+" "+c.Reason.Text)
+		got = append(got, c.Node()+" "+c.Reason.Text)
 	}
 	if want := []string{"n2 node n2 is lost", "n3 node n3 is back"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
@@ -727,15 +729,15 @@ func TestNodesAreSeen(t *testing.T) {
 	// Its next heartbeat comes by the timing of the configuration before.
 	sc.silent("n2", 1200*time.Millisecond)
 	slow := sc.v.Nodes["n2"]
-	slow.Report.Config, sc.s.ConfigVersion, sc.s.ConfigAt = 1, 2, sc.v.Wall.Add(-time.Second)
+	slow.Report.ConfigVersion, sc.s.ConfigVersion, sc.s.ConfigAt = 1, 2, sc.v.Wall.Add(-time.Second)
 	sc.v.Nodes["n2"] = slow
 	if d := sc.decide(); len(d.Commands) != 1 {
 		t.Errorf("a node with the timing of before is called lost: %+v", d.Commands)
 	}
 	sc.s.ConfigAt = sc.v.Wall.Add(-time.Minute)
 	sc.silent("n1", testWait)
-	if d := sc.decide(); d.Commands[0].Kind != cluster.CmdTakeover {
-		t.Errorf("a takeover waits behind %s", d.Commands[0].Kind)
+	if d := sc.decide(); d.Commands[0].Kind() != cluster.CmdTakeover {
+		t.Errorf("a takeover waits behind %s", d.Commands[0].Kind())
 	}
 }
 
@@ -756,20 +758,20 @@ func TestTheCauseOfAFailoverStaysWithIt(t *testing.T) {
 	sc := newScene(t)
 	sc.ownedByN1()
 	sc.report("n1", cluster.GroupReport{Holding: true,
-		Problem: cluster.Problem{Trouble: cluster.TroubleGivenUp, Resource: "tomcat", Cause: cluster.CauseUnfit}})
+		Problem: cluster.Problem{Fault: cluster.FaultGivenUp, Resource: "tomcat", Cause: cluster.CauseIneligible}})
 	for _, want := range []cluster.CommandKind{cluster.CmdRelease, cluster.CmdReleased} {
 		d := sc.decide()
-		if len(d.Commands) != 1 || d.Commands[0].Kind != want || d.Commands[0].Reason.Cause != cluster.CauseUnfit {
+		if len(d.Commands) != 1 || d.Commands[0].Kind() != want || d.Commands[0].Reason.Cause != cluster.CauseIneligible {
 			t.Fatalf("%+v, want %s and its cause", d.Commands, want)
 		}
 		next, res := sc.s.Apply(d.Commands[0])
-		if !res.Applied || next.Groups["web"].Why.Cause != cluster.CauseUnfit {
+		if !res.Applied || next.Groups["web"].Why.Cause != cluster.CauseIneligible {
 			t.Fatalf("%+v: %+v", res, next.Groups["web"])
 		}
 		sc.s = next
-		sc.report("n1", cluster.GroupReport{Released: 1, Obstacles: cluster.Obstacles{Unfit: noCable}, Unheld: true})
+		sc.report("n1", cluster.GroupReport{Released: 1, Obstacles: cluster.Obstacles{Ineligible: noCable}, VIPNotHeld: true})
 	}
-	if !sc.s.Groups["web"].Why.Unheld {
+	if !sc.s.Groups["web"].Why.VIPNotHeld {
 		t.Error("the next owner does not learn that the last one had not held the address")
 	}
 }
@@ -781,13 +783,13 @@ func TestANodeIsFitAgainWithItsCable(t *testing.T) {
 	sc.group(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1", "n2"} })
 	sc.ownedByN1()
 	sc.report("n1", cluster.GroupReport{Holding: true,
-		Problem:   cluster.Problem{Trouble: cluster.TroubleGivenUp, Resource: "ip", Cause: cluster.CauseUnfit},
-		Obstacles: cluster.Obstacles{Unfit: noCable}})
+		Problem:   cluster.Problem{Fault: cluster.FaultGivenUp, Resource: "ip", Cause: cluster.CauseIneligible},
+		Obstacles: cluster.Obstacles{Ineligible: noCable}})
 	sc.s = clustertest.Apply(t, sc.s, sc.decide().Commands[0])
-	sc.report("n1", cluster.GroupReport{Released: 1, Obstacles: cluster.Obstacles{Unfit: noCable}})
+	sc.report("n1", cluster.GroupReport{Released: 1, Obstacles: cluster.Obstacles{Ineligible: noCable}})
 	sc.s = clustertest.Apply(t, sc.s, sc.decide().Commands[0])
 	sc.report("n2", cluster.GroupReport{Holding: true,
-		Problem: cluster.Problem{Trouble: cluster.TroubleGivenUp, Resource: "tomcat"}})
+		Problem: cluster.Problem{Fault: cluster.FaultGivenUp, Resource: "tomcat"}})
 	if got := said(sc.decide()); got != "group-failed epoch 2 (retry in 1s) by stay" {
 		t.Errorf("with the cable out: %q", got)
 	}
@@ -818,7 +820,7 @@ func TestANewLeaderTellsTheWholeSilence(t *testing.T) {
 	sc.v.LeaderSince = sc.now.Add(-700 * time.Millisecond)
 	sc.v.Expired = map[string][]string{"n1": {"n3", "w"}}
 	for _, c := range Decide(sc.s.Policy, sc.s, sc.v, sc.now).Commands {
-		if c.Kind != cluster.CmdTakeover {
+		if c.Kind() != cluster.CmdTakeover {
 			continue
 		}
 		if why := fmt.Sprint(c.Reason); !strings.Contains(why, "came 1.1s ago") || !strings.Contains(why, "silent for 1.1s") {

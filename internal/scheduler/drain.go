@@ -8,23 +8,24 @@ import (
 
 // PlanDrain completes a planned move so that open connections may finish for up to timeout. If that is impossible,
 // the command stays unchanged and why is half a sentence with the cause.
-func PlanDrain(p cluster.Policy, s cluster.State, v View, c *cluster.Command,
+func PlanDrain(p cluster.Policy, s cluster.State, v View, c *cluster.Proposal,
 	timeout time.Duration) (why string) {
-	g, _ := p.Group(c.Group)
-	owner := s.Groups[c.Group].Owner
+	g, _ := p.Group(c.Group())
+	owner := s.Groups[c.Group()].Owner
+	release, isRelease := c.Command.(cluster.Release)
 	switch {
-	case timeout <= 0 || c.Kind != cluster.CmdRelease:
+	case timeout <= 0 || !isRelease:
 		return ""
 	//safeguard:drain-cold
 	case g.Standby != cluster.StandbyHot:
 		return "the group is a cold standby"
-	case !p.NeedsGate:
+	case !p.NeedsFilter:
 		return "the kernel lease in force is not the gate"
 	//safeguard:drain-from-a-lost-node
 	case s.Nodes[owner].Lost: // both nodes take the connections of a lost one for ended
 		return "node " + owner + " counts as lost, and its return is still to be recorded"
 	}
-	d := cluster.Drain{Timeout: timeout, Node: owner, To: c.Node, Epoch: c.Epoch, Links: map[string]map[string]string{}}
+	d := cluster.Drain{Timeout: timeout, Node: owner, To: c.Node(), Epoch: c.Epoch(), Links: map[string]map[string]string{}}
 	for _, res := range g.Resources {
 		if res.RunOn != cluster.RunOnOwner {
 			continue
@@ -44,7 +45,8 @@ func PlanDrain(p cluster.Policy, s cluster.State, v View, c *cluster.Command,
 		}
 	}
 	if len(d.Links) > 0 {
-		c.Drain = &d
+		release.Drain = &d
+		c.Command = release
 	}
 	return ""
 }

@@ -15,7 +15,7 @@ func drainable(t *testing.T) *scene {
 	sc := newScene(t)
 	sc.ownedByN1()
 	sc.hot("n1", "n2", "n3")
-	sc.s.Policy.NeedsGate = true
+	sc.s.Policy.NeedsFilter = true
 	sc.group(func(g *cluster.GroupPolicy) {
 		g.Resources = append([]cluster.ResourcePolicy{{Name: "vip", Address: true, RunOn: cluster.RunOnOwner}},
 			g.Resources...)
@@ -34,15 +34,15 @@ func drainable(t *testing.T) *scene {
 				r.Links[res.Name] = "how to reach " + n
 			}
 		}
-		v.Report.Gate = true
+		v.Report.HasFilter = true
 		v.Report.Groups["web"] = r
 		sc.v.Nodes[n] = v
 	}
 	return sc
 }
 
-func moveTo(to string) cluster.Command {
-	return cluster.Command{Kind: cluster.CmdRelease, Group: "web", Epoch: 1, Node: to}
+func moveTo(to string) cluster.Proposal {
+	return cluster.Proposal{Command: cluster.Release{Group: "web", Epoch: 1, To: to}}
 }
 
 func TestPlanDrainSaysWhyNot(t *testing.T) {
@@ -57,7 +57,7 @@ func TestPlanDrainSaysWhyNot(t *testing.T) {
 			"n2", time.Second, "node n1 counts as lost"},
 		"a cold standby": {func(sc *scene) { sc.group(func(g *cluster.GroupPolicy) { g.Standby = cluster.StandbyCold }) },
 			"n2", time.Second, "cold standby"},
-		"the address is the kernel lease": {func(sc *scene) { sc.s.Policy.NeedsGate = false }, "n2",
+		"the address is the kernel lease": {func(sc *scene) { sc.s.Policy.NeedsFilter = false }, "n2",
 			time.Second, "not the gate"},
 		"a node that does not forward": {nil, "n3", time.Second, "node n3 does not forward connections of vip"},
 		"a service on the owner only": {func(sc *scene) {
@@ -73,20 +73,20 @@ func TestPlanDrainSaysWhyNot(t *testing.T) {
 			}
 			cmd := moveTo(c.to)
 			why := PlanDrain(sc.s.Policy, sc.s, sc.v, &cmd, c.timeout)
-			if !strings.Contains(why, c.want) || (why == "") != (c.want == "") || (cmd.Drain != nil) != (c.want == "") {
-				t.Errorf("%q, %+v, want %q", why, cmd.Drain, c.want)
+			if !strings.Contains(why, c.want) || (why == "") != (c.want == "") || (cmd.Drain() != nil) != (c.want == "") {
+				t.Errorf("%q, %+v, want %q", why, cmd.Drain(), c.want)
 			}
 		})
 	}
 	sc := drainable(t)
 	cmd := moveTo("n2")
-	if why := PlanDrain(sc.s.Policy, sc.s, sc.v, &cmd, 0); why != "" || cmd.Drain != nil {
-		t.Errorf("without a time: %q, %+v", why, cmd.Drain)
+	if why := PlanDrain(sc.s.Policy, sc.s, sc.v, &cmd, 0); why != "" || cmd.Drain() != nil {
+		t.Errorf("without a time: %q, %+v", why, cmd.Drain())
 	}
 }
 
 // drained is the state after a drain was planned and the group handed to n2, or as far as that came.
-func draining(t *testing.T, next cluster.Command) (*scene, cluster.Result) {
+func draining(t *testing.T, next cluster.Proposal) (*scene, cluster.Result) {
 	t.Helper()
 	sc := drainable(t)
 	cmd := moveTo("n2")
@@ -94,7 +94,7 @@ func draining(t *testing.T, next cluster.Command) (*scene, cluster.Result) {
 		t.Fatal(why)
 	}
 	var res cluster.Result
-	for _, c := range []cluster.Command{cmd, next} {
+	for _, c := range []cluster.Proposal{cmd, next} {
 		c.At = clustertest.Wall
 		sc.s.Index++
 		before := sc.s
@@ -108,13 +108,13 @@ func draining(t *testing.T, next cluster.Command) (*scene, cluster.Result) {
 
 func TestADrainLastsForTheMoveItWasPlannedFor(t *testing.T) {
 	for name, c := range map[string]struct {
-		next cluster.Command
+		next cluster.Proposal
 		want bool
 	}{
-		"handed to its target": {cluster.Command{Kind: cluster.CmdReleased, Group: "web", Epoch: 1, Node: "n2"}, true},
-		"handed to another":    {cluster.Command{Kind: cluster.CmdReleased, Group: "web", Epoch: 1, Node: "n3"}, false},
-		"to nobody":            {cluster.Command{Kind: cluster.CmdReleased, Group: "web", Epoch: 1}, false},
-		"taken over":           {cluster.Command{Kind: cluster.CmdTakeover, Group: "web", Epoch: 1, Node: "n2"}, false},
+		"handed to its target": {cluster.Proposal{Command: cluster.ConfirmRelease{Group: "web", Epoch: 1, To: "n2"}}, true},
+		"handed to another":    {cluster.Proposal{Command: cluster.ConfirmRelease{Group: "web", Epoch: 1, To: "n3"}}, false},
+		"to nobody":            {cluster.Proposal{Command: cluster.ConfirmRelease{Group: "web", Epoch: 1}}, false},
+		"taken over":           {cluster.Proposal{Command: cluster.Takeover{Group: "web", Epoch: 1, To: "n2"}}, false},
 	} {
 		sc, res := draining(t, c.next)
 		if got := sc.s.Groups["web"].Drain != nil; got != c.want || !res.Applied {
@@ -124,12 +124,12 @@ func TestADrainLastsForTheMoveItWasPlannedFor(t *testing.T) {
 }
 
 func TestTheRecordSaysWhatBecameOfConnections(t *testing.T) {
-	handed := cluster.Command{Kind: cluster.CmdReleased, Group: "web", Epoch: 1, Node: "n2"}
+	handed := cluster.Proposal{Command: cluster.ConfirmRelease{Group: "web", Epoch: 1, To: "n2"}}
 	for name, c := range map[string]struct {
 		set  func(*scene)
 		want string // the record; empty: not yet
 	}{
-		"they go on": {func(sc *scene) { sc.drainReport(cluster.DrainReport{Epoch: 1, Left: 3, Total: 5}) }, ""},
+		"they go on": {func(sc *scene) { sc.drainReport(cluster.DrainReport{Epoch: 1, Remaining: 3, Total: 5}) }, ""},
 		"they ended": {func(sc *scene) { sc.drainReport(cluster.DrainReport{Epoch: 1, Total: 5, Cut: 2, Done: true}) },
 			"of 5 connections of group web that were open on n1, 3 finished and 2 were cut$"},
 		"their service was stopped": {func(sc *scene) {
@@ -140,11 +140,11 @@ func TestTheRecordSaysWhatBecameOfConnections(t *testing.T) {
 			sc.report("n1", r)
 		}, "5 ended and 0 were cut; tomcat does not run there now: its stop may have ended them early"},
 		"they go on, and the leader's clock was set": {func(sc *scene) {
-			sc.drainReport(cluster.DrainReport{Epoch: 1, Left: 3, Total: 5})
+			sc.drainReport(cluster.DrainReport{Epoch: 1, Remaining: 3, Total: 5})
 			sc.v.Wall = clustertest.Wall.AddDate(1, 0, 0)
 		}, ""},
 		"of a move before": {func(sc *scene) { sc.drainReport(cluster.DrainReport{Epoch: 0, Total: 5, Done: true}) }, ""},
-		"it failed": {func(sc *scene) { sc.drainReport(cluster.DrainReport{Epoch: 1, Done: true, Fault: "no room"}) },
+		"it failed": {func(sc *scene) { sc.drainReport(cluster.DrainReport{Epoch: 1, Done: true, Failure: "no room"}) },
 			"could not go on at n1: no room"},
 		"the node is lost": {func(sc *scene) { sc.node("n1", func(n *cluster.NodeState) { n.Lost = true }) },
 			"node n1 was lost with the connections"},
@@ -156,7 +156,7 @@ func TestTheRecordSaysWhatBecameOfConnections(t *testing.T) {
 			c.set(sc)
 			record := ""
 			for _, cmd := range sc.decide().Commands {
-				if cmd.Kind != cluster.CmdDrained {
+				if cmd.Kind() != cluster.CmdDrained {
 					continue
 				}
 				record = cmd.Reason.Text

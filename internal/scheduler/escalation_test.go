@@ -12,7 +12,7 @@ func TestAnOutageOnTheSpotIsAnEvent(t *testing.T) {
 	sc := newScene(t)
 	sc.ownedByN1()
 	n := sc.v.Nodes["n1"]
-	n.Report.Steps = []cluster.Step{{Group: "web", Resource: "tomcat", Kind: cluster.StepServes,
+	n.Report.Steps = []cluster.Step{{Group: "web", Resource: "tomcat", Kind: cluster.StepRecovered,
 		Why: "hung: no answer",
 		For: 140 * time.Second, At: clustertest.Wall}}
 	sc.v.Nodes["n1"] = n
@@ -44,9 +44,9 @@ func TestStepsOfAnEscalationAreRecordedOnce(t *testing.T) {
 		n.Report.Steps = steps
 		sc.v.Nodes["n1"] = n
 	}
-	notes := func() (out []cluster.Command) {
+	notes := func() (out []cluster.Proposal) {
 		for _, c := range Decide(sc.s.Policy, sc.s, sc.v, sc.now).Commands {
-			if c.Kind == cluster.CmdNote {
+			if c.Kind() == cluster.CmdNote {
 				out = append(out, c)
 			}
 		}
@@ -59,7 +59,7 @@ func TestStepsOfAnEscalationAreRecordedOnce(t *testing.T) {
 	}
 	want := "blocked: a human is needed: the kill of tomcat on n1 cannot be proven"
 	if r := proposed[1].Reason; r.Rule != cluster.RuleEscalation || r.Text != want || r.Evidence[0] != blocked.Why ||
-		proposed[1].Group != "web" || proposed[1].Node != "n1" {
+		proposed[1].Group() != "web" || proposed[1].Node() != "n1" {
 		t.Errorf("got %+v, want %q", proposed[1], want)
 	}
 	for range 2 { // two leaders in a row may propose the same
@@ -76,7 +76,7 @@ func TestStepsOfAnEscalationAreRecordedOnce(t *testing.T) {
 	if events != 2 {
 		t.Errorf("%d events of two steps", events)
 	}
-	if !sc.s.Recorded("n1", kill) || sc.s.Recorded("n2", kill) {
+	if !sc.s.HasRecorded("n1", kill) || sc.s.HasRecorded("n2", kill) {
 		t.Error("a node cannot tell that its step is in the history")
 	}
 	if n := notes(); len(n) != 0 {
@@ -98,7 +98,7 @@ func TestTheLastStepOfADeadNodeIsNoNews(t *testing.T) {
 	sc.v.Nodes["n3"] = n
 	steps := func() (n int) {
 		for _, c := range sc.decide().Commands {
-			if c.Kind == cluster.CmdNote {
+			if c.Kind() == cluster.CmdNote {
 				n++
 			}
 		}

@@ -10,27 +10,27 @@ import (
 type facts struct{ Cluster }
 
 func (k *facts) readyStandby(node string, g cluster.GroupPolicy) bool {
-	return g.Warm() && k.lacks(&g, node) == lacksNothing
+	return g.HasHotStandby() && k.lacks(&g, node) == lacksNothing
 }
 
 // unready returns why the hot standby of a group on a node cannot serve at once. Empty: it can, or there is nothing
 // to wait for.
 func (k *facts) unready(g cluster.GroupPolicy, gs cluster.GroupState, to string) string {
 	switch {
-	case k.View.Nodes[to].Report.DiskOut:
+	case k.View.Nodes[to].Report.DiskFailing:
 		return to + ": " + diskOut
-	case g.Warm() && k.Behind(to): // it may be about to restart
+	case g.HasHotStandby() && k.Behind(to): // it may be about to restart
 		return fmt.Sprintf("%s does not follow configuration %d yet", to, k.State.ConfigVersion)
 	// It has owned the group until a moment ago, and is about to restart. An agent that stops cannot wait for the end of
 	// that. It goes at once, and the restart is put off (State.Defers).
-	case k.Report(to, g.Name).Former && !k.View.Nodes[gs.Owner].Report.Leaving:
+	case k.Report(to, g.Name).StaleConfig && !k.View.Nodes[gs.Owner].Report.Leaving:
 		return to + " still runs by former settings"
-	case !g.Warm() || k.readyStandby(to, g):
+	case !g.HasHotStandby() || k.readyStandby(to, g):
 		return ""
 	}
 	for _, res := range g.Resources {
 		r, told := k.Report(to, g.Name).Resources[res.Name]
-		if !told || res.RunOn != cluster.RunOnEveryNode || r.Healthy() {
+		if !told || res.RunOn != cluster.RunOnEveryNode || r.IsHealthy() {
 			continue
 		}
 		text := fmt.Sprintf("%s on %s is %s", res.Name, to, Condition(r))

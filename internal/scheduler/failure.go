@@ -32,11 +32,11 @@ func (f *failure) judge() {
 	}
 	to, rejected := choose(f.g, f.gs.Owner, "the group fails there")
 	// a failure that the move ends comes before one that it may not end
-	if f.r.Behind != "" && f.r.Behind != f.r.Resource && f.readyStandby(to, f.g) {
-		rr := f.r.Resources[f.r.Behind]
-		f.r.Resource, f.r.Trouble = f.r.Behind, cluster.TroubleUnwell
-		f.r.Evidence = []string{fmt.Sprintf("%s on %s: %s", f.r.Behind, f.gs.Owner,
-			cmp.Or(rr.Detail, rr.Verdict, string(rr.State)))}
+	if f.r.FaultyHotResource != "" && f.r.FaultyHotResource != f.r.Resource && f.readyStandby(to, f.g) {
+		rr := f.r.Resources[f.r.FaultyHotResource]
+		f.r.Resource, f.r.Fault = f.r.FaultyHotResource, cluster.FaultUnhealthy
+		f.r.Evidence = []string{fmt.Sprintf("%s on %s: %s", f.r.FaultyHotResource, f.gs.Owner,
+			cmp.Or(rr.Detail, rr.Health, string(rr.State)))}
 	}
 	rp, _ := f.g.Resource(f.r.Resource)
 	never := neverMoves(f.g, rp)
@@ -45,32 +45,31 @@ func (f *failure) judge() {
 	//safeguard:ready-counted
 	case to != "" && never == "" && f.better(to, f.g, rp, f.r):
 		//safeguard:overload-moves
-		if f.r.Trouble == cluster.TroubleUnwell && !starting(f.r) {
+		if f.r.Fault == cluster.FaultUnhealthy && !starting(f.r) {
 			if f.restless() {
 				return
 			}
-			f.r.Cause = cluster.CauseUnwell
+			f.r.Cause = cluster.CauseUnhealthy
 		}
-		f.failover(to, cluster.Command{Reason: cluster.Reason{Rejected: rejected}})
-	case f.r.Trouble == cluster.TroubleUnwell && starting(f.r):
+		f.failover(cluster.Release{To: to}, rejected)
+	case f.r.Fault == cluster.FaultUnhealthy && starting(f.r):
 		f.note(f.g, "resource %s is still starting on %s", f.r.Resource, f.gs.Owner)
-	case f.r.Trouble == cluster.TroubleUnwell:
+	case f.r.Fault == cluster.FaultUnhealthy:
 		f.note(f.g, "resource %s is not well on %s, and no other node is known to be better: it keeps the group",
 			f.r.Resource, f.gs.Owner)
-	case f.r.Trouble == cluster.TroubleUnfit:
+	case f.r.Fault == cluster.FaultIneligible:
 		f.note(f.g, "resource %s cannot run on %s, and no other node can take the group: "+
 			"it starts as soon as the cause is gone", f.r.Resource, f.gs.Owner)
-	case rp.RunOn == cluster.RunOnEveryNode && f.r.Resources[f.r.Resource].Spared:
+	case rp.RunOn == cluster.RunOnEveryNode && f.r.Resources[f.r.Resource].RestartSuppressed:
 		f.note(f.g, "resource %s has failed on %s, and is not restarted: it is in maintenance", f.r.Resource, f.gs.Owner)
 	case rp.RunOn == cluster.RunOnEveryNode:
 		f.note(f.g, "resource %s has failed on %s and is started again there: no other node is ready%s", f.r.Resource,
 			f.gs.Owner,
 			Next(f.g, f.r.Resources[f.r.Resource].Next))
 	case never == "" && barred(f.gs, to):
-		f.failover(to, cluster.Command{Observed: cluster.Observed{Counted: true},
-			Reason: cluster.Reason{Rejected: rejected}})
+		f.failover(cluster.Release{To: to, Counted: true}, rejected)
 	case f.retryLater():
-	case f.r.Trouble == cluster.TroubleFailing && !stuck: // the owner restarts it
+	case f.r.Fault == cluster.FaultFailing && !stuck: // the owner restarts it
 	default:
 		f.guess(to, never, rejected)
 	}
@@ -89,28 +88,28 @@ const (
 // slow reports whether the resource in trouble gives the right answers, but too late for its probes.
 func slow(r cluster.GroupReport) bool {
 	rr := r.Resources[r.Resource]
-	return r.Trouble == cluster.TroubleUnwell && rr.State == cluster.StateOnline &&
-		rr.Verdict != cluster.VerdictHung && !rr.Wrong
+	return r.Fault == cluster.FaultUnhealthy && rr.State == cluster.StateOnline &&
+		rr.Health != cluster.HealthHung && !rr.WrongResponse
 }
 
 // restless reports whether the group has moved too often lately to leave a service that runs.
 func (f *failure) restless() bool {
-	if len(f.gs.Unwell) < cluster.MaxUnwell {
+	if len(f.gs.UnhealthyMoves) < cluster.MaxUnhealthyMoves {
 		return false
 	}
 	pause := unwellPause
 	//safeguard:hung-rests
-	if f.r.Resources[f.r.Resource].Verdict == cluster.VerdictHung {
+	if f.r.Resources[f.r.Resource].Health == cluster.HealthHung {
 		pause = hungPause
 	}
-	until := f.gs.Unwell[len(f.gs.Unwell)-1].Add(pause)
-	left, first := until.Sub(f.View.Wall), f.View.Wall.Sub(f.gs.Unwell[0])
+	until := f.gs.UnhealthyMoves[len(f.gs.UnhealthyMoves)-1].Add(pause)
+	left, first := until.Sub(f.View.Wall), f.View.Wall.Sub(f.gs.UnhealthyMoves[0])
 	if left <= 0 || left > pause || first > unwellPeriod { // more is left only if the clock was set meanwhile
 		return false
 	}
 	f.wakeWall(until)
 	f.note(f.g, "resource %s is not well on %s, and the group has moved %d times within %s for that: "+
-		"it stays there until %s; at once: hactl group move %s", f.r.Resource, f.gs.Owner, cluster.MaxUnwell, unwellPeriod,
+		"it stays there until %s; at once: hactl group move %s", f.r.Resource, f.gs.Owner, cluster.MaxUnhealthyMoves, unwellPeriod,
 		timefmt.Timestamp(until), f.g.Name)
 	return true
 }
@@ -118,7 +117,7 @@ func (f *failure) restless() bool {
 // barred reports whether a node that can take a failed group now could not take it when the round of tries ended.
 func barred(gs cluster.GroupState, node string) bool {
 	return gs.Failed && slices.ContainsFunc(gs.Why.Rejected,
-		func(r cluster.Rejected) bool { return r.Unfit && r.Node == node })
+		func(r cluster.Rejected) bool { return r.Ineligible && r.Node == node })
 }
 
 // neverMoves returns why the configuration forbids that a failure of the resource moves its group; empty: it does not.
@@ -141,25 +140,25 @@ func (k *facts) better(to string, g cluster.GroupPolicy, rp cluster.ResourcePoli
 	case k.Behind(to): // it cannot own the group yet
 		return false
 	//safeguard:unready-target
-	case lacks == lacksService, lacks == lacksHealth && r.Trouble == cluster.TroubleUnwell && !starting(r):
+	case lacks == lacksService, lacks == lacksHealth && r.Fault == cluster.FaultUnhealthy && !starting(r):
 		return false
-	case r.Trouble == cluster.TroubleUnwell && there.Resources[r.Resource].Verdict == cluster.VerdictFailing:
+	case r.Fault == cluster.FaultUnhealthy && there.Resources[r.Resource].Health == cluster.HealthFailing:
 		return false // both may lack the same thing, for example a database, and one has detected it slightly earlier
-	case r.Trouble == cluster.TroubleUnfit, r.Unfit != "" && rp.RestartAction == cluster.RestartFailoverFirst:
+	case r.Fault == cluster.FaultIneligible, r.Ineligible != "" && rp.RestartAction == cluster.RestartFailoverFirst:
 		// and nothing is known against the other node
 		return true
-	case rp.Address && k.Policy.NeedsGate && !k.View.Nodes[k.State.Groups[g.Name].Owner].Report.Timely():
+	case rp.Address && k.Policy.NeedsFilter && !k.View.Nodes[k.State.Groups[g.Name].Owner].Report.ExpiresInTime():
 		// the owner lacks the gate, and the other node was chosen because it has it
 	case rp.RunOn != cluster.RunOnEveryNode: // what is ready there does not include it
 		return false
 	}
-	return rp.Leaves(r.Trouble)
+	return rp.FailsOverOn(r.Fault)
 }
 
 // starting reports whether the resource in trouble serves nobody yet.
 func starting(r cluster.GroupReport) bool {
 	rr := r.Resources[r.Resource]
-	return rr.State == cluster.StateOnlinePending || rr.Verdict == cluster.VerdictStarting
+	return rr.State == cluster.StateOnlinePending || rr.Health == cluster.HealthStarting
 }
 
 // What a node lacks to serve a hot group.
@@ -173,13 +172,13 @@ const (
 // cold standby: by what it follows nothing has to run there.
 func (k *facts) lacks(g *cluster.GroupPolicy, node string) int {
 	gs, r := k.State.Groups[g.Name], k.Report(node, g.Name)
-	if r.Ready && !k.Behind(node) || !g.Warm() {
+	if r.Ready && !k.Behind(node) || !g.HasHotStandby() {
 		return lacksNothing
 	}
 	for _, res := range g.Resources {
 		rr := r.Resources[res.Name]
-		if res.RunOn == cluster.RunOnEveryNode && !gs.Resources[res.Name] && !g.Side(res) &&
-			(rr.State != cluster.StateOnline || rr.Verdict == cluster.VerdictHung) {
+		if res.RunOn == cluster.RunOnEveryNode && !gs.OfflineResources[res.Name] && !g.IsOptional(res) &&
+			(rr.State != cluster.StateOnline || rr.Health == cluster.HealthHung) {
 			return lacksService
 		}
 	}
@@ -196,7 +195,7 @@ func (f *failure) guess(to, never string, rejected []cluster.Rejected) {
 	case never != "":
 	case to == "":
 		why = "no other node can take it: " + Rejected(rejected)
-	case f.g.Warm() && !f.readyStandby(to, f.g) && f.r.Ready && reached(f.g, f.r):
+	case f.g.HasHotStandby() && !f.readyStandby(to, f.g) && f.r.Ready && reached(f.g, f.r):
 		why = fmt.Sprintf("clients are served there, and the standby on %s is not ready", to)
 	case f.gs.Retries > 0 && bypassed(f.g, f.r): // each round would stop what serves
 		why = "clients are served there without " + f.r.Resource + ", and a round of tries has failed before"
@@ -204,8 +203,7 @@ func (f *failure) guess(to, never string, rejected []cluster.Rejected) {
 		why = fmt.Sprintf("failovers within failover_period %s: %d, as many as failover_threshold allows",
 			f.g.FailoverPeriod, budget.Used)
 	default:
-		f.failover(to, cluster.Command{Observed: cluster.Observed{Counted: true},
-			Reason: cluster.Reason{Rejected: rejected}})
+		f.failover(cluster.Release{To: to, Counted: true}, rejected)
 		return
 	}
 	var broken []string
@@ -214,15 +212,17 @@ func (f *failure) guess(to, never string, rejected []cluster.Rejected) {
 			broken = append(broken, res.Name)
 		}
 	}
-	c := cluster.Command{Kind: cluster.CmdGroupFailed, Observed: cluster.Observed{Broken: broken}, Group: f.g.Name,
-		Epoch: f.gs.Epoch, Reason: cluster.Reason{Rule: cluster.RuleStay,
+	failed := cluster.MarkFailed{FailedResources: broken, Group: f.g.Name, Epoch: f.gs.Epoch}
+	if f.g.RetryPeriod > 0 {
+		failed.RetryAt = f.View.Wall.Add(rest(f.g, f.gs.Retries))
+	}
+	f.propose(cluster.Proposal{
+		Command: failed,
+		Reason: cluster.Reason{Rule: cluster.RuleStay,
 			Text:     fmt.Sprintf("group %s has failed on %s and stays there: %s", f.g.Name, f.gs.Owner, why),
 			Evidence: f.r.Evidence,
-			Rejected: rejected}}
-	if f.g.RetryPeriod > 0 {
-		c.RetryAt = f.View.Wall.Add(rest(f.g, f.gs.Retries))
-	}
-	f.propose(c)
+			Rejected: rejected},
+	})
 }
 
 // reached reports whether clients reach the group at its addresses.
@@ -236,7 +236,7 @@ func reached(g cluster.GroupPolicy, r cluster.GroupReport) bool {
 func bypassed(g cluster.GroupPolicy, r cluster.GroupReport) bool {
 	online := func(name string) bool { return r.Resources[name].State == cluster.StateOnline }
 	return reached(g, r) && slices.ContainsFunc(g.Resources, func(res cluster.ResourcePolicy) bool {
-		return res.Address && res.DependsOn.Mentions(r.Resource) && res.DependsOn.Satisfied(online)
+		return res.Address && res.DependsOn.Mentions(r.Resource) && res.DependsOn.IsSatisfied(online)
 	})
 }
 
@@ -245,25 +245,27 @@ func rest(g cluster.GroupPolicy, rounds int) time.Duration {
 	return backoff.Policy{Initial: firstRest, Max: g.RetryPeriod}.Delay(rounds)
 }
 
-func (f *failure) failover(to string, c cluster.Command) {
-	c.Reason.Rule, c.Reason.Evidence, c.Reason.Cause = cluster.RuleFailover, f.r.Evidence, f.r.Cause
-	what := map[cluster.Trouble]string{cluster.TroubleUnwell: "is not well",
-		cluster.TroubleUnfit: "cannot run"}[f.r.Trouble]
-	if f.r.Trouble != cluster.TroubleUnfit { // its end is seen: nothing speaks against the node from then on
-		c.Failing = f.gs.Owner
+func (f *failure) failover(release cluster.Release, rejected []cluster.Rejected) {
+	release.Group, release.Epoch = f.g.Name, f.gs.Epoch
+	to := release.To
+	reason := cluster.Reason{Rule: cluster.RuleFailover, Evidence: f.r.Evidence, Cause: f.r.Cause, Rejected: rejected}
+	what := map[cluster.Fault]string{cluster.FaultUnhealthy: "is not well",
+		cluster.FaultIneligible: "cannot run"}[f.r.Fault]
+	if f.r.Fault != cluster.FaultIneligible { // its end is seen: nothing speaks against the node from then on
+		release.FailedOn = f.gs.Owner
 	}
 	//safeguard:test-counted
 	if f.r.Cause == cluster.CauseTest {
-		what, c.Counted, c.Failing = "failed in a test", false, ""
+		what, release.Counted, release.FailedOn = "failed in a test", false, ""
 	}
-	c.Reason.Text = fmt.Sprintf("resource %s %s on %s; group %s fails over to %s", f.r.Resource, cmp.Or(what, "failed"),
+	reason.Text = fmt.Sprintf("resource %s %s on %s; group %s fails over to %s", f.r.Resource, cmp.Or(what, "failed"),
 		f.gs.Owner, f.g.Name, to)
 	if f.starts() { // not with RuleFailover: nothing has failed
-		c.Reason.Rule, c.Reason.Cause, c.Failing = cluster.RuleStart, cluster.CauseOther, ""
-		c.Reason.Text = fmt.Sprintf("resource %s is still starting on %s; group %s starts on %s, which is ready",
+		reason.Rule, reason.Cause, release.FailedOn = cluster.RuleStart, cluster.CauseOther, ""
+		reason.Text = fmt.Sprintf("resource %s is still starting on %s; group %s starts on %s, which is ready",
 			f.r.Resource, f.gs.Owner, f.g.Name, to)
 	}
-	f.release(f.g, f.gs, to, c)
+	f.place(f.g, cluster.Proposal{Command: release, Reason: reason})
 }
 
 // starts reports whether the resource in trouble is in its first start since the group was placed, or since a power cut
@@ -282,9 +284,9 @@ func (f *failure) retryLater() bool {
 	if !f.gs.Failed {
 		return false
 	}
-	why, at, most, since := f.gs.Fresh, f.gs.RetryAt, rest(f.g, f.gs.Retries), ""
-	if soon := f.gs.Since.Add(cluster.SteadyAfter); f.r.Trouble == cluster.TroubleGivenUp &&
-		!slices.Contains(f.gs.Broken, f.r.Resource) &&
+	why, at, most, since := f.gs.RetryReason, f.gs.RetryAt, rest(f.g, f.gs.Retries), ""
+	if soon := f.gs.Since.Add(cluster.SteadyAfter); f.r.Fault == cluster.FaultGivenUp &&
+		!slices.Contains(f.gs.FailedResources, f.r.Resource) &&
 		(at.IsZero() || at.After(soon)) {
 		at, most, since = soon, cluster.SteadyAfter, f.r.Resource
 	}
@@ -303,24 +305,28 @@ func (f *failure) retryLater() bool {
 	default:
 		why = "it is time for another try"
 	}
-	f.propose(cluster.Command{Kind: cluster.CmdRetry, Resource: since, Group: f.g.Name, Epoch: f.gs.Epoch,
-		Reason: cluster.Reason{Rule: cluster.RuleRetry, Text: fmt.Sprintf("%s: group %s is tried again", why, f.g.Name)}})
+	f.propose(cluster.Proposal{
+		Command: cluster.Retry{Resource: since, Group: f.g.Name, Epoch: f.gs.Epoch},
+		Reason:  cluster.Reason{Rule: cluster.RuleRetry, Text: fmt.Sprintf("%s: group %s is tried again", why, f.g.Name)},
+	})
 	return true
 }
 
 // recovered clears the failure of a group when all of it is online, and its counters when it has stayed online.
 func (f *failure) recovered() {
 	for _, res := range f.g.Resources {
-		if f.g.Wanted(f.gs, res.Name) && res.RestartAction != cluster.RestartNone &&
+		if f.g.IsWantedOnline(f.gs, res.Name) && res.RestartAction != cluster.RestartNone &&
 			f.r.Resources[res.Name].State != cluster.StateOnline {
 			f.retryLater()
 			return
 		}
 	}
 	if f.gs.Failed || f.r.Steady {
-		f.propose(cluster.Command{Kind: cluster.CmdGroupWell, Group: f.g.Name, Epoch: f.gs.Epoch,
-			Observed: cluster.Observed{Steady: f.r.Steady}, Reason: cluster.Reason{
+		f.propose(cluster.Proposal{
+			Command: cluster.MarkRecovered{Group: f.g.Name, Epoch: f.gs.Epoch, Steady: f.r.Steady},
+			Reason: cluster.Reason{
 				Rule: cluster.RuleObserved, Text: fmt.Sprintf("every resource of group %s is online on %s again", f.g.Name,
-					f.gs.Owner)}})
+					f.gs.Owner)},
+		})
 	}
 }

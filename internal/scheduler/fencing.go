@@ -49,10 +49,10 @@ func (k *facts) doubt(g cluster.GroupPolicy, owner string) string {
 	}
 	for _, res := range g.Resources {
 		switch {
-		case res.Exclusive && n.Report.Unsure != "":
-			return n.Report.Unsure
-		case res.Address && k.Policy.NeedsGate && !n.Report.Timely() && n.Report.NoGate != "":
-			return "its kernel does not enforce the lease: " + n.Report.NoGate
+		case res.Exclusive && n.Report.UnsafeReason != "":
+			return n.Report.UnsafeReason
+		case res.Address && k.Policy.NeedsFilter && !n.Report.ExpiresInTime() && n.Report.NoFilterReason != "":
+			return "its kernel does not enforce the lease: " + n.Report.NoFilterReason
 		}
 	}
 	return ""
@@ -152,10 +152,13 @@ func (f *fencer) interrupted() {
 		if judged := f.View.Listening.Add(2 * f.Policy.SuspectAfter); e != nil && !f.Now.After(judged) {
 			f.wakeAt(judged.Add(time.Millisecond))
 		} else if e != nil {
-			f.propose(cluster.Command{Kind: cluster.CmdNote, Node: node, Reason: cluster.Reason{
-				Rule: cluster.RuleFenceFailed, Cause: cluster.CauseInterrupted,
-				Text:     fmt.Sprintf("fencing of node %s has no result: %s lost the leadership meanwhile", node, e.By),
-				Evidence: []string{fmt.Sprintf("event %d: %s", e.Seq, e.Reason.Text)}}})
+			f.propose(cluster.Proposal{
+				Command: cluster.RecordEvent{Node: node},
+				Reason: cluster.Reason{
+					Rule: cluster.RuleFenceFailed, Cause: cluster.CauseInterrupted,
+					Text:     fmt.Sprintf("fencing of node %s has no result: %s lost the leadership meanwhile", node, e.By),
+					Evidence: []string{fmt.Sprintf("event %d: %s", e.Seq, e.Reason.Text)}},
+			})
 		}
 	}
 }

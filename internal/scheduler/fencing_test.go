@@ -103,13 +103,13 @@ func TestFencing(t *testing.T) {
 			func(p *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
 				p.Fencing.When = cluster.FenceWhenUnsure
 				v.Nodes["n1"] = Node{LastSeen: now.Add(-time.Minute),
-					Report: cluster.Report{Node: "n1", Enforcement: cluster.Enforcement{Unsure: "no supervisor"}}}
+					Report: cluster.Report{Node: "n1", Enforcement: cluster.Enforcement{UnsafeReason: "no supervisor"}}}
 			}, "n1", "", "its owner n1 is lost, and the end of its lease proves nothing: no supervisor"},
 		{"never: time is the only proof, whatever is in force",
 			func(p *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
 				p.Fencing.When = cluster.FenceNever
 				v.Nodes["n1"] = Node{LastSeen: now.Add(-time.Minute),
-					Report: cluster.Report{Node: "n1", Enforcement: cluster.Enforcement{Unsure: "no supervisor"}}}
+					Report: cluster.Report{Node: "n1", Enforcement: cluster.Enforcement{UnsafeReason: "no supervisor"}}}
 			}, "", cluster.RuleNodeLost, ""},
 		{"a confirmation shortens the wait to nothing",
 			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
@@ -207,7 +207,7 @@ func TestFencing(t *testing.T) {
 				}
 			}
 			for _, cmd := range d.Commands {
-				if cmd.Kind == cluster.CmdTakeover {
+				if cmd.Kind() == cluster.CmdTakeover {
 					takeover = cmd.Reason.Rule
 				}
 			}
@@ -255,7 +255,7 @@ func drawFencing(t *rapid.T) (orders, proofs int) {
 	s.Groups["web"] = gs
 	for _, name := range names {
 		n := Node{LastSeen: ago("confirmed"), Report: cluster.Report{Node: name,
-			Enforcement: cluster.Enforcement{Unsure: rapid.SampledFrom([]string{"", "no supervisor"}).Draw(t, "unsure")}}}
+			Enforcement: cluster.Enforcement{UnsafeReason: rapid.SampledFrom([]string{"", "no supervisor"}).Draw(t, "unsure")}}}
 		n.Report.Groups = map[string]cluster.GroupReport{"web": {
 			Released:  uint64(rapid.IntRange(6, 7).Draw(t, "released")),
 			Obstacles: cluster.Obstacles{Blocked: rapid.SampledFrom([]string{"", "tomcat"}).Draw(t, "blocked")}}}
@@ -277,14 +277,14 @@ func drawFencing(t *rapid.T) (orders, proofs int) {
 	checkOrders(t, p, s, v, now, d)
 	orders += len(d.Fences)
 	for _, c := range d.Commands {
-		if c.Kind != cluster.CmdTakeover {
+		if c.Kind() != cluster.CmdTakeover {
 			continue
 		}
 		n, f := v.Nodes[gs.Owner], v.Fenced[gs.Owner]
 		silent := now.Sub(n.LastSeen)
 		byDevice := !f.Off.IsZero() && !n.LastSeen.After(f.Off) && silent > p.SuspectAfter
 		doubt := (p.Fencing.When == cluster.FenceAlways || p.Fencing.When == cluster.FenceWhenUnsure) &&
-			(n.Report.Unsure != "" || n.Report.Groups["web"].Blocked != "")
+			(n.Report.UnsafeReason != "" || n.Report.Groups["web"].Blocked != "")
 		if !byDevice && (len(v.Expired[gs.Owner]) < 2 || doubt) {
 			t.Fatalf("takeover without proof: silent %s, doubt %v, %+v", silent, doubt, f)
 		}
@@ -320,12 +320,12 @@ func checkOrders(t *rapid.T, p cluster.Policy, s cluster.State, v ViewOfLeader, 
 			t.Fatalf("%s is fenced, the owner is %s", o.Node, gs.Owner)
 		case p.Fencing.When == cluster.FenceNever || p.Fencing.When == "":
 			t.Fatal("against the policy")
-		case v.Ending[o.Node] && len(v.Expired[o.Node]) < 2 && r.Blocked == "" && v.Nodes[o.Node].Report.Unsure == "":
+		case v.Ending[o.Node] && len(v.Expired[o.Node]) < 2 && r.Blocked == "" && v.Nodes[o.Node].Report.UnsafeReason == "":
 			t.Fatal("it ended in order, and its lease may still last")
 		case gs.Phase == cluster.PhaseReleasing && r.Released >= gs.Epoch:
 			t.Fatal("it has said that it let go")
 		case len(d.Commands) > 0 && slices.ContainsFunc(d.Commands,
-			func(c cluster.Command) bool { return c.Kind == cluster.CmdTakeover }):
+			func(c cluster.Proposal) bool { return c.Kind() == cluster.CmdTakeover }):
 			t.Fatal("what it owned is taken already")
 		}
 	}
@@ -334,10 +334,13 @@ func checkOrders(t *rapid.T, p cluster.Policy, s cluster.State, v ViewOfLeader, 
 // The group has gone on after the lease, and an exclusive service may still run on its former owner.
 func TestAFencingWhoseLeaderWasLostIsRecorded(t *testing.T) {
 	p, s, v, now := fencingCase()
-	s = clustertest.Apply(t, s, cluster.Command{Kind: cluster.CmdNote, Node: "n2", By: "n1",
-		Reason: cluster.Reason{Rule: cluster.RuleFence, Text: "node n2 is to be fenced"}})
-	failed := func() []cluster.Command {
-		return slices.DeleteFunc(Decide(p, s, v, now).Commands, func(c cluster.Command) bool {
+	s = clustertest.Apply(t, s, cluster.Proposal{
+		Command: cluster.RecordEvent{Node: "n2"},
+		By:      "n1",
+		Reason:  cluster.Reason{Rule: cluster.RuleFence, Text: "node n2 is to be fenced"},
+	})
+	failed := func() []cluster.Proposal {
+		return slices.DeleteFunc(Decide(p, s, v, now).Commands, func(c cluster.Proposal) bool {
 			return c.Reason.Rule != cluster.RuleFenceFailed
 		})
 	}
@@ -350,7 +353,7 @@ func TestAFencingWhoseLeaderWasLostIsRecorded(t *testing.T) {
 	}
 	v.Listening = v.Listening.Add(-time.Millisecond)
 	got := failed()
-	if len(got) != 1 || got[0].Node != "n2" {
+	if len(got) != 1 || got[0].Node() != "n2" {
 		t.Fatalf("%+v", got)
 	}
 	s = clustertest.Apply(t, s, got[0])
@@ -392,12 +395,11 @@ func TestAWaitThatHasEndedIsNotReportedShorter(t *testing.T) {
 // Its agent has ended whatever ran there without a lease.
 func TestAFencingWithoutAResultIsOverWhenItsNodeIsBack(t *testing.T) {
 	p, s, v, now := fencingCase()
-	for _, c := range []cluster.Command{
-		{Kind: cluster.CmdNote, Reason: cluster.Reason{Rule: cluster.RuleFence}},
-		{Kind: cluster.CmdNodeSeen, Observed: cluster.Observed{Lost: true}},
-		{Kind: cluster.CmdNodeSeen, Reason: cluster.Reason{Cause: cluster.CauseReady}},
+	for _, c := range []cluster.Proposal{
+		{Command: cluster.RecordEvent{Node: "n2"}, Reason: cluster.Reason{Rule: cluster.RuleFence}},
+		{Command: cluster.SetNodeLost{Node: "n2", Lost: true}},
+		{Command: cluster.SetNodeLost{Node: "n2"}, Reason: cluster.Reason{Cause: cluster.CauseReady}},
 	} {
-		c.Node = "n2"
 		s = clustertest.Apply(t, s, c)
 	}
 	for _, c := range Decide(p, s, v, now).Commands {
@@ -411,7 +413,7 @@ func TestNoGroupIsMovedToANodeThatIsBeingFenced(t *testing.T) {
 	p, s, v, now := fencingCase()
 	v.Fenced["n2"] = ViewOfFenced{Running: true}
 	for _, to := range []string{"n2", ""} {
-		if c, refusal := PlanMove(p, s, v, now, "web", to); refusal == nil || c.Kind != "" {
+		if c, refusal := PlanMove(p, s, v, now, "web", to); refusal == nil || c.Command != nil {
 			t.Errorf("a move to %q is planned: %+v", to, c)
 		}
 	}
@@ -430,7 +432,7 @@ func TestAMoveUnderWayDoesNotEndOnANodeThatIsBeingFenced(t *testing.T) {
 	sc.silent("n3", time.Minute)
 	sc.report("n1", cluster.GroupReport{Released: 1})
 	sc.v.Fenced = map[string]ViewOfFenced{"n2": {Running: true}}
-	if c := sc.decide().Commands[0]; c.Kind != cluster.CmdReleased || c.Node != "n1" {
+	if c := sc.decide().Commands[0]; c.Kind() != cluster.CmdReleased || c.Node() != "n1" {
 		t.Errorf("%+v", c)
 	}
 }
@@ -469,7 +471,7 @@ func TestNoGroupMovesToANodeThatWasJustFenced(t *testing.T) {
 		v.Fenced["n2"] = ViewOfFenced{Ended: now.Add(-200*time.Millisecond - heard), Failed: 1}
 		quiet(v, "n2", now.Add(-200*time.Millisecond))
 		d := Decide(p, s, v, now)
-		release := func(c cluster.Command) bool { return c.Kind == cluster.CmdRelease }
+		release := func(c cluster.Proposal) bool { return c.Kind() == cluster.CmdRelease }
 		if slices.ContainsFunc(d.Commands, release) != moves {
 			t.Errorf("n2 was heard %v after its fencing: %+v", heard, d.Commands)
 		}
@@ -485,7 +487,7 @@ func TestAStopThatWasBlockedOutlivesItsAgent(t *testing.T) {
 			Reason: cluster.Step{Kind: cluster.StepBlocked}.Reason("n1")}}
 		v.Expired = map[string][]string{"n1": {"n2", "n3"}}
 		d := Decide(p, s, v, now)
-		takeover := func(c cluster.Command) bool { return c.Kind == cluster.CmdTakeover }
+		takeover := func(c cluster.Proposal) bool { return c.Kind() == cluster.CmdTakeover }
 		if slices.ContainsFunc(d.Commands, takeover) != taken {
 			t.Errorf("blocked in epoch %d: %+v", epoch, d.Commands)
 		}

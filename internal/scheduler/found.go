@@ -9,7 +9,7 @@ import (
 // found returns the node on which the service of a new group runs already, by the nodes' reports or by what was found
 // when the group was configured.
 func (ch *choice) found(g cluster.GroupPolicy, gs cluster.GroupState) (node string, rejected []cluster.Rejected) {
-	if !gs.Untouched() {
+	if !gs.IsNew() {
 		return "", nil
 	}
 	var best rank
@@ -49,5 +49,5 @@ func runsOn(g cluster.GroupPolicy, c *candidate, gs cluster.GroupState) bool {
 			return true
 		}
 	}
-	return !checked && slices.Contains(gs.Found, c.name)
+	return !checked && slices.Contains(gs.FoundRunningOn, c.name)
 }

@@ -28,7 +28,7 @@ func TestAStopByHandMovesTheGroupToAReadyStandby(t *testing.T) {
 		"none is ready": {cluster.StandbyHot, cluster.GroupReport{}, "",
 			"no hot standby is ready to take the group: hactl resource online tomcat takes it back", false},
 		"it was stopped there too": {cluster.StandbyHot, cluster.GroupReport{Ready: true,
-			Obstacles: cluster.Obstacles{ByHand: "tomcat"}}, "",
+			Obstacles: cluster.Obstacles{StoppedManually: "tomcat"}}, "",
 			"no hot standby is ready", false},
 		"a cold standby": {cluster.StandbyCold, cluster.GroupReport{}, "", "no hot standby is ready", false},
 	} {
@@ -41,7 +41,7 @@ func TestAStopByHandMovesTheGroupToAReadyStandby(t *testing.T) {
 			})
 			sc.ownedByN1()
 			sc.report("n1", cluster.GroupReport{Holding: true,
-				Obstacles: cluster.Obstacles{ByHand: "tomcat", Restart: c.restart}})
+				Obstacles: cluster.Obstacles{StoppedManually: "tomcat", Restarting: c.restart}})
 			sc.report("n2", c.other)
 			d := sc.decide()
 			if c.want == "" {
@@ -50,15 +50,15 @@ func TestAStopByHandMovesTheGroupToAReadyStandby(t *testing.T) {
 				}
 				return
 			}
-			if len(d.Commands) != 1 || d.Commands[0].Kind != cluster.CmdRelease || d.Commands[0].Node != c.want ||
-				d.Commands[0].Counted {
+			if len(d.Commands) != 1 || d.Commands[0].Kind() != cluster.CmdRelease || d.Commands[0].Node() != c.want ||
+				d.Commands[0].Command.(cluster.Release).Counted {
 				t.Fatalf("got %+v, want a release to %s that does not count", d.Commands, c.want)
 			}
 			if got := d.Commands[0].Reason.Text; got != c.text {
 				t.Errorf("reason %q, want %q", got, c.text)
 			}
 			sc.s = clustertest.Apply(t, sc.s, d.Commands[0])
-			if g := sc.s.Groups["web"]; len(g.Failovers)+len(g.GivenUp) > 0 {
+			if g := sc.s.Groups["web"]; len(g.Failovers)+len(g.FailedOn) > 0 {
 				t.Errorf("it counts as a failure: %+v", g)
 			}
 		})
@@ -68,7 +68,7 @@ func TestAStopByHandMovesTheGroupToAReadyStandby(t *testing.T) {
 // A masked unit does not start, whoever takes the stop back.
 func TestAManualStopOfAMaskedUnitNamesTheMaskFirst(t *testing.T) {
 	want := "tomcat was stopped by hand there; run: systemctl unmask x; then hactl resource online tomcat takes it back"
-	if got := KeptOff(cluster.GroupReport{Obstacles: cluster.Obstacles{ByHand: "tomcat"},
+	if got := KeptOff(cluster.GroupReport{Obstacles: cluster.Obstacles{StoppedManually: "tomcat"},
 		Resources: map[string]cluster.ResourceReport{"tomcat": {
 			Detail: "stopped by hand; run: systemctl unmask x; then hactl resource online tomcat takes it back"}}}); got !=
 		want {
@@ -80,9 +80,11 @@ func TestAManualStopOfAMaskedUnitNamesTheMaskFirst(t *testing.T) {
 func TestOrdersToGoOnline(t *testing.T) {
 	sc := newScene(t)
 	order := func(resource, node string, offline bool) (uint64, uint64) {
-		sc.s = clustertest.Apply(t, sc.s, cluster.Command{Kind: cluster.CmdGroupAdmin, Group: "web",
-			Resource: resource, Node: node, Order: cluster.Order{Offline: offline}, At: clustertest.Wall.Add(time.Second)})
-		return sc.s.Groups["web"].OnlineOrders("tomcat", "n1"), sc.s.Groups["web"].OnlineOrders("tomcat", "n2")
+		sc.s = clustertest.Apply(t, sc.s, cluster.Proposal{
+			Command: cluster.SetGroupAdmin{Group: "web", Resource: resource, Node: node, Offline: offline},
+			At:      clustertest.Wall.Add(time.Second),
+		})
+		return sc.s.Groups["web"].OnlineRequestCount("tomcat", "n1"), sc.s.Groups["web"].OnlineRequestCount("tomcat", "n2")
 	}
 	for i, c := range []struct {
 		resource, node string
@@ -95,8 +97,10 @@ func TestOrdersToGoOnline(t *testing.T) {
 		}
 	}
 	order("tomcat", "", true)
-	if _, res := sc.s.Apply(cluster.Command{Kind: cluster.CmdGroupAdmin, Group: "web", Resource: "tomcat", Node: "n1",
-		At: clustertest.Wall}); res.Applied || !strings.Contains(res.Why, "offline on every node") {
+	if _, res := sc.s.Apply(cluster.Proposal{
+		Command: cluster.SetGroupAdmin{Group: "web", Resource: "tomcat", Node: "n1"},
+		At:      clustertest.Wall,
+	}); res.Applied || !strings.Contains(res.Why, "offline on every node") {
 		t.Errorf("online on one node while offline on all: %+v", res)
 	}
 }
@@ -112,10 +116,10 @@ offline web db n2
 offline web db n3
 online web db n2
 offline web db n2`)
-	w.must(cluster.Command{Kind: cluster.CmdRemoveNode, Node: "n2"})
-	if g := w.state.Groups["web"]; g.ResourceOffline("db", "n2") || g.OnlineOrders("db", "n2") != 0 {
-		t.Errorf("another machine of that name would keep db offline: %v %v", g.Resources, g.Orders)
-	} else if !g.ResourceOffline("db", "n3") {
+	w.must(cluster.Proposal{Command: cluster.RemoveNode{Node: "n2"}})
+	if g := w.state.Groups["web"]; g.IsResourceOffline("db", "n2") || g.OnlineRequestCount("db", "n2") != 0 {
+		t.Errorf("another machine of that name would keep db offline: %v %v", g.OfflineResources, g.OnlineRequests)
+	} else if !g.IsResourceOffline("db", "n3") {
 		t.Error("forgotten for another node as well")
 	}
 }
@@ -128,11 +132,11 @@ func TestAStopByHandMovesNothingThatIsWorkedOn(t *testing.T) {
 			g.Standby, g.Resources[0].RunOn = cluster.StandbyHot, cluster.RunOnEveryNode
 		})
 		sc.ownedByN1()
-		sc.report("n1", cluster.GroupReport{Holding: true, Obstacles: cluster.Obstacles{ByHand: "tomcat"}})
+		sc.report("n1", cluster.GroupReport{Holding: true, Obstacles: cluster.Obstacles{StoppedManually: "tomcat"}})
 		sc.report("n2", cluster.GroupReport{Ready: true})
 		sc.s.Maintenance = cluster.Maintenances{{Scope: scope, Since: clustertest.Wall}}
 		for _, c := range sc.decide().Commands {
-			if c.Kind != cluster.CmdNote {
+			if c.Kind() != cluster.CmdNote {
 				t.Errorf("%s is in maintenance, and the group moves: %+v", scope, c)
 			}
 		}
@@ -146,9 +150,11 @@ func TestAGroupDoesNotStartWhereItsServiceWasJustOrderedOffline(t *testing.T) {
 		g.Standby, g.Resources[0].RunOn = cluster.StandbyHot, cluster.RunOnEveryNode
 		g.PreferredOwners = []string{"n2", "n1"}
 	})
-	sc.s, _ = sc.s.Apply(cluster.Command{Kind: cluster.CmdGroupAdmin, Group: "web", Resource: "tomcat", Node: "n2",
-		Order: cluster.Order{Offline: true}, At: clustertest.Wall})
-	if d := sc.decide(); len(d.Commands) != 1 || d.Commands[0].Kind != cluster.CmdAssign || d.Commands[0].Node != "n1" {
+	sc.s, _ = sc.s.Apply(cluster.Proposal{
+		Command: cluster.SetGroupAdmin{Group: "web", Resource: "tomcat", Node: "n2", Offline: true},
+		At:      clustertest.Wall,
+	})
+	if d := sc.decide(); len(d.Commands) != 1 || d.Commands[0].Kind() != cluster.CmdAssign || d.Commands[0].Node() != "n1" {
 		t.Errorf("commands %+v, notes %q", d.Commands, d.Notes)
 	}
 }

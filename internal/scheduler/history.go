@@ -24,7 +24,7 @@ type Omission struct {
 
 // Record returns the commands that bring the history up to date, and when to call it again by the leader's clock (zero:
 // only on events).
-func Record(k *Cluster, groups []cluster.GroupPolicy, omitted []Omission) ([]cluster.Command, time.Time) {
+func Record(k *Cluster, groups []cluster.GroupPolicy, omitted []Omission) ([]cluster.Proposal, time.Time) {
 	h := &history{Cluster: k}
 	h.maintained(groups, omitted)
 	h.nodes()
@@ -42,17 +42,17 @@ func Record(k *Cluster, groups []cluster.GroupPolicy, omitted []Omission) ([]clu
 // history collects the result of one call.
 type history struct {
 	*Cluster
-	commands []cluster.Command
+	commands []cluster.Proposal
 	wake     time.Time
 }
 
 // propose adds a command that may be about one node of a group that is served by all of them.
-func (h *history) propose(c cluster.Command) {
-	c.Reason.Everywhere = c.Group != "" && h.Policy.Everywhere(c.Group)
+func (h *history) propose(c cluster.Proposal) {
+	c.Reason.Everywhere = c.Group() != "" && h.Policy.RunsEverywhere(c.Group())
 	h.add(c)
 }
 
-func (h *history) add(c cluster.Command) {
+func (h *history) add(c cluster.Proposal) {
 	c.At, c.By = h.View.Wall, h.View.Self
 	h.commands = append(h.commands, c)
 }

@@ -17,7 +17,7 @@ func (h *history) leaderless() {
 	if h.View.Term == 0 || len(h.Policy.Groups) == 0 {
 		return
 	}
-	var dark cluster.Dark
+	var dark cluster.QuorumLoss
 	var evidence []string
 	off, voters := true, 0
 	for _, name := range witnessesLast(h.State.Nodes) {
@@ -28,7 +28,7 @@ func (h *history) leaderless() {
 			continue
 		}
 		u := h.View.Nodes[name].Report.Leaderless
-		if u.Since.IsZero() && h.View.Nodes[name].Report.DiskOut {
+		if u.Since.IsZero() && h.View.Nodes[name].Report.DiskFailing {
 			continue // its Raft waits for the disk, and still names the leader of that moment
 		}
 		if u.Since.IsZero() {
@@ -40,12 +40,12 @@ func (h *history) leaderless() {
 		if dark.Until.IsZero() || u.Until.Before(dark.Until) {
 			dark.Until = u.Until
 		}
-		if off = off && u.Off; slices.Contains(h.State.Voters.Names, name) {
+		if off = off && u.Rebooted; slices.Contains(h.State.Voters.Names, name) {
 			voters++
 		}
 		evidence = append(evidence, fmt.Sprintf("%s: %s for %s", name, u.Why, timefmt.Duration(u.Until.Sub(u.Since))))
 	}
-	if 2*voters <= len(h.State.Voters.Names) || !dark.Since.Before(dark.Until) || !dark.Since.After(h.State.Dark.Until) {
+	if 2*voters <= len(h.State.Voters.Names) || !dark.Since.Before(dark.Until) || !dark.Since.After(h.State.QuorumLoss.Until) {
 		return
 	}
 	if dark.Why = "there was no majority of the nodes"; off {
@@ -55,8 +55,10 @@ func (h *history) leaderless() {
 	if off {
 		text += ": " + dark.Why
 	}
-	h.propose(cluster.Command{Kind: cluster.CmdNote, Times: cluster.Times{Dark: &dark},
-		Reason: cluster.Reason{Rule: cluster.RuleNoMajority, Evidence: evidence, Text: text}})
+	h.propose(cluster.Proposal{
+		Command: cluster.RecordEvent{QuorumLoss: &dark},
+		Reason:  cluster.Reason{Rule: cluster.RuleNoQuorum, Evidence: evidence, Text: text},
+	})
 }
 
 // witnessesLast are the names of the members and then of the witnesses, each sorted.
@@ -75,34 +77,34 @@ func witnessesLast(nodes map[string]cluster.NodeState) []string {
 // served records that a group is served again after a time without a majority, and for how long it was not (E1): the
 // start of its services is a part of that.
 func (h *history) served(g cluster.GroupPolicy, gs cluster.GroupState) {
-	if gs.Dark == nil || gs.Phase != cluster.PhaseOwned || !h.Speaking(gs.Owner) {
+	if gs.QuorumLoss == nil || gs.Phase != cluster.PhaseOwned || !h.Speaking(gs.Owner) {
 		return
 	}
-	from, until := gs.Dark.Since, gs.Dark.Since
+	from, until := gs.QuorumLoss.Since, gs.QuorumLoss.Since
 	var longest time.Duration
 	slowest := ""
 	for _, res := range g.Resources {
-		if !g.Wanted(gs, res.Name) || g.Side(res) {
+		if !g.IsWantedOnline(gs, res.Name) || g.IsOptional(res) {
 			continue
 		}
 		r := h.Report(gs.Owner, g.Name).Resources[res.Name]
 		//safeguard:dark-while-starting
-		if r.State != cluster.StateOnline || r.Verdict == cluster.VerdictHung || r.Verdict == cluster.VerdictUnwell {
+		if r.State != cluster.StateOnline || r.Health == cluster.HealthHung || r.Health == cluster.HealthUnhealthy {
 			return
 		}
 		if r.Since.After(until) { // else it went on all the time
 			until = r.Since
 		}
-		if r.Start > longest && r.Start < r.Since.Sub(from) {
-			longest, slowest = r.Start, res.Name
+		if r.StartDuration > longest && r.StartDuration < r.Since.Sub(from) {
+			longest, slowest = r.StartDuration, res.Name
 		}
 	}
-	c := cluster.Command{Kind: cluster.CmdServed, Group: g.Name, Node: gs.Owner, Epoch: gs.Epoch}
+	c := cluster.Proposal{Command: cluster.MarkAvailable{Group: g.Name, Node: gs.Owner, Epoch: gs.Epoch}}
 	if until.After(from) {
 		c.Took.Online = until.Sub(from)
-		c.Reason = cluster.Reason{Rule: cluster.RuleNoMajority, Cause: cluster.CauseOutage,
-			Text:     fmt.Sprintf("group %s was not served %s: %s", g.Name, Span(from, until), gs.Dark.Why),
-			Evidence: []string{"there was a majority again at " + timefmt.Timestamp(gs.Dark.Until)}}
+		c.Reason = cluster.Reason{Rule: cluster.RuleNoQuorum, Cause: cluster.CauseOutage,
+			Text:     fmt.Sprintf("group %s was not served %s: %s", g.Name, Span(from, until), gs.QuorumLoss.Why),
+			Evidence: []string{"there was a majority again at " + timefmt.Timestamp(gs.QuorumLoss.Until)}}
 		if longest >= time.Second {
 			c.Reason.Text += fmt.Sprintf("; %s needed %s to start", slowest, timefmt.Duration(longest))
 		}

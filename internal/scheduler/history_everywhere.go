@@ -15,35 +15,36 @@ func (h *history) everywhere(groups []cluster.GroupPolicy) {
 	for i := range groups {
 		g, gs := &groups[i], h.State.Groups[groups[i].Name]
 		r := h.Report(gs.Owner, g.Name)
-		if !g.Everywhere() || gs.Offline || !h.Speaking(gs.Owner) || r.Ready || h.alarms(g.Name) {
+		if !g.RunsEverywhere() || gs.Offline || !h.Speaking(gs.Owner) || r.Ready || h.alarms(g.Name) {
 			continue
 		}
-		c := cluster.Command{Kind: cluster.CmdNote, Group: g.Name, Epoch: gs.Epoch, Node: gs.Owner}
-		u, told := h.State.Unended()[g.Name]
+		event := cluster.RecordEvent{Group: g.Name, Epoch: gs.Epoch, Node: gs.Owner}
+		u, told := h.State.OpenIncidents()[g.Name]
 		others := h.serving(g, gs.Owner)
 		well := slices.IndexFunc(others, h.Speaking)
 		down := slices.IndexFunc(g.Resources, func(res cluster.ResourcePolicy) bool {
-			return r.Resources[res.Name].Down && !g.Side(res) && !gs.ResourceOffline(res.Name, gs.Owner)
+			return r.Resources[res.Name].Down && !g.IsOptional(res) && !gs.IsResourceOffline(res.Name, gs.Owner)
 		})
 		switch {
 		case told && u.Reason.Cause == cluster.CauseDown && well >= 0:
-			c.Node, c.Reason = others[well], cluster.Reason{Rule: cluster.RuleObserved, Cause: cluster.CauseServed,
+			event.Node = others[well]
+			reason := cluster.Reason{Rule: cluster.RuleObserved, Cause: cluster.CauseServed,
 				Text:     fmt.Sprintf("group %s is served again, by %s", g.Name, others[well]),
 				Evidence: []string{fmt.Sprintf("ended: event %d: %s", u.Seq, u.Reason.Text)}}
-			h.propose(c)
+			h.propose(cluster.Proposal{Command: event, Reason: reason})
 		case len(others) == 0 && down >= 0:
-			c.Resource = g.Resources[down].Name
-			c.Node = expected(&h.State, g, c.Resource)
+			event.Resource = g.Resources[down].Name
+			event.Node = expected(&h.State, g, event.Resource)
 			// What was told of a node in maintenance has woken nobody.
 			m := h.State.Maintenance
-			muted := u.Maintained && m.Of(g.Name, c.Resource, u.Node) != nil && m.Of(g.Name, c.Resource, c.Node) == nil
-			if u.Sign() == cluster.SignBad && !muted {
+			muted := u.InMaintenance && m.Covering(g.Name, event.Resource, u.Node) != nil && m.Covering(g.Name, event.Resource, event.Node) == nil
+			if u.Impact() == cluster.ImpactOutage && !muted {
 				continue
 			}
-			c.Reason = cluster.Reason{Rule: cluster.RuleEscalation, Cause: cluster.CauseDown,
+			reason := cluster.Reason{Rule: cluster.RuleEscalation, Cause: cluster.CauseDown,
 				Text: fmt.Sprintf("no node serves group %s: %s is down on %s, and no other node is ready any more", g.Name,
-					c.Resource, gs.Owner), Evidence: []string{"since " + timefmt.Timestamp(h.View.Wall)}}
-			h.propose(c)
+					event.Resource, gs.Owner), Evidence: []string{"since " + timefmt.Timestamp(h.View.Wall)}}
+			h.propose(cluster.Proposal{Command: event, Reason: reason})
 		}
 	}
 }
@@ -52,8 +53,8 @@ func (h *history) everywhere(groups []cluster.GroupPolicy) {
 // wakes nobody.
 func expected(s *cluster.State, g *cluster.GroupPolicy, resource string) string {
 	owner := s.Groups[g.Name].Owner
-	for _, node := range append([]string{owner}, s.Owners(*g)...) {
-		if s.Maintenance.Of(g.Name, resource, node) == nil && s.Nodes[node].Admin != cluster.AdminDrain {
+	for _, node := range append([]string{owner}, s.PossibleOwners(*g)...) {
+		if s.Maintenance.Covering(g.Name, resource, node) == nil && s.Nodes[node].Admin != cluster.AdminDrain {
 			return node
 		}
 	}
@@ -62,15 +63,15 @@ func expected(s *cluster.State, g *cluster.GroupPolicy, resource string) string 
 
 // alarms reports whether this call has already found that a group is down.
 func (h *history) alarms(group string) bool {
-	return slices.ContainsFunc(h.commands, func(c cluster.Command) bool {
-		return c.Group == group && c.Reason.Cause == cluster.CauseDown
+	return slices.ContainsFunc(h.commands, func(c cluster.Proposal) bool {
+		return c.Group() == group && c.Reason.Cause == cluster.CauseDown
 	})
 }
 
 // serving are the nodes besides one that serve a group that runs everywhere. One that has just gone silent, or that a
 // new leader has not heard yet, does so until it counts as lost.
 func (h *history) serving(g *cluster.GroupPolicy, besides string) (out []string) {
-	for _, node := range h.State.Owners(*g) {
+	for _, node := range h.State.PossibleOwners(*g) {
 		n := h.State.Nodes[node]
 		if node != besides && !n.Lost && n.Admin != cluster.AdminDrain &&
 			(!h.Speaking(node) || h.Report(node, g.Name).Ready) {
@@ -81,5 +82,5 @@ func (h *history) serving(g *cluster.GroupPolicy, besides string) (out []string)
 }
 
 func (h *history) othersServe(g *cluster.GroupPolicy, node string) bool {
-	return g.Everywhere() && len(h.serving(g, node)) > 0
+	return g.RunsEverywhere() && len(h.serving(g, node)) > 0
 }

@@ -19,8 +19,8 @@ func (h *history) maintained(groups []cluster.GroupPolicy, omitted []Omission) {
 	for _, g := range groups {
 		for _, m := range members {
 			for _, res := range g.Resources {
-				if rr := m.reports[g.Name].Resources[res.Name]; rr.Spared {
-					h.prevented(Omission{Group: g.Name, Maintenance: h.State.Maintenance.Of(g.Name, res.Name, m.name),
+				if rr := m.reports[g.Name].Resources[res.Name]; rr.RestartSuppressed {
+					h.prevented(Omission{Group: g.Name, Maintenance: h.State.Maintenance.Covering(g.Name, res.Name, m.name),
 						Why:      fmt.Sprintf("%s has failed on %s, and is not restarted: it is in maintenance", res.Name, m.name),
 						Evidence: slices.DeleteFunc([]string{rr.Detail}, func(s string) bool { return s == "" })})
 				}
@@ -42,6 +42,8 @@ func (h *history) prevented(o Omission) {
 			return
 		}
 	}
-	h.add(cluster.Command{Kind: cluster.CmdNote, Group: o.Group, Epoch: h.State.Groups[o.Group].Epoch,
-		Reason: cluster.Reason{Rule: cluster.RuleMaintenance, Text: o.Why, Evidence: o.Evidence}})
+	h.add(cluster.Proposal{
+		Command: cluster.RecordEvent{Group: o.Group, Epoch: h.State.Groups[o.Group].Epoch},
+		Reason:  cluster.Reason{Rule: cluster.RuleMaintenance, Text: o.Why, Evidence: o.Evidence},
+	})
 }

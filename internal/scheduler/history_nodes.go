@@ -35,10 +35,12 @@ func (h *history) nodes() {
 		case n.Lost && !h.Speaking(name):
 			h.away(name)
 		case n.Lost:
-			h.propose(cluster.Command{Kind: cluster.CmdNodeSeen, Node: name,
+			h.propose(cluster.Proposal{
+				Command: cluster.SetNodeLost{Node: name},
 				Reason: cluster.Reason{Rule: cluster.RuleObserved, Cause: cluster.CauseReady,
 					Text:     "node " + name + " is back",
-					Evidence: []string{"sends heartbeats"}}})
+					Evidence: []string{"sends heartbeats"}},
+			})
 		case h.joins(name):
 			h.wakeAt(h.At(n.Joined.Add(ComesBack)))
 		case h.outdated(name):
@@ -48,23 +50,24 @@ func (h *history) nodes() {
 			ordered := stops || n.Admin != cluster.AdminUp
 			text, cause := "node "+name+" is lost", cluster.CauseOther
 			if comesAndGoes(h.State.Events, name, h.View.Wall) {
-				cause = cluster.CauseAgain
+				cause = cluster.CauseFlapping
 			}
 			//safeguard:restart-is-loss
 			if stops {
 				text, cause = "the agent of node "+name+" was stopped", cluster.CauseStopped
 			}
-			if f := n.Loses(h.View.Wall); !ordered && n.Role != cluster.RoleWitness && f.Quarantined(h.View.Wall) {
+			if f := n.WithLoss(h.View.Wall); !ordered && n.Role != cluster.RoleWitness && f.IsQuarantined(h.View.Wall) {
 				text += fmt.Sprintf(", %d times lately: until %s it is the last choice for every group; at once: "+
-					"hactl node resume %s", len(f.Losses), timefmt.Timestamp(f.Quarantine), name)
+					"hactl node resume %s", len(f.Losses), timefmt.Timestamp(f.QuarantinedUntil), name)
 			}
 			if w := diskFull(n.Role, h.View.Nodes[name].Report); w != "" && !stops {
 				text += "; before that it warned: " + w
 			}
-			h.propose(cluster.Command{Kind: cluster.CmdNodeSeen, Node: name,
-				Observed: cluster.Observed{Lost: true, Steady: ordered},
+			h.propose(cluster.Proposal{
+				Command: cluster.SetNodeLost{Node: name, Lost: true, Graceful: ordered},
 				Reason: cluster.Reason{Rule: cluster.RuleObserved, Cause: cause, Text: text,
-					Evidence: []string{fmt.Sprintf("no heartbeat for %s", timefmt.Duration(h.Silent(name)))}}})
+					Evidence: []string{fmt.Sprintf("no heartbeat for %s", timefmt.Duration(h.Silent(name)))}},
+			})
 		default:
 			h.wakeAt(h.Now.Add(limit - h.Silent(name)))
 		}
@@ -80,7 +83,7 @@ func comesAndGoes(events []cluster.Event, node string, now time.Time) bool {
 	for i := range events {
 		e := &events[i]
 		if age := now.Sub(e.Time); e.Node == node && e.Kind == string(cluster.CmdNodeSeen) &&
-			e.Reason.Cause == cluster.CauseOther && !e.Maintained && 0 <= age && age < againWithin {
+			e.Reason.Cause == cluster.CauseOther && !e.InMaintenance && 0 <= age && age < againWithin {
 			told++
 		}
 	}
@@ -119,11 +122,11 @@ func (h *history) away(name string) {
 	e, untold := excused(h.State.Events, name)
 	ago := max(0, h.View.Wall.Sub(e.Time))
 	switch {
-	case !untold, h.State.Maintenance.Of("", "", name) != nil:
+	case !untold, h.State.Maintenance.Covering("", "", name) != nil:
 	case ago < awayAfter:
 		h.wakeAt(h.Now.Add(awayAfter - ago))
 	default:
-		h.propose(cluster.Command{Kind: cluster.CmdNote, Node: name, Reason: notBack(e, ago)})
+		h.propose(cluster.Proposal{Command: cluster.RecordEvent{Node: name}, Reason: notBack(e, ago)})
 	}
 }
 
@@ -140,8 +143,8 @@ func (h *history) joins(name string) bool {
 // and goes, or it was in maintenance. False: the node is there, or its absence was told.
 func excused(events []cluster.Event, node string) (cluster.Event, bool) {
 	for _, e := range slices.Backward(events) {
-		if e.Node == node && (e.Kind == string(cluster.CmdNodeSeen) || e.Reason.Cause == cluster.CauseAway) {
-			return e, e.Reason.Cause.Excuses() || e.Maintained && e.Reason.Cause != cluster.CauseReady
+		if e.Node == node && (e.Kind == string(cluster.CmdNodeSeen) || e.Reason.Cause == cluster.CauseStillDown) {
+			return e, e.Reason.Cause.DelaysNotification() || e.InMaintenance && e.Reason.Cause != cluster.CauseReady
 		}
 	}
 	return cluster.Event{}, false
@@ -153,10 +156,10 @@ func notBack(e cluster.Event, ago time.Duration) cluster.Reason {
 	switch e.Reason.Cause {
 	case cluster.CauseStopped:
 		after = "its agent was stopped"
-	case cluster.CauseAgain:
+	case cluster.CauseFlapping:
 		after = "it was lost once more"
 	}
-	return cluster.Reason{Rule: cluster.RuleObserved, Cause: cluster.CauseAway,
+	return cluster.Reason{Rule: cluster.RuleObserved, Cause: cluster.CauseStillDown,
 		Text:     fmt.Sprintf("node %s is not back %s after %s", e.Node, timefmt.Duration(ago), after),
 		Evidence: []string{fmt.Sprintf("event %d: %s", e.Seq, e.Reason.Text)}}
 }

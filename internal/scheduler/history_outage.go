@@ -17,14 +17,14 @@ import (
 // agent or other probes. It waits until the group is steady: an end that does not last helps nobody, and the node may
 // tell it itself. And it records that a group is well on its owner, and accepts no connections from other nodes.
 func (h *history) outages(groups []cluster.GroupPolicy, omitted []Omission) {
-	open, keptOut := h.State.Unended(), h.keptOut()
+	open, keptOut := h.State.OpenIncidents(), h.keptOut()
 	for _, o := range omitted {
 		if o.Maintenance == nil {
 			h.stranded(o, open[o.Group])
 		}
 	}
 	for i := range groups {
-		if u := open[groups[i].Name]; u.Sign() != cluster.SignBad {
+		if u := open[groups[i].Name]; u.Impact() != cluster.ImpactOutage {
 			stuck(h, &groups[i])
 		}
 	}
@@ -42,27 +42,31 @@ func (h *history) outages(groups []cluster.GroupPolicy, omitted []Omission) {
 		}
 		r := h.Report(gs.Owner, g.Name)
 		//safeguard:end-untold
-		if !r.Steady || !g.Well(gs, r) || unasked(g, r) && !u.Moved {
+		if !r.Steady || !g.IsUp(gs, r) || unasked(g, r) && !u.Moved {
 			continue
 		}
 		if by != nil {
-			h.propose(cluster.Command{Kind: cluster.CmdNote, Group: g.Name, Epoch: gs.Epoch, Node: gs.Owner,
-				Reason: cluster.Reason{Rule: cluster.RuleKeptOut, Cause: cluster.CauseDown,
-					Text: fmt.Sprintf(cluster.KeptOutOf+"%s on %s: %s does not accept connections any more from %s",
-						g.Name, gs.Owner, h.View.Nodes[by[0]].Report.KeptOut[g.Name], strings.Join(by, " and "))}})
+			h.propose(cluster.Proposal{
+				Command: cluster.RecordEvent{Group: g.Name, Epoch: gs.Epoch, Node: gs.Owner},
+				Reason: cluster.Reason{Rule: cluster.RuleVIPUnreachable, Cause: cluster.CauseDown,
+					Text: fmt.Sprintf(cluster.VIPUnreachablePrefix+"%s on %s: %s does not accept connections any more from %s",
+						g.Name, gs.Owner, h.View.Nodes[by[0]].Report.UnreachableVIPs[g.Name], strings.Join(by, " and "))},
+			})
 			continue
 		}
 		text := fmt.Sprintf("group %s is served again, by %s", g.Name, gs.Owner)
 		switch {
 		case u.Reason.Cause == cluster.CauseProbe:
 			text = fmt.Sprintf("the probes of group %s pass on %s", g.Name, gs.Owner)
-		case u.Reason.Rule == cluster.RuleKeptOut: // that node may be away, or a new agent, or the owner now
+		case u.Reason.Rule == cluster.RuleVIPUnreachable: // that node may be away, or a new agent, or the owner now
 			text = fmt.Sprintf("no node reports any more that group %s on %s keeps it out; try it as a client",
 				g.Name, gs.Owner)
 		}
-		h.propose(cluster.Command{Kind: cluster.CmdNote, Group: g.Name, Epoch: gs.Epoch, Node: gs.Owner,
+		h.propose(cluster.Proposal{
+			Command: cluster.RecordEvent{Group: g.Name, Epoch: gs.Epoch, Node: gs.Owner},
 			Reason: cluster.Reason{Rule: cluster.RuleObserved, Cause: cluster.CauseServed,
-				Text: text, Evidence: []string{fmt.Sprintf("ended: event %d: %s", u.Seq, u.Reason.Text)}}})
+				Text: text, Evidence: []string{fmt.Sprintf("ended: event %d: %s", u.Seq, u.Reason.Text)}},
+		})
 	}
 }
 
@@ -70,7 +74,7 @@ func (h *history) outages(groups []cluster.GroupPolicy, omitted []Omission) {
 // its trouble. But a trouble on a former owner has to end, or nobody would be told of the next one.
 func unasked(g *cluster.GroupPolicy, r cluster.GroupReport) bool {
 	return slices.ContainsFunc(g.Resources, func(res cluster.ResourcePolicy) bool {
-		return r.Resources[res.Name].Verdict == cluster.VerdictUnknown && !g.Side(res)
+		return r.Resources[res.Name].Health == cluster.HealthUnknown && !g.IsOptional(res)
 	})
 }
 
@@ -96,11 +100,13 @@ func stuck(h *history, g *cluster.GroupPolicy) {
 		if age := h.View.Wall.Sub(rr.Since); -time.Second < age && age < slowStop {
 			h.wakeAt(h.Now.Add(slowStop - age))
 		} else {
-			h.add(cluster.Command{Kind: cluster.CmdNote, Group: g.Name, Resource: res.Name, Node: gs.Owner,
-				Epoch: gs.Epoch, Reason: cluster.Reason{Rule: cluster.RuleEscalation, Cause: cluster.CauseDown,
+			h.add(cluster.Proposal{
+				Command: cluster.RecordEvent{Group: g.Name, Resource: res.Name, Node: gs.Owner, Epoch: gs.Epoch},
+				Reason: cluster.Reason{Rule: cluster.RuleEscalation, Cause: cluster.CauseDown,
 					Text: fmt.Sprintf("group %s has been leaving %s for %s, and %s has not stopped; "+
 						"`hactl group move %[1]s --force` kills it", g.Name, gs.Owner, slowStop, res.Name),
-					Evidence: []string{"since " + timefmt.Timestamp(gs.Since)}}})
+					Evidence: []string{"since " + timefmt.Timestamp(gs.Since)}},
+			})
 			return
 		}
 	}
@@ -111,13 +117,13 @@ const idleFor = 8 * time.Second
 
 // stranded records that no node can take a group, as soon as its owner counts as lost. A group without an owner has the
 // time of a reboot before, unless the last one was removed or a standby is up. told is what the history says of it.
-func (h *history) stranded(o Omission, told cluster.Unended) {
+func (h *history) stranded(o Omission, told cluster.OpenIncident) {
 	gs := h.State.Groups[o.Group]
 	since, wait := h.View.Wall.Add(-h.Silent(gs.Owner)), h.silenceLimit(gs.Owner)
 	if gs.Owner == "" {
 		since = gs.Since
 		g, _ := h.Policy.Group(o.Group)
-		idles := slices.ContainsFunc(h.State.Owners(g), func(n string) bool { return n != gs.LastOwner && h.Speaking(n) })
+		idles := slices.ContainsFunc(h.State.PossibleOwners(g), func(n string) bool { return n != gs.LastOwner && h.Speaking(n) })
 		if _, member := h.State.Nodes[gs.LastOwner]; member && idles {
 			wait = idleFor
 		} else if member || gs.LastOwner == "" {
@@ -130,14 +136,16 @@ func (h *history) stranded(o Omission, told cluster.Unended) {
 	}
 	node, evidence := h.WorkedOn(cmp.Or(gs.Owner, gs.LastOwner)), append(o.Evidence, "since "+timefmt.Timestamp(since))
 	switch {
-	case told.Maintained && h.State.Maintenance.Of(o.Group, "", node) == nil:
+	case told.InMaintenance && h.State.Maintenance.Covering(o.Group, "", node) == nil:
 		evidence = append(evidence, "it has outlasted a maintenance")
-	case told.Sign() == cluster.SignBad && !told.Moved:
+	case told.Impact() == cluster.ImpactOutage && !told.Moved:
 		return
 	}
-	h.add(cluster.Command{Kind: cluster.CmdNote, Group: o.Group, Node: node, Epoch: gs.Epoch,
+	h.add(cluster.Proposal{
+		Command: cluster.RecordEvent{Group: o.Group, Node: node, Epoch: gs.Epoch},
 		Reason: cluster.Reason{Rule: cluster.RuleEscalation, Cause: cluster.CauseDown,
-			Text: "group " + o.Group + " is down: " + o.Why, Evidence: evidence}})
+			Text: "group " + o.Group + " is down: " + o.Why, Evidence: evidence},
+	})
 }
 
 // keptOut are, by group, the nodes that do not reach its address any more, although they reach its owner. A node that
@@ -147,11 +155,11 @@ func (h *history) keptOut() map[string][]string {
 	for _, node := range slices.Sorted(maps.Keys(h.View.Nodes)) {
 		r := h.View.Nodes[node].Report
 		// order-free: a list for each group
-		for group := range r.KeptOut {
-			if r.Groups[group].Broken() {
+		for group := range r.UnreachableVIPs {
+			if r.Groups[group].HasLocalObstacle() {
 				continue
 			}
-			if owner := h.State.Groups[group].Owner; owner != node && h.Speaking(node) && !slices.Contains(r.Unreached, owner) {
+			if owner := h.State.Groups[group].Owner; owner != node && h.Speaking(node) && !slices.Contains(r.UnreachableNodes, owner) {
 				if out == nil {
 					out = map[string][]string{}
 				}

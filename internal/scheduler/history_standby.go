@@ -23,34 +23,36 @@ func (h *history) standbys(groups []cluster.GroupPolicy) {
 			continue
 		}
 		for _, c := range members {
-			of := cluster.StandbyOf{Group: g.Name, Node: c.name}
+			of := cluster.StandbyKey{Group: g.Name, Node: c.name}
 			r, t := c.reports[g.Name], told[of]
 			if e := open[of]; e != nil && !t.Failed {
 				h.endAfterMove(g, e, r)
 			}
 			// where all nodes serve, the owner is one of them
-			like := g.Everywhere() && (t.Failed || h.othersServe(g, c.name))
-			if c.name == gs.Owner && !like || !g.Possible(c.name) {
+			like := g.RunsEverywhere() && (t.Failed || h.othersServe(g, c.name))
+			if c.name == gs.Owner && !like || !g.IsPossibleOwner(c.name) {
 				continue
 			}
 			res, failed := h.failedStandby(g, c.name, r)
 			if t.Covers(failed, r.Blocked != "") || !failed && !ready(r, c.name == gs.Owner) {
 				continue // nothing is new, or it starts, or an administrator keeps it offline
 			}
-			if failed && h.State.Maintenance.Of(g.Name, res, c.name) != nil {
+			if failed && h.State.Maintenance.Covering(g.Name, res, c.name) != nil {
 				continue // nobody would be woken: it is told if it outlasts the maintenance
 			}
 			next := t.Next
-			if back := told[cluster.StandbyOf{Node: c.name}].Next; back.After(next) {
+			if back := told[cluster.StandbyKey{Node: c.name}].Next; back.After(next) {
 				next = back
 			}
 			// a blocked one has raised an alarm, which its return ends; a longer wait: the clock was set meanwhile
-			if wait := next.Sub(h.View.Wall); 0 < wait && wait <= cluster.LongestFlap && r.Blocked == "" {
+			if wait := next.Sub(h.View.Wall); 0 < wait && wait <= cluster.MaxStandbyEventDelay && r.Blocked == "" {
 				h.wakeAt(h.At(next))
 				continue
 			}
-			h.propose(cluster.Command{Kind: cluster.CmdNote, Group: g.Name, Resource: res, Epoch: gs.Epoch, Node: c.name,
-				Reason: h.standbyReason(g, c.name, res, r, h.View.Wall.Sub(t.Since))})
+			h.propose(cluster.Proposal{
+				Command: cluster.RecordEvent{Group: g.Name, Resource: res, Epoch: gs.Epoch, Node: c.name},
+				Reason:  h.standbyReason(g, c.name, res, r, h.View.Wall.Sub(t.Since)),
+			})
 		}
 	}
 }
@@ -68,14 +70,14 @@ func ready(r cluster.GroupReport, owner bool) bool {
 }
 
 // openAlarms are the events about failed standbys after which the history does not say that they are ready.
-func openAlarms(events []cluster.Event) map[cluster.StandbyOf]*cluster.Event {
-	open := map[cluster.StandbyOf]*cluster.Event{}
+func openAlarms(events []cluster.Event) map[cluster.StandbyKey]*cluster.Event {
+	open := map[cluster.StandbyKey]*cluster.Event{}
 	for i := range events {
 		switch e := &events[i]; {
 		case e.Reason.Cause == cluster.CauseReady:
-			delete(open, cluster.StandbyOf{Group: e.Group, Node: e.Node})
+			delete(open, cluster.StandbyKey{Group: e.Group, Node: e.Node})
 		case e.Reason.Rule == cluster.RuleStandby:
-			open[cluster.StandbyOf{Group: e.Group, Node: e.Node}] = e
+			open[cluster.StandbyKey{Group: e.Group, Node: e.Node}] = e
 		}
 	}
 	return open
@@ -87,10 +89,12 @@ func (h *history) endAfterMove(g *cluster.GroupPolicy, e *cluster.Event, r clust
 	if _, failed := h.failedStandby(g, e.Node, r); failed || !ready(r, e.Node == h.State.Groups[g.Name].Owner) {
 		return
 	}
-	h.propose(cluster.Command{Kind: cluster.CmdNote, Group: g.Name, Node: e.Node,
+	h.propose(cluster.Proposal{
+		Command: cluster.RecordEvent{Group: g.Name, Node: e.Node},
 		Reason: cluster.Reason{Rule: cluster.RuleObserved, Cause: cluster.CauseReady,
 			Text:     fmt.Sprintf("%s is ready again for group %s", e.Node, g.Name),
-			Evidence: []string{fmt.Sprintf("ended: event %d: %s", e.Seq, e.Reason.Text)}}})
+			Evidence: []string{fmt.Sprintf("ended: event %d: %s", e.Seq, e.Reason.Text)}},
+	})
 }
 
 // failedStandby returns the resource because of which a node is no standby. A start or a stop is no failure at first.
@@ -99,14 +103,14 @@ func (h *history) failedStandby(g *cluster.GroupPolicy, node string, r cluster.G
 		return res, true
 	}
 	for _, res := range g.Resources {
-		if res.RunOn != cluster.RunOnEveryNode || g.Side(res) || h.State.Groups[g.Name].ResourceOffline(res.Name, node) {
+		if res.RunOn != cluster.RunOnEveryNode || g.IsOptional(res) || h.State.Groups[g.Name].IsResourceOffline(res.Name, node) {
 			continue
 		}
 		rr := r.Resources[res.Name]
 		failed := rr.State == cluster.StateFailed || rr.State == cluster.StateOnline &&
-			(rr.Verdict == cluster.VerdictHung || rr.Verdict == cluster.VerdictUnwell)
+			(rr.Health == cluster.HealthHung || rr.Health == cluster.HealthUnhealthy)
 		// stopped or masked for a patch, or not asked successfully yet
-		if r.ByHand == res.Name && rr.State == cluster.StateOffline || rr.Unfit != "" {
+		if r.StoppedManually == res.Name && rr.State == cluster.StateOffline || rr.Ineligible != "" {
 			forgotten := rr.Since.Add(awayAfter)
 			if failed = !h.View.Wall.Before(forgotten); !failed {
 				h.wakeAt(h.At(forgotten))
@@ -116,7 +120,7 @@ func (h *history) failedStandby(g *cluster.GroupPolicy, node string, r cluster.G
 			return res.Name, true
 		}
 	}
-	if res, _ := r.UnfitFor(); r.Broken() {
+	if res, _ := r.SplitIneligible(); r.HasLocalObstacle() {
 		return res, true
 	}
 	return "", false
@@ -126,7 +130,7 @@ func (h *history) failedStandby(g *cluster.GroupPolicy, node string, r cluster.G
 func (h *history) standbyReason(g *cluster.GroupPolicy, node, resource string, r cluster.GroupReport,
 	ago time.Duration) cluster.Reason {
 	back, lost := "%s is ready again to take group %s, after %s", "%s %s on %s, so that node cannot take group %s"
-	if g.Everywhere() {
+	if g.RunsEverywhere() {
 		back, lost = "%s serves group %s again, after %s", "%s %s on %s; the other nodes go on with group %s"
 		if !h.othersServe(g, node) {
 			lost = "%s %s on %s, and no other node serves group %s"
@@ -137,25 +141,25 @@ func (h *history) standbyReason(g *cluster.GroupPolicy, node, resource string, r
 			Text: fmt.Sprintf(back, node, g.Name, timefmt.Duration(ago))}
 	}
 	rr := r.Resources[resource]
-	what := map[string]string{cluster.VerdictHung: "does not answer", cluster.VerdictUnwell: "is not well"}[rr.Verdict]
+	what := map[string]string{cluster.HealthHung: "does not answer", cluster.HealthUnhealthy: "is not well"}[rr.Health]
 	cause := cluster.CauseOther
 	switch {
 	case strings.HasPrefix(r.Blocked, resource+": "):
-		what, cause = "cannot be proven stopped", cluster.CauseLeft
-	case r.ByHand == resource:
+		what, cause = "cannot be proven stopped", cluster.CauseStandbyBlocked
+	case r.StoppedManually == resource:
 		what = strings.TrimPrefix(ByHand(r), resource+" ")
 	case rr.State == cluster.StateFailed:
 		what = "has failed"
 	case what == "":
 		what = "cannot be started"
-		_, why := r.UnfitFor()
-		rr.Detail = cmp.Or(rr.Unfit, why)
+		_, why := r.SplitIneligible()
+		rr.Detail = cmp.Or(rr.Ineligible, why)
 	}
 	text := fmt.Sprintf(lost, resource, what, node, g.Name)
 	if rr.Restarts > 1 {
 		text += fmt.Sprintf("; it was restarted %d times lately", rr.Restarts)
 	}
-	why := strings.TrimPrefix(rr.Detail, cluster.StoppedByHand)
+	why := strings.TrimPrefix(rr.Detail, cluster.StoppedManuallyPrefix)
 	return cluster.Reason{Rule: cluster.RuleStandby, Cause: cause,
 		Text: text + ": " + cmp.Or(why, "no reason is known")}
 }

@@ -14,9 +14,16 @@ func (h *history) escalations() {
 			continue
 		}
 		for _, step := range h.View.Nodes[node].Report.Steps {
-			if !h.State.Recorded(node, step) {
-				h.propose(cluster.Command{Kind: cluster.CmdNote, Group: step.Group, Resource: step.Resource, Node: node,
-					Epoch: h.State.Groups[step.Group].Epoch, Reason: h.meaning(node, step)})
+			if !h.State.HasRecorded(node, step) {
+				h.propose(cluster.Proposal{
+					Command: cluster.RecordEvent{
+						Group:    step.Group,
+						Resource: step.Resource,
+						Node:     node,
+						Epoch:    h.State.Groups[step.Group].Epoch,
+					},
+					Reason: h.meaning(node, step),
+				})
 			}
 		}
 	}
@@ -29,14 +36,14 @@ func (h *history) meaning(node string, step cluster.Step) cluster.Reason {
 	s, r := &h.State, h.Report(node, step.Group)
 	g, _ := s.Policy.Group(step.Group)
 	res, _ := g.Resource(step.Resource)
-	side := g.Side(res)
+	side := g.IsOptional(res)
 	missing := func(o cluster.ResourcePolicy) bool {
-		return o.Name != res.Name && !o.Address && !r.Resources[o.Name].Well() && !g.Side(o) &&
-			g.Wanted(s.Groups[g.Name], o.Name)
+		return o.Name != res.Name && !o.Address && !r.Resources[o.Name].IsUp() && !g.IsOptional(o) &&
+			g.IsWantedOnline(s.Groups[g.Name], o.Name)
 	}
 	out := step.Reason(node)
 	switch step.Kind {
-	case cluster.StepDown, cluster.StepProbe:
+	case cluster.StepDown, cluster.StepProbeNeverPassed:
 		if side {
 			out.Cause = cluster.CauseWarning
 		} else if step.Kind == cluster.StepDown && h.othersServe(&g, node) {
@@ -44,10 +51,10 @@ func (h *history) meaning(node string, step cluster.Step) cluster.Reason {
 		}
 	case cluster.StepBlocked:
 		if owner := s.Groups[g.Name].Owner; owner != node && owner != "" {
-			out.Cause = cluster.CauseLeft
+			out.Cause = cluster.CauseStandbyBlocked
 		}
-	case cluster.StepServes:
-		told := s.Unended()[g.Name].Seq > 0
+	case cluster.StepRecovered:
+		told := s.OpenIncidents()[g.Name].Seq > 0
 		if side || told && slices.ContainsFunc(g.Resources, missing) || !told && h.othersServe(&g, node) {
 			out.Cause = cluster.CauseOther
 		}

@@ -60,7 +60,7 @@ func (k *Cluster) Expired(node string) bool {
 // Behind reports whether a node has not heard of the configuration in force yet: it boots, and speaks before its log is
 // complete.
 func (k *Cluster) Behind(node string) bool {
-	follows := k.View.Nodes[node].Report.Config // 0: its agent cannot read the newest one
+	follows := k.View.Nodes[node].Report.ConfigVersion // 0: its agent cannot read the newest one
 	return 0 < follows && follows < k.State.ConfigVersion
 }
 
@@ -69,7 +69,7 @@ func (k *Cluster) Behind(node string) bool {
 func (k *Cluster) ColdStart() bool {
 	// order-free: all are, or not
 	for name := range k.State.Nodes {
-		if k.Speaking(name) && !k.View.Nodes[name].Report.Booted {
+		if k.Speaking(name) && !k.View.Nodes[name].Report.RecentlyBooted {
 			return false
 		}
 	}

@@ -15,7 +15,7 @@ func (k *Cluster) Serves(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 		switch k.Report(gs.Owner, g.Name).Resources[res.Name].State {
 		case cluster.StateOffline, cluster.StateFailed, cluster.StateOnlinePending, cluster.StateOfflinePending,
 			cluster.StateFrozen:
-			if g.Wanted(gs, res.Name) && !g.Side(res) {
+			if g.IsWantedOnline(gs, res.Name) && !g.IsOptional(res) {
 				return false
 			}
 		}
@@ -29,7 +29,7 @@ func (k *Cluster) Online(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 		return false
 	}
 	for _, res := range g.Resources {
-		if g.Wanted(gs, res.Name) && !g.Side(res) &&
+		if g.IsWantedOnline(gs, res.Name) && !g.IsOptional(res) &&
 			k.Report(gs.Owner, g.Name).Resources[res.Name].State != cluster.StateOnline {
 			return false
 		}
@@ -39,14 +39,14 @@ func (k *Cluster) Online(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 
 // Pinned reports whether an administrator wants a group to stay on its owner for now.
 func (k *Cluster) Pinned(gs cluster.GroupState) bool {
-	return gs.Phase == cluster.PhaseOwned && gs.Pinned.After(k.View.Wall)
+	return gs.Phase == cluster.PhaseOwned && gs.PinnedUntil.After(k.View.Wall)
 }
 
 // FailedLately reports whether the group failed on the node within the longest restart_period of its resources. The
 // node is then the last choice, but remains one: an old failure proves nothing. A time in the future is from a clock
 // that was wrong.
 func (k *Cluster) FailedLately(node string, g *cluster.GroupPolicy) bool {
-	at, failed := k.State.Groups[g.Name].GivenUp[node]
+	at, failed := k.State.Groups[g.Name].FailedOn[node]
 	if !failed {
 		return false
 	}
@@ -63,7 +63,7 @@ func (k *Cluster) FailedLately(node string, g *cluster.GroupPolicy) bool {
 func (k *Cluster) MayCome(g cluster.GroupPolicy, except string) bool {
 	// order-free: is there one
 	for name, n := range k.State.Nodes {
-		if name != except && n.Role == cluster.RoleMember && n.Admin == cluster.AdminUp && g.Possible(name) &&
+		if name != except && n.Role == cluster.RoleMember && n.Admin == cluster.AdminUp && g.IsPossibleOwner(name) &&
 			k.Silent(name) < ComesBack &&
 			!(k.Speaking(name) && k.View.Nodes[name].Report.Leaving) {
 			return true

@@ -106,15 +106,15 @@ func (Ended) leaderEvent() {}
 
 // Effects is what is to be done now.
 type Effects struct {
-	Barrier  bool              // wait until the state contains all former decisions: CaughtUp or Doubt
-	Commands []cluster.Command // to be proposed; Doubt if the result of one is unknown
-	Notes    []string          // as Decision.Notes
-	Wake     time.Time         // decide again no later than this; zero: only on events
-	Yield    string            // why another node should lead; empty: no reason
-	Record   *Run              // to be written into the log, then Recorded; nil: nobody is to be fenced
-	Fence    *Run              // a device may fence the node now: Confirmed, then Ended; nil: none may
-	Proven   bool              // what was Confirmed is a proof
-	Void     string            // why it is no proof; empty also if the order is of a former term
+	Barrier  bool               // wait until the state contains all former decisions: CaughtUp or Doubt
+	Commands []cluster.Proposal // to be proposed; Doubt if the result of one is unknown
+	Notes    []string           // as Decision.Notes
+	Wake     time.Time          // decide again no later than this; zero: only on events
+	Yield    string             // why another node should lead; empty: no reason
+	Record   *Run               // to be written into the log, then Recorded; nil: nobody is to be fenced
+	Fence    *Run               // a device may fence the node now: Confirmed, then Ended; nil: none may
+	Proven   bool               // what was Confirmed is a proof
+	Void     string             // why it is no proof; empty also if the order is of a former term
 }
 
 // New returns the state machine of the node of that name.

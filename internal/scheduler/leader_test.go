@@ -75,7 +75,7 @@ func TestDecisionsAreBoundToTheirTerm(t *testing.T) {
 	out := l.Step(Look{st, heardAt(now, now)}, now.Add(time.Minute))
 	for _, c := range out.Commands {
 		if c.Term != 7 {
-			t.Errorf("%s is bound to term %d", c.Kind, c.Term)
+			t.Errorf("%s is bound to term %d", c.Kind(), c.Term)
 		}
 	}
 	if len(out.Commands) == 0 {

@@ -18,13 +18,13 @@ func TestAGroupWithoutOwnerGoesWhereItFailedBefore(t *testing.T) {
 		Nodes: map[string]cluster.NodeState{"a": {Role: cluster.RoleMember, Admin: cluster.AdminUp},
 			"b": {Role: cluster.RoleMember, Admin: cluster.AdminUp}},
 		Groups: map[string]cluster.GroupState{"web": {Phase: cluster.PhaseUnowned, Epoch: 3,
-			Failures: cluster.Failures{GivenUp: map[string]time.Time{"a": now}}}}}
+			Failures: cluster.Failures{FailedOn: map[string]time.Time{"a": now}}}}}
 	v := ViewOfLeader{Self: "b", LeaderSince: now.Add(-time.Hour), Wall: now,
 		Nodes: map[string]Node{"a": {LastSeen: now}, "b": {LastSeen: now}}}
 	owner := func() string {
 		for _, c := range Decide(p, s, v, now).Commands {
-			if c.Kind == cluster.CmdAssign {
-				return c.Node
+			if c.Kind() == cluster.CmdAssign {
+				return c.Node()
 			}
 		}
 		return ""

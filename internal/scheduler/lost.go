@@ -68,9 +68,11 @@ func (d *decider) lost(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 		return false
 	}
 	if gs.Offline {
-		d.propose(cluster.Command{Kind: cluster.CmdTakeover, Group: g.Name, Epoch: gs.Epoch,
+		d.propose(cluster.Proposal{
+			Command: cluster.Takeover{Group: g.Name, Epoch: gs.Epoch},
 			Reason: cluster.Reason{Rule: cluster.RuleOffline,
-				Text: fmt.Sprintf("group %s is wanted offline and %s", g.Name, p.text), Evidence: p.evidence}})
+				Text: fmt.Sprintf("group %s is wanted offline and %s", g.Name, p.text), Evidence: p.evidence},
+		})
 		return true
 	}
 	if d.View.Nodes[gs.Owner].LastSeen.IsZero() && d.awaitPreferred(g, gs) {
@@ -92,8 +94,10 @@ func (d *decider) lost(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	if d.View.Nodes[gs.Owner].LastSeen.IsZero() && p.rule == cluster.RuleNodeLost && d.ColdStart() {
 		p.rule, p.text = cluster.RuleStart, "all nodes were started, and "+gs.Owner+" is not back yet"
 	}
-	d.place(g, cluster.Command{Kind: cluster.CmdTakeover, Group: g.Name, Epoch: gs.Epoch, Node: to,
+	d.place(g, cluster.Proposal{
+		Command: cluster.Takeover{Group: g.Name, Epoch: gs.Epoch, To: to},
 		Reason: cluster.Reason{Rule: p.rule,
-			Text: p.text + "; " + Takes(g, to), Evidence: p.evidence, Rejected: rejected}})
+			Text: p.text + "; " + Takes(g, to), Evidence: p.evidence, Rejected: rejected},
+	})
 	return true
 }

@@ -8,30 +8,30 @@ import (
 
 // spares reports whether a command is not proposed because an administrator works on what it is about. The history then
 // says what would have been done.
-func (d *decider) spares(c cluster.Command) bool {
-	gs := d.State.Groups[c.Group]
-	if len(d.State.Maintenance) == 0 || c.Plan != nil || ordered(c, gs) {
+func (d *decider) spares(c cluster.Proposal) bool {
+	gs := d.State.Groups[c.Group()]
+	if len(d.State.Maintenance) == 0 || c.Plan() != nil || ordered(c, gs) {
 		return false
 	}
 	owner := d.WorkedOn(gs.Owner)
 	//safeguard:maintained-moves
-	m := d.State.Maintenance.Of(c.Group, d.trouble, owner)
+	m := d.State.Maintenance.Covering(c.Group(), d.trouble, owner)
 	if m == nil && c.Reason.Rule == cluster.RuleFailback {
-		m = d.State.Maintenance.Within(c.Group, c.Node)
+		m = d.State.Maintenance.Overlapping(c.Group(), c.Node())
 	}
 	if m == nil {
 		return false
 	}
-	d.decided[c.Group] = true
-	if c.Kind == cluster.CmdGroupFailed || c.Kind == cluster.CmdRetry {
+	d.decided[c.Group()] = true
+	if c.Kind() == cluster.CmdGroupFailed || c.Kind() == cluster.CmdRetry {
 		return true
 	}
 	text := fmt.Sprintf("not done, because %s is in maintenance: %s", m.Scope, c.Reason.Text)
-	d.note(cluster.GroupPolicy{Name: c.Group}, "%s", text)
-	d.omitted = append(d.omitted, Omission{Group: c.Group, Why: text, Evidence: c.Reason.Evidence,
+	d.note(cluster.GroupPolicy{Name: c.Group()}, "%s", text)
+	d.omitted = append(d.omitted, Omission{Group: c.Group(), Why: text, Evidence: c.Reason.Evidence,
 		Maintenance: m})
-	if c.Kind == cluster.CmdTakeover { // nobody is woken for that outage, but the history needs its start and its end
-		d.omitted = append(d.omitted, Omission{Group: c.Group, Evidence: c.Reason.Evidence,
+	if c.Kind() == cluster.CmdTakeover { // nobody is woken for that outage, but the history needs its start and its end
+		d.omitted = append(d.omitted, Omission{Group: c.Group(), Evidence: c.Reason.Evidence,
 			Why: fmt.Sprintf("its owner %s is lost, and %s is in maintenance", gs.Owner, m.Scope)})
 	}
 	return true
@@ -39,8 +39,8 @@ func (d *decider) spares(c cluster.Command) bool {
 
 // ordered reports whether a command is no decision of the cluster about a group: an administrator ordered it, or it
 // completes or records something.
-func ordered(c cluster.Command, gs cluster.GroupState) bool {
-	switch c.Kind {
+func ordered(c cluster.Proposal, gs cluster.GroupState) bool {
+	switch c.Kind() {
 	case cluster.CmdRelease:
 		switch c.Reason.Rule {
 		case cluster.RuleDrain, cluster.RuleOffline, cluster.RuleNodeLeaving:
@@ -65,10 +65,11 @@ func (p *progress) maintenance() {
 		case m.Until.After(p.View.Wall):
 			p.wakeWall(m.Until)
 		default:
-			p.propose(cluster.Command{Kind: cluster.CmdMaintained,
-				Order: cluster.Order{Maintenance: &cluster.Maintenance{Scope: m.Scope}},
+			p.propose(cluster.Proposal{
+				Command: cluster.EndMaintenance{Scope: m.Scope},
 				Reason: cluster.Reason{Rule: cluster.RuleMaintenance,
-					Text: fmt.Sprintf("the maintenance of %s has ended: its time has passed", m.Scope)}})
+					Text: fmt.Sprintf("the maintenance of %s has ended: its time has passed", m.Scope)},
+			})
 		}
 	}
 }

@@ -16,10 +16,10 @@ import (
 func TestTheEndOfAnOutageIsToldWhereverItIs(t *testing.T) {
 	down := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepDown, Why: "it was stopped by hand",
 		For: 8 * time.Second}
-	probe := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepProbe, Why: "it has never passed"}
-	online := cluster.ResourceReport{State: cluster.StateOnline, Verdict: "healthy"}
-	failing := cluster.ResourceReport{State: cluster.StateOnline, Verdict: cluster.VerdictFailing}
-	unwell := cluster.ResourceReport{State: cluster.StateOnline, Verdict: cluster.VerdictUnwell}
+	probe := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepProbeNeverPassed, Why: "it has never passed"}
+	online := cluster.ResourceReport{State: cluster.StateOnline, Health: "healthy"}
+	failing := cluster.ResourceReport{State: cluster.StateOnline, Health: cluster.HealthFailing}
+	unwell := cluster.ResourceReport{State: cluster.StateOnline, Health: cluster.HealthUnhealthy}
 	for name, c := range map[string]struct {
 		step   cluster.Step
 		moved  bool
@@ -33,23 +33,28 @@ func TestTheEndOfAnOutageIsToldWhereverItIs(t *testing.T) {
 		"a probe was corrected":            {probe, false, online, true, "the probes of group web pass on n1"},
 		"a probe still fails":              {probe, false, unwell, true, ""},
 		"its probes cannot be asked": {down, false, cluster.ResourceReport{State: cluster.StateOnline,
-			Verdict: "unknown"}, true, ""},
+			Health: "unknown"}, true, ""},
 		"nor can those of the next owner": {down, true, cluster.ResourceReport{State: cluster.StateOnline,
-			Verdict: "unknown"}, true, "group web is served again, by n2"},
+			Health: "unknown"}, true, "group web is served again, by n2"},
 		"a slow probe still runs": {down, false, failing, true, ""},
 	} {
 		sc := newScene(t)
 		sc.ownedByN1()
 		sc.s.Events = nil
-		sc.s = clustertest.Apply(t, sc.s, cluster.Command{Kind: cluster.CmdNote, Group: "web", Node: "n1",
-			At: sc.v.Wall.Add(-5 * time.Second), Reason: c.step.Reason("n1")})
+		sc.s = clustertest.Apply(t, sc.s, cluster.Proposal{
+			Command: cluster.RecordEvent{Group: "web", Node: "n1"},
+			At:      sc.v.Wall.Add(-5 * time.Second),
+			Reason:  c.step.Reason("n1"),
+		})
 		owner := "n1"
 		if c.moved {
 			owner = "n2"
-			r := cluster.Command{Kind: cluster.CmdRelease, Group: "web", Epoch: sc.s.Groups["web"].Epoch, Node: "n2",
-				Reason: cluster.Reason{Rule: cluster.RuleMove, Cause: cluster.CauseHand}}
+			r := cluster.Proposal{
+				Command: cluster.Release{Group: "web", Epoch: sc.s.Groups["web"].Epoch, To: "n2"},
+				Reason:  cluster.Reason{Rule: cluster.RuleMove, Cause: cluster.CauseManualStop},
+			}
 			sc.s = clustertest.Apply(t, sc.s, r)
-			r.Kind = cluster.CmdReleased
+			r.Command = cluster.ConfirmRelease{Group: "web", Epoch: r.Epoch(), To: "n2"}
 			sc.s = clustertest.Apply(t, sc.s, r)
 		}
 		rs := map[string]cluster.ResourceReport{}
@@ -89,24 +94,24 @@ func TestClientsThatAreKeptOutAreTold(t *testing.T) {
 		sc.ownedByN1()
 		rs := map[string]cluster.ResourceReport{}
 		for _, res := range sc.s.Policy.Groups[0].Resources {
-			rs[res.Name] = cluster.ResourceReport{State: cluster.StateOnline, Verdict: "healthy"}
+			rs[res.Name] = cluster.ResourceReport{State: cluster.StateOnline, Health: "healthy"}
 		}
 		sc.report("n1", cluster.GroupReport{Holding: true, Steady: c.steady, Resources: rs})
 		var got []string
 		for _, at := range []string{"10.0.0.5:80", "10.0.0.5:80", "", ""} { // the second time it is known
 			n := sc.v.Nodes["n2"]
-			n.Report.Unreached, n.Report.KeptOut = c.unreached, nil
-			n.Report.Groups = map[string]cluster.GroupReport{"web": {Obstacles: cluster.Obstacles{Unfit: c.unfit}}}
+			n.Report.UnreachableNodes, n.Report.UnreachableVIPs = c.unreached, nil
+			n.Report.Groups = map[string]cluster.GroupReport{"web": {Obstacles: cluster.Obstacles{Ineligible: c.unfit}}}
 			if at != "" {
-				n.Report.KeptOut = map[string]string{"web": at}
+				n.Report.UnreachableVIPs = map[string]string{"web": at}
 			}
 			sc.v.Nodes["n2"] = n
 			for _, cmd := range sc.decide().Commands {
 				if cmd.Reason.Cause == cluster.CauseDown || cmd.Reason.Cause == cluster.CauseServed {
-					got = append(got, string(cmd.Reason.Rule)+" "+cmd.Node)
+					got = append(got, string(cmd.Reason.Rule)+" "+cmd.Node())
 					sc.s = clustertest.Apply(t, sc.s, cmd)
 					cmd.Reason.Text += " and n3" // proposed again before it was applied
-					if _, res := sc.s.Apply(cmd); cmd.Reason.Rule == cluster.RuleKeptOut && !res.Stale {
+					if _, res := sc.s.Apply(cmd); cmd.Reason.Rule == cluster.RuleVIPUnreachable && !res.Stale {
 						t.Errorf("%s: it is told twice", name)
 					}
 				}
@@ -143,7 +148,7 @@ func TestARestartThatWasAnnouncedIsNoLoss(t *testing.T) {
 			}
 			for range 2 {
 				for _, cmd := range sc.decide().Commands {
-					if cmd.Node == "n2" && cmd.Group == "" {
+					if cmd.Node() == "n2" && cmd.Group() == "" {
 						sc.s = clustertest.Apply(t, sc.s, cmd)
 						got = append(got, cmp.Or(string(cmd.Reason.Cause), "lost"))
 					}
@@ -169,8 +174,10 @@ group job preferred=n1
 resource job app exclusive
 config
 run 1s`)
-	w.must(cluster.Command{Kind: cluster.CmdNote, Group: "job", Node: "n1",
-		Reason: cluster.Reason{Rule: cluster.RuleKeptOut, Cause: cluster.CauseDown}})
+	w.must(cluster.Proposal{
+		Command: cluster.RecordEvent{Group: "job", Node: "n1"},
+		Reason:  cluster.Reason{Rule: cluster.RuleVIPUnreachable, Cause: cluster.CauseDown},
+	})
 	w.play(`pause n2
 power n1 off
 run 5s`)
@@ -187,13 +194,13 @@ func TestOnlyWhatClientsNeedBeginsAndEndsAnOutage(t *testing.T) {
 		resource string
 		kind     cluster.StepKind
 		second   cluster.ResourceReport
-		want     cluster.Sign
+		want     cluster.Impact
 	}{
-		"a service is down":                  {"tomcat", cluster.StepDown, well, cluster.SignBad},
-		"a side resource is down":            {"logs", cluster.StepDown, well, cluster.SignNone},
-		"a side resource is back":            {"logs", cluster.StepServes, well, cluster.SignNone},
-		"the first of two services is back":  {"tomcat", cluster.StepServes, dead, cluster.SignNone},
-		"the second of two services is back": {"tomcat", cluster.StepServes, well, cluster.SignEnd},
+		"a service is down":                  {"tomcat", cluster.StepDown, well, cluster.ImpactOutage},
+		"a side resource is down":            {"logs", cluster.StepDown, well, cluster.ImpactNone},
+		"a side resource is back":            {"logs", cluster.StepRecovered, well, cluster.ImpactNone},
+		"the first of two services is back":  {"tomcat", cluster.StepRecovered, dead, cluster.ImpactNone},
+		"the second of two services is back": {"tomcat", cluster.StepRecovered, well, cluster.ImpactResolved},
 	} {
 		sc := newScene(t)
 		sc.ownedByN1()
@@ -201,19 +208,21 @@ func TestOnlyWhatClientsNeedBeginsAndEndsAnOutage(t *testing.T) {
 		g.Resources = append(g.Resources, cluster.ResourcePolicy{Name: "httpd", RunOn: cluster.RunOnOwner},
 			cluster.ResourcePolicy{Name: "logs", RunOn: cluster.RunOnOwner})
 		g.Resources[len(g.Resources)-1].RestartAction = cluster.RestartNone
-		sc.s = clustertest.Apply(t, sc.s, cluster.Command{Kind: cluster.CmdNote, Group: "web", Node: "n1",
-			Reason: cluster.Step{Resource: "httpd", Kind: cluster.StepDown}.Reason("n1")})
+		sc.s = clustertest.Apply(t, sc.s, cluster.Proposal{
+			Command: cluster.RecordEvent{Group: "web", Node: "n1"},
+			Reason:  cluster.Step{Resource: "httpd", Kind: cluster.StepDown}.Reason("n1"),
+		})
 		sc.report("n1", cluster.GroupReport{Holding: true,
 			Resources: map[string]cluster.ResourceReport{"tomcat": well, "httpd": c.second, "logs": dead}})
 		n := sc.v.Nodes["n1"]
 		n.Report.Steps = []cluster.Step{{Group: "web", Resource: c.resource, Kind: c.kind}}
 		sc.v.Nodes["n1"] = n
-		var got []cluster.Sign
+		var got []cluster.Impact
 		for range 2 { // the second time it is known
 			for _, cmd := range sc.decide().Commands {
 				if cmd.Reason.Rule == cluster.RuleEscalation {
 					sc.s = clustertest.Apply(t, sc.s, cmd)
-					got = append(got, sc.s.Events[len(sc.s.Events)-1].Sign())
+					got = append(got, sc.s.Events[len(sc.s.Events)-1].Impact())
 				}
 			}
 		}
@@ -231,15 +240,15 @@ group job preferred=n1
 resource job app exclusive
 config
 run 1s`)
-	scope := cluster.Order{Maintenance: &cluster.Maintenance{Scope: cluster.Scope{Node: "n2"}}}
-	w.must(cluster.Command{Kind: cluster.CmdMaintenance, Order: scope})
+	scope := cluster.Scope{Node: "n2"}
+	w.must(cluster.Proposal{Command: cluster.StartMaintenance{Maintenance: &cluster.Maintenance{Scope: scope}}})
 	w.play("power n2 off\nrun 70s")
-	w.must(cluster.Command{Kind: cluster.CmdMaintained, Order: scope})
+	w.must(cluster.Proposal{Command: cluster.EndMaintenance{Scope: scope}})
 	w.play("run 5s")
 	var got []string
 	for _, e := range w.state.Events {
-		if e.Reason.Cause == cluster.CauseAway {
-			got = append(got, fmt.Sprint(e.Maintained, " ", e.Node))
+		if e.Reason.Cause == cluster.CauseStillDown {
+			got = append(got, fmt.Sprint(e.InMaintenance, " ", e.Node))
 		}
 	}
 	if fmt.Sprint(got) != "[false n2]" {
@@ -250,15 +259,15 @@ run 1s`)
 func TestAGroupThatIsDownInAMaintenanceIsToldAfterIt(t *testing.T) {
 	w := newFakeWorld(t)
 	w.play("nodes n1 n2 w:witness\ngroup job preferred=n1\nresource job app exclusive\nconfig\nrun 1s\npause n2")
-	scope := cluster.Order{Maintenance: &cluster.Maintenance{Scope: cluster.Scope{Group: "job"}}}
-	w.must(cluster.Command{Kind: cluster.CmdMaintenance, Order: scope})
+	scope := cluster.Scope{Group: "job"}
+	w.must(cluster.Proposal{Command: cluster.StartMaintenance{Maintenance: &cluster.Maintenance{Scope: scope}}})
 	w.play("power n1 off\nrun 5s")
-	w.must(cluster.Command{Kind: cluster.CmdMaintained, Order: scope})
+	w.must(cluster.Proposal{Command: cluster.EndMaintenance{Scope: scope}})
 	w.play("run 5s")
 	var muted []bool
 	for _, e := range w.state.Events {
 		if e.Reason.Cause == cluster.CauseDown {
-			muted = append(muted, e.Maintained)
+			muted = append(muted, e.InMaintenance)
 		}
 	}
 	if fmt.Sprint(muted) != "[true false]" {
@@ -286,7 +295,7 @@ func TestAStopThatHangsInAMoveIsAnOutage(t *testing.T) {
 		sc.s.Groups["web"] = gs
 		sc.report("n1", cluster.GroupReport{Holding: true, Resources: map[string]cluster.ResourceReport{
 			"tomcat": {State: cluster.StateOfflinePending}}})
-		told := slices.DeleteFunc(sc.settle(), func(e cluster.Event) bool { return e.Sign() != cluster.SignBad })
+		told := slices.DeleteFunc(sc.settle(), func(e cluster.Event) bool { return e.Impact() != cluster.ImpactOutage })
 		if len(told) != c.events {
 			t.Errorf("%s: %+v", name, told)
 		}
@@ -303,7 +312,7 @@ func TestAStopThatHasJustBegunIsNoOutage(t *testing.T) {
 	sc.report("n1", cluster.GroupReport{Holding: true, Resources: map[string]cluster.ResourceReport{
 		"tomcat": {State: cluster.StateOfflinePending, Since: sc.v.Wall.Add(-time.Second)}}})
 	told := sc.settle()
-	if slices.ContainsFunc(told, func(e cluster.Event) bool { return e.Sign() != cluster.SignNone }) {
+	if slices.ContainsFunc(told, func(e cluster.Event) bool { return e.Impact() != cluster.ImpactNone }) {
 		t.Errorf("%+v", told)
 	}
 }
@@ -314,8 +323,8 @@ func TestAnOutageThatAMaintenanceCausesIsInTheHistory(t *testing.T) {
 		"maintenance on node:n1\npower n1 off\nrun 15s\npower n1 on\nrun 30s")
 	var got []string
 	for _, e := range w.state.Events {
-		if e.Sign() != cluster.SignNone {
-			got = append(got, fmt.Sprint(e.Maintained, ": ", e.Reason.Text))
+		if e.Impact() != cluster.ImpactNone {
+			got = append(got, fmt.Sprint(e.InMaintenance, ": ", e.Reason.Text))
 		}
 	}
 	if want := []string{"true: group job is down: its owner n1 is lost, and node n1 is in maintenance",
@@ -330,7 +339,10 @@ func TestANewNodeIsNotLostForTheSilenceOfAFormerOneOfItsName(t *testing.T) {
 		sc.s.Voters.Names = []string{"n1", "n2", "n3"}
 		sc.node("w", func(n *cluster.NodeState) { n.Joined = sc.v.Wall.Add(-5 * time.Second) })
 		sc.silent("w", silent)
-		lost := slices.ContainsFunc(sc.decide().Commands, func(c cluster.Command) bool { return c.Lost })
+		lost := slices.ContainsFunc(sc.decide().Commands, func(c cluster.Proposal) bool {
+			seen, _ := c.Command.(cluster.SetNodeLost)
+			return seen.Lost
+		})
 		if lost != want {
 			t.Errorf("admitted 5 s ago, and silent for %s: lost is %t", silent, lost)
 		}
@@ -340,9 +352,9 @@ func TestANewNodeIsNotLostForTheSilenceOfAFormerOneOfItsName(t *testing.T) {
 func TestNobodyWaitsForTheRebootOfARemovedOwner(t *testing.T) {
 	w := newFakeWorld(t)
 	w.play("nodes n1 n2 w:witness\ngroup job preferred=n1\nresource job app exclusive\nconfig\nrun 1s\npause n2")
-	w.must(cluster.Command{Kind: cluster.CmdRemoveNode, Node: "n1", Order: cluster.Order{Force: true}})
+	w.must(cluster.Proposal{Command: cluster.RemoveNode{Node: "n1", Force: true}})
 	w.play("power n1 off\nrun 5s")
-	if u := w.state.Unended()["job"]; u.Sign() != cluster.SignBad {
+	if u := w.state.OpenIncidents()["job"]; u.Impact() != cluster.ImpactOutage {
 		t.Errorf("nobody is told:\n%s", strings.Join(w.out, "\n"))
 	}
 }
@@ -356,7 +368,7 @@ func TestANodeThatComesAndGoesIsToldSeldom(t *testing.T) {
 	var got []string
 	for _, e := range w.state.Events {
 		if e.Node == "n2" && (e.Kind == string(cluster.CmdNodeSeen) && e.Reason.Cause != cluster.CauseReady ||
-			e.Reason.Cause == cluster.CauseAway) {
+			e.Reason.Cause == cluster.CauseStillDown) {
 			got = append(got, cmp.Or(string(e.Reason.Cause), "lost"))
 		}
 	}

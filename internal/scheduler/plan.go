@@ -18,9 +18,9 @@ func (d *planner) plans(groups []cluster.GroupPolicy) {
 	for _, g := range groups {
 		gs := d.State.Groups[g.Name]
 		if d.Pinned(gs) && !d.decided[g.Name] {
-			d.wakeWall(gs.Pinned)
+			d.wakeWall(gs.PinnedUntil)
 			d.note(g, "stays on %s until %s, unless it fails there; `hactl group cancel %s` ends that", gs.Owner,
-				timefmt.Timestamp(gs.Pinned), g.Name)
+				timefmt.Timestamp(gs.PinnedUntil), g.Name)
 		}
 		if gs.Plan != nil && !d.decided[g.Name] {
 			d.carryOut(g, gs, *gs.Plan)
@@ -30,7 +30,7 @@ func (d *planner) plans(groups []cluster.GroupPolicy) {
 
 // Unattended returns why a group must not move to a node while nobody watches; nil: it may, or it is there.
 func Unattended(s cluster.State, group, to string) *Refusal {
-	if m := s.Maintenance.Within(group, to); m != nil && s.Groups[group].Owner != to {
+	if m := s.Maintenance.Overlapping(group, to); m != nil && s.Groups[group].Owner != to {
 		return refusal("end that first: hactl maintenance off", "%s is in maintenance", m.Scope)
 	}
 	return nil
@@ -43,7 +43,7 @@ func (d *planner) carryOut(g cluster.GroupPolicy, gs cluster.GroupState, p clust
 		return
 	}
 	c, refusal := PlanMove(d.Policy, d.State, d.View, d.Now, g.Name, p.To)
-	if refusal == nil && c.Kind != "" {
+	if refusal == nil && c.Command != nil {
 		refusal = Unattended(d.State, g.Name, p.To)
 	}
 	end := p.At.Add(planPatience)
@@ -54,23 +54,26 @@ func (d *planner) carryOut(g cluster.GroupPolicy, gs cluster.GroupState, p clust
 		if refusal != nil {
 			why = refusal.Why
 		}
-		c = cluster.Command{Kind: cluster.CmdPlanned, Group: g.Name, Epoch: gs.Epoch,
+		c = cluster.Proposal{
+			Command: cluster.ResolvePlan{Group: g.Name, Epoch: gs.Epoch},
 			Reason: cluster.Reason{Rule: cluster.RulePlan,
 				Text: fmt.Sprintf("the move of group %s to %s, planned for %s, is given up: %s", g.Name, p.To,
-					timefmt.Timestamp(p.At), why)}}
+					timefmt.Timestamp(p.At), why)},
+		}
 	case refusal != nil:
 		d.wakeWall(end)
 		d.note(g, "its move to %s, planned for %s, waits until %s at most: %s; `hactl group cancel %s` cancels it", p.To,
 			timefmt.Timestamp(p.At), timefmt.Timestamp(end), refusal.Why, g.Name)
 		return
-	case c.Kind == "":
-		c = cluster.Command{Kind: cluster.CmdPlanned, Group: g.Name, Epoch: gs.Epoch, Node: p.To,
+	case c.Command == nil:
+		c = cluster.Proposal{
+			Command: cluster.ResolvePlan{Group: g.Name, Epoch: gs.Epoch, Node: p.To},
 			Reason: cluster.Reason{Rule: cluster.RulePlan,
-				Text: fmt.Sprintf("group %s is on %s already, where it was to move at %s", g.Name, p.To, timefmt.Timestamp(p.At))}}
+				Text: fmt.Sprintf("group %s is on %s already, where it was to move at %s", g.Name, p.To, timefmt.Timestamp(p.At))},
+		}
 	default:
-		PlanDrain(d.Policy, d.State, d.View, &c, p.Drain)
+		PlanDrain(d.Policy, d.State, d.View, &c, p.DrainTimeout)
 		c.Reason.Text = fmt.Sprintf("group %s moves to %s, as planned for %s", g.Name, p.To, timefmt.Timestamp(p.At))
 	}
-	c.Plan = &p
-	d.propose(c)
+	d.propose(c.WithPlan(p))
 }

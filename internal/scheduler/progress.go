@@ -17,13 +17,13 @@ type progress struct{ *decider }
 func (p *progress) settle(groups []cluster.GroupPolicy) {
 	for _, g := range groups {
 		since, cleared := p.View.Cleared[g.Name]
-		switch taken := p.State.Groups[g.Name].Taken; {
+		switch taken := p.State.Groups[g.Name].TakeoverIndex; {
 		case taken == 0 || !cleared:
 		//safeguard:settled-early
-		case g.Alone(since).After(p.Now):
-			p.wakeAt(g.Alone(since))
+		case g.ExclusiveStoppedBy(since).After(p.Now):
+			p.wakeAt(g.ExclusiveStoppedBy(since))
 		default:
-			p.propose(cluster.Command{Kind: cluster.CmdSettle, Group: g.Name, Times: cluster.Times{Index: taken}})
+			p.propose(cluster.Proposal{Command: cluster.Settle{Group: g.Name, Index: taken}})
 		}
 	}
 }
@@ -33,13 +33,13 @@ func (p *progress) settle(groups []cluster.GroupPolicy) {
 func (p *progress) proven(groups []cluster.GroupPolicy) {
 	for _, node := range slices.Sorted(maps.Keys(p.View.Nodes)) {
 		// two lost nodes with different marks would alternate
-		if p.View.Nodes[node].Report.Config != p.State.ConfigVersion || !p.Speaking(node) {
+		if p.View.Nodes[node].Report.ConfigVersion != p.State.ConfigVersion || !p.Speaking(node) {
 			continue
 		}
 		for i := range groups {
 			name := groups[i].Name
 			r := p.Report(node, name)
-			if r.Former || len(r.Proven) == 0 {
+			if r.StaleConfig || len(r.Proven) == 0 {
 				continue
 			}
 			for _, res := range slices.Sorted(maps.Keys(r.Proven)) {
@@ -48,8 +48,7 @@ func (p *progress) proven(groups []cluster.GroupPolicy) {
 						marks = slices.Compact(slices.Sorted(slices.Values(
 							slices.Concat(marks, p.State.Groups[name].Proven[res]))))
 					}
-					p.propose(cluster.Command{Kind: cluster.CmdProven, Group: name, Resource: res,
-						Observed: cluster.Observed{Proven: marks}})
+					p.propose(cluster.Proposal{Command: cluster.RecordProven{Group: name, Resource: res, Marks: marks}})
 				}
 			}
 		}
@@ -73,14 +72,16 @@ func (p *progress) drained(g cluster.GroupPolicy, gs cluster.GroupState) {
 		return
 	}
 	r := p.Report(plan.Node, g.Name).Drain
-	c := cluster.Command{Kind: cluster.CmdDrained, Group: g.Name, Epoch: gs.Epoch,
-		Reason: cluster.Reason{Rule: cluster.RuleDrained}}
+	c := cluster.Proposal{
+		Command: cluster.EndDrain{Group: g.Name, Epoch: gs.Epoch},
+		Reason:  cluster.Reason{Rule: cluster.RuleDrained},
+	}
 	_, member := p.State.Nodes[plan.Node]
 	most := plan.Timeout + drainGrace
 	end := gs.Since.Add(most)
 	switch left := end.Sub(p.View.Wall); {
-	case r != nil && r.Epoch == plan.Epoch && r.Done && r.Fault != "":
-		c.Reason.Text = fmt.Sprintf("the connections of group %s could not go on at %s: %s", g.Name, plan.Node, r.Fault)
+	case r != nil && r.Epoch == plan.Epoch && r.Done && r.Failure != "":
+		c.Reason.Text = fmt.Sprintf("the connections of group %s could not go on at %s: %s", g.Name, plan.Node, r.Failure)
 	//safeguard:drain-of-another-move
 	case r != nil && r.Epoch == plan.Epoch && r.Done:
 		end, early := "finished", ""

@@ -20,15 +20,15 @@ func TestAProbeThatPassedIsKeptOnce(t *testing.T) {
 		Resources: map[string]map[string]reconcile.Resource{
 			g.Name: {res: {State: cluster.StateOnline, Proven: []string{"http"}}}}}
 	heard := clustertest.Wall
-	decide := func(config uint64, former bool) []cluster.Command {
+	decide := func(config uint64, former bool) []cluster.Proposal {
 		r := reconcile.PlanGroups(s.Policy, s, local, clustertest.Wall).Report
-		r.Config = config
+		r.ConfigVersion = config
 		told := r.Groups[g.Name]
-		told.Former = former
+		told.StaleConfig = former
 		r.Groups[g.Name] = told
 		v := ViewOfLeader{Nodes: map[string]Node{"n1": {LastSeen: heard, Report: r}}}
 		return slices.DeleteFunc(Decide(s.Policy, s, v, clustertest.Wall).Commands,
-			func(c cluster.Command) bool { return c.Kind != cluster.CmdProven })
+			func(c cluster.Proposal) bool { return c.Kind() != cluster.CmdProven })
 	}
 	if c := decide(s.ConfigVersion-1, false); len(c) > 0 {
 		t.Errorf("by another configuration: %+v", c)
@@ -60,15 +60,18 @@ func TestTwoVersionsDoNotCorrectEachOthersMarks(t *testing.T) {
 		s := clustertest.State(t)
 		g := s.Policy.Groups[0]
 		res := g.Resources[0].Name
-		s = clustertest.Apply(t, s, cluster.Command{Kind: cluster.CmdProven, Group: g.Name, Resource: res,
-			Observed: cluster.Observed{Proven: []string{"former"}}})
+		s = clustertest.Apply(t, s, cluster.Proposal{
+			Command: cluster.RecordProven{Group: g.Name, Resource: res, Marks: []string{"former"}},
+		})
 		v := ViewOfLeader{Nodes: map[string]Node{
-			"n1": {LastSeen: clustertest.Wall, Report: cluster.Report{Version: "v1", Config: s.ConfigVersion,
+			"n1": {LastSeen: clustertest.Wall, Report: cluster.Report{Version: "v1", ConfigVersion: s.ConfigVersion,
 				Groups: map[string]cluster.GroupReport{g.Name: {Proven: map[string][]string{res: {"new"}}}}}},
-			"n2": {LastSeen: clustertest.Wall, Report: cluster.Report{Version: version, Config: s.ConfigVersion}}}}
+			"n2": {LastSeen: clustertest.Wall, Report: cluster.Report{Version: version, ConfigVersion: s.ConfigVersion}}}}
 		var got []string
 		for _, c := range Decide(s.Policy, s, v, clustertest.Wall).Commands {
-			got = append(got, c.Proven...)
+			if proven, ok := c.Command.(cluster.RecordProven); ok {
+				got = append(got, proven.Marks...)
+			}
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("beside %s the marks become %q, want %q", version, got, want)

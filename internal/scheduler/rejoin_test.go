@@ -13,9 +13,11 @@ import (
 // one voter that is left.
 func TestAForcedQuorumGivesNothingAwayAtOnce(t *testing.T) { // S1, S2
 	s := clustertest.ThreeNodes("n2")
-	next, res := s.Apply(cluster.Command{Kind: cluster.CmdForce, Node: "n1",
-		ID: "inc1", At: time.Unix(100, 0),
-		Reason: cluster.Reason{Rule: cluster.RuleQuorumForce, Text: "forced"}})
+	next, res := s.Apply(cluster.Proposal{
+		Command: cluster.ForceQuorum{Node: "n1", Incarnation: "inc1"},
+		At:      time.Unix(100, 0),
+		Reason:  cluster.Reason{Rule: cluster.RuleQuorumForce, Text: "forced"},
+	})
 	if !res.Applied || next.Incarnation != "inc1" || next.Groups["web"].Owner != "n2" || next.Groups["web"].Epoch != 4 {
 		t.Fatalf("%+v %+v", res, next.Groups)
 	}
@@ -35,18 +37,17 @@ func TestAForcedQuorumGivesNothingAwayAtOnce(t *testing.T) { // S1, S2
 	v := ViewOfLeader{Self: "n1", LeaderSince: now,
 		Nodes: map[string]Node{"n1": {LastSeen: now, Report: cluster.Report{Node: "n1"}}}}
 	for _, c := range Decide(next.Policy, next, v, now.Add(900*time.Millisecond)).Commands {
-		t.Errorf("decided %s before the lease has expired", c.Kind)
+		t.Errorf("decided %s before the lease has expired", c.Kind())
 	}
 	v.Nodes["n1"] = Node{LastSeen: now.Add(time.Second), Report: cluster.Report{Node: "n1"}}
 	v.Expired = map[string][]string{"n2": {"n1"}}
 	d := Decide(next.Policy, next, v, now.Add(1100*time.Millisecond))
-	if len(d.Commands) != 1 || d.Commands[0].Kind != cluster.CmdTakeover || d.Commands[0].Node != "n1" {
+	if len(d.Commands) != 1 || d.Commands[0].Kind() != cluster.CmdTakeover || d.Commands[0].Node() != "n1" {
 		t.Errorf("after the wait: %+v", d)
 	}
-	for _, bad := range []cluster.Command{{Kind: cluster.CmdForce, Node: "n9",
-		ID: "x"},
-		{Kind: cluster.CmdForce, Node: "n1"},
-		{Kind: cluster.CmdForce, Node: "n1", ID: "inc1"}} {
+	for _, bad := range []cluster.Proposal{{Command: cluster.ForceQuorum{Node: "n9", Incarnation: "x"}},
+		{Command: cluster.ForceQuorum{Node: "n1"}},
+		{Command: cluster.ForceQuorum{Node: "n1", Incarnation: "inc1"}}} {
 		if _, res := next.Apply(bad); res.Applied {
 			t.Errorf("applied %+v", bad)
 		}

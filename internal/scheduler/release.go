@@ -38,14 +38,19 @@ func (d *decider) releasing(g cluster.GroupPolicy, gs cluster.GroupState) {
 				reason.Text += fmt.Sprintf(" to %s: %s", gs.MoveTo, d.unfit(gs.MoveTo, g))
 			}
 		}
-		d.propose(cluster.Command{Kind: cluster.CmdReleased, Group: g.Name, Epoch: gs.Epoch, Node: to, Reason: reason})
+		d.propose(cluster.Proposal{
+			Command: cluster.ConfirmRelease{Group: g.Name, Epoch: gs.Epoch, To: to},
+			Reason:  reason,
+		})
 		return
 	}
 	if p, gone := d.gone(g, gs); gone {
 		to, rejected := d.nextOwner(g, gs)
-		d.propose(cluster.Command{Kind: cluster.CmdTakeover, Group: g.Name, Epoch: gs.Epoch, Node: to,
+		d.propose(cluster.Proposal{
+			Command: cluster.Takeover{Group: g.Name, Epoch: gs.Epoch, To: to},
 			Reason: cluster.Reason{Rule: p.rule,
-				Text: p.giving, Evidence: p.evidence, Rejected: rejected}})
+				Text: p.giving, Evidence: p.evidence, Rejected: rejected},
+		})
 		return
 	}
 	if r.Blocked != "" && !d.fenceable(gs.Owner) {
@@ -90,7 +95,7 @@ func (d *decider) nextOwner(g cluster.GroupPolicy, gs cluster.GroupState) (strin
 // rests as well. A paused node keeps what it owns, and without --force a drain takes no group offline.
 func (d *decider) stays(g cluster.GroupPolicy, gs cluster.GroupState) string {
 	for _, node := range []string{gs.MoveTo, gs.Owner} {
-		if c := d.candidate[node]; c != nil && d.onlyRests(c, &g) && c.resting != beingFenced && !d.State.Nodes[node].Force {
+		if c := d.candidate[node]; c != nil && d.onlyRests(c, &g) && c.resting != beingFenced && !d.State.Nodes[node].DrainForce {
 			return node
 		}
 	}
@@ -100,7 +105,7 @@ func (d *decider) stays(g cluster.GroupPolicy, gs cluster.GroupState) string {
 // handedOver moves a group to a ready standby after an administrator has stopped one of its resources on the owner.
 // Without a ready standby the group stays: a start on another node might take longer than the administrator's work.
 func (d *decider) handedOver(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport) bool {
-	if r.ByHand == "" {
+	if r.StoppedManually == "" {
 		return false
 	}
 	to, rejected := d.rescue(g, gs.Owner, KeptOff(r))
@@ -108,10 +113,10 @@ func (d *decider) handedOver(g cluster.GroupPolicy, gs cluster.GroupState, r clu
 		d.note(g, "%s on %s, and no hot standby is ready to take the group%s", ByHand(r), gs.Owner, TakeBack(r, ": "))
 		return false
 	}
-	d.trouble = r.ByHand
-	d.release(g, gs, to, cluster.Command{Reason: cluster.Reason{Rule: cluster.RuleMove, Cause: cluster.CauseHand,
+	d.trouble = r.StoppedManually
+	d.release(g, gs, to, cluster.Reason{Rule: cluster.RuleMove, Cause: cluster.CauseManualStop,
 		Rejected: rejected,
-		Text:     fmt.Sprintf("%s on %s; group %s moves to %s, where it is ready", ByHand(r), gs.Owner, g.Name, to)}})
+		Text:     fmt.Sprintf("%s on %s; group %s moves to %s, where it is ready", ByHand(r), gs.Owner, g.Name, to)})
 	d.trouble = ""
 	return true
 }

@@ -17,30 +17,34 @@ func TestARenamedGroupStaysWhereItRuns(t *testing.T) {
 	g.Name, g.Resources = "www", []cluster.ResourcePolicy{g.Resources[0], g.Resources[1]}
 	g.Resources[0].Name = "app"
 	p.Groups = []cluster.GroupPolicy{g}
-	w.must(cluster.Command{Kind: cluster.CmdConfig,
-		Configuration: cluster.Configuration{Policy: &p, Version: w.state.ConfigVersion,
-			Renames: []cluster.Rename{{Group: "web", To: "www"},
-				{Group: "www", Resource: "tomcat", To: "app"}}}})
+	w.must(cluster.Proposal{Command: cluster.ApplyConfig{
+		Policy:      &p,
+		BaseVersion: w.state.ConfigVersion,
+		Renames: []cluster.Rename{{Group: "web", To: "www"},
+			{Group: "www", Resource: "tomcat", To: "app"}},
+	}})
 	after := w.state.Groups["www"]
 	if after.Owner != "n2" || after.Phase != cluster.PhaseOwned || after.Epoch != before.Epoch {
 		t.Errorf("was %+v, is %+v", before, after)
 	}
-	if !after.Resources["app"] || after.Resources["tomcat"] {
-		t.Errorf("what an administrator took offline: %v", after.Resources)
+	if !after.OfflineResources["app"] || after.OfflineResources["tomcat"] {
+		t.Errorf("what an administrator took offline: %v", after.OfflineResources)
 	}
 }
 
 func TestARenamedGroupTakesNoFormerEpochOfItsName(t *testing.T) {
 	w := newFakeWorld(t)
 	w.play("nodes n1 n2\ngroup web\nresource web ip address\nconfig\nrun 1s")
-	w.state.Retired = map[string]uint64{"www": 7}
+	w.state.RetiredEpochs = map[string]uint64{"www": 7}
 	p := w.policy
 	g := p.Groups[0]
 	g.Name = "www"
 	p.Groups = []cluster.GroupPolicy{g}
-	w.must(cluster.Command{Kind: cluster.CmdConfig,
-		Configuration: cluster.Configuration{Policy: &p, Version: w.state.ConfigVersion,
-			Renames: []cluster.Rename{{Group: "web", To: "www"}}}})
+	w.must(cluster.Proposal{Command: cluster.ApplyConfig{
+		Policy:      &p,
+		BaseVersion: w.state.ConfigVersion,
+		Renames:     []cluster.Rename{{Group: "web", To: "www"}},
+	}})
 	if g := w.state.Groups["www"]; g.Epoch != 8 || g.Owner != "n1" {
 		t.Errorf("%+v", g)
 	}

@@ -21,7 +21,7 @@ func (d *decider) renew(g cluster.GroupPolicy, gs cluster.GroupState) {
 		why = "it is pinned to " + gs.Owner
 	case to == "":
 		why = "no other node can take it: " + Rejected(rejected)
-	case d.View.Nodes[to].Report.Config != d.State.ConfigVersion:
+	case d.View.Nodes[to].Report.ConfigVersion != d.State.ConfigVersion:
 		why = fmt.Sprintf("%s does not follow configuration %d yet", to, d.State.ConfigVersion)
 	default: // also while the owner restarts a service: it would take up settings that work nowhere
 		why = d.unready(g, gs, to)
@@ -32,12 +32,14 @@ func (d *decider) renew(g cluster.GroupPolicy, gs cluster.GroupState) {
 			"and clients have an outage", gs.Owner, why, g.Name)
 		return
 	}
-	c := cluster.Command{Kind: cluster.CmdRelease, Group: g.Name, Epoch: gs.Epoch, Node: to,
+	c := cluster.Proposal{
+		Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to},
 		Reason: cluster.Reason{Rule: cluster.RuleRenew, Rejected: rejected,
 			Text: fmt.Sprintf("%s is ready with the settings of configuration %d; %s takes them up after it", to,
-				d.State.ConfigVersion, gs.Owner)}}
+				d.State.ConfigVersion, gs.Owner)},
+	}
 	PlanDrain(d.Policy, d.State, d.View, &c, connectionsFinish)
-	d.release(g, gs, to, c)
+	d.place(g, c)
 }
 
 // PlanRestarts returns what restarts on which node after a configuration, in which order, and how it affects clients:
@@ -51,13 +53,13 @@ func PlanRestarts(s cluster.State, v View, now time.Time, restarts []cluster.Res
 		for _, r := range restarts {
 			switch {
 			case r.Group != g.Name:
-			case r.Gone && r.RunOn == cluster.RunOnEveryNode:
+			case r.Removed && r.RunOn == cluster.RunOnEveryNode:
 				everywhere = append(everywhere, r.Resource)
-			case r.Gone:
+			case r.Removed:
 				gone = append(gone, r.Resource)
 			case r.Address:
 				addresses = append(addresses, r.Resource)
-			case r.RunOn == cluster.RunOnEveryNode && s.Defers(g.Name, s.Groups[g.Name].Owner):
+			case r.RunOn == cluster.RunOnEveryNode && s.DefersRestart(g.Name, s.Groups[g.Name].Owner):
 				rolling = append(rolling, r.Resource)
 			default:
 				hard = append(hard, r.Resource)
@@ -72,7 +74,7 @@ func PlanRestarts(s cluster.State, v View, now time.Time, restarts []cluster.Res
 				lines = append(lines, fmt.Sprintf("group %s: %s ", g.Name, strings.Join(names, ", "))+fmt.Sprintf(format, args...))
 			}
 		}
-		if !g.Possible(owner) && !g.Warm() {
+		if !g.IsPossibleOwner(owner) && !g.HasHotStandby() {
 			tell([]string{"it"}, "stops on %s, which may not own it any more, and starts on another node%s", owner,
 				LastStart(s, g.Name))
 		}
@@ -86,7 +88,7 @@ func PlanRestarts(s cluster.State, v View, now time.Time, restarts []cluster.Res
 		tell(addresses, "changes on %s at once: open connections to the former address end", owner)
 		if gs := s.Groups[g.Name]; d.Pinned(gs) {
 			tell(rolling, "restarts on the standby first; %s, to which the group is pinned, goes on by its former settings "+
-				"until %s", owner, timefmt.Timestamp(gs.Pinned))
+				"until %s", owner, timefmt.Timestamp(gs.PinnedUntil))
 		} else if to, rejected := d.choose(g, owner, "it owns the group"); to != "" {
 			tell(rolling, "restarts on the standby first; when %s is ready the group moves there (an outage of about %s), then "+
 				"it restarts on %s", to, moved, owner)

@@ -15,10 +15,10 @@ func renewing(t *testing.T) *scene {
 	sc := newScene(t)
 	sc.ownedByN1()
 	sc.hot("n2")
-	sc.report("n1", cluster.GroupReport{Holding: true, Former: true})
+	sc.report("n1", cluster.GroupReport{Holding: true, StaleConfig: true})
 	for _, n := range []string{"n1", "n2", "n3"} {
 		v := sc.v.Nodes[n]
-		v.Report.Config = sc.s.ConfigVersion
+		v.Report.ConfigVersion = sc.s.ConfigVersion
 		sc.v.Nodes[n] = v
 	}
 	return sc
@@ -38,17 +38,17 @@ func TestNewSettingsReachTheOwnerLast(t *testing.T) {
 		"nor does it when the owner restarts": {func(sc *scene) {
 			sc.starts("n2")
 			sc.starts("n3")
-			sc.report("n1", cluster.GroupReport{Holding: true, Former: true,
+			sc.report("n1", cluster.GroupReport{Holding: true, StaleConfig: true,
 				Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateOnlinePending}}})
 		}, "", "tomcat on n2 is online-pending"},
 		"the standby has former ones too, while connections finish there": {func(sc *scene) {
 			r := sc.v.Nodes["n2"].Report.Groups["web"]
-			r.Former = true
+			r.StaleConfig = true
 			sc.report("n2", r)
 		}, "", "n2 still runs by former settings"},
 		"the standby has not heard of them": {func(sc *scene) {
 			v := sc.v.Nodes["n2"]
-			v.Report.Config--
+			v.Report.ConfigVersion--
 			sc.v.Nodes["n2"] = v
 		}, "", "n2 does not follow configuration 1 yet"},
 		"nor has one that is the only possible owner from now on": {func(sc *scene) {
@@ -60,7 +60,7 @@ func TestNewSettingsReachTheOwnerLast(t *testing.T) {
 		"there is none now": {func(sc *scene) { sc.silent("n2", time.Minute); sc.silent("n3", time.Minute) }, "",
 			"no other node can take it"},
 		"the group is pinned": {func(sc *scene) {
-			sc.state(func(g *cluster.GroupState) { g.Pinned = sc.v.Wall.Add(time.Hour) })
+			sc.state(func(g *cluster.GroupState) { g.PinnedUntil = sc.v.Wall.Add(time.Hour) })
 		}, "", "it is pinned to n1"},
 		"the owner has them already": {func(sc *scene) { sc.report("n1", cluster.GroupReport{Holding: true}) }, "", ""},
 	} {
@@ -84,7 +84,7 @@ func TestOnlyAnAgentThatStopsMovesToFormerSettings(t *testing.T) {
 		},
 		"a stop of the agent": func(sc *scene) {
 			v := sc.v.Nodes["n1"]
-			v.Report.Leaving, v.Report.Patient = true, true
+			v.Report.Leaving, v.Report.WaitsForStandby = true, true
 			sc.v.Nodes["n1"] = v
 		},
 	} {
@@ -92,7 +92,7 @@ func TestOnlyAnAgentThatStopsMovesToFormerSettings(t *testing.T) {
 			sc := standbyScene(t)
 			for _, node := range []string{"n2", "n3"} {
 				r := sc.v.Nodes[node].Report.Groups["web"]
-				r.Former = former
+				r.StaleConfig = former
 				sc.report(node, r)
 			}
 			order(sc)
@@ -128,7 +128,7 @@ func TestWhoGoesOnByFormerSettings(t *testing.T) {
 	} {
 		sc := renewing(t)
 		c.set(sc)
-		if got := sc.s.Defers("web", c.node); got != c.want {
+		if got := sc.s.DefersRestart("web", c.node); got != c.want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}
@@ -147,7 +147,7 @@ func TestWhatAConfigurationRestartsIsSaid(t *testing.T) {
 		"a hot service": {func(*scene) {}, []cluster.Restart{hot}, "group web: tomcat restarts on the standby first; " +
 			"when n2 is ready the group moves there (an outage of about 50ms), then it restarts on n1"},
 		"a hot service of a pinned group": {func(sc *scene) {
-			sc.state(func(g *cluster.GroupState) { g.Pinned = sc.v.Wall.Add(time.Hour) })
+			sc.state(func(g *cluster.GroupState) { g.PinnedUntil = sc.v.Wall.Add(time.Hour) })
 		}, []cluster.Restart{hot}, "group web: tomcat restarts on the standby first; n1, to which the group is pinned, " +
 			"goes on by its former settings until 2026-05-04T13:00:00Z"},
 		"a hot service without a standby": {func(sc *scene) { sc.silent("n2", time.Minute); sc.silent("n3", time.Minute) },
@@ -159,7 +159,7 @@ func TestWhatAConfigurationRestartsIsSaid(t *testing.T) {
 				"group web: ip changes on n1 at once: open connections to the former address end"},
 		"a service whose last start was measured": {func(sc *scene) {
 			sc.s.Events = append(sc.s.Events, cluster.Event{Group: "web", Kind: string(cluster.CmdAssign), To: "n1",
-				Took: cluster.Took{Acquired: 4200 * time.Millisecond}})
+				Took: cluster.MoveDurations{Acquired: 4200 * time.Millisecond}})
 		}, []cluster.Restart{cold}, "group web: batch restarts on n1: an outage for as long as that takes to stop and to " +
 			"start " +
 			"(its last start took 4.2s)"},

@@ -11,48 +11,49 @@ import (
 
 // rolling frees the node whose turn it is in a rolling run, and takes it back. In between hactl runs the command.
 func (p *progress) rolling() {
-	t := p.State.Rolling.Now()
+	t := p.State.Rolling.Current()
 	if t == nil {
 		return
 	}
-	boot := p.View.Nodes[t.Node].Report.Boot
-	next, why, text := cluster.Waits, "", ""
+	boot := p.View.Nodes[t.Node].Report.BootID
+	next, why, text := cluster.RollingWaiting, "", ""
 	switch t.Step {
-	case cluster.Waits:
-		next, why, text = cluster.Drains, p.unwhole(t.Node), "is drained for the command"
-	case cluster.Drains:
-		next, text = cluster.Free, "holds nothing any more: the command may run"
+	case cluster.RollingWaiting:
+		next, why, text = cluster.RollingDraining, p.unwhole(t.Node), "is drained for the command"
+	case cluster.RollingDraining:
+		next, text = cluster.RollingFree, "holds nothing any more: the command may run"
 		why = cmp.Or(p.holds(t.Node), p.unwhole(t.Node)) // a drain takes its time
-	case cluster.Runs: // a node that boots may end the hactl that ordered it
-		if !p.State.Rolling.Reboot || !p.Speaking(t.Node) || boot == "" || boot == t.Boot {
+	case cluster.RollingRunning: // a node that boots may end the hactl that ordered it
+		if !p.State.Rolling.Reboot || !p.Speaking(t.Node) || boot == "" || boot == t.BootID {
 			return
 		}
-		next, text = cluster.Ran, "was started again"
-	case cluster.Ran:
-		next, text = cluster.Back, "is taken back"
-		if p.State.Rolling.Reboot && (!p.Speaking(t.Node) || boot == t.Boot) {
+		next, text = cluster.RollingRan, "was started again"
+	case cluster.RollingRan:
+		next, text = cluster.RollingResuming, "is taken back"
+		if p.State.Rolling.Reboot && (!p.Speaking(t.Node) || boot == t.BootID) {
 			why = "it has not booted yet"
 		}
-	case cluster.Back:
-		next, why, text = cluster.Done, p.unreadyNode(t.Node), "is ready again"
+	case cluster.RollingResuming:
+		next, why, text = cluster.RollingDone, p.unreadyNode(t.Node), "is ready again"
 		if p.State.Rolling.Post != "" {
-			next = cluster.Ready
+			next = cluster.RollingReady
 		}
 	default:
 		return
 	}
 	if why != "" {
-		p.out.Notes = append(p.out.Notes, fmt.Sprintf("%s%s: %s", cluster.Note, t.Node, why))
+		p.out.Notes = append(p.out.Notes, fmt.Sprintf("%s%s: %s", cluster.RollingNotePrefix, t.Node, why))
 		return
 	}
 	turn := *t
 	turn.Step = next
-	if t.Step == cluster.Drains {
-		turn.Boot = boot
+	if t.Step == cluster.RollingDraining {
+		turn.BootID = boot
 	}
-	p.propose(cluster.Command{Kind: cluster.CmdTurn, Node: t.Node,
-		Order:  cluster.Order{Rolling: &cluster.Run{Turns: []cluster.Turn{turn}}},
-		Reason: cluster.Reason{Rule: cluster.RuleRolling, Text: fmt.Sprintf("rolling run: %s %s", t.Node, text)}})
+	p.propose(cluster.Proposal{
+		Command: cluster.AdvanceRollingRun{Turn: turn},
+		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Text: fmt.Sprintf("rolling run: %s %s", t.Node, text)},
+	})
 }
 
 // Unfree returns why the command of a rolling run must not begin on a node; empty: it may. The node was free when the
@@ -95,15 +96,15 @@ func (p *progress) unhealthyOnOwner(g cluster.GroupPolicy, gs cluster.GroupState
 		return "" // draining an unhealthy owner removes no standby
 	}
 	for _, res := range g.Resources {
-		if !g.Wanted(gs, res.Name) || g.Side(res) {
+		if !g.IsWantedOnline(gs, res.Name) || g.IsOptional(res) {
 			continue
 		}
-		switch p.Report(gs.Owner, g.Name).Resources[res.Name].Verdict {
-		case cluster.VerdictHung, cluster.VerdictFailing:
+		switch p.Report(gs.Owner, g.Name).Resources[res.Name].Health {
+		case cluster.HealthHung, cluster.HealthFailing:
 			return res.Name
-		case cluster.VerdictUnwell:
+		case cluster.HealthUnhealthy:
 			// A standby that also responds incorrectly is no help, and the run may be deploying the fix.
-			if p.Report(standby, g.Name).Resources[res.Name].Verdict != cluster.VerdictUnwell {
+			if p.Report(standby, g.Name).Resources[res.Name].Health != cluster.HealthUnhealthy {
 				return res.Name
 			}
 		}
@@ -136,13 +137,13 @@ func (p *progress) unreadyNode(node string) string {
 	}
 	for _, g := range p.Policy.Groups {
 		gs := p.State.Groups[g.Name]
-		if !g.Possible(node) || gs.Offline || gs.Owner == node {
+		if !g.IsPossibleOwner(node) || gs.Offline || gs.Owner == node {
 			continue
 		}
 		if why := p.unfit(node, g); why != "" {
 			return "it cannot take group " + g.Name + ": " + why
 		}
-		if g.Warm() && !p.readyStandby(node, g) {
+		if g.HasHotStandby() && !p.readyStandby(node, g) {
 			return "it is not ready to take group " + g.Name + ": " + NotReady(g, p.Report(node, g.Name))
 		}
 	}

@@ -11,20 +11,20 @@ func TestRollingRunKeepsTheStandbyOfAnUnhealthyOwner(t *testing.T) {
 		owner, standby string
 		wait           bool
 	}{
-		{cluster.VerdictHealthy, cluster.VerdictHealthy, false},
-		{cluster.VerdictUnknown, cluster.VerdictUnknown, false}, // no probes
-		{cluster.VerdictHung, cluster.VerdictHealthy, true},
-		{cluster.VerdictHung, cluster.VerdictUnwell, true},
-		{cluster.VerdictFailing, cluster.VerdictHealthy, true},
-		{cluster.VerdictUnwell, cluster.VerdictHealthy, true},
-		{cluster.VerdictUnwell, cluster.VerdictUnwell, false}, // the run may be deploying the fix
+		{cluster.HealthHealthy, cluster.HealthHealthy, false},
+		{cluster.HealthUnknown, cluster.HealthUnknown, false}, // no probes
+		{cluster.HealthHung, cluster.HealthHealthy, true},
+		{cluster.HealthHung, cluster.HealthUnhealthy, true},
+		{cluster.HealthFailing, cluster.HealthHealthy, true},
+		{cluster.HealthUnhealthy, cluster.HealthHealthy, true},
+		{cluster.HealthUnhealthy, cluster.HealthUnhealthy, false}, // the run may be deploying the fix
 	} {
 		sc := newScene(t)
 		sc.ownedByN1()
 		for node, verdict := range map[string]string{"n1": c.owner, "n2": c.standby} {
 			reports := map[string]cluster.ResourceReport{}
 			for _, r := range sc.s.Policy.Groups[0].Resources {
-				reports[r.Name] = cluster.ResourceReport{State: cluster.StateOnline, Verdict: verdict}
+				reports[r.Name] = cluster.ResourceReport{State: cluster.StateOnline, Health: verdict}
 			}
 			sc.report(node, cluster.GroupReport{Holding: node == "n1", Resources: reports})
 		}

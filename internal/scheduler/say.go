@@ -27,16 +27,16 @@ func Rejected(rejected []cluster.Rejected) string {
 
 // ByHand describes what an administrator did to a resource.
 func ByHand(r cluster.GroupReport) string {
-	if r.Restart {
-		return r.ByHand + " is being restarted by hand"
+	if r.Restarting {
+		return r.StoppedManually + " is being restarted by hand"
 	}
-	return r.ByHand + " was stopped by hand"
+	return r.StoppedManually + " was stopped by hand"
 }
 
 // KeptOff says why a node does not run a group: an administrator keeps a resource of it offline there.
 func KeptOff(r cluster.GroupReport) string {
 	// the node knows more: the unit may be masked as well
-	if advice, ok := strings.CutPrefix(r.Resources[r.ByHand].Detail, cluster.StoppedByHand); ok && advice != "" {
+	if advice, ok := strings.CutPrefix(r.Resources[r.StoppedManually].Detail, cluster.StoppedManuallyPrefix); ok && advice != "" {
 		return ByHand(r) + " there; " + advice
 	}
 	return ByHand(r) + " there" + TakeBack(r, "; ")
@@ -44,16 +44,16 @@ func KeptOff(r cluster.GroupReport) string {
 
 // TakeBack says how to end a manual stop. A restart ends automatically.
 func TakeBack(r cluster.GroupReport, before string) string {
-	if r.Restart {
+	if r.Restarting {
 		return ""
 	}
-	return before + "hactl resource online " + r.ByHand + " takes it back"
+	return before + "hactl resource online " + r.StoppedManually + " takes it back"
 }
 
 // Condition is the state together with the verdict. A resource that is starting reads so in every state.
 func Condition(r cluster.ResourceReport) string {
-	if r.Verdict != "" && (r.State == cluster.StateOnline || r.Verdict == cluster.VerdictStarting) {
-		return r.Verdict
+	if r.Health != "" && (r.State == cluster.StateOnline || r.Health == cluster.HealthStarting) {
+		return r.Health
 	}
 	return string(cmp.Or(r.State, cluster.StateUnknown))
 }
@@ -62,7 +62,7 @@ func Condition(r cluster.ResourceReport) string {
 func NotReady(g cluster.GroupPolicy, r cluster.GroupReport) string {
 	var why []string
 	for _, res := range g.Resources {
-		if rr := r.Resources[res.Name]; res.RunOn == cluster.RunOnEveryNode && !rr.Healthy() {
+		if rr := r.Resources[res.Name]; res.RunOn == cluster.RunOnEveryNode && !rr.IsHealthy() {
 			text := res.Name + " is " + Condition(rr)
 			if rr.Detail != "" {
 				text += ": " + rr.Detail
@@ -76,7 +76,7 @@ func NotReady(g cluster.GroupPolicy, r cluster.GroupReport) string {
 // LastStart returns how long the group took to come online at its newest change of owner, if the history contains it.
 func LastStart(s cluster.State, group string) string {
 	for _, e := range slices.Backward(s.Events) {
-		if took := e.Took.Acquired + e.Took.Online; e.Group == group && e.Moves() && took > 0 {
+		if took := e.Took.Acquired + e.Took.Online; e.Group == group && e.ChangesOwner() && took > 0 {
 			return fmt.Sprintf(" (its last start took %s)", timefmt.Duration(took))
 		}
 	}
@@ -90,7 +90,7 @@ func AtLeast(d time.Duration) time.Duration {
 
 // Takes says who serves a group from now on.
 func Takes(g cluster.GroupPolicy, to string) string {
-	if g.Everywhere() {
+	if g.RunsEverywhere() {
 		return "the other nodes go on with group " + g.Name
 	}
 	return fmt.Sprintf("%s takes group %s", to, g.Name)

@@ -40,12 +40,11 @@ func newEstate(tb testing.TB, nodes, groups int) estate {
 	for i := range groups {
 		g := clustertest.Group(fmt.Sprintf("group%04d", i), clustertest.Resource("ip"), clustertest.Resource("app"))
 		g.Resources[0].Address = true
-		g.Resources[1].DependsOn = &cluster.Expr{Name: "ip"}
+		g.Resources[1].DependsOn = &cluster.Dependency{Name: "ip"}
 		p.Groups = append(p.Groups, g)
 	}
-	e.must(tb, cluster.Command{Kind: cluster.CmdInit, ID: "x", Admission: cluster.Admission{Cluster: "scale"}})
-	e.must(tb, cluster.Command{Kind: cluster.CmdConfig,
-		Configuration: cluster.Configuration{Policy: &p, Config: "-"}})
+	e.must(tb, cluster.Proposal{Command: cluster.InitCluster{ID: "x", Cluster: "scale"}})
+	e.must(tb, cluster.Proposal{Command: cluster.ApplyConfig{Policy: &p, Text: "-"}})
 	for i, g := range p.Groups {
 		// As a command would leave it; a thousand commands would take longer than what is measured.
 		gs, why := e.state.Groups[g.Name], cluster.Reason{Rule: cluster.RuleStart, Text: "first"}
@@ -65,13 +64,13 @@ func newEstate(tb testing.TB, nodes, groups int) estate {
 	return e
 }
 
-func (e *estate) must(tb testing.TB, c cluster.Command) {
+func (e *estate) must(tb testing.TB, c cluster.Proposal) {
 	tb.Helper()
 	e.state.Index++
 	c.At = clustertest.Wall
 	next, res := e.state.Apply(c)
 	if !res.Applied {
-		tb.Fatalf("%s: %+v", c.Kind, res)
+		tb.Fatalf("%s: %+v", c.Kind(), res)
 	}
 	e.state = next
 }
@@ -165,9 +164,11 @@ var steps = []struct {
 	{"apply-takeover", func(tb testing.TB, nodes, groups int) func() {
 		e := newEstate(tb, nodes, groups)
 		g := e.state.Policy.Groups[0].Name
-		c := cluster.Command{Kind: cluster.CmdTakeover, At: clustertest.Wall, Group: g, Epoch: e.state.Groups[g].Epoch,
-			Node:   e.names[1],
-			Reason: cluster.Reason{Rule: cluster.RuleNodeLost, Text: "lost"}}
+		c := cluster.Proposal{
+			Command: cluster.Takeover{Group: g, Epoch: e.state.Groups[g].Epoch, To: e.names[1]},
+			At:      clustertest.Wall,
+			Reason:  cluster.Reason{Rule: cluster.RuleNodeLost, Text: "lost"},
+		}
 		return func() {
 			if _, res := e.state.Apply(c); !res.Applied {
 				tb.Fatal(res)
@@ -176,8 +177,10 @@ var steps = []struct {
 	}},
 	{"apply-config", func(tb testing.TB, nodes, groups int) func() {
 		e := newEstate(tb, nodes, groups)
-		c := cluster.Command{Kind: cluster.CmdConfig, At: clustertest.Wall,
-			Configuration: cluster.Configuration{Version: e.state.ConfigVersion, Policy: &e.state.Policy}}
+		c := cluster.Proposal{
+			Command: cluster.ApplyConfig{BaseVersion: e.state.ConfigVersion, Policy: &e.state.Policy},
+			At:      clustertest.Wall,
+		}
 		return func() {
 			if _, res := e.state.Apply(c); !res.Applied {
 				tb.Fatal(res)
@@ -186,8 +189,7 @@ var steps = []struct {
 	}},
 	{"apply-seen", func(tb testing.TB, nodes, groups int) func() {
 		e := newEstate(tb, nodes, groups)
-		c := cluster.Command{Kind: cluster.CmdNodeSeen, At: clustertest.Wall, Node: e.names[0],
-			Observed: cluster.Observed{Lost: true}}
+		c := cluster.Proposal{Command: cluster.SetNodeLost{Node: e.names[0], Lost: true}, At: clustertest.Wall}
 		return func() {
 			if _, res := e.state.Apply(c); !res.Applied {
 				tb.Fatal(res)

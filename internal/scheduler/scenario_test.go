@@ -126,11 +126,12 @@ func (w *fakeWorld) command(verb string, args []string) error {
 		p := w.policy
 		p.Groups = slices.Clone(p.Groups)
 		w.say(
-			"%s", clustertest.Say(w.apply(cluster.Command{Kind: cluster.CmdConfig,
-				Configuration: cluster.Configuration{Policy: &p, Version: w.state.ConfigVersion},
-				Reason:        cluster.Reason{Rule: cluster.RuleConfig}})))
+			"%s", clustertest.FormatResult(w.apply(cluster.Proposal{
+				Command: cluster.ApplyConfig{Policy: &p, BaseVersion: w.state.ConfigVersion},
+				Reason:  cluster.Reason{Rule: cluster.RuleConfig},
+			})))
 	case "needs_gate":
-		w.policy.NeedsGate = arg(0) == "on"
+		w.policy.NeedsFilter = arg(0) == "on"
 	case "gate": // gate NODE on, or why not
 		n := w.nodes[arg(0)]
 		n.gate, n.noGate = arg(1) == "on", ""
@@ -222,40 +223,44 @@ func (w *fakeWorld) command(verb string, args []string) error {
 		return err
 	case "plan": // GROUP NODE, after how long, and for how long it stays there
 		p := cluster.Plan{To: arg(1)}
-		for i, at := range []*time.Time{&p.At, &p.Pin} {
+		for i, at := range []*time.Time{&p.At, &p.PinUntil} {
 			if d, err := time.ParseDuration(arg(2 + i)); err == nil {
 				*at = w.wall().Add(d)
 			}
 		}
-		w.say("%s", clustertest.Say(w.apply(cluster.Command{Kind: cluster.CmdPlan, Group: arg(0),
-			Order: cluster.Order{Plan: &p}, Reason: admin})))
+		w.say("%s", clustertest.FormatResult(w.apply(cluster.Proposal{
+			Command: cluster.SetPlan{Group: arg(0), Plan: &p},
+			Reason:  admin,
+		})))
 	case "cancel":
-		w.say("%s", clustertest.Say(w.apply(cluster.Command{Kind: cluster.CmdPlan, Group: arg(0), Reason: admin})))
+		w.say("%s", clustertest.FormatResult(w.apply(cluster.Proposal{
+			Command: cluster.SetPlan{Group: arg(0)},
+			Reason:  admin,
+		})))
 	case "kill": // move --force of a group that leaves
 		c, ok := PlanKill(w.state, arg(0), arg(1))
-		w.say("%s %s", map[bool]string{true: sayCommand(c), false: "nothing to kill"}[ok], clustertest.Say(w.apply(c)))
+		w.say("%s %s", map[bool]string{true: sayCommand(c), false: "nothing to kill"}[ok], clustertest.FormatResult(w.apply(c)))
 	case "move": // GROUP NODE, for how long it stays there
 		c, refusal := PlanMove(w.policy, w.state, w.view(), w.clock(), arg(0), arg(1))
 		switch {
 		case refusal != nil:
 			w.say("refused: %s (%s)", refusal.Why, refusal.Hint)
-		case c.Kind == "":
+		case c.Command == nil:
 			w.say("nothing to do")
 		default:
 			if d, err := time.ParseDuration(arg(2)); err == nil {
-				c.Plan.Pin = w.wall().Add(d)
+				c = c.WithPlan(cluster.Plan{PinUntil: w.wall().Add(d)})
 			}
-			w.say("%s %s", sayCommand(c), clustertest.Say(w.apply(c)))
+			w.say("%s %s", sayCommand(c), clustertest.FormatResult(w.apply(c)))
 		}
 	case "pause", "drain", "resume":
 		state := map[string]cluster.Admin{"pause": cluster.AdminPaused, "drain": cluster.AdminDrain,
 			"resume": cluster.AdminUp}[verb]
-		c := cluster.Command{Kind: cluster.CmdAdmin, Node: arg(0),
-			Order: cluster.Order{Admin: state, Force: arg(1) == "force"}, Reason: admin}
-		if arg(1) != "" && !c.Force {
-			c.Drain = &cluster.Drain{To: arg(1)}
+		c := cluster.SetNodeAdmin{Node: arg(0), Admin: state, Force: arg(1) == "force"}
+		if !c.Force {
+			c.Drain.To = arg(1)
 		}
-		w.say("%s", clustertest.Say(w.apply(c)))
+		w.say("%s", clustertest.FormatResult(w.apply(cluster.Proposal{Command: c, Reason: admin})))
 	case "maintenance": // on or off, scope (node:n1, group:web, resource:web/tomcat; none: the cluster), for how long
 		m := cluster.Maintenance{}
 		for _, a := range args[1:] {
@@ -275,35 +280,42 @@ func (w *fakeWorld) command(verb string, args []string) error {
 				m.Until = w.wall().Add(d)
 			}
 		}
-		kind := cluster.CmdMaintenance
+		var command cluster.Command = cluster.StartMaintenance{Maintenance: &m}
 		if arg(0) == "off" {
-			kind = cluster.CmdMaintained
+			command = cluster.EndMaintenance{Scope: m.Scope}
 		}
-		w.say("%s", clustertest.Say(w.apply(cluster.Command{Kind: kind, Order: cluster.Order{Maintenance: &m},
-			Reason: admin})))
+		w.say("%s", clustertest.FormatResult(w.apply(cluster.Proposal{Command: command, Reason: admin})))
 	case "rolling": // nodes, and "reboot"; or "end"
 		if arg(0) == "end" {
-			w.say("%s", clustertest.Say(w.apply(cluster.Command{Kind: cluster.CmdRolled, Reason: admin})))
+			w.say("%s", clustertest.FormatResult(w.apply(cluster.Proposal{
+				Command: cluster.EndRollingRun{},
+				Reason:  admin,
+			})))
 			break
 		}
-		r := cluster.Run{Command: []string{"work"}, Reboot: arg(1) == "reboot"}
+		r := cluster.RollingRun{Command: []string{"work"}, Reboot: arg(1) == "reboot"}
 		for _, name := range strings.Split(arg(0), ",") {
-			r.Turns = append(r.Turns, cluster.Turn{Node: name})
+			r.Turns = append(r.Turns, cluster.RollingTurn{Node: name})
 		}
-		w.say("%s", clustertest.Say(w.apply(cluster.Command{Kind: cluster.CmdRolling,
-			Order: cluster.Order{Rolling: &r}, Reason: admin})))
+		w.say("%s", clustertest.FormatResult(w.apply(cluster.Proposal{
+			Command: cluster.StartRollingRun{Run: &r},
+			Reason:  admin,
+		})))
 	case "turn": // node, step: as hactl tells it
-		t := cluster.Turn{Node: arg(0), Step: cluster.StepOfRolling(arg(1)), Why: strings.Join(args[2:], " ")}
-		if now := w.state.Rolling.Now(); now != nil {
-			t.Boot = now.Boot
+		t := cluster.RollingTurn{Node: arg(0), Step: cluster.RollingStep(arg(1)), Why: strings.Join(args[2:], " ")}
+		if now := w.state.Rolling.Current(); now != nil {
+			t.BootID = now.BootID
 		}
-		w.say("%s", clustertest.Say(w.apply(cluster.Command{Kind: cluster.CmdTurn, Node: t.Node,
-			Order: cluster.Order{Rolling: &cluster.Run{Turns: []cluster.Turn{t}}}, Reason: admin})))
+		w.say("%s", clustertest.FormatResult(w.apply(cluster.Proposal{
+			Command: cluster.AdvanceRollingRun{Turn: t},
+			Reason:  admin,
+		})))
 	case "offline", "online": // group, resource, node
 		w.say(
-			"%s", clustertest.Say(w.apply(cluster.Command{Kind: cluster.CmdGroupAdmin, Group: arg(0), Resource: arg(1),
-				Node: arg(2), Order: cluster.Order{Offline: verb == "offline"},
-				Reason: cluster.Reason{Rule: cluster.Rule(verb), Text: "an administrator"}})))
+			"%s", clustertest.FormatResult(w.apply(cluster.Proposal{
+				Command: cluster.SetGroupAdmin{Group: arg(0), Resource: arg(1), Node: arg(2), Offline: verb == "offline"},
+				Reason:  cluster.Reason{Rule: cluster.Rule(verb), Text: "an administrator"},
+			})))
 	case "status":
 		w.status()
 	default:
@@ -373,17 +385,17 @@ func (w *fakeWorld) addResource(args []string) error {
 		case "on-failure":
 			r.RestartAction = cluster.RestartAction(value)
 		case "after-any":
-			r.DependsOn = &cluster.Expr{}
+			r.DependsOn = &cluster.Dependency{}
 			for _, dep := range strings.Split(value, ",") {
-				r.DependsOn.Any = append(r.DependsOn.Any, cluster.Expr{Name: dep})
+				r.DependsOn.Any = append(r.DependsOn.Any, cluster.Dependency{Name: dep})
 			}
 		case "either":
 			a, b, _ := strings.Cut(value, ",")
-			r.DependsOn = &cluster.Expr{Any: []cluster.Expr{{Name: a}, {Name: b}}}
+			r.DependsOn = &cluster.Dependency{Any: []cluster.Dependency{{Name: a}, {Name: b}}}
 		case "after":
-			r.DependsOn = &cluster.Expr{}
+			r.DependsOn = &cluster.Dependency{}
 			for _, dep := range strings.Split(value, ",") {
-				r.DependsOn.All = append(r.DependsOn.All, cluster.Expr{Name: dep})
+				r.DependsOn.All = append(r.DependsOn.All, cluster.Dependency{Name: dep})
 			}
 		default:
 			return fmt.Errorf("unknown setting %s", name)
@@ -431,7 +443,7 @@ func TestAStartAfterARebootWithoutAStandbyIsUnplanned(t *testing.T) {
 	} {
 		w := newFakeWorld(t)
 		w.play("nodes n1 n2 w:witness\n" + c.group + "\nresource web ip address\nconfig\nrun 2s\n" + c.play + "\nrun 1s")
-		if gs := w.state.Groups["web"]; gs.Owner != c.owner || gs.Why.Unplanned() != c.unplanned {
+		if gs := w.state.Groups["web"]; gs.Owner != c.owner || gs.Why.IsUnplanned() != c.unplanned {
 			t.Errorf("%s: on %q because of %+v", name, gs.Owner, gs.Why)
 		}
 	}
@@ -456,9 +468,9 @@ run 2s`)
 			t.Fatalf("the group has not come back: it is on %s", owner)
 		}
 		w.play("power n2 off\n" + other + "\nrun 30s")
-		u := w.state.Unended()["web"]
+		u := w.state.OpenIncidents()["web"]
 		if owner := w.state.Groups["web"].Owner; owner != want ||
-			want == "n2" && (u.Sign() != cluster.SignBad || u.Maintained) {
+			want == "n2" && (u.Impact() != cluster.ImpactOutage || u.InMaintenance) {
 			t.Errorf("%s: it is on %q, and the history says %+v", other, owner, u)
 		}
 	}

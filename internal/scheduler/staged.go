@@ -11,13 +11,13 @@ import (
 // PlanTest returns the command that has a resource fail on a node, to see what follows; no node: on the owner of its
 // group. It refuses what would show nothing, or leave the resource down.
 func PlanTest(s cluster.State, v View, now time.Time,
-	group, resource, node string) (cluster.Command, *Refusal) {
+	group, resource, node string) (cluster.Proposal, *Refusal) {
 	k := Cluster{Policy: s.Policy, State: s, View: v, Now: now}
 	g, ok := s.Policy.Group(group)
 	res, exists := g.Resource(resource)
 	gs := s.Groups[group]
 	node = cmp.Or(node, gs.Owner)
-	m := s.Maintenance.Of(group, resource, node)
+	m := s.Maintenance.Covering(group, resource, node)
 	state := cmp.Or(k.Report(node, group).Resources[resource].State, cluster.StateUnknown)
 	const where = "hactl resource list shows what is online, and where"
 	var no *Refusal
@@ -39,9 +39,13 @@ func PlanTest(s cluster.State, v View, now time.Time,
 			"nothing follows a failure of resource %s: its restart_action is none", resource)
 	}
 	if no != nil {
-		return cluster.Command{}, no
+		return cluster.Proposal{}, no
 	}
-	return cluster.Command{Kind: cluster.CmdTest, Group: group, Epoch: gs.Epoch, Resource: resource, Node: node,
-		At: v.Wall, By: v.Self, Reason: cluster.Reason{Rule: cluster.RuleTest,
-			Text: fmt.Sprintf("an administrator has resource %s fail on %s, to see what follows", resource, node)}}, nil
+	return cluster.Proposal{
+		Command: cluster.InjectFailure{Group: group, Epoch: gs.Epoch, Resource: resource, Node: node},
+		At:      v.Wall,
+		By:      v.Self,
+		Reason: cluster.Reason{Rule: cluster.RuleTest,
+			Text: fmt.Sprintf("an administrator has resource %s fail on %s, to see what follows", resource, node)},
+	}, nil
 }

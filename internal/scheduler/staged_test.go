@@ -19,9 +19,9 @@ func TestNothingOfATestIsCounted(t *testing.T) {
 		w.nodes["n1"].local["web"]["app"] = lr
 		w.play("run 1s")
 		gs, counted := w.state.Groups["web"], cause == cluster.CauseOther
-		if gs.Owner != "n2" || len(gs.Failovers) > 0 != counted || len(gs.GivenUp) > 0 != counted ||
+		if gs.Owner != "n2" || len(gs.Failovers) > 0 != counted || len(gs.FailedOn) > 0 != counted ||
 			strings.Contains(gs.Why.Text, "in a test") == counted {
-			t.Errorf("%s: on %s, failovers %v, failed on %v: %s", name, gs.Owner, gs.Failovers, gs.GivenUp, gs.Why.Text)
+			t.Errorf("%s: on %s, failovers %v, failed on %v: %s", name, gs.Owner, gs.Failovers, gs.FailedOn, gs.Why.Text)
 		}
 	}
 }

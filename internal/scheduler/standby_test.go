@@ -44,7 +44,7 @@ func (sc *scene) after(t *testing.T, d time.Duration) (told []string) {
 }
 
 var (
-	wellStandby = cluster.ResourceReport{State: cluster.StateOnline, Verdict: "healthy"}
+	wellStandby = cluster.ResourceReport{State: cluster.StateOnline, Health: "healthy"}
 	deadStandby = cluster.ResourceReport{State: cluster.StateFailed, Detail: "exit code 1"}
 )
 
@@ -85,8 +85,10 @@ func TestWhatIsNoFailureOfAStandby(t *testing.T) {
 		"a node that has just come back": func(sc *scene) {
 			sc.standby(false, deadStandby)
 			for _, lost := range []bool{true, false} {
-				sc.s = clustertest.Apply(t, sc.s, cluster.Command{Kind: cluster.CmdNodeSeen, Node: "n2",
-					Observed: cluster.Observed{Lost: lost}, At: sc.v.Wall})
+				sc.s = clustertest.Apply(t, sc.s, cluster.Proposal{
+					Command: cluster.SetNodeLost{Node: "n2", Lost: lost},
+					At:      sc.v.Wall,
+				})
 			}
 		},
 		"a node whose return is not in the history yet": func(sc *scene) {
@@ -97,9 +99,9 @@ func TestWhatIsNoFailureOfAStandby(t *testing.T) {
 		"the owner's own failure, which is told with the move": func(sc *scene) {
 			sc.standby(false, deadStandby)
 			for epoch, to := range []string{"n2", "n3"} {
-				c := cluster.Command{Kind: cluster.CmdRelease, Group: "web", Epoch: uint64(epoch) + 1, At: sc.v.Wall}
+				c := cluster.Proposal{Command: cluster.Release{Group: "web", Epoch: uint64(epoch) + 1}, At: sc.v.Wall}
 				sc.s = clustertest.Apply(t, sc.s, c)
-				c.Kind, c.Node = cluster.CmdReleased, to
+				c.Command = cluster.ConfirmRelease{Group: "web", Epoch: c.Epoch(), To: to}
 				sc.s = clustertest.Apply(t, sc.s, c)
 			}
 		},
@@ -135,7 +137,7 @@ func TestAFlappingStandbyIsSummedUp(t *testing.T) {
 	if len(told) < 4 || len(told) > 30 || !strings.Contains(strings.Join(told, "\n"), "restarted 90 times lately") {
 		t.Errorf("%d events:\n%s", len(told), strings.Join(told, "\n"))
 	}
-	told = append(told, sc.after(t, cluster.LongestFlap)...)
+	told = append(told, sc.after(t, cluster.MaxStandbyEventDelay)...)
 	if last := told[len(told)-1]; !strings.Contains(last, "ready again") {
 		t.Errorf("the history ends with %q", last)
 	}
@@ -143,8 +145,8 @@ func TestAFlappingStandbyIsSummedUp(t *testing.T) {
 
 // A group without anything for its owner only is restarted where it fails, and nobody hears of a failover.
 func TestAGroupThatRunsEverywhereNeverFailsOver(t *testing.T) {
-	for name, trouble := range map[string]cluster.Trouble{"dead": cluster.TroubleFailing,
-		"given up": cluster.TroubleGivenUp, "hung": cluster.TroubleUnwell} {
+	for name, trouble := range map[string]cluster.Fault{"dead": cluster.FaultFailing,
+		"given up": cluster.FaultGivenUp, "hung": cluster.FaultUnhealthy} {
 		sc := standbyScene(t)
 		sc.group(func(g *cluster.GroupPolicy) {
 			g.Resources = g.Resources[:1]
@@ -152,7 +154,7 @@ func TestAGroupThatRunsEverywhereNeverFailsOver(t *testing.T) {
 		})
 		sc.trouble(trouble)
 		for _, c := range sc.decide().Commands {
-			if c.Kind == cluster.CmdRelease || c.Kind == cluster.CmdTakeover {
+			if c.Kind() == cluster.CmdRelease || c.Kind() == cluster.CmdTakeover {
 				t.Errorf("%s: it moves: %s", name, c.Reason.Text)
 			}
 		}
@@ -160,7 +162,7 @@ func TestAGroupThatRunsEverywhereNeverFailsOver(t *testing.T) {
 		sc.v.Expired = map[string][]string{"n1": sc.s.Voters.Names}
 		told := ""
 		for _, c := range sc.decide().Commands {
-			if c.Kind == cluster.CmdTakeover && c.Reason.Everywhere {
+			if c.Kind() == cluster.CmdTakeover && c.Reason.Everywhere {
 				told = c.Reason.Text
 			}
 		}
@@ -174,18 +176,18 @@ func TestAGroupThatRunsEverywhereNeverFailsOver(t *testing.T) {
 func TestTheOwnerOfAGroupThatRunsEverywhereIsOneOfItsNodes(t *testing.T) {
 	down := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepDown, Why: "it hangs", For: time.Minute}
 	serves := down
-	serves.Kind = cluster.StepServes
+	serves.Kind = cluster.StepRecovered
 	long, brief := deadStandby, wellStandby
 	long.Down, brief.Down = true, true
 	owner := func(sc *scene, r cluster.ResourceReport, steps ...cluster.Step) {
-		sc.report("n1", cluster.GroupReport{Holding: true, Ready: r.Well(),
+		sc.report("n1", cluster.GroupReport{Holding: true, Ready: r.IsUp(),
 			Resources: map[string]cluster.ResourceReport{"tomcat": r}})
 		v := sc.v.Nodes["n1"]
 		v.Report.Steps = steps
 		sc.v.Nodes["n1"] = v
 	}
 	others := func(sc *scene, r cluster.ResourceReport) {
-		sc.standby(r.Well(), r)
+		sc.standby(r.IsUp(), r)
 		sc.report("n3", cluster.GroupReport{})
 	}
 	sc := standbyScene(t)
@@ -220,13 +222,14 @@ func TestTheOwnerOfAGroupThatRunsEverywhereIsOneOfItsNodes(t *testing.T) {
 				sc.s, _ = sc.s.Apply(c)
 			}
 		}
-		if _, down := sc.s.Unended()["web"]; down != c.down {
+		if _, down := sc.s.OpenIncidents()["web"]; down != c.down {
 			t.Errorf("%s: an alarm is open: %v", c.name, down)
 		}
 	}
 	owner(sc, long)
-	if !slices.ContainsFunc(sc.decide().Commands, func(c cluster.Command) bool {
-		return c.Reason.Cause == cluster.CauseDown && c.Resource == "tomcat"
+	if !slices.ContainsFunc(sc.decide().Commands, func(c cluster.Proposal) bool {
+		event, _ := c.Command.(cluster.RecordEvent)
+		return c.Reason.Cause == cluster.CauseDown && event.Resource == "tomcat"
 	}) {
 		t.Error("the alarm does not name the resource, so its maintenance would not silence it")
 	}
@@ -244,8 +247,8 @@ func TestABlockedStandbyIsNoTroubleOfTheGroup(t *testing.T) {
 	v.Report.Steps = []cluster.Step{{Group: "web", Resource: "ip", Kind: cluster.StepBlocked, Why: "it stays"}}
 	sc.v.Nodes["n2"] = v
 	for _, rule := range []cluster.Rule{cluster.RuleEscalation, cluster.RuleStandby} {
-		if !slices.ContainsFunc(sc.decide().Commands, func(c cluster.Command) bool {
-			return c.Reason.Rule == rule && c.Reason.Cause == cluster.CauseLeft
+		if !slices.ContainsFunc(sc.decide().Commands, func(c cluster.Proposal) bool {
+			return c.Reason.Rule == rule && c.Reason.Cause == cluster.CauseStandbyBlocked
 		}) {
 			t.Errorf("%s: %+v", rule, sc.decide().Commands)
 		}
@@ -266,9 +269,9 @@ func TestABlockedStandbyIsNoTroubleOfTheGroup(t *testing.T) {
 // Whoever stopped a standby by hand may have forgotten it: then nobody would know before the owner fails.
 func TestAStandbyThatStaysStoppedByHandIsInTheHistory(t *testing.T) {
 	sc := standbyScene(t)
-	sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{ByHand: "tomcat"},
+	sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{StoppedManually: "tomcat"},
 		Resources: map[string]cluster.ResourceReport{"tomcat": {
-			State: cluster.StateOffline, Since: sc.v.Wall, Detail: cluster.StoppedByHand + "start it"}}})
+			State: cluster.StateOffline, Since: sc.v.Wall, Detail: cluster.StoppedManuallyPrefix + "start it"}}})
 	for _, c := range []struct {
 		after time.Duration
 		want  string
@@ -296,7 +299,7 @@ func TestAStandbyThatFailsInAMaintenanceIsToldAfterIt(t *testing.T) {
 		during := sc.after(t, time.Second)
 		sc.s.Maintenance = nil
 		after := sc.after(t, time.Second)
-		if len(during)+len(after) != 1 || spared != (len(after) == 1) || sc.s.Events[len(sc.s.Events)-1].Maintained {
+		if len(during)+len(after) != 1 || spared != (len(after) == 1) || sc.s.Events[len(sc.s.Events)-1].InMaintenance {
 			t.Errorf("maintenance of %s: told %q during it, and %q after it", scope, during, after)
 		}
 	}
@@ -309,8 +312,8 @@ func TestAStandbyThatCannotHoldTheAddressIsInTheHistory(t *testing.T) {
 		cluster.Obstacles
 		want string
 	}{
-		{cluster.Obstacles{Unfit: "vip: in use by the owner", Taken: true}, ""},
-		{cluster.Obstacles{Unfit: "vip: eth1 has no carrier"},
+		{cluster.Obstacles{Ineligible: "vip: in use by the owner", VIPInUse: true}, ""},
+		{cluster.Obstacles{Ineligible: "vip: eth1 has no carrier"},
 			"vip cannot be started on n2, so that node cannot take group web: eth1 has no carrier"},
 		{cluster.Obstacles{}, "n2 is ready again to take group web, after 1s"},
 	} {
@@ -323,7 +326,7 @@ func TestAStandbyThatCannotHoldTheAddressIsInTheHistory(t *testing.T) {
 
 func TestANewAgentEndsNoAlarmBeforeItHasLooked(t *testing.T) {
 	sc := standbyScene(t)
-	sc.report("n2", cluster.GroupReport{Ready: true, Obstacles: cluster.Obstacles{Unfit: "vip: no interface"}})
+	sc.report("n2", cluster.GroupReport{Ready: true, Obstacles: cluster.Obstacles{Ineligible: "vip: no interface"}})
 	sc.after(t, time.Second)
 	sc.standby(true, cluster.ResourceReport{State: cluster.StateInitializing})
 	if told := sc.after(t, time.Second); len(told) > 0 {
@@ -338,7 +341,7 @@ func TestANewAgentEndsNoAlarmBeforeItHasLooked(t *testing.T) {
 // It was masked for a patch, and the machine was restarted since. So it is never started, and never fails.
 func TestAHotStandbyThatCannotStartIsInTheHistory(t *testing.T) {
 	sc := standbyScene(t)
-	sc.standby(false, cluster.ResourceReport{State: cluster.StateOffline, Unfit: "its unit is masked",
+	sc.standby(false, cluster.ResourceReport{State: cluster.StateOffline, Ineligible: "its unit is masked",
 		Since: sc.v.Wall})
 	if got := sc.after(t, 30*time.Second); len(got) > 0 {
 		t.Errorf("during a patch: %q", got)
@@ -374,9 +377,9 @@ func TestTheAlarmAboutAStandbyEndsAlsoAfterAMove(t *testing.T) {
 		sc.standby(false, deadStandby)
 		sc.settle()
 		for epoch, to := range owners {
-			c := cluster.Command{Kind: cluster.CmdRelease, Group: "web", Epoch: uint64(epoch) + 1, At: sc.v.Wall}
+			c := cluster.Proposal{Command: cluster.Release{Group: "web", Epoch: uint64(epoch) + 1}, At: sc.v.Wall}
 			sc.s = clustertest.Apply(t, sc.s, c)
-			c.Kind, c.Node = cluster.CmdReleased, to
+			c.Command = cluster.ConfirmRelease{Group: "web", Epoch: c.Epoch(), To: to}
 			sc.s = clustertest.Apply(t, sc.s, c)
 		}
 		sc.standby(false, deadStandby)
@@ -405,7 +408,7 @@ func TestTheMaintenanceOfOneNodeDoesNotSilenceTheOutageOfAll(t *testing.T) {
 		sc.settle()
 		sc.standby(false, deadStandby)
 		sc.settle()
-		if u, open := sc.s.Unended()["web"]; !open || u.Maintained != silent {
+		if u, open := sc.s.OpenIncidents()["web"]; !open || u.InMaintenance != silent {
 			t.Errorf("maintenance of %s: %+v", scope, u)
 		}
 		// The owner reports its own outage only now.
@@ -413,7 +416,7 @@ func TestTheMaintenanceOfOneNodeDoesNotSilenceTheOutageOfAll(t *testing.T) {
 		owner.Report.Steps = []cluster.Step{{Group: "web", Resource: "tomcat", Kind: cluster.StepDown}}
 		sc.v.Nodes["n1"], sc.s.Events = owner, nil
 		sc.settle()
-		if u, open := sc.s.Unended()["web"]; !open || u.Maintained != silent || len(sc.settle()) > 0 {
+		if u, open := sc.s.OpenIncidents()["web"]; !open || u.InMaintenance != silent || len(sc.settle()) > 0 {
 			t.Errorf("maintenance of %s, and the other one died first: %+v", scope, u)
 		}
 	}
@@ -427,8 +430,8 @@ func TestFailedStandbyThatBecomesBlockedIsRecordedAgain(t *testing.T) {
 	sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{Blocked: "job: process 7 runs"},
 		Resources: map[string]cluster.ResourceReport{"tomcat": deadStandby}})
 	sc.after(t, time.Second)
-	if last := sc.s.Events[len(sc.s.Events)-1]; last.Reason.Cause != cluster.CauseLeft {
-		t.Errorf("the latest event is %+v, want cause %q", last.Reason, cluster.CauseLeft)
+	if last := sc.s.Events[len(sc.s.Events)-1]; last.Reason.Cause != cluster.CauseStandbyBlocked {
+		t.Errorf("the latest event is %+v, want cause %q", last.Reason, cluster.CauseStandbyBlocked)
 	}
 	if again := sc.after(t, time.Second); len(again) > 0 {
 		t.Errorf("recorded again: %q", again)

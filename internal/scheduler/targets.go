@@ -25,7 +25,7 @@ func Targets(p cluster.Policy, s cluster.State, v View, now time.Time) map[strin
 		var fit []rank
 		var not []Target
 		for _, c := range d.candidates {
-			if c.name == gs.Owner || c.barred != "" || !g.Possible(c.name) {
+			if c.name == gs.Owner || c.barred != "" || !g.IsPossibleOwner(c.name) {
 				continue
 			}
 			r, why := d.rank(c, &g), d.unfitFor(c, &g)

@@ -14,8 +14,8 @@ func TestAStandbyIsReadyOnlyWhereTheGroupWouldGo(t *testing.T) {
 	sc.hot("n1", "n3")
 	sc.report(
 		"n2", cluster.GroupReport{Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateFailed,
-			Verdict: "hung",
-			Detail:  "no answer for 3s"}}})
+			Health: "hung",
+			Detail: "no answer for 3s"}}})
 	want := []Target{{Node: "n3"}, {Node: "n2", Why: "tomcat is failed: no answer for 3s"}}
 	if got := Targets(sc.s.Policy, sc.s, sc.v, sc.now)["web"]; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)

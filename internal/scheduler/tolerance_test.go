@@ -19,7 +19,7 @@ func TestAPausedOwnerIsNeitherFencedNorRecordedAsLost(t *testing.T) {
 		sc.report("n1", report)
 		sc.silent("n1", silence)
 		d := Decide(sc.s.Policy, sc.s, sc.v, sc.now)
-		lost := slices.ContainsFunc(d.Commands, func(c cluster.Command) bool { return c.Kind == cluster.CmdNodeSeen })
+		lost := slices.ContainsFunc(d.Commands, func(c cluster.Proposal) bool { return c.Kind() == cluster.CmdNodeSeen })
 		if fenced := len(d.Fences) > 0; fenced != want || lost != want {
 			t.Errorf("after %v: fenced %v, recorded as lost %v, want %v", silence, fenced, lost, want)
 		}

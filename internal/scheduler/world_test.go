@@ -86,7 +86,7 @@ func (w *fakeWorld) say(format string, args ...any) {
 }
 
 // apply applies a command and checks everything that must hold of it.
-func (w *fakeWorld) apply(c cluster.Command) cluster.Result {
+func (w *fakeWorld) apply(c cluster.Proposal) cluster.Result {
 	c.At = w.wall()
 	w.state.Index++
 	before := w.state
@@ -101,10 +101,10 @@ func (w *fakeWorld) apply(c cluster.Command) cluster.Result {
 	return res
 }
 
-func (w *fakeWorld) must(c cluster.Command) {
+func (w *fakeWorld) must(c cluster.Proposal) {
 	w.t.Helper()
 	if res := w.apply(c); !res.Applied {
-		w.t.Fatalf("%s: %+v", c.Kind, res)
+		w.t.Fatalf("%s: %+v", c.Kind(), res)
 	}
 }
 
@@ -112,8 +112,7 @@ func (w *fakeWorld) addNode(name string, role cluster.Role) {
 	w.nodes[name] = &fakeNode{name: name, released: map[string]uint64{}, tenures: map[string]reconcile.Tenure{},
 		rounds: map[string]uint64{}, local: map[string]map[string]reconcile.Resource{}, broken: map[string]bool{},
 		slow: map[string]bool{}}
-	w.must(cluster.Command{Kind: cluster.CmdNode, Node: name,
-		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "id-" + name, Role: role}}})
+	w.must(cluster.Proposal{Command: cluster.UpsertNode{Node: name, Info: &cluster.NodeState{ID: "id-" + name, Role: role}}})
 	w.state = w.state.SetVoters(lease.Voters{Index: w.state.Index, Names: w.voters()})
 }
 
@@ -168,11 +167,11 @@ func (w *fakeWorld) cleared(node string) map[string]time.Time {
 	out := map[string]time.Time{}
 	for group, gs := range w.state.Groups {
 		l := w.lost[group]
-		if gs.Taken > l.taken {
-			l = loss{gs.Taken, later(w.clock(), w.seen[gs.LastOwner].LastSeen.Add(testWait))}
+		if gs.TakeoverIndex > l.taken {
+			l = loss{gs.TakeoverIndex, later(w.clock(), w.seen[gs.LastOwner].LastSeen.Add(testWait))}
 			w.lost[group] = l
 		}
-		if gs.Taken > 0 && !l.since.After(w.clock()) && (node == "" || gs.Owner == node) {
+		if gs.TakeoverIndex > 0 && !l.since.After(w.clock()) && (node == "" || gs.Owner == node) {
 			out[group] = l.since
 		}
 	}
@@ -197,7 +196,7 @@ func (w *fakeWorld) decide() {
 	d := Decide(w.policy, w.state, w.view(), w.clock())
 	for _, c := range d.Commands {
 		if res := w.apply(c); !res.Applied {
-			w.say("REFUSED %s: %s", c.Kind, res.Why)
+			w.say("REFUSED %s: %s", c.Kind(), res.Why)
 			continue
 		}
 		w.say("leader: %s", sayCommand(c))
@@ -225,24 +224,26 @@ func (w *fakeWorld) decide() {
 	w.notes = notes
 }
 
-func sayCommand(c cluster.Command) string {
-	text := string(c.Kind)
-	if c.Steady {
+func sayCommand(c cluster.Proposal) string {
+	text := string(c.Kind())
+	recovered, _ := c.Command.(cluster.MarkRecovered)
+	lost, _ := c.Command.(cluster.SetNodeLost)
+	if recovered.Steady || lost.Graceful {
 		text += " for good"
 	}
-	for _, part := range []string{c.Group, c.Node} {
+	for _, part := range []string{c.Group(), c.Node()} {
 		if part != "" {
 			text += " " + part
 		}
 	}
-	if c.Group != "" {
-		text += " epoch " + strconv.FormatUint(c.Epoch, 10)
+	if c.Group() != "" {
+		text += " epoch " + strconv.FormatUint(c.Epoch(), 10)
 	}
-	if c.Counted {
+	if release, ok := c.Command.(cluster.Release); ok && release.Counted {
 		text += " (counted)"
 	}
-	if !c.RetryAt.IsZero() && c.Kind == cluster.CmdGroupFailed {
-		text += " (retry in " + c.RetryAt.Sub(c.At).String() + ")"
+	if failed, ok := c.Command.(cluster.MarkFailed); ok && !failed.RetryAt.IsZero() {
+		text += " (retry in " + failed.RetryAt.Sub(c.At).String() + ")"
 	}
 	return text
 }
@@ -299,10 +300,10 @@ func (w *fakeWorld) act(n *fakeNode) {
 	if !n.cut {
 		v := w.seen[n.name]
 		v.Report = plan.Report
-		v.Report.Config = n.known.ConfigVersion
-		v.Report.Unsure, v.Report.Patient = n.unsure, n.leaving && !n.hurried
-		v.Report.Gate, v.Report.NoGate = n.gate, n.noGate
-		v.Report.Boot = fmt.Sprint("boot ", n.boots)
+		v.Report.ConfigVersion = n.known.ConfigVersion
+		v.Report.UnsafeReason, v.Report.WaitsForStandby = n.unsure, n.leaving && !n.hurried
+		v.Report.HasFilter, v.Report.NoFilterReason = n.gate, n.noGate
+		v.Report.BootID = fmt.Sprint("boot ", n.boots)
 		w.seen[n.name] = v
 	}
 }
@@ -384,9 +385,9 @@ func (w *fakeWorld) unwell(node, group, resource, why string) {
 	lr.Unhealthy, lr.Healthy, lr.Ready, lr.Health = why, why == "", why == "", ""
 	switch lr.WrongResponse = strings.HasPrefix(why, "wrong"); {
 	case strings.HasPrefix(why, "hung"):
-		lr.Health = cluster.VerdictHung
+		lr.Health = cluster.HealthHung
 	case strings.HasPrefix(why, "starting"): // its Runner found it in the middle of its start
-		lr.State, lr.Health = cluster.StateUnknown, cluster.VerdictStarting
+		lr.State, lr.Health = cluster.StateUnknown, cluster.HealthStarting
 	case lr.State == cluster.StateUnknown:
 		lr.State = cluster.StateOnline
 	}

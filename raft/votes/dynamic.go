@@ -144,7 +144,7 @@ func pairOf(v View) (pair, bool) {
 			p.witness = n
 		}
 	}
-	return p, v.State.DynamicQuorum() && p.other.Name != ""
+	return p, v.State.UsesDynamicQuorum() && p.other.Name != ""
 }
 
 // plan aims for three voters or one. Two voters are only a step on the way, because both of them are needed.

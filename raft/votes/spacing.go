@@ -18,7 +18,7 @@ func (s *Spacing) Allows(st cluster.State, applied func(node string) uint64, lon
 	idle := true // without an owner there is no lease to wait for
 	// order-free: all groups are idle, or not
 	for _, gs := range st.Groups {
-		idle = idle && gs.Owner == "" && gs.Taken == 0
+		idle = idle && gs.Owner == "" && gs.TakeoverIndex == 0
 	}
 	informed := 0
 	for _, name := range st.Voters.Names {

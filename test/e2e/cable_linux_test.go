@@ -37,7 +37,7 @@ func TestCableOfTheServiceNetwork(t *testing.T) {
 		}
 		moves := r.changes(seq)
 		if len(moves) != 1 || moves[0].Kind != string(cluster.CmdReleased) ||
-			moves[0].Reason.Rule != cluster.RuleFailover || moves[0].Reason.Cause != cluster.CauseUnfit {
+			moves[0].Reason.Rule != cluster.RuleFailover || moves[0].Reason.Cause != cluster.CauseIneligible {
 			t.Errorf("round %d: %+v, want one move that the owner itself asked for, because of the carrier", round, moves)
 		}
 		word := fmt.Sprintf("msg=\"links of another node\" node=%s out=[%s]", owner, n.Addr(0))
@@ -87,6 +87,6 @@ func (r *rescue) standbyWithoutCable() {
 // changes of owner since an event.
 func (r *rescue) changes(since uint64) []cluster.Event {
 	return slices.DeleteFunc(r.events("witness"), func(e cluster.Event) bool {
-		return e.Seq <= since || !e.Moves() || e.Group != Group
+		return e.Seq <= since || !e.ChangesOwner() || e.Group != Group
 	})
 }

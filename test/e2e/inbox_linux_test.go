@@ -71,7 +71,7 @@ func (in *inbox) lacks(events []cluster.Event, since uint64) string {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	for _, e := range events {
-		if e.Seq > since && (e.Moves() || e.Kind == string(cluster.CmdNodeSeen)) &&
+		if e.Seq > since && (e.ChangesOwner() || e.Kind == string(cluster.CmdNodeSeen)) &&
 			!slices.ContainsFunc(in.told, func(m message) bool { return m.Event == e.Seq }) {
 			return fmt.Sprintf("event %d: %s", e.Seq, e.Reason.Text)
 		}

@@ -64,7 +64,7 @@ var incidents = []incident{
 			}
 			r.sees("both are unwell", func(st api.Status, g api.GroupStatus) bool {
 				return !slices.ContainsFunc(g.Resources, func(rs api.ResourceStatus) bool {
-					return rs.Type == "systemd" && rs.Verdict != cluster.VerdictUnwell
+					return rs.Type == "systemd" && rs.Verdict != cluster.HealthUnhealthy
 				})
 			})
 		}, repair: func(r *incidentCluster) {

@@ -130,7 +130,7 @@ func (r *incidentCluster) begins() {
 		})
 	}
 	r.until("the former trouble has ended", func() (bool, string) {
-		open := cluster.State{Events: r.events("tomcat2")}.Unended()
+		open := cluster.State{Events: r.events("tomcat2")}.OpenIncidents()
 		return len(open) == 0, fmt.Sprint(open)
 	})
 	r.apart()

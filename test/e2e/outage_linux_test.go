@@ -65,7 +65,7 @@ func TestAnOutageGoesOnThroughConfigurations(t *testing.T) {
 	r.until("the failover has the length of the outage", func() (bool, string) {
 		var told time.Duration
 		for _, e := range r.events("witness") {
-			if e.Seq > newest && e.FailsOver() {
+			if e.Seq > newest && e.IsFailover() {
 				told = e.Took.Detected
 			}
 		}

@@ -131,7 +131,7 @@ func (p *proc) addAddress(c *call, since time.Duration) {
 		p.w.timer(p.w.between(5*time.Millisecond, 20*time.Millisecond), &p.actor,
 			func() { p.addAddress(c, since) })
 	}
-	until, _, ok := p.lease.For(gs.Owner, gs.Taken)
+	until, _, ok := p.lease.For(gs.Owner, gs.TakeoverIndex)
 	if !ok || !p.ready || !p.takeOver(i, &p.runners[i]) {
 		again()
 		return

@@ -20,14 +20,14 @@ func (w *World) administer() bool {
 	}
 	group := st.Policy.Groups[w.rng.IntN(len(st.Policy.Groups))].Name
 	reason := cluster.Reason{Rule: cluster.RuleNode, Text: "an administrator"}
-	var c cluster.Command
+	var c cluster.Proposal
 	switch n := w.rng.IntN(10); {
 	case n%2 == 0 && w.opt.Seed%8 == 3 && !w.living && !w.moving:
 		c = w.test(l, group)
 	case n < 5:
 		var refusal *scheduler.Refusal
 		if c, refusal = scheduler.PlanMove(st.Policy, *st, l.view(), l.p.m.clock(), group,
-			[]string{node, ""}[w.rng.IntN(2)]); refusal != nil || c.Kind == "" {
+			[]string{node, ""}[w.rng.IntN(2)]); refusal != nil || c.Command == nil {
 			return false
 		}
 		w.withDrain(l, &c)
@@ -36,61 +36,66 @@ func (w *World) administer() bool {
 		}
 	case n < 7:
 		admins := []cluster.Admin{cluster.AdminPaused, cluster.AdminDrain, cluster.AdminUp, cluster.AdminUp}
-		c = cluster.Command{Kind: cluster.CmdAdmin, Node: node,
-			Order: cluster.Order{Admin: admins[w.rng.IntN(len(admins))]}, Reason: reason}
+		c = cluster.Proposal{
+			Command: cluster.SetNodeAdmin{Node: node, Admin: admins[w.rng.IntN(len(admins))]},
+			Reason:  reason,
+		}
 		if w.opt.Seed%4 == 1 {
 			c = w.maintain(l, group, node)
 		}
 	case n < 9:
 		reason.Rule = cluster.RuleOnline
-		c = cluster.Command{Kind: cluster.CmdGroupAdmin, Group: group, Order: cluster.Order{Offline: w.chance(0.4)},
-			Reason: reason}
+		c = cluster.Proposal{Command: cluster.SetGroupAdmin{Group: group, Offline: w.chance(0.4)}, Reason: reason}
 	default:
 		c = w.configure(st.ConfigVersion)
 	}
-	if c.Kind == "" {
+	if c.Command == nil {
 		return false
 	}
 	c.At, c.By = l.p.m.wall(), l.p.m.name
-	w.log("an administrator: %s %s %s", c.Kind, c.Group, c.Node)
+	w.log("an administrator: %s %s %s", c.Kind(), c.Group(), c.Node())
 	l.p.append(&c)
 	return true
 }
 
 // plan puts a move off, pins the group to its new owner, or cancels what was planned before.
-func (w *World) plan(l *controller, c *cluster.Command) {
+func (w *World) plan(l *controller, c *cluster.Proposal) {
 	at, n := l.p.m.wall().Add(w.long()), w.rng.IntN(4)
-	if n > 0 {
-		c.Plan.Pin = at.Add(w.long())
+	if n == 0 {
+		return
 	}
-	if n > 1 {
-		*c = cluster.Command{Kind: cluster.CmdPlan, Group: c.Group,
-			Order: cluster.Order{Plan: &cluster.Plan{At: at, To: c.Node, Pin: c.Plan.Pin}}}
-	}
-	if n > 2 {
-		c.Plan = nil
+	pinUntil := at.Add(w.long())
+	switch n {
+	case 1:
+		*c = c.WithPlan(cluster.Plan{PinUntil: pinUntil})
+	case 2:
+		plan := &cluster.Plan{At: at, To: c.Node(), PinUntil: pinUntil}
+		*c = cluster.Proposal{Command: cluster.SetPlan{Group: c.Group(), Plan: plan}}
+	default:
+		*c = cluster.Proposal{Command: cluster.SetPlan{Group: c.Group()}}
 	}
 }
 
 // maintain begins a maintenance of a group, a node or everything, or ends all.
-func (w *World) maintain(l *controller, group, node string) cluster.Command {
-	c := cluster.Command{Kind: cluster.CmdMaintenance, Order: cluster.Order{Maintenance: &cluster.Maintenance{}}}
+func (w *World) maintain(l *controller, group, node string) cluster.Proposal {
+	maintenance := &cluster.Maintenance{}
+	c := cluster.Proposal{Command: cluster.StartMaintenance{Maintenance: maintenance}}
 	switch w.rng.IntN(5) {
 	case 0, 1:
-		c.Maintenance.Group = group
+		maintenance.Group = group
 	case 2:
-		c.Maintenance.Node = node
+		maintenance.Node = node
 	case 3:
-		c.Kind = cluster.CmdMaintained
+		c.Command = cluster.EndMaintenance{}
 	}
 	if w.chance(0.5) {
-		c.Maintenance.Until = l.p.m.wall().Add(w.long())
+		maintenance.Until = l.p.m.wall().Add(w.long())
 	}
 	return c
 }
 
 // test has a resource fail on the owner, or on a standby.
-func (w *World) test(l *controller, group string) cluster.Command {
+func (w *World) test(l *controller, group string) cluster.Proposal {
 	g, _ := w.latest().Policy.Group(group)
 	c, _ := scheduler.PlanTest(*l.p.state, l.view(), l.p.m.clock(), group, g.Resources[w.rng.IntN(len(g.Resources))].Name,
 		[]string{"", "", w.node().name}[w.rng.IntN(3)])
@@ -98,14 +103,15 @@ func (w *World) test(l *controller, group string) cluster.Command {
 }
 
 // configure applies another configuration.
-func (w *World) configure(version uint64) cluster.Command {
+func (w *World) configure(version uint64) cluster.Proposal {
 	policy, text := w.configuration()
 	n, _ := timingOf(text)
 	t := w.timings[n]
 	w.log("a configuration: profile %s, kernel lease %s, leases of %s", t.Profile, t.Layer, t.Lease)
-	return cluster.Command{Kind: cluster.CmdConfig,
-		Configuration: cluster.Configuration{Policy: &policy, Config: text, KernelLease: string(t.Layer),
-			Version: version}, Reason: cluster.Reason{Rule: cluster.RuleConfig, Text: "applied"}}
+	return cluster.Proposal{
+		Command: cluster.ApplyConfig{Policy: &policy, Text: text, KernelLease: string(t.Layer), BaseVersion: version},
+		Reason:  cluster.Reason{Rule: cluster.RuleConfig, Text: "applied"},
+	}
 }
 
 // leader is the controller of the process that considers itself the leader; of two the one in the later term.
@@ -165,22 +171,26 @@ func (w *World) repair() {
 	}
 	for _, m := range w.nodes {
 		if l.p.state.Nodes[m.name].Admin != cluster.AdminUp {
-			l.p.append(&cluster.Command{Kind: cluster.CmdAdmin, Node: m.name,
-				Order: cluster.Order{Admin: cluster.AdminUp}, At: l.p.m.wall()})
+			l.p.append(&cluster.Proposal{
+				Command: cluster.SetNodeAdmin{Node: m.name, Admin: cluster.AdminUp},
+				At:      l.p.m.wall(),
+			})
 		}
 	}
 	if len(l.p.state.Maintenance) > 0 {
-		l.p.append(&cluster.Command{Kind: cluster.CmdMaintained,
-			Order: cluster.Order{Maintenance: &cluster.Maintenance{}}, At: l.p.m.wall()})
+		l.p.append(&cluster.Proposal{Command: cluster.EndMaintenance{}, At: l.p.m.wall()})
 	}
 	for _, g := range l.p.state.Policy.Groups {
 		gs := l.p.state.Groups[g.Name]
-		if gs.Plan != nil || !gs.Pinned.IsZero() {
-			l.p.append(&cluster.Command{Kind: cluster.CmdPlan, Group: g.Name, At: l.p.m.wall()})
+		if gs.Plan != nil || !gs.PinnedUntil.IsZero() {
+			l.p.append(&cluster.Proposal{Command: cluster.SetPlan{Group: g.Name}, At: l.p.m.wall()})
 		}
 		if gs.Offline { // the cluster handles failures itself
-			l.p.append(&cluster.Command{Kind: cluster.CmdGroupAdmin, Group: g.Name, At: l.p.m.wall(),
-				Reason: cluster.Reason{Rule: cluster.RuleOnline, Text: "online"}})
+			l.p.append(&cluster.Proposal{
+				Command: cluster.SetGroupAdmin{Group: g.Name},
+				At:      l.p.m.wall(),
+				Reason:  cluster.Reason{Rule: cluster.RuleOnline, Text: "online"},
+			})
 		}
 	}
 	w.after(2*w.timing.Patient, nil, w.repair)

@@ -176,7 +176,7 @@ func (p *proc) turn() {
 func (p *proc) leased() (until time.Time, mask uint64) {
 	for g := range p.w.shape.Groups {
 		gs := p.state.Groups[p.w.shape.Groups[g].Name]
-		if end, _, ok := p.lease.For(gs.Owner, gs.Taken); ok && p.ready {
+		if end, _, ok := p.lease.For(gs.Owner, gs.TakeoverIndex); ok && p.ready {
 			until, mask = end, mask|1<<g
 		}
 	}
@@ -215,9 +215,9 @@ func (p *proc) act() {
 	clear(p.scratch.cleared)
 	leased, cleared := p.scratch.leased, p.scratch.cleared
 	for group, gs := range st.Groups { // order-free
-		if end, since, ok := p.lease.For(gs.Owner, gs.Taken); ok && p.ready {
+		if end, since, ok := p.lease.For(gs.Owner, gs.TakeoverIndex); ok && p.ready {
 			leased[group] = end
-			if gs.Taken > 0 {
+			if gs.TakeoverIndex > 0 {
 				cleared[group] = since
 			}
 		}
@@ -388,16 +388,16 @@ func (p *proc) bounce() {
 }
 
 func (p *proc) say(r *cluster.Report) {
-	r.Gate, r.Config = p.m.late == 0, p.config
-	if !r.Gate && p.timing.Validate() == nil {
+	r.HasFilter, r.ConfigVersion = p.m.late == 0, p.config
+	if !r.HasFilter && p.timing.Validate() == nil {
 		r.Bound = p.timing.Lease
 	}
 	if p.m.i == p.w.fence.unsure {
-		r.Unsure = "no layer ends what is exclusive"
+		r.UnsafeReason = "no layer ends what is exclusive"
 	}
 	old := p.report
 	p.report = r
-	if !r.Same(*old) {
+	if !r.Equal(*old) {
 		p.rev++
 		p.step(lease.News{})
 	}

@@ -166,7 +166,7 @@ func (w *World) canServe(st *cluster.State, gp *cluster.GroupPolicy, g int, read
 		}
 		ok, ready := true, ready
 		if n := st.Nodes[m.name]; n.Admin != cluster.AdminUp && st.Groups[gp.Name].Owner != m.name {
-			if n.Force || !gp.OnlyAddressesMove() {
+			if n.DrainForce || !gp.OnlyAddressesMove() {
 				continue
 			}
 			ready = true // it takes the address to a service that runs there, and starts nothing

@@ -65,10 +65,9 @@ func (p *pair) take(on bool) {
 	p.w.setTaken(p.w.index("g1", "address"), on)
 }
 
-func (p *pair) group(g func(c *cluster.Command)) {
-	c := cluster.Command{At: p.w.leader().p.m.wall(),
+func (p *pair) group(command cluster.Command) {
+	c := cluster.Proposal{Command: command, At: p.w.leader().p.m.wall(),
 		Reason: cluster.Reason{Rule: cluster.RuleNode, Text: "an administrator"}}
-	g(&c)
 	p.w.leader().p.append(&c)
 }
 
@@ -151,9 +150,7 @@ func TestNoNodeIdlesBesideADeadService(t *testing.T) {
 					p.run(20 * time.Second)
 				}
 				from := p.owner()
-				p.group(func(c *cluster.Command) {
-					c.Kind, c.Node, c.Admin = cluster.CmdAdmin, from.name, cluster.AdminDrain
-				})
+				p.group(cluster.SetNodeAdmin{Node: from.name, Admin: cluster.AdminDrain})
 				p.run(time.Minute)
 				if p.owner() == from {
 					p.t.Errorf("a drained node still owns the group: %s", p.w.latest().Groups["g1"].Why.Text)
@@ -171,10 +168,10 @@ func TestNoNodeIdlesBesideADeadService(t *testing.T) {
 		}},
 		{"the address is in use at the start, and free a minute later", cluster.StandbyHot, 65 * time.Second,
 			func(p *pair) {
-				p.group(func(c *cluster.Command) { c.Kind, c.Group, c.Offline = cluster.CmdGroupAdmin, "g1", true })
+				p.group(cluster.SetGroupAdmin{Group: "g1", Offline: true})
 				p.run(5 * time.Second)
 				p.take(true)
-				p.group(func(c *cluster.Command) { c.Kind, c.Group = cluster.CmdGroupAdmin, "g1" })
+				p.group(cluster.SetGroupAdmin{Group: "g1"})
 				p.m.reset()
 				p.run(time.Minute)
 				p.take(false)
@@ -254,10 +251,8 @@ func TestTheGateIsSwitchedOffWhileTheAgentRestarts(t *testing.T) {
 		w.timings = append(w.timings, without)
 		policy, text := w.configurationOf(1)
 		owner.proc.freeze(time.Minute)
-		p.group(func(c *cluster.Command) {
-			c.Kind, c.Configuration = cluster.CmdConfig, cluster.Configuration{Policy: &policy, Config: text,
-				KernelLease: string(without.Layer), Version: w.latest().ConfigVersion}
-		})
+		p.group(cluster.ApplyConfig{Policy: &policy, Text: text,
+			KernelLease: string(without.Layer), BaseVersion: w.latest().ConfigVersion})
 		p.run(100 * time.Millisecond)
 		owner.disk.snapshot = 0 // so the new agent follows no former configuration first
 		owner.endAgent()

@@ -125,12 +125,12 @@ func (w *World) checkKept() {
 }
 
 // checkApply runs when an entry is applied for the first time on any node.
-func (w *World) checkApply(before, after *cluster.State, c *cluster.Command, res cluster.Result) {
+func (w *World) checkApply(before, after *cluster.State, c *cluster.Proposal, res cluster.Result) {
 	if err := after.Check(); err != nil {
-		w.broken("%s: %v", c.Kind, err)
+		w.broken("%s: %v", c.Kind(), err)
 	}
 	if err := clustertest.CheckStep(*before, *after); err != nil {
-		w.broken("%s: %v", c.Kind, err)
+		w.broken("%s: %v", c.Kind(), err)
 	}
 	if !res.Applied {
 		return
@@ -140,10 +140,10 @@ func (w *World) checkApply(before, after *cluster.State, c *cluster.Command, res
 		w.addToFingerprint(name, after.Groups[name].Owner, after.Groups[name].Epoch)
 	}
 	w.moved(before, c)
-	switch c.Kind {
+	switch c.Kind() {
 	case cluster.CmdTakeover:
 		w.Stats.Takeovers++
-		if w.reachable(w.byName[before.Groups[c.Group].Owner]) {
+		if w.reachable(w.byName[before.Groups[c.Group()].Owner]) {
 			w.Stats.Needless++
 		}
 		if c.Reason.Rule == cluster.RuleFenced {
@@ -151,14 +151,14 @@ func (w *World) checkApply(before, after *cluster.State, c *cluster.Command, res
 		}
 	case cluster.CmdReleased:
 		w.Stats.Moves++
-		w.handed = w.handed || c.Node == w.lost
+		w.handed = w.handed || c.Node() == w.lost
 	}
 	if w.opt.Trace > 0 {
-		w.log("applied %s %s node %s epoch %d", c.Kind, c.Group, c.Node, after.Groups[c.Group].Epoch)
+		w.log("applied %s %s node %s epoch %d", c.Kind(), c.Group(), c.Node(), after.Groups[c.Group()].Epoch)
 	}
 	if w.opt.Seed%64 == 0 { // deterministic: the same command on the same state gives the same
 		if again, r := before.Apply(*c); !reflect.DeepEqual(&again, after) || !reflect.DeepEqual(r, res) {
-			w.broken("%s: Apply is not deterministic", c.Kind)
+			w.broken("%s: Apply is not deterministic", c.Kind())
 		}
 	}
 }

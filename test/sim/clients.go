@@ -199,21 +199,21 @@ func (w *World) checkAnswers(i int) {
 // moved evaluates the moves in the log. The guarantee does not cover a connection if its group moves without a drain,
 // if it is on a third node while the group moves between two others, if its node is lost, or if something else
 // changes.
-func (w *World) moved(before *cluster.State, c *cluster.Command) {
-	switch c.Kind {
+func (w *World) moved(before *cluster.State, c *cluster.Proposal) {
+	switch c.Kind() {
 	case cluster.CmdRelease:
-		if c.Drain == nil {
+		if c.Drain() == nil {
 			break
 		}
 		w.Stats.Drained++
-		if before.Groups[c.Group].Drain != nil {
+		if before.Groups[c.Group()].Drain != nil {
 			w.Stats.Overtaken++
 		}
-		w.excuse(c.Group, func(m *machine) bool { return m.name != c.Drain.Node && m.name != c.Drain.To })
+		w.excuse(c.Group(), func(m *machine) bool { return m.name != c.Drain().Node && m.name != c.Drain().To })
 		w.shorten(c)
 		return
 	case cluster.CmdReleased:
-		if d := before.Groups[c.Group].Drain; d != nil && d.To == c.Node { // as planned
+		if d := before.Groups[c.Group()].Drain; d != nil && d.To == c.Node() { // as planned
 			return
 		}
 	case cluster.CmdTakeover, cluster.CmdGroupAdmin:
@@ -223,7 +223,7 @@ func (w *World) moved(before *cluster.State, c *cluster.Command) {
 	default:
 		return
 	}
-	w.excuse(c.Group, func(*machine) bool { return true })
+	w.excuse(c.Group(), func(*machine) bool { return true })
 }
 
 // unleased excuses the connections of an address whose lease is lost. A released address needs no lease.
@@ -235,13 +235,13 @@ func (m *machine) unleased(i int) {
 
 // shorten handles connections of a node that gets the group back and must release it again before its gate has
 // opened: that move changes nothing for them, and the shorter of the two times counts.
-func (w *World) shorten(c *cluster.Command) {
-	m, i := w.byName[c.Drain.Node], w.index(c.Group, "address")
+func (w *World) shorten(c *cluster.Proposal) {
+	m, i := w.byName[c.Drain().Node], w.index(c.Group(), "address")
 	if !m.gave(i) {
 		return
 	}
 	for _, k := range m.lane(i).sockets {
-		k.deadline = min(k.deadline, w.now+m.span(c.Drain.Timeout)-jiffy)
+		k.deadline = min(k.deadline, w.now+m.span(c.Drain().Timeout)-jiffy)
 	}
 }
 

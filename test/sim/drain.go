@@ -52,7 +52,7 @@ func (p *proc) giveAway(c *call, plan *cluster.Drain) {
 				return
 			}
 			if p.shutDrain(i, w.byName[plan.To], plan.Timeout) != nil {
-				s.last = &cluster.DrainReport{Epoch: plan.Epoch, Done: true, Fault: "there is no gate"}
+				s.last = &cluster.DrainReport{Epoch: plan.Epoch, Done: true, Failure: "there is no gate"}
 				p.removed(i, s, "it could not be given away with its connections")
 				p.end(c, nil)
 				return

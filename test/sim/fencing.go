@@ -52,8 +52,12 @@ func (l *controller) record(run *scheduler.Run) {
 	p := l.p
 	l.run = &fenceRun{Run: run}
 	p.w.log("%s orders to fence %s (%s): %s", p.m.name, run.Node, run.Action, run.Why.Text)
-	l.run.index = p.append(&cluster.Command{Kind: cluster.CmdNote, Node: run.Node, At: p.m.wall(),
-		By: p.m.name, Reason: run.Why})
+	l.run.index = p.append(&cluster.Proposal{
+		Command: cluster.RecordEvent{Node: run.Node},
+		At:      p.m.wall(),
+		By:      p.m.name,
+		Reason:  run.Why,
+	})
 }
 
 // committed is called after an entry was applied: an order in the log is carried out, unless a heartbeat of the node

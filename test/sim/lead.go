@@ -16,7 +16,7 @@ type controller struct {
 	timerN int
 	set    time.Duration // when the timer fires; 0: not set
 	busy   *pending      // a proposal in progress
-	queue  []cluster.Command
+	queue  []cluster.Proposal
 	voting voting
 	run    *fenceRun // in progress; nil: none
 }
@@ -79,7 +79,7 @@ func (l *controller) known() scheduler.Known {
 		}
 	}
 	for group, gs := range p.state.Groups { // order-free: fills another map
-		if since, ok := p.lease.Cleared(gs.Taken); ok && gs.Taken > 0 {
+		if since, ok := p.lease.Cleared(gs.TakeoverIndex); ok && gs.TakeoverIndex > 0 {
 			k.Cleared[group] = since
 		}
 	}
@@ -154,17 +154,17 @@ func (l *controller) next() {
 	l.queue = l.queue[1:]
 	if !l.p.w.quiet && l.p.w.chance(l.p.w.faults.lostProposal) {
 		l.queue = nil // the queue of Raft was full
-		l.p.w.log("%s: %s %s was not proposed", l.p.m.name, c.Kind, c.Group)
+		l.p.w.log("%s: %s %s was not proposed", l.p.m.name, c.Kind(), c.Group())
 		l.p.w.timer(l.p.m.span(l.p.timing.Heartbeat), &l.p.actor, l.kick)
 		return
 	}
 	l.propose(c)
 }
 
-func (l *controller) propose(c cluster.Command) {
+func (l *controller) propose(c cluster.Proposal) {
 	p, w := l.p, l.p.w
 	if w.opt.Trace > 0 {
-		w.log("%s proposes %s %s node %s epoch %d: %s", p.m.name, c.Kind, c.Group, c.Node, c.Epoch, c.Reason.Text)
+		w.log("%s proposes %s %s node %s epoch %d: %s", p.m.name, c.Kind(), c.Group(), c.Node(), c.Epoch(), c.Reason.Text)
 	}
 	busy := &pending{index: math.MaxUint64}
 	l.busy = busy

@@ -177,7 +177,7 @@ func (p *proc) leaseChanged() {
 // unsettled reports whether a group was taken over and its former owners may still act.
 func (p *proc) unsettled() bool {
 	for _, gs := range p.state.Groups { // order-free
-		if gs.Taken > 0 {
+		if gs.TakeoverIndex > 0 {
 			return true
 		}
 	}

@@ -56,14 +56,14 @@ func (w *World) gentlePolicy(g *cluster.GroupPolicy) {
 // hotStandby returns the resources of a group whose connections can finish.
 func hotStandby(address, service cluster.ResourcePolicy) []cluster.ResourcePolicy {
 	service.RunOn, service.RestartAction = cluster.RunOnEveryNode, cluster.RestartFailoverFirst
-	address.DependsOn = &cluster.Expr{Name: "service"}
+	address.DependsOn = &cluster.Dependency{Name: "service"}
 	return []cluster.ResourcePolicy{address, service}
 }
 
 // hot is the address of a group whose connections may finish where they are, behind the gate; -1: it has none.
 func (w *World) hot(p *cluster.Policy, group string) int {
 	i := w.index(group, "address")
-	if i < 0 || !w.keys[i].hot || !p.NeedsGate {
+	if i < 0 || !w.keys[i].hot || !p.NeedsFilter {
 		return -1
 	}
 	return i
@@ -71,9 +71,9 @@ func (w *World) hot(p *cluster.Policy, group string) int {
 
 // withDrain completes an administrator's move so that open connections may finish, as the agent does for hactl; most
 // moves allow time for that.
-func (w *World) withDrain(l *controller, c *cluster.Command) {
-	i := w.hot(&l.p.state.Policy, c.Group)
-	if i < 0 || c.Kind != cluster.CmdRelease {
+func (w *World) withDrain(l *controller, c *cluster.Proposal) {
+	i := w.hot(&l.p.state.Policy, c.Group())
+	if i < 0 || c.Kind() != cluster.CmdRelease {
 		return
 	}
 	timeout := 200*time.Millisecond + time.Duration(w.drng.Int64N(int64(time.Second)))
@@ -84,7 +84,7 @@ func (w *World) withDrain(l *controller, c *cluster.Command) {
 		timeout = time.Second + time.Duration(w.drng.Int64N(int64(4*time.Second)))
 	}
 	if why := scheduler.PlanDrain(l.p.state.Policy, *l.p.state, l.view(), c, timeout); why != "" {
-		w.log("open connections of %s end with its move: %s", c.Group, why)
+		w.log("open connections of %s end with its move: %s", c.Group(), why)
 		return
 	}
 	w.arrive(i, timeout)
@@ -105,14 +105,14 @@ func (w *World) drainedMove() bool {
 		node = gs.Drain.Node // back
 	}
 	c, refusal := scheduler.PlanMove(st.Policy, *st, l.view(), l.p.m.clock(), group, node)
-	if refusal != nil || c.Kind == "" {
+	if refusal != nil || c.Command == nil {
 		return false
 	}
 	w.withDrain(l, &c)
 	c.At, c.By = l.p.m.wall(), l.p.m.name
-	w.log("an administrator moves %s to %s", c.Group, c.Node)
+	w.log("an administrator moves %s to %s", c.Group(), c.Node())
 	l.p.append(&c)
-	return c.Drain != nil
+	return c.Drain() != nil
 }
 
 // drains lists the connections that still finish on a former owner.

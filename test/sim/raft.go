@@ -12,7 +12,7 @@ import (
 // entry is one entry of the log; without cmd and voters: the barrier of a new leader.
 type entry struct {
 	term   uint64
-	cmd    *cluster.Command
+	cmd    *cluster.Proposal
 	voters []string // a new set of voters, sorted
 }
 
@@ -255,7 +255,7 @@ func (p *proc) leads(term uint64) {
 }
 
 // append adds an entry as leader and returns its index.
-func (p *proc) append(c *cluster.Command) uint64 { return p.appendEntry(&entry{cmd: c}) }
+func (p *proc) append(c *cluster.Proposal) uint64 { return p.appendEntry(&entry{cmd: c}) }
 
 func (p *proc) appendEntry(e *entry) uint64 {
 	d := p.m.disk
@@ -397,7 +397,7 @@ func (w *World) commit(index uint64, e *entry, term uint64) {
 	if e.cmd != nil {
 		next, res = s.Apply(*e.cmd)
 		w.checkApply(&s, &next, e.cmd, res)
-		if e.cmd.Kind == cluster.CmdInit { // in production an entry of Raft's own
+		if e.cmd.Kind() == cluster.CmdInit { // in production an entry of Raft's own
 			next = next.SetVoters(lease.Voters{Index: index, Names: w.names})
 		}
 	}

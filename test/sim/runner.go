@@ -188,8 +188,8 @@ func (p *proc) local(st *cluster.State, mask uint64) (out map[string]map[string]
 		k, s := &p.w.keys[i], &p.runners[i]
 		gs := st.Groups[k.group]
 		told := reconcile.ClusterView{NewRound: p.rounds[k.group] != gs.Round, NotOwner: gs.Owner != p.m.name,
-			Proven: gs.Proven[k.resource], TestFailure: gs.StagedOn(k.resource, p.m.name),
-			FailedOver: gs.Owner == p.m.name && gs.Why.Unplanned()}
+			Proven: gs.Proven[k.resource], TestFailure: gs.InjectedFailureOn(k.resource, p.m.name),
+			FailedOver: gs.Owner == p.m.name && gs.Why.IsUnplanned()}
 		if s.unfit && s.IsSettled() && p.m.unfit(i) == "" {
 			s.unfit, told.CauseResolved = false, true
 		}
@@ -205,7 +205,7 @@ func (p *proc) local(st *cluster.State, mask uint64) (out map[string]map[string]
 		}
 		if k.address {
 			if lr.Ineligible = p.m.unfit(i); s.unfit && lr.State == cluster.StateFailed && lr.Action == "" {
-				lr.Cause = cluster.CauseUnfit
+				lr.Cause = cluster.CauseIneligible
 			}
 		}
 		p.w.older(p.m, &lr)

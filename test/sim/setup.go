@@ -142,7 +142,7 @@ func newWorld(o Options) *World {
 
 // found puts a cluster with members and a configuration into every node's log.
 func (w *World) found() {
-	add := func(c cluster.Command) {
+	add := func(c cluster.Proposal) {
 		c.At = wallBase
 		e := &entry{term: 1, cmd: &c}
 		for _, m := range w.nodes {
@@ -151,14 +151,13 @@ func (w *World) found() {
 		}
 		w.commit(uint64(len(w.truth)), e, 1)
 	}
-	add(cluster.Command{Kind: cluster.CmdInit, ID: "sim", Admission: cluster.Admission{Cluster: "sim"}})
+	add(cluster.Proposal{Command: cluster.InitCluster{ID: "sim", Cluster: "sim"}})
 	for _, m := range w.nodes {
 		role := cluster.RoleMember
 		if m.witness {
 			role = cluster.RoleWitness
 		}
-		add(cluster.Command{Kind: cluster.CmdNode, Node: m.name,
-			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: m.name, Role: role}}})
+		add(cluster.Proposal{Command: cluster.UpsertNode{Node: m.name, Info: &cluster.NodeState{ID: m.name, Role: role}}})
 	}
 	policy, text := w.configuration()
 	w.shape = policy
@@ -175,8 +174,7 @@ func (w *World) found() {
 	for _, m := range w.nodes {
 		m.things = make([]thing, len(w.keys))
 	}
-	add(cluster.Command{Kind: cluster.CmdConfig,
-		Configuration: cluster.Configuration{Policy: &policy, Config: text, KernelLease: string(w.timing.Layer)}})
+	add(cluster.Proposal{Command: cluster.ApplyConfig{Policy: &policy, Text: text, KernelLease: string(w.timing.Layer)}})
 }
 
 // index finds a resource; -1: there is none of that name.
@@ -202,7 +200,7 @@ func (w *World) configuration() (cluster.Policy, string) {
 func (w *World) configurationOf(n int) (cluster.Policy, string) {
 	t := w.timings[n]
 	p := cluster.Policy{SuspectAfter: t.Suspect, PauseTolerance: t.PauseTolerance(),
-		GroupWaitDelay: w.upTo(4 * t.Patient), NeedsGate: t.Layer == lease.Gate,
+		GroupWaitDelay: w.upTo(4 * t.Patient), NeedsFilter: t.Layer == lease.Gate,
 		Fencing: cluster.FencingPolicy{When: w.fence.when, Action: w.fence.action, Nodes: w.fence.nodes}}
 	groups := len(w.shape.Groups)
 	if groups == 0 {
@@ -305,19 +303,19 @@ func (w *World) resources(t lease.Timing) ([]cluster.ResourcePolicy, cluster.Sta
 		return hotStandby(address, service), cluster.StandbyHot
 	case 2: // an exclusive service behind its address
 		service.Exclusive = true
-		address.DependsOn = &cluster.Expr{Name: "service"}
+		address.DependsOn = &cluster.Dependency{Name: "service"}
 	case 4: // and that has a dependency itself
 		chain, service.Exclusive = true, true
-		address.DependsOn = &cluster.Expr{Name: "service"}
+		address.DependsOn = &cluster.Dependency{Name: "service"}
 	case 3: // an exclusive service that binds to its address
 		service.Exclusive = true
-		service.DependsOn = &cluster.Expr{Name: "address"}
+		service.DependsOn = &cluster.Dependency{Name: "address"}
 	}
 	service.FreezeTimeout = w.freezeTimeout()
 	if chain {
 		disk := base
 		disk.Name = "disk"
-		service.DependsOn = &cluster.Expr{Name: "disk"}
+		service.DependsOn = &cluster.Dependency{Name: "disk"}
 		return []cluster.ResourcePolicy{address, service, disk}, standby
 	}
 	return []cluster.ResourcePolicy{address, service}, standby

@@ -197,7 +197,7 @@ func (w *World) powerCut(m *machine) {
 }
 
 // order gives an administrator's command to the leader, as soon as there is one.
-func (w *World) order(c cluster.Command) {
+func (w *World) order(c cluster.Proposal) {
 	for range 1000 {
 		if l := w.leader(); l != nil {
 			c.At, c.By, c.Reason = l.p.m.wall(), l.p.m.name, cluster.Reason{Rule: cluster.RuleNode, Text: "an administrator"}
@@ -211,8 +211,7 @@ func (w *World) order(c cluster.Command) {
 
 // patch drains a node, reboots it and resumes it.
 func (w *World) patch(m *machine) {
-	w.order(cluster.Command{Kind: cluster.CmdAdmin, Node: m.name,
-		Order: cluster.Order{Admin: cluster.AdminDrain}})
+	w.order(cluster.Proposal{Command: cluster.SetNodeAdmin{Node: m.name, Admin: cluster.AdminDrain}})
 	for range 600 {
 		if w.run(w.now + 100*time.Millisecond); w.ownerOf(0) != m {
 			break
@@ -224,7 +223,7 @@ func (w *World) patch(m *machine) {
 	w.run(w.now + time.Minute)
 	m.boot()
 	w.run(w.now + 10*time.Second)
-	w.order(cluster.Command{Kind: cluster.CmdAdmin, Node: m.name, Order: cluster.Order{Admin: cluster.AdminUp}})
+	w.order(cluster.Proposal{Command: cluster.SetNodeAdmin{Node: m.name, Admin: cluster.AdminUp}})
 	w.untilWell()
 }
 
@@ -232,9 +231,9 @@ func (w *World) patch(m *machine) {
 func (w *World) change() {
 	st := w.latest()
 	p, text := w.configurationOf(0)
-	w.order(cluster.Command{Kind: cluster.CmdConfig,
-		Configuration: cluster.Configuration{Policy: &p, Config: text, KernelLease: st.KernelLease,
-			Version: st.ConfigVersion}})
+	w.order(cluster.Proposal{
+		Command: cluster.ApplyConfig{Policy: &p, Text: text, KernelLease: st.KernelLease, BaseVersion: st.ConfigVersion},
+	})
 }
 
 // untilWell lets time pass until shortly after everything is online.

@@ -83,7 +83,7 @@ func (c *Connections) GiveAway(epoch uint64) bool {
 	c.forwardNoMore()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.last = &cluster.DrainReport{Epoch: epoch, Done: true, Fault: err.Error()}
+	c.last = &cluster.DrainReport{Epoch: epoch, Done: true, Failure: err.Error()}
 	return false
 }
 

@@ -144,7 +144,7 @@ func TestTheEndOfADrainResetsAndCountsWhatIsLeft(t *testing.T) {
 	}
 	finishes.Close()
 	testutil.EventuallySucceeds(t, "one has finished", func() error {
-		if r := b.Report(); r == nil || r.Left != 2 {
+		if r := b.Report(); r == nil || r.Remaining != 2 {
 			return fmt.Errorf("report %+v", r)
 		}
 		return nil
@@ -154,7 +154,7 @@ func TestTheEndOfADrainResetsAndCountsWhatIsLeft(t *testing.T) {
 		t.Errorf("reset after %v, before the time of %v had expired", took, timeout)
 	}
 	b.IsReset(more, time.Second)
-	if r := b.ended(time.Second); r.Total != 3 || r.Cut != 2 || r.Left != 0 {
+	if r := b.ended(time.Second); r.Total != 3 || r.Cut != 2 || r.Remaining != 0 {
 		t.Errorf("report %+v, want 2 of 3 cut", r)
 	}
 }
@@ -536,7 +536,7 @@ func TestTheNewOwnerForwardsUntilTheDrainIsRecorded(t *testing.T) {
 func TestTheDrainOfAGroupIsTheSumOfItsAddresses(t *testing.T) {
 	early, late := time.Unix(1, 0), time.Unix(2, 0)
 	r := func(epoch uint64, total, left, cut int, done bool, until time.Time) cluster.DrainReport {
-		return cluster.DrainReport{Epoch: epoch, Total: total, Left: left, Cut: cut, Done: done, Until: until}
+		return cluster.DrainReport{Epoch: epoch, Total: total, Remaining: left, Cut: cut, Done: done, Until: until}
 	}
 	for name, c := range map[string]struct {
 		all  []cluster.DrainReport

@@ -22,10 +22,10 @@ func Sum(sum *cluster.DrainReport, r cluster.DrainReport) *cluster.DrainReport {
 		return sum
 	}
 	//safeguard:drain-sum-short
-	sum.Left, sum.Total, sum.Cut = sum.Left+r.Left, sum.Total+r.Total, sum.Cut+r.Cut
+	sum.Remaining, sum.Total, sum.Cut = sum.Remaining+r.Remaining, sum.Total+r.Total, sum.Cut+r.Cut
 	sum.Done = sum.Done && r.Done
-	if sum.Fault == "" {
-		sum.Fault = r.Fault
+	if sum.Failure == "" {
+		sum.Failure = r.Failure
 	}
 	if sum.Until.Before(r.Until) {
 		sum.Until = r.Until

@@ -93,7 +93,7 @@ func (f *fitness) cause() cluster.Cause {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.failed {
-		return cluster.CauseUnfit
+		return cluster.CauseIneligible
 	}
 	return cluster.CauseOther
 }

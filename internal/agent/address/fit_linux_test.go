@@ -39,7 +39,7 @@ func TestWhatKeepsAnAddressAway(t *testing.T) {
 	unfit("nothing is against it", "")
 	link(other, "set", "eth0", "down")
 	unfit("the cable is out", "interface eth0 has no carrier")
-	if err := a.Start(t.Context(), 1); err == nil || a.fit.cause() != cluster.CauseUnfit {
+	if err := a.Start(t.Context(), 1); err == nil || a.fit.cause() != cluster.CauseIneligible {
 		t.Errorf("a start without a carrier: %v, cause %q", err, a.fit.cause())
 	}
 	link(other, "set", "eth0", "up")
@@ -50,7 +50,7 @@ func TestWhatKeepsAnAddressAway(t *testing.T) {
 	addr("del", "198.18.0.1/24", "dev", "eth0")
 	unfit("no interface is in the subnet", "no interface has an address in 198.18.0.0/24")
 	begun := clock.Now()
-	if err := a.Start(t.Context(), 2); err == nil || a.fit.cause() != cluster.CauseUnfit ||
+	if err := a.Start(t.Context(), 2); err == nil || a.fit.cause() != cluster.CauseIneligible ||
 		clock.Now().Sub(begun) < LinkPatience {
 		t.Errorf("a start without an interface: %v after %v, cause %q", err, clock.Now().Sub(begun), a.fit.cause())
 	}
@@ -61,7 +61,7 @@ func TestWhatKeepsAnAddressAway(t *testing.T) {
 	}
 	link(other, "set", "eth0", "down")
 	unfit("the cable is out where it is held", "interface eth0 has no carrier")
-	if st, err := a.Status(t.Context()); err != nil || !st.Failed || a.fit.cause() != cluster.CauseUnfit {
+	if st, err := a.Status(t.Context()); err != nil || !st.Failed || a.fit.cause() != cluster.CauseIneligible {
 		t.Errorf("%+v, %v, cause %q", st, err, a.fit.cause())
 	}
 }
@@ -103,7 +103,7 @@ func TestAnAddressGoesWhereItsSubnetIs(t *testing.T) {
 		t.Errorf("at once it counts as %+v", st)
 	}
 	testutil.EventuallySucceeds(t, "it fails", func() error {
-		if st, err := a.Status(t.Context()); err != nil || !st.Failed || a.fit.cause() != cluster.CauseUnfit {
+		if st, err := a.Status(t.Context()); err != nil || !st.Failed || a.fit.cause() != cluster.CauseIneligible {
 			return fmt.Errorf("%+v, %v", st, err)
 		}
 		return nil
@@ -188,7 +188,7 @@ func TestAnAddressThatIsFreeAgainIsNoFailureAnyMore(t *testing.T) {
 	}
 	failed := reconcile.Resource{State: cluster.StateFailed}
 	if lr := a.Inform(failed); !strings.HasPrefix(lr.Ineligible, "in use by ") || !lr.AddressConflict ||
-		lr.Cause != cluster.CauseUnfit {
+		lr.Cause != cluster.CauseIneligible {
 		t.Errorf("%+v", lr)
 	}
 	time.Sleep(askAgain + 2*ConflictWait) // it is asked for once more, and the machine is still there

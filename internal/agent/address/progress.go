@@ -64,7 +64,7 @@ func Give(plan *cluster.Drain, now time.Time) DrainOfProgress {
 
 // Closed notes the connections that were open when the gate had closed for others.
 func (d *DrainOfProgress) Closed(open int, now time.Time) {
-	d.Report.Total, d.Report.Left = open, open
+	d.Report.Total, d.Report.Remaining = open, open
 	d.least, d.counted = now.Add(Least), now
 }
 
@@ -79,7 +79,7 @@ func Adopt(giving bool, open int, left time.Duration, now time.Time) DrainOfProg
 	if d.Giving {
 		//safeguard:drain-adopted-short
 		d.Until = d.Until.Add(-Overtime)
-		d.Report.Total, d.Report.Left = open, open
+		d.Report.Total, d.Report.Remaining = open, open
 	}
 	return d
 }
@@ -126,7 +126,7 @@ func (d *DrainOfProgress) Look(s Seen, now time.Time) Next {
 	d.counted = now
 	open, err := s.Count()
 	if err == nil {
-		d.Report.Left = open
+		d.Report.Remaining = open
 	}
 	if d.Report.Epoch == 0 && gs.Drain != nil {
 		d.Report.Epoch = gs.Drain.Epoch
@@ -154,6 +154,6 @@ func (d *DrainOfProgress) forwarding(known, planned, owns, over bool) Next {
 func (d *DrainOfProgress) Ended(cut int) cluster.DrainReport {
 	r := d.Report
 	//safeguard:drain-uncounted
-	r.Left, r.Cut, r.Done = 0, cut, true
+	r.Remaining, r.Cut, r.Done = 0, cut, true
 	return r
 }

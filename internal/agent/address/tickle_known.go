@@ -80,7 +80,7 @@ func (t *Teller) Lost(s vip.Spec, epoch uint64) []conns.Conn {
 // group has reset its connections itself, or lets them finish.
 func takenFrom(st cluster.State, group, owner string, epoch uint64) bool {
 	for _, e := range slices.Backward(st.Events) {
-		if e.Group != group || !e.Moves() || e.From != owner {
+		if e.Group != group || !e.ChangesOwner() || e.From != owner {
 			continue
 		}
 		if e.Epoch == epoch && e.To == "" || e.Epoch == epoch+1 && e.To != "" {

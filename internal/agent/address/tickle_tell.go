@@ -161,7 +161,7 @@ func (t *Teller) tell(ctx context.Context) {
 		if !ok {
 			continue
 		}
-		for _, peer := range st.Owners(g) {
+		for _, peer := range st.PossibleOwners(g) {
 			if peer != t.Node && !st.Nodes[peer].Lost {
 				lists[peer] = append(lists[peer], one.list)
 			}

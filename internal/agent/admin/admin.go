@@ -130,7 +130,7 @@ func (b *Backend) Config(ctx context.Context) (api.Config, error) {
 	}
 	st := b.Raft.State()
 	out := api.Config{Version: st.ConfigVersion, Text: text(st.ConfigText), At: st.ConfigAt, By: st.ConfigBy}
-	for _, f := range slices.Backward(st.Former) {
+	for _, f := range slices.Backward(st.PreviousConfigs) {
 		out.Former = append(out.Former, api.Config{Version: f.Version, Text: text(f.Text), At: f.At, By: f.By})
 	}
 	return out, nil
@@ -312,9 +312,10 @@ func (b *Backend) groupAdmin(ctx context.Context, w api.ResourceStateRequest) (a
 		reply.Warnings = fencesOwner(b.Raft.State(), view, w.Group)
 	}
 	return reply, b.Controller.Orders.Carry(ctx, w,
-		cluster.Command{Kind: cluster.CmdGroupAdmin, Group: w.Group, Resource: w.Resource, Node: w.Node,
-			Order:  cluster.Order{Offline: offline},
-			Reason: cluster.Reason{Rule: rule, Text: fmt.Sprintf("an administrator wants %s %s", what, word)}})
+		cluster.Proposal{
+			Command: cluster.SetGroupAdmin{Group: w.Group, Resource: w.Resource, Node: w.Node, Offline: offline},
+			Reason:  cluster.Reason{Rule: rule, Text: fmt.Sprintf("an administrator wants %s %s", what, word)},
+		})
 }
 
 // unserved says what clients lose by an order to take a group or a resource offline. Nobody is notified of that.
@@ -330,7 +331,7 @@ func unserved(st cluster.State, w api.ResourceStateRequest) []string {
 	case gs.Needs(g, res) && w.Node == "":
 		return []string{until}
 	case !gs.Needs(g, res) || w.Node != gs.Owner:
-	case g.Standby == cluster.StandbyHot && st.Maintenance.Of(w.Group, w.Resource, w.Node) == nil:
+	case g.Standby == cluster.StandbyHot && st.Maintenance.Covering(w.Group, w.Resource, w.Node) == nil:
 		return []string{until + " or a move, unless a hot standby is ready"}
 	default:
 		return []string{until + " or `hactl group move " + w.Group + "`"}

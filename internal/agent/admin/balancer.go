@@ -27,7 +27,7 @@ func (b Balancers) order(ctx context.Context, w api.BalancerRequest) (api.Reply,
 			"its node, write members = { "+w.Node+" = \"NAME\" } in its [[balancer]]",
 			"no balancer has a member for node %s", w.Node)
 	}
-	order := cluster.OrderOfBalancing(w.Action)
+	order := cluster.BalancerRequest(w.Action)
 	text := map[string]string{
 		"drain":    fmt.Sprintf("gets no new sessions, and no requests after %s at the latest", timefmt.Duration(most)),
 		"disable":  "gets no requests any more; those under way may finish",
@@ -36,7 +36,7 @@ func (b Balancers) order(ctx context.Context, w api.BalancerRequest) (api.Reply,
 		return api.Reply{}, api.Errorf(api.CodeInvalid, "use drain, disable or activate", "the action %q is unknown",
 			w.Action)
 	}
-	reply := api.Reply{Message: w.Node + " " + text, Already: st.Balancing.Orders[w.Node] == order, Finish: most}
+	reply := api.Reply{Message: w.Node + " " + text, Already: st.Balancing.Requests[w.Node] == order, Finish: most}
 	reason := cluster.Reason{Rule: cluster.RuleBalancer, Text: "an administrator's order: " + reply.Message}
 	if of := b.Last(w.Node); of != "" && w.Action != "activate" {
 		reply.Warnings = []string{fmt.Sprintf("no other member of balancer %s serves: %s gets requests until one does", of,
@@ -47,11 +47,13 @@ func (b Balancers) order(ctx context.Context, w api.BalancerRequest) (api.Reply,
 			return api.Reply{}, api.Errorf(api.CodeRefused,
 				"run `hactl node resume "+w.Node+"`, which also puts its members back", "node %s is paused or drained", w.Node)
 		}
-		order, reply.Already = "", st.Balancing.Orders[w.Node] == ""
+		order, reply.Already = "", st.Balancing.Requests[w.Node] == ""
 		if others := b.Inactive(w.Node); len(others) > 0 && !w.DryRun {
 			// as if the cluster had taken them out: then it puts them back
-			err := b.Orders.Commit(ctx, cluster.Command{Kind: cluster.CmdTaken, Node: w.Node,
-				Order: cluster.Order{Offline: true, Balancing: &cluster.StateOfBalancing{Taken: others}}, Reason: reason})
+			err := b.Orders.Commit(ctx, cluster.Proposal{
+				Command: cluster.RecordBalancerMembers{Node: w.Node, Disabled: true, Members: others},
+				Reason:  reason,
+			})
 			if err != nil {
 				return api.Reply{}, err
 			}
@@ -60,7 +62,8 @@ func (b Balancers) order(ctx context.Context, w api.BalancerRequest) (api.Reply,
 	if reply.Already {
 		return reply, nil
 	}
-	return reply, b.Orders.Carry(ctx, w, cluster.Command{Kind: cluster.CmdBalancer, Node: w.Node, Reason: reason,
-		Order: cluster.Order{Balancing: &cluster.StateOfBalancing{
-			Orders: map[string]cluster.OrderOfBalancing{w.Node: order}}}})
+	return reply, b.Orders.Carry(ctx, w, cluster.Proposal{
+		Command: cluster.SetBalancerRequest{Node: w.Node, Request: order},
+		Reason:  reason,
+	})
 }

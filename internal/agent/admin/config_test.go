@@ -22,7 +22,7 @@ func (c configuredOfAdmin) State() cluster.State { return c.state }
 func TestOnlyAdministratorsSeeSecrets(t *testing.T) {
 	const text = "[[group]]\nname = \"web\"\n[[group.resource]]\nname = \"app\"\nenv = { DB_PASSWORD = \"s3cret\" }\n"
 	b := &Backend{Raft: configuredOfAdmin{state: cluster.State{Configured: cluster.Configured{ConfigText: text,
-		Former: []cluster.FormerConfig{{Text: text}}}}}}
+		PreviousConfigs: []cluster.PreviousConfig{{Text: text}}}}}}
 	for role, want := range map[localsock.Role]int{localsock.Admin: 2, localsock.Operator: 0, "": 0} {
 		c, err := b.Config(api.WithCaller(context.Background(),
 			api.Caller{Role: func() localsock.Role { return role }}))

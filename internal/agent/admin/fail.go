@@ -20,7 +20,7 @@ func (b *Backend) resourceFail(ctx context.Context, w api.FailResourceRequest) (
 	if refusal != nil {
 		return api.Reply{}, api.Errorf(api.CodeRefused, refusal.Hint, "%s", refusal.Why)
 	}
-	reply := api.Reply{Message: fmt.Sprintf("resource %s of group %s fails on %s", w.Resource, w.Group, c.Node),
-		Epoch: c.Epoch, Target: c.Node}
+	reply := api.Reply{Message: fmt.Sprintf("resource %s of group %s fails on %s", w.Resource, w.Group, c.Node()),
+		Epoch: c.Epoch(), Target: c.Node()}
 	return reply, b.Controller.Orders.Carry(ctx, w, c)
 }

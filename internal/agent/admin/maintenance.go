@@ -16,11 +16,11 @@ import (
 func (b *Backend) maintenance(ctx context.Context, w api.MaintenanceRequest) (api.Reply, error) {
 	m := cluster.Maintenance{Scope: cluster.Scope{Node: w.Node, Group: w.Group, Resource: w.Resource},
 		Reason: strings.TrimSpace(w.Reason)}
-	c := cluster.Command{Kind: cluster.CmdMaintained, Order: cluster.Order{Maintenance: &m}}
+	c := cluster.Proposal{Command: cluster.EndMaintenance{Scope: m.Scope}}
 	st := b.Raft.State()
 	text := fmt.Sprintf("the maintenance of %s has ended", m.Scope)
 	if w.Off {
-		over := st.Maintenance.Of(w.Group, w.Resource, w.Node)
+		over := st.Maintenance.Covering(w.Group, w.Resource, w.Node)
 		switch {
 		case m.Scope == cluster.Scope{} && len(st.Maintenance) > 0:
 			text = "every maintenance has ended"
@@ -32,7 +32,7 @@ func (b *Backend) maintenance(ctx context.Context, w api.MaintenanceRequest) (ap
 			return api.Reply{Message: m.Scope.String() + " is not in maintenance", Already: true}, nil
 		}
 	} else {
-		c.Kind = cluster.CmdMaintenance
+		c.Command = cluster.StartMaintenance{Maintenance: &m}
 		text = fmt.Sprintf("%s is in maintenance: what fails there is neither restarted nor moved", m.Scope)
 		if w.For > 0 {
 			m.Until = time.Now().Add(w.For).Round(time.Second)

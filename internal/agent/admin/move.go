@@ -39,7 +39,7 @@ func (b *Backend) move(ctx context.Context, w api.MoveRequest) (api.Reply, error
 		refusal = nil
 	}
 	if _, known := st.Groups[w.Group]; known && !w.At.IsZero() && (w.Node != "" || refusal == nil) {
-		to := cmp.Or(w.Node, c.Node)
+		to := cmp.Or(w.Node, c.Node())
 		if other, ok := errors.AsType[*api.Error](sameFiles(ctx, b, w, to)); ok && refusal == nil {
 			refusal = &scheduler.Refusal{Why: other.Message + "; at that time they are not compared"}
 		}
@@ -54,37 +54,37 @@ func (b *Backend) move(ctx context.Context, w api.MoveRequest) (api.Reply, error
 	}
 	undrained := scheduler.PlanDrain(st.Policy, st, view, &c, w.Drain)
 	switch {
-	case c.Kind == "" && !w.Pin.IsZero():
+	case c.Command == nil && !w.Pin.IsZero():
 		return b.pin(ctx, w, st.Groups[w.Group])
-	case c.Kind == "":
+	case c.Command == nil:
 		return api.Reply{Message: fmt.Sprintf("group %s is on %s already", w.Group, w.Node), Already: true, Target: w.Node,
 			Epoch: st.Groups[w.Group].Epoch}, nil
 	}
-	if err := sameFiles(ctx, b, w, c.Node); err != nil {
+	if err := sameFiles(ctx, b, w, c.Node()); err != nil {
 		return api.Reply{}, err
 	}
-	c.Plan.Pin = w.Pin
+	c = c.WithPlan(cluster.Plan{PinUntil: w.Pin})
 	return moving(w, c, st.Groups[w.Group], undrained, view.Wall), b.Controller.Orders.Carry(ctx, w, c)
 }
 
 // moving is the reply to a move. undrained is why open connections cannot finish; empty: nobody has asked for that, or
 // they can.
-func moving(w api.MoveRequest, c cluster.Command, gs cluster.GroupState, undrained string, now time.Time) api.Reply {
-	reply := api.Reply{Message: fmt.Sprintf("group %s moves to %s", w.Group, c.Node), Epoch: c.Epoch, Target: c.Node}
+func moving(w api.MoveRequest, c cluster.Proposal, gs cluster.GroupState, undrained string, now time.Time) api.Reply {
+	reply := api.Reply{Message: fmt.Sprintf("group %s moves to %s", w.Group, c.Node()), Epoch: c.Epoch(), Target: c.Node()}
 	if w.DryRun {
-		reply.Message = fmt.Sprintf("group %s would move to %s", w.Group, c.Node)
+		reply.Message = fmt.Sprintf("group %s would move to %s", w.Group, c.Node())
 	}
 	switch {
-	case c.Drain != nil:
-		reply.Message += fmt.Sprintf("; open connections may finish on %s for %s", c.Drain.Node, c.Drain.Timeout)
+	case c.Drain() != nil:
+		reply.Message += fmt.Sprintf("; open connections may finish on %s for %s", c.Drain().Node, c.Drain().Timeout)
 	case undrained != "":
 		reply.Message += "; open connections end with it, because " + undrained
 	}
 	if !w.Pin.IsZero() {
 		reply.Message += "; it stays there until " + timefmt.Timestamp(w.Pin)
-	} else if gs.Pinned.After(now) {
+	} else if gs.PinnedUntil.After(now) {
 		reply.Warnings = []string{fmt.Sprintf("it was to stay on %s until %s: this move ends that", gs.Owner,
-			timefmt.Timestamp(gs.Pinned))}
+			timefmt.Timestamp(gs.PinnedUntil))}
 	}
 	return reply
 }

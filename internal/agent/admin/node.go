@@ -30,14 +30,16 @@ func (b *Backend) nodeAdmin(ctx context.Context, admin cluster.Admin, w api.Drai
 			w.Node)
 	}
 	reply := api.Reply{Message: fmt.Sprintf("node %s %s", w.Node, theText),
-		Already: node.Admin == admin && node.Force == w.Force && node.To == w.To &&
-			!(admin == cluster.AdminUp && node.Quarantined(time.Now()))}
-	if left := b.Raft.State().Stopping(w.Node); admin == cluster.AdminDrain && w.Force && len(left) > 0 {
+		Already: node.Admin == admin && node.DrainForce == w.Force && node.DrainTo == w.To &&
+			!(admin == cluster.AdminUp && node.IsQuarantined(time.Now()))}
+	if left := b.Raft.State().ReleasingGroups(w.Node); admin == cluster.AdminDrain && w.Force && len(left) > 0 {
 		reply.Already = false
 		reply.Message += "; what does not stop there of group " + strings.Join(left, ", ") + " is killed"
 	}
-	c := cluster.Command{Kind: cluster.CmdAdmin, Node: w.Node, Order: cluster.Order{Admin: admin, Force: w.Force},
-		Reason: cluster.Reason{Rule: cluster.RuleNode, Text: fmt.Sprintf("node %s %s", w.Node, theText)}}
+	c := cluster.Proposal{
+		Command: cluster.SetNodeAdmin{Node: w.Node, Admin: admin, Force: w.Force},
+		Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: fmt.Sprintf("node %s %s", w.Node, theText)},
+	}
 	if admin != cluster.AdminUp && !w.Force {
 		view, _ := b.Controller.View()
 		if err := ownersCanStore(b.Raft.State(), view, w.Node); err != nil {
@@ -45,7 +47,8 @@ func (b *Backend) nodeAdmin(ctx context.Context, admin cluster.Admin, w api.Drai
 		}
 	}
 	if admin == cluster.AdminDrain {
-		c.Drain = &cluster.Drain{Timeout: w.Drain, To: w.To}
+		drain := cluster.DrainOptions{Timeout: w.Drain, To: w.To}
+		c.Command = cluster.SetNodeAdmin{Node: w.Node, Admin: admin, Force: w.Force, Drain: drain}
 		reply.Message += b.foresee(c)
 		if has, most := b.Balancers.Has(w.Node); has && !w.Force {
 			reply.Message += "; its clients may finish first, for " + timefmt.Duration(most) + " at most"
@@ -55,7 +58,7 @@ func (b *Backend) nodeAdmin(ctx context.Context, admin cluster.Admin, w api.Drai
 	} else if admin == cluster.AdminUp && !reply.Already {
 		reply.Message += b.foresee(c) // a failback
 	}
-	if m := b.Raft.State().Maintenance.Of("", "", w.Node); m != nil && admin == cluster.AdminUp {
+	if m := b.Raft.State().Maintenance.Covering("", "", w.Node); m != nil && admin == cluster.AdminUp {
 		reply.Warnings = []string{"a service that fails on " + w.Node + " is not restarted, and nobody is told: " +
 			api.DescribeMaintenance(*m)}
 	}
@@ -70,10 +73,10 @@ func (b *Backend) nodeAdmin(ctx context.Context, admin cluster.Admin, w api.Drai
 func ownersCanStore(st cluster.State, view scheduler.View, rests string) error {
 	for _, g := range st.Policy.Groups {
 		owner := st.Groups[g.Name].Owner
-		if !view.Nodes[owner].Report.DiskOut {
+		if !view.Nodes[owner].Report.DiskFailing {
 			continue
 		}
-		others := slices.DeleteFunc(st.Owners(g), func(node string) bool { return node == owner })
+		others := slices.DeleteFunc(st.PossibleOwners(g), func(node string) bool { return node == owner })
 		takes := func(node string) bool { return node != rests && st.Nodes[node].Admin == cluster.AdminUp }
 		if len(others) == 0 || slices.ContainsFunc(others, takes) {
 			continue
@@ -101,7 +104,7 @@ func needed(st api.Status, node string) []string {
 
 // foresee describes what this leader would do about the groups of a node after a command about it, to end a
 // message.
-func (b *Backend) foresee(c cluster.Command) (text string) {
+func (b *Backend) foresee(c cluster.Proposal) (text string) {
 	if view, leads := b.Controller.View(); leads {
 		for _, line := range scheduler.Foresee(b.Raft.State(), view, b.Clock(), c) {
 			text += "; " + line
@@ -143,14 +146,16 @@ func (b *Backend) remove(ctx context.Context, w api.RemoveNodeRequest) (api.Repl
 			"`hactl quorum force`", "node %s is not removed yet: the voters have to confirm a change first", w.Node)
 	}
 	reply := api.Reply{Message: fmt.Sprintf("node %s is removed; its certificate is refused from now on", w.Node)}
-	c := cluster.Command{Kind: cluster.CmdRemoveNode, Node: w.Node, Order: cluster.Order{Force: w.Force},
-		Reason: cluster.Reason{Rule: cluster.RuleNode, Text: fmt.Sprintf("an administrator removed node %s", w.Node)}}
+	c := cluster.Proposal{
+		Command: cluster.RemoveNode{Node: w.Node, Force: w.Force},
+		Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: fmt.Sprintf("an administrator removed node %s", w.Node)},
+	}
 	if st.Nodes[w.Node].Role == cluster.RoleWitness {
 		c.Reason.Cause = cluster.CauseWitness
 	}
 	if quorum.Voters == 3 && len(st.Nodes) == 3 {
 		reply.Warnings = []string{"two voters are left: when one of them is stopped, no group is served; join a third node"}
-		if after, _ := st.Apply(c); after.DynamicQuorum() {
+		if after, _ := st.Apply(c); after.UsesDynamicQuorum() {
 			reply.Warnings = []string{"two members without a witness are left. If the owner crashes, the service is down " +
 				"until you run `hactl quorum force`. For automatic failover, join a witness."}
 		}

@@ -20,27 +20,35 @@ func (b *Backend) plan(ctx context.Context, w api.MoveRequest, to string, now *s
 	if now != nil {
 		reply.Warnings = []string{"at present it could not move: " + now.Why}
 	}
-	return reply, b.Controller.Orders.Carry(ctx, w, cluster.Command{Kind: cluster.CmdPlan, Group: w.Group, Node: to,
-		Order:  cluster.Order{Plan: &cluster.Plan{At: w.At, To: to, Drain: w.Drain, Pin: w.Pin}},
-		Reason: cluster.Reason{Rule: cluster.RulePlan, Text: text}})
+	return reply, b.Controller.Orders.Carry(ctx, w, cluster.Proposal{
+		Command: cluster.SetPlan{
+			Group: w.Group,
+			Node:  to,
+			Plan:  &cluster.Plan{At: w.At, To: to, DrainTimeout: w.Drain, PinUntil: w.Pin},
+		},
+		Reason: cluster.Reason{Rule: cluster.RulePlan, Text: text},
+	})
 }
 
 // pin keeps a group on the node that owns it.
 func (b *Backend) pin(ctx context.Context, w api.MoveRequest, gs cluster.GroupState) (api.Reply, error) {
 	text := fmt.Sprintf("group %s stays on %s until %s", w.Group, gs.Owner, timefmt.Timestamp(w.Pin))
 	return api.Reply{Message: text, Target: gs.Owner, Epoch: gs.Epoch}, b.Controller.Orders.Carry(ctx, w,
-		cluster.Command{Kind: cluster.CmdPlanned, Group: w.Group, Node: gs.Owner,
-			Order:  cluster.Order{Plan: &cluster.Plan{Pin: w.Pin}},
-			Reason: cluster.Reason{Rule: cluster.RulePlan, Text: text}})
+		cluster.Proposal{
+			Command: cluster.ResolvePlan{Group: w.Group, Node: gs.Owner, Plan: &cluster.Plan{PinUntil: w.Pin}},
+			Reason:  cluster.Reason{Rule: cluster.RulePlan, Text: text},
+		})
 }
 
 // cancelPlan cancels the planned move of a group, and its pin.
 func (b *Backend) cancelPlan(ctx context.Context, w api.CancelMoveRequest) (api.Reply, error) {
 	gs := b.Raft.State().Groups[w.Group]
-	if gs.Plan == nil && gs.Pinned.IsZero() {
+	if gs.Plan == nil && gs.PinnedUntil.IsZero() {
 		return api.Reply{Message: "nothing is planned for group " + w.Group, Already: true}, nil
 	}
 	text := "what was planned for group " + w.Group + " is cancelled"
-	return api.Reply{Message: text}, b.Controller.Orders.Carry(ctx, w, cluster.Command{Kind: cluster.CmdPlan,
-		Group: w.Group, Reason: cluster.Reason{Rule: cluster.RulePlan, Text: text}})
+	return api.Reply{Message: text}, b.Controller.Orders.Carry(ctx, w, cluster.Proposal{
+		Command: cluster.SetPlan{Group: w.Group},
+		Reason:  cluster.Reason{Rule: cluster.RulePlan, Text: text},
+	})
 }

@@ -22,12 +22,14 @@ func (b *Backend) rolling(ctx context.Context, w api.StartRollingRequest) (api.R
 		names = append(names, t.Node)
 	}
 	text := fmt.Sprintf("%s: on %s, one after the other", api.QuoteCommand(r.Command), strings.Join(names, ", "))
-	return api.Reply{Message: text}, b.Controller.Orders.Carry(ctx, w, cluster.Command{Kind: cluster.CmdRolling,
-		Order: cluster.Order{Rolling: &r}, Reason: cluster.Reason{Rule: cluster.RuleRolling, Text: text}})
+	return api.Reply{Message: text}, b.Controller.Orders.Carry(ctx, w, cluster.Proposal{
+		Command: cluster.StartRollingRun{Run: &r},
+		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Text: text},
+	})
 }
 
 // inOrder sorts the nodes: first the witnesses, last the one that owns most groups. So each group moves once at most.
-func inOrder(st cluster.State, turns []cluster.Turn) []cluster.Turn {
+func inOrder(st cluster.State, turns []cluster.RollingTurn) []cluster.RollingTurn {
 	weight := func(node string) int {
 		if st.Nodes[node].Role == cluster.RoleWitness {
 			return -1
@@ -41,15 +43,15 @@ func inOrder(st cluster.State, turns []cluster.Turn) []cluster.Turn {
 		return owned
 	}
 	out := slices.Clone(turns)
-	slices.SortStableFunc(out, func(a, b cluster.Turn) int { return cmp.Compare(weight(a.Node), weight(b.Node)) })
+	slices.SortStableFunc(out, func(a, b cluster.RollingTurn) int { return cmp.Compare(weight(a.Node), weight(b.Node)) })
 	return out
 }
 
 // turn notes what hactl says of the command on the present node.
 func (b *Backend) turn(ctx context.Context, w api.RollingTurnRequest) (api.Reply, error) {
 	t, st := w.Rolling.Turns[0], b.Raft.State()
-	if now := st.Rolling.Now(); now != nil && now.Node == t.Node && t.Step == cluster.Runs &&
-		(now.Step == cluster.Free || now.Step == cluster.Runs) {
+	if now := st.Rolling.Current(); now != nil && now.Node == t.Node && t.Step == cluster.RollingRunning &&
+		(now.Step == cluster.RollingFree || now.Step == cluster.RollingRunning) {
 		view, leads := b.Controller.View()
 		if !leads {
 			return api.Reply{}, controller.NoLeader()
@@ -68,9 +70,10 @@ func (b *Backend) turn(ctx context.Context, w api.RollingTurnRequest) (api.Reply
 	if t.Why != "" {
 		text += ": " + t.Why
 	}
-	return api.Reply{Message: text}, b.Controller.Orders.Carry(ctx, w, cluster.Command{Kind: cluster.CmdTurn,
-		Node: t.Node, Order: cluster.Order{Rolling: &cluster.Run{Turns: []cluster.Turn{t}}},
-		Reason: cluster.Reason{Rule: cluster.RuleRolling, Text: text}})
+	return api.Reply{Message: text}, b.Controller.Orders.Carry(ctx, w, cluster.Proposal{
+		Command: cluster.AdvanceRollingRun{Turn: t},
+		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Text: text},
+	})
 }
 
 // rolled ends the run before its time.
@@ -81,9 +84,11 @@ func (b *Backend) rolled(ctx context.Context, w api.AbortRollingRequest) (api.Re
 		return api.Reply{Message: "there is no rolling run", Already: true}, nil
 	}
 	text := "an administrator ended the rolling run"
-	if now := r.Now(); now != nil && st.Nodes[now.Node].Admin == cluster.AdminDrain {
+	if now := r.Current(); now != nil && st.Nodes[now.Node].Admin == cluster.AdminDrain {
 		text += "; " + now.Node + " stays drained: `hactl node resume " + now.Node + "`"
 	}
-	return api.Reply{Message: text}, b.Controller.Orders.Carry(ctx, w, cluster.Command{Kind: cluster.CmdRolled,
-		Reason: cluster.Reason{Rule: cluster.RuleRolling, Text: text}})
+	return api.Reply{Message: text}, b.Controller.Orders.Carry(ctx, w, cluster.Proposal{
+		Command: cluster.EndRollingRun{},
+		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Text: text},
+	})
 }

@@ -92,9 +92,9 @@ func (r *Reader) Status() api.Status {
 		reports = map[string]cluster.Report{r.Node: r.Leases.Reports.Get(r.Node).Content()}
 	}
 	if st.Rolling != nil {
-		s.Rolling = &api.RollingStatus{Run: *st.Rolling}
+		s.Rolling = &api.RollingStatus{RollingRun: *st.Rolling}
 		for _, n := range notes {
-			if text, ok := strings.CutPrefix(n, cluster.Note); ok {
+			if text, ok := strings.CutPrefix(n, cluster.RollingNotePrefix); ok {
 				s.Rolling.Waits = text
 			}
 		}

@@ -36,7 +36,7 @@ func (r *Reader) groups(s api.Status, st cluster.State, since map[string]time.Du
 			gs.Notes = append(gs.Notes, text)
 		}
 		gs.Notes = append(gs.Notes, untried(g, gs, left)...)
-		if o := gs.Outage; o != nil && o.Reason.Rule == cluster.RuleNoMajority && o.Time.After(gs.Since) && gs.Owner != "" {
+		if o := gs.Outage; o != nil && o.Reason.Rule == cluster.RuleNoQuorum && o.Time.After(gs.Since) && gs.Owner != "" {
 			gs.Since = o.Time // its owner had to release it meanwhile
 		}
 		if e, ok := moves[g.Name]; ok {
@@ -52,22 +52,22 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, sinc
 	gs := st.Groups[g.Name]
 	out := api.GroupStatus{Name: g.Name, Owner: gs.Owner, Epoch: gs.Epoch, Phase: gs.Phase, Since: gs.Since, Why: gs.Why,
 		Offline: gs.Offline, Plan: gs.Plan, GaveUp: gs.Failed}
-	out.Why.Everywhere = g.Everywhere()
-	if gs.Pinned.After(time.Now()) {
-		out.Pinned = gs.Pinned
+	out.Why.Everywhere = g.RunsEverywhere()
+	if gs.PinnedUntil.After(time.Now()) {
+		out.Pinned = gs.PinnedUntil
 	}
 	kinds, addresses := configured(c, g.Name)
 	out.Addresses = addresses
 	out.Notes = groupNotes(g, st, reports, notes)
-	for _, node := range st.Owners(g) {
+	for _, node := range st.PossibleOwners(g) {
 		if reports[node].Groups[g.Name].Blocked != "" {
 			out.Blocked = append(out.Blocked, node)
 		}
-		if reports[node].Groups[g.Name].Former {
+		if reports[node].Groups[g.Name].StaleConfig {
 			out.Former = append(out.Former, node)
 		}
 	}
-	if gs.Owner != "" && !slices.Contains(st.Owners(g), gs.Owner) {
+	if gs.Owner != "" && !slices.Contains(st.PossibleOwners(g), gs.Owner) {
 		out.Former = append(out.Former, gs.Owner) // until another node is ready
 	}
 	var states []cluster.ResourceState // on the owner, of what should be online there
@@ -75,27 +75,27 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, sinc
 	for _, r := range g.Resources {
 		nodes := []string{gs.Owner}
 		if r.RunOn == cluster.RunOnEveryNode {
-			nodes = st.Owners(g)
+			nodes = st.PossibleOwners(g)
 		}
 		for _, node := range nodes {
 			last, seen := since[node]
 			rs := resourceStatus(g.Name, r.Name, node, reports[node], seen && last > suspect)
-			rs.Type, rs.Side = kinds[r.Name], g.Side(r)
+			rs.Type, rs.Side = kinds[r.Name], g.IsOptional(r)
 			switch {
-			case node == gs.Owner && gs.Resources[r.Name] && !gs.Offline:
+			case node == gs.Owner && gs.OfflineResources[r.Name] && !gs.Offline:
 				out.Notes = append(out.Notes, fmt.Sprintf("%s is offline, as an administrator wants it; to start it: "+
 					"`hactl resource online %[1]s`", r.Name))
-			case node != gs.Owner || !g.Wanted(gs, r.Name):
+			case node != gs.Owner || !g.IsWantedOnline(gs, r.Name):
 			case rs.Side && (rs.State == cluster.StateFailed || rs.State == cluster.StateOffline ||
-				rs.State == cluster.StateUnknown && rs.Verdict != cluster.VerdictStarting):
+				rs.State == cluster.StateUnknown && rs.Verdict != cluster.HealthStarting):
 				out.Notes = append(out.Notes, fmt.Sprintf("%s is %s on %s, and clients do not need it; to start it: "+
 					"`hactl resource online %[1]s`", r.Name, rs.State, node))
 			default:
 				state := rs.State
-				if state == cluster.StateUnknown && rs.Verdict == cluster.VerdictStarting {
+				if state == cluster.StateUnknown && rs.Verdict == cluster.HealthStarting {
 					state = cluster.StateOnlinePending // another process started it, and it may serve already
 				}
-				states, hung = append(states, state), hung || rs.Verdict == cluster.VerdictHung && !rs.Side
+				states, hung = append(states, state), hung || rs.Verdict == cluster.HealthHung && !rs.Side
 			}
 			if node != "" || r.RunOn == cluster.RunOnOwner {
 				out.Resources = append(out.Resources, rs)
@@ -132,8 +132,8 @@ func resourceStatus(group, name, node string, report cluster.Report, late bool) 
 	case node != "" && (!known || late):
 		rs.State = cluster.StateUnknown
 	case known:
-		rs.State, rs.Verdict, rs.Detail, rs.Since = r.State, r.Verdict, r.Detail, r.Since
-		rs.Left = r.Left
+		rs.State, rs.Verdict, rs.Detail, rs.Since = r.State, r.Health, r.Detail, r.Since
+		rs.Left = r.MayStillRun
 	}
 	return rs
 }
@@ -147,13 +147,13 @@ func groupNotes(g cluster.GroupPolicy, st cluster.State, reports map[string]clus
 			out = append(out, text)
 		}
 	}
-	for _, node := range st.Owners(g) {
+	for _, node := range st.PossibleOwners(g) {
 		report := reports[node].Groups[g.Name]
 		if b := report.Blocked; b != "" &&
 			!slices.ContainsFunc(out, func(n string) bool { return strings.Contains(n, b) }) {
 			out = append(out, api.BlockedOn+node+": a human is needed: "+b)
 		}
-		if r := report.Drain; r != nil && !r.Done && r.Left > 0 {
+		if r := report.Drain; r != nil && !r.Done && r.Remaining > 0 {
 			out = append(out, drainNote(node, r))
 		}
 	}
@@ -186,7 +186,7 @@ func standbys(g cluster.GroupPolicy, st cluster.State, known map[string][]schedu
 		}
 		return out
 	}
-	for _, node := range st.Owners(g) {
+	for _, node := range st.PossibleOwners(g) {
 		if node != st.Groups[g.Name].Owner {
 			out = append(out, api.StandbyStatus{Node: node, Why: "unknown"})
 		}
@@ -226,6 +226,6 @@ func groupState(gs cluster.GroupState, states []cluster.ResourceState, all bool)
 
 // drainNote describes which connections finish on which node.
 func drainNote(node string, r *cluster.DrainReport) string {
-	return fmt.Sprintf(api.DrainingNote+"%d connections on %s until %s", r.Left, node,
+	return fmt.Sprintf(api.DrainingNote+"%d connections on %s until %s", r.Remaining, node,
 		timefmt.Timestamp(r.Until))
 }

@@ -14,7 +14,7 @@ import (
 func newestOutages(st cluster.State) map[string]*cluster.Event {
 	out, moved, ends := map[string]*cluster.Event{}, map[string]bool{}, map[string]*cluster.Event{}
 	for i, e := range slices.Backward(st.Events) {
-		moved[e.Group] = moved[e.Group] || e.Moves() && !e.Reason.Everywhere
+		moved[e.Group] = moved[e.Group] || e.ChangesOwner() && !e.Reason.Everywhere
 		switch {
 		case moved[e.Group] || out[e.Group] != nil:
 		case e.Node != "" && e.Node != st.Groups[e.Group].Owner && !e.Reason.Everywhere:
@@ -23,7 +23,7 @@ func newestOutages(st cluster.State) map[string]*cluster.Event {
 			out[e.Group] = &st.Events[i]
 		case e.Reason.Cause == cluster.CauseServed:
 			ends[e.Group] = &st.Events[i]
-		case e.Sign() == cluster.SignBad, e.Reason.Rule == cluster.RuleKeptOut:
+		case e.Impact() == cluster.ImpactOutage, e.Reason.Rule == cluster.RuleVIPUnreachable:
 			out[e.Group] = ends[e.Group]
 		}
 	}
@@ -34,7 +34,7 @@ func newestOutages(st cluster.State) map[string]*cluster.Event {
 func newestMoves(st cluster.State) map[string]cluster.Event {
 	out := map[string]cluster.Event{}
 	for _, e := range slices.Backward(st.Events) {
-		if e.Moves() && out[e.Group].Seq == 0 {
+		if e.ChangesOwner() && out[e.Group].Seq == 0 {
 			out[e.Group] = e
 		}
 	}
@@ -42,11 +42,11 @@ func newestMoves(st cluster.State) map[string]cluster.Event {
 }
 
 // newestDepartures are the newest events by which each group has left each node.
-func newestDepartures(st cluster.State) map[cluster.StandbyOf]*cluster.Event {
-	out := map[cluster.StandbyOf]*cluster.Event{}
+func newestDepartures(st cluster.State) map[cluster.StandbyKey]*cluster.Event {
+	out := map[cluster.StandbyKey]*cluster.Event{}
 	for i, e := range st.Events {
-		if e.Moves() {
-			out[cluster.StandbyOf{Group: e.Group, Node: e.From}] = &st.Events[i]
+		if e.ChangesOwner() {
+			out[cluster.StandbyKey{Group: e.Group, Node: e.From}] = &st.Events[i]
 		}
 	}
 	return out
@@ -55,9 +55,9 @@ func newestDepartures(st cluster.State) map[cluster.StandbyOf]*cluster.Event {
 // untried names the cold standbys on which a group failed when it was there last. They count as ready, because nothing
 // runs there that could show more.
 func untried(g cluster.GroupPolicy, gs api.GroupStatus,
-	left map[cluster.StandbyOf]*cluster.Event) (out []string) {
+	left map[cluster.StandbyKey]*cluster.Event) (out []string) {
 	for _, s := range gs.Standbys {
-		e := left[cluster.StandbyOf{Group: g.Name, Node: s.Node}]
+		e := left[cluster.StandbyKey{Group: g.Name, Node: s.Node}]
 		if g.Standby == cluster.StandbyCold && gs.State == api.GroupOnline && s.Ready && e != nil &&
 			e.Reason.Rule == cluster.RuleFailover && e.Reason.Cause == cluster.CauseOther {
 			out = append(out, fmt.Sprintf(api.FailedOn+"%s at %s, and has not run there since; a move shows whether it "+

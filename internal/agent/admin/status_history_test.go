@@ -8,7 +8,7 @@ import (
 
 // A group that moved since an outage has its move.
 func TestAnOutageIsShownWhereItWas(t *testing.T) {
-	outage := cluster.Reason{Rule: cluster.RuleNoMajority, Cause: cluster.CauseOutage}
+	outage := cluster.Reason{Rule: cluster.RuleNoQuorum, Cause: cluster.CauseOutage}
 	st := cluster.State{Events: []cluster.Event{
 		{Seq: 1, Kind: string(cluster.CmdServed), Group: "web", Reason: outage},
 		{Seq: 2, Kind: string(cluster.CmdServed), Group: "shop", Reason: outage},

@@ -17,8 +17,8 @@ func (r *Reader) nodes(st cluster.State, since map[string]time.Duration, reports
 	for _, name := range slices.Sorted(maps.Keys(st.Nodes)) {
 		node := st.Nodes[name]
 		ns := api.NodeStatus{Name: name, Role: node.Role, Leader: name == r.Raft.Leader(), Voter: voters[name],
-			Addresses: node.Addresses, Version: reports[name].Version, LastSeen: -1, Config: reports[name].Config,
-			Gate: reports[name].Gate, NoGate: reports[name].NoGate}
+			Addresses: node.Addresses, Version: reports[name].Version, LastSeen: -1, Config: reports[name].ConfigVersion,
+			Gate: reports[name].HasFilter, NoGate: reports[name].NoFilterReason}
 		own := t
 		if reports[name].Bound > 0 && node.Role == cluster.RoleMember {
 			own.Lease = reports[name].Bound
@@ -30,7 +30,7 @@ func (r *Reader) nodes(st cluster.State, since map[string]time.Duration, reports
 		} else if name == r.Node {
 			ns.Lease = r.Leases.Remaining()
 		}
-		established := voters[name] || node.Demoted || node.Lost && st.DynamicQuorum() && len(st.Nodes) == 2
+		established := voters[name] || node.Demoted || node.Lost && st.UsesDynamicQuorum() && len(st.Nodes) == 2
 		if leading && !seen && established { // this leader has no heartbeat of it
 			ns.LastSeen = r.lastSeen(st, name)
 		}
@@ -49,7 +49,7 @@ func (r *Reader) nodes(st cluster.State, since map[string]time.Duration, reports
 			ns.State = api.NodeUp
 		}
 		ns.Flags = nodeFlags(node, reports[name], len(ns.Groups) > 0 || finishing(st, name),
-			st.Balancing.Orders[name] != "")
+			st.Balancing.Requests[name] != "")
 		if flag := fenced[name]; flag != "" {
 			ns.Flags = append(ns.Flags, flag)
 		}
@@ -103,7 +103,7 @@ func nodeFlags(node cluster.NodeState, report cluster.Report, busy bool, out boo
 	if report.Leaving {
 		flags = append(flags, api.FlagLeaving)
 	}
-	if node.Quarantined(time.Now()) && node.Role != cluster.RoleWitness { // that takes no group anyway
+	if node.IsQuarantined(time.Now()) && node.Role != cluster.RoleWitness { // that takes no group anyway
 		flags = append(flags, api.FlagQuarantine)
 	}
 	if out {

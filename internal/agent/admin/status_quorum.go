@@ -58,7 +58,7 @@ func (r *Reader) quorum(since map[string]time.Duration, reports map[string]clust
 		q.Voters++
 		if last, ok := since[s.Name]; leading && ok && last <= r.Timing().Suspect || !leading && s.Name == r.Node {
 			q.Alive++
-			if r.Controller.Closed(s.Name) || reports[s.Name].DiskOut || fenced[s.Name] == api.FlagBeingFenced {
+			if r.Controller.Closed(s.Name) || reports[s.Name].DiskFailing || fenced[s.Name] == api.FlagBeingFenced {
 				q.Closed = append(q.Closed, s.Name)
 			}
 		}

@@ -14,7 +14,7 @@ import (
 // describeVotes completes the quorum of a status that has its nodes.
 func (r *Reader) describeVotes(s *api.Status, st cluster.State) {
 	q := &s.Quorum
-	q.Dynamic = st.DynamicQuorum()
+	q.Dynamic = st.UsesDynamicQuorum()
 	if q.Voters == 1 && len(s.Nodes) > 1 {
 		for _, n := range s.Nodes {
 			if n.Voter {

@@ -65,7 +65,7 @@ func TestAGroupThatANodeServesWhichRests(t *testing.T) {
 		t.Error(got)
 	}
 	g.State, g.Owner = "online", "o"
-	g.Resources = []api.ResourceStatus{{Node: "o", Verdict: cluster.VerdictUnwell}}
+	g.Resources = []api.ResourceStatus{{Node: "o", Verdict: cluster.HealthUnhealthy}}
 	if got := noStandby(g); got != "group web is not well on o, and no other node is ready (p: drained)" {
 		t.Errorf("beside one that gives wrong answers: %s", got)
 	}
@@ -74,7 +74,7 @@ func TestAGroupThatANodeServesWhichRests(t *testing.T) {
 func TestTheStateOfAGroupIsThatOfWhatIsToBeOnline(t *testing.T) {
 	const online, off, failed = cluster.StateOnline, cluster.StateOffline, cluster.StateFailed
 	g := cluster.GroupPolicy{Name: "web", Resources: []cluster.ResourcePolicy{{Name: "tomcat",
-		RunOn: cluster.RunOnOwner}, {Name: "vip", RunOn: cluster.RunOnOwner, DependsOn: &cluster.Expr{Name: "tomcat"}},
+		RunOn: cluster.RunOnOwner}, {Name: "vip", RunOn: cluster.RunOnOwner, DependsOn: &cluster.Dependency{Name: "tomcat"}},
 		{Name: "logs", RunOn: cluster.RunOnOwner}}}
 	owned := cluster.GroupState{Phase: cluster.PhaseOwned, Owner: "a"}
 	with := func(gs cluster.GroupState, f func(*cluster.GroupState)) cluster.GroupState { f(&gs); return gs }
@@ -90,10 +90,10 @@ func TestTheStateOfAGroupIsThatOfWhatIsToBeOnline(t *testing.T) {
 		"one has failed":        {owned, failed, off, online, "", "failed", api.HealthDown},
 		"a round of tries has ended": {with(owned, func(g *cluster.GroupState) { g.Failed = true }), failed, off,
 			online, "", "failed", api.HealthDown},
-		"one was taken offline": {with(owned, func(g *cluster.GroupState) { g.Resources = map[string]bool{"logs": true} }),
+		"one was taken offline": {with(owned, func(g *cluster.GroupState) { g.OfflineResources = map[string]bool{"logs": true} }),
 			online, online, off, "", "partial-online", api.HealthDegraded},
 		"one, and what stands on it": {with(owned,
-			func(g *cluster.GroupState) { g.Resources = map[string]bool{"tomcat": true} }), off, off, online, "",
+			func(g *cluster.GroupState) { g.OfflineResources = map[string]bool{"tomcat": true} }), off, off, online, "",
 			"partial-online", api.HealthDegraded},
 		"it is being stopped": {with(owned, func(g *cluster.GroupState) { g.Offline = true }), online, off, off,
 			"", "pending", api.HealthDegraded},
@@ -115,7 +115,7 @@ func TestTheStateOfAGroupIsThatOfWhatIsToBeOnline(t *testing.T) {
 			Nodes: map[string]cluster.NodeState{"a": {Role: cluster.RoleMember}}}
 		reports := map[string]cluster.Report{
 			"a": {Groups: map[string]cluster.GroupReport{"web": {Resources: map[string]cluster.ResourceReport{
-				"tomcat": {State: c.tomcat, Verdict: c.verdict}, "vip": {State: c.vip}, "logs": {State: c.logs}}}}}}
+				"tomcat": {State: c.tomcat, Health: c.verdict}, "vip": {State: c.vip}, "logs": {State: c.logs}}}}}}
 		got := groupStatus(g, st, config.Cluster{}, map[string]time.Duration{"a": 0}, reports, nil, time.Second)
 		if remedy := "hactl group online web"; got.GaveUp && !got.Offline &&
 			!strings.Contains(strings.Join(got.Notes, "\n"), remedy) {
@@ -131,7 +131,7 @@ func TestWhatIsPlannedIsShownUntilItHasEnded(t *testing.T) {
 	for after, want := range map[time.Duration]bool{time.Hour: true, -time.Hour: false} {
 		plan := &cluster.Plan{To: "b"}
 		st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Wanted: cluster.Wanted{Plan: plan,
-			Pinned: time.Now().Add(after)}}}}
+			PinnedUntil: time.Now().Add(after)}}}}
 		got := groupStatus(cluster.GroupPolicy{Name: "web"}, st, config.Cluster{}, nil, nil, nil, time.Second)
 		if got.Plan != plan || got.Pinned.IsZero() == want {
 			t.Errorf("%s from now: %+v", after, got)
@@ -290,7 +290,7 @@ func TestAGroupIsNotDownForWhatClientsDoNotNeedOrWhatWasOrdered(t *testing.T) {
 		"each one was taken offline":   {off, off, true, "offline degraded, whole true, 2 notes"},
 	} {
 		gs := cluster.GroupState{Phase: cluster.PhaseOwned, Owner: "a"}
-		gs.Resources = map[string]bool{"tomcat": c.ordered, "logs": c.ordered}
+		gs.OfflineResources = map[string]bool{"tomcat": c.ordered, "logs": c.ordered}
 		st := cluster.State{Groups: map[string]cluster.GroupState{"web": gs}}
 		reports := map[string]cluster.Report{"a": {Groups: map[string]cluster.GroupReport{"web": {
 			Resources: map[string]cluster.ResourceReport{"tomcat": {State: c.tomcat}, "logs": {State: c.logs}}}}}}

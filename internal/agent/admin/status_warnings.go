@@ -17,7 +17,7 @@ import (
 // allWarnings are the warnings of a status that has its nodes, its quorum and its groups, in the order they are shown.
 func (r *Reader) allWarnings(s api.Status, st cluster.State, reports map[string]cluster.Report) []string {
 	gossip := r.Gossip()
-	return slices.Concat(r.guardWarnings(st), readdressed(s, gossip), gateWarnings(s, st.Policy.NeedsGate), warnings(s, reports),
+	return slices.Concat(r.guardWarnings(st), readdressed(s, gossip), gateWarnings(s, st.Policy.NeedsFilter), warnings(s, reports),
 		leftBehind(s.Nodes, gossip), unheard(s, st), keptOut(s, st), r.configuration(st).outdated,
 		controller.PortWarnings(st, reports, r.Controller.LongUp))
 }
@@ -82,9 +82,9 @@ func unheard(s api.Status, st cluster.State) (out []string) {
 
 // keptOut names groups that are well and that other nodes do not reach any more.
 func keptOut(s api.Status, st cluster.State) (out []string) {
-	open := st.Unended()
+	open := st.OpenIncidents()
 	for _, g := range s.Groups {
-		if e := open[g.Name]; e.Reason.Rule == cluster.RuleKeptOut && !s.Stale {
+		if e := open[g.Name]; e.Reason.Rule == cluster.RuleVIPUnreachable && !s.Stale {
 			out = append(out, e.Reason.Text+": "+text.UnreachableGroupAdvice(g.Name, e.Node))
 		}
 	}
@@ -156,7 +156,7 @@ func noStandby(g api.GroupStatus) string {
 	}
 	switch {
 	case g.Why.Everywhere && slices.ContainsFunc(g.Resources, func(r api.ResourceStatus) bool {
-		return r.Node == g.Owner && r.Verdict == cluster.VerdictUnwell
+		return r.Node == g.Owner && r.Verdict == cluster.HealthUnhealthy
 	}):
 		text = fmt.Sprintf("group %s is not well on %s, and no other node is ready", g.Name, g.Owner)
 	case g.Why.Everywhere && g.State == api.GroupOnline:

@@ -9,7 +9,7 @@ import (
 // View is what the leader decides by, as this node knows it.
 func View(b *Backend) api.View {
 	st, now := b.Raft.State(), b.Clock()
-	st.Events, st.Tokens, st.Users, st.ConfigText, st.Former = nil, nil, nil, "", nil
+	st.Events, st.Tokens, st.Users, st.ConfigText, st.PreviousConfigs = nil, nil, nil, "", nil
 	out := api.View{State: st, Leader: b.Raft.Leader(), Timing: b.Timing(), At: time.Now(),
 		Nodes: map[string]api.NodeView{}}
 	view, _ := b.Controller.View()

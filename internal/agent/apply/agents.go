@@ -58,7 +58,7 @@ func (l *Leader) checkAgents(ctx context.Context, st cluster.State, old, next co
 		if was, known := old.Resource(group, r.Name); r.Spec.Kind != resources.KindOCF || known && !config.NeedsRestart(was, r) {
 			return nil
 		}
-		return st.Owners(cluster.GroupPolicy{PossibleOwners: r.PossibleOwners})
+		return st.PossibleOwners(cluster.GroupPolicy{PossibleOwners: r.PossibleOwners})
 	})
 	said := askEach(ctx, l, ask, askAgents, l.Self.examine, agentWait)
 	known.AgentErrors = map[config.ResourceID][]resources.AgentProblem{}

@@ -120,11 +120,19 @@ func (l *Leader) commitConfig(ctx context.Context, w api.ApplyRequest, st cluste
 	reply.Warnings = append(reply.Warnings, l.tryProbes(ctx, st, old, next)...)
 	policy := next.Policy()
 	evidence := append(slices.Clone(changes), layer.say())
-	c := cluster.Command{Kind: cluster.CmdConfig,
-		Configuration: cluster.Configuration{Version: st.ConfigVersion, Config: w.Config, Policy: &policy,
-			KernelLease: string(layer.layer), Renames: config.DetectRenames(old, next), Found: members.found, Together: together},
+	c := cluster.Proposal{
+		Command: cluster.ApplyConfig{
+			BaseVersion:    st.ConfigVersion,
+			Text:           w.Config,
+			Policy:         &policy,
+			KernelLease:    string(layer.layer),
+			Renames:        config.DetectRenames(old, next),
+			FoundRunningOn: members.found,
+			Colocated:      together,
+		},
 		Reason: cluster.Reason{Rule: cluster.RuleConfig,
-			Text: fmt.Sprintf("configuration %d applied", st.ConfigVersion+1), Evidence: evidence}}
+			Text: fmt.Sprintf("configuration %d applied", st.ConfigVersion+1), Evidence: evidence},
+	}
 	view, leads := l.Controller.View()
 	if !leads { // since the checks began: the answer would not know what runs
 		return api.Reply{}, controller.NoLeader()
@@ -195,7 +203,7 @@ func faulty(err error, hint string) error {
 }
 
 // effects describes what a new configuration starts, stops and restarts, and whether clients notice more than a move.
-func (l *Leader) effects(st cluster.State, view scheduler.View, c cluster.Command,
+func (l *Leader) effects(st cluster.State, view scheduler.View, c cluster.Proposal,
 	old, next config.Cluster) ([]string, bool) {
 	if st.ConfigVersion > 0 && old.Name == "" {
 		return []string{l.Self.Node + ", which leads, cannot read the configuration in force: it does not know what " +
@@ -211,7 +219,8 @@ func (l *Leader) effects(st cluster.State, view scheduler.View, c cluster.Comman
 		}
 	}
 	restarts, hard := scheduler.PlanRestarts(after, view, l.Clock(), config.RequiredRestarts(old, next), moved)
-	late := overdue(after, c.Renames, now.former)
+	change, _ := c.Command.(cluster.ApplyConfig)
+	late := overdue(after, change.Renames, now.former)
 	return slices.Concat(lines, moves(after, view, l.Clock()), restarts, late), outage || hard || len(late) > 0
 }
 
@@ -222,7 +231,7 @@ func (l *Leader) awaitTakeovers(ctx context.Context) {
 	defer cancel()
 	for {
 		changed := l.Raft.Changed()
-		taken := func(gs cluster.GroupState) bool { return gs.Taken > 0 }
+		taken := func(gs cluster.GroupState) bool { return gs.TakeoverIndex > 0 }
 		if !slices.ContainsFunc(slices.Collect(maps.Values(l.Raft.State().Groups)), taken) {
 			return
 		}

@@ -58,7 +58,7 @@ func TestALeaderThatCannotReadWhatIsInForcePromisesNothing(t *testing.T) {
 	st.ConfigVersion, st.ConfigText = 2, "name = \"lab\"\nof_a_later_version = true\n"
 	old, _ := config.ParseApplied(st)
 	l := &Leader{Self: &Member{Node: "n1"}}
-	lines, outage := l.effects(st, scheduler.View{}, cluster.Command{}, old, config.Cluster{Name: "lab"})
+	lines, outage := l.effects(st, scheduler.View{}, cluster.Proposal{}, old, config.Cluster{Name: "lab"})
 	if !outage || len(lines) != 1 {
 		t.Errorf("outage: %t, %q", outage, lines)
 	}

@@ -11,7 +11,7 @@ import (
 
 func TestAMemberThatNobodyWouldPutBackIsWarnedOf(t *testing.T) {
 	var st cluster.State
-	st.Balancing.Taken = []cluster.Member{{Node: "tomcat1", Server: "http://web/jk"}}
+	st.Balancing.Disabled = []cluster.BalancerMember{{Node: "tomcat1", Server: "http://web/jk"}}
 	known := config.Cluster{Balancers: []balancer.Balancer{{URLs: []string{"http://web/jk"}}}}
 	if got := abandoned(st, known); len(got) > 0 {
 		t.Errorf("while the web server is known: %q", got)
@@ -23,7 +23,7 @@ func TestAMemberThatNobodyWouldPutBackIsWarnedOf(t *testing.T) {
 	if got := abandoned(st, config.Cluster{}); len(got) != 1 || !strings.Contains(got[0], "`hactl node resume tomcat1`") {
 		t.Errorf("without it: %q", got)
 	}
-	st.Balancing = st.Balancing.Ordered("tomcat1", cluster.DrainOfBalancing) // the end of a drain of the node would not end this
+	st.Balancing = st.Balancing.WithRequest("tomcat1", cluster.BalancerDrain) // the end of a drain of the node would not end this
 	if got := abandoned(st, config.Cluster{}); len(got) != 1 ||
 		!strings.Contains(got[0], "`hactl balancer activate tomcat1`") {
 		t.Errorf("after an order for the balancers: %q", got)

@@ -54,7 +54,7 @@ func (l *Leader) checkContainment(ctx context.Context, st cluster.State,
 				continue
 			}
 			checked[r.Spec.Unit] = true
-			for _, node := range st.Owners(policy) {
+			for _, node := range st.PossibleOwners(policy) {
 				services[node] = append(services[node], service)
 			}
 		}

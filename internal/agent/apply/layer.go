@@ -87,6 +87,6 @@ func (l *Leader) carriers(st cluster.State) []carrier {
 // carrierOf is what the report of a member says. An agent that has just begun sends heartbeats before it has a report:
 // to take that for a kernel without the gate would make the leases of the whole cluster longer until the next apply.
 func carrierOf(name string, heard bool, r cluster.Report) carrier {
-	return carrier{name: name, responds: heard && (r.Gate || r.NoGate != ""), gate: r.Gate, slower: !r.Gate && r.Timely(),
-		why: r.NoGate}
+	return carrier{name: name, responds: heard && (r.HasFilter || r.NoFilterReason != ""), gate: r.HasFilter, slower: !r.HasFilter && r.ExpiresInTime(),
+		why: r.NoFilterReason}
 }

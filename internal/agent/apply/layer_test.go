@@ -73,10 +73,10 @@ func TestANodeThatBeginsHasNotSaidWhatItsKernelSupports(t *testing.T) {
 		says     says
 		responds bool
 	}{
-		"silent":                   {false, says{Gate: true}, false},
+		"silent":                   {false, says{HasFilter: true}, false},
 		"it begins":                {true, says{}, false},
-		"it supports the gate":     {true, says{Gate: true}, true},
-		"it does not, and says so": {true, says{NoGate: "no nf_tables"}, true},
+		"it supports the gate":     {true, says{HasFilter: true}, true},
+		"it does not, and says so": {true, says{NoFilterReason: "no nf_tables"}, true},
 	} {
 		if got := carrierOf("a", c.heard, cluster.Report{Enforcement: c.says}); got.responds != c.responds {
 			t.Errorf("%s: %+v", name, got)

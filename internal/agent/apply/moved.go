@@ -147,9 +147,9 @@ func stopping(k scheduler.Cluster, kills time.Duration, old, next config.Cluster
 		//safeguard:added-while-killing
 		runs = runs || k.Silent(node) < kills
 		// A new process reports no configuration at first.
-		unreadable := r.Config == 0 && r.Version != "" // it would never follow, and this may be the repair
+		unreadable := r.ConfigVersion == 0 && r.Version != "" // it would never follow, and this may be the repair
 		//safeguard:added-while-stopping
-		if adds && runs && (r.Retiring || !unreadable && r.Config != k.State.ConfigVersion) &&
+		if adds && runs && (r.Retiring || !unreadable && r.ConfigVersion != k.State.ConfigVersion) &&
 			k.State.Nodes[node].Role == cluster.RoleMember {
 			return node
 		}
@@ -161,7 +161,7 @@ func stopping(k scheduler.Cluster, kills time.Duration, old, next config.Cluster
 // was. A takeover waits only for those of the configuration in force.
 func killTime(st cluster.State, inForce config.Cluster) (longest time.Duration) {
 	kept := objects(inForce)
-	for _, former := range st.Former {
+	for _, former := range st.PreviousConfigs {
 		st.ConfigText = former.Text
 		c, _ := config.ParseApplied(st) // empty, if this version cannot read it
 		for _, g := range c.Groups {
@@ -223,11 +223,11 @@ func checkConfined(k scheduler.Cluster, old, next config.Cluster) error {
 			if r.RunOn != cluster.RunOnEveryNode || !sole[object(r)] {
 				continue
 			}
-			for _, node := range k.State.Owners(policy) {
+			for _, node := range k.State.PossibleOwners(policy) {
 				rr := k.View.Nodes[node].Report.Groups[g.Name].Resources[r.Name]
-				stopped := rr.State == cluster.StateOffline || rr.State == cluster.StateFailed && !rr.Left
+				stopped := rr.State == cluster.StateOffline || rr.State == cluster.StateFailed && !rr.MayStillRun
 				switch {
-				case node == gs.Owner, stopped && (k.Speaking(node) || gs.Offline || gs.ResourceOffline(r.Name, node)):
+				case node == gs.Owner, stopped && (k.Speaking(node) || gs.Offline || gs.IsResourceOffline(r.Name, node)):
 				case k.Speaking(node):
 					return api.Errorf(api.CodeRefused, fmt.Sprintf("run hactl resource offline %s/%s --node %s --wait, repeat "+
 						"this command, and then run hactl resource online %[1]s/%[2]s", g.Name, r.Name, node),

@@ -48,17 +48,17 @@ func TestWhatRunsDoesNotMoveToAGroupElsewhere(t *testing.T) {
 			t.Errorf("a resource of an agent %s: %v", name, err)
 		}
 	}
-	retiring := cluster.Report{Config: 2, Lagging: cluster.Lagging{Retiring: true}}
+	retiring := cluster.Report{ConfigVersion: 2, Lagging: cluster.Lagging{Retiring: true}}
 	for name, c := range map[string]struct {
 		said cluster.Report
 		next config.Cluster
 		want string
 	}{
 		"it still stops":     {retiring, old, "n1"},
-		"it has not begun":   {cluster.Report{Config: 1}, old, "n1"},
+		"it has not begun":   {cluster.Report{ConfigVersion: 1}, old, "n1"},
 		"its agent is new":   {cluster.Report{}, old, "n1"},
 		"it cannot read it":  {cluster.Report{Version: "1"}, old, ""},
-		"it has stopped":     {cluster.Report{Config: 2}, old, ""},
+		"it has stopped":     {cluster.Report{ConfigVersion: 2}, old, ""},
 		"nothing is started": {retiring, read("a:ip"), ""},
 	} {
 		k := scheduler.Cluster{Now: time.Unix(1, 0)}
@@ -71,7 +71,7 @@ func TestWhatRunsDoesNotMoveToAGroupElsewhere(t *testing.T) {
 	// The owner was lost before it knew of the removal. So the takeover has not waited for its kill.
 	lost := scheduler.Cluster{View: scheduler.View{LeaderSince: time.Unix(1, 0)}}
 	lost.State.ConfigVersion, lost.State.Nodes = 2, map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}}
-	lost.State.Former = []cluster.FormerConfig{{Text: "name = \"lab\"\n[[group]]\nname = \"a\"\n[[group.resource]]\n" +
+	lost.State.PreviousConfigs = []cluster.PreviousConfig{{Text: "name = \"lab\"\n[[group]]\nname = \"a\"\n[[group.resource]]\n" +
 		"name = \"app\"\ntype = \"process\"\ncommand = [\"/bin/app\"]\nstop_budget = \"30s\"\n"}}
 	for silent, want := range map[time.Duration]string{31 * time.Second: "n1", time.Minute: ""} {
 		lost.Now = lost.View.LeaderSince.Add(silent)

@@ -89,7 +89,7 @@ func answering(st cluster.State, next config.Cluster, newUnits []string,
 	said map[string]lacks) (map[string][]string, error) {
 	owners := map[string][]string{}
 	for _, g := range next.Policy().Groups {
-		for _, node := range st.Owners(g) {
+		for _, node := range st.PossibleOwners(g) {
 			//safeguard:apply-silence
 			if a, ok := said[node]; ok && !a.Late {
 				owners[g.Name] = append(owners[g.Name], node)

@@ -50,7 +50,7 @@ func lookOf(kind resources.Kind, st resources.Status, err error) look {
 // checkScripts asks the members where the exclusive scripts run, and refuses what judgeScripts does. A script that runs
 // is added to what was found.
 func (l *Leader) checkScripts(ctx context.Context, st cluster.State, old, next config.Cluster, p *prospects) error {
-	fresh, members, wait := newlyExclusive(st, old, next), st.Owners(cluster.GroupPolicy{}), scriptWait
+	fresh, members, wait := newlyExclusive(st, old, next), st.PossibleOwners(cluster.GroupPolicy{}), scriptWait
 	specs := l.specs(next, func(group string, r config.Resource) []string {
 		if !r.Spec.Scripted() || !r.Exclusive {
 			return nil
@@ -59,7 +59,7 @@ func (l *Leader) checkScripts(ctx context.Context, st cluster.State, old, next c
 			wait = newScriptWait
 			return members // it may run on one that is not to own it
 		}
-		return st.Owners(cluster.GroupPolicy{PossibleOwners: r.PossibleOwners})
+		return st.PossibleOwners(cluster.GroupPolicy{PossibleOwners: r.PossibleOwners})
 	})
 	ask := map[string]scripts{}
 	for node := range specs {
@@ -121,7 +121,7 @@ func newlyExclusive(st cluster.State, old, next config.Cluster) map[string]newco
 			n := newcomer{owner: st.Groups[formerName(names, g.Name)].Owner}
 			if r.DependsOn == nil {
 				p, _ := policy.Group(g.Name)
-				n.answer = st.Owners(p)
+				n.answer = st.PossibleOwners(p)
 			}
 			fresh[g.Name+"/"+r.Name] = n
 		}

@@ -54,7 +54,7 @@ func starts(st cluster.State, old, next config.Cluster, down map[config.Resource
 		}
 		was, _ := before.Group(g.Name)
 		is, _ := after.Group(g.Name)
-		excluded, admitted := added(st.Owners(is), st.Owners(was)), added(st.Owners(was), st.Owners(is))
+		excluded, admitted := added(st.PossibleOwners(is), st.PossibleOwners(was)), added(st.PossibleOwners(was), st.PossibleOwners(is))
 		for _, node := range excluded {
 			tell(hot, "stops on %s", node)
 		}
@@ -72,14 +72,14 @@ func starts(st cluster.State, old, next config.Cluster, down map[config.Resource
 func moves(after cluster.State, v scheduler.View, now time.Time) (lines []string) {
 	after.ConfigVersion-- // or no node would follow it yet
 	for _, c := range scheduler.Decide(after.Policy, after, v, now).Commands {
-		g, _ := after.Policy.Group(c.Group)
+		g, _ := after.Policy.Group(c.Group())
 		// PlanRestarts tells of an owner that is no longer possible, if nothing of the group runs on every node.
-		if c.Kind != cluster.CmdRelease || c.Reason.Rule != cluster.RuleFailback &&
-			(c.Reason.Rule != cluster.RuleNotPossible || !g.Warm()) {
+		if c.Kind() != cluster.CmdRelease || c.Reason.Rule != cluster.RuleFailback &&
+			(c.Reason.Rule != cluster.RuleNotPossible || !g.HasHotStandby()) {
 			continue
 		}
-		line := fmt.Sprintf("group %s: it moves to %s at once", g.Name, c.Node)
-		if g.Cold() {
+		line := fmt.Sprintf("group %s: it moves to %s at once", g.Name, c.Node())
+		if g.NeedsColdStart() {
 			line += ", and clients wait for its start there"
 		}
 		lines = append(lines, line+": "+c.Reason.Text)
@@ -95,8 +95,8 @@ func waiting(old config.Cluster, g config.Group, down map[config.ResourceID]bool
 		return ok && !down[config.ResourceID{Group: g.Name, Resource: name}]
 	}
 	for _, r := range g.EssentialResources() {
-		if was, _ := old.Resource(g.Name, r.Name); runs(r.Name) && was.DependsOn.Satisfied(runs) &&
-			!r.DependsOn.Satisfied(runs) {
+		if was, _ := old.Resource(g.Name, r.Name); runs(r.Name) && was.DependsOn.IsSatisfied(runs) &&
+			!r.DependsOn.IsSatisfied(runs) {
 			names = append(names, r.Name)
 		}
 	}
@@ -127,7 +127,7 @@ func orphaned(old config.Cluster, g config.Group) (names []string) {
 		return slices.ContainsFunc(g.Resources, func(r config.Resource) bool { return r.Name == name })
 	}
 	for _, r := range g.EssentialResources() {
-		if was, _ := old.Resource(g.Name, r.Name); !r.Address && !was.DependsOn.Satisfied(stays) {
+		if was, _ := old.Resource(g.Name, r.Name); !r.Address && !was.DependsOn.IsSatisfied(stays) {
 			names = append(names, r.Name)
 		}
 	}
@@ -182,7 +182,7 @@ func reported(st cluster.State, v scheduler.View, old, next config.Cluster) pres
 	for i, g := range old.Rename(config.DetectRenames(old, next)).Groups {
 		was := old.Groups[i]
 		r := v.Nodes[st.Groups[was.Name].Owner].Report.Groups[was.Name]
-		p.former[g.Name] = r.Former
+		p.former[g.Name] = r.StaleConfig
 		for j, res := range g.Resources {
 			rr, said := r.Resources[was.Resources[j].Name]
 			p.down[config.ResourceID{Group: g.Name, Resource: res.Name}] = said && rr.State != cluster.StateOnline
@@ -198,7 +198,7 @@ func overdue(after cluster.State, renames []cluster.Rename, former map[string]bo
 		renamed := slices.ContainsFunc(renames, func(r cluster.Rename) bool {
 			return r.Resource == "" && r.To == g.Name || r.Resource != "" && r.Group == g.Name
 		})
-		if owner := after.Groups[g.Name].Owner; former[g.Name] && (renamed || !g.Warm() || !after.Defers(g.Name, owner)) {
+		if owner := after.Groups[g.Name].Owner; former[g.Name] && (renamed || !g.HasHotStandby() || !after.DefersRestart(g.Name, owner)) {
 			lines = append(lines, fmt.Sprintf("group %s: it runs by former settings on %s, and restarts there at once unless "+
 				"these are the same again", g.Name, owner))
 		}

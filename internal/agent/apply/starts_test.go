@@ -81,12 +81,12 @@ func TestAGroupThatLosesItsAddressOrServiceHasAnOutage(t *testing.T) {
 		c.Groups[0].Resources[0].Name, c.Groups[0].Resources[0].Spec.Command = name, []string{"/bin/next"}
 		return c
 	}
-	joined := func(action cluster.RestartAction, needs ...cluster.Expr) config.Cluster {
+	joined := func(action cluster.RestartAction, needs ...cluster.Dependency) config.Cluster {
 		c := file("web " + five)
 		g, more := &c.Groups[0], replaced("next").Groups[0].Resources[0]
 		more.RestartAction = action
 		g.Resources = append(g.Resources, more)
-		g.Resources[1].DependsOn = &cluster.Expr{All: append(needs, cluster.Expr{Name: "service"})}
+		g.Resources[1].DependsOn = &cluster.Dependency{All: append(needs, cluster.Dependency{Name: "service"})}
 		return c
 	}
 	for name, c := range map[string]struct {
@@ -100,7 +100,7 @@ func TestAGroupThatLosesItsAddressOrServiceHasAnOutage(t *testing.T) {
 		"it changes, which is looked at":   {"n1", file("web " + six), false},
 		"it stays, and a group is new too": {"n1", file("web "+five, "shop "+six), false},
 		"it stays without its service":     {"n1", addressOnly(), true},
-		"it waits for a new service":       {"n1", joined(cluster.RestartOnly, cluster.Expr{Name: "next"}), true},
+		"it waits for a new service":       {"n1", joined(cluster.RestartOnly, cluster.Dependency{Name: "next"}), true},
 		"it is pending for a new service":  {"n1", joined(cluster.RestartThenFailover), true},
 		"a side resource is new":           {"n1", joined(cluster.RestartNone), false},
 		"another service takes its place":  {"n1", replaced("next"), true},
@@ -113,7 +113,7 @@ func TestAGroupThatLosesItsAddressOrServiceHasAnOutage(t *testing.T) {
 	}
 
 	st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: "n1"}}}
-	side, needs := joined(cluster.RestartNone), joined(cluster.RestartOnly, cluster.Expr{Name: "next"})
+	side, needs := joined(cluster.RestartNone), joined(cluster.RestartOnly, cluster.Dependency{Name: "next"})
 	for state, want := range map[cluster.ResourceState]bool{cluster.StateOnline: false, cluster.StateFailed: true} {
 		v := scheduler.View{Nodes: map[string]scheduler.Node{"n1": {Report: cluster.Report{Groups: map[string]cluster.GroupReport{
 			"web": {Resources: map[string]cluster.ResourceReport{"next": {State: state}}}}}}}}
@@ -122,7 +122,7 @@ func TestAGroupThatLosesItsAddressOrServiceHasAnOutage(t *testing.T) {
 		}
 	}
 	mounted := joined(cluster.RestartOnly)
-	mounted.Groups[0].Resources[0].DependsOn = &cluster.Expr{Name: "next"}
+	mounted.Groups[0].Resources[0].DependsOn = &cluster.Dependency{Name: "next"}
 	if !causesOutage(st, mounted, file("web "+five), nil) {
 		t.Error("what the service depended on is removed")
 	}
@@ -169,7 +169,7 @@ func TestAMoveThatANewPreferenceCausesIsSaid(t *testing.T) {
 	for _, name := range []string{"n1", "n2"} {
 		st.Nodes[name] = cluster.NodeState{Role: cluster.RoleMember, Admin: cluster.AdminUp}
 		n := scheduler.Node{LastSeen: now}
-		n.Report.Config = 1
+		n.Report.ConfigVersion = 1
 		view.Nodes[name] = n
 	}
 	for preferred, want := range map[string]string{"n1": "", "n2": "group web: it moves to n2 at once, and clients wait " +
@@ -181,7 +181,7 @@ func TestAMoveThatANewPreferenceCausesIsSaid(t *testing.T) {
 			t.Fatal(err)
 		}
 		st.Policy = c.Policy()
-		st.Policy.NeedsGate = false
+		st.Policy.NeedsFilter = false
 		if got := strings.Join(moves(st, view, now), "\n"); got != want {
 			t.Errorf("%s is preferred: got %q", preferred, got)
 		}

@@ -61,7 +61,7 @@ type Raft interface {
 // Log is the replicated log and its state.
 type Log interface {
 	State() cluster.State
-	Propose(ctx context.Context, c cluster.Command) (cluster.Result, error)
+	Propose(ctx context.Context, c cluster.Proposal) (cluster.Result, error)
 	Barrier(ctx context.Context) error // waits until the state has every decision of earlier terms
 }
 
@@ -237,12 +237,12 @@ func (c *Controller) decide(ctx context.Context) time.Time {
 	c.Moves.begin(now)
 	out := c.take(scheduler.Look{State: st, Known: k})
 	for _, cmd := range out.Commands {
-		if cmd.Kind == cluster.CmdTakeover {
-			last := k.Nodes[st.Groups[cmd.Group].Owner].At // also before the election: this voter heard it then, too
+		if cmd.Kind() == cluster.CmdTakeover {
+			last := k.Nodes[st.Groups[cmd.Group()].Owner].At // also before the election: this voter heard it then, too
 			if last.IsZero() {
 				last = c.leader.Since()
 			}
-			c.Moves.Because(cmd.Group, cmd.Reason.Rule, now.Sub(last), now)
+			c.Moves.Because(cmd.Group(), cmd.Reason.Rule, now.Sub(last), now)
 		}
 	}
 	if out.Record != nil {

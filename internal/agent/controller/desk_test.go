@@ -61,7 +61,7 @@ type memory struct {
 	turn sync.Mutex // held: nothing is applied
 }
 
-func (m *memory) Propose(_ context.Context, c cluster.Command) (cluster.Result, error) {
+func (m *memory) Propose(_ context.Context, c cluster.Proposal) (cluster.Result, error) {
 	m.turn.Lock()
 	defer m.turn.Unlock()
 	m.mu.Lock()
@@ -135,14 +135,14 @@ func newDesk(t *testing.T, text string) *desk {
 		t.Fatal("it does not lead")
 	}
 	for _, name := range []string{"a", "b", "c"} { // only a is there; b and c are what the test says of them
-		d.commit(cluster.Command{Kind: cluster.CmdNode, Node: name,
-			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: name, Role: cluster.RoleMember}}})
+		d.commit(cluster.Proposal{
+			Command: cluster.UpsertNode{Node: name, Info: &cluster.NodeState{ID: name, Role: cluster.RoleMember}},
+		})
 	}
 	policy := next.Policy()
-	d.commit(cluster.Command{Kind: cluster.CmdConfig,
-		Configuration: cluster.Configuration{Policy: &policy, Config: text}})
+	d.commit(cluster.Proposal{Command: cluster.ApplyConfig{Policy: &policy, Text: text}})
 	for _, g := range policy.Groups {
-		d.commit(cluster.Command{Kind: cluster.CmdGroupAdmin, Group: g.Name})
+		d.commit(cluster.Proposal{Command: cluster.SetGroupAdmin{Group: g.Name}})
 	}
 	d.pass(2 * d.timing.Longest) // the promises of the previous processes have expired
 	return d
@@ -169,10 +169,10 @@ func (d *desk) pass(t time.Duration) {
 	d.set(end)
 }
 
-func (d *desk) commit(c cluster.Command) {
+func (d *desk) commit(c cluster.Proposal) {
 	d.t.Helper()
 	if res, err := d.Propose(d.t.Context(), c); err != nil || !res.Applied {
-		d.t.Fatalf("%s: %+v, %v", c.Kind, res, err)
+		d.t.Fatalf("%s: %+v, %v", c.Kind(), res, err)
 	}
 }
 
@@ -184,7 +184,7 @@ func (d *desk) word(node string, change ...func(*heartbeat.Heartbeat)) heartbeat
 	d.number++
 	b := heartbeat.Heartbeat{Heartbeat: lease.Heartbeat{Process: "of " + node, Number: d.number, Bound: d.timing.Lease,
 		Applied: st.Index, Voters: st.Voters.Index},
-		Version: st.Index, Report: &cluster.Report{Enforcement: cluster.Enforcement{Gate: true}}}
+		Version: st.Index, Report: &cluster.Report{Enforcement: cluster.Enforcement{HasFilter: true}}}
 	for _, do := range change {
 		do(&b)
 	}
@@ -249,7 +249,7 @@ func TestNothingIsDecidedWhileTheFateOfAProposalIsUnknown(t *testing.T) {
 	d.pass(wait)
 	d.beats("c")
 	d.log.lost = true
-	if _, err := d.Propose(t.Context(), cluster.Command{Kind: cluster.CmdNote}); err == nil {
+	if _, err := d.Propose(t.Context(), cluster.Proposal{Command: cluster.RecordEvent{}}); err == nil {
 		t.Fatal("the proposal was to fail")
 	}
 	d.log.lost = false
@@ -285,11 +285,10 @@ func TestWhatWasDecidedInAnotherTermIsNotCarriedOut(t *testing.T) {
 // lease (S1).
 func TestAForcedRemovalWaitsForTheLease(t *testing.T) {
 	d := newDesk(t, text)
-	d.leases.SetReport(cluster.Report{Enforcement: cluster.Enforcement{Gate: true}})
+	d.leases.SetReport(cluster.Report{Enforcement: cluster.Enforcement{HasFilter: true}})
 	_, wait := d.owned()
-	d.commit(cluster.Command{Kind: cluster.CmdAdmin, Node: "c",
-		Order: cluster.Order{Admin: cluster.AdminPaused}})
-	d.commit(cluster.Command{Kind: cluster.CmdRemoveNode, Node: "b", Order: cluster.Order{Force: true}})
+	d.commit(cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "c", Admin: cluster.AdminPaused}})
+	d.commit(cluster.Proposal{Command: cluster.RemoveNode{Node: "b", Force: true}})
 	if d.beats("b") != nil {
 		t.Error("a removed node is promised something")
 	}

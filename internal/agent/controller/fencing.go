@@ -72,7 +72,7 @@ func (x *fencing) run() fence.Report {
 	if !r.Confirmed {
 		why = r.Reason
 	}
-	x.c.step(scheduler.Ended{Run: x.o.Number, Why: why, Spared: x.cause == cluster.CauseCalledOff})
+	x.c.step(scheduler.Ended{Run: x.o.Number, Why: why, Spared: x.cause == cluster.CauseCanceled})
 	switch {
 	case errors.Is(err, errDeposed) || x.ctx.Err() != nil:
 	case !r.Confirmed:
@@ -109,7 +109,7 @@ func (x *fencing) try() (fence.Report, error) {
 	}
 	switch {
 	case x.c.step(scheduler.Recorded{Run: x.o.Number, Received: x.heard()}).Fence == nil:
-		x.cause = cluster.CauseCalledOff
+		x.cause = cluster.CauseCanceled
 		return fence.Report{}, errCalledOff
 	case x.o.Action == cluster.FenceOn:
 		return f.PowerOn(x.ctx, x.o.Node, x.o.Epoch), nil
@@ -150,14 +150,14 @@ func (x *fencing) still(begun bool) error {
 	switch {
 	case begun:
 	case !reflect.DeepEqual(x.devices, c.cfg.Devices.Wanted()): // the former plug may be that of another machine
-		why, x.cause = "the fence devices were changed meanwhile", cluster.CauseCalledOff
+		why, x.cause = "the fence devices were changed meanwhile", cluster.CauseCanceled
 	case x.o.ByHand:
 	case !silent && x.o.Spoke(scheduler.Heartbeat{At: heard}):
-		why, x.cause = "it spoke meanwhile", cluster.CauseCalledOff
+		why, x.cause = "it spoke meanwhile", cluster.CauseCanceled
 	case now.Sub(heard) <= st.Policy.SuspectAfter && !waits:
-		why, x.cause = "no group waits for a stop there any more", cluster.CauseCalledOff
+		why, x.cause = "no group waits for a stop there any more", cluster.CauseCanceled
 	case st.Policy.Fencing.When == cluster.FenceNever:
-		why, x.cause = `fence_policy is "never" now`, cluster.CauseCalledOff
+		why, x.cause = `fence_policy is "never" now`, cluster.CauseCanceled
 	}
 	if why == "" {
 		return nil
@@ -201,8 +201,13 @@ func (x *fencing) failed(r fence.Report, how string) {
 
 // note commits an event; false when it is not known to be committed.
 func (x *fencing) note(reason cluster.Reason) bool {
-	res, err := x.c.Propose(x.c.cfg.Ctx, cluster.Command{Kind: cluster.CmdNote, Node: x.o.Node, Term: x.o.Term,
-		At: time.Now(), By: x.c.cfg.Name, Reason: reason})
+	res, err := x.c.Propose(x.c.cfg.Ctx, cluster.Proposal{
+		Command: cluster.RecordEvent{Node: x.o.Node},
+		At:      time.Now(),
+		By:      x.c.cfg.Name,
+		Term:    x.o.Term,
+		Reason:  reason,
+	})
 	x.c.warn("recording a fencing", err)
 	return err == nil && res.Applied
 }

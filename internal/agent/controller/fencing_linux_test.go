@@ -346,7 +346,7 @@ func TestAFencingIsCalledOffBeforeItsNextTry(t *testing.T) {
 			}
 			if !slices.ContainsFunc(s.log.State().Events, func(e cluster.Event) bool {
 				return e.Reason.Rule == cluster.RuleFenceFailed && strings.Contains(e.Reason.Text, why) &&
-					(e.Reason.Cause == cluster.CauseCalledOff) == strings.Contains(why, "spoke")
+					(e.Reason.Cause == cluster.CauseCanceled) == strings.Contains(why, "spoke")
 			}) {
 				t.Errorf("the history does not say why: %v", s.rules())
 			}
@@ -417,7 +417,7 @@ func TestAFencingIsCalledOffWhenTheStopIsNoLongerBlocked(t *testing.T) {
 		s := newStrip(t, "when-unsure")
 		s.triesTwice()
 		epoch, _ := s.owned()
-		s.commit(cluster.Command{Kind: cluster.CmdRelease, Group: "web", Epoch: epoch})
+		s.commit(cluster.Proposal{Command: cluster.Release{Group: "web", Epoch: epoch}})
 		says := func(blocked string) {
 			var r cluster.GroupReport
 			if blocked == ended {

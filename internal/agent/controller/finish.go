@@ -16,31 +16,31 @@ type Balancers interface {
 
 // finish keeps back the planned steps for which clients have to leave a node first, or to come back to another one, and
 // adds to the notes why. The next round decides them again.
-func finish(b Balancers, st cluster.State, k scheduler.Known, out scheduler.Effects) (now []cluster.Command,
+func finish(b Balancers, st cluster.State, k scheduler.Known, out scheduler.Effects) (now []cluster.Proposal,
 	notes []string) {
 	notes = slices.Clone(out.Notes)
-	return slices.DeleteFunc(out.Commands, func(cmd cluster.Command) bool {
-		why, about := "", cmd.Group
+	return slices.DeleteFunc(out.Commands, func(cmd cluster.Proposal) bool {
+		why, about := "", cmd.Group()
 		switch {
-		case cmd.Kind == cluster.CmdRelease && cmd.Reason.Rule == cluster.RuleDrain:
-			owner := st.Groups[cmd.Group].Owner
+		case cmd.Kind() == cluster.CmdRelease && cmd.Reason.Rule == cluster.RuleDrain:
+			owner := st.Groups[cmd.Group()].Owner
 			//safeguard:balancer-delays-failover
-			if serves(k.Nodes[owner].Report.Groups[cmd.Group]) {
+			if serves(k.Nodes[owner].Report.Groups[cmd.Group()]) {
 				why = b.Leaves(owner)
 			}
-			if now := st.Rolling.Now(); why != "" && now != nil && now.Node == owner { // the newest note counts
-				notes = append(notes, cluster.Note+owner+": "+why)
+			if now := st.Rolling.Current(); why != "" && now != nil && now.Node == owner { // the newest note counts
+				notes = append(notes, cluster.RollingNotePrefix+owner+": "+why)
 			}
-		case cmd.Kind == cluster.CmdRelease && cmd.Reason.Rule == cluster.RuleRenew:
+		case cmd.Kind() == cluster.CmdRelease && cmd.Reason.Rule == cluster.RuleRenew:
 			//safeguard:balancer-all-restart
-			why = b.Shuns(cmd.Node) // the owner is about to restart
-		case cmd.Kind == cluster.CmdTurn:
-			about = cluster.Note + cmd.Node
-			switch cmd.Rolling.Turns[0].Step {
-			case cluster.Free:
-				why = b.Leaves(cmd.Node)
-			case cluster.Ready, cluster.Done:
-				why = b.Returns(cmd.Node)
+			why = b.Shuns(cmd.Node()) // the owner is about to restart
+		case cmd.Kind() == cluster.CmdTurn:
+			about = cluster.RollingNotePrefix + cmd.Node()
+			switch cmd.Command.(cluster.AdvanceRollingRun).Turn.Step {
+			case cluster.RollingFree:
+				why = b.Leaves(cmd.Node())
+			case cluster.RollingReady, cluster.RollingDone:
+				why = b.Returns(cmd.Node())
 			}
 		}
 		if why != "" {
@@ -52,5 +52,5 @@ func finish(b Balancers, st cluster.State, k scheduler.Known, out scheduler.Effe
 
 // serves reports whether nothing of a group is in trouble on its owner: a failover never waits for clients.
 func serves(r cluster.GroupReport) bool {
-	return len(r.Resources) > 0 && r.Trouble == cluster.TroubleNone && r.Behind == "" && r.Blocked == ""
+	return len(r.Resources) > 0 && r.Fault == cluster.FaultNone && r.FaultyHotResource == "" && r.Blocked == ""
 }

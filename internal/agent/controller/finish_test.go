@@ -25,20 +25,19 @@ func (v visitors) Shuns(node string) string   { return v.Leaves(node) }
 func TestClientsDelayPlannedStepsOnly(t *testing.T) {
 	well := cluster.GroupReport{Resources: map[string]cluster.ResourceReport{"tomcat": {}}}
 	ill := well
-	ill.Trouble = cluster.TroubleFailing
-	leave := cluster.Command{Kind: cluster.CmdRelease, Group: "idm",
-		Reason: cluster.Reason{Rule: cluster.RuleDrain}}
+	ill.Fault = cluster.FaultFailing
+	leave := cluster.Proposal{Command: cluster.Release{Group: "idm"}, Reason: cluster.Reason{Rule: cluster.RuleDrain}}
 	renew := leave
-	renew.Reason.Rule, renew.Node = cluster.RuleRenew, "n1"
+	renew.Command = cluster.Release{Group: "idm", To: "n1"}
+	renew.Reason.Rule = cluster.RuleRenew
 	failover := leave
 	failover.Reason.Rule = cluster.RuleFailover
-	turn := func(node string, step cluster.StepOfRolling) cluster.Command {
-		return cluster.Command{Kind: cluster.CmdTurn, Node: node,
-			Order: cluster.Order{Rolling: &cluster.Run{Turns: []cluster.Turn{{Node: node, Step: step}}}}}
+	turn := func(node string, step cluster.RollingStep) cluster.Proposal {
+		return cluster.Proposal{Command: cluster.AdvanceRollingRun{Turn: cluster.RollingTurn{Node: node, Step: step}}}
 	}
 	for _, k := range []struct {
 		name   string
-		cmd    cluster.Command
+		cmd    cluster.Proposal
 		report cluster.GroupReport
 		owner  string
 		waits  bool
@@ -48,19 +47,19 @@ func TestClientsDelayPlannedStepsOnly(t *testing.T) {
 		{"a drain of a node whose service has failed", leave, ill, "n1", false},
 		{"a restart for new settings, while httpd avoids the other node", renew, well, "n2", true},
 		{"a failover", failover, well, "n1", false},
-		{"a takeover", cluster.Command{Kind: cluster.CmdTakeover, Group: "idm"}, well, "n1", false},
-		{"the command of a rolling run", turn("n1", cluster.Free), well, "n2", true},
-		{"the next node of a rolling run", turn("n1", cluster.Done), well, "n2", true},
-		{"the drain in a rolling run", turn("n1", cluster.Drains), well, "n1", false},
+		{"a takeover", cluster.Proposal{Command: cluster.Takeover{Group: "idm"}}, well, "n1", false},
+		{"the command of a rolling run", turn("n1", cluster.RollingFree), well, "n2", true},
+		{"the next node of a rolling run", turn("n1", cluster.RollingDone), well, "n2", true},
+		{"the drain in a rolling run", turn("n1", cluster.RollingDraining), well, "n1", false},
 	} {
 		st := cluster.State{Groups: map[string]cluster.GroupState{"idm": {Owner: k.owner}}}
 		known := scheduler.Known{Nodes: map[string]scheduler.Received{k.owner: {Report: cluster.Report{
 			Groups: map[string]cluster.GroupReport{"idm": k.report}}}}}
-		other := cluster.Command{Kind: cluster.CmdNote}
+		other := cluster.Proposal{Command: cluster.RecordEvent{}}
 		left, notes := finish(visitors("n1"), st, known,
-			scheduler.Effects{Commands: []cluster.Command{k.cmd, other}, Notes: []string{"a"}})
-		waits := !slices.ContainsFunc(left, func(c cluster.Command) bool { return c.Kind == k.cmd.Kind })
-		if waits != k.waits || left[len(left)-1].Kind != other.Kind || notes[0] != "a" {
+			scheduler.Effects{Commands: []cluster.Proposal{k.cmd, other}, Notes: []string{"a"}})
+		waits := !slices.ContainsFunc(left, func(c cluster.Proposal) bool { return c.Kind() == k.cmd.Kind() })
+		if waits != k.waits || left[len(left)-1].Kind() != other.Kind() || notes[0] != "a" {
 			t.Errorf("%s waits: %v, want %v; %v", k.name, waits, k.waits, notes)
 		}
 		if waits != strings.Contains(strings.Join(notes, " "), "two requests") {

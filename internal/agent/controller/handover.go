@@ -64,7 +64,7 @@ func (m *Members) handOver(ctx context.Context, st cluster.State, servers []raft
 			owners = map[string]bool{names[i]: true}
 		}
 	}
-	unreached := c.cfg.Leases.Reports.Get(c.cfg.Name).Content().Unreached // from here
+	unreached := c.cfg.Leases.Reports.Get(c.cfg.Name).Content().UnreachableNodes // from here
 	weigh := func(name string) successor {
 		return successor{name, owners[name], !c.Closed(name) && !slices.Contains(unreached, name),
 			c.cfg.Leases.Reports.Get(name).Received().Deaf(c.cfg.Clock())}

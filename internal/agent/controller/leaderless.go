@@ -90,7 +90,7 @@ func (l *Leaderless) Loop(ctx context.Context) {
 		case known && !led:
 			if away := now.Sub(last); away >= l.Long() {
 				until := time.Now().UTC().Round(0)
-				l.newest.Store(&ended{cluster.Leaderless{Since: until.Add(-away), Until: until, Off: off, Why: why}, now})
+				l.newest.Store(&ended{cluster.Leaderless{Since: until.Add(-away), Until: until, Rebooted: off, Why: why}, now})
 				l.News()
 			}
 			led = true

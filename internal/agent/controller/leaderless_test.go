@@ -67,7 +67,7 @@ func TestATimeWithoutALeaderOutlivesProcesses(t *testing.T) {
 		}
 		cancel()
 		<-done
-		if got := l.Newest(); led && (!got.Off || got.Since.Sub(seen).Abs() > time.Second) {
+		if got := l.Newest(); led && (!got.Rebooted || got.Since.Sub(seen).Abs() > time.Second) {
 			t.Errorf("it says %+v, want since %v", got, seen.UTC())
 		}
 	}

@@ -132,9 +132,13 @@ func (m *Members) follow(node, version string) error {
 	}
 	next.Addresses, next.Gossip, next.Version = addresses, gossipAt(addresses, next.Gossip), version
 	_, err = m.c.Propose(ctx,
-		cluster.Command{Kind: cluster.CmdNode, Node: node, Admission: cluster.Admission{NodeInfo: &next},
-			At: time.Now(), By: m.c.cfg.Name, Reason: cluster.Reason{Rule: cluster.RuleNode,
-				Text: fmt.Sprintf("node %s has the addresses %v now", node, addresses)}})
+		cluster.Proposal{
+			Command: cluster.UpsertNode{Node: node, Info: &next},
+			At:      time.Now(),
+			By:      m.c.cfg.Name,
+			Reason: cluster.Reason{Rule: cluster.RuleNode,
+				Text: fmt.Sprintf("node %s has the addresses %v now", node, addresses)},
+		})
 	return err
 }
 
@@ -169,7 +173,7 @@ func (m *Members) mayChange(st cluster.State) bool {
 func (m *Members) noteClosed(st cluster.State, servers []raft.Server) {
 	reports := map[string]cluster.Report{}
 	for node, r := range m.c.cfg.Leases.Reports.All() { // order-free: fills another map
-		if len(r.Content().Unreached) > 0 {
+		if len(r.Content().UnreachableNodes) > 0 {
 			reports[node] = r.Content()
 		}
 	}

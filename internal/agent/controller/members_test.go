@@ -16,9 +16,11 @@ func TestANodeSaysItselfWhereItIs(t *testing.T) {
 	d.cfg.Gossip = func() []gossip.Member {
 		return []gossip.Member{{Name: "b", Alive: true, Addresses: []string{"evil.example.org:7400"}}}
 	}
-	d.commit(cluster.Command{Kind: cluster.CmdNode, Node: "b",
-		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "b",
-			Role: cluster.RoleMember, Addresses: []string{"10.0.0.2:7400"}, Gossip: []string{"10.0.0.2:7411"}}}})
+	d.commit(cluster.Proposal{Command: cluster.UpsertNode{
+		Node: "b",
+		Info: &cluster.NodeState{ID: "b",
+			Role: cluster.RoleMember, Addresses: []string{"10.0.0.2:7400"}, Gossip: []string{"10.0.0.2:7411"}},
+	}})
 	own := []string{"10.0.0.12:7400"}
 	d.cfg.Addresses = func(_ context.Context, node string) ([]string, error) { return own, nil }
 	d.Members.maintain(t.Context())

@@ -25,10 +25,10 @@ type Moves struct {
 	log   *slog.Logger
 
 	mu       sync.Mutex
-	of       map[string]*move    // the newest of each group
-	triggers map[string]*trigger // reason of the next proposal about a group
-	deciding time.Time           // when the newest decision began
-	untold   []cluster.Timed     // finished, and not in the history yet
+	of       map[string]*move         // the newest of each group
+	triggers map[string]*trigger      // reason of the next proposal about a group
+	deciding time.Time                // when the newest decision began
+	untold   []cluster.DurationUpdate // finished, and not in the history yet
 }
 
 // sameOutage is how long a move without an end counts as going on: the report about its end may have been lost.
@@ -52,7 +52,7 @@ type move struct {
 	heard    time.Time
 	proposed time.Time
 	applied  time.Time // when its newest command was applied here; zero: not yet
-	took     cluster.Took
+	took     cluster.MoveDurations
 	done     bool
 }
 
@@ -88,7 +88,7 @@ func (m *Moves) heard(node string, old, report cluster.Report) {
 		return
 	}
 	for group, r := range report.Groups {
-		if r.Trouble != cluster.TroubleNone && (old.Groups[group].Trouble != r.Trouble ||
+		if r.Fault != cluster.FaultNone && (old.Groups[group].Fault != r.Fault ||
 			old.Groups[group].Phases.Detected != r.Phases.Detected) {
 			m.triggers[group] = &trigger{cluster.RuleFailover, now, r.Phases.Detected}
 		}
@@ -110,8 +110,8 @@ func (m *Moves) heard(node string, old, report cluster.Report) {
 
 // earlier adds the time for which the old owner had not served before the report that this leader decided on: through
 // restarts, a maintenance, or the term of another leader. A brief rest is the way of the commit to that node.
-func (mv *move) earlier(told cluster.Own) {
-	rest := told.Unserved - mv.took.Detected - mv.took.Decided - mv.took.Committed
+func (mv *move) earlier(told cluster.NodeDurations) {
+	rest := told.Downtime - mv.took.Detected - mv.took.Decided - mv.took.Committed
 	if told.Epoch == mv.epoch && rest >= brief {
 		mv.took.Detected += rest
 	}
@@ -134,7 +134,7 @@ func (mv *move) leg(now time.Time, epoch uint64, told time.Duration) time.Durati
 // finish keeps the record of a move for the history. The caller holds mu.
 func (m *Moves) finish(group string, mv *move) {
 	mv.done = true
-	m.untold = append(m.untold, cluster.Timed{Seq: mv.seq, Took: mv.took})
+	m.untold = append(m.untold, cluster.DurationUpdate{Seq: mv.seq, Took: mv.took})
 	m.untold = slices.Clone(m.untold[max(0, len(m.untold)-maxUntold):])
 	t := mv.took
 	m.log.Info("a change of owner is done", "group", group,
@@ -145,42 +145,42 @@ func (m *Moves) finish(group string, mv *move) {
 
 // proposing completes a command before its proposal. failed takes back the records that it carries if it was not
 // applied.
-func (m *Moves) proposing(c *cluster.Command, st cluster.State) (failed func()) {
+func (m *Moves) proposing(c *cluster.Proposal, st cluster.State) (failed func()) {
 	now := m.clock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.of == nil {
 		return func() {}
 	}
-	switch c.Kind {
+	switch c.Kind() {
 	case cluster.CmdAssign, cluster.CmdRelease, cluster.CmdTakeover:
-		mv := &move{kind: c.Kind, rule: c.Reason.Rule, from: st.Groups[c.Group].Owner, epoch: c.Epoch, proposed: now}
+		mv := &move{kind: c.Kind(), rule: c.Reason.Rule, from: st.Groups[c.Group()].Owner, epoch: c.Epoch(), proposed: now}
 		at := m.deciding
-		if t := m.triggers[c.Group]; t != nil && t.rule == c.Reason.Rule {
+		if t := m.triggers[c.Group()]; t != nil && t.rule == c.Reason.Rule {
 			at, mv.took.Detected = t.at, t.detected
 		}
-		delete(m.triggers, c.Group)
+		delete(m.triggers, c.Group())
 		// The owner has never begun to serve, so the outage is still that of the move to it.
-		if last := m.of[c.Group]; last != nil && !last.done && last.kind == cluster.CmdReleased &&
-			c.Kind == cluster.CmdTakeover && now.Sub(last.proposed) < sameOutage && !last.began.IsZero() {
+		if last := m.of[c.Group()]; last != nil && !last.done && last.kind == cluster.CmdReleased &&
+			c.Kind() == cluster.CmdTakeover && now.Sub(last.proposed) < sameOutage && !last.began.IsZero() {
 			mv.took.Detected = max(mv.took.Detected, at.Sub(last.began))
 		}
 		mv.began = at.Add(-mv.took.Detected)
 		mv.took.Decided = max(1, now.Sub(at))
-		m.of[c.Group], c.Took = mv, mv.took
+		m.of[c.Group()], c.Took = mv, mv.took
 	case cluster.CmdReleased:
-		mv := m.of[c.Group]
-		if mv == nil || mv.done || mv.epoch != c.Epoch {
-			mv = &move{rule: c.Reason.Rule, from: st.Groups[c.Group].Owner, epoch: c.Epoch}
-			m.of[c.Group] = mv
+		mv := m.of[c.Group()]
+		if mv == nil || mv.done || mv.epoch != c.Epoch() {
+			mv = &move{rule: c.Reason.Rule, from: st.Groups[c.Group()].Owner, epoch: c.Epoch()}
+			m.of[c.Group()] = mv
 		}
-		if mv.kind, mv.proposed, mv.applied = c.Kind, now, (time.Time{}); mv.heard.IsZero() {
+		if mv.kind, mv.proposed, mv.applied = c.Kind(), now, (time.Time{}); mv.heard.IsZero() {
 			mv.heard = m.deciding
 		}
 		c.Took = mv.took
 	}
-	riding := m.untold[:min(len(m.untold), cluster.MaxTimed)]
-	c.Timed, m.untold = riding, m.untold[len(riding):]
+	riding := m.untold[:min(len(m.untold), cluster.MaxDurationUpdates)]
+	c.DurationUpdates, m.untold = riding, m.untold[len(riding):]
 	return func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
@@ -228,7 +228,7 @@ func (m *Moves) Lend(report cluster.Report, self string) {
 
 // Status is a recorded change of owner with its phase times so far. The new owner's measurement counts also where an
 // earlier leader began to measure.
-func (m *Moves) Status(e cluster.Event, lap cluster.Own) *api.Move {
+func (m *Moves) Status(e cluster.Event, lap cluster.NodeDurations) *api.Move {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	took := e.Took

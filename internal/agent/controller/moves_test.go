@@ -27,8 +27,14 @@ func newMover() *mover {
 
 func (w *mover) pass(ms int) { w.now = w.now.Add(time.Duration(ms) * time.Millisecond) }
 
-func (w *mover) propose(kind cluster.CommandKind, rule cluster.Rule, epoch uint64) (cluster.Command, func()) {
-	c := cluster.Command{Kind: kind, Group: "web", Epoch: epoch, Reason: cluster.Reason{Rule: rule}}
+func (w *mover) propose(kind cluster.CommandKind, rule cluster.Rule, epoch uint64) (cluster.Proposal, func()) {
+	commands := map[cluster.CommandKind]cluster.Command{
+		cluster.CmdRelease:  cluster.Release{Group: "web", Epoch: epoch},
+		cluster.CmdReleased: cluster.ConfirmRelease{Group: "web", Epoch: epoch},
+		cluster.CmdTakeover: cluster.Takeover{Group: "web", Epoch: epoch},
+		cluster.CmdNote:     cluster.RecordEvent{Group: "web", Epoch: epoch},
+	}
+	c := cluster.Proposal{Command: commands[kind], Reason: cluster.Reason{Rule: rule}}
 	failed := w.proposing(&c, w.st)
 	return c, failed
 }
@@ -59,26 +65,26 @@ func TestAPlannedMoveIsDivided(t *testing.T) {
 	w.pass(4)
 	w.commit(cluster.CmdRelease, "n1", "n2", 4)
 	w.pass(5) // of which n1 knows of 3
-	w.say("n1", cluster.GroupReport{Released: 4, Phases: cluster.Own{Epoch: 4,
-		Took: cluster.Took{Released: 3 * ms}}})
+	w.say("n1", cluster.GroupReport{Released: 4, Phases: cluster.NodeDurations{Epoch: 4,
+		MoveDurations: cluster.MoveDurations{Released: 3 * ms}}})
 	w.pass(2)
 	c, _ := w.propose(cluster.CmdReleased, cluster.RuleMove, 4)
-	if want := (cluster.Took{Decided: ms, Committed: 4 * ms, Released: 3 * ms, Network: 2 * ms}); c.Took != want {
+	if want := (cluster.MoveDurations{Decided: ms, Committed: 4 * ms, Released: 3 * ms, Network: 2 * ms}); c.Took != want {
 		t.Errorf("the command carries %+v, want %+v", c.Took, want)
 	}
 	w.pass(4)
 	e := w.commit(cluster.CmdReleased, "n1", "n2", 5)
 	// of a former time
-	w.say("n2", cluster.GroupReport{Phases: cluster.Own{Epoch: 3, Took: cluster.Took{Acquired: time.Hour}}})
-	if m := w.Status(e, cluster.Own{}); m.Done || m.Total != 16*ms {
+	w.say("n2", cluster.GroupReport{Phases: cluster.NodeDurations{Epoch: 3, MoveDurations: cluster.MoveDurations{Acquired: time.Hour}}})
+	if m := w.Status(e, cluster.NodeDurations{}); m.Done || m.Total != 16*ms {
 		t.Errorf("on the way: %+v", m)
 	}
 	w.pass(9) // of which n2 knows of 7
-	w.say("n2", cluster.GroupReport{Phases: cluster.Own{Epoch: 5,
-		Took: cluster.Took{Acquired: 4 * ms, Announced: 2 * ms, Online: ms}}})
-	want := cluster.Took{Decided: ms, Committed: 4 * ms, Released: 3 * ms, Handover: 6 * ms, Acquired: 4 * ms,
+	w.say("n2", cluster.GroupReport{Phases: cluster.NodeDurations{Epoch: 5,
+		MoveDurations: cluster.MoveDurations{Acquired: 4 * ms, Announced: 2 * ms, Online: ms}}})
+	want := cluster.MoveDurations{Decided: ms, Committed: 4 * ms, Released: 3 * ms, Handover: 6 * ms, Acquired: 4 * ms,
 		Announced: 2 * ms, Online: ms, Network: 4 * ms}
-	m := w.Status(e, cluster.Own{})
+	m := w.Status(e, cluster.NodeDurations{})
 	if longest, _ := m.LongestPhase(); !m.Done || m.Part || m.Total != w.now.Sub(begun) || longest.Name != "handover" {
 		t.Errorf("of %s: %+v", w.now.Sub(begun), m)
 	}
@@ -86,12 +92,12 @@ func TestAPlannedMoveIsDivided(t *testing.T) {
 	// It rides on the next command, once, whatever becomes of the first attempt.
 	c, failed := w.propose(cluster.CmdNote, "", 0)
 	failed()
-	if again, _ := w.propose(cluster.CmdNote, "", 0); len(c.Timed) != 1 ||
-		c.Timed[0] != (cluster.Timed{Seq: e.Seq, Took: want}) || len(again.Timed) != 1 {
-		t.Errorf("told %+v, then %+v, want %+v", c.Timed, again.Timed, want)
+	if again, _ := w.propose(cluster.CmdNote, "", 0); len(c.DurationUpdates) != 1 ||
+		c.DurationUpdates[0] != (cluster.DurationUpdate{Seq: e.Seq, Took: want}) || len(again.DurationUpdates) != 1 {
+		t.Errorf("told %+v, then %+v, want %+v", c.DurationUpdates, again.DurationUpdates, want)
 	}
-	if c, _ = w.propose(cluster.CmdNote, "", 0); len(c.Timed) != 0 {
-		t.Errorf("told twice: %+v", c.Timed)
+	if c, _ = w.propose(cluster.CmdNote, "", 0); len(c.DurationUpdates) != 0 {
+		t.Errorf("told twice: %+v", c.DurationUpdates)
 	}
 }
 
@@ -99,14 +105,14 @@ func TestAPlannedMoveIsDivided(t *testing.T) {
 func TestWhatAnOwnerWaitedIsAPartOfItsMove(t *testing.T) {
 	for unserved, want := range map[time.Duration]time.Duration{5500 * ms: 5500 * ms, 30 * ms: 12 * ms} {
 		w := newMover()
-		w.say("n1", cluster.GroupReport{Problem: cluster.Problem{Trouble: cluster.TroubleFailing},
-			Phases: cluster.Own{Took: cluster.Took{Detected: 7 * ms}}})
+		w.say("n1", cluster.GroupReport{Problem: cluster.Problem{Fault: cluster.FaultFailing},
+			Phases: cluster.NodeDurations{MoveDurations: cluster.MoveDurations{Detected: 7 * ms}}})
 		w.pass(1)
 		w.propose(cluster.CmdRelease, cluster.RuleFailover, 4)
 		w.pass(4)
 		e := w.commit(cluster.CmdRelease, "n1", "n2", 4)
-		w.say("n1", cluster.GroupReport{Released: 4, Phases: cluster.Own{Epoch: 4, Unserved: unserved}})
-		if got := w.Status(e, cluster.Own{}).Downtime(); got != want {
+		w.say("n1", cluster.GroupReport{Released: 4, Phases: cluster.NodeDurations{Epoch: 4, Downtime: unserved}})
+		if got := w.Status(e, cluster.NodeDurations{}).Downtime(); got != want {
 			t.Errorf("the owner says %s: got %s, want %s", unserved, got, want)
 		}
 	}
@@ -120,8 +126,8 @@ func TestATakeoverIsDivided(t *testing.T) {
 	w.pass(3)
 	e := w.commit(cluster.CmdTakeover, "n1", "n2", 5)
 	w.pass(2) // less than n2 says: its clock runs faster
-	w.say("n2", cluster.GroupReport{Phases: cluster.Own{Epoch: 5, Took: cluster.Took{Acquired: 3 * ms}}})
-	m := w.Status(e, cluster.Own{})
+	w.say("n2", cluster.GroupReport{Phases: cluster.NodeDurations{Epoch: 5, MoveDurations: cluster.MoveDurations{Acquired: 3 * ms}}})
+	m := w.Status(e, cluster.NodeDurations{})
 	if m.Total != 307*ms || len(m.Phases) != 4 || m.Phases[0].Node != "w1" || !m.Done {
 		t.Errorf("%+v", m)
 	}
@@ -130,19 +136,19 @@ func TestATakeoverIsDivided(t *testing.T) {
 // TestAnOldTriggerIsNotTheReasonOfAnotherMove: a failure that was fixed on the spot does not lengthen a later drain.
 func TestAnOldTriggerIsNotTheReasonOfAnotherMove(t *testing.T) {
 	w := newMover()
-	w.say("n1", cluster.GroupReport{Problem: cluster.Problem{Trouble: cluster.TroubleFailing},
-		Phases: cluster.Own{Took: cluster.Took{Detected: 8 * ms}}})
+	w.say("n1", cluster.GroupReport{Problem: cluster.Problem{Fault: cluster.FaultFailing},
+		Phases: cluster.NodeDurations{MoveDurations: cluster.MoveDurations{Detected: 8 * ms}}})
 	w.pass(60000)
 	w.begin(w.now)
 	w.pass(1)
-	if c, _ := w.propose(cluster.CmdRelease, cluster.RuleDrain, 4); c.Took != (cluster.Took{Decided: ms}) {
+	if c, _ := w.propose(cluster.CmdRelease, cluster.RuleDrain, 4); c.Took != (cluster.MoveDurations{Decided: ms}) {
 		t.Errorf("%+v", c.Took)
 	}
-	w.say("n1", cluster.GroupReport{Problem: cluster.Problem{Trouble: cluster.TroubleGivenUp},
-		Phases: cluster.Own{Took: cluster.Took{Detected: 8 * ms}}})
+	w.say("n1", cluster.GroupReport{Problem: cluster.Problem{Fault: cluster.FaultGivenUp},
+		Phases: cluster.NodeDurations{MoveDurations: cluster.MoveDurations{Detected: 8 * ms}}})
 	w.pass(2)
 	if c, _ := w.propose(cluster.CmdRelease, cluster.RuleFailover,
-		4); c.Took != (cluster.Took{Detected: 8 * ms, Decided: 2 * ms}) {
+		4); c.Took != (cluster.MoveDurations{Detected: 8 * ms, Decided: 2 * ms}) {
 		t.Errorf("%+v", c.Took)
 	}
 }
@@ -151,12 +157,12 @@ func TestAnOldTriggerIsNotTheReasonOfAnotherMove(t *testing.T) {
 func TestANewLeaderKnowsWhatRodeAndWhatTheOwnerSays(t *testing.T) {
 	w := newMover()
 	e := cluster.Event{Seq: 9, Kind: string(cluster.CmdReleased), Group: "web", From: "n1", To: "n2", Epoch: 5,
-		Took: cluster.Took{Decided: ms, Committed: 2 * ms, Released: ms}}
-	m := w.Status(e, cluster.Own{Epoch: 5, Took: cluster.Took{Acquired: 3 * ms}})
+		Took: cluster.MoveDurations{Decided: ms, Committed: 2 * ms, Released: ms}}
+	m := w.Status(e, cluster.NodeDurations{Epoch: 5, MoveDurations: cluster.MoveDurations{Acquired: 3 * ms}})
 	if !m.Done || !m.Part || m.Total != 7*ms {
 		t.Errorf("%+v", m)
 	}
-	if m = w.Status(e, cluster.Own{Epoch: 4, Took: cluster.Took{Acquired: 3 * ms}}); m.Done || m.Total != 4*ms {
+	if m = w.Status(e, cluster.NodeDurations{Epoch: 4, MoveDurations: cluster.MoveDurations{Acquired: 3 * ms}}); m.Done || m.Total != 4*ms {
 		t.Errorf("what was said of another epoch counts: %+v", m)
 	}
 }
@@ -171,15 +177,15 @@ func TestALeaderThatBecomesTheOwnerTellsTheNextOneWhatItMeasured(t *testing.T) {
 	w.pass(4)
 	w.commit(cluster.CmdRelease, "n1", "w1", 4)
 	w.pass(5)
-	w.say("n1", cluster.GroupReport{Released: 4, Phases: cluster.Own{Epoch: 4,
-		Took: cluster.Took{Released: 5 * ms}}})
+	w.say("n1", cluster.GroupReport{Released: 4, Phases: cluster.NodeDurations{Epoch: 4,
+		MoveDurations: cluster.MoveDurations{Released: 5 * ms}}})
 	c, _ := w.propose(cluster.CmdReleased, cluster.RuleMove, 4)
-	lent := func(self string, lap cluster.Own) cluster.Own {
+	lent := func(self string, lap cluster.NodeDurations) cluster.NodeDurations {
 		report := cluster.Report{Groups: map[string]cluster.GroupReport{"web": {Phases: lap}}}
 		w.Lend(report, self)
 		return report.Groups["web"].Phases
 	}
-	mine := cluster.Own{Epoch: 5, Took: cluster.Took{Acquired: 3 * ms}}
+	mine := cluster.NodeDurations{Epoch: 5, MoveDurations: cluster.MoveDurations{Acquired: 3 * ms}}
 	if got := lent("w1", mine); got != mine {
 		t.Errorf("before the entry was applied: %+v", got)
 	}
@@ -188,9 +194,9 @@ func TestALeaderThatBecomesTheOwnerTellsTheNextOneWhatItMeasured(t *testing.T) {
 	e.Took = c.Took // as the history has it
 	for name, c := range map[string]struct {
 		self string
-		lap  cluster.Own
-	}{"another node": {"n2", mine}, "another epoch": {"w1", cluster.Own{Epoch: 6, Took: mine.Took}},
-		"not online yet": {"w1", cluster.Own{Epoch: 5}}} {
+		lap  cluster.NodeDurations
+	}{"another node": {"n2", mine}, "another epoch": {"w1", cluster.NodeDurations{Epoch: 6, MoveDurations: mine.MoveDurations}},
+		"not online yet": {"w1", cluster.NodeDurations{Epoch: 5}}} {
 		if got := lent(c.self, c.lap); got != c.lap {
 			t.Errorf("%s: %+v", name, got)
 		}

@@ -29,7 +29,7 @@ func orderedBy(ctx context.Context) []string {
 }
 
 // Commit proposes an administrator's command, and turns every outcome into an answer.
-func (o *Orders) Commit(ctx context.Context, cmd cluster.Command) error {
+func (o *Orders) Commit(ctx context.Context, cmd cluster.Proposal) error {
 	cmd.Reason.Evidence = slices.Concat(cmd.Reason.Evidence, orderedBy(ctx))
 	cmd.At, cmd.By = time.Now(), o.c.cfg.Name
 	res, err := o.c.Propose(ctx, cmd)
@@ -49,7 +49,7 @@ func (o *Orders) Commit(ctx context.Context, cmd cluster.Command) error {
 }
 
 // Carry commits the command of a write. A dry run asks the same state machine, and is refused where the write would be.
-func (o *Orders) Carry(ctx context.Context, w api.Request, cmd cluster.Command) error {
+func (o *Orders) Carry(ctx context.Context, w api.Request, cmd cluster.Proposal) error {
 	if !w.Info().DryRun {
 		return o.Commit(ctx, cmd)
 	}

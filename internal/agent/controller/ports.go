@@ -102,7 +102,7 @@ func reachable(node string, servers []raft.Server, reports map[string]cluster.Re
 			continue
 		}
 		voters++
-		if s.Name == node || !slices.Contains(reports[s.Name].Unreached, node) {
+		if s.Name == node || !slices.Contains(reports[s.Name].UnreachableNodes, node) {
 			can++
 		}
 	}
@@ -121,8 +121,8 @@ func PortWarnings(st cluster.State, reports map[string]cluster.Report, up func(n
 		}
 		var from []string
 		for _, other := range slices.Sorted(maps.Keys(reports)) {
-			switch there := slices.Contains(reports[node].Unreached, other); {
-			case !up(node) || !up(other) || !slices.Contains(reports[other].Unreached, node):
+			switch there := slices.Contains(reports[node].UnreachableNodes, other); {
+			case !up(node) || !up(other) || !slices.Contains(reports[other].UnreachableNodes, node):
 			case !there:
 				from = append(from, other)
 			case node < other:

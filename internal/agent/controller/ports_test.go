@@ -34,7 +34,7 @@ func TestWhoIsToLead(t *testing.T) {
 
 func TestReachableByAMajority(t *testing.T) {
 	servers := []raft.Server{{Name: "a", Voter: true}, {Name: "b", Voter: true}, {Name: "c", Voter: true}, {Name: "spare"}}
-	no := cluster.Report{Unreached: []string{"a"}}
+	no := cluster.Report{UnreachableNodes: []string{"a"}}
 	for name, tc := range map[string]struct {
 		reports map[string]cluster.Report
 		want    bool
@@ -54,11 +54,11 @@ func TestReachableByAMajority(t *testing.T) {
 func TestAnAddressThatIsGoneIsNoClosedPort(t *testing.T) {
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"a": {}, "b": {}}}
 	up := func(string) bool { return true }
-	reports := map[string]cluster.Report{"a": {}, "b": {Unreached: []string{"a"}}}
+	reports := map[string]cluster.Report{"a": {}, "b": {UnreachableNodes: []string{"a"}}}
 	if got := PortWarnings(st, reports, up); len(got) != 1 {
 		t.Errorf("a closed port: %q", got)
 	}
-	reports["a"] = cluster.Report{Unreached: []string{"b"}}
+	reports["a"] = cluster.Report{UnreachableNodes: []string{"b"}}
 	if got := PortWarnings(st, reports, up); len(got) != 1 || !strings.HasPrefix(got[0], "a: ") { // as `validate` wants it
 		t.Errorf("a broken link: %q", got)
 	}

@@ -18,7 +18,7 @@ const ProposeTimeout = 5 * time.Second
 const maxTogether = 64
 
 // Propose commits one command and logs its decision. Errors: as Raft.
-func (c *Controller) Propose(ctx context.Context, cmd cluster.Command) (cluster.Result, error) {
+func (c *Controller) Propose(ctx context.Context, cmd cluster.Proposal) (cluster.Result, error) {
 	// The caller may go away; the outcome of the proposal must be known all the same.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), ProposeTimeout)
 	defer cancel()
@@ -33,10 +33,10 @@ func (c *Controller) Propose(ctx context.Context, cmd cluster.Command) (cluster.
 		c.step(scheduler.Doubt{})
 		c.Kick()
 	case res.Applied:
-		c.cfg.Log.Info("decided", "command", cmd.Kind, "group", cmd.Group, "node", cmd.Node,
-			"epoch", cmd.Epoch, "reason", cmd.Reason.Text, "evidence", strings.Join(cmd.Reason.Evidence, "; "))
+		c.cfg.Log.Info("decided", "command", cmd.Kind(), "group", cmd.Group(), "node", cmd.Node(),
+			"epoch", cmd.Epoch(), "reason", cmd.Reason.Text, "evidence", strings.Join(cmd.Reason.Evidence, "; "))
 	default:
-		c.cfg.Log.Info("not applied", "command", cmd.Kind, "group", cmd.Group, "node", cmd.Node, "epoch", cmd.Epoch,
+		c.cfg.Log.Info("not applied", "command", cmd.Kind(), "group", cmd.Group(), "node", cmd.Node(), "epoch", cmd.Epoch(),
 			"why", res.Why)
 	}
 	return res, err
@@ -46,7 +46,7 @@ func (c *Controller) Propose(ctx context.Context, cmd cluster.Command) (cluster.
 // on every follower, so all groups of a dead node cost two or three writes and not one each. The commands are about
 // different groups or nodes, so their order does not matter; it is mostly kept. False: the outcome of one is unknown,
 // and no further one was started.
-func (c *Controller) proposeTogether(ctx context.Context, commands []cluster.Command) bool {
+func (c *Controller) proposeTogether(ctx context.Context, commands []cluster.Proposal) bool {
 	var next atomic.Int64
 	var failed atomic.Bool
 	work := func() {
@@ -57,7 +57,7 @@ func (c *Controller) proposeTogether(ctx context.Context, commands []cluster.Com
 			}
 			if _, err := c.Propose(ctx, commands[i]); err != nil {
 				if !failed.Swap(true) { // the others in flight end the same way
-					c.cfg.Log.Warn("proposing", "command", commands[i].Kind, "group", commands[i].Group, "of", len(commands),
+					c.cfg.Log.Warn("proposing", "command", commands[i].Kind(), "group", commands[i].Group(), "of", len(commands),
 						"err", err)
 				}
 			}

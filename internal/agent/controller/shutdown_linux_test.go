@@ -74,10 +74,8 @@ func TestAShutdownNoticeCountsWhileTheLeaseLasts(t *testing.T) {
 func TestAShutdownNoticeExpiresWithTheLease(t *testing.T) {
 	s := newStrip(t, "always")
 	s.owned()
-	s.commit(cluster.Command{Kind: cluster.CmdAdmin, Node: "c",
-		Order: cluster.Order{Admin: cluster.AdminPaused}})
-	s.commit(cluster.Command{Kind: cluster.CmdAdmin, Node: "a",
-		Order: cluster.Order{Admin: cluster.AdminPaused}})
+	s.commit(cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "c", Admin: cluster.AdminPaused}})
+	s.commit(cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "a", Admin: cluster.AdminPaused}})
 	s.says("of b", true)
 	s.silent(promised(s.timing.Longest) - 1)
 	s.left()

@@ -88,8 +88,8 @@ func (m *Members) view(st cluster.State, servers []raft.Server) votes.View {
 		if now.Sub(r.At) < c.cfg.Timing().Suspect {
 			n.Responding = max(1, now.Sub(r.Since))
 		}
-		if st.DynamicQuorum() { // a second voter that cannot store or apply entries would stop the cluster
-			n.Caught = n.Caught && r.Applied >= st.Voters.Index && !r.Content().DiskOut && !r.Received().Deaf(now)
+		if st.UsesDynamicQuorum() { // a second voter that cannot store or apply entries would stop the cluster
+			n.Caught = n.Caught && r.Applied >= st.Voters.Index && !r.Content().DiskFailing && !r.Received().Deaf(now)
 		}
 		m.mu.Lock()
 		n.Shutdown, n.Waited = m.requests.Progress(s.Name, r.Process, r.Content().Leaving, now)

@@ -219,7 +219,7 @@ func (k *Keeper) applyEffects(effects lease.Effects) lease.Effects {
 		close(k.leaseChanged)
 		k.leaseChanged = make(chan struct{})
 		for _, gs := range k.replica.state.Groups { // order-free: searches for any takeover
-			if gs.Taken > 0 { // the takeover may be cleared now
+			if gs.TakeoverIndex > 0 { // the takeover may be cleared now
 				k.leader.Kick()
 				k.cfg.Wake()
 				break

@@ -56,23 +56,23 @@ func newFixture(t *testing.T) *fixture {
 	f.st.Index++
 	f.st = f.st.SetVoters(lease.Voters{Index: f.st.Index, Names: []string{"a"}})
 	for _, name := range []string{"a", "b", "c"} {
-		f.commit(cluster.Command{Kind: cluster.CmdNode, Node: name,
-			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: name, Role: cluster.RoleMember}}})
+		f.commit(cluster.Proposal{
+			Command: cluster.UpsertNode{Node: name, Info: &cluster.NodeState{ID: name, Role: cluster.RoleMember}},
+		})
 	}
-	f.commit(cluster.Command{Kind: cluster.CmdConfig,
-		Configuration: cluster.Configuration{Policy: &cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web"}}}}})
-	f.commit(cluster.Command{Kind: cluster.CmdGroupAdmin, Group: "web"})
+	f.commit(cluster.Proposal{Command: cluster.ApplyConfig{Policy: &cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web"}}}}})
+	f.commit(cluster.Proposal{Command: cluster.SetGroupAdmin{Group: "web"}})
 	f.advance(2 * f.timing.Longest) // wait out any promises of a previous process
 	return f
 }
 
 // commit applies a command and passes the new state to the Keeper.
-func (f *fixture) commit(c cluster.Command) {
+func (f *fixture) commit(c cluster.Proposal) {
 	f.t.Helper()
 	f.st.Index++
 	st, res := f.st.Apply(c)
 	if !res.Applied {
-		f.t.Fatalf("%s: %+v", c.Kind, res)
+		f.t.Fatalf("%s: %+v", c.Kind(), res)
 	}
 	f.st = st
 	f.Applied(st)
@@ -91,7 +91,7 @@ func (f *fixture) advance(t time.Duration) {
 // the promise.
 func (f *fixture) assignToB() (epoch uint64, wait time.Duration) {
 	f.t.Helper()
-	f.commit(cluster.Command{Kind: cluster.CmdAssign, Group: "web", Node: "b", Epoch: f.st.Groups["web"].Epoch})
+	f.commit(cluster.Proposal{Command: cluster.Assign{Group: "web", To: "b", Epoch: f.st.Groups["web"].Epoch}})
 	f.number++
 	a, err := f.HandleHeartbeat(f.t.Context(), "b", Heartbeat{Heartbeat: lease.Heartbeat{Process: "of b", Number: f.number,
 		Bound: f.timing.Lease, Applied: f.st.Index, Voters: f.st.Voters.Index}})
@@ -104,7 +104,7 @@ func (f *fixture) assignToB() (epoch uint64, wait time.Duration) {
 // takeOver commits a takeover of the group by node.
 func (f *fixture) takeOver(node string) {
 	f.t.Helper()
-	f.commit(cluster.Command{Kind: cluster.CmdTakeover, Group: "web", Epoch: f.st.Groups["web"].Epoch, Node: node})
+	f.commit(cluster.Proposal{Command: cluster.Takeover{Group: "web", Epoch: f.st.Groups["web"].Epoch, To: node}})
 }
 
 // Raft applies a state shortly before the Keeper receives it. That state may show that this node has lost its
@@ -113,8 +113,7 @@ func TestNotCaughtUpUntilLatestStateArrives(t *testing.T) {
 	f := newFixture(t)
 	f.lastIndex = f.st.Index + 1
 	f.replica.caughtUpAt = time.Time{}
-	st, _ := f.st.Apply(cluster.Command{Kind: cluster.CmdNode, Node: "d",
-		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "d"}}})
+	st, _ := f.st.Apply(cluster.Proposal{Command: cluster.UpsertNode{Node: "d", Info: &cluster.NodeState{ID: "d"}}})
 	f.st, f.st.Index = st, f.lastIndex // Raft has applied it
 	f.Step(lease.Tick{})
 	if up, _ := f.CaughtUp(); up {
@@ -129,8 +128,7 @@ func TestNotCaughtUpUntilLatestStateArrives(t *testing.T) {
 // Otherwise a stolen witness could move the leadership back and forth forever.
 func TestWitnessCannotMoveLeadership(t *testing.T) {
 	f := newFixture(t)
-	f.commit(cluster.Command{Kind: cluster.CmdNode, Node: "w",
-		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "w", Role: cluster.RoleWitness}}})
+	f.commit(cluster.Proposal{Command: cluster.UpsertNode{Node: "w", Info: &cluster.NodeState{ID: "w", Role: cluster.RoleWitness}}})
 	for i, voter := range []string{"removed", "w", "b"} {
 		i /= 2 // only the member counts
 		f.sender.handleAnswer(voter, &destination{}, Heartbeat{}, Answer{Closed: true})
@@ -243,9 +241,9 @@ func TestWasHeldByLastOwner(t *testing.T) {
 		want   bool
 	}{
 		"by a failover": {cluster.Reason{Rule: cluster.RuleFailover,
-			Cause: cluster.CauseUnfit}, true},
-		"by an owner that did not have it":           {cluster.Reason{Rule: cluster.RuleFailover, Unheld: true}, false},
-		"by a move from one that did not":            {cluster.Reason{Rule: cluster.RuleMove, Unheld: true}, false},
+			Cause: cluster.CauseIneligible}, true},
+		"by an owner that did not have it":           {cluster.Reason{Rule: cluster.RuleFailover, VIPNotHeld: true}, false},
+		"by a move from one that did not":            {cluster.Reason{Rule: cluster.RuleMove, VIPNotHeld: true}, false},
 		"by a move":                                  {cluster.Reason{Rule: cluster.RuleMove}, true},
 		"by a move for new settings":                 {cluster.Reason{Rule: cluster.RuleRenew}, true},
 		"to the owner of before, when nobody had it": {cluster.Reason{Rule: cluster.RuleStart}, false},
@@ -253,8 +251,11 @@ func TestWasHeldByLastOwner(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)
 			epoch, _ := f.assignToB()
-			f.commit(cluster.Command{Kind: cluster.CmdRelease, Group: "web", Epoch: epoch, Node: "b", Reason: c.reason})
-			f.commit(cluster.Command{Kind: cluster.CmdReleased, Group: "web", Epoch: epoch, Node: "b", Reason: c.reason})
+			f.commit(cluster.Proposal{Command: cluster.Release{Group: "web", Epoch: epoch, To: "b"}, Reason: c.reason})
+			f.commit(cluster.Proposal{
+				Command: cluster.ConfirmRelease{Group: "web", Epoch: epoch, To: "b"},
+				Reason:  c.reason,
+			})
 			if got := f.WasHeldByLastOwner("web"); got != c.want {
 				t.Errorf("handed over: %v, want %v (%+v)", got, c.want, f.st.Groups["web"])
 			}

@@ -29,11 +29,11 @@ func TestStaleHeartbeatsAreIgnored(t *testing.T) {
 		{"the second process again", "two", 9, 9, 5},
 		{"the third goes on", "three", 2, 6, 6},
 	} {
-		hb := Heartbeat{Report: &cluster.Report{Config: c.version}, Version: c.version}
+		hb := Heartbeat{Report: &cluster.Report{ConfigVersion: c.version}, Version: c.version}
 		hb.Process, hb.Number = c.process, c.number
-		if _, now, known := r.store("b", hb, 0, time.Second); known != c.want || now.Content().Config != c.want ||
-			r.Get("b").Content().Config != c.want {
-			t.Errorf("%s: version %d is known, report %d, want %d", c.name, known, now.Content().Config, c.want)
+		if _, now, known := r.store("b", hb, 0, time.Second); known != c.want || now.Content().ConfigVersion != c.want ||
+			r.Get("b").Content().ConfigVersion != c.want {
+			t.Errorf("%s: version %d is known, report %d, want %d", c.name, known, now.Content().ConfigVersion, c.want)
 		}
 	}
 }

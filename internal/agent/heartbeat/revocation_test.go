@@ -11,8 +11,7 @@ import (
 
 func TestMemberRefusalRevokesLease(t *testing.T) {
 	f := newFixture(t)
-	f.commit(cluster.Command{Kind: cluster.CmdNode, Node: "w",
-		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "w", Role: cluster.RoleWitness}}})
+	f.commit(cluster.Proposal{Command: cluster.UpsertNode{Node: "w", Info: &cluster.NodeState{ID: "w", Role: cluster.RoleWitness}}})
 	f.inherited.until = f.now.Add(time.Second)
 	refusal := Answer{Refusal: &lease.Refusal{Lost: f.st.Index + 1}}
 	f.sender.handleAnswer("w", &destination{}, Heartbeat{}, refusal)

@@ -21,7 +21,7 @@ func (k *Keeper) GroupLeases(st cluster.State) (until, cleared map[string]time.T
 		if !ok {
 			continue
 		}
-		if until[group] = end; gs.Taken > 0 {
+		if until[group] = end; gs.TakeoverIndex > 0 {
 			cleared[group] = since
 		}
 	}
@@ -35,7 +35,7 @@ func (k *Keeper) Cleared() map[string]time.Time {
 	defer k.mu.Unlock()
 	out := map[string]time.Time{}
 	for group, gs := range k.replica.state.Groups { // order-free: fills another map
-		if since, ok := k.machine.Cleared(gs.Taken); ok && gs.Taken > 0 {
+		if since, ok := k.machine.Cleared(gs.TakeoverIndex); ok && gs.TakeoverIndex > 0 {
 			out[group] = since
 		}
 	}
@@ -51,7 +51,7 @@ func (k *Keeper) groupLease(group string, gs cluster.GroupState) (until, cleared
 	if k.replica.caughtUpAt.IsZero() || latest.Owner != k.cfg.Name || latest.Epoch != gs.Epoch {
 		return until, cleared, false
 	}
-	return k.machine.For(gs.Owner, gs.Taken)
+	return k.machine.For(gs.Owner, gs.TakeoverIndex)
 }
 
 // Expiry returns when this node's lease for a group expires. It returns false if the lease does not cover the
@@ -106,7 +106,7 @@ func (k *Keeper) WasHeldByLastOwner(group string) bool {
 		return false
 	}
 	//safeguard:unheld-taken
-	return !gs.Why.Unheld
+	return !gs.Why.VIPNotHeld
 }
 
 // InheritedExpiry returns when the previous process's lease expires. Once this process has caught up and has

@@ -61,7 +61,7 @@ type destination struct {
 
 // setReport sets the report for the next heartbeats, and reports whether it has changed.
 func (s *sender) setReport(report cluster.Report) bool {
-	news := s.version == 0 || !s.report.Same(report)
+	news := s.version == 0 || !s.report.Equal(report)
 	if s.report = report; news {
 		s.version++
 	}

@@ -63,9 +63,11 @@ func (s *Registrar) Join(ctx context.Context, j api.JoinRequest) (api.JoinRespon
 			return api.JoinResponse{}, err
 		}
 	}
-	if err := s.Controller.Orders.Commit(ctx, cluster.Command{Kind: cluster.CmdUseToken, ID: a.Token, Node: j.Name,
+	if err := s.Controller.Orders.Commit(ctx, cluster.Proposal{
+		Command: cluster.UseToken{ID: a.Token, Node: j.Name},
 		Reason: cluster.Reason{Rule: cluster.RuleNode,
-			Text: fmt.Sprintf("node %s joins with a token", j.Name)}}); err != nil {
+			Text: fmt.Sprintf("node %s joins with a token", j.Name)},
+	}); err != nil {
 		return api.JoinResponse{}, err
 	}
 	if err := s.Controller.Orders.Commit(ctx, a.command(j)); err != nil {
@@ -104,15 +106,15 @@ func (s *Registrar) checkToken(st cluster.State, j api.JoinRequest) (id string, 
 	switch {
 	case !ok || !token.Matches(stored.Hash):
 		return "", stored, api.Errorf(api.CodeUnauthorized, newTokenHint, "the join token is not known to this cluster")
-	case stored.Used == j.Name: // an earlier attempt of this machine was interrupted
+	case stored.UsedBy == j.Name: // an earlier attempt of this machine was interrupted
 		return "", stored, api.Errorf(api.CodeUnauthorized, "make a new one on a member with hactl token --rejoin "+j.Name,
 			"node %s has joined with this token already", j.Name)
-	case stored.Used != "":
-		return "", stored, api.Errorf(api.CodeUnauthorized, newTokenHint, "the join token was used by node %s already", stored.Used)
-	case stored.Expired(time.Now()):
+	case stored.UsedBy != "":
+		return "", stored, api.Errorf(api.CodeUnauthorized, newTokenHint, "the join token was used by node %s already", stored.UsedBy)
+	case stored.IsExpired(time.Now()):
 		return "", stored, api.Errorf(api.CodeUnauthorized, newTokenHint,
 			"the join token has expired: it was good from %s to %s by the clock of the leader",
-			stored.Made.Local().Format(time.DateTime), stored.Expires.Local().Format(time.DateTime))
+			stored.Created.Local().Format(time.DateTime), stored.Expires.Local().Format(time.DateTime))
 	case stored.Rejoin != "" && stored.Rejoin != j.Name:
 		return "", stored, api.Errorf(api.CodeRefused, "make one with hactl token",
 			"the token lets node %s come back and nobody else", stored.Rejoin)
@@ -165,7 +167,7 @@ func lastRemoval(st cluster.State, name string) *cluster.Event {
 // countRejoinTokens counts the unexpired rejoin tokens of a node, whether used or not.
 func countRejoinTokens(st cluster.State, node string) (n int) {
 	for _, t := range st.Tokens { // order-free: counts
-		if t.Rejoin == node && !t.Expired(time.Now()) {
+		if t.Rejoin == node && !t.IsExpired(time.Now()) {
 			n++
 		}
 	}
@@ -198,10 +200,14 @@ func (s *Registrar) CreateToken(ctx context.Context, w api.TokenRequest) (api.Re
 		role, description = old.Role, fmt.Sprintf("token with which %s can come back, valid for %s", w.Rejoin, ttl)
 	}
 	token := pki.NewToken(s.Keys.CAFingerprint())
-	err := s.Controller.Orders.Commit(ctx, cluster.Command{Kind: cluster.CmdToken, ID: token.ID,
-		Admission: cluster.Admission{Token: &cluster.Token{Hash: token.Hash(), Role: role, Rejoin: w.Rejoin,
-			Made: time.Now(), Expires: time.Now().Add(ttl)}},
-		Reason: cluster.Reason{Rule: cluster.RuleNode, Text: "a " + description}})
+	err := s.Controller.Orders.Commit(ctx, cluster.Proposal{
+		Command: cluster.CreateToken{
+			ID: token.ID,
+			Token: &cluster.Token{Hash: token.Hash(), Role: role, Rejoin: w.Rejoin,
+				Created: time.Now(), Expires: time.Now().Add(ttl)},
+		},
+		Reason: cluster.Reason{Rule: cluster.RuleNode, Text: "a " + description},
+	})
 	if err != nil {
 		return api.Reply{}, err
 	}

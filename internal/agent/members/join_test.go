@@ -16,7 +16,7 @@ func TestRejoinInWrongRoleHintsAtRightRole(t *testing.T) {
 	token := pki.NewToken(strings.Repeat("0", 64))
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"witness": {Role: cluster.RoleWitness}},
 		Admitted: cluster.Admitted{Tokens: map[string]cluster.Token{token.ID: {Hash: token.Hash(),
-			Role: cluster.RoleWitness, Rejoin: "witness", Made: time.Now(), Expires: time.Now().Add(time.Hour)}}}}
+			Role: cluster.RoleWitness, Rejoin: "witness", Created: time.Now(), Expires: time.Now().Add(time.Hour)}}}}
 	j := api.JoinRequest{Token: token.String(), Name: "witness", Role: cluster.RoleMember}
 	if _, _, refusal := (&Registrar{}).checkToken(st, j); refusal == nil || refusal.Hint != "join with --role witness" {
 		t.Errorf("got %+v", refusal)
@@ -40,7 +40,7 @@ func TestWitnessTokensAreLimited(t *testing.T) {
 	many := cluster.State{Nodes: map[string]cluster.NodeState{"w": {Role: cluster.RoleWitness}},
 		Admitted: cluster.Admitted{Tokens: map[string]cluster.Token{}}}
 	for range maxWitnessTokens {
-		many.Tokens[pki.NewID()] = cluster.Token{Rejoin: "w", Made: time.Now(), Expires: time.Now().Add(time.Minute)}
+		many.Tokens[pki.NewID()] = cluster.Token{Rejoin: "w", Created: time.Now(), Expires: time.Now().Add(time.Minute)}
 	}
 	for name, st := range map[string]cluster.State{"a removed one": removed, "one that has many": many} {
 		_, err := (&Registrar{Raft: fixedState(st)}).CreateToken(t.Context(), api.TokenRequest{Rejoin: "w", Role: cluster.RoleWitness})

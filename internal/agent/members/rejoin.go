@@ -82,13 +82,14 @@ func (s *Registrar) removeOldVoter(ctx context.Context, name string) error {
 }
 
 // command returns the log entry that adds or replaces the node.
-func (a Grant) command(j api.JoinRequest) cluster.Command {
-	c := cluster.Command{Kind: cluster.CmdNode, Node: j.Name,
-		Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: j.ID, Role: j.Role, Addresses: j.Addresses,
-			Gossip: j.Gossip, Version: j.Version}},
-		Reason: cluster.Reason{Rule: cluster.RuleNode, Text: fmt.Sprintf("node %s is a %s now", j.Name, j.Role)}}
+func (a Grant) command(j api.JoinRequest) cluster.Proposal {
+	info := &cluster.NodeState{ID: j.ID, Role: j.Role, Addresses: j.Addresses, Gossip: j.Gossip, Version: j.Version}
+	c := cluster.Proposal{
+		Command: cluster.UpsertNode{Node: j.Name, Info: info},
+		Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: fmt.Sprintf("node %s is a %s now", j.Name, j.Role)},
+	}
 	if a.Replaces != "" {
-		c.Kind, c.ID = cluster.CmdReplaceNode, a.Replaces
+		c.Command = cluster.ReplaceNode{Node: j.Name, OldID: a.Replaces, Info: info}
 		c.Reason.Text = fmt.Sprintf("node %s comes back empty under a new identity; its former one is refused", j.Name)
 	}
 	return c

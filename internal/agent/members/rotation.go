@@ -41,7 +41,7 @@ type Rotation struct {
 	Keys   *KeyStore
 	Links  *transport.Links
 	Raft   Raft
-	Commit func(context.Context, cluster.Command) error
+	Commit func(context.Context, cluster.Proposal) error
 	Rekey  func(gossip []byte) error // switches gossip to another key
 	Log    *slog.Logger
 
@@ -102,15 +102,17 @@ func (r *Rotation) stageAndCommit(ctx context.Context, next keyring) error {
 	r.stagingMu.Lock()
 	defer r.stagingMu.Unlock()
 	// do not overwrite the keys of a rotation just committed
-	if _, err := r.installStaged(r.Raft.State().Keys); err != nil {
+	if _, err := r.installStaged(r.Raft.State().CAFingerprint); err != nil {
 		return err
 	}
 	if err := r.Keys.stage(next); err != nil { // the keys must be on disk before they are committed
 		return err
 	}
-	return r.Commit(ctx, cluster.Command{Kind: cluster.CmdKeys, ID: next.fingerprint(),
+	return r.Commit(ctx, cluster.Proposal{
+		Command: cluster.RotateKeys{CAFingerprint: next.fingerprint()},
 		Reason: cluster.Reason{Rule: cluster.RuleNode,
-			Text: "an administrator replaced the authority and the gossip key; join tokens from before are void"}})
+			Text: "an administrator replaced the authority and the gossip key; join tokens from before are void"},
+	})
 }
 
 // installStaged installs the staged keyring if it has the given fingerprint, and reports whether it has.
@@ -215,7 +217,7 @@ func (r *Rotation) Run(ctx context.Context) {
 		changed := r.Raft.Changed()
 		var again <-chan time.Time
 		// After a start, the state comes from the snapshot, and later log entries may have replaced its keys.
-		if want := r.Raft.State().Keys; want != "" && want != r.Keys.CAFingerprint() && want == r.Raft.Known().Keys {
+		if want := r.Raft.State().CAFingerprint; want != "" && want != r.Keys.CAFingerprint() && want == r.Raft.Known().CAFingerprint {
 			if err := r.fetch(ctx, want); err != nil {
 				if ctx.Err() == nil {
 					r.Log.Warn("taking up the new keys of the cluster", "err", err)
@@ -268,7 +270,7 @@ func (r *Rotation) fetch(ctx context.Context, fingerprint string) error {
 func (r *Rotation) installFetched(k keyring) error {
 	r.stagingMu.Lock()
 	defer r.stagingMu.Unlock()
-	if k.fingerprint() != r.Raft.State().Keys {
+	if k.fingerprint() != r.Raft.State().CAFingerprint {
 		return errors.New("they have been replaced again")
 	}
 	return r.install(k)

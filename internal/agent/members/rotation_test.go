@@ -22,7 +22,7 @@ type fakeRaft struct {
 }
 
 func (f *fakeRaft) Known() cluster.State {
-	if f.log.Keys != "" {
+	if f.log.CAFingerprint != "" {
 		return f.log
 	}
 	return f.State()
@@ -48,8 +48,8 @@ func TestOutdatedKeysAreNotFetched(t *testing.T) {
 		t.Fatal(err)
 	}
 	raft := &fakeRaft{}
-	raft.st.Keys, raft.st.Nodes = "former", map[string]cluster.NodeState{"b": {}}
-	raft.log.Keys = store.CAFingerprint()
+	raft.st.CAFingerprint, raft.st.Nodes = "former", map[string]cluster.NodeState{"b": {}}
+	raft.log.CAFingerprint = store.CAFingerprint()
 	links := &transport.Links{Dial: func(_ context.Context, node string) (net.Conn, error) {
 		t.Errorf("%s was asked", node)
 		return nil, errors.ErrUnsupported
@@ -73,14 +73,14 @@ func TestConcurrentRotationsKeepStagedKeys(t *testing.T) {
 	}
 	raft := &fakeRaft{}
 	r := &Rotation{Keys: store, Raft: raft, Rekey: func([]byte) error { return nil }, Log: slog.New(slog.DiscardHandler),
-		Commit: func(_ context.Context, cmd cluster.Command) error {
+		Commit: func(_ context.Context, cmd cluster.Proposal) error {
 			time.Sleep(time.Millisecond) // a round trip
-			if k, err := loadStagedKeys(cfg.DataDir); err != nil || k.fingerprint() != cmd.ID {
+			if k, err := loadStagedKeys(cfg.DataDir); err != nil || k.fingerprint() != cmd.Command.(cluster.RotateKeys).CAFingerprint {
 				t.Errorf("decided on keys that are on no disk: %v", err)
 			}
 			raft.mu.Lock()
 			defer raft.mu.Unlock()
-			raft.st.Keys = cmd.ID
+			raft.st.CAFingerprint = cmd.Command.(cluster.RotateKeys).CAFingerprint
 			return nil
 		}}
 	var all sync.WaitGroup
@@ -93,7 +93,7 @@ func TestConcurrentRotationsKeepStagedKeys(t *testing.T) {
 		})
 	}
 	all.Wait()
-	if newKeyring, err := r.installStaged(raft.st.Keys); !newKeyring || err != nil {
+	if newKeyring, err := r.installStaged(raft.st.CAFingerprint); !newKeyring || err != nil {
 		t.Errorf("the keys in force are lost: %v", err)
 	}
 }
@@ -109,7 +109,7 @@ func TestFetchRejectsWrongKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	raft, other, log := &fakeRaft{}, newKeyring(), slog.New(slog.DiscardHandler)
-	raft.st.Keys, raft.st.Nodes = "wanted", map[string]cluster.NodeState{"b": {}}
+	raft.st.CAFingerprint, raft.st.Nodes = "wanted", map[string]cluster.NodeState{"b": {}}
 	liar := &transport.Server{Who: func(net.Conn) (string, bool) { return "a", true }}
 	transport.Handle(liar, keysRPC, func(context.Context, string, keysRequest) (keyring, error) { return other, nil })
 	links := &transport.Links{Dial: func(context.Context, string) (net.Conn, error) {

@@ -35,9 +35,13 @@ func (s *Registrar) AddUser(ctx context.Context, w api.AddUserRequest) (api.Repl
 	}
 	reply := api.Reply{Message: fmt.Sprintf("user %s has the role %s", w.User, w.UserRole),
 		Cert: slices.Concat(cert, keys.caCert)}
-	return reply, s.Controller.Orders.Carry(ctx, w, cluster.Command{Kind: cluster.CmdUser, ID: w.User,
-		Admission: cluster.Admission{User: &cluster.User{ID: id, Role: string(w.UserRole), Made: time.Now()}},
-		Reason:    cluster.Reason{Rule: cluster.RuleNode, Text: reply.Message}})
+	return reply, s.Controller.Orders.Carry(ctx, w, cluster.Proposal{
+		Command: cluster.UpsertUser{
+			Name: w.User,
+			User: &cluster.User{ID: id, Role: string(w.UserRole), Created: time.Now()},
+		},
+		Reason: cluster.Reason{Rule: cluster.RuleNode, Text: reply.Message},
+	})
 }
 
 // SetPassword sets a user's password for the console. The request holds an argon2id hash, so the cluster
@@ -52,9 +56,10 @@ func (s *Registrar) SetPassword(ctx context.Context, w api.SetPasswordRequest) (
 	}
 	user.Password = w.Password
 	reply := api.Reply{Message: fmt.Sprintf("user %s has a new password", w.User)}
-	return reply, s.Controller.Orders.Carry(ctx, w, cluster.Command{Kind: cluster.CmdUser, ID: w.User,
-		Admission: cluster.Admission{User: &user},
-		Reason:    cluster.Reason{Rule: cluster.RuleNode, Text: reply.Message}})
+	return reply, s.Controller.Orders.Carry(ctx, w, cluster.Proposal{
+		Command: cluster.UpsertUser{Name: w.User, User: &user},
+		Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: reply.Message},
+	})
 }
 
 func (s *Registrar) lookUpUser(name string) (cluster.User, error) {
@@ -72,6 +77,8 @@ func (s *Registrar) RemoveUser(ctx context.Context, w api.RemoveUserRequest) (ap
 	}
 	reply := api.Reply{Message: "user " + w.User + " is removed; the certificate is refused from now on, and so are " +
 		"all join tokens made until now"}
-	return reply, s.Controller.Orders.Carry(ctx, w, cluster.Command{Kind: cluster.CmdRemoveUser, ID: w.User,
-		Reason: cluster.Reason{Rule: cluster.RuleNode, Text: "user " + w.User + " is removed"}})
+	return reply, s.Controller.Orders.Carry(ctx, w, cluster.Proposal{
+		Command: cluster.RemoveUser{Name: w.User},
+		Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: "user " + w.User + " is removed"},
+	})
 }

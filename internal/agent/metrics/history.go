@@ -35,8 +35,8 @@ func (t tally) with(e cluster.Event) tally {
 	switch {
 	case e.Reason.Cause == cluster.CauseOutage:
 		t.outages++
-	case !e.Moves() || e.From == "" || e.From == e.To:
-	case e.FailsOver():
+	case !e.ChangesOwner() || e.From == "" || e.From == e.To:
+	case e.IsFailover():
 		t.failures++
 	default:
 		t.planned++

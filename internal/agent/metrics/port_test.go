@@ -147,9 +147,9 @@ func TestAnEventIsCountedOnce(t *testing.T) {
 	happen(cluster.Event{Kind: string(cluster.CmdRelease), Group: "web", From: "n2", To: "n1"})
 	happen(cluster.Event{Kind: string(cluster.CmdNote), Group: "web", Reason: cluster.Reason{
 		Rule: cluster.RuleEscalation, Cause: cluster.CauseOutage}})
-	happen(cluster.Event{Kind: string(cluster.CmdNote), Reason: cluster.Reason{Rule: cluster.RuleNoMajority}})
+	happen(cluster.Event{Kind: string(cluster.CmdNote), Reason: cluster.Reason{Rule: cluster.RuleNoQuorum}})
 	happen(cluster.Event{Kind: string(cluster.CmdServed), Group: "mail", Reason: cluster.Reason{
-		Rule: cluster.RuleNoMajority, Cause: cluster.CauseOutage}})
+		Rule: cluster.RuleNoQuorum, Cause: cluster.CauseOutage}})
 	for range 2 {
 		h.read(st)
 		if got, want := h.of["web"], (tally{planned: 1, failures: 1, outages: 1}); got != want {

@@ -180,11 +180,11 @@ func theCluster(v *values, st api.Status) {
 		v.is(blocked, len(g.Blocked) > 0, g.Name)
 		v.is(down, g.IsDown(st.At), g.Name)
 		others := g.Why.Everywhere && ready > 0 // they serve in its place
-		v.is(unwell, g.UnhealthyResource() != "" && !others && st.Maintenance.Of(g.Name, g.UnhealthyResource(), g.Owner) == nil, g.Name)
-		v.is(kept, st.Maintenance.Of(g.Name, "", "") != nil, g.Name)
+		v.is(unwell, g.UnhealthyResource() != "" && !others && st.Maintenance.Covering(g.Name, g.UnhealthyResource(), g.Owner) == nil, g.Name)
+		v.is(kept, st.Maintenance.Covering(g.Name, "", "") != nil, g.Name)
 		for i, r := range g.Resources {
 			if i == 0 || g.Resources[i-1].Name != r.Name { // it is listed for each node
-				m := st.Maintenance.Of(g.Name, r.Name, "")
+				m := st.Maintenance.Covering(g.Name, r.Name, "")
 				v.is(partKept, m != nil && m.Resource != "", g.Name, r.Name)
 			}
 		}
@@ -202,7 +202,7 @@ func theCluster(v *values, st api.Status) {
 	}
 	for _, n := range st.Nodes {
 		v.is(nodeUp, n.Responds(), n.Name, string(n.Role))
-		v.is(nodeKept, st.Maintenance.Of("", "", n.Name) != nil, n.Name)
+		v.is(nodeKept, st.Maintenance.Covering("", "", n.Name) != nil, n.Name)
 	}
 	v.add(voters, float64(st.Quorum.Voters))
 	v.add(alive, float64(st.Quorum.Alive))

@@ -41,7 +41,7 @@ func (w *world) Ready(uint64) bool    { return true }
 
 func newWorld() *world {
 	st := apitest.HealthyStatus(time.Now())
-	move := api.NewMove(*st.LastEvent, cluster.Took{Detected: 300 * time.Millisecond, Committed: 4 * time.Millisecond,
+	move := api.NewMove(*st.LastEvent, cluster.MoveDurations{Detected: 300 * time.Millisecond, Committed: 4 * time.Millisecond,
 		Acquired: time.Millisecond}, true)
 	st.Groups[0].Move = &move
 	return &world{status: st, state: cluster.State{Index: 7, Groups: map[string]cluster.GroupState{"web": {}}}}

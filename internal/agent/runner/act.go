@@ -111,19 +111,19 @@ func (c *Config) tell(out reconcile.Effects) {
 	for _, s := range out.Steps {
 		s.Group, s.Resource, s.At = c.Group, c.Resource.Name, time.Now()
 		switch s.Kind {
-		case cluster.StepServes:
+		case cluster.StepRecovered:
 			c.Log.Warn("resource serves again", "after", s.For, "reason", s.Why)
 		case cluster.StepThawed:
 			c.Log.Info("service was thawed", "frozen_for", s.For)
 		case cluster.StepNotFrozen:
 			c.Log.Warn("killing the service", "reason", s.Why)
-		case cluster.StepWords:
+		case cluster.StepLastOutput:
 			c.Log.Error("resource wrote before it ended", "words", s.Why)
 		case cluster.StepDown:
 			c.Log.Warn("resource does not serve", "for", s.For, "reason", s.Why)
-		case cluster.StepProbe:
+		case cluster.StepProbeNeverPassed:
 			c.Log.Warn("a probe has never passed", "for", s.For, "reason", s.Why)
-		case cluster.StepBlind:
+		case cluster.StepProbeUnavailable:
 			c.Log.Warn("a probe cannot be asked", "reason", s.Why)
 		default:
 			c.Log.Warn("a stop escalates", "step", s.Kind, "reason", s.Why)

@@ -128,7 +128,7 @@ func (x *examination) tell(r *Runner) {
 	text := cmp.Or(x.found, "nothing stands out")
 	r.Log.Warn("the service was examined while it did not answer", "found", text, "file", x.file)
 	if r.Record != nil {
-		r.Record(cluster.Step{Group: r.Group, Resource: r.Resource.Name, Kind: cluster.StepFound,
+		r.Record(cluster.Step{Group: r.Group, Resource: r.Resource.Name, Kind: cluster.StepHangDiagnostics,
 			Why: text, File: x.file, At: time.Now()})
 	}
 }

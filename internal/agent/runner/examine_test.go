@@ -71,7 +71,7 @@ func TestAServiceThatDoesNotAnswerIsExaminedBesideEverythingElse(t *testing.T) {
 		x, history := &examiner{}, steps{}
 		locked(r, func() { r.Examiner, r.Record = x, history.record })
 		told := func() []cluster.Step {
-			return slices.DeleteFunc(history.told(), func(s cluster.Step) bool { return s.Kind != cluster.StepFound })
+			return slices.DeleteFunc(history.told(), func(s cluster.Step) bool { return s.Kind != cluster.StepHangDiagnostics })
 		}
 		look(r)
 		settle(2 * time.Second)

@@ -55,7 +55,7 @@ func (s *Set) Follow(st cluster.State, behind bool) (c config.Cluster, ok bool) 
 	s.turned, s.later, s.text = true, map[key]opening{}, st.ConfigText
 	next := func(k key, r config.Resource) opening {
 		g, known := st.Policy.Group(k.group)
-		return opening{res: r, possible: known && slices.Contains(st.Owners(g), s.Node), epoch: st.Groups[k.group].Epoch,
+		return opening{res: r, possible: known && slices.Contains(st.PossibleOwners(g), s.Node), epoch: st.Groups[k.group].Epoch,
 			witness: st.Nodes[s.Node].Role == cluster.RoleWitness, text: st.ConfigText}
 	}
 	if first {
@@ -250,7 +250,7 @@ func (s *Set) open(k key, o opening) {
 // defers reports whether a running resource keeps its former settings for now: the standby applies the new ones first
 // (placement.State.Defers). That includes one that ran on the owner only until now.
 func (s *Set) defers(st cluster.State, k key, old *Runner, next config.Resource) bool {
-	if next.RunOn != cluster.RunOnEveryNode || !st.Defers(k.group, s.Node) {
+	if next.RunOn != cluster.RunOnEveryNode || !st.DefersRestart(k.group, s.Node) {
 		return false
 	}
 	lr := old.Snapshot()
@@ -263,7 +263,7 @@ const returnsWithin = 30 * time.Second
 // mayReturn reports that a group has left this node by a failure, and may have come to a node on which the new settings
 // do not work. What works here may be all that can serve. away is how long this node has known that it left.
 func mayReturn(gs cluster.GroupState, away time.Duration) bool {
-	return gs.Failed || gs.Retries > 0 || gs.Why.Failure() && away < returnsWithin
+	return gs.Failed || gs.Retries > 0 || gs.Why.IsFailure() && away < returnsWithin
 }
 
 // succeed replaces former settings as soon as there is no reason to keep them.

@@ -265,7 +265,7 @@ func TestTheLastWordsOfAServiceAreShown(t *testing.T) {
 			", which says: address already in use") {
 			t.Error(lr.Detail)
 		}
-		if len(steps) != 1 || steps[0].Kind != cluster.StepWords {
+		if len(steps) != 1 || steps[0].Kind != cluster.StepLastOutput {
 			t.Errorf("for the history: %+v", steps)
 		}
 		do(r, reconcile.ActStart)

@@ -49,7 +49,7 @@ func TestTheOwnerGoesOnByFormerSettings(t *testing.T) {
 					t.Errorf("former settings: %+v, %d retiring", lr, len(s.retiring))
 				}
 				settle(returnsWithin)
-				if s.succeed(st); c.gs.Why.Failure() && s.live[k] == old {
+				if s.succeed(st); c.gs.Why.IsFailure() && s.live[k] == old {
 					t.Error("it keeps them for ever")
 				}
 			})

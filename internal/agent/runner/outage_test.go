@@ -54,7 +54,7 @@ func TestAnOutageThatEndsOnTheSpotIsTold(t *testing.T) {
 				t.Fatalf("%d are told, want %d: %+v", len(steps), n, steps)
 			}
 			last := steps[n-1]
-			if last.Kind != cluster.StepServes || last.Group != "web" || (last.For-lasted).Abs() > time.Second ||
+			if last.Kind != cluster.StepRecovered || last.Group != "web" || (last.For-lasted).Abs() > time.Second ||
 				!strings.Contains(last.Why, why) {
 				t.Errorf("got %+v, want %v and %q", last, lasted, why)
 			}
@@ -121,7 +121,7 @@ func TestAnOutageOutlivesTheSettings(t *testing.T) {
 		synctest.Wait()
 		do(r, reconcile.ActStart)
 		settle(cluster.SteadyAfter + statusEvery)
-		if told := history.told(); len(told) != 1 || told[0].Kind != cluster.StepServes || told[0].For != 6*time.Second ||
+		if told := history.told(); len(told) != 1 || told[0].Kind != cluster.StepRecovered || told[0].For != 6*time.Second ||
 			!strings.Contains(told[0].Why, "ended unexpectedly") {
 			t.Errorf("told are %+v", told)
 		}

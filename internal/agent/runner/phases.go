@@ -26,7 +26,7 @@ type PhaseTimer struct {
 
 // ownPart is this node's part in the newest change of one group.
 type ownPart struct {
-	cluster.Own
+	cluster.NodeDurations
 	gives  bool      // it releases the group; else it acquires it
 	begun  time.Time // when the decision was seen here
 	failed time.Time // names the trouble that Detected belongs to
@@ -52,7 +52,7 @@ func (p *PhaseTimer) ObserveState(st cluster.State) (e cluster.Event, news bool)
 
 func (p *PhaseTimer) seen(e cluster.Event) {
 	gives := e.Kind == string(cluster.CmdRelease) && e.From == p.Node
-	if !gives && !(e.Moves() && e.To == p.Node) {
+	if !gives && !(e.ChangesOwner() && e.To == p.Node) {
 		return
 	}
 	p.mu.Lock()
@@ -60,9 +60,9 @@ func (p *PhaseTimer) seen(e cluster.Event) {
 	if !p.live {
 		return
 	}
-	o := &ownPart{Own: cluster.Own{Epoch: e.Epoch}, gives: gives, begun: p.Clock()}
+	o := &ownPart{NodeDurations: cluster.NodeDurations{Epoch: e.Epoch}, gives: gives, begun: p.Clock()}
 	if before := p.of[e.Group]; gives && before != nil && !before.ill.IsZero() {
-		o.Unserved = o.begun.Sub(before.ill)
+		o.Downtime = o.begun.Sub(before.ill)
 	}
 	p.of[e.Group] = o
 }
@@ -87,8 +87,8 @@ func (p *PhaseTimer) AddToReport(report cluster.Report, st cluster.State, all []
 	for _, g := range st.Policy.Groups {
 		r, ok := report.Groups[g.Name]
 		o, gs := p.of[g.Name], st.Groups[g.Name]
-		well := gs.Owner != p.Node || g.Well(gs, r)
-		if !ok || o == nil && r.Trouble == cluster.TroubleNone && well {
+		well := gs.Owner != p.Node || g.IsUp(gs, r)
+		if !ok || o == nil && r.Fault == cluster.FaultNone && well {
 			continue
 		}
 		if o == nil {
@@ -110,7 +110,7 @@ func (p *PhaseTimer) AddToReport(report cluster.Report, st cluster.State, all []
 			allOnline(g, gs, r):
 			o.acquired(all, g.Name, now)
 		}
-		r.Phases = o.Own
+		r.Phases = o.NodeDurations
 		report.Groups[g.Name] = r
 	}
 	p.unserved(ill, st, all)
@@ -118,7 +118,7 @@ func (p *PhaseTimer) AddToReport(report cluster.Report, st cluster.State, all []
 
 // detected is how long the detection of the reported failure took.
 func (o *ownPart) detected(all []*Runner, group string, r cluster.GroupReport, now time.Time) {
-	if r.Trouble == cluster.TroubleNone {
+	if r.Fault == cluster.FaultNone {
 		o.Detected, o.failed = 0, time.Time{}
 		return
 	}
@@ -135,7 +135,7 @@ func (o *ownPart) detected(all []*Runner, group string, r cluster.GroupReport, n
 func (p *PhaseTimer) unserved(ill map[string]cluster.GroupPolicy, st cluster.State, all []*Runner) {
 	for _, r := range all {
 		g := ill[r.Group]
-		if res, ok := g.Resource(r.Resource.Name); !ok || g.Side(res) || !g.Wanted(st.Groups[r.Group], res.Name) {
+		if res, ok := g.Resource(r.Resource.Name); !ok || g.IsOptional(res) || !g.IsWantedOnline(st.Groups[r.Group], res.Name) {
 			continue
 		}
 		r.mu.Lock()
@@ -175,7 +175,7 @@ func (o *ownPart) acquired(all []*Runner, group string, now time.Time) {
 // allOnline reports whether all of a group runs on its owner.
 func allOnline(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport) bool {
 	for _, res := range g.Resources {
-		if !gs.Resources[res.Name] && r.Resources[res.Name].State != cluster.StateOnline {
+		if !gs.OfflineResources[res.Name] && r.Resources[res.Name].State != cluster.StateOnline {
 			return false
 		}
 	}
@@ -194,11 +194,11 @@ func (r *Runner) signs() (sign, trouble time.Time) {
 // The leader may judge by the same report that tells it of that time, so the report does not wait for its decision.
 func AddStartTimes(report cluster.Report, st cluster.State, all []*Runner) {
 	own := report.Leaderless
-	untold := own.Since.After(st.Dark.Since)
+	untold := own.Since.After(st.QuorumLoss.Since)
 	for _, r := range all {
-		dark := st.Groups[r.Group].Dark
+		dark := st.Groups[r.Group].QuorumLoss
 		if dark == nil && untold {
-			dark = &cluster.Dark{Since: own.Since}
+			dark = &cluster.QuorumLoss{Since: own.Since}
 		}
 		rr, ok := report.Groups[r.Group].Resources[r.Resource.Name]
 		if dark == nil || !ok {
@@ -208,8 +208,8 @@ func AddStartTimes(report cluster.Report, st cluster.State, all []*Runner) {
 		begun, took := r.machine.LastStart()
 		r.mu.Unlock()
 		//safeguard:went-on-is-outage
-		if rr.Start = took; begun.IsZero() || r.Clock().Sub(begun) > time.Since(dark.Since) {
-			rr.Since, rr.Start = time.Time{}, 0
+		if rr.StartDuration = took; begun.IsZero() || r.Clock().Sub(begun) > time.Since(dark.Since) {
+			rr.Since, rr.StartDuration = time.Time{}, 0
 		}
 		report.Groups[r.Group].Resources[r.Resource.Name] = rr
 	}

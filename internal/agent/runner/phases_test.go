@@ -23,7 +23,7 @@ func (o *opened) Moments() (epoch uint64, opened, announced time.Time, tickled i
 }
 
 // lapped is a node with one group of an address and a service, by a clock of the test.
-func lapped(now *time.Time) (*PhaseTimer, *opened, *Runner, func(cluster.GroupReport) cluster.Own,
+func lapped(now *time.Time) (*PhaseTimer, *opened, *Runner, func(cluster.GroupReport) cluster.NodeDurations,
 	cluster.State) {
 	clock := func() time.Time { return *now }
 	a := &opened{}
@@ -35,7 +35,7 @@ func lapped(now *time.Time) (*PhaseTimer, *opened, *Runner, func(cluster.GroupRe
 	st := cluster.State{Policy: cluster.Policy{Groups: []cluster.GroupPolicy{
 		{Name: "web", Resources: []cluster.ResourcePolicy{{Name: "vip", Address: true}, {Name: "app"}}}}},
 		Groups: map[string]cluster.GroupState{"web": {Owner: "n2", Epoch: 5, Phase: cluster.PhaseOwned}}}
-	return p, a, service, func(r cluster.GroupReport) cluster.Own {
+	return p, a, service, func(r cluster.GroupReport) cluster.NodeDurations {
 		report := cluster.Report{Groups: map[string]cluster.GroupReport{"web": r}}
 		p.AddToReport(report, st, all)
 		return report.Groups["web"].Phases
@@ -55,7 +55,7 @@ func TestANodeMeasuresItsOwnPart(t *testing.T) {
 	taken := cluster.Event{Kind: string(cluster.CmdTakeover), Group: "web", From: "n1", To: "n2", Epoch: 5}
 	p.seen(taken) // read again from the log of a former time
 	p.Enable()
-	if got := tell(webReport(cluster.StateOnline)); got != (cluster.Own{}) {
+	if got := tell(webReport(cluster.StateOnline)); got != (cluster.NodeDurations{}) {
 		t.Fatalf("what this process did not do was measured: %+v", got)
 	}
 	p.seen(taken)
@@ -65,7 +65,7 @@ func TestANodeMeasuresItsOwnPart(t *testing.T) {
 	}
 	a.at, a.announced = now, now.Add(2*ms)
 	now = now.Add(6 * ms)
-	want := cluster.Own{Epoch: 5, Took: cluster.Took{Acquired: 3 * ms, Announced: 2 * ms, Online: 4 * ms}}
+	want := cluster.NodeDurations{Epoch: 5, MoveDurations: cluster.MoveDurations{Acquired: 3 * ms, Announced: 2 * ms, Online: 4 * ms}}
 	for range 2 {
 		if got := tell(webReport(cluster.StateOnline)); got != want {
 			t.Errorf("got %+v, want %+v", got, want)
@@ -76,8 +76,8 @@ func TestANodeMeasuresItsOwnPart(t *testing.T) {
 	p.seen(cluster.Event{Kind: string(cluster.CmdRelease), Group: "web", From: "n2", To: "n1", Epoch: 5})
 	now = now.Add(7 * ms)
 	for range 2 {
-		if got := tell(cluster.GroupReport{Released: 5}); got != (cluster.Own{Epoch: 5,
-			Took: cluster.Took{Released: 7 * ms}}) {
+		if got := tell(cluster.GroupReport{Released: 5}); got != (cluster.NodeDurations{Epoch: 5,
+			MoveDurations: cluster.MoveDurations{Released: 7 * ms}}) {
 			t.Errorf("released in %+v", got)
 		}
 		now = now.Add(time.Hour)
@@ -97,9 +97,9 @@ func TestAFailureIsMeasuredFromItsFirstSign(t *testing.T) {
 	service.machine.Step(reconcile.StatusChanged{}, now, true)
 	sees(resources.Status{Failed: true})
 	now = now.Add(ms)
-	want := cluster.Own{Took: cluster.Took{Detected: 201 * ms}}
+	want := cluster.NodeDurations{MoveDurations: cluster.MoveDurations{Detected: 201 * ms}}
 	for range 2 {
-		if got := tell(cluster.GroupReport{Problem: cluster.Problem{Trouble: cluster.TroubleGivenUp,
+		if got := tell(cluster.GroupReport{Problem: cluster.Problem{Fault: cluster.FaultGivenUp,
 			Resource: "app"}}); got != want {
 			t.Errorf("%+v", got)
 		}
@@ -131,7 +131,7 @@ func TestAnOwnerSaysHowLongItHadNotServed(t *testing.T) {
 			tell(r)
 		}
 		p.seen(release)
-		if got := tell(cluster.GroupReport{Released: 5}).Unserved; got != want {
+		if got := tell(cluster.GroupReport{Released: 5}).Downtime; got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
@@ -146,7 +146,7 @@ func TestADetectionNeedsNoFailure(t *testing.T) {
 		service.machine.Step(reconcile.ProbeCompleted{Result: health.Result{Probe: "web", Outcome: outcome, At: now,
 			Latency: 100 * ms}}, now, true)
 		now = now.Add(2 * time.Second)
-		got := tell(cluster.GroupReport{Problem: cluster.Problem{Trouble: cluster.TroubleUnwell, Resource: "app"}})
+		got := tell(cluster.GroupReport{Problem: cluster.Problem{Fault: cluster.FaultUnhealthy, Resource: "app"}})
 		if got.Detected != 2100*ms {
 			t.Errorf("%s: %+v", outcome, got)
 		}
@@ -165,8 +165,8 @@ func TestWhatWentOnHadNoOutage(t *testing.T) {
 		app.Resource.Name, app.machine = "app", reconcile.NewMachine(reconcile.MachineConfig{})
 		app.machine.Step(reconcile.StatusReceived{Query: app.machine.NextQuery(),
 			Status: resources.Status{Running: true, Since: now.Add(-c.begun)}}, now, true)
-		dark := cluster.Dark{Since: now.Add(-time.Minute)}
-		for told, f := range map[bool]cluster.Failures{true: {Dark: &dark}, false: {}} {
+		dark := cluster.QuorumLoss{Since: now.Add(-time.Minute)}
+		for told, f := range map[bool]cluster.Failures{true: {QuorumLoss: &dark}, false: {}} {
 			web := cluster.GroupReport{Resources: map[string]cluster.ResourceReport{
 				"app": {State: cluster.StateOnline, Since: now}}}
 			report := cluster.Report{Groups: map[string]cluster.GroupReport{"web": web},
@@ -190,7 +190,7 @@ func TestAnOutageLastsUntilTheGroupIsOnline(t *testing.T) {
 	now, service.machine = now.Add(5*time.Second), reconcile.NewMachine(reconcile.MachineConfig{})
 	tell(webReport(cluster.StateOffline))
 	p.seen(cluster.Event{Kind: string(cluster.CmdRelease), Group: "web", From: "n2", To: "n1", Epoch: 5})
-	if got := tell(cluster.GroupReport{Released: 5}).Unserved; got != 5*time.Second {
+	if got := tell(cluster.GroupReport{Released: 5}).Downtime; got != 5*time.Second {
 		t.Errorf("got %s, want 5s", got)
 	}
 }

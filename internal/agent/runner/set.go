@@ -151,10 +151,10 @@ func (s *Set) Local(st cluster.State) (out map[string]map[string]reconcile.Resou
 		gs := st.Groups[k.group]
 		lr, end := r.gather(reconcile.ClusterView{NewRound: s.rounds[k.group] != gs.Round,
 			NotOwner:       gs.Owner != s.Node,
-			Unwanted:       !s.behind && (gs.Owner != s.Node || gs.ResourceOffline(k.resource, s.Node)),
-			OnlineRequests: gs.OnlineOrders(k.resource, s.Node), Proven: gs.Proven[k.resource],
-			TestFailure: gs.StagedOn(k.resource, s.Node), FailedOver: gs.Owner == s.Node && gs.Why.Unplanned(),
-			QuorumOutage: gs.Dark != nil, InMaintenance: st.Maintenance.Of(k.group, k.resource, s.Node) != nil})
+			Unwanted:       !s.behind && (gs.Owner != s.Node || gs.IsResourceOffline(k.resource, s.Node)),
+			OnlineRequests: gs.OnlineRequestCount(k.resource, s.Node), Proven: gs.Proven[k.resource],
+			TestFailure: gs.InjectedFailureOn(k.resource, s.Node), FailedOver: gs.Owner == s.Node && gs.Why.IsUnplanned(),
+			QuorumOutage: gs.QuorumLoss != nil, InMaintenance: st.Maintenance.Covering(k.group, k.resource, s.Node) != nil})
 		if end.After(now) {
 			wake = clock.Earliest(wake, end)
 		}

@@ -95,9 +95,9 @@ func TestANewServiceBeginsWhenARemovedOneIsGone(t *testing.T) {
 
 // A file system that is changed or removed cannot be unmounted under the service that uses it.
 func TestARetiredResourceStopsAfterWhatNeedsIt(t *testing.T) {
-	svc := cluster.Expr{Name: "svc"}
+	svc := cluster.Dependency{Name: "svc"}
 	for name, c := range map[string]struct {
-		needs            cluster.Expr
+		needs            cluster.Dependency
 		retires, stopped bool
 		renamed          bool
 		after            time.Duration
@@ -106,7 +106,7 @@ func TestARetiredResourceStopsAfterWhatNeedsIt(t *testing.T) {
 		"also by another name":  {needs: svc, stopped: true, renamed: true, after: time.Minute},
 		"its user retires too":  {needs: svc, retires: true, after: time.Minute},
 		"nobody stops its user": {needs: svc, after: calmAfter},
-		"that has another one":  {needs: cluster.Expr{Any: []cluster.Expr{svc, {Name: "other"}}}},
+		"that has another one":  {needs: cluster.Dependency{Any: []cluster.Dependency{svc, {Name: "other"}}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -27,7 +27,7 @@ const calmAfter = time.Second
 func (so stopOrder) note(old *Runner, all []*Runner, names map[key]key) {
 	t, other := &turn{}, func(name string) bool { return name != old.Resource.Name }
 	for _, r := range all {
-		if r.Group == old.Group && !old.Resource.Address && !r.Resource.DependsOn.Satisfied(other) {
+		if r.Group == old.Group && !old.Resource.Address && !r.Resource.DependsOn.IsSatisfied(other) {
 			k := key{r.Group, r.Resource.Name}
 			t.users = append(t.users, k, cmp.Or(names[k], k))
 		}

@@ -17,15 +17,12 @@ func State(t *testing.T) cluster.State {
 	t.Helper()
 	var s cluster.State
 	p := cluster.Policy{Groups: []cluster.GroupPolicy{Group("web", Resource("ip"))}}
-	for _, c := range []cluster.Command{
-		{Kind: cluster.CmdInit, ID: "id", Admission: cluster.Admission{Cluster: "c"}},
-		{Kind: cluster.CmdNode, Node: "n1",
-			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "i1", Role: cluster.RoleMember}}},
-		{Kind: cluster.CmdNode, Node: "n2",
-			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "i2", Role: cluster.RoleMember}}},
-		{Kind: cluster.CmdNode, Node: "w",
-			Admission: cluster.Admission{NodeInfo: &cluster.NodeState{ID: "iw", Role: cluster.RoleWitness}}},
-		{Kind: cluster.CmdConfig, Configuration: cluster.Configuration{Policy: &p}},
+	for _, c := range []cluster.Proposal{
+		{Command: cluster.InitCluster{ID: "id", Cluster: "c"}},
+		{Command: cluster.UpsertNode{Node: "n1", Info: &cluster.NodeState{ID: "i1", Role: cluster.RoleMember}}},
+		{Command: cluster.UpsertNode{Node: "n2", Info: &cluster.NodeState{ID: "i2", Role: cluster.RoleMember}}},
+		{Command: cluster.UpsertNode{Node: "w", Info: &cluster.NodeState{ID: "iw", Role: cluster.RoleWitness}}},
+		{Command: cluster.ApplyConfig{Policy: &p}},
 	} {
 		s = Apply(t, s, c)
 	}
@@ -33,7 +30,7 @@ func State(t *testing.T) cluster.State {
 }
 
 // Apply applies a command that must be applied, and checks everything that must hold of the result.
-func Apply(t *testing.T, s cluster.State, c cluster.Command) cluster.State {
+func Apply(t *testing.T, s cluster.State, c cluster.Proposal) cluster.State {
 	t.Helper()
 	if c.At.IsZero() {
 		c.At = Wall
@@ -41,7 +38,7 @@ func Apply(t *testing.T, s cluster.State, c cluster.Command) cluster.State {
 	s.Index++
 	next, res := s.Apply(c)
 	if !res.Applied {
-		t.Fatalf("%s: %+v", c.Kind, res)
+		t.Fatalf("%s: %+v", c.Kind(), res)
 	}
 	if err := CheckStep(s, next); err != nil {
 		t.Fatal(err)
@@ -66,8 +63,8 @@ func ThreeNodes(owner string) cluster.State {
 	return s
 }
 
-// Say is a result in words.
-func Say(r cluster.Result) string {
+// FormatResult is a result in words.
+func FormatResult(r cluster.Result) string {
 	switch {
 	case r.Applied:
 		return "applied"
@@ -104,9 +101,9 @@ func CheckStep(before, after cluster.State) error {
 		b := before.Groups[name]
 		a, ok := after.Groups[name]
 		if !ok {
-			if after.Retired[name] < b.Epoch {
+			if after.RetiredEpochs[name] < b.Epoch {
 				errs = append(errs, fmt.Errorf("invariant 1: group %s went at epoch %d, kept %d", name, b.Epoch,
-					after.Retired[name]))
+					after.RetiredEpochs[name]))
 			}
 			continue
 		}

@@ -1,0 +1,160 @@
+package cluster
+
+import (
+	"encoding/json"
+	"errors"
+)
+
+// decoders lists every command that this version knows.
+var decoders = map[CommandKind]func([]byte) (Command, error){
+	CmdInit:            decode[InitCluster],
+	CmdConfig:          decode[ApplyConfig],
+	CmdNode:            decode[UpsertNode],
+	CmdRemoveNode:      decode[RemoveNode],
+	CmdReplaceNode:     decode[ReplaceNode],
+	CmdKeys:            decode[RotateKeys],
+	CmdForce:           decode[ForceQuorum],
+	CmdAdmin:           decode[SetNodeAdmin],
+	CmdGroupAdmin:      decode[SetGroupAdmin],
+	CmdAssign:          decode[Assign],
+	CmdRelease:         decode[Release],
+	CmdReleased:        decode[ConfirmRelease],
+	CmdKill:            decode[Kill],
+	CmdTakeover:        decode[Takeover],
+	CmdGroupFailed:     decode[MarkFailed],
+	CmdGroupRecovered:  decode[MarkRecovered],
+	CmdRetry:           decode[Retry],
+	CmdNodeSeen:        decode[SetNodeLost],
+	CmdToken:           decode[CreateToken],
+	CmdUseToken:        decode[UseToken],
+	CmdUser:            decode[UpsertUser],
+	CmdRemoveUser:      decode[RemoveUser],
+	CmdDrained:         decode[EndDrain],
+	CmdProven:          decode[RecordProven],
+	CmdSettle:          decode[Settle],
+	CmdMaintenance:     decode[StartMaintenance],
+	CmdEndMaintenance:  decode[EndMaintenance],
+	CmdRolling:         decode[StartRollingRun],
+	CmdTurn:            decode[AdvanceRollingRun],
+	CmdEndRolling:      decode[EndRollingRun],
+	CmdTest:            decode[InjectFailure],
+	CmdPlan:            decode[SetPlan],
+	CmdResolvePlan:     decode[ResolvePlan],
+	CmdNote:            decode[RecordEvent],
+	CmdServed:          decode[MarkAvailable],
+	CmdBalancer:        decode[SetBalancerRequest],
+	CmdBalancerMembers: decode[RecordBalancerMembers],
+	CmdNotified:        decode[AdvanceReceiver],
+}
+
+func decode[C Command](data []byte) (Command, error) {
+	var c C
+	err := json.Unmarshal(data, &c)
+	return c, err
+}
+
+// proposalFields has the fields of Proposal without its JSON methods.
+type proposalFields Proposal
+
+// entryHeader is the part of a log entry that is the same for all commands.
+type entryHeader struct {
+	Kind CommandKind `json:"kind"`
+	proposalFields
+}
+
+// MarshalJSON encodes a proposal as one flat object with its own fields, the kind and the command's fields.
+func (p Proposal) MarshalJSON() ([]byte, error) {
+	if p.Command == nil {
+		return nil, errors.New("proposal has no command")
+	}
+	header := entryHeader{Kind: p.Kind(), proposalFields: proposalFields(p)}
+	fields := map[string]json.RawMessage{}
+	for _, part := range []any{p.Command, header} {
+		data, err := json.Marshal(part)
+		if err != nil {
+			return nil, err
+		}
+		if err := json.Unmarshal(data, &fields); err != nil {
+			return nil, err
+		}
+	}
+	return json.Marshal(fields)
+}
+
+// UnmarshalJSON decodes a log entry. An unknown kind is not an error: it yields an UnknownCommand. After an error
+// about the type of a field, p holds the fields that could be read.
+func (p *Proposal) UnmarshalJSON(data []byte) error {
+	var header entryHeader
+	err := json.Unmarshal(data, &header)
+	*p = Proposal(header.proposalFields)
+	decodeCommand, known := decoders[header.Kind]
+	if err != nil || !known {
+		p.Command = UnknownCommand{Name: header.Kind}
+		return err
+	}
+	p.Command, err = decodeCommand(data)
+	return err
+}
+
+// nestedEntry is the log format of the three commands below, which store their arguments in a fragment of the state.
+// Existing logs contain this format, and nodes of version 1.0 expect it during a rolling upgrade.
+type nestedEntry struct {
+	Node      string         `json:"node,omitempty"`
+	Disabled  bool           `json:"offline,omitempty"`
+	Rolling   RollingRun     `json:"rolling,omitzero"`
+	Balancing *BalancerState `json:"balancing,omitempty"`
+}
+
+// MarshalJSON implements json.Marshaler.
+func (c AdvanceRollingRun) MarshalJSON() ([]byte, error) {
+	return json.Marshal(nestedEntry{Node: c.Turn.Node, Rolling: RollingRun{Turns: []RollingTurn{c.Turn}}})
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (c *AdvanceRollingRun) UnmarshalJSON(data []byte) error {
+	var entry nestedEntry
+	if err := json.Unmarshal(data, &entry); err != nil {
+		return err
+	}
+	if len(entry.Rolling.Turns) == 1 {
+		c.Turn = entry.Rolling.Turns[0]
+	}
+	return nil
+}
+
+// MarshalJSON implements json.Marshaler.
+func (c SetBalancerRequest) MarshalJSON() ([]byte, error) {
+	requests := map[string]BalancerRequest{c.Node: c.Request}
+	return json.Marshal(nestedEntry{Node: c.Node, Balancing: &BalancerState{Requests: requests}})
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (c *SetBalancerRequest) UnmarshalJSON(data []byte) error {
+	var entry nestedEntry
+	if err := json.Unmarshal(data, &entry); err != nil {
+		return err
+	}
+	c.Node = entry.Node
+	if entry.Balancing != nil {
+		c.Request = entry.Balancing.Requests[entry.Node]
+	}
+	return nil
+}
+
+// MarshalJSON implements json.Marshaler.
+func (c RecordBalancerMembers) MarshalJSON() ([]byte, error) {
+	return json.Marshal(nestedEntry{Node: c.Node, Disabled: c.Disabled, Balancing: &BalancerState{Disabled: c.Members}})
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (c *RecordBalancerMembers) UnmarshalJSON(data []byte) error {
+	var entry nestedEntry
+	if err := json.Unmarshal(data, &entry); err != nil {
+		return err
+	}
+	c.Node, c.Disabled = entry.Node, entry.Disabled
+	if entry.Balancing != nil {
+		c.Members = entry.Balancing.Disabled
+	}
+	return nil
+}

@@ -1,0 +1,102 @@
+package cluster
+
+import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"testing"
+)
+
+// logEntries has one entry of every kind, with all of its fields, in the format of existing Raft logs.
+var logEntries = map[CommandKind]string{
+	CmdInit: `"cluster":"c","id":"i"`,
+	CmdConfig: `"version":1,"config":"x","policy":{},"kernel_lease":"gate",` +
+		`"found":{"g":["n"]},"renames":[{}],"together":[["g","h"]]`,
+	CmdNode:            `"node":"n","node_info":{"id":"i"}`,
+	CmdRemoveNode:      `"node":"n","force":true`,
+	CmdReplaceNode:     `"node":"n","id":"i","node_info":{"id":"j"}`,
+	CmdKeys:            `"id":"i"`,
+	CmdForce:           `"node":"n","id":"i"`,
+	CmdAdmin:           `"node":"n","admin":"drain","force":true,"drain":{"timeout_ns":1,"to":"m"}`,
+	CmdGroupAdmin:      `"group":"g","resource":"r","node":"n","offline":true`,
+	CmdAssign:          `"group":"g","epoch":1,"node":"n","plan":{}`,
+	CmdRelease:         `"group":"g","epoch":1,"node":"n","counted":true,"failing":"m","drain":{},"plan":{}`,
+	CmdReleased:        `"group":"g","epoch":1,"node":"n"`,
+	CmdKill:            `"group":"g","epoch":1`,
+	CmdTakeover:        `"group":"g","epoch":1,"node":"n"`,
+	CmdGroupFailed:     `"group":"g","epoch":1,"retry_at":"2026-05-04T12:00:00Z","broken":["r"]`,
+	CmdGroupRecovered:  `"group":"g","epoch":1,"steady":true`,
+	CmdRetry:           `"group":"g","epoch":1,"resource":"r"`,
+	CmdNodeSeen:        `"node":"n","lost":true,"steady":true`,
+	CmdToken:           `"id":"i","token":{"hash":"h"}`,
+	CmdUseToken:        `"id":"i","node":"n"`,
+	CmdUser:            `"id":"anna","user":{"id":"k"}`,
+	CmdRemoveUser:      `"id":"anna"`,
+	CmdDrained:         `"group":"g","epoch":1`,
+	CmdProven:          `"group":"g","resource":"r","proven":["p"]`,
+	CmdSettle:          `"group":"g","index":7`,
+	CmdMaintenance:     `"maintenance":{"node":"n","reason":"r"}`,
+	CmdEndMaintenance:  `"maintenance":{"node":"n"}`,
+	CmdRolling:         `"rolling":{"turns":[{"node":"n"}]}`,
+	CmdTurn:            `"node":"n","rolling":{"turns":[{"node":"n","step":"free"}]}`,
+	CmdEndRolling:      `"by":"n"`,
+	CmdTest:            `"group":"g","epoch":1,"resource":"r","node":"n"`,
+	CmdPlan:            `"group":"g","node":"n","plan":{"to":"n"}`,
+	CmdResolvePlan:     `"group":"g","epoch":1,"node":"n","plan":{}`,
+	CmdNote:            `"group":"g","epoch":1,"resource":"r","node":"n","dark":{"why":"w"}`,
+	CmdServed:          `"group":"g","epoch":1,"node":"n"`,
+	CmdBalancer:        `"node":"n","balancing":{"orders":{"n":"drain"}}`,
+	CmdBalancerMembers: `"node":"n","offline":true,"balancing":{"taken":[{"node":"n"}]}`,
+	CmdNotified:        `"id":"mail","index":7`,
+}
+
+func TestEveryCommandSurvivesEncoding(t *testing.T) {
+	if len(logEntries) != len(decoders) {
+		t.Errorf("%d sample entries for %d kinds of command", len(logEntries), len(decoders))
+	}
+	for kind, fields := range logEntries {
+		t.Run(string(kind), func(t *testing.T) {
+			p := mustDecode(t, fmt.Appendf(nil, `{"kind":%q,"term":3,"reason":{"text":"why"},%s}`, kind, fields))
+			if p.Kind() != kind || p.Term != 3 || p.Reason.Text != "why" {
+				t.Errorf("decoded as %+v", p)
+			}
+			if _, res := (State{}).Apply(p); res.Unknown {
+				t.Fatal(res.Why)
+			}
+			command := reflect.ValueOf(p.Command)
+			for i := range command.NumField() {
+				if command.Field(i).IsZero() {
+					t.Errorf("field %s was not decoded", command.Type().Field(i).Name)
+				}
+			}
+			data, err := json.Marshal(p)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if again := mustDecode(t, data); !reflect.DeepEqual(again, p) {
+				t.Errorf("%s decodes to %+v, want %+v", data, again, p)
+			}
+		})
+	}
+}
+
+func TestCommandsWithoutFieldsDoNotPanic(t *testing.T) {
+	for kind := range decoders {
+		State{}.Apply(mustDecode(t, fmt.Appendf(nil, `{"kind":%q}`, kind)))
+	}
+}
+
+func TestUnknownKindIsRefused(t *testing.T) {
+	if _, res := (State{}).Apply(mustDecode(t, []byte(`{"kind":"teleport"}`))); res.Applied || !res.Unknown {
+		t.Errorf("got %+v", res)
+	}
+}
+
+func mustDecode(t *testing.T, data []byte) Proposal {
+	t.Helper()
+	var p Proposal
+	if err := json.Unmarshal(data, &p); err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
