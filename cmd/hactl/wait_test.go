@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -316,7 +317,7 @@ func TestWaitTellsWhatItWaitsForAndSurvivesALeaderThatIsAway(t *testing.T) {
 	look("web is pending on n1, which is releasing it")
 	w.Update(starting)
 	w.Update(onN2)
-	if code := <-done; code != 0 || !strings.Contains(d.Out.String(), "web is online on n2 after 1.") {
+	if code := <-done; code != 0 || !regexp.MustCompile(`web is online on n2 after 1(\.\d)?s`).MatchString(d.Out.String()) {
 		t.Fatalf("got %d: %s", code, d.Out)
 	}
 }

@@ -11,15 +11,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Alarm rings at an instant of the clock that counts on in suspend (timerfd_create(2), CLOCK_BOOTTIME). The timers of
-// the runtime stop in suspend: one that was due after 100 ms still waits 100 ms when the machine wakes up.
+// Alarm calls a function at an instant of the boot clock, which keeps running during suspend
+// (timerfd_create(2), CLOCK_BOOTTIME). Go's own timers stop during suspend: a timer with 100 ms left still
+// waits 100 ms after resume.
 type Alarm struct {
 	fd   int
 	file *os.File
 	done sync.WaitGroup
 }
 
-// NewAlarm makes an alarm that calls ring, which must not block, each time it is due.
+// NewAlarm returns an unset alarm that calls onExpiry each time it expires. onExpiry must not block.
 func NewAlarm(onExpiry func()) (*Alarm, error) {
 	fd, err := unix.TimerfdCreate(unix.CLOCK_BOOTTIME, unix.TFD_CLOEXEC|unix.TFD_NONBLOCK)
 	if err != nil {
@@ -31,23 +32,23 @@ func NewAlarm(onExpiry func()) (*Alarm, error) {
 		return nil, errors.Join(fmt.Errorf("preparing a timer that counts suspend: %w", err), a.file.Close())
 	}
 	a.done.Go(func() {
-		for c.Read(consumeExpirations) == nil { // else it is closed
+		for c.Read(consumeExpirations) == nil { // Read fails once the alarm is closed.
 			onExpiry()
 		}
 	})
 	return a, nil
 }
 
-// consumeExpirations takes the rings of a timer; false: there are none. The scheduler of Go is not told of the call, for the reason
-// that read has.
+// consumeExpirations resets the expiration counter of a timerfd and reports whether the timer had expired. It
+// uses a raw system call to avoid waking the Go runtime's monitor thread.
 func consumeExpirations(fd uintptr) bool {
 	var expirations [8]byte
 	_, _, errno := unix.RawSyscall(unix.SYS_READ, fd, uintptr(unsafe.Pointer(&expirations)), uintptr(len(expirations)))
 	return errno != unix.EAGAIN
 }
 
-// Set moves the alarm to an instant of Now's clock; one that has passed rings at once. Not after Close; nil does
-// nothing.
+// Set reschedules the alarm to an instant of the boot clock (see Now). An instant in the past expires
+// immediately. Set must not be called after Close. It does nothing on a nil Alarm.
 func (a *Alarm) Set(at time.Time) error {
 	if a == nil {
 		return nil
@@ -59,7 +60,7 @@ func (a *Alarm) Set(at time.Time) error {
 	return nil
 }
 
-// Close ends the alarm; ring is not called afterwards. nil does nothing.
+// Close stops the alarm. The callback does not run after Close returns. Close does nothing on a nil Alarm.
 func (a *Alarm) Close() error {
 	if a == nil {
 		return nil

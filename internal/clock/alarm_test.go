@@ -19,11 +19,11 @@ func TestAlarm(t *testing.T) {
 	}
 	begin := Now()
 	set(begin.Add(time.Hour))
-	set(begin.Add(20 * time.Millisecond)) // the newest counts
+	set(begin.Add(20 * time.Millisecond)) // This replaces the previous deadline.
 	if at := <-fired; at.Sub(begin) < 20*time.Millisecond {
 		t.Errorf("fired after %v, want 20ms", at.Sub(begin))
 	}
-	set(begin) // passed
+	set(begin) // This instant is in the past.
 	select {
 	case <-fired:
 	case <-time.After(10 * time.Second):

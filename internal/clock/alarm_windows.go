@@ -5,17 +5,19 @@ import (
 	"time"
 )
 
-// Alarm rings at an instant. The waits of Windows count suspend or do not, by version: look at Now when it has fired.
+// Alarm calls a function at an instant of the boot clock. Whether the wait includes suspend depends on the
+// version of the operating system, so callers must check Now when the alarm expires.
 type Alarm struct {
 	mu       sync.Mutex
 	onExpiry func()
 	timer    *time.Timer
 }
 
-// NewAlarm makes an alarm that calls ring, which must not block, each time it is due.
+// NewAlarm returns an unset alarm that calls onExpiry each time it expires. onExpiry must not block.
 func NewAlarm(onExpiry func()) (*Alarm, error) { return &Alarm{onExpiry: onExpiry}, nil }
 
-// Set moves the alarm to an instant of Now's clock; one that has passed rings at once. nil does nothing.
+// Set reschedules the alarm to an instant of the boot clock (see Now). An instant in the past expires
+// immediately. Set does nothing on a nil Alarm.
 func (a *Alarm) Set(at time.Time) error {
 	if a == nil {
 		return nil
@@ -29,7 +31,7 @@ func (a *Alarm) Set(at time.Time) error {
 	return nil
 }
 
-// Close ends the alarm. nil does nothing.
+// Close stops the alarm. It does nothing on a nil Alarm.
 func (a *Alarm) Close() error {
 	if a == nil {
 		return nil

@@ -1,6 +1,7 @@
 package clock
 
 import (
+	"bytes"
 	"os"
 	"strings"
 	"time"
@@ -9,13 +10,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// readBootClock reads CLOCK_BOOTTIME (clock_gettime(2)). The call cannot fail on any kernel this program runs on (2.6.39).
+// readBootClock reads CLOCK_BOOTTIME (clock_gettime(2)), which exists since Linux 2.6.39.
 func readBootClock() time.Duration { return readClock(unix.CLOCK_BOOTTIME) }
 
 func readMonotonicClock() time.Duration { return readClock(unix.CLOCK_MONOTONIC) }
 
-// readClock asks for a clock without telling the scheduler of Go: unix.ClockGettime announces a system call that may
-// block, which wakes the runtime's monitor thread each time. A process at rest spent a tenth of its CPU time on that.
+// readClock reads a kernel clock with a raw system call. unix.ClockGettime announces a potentially blocking
+// call to the Go scheduler, which wakes the runtime's monitor thread. That accounted for a tenth of an idle
+// agent's CPU time.
 func readClock(clock uintptr) time.Duration {
 	var ts unix.Timespec
 	if _, _, errno := unix.RawSyscall(unix.SYS_CLOCK_GETTIME, clock, uintptr(unsafe.Pointer(&ts)), 0); errno != 0 {
@@ -24,7 +26,8 @@ func readClock(clock uintptr) time.Duration {
 	return time.Duration(ts.Nano())
 }
 
-// BootID names this boot of the machine; empty when it cannot be told (proc(5), sys/kernel/random/boot_id).
+// BootID returns an ID that changes with each boot, or "" if it is unavailable (proc(5),
+// sys/kernel/random/boot_id).
 func BootID() string {
 	text, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
@@ -33,13 +36,19 @@ func BootID() string {
 	return strings.TrimSpace(string(text))
 }
 
-// StartID identifies the newest start of this machine. In a container that is the start of its first process, because the
-// boot id is the host's.
+// StartID returns an ID that changes each time this machine or container starts. A container shares the boot
+// ID of its host, so the ID includes the start time of process 1.
 func StartID() string {
-	text, err := os.ReadFile("/proc/1/stat")
-	fields := strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:]))
-	if err != nil || len(fields) < 20 {
+	stat, err := os.ReadFile("/proc/1/stat")
+	if err != nil {
 		return BootID()
 	}
-	return BootID() + "/" + fields[19] // field 22: starttime
+	// Field 2 is the command in parentheses, which may contain spaces. The start time is field 22.
+	const startTimeIndex = 22 - 3
+	afterCommand := stat[bytes.LastIndexByte(stat, ')')+1:]
+	fields := strings.Fields(string(afterCommand))
+	if len(fields) <= startTimeIndex {
+		return BootID()
+	}
+	return BootID() + "/" + fields[startTimeIndex]
 }

@@ -13,7 +13,7 @@ import (
 
 var (
 	realtime = windows.NewLazySystemDLL("api-ms-win-core-realtime-l1-1-1.dll")
-	// Both count 100 ns units since boot. Only the first one counts on in suspend.
+	// Both functions return the time since boot in units of 100 ns. Only the first includes suspend.
 	queryInterruptTimePrecise         = realtime.NewProc("QueryInterruptTimePrecise")
 	queryUnbiasedInterruptTimePrecise = realtime.NewProc("QueryUnbiasedInterruptTimePrecise")
 
@@ -30,11 +30,11 @@ func readClock(clock *windows.LazyProc) time.Duration {
 	return time.Duration(t * 100)
 }
 
-// bootKey is a volatile key of the registry, which Windows keeps until the machine stops.
+// bootKey is a volatile registry key, which Windows discards at shutdown.
 const bootKey = `SOFTWARE\had-boot`
 
-// BootID names this boot of the machine; empty when it cannot be told. It is the time at which the first process of had
-// made the key.
+// BootID returns an ID that changes with each boot, or "" if it is unavailable. The ID is the time at which
+// the first had process after boot created bootKey.
 var BootID = sync.OnceValue(func() string {
 	k, err := openVolatileKey(bootKey)
 	if err != nil {
@@ -48,8 +48,8 @@ var BootID = sync.OnceValue(func() string {
 	return fmt.Sprintf("%016x", info.ModTime().UnixNano())
 })
 
-// openVolatileKey opens a key of this machine, and makes it if it is not there. registry.CreateKey makes only keys that
-// survive a boot.
+// openVolatileKey opens or creates a volatile key under HKEY_LOCAL_MACHINE. registry.CreateKey can only
+// create persistent keys.
 func openVolatileKey(path string) (registry.Key, error) {
 	const volatile = 1 // REG_OPTION_VOLATILE
 	name, err := windows.UTF16PtrFromString(path)
@@ -65,5 +65,5 @@ func openVolatileKey(path string) (registry.Key, error) {
 	return k, nil
 }
 
-// StartID identifies the newest start of this machine.
+// StartID returns an ID that changes each time this machine starts.
 func StartID() string { return BootID() }

@@ -1,5 +1,3 @@
-// This file waits for a time, or for the end of a context, and wakes loops that wait.
-
 package clock
 
 import (
@@ -7,7 +5,7 @@ import (
 	"time"
 )
 
-// Sleep waits for d. It returns early, and false, when ctx ends.
+// Sleep waits until d has elapsed or ctx is done. It returns false if ctx is done.
 func Sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():
@@ -16,8 +14,8 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-// Wake tells the loop that reads from a channel with room for one that it has something to do. It never waits: a loop
-// that has been told already looks at everything anyway.
+// Wake signals a loop through a channel of capacity 1. It never blocks: if a signal is already pending, the
+// loop will see the latest state anyway.
 func Wake(loop chan<- struct{}) {
 	select {
 	case loop <- struct{}{}:

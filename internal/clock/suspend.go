@@ -6,42 +6,48 @@ import (
 	"time"
 )
 
-// minSuspend is the least that counts as a suspend. The two clocks are read one after the other, so their distance is
-// known to a microsecond or so; they are steered alike and part for nothing but a suspend, which takes far longer.
+// minSuspend is the smallest gap between the boot clock and the monotonic clock that counts as a suspend.
+// Reading the clocks one after the other causes an error of about a microsecond. Time synchronization adjusts
+// both equally, so only a suspend makes them diverge, and a suspend takes far longer than this.
 const minSuspend = 5 * time.Millisecond
 
-// maxClockReads bounds how often the two clocks are read when this thread is stopped in between.
+// maxClockReads limits the attempts to read both clocks without being preempted in between.
 const maxClockReads = 5
 
-// TotalSuspended is how long this machine was suspended since its boot, to within some microseconds: one clock counts it and
-// the other does not. In a time namespace of Linux it is more by a constant.
+// TotalSuspended returns how long this machine has been suspended since boot, accurate to a few microseconds.
+// It is the difference between the boot clock and the monotonic clock. A Linux time namespace adds a constant
+// offset.
 func TotalSuspended() time.Duration {
 	var suspended time.Duration
-	best := time.Duration(math.MaxInt64)
+	uncertainty := time.Duration(math.MaxInt64)
 	for range maxClockReads {
-		before, boot, after := readMonotonicClock(), readBootClock(), readMonotonicClock()
-		if after-before < best {
-			best, suspended = after-before, boot-before
+		before := readMonotonicClock()
+		boot := readBootClock()
+		after := readMonotonicClock()
+		if after-before < uncertainty {
+			uncertainty = after - before
+			suspended = boot - before
 		}
-		if best < 100*time.Microsecond {
+		if uncertainty < 100*time.Microsecond {
 			break
 		}
 	}
 	return suspended
 }
 
-// SuspendDetector notices that this machine was suspended, by the time that only one of two clocks counted. What counts in
-// ticks of the kernel (timeouts of nf_tables, lifetimes of addresses) was stopped meanwhile: it does not end when the
-// lease does. Safe for concurrent use. A paused virtual machine whose clocks all stop is not noticed by
-// anybody inside.
+// SuspendDetector detects that this machine was suspended. Kernel timers that count ticks, such as nftables
+// timeouts and address lifetimes, stop during suspend and then no longer expire with the lease.
+//
+// It cannot detect a pause of a virtual machine that stops all clocks. It is safe for concurrent use.
 type SuspendDetector struct {
-	totalSuspended func() time.Duration // spent in suspend since boot
+	totalSuspended func() time.Duration
 
 	mu       sync.Mutex
 	reported time.Duration
 }
 
-// NewSuspendDetector counts from now on. asleep tells how long this machine was suspended since its boot; nil: Asleep.
+// NewSuspendDetector returns a detector that ignores earlier suspends. If totalSuspended is nil, it uses
+// TotalSuspended.
 func NewSuspendDetector(totalSuspended func() time.Duration) *SuspendDetector {
 	if totalSuspended == nil {
 		totalSuspended = TotalSuspended
@@ -49,26 +55,26 @@ func NewSuspendDetector(totalSuspended func() time.Duration) *SuspendDetector {
 	return &SuspendDetector{totalSuspended: totalSuspended, reported: totalSuspended()}
 }
 
-// Total is how long the machine had been suspended since its boot, as far as Noticed has told.
+// Total returns the total suspend time since boot that the detector has accounted for.
 func (s *SuspendDetector) Total() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.reported
 }
 
-// WasSuspendedSince says that this machine was suspended since it had been so for that long in all.
+// WasSuspendedSince reports whether this machine was suspended after TotalSuspended returned previousTotal.
 func WasSuspendedSince(previousTotal time.Duration) bool {
 	return TotalSuspended()-previousTotal >= minSuspend
 }
 
-// Detect is how long the machine was suspended since the last call, or since NewSuspendDetector; 0: it was not. Each suspend
-// is reported once.
+// Detect returns how long the machine was suspended since the previous call, or 0 if it was not. It reports
+// each suspend once.
 func (s *SuspendDetector) Detect() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.totalSuspended()
 	jump := now - s.reported
-	if jump < 0 { // the reading before was taken by a thread that was stopped in between
+	if jump < 0 { // The previous reading was too high because its thread was preempted.
 		s.reported = now
 	}
 	if jump < minSuspend {

@@ -6,7 +6,7 @@ import (
 )
 
 func TestSuspendIsDetectedOnce(t *testing.T) {
-	asleep := 3 * time.Hour // before this process began
+	asleep := 3 * time.Hour // This suspend precedes the detector.
 	s := NewSuspendDetector(func() time.Duration { return asleep })
 	if d := s.Detect(); d != 0 {
 		t.Errorf("noticed %v of what was before", d)
@@ -18,7 +18,7 @@ func TestSuspendIsDetectedOnce(t *testing.T) {
 	if d := s.Detect(); d != 0 {
 		t.Errorf("noticed %v a second time", d)
 	}
-	for range 100 { // what is too short to tell adds up
+	for range 100 { // Suspends below the threshold accumulate.
 		asleep += minSuspend / 10
 		if d := s.Detect(); d != 0 {
 			asleep = 0

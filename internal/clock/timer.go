@@ -2,17 +2,17 @@ package clock
 
 import "time"
 
-// Timer rings after a while, suspend included, for a loop that waits again and again. A time.Timer wakes a process at
-// rest about four times for each wait: twice in the poller, which waits in whole milliseconds, and about as often in
-// the runtime's monitor thread. This one wakes it once, when it is due (Linux; elsewhere they are the same).
+// Timer is a reusable timer on the boot clock, for loops that wait repeatedly. On Linux it wakes an idle
+// process once per wait. A time.Timer does so about four times: twice in the network poller, which waits in
+// whole milliseconds, and about as often in the runtime's monitor thread.
 type Timer struct {
-	C <-chan struct{} // a ring that was under way at a Reset may still come after it, too early
+	C <-chan struct{} // may deliver early if the previous deadline expires during Reset
 
 	fired chan struct{}
-	alarm *Alarm // nil where the system has none left
+	alarm *Alarm // nil if the kernel timer could not be created
 }
 
-// NewTimer makes a timer that is not set.
+// NewTimer returns an unset timer.
 func NewTimer() *Timer {
 	fired := make(chan struct{}, 1)
 	t := &Timer{C: fired, fired: fired}
@@ -22,23 +22,21 @@ func NewTimer() *Timer {
 	return t
 }
 
-func (t *Timer) fire() {
-	select {
-	case t.fired <- struct{}{}:
-	default:
-	}
-}
+func (t *Timer) fire() { Wake(t.fired) }
 
-// Reset has the timer ring after d and no longer at the time before. It is for one goroutine.
+// Reset replaces the deadline with one that is d from now. It is not safe for concurrent use.
 func (t *Timer) Reset(d time.Duration) {
 	select {
 	case <-t.fired:
 	default:
 	}
-	if t.alarm == nil || t.alarm.Set(Now().Add(d)) != nil {
-		time.AfterFunc(d, t.fire)
+	if t.alarm != nil {
+		if err := t.alarm.Set(Now().Add(d)); err == nil {
+			return
+		}
 	}
+	time.AfterFunc(d, t.fire) // Fall back to a runtime timer.
 }
 
-// Close ends the timer.
+// Close releases the kernel timer.
 func (t *Timer) Close() error { return t.alarm.Close() }

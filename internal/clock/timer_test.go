@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// One that the system has an alarm for and one that it has none for do the same.
+// A Timer behaves the same with and without a kernel timer.
 func TestTimer(t *testing.T) {
 	without := NewTimer()
 	if err := without.alarm.Close(); err != nil {
@@ -33,7 +33,7 @@ func TestTimer(t *testing.T) {
 				time.Sleep(time.Millisecond)
 			}
 			begin = time.Now()
-			timer.Reset(20 * time.Millisecond) // the ring before is not taken for this one
+			timer.Reset(20 * time.Millisecond) // Reset must discard the pending expiry.
 			<-timer.C
 			if took := time.Since(begin); took < 15*time.Millisecond {
 				t.Errorf("rang after %v: that was the time before", took)
@@ -45,7 +45,6 @@ func TestTimer(t *testing.T) {
 	}
 }
 
-// A later time takes the place of an earlier one.
 func TestTimerResetReplacesDeadline(t *testing.T) {
 	timer := NewTimer()
 	defer timer.Close()

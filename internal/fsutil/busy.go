@@ -1,5 +1,8 @@
-// Package fsutil works with files that another program has open for a moment. On Windows a file cannot be replaced while
-// somebody reads it, nor read while a program for backups or against viruses has it for itself.
+// Package fsutil provides file operations that tolerate briefly locked files and hung file systems.
+//
+// On Windows a file cannot be replaced while another process reads it, and cannot be read while a backup
+// program or virus scanner has it open exclusively. The wrappers around package os retry there for up to one
+// second.
 package fsutil
 
 import (
@@ -8,10 +11,10 @@ import (
 	"os"
 )
 
-// Rename is os.Rename for such a file.
+// Rename is like os.Rename, but retries while the file is in use.
 func Rename(from, to string) error { return retryWhileInUse(func() error { return rename(from, to) }) }
 
-// ReadFile is os.ReadFile for such a file.
+// ReadFile is like os.ReadFile, but retries while the file is in use.
 func ReadFile(name string) (b []byte, err error) {
 	err = retryWhileInUse(func() error {
 		b, err = os.ReadFile(name)
@@ -20,7 +23,7 @@ func ReadFile(name string) (b []byte, err error) {
 	return b, err
 }
 
-// OpenFile is os.OpenFile for such a file.
+// OpenFile is like os.OpenFile, but retries while the file is in use.
 func OpenFile(name string, flag int, perm os.FileMode) (f *os.File, err error) {
 	err = retryWhileInUse(func() error {
 		f, err = os.OpenFile(name, flag, perm)
@@ -29,8 +32,9 @@ func OpenFile(name string, flag int, perm os.FileMode) (f *os.File, err error) {
 	return f, err
 }
 
-// OpenRegular is os.Open for such a file. It opens nothing but a regular file, because services can replace theirs: whoever
-// opens a pipe waits for ever, and whoever opens a watchdog device arms it, and it resets the machine.
+// OpenRegular is like os.Open, but retries while the file is in use and fails unless it is a regular file.
+// Use it for files that a service can replace: opening a named pipe blocks forever, and opening a watchdog
+// device arms it.
 func OpenRegular(name string) (f *os.File, err error) {
 	err = retryWhileInUse(func() error {
 		f, err = openRegular(name)
@@ -39,7 +43,7 @@ func OpenRegular(name string) (f *os.File, err error) {
 	return f, err
 }
 
-// checkRegular refuses a file that is a pipe, a device or a folder.
+// checkRegular returns an error if f is a pipe, a device or a directory.
 func checkRegular(f *os.File) error {
 	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
 		return errors.Join(fmt.Errorf("%s is not a regular file", f.Name()), err)
@@ -47,5 +51,5 @@ func checkRegular(f *os.File) error {
 	return nil
 }
 
-// Remove is os.Remove for such a file.
+// Remove is like os.Remove, but retries while the file is in use.
 func Remove(name string) error { return retryWhileInUse(func() error { return os.Remove(name) }) }

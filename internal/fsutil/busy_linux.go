@@ -8,13 +8,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// retryWhileInUse has nothing to wait for: Linux replaces a file that others have open.
+// retryWhileInUse calls do once, because open files do not block other operations on Linux.
 func retryWhileInUse(do func() error) error { return do() }
 
 func rename(from, to string) error { return os.Rename(from, to) }
 
 func openRegular(name string) (*os.File, error) {
-	handle, err := os.OpenFile(name, unix.O_PATH, 0) // finds it, and does not open it yet
+	handle, err := os.OpenFile(name, unix.O_PATH, 0) // O_PATH resolves the name without opening the file.
 	if err != nil {
 		return nil, err
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A service may put a pipe in the place of its file at any time, and nobody writes to it.
+// A service can replace its file with a named pipe that has no writer.
 func TestOpenRegularRejectsPipe(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "server.xml")
 	if err := syscall.Mkfifo(name, 0o644); err != nil {

@@ -8,21 +8,23 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// inUseTimeout is far longer than others have a file open.
+// inUseTimeout is far longer than other programs normally keep a file locked.
 const inUseTimeout = time.Second
 
-// retryWhileInUse repeats what Windows refuses while another process uses the file.
+// retryWhileInUse repeats do while it fails because another process is using the file.
 func retryWhileInUse(do func() error) error {
-	for end := time.Now().Add(inUseTimeout); ; time.Sleep(5 * time.Millisecond) {
+	deadline := time.Now().Add(inUseTimeout)
+	for {
 		err := do()
-		if !errors.Is(err, windows.ERROR_SHARING_VIOLATION) && !errors.Is(err, windows.ERROR_ACCESS_DENIED) ||
-			time.Now().After(end) {
+		inUse := errors.Is(err, windows.ERROR_SHARING_VIOLATION) || errors.Is(err, windows.ERROR_ACCESS_DENIED)
+		if !inUse || time.Now().After(deadline) {
 			return err
 		}
+		time.Sleep(5 * time.Millisecond)
 	}
 }
 
-// rename is os.Rename that returns when the new name is on disk. Windows has no sync of directories.
+// rename returns only after the new name is on disk, because Windows cannot sync a directory afterwards.
 func rename(from, to string) error {
 	a, err := windows.UTF16PtrFromString(from)
 	if err != nil {

@@ -10,8 +10,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// A file is replaced, read, opened and removed although another program has it for itself, for a tenth of a second each
-// time.
+// Another handle holds the file exclusively for the first 100 ms of each operation.
 func TestOperationsRetryWhileFileIsInUse(t *testing.T) {
 	dir := t.TempDir()
 	file, next := filepath.Join(dir, "file"), filepath.Join(dir, "next")

@@ -7,17 +7,17 @@ import (
 	"sync"
 )
 
-// ErrTimeout says that the caller of Apart has stopped waiting.
+// ErrTimeout means that the context was done before a guarded operation finished.
 var ErrTimeout = errors.New("the files are still being read; perhaps their file system does not answer")
 
-// HangGuard bounds what hangs: it runs one function at a time.
+// A HangGuard runs one operation at a time, so a hung file system blocks at most one goroutine per guard.
 type HangGuard chan struct{}
 
-// NewHangGuard returns a free one.
+// NewHangGuard returns an idle guard.
 func NewHangGuard() HangGuard { return make(HangGuard, 1) }
 
-// RunGuarded runs fn beside its caller, who waits for it until wait ends. Nothing interrupts a file system that hangs, and
-// neither other nodes nor the end of the agent may wait for that. Errors: ErrTimeout.
+// RunGuarded runs fn in another goroutine and returns its result, or ErrTimeout if ctx is done first. A call
+// into a hung file system cannot be interrupted, and must not delay other nodes or the agent's shutdown.
 func RunGuarded[T any](ctx context.Context, guard HangGuard, fn func() T) (result T, err error) {
 	select {
 	case guard <- struct{}{}:
@@ -37,10 +37,12 @@ func RunGuarded[T any](ctx context.Context, guard HangGuard, fn func() T) (resul
 	}
 }
 
-// fileGuards has a Lane for each file that Within was asked for. These are named in a configuration, so they are few.
+// fileGuards maps a file name to its HangGuard. Entries are never removed, because the few names come from
+// the configuration.
 var fileGuards sync.Map
 
-// ReadGuarded reads a file Apart. A file that hangs delays no other. Errors: ErrTimeout, and those of read.
+// ReadGuarded calls read like RunGuarded does. Each file has its own guard, so a hung file does not delay
+// others. The error wraps ErrTimeout or comes from read.
 func ReadGuarded[T any](ctx context.Context, name string, read func(name string) (T, error)) (content T, err error) {
 	type result struct {
 		content T

@@ -6,8 +6,9 @@ import (
 	"slices"
 )
 
-// MissingAddresses returns those of the addresses that no interface of this machine has. lo has one loopback address, and
-// receives what is sent to any.
+// MissingAddresses returns the addresses that are not assigned to any local interface, or nil if the
+// interfaces cannot be listed. Loopback addresses are never missing, because the loopback interface accepts
+// all of them.
 func MissingAddresses(addresses []netip.Addr) []netip.Addr {
 	all, err := net.InterfaceAddrs()
 	if err != nil {

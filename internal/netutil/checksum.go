@@ -1,11 +1,12 @@
-// Package netutil has what several packages need of the Internet protocols: their checksum, and the addresses of this
-// machine.
+// Package netutil provides the Internet checksum, a check for local addresses, and a listener that withstands
+// floods.
 package netutil
 
 import "encoding/binary"
 
-// Checksum is that of RFC 1071. All parts but the last have an even length. pseudo is what a pseudo header has besides
-// the addresses: the protocol and the length. Over parts with a right checksum it returns 0.
+// Checksum computes the Internet checksum (RFC 1071) of the concatenated parts. All parts but the last must
+// have an even length. pseudo is the sum of the pseudo-header's protocol and length fields. The result is 0
+// if the parts already contain a correct checksum.
 func Checksum(pseudo int, parts ...[]byte) uint16 {
 	sum := uint32(pseudo)
 	for _, p := range parts {

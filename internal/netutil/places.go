@@ -1,5 +1,3 @@
-// This file bounds the connections that an open port takes: an agent without files or memory loses its lease.
-
 package netutil
 
 import (
@@ -14,23 +12,28 @@ import (
 	"hacluster/internal/clock"
 )
 
-// acceptInterval is the least time between two connections: a flood costs a tenth of a core.
+// acceptInterval is the minimum time between two accepted connections. It limits a flood to a tenth of a
+// core.
 const acceptInterval = 2 * time.Millisecond
 
-// What the connections of a port send is read at 250 kB a second in all, a piece of each in turn. A megabyte of tiny
-// frames or chunks costs half a second of a core, and needs no login.
+// All connections of a listener share a read rate of 250 kB/s and take turns. Without the limit, an
+// unauthenticated client could consume half a second of CPU time with one megabyte of tiny HTTP frames or
+// chunks.
 const (
 	delayPerByte = 4 * time.Microsecond
 	maxReadSize  = 2 << 10
 )
 
-// LimitListener has places for Most connections. When all are taken, the oldest connection of the machine that has the most
-// is closed. So a machine that floods the port only displaces its own connections.
+// LimitListener limits the number of connections and the rate at which they are accepted and read, because an
+// agent that runs out of file descriptors or memory loses its lease.
+//
+// Above MaxConns it closes the oldest connection of the source that has the most. A host that floods the port
+// therefore evicts only its own connections.
 type LimitListener struct {
 	net.Listener
 	MaxConns   int
-	lastAccept time.Time     // when the newest was accepted
-	readTurn   chan struct{} // full while a connection pays for what was read
+	lastAccept time.Time
+	readTurn   chan struct{} // held while a connection sleeps for the bytes that it has read
 
 	mu    sync.Mutex
 	conns []*limitedConn // oldest first
@@ -40,11 +43,11 @@ type limitedConn struct {
 	net.Conn
 	listener *LimitListener
 	from     netip.Addr
-	ctx      context.Context // ends when it is closed
+	ctx      context.Context // canceled when the connection is closed
 	cancel   context.CancelFunc
 }
 
-// Accept is called by one goroutine.
+// Accept implements net.Listener. It is not safe for concurrent use.
 func (l *LimitListener) Accept() (net.Conn, error) {
 	time.Sleep(acceptInterval - time.Since(l.lastAccept))
 	c, err := l.Listener.Accept()
@@ -60,23 +63,25 @@ func (l *LimitListener) Accept() (net.Conn, error) {
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.conns = append(l.conns, p); len(l.conns) > l.MaxConns {
-		most := IndexOfBusiestSource(l.conns, func(o *limitedConn) netip.Addr { return o.from })
-		l.conns[most].cancel()
-		l.conns[most].Conn.Close()
-		l.conns = slices.Delete(l.conns, most, most+1)
+	l.conns = append(l.conns, p)
+	if len(l.conns) > l.MaxConns {
+		victim := IndexOfBusiestSource(l.conns, func(o *limitedConn) netip.Addr { return o.from })
+		l.conns[victim].cancel()
+		l.conns[victim].Conn.Close()
+		l.conns = slices.Delete(l.conns, victim, victim+1)
 	}
 	return p, nil
 }
 
-// SourcePrefix is the range from which one machine can choose its addresses: an IPv4 address, or the /64 of IPv6.
+// SourcePrefix returns the range of addresses that a single host can use: one IPv4 address, or an IPv6 /64.
 func SourcePrefix(a netip.Addr) netip.Prefix {
 	a = a.Unmap()
 	p, _ := a.Prefix(min(a.BitLen(), 64))
 	return p
 }
 
-// IndexOfBusiestSource returns the index of the first element that comes from the Source with the most elements.
+// IndexOfBusiestSource groups the elements by SourcePrefix and returns the index of the first element of the
+// largest group.
 func IndexOfBusiestSource[T any](all []T, from func(T) netip.Addr) (first int) {
 	count := map[netip.Prefix]int{}
 	for _, one := range all {
@@ -90,7 +95,7 @@ func IndexOfBusiestSource[T any](all []T, from func(T) netip.Addr) (first int) {
 	return first
 }
 
-// Read waits for its turn after it has read, so a connection that is silent delays nobody.
+// Read applies the rate limit after reading, so that an idle connection does not delay the others.
 func (p *limitedConn) Read(b []byte) (int, error) {
 	n, err := p.Conn.Read(b[:min(len(b), maxReadSize)])
 	if n == 0 {
@@ -106,7 +111,7 @@ func (p *limitedConn) Read(b []byte) (int, error) {
 	}
 }
 
-// Close frees the place.
+// Close closes the connection and removes it from the listener's count.
 func (p *limitedConn) Close() error {
 	p.cancel()
 	p.listener.mu.Lock()
@@ -115,34 +120,44 @@ func (p *limitedConn) Close() error {
 	return p.Conn.Close()
 }
 
-var listenRetryInterval = 10 * time.Second // between two attempts to open a port; tests have less patience
+var listenRetryInterval = 10 * time.Second // Tests shorten it.
 
-// Serve has the server answer at some addresses until ctx ends, to most connections at each, by TLS if it has a
-// configuration for that. A port that cannot be opened is tried again, because its address may come later than the
-// agent. tell hears when a port is shut, and with nil when it is open after that.
-func Serve(ctx context.Context, listen []string, most int, server *http.Server, tell func(at string, err error)) {
+// Serve runs server on the given addresses until ctx is done, with at most maxConns connections on each. It
+// uses TLS if server.TLSConfig is set.
+//
+// Serve retries a port that it cannot open, because the address may be assigned after the agent starts. It
+// calls report once with the error when a port fails, and with nil when the port has recovered.
+func Serve(ctx context.Context, addrs []string, maxConns int, server *http.Server, report func(addr string, err error)) {
 	defer context.AfterFunc(ctx, func() { server.Close() })()
 	serve := server.Serve
-	if server.TLSConfig != nil { // asked before the first Serve, which gives each server one
+	if server.TLSConfig != nil { // Check this first: server.Serve sets TLSConfig as a side effect.
 		serve = func(l net.Listener) error { return server.ServeTLS(l, "", "") }
 	}
-	var all sync.WaitGroup
-	defer all.Wait()
-	for _, at := range listen {
-		all.Go(func() {
-			shut := false
-			is := func(err error) {
-				if ctx.Err() == nil && shut != (err != nil) {
-					shut = !shut
-					tell(at, err)
-				}
-			}
-			for ; ctx.Err() == nil; clock.Sleep(ctx, listenRetryInterval) {
-				l, err := new(net.ListenConfig).Listen(ctx, "tcp", at)
-				if is(err); err == nil {
-					is(serve(&LimitListener{Listener: l, MaxConns: most}))
-				}
-			}
-		})
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for _, addr := range addrs {
+		wg.Go(func() { serveWithRetry(ctx, addr, maxConns, serve, report) })
+	}
+}
+
+// serveWithRetry keeps one port open until ctx is done, and reports each change between failing and working.
+func serveWithRetry(ctx context.Context, addr string, maxConns int, serve func(net.Listener) error,
+	report func(addr string, err error)) {
+	wasFailing := false
+	reportChange := func(err error) {
+		failing := err != nil
+		if failing != wasFailing && ctx.Err() == nil {
+			wasFailing = failing
+			report(addr, err)
+		}
+	}
+	for ctx.Err() == nil {
+		ln, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
+		reportChange(err)
+		if err == nil {
+			err = serve(&LimitListener{Listener: ln, MaxConns: maxConns})
+			reportChange(err)
+		}
+		clock.Sleep(ctx, listenRetryInterval)
 	}
 }

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// fakeListener is a listener whose callers have an address each.
+// fakeListener returns one connection from one /64 prefix, and all later ones from different addresses of
+// another.
 type fakeListener struct {
 	net.Listener
 	conns []*fakeConn
@@ -48,7 +49,7 @@ func TestFloodEvictsOnlyItsOwnPrefix(t *testing.T) {
 	}
 }
 
-// TestServeRetriesPortInUse: an agent may start before its address is there. Another port serves meanwhile.
+// An agent may start before its port is available. Its other ports must work in the meantime.
 func TestServeRetriesPortInUse(t *testing.T) {
 	listenRetryInterval = time.Millisecond
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -5,10 +5,12 @@ import (
 	"io/fs"
 )
 
-// checkPermissions refuses a file that every user may read.
+// checkPermissions returns an error if the file is accessible to all users.
 func checkPermissions(info fs.FileInfo, path string) error {
 	if info.Mode().Perm()&0o007 != 0 {
 		return fmt.Errorf("%s may be read by every user of this node: chmod o= %s", path, path)
 	}
 	return nil
 }
+
+func localPath(path string) string { return path }

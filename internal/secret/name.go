@@ -12,28 +12,29 @@ const secretNames = `pass(?:w(?:or)?d|phrase)|\bpwd\b|(?:key|store)pass\b|secret
 	`(?:api|access|private|signing|encryption|master)[._-]?key`
 
 var (
-	// namePattern matches the parameters of agents and the settings of Tomcat whose values are secret.
+	// namePattern matches the names of OCF agent parameters, fence agent parameters and Tomcat settings that
+	// hold secrets.
 	namePattern = regexp.MustCompile(`(?i)` + secretNames + `|community|hexadecimal_kg|^key_value$`)
-	// assignmentPattern matches such a name in a text with its value: name=value, name: value, name="value". Without quotes the value
-	// ends with the word, because a password may contain a comma.
+	// assignmentPattern matches a sensitive name and its value: name=value, name: value or name="value". An
+	// unquoted value extends to the next whitespace, because a password may contain a comma.
 	assignmentPattern = regexp.MustCompile(`(?i)([\w.-]*(?:` + secretNames + `|jsessionid|[._-]pass\b)[\w.-]*` +
 		`(?:["']?\s*=\s*|["']\s*:\s*|:\s+))(?:(")(?:\\.|[^"\\\n])*|(')(?:\\.|[^'\\\n])*|[^\s"']\S*)`)
 	xmlElementPattern  = regexp.MustCompile(`(?i)(<[^<>\n]*(?:` + secretNames + `)[^<>\n]*>)[^<>\n]+(</)`) // <password>value</password>
 	authHeaderPattern  = regexp.MustCompile(`(?i)(authorization["']?\s*[:=]\s*["'\[]?\w+\s+)[^\s"',;\]]+`)
 	urlPasswordPattern = regexp.MustCompile(`(://[^/\s:@]*:|jdbc:oracle:\w+:\w+/)[^/\s]+@`)
-	// queryParamPattern is one of the query of a URL, which may stand in quotes.
+	// queryParamPattern matches one query parameter of a URL that may be enclosed in quotes.
 	queryParamPattern = regexp.MustCompile(`[?&](?:amp;)?[\w.-]+=[^&#"']+`)
-	// queryNamePattern matches names that mean a secret there, and are too common for that elsewhere.
+	// queryNamePattern matches names that indicate a secret in a URL query, but are too common elsewhere.
 	queryNamePattern = regexp.MustCompile(`(?i)^(amp;)?(key|auth|pass|sig|signature)$`)
 	queryPattern     = regexp.MustCompile(`\?\S+`)
 )
 
-// IsSensitiveQueryParam is Named for a parameter of a URL.
+// IsSensitiveQueryParam reports whether the value of a URL query parameter must be hidden.
 func IsSensitiveQueryParam(name string) bool {
 	return IsSensitiveName(name) || queryNamePattern.MatchString(name)
 }
 
-// RedactQuery replaces the values of those parameters of a URL that have the name of a secret, as ?token=.
+// RedactQuery replaces the values of sensitive query parameters, such as "token", in a URL.
 func RedactQuery(url, replacement string) string {
 	return queryParamPattern.ReplaceAllStringFunc(url, func(p string) string {
 		if name, _, _ := strings.Cut(p, "="); IsSensitiveQueryParam(name[1:]) {
@@ -43,26 +44,30 @@ func RedactQuery(url, replacement string) string {
 	})
 }
 
-// Redact hides what looks like a secret in a text of unknown form: values with such a name, and passwords in addresses.
+// Redact hides likely secrets in free-form text: values with sensitive names, authorization headers and
+// passwords in URLs.
 func Redact(text string) string {
-	text = xmlElementPattern.ReplaceAllString(assignmentPattern.ReplaceAllString(text, "${1}${2}${3}(hidden)"), "${1}(hidden)${2}")
-	text = queryPattern.ReplaceAllStringFunc(text, func(q string) string { return RedactQuery(q, "(hidden)") })
-	return urlPasswordPattern.ReplaceAllString(authHeaderPattern.ReplaceAllString(text, "${1}(hidden)"), "${1}(hidden)@")
+	text = assignmentPattern.ReplaceAllString(text, "${1}${2}${3}(hidden)")
+	text = xmlElementPattern.ReplaceAllString(text, "${1}(hidden)${2}")
+	text = queryPattern.ReplaceAllStringFunc(text, func(query string) string { return RedactQuery(query, "(hidden)") })
+	text = authHeaderPattern.ReplaceAllString(text, "${1}(hidden)")
+	return urlPasswordPattern.ReplaceAllString(text, "${1}(hidden)@")
 }
 
-// IsSensitiveName reports whether the value of a parameter must not be shown: a password, token or key. Names of files and of
-// scripts that print a password are shown, because a fault in them cannot be found otherwise.
+// IsSensitiveName reports whether a parameter holds a password, token or key. Parameters that name a file or
+// script are not sensitive, because users need to see them to find a mistake.
 func IsSensitiveName(name string) bool {
-	return namePattern.MatchString(name) && !strings.HasSuffix(name, "_script") && !strings.HasSuffix(name, "_file") &&
-		!strings.HasSuffix(name, "_path")
+	isPath := strings.HasSuffix(name, "_script") || strings.HasSuffix(name, "_file") || strings.HasSuffix(name, "_path")
+	return namePattern.MatchString(name) && !isPath
 }
 
-// MinRedactLength is the length from which a value is searched for in other texts only because it may be a secret. A shorter one
-// would be found everywhere: "1", "on", "false".
+// MinRedactLength is the minimum length in bytes at which a possible secret is redacted from other text.
+// Shorter values, such as "1", "on" or "false", would match everywhere.
 const MinRedactLength = 6
 
-// RedactKnown puts the names of known secrets in their place: $NAME. Of two that begin alike the longer one counts.
-// The lines of a secret are replaced on their own as well, because a program may print them with other spaces.
+// RedactKnown replaces each value of secrets with "$" and its name. If one value is a prefix of another, the
+// longer one wins. The lines of a value are also replaced individually, because a program may print them with
+// different whitespace.
 func RedactKnown(text string, secrets map[string]string) string {
 	names := slices.SortedFunc(maps.Keys(secrets), func(a, b string) int {
 		return cmp.Or(len(secrets[b])-len(secrets[a]), strings.Compare(a, b))

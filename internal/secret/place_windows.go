@@ -1,14 +1,15 @@
 package secret
 
 import (
+	"io/fs"
 	"path/filepath"
 	"strings"
 
 	"golang.org/x/sys/windows"
 )
 
-// localPath finds a file below /etc/had in the folder that takes its place here. So nodes of both systems can share a
-// cluster.toml, and the file has the rights of that folder. In C:\etc every user could read it.
+// localPath maps a path under /etc/had to %ProgramData%\had. This lets Linux and Windows nodes share one
+// cluster.toml, and gives the file the permissions of that directory. Under C:\etc, every user could read it.
 func localPath(path string) string {
 	rest, ours := strings.CutPrefix(filepath.ToSlash(path), "/etc/had/")
 	if !ours {
@@ -20,3 +21,7 @@ func localPath(path string) string {
 	}
 	return filepath.Join(data, "had", filepath.FromSlash(rest))
 }
+
+// checkPermissions accepts every file. On Windows the mode does not reflect the access control list, which
+// the file inherits from its directory.
+func checkPermissions(fs.FileInfo, string) error { return nil }

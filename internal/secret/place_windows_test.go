@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A cluster.toml is the same on nodes of both systems, and C:\etc would be open to every user.
+// Linux and Windows nodes share one cluster.toml, and C:\etc would be readable by every user.
 func TestReadMapsEtcHadToProgramData(t *testing.T) {
 	dir := filepath.Join(os.Getenv("ProgramData"), "had", "test-of-secret")
 	if err := os.MkdirAll(dir, 0o755); err != nil {

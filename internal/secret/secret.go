@@ -1,5 +1,6 @@
-// Package secret reads passwords, tokens and keys from files, because the configuration of the cluster is shown, and
-// copied to all nodes, in clear text.
+// Package secret reads secrets from files, redacts them from text, hashes passwords and configures which TLS
+// servers to trust. Secrets have their own files because the cluster configuration is displayed and
+// replicated in clear text.
 package secret
 
 import (
@@ -8,10 +9,11 @@ import (
 	"strings"
 )
 
-// maxFileSize bounds a file with a secret, in bytes.
+// maxFileSize is the number of bytes that Read considers.
 const maxFileSize = 16 << 10
 
-// Read returns the first line of a file that only the agent's user and group may read.
+// Read returns the first line of a secret file. It fails if the file is empty or not a regular file, or,
+// except on Windows, if the file is accessible to all users.
 func Read(path string) (string, error) {
 	path = localPath(path)
 	f, err := os.Open(path)

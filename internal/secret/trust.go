@@ -1,5 +1,3 @@
-// This file decides which certificate of a server is accepted.
-
 package secret
 
 import (
@@ -10,15 +8,20 @@ import (
 	"encoding/pem"
 	"fmt"
 	"os"
+	"sync"
+	"time"
 
 	"hacluster/internal/fsutil"
 )
 
-// ClientTLSConfig returns the settings of a client for the server called name. caFile has the authorities that count, or exactly
-// the certificate of the server, which is then accepted whatever names and dates it has: keytool makes some without a
-// SAN. Empty: the authorities of the system count.
+// ClientTLSConfig returns the TLS configuration for connecting to the server with the given name. If caFile
+// is empty, the system's CAs are trusted.
+//
+// caFile contains either CA certificates or the server's own certificate. The latter is accepted regardless
+// of its names and validity period, because keytool can create certificates without a subject alternative
+// name.
 func ClientTLSConfig(ctx context.Context, caFile, name string) (*tls.Config, error) {
-	// httpd renegotiates TLS 1.2 for a page that has settings of its own, such as SSLVerifyClient optional.
+	// Apache renegotiates TLS 1.2 for a location with its own settings, such as "SSLVerifyClient optional".
 	conf := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: name, Renegotiation: tls.RenegotiateOnceAsClient}
 	if caFile == "" {
 		conf.RootCAs = SystemRoots()
@@ -32,11 +35,12 @@ func ClientTLSConfig(ctx context.Context, caFile, name string) (*tls.Config, err
 	if !roots.AppendCertsFromPEM(caPEM) {
 		return nil, fmt.Errorf("ca_file %s has no certificate", caFile)
 	}
-	conf.InsecureSkipVerify = true // verified below
+	conf.InsecureSkipVerify = true // VerifyConnection replaces the standard verification.
 	conf.VerifyConnection = func(c tls.ConnectionState) error { return verifyServer(c.PeerCertificates, roots, caPEM, name) }
 	return conf, nil
 }
 
+// verifyServer accepts a server certificate that is itself in caPEM, or that chains to roots and is valid for name.
 func verifyServer(peer []*x509.Certificate, roots *x509.CertPool, caPEM []byte, name string) error {
 	for block, rest := pem.Decode(caPEM); block != nil; block, rest = pem.Decode(rest) {
 		if bytes.Equal(block.Bytes, peer[0].Raw) {
@@ -51,4 +55,54 @@ func verifyServer(peer []*x509.Certificate, roots *x509.CertPool, caPEM []byte, 
 		return &tls.CertificateVerificationError{UnverifiedCertificates: peer, Err: err}
 	}
 	return nil
+}
+
+// SystemRoots returns the operating system's CAs if they have changed since this process started. Otherwise
+// it returns nil, which selects Go's default. Go loads the CAs only once, but an agent can run longer than a
+// company's CA is valid.
+func SystemRoots() *x509.CertPool { return systemBundle.pool() }
+
+// systemBundle is the file that update-ca-certificates or update-ca-trust writes on Debian, Red Hat and SUSE.
+var systemBundle = findCABundle(os.Getenv("SSL_CERT_FILE"), "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt",
+	"/etc/ssl/ca-bundle.pem")
+
+// caBundle is a file of CA certificates that is reloaded when it changes.
+type caBundle struct {
+	file string // empty if the system has no bundle
+
+	mu       sync.Mutex
+	modTime  time.Time
+	reloaded *x509.CertPool // nil until the file changes
+}
+
+// findCABundle returns a caBundle for the first of the files that exists.
+func findCABundle(files ...string) *caBundle {
+	for _, file := range files {
+		if info, err := os.Stat(file); err == nil {
+			return &caBundle{file: file, modTime: info.ModTime()}
+		}
+	}
+	return &caBundle{}
+}
+
+func (b *caBundle) pool() *x509.CertPool {
+	info, err := os.Stat(b.file)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if err != nil || info.ModTime().Equal(b.modTime) {
+		return b.reloaded
+	}
+	pool, err := x509.SystemCertPool() // This includes CAs from certificate directories.
+	if err != nil {
+		pool = x509.NewCertPool()
+	}
+	certs, err := os.ReadFile(b.file)
+	if err != nil {
+		return b.reloaded
+	}
+	if ok := pool.AppendCertsFromPEM(certs); ok {
+		b.modTime = info.ModTime()
+		b.reloaded = pool
+	}
+	return b.reloaded
 }

@@ -1,4 +1,4 @@
-// Package testutil lets a test wait for a condition of which no event tells.
+// Package testutil provides test helpers that poll for a condition and that set up network namespaces.
 package testutil
 
 import (
@@ -7,28 +7,28 @@ import (
 	"time"
 )
 
-// defaultTimeout bounds what a test waits for on a shared machine. It ends no test that goes well.
+// defaultTimeout is generous, so that a correct test also passes on a heavily loaded machine.
 const defaultTimeout = 30 * time.Second
 
-// Eventually waits until ok holds, and ends the test if it does not.
+// Eventually polls until ok returns true. It fails the test after 30 seconds.
 func Eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	EventuallyWithin(t, defaultTimeout, what, ok)
 }
 
-// EventuallyWithin is True for a condition that has to hold within a limit. It returns how long that took.
+// EventuallyWithin polls until ok returns true and returns the elapsed time. It fails the test after limit.
 func EventuallyWithin(t testing.TB, limit time.Duration, what string, ok func() bool) time.Duration {
 	t.Helper()
-	no := errors.New("it is not so")
+	errNotMet := errors.New("condition not met")
 	return poll(t, limit, what, func() error {
 		if ok() {
 			return nil
 		}
-		return no
+		return errNotMet
 	})
 }
 
-// EventuallySucceeds waits until try has no error, and ends the test with the last one if it still has.
+// EventuallySucceeds polls until try returns nil. After 30 seconds it fails the test with the last error.
 func EventuallySucceeds(t testing.TB, what string, try func() error) {
 	t.Helper()
 	poll(t, defaultTimeout, what, try)
@@ -36,13 +36,13 @@ func EventuallySucceeds(t testing.TB, what string, try func() error) {
 
 func poll(t testing.TB, limit time.Duration, what string, try func() error) time.Duration {
 	t.Helper()
-	for begun := time.Now(); ; time.Sleep(2 * time.Millisecond) {
+	for start := time.Now(); ; time.Sleep(2 * time.Millisecond) {
 		err := try()
 		if err == nil {
-			return time.Since(begun)
+			return time.Since(start)
 		}
-		if time.Since(begun) > limit {
-			t.Fatalf("waited %v in vain until %s: %v", limit, what, err)
+		if time.Since(start) > limit {
+			t.Fatalf("timed out after %v waiting until %s: %v", limit, what, err)
 		}
 	}
 }

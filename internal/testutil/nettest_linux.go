@@ -1,6 +1,3 @@
-// This file is what tests share that need a network of their own: namespaces of the kernel, and commands in
-// them.
-
 package testutil
 
 import (
@@ -17,12 +14,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// isolatedEnv is set in the test process that has a network namespace of its own: there every port is free, the sweep of
-// floating addresses can meet none of this machine, and nothing that listens is reached from outside.
+// isolatedEnv is the environment variable that marks a test process with its own network namespace. In that
+// namespace all ports are free and unreachable from outside, and removing stale VIPs cannot affect the host.
 const isolatedEnv = "HAD_TEST_OWN_NETWORK"
 
-// IsolateNetwork is the begin of a TestMain: as root it runs the test binary again in a network namespace, and ends with its
-// exit code.
+// IsolateNetwork must be called at the start of TestMain. As root, it runs the test binary again in a new
+// network namespace and exits with that process's exit code. For other users it does nothing.
 func IsolateNetwork() {
 	if os.Getenv(isolatedEnv) == "" && os.Geteuid() == 0 {
 		os.Exit(reexecInNamespace())
@@ -52,7 +49,8 @@ func reexecInNamespace() int {
 	return 0
 }
 
-// RequireIsolatedNetwork skips where a test cannot have a network namespace of its own, or lacks a program.
+// RequireIsolatedNetwork skips the test unless IsolateNetwork has taken effect and all the programs are
+// installed.
 func RequireIsolatedNetwork(t *testing.T, programs ...string) {
 	t.Helper()
 	if os.Getenv(isolatedEnv) == "" {
@@ -65,7 +63,7 @@ func RequireIsolatedNetwork(t *testing.T, programs ...string) {
 	}
 }
 
-// Run runs a program and returns what it prints; one that fails fails the test.
+// Run runs a program and returns its combined output. It fails the test if the program fails.
 func Run(t *testing.T, name string, args ...string) string {
 	t.Helper()
 	out, err := exec.Command(name, args...).CombinedOutput()
@@ -75,7 +73,7 @@ func Run(t *testing.T, name string, args ...string) string {
 	return string(out)
 }
 
-// NewNamespace makes a network namespace that ends with the test.
+// NewNamespace creates a network namespace for the duration of the test and returns its full name.
 func NewNamespace(t *testing.T, name string) string {
 	t.Helper()
 	ns := fmt.Sprintf("had-%s%d", name, os.Getpid())
@@ -84,7 +82,7 @@ func NewNamespace(t *testing.T, name string) string {
 	return ns
 }
 
-// InNamespace runs f on a thread in a namespace; the thread ends with it.
+// InNamespace runs f on a dedicated thread in the network namespace ns. The thread exits afterwards.
 func InNamespace(ns string, f func() error) error {
 	done := make(chan error)
 	go func() {
@@ -104,8 +102,8 @@ func InNamespace(ns string, f func() error) error {
 
 var pairCount atomic.Int32
 
-// NewNamespacePair makes two network namespaces with a cable between them, eth0 at both ends, that end with the test. No two
-// tests have one in common: those that mostly wait do so together.
+// NewNamespacePair creates two network namespaces for the duration of the test and connects them with a veth
+// pair that is named eth0 on both sides. The namespaces have unique names, so tests can run in parallel.
 func NewNamespacePair(t *testing.T) (here, other string) {
 	t.Helper()
 	n := pairCount.Add(1)

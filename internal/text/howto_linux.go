@@ -8,47 +8,48 @@ import (
 // AdminAccount is the account that may control had.
 const AdminAccount = "root"
 
-// PackagedUnitDir is where a package installs the systemd units of had.
+// PackagedUnitDir is the directory in which the package installs had's systemd units.
 const PackagedUnitDir = "/usr/lib/systemd/system"
 
-// FenceAgentsAdvice says how to get the agents of fence devices.
+// FenceAgentsAdvice is the advice for missing fence agents.
 const FenceAgentsAdvice = "install what is missing on every node (Debian: apt-get install fence-agents)"
 
-// StartCommand is the command that starts a service.
+// StartCommand returns the command that starts a service.
 func StartCommand(service string) string { return "systemctl start " + service }
 
-// StopCommand is the command that stops a service.
+// StopCommand returns the command that stops a service.
 func StopCommand(service string) string { return "systemctl stop " + service }
 
-// EnableAgentCommand is the command that starts the service of an agent, now and at each boot.
+// EnableAgentCommand returns the command that starts the agent's service now and at each boot.
 func EnableAgentCommand(service string) string { return "systemctl enable --now " + service }
 
-// RestartAgentCommand is the command that restarts had on this node without an outage.
+// RestartAgentCommand restarts had on this node without downtime.
 const RestartAgentCommand = "systemctl restart had"
 
-// InstallPackageCommand is the command that gives this node another version of had, newer or older, by its package. The agent
-// restarts without an outage. Empty: packages are of releases and their candidates only.
+// InstallPackageCommand returns the command that upgrades or downgrades had from a package, without downtime.
+// It returns "" unless the version is a release or a release candidate, because no other version has a
+// package.
 func InstallPackageCommand(version string, _ bool) string {
-	number := releaseNumber(strings.Replace(version, "-rc.", "~rc.", 1)) // as a deb is called, which sorts before the release
+	number := releaseNumber(strings.Replace(version, "-rc.", "~rc.", 1)) // Debian sorts "~" before the release.
 	if number == "" {
 		return ""
 	}
 	return "apt install ./had_" + number + "_*.deb"
 }
 
-// InstallBinariesCommand is the same with the programs.
+// InstallBinariesCommand installs the binaries from the current directory and restarts the agent.
 const InstallBinariesCommand = "install had hactl /usr/local/bin/ && " + RestartAgentCommand
 
-// StatusCommand is the command that shows whether a service runs.
+// StatusCommand returns the command that shows whether a service is running.
 func StatusCommand(service string) string { return "systemctl status " + service }
 
-// LogCommand is the command that shows the log of a service.
+// LogCommand returns the command that shows a service's log.
 func LogCommand(service string) string { return "journalctl -u " + service }
 
-// TailLogCommand is the command that shows the newest messages of a service.
+// TailLogCommand returns the command that shows a service's latest log messages.
 func TailLogCommand(service string) string { return LogCommand(service) + " -n 50" }
 
-// RemoveAddressCommand is the command that removes an address from an interface.
+// RemoveAddressCommand returns the command that removes an address from an interface.
 func RemoveAddressCommand(address netip.Prefix, link string) string {
 	return "ip addr del " + address.String() + " dev " + link
 }

@@ -14,7 +14,7 @@ func TestInstallPackageCommandRejectsDowngrade(t *testing.T) {
 	}
 }
 
-// A name with a space would be two parameters.
+// Without quotes, a name with a space would be two arguments.
 func TestServiceNamesAreQuoted(t *testing.T) {
 	for name, want := range map[string]string{
 		"Tomcat10":            "Start-Service Tomcat10",

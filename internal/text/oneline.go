@@ -1,5 +1,8 @@
-// Package text makes text from outside fit for messages and terminals: what a program has written, or another
-// machine has answered.
+// Package text helps to build messages. It sanitizes untrusted text, suggests corrections for typing errors,
+// limits repeated log messages, and provides the operating system commands that messages recommend.
+//
+// The commands are those of the local operating system, even in a message about another node, because most
+// clusters run on a single operating system.
 package text
 
 import (
@@ -8,14 +11,15 @@ import (
 	"unicode/utf8"
 )
 
-// OneLine is the text on one line, with a space for all that cannot be printed.
+// OneLine makes untrusted text safe to print. It replaces each run of whitespace and unprintable characters
+// with one space, and invalid UTF-8 with "?".
 func OneLine(text string) string {
 	return strings.Join(strings.FieldsFunc(strings.ToValidUTF8(text, "?"), func(r rune) bool {
 		return r == ' ' || !unicode.IsPrint(r)
 	}), " ")
 }
 
-// Abbreviate is Of, cut to so many bytes.
+// Abbreviate applies OneLine and truncates the result to maxBytes, including a trailing "...".
 func Abbreviate(text string, maxBytes int) string {
 	text = OneLine(text)
 	if len(text) <= maxBytes {

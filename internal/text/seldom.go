@@ -1,5 +1,3 @@
-// This file keeps a log from repeating itself.
-
 package text
 
 import (
@@ -9,10 +7,11 @@ import (
 
 const (
 	logInterval = 30 * time.Second
-	maxLogKinds = 256 // that are remembered: a stranger may cause ever new ones
+	maxLogKinds = 256 // limits memory, because a remote host can cause any number of kinds
 )
 
-// LogLimiter lets each kind of message pass once in 30 s. The zero value is ready, and safe for concurrent use.
+// LogLimiter allows one log message of each kind every 30 seconds. The zero value is ready to use, and it is
+// safe for concurrent use.
 type LogLimiter struct {
 	mu   sync.Mutex
 	last map[string]logRecord
@@ -20,16 +19,17 @@ type LogLimiter struct {
 
 type logRecord struct {
 	at         time.Time
-	suppressed int // left out since
+	suppressed int // messages dropped since then
 }
 
-// Allow reports whether a message of that kind is to be logged now, and how many were left out since the last one.
+// Allow reports whether a message of the given kind may be logged now. If so, it also returns how many were
+// suppressed since the previous one.
 func (f *LogLimiter) Allow(kind string, now time.Time) (suppressed int, allowed bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	p, ok := f.last[kind]
 	if ok && now.Sub(p.at) < logInterval {
-		f.last[kind] = logRecord{p.at, p.suppressed + 1}
+		f.last[kind] = logRecord{at: p.at, suppressed: p.suppressed + 1}
 		return 0, false
 	}
 	if f.last == nil || len(f.last) >= maxLogKinds {

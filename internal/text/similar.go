@@ -1,5 +1,3 @@
-// This file finds the word that somebody has probably meant.
-
 package text
 
 import (
@@ -9,10 +7,11 @@ import (
 	"github.com/xrash/smetrics"
 )
 
-// maxWordLength bounds the words that are compared, in bytes: they come from files and requests.
+// maxWordLength limits the cost of comparing untrusted input. It is in bytes.
 const maxWordLength = 100
 
-// ClosestMatch returns the candidate that is most similar to word, or "" when none is similar. Ties go to the first.
+// ClosestMatch returns the candidate with the smallest edit distance to word, or "" if none is similar. The
+// first candidate wins a tie.
 func ClosestMatch(word string, candidates []string) string {
 	if len(word) > maxWordLength {
 		return ""
@@ -26,7 +25,7 @@ func ClosestMatch(word string, candidates []string) string {
 	return best
 }
 
-// DidYouMean returns the hint for a word that is not among the candidates; empty: none is similar.
+// DidYouMean returns a hint that names the closest candidate, or "" if none is similar.
 func DidYouMean(word string, candidates []string) string {
 	if n := ClosestMatch(word, candidates); n != "" {
 		return fmt.Sprintf("did you mean %q?", n)

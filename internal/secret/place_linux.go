@@ -1,3 +1,0 @@
-package secret
-
-func localPath(path string) string { return path }
