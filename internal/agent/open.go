@@ -94,10 +94,10 @@ func Open(o Options) (_ *Node, err error) {
 // openNetwork opens the cluster port for the nodes of the cluster.
 func (n *Node) openNetwork(own *pki.Credentials, times *heartbeat.TimingStore) (err error) {
 	n.directory = members.OpenDirectory(n.Config, n.id, n.Log)
-	door := &members.Authorizer{Known: n.directory.Known}
-	n.directory.Guest = door.IsGuest
+	door := &members.Authorizer{Membership: n.directory}
+	n.directory.Guests = door
 	n.network, err = members.OpenNetwork(members.Config{Ctx: n.ctx, Directory: n.directory, Credentials: own,
-		Allow: door.Allow, AllowUser: door.AllowUser, Timing: times.Current, Log: n.Log, OnChange: n.waker.Wake, WrapDial: n.wrapDial})
+		Authorizer: door, Timing: times.Current, Log: n.Log, OnChange: n.waker.Wake, WrapDial: n.wrapDial})
 	return err
 }
 
@@ -109,9 +109,9 @@ func (n *Node) openActor(begun time.Time, times *heartbeat.TimingStore, devices 
 	n.background = append(n.background, recorder.Loop)
 	n.leases = heartbeat.New(heartbeat.Config{Ctx: n.ctx, Name: name, StartedAt: begun, Clock: n.clock,
 		Suspend: clock.NewSuspendDetector(n.suspendedTime), Log: n.Log, Timing: times.Local, LongestPromise: times.Promised,
-		LeaseFile: supervisor.LeaseFilePath(n.Config.Socket), Links: net.Links, Alternates: net.Alternates, Ways: net.AlternateRoutes,
+		LeaseFile: supervisor.LeaseFilePath(n.Config.Socket), Links: net.Links, Alternates: net.Alternates, Router: net,
 		NeedsBootGuard: func(st cluster.State) bool { return votes.Partner(st, name) != "" },
-		Pauses:         recorder, Renewed: n.waker.LeaseChanged, Wake: n.waker.Wake})
+		Pauses:         recorder, Waker: n.waker})
 	n.buildBalancers()
 	n.controller = controller.New(controller.Config{Ctx: n.ctx, Name: name, Clock: n.clock, Log: n.Log,
 		Timing: times.Current, Leases: n.leases, Devices: devices, Gossip: n.directory.GossipMembers,
@@ -120,7 +120,7 @@ func (n *Node) openActor(begun time.Time, times *heartbeat.TimingStore, devices 
 	n.drift = newDriftChecker(n.id, n.directory, net, n.waker.Wake)
 	tickles := address.NewOfTickle(address.ConfigOfTickle{Node: name, Boot: n.leases.Process, State: n.directory.State, Conns: n.stack.Conns,
 		Clock: n.clock, Log: n.Log, Links: &transport.Links{Dial: net.Links.Dial, Back: net.Links.Back}})
-	links := members.NewLinkMonitor(members.LinkConfig{Net: net, Process: n.leases.Process, DownAddresses: n.stack.VIPs.Unplugged,
+	links := members.NewLinkMonitor(net, members.LinkConfig{Process: n.leases.Process, DownAddresses: n.stack.VIPs.Unplugged,
 		Clock: n.clock, Record: steps.add})
 	answerPeers(n, tickles)
 	doors := address.NewOfGate(address.ConfigOfGate{Timing: times.Local,
@@ -246,7 +246,7 @@ func (n *Node) openBackend(ring *members.KeyStore, devices *controller.Devices, 
 	member := &apply.Member{Node: name, Host: n.Config.Addresses[0], Log: n.Log, VIPs: n.stack.VIPs, ARP: n.stack.ARP,
 		Watchdog: n.Watchdog != nil}
 	rotation := &members.Rotation{Node: name, Keys: ring, Links: n.network.Links, Raft: n.raft,
-		Commit: n.controller.Orders.Commit, Rekey: n.directory.Rekey, Log: n.Log}
+		Committer: &n.controller.Orders, Gossip: n.directory, Log: n.Log}
 	n.backend = &admin.Backend{Node: name, Clock: n.clock, Timing: times.Current, Raft: n.raft, Dialer: n.network.Dialer,
 		Witness: n.directory.IsWitness, Controller: n.controller, Devices: devices, Rotation: rotation, Post: n.notifier,
 		Stored: n.raft.Stored,

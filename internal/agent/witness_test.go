@@ -68,7 +68,7 @@ func TestWitnessCannotQueryFiles(t *testing.T) {
 	for from, refused := range map[string]bool{"n2": false, "w": true} {
 		n := &members.Network{}
 		newDriftChecker(identity.Identity{Name: "n1"},
-			&members.Directory{Guest: func(node string) bool { return !isWitness(node) }}, n, func() {})
+			&members.Directory{Guests: onlyGuest("n2")}, n, func() {})
 		_, err := transport.Ask(t.Context(), linksTo(t, &n.Server, from), "n1", filesRPC, drift.Question{}, time.Minute)
 		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "witness") {
 			t.Errorf("%s: %v", from, err)
@@ -126,3 +126,8 @@ func TestWitnessTextsAreTruncated(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+// onlyGuest is a list of guests with one name.
+type onlyGuest string
+
+func (g onlyGuest) IsGuest(node string) bool { return node == string(g) }

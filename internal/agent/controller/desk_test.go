@@ -114,7 +114,7 @@ func newDesk(t *testing.T, text string) *desk {
 	d.timing = next.Timing
 	d.leases = heartbeat.New(heartbeat.Config{Ctx: t.Context(), Name: "a", StartedAt: d.now, Clock: d.clock,
 		Suspend: clock.NewSuspendDetector(func() time.Duration { return 0 }), Log: log, Timing: timing,
-		LongestPromise: d.timing.Longest, LeaseFile: filepath.Join(t.TempDir(), "lease"), Renewed: func(time.Time) {}, Wake: func() {}})
+		LongestPromise: d.timing.Longest, LeaseFile: filepath.Join(t.TempDir(), "lease"), Waker: nopWaker{}})
 	t.Cleanup(d.leases.Close)
 	d.Controller = New(Config{Ctx: t.Context(), Name: "a", Clock: d.clock, Log: log, Timing: timing,
 		Leases:  d.leases,
@@ -427,3 +427,9 @@ func TestTheSilenceOfAnOwnerIsMeasuredFromBeforeTheElection(t *testing.T) {
 		t.Errorf("silent for %s, and the history says %s", wait, got)
 	}
 }
+
+// nopWaker stands in for the reconcile loop.
+type nopWaker struct{}
+
+func (nopWaker) Wake()                  {}
+func (nopWaker) LeaseChanged(time.Time) {}

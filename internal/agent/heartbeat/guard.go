@@ -1,8 +1,6 @@
 package heartbeat
 
 import (
-	"time"
-
 	"hacluster/internal/cluster"
 )
 
@@ -11,6 +9,7 @@ func (k *Keeper) isReady(st cluster.State) bool {
 	return k.replica.log.Ready(st.Index) && !k.isGuarded(st)
 }
 
+// isGuarded reports whether the first lease must wait for AllowStart. The caller holds mu.
 func (k *Keeper) isGuarded(st cluster.State) bool {
 	return !k.mayStart && k.cfg.NeedsBootGuard != nil && k.cfg.NeedsBootGuard(st)
 }
@@ -19,8 +18,11 @@ func (k *Keeper) isGuarded(st cluster.State) bool {
 func (k *Keeper) IsStartBlocked() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	c := &k.replica
-	return c.caughtUpAt.IsZero() && c.log != nil && k.isGuarded(c.state) && c.log.Ready(c.state.Index)
+	if k.replica.isCaughtUp() || k.replica.log == nil {
+		return false
+	}
+	st := k.replica.state
+	return k.isGuarded(st) && k.replica.log.Ready(st.Index)
 }
 
 // AllowStart lets this process take a lease after the boot guard has found no objection.
@@ -29,22 +31,6 @@ func (k *Keeper) AllowStart() {
 	defer k.mu.Unlock()
 	k.mayStart = true
 	k.applyLocked(k.replica.state)
-	k.cfg.Wake()
+	k.cfg.Waker.Wake()
 	k.leader.Kick()
-}
-
-// Revoke ends the lease immediately. This process never takes another one.
-func (k *Keeper) Revoke() {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.abandoned, k.inherited.until = true, time.Time{}
-	k.applyEffects(k.machine.Drop())
-	k.cfg.Wake()
-}
-
-// Report returns the latest report of this node, even if no heartbeat has carried it.
-func (k *Keeper) Report() cluster.Report {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.sender.report
 }

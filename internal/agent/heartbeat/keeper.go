@@ -43,12 +43,24 @@ type Config struct {
 	// NeedsBootGuard reports whether a state requires AllowStart before the first lease after a boot. Optional.
 	NeedsBootGuard func(cluster.State) bool
 
-	Links      *transport.Links
-	Alternates *transport.Links            // to the other addresses of voters that have several
-	Ways       func(voter string) []string // these addresses, as Sides names them
+	Links      *transport.Links // the main connection to each voter
+	Alternates *transport.Links // connections over the routes that Router returns
+	Router     Router
+	Waker      Waker
+}
 
-	Renewed func(until time.Time) // called with each other end of the lease; must not wait
-	Wake    func()                // called when the lease may cover other groups; must not wait
+// Router finds additional paths to voters that have several addresses. *members.Network implements it.
+type Router interface {
+	// AlternateRoutes returns the addresses that the main connection does not use, as NODE@HOST:PORT.
+	AlternateRoutes(voter string) []string
+}
+
+// Waker wakes the agent's reconcile loop. Its methods must not block.
+type Waker interface {
+	// Wake is called when the lease may cover a different set of groups.
+	Wake()
+	// LeaseChanged is called with each new expiry of the lease.
+	LeaseChanged(until time.Time)
 }
 
 // Log is this node's copy of the replicated log. *raft.Raft implements it.
@@ -102,6 +114,8 @@ type replica struct {
 	caughtUpAt time.Time // when state reached the end of the log on this node's disk; zero until then
 }
 
+func (r *replica) isCaughtUp() bool { return !r.caughtUpAt.IsZero() }
+
 // inheritedLease passes the lease from one agent process to the next.
 type inheritedLease struct {
 	file  *supervisor.LeaseFile
@@ -113,8 +127,9 @@ func New(cfg Config) *Keeper {
 	id := make([]byte, 8)
 	rand.Read(id)
 	k := &Keeper{Process: hex.EncodeToString(id), cfg: cfg, timerReset: make(chan struct{}, 1), leaseChanged: make(chan struct{})}
-	k.Reports.self, k.Reports.clock = cfg.Name, cfg.Clock
-	k.sender = sender{k: k, destinations: map[string]*destination{}}
+	k.Reports.self = cfg.Name
+	k.Reports.clock = cfg.Clock
+	k.sender.destinations = map[string]*destination{}
 	now := cfg.Clock()
 	k.machine = lease.NewMachine(cfg.Name, k.Process, cfg.Timing(), cfg.LongestPromise, now)
 	k.inherited.file, k.inherited.until = supervisor.OpenLeaseFile(cfg.LeaseFile, now, cfg.LongestPromise)
@@ -126,7 +141,8 @@ func New(cfg Config) *Keeper {
 func (k *Keeper) Open(log Log, leader Leader) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.leader, k.replica.log = leader, log
+	k.leader = leader
+	k.replica.log = log
 	k.applyLocked(log.State()) // Applied has ignored all states until now
 }
 
@@ -135,12 +151,13 @@ func (k *Keeper) Close() { k.inherited.file.Close() }
 
 // Run drives the timers of the lease machine until ctx is canceled.
 func (k *Keeper) Run(ctx context.Context) {
-	defer k.sender.close()
+	defer k.stopSending()
 	opened := k.cfg.Clock()
 	timer := clock.NewTimer()
 	defer timer.Close()
 	k.Step(lease.Tick{})
-	for logged := false; ; {
+	logged := false
+	for {
 		k.mu.Lock()
 		next, first, ready := k.nextTick, k.firstLeaseAt, k.replica.caughtUpAt
 		k.mu.Unlock()
@@ -170,15 +187,17 @@ func (k *Keeper) Applied(st cluster.State) {
 	k.applyLocked(st)
 }
 
+// applyLocked is Applied for a caller that holds mu.
 func (k *Keeper) applyLocked(st cluster.State) {
 	if k.replica.log == nil || st.Index < k.replica.state.Index {
 		return
 	}
 	k.noteRecordedReturns(st)
-	if k.replica.state = st; k.replica.caughtUpAt.IsZero() && k.isReady(st) {
+	k.replica.state = st
+	if !k.replica.isCaughtUp() && k.isReady(st) {
 		k.replica.caughtUpAt = k.cfg.Clock()
 	}
-	k.stepLocked(lease.Applied{State: st.Lease(k.cfg.Name, !k.replica.caughtUpAt.IsZero())})
+	k.stepLocked(lease.Applied{State: st.Lease(k.cfg.Name, k.replica.isCaughtUp())})
 }
 
 // Step passes an event to the lease machine, carries out the effects and returns them.
@@ -191,9 +210,9 @@ func (k *Keeper) Step(e lease.Event) lease.Effects {
 // stepLocked is Step for a caller that holds mu.
 func (k *Keeper) stepLocked(e lease.Event) lease.Effects {
 	k.dropLeaseAfterSuspend()
-	if k.replica.caughtUpAt.IsZero() && k.replica.log != nil && k.isReady(k.replica.state) {
+	if !k.replica.isCaughtUp() && k.replica.log != nil && k.isReady(k.replica.state) {
 		k.applyLocked(k.replica.state) // Raft has dropped an uncommitted tail of the log, so the state is now complete
-		k.cfg.Wake()
+		k.cfg.Waker.Wake()
 	}
 	//safeguard:abandoned-renews
 	if k.abandoned {
@@ -208,30 +227,36 @@ func (k *Keeper) applyEffects(effects lease.Effects) lease.Effects {
 	k.stopwatch.Advance(k.cfg.Clock(), k.nextTick)
 	//safeguard:blind-owner-renews
 	if effects.Heartbeat != nil && !k.sender.yields {
-		k.sender.broadcast(*effects.Heartbeat)
+		k.broadcast(*effects.Heartbeat)
 	}
 	if effects.Lease {
-		until, now := k.machine.Until(), k.cfg.Clock()
-		k.inherited.file.Leave(until)
-		if k.firstLeaseAt.IsZero() && !k.replica.caughtUpAt.IsZero() && until.After(now) {
-			k.firstLeaseAt = now
-		}
-		close(k.leaseChanged)
-		k.leaseChanged = make(chan struct{})
-		for _, gs := range k.replica.state.Groups { // order-free: searches for any takeover
-			if gs.TakeoverIndex > 0 { // the takeover may be cleared now
-				k.leader.Kick()
-				k.cfg.Wake()
-				break
-			}
-		}
-		k.cfg.Renewed(until)
+		k.publishLease()
 	}
 	if effects.Wake.Before(k.nextTick) || k.nextTick.IsZero() {
 		clock.Wake(k.timerReset)
 	}
 	k.nextTick = effects.Wake
 	return effects
+}
+
+// publishLease passes a new expiry or clearance on to the lease file, to waiting goroutines and to the reconcile
+// loop. The caller holds mu.
+func (k *Keeper) publishLease() {
+	until, now := k.machine.Until(), k.cfg.Clock()
+	k.inherited.file.Leave(until)
+	if k.firstLeaseAt.IsZero() && k.replica.isCaughtUp() && until.After(now) {
+		k.firstLeaseAt = now
+	}
+	close(k.leaseChanged)
+	k.leaseChanged = make(chan struct{})
+	for _, gs := range k.replica.state.Groups { // order-free: searches for any takeover
+		if gs.TakeoverIndex > 0 { // the takeover may be cleared now
+			k.leader.Kick()
+			k.cfg.Waker.Wake()
+			break
+		}
+	}
+	k.cfg.Waker.LeaseChanged(until)
 }
 
 // dropLeaseAfterSuspend drops the lease if the machine has been suspended. The kernel's timeouts do not count
@@ -253,14 +278,17 @@ func (k *Keeper) dropLeaseAfterSuspend() {
 		k.applyEffects(k.machine.Step(lease.Suspended{}, k.cfg.Clock()))
 	}
 	k.cfg.Log.Warn("this machine was suspended; its lease has expired", "suspended", slept)
-	k.cfg.Wake()
+	k.cfg.Waker.Wake()
 }
 
 // SetReport sets the report that heartbeats carry. A changed report is sent immediately.
 func (k *Keeper) SetReport(report cluster.Report) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.sender.setReport(report) {
+	changed := k.sender.version == 0 || !k.sender.report.Equal(report)
+	k.sender.report = report
+	if changed {
+		k.sender.version++
 		k.stepLocked(lease.News{})
 	}
 }
@@ -270,7 +298,8 @@ func (k *Keeper) SetReport(report cluster.Report) {
 func (k *Keeper) SetNeeds(n lease.Needs, yields bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.sender.yields, n.Ending = yields, k.needs.Ending
+	k.sender.yields = yields
+	n.Ending = k.needs.Ending
 	if n != k.needs {
 		k.needs = n
 		k.stepLocked(lease.Needed{Needs: k.needs})
@@ -327,4 +356,11 @@ func (k *Keeper) IsAbandoned() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.abandoned
+}
+
+// Report returns the latest report of this node, even if no heartbeat has carried it.
+func (k *Keeper) Report() cluster.Report {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.sender.report
 }

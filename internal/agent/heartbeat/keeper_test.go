@@ -38,6 +38,9 @@ func (*fixture) Kick()                                           {}
 func (*fixture) Reported(string, cluster.Report, cluster.Report) {}
 func (*fixture) Closed(string) bool                              { return false }
 func (f *fixture) ReportedClosed()                               { f.closed++ }
+func (*fixture) AlternateRoutes(string) []string                 { return nil }
+func (*fixture) LeaseChanged(time.Time)                          {}
+func (f *fixture) Wake()                                         { f.woken++ }
 
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
@@ -49,8 +52,7 @@ func newFixture(t *testing.T) *fixture {
 	f.Keeper = New(Config{Ctx: t.Context(), Name: "a", StartedAt: f.now, Clock: func() time.Time { return f.now },
 		Suspend: clock.NewSuspendDetector(func() time.Duration { return f.slept }), Log: slog.New(slog.DiscardHandler),
 		Timing: func() lease.Timing { return f.timing }, LongestPromise: f.timing.Longest,
-		LeaseFile: filepath.Join(t.TempDir(), "lease"), Ways: func(string) []string { return nil },
-		Renewed: func(time.Time) {}, Wake: func() { f.woken++ }})
+		LeaseFile: filepath.Join(t.TempDir(), "lease"), Router: f, Waker: f})
 	t.Cleanup(f.Close)
 	f.Open(f, f)
 	f.st.Index++
@@ -129,15 +131,18 @@ func TestNotCaughtUpUntilLatestStateArrives(t *testing.T) {
 func TestWitnessCannotMoveLeadership(t *testing.T) {
 	f := newFixture(t)
 	f.commit(cluster.Proposal{Command: cluster.UpsertNode{Node: "w", Info: &cluster.NodeState{ID: "w", Role: cluster.RoleWitness}}})
-	for i, voter := range []string{"removed", "w", "b"} {
-		i /= 2 // only the member counts
-		f.sender.handleAnswer(voter, &destination{}, Heartbeat{}, Answer{Closed: true})
-		if f.closed != i {
+	for _, voter := range []string{"removed", "w", "b"} {
+		want := 0
+		if voter == "b" { // the only member
+			want = 1
+		}
+		f.handleAnswer(voter, &destination{}, Heartbeat{}, Answer{Closed: true})
+		if f.closed != want {
 			t.Errorf("after the word of %s the port is closed %d times", voter, f.closed)
 		}
 		before := f.Reports.All()["a"].Number
-		f.sender.handleAnswer(voter, &destination{}, Heartbeat{Version: 1}, Answer{})
-		if sent := f.Reports.All()["a"].Number - before; sent != uint64(i) {
+		f.handleAnswer(voter, &destination{}, Heartbeat{Version: 1}, Answer{})
+		if sent := f.Reports.All()["a"].Number - before; sent != uint64(want) {
 			t.Errorf("%s lacks the report, and %d heartbeats are sent at once", voter, sent)
 		}
 	}
@@ -153,7 +158,7 @@ func TestLeaseCoversOnlyAssignedGroups(t *testing.T) {
 		all, _ := f.GroupLeases(f.st)
 		_, whole := all["web"]
 		if _, one := f.Expiry("web"); whole != want || one != want || f.Remaining() == 0 {
-			t.Errorf("%s: the act loop holds a lease: %v, the address: %v; %v are left of the lease",
+			t.Errorf("%s: the reconcile loop holds a lease: %v, the address: %v; %v are left of the lease",
 				when, whole, one, f.Remaining())
 		}
 	}
@@ -198,7 +203,8 @@ func TestAbandonStopsRenewals(t *testing.T) {
 	if got := f.now.Add(f.Remaining()); !got.Equal(end) {
 		t.Errorf("the lease became longer by %v", got.Sub(end))
 	}
-	if f.slept = 20 * time.Millisecond; f.Remaining() > 0 {
+	f.slept = 20 * time.Millisecond
+	if f.Remaining() > 0 {
 		t.Errorf("after a suspend it has a lease of %v", f.Remaining())
 	}
 }

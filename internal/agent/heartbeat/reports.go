@@ -52,20 +52,14 @@ func (r *Reports) store(node string, hb Heartbeat, localIndex uint64, gap time.D
 	}
 	old = r.byNode[node]
 	sameProcess := old.Process == hb.Process
+	reordered := sameProcess && hb.Number <= old.Number
+	fromReplacedProcess := slices.Contains(r.replaced[node], hb.Process)
 	//safeguard:older-report-believed
 	//safeguard:replaced-report-believed
-	if sameProcess && hb.Number <= old.Number || slices.Contains(r.replaced[node], hb.Process) {
+	if reordered || fromReplacedProcess {
 		return old, old, old.Version
 	}
-	latest = Record{Heartbeat: hb, At: r.clock(), Since: old.Since, localIndex: localIndex, maxApplied: max(old.maxApplied, hb.Applied), nodeID: old.nodeID}
-	if hb.Report != nil && hb.Report.ID != old.nodeID { // another machine has taken over the name
-		latest.maxApplied, latest.nodeID = hb.Applied, hb.Report.ID
-	}
-	if !sameProcess || latest.At.Sub(old.At) > gap {
-		latest.Since = latest.At
-	} else if hb.Applied < localIndex && hb.Applied == old.Applied {
-		latest.stuckSince = cmp.Or(old.stuckSince, latest.At)
-	}
+	latest = old.next(hb, r.clock(), localIndex, gap)
 	if !sameProcess {
 		all := append(r.replaced[node], old.Process)
 		r.replaced[node] = all[max(0, len(all)-maxReplacedProcesses):]
@@ -76,16 +70,39 @@ func (r *Reports) store(node string, hb Heartbeat, localIndex uint64, gap time.D
 		}
 		r.lastReceived = latest.At
 	}
+	r.byNode[node] = latest
+	return old, latest, latest.Version
+}
+
+// next returns the record that follows r when hb arrives at now. A heartbeat without a report keeps the previous
+// report of the same process.
+func (r Record) next(hb Heartbeat, now time.Time, localIndex uint64, gap time.Duration) Record {
+	sameProcess := r.Process == hb.Process
+	latest := Record{
+		Heartbeat:  hb,
+		At:         now,
+		Since:      r.Since,
+		localIndex: localIndex,
+		maxApplied: max(r.maxApplied, hb.Applied),
+		nodeID:     r.nodeID,
+	}
+	if hb.Report != nil && hb.Report.ID != r.nodeID { // another machine has taken over the name
+		latest.maxApplied, latest.nodeID = hb.Applied, hb.Report.ID
+	}
+	if !sameProcess || latest.At.Sub(r.At) > gap {
+		latest.Since = latest.At
+	} else if hb.Applied < localIndex && hb.Applied == r.Applied {
+		latest.stuckSince = cmp.Or(r.stuckSince, latest.At)
+	}
 	if hb.Report == nil {
 		latest.Report = &cluster.Report{}
 		if sameProcess {
-			latest.Report, latest.Version = old.Report, old.Version
+			latest.Report, latest.Version = r.Report, r.Version
 		} else {
 			latest.Version = 0
 		}
 	}
-	r.byNode[node] = latest
-	return old, latest, latest.Version
+	return latest
 }
 
 // ReceivingSince returns since when this node has received heartbeats of other nodes with no silence longer
@@ -128,6 +145,12 @@ func (r Record) Content() cluster.Report {
 
 // Received converts the record to the input of the scheduler.
 func (r Record) Received() scheduler.Received {
-	return scheduler.Received{At: r.At, Process: r.Process, Report: r.Content(), Expired: r.Expired, Ending: r.Ending,
-		Stuck: r.stuckSince}
+	return scheduler.Received{
+		At:      r.At,
+		Process: r.Process,
+		Report:  r.Content(),
+		Expired: r.Expired,
+		Ending:  r.Ending,
+		Stuck:   r.stuckSince,
+	}
 }

@@ -64,7 +64,8 @@ func TestMaxAppliedResetsWithNewIdentity(t *testing.T) {
 	}{{"first", 900, 900}, {"first", 5, 900}, {"second", 7, 7}} {
 		hb := Heartbeat{Report: &cluster.Report{ID: c.id}}
 		hb.Process, hb.Applied = fmt.Sprint(i), c.applied
-		if r.store("w", hb, 0, time.Second); r.MaxApplied("w") != c.want {
+		r.store("w", hb, 0, time.Second)
+		if r.MaxApplied("w") != c.want {
 			t.Errorf("heartbeat %d: it knew %d, want %d", i, r.MaxApplied("w"), c.want)
 		}
 	}

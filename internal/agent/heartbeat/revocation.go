@@ -1,6 +1,8 @@
 package heartbeat
 
 import (
+	"time"
+
 	"hacluster/internal/cluster"
 	"hacluster/internal/lease"
 )
@@ -18,7 +20,7 @@ func (k *Keeper) handleRefusal(voter string, r lease.Refused) {
 		k.inherited.until = now
 	}
 	k.inherited.file.Leave(now)
-	k.cfg.Wake()
+	k.cfg.Waker.Wake()
 	if until.After(now) {
 		k.cfg.Log.Warn("lease revoked because another node has taken over; this machine's clock may have been stopped",
 			"refused_by", voter, "remaining", until.Sub(now))
@@ -40,7 +42,7 @@ func (k *Keeper) noteReturn(node string) {
 	}
 	if k.cfg.Clock().Sub(k.Reports.Get(node).At) > k.cfg.Timing().Lease {
 		k.memberReturns++
-		k.cfg.Wake()
+		k.cfg.Waker.Wake()
 	}
 }
 
@@ -52,4 +54,14 @@ func (k *Keeper) noteRecordedReturns(next cluster.State) {
 			k.memberReturns++
 		}
 	}
+}
+
+// Revoke ends the lease immediately. This process never takes another one.
+func (k *Keeper) Revoke() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.abandoned = true
+	k.inherited.until = time.Time{}
+	k.applyEffects(k.machine.Drop())
+	k.cfg.Waker.Wake()
 }

@@ -14,14 +14,14 @@ func TestMemberRefusalRevokesLease(t *testing.T) {
 	f.commit(cluster.Proposal{Command: cluster.UpsertNode{Node: "w", Info: &cluster.NodeState{ID: "w", Role: cluster.RoleWitness}}})
 	f.inherited.until = f.now.Add(time.Second)
 	refusal := Answer{Refusal: &lease.Refusal{Lost: f.st.Index + 1}}
-	f.sender.handleAnswer("w", &destination{}, Heartbeat{}, refusal)
+	f.handleAnswer("w", &destination{}, Heartbeat{}, refusal)
 	if f.Remaining() == 0 {
 		t.Fatal("a witness has revoked the lease")
 	}
 	f.woken = 0
-	f.sender.handleAnswer("b", &destination{}, Heartbeat{}, refusal)
+	f.handleAnswer("b", &destination{}, Heartbeat{}, refusal)
 	if f.Remaining() > 0 || f.woken == 0 {
-		t.Errorf("%s of the lease remain, the act loop was woken %d times", f.Remaining(), f.woken)
+		t.Errorf("%s of the lease remain, the reconcile loop was woken %d times", f.Remaining(), f.woken)
 	}
 	if f.InheritedExpiry().After(f.now) || supervisor.ReadLeaseFile(f.cfg.LeaseFile).After(f.now) {
 		t.Error("the lease is still valid across a restart of the agent")

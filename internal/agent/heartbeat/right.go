@@ -21,7 +21,8 @@ func (k *Keeper) GroupLeases(st cluster.State) (until, cleared map[string]time.T
 		if !ok {
 			continue
 		}
-		if until[group] = end; gs.TakeoverIndex > 0 {
+		until[group] = end
+		if gs.TakeoverIndex > 0 {
 			cleared[group] = since
 		}
 	}
@@ -48,7 +49,7 @@ func (k *Keeper) Cleared() map[string]time.Time {
 func (k *Keeper) groupLease(group string, gs cluster.GroupState) (until, cleared time.Time, ok bool) {
 	latest := k.replica.state.Groups[group]
 	//safeguard:lease-by-an-old-state
-	if k.replica.caughtUpAt.IsZero() || latest.Owner != k.cfg.Name || latest.Epoch != gs.Epoch {
+	if !k.replica.isCaughtUp() || latest.Owner != k.cfg.Name || latest.Epoch != gs.Epoch {
 		return until, cleared, false
 	}
 	return k.machine.For(gs.Owner, gs.TakeoverIndex)
@@ -114,7 +115,8 @@ func (k *Keeper) WasHeldByLastOwner(group string) bool {
 func (k *Keeper) InheritedExpiry() time.Time {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.dropLeaseAfterSuspend(); !k.replica.caughtUpAt.IsZero() && k.machine.Until().After(k.cfg.Clock()) {
+	k.dropLeaseAfterSuspend()
+	if k.replica.isCaughtUp() && k.machine.Until().After(k.cfg.Clock()) {
 		k.inherited.until = time.Time{}
 	}
 	return k.inherited.until
@@ -125,7 +127,7 @@ func (k *Keeper) InheritedExpiry() time.Time {
 func (k *Keeper) CaughtUp() (bool, <-chan struct{}) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return !k.replica.caughtUpAt.IsZero(), k.leaseChanged
+	return k.replica.isCaughtUp(), k.leaseChanged
 }
 
 // Uptime returns how long this process has been running.

@@ -41,9 +41,8 @@ var RPC = transport.Kind[Heartbeat, Answer]{Name: "heartbeat", Prompt: true}
 // maxInFlight limits the unanswered heartbeats to one address of a voter.
 const maxInFlight = 8
 
-// sender sends heartbeats to the other voters and processes their answers. Keeper.mu guards its fields.
+// sender is the state of outgoing heartbeats. Keeper.mu guards it.
 type sender struct {
-	k            *Keeper
 	inFlight     sync.WaitGroup
 	closed       bool                    // no more heartbeats are sent
 	yields       bool                    // see Keeper.SetNeeds
@@ -59,57 +58,48 @@ type destination struct {
 	reportVersion uint64        // version of the report that the voter has confirmed
 }
 
-// setReport sets the report for the next heartbeats, and reports whether it has changed.
-func (s *sender) setReport(report cluster.Report) bool {
-	news := s.version == 0 || !s.report.Equal(report)
-	if s.report = report; news {
-		s.version++
-	}
-	return news
-}
-
-// close stops sending and waits for the heartbeats in flight. The caller must not hold Keeper.mu.
-func (s *sender) close() {
-	s.k.mu.Lock()
-	s.closed = true
-	s.k.mu.Unlock()
-	s.inFlight.Wait()
+// stopSending prevents further heartbeats and waits for the heartbeats in flight. The caller must not hold Keeper.mu.
+func (k *Keeper) stopSending() {
+	k.mu.Lock()
+	k.sender.closed = true
+	k.mu.Unlock()
+	k.sender.inFlight.Wait()
 }
 
 // broadcast records a heartbeat locally and sends it to every address of every other voter. The caller holds
 // Keeper.mu.
-func (s *sender) broadcast(h lease.Heartbeat) {
-	hb := Heartbeat{Heartbeat: h, Version: s.version, Expired: s.k.machine.Expired(), Ending: s.k.needs.Ending}
-	hb.Running = s.k.stopwatch.Running()
-	report := s.report
+func (k *Keeper) broadcast(h lease.Heartbeat) {
+	hb := Heartbeat{Heartbeat: h, Version: k.sender.version, Expired: k.machine.Expired(), Ending: k.needs.Ending}
+	hb.Running = k.stopwatch.Running()
+	report := k.sender.report
 	withReport := hb
 	withReport.Report = &report
-	s.recordHeartbeat(s.k.cfg.Name, withReport, s.k.replica.state.Index)
-	if s.closed || s.k.replica.log == nil {
+	k.recordHeartbeat(k.cfg.Name, withReport, k.replica.state.Index)
+	if k.sender.closed || k.replica.log == nil {
 		return
 	}
-	servers, err := s.k.replica.log.Servers()
+	servers, err := k.replica.log.Servers()
 	if err != nil {
 		return
 	}
 	for _, voter := range servers {
-		if !voter.Voter || voter.Name == s.k.cfg.Name {
+		if !voter.Voter || voter.Name == k.cfg.Name {
 			continue
 		}
-		s.send(s.k.cfg.Links, voter.Name, voter.Name, hb)
-		for _, route := range s.k.cfg.Ways(voter.Name) {
-			s.send(s.k.cfg.Alternates, voter.Name, route, hb)
+		k.send(k.cfg.Links, voter.Name, voter.Name, hb)
+		for _, route := range k.cfg.Router.AlternateRoutes(voter.Name) {
+			k.send(k.cfg.Alternates, voter.Name, route, hb)
 		}
 	}
-	maps.DeleteFunc(s.destinations, func(_ string, l *destination) bool { return l.lastNumber != h.Number })
+	maps.DeleteFunc(k.sender.destinations, func(_ string, d *destination) bool { return d.lastNumber != h.Number })
 }
 
 // send sends a heartbeat over one route, in the background. The caller holds Keeper.mu.
-func (s *sender) send(links *transport.Links, voter, route string, hb Heartbeat) {
-	to := s.destinations[route]
+func (k *Keeper) send(links *transport.Links, voter, route string, hb Heartbeat) {
+	to := k.sender.destinations[route]
 	if to == nil {
 		to = &destination{slots: make(chan struct{}, maxInFlight)}
-		s.destinations[route] = to
+		k.sender.destinations[route] = to
 	}
 	to.lastNumber = hb.Number
 	select {
@@ -117,42 +107,44 @@ func (s *sender) send(links *transport.Links, voter, route string, hb Heartbeat)
 	default:
 		return // the voter is not answering
 	}
-	if to.reportVersion != s.version || s.version == 0 {
-		report := s.report
+	if to.reportVersion != k.sender.version || k.sender.version == 0 {
+		report := k.sender.report
 		hb.Report = &report
 	}
-	s.inFlight.Go(func() {
+	k.sender.inFlight.Go(func() {
 		defer func() { <-to.slots }()
-		a, err := transport.Ask(s.k.cfg.Ctx, links, route, RPC, hb, s.k.cfg.Timing().Suspect)
+		a, err := transport.Ask(k.cfg.Ctx, links, route, RPC, hb, k.cfg.Timing().Suspect)
 		if errors.Is(err, transport.ErrLinkDown) {
 			// The voter closes the connection while this machine is paused. If the clock was stopped, too, the refusal
 			// must not wait for the next heartbeat.
-			a, err = transport.Ask(s.k.cfg.Ctx, links, route, RPC, hb, s.k.cfg.Timing().Suspect)
+			a, err = transport.Ask(k.cfg.Ctx, links, route, RPC, hb, k.cfg.Timing().Suspect)
 		}
 		if err == nil {
-			s.handleAnswer(voter, to, hb, a)
+			k.handleAnswer(voter, to, hb, a)
 		}
 	})
 }
 
 // handleAnswer processes a voter's answer to hb.
-func (s *sender) handleAnswer(voter string, to *destination, hb Heartbeat, a Answer) {
-	s.k.mu.Lock()
-	defer s.k.mu.Unlock()
-	witness := s.k.replica.state.Nodes[voter].Role != cluster.RoleMember // includes a witness that has just been removed
+func (k *Keeper) handleAnswer(voter string, to *destination, hb Heartbeat, a Answer) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	witness := k.replica.state.Nodes[voter].Role != cluster.RoleMember // includes a witness that has just been removed
+	to.reportVersion = a.Known
+	lacksReport := a.Known < hb.Version && hb.Report == nil
 	// A member may become leader, so it gets a missing report immediately. A witness does not, because a
 	// stolen one could request it endlessly.
-	if to.reportVersion = a.Known; a.Known < hb.Version && hb.Report == nil && !witness {
-		s.k.stepLocked(lease.News{})
+	if lacksReport && !witness {
+		k.stepLocked(lease.News{})
 	}
 	if a.Closed && !witness { // a witness never leads, so only a stolen one would claim this
-		s.k.leader.ReportedClosed()
+		k.leader.ReportedClosed()
 	}
 	if a.Refusal != nil {
-		s.k.handleRefusal(voter, lease.Refused{Refusal: *a.Refusal, Witness: witness})
+		k.handleRefusal(voter, lease.Refused{Refusal: *a.Refusal, Witness: witness})
 	}
 	if a.Promise != nil {
-		s.k.stepLocked(lease.Answered{From: voter, Answer: *a.Promise, Witness: witness})
+		k.stepLocked(lease.Answered{From: voter, Answer: *a.Promise, Witness: witness})
 	}
 }
 
@@ -163,30 +155,34 @@ func (k *Keeper) HandleHeartbeat(_ context.Context, from string, hb Heartbeat) (
 	index := k.replica.state.Index
 	k.noteReturn(from)
 	k.mu.Unlock()
-	return Answer{Promise: out.Answer, Refusal: out.Refusal, Known: k.sender.recordHeartbeat(from, hb, index),
-		Closed: k.leader.Closed(from)}, nil
+	known := k.recordHeartbeat(from, hb, index)
+	return Answer{Promise: out.Answer, Refusal: out.Refusal, Known: known, Closed: k.leader.Closed(from)}, nil
 }
 
 // recordHeartbeat stores a node's heartbeat and notifies the controller of changes. index is the Raft index
 // of the local state. It returns the version of the node's report that is now stored.
-func (s *sender) recordHeartbeat(node string, hb Heartbeat, index uint64) uint64 {
-	old, latest, known := s.k.Reports.store(node, hb, index, s.k.cfg.Timing().Suspect)
+func (k *Keeper) recordHeartbeat(node string, hb Heartbeat, index uint64) uint64 {
+	old, latest, known := k.Reports.store(node, hb, index, k.cfg.Timing().Suspect)
 	if old.Number == latest.Number && old.Process == latest.Process {
-		return known
+		return known // the heartbeat was stale
 	}
-	if node != s.k.cfg.Name && s.k.cfg.Pauses != nil {
-		s.k.cfg.Pauses.Observe(node, diagnostics.Sample{Process: hb.Process, Running: hb.Running, At: latest.At})
+	isPeer := node != k.cfg.Name
+	if isPeer && k.cfg.Pauses != nil {
+		k.cfg.Pauses.Observe(node, diagnostics.Sample{Process: hb.Process, Running: hb.Running, At: latest.At})
 	}
 	newProcess := old.Process != latest.Process
-	if (newProcess || latest.Applied < old.localIndex) && node != s.k.cfg.Name && s.k.replica.log.IsLeader() {
-		s.k.replica.log.Remind(node) // the node does not know the commit index yet, or has missed an update
+	mayLag := newProcess || latest.Applied < old.localIndex
+	if isPeer && mayLag && k.replica.log.IsLeader() {
+		k.replica.log.Remind(node) // the node does not know the commit index yet, or has missed an update
 	}
-	if newProcess || old.Version != latest.Version {
-		s.k.leader.Reported(node, old.Content(), latest.Content())
+	reportChanged := newProcess || old.Version != latest.Version
+	if reportChanged {
+		k.leader.Reported(node, old.Content(), latest.Content())
 	}
-	if newProcess || old.Version != latest.Version || old.Ending != latest.Ending || !slices.Equal(old.Expired, latest.Expired) ||
-		latest.At.Equal(latest.Since) {
-		s.k.leader.Kick()
+	leaseFactsChanged := old.Ending != latest.Ending || !slices.Equal(old.Expired, latest.Expired)
+	firstAfterGap := latest.At.Equal(latest.Since)
+	if reportChanged || leaseFactsChanged || firstAfterGap {
+		k.leader.Kick()
 	}
 	return known
 }

@@ -62,11 +62,14 @@ func OpenTimingStore(dir string, log *slog.Logger) (*TimingStore, error) {
 		log.Warn("the result of had selftest cannot be used", "err", err)
 	}
 	saved.Promised = max(saved.Promised, saved.Longest)
-	t.Promised, t.saved = saved.Promised, saved
+	t.Promised = saved.Promised
+	t.saved = saved
 	t.current.Store(&saved.Timing)
 	return t, nil
 }
 
+// load reads timingFile. If the content is invalid, it falls back to the standard profile but keeps what the file
+// says about earlier promises.
 func (t *TimingStore) load() (savedTiming, error) {
 	first, err := lease.Derive(lease.LAN, lease.Address, lease.Overrides{})
 	if err != nil {
@@ -80,10 +83,11 @@ func (t *TimingStore) load() (savedTiming, error) {
 		return savedTiming{}, err
 	}
 	var saved savedTiming
-	if err := errors.Join(json.Unmarshal(text, &saved), saved.Validate()); err != nil {
+	err = json.Unmarshal(text, &saved)
+	if err := errors.Join(err, saved.Validate()); err != nil {
 		t.log.Warn("the kept timing cannot be used; taking the default", "file", timingFile, "err", err)
 		fallback, err := lease.Derive(lease.Standard, lease.Address, lease.Overrides{})
-		return savedTiming{fallback, max(saved.Promised, saved.Longest)}, err
+		return savedTiming{Timing: fallback, Promised: max(saved.Promised, saved.Longest)}, err
 	}
 	return saved, nil
 }
@@ -153,7 +157,7 @@ func (t *TimingStore) Update(next lease.Timing, k *Keeper) {
 	defer t.mu.Unlock()
 	t.log.Info("timing changes", "profile", next.Profile, "kernel_lease", next.Layer, "lease", next.Lease,
 		"heartbeat", next.Heartbeat)
-	t.saveAndApply(savedTiming{next, max(k.LongestPromise(), next.Longest)}, k)
+	t.saveAndApply(savedTiming{Timing: next, Promised: max(k.LongestPromise(), next.Longest)}, k)
 	if t.OnChange != nil {
 		t.OnChange(next)
 	}
@@ -166,7 +170,8 @@ const saveInterval = 10 * time.Second
 func (t *TimingStore) Run(ctx context.Context, k *Keeper) {
 	for clock.Sleep(ctx, saveInterval) {
 		t.mu.Lock()
-		if next := (savedTiming{t.Current(), k.LongestPromise()}); next != t.saved {
+		next := savedTiming{Timing: t.Current(), Promised: k.LongestPromise()}
+		if next != t.saved {
 			t.saveAndApply(next, k)
 		}
 		t.mu.Unlock()
@@ -180,8 +185,9 @@ func (t *TimingStore) saveAndApply(next savedTiming, k *Keeper) {
 	if err == nil {
 		err = pki.WriteFile(filepath.Join(t.dir, timingFile), append(text, '\n'))
 	}
+	t.saved = next
 	//safeguard:refused-timing-counts
-	if t.saved = next; err != nil {
+	if err != nil {
 		t.log.Warn("keeping the timing", "err", err)
 		t.saved = savedTiming{}
 	}

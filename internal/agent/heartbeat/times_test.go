@@ -43,10 +43,12 @@ func TestTimingSurvivesRestart(t *testing.T) {
 		if first.Current() != lan || first.Promised != lan.Longest {
 			t.Errorf("a new node begins with %+v", first.Current())
 		}
-		if first.Update(standard, f.Keeper); f.LongestPromise() != standard.Longest || notified != standard {
+		first.Update(standard, f.Keeper)
+		if f.LongestPromise() != standard.Longest || notified != standard {
 			t.Errorf("after a change: %+v, Raft's %+v", first.Current(), notified)
 		}
-		if first.Update(lan, f.Keeper); notified != lan {
+		first.Update(lan, f.Keeper)
+		if notified != lan {
 			t.Error("Raft was not notified of the change back")
 		}
 		time.Sleep(2 * saveInterval)
@@ -85,13 +87,15 @@ func TestLongerPromisesRequireSavedTiming(t *testing.T) {
 			return f.Step(lease.Received{From: "b", Heartbeat: lease.Heartbeat{Bound: standard.Lease, Applied: f.st.Index,
 				Voters: f.st.Voters.Index}}).Answer != nil
 		}
-		if times.Update(standard, f.Keeper); promises() {
+		times.Update(standard, f.Keeper)
+		if promises() {
 			t.Error("the next process would not know of these promises")
 		}
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if time.Sleep(2 * saveInterval); !promises() {
+		time.Sleep(2 * saveInterval)
+		if !promises() {
 			t.Error("the disk is not tried again")
 		}
 	})

@@ -9,9 +9,14 @@ import (
 	"hacluster/internal/pki"
 )
 
+// Membership provides the latest nodes and users that this node knows. *Directory implements it.
+type Membership interface {
+	Known() cluster.State
+}
+
 // Authorizer decides which nodes and users may connect to this node.
 type Authorizer struct {
-	Known func() cluster.State // returns the latest membership that this node has; see Directory.Known
+	Membership Membership
 
 	mu     sync.Mutex
 	guests map[string]guest // by NodeID
@@ -34,51 +39,56 @@ const maxSponsorChain = 8
 
 // Allow accepts a node whose key belongs to a node of the cluster or to a guest. Otherwise the error explains
 // how the node can join.
-func (d *Authorizer) Allow(id pki.Identity) error {
-	st := d.Known()
-	_, revoked := st.Revoked[id.NodeID]
-	node, member := st.Nodes[id.Name]
-	switch {
-	case revoked:
+func (a *Authorizer) Allow(id pki.Identity) error {
+	st := a.Membership.Known()
+	if _, revoked := st.Revoked[id.NodeID]; revoked {
 		return fmt.Errorf("node %s was removed from the cluster, or the cluster went on without it: "+
 			"run hactl node rejoin on it", id.Name)
-	case member && node.ID == id.NodeID, d.admit(st, id):
+	}
+	node, nameKnown := st.Nodes[id.Name]
+	if nameKnown && node.ID == id.NodeID {
 		return nil
-	case member:
+	}
+	admitted := a.admitGuest(st, id)
+	if admitted {
+		return nil
+	}
+	if nameKnown {
 		return fmt.Errorf("node %s has another identity than the member of that name: run hactl node rejoin on it", id.Name)
 	}
 	return fmt.Errorf("node %s is not a member of the cluster: run hactl join on it", id.Name)
 }
 
 // AllowUser returns an error unless the key is the current key of the named user.
-func (d *Authorizer) AllowUser(u pki.User) error {
+func (a *Authorizer) AllowUser(u pki.User) error {
 	//safeguard:user-stays
-	if d.Known().Users[u.Name].ID != u.KeyID {
+	if a.Membership.Known().Users[u.Name].ID != u.KeyID {
 		return fmt.Errorf("%s is no user of the cluster, or not any more: hactl user list shows them", u.Name)
 	}
 	return nil
 }
 
-// admit reports whether a node may connect as a guest. It also forgets the guests that are no longer sponsored.
-func (d *Authorizer) admit(st cluster.State, id pki.Identity) bool {
-	g := guest{id, id.AdmittedBy()}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	maps.DeleteFunc(d.guests, func(_ string, other guest) bool { return !d.isSponsored(st, other) })
+// admitGuest registers a node as a guest if it is sponsored, and reports whether it is.
+// It also forgets the guests that are no longer sponsored.
+func (a *Authorizer) admitGuest(st cluster.State, id pki.Identity) bool {
+	g := guest{Identity: id, sponsor: id.AdmittedBy()}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	maps.DeleteFunc(a.guests, func(_ string, other guest) bool { return !a.isSponsored(st, other) })
 	//safeguard:admitted-by-anybody
-	if !d.isSponsored(st, g) {
+	if !a.isSponsored(st, g) {
 		return false
 	}
-	if d.guests == nil {
-		d.guests = map[string]guest{}
+	if a.guests == nil {
+		a.guests = map[string]guest{}
 	}
-	d.guests[id.NodeID] = g
+	a.guests[id.NodeID] = g
 	return true
 }
 
 // isSponsored reports whether a chain of admissions, all newer than st, leads from a guest to a current member.
-// Removing that member therefore locks out every node in the chain. The caller holds d.mu.
-func (d *Authorizer) isSponsored(st cluster.State, g guest) bool {
+// Removing that member therefore locks out every node in the chain. The caller holds a.mu.
+func (a *Authorizer) isSponsored(st cluster.State, g guest) bool {
 	for range maxSponsorChain {
 		if g.sponsor == "" || g.Admission.Index <= st.Index {
 			return false
@@ -91,7 +101,7 @@ func (d *Authorizer) isSponsored(st cluster.State, g guest) bool {
 				return node.Role == cluster.RoleMember
 			}
 		}
-		g = d.guests[g.sponsor]
+		g = a.guests[g.sponsor]
 		if !g.isMember() {
 			return false
 		}
@@ -100,12 +110,12 @@ func (d *Authorizer) isSponsored(st cluster.State, g guest) bool {
 }
 
 // IsGuest reports whether a node that is not in the state yet was admitted as a member.
-func (d *Authorizer) IsGuest(node string) bool {
-	st := d.Known()
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, g := range d.guests { // order-free: searches for any match
-		if g.Name == node && g.isMember() && d.isSponsored(st, g) {
+func (a *Authorizer) IsGuest(node string) bool {
+	st := a.Membership.Known()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, g := range a.guests { // order-free: searches for any match
+		if g.Name == node && g.isMember() && a.isSponsored(st, g) {
 			return true
 		}
 	}

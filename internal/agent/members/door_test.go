@@ -10,9 +10,7 @@ import (
 )
 
 func TestAllowUser(t *testing.T) {
-	d := &Authorizer{Known: func() cluster.State {
-		return cluster.State{Admitted: cluster.Admitted{Users: cluster.Users{"anna": {ID: "k2"}}}}
-	}}
+	d := &Authorizer{Membership: fixedState{Admitted: cluster.Admitted{Users: cluster.Users{"anna": {ID: "k2"}}}}}
 	for name, c := range map[string]struct {
 		user pki.User
 		want bool
@@ -69,10 +67,8 @@ func TestNewMemberIsAcceptedAsGuest(t *testing.T) {
 		return c
 	}
 	a := issue("a", func(id pki.Identity) pki.Identity { return id })
-	d := &Authorizer{Known: func() cluster.State {
-		return cluster.State{Index: 1, Nodes: map[string]cluster.NodeState{"a": {ID: a.Identity.NodeID,
-			Role: cluster.RoleMember}}}
-	}}
+	d := &Authorizer{Membership: fixedState{Index: 1, Nodes: map[string]cluster.NodeState{"a": {ID: a.Identity.NodeID,
+		Role: cluster.RoleMember}}}}
 	for name, role := range map[string]cluster.Role{"b": cluster.RoleMember, "w": cluster.RoleWitness} {
 		node := issue(name, func(id pki.Identity) pki.Identity {
 			id, err := a.Admit(id, string(role), 9)

@@ -31,117 +31,136 @@ type Registrar struct {
 
 // Join admits a node that presents a valid token, and returns its certificate and the cluster's keys. A name
 // that is in use requires a rejoin token, because a node with a wiped disk has forgotten its votes.
-func (s *Registrar) Join(ctx context.Context, j api.JoinRequest) (api.JoinResponse, error) {
-	err := pki.CheckName(j.Name)
+func (r *Registrar) Join(ctx context.Context, req api.JoinRequest) (api.JoinResponse, error) {
+	err := validateJoin(req)
 	if err != nil {
-		return api.JoinResponse{}, api.Errorf(api.CodeInvalid, "choose another with --name", "%v", err)
+		return api.JoinResponse{}, err
 	}
-	if err := config.CheckAddresses(j.Addresses); err != nil {
-		return api.JoinResponse{}, api.Errorf(api.CodeInvalid, "correct --address", "%v", err)
-	}
-	if err := config.CheckAddresses(j.Gossip); err != nil && len(j.Gossip) > 0 {
-		return api.JoinResponse{}, api.Errorf(api.CodeInvalid, "correct --address", "gossip: %v", err)
-	}
-	j.Version = text.Abbreviate(j.Version, 100) // the version is stored on every node
-	if j.ID, err = pki.RequestID(j.CSR, j.Name); err != nil {
+	req.Version = text.Abbreviate(req.Version, 100) // the version is stored on every node
+	if req.ID, err = pki.RequestID(req.CSR, req.Name); err != nil {
 		return api.JoinResponse{}, api.Errorf(api.CodeInvalid, "run hactl join again", "%v", err)
 	}
-	st := s.Raft.State()
-	a, refusal := s.Admit(st, j)
+	st := r.Raft.State()
+	grant, refusal := r.Admit(st, req)
 	if refusal != nil {
 		return api.JoinResponse{}, refusal
 	}
-	keys := s.Keys.current.Load()
+	keys := r.Keys.current.Load()
 	var key []byte
-	if j.Role != cluster.RoleWitness {
+	if req.Role != cluster.RoleWitness {
 		if key, err = keys.ca.KeyPEM(); err != nil {
 			return api.JoinResponse{}, err
 		}
 	}
-	if a.Replaces != "" {
-		if err := s.removeOldVoter(ctx, j.Name); err != nil {
+	if grant.Replaces != "" {
+		if err := r.removeOldVoter(ctx, req.Name); err != nil {
 			return api.JoinResponse{}, err
 		}
 	}
-	if err := s.Controller.Orders.Commit(ctx, cluster.Proposal{
-		Command: cluster.UseToken{ID: a.Token, Node: j.Name},
+	if err := r.Controller.Orders.Commit(ctx, cluster.Proposal{
+		Command: cluster.UseToken{ID: grant.Token, Node: req.Name},
 		Reason: cluster.Reason{Rule: cluster.RuleNode,
-			Text: fmt.Sprintf("node %s joins with a token", j.Name)},
+			Text: fmt.Sprintf("node %s joins with a token", req.Name)},
 	}); err != nil {
 		return api.JoinResponse{}, err
 	}
-	if err := s.Controller.Orders.Commit(ctx, a.command(j)); err != nil {
+	if err := r.Controller.Orders.Commit(ctx, grant.command(req)); err != nil {
 		e := api.AsError(err)
 		if e.Untried { // the token is already spent, so a retry would fail
-			e.Untried, e.Hint = false, "make a new token on a member with hactl token, then join with it"
+			e.Untried = false
+			e.Hint = "make a new token on a member with hactl token, then join with it"
 		}
 		return api.JoinResponse{}, e
 	}
-	st = s.Raft.State()
-	cert, err := s.Keys.issueNodeCert(st, j)
+	st = r.Raft.State()
+	cert, err := r.Keys.issueNodeCert(st, req)
 	if err != nil {
 		return api.JoinResponse{}, err
 	}
-	if err := s.Raft.AddNonvoter(ctx, j.Name); err != nil {
+	if err := r.Raft.AddNonvoter(ctx, req.Name); err != nil {
 		return api.JoinResponse{}, api.Errorf(api.CodeNoQuorum,
-			fmt.Sprintf("run hactl token --rejoin %s on a member, then hactl node rejoin with it", j.Name),
-			"node %s was admitted, but not added to the Raft group: %v", j.Name, err)
+			fmt.Sprintf("run hactl token --rejoin %s on a member, then hactl node rejoin with it", req.Name),
+			"node %s was admitted, but not added to the Raft group: %v", req.Name, err)
 	}
 	return api.JoinResponse{Cluster: st.Cluster, ClusterID: st.ID, Incarnation: st.Incarnation, CA: keys.caCert, CAKey: key,
 		Cert: cert, Gossip: keys.gossip, Nodes: maps.Clone(st.Nodes), Index: st.Index}, nil
 }
 
+// validateJoin checks the syntax of the name and the addresses in a request.
+func validateJoin(req api.JoinRequest) error {
+	if err := pki.CheckName(req.Name); err != nil {
+		return api.Errorf(api.CodeInvalid, "choose another with --name", "%v", err)
+	}
+	if err := config.CheckAddresses(req.Addresses); err != nil {
+		return api.Errorf(api.CodeInvalid, "correct --address", "%v", err)
+	}
+	if err := config.CheckAddresses(req.Gossip); err != nil && len(req.Gossip) > 0 {
+		return api.Errorf(api.CodeInvalid, "correct --address", "gossip: %v", err)
+	}
+	return nil
+}
+
+// tokenRole returns the role that a token is restricted to, or an empty role if there is no restriction. The rejoin
+// token of a removed node has no role. A removed witness must still not return as a member, which gets the CA key.
+func tokenRole(st cluster.State, token cluster.Token) cluster.Role {
+	if token.Role != "" {
+		return token.Role
+	}
+	if e := lastRemoval(st, token.Rejoin); e != nil && e.Reason.Cause == cluster.CauseWitness {
+		return cluster.RoleWitness
+	}
+	return ""
+}
+
 // checkToken refuses a token that is unknown, used, expired, or for another node or role.
-func (s *Registrar) checkToken(st cluster.State, j api.JoinRequest) (id string, stored cluster.Token, refusal *api.Error) {
+func (r *Registrar) checkToken(st cluster.State, req api.JoinRequest) (id string, stored cluster.Token, refusal *api.Error) {
 	const newTokenHint = "make a new one on a member with hactl token"
-	token, err := pki.ParseToken(j.Token)
+	token, err := pki.ParseToken(req.Token)
 	if err != nil {
 		return "", stored, api.Errorf(api.CodeUnauthorized, newTokenHint, "%v", err)
 	}
 	stored, ok := st.Tokens[token.ID]
-	role := stored.Role // empty in the rejoin token of a removed node
-	if e := lastRemoval(st, stored.Rejoin); role == "" && e != nil && e.Reason.Cause == cluster.CauseWitness {
-		role = cluster.RoleWitness
-	}
+	role := tokenRole(st, stored)
 	switch {
 	case !ok || !token.Matches(stored.Hash):
 		return "", stored, api.Errorf(api.CodeUnauthorized, newTokenHint, "the join token is not known to this cluster")
-	case stored.UsedBy == j.Name: // an earlier attempt of this machine was interrupted
-		return "", stored, api.Errorf(api.CodeUnauthorized, "make a new one on a member with hactl token --rejoin "+j.Name,
-			"node %s has joined with this token already", j.Name)
+	case stored.UsedBy == req.Name: // an earlier attempt of this machine was interrupted
+		return "", stored, api.Errorf(api.CodeUnauthorized, "make a new one on a member with hactl token --rejoin "+req.Name,
+			"node %s has joined with this token already", req.Name)
 	case stored.UsedBy != "":
 		return "", stored, api.Errorf(api.CodeUnauthorized, newTokenHint, "the join token was used by node %s already", stored.UsedBy)
 	case stored.IsExpired(time.Now()):
 		return "", stored, api.Errorf(api.CodeUnauthorized, newTokenHint,
 			"the join token has expired: it was good from %s to %s by the clock of the leader",
 			stored.Created.Local().Format(time.DateTime), stored.Expires.Local().Format(time.DateTime))
-	case stored.Rejoin != "" && stored.Rejoin != j.Name:
+	case stored.Rejoin != "" && stored.Rejoin != req.Name:
 		return "", stored, api.Errorf(api.CodeRefused, "make one with hactl token",
 			"the token lets node %s come back and nobody else", stored.Rejoin)
-	case role != j.Role && role != "":
+	case role != req.Role && role != "":
 		hint := fmt.Sprintf("join with --role %s", role)
 		if stored.Rejoin == "" { // a rejoining node must keep its role
-			hint += fmt.Sprintf(", or make a token with hactl token --role %s", j.Role)
+			hint += fmt.Sprintf(", or make a token with hactl token --role %s", req.Role)
 		}
 		return "", stored, api.Errorf(api.CodeRefused, hint, "the join token is for a %s, not for a %s", role,
-			cmp.Or(j.Role, "node without a role"))
+			cmp.Or(req.Role, "node without a role"))
 	}
 	return token.ID, stored, nil
 }
 
 // checkName refuses a name or an address that belongs to another node. isRejoin is true if the token allows
 // the replacement of the node with this name.
-func (s *Registrar) checkName(st cluster.State, j api.JoinRequest, isRejoin bool) *api.Error {
-	if old, taken := st.Nodes[j.Name]; taken && old.ID != j.ID && !isRejoin {
+func (r *Registrar) checkName(st cluster.State, req api.JoinRequest, isRejoin bool) *api.Error {
+	if old, taken := st.Nodes[req.Name]; taken && old.ID != req.ID && !isRejoin {
 		return api.Errorf(api.CodeRefused, fmt.Sprintf("if this machine is to take the place of %s, "+
-			"run hactl token --rejoin %s on a member and join with that token; else choose another --name", j.Name, j.Name),
-			"the name %s belongs to a member with another identity", j.Name)
+			"run hactl token --rejoin %s on a member and join with that token; else choose another --name", req.Name, req.Name),
+			"the name %s belongs to a member with another identity", req.Name)
 	}
 	for _, name := range slices.Sorted(maps.Keys(st.Nodes)) {
 		for _, addr := range st.Nodes[name].Addresses {
 			// A node may always keep its recorded addresses, because a stolen witness could claim them as
 			// well.
-			if name != j.Name && slices.Contains(j.Addresses, addr) && !slices.Contains(st.Nodes[j.Name].Addresses, addr) {
+			newlyClaimed := slices.Contains(req.Addresses, addr) && !slices.Contains(st.Nodes[req.Name].Addresses, addr)
+			if name != req.Name && newlyClaimed {
 				return api.Errorf(api.CodeRefused, "give this node its own address with --address",
 					"address %s belongs to node %s", addr, name)
 			}
@@ -176,34 +195,37 @@ func countRejoinTokens(st cluster.State, node string) (n int) {
 
 // CreateToken creates a single-use token with which a node can join or rejoin. The default lifetime is one
 // hour.
-func (s *Registrar) CreateToken(ctx context.Context, w api.TokenRequest) (api.Reply, error) {
-	ttl := w.TTL
+func (r *Registrar) CreateToken(ctx context.Context, req api.TokenRequest) (api.Reply, error) {
+	ttl := req.TTL
 	if ttl <= 0 {
 		ttl = time.Hour
 	}
-	role := cmp.Or(w.Role, cluster.RoleMember)
+	role := cmp.Or(req.Role, cluster.RoleMember)
 	description := fmt.Sprintf("join token for one %s, valid for %s", role, ttl)
-	if w.Rejoin != "" {
-		st := s.Raft.State()
-		old, ok := st.Nodes[w.Rejoin]
-		requestedByWitness := w.Role == cluster.RoleWitness // hactl sends no role with --rejoin
-		if !ok && (requestedByWitness || lastRemoval(st, w.Rejoin) == nil) {
+	if req.Rejoin != "" {
+		st := r.Raft.State()
+		old, ok := st.Nodes[req.Rejoin]
+		requestedByWitness := req.Role == cluster.RoleWitness // hactl sends no role with --rejoin
+		// An administrator may let a removed node return, but a removed witness must not readmit itself.
+		mayReturn := !requestedByWitness && lastRemoval(st, req.Rejoin) != nil
+		if !ok && !mayReturn {
 			return api.Reply{}, api.Errorf(api.CodeNotFound,
 				"hactl node list shows the members; for another machine run hactl token, without --rejoin",
-				"node %s is not a member", w.Rejoin)
+				"node %s is not a member", req.Rejoin)
 		}
-		if requestedByWitness && countRejoinTokens(st, w.Rejoin) >= maxWitnessTokens {
+		if requestedByWitness && countRejoinTokens(st, req.Rejoin) >= maxWitnessTokens {
 			return api.Reply{}, api.Errorf(api.CodeNotReady,
-				"wait until they have expired, or run hactl token --rejoin "+w.Rejoin+" on a member",
-				"node %s has got %d tokens for itself lately", w.Rejoin, maxWitnessTokens)
+				"wait until they have expired, or run hactl token --rejoin "+req.Rejoin+" on a member",
+				"node %s has got %d tokens for itself lately", req.Rejoin, maxWitnessTokens)
 		}
-		role, description = old.Role, fmt.Sprintf("token with which %s can come back, valid for %s", w.Rejoin, ttl)
+		role = old.Role
+		description = fmt.Sprintf("token with which %s can come back, valid for %s", req.Rejoin, ttl)
 	}
-	token := pki.NewToken(s.Keys.CAFingerprint())
-	err := s.Controller.Orders.Commit(ctx, cluster.Proposal{
+	token := pki.NewToken(r.Keys.CAFingerprint())
+	err := r.Controller.Orders.Commit(ctx, cluster.Proposal{
 		Command: cluster.CreateToken{
 			ID: token.ID,
-			Token: &cluster.Token{Hash: token.Hash(), Role: role, Rejoin: w.Rejoin,
+			Token: &cluster.Token{Hash: token.Hash(), Role: role, Rejoin: req.Rejoin,
 				Created: time.Now(), Expires: time.Now().Add(ttl)},
 		},
 		Reason: cluster.Reason{Rule: cluster.RuleNode, Text: "a " + description},

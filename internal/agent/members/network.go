@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"maps"
 	"net"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -34,8 +33,7 @@ type Config struct {
 	Ctx         context.Context // canceled when the agent stops
 	Directory   *Directory
 	Credentials *pki.Credentials
-	Allow       func(pki.Identity) error
-	AllowUser   func(pki.User) error
+	Authorizer  *Authorizer
 	Timing      func() lease.Timing // returns the current timing
 	Log         *slog.Logger
 	OnChange    func()                              // called when the reachability of peers changes; must not block
@@ -68,38 +66,49 @@ func OpenNetwork(cfg Config) (*Network, error) {
 	n := &Network{cfg: cfg, paths: &transport.Paths{Resolve: cfg.Directory.Resolve}}
 	deadAfter := func() time.Duration { return 2 * cfg.Timing().RaftHeartbeat }
 	n.Dialer = &transport.Dialer{Credentials: cfg.Credentials, Resolve: cfg.Directory.Resolve,
-		Recorded: cfg.Directory.RecordedAddresses, Allow: cfg.Allow, Timeout: rpcTimeout, DeadAfter: deadAfter, Paths: n.paths,
+		Recorded: cfg.Directory.RecordedAddresses, Allow: cfg.Authorizer.Allow, Timeout: rpcTimeout, DeadAfter: deadAfter, Paths: n.paths,
 		Hosts: cfg.Directory.hosts, Back: n.requestCallBack, Carriers: n.relayCandidates, Detour: func() { n.Ports.Kick() }}
 	n.Ports = controller.NewPorts(cfg.Directory.OtherNodes, n.CheckPort, cfg.OnChange)
-	dial := func(ctx context.Context, to string) (net.Conn, error) {
-		return n.Dialer.Dial(ctx, to, transport.ALPNLease)
-	}
-	if cfg.WrapDial != nil {
-		dial = cfg.WrapDial(dial)
-	}
-	n.Links, n.Slow = &transport.Links{Back: n.callBack, Dial: dial}, &transport.Links{Back: n.callBack, Dial: dial}
-	n.Alternates = &transport.Links{Small: true, Dial: func(ctx context.Context, route string) (net.Conn, error) {
-		to, addr, _ := strings.Cut(route, "@")
-		return n.Dialer.To(ctx, to, addr, transport.ALPNLease)
-	}}
-	n.Redundancy = newSpares(n)
-	n.Server.Who = func(c net.Conn) (string, bool) {
-		id, ok := transport.PeerOf(c)
-		return id.Name, ok
-	}
-	n.Server.Small = cfg.Directory.IsWitness
-	transport.Handle(&n.Server, helloRPC, func(context.Context, string, struct{}) (struct{}, error) { return struct{}{}, nil })
-	transport.Handle(&n.Server, addressesRPC, func(context.Context, string, struct{}) ([]string, error) {
-		return cfg.Directory.localAddresses(), nil
-	})
+	n.buildLinks()
+	n.Redundancy = &RedundancyMonitor{network: n, localIPs: cfg.Directory.IPs, onChange: cfg.OnChange}
+	n.configureServer()
 	var err error
 	n.Mux, err = transport.Listen(cfg.Directory.localAddresses(),
-		transport.Config{Credentials: cfg.Credentials, Allow: cfg.Allow, AllowUser: cfg.AllowUser, Ours: cfg.Directory.IsClusterAddress,
+		transport.Config{Credentials: cfg.Credentials, Allow: cfg.Authorizer.Allow, AllowUser: cfg.Authorizer.AllowUser, Ours: cfg.Directory.IsClusterAddress,
 			Log: cfg.Log, DeadAfter: deadAfter, Paths: n.paths, Hosts: cfg.Directory.hosts})
 	if err == nil {
 		n.Mux.Carry(n.Dialer, cfg.Directory.RelayTargets)
 	}
 	return n, err
+}
+
+// buildLinks creates the three sets of outgoing RPC connections, which connect on first use.
+func (n *Network) buildLinks() {
+	dial := func(ctx context.Context, to string) (net.Conn, error) {
+		return n.Dialer.Dial(ctx, to, transport.ALPNLease)
+	}
+	if n.cfg.WrapDial != nil {
+		dial = n.cfg.WrapDial(dial)
+	}
+	n.Links = &transport.Links{Back: n.callBack, Dial: dial}
+	n.Slow = &transport.Links{Back: n.callBack, Dial: dial}
+	n.Alternates = &transport.Links{Small: true, Dial: func(ctx context.Context, route string) (net.Conn, error) {
+		to, addr, _ := strings.Cut(route, "@")
+		return n.Dialer.To(ctx, to, addr, transport.ALPNLease)
+	}}
+}
+
+// configureServer sets how the RPC server identifies its callers, and registers the handlers of this package.
+func (n *Network) configureServer() {
+	n.Server.Who = func(c net.Conn) (string, bool) {
+		id, ok := transport.PeerOf(c)
+		return id.Name, ok
+	}
+	n.Server.Small = n.cfg.Directory.IsWitness
+	transport.Handle(&n.Server, helloRPC, func(context.Context, string, struct{}) (struct{}, error) { return struct{}{}, nil })
+	transport.Handle(&n.Server, addressesRPC, func(context.Context, string, struct{}) ([]string, error) {
+		return n.cfg.Directory.localAddresses(), nil
+	})
 }
 
 // maxRelays limits how many nodes are tried as relays for one connection.
@@ -129,9 +138,11 @@ func (n *Network) Close() error {
 
 // Applied must be called with each new state. It closes the connections of removed nodes and users.
 func (n *Network) Applied(st cluster.State) {
-	users := n.users.Swap(&st.Users)
-	if removed := int64(len(st.Revoked)); n.revokedCount.Swap(removed) != removed ||
-		users != nil && !maps.Equal(*users, st.Users) {
+	oldUsers := n.users.Swap(&st.Users)
+	usersChanged := oldUsers != nil && !maps.Equal(*oldUsers, st.Users)
+	revoked := int64(len(st.Revoked))
+	oldRevoked := n.revokedCount.Swap(revoked)
+	if usersChanged || revoked != oldRevoked {
 		n.Mux.Recheck()
 	}
 }
@@ -139,13 +150,11 @@ func (n *Network) Applied(st cluster.State) {
 // AlternateRoutes returns the addresses of a node that its main connection does not use, as NODE@HOST:PORT.
 // Heartbeats use them as well: when a network fails silently, a lease would expire before TCP notices.
 func (n *Network) AlternateRoutes(node string) (out []string) {
-	addrs, used := n.cfg.Directory.RecordedAddresses(node), ""
+	addrs := n.cfg.Directory.RecordedAddresses(node)
 	if len(addrs) < 2 {
 		return nil
 	}
-	if conn := n.Links.Conn(node); conn != nil {
-		used, _, _ = net.SplitHostPort(conn.RemoteAddr().String())
-	}
+	used, _, _ := net.SplitHostPort(n.activeAddress(node)) // empty without a connection
 	for _, a := range addrs {
 		if host, _, _ := net.SplitHostPort(a); host != used {
 			out = append(out, node+"@"+a)
@@ -172,7 +181,9 @@ func (n *Network) QueryAddresses(ctx context.Context, node string) ([]string, er
 	if err = cmp.Or(err, config.CheckAddresses(all)); err != nil {
 		return nil, err
 	}
-	if n.cfg.Directory.IsWitness(node) && slices.Index(n.cfg.Directory.RecordedAddresses(node), all[0]) != 0 {
+	recorded := n.cfg.Directory.RecordedAddresses(node)
+	firstIsNew := len(recorded) == 0 || recorded[0] != all[0]
+	if n.cfg.Directory.IsWitness(node) && firstIsNew {
 		c, err := n.Dialer.To(ctx, node, all[0], transport.ALPNAPI)
 		if err != nil {
 			return nil, err
@@ -207,3 +218,29 @@ func (n *Network) callBack(to, alpn string) {
 		n.cfg.Log.Warn("calling a node that cannot call this one", "err", err, "unlogged", unlogged)
 	}
 }
+
+// peerAddresses returns the recorded addresses (HOST:PORT) of each other node.
+func (n *Network) peerAddresses() map[string][]string {
+	addresses := map[string][]string{}
+	for _, node := range n.cfg.Directory.OtherNodes() {
+		addresses[node] = n.cfg.Directory.RecordedAddresses(node)
+	}
+	return addresses
+}
+
+// activeAddress returns the remote address of the main connection to a node, or "" if there is no connection.
+func (n *Network) activeAddress(node string) string {
+	if c := n.Links.Conn(node); c != nil {
+		return c.RemoteAddr().String()
+	}
+	return ""
+}
+
+// pingRoute checks that a node responds over a route (NODE@HOST:PORT).
+func (n *Network) pingRoute(ctx context.Context, route string) error {
+	_, err := transport.Ask(ctx, n.Alternates, route, helloRPC, struct{}{}, rpcTimeout)
+	return err
+}
+
+// retainRoutes closes the alternate connections over all other routes.
+func (n *Network) retainRoutes(routes map[string]bool) { n.Alternates.Keep(routes) }

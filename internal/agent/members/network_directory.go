@@ -20,11 +20,16 @@ import (
 	"hacluster/raft"
 )
 
+// GuestList knows the members that are not in this node's state yet. *Authorizer implements it.
+type GuestList interface {
+	IsGuest(node string) bool
+}
+
 // Directory knows the other nodes and their addresses. Its sources are the replicated state, gossip, and the
 // peer list that the previous process saved.
 type Directory struct {
-	IPs   []netip.Addr           // the IP addresses at which this node listens
-	Guest func(node string) bool // optional; see Authorizer.IsGuest
+	IPs    []netip.Addr // the IP addresses at which this node listens
+	Guests GuestList    // optional
 
 	cfg    config.Node
 	id     identity.Identity
@@ -147,7 +152,7 @@ func (d *Directory) IsWitness(node string) bool {
 	if n, known := d.Known().Nodes[node]; known {
 		return n.Role == cluster.RoleWitness
 	}
-	return d.Guest == nil || !d.Guest(node)
+	return d.Guests == nil || !d.Guests.IsGuest(node)
 }
 
 // OtherNodes returns the names of all other nodes, including witnesses, in no particular order.
@@ -220,7 +225,8 @@ func (d *Directory) IsClusterAddress(a netip.Addr) bool {
 // the state may be empty until a leader responds, and a node with a damaged store must know which nodes to
 // contact.
 func (d *Directory) PersistPeers(ctx context.Context) {
-	last, r := d.saved, d.raft.Load()
+	r := d.raft.Load()
+	last := d.saved
 	for ctx.Err() == nil {
 		changed := r.Changed()
 		st := r.State()

@@ -53,7 +53,8 @@ func TestResolvedIPsAreSaved(t *testing.T) {
 	if !maps.Equal(got.IPs, want) {
 		t.Errorf("got %v", got.IPs)
 	}
-	if d.saved = got; !d.IsClusterAddress(netip.MustParseAddr("10.0.0.2")) || d.IsClusterAddress(netip.MustParseAddr("10.0.0.3")) {
+	d.saved = got
+	if !d.IsClusterAddress(netip.MustParseAddr("10.0.0.2")) || d.IsClusterAddress(netip.MustParseAddr("10.0.0.3")) {
 		t.Error("a node with a host name must not be kept waiting as a stranger is")
 	}
 }

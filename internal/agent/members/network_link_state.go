@@ -38,7 +38,8 @@ type linkReport struct {
 // This only reduces latency. No lease, vote or decision depends on it, and a false report affects only the
 // connections to its sender.
 type LinkMonitor struct {
-	LinkConfig
+	cfg     LinkConfig
+	network *Network
 
 	logLimit  text.LogLimiter
 	wake      chan struct{}
@@ -50,7 +51,6 @@ type LinkMonitor struct {
 
 // LinkConfig configures a LinkMonitor. All fields are required.
 type LinkConfig struct {
-	Net           *Network
 	Process       string                       // ID of this agent process
 	DownAddresses func() ([]netip.Addr, error) // returns the local addresses whose interface has no carrier
 	Clock         clock.Clock
@@ -61,9 +61,9 @@ type LinkConfig struct {
 var linksRPC = transport.Kind[linkReport, struct{}]{Name: "links"}
 
 // NewLinkMonitor creates a LinkMonitor and registers its handler for the reports of other nodes.
-func NewLinkMonitor(c LinkConfig) *LinkMonitor {
-	l := &LinkMonitor{LinkConfig: c, wake: make(chan struct{}, 1), peers: map[string]linkReport{}}
-	transport.Handle(&c.Net.Server, linksRPC, func(_ context.Context, from string, report linkReport) (_ struct{}, _ error) {
+func NewLinkMonitor(n *Network, c LinkConfig) *LinkMonitor {
+	l := &LinkMonitor{cfg: c, network: n, wake: make(chan struct{}, 1), peers: map[string]linkReport{}}
+	transport.Handle(&n.Server, linksRPC, func(_ context.Context, from string, report linkReport) (_ struct{}, _ error) {
 		l.handleReport(from, report)
 		return
 	})
@@ -73,31 +73,33 @@ func NewLinkMonitor(c LinkConfig) *LinkMonitor {
 // Check examines the interfaces after a link event. It does not wait for the network, because it delays
 // further events.
 func (l *LinkMonitor) Check() {
-	out, err := l.DownAddresses()
+	down, err := l.cfg.DownAddresses()
 	if err != nil {
-		l.Net.cfg.Log.Warn("asking which links are down", "err", err)
+		l.network.cfg.Log.Warn("asking which links are down", "err", err)
 		return
 	}
-	l.Net.paths.Out(out)
-	out = slices.DeleteFunc(out, func(a netip.Addr) bool { return !slices.Contains(l.Net.cfg.Directory.IPs, a) })
-	out = out[:min(len(out), maxReportedLinks)]
+	l.network.paths.Out(down)
+	down = slices.DeleteFunc(down, func(a netip.Addr) bool { return !slices.Contains(l.network.cfg.Directory.IPs, a) })
+	down = down[:min(len(down), maxReportedLinks)]
+
 	l.mu.Lock()
-	news := !slices.Equal(out, l.local.Down)
-	was, began, now := l.local.Down, l.downSince, l.Clock()
-	if news {
-		l.local = linkReport{Process: l.Process, Seq: l.local.Seq + 1, Down: out}
+	wasDown := l.local.Down
+	if slices.Equal(down, wasDown) {
+		l.mu.Unlock()
+		return
 	}
-	if news && len(was) == 0 {
+	l.local = linkReport{Process: l.cfg.Process, Seq: l.local.Seq + 1, Down: down}
+	now := l.cfg.Clock()
+	if len(wasDown) == 0 {
 		l.downSince = now
 	}
+	downtime := now.Sub(l.downSince)
 	l.mu.Unlock()
-	if !news {
-		return
+
+	if len(down) == 0 {
+		l.recordRecovery(joinAddresses(wasDown), downtime)
 	}
-	if len(was) > 0 && len(out) == 0 {
-		l.recordRecovery(joinAddresses(was), now.Sub(began))
-	}
-	l.Net.cfg.Log.Info("links of this node", "out", out)
+	l.network.cfg.Log.Info("links of this node", "out", down)
 	clock.Wake(l.wake)
 }
 
@@ -109,7 +111,8 @@ func (l *LinkMonitor) Run(ctx context.Context) {
 			return
 		case <-l.wake:
 		}
-		for l.sendAll(ctx) {
+		for again := true; again; {
+			again = l.sendAll(ctx)
 		}
 	}
 }
@@ -122,11 +125,11 @@ func (l *LinkMonitor) sendAll(ctx context.Context) (again bool) {
 	l.mu.Lock()
 	report := l.local
 	l.mu.Unlock()
-	if len(report.Down) == len(l.Net.cfg.Directory.IPs) {
+	if len(report.Down) == len(l.network.cfg.Directory.IPs) {
 		return false // no network is left to send it over
 	}
 	var wg sync.WaitGroup
-	for _, node := range l.Net.cfg.Directory.OtherNodes() {
+	for _, node := range l.network.cfg.Directory.OtherNodes() {
 		wg.Go(func() { l.send(ctx, node, report) })
 	}
 	done := make(chan struct{})
@@ -147,9 +150,9 @@ func (l *LinkMonitor) sendAll(ctx context.Context) (again bool) {
 // send delivers a report to one node, with retries. A refusal is final: it comes from a version that does not
 // know the request.
 func (l *LinkMonitor) send(ctx context.Context, to string, report linkReport) {
-	limit := l.Net.cfg.Timing().Suspect
+	limit := l.network.cfg.Timing().Suspect
 	for range maxSendAttempts {
-		_, err := transport.Ask(ctx, l.Net.Links, to, linksRPC, report, limit)
+		_, err := transport.Ask(ctx, l.network.Links, to, linksRPC, report, limit)
 		if err == nil || errors.As(err, new(transport.Refusal)) {
 			return
 		}
@@ -172,9 +175,9 @@ func (l *LinkMonitor) handleReport(from string, report linkReport) {
 		return
 	}
 	down := report.Down[:min(len(report.Down), maxReportedLinks)]
-	l.Net.paths.PeerOut(from, down)
+	l.network.paths.PeerOut(from, down)
 	if unlogged, ok := l.logLimit.Allow(fmt.Sprint(from, len(down) > 0), time.Now()); ok {
-		l.Net.cfg.Log.Info("links of another node", "node", from, "out", fmt.Sprintf("%.45s", down), "unlogged", unlogged)
+		l.network.cfg.Log.Info("links of another node", "node", from, "out", fmt.Sprintf("%.45s", down), "unlogged", unlogged)
 	}
 }
 
@@ -182,7 +185,7 @@ func (l *LinkMonitor) handleReport(from string, report linkReport) {
 // are ignored.
 func (l *LinkMonitor) recordRecovery(addresses string, downtime time.Duration) {
 	if downtime >= reconcile.MinRecordedOutage {
-		l.Record(cluster.Step{Resource: addresses, Kind: cluster.StepLink,
+		l.cfg.Record(cluster.Step{Resource: addresses, Kind: cluster.StepLink,
 			Why: fmt.Sprintf("interface without a carrier: %s", addresses), For: downtime, At: time.Now()})
 	}
 }

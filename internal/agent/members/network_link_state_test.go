@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"hacluster/internal/clock"
@@ -53,7 +54,7 @@ func newTestLinkMonitor(t *testing.T) (l *LinkMonitor, sent chan sentReport, out
 	}}
 	t.Cleanup(n.Links.Close)
 	out = new([]netip.Addr)
-	l = NewLinkMonitor(LinkConfig{Net: n, Process: "one", Clock: clock.Now,
+	l = NewLinkMonitor(n, LinkConfig{Process: "one", Clock: clock.Now,
 		DownAddresses: func() ([]netip.Addr, error) { return *out, nil }})
 	return l, sent, out
 }
@@ -100,25 +101,27 @@ func TestLinkChangesAreReported(t *testing.T) {
 // A report is sent again after a timeout, but not after a refusal.
 func TestLinkReportIsRetriedUntilAnswered(t *testing.T) {
 	t.Parallel()
-	l, sent, _ := newTestLinkMonitor(t)
 	report := linkReport{Process: "x", Seq: 1, Down: []netip.Addr{netip.MustParseAddr("198.18.0.1")}}
 	for name, answer := range map[string]error{"it hears": nil, "it is too old to": transport.ErrUnknown} {
 		t.Run(name, func(t *testing.T) {
-			done := make(chan struct{})
-			go func() { defer close(done); l.send(t.Context(), "b", report) }()
-			<-sent // the first attempt gets no answer
-			w := <-sent
-			if w.node != "b" || w.report.Seq != 1 || len(w.report.Down) != 1 {
-				t.Errorf("told %+v", w)
-			}
-			w.answer <- answer
-			select {
-			case <-done:
-			case w := <-sent:
-				t.Errorf("told again: %+v", w.report)
-			case <-time.After(10 * time.Second):
-				t.Error("it does not end")
-			}
+			synctest.Test(t, func(t *testing.T) {
+				l, sent, _ := newTestLinkMonitor(t)
+				done := make(chan struct{})
+				go func() { defer close(done); l.send(t.Context(), "b", report) }()
+				<-sent // the first attempt gets no answer
+				w := <-sent
+				if w.node != "b" || w.report.Seq != 1 || len(w.report.Down) != 1 {
+					t.Errorf("told %+v", w)
+				}
+				w.answer <- answer
+				select {
+				case <-done:
+				case w := <-sent:
+					t.Errorf("told again: %+v", w.report)
+				case <-time.After(10 * time.Second):
+					t.Error("it does not end")
+				}
+			})
 		})
 	}
 }

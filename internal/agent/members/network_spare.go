@@ -3,6 +3,7 @@ package members
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -12,7 +13,6 @@ import (
 	"hacluster/internal/agent/controller"
 	"hacluster/internal/clock"
 	"hacluster/internal/netutil"
-	"hacluster/internal/transport"
 )
 
 const (
@@ -28,102 +28,105 @@ const (
 // An address is monitored only after it has responded once, because a direct cable between two nodes is never
 // reachable from a third one.
 type RedundancyMonitor struct {
-	localIPs  []netip.Addr                                // of this node, by had.toml
-	Others    func() []string                             // nodes
-	Addresses func(node string) []string                  // HOST:PORT
-	Used      func(node string) string                    // the one in use, or where it calls from; empty: no answer
-	Ask       func(ctx context.Context, way string) error // NODE@HOST:PORT
-	Keep      func(ways map[string]bool)                  // ends the connections to all others
-	onChange  func()                                      // Warnings have changed; must not wait
+	network  routeProber
+	localIPs []netip.Addr // this node's addresses in had.toml
+	onChange func()       // called when Warnings changes; must not block
 
-	failures    map[string]int // failures in a row of the addresses that have answered; of the loop only
+	// failures counts consecutive failures for each route that has ever responded. Only check uses it.
+	failures map[string]int
+
 	mu          sync.Mutex
-	unreachable []string     // sorted
-	absent      []netip.Addr // those of Own that are on no interface
+	unreachable []string     // sorted routes that no longer respond
+	absent      []netip.Addr // local addresses that no interface has
 }
 
-// newSpares watches the addresses of the nodes that n is connected to.
-func newSpares(n *Network) *RedundancyMonitor {
-	known := n.cfg.Directory
-	return &RedundancyMonitor{localIPs: known.IPs, Others: known.OtherNodes, Addresses: known.RecordedAddresses, onChange: n.cfg.OnChange,
-		Keep: n.Alternates.Keep,
-		Used: func(node string) string {
-			if c := n.Links.Conn(node); c != nil {
-				return c.RemoteAddr().String()
-			}
-			return ""
-		},
-		Ask: func(ctx context.Context, route string) error {
-			_, err := transport.Ask(ctx, n.Alternates, route, helloRPC, struct{}{}, rpcTimeout)
-			return err
-		}}
+// routeProber is the part of Network that RedundancyMonitor uses. A route has the form NODE@HOST:PORT.
+type routeProber interface {
+	peerAddresses() map[string][]string
+	activeAddress(node string) string
+	pingRoute(ctx context.Context, route string) error
+	retainRoutes(routes map[string]bool)
 }
 
 // Run checks the addresses periodically until ctx is canceled.
-func (s *RedundancyMonitor) Run(ctx context.Context) {
+func (m *RedundancyMonitor) Run(ctx context.Context) {
 	for clock.Sleep(ctx, redundancyCheckInterval) {
-		s.check(ctx)
+		m.check(ctx)
 	}
 }
 
-// check asks every other node at each address that is not in use.
-func (s *RedundancyMonitor) check(ctx context.Context) {
-	was, silent := s.failures, []string(nil)
-	s.failures = map[string]int{}
+// check tests the routes to all nodes that have several addresses, and this node's own addresses.
+func (m *RedundancyMonitor) check(ctx context.Context) {
+	var unreachable []string
 	routes := map[string]bool{}
-	for _, node := range s.Others() {
-		used, addresses := s.Used(node), s.Addresses(node)
+	for node, addresses := range m.network.peerAddresses() { // order-free: sorted below
 		if len(addresses) < 2 {
 			continue
 		}
-		some, dead := false, []string(nil)
-		for _, a := range addresses {
-			route := node + "@" + a
-			routes[route] = true
-			failures, answered := was[route]
-			switch {
-			case used == "": // the node is away, which says nothing about a network
-				failures = 0
-			case a == used || s.Ask(ctx, route) == nil:
-				failures, answered, some = 0, true, true
-			default:
-				failures++
-			}
-			if !answered {
-				continue
-			}
-			if s.failures[route] = failures; failures >= routeFailureThreshold {
-				dead = append(dead, route)
-			}
+		for _, addr := range addresses {
+			routes[node+"@"+addr] = true
 		}
-		if some { // else no network is out: its port is closed, and it calls the others; see controller.Ports
-			silent = append(silent, dead...)
-		}
+		unreachable = append(unreachable, m.checkNode(ctx, node, addresses)...)
 	}
-	s.Keep(routes)
-	slices.Sort(silent)
-	absent := netutil.MissingAddresses(s.localIPs)
-	s.mu.Lock()
-	news := !slices.Equal(s.unreachable, silent) || !slices.Equal(s.absent, absent)
-	s.unreachable, s.absent = silent, absent
-	s.mu.Unlock()
-	if news && ctx.Err() == nil {
-		s.onChange()
+	maps.DeleteFunc(m.failures, func(route string, _ int) bool { return !routes[route] })
+	m.network.retainRoutes(routes)
+	slices.Sort(unreachable)
+	absent := netutil.MissingAddresses(m.localIPs)
+
+	m.mu.Lock()
+	changed := !slices.Equal(m.unreachable, unreachable) || !slices.Equal(m.absent, absent)
+	m.unreachable, m.absent = unreachable, absent
+	m.mu.Unlock()
+	if changed && ctx.Err() == nil {
+		m.onChange()
 	}
 }
 
+// checkNode pings a node at each address that is not in use, and returns the routes that deserve a warning.
+func (m *RedundancyMonitor) checkNode(ctx context.Context, node string, addresses []string) (unreachable []string) {
+	if m.failures == nil {
+		m.failures = map[string]int{}
+	}
+	active := m.network.activeAddress(node)
+	anyResponded := false
+	for _, addr := range addresses {
+		route := node + "@" + addr
+		_, monitored := m.failures[route]
+		if active == "" { // the node is down, which says nothing about a network
+			if monitored {
+				m.failures[route] = 0
+			}
+			continue
+		}
+		responded := addr == active || m.network.pingRoute(ctx, route) == nil
+		if responded {
+			anyResponded = true
+			m.failures[route] = 0
+		} else if monitored {
+			m.failures[route]++
+		}
+		if m.failures[route] >= routeFailureThreshold {
+			unreachable = append(unreachable, route)
+		}
+	}
+	if !anyResponded {
+		return nil // the node's port is blocked on all networks, which has its own warning
+	}
+	return unreachable
+}
+
 // Warnings describes the addresses that this node has lost, and those at which other nodes no longer respond.
-func (s *RedundancyMonitor) Warnings() (out []string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if len(s.absent) > 0 {
-		out = append(out, controller.AbsentWarning+joinAddresses(s.absent)+", at which the others call this node: if the "+
+func (m *RedundancyMonitor) Warnings() (out []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.absent) > 0 {
+		out = append(out, controller.AbsentWarning+joinAddresses(m.absent)+", at which the others call this node: if the "+
 			"machine got another address, write that to `addresses` in had.toml and restart had; else give it back")
 	}
 	var where []string
-	for i, route := range s.unreachable {
+	for i, route := range m.unreachable {
 		if i == maxRoutesInWarning {
-			where = append(where, fmt.Sprintf("%d more", len(s.unreachable)-i))
+			where = append(where, fmt.Sprintf("%d more", len(m.unreachable)-i))
 			break
 		}
 		node, addr, _ := strings.Cut(route, "@")

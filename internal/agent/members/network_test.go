@@ -26,7 +26,7 @@ func TestUnknownNodeHasWitnessRights(t *testing.T) {
 			t.Errorf("%s: %t", node, got)
 		}
 	}
-	d.Guest = func(node string) bool { return node == "guest" }
+	d.Guests = onlyGuest("guest")
 	if d.IsWitness("guest") || !d.IsWitness("removed") {
 		t.Error("a member that was admitted while this node was away is none")
 	}
@@ -48,7 +48,7 @@ func TestFailedCallBacksDoNotFloodLog(t *testing.T) {
 func TestLinkReportsDoNotFloodLog(t *testing.T) {
 	var log bytes.Buffer
 	l, _, _ := newTestLinkMonitor(t)
-	l.Net.cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
+	l.network.cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
 	for seq := range uint64(100) {
 		l.handleReport("w", linkReport{Seq: seq, Down: []netip.Addr{netip.IPv6Loopback().WithZone(strings.Repeat("x", 40_000))}})
 	}
@@ -78,3 +78,8 @@ func TestWitnessMustRespondAtClaimedAddress(t *testing.T) {
 		}
 	}
 }
+
+// onlyGuest is a list of guests with one name.
+type onlyGuest string
+
+func (g onlyGuest) IsGuest(node string) bool { return node == string(g) }

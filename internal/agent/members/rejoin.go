@@ -20,28 +20,28 @@ type Grant struct {
 }
 
 // Admit decides whether a node may join. It changes nothing.
-func (s *Registrar) Admit(st cluster.State, j api.JoinRequest) (a Grant, refusal *api.Error) {
+func (r *Registrar) Admit(st cluster.State, req api.JoinRequest) (grant Grant, refusal *api.Error) {
 	var stored cluster.Token
-	if a.Token, stored, refusal = s.checkToken(st, j); refusal != nil {
-		return a, refusal
+	if grant.Token, stored, refusal = r.checkToken(st, req); refusal != nil {
+		return grant, refusal
 	}
-	old, member := st.Nodes[j.Name]
-	isRejoin := member && stored.Rejoin == j.Name
-	if refusal := s.checkName(st, j, isRejoin); refusal != nil {
-		return a, refusal
+	old, member := st.Nodes[req.Name]
+	isRejoin := member && stored.Rejoin == req.Name
+	if refusal := r.checkName(st, req, isRejoin); refusal != nil {
+		return grant, refusal
 	}
-	if !isRejoin || old.ID == j.ID {
-		return a, nil
+	if !isRejoin || old.ID == req.ID {
+		return grant, nil
 	}
-	a.Replaces = old.ID
-	return a, cmp.Or(s.Controller.Members.Spared(j.Name), s.checkOldIdentityGone(st, j.Name))
+	grant.Replaces = old.ID
+	return grant, cmp.Or(r.Controller.Members.Spared(req.Name), r.checkOldIdentityGone(st, req.Name))
 }
 
 // checkOldIdentityGone refuses a rejoin while the node's old identity may still hold a lease: it has sent a
 // heartbeat recently, or its groups have not been taken over.
-func (s *Registrar) checkOldIdentityGone(st cluster.State, name string) *api.Error {
-	silent, seen, ok := s.Controller.Silence(name)
-	limit := 2 * s.Timing().Suspect
+func (r *Registrar) checkOldIdentityGone(st cluster.State, name string) *api.Error {
+	silent, seen, ok := r.Controller.Silence(name)
+	limit := 2 * r.Timing().Suspect
 	switch {
 	case !ok:
 		return api.Errorf(api.CodeNoQuorum, "try again in a second", "this leader has just been elected")
@@ -72,8 +72,8 @@ func (s *Registrar) checkOldIdentityGone(st cluster.State, name string) *api.Err
 
 // removeOldVoter removes the old identity from the Raft group. This is the first step of a rejoin: afterwards
 // no quorum counts on votes that were lost with the disk, and the name is free. It is safe to repeat.
-func (s *Registrar) removeOldVoter(ctx context.Context, name string) error {
-	if err := s.Controller.Members.Remove(ctx, name); err != nil {
+func (r *Registrar) removeOldVoter(ctx context.Context, name string) error {
+	if err := r.Controller.Members.Remove(ctx, name); err != nil {
 		return api.Errorf(api.CodeNoQuorum,
 			"bring a majority of the other nodes up, then try again; if they are gone for good see hactl quorum force",
 			"the vote of the former node %s cannot be taken away: %v", name, err)
@@ -82,15 +82,15 @@ func (s *Registrar) removeOldVoter(ctx context.Context, name string) error {
 }
 
 // command returns the log entry that adds or replaces the node.
-func (a Grant) command(j api.JoinRequest) cluster.Proposal {
-	info := &cluster.NodeState{ID: j.ID, Role: j.Role, Addresses: j.Addresses, Gossip: j.Gossip, Version: j.Version}
+func (g Grant) command(req api.JoinRequest) cluster.Proposal {
+	info := &cluster.NodeState{ID: req.ID, Role: req.Role, Addresses: req.Addresses, Gossip: req.Gossip, Version: req.Version}
 	c := cluster.Proposal{
-		Command: cluster.UpsertNode{Node: j.Name, Info: info},
-		Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: fmt.Sprintf("node %s is a %s now", j.Name, j.Role)},
+		Command: cluster.UpsertNode{Node: req.Name, Info: info},
+		Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: fmt.Sprintf("node %s is a %s now", req.Name, req.Role)},
 	}
-	if a.Replaces != "" {
-		c.Command = cluster.ReplaceNode{Node: j.Name, OldID: a.Replaces, Info: info}
-		c.Reason.Text = fmt.Sprintf("node %s comes back empty under a new identity; its former one is refused", j.Name)
+	if g.Replaces != "" {
+		c.Command = cluster.ReplaceNode{Node: req.Name, OldID: g.Replaces, Info: info}
+		c.Reason.Text = fmt.Sprintf("node %s comes back empty under a new identity; its former one is refused", req.Name)
 	}
 	return c
 }

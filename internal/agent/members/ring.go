@@ -45,43 +45,43 @@ type KeyStore struct {
 
 // OpenKeyStore loads the keys. It first completes an installation of new keys that a crash has interrupted.
 func OpenKeyStore(cfg config.Node, role cluster.Role) (*KeyStore, error) {
-	r := &KeyStore{cfg: cfg, role: role}
-	err := r.finishInstall()
+	s := &KeyStore{cfg: cfg, role: role}
+	err := s.finishInstall()
 	if err != nil {
 		return nil, err
 	}
-	if r.Credentials, err = pki.LoadCredentials(cfg.TLS.CA, cfg.TLS.Cert, cfg.TLS.Key); err != nil {
+	if s.Credentials, err = pki.LoadCredentials(cfg.TLS.CA, cfg.TLS.Cert, cfg.TLS.Key); err != nil {
 		return nil, err
 	}
-	a, err := loadClusterKeys(cfg.TLS, role)
-	r.current.Store(a)
-	return r, err
+	keys, err := loadClusterKeys(cfg.TLS, role)
+	s.current.Store(keys)
+	return s, err
 }
 
 // Seals returns the secrets with which members authenticate log entries: the current one, then the previous
 // one for older entries. They are derived from the CA key, which witnesses do not have.
-func (r *KeyStore) Seals() [][]byte { return r.current.Load().seals }
+func (s *KeyStore) Seals() [][]byte { return s.current.Load().seals }
 
 // GossipKey returns the key that encrypts gossip.
-func (r *KeyStore) GossipKey() []byte { return r.current.Load().gossip }
+func (s *KeyStore) GossipKey() []byte { return s.current.Load().gossip }
 
 // CAFingerprint returns the fingerprint of the CA that is installed on this node.
-func (r *KeyStore) CAFingerprint() string { return r.current.Load().fingerprint }
+func (s *KeyStore) CAFingerprint() string { return s.current.Load().fingerprint }
 
 // issueNodeCert issues the certificate of a node that st contains. The certificate includes an admission
 // signed by this node, for peers whose state is older.
-func (r *KeyStore) issueNodeCert(st cluster.State, j api.JoinRequest) ([]byte, error) {
-	id, err := r.Credentials.Admit(pki.Identity{Cluster: st.Cluster, ClusterID: st.ID, Name: j.Name, NodeID: j.ID},
+func (s *KeyStore) issueNodeCert(st cluster.State, j api.JoinRequest) ([]byte, error) {
+	id, err := s.Credentials.Admit(pki.Identity{Cluster: st.Cluster, ClusterID: st.ID, Name: j.Name, NodeID: j.ID},
 		string(j.Role), st.Index)
 	if err != nil {
 		return nil, err
 	}
-	return r.current.Load().ca.Issue(j.CSR, id)
+	return s.current.Load().ca.Issue(j.CSR, id)
 }
 
 // IssueServerCert issues a certificate for the web console from the cluster CA. It fails on a witness.
-func (r *KeyStore) IssueServerCert(hosts []string, lifetime time.Duration) (*tls.Certificate, error) {
-	ca := r.current.Load().ca
+func (s *KeyStore) IssueServerCert(hosts []string, lifetime time.Duration) (*tls.Certificate, error) {
+	ca := s.current.Load().ca
 	if ca == nil {
 		return nil, errors.New("a witness does not have the cluster's authority")
 	}
@@ -90,65 +90,65 @@ func (r *KeyStore) IssueServerCert(hosts []string, lifetime time.Duration) (*tls
 
 // checkWritable tests whether the key files can be replaced, and updates the warning. Once a keyring is
 // staged as committed, the agent cannot start without replacing them.
-func (r *KeyStore) checkWritable() error {
-	f, err := os.CreateTemp(filepath.Dir(r.cfg.TLS.CA), ".new-keys-")
+func (s *KeyStore) checkWritable() error {
+	f, err := os.CreateTemp(filepath.Dir(s.cfg.TLS.CA), ".new-keys-")
 	if err != nil {
 		text := fmt.Sprintf("the new keys of the cluster cannot be written: %v: give the agent's unit "+
-			"ReadWritePaths=%s, for example by running `had install` again", err, filepath.Dir(r.cfg.TLS.CA))
-		r.writeWarning.Store(&text)
+			"ReadWritePaths=%s, for example by running `had install` again", err, filepath.Dir(s.cfg.TLS.CA))
+		s.writeWarning.Store(&text)
 		return errors.New(text)
 	}
-	r.writeWarning.Store(nil)
+	s.writeWarning.Store(nil)
 	return errors.Join(f.Close(), os.Remove(f.Name()))
 }
 
 // Warnings returns a warning if new keys could not be written.
-func (r *KeyStore) Warnings() []string {
-	if text := r.writeWarning.Load(); text != nil {
+func (s *KeyStore) Warnings() []string {
+	if text := s.writeWarning.Load(); text != nil {
 		return []string{*text}
 	}
 	return nil
 }
 
 // install replaces the keys on disk and in memory. After a crash, the next start completes the installation.
-func (r *KeyStore) install(k keyring) error {
+func (s *KeyStore) install(k keyring) error {
 	//safeguard:keys-unwritable
-	if err := r.checkWritable(); err != nil {
+	if err := s.checkWritable(); err != nil {
 		return err
 	}
-	if err := r.validate(k); err != nil {
+	if err := s.validate(k); err != nil {
 		return err
 	}
 	k.Committed = true
-	if err := r.stage(k); err != nil {
+	if err := s.stage(k); err != nil {
 		return err
 	}
-	if err := r.finishInstall(); err != nil {
+	if err := s.finishInstall(); err != nil {
 		return err
 	}
-	a, err := loadClusterKeys(r.cfg.TLS, r.role)
+	keys, err := loadClusterKeys(s.cfg.TLS, s.role)
 	if err != nil {
 		return err
 	}
-	if err := r.Credentials.Replace(k.CA, k.Cert); err != nil {
+	if err := s.Credentials.Replace(k.CA, k.Cert); err != nil {
 		return err
 	}
-	r.current.Store(a)
+	s.current.Store(keys)
 	return nil
 }
 
 // validate refuses a keyring with which this node could not start again. The keyring may come from a stolen
 // witness, which cannot forge a consistent one because it lacks the CA key.
-func (r *KeyStore) validate(k keyring) error {
-	key, err := os.ReadFile(r.cfg.TLS.Key)
+func (s *KeyStore) validate(k keyring) error {
+	key, err := os.ReadFile(s.cfg.TLS.Key)
 	if err != nil {
 		return err
 	}
 	next, err := pki.NewCredentials(k.CA, k.Cert, key)
-	if err == nil && !next.Identity.Is(r.Credentials.Identity) {
+	if err == nil && !next.Identity.Is(s.Credentials.Identity) {
 		err = fmt.Errorf("the certificate is for %s", next.Identity.Name)
 	}
-	if err == nil && r.role != cluster.RoleWitness {
+	if err == nil && s.role != cluster.RoleWitness {
 		_, err = pki.ParseCA(k.CA, k.CAKey)
 	}
 	if err != nil {
@@ -171,8 +171,8 @@ func loadClusterKeys(files config.TLSFiles, role cluster.Role) (*clusterKeys, er
 	if err != nil {
 		return nil, err
 	}
-	a := &clusterKeys{caCert: cert}
-	if a.gossip, err = identity.LoadGossipKey(files.GossipKey); err != nil {
+	keys := &clusterKeys{caCert: cert}
+	if keys.gossip, err = identity.LoadGossipKey(files.GossipKey); err != nil {
 		return nil, err
 	}
 	if role == cluster.RoleWitness {
@@ -180,29 +180,29 @@ func loadClusterKeys(files config.TLSFiles, role cluster.Role) (*clusterKeys, er
 		if err != nil {
 			return nil, fmt.Errorf("reading %s: %w", files.CA, err)
 		}
-		a.fingerprint = pki.Fingerprint(parsed)
-		return a, nil
+		keys.fingerprint = pki.Fingerprint(parsed)
+		return keys, nil
 	}
 	path := caKeyFile(files)
 	key, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
-	if a.ca, err = pki.ParseCA(cert, key); err != nil {
+	if keys.ca, err = pki.ParseCA(cert, key); err != nil {
 		return nil, fmt.Errorf("reading %s: %w", path, err)
 	}
-	a.fingerprint = a.ca.Fingerprint()
+	keys.fingerprint = keys.ca.Fingerprint()
 	seal, err := pki.Secret(key, sealPurpose)
 	if err != nil {
 		return nil, fmt.Errorf("reading %s: %w", path, err)
 	}
-	a.seals = [][]byte{seal}
+	keys.seals = [][]byte{seal}
 	if old, err := os.ReadFile(path + previousKeySuffix); err == nil {
 		if seal, err := pki.Secret(old, sealPurpose); err == nil {
-			a.seals = append(a.seals, seal)
+			keys.seals = append(keys.seals, seal)
 		}
 	}
-	return a, nil
+	return keys, nil
 }
 
 // keyring is the set of keys that a node receives in a rotation.
@@ -214,6 +214,7 @@ type keyring struct {
 	Committed bool   `json:"in_force,omitempty"` // set in the staging file once the installation has begun
 }
 
+// fingerprint returns the fingerprint of the CA, or "" if its certificate is invalid.
 func (k keyring) fingerprint() string {
 	ca, err := pki.ParseCert(k.CA)
 	if err != nil {
@@ -223,12 +224,12 @@ func (k keyring) fingerprint() string {
 }
 
 // stage writes a keyring to the staging file, replacing any other.
-func (r *KeyStore) stage(k keyring) error {
+func (s *KeyStore) stage(k keyring) error {
 	text, err := json.Marshal(k)
 	if err != nil {
 		return err
 	}
-	return pki.WriteFile(filepath.Join(r.cfg.DataDir, identity.NextKeys), text)
+	return pki.WriteFile(filepath.Join(s.cfg.DataDir, identity.NextKeys), text)
 }
 
 func loadStagedKeys(dir string) (k keyring, err error) {
@@ -241,20 +242,25 @@ func loadStagedKeys(dir string) (k keyring, err error) {
 
 // finishInstall copies a committed keyring from the staging file to the key files. It does nothing if there
 // is no such keyring.
-func (r *KeyStore) finishInstall() error {
-	k, err := loadStagedKeys(r.cfg.DataDir)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && !k.Committed {
+func (s *KeyStore) finishInstall() error {
+	k, err := loadStagedKeys(s.cfg.DataDir)
+	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("reading the new keys of the cluster: %w", err)
 	}
-	if err := writeKeys(r.cfg.TLS, k); err != nil {
+	if !k.Committed {
+		return nil
+	}
+	if err := writeKeys(s.cfg.TLS, k); err != nil {
 		return err
 	}
-	return os.Remove(filepath.Join(r.cfg.DataDir, identity.NextKeys))
+	return os.Remove(filepath.Join(s.cfg.DataDir, identity.NextKeys))
 }
 
+// writeKeys replaces the key files, and keeps the previous CA key for verifying older log entries. It can be
+// repeated after a crash.
 func writeKeys(files config.TLSFiles, k keyring) error {
 	if len(k.CAKey) > 0 {
 		path := caKeyFile(files)

@@ -37,15 +37,25 @@ const (
 // which do not change. The replicated state holds only the fingerprint of the current CA. A node with a
 // different CA fetches the new keys from the other nodes.
 type Rotation struct {
-	Node   string // name of this node
-	Keys   *KeyStore
-	Links  *transport.Links
-	Raft   Raft
-	Commit func(context.Context, cluster.Proposal) error
-	Rekey  func(gossip []byte) error // switches gossip to another key
-	Log    *slog.Logger
+	Node      string // name of this node
+	Keys      *KeyStore
+	Links     *transport.Links
+	Raft      Raft
+	Committer Committer
+	Gossip    Rekeyer
+	Log       *slog.Logger
 
 	stagingMu sync.Mutex // guards the staging file, which holds only one keyring
+}
+
+// Committer commits a command to the Raft log. The controller implements it.
+type Committer interface {
+	Commit(context.Context, cluster.Proposal) error
+}
+
+// Rekeyer switches gossip to another key. *Directory implements it.
+type Rekeyer interface {
+	Rekey(key []byte) error
 }
 
 // Raft provides the replicated state. *raft.Raft implements it.
@@ -69,31 +79,40 @@ func (r *Rotation) Rotate(ctx context.Context, w api.RotateKeysRequest) (api.Rep
 	if err := r.Keys.checkWritable(); err != nil {
 		return api.Reply{}, err
 	}
-	ca, err := pki.NewCA(st.Cluster, st.ID)
+	next, err := r.generateKeyring(st)
 	if err != nil {
-		return api.Reply{}, err
-	}
-	csr, err := r.Keys.Credentials.Request()
-	if err != nil {
-		return api.Reply{}, err
-	}
-	next := keyring{CA: ca.CertPEM(), Gossip: pki.NewGossipKey()}
-	if next.CAKey, err = ca.KeyPEM(); err != nil {
-		return api.Reply{}, err
-	}
-	if next.Cert, err = ca.Issue(csr, r.Keys.Credentials.Identity); err != nil {
 		return api.Reply{}, err
 	}
 	if err := r.stageAndCommit(ctx, next); err != nil {
 		return api.Reply{}, err
 	}
 	reply := api.Reply{Message: "the authority and the gossip key are new on every node"}
-	if late := r.awaitKeys(ctx, ca.Fingerprint()); len(late) > 0 {
+	if late := r.awaitKeys(ctx, next.fingerprint()); len(late) > 0 {
 		reply.Message = "the authority and the gossip key are new"
 		reply.Warnings = []string{fmt.Sprintf("not yet on %s: a node that is down takes them up when it is back",
 			strings.Join(late, ", "))}
 	}
 	return reply, nil
+}
+
+// generateKeyring creates a new CA and gossip key, and a certificate for this node's existing key.
+func (r *Rotation) generateKeyring(st cluster.State) (keyring, error) {
+	ca, err := pki.NewCA(st.Cluster, st.ID)
+	if err != nil {
+		return keyring{}, err
+	}
+	csr, err := r.Keys.Credentials.Request()
+	if err != nil {
+		return keyring{}, err
+	}
+	next := keyring{CA: ca.CertPEM(), Gossip: pki.NewGossipKey()}
+	if next.CAKey, err = ca.KeyPEM(); err != nil {
+		return keyring{}, err
+	}
+	if next.Cert, err = ca.Issue(csr, r.Keys.Credentials.Identity); err != nil {
+		return keyring{}, err
+	}
+	return next, nil
 }
 
 // stageAndCommit saves a new keyring, which no other node has yet, and commits its fingerprint.
@@ -108,7 +127,7 @@ func (r *Rotation) stageAndCommit(ctx context.Context, next keyring) error {
 	if err := r.Keys.stage(next); err != nil { // the keys must be on disk before they are committed
 		return err
 	}
-	return r.Commit(ctx, cluster.Proposal{
+	return r.Committer.Commit(ctx, cluster.Proposal{
 		Command: cluster.RotateKeys{CAFingerprint: next.fingerprint()},
 		Reason: cluster.Reason{Rule: cluster.RuleNode,
 			Text: "an administrator replaced the authority and the gossip key; join tokens from before are void"},
@@ -166,7 +185,8 @@ func (r *Rotation) awaitKeys(ctx context.Context, fingerprint string) []string {
 			return err == nil
 		})
 		nodes := r.Raft.State().Nodes
-		if !slices.ContainsFunc(late, func(name string) bool { return !nodes[name].Lost }) {
+		anyReachable := slices.ContainsFunc(late, func(name string) bool { return !nodes[name].Lost })
+		if !anyReachable {
 			return late
 		}
 		if !clock.Sleep(ctx, 100*time.Millisecond) {
@@ -186,9 +206,11 @@ func (r *Rotation) RegisterHandlers(s *transport.Server) {
 
 // handleKeysRequest returns the keyring for the requesting node. A witness does not get the CA key.
 func (r *Rotation) handleKeysRequest(to string, req keysRequest) (k keyring, err error) {
-	keys, st := r.Keys.current.Load(), r.Raft.State()
+	keys := r.Keys.current.Load()
+	st := r.Raft.State()
 	node := st.Nodes[to]
-	switch id, err := pki.RequestID(req.CSR, to); {
+	id, err := pki.RequestID(req.CSR, to)
+	switch {
 	case keys.fingerprint != req.Fingerprint:
 		return k, errors.New("this node does not have these keys yet")
 	case len(req.CSR) == 0:
@@ -217,7 +239,9 @@ func (r *Rotation) Run(ctx context.Context) {
 		changed := r.Raft.Changed()
 		var again <-chan time.Time
 		// After a start, the state comes from the snapshot, and later log entries may have replaced its keys.
-		if want := r.Raft.State().CAFingerprint; want != "" && want != r.Keys.CAFingerprint() && want == r.Raft.Known().CAFingerprint {
+		want := r.Raft.State().CAFingerprint
+		needsKeys := want != "" && want != r.Keys.CAFingerprint()
+		if needsKeys && want == r.Raft.Known().CAFingerprint {
 			if err := r.fetch(ctx, want); err != nil {
 				if ctx.Err() == nil {
 					r.Log.Warn("taking up the new keys of the cluster", "err", err)
@@ -282,5 +306,5 @@ func (r *Rotation) install(k keyring) error {
 		return err
 	}
 	r.Log.Info("this node has the new authority and gossip key of the cluster", "authority", r.Keys.CAFingerprint())
-	return r.Rekey(r.Keys.GossipKey())
+	return r.Gossip.Rekey(r.Keys.GossipKey())
 }

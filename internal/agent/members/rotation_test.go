@@ -72,8 +72,8 @@ func TestConcurrentRotationsKeepStagedKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	raft := &fakeRaft{}
-	r := &Rotation{Keys: store, Raft: raft, Rekey: func([]byte) error { return nil }, Log: slog.New(slog.DiscardHandler),
-		Commit: func(_ context.Context, cmd cluster.Proposal) error {
+	r := &Rotation{Keys: store, Raft: raft, Gossip: nopRekeyer{}, Log: slog.New(slog.DiscardHandler),
+		Committer: commitFunc(func(_ context.Context, cmd cluster.Proposal) error {
 			time.Sleep(time.Millisecond) // a round trip
 			if k, err := loadStagedKeys(cfg.DataDir); err != nil || k.fingerprint() != cmd.Command.(cluster.RotateKeys).CAFingerprint {
 				t.Errorf("decided on keys that are on no disk: %v", err)
@@ -82,7 +82,7 @@ func TestConcurrentRotationsKeepStagedKeys(t *testing.T) {
 			defer raft.mu.Unlock()
 			raft.st.CAFingerprint = cmd.Command.(cluster.RotateKeys).CAFingerprint
 			return nil
-		}}
+		})}
 	var all sync.WaitGroup
 	for range 8 {
 		next := newKeyring()
@@ -93,7 +93,7 @@ func TestConcurrentRotationsKeepStagedKeys(t *testing.T) {
 		})
 	}
 	all.Wait()
-	if newKeyring, err := r.installStaged(raft.st.CAFingerprint); !newKeyring || err != nil {
+	if staged, err := r.installStaged(raft.st.CAFingerprint); !staged || err != nil {
 		t.Errorf("the keys in force are lost: %v", err)
 	}
 }
@@ -123,3 +123,11 @@ func TestFetchRejectsWrongKeys(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+type commitFunc func(context.Context, cluster.Proposal) error
+
+func (f commitFunc) Commit(ctx context.Context, c cluster.Proposal) error { return f(ctx, c) }
+
+type nopRekeyer struct{}
+
+func (nopRekeyer) Rekey([]byte) error { return nil }
