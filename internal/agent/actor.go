@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"maps"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -67,9 +66,8 @@ type reconciler struct {
 	phases     runner.PhaseTimer
 
 	lastPass           atomic.Pointer[fullPass]
-	released           map[string]uint64 // epochs that this process has released; only the loop uses it
-	hasConfig          bool              // this process has read a configuration; only the loop uses it
-	unreadableVersion  uint64            // before that: the newest version that it could not read; only the loop uses it
+	hasConfig          bool   // this process has read a configuration; only the loop uses it
+	unreadableVersion  uint64 // before that: the newest version that it could not read; only the loop uses it
 	leaving            atomic.Bool
 	standbyWaitExpired atomic.Bool  // it leaves, and no longer waits for standbys
 	lastProgress       atomic.Int64 // boot time of the newest round, ns since the clock's base
@@ -78,7 +76,7 @@ type reconciler struct {
 // New makes an actor. It does nothing before Loop.
 func New(c Config) *reconciler {
 	c.vips.runners = c.runners
-	return &reconciler{Config: c, phases: runner.PhaseTimer{Node: c.nodeName, Clock: c.clock}, released: map[string]uint64{}}
+	return &reconciler{Config: c, phases: runner.PhaseTimer{Node: c.nodeName, Clock: c.clock}}
 }
 
 // sinceLastPass returns the time since the loop last completed a pass.
@@ -174,18 +172,12 @@ func (a *reconciler) runPass() time.Time {
 	if a.vips.kernelChanged.Swap(false) {
 		a.vips.refreshStatus()
 	}
-	a.applyConfig(st, behind, wasBehind)
+	newConfig := a.applyConfig(st, behind, wasBehind)
 	a.vips.prepareForwarding(st)
-	a.deadline.supervisor.Alive()
-	resources, wake := a.runners.Local(st)
-	leased, cleared := a.leases.GroupLeases(st)
-	local := reconcile.Local{Node: a.nodeName, Leaving: a.leaving.Load(), Leased: leased, Cleared: cleared,
-		Tenures: a.runners.Begin(st, leased), Resources: resources, Released: a.released, Stale: behind}
-	local.InheritedLease, local.FilterEnforced = a.leases.InheritedExpiry(), a.vips.filter.Ends(a.leases.Remaining() > 0)
-	plan := reconcile.PlanGroups(st.Policy, st, local, a.clock())
-	a.recordReleases(plan)
-	a.runners.KillUnleased(local.Leased, local.InheritedLease)
-	holding := a.armDeadline(st, local, plan) // must precede the start of any resource
+	result := a.decide(st, behind)
+	local, plan := result.Local, result.Plan
+	a.publishSettings(st, behind, newConfig || wasBehind)
+	holding := a.armDeadline(st, result) // before anything starts
 	for _, action := range plan.Actions {
 		//safeguard:thaw-without-supervisor
 		if action.Kind == reconcile.ActThaw && !a.deadline.supervisor.Armed() {
@@ -193,19 +185,18 @@ func (a *reconciler) runPass() time.Time {
 		}
 		a.runners.Perform(action)
 	}
-	rearm, fronts := a.vips.maintain(st, local, a.released)
-	wake = clock.Earliest(wake, rearm)
+	rearm, fronts := a.vips.maintain(st, local, local.Released)
 	a.completeReport(&plan.Report, st, caughtUp)
 	a.leases.SetReport(plan.Report)
 	a.lastProgress.Store(a.clock().UnixNano())
 	a.recordFullPass(began, caughtUp, st, local, fronts, holding)
-	return clock.Earliest(plan.Wake, wake)
+	return clock.Earliest(plan.Wake, rearm)
 }
 
 // applyConfig passes the configuration in st to the components of this node. behind is true while st is the
 // checkpoint of the previous process, and wasBehind is true if that was the case before this pass.
-func (a *reconciler) applyConfig(st cluster.State, behind, wasBehind bool) {
-	c, news := a.runners.Follow(st, behind)
+func (a *reconciler) applyConfig(st cluster.State, behind, wasBehind bool) (newConfig bool) {
+	c, news := a.runners.LoadConfig(st)
 	if !news && !a.hasConfig && a.unreadableVersion != st.ConfigVersion {
 		a.unreadableVersion = st.ConfigVersion
 		a.Configured(st, nil)
@@ -216,33 +207,50 @@ func (a *reconciler) applyConfig(st cluster.State, behind, wasBehind bool) {
 		a.timing.Update(c.Timing, a.leases)
 		a.vips.filter.Follow(c.KernelLease != config.KernelAddress, a.timing.Local().Layer == lease.Gate, a.leases.LongestPromise())
 	}
-	version, _ := a.runners.Following()
-	current := !behind && version == st.ConfigVersion
-	if current && (news || wasBehind) {
+	if a.hasCurrentConfig(st, behind) && (news || wasBehind) {
 		a.vips.removeLeftovers()
 	}
-	if former := a.runners.Outdated(); current && (news || wasBehind || !maps.Equal(former, a.runners.SavedOutdated)) {
-		a.runners.SavedOutdated = former
-		a.checkpoint.save(checkpoint{st, former})
-	}
-	if specs, news := a.runners.Exclusive(); news { // must precede any start with new settings
-		a.deadline.setExclusiveResources(specs)
+	return news
+}
+
+// hasCurrentConfig reports whether the node has caught up and has parsed the latest configuration.
+func (a *reconciler) hasCurrentConfig(st cluster.State, behind bool) bool {
+	version, _ := a.runners.Following()
+	return !behind && version == st.ConfigVersion
+}
+
+// decide gathers the input for reconcile.Reconciler and returns its decision. It gathers the input again whenever
+// runners were replaced, so that the plan rests on a freshly read lease.
+func (a *reconciler) decide(st cluster.State, behind bool) reconcile.Result {
+	for {
+		a.deadline.supervisor.Alive()
+		a.runners.Observe(st, behind)
+		leased, cleared := a.leases.GroupLeases(st)
+		result := a.runners.Reconcile(reconcile.Input{
+			State:          st,
+			Stale:          behind,
+			Leaving:        a.leaving.Load(),
+			Leased:         leased,
+			Cleared:        cleared,
+			InheritedLease: a.leases.InheritedExpiry(),
+			FilterEnforced: a.vips.filter.Ends(a.leases.Remaining() > 0),
+		})
+		if !result.Repeat {
+			return result
+		}
 	}
 }
 
-// recordReleases records the epochs that plan releases. If a resource of a previous configuration may still
-// run, it withdraws the release of that group from the plan's report instead (S2).
-func (a *reconciler) recordReleases(plan reconcile.Plan) {
-	for _, group := range slices.Sorted(maps.Keys(plan.Released)) {
-		//safeguard:promise-while-retiring
-		if a.runners.Left(group) {
-			r := plan.Report.Groups[group]
-			r.Released, r.Holding = a.released[group], true
-			plan.Report.Groups[group] = r
-			continue
-		}
-		a.released[group] = plan.Released[group]
-		a.log.Info("released", "group", group, "epoch", plan.Released[group])
+// publishSettings passes the settings of the open resources to the supervisor and saves them for the next agent. It
+// must run before anything starts with new settings. forceSave saves them even if the outdated resources are the same.
+func (a *reconciler) publishSettings(st cluster.State, behind, forceSave bool) {
+	outdated := a.runners.Outdated()
+	if a.hasCurrentConfig(st, behind) && (forceSave || !maps.Equal(outdated, a.runners.SavedOutdated)) {
+		a.runners.SavedOutdated = outdated
+		a.checkpoint.save(checkpoint{st, outdated})
+	}
+	if specs, changed := a.runners.Exclusive(); changed {
+		a.deadline.setExclusiveResources(specs)
 	}
 }
 
@@ -283,14 +291,8 @@ func (a *reconciler) isConfigUnreadable(st cluster.State) bool {
 
 // armDeadline sends the supervisor the deadline of the groups that this node holds or is about to start, and
 // returns those groups.
-func (a *reconciler) armDeadline(st cluster.State, local reconcile.Local, plan reconcile.Plan) (holding map[string]bool) {
-	holding = map[string]bool{}
-	for group, r := range plan.Report.Groups {
-		holding[group] = r.Holding
-	}
-	for _, group := range a.runners.Holding(plan.Actions) {
-		holding[group] = true
-	}
+func (a *reconciler) armDeadline(st cluster.State, result reconcile.Result) map[string]bool {
+	local, plan, holding := result.Local, result.Plan, result.Holding
 	h, blind := a.deadline.holding(holding, local.Leased), a.isConfigUnreadable(st)
 	h.Inherited = local.InheritedLease
 	a.leases.SetNeeds(lease.Needs{Exclusive: h.Exclusive, Vain: plan.OwnsUnavailable}, blind && cluster.Owns(st, a.nodeName))

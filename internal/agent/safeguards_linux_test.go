@@ -11,6 +11,7 @@ import (
 
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
+	"hacluster/internal/reconcile"
 	"hacluster/internal/testutil"
 )
 
@@ -29,6 +30,14 @@ func TestReleaseWaitsForRetiredResources(t *testing.T) {
 	if err := os.WriteFile(runs, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+	snapshot := func(name string) reconcile.Resource {
+		for _, r := range d.reconciler.runners.All() {
+			if r.Resource.Name == name {
+				return r.Snapshot()
+			}
+		}
+		return reconcile.Resource{}
+	}
 	apply := func(config string) {
 		t.Helper()
 		if _, err := d.Node.backend.Leader.Apply(t.Context(), api.ApplyRequest{Config: config}); err != nil {
@@ -41,8 +50,7 @@ func TestReleaseWaitsForRetiredResources(t *testing.T) {
 	apply(config + fmt.Sprintf("\n[[group.resource]]\nname = \"former\"\ntype = \"script\"\nstart = [\"/bin/true\"]\n"+
 		"stop = [\"/bin/false\"]\nstatus = [\"/bin/sh\", \"-c\", \"test -e %s || exit 3\"]\n", runs))
 	testutil.EventuallySucceeds(t, "it is known to run", func() error {
-		local, _ := d.reconciler.runners.Local(d.raft.State())
-		if lr := local["web"]["former"]; lr.State != cluster.StateOnline {
+		if lr := snapshot("former"); lr.State != cluster.StateOnline {
 			return fmt.Errorf("%+v", lr)
 		}
 		return nil
@@ -52,8 +60,7 @@ func TestReleaseWaitsForRetiredResources(t *testing.T) {
 	d.commit(cluster.Proposal{Command: cluster.Release{Group: "web", Epoch: gs.Epoch}})
 	testutil.EventuallySucceeds(t, "what is configured now is offline", func() error {
 		d.reconciler.runPass()
-		local, _ := d.reconciler.runners.Local(d.raft.State())
-		if got := local["web"]["svc"].State; got != cluster.StateOffline {
+		if got := snapshot("svc").State; got != cluster.StateOffline {
 			return errors.New("it is " + string(got))
 		}
 		return nil

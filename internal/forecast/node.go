@@ -1,7 +1,6 @@
 package forecast
 
 import (
-	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -34,20 +33,18 @@ type node struct {
 
 // agent is what a process of the agent knows.
 type agent struct {
-	report    cluster.Report
-	rev       int // of the report: raised when another node could learn something from it
-	released  map[string]uint64
-	rounds    map[string]uint64
-	tenures   map[string]reconcile.Tenure
-	inherited time.Time // until then what runs may stay without a lease
-	needs     lease.Needs
-	due       bool // a round
-	wakes     int  // of the newest round
-	tick      time.Time
-	leased    bool // in the newest round
-	waits     bool // a group was taken over, and its former owner may still act
-	guarded   bool // the end of the lease is watched
-	steps     []cluster.Step
+	report     cluster.Report
+	rev        int // of the report: raised when another node could learn something from it
+	reconciler *reconcile.Reconciler
+	inherited  time.Time // until then what runs may stay without a lease
+	needs      lease.Needs
+	due        bool // a round
+	wakes      int  // of the newest round
+	tick       time.Time
+	leased     bool // in the newest round
+	waits      bool // a group was taken over, and its former owner may still act
+	guarded    bool // the end of the lease is watched
+	steps      []cluster.Step
 }
 
 // beat is a heartbeat, as another node keeps it.
@@ -79,10 +76,7 @@ func newNode(w *world, name string) *node {
 func (n *node) run(since time.Time) {
 	w := n.w
 	n.boots++
-	n.agent = agent{released: map[string]uint64{}, rounds: map[string]uint64{}, tenures: map[string]reconcile.Tenure{}}
-	for name, gs := range w.truth.Groups { // order-free: fills another map
-		n.rounds[name] = gs.Round
-	}
+	n.agent = agent{reconciler: reconcile.NewReconciler(n.name)}
 	t := w.Timing
 	if !n.enforce.HasFilter && n.enforce.Bound > t.Lease {
 		t.Lease, t.Patient = n.enforce.Bound, max(t.Patient, n.enforce.Bound)
@@ -271,29 +265,32 @@ func (n *node) turn() {
 	if n.leased = until.After(now); n.leased {
 		n.inherited, until = time.Time{}, now.Add(time.Hour) // guard watches its end
 	}
-	local := reconcile.Local{Node: n.name, Leased: map[string]time.Time{}, Cleared: map[string]time.Time{},
-		Released: maps.Clone(n.released), InheritedLease: n.inherited, Tenures: n.tenures}
+	in := reconcile.Input{State: st, Leased: map[string]time.Time{}, Cleared: map[string]time.Time{},
+		InheritedLease: n.inherited, Wall: n.w.wall()}
 	for group, gs := range st.Groups { // order-free: fills other maps
 		since, cleared := n.lease.Cleared(gs.TakeoverIndex)
 		if gs.Owner != n.name || !cleared || until.IsZero() {
 			continue
 		}
-		if local.Leased[group] = until; gs.TakeoverIndex > 0 {
-			local.Cleared[group] = since
+		if in.Leased[group] = until; gs.TakeoverIndex > 0 {
+			in.Cleared[group] = since
 		}
 	}
-	news := reconcile.UpdateTenures(n.tenures, st, local.Leased, now)
-	wake := time.Time{}
-	local.Resources, wake = n.gather(news)
-	plan := reconcile.PlanGroups(st.Policy, st, local, now)
-	maps.Copy(n.released, plan.Released)
-	for _, a := range plan.Actions {
+	for _, t := range n.things {
+		t.observe()
+	}
+	// The configuration never changes during a forecast, so the pass never has to be repeated.
+	result := n.reconciler.Reconcile(in, now)
+	for _, t := range n.things {
+		if result.NewTenures[t.group] {
+			t.carry(t.Step(reconcile.TenureStarted{}, now, n.holds(t.group)))
+		}
+	}
+	for _, a := range result.Plan.Actions {
 		n.of[key{a.Group, a.Resource}].perform(a)
 	}
-	n.tell(plan)
-	if wake.IsZero() || !plan.Wake.IsZero() && plan.Wake.Before(wake) {
-		wake = plan.Wake
-	}
+	n.tell(result.Plan)
+	wake := result.Plan.Wake
 	n.wakes++
 	if wakes := n.wakes; !wake.IsZero() {
 		n.after(max(hop, wake.Sub(now)), func() {
@@ -302,25 +299,6 @@ func (n *node) turn() {
 			}
 		})
 	}
-}
-
-// gather asks all resources how they are. At the returned instant time alone may change it.
-func (n *node) gather(news map[string]bool) (out map[string]map[string]reconcile.Resource, wake time.Time) {
-	out = map[string]map[string]reconcile.Resource{}
-	now := n.w.clock()
-	for _, t := range n.things {
-		if out[t.group] == nil {
-			out[t.group] = map[string]reconcile.Resource{}
-		}
-		out[t.group][t.Name] = t.gather(n.state.Groups[t.group], news[t.group])
-		if end := t.NextHealthChange(); end.After(now) && (wake.IsZero() || end.Before(wake)) {
-			wake = end
-		}
-	}
-	for name, gs := range n.state.Groups { // order-free: fills another map
-		n.rounds[name] = gs.Round
-	}
-	return out, wake
 }
 
 // tell reports a round to the others, and says what the lease is for.

@@ -15,12 +15,13 @@ import (
 // thing is a resource on one node: what the operating system runs, and the machine by which the agent judges it.
 type thing struct {
 	*reconcile.Machine
-	n     *node
-	c     reconcile.MachineConfig
-	group string
-	calls []*call
-	past  []time.Time // restarts that this node had reported before
-	lost  bool        // it is an address, and failed because of the cable
+	instance *reconcile.Instance
+	n        *node
+	c        reconcile.MachineConfig
+	group    string
+	calls    []*call
+	past     []time.Time // restarts that this node had reported before
+	lost     bool        // it is an address, and failed because of the cable
 	real
 }
 
@@ -73,6 +74,10 @@ func newThing(n *node, group string, r config.Resource, report cluster.GroupRepo
 // open begins to judge it: a new process of the agent finds what runs.
 func (t *thing) open() {
 	t.Machine, t.calls = reconcile.NewMachine(t.c), nil
+	t.instance = t.n.reconciler.Restore(reconcile.Definition{
+		Key:    reconcile.Key{Group: t.group, Resource: t.c.Name},
+		Policy: t.c.ResourcePolicy,
+	})
 	clear(t.asks)
 	t.look()
 }
@@ -223,23 +228,21 @@ func (t *thing) perform(a reconcile.Action) {
 	t.carry(out)
 }
 
-// gather is its part in a round of the agent.
-func (t *thing) gather(gs cluster.GroupState, owned bool) reconcile.Resource {
+// observe updates the resource's input for the next pass of the reconciler.
+func (t *thing) observe() {
 	n, now := t.n, t.n.w.clock()
-	told := reconcile.ClusterView{NewRound: n.rounds[t.group] != gs.Round,
-		NotOwner:       gs.Owner != n.name,
-		OnlineRequests: gs.OnlineRequestCount(t.Name, n.name), Proven: gs.Proven[t.Name], TestFailure: gs.InjectedFailureOn(t.Name, n.name)}
-	if told.NewRound {
-		t.past = nil
+	if n.state.Groups[t.group].Round != n.w.State.Groups[t.group].Round {
+		t.past = nil // A new retry round resets the restart count.
 	}
-	if t.lost && t.IsSettled() && t.away() == "" {
-		t.lost, told.CauseResolved = false, true
+	if view, ok := n.reconciler.View(t.instance, &n.state, false); ok {
+		if t.lost && t.IsSettled() && t.away() == "" {
+			t.lost = false
+			view.CauseResolved = true
+		}
+		t.carry(t.Step(view, now, n.holds(t.group)))
 	}
-	t.carry(t.Step(told, now, n.holds(t.group)))
-	if owned {
-		t.carry(t.Step(reconcile.TenureStarted{}, now, n.holds(t.group)))
-	}
-	lr := t.Snapshot(now)
+	t.instance.Observed = t.Observe(now)
+	lr := &t.instance.Observed.Resource
 	lr.Restarts = slices.Concat(t.past, lr.Restarts)
 	lr.SinceWall = n.w.Wall.Add(lr.Since.Sub(boot))
 	if t.Address {
@@ -251,7 +254,6 @@ func (t *thing) gather(gs cluster.GroupState, owned bool) reconcile.Resource {
 			lr.Cause = cluster.CauseIneligible
 		}
 	}
-	return lr
 }
 
 // starting is the time between two checks of a service that starts.

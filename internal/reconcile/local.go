@@ -111,6 +111,8 @@ type Action struct {
 	Step     cluster.StepKind // the action is this step of the escalation; empty: of none
 	Reason   string
 	LeaseEnd time.Time // ActFreeze: of the lease that has expired; ActThaw: of the lease that allows it
+
+	retiring *Instance // the target if it is a retiring instance; see Reconciler.Target
 }
 
 // Plan is what a node should do and report now.

@@ -12,10 +12,11 @@ import (
 
 // perform gives an action to the runner of its resource. In some runs the process is paused before that.
 func (p *proc) perform(a reconcile.Action) {
-	i := p.w.index(a.Group, a.Resource)
-	if i < 0 {
+	inst := p.reconciler.Target(a)
+	if inst == nil {
 		return
 	}
+	i := settingsOf(inst).resource
 	if a.Kind == reconcile.ActStart && !p.within && p.unlucky() {
 		p.within = true
 		p.w.after(0, &p.actor, func() {
@@ -69,13 +70,16 @@ func (p *proc) start(c *call) {
 		p.end(c, errors.New("what ran before does not die"))
 		return
 	}
+	settings := settingsOf(p.runners[i].instance)
 	job := w.upTo(startJob)
 	c.up = w.now + job
 	w.timer(job, m.init, func() {
 		if p.ended || w.now-c.up > startJob || !p.runs() && !m.clock().Before(p.lease.Until()) {
 			return // the machine was paused, or the supervisor has killed the unit, with its jobs
 		}
+		w.checkNoPredecessor(m, settings)
 		t := &m.things[i]
+		t.command = settings.command
 		t.gen, t.ends = t.gen+1, 0 // a stop that a previous process began no longer counts
 		m.turnOn(i, c.Epoch)       // a process counts as running from its start, long before it serves
 		if w.probed(i) {

@@ -105,7 +105,12 @@ func (w *World) test(l *controller, group string) cluster.Proposal {
 // configure applies another configuration.
 func (w *World) configure(version uint64) cluster.Proposal {
 	policy, text := w.configuration()
-	n, _ := timingOf(text)
+	return w.configCommand(policy, text, version)
+}
+
+// configCommand returns the command that replaces the given version of the configuration.
+func (w *World) configCommand(policy cluster.Policy, text string, version uint64) cluster.Proposal {
+	n, _, _ := parseConfigText(text)
 	t := w.timings[n]
 	w.log("a configuration: profile %s, kernel lease %s, leases of %s", t.Profile, t.Layer, t.Lease)
 	return cluster.Proposal{

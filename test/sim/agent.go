@@ -46,9 +46,6 @@ type proc struct {
 	config    uint64
 	report    *cluster.Report
 	rev       int // of the report: raised when something changed that a decision could depend on
-	released  map[string]uint64
-	rounds    map[string]uint64
-	tenures   map[string]reconcile.Tenure
 	runners   []runner
 	inherited time.Time // end of the previous process's lease, until this one holds a lease
 	armed     time.Time // end of the lifetime of the addresses, as last armed
@@ -57,6 +54,10 @@ type proc struct {
 	record    deadline.Record
 	leaving   bool
 	behind    bool // in the last round its state was too old to show what it owns
+
+	reconciler      *reconcile.Reconciler
+	revision        int    // the settings that the reconciler got last, as an index into World.revisions
+	settingsVersion uint64 // the configuration version that they came from
 
 	acting bool // a round of the act loop is due
 	within bool // it is paused within a round
@@ -77,11 +78,10 @@ type proc struct {
 	began      time.Duration
 }
 
-// scratch is the input of reconcile.Node and of the gate in a round of the act loop. The next round reuses it: nothing
+// scratch is the input of Reconciler.Reconcile and of the gate in a round of the act loop. The next round reuses it: nothing
 // keeps a reference.
 type scratch struct {
 	leased, cleared map[string]time.Time
-	local           map[string]map[string]reconcile.Resource
 	fronts          []address.Front
 }
 
@@ -89,10 +89,8 @@ type scratch struct {
 func (m *machine) startAgent() {
 	w := m.w
 	p := &proc{actor: actor{m: m}, w: w, parent: m.parent, state: &w.truth[m.disk.snapshot].state,
-		runners: make([]runner, len(w.keys)), released: map[string]uint64{}, rounds: map[string]uint64{},
-		tenures: map[string]reconcile.Tenure{}, report: &cluster.Report{},
-		scratch: scratch{leased: map[string]time.Time{}, cleared: map[string]time.Time{},
-			local: map[string]map[string]reconcile.Resource{}}}
+		runners: make([]runner, len(w.keys)), reconciler: reconcile.NewReconciler(m.name), report: &cluster.Report{},
+		scratch: scratch{leased: map[string]time.Time{}, cleared: map[string]time.Time{}}}
 	m.boots++
 	p.boot = m.boots
 	p.timing = m.own(w.timings[m.kept])
@@ -109,7 +107,8 @@ func (m *machine) startAgent() {
 	p.record, p.began = deadline.Continue(m.held), w.now
 	m.proc = p
 	p.adoptDrains()
-	p.openRunners()
+	p.restoreRunners()
+	p.look()
 	w.log("%s starts its agent", m.name)
 	p.watchLeader(p.timing.RaftHeartbeat + w.upTo(p.timing.RaftHeartbeat))
 	// A process takes longer to start than the operating system to begin what the one before has asked for.
@@ -146,7 +145,7 @@ func (p *proc) applied() {
 func (p *proc) knows() bool { return p.state.ConfigVersion > 0 }
 
 // turn is one round of the act loop. If only the end of the lease has changed since the last round,
-// reconcile.Node would return the same plan: then only the layers are armed. One run in 64 calls it
+// Reconciler.Reconcile would return the same plan: then only the layers are armed. One run in 64 calls it
 // nevertheless.
 func (p *proc) turn() {
 	p.acting = false
@@ -210,7 +209,6 @@ func (p *proc) act() {
 		p.inherited = time.Time{}
 	}
 	until, mask := p.leased()
-	now := p.m.clock()
 	clear(p.scratch.leased)
 	clear(p.scratch.cleared)
 	leased, cleared := p.scratch.leased, p.scratch.cleared
@@ -222,26 +220,18 @@ func (p *proc) act() {
 			}
 		}
 	}
-	for group := range reconcile.UpdateTenures(p.tenures, *st, leased, now) { // order-free
-		t := p.tenures[group]
-		if saved := p.m.tenures[group]; saved.Epoch == t.Epoch {
-			t.OnNode = saved.OnNode
-		}
-		p.tenures[group], p.m.tenures[group] = t, t
-	}
-	resources, wake := p.local(st, mask)
-	local := reconcile.Local{Tenures: p.tenures, Node: p.m.name, Leaving: p.leaving, Leased: leased, Cleared: cleared,
-		FilterEnforced: p.gate.Ends(mask != 0), Resources: resources, Released: p.released,
-		InheritedLease: p.inherited, Stale: p.behind}
-	plan := reconcile.PlanGroups(st.Policy, *st, local, now)
-	for group, epoch := range plan.Released { // order-free
-		p.released[group] = epoch
+	p.loadSettings(st)
+	result := p.reconcile(reconcile.Input{State: *st, Stale: p.behind, Leaving: p.leaving, Leased: leased,
+		Cleared: cleared, InheritedLease: p.inherited, FilterEnforced: p.gate.Ends(mask != 0),
+		SavedTenures: p.m.tenures, Wall: p.m.wall()}, mask)
+	plan := result.Plan
+	for range plan.Released {
 		p.bounce()
 	}
 	if w.opt.Weak == WeakReleased {
 		p.promiseUnread(&plan)
 	}
-	p.holding(&plan)
+	p.setHolding(result.Holding)
 	p.tellSupervisor(until, mask)
 	if needs := (lease.Needs{Exclusive: p.deadly(), Ending: p.needs.Ending, Vain: plan.OwnsUnavailable}); needs != p.needs {
 		p.needs = needs
@@ -249,9 +239,6 @@ func (p *proc) act() {
 	}
 	for _, a := range plan.Actions {
 		p.perform(a)
-	}
-	if plan.Wake.IsZero() || !wake.IsZero() && wake.Before(plan.Wake) {
-		plan.Wake = wake
 	}
 	p.mask, p.wake = mask, plan.Wake
 	next := p.arm(until, mask, true)
@@ -287,7 +274,7 @@ func (p *proc) sleep(a, b time.Time) {
 
 func (p *proc) promiseUnread(plan *reconcile.Plan) {
 	for group, gs := range p.state.Groups { // order-free
-		if gs.Owner == p.m.name && gs.Phase == cluster.PhaseReleasing && p.released[group] < gs.Epoch {
+		if gs.Owner == p.m.name && gs.Phase == cluster.PhaseReleasing && p.reconciler.ReleasedEpoch(group) < gs.Epoch {
 			r := plan.Report.Groups[group]
 			r.Released = gs.Epoch
 			plan.Report.Groups[group] = r
@@ -295,17 +282,12 @@ func (p *proc) promiseUnread(plan *reconcile.Plan) {
 	}
 }
 
-// holding records the groups of which a resource runs here or is about to start.
-func (p *proc) holding(plan *reconcile.Plan) {
+// setHolding records the groups of which a resource runs here or is about to start.
+func (p *proc) setHolding(holding map[string]bool) {
 	p.holds = 0
 	for g := range p.w.shape.Groups {
-		if plan.Report.Groups[p.w.shape.Groups[g].Name].Holding {
+		if holding[p.w.shape.Groups[g].Name] {
 			p.holds |= 1 << g
-		}
-	}
-	for _, a := range plan.Actions {
-		if i := p.w.index(a.Group, a.Resource); a.Kind == reconcile.ActStart && i >= 0 && !p.w.keys[i].everyNode {
-			p.holds |= 1 << p.w.keys[i].g
 		}
 	}
 }
@@ -413,7 +395,7 @@ func (m *machine) own(t lease.Timing) lease.Timing {
 
 // retime applies the timing and the layer of a new configuration.
 func (p *proc) retime() {
-	n, ok := timingOf(p.state.ConfigText)
+	n, _, ok := parseConfigText(p.state.ConfigText)
 	if !ok {
 		return
 	}

@@ -201,6 +201,8 @@ func (w *World) offline() string {
 				continue
 			} else if !m.serves(i) || !m.proc.runners[i].IsSettled() || m.things[i].ends != 0 {
 				missing = append(missing, g.Name+"/"+r.Name+" is not served by its owner "+gs.Owner)
+			} else if !m.runsLatestSettings(i) {
+				missing = append(missing, g.Name+"/"+r.Name+" runs with outdated settings on "+gs.Owner)
 			}
 		}
 	}

@@ -1,7 +1,7 @@
 // Package sim runs whole clusters in simulated time, from a seed: every message, clock, crash, freeze and
 // administrator is drawn from one random source, so that a seed that breaks a guarantee breaks it again.
 //
-// The decisions are production's own: leader.Leader, reconcile.Node, placement.State.Apply, lease.Machine,
+// The decisions are production's own: leader.Leader, reconcile.Reconciler, placement.State.Apply, lease.Machine,
 // lease.Derive, resource.Machine, gate.Keeper and package internal/supervisor/deadline are called as packages node and
 // supervisor call them. Their surroundings are modelled: Raft by a small complete implementation over lossy links
 // (raft.go), the agent's loops by events (agent.go, runner.go, lead.go), the calls of drivers, which take time, fail or
@@ -28,6 +28,8 @@
 // In a planned move the old owner is excused for connections that it accepted as the owner, and only for those. If
 // nothing fails (World.gentle) each connection is checked: it is neither reset nor abandoned before the end of its
 // drain.
+//
+// In some runs the settings of services change, and the agents replace the services (replace.go).
 //
 // Some runs have two members and dynamic quorum (quorum.go). In all other runs the voters never change.
 //

@@ -143,7 +143,7 @@ func (p *proc) fronts(until time.Time, mask uint64) []address.Front {
 		f.Absent = s.IsSettled() && (!p.m.things[i].on || s.silent() && p.w.opt.Weak == WeakDrainLayer)
 		if mask&(1<<k.g) != 0 && s.IsSettled() && p.online(i) {
 			gs := p.state.Groups[k.group]
-			f.Until, f.Mine = until, gs.Owner == p.m.name && p.released[k.group] < gs.Epoch
+			f.Until, f.Mine = until, gs.Owner == p.m.name && p.reconciler.ReleasedEpoch(k.group) < gs.Epoch
 		}
 		all = append(all, f)
 	}

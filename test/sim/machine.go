@@ -47,7 +47,8 @@ type machine struct {
 	emptied   time.Duration     // when
 	links     map[string]string // how it reports that it is reached
 
-	tenures map[string]reconcile.Tenure // on file, for the next agent
+	tenures    map[string]reconcile.Tenure // on file, for the next agent
+	checkpoint checkpoint
 
 	parent   *supervisor
 	proc     *proc     // the agent; nil: does not run
@@ -82,6 +83,8 @@ type thing struct {
 	gen    int           // of a stop in progress
 	ends   time.Duration // when that ends it; 0: none is in progress
 	epoch  uint64
+
+	command int // the settings.command that a service was started with
 
 	freeze      resources.FreezeState
 	thawed      time.Duration // time of the latest thaw

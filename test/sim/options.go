@@ -81,6 +81,8 @@ type Stats struct {
 	Silent, Upgrades, Lossless, Costly int
 	// tolerated pauses for which L4 was checked
 	Harmless int
+	// Replaced counts the resources that an agent retired because their settings had changed.
+	Replaced int
 }
 
 // Add sums up.
@@ -107,6 +109,7 @@ func (s *Stats) Add(o Stats) {
 	s.Frozen += o.Frozen
 	s.Thawed += o.Thawed
 	s.Harmless += o.Harmless
+	s.Replaced += o.Replaced
 	s.Silent += o.Silent
 	s.Upgrades += o.Upgrades
 	s.Lossless += o.Lossless
@@ -135,8 +138,8 @@ func (s Stats) Injected() []Fault {
 
 func (s Stats) String() string {
 	return fmt.Sprintf("%d events, %d commands, %d takeovers (%d needless), %d planned moves, %d elections, "+
-		"%d freezes, %d thaws, faults %v",
-		s.Events, s.Applied, s.Takeovers, s.Needless, s.Moves, s.Elected, s.Frozen, s.Thawed, s.Injected())
+		"%d freezes, %d thaws, %d replacements, faults %v",
+		s.Events, s.Applied, s.Takeovers, s.Needless, s.Moves, s.Elected, s.Frozen, s.Thawed, s.Replaced, s.Injected())
 }
 
 // Check refuses a name that means nothing: such a run would pass, and show nothing.
@@ -146,7 +149,7 @@ func (o Options) Check() error {
 		WeakFile, WeakThaw, WeakHeir, WeakDrainOpen, WeakDrainAccepts, WeakDrainOutlives, WeakDrainRenewed,
 		WeakFreezeUnconfirmed, WeakThawLate,
 		WeakDrainStrays, WeakDrainOwn, WeakDrainForgot, WeakRetry, WeakDrainLayer}
-	profiles := append([]Profile{NoProfile, ProfileLife, ProfileDrain}, faultProfiles...)
+	profiles := append([]Profile{NoProfile, ProfileLife, ProfileDrain, ProfileReplace}, faultProfiles...)
 	switch {
 	case !slices.Contains(weak, o.Weak):
 		return fmt.Errorf("no weakening is called %q; there are: %q", o.Weak, weak[1:])

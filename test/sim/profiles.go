@@ -29,6 +29,9 @@ const (
 	ProfileBusy  Profile = "busy"
 	ProfileLife  Profile = "life"  // occasional faults (L1); drawn separately
 	ProfileDrain Profile = "drain" // groups move while connections are open; drawn separately
+	// ProfileReplace changes the settings of services that are slow to stop. It is never drawn, but some of the other
+	// runs change settings too.
+	ProfileReplace Profile = "replace"
 )
 
 var faultProfiles = []Profile{ProfileMoves, ProfileMute, ProfileEdge, ProfilePause, ProfileTiming, ProfileFreeze,
@@ -139,6 +142,8 @@ func (w *World) brew(profile Profile) {
 	case ProfileBusy:
 		r.every, r.badStart, only = d/2, 0.1, []string{"operating system busy", "service crashed",
 			"administrator", "no way out", "agent killed"}
+	case ProfileReplace:
+		r.every, r.longStop, only = 3*d, 0.5, []string{"administrator", "agent killed", "service crashed"}
 	case ProfileLife:
 		w.brewLife()
 		return

@@ -13,12 +13,14 @@ import (
 // events and effects, and act.go models the driver.
 type runner struct {
 	*reconcile.Machine
-	calls   []*call          // of the driver, in progress
-	busy    bool             // the loop of the runner waits for an answer of the operating system
-	kicked  bool             // it is to ask again
-	seen    resources.Status // its last answer
-	probing bool             // a probe is due
-	unfit   bool             // the address failed for the cause in machine.unfit
+	instance *reconcile.Instance
+	calls    []*call          // of the driver, in progress
+	busy     bool             // the loop of the runner waits for an answer of the operating system
+	kicked   bool             // it is to ask again
+	seen     resources.Status // its last answer
+	replaced bool             // it has replaced another runner and has not received a status yet
+	probing  bool             // a probe is due
+	unfit    bool             // the address failed for the cause in machine.unfit
 
 	drain *draining            // of an address; nil: none in progress
 	last  *cluster.DrainReport // of the one that ended last
@@ -35,16 +37,15 @@ type call struct {
 
 const lookEvery = 5 * time.Second // between two questions without an event
 
-// openRunners makes the runners of a new process. They find what runs.
-func (p *proc) openRunners() {
-	for i := range p.w.keys {
-		c := reconcile.MachineConfig{ResourcePolicy: p.w.keys[i].policy}
-		if p.w.probed(i) {
-			c.Probes, c.HungTimeout = p.w.probes(), hungTimeout
-		}
-		p.runners[i].Machine = reconcile.NewMachine(c)
+// openRunner creates the runner for an instance, in place of the previous runner of the same resource.
+func (p *proc) openRunner(inst *reconcile.Instance) {
+	i := settingsOf(inst).resource
+	p.w.checkNoPredecessor(p.m, settingsOf(inst))
+	c := reconcile.MachineConfig{ResourcePolicy: inst.Policy, Outage: inst.Outage}
+	if p.w.probed(i) {
+		c.Probes, c.HungTimeout = p.w.probes(), hungTimeout
 	}
-	p.look()
+	p.runners[i] = runner{Machine: reconcile.NewMachine(c), instance: inst, drain: p.runners[i].drain}
 }
 
 // look asks about all resources, now and at intervals.
@@ -140,11 +141,15 @@ func (p *proc) ask(i int) {
 // question asks the operating system. It looks now; a busy one answers late, or not at all.
 func (p *proc) question(i int, number uint64, then func()) {
 	a := reconcile.StatusReceived{Query: number, Status: p.status(i)}
+	inst := p.runners[i].instance
 	answer := func() {
 		s := &p.runners[i]
+		if s.instance != inst {
+			return // The runner that sent the query has been closed.
+		}
 		p.drive(i, a)
-		if a.Err == nil && a.Status != s.seen {
-			s.seen = a.Status
+		if a.Err == nil && (a.Status != s.seen || s.replaced) {
+			s.seen, s.replaced = a.Status, false
 			p.kickAct()
 			p.watchHealth(i, s, 10*time.Millisecond)
 		}
@@ -179,40 +184,52 @@ func (p *proc) status(i int) resources.Status {
 	return st
 }
 
-// local collects what runs here. At the returned instant time alone may change it.
-func (p *proc) local(st *cluster.State, mask uint64) (out map[string]map[string]reconcile.Resource,
-	wake time.Time) {
-	out = p.scratch.local
-	now := p.m.clock()
-	for i := range p.w.keys {
-		k, s := &p.w.keys[i], &p.runners[i]
-		gs := st.Groups[k.group]
-		told := reconcile.ClusterView{NewRound: p.rounds[k.group] != gs.Round, NotOwner: gs.Owner != p.m.name,
-			Proven: gs.Proven[k.resource], TestFailure: gs.InjectedFailureOn(k.resource, p.m.name),
-			FailedOver: gs.Owner == p.m.name && gs.Why.IsUnplanned()}
+// reconcile runs the reconciler until it returns a plan. mask has a bit for each group with a valid lease.
+func (p *proc) reconcile(in reconcile.Input, mask uint64) reconcile.Result {
+	for {
+		for i := range p.runners {
+			p.observe(i, mask)
+		}
+		result := p.reconciler.Reconcile(in, p.m.clock())
+		if !result.Repeat {
+			p.startTenures(&result)
+			return result
+		}
+		p.replaceRunners(&result)
+	}
+}
+
+// observe updates the input of a resource for the next pass of the reconciler.
+func (p *proc) observe(i int, mask uint64) {
+	k, s, now := &p.w.keys[i], &p.runners[i], p.m.clock()
+	if view, ok := p.reconciler.View(s.instance, p.state, p.behind); ok {
 		if s.unfit && s.IsSettled() && p.m.unfit(i) == "" {
-			s.unfit, told.CauseResolved = false, true
+			s.unfit = false
+			view.CauseResolved = true
 		}
-		p.carry(i, s.Step(told, now, mask&(1<<k.g) != 0))
-		lr := s.Snapshot(now)
-		if end := s.NextHealthChange(); end.After(now) && (wake.IsZero() || end.Before(wake)) {
-			wake = end
-		}
-		of := out[k.group]
-		if of == nil {
-			of = make(map[string]reconcile.Resource, 3)
-			out[k.group] = of
-		}
-		if k.address {
-			if lr.Ineligible = p.m.unfit(i); s.unfit && lr.State == cluster.StateFailed && lr.Action == "" {
-				lr.Cause = cluster.CauseIneligible
-			}
-		}
-		p.w.older(p.m, &lr)
-		of[k.resource] = lr
+		p.carry(i, s.Step(view, now, mask&(1<<k.g) != 0))
 	}
-	for _, g := range st.Policy.Groups {
-		p.rounds[g.Name] = st.Groups[g.Name].Round
+	s.instance.Observed = s.Observe(now)
+	lr := &s.instance.Observed.Resource
+	if k.address {
+		lr.Ineligible = p.m.unfit(i)
+		if s.unfit && lr.State == cluster.StateFailed && lr.Action == "" {
+			lr.Cause = cluster.CauseIneligible
+		}
 	}
-	return out, wake
+	p.w.older(p.m, lr)
+}
+
+// startTenures saves the new tenures for the next agent and notifies the resources of their groups.
+func (p *proc) startTenures(result *reconcile.Result) {
+	for i := range p.runners {
+		group := p.w.keys[i].group
+		if !result.NewTenures[group] {
+			continue
+		}
+		p.m.tenures[group] = result.Local.Tenures[group]
+		if !p.runners[i].instance.IsRetiring() {
+			p.drive(i, reconcile.TenureStarted{})
+		}
+	}
 }

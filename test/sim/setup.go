@@ -127,6 +127,7 @@ func newWorld(o Options) *World {
 		w.fence = fencing{unsure: -1}
 	}
 	w.found()
+	w.scheduleReplacements()
 	for _, m := range w.nodes {
 		w.after(w.upTo(w.timing.Patient), nil, m.boot)
 	}
@@ -212,7 +213,8 @@ func (w *World) configurationOf(n int) (cluster.Policy, string) {
 	for i := range groups {
 		p.Groups = append(p.Groups, w.group(i, t))
 	}
-	return p, strconv.Itoa(n)
+	_, revision, _ := parseConfigText(w.latest().ConfigText)
+	return p, configText(n, revision)
 }
 
 // retiming draws another timing: longer leases, another profile, another layer.
@@ -233,12 +235,6 @@ func (w *World) retiming() int {
 	}
 	w.timings = append(w.timings, t)
 	return len(w.timings) - 1
-}
-
-// timingOf reads the text of a configuration, which is an index into World.timings here.
-func timingOf(text string) (int, bool) {
-	n, err := strconv.Atoi(text)
-	return n, err == nil
 }
 
 // longest is the longest lease that any configuration had.

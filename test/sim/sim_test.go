@@ -19,7 +19,7 @@ var (
 	firstOne   = flag.Uint64("sim.seed", 0, "first seed; with -sim.n=1 it is run with its trace")
 	profileOne = flag.String("sim.profile", "",
 		"force a fault profile: moves, mute, edge, pause, timing, freeze, kill, suspend, late, unlucky, power, fence, "+
-			"drain, lease, busy")
+			"drain, lease, busy, replace")
 	traceLen = flag.Int("sim.trace", 120, "newest events to print of a seed that fails")
 	weakOne  = flag.String("sim.weak", "", "weaken the code on purpose")
 )
@@ -57,7 +57,7 @@ func TestSeeds(t *testing.T) {
 		return
 	}
 	if total.Takeovers < *seeds/2 || total.Moves < *seeds/2 || total.Fenced == 0 || total.Upgrades == 0 ||
-		total.Harmless == 0 ||
+		total.Harmless == 0 || total.Replaced == 0 ||
 		total.Silent == 0 || total.Drained == 0 || total.Overtaken == 0 || total.Finished == 0 || total.Thawed == 0 {
 		t.Errorf("too little happened for the guarantees to mean anything: %s", total)
 	}

@@ -21,7 +21,7 @@ type World struct {
 	queue   events
 	seq     uint64
 	timing  lease.Timing   // at the start: faults last about as long as its leases
-	timings []lease.Timing // every one that a configuration had; ConfigText is an index
+	timings []lease.Timing // every one that a configuration had
 	nodes   []*machine
 	byName  map[string]*machine
 	names   []string // of all nodes
@@ -42,6 +42,9 @@ type World struct {
 	fence   fencing
 	profile Profile
 	pairing Pairing // empty: the voters never change
+
+	// revisions holds the settings of all resources, indexed like keys, for each change of the settings.
+	revisions [][]settings
 
 	lrng                   *rand.Rand // for lives
 	living                 bool

@@ -140,10 +140,3 @@ func (r *Runner) owns() {
 	defer r.mu.Unlock()
 	r.advance(reconcile.TenureStarted{})
 }
-
-// unended is the open outage, for the Runner with the next settings. Restarts says that the resource stops for them.
-func (r *Runner) unended(restarts bool) reconcile.Outage {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.machine.OutageForSuccessor(r.Clock(), restarts)
-}

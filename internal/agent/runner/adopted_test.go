@@ -42,7 +42,7 @@ func TestWhatIsAdoptedInTheMiddleOfItsStartIsGivenTheRestOfItsTime(t *testing.T)
 			lr.Failure != "" {
 			t.Errorf("59 s of 60 s after its start: %+v", lr)
 		}
-		if _, end := r.gather(reconcile.ClusterView{}); !end.Equal(time.Now().Add(time.Second)) {
+		if _, end := gather(r, reconcile.ClusterView{}); !end.Equal(time.Now().Add(time.Second)) {
 			t.Errorf("its grace ends in %v, want 1s", time.Until(end))
 		}
 		settle(2 * time.Second)

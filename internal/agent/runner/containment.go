@@ -3,6 +3,7 @@ package runner
 import (
 	"slices"
 
+	"hacluster/internal/reconcile"
 	"hacluster/resources"
 	"hacluster/resources/containment"
 )
@@ -13,23 +14,18 @@ func (s *Set) newContainmentGuard(c Config) *containment.Guard {
 	if isUndriven || !c.Resource.Exclusive || c.Resource.ResourcePolicy.Address || c.Spec.Kind == resources.KindShared {
 		return nil
 	}
-	self := key{c.Group, c.Resource.Name}
+	self := reconcile.Key{Group: c.Group, Resource: c.Resource.Name}
 	return containment.NewGuard(c.Driver, containment.Service{Spec: c.Spec, Probes: c.Resource.Probes, Host: s.Host,
 		VIPs: s.Addresses(), Neighbors: func() containment.Neighbors { return s.neighbors(self) }}, c.HoldsLease)
 }
 
-// publishRunners makes the current runners available to neighbors. The caller holds s.publishing.
-func (s *Set) publishRunners() {
-	s.published = slices.Concat(s.All(), s.retiring)
-}
-
 // neighbors returns the other resources that may be running. Unlike the rest of Set, it is safe for concurrent use.
-func (s *Set) neighbors(self key) (n containment.Neighbors) {
-	s.publishing.Lock()
-	runners := s.published
-	s.publishing.Unlock()
+func (s *Set) neighbors(self reconcile.Key) (n containment.Neighbors) {
+	s.listsMu.Lock()
+	runners := slices.Concat(s.active, s.retiring)
+	s.listsMu.Unlock()
 	for _, r := range runners {
-		if (key{r.Group, r.Resource.Name}) == self {
+		if r.Group == self.Group && r.Resource.Name == self.Resource {
 			continue
 		}
 		if lr := r.Snapshot(); lr.Running || lr.Action != "" {

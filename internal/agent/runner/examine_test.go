@@ -127,7 +127,7 @@ func TestAServiceThatDoesNotBecomeReadyIsExaminedBeforeItIsKilled(t *testing.T) 
 			t.Errorf("examined %v, %+v", files, lr)
 		}
 		settle(3 * time.Second)
-		r.gather(reconcile.ClusterView{})
+		gather(r, reconcile.ClusterView{})
 		if files, _ := x.did(); len(files) != 1 {
 			t.Errorf("examined %v", files)
 		}

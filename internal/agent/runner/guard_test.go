@@ -32,9 +32,9 @@ func TestAUnitIsGivenBackWhenNoResourceDrivesItAnyMore(t *testing.T) {
 			drv := &owned{machine: newMachine()}
 			old := observe(unit("tomcat10.service"), drv, discard(), func() {})
 			s := newSet(t)
-			s.waiting = map[key]opening{{"web", "tomcat"}: {res: unit(c.next)}}
+			configure(s, unit(c.next))
 			s.closeRunner(old)
-			s.disown.Wait()
+			s.closing.Wait()
 			if got := drv.disowned.Load(); got != c.want {
 				t.Errorf("given back %d times, want %d", got, c.want)
 			}

@@ -25,13 +25,13 @@ const (
 	upFile     = ".up"     // names a boot, and has resource.Outage.Up as the time since then
 )
 
-func keptOf(s resources.Spec, o opening) kept {
-	k := kept{outage: o.outage}
+func keptOf(s resources.Spec, inst *reconcile.Instance) kept {
+	k := kept{outage: inst.Outage}
 	if s.RunDir == "" {
 		return k
 	}
 	k.stem = filepath.Join(s.RunDir, s.Group, s.Name)
-	if o.fresh { // they are of a resource that had this name
+	if inst.Added { // they are of a resource that had this name
 		_, _ = os.Remove(k.stem+neededFile), os.Remove(k.stem+upFile)
 	}
 	_, err := os.Lstat(k.stem + neededFile)

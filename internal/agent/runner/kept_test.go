@@ -14,13 +14,13 @@ import (
 
 func TestTheNextAgentKnowsWhatWasNeeded(t *testing.T) {
 	s := resources.Spec{RunDir: t.TempDir(), Group: "web", Name: "tomcat"}
-	k := keptOf(s, opening{})
+	k := keptOf(s, &reconcile.Instance{})
 	for _, needed := range []bool{true, false, true} {
-		if err := k.note(needed); err != nil || keptOf(s, opening{}).needed != needed {
+		if err := k.note(needed); err != nil || keptOf(s, &reconcile.Instance{}).needed != needed {
 			t.Errorf("needed: %v; the next agent finds the opposite: %v", needed, err)
 		}
 	}
-	if keptOf(s, opening{fresh: true}).needed {
+	if keptOf(s, &reconcile.Instance{Added: true}).needed {
 		t.Error("a new resource is needed because one of its name was")
 	}
 }
@@ -29,7 +29,7 @@ func TestTheNextAgentKnowsWhatWasNeeded(t *testing.T) {
 func TestTheNextAgentKnowsThatAServiceHadComeUp(t *testing.T) {
 	s, started := resources.Spec{RunDir: t.TempDir(), Group: "web", Name: "tomcat"}, clock.FromBoot(time.Hour)
 	agent := func(since time.Time, answer health.Outcome) health.Status {
-		k, now := keptOf(s, opening{}), since.Add(10*time.Second)
+		k, now := keptOf(s, &reconcile.Instance{}), since.Add(10*time.Second)
 		m := reconcile.NewMachine(reconcile.MachineConfig{Outage: k.outage, Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP}},
 			ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
 		m.Step(reconcile.StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true, Since: since}}, now, true)

@@ -1,11 +1,13 @@
 package runner
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"hacluster/internal/cluster"
-	"hacluster/resources"
+	"hacluster/internal/reconcile"
 )
 
 // What runs on every node goes on by its former settings on the owner, until the group has left or it is down.
@@ -33,23 +35,27 @@ func TestTheOwnerGoesOnByFormerSettings(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				m := newMachine()
 				m.running = !c.dead
-				s, k := changed(t, m)
+				s := newSet(t)
 				defer s.Close()
-				old, next := s.retiring[0], s.waiting[k]
-				old.Resource.RunOn, next.res.RunOn = c.was, cluster.RunOnEveryNode
-				next.res.Spec = resources.Spec{Kind: resources.KindProcess, Command: []string{"/bin/true"}}
-				s.live[k], s.later, s.retiring, s.waiting = old, map[key]opening{k: next}, nil, map[key]opening{}
+				previous, next := service(), changedService()
+				previous.RunOn, next.RunOn = c.was, cluster.RunOnEveryNode
+				old := addRunner(s, previous, m)
+				configure(s, next)
+				runPass(s, reconcile.Input{Stale: true}) // A stale state defers every change.
 				st := cluster.State{Policy: cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web"}}},
 					Groups: map[string]cluster.GroupState{"web": c.gs},
 					Nodes:  map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}, "n2": {Role: cluster.RoleMember}}}
-				s.succeed(st)
-				local, _ := s.Local(st)
-				if lr := local["web"]["svc"]; lr.Outdated != c.want || (s.live[k] == old) != c.want ||
-					(len(s.retiring) == 0) != c.want {
-					t.Errorf("former settings: %+v, %d retiring", lr, len(s.retiring))
+				lr := runPass(s, withLease(st)).Local.Resources["web"]["svc"]
+				isActive := findRunner(s, "web", "svc") == old
+				if lr.Outdated != c.want || isActive != c.want {
+					t.Errorf("outdated: %t, still active: %t, want %t", lr.Outdated, isActive, c.want)
 				}
-				settle(returnsWithin)
-				if s.succeed(st); c.gs.Why.IsFailure() && s.live[k] == old {
+				if wantRetiring := !c.want && !c.dead; slices.Contains(s.retiring, old) != wantRetiring {
+					t.Errorf("%d runners are retiring, want retiring: %t", len(s.retiring), wantRetiring)
+				}
+				settle(30 * time.Second) // By now the leader knows whether a failover has worked.
+				runPass(s, withLease(st))
+				if c.gs.Why.IsFailure() && findRunner(s, "web", "svc") == old {
 					t.Error("it keeps them for ever")
 				}
 			})

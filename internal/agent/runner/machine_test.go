@@ -218,7 +218,8 @@ func tell(r *Runner, t reconcile.ClusterView) {
 	for _, p := range r.Resource.Probes {
 		t.Proven = append(t.Proven, p.Fingerprint())
 	}
-	r.gather(t)
+	r.applyView(t)
+	r.observeForPass()
 }
 
 // locked changes the surroundings of a Runner that is at work.
@@ -275,3 +276,10 @@ func (l testLog) Write(b []byte) (int, error) {
 }
 
 func discard() *slog.Logger { return slog.New(slog.DiscardHandler) }
+
+// gather does for one Runner what Set.Observe does. It returns the snapshot and the time of the next health change.
+func gather(r *Runner, view reconcile.ClusterView) (reconcile.Resource, time.Time) {
+	r.applyView(view)
+	observation := r.observeForPass()
+	return observation.Resource, observation.NextHealthChange
+}

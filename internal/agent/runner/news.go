@@ -32,7 +32,12 @@ func (r *Runner) Snapshot() reconcile.Resource {
 
 // snapshotLocked is Local; the caller holds mu.
 func (r *Runner) snapshotLocked() reconcile.Resource {
-	lr := r.machine.Snapshot(r.Clock())
+	return r.completeSnapshot(r.machine.Snapshot(r.Clock()))
+}
+
+// completeSnapshot adds what the machine does not know: the driver's findings, the diagnostics and the wall-clock time.
+// The caller holds mu.
+func (r *Runner) completeSnapshot(lr reconcile.Resource) reconcile.Resource {
 	if i, ok := r.Driver.(informer); ok {
 		lr = i.Inform(lr)
 	}
@@ -52,18 +57,28 @@ func (r *Runner) picture() picture {
 	return picture{local: r.snapshotLocked(), grace: r.machine.NextHealthChange(), lingers: r.Lingers()}
 }
 
-// gather accepts the cluster's part, and is the resource's part in a round of the act loop, which will not be woken for
-// what it has seen. At the returned instant the state may change by time alone.
-func (r *Runner) gather(t reconcile.ClusterView) (reconcile.Resource, time.Time) {
+// applyView passes what the replicated state says about the resource to its machine.
+func (r *Runner) applyView(view reconcile.ClusterView) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if i, ok := r.Driver.(informer); ok && r.machine.IsSettled() && i.Overcome() {
-		r.Log.Info("what kept the resource away is gone")
-		t.CauseResolved = true
+	if driver, ok := r.Driver.(informer); ok && r.machine.IsSettled() {
+		view.CauseResolved = driver.Overcome()
 	}
-	r.advance(t)
-	r.gathered = r.picture() // a later change wakes the loop
-	return r.gathered.local, r.gathered.grace
+	if view.CauseResolved {
+		r.Log.Info("what kept the resource away is gone")
+	}
+	r.advance(view)
+}
+
+// observeForPass returns the resource's input for a pass of the reconcile loop. Only later changes wake the loop again.
+func (r *Runner) observeForPass() reconcile.Observation {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	observation := r.machine.Observe(r.Clock())
+	observation.Resource = r.completeSnapshot(observation.Resource)
+	observation.Lingers = r.Lingers()
+	r.gathered = picture{local: observation.Resource, grace: observation.NextHealthChange, lingers: observation.Lingers}
+	return observation
 }
 
 // wakeForNews wakes the act loop if there is anything that it has not seen. An unchanged resource wakes nobody: a

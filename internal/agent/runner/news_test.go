@@ -27,13 +27,13 @@ func TestARunnerWakesTheActLoopForNewsOnly(t *testing.T) {
 			if wakes.Swap(0) == 0 {
 				t.Errorf("%s, and nobody is woken", what)
 			}
-			r.gather(reconcile.ClusterView{})
+			gather(r, reconcile.ClusterView{})
 		}
 		woken("it was looked at for the first time")
 		do(r, reconcile.ActStart)
 		woken("it was started")
 		settle(5 * time.Second) // the probes pass
-		r.gather(reconcile.ClusterView{})
+		gather(r, reconcile.ClusterView{})
 		wakes.Store(0)
 		asked := m.asked.Load()
 		settle(time.Minute)
@@ -59,7 +59,7 @@ func TestWhatComesAfterALookIsNews(t *testing.T) {
 	inBubble(t, service(), nil, func(t *testing.T, m *machine, r *Runner) {
 		woken := false
 		locked(r, func() { r.Wake = func() { woken = true } })
-		if r.gather(reconcile.ClusterView{}); woken {
+		if gather(r, reconcile.ClusterView{}); woken {
 			t.Fatal("a look wakes")
 		}
 		m.mu.Lock()

@@ -95,18 +95,21 @@ func TestAnOutageThatEndsOnTheSpotIsTold(t *testing.T) {
 // the correction.
 func TestAnOutageOutlivesTheSettings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, k := newMachine(), key{"web", "svc"}
+		m := newMachine()
 		m.running = true
 		s := newSet(t)
 		s.LeaseEnd = func(string) (time.Time, bool) { return time.Now().Add(time.Minute), true }
 		defer s.Close()
-		s.live[k] = observe(service(), m, discard(), func() {})
+		addRunner(s, service(), m)
 		synctest.Wait()
 		m.set(false, true) // killed
+		var successor *reconcile.Instance
 		follow := func(command string) {
 			next := service()
 			next.Spec = resources.Spec{Kind: resources.KindProcess, Command: []string{command}}
-			s.replace(cluster.State{}, false, map[key]opening{k: {res: next}}, nil)
+			configure(s, next)
+			s.Observe(cluster.State{}, false)
+			successor = s.Reconcile(reconcile.Input{}).Open[0]
 		}
 		settle(2 * time.Second)
 		follow("/broken")
@@ -116,7 +119,7 @@ func TestAnOutageOutlivesTheSettings(t *testing.T) {
 		var history steps
 		r := New(Config{Group: "web", Resource: service(), Driver: newMachine(), Log: discard(), Clock: time.Now,
 			Wake: func() {}, HoldsLease: func() bool { return true }, Record: history.record,
-			kept: kept{outage: s.waiting[k].outage}})
+			kept: kept{outage: successor.Outage}})
 		defer r.Close()
 		synctest.Wait()
 		do(r, reconcile.ActStart)

@@ -6,6 +6,7 @@ import (
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/lease"
+	"hacluster/internal/reconcile"
 )
 
 // L1: a service that a new configuration only calls otherwise runs on, whether its resource or its group has another
@@ -25,13 +26,14 @@ func TestARenamedServiceRunsOn(t *testing.T) {
 	defer s.Close()
 	st := text("web", "app")
 	st.ConfigVersion = 1
-	s.Follow(st, false)
-	first := s.live[key{"web", "app"}]
+	s.LoadConfig(st)
+	runPass(s, reconcile.Input{State: st})
+	first := findRunner(s, "web", "app")
 	if err := first.Driver.Start(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
 	defer func() {
-		for _, sl := range s.live {
+		for _, sl := range s.active {
 			sl.Driver.Kill(t.Context())
 		}
 	}()
@@ -39,13 +41,14 @@ func TestARenamedServiceRunsOn(t *testing.T) {
 	if err != nil || !was.Running {
 		t.Fatalf("%+v, %v", was, err)
 	}
-	for i, name := range []key{{"web", "service"}, {"www", "service"}, {"idm", "app"}} {
+	for i, name := range []struct{ group, resource string }{{"web", "service"}, {"www", "service"}, {"idm", "app"}} {
 		st := text(name.group, name.resource)
 		st.ConfigVersion = uint64(i + 2)
-		s.Follow(st, false)
-		sl := s.live[name]
-		if sl == nil || len(s.live) != 1 || len(s.retiring) > 0 {
-			t.Fatalf("as %v: live %v, stopping %d", name, s.live, len(s.retiring))
+		s.LoadConfig(st)
+		runPass(s, reconcile.Input{State: st})
+		sl := findRunner(s, name.group, name.resource)
+		if sl == nil || len(s.active) != 1 || len(s.retiring) > 0 {
+			t.Fatalf("as %v: live %v, stopping %d", name, s.active, len(s.retiring))
 		}
 		if is, err := sl.Driver.Status(t.Context()); err != nil || !is.Running || is.PID != was.PID {
 			t.Fatalf("as %v: was %+v, is %+v, %v", name, was, is, err)

@@ -1,8 +1,7 @@
 package runner
 
 import (
-	"cmp"
-	"context"
+	"fmt"
 	"log/slog"
 	"maps"
 	"net/netip"
@@ -17,13 +16,6 @@ import (
 	"hacluster/internal/reconcile"
 	"hacluster/resources"
 )
-
-// key names a resource.
-type key struct{ group, resource string }
-
-func (k key) compare(o key) int {
-	return cmp.Or(cmp.Compare(k.group, o.group), cmp.Compare(k.resource, o.resource))
-}
 
 // SetConfig of a Set. All of it is required, but for the last two.
 type SetConfig struct {
@@ -56,69 +48,59 @@ type Set struct {
 	// previous agent.
 	SavedOutdated map[string]string
 
-	reading
-	rounds  map[string]uint64
-	tenures map[string]reconcile.Tenure
-	live    map[key]*Runner
-	ordered []*Runner       // live, in order; nil: outdated
-	waiting map[key]opening // successors of changed resources
-	later   map[key]opening // successors of live resources that keep their former settings for now
-	// changed or removed by a new configuration; stopped with the settings they were started with
+	reconciler       *reconcile.Reconciler
+	runners          map[*reconcile.Instance]*Runner
+	savedTenures     map[string]reconcile.Tenure // by group; read when this process first gets a lease for the group
+	exclusiveChanged bool                        // the runners have changed since the last call of Exclusive
+	closing          sync.WaitGroup              // runners that are being closed in the background
+
+	configVersion    uint64          // the latest version that LoadConfig has seen
+	configUnreadable bool            // this agent cannot parse that version
+	hasConfig        bool            // this agent has parsed at least one version
+	configText       string          // the latest configuration that was parsed
+	unchangedGroups  map[string]bool // the groups that are the same in configText and in the unreadable version
+
+	// The reconcile loop holds listsMu to change the two lists, and other goroutines hold it to read them.
+	listsMu  sync.Mutex
+	active   []*Runner
 	retiring []*Runner
-	stops    stopOrder
-	turned   bool // the resources or their settings differ from the last answer of Exclusive
-	disown   sync.WaitGroup
-
-	publishing sync.Mutex
-	published  []*Runner // the live and retiring runners, for other goroutines; never changed in place
 }
 
-// reading is what has come of the newest configuration.
-type reading struct {
-	version   uint64
-	behind    bool            // as Follow was last told
-	faults    []string        // for administrators; empty: it is in use
-	text      string          // of the one in use
-	unchanged map[string]bool // with faults: the groups that are the same in both
-}
-
-// NewSet makes a Set without a configuration.
+// NewSet returns a Set without any resources.
 func NewSet(c SetConfig) *Set {
-	return &Set{SetConfig: c, rounds: map[string]uint64{}, tenures: map[string]reconcile.Tenure{}, live: map[key]*Runner{},
-		stops: stopOrder{}}
+	return &Set{
+		SetConfig:    c,
+		reconciler:   reconcile.NewReconciler(c.Node),
+		runners:      map[*reconcile.Instance]*Runner{},
+		savedTenures: map[string]reconcile.Tenure{},
+	}
 }
 
-// Close ends all goroutines; the resources go on running.
+// Close stops all goroutines. The resources keep running.
 func (s *Set) Close() {
-	for _, r := range slices.Concat(s.All(), s.retiring) {
+	for _, r := range s.runners {
 		r.Close()
 	}
-	s.disown.Wait()
+	s.closing.Wait()
 }
 
-// All are the resources of the configuration in force, by group and name; to be read only.
-func (s *Set) All() []*Runner {
-	if s.ordered == nil {
-		for _, k := range slices.SortedFunc(maps.Keys(s.live), key.compare) {
-			s.ordered = append(s.ordered, s.live[k])
-		}
-	}
-	return s.ordered
-}
+// All returns the runners that are not retiring, sorted by group and name. The caller must not modify the slice.
+func (s *Set) All() []*Runner { return s.active }
 
-// Retiring are resources of a former configuration that are not proven gone; to be read only.
+// Retiring returns the runners of changed or removed resources that have not stopped yet. The caller must not modify
+// the slice.
 func (s *Set) Retiring() []*Runner { return s.retiring }
 
-// Addresses are the floating addresses that are, were or will be driven here.
+// Addresses returns the virtual IPs of all active, retiring and upcoming resources.
 func (s *Set) Addresses() map[netip.Addr]bool {
-	known := map[netip.Addr]bool{}
-	for _, r := range slices.Concat(s.All(), s.retiring) {
-		known[r.Resource.Spec.Address.Addr()] = true
+	addrs := map[netip.Addr]bool{}
+	for _, inst := range s.reconciler.Instances() {
+		addrs[settingsOf(inst.Definition).resource.Spec.Address.Addr()] = true
 	}
-	for _, o := range s.waiting {
-		known[o.res.Spec.Address.Addr()] = true
+	for _, def := range s.reconciler.Upcoming() {
+		addrs[settingsOf(def).resource.Spec.Address.Addr()] = true
 	}
-	return known
+	return addrs
 }
 
 // Spec completes the settings of a resource with those of this node.
@@ -137,97 +119,59 @@ func (s *Set) Spec(group string, r config.Resource) resources.Spec {
 	return spec
 }
 
-// Local gathers the reports of all Runners, and the instant at which time alone may change them.
-func (s *Set) Local(st cluster.State) (out map[string]map[string]reconcile.Resource, wake time.Time) {
-	out = map[string]map[string]reconcile.Resource{}
-	note := func(k key, lr reconcile.Resource) {
-		if out[k.group] == nil {
-			out[k.group] = map[string]reconcile.Resource{}
+// Observe passes the replicated state to the runners and collects their observations for the next call of Reconcile.
+// stale is true while st may be older than this process.
+func (s *Set) Observe(st cluster.State, stale bool) {
+	for inst, r := range s.runners {
+		if view, ok := s.reconciler.View(inst, &st, stale); ok {
+			r.applyView(view)
 		}
-		out[k.group][k.resource] = lr
-	}
-	now := s.Clock()
-	for k, r := range s.live {
-		gs := st.Groups[k.group]
-		lr, end := r.gather(reconcile.ClusterView{NewRound: s.rounds[k.group] != gs.Round,
-			NotOwner:       gs.Owner != s.Node,
-			Unwanted:       !s.behind && (gs.Owner != s.Node || gs.IsResourceOffline(k.resource, s.Node)),
-			OnlineRequests: gs.OnlineRequestCount(k.resource, s.Node), Proven: gs.Proven[k.resource],
-			TestFailure: gs.InjectedFailureOn(k.resource, s.Node), FailedOver: gs.Owner == s.Node && gs.Why.IsUnplanned(),
-			QuorumOutage: gs.QuorumLoss != nil, InMaintenance: st.Maintenance.Covering(k.group, k.resource, s.Node) != nil})
-		if end.After(now) {
-			wake = clock.Earliest(wake, end)
-		}
-		_, lr.Outdated = s.later[k]
-		note(k, lr)
-	}
-	for name, gs := range st.Groups {
-		s.rounds[name] = gs.Round
-	}
-	for k := range s.waiting { // the new one must not start until the old one is gone
-		note(k, reconcile.Resource{State: cluster.StateOfflinePending, Running: true, SinceWall: time.Now(),
-			Detail: "the former configuration of it is being stopped"})
-	}
-	return out, wake
-}
-
-// Begin passes to the resources of a group since when this process holds a lease for it, if that is new, and returns
-// these times for all groups.
-func (s *Set) Begin(st cluster.State, leased map[string]time.Time) map[string]reconcile.Tenure {
-	now := s.Clock()
-	if news := reconcile.UpdateTenures(s.tenures, st, leased, now); len(news) > 0 {
-		for k, r := range s.live {
-			if news[k.group] {
-				r.owns()
-			}
-		}
-		for group := range news { // order-free: one file for each
-			if err := s.syncTenure(group); err != nil {
-				s.Log.Warn("failed to save the epoch for the next agent", "group", group, "err", err)
-			}
-		}
-	}
-	return s.tenures
-}
-
-// Perform starts an action.
-func (s *Set) Perform(a reconcile.Action) {
-	if r := s.live[key{a.Group, a.Resource}]; r != nil {
-		r.Perform(a)
+		inst.Observed = r.observeForPass()
 	}
 }
 
-// Left reports that something of the group is not proven gone although nothing of it is online: a resource of a former
-// configuration, or an address behind a closed gate.
-func (s *Set) Left(group string) bool {
-	return slices.ContainsFunc(s.retiring, func(r *Runner) bool { return r.Group == group }) ||
-		slices.ContainsFunc(s.All(), func(r *Runner) bool { return r.Group == group && r.Lingers() })
+// Reconcile runs the reconciler on the latest observations, and opens and closes runners as it decides. If the result
+// has Repeat set, the caller must call Observe and Reconcile again. Otherwise the caller arms the supervisor and passes
+// the planned actions to Perform. Reconcile fills in the SavedTenures and Wall fields of in.
+func (s *Set) Reconcile(in reconcile.Input) reconcile.Result {
+	s.loadTenures(in.Leased)
+	in.SavedTenures = s.savedTenures
+	in.Wall = time.Now()
+	result := s.reconciler.Reconcile(in, s.Clock())
+	if result.Repeat {
+		s.replaceRunners(result)
+		return result
+	}
+	for _, r := range s.active {
+		if result.NewTenures[r.Group] {
+			r.owns()
+		}
+	}
+	for group := range result.NewTenures {
+		if err := s.saveTenure(group, result.Local.Tenures[group]); err != nil {
+			s.Log.Warn("failed to save the epoch for the next agent", "group", group, "err", err)
+		}
+	}
+	for _, group := range slices.Sorted(maps.Keys(result.Plan.Released)) {
+		s.Log.Info("released", "group", group, "epoch", result.Plan.Released[group])
+	}
+	return result
 }
 
-// Holding are the groups with something for the owner only that no report shows: resources that are about to start, and
-// those of a former configuration.
-func (s *Set) Holding(actions []reconcile.Action) (groups []string) {
-	for _, a := range actions {
-		r := s.live[key{a.Group, a.Resource}]
-		if a.Kind == reconcile.ActStart && r != nil && r.Resource.RunOn == cluster.RunOnOwner {
-			groups = append(groups, a.Group)
-		}
+// Perform starts an action of the latest plan. It does not wait for the action to finish.
+func (s *Set) Perform(action reconcile.Action) {
+	if inst := s.reconciler.Target(action); inst != nil {
+		s.runners[inst].Perform(action)
 	}
-	for _, r := range s.retiring {
-		if r.Resource.RunOn == cluster.RunOnOwner {
-			groups = append(groups, r.Group)
-		}
-	}
-	return groups
 }
 
 // Exclusive are the settings of the resources that may run on one node only, for the supervisor; news reports a change
 // since the last call. For a changed resource they are the ones that it was started with, until nothing of it is left.
 func (s *Set) Exclusive() (specs []resources.Spec, news bool) {
-	if !s.turned {
+	if !s.exclusiveChanged {
 		return nil, false
 	}
-	s.turned = false
+	s.exclusiveChanged = false
 	for _, r := range slices.Concat(s.All(), s.retiring) {
 		if r.Resource.Exclusive && !r.Resource.ResourcePolicy.Address {
 			specs = append(specs, r.Spec)
@@ -241,7 +185,11 @@ type complainer interface{ Warnings() []string }
 
 // Warnings are the warnings about all resources of this node, in order.
 func (s *Set) Warnings() []string {
-	out := slices.Clone(s.faults)
+	var out []string
+	if s.configUnreadable {
+		out = append(out, fmt.Sprintf("this agent cannot read configuration %d, and its log says why: upgrade it, "+
+			"or correct the file", s.configVersion))
+	}
 	for _, r := range s.All() {
 		if w, ok := r.Driver.(complainer); ok {
 			out = append(out, w.Warnings()...)
@@ -253,25 +201,4 @@ func (s *Set) Warnings() []string {
 		}
 	}
 	return out
-}
-
-// closeRunner ends a Runner whose resource is stopped or has a new Runner. It gives the unit back (Runner.guard) unless
-// another resource uses it.
-func (s *Set) closeRunner(old *Runner) {
-	adopter, ok := old.Driver.(resources.Adopter)
-	for _, r := range s.live {
-		ok = ok && r.Resource.Spec.Unit != old.Resource.Spec.Unit
-	}
-	for _, o := range s.waiting {
-		ok = ok && o.res.Spec.Unit != old.Resource.Spec.Unit
-	}
-	s.disown.Go(func() {
-		old.Close()
-		if !ok {
-			return
-		}
-		if err := bounded(context.Background(), statusTimeout, adopter.Disown); err != nil {
-			s.Log.Warn("giving a resource back", "group", old.Group, "resource", old.Resource.Name, "err", err)
-		}
-	})
 }

@@ -16,16 +16,59 @@ import (
 	"hacluster/resources"
 )
 
-// changed is a node on which the exclusive service of the group web was changed by a new configuration while it ran:
-// the old Runner is retiring, its successor waits.
-func changed(t *testing.T, m *machine) (*Set, key) {
-	k := key{"web", "svc"}
-	next := service()
-	next.Spec = resources.Spec{Kind: resources.KindProcess, Command: []string{"/bin/true"}}
-	s := newSet(t)
-	s.retiring, s.waiting = []*Runner{observe(service(), m, discard(), func() {})}, map[key]opening{k: {res: next}}
+// changedService returns the default service with a command that needs a restart.
+func changedService() config.Resource {
+	res := service()
+	res.Spec = resources.Spec{Kind: resources.KindProcess, Command: []string{"/bin/true"}}
+	return res
+}
+
+// addRunner adds an active resource with a fake driver to the group "web", and waits for its first status.
+func addRunner(s *Set, res config.Resource, drv resources.Driver) *Runner {
+	r := observe(res, drv, discard(), func() {})
+	s.runners[s.reconciler.Restore(s.define(cluster.State{}, "web", res))] = r
+	s.replaceRunners(reconcile.Result{})
 	synctest.Wait()
-	return s, k
+	return r
+}
+
+// configure queues a configuration in which the group "web" has the given resources.
+func configure(s *Set, all ...config.Resource) {
+	var c reconcile.Configuration
+	for _, res := range all {
+		c.Resources = append(c.Resources, s.define(cluster.State{}, "web", res))
+	}
+	s.reconciler.Configure(c)
+}
+
+// withLease returns the input of a pass in which the node holds a lease for the group "web".
+func withLease(st cluster.State) reconcile.Input {
+	return reconcile.Input{State: st, Leased: map[string]time.Time{"web": time.Now().Add(time.Second)}}
+}
+
+// runPass runs one pass of the reconcile loop and starts its actions.
+func runPass(s *Set, in reconcile.Input) reconcile.Result {
+	for {
+		s.Observe(in.State, in.Stale)
+		result := s.Reconcile(in)
+		if result.Repeat {
+			continue
+		}
+		for _, action := range result.Plan.Actions {
+			s.Perform(action)
+		}
+		return result
+	}
+}
+
+// findRunner returns the active runner of a resource, or nil.
+func findRunner(s *Set, group, resource string) *Runner {
+	for _, r := range s.All() {
+		if r.Group == group && r.Resource.Name == resource {
+			return r
+		}
+	}
+	return nil
 }
 
 // newSet are the resources of node n1, which has no lease.
@@ -39,28 +82,29 @@ func TestTheSuccessorOfAChangedResourceBeginsWhenTheFormerIsGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMachine()
 		m.running, m.stop = true, untilCancelled // it does not stop in order
-		s, k := changed(t, m)
+		s := newSet(t)
 		defer s.Close()
+		addRunner(s, service(), m)
+		configure(s, changedService())
 		st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: "n1",
 			Phase: cluster.PhaseOwned, Epoch: 1}}}
 		for range 59 {
-			s.retire()
+			lr := runPass(s, withLease(st)).Local.Resources["web"]["svc"]
 			settle(time.Second)
-			local, _ := s.Local(st)
-			if lr := local["web"]["svc"]; s.live[k] != nil || lr.State != cluster.StateOfflinePending || !lr.Running {
+			if findRunner(s, "web", "svc") != nil || lr.State != cluster.StateOfflinePending || !lr.Running {
 				t.Fatalf("the successor has begun while the former runs: %+v", lr)
 			}
 			if _, retiring := s.Following(); !retiring {
 				t.Fatal("the leader is not told that it still runs")
 			}
-			s.turned = true
+			s.exclusiveChanged = true
 			if specs, _ := s.Exclusive(); len(specs) != 1 || len(specs[0].Command) != 0 {
 				t.Fatalf("the supervisor does not know of what still runs: %+v", specs)
 			}
 		}
 		settle(2 * time.Second) // the stop has overrun, and it is killed
-		s.retire()
-		if s.live[k] == nil || len(s.retiring) != 0 {
+		runPass(s, withLease(cluster.State{}))
+		if findRunner(s, "web", "svc") == nil || len(s.retiring) != 0 {
 			t.Fatal("the successor does not begin although nothing of the former is left")
 		}
 		if specs, news := s.Exclusive(); !news || len(specs) != 1 || !slices.Equal(specs[0].Command, []string{"/bin/true"}) {
@@ -76,16 +120,23 @@ func TestANewServiceBeginsWhenARemovedOneIsGone(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			m := newMachine()
 			m.running, m.stop = true, untilCancelled
-			s, k := changed(t, m)
+			s := newSet(t)
 			defer s.Close()
-			o, other := s.waiting[k], key{"web", "other"}
-			o.fresh, o.res.Name = fresh, other.resource
-			s.waiting = map[key]opening{other: o}
-			if s.retire(); (s.live[other] == nil) != waits {
+			addRunner(s, service(), m)
+			if fresh { // Only a configuration after the first one adds resources.
+				configure(s, service())
+				runPass(s, withLease(cluster.State{}))
+			}
+			other := changedService()
+			other.Name = "other"
+			configure(s, other)
+			runPass(s, withLease(cluster.State{}))
+			if (findRunner(s, "web", "other") == nil) != waits {
 				t.Errorf("new: %t, and it waits: %t", fresh, !waits)
 			}
 			settle(time.Minute + time.Second)
-			if s.retire(); s.live[other] == nil {
+			runPass(s, withLease(cluster.State{}))
+			if findRunner(s, "web", "other") == nil {
 				t.Error("it does not begin")
 			}
 			synctest.Wait()
@@ -105,38 +156,42 @@ func TestARetiredResourceStopsAfterWhatNeedsIt(t *testing.T) {
 		"its user is stopped":   {needs: svc, stopped: true, after: time.Minute}, // then the stop has overrun
 		"also by another name":  {needs: svc, stopped: true, renamed: true, after: time.Minute},
 		"its user retires too":  {needs: svc, retires: true, after: time.Minute},
-		"nobody stops its user": {needs: svc, after: calmAfter},
+		"nobody stops its user": {needs: svc, after: time.Second},
 		"that has another one":  {needs: cluster.Dependency{Any: []cluster.Dependency{svc, {Name: "other"}}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				below, above := newMachine(), newMachine()
 				below.running, above.running, above.stop = true, true, untilCancelled
-				s, _ := changed(t, below)
+				s := newSet(t)
 				defer s.Close()
+				old := addRunner(s, service(), below)
 				user := service()
-				user.Name, user.DependsOn = "user", &c.needs
-				r := observe(user, above, discard(), func() {})
-				synctest.Wait()
-				old := s.retiring[0]
-				was := &Runner{Config: Config{Group: "web", Resource: user}}
+				user.Name, user.DependsOn, user.Spec.Command = "user", &c.needs, []string{"/bin/user"}
+				// Marking the dependent as a virtual IP lets the test supply its driver after a rename.
+				user.ResourcePolicy.Address = c.renamed
+				s.NewAddressDriver = func(string, Address) resources.Driver { return above }
+				previous := user
+				next := reconcile.Configuration{Renames: map[reconcile.Key]reconcile.Key{
+					{Group: "web", Resource: "former"}: {Group: "web", Resource: "user"},
+				}}
 				if c.renamed {
-					was.Resource.Name = "former"
+					previous.Name = "former"
 				}
-				s.stops.note(old, []*Runner{was}, map[key]key{{"web", "former"}: {"web", "user"}})
-				if c.retires {
-					s.retiring = append(s.retiring, r)
-				} else {
-					s.live[key{"web", "user"}] = r
+				addRunner(s, previous, above)
+				if !c.retires {
+					next.Resources = append(next.Resources, s.define(cluster.State{}, "web", user))
 				}
+				s.reconciler.Configure(next)
 				begun := time.Now()
-				s.retire()
+				runPass(s, withLease(cluster.State{}))
+				synctest.Wait()
 				if c.stopped {
-					r.Perform(reconcile.Action{Kind: reconcile.ActStop})
+					findRunner(s, "web", "user").Perform(reconcile.Action{Kind: reconcile.ActStop})
 				}
 				for synctest.Wait(); old.Snapshot().Running && time.Since(begun) < time.Hour; synctest.Wait() {
 					settle(time.Second)
-					s.retire()
+					runPass(s, withLease(cluster.State{}))
 				}
 				if took := time.Since(begun); took < c.after || took > c.after+time.Second {
 					t.Errorf("it was stopped after %v, not %v", took, c.after)
@@ -166,16 +221,20 @@ func TestTheEndOfTheLeaseKillsWhatAFormerConfigurationLeft(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				m := newMachine()
 				m.running, m.stop = true, untilCancelled
-				s, _ := changed(t, m)
+				s := newSet(t)
 				defer s.Close()
-				c.set(&s.retiring[0].Resource)
+				res := service()
+				c.set(&res)
+				addRunner(s, res, m)
+				configure(s, changedService())
 				m.mu.Lock()
 				m.calls = nil
 				m.mu.Unlock()
-				s.retire() // begins the orderly stop
+				runPass(s, withLease(cluster.State{})) // begins the orderly stop
 				synctest.Wait()
 				now := time.Now()
-				s.KillUnleased(map[string]time.Time{"web": now.Add(c.leased)}, now.Add(c.legacy))
+				runPass(s, reconcile.Input{Leased: map[string]time.Time{"web": now.Add(c.leased)},
+					InheritedLease: now.Add(c.legacy)})
 				synctest.Wait()
 				wantLog(t, m, c.want)
 			})
@@ -186,15 +245,16 @@ func TestTheEndOfTheLeaseKillsWhatAFormerConfigurationLeft(t *testing.T) {
 // A witness has neither the service nor what a script needs: not even its status command is run there.
 func TestAWitnessRunsNoScript(t *testing.T) {
 	for _, witness := range []bool{false, true} {
-		ran, k := filepath.Join(t.TempDir(), "ran"), key{"web", "svc"}
+		ran := filepath.Join(t.TempDir(), "ran")
 		command := []string{os.Args[0], "-test.run=^$", "-test.memprofile=" + ran} // writes a file, on each system
-		res := config.Resource{ResourcePolicy: cluster.ResourcePolicy{Name: k.resource},
+		res := config.Resource{ResourcePolicy: cluster.ResourcePolicy{Name: "svc"},
 			Spec: resources.Spec{Kind: resources.KindScript, Start: command, Stop: command, Status: command}}
 		s := newSet(t)
-		s.open(k, opening{res: res, witness: witness})
-		err := errors.Join(s.live[k].Driver.Start(t.Context(), 1), s.live[k].Driver.Stop(t.Context(), 1),
-			s.live[k].Driver.Kill(t.Context()))
-		s.live[k].Close()
+		def := s.define(cluster.State{}, "web", res)
+		settingsOf(def).onWitness = witness
+		r := s.openRunner(&reconcile.Instance{Definition: def})
+		err := errors.Join(r.Driver.Start(t.Context(), 1), r.Driver.Stop(t.Context(), 1), r.Driver.Kill(t.Context()))
+		r.Close()
 		if _, missing := os.Stat(ran); (missing != nil) != witness || errors.Is(err, errWitness) != witness {
 			t.Errorf("on a witness %v: its commands were run: %v; %v", witness, missing == nil, err)
 		}
@@ -224,10 +284,10 @@ func TestAFailedStartWithoutAnAnswerMayRun(t *testing.T) {
 
 // "Add a node" ends with a change of possible_owners, which leaves the resources as they are.
 func TestANodeBecomesAPossibleOwner(t *testing.T) {
-	s, k := newSet(t), key{"web", "svc"}
+	s := newSet(t)
 	defer s.Close()
 	res := service()
-	res.Name, res.Spec = k.resource, resources.Spec{Kind: resources.KindProcess, Command: []string{"/bin/true"}}
+	res.Name, res.Spec = "svc", resources.Spec{Kind: resources.KindProcess, Command: []string{"/bin/true"}}
 	s.Parse = func(st cluster.State) (config.Cluster, error) {
 		return config.Cluster{Groups: []config.Group{{GroupPolicy: st.Policy.Groups[0], Resources: []config.Resource{res}}}},
 			nil
@@ -235,8 +295,9 @@ func TestANodeBecomesAPossibleOwner(t *testing.T) {
 	for i, owners := range [][]string{{"n2"}, {"n1", "n2"}, {"n2"}} {
 		st := cluster.State{Nodes: map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}}}
 		st.ConfigVersion, st.Policy.Groups = uint64(i+1), []cluster.GroupPolicy{{Name: "web", PossibleOwners: owners}}
-		s.Follow(st, false)
-		if r := s.live[k]; r == nil || r.PossibleOwner != slices.Contains(owners, "n1") || len(s.retiring) > 0 {
+		s.LoadConfig(st)
+		runPass(s, reconcile.Input{State: st})
+		if r := findRunner(s, "web", "svc"); r == nil || r.PossibleOwner != slices.Contains(owners, "n1") || len(s.retiring) > 0 {
 			t.Errorf("with %v: %+v, %d are stopped", owners, r, len(s.retiring))
 		}
 	}

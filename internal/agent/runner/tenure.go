@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"hacluster/internal/clock"
+	"hacluster/internal/reconcile"
 )
 
 // tenureFile is in the runtime directory of a group. No resource name begins with a dot.
@@ -20,26 +21,42 @@ type savedTenure struct {
 	Since time.Duration `json:"since_ns"` // after the boot
 }
 
-// syncTenure is called when this process gets its first lease for an epoch of a group. It continues the tenure of a
-// previous agent for the same epoch, or saves the new one. Without the file, the next agent kills a frozen service.
-func (s *Set) syncTenure(group string) error {
+// loadTenures reads the tenure file of each leased group, once per process.
+func (s *Set) loadTenures(leased map[string]time.Time) {
 	if s.RunDir == "" {
-		return nil
+		return
 	}
-	t, file := s.tenures[group], filepath.Join(s.RunDir, group, tenureFile)
+	for group := range leased {
+		if _, loaded := s.savedTenures[group]; !loaded {
+			s.savedTenures[group] = readTenure(filepath.Join(s.RunDir, group, tenureFile))
+		}
+	}
+}
+
+// readTenure returns the zero Tenure if the file is missing, damaged or from an earlier boot. That is safe: the agent
+// then kills a frozen service instead of thawing it.
+func readTenure(file string) reconcile.Tenure {
+	data, err := os.ReadFile(file)
+	if err != nil {
+		return reconcile.Tenure{}
+	}
 	var saved savedTenure
-	text, err := os.ReadFile(file)
-	if err == nil {
-		err = json.Unmarshal(text, &saved)
+	if err := json.Unmarshal(data, &saved); err != nil || saved.Boot != clock.BootID() {
+		return reconcile.Tenure{}
 	}
-	if err == nil && saved.Boot == clock.BootID() && saved.Epoch == t.Epoch {
-		t.OnNode = clock.FromBoot(saved.Since)
-		s.tenures[group] = t
+	return reconcile.Tenure{Epoch: saved.Epoch, OnNode: clock.FromBoot(saved.Since)}
+}
+
+// saveTenure writes a tenure for the next agent, unless the file already has its epoch.
+func (s *Set) saveTenure(group string, tenure reconcile.Tenure) error {
+	if s.RunDir == "" || s.savedTenures[group].Epoch == tenure.Epoch {
 		return nil
 	}
-	text, err = json.Marshal(savedTenure{Boot: clock.BootID(), Epoch: t.Epoch, Since: clock.SinceBoot(t.OnNode)})
+	s.savedTenures[group] = tenure
+	data, err := json.Marshal(savedTenure{Boot: clock.BootID(), Epoch: tenure.Epoch, Since: clock.SinceBoot(tenure.OnNode)})
 	if err != nil {
 		return err
 	}
-	return errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, text, 0o644))
+	dir := filepath.Join(s.RunDir, group)
+	return errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, tenureFile), data, 0o644))
 }

@@ -7,6 +7,7 @@ import (
 
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
+	"hacluster/internal/reconcile"
 )
 
 func TestANewAgentContinuesOnlyTheTenureOfTheSameEpoch(t *testing.T) {
@@ -18,7 +19,8 @@ func TestANewAgentContinuesOnlyTheTenureOfTheSameEpoch(t *testing.T) {
 		now := clock.FromBoot(agent.now)
 		s := NewSet(SetConfig{RunDir: dir, Log: slog.Default(), Clock: func() time.Time { return now }})
 		st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Epoch: agent.epoch}}}
-		got := s.Begin(st, map[string]time.Time{"web": now.Add(time.Second)})["web"].OnNode
+		in := reconcile.Input{State: st, Leased: map[string]time.Time{"web": now.Add(time.Second)}}
+		got := s.Reconcile(in).Local.Tenures["web"].OnNode
 		if !got.Equal(clock.FromBoot(agent.want)) {
 			t.Errorf("%+v: the epoch is held since %s", agent, clock.SinceBoot(got))
 		}

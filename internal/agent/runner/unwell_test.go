@@ -21,7 +21,7 @@ func TestAProbeThatHasNeverPassedIsNoProofOfAFailure(t *testing.T) {
 	res := probed(filepath.Join(t.TempDir(), "pid")) // which is not there
 	old := func(m *machine) { m.running, m.status = true, runsSince(time.Hour) }
 	inBubble(t, res, old, func(t *testing.T, m *machine, r *Runner) {
-		r.gather(reconcile.ClusterView{})
+		gather(r, reconcile.ClusterView{})
 		settle(10 * time.Second)
 		if lr := wantState(t, r, cluster.StateOnline); lr.Ready ||
 			!strings.Contains(lr.Unhealthy, "never passed since it was configured") {
@@ -30,7 +30,7 @@ func TestAProbeThatHasNeverPassedIsNoProofOfAFailure(t *testing.T) {
 		do(r, reconcile.ActStop)
 		do(r, reconcile.ActStart)
 		settle(2 * time.Minute)
-		r.gather(reconcile.ClusterView{})
+		gather(r, reconcile.ClusterView{})
 		if lr := wantState(t, r, cluster.StateOnline); lr.Unhealthy == "" || len(lr.Proven) > 0 {
 			t.Errorf("after a restart of the service: %+v", lr)
 		}
@@ -47,7 +47,7 @@ func TestAProbeThatPassesIsToldOnce(t *testing.T) {
 	write(t, file, fmt.Sprint(os.Getpid()))
 	res := probed(file)
 	inBubble(t, res, func(m *machine) { m.running = true }, func(t *testing.T, _ *machine, r *Runner) {
-		r.gather(reconcile.ClusterView{})
+		gather(r, reconcile.ClusterView{})
 		settle(time.Second)
 		if lr := wantState(t, r, cluster.StateOnline); !slices.Equal(lr.Proven, []string{res.Probes[0].Fingerprint()}) {
 			t.Errorf("it passes: %+v", lr)
