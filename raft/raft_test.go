@@ -123,7 +123,7 @@ func (n *node) start(fresh bool) error {
 		Name: n.name, DataDir: n.dir, Fresh: fresh, Incarnation: n.incarnation, Timing: n.c.timing,
 		Listener: mux.Listener(transport.ALPNRaft),
 		Dialer: &transport.Dialer{Credentials: n.creds, Resolve: n.c.resolve,
-			DeadAfter: func() time.Duration { return 2 * n.c.timing.RaftHeartbeat }},
+			DeadPeerTimeout: func() time.Duration { return 2 * n.c.timing.RaftHeartbeat }},
 		Log:      slog.New(slog.NewTextHandler(testWriter{n.c.t, n.name}, nil)),
 		Changed:  n.changed,
 		Admitted: n.admitted,

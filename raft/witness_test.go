@@ -203,7 +203,7 @@ func TestARemovedWitnessLearnsIt(t *testing.T) {
 	c.everyoneHas("one")
 	c.removed.Store("n3")
 	for _, n := range []*node{n1, n2} {
-		n.mux.Recheck()
+		n.mux.Reauthorize()
 	}
 	c.remove("n3")
 	c.until("the witness is refused", func() bool { return n3.raft.RefusedBy() != "" })

@@ -102,7 +102,7 @@ func (v *joinVerb) run(ctx context.Context) error {
 
 // howToReach is the remedy for a member that was not reached, for that reason.
 func howToReach(addr, why string) string {
-	if strings.Contains(why, transport.HangsUp) {
+	if strings.Contains(why, transport.LockedOutText) {
 		return "see that no agent runs on this machine, and repeat the command after a minute"
 	}
 	return "check the address, that had runs there, and that no firewall is between: TCP " + portOf(addr)

@@ -380,7 +380,7 @@ func TestAClusterGetsNoNameThatItsFileCannotHave(t *testing.T) {
 }
 
 func TestAMachineThatWasOftenRefusedIsToldToWait(t *testing.T) {
-	if hint := howToReach("n1:7400", "EOF: a member "+transport.HangsUp); !strings.Contains(hint, "after a minute") {
+	if hint := howToReach("n1:7400", "EOF: a member "+transport.LockedOutText); !strings.Contains(hint, "after a minute") {
 		t.Error(hint)
 	}
 }

@@ -283,7 +283,7 @@ func (v *rejoinVerb) ask(ctx context.Context, r remains, members []string, want 
 		switch {
 		case err == nil || !errors.As(err, &e):
 			return j, err
-		case strings.Contains(e.Message, transport.HangsUp) && time.Since(begun) < hangsUpFor:
+		case strings.Contains(e.Message, transport.LockedOutText) && time.Since(begun) < hangsUpFor:
 			if !said {
 				v.progress("the other nodes do not listen to this machine for up to a minute, because they had to refuse its " +
 					"agent often: waiting")

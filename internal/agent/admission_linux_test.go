@@ -95,7 +95,7 @@ func TestNodeAuthentication(t *testing.T) {
 			from = c.nodes["c"]
 		}
 		// A report that claims another name is stored under the name in the sender's certificate.
-		if _, err := transport.Ask(t.Context(), from.agent.network.Links, leader.name, heartbeat.RPC,
+		if _, err := transport.Call(t.Context(), from.agent.network.Links, leader.name, heartbeat.RPC,
 			heartbeat.Heartbeat{Version: 1, Report: &cluster.Report{Node: "nobody"}}, time.Second); err != nil {
 			t.Fatal(err)
 		}
@@ -262,8 +262,8 @@ func (c *testCluster) checkGarbageIgnored(t *testing.T) {
 	}
 	// A request from a later version gets an error message, and the connection stays usable.
 	for range 2 {
-		_, err := transport.Ask(t.Context(), member.agent.network.Links, leader.name,
-			transport.Kind[int, int]{Name: "of a later version"}, 1, time.Second)
+		_, err := transport.Call(t.Context(), member.agent.network.Links, leader.name,
+			transport.Method[int, int]{Name: "of a later version"}, 1, time.Second)
 		if err == nil || !strings.Contains(err.Error(), "upgrade") {
 			t.Errorf("an unknown question: %v", err)
 		}
@@ -287,7 +287,7 @@ func (c *testCluster) checkRemovedNodeRejected(t *testing.T) {
 	if _, err := old.Status(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := transport.Ask(t.Context(), links, leader.name, heartbeat.RPC, heartbeat.Heartbeat{}, time.Second); err != nil {
+	if _, err := transport.Call(t.Context(), links, leader.name, heartbeat.RPC, heartbeat.Heartbeat{}, time.Second); err != nil {
 		t.Fatal(err)
 	}
 	c.mustWrite(api.RemoveNodeRequest{Node: gone.name, Force: true})
@@ -321,7 +321,7 @@ func (c *testCluster) checkRemovedNodeRejected(t *testing.T) {
 	if r, err := old.Write(t.Context(), api.TokenRequest{Role: cluster.RoleMember}); err == nil {
 		t.Errorf("the old API connection still writes: %+v", r)
 	}
-	if a, err := transport.Ask(t.Context(), links, leader.name, heartbeat.RPC, heartbeat.Heartbeat{Version: 1},
+	if a, err := transport.Call(t.Context(), links, leader.name, heartbeat.RPC, heartbeat.Heartbeat{Version: 1},
 		time.Second); err == nil {
 		t.Errorf("the lease connection still answers: %+v", a)
 	}

@@ -24,7 +24,7 @@ type breaker struct {
 }
 
 // wrap routes the connections of dial through the breaker.
-func (b *breaker) wrap(dial transport.Dial) transport.Dial {
+func (b *breaker) wrap(dial transport.DialFunc) transport.DialFunc {
 	return func(ctx context.Context, to string) (net.Conn, error) {
 		b.mu.Lock()
 		generation := b.generation

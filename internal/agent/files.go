@@ -19,8 +19,8 @@ import (
 // filesRPC queries the files of a group's owner, and driftRPC makes a node compare its files with the
 // owner's. Both can be slow when a large file is read for the first time.
 var (
-	filesRPC = transport.Kind[drift.Question, drift.Answer]{Name: "files"}
-	driftRPC = transport.Kind[drift.Question, []drift.Difference]{Name: "drift"}
+	filesRPC = transport.Method[drift.Question, drift.Answer]{Name: "files"}
+	driftRPC = transport.Method[drift.Question, []drift.Difference]{Name: "drift"}
 )
 
 const (
@@ -35,7 +35,7 @@ type driftChecker struct {
 	*drift.Guard
 	id        identity.Identity
 	directory *members.Directory
-	links     *transport.Links
+	links     *transport.Client
 }
 
 func newDriftChecker(id identity.Identity, d *members.Directory, net *members.Network, onChange func()) *driftChecker {
@@ -48,7 +48,7 @@ func newDriftChecker(id identity.Identity, d *members.Directory, net *members.Ne
 			return ""
 		},
 		Ask: func(ctx context.Context, node string, q drift.Question) (drift.Answer, error) {
-			return transport.Ask(ctx, f.links, node, filesRPC, q, filesRPCTimeout)
+			return transport.Call(ctx, f.links, node, filesRPC, q, filesRPCTimeout)
 		}})
 	transport.Handle(&net.Server, filesRPC, func(ctx context.Context, from string, q drift.Question) (drift.Answer, error) {
 		if d.IsWitness(from) { // a stolen witness could guess passwords from the checksums
@@ -107,7 +107,7 @@ func (f *driftChecker) differences(ctx context.Context, onlyNode, group string) 
 			if name == f.id.Name {
 				found = f.compareLocal(ctx, group)
 			} else {
-				found, err = transport.Ask(ctx, f.links, name, driftRPC, drift.Question{Group: group}, driftRPCTimeout)
+				found, err = transport.Call(ctx, f.links, name, driftRPC, drift.Question{Group: group}, driftRPCTimeout)
 			}
 			if err != nil && (onlyNode != "" || f.Compares()) {
 				found = []drift.Difference{{Node: name, What: drift.Unread, Why: fmt.Sprintf("it does not answer: %v", err)}}

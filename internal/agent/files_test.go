@@ -15,8 +15,8 @@ import (
 // Reading a large file can time out, which closes the connection. That must not be the connection of the
 // heartbeats.
 func TestDriftTimeoutKeepsHeartbeatConnection(t *testing.T) {
-	hello := transport.Kind[struct{}, struct{}]{Name: "hello"}
-	other := &transport.Server{Who: func(net.Conn) (string, bool) { return "n1", true }}
+	hello := transport.Method[struct{}, struct{}]{Name: "hello"}
+	other := &transport.Server{Authenticate: func(net.Conn) (string, bool) { return "n1", true }}
 	transport.Handle(other, hello, func(context.Context, string, struct{}) (struct{}, error) { return struct{}{}, nil })
 	transport.Handle(other, filesRPC, func(ctx context.Context, _ string, _ drift.Question) (a drift.Answer, err error) {
 		<-ctx.Done()
@@ -24,17 +24,17 @@ func TestDriftTimeoutKeepsHeartbeatConnection(t *testing.T) {
 	})
 	dial := func(context.Context, string) (net.Conn, error) {
 		near, far := net.Pipe()
-		go other.Conn(t.Context(), far)
+		go other.ServeConn(t.Context(), far)
 		return near, nil
 	}
-	n := &members.Network{Links: &transport.Links{Dial: dial}, Alternates: &transport.Links{}, Slow: &transport.Links{Dial: dial}}
+	n := &members.Network{Links: &transport.Client{Dial: dial}, Alternates: &transport.Client{}, Slow: &transport.Client{Dial: dial}}
 	defer n.Close()
-	if _, err := transport.Ask(t.Context(), n.Links, "n2", hello, struct{}{}, time.Second); err != nil {
+	if _, err := transport.Call(t.Context(), n.Links, "n2", hello, struct{}{}, time.Second); err != nil {
 		t.Fatal(err)
 	}
 	heartbeats := n.Links.Conn("n2")
 	f := newDriftChecker(identity.Identity{Name: "n1"}, &members.Directory{}, n, func() {})
-	if _, err := transport.Ask(t.Context(), f.links, "n2", filesRPC, drift.Question{}, 20*time.Millisecond); err == nil {
+	if _, err := transport.Call(t.Context(), f.links, "n2", filesRPC, drift.Question{}, 20*time.Millisecond); err == nil {
 		t.Error("a node that does not answer has answered")
 	}
 	if n.Links.Conn("n2") != heartbeats {

@@ -113,11 +113,11 @@ func (n *Node) listen() ([]func(), error) {
 		}
 	}
 	leases := n.network.Mux.Listener(transport.ALPNLease)
-	joins := &netutil.LimitListener{Listener: n.network.Mux.Listener(transport.ALPNJoin), MaxConns: transport.MaxJoins} // anybody may call
+	joins := &netutil.LimitListener{Listener: n.network.Mux.Listener(transport.ALPNJoin), MaxConns: transport.MaxJoinConns} // anybody may call
 	return []func(){
 		serve(full, local, n.localCaller),
 		serve(full, n.network.Mux.Listener(transport.ALPNAPI), fromNode(n.directory.IsWitness)),
-		serve(full, n.network.Mux.Listener(transport.Users), n.userCaller),
+		serve(full, n.network.Mux.Listener(transport.UserProtocol), n.userCaller),
 		serve(join, joins, func(net.Conn) api.Caller { return api.Caller{} }),
 		func() { n.network.Server.Serve(n.ctx, leases) },
 	}, nil

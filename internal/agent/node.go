@@ -47,10 +47,10 @@ type Options struct {
 
 	Warnings func() []string // returns warnings about the agent's system service
 
-	clock         clock.Clock                              // replaces clock.Now
-	suspendedTime func() time.Duration                     // replaces the measured time in suspend since boot
-	openStack     func(*slog.Logger) (*stack.Stack, error) // replaces stack.Open, to use another network namespace
-	wrapDial      func(transport.Dial) transport.Dial      // wraps the RPC connections to other agents
+	clock         clock.Clock                                 // replaces clock.Now
+	suspendedTime func() time.Duration                        // replaces the measured time in suspend since boot
+	openStack     func(*slog.Logger) (*stack.Stack, error)    // replaces stack.Open, to use another network namespace
+	wrapDial      func(transport.DialFunc) transport.DialFunc // wraps the RPC connections to other agents
 }
 
 // describeEnforcement lists the mechanisms that enforce the expiry of a lease on this node, for the status.
@@ -78,7 +78,7 @@ type Node struct {
 	waker         *waker
 	directory     *members.Directory
 	network       *members.Network
-	tokenAttempts transport.Tries // wrong ones
+	tokenAttempts transport.FailureLimiter // wrong ones
 	stack         *stack.Stack
 	leases        *heartbeat.Keeper
 	controller    *controller.Controller

@@ -29,7 +29,7 @@ func (n *Node) buildNotifier() {
 }
 
 // relayRPC makes a member send a notification on behalf of the leader.
-var relayRPC = transport.Kind[notify.Errand, string]{Name: "send"}
+var relayRPC = transport.Method[notify.Errand, string]{Name: "send"}
 
 // maxRelays limits how many members try to send one notification, because the receiver itself may be down.
 const maxRelays = 2
@@ -38,7 +38,7 @@ const maxRelays = 2
 type relay struct {
 	node  string // name of this node
 	state func() cluster.State
-	links *transport.Links
+	links *transport.Client
 }
 
 func (r relay) send(ctx context.Context, e notify.Errand, limit time.Duration) (string, bool) {
@@ -47,7 +47,7 @@ func (r relay) send(ctx context.Context, e notify.Errand, limit time.Duration) (
 		return name == r.node || nodes[name].Lost || nodes[name].Role != cluster.RoleMember
 	})
 	for _, name := range others[:min(len(others), maxRelays)] {
-		if answer, err := transport.Ask(ctx, r.links, name, relayRPC, e, limit+time.Second); err == nil {
+		if answer, err := transport.Call(ctx, r.links, name, relayRPC, e, limit+time.Second); err == nil {
 			return answer, true
 		}
 	}

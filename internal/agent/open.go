@@ -119,7 +119,7 @@ func (n *Node) openActor(begun time.Time, times *heartbeat.TimingStore, devices 
 	n.buildNotifier()
 	n.drift = newDriftChecker(n.id, n.directory, net, n.waker.Wake)
 	tickles := address.NewOfTickle(address.ConfigOfTickle{Node: name, Boot: n.leases.Process, State: n.directory.State, Conns: n.stack.Conns,
-		Clock: n.clock, Log: n.Log, Links: &transport.Links{Dial: net.Links.Dial, Back: net.Links.Back}})
+		Clock: n.clock, Log: n.Log, Links: &transport.Client{Dial: net.Links.Dial, DialReverse: net.Links.DialReverse}})
 	links := members.NewLinkMonitor(net, members.LinkConfig{Process: n.leases.Process, DownAddresses: n.stack.VIPs.Unplugged,
 		Clock: n.clock, Record: steps.add})
 	answerPeers(n, tickles)

@@ -107,7 +107,7 @@ func catchUpTimeout(longest, uptime time.Duration, caughtUp bool, leader string)
 }
 
 // mayStopRPC carries the ID of the agent process to the leader. The answer is true when the node may stop.
-var mayStopRPC = transport.Kind[string, bool]{Name: "may-stop"}
+var mayStopRPC = transport.Method[string, bool]{Name: "may-stop"}
 
 // ReleaseVote follows Leave. With dynamic quorum it waits until the remaining member keeps quorum without this node,
 // or until ctx ends. Then it hands the leadership over.
@@ -141,7 +141,7 @@ func (n *Node) mayStop(ctx context.Context) bool {
 	case n.id.Name:
 		granted, err = n.controller.Members.MayStop(leader, n.leases.Process)
 	default:
-		granted, err = transport.Ask(ctx, n.network.Slow, leader, mayStopRPC, n.leases.Process, time.Second)
+		granted, err = transport.Call(ctx, n.network.Slow, leader, mayStopRPC, n.leases.Process, time.Second)
 	}
 	if err != nil { // an election may be in progress; once the lease has expired, the quorum is already lost
 		return !slices.Contains(st.Voters.Names, n.id.Name) || n.leases.Remaining() == 0

@@ -17,8 +17,8 @@ import (
 
 // Questions about the Tomcats of a node.
 var (
-	tomcatFactsRPC = transport.Kind[struct{}, tomcatlint.Facts]{Name: "tomcats"}
-	sessionRPC     = transport.Kind[tomcatlint.Session, tomcatlint.Session]{Name: "session"}
+	tomcatFactsRPC = transport.Method[struct{}, tomcatlint.Facts]{Name: "tomcats"}
+	sessionRPC     = transport.Method[tomcatlint.Session, tomcatlint.Session]{Name: "session"}
 )
 
 const (
@@ -59,7 +59,7 @@ type witnessFacts struct {
 type tomcatLinter struct {
 	node      string // this one
 	state     func() cluster.State
-	links     *transport.Links
+	links     *transport.Client
 	balancers *balancer.Keeper
 	witness   func(node string) bool
 }
@@ -79,11 +79,11 @@ func (i tomcatLinter) lint(ctx context.Context) []tomcatlint.Finding {
 				f, err = localTomcatFacts(ctx)
 			case i.witness(name): // a stolen one would invent a million Tomcats
 				var said witnessFacts
-				said, err = transport.Ask(ctx, i.links, name, transport.Kind[struct{}, witnessFacts]{Name: tomcatFactsRPC.Name}, struct{}{},
+				said, err = transport.Call(ctx, i.links, name, transport.Method[struct{}, witnessFacts]{Name: tomcatFactsRPC.Name}, struct{}{},
 					tomcatFactsTimeout)
 				f.Now = said.Now
 			default:
-				f, err = transport.Ask(ctx, i.links, name, tomcatFactsRPC, struct{}{}, tomcatFactsTimeout)
+				f, err = transport.Call(ctx, i.links, name, tomcatFactsRPC, struct{}{}, tomcatFactsTimeout)
 			}
 			if err != nil {
 				return
@@ -102,7 +102,7 @@ func (i tomcatLinter) trySession(ctx context.Context, node string, s tomcatlint.
 	if node == i.node {
 		return s.Try(ctx)
 	}
-	return transport.Ask(ctx, i.links, node, sessionRPC, s, sessionTimeout)
+	return transport.Call(ctx, i.links, node, sessionRPC, s, sessionTimeout)
 }
 
 // balancerMembers are the Tomcats as the web servers in front know them.

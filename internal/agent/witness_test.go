@@ -41,11 +41,11 @@ func TestWitnessReportLosesMemberOnlyFields(t *testing.T) {
 }
 
 // linksTo returns links on which every request reaches s and appears to come from the named node.
-func linksTo(t *testing.T, s *transport.Server, from string) *transport.Links {
-	s.Who = func(net.Conn) (string, bool) { return from, true }
-	l := &transport.Links{Dial: func(context.Context, string) (net.Conn, error) {
+func linksTo(t *testing.T, s *transport.Server, from string) *transport.Client {
+	s.Authenticate = func(net.Conn) (string, bool) { return from, true }
+	l := &transport.Client{Dial: func(context.Context, string) (net.Conn, error) {
 		near, far := net.Pipe()
-		go s.Conn(t.Context(), far)
+		go s.ServeConn(t.Context(), far)
 		return near, nil
 	}}
 	t.Cleanup(l.Close)
@@ -57,7 +57,7 @@ func TestWitnessCannotRequestSessionCheck(t *testing.T) {
 	s := &transport.Server{}
 	registerLintHandlers(s, isWitness)
 	l := linksTo(t, s, "w")
-	_, err := transport.Ask(t.Context(), l, "n1", sessionRPC, tomcatlint.Session{Page: "/manager"}, time.Second)
+	_, err := transport.Call(t.Context(), l, "n1", sessionRPC, tomcatlint.Session{Page: "/manager"}, time.Second)
 	if err == nil || !strings.Contains(err.Error(), "witness") {
 		t.Errorf("%v", err)
 	}
@@ -69,7 +69,7 @@ func TestWitnessCannotQueryFiles(t *testing.T) {
 		n := &members.Network{}
 		newDriftChecker(identity.Identity{Name: "n1"},
 			&members.Directory{Guests: onlyGuest("n2")}, n, func() {})
-		_, err := transport.Ask(t.Context(), linksTo(t, &n.Server, from), "n1", filesRPC, drift.Question{}, time.Minute)
+		_, err := transport.Call(t.Context(), linksTo(t, &n.Server, from), "n1", filesRPC, drift.Question{}, time.Minute)
 		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "witness") {
 			t.Errorf("%s: %v", from, err)
 		}

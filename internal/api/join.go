@@ -40,8 +40,8 @@ type JoinResponse struct {
 
 // FailureLimiter blocks a source address temporarily after repeated failures.
 type FailureLimiter interface {
-	Left(from netip.Addr, now time.Time) time.Duration // The remaining wait, or 0 if not blocked.
-	Failed(from netip.Addr, now time.Time)
+	RetryAfter(from netip.Addr, now time.Time) time.Duration // The remaining wait, or 0 if not blocked.
+	RecordFailure(from netip.Addr, now time.Time)
 }
 
 func (s *Server) handleJoin(r *http.Request) (any, error) {
@@ -78,7 +78,7 @@ func (s *Server) joinWithRateLimit(r *http.Request, j JoinRequest) (JoinResponse
 	forwarded := ForwardedBy(r.Context()) != ""
 	if s.opt.Tokens != nil && !forwarded {
 		//safeguard:tokens-unlimited
-		if left := s.opt.Tokens.Left(from, time.Now()); left > 0 {
+		if left := s.opt.Tokens.RetryAfter(from, time.Now()); left > 0 {
 			return JoinResponse{}, Errorf(CodeNotReady, fmt.Sprintf("wait for %s, then join with a new token of `hactl token`",
 				left.Round(time.Second)), "too many wrong tokens came from %s", from)
 		}
@@ -88,7 +88,7 @@ func (s *Server) joinWithRateLimit(r *http.Request, j JoinRequest) (JoinResponse
 	if errors.As(err, &refused) && refused.Code == CodeUnauthorized && !forwarded {
 		s.opt.Log.Warn("refusing a join token", "from", from, "node", j.Name, "err", err)
 		if s.opt.Tokens != nil {
-			s.opt.Tokens.Failed(from, time.Now())
+			s.opt.Tokens.RecordFailure(from, time.Now())
 		}
 	}
 	return joined, err

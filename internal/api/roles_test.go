@@ -89,8 +89,8 @@ func (w *rejectingBackend) Join(context.Context, JoinRequest) (JoinResponse, err
 // threeFailureLimiter blocks all sources after three failures.
 type threeFailureLimiter struct{ failed int }
 
-func (t *threeFailureLimiter) Failed(netip.Addr, time.Time) { t.failed++ }
-func (t *threeFailureLimiter) Left(netip.Addr, time.Time) time.Duration {
+func (t *threeFailureLimiter) RecordFailure(netip.Addr, time.Time) { t.failed++ }
+func (t *threeFailureLimiter) RetryAfter(netip.Addr, time.Time) time.Duration {
 	if t.failed < 3 {
 		return 0
 	}

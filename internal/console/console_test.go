@@ -56,7 +56,7 @@ func newSite(t testing.TB, node string) *site {
 		return cluster.State{Nodes: nodes, Admitted: cluster.Admitted{Users: s.users, Revoked: s.gone}}
 	}
 	s.Console = New(Config{Node: node, Listen: []string{"127.0.0.1:7403"}, Hosts: []string{"10.0.0.11"},
-		Log: slog.New(slog.DiscardHandler), Backend: s.world, Known: known, Tries: &transport.Tries{},
+		Log: slog.New(slog.DiscardHandler), Backend: s.world, Known: known, Tries: &transport.FailureLimiter{},
 		Shut: func(string, error) {},
 		Seal: seal, Sealed: func(text, given []byte) bool { return bytes.Equal(given, seal(text)) }})
 	s.API = api.NewServer(s.world, api.Options{Node: node, Users: func() cluster.Users { return s.users },

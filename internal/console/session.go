@@ -134,7 +134,7 @@ func (c *Console) byLink(r *http.Request) (p pass, err error) {
 		p, err = c.first(string(text))
 	}
 	if err != nil {
-		c.Tries.Failed(caller(r), time.Now())
+		c.Tries.RecordFailure(caller(r), time.Now())
 		return pass{}, errPass
 	}
 	return p, nil
@@ -162,12 +162,12 @@ func (c *Console) byPassword(r *http.Request) (pass, error) {
 	from := caller(r)
 	c.guessing.Lock() // many at the same time are as many guesses, and each takes memory
 	defer c.guessing.Unlock()
-	if c.Tries.Left(from, time.Now()) > 0 || c.guesses.Tokens() < 1 {
+	if c.Tries.RetryAfter(from, time.Now()) > 0 || c.guesses.Tokens() < 1 {
 		return pass{}, errOften
 	}
 	user := c.Known().Users[who.User]
 	if !secret.VerifyPassword(who.Password, user.Password) {
-		c.Tries.Failed(from, time.Now())
+		c.Tries.RecordFailure(from, time.Now())
 		c.guesses.Allow()
 		return pass{}, errPassword
 	}

@@ -13,8 +13,8 @@ import (
 // The library accepts 20 MB on each of up to 128 connections before it checks the key. Real messages are far smaller:
 // a node takes less than a kilobyte.
 const (
-	maxStream  = 1024 * maxMembers // bytes read from one connection
-	maxStreams = 8                 // connections of others that are open at once; more are closed
+	maxStreamBytes = 1024 * maxMembers // bytes read from one connection
+	maxStreams     = 8                 // connections of others that are open at once; more are closed
 )
 
 // The library does not authenticate the byte that names the version of its encryption. With 0 there it takes padding
@@ -22,14 +22,14 @@ const (
 // sends one to each caller. So only what begins as nodes send it reaches the library. A connection carries one message
 // in each direction.
 const (
-	encrypted = 10 // first byte on a connection; four of the length follow
-	versionAt = 5  // on a connection; in a packet it is the first byte
-	version   = 1  // without padding
+	encryptedMsgType  = 10 // first byte on a connection; four of the length follow
+	versionOffset     = 5  // on a connection; in a packet it is the first byte
+	encryptionVersion = 1  // without padding
 )
 
 var (
-	errTooMuch = errors.New("more than any cluster has to say")
-	errForeign = errors.New("not encrypted as nodes do it")
+	errLimitExceeded = errors.New("more than any cluster has to say")
+	errBadHeader     = errors.New("not encrypted as nodes do it")
 )
 
 // transport carries the gossip: a port for UDP and TCP.
@@ -56,27 +56,27 @@ func listen(port int, l *log.Logger) (transport, error) {
 	}
 }
 
-// bounded is a transport with these limits.
-type bounded struct {
+// guardedTransport is a transport with these limits.
+type guardedTransport struct {
 	transport
-	streams chan net.Conn
-	packets chan *memberlist.Packet
-	slots   chan struct{}
-	done    chan struct{}
-	end     sync.Once
-	wg      sync.WaitGroup
+	streams  chan net.Conn
+	packets  chan *memberlist.Packet
+	slots    chan struct{}
+	done     chan struct{}
+	stopOnce sync.Once
+	wg       sync.WaitGroup
 }
 
-func bound(t transport) *bounded {
-	b := &bounded{transport: t, streams: make(chan net.Conn), slots: make(chan struct{}, maxStreams),
+func newGuardedTransport(t transport) *guardedTransport {
+	b := &guardedTransport{transport: t, streams: make(chan net.Conn), slots: make(chan struct{}, maxStreams),
 		packets: make(chan *memberlist.Packet), done: make(chan struct{})}
-	b.wg.Go(b.pass)
-	b.wg.Go(b.passPackets)
+	b.wg.Go(b.forwardStreams)
+	b.wg.Go(b.forwardPackets)
 	return b
 }
 
-// pass passes on the connections of others, with their limits, and closes those for which there is no slot.
-func (b *bounded) pass() {
+// forwardStreams passes on the connections of others, with their limits, and closes those for which there is no slot.
+func (b *guardedTransport) forwardStreams() {
 	for {
 		select {
 		case <-b.done:
@@ -88,7 +88,7 @@ func (b *bounded) pass() {
 				c.Close()
 				continue
 			}
-			c = &limitedConn{Conn: c, left: maxStream, closed: func() { <-b.slots }}
+			c = &limitedConn{Conn: c, remaining: maxStreamBytes, onClose: func() { <-b.slots }}
 			select {
 			case b.streams <- c:
 			case <-b.done:
@@ -99,14 +99,14 @@ func (b *bounded) pass() {
 	}
 }
 
-// passPackets passes on the packets of the right version.
-func (b *bounded) passPackets() {
+// forwardPackets passes on the packets of the right version.
+func (b *guardedTransport) forwardPackets() {
 	for {
 		select {
 		case <-b.done:
 			return
 		case p := <-b.transport.PacketCh():
-			if len(p.Buf) == 0 || p.Buf[0] != version {
+			if len(p.Buf) == 0 || p.Buf[0] != encryptionVersion {
 				continue
 			}
 			select {
@@ -119,29 +119,29 @@ func (b *bounded) passPackets() {
 }
 
 // PacketCh implements memberlist.Transport.
-func (b *bounded) PacketCh() <-chan *memberlist.Packet { return b.packets }
+func (b *guardedTransport) PacketCh() <-chan *memberlist.Packet { return b.packets }
 
 // StreamCh implements memberlist.Transport.
-func (b *bounded) StreamCh() <-chan net.Conn { return b.streams }
+func (b *guardedTransport) StreamCh() <-chan net.Conn { return b.streams }
 
 // DialTimeout implements memberlist.Transport.
-func (b *bounded) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
+func (b *guardedTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	return b.DialAddressTimeout(memberlist.Address{Addr: addr}, timeout)
 }
 
 // DialAddressTimeout implements memberlist.NodeAwareTransport: the limits apply, because any host may answer at the
 // address.
-func (b *bounded) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
+func (b *guardedTransport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	c, err := b.transport.DialAddressTimeout(a, timeout)
 	if err != nil {
 		return nil, err
 	}
-	return &limitedConn{Conn: c, left: maxStream, closed: func() {}}, nil
+	return &limitedConn{Conn: c, remaining: maxStreamBytes, onClose: func() {}}, nil
 }
 
 // Shutdown implements memberlist.Transport. That of the library returns only after all received data is read.
-func (b *bounded) Shutdown() error {
-	b.end.Do(func() { close(b.done) })
+func (b *guardedTransport) Shutdown() error {
+	b.stopOnce.Do(func() { close(b.done) })
 	b.wg.Wait()
 	ended := make(chan error, 1)
 	go func() { ended <- b.transport.Shutdown() }()
@@ -159,30 +159,30 @@ func (b *bounded) Shutdown() error {
 // limitedConn is a connection with a limit on the bytes read, which must begin as expected. One goroutine reads it.
 type limitedConn struct {
 	net.Conn
-	left   int
-	once   sync.Once
-	closed func()
+	remaining int
+	once      sync.Once
+	onClose   func()
 }
 
 // Read implements net.Conn.
 func (s *limitedConn) Read(p []byte) (int, error) {
-	if s.left == 0 {
-		return 0, errTooMuch
+	if s.remaining == 0 {
+		return 0, errLimitExceeded
 	}
-	n, err := s.Conn.Read(p[:min(len(p), s.left)])
-	at := maxStream - s.left
-	for i := 0; i < n && at+i <= versionAt; i++ {
-		if at+i == 0 && p[i] != encrypted || at+i == versionAt && p[i] != version {
-			s.left = 0
-			return 0, errForeign
+	n, err := s.Conn.Read(p[:min(len(p), s.remaining)])
+	at := maxStreamBytes - s.remaining
+	for i := 0; i < n && at+i <= versionOffset; i++ {
+		if at+i == 0 && p[i] != encryptedMsgType || at+i == versionOffset && p[i] != encryptionVersion {
+			s.remaining = 0
+			return 0, errBadHeader
 		}
 	}
-	s.left -= n
+	s.remaining -= n
 	return n, err
 }
 
 // Close implements net.Conn.
 func (s *limitedConn) Close() error {
-	s.once.Do(s.closed)
+	s.once.Do(s.onClose)
 	return s.Conn.Close()
 }

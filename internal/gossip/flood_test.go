@@ -11,7 +11,7 @@ import (
 )
 
 // After a flood the journal drops the decisions, too.
-func TestWhoHasTheKeyCannotFillTheLog(t *testing.T) {
+func TestPeerCannotFloodLog(t *testing.T) {
 	var out bytes.Buffer
 	log := slog.New(slog.NewTextHandler(&out, nil))
 	d, w := &delegate{log: log}, &logWriter{log: log}

@@ -10,14 +10,14 @@ import (
 	"hacluster/internal/text"
 )
 
-// clipped bounds a text of another node in the log.
-func clipped(text string) string { return fmt.Sprintf("%.300s", text) }
+// truncateForLog bounds a text of another node in the log.
+func truncateForLog(text string) string { return fmt.Sprintf("%.300s", text) }
 
 // logWriter passes memberlist's lines to slog. Any host can cause them with garbage on the port, so each kind of
 // warning is logged once in 30 s; everything else is for debugging.
 type logWriter struct {
-	log    *slog.Logger
-	seldom text.LogLimiter
+	log     *slog.Logger
+	limiter text.LogLimiter
 }
 
 // Write implements io.Writer; memberlist writes "[LEVEL] memberlist: text".
@@ -30,14 +30,14 @@ func (w *logWriter) Write(b []byte) (int, error) {
 		}
 		line = rest
 	}
-	line = clipped(strings.TrimPrefix(line, "memberlist: "))
+	line = truncateForLog(strings.TrimPrefix(line, "memberlist: "))
 	kind := line
 	if i := strings.IndexAny(line, ":'("); i >= 0 { // the name of a node is in quotes or brackets
 		kind = strings.TrimSpace(line[:i])
 	}
 	if level >= slog.LevelWarn {
 		words := strings.Fields(kind) // after the first ones the sender may choose them
-		if _, yes := w.seldom.Allow(fmt.Sprint(words[:min(3, len(words))]), time.Now()); !yes {
+		if _, allowed := w.limiter.Allow(fmt.Sprint(words[:min(3, len(words))]), time.Now()); !allowed {
 			return len(b), nil
 		}
 	}

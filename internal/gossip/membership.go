@@ -25,21 +25,21 @@ import (
 
 const (
 	keySize      = 32 // AES-256
-	joinFirst    = time.Second
-	joinMax      = 30 * time.Second
-	callTimeout  = 2 * time.Second // of one TCP exchange with a peer
+	minJoinDelay = time.Second
+	maxJoinDelay = 30 * time.Second
+	tcpTimeout   = 2 * time.Second // of one TCP exchange with a peer
 	leaveTimeout = time.Second
 	maxMembers   = 1024 // kept; more than any cluster has
 )
 
 // Intervals of the gossip while nothing changes; DESIGN.md explains them.
 const (
-	gossipEvery = time.Second     // of messages that were not sent at once, nor with a probe
-	probeEvery  = 2 * time.Second // of one node
-	// times probeEvery, until a node that does not respond counts as gone; grows with the logarithm of the cluster
-	suspectFor = 2
-	spreadTo   = 3 // nodes that are notified at once
-	leaveEvery = 50 * time.Millisecond
+	gossipInterval = time.Second     // of messages that were not sent at once, nor with a probe
+	probeInterval  = 2 * time.Second // of one node
+	// times probeInterval, until a node that does not respond counts as gone; grows with the logarithm of the cluster
+	suspicionMultiplier = 2
+	flushFanout         = 3 // nodes that are notified at once
+	leaveFlushInterval  = 50 * time.Millisecond
 )
 
 // Config is what Open needs; all fields are required unless marked.
@@ -52,11 +52,11 @@ type Config struct {
 	// IPs or host names of this node in order of preference; the first that resolves is announced
 	Advertise []string
 	Addresses []string        // host:port of the cluster port, announced to others
-	Join      func() []string // optional: host:port (gossip) of known peers, called before every attempt
-	Changed   func()          // optional: the list has changed; called from one goroutine, may call Members
+	Seeds     func() []string // optional: host:port (gossip) of known peers, called before every attempt
+	OnChange  func()          // optional: the list has changed; called from one goroutine, may call Members
 	Log       *slog.Logger    // optional
 
-	over transport // optional, for tests: instead of the network
+	testTransport transport // optional, for tests: instead of the network
 }
 
 // Member is what is known of a node.
@@ -76,16 +76,16 @@ type Membership struct {
 	log  *slog.Logger
 	meta []byte
 
-	conflicts text.LogLimiter // of the log
+	conflictLogLimiter text.LogLimiter // of the log
 
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 	wake   chan struct{} // room for one
 
-	mu      sync.Mutex
-	members map[string]Member
-	gossip  map[string]string // alive members' gossip address -> name
+	mu          sync.Mutex
+	members     map[string]Member
+	aliveByAddr map[string]string // alive members' gossip address -> name
 
 	closeOnce sync.Once
 	closeErr  error
@@ -101,7 +101,7 @@ func Open(cfg Config) (*Membership, error) {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	m := &Membership{cfg: cfg, log: cfg.Log, wake: make(chan struct{}, 1), members: map[string]Member{},
-		gossip: map[string]string{}}
+		aliveByAddr: map[string]string{}}
 	var err error
 	if m.meta, err = encodeMeta(metadata{Role: cfg.Role, Version: cfg.Version, Addresses: cfg.Addresses}); err != nil {
 		return nil, err
@@ -112,39 +112,39 @@ func Open(cfg Config) (*Membership, error) {
 		m.cancel()
 		return nil, err
 	}
-	if err := m.create(advertise); err != nil {
+	if err := m.startMemberlist(advertise); err != nil {
 		m.cancel()
 		return nil, fmt.Errorf("opening the gossip port %d (UDP and TCP): %w", cfg.Port, err)
 	}
-	m.wg.Go(m.tell)
-	if cfg.Join != nil {
-		m.wg.Go(m.seek)
+	m.wg.Go(m.notifyLoop)
+	if cfg.Seeds != nil {
+		m.wg.Go(m.joinLoop)
 	}
 	return m, nil
 }
 
-// create opens the port and starts the library.
-func (m *Membership) create(advertise netip.Addr) (err error) {
+// startMemberlist opens the port and starts the library.
+func (m *Membership) startMemberlist(advertise netip.Addr) (err error) {
 	c := memberlist.DefaultLANConfig()
 	c.Name = m.cfg.Name
 	if m.keys, err = memberlist.NewKeyring(nil, slices.Clone(m.cfg.Key)); err != nil {
 		return err
 	}
 	c.Keyring = m.keys
-	c.TCPTimeout = callTimeout
-	c.GossipInterval, c.ProbeInterval, c.SuspicionMult = gossipEvery, probeEvery, suspectFor
+	c.TCPTimeout = tcpTimeout
+	c.GossipInterval, c.ProbeInterval, c.SuspicionMult = gossipInterval, probeInterval, suspicionMultiplier
 	c.EnableCompression = false // messages are small; one decoder less that reads foreign bytes
 	// A node that returns at another address announces that once. If it is refused, it is not found for half a minute.
 	c.DeadNodeReclaimTime = time.Nanosecond
 	c.Logger = log.New(&logWriter{log: m.log}, "", 0)
 	c.Delegate, c.Events, c.Conflict, c.Alive = (*delegate)(m), (*delegate)(m), (*delegate)(m), (*delegate)(m)
-	t := m.cfg.over
+	t := m.cfg.testTransport
 	if t == nil {
 		if t, err = listen(m.cfg.Port, c.Logger); err != nil {
 			return err
 		}
 	}
-	t = bound(t)
+	t = newGuardedTransport(t)
 	c.Transport, c.BindPort = t, t.GetAutoBindPort()
 	c.AdvertiseAddr, c.AdvertisePort = advertise.String(), c.BindPort
 	if m.list, err = memberlist.Create(c); err != nil {
@@ -158,7 +158,7 @@ func firstIP(ctx context.Context, addrs []string) (netip.Addr, error) {
 	if len(addrs) == 0 {
 		return netip.Addr{}, errors.New("gossip: this node has no address to tell to others")
 	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, tcpTimeout)
 	defer cancel()
 	var errs []error
 	for _, a := range addrs {
@@ -180,19 +180,19 @@ func (m *Membership) Addr() string {
 	return net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port)))
 }
 
-// keyRest is how long the former key is accepted: until every running node has the new one.
-const keyRest = time.Minute
+// oldKeyGracePeriod is how long the former key is accepted: until every running node has the new one.
+const oldKeyGracePeriod = time.Minute
 
 // Rekey sends with another key from now on. Nodes without that key receive nothing from this one meanwhile.
 func (m *Membership) Rekey(key []byte) error {
-	former := m.keys.GetPrimaryKey()
+	oldKey := m.keys.GetPrimaryKey()
 	if err := m.keys.AddKey(key); err != nil {
 		return fmt.Errorf("taking up the new gossip key: %w", err)
 	}
 	if err := m.keys.UseKey(key); err != nil {
 		return fmt.Errorf("taking up the new gossip key: %w", err)
 	}
-	time.AfterFunc(keyRest, func() { m.keys.RemoveKey(former) }) // refused if it is in use again
+	time.AfterFunc(oldKeyGracePeriod, func() { m.keys.RemoveKey(oldKey) }) // refused if it is in use again
 	return nil
 }
 
@@ -201,9 +201,9 @@ func (m *Membership) Members() []Member {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	out := make([]Member, 0, len(m.members))
-	for _, x := range m.members {
-		x.Addresses = slices.Clone(x.Addresses)
-		out = append(out, x)
+	for _, member := range m.members {
+		member.Addresses = slices.Clone(member.Addresses)
+		out = append(out, member)
 	}
 	slices.SortFunc(out, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
 	return out
@@ -235,20 +235,20 @@ func (m *Membership) leave() error {
 	for {
 		select {
 		case err := <-left:
-			time.Sleep(leaveEvery) // for the answers to the last pings, which Close would wait for in vain
+			time.Sleep(leaveFlushInterval) // for the answers to the last pings, which Close would wait for in vain
 			return err
-		case <-time.After(leaveEvery):
-			m.spread()
+		case <-time.After(leaveFlushInterval):
+			m.flushBroadcasts()
 		}
 	}
 }
 
-// spread sends pending messages to a few nodes at once: memberlist adds them to any ping.
-func (m *Membership) spread() {
+// flushBroadcasts sends pending messages to a few nodes at once: memberlist adds them to any ping.
+func (m *Membership) flushBroadcasts() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	left := spreadTo
-	for addr, name := range m.gossip { // in any order
+	left := flushFanout
+	for addr, name := range m.aliveByAddr { // in any order
 		to, err := netip.ParseAddrPort(addr)
 		if name == m.cfg.Name || err != nil {
 			continue
@@ -264,34 +264,34 @@ func (m *Membership) spread() {
 	}
 }
 
-// tell calls Changed outside of memberlist's locks, and forwards the change.
-func (m *Membership) tell() {
+// notifyLoop calls Changed outside of memberlist's locks, and forwards the change.
+func (m *Membership) notifyLoop() {
 	for {
 		select {
 		case <-m.wake:
-			if m.cfg.Changed != nil {
-				m.cfg.Changed()
+			if m.cfg.OnChange != nil {
+				m.cfg.OnChange()
 			}
-			m.spread()
+			m.flushBroadcasts()
 		case <-m.ctx.Done():
 			return
 		}
 	}
 }
 
-// seek calls known peers that are not in the list. It runs until Close: after a long partition each half has
+// joinLoop calls known peers that are not in the list. It runs until Close: after a long partition each half has
 // forgotten the other, and gossip alone would not merge them.
-func (m *Membership) seek() {
-	pause := joinFirst
+func (m *Membership) joinLoop() {
+	pause := minJoinDelay
 	for {
 		found := true
-		for _, addr := range m.cfg.Join() {
+		for _, addr := range m.cfg.Seeds() {
 			if m.ctx.Err() != nil {
 				return
 			}
-			ip, err := m.locate(addr)
+			ip, err := m.resolveAddr(addr)
 			if err == nil {
-				if ip == m.Addr() || m.knows(ip) {
+				if ip == m.Addr() || m.hasAliveMemberAt(ip) {
 					continue
 				}
 				_, err = m.list.Join([]string{ip})
@@ -301,8 +301,8 @@ func (m *Membership) seek() {
 				m.log.Debug("gossip: peer does not answer", "addr", addr, "err", err)
 			}
 		}
-		if pause = min(2*pause, joinMax); found {
-			pause = joinMax
+		if pause = min(2*pause, maxJoinDelay); found {
+			pause = maxJoinDelay
 		}
 		if !clock.Sleep(m.ctx, pause) {
 			return
@@ -310,8 +310,8 @@ func (m *Membership) seek() {
 	}
 }
 
-// locate turns a host name into an address.
-func (m *Membership) locate(addr string) (string, error) {
+// resolveAddr turns a host name into an address.
+func (m *Membership) resolveAddr(addr string) (string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return "", err
@@ -323,10 +323,10 @@ func (m *Membership) locate(addr string) (string, error) {
 	return net.JoinHostPort(ip.String(), port), nil
 }
 
-func (m *Membership) knows(addr string) bool {
+func (m *Membership) hasAliveMemberAt(addr string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	_, ok := m.gossip[addr]
+	_, ok := m.aliveByAddr[addr]
 	return ok
 }
 
@@ -338,8 +338,8 @@ type delegate Membership
 func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if _, known := d.members[n.Name]; !known && (len(d.members) >= maxMembers || len(n.Name) > maxField) {
-		return errTooMuch
+	if _, known := d.members[n.Name]; !known && (len(d.members) >= maxMembers || len(n.Name) > maxFieldLength) {
+		return errLimitExceeded
 	}
 	return nil
 }
@@ -354,23 +354,23 @@ func (d *delegate) NotifyUpdate(n *memberlist.Node) { d.record(n, true) }
 func (d *delegate) NotifyLeave(n *memberlist.Node) { d.record(n, false) }
 
 func (d *delegate) record(n *memberlist.Node, alive bool) {
-	x := Member{Name: n.Name, Alive: alive}
+	member := Member{Name: n.Name, Alive: alive}
 	if md, err := decodeMeta(n.Meta); err == nil {
-		x.Role, x.Version, x.Addresses = md.Role, md.Version, md.Addresses
+		member.Role, member.Version, member.Addresses = md.Role, md.Version, md.Addresses
 	} else if len(n.Meta) > 0 {
 		d.log.Debug("gossip: metadata cannot be read", "node", n.Name, "err", err)
 	}
 	d.mu.Lock()
 	if _, known := d.members[n.Name]; known || len(d.members) < maxMembers {
-		d.members[n.Name] = x
+		d.members[n.Name] = member
 	}
-	for addr, name := range d.gossip {
+	for addr, name := range d.aliveByAddr {
 		if name == n.Name {
-			delete(d.gossip, addr)
+			delete(d.aliveByAddr, addr)
 		}
 	}
 	if alive {
-		d.gossip[n.Address()] = n.Name
+		d.aliveByAddr[n.Address()] = n.Name
 	}
 	d.mu.Unlock()
 	clock.Wake(d.wake)
@@ -378,9 +378,9 @@ func (d *delegate) record(n *memberlist.Node, alive bool) {
 
 // NotifyConflict implements memberlist.ConflictDelegate.
 func (d *delegate) NotifyConflict(existing, other *memberlist.Node) {
-	if _, yes := d.conflicts.Allow("", time.Now()); yes {
-		d.log.Warn("gossip: two nodes have one name; give one of them another", "node", clipped(existing.Name),
-			"addr", clipped(existing.Address()), "other", clipped(other.Address()))
+	if _, allowed := d.conflictLogLimiter.Allow("", time.Now()); allowed {
+		d.log.Warn("gossip: two nodes have one name; give one of them another", "node", truncateForLog(existing.Name),
+			"addr", truncateForLog(existing.Address()), "other", truncateForLog(other.Address()))
 	}
 }
 

@@ -26,15 +26,15 @@ import (
 	"hacluster/internal/testutil"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(probesEnded{m}) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(waitForProbes{m}) }
 
-// probesEnded runs the tests, and then waits for a probe of memberlist that is under way: its Shutdown does not, and
+// waitForProbes runs the tests, and then waits for a probe of memberlist that is under way: its Shutdown does not, and
 // the probe of a node that has gone ends with its own timeout only. Nothing else gets more time.
-type probesEnded struct{ *testing.M }
+type waitForProbes struct{ *testing.M }
 
-func (m probesEnded) Run() int {
+func (m waitForProbes) Run() int {
 	code := m.M.Run()
-	const longest = 8 * probeEvery // memberlist's AwarenessMaxMultiplier
+	const longest = 8 * probeInterval // memberlist's AwarenessMaxMultiplier
 	const probe = "github.com/hashicorp/memberlist.(*Memberlist).probeNode"
 	if err := goleak.Find(goleak.IgnoreAnyFunction(probe)); err != nil {
 		fmt.Println(err)
@@ -62,10 +62,10 @@ func open(t *testing.T, name string, change func(*Config)) *Membership {
 	return m
 }
 
-func find(m *Membership, name string) (Member, bool) {
-	for _, x := range m.Members() {
-		if x.Name == name {
-			return x, true
+func findMember(m *Membership, name string) (Member, bool) {
+	for _, member := range m.Members() {
+		if member.Name == name {
+			return member, true
 		}
 	}
 	return Member{}, false
@@ -78,12 +78,12 @@ func TestNodesFindEachOther(t *testing.T) {
 	b := open(t, "b", func(c *Config) {
 		c.Role = cluster.RoleWitness
 		c.Addresses = []string{"10.0.0.2:7400", "10.1.0.2:7400"}
-		c.Join = func() []string { return []string{a.Addr()} }
-		c.Changed = func() { mu.Lock(); changes++; mu.Unlock() }
+		c.Seeds = func() []string { return []string{a.Addr()} }
+		c.OnChange = func() { mu.Lock(); changes++; mu.Unlock() }
 	})
-	testutil.Eventually(t, "a sees b", func() bool { x, ok := find(a, "b"); return ok && x.Alive })
-	testutil.Eventually(t, "b sees a", func() bool { x, ok := find(b, "a"); return ok && x.Alive })
-	got, _ := find(a, "b")
+	testutil.Eventually(t, "a sees b", func() bool { member, ok := findMember(a, "b"); return ok && member.Alive })
+	testutil.Eventually(t, "b sees a", func() bool { member, ok := findMember(b, "a"); return ok && member.Alive })
+	got, _ := findMember(a, "b")
 	want := Member{Name: "b", Role: cluster.RoleWitness, Version: "1.2.3",
 		Addresses: []string{"10.0.0.2:7400", "10.1.0.2:7400"}, Alive: true}
 	if !reflect.DeepEqual(got, want) {
@@ -94,7 +94,7 @@ func TestNodesFindEachOther(t *testing.T) {
 	if err := b.Close(true); err != nil {
 		t.Error(err)
 	}
-	testutil.Eventually(t, "a knows that b has gone", func() bool { x, ok := find(a, "b"); return ok && !x.Alive })
+	testutil.Eventually(t, "a knows that b has gone", func() bool { member, ok := findMember(a, "b"); return ok && !member.Alive })
 }
 
 func TestPeerThatComesLaterIsFound(t *testing.T) {
@@ -106,19 +106,19 @@ func TestPeerThatComesLaterIsFound(t *testing.T) {
 	ln.Close()
 	asked := make(chan struct{}, 100)
 	a := open(t, "a", func(c *Config) {
-		c.Join = func() []string { asked <- struct{}{}; return []string{addr.String()} }
+		c.Seeds = func() []string { asked <- struct{}{}; return []string{addr.String()} }
 	})
 	<-asked
 	open(t, "b", func(c *Config) { c.Port = addr.Port })
-	testutil.Eventually(t, "a sees b", func() bool { x, ok := find(a, "b"); return ok && x.Alive })
+	testutil.Eventually(t, "a sees b", func() bool { member, ok := findMember(a, "b"); return ok && member.Alive })
 }
 
-func TestWrongKeyGetsNothing(t *testing.T) {
+func TestWrongKeyCannotJoin(t *testing.T) {
 	a := open(t, "a", nil)
 	asked := make(chan struct{}, 100)
 	stranger := open(t, "x", func(c *Config) {
 		c.Key = bytes.Repeat([]byte{8}, keySize)
-		c.Join = func() []string { asked <- struct{}{}; return []string{a.Addr()} }
+		c.Seeds = func() []string { asked <- struct{}{}; return []string{a.Addr()} }
 	})
 	<-asked
 	<-asked // the first attempt has ended
@@ -133,7 +133,7 @@ func TestWrongKeyGetsNothing(t *testing.T) {
 	}
 }
 
-func TestGarbageChangesNothing(t *testing.T) {
+func TestGossipSurvivesGarbage(t *testing.T) {
 	var mu sync.Mutex
 	var logged bytes.Buffer
 	a := open(t, "a", func(c *Config) {
@@ -153,8 +153,8 @@ func TestGarbageChangesNothing(t *testing.T) {
 		c.Write([]byte("\n\x00\x00\x00\x13\x01GET / HTTP/1.0\r\n\r\n")) // it begins as the library expects
 		c.Close()
 	}
-	b := open(t, "b", func(c *Config) { c.Join = func() []string { return []string{a.Addr()} } })
-	testutil.Eventually(t, "a and b meet all the same", func() bool { x, ok := find(b, "a"); return ok && x.Alive })
+	b := open(t, "b", func(c *Config) { c.Seeds = func() []string { return []string{a.Addr()} } })
+	testutil.Eventually(t, "a and b meet all the same", func() bool { member, ok := findMember(b, "a"); return ok && member.Alive })
 	mu.Lock()
 	defer mu.Unlock()
 	if n := strings.Count(logged.String(), "\n"); n > 12 {
@@ -226,7 +226,7 @@ func FuzzDecodeMeta(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if m.check() != nil {
+		if m.validate() != nil {
 			t.Errorf("%q gave %+v", b, m)
 		}
 		if _, err := json.Marshal(m); err != nil {
@@ -235,12 +235,12 @@ func FuzzDecodeMeta(f *testing.F) {
 	})
 }
 
-// TestAStrangerCannotMakeANodeReadMuch: a message of 19 MB, which the library would take in before it asked for the
+// TestStreamSizeIsLimited: a message of 19 MB, which the library would take in before it asked for the
 // key, ends after the first, and whoever knows nothing is read no further. The gossip goes on.
-func TestAStrangerCannotMakeANodeReadMuch(t *testing.T) {
+func TestStreamSizeIsLimited(t *testing.T) {
 	const size = 19 << 20
 	a := open(t, "a", nil)
-	head := []byte{encrypted, 0, 0, 0, 0, version} // with the length
+	head := []byte{encryptedMsgType, 0, 0, 0, 0, encryptionVersion} // with the length
 	binary.BigEndian.PutUint32(head[1:], size)
 	var strangers sync.WaitGroup
 	var whole atomic.Int32
@@ -261,27 +261,27 @@ func TestAStrangerCannotMakeANodeReadMuch(t *testing.T) {
 	if n := whole.Load(); n > 0 {
 		t.Errorf("%d messages of %d bytes were read to their end", n, size)
 	}
-	b := open(t, "b", func(c *Config) { c.Join = func() []string { return []string{a.Addr()} } })
+	b := open(t, "b", func(c *Config) { c.Seeds = func() []string { return []string{a.Addr()} } })
 	testutil.Eventually(t, "the next node is heard", func() bool {
-		x, ok := find(a, "b")
-		y, ok2 := find(b, "a")
-		return ok && ok2 && x.Alive && y.Alive
+		member, ok := findMember(a, "b")
+		y, ok2 := findMember(b, "a")
+		return ok && ok2 && member.Alive && y.Alive
 	})
 }
 
-// TestTheGossipPortClosesWithWhatHasCome: nobody takes the packet and the connection that are there, and the port is
+// TestShutdownDiscardsUnreadInput: nobody takes the packet and the connection that are there, and the port is
 // free all the same.
-func TestTheGossipPortClosesWithWhatHasCome(t *testing.T) {
+func TestShutdownDiscardsUnreadInput(t *testing.T) {
 	l := log.New(io.Discard, "", 0)
 	inner, err := listen(0, l)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := bound(inner)
+	b := newGuardedTransport(inner)
 	port := b.GetAutoBindPort()
 	addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
 	for range 2 {
-		if _, err := b.WriteTo([]byte{version}, addr); err != nil {
+		if _, err := b.WriteTo([]byte{encryptionVersion}, addr); err != nil {
 			t.Fatal(err)
 		}
 		c, err := b.DialTimeout(addr, 5*time.Second)
@@ -301,7 +301,7 @@ func TestTheGossipPortClosesWithWhatHasCome(t *testing.T) {
 }
 
 // A stolen witness has the key of gossip.
-func TestNodesThatAreNoneDoNotFillTheMemory(t *testing.T) {
+func TestMemberCountIsLimited(t *testing.T) {
 	d := &delegate{members: map[string]Member{"n1": {}}}
 	for i := range maxMembers - 1 {
 		name := strconv.Itoa(i)
@@ -317,7 +317,7 @@ func TestNodesThatAreNoneDoNotFillTheMemory(t *testing.T) {
 
 // Without a key anybody can get a message, and send it back with another version of the encryption. The library would
 // panic, and so end this test.
-func TestAMessageThatComesBackChangedEndsNoAgent(t *testing.T) {
+func TestTamperedEncryptionVersionDoesNotPanic(t *testing.T) {
 	a := open(t, "a", nil)
 	call := func(parts ...[]byte) []byte {
 		c, err := net.Dial("tcp", a.Addr())
@@ -331,13 +331,13 @@ func TestAMessageThatComesBackChangedEndsNoAgent(t *testing.T) {
 		answer, _ := io.ReadAll(c)
 		return answer
 	}
-	seen := call([]byte{encrypted, 0, 0, 0, 1, version})
-	if len(seen) <= versionAt || seen[0] != encrypted || seen[versionAt] != version {
+	seen := call([]byte{encryptedMsgType, 0, 0, 0, 1, encryptionVersion})
+	if len(seen) <= versionOffset || seen[0] != encryptedMsgType || seen[versionOffset] != encryptionVersion {
 		t.Fatalf("the library answers % x", seen)
 	}
-	seen[versionAt] = 0
+	seen[versionOffset] = 0
 	call(seen)
-	call(seen[:versionAt], seen[versionAt:])
+	call(seen[:versionOffset], seen[versionOffset:])
 
 	// A packet that is long enough to have padding, and ends with more of it than it has.
 	block, _ := aes.NewCipher(testKey)

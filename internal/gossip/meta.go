@@ -11,8 +11,8 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// maxField bounds one string of the metadata.
-const maxField = 255
+// maxFieldLength bounds one string of the metadata.
+const maxFieldLength = 255
 
 // metadata is part of every announcement of a node, so its keys are short.
 type metadata struct {
@@ -23,7 +23,7 @@ type metadata struct {
 
 // encodeMeta drops addresses from the end until the rest fits: they are hints, and the replicated state has them all.
 func encodeMeta(m metadata) ([]byte, error) {
-	if err := m.check(); err != nil {
+	if err := m.validate(); err != nil {
 		return nil, fmt.Errorf("gossip metadata of this node: %w", err)
 	}
 	for {
@@ -50,19 +50,19 @@ func decodeMeta(b []byte) (metadata, error) {
 	if err := json.Unmarshal(b, &m); err != nil {
 		return metadata{}, fmt.Errorf("decoding gossip metadata: %w", err)
 	}
-	if err := m.check(); err != nil {
+	if err := m.validate(); err != nil {
 		return metadata{}, fmt.Errorf("decoding gossip metadata: %w", err)
 	}
 	return m, nil
 }
 
-func (m metadata) check() error {
+func (m metadata) validate() error {
 	if m.Role != cluster.RoleMember && m.Role != cluster.RoleWitness {
 		return fmt.Errorf("role %q is unknown", m.Role)
 	}
 	for _, s := range append([]string{m.Version}, m.Addresses...) {
-		if len(s) > maxField || !utf8.ValidString(s) {
-			return fmt.Errorf("%q is too long or not text", s[:min(len(s), maxField)])
+		if len(s) > maxFieldLength || !utf8.ValidString(s) {
+			return fmt.Errorf("%q is too long or not text", s[:min(len(s), maxFieldLength)])
 		}
 		for _, r := range s {
 			if !unicode.IsPrint(r) {

@@ -18,22 +18,22 @@ import (
 	"hacluster/internal/cluster"
 )
 
-const worldPort = 7401
+const memPort = 7401
 
-// world is a network in memory. What nobody takes is dropped.
-type world struct {
-	mu      sync.Mutex
-	at      map[string]*memTransport
-	packets int
+// memNetwork is a network in memory. What nobody takes is dropped.
+type memNetwork struct {
+	mu         sync.Mutex
+	transports map[string]*memTransport
+	packets    int
 }
 
-func (w *world) to(addr string) *memTransport {
+func (w *memNetwork) lookup(addr string) *memTransport {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.at[addr]
+	return w.transports[addr]
 }
 
-func (w *world) sent() int {
+func (w *memNetwork) sent() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.packets
@@ -41,7 +41,7 @@ func (w *world) sent() int {
 
 // memTransport is a node's part in it.
 type memTransport struct {
-	w       *world
+	w       *memNetwork
 	addr    netip.AddrPort
 	packets chan *memberlist.Packet
 	streams chan net.Conn
@@ -49,17 +49,17 @@ type memTransport struct {
 	once    sync.Once
 }
 
-func (w *world) transport(ip string) *memTransport {
-	t := &memTransport{w: w, addr: netip.AddrPortFrom(netip.MustParseAddr(ip), worldPort),
+func (w *memNetwork) transport(ip string) *memTransport {
+	t := &memTransport{w: w, addr: netip.AddrPortFrom(netip.MustParseAddr(ip), memPort),
 		packets: make(chan *memberlist.Packet, 64),
 		streams: make(chan net.Conn), done: make(chan struct{})}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.at[t.addr.String()] = t
+	w.transports[t.addr.String()] = t
 	return t
 }
 
-func (t *memTransport) GetAutoBindPort() int                { return worldPort }
+func (t *memTransport) GetAutoBindPort() int                { return memPort }
 func (t *memTransport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 func (t *memTransport) StreamCh() <-chan net.Conn           { return t.streams }
 
@@ -71,7 +71,7 @@ func (t *memTransport) WriteTo(b []byte, addr string) (time.Time, error) {
 	t.w.mu.Lock()
 	defer t.w.mu.Unlock()
 	t.w.packets++
-	if to := t.w.at[addr]; to != nil {
+	if to := t.w.transports[addr]; to != nil {
 		select {
 		case to.packets <- &memberlist.Packet{Buf: bytes.Clone(b), From: net.UDPAddrFromAddrPort(t.addr),
 			Timestamp: time.Now()}:
@@ -86,7 +86,7 @@ func (t *memTransport) WriteToAddress(b []byte, a memberlist.Address) (time.Time
 }
 
 func (t *memTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
-	to := t.w.to(addr)
+	to := t.w.lookup(addr)
 	if to == nil {
 		return nil, errors.New("nobody there")
 	}
@@ -109,30 +109,30 @@ func (t *memTransport) Shutdown() error {
 		close(t.done)
 		t.w.mu.Lock()
 		defer t.w.mu.Unlock()
-		delete(t.w.at, t.addr.String())
+		delete(t.w.transports, t.addr.String())
 	})
 	return nil
 }
 
 // start opens a node of the world that looks for all others.
-func (w *world) start(t *testing.T, name, ip string) *Membership {
+func (w *memNetwork) start(t *testing.T, name, ip string) *Membership {
 	t.Helper()
 	m, err := Open(Config{Name: name, Role: cluster.RoleMember,
 		Key: testKey, Advertise: []string{ip}, Addresses: []string{ip + ":7400"},
-		Join: func() []string { return []string{"10.0.0.1:7401", "10.0.0.2:7401", "10.0.0.3:7401"} }, over: w.transport(ip)})
+		Seeds: func() []string { return []string{"10.0.0.1:7401", "10.0.0.2:7401", "10.0.0.3:7401"} }, testTransport: w.transport(ip)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return m
 }
 
-// within says how long something took, in the time of the bubble; an error if longer than most.
-func within(t *testing.T, most time.Duration, what string, ok func() bool) time.Duration {
+// expectWithin says how long something took, in the time of the bubble; an error if longer than most.
+func expectWithin(t *testing.T, limit time.Duration, what string, ok func() bool) time.Duration {
 	t.Helper()
 	begun := time.Now()
 	for !ok() {
-		if time.Since(begun) > most {
-			t.Errorf("not within %s: %s", most, what)
+		if time.Since(begun) > limit {
+			t.Errorf("not within %s: %s", limit, what)
 			break
 		}
 		time.Sleep(time.Millisecond)
@@ -140,23 +140,23 @@ func within(t *testing.T, most time.Duration, what string, ok func() bool) time.
 	return time.Since(begun)
 }
 
-func sees(m *Membership, name, ip string, alive bool) bool {
-	x, ok := find(m, name)
-	return ok && x.Alive == alive && (ip == "" || slices.Equal(x.Addresses, []string{ip + ":7400"}))
+func hasMember(m *Membership, name, ip string, alive bool) bool {
+	member, ok := findMember(m, name)
+	return ok && member.Alive == alive && (ip == "" || slices.Equal(member.Addresses, []string{ip + ":7400"}))
 }
 
-// three is a cluster whose nodes have all seen each other, and have nothing more to say.
-func three(t *testing.T, run func(t *testing.T, w *world, a, b, c *Membership)) {
+// withThreeNodes is a cluster whose nodes have all seen each other, and have nothing more to say.
+func withThreeNodes(t *testing.T, run func(t *testing.T, w *memNetwork, a, b, c *Membership)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{at: map[string]*memTransport{}}
+		w := &memNetwork{transports: map[string]*memTransport{}}
 		var all [3]*Membership
 		for i := range all {
 			all[i] = w.start(t, string(rune('a'+i)), fmt.Sprintf("10.0.0.%d", i+1))
 			defer all[i].Close(false)
 		}
-		within(t, 10*time.Second, "all see each other", func() bool {
+		expectWithin(t, 10*time.Second, "all see each other", func() bool {
 			return !slices.ContainsFunc(all[:], func(m *Membership) bool {
-				return !sees(m, "a", "", true) || !sees(m, "b", "", true) || !sees(m, "c", "", true)
+				return !hasMember(m, "a", "", true) || !hasMember(m, "b", "", true) || !hasMember(m, "c", "", true)
 			})
 		})
 		time.Sleep(20 * time.Second)
@@ -169,8 +169,8 @@ func three(t *testing.T, run func(t *testing.T, w *world, a, b, c *Membership)) 
 }
 
 // While nothing happens, each node asks one other whether it is there, every two seconds, and says nothing else.
-func TestAtRestLittleIsSaid(t *testing.T) {
-	three(t, func(t *testing.T, w *world, a, b, c *Membership) {
+func TestIdleClusterSendsOnlyProbes(t *testing.T) {
+	withThreeNodes(t, func(t *testing.T, w *memNetwork, a, b, c *Membership) {
 		before := w.sent()
 		time.Sleep(time.Minute)
 		if got, most := w.sent()-before, 3*2*30+6; got > most || got < most/2 {
@@ -180,8 +180,8 @@ func TestAtRestLittleIsSaid(t *testing.T) {
 }
 
 // A node that goes says so at once, and is not held up by it.
-func TestLeavingIsToldAtOnce(t *testing.T) {
-	three(t, func(t *testing.T, w *world, a, b, c *Membership) {
+func TestLeavePropagatesImmediately(t *testing.T) {
+	withThreeNodes(t, func(t *testing.T, w *memNetwork, a, b, c *Membership) {
 		begun := time.Now()
 		if err := c.Close(true); err != nil {
 			t.Error(err)
@@ -189,13 +189,13 @@ func TestLeavingIsToldAtOnce(t *testing.T) {
 		if took := time.Since(begun); took > 300*time.Millisecond {
 			t.Errorf("leaving took %s", took)
 		}
-		within(t, time.Millisecond, "a and b know", func() bool { return sees(a, "c", "", false) && sees(b, "c", "", false) })
+		expectWithin(t, time.Millisecond, "a and b know", func() bool { return hasMember(a, "c", "", false) && hasMember(b, "c", "", false) })
 	})
 }
 
 // Who meets one node is known to all at once, and so is where to find it.
-func TestNewsIsToldAtOnce(t *testing.T) {
-	three(t, func(t *testing.T, w *world, a, b, c *Membership) {
+func TestJoinPropagatesImmediately(t *testing.T) {
+	withThreeNodes(t, func(t *testing.T, w *memNetwork, a, b, c *Membership) {
 		if err := c.Close(true); err != nil {
 			t.Fatal(err)
 		}
@@ -205,51 +205,51 @@ func TestNewsIsToldAtOnce(t *testing.T) {
 		met := false
 		c, err := Open(Config{Name: "c", Role: cluster.RoleMember,
 			Key: testKey, Advertise: []string{"10.0.0.9"}, Addresses: []string{"10.0.0.9:7400"},
-			Join: func() []string {
+			Seeds: func() []string {
 				if met {
 					<-ctx.Done() // it calls nobody else
 				}
 				met = true
 				return []string{"10.0.0.1:7401"}
-			}, over: w.transport("10.0.0.9")})
+			}, testTransport: w.transport("10.0.0.9")})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer c.Close(false)
 		defer cancel()
-		within(t, 10*time.Second, "a has met c", func() bool { return sees(a, "c", "10.0.0.9", true) })
-		within(t, 100*time.Millisecond, "b knows of c", func() bool { return sees(b, "c", "10.0.0.9", true) })
-		within(t, 100*time.Millisecond, "c knows of b", func() bool { return sees(c, "b", "", true) })
+		expectWithin(t, 10*time.Second, "a has met c", func() bool { return hasMember(a, "c", "10.0.0.9", true) })
+		expectWithin(t, 100*time.Millisecond, "b knows of c", func() bool { return hasMember(b, "c", "10.0.0.9", true) })
+		expectWithin(t, 100*time.Millisecond, "c knows of b", func() bool { return hasMember(c, "b", "", true) })
 	})
 }
 
 // A node that falls silent counts as gone after some seconds, and is found again at another address.
-func TestACrashIsSeenAndAnotherAddressFound(t *testing.T) {
-	three(t, func(t *testing.T, w *world, a, b, c *Membership) {
+func TestCrashedNodeRejoinsAtNewAddress(t *testing.T) {
+	withThreeNodes(t, func(t *testing.T, w *memNetwork, a, b, c *Membership) {
 		c.Close(false)
-		missed := within(t, 15*time.Second, "a and b miss c",
-			func() bool { return sees(a, "c", "", false) && sees(b, "c", "", false) })
+		missed := expectWithin(t, 15*time.Second, "a and b miss c",
+			func() bool { return hasMember(a, "c", "", false) && hasMember(b, "c", "", false) })
 		time.Sleep(time.Millisecond) // the clock of the bubble may not have moved since, which no real start achieves
 		c = w.start(t, "c", "10.0.0.9")
 		defer c.Close(false)
-		found := within(t, 5*time.Second, "a and b find c",
-			func() bool { return sees(a, "c", "10.0.0.9", true) && sees(b, "c", "10.0.0.9", true) })
+		found := expectWithin(t, 5*time.Second, "a and b find c",
+			func() bool { return hasMember(a, "c", "10.0.0.9", true) && hasMember(b, "c", "10.0.0.9", true) })
 		t.Logf("missed after %s, found after %s", missed, found)
 	})
 }
 
 // A node that nobody heard for a moment, while it was there, does not stay gone.
-func TestAPauseIsNotTheEnd(t *testing.T) {
-	three(t, func(t *testing.T, w *world, a, b, c *Membership) {
+func TestMemberRecoversAfterPacketLoss(t *testing.T) {
+	withThreeNodes(t, func(t *testing.T, w *memNetwork, a, b, c *Membership) {
 		w.mu.Lock()
-		there := w.at["10.0.0.3:7401"]
-		delete(w.at, "10.0.0.3:7401")
+		there := w.transports["10.0.0.3:7401"]
+		delete(w.transports, "10.0.0.3:7401")
 		w.mu.Unlock()
 		time.Sleep(5 * time.Second) // it is suspected, and counts as gone if it cannot say in time that it is there
 		w.mu.Lock()
-		w.at["10.0.0.3:7401"] = there
+		w.transports["10.0.0.3:7401"] = there
 		w.mu.Unlock()
 		time.Sleep(5 * time.Second)
-		within(t, joinMax, "a and b see c", func() bool { return sees(a, "c", "", true) && sees(b, "c", "", true) })
+		expectWithin(t, maxJoinDelay, "a and b see c", func() bool { return hasMember(a, "c", "", true) && hasMember(b, "c", "", true) })
 	})
 }

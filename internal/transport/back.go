@@ -11,63 +11,63 @@ import (
 // A firewall may drop new connections to a node that can still make its own. Such a node is asked, over a connection
 // that it has made before, to call the one that needs it, which then uses the new connection as if it had made it.
 // The protocol's name says so.
-const backPrefix = "back/"
+const reversePrefix = "back/"
 
-// blockedFor is how long after a node could not be called in time the other ways are tried without a delay.
-const blockedFor = 10 * time.Second
+// fallbackTTL is how long after a node could not be called in time the other ways are tried without a delay.
+const fallbackTTL = 10 * time.Second
 
-// detour is how a node was reached that could not be called in time.
-type detour struct {
-	way string // empty: not at all
-	at  time.Time
+// fallback is how a node was reached that could not be called in time.
+type fallback struct {
+	route string // empty: not at all
+	at    time.Time
 }
 
-var errNotWaited = errors.New("nobody waits for this connection any more")
+var errNoWaiter = errors.New("nobody waits for this connection any more")
 
 const (
-	wayDirect = "direct"
-	wayBack   = "back"
+	routeDirect  = "direct"
+	routeReverse = "back"
 )
 
-// connect takes whichever comes first: a connection that this node makes, one that the peer was asked to make, or one
+// dialWithFallback takes whichever comes first: a connection that this node makes, one that the peer was asked to make, or one
 // by way of another node.
-func (d *Dialer) connect(ctx context.Context, node, alpn string) (*Conn, error) {
-	ways, stagger := []string{wayDirect, wayBack}, d.stagger()
-	if d.Carriers != nil {
+func (d *Dialer) dialWithFallback(ctx context.Context, node, alpn string) (*Conn, error) {
+	ways, stagger := []string{routeDirect, routeReverse}, d.stagger()
+	if d.Relays != nil {
 		//safeguard:nobody-carries
-		ways = append(ways, d.Carriers(node)...)
+		ways = append(ways, d.Relays(node)...)
 	}
 	d.mu.Lock()
-	last := d.blocked[node]
+	last := d.fallbacks[node]
 	d.mu.Unlock()
-	blocked := time.Since(last.at) < blockedFor
+	blocked := time.Since(last.at) < fallbackTTL
 	if blocked {
 		stagger /= 10
-		ways = first(last.way, ways)
+		ways = moveToFront(last.route, ways)
 	}
 	var why error // of this node's own attempt; that a peer could not be asked is no news
-	c, way, err := race(ctx, ways, stagger, func(ctx context.Context, way string) (c *Conn, err error) {
-		switch way {
-		case wayDirect:
-			c, err = d.Direct(ctx, node, alpn)
+	c, route, err := raceDials(ctx, ways, stagger, func(ctx context.Context, route string) (c *Conn, err error) {
+		switch route {
+		case routeDirect:
+			c, err = d.DialDirect(ctx, node, alpn)
 			why = err
 			return c, err
-		case wayBack:
-			return d.Back(ctx, node, alpn)
+		case routeReverse:
+			return d.RequestReverse(ctx, node, alpn)
 		}
-		return d.through(ctx, way, node, alpn)
+		return d.tryRelay(ctx, route, node, alpn)
 	})
 	// Who has little time never comes to the other ways if it waits for its own attempt first, so one that found no end
 	// counts as well. One that was cancelled may have lost to another dial.
-	if err == nil && way != wayDirect || err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && !blocked {
+	if err == nil && route != routeDirect || err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && !blocked {
 		d.mu.Lock()
-		if d.blocked == nil {
-			d.blocked = map[string]detour{}
+		if d.fallbacks == nil {
+			d.fallbacks = map[string]fallback{}
 		}
-		d.blocked[node] = detour{way, time.Now()}
+		d.fallbacks[node] = fallback{route, time.Now()}
 		d.mu.Unlock()
-		if err == nil && d.Detour != nil {
-			d.Detour()
+		if err == nil && d.OnIndirect != nil {
+			d.OnIndirect()
 		}
 	}
 	if err != nil && why != nil {
@@ -76,70 +76,70 @@ func (d *Dialer) connect(ctx context.Context, node, alpn string) (*Conn, error) 
 	return c, err
 }
 
-// Straight says that a node was reached directly: from now on that is tried first, and connections to it that another
+// PreferDirect says that a node was reached directly: from now on that is tried first, and connections to it that another
 // node carries are made anew.
-func (d *Dialer) Straight(node string) {
+func (d *Dialer) PreferDirect(node string) {
 	d.mu.Lock()
-	delete(d.blocked, node)
+	delete(d.fallbacks, node)
 	d.mu.Unlock()
-	d.Paths.straight(node)
+	d.Paths.abortRelayed(node)
 }
 
-// backKey names a connection that somebody waits for.
-type backKey struct{ node, alpn string }
+// reverseKey names a connection that somebody waits for.
+type reverseKey struct{ node, alpn string }
 
-// Await has a node asked to call this one, by ask, and gives the connection that it then makes (CallBack).
-func (m *Mux) Await(ctx context.Context, node, alpn string, ask func() error) (*Conn, error) {
+// AwaitReverse has a node asked to call this one, by ask, and gives the connection that it then makes (DialReverse).
+func (m *Mux) AwaitReverse(ctx context.Context, node, alpn string, sendRequest func() error) (*Conn, error) {
 	if ctx.Err() != nil { // another way has won
 		return nil, ctx.Err()
 	}
-	came, key := make(chan *Conn, 1), backKey{node, alpn}
+	waiter, key := make(chan *Conn, 1), reverseKey{node, alpn}
 	m.mu.Lock()
-	m.awaited[key] = append(m.awaited[key], came)
+	m.reverseWaiters[key] = append(m.reverseWaiters[key], waiter)
 	m.mu.Unlock()
 	defer func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.awaited[key] = slices.DeleteFunc(m.awaited[key], func(c chan *Conn) bool { return c == came })
-		if len(m.awaited[key]) == 0 {
-			delete(m.awaited, key)
+		m.reverseWaiters[key] = slices.DeleteFunc(m.reverseWaiters[key], func(c chan *Conn) bool { return c == waiter })
+		if len(m.reverseWaiters[key]) == 0 {
+			delete(m.reverseWaiters, key)
 		}
 		select {
-		case late := <-came:
+		case late := <-waiter:
 			late.abort()
 		default:
 		}
 	}()
-	if err := ask(); err != nil {
+	if err := sendRequest(); err != nil {
 		return nil, err
 	}
 	select {
-	case c := <-came:
+	case c := <-waiter:
 		return c, nil
 	case <-ctx.Done():
 		return nil, fmt.Errorf("waiting for a call of %s: %w", node, ctx.Err())
 	}
 }
 
-// handBack gives a connection that was asked for to one who waits for it. m.mu is held.
-func (m *Mux) handBack(c *Conn, alpn string) error {
-	for _, came := range m.awaited[backKey{c.peer.Name, alpn}] {
+// deliverReverse gives a connection that was asked for to one who waits for it. m.mu is held.
+func (m *Mux) deliverReverse(c *Conn, alpn string) error {
+	for _, waiter := range m.reverseWaiters[reverseKey{c.peer.Name, alpn}] {
 		select {
-		case came <- c:
+		case waiter <- c:
 			return nil
 		default:
 		}
 	}
-	return errNotWaited
+	return errNoWaiter
 }
 
-// CallBack calls a node that asked for it, and serves the connection as if the node had made it.
-func (m *Mux) CallBack(ctx context.Context, d *Dialer, node, alpn string) error {
+// DialReverse calls a node that asked for it, and serves the connection as if the node had made it.
+func (m *Mux) DialReverse(ctx context.Context, d *Dialer, node, alpn string) error {
 	// The name is sent in clear text, to an address that the node has chosen: it could be a command to another server.
 	if alpn != ALPNRaft && alpn != ALPNLease && alpn != ALPNAPI {
 		return fmt.Errorf("%s asks for a call by a protocol that does not exist", node)
 	}
-	c, err := d.Direct(ctx, node, backPrefix+alpn)
+	c, err := d.DialDirect(ctx, node, reversePrefix+alpn)
 	if err != nil {
 		return err
 	}

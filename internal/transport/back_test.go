@@ -13,18 +13,18 @@ import (
 // nobody listens there
 const closedPort = "127.0.0.1:1"
 
-// TestANodeThatCannotBeCalledCalls: n2 cannot open a connection to n1, which can open one to n2.
-func TestANodeThatCannotBeCalledCalls(t *testing.T) {
-	w := newWorld(t)
+// TestDialFallsBackToReverseConnection: n2 cannot open a connection to n1, which can open one to n2.
+func TestDialFallsBackToReverseConnection(t *testing.T) {
+	w := newFixture(t)
 	n1, _ := w.listen(Config{Credentials: w.creds("n1")})
 	n2, at2 := w.listen(Config{Credentials: w.creds("n2")})
-	w.greeter(n1, ALPNLease)
+	w.serveGreeting(n1, ALPNLease)
 	from1, from2 := w.dialer("n1", at2), w.dialer("n2", closedPort)
 	asked := 0
-	from2.Back = func(ctx context.Context, node, alpn string) (*Conn, error) {
-		return n2.Await(ctx, node, alpn, func() error {
+	from2.RequestReverse = func(ctx context.Context, node, alpn string) (*Conn, error) {
+		return n2.AwaitReverse(ctx, node, alpn, func() error {
 			asked++
-			return n1.CallBack(ctx, from1, "n2", alpn)
+			return n1.DialReverse(ctx, from1, "n2", alpn)
 		})
 	}
 	for range 2 {
@@ -38,21 +38,21 @@ func TestANodeThatCannotBeCalledCalls(t *testing.T) {
 		}
 		c.Close()
 	}
-	if asked != 2 || from2.blocked["n1"].at.IsZero() {
-		t.Errorf("asked %d times, blocked since %v", asked, from2.blocked["n1"])
+	if asked != 2 || from2.fallbacks["n1"].at.IsZero() {
+		t.Errorf("asked %d times, blocked since %v", asked, from2.fallbacks["n1"])
 	}
 	if _, err := from2.Dial(t.Context(), "n1", ALPNRaft); err == nil || !strings.Contains(err.Error(), closedPort) {
 		t.Errorf("a protocol that n1 does not serve: %v, want what became of the own attempt", err)
 	}
 }
 
-// TestWhoHasLittleTimeIsCalled: the own attempt hangs, and the caller gives up before a node that does not answer
+// TestDialTimeoutSpeedsUpNextFallback: the own attempt hangs, and the caller gives up before a node that does not answer
 // soon is asked to call. The next time it is asked at once.
-func TestWhoHasLittleTimeIsCalled(t *testing.T) {
-	w := newWorld(t)
+func TestDialTimeoutSpeedsUpNextFallback(t *testing.T) {
+	w := newFixture(t)
 	n1, _ := w.listen(Config{Credentials: w.creds("n1")})
 	n2, at2 := w.listen(Config{Credentials: w.creds("n2")})
-	w.greeter(n1, ALPNLease)
+	w.serveGreeting(n1, ALPNLease)
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -60,15 +60,15 @@ func TestWhoHasLittleTimeIsCalled(t *testing.T) {
 	defer silent.Close()
 	from1, from2 := w.dialer("n1", at2), w.dialer("n2", silent.Addr().String())
 	from2.Stagger = 10 * time.Second // a tenth of it the next time
-	from2.Back = func(ctx context.Context, node, alpn string) (*Conn, error) {
-		return n2.Await(ctx, node, alpn, func() error { return n1.CallBack(ctx, from1, "n2", alpn) })
+	from2.RequestReverse = func(ctx context.Context, node, alpn string) (*Conn, error) {
+		return n2.AwaitReverse(ctx, node, alpn, func() error { return n1.DialReverse(ctx, from1, "n2", alpn) })
 	}
 	soon, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
 	if _, err := from2.Dial(soon, "n1", ALPNLease); err == nil {
 		t.Fatal("who answers nothing was reached")
 	}
-	soon, cancel = context.WithTimeout(t.Context(), defaultHandshake*3/4)
+	soon, cancel = context.WithTimeout(t.Context(), defaultHandshakeTimeout*3/4)
 	defer cancel()
 	c, err := from2.Dial(soon, "n1", ALPNLease)
 	if err != nil {
@@ -77,21 +77,21 @@ func TestWhoHasLittleTimeIsCalled(t *testing.T) {
 	c.Close()
 }
 
-// TestACallThatNobodyWaitsForIsRefused: who gave up leaves nothing behind.
-func TestACallThatNobodyWaitsForIsRefused(t *testing.T) {
-	w := newWorld(t)
+// TestUnrequestedReverseConnectionIsRejected: who gave up leaves nothing behind.
+func TestUnrequestedReverseConnectionIsRejected(t *testing.T) {
+	w := newFixture(t)
 	n1, _ := w.listen(Config{Credentials: w.creds("n1")})
 	n2, at2 := w.listen(Config{Credentials: w.creds("n2")})
-	w.greeter(n1, ALPNLease)
+	w.serveGreeting(n1, ALPNLease)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
-	if _, err := n2.Await(ctx, "n1", ALPNLease, func() error { return nil }); !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := n2.AwaitReverse(ctx, "n1", ALPNLease, func() error { return nil }); !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)
 	}
-	if len(n2.awaited) != 0 {
-		t.Errorf("left behind: %v", n2.awaited)
+	if len(n2.reverseWaiters) != 0 {
+		t.Errorf("left behind: %v", n2.reverseWaiters)
 	}
-	c, err := w.dialer("n1", at2).Direct(t.Context(), "n2", backPrefix+ALPNLease)
+	c, err := w.dialer("n1", at2).DialDirect(t.Context(), "n2", reversePrefix+ALPNLease)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,14 +102,14 @@ func TestACallThatNobodyWaitsForIsRefused(t *testing.T) {
 }
 
 // The name of the protocol is in the first bytes, in clear text. A server of another kind may obey it.
-func TestNobodyIsCalledByAProtocolOfItsChoice(t *testing.T) {
-	w := newWorld(t)
+func TestDialReverseRejectsUnknownProtocol(t *testing.T) {
+	w := newFixture(t)
 	n1, _ := w.listen(Config{Credentials: w.creds("n1")})
 	d := &Dialer{Credentials: w.creds("n1"), Resolve: func(string) []string {
 		t.Error("it is called")
 		return nil
 	}}
-	if err := n1.CallBack(t.Context(), d, "witness", "\r\nflush_all\r\n"); err == nil {
+	if err := n1.DialReverse(t.Context(), d, "witness", "\r\nflush_all\r\n"); err == nil {
 		t.Error("no error")
 	}
 }

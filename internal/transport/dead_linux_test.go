@@ -20,9 +20,9 @@ func TestDeadPeerIsNoticed(t *testing.T) {
 	if _, err := exec.LookPath("nft"); err != nil {
 		t.Skip("needs nft")
 	}
-	w := newWorld(t)
+	w := newFixture(t)
 	d := w.dialer("n2")
-	d.DeadAfter = func() time.Duration { return 2 * time.Second }
+	d.DeadPeerTimeout = func() time.Duration { return 2 * time.Second }
 	srv, cli := w.creds("n1"), d.Credentials.Client("n1", nil, ALPNLease)
 	type pair struct {
 		idle, busy *Conn
@@ -33,7 +33,7 @@ func TestDeadPeerIsNoticed(t *testing.T) {
 		runtime.LockOSThread() // never unlocked: the thread, and with it the namespace, ends with the goroutine
 		var p pair
 		m, err := inNamespace(func() (*Mux, error) {
-			return Listen([]string{"127.0.0.1:0"}, Config{Credentials: srv, DeadAfter: d.DeadAfter})
+			return Listen([]string{"127.0.0.1:0"}, Config{Credentials: srv, DeadPeerTimeout: d.DeadPeerTimeout})
 		})
 		if err != nil {
 			ready <- pair{err: err}
@@ -42,8 +42,8 @@ func TestDeadPeerIsNoticed(t *testing.T) {
 		defer m.Close()
 		m.Listener(ALPNLease)
 		addr := m.Addrs()[0].String()
-		if p.idle, p.err = d.attempt(t.Context(), addr, cli); p.err == nil {
-			p.busy, p.err = d.attempt(t.Context(), addr, cli)
+		if p.idle, p.err = d.dialTLS(t.Context(), addr, cli); p.err == nil {
+			p.busy, p.err = d.dialTLS(t.Context(), addr, cli)
 		}
 		ready <- p
 		<-cut

@@ -17,40 +17,40 @@ import (
 
 const defaultStagger = 100 * time.Millisecond
 
-// calledAt begins a name among the protocols that a caller offers. The rest of it is the address that was dialed, and a
+// dialedAddrPrefix begins a name among the protocols that a caller offers. The rest of it is the address that was dialed, and a
 // node refuses the call unless that is one of its own. TLS proves who answers, but not that nobody passes the bytes on:
 // whoever did could stop them later, without any key. A recorded address is not named: it may lead through NAT.
-const calledAt = "at/"
+const dialedAddrPrefix = "at/"
 
 // Dialer calls nodes by name. The zero value of an optional field means its default. A Dialer must not be copied.
 type Dialer struct {
-	Credentials *pki.Credentials           // required
-	Resolve     func(node string) []string // required: host:port in order of preference, asked at every call
-	Recorded    func(node string) []string // those that no other node can have made up; nil: all
-	Allow       func(pki.Identity) error   // nil: all nodes of this cluster
-	Stagger     time.Duration              // head start of one address before the next is tried beside it; 0: 100ms
-	Timeout     time.Duration              // bound on one address, handshake included; 0: 5s
-	DeadAfter   DeadAfter
-	Paths       *Paths // which addresses are out; nil: not known
-	Hosts       *Hosts // nil: host names need a name server
+	Credentials      *pki.Credentials           // required
+	Resolve          func(node string) []string // required: host:port in order of preference, asked at every call
+	TrustedAddresses func(node string) []string // those that no other node can have made up; nil: all
+	Allow            func(pki.Identity) error   // nil: all nodes of this cluster
+	Stagger          time.Duration              // head start of one address before the next is tried beside it; 0: 100ms
+	Timeout          time.Duration              // bound on one address, handshake included; 0: 5s
+	DeadPeerTimeout  TimeoutFunc
+	Paths            *Paths     // which addresses are out; nil: not known
+	Hosts            *HostCache // nil: host names need a name server
 
-	// Back has a node call this one, as Mux.Await does; nil: none is asked to.
-	Back func(ctx context.Context, node, alpn string) (*Conn, error)
-	// Carriers are the nodes that may carry a connection to a node; nil: none.
-	Carriers func(node string) []string
-	// Detour is called when a node was not reached directly, but in another way; it must not wait. nil: nobody asks
-	Detour func()
+	// RequestReverse has a node call this one, as Mux.Await does; nil: none is asked to.
+	RequestReverse func(ctx context.Context, node, alpn string) (*Conn, error)
+	// Relays are the nodes that may carry a connection to a node; nil: none.
+	Relays func(node string) []string
+	// OnIndirect is called when a node was not reached directly, but in another way; it must not wait. nil: nobody asks
+	OnIndirect func()
 
 	learned
 }
 
 // learned is what a Dialer has learned by its dials.
 type learned struct {
-	mu        sync.Mutex
-	good      map[string]string       // node -> address that answered last
-	blocked   map[string]detour       // node -> how it was reached
-	unreached map[[2]string]time.Time // carrier and node -> when that failed
-	asked     map[[2]string]int       // carrier and node -> dials for leases under way
+	mu            sync.Mutex
+	lastGoodAddr  map[string]string       // node -> address that answered last
+	fallbacks     map[string]fallback     // node -> how it was reached
+	relayFailedAt map[[2]string]time.Time // carrier and node -> when that failed
+	relayDials    map[[2]string]int       // carrier and node -> dials for leases under way
 }
 
 // Dial connects to a node. Its addresses are tried in order, beginning with the one that answered last, those that
@@ -62,20 +62,20 @@ type learned struct {
 // A node that does not answer soon is asked to call, if it can be, and tried by way of other nodes.
 func (d *Dialer) Dial(ctx context.Context, node, alpn string) (_ net.Conn, err error) {
 	var c *Conn
-	if d.Back == nil {
-		c, err = d.Direct(ctx, node, alpn)
+	if d.RequestReverse == nil {
+		c, err = d.DialDirect(ctx, node, alpn)
 	} else {
-		c, err = d.connect(ctx, node, alpn)
+		c, err = d.dialWithFallback(ctx, node, alpn)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return d.enter(c, alpn)
+	return d.trackAndAuthorize(c, alpn)
 }
 
-// enter tracks a connection for Mux.Recheck. Its peer may have been removed during the handshake.
-func (d *Dialer) enter(c *Conn, alpn string) (net.Conn, error) {
-	c.release = d.Paths.note(c, alpn)
+// trackAndAuthorize tracks a connection for Mux.Recheck. Its peer may have been removed during the handshake.
+func (d *Dialer) trackAndAuthorize(c *Conn, alpn string) (net.Conn, error) {
+	c.untrack = d.Paths.track(c, alpn)
 	if d.Allow != nil {
 		if err := d.Allow(c.peer); err != nil {
 			c.abort()
@@ -86,53 +86,53 @@ func (d *Dialer) enter(c *Conn, alpn string) (net.Conn, error) {
 	return c, nil
 }
 
-// Direct is Dial where only a connection that this node makes will do.
-func (d *Dialer) Direct(ctx context.Context, node, alpn string) (*Conn, error) {
-	addrs := d.order(node)
+// DialDirect is Dial where only a connection that this node makes will do.
+func (d *Dialer) DialDirect(ctx context.Context, node, alpn string) (*Conn, error) {
+	addrs := d.candidateAddrs(node)
 	if len(addrs) == 0 {
 		return nil, fmt.Errorf("dialing %s: no address of it is known", node)
 	}
-	c, addr, err := d.reach(ctx, node, addrs, alpn)
+	c, addr, err := d.dialAny(ctx, node, addrs, alpn)
 	if err != nil {
 		return nil, err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.good == nil {
-		d.good = map[string]string{}
+	if d.lastGoodAddr == nil {
+		d.lastGoodAddr = map[string]string{}
 	}
-	d.good[node] = addr
+	d.lastGoodAddr[node] = addr
 	return c, nil
 }
 
-// reach connects to a node at the first of these addresses that answers, and returns that.
-func (d *Dialer) reach(ctx context.Context, node string, addrs []string, alpn string) (*Conn, string, error) {
-	c, addr, err := race(ctx, addrs, d.stagger(), func(ctx context.Context, addr string) (*Conn, error) {
+// dialAny connects to a node at the first of these addresses that answers, and returns that.
+func (d *Dialer) dialAny(ctx context.Context, node string, addrs []string, alpn string) (*Conn, string, error) {
+	c, addr, err := raceDials(ctx, addrs, d.stagger(), func(ctx context.Context, addr string) (*Conn, error) {
 		offer := []string{alpn}
-		if d.Recorded != nil && !slices.Contains(d.Hosts.with(d.Recorded(node)), addr) {
-			offer = append(offer, calledAt+addr)
+		if d.TrustedAddresses != nil && !slices.Contains(d.Hosts.withCachedIPs(d.TrustedAddresses(node)), addr) {
+			offer = append(offer, dialedAddrPrefix+addr)
 		}
-		return d.attempt(ctx, addr, d.Credentials.Client(node, d.Allow, offer...))
+		return d.dialTLS(ctx, addr, d.Credentials.Client(node, d.Allow, offer...))
 	})
 	if err != nil {
 		return nil, "", fmt.Errorf("dialing %s: %w", node, err)
 	}
-	d.Hosts.note(addr, c.RemoteAddr().String())
+	d.Hosts.record(addr, c.RemoteAddr().String())
 	return c, addr, nil
 }
 
-// To connects to a node at one of its addresses (host:port), and no other.
-func (d *Dialer) To(ctx context.Context, node, addr, alpn string) (net.Conn, error) {
-	c, _, err := d.reach(ctx, node, d.Hosts.with([]string{addr}), alpn)
+// DialAddress connects to a node at one of its addresses (host:port), and no other.
+func (d *Dialer) DialAddress(ctx context.Context, node, addr, alpn string) (net.Conn, error) {
+	c, _, err := d.dialAny(ctx, node, d.Hosts.withCachedIPs([]string{addr}), alpn)
 	if err != nil {
 		return nil, err
 	}
-	return d.enter(c, alpn)
+	return d.trackAndAuthorize(c, alpn)
 }
 
-// HangsUp is in the error of DialJoin when a member does not listen to this machine for a minute: it has refused too
+// LockedOutText is in the error of DialJoin when a member does not listen to this machine for a minute: it has refused too
 // many certificates of it, as those of a removed node whose agent still runs.
-const HangsUp = "hangs up for a minute"
+const LockedOutText = "hangs up for a minute"
 
 // DialJoin connects to whichever member answers at one of the addresses, without a certificate, and proves by the
 // fingerprint of a join token that it belongs to the token's cluster.
@@ -142,11 +142,11 @@ func DialJoin(ctx context.Context, addrs []string, fingerprint string) (net.Conn
 		return nil, errors.New("joining: no address of a member given")
 	}
 	cfg := pki.JoinClient(fingerprint, ALPNJoin)
-	c, _, err := race(ctx, addrs, d.stagger(), func(ctx context.Context, addr string) (*Conn, error) {
-		return d.attempt(ctx, addr, cfg)
+	c, _, err := raceDials(ctx, addrs, d.stagger(), func(ctx context.Context, addr string) (*Conn, error) {
+		return d.dialTLS(ctx, addr, cfg)
 	})
 	if errors.Is(err, io.EOF) || errors.Is(err, errReset) {
-		err = fmt.Errorf("%w: a member "+HangsUp+" on a machine that it often refused; wait, and try again", err)
+		err = fmt.Errorf("%w: a member "+LockedOutText+" on a machine that it often refused; wait, and try again", err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("joining: %w", err)
@@ -156,39 +156,39 @@ func DialJoin(ctx context.Context, addrs []string, fingerprint string) (net.Conn
 
 func (d *Dialer) stagger() time.Duration { return cmp.Or(d.Stagger, defaultStagger) }
 
-// order puts the address that answered last first, and those that are out last. The last known IP of each name is one
+// candidateAddrs puts the address that answered last first, and those that are out last. The last known IP of each name is one
 // of them: a lease must not end because a name server does not answer.
-func (d *Dialer) order(node string) []string { return d.sorted(node, d.Resolve(node)) }
+func (d *Dialer) candidateAddrs(node string) []string { return d.sortAddrs(node, d.Resolve(node)) }
 
-// sorted is order for these addresses of a node.
-func (d *Dialer) sorted(node string, addresses []string) []string {
+// sortAddrs is order for these addresses of a node.
+func (d *Dialer) sortAddrs(node string, addresses []string) []string {
 	d.mu.Lock()
-	good := d.good[node]
+	good := d.lastGoodAddr[node]
 	d.mu.Unlock()
-	return d.Paths.last(node, first(good, d.Hosts.with(addresses)))
+	return d.Paths.sortDownLast(node, moveToFront(good, d.Hosts.withCachedIPs(addresses)))
 }
 
-// first returns the list with one of it at its beginning, if it is there.
-func first(one string, list []string) []string {
-	if i := slices.Index(list, one); i > 0 {
+// moveToFront returns the list with one of it at its beginning, if it is there.
+func moveToFront(item string, list []string) []string {
+	if i := slices.Index(list, item); i > 0 {
 		return slices.Concat(list[i:i+1], list[:i], list[i+1:])
 	}
 	return list
 }
 
-// attempt connects to one address and shakes hands.
-func (d *Dialer) attempt(ctx context.Context, addr string, cfg *tls.Config) (*Conn, error) {
-	dead := d.DeadAfter.get()
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(d.Timeout, defaultHandshake))
+// dialTLS connects to one address and shakes hands.
+func (d *Dialer) dialTLS(ctx context.Context, addr string, cfg *tls.Config) (*Conn, error) {
+	deadPeerTimeout := d.DeadPeerTimeout.get()
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(d.Timeout, defaultHandshakeTimeout))
 	defer cancel()
-	nd := net.Dialer{KeepAliveConfig: keepAlive(dead), Control: dialControl}
+	nd := net.Dialer{KeepAliveConfig: keepAliveConfig(deadPeerTimeout), Control: dialControl}
 	raw, err := nd.DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
 	var c *Conn
-	if err = limitSilence(raw.(*net.TCPConn), dead); err == nil {
-		c, err = greet(ctx, raw, cfg)
+	if err = setDeadPeerTimeout(raw.(*net.TCPConn), deadPeerTimeout); err == nil {
+		c, err = clientHandshake(ctx, raw, cfg)
 	}
 	if err != nil {
 		raw.Close()
@@ -197,20 +197,20 @@ func (d *Dialer) attempt(ctx context.Context, addr string, cfg *tls.Config) (*Co
 	return c, nil
 }
 
-// limitSilence sets how long a connection may go without an answer.
-func limitSilence(raw *net.TCPConn, dead time.Duration) error {
+// setDeadPeerTimeout sets how long a connection may go without an answer.
+func setDeadPeerTimeout(raw *net.TCPConn, timeout time.Duration) error {
 	rc, err := raw.SyscallConn()
 	if err != nil {
 		return err
 	}
-	if err := setUserTimeout(rc, dead); !errors.Is(err, errors.ErrUnsupported) { // Mux logs that
+	if err := setUserTimeout(rc, timeout); !errors.Is(err, errors.ErrUnsupported) { // Mux logs that
 		return err
 	}
 	return nil
 }
 
-// greet runs the TLS handshake of the calling side, and reads the identity of the peer.
-func greet(ctx context.Context, raw net.Conn, cfg *tls.Config) (*Conn, error) {
+// clientHandshake runs the TLS handshake of the calling side, and reads the identity of the peer.
+func clientHandshake(ctx context.Context, raw net.Conn, cfg *tls.Config) (*Conn, error) {
 	c := &Conn{Conn: tls.Client(raw, cfg), raw: raw}
 	if err := c.HandshakeContext(ctx); err != nil {
 		return nil, err
@@ -224,9 +224,9 @@ func greet(ctx context.Context, raw net.Conn, cfg *tls.Config) (*Conn, error) {
 	return c, err
 }
 
-// race runs try on the addresses as Dial describes and joins all of its goroutines.
-func race(ctx context.Context, addrs []string, stagger time.Duration,
-	try func(context.Context, string) (*Conn, error)) (*Conn, string, error) {
+// raceDials runs try on the addresses as Dial describes and joins all of its goroutines.
+func raceDials(ctx context.Context, targets []string, stagger time.Duration,
+	dial func(context.Context, string) (*Conn, error)) (*Conn, string, error) {
 	type result struct {
 		conn *Conn
 		addr string
@@ -234,46 +234,46 @@ func race(ctx context.Context, addrs []string, stagger time.Duration,
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	results := make(chan result, len(addrs))
+	results := make(chan result, len(targets))
 	started, finished := 0, 0
 	timer := time.NewTimer(stagger)
 	defer timer.Stop()
-	next := func() {
-		if started == len(addrs) {
+	startNext := func() {
+		if started == len(targets) {
 			return
 		}
-		addr := addrs[started]
+		addr := targets[started]
 		started++
 		timer.Reset(stagger)
 		go func() {
-			c, err := try(ctx, addr)
+			c, err := dial(ctx, addr)
 			results <- result{c, addr, err}
 		}()
 	}
-	var won result
+	var winner result
 	var errs []error
-	for next(); finished < started; {
+	for startNext(); finished < started; {
 		select {
 		case <-timer.C:
-			if won.conn == nil {
-				next()
+			if winner.conn == nil {
+				startNext()
 			}
 		case r := <-results:
 			finished++
 			switch {
-			case r.err != nil && won.conn == nil:
+			case r.err != nil && winner.conn == nil:
 				errs = append(errs, r.err)
-				next()
-			case r.err == nil && won.conn == nil:
-				won = r
+				startNext()
+			case r.err == nil && winner.conn == nil:
+				winner = r
 				cancel()
 			case r.err == nil:
 				r.conn.abort()
 			}
 		}
 	}
-	if won.conn == nil {
+	if winner.conn == nil {
 		return nil, "", errors.Join(errs...)
 	}
-	return won.conn, won.addr, nil
+	return winner.conn, winner.addr, nil
 }

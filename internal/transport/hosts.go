@@ -8,23 +8,23 @@ import (
 	"hacluster/internal/clock"
 )
 
-// Hosts has the last known IP of each address with a host name, so that no node needs a name server to open its port
+// HostCache has the last known IP of each address with a host name, so that no node needs a name server to open its port
 // or to find another one. Addresses are host:port. A nil Hosts knows none. It is safe for concurrent use.
-type Hosts struct {
-	news chan struct{}
-	mu   sync.Mutex
-	ips  map[string]string
+type HostCache struct {
+	changed chan struct{}
+	mu      sync.Mutex
+	ips     map[string]string
 }
 
-// NewHosts returns a Hosts that knows these IPs, by address.
-func NewHosts(ips map[string]string) *Hosts {
-	h := &Hosts{news: make(chan struct{}, 1), ips: map[string]string{}}
+// NewHostCache returns a Hosts that knows these IPs, by address.
+func NewHostCache(ips map[string]string) *HostCache {
+	h := &HostCache{changed: make(chan struct{}, 1), ips: map[string]string{}}
 	maps.Copy(h.ips, ips)
 	return h
 }
 
 // IP returns the address with its last known IP in place of the host name; empty: none is known.
-func (h *Hosts) IP(addr string) string {
+func (h *HostCache) IP(addr string) string {
 	if h == nil {
 		return ""
 	}
@@ -33,8 +33,8 @@ func (h *Hosts) IP(addr string) string {
 	return h.ips[addr]
 }
 
-// with returns the addresses, and then the last known IPs of them.
-func (h *Hosts) with(addrs []string) []string {
+// withCachedIPs returns the addresses, and then the last known IPs of them.
+func (h *HostCache) withCachedIPs(addrs []string) []string {
 	all := slices.Clone(addrs)
 	for _, a := range addrs {
 		if ip := h.IP(a); ip != "" {
@@ -44,11 +44,11 @@ func (h *Hosts) with(addrs []string) []string {
 	return all
 }
 
-// News delivers when IP has another answer than before.
-func (h *Hosts) News() <-chan struct{} { return h.news }
+// Changed delivers when IP has another answer than before.
+func (h *HostCache) Changed() <-chan struct{} { return h.changed }
 
-// note records where an address has led.
-func (h *Hosts) note(addr, ip string) {
+// record records where an address has led.
+func (h *HostCache) record(addr, ip string) {
 	if h == nil || ip == addr {
 		return
 	}
@@ -56,6 +56,6 @@ func (h *Hosts) note(addr, ip string) {
 	defer h.mu.Unlock()
 	if h.ips[addr] != ip {
 		h.ips[addr] = ip
-		clock.Wake(h.news)
+		clock.Wake(h.changed)
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// relay passes every connection on to an address, and returns its own.
-func relay(t *testing.T, to string) string {
+// startProxy passes every connection on to an address, and returns its own.
+func startProxy(t *testing.T, to string) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -31,15 +31,15 @@ func relay(t *testing.T, to string) string {
 }
 
 // Who has stolen a witness can name his own machine in gossip as an address of a member. That outlasts his removal.
-func TestNobodyStandsBetweenNodesByAMadeUpAddress(t *testing.T) {
-	w := newWorld(t)
-	m, addr := w.listen(Config{Credentials: w.creds("n1"), Hosts: NewHosts(nil)})
-	w.greeter(m, ALPNLease)
-	between := relay(t, addr)
+func TestProxyAtUntrustedAddressIsRejected(t *testing.T) {
+	w := newFixture(t)
+	m, addr := w.listen(Config{Credentials: w.creds("n1"), Hosts: NewHostCache(nil)})
+	w.serveGreeting(m, ALPNLease)
+	between := startProxy(t, addr)
 	recorded := []string{"n1.example.org:7400"}
 	dialer := func(addr string) *Dialer {
 		d := w.dialer("n2", addr)
-		d.Recorded = func(string) []string { return recorded }
+		d.TrustedAddresses = func(string) []string { return recorded }
 		return d
 	}
 	if c, err := dialer(between).Dial(t.Context(), "n1", ALPNLease); err == nil {
@@ -52,23 +52,23 @@ func TestNobodyStandsBetweenNodesByAMadeUpAddress(t *testing.T) {
 }
 
 // With port 0 each look at the name gives another address.
-func TestThePortFollowsItsHostName(t *testing.T) {
-	w := newWorld(t)
+func TestListenerRebindsWhenHostNameMoves(t *testing.T) {
+	w := newFixture(t)
 	const name = "localhost:0"
-	hosts := NewHosts(nil)
+	hosts := NewHostCache(nil)
 	m, err := Listen([]string{name}, Config{Credentials: w.creds("n1"), Hosts: hosts})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer m.Close()
-	w.greeter(m, ALPNLease)
+	w.serveGreeting(m, ALPNLease)
 	former := m.Addrs()[0].String()
 	for why, has := range map[string]bool{"the machine still has its IP": true, "it has neither IP": false} {
-		if m.follow(t.Context(), 0, name, func(string) bool { return has }); m.Addrs()[0].String() != former {
+		if m.rebindIfMoved(t.Context(), 0, name, func(string) bool { return has }); m.Addrs()[0].String() != former {
 			t.Fatalf("the port has moved, although %s", why)
 		}
 	}
-	m.follow(t.Context(), 0, name, func(ip string) bool { return ip != former })
+	m.rebindIfMoved(t.Context(), 0, name, func(ip string) bool { return ip != former })
 	now := m.Addrs()[0].String()
 	if now == former || hosts.IP(name) != now {
 		t.Fatalf("from %s to %s; the last known IP is %s", former, now, hosts.IP(name))

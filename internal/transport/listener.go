@@ -4,8 +4,8 @@ import (
 	"net"
 )
 
-// listener is the part of the Mux that one protocol's server sees.
-type listener struct {
+// protocolListener is the part of the Mux that one protocol's server sees.
+type protocolListener struct {
 	mux   *Mux
 	alpn  string
 	queue chan *Conn
@@ -13,7 +13,7 @@ type listener struct {
 }
 
 // Accept implements net.Listener.
-func (l *listener) Accept() (net.Conn, error) {
+func (l *protocolListener) Accept() (net.Conn, error) {
 	select {
 	case <-l.done:
 		return nil, &net.OpError{Op: "accept", Net: l.alpn, Err: net.ErrClosed}
@@ -28,7 +28,7 @@ func (l *listener) Accept() (net.Conn, error) {
 }
 
 // Close refuses the protocol from now on; connections that were accepted stay.
-func (l *listener) Close() error {
+func (l *protocolListener) Close() error {
 	l.mux.mu.Lock()
 	if l.mux.listeners[l.alpn] != l {
 		l.mux.mu.Unlock()
@@ -49,4 +49,4 @@ func (l *listener) Close() error {
 }
 
 // Addr implements net.Listener with the first address.
-func (l *listener) Addr() net.Addr { return l.mux.socks[0].Addr() }
+func (l *protocolListener) Addr() net.Addr { return l.mux.sockets[0].Addr() }

@@ -14,17 +14,17 @@ import (
 // twoNets is a node n1 that listens at two addresses, and n2 that calls it; by which of its own addresses n2 calls
 // the test says.
 type twoNets struct {
-	world
-	d      *Dialer
-	mux    *Mux
-	served net.Listener
-	addrs  []string
-	here   map[string]netip.Addr
+	fixture
+	d           *Dialer
+	mux         *Mux
+	served      net.Listener
+	addrs       []string
+	sourceAddrs map[string]netip.Addr
 }
 
 func newTwoNets(t *testing.T, alpn string) *twoNets {
-	w := newWorld(t)
-	n := &twoNets{world: w, here: map[string]netip.Addr{}}
+	w := newFixture(t)
+	n := &twoNets{fixture: w, sourceAddrs: map[string]netip.Addr{}}
 	mux, err := Listen([]string{"127.0.0.2:0", "127.0.0.3:0"}, Config{Credentials: w.creds("n1"),
 		Paths: &Paths{Resolve: func(string) []string { return []string{"127.0.0.1:1", "127.0.0.9:1"} }}})
 	if err != nil {
@@ -37,7 +37,7 @@ func newTwoNets(t *testing.T, alpn string) *twoNets {
 	}
 	n.d = w.dialer("n2", n.addrs...)
 	n.d.Stagger = time.Minute // so that only the order decides
-	n.d.Paths = &Paths{Resolve: n.d.Resolve, source: func(to string) netip.Addr { return n.here[to] }}
+	n.d.Paths = &Paths{Resolve: n.d.Resolve, source: func(to string) netip.Addr { return n.sourceAddrs[to] }}
 	return n
 }
 
@@ -56,12 +56,14 @@ func (n *twoNets) connect(alpn string) (near, far *Conn) {
 	return c.(*Conn), f.(*Conn)
 }
 
-// ended says whether this end was closed here; the other end is not asked.
-func ended(c *Conn) bool { return errors.Is(c.NetConn().SetDeadline(time.Time{}), net.ErrClosed) }
+// isClosedLocally says whether this end was closed here; the other end is not asked.
+func isClosedLocally(c *Conn) bool {
+	return errors.Is(c.NetConn().SetDeadline(time.Time{}), net.ErrClosed)
+}
 
-func at(c *Conn) string { return c.RemoteAddr().String() }
+func remoteAddr(c *Conn) string { return c.RemoteAddr().String() }
 
-func addrs(list ...string) (out []netip.Addr) {
+func parseAddrs(list ...string) (out []netip.Addr) {
 	for _, a := range list {
 		out = append(out, netip.MustParseAddr(a))
 	}
@@ -70,93 +72,93 @@ func addrs(list ...string) (out []netip.Addr) {
 
 // A connection whose peer says that its address is out is ended at both protocols between nodes, the next one uses
 // the other address, and goes on using it when the cable is in again.
-func TestAPeerWhoseCableIsOutIsCalledAtItsOtherAddress(t *testing.T) {
+func TestPeerLinkDownSwitchesAddress(t *testing.T) {
 	n := newTwoNets(t, ALPNLease)
 	first, far := n.connect(ALPNLease)
-	if at(first) != n.addrs[0] {
-		t.Fatalf("called at %s", at(first))
+	if remoteAddr(first) != n.addrs[0] {
+		t.Fatalf("called at %s", remoteAddr(first))
 	}
-	n.d.Paths.PeerOut("n3", addrs("127.0.0.2")) // who says so speaks of itself only
-	n.d.Paths.PeerOut("n1", addrs("127.0.0.3"))
-	if ended(first) {
+	n.d.Paths.SetPeerDown("n3", parseAddrs("127.0.0.2")) // who says so speaks of itself only
+	n.d.Paths.SetPeerDown("n1", parseAddrs("127.0.0.3"))
+	if isClosedLocally(first) {
 		t.Fatal("a connection to another address, or node, was ended")
 	}
-	n.d.Paths.PeerOut("n1", addrs("127.0.0.2"))
-	if !ended(first) {
+	n.d.Paths.SetPeerDown("n1", parseAddrs("127.0.0.2"))
+	if !isClosedLocally(first) {
 		t.Error("the connection stays")
 	}
 	second, _ := n.connect(ALPNLease)
-	if at(second) != n.addrs[1] {
-		t.Errorf("called at %s", at(second))
+	if remoteAddr(second) != n.addrs[1] {
+		t.Errorf("called at %s", remoteAddr(second))
 	}
-	n.d.Paths.PeerOut("n1", nil)
-	if third, _ := n.connect(ALPNLease); ended(second) || at(third) != n.addrs[1] {
+	n.d.Paths.SetPeerDown("n1", nil)
+	if third, _ := n.connect(ALPNLease); isClosedLocally(second) || remoteAddr(third) != n.addrs[1] {
 		t.Error("the cable is in again, and the connection left the network that works")
 	}
 	// The other end has two ways back, too: what it accepted it ends by the same word.
-	n.mux.cfg.Paths.Out(addrs("127.0.0.2"))
-	if !ended(far) {
+	n.mux.cfg.Paths.SetLocalDown(parseAddrs("127.0.0.2"))
+	if !isClosedLocally(far) {
 		t.Error("an accepted connection stays")
 	}
 }
 
 // What leaves by an interface without a carrier is ended, and tried last; this node's other connections stay.
-func TestOwnConnectionsLeaveAnInterfaceWithoutCarrier(t *testing.T) {
+func TestLocalLinkDownSwitchesAddress(t *testing.T) {
 	n := newTwoNets(t, ALPNRaft)
 	first, _ := n.connect(ALPNRaft)
 	own := addrOf(first.LocalAddr())
-	n.here[n.addrs[0]], n.here[n.addrs[1]] = own, netip.MustParseAddr("127.0.0.8")
-	n.d.Paths.Out(addrs("127.0.0.8"))
-	if ended(first) {
+	n.sourceAddrs[n.addrs[0]], n.sourceAddrs[n.addrs[1]] = own, netip.MustParseAddr("127.0.0.8")
+	n.d.Paths.SetLocalDown(parseAddrs("127.0.0.8"))
+	if isClosedLocally(first) {
 		t.Fatal("a connection of another interface was ended")
 	}
-	n.d.Paths.Out([]netip.Addr{own})
-	if !ended(first) {
+	n.d.Paths.SetLocalDown([]netip.Addr{own})
+	if !isClosedLocally(first) {
 		t.Error("the connection stays")
 	}
-	if second, _ := n.connect(ALPNRaft); at(second) != n.addrs[1] {
-		t.Errorf("called at %s", at(second))
+	if second, _ := n.connect(ALPNRaft); remoteAddr(second) != n.addrs[1] {
+		t.Errorf("called at %s", remoteAddr(second))
 	}
-	n.d.Paths.Out(nil)
-	if got := n.d.Paths.last("n1", n.addrs); !slices.Equal(got, n.addrs) {
+	n.d.Paths.SetLocalDown(nil)
+	if got := n.d.Paths.sortDownLast("n1", n.addrs); !slices.Equal(got, n.addrs) {
 		t.Errorf("with all cables in the order is %v", got)
 	}
 }
 
 // With one network, or with both out, a connection is all there is: a link that flaps must not cost it.
-func TestTheLastWayIsKept(t *testing.T) {
+func TestConnectionIsKeptWithoutAlternative(t *testing.T) {
 	n := newTwoNets(t, ALPNRaft)
 	first, far := n.connect(ALPNRaft)
 	own := addrOf(first.LocalAddr())
-	n.here[n.addrs[0]], n.here[n.addrs[1]] = own, own
-	n.d.Paths.Out([]netip.Addr{own})
-	n.d.Paths.Out(nil)
-	n.d.Paths.PeerOut("n1", addrs("127.0.0.2", "127.0.0.3"))
+	n.sourceAddrs[n.addrs[0]], n.sourceAddrs[n.addrs[1]] = own, own
+	n.d.Paths.SetLocalDown([]netip.Addr{own})
+	n.d.Paths.SetLocalDown(nil)
+	n.d.Paths.SetPeerDown("n1", parseAddrs("127.0.0.2", "127.0.0.3"))
 	n.mux.cfg.Paths.Resolve = func(string) []string { return []string{"127.0.0.1:1"} }
-	n.mux.cfg.Paths.PeerOut("n2", addrs("127.0.0.1"))
-	if ended(first) || ended(far) {
+	n.mux.cfg.Paths.SetPeerDown("n2", parseAddrs("127.0.0.1"))
+	if isClosedLocally(first) || isClosedLocally(far) {
 		t.Error("the only way was given up")
 	}
 }
 
 // An address that was said to be out and answers is in: the word that it is in again may be lost.
-func TestAnAddressThatAnswersIsIn(t *testing.T) {
+func TestSuccessfulDialMarksAddressUp(t *testing.T) {
 	n := newTwoNets(t, ALPNLease)
-	n.d.Paths.PeerOut("n1", addrs("127.0.0.2", "127.0.0.3"))
-	if c, _ := n.connect(ALPNLease); at(c) != n.addrs[0] {
-		t.Fatalf("called at %s", at(c))
+	n.d.Paths.SetPeerDown("n1", parseAddrs("127.0.0.2", "127.0.0.3"))
+	if c, _ := n.connect(ALPNLease); remoteAddr(c) != n.addrs[0] {
+		t.Fatalf("called at %s", remoteAddr(c))
 	}
-	if n.d.Paths.isOut("n1", n.addrs[0]) || !n.d.Paths.isOut("n1", n.addrs[1]) {
+	if n.d.Paths.isDown("n1", n.addrs[0]) || !n.d.Paths.isDown("n1", n.addrs[1]) {
 		t.Error("what answered counts as out, or what did not as in")
 	}
 }
 
 // What is closed is forgotten, and only what is between nodes is looked after.
-func TestPathsKeepNoBooksOfWhatHasEnded(t *testing.T) {
+func TestPathsIgnoresClosedAndAPIConnections(t *testing.T) {
 	n := newTwoNets(t, ALPNAPI)
 	c, far := n.connect(ALPNAPI)
-	n.d.Paths.PeerOut("n1", addrs("127.0.0.2"))
-	if ended(c) {
+	n.d.Paths.SetPeerDown("n1", parseAddrs("127.0.0.2"))
+	if isClosedLocally(c) {
 		t.Error("a connection of the API was ended")
 	}
 	c.Close()
@@ -173,22 +175,22 @@ func TestPathsKeepNoBooksOfWhatHasEnded(t *testing.T) {
 	}
 }
 
-func TestLeavesBy(t *testing.T) {
+func TestSourceAddrFor(t *testing.T) {
 	for to, want := range map[string]string{"127.0.0.7:7700": "127.0.0.1", "nonsense": "invalid IP",
 		"some.name:7700": "invalid IP"} {
-		if got := leavesBy(to); got.String() != want {
+		if got := sourceAddrFor(to); got.String() != want {
 			t.Errorf("%s: %s, want %s", to, got, want)
 		}
 	}
 }
 
 // A node that was away has called a machine that was replaced meanwhile. That one answers for ever.
-func TestAConnectionToANodeEndsWhenItIsNoLongerAllowed(t *testing.T) {
+func TestReauthorizeClosesOutgoingConnection(t *testing.T) {
 	n := newTwoNets(t, ALPNLease)
 	near, far := n.connect(ALPNLease)
 	own, _ := n.listen(Config{Credentials: n.creds("n2"), Paths: n.d.Paths,
 		Allow: func(pki.Identity) error { return errors.New("it was replaced") }})
-	own.Recheck()
+	own.Reauthorize()
 	if _, err := near.Write([]byte("x")); err == nil {
 		t.Errorf("the connection to %s goes on", far.LocalAddr())
 	}

@@ -10,12 +10,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestAFrameIsReadAsItWasWritten(t *testing.T) {
+func TestFrameRoundTrip(t *testing.T) {
 	for name, m := range map[string]frame{
-		"a question": {ID: 7, Kind: "heartbeat", Body: []byte(`{"number":3}`)},
+		"a question": {ID: 7, Method: "heartbeat", Body: []byte(`{"number":3}`)},
 		"an answer":  {ID: 7, Body: []byte(`{"known":2}`)},
-		"a refusal":  {ID: 9, Refused: "this agent does not know the question"},
-		"a call":     {Call: "raft"},
+		"a refusal":  {ID: 9, Error: "this agent does not know the question"},
+		"a call":     {ReverseALPN: "raft"},
 		"nothing":    {},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -27,42 +27,42 @@ func TestAFrameIsReadAsItWasWritten(t *testing.T) {
 			}
 			r := bufio.NewReader(&b)
 			for range 2 {
-				got, _, err := readFrame(r, maxFrame)
+				got, _, err := readFrame(r, maxFrameSize)
 				if d := cmp.Diff(m, got); d != "" || err != nil {
 					t.Fatalf("%v %s", err, d)
 				}
 			}
-			if _, _, err := readFrame(r, maxFrame); err == nil {
+			if _, _, err := readFrame(r, maxFrameSize); err == nil {
 				t.Fatal("something was read behind the last frame")
 			}
 		})
 	}
 }
 
-func TestAFrameThatIsTooLongIsNeitherWrittenNorRead(t *testing.T) {
+func TestOversizedFrameIsRejected(t *testing.T) {
 	var b bytes.Buffer
-	if err := writeFrame(&b, frame{Refused: strings.Repeat("x", maxFrame)}); err == nil || b.Len() > 0 {
+	if err := writeFrame(&b, frame{Error: strings.Repeat("x", maxFrameSize)}); err == nil || b.Len() > 0 {
 		t.Errorf("writing: %v, %d bytes written", err, b.Len())
 	}
-	for _, n := range []uint32{0, maxFrame + 1, 1<<32 - 1} {
+	for _, n := range []uint32{0, maxFrameSize + 1, 1<<32 - 1} {
 		head := binary.BigEndian.AppendUint32(nil, n)
-		if _, _, err := readFrame(bufio.NewReader(bytes.NewReader(append(head, '{', '}'))), maxFrame); err == nil ||
+		if _, _, err := readFrame(bufio.NewReader(bytes.NewReader(append(head, '{', '}'))), maxFrameSize); err == nil ||
 			!strings.Contains(err.Error(), "another protocol") {
 			t.Errorf("reading %d: %v", n, err)
 		}
 	}
 }
 
-func TestGarbageIsAnErrorAndNoMessage(t *testing.T) {
+func TestReadFrameRejectsGarbage(t *testing.T) {
 	for _, s := range []string{"", "\x00", "\x00\x00\x00\x05{}", "\x00\x00\x00\x02[]", "GET / HTTP/1.1\r\n\r\n",
 		"\x00\x00\x00\x04null\x00"} {
 		r := bufio.NewReader(strings.NewReader(s))
-		m, _, err := readFrame(r, maxFrame)
+		m, _, err := readFrame(r, maxFrameSize)
 		if err == nil {
 			if d := cmp.Diff(frame{}, m); d != "" {
 				t.Errorf("%q: %s", s, d)
 			}
-			_, _, err = readFrame(r, maxFrame)
+			_, _, err = readFrame(r, maxFrameSize)
 		}
 		if err == nil {
 			t.Errorf("%q was accepted", s)
@@ -71,7 +71,7 @@ func TestGarbageIsAnErrorAndNoMessage(t *testing.T) {
 }
 
 func FuzzReadFrame(f *testing.F) {
-	for _, m := range []frame{{ID: 1, Kind: "hello", Body: []byte("{}")}, {ID: 2, Refused: "no"}, {Call: "raft"}} {
+	for _, m := range []frame{{ID: 1, Method: "hello", Body: []byte("{}")}, {ID: 2, Error: "no"}, {ReverseALPN: "raft"}} {
 		var b bytes.Buffer
 		if err := writeFrame(&b, m); err != nil {
 			f.Fatal(err)
@@ -82,7 +82,7 @@ func FuzzReadFrame(f *testing.F) {
 	f.Fuzz(func(t *testing.T, in []byte) {
 		r := bufio.NewReader(bytes.NewReader(in))
 		for {
-			m, _, err := readFrame(r, maxFrame)
+			m, _, err := readFrame(r, maxFrameSize)
 			if err != nil {
 				return
 			}
@@ -90,7 +90,7 @@ func FuzzReadFrame(f *testing.F) {
 			if err := writeFrame(&b, m); err != nil {
 				t.Fatalf("what was read cannot be written: %v", err)
 			}
-			again, _, err := readFrame(bufio.NewReader(&b), maxFrame)
+			again, _, err := readFrame(bufio.NewReader(&b), maxFrameSize)
 			if d := cmp.Diff(m, again); d != "" || err != nil {
 				t.Fatalf("%v %s", err, d)
 			}

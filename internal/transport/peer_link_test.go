@@ -18,15 +18,15 @@ import (
 	"time"
 )
 
-// far is the other end of a link: each dial gives it one more connection.
-type far struct {
+// fakePeer is the other end of a link: each dial gives it one more connection.
+type fakePeer struct {
 	conns chan net.Conn
 	dials int
 }
 
-func newFar() *far { return &far{conns: make(chan net.Conn, 8)} }
+func newFakePeer() *fakePeer { return &fakePeer{conns: make(chan net.Conn, 8)} }
 
-func (f *far) dial(context.Context) (net.Conn, error) {
+func (f *fakePeer) dial(context.Context) (net.Conn, error) {
 	near, other := net.Pipe()
 	f.dials++ // dials come one at a time
 	f.conns <- other
@@ -34,16 +34,16 @@ func (f *far) dial(context.Context) (net.Conn, error) {
 }
 
 // call is Ask with frames.
-func (l *Links) call(ctx context.Context, peer string, f frame, limit time.Duration) (frame, error) {
-	return l.to(peer).call(ctx, f, limit)
+func (l *Client) call(ctx context.Context, peer string, f frame, limit time.Duration) (frame, error) {
+	return l.forPeer(peer).call(ctx, f, limit)
 }
 
-// questions reads n questions of one connection.
-func questions(t *testing.T, c net.Conn, n int) []frame {
+// readRequests reads n questions of one connection.
+func readRequests(t *testing.T, c net.Conn, n int) []frame {
 	r := bufio.NewReader(c)
 	var out []frame
 	for range n {
-		m, _, err := readFrame(r, maxFrame)
+		m, _, err := readFrame(r, maxFrameSize)
 		if err != nil {
 			t.Errorf("reading a question: %v", err)
 		}
@@ -52,25 +52,25 @@ func questions(t *testing.T, c net.Conn, n int) []frame {
 	return out
 }
 
-func TestAnswersFindTheirQuestionsInAnyOrder(t *testing.T) {
+func TestResponsesMayArriveOutOfOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFar()
-		l := &link{dial: f.dial}
+		f := newFakePeer()
+		l := &peerClient{dial: f.dial}
 		defer l.close()
 		var asking sync.WaitGroup
 		for i := 1; i <= 3; i++ {
 			asking.Go(func() {
-				a, err := l.call(t.Context(), frame{Kind: strconv.Itoa(i)}, time.Hour)
+				a, err := l.call(t.Context(), frame{Method: strconv.Itoa(i)}, time.Hour)
 				if err != nil || string(a.Body) != strconv.Itoa(i)+"00" {
 					t.Errorf("question %d: got %s, %v", i, a.Body, err)
 				}
 			})
 		}
 		c := <-f.conns
-		all := questions(t, c, 3)
+		all := readRequests(t, c, 3)
 		for i := range all {
 			q := all[len(all)-1-i]
-			if err := writeFrame(c, frame{ID: q.ID, Body: json.RawMessage(q.Kind + "00")}); err != nil {
+			if err := writeFrame(c, frame{ID: q.ID, Body: json.RawMessage(q.Method + "00")}); err != nil {
 				t.Error(err)
 			}
 		}
@@ -85,53 +85,53 @@ func TestAnswersFindTheirQuestionsInAnyOrder(t *testing.T) {
 	})
 }
 
-func TestARefusalIsAnErrorAndKeepsTheConnection(t *testing.T) {
+func TestRemoteErrorKeepsConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFar()
-		l := &link{dial: f.dial}
+		f := newFakePeer()
+		l := &peerClient{dial: f.dial}
 		defer l.close()
 		go func() {
 			c := <-f.conns
 			r := bufio.NewReader(c)
 			for i := 0; ; i++ {
-				m, _, err := readFrame(r, maxFrame)
+				m, _, err := readFrame(r, maxFrameSize)
 				if err != nil {
 					return
 				}
 				a := frame{ID: m.ID, Body: json.RawMessage("5")}
 				if i == 0 {
-					a = frame{ID: m.ID, Refused: "no"}
+					a = frame{ID: m.ID, Error: "no"}
 				}
 				writeFrame(c, a)
 			}
 		}()
-		if _, err := l.call(t.Context(), frame{Kind: "hello"}, time.Hour); err == nil || err.Error() != "no" {
+		if _, err := l.call(t.Context(), frame{Method: "hello"}, time.Hour); err == nil || err.Error() != "no" {
 			t.Errorf("got %v, want the refusal", err)
 		}
-		if a, err := l.call(t.Context(), frame{Kind: "hello"}, time.Hour); err != nil || string(a.Body) != "5" ||
+		if a, err := l.call(t.Context(), frame{Method: "hello"}, time.Hour); err != nil || string(a.Body) != "5" ||
 			f.dials != 1 {
 			t.Errorf("after a refusal: %v, %v, %d connections", a, err, f.dials)
 		}
 	})
 }
 
-func TestASilentPeerCostsItsConnectionAndTheNextCallDialsAgain(t *testing.T) {
+func TestCallTimeoutCausesReconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFar()
-		ls := &Links{Dial: func(ctx context.Context, peer string) (net.Conn, error) { return f.dial(ctx) }}
+		f := newFakePeer()
+		ls := &Client{Dial: func(ctx context.Context, peer string) (net.Conn, error) { return f.dial(ctx) }}
 		defer ls.Close()
 		read := make(chan error, 1)
 		go func() {
 			c := <-f.conns
 			r := bufio.NewReader(c)
-			if _, _, err := readFrame(r, maxFrame); err != nil {
+			if _, _, err := readFrame(r, maxFrameSize); err != nil {
 				t.Errorf("reading the question: %v", err)
 			}
-			_, _, err := readFrame(r, maxFrame) // never answers
+			_, _, err := readFrame(r, maxFrameSize) // never answers
 			read <- err
 		}()
 		before := time.Now()
-		if _, err := ls.call(t.Context(), "b", frame{Kind: "hello"},
+		if _, err := ls.call(t.Context(), "b", frame{Method: "hello"},
 			300*time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("got %v, want a timeout", err)
 		}
@@ -143,28 +143,28 @@ func TestASilentPeerCostsItsConnectionAndTheNextCallDialsAgain(t *testing.T) {
 		}
 		go func() {
 			c := <-f.conns
-			m, _, _ := readFrame(bufio.NewReader(c), maxFrame)
+			m, _, _ := readFrame(bufio.NewReader(c), maxFrameSize)
 			writeFrame(c, frame{ID: m.ID, Body: json.RawMessage("9")})
 		}()
-		if a, err := ls.call(t.Context(), "b", frame{Kind: "hello"}, time.Second); err != nil ||
+		if a, err := ls.call(t.Context(), "b", frame{Method: "hello"}, time.Second); err != nil ||
 			string(a.Body) != "9" || f.dials != 2 {
 			t.Errorf("got %v, %v, %d connections", a, err, f.dials)
 		}
 	})
 }
 
-func TestACallThatIsGivenUpLeavesTheConnectionToTheOthers(t *testing.T) {
+func TestCanceledCallKeepsConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFar()
-		l := &link{dial: f.dial}
+		f := newFakePeer()
+		l := &peerClient{dial: f.dial}
 		defer l.close()
 		ctx, cancel := context.WithCancel(t.Context())
 		given, kept := make(chan error), make(chan error)
-		go func() { _, err := l.call(ctx, frame{Kind: "hello"}, time.Hour); given <- err }()
+		go func() { _, err := l.call(ctx, frame{Method: "hello"}, time.Hour); given <- err }()
 		c := <-f.conns
-		first := questions(t, c, 1)
-		go func() { _, err := l.call(t.Context(), frame{Kind: "hello"}, time.Hour); kept <- err }()
-		second := questions(t, c, 1)
+		first := readRequests(t, c, 1)
+		go func() { _, err := l.call(t.Context(), frame{Method: "hello"}, time.Hour); kept <- err }()
+		second := readRequests(t, c, 1)
 		cancel()
 		if err := <-given; !errors.Is(err, context.Canceled) {
 			t.Errorf("given up: %v", err)
@@ -177,7 +177,7 @@ func TestACallThatIsGivenUpLeavesTheConnectionToTheOthers(t *testing.T) {
 	})
 }
 
-func TestABrokenConnectionEndsEveryCallOnIt(t *testing.T) {
+func TestBrokenConnectionFailsPendingCalls(t *testing.T) {
 	for name, breaks := range map[string]func(c net.Conn){
 		"closed":  func(c net.Conn) { c.Close() },
 		"garbage": func(c net.Conn) { c.Write([]byte("HTTP/1.1 400 Bad Request\r\n\r\n")) },
@@ -185,19 +185,19 @@ func TestABrokenConnectionEndsEveryCallOnIt(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := newFar()
-				l := &link{dial: f.dial}
+				f := newFakePeer()
+				l := &peerClient{dial: f.dial}
 				defer l.close()
 				ends := make(chan error, 3)
 				for range 3 {
-					go func() { _, err := l.call(t.Context(), frame{Kind: "hello"}, time.Hour); ends <- err }()
+					go func() { _, err := l.call(t.Context(), frame{Method: "hello"}, time.Hour); ends <- err }()
 				}
 				c := <-f.conns
-				questions(t, c, 3)
+				readRequests(t, c, 3)
 				go breaks(c)
 				for range 3 {
-					if err := <-ends; !errors.Is(err, ErrLinkDown) {
-						t.Errorf("got %v, want %v", err, ErrLinkDown)
+					if err := <-ends; !errors.Is(err, ErrConnectionLost) {
+						t.Errorf("got %v, want %v", err, ErrConnectionLost)
 					}
 				}
 			})
@@ -205,22 +205,22 @@ func TestABrokenConnectionEndsEveryCallOnIt(t *testing.T) {
 	}
 }
 
-func TestAPeerThatDoesNotReadHoldsACallNoLongerThanItsTime(t *testing.T) {
+func TestCallTimesOutWhenPeerDoesNotRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFar()
-		l := &link{dial: f.dial}
+		f := newFakePeer()
+		l := &peerClient{dial: f.dial}
 		defer l.close()
 		before := time.Now()
-		if _, err := l.call(t.Context(), frame{Kind: "hello"}, time.Second); err == nil || time.Since(before) > time.Second {
+		if _, err := l.call(t.Context(), frame{Method: "hello"}, time.Second); err == nil || time.Since(before) > time.Second {
 			t.Errorf("a question that nobody read took %s: %v", time.Since(before), err)
 		}
 	})
 }
 
-func TestADialThatFailsIsTriedAgainByTheNextCall(t *testing.T) {
+func TestNextCallRetriesFailedDial(t *testing.T) {
 	fails := true
-	f := newFar()
-	l := &link{dial: func(ctx context.Context) (net.Conn, error) {
+	f := newFakePeer()
+	l := &peerClient{dial: func(ctx context.Context) (net.Conn, error) {
 		if fails {
 			return nil, errors.New("no route")
 		}
@@ -233,7 +233,7 @@ func TestADialThatFailsIsTriedAgainByTheNextCall(t *testing.T) {
 	fails = false
 	go func() {
 		c := <-f.conns
-		m, _, _ := readFrame(bufio.NewReader(c), maxFrame)
+		m, _, _ := readFrame(bufio.NewReader(c), maxFrameSize)
 		writeFrame(c, frame{ID: m.ID})
 	}()
 	if _, err := l.call(t.Context(), frame{}, time.Hour); err != nil {
@@ -243,34 +243,34 @@ func TestADialThatFailsIsTriedAgainByTheNextCall(t *testing.T) {
 
 // Close is what the end of an agent waits for: it ends calls under way, joins the readers, and nothing dials
 // afterwards.
-func TestCloseEndsCallsJoinsReadersAndRefusesNewOnes(t *testing.T) {
+func TestClientCloseFailsPendingAndNewCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFar()
-		ls := &Links{Dial: func(ctx context.Context, peer string) (net.Conn, error) { return f.dial(ctx) }}
+		f := newFakePeer()
+		ls := &Client{Dial: func(ctx context.Context, peer string) (net.Conn, error) { return f.dial(ctx) }}
 		ends := make(chan error, 4)
 		for i := range 2 {
 			go func() {
-				_, err := ls.call(t.Context(), fmt.Sprint("peer", i), frame{Kind: "hello"}, time.Hour)
+				_, err := ls.call(t.Context(), fmt.Sprint("peer", i), frame{Method: "hello"}, time.Hour)
 				ends <- err
 			}()
-			questions(t, <-f.conns, 1)
+			readRequests(t, <-f.conns, 1)
 		}
 		ls.Close()
 		for range 2 {
-			if err := <-ends; !errors.Is(err, ErrLinkDown) {
-				t.Errorf("got %v, want %v", err, ErrLinkDown)
+			if err := <-ends; !errors.Is(err, ErrConnectionLost) {
+				t.Errorf("got %v, want %v", err, ErrConnectionLost)
 			}
 		}
-		if _, err := ls.to("peer0").call(t.Context(), frame{}, time.Hour); !errors.Is(err, net.ErrClosed) || f.dials != 2 {
+		if _, err := ls.forPeer("peer0").call(t.Context(), frame{}, time.Hour); !errors.Is(err, net.ErrClosed) || f.dials != 2 {
 			t.Errorf("after close: %v, %d connections", err, f.dials)
 		}
 	})
 }
 
-func TestCloseWhileDialingClosesWhatComesOfIt(t *testing.T) {
+func TestCloseDiscardsConnectionOfPendingDial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFar()
-		l := &link{dial: func(ctx context.Context) (net.Conn, error) { <-ctx.Done(); return f.dial(ctx) }}
+		f := newFakePeer()
+		l := &peerClient{dial: func(ctx context.Context) (net.Conn, error) { <-ctx.Done(); return f.dial(ctx) }}
 		end := make(chan error, 1)
 		go func() { _, err := l.call(t.Context(), frame{}, time.Hour); end <- err }()
 		synctest.Wait()
@@ -285,8 +285,8 @@ func TestCloseWhileDialingClosesWhatComesOfIt(t *testing.T) {
 }
 
 // A dial asks which other nodes are connected: they may carry it.
-func TestCloseWaitsForADialThatAsksForAConnection(t *testing.T) {
-	var ls Links
+func TestCloseDoesNotDeadlockWithDial(t *testing.T) {
+	var ls Client
 	begun := make(chan struct{})
 	ls.Dial = func(ctx context.Context, _ string) (net.Conn, error) {
 		close(begun)
@@ -302,14 +302,14 @@ func TestCloseWaitsForADialThatAsksForAConnection(t *testing.T) {
 }
 
 // A witness is 80 ms away, and has not answered for a while. So heartbeats wait when it is back.
-func TestADistantPeerIsReachedAgain(t *testing.T) {
+func TestClientReconnectsToHighLatencyPeer(t *testing.T) {
 	const away, every, limit = 80 * time.Millisecond, 75 * time.Millisecond, 300 * time.Millisecond
 	for _, trips := range []time.Duration{2, 3, 6} { // TCP and TLS; more by way of a third node
 		synctest.Test(t, func(t *testing.T) {
 			back := time.Now().Add(time.Second + time.Millisecond)
 			var all sync.WaitGroup
 			var dials atomic.Int32
-			ls := &Links{Dial: func(ctx context.Context, _ string) (net.Conn, error) {
+			ls := &Client{Dial: func(ctx context.Context, _ string) (net.Conn, error) {
 				shaken := time.After(trips * away)
 				if time.Now().Before(back) {
 					shaken = nil
@@ -323,7 +323,7 @@ func TestADistantPeerIsReachedAgain(t *testing.T) {
 				near, other := net.Pipe()
 				all.Go(func() {
 					for r := bufio.NewReader(other); ; {
-						q, _, err := readFrame(r, maxFrame)
+						q, _, err := readFrame(r, maxFrameSize)
 						if err != nil {
 							return
 						}
@@ -335,7 +335,7 @@ func TestADistantPeerIsReachedAgain(t *testing.T) {
 			answers := make(chan time.Duration, 100)
 			for ; time.Since(back) < time.Second; time.Sleep(every) {
 				all.Go(func() {
-					if _, err := ls.call(t.Context(), "w", frame{Kind: "heartbeat"}, limit); err == nil {
+					if _, err := ls.call(t.Context(), "w", frame{Method: "heartbeat"}, limit); err == nil {
 						answers <- time.Since(back)
 					}
 				})
@@ -351,14 +351,14 @@ func TestADistantPeerIsReachedAgain(t *testing.T) {
 }
 
 // A stolen witness names ever new addresses, and begins a long answer at each of them.
-func TestAFormerAddressKeepsNoConnectionAndNoLongAnswer(t *testing.T) {
-	for name, end := range map[string]func(*Links, net.Conn){
-		"it is not listed any more": func(l *Links, _ net.Conn) { l.Keep(map[string]bool{"other": true}) },
-		"its answer is long":        func(_ *Links, c net.Conn) { _ = binary.Write(c, binary.BigEndian, uint32(maxSmall+1)) },
+func TestClientDropsRemovedPeerAndOversizedResponse(t *testing.T) {
+	for name, end := range map[string]func(*Client, net.Conn){
+		"it is not listed any more": func(l *Client, _ net.Conn) { l.Retain(map[string]bool{"other": true}) },
+		"its answer is long":        func(_ *Client, c net.Conn) { _ = binary.Write(c, binary.BigEndian, uint32(maxRestrictedFrameSize+1)) },
 	} {
-		f := newFar()
-		l := &Links{Small: true, Dial: func(ctx context.Context, _ string) (net.Conn, error) { return f.dial(ctx) }}
-		if _, err := l.to("w@1").connect(t.Context()); err != nil {
+		f := newFakePeer()
+		l := &Client{SmallResponses: true, Dial: func(ctx context.Context, _ string) (net.Conn, error) { return f.dial(ctx) }}
+		if _, err := l.forPeer("w@1").connect(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		c := <-f.conns
@@ -371,19 +371,19 @@ func TestAFormerAddressKeepsNoConnectionAndNoLongAnswer(t *testing.T) {
 	}
 }
 
-func TestOnlyWhatNobodyAskedForIsReadSlowly(t *testing.T) {
-	long := strings.Repeat("x", maxSmall/2)
+func TestOnlyUnsolicitedFramesAreRateLimited(t *testing.T) {
+	long := strings.Repeat("x", maxRestrictedFrameSize/2)
 	for name, tc := range map[string]struct {
 		f     frame
 		times int
 	}{
 		"answers": {frame{ID: 1}, 1000},
-		"calls":   {frame{Call: "raft"}, 1000},
-		"padding": {frame{Kind: long}, 30},
+		"calls":   {frame{ReverseALPN: "raft"}, 1000},
+		"padding": {frame{Method: long}, 30},
 	} {
 		flood := func(t *testing.T) {
-			f := newFar()
-			l := &link{dial: f.dial}
+			f := newFakePeer()
+			l := &peerClient{dial: f.dial}
 			defer l.close()
 			const asked = 200
 			ctx, cancel := context.WithCancel(t.Context())
@@ -391,7 +391,7 @@ func TestOnlyWhatNobodyAskedForIsReadSlowly(t *testing.T) {
 				go l.call(ctx, frame{}, time.Hour)
 			}
 			c := <-f.conns
-			questions(t, c, asked)
+			readRequests(t, c, asked)
 			cancel()
 			synctest.Wait()
 			send := func(f frame, times int) time.Duration {
@@ -403,7 +403,7 @@ func TestOnlyWhatNobodyAskedForIsReadSlowly(t *testing.T) {
 				}
 				return time.Since(begun)
 			}
-			if took := send(frame{Call: "raft"}, 100) + send(frame{ID: 1, Refused: long}, asked); took != 0 {
+			if took := send(frame{ReverseALPN: "raft"}, 100) + send(frame{ID: 1, Error: long}, asked); took != 0 {
 				t.Errorf("some calls and late answers took %v", took)
 			}
 			if took := send(tc.f, tc.times); took < time.Second {
@@ -415,23 +415,23 @@ func TestOnlyWhatNobodyAskedForIsReadSlowly(t *testing.T) {
 }
 
 // With two networks a leader that had got other addresses did not hear a member, whose service was then left dead.
-func TestACallIsAskedForAlsoWhenTheNewestLinkIgnoresThat(t *testing.T) {
+func TestReverseDialIsRequestedOnAllConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, hello := &Server{Who: func(net.Conn) (string, bool) { return "a", true }}, Kind[int, int]{Name: "hello"}
+		s, hello := &Server{Authenticate: func(net.Conn) (string, bool) { return "a", true }}, Method[int, int]{Name: "hello"}
 		Handle(s, hello, func(context.Context, string, int) (int, error) { return 0, nil })
 		dial := func(context.Context, string) (net.Conn, error) {
 			near, far := net.Pipe()
-			go s.Conn(t.Context(), far)
+			go s.ServeConn(t.Context(), far)
 			return near, nil
 		}
 		calls := make(chan string, 2)
-		for _, links := range []*Links{{Dial: dial, Back: func(peer, _ string) { calls <- peer }}, {Dial: dial}} {
+		for _, links := range []*Client{{Dial: dial, DialReverse: func(peer, _ string) { calls <- peer }}, {Dial: dial}} {
 			defer links.Close()
-			if _, err := Ask(t.Context(), links, "b", hello, 0, time.Second); err != nil {
+			if _, err := Call(t.Context(), links, "b", hello, 0, time.Second); err != nil {
 				t.Fatal(err)
 			}
 		}
-		err := s.Call("a", "lease")
+		err := s.RequestReverseDial("a", "lease")
 		if synctest.Wait(); err != nil || len(calls) != 1 {
 			t.Errorf("%d calls: %v", len(calls), err)
 		}

@@ -14,21 +14,21 @@ import (
 	"time"
 )
 
-// pipe is a listener whose connections are dialed in the same process. Who dials is b.
-type pipe struct {
+// pipeListener is a listener whose connections are dialed in the same process. Who dials is b.
+type pipeListener struct {
 	conns chan net.Conn
 	done  chan struct{}
 }
 
-func newPipe() *pipe { return &pipe{make(chan net.Conn), make(chan struct{})} }
+func newPipeListener() *pipeListener { return &pipeListener{make(chan net.Conn), make(chan struct{})} }
 
-func (p *pipe) dial(context.Context, string) (net.Conn, error) {
+func (p *pipeListener) dial(context.Context, string) (net.Conn, error) {
 	near, far := net.Pipe()
 	p.conns <- far
 	return near, nil
 }
 
-func (p *pipe) Accept() (net.Conn, error) {
+func (p *pipeListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-p.conns:
 		return c, nil
@@ -36,16 +36,16 @@ func (p *pipe) Accept() (net.Conn, error) {
 		return nil, net.ErrClosed
 	}
 }
-func (p *pipe) Close() error   { close(p.done); return nil }
-func (p *pipe) Addr() net.Addr { return &net.TCPAddr{} }
+func (p *pipeListener) Close() error   { close(p.done); return nil }
+func (p *pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-// serving runs a server in a bubble, with a link to it.
-func serving(t *testing.T, s *Server, run func(t *testing.T, l *Links)) {
+// withServer runs a server in a bubble, with a link to it.
+func withServer(t *testing.T, s *Server, run func(t *testing.T, l *Client)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		p, l := newPipe(), &Links{}
+		p, l := newPipeListener(), &Client{}
 		l.Dial = p.dial
-		s.Who = func(net.Conn) (string, bool) { return "b", true }
+		s.Authenticate = func(net.Conn) (string, bool) { return "b", true }
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() { defer close(done); s.Serve(ctx, p) }()
@@ -58,20 +58,20 @@ func serving(t *testing.T, s *Server, run func(t *testing.T, l *Links)) {
 }
 
 var (
-	double = Kind[int, int]{Name: "double"}
-	wait   = Kind[time.Duration, struct{}]{Name: "wait"}
-	prompt = Kind[string, string]{Name: "prompt", Prompt: true}
+	doubleMethod = Method[int, int]{Name: "double"}
+	waitMethod   = Method[time.Duration, struct{}]{Name: "wait"}
+	inlineMethod = Method[string, string]{Name: "prompt", Inline: true}
 )
 
 func newServer() *Server {
 	s := &Server{}
-	Handle(s, double, func(_ context.Context, from string, n int) (int, error) {
+	Handle(s, doubleMethod, func(_ context.Context, from string, n int) (int, error) {
 		if n < 0 {
 			return 0, errors.New(from + " asks for nonsense")
 		}
 		return 2 * n, nil
 	})
-	Handle(s, wait, func(ctx context.Context, _ string, d time.Duration) (_ struct{}, err error) {
+	Handle(s, waitMethod, func(ctx context.Context, _ string, d time.Duration) (_ struct{}, err error) {
 		select {
 		case <-time.After(d):
 		case <-ctx.Done():
@@ -79,44 +79,44 @@ func newServer() *Server {
 		}
 		return
 	})
-	Handle(s, prompt, func(_ context.Context, from, text string) (string, error) { return from + " says " + text, nil })
+	Handle(s, inlineMethod, func(_ context.Context, from, text string) (string, error) { return from + " says " + text, nil })
 	return s
 }
 
-func TestQuestionsAreAnswered(t *testing.T) {
-	serving(t, newServer(), func(t *testing.T, l *Links) {
-		if n, err := Ask(t.Context(), l, "a", double, 21, time.Second); n != 42 || err != nil {
+func TestServerDispatchesRequests(t *testing.T) {
+	withServer(t, newServer(), func(t *testing.T, l *Client) {
+		if n, err := Call(t.Context(), l, "a", doubleMethod, 21, time.Second); n != 42 || err != nil {
 			t.Errorf("%d, %v", n, err)
 		}
-		if text, err := Ask(t.Context(), l, "a", prompt, "hello", time.Second); text != "b says hello" || err != nil {
+		if text, err := Call(t.Context(), l, "a", inlineMethod, "hello", time.Second); text != "b says hello" || err != nil {
 			t.Errorf("%q, %v", text, err)
 		}
-		var no Refusal
-		if _, err := Ask(t.Context(), l, "a", double, -1, time.Second); !errors.As(err, &no) ||
-			no.Why != "b asks for nonsense" {
+		var no RemoteError
+		if _, err := Call(t.Context(), l, "a", doubleMethod, -1, time.Second); !errors.As(err, &no) ||
+			no.Message != "b asks for nonsense" {
 			t.Errorf("%v", err)
 		}
-		unknown := Kind[int, int]{Name: "of a later version"}
+		unknown := Method[int, int]{Name: "of a later version"}
 		for range 2 { // the connection lives on
-			if _, err := Ask(t.Context(), l, "a", unknown, 1, time.Second); !errors.As(err, &no) ||
-				!strings.Contains(no.Why, "upgrade") {
+			if _, err := Call(t.Context(), l, "a", unknown, 1, time.Second); !errors.As(err, &no) ||
+				!strings.Contains(no.Message, "upgrade") {
 				t.Errorf("%v", err)
 			}
 		}
-		if _, err := Ask(t.Context(), l, "a", Kind[string, int]{Name: "double"}, "x", time.Second); !errors.As(err, &no) {
+		if _, err := Call(t.Context(), l, "a", Method[string, int]{Name: "double"}, "x", time.Second); !errors.As(err, &no) {
 			t.Errorf("a question of another form: %v", err)
 		}
 	})
 }
 
 // What waits holds up nothing that comes after it on the same connection.
-func TestAQuestionThatWaitsHoldsUpNoOther(t *testing.T) {
-	serving(t, newServer(), func(t *testing.T, l *Links) {
+func TestSlowRequestDoesNotBlockOthers(t *testing.T) {
+	withServer(t, newServer(), func(t *testing.T, l *Client) {
 		done := make(chan error)
-		go func() { _, err := Ask(t.Context(), l, "a", wait, time.Minute, time.Hour); done <- err }()
+		go func() { _, err := Call(t.Context(), l, "a", waitMethod, time.Minute, time.Hour); done <- err }()
 		synctest.Wait()
 		begun := time.Now()
-		if _, err := Ask(t.Context(), l, "a", double, 1, time.Second); err != nil || time.Since(begun) > 0 {
+		if _, err := Call(t.Context(), l, "a", doubleMethod, 1, time.Second); err != nil || time.Since(begun) > 0 {
 			t.Errorf("a question behind it: %v after %v", err, time.Since(begun))
 		}
 		if err := <-done; err != nil || time.Since(begun) != time.Minute {
@@ -126,41 +126,41 @@ func TestAQuestionThatWaitsHoldsUpNoOther(t *testing.T) {
 }
 
 // Whoever has the key of a witness must not keep a member from its heartbeats, over however many connections it asks.
-func TestAPeerHasAFewQuestions(t *testing.T) {
-	serving(t, newServer(), func(t *testing.T, l *Links) {
+func TestConcurrentRequestsPerPeerAreLimited(t *testing.T) {
+	withServer(t, newServer(), func(t *testing.T, l *Client) {
 		var asked sync.WaitGroup
-		for i := range maxServed {
-			asked.Go(func() { Ask(t.Context(), l, strconv.Itoa(i), wait, time.Minute, time.Hour) })
+		for i := range maxConcurrentRequests {
+			asked.Go(func() { Call(t.Context(), l, strconv.Itoa(i), waitMethod, time.Minute, time.Hour) })
 		}
 		synctest.Wait()
-		var no Refusal
-		if _, err := Ask(t.Context(), l, "a", double, 1, time.Second); !errors.As(err, &no) {
+		var no RemoteError
+		if _, err := Call(t.Context(), l, "a", doubleMethod, 1, time.Second); !errors.As(err, &no) {
 			t.Errorf("one more: %v", err)
 		}
-		if _, err := Ask(t.Context(), l, "a", prompt, "hello", time.Second); err != nil {
+		if _, err := Call(t.Context(), l, "a", inlineMethod, "hello", time.Second); err != nil {
 			t.Errorf("a heartbeat: %v", err)
 		}
 		asked.Wait()
 		synctest.Wait()
-		if _, err := Ask(t.Context(), l, "a", double, 1, time.Second); err != nil {
+		if _, err := Call(t.Context(), l, "a", doubleMethod, 1, time.Second); err != nil {
 			t.Errorf("afterwards: %v", err)
 		}
 	})
 }
 
 // A node that cannot call another one asks it, over a connection that it has made, to call.
-func TestAPeerIsAskedToCall(t *testing.T) {
+func TestRequestReverseDial(t *testing.T) {
 	s := newServer()
-	serving(t, s, func(t *testing.T, l *Links) {
-		if s.Called("b") || s.Call("b", "raft") == nil {
+	withServer(t, s, func(t *testing.T, l *Client) {
+		if s.HasConnFrom("b") || s.RequestReverseDial("b", "raft") == nil {
 			t.Error("it has no connection of b")
 		}
 		calls := make(chan string, 1)
-		l.Back = func(peer, alpn string) { calls <- peer + " " + alpn }
-		if _, err := Ask(t.Context(), l, "a", double, 1, time.Second); err != nil {
+		l.DialReverse = func(peer, alpn string) { calls <- peer + " " + alpn }
+		if _, err := Call(t.Context(), l, "a", doubleMethod, 1, time.Second); err != nil {
 			t.Fatal(err)
 		}
-		if err := s.Call("b", "raft"); !s.Called("b") || err != nil {
+		if err := s.RequestReverseDial("b", "raft"); !s.HasConnFrom("b") || err != nil {
 			t.Errorf("%v", err)
 		}
 		if got := <-calls; got != "a raft" {
@@ -170,17 +170,17 @@ func TestAPeerIsAskedToCall(t *testing.T) {
 }
 
 // Who has stolen a witness has a hundred connections to a member, and reads from each at the last moment.
-func TestAPeerThatReadsSlowlyDoesNotHoldWhoAsksItToCall(t *testing.T) {
+func TestSlowReaderDoesNotBlockReverseDialRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &Server{Who: func(net.Conn) (string, bool) { return "w", true }}
+		s := &Server{Authenticate: func(net.Conn) (string, bool) { return "w", true }}
 		for range 100 {
 			near, far := net.Pipe()
-			go s.Conn(t.Context(), slowWriter{far})
+			go s.ServeConn(t.Context(), slowWriter{far})
 			go io.Copy(io.Discard, near)
 		}
 		synctest.Wait()
 		began := time.Now()
-		if err := s.Call("w", "raft"); err != nil || time.Since(began) > 2*writeLimit {
+		if err := s.RequestReverseDial("w", "raft"); err != nil || time.Since(began) > 2*writeTimeout {
 			t.Errorf("%v after %v", err, time.Since(began))
 		}
 	})
@@ -189,13 +189,13 @@ func TestAPeerThatReadsSlowlyDoesNotHoldWhoAsksItToCall(t *testing.T) {
 type slowWriter struct{ net.Conn }
 
 func (c slowWriter) Write(b []byte) (int, error) {
-	time.Sleep(writeLimit / 3)
+	time.Sleep(writeTimeout / 3)
 	return c.Conn.Write(b)
 }
 
-func TestWhoIsNobodyGetsNothing(t *testing.T) {
-	p, s := newPipe(), newServer()
-	s.Who = func(net.Conn) (string, bool) { return "", false }
+func TestUnauthenticatedConnectionIsClosed(t *testing.T) {
+	p, s := newPipeListener(), newServer()
+	s.Authenticate = func(net.Conn) (string, bool) { return "", false }
 	done := make(chan struct{})
 	go func() { defer close(done); s.Serve(t.Context(), p) }()
 	c, err := p.dial(t.Context(), "a")
@@ -210,17 +210,17 @@ func TestWhoIsNobodyGetsNothing(t *testing.T) {
 }
 
 // Who has stolen a witness has a hundred connections to a member, and asks as much as the network carries.
-func TestAPeerWithLittleToSayIsNotHeardOutOfTurn(t *testing.T) {
-	s := &Server{Small: func(string) bool { return true }}
-	length := Kind[string, int]{Name: "length"}
+func TestRestrictedPeerIsRateLimited(t *testing.T) {
+	s := &Server{IsRestricted: func(string) bool { return true }}
+	length := Method[string, int]{Name: "length"}
 	Handle(s, length, func(_ context.Context, _, q string) (int, error) { return len(q), nil })
-	serving(t, s, func(t *testing.T, l *Links) {
-		if _, err := Ask(t.Context(), l, "a", length, strings.Repeat("x", maxSmall), time.Second); err == nil {
+	withServer(t, s, func(t *testing.T, l *Client) {
+		if _, err := Call(t.Context(), l, "a", length, strings.Repeat("x", maxRestrictedFrameSize), time.Second); err == nil {
 			t.Error("a long question was answered")
 		}
 		begun := time.Now()
-		for range 10 * smallPace / smallCost {
-			if n, err := Ask(t.Context(), l, "a", length, "x", time.Second); n != 1 || err != nil {
+		for range 10 * restrictedBytesPerSecond / frameOverhead {
+			if n, err := Call(t.Context(), l, "a", length, "x", time.Second); n != 1 || err != nil {
 				t.Fatal(n, err)
 			}
 		}
@@ -230,14 +230,14 @@ func TestAPeerWithLittleToSayIsNotHeardOutOfTurn(t *testing.T) {
 	})
 }
 
-func TestAllOfAQuestionCountsForThePace(t *testing.T) {
-	s := &Server{Small: func(string) bool { return true }}
-	padded := Kind[int, int]{Name: strings.Repeat("x", 31*smallCost)}
+func TestRateLimitCountsWholeFrame(t *testing.T) {
+	s := &Server{IsRestricted: func(string) bool { return true }}
+	padded := Method[int, int]{Name: strings.Repeat("x", 31*frameOverhead)}
 	Handle(s, padded, func(context.Context, string, int) (int, error) { return 0, nil })
-	serving(t, s, func(t *testing.T, l *Links) {
+	withServer(t, s, func(t *testing.T, l *Client) {
 		begun := time.Now()
-		for range 10 * smallPace / (32 * smallCost) {
-			if _, err := Ask(t.Context(), l, "a", padded, 0, time.Second); err != nil {
+		for range 10 * restrictedBytesPerSecond / (32 * frameOverhead) {
+			if _, err := Call(t.Context(), l, "a", padded, 0, time.Second); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -248,14 +248,14 @@ func TestAllOfAQuestionCountsForThePace(t *testing.T) {
 }
 
 // They would be answered long after the peer was removed, with the rights of the next node of its name.
-func TestWhatIsLeftInTheBuffersIsNotAnswered(t *testing.T) {
+func TestBufferedRequestsAreDroppedAfterDisconnect(t *testing.T) {
 	for name, removed := range map[string]bool{"the peer was removed": true, "it has hung up": false} {
 		s, answered := &Server{}, 0
-		s.Who = func(net.Conn) (string, bool) { return "b", answered == 0 || !removed }
-		Handle(s, prompt, func(context.Context, string, string) (string, error) { answered++; return "", nil })
+		s.Authenticate = func(net.Conn) (string, bool) { return "b", answered == 0 || !removed }
+		Handle(s, inlineMethod, func(context.Context, string, string) (string, error) { answered++; return "", nil })
 		var questions bytes.Buffer
 		for range 10 {
-			if err := writeFrame(&questions, frame{Kind: prompt.Name, Body: []byte(`""`)}); err != nil {
+			if err := writeFrame(&questions, frame{Method: inlineMethod.Name, Body: []byte(`""`)}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -268,7 +268,7 @@ func TestWhatIsLeftInTheBuffersIsNotAnswered(t *testing.T) {
 			}
 		})
 		stop := time.AfterFunc(5*time.Second, func() { near.Close() })
-		s.Conn(t.Context(), near)
+		s.ServeConn(t.Context(), near)
 		stop.Stop()
 		if peer.Wait(); answered != 1 {
 			t.Errorf("%s: %d questions were answered", name, answered)
@@ -276,14 +276,14 @@ func TestWhatIsLeftInTheBuffersIsNotAnswered(t *testing.T) {
 	}
 }
 
-func TestNobodyBooksThePaceInAdvance(t *testing.T) {
+func TestRateLimitCannotBeReservedFarAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, begun := newServer(), time.Now()
 		var thief sync.WaitGroup
 		for range 1000 {
-			thief.Go(func() { s.await(t.Context(), maxSmall) })
+			thief.Go(func() { s.waitForRateLimit(t.Context(), maxRestrictedFrameSize) })
 		}
-		if thief.Wait(); !s.await(t.Context(), smallCost) || time.Since(begun) > 2*smallWait {
+		if thief.Wait(); !s.waitForRateLimit(t.Context(), frameOverhead) || time.Since(begun) > 2*maxRateLimitDelay {
 			t.Errorf("the next witness is not heard, or after %v", time.Since(begun))
 		}
 	})

@@ -8,8 +8,8 @@ import (
 )
 
 // A node behind a tunnel, or with larger packets than its switch, would be up by its heartbeats and get no decision.
-func TestPacketsFitEveryNetwork(t *testing.T) {
-	w := newWorld(t)
+func TestSegmentSizeFitsMinimumMTU(t *testing.T) {
+	w := newFixture(t)
 	m, addr := w.listen(Config{Credentials: w.creds("n1")})
 	accepted := m.Listener(ALPNLease)
 	near, err := w.dialer("n2", addr).Dial(t.Context(), "n1", ALPNLease)

@@ -14,7 +14,7 @@ import (
 	"hacluster/internal/pki"
 )
 
-func (w world) user(name string, alpn string) *tls.Config {
+func (w fixture) user(name string, alpn string) *tls.Config {
 	w.t.Helper()
 	key, csr, err := pki.NewCSR(name)
 	if err != nil {
@@ -31,9 +31,9 @@ func (w world) user(name string, alpn string) *tls.Config {
 	return cfg
 }
 
-// TestUsersSpeakToTheAPIOnly: they have a listener of their own there, until they are removed.
-func TestUsersSpeakToTheAPIOnly(t *testing.T) {
-	w := newWorld(t)
+// TestUsersAreRestrictedToAPI: they have a listener of their own there, until they are removed.
+func TestUsersAreRestrictedToAPI(t *testing.T) {
+	w := newFixture(t)
 	var removed atomic.Bool
 	m, addr := w.listen(Config{Credentials: w.creds("n1"), Allow: func(pki.Identity) error { return nil },
 		AllowUser: func(u pki.User) error {
@@ -42,8 +42,8 @@ func TestUsersSpeakToTheAPIOnly(t *testing.T) {
 			}
 			return nil
 		}})
-	w.greeter(m, ALPNAPI)
-	w.greeter(m, ALPNRaft)
+	w.serveGreeting(m, ALPNAPI)
+	w.serveGreeting(m, ALPNRaft)
 	open := func(name, alpn string) (*tls.Conn, error) {
 		c, err := tls.Dial("tcp", addr, w.user(name, alpn))
 		if err != nil {
@@ -67,8 +67,8 @@ func TestUsersSpeakToTheAPIOnly(t *testing.T) {
 			t.Errorf("%s is served by nobody: %v", name, err)
 		}
 	}
-	users := m.Listener(Users)
-	for _, c := range [][2]string{{"anna", ALPNRaft}, {"anna", alpnThrough}, {"ben", ALPNAPI}} {
+	users := m.Listener(UserProtocol)
+	for _, c := range [][2]string{{"anna", ALPNRaft}, {"anna", alpnRelay}, {"ben", ALPNAPI}} {
 		if err := speak(c[0], c[1]); err == nil || !strings.Contains(err.Error(), "bad certificate") {
 			t.Errorf("%s speaks %s: %v", c[0], c[1], err)
 		}
@@ -88,12 +88,12 @@ func TestUsersSpeakToTheAPIOnly(t *testing.T) {
 	if id, ok := PeerOf(c); ok {
 		t.Errorf("a user is the node %+v", id)
 	}
-	m.Recheck()
+	m.Reauthorize()
 	if _, err := c.Write([]byte("x")); err != nil {
 		t.Errorf("a user who may stay: %v", err)
 	}
 	removed.Store(true)
-	m.Recheck()
+	m.Reauthorize()
 	buf := make([]byte, 1)
 	if _, err := anna.Read(buf); err == nil { // the x
 		_, err = anna.Read(buf)
@@ -103,45 +103,45 @@ func TestUsersSpeakToTheAPIOnly(t *testing.T) {
 	}
 }
 
-func TestWhoIsRefusedTooOftenMustWait(t *testing.T) {
-	var tries Tries
+func TestFailureLimiter(t *testing.T) {
+	var tries FailureLimiter
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	from := netip.MustParseAddr("10.0.0.1")
 	for range 9 {
-		tries.Failed(from, now)
+		tries.RecordFailure(from, now)
 	}
-	if left := tries.Left(from, now); left != 0 {
+	if left := tries.RetryAfter(from, now); left != 0 {
 		t.Errorf("after 9 tries it waits for %s", left)
 	}
-	tries.Failed(from, now.Add(10*time.Second))
-	if left := tries.Left(from, now.Add(20*time.Second)); left != 40*time.Second {
+	tries.RecordFailure(from, now.Add(10*time.Second))
+	if left := tries.RetryAfter(from, now.Add(20*time.Second)); left != 40*time.Second {
 		t.Errorf("after 10 tries it waits for %s", left)
 	}
-	if left := tries.Left(from.Next(), now); left != 0 {
+	if left := tries.RetryAfter(from.Next(), now); left != 0 {
 		t.Errorf("another machine waits for %s", left)
 	}
-	if left := tries.Left(from, now.Add(time.Minute)); left != 0 {
+	if left := tries.RetryAfter(from, now.Add(time.Minute)); left != 0 {
 		t.Errorf("after a minute it waits for %s", left)
 	}
-	tries.Failed(from, now.Add(time.Minute))
-	if left := tries.Left(from, now.Add(time.Minute)); left != 0 {
+	tries.RecordFailure(from, now.Add(time.Minute))
+	if left := tries.RetryAfter(from, now.Add(time.Minute)); left != 0 {
 		t.Errorf("it waits for %s for what is forgotten", left)
 	}
 	six := netip.MustParseAddr("2001:db8::1")
 	for range 10 {
-		tries.Failed(six, now)
+		tries.RecordFailure(six, now)
 		six = six.Next()
 	}
-	if tries.Left(six, now) == 0 {
+	if tries.RetryAfter(six, now) == 0 {
 		t.Error("a machine changes its address and goes on")
 	}
 	many := from
 	for range 3 * maxSources {
 		many = many.Next()
-		tries.Failed(many, now.Add(time.Minute))
+		tries.RecordFailure(many, now.Add(time.Minute))
 	}
-	if len(tries.by) > maxSources {
-		t.Errorf("%d sources are remembered", len(tries.by))
+	if len(tries.sources) > maxSources {
+		t.Errorf("%d sources are remembered", len(tries.sources))
 	}
 }
 
@@ -149,11 +149,11 @@ func TestWhoIsRefusedTooOftenMustWait(t *testing.T) {
 // the address of a node.
 func TestRefusedCertificatesAreLimited(t *testing.T) {
 	for _, ours := range []bool{false, true} {
-		w := newWorld(t)
-		m, addr := w.listen(Config{Credentials: w.creds("n1"), Ours: func(netip.Addr) bool { return ours }})
-		w.greeter(m, ALPNRaft)
-		for range maxRefused {
-			m.tries.Failed(netip.MustParseAddr("127.0.0.1"), time.Now())
+		w := newFixture(t)
+		m, addr := w.listen(Config{Credentials: w.creds("n1"), IsClusterAddress: func(netip.Addr) bool { return ours }})
+		w.serveGreeting(m, ALPNRaft)
+		for range maxRejectedCerts {
+			m.certFailures.RecordFailure(netip.MustParseAddr("127.0.0.1"), time.Now())
 		}
 		c, err := w.dialer("n2", addr).Dial(t.Context(), "n1", ALPNRaft)
 		if (err == nil) != ours {

@@ -23,32 +23,32 @@ const (
 	ALPNAPI   = "http/1.1" // the name that net/http negotiates
 	ALPNJoin  = "had-join/2"
 
-	// Users is no protocol, but the name by which a Mux delivers the connections of users, who speak ALPNAPI.
-	Users = "users"
+	// UserProtocol is no protocol, but the name by which a Mux delivers the connections of users, who speak ALPNAPI.
+	UserProtocol = "users"
 )
 
 const (
-	defaultHandshake = 5 * time.Second
-	defaultDeadAfter = 5 * time.Second
+	defaultHandshakeTimeout = 5 * time.Second
+	defaultDeadPeerTimeout  = 5 * time.Second
 )
 
 // Conn is a connection whose TLS handshake is done.
 type Conn struct {
 	*tls.Conn
-	raw     net.Conn     // below TLS: a socket, or the connection to the node that carries it
-	peer    pki.Identity // zero on the join protocol, where the caller has no certificate
-	user    pki.User
-	alpn    string // the protocol for which a Mux has delivered it
-	via     string // the node that carries it; empty: none does
-	release func() // removes it from the Mux and the Paths that track it; nil: none does
-	once    sync.Once
-	aborted atomic.Bool // it is tracked until its user closes it
+	raw         net.Conn     // below TLS: a socket, or the connection to the node that carries it
+	peer        pki.Identity // zero on the join protocol, where the caller has no certificate
+	user        pki.User
+	alpn        string // the protocol for which a Mux has delivered it
+	relay       string // the node that carries it; empty: none does
+	untrack     func() // removes it from the Mux and the Paths that track it; nil: none does
+	untrackOnce sync.Once
+	aborted     atomic.Bool // it is tracked until its user closes it
 }
 
 // Close ends the connection, orderly where the peer still listens.
 func (c *Conn) Close() error {
-	if c.release != nil {
-		c.once.Do(c.release)
+	if c.untrack != nil {
+		c.untrackOnce.Do(c.untrack)
 	}
 	return c.Conn.Close()
 }
@@ -85,7 +85,7 @@ func UserOf(c net.Conn) (pki.User, bool) {
 
 type peerKey struct{}
 
-// ConnContext is for http.Server.ConnContext: handlers find the peer with PeerFrom.
+// ConnContext is for http.Server.ConnContext: handlers find the peer with PeerFromContext.
 func ConnContext(ctx context.Context, c net.Conn) context.Context {
 	if id, ok := PeerOf(c); ok {
 		return context.WithValue(ctx, peerKey{}, id)
@@ -93,25 +93,25 @@ func ConnContext(ctx context.Context, c net.Conn) context.Context {
 	return ctx
 }
 
-// PeerFrom is the node that sent a request; false where the request did not come from one.
-func PeerFrom(ctx context.Context) (pki.Identity, bool) {
+// PeerFromContext is the node that sent a request; false where the request did not come from one.
+func PeerFromContext(ctx context.Context) (pki.Identity, bool) {
 	id, ok := ctx.Value(peerKey{}).(pki.Identity)
 	return id, ok
 }
 
-// keepAlive finds out about a dead peer while nothing is sent; while something is, the user timeout does. The kernel
+// keepAliveConfig finds out about a dead peer while nothing is sent; while something is, the user timeout does. The kernel
 // counts in whole seconds.
-func keepAlive(deadAfter time.Duration) net.KeepAliveConfig {
+func keepAliveConfig(deadAfter time.Duration) net.KeepAliveConfig {
 	return net.KeepAliveConfig{Enable: true, Idle: max(time.Second, deadAfter/2), Interval: time.Second, Count: 3}
 }
 
-// DeadAfter returns how long a peer may be unresponsive before its connection is closed. It is called for each new
+// TimeoutFunc returns how long a peer may be unresponsive before its connection is closed. It is called for each new
 // connection, because the timing of a cluster can change. A nil function means 5 seconds.
-type DeadAfter func() time.Duration
+type TimeoutFunc func() time.Duration
 
-func (f DeadAfter) get() time.Duration {
+func (f TimeoutFunc) get() time.Duration {
 	if f == nil {
-		return defaultDeadAfter
+		return defaultDeadPeerTimeout
 	}
 	return f()
 }

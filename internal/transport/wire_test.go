@@ -26,21 +26,21 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const clusterID = "c0ffee"
 
-type world struct {
+type fixture struct {
 	t  *testing.T
 	ca *pki.CA
 }
 
-func newWorld(t *testing.T) world {
+func newFixture(t *testing.T) fixture {
 	t.Helper()
 	ca, err := pki.NewCA("shop", clusterID)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return world{t, ca}
+	return fixture{t, ca}
 }
 
-func (w world) creds(name string) *pki.Credentials {
+func (w fixture) creds(name string) *pki.Credentials {
 	w.t.Helper()
 	key, csr, err := pki.NewCSR(name)
 	if err != nil {
@@ -57,7 +57,7 @@ func (w world) creds(name string) *pki.Credentials {
 	return c
 }
 
-func (w world) listen(cfg Config) (*Mux, string) {
+func (w fixture) listen(cfg Config) (*Mux, string) {
 	w.t.Helper()
 	m, err := Listen([]string{"127.0.0.1:0"}, cfg)
 	if err != nil {
@@ -71,8 +71,8 @@ func (w world) listen(cfg Config) (*Mux, string) {
 	return m, m.Addrs()[0].String()
 }
 
-// greeter answers every connection of a protocol with its name and the peer's.
-func (w world) greeter(m *Mux, alpn string) {
+// serveGreeting answers every connection of a protocol with its name and the peer's.
+func (w fixture) serveGreeting(m *Mux, alpn string) {
 	ln := m.Listener(alpn)
 	done := make(chan struct{})
 	go func() {
@@ -90,11 +90,11 @@ func (w world) greeter(m *Mux, alpn string) {
 	w.t.Cleanup(func() { ln.Close(); <-done })
 }
 
-func (w world) dialer(name string, addrs ...string) *Dialer {
+func (w fixture) dialer(name string, addrs ...string) *Dialer {
 	return &Dialer{Credentials: w.creds(name), Resolve: func(string) []string { return addrs }}
 }
 
-func read(t *testing.T, c net.Conn) (string, error) {
+func readAll(t *testing.T, c net.Conn) (string, error) {
 	t.Helper()
 	defer c.Close()
 	if err := c.SetDeadline(time.Now().Add(10 * time.Second)); err != nil {
@@ -110,16 +110,16 @@ func mustGreet(t *testing.T, d *Dialer, node, alpn, want string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := read(t, c); got != want || err != nil {
+	if got, err := readAll(t, c); got != want || err != nil {
 		t.Errorf("got %q, %v; want %q", got, err, want)
 	}
 }
 
 func TestEachProtocolReachesItsListener(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	m, addr := w.listen(Config{Credentials: w.creds("n1")})
-	w.greeter(m, ALPNRaft)
-	w.greeter(m, ALPNLease)
+	w.serveGreeting(m, ALPNRaft)
+	w.serveGreeting(m, ALPNLease)
 	d := w.dialer("n2", addr)
 	mustGreet(t, d, "n1", ALPNRaft, "had-raft/2 for n2")
 	mustGreet(t, d, "n1", ALPNLease, "had-lease/2 for n2")
@@ -129,16 +129,16 @@ func TestEachProtocolReachesItsListener(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, _ := read(t, c); got != "" {
+	if got, _ := readAll(t, c); got != "" {
 		t.Errorf("got %q from a protocol nobody serves", got)
 	}
 }
 
 func TestHTTPRunsOnTheSamePort(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	m, addr := w.listen(Config{Credentials: w.creds("n1")})
 	srv := &http.Server{ConnContext: ConnContext, Handler: http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
-		id, ok := PeerFrom(r.Context())
+		id, ok := PeerFromContext(r.Context())
 		fmt.Fprint(rw, id.Name, " ", ok)
 	})}
 	done := make(chan error, 1)
@@ -160,19 +160,19 @@ func TestHTTPRunsOnTheSamePort(t *testing.T) {
 }
 
 func TestJoinNeedsNoCertificateAndGetsNothingElse(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	m, addr := w.listen(Config{Credentials: w.creds("n1")})
 	for _, alpn := range []string{ALPNRaft, ALPNLease, ALPNAPI, ALPNJoin} {
-		w.greeter(m, alpn)
+		w.serveGreeting(m, alpn)
 	}
 	c, err := DialJoin(t.Context(), []string{addr}, w.ca.Fingerprint())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := read(t, c); got != "had-join/2 for " {
+	if got, err := readAll(t, c); got != "had-join/2 for " {
 		t.Errorf("join: %q, %v", got, err)
 	}
-	other := newWorld(t)
+	other := newFixture(t)
 	if _, err := DialJoin(t.Context(), []string{addr}, other.ca.Fingerprint()); err == nil ||
 		!strings.Contains(err.Error(), "fingerprint") {
 		t.Errorf("join with the token of another cluster: %v", err)
@@ -183,17 +183,17 @@ func TestJoinNeedsNoCertificateAndGetsNothingElse(t *testing.T) {
 		if err != nil {
 			continue
 		}
-		if got, err := read(t, c); got != "" && got != "had-join/2 for " || len(protos) < 2 && err == nil {
+		if got, err := readAll(t, c); got != "" && got != "had-join/2 for " || len(protos) < 2 && err == nil {
 			t.Errorf("without a certificate %q gave %q, %v", protos, got, err)
 		}
 	}
 }
 
 // Certificates are parsed before anybody asks whose they are. TLS allows 256 KiB of them, which took up to 43 ms.
-func TestALongHandshakeIsRefused(t *testing.T) {
-	w := newWorld(t)
+func TestOversizedHandshakeIsRejected(t *testing.T) {
+	w := newFixture(t)
 	m, addr := w.listen(Config{Credentials: w.creds("n1")})
-	w.greeter(m, ALPNRaft)
+	w.serveGreeting(m, ALPNRaft)
 	for copies, heard := range map[int]bool{1: true, 100: false} {
 		cfg := w.creds("n2").Client("n1", nil, ALPNRaft)
 		own, _ := cfg.GetClientCertificate(nil)
@@ -203,7 +203,7 @@ func TestALongHandshakeIsRefused(t *testing.T) {
 		got := ""
 		c, err := tls.Dial("tcp", addr, cfg)
 		if err == nil {
-			got, err = read(t, c)
+			got, err = readAll(t, c)
 		}
 		if (got != "") != heard {
 			t.Errorf("with its certificates %d times: %q, %v", copies, got, err)
@@ -211,8 +211,8 @@ func TestALongHandshakeIsRefused(t *testing.T) {
 	}
 }
 
-func TestStrangersAreRefused(t *testing.T) {
-	w, other := newWorld(t), newWorld(t)
+func TestUnauthorizedNodesAreRejected(t *testing.T) {
+	w, other := newFixture(t), newFixture(t)
 	removed := w.creds("n3")
 	var refuse atomic.Bool
 	allow := func(id pki.Identity) error {
@@ -222,7 +222,7 @@ func TestStrangersAreRefused(t *testing.T) {
 		return nil
 	}
 	m, addr := w.listen(Config{Credentials: w.creds("n1"), Allow: allow})
-	w.greeter(m, ALPNRaft)
+	w.serveGreeting(m, ALPNRaft)
 	at := func(string) []string { return []string{addr} }
 
 	t.Run("a node of another CA", func(t *testing.T) {
@@ -230,14 +230,14 @@ func TestStrangersAreRefused(t *testing.T) {
 			t.Error("it believed the peer")
 		}
 		open, addr := w.listen(Config{Credentials: w.creds("n1")}) // Allow would have to know n2 by its key
-		w.greeter(open, ALPNRaft)
+		w.serveGreeting(open, ALPNRaft)
 		blind := other.creds("n2").Client("n1", nil, ALPNRaft)
 		blind.InsecureSkipVerify, blind.VerifyConnection = true, nil
 		c, err := tls.Dial("tcp", addr, blind)
 		if err != nil {
 			return
 		}
-		if got, err := read(t, c); got != "" || err == nil {
+		if got, err := readAll(t, c); got != "" || err == nil {
 			t.Errorf("the peer gave it %q, %v", got, err)
 		}
 	})
@@ -262,27 +262,27 @@ func TestStrangersAreRefused(t *testing.T) {
 		}
 		defer in.Close()
 		refuse.Store(true)
-		m.Recheck()
+		m.Reauthorize()
 		if id, ok := PeerOf(in); ok {
 			t.Errorf("what is left to read counts as said by %s", id.Name)
 		}
-		if got, err := read(t, c); got != "" {
+		if got, err := readAll(t, c); got != "" {
 			t.Errorf("open connection: %q, %v", got, err)
 		}
 		c, err = d.Dial(t.Context(), "n1", ALPNRaft)
 		if err != nil {
 			return
 		}
-		if got, err := read(t, c); got != "" || err == nil {
+		if got, err := readAll(t, c); got != "" || err == nil {
 			t.Errorf("new connection: %q, %v", got, err)
 		}
 	})
 }
 
-func TestBrokenPeersChangeNothing(t *testing.T) {
-	w := newWorld(t)
-	m, addr := w.listen(Config{Credentials: w.creds("n1"), Handshake: 300 * time.Millisecond})
-	w.greeter(m, ALPNRaft)
+func TestMuxSurvivesMalformedHandshakes(t *testing.T) {
+	w := newFixture(t)
+	m, addr := w.listen(Config{Credentials: w.creds("n1"), HandshakeTimeout: 300 * time.Millisecond})
+	w.serveGreeting(m, ALPNRaft)
 	d := w.dialer("n2", addr)
 	open := func(t *testing.T) net.Conn {
 		t.Helper()
@@ -301,7 +301,7 @@ func TestBrokenPeersChangeNothing(t *testing.T) {
 			if tc, ok := c.(*net.TCPConn); ok {
 				tc.CloseWrite()
 			}
-			if got, _ := read(t, c); strings.Contains(got, "raft") {
+			if got, _ := readAll(t, c); strings.Contains(got, "raft") {
 				t.Errorf("garbage was answered with %q", got)
 			}
 		}
@@ -325,10 +325,10 @@ func TestBrokenPeersChangeNothing(t *testing.T) {
 }
 
 func TestThousandSilentConnections(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	// A long handshake bound: the flood must not be survived by waiting.
-	m, addr := w.listen(Config{Credentials: w.creds("n1"), Handshake: time.Minute})
-	w.greeter(m, ALPNRaft)
+	m, addr := w.listen(Config{Credentials: w.creds("n1"), HandshakeTimeout: time.Minute})
+	w.serveGreeting(m, ALPNRaft)
 	for range 1000 {
 		c, err := net.Dial("tcp", addr)
 		if err != nil {
@@ -348,10 +348,10 @@ func TestThousandSilentConnections(t *testing.T) {
 	}
 }
 
-func TestFloodDrivesOutItself(t *testing.T) {
-	w := newWorld(t)
+func TestHandshakeFloodEvictsOnlyItsSource(t *testing.T) {
+	w := newFixture(t)
 	var log bytes.Buffer
-	m, addr := w.listen(Config{Credentials: w.creds("n1"), Handshake: time.Minute,
+	m, addr := w.listen(Config{Credentials: w.creds("n1"), HandshakeTimeout: time.Minute,
 		Log: slog.New(slog.NewTextHandler(&log, nil))})
 	from := func(ip string) net.Conn {
 		d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(ip)}}
@@ -379,9 +379,9 @@ func TestFloodDrivesOutItself(t *testing.T) {
 }
 
 func TestDialTriesEveryAddress(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	m, addr := w.listen(Config{Credentials: w.creds("n1")})
-	w.greeter(m, ALPNRaft)
+	w.serveGreeting(m, ALPNRaft)
 	refused, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -400,7 +400,7 @@ func TestDialTriesEveryAddress(t *testing.T) {
 	if took := time.Since(start); took > 3*time.Second {
 		t.Errorf("needed %v past a refusing and a silent address", took)
 	}
-	if got := d.order("n1")[0]; got != addr {
+	if got := d.candidateAddrs("n1")[0]; got != addr {
 		t.Errorf("tries %s first next time, not the good %s", got, addr)
 	}
 	none := w.dialer("n2", refused.Addr().String(), silent.Addr().String())
@@ -416,32 +416,32 @@ func TestDialTriesEveryAddress(t *testing.T) {
 }
 
 // While no name server answers, a node is still found where it was last.
-func TestANameIsRememberedWithItsIP(t *testing.T) {
-	w := newWorld(t)
+func TestDialCachesResolvedIP(t *testing.T) {
+	w := newFixture(t)
 	m, addr := w.listen(Config{Credentials: w.creds("n1")})
-	w.greeter(m, ALPNLease)
+	w.serveGreeting(m, ALPNLease)
 	_, port, _ := net.SplitHostPort(addr)
 	d := w.dialer("n2", "localhost:"+port)
-	d.Hosts = NewHosts(nil)
+	d.Hosts = NewHostCache(nil)
 	mustGreet(t, d, "n1", ALPNLease, "had-lease/2 for n2")
-	if got := d.order("n1"); !slices.Equal(got, []string{"localhost:" + port, addr}) {
+	if got := d.candidateAddrs("n1"); !slices.Equal(got, []string{"localhost:" + port, addr}) {
 		t.Errorf("it is looked for at %v, want %s too", got, addr)
 	}
 	d.Resolve = func(string) []string { return []string{"unknown.invalid:" + port} }
-	d.Hosts = NewHosts(map[string]string{"unknown.invalid:" + port: addr})
+	d.Hosts = NewHostCache(map[string]string{"unknown.invalid:" + port: addr})
 	mustGreet(t, d, "n1", ALPNLease, "had-lease/2 for n2")
 }
 
 // The second network of a node is only ever called in this way, until the first one is out.
-func TestTheNameOfASpareAddressIsRememberedToo(t *testing.T) {
-	w := newWorld(t)
+func TestDialAddressCachesResolvedIP(t *testing.T) {
+	w := newFixture(t)
 	m, addr := w.listen(Config{Credentials: w.creds("n1")})
-	w.greeter(m, ALPNLease)
+	w.serveGreeting(m, ALPNLease)
 	_, port, _ := net.SplitHostPort(addr)
 	d := w.dialer("n2")
-	d.Hosts = NewHosts(map[string]string{"unknown.invalid:" + port: addr, "localhost:" + port: "127.0.0.1:1"})
+	d.Hosts = NewHostCache(map[string]string{"unknown.invalid:" + port: addr, "localhost:" + port: "127.0.0.1:1"})
 	for _, name := range []string{"localhost:" + port, "unknown.invalid:" + port} {
-		c, err := d.To(t.Context(), "n1", name, ALPNLease)
+		c, err := d.DialAddress(t.Context(), "n1", name, ALPNLease)
 		if err != nil || d.Hosts.IP(name) != addr {
 			t.Fatalf("%s is at %q: %v", name, d.Hosts.IP(name), err)
 		}
@@ -450,7 +450,7 @@ func TestTheNameOfASpareAddressIsRememberedToo(t *testing.T) {
 }
 
 func TestListenReportsEveryAddress(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	_, addr := w.listen(Config{Credentials: w.creds("n1")})
 	_, err := Listen([]string{addr, "127.0.0.1:99999"}, Config{Credentials: w.creds("n1")})
 	if err == nil || !strings.Contains(err.Error(), "another had") || !strings.Contains(err.Error(), "99999") {
@@ -459,7 +459,7 @@ func TestListenReportsEveryAddress(t *testing.T) {
 }
 
 // The supervisor would take the agent for frozen, and nothing would name the cause.
-func TestListenDoesNotWaitForASilentNameServer(t *testing.T) {
+func TestListenTimesOutOnUnresponsiveDNS(t *testing.T) {
 	silent := &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
 		<-t.Context().Done()
 		return nil, t.Context().Err()
@@ -468,22 +468,22 @@ func TestListenDoesNotWaitForASilentNameServer(t *testing.T) {
 	net.DefaultResolver = silent
 	defer func() { net.DefaultResolver = usual }()
 	begun := time.Now()
-	_, err := Listen([]string{"n1.example.org:0"}, Config{Credentials: newWorld(t).creds("n1")})
+	_, err := Listen([]string{"n1.example.org:0"}, Config{Credentials: newFixture(t).creds("n1")})
 	took := time.Since(begun)
-	if err == nil || !strings.Contains(err.Error(), "/etc/hosts") || took > lookupTime+3*time.Second {
+	if err == nil || !strings.Contains(err.Error(), "/etc/hosts") || took > lookupTimeout+3*time.Second {
 		t.Errorf("after %v: %v", took, err)
 	}
 	begun = time.Now()
-	m, err := Listen([]string{"n1.example.org:0"}, Config{Credentials: newWorld(t).creds("n1"),
-		Hosts: NewHosts(map[string]string{"n1.example.org:0": "127.0.0.1:0"})})
-	if took := time.Since(begun); err != nil || took > lookupTime/2 {
+	m, err := Listen([]string{"n1.example.org:0"}, Config{Credentials: newFixture(t).creds("n1"),
+		Hosts: NewHostCache(map[string]string{"n1.example.org:0": "127.0.0.1:0"})})
+	if took := time.Since(begun); err != nil || took > lookupTimeout/2 {
 		t.Fatalf("with a known IP, after %v: %v", took, err)
 	}
 	m.Close()
 }
 
-func TestCloseEndsEverything(t *testing.T) {
-	w := newWorld(t)
+func TestMuxCloseClosesListenersAndConnections(t *testing.T) {
+	w := newFixture(t)
 	m, addr := w.listen(Config{Credentials: w.creds("n1")})
 	ln := m.Listener(ALPNRaft)
 	d := w.dialer("n2", addr)
@@ -503,7 +503,7 @@ func TestCloseEndsEverything(t *testing.T) {
 	if _, err := ln.Accept(); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("Accept after Close: %v", err)
 	}
-	if got, _ := read(t, c); got != "" {
+	if got, _ := readAll(t, c); got != "" {
 		t.Errorf("open connection gave %q", got)
 	}
 	if _, err := d.Dial(t.Context(), "n1", ALPNRaft); err == nil {
@@ -512,8 +512,8 @@ func TestCloseEndsEverything(t *testing.T) {
 }
 
 // A node that joins has a connection for a second, and somebody without a token must not end it.
-func TestAFloodOfJoinsDrivesOutItself(t *testing.T) {
-	w := newWorld(t)
+func TestJoinFloodEvictsOnlyItsSource(t *testing.T) {
+	w := newFixture(t)
 	m, addr := w.listen(Config{Credentials: w.creds("n1")})
 	m.Listener(ALPNJoin)
 	from := func(ip string) *tls.Conn {
@@ -526,19 +526,19 @@ func TestAFloodOfJoinsDrivesOutItself(t *testing.T) {
 		return c
 	}
 	from("127.0.0.2") // the oldest, but alone
-	for range MaxJoins + 4 {
+	for range MaxJoinConns + 4 {
 		from("127.0.0.3")
 	}
 	testutil.Eventually(t, "the flood is taken in", func() bool {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		return len(m.joins) == MaxJoins && addrOf(m.joins[0].RemoteAddr()).String() == "127.0.0.2"
+		return len(m.joins) == MaxJoinConns && addrOf(m.joins[0].RemoteAddr()).String() == "127.0.0.2"
 	})
 }
 
 // Whoever has the key of a witness must not exhaust the memory of the members.
-func TestANodeHasAFewConnections(t *testing.T) {
-	w := newWorld(t)
+func TestConnectionsPerNodeAreLimited(t *testing.T) {
+	w := newFixture(t)
 	m, addr := w.listen(Config{Credentials: w.creds("n1")})
 	ln := m.Listener(ALPNLease)
 	go func() {
@@ -547,7 +547,7 @@ func TestANodeHasAFewConnections(t *testing.T) {
 		}
 	}()
 	d := w.dialer("w", addr)
-	for range maxOfOne + 5 {
+	for range maxConnsPerIdentity + 5 {
 		c, err := d.Dial(t.Context(), "n1", ALPNLease)
 		if err != nil {
 			t.Fatal(err)
@@ -561,14 +561,14 @@ func TestANodeHasAFewConnections(t *testing.T) {
 	})
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if n := len(m.conns); n != maxOfOne {
+	if n := len(m.conns); n != maxConnsPerIdentity {
 		t.Errorf("%d are open", n)
 	}
 }
 
 // A peer can hold the end of its handshake back until it was removed. Its certificate has passed by then.
-func TestANodeThatIsRemovedDuringItsHandshakeIsRefused(t *testing.T) {
-	w := newWorld(t)
+func TestNodeRemovedDuringHandshakeIsRejected(t *testing.T) {
+	w := newFixture(t)
 	once := func() func(pki.Identity) error {
 		var removed atomic.Bool
 		return func(pki.Identity) error {
@@ -580,18 +580,18 @@ func TestANodeThatIsRemovedDuringItsHandshakeIsRefused(t *testing.T) {
 	}
 	t.Run("it calls", func(t *testing.T) {
 		m, addr := w.listen(Config{Credentials: w.creds("n1"), Allow: once()})
-		w.greeter(m, ALPNAPI)
+		w.serveGreeting(m, ALPNAPI)
 		c, err := w.dialer("n2", addr).Dial(t.Context(), "n1", ALPNAPI)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, _ := read(t, c); got != "" {
+		if got, _ := readAll(t, c); got != "" {
 			t.Errorf("it is served: %q", got)
 		}
 	})
 	t.Run("it is called", func(t *testing.T) {
 		m, addr := w.listen(Config{Credentials: w.creds("n2")})
-		w.greeter(m, ALPNRaft)
+		w.serveGreeting(m, ALPNRaft)
 		d := w.dialer("n1", addr)
 		d.Allow = once()
 		if c, err := d.Dial(t.Context(), "n2", ALPNRaft); err == nil {
@@ -602,7 +602,7 @@ func TestANodeThatIsRemovedDuringItsHandshakeIsRefused(t *testing.T) {
 }
 
 func TestVersion1ProtocolsAreRefused(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	_, addr := w.listen(Config{Credentials: w.creds("n1")})
 	for alpn, accepted := range map[string]bool{ALPNRaft: true, "had-raft/1": false, "had-lease/1": false,
 		"had-join/1": false} {

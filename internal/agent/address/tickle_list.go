@@ -15,7 +15,7 @@ import (
 )
 
 // Ask sends a list to a node that may be the next owner.
-var Ask = transport.Kind[List, struct{}]{Name: "connections"}
+var Ask = transport.Method[List, struct{}]{Name: "connections"}
 
 // List is the open connections of an address, which its owner sends to the other possible owners. A newer list replaces
 // an older one completely.

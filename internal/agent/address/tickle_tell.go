@@ -45,7 +45,7 @@ type ConfigOfTickle struct {
 	Clock clock.Clock
 	Log   *slog.Logger
 	// Links are not those of the leases: a list is long, and a slow peer must not delay a heartbeat.
-	Links *transport.Links
+	Links *transport.Client
 }
 
 // Teller sends the connections of this node's addresses to their possible next owners, and keeps the lists of other
@@ -200,7 +200,7 @@ func (p *tellee) knows(l List) bool {
 // tries come at growing intervals.
 func (t *Teller) tellOne(ctx context.Context, p *tellee, lists []List) {
 	for _, l := range lists {
-		if _, err := transport.Ask(ctx, t.Links, p.name, Ask, l, tellTimeout); err != nil {
+		if _, err := transport.Call(ctx, t.Links, p.name, Ask, l, tellTimeout); err != nil {
 			p.pause = backoff.Policy{Initial: tellPause, Max: tellLongest}.Next(p.pause)
 			p.next = t.Clock().Add(p.pause)
 			t.Log.Debug("telling of connections", "peer", p.name, "group", l.Group, "err", err)

@@ -245,7 +245,7 @@ func (b *Backend) Join(ctx context.Context, j api.JoinRequest) (api.JoinResponse
 // know already that the witness was removed.
 func (b *Backend) mayWrite(ctx context.Context, w *api.Request) error {
 	from := b.Node
-	if peer, ok := transport.PeerFrom(ctx); ok {
+	if peer, ok := transport.PeerFromContext(ctx); ok {
 		from = peer.Name
 	}
 	token, isToken := (*w).(api.TokenRequest)

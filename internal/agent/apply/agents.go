@@ -115,7 +115,7 @@ func (l *Leader) specs(next config.Cluster,
 
 // askEach asks every node that is up its own question at the same time. Those that do not answer within wait are left
 // out.
-func askEach[Q, A any](ctx context.Context, l *Leader, ask map[string]Q, kind transport.Kind[Q, A],
+func askEach[Q, A any](ctx context.Context, l *Leader, ask map[string]Q, kind transport.Method[Q, A],
 	self func(context.Context, Q) A, wait time.Duration) map[string]A {
 	var mu sync.Mutex
 	var asked sync.WaitGroup
@@ -130,7 +130,7 @@ func askEach[Q, A any](ctx context.Context, l *Leader, ask map[string]Q, kind tr
 				a = self(ctx, q)
 			} else {
 				var err error
-				if a, err = transport.Ask(ctx, l.Links, node, kind, q, wait); err != nil {
+				if a, err = transport.Call(ctx, l.Links, node, kind, q, wait); err != nil {
 					l.Self.Log.Warn("asking a node about a new configuration", "node", node, "question", kind.Name, "err", err)
 					return
 				}

@@ -16,7 +16,7 @@ import (
 // A machine without power refuses no connection. Each question to it took 5 s, and hactl waits for 10.
 func TestANodeThatIsSilentIsNotWaitedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		links := &transport.Links{Dial: func(ctx context.Context, _ string) (net.Conn, error) {
+		links := &transport.Client{Dial: func(ctx context.Context, _ string) (net.Conn, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}}
@@ -24,7 +24,7 @@ func TestANodeThatIsSilentIsNotWaitedFor(t *testing.T) {
 		l := &Leader{Self: &Member{Node: "a", Log: slog.New(slog.DiscardHandler)}, Links: links,
 			Controller: controller.New(controller.Config{}), Timing: func() lease.Timing { return lease.Timing{} }}
 		began := time.Now()
-		said := askEach(t.Context(), l, map[string]int{"a": 1, "b": 2}, transport.Kind[int, int]{Name: "double"},
+		said := askEach(t.Context(), l, map[string]int{"a": 1, "b": 2}, transport.Method[int, int]{Name: "double"},
 			func(_ context.Context, n int) int { return 2 * n }, agentWait)
 		if took := time.Since(began); len(said) != 1 || said["a"] != 2 || took > time.Second {
 			t.Errorf("%v after %s", said, took)

@@ -29,7 +29,7 @@ import (
 // Leader is the part that runs on the leader.
 type Leader struct {
 	Self  *Member
-	Links *transport.Links // to the other members
+	Links *transport.Client // to the other members
 	Clock clock.Clock
 	Raft  interface {
 		State() cluster.State

@@ -21,7 +21,7 @@ import (
 const containmentWait = 4 * time.Second
 
 // askContainment checks whether a member could kill these exclusive services. The response is by GROUP/RESOURCE.
-var askContainment = transport.Kind[containmentRequest, map[string]containment.Violation]{Name: "containment"}
+var askContainment = transport.Method[containmentRequest, map[string]containment.Violation]{Name: "containment"}
 
 type containmentRequest struct {
 	Services  []exclusiveUnit

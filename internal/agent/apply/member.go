@@ -23,15 +23,15 @@ import (
 // The leader's questions to the members before a configuration is applied.
 var (
 	// What does the member lack for the configuration?
-	askNeeds = transport.Kind[needs, lacks]{Name: "needs"}
+	askNeeds = transport.Method[needs, lacks]{Name: "needs"}
 	// Do these scripts run on the member? The answer is by GROUP/RESOURCE.
-	askScripts = transport.Kind[scripts, map[string]look]{Name: "looks"}
+	askScripts = transport.Method[scripts, map[string]look]{Name: "looks"}
 	// What of the configuration can the member's version not read?
-	askFaults = transport.Kind[draft, []string]{Name: "faults"}
+	askFaults = transport.Method[draft, []string]{Name: "faults"}
 	// Can the resource agents of a possible owner run these resources?
-	askAgents = transport.Kind[[]resources.Spec, verdicts]{Name: "agents"}
+	askAgents = transport.Method[[]resources.Spec, verdicts]{Name: "agents"}
 	// Do these probes pass on the owner? The answer has the reason for each that does not, else an empty text.
-	askProbes = transport.Kind[[]health.Spec, []string]{Name: "probes"}
+	askProbes = transport.Method[[]health.Spec, []string]{Name: "probes"}
 )
 
 // needs is what a new configuration requires of a member.

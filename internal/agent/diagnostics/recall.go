@@ -22,8 +22,8 @@ type moment struct {
 
 // Questions to another node.
 var (
-	askLatency  = transport.Kind[moment, []api.Latency]{Name: "latency"}
-	askEvidence = transport.Kind[string, string]{Name: "evidence"}
+	askLatency  = transport.Method[moment, []api.Latency]{Name: "latency"}
+	askEvidence = transport.Method[string, string]{Name: "evidence"}
 )
 
 const wait = 3 * time.Second // for another node
@@ -33,7 +33,7 @@ type Memory struct {
 	Node  string // this one
 	Data  string // its folder
 	State func() cluster.State
-	Links *transport.Links
+	Links *transport.Client
 	Latencies
 }
 
@@ -63,7 +63,7 @@ func (m *Memory) Latency(ctx context.Context, group string, at time.Time) []api.
 			var found []api.Latency
 			if name == m.Node {
 				found = m.Around(group, at)
-			} else if answer, err := transport.Ask(ctx, m.Links, name, askLatency, moment{group, at}, wait); err == nil {
+			} else if answer, err := transport.Call(ctx, m.Links, name, askLatency, moment{group, at}, wait); err == nil {
 				found = answer
 			}
 			for i := range found {
@@ -87,5 +87,5 @@ func (m *Memory) Evidence(ctx context.Context, node, file string) (string, error
 	if _, known := m.State().Nodes[node]; !known { // gossip may know it, and a stolen witness can gossip
 		return "", errors.New("the cluster has no such node")
 	}
-	return transport.Ask(ctx, m.Links, node, askEvidence, file, wait)
+	return transport.Call(ctx, m.Links, node, askEvidence, file, wait)
 }

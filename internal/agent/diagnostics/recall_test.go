@@ -12,7 +12,7 @@ import (
 
 func TestOnlyNodesOfTheClusterAreAskedForEvidence(t *testing.T) {
 	m := Memory{Node: "a", State: func() cluster.State { return cluster.State{} },
-		Links: &transport.Links{Dial: func(_ context.Context, node string) (net.Conn, error) {
+		Links: &transport.Client{Dial: func(_ context.Context, node string) (net.Conn, error) {
 			t.Errorf("%s was called", node)
 			return nil, errors.ErrUnsupported
 		}}}

@@ -43,8 +43,8 @@ type Config struct {
 	// NeedsBootGuard reports whether a state requires AllowStart before the first lease after a boot. Optional.
 	NeedsBootGuard func(cluster.State) bool
 
-	Links      *transport.Links // the main connection to each voter
-	Alternates *transport.Links // connections over the routes that Router returns
+	Links      *transport.Client // the main connection to each voter
+	Alternates *transport.Client // connections over the routes that Router returns
 	Router     Router
 	Waker      Waker
 }

@@ -36,7 +36,7 @@ type Answer struct {
 }
 
 // RPC carries a heartbeat to a voter.
-var RPC = transport.Kind[Heartbeat, Answer]{Name: "heartbeat", Prompt: true}
+var RPC = transport.Method[Heartbeat, Answer]{Name: "heartbeat", Inline: true}
 
 // maxInFlight limits the unanswered heartbeats to one address of a voter.
 const maxInFlight = 8
@@ -95,7 +95,7 @@ func (k *Keeper) broadcast(h lease.Heartbeat) {
 }
 
 // send sends a heartbeat over one route, in the background. The caller holds Keeper.mu.
-func (k *Keeper) send(links *transport.Links, voter, route string, hb Heartbeat) {
+func (k *Keeper) send(links *transport.Client, voter, route string, hb Heartbeat) {
 	to := k.sender.destinations[route]
 	if to == nil {
 		to = &destination{slots: make(chan struct{}, maxInFlight)}
@@ -113,11 +113,11 @@ func (k *Keeper) send(links *transport.Links, voter, route string, hb Heartbeat)
 	}
 	k.sender.inFlight.Go(func() {
 		defer func() { <-to.slots }()
-		a, err := transport.Ask(k.cfg.Ctx, links, route, RPC, hb, k.cfg.Timing().Suspect)
-		if errors.Is(err, transport.ErrLinkDown) {
+		a, err := transport.Call(k.cfg.Ctx, links, route, RPC, hb, k.cfg.Timing().Suspect)
+		if errors.Is(err, transport.ErrConnectionLost) {
 			// The voter closes the connection while this machine is paused. If the clock was stopped, too, the refusal
 			// must not wait for the next heartbeat.
-			a, err = transport.Ask(k.cfg.Ctx, links, route, RPC, hb, k.cfg.Timing().Suspect)
+			a, err = transport.Call(k.cfg.Ctx, links, route, RPC, hb, k.cfg.Timing().Suspect)
 		}
 		if err == nil {
 			k.handleAnswer(voter, to, hb, a)

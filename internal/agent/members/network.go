@@ -23,10 +23,10 @@ import (
 const rpcTimeout = time.Second
 
 // helloRPC does nothing. It is used to open or test a connection.
-var helloRPC = transport.Kind[struct{}, struct{}]{Name: "hello", Prompt: true}
+var helloRPC = transport.Method[struct{}, struct{}]{Name: "hello", Inline: true}
 
 // addressesRPC queries the addresses at which a node listens.
-var addressesRPC = transport.Kind[struct{}, []string]{Name: "addresses"}
+var addressesRPC = transport.Method[struct{}, []string]{Name: "addresses"}
 
 // Config configures a Network. All fields but WrapDial are required.
 type Config struct {
@@ -36,19 +36,19 @@ type Config struct {
 	Authorizer  *Authorizer
 	Timing      func() lease.Timing // returns the current timing
 	Log         *slog.Logger
-	OnChange    func()                              // called when the reachability of peers changes; must not block
-	WrapDial    func(transport.Dial) transport.Dial // lets tests intercept the connections of Links and Slow
+	OnChange    func()                                      // called when the reachability of peers changes; must not block
+	WrapDial    func(transport.DialFunc) transport.DialFunc // lets tests intercept the connections of Links and Slow
 }
 
 // Network holds the cluster port and this node's connections to the other nodes.
 type Network struct {
 	Dialer     *transport.Dialer
 	Mux        *transport.Mux // the cluster port
-	Links      *transport.Links
-	Alternates *transport.Links // connections to the other addresses of peers that have several
+	Links      *transport.Client
+	Alternates *transport.Client // connections to the other addresses of peers that have several
 	// Slow carries requests whose responses may be large or late, so that they cannot delay heartbeats or
 	// break their connection.
-	Slow       *transport.Links
+	Slow       *transport.Client
 	Server     transport.Server // handles the requests of other nodes
 	Ports      *controller.Ports
 	Redundancy *RedundancyMonitor
@@ -66,18 +66,18 @@ func OpenNetwork(cfg Config) (*Network, error) {
 	n := &Network{cfg: cfg, paths: &transport.Paths{Resolve: cfg.Directory.Resolve}}
 	deadAfter := func() time.Duration { return 2 * cfg.Timing().RaftHeartbeat }
 	n.Dialer = &transport.Dialer{Credentials: cfg.Credentials, Resolve: cfg.Directory.Resolve,
-		Recorded: cfg.Directory.RecordedAddresses, Allow: cfg.Authorizer.Allow, Timeout: rpcTimeout, DeadAfter: deadAfter, Paths: n.paths,
-		Hosts: cfg.Directory.hosts, Back: n.requestCallBack, Carriers: n.relayCandidates, Detour: func() { n.Ports.Kick() }}
+		TrustedAddresses: cfg.Directory.RecordedAddresses, Allow: cfg.Authorizer.Allow, Timeout: rpcTimeout, DeadPeerTimeout: deadAfter, Paths: n.paths,
+		Hosts: cfg.Directory.hosts, RequestReverse: n.requestCallBack, Relays: n.relayCandidates, OnIndirect: func() { n.Ports.Kick() }}
 	n.Ports = controller.NewPorts(cfg.Directory.OtherNodes, n.CheckPort, cfg.OnChange)
 	n.buildLinks()
 	n.Redundancy = &RedundancyMonitor{network: n, localIPs: cfg.Directory.IPs, onChange: cfg.OnChange}
 	n.configureServer()
 	var err error
 	n.Mux, err = transport.Listen(cfg.Directory.localAddresses(),
-		transport.Config{Credentials: cfg.Credentials, Allow: cfg.Authorizer.Allow, AllowUser: cfg.Authorizer.AllowUser, Ours: cfg.Directory.IsClusterAddress,
-			Log: cfg.Log, DeadAfter: deadAfter, Paths: n.paths, Hosts: cfg.Directory.hosts})
+		transport.Config{Credentials: cfg.Credentials, Allow: cfg.Authorizer.Allow, AllowUser: cfg.Authorizer.AllowUser, IsClusterAddress: cfg.Directory.IsClusterAddress,
+			Log: cfg.Log, DeadPeerTimeout: deadAfter, Paths: n.paths, Hosts: cfg.Directory.hosts})
 	if err == nil {
-		n.Mux.Carry(n.Dialer, cfg.Directory.RelayTargets)
+		n.Mux.ServeRelay(n.Dialer, cfg.Directory.RelayTargets)
 	}
 	return n, err
 }
@@ -90,21 +90,21 @@ func (n *Network) buildLinks() {
 	if n.cfg.WrapDial != nil {
 		dial = n.cfg.WrapDial(dial)
 	}
-	n.Links = &transport.Links{Back: n.callBack, Dial: dial}
-	n.Slow = &transport.Links{Back: n.callBack, Dial: dial}
-	n.Alternates = &transport.Links{Small: true, Dial: func(ctx context.Context, route string) (net.Conn, error) {
+	n.Links = &transport.Client{DialReverse: n.callBack, Dial: dial}
+	n.Slow = &transport.Client{DialReverse: n.callBack, Dial: dial}
+	n.Alternates = &transport.Client{SmallResponses: true, Dial: func(ctx context.Context, route string) (net.Conn, error) {
 		to, addr, _ := strings.Cut(route, "@")
-		return n.Dialer.To(ctx, to, addr, transport.ALPNLease)
+		return n.Dialer.DialAddress(ctx, to, addr, transport.ALPNLease)
 	}}
 }
 
 // configureServer sets how the RPC server identifies its callers, and registers the handlers of this package.
 func (n *Network) configureServer() {
-	n.Server.Who = func(c net.Conn) (string, bool) {
+	n.Server.Authenticate = func(c net.Conn) (string, bool) {
 		id, ok := transport.PeerOf(c)
 		return id.Name, ok
 	}
-	n.Server.Small = n.cfg.Directory.IsWitness
+	n.Server.IsRestricted = n.cfg.Directory.IsWitness
 	transport.Handle(&n.Server, helloRPC, func(context.Context, string, struct{}) (struct{}, error) { return struct{}{}, nil })
 	transport.Handle(&n.Server, addressesRPC, func(context.Context, string, struct{}) ([]string, error) {
 		return n.cfg.Directory.localAddresses(), nil
@@ -143,7 +143,7 @@ func (n *Network) Applied(st cluster.State) {
 	revoked := int64(len(st.Revoked))
 	oldRevoked := n.revokedCount.Swap(revoked)
 	if usersChanged || revoked != oldRevoked {
-		n.Mux.Recheck()
+		n.Mux.Reauthorize()
 	}
 }
 
@@ -166,10 +166,10 @@ func (n *Network) AlternateRoutes(node string) (out []string) {
 // CheckPort tests whether a direct connection to a node can be opened. If so, it stops using relays for that
 // node.
 func (n *Network) CheckPort(ctx context.Context, node string) error {
-	c, err := n.Dialer.Direct(ctx, node, transport.ALPNAPI)
+	c, err := n.Dialer.DialDirect(ctx, node, transport.ALPNAPI)
 	if err == nil {
 		c.Close()
-		n.Dialer.Straight(node)
+		n.Dialer.PreferDirect(node)
 	}
 	return err
 }
@@ -177,14 +177,14 @@ func (n *Network) CheckPort(ctx context.Context, node string) error {
 // QueryAddresses returns the addresses (HOST:PORT) that another node claims to have. If a witness claims a
 // new first address, it must respond there, because `hactl rolling run` reboots the machine at that address.
 func (n *Network) QueryAddresses(ctx context.Context, node string) ([]string, error) {
-	all, err := transport.Ask(ctx, n.Links, node, addressesRPC, struct{}{}, rpcTimeout)
+	all, err := transport.Call(ctx, n.Links, node, addressesRPC, struct{}{}, rpcTimeout)
 	if err = cmp.Or(err, config.CheckAddresses(all)); err != nil {
 		return nil, err
 	}
 	recorded := n.cfg.Directory.RecordedAddresses(node)
 	firstIsNew := len(recorded) == 0 || recorded[0] != all[0]
 	if n.cfg.Directory.IsWitness(node) && firstIsNew {
-		c, err := n.Dialer.To(ctx, node, all[0], transport.ALPNAPI)
+		c, err := n.Dialer.DialAddress(ctx, node, all[0], transport.ALPNAPI)
 		if err != nil {
 			return nil, err
 		}
@@ -195,22 +195,22 @@ func (n *Network) QueryAddresses(ctx context.Context, node string) ([]string, er
 
 // EnsureConnected connects to a node unless that node has connected to this one. It ignores failures.
 func (n *Network) EnsureConnected(ctx context.Context, node string) {
-	if !n.Server.Called(node) {
-		transport.Ask(ctx, n.Links, node, helloRPC, struct{}{}, rpcTimeout)
+	if !n.Server.HasConnFrom(node) {
+		transport.Call(ctx, n.Links, node, helloRPC, struct{}{}, rpcTimeout)
 	}
 }
 
 // requestCallBack uses an existing connection to make a node open a new connection to this node. That works
 // when a firewall blocks only one direction.
 func (n *Network) requestCallBack(ctx context.Context, to, alpn string) (*transport.Conn, error) {
-	return n.Mux.Await(ctx, to, alpn, func() error { return n.Server.Call(to, alpn) })
+	return n.Mux.AwaitReverse(ctx, to, alpn, func() error { return n.Server.RequestReverseDial(to, alpn) })
 }
 
 // callBack opens the connection that a peer has requested with requestCallBack.
 func (n *Network) callBack(to, alpn string) {
 	ctx, cancel := context.WithTimeout(n.cfg.Ctx, rpcTimeout)
 	defer cancel()
-	err := n.Mux.CallBack(ctx, n.Dialer, to, alpn)
+	err := n.Mux.DialReverse(ctx, n.Dialer, to, alpn)
 	if err == nil || n.cfg.Ctx.Err() != nil {
 		return
 	}
@@ -238,9 +238,9 @@ func (n *Network) activeAddress(node string) string {
 
 // pingRoute checks that a node responds over a route (NODE@HOST:PORT).
 func (n *Network) pingRoute(ctx context.Context, route string) error {
-	_, err := transport.Ask(ctx, n.Alternates, route, helloRPC, struct{}{}, rpcTimeout)
+	_, err := transport.Call(ctx, n.Alternates, route, helloRPC, struct{}{}, rpcTimeout)
 	return err
 }
 
 // retainRoutes closes the alternate connections over all other routes.
-func (n *Network) retainRoutes(routes map[string]bool) { n.Alternates.Keep(routes) }
+func (n *Network) retainRoutes(routes map[string]bool) { n.Alternates.Retain(routes) }

@@ -35,7 +35,7 @@ type Directory struct {
 	id     identity.Identity
 	log    *slog.Logger
 	saved  identity.Peers
-	hosts  *transport.Hosts
+	hosts  *transport.HostCache
 	raft   atomic.Pointer[raft.Raft] // nil until SetRaft; connections may arrive before that
 	gossip atomic.Pointer[gossip.Membership]
 }
@@ -47,7 +47,7 @@ func OpenDirectory(cfg config.Node, id identity.Identity, log *slog.Logger) *Dir
 	if err != nil {
 		log.Warn("the kept list of nodes cannot be used", "err", err)
 	}
-	d := &Directory{cfg: cfg, id: id, log: log, saved: saved, hosts: transport.NewHosts(saved.IPs)}
+	d := &Directory{cfg: cfg, id: id, log: log, saved: saved, hosts: transport.NewHostCache(saved.IPs)}
 	for _, text := range cfg.Addresses {
 		if a, err := netip.ParseAddr(text); err == nil {
 			d.IPs = append(d.IPs, a.Unmap().WithZone(""))
@@ -70,7 +70,7 @@ func (d *Directory) StartGossip(version string, key []byte, onChange func()) err
 	first := d.localAddresses()[0]
 	ip, _, _ := net.SplitHostPort(cmp.Or(d.hosts.IP(first), first))
 	m, err := gossip.Open(gossip.Config{Name: d.cfg.Name, Role: d.cfg.Role, Version: version,
-		Port: d.cfg.GossipPort, Key: key, Advertise: []string{ip}, Addresses: d.localAddresses(), Join: d.gossipSeeds, Changed: onChange,
+		Port: d.cfg.GossipPort, Key: key, Advertise: []string{ip}, Addresses: d.localAddresses(), Seeds: d.gossipSeeds, OnChange: onChange,
 		Log: d.log})
 	if err == nil {
 		d.gossip.Store(m)
@@ -241,7 +241,7 @@ func (d *Directory) PersistPeers(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 		case <-changed:
-		case <-d.hosts.News():
+		case <-d.hosts.Changed():
 		}
 	}
 }

@@ -58,7 +58,7 @@ type LinkConfig struct {
 }
 
 // linksRPC delivers a linkReport.
-var linksRPC = transport.Kind[linkReport, struct{}]{Name: "links"}
+var linksRPC = transport.Method[linkReport, struct{}]{Name: "links"}
 
 // NewLinkMonitor creates a LinkMonitor and registers its handler for the reports of other nodes.
 func NewLinkMonitor(n *Network, c LinkConfig) *LinkMonitor {
@@ -78,7 +78,7 @@ func (l *LinkMonitor) Check() {
 		l.network.cfg.Log.Warn("asking which links are down", "err", err)
 		return
 	}
-	l.network.paths.Out(down)
+	l.network.paths.SetLocalDown(down)
 	down = slices.DeleteFunc(down, func(a netip.Addr) bool { return !slices.Contains(l.network.cfg.Directory.IPs, a) })
 	down = down[:min(len(down), maxReportedLinks)]
 
@@ -152,8 +152,8 @@ func (l *LinkMonitor) sendAll(ctx context.Context) (again bool) {
 func (l *LinkMonitor) send(ctx context.Context, to string, report linkReport) {
 	limit := l.network.cfg.Timing().Suspect
 	for range maxSendAttempts {
-		_, err := transport.Ask(ctx, l.network.Links, to, linksRPC, report, limit)
-		if err == nil || errors.As(err, new(transport.Refusal)) {
+		_, err := transport.Call(ctx, l.network.Links, to, linksRPC, report, limit)
+		if err == nil || errors.As(err, new(transport.RemoteError)) {
 			return
 		}
 		if !clock.Sleep(ctx, limit/4) {
@@ -175,7 +175,7 @@ func (l *LinkMonitor) handleReport(from string, report linkReport) {
 		return
 	}
 	down := report.Down[:min(len(report.Down), maxReportedLinks)]
-	l.network.paths.PeerOut(from, down)
+	l.network.paths.SetPeerDown(from, down)
 	if unlogged, ok := l.logLimit.Allow(fmt.Sprint(from, len(down) > 0), time.Now()); ok {
 		l.network.cfg.Log.Info("links of another node", "node", from, "out", fmt.Sprintf("%.45s", down), "unlogged", unlogged)
 	}

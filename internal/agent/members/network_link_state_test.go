@@ -33,9 +33,9 @@ func newTestLinkMonitor(t *testing.T) (l *LinkMonitor, sent chan sentReport, out
 		Directory: &Directory{IPs: []netip.Addr{netip.MustParseAddr("198.18.0.1"), netip.MustParseAddr("198.18.1.1")}}},
 		paths: &transport.Paths{}}
 	sent = make(chan sentReport)
-	n.Links = &transport.Links{Dial: func(_ context.Context, node string) (net.Conn, error) {
+	n.Links = &transport.Client{Dial: func(_ context.Context, node string) (net.Conn, error) {
 		near, far := net.Pipe()
-		s := &transport.Server{Who: func(net.Conn) (string, bool) { return "a", true }}
+		s := &transport.Server{Authenticate: func(net.Conn) (string, bool) { return "a", true }}
 		transport.Handle(s, linksRPC, func(ctx context.Context, _ string, report linkReport) (_ struct{}, err error) {
 			w := sentReport{node, report, make(chan error)}
 			select {
@@ -49,7 +49,7 @@ func newTestLinkMonitor(t *testing.T) (l *LinkMonitor, sent chan sentReport, out
 			}
 			return
 		})
-		go s.Conn(t.Context(), far)
+		go s.ServeConn(t.Context(), far)
 		return near, nil
 	}}
 	t.Cleanup(n.Links.Close)
@@ -102,7 +102,7 @@ func TestLinkChangesAreReported(t *testing.T) {
 func TestLinkReportIsRetriedUntilAnswered(t *testing.T) {
 	t.Parallel()
 	report := linkReport{Process: "x", Seq: 1, Down: []netip.Addr{netip.MustParseAddr("198.18.0.1")}}
-	for name, answer := range map[string]error{"it hears": nil, "it is too old to": transport.ErrUnknown} {
+	for name, answer := range map[string]error{"it hears": nil, "it is too old to": transport.ErrUnknownMethod} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l, sent, _ := newTestLinkMonitor(t)

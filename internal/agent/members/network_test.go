@@ -63,13 +63,13 @@ func TestWitnessMustRespondAtClaimedAddress(t *testing.T) {
 		d := &Directory{saved: identity.Peers{Index: 1, Nodes: map[string]cluster.NodeState{
 			"w": {Role: cluster.RoleWitness, Addresses: []string{former, other}}}}}
 		n := &Network{cfg: Config{Directory: d}, Dialer: &transport.Dialer{Credentials: &pki.Credentials{}}}
-		n.Links = &transport.Links{Dial: func(context.Context, string) (net.Conn, error) {
+		n.Links = &transport.Client{Dial: func(context.Context, string) (net.Conn, error) {
 			near, far := net.Pipe()
-			s := &transport.Server{Who: func(net.Conn) (string, bool) { return "a", true }}
+			s := &transport.Server{Authenticate: func(net.Conn) (string, bool) { return "a", true }}
 			transport.Handle(s, addressesRPC, func(context.Context, string, struct{}) ([]string, error) {
 				return []string{first}, nil
 			})
-			go s.Conn(t.Context(), far)
+			go s.ServeConn(t.Context(), far)
 			return near, nil
 		}}
 		t.Cleanup(n.Links.Close)

@@ -39,7 +39,7 @@ const (
 type Rotation struct {
 	Node      string // name of this node
 	Keys      *KeyStore
-	Links     *transport.Links
+	Links     *transport.Client
 	Raft      Raft
 	Committer Committer
 	Gossip    Rekeyer
@@ -181,7 +181,7 @@ func (r *Rotation) awaitKeys(ctx context.Context, fingerprint string) []string {
 			if name == r.Node {
 				return r.Keys.CAFingerprint() == fingerprint
 			}
-			_, err := transport.Ask(ctx, r.Links, name, keysRPC, keysRequest{Fingerprint: fingerprint}, time.Second)
+			_, err := transport.Call(ctx, r.Links, name, keysRPC, keysRequest{Fingerprint: fingerprint}, time.Second)
 			return err == nil
 		})
 		nodes := r.Raft.State().Nodes
@@ -195,7 +195,7 @@ func (r *Rotation) awaitKeys(ctx context.Context, fingerprint string) []string {
 	}
 }
 
-var keysRPC = transport.Kind[keysRequest, keyring]{Name: "keys"}
+var keysRPC = transport.Method[keysRequest, keyring]{Name: "keys"}
 
 // RegisterHandlers makes s answer other nodes' requests for keys.
 func (r *Rotation) RegisterHandlers(s *transport.Server) {
@@ -276,7 +276,7 @@ func (r *Rotation) fetch(ctx context.Context, fingerprint string) error {
 			continue
 		}
 		var k keyring
-		k, err = transport.Ask(ctx, r.Links, name, keysRPC, keysRequest{Fingerprint: fingerprint, CSR: csr}, 2*time.Second)
+		k, err = transport.Call(ctx, r.Links, name, keysRPC, keysRequest{Fingerprint: fingerprint, CSR: csr}, 2*time.Second)
 		switch {
 		case err != nil:
 		case k.fingerprint() != fingerprint:

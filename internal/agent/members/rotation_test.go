@@ -50,7 +50,7 @@ func TestOutdatedKeysAreNotFetched(t *testing.T) {
 	raft := &fakeRaft{}
 	raft.st.CAFingerprint, raft.st.Nodes = "former", map[string]cluster.NodeState{"b": {}}
 	raft.log.CAFingerprint = store.CAFingerprint()
-	links := &transport.Links{Dial: func(_ context.Context, node string) (net.Conn, error) {
+	links := &transport.Client{Dial: func(_ context.Context, node string) (net.Conn, error) {
 		t.Errorf("%s was asked", node)
 		return nil, errors.ErrUnsupported
 	}}
@@ -110,11 +110,11 @@ func TestFetchRejectsWrongKeys(t *testing.T) {
 	}
 	raft, other, log := &fakeRaft{}, newKeyring(), slog.New(slog.DiscardHandler)
 	raft.st.CAFingerprint, raft.st.Nodes = "wanted", map[string]cluster.NodeState{"b": {}}
-	liar := &transport.Server{Who: func(net.Conn) (string, bool) { return "a", true }}
+	liar := &transport.Server{Authenticate: func(net.Conn) (string, bool) { return "a", true }}
 	transport.Handle(liar, keysRPC, func(context.Context, string, keysRequest) (keyring, error) { return other, nil })
-	links := &transport.Links{Dial: func(context.Context, string) (net.Conn, error) {
+	links := &transport.Client{Dial: func(context.Context, string) (net.Conn, error) {
 		here, there := net.Pipe()
-		go liar.Conn(t.Context(), there)
+		go liar.ServeConn(t.Context(), there)
 		return here, nil
 	}}
 	defer links.Close()

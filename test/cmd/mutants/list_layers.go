@@ -172,7 +172,7 @@ var storeMutants = []weakening{
 	{"drained-offline", "two nodes that are drained at once take a group offline",
 		"if false {", tests("internal/scheduler", "TestScenarios")},
 	{"nobody-carries", "two nodes that do not reach each other exchange nothing by way of a third",
-		"_ = d.Carriers(node)", tests("internal/transport", "TestAThirdNodeCarries")},
+		"_ = d.Carriers(node)", tests("internal/transport", "TestDialFallsBackToRelay")},
 	{"keys-unwritable", "new keys are taken although they cannot be written, and the agent does not start again",
 		"if err := error(nil); err != nil {", tests("internal/agent/members", "TestInstallRequiresWritableDirectory")},
 	{"hung-disk-leads", "a leader whose disk hangs leads on, and nothing can be decided",

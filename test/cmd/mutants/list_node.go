@@ -99,9 +99,9 @@ var leaderMutants = []weakening{
 	{"witness-slips-in", "the requests of a witness are taken for those of a member",
 		"if witness || true {", tests("raft", "TestNobodyTakesWhatAWitnessWrites")},
 	{"witness-talks", "a member answers as many questions of a witness as the network carries",
-		"if _ = size; err != nil {", tests("internal/transport", "TestAPeerWithLittleToSayIsNotHeardOutOfTurn")},
+		"if _ = size; err != nil {", tests("internal/transport", "TestRestrictedPeerIsRateLimited")},
 	{"new-connection-dropped", "the connection to a distant witness is dropped as soon as it is made",
-		"if errors.Is(ctx.Err(), context.DeadlineExceeded) {", tests("internal/transport", "TestADistantPeerIsReachedAgain")},
+		"if errors.Is(ctx.Err(), context.DeadlineExceeded) {", tests("internal/transport", "TestClientReconnectsToHighLatencyPeer")},
 	{"witness-writes", "a member stores what no member has written",
 		"if _ = keys; false {", tests("raft", "TestWhatAWitnessMayAppend")},
 }
