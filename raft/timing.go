@@ -14,7 +14,7 @@ import (
 
 // SetTiming changes the Raft timers while this node is running. Calls must not overlap.
 func (r *Raft) SetTiming(t lease.Timing) error {
-	if t.SameRaft(*r.timing.Load()) {
+	if t.HasSameRaftTimers(*r.timing.Load()) {
 		return nil
 	}
 	next := r.libraryConfig(t)

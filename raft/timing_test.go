@@ -12,7 +12,7 @@ import (
 func TestTimersChangeWithoutARestart(t *testing.T) {
 	c, _ := three(t)
 	for _, profile := range []lease.Profile{lease.Standard, lease.Fast} {
-		timing, err := lease.Derive(profile, lease.Gate, lease.Overrides{})
+		timing, err := lease.Derive(profile, lease.Filter, lease.Overrides{})
 		c.must(err)
 		for name, n := range c.nodes {
 			c.must(n.raft.SetTiming(timing))

@@ -25,8 +25,8 @@ func (l ExpiryDelay) Slack() (late time.Duration, counts bool) {
 		return 0, true
 	}
 	late = 2 * l.Max // a few measurements do not show the worst
-	if !l.Measured || late > lease.Unmeasured {
-		return lease.Unmeasured, false
+	if !l.Measured || late > lease.AssumedRemovalDelay {
+		return lease.AssumedRemovalDelay, false
 	}
 	return late, true
 }

@@ -186,7 +186,7 @@ func many(s *api.Status) {
 
 // gated is a cluster whose kernel lease is the gate.
 func gated(s *api.Status) {
-	timing, err := lease.Derive(lease.LAN, lease.Gate, lease.Overrides{})
+	timing, err := lease.Derive(lease.LAN, lease.Filter, lease.Overrides{})
 	if err != nil {
 		panic(err)
 	}

@@ -168,7 +168,7 @@ func (v *renderVerb) serverXML(pools []httpdconf.Pool) string {
 // cluster returns the configuration, and the members of the cluster.
 func (v *renderVerb) cluster(ctx context.Context) (config.Cluster, []string, error) {
 	if v.File != "" {
-		c, err := clusterOf(v.File, lease.Gate)
+		c, err := clusterOf(v.File, lease.Filter)
 		return c, c.Nodes, err
 	}
 	st, err := v.status(ctx)

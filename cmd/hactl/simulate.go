@@ -101,7 +101,7 @@ func (v *simulateVerb) cluster(ctx context.Context) (forecast.Cluster, error) {
 	if v.File == "" {
 		return v.living(ctx)
 	}
-	c, err := clusterOf(v.File, lease.Gate)
+	c, err := clusterOf(v.File, lease.Filter)
 	if err != nil {
 		return forecast.Cluster{}, err
 	}

@@ -109,7 +109,7 @@ func toleratedPauses(t lease.Timing) string {
 
 // kernelLease describes which layer of the kernel is used.
 func kernelLease(l lease.Layer) string {
-	if l == lease.Gate {
+	if l == lease.Filter {
 		return "gate: the kernel counts milliseconds"
 	}
 	return "address lifetime: the kernel counts whole seconds"

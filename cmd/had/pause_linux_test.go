@@ -15,7 +15,7 @@ import (
 // L4: a tolerated pause triggers no watchdog, even if it begins just before the watchdog is fed.
 func TestWatchdogsOutlastAToleratedPause(t *testing.T) {
 	const idleAgent = 2 * time.Second // between two messages to the supervisor
-	timing, err := lease.Derive(lease.Standard, lease.Gate, lease.Overrides{})
+	timing, err := lease.Derive(lease.Standard, lease.Filter, lease.Overrides{})
 	if err != nil {
 		t.Fatal(err)
 	}

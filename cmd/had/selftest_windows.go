@@ -98,12 +98,12 @@ func (v *selftest) verdict() error {
 	if err != nil {
 		return err
 	}
-	t, err := lease.Derive(lease.Fast, lease.Gate, lease.Overrides{})
+	t, err := lease.Derive(lease.Fast, lease.Filter, lease.Overrides{})
 	if err != nil {
 		return err
 	}
 	late, counts := known.Slack()
-	if t, err = t.Lifetimes(late); err != nil {
+	if t, err = t.WithoutFilter(late); err != nil {
 		return err
 	}
 	fmt.Fprintf(v.to, "%s.\nWhen it is silent, another node replaces it after %v (with timing fast). "+

@@ -205,7 +205,7 @@ func (a *reconciler) applyConfig(st cluster.State, behind, wasBehind bool) (newC
 		a.hasConfig = true
 		a.Configured(st, &c)
 		a.timing.Update(c.Timing, a.leases)
-		a.vips.filter.Follow(c.KernelLease != config.KernelAddress, a.timing.Local().Layer == lease.Gate, a.leases.LongestPromise())
+		a.vips.filter.Follow(c.KernelLease != config.KernelAddress, a.timing.Local().Layer == lease.Filter, a.leases.LongestPromise())
 	}
 	if a.hasCurrentConfig(st, behind) && (news || wasBehind) {
 		a.vips.removeLeftovers()
@@ -295,7 +295,7 @@ func (a *reconciler) armDeadline(st cluster.State, result reconcile.Result) map[
 	local, plan, holding := result.Local, result.Plan, result.Holding
 	h, blind := a.deadline.holding(holding, local.Leased), a.isConfigUnreadable(st)
 	h.Inherited = local.InheritedLease
-	a.leases.SetNeeds(lease.Needs{Exclusive: h.Exclusive, Vain: plan.OwnsUnavailable}, blind && cluster.Owns(st, a.nodeName))
+	a.leases.SetNeeds(lease.Needs{Exclusive: h.Exclusive, GroupUnavailable: plan.OwnsUnavailable}, blind && st.OwnsAnyGroup(a.nodeName))
 	//safeguard:blind-agent-disarms
 	if !h.Held && st.ConfigVersion == 0 && local.Stale || blind {
 		return nil // the previous process may have left resources running, so its deadline must stand

@@ -99,7 +99,7 @@ func TestNodeAuthentication(t *testing.T) {
 			heartbeat.Heartbeat{Version: 1, Report: &cluster.Report{Node: "nobody"}}, time.Second); err != nil {
 			t.Fatal(err)
 		}
-		_, reports, _, _ := leader.agent.controller.Alive()
+		_, reports, _, _ := leader.agent.controller.NodeReports()
 		if _, ok := reports["nobody"]; ok || reports[from.name].Node != from.name {
 			t.Errorf("reports: %+v", reports)
 		}

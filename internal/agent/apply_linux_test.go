@@ -35,7 +35,7 @@ func TestApplySelectsKernelLease(t *testing.T) {
 		st := d.raft.State()
 		c, err := config.ParseApplied(st)
 		got := config.AppliedLayer(st)
-		if err != nil || got != want || c.Timing.Layer != want || st.Policy.NeedsFilter != (want == lease.Gate) {
+		if err != nil || got != want || c.Timing.Layer != want || st.Policy.NeedsFilter != (want == lease.Filter) {
 			t.Fatalf("in force: %s, timing %s, needs the gate %v (%v), want %s", got, c.Timing.Layer, st.Policy.NeedsFilter, err,
 				want)
 		}
@@ -60,7 +60,7 @@ func TestApplySelectsKernelLease(t *testing.T) {
 		!slices.Contains(r.Changes, "kernel lease in force address -> gate") {
 		t.Fatalf("once c can: %+v, %v", r, err)
 	}
-	inForceNow(lease.Gate)
+	inForceNow(lease.Filter)
 	if r, err = apply(text); err != nil || !r.Already {
 		t.Fatalf("again: %+v, %v", r, err)
 	}
@@ -73,7 +73,7 @@ func TestApplySelectsKernelLease(t *testing.T) {
 	if r, err = apply(gate); err != nil || len(r.Warnings) != 2 {
 		t.Fatalf("gate, and two are away: %+v, %v", r, err)
 	}
-	inForceNow(lease.Gate)
+	inForceNow(lease.Filter)
 	d.reportFilter("b", "the tables belong to somebody else")
 	if r, err = apply(text); err != nil || !strings.Contains(r.Message,
 		"because node b: the tables belong to somebody else") {

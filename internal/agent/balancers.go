@@ -14,12 +14,12 @@ func (n *Node) buildBalancers() {
 		Leads: func() bool { return leads(n.controller)() }, News: func() { n.controller.Kick() },
 		Behind: func(port int) []string { return n.told.cluster().GroupsOnPort(port) },
 		Healthy: func(node string, port int) bool {
-			silent, said, _, _ := n.controller.Alive()
+			silent, said, _, _ := n.controller.NodeReports()
 			last, seen := silent[node]
 			return seen && last <= n.raft.State().Policy.SuspectAfter && isHealthyAtPort(n.told.cluster(), port, said[node])
 		},
 		Health: func(node string, port int) balancer.Condition {
-			silent, said, _, _ := n.controller.Alive()
+			silent, said, _, _ := n.controller.NodeReports()
 			st := n.raft.State()
 			if last, seen := silent[node]; !seen || last > st.Policy.SuspectAfter {
 				return balancer.Lost

@@ -171,7 +171,7 @@ func startClusterWith(t *testing.T, prepare func(*testNode), names ...string) *t
 	}
 	voters := len(names) // the same rule as in package votes
 	if voters > 2 {
-		voters = min((voters-1)|1, votes.Max)
+		voters = min((voters-1)|1, votes.MaxVoters)
 	}
 	c.waitFor("every node is up, and as many vote as are to", func() error {
 		st, err := c.nodes[names[0]].client.Status(t.Context())

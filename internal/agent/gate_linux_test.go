@@ -27,7 +27,7 @@ import (
 // takeover. It must not answer again when the agent thaws (S1).
 func TestFrozenOwnerIsSilentAfterExpiry(t *testing.T) {
 	g := startVIPCluster(t, `timing = "fast"`)
-	if l := g.nodes["b"].agent.reconciler.timing.Current(); l.Layer != lease.Gate {
+	if l := g.nodes["b"].agent.reconciler.timing.Current(); l.Layer != lease.Filter {
 		t.Fatalf("the kernel lease in force is %s", l.Layer)
 	}
 	g.moveToChildProcess()
@@ -288,7 +288,7 @@ func TestKernelLeaseChangeLosesNoPackets(t *testing.T) {
 	for _, layer := range layers {
 		g.apply("timing = \"fast\"\nkernel_lease = \"" + layer + "\"")
 		g.waitFor("a has taken up "+layer, func() error {
-			if l := g.nodes["a"].agent.reconciler.timing.Current().Layer; (l == lease.Gate) != (layer != "address") {
+			if l := g.nodes["a"].agent.reconciler.timing.Current().Layer; (l == lease.Filter) != (layer != "address") {
 				return errors.New(string(l))
 			}
 			out := g.nft("a", "list", "tables")

@@ -44,7 +44,7 @@ func newSteppedNode(t *testing.T, more ...func(*Options)) *steppedNode {
 	d.Node, d.closeOnce = n, sync.OnceFunc(n.close)
 	t.Cleanup(d.closeOnce)
 	testutil.EventuallySucceeds(t, "the node leads", func() error {
-		if n.controller.Turn(t.Context()); !d.isLeader() {
+		if n.controller.RunOnce(t.Context()); !d.isLeader() {
 			return errors.New("not yet")
 		}
 		return nil
@@ -137,7 +137,7 @@ func (d *steppedNode) assignToB() (epoch uint64, wait time.Duration) {
 	d.t.Helper()
 	d.sendHeartbeat("b")
 	d.sendHeartbeat("c")
-	d.controller.Turn(d.t.Context())
+	d.controller.RunOnce(d.t.Context())
 	gs := d.raft.State().Groups["web"]
 	if gs.Owner != "b" || d.sendHeartbeat("b") == nil {
 		d.t.Fatalf("owner %q, epoch %d, or it is promised nothing", gs.Owner, gs.Epoch)
@@ -155,7 +155,7 @@ func TestLeaseExpiryWakesReconciler(t *testing.T) {
 	d.mu.Lock()
 	d.now = clock.Now()
 	d.mu.Unlock()
-	d.leases.Step(lease.News{})
+	d.leases.Step(lease.HeartbeatRequested{})
 	select {
 	case <-d.waker.wakeups: // discard the wakeup caused by the new lease
 	default:

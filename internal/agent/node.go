@@ -117,7 +117,7 @@ type life struct {
 func (n *Node) onStateChange(st cluster.State) {
 	n.network.Applied(st)
 	if e, news := n.reconciler.phases.ObserveState(st); news {
-		n.controller.Moves.Seen(e) // each event is measured once
+		n.controller.Moves.ObserveEvent(e) // each event is measured once
 	}
 	n.leases.Applied(st) // the lease must know the state before any loop acts on it
 	n.waker.Wake()

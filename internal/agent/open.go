@@ -72,9 +72,9 @@ func Open(o Options) (_ *Node, err error) {
 	if n.stack, err = o.openStack(n.Log); err != nil {
 		return nil, fmt.Errorf("opening the kernel's address table: %w", err)
 	}
-	devices := &controller.Devices{Ctx: n.ctx, Name: n.id.Name, Log: n.Log, Go: n.loops.Go, News: n.waker.Wake}
-	leaderless := &controller.Leaderless{File: filepath.Join(n.Config.DataDir, controller.LeaderSeenFile), Began: begun,
-		Clock: n.clock, Log: n.Log, Long: func() time.Duration { return times.Current().Patient }, News: n.waker.Wake}
+	devices := &controller.Devices{Ctx: n.ctx, Name: n.id.Name, Log: n.Log, Tasks: &n.loops, OnChange: n.waker.Wake}
+	leaderless := &controller.LeaderMonitor{File: filepath.Join(n.Config.DataDir, controller.LeaderSeenFile), StartedAt: begun,
+		Clock: n.clock, Log: n.Log, Timing: times, OnChange: n.waker.Wake}
 	if err := n.openActor(begun, times, devices, leaderless, ring.Warnings); err != nil {
 		return nil, err
 	}
@@ -83,7 +83,7 @@ func Open(o Options) (_ *Node, err error) {
 	}
 	times.OnChange = func(t lease.Timing) { n.logError("failed to change the Raft timers", n.raft.SetTiming(t)) }
 	leaderless.Raft = n.raft
-	n.background = append(n.background, leaderless.Loop, func(ctx context.Context) { times.Run(ctx, n.leases) })
+	n.background = append(n.background, leaderless.Run, func(ctx context.Context) { times.Run(ctx, n.leases) })
 	n.reconciler.checkpoint, n.reconciler.runners.SavedOutdated = openCheckpointStore(n.Config.DataDir, n.id.ClusterID, n.raft.State(), n.Log)
 	n.openBackend(ring, devices, leaderless)
 	n.buildMetrics()
@@ -103,7 +103,7 @@ func (n *Node) openNetwork(own *pki.Credentials, times *heartbeat.TimingStore) (
 
 // openActor makes this node's lease, its controller, and the actor that uses both.
 func (n *Node) openActor(begun time.Time, times *heartbeat.TimingStore, devices *controller.Devices,
-	leaderless *controller.Leaderless, keys func() []string) error {
+	leaderless *controller.LeaderMonitor, keys func() []string) error {
 	name, net, steps := n.id.Name, n.network, newStepQueue(n.waker.Wake)
 	recorder := diagnostics.Open(n.Config.DataDir, n.Log)
 	n.background = append(n.background, recorder.Loop)
@@ -114,8 +114,7 @@ func (n *Node) openActor(begun time.Time, times *heartbeat.TimingStore, devices 
 		Pauses:         recorder, Waker: n.waker})
 	n.buildBalancers()
 	n.controller = controller.New(controller.Config{Ctx: n.ctx, Name: name, Clock: n.clock, Log: n.Log,
-		Timing: times.Current, Leases: n.leases, Devices: devices, Gossip: n.directory.GossipMembers,
-		Witness: n.directory.IsWitness, Dial: net.CheckPort, Greet: net.EnsureConnected, Addresses: net.QueryAddresses, Balancers: n.balancers})
+		Timing: times, Leases: n.leases, Devices: devices, Directory: n.directory, Network: net, Balancers: n.balancers})
 	n.buildNotifier()
 	n.drift = newDriftChecker(n.id, n.directory, net, n.waker.Wake)
 	tickles := address.NewOfTickle(address.ConfigOfTickle{Node: name, Boot: n.leases.Process, State: n.directory.State, Conns: n.stack.Conns,
@@ -125,7 +124,7 @@ func (n *Node) openActor(begun time.Time, times *heartbeat.TimingStore, devices 
 	answerPeers(n, tickles)
 	doors := address.NewOfGate(address.ConfigOfGate{Timing: times.Local,
 		Unsupported: filter.Supported(), VIPs: n.stack.VIPs, Gate: n.stack.Filter,
-		Conns: n.stack.Conns, Clock: n.clock, Required: times.Local().Layer == lease.Gate,
+		Conns: n.stack.Conns, Clock: n.clock, Required: times.Local().Layer == lease.Filter,
 		Log: n.Log, Down: n.stack.Forwarder.TakeDown})
 	addresses := NewAddresses(AddressConfig{Timing: times.Current,
 		nodeName: name, IPs: n.directory.IPs, clock: n.clock, log: n.Log,
@@ -150,14 +149,14 @@ func (n *Node) openActor(begun time.Time, times *heartbeat.TimingStore, devices 
 			if n.id.Role == cluster.RoleMember && times.IsLifetimeUnmeasured() {
 				r.Warnings = append(r.Warnings, heartbeat.UnmeasuredWarning)
 			}
-			r.UnreachableNodes, r.UnreachableVIPs, r.Leaderless = net.Ports.Unreached(), clients.unreachableEndpoints(), leaderless.Newest()
+			r.UnreachableNodes, r.UnreachableVIPs, r.Leaderless = net.Ports.Unreachable(), clients.unreachableEndpoints(), leaderless.RecentGap()
 			r.Pauses = recorder.Pauses()
-			n.controller.Moves.Lend(*r, name)
+			n.controller.Moves.AddLeaderDurations(*r, name)
 			if n.id.Role == cluster.RoleWitness {
 				*r = dropMemberOnlyFields(*r)
 			}
 		}})
-	n.background = append(n.background, n.leases.Run, n.controller.Loop, tickles.Run, links.Run, net.Ports.Loop,
+	n.background = append(n.background, n.leases.Run, n.controller.Run, tickles.Run, links.Run, net.Ports.Run,
 		net.Redundancy.Run, room.run, n.drift.Loop, clients.run,
 		func(ctx context.Context) { addresses.watchKernel(ctx, links.Check) })
 	return os.MkdirAll(runners.StateDir, 0o750)
@@ -241,25 +240,25 @@ func (n *Node) openRaft(timing lease.Timing, seals func() [][]byte) error {
 }
 
 // openBackend makes the API for administrators.
-func (n *Node) openBackend(ring *members.KeyStore, devices *controller.Devices, leaderless *controller.Leaderless) {
+func (n *Node) openBackend(ring *members.KeyStore, devices *controller.Devices, leaderless *controller.LeaderMonitor) {
 	name, times := n.id.Name, n.reconciler.timing
 	member := &apply.Member{Node: name, Host: n.Config.Addresses[0], Log: n.Log, VIPs: n.stack.VIPs, ARP: n.stack.ARP,
 		Watchdog: n.Watchdog != nil}
 	rotation := &members.Rotation{Node: name, Keys: ring, Links: n.network.Links, Raft: n.raft,
-		Committer: &n.controller.Orders, Gossip: n.directory, Log: n.Log}
+		Committer: n.controller, Gossip: n.directory, Log: n.Log}
 	n.backend = &admin.Backend{Node: name, Clock: n.clock, Timing: times.Current, Raft: n.raft, Dialer: n.network.Dialer,
 		Witness: n.directory.IsWitness, Controller: n.controller, Devices: devices, Rotation: rotation, Post: n.notifier,
 		Stored: n.raft.Stored,
 		Drift:  n.drift.differences, Balancers: admin.Balancers{Keeper: n.balancers, Raft: n.raft,
-			Orders: &n.controller.Orders},
+			Controller: n.controller},
 		Joins: &members.Registrar{Keys: ring, Raft: n.raft, Controller: n.controller, Timing: times.Current},
 		Leader: &apply.Leader{Self: member, Links: n.network.Slow, Clock: n.clock, Raft: n.raft, Controller: n.controller,
 			Timing: times.Current, Spec: n.reconciler.runners.Spec},
 		Reader: &admin.Reader{Node: name, Cluster: n.id.Cluster, Port: n.Config.Port, IPs: n.directory.IPs,
 			Layers: n.describeEnforcement(times), Clock: n.clock,
 			Timing: times.Current, Known: func() cluster.State { return n.reconciler.checkpoint.latestState(n.raft.State()) },
-			Raft: n.raft, Controller: n.controller, Leases: n.leases, Gossip: n.directory.GossipMembers, Starting: leaderless.Begins,
-			Alone: leaderless.For}}
+			Raft: n.raft, Controller: n.controller, Leases: n.leases, Gossip: n.directory.GossipMembers, Starting: leaderless.IsStarting,
+			Alone: leaderless.LeaderlessFor}}
 	rotation.RegisterHandlers(&n.network.Server)
 	member.Answer(&n.network.Server, n.raft.Leader)
 	n.background = append(n.background, n.reconciler.run, n.reconciler.checkpoint.runWriter, n.directory.PersistPeers, rotation.Run,

@@ -107,7 +107,7 @@ func TestRemoveRefusesRunningOwner(t *testing.T) {
 		answer <- err
 	}()
 	c.waitFor("it has been silent for longer than a lease", func() error {
-		if silent, _, _, _ := leader.agent.controller.Alive(); silent[goes] < 1500*time.Millisecond && len(answer) == 0 {
+		if silent, _, _, _ := leader.agent.controller.NodeReports(); silent[goes] < 1500*time.Millisecond && len(answer) == 0 {
 			return fmt.Errorf("for %v", silent[goes])
 		}
 		return nil

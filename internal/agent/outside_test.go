@@ -20,7 +20,7 @@ func TestBlockedEndpointIsReported(t *testing.T) {
 		Own: func() (cluster.Report, bool) { return cluster.Report{}, true },
 		State: func() cluster.State {
 			return cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: owner, Phase: cluster.PhaseOwned,
-				Wanted: cluster.Wanted{OfflineResources: stopped}}}}
+				OfflineResources: stopped}}}
 		}}
 	probe := func(url string) health.Spec { return health.Spec{Kind: health.KindHTTP, URL: url} }
 	o.configure(config.Cluster{Groups: []config.Group{{GroupPolicy: cluster.GroupPolicy{Name: "web"},

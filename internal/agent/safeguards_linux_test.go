@@ -21,7 +21,7 @@ func TestReleaseWaitsForRetiredResources(t *testing.T) {
 	d := newSteppedNode(t)
 	d.advance(d.raft.State().Policy.GroupWaitDelay) // the preferred owners never appear
 	d.reportHealthy()
-	d.controller.Turn(t.Context())
+	d.controller.RunOnce(t.Context())
 	gs := d.raft.State().Groups["web"]
 	if gs.Owner != "a" {
 		t.Fatalf("owner %q", gs.Owner)
@@ -126,7 +126,7 @@ func TestRejoinWaitsUntilOldIdentityIsGone(t *testing.T) {
 		t.Fatal("the proposal was to fail")
 	}
 	refused("without a leader", "c", "has just been elected")
-	if d.controller.Turn(t.Context()); !d.isLeader() {
+	if d.controller.RunOnce(t.Context()); !d.isLeader() {
 		t.Fatal("it does not lead again")
 	}
 	refused("by a leader that has just been elected", "c", "cannot know before")

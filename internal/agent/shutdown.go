@@ -42,7 +42,7 @@ func (n *Node) announceShutdown() {
 // lease and nothing has to be killed, the lease is first extended to cover the restart (L3).
 func (n *Node) Abandon(err error) {
 	exclusive, timing := n.reconciler.deadline.exclusiveResources(), n.reconciler.timing.Local()
-	if timing.Layer == lease.Gate && len(exclusive) == 0 && cluster.Owns(n.raft.State(), n.id.Name) {
+	if timing.Layer == lease.Filter && len(exclusive) == 0 && n.raft.State().OwnsAnyGroup(n.id.Name) {
 		ctx, cancel := context.WithTimeout(n.ctx, timing.Lease/2)
 		n.leases.ExtendForRestart(ctx)
 		cancel()

@@ -23,7 +23,7 @@ func (c *testCluster) tryShutdownNotice(t *testing.T, owns bool) (known bool) {
 			stops = c.nodes[map[string]string{"a": "b", "b": "a"}[stops.name]]
 		}
 		c.waitFor(stops.name+" leads", func() error {
-			switch heard, _, _, leads := stops.agent.controller.Alive(); {
+			switch heard, _, _, leads := stops.agent.controller.NodeReports(); {
 			case leads && len(heard) == len(c.state().Nodes): // all nodes are connected, so a transfer is possible
 				return nil
 			case stops.agent.raft.IsLeader():

@@ -116,7 +116,7 @@ func Outages(t lease.Timing, l Workload) []Outage {
 	wait := t.TakeoverWait(l.StopBudget)
 	start := exactly(l.Start)
 	lost := estimate{wait - t.Heartbeat, wait - t.Heartbeat/2, wait + t.Election()}.plus(placeCost).plus(start)
-	agent := estimate{0, 0, lost.worst - t.Served()}
+	agent := estimate{0, 0, lost.worst - t.MinHoldTime()}
 	died := stepEvent.plus(estimate{0, 0, t.Heartbeat}).plus(moveCost).plus(start)
 	hung := l.hangDetection().plus(moveCost).plus(start)
 	moved := moveCost.plus(start).plus(exactly(l.Stop))

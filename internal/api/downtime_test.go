@@ -12,8 +12,8 @@ func TestOutageEstimatesCoverLease(t *testing.T) {
 	for _, c := range []struct {
 		p lease.Profile
 		l lease.Layer
-	}{{lease.Fast, lease.Address}, {lease.Fast, lease.Gate}, {lease.LAN, lease.Address}, {lease.LAN, lease.Gate},
-		{lease.Standard, lease.Address}, {lease.Standard, lease.Gate}} {
+	}{{lease.Fast, lease.Address}, {lease.Fast, lease.Filter}, {lease.LAN, lease.Address}, {lease.LAN, lease.Filter},
+		{lease.Standard, lease.Address}, {lease.Standard, lease.Filter}} {
 		p := string(c.p) + ", " + string(c.l)
 		timing, err := lease.Derive(c.p, c.l, lease.Overrides{})
 		if err != nil {
@@ -35,7 +35,7 @@ func TestOutageEstimatesCoverLease(t *testing.T) {
 			t.Errorf("%s: %+v, %+v promise less than the lease, %v", p, hot[0], cold[0], min)
 		}
 		if worst := timing.TakeoverWait(0) + timing.Election(); hot[0].Worst < worst ||
-			hot[1].Worst < hot[0].Worst-timing.Served() {
+			hot[1].Worst < hot[0].Worst-timing.MinHoldTime() {
 			t.Errorf("%s: %+v, %+v say less than what a new leader waits, %v", p, hot[0], hot[1], worst)
 		}
 	}
@@ -44,9 +44,9 @@ func TestOutageEstimatesCoverLease(t *testing.T) {
 		p    lease.Profile
 		l    lease.Layer
 		loss time.Duration
-	}{{lease.LAN, lease.Address, 2600 * time.Millisecond}, {lease.LAN, lease.Gate, 2600 * time.Millisecond},
-		{lease.Standard, lease.Address, 13 * time.Second}, {lease.Standard, lease.Gate, 13 * time.Second},
-		{lease.Fast, lease.Gate, 160 * time.Millisecond}} {
+	}{{lease.LAN, lease.Address, 2600 * time.Millisecond}, {lease.LAN, lease.Filter, 2600 * time.Millisecond},
+		{lease.Standard, lease.Address, 13 * time.Second}, {lease.Standard, lease.Filter, 13 * time.Second},
+		{lease.Fast, lease.Filter, 160 * time.Millisecond}} {
 		timing, _ := lease.Derive(c.p, c.l, lease.Overrides{})
 		for i, limit := range map[int]time.Duration{0: c.loss, 2: 150 * time.Millisecond, 4: 100 * time.Millisecond} {
 			if o := api.Outages(timing, api.Workload{})[i]; o.Typical > limit {

@@ -373,8 +373,8 @@ func TestEventsAreBounded(t *testing.T) {
 	}
 }
 
-// TestCheckSeesABrokenState breaks each invariant once.
-func TestCheckSeesABrokenState(t *testing.T) {
+// TestCheckDetectsViolations breaks each invariant once.
+func TestCheckDetectsViolations(t *testing.T) {
 	good := clustertest.Apply(t, clustertest.State(t), assignN1)
 	set := func(f func(g *cluster.GroupState)) cluster.State {
 		g := good.Groups["web"]

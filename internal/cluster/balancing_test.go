@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestMembersOfBalancersAreKeptWhileTheyAreOut(t *testing.T) {
+func TestRecordBalancerMembers(t *testing.T) {
 	s := State{Nodes: map[string]NodeState{"n1": {}}}
 	a, b := BalancerMember{Node: "n1", Server: "http://a"}, BalancerMember{Node: "n1", Server: "http://b"}
 	do := func(out bool, want []BalancerMember, all ...BalancerMember) {
@@ -25,7 +25,7 @@ func TestMembersOfBalancersAreKeptWhileTheyAreOut(t *testing.T) {
 	do(false, nil, b)
 }
 
-func TestOrdersForBalancers(t *testing.T) {
+func TestSetBalancerRequest(t *testing.T) {
 	s := State{Nodes: map[string]NodeState{"n1": {}}}
 	order := func(node string, o BalancerRequest) Result {
 		next, res := s.Apply(Proposal{Command: SetBalancerRequest{Node: node, Request: o}})

@@ -11,36 +11,36 @@ import (
 // broken gives up its addresses and stops: a broken invariant is never just logged.
 func (s State) Check() error {
 	var errs []error
-	bad := func(n int, format string, args ...any) {
+	violated := func(n int, format string, args ...any) {
 		errs = append(errs, fmt.Errorf("invariant %d: "+format, append([]any{n}, args...)...))
 	}
-	policies := s.Policy.groupNames()
+	hasPolicy := s.Policy.groupNames()
 	for _, name := range slices.Sorted(maps.Keys(s.Groups)) {
 		g := s.Groups[name]
 		if (g.Owner == "") != (g.Phase == PhaseUnowned) {
-			bad(2, "group %s is %s with owner %q", name, g.Phase, g.Owner)
+			violated(2, "group %s is %s with owner %q", name, g.Phase, g.Owner)
 		}
 		if g.Owner != "" && s.checkCanOwn(g.Owner).Why != "" {
-			bad(3, "group %s: %s", name, s.checkCanOwn(g.Owner).Why)
+			violated(3, "group %s: %s", name, s.checkCanOwn(g.Owner).Why)
 		}
-		if !policies[name] {
-			bad(4, "group %s has no policy", name)
+		if !hasPolicy[name] {
+			violated(4, "group %s has no policy", name)
 		}
 		if (g.MoveTo != "" || g.Kill) && g.Phase != PhaseReleasing {
-			bad(6, "group %s is %s with a move to %q, kill %t", name, g.Phase, g.MoveTo, g.Kill)
+			violated(6, "group %s is %s with a move to %q, kill %t", name, g.Phase, g.MoveTo, g.Kill)
 		}
 	}
 	for _, p := range s.Policy.Groups {
 		if _, ok := s.Groups[p.Name]; !ok {
-			bad(4, "group %s has no state", p.Name)
+			violated(4, "group %s has no state", p.Name)
 		}
 	}
 	if len(s.Events) > MaxEvents {
-		bad(5, "%d events", len(s.Events))
+		violated(5, "%d events", len(s.Events))
 	}
 	for i := range s.Events { // by index: an event is large
 		if seq, want := s.Events[i].Seq, s.Seq-uint64(len(s.Events)-1-i); seq != want {
-			bad(5, "event at %d has seq %d, not %d", i, seq, want)
+			violated(5, "event at %d has seq %d, not %d", i, seq, want)
 			break
 		}
 	}

@@ -114,7 +114,7 @@ func (c ApplyConfig) updateGroups(s State, now time.Time) State {
 				Epoch:          epoch,
 				InitialEpoch:   epoch,
 				FoundRunningOn: c.FoundRunningOn[policy.Name],
-				Wanted:         Wanted{Offline: policy.Priority == 0},
+				Offline:        policy.Priority == 0,
 				Since:          now,
 				Why:            Reason{Rule: RuleConfig, Text: "new in the configuration"},
 			}

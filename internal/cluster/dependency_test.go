@@ -7,7 +7,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-func TestExpr(t *testing.T) {
+func TestDependency(t *testing.T) {
 	online := func(name string) bool { return name == "a" || name == "b" }
 	leaf := func(n string) cluster.Dependency { return cluster.Dependency{Name: n} }
 	for name, c := range map[string]struct {

@@ -9,15 +9,15 @@ import (
 // Lease is the state that the lease of a node depends on. ready means that this copy of the state has reached the end
 // of the log on the node's own disk since its process began.
 func (s State) Lease(node string, ready bool) lease.State {
-	out := lease.State{Applied: s.Index, Ready: ready, Voters: s.Voters, Losses: make(map[string]uint64, len(s.Nodes))}
+	out := lease.State{Applied: s.Index, Ready: ready, Voters: s.Voters, Takeovers: make(map[string]uint64, len(s.Nodes))}
 	// order-free: fills another map
 	for name, n := range s.Nodes {
-		out.Losses[name] = n.TakeoverIndex
+		out.Takeovers[name] = n.TakeoverIndex
 	}
 	// order-free: the greatest
 	for _, g := range s.Groups {
 		if g.Owner == node {
-			out.Awaits = max(out.Awaits, g.TakeoverIndex)
+			out.PendingTakeover = max(out.PendingTakeover, g.TakeoverIndex)
 		}
 	}
 	return out
@@ -40,8 +40,8 @@ func (s State) SetVoters(v lease.Voters) State {
 	return s
 }
 
-// Owns reports whether a node is the owner of any group.
-func Owns(s State, node string) bool {
+// OwnsAnyGroup reports whether a node is the owner of any group.
+func (s State) OwnsAnyGroup(node string) bool {
 	// order-free: is there one
 	for _, g := range s.Groups {
 		if g.Owner == node {

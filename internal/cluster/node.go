@@ -285,7 +285,7 @@ func (c SetNodeLost) apply(s State, p Proposal) (State, Result) {
 	}
 	n.Lost = c.Lost
 	if c.Lost && !c.Graceful {
-		n.Flapping = n.WithLoss(p.At)
+		n = n.WithLoss(p.At)
 	}
 	if !c.Lost {
 		s = s.retryFailedGroups("node " + c.Node + " is back")

@@ -42,19 +42,19 @@ func (s State) OpenIncidents() map[string]OpenIncident {
 	var open map[string]OpenIncident
 	for i := range s.Events {
 		e := &s.Events[i]
-		switch sign := e.Impact(); {
-		case sign == ImpactOutage, sign == ImpactPossible:
+		switch impact := e.Impact(); {
+		case impact == ImpactOutage, impact == ImpactPossible:
 			if open == nil {
 				open = map[string]OpenIncident{}
 			}
 			open[e.Group] = OpenIncident{Event: *e}
 		case len(open) == 0:
-		case sign == ImpactResolved:
+		case impact == ImpactResolved:
 			delete(open, e.Group)
 		case e.ChangesOwner() && e.To != "":
-			if u, ok := open[e.Group]; ok {
-				u.Moved = true
-				open[e.Group] = u
+			if incident, ok := open[e.Group]; ok {
+				incident.Moved = true
+				open[e.Group] = incident
 			}
 		}
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // A leader may have decided on a plan just before it was cancelled, replaced or carried out.
-func TestAPlanIsCarriedOutOnce(t *testing.T) {
+func TestPlanIsCarriedOutOnce(t *testing.T) {
 	plan := func(to string) *cluster.Plan { return &cluster.Plan{At: clustertest.Wall, To: to} }
 	planned := clustertest.Apply(t, clustertest.State(t), cluster.Proposal{
 		Command: cluster.SetPlan{Group: "web", Plan: plan("n2")},
@@ -43,7 +43,7 @@ func TestAPlanIsCarriedOutOnce(t *testing.T) {
 	}
 }
 
-func TestAPinNamesANode(t *testing.T) {
+func TestPinRequiresOwner(t *testing.T) {
 	pin := cluster.Proposal{Command: cluster.ResolvePlan{
 		Group: "web",
 		Node:  "n1",

@@ -212,8 +212,8 @@ func (g GroupPolicy) IsPossibleOwner(node string) bool {
 }
 
 // FailsOverOn reports whether the trouble of a resource that runs on every node moves the group to a node where it is ready.
-func (rp ResourcePolicy) FailsOverOn(t Fault) bool {
-	return rp.RestartAction == RestartFailoverFirst || t != FaultFailing
+func (rp ResourcePolicy) FailsOverOn(fault Fault) bool {
+	return rp.RestartAction == RestartFailoverFirst || fault != FaultFailing
 }
 
 // FenceWhen says when a node is fenced without an administrator's order.

@@ -6,7 +6,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-func TestASideResourceStandsBesideOneOfItsKind(t *testing.T) {
+func TestIsOptional(t *testing.T) {
 	for _, address := range []bool{false, true} {
 		for _, other := range []bool{false, true} {
 			g := cluster.GroupPolicy{Resources: []cluster.ResourcePolicy{

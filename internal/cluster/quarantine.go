@@ -1,46 +1,41 @@
-// This file remembers the sudden losses of a node. A node that is lost again and again would take its groups
-// with it each time, so it is the last choice for a while. It is pure, as package placement is.
-
 package cluster
 
 import "time"
 
+// A node that is lost repeatedly would cause a failover each time. It is therefore quarantined: for a while it is the
+// last choice for every group.
 const (
-	flapsPeriod  = time.Hour
-	flapsOnce    = 30 * time.Second // losses in such a time are one: a plug that is put in, a switch that starts
-	flapsAllowed = 2                // sudden losses within flapsPeriod; the next one begins the quarantine
-	lasts        = 2 * time.Hour    // from the newest loss
+	// maxLosses is how many unexpected losses within lossPeriod are tolerated. The next one starts the quarantine.
+	maxLosses  = 2
+	lossPeriod = time.Hour
+	// Losses within lossMergeInterval count as one, as when a cable is being plugged in or a switch is starting.
+	lossMergeInterval = 30 * time.Second
+	// quarantineDuration is counted from the latest loss.
+	quarantineDuration = 2 * time.Hour
 )
 
-// Flapping is what is remembered of the sudden losses of a node.
-type Flapping struct {
-	Losses []time.Time `json:"losses,omitempty"` // the newest, by the wall clock of the leader
-	// until then it is the last choice for every group; zero: it is not
-	QuarantinedUntil time.Time `json:"quarantine,omitzero"`
-}
-
-// WithLoss notes a sudden loss.
-func (f Flapping) WithLoss(at time.Time) Flapping {
-	var kept []time.Time
-	for _, l := range f.Losses {
-		if age := at.Sub(l); 0 <= age && age < flapsPeriod { // a time in the future is from a clock that was wrong
-			kept = append(kept, l)
+// WithLoss records an unexpected loss of the node at the wall-clock time now, and quarantines the node if necessary.
+func (n NodeState) WithLoss(now time.Time) NodeState {
+	var recent []time.Time
+	for _, loss := range n.Losses {
+		if age := now.Sub(loss); 0 <= age && age < lossPeriod { // A time in the future came from a wrong clock.
+			recent = append(recent, loss)
 		}
 	}
-	if n := len(kept); n > 0 && at.Sub(kept[n-1]) < flapsOnce {
-		f.Losses = kept
-		return f
+	if len(recent) > 0 && now.Sub(recent[len(recent)-1]) < lossMergeInterval {
+		n.Losses = recent
+		return n
 	}
-	f.Losses = append(kept, at)
-	if len(f.Losses) > flapsAllowed {
-		f.Losses = f.Losses[len(f.Losses)-flapsAllowed-1:]
-		f.QuarantinedUntil = at.Add(lasts)
+	n.Losses = appendBounded(recent, now, maxLosses+1)
+	if len(n.Losses) > maxLosses {
+		n.QuarantinedUntil = now.Add(quarantineDuration)
 	}
-	return f
+	return n
 }
 
-// IsQuarantined reports whether the node is in quarantine at a wall-clock time.
-func (f Flapping) IsQuarantined(now time.Time) bool {
-	left := f.QuarantinedUntil.Sub(now)
-	return 0 < left && left <= lasts
+// IsQuarantined reports whether the node is in quarantine at the wall-clock time now. A quarantine that would last
+// longer than is possible came from a wrong clock, and is ignored.
+func (n NodeState) IsQuarantined(now time.Time) bool {
+	remaining := n.QuarantinedUntil.Sub(now)
+	return 0 < remaining && remaining <= quarantineDuration
 }

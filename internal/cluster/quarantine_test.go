@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TestWhichLossesBeginAQuarantine: the third within an hour does. What comes within seconds is one.
-func TestWhichLossesBeginAQuarantine(t *testing.T) {
+// TestQuarantineAfterRepeatedLosses: the third within an hour does. What comes within seconds is one.
+func TestQuarantineAfterRepeatedLosses(t *testing.T) {
 	start := time.Date(2026, 1, 1, 3, 0, 0, 0, time.UTC)
 	for title, c := range map[string]struct {
 		losses []time.Duration
@@ -20,7 +20,7 @@ func TestWhichLossesBeginAQuarantine(t *testing.T) {
 			80 * time.Second}, true},
 		"a clock that was ahead": {[]time.Duration{9000 * time.Hour, 9001 * time.Hour, 0}, false},
 	} {
-		var f Flapping
+		var f NodeState
 		for _, after := range c.losses {
 			f = f.WithLoss(start.Add(after))
 		}
@@ -28,7 +28,7 @@ func TestWhichLossesBeginAQuarantine(t *testing.T) {
 		if got := f.IsQuarantined(last); got != c.want {
 			t.Errorf("%s: quarantine %v: %+v", title, got, f)
 		}
-		if f.IsQuarantined(last.Add(lasts)) {
+		if f.IsQuarantined(last.Add(quarantineDuration)) {
 			t.Errorf("%s: the quarantine does not end", title)
 		}
 	}

@@ -87,9 +87,9 @@ func drawProposal(t *rapid.T, s cluster.State, now time.Time) cluster.Proposal {
 	return p
 }
 
-// TestAnyCommandsKeepTheInvariants applies random commands: the invariants hold after each, epochs never fall, the
+// TestRandomCommandsKeepInvariants applies random commands: the invariants hold after each, epochs never fall, the
 // result depends on nothing but state and command, and the receiver is never changed.
-func TestAnyCommandsKeepTheInvariants(t *testing.T) {
+func TestRandomCommandsKeepInvariants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var s cluster.State
 		highest := map[string]uint64{}
@@ -133,8 +133,8 @@ func TestAnyCommandsKeepTheInvariants(t *testing.T) {
 	})
 }
 
-// TestAStateSurvivesJSON: a snapshot is the state's JSON.
-func TestAStateSurvivesJSON(t *testing.T) {
+// TestStateSurvivesJSON: a snapshot is the state's JSON.
+func TestStateSurvivesJSON(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var s cluster.State
 		for range rapid.IntRange(1, 40).Draw(t, "commands") {

@@ -8,7 +8,7 @@ import (
 	"hacluster/internal/cluster/clustertest"
 )
 
-func TestWhereReceiversAre(t *testing.T) {
+func TestAdvanceReceiver(t *testing.T) {
 	s := clustertest.State(t)
 	configure := func(receivers ...string) {
 		p := s.Policy
@@ -21,7 +21,7 @@ func TestWhereReceiversAre(t *testing.T) {
 			t.Errorf("%s: %v, want %v", what, s.Receivers, want)
 		}
 	}
-	told := func(name string, event uint64, applied bool) {
+	advance := func(name string, event uint64, applied bool) {
 		t.Helper()
 		next, res := s.Apply(cluster.Proposal{Command: cluster.AdvanceReceiver{Receiver: name, Seq: event}})
 		if res.Applied != applied || res.Applied == res.Stale {
@@ -35,10 +35,10 @@ func TestWhereReceiversAre(t *testing.T) {
 	before := s.Seq
 	configure("ops")
 	want("a new receiver is told nothing of the past", cluster.Receivers{"ops": before})
-	told("ops", before+1, true)
-	told("ops", before, false) // an older leader was slow
-	told("ops", before+9, false)
-	told("web", before+1, false)
+	advance("ops", before+1, true)
+	advance("ops", before, false) // an older leader was slow
+	advance("ops", before+9, false)
+	advance("web", before+1, false)
 	want("a receiver only goes forward", cluster.Receivers{"ops": before + 1})
 	configure("ops", "web")
 	want("the others stay where they are", cluster.Receivers{"ops": before + 1, "web": before + 1})
@@ -46,7 +46,7 @@ func TestWhereReceiversAre(t *testing.T) {
 	want("none is left", nil)
 }
 
-func TestWhatIsInMaintenanceIsMarked(t *testing.T) {
+func TestEventsInMaintenanceAreMarked(t *testing.T) {
 	s := clustertest.State(t)
 	on := func(scope cluster.Scope) cluster.Proposal {
 		return cluster.Proposal{Command: cluster.StartMaintenance{Maintenance: &cluster.Maintenance{Scope: scope}}}

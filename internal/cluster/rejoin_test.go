@@ -9,7 +9,7 @@ import (
 	"hacluster/internal/cluster/clustertest"
 )
 
-func TestAReplacedNodeHasOneIdentityAtATime(t *testing.T) { // S4
+func TestReplaceNodeRevokesOldIdentity(t *testing.T) { // S4
 	at := time.Unix(100, 0)
 	good := cluster.ReplaceNode{
 		Node:  "n2",

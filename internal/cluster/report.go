@@ -1,11 +1,158 @@
 package cluster
 
 import (
+	"maps"
+	"slices"
 	"strings"
 	"time"
 )
 
-// ResourceState is WSFC's resource state.
+// Report is a node's description of its own condition. It travels with the heartbeats and is not replicated.
+type Report struct {
+	Node    string `json:"node"`
+	ID      string `json:"id"`
+	Version string `json:"version"`
+	// ConfigVersion is the version of the configuration that the node uses.
+	ConfigVersion uint64 `json:"config,omitempty"`
+	// DiskFailing means that the disk hangs or refuses writes, so the next log entry may make the agent exit.
+	DiskFailing bool `json:"disk_out,omitempty"`
+	// Retiring means that an owner-only resource of a previous configuration has not stopped yet.
+	Retiring bool `json:"retiring,omitempty"`
+	// Leaving means that the node is shutting down. With WaitsForStandby, it has time to wait for a ready standby.
+	Leaving         bool `json:"leaving,omitempty"`
+	WaitsForStandby bool `json:"patient,omitempty"`
+
+	Enforcement // embedded to keep the JSON flat
+
+	Groups map[string]GroupReport `json:"groups,omitempty"`
+
+	// Leaderless is set for a short time after a long period without a leader.
+	Leaderless Leaderless `json:"leaderless,omitzero"`
+	// Steps lists what has happened on the node and is not in the history yet.
+	Steps []Step `json:"steps,omitempty"`
+
+	// RecentlyBooted means that the machine booted less than group_wait_delay ago.
+	RecentlyBooted bool   `json:"booted,omitempty"`
+	BootID         string `json:"boot,omitempty"`
+
+	// UnreachableNodes is the sorted list of nodes to which this node cannot connect, whether or not they are up.
+	UnreachableNodes []string `json:"unreached,omitempty"`
+	// UnreachableVIPs holds, by group, a VIP and port that no longer accept connections from this node.
+	UnreachableVIPs map[string]string `json:"kept_out,omitempty"`
+	// Pauses lists the pauses of other nodes that this node has observed.
+	Pauses []Pause `json:"pauses,omitempty"`
+	// Warnings are messages for administrators about this node. No placement decision depends on them.
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// DiskFull starts the entry in Report.Warnings about disk space. It is also shown for a lost node, because an agent
+// exits when it cannot write.
+const DiskFull = "the disk is almost full"
+
+// Enforcement describes how a node enforces the expiry of its lease.
+type Enforcement struct {
+	// HasFilter means that the nftables filter works on the node. Otherwise NoFilterReason explains why it does not.
+	HasFilter      bool   `json:"gate,omitempty"`
+	NoFilterReason string `json:"no_gate,omitempty"`
+	// Bound is the longer lease that a node without the filter uses, so that address lifetimes can enforce it. It is
+	// 0 if the node uses the cluster's timing.
+	Bound time.Duration `json:"bound_ns,omitempty"`
+	// UnsafeReason, if set, explains why an exclusive resource could keep running after the lease has expired.
+	UnsafeReason string `json:"unsure,omitempty"`
+	// Layers names the enforcing mechanisms, for display.
+	Layers string `json:"layers,omitempty"`
+}
+
+// ExpiresInTime reports whether the node gives up its VIPs in time in a cluster whose timing relies on the filter.
+func (e Enforcement) ExpiresInTime() bool { return e.HasFilter || e.Bound > 0 }
+
+// Leaderless is a period in which a node knew no leader, and which was long enough for leases to expire. The times come
+// from the node's wall clock and are used for reporting only.
+type Leaderless struct {
+	Since    time.Time `json:"since,omitzero"`
+	Until    time.Time `json:"until,omitzero"`
+	Rebooted bool      `json:"off,omitempty"` // whether the machine booted during the period
+	Why      string    `json:"why,omitempty"` // the cause, as far as the node knows it
+}
+
+// Fault classifies what is wrong with a group on its owner or on a standby.
+type Fault string
+
+const (
+	FaultNone Fault = ""
+	// FaultUnhealthy means that a resource runs but fails its probes. This alone causes no restart.
+	FaultUnhealthy Fault = "unwell"
+	// FaultFailing means that a resource has failed and may still be restarted.
+	FaultFailing Fault = "failing"
+	// FaultIneligible means that a known external cause prevents a resource from running. The resource starts
+	// automatically when the cause is gone.
+	FaultIneligible Fault = "unfit"
+	// FaultGivenUp means that restart_threshold restarts within restart_period did not help.
+	FaultGivenUp Fault = "given-up"
+)
+
+// SteadyAfter is how long a group must be online before its earlier failures no longer count.
+const SteadyAfter = 10 * time.Second
+
+// GroupReport is the part of a Report that describes one group.
+type GroupReport struct {
+	// Holding means that at least one owner-only resource is not verified to be offline on the node.
+	Holding bool `json:"holding,omitempty"`
+	// Released is the latest epoch for which the node holds nothing and will never act again.
+	Released uint64 `json:"released,omitempty"`
+	// Ready means that all wanted hot standby resources are online and healthy, or that there are none.
+	Ready bool `json:"ready,omitempty"`
+	// Steady means that all resources that should run on the node have been online for SteadyAfter.
+	Steady bool `json:"steady,omitempty"`
+
+	// Fault is what is wrong with the group on the node.
+	Fault Fault `json:"trouble,omitempty"`
+	// FaultyHotResource names a hot standby resource with a fault, which a move to a ready standby would resolve.
+	FaultyHotResource string `json:"behind,omitempty"`
+	// Resource names the resource that causes Fault.
+	Resource string `json:"resource,omitempty"`
+	// Cause is the cause that all failed resources have in common.
+	Cause    Cause    `json:"cause,omitempty"`
+	Evidence []string `json:"evidence,omitempty"`
+
+	// StoppedManually names a resource that an administrator keeps offline on this node only. With Restarting, the
+	// resource is about to run again.
+	StoppedManually string `json:"by_hand,omitempty"`
+	Restarting      bool   `json:"restart,omitempty"`
+	// Blocked describes a stop that cannot be verified and needs an administrator.
+	Blocked string `json:"blocked,omitempty"`
+	// Ineligible explains, as "RESOURCE: reason", why an owner-only resource could not start on the node now.
+	Ineligible string `json:"unfit,omitempty"`
+	// VIPInUse means that the only reason for Ineligible is that another machine, such as the owner, has the VIP.
+	VIPInUse bool `json:"taken,omitempty"`
+
+	// StaleConfig means that a resource still runs with the settings of a previous configuration.
+	StaleConfig bool `json:"former,omitempty"`
+	// VIPNotHeld means that the node owns the group but has not held one of its VIPs recently.
+	VIPNotHeld bool                      `json:"unheld,omitempty"`
+	Resources  map[string]ResourceReport `json:"resources,omitempty"`
+	// Proven is like GroupState.Proven. It is reported only for resources for which the state lacks a mark.
+	Proven map[string][]string `json:"proven,omitempty"`
+	// Links describes, by address resource, how other nodes reach this node on the VIP's network. It is set only if
+	// the node can forward connections.
+	Links map[string]string `json:"links,omitempty"`
+	// Drain describes the connections that finish on the node after the group has moved away.
+	Drain *DrainReport `json:"drain,omitempty"`
+	// Phases is the node's measurement of the latest change of owner, for display.
+	Phases NodeDurations `json:"phases,omitzero"`
+}
+
+// HasLocalObstacle reports whether the node could not run the group even if its VIP were free, for example because a
+// cable is unplugged or the unit of a cold standby is masked.
+func (r GroupReport) HasLocalObstacle() bool { return r.Ineligible != "" && !r.VIPInUse }
+
+// SplitIneligible splits Ineligible into the resource and the reason. Both are empty if the node is eligible.
+func (r GroupReport) SplitIneligible() (resource, why string) {
+	resource, why, _ = strings.Cut(r.Ineligible, ": ")
+	return resource, why
+}
+
+// ResourceState is the state of a resource on one node. The names follow Windows Server Failover Clustering (WSFC).
 type ResourceState string
 
 const (
@@ -20,172 +167,95 @@ const (
 	StateFrozen ResourceState = "frozen"
 )
 
-// StoppedManuallyPrefix begins the detail of a resource that an administrator has stopped with the tools of the operating
-// system. Advice follows.
+// The values of ResourceReport.Health on which decisions depend. Package health produces them.
+const (
+	HealthUnknown   = "unknown"  // The probes have no result.
+	HealthStarting  = "starting" // The service has not responded yet and still has time to start.
+	HealthHealthy   = "healthy"  // The probes pass without a warning.
+	HealthFailing   = "failing"  // The latest check failed, but the failure threshold is not reached.
+	HealthHung      = "hung"     // The service does not respond.
+	HealthUnhealthy = "unwell"   // The service responds, but too late or incorrectly.
+)
+
+// StoppedManuallyPrefix starts the ResourceReport.Detail of a resource that an administrator has stopped with the
+// operating system's tools. Advice follows it.
 const StoppedManuallyPrefix = "stopped by hand; "
 
-// Report is what a node reports about itself with its heartbeats.
-type Report struct {
-	Node          string `json:"node"`
-	ID            string `json:"id"`
-	Version       string `json:"version"`
-	ConfigVersion uint64 `json:"config,omitempty"` // version of the configuration it follows
-	Lagging
-	Leaving bool `json:"leaving,omitempty"`
-	// with Leaving: it has time to wait for a standby that is ready
-	WaitsForStandby bool `json:"patient,omitempty"`
-	Enforcement
-	Groups map[string]GroupReport `json:"groups,omitempty"`
-
-	Leaderless Leaderless `json:"leaderless,omitzero"` // it knew no leader for long, until just now
-
-	Steps []Step `json:"steps,omitempty"` // what followed stops that did not succeed; each until it is in the history
-
-	Started
-	// nodes to which this one cannot open a connection, whether or not they are up; sorted
-	UnreachableNodes []string `json:"unreached,omitempty"`
-	// by group, the floating address with a port that accepts no connections from this node any more
-	UnreachableVIPs map[string]string `json:"kept_out,omitempty"`
-
-	Pauses []Pause `json:"pauses,omitempty"` // of other nodes, as this one has recorded them
-
-	// Warnings are sentences for people about settings of this node; no decision depends on them.
-	Warnings []string `json:"warnings,omitempty"`
-}
-
-// DiskFull begins the one of the Warnings that is told of a lost node, too: its agent ends when it can store nothing.
-const DiskFull = "the disk is almost full"
-
-// Lagging is what of the decisions of the cluster is not in effect on a node yet, or may never be.
-type Lagging struct {
-	DiskFailing bool `json:"disk_out,omitempty"` // its disk hangs or refuses: the next decision may end its agent
-	Retiring    bool `json:"retiring,omitempty"` // something that was for one node only has not stopped yet
-}
-
-// Started is the newest start of a node's machine.
-type Started struct {
-	RecentlyBooted bool   `json:"booted,omitempty"` // it was less than group_wait_delay ago
-	BootID         string `json:"boot,omitempty"`   // its id
-}
-
-// Enforcement is how the end of a node's lease is enforced there.
-type Enforcement struct {
-	HasFilter      bool   `json:"gate,omitempty"`    // its kernel carries the gate (kernel lease in milliseconds)
-	NoFilterReason string `json:"no_gate,omitempty"` // why not, for people
-	// of its leases, if it has no gate and they are long enough for the lifetime of addresses; 0: like everybody's
-	Bound time.Duration `json:"bound_ns,omitempty"`
-	// why the end of its lease may not end an exclusive resource here; empty: it does
-	UnsafeReason string `json:"unsure,omitempty"`
-	Layers       string `json:"layers,omitempty"` // that enforce it, in words
-}
-
-// ExpiresInTime reports whether the node ends its leases in time where the gate is the kernel lease of the cluster.
-func (e Enforcement) ExpiresInTime() bool { return e.HasFilter || e.Bound > 0 }
-
-// Fault is a node's verdict on a group that it owns or is a standby of.
-type Fault string
-
-const (
-	FaultNone       Fault = ""
-	FaultUnhealthy  Fault = "unwell"   // it runs, but its probes fail: that restarts nothing
-	FaultFailing    Fault = "failing"  // a resource failed; restarts are left
-	FaultIneligible Fault = "unfit"    // the cause is known and external: it starts automatically when that is gone
-	FaultGivenUp    Fault = "given-up" // restart_threshold restarts within restart_period did not help
-)
-
-// GroupReport is the part of a Report about one group.
-type GroupReport struct {
-	Holding bool `json:"holding,omitempty"` // some owner-only resource is not proven offline here
-	// newest epoch for which the node holds nothing and will never act again
-	Released uint64 `json:"released,omitempty"`
-	// every run_on=every-node resource that is wanted is online and healthy here; also where there is none
-	Ready bool `json:"ready,omitempty"`
-	// all that is wanted here has been online for SteadyAfter
-	Steady bool `json:"steady,omitempty"`
-	Problem
-	Obstacles
-	// a resource of it runs here with the settings of a former configuration
-	StaleConfig bool `json:"former,omitempty"`
-	// it owns the group, and has not held one of its addresses lately
-	VIPNotHeld bool                      `json:"unheld,omitempty"`
-	Resources  map[string]ResourceReport `json:"resources,omitempty"`
-	Proven     map[string][]string       `json:"proven,omitempty"` // as GroupState.Proven, where the state lacks one
-	// by address resource: how others reach this node there; only if it can forward connections
-	Links map[string]string `json:"links,omitempty"`
-	// connections that finish here after the group has moved
-	Drain *DrainReport `json:"drain,omitempty"`
-	// the node's part of the newest change of owner, for display
-	Phases NodeDurations `json:"phases,omitzero"`
-}
-
-// Problem is what is wrong with a group on a node.
-type Problem struct {
-	Fault Fault `json:"trouble,omitempty"`
-	// a resource that runs on every node and is in trouble here: a ready standby does better
-	FaultyHotResource string   `json:"behind,omitempty"`
-	Resource          string   `json:"resource,omitempty"` // the one in trouble
-	Cause             Cause    `json:"cause,omitempty"`    // of all that failed
-	Evidence          []string `json:"evidence,omitempty"`
-}
-
-// Obstacles keep a node from starting or stopping a group.
-type Obstacles struct {
-	// a resource that an administrator keeps offline on this node only
-	StoppedManually string `json:"by_hand,omitempty"`
-	Restarting      bool   `json:"restart,omitempty"` // with StoppedManually: it is about to run again
-	Blocked         string `json:"blocked,omitempty"` // a stop that cannot be proven: an administrator is needed
-	Ineligible      string `json:"unfit,omitempty"`   // why an owner-only resource could not start here now
-	// Unfit only says that another machine, for example the owner, answers for its address
-	VIPInUse bool `json:"taken,omitempty"`
-}
-
-// HasLocalObstacle reports that the node could not own the group even if no other machine had its address: its cable is out, for
-// example, or the unit of a cold standby is masked.
-func (o Obstacles) HasLocalObstacle() bool { return o.Ineligible != "" && !o.VIPInUse }
-
-// SplitIneligible splits Unfit into the resource and the reason. Both are empty where the node is fit.
-func (o Obstacles) SplitIneligible() (resource, why string) {
-	resource, why, _ = strings.Cut(o.Ineligible, ": ")
-	return resource, why
-}
-
-// Verdicts of package health that decisions here depend on.
-const (
-	HealthUnknown   = "unknown"  // its probes say nothing about it
-	HealthStarting  = "starting" // it has not responded yet, within its time to start
-	HealthHealthy   = "healthy"  // its probes pass without a warning
-	HealthFailing   = "failing"  // the newest check failed, but too few in a row for a verdict
-	HealthHung      = "hung"     // it does not respond
-	HealthUnhealthy = "unwell"   // it responds, but not as wanted
-)
-
-// ResourceReport is one resource on one node.
+// ResourceReport describes one resource on one node. Its times come from that node's wall clock and are for display.
 type ResourceReport struct {
-	State         ResourceState `json:"state"`
-	Health        string        `json:"verdict,omitempty"` // health verdict in words
-	WrongResponse bool          `json:"wrong,omitempty"`   // it is unwell for wrong answers, and not only for late ones
-	Detail        string        `json:"detail,omitempty"`
-	Since         time.Time     `json:"since,omitzero"` // wall clock of the reporting node, for what people are told
-	// as Since: when it is started again, after a pause, or killed if it has not stopped by then
-	Next     time.Time `json:"next,omitzero"`
-	Restarts int       `json:"restarts,omitempty"` // within restart_period, at the last check
-	// it has failed, and is not restarted because of a maintenance
-	RestartSuppressed bool   `json:"spared,omitempty"`
-	MayStillRun       bool   `json:"left,omitempty"`  // it has failed, and is not proven to have ended
-	Ineligible        string `json:"unfit,omitempty"` // why one that should run on every node is not started
-	Down              bool   `json:"down,omitempty"`  // it has not served since a StepDown
-	// how long its newest start took, until it served; only while GroupState.Dark is set
+	State  ResourceState `json:"state"`
+	Health string        `json:"verdict,omitempty"`
+	// WrongResponse means that the resource is unhealthy because of incorrect responses, not only slow ones.
+	WrongResponse bool      `json:"wrong,omitempty"`
+	Detail        string    `json:"detail,omitempty"`
+	Since         time.Time `json:"since,omitzero"`
+	// Next is when a resource in backoff will be restarted, or when a stopping resource will be killed.
+	Next time.Time `json:"next,omitzero"`
+	// Restarts counts the restarts within restart_period, as of the last check.
+	Restarts int `json:"restarts,omitempty"`
+	// RestartSuppressed means that the resource has failed and maintenance mode prevents its restart.
+	RestartSuppressed bool `json:"spared,omitempty"`
+	// MayStillRun means that the resource has failed and is not verified to have stopped.
+	MayStillRun bool `json:"left,omitempty"`
+	// Ineligible explains why a hot standby resource is not started.
+	Ineligible string `json:"unfit,omitempty"`
+	// Down means that the node has reported StepDown and the resource has not recovered since.
+	Down bool `json:"down,omitempty"`
+	// StartDuration is how long the latest start took until the resource was available. It is reported only while
+	// GroupState.QuorumLoss is set.
 	StartDuration time.Duration `json:"start_ns,omitempty"`
 }
 
-// Leaderless is the newest time for which a node knew no leader, if it was long enough for leases to end. Both instants
-// are of the node's wall clock, for people.
-type Leaderless struct {
-	Since    time.Time `json:"since,omitzero"`
-	Until    time.Time `json:"until,omitzero"`
-	Rebooted bool      `json:"off,omitempty"` // its machine was started meanwhile
-	Why      string    `json:"why,omitempty"` // as the node knows
+// Equal reports whether two reports have the same content. It is written out because it runs in every round: with a
+// hundred groups, reflect.DeepEqual was the largest consumer of CPU time on an idle node.
+func (r Report) Equal(o Report) bool {
+	return r.Node == o.Node &&
+		r.ID == o.ID &&
+		r.Version == o.Version &&
+		r.ConfigVersion == o.ConfigVersion &&
+		r.DiskFailing == o.DiskFailing &&
+		r.Retiring == o.Retiring &&
+		r.Leaving == o.Leaving &&
+		r.WaitsForStandby == o.WaitsForStandby &&
+		r.Enforcement == o.Enforcement &&
+		r.Leaderless == o.Leaderless &&
+		r.RecentlyBooted == o.RecentlyBooted &&
+		r.BootID == o.BootID &&
+		slices.Equal(r.Steps, o.Steps) &&
+		slices.Equal(r.UnreachableNodes, o.UnreachableNodes) &&
+		slices.Equal(r.Pauses, o.Pauses) &&
+		slices.Equal(r.Warnings, o.Warnings) &&
+		maps.Equal(r.UnreachableVIPs, o.UnreachableVIPs) &&
+		maps.EqualFunc(r.Groups, o.Groups, GroupReport.equal)
 }
 
-// SteadyAfter is how long a group must have been online before its former failures no longer count.
-const SteadyAfter = 10 * time.Second
+func (r GroupReport) equal(o GroupReport) bool {
+	return r.Holding == o.Holding &&
+		r.Released == o.Released &&
+		r.Ready == o.Ready &&
+		r.Steady == o.Steady &&
+		r.Fault == o.Fault &&
+		r.FaultyHotResource == o.FaultyHotResource &&
+		r.Resource == o.Resource &&
+		r.Cause == o.Cause &&
+		r.StoppedManually == o.StoppedManually &&
+		r.Restarting == o.Restarting &&
+		r.Blocked == o.Blocked &&
+		r.Ineligible == o.Ineligible &&
+		r.VIPInUse == o.VIPInUse &&
+		r.StaleConfig == o.StaleConfig &&
+		r.VIPNotHeld == o.VIPNotHeld &&
+		r.Phases == o.Phases &&
+		slices.Equal(r.Evidence, o.Evidence) &&
+		maps.Equal(r.Resources, o.Resources) &&
+		maps.EqualFunc(r.Proven, o.Proven, slices.Equal) &&
+		maps.Equal(r.Links, o.Links) &&
+		equalDrainReports(r.Drain, o.Drain)
+}
+
+func equalDrainReports(a, b *DrainReport) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return *a == *b
+}

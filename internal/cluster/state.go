@@ -7,79 +7,98 @@ import (
 	"hacluster/internal/lease"
 )
 
-// Role says whether a node may own groups.
+// Role determines whether a node may own groups.
 type Role string
 
 const (
 	RoleMember  Role = "member"
-	RoleWitness Role = "witness" // votes, owns nothing
+	RoleWitness Role = "witness" // A witness only votes.
 )
 
-// Admin is the state of a node that an administrator has set.
+// Admin is the administrative state of a node.
 type Admin string
 
 const (
-	AdminUp     Admin = "up"
-	AdminPaused Admin = "paused" // no group is placed here, if another node can serve it; what it owns stays
-	AdminDrain  Admin = "drain"  // paused, and what it owns moves away
+	AdminUp Admin = "up"
+	// AdminPaused means that the node keeps its groups, but gets no others if another node can run them.
+	AdminPaused Admin = "paused"
+	// AdminDrain is like AdminPaused, and also moves the node's groups away.
+	AdminDrain Admin = "drain"
 )
 
-// Phase is where a group stands between owners. Edges: unowned -> owned -> releasing -> unowned|owned, owned -> owned
-// (takeover by lease expiry).
+// Phase is the ownership state of a group. DESIGN.md shows the transitions, and owner.go implements them.
 type Phase string
 
 const (
-	PhaseUnowned   Phase = "unowned"   // no node holds it: never owned, or released and read back
-	PhaseOwned     Phase = "owned"     // Owner acts for Epoch while it holds a lease
-	PhaseReleasing Phase = "releasing" // Owner must release Epoch and report it
+	PhaseUnowned   Phase = "unowned"   // The group has no owner.
+	PhaseOwned     Phase = "owned"     // The owner runs the group while it holds a lease.
+	PhaseReleasing Phase = "releasing" // The owner must stop the group and report the epoch as released.
 )
 
-// State is what the Raft group replicates: decisions, never telemetry.
+// State is the data that Raft replicates. It is immutable: Apply returns a new State that shares the unchanged maps
+// and slices. All times in it come from wall clocks.
 //
-// Invariants. Check tests 2 to 6, in each round of an agent; tests and the simulator also compare two states for 1:
-//  1. An epoch never falls, and every change of owner raises it.
-//  2. Owner is empty exactly when Phase is unowned.
-//  3. An owner is a known member node that is not a witness.
-//  4. A group has state exactly when the policy has it (a group with an owner cannot be removed).
-//  5. Events are ordered by Seq without gaps and bounded by MaxEvents.
-//  6. MoveTo and Kill are set only while releasing.
+// The following invariants hold. Agents verify 2 to 6 with Check in every round. Tests and the simulator also verify 1.
+//  1. An epoch never decreases, and every new owner gets a higher one.
+//  2. Owner is empty exactly when Phase is PhaseUnowned.
+//  3. An owner is a known node and not a witness.
+//  4. Groups and Policy contain the same groups, so a group with an owner cannot be removed.
+//  5. Events are ordered by Seq without gaps, and there are at most MaxEvents.
+//  6. MoveTo and Kill are set only in PhaseReleasing.
 type State struct {
-	Identity
-	Index uint64 `json:"index"` // Raft index of the newest command applied
-	Configured
-	Voters lease.Voters          `json:"voters"` // of the Raft group, as its log has it
-	Policy Policy                `json:"policy"` // derived from ConfigText by the proposer
+	// Cluster is the cluster's name. ID is a random value that distinguishes clusters of the same name.
+	Cluster string `json:"cluster"`
+	ID      string `json:"id"`
+	// Incarnation is a random value that changes with each forced quorum. It is empty before the first one.
+	Incarnation string `json:"incarnation,omitempty"`
+	// CAFingerprint identifies the current CA. It is empty before the first key rotation.
+	CAFingerprint string `json:"keys,omitempty"`
+
+	// Index is the Raft index of the latest applied entry.
+	Index uint64 `json:"index"`
+
+	// ConfigText is the current cluster.toml, which the node ConfigBy proposed at ConfigAt.
+	ConfigVersion uint64    `json:"config_version"`
+	ConfigText    string    `json:"config_text"`
+	ConfigAt      time.Time `json:"config_at,omitzero"`
+	ConfigBy      string    `json:"config_by,omitempty"`
+	// KernelLease is the lease.Layer to which the proposer resolved kernel_lease. Empty means lease.Address.
+	KernelLease string `json:"kernel_lease,omitempty"`
+	// PreviousConfigs holds the most recently replaced configurations, oldest first.
+	PreviousConfigs []PreviousConfig `json:"former,omitempty"`
+
+	// Voters is the committed set of Raft voters.
+	Voters lease.Voters `json:"voters"`
+	// Policy is what the proposer derived from ConfigText.
+	Policy Policy                `json:"policy"`
 	Nodes  map[string]NodeState  `json:"nodes"`
 	Groups map[string]GroupState `json:"groups"`
-	Admitted
-	RetiredEpochs map[string]uint64 `json:"retired,omitempty"` // newest epoch of groups that were removed
-	Works
-	Receivers  Receivers     `json:"receivers,omitempty"`
-	Balancing  BalancerState `json:"balancing,omitzero"`
-	QuorumLoss QuorumLoss    `json:"dark,omitzero"` // the newest time without a majority
-	Events     []Event       `json:"events"`
-	Seq        uint64        `json:"seq"` // of the newest event
+
+	// Tokens holds the join tokens by ID.
+	Tokens map[string]Token `json:"tokens,omitempty"`
+	Users  Users            `json:"users,omitempty"`
+	// Revoked holds the node IDs that the cluster refuses, with the time of revocation.
+	Revoked map[string]time.Time `json:"revoked,omitempty"`
+	// RetiredEpochs holds the last epoch of each removed group, in case its name is used again.
+	RetiredEpochs map[string]uint64 `json:"retired,omitempty"`
+
+	Maintenance Maintenances `json:"maintenance,omitempty"`
+	// Rolling is the unfinished rolling run, or nil.
+	Rolling   *RollingRun   `json:"rolling,omitempty"`
+	Receivers Receivers     `json:"receivers,omitempty"`
+	Balancing BalancerState `json:"balancing,omitzero"`
+
+	// QuorumLoss is the latest period without quorum.
+	QuorumLoss QuorumLoss `json:"dark,omitzero"`
+	// Events is the history, oldest first. Seq is the sequence number of its last event.
+	Events []Event `json:"events"`
+	Seq    uint64  `json:"seq"`
 }
 
-// Admitted is who may use the cluster, or join it, besides its nodes.
-type Admitted struct {
-	Tokens  map[string]Token     `json:"tokens,omitempty"`  // by token id
-	Users   Users                `json:"users,omitempty"`   // by name
-	Revoked map[string]time.Time `json:"revoked,omitempty"` // node ids (certificates) that were removed
-}
+// MaxEvents limits State.Events.
+const MaxEvents = 1000
 
-// Configured is the configuration in force, and those before it.
-type Configured struct {
-	ConfigVersion uint64    `json:"config_version"`
-	ConfigText    string    `json:"config_text"`         // cluster.toml as applied
-	ConfigAt      time.Time `json:"config_at,omitzero"`  // when it was, by the wall clock of the proposer
-	ConfigBy      string    `json:"config_by,omitempty"` // the node that proposed it
-	// what the proposer resolved the configuration's kernel_lease to: a lease.Layer; empty: address
-	KernelLease     string           `json:"kernel_lease,omitempty"`
-	PreviousConfigs []PreviousConfig `json:"former,omitempty"` // newest last; some of the newest
-}
-
-// PreviousConfig is a configuration that was replaced.
+// PreviousConfig is a configuration that has been replaced.
 type PreviousConfig struct {
 	Version uint64    `json:"version"`
 	Text    string    `json:"text"`
@@ -87,132 +106,131 @@ type PreviousConfig struct {
 	By      string    `json:"by,omitempty"`
 }
 
-// Works is what administrators are working on.
-type Works struct {
-	Maintenance Maintenances `json:"maintenance,omitempty"`
-	Rolling     *RollingRun  `json:"rolling,omitempty"` // nil: no run has begun, or all have ended
-}
-
-// Identity tells this cluster from every other one.
-type Identity struct {
-	Cluster string `json:"cluster"`
-	ID      string `json:"id"` // random, set at init
-	// random, new at each forced quorum; empty: none was forced
-	Incarnation string `json:"incarnation,omitempty"`
-	// fingerprint of the authority in force; empty: as founded
-	CAFingerprint string `json:"keys,omitempty"`
-}
-
-// MaxEvents bounds the replicated history.
-const MaxEvents = 1000
-
-// NodeState is one member of the cluster.
+// NodeState is the replicated state of a member or a witness.
 type NodeState struct {
-	ID    string `json:"id"` // random identity of this installation; a wiped disk has another
+	// ID is the random identity of the installation. A node whose disk was wiped gets a new one.
+	ID    string `json:"id"`
 	Role  Role   `json:"role"`
 	Admin Admin  `json:"admin"`
-	Draining
-	Addresses []string  `json:"addresses"` // host:port of the cluster port, in order of preference
+
+	// DrainForce means that a drain does not wait for a ready standby, and stops groups that no other node can take.
+	DrainForce bool `json:"force,omitempty"`
+	// DrainTimeout is how long open connections may continue after a drain has moved their group.
+	DrainTimeout time.Duration `json:"finish_ns,omitempty"`
+	// DrainTo, if set, is the preferred target of a drain.
+	DrainTo string `json:"drain_to,omitempty"`
+
+	// Addresses lists host:port of the cluster port in order of preference, and Gossip lists the gossip port.
+	Addresses []string  `json:"addresses"`
 	Gossip    []string  `json:"gossip,omitempty"`
 	Version   string    `json:"version,omitempty"`
 	Joined    time.Time `json:"joined"`
-	// the leader lost it, and it has not returned yet; for display and history
+
+	// Lost means that the leader has lost contact with the node and has not recorded its return.
 	Lost bool `json:"lost,omitempty"`
 	// Demoted means that the node had a vote and lost it. A node that has just joined is not demoted.
 	Demoted bool `json:"demoted,omitempty"`
-	Flapping
-	// Raft index of the newest takeover from it; at first, of its joining
+	// Losses holds the recent times at which the node was lost unexpectedly.
+	Losses []time.Time `json:"losses,omitempty"`
+	// QuarantinedUntil is when the node stops being the last choice for every group. See IsQuarantined.
+	QuarantinedUntil time.Time `json:"quarantine,omitzero"`
+	// TakeoverIndex is the Raft index of the latest takeover from this node, or initially that of its join.
 	TakeoverIndex uint64 `json:"loss"`
 }
 
-// Draining says how groups leave a node that is drained.
-type Draining struct {
-	// it waits for no ready standby, and takes offline what no other node can take
-	DrainForce bool `json:"force,omitempty"`
-	// how long open connections may continue there; 0: they end with each move
-	DrainTimeout time.Duration `json:"finish_ns,omitempty"`
-	DrainTo      string        `json:"drain_to,omitempty"` // the first choice for its groups; empty: none
-}
-
-// GroupState is the replicated part of a group.
+// GroupState is the replicated state of a group.
 type GroupState struct {
-	Wanted
-	Phase          Phase    `json:"phase"`
-	Owner          string   `json:"owner,omitempty"`
-	Epoch          uint64   `json:"epoch"`
-	InitialEpoch   uint64   `json:"born,omitempty"`  // Epoch when the group was configured
-	FoundRunningOn []string `json:"found,omitempty"` // nodes on which its service ran at that time
-	// Raft index of the newest takeover from an owner that had not released it; 0: all former owners are known to hold
-	// nothing
+	// Requests of administrators.
+
+	// Offline means that the whole group should be offline (persistent_state).
+	Offline bool `json:"offline,omitempty"`
+	// MovedManually means that an administrator chose the owner, so auto_failback does not move the group.
+	MovedManually bool `json:"moved,omitempty"`
+	// PinnedUntil, if set, is when MovedManually expires. Until then, new settings do not move the group either.
+	PinnedUntil time.Time `json:"pinned_until,omitzero"`
+	// Plan is the scheduled switchover, or nil.
+	Plan *Plan `json:"plan,omitempty"`
+	// OfflineResources holds the resources that should be offline. A key is RESOURCE, or RESOURCE@NODE for one node.
+	OfflineResources map[string]bool `json:"offline_resources,omitempty"`
+	// OnlineRequests counts online requests, with the same keys. The empty key stands for the whole group.
+	OnlineRequests map[string]uint64 `json:"online_orders,omitempty"`
+	// InjectedFailure is the latest failure that was requested as a test, or nil.
+	InjectedFailure *InjectedFailure `json:"staged,omitempty"`
+
+	// Ownership.
+
+	Phase Phase  `json:"phase"`
+	Owner string `json:"owner,omitempty"`
+	Epoch uint64 `json:"epoch"`
+	// InitialEpoch is the epoch at which the group was added to the configuration.
+	InitialEpoch uint64 `json:"born,omitempty"`
+	// FoundRunningOn lists the nodes on which the group's service was already running at that time.
+	FoundRunningOn []string `json:"found,omitempty"`
+	// TakeoverIndex is the Raft index of the latest takeover. It is 0 once no previous owner can still act.
 	TakeoverIndex uint64 `json:"taken,omitempty"`
-	MoveTo        string `json:"move_to,omitempty"` // while releasing: wanted next owner, empty: choose
-	// while releasing: by an administrator's order, what does not stop at once is killed
-	Kill      bool      `json:"kill,omitempty"`
-	Why       Reason    `json:"why"`   // of the newest transition
-	Since     time.Time `json:"since"` // wall clock of the proposer
+	// MoveTo is the intended next owner during a release. If it is empty, the leader chooses one afterwards.
+	MoveTo string `json:"move_to,omitempty"`
+	// Kill means that the releasing owner must kill the resources that have not stopped yet.
+	Kill bool `json:"kill,omitempty"`
+	// Why and Since are the reason and the time of the latest transition.
+	Why       Reason    `json:"why"`
+	Since     time.Time `json:"since"`
 	LastOwner string    `json:"last_owner,omitempty"`
-	Failures
-	// by resource: the marks of its probes that have passed on some node
+
+	// Recent failures.
+
+	// Failovers holds the times of the failovers that count against failover_threshold.
+	Failovers []time.Time `json:"failovers,omitempty"`
+	// FailedOn holds, by node, when the group last failed there.
+	FailedOn map[string]time.Time `json:"given_up,omitempty"`
+	// Failed means that a round of attempts has ended without success. FailedResources were not online then.
+	Failed          bool     `json:"failed,omitempty"`
+	FailedResources []string `json:"broken,omitempty"`
+	// UnhealthyMoves holds the times of the latest moves away from a service that was running but failed its probes.
+	UnhealthyMoves []time.Time `json:"unwell,omitempty"`
+	// Retries counts the rounds since the group was last steadily online. It determines the backoff.
+	Retries int `json:"retries,omitempty"`
+	// Round is incremented to make the nodes reset their restart counters.
+	Round uint64 `json:"round,omitempty"`
+	// RetryAt is when the next round starts, or zero if none is scheduled.
+	RetryAt time.Time `json:"retry_at,omitzero"`
+	// RetryReason, if set, is why a failed group should be retried immediately.
+	RetryReason string `json:"fresh,omitempty"`
+	// QuorumLoss is set from a loss of quorum until the group is available again.
+	QuorumLoss *QuorumLoss `json:"dark,omitempty"`
+
+	// Proven holds, by resource, the marks that identify the probes which have passed at least once on some node.
 	Proven map[string][]string `json:"proven,omitempty"`
-	// connections of the newest planned move that finish on the former owner
+	// Drain is set while connections finish on the previous owner after a switchover.
 	Drain *Drain `json:"drain,omitempty"`
 }
 
-// Wanted is what administrators have ordered for a group.
-type Wanted struct {
-	Offline bool `json:"offline,omitempty"` // all of it is to be offline (persistent_state)
-	// an administrator moved it to its owner: auto_failback does not undo that
-	MovedManually bool `json:"moved,omitempty"`
-	// with Moved: only until then; until then it does not leave for new settings either. Zero: for good
-	PinnedUntil time.Time `json:"pinned_until,omitzero"`
-	Plan        *Plan     `json:"plan,omitempty"` // nil: no move is planned
-	// resources an administrator took offline; RESOURCE@NODE: on one node
-	OfflineResources map[string]bool `json:"offline_resources,omitempty"`
-	// how often an administrator wanted them online (OnlineRequestCount)
-	OnlineRequests  map[string]uint64 `json:"online_orders,omitempty"`
-	InjectedFailure *InjectedFailure  `json:"staged,omitempty"` // the newest failure that was a test; never changed in place
-}
-
-// Failures is what a group remembers of its failures. It ends when the group has stayed online.
-type Failures struct {
-	Failovers       []time.Time          `json:"failovers,omitempty"` // failovers by failure, wall clock, bounded
-	FailedOn        map[string]time.Time `json:"given_up,omitempty"`  // nodes on which this group failed, and when
-	Failed          bool                 `json:"failed,omitempty"`    // a round of tries has ended without success
-	FailedResources []string             `json:"broken,omitempty"`    // of a failed group: what was not online at that time
-	// newest moves away from a service that responded, but failed its probes
-	UnhealthyMoves []time.Time `json:"unwell,omitempty"`
-	Retries        int         `json:"retries,omitempty"` // rounds since the group was last online
-	Round          uint64      `json:"round,omitempty"`   // raised to make nodes forget their restart counters
-	RetryAt        time.Time   `json:"retry_at,omitzero"` // next round, zero: none
-	RetryReason    string      `json:"fresh,omitempty"`   // of a failed group: the reason for a new round now
-	QuorumLoss     *QuorumLoss `json:"dark,omitempty"`    // since which it has not been served; never changed in place
-}
-
-// IsNew reports whether the group has had no owner since it was configured, and no administrator has taken it
-// offline. A service that runs already then keeps running, and its node gets the group.
+// IsNew reports whether the group has had no owner since it was configured, and no administrator has taken it offline.
+// If the service of a new group already runs on a node, it keeps running and that node gets the group.
 func (g GroupState) IsNew() bool {
-	return g.Phase == PhaseUnowned && g.Epoch == g.InitialEpoch && (g.Why.Rule == RuleConfig || g.Why.Rule == RuleOnline)
+	neverOwned := g.Phase == PhaseUnowned && g.Epoch == g.InitialEpoch
+	return neverOwned && (g.Why.Rule == RuleConfig || g.Why.Rule == RuleOnline)
 }
 
-// LacksProven reports whether one of the marks of a resource is not among the known ones.
+// LacksProven reports whether any of the marks is missing from the resource's entry in Proven.
 func (g GroupState) LacksProven(resource string, marks []string) bool {
 	return slices.ContainsFunc(marks, func(m string) bool { return !slices.Contains(g.Proven[resource], m) })
 }
 
-// DefersRestart reports whether a node keeps the former settings of resources that run on every node, after a configuration
-// that needs a restart. It does so if it owns the group and another node can apply the new settings first, if it
-// still has open connections of the group, and if it may be the next owner. So the last instance that responds is not
-// restarted for a setting.
+// DefersRestart reports whether a node postpones the restart that new settings require for a group's hot standby
+// resources. This keeps a change of settings from restarting the instance that clients are using.
 func (s State) DefersRestart(group, node string) bool {
-	g, _ := s.Policy.Group(group)
 	gs := s.Groups[group]
 	if gs.Owner != node {
-		next := gs.Phase == PhaseReleasing && (gs.MoveTo == node || gs.MoveTo == "")
-		return next || gs.Drain != nil && gs.Drain.Node == node
+		mayBeNextOwner := gs.Phase == PhaseReleasing && (gs.MoveTo == node || gs.MoveTo == "")
+		hasConnections := gs.Drain != nil && gs.Drain.Node == node
+		return mayBeNextOwner || hasConnections
 	}
-	// order-free: is there one
+	// The owner waits if another node can apply the settings first.
+	policy, _ := s.Policy.Group(group)
+	// order-free: any match gives the same result.
 	for name, n := range s.Nodes {
-		if name != node && n.Role == RoleMember && g.IsPossibleOwner(name) {
+		if name != node && n.Role == RoleMember && policy.IsPossibleOwner(name) {
 			return true
 		}
 	}

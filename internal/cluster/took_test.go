@@ -9,9 +9,9 @@ import (
 	"hacluster/internal/cluster/clustertest"
 )
 
-// TestWhereTheTimeWentIsInTheRecord is E1: a change of owner says where its time went, and what becomes known later
+// TestEventRecordsMoveDurations is E1: a change of owner says where its time went, and what becomes known later
 // completes it.
-func TestWhereTheTimeWentIsInTheRecord(t *testing.T) {
+func TestEventRecordsMoveDurations(t *testing.T) {
 	first := cluster.MoveDurations{Decided: 1, Committed: 2}
 	assign := assignN1
 	assign.Took = first
@@ -42,7 +42,7 @@ func TestWhereTheTimeWentIsInTheRecord(t *testing.T) {
 	}
 }
 
-func TestACommandThatIsNotAppliedCompletesNoRecord(t *testing.T) {
+func TestRejectedCommandUpdatesNoDurations(t *testing.T) {
 	s := clustertest.Apply(t, clustertest.State(t), assignN1)
 	moved := s.Events[len(s.Events)-1]
 	for _, c := range []cluster.Proposal{{Command: cluster.Release{Group: "web", Epoch: 7}}, {Command: cluster.UnknownCommand{Name: "unheard-of"}}} {
@@ -54,7 +54,7 @@ func TestACommandThatIsNotAppliedCompletesNoRecord(t *testing.T) {
 	}
 }
 
-func TestWhatRidesOnACommandIsBounded(t *testing.T) {
+func TestDurationUpdatesAreBounded(t *testing.T) {
 	s := clustertest.State(t)
 	var c cluster.Proposal
 	for i := range uint64(cluster.MaxDurationUpdates + 1) {
@@ -76,7 +76,7 @@ func TestWhatRidesOnACommandIsBounded(t *testing.T) {
 	}
 }
 
-func TestPhaseTimesAreEncodedCompactly(t *testing.T) {
+func TestDurationsAreEncodedCompactly(t *testing.T) {
 	full := cluster.Event{Took: cluster.MoveDurations{Detected: time.Second, Decided: 2, Committed: 3, Released: 4, Handover: 5,
 		Acquired: 6, Announced: 7, Online: 8, Network: 9, Tickled: 10}}
 	if b, err := json.Marshal(full.Took); err != nil || len(b) > 250 {

@@ -13,7 +13,7 @@ import (
 func (c Cluster) Policy() cluster.Policy {
 	p := cluster.Policy{SuspectAfter: c.Timing.Suspect, PauseTolerance: c.Timing.PauseTolerance(),
 		GroupWaitDelay: c.GroupWaitDelay, StaticQuorum: c.StaticQuorum,
-		NeedsFilter: c.Timing.Layer == lease.Gate, Fencing: c.fencingPolicy(), Receivers: c.receiverNames()}
+		NeedsFilter: c.Timing.Layer == lease.Filter, Fencing: c.fencingPolicy(), Receivers: c.receiverNames()}
 	for _, g := range c.Groups {
 		policy := g.GroupPolicy
 		policy.PreferredOwners = slices.Clone(policy.PreferredOwners)

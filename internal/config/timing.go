@@ -25,11 +25,11 @@ var kernelLeases = []KernelLease{KernelAuto, KernelGate, KernelAddress}
 func (k KernelLease) Layers() []lease.Layer {
 	switch k {
 	case KernelGate:
-		return []lease.Layer{lease.Gate}
+		return []lease.Layer{lease.Filter}
 	case KernelAddress:
 		return []lease.Layer{lease.Address}
 	}
-	return []lease.Layer{lease.Address, lease.Gate}
+	return []lease.Layer{lease.Address, lease.Filter}
 }
 
 // parseProfile reads the key timing.

@@ -25,14 +25,14 @@ func TestTheKernelLeaseIsWhatTheKeyCameTo(t *testing.T) {
 		want  lease.Layer
 	}{
 		"auto, nothing known":                 {"", "", lease.Address},
-		"auto, the nodes carry the gate":      {"", lease.Gate, lease.Gate},
+		"auto, the nodes carry the gate":      {"", lease.Filter, lease.Filter},
 		"auto, they do not":                   {`kernel_lease = "auto"`, lease.Address, lease.Address},
 		"auto, a word of a newer agent":       {"", "clock", lease.Address},
-		"standard, the nodes carry the gate":  {`timing = "standard"`, lease.Gate, lease.Gate},
-		"standard, and the gate is asked for": {"timing = \"standard\"\nkernel_lease = \"gate\"", lease.Address, lease.Gate},
-		"the gate, whatever is known":         {`kernel_lease = "gate"`, lease.Address, lease.Gate},
-		"the gate, nothing known":             {`kernel_lease = "gate"`, "", lease.Gate},
-		"the lifetime, and all had the gate":  {`kernel_lease = "address"`, lease.Gate, lease.Address},
+		"standard, the nodes carry the gate":  {`timing = "standard"`, lease.Filter, lease.Filter},
+		"standard, and the gate is asked for": {"timing = \"standard\"\nkernel_lease = \"gate\"", lease.Address, lease.Filter},
+		"the gate, whatever is known":         {`kernel_lease = "gate"`, lease.Address, lease.Filter},
+		"the gate, nothing known":             {`kernel_lease = "gate"`, "", lease.Filter},
+		"the lifetime, and all had the gate":  {`kernel_lease = "address"`, lease.Filter, lease.Address},
 	} {
 		got, err := ParseCluster("cluster.toml", []byte("name = \"idm\"\n"+c.keys+"\n"+oneGroup), Environment{KernelLease: c.known})
 		if err != nil {
@@ -40,7 +40,7 @@ func TestTheKernelLeaseIsWhatTheKeyCameTo(t *testing.T) {
 			continue
 		}
 		p := got.Policy()
-		if got.Timing.Layer != c.want || p.NeedsFilter != (c.want == lease.Gate) {
+		if got.Timing.Layer != c.want || p.NeedsFilter != (c.want == lease.Filter) {
 			t.Errorf("%s: got %s, needs the gate: %v; want %s", name, got.Timing.Layer, p.NeedsFilter, c.want)
 		}
 	}

@@ -143,7 +143,7 @@ unit = "batch.service"
 // seen is what a node knows of a cluster with that file, in which tomcat1 owns all.
 func seen(t testing.TB) api.View {
 	t.Helper()
-	c, err := config.ParseCluster("cluster.toml", []byte(file), config.Environment{KernelLease: lease.Gate})
+	c, err := config.ParseCluster("cluster.toml", []byte(file), config.Environment{KernelLease: lease.Filter})
 	if err != nil {
 		t.Fatal(err)
 	}

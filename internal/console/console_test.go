@@ -53,7 +53,7 @@ func newSite(t testing.TB, node string) *site {
 		for _, n := range st.Nodes {
 			nodes[n.Name] = cluster.NodeState{Role: n.Role, Addresses: n.Addresses}
 		}
-		return cluster.State{Nodes: nodes, Admitted: cluster.Admitted{Users: s.users, Revoked: s.gone}}
+		return cluster.State{Nodes: nodes, Users: s.users, Revoked: s.gone}
 	}
 	s.Console = New(Config{Node: node, Listen: []string{"127.0.0.1:7403"}, Hosts: []string{"10.0.0.11"},
 		Log: slog.New(slog.DiscardHandler), Backend: s.world, Known: known, Tries: &transport.FailureLimiter{},

@@ -12,7 +12,7 @@ import (
 
 func TestOnlyThePauseAndTheKillOfTheIncidentAreNamed(t *testing.T) {
 	failover := time.Date(2030, 1, 1, 3, 0, 0, 0, time.UTC)
-	timing, err := lease.Derive(lease.Standard, lease.Gate, lease.Overrides{})
+	timing, err := lease.Derive(lease.Standard, lease.Filter, lease.Overrides{})
 	if err != nil {
 		t.Fatal(err)
 	}

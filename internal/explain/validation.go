@@ -194,7 +194,7 @@ func checkKernelLease(st api.Status) []Check {
 		}
 		return n.NoGate
 	}
-	if st.Timing.Layer == lease.Gate {
+	if st.Timing.Layer == lease.Filter {
 		out := []Check{finding(OK, "kernel-lease", "", "gate: a silent node is replaced after %v",
 			st.Timing.TakeoverWait(0))}
 		for _, n := range without {

@@ -55,7 +55,7 @@ func judgePause(node string, length time.Duration, current lease.Timing) (Verdic
 // fastestTolerating returns the timing of the profile with the shortest lease that tolerates a pause.
 func fastestTolerating(pause time.Duration) (lease.Timing, bool) {
 	for _, profile := range []lease.Profile{lease.Fast, lease.LAN, lease.Standard} {
-		t, err := lease.Derive(profile, lease.Gate, lease.Overrides{})
+		t, err := lease.Derive(profile, lease.Filter, lease.Overrides{})
 		if err == nil && pause <= t.PauseTolerance() {
 			return t, true
 		}

@@ -24,7 +24,7 @@ func TestWhichProfileToleratesTheRecordedPauses(t *testing.T) {
 		{lease.Standard, 1900, OK, "(standard) tolerates this pause."}, // it may have lasted 2.4 s
 		{lease.Standard, 14000, Warn, "No timing profile"},
 	} {
-		timing, err := lease.Derive(c.current, lease.Gate, lease.Overrides{})
+		timing, err := lease.Derive(c.current, lease.Filter, lease.Overrides{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,7 +14,7 @@ import (
 // TestValidate has what each check looks at as a sentence: what is wrong, and what is said of it.
 func TestValidate(t *testing.T) {
 	gate := func(s *api.Status) {
-		s.Timing, _ = lease.Derive(lease.LAN, lease.Gate, lease.Overrides{})
+		s.Timing, _ = lease.Derive(lease.LAN, lease.Filter, lease.Overrides{})
 		for i := range s.Nodes {
 			s.Nodes[i].Gate = true
 		}
@@ -46,7 +46,7 @@ func TestValidate(t *testing.T) {
 			gate(s)
 			s.Timing, _ = lease.Derive(lease.LAN, lease.Address, lease.Overrides{})
 		}, "ok", "kernel-lease : address lifetime: a silent node is replaced after 2.5125s; every node carries the gate"},
-		"gate, fast": {func(s *api.Status) { gate(s); s.Timing, _ = lease.Derive(lease.Fast, lease.Gate, lease.Overrides{}) },
+		"gate, fast": {func(s *api.Status) { gate(s); s.Timing, _ = lease.Derive(lease.Fast, lease.Filter, lease.Overrides{}) },
 			"ok", "kernel-lease : gate: a silent node is replaced after 125.625ms"},
 		"gate": {gate, "ok", "kernel-lease : gate: a silent node is replaced after 2.5125s"},
 		"gate, and one cannot": {func(s *api.Status) { gate(s); s.Nodes[1].Gate = false }, "fault",

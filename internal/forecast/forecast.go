@@ -123,7 +123,7 @@ func FromConfig(c config.Cluster, wall time.Time) Cluster {
 		}
 		do(cluster.Proposal{Command: cluster.UpsertNode{Node: name, Info: &cluster.NodeState{ID: name, Role: role}}})
 	}
-	st = st.SetVoters(lease.Voters{Index: st.Index, Names: slices.Sorted(slices.Values(votes.Final(members, witnesses)))})
+	st = st.SetVoters(lease.Voters{Index: st.Index, Names: slices.Sorted(slices.Values(votes.FinalVoters(members, witnesses)))})
 	do(cluster.Proposal{Command: cluster.ApplyConfig{Policy: &policy, KernelLease: string(c.Timing.Layer)}})
 	return Cluster{State: st, Groups: c.Groups, Timing: c.Timing, Wall: wall}
 }

@@ -52,7 +52,7 @@ address = "10.0.0.6/24"
 
 func theCluster(t testing.TB) Cluster {
 	t.Helper()
-	c, err := config.ParseCluster("cluster.toml", []byte(file), config.Environment{KernelLease: lease.Gate})
+	c, err := config.ParseCluster("cluster.toml", []byte(file), config.Environment{KernelLease: lease.Filter})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -154,10 +154,10 @@ func (n *node) step(e lease.Event) *lease.Answer {
 	if out.Heartbeat != nil {
 		n.beat(*out.Heartbeat)
 	}
-	if out.Lease {
+	if out.LeaseChanged {
 		n.renewed()
 	}
-	if out.Expired {
+	if out.ExpiredChanged {
 		w.decide()
 	}
 	if !out.Wake.Equal(n.tick) {
@@ -307,17 +307,17 @@ func (n *node) tell(plan reconcile.Plan) {
 	r.Enforcement, r.ConfigVersion, r.BootID = n.enforce, n.state.ConfigVersion, strconv.Itoa(n.boots)
 	n.steps = slices.DeleteFunc(n.steps, func(s cluster.Step) bool { return n.state.HasRecorded(n.name, s) })
 	r.Steps = slices.Clone(n.steps)
-	needs := lease.Needs{Vain: plan.OwnsUnavailable}
+	needs := lease.Needs{GroupUnavailable: plan.OwnsUnavailable}
 	for _, t := range n.things {
 		needs.Exclusive = needs.Exclusive || t.Exclusive && !t.Address && t.on
 	}
 	news := !r.Equal(n.report)
 	if n.report = r; news {
 		n.rev++
-		n.step(lease.News{})
+		n.step(lease.HeartbeatRequested{})
 	}
 	if needs != n.needs {
 		n.needs = needs
-		n.step(lease.Needed{Needs: needs})
+		n.step(lease.NeedsChanged{Needs: needs})
 	}
 }

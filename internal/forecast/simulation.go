@@ -139,7 +139,7 @@ func (w *world) candidate() (best *node) {
 			!slices.Contains(w.truth.Voters.Names, name) {
 			continue
 		}
-		if best == nil || cluster.Owns(w.truth, best.name) && !cluster.Owns(w.truth, name) {
+		if best == nil || w.truth.OwnsAnyGroup(best.name) && !w.truth.OwnsAnyGroup(name) {
 			best = n
 		}
 	}

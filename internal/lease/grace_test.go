@@ -3,7 +3,7 @@ package lease
 import "testing"
 
 func TestGracePeriodAfterLostQuorum(t *testing.T) {
-	timing, err := Derive(Standard, Gate, Overrides{})
+	timing, err := Derive(Standard, Filter, Overrides{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +28,7 @@ func TestGracePeriodAfterLostQuorum(t *testing.T) {
 			}
 		}
 		if got := m.GraceUntil(); !got.Equal(at(step.want)) {
-			t.Errorf("%s: the grace period ends at %v, want %d ms", step.name, got.Sub(zero), step.want)
+			t.Errorf("%s: the grace period ends at %v, want %d ms", step.name, got.Sub(origin), step.want)
 		}
 	}
 }

@@ -5,36 +5,36 @@ import (
 	"time"
 )
 
-// retimed is a voter n1 that began with the profile lan, and the two timings.
-func retimed(t *testing.T) (m *Machine, short, long Timing) {
+// newRetimingFixture is a voter n1 that began with the profile lan, and the two timings.
+func newRetimingFixture(t *testing.T) (m *Machine, short, long Timing) {
 	t.Helper()
-	short, _ = Derive(LAN, Gate, Overrides{})
-	long, _ = Derive(Standard, Gate, Overrides{})
+	short, _ = Derive(LAN, Filter, Overrides{})
+	long, _ = Derive(Standard, Filter, Overrides{})
 	m = NewMachine("n1", "a", short, 0, at(-10_000))
 	m.Step(Applied{stateOf(5, 5)}, at(0))
 	return m, short, long
 }
 
-// promises reports whether a voter answers a heartbeat that asks for a lease of that length.
-func promises(m *Machine, bound time.Duration, now time.Time) bool {
-	h := beatOf("b", 1, 5)
+// grantsPromise reports whether a voter answers a heartbeat that asks for a lease of that length.
+func grantsPromise(m *Machine, bound time.Duration, now time.Time) bool {
+	h := heartbeatOf("b", 1, 5)
 	h.Bound = bound
 	return m.Step(Received{From: "n2", Heartbeat: h}, now).Answer != nil
 }
 
 // S1: its next process would clear a takeover while the promise lasts. That goes for its own vote, too.
-func TestAVoterPromisesNoMoreThanItsDiskKnows(t *testing.T) {
-	m, short, long := retimed(t)
+func TestPromiseIsLimitedByRecordedTiming(t *testing.T) {
+	m, short, long := newRetimingFixture(t)
 	for _, recorded := range []time.Duration{0, long.Longest} {
 		beat := m.Step(Retimed{Timing: long, Recorded: recorded}, at(10)).Heartbeat
 		m.Step(Answered{From: "n2", Answer: Answer{Process: "a", Number: beat.Number}}, at(11))
-		if got, own := promises(m, long.Lease, at(12)), m.Until().After(at(5000)); got != (recorded > 0) || own != got {
+		if got, own := grantsPromise(m, long.Lease, at(12)), m.Until().After(at(5000)); got != (recorded > 0) || own != got {
 			t.Errorf("the disk has %v: it promises %v to others: %t, to itself: %t", recorded, long.Lease, got, own)
 		}
 		if !m.Until().After(at(2000)) {
-			t.Errorf("the disk has %v: with one other voter its lease ends at %v", recorded, m.Until().Sub(zero))
+			t.Errorf("the disk has %v: with one other voter its lease ends at %v", recorded, m.Until().Sub(origin))
 		}
-		if !promises(m, short.Longest, at(12)) {
+		if !grantsPromise(m, short.Longest, at(12)) {
 			t.Errorf("the disk has %v: it no longer promises what it did", recorded)
 		}
 	}
@@ -42,8 +42,8 @@ func TestAVoterPromisesNoMoreThanItsDiskKnows(t *testing.T) {
 
 // S1: the timing has become shorter, and another node does not follow. The simulator found that promises were forgotten
 // too early when one timing came, went and came again.
-func TestPromisesAreKeptInMindUntilTheyExpire(t *testing.T) {
-	m, short, long := retimed(t)
+func TestLongestPromiseIsKeptUntilExpiry(t *testing.T) {
+	m, short, long := newRetimingFixture(t)
 	for _, ms := range []int{0, 8000} {
 		m.Step(Retimed{Timing: long, Recorded: long.Longest}, at(ms))
 		m.Step(Retimed{Timing: short, Recorded: long.Longest}, at(ms))
@@ -51,50 +51,50 @@ func TestPromisesAreKeptInMindUntilTheyExpire(t *testing.T) {
 	var expires time.Time
 	for ms := 8000; ms < 35_000; ms += 100 {
 		m.Step(Retimed{Timing: short}, at(ms)) // the disk refuses it again
-		if promises(m, long.Longest, at(ms)) {
+		if grantsPromise(m, long.Longest, at(ms)) {
 			expires = at(ms).Add(long.Longest + drift(long.Longest))
 		}
-		if m.Longest() < long.Longest && expires.After(at(ms)) {
+		if m.LongestPromise() < long.Longest && expires.After(at(ms)) {
 			t.Fatalf("at %d ms it has forgotten a promise that lasts %v longer", ms, expires.Sub(at(ms)))
 		}
 	}
 	if expires.Before(at(33_000)) {
-		t.Errorf("the other nodes had no time to follow: its last long promise ended at %v", expires.Sub(zero))
+		t.Errorf("the other nodes had no time to follow: its last long promise ended at %v", expires.Sub(origin))
 	}
-	if m.Longest() != short.Longest {
-		t.Errorf("the next process would wait %v for ever, want %v", m.Longest(), short.Longest)
+	if m.LongestPromise() != short.Longest {
+		t.Errorf("the next process would wait %v for ever, want %v", m.LongestPromise(), short.Longest)
 	}
 }
 
 // S1: the long promises expire while the disk writes that there are some.
-func TestALateRecordAllowsNoLongerPromises(t *testing.T) {
-	m, short, long := retimed(t)
+func TestLateRecordDoesNotRaiseLimit(t *testing.T) {
+	m, short, long := newRetimingFixture(t)
 	m.Step(Retimed{Timing: long, Recorded: long.Longest}, at(0))
 	m.Step(Retimed{Timing: short, Recorded: long.Longest}, at(0))
-	m.Step(Retimed{Timing: short, Recorded: m.Longest()}, at(21_000))
-	if promises(m, long.Longest, at(60_000)) {
-		t.Errorf("it promises %v, and has its disk say %v", long.Longest, m.Longest())
+	m.Step(Retimed{Timing: short, Recorded: m.LongestPromise()}, at(21_000))
+	if grantsPromise(m, long.Longest, at(60_000)) {
+		t.Errorf("it promises %v, and has its disk say %v", long.Longest, m.LongestPromise())
 	}
 }
 
 // The voters learn of a slower timing a moment after the owner.
-func TestALeaseOutlastsTheChangeToASlowerTiming(t *testing.T) {
-	m, _, long := retimed(t)
+func TestLeaseSurvivesChangeToSlowerTiming(t *testing.T) {
+	m, _, long := newRetimingFixture(t)
 	answer := func(h *Heartbeat, now time.Time) {
 		for _, voter := range []string{"n2", "n3"} {
 			m.Step(Answered{From: voter, Answer: Answer{Process: "a", Number: h.Number}}, now)
 		}
 	}
-	answer(m.Step(News{}, at(0)).Heartbeat, at(1))
-	answer(m.Step(News{}, at(2000)).Heartbeat, at(2001))
-	answer(m.Step(News{}, at(2950)).Heartbeat, at(2951))
+	answer(m.Step(HeartbeatRequested{}, at(0)).Heartbeat, at(1))
+	answer(m.Step(HeartbeatRequested{}, at(2000)).Heartbeat, at(2001))
+	answer(m.Step(HeartbeatRequested{}, at(2950)).Heartbeat, at(2951))
 	until := m.Until()
 	out := m.Step(Retimed{Timing: long, Recorded: long.Longest}, at(3000)) // this heartbeat is refused
 	var now time.Time
 	for out.Heartbeat = nil; out.Heartbeat == nil; out = m.Step(Tick{}, now) {
 		now = out.Wake
 	}
-	if left := until.Sub(now); left < 2*Gate.early() {
+	if left := until.Sub(now); left < 2*Filter.earlyMargin() {
 		t.Errorf("the next heartbeat is sent with %v of the lease left", left)
 	}
 }

@@ -7,22 +7,22 @@ import (
 	"time"
 )
 
-var zero = time.Unix(1_000_000, 0).UTC()
+var origin = time.Unix(1_000_000, 0).UTC()
 
-func at(ms int) time.Time { return zero.Add(time.Duration(ms) * time.Millisecond) }
+func at(ms int) time.Time { return origin.Add(time.Duration(ms) * time.Millisecond) }
 
 // stateOf is a state in which n1, n2 and n3 vote, and each lost something at that index.
 func stateOf(applied, loss uint64) State {
 	return State{Applied: applied, Ready: true, Voters: Voters{Index: 1, Names: []string{"n1", "n2", "n3"}},
-		Losses: map[string]uint64{"n1": loss, "n2": 1, "n3": 1}}
+		Takeovers: map[string]uint64{"n1": loss, "n2": 1, "n3": 1}}
 }
 
-func beatOf(process string, number, applied uint64) Heartbeat {
+func heartbeatOf(process string, number, applied uint64) Heartbeat {
 	return Heartbeat{Process: process, Number: number, Bound: 300 * time.Millisecond, Applied: applied, Voters: 1}
 }
 
-// TestWhomAVoterAnswers has rule 2 and 7 as sentences.
-func TestWhomAVoterAnswers(t *testing.T) {
+// TestVoterAnswersOnlyValidHeartbeats has rule 2 and 7 as sentences.
+func TestVoterAnswersOnlyValidHeartbeats(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(s *State, h *Heartbeat, from *string)
 		ok     bool
@@ -40,23 +40,23 @@ func TestWhomAVoterAnswers(t *testing.T) {
 		}, false},
 		"nor for nothing": {func(_ *State, h *Heartbeat, _ *string) { h.Bound = 0 }, false},
 	} {
-		s, h, from := stateOf(7, 5), beatOf("a", 1, 7), "n1"
+		s, h, from := stateOf(7, 5), heartbeatOf("a", 1, 7), "n1"
 		c.change(&s, &h, &from)
 		v := NewVoter("n2", 2*time.Second, at(0))
 		v.Apply(s, at(1))
-		if a, ok := v.Hear(from, h, at(2)); ok != c.ok || ok && (a.Process != "a" || a.Number != 1) {
+		if a, ok := v.HandleHeartbeat(from, h, at(2)); ok != c.ok || ok && (a.Process != "a" || a.Number != 1) {
 			t.Errorf("%s: answered %v %+v, want %v", name, ok, a, c.ok)
 		}
 	}
 }
 
-func TestAVoterClearsWhatItHasAppliedAndPromisesNothingFor(t *testing.T) {
+func TestVoterClearsTakeoverAfterPromisesExpire(t *testing.T) {
 	v := NewVoter("n2", 2*time.Second, at(-10_000))
 	v.Apply(stateOf(5, 5), at(0))
-	v.Hear("n1", beatOf("a", 1, 5), at(0)) // until 301.5
-	v.Apply(stateOf(9, 7), at(100))        // n1 lost something at 7; entries 6 to 9 came as one
+	v.HandleHeartbeat("n1", heartbeatOf("a", 1, 5), at(0)) // until 301.5
+	v.Apply(stateOf(9, 7), at(100))                        // n1 lost something at 7; entries 6 to 9 came as one
 	cleared := func(ms int) uint64 {
-		a, ok := v.Hear("n3", beatOf("c", uint64(ms), 9), at(ms))
+		a, ok := v.HandleHeartbeat("n3", heartbeatOf("c", uint64(ms), 9), at(ms))
 		if !ok {
 			t.Fatal("n3 is not answered")
 		}
@@ -65,26 +65,26 @@ func TestAVoterClearsWhatItHasAppliedAndPromisesNothingFor(t *testing.T) {
 	if got := cleared(301); got != 5 {
 		t.Errorf("cleared up to %d while the promise lasts, want 5", got)
 	}
-	v.Hear("n1", beatOf("a", 2, 9), at(200)) // it knows its loss: what it is promised now is no obstacle
+	v.HandleHeartbeat("n1", heartbeatOf("a", 2, 9), at(200)) // it knows its loss: what it is promised now is no obstacle
 	if got := cleared(302); got != 9 {
 		t.Errorf("cleared up to %d when the promise has expired, want 9", got)
 	}
 	young := NewVoter("n2", 2*time.Second, at(0))
 	young.Apply(stateOf(9, 7), at(1))
 	for ms, want := range map[int]uint64{2009: 0, 2010: 9} {
-		if a, _ := young.Hear("n3", beatOf("c", 1, 9), at(ms)); a.Cleared != want {
+		if a, _ := young.HandleHeartbeat("n3", heartbeatOf("c", 1, 9), at(ms)); a.Cleared != want {
 			t.Errorf("%d ms after its start a process has cleared up to %d, want %d: "+
 				"it does not know what the one before had promised", ms, a.Cleared, want)
 		}
 	}
 }
 
-func TestALeaseCountsFromBeforeTheHeartbeat(t *testing.T) {
+func TestLeaseStartsWhenHeartbeatIsSent(t *testing.T) {
 	h := NewHolder("a")
 	h.Apply(stateOf(5, 5))
-	b := h.Beat(300*time.Millisecond, at(0))
+	b := h.NextHeartbeat(300*time.Millisecond, at(0))
 	answer := func(voter string, process string, number uint64, ms int) {
-		h.Answered(voter, Answer{Process: process, Number: number, Cleared: 5}, at(ms))
+		h.HandleAnswer(voter, Answer{Process: process, Number: number, Cleared: 5}, at(ms))
 	}
 	answer("n1", "a", b.Number, 1)
 	if !h.Until().IsZero() {
@@ -115,7 +115,7 @@ func TestALeaseCountsFromBeforeTheHeartbeat(t *testing.T) {
 	if answer("n3", "a", b.Number, 291); !h.Until().Equal(at(300)) {
 		t.Error("a change of the voters ends the lease")
 	}
-	c := h.Beat(300*time.Millisecond, at(400))
+	c := h.NextHeartbeat(300*time.Millisecond, at(400))
 	answer("n1", "a", c.Number, 401)
 	answer("n3", "a", c.Number, 401) // votes no more
 	if !h.Until().Equal(at(300)) {
@@ -126,15 +126,15 @@ func TestALeaseCountsFromBeforeTheHeartbeat(t *testing.T) {
 	}
 }
 
-func TestHalfOfTheVotersAreNoMajority(t *testing.T) {
+func TestHalfOfVotersIsNoQuorum(t *testing.T) {
 	for n, want := range map[int]int{1: 1, 2: 2, 3: 2, 4: 3, 5: 3, 7: 4} {
 		h, s := NewHolder("a"), stateOf(5, 5)
 		s.Voters.Names = []string{"n1", "n2", "n3", "n4", "n5", "n6", "n7"}[:n]
 		h.Apply(s)
-		b, needed := h.Beat(time.Second, at(0)), 0
+		b, needed := h.NextHeartbeat(time.Second, at(0)), 0
 		for _, v := range s.Voters.Names {
 			needed++
-			h.Answered(v, Answer{Process: "a", Number: b.Number}, at(1))
+			h.HandleAnswer(v, Answer{Process: "a", Number: b.Number}, at(1))
 			if !h.Until().IsZero() {
 				break
 			}
@@ -145,8 +145,8 @@ func TestHalfOfTheVotersAreNoMajority(t *testing.T) {
 	}
 }
 
-func TestANewProcessAsksAtOnceWhenItHasReplayedItsLog(t *testing.T) {
-	timing, err := Derive(LAN, Gate, adaptive)
+func TestHeartbeatFollowsLogReplay(t *testing.T) {
+	timing, err := Derive(LAN, Filter, adaptive)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -162,8 +162,8 @@ func TestANewProcessAsksAtOnceWhenItHasReplayedItsLog(t *testing.T) {
 }
 
 // The kernel would end the lease too late by the length of the suspend (S1).
-func TestASuspendEndsTheLease(t *testing.T) {
-	timing, err := Derive(LAN, Gate, adaptive)
+func TestSuspendDropsLease(t *testing.T) {
+	timing, err := Derive(LAN, Filter, adaptive)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -173,14 +173,14 @@ func TestASuspendEndsTheLease(t *testing.T) {
 	if !m.Until().After(at(2)) {
 		t.Fatal("two of three voters give no lease")
 	}
-	if out := m.Step(Suspended{}, at(2)); m.Until().After(at(2)) || !out.Lease || out.Heartbeat == nil {
+	if out := m.Step(Suspended{}, at(2)); m.Until().After(at(2)) || !out.LeaseChanged || out.Heartbeat == nil {
 		t.Errorf("the lease lasts until %v: %+v", m.Until(), out)
 	}
 }
 
-// TestHowLongALeaseIsAskedFor has "Choosing the bound" as sentences.
-func TestHowLongALeaseIsAskedFor(t *testing.T) {
-	timing, err := Derive(LAN, Gate, adaptive)
+// TestChooseBound has "Choosing the bound" as sentences.
+func TestChooseBound(t *testing.T) {
+	timing, err := Derive(LAN, Filter, adaptive)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -189,57 +189,57 @@ func TestHowLongALeaseIsAskedFor(t *testing.T) {
 		want time.Duration
 	}{
 		"all voters answer":         {func(*Machine) {}, timing.Lease},
-		"a service would be killed": {func(m *Machine) { m.Step(Needed{Needs{Exclusive: true}}, at(50)) }, timing.Patient},
-		"the process ends in order": {func(m *Machine) { m.Step(Needed{Needs{Ending: true}}, at(50)) }, timing.Longest},
+		"a service would be killed": {func(m *Machine) { m.Step(NeedsChanged{Needs{Exclusive: true}}, at(50)) }, timing.Patient},
+		"the process ends in order": {func(m *Machine) { m.Step(NeedsChanged{Needs{Exiting: true}}, at(50)) }, timing.Longest},
 		"an answer was late by 195 ms": {func(m *Machine) {
-			out := m.Step(News{}, at(5))
+			out := m.Step(HeartbeatRequested{}, at(5))
 			m.Step(Answered{From: "n2", Answer: Answer{Process: "a", Number: out.Heartbeat.Number}}, at(200))
 		}, timing.Patient / 2},
 	} {
 		m := NewMachine("n1", "a", timing, 4*timing.Longest, at(0)) // what was promised before is not asked for
 		m.Step(Applied{stateOf(5, 5)}, at(0))
-		m.Step(News{}, at(0))
+		m.Step(HeartbeatRequested{}, at(0))
 		for _, v := range []string{"n2", "n3"} {
 			m.Step(Answered{From: v, Answer: Answer{Process: "a", Number: 1}}, at(1))
 		}
 		c.play(m)
-		if out := m.Step(News{}, at(201)); out.Heartbeat == nil || out.Heartbeat.Bound != c.want {
+		if out := m.Step(HeartbeatRequested{}, at(201)); out.Heartbeat == nil || out.Heartbeat.Bound != c.want {
 			t.Errorf("%s: %+v, want a lease of %s", name, out.Heartbeat, c.want)
 		}
 	}
 	m := NewMachine("n1", "a", timing, 0, at(0))
 	m.Step(Applied{stateOf(5, 5)}, at(0))
-	m.Step(News{}, at(0))
+	m.Step(HeartbeatRequested{}, at(0))
 	m.Step(Answered{From: "n2", Answer: Answer{Process: "a", Number: 1}}, at(1))
-	if out := m.Step(News{}, at(50)); out.Heartbeat.Bound != timing.Patient {
+	if out := m.Step(HeartbeatRequested{}, at(50)); out.Heartbeat.Bound != timing.Patient {
 		t.Errorf("no voter may fail: a lease of %s, want %s", out.Heartbeat.Bound, timing.Patient)
 	}
 }
 
 // A voter that was cut off answers late what has waited for it. The next takeover does not wait for that.
-func TestTheReturnOfAVoterIsNoDelay(t *testing.T) {
-	timing, _ := Derive(LAN, Gate, adaptive)
+func TestReturningVoterDoesNotLengthenLease(t *testing.T) {
+	timing, _ := Derive(LAN, Filter, adaptive)
 	m := NewMachine("n1", "a", timing, 0, at(0))
 	m.Step(Applied{stateOf(5, 5)}, at(0))
 	for _, ms := range []int{0, 2000} {
-		answer := Answer{Process: "a", Number: m.Step(News{}, at(ms)).Heartbeat.Number}
+		answer := Answer{Process: "a", Number: m.Step(HeartbeatRequested{}, at(ms)).Heartbeat.Number}
 		m.Step(Answered{From: "n2", Answer: answer}, at(ms+1))
 		m.Step(Answered{From: "n3", Answer: answer}, at(ms+200))
 	}
-	if out := m.Step(News{}, at(2201)); out.Heartbeat.Bound != timing.Lease {
+	if out := m.Step(HeartbeatRequested{}, at(2201)); out.Heartbeat.Bound != timing.Lease {
 		t.Errorf("a lease of %s, want %s", out.Heartbeat.Bound, timing.Lease)
 	}
 }
 
-// TestWhoIsCalledExpired: at once when the promise has, but not by a machine that was paused and has not read its
+// TestExpiryIsDeferredAfterPause: at once when the promise has, but not by a machine that was paused and has not read its
 // buffers.
-func TestWhoIsCalledExpired(t *testing.T) {
-	timing, _ := Derive(LAN, Gate, adaptive)
+func TestExpiryIsDeferredAfterPause(t *testing.T) {
+	timing, _ := Derive(LAN, Filter, adaptive)
 	play := func(ring func(wake time.Time) time.Time) (when time.Duration) {
 		m := NewMachine("n2", "b", timing, 0, at(0))
 		m.Step(Applied{stateOf(5, 5)}, at(0))
-		out := m.Step(Received{From: "n1", Heartbeat: beatOf("a", 1, 5)}, at(3000))
-		m.Step(Received{From: "n3", Heartbeat: beatOf("c", 1, 5)}, at(3000))
+		out := m.Step(Received{From: "n1", Heartbeat: heartbeatOf("a", 1, 5)}, at(3000))
+		m.Step(Received{From: "n3", Heartbeat: heartbeatOf("c", 1, 5)}, at(3000))
 		for range 1000 {
 			now := ring(out.Wake)
 			if out = m.Step(Tick{}, now); slices.Contains(m.Expired(), "n1") {
@@ -270,16 +270,16 @@ func TestWhoIsCalledExpired(t *testing.T) {
 }
 
 // A disk that hung for some seconds, while the service started, must not cost the lease long afterwards.
-func TestANodeThatHearsAgainSendsHeartbeatsAgain(t *testing.T) {
-	timing, _ := Derive(Standard, Gate, Overrides{})
+func TestHeartbeatsResumeAfterStall(t *testing.T) {
+	timing, _ := Derive(Standard, Filter, Overrides{})
 	m := NewMachine("n1", "a", timing, 0, at(-100_000))
 	m.Step(Applied{stateOf(5, 1)}, at(0))
-	h := m.Step(Needed{Needs{Vain: true}}, at(0)).Heartbeat
+	h := m.Step(NeedsChanged{Needs{GroupUnavailable: true}}, at(0)).Heartbeat
 	m.Step(Answered{From: "n2", Answer: Answer{Process: "a", Number: h.Number, Cleared: 6}}, at(1))
-	if m.Step(News{}, at(12_000)).Heartbeat == nil {
+	if m.Step(HeartbeatRequested{}, at(12_000)).Heartbeat == nil {
 		t.Error("it gives up its lease after a tolerated pause and an election")
 	}
-	if m.Step(News{}, at(13_000)).Heartbeat != nil || m.Step(News{}, at(13_500)).Heartbeat != nil {
+	if m.Step(HeartbeatRequested{}, at(13_000)).Heartbeat != nil || m.Step(HeartbeatRequested{}, at(13_500)).Heartbeat != nil {
 		t.Error("it is deaf and serves nothing, and sends a heartbeat")
 	}
 	if m.Step(Applied{stateOf(6, 1)}, at(14_000)).Heartbeat == nil {
@@ -288,8 +288,8 @@ func TestANodeThatHearsAgainSendsHeartbeatsAgain(t *testing.T) {
 }
 
 // A node whose service is dead, and which the leader's decisions do not reach, must not hold its lease for ever (L1).
-func TestADeafNodeThatServesNothingGivesItsLeaseUp(t *testing.T) {
-	timing, _ := Derive(LAN, Gate, adaptive)
+func TestStalledNodeYieldsUnavailableGroup(t *testing.T) {
+	timing, _ := Derive(LAN, Filter, adaptive)
 	for name, c := range map[string]struct {
 		vain, behind bool
 		lies         bool // the witness
@@ -304,7 +304,7 @@ func TestADeafNodeThatServesNothingGivesItsLeaseUp(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m := NewMachine("n1", "a", timing, 0, at(-10_000))
 			m.Step(Applied{stateOf(5, 1)}, at(0))
-			m.Step(Needed{Needs{Vain: c.vain}}, at(0))
+			m.Step(NeedsChanged{Needs{GroupUnavailable: c.vain}}, at(0))
 			m.Step(Tick{}, at(0))
 			last, wake := 0, at(0)
 			for ms := 0; ms < 20_000; ms += 10 {

@@ -25,7 +25,7 @@ type Answer struct {
 
 // Refusal is why a voter refuses a heartbeat: a group was taken from the sender, and the sender does not know it yet.
 type Refusal struct {
-	Lost uint64 `json:"lost"` // Raft index of the takeover
+	TakeoverIndex uint64 `json:"lost"` // Raft index of the takeover
 }
 
 // State is the part that the protocol reads of a node's own copy of the replicated state. The copy never goes back
@@ -35,8 +35,8 @@ type State struct {
 	Ready   bool   // it has reached the end of the log on the node's own disk since the process began
 	Voters  Voters
 	// every member, and the Raft index of the newest takeover from it
-	Losses map[string]uint64
-	Awaits uint64 // newest takeover that gave this node a group and is not settled; 0: none
+	Takeovers       map[string]uint64
+	PendingTakeover uint64 // newest takeover that gave this node a group and is not settled; 0: none
 }
 
 // Voters is a set of voters and the Raft index of the entry that made it.
@@ -48,12 +48,12 @@ type Voters struct {
 // drift is how far two clocks may drift apart within a duration: far more than real ones do.
 func drift(d time.Duration) time.Duration { return d / 200 }
 
-// majority is the greatest value that a majority of the voters reaches; the zero value if there is none.
-func majority[T any](ofEach []T, compare func(a, b T) int) (reached T) {
-	if len(ofEach) == 0 {
+// quorumValue is the greatest value that a majority of the voters reaches; the zero value if there is none.
+func quorumValue[T any](byVoter []T, compare func(a, b T) int) (reached T) {
+	if len(byVoter) == 0 {
 		return reached
 	}
-	all := append(make([]T, 0, 8), ofEach...) // so that few of them need no heap
+	all := append(make([]T, 0, 8), byVoter...) // so that few of them need no heap
 	slices.SortFunc(all, func(a, b T) int { return compare(b, a) })
 	//safeguard:lease-half
 	return all[len(all)/2]

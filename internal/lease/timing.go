@@ -33,11 +33,11 @@ type Layer string
 
 const (
 	Address Layer = "address" // the address carries a lifetime; the kernel counts it in whole seconds
-	Gate    Layer = "gate"    // nf_tables drops what is for or from the address once a timeout has passed; milliseconds
+	Filter  Layer = "gate"    // nf_tables drops what is for or from the address once a timeout has passed; milliseconds
 )
 
 // Layers in the order they are documented.
-var Layers = []Layer{Address, Gate}
+var Layers = []Layer{Address, Filter}
 
 // Timing is a profile with everything derived. Zero values never occur in a Timing made by Derive.
 type Timing struct {
@@ -55,7 +55,7 @@ type Timing struct {
 	RaftElection  time.Duration `json:"raft_election"`     // a candidate without majority tries again after 1-2x this
 	RaftLease     time.Duration `json:"raft_leader_lease"` // a leader without a quorum for this steps down
 
-	Late time.Duration `json:"-"` // of one node only: see Lifetimes
+	RemovalDelay time.Duration `json:"-"` // of one node only: see Lifetimes
 }
 
 // Overrides replaces derived values; zero keeps the derived one.
@@ -63,15 +63,15 @@ type Overrides struct {
 	Heartbeat, Lease, Patient, Longest, Suspect, RaftHeartbeat, RaftElection, RaftLease time.Duration
 }
 
-// Fuzz is how late Linux may remove an address: it rounds the end up to a whole second when that is at most a quarter
+// LinuxRemovalDelay is how late Linux may remove an address: it rounds the end up to a whole second when that is at most a quarter
 // of a second later (ADDRCONF_TIMER_FUZZ in include/net/addrconf.h).
-const Fuzz = 250 * time.Millisecond
+const LinuxRemovalDelay = 250 * time.Millisecond
 
 // LifetimeEndsWithLease reports whether the lifetime of an address expires before another node can take over. With the
 // gate this is a second protection, which still works after `nft flush ruleset`. It needs a long lease: the kernel
 // counts whole seconds, and the rounding must not shorten the tolerated pause.
 func (t Timing) LifetimeEndsWithLease() bool {
-	return t.Layer != Gate || t.Lease/5 >= time.Second+LifetimeMargin+Fuzz+t.Heartbeat
+	return t.Layer != Filter || t.Lease/5 >= time.Second+LifetimeMargin+LinuxRemovalDelay+t.Heartbeat
 }
 
 // LifetimeMargin is how long the lifetime of an address may outlast the usable part of a long lease behind the gate. If
@@ -83,23 +83,23 @@ func (t Timing) slack() time.Duration {
 	if !t.LifetimeEndsWithLease() {
 		return 0
 	}
-	if t.Layer == Gate {
-		return LifetimeMargin + Fuzz
+	if t.Layer == Filter {
+		return LifetimeMargin + LinuxRemovalDelay
 	}
 	//safeguard:lateness-of-windows
-	return max(Fuzz, t.Late)
+	return max(LinuxRemovalDelay, t.RemovalDelay)
 }
 
-// Unmeasured is how late a kernel may be that removes addresses at the end of their lifetime as documented, if nobody
+// AssumedRemovalDelay is how late a kernel may be that removes addresses at the end of their lifetime as documented, if nobody
 // has measured it.
-const Unmeasured = time.Second
+const AssumedRemovalDelay = time.Second
 
-// Lifetimes returns the timing of a node that has no gate, and whose kernel removes an address at most late after the
+// WithoutFilter returns the timing of a node that has no gate, and whose kernel removes an address at most late after the
 // end of its lifetime. Its leases are longer than those of the others, which stay as they are. The error says that the
 // voters would not promise so much.
-func (t Timing) Lifetimes(late time.Duration) (Timing, error) {
-	t.Layer, t.Late = Address, late
-	t.Lease = max(t.Lease, shortest+t.slack())
+func (t Timing) WithoutFilter(removalDelay time.Duration) (Timing, error) {
+	t.Layer, t.RemovalDelay = Address, removalDelay
+	t.Lease = max(t.Lease, minAddressLease+t.slack())
 	t.Patient = max(t.Patient, t.Lease)
 	if t.Patient > t.Longest {
 		return t, fmt.Errorf("its leases need %v, and longest_lease is %v", t.Lease, t.Longest)
@@ -107,10 +107,10 @@ func (t Timing) Lifetimes(late time.Duration) (Timing, error) {
 	return t, nil
 }
 
-// early is how long before its end a lease becomes useless: the gate may close, or cannot be renewed
+// earlyMargin is how long before its end a lease becomes useless: the gate may close, or cannot be renewed
 // (vip/DESIGN.md, "tickets").
-func (l Layer) early() time.Duration {
-	if l == Gate {
+func (l Layer) earlyMargin() time.Duration {
+	if l == Filter {
 		return 45 * time.Millisecond
 	}
 	return 0
@@ -154,9 +154,9 @@ func Derive(p Profile, l Layer, o Overrides) (Timing, error) {
 	return t, t.Validate()
 }
 
-// shortest is the shortest lease for an address with a lifetime, without the slack: a whole second, and the time until
+// minAddressLease is the shortest lease for an address with a lifetime, without the slack: a whole second, and the time until
 // the next heartbeat is answered.
-const shortest = 1350 * time.Millisecond
+const minAddressLease = 1350 * time.Millisecond
 
 // minHeartbeat is the least time between two heartbeats.
 const minHeartbeat = 5 * time.Millisecond
@@ -164,7 +164,7 @@ const minHeartbeat = 5 * time.Millisecond
 // Validate reports every relation between the values that does not hold.
 func (t Timing) Validate() error {
 	var errs []error
-	fault := func(ok bool, format string, args ...any) {
+	require := func(ok bool, format string, args ...any) {
 		if !ok {
 			errs = append(errs, fmt.Errorf(format, args...))
 		}
@@ -175,20 +175,20 @@ func (t Timing) Validate() error {
 	}{{"heartbeat", t.Heartbeat}, {"lease", t.Lease}, {"patient_lease", t.Patient},
 		{"longest_lease", t.Longest}, {"suspect", t.Suspect},
 		{"raft_heartbeat", t.RaftHeartbeat}, {"raft_election", t.RaftElection}, {"raft_leader_lease", t.RaftLease}} {
-		fault(v.d > 0, "%s is %v: it must be positive", v.name, v.d)
+		require(v.d > 0, "%s is %v: it must be positive", v.name, v.d)
 	}
-	fault(slices.Contains(Layers, t.Layer), "kernel_lease %q is unknown: use address or gate", t.Layer)
-	fault(t.Heartbeat >= minHeartbeat, "heartbeat %v is below %v", t.Heartbeat, minHeartbeat)
-	less := t.Layer.early() + t.slack()
-	fault(t.Heartbeat*3 <= t.Lease-less,
-		"heartbeat %v x 3 exceeds lease %v less %v: two lost heartbeats would end the lease", t.Heartbeat, t.Lease, less)
-	fault(t.Layer == Gate || t.Lease-less > time.Second,
+	require(slices.Contains(Layers, t.Layer), "kernel_lease %q is unknown: use address or gate", t.Layer)
+	require(t.Heartbeat >= minHeartbeat, "heartbeat %v is below %v", t.Heartbeat, minHeartbeat)
+	unusable := t.Layer.earlyMargin() + t.slack()
+	require(t.Heartbeat*3 <= t.Lease-unusable,
+		"heartbeat %v x 3 exceeds lease %v less %v: two lost heartbeats would end the lease", t.Heartbeat, t.Lease, unusable)
+	require(t.Layer == Filter || t.Lease-unusable > time.Second,
 		"lease %v must exceed 1.25s: the kernel counts address lifetimes in whole seconds", t.Lease)
-	fault(t.Lease <= t.Patient, "lease %v exceeds patient_lease %v", t.Lease, t.Patient)
-	fault(t.Patient <= t.Longest, "patient_lease %v exceeds longest_lease %v", t.Patient, t.Longest)
-	fault(t.Suspect >= 2*t.Heartbeat, "suspect %v is below 2 x heartbeat %v: one lost heartbeat would disqualify a node",
+	require(t.Lease <= t.Patient, "lease %v exceeds patient_lease %v", t.Lease, t.Patient)
+	require(t.Patient <= t.Longest, "patient_lease %v exceeds longest_lease %v", t.Patient, t.Longest)
+	require(t.Suspect >= 2*t.Heartbeat, "suspect %v is below 2 x heartbeat %v: one lost heartbeat would disqualify a node",
 		t.Suspect, t.Heartbeat)
-	fault(t.RaftLease <= t.RaftHeartbeat, "raft_leader_lease %v exceeds raft_heartbeat %v: two leaders could overlap",
+	require(t.RaftLease <= t.RaftHeartbeat, "raft_leader_lease %v exceeds raft_heartbeat %v: two leaders could overlap",
 		t.RaftLease, t.RaftHeartbeat)
 	return errors.Join(errs...)
 }
@@ -216,8 +216,8 @@ func (t Timing) CarrierDelay() time.Duration {
 	return t.Patient
 }
 
-// SameRaft reports whether another timing has the same timers for Raft.
-func (t Timing) SameRaft(o Timing) bool {
+// HasSameRaftTimers reports whether another timing has the same timers for Raft.
+func (t Timing) HasSameRaftTimers(o Timing) bool {
 	return t.RaftHeartbeat == o.RaftHeartbeat && t.RaftElection == o.RaftElection && t.RaftLease == o.RaftLease
 }
 
@@ -236,11 +236,11 @@ func (t Timing) TakeoverWait(stopBudget time.Duration) time.Duration {
 	return bound + drift(bound) + stopBudget
 }
 
-// Served is the least time for which an address is served after the last heartbeat of its owner, if nothing removes
+// MinHoldTime is the least time for which an address is served after the last heartbeat of its owner, if nothing removes
 // it sooner: the kernel's newest deadline.
-func (t Timing) Served() time.Duration {
+func (t Timing) MinHoldTime() time.Duration {
 	if !t.LifetimeEndsWithLease() {
-		return t.Lease - t.Layer.early() - t.Heartbeat
+		return t.Lease - t.Layer.earlyMargin() - t.Heartbeat
 	}
 	return (t.Lease - t.slack() - 1).Truncate(time.Second)
 }

@@ -25,10 +25,10 @@ func TestProfiles(t *testing.T) {
 			describe(&out, timing)
 		}
 	}
-	for _, late := range []time.Duration{100 * time.Millisecond, Unmeasured} {
-		timing, err := Derive(Fast, Gate, Overrides{})
+	for _, late := range []time.Duration{100 * time.Millisecond, AssumedRemovalDelay} {
+		timing, err := Derive(Fast, Filter, Overrides{})
 		if err == nil {
-			timing, err = timing.Lifetimes(late)
+			timing, err = timing.WithoutFilter(late)
 		}
 		if err = errors.Join(err, timing.Validate()); err != nil {
 			t.Fatal(err)
@@ -79,13 +79,13 @@ func TestDerive(t *testing.T) {
 	if _, err := Derive("slow", Address, Overrides{}); err == nil || !strings.Contains(err.Error(), "fast, lan or standard") {
 		t.Errorf("unknown profile: %v", err)
 	}
-	d, err := Derive(LAN, Gate, Overrides{Heartbeat: 200 * time.Millisecond, Lease: 3 * time.Second})
+	d, err := Derive(LAN, Filter, Overrides{Heartbeat: 200 * time.Millisecond, Lease: 3 * time.Second})
 	if err != nil || d.Suspect != 600*time.Millisecond || d.Patient != 3*time.Second || d.Longest != 3*time.Second {
 		t.Errorf("what is not overridden follows what is: %+v, %v", d, err)
 	}
 }
 
-func TestTimingsThatDoNotAddUpAreRefused(t *testing.T) {
+func TestInconsistentTimingIsRefused(t *testing.T) {
 	for name, c := range map[string]struct {
 		l    Layer
 		o    Overrides
@@ -93,22 +93,22 @@ func TestTimingsThatDoNotAddUpAreRefused(t *testing.T) {
 	}{
 		"a lease of one second": {Address, Overrides{Lease: time.Second},
 			"must exceed 1.25s: the kernel counts address lifetimes"},
-		"two lost heartbeats end it": {Gate, Overrides{Heartbeat: 27 * time.Millisecond},
+		"two lost heartbeats end it": {Filter, Overrides{Heartbeat: 27 * time.Millisecond},
 			"heartbeat 27ms x 3 exceeds lease 125ms less 45ms: two lost heartbeats"},
 		"the same with whole seconds": {Address, Overrides{Heartbeat: 500 * time.Millisecond},
 			"heartbeat 500ms x 3 exceeds lease 1.6s less 250ms"},
-		"leaders overlap": {Gate, Overrides{RaftLease: time.Second}, "two leaders could overlap"},
-		"one lost heartbeat disqualifies": {Gate, Overrides{Suspect: 30 * time.Millisecond},
+		"leaders overlap": {Filter, Overrides{RaftLease: time.Second}, "two leaders could overlap"},
+		"one lost heartbeat disqualifies": {Filter, Overrides{Suspect: 30 * time.Millisecond},
 			"one lost heartbeat would disqualify"},
-		"patience that is shorter": {Gate, Overrides{Patient: 100 * time.Millisecond},
+		"patience that is shorter": {Filter, Overrides{Patient: 100 * time.Millisecond},
 			"lease 125ms exceeds patient_lease 100ms"},
-		"a longest that is shorter": {Gate, Overrides{Longest: 500 * time.Millisecond},
+		"a longest that is shorter": {Filter, Overrides{Longest: 500 * time.Millisecond},
 			"patient_lease 1s exceeds longest_lease 500ms"},
-		"more than anybody can count": {Gate, Overrides{Heartbeat: time.Millisecond}, "heartbeat 1ms is below 5ms"},
-		"negative":                    {Gate, Overrides{Lease: -1}, "lease is -1ns: it must be positive"},
-		"all faults are told, not one": {Gate, Overrides{Heartbeat: time.Second, RaftLease: time.Second},
+		"more than anybody can count": {Filter, Overrides{Heartbeat: time.Millisecond}, "heartbeat 1ms is below 5ms"},
+		"negative":                    {Filter, Overrides{Lease: -1}, "lease is -1ns: it must be positive"},
+		"all faults are told, not one": {Filter, Overrides{Heartbeat: time.Second, RaftLease: time.Second},
 			"two lost heartbeats"},
-		"all faults are told, the other": {Gate, Overrides{Heartbeat: time.Second, RaftLease: time.Second},
+		"all faults are told, the other": {Filter, Overrides{Heartbeat: time.Second, RaftLease: time.Second},
 			"two leaders could overlap"},
 	} {
 		if _, err := Derive(Fast, c.l, c.o); err == nil || !strings.Contains(err.Error(), c.want) {
@@ -118,15 +118,15 @@ func TestTimingsThatDoNotAddUpAreRefused(t *testing.T) {
 }
 
 // Every lease of a node without the gate must leave room for an address of a whole second.
-func TestLifetimesOfOneNode(t *testing.T) {
+func TestTimingWithoutFilter(t *testing.T) {
 	for _, p := range Profiles {
 		for _, l := range Layers {
 			cluster, err := Derive(p, l, Overrides{})
 			if err != nil {
 				t.Fatal(err)
 			}
-			for _, late := range []time.Duration{0, Fuzz, Fuzz + time.Millisecond, Unmeasured} {
-				own, err := cluster.Lifetimes(late)
+			for _, late := range []time.Duration{0, LinuxRemovalDelay, LinuxRemovalDelay + time.Millisecond, AssumedRemovalDelay} {
+				own, err := cluster.WithoutFilter(late)
 				if err != nil || own.Usable(own.Lease) < time.Second+3*own.Heartbeat || own.Lease > own.Patient ||
 					own.Usable(own.Lease) > own.Lease-late || own.Longest != cluster.Longest || own.Lease < cluster.Lease {
 					t.Errorf("%s, %s, %v late: %+v, %v", p, l, late, own, err)
@@ -134,11 +134,11 @@ func TestLifetimesOfOneNode(t *testing.T) {
 			}
 		}
 	}
-	short, err := Derive(Fast, Gate, Overrides{Longest: 2 * time.Second})
+	short, err := Derive(Fast, Filter, Overrides{Longest: 2 * time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := short.Lifetimes(Unmeasured); err == nil || !strings.Contains(err.Error(), "longest_lease is 2s") {
+	if _, err := short.WithoutFilter(AssumedRemovalDelay); err == nil || !strings.Contains(err.Error(), "longest_lease is 2s") {
 		t.Errorf("voters that promise too little: %v", err)
 	}
 }

@@ -9,49 +9,49 @@ import (
 // Voter is the half of a node that promises. The zero value is not usable: see NewVoter. Instants are the node's own
 // boot-time clock. Not safe for concurrent use.
 type Voter struct {
-	name    string
-	longest time.Duration
-	state   State
-	peers   []peer // every member, by name
-	broken  []broken
-	// vouches is when every promise of previous processes has expired; this process does not know them.
-	vouches time.Time
+	name     string
+	longest  time.Duration
+	state    State
+	peers    []peer // every member, by name
+	blocking []blockingPromise
+	// inheritedUntil is when every promise of previous processes has expired; this process does not know them.
+	inheritedUntil time.Time
 }
 
 // peer is a member, as this voter knows it.
 type peer struct {
-	name string
-	lost uint64    // Raft index of the newest takeover from it
-	ends time.Time // until when no successor of it is confirmed; zero: this process has not answered it
+	name          string
+	takeoverIndex uint64    // Raft index of the newest takeover from it
+	promisedUntil time.Time // until when no successor of it is confirmed; zero: this process has not answered it
 }
 
-// broken is a promise that was in force when its node lost a group.
-type broken struct {
+// blockingPromise is a promise that was in force when its node lost a group.
+type blockingPromise struct {
 	index uint64 // the first one at which the loss may have been decided
 	until time.Time
 }
 
 // NewVoter returns the Voter of a new process. longest bounds every promise, those of former processes included.
 func NewVoter(name string, longest time.Duration, started time.Time) *Voter {
-	return &Voter{name: name, longest: longest, vouches: started.Add(longest + drift(longest))}
+	return &Voter{name: name, longest: longest, inheritedUntil: started.Add(longest + drift(longest))}
 }
 
 // Apply sets a newer copy of the state. A snapshot skips entries: a loss among them may be as old as the first.
 func (v *Voter) Apply(next State, now time.Time) {
 	first := v.state.Applied + 1
 	for _, p := range v.peers {
-		lost, member := next.Losses[p.name]
+		lost, member := next.Takeovers[p.name]
 		//safeguard:voter-breaks-promises
-		if (!member || lost >= first) && p.ends.After(now) {
+		if (!member || lost >= first) && p.promisedUntil.After(now) {
 			//safeguard:voter-last-loss
-			v.broken = append(v.broken, broken{first, p.ends})
+			v.blocking = append(v.blocking, blockingPromise{first, p.promisedUntil})
 		}
 	}
-	peers := make([]peer, 0, len(next.Losses))
-	for _, name := range slices.Sorted(maps.Keys(next.Losses)) {
-		p := peer{name: name, lost: next.Losses[name]}
+	peers := make([]peer, 0, len(next.Takeovers))
+	for _, name := range slices.Sorted(maps.Keys(next.Takeovers)) {
+		p := peer{name: name, takeoverIndex: next.Takeovers[name]}
 		if old := v.peer(name); old != nil {
-			p.ends = old.ends
+			p.promisedUntil = old.promisedUntil
 		}
 		peers = append(peers, p)
 	}
@@ -68,8 +68,8 @@ func (v *Voter) peer(name string) *peer {
 	return nil
 }
 
-// Hear handles a heartbeat received at now, which must be read after its arrival. False: it is not answered.
-func (v *Voter) Hear(node string, h Heartbeat, now time.Time) (Answer, bool) {
+// HandleHeartbeat handles a heartbeat received at now, which must be read after its arrival. False: it is not answered.
+func (v *Voter) HandleHeartbeat(node string, h Heartbeat, now time.Time) (Answer, bool) {
 	p := v.peer(node)
 	switch {
 	//safeguard:voter-replaying
@@ -77,15 +77,15 @@ func (v *Voter) Hear(node string, h Heartbeat, now time.Time) (Answer, bool) {
 		return Answer{}, false
 	//safeguard:voter-other-voters
 	//safeguard:voter-unaware
-	case h.Applied < p.lost, h.Voters != v.state.Voters.Index:
+	case h.Applied < p.takeoverIndex, h.Voters != v.state.Voters.Index:
 		return Answer{}, false // it does not know its loss yet, or uses another set of voters
 	//safeguard:voter-for-ever
 	case h.Bound <= 0, h.Bound > v.longest:
 		return Answer{}, false
 	}
 	//safeguard:voter-without-drift
-	p.ends = later(p.ends, now.Add(h.Bound+drift(h.Bound)))
-	return Answer{Process: h.Process, Number: h.Number, Cleared: v.cleared(now)}, true
+	p.promisedUntil = later(p.promisedUntil, now.Add(h.Bound+drift(h.Bound)))
+	return Answer{Process: h.Process, Number: h.Number, Cleared: v.clearedIndex(now)}, true
 }
 
 // Refusal returns the reason for not answering a heartbeat, if the sender must stop because of it. While a promise to
@@ -93,20 +93,20 @@ func (v *Voter) Hear(node string, h Heartbeat, now time.Time) (Answer, bool) {
 // apply a takeover that concerns only one of its groups.
 func (v *Voter) Refusal(node string, h Heartbeat, now time.Time) (Refusal, bool) {
 	p := v.peer(node)
-	if p == nil || h.Applied >= p.lost || p.ends.After(now) {
+	if p == nil || h.Applied >= p.takeoverIndex || p.promisedUntil.After(now) {
 		return Refusal{}, false
 	}
-	return Refusal{Lost: p.lost}, true
+	return Refusal{TakeoverIndex: p.takeoverIndex}, true
 }
 
-func (v *Voter) cleared(now time.Time) uint64 {
+func (v *Voter) clearedIndex(now time.Time) uint64 {
 	//safeguard:voter-forgetful
-	if now.Before(v.vouches) {
+	if now.Before(v.inheritedUntil) {
 		return 0
 	}
-	v.broken = slices.DeleteFunc(v.broken, func(b broken) bool { return !b.until.After(now) })
+	v.blocking = slices.DeleteFunc(v.blocking, func(b blockingPromise) bool { return !b.until.After(now) })
 	index := v.state.Applied
-	for _, b := range v.broken {
+	for _, b := range v.blocking {
 		index = min(index, b.index-1)
 	}
 	return index
@@ -121,9 +121,9 @@ func (v *Voter) Expired(now time.Time) (nodes []string, next time.Time) {
 	}
 	for i := range v.peers {
 		p := &v.peers[i]
-		end := p.ends
+		end := p.promisedUntil
 		if end.IsZero() {
-			end = v.vouches
+			end = v.inheritedUntil
 		}
 		switch {
 		case p.name == v.name:

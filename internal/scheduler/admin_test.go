@@ -63,11 +63,11 @@ func TestPlanMove(t *testing.T) {
 		}, "n3", "node n3 cannot take group web: silent for 1m0s"},
 		"to a node whose cable is out": {func(sc *scene) {
 			sc.ownedByN1()
-			sc.report("n3", cluster.GroupReport{Obstacles: cluster.Obstacles{Ineligible: noCable}})
+			sc.report("n3", cluster.GroupReport{Ineligible: noCable})
 		}, "n3", "node n3 cannot take group web: " + noCable},
 		"to whoever has a cable": {func(sc *scene) {
 			sc.ownedByN1()
-			sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{Ineligible: noCable}})
+			sc.report("n2", cluster.GroupReport{Ineligible: noCable})
 		}, "", "release n3 epoch 1"},
 		"to nobody, because there is no other": {func(sc *scene) {
 			sc.ownedByN1()

@@ -29,7 +29,7 @@ func TestTheBudgetCountsWhatIsInTheWindow(t *testing.T) {
 	} {
 		g := cluster.GroupPolicy{Name: "web", FailoverThreshold: c.threshold, FailoverPeriod: 6 * time.Hour}
 		s := cluster.State{Nodes: members,
-			Groups: map[string]cluster.GroupState{"web": {Failures: cluster.Failures{Failovers: c.failovers}}}}
+			Groups: map[string]cluster.GroupState{"web": {Failovers: c.failovers}}}
 		if got := BudgetOf(s, g, now); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}

@@ -66,7 +66,7 @@ func TestChoice(t *testing.T) {
 		}, "n1", ""},
 		"nobody whose kernel has no gate": {func(sc *scene) { sc.gates() }, "", ""},
 		"not who is blocked": {
-			func(sc *scene) { sc.report("n1", cluster.GroupReport{Obstacles: cluster.Obstacles{Blocked: "x"}}) },
+			func(sc *scene) { sc.report("n1", cluster.GroupReport{Blocked: "x"}) },
 			"n2", "blocked: x"},
 		"the preferred one": {
 			func(sc *scene) { sc.group(func(g *cluster.GroupPolicy) { g.PreferredOwners = []string{"n3", "n2"} }) },
@@ -105,8 +105,8 @@ func TestChoice(t *testing.T) {
 		}, "n2", "the group failed there lately"},
 		"of two where it failed the one where that is longest ago": {func(sc *scene) {
 			sc.s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseUnowned,
-				Failures: cluster.Failures{FailedOn: map[string]time.Time{"n1": clustertest.Wall.Add(-time.Minute),
-					"n2": clustertest.Wall.Add(-2 * time.Minute)}}}
+				FailedOn: map[string]time.Time{"n1": clustertest.Wall.Add(-time.Minute),
+					"n2": clustertest.Wall.Add(-2 * time.Minute)}}
 			sc.group(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1", "n2"} })
 		}, "n2", "the group failed there lately"},
 		"an anti-affine host if no other": {func(sc *scene) {

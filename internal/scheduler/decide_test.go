@@ -102,14 +102,14 @@ func (sc *scene) firstStart() {
 	sc.ownedByN1()
 	sc.hot("n2")
 	sc.report("n1", cluster.GroupReport{Holding: true,
-		Problem: cluster.Problem{Fault: cluster.FaultUnhealthy, Resource: "tomcat", FaultyHotResource: "tomcat"},
+		Fault: cluster.FaultUnhealthy, Resource: "tomcat", FaultyHotResource: "tomcat",
 		Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateOnlinePending,
 			Health: cluster.HealthStarting}}})
 }
 
 func (sc *scene) trouble(kind cluster.Fault) {
 	sc.report("n1", cluster.GroupReport{Holding: true,
-		Problem: cluster.Problem{Fault: kind, Resource: "tomcat", Evidence: []string{"tomcat on n1: gone"}}})
+		Fault: kind, Resource: "tomcat", Evidence: []string{"tomcat on n1: gone"}})
 }
 
 func (sc *scene) failedOn(node string, at time.Time) {
@@ -220,7 +220,7 @@ func TestDecide(t *testing.T) {
 		"not where it speaks and cannot take the group": {func(sc *scene) {
 			sc.darkSite("n2")
 			delete(sc.v.Nodes, "n1")
-			sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{Ineligible: noCable}})
+			sc.report("n2", cluster.GroupReport{Ineligible: noCable})
 		}, "takeover n3 epoch 1 by start", ""},
 		"for another than the one it was on": {func(sc *scene) {
 			sc.darkSite("n2")
@@ -273,7 +273,7 @@ func TestDecide(t *testing.T) {
 			sc.group(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1", "n2"} })
 			sc.report("n1", cluster.GroupReport{Holding: true,
 				Resources: map[string]cluster.ResourceReport{"ip": {State: cluster.StateOnline}}})
-			sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{Ineligible: "ip: in use by n1", VIPInUse: true}})
+			sc.report("n2", cluster.GroupReport{Ineligible: "ip: in use by n1", VIPInUse: true})
 			sc.node("n1", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
 		}, "release n2 epoch 1 by drain", ""},
 		"but not where the owner does not hold it: then a stranger does": {func(sc *scene) {
@@ -281,8 +281,8 @@ func TestDecide(t *testing.T) {
 			sc.group(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1", "n2"} })
 			sc.report("n1", cluster.GroupReport{Holding: true,
 				Resources: map[string]cluster.ResourceReport{"ip": {State: cluster.StateFailed}}})
-			sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{Ineligible: "ip: in use by a stranger",
-				VIPInUse: true}})
+			sc.report("n2", cluster.GroupReport{Ineligible: "ip: in use by a stranger",
+				VIPInUse: true})
 			sc.node("n1", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
 		}, "", "in use by a stranger"},
 		"a drained owner gives up": {func(sc *scene) {
@@ -367,8 +367,8 @@ func TestDecide(t *testing.T) {
 		"what can run nowhere stays and waits": {func(sc *scene) {
 			sc.ownedByN1()
 			sc.trouble(cluster.FaultIneligible)
-			sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{Ineligible: noCable}})
-			sc.report("n3", cluster.GroupReport{Obstacles: cluster.Obstacles{Ineligible: noCable}})
+			sc.report("n2", cluster.GroupReport{Ineligible: noCable})
+			sc.report("n3", cluster.GroupReport{Ineligible: noCable})
 		}, "", "as soon as the cause is gone"},
 		"restart never moves": {func(sc *scene) {
 			sc.ownedByN1()
@@ -395,29 +395,29 @@ func TestDecide(t *testing.T) {
 		"nobody is chosen whose cable is out": {func(sc *scene) {
 			sc.ownedByN1()
 			sc.trouble(cluster.FaultGivenUp)
-			sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{Ineligible: noCable}})
+			sc.report("n2", cluster.GroupReport{Ineligible: noCable})
 		}, "release n3 epoch 1 (counted) by failover", ""},
 		"better ill than where no cable is": {func(sc *scene) {
 			sc.ownedByN1()
 			sc.hot("n2", "n3")
 			sc.trouble(cluster.FaultGivenUp)
-			sc.report("n2", cluster.GroupReport{Ready: true, Obstacles: cluster.Obstacles{Ineligible: noCable}})
-			sc.report("n3", cluster.GroupReport{Ready: true, Obstacles: cluster.Obstacles{Ineligible: noCable}})
+			sc.report("n2", cluster.GroupReport{Ready: true, Ineligible: noCable})
+			sc.report("n3", cluster.GroupReport{Ready: true, Ineligible: noCable})
 		}, "", "no other node is ready"},
 		"a free group waits for a cable": {func(sc *scene) {
 			for _, n := range []string{"n1", "n2", "n3"} {
-				sc.report(n, cluster.GroupReport{Obstacles: cluster.Obstacles{Ineligible: noCable}})
+				sc.report(n, cluster.GroupReport{Ineligible: noCable})
 			}
 		}, "", noCable},
 		"a group of a lost owner waits for a cable": {func(sc *scene) {
 			sc.ownedByN1()
 			sc.silent("n1", testWait)
-			sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{Ineligible: noCable}})
-			sc.report("n3", cluster.GroupReport{Obstacles: cluster.Obstacles{Ineligible: noCable}})
+			sc.report("n2", cluster.GroupReport{Ineligible: noCable})
+			sc.report("n3", cluster.GroupReport{Ineligible: noCable})
 		}, "note n1 epoch 1 by escalation", noCable},
 		"an owner without cable keeps what it has until it says that it failed": {func(sc *scene) {
 			sc.ownedByN1()
-			sc.report("n1", cluster.GroupReport{Holding: true, Obstacles: cluster.Obstacles{Ineligible: noCable}})
+			sc.report("n1", cluster.GroupReport{Holding: true, Ineligible: noCable})
 		}, "", ""},
 		"a threshold of zero never moves": {func(sc *scene) {
 			sc.ownedByN1()
@@ -563,7 +563,7 @@ func TestDecide(t *testing.T) {
 		"releasing waits for the owner's word": {func(sc *scene) { sc.releasing("n2") }, "", ""},
 		"releasing says that a human is needed": {func(sc *scene) {
 			sc.releasing("n2")
-			sc.report("n1", cluster.GroupReport{Holding: true, Obstacles: cluster.Obstacles{Blocked: "tomcat: stuck"}})
+			sc.report("n1", cluster.GroupReport{Holding: true, Blocked: "tomcat: stuck"})
 		}, "", "a human is needed: tomcat: stuck"},
 		"released goes to the wanted target": {func(sc *scene) {
 			sc.releasing("n3")
@@ -758,7 +758,7 @@ func TestTheCauseOfAFailoverStaysWithIt(t *testing.T) {
 	sc := newScene(t)
 	sc.ownedByN1()
 	sc.report("n1", cluster.GroupReport{Holding: true,
-		Problem: cluster.Problem{Fault: cluster.FaultGivenUp, Resource: "tomcat", Cause: cluster.CauseIneligible}})
+		Fault: cluster.FaultGivenUp, Resource: "tomcat", Cause: cluster.CauseIneligible})
 	for _, want := range []cluster.CommandKind{cluster.CmdRelease, cluster.CmdReleased} {
 		d := sc.decide()
 		if len(d.Commands) != 1 || d.Commands[0].Kind() != want || d.Commands[0].Reason.Cause != cluster.CauseIneligible {
@@ -769,7 +769,7 @@ func TestTheCauseOfAFailoverStaysWithIt(t *testing.T) {
 			t.Fatalf("%+v: %+v", res, next.Groups["web"])
 		}
 		sc.s = next
-		sc.report("n1", cluster.GroupReport{Released: 1, Obstacles: cluster.Obstacles{Ineligible: noCable}, VIPNotHeld: true})
+		sc.report("n1", cluster.GroupReport{Released: 1, Ineligible: noCable, VIPNotHeld: true})
 	}
 	if !sc.s.Groups["web"].Why.VIPNotHeld {
 		t.Error("the next owner does not learn that the last one had not held the address")
@@ -783,13 +783,13 @@ func TestANodeIsFitAgainWithItsCable(t *testing.T) {
 	sc.group(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1", "n2"} })
 	sc.ownedByN1()
 	sc.report("n1", cluster.GroupReport{Holding: true,
-		Problem:   cluster.Problem{Fault: cluster.FaultGivenUp, Resource: "ip", Cause: cluster.CauseIneligible},
-		Obstacles: cluster.Obstacles{Ineligible: noCable}})
+		Fault: cluster.FaultGivenUp, Resource: "ip", Cause: cluster.CauseIneligible,
+		Ineligible: noCable})
 	sc.s = clustertest.Apply(t, sc.s, sc.decide().Commands[0])
-	sc.report("n1", cluster.GroupReport{Released: 1, Obstacles: cluster.Obstacles{Ineligible: noCable}})
+	sc.report("n1", cluster.GroupReport{Released: 1, Ineligible: noCable})
 	sc.s = clustertest.Apply(t, sc.s, sc.decide().Commands[0])
 	sc.report("n2", cluster.GroupReport{Holding: true,
-		Problem: cluster.Problem{Fault: cluster.FaultGivenUp, Resource: "tomcat"}})
+		Fault: cluster.FaultGivenUp, Resource: "tomcat"})
 	if got := said(sc.decide()); got != "group-failed epoch 2 (retry in 1s) by stay" {
 		t.Errorf("with the cable out: %q", got)
 	}

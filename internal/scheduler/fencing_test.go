@@ -85,7 +85,7 @@ func TestFencing(t *testing.T) {
 		{"nor does a shutdown notice where the end of the lease proves nothing",
 			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
 				says(*v, "n1", cluster.GroupReport{Holding: true,
-					Obstacles: cluster.Obstacles{Blocked: "tomcat: process 12 is in state D"}})
+					Blocked: "tomcat: process 12 is in state D"})
 				quiet(*v, "n1", now.Add(-700*ms))
 				v.Ending = map[string]bool{"n1": true}
 			}, "n1", "", ""},
@@ -184,13 +184,13 @@ func TestFencing(t *testing.T) {
 				p.Fencing.When = cluster.FenceWhenUnsure
 				s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseReleasing, Owner: "n1", Epoch: 7, MoveTo: "n2"}
 				says(*v, "n1", cluster.GroupReport{Holding: true,
-					Obstacles: cluster.Obstacles{Blocked: "tomcat: process 12 is in state D"}})
+					Blocked: "tomcat: process 12 is in state D"})
 			}, "n1", "", ""},
 		{"and without fencing a human is needed", func(p *cluster.Policy, s *cluster.State, v *ViewOfLeader, _ time.Time) {
 			p.Fencing.When = cluster.FenceNever
 			s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseReleasing, Owner: "n1", Epoch: 7, MoveTo: "n2"}
 			says(*v, "n1", cluster.GroupReport{Holding: true,
-				Obstacles: cluster.Obstacles{Blocked: "tomcat: process 12 is in state D"}})
+				Blocked: "tomcat: process 12 is in state D"})
 		}, "", "", "blocked: a human is needed: tomcat: process 12 is in state D"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -257,8 +257,8 @@ func drawFencing(t *rapid.T) (orders, proofs int) {
 		n := Node{LastSeen: ago("confirmed"), Report: cluster.Report{Node: name,
 			Enforcement: cluster.Enforcement{UnsafeReason: rapid.SampledFrom([]string{"", "no supervisor"}).Draw(t, "unsure")}}}
 		n.Report.Groups = map[string]cluster.GroupReport{"web": {
-			Released:  uint64(rapid.IntRange(6, 7).Draw(t, "released")),
-			Obstacles: cluster.Obstacles{Blocked: rapid.SampledFrom([]string{"", "tomcat"}).Draw(t, "blocked")}}}
+			Released: uint64(rapid.IntRange(6, 7).Draw(t, "released")),
+			Blocked:  rapid.SampledFrom([]string{"", "tomcat"}).Draw(t, "blocked")}}
 		v.Nodes[name] = n
 		if rapid.IntRange(0, 2).Draw(t, "fenced before") == 0 {
 			f := ViewOfFenced{Running: rapid.IntRange(0, 3).Draw(t, "running") == 0, Ended: ago("ended"),

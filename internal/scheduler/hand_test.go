@@ -28,7 +28,7 @@ func TestAStopByHandMovesTheGroupToAReadyStandby(t *testing.T) {
 		"none is ready": {cluster.StandbyHot, cluster.GroupReport{}, "",
 			"no hot standby is ready to take the group: hactl resource online tomcat takes it back", false},
 		"it was stopped there too": {cluster.StandbyHot, cluster.GroupReport{Ready: true,
-			Obstacles: cluster.Obstacles{StoppedManually: "tomcat"}}, "",
+			StoppedManually: "tomcat"}, "",
 			"no hot standby is ready", false},
 		"a cold standby": {cluster.StandbyCold, cluster.GroupReport{}, "", "no hot standby is ready", false},
 	} {
@@ -41,7 +41,7 @@ func TestAStopByHandMovesTheGroupToAReadyStandby(t *testing.T) {
 			})
 			sc.ownedByN1()
 			sc.report("n1", cluster.GroupReport{Holding: true,
-				Obstacles: cluster.Obstacles{StoppedManually: "tomcat", Restarting: c.restart}})
+				StoppedManually: "tomcat", Restarting: c.restart})
 			sc.report("n2", c.other)
 			d := sc.decide()
 			if c.want == "" {
@@ -68,7 +68,7 @@ func TestAStopByHandMovesTheGroupToAReadyStandby(t *testing.T) {
 // A masked unit does not start, whoever takes the stop back.
 func TestAManualStopOfAMaskedUnitNamesTheMaskFirst(t *testing.T) {
 	want := "tomcat was stopped by hand there; run: systemctl unmask x; then hactl resource online tomcat takes it back"
-	if got := KeptOff(cluster.GroupReport{Obstacles: cluster.Obstacles{StoppedManually: "tomcat"},
+	if got := KeptOff(cluster.GroupReport{StoppedManually: "tomcat",
 		Resources: map[string]cluster.ResourceReport{"tomcat": {
 			Detail: "stopped by hand; run: systemctl unmask x; then hactl resource online tomcat takes it back"}}}); got !=
 		want {
@@ -132,7 +132,7 @@ func TestAStopByHandMovesNothingThatIsWorkedOn(t *testing.T) {
 			g.Standby, g.Resources[0].RunOn = cluster.StandbyHot, cluster.RunOnEveryNode
 		})
 		sc.ownedByN1()
-		sc.report("n1", cluster.GroupReport{Holding: true, Obstacles: cluster.Obstacles{StoppedManually: "tomcat"}})
+		sc.report("n1", cluster.GroupReport{Holding: true, StoppedManually: "tomcat"})
 		sc.report("n2", cluster.GroupReport{Ready: true})
 		sc.s.Maintenance = cluster.Maintenances{{Scope: scope, Since: clustertest.Wall}}
 		for _, c := range sc.decide().Commands {

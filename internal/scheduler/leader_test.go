@@ -170,7 +170,7 @@ func TestALeaderThatFencesDoesNotMakeWayToBeFenced(t *testing.T) {
 	st.Policy.Groups = append(st.Policy.Groups, cluster.GroupPolicy{Name: "db"})
 	st.Groups["db"] = cluster.GroupState{Owner: "n1", Epoch: 1, Phase: cluster.PhaseReleasing}
 	k.Nodes["n1"] = Received{At: now, Process: "p1", Report: cluster.Report{Groups: map[string]cluster.GroupReport{
-		"db": {Holding: true, Obstacles: cluster.Obstacles{Blocked: "db: it stays"}}}}}
+		"db": {Holding: true, Blocked: "db: it stays"}}}}
 	if out := l.Step(Look{st, k}, now); out.Yield != "" {
 		t.Errorf("it makes way: %s", out.Yield)
 	}

@@ -18,7 +18,7 @@ func TestAGroupWithoutOwnerGoesWhereItFailedBefore(t *testing.T) {
 		Nodes: map[string]cluster.NodeState{"a": {Role: cluster.RoleMember, Admin: cluster.AdminUp},
 			"b": {Role: cluster.RoleMember, Admin: cluster.AdminUp}},
 		Groups: map[string]cluster.GroupState{"web": {Phase: cluster.PhaseUnowned, Epoch: 3,
-			Failures: cluster.Failures{FailedOn: map[string]time.Time{"a": now}}}}}
+			FailedOn: map[string]time.Time{"a": now}}}}
 	v := ViewOfLeader{Self: "b", LeaderSince: now.Add(-time.Hour), Wall: now,
 		Nodes: map[string]Node{"a": {LastSeen: now}, "b": {LastSeen: now}}}
 	owner := func() string {

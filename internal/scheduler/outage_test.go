@@ -101,7 +101,7 @@ func TestClientsThatAreKeptOutAreTold(t *testing.T) {
 		for _, at := range []string{"10.0.0.5:80", "10.0.0.5:80", "", ""} { // the second time it is known
 			n := sc.v.Nodes["n2"]
 			n.Report.UnreachableNodes, n.Report.UnreachableVIPs = c.unreached, nil
-			n.Report.Groups = map[string]cluster.GroupReport{"web": {Obstacles: cluster.Obstacles{Ineligible: c.unfit}}}
+			n.Report.Groups = map[string]cluster.GroupReport{"web": {Ineligible: c.unfit}}
 			if at != "" {
 				n.Report.UnreachableVIPs = map[string]string{"web": at}
 			}

@@ -242,7 +242,7 @@ func TestABlockedStandbyIsNoTroubleOfTheGroup(t *testing.T) {
 	sc.after(t, 0)
 	sc.standby(true, wellStandby)
 	sc.after(t, time.Second)
-	sc.report("n2", cluster.GroupReport{Ready: true, Obstacles: cluster.Obstacles{Blocked: "ip: it stays"}})
+	sc.report("n2", cluster.GroupReport{Ready: true, Blocked: "ip: it stays"})
 	v := sc.v.Nodes["n2"]
 	v.Report.Steps = []cluster.Step{{Group: "web", Resource: "ip", Kind: cluster.StepBlocked, Why: "it stays"}}
 	sc.v.Nodes["n2"] = v
@@ -269,7 +269,7 @@ func TestABlockedStandbyIsNoTroubleOfTheGroup(t *testing.T) {
 // Whoever stopped a standby by hand may have forgotten it: then nobody would know before the owner fails.
 func TestAStandbyThatStaysStoppedByHandIsInTheHistory(t *testing.T) {
 	sc := standbyScene(t)
-	sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{StoppedManually: "tomcat"},
+	sc.report("n2", cluster.GroupReport{StoppedManually: "tomcat",
 		Resources: map[string]cluster.ResourceReport{"tomcat": {
 			State: cluster.StateOffline, Since: sc.v.Wall, Detail: cluster.StoppedManuallyPrefix + "start it"}}})
 	for _, c := range []struct {
@@ -309,15 +309,16 @@ func TestAStandbyThatFailsInAMaintenanceIsToldAfterIt(t *testing.T) {
 func TestAStandbyThatCannotHoldTheAddressIsInTheHistory(t *testing.T) {
 	sc := standbyScene(t)
 	for _, c := range []struct {
-		cluster.Obstacles
-		want string
+		report cluster.GroupReport
+		want   string
 	}{
-		{cluster.Obstacles{Ineligible: "vip: in use by the owner", VIPInUse: true}, ""},
-		{cluster.Obstacles{Ineligible: "vip: eth1 has no carrier"},
+		{cluster.GroupReport{Ineligible: "vip: in use by the owner", VIPInUse: true}, ""},
+		{cluster.GroupReport{Ineligible: "vip: eth1 has no carrier"},
 			"vip cannot be started on n2, so that node cannot take group web: eth1 has no carrier"},
-		{cluster.Obstacles{}, "n2 is ready again to take group web, after 1s"},
+		{cluster.GroupReport{}, "n2 is ready again to take group web, after 1s"},
 	} {
-		sc.report("n2", cluster.GroupReport{Ready: true, Obstacles: c.Obstacles})
+		c.report.Ready = true
+		sc.report("n2", c.report)
 		if got := strings.Join(sc.after(t, time.Second), "; "); got != c.want {
 			t.Errorf("got %q, want %q", got, c.want)
 		}
@@ -326,7 +327,7 @@ func TestAStandbyThatCannotHoldTheAddressIsInTheHistory(t *testing.T) {
 
 func TestANewAgentEndsNoAlarmBeforeItHasLooked(t *testing.T) {
 	sc := standbyScene(t)
-	sc.report("n2", cluster.GroupReport{Ready: true, Obstacles: cluster.Obstacles{Ineligible: "vip: no interface"}})
+	sc.report("n2", cluster.GroupReport{Ready: true, Ineligible: "vip: no interface"})
 	sc.after(t, time.Second)
 	sc.standby(true, cluster.ResourceReport{State: cluster.StateInitializing})
 	if told := sc.after(t, time.Second); len(told) > 0 {
@@ -427,7 +428,7 @@ func TestFailedStandbyThatBecomesBlockedIsRecordedAgain(t *testing.T) {
 	sc := standbyScene(t)
 	sc.standby(false, deadStandby)
 	sc.after(t, time.Second)
-	sc.report("n2", cluster.GroupReport{Obstacles: cluster.Obstacles{Blocked: "job: process 7 runs"},
+	sc.report("n2", cluster.GroupReport{Blocked: "job: process 7 runs",
 		Resources: map[string]cluster.ResourceReport{"tomcat": deadStandby}})
 	sc.after(t, time.Second)
 	if last := sc.s.Events[len(sc.s.Events)-1]; last.Reason.Cause != cluster.CauseStandbyBlocked {

@@ -42,7 +42,7 @@ func (n Node) isUp() bool { return n.Responding > 0 && !n.Exiting && n.Shutdown 
 func (n Node) isStaying() bool { return n.isUp() && n.Shutdown == Staying }
 
 // isReady reports whether the node could vote or lead now.
-func (n Node) isReady() bool { return n.isStaying() && n.Steady && n.Caught }
+func (n Node) isReady() bool { return n.isStaying() && n.Steady && n.CaughtUp }
 
 // View is everything that Decide reads.
 type View struct {
@@ -71,7 +71,7 @@ func Decide(v View) Plan {
 	var plan Plan
 	switch {
 	case !isPair:
-		plan = v.static()
+		plan = v.staticPlan()
 	case !slices.Equal(v.voters(), v.State.Voters.Names):
 		return Plan{Dynamic: true, Wait: true} // the latest change is not committed yet
 	default:
@@ -94,14 +94,14 @@ func Pending(v View) Plan {
 	v.MayChange, v.Nodes = true, slices.Clone(v.Nodes)
 	for i := range v.Nodes {
 		if n := &v.Nodes[i]; n.Responding > 0 {
-			n.Steady, n.Caught, n.Responding = true, true, RestoreAfter
+			n.Steady, n.CaughtUp, n.Responding = true, true, RestoreAfter
 		}
 	}
 	return Decide(v)
 }
 
-// static is the plan without dynamic quorum.
-func (v View) static() (plan Plan) {
+// staticPlan is the plan without dynamic quorum.
+func (v View) staticPlan() (plan Plan) {
 	slots := make([]Slot, len(v.Nodes))
 	for i, n := range v.Nodes {
 		slots[i] = n.Slot
@@ -153,7 +153,7 @@ func (p pair) plan() Plan {
 	switch {
 	case p.other.Voter && p.witness.Voter:
 		if !p.shutdownBreaksQuorum() {
-			return p.static()
+			return p.staticPlan()
 		}
 		plan = p.shrink()
 	case p.other.Voter:
@@ -194,7 +194,7 @@ func (p pair) fromTwoVoters(third Node) Plan {
 		return Plan{Promote: third.Name}
 	case third.isStaying():
 		return Plan{} // it is catching up
-	case !p.State.Nodes[third.Name].Demoted && third.HeartbeatAge < Away:
+	case !p.State.Nodes[third.Name].Demoted && third.HeartbeatAge < AbsenceTimeout:
 		return Plan{} // it has joined, and its agent is about to start
 	}
 	return p.shrink()
@@ -300,8 +300,8 @@ func MainOwner(st cluster.State) string {
 	return st.Groups[main.Name].Owner
 }
 
-// Requests records which agents have asked this leader for permission to stop. The zero value is empty.
-type Requests struct{ byNode map[string]request }
+// ShutdownRequests records which agents have asked this leader for permission to stop. The zero value is empty.
+type ShutdownRequests struct{ byNode map[string]request }
 
 type request struct {
 	process   string
@@ -309,8 +309,8 @@ type request struct {
 	dismissed bool
 }
 
-// Ask records the request of an agent process, and reports whether it has been granted.
-func (r *Requests) Ask(node, process string, now time.Time) bool {
+// Request records the request of an agent process, and reports whether it has been granted.
+func (r *ShutdownRequests) Request(node, process string, now time.Time) bool {
 	if r.byNode == nil {
 		r.byNode = map[string]request{}
 	}
@@ -321,7 +321,7 @@ func (r *Requests) Ask(node, process string, now time.Time) bool {
 }
 
 // Grant records Plan.Dismiss.
-func (r *Requests) Grant(nodes []string) {
+func (r *ShutdownRequests) Grant(nodes []string) {
 	for _, node := range nodes {
 		if req, ok := r.byNode[node]; ok {
 			req.dismissed = true
@@ -331,7 +331,7 @@ func (r *Requests) Grant(nodes []string) {
 }
 
 // Progress returns Node.Shutdown and Node.Waited. process and leaving come from the node's latest heartbeat.
-func (r *Requests) Progress(node, process string, leaving bool, now time.Time) (Shutdown, time.Duration) {
+func (r *ShutdownRequests) Progress(node, process string, leaving bool, now time.Time) (Shutdown, time.Duration) {
 	req, ok := r.byNode[node]
 	asked := ok && req.process == process
 	switch {

@@ -23,7 +23,7 @@ func viewOf(nodes, voters, owner string) View {
 		}
 		v.State.Nodes[name] = cluster.NodeState{ID: name, Role: role, Demoted: !voter}
 		v.Nodes = append(v.Nodes, Node{Responding: time.Hour,
-			Slot: Slot{Name: name, Voter: voter, Witness: name == "w", Steady: true, Caught: true}})
+			Slot: Slot{Name: name, Voter: voter, Witness: name == "w", Steady: true, CaughtUp: true}})
 	}
 	return v
 }
@@ -95,7 +95,7 @@ func TestDynamicQuorum(t *testing.T) {
 
 func TestBootGuard(t *testing.T) {
 	own, start := History{Incarnation: "x", Voters: 7}, time.Unix(1000, 0)
-	for other, want := range map[History]Verdict{own: Proceed, {"x", 3}: Proceed, {"y", 7}: Superseded, {"x", 9}: Superseded} {
+	for other, want := range map[History]Decision{own: Proceed, {"x", 3}: Proceed, {"y", 7}: Superseded, {"x", 9}: Superseded} {
 		if got := new(Guard).Observe(own, Observation{History: &other}, start); got != want {
 			t.Errorf("the other member reports %+v: got %v, want %v", other, got, want)
 		}
@@ -104,7 +104,7 @@ func TestBootGuard(t *testing.T) {
 	for _, step := range []struct {
 		at       time.Duration
 		activity bool
-		want     Verdict
+		want     Decision
 	}{{0, false, Undecided}, {GuardWait - 1, false, Undecided}, {GuardWait, true, Undecided},
 		{2*GuardWait - 1, false, Undecided}, {2 * GuardWait, false, Proceed}} {
 		if got := g.Observe(own, Observation{Activity: step.activity}, start.Add(step.at)); got != step.want {

@@ -43,13 +43,13 @@ type Observation struct {
 	Activity bool
 }
 
-// Verdict is the decision of a Guard.
-type Verdict int
+// Decision is the decision of a Guard.
+type Decision int
 
 const (
-	Undecided  Verdict = iota // a node that has booted must not start anything yet
-	Proceed                   // the node may take a lease
-	Superseded                // the cluster continued without the node, which must stop everything and rejoin
+	Undecided  Decision = iota // a node that has booted must not start anything yet
+	Proceed                    // the node may take a lease
+	Superseded                 // the cluster continued without the node, which must stop everything and rejoin
 )
 
 // Guard is the boot guard of an only voter. An only voter grants its own lease, so the lease protocol cannot stop it
@@ -57,7 +57,7 @@ const (
 type Guard struct{ quietSince time.Time }
 
 // Observe judges one observation. own must be of a state that has reached the end of the node's log.
-func (g *Guard) Observe(own History, o Observation, now time.Time) Verdict {
+func (g *Guard) Observe(own History, o Observation, now time.Time) Decision {
 	if o.History != nil {
 		g.quietSince = time.Time{}
 		// No set of voters can be newer than that of the only voter, unless its disk was restored from a snapshot.

@@ -8,8 +8,8 @@ import (
 
 // Spacing keeps two changes of the voters apart (internal/lease/DESIGN.md, rule 8). Each new leader starts with the zero value.
 type Spacing struct {
-	voters uint64    // index of the latest set of voters
-	known  time.Time // since when a majority is known to have applied that set; zero: not yet
+	voters       uint64    // index of the latest set of voters
+	appliedSince time.Time // since when a majority is known to have applied that set; zero: not yet
 }
 
 // Allows reports whether the voters may change again, because every lease granted by the previous set has expired.
@@ -30,9 +30,9 @@ func (s *Spacing) Allows(st cluster.State, applied func(node string) uint64, lon
 		*s = Spacing{voters: st.Voters.Index}
 	}
 	if informed <= len(st.Voters.Names)/2 {
-		s.known = time.Time{}
-	} else if s.known.IsZero() {
-		s.known = now
+		s.appliedSince = time.Time{}
+	} else if s.appliedSince.IsZero() {
+		s.appliedSince = now
 	}
-	return idle || !s.known.IsZero() && now.Sub(s.known) > longest*102/100
+	return idle || !s.appliedSince.IsZero() && now.Sub(s.appliedSince) > longest*102/100
 }

@@ -10,14 +10,14 @@ import (
 )
 
 func voter(name string) Slot {
-	return Slot{Name: name, Voter: true, Steady: true, Caught: true}
+	return Slot{Name: name, Voter: true, Steady: true, CaughtUp: true}
 }
-func spare(name string) Slot  { return Slot{Name: name, Steady: true, Caught: true} }
-func witness(s Slot) Slot     { s.Witness = true; return s }
-func lost(s Slot) Slot        { s.Steady, s.Silent = false, Away; return s }
-func away(s Slot) Slot        { s.Steady, s.Silent = false, Away-1; return s }
-func older(s Slot) Slot       { s.Older = true; return s }
-func coming(name string) Slot { return Slot{Name: name, Steady: true} }
+func spare(name string) Slot      { return Slot{Name: name, Steady: true, CaughtUp: true} }
+func witness(s Slot) Slot         { s.Witness = true; return s }
+func lost(s Slot) Slot            { s.Steady, s.UnreachableFor = false, AbsenceTimeout; return s }
+func away(s Slot) Slot            { s.Steady, s.UnreachableFor = false, AbsenceTimeout-1; return s }
+func rolledBack(s Slot) Slot      { s.RolledBack = true; return s }
+func catchingUp(name string) Slot { return Slot{Name: name, Steady: true} }
 func voters(names string) (out []Slot) {
 	for _, n := range names {
 		out = append(out, voter(string(n)))
@@ -25,7 +25,7 @@ func voters(names string) (out []Slot) {
 	return out
 }
 
-func TestWhoVotes(t *testing.T) {
+func TestNext(t *testing.T) {
 	for name, c := range map[string]struct {
 		slots           []Slot
 		promote, demote string
@@ -38,13 +38,13 @@ func TestWhoVotes(t *testing.T) {
 		"four and five vote together":     {append(voters("abc"), spare("e"), spare("d")), "d", "", true},
 		"an even number is made odd":      {append(voters("abcd"), spare("e")), "e", "", true},
 		"seven are enough":                {append(voters("abcdefg"), spare("h"), spare("i")), "", "", false},
-		"one that comes is waited for":    {append(voters("ab"), coming("c")), "", "", true},
-		"but not by those who are enough": {append(voters("abcdefg"), coming("h")), "", "", false},
+		"one that comes is waited for":    {append(voters("ab"), catchingUp("c")), "", "", true},
+		"but not by those who are enough": {append(voters("abcdefg"), catchingUp("h")), "", "", false},
 		"a witness goes before a member":  {append(voters("ab"), spare("c"), witness(spare("w"))), "w", "", true},
 		"and takes the place of one":      {append(voters("abcdefg"), witness(spare("w"))), "", "g", true},
 		"of three it gets its vote first": {append(voters("abc"), witness(spare("w"))), "w", "", true},
 		"and then a member loses its own": {append(voters("abc"), witness(voter("w"))), "", "c", true},
-		"but not while a fifth comes":     {append(voters("abc"), witness(voter("w")), coming("d")), "", "", true},
+		"but not while a fifth comes":     {append(voters("abc"), witness(voter("w")), catchingUp("d")), "", "", true},
 		"nor for one that is off":         {append(voters("abc"), witness(voter("w")), lost(spare("d"))), "", "c", true},
 		"the fourth has left again":       {append(voters("abc"), lost(witness(voter("w")))), "", "w", true},
 		"a second witness stands by":      {append(voters("ab"), witness(voter("v")), witness(spare("w"))), "", "", false},
@@ -54,9 +54,9 @@ func TestWhoVotes(t *testing.T) {
 		"two witnesses make room for a member": {append(voters("a"), witness(voter("v")), witness(voter("w")),
 			spare("b")), "b", "", true},
 		"and one of them goes":               {append(voters("ab"), witness(voter("v")), witness(voter("w"))), "", "w", true},
-		"an older disk costs the vote":       {append(voters("ab"), older(voter("c"))), "", "c", true},
-		"but not the majority":               {append(voters("a"), away(voter("b")), older(voter("c"))), "", "", false},
-		"which comes back when it is caught": {append(voters("ab"), older(spare("c"))), "c", "", true},
+		"an older disk costs the vote":       {append(voters("ab"), rolledBack(voter("c"))), "", "c", true},
+		"but not the majority":               {append(voters("a"), away(voter("b")), rolledBack(voter("c"))), "", "", false},
+		"which comes back when it is caught": {append(voters("ab"), rolledBack(spare("c"))), "c", "", true},
 		"not while another voter is away": {append(voters("bcdefg"), voter("a"), away(voter("x")),
 			witness(spare("w"))), "", "", true},
 		"a voter that is away is waited for":    {append(voters("ab"), away(voter("c")), spare("d")), "", "", true},
@@ -79,23 +79,23 @@ func TestWhoVotes(t *testing.T) {
 	}
 }
 
-func TestWhoVotesInANewCluster(t *testing.T) {
-	if got := Final([]string{"a", "b", "c"}, []string{"v", "w"}); !slices.Equal(got, []string{"a", "v", "b"}) {
+func TestFinalVoters(t *testing.T) {
+	if got := FinalVoters([]string{"a", "b", "c"}, []string{"v", "w"}); !slices.Equal(got, []string{"a", "v", "b"}) {
 		t.Errorf("%v", got)
 	}
 }
 
 // Whatever the cluster is like, the votes come to rest, a majority of the voters answers at every step if it did
 // before, and at the end as many nodes as useful vote.
-func TestTheVotesComeToRest(t *testing.T) {
+func TestVotersConverge(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var slots []Slot
 		for i := range rapid.IntRange(1, 20).Draw(t, "nodes") {
-			s := Slot{Name: fmt.Sprintf("n%02d", i), Voter: i == 0 || i < 7 && rapid.Bool().Draw(t, "votes"), Caught: true,
+			s := Slot{Name: fmt.Sprintf("n%02d", i), Voter: i == 0 || i < 7 && rapid.Bool().Draw(t, "votes"), CaughtUp: true,
 				Steady:  i == 0 || rapid.IntRange(0, 4).Draw(t, "steady") > 0,
 				Witness: i > 0 && rapid.IntRange(0, 5).Draw(t, "witness") == 0}
 			if !s.Steady {
-				s.Silent = rapid.SampledFrom([]time.Duration{time.Second, Away, 2 * Away}).Draw(t, "silent")
+				s.UnreachableFor = rapid.SampledFrom([]time.Duration{time.Second, AbsenceTimeout, 2 * AbsenceTimeout}).Draw(t, "silent")
 			}
 			slots = append(slots, s)
 		}
@@ -144,7 +144,7 @@ func TestTheVotesComeToRest(t *testing.T) {
 			}) {
 				t.Fatalf("%d voters answered, and now none may fail: %+v", before, slots)
 			}
-			if voters > Max || voters == 0 || 2*answered > before && 2*answering <= voters {
+			if voters > MaxVoters || voters == 0 || 2*answered > before && 2*answering <= voters {
 				t.Fatalf("%d of %d voters answered, then %d of %d: %+v", answered, before, answering, voters, slots)
 			}
 		}
@@ -153,7 +153,7 @@ func TestTheVotesComeToRest(t *testing.T) {
 			t.Fatalf("several witnesses vote: %+v", slots)
 		}
 		if voters, answering, spares := count(); answering == voters &&
-			(voters < Max && spares > 1 || voters%2 == 0 && spares > 0) {
+			(voters < MaxVoters && spares > 1 || voters%2 == 0 && spares > 0) {
 			t.Fatalf("%d vote and %d stand by: %+v", voters, spares, slots)
 		}
 	})

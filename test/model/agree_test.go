@@ -90,14 +90,14 @@ func (c *compared) begin(n int) {
 func (c *compared) apply(n int) {
 	v := c.view(c.nodes[n].applied)
 	st := lease.State{Applied: uint64(c.nodes[n].applied), Ready: c.nodes[n].ready,
-		Voters: lease.Voters{Index: uint64(v.setAt)}, Losses: map[string]uint64{}}
+		Voters: lease.Voters{Index: uint64(v.setAt)}, Takeovers: map[string]uint64{}}
 	for o := range nodes {
 		if has(v.set, o) {
 			st.Voters.Names = append(st.Voters.Names, names[o])
 		}
-		st.Losses[names[o]] = 0
+		st.Takeovers[names[o]] = 0
 		if o <= B {
-			st.Losses[names[o]] = uint64(v.lost[o])
+			st.Takeovers[names[o]] = uint64(v.lost[o])
 		}
 	}
 	c.holders[n].Apply(st)
@@ -107,22 +107,22 @@ func (c *compared) apply(n int) {
 // beat has the code number its heartbeats as it likes; the model's parcel names the model's number.
 func (c *compared) beat(n, _ int, bound float64) {
 	c.beats[[2]int{n, c.sim.nodes[n].process<<20 | c.sim.nodes[n].seq}] =
-		c.holders[n].Beat(time.Duration(bound)*time.Millisecond, c.clockOf(n))
+		c.holders[n].NextHeartbeat(time.Duration(bound)*time.Millisecond, c.clockOf(n))
 }
 
 func (c *compared) deliver(p parcel) {
 	if p.lost > 0 {
-		c.holders[p.to].Revoke(lease.Refused{Refusal: lease.Refusal{Lost: uint64(p.lost)}, Witness: p.from == W})
+		c.holders[p.to].Revoke(lease.Refused{Refusal: lease.Refusal{TakeoverIndex: uint64(p.lost)}, Witness: p.from == W})
 		c.same(p.to)
 		return
 	}
 	if p.beat != nil {
 		key := p.beat.process<<20 | p.beat.seq
 		r, _ := c.voters[p.to].Refusal(names[p.from], c.beats[[2]int{p.from, key}], c.clockOf(p.to))
-		if want := c.refusal(p); int(r.Lost) != want {
-			c.fault = fmt.Sprintf("%s refuses because of entry %d, in the model %d", names[p.to], r.Lost, want)
+		if want := c.refusal(p); int(r.TakeoverIndex) != want {
+			c.fault = fmt.Sprintf("%s refuses because of entry %d, in the model %d", names[p.to], r.TakeoverIndex, want)
 		}
-		a, ok := c.voters[p.to].Hear(names[p.from], c.beats[[2]int{p.from, key}], c.clockOf(p.to))
+		a, ok := c.voters[p.to].HandleHeartbeat(names[p.from], c.beats[[2]int{p.from, key}], c.clockOf(p.to))
 		var model *answer // the newest parcel is the answer, if there is one
 		if n := len(c.parcels); n > 0 && c.parcels[n-1].answer != nil &&
 			c.parcels[n-1].from == p.to && c.parcels[n-1].to == p.from &&
@@ -140,7 +140,7 @@ func (c *compared) deliver(p parcel) {
 		return
 	}
 	h := c.beats[[2]int{p.to, p.answer.process<<20 | p.answer.seq}]
-	c.holders[p.to].Answered(names[p.from], lease.Answer{Process: h.Process, Number: h.Number,
+	c.holders[p.to].HandleAnswer(names[p.from], lease.Answer{Process: h.Process, Number: h.Number,
 		Cleared: uint64(p.answer.over)}, c.clockOf(p.to))
 	c.same(p.to)
 }

@@ -131,11 +131,11 @@ func (p *proc) addAddress(c *call, since time.Duration) {
 			p.end(c, errors.New("no lease"))
 			return
 		}
-		p.step(lease.News{})
+		p.step(lease.HeartbeatRequested{})
 		p.w.timer(p.w.between(5*time.Millisecond, 20*time.Millisecond), &p.actor,
 			func() { p.addAddress(c, since) })
 	}
-	until, _, ok := p.lease.For(gs.Owner, gs.TakeoverIndex)
+	until, _, ok := p.lease.GroupLease(gs.Owner, gs.TakeoverIndex)
 	if !ok || !p.ready || !p.takeOver(i, &p.runners[i]) {
 		again()
 		return

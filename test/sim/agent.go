@@ -175,7 +175,7 @@ func (p *proc) turn() {
 func (p *proc) leased() (until time.Time, mask uint64) {
 	for g := range p.w.shape.Groups {
 		gs := p.state.Groups[p.w.shape.Groups[g].Name]
-		if end, _, ok := p.lease.For(gs.Owner, gs.TakeoverIndex); ok && p.ready {
+		if end, _, ok := p.lease.GroupLease(gs.Owner, gs.TakeoverIndex); ok && p.ready {
 			until, mask = end, mask|1<<g
 		}
 	}
@@ -213,7 +213,7 @@ func (p *proc) act() {
 	clear(p.scratch.cleared)
 	leased, cleared := p.scratch.leased, p.scratch.cleared
 	for group, gs := range st.Groups { // order-free
-		if end, since, ok := p.lease.For(gs.Owner, gs.TakeoverIndex); ok && p.ready {
+		if end, since, ok := p.lease.GroupLease(gs.Owner, gs.TakeoverIndex); ok && p.ready {
 			leased[group] = end
 			if gs.TakeoverIndex > 0 {
 				cleared[group] = since
@@ -233,9 +233,9 @@ func (p *proc) act() {
 	}
 	p.setHolding(result.Holding)
 	p.tellSupervisor(until, mask)
-	if needs := (lease.Needs{Exclusive: p.deadly(), Ending: p.needs.Ending, Vain: plan.OwnsUnavailable}); needs != p.needs {
+	if needs := (lease.Needs{Exclusive: p.deadly(), Exiting: p.needs.Exiting, GroupUnavailable: plan.OwnsUnavailable}); needs != p.needs {
 		p.needs = needs
-		p.step(lease.Needed{Needs: needs})
+		p.step(lease.NeedsChanged{Needs: needs})
 	}
 	for _, a := range plan.Actions {
 		p.perform(a)
@@ -381,14 +381,14 @@ func (p *proc) say(r *cluster.Report) {
 	p.report = r
 	if !r.Equal(*old) {
 		p.rev++
-		p.step(lease.News{})
+		p.step(lease.HeartbeatRequested{})
 	}
 }
 
 // own is the timing of a machine's own leases.
 func (m *machine) own(t lease.Timing) lease.Timing {
 	if m.late > 0 {
-		t, _ = t.Lifetimes(m.late) // if the voters do not promise so much, it never has a lease
+		t, _ = t.WithoutFilter(m.late) // if the voters do not promise so much, it never has a lease
 	}
 	return t
 }
@@ -400,8 +400,8 @@ func (p *proc) retime() {
 		return
 	}
 	p.timing, p.m.kept = p.m.own(p.w.timings[n]), n
-	p.m.promised = max(p.lease.Longest(), p.timing.Longest)
+	p.m.promised = max(p.lease.LongestPromise(), p.timing.Longest)
 	p.step(lease.Retimed{Timing: p.timing, Recorded: p.m.promised})
-	required := p.timing.Layer == lease.Gate
+	required := p.timing.Layer == lease.Filter
 	p.gate.Follow(required, required, p.m.promised)
 }

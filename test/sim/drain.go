@@ -175,7 +175,7 @@ func (p *proc) drainReports(r *cluster.Report) {
 			continue
 		}
 		g := r.Groups[k.group]
-		if p.timing.Layer == lease.Gate {
+		if p.timing.Layer == lease.Filter {
 			g.Links = p.w.links(k.resource, p.m)
 		}
 		s := &p.runners[i]

@@ -251,7 +251,7 @@ func (p *proc) keeper() *address.KeeperOfGate {
 		none = errors.New("no gate")
 	}
 	return address.NewOfGate(address.ConfigOfGate{Unsupported: none, VIPs: held{p.m}, Gate: rules{p}, Conns: noConnections{},
-		Clock: p.m.clock, Required: p.timing.Layer == lease.Gate, Timing: func() lease.Timing { return p.timing },
+		Clock: p.m.clock, Required: p.timing.Layer == lease.Filter, Timing: func() lease.Timing { return p.timing },
 		Log: slog.New(slog.DiscardHandler)})
 }
 

@@ -55,17 +55,17 @@ func (p *proc) step(e lease.Event) lease.Effects {
 		p.kickAct()
 	}
 	out := p.lease.Step(e, p.m.clock())
-	p.m.promised = min(p.m.promised, p.lease.Longest()) // the worst case: the disk forgets at once
+	p.m.promised = min(p.m.promised, p.lease.LongestPromise()) // the worst case: the disk forgets at once
 	if out.Heartbeat != nil && !p.abandoned {
 		p.beat(*out.Heartbeat)
 	}
-	if out.Expired {
+	if out.ExpiredChanged {
 		p.lead.kick()
 	}
 	if out.Revoked {
 		p.revoked()
 	}
-	if out.Lease {
+	if out.LeaseChanged {
 		p.leaseChanged()
 	}
 	if out.Wake.Equal(p.wakes) {
@@ -87,7 +87,7 @@ func (p *proc) step(e lease.Event) lease.Effects {
 // beat sends a heartbeat to all voters.
 func (p *proc) beat(h lease.Heartbeat) {
 	b := &beat{Heartbeat: h, boot: p.boot, rev: p.rev, report: p.report, expired: p.lease.Expired(),
-		exiting: p.needs.Ending}
+		exiting: p.needs.Exiting}
 	p.hear(p.m, b)
 	arrives := func(q *proc) {
 		q.hear(p.m, b)

@@ -138,7 +138,7 @@ func (w *World) drains() string {
 // moveAtLast is an epilogue: in a healthy cluster a group moves, often again before its connections have ended, and
 // every connection with enough time finishes.
 func (w *World) moveAtLast() {
-	if w.fence.when == cluster.FenceAlways || w.fence.unsure >= 0 || w.latest().KernelLease != string(lease.Gate) {
+	if w.fence.when == cluster.FenceAlways || w.fence.unsure >= 0 || w.latest().KernelLease != string(lease.Filter) {
 		return
 	}
 	for _, m := range w.nodes {

@@ -19,7 +19,7 @@ func (w *World) checkRandomPause() {
 	if tolerance == 0 {
 		return
 	}
-	if l.p.timing.Served() < tolerance+l.p.timing.Heartbeat {
+	if l.p.timing.MinHoldTime() < tolerance+l.p.timing.Heartbeat {
 		tolerance = tolerance * 9 / 10 // lan without the gate: see docs/limits.md
 	}
 	d := min(tolerance, w.between(tolerance/10, 2*tolerance)) // about half of the pauses are the longest possible

@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"time"
 
-	"hacluster/internal/cluster"
 	"hacluster/raft/votes"
 )
 
@@ -24,7 +23,7 @@ const votesEvery = 250 * time.Millisecond
 // voting is the memory of one leadership.
 type voting struct {
 	spacing  votes.Spacing
-	requests votes.Requests
+	requests votes.ShutdownRequests
 }
 
 // drawPairing gives dynamic quorum to one in eight of the runs with random faults.
@@ -99,10 +98,10 @@ func (l *controller) votesView() votes.View {
 		return 0
 	}
 	v := votes.View{Self: p.m.name, State: *p.state, Lease: p.timing.Patient,
-		MayChange: l.voting.spacing.Allows(*p.state, applied, p.lease.Longest(), now)}
+		MayChange: l.voting.spacing.Allows(*p.state, applied, p.lease.LongestPromise(), now)}
 	for _, m := range p.w.nodes {
 		n := votes.Node{Slot: votes.Slot{Name: m.name, Voter: p.m.countsVoteOf(m.name), Witness: m.witness,
-			Caught: applied(m.name) >= p.state.Voters.Index}, HeartbeatAge: now.Sub(l.Since())}
+			CaughtUp: applied(m.name) >= p.state.Voters.Index}, HeartbeatAge: now.Sub(l.Since())}
 		if h := p.heard[m.i]; h.beat != nil {
 			n.HeartbeatAge, n.Exiting = now.Sub(h.at), h.exiting
 			n.Shutdown, n.Waited = l.voting.requests.Progress(m.name, h.Process, h.report.Leaving, now)
@@ -150,7 +149,7 @@ func (p *proc) shutDown(off func()) {
 	groupsUntil, votesUntil, dismissed := w.now+45*time.Second, time.Duration(0), false
 	var step func()
 	step = func() {
-		if votesUntil == 0 && (!cluster.Owns(*p.state, m.name) || w.now > groupsUntil) {
+		if votesUntil == 0 && (!p.state.OwnsAnyGroup(m.name) || w.now > groupsUntil) {
 			votesUntil = w.now + votes.ShutdownWait
 		}
 		if dismissed || votesUntil != 0 && w.now > votesUntil {
@@ -159,7 +158,7 @@ func (p *proc) shutDown(off func()) {
 		}
 		if votesUntil != 0 && p.raft.leader != nil {
 			w.send(m, p.raft.leader, func(q *proc) {
-				if q.raft.role == leading && q.lead.voting.requests.Ask(m.name, strconv.Itoa(p.boot), q.m.clock()) {
+				if q.raft.role == leading && q.lead.voting.requests.Request(m.name, strconv.Itoa(p.boot), q.m.clock()) {
 					w.send(q.m, m, func(*proc) { dismissed = true })
 				}
 			})

@@ -79,11 +79,11 @@ func newWorld(o Options) *World {
 	w.drawPairing()
 	layer := lease.Layers[w.rng.IntN(len(lease.Layers))]
 	if o.Profile == ProfileUnlucky || w.moving {
-		layer = lease.Gate // such runs test nothing else
+		layer = lease.Filter // such runs test nothing else
 	}
 	w.timing, _ = lease.Derive(lease.Profiles[w.rng.IntN(len(lease.Profiles))], layer, lease.Overrides{})
 	if o.Pair != "" {
-		w.timing, _ = lease.Derive(o.Timing, lease.Gate, lease.Overrides{})
+		w.timing, _ = lease.Derive(o.Timing, lease.Filter, lease.Overrides{})
 	}
 	w.timings = append(w.timings, w.timing)
 	w.starts = [2]time.Duration{50 * time.Millisecond, w.timing.Patient}
@@ -201,7 +201,7 @@ func (w *World) configuration() (cluster.Policy, string) {
 func (w *World) configurationOf(n int) (cluster.Policy, string) {
 	t := w.timings[n]
 	p := cluster.Policy{SuspectAfter: t.Suspect, PauseTolerance: t.PauseTolerance(),
-		GroupWaitDelay: w.upTo(4 * t.Patient), NeedsFilter: t.Layer == lease.Gate,
+		GroupWaitDelay: w.upTo(4 * t.Patient), NeedsFilter: t.Layer == lease.Filter,
 		Fencing: cluster.FencingPolicy{When: w.fence.when, Action: w.fence.action, Nodes: w.fence.nodes}}
 	groups := len(w.shape.Groups)
 	if groups == 0 {

@@ -70,7 +70,7 @@ func TestSeeds(t *testing.T) {
 
 // TestAMemberWithoutAGate checks S1, S2 and S3 where one member has leases of its own length.
 func TestAMemberWithoutAGate(t *testing.T) {
-	for _, late := range []time.Duration{addressSlack, lease.Unmeasured} {
+	for _, late := range []time.Duration{addressSlack, lease.AssumedRemovalDelay} {
 		total, bad, err := sweep(Options{Late: late}, *firstOne, *seeds/4, "S")
 		if err != nil {
 			t.Errorf("%v late, seed %d: %v", late, bad, err)

@@ -296,8 +296,8 @@ func (m *machine) stop(then func()) {
 		then()
 		return
 	}
-	p.needs.Ending = true
-	p.step(lease.Needed{Needs: p.needs})
+	p.needs.Exiting = true
+	p.step(lease.NeedsChanged{Needs: p.needs})
 	last := m.w.now + time.Second
 	var look func()
 	look = func() { // the next process must find a lease that is still valid

@@ -207,7 +207,7 @@ func TestKeeper(t *testing.T) {
 			c.Required, c.Unsupported = true, errors.ErrUnsupported
 			b.KeeperOfGate = NewOfGate(c)
 			b.Follow(false, false, time.Minute)
-			if end, _ := b.Deadline(until, b.a); until.Sub(end) != lease.Fuzz {
+			if end, _ := b.Deadline(until, b.a); until.Sub(end) != lease.LinuxRemovalDelay {
 				b.t.Errorf("the lifetime ends %v before the lease", until.Sub(end))
 			}
 		},

@@ -199,7 +199,7 @@ func (g *KeeperOfGate) Deadline(until time.Time, addrs ...netip.Addr) (end time.
 	switch {
 	//safeguard:lease-of-the-gate-without-one
 	case bare && !g.required && g.Clock().Before(g.stays): // the lease may leave no time for a kernel that is late
-		return until.Add(-lease.Fuzz), false
+		return until.Add(-lease.LinuxRemovalDelay), false
 	//safeguard:gate-lifetime-unguarded
 	case bare || !g.required:
 		return until, false

@@ -311,7 +311,7 @@ func (b *Backend) groupAdmin(ctx context.Context, w api.ResourceStateRequest) (a
 	} else if view, _ := b.Controller.View(); w.Resource == "" {
 		reply.Warnings = fencesOwner(b.Raft.State(), view, w.Group)
 	}
-	return reply, b.Controller.Orders.Carry(ctx, w,
+	return reply, b.Controller.Submit(ctx, w,
 		cluster.Proposal{
 			Command: cluster.SetGroupAdmin{Group: w.Group, Resource: w.Resource, Node: w.Node, Offline: offline},
 			Reason:  cluster.Reason{Rule: rule, Text: fmt.Sprintf("an administrator wants %s %s", what, word)},

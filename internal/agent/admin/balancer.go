@@ -14,8 +14,8 @@ import (
 // Balancers orders what the web servers in front of the cluster do with its nodes.
 type Balancers struct {
 	*balancer.Keeper
-	Raft   Raft
-	Orders *controller.Orders
+	Raft       Raft
+	Controller *controller.Controller
 }
 
 // order carries out `hactl balancer drain`, `disable` and `activate`.
@@ -50,7 +50,7 @@ func (b Balancers) order(ctx context.Context, w api.BalancerRequest) (api.Reply,
 		order, reply.Already = "", st.Balancing.Requests[w.Node] == ""
 		if others := b.Inactive(w.Node); len(others) > 0 && !w.DryRun {
 			// as if the cluster had taken them out: then it puts them back
-			err := b.Orders.Commit(ctx, cluster.Proposal{
+			err := b.Controller.Commit(ctx, cluster.Proposal{
 				Command: cluster.RecordBalancerMembers{Node: w.Node, Disabled: true, Members: others},
 				Reason:  reason,
 			})
@@ -62,7 +62,7 @@ func (b Balancers) order(ctx context.Context, w api.BalancerRequest) (api.Reply,
 	if reply.Already {
 		return reply, nil
 	}
-	return reply, b.Orders.Carry(ctx, w, cluster.Proposal{
+	return reply, b.Controller.Submit(ctx, w, cluster.Proposal{
 		Command: cluster.SetBalancerRequest{Node: w.Node, Request: order},
 		Reason:  reason,
 	})

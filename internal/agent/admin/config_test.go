@@ -21,8 +21,8 @@ func (c configuredOfAdmin) State() cluster.State { return c.state }
 
 func TestOnlyAdministratorsSeeSecrets(t *testing.T) {
 	const text = "[[group]]\nname = \"web\"\n[[group.resource]]\nname = \"app\"\nenv = { DB_PASSWORD = \"s3cret\" }\n"
-	b := &Backend{Raft: configuredOfAdmin{state: cluster.State{Configured: cluster.Configured{ConfigText: text,
-		PreviousConfigs: []cluster.PreviousConfig{{Text: text}}}}}}
+	b := &Backend{Raft: configuredOfAdmin{state: cluster.State{ConfigText: text,
+		PreviousConfigs: []cluster.PreviousConfig{{Text: text}}}}}
 	for role, want := range map[localsock.Role]int{localsock.Admin: 2, localsock.Operator: 0, "": 0} {
 		c, err := b.Config(api.WithCaller(context.Background(),
 			api.Caller{Role: func() localsock.Role { return role }}))
@@ -38,8 +38,8 @@ func TestFilesThatAreRequiredMustHaveBeenCompared(t *testing.T) {
 name = "web"
 files = [{ paths = ["/srv"], require = true }]
 resource = [{ name = "vip", type = "address", address = "10.0.0.5/24" }]`
-	b := &Backend{Raft: configuredOfAdmin{state: cluster.State{Configured: cluster.Configured{ConfigVersion: 1,
-		ConfigText: text}, Groups: map[string]cluster.GroupState{"web": {Owner: "n1"}}}}}
+	b := &Backend{Raft: configuredOfAdmin{state: cluster.State{ConfigVersion: 1,
+		ConfigText: text, Groups: map[string]cluster.GroupState{"web": {Owner: "n1"}}}}}
 	for found, refused := range map[drift.Difference]bool{
 		{Group: "web", What: drift.Changed, Required: true}: true,
 		{Group: "web", What: drift.Unread}:                  true,

@@ -22,5 +22,5 @@ func (b *Backend) resourceFail(ctx context.Context, w api.FailResourceRequest) (
 	}
 	reply := api.Reply{Message: fmt.Sprintf("resource %s of group %s fails on %s", w.Resource, w.Group, c.Node()),
 		Epoch: c.Epoch(), Target: c.Node()}
-	return reply, b.Controller.Orders.Carry(ctx, w, c)
+	return reply, b.Controller.Submit(ctx, w, c)
 }

@@ -67,7 +67,7 @@ func (b *Backend) fenceCheck(ctx context.Context, w api.FenceCheckRequest) (api.
 	if err := named(st, w.Info().Names); err != nil {
 		return api.Reply{}, err
 	}
-	f, err := b.Devices.Get(ctx)
+	f, err := b.Devices.Fencer(ctx)
 	if err != nil || len(f.Nodes()) == 0 {
 		return api.Reply{}, api.Errorf(api.CodeRefused, "add a [[fence]] to cluster.toml and apply it",
 			"no fence device is configured")

@@ -47,7 +47,7 @@ func (b *Backend) maintenance(ctx context.Context, w api.MaintenanceRequest) (ap
 	if !w.Off {
 		reply.Warnings = shortened(st.Maintenance, m)
 	}
-	return reply, b.Controller.Orders.Carry(ctx, w, c)
+	return reply, b.Controller.Submit(ctx, w, c)
 }
 
 // shortened warns that a maintenance replaces a longer one of its scope: a colleague may count on that.

@@ -24,7 +24,7 @@ func TestTheEndOfAMaintenanceThatThereIsNot(t *testing.T) {
 		"a resource of it only": {of(cluster.Scope{Group: "g", Resource: "r"}), api.MaintenanceRequest{Group: "g"}, "", ""},
 	} {
 		c.w.Off = true
-		b := &Backend{Raft: configuredOfAdmin{state: cluster.State{Works: cluster.Works{Maintenance: c.all}}}}
+		b := &Backend{Raft: configuredOfAdmin{state: cluster.State{Maintenance: c.all}}}
 		r, err := b.maintenance(t.Context(), c.w)
 		told := api.Error{}
 		if err != nil {

@@ -22,13 +22,13 @@ import (
 func (b *Backend) move(ctx context.Context, w api.MoveRequest) (api.Reply, error) {
 	st := b.Raft.State()
 	if w.At.IsZero() && !w.DryRun {
-		b.Controller.Moves.Because(w.Group, cluster.RuleMove, 0, b.Clock())
+		b.Controller.Moves.SetTrigger(w.Group, cluster.RuleMove, 0, b.Clock())
 	}
 	if c, ok := scheduler.PlanKill(st, w.Group, w.Node); ok && w.Force {
 		gs := st.Groups[w.Group]
 		reply := api.Reply{Message: fmt.Sprintf("what does not stop of group %s on %s is killed", w.Group, gs.Owner),
 			Epoch: gs.Epoch, Target: gs.MoveTo}
-		return reply, b.Controller.Orders.Carry(ctx, w, c)
+		return reply, b.Controller.Submit(ctx, w, c)
 	}
 	view, leads := b.Controller.View()
 	if !leads {
@@ -64,7 +64,7 @@ func (b *Backend) move(ctx context.Context, w api.MoveRequest) (api.Reply, error
 		return api.Reply{}, err
 	}
 	c = c.WithPlan(cluster.Plan{PinUntil: w.Pin})
-	return moving(w, c, st.Groups[w.Group], undrained, view.Wall), b.Controller.Orders.Carry(ctx, w, c)
+	return moving(w, c, st.Groups[w.Group], undrained, view.Wall), b.Controller.Submit(ctx, w, c)
 }
 
 // moving is the reply to a move. undrained is why open connections cannot finish; empty: nobody has asked for that, or

@@ -65,7 +65,7 @@ func (b *Backend) nodeAdmin(ctx context.Context, admin cluster.Admin, w api.Drai
 	if reply.Already {
 		return reply, nil
 	}
-	return reply, b.Controller.Orders.Carry(ctx, w, c)
+	return reply, b.Controller.Submit(ctx, w, c)
 }
 
 // ownersCanStore refuses to let a node rest if no node would be left for the group of an owner whose disk does not
@@ -129,7 +129,7 @@ func (b *Backend) remove(ctx context.Context, w api.RemoveNodeRequest) (api.Repl
 	if err := ownsNothing(ctx, b, st, w); err != nil {
 		return api.Reply{}, err
 	}
-	if refusal := b.Controller.Members.Spared(w.Node); refusal != nil {
+	if refusal := b.Controller.Members.CheckNoFencing(w.Node); refusal != nil {
 		return api.Reply{}, refusal
 	}
 	if w.Node == b.Node && !w.DryRun {
@@ -141,7 +141,7 @@ func (b *Backend) remove(ctx context.Context, w api.RemoveNodeRequest) (api.Repl
 			"node %s leads and cannot remove itself; another node leads now", w.Node)
 	}
 	// A removed node is refused at once. Where its vote is needed, the leader has to take that before it steps down.
-	if quorum.Alive <= quorum.Needed && !w.DryRun && !b.Controller.Members.Removable(w.Node) {
+	if quorum.Alive <= quorum.Needed && !w.DryRun && !b.Controller.Members.CanRemoveNow(w.Node) {
 		return api.Reply{}, api.UntriedErrorf("try again in some seconds; if it stays so, switch that node off and see "+
 			"`hactl quorum force`", "node %s is not removed yet: the voters have to confirm a change first", w.Node)
 	}
@@ -160,7 +160,7 @@ func (b *Backend) remove(ctx context.Context, w api.RemoveNodeRequest) (api.Repl
 				"until you run `hactl quorum force`. For automatic failover, join a witness."}
 		}
 	}
-	if err := b.Controller.Orders.Carry(ctx, w, c); err != nil || w.DryRun {
+	if err := b.Controller.Submit(ctx, w, c); err != nil || w.DryRun {
 		return reply, err
 	}
 	if err := b.Controller.Members.Remove(ctx, w.Node); err != nil {
@@ -227,7 +227,7 @@ func stranded(q api.Quorum) bool { return q.Alive < q.Voters && q.Alive-1 <= (q.
 func (b *Backend) up(ctx context.Context, node string, least time.Duration) bool {
 	before, limit := time.Duration(0), max(2*b.Timing().Suspect, least)
 	for node != b.Node {
-		since, _, _, _ := b.Controller.Alive()
+		since, _, _, _ := b.Controller.NodeReports()
 		last, heard := since[node]
 		if !heard {
 			view, _ := b.Controller.View()

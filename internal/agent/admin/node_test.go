@@ -27,7 +27,7 @@ func TestANodeIsLeftForAnOwnerWhoseDiskDoesNotWork(t *testing.T) {
 				"n2": {Role: cluster.RoleMember, Admin: cluster.AdminUp}}}
 		st.Policy.Groups = []cluster.GroupPolicy{{Name: "web"}}
 		view := scheduler.View{Nodes: map[string]scheduler.Node{
-			"n2": {Report: cluster.Report{Lagging: cluster.Lagging{DiskFailing: c.out}}}}}
+			"n2": {Report: cluster.Report{DiskFailing: c.out}}}}
 		refusal := &api.Error{}
 		if errors.As(ownersCanStore(st, view, c.rests), &refusal) != (c.first != "") ||
 			!strings.Contains(refusal.Hint, c.first) {

@@ -20,7 +20,7 @@ func (b *Backend) plan(ctx context.Context, w api.MoveRequest, to string, now *s
 	if now != nil {
 		reply.Warnings = []string{"at present it could not move: " + now.Why}
 	}
-	return reply, b.Controller.Orders.Carry(ctx, w, cluster.Proposal{
+	return reply, b.Controller.Submit(ctx, w, cluster.Proposal{
 		Command: cluster.SetPlan{
 			Group: w.Group,
 			Node:  to,
@@ -33,7 +33,7 @@ func (b *Backend) plan(ctx context.Context, w api.MoveRequest, to string, now *s
 // pin keeps a group on the node that owns it.
 func (b *Backend) pin(ctx context.Context, w api.MoveRequest, gs cluster.GroupState) (api.Reply, error) {
 	text := fmt.Sprintf("group %s stays on %s until %s", w.Group, gs.Owner, timefmt.Timestamp(w.Pin))
-	return api.Reply{Message: text, Target: gs.Owner, Epoch: gs.Epoch}, b.Controller.Orders.Carry(ctx, w,
+	return api.Reply{Message: text, Target: gs.Owner, Epoch: gs.Epoch}, b.Controller.Submit(ctx, w,
 		cluster.Proposal{
 			Command: cluster.ResolvePlan{Group: w.Group, Node: gs.Owner, Plan: &cluster.Plan{PinUntil: w.Pin}},
 			Reason:  cluster.Reason{Rule: cluster.RulePlan, Text: text},
@@ -47,7 +47,7 @@ func (b *Backend) cancelPlan(ctx context.Context, w api.CancelMoveRequest) (api.
 		return api.Reply{Message: "nothing is planned for group " + w.Group, Already: true}, nil
 	}
 	text := "what was planned for group " + w.Group + " is cancelled"
-	return api.Reply{Message: text}, b.Controller.Orders.Carry(ctx, w, cluster.Proposal{
+	return api.Reply{Message: text}, b.Controller.Submit(ctx, w, cluster.Proposal{
 		Command: cluster.SetPlan{Group: w.Group},
 		Reason:  cluster.Reason{Rule: cluster.RulePlan, Text: text},
 	})

@@ -22,7 +22,7 @@ func (b *Backend) rolling(ctx context.Context, w api.StartRollingRequest) (api.R
 		names = append(names, t.Node)
 	}
 	text := fmt.Sprintf("%s: on %s, one after the other", api.QuoteCommand(r.Command), strings.Join(names, ", "))
-	return api.Reply{Message: text}, b.Controller.Orders.Carry(ctx, w, cluster.Proposal{
+	return api.Reply{Message: text}, b.Controller.Submit(ctx, w, cluster.Proposal{
 		Command: cluster.StartRollingRun{Run: &r},
 		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Text: text},
 	})
@@ -70,7 +70,7 @@ func (b *Backend) turn(ctx context.Context, w api.RollingTurnRequest) (api.Reply
 	if t.Why != "" {
 		text += ": " + t.Why
 	}
-	return api.Reply{Message: text}, b.Controller.Orders.Carry(ctx, w, cluster.Proposal{
+	return api.Reply{Message: text}, b.Controller.Submit(ctx, w, cluster.Proposal{
 		Command: cluster.AdvanceRollingRun{Turn: t},
 		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Text: text},
 	})
@@ -87,7 +87,7 @@ func (b *Backend) rolled(ctx context.Context, w api.AbortRollingRequest) (api.Re
 	if now := r.Current(); now != nil && st.Nodes[now.Node].Admin == cluster.AdminDrain {
 		text += "; " + now.Node + " stays drained: `hactl node resume " + now.Node + "`"
 	}
-	return api.Reply{Message: text}, b.Controller.Orders.Carry(ctx, w, cluster.Proposal{
+	return api.Reply{Message: text}, b.Controller.Submit(ctx, w, cluster.Proposal{
 		Command: cluster.EndRollingRun{},
 		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Text: text},
 	})

@@ -79,7 +79,7 @@ type RaftOfStatus interface {
 // Status is the cluster as this node sees it: complete on the leader, from its own copy of the state elsewhere.
 func (r *Reader) Status() api.Status {
 	st := r.Known()
-	since, reports, notes, leading := r.Controller.Alive()
+	since, reports, notes, leading := r.Controller.NodeReports()
 	s := api.Status{Cluster: st.Cluster, Timing: r.Timing(), Leader: r.Raft.Leader(), Node: r.Node, Stale: !leading,
 		At: time.Now(), Config: st.ConfigVersion}
 	s.Profile, s.Maintenance = s.Timing.Profile, st.Maintenance

@@ -115,7 +115,7 @@ func nodeFlags(node cluster.NodeState, report cluster.Report, busy bool, out boo
 // lastSeen is the least time since a node was seen that has sent this leader no heartbeat: it counts from the election,
 // or from the node's loss in the history.
 func (r *Reader) lastSeen(st cluster.State, name string) time.Duration {
-	silent, _, _ := r.Controller.Silence(name)
+	silent, _, _ := r.Controller.HeartbeatAge(name)
 	for _, e := range slices.Backward(st.Events) {
 		if e.Kind == string(cluster.CmdNodeSeen) && e.Node == name {
 			return max(silent, time.Since(e.Time))

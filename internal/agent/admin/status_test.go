@@ -98,12 +98,12 @@ func TestTheStateOfAGroupIsThatOfWhatIsToBeOnline(t *testing.T) {
 		"it is being stopped": {with(owned, func(g *cluster.GroupState) { g.Offline = true }), online, off, off,
 			"", "pending", api.HealthDegraded},
 		"it had failed, and was stopped": {cluster.GroupState{Phase: cluster.PhaseUnowned,
-			Wanted:   cluster.Wanted{Offline: true},
-			Failures: cluster.Failures{Failed: true}},
+			Offline: true,
+			Failed:  true},
 			off, off, off, "", "offline", api.HealthOK},
 		"it has priority 0 and was never started": {cluster.GroupState{Phase: cluster.PhaseUnowned,
-			Wanted: cluster.Wanted{Offline: true},
-			Why:    cluster.Reason{Rule: cluster.RuleConfig}}, off, off, off, "", "offline", api.HealthOK},
+			Offline: true,
+			Why:     cluster.Reason{Rule: cluster.RuleConfig}}, off, off, off, "", "offline", api.HealthOK},
 		"a start that nobody ordered": {owned, cluster.StateUnknown, online, online, "starting", "pending",
 			api.HealthDegraded},
 		"nothing is known":         {owned, cluster.StateUnknown, online, online, "", "unknown", api.HealthDown},
@@ -130,8 +130,8 @@ func TestTheStateOfAGroupIsThatOfWhatIsToBeOnline(t *testing.T) {
 func TestWhatIsPlannedIsShownUntilItHasEnded(t *testing.T) {
 	for after, want := range map[time.Duration]bool{time.Hour: true, -time.Hour: false} {
 		plan := &cluster.Plan{To: "b"}
-		st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Wanted: cluster.Wanted{Plan: plan,
-			PinnedUntil: time.Now().Add(after)}}}}
+		st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Plan: plan,
+			PinnedUntil: time.Now().Add(after)}}}
 		got := groupStatus(cluster.GroupPolicy{Name: "web"}, st, config.Cluster{}, nil, nil, nil, time.Second)
 		if got.Plan != plan || got.Pinned.IsZero() == want {
 			t.Errorf("%s from now: %+v", after, got)

@@ -19,7 +19,7 @@ func (r *Reader) allWarnings(s api.Status, st cluster.State, reports map[string]
 	gossip := r.Gossip()
 	return slices.Concat(r.guardWarnings(st), readdressed(s, gossip), gateWarnings(s, st.Policy.NeedsFilter), warnings(s, reports),
 		leftBehind(s.Nodes, gossip), unheard(s, st), keptOut(s, st), r.configuration(st).outdated,
-		controller.PortWarnings(st, reports, r.Controller.LongUp))
+		controller.PortWarnings(st, reports, r.Controller.HasBeenPortChecked))
 }
 
 // gateWarnings names the nodes that cannot own anything, because the gate is in force and their kernels do not support

@@ -35,7 +35,7 @@ func TestAnOrderSaysThatClientsAreNotServed(t *testing.T) {
 
 func TestAnOrderThatLeadsToAFencingWarns(t *testing.T) {
 	st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: "n1",
-		Wanted: cluster.Wanted{Offline: true}}}}
+		Offline: true}}}
 	st.Policy.Fencing = cluster.FencingPolicy{When: cluster.FenceWhenUnsure, Nodes: []string{"n1"}}
 	for blocked, want := range map[string]int{"": 0, "app: it does not end": 1} {
 		var r cluster.GroupReport

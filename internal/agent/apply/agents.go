@@ -146,7 +146,7 @@ func askEach[Q, A any](ctx context.Context, l *Leader, ask map[string]Q, kind tr
 
 // up reports whether a node can be asked.
 func (l *Leader) up(node string) bool {
-	since, _, _, _ := l.Controller.Alive()
+	since, _, _, _ := l.Controller.NodeReports()
 	last, heard := since[node]
 	return node == l.Self.Node || heard && last <= l.Timing().Suspect
 }

@@ -60,7 +60,7 @@ func (l *Leader) Apply(ctx context.Context, w api.ApplyRequest) (api.Reply, erro
 	}
 	next, err := config.ParseCluster(cmp.Or(w.File, "cluster.toml"), []byte(w.Config), known)
 	if err != nil {
-		_, reports, _, _ := l.Controller.Alive()
+		_, reports, _, _ := l.Controller.NodeReports()
 		return api.Reply{}, faulty(err, "fix the file and apply it again"+perhapsOlder(l.Self.Node, reports))
 	}
 	if next.Name != st.Cluster {
@@ -139,7 +139,7 @@ func (l *Leader) commitConfig(ctx context.Context, w api.ApplyRequest, st cluste
 	}
 	effects, outage := l.effects(st, view, c, old, next)
 	reply.Effects, reply.Outage = slices.Concat(members.effects, effects), outage
-	if err := l.Controller.Orders.Carry(ctx, w, c); err != nil {
+	if err := l.Controller.Submit(ctx, w, c); err != nil {
 		return api.Reply{}, err
 	}
 	if w.DryRun {

@@ -30,7 +30,7 @@ type resolution struct {
 // say describes the resolution in half a sentence.
 func (r resolution) say() string {
 	switch {
-	case r.layer == lease.Gate:
+	case r.layer == lease.Filter:
 		return "kernel lease: gate"
 	case r.why != "":
 		return "kernel lease: address lifetime, because " + r.why
@@ -42,10 +42,10 @@ func (r resolution) say() string {
 // neither bring the gate into force nor end it: an apply while a node is down must not change the layer of the others,
 // and that node owns nothing before it supports the gate. The error names the node and what to do.
 func resolveLayer(key config.KernelLease, inForce lease.Layer, members []carrier) (resolution, error) {
-	if !slices.Contains(key.Layers(), lease.Gate) {
+	if !slices.Contains(key.Layers(), lease.Filter) {
 		return resolution{layer: lease.Address}, nil
 	}
-	r := resolution{layer: lease.Gate}
+	r := resolution{layer: lease.Filter}
 	carried := func(m carrier) bool { return !m.slower }
 	if key == config.KernelAuto && len(members) > 0 && !slices.ContainsFunc(members, carried) {
 		return resolution{layer: lease.Address, why: "no node carries the gate"}, nil
@@ -62,7 +62,7 @@ func resolveLayer(key config.KernelLease, inForce lease.Layer, members []carrier
 				"its kernel carries the gate", m.name))
 		case m.responds:
 			return resolution{layer: lease.Address, why: "node " + m.name + ": " + m.why}, nil
-		case inForce != lease.Gate && r.layer == lease.Gate:
+		case inForce != lease.Filter && r.layer == lease.Filter:
 			r = resolution{layer: lease.Address, why: "node " + m.name + " does not respond"} // unless another has a reason
 		}
 	}
@@ -71,7 +71,7 @@ func resolveLayer(key config.KernelLease, inForce lease.Layer, members []carrier
 
 // carriers are the members that may own groups, by the reports that this leader has.
 func (l *Leader) carriers(st cluster.State) []carrier {
-	since, reports, _, _ := l.Controller.Alive()
+	since, reports, _, _ := l.Controller.NodeReports()
 	var out []carrier
 	for _, name := range slices.Sorted(maps.Keys(st.Nodes)) {
 		if st.Nodes[name].Role == cluster.RoleWitness {

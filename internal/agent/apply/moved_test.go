@@ -48,7 +48,7 @@ func TestWhatRunsDoesNotMoveToAGroupElsewhere(t *testing.T) {
 			t.Errorf("a resource of an agent %s: %v", name, err)
 		}
 	}
-	retiring := cluster.Report{ConfigVersion: 2, Lagging: cluster.Lagging{Retiring: true}}
+	retiring := cluster.Report{ConfigVersion: 2, Retiring: true}
 	for name, c := range map[string]struct {
 		said cluster.Report
 		next config.Cluster
@@ -176,7 +176,7 @@ func TestAHotStandbyStopsBeforeItsServiceBecomesExclusive(t *testing.T) {
 		k := scheduler.Cluster{Policy: hot.Policy(), Now: time.Unix(100, 0)}
 		k.State.Nodes = map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}, "n2": {Role: cluster.RoleMember},
 			"n3": {Role: cluster.RoleMember}} // which never runs it
-		k.State.Groups = map[string]cluster.GroupState{"web": {Owner: "n1", Wanted: cluster.Wanted{Offline: c.ordered}}}
+		k.State.Groups = map[string]cluster.GroupState{"web": {Owner: "n1", Offline: c.ordered}}
 		n2 := scheduler.Node{LastSeen: k.Now, Report: cluster.Report{Groups: map[string]cluster.GroupReport{
 			"web": {Resources: map[string]cluster.ResourceReport{"app": {State: c.state}}}}}}
 		if c.silent {

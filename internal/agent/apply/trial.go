@@ -45,7 +45,7 @@ func trials(st cluster.State, reports map[string]cluster.Report, old, next confi
 // tryProbes warns of new and changed probes that do not pass where their service runs now: the probe itself may be
 // wrong.
 func (l *Leader) tryProbes(ctx context.Context, st cluster.State, old, next config.Cluster) (warnings []string) {
-	_, reports, _, _ := l.Controller.Alive()
+	_, reports, _, _ := l.Controller.NodeReports()
 	found, ask := trials(st, reports, old, next), map[string][]health.Spec{}
 	for node, ts := range found {
 		for _, t := range ts {

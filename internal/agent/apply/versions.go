@@ -18,8 +18,8 @@ type draft struct {
 
 // read parses a draft as an agent does: without what the leader knows of the nodes.
 func (d draft) read() error {
-	_, err := config.ParseApplied(cluster.State{Configured: cluster.Configured{ConfigText: d.Text,
-		KernelLease: d.KernelLease}})
+	_, err := config.ParseApplied(cluster.State{ConfigText: d.Text,
+		KernelLease: d.KernelLease})
 	return err
 }
 
@@ -36,7 +36,7 @@ func (l *Leader) checkVersions(ctx context.Context, st cluster.State, d draft) e
 	if err := d.read(); err != nil {
 		return faulty(err, "fix the file, and apply it again")
 	}
-	_, reports, _, _ := l.Controller.Alive()
+	_, reports, _, _ := l.Controller.NodeReports()
 	ask := map[string]draft{}
 	for name, node := range st.Nodes {
 		if node.Role == cluster.RoleMember && reports[name].Version != reports[l.Self.Node].Version {

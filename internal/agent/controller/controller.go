@@ -20,31 +20,47 @@ import (
 )
 
 const (
-	idle           = 2 * time.Second // between two rounds without an event; a safety net
+	idleInterval   = 2 * time.Second // between two rounds without an event; a safety net
 	barrierTimeout = 10 * time.Second
 )
 
 // ErrNotLeader: this node does not lead, or does not know yet what was decided before.
 var ErrNotLeader = errors.New("this node does not lead")
 
-// Config of a Controller. Everything is required.
+// Config holds the dependencies of a Controller. All fields are required.
 type Config struct {
-	Ctx    context.Context // of the node
-	Name   string
-	Clock  clock.Clock
-	Log    *slog.Logger
-	Timing func() lease.Timing // in force
-
-	Leases  *heartbeat.Keeper
-	Devices *Devices
-	Gossip  func() []gossip.Member
-	Witness func(node string) bool                       // it votes and never leads
-	Dial    func(ctx context.Context, node string) error // opens a new connection, and closes it
-	Greet   func(ctx context.Context, node string)       // keeps a connection to a node that has none to this one
-	// host:port of the cluster port, as the node says itself
-	Addresses func(ctx context.Context, node string) ([]string, error)
-	// the web servers in front; they delay planned work only
+	Ctx       context.Context // canceled when the agent stops
+	Name      string          // this node's name
+	Clock     clock.Clock
+	Log       *slog.Logger
+	Timing    TimingSource
+	Leases    *heartbeat.Keeper
+	Devices   *Devices
+	Directory Directory
+	Network   Network
 	Balancers Balancers
+}
+
+// TimingSource provides the timing, which can change with the configuration. *heartbeat.TimingStore implements it.
+type TimingSource interface {
+	Current() lease.Timing
+}
+
+// Directory describes the nodes of the cluster. *members.Directory implements it.
+type Directory interface {
+	OtherNodes() []string
+	GossipMembers() []gossip.Member
+	IsWitness(node string) bool
+}
+
+// Network connects to other nodes. *members.Network implements it.
+type Network interface {
+	// CheckPort opens a new connection to the node and closes it again.
+	CheckPort(ctx context.Context, node string) error
+	// EnsureConnected keeps a connection open, which the node can use if it cannot open one itself.
+	EnsureConnected(ctx context.Context, node string)
+	// QueryAddresses asks the node for the host:port pairs of its cluster port.
+	QueryAddresses(ctx context.Context, node string) ([]string, error)
 }
 
 // Raft is this node's member of the Raft group. After an error, except raft.ErrNotLeader, a change may still be
@@ -75,29 +91,28 @@ type Election interface {
 
 // Controller runs leader.Leader on this node.
 type Controller struct {
-	Moves   Moves
+	Moves   MoveTracker
 	Members Members
-	Orders  Orders
 
-	cfg     Config
-	raft    Raft
-	closed  closed
-	wake    chan struct{}
-	greeter greeter        // only Turn uses it
-	flight  sync.WaitGroup // fencings and calls; begun while this node leads
+	cfg         Config
+	raft        Raft
+	unreachable unreachableNodes
+	wake        chan struct{}
+	greeter     greeter        // only Turn uses it
+	background  sync.WaitGroup // fencings and calls; begun while this node leads
 
-	mu     sync.Mutex
-	leader *scheduler.Leader
-	begun  context.Context // ends with this leadership, or when its knowledge is in doubt
-	end    context.CancelFunc
-	notes  []string
+	mu              sync.Mutex
+	leader          *scheduler.Leader
+	leaderCtx       context.Context // ends with this leadership, or when its knowledge is in doubt
+	cancelLeaderCtx context.CancelFunc
+	notes           []string
 }
 
 // New makes the controller of a node. It comes before Raft is open; see Open.
 func New(cfg Config) *Controller {
-	c := &Controller{cfg: cfg, wake: make(chan struct{}, 1), leader: scheduler.New(cfg.Name), end: func() {},
-		Moves: Moves{clock: cfg.Clock, log: cfg.Log}}
-	c.Members.c, c.Orders.c = c, c
+	c := &Controller{cfg: cfg, wake: make(chan struct{}, 1), leader: scheduler.New(cfg.Name), cancelLeaderCtx: func() {},
+		Moves: MoveTracker{clock: cfg.Clock, log: cfg.Log}}
+	c.Members.c = c
 	return c
 }
 
@@ -110,17 +125,19 @@ func (c *Controller) Kick() {
 }
 
 // Reported implements leases.Leader.
-func (c *Controller) Reported(node string, old, now cluster.Report) { c.Moves.heard(node, old, now) }
+func (c *Controller) Reported(node string, old, now cluster.Report) {
+	c.Moves.observeReport(node, old, now)
+}
 
-// Loop leads whenever Raft reports leadership. It asks each time: a notice may be lost, and a term may be regained.
-func (c *Controller) Loop(ctx context.Context) {
+// Run leads whenever Raft reports leadership. It asks each time: a notice may be lost, and a term may be regained.
+func (c *Controller) Run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	defer c.flight.Wait()
+	defer c.background.Wait()
 	defer c.step(scheduler.Leading{}) // last: a node that stops fences nothing
 	for {
 		changed := c.raft.Leadership() // before asking, so that nothing is missed
-		timer.Reset(c.Turn(ctx))
+		timer.Reset(c.RunOnce(ctx))
 		select {
 		case <-ctx.Done():
 			return
@@ -131,23 +148,23 @@ func (c *Controller) Loop(ctx context.Context) {
 	}
 }
 
-// Turn runs one round, and returns how long to wait for the next one without an event.
-func (c *Controller) Turn(ctx context.Context) (wait time.Duration) {
-	wait = idle
-	if c.lead(ctx) {
+// RunOnce runs one round, and returns how long to wait for the next one without an event.
+func (c *Controller) RunOnce(ctx context.Context) (wait time.Duration) {
+	wait = idleInterval
+	if c.establishLeadership(ctx) {
 		//safeguard:silent-uncalled
 		c.greeter.greet()
 		if c.cfg.Leases.IsStartBlocked() { // the cluster may have continued elsewhere, so this node must not fence or place anything
 			return wait
 		}
 		if next := c.decide(ctx); !next.IsZero() {
-			wait = max(0, min(idle, next.Sub(c.cfg.Clock())))
+			wait = max(0, min(idleInterval, next.Sub(c.cfg.Clock())))
 		}
 		if c.Members.maintain(ctx) {
-			wait = min(wait, promoteAfter)
+			wait = min(wait, promotionDelay)
 		}
 	} else if c.raft.IsLeader() { // the barrier did not succeed, and no event reports when it can
-		wait = c.cfg.Timing().Heartbeat
+		wait = c.cfg.Timing.Current().Heartbeat
 	}
 	return wait
 }
@@ -156,41 +173,41 @@ func (c *Controller) Turn(ctx context.Context) (wait time.Duration) {
 func (c *Controller) step(e scheduler.Event) scheduler.Effects {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.take(e)
+	return c.stepLocked(e)
 }
 
-// take is step for a caller that holds mu. Work that a leadership has begun ends with it.
-func (c *Controller) take(e scheduler.Event) scheduler.Effects {
+// stepLocked is step for a caller that holds mu. Work that a leadership has begun ends with it.
+func (c *Controller) stepLocked(e scheduler.Event) scheduler.Effects {
 	before := c.leader.Since()
 	out := c.leader.Step(e, c.cfg.Clock())
 	if since := c.leader.Since(); !since.Equal(before) {
-		if c.end(); !since.IsZero() {
-			c.begun, c.end = context.WithCancel(c.cfg.Ctx)
+		if c.cancelLeaderCtx(); !since.IsZero() {
+			c.leaderCtx, c.cancelLeaderCtx = context.WithCancel(c.cfg.Ctx)
 		}
 	}
 	return out
 }
 
-// since is since when this node leads and knows every earlier decision; zero: it does not.
-func (c *Controller) since() time.Time {
+// leaderSince is since when this node leads and knows every earlier decision; zero: it does not.
+func (c *Controller) leaderSince() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.leader.Since()
 }
 
-// lead ensures that the state has everything of earlier terms; false when not leading.
-func (c *Controller) lead(ctx context.Context) bool {
+// establishLeadership ensures that the state has everything of earlier terms; false when not leading.
+func (c *Controller) establishLeadership(ctx context.Context) bool {
 	term := c.raft.Term()
 	if !c.raft.IsLeader() {
-		if !c.since().IsZero() {
+		if !c.leaderSince().IsZero() {
 			c.cfg.Log.Info("no longer leading", "term", term)
 		}
 		c.step(scheduler.Leading{})
-		c.closed.note(nil) // the next leader reports that
+		c.unreachable.set(nil) // the next leader reports that
 		return false
 	}
 	if !c.step(scheduler.Leading{Term: term}).Barrier {
-		return !c.since().IsZero()
+		return !c.leaderSince().IsZero()
 	}
 	bounded, cancel := context.WithTimeout(ctx, barrierTimeout)
 	defer cancel()
@@ -203,19 +220,19 @@ func (c *Controller) lead(ctx context.Context) bool {
 		return false
 	}
 	c.greeter = greeter{c: c, last: map[string]time.Time{}}
-	c.Members.forget()
-	c.closed.note(nil)
-	c.Moves.forget()
+	c.Members.reset()
+	c.unreachable.set(nil)
+	c.Moves.reset()
 	c.step(scheduler.CaughtUp{Term: term})
 	c.cfg.Log.Info("leading", "term", term)
-	return !c.since().IsZero()
+	return !c.leaderSince().IsZero()
 }
 
-// known is what this node knows besides the state.
-func (c *Controller) known() scheduler.Known {
+// gatherObservations is what this node knows besides the state.
+func (c *Controller) gatherObservations() scheduler.Known {
 	all := c.cfg.Leases.Reports.All()
 	k := scheduler.Known{Nodes: make(map[string]scheduler.Received, len(all)), Cleared: c.cfg.Leases.Cleared(),
-		Listening: c.cfg.Leases.Reports.ReceivingSince(c.cfg.Timing().Suspect * 3 / 4), Wall: time.Now(),
+		Listening: c.cfg.Leases.Reports.ReceivingSince(c.cfg.Timing.Current().Suspect * 3 / 4), Wall: time.Now(),
 		GraceUntil: c.cfg.Leases.GraceUntil()}
 	for node, r := range all {
 		k.Nodes[node] = r.Received()
@@ -227,35 +244,35 @@ func (c *Controller) known() scheduler.Known {
 func (c *Controller) View() (scheduler.View, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.leader.View(c.raft.State(), c.known(), c.cfg.Clock()), !c.leader.Since().IsZero()
+	return c.leader.View(c.raft.State(), c.gatherObservations(), c.cfg.Clock()), !c.leader.Since().IsZero()
 }
 
 // decide runs one decision and executes it. It returns when the next one is due.
 func (c *Controller) decide(ctx context.Context) time.Time {
 	c.mu.Lock()
-	st, k, now := c.raft.State(), c.known(), c.cfg.Clock()
-	c.Moves.begin(now)
-	out := c.take(scheduler.Look{State: st, Known: k})
+	st, k, now := c.raft.State(), c.gatherObservations(), c.cfg.Clock()
+	c.Moves.startDecision(now)
+	out := c.stepLocked(scheduler.Look{State: st, Known: k})
 	for _, cmd := range out.Commands {
 		if cmd.Kind() == cluster.CmdTakeover {
 			last := k.Nodes[st.Groups[cmd.Group()].Owner].At // also before the election: this voter heard it then, too
 			if last.IsZero() {
 				last = c.leader.Since()
 			}
-			c.Moves.Because(cmd.Group(), cmd.Reason.Rule, now.Sub(last), now)
+			c.Moves.SetTrigger(cmd.Group(), cmd.Reason.Rule, now.Sub(last), now)
 		}
 	}
 	if out.Record != nil {
-		c.fence(out.Record, nil)
+		c.startFencing(out.Record, nil)
 	}
-	out.Commands, c.notes = finish(c.cfg.Balancers, st, k, out)
+	out.Commands, c.notes = deferForBalancers(c.cfg.Balancers, st, k, out)
 	c.mu.Unlock()
 	if out.Yield != "" {
 		c.cfg.Log.Warn("handing leadership over", "reason", out.Yield)
-		c.Members.transfer(ctx, "")
+		c.Members.transferLeadership(ctx, "")
 	}
-	if !c.proposeTogether(ctx, out.Commands) {
-		return c.cfg.Clock().Add(c.cfg.Timing().Heartbeat)
+	if !c.proposeAll(ctx, out.Commands) {
+		return c.cfg.Clock().Add(c.cfg.Timing.Current().Heartbeat)
 	}
 	if len(out.Commands) > 0 {
 		c.Kick() // check the result
@@ -263,9 +280,9 @@ func (c *Controller) decide(ctx context.Context) time.Time {
 	return out.Wake
 }
 
-// warn logs an error unless the node ends.
-func (c *Controller) warn(what string, err error) {
+// logError logs an error unless the node ends.
+func (c *Controller) logError(msg string, err error) {
 	if err != nil && c.cfg.Ctx.Err() == nil {
-		c.cfg.Log.Warn(what, "err", err)
+		c.cfg.Log.Warn(msg, "err", err)
 	}
 }

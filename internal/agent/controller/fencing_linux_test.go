@@ -18,9 +18,9 @@ import (
 	"hacluster/internal/testutil"
 )
 
-// stripAgent is a fence agent that keeps its plugs as files. It waits while DIR/hold exists, and fails while
+// powerStripAgent is a fence agent that keeps its plugs as files. It waits while DIR/hold exists, and fails while
 // DIR/broken does.
-const stripAgent = `#!/bin/sh
+const powerStripAgent = `#!/bin/sh
 while IFS= read -r line; do
 	case $line in
 	action=*) action=${line#*=} ;;
@@ -48,62 +48,62 @@ status) [ "$(cat "$dir/$plug" 2>/dev/null)" = off ] && { echo "Status: OFF"; exi
 esac
 `
 
-// strip is a desk with a fence device for b.
-type strip struct {
-	*desk
+// fencingFixture is a desk with a fence device for b.
+type fencingFixture struct {
+	*fixture
 	dir string
 }
 
-func newStrip(t *testing.T, policy string) *strip {
+func newFencingFixture(t *testing.T, policy string) *fencingFixture {
 	t.Helper()
-	s := &strip{dir: t.TempDir()}
+	s := &fencingFixture{dir: t.TempDir()}
 	agent := filepath.Join(s.dir, "fence_strip")
-	if err := os.WriteFile(agent, fmt.Appendf(nil, stripAgent, s.dir), 0o755); err != nil {
+	if err := os.WriteFile(agent, fmt.Appendf(nil, powerStripAgent, s.dir), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	s.desk = newDesk(t, strings.Replace(text, "timing =",
+	s.fixture = newFixture(t, strings.Replace(testConfig, "timing =",
 		"fence_policy = \""+policy+"\"\nfence_action = \"off\"\ntiming =", 1)+
 		fmt.Sprintf("\n[[fence]]\nname = \"strip\"\nagent = %q\nretries = 0\n"+
 			"nodes = { a = { plug = \"a\" }, b = { plug = \"b\" }, c = { plug = \"c\" } }\n", agent))
 	s.devices().Configure([]fence.Device{{Name: "strip", Agent: agent,
-		Nodes: map[string]fence.Params{"b": {"plug": "b"}, "c": {"plug": "c"}}, Timeout: patience}})
+		Nodes: map[string]fence.Params{"b": {"plug": "b"}, "c": {"plug": "c"}}, Timeout: testTimeout}})
 	return s
 }
 
-func (s *strip) devices() *Devices { return s.cfg.Devices }
+func (s *fencingFixture) devices() *Devices { return s.cfg.Devices }
 
-func (s *strip) path(name string) string { return filepath.Join(s.dir, name) }
+func (s *fencingFixture) path(name string) string { return filepath.Join(s.dir, name) }
 
-func (s *strip) write(name, text string) {
+func (s *fencingFixture) write(name, text string) {
 	s.t.Helper()
 	if err := os.WriteFile(s.path(name), []byte(text), 0o755); err != nil {
 		s.t.Fatal(err)
 	}
 }
 
-func (s *strip) remove(name string) {
+func (s *fencingFixture) remove(name string) {
 	s.t.Helper()
 	if err := os.Remove(s.path(name)); err != nil {
 		s.t.Fatal(err)
 	}
 }
 
-// triesTwice makes the device wait, fail, and try once more.
-func (s *strip) triesTwice() {
+// blockAndFailDevice makes the device wait, fail, and try once more.
+func (s *fencingFixture) blockAndFailDevice() {
 	s.devices().Configure([]fence.Device{{Name: "strip", Agent: s.path("fence_strip"), Retries: 1,
-		RetryDelay: time.Millisecond, Nodes: map[string]fence.Params{"b": {"plug": "b"}}, Timeout: patience}})
+		RetryDelay: time.Millisecond, Nodes: map[string]fence.Params{"b": {"plug": "b"}}, Timeout: testTimeout}})
 	s.write("hold", "")
 	s.write("broken", "")
 }
 
-// ordered lets b fall silent until the leader has it fenced, and returns b's epoch.
-func (s *strip) ordered() uint64 {
+// triggerFencing lets b fall silent until the leader has it fenced, and returns b's epoch.
+func (s *fencingFixture) triggerFencing() uint64 {
 	s.t.Helper()
-	epoch, _ := s.owned()
-	s.pass(s.timing.Suspect / 2) // in steps, or the leader takes itself for deaf
-	s.beats("c")
-	s.pass(s.timing.Suspect/2 + 1)
-	s.beats("c")
+	epoch, _ := s.assignToB()
+	s.advance(s.timing.Suspect / 2) // in steps, or the leader takes itself for deaf
+	s.sendHeartbeat("c")
+	s.advance(s.timing.Suspect/2 + 1)
+	s.sendHeartbeat("c")
 	s.decide(s.t.Context())
 	if f := s.view("b"); !f.Running {
 		s.t.Fatalf("b is not fenced: %+v, %v", f, s.notes)
@@ -111,27 +111,27 @@ func (s *strip) ordered() uint64 {
 	return epoch
 }
 
-func (s *strip) view(node string) scheduler.ViewOfFenced {
+func (s *fencingFixture) view(node string) scheduler.ViewOfFenced {
 	s.Controller.mu.Lock()
 	defer s.Controller.mu.Unlock()
 	return s.leader.Fenced()[node]
 }
 
-// over waits until no attempt is under way.
-func (s *strip) over() scheduler.ViewOfFenced {
+// awaitFencing waits until no attempt is under way.
+func (s *fencingFixture) awaitFencing() scheduler.ViewOfFenced {
 	s.t.Helper()
-	s.flight.Wait()
+	s.background.Wait()
 	return s.view("b")
 }
 
-func (s *strip) called() {
+func (s *fencingFixture) awaitAgentCall() {
 	s.t.Helper()
 	testutil.EventuallySucceeds(s.t, "the agent is at work", func() error { _, err := os.Stat(s.path("calls")); return err })
 }
 
-// rules are those of the notes in the history.
-func (s *strip) rules() (out []cluster.Rule) {
-	for _, e := range s.log.State().Events {
+// recordedRules are those of the notes in the history.
+func (s *fencingFixture) recordedRules() (out []cluster.Rule) {
+	for _, e := range s.replica.State().Events {
 		if e.Kind == string(cluster.CmdNote) && e.Node == "b" {
 			out = append(out, e.Reason.Rule)
 		}
@@ -140,36 +140,36 @@ func (s *strip) rules() (out []cluster.Rule) {
 }
 
 // A confirmed fencing is a proof at once (S1, S2, E1).
-func TestAConfirmedFencingIsAProof(t *testing.T) {
-	s := newStrip(t, "always")
-	epoch := s.ordered()
-	if f := s.over(); f.Off.IsZero() || f.Failed != 0 {
+func TestConfirmedFencingAllowsTakeover(t *testing.T) {
+	s := newFencingFixture(t, "always")
+	epoch := s.triggerFencing()
+	if f := s.awaitFencing(); f.Off.IsZero() || f.Failed != 0 {
 		t.Fatalf("not confirmed: %+v", f)
 	}
-	s.log.term += 999 // the proposal is refused
+	s.replica.term += 999 // the proposal is refused
 	s.decide(t.Context())
-	s.log.term -= 999
+	s.replica.term -= 999
 	testutil.EventuallySucceeds(t, "somebody owns the group under a new epoch", func() error {
 		s.decide(t.Context())
-		if gs := s.log.State().Groups["web"]; gs.Epoch <= epoch {
+		if gs := s.replica.State().Groups["web"]; gs.Epoch <= epoch {
 			return fmt.Errorf("%+v", gs)
 		}
 		return nil
 	})
-	if got := s.rules(); !slices.Equal(got, []cluster.Rule{cluster.RuleFence, cluster.RuleFenced}) {
+	if got := s.recordedRules(); !slices.Equal(got, []cluster.Rule{cluster.RuleFence, cluster.RuleFenced}) {
 		t.Errorf("the history says %v", got)
 	}
 }
 
 // And what it allows is explained by it.
-func TestATakeoverAfterFencingSaysWhy(t *testing.T) {
-	s := newStrip(t, "always")
-	s.ordered()
-	s.over()
-	if got := s.owner(); got != "c" {
+func TestTakeoverReasonNamesFencing(t *testing.T) {
+	s := newFencingFixture(t, "always")
+	s.triggerFencing()
+	s.awaitFencing()
+	if got := s.decideOwner(); got != "c" {
 		t.Fatalf("owner is %s", got)
 	}
-	why := s.log.State().Groups["web"].Why
+	why := s.replica.State().Groups["web"].Why
 	if why.Rule != cluster.RuleFenced || !strings.Contains(strings.Join(why.Evidence, "\n"),
 		"confirmed by strip (level 1)") {
 		t.Errorf("taken because %+v", why)
@@ -177,92 +177,92 @@ func TestATakeoverAfterFencingSaysWhy(t *testing.T) {
 }
 
 // A heartbeat after the fencing voids it, whoever sent it (S1, S2).
-func TestAHeartbeatAfterTheFencingVoidsIt(t *testing.T) {
-	s := newStrip(t, "always")
-	s.ordered()
-	s.over()
-	s.pass(1)
-	s.beats("b")
-	if got := s.owner(); got != "b" {
+func TestHeartbeatVoidsFencing(t *testing.T) {
+	s := newFencingFixture(t, "always")
+	s.triggerFencing()
+	s.awaitFencing()
+	s.advance(1)
+	s.sendHeartbeat("b")
+	if got := s.decideOwner(); got != "b" {
 		t.Errorf("%s took the group from b, which speaks", got)
 	}
 }
 
 // The device says that b is off. If b goes on, it was another machine, and the administrator must learn that.
-func TestAnAdministratorIsToldOfANodeThatSurvivesItsFencing(t *testing.T) {
+func TestManualFencingReportsSurvivingNode(t *testing.T) {
 	for _, survives := range []bool{false, true} {
-		s := newStrip(t, "never")
-		s.owned()
+		s := newFencingFixture(t, "never")
+		s.assignToB()
 		result := make(chan fence.Report, 1)
 		if _, refusal, err := s.Fence(t.Context(), "b", cluster.FenceOff, result); refusal != nil || err != nil {
 			t.Fatal(refusal, err)
 		}
 		testutil.EventuallySucceeds(t, "it has ended", func() error {
-			if s.pass(s.timing.Suspect); survives {
-				s.beats("b")
+			if s.advance(s.timing.Suspect); survives {
+				s.sendHeartbeat("b")
 			}
 			if len(result) == 0 {
 				return errors.New("not yet")
 			}
 			return nil
 		})
-		if r := <-result; r.Confirmed == survives || slices.Contains(s.rules(), cluster.RuleFenceFailed) != survives {
-			t.Errorf("it survives: %v; confirmed: %v, %s; history: %v", survives, r.Confirmed, r.Reason, s.rules())
+		if r := <-result; r.Confirmed == survives || slices.Contains(s.recordedRules(), cluster.RuleFenceFailed) != survives {
+			t.Errorf("it survives: %v; confirmed: %v, %s; history: %v", survives, r.Confirmed, r.Reason, s.recordedRules())
 		}
 	}
 }
 
 // A process that begins to speak while the node is fenced may have been started after it: nothing is proven (S1, S2).
-func TestAFencingProvesNothingAboutAnotherProcess(t *testing.T) {
-	s := newStrip(t, "always")
+func TestNewProcessVoidsFencing(t *testing.T) {
+	s := newFencingFixture(t, "always")
 	s.write("hold", "")
-	s.ordered()
-	s.called()
-	s.beats("b", func(b *heartbeat.Heartbeat) { b.Process = "another" })
+	s.triggerFencing()
+	s.awaitAgentCall()
+	s.sendHeartbeat("b", func(b *heartbeat.Heartbeat) { b.Process = "another" })
 	s.remove("hold")
-	if f := s.over(); !f.Off.IsZero() || f.Failed != 1 || !strings.Contains(f.Why, "another process") {
+	if f := s.awaitFencing(); !f.Off.IsZero() || f.Failed != 1 || !strings.Contains(f.Why, "another process") {
 		t.Errorf("it is taken for a proof: %+v", f)
 	}
-	if got := s.owner(); got != "b" {
+	if got := s.decideOwner(); got != "b" {
 		t.Errorf("%s took the group", got)
 	}
 }
 
 // A node that speaks before it is touched is left alone.
-func TestANodeThatComesBackInTimeIsNotFenced(t *testing.T) {
-	s := newStrip(t, "always")
+func TestReturningNodeIsNotFenced(t *testing.T) {
+	s := newFencingFixture(t, "always")
 	current := s.devices().current
 	<-current.done
-	late := &loaded{cancel: current.cancel, done: make(chan struct{}), fencer: current.fencer}
+	late := &deviceLoad{cancel: current.cancel, done: make(chan struct{}), fencer: current.fencer}
 	s.devices().mu.Lock()
 	s.devices().current = late
 	s.devices().mu.Unlock()
-	s.ordered()
-	s.beats("b")
+	s.triggerFencing()
+	s.sendHeartbeat("b")
 	close(late.done)
-	if f := s.over(); !f.Off.IsZero() || f.Failed != 0 {
+	if f := s.awaitFencing(); !f.Off.IsZero() || f.Failed != 0 {
 		t.Errorf("%+v", f)
 	}
 	if _, err := os.Stat(s.path("calls")); err == nil {
 		t.Error("the agent was run")
 	}
-	if got := s.rules(); !slices.Equal(got, []cluster.Rule{cluster.RuleFence, cluster.RuleFenceFailed}) {
+	if got := s.recordedRules(); !slices.Equal(got, []cluster.Rule{cluster.RuleFence, cluster.RuleFenceFailed}) {
 		t.Errorf("the history says %v", got)
 	}
 }
 
 // What fails changes nothing and is recorded with what the device said (E1).
-func TestAFencingThatFailsChangesNothing(t *testing.T) {
-	s := newStrip(t, "always")
+func TestFailedFencingKeepsOwner(t *testing.T) {
+	s := newFencingFixture(t, "always")
 	s.write("broken", "")
-	s.ordered()
-	if f := s.over(); !f.Off.IsZero() || f.Failed != 1 {
+	s.triggerFencing()
+	if f := s.awaitFencing(); !f.Off.IsZero() || f.Failed != 1 {
 		t.Fatalf("%+v", f)
 	}
-	if got := s.owner(); got != "b" {
+	if got := s.decideOwner(); got != "b" {
 		t.Fatalf("%s took the group", got)
 	}
-	events := s.log.State().Events
+	events := s.replica.State().Events
 	last := events[len(events)-1]
 	if last.Reason.Rule != cluster.RuleFenceFailed ||
 		!strings.Contains(strings.Join(last.Reason.Evidence, "\n"), "no route to the strip") {
@@ -271,46 +271,46 @@ func TestAFencingThatFailsChangesNothing(t *testing.T) {
 }
 
 // A leader that begins anew ends what is under way, and what came of it proves nothing to the next (S1, S2).
-func TestTheNextLeaderFencesAnew(t *testing.T) {
-	s := newStrip(t, "always")
+func TestNewLeadershipAbortsFencing(t *testing.T) {
+	s := newFencingFixture(t, "always")
 	s.write("hold", "")
-	s.ordered()
-	s.called()
+	s.triggerFencing()
+	s.awaitAgentCall()
 	begun := time.Now()
 	s.step(scheduler.Doubt{}) // as after a proposal whose fate is unknown
-	if !s.lead(t.Context()) {
+	if !s.establishLeadership(t.Context()) {
 		t.Fatal("it does not lead again")
 	}
-	if f := s.over(); f != (scheduler.ViewOfFenced{}) {
+	if f := s.awaitFencing(); f != (scheduler.ViewOfFenced{}) {
 		t.Errorf("it knows of the fencing: %+v", f)
 	}
-	if took := time.Since(begun); took > patience/2 {
+	if took := time.Since(begun); took > testTimeout/2 {
 		t.Errorf("the agent was not ended: %v", took)
 	}
 	s.remove("hold")
-	if got := s.owner(); got != "b" {
+	if got := s.decideOwner(); got != "b" {
 		t.Errorf("%s took the group", got)
 	}
 }
 
 // Nothing is touched by a leader that no majority follows: the first step is an entry in the log.
-func TestNobodyIsFencedWithoutTheLog(t *testing.T) {
-	s := newStrip(t, "always")
-	s.owned()
+func TestFencingRequiresCommittedEvent(t *testing.T) {
+	s := newFencingFixture(t, "always")
+	s.assignToB()
 	s.Controller.mu.Lock()
-	o := s.take(scheduler.Ordered{Order: scheduler.Order{Node: "b", Action: cluster.FenceOff,
+	o := s.stepLocked(scheduler.Ordered{Order: scheduler.Order{Node: "b", Action: cluster.FenceOff,
 		Why: cluster.Reason{Rule: cluster.RuleFence}}}).Record
 	o.Term++
-	s.Controller.fence(o, nil)
+	s.Controller.startFencing(o, nil)
 	s.Controller.mu.Unlock()
-	s.over()
+	s.awaitFencing()
 	if _, err := os.Stat(s.path("calls")); err == nil {
 		t.Error("the agent was run for an entry of another term")
 	}
 }
 
-func TestANodeWarnsThatItCouldNotFence(t *testing.T) {
-	d := newDesk(t, text)
+func TestMissingFenceAgentCausesWarning(t *testing.T) {
+	d := newFixture(t, testConfig)
 	d.cfg.Devices.Configure([]fence.Device{{Name: "strip", Agent: "fence_nowhere",
 		Nodes: map[string]fence.Params{"b": nil}}})
 	testutil.EventuallySucceeds(t, "the node warns", func() error {
@@ -323,62 +323,62 @@ func TestANodeWarnsThatItCouldNotFence(t *testing.T) {
 }
 
 // A device may take minutes until its next try. The cluster of then is not that of the order (L1).
-func TestAFencingIsCalledOffBeforeItsNextTry(t *testing.T) {
-	for why, meanwhile := range map[string]func(*strip){
-		"it spoke meanwhile": func(s *strip) { s.pass(time.Millisecond); s.beats("b") },
-		"1 of 3 voters would be up": func(s *strip) {
-			s.pass(s.timing.Suspect + 1) // c falls silent
-			s.log.mu.Lock()
-			defer s.log.mu.Unlock()
-			s.log.st = s.log.st.SetVoters(lease.Voters{Index: 2, Names: []string{"a", "b", "c"}})
+func TestFencingIsCanceledBeforeRetry(t *testing.T) {
+	for why, meanwhile := range map[string]func(*fencingFixture){
+		"it spoke meanwhile": func(s *fencingFixture) { s.advance(time.Millisecond); s.sendHeartbeat("b") },
+		"1 of 3 voters would be up": func(s *fencingFixture) {
+			s.advance(s.timing.Suspect + 1) // c falls silent
+			s.replica.mu.Lock()
+			defer s.replica.mu.Unlock()
+			s.replica.st = s.replica.st.SetVoters(lease.Voters{Index: 2, Names: []string{"a", "b", "c"}})
 		},
 	} {
 		t.Run(why, func(t *testing.T) {
-			s := newStrip(t, "always")
-			s.triesTwice()
-			s.ordered()
-			s.called()
+			s := newFencingFixture(t, "always")
+			s.blockAndFailDevice()
+			s.triggerFencing()
+			s.awaitAgentCall()
 			meanwhile(s)
 			s.remove("hold")
-			s.over()
+			s.awaitFencing()
 			if calls, _ := os.ReadFile(s.path("calls")); string(calls) != "off b\n" {
 				t.Errorf("the device was told %q", calls)
 			}
-			if !slices.ContainsFunc(s.log.State().Events, func(e cluster.Event) bool {
+			if !slices.ContainsFunc(s.replica.State().Events, func(e cluster.Event) bool {
 				return e.Reason.Rule == cluster.RuleFenceFailed && strings.Contains(e.Reason.Text, why) &&
 					(e.Reason.Cause == cluster.CauseCanceled) == strings.Contains(why, "spoke")
 			}) {
-				t.Errorf("the history does not say why: %v", s.rules())
+				t.Errorf("the history does not say why: %v", s.recordedRules())
 			}
 		})
 	}
 }
 
 // Its second silence gets no order of its own, and its exclusive service may run on (S2).
-func TestANodeThatSpokeAndIsSilentAgainIsFenced(t *testing.T) {
-	s := newStrip(t, "always")
-	s.triesTwice()
-	s.ordered()
-	s.called()
-	s.pass(time.Millisecond)
-	s.beats("b")
-	s.pass(s.timing.Suspect + 1)
-	s.beats("c")
+func TestFencingContinuesIfNodeIsLostAgain(t *testing.T) {
+	s := newFencingFixture(t, "always")
+	s.blockAndFailDevice()
+	s.triggerFencing()
+	s.awaitAgentCall()
+	s.advance(time.Millisecond)
+	s.sendHeartbeat("b")
+	s.advance(s.timing.Suspect + 1)
+	s.sendHeartbeat("c")
 	s.remove("hold")
-	s.over()
+	s.awaitFencing()
 	if calls, _ := os.ReadFile(s.path("calls")); strings.Count(string(calls), "off b\n") != 2 {
 		t.Errorf("the device was told %q", calls)
 	}
 }
 
 // A device that confirms in vain must not keep the next level from its work, nor be asked every 5 s for ever (L1).
-func TestANodeThatSurvivesOneLevelGetsTheNext(t *testing.T) {
-	s := newStrip(t, "never")
+func TestSurvivingNodeEscalatesToNextLevel(t *testing.T) {
+	s := newFencingFixture(t, "never")
 	level := func(n int, plug string) fence.Device {
-		return fence.Device{Name: plug, Agent: s.path("fence_strip"), Level: n, Timeout: patience,
+		return fence.Device{Name: plug, Agent: s.path("fence_strip"), Level: n, Timeout: testTimeout,
 			Nodes: map[string]fence.Params{"b": {"plug": plug}}}
 	}
-	s.owned()
+	s.assignToB()
 	run := func(devices ...fence.Device) fence.Report {
 		s.devices().Configure(devices)
 		result := make(chan fence.Report, 1)
@@ -386,10 +386,10 @@ func TestANodeThatSurvivesOneLevelGetsTheNext(t *testing.T) {
 			t.Fatal(refusal, err)
 		}
 		testutil.EventuallySucceeds(t, "it has ended", func() error {
-			s.pass(s.timing.Suspect / 2)
-			s.beats("c")
+			s.advance(s.timing.Suspect / 2)
+			s.sendHeartbeat("c")
 			if _, err := os.Stat(s.path("right")); err != nil {
-				s.beats("b")
+				s.sendHeartbeat("b")
 			}
 			if len(result) == 0 {
 				return errors.New("not yet")
@@ -400,23 +400,23 @@ func TestANodeThatSurvivesOneLevelGetsTheNext(t *testing.T) {
 	}
 	run(level(1, "wrong"))
 	run(level(1, "wrong"))
-	if f := s.over(); f.Failed != 2 {
+	if f := s.awaitFencing(); f.Failed != 2 {
 		t.Errorf("the pause does not grow: %+v", f)
 	}
 	if r := run(level(1, "wrong"), level(2, "right")); !r.Confirmed || r.Level != 2 ||
-		!strings.Contains(r.Reason, "by wrong (level 1), but the node still ran") || s.over().Failed != 0 {
-		t.Errorf("confirmed: %v, %s; %+v", r.Confirmed, r.Reason, s.over())
+		!strings.Contains(r.Reason, "by wrong (level 1), but the node still ran") || s.awaitFencing().Failed != 0 {
+		t.Errorf("confirmed: %v, %s; %+v", r.Confirmed, r.Reason, s.awaitFencing())
 	}
 }
 
 // The alarm tells a human to end what is left. The node may serve other groups (L1).
-func TestAFencingIsCalledOffWhenTheStopIsNoLongerBlocked(t *testing.T) {
+func TestFencingIsCanceledWhenStopCompletes(t *testing.T) {
 	const ended, unknown = "it has ended", "its agent is new"
 	for blocked, want := range map[string]string{ended: "off b\n", unknown: "off b\noff b\n",
 		"app: it does not end": "off b\noff b\n"} {
-		s := newStrip(t, "when-unsure")
-		s.triesTwice()
-		epoch, _ := s.owned()
+		s := newFencingFixture(t, "when-unsure")
+		s.blockAndFailDevice()
+		epoch, _ := s.assignToB()
 		s.commit(cluster.Proposal{Command: cluster.Release{Group: "web", Epoch: epoch}})
 		says := func(blocked string) {
 			var r cluster.GroupReport
@@ -425,45 +425,45 @@ func TestAFencingIsCalledOffWhenTheStopIsNoLongerBlocked(t *testing.T) {
 			} else if blocked != unknown {
 				r.Holding, r.Blocked = true, blocked
 			}
-			s.pass(time.Millisecond)
-			s.beats("b", func(b *heartbeat.Heartbeat) { b.Report.Groups = map[string]cluster.GroupReport{"web": r} })
+			s.advance(time.Millisecond)
+			s.sendHeartbeat("b", func(b *heartbeat.Heartbeat) { b.Report.Groups = map[string]cluster.GroupReport{"web": r} })
 		}
 		says("app: it does not end")
 		s.decide(t.Context())
-		s.called()
+		s.awaitAgentCall()
 		says(blocked)
 		s.remove("hold")
-		s.over()
+		s.awaitFencing()
 		if calls, _ := os.ReadFile(s.path("calls")); string(calls) != want {
 			t.Errorf("blocked by %q, the device was told %q", blocked, calls)
 		}
 	}
 }
 
-func TestAFencingIsCalledOffByThePolicy(t *testing.T) {
-	s := newStrip(t, "always")
-	s.triesTwice()
-	s.ordered()
-	s.called()
-	s.log.mu.Lock()
-	s.log.st.Policy.Fencing.When = cluster.FenceNever
-	s.log.mu.Unlock()
+func TestFencingIsCanceledByPolicyChange(t *testing.T) {
+	s := newFencingFixture(t, "always")
+	s.blockAndFailDevice()
+	s.triggerFencing()
+	s.awaitAgentCall()
+	s.replica.mu.Lock()
+	s.replica.st.Policy.Fencing.When = cluster.FenceNever
+	s.replica.mu.Unlock()
 	s.remove("hold")
-	s.over()
+	s.awaitFencing()
 	if calls, _ := os.ReadFile(s.path("calls")); string(calls) != "off b\n" {
 		t.Errorf("the device was told %q", calls)
 	}
 }
 
 // Somebody has seen that the plug is wrong, and has corrected it.
-func TestAFencingIsCalledOffByOtherDevices(t *testing.T) {
-	s := newStrip(t, "always")
-	s.triesTwice()
-	s.ordered()
-	s.called()
+func TestFencingIsCanceledByDeviceChange(t *testing.T) {
+	s := newFencingFixture(t, "always")
+	s.blockAndFailDevice()
+	s.triggerFencing()
+	s.awaitAgentCall()
 	s.devices().Configure(nil)
 	s.remove("hold")
-	s.over()
+	s.awaitFencing()
 	if calls, _ := os.ReadFile(s.path("calls")); string(calls) != "off b\n" {
 		t.Errorf("the device was told %q", calls)
 	}

@@ -14,9 +14,9 @@ type Balancers interface {
 	Shuns(node string) string   // why a node that was started again gets no requests yet; empty: it does
 }
 
-// finish keeps back the planned steps for which clients have to leave a node first, or to come back to another one, and
+// deferForBalancers keeps back the planned steps for which clients have to leave a node first, or to come back to another one, and
 // adds to the notes why. The next round decides them again.
-func finish(b Balancers, st cluster.State, k scheduler.Known, out scheduler.Effects) (now []cluster.Proposal,
+func deferForBalancers(b Balancers, st cluster.State, k scheduler.Known, out scheduler.Effects) (now []cluster.Proposal,
 	notes []string) {
 	notes = slices.Clone(out.Notes)
 	return slices.DeleteFunc(out.Commands, func(cmd cluster.Proposal) bool {
@@ -25,7 +25,7 @@ func finish(b Balancers, st cluster.State, k scheduler.Known, out scheduler.Effe
 		case cmd.Kind() == cluster.CmdRelease && cmd.Reason.Rule == cluster.RuleDrain:
 			owner := st.Groups[cmd.Group()].Owner
 			//safeguard:balancer-delays-failover
-			if serves(k.Nodes[owner].Report.Groups[cmd.Group()]) {
+			if isFaultFree(k.Nodes[owner].Report.Groups[cmd.Group()]) {
 				why = b.Leaves(owner)
 			}
 			if now := st.Rolling.Current(); why != "" && now != nil && now.Node == owner { // the newest note counts
@@ -50,7 +50,7 @@ func finish(b Balancers, st cluster.State, k scheduler.Known, out scheduler.Effe
 	}), notes
 }
 
-// serves reports whether nothing of a group is in trouble on its owner: a failover never waits for clients.
-func serves(r cluster.GroupReport) bool {
+// isFaultFree reports whether nothing of a group is in trouble on its owner: a failover never waits for clients.
+func isFaultFree(r cluster.GroupReport) bool {
 	return len(r.Resources) > 0 && r.Fault == cluster.FaultNone && r.FaultyHotResource == "" && r.Blocked == ""
 }

@@ -9,23 +9,23 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-// visitors are clients that use a node by way of a web server.
-type visitors string
+// busyBalancer are clients that use a node by way of a web server.
+type busyBalancer string
 
-func (v visitors) Leaves(node string) string {
+func (v busyBalancer) Leaves(node string) string {
 	if node == string(v) {
 		return "two requests are under way"
 	}
 	return ""
 }
 
-func (v visitors) Returns(node string) string { return v.Leaves(node) }
-func (v visitors) Shuns(node string) string   { return v.Leaves(node) }
+func (v busyBalancer) Returns(node string) string { return v.Leaves(node) }
+func (v busyBalancer) Shuns(node string) string   { return v.Leaves(node) }
 
-func TestClientsDelayPlannedStepsOnly(t *testing.T) {
-	well := cluster.GroupReport{Resources: map[string]cluster.ResourceReport{"tomcat": {}}}
-	ill := well
-	ill.Fault = cluster.FaultFailing
+func TestBalancersDelayOnlyPlannedSteps(t *testing.T) {
+	healthy := cluster.GroupReport{Resources: map[string]cluster.ResourceReport{"tomcat": {}}}
+	failing := healthy
+	failing.Fault = cluster.FaultFailing
 	leave := cluster.Proposal{Command: cluster.Release{Group: "idm"}, Reason: cluster.Reason{Rule: cluster.RuleDrain}}
 	renew := leave
 	renew.Command = cluster.Release{Group: "idm", To: "n1"}
@@ -42,21 +42,21 @@ func TestClientsDelayPlannedStepsOnly(t *testing.T) {
 		owner  string
 		waits  bool
 	}{
-		{"a drain", leave, well, "n1", true},
-		{"a drain of a node without clients", leave, well, "n2", false},
-		{"a drain of a node whose service has failed", leave, ill, "n1", false},
-		{"a restart for new settings, while httpd avoids the other node", renew, well, "n2", true},
-		{"a failover", failover, well, "n1", false},
-		{"a takeover", cluster.Proposal{Command: cluster.Takeover{Group: "idm"}}, well, "n1", false},
-		{"the command of a rolling run", turn("n1", cluster.RollingFree), well, "n2", true},
-		{"the next node of a rolling run", turn("n1", cluster.RollingDone), well, "n2", true},
-		{"the drain in a rolling run", turn("n1", cluster.RollingDraining), well, "n1", false},
+		{"a drain", leave, healthy, "n1", true},
+		{"a drain of a node without clients", leave, healthy, "n2", false},
+		{"a drain of a node whose service has failed", leave, failing, "n1", false},
+		{"a restart for new settings, while httpd avoids the other node", renew, healthy, "n2", true},
+		{"a failover", failover, healthy, "n1", false},
+		{"a takeover", cluster.Proposal{Command: cluster.Takeover{Group: "idm"}}, healthy, "n1", false},
+		{"the command of a rolling run", turn("n1", cluster.RollingFree), healthy, "n2", true},
+		{"the next node of a rolling run", turn("n1", cluster.RollingDone), healthy, "n2", true},
+		{"the drain in a rolling run", turn("n1", cluster.RollingDraining), healthy, "n1", false},
 	} {
 		st := cluster.State{Groups: map[string]cluster.GroupState{"idm": {Owner: k.owner}}}
 		known := scheduler.Known{Nodes: map[string]scheduler.Received{k.owner: {Report: cluster.Report{
 			Groups: map[string]cluster.GroupReport{"idm": k.report}}}}}
 		other := cluster.Proposal{Command: cluster.RecordEvent{}}
-		left, notes := finish(visitors("n1"), st, known,
+		left, notes := deferForBalancers(busyBalancer("n1"), st, known,
 			scheduler.Effects{Commands: []cluster.Proposal{k.cmd, other}, Notes: []string{"a"}})
 		waits := !slices.ContainsFunc(left, func(c cluster.Proposal) bool { return c.Kind() == k.cmd.Kind() })
 		if waits != k.waits || left[len(left)-1].Kind() != other.Kind() || notes[0] != "a" {

@@ -14,26 +14,26 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// election is a Raft that knows a leader from some moment on.
-type election struct {
-	led     atomic.Bool
-	hangs   atomic.Bool
-	asked   chan struct{}
-	changed chan struct{}
+// fakeElection is a Raft that knows a leader from some moment on.
+type fakeElection struct {
+	hasLeader atomic.Bool
+	hangs     atomic.Bool
+	queried   chan struct{}
+	changed   chan struct{}
 }
 
-func (e *election) Leadership() <-chan struct{} { return e.changed }
+func (e *fakeElection) Leadership() <-chan struct{} { return e.changed }
 
-func (e *election) Stuck() bool { return false }
+func (e *fakeElection) Stuck() bool { return false }
 
-func (e *election) DiskHangs() bool { return e.hangs.Load() }
+func (e *fakeElection) DiskHangs() bool { return e.hangs.Load() }
 
-func (e *election) Leader() string {
+func (e *fakeElection) Leader() string {
 	select {
-	case e.asked <- struct{}{}:
+	case e.queried <- struct{}{}:
 	default:
 	}
-	if e.led.Load() {
+	if e.hasLeader.Load() {
 		return "n1"
 	}
 	return ""
@@ -41,7 +41,7 @@ func (e *election) Leader() string {
 
 // After a power cut an agent may be started twice before there is a leader: the second one, too, knows since when there
 // was none, and that the machine was off.
-func TestATimeWithoutALeaderOutlivesProcesses(t *testing.T) {
+func TestLeaderGapSurvivesRestart(t *testing.T) {
 	file := filepath.Join(t.TempDir(), LeaderSeenFile)
 	if err := os.WriteFile(file, []byte("another boot\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -51,51 +51,51 @@ func TestATimeWithoutALeaderOutlivesProcesses(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, led := range []bool{false, true} {
-		news, raft := make(chan struct{}, 1), &election{asked: make(chan struct{}, 1), changed: make(chan struct{})}
-		raft.led.Store(led)
-		l := &Leaderless{File: file, Began: clock.Now(), Clock: clock.Now, Log: slog.New(slog.DiscardHandler),
-			Raft: raft, Long: func() time.Duration { return time.Second }, News: func() { news <- struct{}{} }}
+		news, raft := make(chan struct{}, 1), &fakeElection{queried: make(chan struct{}, 1), changed: make(chan struct{})}
+		raft.hasLeader.Store(led)
+		l := &LeaderMonitor{File: file, StartedAt: clock.Now(), Clock: clock.Now, Log: slog.New(slog.DiscardHandler),
+			Raft: raft, Timing: fixedTiming{Patient: time.Second}, OnChange: func() { news <- struct{}{} }}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			l.Loop(ctx)
+			l.Run(ctx)
 		}()
-		<-raft.asked
+		<-raft.queried
 		if led {
 			<-news
 		}
 		cancel()
 		<-done
-		if got := l.Newest(); led && (!got.Rebooted || got.Since.Sub(seen).Abs() > time.Second) {
+		if got := l.RecentGap(); led && (!got.Rebooted || got.Since.Sub(seen).Abs() > time.Second) {
 			t.Errorf("it says %+v, want since %v", got, seen.UTC())
 		}
 	}
 }
 
 // Two of three nodes knew no leader for a moment, and the third did. Its loss must not turn that into an outage.
-func TestAnOldTimeWithoutALeaderIsNotReported(t *testing.T) {
+func TestOldLeaderGapIsNotReported(t *testing.T) {
 	for ago, want := range map[time.Duration]bool{time.Second: true, time.Minute: false} {
-		l := Leaderless{Clock: clock.Now}
-		l.newest.Store(&ended{cluster.Leaderless{Since: time.Unix(1000, 0)}, l.Clock().Add(-ago)})
-		if got := !l.Newest().Since.IsZero(); got != want {
+		l := LeaderMonitor{Clock: clock.Now}
+		l.latest.Store(&endedGap{cluster.Leaderless{Since: time.Unix(1000, 0)}, l.Clock().Add(-ago)})
+		if got := !l.RecentGap().Since.IsZero(); got != want {
 			t.Errorf("it ended %s ago: reported %v", ago, got)
 		}
 	}
 }
 
 // Its Raft names the former leader all the time. If it believed that, it would deny an outage that the others report.
-func TestANodeThatStallsKnowsNoLeader(t *testing.T) {
+func TestStallCountsAsLeaderGap(t *testing.T) {
 	for _, frozen := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
-			raft, skipped := &election{}, new(atomic.Int64)
-			raft.led.Store(true)
-			l := &Leaderless{File: filepath.Join(t.TempDir(), LeaderSeenFile), Log: slog.New(slog.DiscardHandler), Raft: raft,
-				Clock: func() time.Time { return time.Now().Add(time.Duration(skipped.Load())) },
-				Long:  func() time.Duration { return time.Second }, News: func() {}}
-			go l.Loop(t.Context())
+			raft, skipped := &fakeElection{}, new(atomic.Int64)
+			raft.hasLeader.Store(true)
+			l := &LeaderMonitor{File: filepath.Join(t.TempDir(), LeaderSeenFile), Log: slog.New(slog.DiscardHandler), Raft: raft,
+				Clock:  func() time.Time { return time.Now().Add(time.Duration(skipped.Load())) },
+				Timing: fixedTiming{Patient: time.Second}, OnChange: func() {}}
+			go l.Run(t.Context())
 			time.Sleep(5 * time.Second)
-			if got := l.Newest(); !got.Since.IsZero() {
+			if got := l.RecentGap(); !got.Since.IsZero() {
 				t.Errorf("before: %+v", got)
 			}
 			if raft.hangs.Store(!frozen); frozen {
@@ -104,8 +104,8 @@ func TestANodeThatStallsKnowsNoLeader(t *testing.T) {
 				time.Sleep(30 * time.Second)
 			}
 			raft.hangs.Store(false)
-			time.Sleep(2 * leaderSeenEvery)
-			if got := l.Newest(); got.Until.Sub(got.Since) < 30*time.Second {
+			time.Sleep(2 * leaderSeenInterval)
+			if got := l.RecentGap(); got.Until.Sub(got.Since) < 30*time.Second {
 				t.Errorf("frozen: %v: %+v", frozen, got)
 			}
 		})

@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"context"
 	"slices"
 	"testing"
 
@@ -11,24 +10,22 @@ import (
 
 // Everybody who has the key of gossip can say there what he likes of any node, also a witness that was stolen. Pages of
 // the console and commands for a node go to the address in the state.
-func TestANodeSaysItselfWhereItIs(t *testing.T) {
-	d := newDesk(t, `name = "idm"`)
-	d.cfg.Gossip = func() []gossip.Member {
-		return []gossip.Member{{Name: "b", Alive: true, Addresses: []string{"evil.example.org:7400"}}}
-	}
+func TestGossipedAddressesAreNotTrusted(t *testing.T) {
+	d := newFixture(t, `name = "idm"`)
+	d.peers.gossip = []gossip.Member{{Name: "b", Alive: true, Addresses: []string{"evil.example.org:7400"}}}
 	d.commit(cluster.Proposal{Command: cluster.UpsertNode{
 		Node: "b",
 		Info: &cluster.NodeState{ID: "b",
 			Role: cluster.RoleMember, Addresses: []string{"10.0.0.2:7400"}, Gossip: []string{"10.0.0.2:7411"}},
 	}})
 	own := []string{"10.0.0.12:7400"}
-	d.cfg.Addresses = func(_ context.Context, node string) ([]string, error) { return own, nil }
+	d.peers.addresses = own
 	d.Members.maintain(t.Context())
-	d.flight.Wait()
-	if got := d.log.State().Nodes["b"].Addresses; !slices.Equal(got, own) {
+	d.background.Wait()
+	if got := d.replica.State().Nodes["b"].Addresses; !slices.Equal(got, own) {
 		t.Errorf("b is at %v", got)
 	}
-	if got := d.log.State().Nodes["b"].Gossip; !slices.Equal(got, []string{"10.0.0.12:7411"}) {
+	if got := d.replica.State().Nodes["b"].Gossip; !slices.Equal(got, []string{"10.0.0.12:7411"}) {
 		t.Errorf("b gossips at %v: after a move of all nodes none would find another", got)
 	}
 }

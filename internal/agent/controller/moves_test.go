@@ -8,26 +8,26 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// mover is a leader's measuring by a clock of the test.
-type mover struct {
-	Moves
+// trackerFixture is a leader's measuring by a clock of the test.
+type trackerFixture struct {
+	MoveTracker
 	now time.Time
 	st  cluster.State
 	seq uint64
 	old map[string]cluster.Report
 }
 
-func newMover() *mover {
-	w := &mover{now: time.Unix(1000, 0), old: map[string]cluster.Report{}, st: cluster.State{
+func newTrackerFixture() *trackerFixture {
+	w := &trackerFixture{now: time.Unix(1000, 0), old: map[string]cluster.Report{}, st: cluster.State{
 		Groups: map[string]cluster.GroupState{"web": {Owner: "n1", Epoch: 4, Phase: cluster.PhaseOwned}}}}
 	w.clock, w.log = func() time.Time { return w.now }, slog.New(slog.DiscardHandler)
-	w.forget()
+	w.reset()
 	return w
 }
 
-func (w *mover) pass(ms int) { w.now = w.now.Add(time.Duration(ms) * time.Millisecond) }
+func (w *trackerFixture) advance(ms int) { w.now = w.now.Add(time.Duration(ms) * time.Millisecond) }
 
-func (w *mover) propose(kind cluster.CommandKind, rule cluster.Rule, epoch uint64) (cluster.Proposal, func()) {
+func (w *trackerFixture) propose(kind cluster.CommandKind, rule cluster.Rule, epoch uint64) (cluster.Proposal, func()) {
 	commands := map[cluster.CommandKind]cluster.Command{
 		cluster.CmdRelease:  cluster.Release{Group: "web", Epoch: epoch},
 		cluster.CmdReleased: cluster.ConfirmRelease{Group: "web", Epoch: epoch},
@@ -35,52 +35,52 @@ func (w *mover) propose(kind cluster.CommandKind, rule cluster.Rule, epoch uint6
 		cluster.CmdNote:     cluster.RecordEvent{Group: "web", Epoch: epoch},
 	}
 	c := cluster.Proposal{Command: commands[kind], Reason: cluster.Reason{Rule: rule}}
-	failed := w.proposing(&c, w.st)
+	failed := w.annotate(&c, w.st)
 	return c, failed
 }
 
 // commit has an entry applied.
-func (w *mover) commit(kind cluster.CommandKind, from, to string, epoch uint64) cluster.Event {
+func (w *trackerFixture) commit(kind cluster.CommandKind, from, to string, epoch uint64) cluster.Event {
 	w.seq++
 	e := cluster.Event{Seq: w.seq, Kind: string(kind), Group: "web", From: from, To: to, Epoch: epoch, By: "w1"}
-	w.Seen(e)
+	w.ObserveEvent(e)
 	return e
 }
 
-func (w *mover) say(node string, r cluster.GroupReport) {
+func (w *trackerFixture) report(node string, r cluster.GroupReport) {
 	report := cluster.Report{Groups: map[string]cluster.GroupReport{"web": r}}
-	w.heard(node, w.old[node], report)
+	w.observeReport(node, w.old[node], report)
 	w.old[node] = report
 }
 
 const ms = time.Millisecond
 
-// TestAPlannedMoveIsDivided is E1: each millisecond from the request to the word of the new owner is in one phase.
-func TestAPlannedMoveIsDivided(t *testing.T) {
-	w := newMover()
+// TestSwitchoverPhases is E1: each millisecond from the request to the word of the new owner is in one phase.
+func TestSwitchoverPhases(t *testing.T) {
+	w := newTrackerFixture()
 	begun := w.now
-	w.Because("web", cluster.RuleMove, 0, w.now)
-	w.pass(1)
+	w.SetTrigger("web", cluster.RuleMove, 0, w.now)
+	w.advance(1)
 	w.propose(cluster.CmdRelease, cluster.RuleMove, 4)
-	w.pass(4)
+	w.advance(4)
 	w.commit(cluster.CmdRelease, "n1", "n2", 4)
-	w.pass(5) // of which n1 knows of 3
-	w.say("n1", cluster.GroupReport{Released: 4, Phases: cluster.NodeDurations{Epoch: 4,
+	w.advance(5) // of which n1 knows of 3
+	w.report("n1", cluster.GroupReport{Released: 4, Phases: cluster.NodeDurations{Epoch: 4,
 		MoveDurations: cluster.MoveDurations{Released: 3 * ms}}})
-	w.pass(2)
+	w.advance(2)
 	c, _ := w.propose(cluster.CmdReleased, cluster.RuleMove, 4)
 	if want := (cluster.MoveDurations{Decided: ms, Committed: 4 * ms, Released: 3 * ms, Network: 2 * ms}); c.Took != want {
 		t.Errorf("the command carries %+v, want %+v", c.Took, want)
 	}
-	w.pass(4)
+	w.advance(4)
 	e := w.commit(cluster.CmdReleased, "n1", "n2", 5)
 	// of a former time
-	w.say("n2", cluster.GroupReport{Phases: cluster.NodeDurations{Epoch: 3, MoveDurations: cluster.MoveDurations{Acquired: time.Hour}}})
+	w.report("n2", cluster.GroupReport{Phases: cluster.NodeDurations{Epoch: 3, MoveDurations: cluster.MoveDurations{Acquired: time.Hour}}})
 	if m := w.Status(e, cluster.NodeDurations{}); m.Done || m.Total != 16*ms {
 		t.Errorf("on the way: %+v", m)
 	}
-	w.pass(9) // of which n2 knows of 7
-	w.say("n2", cluster.GroupReport{Phases: cluster.NodeDurations{Epoch: 5,
+	w.advance(9) // of which n2 knows of 7
+	w.report("n2", cluster.GroupReport{Phases: cluster.NodeDurations{Epoch: 5,
 		MoveDurations: cluster.MoveDurations{Acquired: 4 * ms, Announced: 2 * ms, Online: ms}}})
 	want := cluster.MoveDurations{Decided: ms, Committed: 4 * ms, Released: 3 * ms, Handover: 6 * ms, Acquired: 4 * ms,
 		Announced: 2 * ms, Online: ms, Network: 4 * ms}
@@ -102,60 +102,60 @@ func TestAPlannedMoveIsDivided(t *testing.T) {
 }
 
 // A service died in a maintenance, and the leader that fails it over was elected afterwards.
-func TestWhatAnOwnerWaitedIsAPartOfItsMove(t *testing.T) {
+func TestEarlierDowntimeCountsTowardsMove(t *testing.T) {
 	for unserved, want := range map[time.Duration]time.Duration{5500 * ms: 5500 * ms, 30 * ms: 12 * ms} {
-		w := newMover()
-		w.say("n1", cluster.GroupReport{Problem: cluster.Problem{Fault: cluster.FaultFailing},
+		w := newTrackerFixture()
+		w.report("n1", cluster.GroupReport{Fault: cluster.FaultFailing,
 			Phases: cluster.NodeDurations{MoveDurations: cluster.MoveDurations{Detected: 7 * ms}}})
-		w.pass(1)
+		w.advance(1)
 		w.propose(cluster.CmdRelease, cluster.RuleFailover, 4)
-		w.pass(4)
+		w.advance(4)
 		e := w.commit(cluster.CmdRelease, "n1", "n2", 4)
-		w.say("n1", cluster.GroupReport{Released: 4, Phases: cluster.NodeDurations{Epoch: 4, Downtime: unserved}})
+		w.report("n1", cluster.GroupReport{Released: 4, Phases: cluster.NodeDurations{Epoch: 4, Downtime: unserved}})
 		if got := w.Status(e, cluster.NodeDurations{}).Downtime(); got != want {
 			t.Errorf("the owner says %s: got %s, want %s", unserved, got, want)
 		}
 	}
 }
 
-func TestATakeoverIsDivided(t *testing.T) {
-	w := newMover()
-	w.Because("web", cluster.RuleNodeLost, 300*ms, w.now)
-	w.pass(1)
+func TestTakeoverPhases(t *testing.T) {
+	w := newTrackerFixture()
+	w.SetTrigger("web", cluster.RuleNodeLost, 300*ms, w.now)
+	w.advance(1)
 	w.propose(cluster.CmdTakeover, cluster.RuleNodeLost, 4)
-	w.pass(3)
+	w.advance(3)
 	e := w.commit(cluster.CmdTakeover, "n1", "n2", 5)
-	w.pass(2) // less than n2 says: its clock runs faster
-	w.say("n2", cluster.GroupReport{Phases: cluster.NodeDurations{Epoch: 5, MoveDurations: cluster.MoveDurations{Acquired: 3 * ms}}})
+	w.advance(2) // less than n2 says: its clock runs faster
+	w.report("n2", cluster.GroupReport{Phases: cluster.NodeDurations{Epoch: 5, MoveDurations: cluster.MoveDurations{Acquired: 3 * ms}}})
 	m := w.Status(e, cluster.NodeDurations{})
 	if m.Total != 307*ms || len(m.Phases) != 4 || m.Phases[0].Node != "w1" || !m.Done {
 		t.Errorf("%+v", m)
 	}
 }
 
-// TestAnOldTriggerIsNotTheReasonOfAnotherMove: a failure that was fixed on the spot does not lengthen a later drain.
-func TestAnOldTriggerIsNotTheReasonOfAnotherMove(t *testing.T) {
-	w := newMover()
-	w.say("n1", cluster.GroupReport{Problem: cluster.Problem{Fault: cluster.FaultFailing},
+// TestStaleTriggerIsIgnored: a failure that was fixed on the spot does not lengthen a later drain.
+func TestStaleTriggerIsIgnored(t *testing.T) {
+	w := newTrackerFixture()
+	w.report("n1", cluster.GroupReport{Fault: cluster.FaultFailing,
 		Phases: cluster.NodeDurations{MoveDurations: cluster.MoveDurations{Detected: 8 * ms}}})
-	w.pass(60000)
-	w.begin(w.now)
-	w.pass(1)
+	w.advance(60000)
+	w.startDecision(w.now)
+	w.advance(1)
 	if c, _ := w.propose(cluster.CmdRelease, cluster.RuleDrain, 4); c.Took != (cluster.MoveDurations{Decided: ms}) {
 		t.Errorf("%+v", c.Took)
 	}
-	w.say("n1", cluster.GroupReport{Problem: cluster.Problem{Fault: cluster.FaultGivenUp},
+	w.report("n1", cluster.GroupReport{Fault: cluster.FaultGivenUp,
 		Phases: cluster.NodeDurations{MoveDurations: cluster.MoveDurations{Detected: 8 * ms}}})
-	w.pass(2)
+	w.advance(2)
 	if c, _ := w.propose(cluster.CmdRelease, cluster.RuleFailover,
 		4); c.Took != (cluster.MoveDurations{Detected: 8 * ms, Decided: 2 * ms}) {
 		t.Errorf("%+v", c.Took)
 	}
 }
 
-// TestANewLeaderKnowsWhatRodeAndWhatTheOwnerSays: it says that parts are missing.
-func TestANewLeaderKnowsWhatRodeAndWhatTheOwnerSays(t *testing.T) {
-	w := newMover()
+// TestNewLeaderCombinesEventAndReport: it says that parts are missing.
+func TestNewLeaderCombinesEventAndReport(t *testing.T) {
+	w := newTrackerFixture()
 	e := cluster.Event{Seq: 9, Kind: string(cluster.CmdReleased), Group: "web", From: "n1", To: "n2", Epoch: 5,
 		Took: cluster.MoveDurations{Decided: ms, Committed: 2 * ms, Released: ms}}
 	m := w.Status(e, cluster.NodeDurations{Epoch: 5, MoveDurations: cluster.MoveDurations{Acquired: 3 * ms}})
@@ -167,41 +167,41 @@ func TestANewLeaderKnowsWhatRodeAndWhatTheOwnerSays(t *testing.T) {
 	}
 }
 
-// TestALeaderThatBecomesTheOwnerTellsTheNextOneWhatItMeasured: w1 gives the group to itself and hands leadership on,
+// TestAddLeaderDurations: w1 gives the group to itself and hands leadership on,
 // so that only its word as the new owner is left.
-func TestALeaderThatBecomesTheOwnerTellsTheNextOneWhatItMeasured(t *testing.T) {
-	w := newMover()
-	w.begin(w.now)
-	w.pass(1)
+func TestAddLeaderDurations(t *testing.T) {
+	w := newTrackerFixture()
+	w.startDecision(w.now)
+	w.advance(1)
 	w.propose(cluster.CmdRelease, cluster.RuleMove, 4)
-	w.pass(4)
+	w.advance(4)
 	w.commit(cluster.CmdRelease, "n1", "w1", 4)
-	w.pass(5)
-	w.say("n1", cluster.GroupReport{Released: 4, Phases: cluster.NodeDurations{Epoch: 4,
+	w.advance(5)
+	w.report("n1", cluster.GroupReport{Released: 4, Phases: cluster.NodeDurations{Epoch: 4,
 		MoveDurations: cluster.MoveDurations{Released: 5 * ms}}})
 	c, _ := w.propose(cluster.CmdReleased, cluster.RuleMove, 4)
-	lent := func(self string, lap cluster.NodeDurations) cluster.NodeDurations {
-		report := cluster.Report{Groups: map[string]cluster.GroupReport{"web": {Phases: lap}}}
-		w.Lend(report, self)
+	lent := func(self string, reported cluster.NodeDurations) cluster.NodeDurations {
+		report := cluster.Report{Groups: map[string]cluster.GroupReport{"web": {Phases: reported}}}
+		w.AddLeaderDurations(report, self)
 		return report.Groups["web"].Phases
 	}
 	mine := cluster.NodeDurations{Epoch: 5, MoveDurations: cluster.MoveDurations{Acquired: 3 * ms}}
 	if got := lent("w1", mine); got != mine {
 		t.Errorf("before the entry was applied: %+v", got)
 	}
-	w.pass(6)
+	w.advance(6)
 	e := w.commit(cluster.CmdReleased, "n1", "w1", 5)
 	e.Took = c.Took // as the history has it
 	for name, c := range map[string]struct {
-		self string
-		lap  cluster.NodeDurations
+		self     string
+		reported cluster.NodeDurations
 	}{"another node": {"n2", mine}, "another epoch": {"w1", cluster.NodeDurations{Epoch: 6, MoveDurations: mine.MoveDurations}},
 		"not online yet": {"w1", cluster.NodeDurations{Epoch: 5}}} {
-		if got := lent(c.self, c.lap); got != c.lap {
+		if got := lent(c.self, c.reported); got != c.reported {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}
-	next := newMover()
+	next := newTrackerFixture()
 	if m := next.Status(e, mine); !m.Part {
 		t.Errorf("of nothing: %+v", m)
 	}
@@ -210,7 +210,7 @@ func TestALeaderThatBecomesTheOwnerTellsTheNextOneWhatItMeasured(t *testing.T) {
 	}
 	// A takeover, whose one commit is lent.
 	w.propose(cluster.CmdTakeover, cluster.RuleNodeLost, 5)
-	w.pass(2)
+	w.advance(2)
 	e = w.commit(cluster.CmdTakeover, "n2", "w1", 6)
 	mine.Epoch = 6
 	if m := next.Status(e, lent("w1", mine)); m.Part || m.Total != 5*ms {
@@ -219,15 +219,15 @@ func TestALeaderThatBecomesTheOwnerTellsTheNextOneWhatItMeasured(t *testing.T) {
 }
 
 // E1: a group has gone to a node whose disk hangs, and is taken back.
-func TestAnOutageGoesOnWhereAnOwnerNeverBegan(t *testing.T) {
+func TestOutageContinuesIfNewOwnerNeverStarts(t *testing.T) {
 	for later, want := range map[int]time.Duration{4000: 4300 * ms, 60_000: 0} {
-		w := newMover()
-		w.Because("web", cluster.RuleFailover, 300*ms, w.now)
+		w := newTrackerFixture()
+		w.SetTrigger("web", cluster.RuleFailover, 300*ms, w.now)
 		w.propose(cluster.CmdRelease, cluster.RuleFailover, 4)
 		w.propose(cluster.CmdReleased, cluster.RuleFailover, 4)
 		w.commit(cluster.CmdReleased, "n1", "n2", 5)
-		w.pass(later)
-		w.begin(w.now)
+		w.advance(later)
+		w.startDecision(w.now)
 		if c, _ := w.propose(cluster.CmdTakeover, cluster.RuleNodeLost, 5); c.Took.Detected != want {
 			t.Errorf("after %d ms: %+v", later, c.Took)
 		}

@@ -17,11 +17,8 @@ func NoLeader() error {
 		"the cluster has no leader: fewer than a majority of its voters can reach each other")
 }
 
-// Orders executes the commands of administrators while this node leads.
-type Orders struct{ c *Controller }
-
-// orderedBy is the evidence of who has given an order; none if that is not known.
-func orderedBy(ctx context.Context) []string {
+// requesterEvidence is the evidence of who has given an order; none if that is not known.
+func requesterEvidence(ctx context.Context) []string {
 	if who := api.CallerName(ctx); who != "" {
 		return []string{"ordered by " + who}
 	}
@@ -29,11 +26,11 @@ func orderedBy(ctx context.Context) []string {
 }
 
 // Commit proposes an administrator's command, and turns every outcome into an answer.
-func (o *Orders) Commit(ctx context.Context, cmd cluster.Proposal) error {
-	cmd.Reason.Evidence = slices.Concat(cmd.Reason.Evidence, orderedBy(ctx))
-	cmd.At, cmd.By = time.Now(), o.c.cfg.Name
-	res, err := o.c.Propose(ctx, cmd)
-	o.c.Kick()
+func (c *Controller) Commit(ctx context.Context, cmd cluster.Proposal) error {
+	cmd.Reason.Evidence = slices.Concat(cmd.Reason.Evidence, requesterEvidence(ctx))
+	cmd.At, cmd.By = time.Now(), c.cfg.Name
+	res, err := c.Propose(ctx, cmd)
+	c.Kick()
 	var other raft.ErrNotLeader
 	switch {
 	case errors.As(err, &other):
@@ -45,21 +42,21 @@ func (o *Orders) Commit(ctx context.Context, cmd cluster.Proposal) error {
 		return api.Errorf(api.CodeNoQuorum, "hactl status shows the state of the cluster",
 			"the command was not committed: %v", err)
 	}
-	return refusalOf(res)
+	return resultError(res)
 }
 
 // Carry commits the command of a write. A dry run asks the same state machine, and is refused where the write would be.
-func (o *Orders) Carry(ctx context.Context, w api.Request, cmd cluster.Proposal) error {
+func (c *Controller) Submit(ctx context.Context, w api.Request, cmd cluster.Proposal) error {
 	if !w.Info().DryRun {
-		return o.Commit(ctx, cmd)
+		return c.Commit(ctx, cmd)
 	}
 	cmd.At = time.Now()
-	_, res := o.c.raft.State().Apply(cmd)
-	return refusalOf(res)
+	_, res := c.raft.State().Apply(cmd)
+	return resultError(res)
 }
 
-// refusalOf turns a refusal of the state machine into an answer.
-func refusalOf(res cluster.Result) error {
+// resultError turns a refusal of the state machine into an answer.
+func resultError(res cluster.Result) error {
 	switch {
 	case res.Stale:
 		return api.Errorf(api.CodeRefused, "look at hactl status and try again", "the state changed meanwhile: %s", res.Why)

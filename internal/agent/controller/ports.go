@@ -15,37 +15,37 @@ import (
 )
 
 const (
-	portsEvery = 30 * time.Second // between two checks of the others' ports
-	portsAgain = 3 * time.Second  // the same while one is closed
-	portsPause = time.Second      // never sooner
-	portsTries = 3                // that must all fail
+	portCheckInterval    = 30 * time.Second // between two checks of the others' ports
+	portRecheckInterval  = 3 * time.Second  // the same while one is closed
+	minPortCheckInterval = time.Second      // never sooner
+	portCheckAttempts    = 3                // that must all fail
 )
 
-// Ports checks whether this node can open connections to the others. Connections live for weeks, so a firewall that
+// PortChecker checks whether this node can open connections to the others. Connections live for weeks, so a firewall that
 // drops new ones shows only when one breaks, which is the worst moment.
-type Ports struct {
-	others func() []string
-	dial   func(ctx context.Context, node string) error
-	news   func()
-	wake   chan struct{}
+type PortChecker struct {
+	directory Directory
+	network   Network
+	onChange  func()
+	wake      chan struct{}
 
-	mu     sync.Mutex
-	closed []string // nodes whose port this node does not reach, sorted
+	mu          sync.Mutex
+	unreachable []string // nodes whose port this node does not reach, sorted
 }
 
-// NewPorts tries the ports of others by dial. It calls news, which must not wait, when Unreached has changed.
-func NewPorts(others func() []string, dial func(ctx context.Context, node string) error, news func()) *Ports {
-	return &Ports{others: others, dial: dial, news: news, wake: make(chan struct{}, 1)}
+// NewPortChecker tries the ports of others by dial. It calls news, which must not wait, when Unreached has changed.
+func NewPortChecker(directory Directory, network Network, onChange func()) *PortChecker {
+	return &PortChecker{directory: directory, network: network, onChange: onChange, wake: make(chan struct{}, 1)}
 }
 
 // Kick makes the next check soon.
-func (p *Ports) Kick() {
+func (p *PortChecker) Kick() {
 	clock.Wake(p.wake)
 }
 
-// Loop checks until ctx ends.
-func (p *Ports) Loop(ctx context.Context) {
-	timer := time.NewTimer(portsPause)
+// Run checks until ctx ends.
+func (p *PortChecker) Run(ctx context.Context) {
+	timer := time.NewTimer(minPortCheckInterval)
 	defer timer.Stop()
 	for {
 		select {
@@ -54,69 +54,69 @@ func (p *Ports) Loop(ctx context.Context) {
 		case <-timer.C:
 		case <-p.wake:
 		}
-		var closed []string
-		for _, node := range p.others() {
-			if !p.open(ctx, node) {
-				closed = append(closed, node)
+		var unreachable []string
+		for _, node := range p.directory.OtherNodes() {
+			if !p.canConnect(ctx, node) {
+				unreachable = append(unreachable, node)
 			}
 		}
-		slices.Sort(closed)
+		slices.Sort(unreachable)
 		p.mu.Lock()
-		news := !slices.Equal(p.closed, closed)
-		p.closed = closed
+		changed := !slices.Equal(p.unreachable, unreachable)
+		p.unreachable = unreachable
 		p.mu.Unlock()
-		if news {
-			p.news()
+		if changed {
+			p.onChange()
 		}
-		if len(closed) > 0 {
-			timer.Reset(portsAgain)
+		if len(unreachable) > 0 {
+			timer.Reset(portRecheckInterval)
 		} else {
-			timer.Reset(portsEvery)
+			timer.Reset(portCheckInterval)
 		}
-		clock.Sleep(ctx, portsPause)
+		clock.Sleep(ctx, minPortCheckInterval)
 	}
 }
 
-// open reports whether a node accepts a new connection.
-func (p *Ports) open(ctx context.Context, node string) bool {
-	for range portsTries {
-		if p.dial(ctx, node) == nil || ctx.Err() != nil {
+// canConnect reports whether a node accepts a new connection.
+func (p *PortChecker) canConnect(ctx context.Context, node string) bool {
+	for range portCheckAttempts {
+		if p.network.CheckPort(ctx, node) == nil || ctx.Err() != nil {
 			return true
 		}
 	}
 	return false
 }
 
-// Unreached are the nodes whose port this node does not reach, sorted.
-func (p *Ports) Unreached() []string {
+// Unreachable are the nodes whose port this node does not reach, sorted.
+func (p *PortChecker) Unreachable() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.closed
+	return p.unreachable
 }
 
-// reachable reports whether a majority of the voters can open connections to a node, by their reports.
-func reachable(node string, servers []raft.Server, reports map[string]cluster.Report) bool {
-	voters, can := 0, 0
+// isReachableByQuorum reports whether a majority of the voters can open connections to a node, by their reports.
+func isReachableByQuorum(node string, servers []raft.Server, reports map[string]cluster.Report) bool {
+	voters, connecting := 0, 0
 	for _, s := range servers {
 		if !s.Voter {
 			continue
 		}
 		voters++
 		if s.Name == node || !slices.Contains(reports[s.Name].UnreachableNodes, node) {
-			can++
+			connecting++
 		}
 	}
-	return can > voters/2
+	return connecting > voters/2
 }
 
-// AbsentWarning begins that of a node whose address the machine does not have any more. Nobody can call it there.
-const AbsentWarning = "no interface has "
+// MissingAddressPrefix begins that of a node whose address the machine does not have any more. Nobody can call it there.
+const MissingAddressPrefix = "no interface has "
 
 // PortWarnings names the nodes that are up but accept no connection, and the nodes that report it. Two that do not
 // reach each other are named once.
 func PortWarnings(st cluster.State, reports map[string]cluster.Report, up func(node string) bool) (out []string) {
 	for _, node := range slices.Sorted(maps.Keys(st.Nodes)) {
-		if slices.ContainsFunc(reports[node].Warnings, func(w string) bool { return strings.HasPrefix(w, AbsentWarning) }) {
+		if slices.ContainsFunc(reports[node].Warnings, func(w string) bool { return strings.HasPrefix(w, MissingAddressPrefix) }) {
 			continue // no firewall is to blame
 		}
 		var from []string
@@ -139,37 +139,37 @@ func PortWarnings(st cluster.State, reports map[string]cluster.Report, up func(n
 	return out
 }
 
-// closed holds the nodes that a majority of the voters cannot call.
-type closed struct {
-	mu    sync.Mutex
-	nodes map[string]bool // by this leader's evaluation
-	self  time.Time       // when a leader last reported that for this node
+// unreachableNodes holds the nodes that a majority of the voters cannot call.
+type unreachableNodes struct {
+	mu             sync.Mutex
+	nodes          map[string]bool // by this leader's evaluation
+	selfReportedAt time.Time       // when a leader last reported that for this node
 }
 
-// note replaces the nodes.
-func (c *closed) note(nodes map[string]bool) {
+// set replaces the nodes.
+func (c *unreachableNodes) set(nodes map[string]bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.nodes = nodes
 }
 
-// told reports whether a leader recently named this node: if it is elected by chance, it need not find out again.
-func (c *closed) told() bool {
+// wasSelfReported reports whether a leader recently named this node: if it is elected by chance, it need not find out again.
+func (c *unreachableNodes) wasSelfReported() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return time.Since(c.self) < portsEvery
+	return time.Since(c.selfReportedAt) < portCheckInterval
 }
 
 // ReportedClosed implements leases.Leader.
 func (c *Controller) ReportedClosed() {
-	c.closed.mu.Lock()
-	defer c.closed.mu.Unlock()
-	c.closed.self = time.Now()
+	c.unreachable.mu.Lock()
+	defer c.unreachable.mu.Unlock()
+	c.unreachable.selfReportedAt = time.Now()
 }
 
 // Closed implements leases.Leader.
 func (c *Controller) Closed(node string) bool {
-	c.closed.mu.Lock()
-	defer c.closed.mu.Unlock()
-	return c.closed.nodes[node]
+	c.unreachable.mu.Lock()
+	defer c.unreachable.mu.Unlock()
+	return c.unreachable.nodes[node]
 }

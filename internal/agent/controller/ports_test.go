@@ -8,23 +8,23 @@ import (
 	"hacluster/raft"
 )
 
-func TestWhoIsToLead(t *testing.T) {
-	free, owner := successor{name: "free", reached: true}, successor{name: "owner", owns: true, reached: true}
-	closed := successor{name: "closed"}
+func TestNextLeader(t *testing.T) {
+	free, owner := leaderCandidate{name: "free", reachable: true}, leaderCandidate{name: "owner", owns: true, reachable: true}
+	closed := leaderCandidate{name: "closed"}
 	for name, tc := range map[string]struct {
-		self   successor
-		others []successor
+		self   leaderCandidate
+		others []leaderCandidate
 		want   string
 	}{
-		"who owns nothing goes on":                        {free, []successor{owner}, ""},
-		"an owner gives it to who owns nothing":           {owner, []successor{closed, free}, "free"},
-		"not to one that nobody can call":                 {owner, []successor{closed}, ""},
-		"nor to one whose disk hangs":                     {owner, []successor{{"deaf", false, true, true}}, ""},
-		"who cannot be called gives it to an owner":       {closed, []successor{owner}, "owner"},
-		"better to one that owns nothing":                 {closed, []successor{owner, free}, "free"},
-		"where nobody can be called it stays where it is": {closed, []successor{{name: "other"}}, ""},
+		"who owns nothing goes on":                        {free, []leaderCandidate{owner}, ""},
+		"an owner gives it to who owns nothing":           {owner, []leaderCandidate{closed, free}, "free"},
+		"not to one that nobody can call":                 {owner, []leaderCandidate{closed}, ""},
+		"nor to one whose disk hangs":                     {owner, []leaderCandidate{{"deaf", false, true, true}}, ""},
+		"who cannot be called gives it to an owner":       {closed, []leaderCandidate{owner}, "owner"},
+		"better to one that owns nothing":                 {closed, []leaderCandidate{owner, free}, "free"},
+		"where nobody can be called it stays where it is": {closed, []leaderCandidate{{name: "other"}}, ""},
 		"an owner with owners beside it keeps what it leads": {owner,
-			[]successor{{name: "second", owns: true, reached: true}}, ""},
+			[]leaderCandidate{{name: "second", owns: true, reachable: true}}, ""},
 	} {
 		if got := nextLeader(tc.self, tc.others); got != tc.want {
 			t.Errorf("%s: got %q", name, got)
@@ -32,7 +32,7 @@ func TestWhoIsToLead(t *testing.T) {
 	}
 }
 
-func TestReachableByAMajority(t *testing.T) {
+func TestIsReachableByQuorum(t *testing.T) {
 	servers := []raft.Server{{Name: "a", Voter: true}, {Name: "b", Voter: true}, {Name: "c", Voter: true}, {Name: "spare"}}
 	no := cluster.Report{UnreachableNodes: []string{"a"}}
 	for name, tc := range map[string]struct {
@@ -44,14 +44,14 @@ func TestReachableByAMajority(t *testing.T) {
 		"both do":                            {map[string]cluster.Report{"b": no, "c": no}, false},
 		"a node without a vote is not asked": {map[string]cluster.Report{"b": no, "spare": no}, true},
 	} {
-		if got := reachable("a", servers, tc.reports); got != tc.want {
+		if got := isReachableByQuorum("a", servers, tc.reports); got != tc.want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}
 }
 
 // A firewall is not to blame for an address that DHCP has taken away.
-func TestAnAddressThatIsGoneIsNoClosedPort(t *testing.T) {
+func TestMissingAddressSuppressesPortWarning(t *testing.T) {
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"a": {}, "b": {}}}
 	up := func(string) bool { return true }
 	reports := map[string]cluster.Report{"a": {}, "b": {UnreachableNodes: []string{"a"}}}
@@ -62,7 +62,7 @@ func TestAnAddressThatIsGoneIsNoClosedPort(t *testing.T) {
 	if got := PortWarnings(st, reports, up); len(got) != 1 || !strings.HasPrefix(got[0], "a: ") { // as `validate` wants it
 		t.Errorf("a broken link: %q", got)
 	}
-	reports["a"] = cluster.Report{Warnings: []string{AbsentWarning + "10.0.0.11, at which"}}
+	reports["a"] = cluster.Report{Warnings: []string{MissingAddressPrefix + "10.0.0.11, at which"}}
 	if got := PortWarnings(st, reports, up); len(got) != 0 {
 		t.Errorf("an address that is gone: %q", got)
 	}

@@ -14,15 +14,15 @@ import (
 // ProposeTimeout bounds the wait for a proposal.
 const ProposeTimeout = 5 * time.Second
 
-// maxTogether bounds the proposals in flight; as many as Raft sends in one message.
-const maxTogether = 64
+// maxConcurrentProposals bounds the proposals in flight; as many as Raft sends in one message.
+const maxConcurrentProposals = 64
 
 // Propose commits one command and logs its decision. Errors: as Raft.
 func (c *Controller) Propose(ctx context.Context, cmd cluster.Proposal) (cluster.Result, error) {
 	// The caller may go away; the outcome of the proposal must be known all the same.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), ProposeTimeout)
 	defer cancel()
-	failed := c.Moves.proposing(&cmd, c.raft.State())
+	failed := c.Moves.annotate(&cmd, c.raft.State())
 	res, err := c.raft.Propose(ctx, cmd)
 	if err != nil || !res.Applied {
 		failed()
@@ -42,11 +42,11 @@ func (c *Controller) Propose(ctx context.Context, cmd cluster.Proposal) (cluster
 	return res, err
 }
 
-// proposeTogether commits the commands of one decision. Raft writes all waiting entries with one disk write, here and
+// proposeAll commits the commands of one decision. Raft writes all waiting entries with one disk write, here and
 // on every follower, so all groups of a dead node cost two or three writes and not one each. The commands are about
 // different groups or nodes, so their order does not matter; it is mostly kept. False: the outcome of one is unknown,
 // and no further one was started.
-func (c *Controller) proposeTogether(ctx context.Context, commands []cluster.Proposal) bool {
+func (c *Controller) proposeAll(ctx context.Context, commands []cluster.Proposal) bool {
 	var next atomic.Int64
 	var failed atomic.Bool
 	work := func() {
@@ -64,7 +64,7 @@ func (c *Controller) proposeTogether(ctx context.Context, commands []cluster.Pro
 		}
 	}
 	var all sync.WaitGroup
-	for range min(len(commands), maxTogether) - 1 {
+	for range min(len(commands), maxConcurrentProposals) - 1 {
 		all.Go(work)
 	}
 	work()

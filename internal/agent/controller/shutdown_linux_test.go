@@ -11,124 +11,126 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-// says has a process of b send a heartbeat that tells whether it ends in order.
-func (s *strip) says(process string, ending bool) { s.hears("b", s.process(process, ending)) }
+// sendFromProcess has a process of b send a heartbeat that tells whether it ends in order.
+func (s *fencingFixture) sendFromProcess(process string, ending bool) {
+	s.deliver("b", s.processHeartbeat(process, ending))
+}
 
-// process is what it sends.
-func (s *strip) process(name string, ending bool) heartbeat.Heartbeat {
-	return s.word("b", func(b *heartbeat.Heartbeat) {
+// processHeartbeat is what it sends.
+func (s *fencingFixture) processHeartbeat(name string, ending bool) heartbeat.Heartbeat {
+	return s.newHeartbeat("b", func(b *heartbeat.Heartbeat) {
 		if b.Process, b.Ending = name, ending; ending {
 			b.Bound = s.timing.Longest
 		}
 	})
 }
 
-// silent lets b be silent for that long; everybody else speaks.
-func (s *strip) silent(long time.Duration) {
+// advanceWithoutB lets b be silent for that long; everybody else speaks.
+func (s *fencingFixture) advanceWithoutB(long time.Duration) {
 	s.t.Helper()
 	step := s.timing.Suspect / 2 // or the leader takes itself for deaf
 	for ; long > 0; long -= step {
-		s.pass(min(step, long))
-		s.beats("c")
+		s.advance(min(step, long))
+		s.sendHeartbeat("c")
 		s.decide(s.t.Context())
 	}
 }
 
-// left says that nobody was fenced, nor thought of.
-func (s *strip) left() {
+// assertNotFenced says that nobody was fenced, nor thought of.
+func (s *fencingFixture) assertNotFenced() {
 	s.t.Helper()
-	s.flight.Wait()
-	if _, err := os.Stat(s.path("calls")); err == nil || len(s.rules()) > 0 {
-		s.t.Errorf("fenced: %v, %v", err, s.rules())
+	s.background.Wait()
+	if _, err := os.Stat(s.path("calls")); err == nil || len(s.recordedRules()) > 0 {
+		s.t.Errorf("fenced: %v, %v", err, s.recordedRules())
 	}
 }
 
-// fenced says that b was.
-func (s *strip) fenced() {
+// assertFenced says that b was.
+func (s *fencingFixture) assertFenced() {
 	s.t.Helper()
-	if f := s.over(); f.Off.IsZero() {
+	if f := s.awaitFencing(); f.Off.IsZero() {
 		s.t.Errorf("b is not fenced: %+v, %v", f, s.notes)
 	}
 }
 
 // An agent that ends in order is no dead one: it has the time of its lease to come back, and no more.
-func TestAShutdownNoticeCountsWhileTheLeaseLasts(t *testing.T) {
-	s := newStrip(t, "always")
-	epoch, _ := s.owned()
-	wait := promised(s.timing.Longest)
-	s.says("of b", true)
-	s.silent(wait - 1)
-	s.left()
+func TestShutdownNoticeDefersFencing(t *testing.T) {
+	s := newFencingFixture(t, "always")
+	epoch, _ := s.assignToB()
+	wait := promiseDuration(s.timing.Longest)
+	s.sendFromProcess("of b", true)
+	s.advanceWithoutB(wait - 1)
+	s.assertNotFenced()
 	if gs := s.group(); gs.Owner != "b" || gs.Epoch != epoch ||
 		!strings.Contains(strings.Join(s.notes, "\n"), "ended in order") {
 		t.Errorf("%+v, %v", gs, s.notes)
 	}
-	s.silent(1)
-	s.left()
+	s.advanceWithoutB(1)
+	s.assertNotFenced()
 	if gs := s.group(); gs.Owner != "c" || gs.Why.Rule != cluster.RuleNodeLost {
 		t.Errorf("not taken at the end of the lease: %+v", gs)
 	}
 }
 
 // Past the end of its lease nothing is known of it: where nobody can take the group, the policy says what is done.
-func TestAShutdownNoticeExpiresWithTheLease(t *testing.T) {
-	s := newStrip(t, "always")
-	s.owned()
+func TestShutdownNoticeExpiresWithLease(t *testing.T) {
+	s := newFencingFixture(t, "always")
+	s.assignToB()
 	s.commit(cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "c", Admin: cluster.AdminPaused}})
 	s.commit(cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "a", Admin: cluster.AdminPaused}})
-	s.says("of b", true)
-	s.silent(promised(s.timing.Longest) - 1)
-	s.left()
-	s.silent(1)
-	s.fenced()
+	s.sendFromProcess("of b", true)
+	s.advanceWithoutB(promiseDuration(s.timing.Longest) - 1)
+	s.assertNotFenced()
+	s.advanceWithoutB(1)
+	s.assertFenced()
 }
 
 // Every voter hears the shutdown notice: whoever leads next knows it.
-func TestTheNextLeaderKnowsTheShutdownNotice(t *testing.T) {
-	s := newStrip(t, "always")
-	s.owned()
-	s.says("of b", true)
+func TestShutdownNoticeSurvivesElection(t *testing.T) {
+	s := newFencingFixture(t, "always")
+	s.assignToB()
+	s.sendFromProcess("of b", true)
 	s.step(scheduler.Doubt{})
-	if !s.lead(t.Context()) {
+	if !s.establishLeadership(t.Context()) {
 		t.Fatal("the node does not lead again")
 	}
-	s.silent(3 * s.timing.Suspect)
-	s.left()
+	s.advanceWithoutB(3 * s.timing.Suspect)
+	s.assertNotFenced()
 }
 
 // The shutdown notice of a process is its own: whoever comes after it is fenced as usual, also when the shutdown
 // notice arrives late.
-func TestTheNextProcessEndsTheShutdownNotice(t *testing.T) {
-	s := newStrip(t, "always")
-	s.owned()
-	s.says("of b", true)
-	s.silent(2 * s.timing.Suspect)
-	late := s.process("of b", true)
-	s.says("next", false)
+func TestNewProcessClearsShutdownNotice(t *testing.T) {
+	s := newFencingFixture(t, "always")
+	s.assignToB()
+	s.sendFromProcess("of b", true)
+	s.advanceWithoutB(2 * s.timing.Suspect)
+	late := s.processHeartbeat("of b", true)
+	s.sendFromProcess("next", false)
 	s.decide(t.Context())
-	s.left()
-	s.hears("b", late)
-	s.silent(s.timing.Suspect + 1)
-	s.fenced()
+	s.assertNotFenced()
+	s.deliver("b", late)
+	s.advanceWithoutB(s.timing.Suspect + 1)
+	s.assertFenced()
 }
 
 // A shutdown notice helps where the lease is a proof, nowhere else.
-func TestAShutdownNoticeSettlesNoDoubt(t *testing.T) {
+func TestBlockedStopOverridesShutdownNotice(t *testing.T) {
 	for _, policy := range []string{"always", "when-unsure"} {
 		t.Run(policy, func(t *testing.T) {
-			s := newStrip(t, policy)
-			s.owned()
-			s.beats("b", func(b *heartbeat.Heartbeat) {
+			s := newFencingFixture(t, policy)
+			s.assignToB()
+			s.sendHeartbeat("b", func(b *heartbeat.Heartbeat) {
 				b.Ending = true
 				b.Report.Groups = map[string]cluster.GroupReport{"web": {Holding: true,
-					Obstacles: cluster.Obstacles{Blocked: "svc: process 12 is in state D"}}}
+					Blocked: "svc: process 12 is in state D"}}
 			})
 			if policy == "when-unsure" {
-				s.silent(s.timing.PauseTolerance())
-				s.left()
+				s.advanceWithoutB(s.timing.PauseTolerance())
+				s.assertNotFenced()
 			}
-			s.silent(s.timing.Suspect + 1)
-			s.fenced()
+			s.advanceWithoutB(s.timing.Suspect + 1)
+			s.assertFenced()
 		})
 	}
 }

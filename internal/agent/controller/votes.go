@@ -9,19 +9,19 @@ import (
 	"hacluster/raft/votes"
 )
 
-// transferAgain is the time between two attempts to transfer the leadership to the future only voter.
-const transferAgain = 2 * time.Second
+// transferInterval is the time between two attempts to transfer the leadership to the future only voter.
+const transferInterval = 2 * time.Second
 
 // MayStop handles the request of an agent process that is shutting down. The agent repeats it until the result is true.
 // Only the leader's loop grants a request, so that no change of voters relies on a node that was allowed to stop.
 func (m *Members) MayStop(node, process string) (bool, error) {
-	if m.c.since().IsZero() {
+	if m.c.leaderSince().IsZero() {
 		return false, ErrNotLeader
 	}
 	defer m.c.Kick()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.requests.Ask(node, process, m.c.cfg.Clock()), nil
+	return m.requests.Request(node, process, m.c.cfg.Clock()), nil
 }
 
 // Pending returns the next change of voters that this leader is waiting to make.
@@ -30,12 +30,12 @@ func (m *Members) Pending() votes.Plan {
 	if err != nil {
 		return votes.Plan{}
 	}
-	return votes.Pending(m.view(m.c.raft.State(), servers))
+	return votes.Pending(m.votesView(m.c.raft.State(), servers))
 }
 
 // changeVote executes one step of votes.Decide.
 func (m *Members) changeVote(ctx context.Context, st cluster.State, servers []raft.Server, mayChange bool) votes.Plan {
-	view := m.view(st, servers)
+	view := m.votesView(st, servers)
 	view.MayChange = mayChange
 	plan := votes.Decide(view)
 	m.mu.Lock()
@@ -53,31 +53,31 @@ func (m *Members) changeVote(ctx context.Context, st cluster.State, servers []ra
 			m.c.cfg.Log.Info("node votes no more", "node", plan.Demote)
 			m.c.Kick()
 		}
-	case plan.Transfer != "" && now.Sub(m.transferred) >= transferAgain:
-		m.transferred = now
+	case plan.Transfer != "" && now.Sub(m.lastTransfer) >= transferInterval:
+		m.lastTransfer = now
 		m.c.cfg.Log.Info("transferring the leadership to the future only voter", "node", plan.Transfer)
-		m.transfer(ctx, plan.Transfer)
+		m.transferLeadership(ctx, plan.Transfer)
 	}
-	m.c.warn("failed to change the voters", err)
+	m.c.logError("failed to change the voters", err)
 	return plan
 }
 
-// view describes the nodes of the Raft group as this leader knows them.
-func (m *Members) view(st cluster.State, servers []raft.Server) votes.View {
+// votesView describes the nodes of the Raft group as this leader knows them.
+func (m *Members) votesView(st cluster.State, servers []raft.Server) votes.View {
 	c, now := m.c, m.c.cfg.Clock()
-	v := votes.View{Self: c.cfg.Name, State: st, Lease: c.cfg.Timing().Patient}
+	v := votes.View{Self: c.cfg.Name, State: st, Lease: c.cfg.Timing.Current().Patient}
 	for _, s := range servers {
 		node, member := st.Nodes[s.Name]
 		if !member && s.Name != c.cfg.Name {
 			continue // about to be removed
 		}
 		r := c.cfg.Leases.Reports.Get(s.Name)
-		silent, _, _ := c.Silence(s.Name)
+		silent, _, _ := c.HeartbeatAge(s.Name)
 		n := votes.Node{HeartbeatAge: silent, Exiting: r.Ending,
 			Slot: votes.Slot{Name: s.Name, Voter: s.Voter, Witness: node.Role == cluster.RoleWitness,
-				Steady: c.steady(s.Name, promoteAfter), Caught: m.caughtUp(s.Name, st), Older: s.Older}}
+				Steady: c.isUpFor(s.Name, promotionDelay), CaughtUp: m.isCaughtUp(s.Name, st), RolledBack: s.Older}}
 		if !n.Steady {
-			n.Silent = silent
+			n.UnreachableFor = silent
 		}
 		if !r.At.IsZero() {
 			n.HeartbeatAge = now.Sub(r.At)
@@ -85,11 +85,11 @@ func (m *Members) view(st cluster.State, servers []raft.Server) votes.View {
 		if age := time.Since(node.Joined); age >= 0 { // earlier silence was that of a previous identity
 			n.HeartbeatAge = min(n.HeartbeatAge, age)
 		}
-		if now.Sub(r.At) < c.cfg.Timing().Suspect {
+		if now.Sub(r.At) < c.cfg.Timing.Current().Suspect {
 			n.Responding = max(1, now.Sub(r.Since))
 		}
 		if st.UsesDynamicQuorum() { // a second voter that cannot store or apply entries would stop the cluster
-			n.Caught = n.Caught && r.Applied >= st.Voters.Index && !r.Content().DiskFailing && !r.Received().Deaf(now)
+			n.CaughtUp = n.CaughtUp && r.Applied >= st.Voters.Index && !r.Content().DiskFailing && !r.Received().Deaf(now)
 		}
 		m.mu.Lock()
 		n.Shutdown, n.Waited = m.requests.Progress(s.Name, r.Process, r.Content().Leaving, now)

@@ -229,7 +229,7 @@ func (k *Keeper) applyEffects(effects lease.Effects) lease.Effects {
 	if effects.Heartbeat != nil && !k.sender.yields {
 		k.broadcast(*effects.Heartbeat)
 	}
-	if effects.Lease {
+	if effects.LeaseChanged {
 		k.publishLease()
 	}
 	if effects.Wake.Before(k.nextTick) || k.nextTick.IsZero() {
@@ -289,7 +289,7 @@ func (k *Keeper) SetReport(report cluster.Report) {
 	k.sender.report = report
 	if changed {
 		k.sender.version++
-		k.stepLocked(lease.News{})
+		k.stepLocked(lease.HeartbeatRequested{})
 	}
 }
 
@@ -299,10 +299,10 @@ func (k *Keeper) SetNeeds(n lease.Needs, yields bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.sender.yields = yields
-	n.Ending = k.needs.Ending
+	n.Exiting = k.needs.Exiting
 	if n != k.needs {
 		k.needs = n
-		k.stepLocked(lease.Needed{Needs: k.needs})
+		k.stepLocked(lease.NeedsChanged{Needs: k.needs})
 	}
 }
 
@@ -312,8 +312,8 @@ func (k *Keeper) ExtendForRestart(ctx context.Context) {
 	k.mu.Lock()
 	t := k.cfg.Timing()
 	enough := k.cfg.Clock().Add(t.Usable(t.Longest))
-	k.needs.Ending = true
-	k.stepLocked(lease.Needed{Needs: k.needs})
+	k.needs.Exiting = true
+	k.stepLocked(lease.NeedsChanged{Needs: k.needs})
 	k.mu.Unlock()
 	for {
 		k.mu.Lock()
@@ -341,7 +341,7 @@ func (k *Keeper) GraceUntil() time.Time {
 func (k *Keeper) LongestPromise() time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.machine.Longest()
+	return k.machine.LongestPromise()
 }
 
 // Abandon permanently stops renewing the lease. It is for an agent whose supervisor has died.

@@ -199,7 +199,7 @@ func TestAbandonStopsRenewals(t *testing.T) {
 	end := f.now.Add(f.Remaining())
 	f.Abandon()
 	f.advance(f.timing.Heartbeat)
-	f.Step(lease.News{})
+	f.Step(lease.HeartbeatRequested{})
 	if got := f.now.Add(f.Remaining()); !got.Equal(end) {
 		t.Errorf("the lease became longer by %v", got.Sub(end))
 	}

@@ -13,7 +13,7 @@ func TestMemberRefusalRevokesLease(t *testing.T) {
 	f := newFixture(t)
 	f.commit(cluster.Proposal{Command: cluster.UpsertNode{Node: "w", Info: &cluster.NodeState{ID: "w", Role: cluster.RoleWitness}}})
 	f.inherited.until = f.now.Add(time.Second)
-	refusal := Answer{Refusal: &lease.Refusal{Lost: f.st.Index + 1}}
+	refusal := Answer{Refusal: &lease.Refusal{TakeoverIndex: f.st.Index + 1}}
 	f.handleAnswer("w", &destination{}, Heartbeat{}, refusal)
 	if f.Remaining() == 0 {
 		t.Fatal("a witness has revoked the lease")
@@ -39,7 +39,7 @@ func TestReturningOwnerIsRefusedAndCountedOnce(t *testing.T) {
 	for range 2 {
 		stale.Number++
 		a, _ := f.HandleHeartbeat(t.Context(), "b", Heartbeat{Heartbeat: stale})
-		if a.Refusal == nil || a.Refusal.Lost != f.st.Index {
+		if a.Refusal == nil || a.Refusal.TakeoverIndex != f.st.Index {
 			t.Errorf("answer: %+v", a)
 		}
 		if got := f.MemberReturns() - before; got != 1 {

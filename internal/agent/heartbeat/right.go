@@ -52,7 +52,7 @@ func (k *Keeper) groupLease(group string, gs cluster.GroupState) (until, cleared
 	if !k.replica.isCaughtUp() || latest.Owner != k.cfg.Name || latest.Epoch != gs.Epoch {
 		return until, cleared, false
 	}
-	return k.machine.For(gs.Owner, gs.TakeoverIndex)
+	return k.machine.GroupLease(gs.Owner, gs.TakeoverIndex)
 }
 
 // Expiry returns when this node's lease for a group expires. It returns false if the lease does not cover the
@@ -75,7 +75,7 @@ func (k *Keeper) Renew(ctx context.Context, group string) (time.Time, error) {
 	for {
 		k.mu.Lock()
 		leaseChanged, gs := k.leaseChanged, k.replica.state.Groups[group]
-		k.stepLocked(lease.News{})
+		k.stepLocked(lease.HeartbeatRequested{})
 		k.mu.Unlock()
 		if gs.Owner != k.cfg.Name || gs.Phase != cluster.PhaseOwned {
 			return time.Time{}, errNotOwner

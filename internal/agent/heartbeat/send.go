@@ -69,7 +69,7 @@ func (k *Keeper) stopSending() {
 // broadcast records a heartbeat locally and sends it to every address of every other voter. The caller holds
 // Keeper.mu.
 func (k *Keeper) broadcast(h lease.Heartbeat) {
-	hb := Heartbeat{Heartbeat: h, Version: k.sender.version, Expired: k.machine.Expired(), Ending: k.needs.Ending}
+	hb := Heartbeat{Heartbeat: h, Version: k.sender.version, Expired: k.machine.Expired(), Ending: k.needs.Exiting}
 	hb.Running = k.stopwatch.Running()
 	report := k.sender.report
 	withReport := hb
@@ -135,7 +135,7 @@ func (k *Keeper) handleAnswer(voter string, to *destination, hb Heartbeat, a Ans
 	// A member may become leader, so it gets a missing report immediately. A witness does not, because a
 	// stolen one could request it endlessly.
 	if lacksReport && !witness {
-		k.stepLocked(lease.News{})
+		k.stepLocked(lease.HeartbeatRequested{})
 	}
 	if a.Closed && !witness { // a witness never leads, so only a stolen one would claim this
 		k.leader.ReportedClosed()

@@ -109,7 +109,7 @@ func (t *TimingStore) local() (lease.Timing, error) {
 		return t.Current(), nil
 	}
 	late, _ := t.Lateness.Slack()
-	return t.Current().Lifetimes(late)
+	return t.Current().WithoutFilter(late)
 }
 
 // DescribeLifetimeLayer describes the address lifetime as an enforcement layer, for the status. It is empty

@@ -103,7 +103,7 @@ func TestLongerPromisesRequireSavedTiming(t *testing.T) {
 
 // A node on a system without nftables has its own lease duration, and reports it.
 func TestLocalTimingWithoutFilter(t *testing.T) {
-	gate, err := lease.Derive(lease.Fast, lease.Gate, lease.Overrides{})
+	gate, err := lease.Derive(lease.Fast, lease.Filter, lease.Overrides{})
 	if err != nil {
 		t.Fatal(err)
 	}

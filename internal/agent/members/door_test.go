@@ -10,7 +10,7 @@ import (
 )
 
 func TestAllowUser(t *testing.T) {
-	d := &Authorizer{Membership: fixedState{Admitted: cluster.Admitted{Users: cluster.Users{"anna": {ID: "k2"}}}}}
+	d := &Authorizer{Membership: fixedState{Users: cluster.Users{"anna": {ID: "k2"}}}}
 	for name, c := range map[string]struct {
 		user pki.User
 		want bool

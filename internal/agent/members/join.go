@@ -57,14 +57,14 @@ func (r *Registrar) Join(ctx context.Context, req api.JoinRequest) (api.JoinResp
 			return api.JoinResponse{}, err
 		}
 	}
-	if err := r.Controller.Orders.Commit(ctx, cluster.Proposal{
+	if err := r.Controller.Commit(ctx, cluster.Proposal{
 		Command: cluster.UseToken{ID: grant.Token, Node: req.Name},
 		Reason: cluster.Reason{Rule: cluster.RuleNode,
 			Text: fmt.Sprintf("node %s joins with a token", req.Name)},
 	}); err != nil {
 		return api.JoinResponse{}, err
 	}
-	if err := r.Controller.Orders.Commit(ctx, grant.command(req)); err != nil {
+	if err := r.Controller.Commit(ctx, grant.command(req)); err != nil {
 		e := api.AsError(err)
 		if e.Untried { // the token is already spent, so a retry would fail
 			e.Untried = false
@@ -222,7 +222,7 @@ func (r *Registrar) CreateToken(ctx context.Context, req api.TokenRequest) (api.
 		description = fmt.Sprintf("token with which %s can come back, valid for %s", req.Rejoin, ttl)
 	}
 	token := pki.NewToken(r.Keys.CAFingerprint())
-	err := r.Controller.Orders.Commit(ctx, cluster.Proposal{
+	err := r.Controller.Commit(ctx, cluster.Proposal{
 		Command: cluster.CreateToken{
 			ID: token.ID,
 			Token: &cluster.Token{Hash: token.Hash(), Role: role, Rejoin: req.Rejoin,

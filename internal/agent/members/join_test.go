@@ -15,8 +15,8 @@ import (
 func TestRejoinInWrongRoleHintsAtRightRole(t *testing.T) {
 	token := pki.NewToken(strings.Repeat("0", 64))
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"witness": {Role: cluster.RoleWitness}},
-		Admitted: cluster.Admitted{Tokens: map[string]cluster.Token{token.ID: {Hash: token.Hash(),
-			Role: cluster.RoleWitness, Rejoin: "witness", Created: time.Now(), Expires: time.Now().Add(time.Hour)}}}}
+		Tokens: map[string]cluster.Token{token.ID: {Hash: token.Hash(),
+			Role: cluster.RoleWitness, Rejoin: "witness", Created: time.Now(), Expires: time.Now().Add(time.Hour)}}}
 	j := api.JoinRequest{Token: token.String(), Name: "witness", Role: cluster.RoleMember}
 	if _, _, refusal := (&Registrar{}).checkToken(st, j); refusal == nil || refusal.Hint != "join with --role witness" {
 		t.Errorf("got %+v", refusal)
@@ -39,7 +39,7 @@ func (fixedState) AddNonvoter(context.Context, string) error { return nil }
 func TestWitnessTokensAreLimited(t *testing.T) {
 	removed := cluster.State{Events: []cluster.Event{{Kind: string(cluster.CmdRemoveNode), Node: "w"}}}
 	many := cluster.State{Nodes: map[string]cluster.NodeState{"w": {Role: cluster.RoleWitness}},
-		Admitted: cluster.Admitted{Tokens: map[string]cluster.Token{}}}
+		Tokens: map[string]cluster.Token{}}
 	for range maxWitnessTokens {
 		many.Tokens[pki.NewID()] = cluster.Token{Rejoin: "w", Created: time.Now(), Expires: time.Now().Add(time.Minute)}
 	}

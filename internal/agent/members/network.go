@@ -50,7 +50,7 @@ type Network struct {
 	// break their connection.
 	Slow       *transport.Client
 	Server     transport.Server // handles the requests of other nodes
-	Ports      *controller.Ports
+	Ports      *controller.PortChecker
 	Redundancy *RedundancyMonitor
 
 	cfg          Config
@@ -68,7 +68,7 @@ func OpenNetwork(cfg Config) (*Network, error) {
 	n.Dialer = &transport.Dialer{Credentials: cfg.Credentials, Resolve: cfg.Directory.Resolve,
 		TrustedAddresses: cfg.Directory.RecordedAddresses, Allow: cfg.Authorizer.Allow, Timeout: rpcTimeout, DeadPeerTimeout: deadAfter, Paths: n.paths,
 		Hosts: cfg.Directory.hosts, RequestReverse: n.requestCallBack, Relays: n.relayCandidates, OnIndirect: func() { n.Ports.Kick() }}
-	n.Ports = controller.NewPorts(cfg.Directory.OtherNodes, n.CheckPort, cfg.OnChange)
+	n.Ports = controller.NewPortChecker(cfg.Directory, n, cfg.OnChange)
 	n.buildLinks()
 	n.Redundancy = &RedundancyMonitor{network: n, localIPs: cfg.Directory.IPs, onChange: cfg.OnChange}
 	n.configureServer()

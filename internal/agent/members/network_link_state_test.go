@@ -25,7 +25,7 @@ type sentReport struct {
 // sends, and the list of addresses that its kernel reports as down.
 func newTestLinkMonitor(t *testing.T) (l *LinkMonitor, sent chan sentReport, out *[]netip.Addr) {
 	t.Helper()
-	timing, err := lease.Derive(lease.Standard, lease.Gate, lease.Overrides{})
+	timing, err := lease.Derive(lease.Standard, lease.Filter, lease.Overrides{})
 	if err != nil {
 		t.Fatal(err)
 	}

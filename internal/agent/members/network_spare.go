@@ -120,7 +120,7 @@ func (m *RedundancyMonitor) Warnings() (out []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(m.absent) > 0 {
-		out = append(out, controller.AbsentWarning+joinAddresses(m.absent)+", at which the others call this node: if the "+
+		out = append(out, controller.MissingAddressPrefix+joinAddresses(m.absent)+", at which the others call this node: if the "+
 			"machine got another address, write that to `addresses` in had.toml and restart had; else give it back")
 	}
 	var where []string

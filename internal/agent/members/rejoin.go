@@ -34,13 +34,13 @@ func (r *Registrar) Admit(st cluster.State, req api.JoinRequest) (grant Grant, r
 		return grant, nil
 	}
 	grant.Replaces = old.ID
-	return grant, cmp.Or(r.Controller.Members.Spared(req.Name), r.checkOldIdentityGone(st, req.Name))
+	return grant, cmp.Or(r.Controller.Members.CheckNoFencing(req.Name), r.checkOldIdentityGone(st, req.Name))
 }
 
 // checkOldIdentityGone refuses a rejoin while the node's old identity may still hold a lease: it has sent a
 // heartbeat recently, or its groups have not been taken over.
 func (r *Registrar) checkOldIdentityGone(st cluster.State, name string) *api.Error {
-	silent, seen, ok := r.Controller.Silence(name)
+	silent, seen, ok := r.Controller.HeartbeatAge(name)
 	limit := 2 * r.Timing().Suspect
 	switch {
 	case !ok:

@@ -35,7 +35,7 @@ func (r *Registrar) AddUser(ctx context.Context, req api.AddUserRequest) (api.Re
 	}
 	reply := api.Reply{Message: fmt.Sprintf("user %s has the role %s", req.User, req.UserRole),
 		Cert: slices.Concat(cert, keys.caCert)}
-	return reply, r.Controller.Orders.Carry(ctx, req, cluster.Proposal{
+	return reply, r.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.UpsertUser{
 			Name: req.User,
 			User: &cluster.User{ID: id, Role: string(req.UserRole), Created: time.Now()},
@@ -56,7 +56,7 @@ func (r *Registrar) SetPassword(ctx context.Context, req api.SetPasswordRequest)
 	}
 	user.Password = req.Password
 	reply := api.Reply{Message: fmt.Sprintf("user %s has a new password", req.User)}
-	return reply, r.Controller.Orders.Carry(ctx, req, cluster.Proposal{
+	return reply, r.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.UpsertUser{Name: req.User, User: &user},
 		Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: reply.Message},
 	})
@@ -77,7 +77,7 @@ func (r *Registrar) RemoveUser(ctx context.Context, req api.RemoveUserRequest) (
 	}
 	reply := api.Reply{Message: "user " + req.User + " is removed; the certificate is refused from now on, and so are " +
 		"all join tokens made until now"}
-	return reply, r.Controller.Orders.Carry(ctx, req, cluster.Proposal{
+	return reply, r.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.RemoveUser{Name: req.User},
 		Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: "user " + req.User + " is removed"},
 	})

@@ -99,8 +99,8 @@ func TestAFailureIsMeasuredFromItsFirstSign(t *testing.T) {
 	now = now.Add(ms)
 	want := cluster.NodeDurations{MoveDurations: cluster.MoveDurations{Detected: 201 * ms}}
 	for range 2 {
-		if got := tell(cluster.GroupReport{Problem: cluster.Problem{Fault: cluster.FaultGivenUp,
-			Resource: "app"}}); got != want {
+		if got := tell(cluster.GroupReport{Fault: cluster.FaultGivenUp,
+			Resource: "app"}); got != want {
 			t.Errorf("%+v", got)
 		}
 		now = now.Add(time.Hour)
@@ -146,7 +146,7 @@ func TestADetectionNeedsNoFailure(t *testing.T) {
 		service.machine.Step(reconcile.ProbeCompleted{Result: health.Result{Probe: "web", Outcome: outcome, At: now,
 			Latency: 100 * ms}}, now, true)
 		now = now.Add(2 * time.Second)
-		got := tell(cluster.GroupReport{Problem: cluster.Problem{Fault: cluster.FaultUnhealthy, Resource: "app"}})
+		got := tell(cluster.GroupReport{Fault: cluster.FaultUnhealthy, Resource: "app"})
 		if got.Detected != 2100*ms {
 			t.Errorf("%s: %+v", outcome, got)
 		}
@@ -166,12 +166,12 @@ func TestWhatWentOnHadNoOutage(t *testing.T) {
 		app.machine.Step(reconcile.StatusReceived{Query: app.machine.NextQuery(),
 			Status: resources.Status{Running: true, Since: now.Add(-c.begun)}}, now, true)
 		dark := cluster.QuorumLoss{Since: now.Add(-time.Minute)}
-		for told, f := range map[bool]cluster.Failures{true: {QuorumLoss: &dark}, false: {}} {
+		for told, f := range map[bool]*cluster.QuorumLoss{true: &dark, false: nil} {
 			web := cluster.GroupReport{Resources: map[string]cluster.ResourceReport{
 				"app": {State: cluster.StateOnline, Since: now}}}
 			report := cluster.Report{Groups: map[string]cluster.GroupReport{"web": web},
 				Leaderless: cluster.Leaderless{Since: dark.Since, Until: now}}
-			AddStartTimes(report, cluster.State{Groups: map[string]cluster.GroupState{"web": {Failures: f}}}, []*Runner{app})
+			AddStartTimes(report, cluster.State{Groups: map[string]cluster.GroupState{"web": {QuorumLoss: f}}}, []*Runner{app})
 			if got := report.Groups["web"].Resources["app"].Since; got.IsZero() == c.since {
 				t.Errorf("%s, reported by the leader %v: online since %v", name, told, got)
 			}

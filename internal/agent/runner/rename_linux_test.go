@@ -15,13 +15,13 @@ func TestARenamedServiceRunsOn(t *testing.T) {
 	text := func(group, resource string) cluster.State {
 		text := "name = \"idm\"\n[[group]]\nname = \"" + group + "\"\n[[group.resource]]\nname = \"" + resource +
 			"\"\ntype = \"process\"\ncommand = [\"/bin/sleep\", \"1000\"]\n"
-		return cluster.State{Configured: cluster.Configured{ConfigText: text},
+		return cluster.State{ConfigText: text,
 			Nodes: map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}}}
 	}
 	s := newSet(t)
 	s.Parse = func(st cluster.State) (config.Cluster, error) {
 		return config.ParseCluster("cluster.toml", []byte(st.ConfigText),
-			config.Environment{KernelLease: lease.Gate, AlreadyApplied: true})
+			config.Environment{KernelLease: lease.Filter, AlreadyApplied: true})
 	}
 	defer s.Close()
 	st := text("web", "app")

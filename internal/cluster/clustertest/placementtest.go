@@ -51,7 +51,7 @@ func Apply(t *testing.T, s cluster.State, c cluster.Proposal) cluster.State {
 
 // ThreeNodes has two members and a witness, and the group web with that owner; empty: none.
 func ThreeNodes(owner string) cluster.State {
-	s := cluster.State{Identity: cluster.Identity{Cluster: "prod", ID: "c1"},
+	s := cluster.State{Cluster: "prod", ID: "c1",
 		Nodes: map[string]cluster.NodeState{"n1": {ID: "id1", Role: cluster.RoleMember, Admin: cluster.AdminUp},
 			"n2": {ID: "id2", Role: cluster.RoleMember, Admin: cluster.AdminPaused},
 			"w1": {ID: "id3", Role: cluster.RoleWitness, Admin: cluster.AdminUp}},

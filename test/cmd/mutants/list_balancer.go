@@ -20,7 +20,7 @@ var balancerMutants = []weakening{
 	{"balancer-nobody-left", "a drained node gets no requests though no other one serves", "case false:",
 		tests("internal/balancer", "TestADrainedNodeServesWhenNoOtherOneDoes")},
 	{"balancer-all-restart", "the second Tomcat restarts for new settings while httpd still avoids the first one",
-		`why = ""`, tests("internal/agent/controller", "TestClientsDelayPlannedStepsOnly")},
+		`why = ""`, tests("internal/agent/controller", "TestBalancersDelayOnlyPlannedSteps")},
 	{"balancer-delays-failover", "a group stays on a drained node where its service has failed, because of clients",
-		"if true {", tests("internal/agent/controller", "TestClientsDelayPlannedStepsOnly")},
+		"if true {", tests("internal/agent/controller", "TestBalancersDelayOnlyPlannedSteps")},
 }

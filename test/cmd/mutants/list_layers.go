@@ -123,7 +123,7 @@ var storeMutants = []weakening{
 	{"maintained-moves", "a group moves away from what an administrator works on",
 		"m, _ := (*placement.Maintenance)(nil), owner", tests("internal/scheduler", "TestScenarios")},
 	{"planned-twice", "a planned move takes place after it was cancelled", "if false {",
-		tests("internal/cluster", "TestAPlanIsCarriedOutOnce")},
+		tests("internal/cluster", "TestPlanIsCarriedOutOnce")},
 	{"planned-late", "a planned move takes place hours late, when nobody expects it", "case false:",
 		tests("internal/scheduler", "TestScenarios")},
 	{"deleted-record", "a program whose pid file was deleted is not looked for when an agent starts",

@@ -7,7 +7,7 @@ var notifyMutants = []weakening{
 		"if s.at < known && s.at-known >= placement.MaxEvents/2 {",
 		tests("internal/notify", "TestTheNextLeaderGoesOnWhereTheLastOneWas")},
 	{"told-backwards", "a leader that was deposed sets a receiver back, and everything since is told again",
-		"if !known {", tests("internal/cluster", "TestWhereReceiversAre")},
+		"if !known {", tests("internal/cluster", "TestAdvanceReceiver")},
 	{"told-without-bound", "a receiver that was down for a day gets everything at once",
 		"if more := 0; more > 0 {", tests("internal/notify", "TestADeadReceiverHoldsNothingUp")},
 	{"refused-blocks", "a message that a receiver refuses holds up all that follow",
