@@ -37,32 +37,23 @@ const (
 	manyResourcesMaxDelay = 300 * time.Millisecond
 )
 
-// Config of an Actor. All fields are required.
-type Config struct {
-	nodeName string // this one
-	bootID   string // id of this boot of the machine
+// reconciler runs the reconcile loop: it starts and stops the local resources so that they match the replicated
+// state, within the limits of this node's lease.
+type reconciler struct {
+	node     *Node
+	nodeName string
+	bootID   string // changes when the machine reboots
 	clock    clock.Clock
 	log      *slog.Logger
-	State    func() cluster.State
-	waker    *waker
 
-	leases   *heartbeat.Keeper
-	timing   *heartbeat.TimingStore
-	runners  *runner.Set
-	vips     *vipSet
-	deadline *supervisorDeadline
-	steps    *stepQueue
-
-	// called when this node follows another configuration; nil: it cannot read that one, and has none from before
-	Configured func(cluster.State, *config.Cluster)
-	Report     func(*cluster.Report) // adds what other parts know of this node to its report
-	Fail       func(error)           // ends the node
-}
-
-// reconciler executes this node's part of the decisions about the groups.
-type reconciler struct {
-	Config
-	checkpoint *checkpointStore // set before Loop
+	waker      *waker
+	leases     *heartbeat.Keeper
+	timing     *heartbeat.TimingStore
+	runners    *runner.Set
+	vips       *vipSet
+	deadline   *supervisorDeadline
+	steps      *stepQueue
+	checkpoint *checkpointStore // set by loadCheckpoint
 	phases     runner.PhaseTimer
 
 	lastPass           atomic.Pointer[fullPass]
@@ -73,10 +64,13 @@ type reconciler struct {
 	lastProgress       atomic.Int64 // boot time of the newest round, ns since the clock's base
 }
 
-// New makes an actor. It does nothing before Loop.
-func New(c Config) *reconciler {
-	c.vips.runners = c.runners
-	return &reconciler{Config: c, phases: runner.PhaseTimer{Node: c.nodeName, Clock: c.clock}}
+func newReconciler(n *Node) *reconciler {
+	return &reconciler{node: n, nodeName: n.id.Name, bootID: clock.StartID(), clock: n.clock, log: n.log, waker: n.waker, leases: n.leases, timing: n.timing, runners: n.runners, vips: n.vips, deadline: n.deadline, steps: n.steps, phases: runner.PhaseTimer{Node: n.id.Name, Clock: n.clock}}
+}
+
+// loadCheckpoint restores what the previous process knew about the running resources. It must be called before run.
+func (a *reconciler) loadCheckpoint(dir, clusterID string, snapshot cluster.State) {
+	a.checkpoint, a.runners.SavedOutdated = openCheckpointStore(dir, clusterID, snapshot, a.log)
 }
 
 // sinceLastPass returns the time since the loop last completed a pass.
@@ -161,9 +155,9 @@ func (a *reconciler) runPass() time.Time {
 	if left := a.leases.Remaining(); left > 0 && a.leases.IsAbandoned() {
 		return a.clock().Add(left) // until the expiry, killed resources stay down and the VIPs stay in place
 	}
-	began, st := a.clock(), a.State()
+	began, st := a.clock(), a.node.state()
 	caughtUp, _ := a.leases.CaughtUp() // read before the lease, so that a change in between causes another pass
-	wasBehind := a.checkpoint.now != nil
+	wasBehind := !a.checkpoint.caughtUp
 	st, behind := a.checkpoint.effectiveState(st, caughtUp)
 	if err := st.Check(); err != nil {
 		a.stopOnBrokenInvariant(err)
@@ -199,11 +193,11 @@ func (a *reconciler) applyConfig(st cluster.State, behind, wasBehind bool) (newC
 	c, news := a.runners.LoadConfig(st)
 	if !news && !a.hasConfig && a.unreadableVersion != st.ConfigVersion {
 		a.unreadableVersion = st.ConfigVersion
-		a.Configured(st, nil)
+		a.node.onConfigChange(st, nil)
 	}
 	if news {
 		a.hasConfig = true
-		a.Configured(st, &c)
+		a.node.onConfigChange(st, &c)
 		a.timing.Update(c.Timing, a.leases)
 		a.vips.filter.Follow(c.KernelLease != config.KernelAddress, a.timing.Local().Layer == lease.Filter, a.leases.LongestPromise())
 	}
@@ -279,7 +273,7 @@ func (a *reconciler) completeReport(r *cluster.Report, st cluster.State, caughtU
 		a.phases.Enable()
 	}
 	a.phases.AddToReport(*r, st, a.runners.All())
-	a.Report(r)
+	a.node.addToReport(r)
 	runner.AddStartTimes(*r, st, a.runners.All())
 }
 
@@ -321,5 +315,5 @@ func (a *reconciler) handleSuspend() bool {
 func (a *reconciler) stopOnBrokenInvariant(err error) {
 	a.log.Error("an invariant of the replicated state is broken; giving up all addresses and stopping", "err", err)
 	a.vips.releaseAll()
-	a.Fail(err)
+	a.node.fail(err)
 }

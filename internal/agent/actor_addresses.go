@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -14,10 +15,10 @@ import (
 
 	"hacluster/internal/agent/address"
 	"hacluster/internal/agent/heartbeat"
+	"hacluster/internal/agent/members"
 	"hacluster/internal/agent/runner"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
 	"hacluster/internal/reconcile"
 	"hacluster/resources"
 	"hacluster/vip"
@@ -31,66 +32,111 @@ type vipDriver struct {
 	conns *address.Connections
 }
 
-// AddressConfig of Addresses. All fields are required.
-type AddressConfig struct {
-	nodeName string       // this one
-	IPs      []netip.Addr // of this node, at which it listens
-	clock    clock.Clock
-	log      *slog.Logger
-	State    func() cluster.State
-	Timing   func() lease.Timing
-	stack    *stack.Stack
-	filter   *address.KeeperOfGate
-	leases   *heartbeat.Keeper
-	tickles  *address.Teller
-	Record   func(cluster.Step) // writes to the cluster's history
-	Wake     func()             // of the act loop
-	Go       func(func())       // starts a goroutine that the node waits for when it ends
-}
-
-// vipSet are the floating addresses of this node, with the handling of their connections.
+// vipSet creates the drivers of this node's virtual IPs, and does the work that concerns all of them together.
 type vipSet struct {
-	AddressConfig
+	nodeName   string
+	clock      clock.Clock
+	log        *slog.Logger
+	directory  *members.Directory
+	timing     *heartbeat.TimingStore
+	leases     *heartbeat.Keeper
+	steps      *stepQueue
+	waker      *waker
+	goroutines *sync.WaitGroup // the agent waits for these when it stops
+	runners    *runner.Set     // holds the drivers; set later, because it needs newDriver
 
-	runners            *runner.Set // has them as resources
-	keeper             address.Keeper
-	limiter            address.Limiter
-	addRate            *rate.Limiter
-	forwardingPrepared map[string]uint64   // group -> epoch whose connections this node will forward; only the act loop uses it
-	muted              map[netip.Addr]bool // see mute; only the act loop uses it
-	kernelChanged      atomic.Bool         // the kernel reported a change of addresses or links
-	memberReturns      uint64              // leases.Keeper.Returns in the previous round; only the act loop uses it
+	stack        *stack.Stack
+	filter       *address.KeeperOfGate
+	tickles      *address.Teller
+	keeper       address.Keeper  // renews the filter entries and the address lifetimes
+	limiter      address.Limiter // limits how many VIPs change at a time
+	addRate      *rate.Limiter   // limits how many VIPs are added per second
+	announceRate *rate.Limiter   // limits announceAgain
 
-	snapshot atomic.Pointer[[]vipDriver] // in the newest round, for those outside of the act loop
+	// Only the reconcile loop uses these fields.
+	forwardingPrepared map[string]uint64   // group -> latest epoch handled by prepareForwarding
+	muted              map[netip.Addr]bool // see muteExpired
+	memberReturns      uint64              // leases.MemberReturns in the previous pass
 
-	announceRate *rate.Limiter // limits announceAgain
+	kernelChanged atomic.Bool                 // addresses or links have changed since the previous pass
+	snapshot      atomic.Pointer[[]vipDriver] // the drivers in the latest pass, for other goroutines
 }
 
-// NewAddresses makes no address yet: see Driver.
-func NewAddresses(c AddressConfig) *vipSet {
-	return &vipSet{AddressConfig: c, limiter: address.NewLimiter(), addRate: address.NewAddRate(),
-		forwardingPrepared: map[string]uint64{}, announceRate: rate.NewLimiter(rate.Every(time.Second), 1),
-		keeper: address.Keeper{VIPs: c.stack.VIPs, Gate: c.filter, Clock: c.clock, Log: c.log, Go: c.Go}}
+func newVIPSet(n *Node, filter *address.KeeperOfGate, tickles *address.Teller) *vipSet {
+	return &vipSet{
+		nodeName:   n.id.Name,
+		clock:      n.clock,
+		log:        n.log,
+		directory:  n.directory,
+		timing:     n.timing,
+		leases:     n.leases,
+		steps:      n.steps,
+		waker:      n.waker,
+		goroutines: &n.goroutines,
+		stack:      n.stack,
+		filter:     filter,
+		tickles:    tickles,
+		keeper: address.Keeper{
+			VIPs:  n.stack.VIPs,
+			Gate:  filter,
+			Clock: n.clock,
+			Log:   n.log,
+			Go:    n.goroutines.Go,
+		},
+		limiter:            address.NewLimiter(),
+		addRate:            address.NewAddRate(),
+		announceRate:       rate.NewLimiter(rate.Every(time.Second), 1),
+		forwardingPrepared: map[string]uint64{},
+	}
 }
 
 // newDriver creates the driver of a virtual IP.
 func (s *vipSet) newDriver(group string, r runner.Address) resources.Driver {
 	spec := vip.Spec{Group: group, Resource: r.Name, Address: r.Spec.Address, Interface: r.Spec.Interface}
 	log := s.log.With("group", group, "resource", r.Name)
-	conns := address.NewOfDrain(address.ConfigOfDrain{Spec: spec, VIPs: s.stack.VIPs, Gate: s.filter, Forwards: s.stack.Forwarder,
-		Conns: s.stack.Conns, Node: s.nodeName, Clock: s.clock, Log: log, Wake: s.Wake,
-		Plan: func() (cluster.GroupState, bool) { return s.drainPlan(group) }})
-	c := address.Config{Spec: spec, VIPs: s.stack.VIPs, ARP: s.stack.ARP, Gate: s.filter, Clock: s.clock, Log: log,
-		Wake: s.Wake, CarrierDelay: func() time.Duration { return s.Timing().CarrierDelay() },
-		Lease:  address.Lease{Until: s.leases.Expiry, Fresh: s.leases.Renew, Proven: s.leases.WasHeldByLastOwner},
-		Record: s.Record, Limiter: s.limiter, Possible: r.PossibleOwner, Born: r.AddedAtEpoch, Drain: conns,
-		AddRate: s.addRate, Own: slices.Contains(s.IPs, r.Spec.Address.Addr())}
-	//safeguard:tickle-switched-on
-	if r.Spec.Tickle {
-		c.Tickle = address.NewClients(address.ClientsConfig{Spec: spec, VIPs: s.stack.VIPs, Conns: s.stack.Conns, Gate: s.filter,
-			Until: s.leases.Expiry, Clock: s.clock, Log: log, Lost: s.tickles.Lost})
+	conns := address.NewOfDrain(address.ConfigOfDrain{
+		Spec:     spec,
+		VIPs:     s.stack.VIPs,
+		Gate:     s.filter,
+		Forwards: s.stack.Forwarder,
+		Conns:    s.stack.Conns,
+		Node:     s.nodeName,
+		Clock:    s.clock,
+		Log:      log,
+		Wake:     s.waker.Wake,
+		Plan:     func() (cluster.GroupState, bool) { return s.drainPlan(group) },
+	})
+	c := address.Config{
+		Spec:         spec,
+		VIPs:         s.stack.VIPs,
+		ARP:          s.stack.ARP,
+		Gate:         s.filter,
+		Clock:        s.clock,
+		Log:          log,
+		Wake:         s.waker.Wake,
+		CarrierDelay: func() time.Duration { return s.timing.Current().CarrierDelay() },
+		Lease:        address.Lease{Until: s.leases.Expiry, Fresh: s.leases.Renew, Proven: s.leases.WasHeldByLastOwner},
+		Record:       s.steps.add,
+		Limiter:      s.limiter,
+		Possible:     r.PossibleOwner,
+		Born:         r.AddedAtEpoch,
+		Drain:        conns,
+		AddRate:      s.addRate,
+		Own:          slices.Contains(s.directory.IPs, r.Spec.Address.Addr()),
 	}
-	return vipDriver{address.New(c), conns}
+	if r.Spec.Tickle {
+		c.Tickle = address.NewClients(address.ClientsConfig{
+			Spec:  spec,
+			VIPs:  s.stack.VIPs,
+			Conns: s.stack.Conns,
+			Gate:  s.filter,
+			Until: s.leases.Expiry,
+			Clock: s.clock,
+			Log:   log,
+			Lost:  s.tickles.Lost,
+		})
+	}
+	return vipDriver{Address: address.New(c), conns: conns}
 }
 
 // drivers returns the drivers of all VIPs in the current configuration, whether online or not.
@@ -106,7 +152,7 @@ func (s *vipSet) drivers() (out []vipDriver) {
 // drainPlan returns the state of a group, including the current plan for draining its connections. known is
 // false while this node's copy of the state may be stale.
 func (s *vipSet) drainPlan(group string) (gs cluster.GroupState, known bool) {
-	st := s.State()
+	st := s.directory.State()
 	known, _ = s.leases.CaughtUp()
 	return address.Planned(&st, group), known
 }
@@ -116,11 +162,12 @@ func (s *vipSet) drainPlan(group string) (gs cluster.GroupState, known bool) {
 func (s *vipSet) prepareForwarding(st cluster.State) {
 	// order-free: each group is handled independently
 	for name, gs := range st.Groups {
-		if d := gs.Drain; d == nil || gs.Phase != cluster.PhaseReleasing || d.To != s.nodeName || s.forwardingPrepared[name] == gs.Epoch {
+		drainsToThisNode := gs.Phase == cluster.PhaseReleasing && gs.Drain != nil && gs.Drain.To == s.nodeName
+		if !drainsToThisNode || s.forwardingPrepared[name] == gs.Epoch {
 			continue
 		}
 		s.forwardingPrepared[name] = gs.Epoch
-		s.Go(func() {
+		s.goroutines.Go(func() {
 			if err := s.stack.Forwarder.Ready(); err != nil {
 				s.log.Warn("setting up the forwarding of connections", "err", err)
 			}
@@ -151,8 +198,13 @@ func (s *vipSet) maintain(st cluster.State, local reconcile.Local,
 		owned := gs.Owner == s.nodeName && gs.Phase == cluster.PhaseOwned
 		a.Miss(local.Resources[group][resource].State, owned, leased)
 		mine := owned && released[group] < gs.Epoch
-		all = append(all, address.Kept{Address: a.Address, Runner: r, Leased: leased, Mine: mine,
-			Wanted: mine && !gs.Offline && !gs.IsResourceOffline(resource, s.nodeName)})
+		all = append(all, address.Kept{
+			Address: a.Address,
+			Runner:  r,
+			Leased:  leased,
+			Mine:    mine,
+			Wanted:  mine && !gs.Offline && !gs.IsResourceOffline(resource, s.nodeName),
+		})
 		if a.Tickle != nil {
 			tickled = append(tickled, a.Spec)
 		}
@@ -180,8 +232,12 @@ func (s *vipSet) announceAfterReturn() {
 // announceAgain restarts the announcements of the VIPs that this node holds, at most once per second. The
 // series lasts several seconds, so it also covers the calls that are ignored. Any goroutine may call it.
 func (s *vipSet) announceAgain() {
-	if kept := s.snapshot.Load(); kept != nil && s.announceRate.Allow() {
-		for _, a := range *kept {
+	drivers := s.snapshot.Load()
+	if drivers == nil {
+		return
+	}
+	if s.announceRate.Allow() {
+		for _, a := range *drivers {
 			a.AnnounceAgain()
 		}
 	}
@@ -191,14 +247,20 @@ func (s *vipSet) announceAgain() {
 // node may have them by now, and a flush of the nftables rules would remove the filter (S1). A VIP is unmuted
 // when it is removed, or before the filter opens again. filtered is true if the filter enforces the lease.
 func (s *vipSet) muteExpired(all []address.Kept, filtered bool) {
-	now, muted := s.clock(), map[netip.Addr]bool{}
+	now := s.clock()
+	muted := map[netip.Addr]bool{}
 	var err error
 	for _, k := range all {
 		addr := k.Spec.Address.Addr()
-		if waits := s.muted[addr] || filtered && k.Mine && !k.Leased.IsZero(); !waits || k.Leased.After(now) {
+		if k.Leased.After(now) {
 			continue
 		}
-		if gone := k.Runner != nil && !k.Snapshot().Running && !k.Lingers(); gone {
+		awaitsNextLease := filtered && k.Mine && !k.Leased.IsZero()
+		if !awaitsNextLease && !s.muted[addr] {
+			continue
+		}
+		removed := k.Runner != nil && !k.Snapshot().Running && !k.Lingers()
+		if removed {
 			continue
 		}
 		if !s.muted[addr] && err == nil { // stop after the first error: an old kernel refuses every attempt
@@ -243,8 +305,8 @@ func (s *vipSet) addToReport(report cluster.Report) {
 
 // resetDrainingConns resets the connections that are still draining on this node. Any goroutine may call it.
 func (s *vipSet) resetDrainingConns() {
-	if kept := s.snapshot.Load(); kept != nil {
-		for _, a := range *kept {
+	if drivers := s.snapshot.Load(); drivers != nil {
+		for _, a := range *drivers {
 			a.conns.Cut()
 		}
 	}
@@ -290,7 +352,7 @@ func (s *vipSet) releaseAll() {
 func (s *vipSet) watchKernel(ctx context.Context, onLinkChange func()) {
 	changed := func() {
 		s.kernelChanged.Store(true)
-		s.Wake()
+		s.waker.Wake()
 	}
 	recheck := time.AfterFunc(time.Hour, changed) // no event reports that an interface has stayed down
 	defer recheck.Stop()

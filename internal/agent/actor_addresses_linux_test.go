@@ -1,12 +1,12 @@
 package agent
 
 import (
-	"log/slog"
 	"net/netip"
 	"testing"
 
 	"hacluster/internal/agent/address"
 	"hacluster/internal/agent/heartbeat"
+	"hacluster/internal/agent/members"
 	"hacluster/internal/agent/runner"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
@@ -17,8 +17,9 @@ import (
 // With tickle = false, the clients of a lost owner are left to their own timeouts.
 func TestTickleCanBeSwitchedOff(t *testing.T) {
 	b := newTestAddress(t)
-	all := NewAddresses(AddressConfig{nodeName: "a", log: slog.New(slog.DiscardHandler), clock: clock.Now, stack: b.Stack,
-		filter: b.Gate, tickles: address.NewOfTickle(address.ConfigOfTickle{}), leases: &heartbeat.Keeper{}})
+	n := &Node{log: discard(), clock: clock.Now, stack: b.Stack, leases: &heartbeat.Keeper{},
+		directory: &members.Directory{}}
+	all := newVIPSet(n, b.Gate, address.NewOfTickle(address.ConfigOfTickle{}))
 	for _, on := range []bool{true, false} {
 		r := config.Resource{ResourcePolicy: cluster.ResourcePolicy{Name: "ip", Address: true},
 			Spec: resources.Spec{Address: netip.MustParsePrefix("198.18.0.101/24"), Tickle: on}}

@@ -26,6 +26,7 @@ type Supervisor interface {
 	Actions() []supervisor.Action     // returns what the supervisor has done since the last call
 }
 
+// noSupervisor is the Supervisor of an agent that runs without one.
 type noSupervisor struct{}
 
 func (noSupervisor) Deadline(time.Time)                     {}
@@ -77,15 +78,18 @@ func (d *supervisorDeadline) holding(groups map[string]bool, leased map[string]t
 // send sends the supervisor the deadline if it has changed.
 func (d *supervisorDeadline) send(h deadline.Holding, now time.Time) {
 	if !h.Lease.IsZero() && d.filter.Ends(true) {
+		// The filter enforces the lease, so the supervisor is only a backup and may act later.
 		h.Backup = address.Backup
 	}
-	switch until, send := d.agent.Step(h, now); {
-	case !send:
-	case until.After(h.Lease):
+	until, changed := d.agent.Step(h, now)
+	if !changed {
+		return
+	}
+	if until.After(h.Lease) {
 		// The suspend time is that at the start of this pass. The lease was read later, so the supervisor
 		// notices any suspend since then.
 		d.supervisor.Backup(until, h.Lease, d.suspend.Total())
-	default:
+	} else {
 		d.supervisor.Deadline(until)
 	}
 }
@@ -96,4 +100,19 @@ func (d *supervisorDeadline) enforcementWarning() string {
 		return "no supervisor stands behind its agent (had run --alone)"
 	}
 	return ""
+}
+
+// heldUntil returns the earliest lease expiry among the held groups, and whether any group is held. The time
+// is zero if none of them has a lease.
+func heldUntil(holding map[string]bool, leased map[string]time.Time) (until time.Time, held bool) {
+	for group, here := range holding {
+		if !here {
+			continue
+		}
+		held = true
+		if end, ok := leased[group]; ok {
+			until = clock.Earliest(until, end)
+		}
+	}
+	return until, held
 }

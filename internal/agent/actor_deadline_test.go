@@ -34,8 +34,8 @@ func TestAgentWithoutConfigKeepsSupervisorArmed(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			recorder := &recordingSupervisor{}
-			a := &reconciler{Config: Config{clock: clock.Now, runners: runner.NewSet(runner.SetConfig{}),
-				leases: &heartbeat.Keeper{}, deadline: newSupervisorDeadline(recorder, nil, nil)}, hasConfig: c.config == 1}
+			a := &reconciler{clock: clock.Now, runners: runner.NewSet(runner.SetConfig{}),
+				leases: &heartbeat.Keeper{}, deadline: newSupervisorDeadline(recorder, nil, nil), hasConfig: c.config == 1}
 			a.armDeadline(cluster.State{ConfigVersion: c.config},
 				reconcile.Result{Local: reconcile.Local{Stale: !c.ready}})
 			if len(recorder.deadlines) != c.want || len(recorder.deadlines) > 0 && !recorder.deadlines[0].IsZero() {

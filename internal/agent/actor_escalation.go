@@ -23,39 +23,45 @@ type stepQueue struct {
 func newStepQueue(wake func()) *stepQueue { return &stepQueue{wake: wake} }
 
 // add queues a step. If the queue is full, as may happen without a leader, the oldest step is dropped.
-func (l *stepQueue) add(s cluster.Step) {
-	l.mu.Lock()
-	l.steps = append(l.steps, s)
-	//safeguard:escalation-grows
-	l.steps = slices.Clone(l.steps[max(0, len(l.steps)-cluster.MaxSteps):])
-	l.mu.Unlock()
-	l.wake()
+func (q *stepQueue) add(s cluster.Step) {
+	q.mu.Lock()
+	q.steps = append(q.steps, s)
+	q.steps = slices.Clone(q.steps[max(0, len(q.steps)-cluster.MaxSteps):])
+	q.mu.Unlock()
+	q.wake()
 }
 
-// addSupervisorActions notes the actions of the supervisor. At the end of a lease both remove the addresses: if the agent had begun
-// before, there is nothing to report.
-func (l *stepQueue) addSupervisorActions(told []supervisor.Action, gaveUp func(a netip.Addr, before time.Time) bool) {
-	for _, t := range told {
-		if t.Killed {
-			l.add(cluster.Step{Kind: cluster.StepKilled, Why: t.Why, At: t.At})
+// addSupervisorActions queues what the supervisor has done. When a lease expires, both processes remove the VIPs. That
+// is reported only if the agent was late.
+func (q *stepQueue) addSupervisorActions(actions []supervisor.Action,
+	removedByAgent func(a netip.Addr, before time.Time) bool) {
+	for _, action := range actions {
+		if action.Killed {
+			q.add(cluster.Step{Kind: cluster.StepKilled, Why: action.Why, At: action.At})
 			continue
 		}
-		if len(t.Removed) > 0 && !slices.ContainsFunc(t.Removed, func(a netip.Addr) bool { return !gaveUp(a, t.At) }) {
+		agentWasLate := slices.ContainsFunc(action.Removed, func(a netip.Addr) bool { return !removedByAgent(a, action.At) })
+		if len(action.Removed) > 0 && !agentWasLate {
 			continue
 		}
-		l.add(cluster.Step{Group: t.Group, Resource: t.Resource, Kind: cluster.StepSupervisor, Why: t.Why, At: t.At})
+		q.add(cluster.Step{
+			Group:    action.Group,
+			Resource: action.Resource,
+			Kind:     cluster.StepSupervisor,
+			Why:      action.Why,
+			At:       action.At,
+		})
 	}
 }
 
 // pending drops the steps that st has recorded for node, and returns the rest.
-func (l *stepQueue) pending(st cluster.State, node string) []cluster.Step {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	//safeguard:escalation-repeats
+func (q *stepQueue) pending(st cluster.State, node string) []cluster.Step {
+	q.mu.Lock()
+	defer q.mu.Unlock()
 	//safeguard:escalation-forgets
-	l.steps = slices.DeleteFunc(l.steps, func(s cluster.Step) bool { return st.HasRecorded(node, s) })
-	if len(l.steps) == 0 {
+	q.steps = slices.DeleteFunc(q.steps, func(s cluster.Step) bool { return st.HasRecorded(node, s) })
+	if len(q.steps) == 0 {
 		return nil // an empty slice would differ from the previous report, which would be sent again
 	}
-	return slices.Clone(l.steps)
+	return slices.Clone(q.steps)
 }

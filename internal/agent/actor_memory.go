@@ -28,25 +28,25 @@ type checkpoint struct {
 
 // checkpointStore holds the checkpoint of the previous process, and saves checkpoints for the next one.
 type checkpointStore struct {
-	dir     string
-	log     *slog.Logger
-	initial cluster.State   // loaded at startup and never changed
-	now     *cluster.State  // this process has reached the end of its log; used only by the reconcile loop
-	pending chan checkpoint // holds the checkpoint that is waiting to be written
+	dir      string
+	log      *slog.Logger
+	initial  cluster.State   // loaded at startup and never changed
+	caughtUp bool            // this process has reached the end of its log; used only by the reconcile loop
+	pending  chan checkpoint // holds the checkpoint that is waiting to be written
 }
 
 // openCheckpointStore loads the checkpoint from dir, and also returns its Former field. If there is no valid
 // checkpoint for this cluster, it uses snapshot, the state of the latest Raft snapshot.
 func openCheckpointStore(dir, clusterID string, snapshot cluster.State, log *slog.Logger) (*checkpointStore, map[string]string) {
-	m := &checkpointStore{dir: dir, log: log, pending: make(chan checkpoint, 1)}
-	last := m.load(clusterID, snapshot)
-	m.initial, m.now = last.State, &m.initial
-	return m, last.Former
+	s := &checkpointStore{dir: dir, log: log, pending: make(chan checkpoint, 1)}
+	last := s.load(clusterID, snapshot)
+	s.initial = last.State
+	return s, last.Former
 }
 
-func (m *checkpointStore) load(clusterID string, snapshot cluster.State) checkpoint {
+func (s *checkpointStore) load(clusterID string, snapshot cluster.State) checkpoint {
 	var st checkpoint
-	text, err := os.ReadFile(filepath.Join(m.dir, checkpointFile))
+	text, err := os.ReadFile(filepath.Join(s.dir, checkpointFile))
 	if err == nil {
 		err = json.Unmarshal(text, &st)
 	}
@@ -54,26 +54,27 @@ func (m *checkpointStore) load(clusterID string, snapshot cluster.State) checkpo
 		return st
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a new node has no checkpoint
-		m.log.Warn("what this node followed last is not known", "file", checkpointFile, "err", err)
+		s.log.Warn("what this node followed last is not known", "file", checkpointFile, "err", err)
 	}
 	return checkpoint{State: snapshot}
 }
 
 // runWriter writes checkpoints until ctx is canceled. It has its own goroutine so that a slow disk cannot
 // stall the reconcile loop.
-func (m *checkpointStore) runWriter(ctx context.Context) {
+func (s *checkpointStore) runWriter(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case st := <-m.pending:
+		case st := <-s.pending:
+			// The next process needs neither the history nor the tokens.
 			st.Events, st.Seq, st.Tokens, st.State.PreviousConfigs = nil, 0, nil, nil
 			text, err := json.Marshal(st)
 			if err == nil {
-				err = pki.WriteFile(filepath.Join(m.dir, checkpointFile), text)
+				err = pki.WriteFile(filepath.Join(s.dir, checkpointFile), text)
 			}
 			if err != nil {
-				m.log.Warn("keeping the configuration that this node follows", "err", err)
+				s.log.Warn("keeping the configuration that this node follows", "err", err)
 			}
 		}
 	}
@@ -81,30 +82,30 @@ func (m *checkpointStore) runWriter(ctx context.Context) {
 
 // effectiveState returns the state to act on. Until this process has reached the end of its own log, that is
 // the checkpoint of the previous process, and behind is true.
-func (m *checkpointStore) effectiveState(now cluster.State, caughtUp bool) (st cluster.State, behind bool) {
+func (s *checkpointStore) effectiveState(current cluster.State, caughtUp bool) (st cluster.State, behind bool) {
 	if caughtUp {
-		m.now = nil
+		s.caughtUp = true
 	}
-	if m.now == nil {
-		return now, false
+	if s.caughtUp {
+		return current, false
 	}
-	return *m.now, true
+	return s.initial, true
 }
 
 // save queues a checkpoint for writing, and discards an older one that is still waiting.
-func (m *checkpointStore) save(st checkpoint) {
+func (s *checkpointStore) save(st checkpoint) {
 	select {
-	case <-m.pending:
+	case <-s.pending:
 	default:
 	}
-	m.pending <- st
+	s.pending <- st
 }
 
 // latestState returns current or the initial checkpoint, whichever is newer, for status output. Without a
 // leader, Raft gives a new process only the state of its latest snapshot.
-func (m *checkpointStore) latestState(current cluster.State) cluster.State {
-	if current.Index >= m.initial.Index {
+func (s *checkpointStore) latestState(current cluster.State) cluster.State {
+	if current.Index >= s.initial.Index {
 		return current
 	}
-	return m.initial
+	return s.initial
 }

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"hacluster/internal/agent/address"
-	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/reconcile"
 )
@@ -31,36 +30,33 @@ type fullPass struct {
 // extendDeadlines passes a renewed lease on to the filter and the supervisor. It opens and starts nothing. It
 // returns false if anything else may have changed, in which case the caller must run a full pass.
 func (a *reconciler) extendDeadlines() bool {
-	now, last := a.clock(), a.lastPass.Load()
-	//safeguard:prolong-never
-	if a.handleSuspend() || last == nil || now.Sub(last.at) >= fullPassInterval || a.leases.IsAbandoned() {
+	now := a.clock()
+	suspended := a.handleSuspend()
+	if suspended || a.leases.IsAbandoned() {
 		return false
 	}
-	st := a.State()
+	last := a.lastPass.Load()
+	if last == nil || now.Sub(last.at) >= fullPassInterval {
+		return false
+	}
+	st := a.node.state()
 	caughtUp, _ := a.leases.CaughtUp()
 	if st.Index != last.index || caughtUp != last.caughtUp {
 		return false
 	}
 	leased, _ := a.leases.GroupLeases(st)
-	if len(leased) != len(last.leased) {
+	if !isPlainRenewal(last.leased, leased, now) {
 		return false
 	}
-	for group, until := range leased {
-		before, ok := last.leased[group]
-		if !ok || until.Before(before) || !now.Before(until) {
-			return false
-		}
-		if until.Sub(before) >= address.BackupGain { // as before a restart: the lifetime of the addresses must follow
-			return false
-		}
-	}
-	ends := make(map[netip.Addr]time.Time, len(last.addrs))
+	expiries := make(map[netip.Addr]time.Time, len(last.addrs))
 	for addr, group := range last.addrs {
-		ends[addr] = leased[group]
+		expiries[addr] = leased[group]
 	}
-	//safeguard:prolong-no-gate
-	if len(ends) > 0 && !a.vips.filter.Prolong(ends) {
-		return false
+	if len(expiries) > 0 {
+		extended := a.vips.filter.Prolong(expiries)
+		if !extended {
+			return false
+		}
 	}
 	a.deadline.supervisor.Alive()
 	if h := a.deadline.holding(last.holding, leased); h.Held {
@@ -73,19 +69,23 @@ func (a *reconciler) extendDeadlines() bool {
 	return true
 }
 
-// heldUntil returns the earliest lease expiry among the held groups, and whether any group is held. The time
-// is zero if none of them has a lease.
-func heldUntil(holding map[string]bool, leased map[string]time.Time) (until time.Time, held bool) {
-	for group, here := range holding {
-		if !here {
-			continue
+// isPlainRenewal reports whether the same groups are leased before and after, and each lease is still valid and has
+// grown by only a small step.
+func isPlainRenewal(before, after map[string]time.Time, now time.Time) bool {
+	if len(after) != len(before) {
+		return false
+	}
+	for group, expiry := range after {
+		previous, ok := before[group]
+		if !ok || expiry.Before(previous) || !now.Before(expiry) {
+			return false
 		}
-		held = true
-		if end, ok := leased[group]; ok {
-			until = clock.Earliest(until, end)
+		// After a large extension, as before a restart, a full pass must extend the address lifetimes too.
+		if expiry.Sub(previous) >= address.BackupGain {
+			return false
 		}
 	}
-	return until, held
+	return true
 }
 
 // recordFullPass saves the input of a full pass for extendDeadlines.
@@ -97,6 +97,12 @@ func (a *reconciler) recordFullPass(began time.Time, caughtUp bool, st cluster.S
 			addrs[f.Addr] = f.Group
 		}
 	}
-	a.lastPass.Store(&fullPass{at: began, index: st.Index, caughtUp: caughtUp, leased: local.Leased, addrs: addrs,
-		holding: holding})
+	a.lastPass.Store(&fullPass{
+		at:       began,
+		index:    st.Index,
+		caughtUp: caughtUp,
+		leased:   local.Leased,
+		addrs:    addrs,
+		holding:  holding,
+	})
 }

@@ -15,8 +15,9 @@ import (
 func TestSuspendRemovesVIPs(t *testing.T) {
 	b := newTestAddress(t)
 	var slept time.Duration
-	a := New(Config{nodeName: "a", clock: clock.Now, runners: runner.NewSet(runner.SetConfig{}),
-		vips:     NewAddresses(AddressConfig{stack: b.Stack, filter: b.Gate}),
+	runners := runner.NewSet(runner.SetConfig{})
+	a := newReconciler(&Node{clock: clock.Now, runners: runners,
+		vips:     &vipSet{stack: b.Stack, runners: runners},
 		deadline: newSupervisorDeadline(nil, b.Gate, clock.NewSuspendDetector(func() time.Duration { return slept }))})
 	a.leases = heartbeat.New(heartbeat.Config{Name: "a", Clock: clock.Now, Suspend: clock.NewSuspendDetector(nil),
 		Timing: func() lease.Timing { return lease.Timing{} }, LeaseFile: filepath.Join(t.TempDir(), "lease")})

@@ -65,7 +65,7 @@ func TestApplySelectsKernelLease(t *testing.T) {
 		t.Fatalf("again: %+v, %v", r, err)
 	}
 
-	d.advance(2 * d.reconciler.timing.Current().Suspect) // the reports of b and c become stale
+	d.advance(2 * d.timing.Current().Suspect) // the reports of b and c become stale
 	d.reportFilter("a", "")
 	if r, err = apply(text); err != nil || !r.Already {
 		t.Fatalf("nodes that are away do not end the gate: %+v, %v", r, err)

@@ -10,22 +10,42 @@ import (
 
 // buildBalancers creates the component that enables and disables nodes in the Apache load balancers.
 func (n *Node) buildBalancers() {
-	n.balancers = balancer.New(balancer.Config{Node: n.id.Name, Clock: n.clock, Log: n.Log,
-		Leads: func() bool { return leads(n.controller)() }, News: func() { n.controller.Kick() },
-		Behind: func(port int) []string { return n.told.cluster().GroupsOnPort(port) },
-		Healthy: func(node string, port int) bool {
-			silent, said, _, _ := n.controller.NodeReports()
-			last, seen := silent[node]
-			return seen && last <= n.raft.State().Policy.SuspectAfter && isHealthyAtPort(n.told.cluster(), port, said[node])
-		},
-		Health: func(node string, port int) balancer.Condition {
-			silent, said, _, _ := n.controller.NodeReports()
-			st := n.raft.State()
-			if last, seen := silent[node]; !seen || last > st.Policy.SuspectAfter {
-				return balancer.Lost
-			}
-			return balancerCondition(n.told.cluster(), port, node, said[node], st.Maintenance)
-		}})
+	n.balancers = balancer.New(balancer.Config{
+		Node:    n.id.Name,
+		Clock:   n.clock,
+		Log:     n.log,
+		Leads:   n.isActiveLeader,
+		News:    func() { n.controller.Kick() },
+		Behind:  n.groupsOnPort,
+		Healthy: n.isBackendHealthy,
+		Health:  n.backendCondition,
+	})
+	n.addLoops(n.balancers.Loop)
+}
+
+// groupsOnPort returns the groups whose services are probed at port.
+func (n *Node) groupsOnPort(port int) []string { return n.currentBalancerConfig().GroupsOnPort(port) }
+
+// isBackendHealthy reports whether a node is reachable and has a healthy service at port.
+func (n *Node) isBackendHealthy(node string, port int) bool {
+	report, ok := n.recentReport(node)
+	return ok && isHealthyAtPort(n.currentBalancerConfig(), port, report)
+}
+
+// backendCondition classifies the services at a port of a node for the load balancers.
+func (n *Node) backendCondition(node string, port int) balancer.Condition {
+	report, ok := n.recentReport(node)
+	if !ok {
+		return balancer.Lost
+	}
+	return balancerCondition(n.currentBalancerConfig(), port, node, report, n.raft.State().Maintenance)
+}
+
+// recentReport returns the leader's latest report of a node, and whether that node is still sending heartbeats.
+func (n *Node) recentReport(node string) (cluster.Report, bool) {
+	silences, reports, _, _ := n.controller.NodeReports()
+	silence, seen := silences[node]
+	return reports[node], seen && silence <= n.raft.State().Policy.SuspectAfter
 }
 
 // isHealthyAtPort reports whether a service that is probed at port is online and healthy in a node's report.
@@ -44,10 +64,10 @@ func isHealthyAtPort(c config.Cluster, port int, r cluster.Report) bool {
 // node.
 func balancerCondition(c config.Cluster, port int, node string, r cluster.Report,
 	maintenance cluster.Maintenances) balancer.Condition {
-	switch behind := c.GroupsOnPort(port); {
-	case areGroupsReady(r, behind):
+	switch groups := c.GroupsOnPort(port); {
+	case areGroupsReady(r, groups):
 		return balancer.Ready
-	case len(behind) == 0:
+	case len(groups) == 0:
 		return balancer.Unknown
 	}
 	for _, n := range c.ResourcesOnPort(port) {
@@ -59,17 +79,17 @@ func balancerCondition(c config.Cluster, port int, node string, r cluster.Report
 	return balancer.Lost
 }
 
-func (t *told) cluster() config.Cluster {
-	if c := t.balancerConfig.Load(); c != nil {
+func (n *Node) currentBalancerConfig() config.Cluster {
+	if c := n.balancerConfig.Load(); c != nil {
 		return *c
 	}
 	return config.Cluster{}
 }
 
-// follow has the web servers know a new configuration.
-func (t *told) follow(c config.Cluster) {
-	t.balancerConfig.Store(&c)
-	t.balancers.Configure(c.Balancers)
+// configureBalancers passes a new configuration to the load balancer component.
+func (n *Node) configureBalancers(c config.Cluster) {
+	n.balancerConfig.Store(&c)
+	n.balancers.Configure(c.Balancers)
 }
 
 // areGroupsReady reports whether the given groups are ready in a node's report. Other groups are ignored,

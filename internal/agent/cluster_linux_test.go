@@ -384,7 +384,8 @@ func (c *testCluster) mustWrite(w api.Request) (r api.Reply) {
 	c.waitFor(w.Info().Endpoint+" is accepted", func() (err error) {
 		r, err = c.write(w)
 		_, isRemove := w.(api.RemoveNodeRequest)
-		if tries++; tries > 1 && isRemove && err != nil &&
+		tries++
+		if tries > 1 && isRemove && err != nil &&
 			(strings.Contains(err.Error(), "not a member") || strings.Contains(err.Error(), "there is no node")) {
 			return nil
 		}

@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/agent/admin"
-	"hacluster/internal/api"
 	"hacluster/internal/cluster"
 	"hacluster/internal/console"
 	"hacluster/internal/pki"
@@ -22,44 +20,60 @@ const (
 )
 
 // buildConsole creates the web console. It returns nil if the console is not configured.
-func openConsole(n *Node) *console.Console {
-	c := n.Config.Console
+func (n *Node) buildConsole() *console.Console {
+	c := n.cfg.Console
 	if len(c.Listen) == 0 {
 		return nil
 	}
-	ring, hosts := n.backend.Joins.Keys, slices.Clone(n.Config.Addresses)
+	return console.New(console.Config{
+		Node:    n.id.Name,
+		Listen:  c.Listen,
+		Hosts:   n.cfg.Addresses,
+		Log:     n.log,
+		Backend: n.backend,
+		View:    n.view,
+		Known:   n.directory.Known,
+		Seal:    newPassSigner(n.keys.Credentials),
+		Sealed: func(text, given []byte) bool {
+			return isSignedByMember(n.directory.Known(), text, given)
+		},
+		Certificate: n.newConsoleCertCache().get,
+		Tries:       &n.tokenAttempts,
+		Shut:        n.listenErrors.reporter("console", n.log, n.waker.Wake),
+	})
+}
+
+// newConsoleCertCache returns the source of the console's certificate: the configured files if there are any, and
+// otherwise the cluster CA.
+func (n *Node) newConsoleCertCache() *certificateCache {
+	if c := n.cfg.Console; c.Cert != "" {
+		return &certificateCache{load: func(*tls.Certificate) (*tls.Certificate, error) {
+			pair, err := tls.LoadX509KeyPair(c.Cert, c.Key)
+			return &pair, err
+		}}
+	}
+	hosts := slices.Clone(n.cfg.Addresses)
 	if name, err := os.Hostname(); err == nil {
 		hosts = append(hosts, name)
 	}
-	cert := &certificateCache{load: func(last *tls.Certificate) (*tls.Certificate, error) {
-		next, err := ring.IssueServerCert(hosts, consoleCertLifetime)
+	return &certificateCache{load: func(last *tls.Certificate) (*tls.Certificate, error) {
+		next, err := n.keys.IssueServerCert(hosts, consoleCertLifetime)
 		if err == nil && canKeepCertificate(last, next) {
 			return last, nil
 		}
 		return next, err
 	}}
-	if c.Cert != "" {
-		cert = &certificateCache{load: func(*tls.Certificate) (*tls.Certificate, error) {
-			pair, err := tls.LoadX509KeyPair(c.Cert, c.Key)
-			return &pair, err
-		}}
-	}
-	return console.New(console.Config{Node: n.id.Name, Listen: c.Listen, Hosts: n.Config.Addresses, Log: n.Log,
-		Backend: n.backend, View: func() api.View { return admin.View(n.backend) },
-		Known: n.directory.Known, Seal: newPassSigner(ring.Credentials), Sealed: func(text, given []byte) bool {
-			return isSignedByMember(n.directory.Known(), text, given)
-		}, Certificate: cert.get, Tries: &n.tokenAttempts, Shut: n.listenErrors.reporter("console", n.Log, n.waker.Wake)})
 }
 
 // newPassSigner returns a function that signs console passes, so that the other members accept them. Its
 // result consists of one byte with the length of this node's public key, the key, and the signature.
 func newPassSigner(own *pki.Credentials) func(text []byte) []byte {
 	return func(text []byte) []byte {
-		by, sig, err := own.Sign(text)
+		publicKey, signature, err := own.Sign(text)
 		if err != nil {
 			return nil // an empty signature never verifies
 		}
-		return slices.Concat([]byte{byte(len(by))}, by, sig)
+		return slices.Concat([]byte{byte(len(publicKey))}, publicKey, signature)
 	}
 }
 
@@ -69,7 +83,9 @@ func isSignedByMember(st cluster.State, text, seal []byte) bool {
 	if len(seal) == 0 || len(seal) < 1+int(seal[0]) {
 		return false
 	}
-	id := pki.SignedBy(text, seal[1:1+int(seal[0])], seal[1+int(seal[0]):])
+	keyEnd := 1 + int(seal[0])
+	publicKey, signature := seal[1:keyEnd], seal[keyEnd:]
+	id := pki.SignedBy(text, publicKey, signature)
 	_, revoked := st.Revoked[id]
 	for _, n := range st.Nodes { // order-free: IDs are unique
 		//safeguard:pass-of-anybody
@@ -100,19 +116,19 @@ type certificateCache struct {
 	loadedAt time.Time
 }
 
-func (r *certificateCache) get() (*tls.Certificate, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.last != nil && time.Since(r.loadedAt) < certReloadInterval {
-		return r.last, nil
+func (c *certificateCache) get() (*tls.Certificate, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.last != nil && time.Since(c.loadedAt) < certReloadInterval {
+		return c.last, nil
 	}
-	next, err := r.load(r.last)
+	next, err := c.load(c.last)
 	if err != nil {
-		if r.last == nil {
+		if c.last == nil {
 			return nil, err
 		}
-		next = r.last
+		next = c.last
 	}
-	r.last, r.loadedAt = next, time.Now()
+	c.last, c.loadedAt = next, time.Now()
 	return next, nil
 }

@@ -19,13 +19,13 @@ func (n *Node) diagnose(ctx context.Context) (d api.Diagnosis) {
 		d.Network += err.Error() + "\n"
 	}
 	d.Gate = n.describeFilter()
-	if n.DescribeService != nil {
-		d.Service = n.DescribeService(ctx)
+	if n.opts.DescribeService != nil {
+		d.Service = n.opts.DescribeService(ctx)
 	}
-	if n.RecentLog != nil {
-		d.Log = n.RecentLog()
+	if n.opts.RecentLog != nil {
+		d.Log = n.opts.RecentLog()
 	}
-	d.Evidence = diagnostics.Newest(n.Config.DataDir, maxDiagnosticsBytes)
+	d.Evidence = diagnostics.Newest(n.cfg.DataDir, maxDiagnosticsBytes)
 	return d
 }
 

@@ -47,37 +47,45 @@ type diskStatus struct {
 
 // failedDiskStatus describes a disk that cannot store anything. why is the first half of the warning.
 func failedDiskStatus(why string) diskStatus {
-	return diskStatus{why + " nothing can be decided for this node", true}
+	return diskStatus{warning: why + " nothing can be decided for this node", failed: true}
 }
 
 // run checks the disk periodically until ctx is canceled. A hung disk blocks only this loop.
 func (d *diskMonitor) run(ctx context.Context) { d.runWith(ctx, d.check) }
 
-func (d *diskMonitor) runWith(ctx context.Context, ask func() diskStatus) {
+// runWith is run with a replaceable check, for tests.
+func (d *diskMonitor) runWith(ctx context.Context, check func() diskStatus) {
 	for {
-		asked := make(chan diskStatus, 1)
-		go func() { asked <- ask() }() // cannot be interrupted, so nothing can join it
-		hangs := time.After(diskWriteTimeout)
-		for waits := true; waits; {
-			select {
-			case now := <-asked:
-				waits = false
-				d.setStatus(now)
-			case <-hangs:
-				d.setStatus(failedDiskStatus("the disk where " + d.dir + " is does not answer:"))
-			case <-ctx.Done():
-				return
-			}
-		}
+		d.awaitCheck(ctx, check)
 		if !clock.Sleep(ctx, diskCheckInterval) {
 			return
 		}
 	}
 }
 
-func (d *diskMonitor) setStatus(now diskStatus) {
+// awaitCheck runs one check and records its result. While the check is overdue, the disk counts as failed.
+func (d *diskMonitor) awaitCheck(ctx context.Context, check func() diskStatus) {
+	result := make(chan diskStatus, 1)
+	go func() { result <- check() }() // disk I/O cannot be interrupted, so shutdown does not wait for it
+	overdue := time.After(diskWriteTimeout)
+	for {
+		select {
+		case status := <-result:
+			d.setStatus(status)
+			return
+		case <-overdue:
+			d.setStatus(failedDiskStatus("the disk where " + d.dir + " is does not answer:"))
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (d *diskMonitor) setStatus(status diskStatus) {
 	old := d.currentStatus()
-	if d.status.Store(&now); (old.warning == "") != (now.warning == "") || old.failed != now.failed {
+	d.status.Store(&status)
+	hadWarning, hasWarning := old.warning != "", status.warning != ""
+	if hadWarning != hasWarning || old.failed != status.failed {
 		d.onChange()
 	}
 }
@@ -108,6 +116,7 @@ func isDiskAlmostFull(dir string) bool {
 	return checkFreeSpace(dir) != ""
 }
 
+// checkFreeSpace returns the freeSpaceWarning for dir, or "" if the free space cannot be determined.
 func checkFreeSpace(dir string) string {
 	free, total, files, err := diskSpace(dir)
 	if err != nil {

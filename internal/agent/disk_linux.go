@@ -10,7 +10,8 @@ import (
 func diskSpace(dir string) (free, total, files uint64, err error) {
 	var st unix.Statfs_t
 	err = unix.Statfs(dir, &st)
-	if files = st.Ffree; st.Files == 0 { // the file system has no inode limit, like btrfs
+	files = st.Ffree
+	if st.Files == 0 { // the file system has no inode limit, like btrfs
 		files = math.MaxUint64
 	}
 	return st.Bavail * uint64(st.Bsize), st.Blocks * uint64(st.Bsize), files, err

@@ -32,84 +32,95 @@ const (
 // driftChecker connects package drift, which compares this node's files with those of each group's owner, to
 // the other nodes.
 type driftChecker struct {
-	*drift.Guard
+	guard     *drift.Guard
 	id        identity.Identity
 	directory *members.Directory
 	links     *transport.Client
 }
 
+// newDriftChecker creates a driftChecker and registers its RPC handlers. onChange is called when its warnings change.
 func newDriftChecker(id identity.Identity, d *members.Directory, net *members.Network, onChange func()) *driftChecker {
-	f := &driftChecker{id: id, directory: d, links: net.Slow}
-	f.Guard = drift.New(drift.Config{Node: id.Name, News: onChange,
-		Owner: func(group string) string {
-			if gs := d.State().Groups[group]; gs.Phase == cluster.PhaseOwned {
-				return gs.Owner
-			}
-			return ""
-		},
-		Ask: func(ctx context.Context, node string, q drift.Question) (drift.Answer, error) {
-			return transport.Call(ctx, f.links, node, filesRPC, q, filesRPCTimeout)
-		}})
-	transport.Handle(&net.Server, filesRPC, func(ctx context.Context, from string, q drift.Question) (drift.Answer, error) {
-		if d.IsWitness(from) { // a stolen witness could guess passwords from the checksums
-			return drift.Answer{}, errors.New("a witness has no files to compare")
+	dc := &driftChecker{id: id, directory: d, links: net.Slow}
+	dc.guard = drift.New(drift.Config{Node: id.Name, News: onChange, Owner: dc.ownerOf, Ask: dc.queryFiles})
+	transport.Handle(&net.Server, filesRPC, dc.handleFiles)
+	transport.Handle(&net.Server, driftRPC, dc.handleDrift)
+	return dc
+}
+
+// ownerOf returns the owner of a group, or "" if the group has none or is being released.
+func (dc *driftChecker) ownerOf(group string) string {
+	if gs := dc.directory.State().Groups[group]; gs.Phase == cluster.PhaseOwned {
+		return gs.Owner
+	}
+	return ""
+}
+
+func (dc *driftChecker) queryFiles(ctx context.Context, node string, q drift.Question) (drift.Answer, error) {
+	return transport.Call(ctx, dc.links, node, filesRPC, q, filesRPCTimeout)
+}
+
+// handleFiles answers filesRPC. It refuses witnesses, because a stolen one could guess passwords from the checksums.
+func (dc *driftChecker) handleFiles(ctx context.Context, from string, q drift.Question) (drift.Answer, error) {
+	if dc.directory.IsWitness(from) {
+		return drift.Answer{}, errors.New("a witness has no files to compare")
+	}
+	return dc.guard.Answer(ctx, q), nil
+}
+
+// handleDrift answers driftRPC. A witness learns what differs, but not the values.
+func (dc *driftChecker) handleDrift(ctx context.Context, from string, q drift.Question) ([]drift.Difference, error) {
+	all := slices.Clone(dc.compareLocal(ctx, q.Group))
+	if dc.directory.IsWitness(from) {
+		for i := range all {
+			all[i].Here, all[i].There = drift.Hidden, drift.Hidden
 		}
-		return f.Answer(ctx, q), nil
-	})
-	transport.Handle(&net.Server, driftRPC, func(ctx context.Context, from string,
-		q drift.Question) ([]drift.Difference, error) {
-		all := slices.Clone(f.compareLocal(ctx, q.Group))
-		if d.IsWitness(from) { // a witness may learn what differs, but not the values
-			for i := range all {
-				all[i].Here, all[i].There = drift.Hidden, drift.Hidden
-			}
-		}
-		return all, nil
-	})
-	return f
+	}
+	return all, nil
 }
 
 // compareLocal compares this node's files for one group, or for all groups if group is empty. It has a
 // timeout because a file system may hang.
-func (f *driftChecker) compareLocal(ctx context.Context, group string) []drift.Difference {
+func (dc *driftChecker) compareLocal(ctx context.Context, group string) []drift.Difference {
 	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
 	if group != "" {
-		return f.Compare(ctx, group)
+		return dc.guard.Compare(ctx, group)
 	}
-	return f.Look(ctx)
+	return dc.guard.Look(ctx)
 }
 
 // configure selects the files to compare: those of the groups that this node can own.
-func (f *driftChecker) configure(c config.Cluster) {
+func (dc *driftChecker) configure(c config.Cluster) {
 	groups := map[string][]drift.Files{}
 	for _, g := range c.Groups {
-		if len(g.Files) > 0 && f.id.Role == cluster.RoleMember && g.IsPossibleOwner(f.id.Name) {
+		if len(g.Files) > 0 && dc.id.Role == cluster.RoleMember && g.IsPossibleOwner(dc.id.Name) {
 			groups[g.Name] = g.Files
 		}
 	}
-	f.Configure(groups)
+	dc.guard.Configure(groups)
 }
 
 // differences collects from the members how their files differ from the owners' files. If onlyNode or group
 // is not empty, it restricts the query.
-func (f *driftChecker) differences(ctx context.Context, onlyNode, group string) []drift.Difference {
+func (dc *driftChecker) differences(ctx context.Context, onlyNode, group string) []drift.Difference {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	all := []drift.Difference{}
-	for name, ns := range f.directory.State().Nodes { // order-free: sorted below
-		if ns.Role != cluster.RoleMember || onlyNode != "" && name != onlyNode {
+	for name, ns := range dc.directory.State().Nodes { // order-free: sorted below
+		selected := onlyNode == "" || name == onlyNode
+		if ns.Role != cluster.RoleMember || !selected {
 			continue
 		}
 		wg.Go(func() {
 			var found []drift.Difference
 			var err error
-			if name == f.id.Name {
-				found = f.compareLocal(ctx, group)
+			if name == dc.id.Name {
+				found = dc.compareLocal(ctx, group)
 			} else {
-				found, err = transport.Call(ctx, f.links, name, driftRPC, drift.Question{Group: group}, driftRPCTimeout)
+				found, err = transport.Call(ctx, dc.links, name, driftRPC, drift.Question{Group: group}, driftRPCTimeout)
 			}
-			if err != nil && (onlyNode != "" || f.Compares()) {
+			// An unreachable node matters only if it was named, or if there are files to compare.
+			if err != nil && (onlyNode != "" || dc.guard.Compares()) {
 				found = []drift.Difference{{Node: name, What: drift.Unread, Why: fmt.Sprintf("it does not answer: %v", err)}}
 			}
 			mu.Lock()
@@ -120,4 +131,9 @@ func (f *driftChecker) differences(ctx context.Context, onlyNode, group string) 
 	wg.Wait()
 	slices.SortStableFunc(all, drift.Difference.Compare)
 	return all
+}
+
+// allDifferences is differences for all members and all groups.
+func (dc *driftChecker) allDifferences(ctx context.Context) []drift.Difference {
+	return dc.differences(ctx, "", "")
 }

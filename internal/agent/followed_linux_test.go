@@ -153,7 +153,8 @@ func TestRestartRemembersOutdatedResources(t *testing.T) {
 	runs("1", "a", "b")
 	owner := ""
 	c.waitFor("somebody owns it", func() error {
-		if owner = c.state().Groups["www"].Owner; owner == "" {
+		owner = c.state().Groups["www"].Owner
+		if owner == "" {
 			return errors.New("nobody")
 		}
 		return nil

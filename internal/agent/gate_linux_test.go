@@ -27,7 +27,7 @@ import (
 // takeover. It must not answer again when the agent thaws (S1).
 func TestFrozenOwnerIsSilentAfterExpiry(t *testing.T) {
 	g := startVIPCluster(t, `timing = "fast"`)
-	if l := g.nodes["b"].agent.reconciler.timing.Current(); l.Layer != lease.Filter {
+	if l := g.nodes["b"].agent.timing.Current(); l.Layer != lease.Filter {
 		t.Fatalf("the kernel lease in force is %s", l.Layer)
 	}
 	g.moveToChildProcess()
@@ -35,7 +35,7 @@ func TestFrozenOwnerIsSilentAfterExpiry(t *testing.T) {
 	g.waitForVIP("a")
 	g.waitForOtherLeader("a")
 	g.waitFor("what the agent before this one asked for at its end has expired", func() error {
-		if left := g.nodes["w"].agent.reconciler.timing.Current().Longest - clock.Now().Sub(apart); left > 0 {
+		if left := g.nodes["w"].agent.timing.Current().Longest - clock.Now().Sub(apart); left > 0 {
 			return fmt.Errorf("%v left", left)
 		}
 		return nil
@@ -50,7 +50,7 @@ func TestFrozenOwnerIsSilentAfterExpiry(t *testing.T) {
 	if err := g.child.Process.Signal(unix.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	d := g.nodes["w"].agent.reconciler.timing.Current().Patient // the lease while one of three voters is down
+	d := g.nodes["w"].agent.timing.Current().Patient // the lease while one of three voters is down
 	g.waitFor("the lease has expired", func() error {
 		if left := d - clock.Now().Sub(frozen) + 100*time.Millisecond; left > 0 {
 			return fmt.Errorf("%v left", left)
@@ -269,7 +269,7 @@ func TestOwnerWithoutFilterFailsOver(t *testing.T) {
 	if out := sh(t, "ip", "-n", netnsName(t, "a"), "-4", "-o", "addr"); strings.Contains(out, testVIP.Addr().String()) {
 		t.Errorf("a still has it: %s", out)
 	}
-	if ok, why := g.nodes["a"].agent.reconciler.vips.filter.Carries(); ok || !strings.Contains(why, "not had's") {
+	if ok, why := g.nodes["a"].agent.vips.filter.Carries(); ok || !strings.Contains(why, "not had's") {
 		t.Errorf("a says %v, %q of its gate", ok, why)
 	}
 }
@@ -288,7 +288,7 @@ func TestKernelLeaseChangeLosesNoPackets(t *testing.T) {
 	for _, layer := range layers {
 		g.apply("timing = \"fast\"\nkernel_lease = \"" + layer + "\"")
 		g.waitFor("a has taken up "+layer, func() error {
-			if l := g.nodes["a"].agent.reconciler.timing.Current().Layer; (l == lease.Filter) != (layer != "address") {
+			if l := g.nodes["a"].agent.timing.Current().Layer; (l == lease.Filter) != (layer != "address") {
 				return errors.New(string(l))
 			}
 			out := g.nft("a", "list", "tables")
@@ -311,7 +311,7 @@ func TestVIPIsRestoredAfterSuspend(t *testing.T) {
 	g.waitForOtherLeader("a")
 	g.nodes["a"].slept.Store(int64(100 * time.Millisecond))
 	g.waitFor("the address was taken away and put back under another lease", func() error {
-		if g.nodes["a"].agent.reconciler.deadline.suspend.Total() == 0 {
+		if g.nodes["a"].agent.deadline.suspend.Total() == 0 {
 			return errors.New("not noticed")
 		}
 		return g.checkFilter("a", true)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -15,11 +14,11 @@ import (
 	"hacluster/internal/agent/apply"
 	"hacluster/internal/api"
 	"hacluster/internal/clock"
+	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/identity"
 	"hacluster/internal/supervisor"
 	"hacluster/internal/transport"
-	"hacluster/raft"
 	"hacluster/raft/votes"
 )
 
@@ -36,14 +35,17 @@ const (
 // groups before it has checked that the other member did not continue without it. votes.Guard decides, and
 // bootGuard gathers its input.
 type bootGuard struct {
-	n         *Node
-	authority func() string // fingerprint of the cluster CA
-	guard     votes.Guard
+	n     *Node
+	guard votes.Guard
 }
+
+// needsBootGuard reports whether this node is the only voter in st while there is another member.
+func (n *Node) needsBootGuard(st cluster.State) bool { return votes.Partner(st, n.id.Name) != "" }
 
 // run keeps checking after the node has started its groups: the other member may become reachable much later.
 func (g *bootGuard) run(ctx context.Context) {
-	n, logged := g.n, false
+	n := g.n
+	logged := false
 	for {
 		changed := n.raft.Changed()
 		var again <-chan time.Time
@@ -51,7 +53,7 @@ func (g *bootGuard) run(ctx context.Context) {
 			g.check(ctx, partner)
 			again = time.After(bootGuardInterval)
 			if n.leases.IsStartBlocked() && !logged {
-				n.Log.Warn("this node is the only voter, and starts nothing until it has checked the other member",
+				n.log.Warn("this node is the only voter, and starts nothing until it has checked the other member",
 					"member", partner, "wait_if_unreachable", votes.GuardWait)
 				logged = true
 			}
@@ -65,15 +67,18 @@ func (g *bootGuard) run(ctx context.Context) {
 	}
 }
 
+// check observes the other member once. Depending on the result it allows this node to start its groups, stops this
+// node as superseded, or does nothing.
 func (g *bootGuard) check(ctx context.Context, partner string) {
 	n := g.n
-	held := n.leases.IsStartBlocked()
-	if !held && n.clock().Sub(n.leases.Reports.Get(partner).At) < n.reconciler.timing.Current().Suspect {
+	blocked := n.leases.IsStartBlocked()
+	partnerIsSending := n.clock().Sub(n.leases.Reports.Get(partner).At) < n.timing.Current().Suspect
+	if !blocked && partnerIsSending {
 		return // a member that continued alone would send no heartbeats to this node
 	}
 	seen := g.query(ctx, partner)
-	if held && seen.History == nil && !seen.Activity {
-		seen.Activity = g.virtualIPInUse(ctx)
+	if blocked && seen.History == nil && !seen.Activity {
+		seen.Activity = g.isAnyVIPInUse(ctx)
 	}
 	// The state is read after the answer, so that a change of voters by this node cannot look like a newer history.
 	alone := n.isOnlyVoter()
@@ -83,8 +88,8 @@ func (g *bootGuard) check(ctx context.Context, partner string) {
 	}
 	switch g.guard.Observe(votes.HistoryOf(st), seen, n.clock()) {
 	case votes.Proceed:
-		if held {
-			n.Log.Info("the only voter may start its groups", "member", partner, "confirmed", seen.History != nil)
+		if blocked {
+			n.log.Info("the only voter may start its groups", "member", partner, "confirmed", seen.History != nil)
 			n.leases.AllowStart()
 		}
 	case votes.Superseded:
@@ -98,7 +103,7 @@ func (g *bootGuard) query(ctx context.Context, partner string) votes.Observation
 	defer cancel()
 	var responded atomic.Bool
 	client := api.NewClient(partner, func(context.Context) (net.Conn, error) {
-		conn, err := transport.DialJoin(ctx, g.n.directory.Resolve(partner), g.authority())
+		conn, err := transport.DialJoin(ctx, g.n.directory.Resolve(partner), g.n.keys.CAFingerprint())
 		if err != nil {
 			responded.Store(ctx.Err() == nil && !isUnreachable(err))
 			return nil, err
@@ -113,7 +118,7 @@ func (g *bootGuard) query(ctx context.Context, partner string) votes.Observation
 	defer client.Close()
 	var history votes.History
 	if err := client.Get(ctx, historyPath, &history); err != nil {
-		g.n.Log.Debug("failed to query the other member", "member", partner, "err", err)
+		g.n.log.Debug("failed to query the other member", "member", partner, "err", err)
 		return votes.Observation{Activity: responded.Load()}
 	}
 	return votes.Observation{History: &history}
@@ -122,12 +127,15 @@ func (g *bootGuard) query(ctx context.Context, partner string) votes.Observation
 // isUnreachable distinguishes a machine that is off from one that fails the TLS handshake, as after a key rotation.
 func isUnreachable(err error) bool {
 	var op *net.OpError
+	if errors.As(err, &op) && op.Op == "dial" {
+		return true
+	}
 	var timeout net.Error
-	return errors.As(err, &op) && op.Op == "dial" || errors.As(err, &timeout) && timeout.Timeout()
+	return errors.As(err, &timeout) && timeout.Timeout()
 }
 
-// virtualIPInUse reports whether another machine answers for a virtual IP of the cluster.
-func (g *bootGuard) virtualIPInUse(ctx context.Context) bool {
+// isAnyVIPInUse reports whether another machine answers for a virtual IP of the cluster.
+func (g *bootGuard) isAnyVIPInUse(ctx context.Context) bool {
 	c, err := config.ParseApplied(g.n.raft.State())
 	if err != nil {
 		return false // this node cannot start anything either
@@ -140,7 +148,16 @@ func (g *bootGuard) virtualIPInUse(ctx context.Context) bool {
 // isOnlyVoter reports whether this node is the only voter in the latest Raft configuration, committed or not.
 func (n *Node) isOnlyVoter() bool {
 	servers, err := n.raft.Servers()
-	return err == nil && !slices.ContainsFunc(servers, func(s raft.Server) bool { return s.Voter != (s.Name == n.id.Name) })
+	if err != nil {
+		return false
+	}
+	for _, s := range servers {
+		isSelf := s.Name == n.id.Name
+		if s.Voter != isSelf {
+			return false
+		}
+	}
+	return true
 }
 
 // withHistory adds the answer to the boot guard of the other member to a handler.
@@ -157,7 +174,7 @@ func (n *Node) withHistory(next http.Handler) http.Handler {
 		}
 		// The caller may be a superseded only voter that has announced the virtual IPs, and drops them after this answer.
 		// It is not authenticated, so the rate limit of announceAgain is required.
-		n.reconciler.vips.announceAgain()
+		n.vips.announceAgain()
 		// The state of a node that has just rejoined is empty, but its identity has the incarnation.
 		w.Header().Set("Content-Type", "application/json")
 		json.NewEncoder(w).Encode(votes.History{Incarnation: n.id.Incarnation, Voters: st.Voters.Index})
@@ -167,29 +184,19 @@ func (n *Node) withHistory(next http.Handler) http.Handler {
 // stopSuperseded stops the groups and the agent of a node that the cluster has continued without. The mark in its
 // identity keeps the agent from starting again, even if the other member is unreachable then, until the node rejoins.
 func (n *Node) stopSuperseded(by string) {
-	n.Log.Error("the cluster continued without this node; stopping all groups", "member", by)
+	n.log.Error("the cluster continued without this node; stopping all groups", "member", by)
 	n.leases.Revoke()
-	n.reconciler.vips.releaseAll()
-	supervisor.KillAll(n.reconciler.deadline.exclusiveResources(), 0, n.Log)
+	n.vips.releaseAll()
+	supervisor.KillAll(n.deadline.exclusiveResources(), 0, n.log)
 	id := n.id
 	id.SupersededBy = by
-	n.logError("failed to record that this node must rejoin", identity.Save(n.Config.DataDir, id))
+	n.logError("failed to record that this node must rejoin", identity.Save(n.cfg.DataDir, id))
 	ctx, cancel := context.WithTimeout(n.ctx, supersededStopTimeout)
 	defer cancel()
-	for n.holdsGroups() {
+	for holdsGroups(n.leases.Report()) {
 		if !clock.Sleep(ctx, 50*time.Millisecond) {
 			break
 		}
 	}
 	n.fail(id.Superseded())
-}
-
-// holdsGroups reports whether a resource that is only for the owner of its group may still run on this node.
-func (n *Node) holdsGroups() bool {
-	for _, g := range n.leases.Report().Groups { // order-free
-		if g.Holding {
-			return true
-		}
-	}
-	return false
 }

@@ -44,7 +44,8 @@ func newSteppedNode(t *testing.T, more ...func(*Options)) *steppedNode {
 	d.Node, d.closeOnce = n, sync.OnceFunc(n.close)
 	t.Cleanup(d.closeOnce)
 	testutil.EventuallySucceeds(t, "the node leads", func() error {
-		if n.controller.RunOnce(t.Context()); !d.isLeader() {
+		n.controller.RunOnce(t.Context())
+		if !d.isLeader() {
 			return errors.New("not yet")
 		}
 		return nil
@@ -61,7 +62,7 @@ func newSteppedNode(t *testing.T, more ...func(*Options)) *steppedNode {
 		api.ApplyRequest{Config: c.webConfig(`preferred_owners = ["b", "c"]`)}); err != nil {
 		t.Fatal(err)
 	}
-	d.advance(2 * n.reconciler.timing.Current().Longest) // wait out any promises of a previous process
+	d.advance(2 * n.timing.Current().Longest) // wait out any promises of a previous process
 	return d
 }
 
@@ -98,7 +99,7 @@ func (d *steppedNode) newHeartbeat(node string, change ...func(*heartbeat.Heartb
 	st := d.raft.State()
 	d.number++
 	b := heartbeat.Heartbeat{Heartbeat: lease.Heartbeat{Process: "of " + node, Number: d.number,
-		Bound:   d.reconciler.timing.Current().Lease,
+		Bound:   d.timing.Current().Lease,
 		Applied: st.Index, Voters: st.Voters.Index},
 		Version: st.Index, Report: &cluster.Report{Enforcement: cluster.Enforcement{HasFilter: true}}}
 	for _, do := range change {
@@ -142,7 +143,7 @@ func (d *steppedNode) assignToB() (epoch uint64, wait time.Duration) {
 	if gs.Owner != "b" || d.sendHeartbeat("b") == nil {
 		d.t.Fatalf("owner %q, epoch %d, or it is promised nothing", gs.Owner, gs.Epoch)
 	}
-	return gs.Epoch, promised(d.reconciler.timing.Current().Lease)
+	return gs.Epoch, promised(d.timing.Current().Lease)
 }
 
 // promised is how long a voter keeps to a lease of that length.
@@ -188,11 +189,11 @@ func TestAbandonedAgentKillsLateStart(t *testing.T) {
 	t.Parallel()
 	d := newSteppedNode(t)
 	d.reconciler.runPass()
-	specs := d.reconciler.deadline.exclusiveResources()
+	specs := d.deadline.exclusiveResources()
 	if len(specs) != 1 {
 		t.Fatalf("exclusive: %v", specs)
 	}
-	svc, err := driver.New(specs[0], d.Log)
+	svc, err := driver.New(specs[0], d.log)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,6 @@ import (
 	"hacluster/internal/agent/metrics"
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
-	"hacluster/internal/drift"
 	"hacluster/internal/localsock"
 	"hacluster/internal/netutil"
 	"hacluster/internal/text"
@@ -25,18 +24,29 @@ import (
 
 // buildMetrics creates the endpoint for monitoring and load balancers, if it is configured.
 func (n *Node) buildMetrics() {
-	if len(n.Config.Metrics) == 0 {
+	if len(n.cfg.Metrics) == 0 {
 		return
 	}
-	port := metrics.New(metrics.Config{Node: n.id.Name, Version: n.Version, Listen: n.Config.Metrics, Log: n.Log,
-		Progress: n.SinceLastPass, Lease: n.leases.Remaining, Raft: n.raft,
-		Shut: n.listenErrors.reporter("metrics", n.Log, n.waker.Wake), Status: func() api.Status {
-			ctx, cancel := context.WithTimeout(n.ctx, time.Second)
-			defer cancel()
-			return n.backend.Local(ctx)
-		}})
-	n.reconciler.runners.ProbeObservers = append(n.reconciler.runners.ProbeObservers, port.Probed)
-	n.background = append(n.background, port.Loop)
+	server := metrics.New(metrics.Config{
+		Node:     n.id.Name,
+		Version:  n.opts.Version,
+		Listen:   n.cfg.Metrics,
+		Log:      n.log,
+		Progress: n.SinceLastPass,
+		Lease:    n.leases.Remaining,
+		Raft:     n.raft,
+		Shut:     n.listenErrors.reporter("metrics", n.log, n.waker.Wake),
+		Status:   n.localStatus,
+	})
+	n.runners.ProbeObservers = append(n.runners.ProbeObservers, server.Probed)
+	n.addLoops(server.Loop)
+}
+
+// localStatus returns the status as this node sees it.
+func (n *Node) localStatus() api.Status {
+	ctx, cancel := context.WithTimeout(n.ctx, time.Second)
+	defer cancel()
+	return n.backend.Local(ctx)
 }
 
 // listenErrors holds a warning for each port that cannot be opened. Nothing else would reveal the problem on
@@ -59,7 +69,8 @@ func (s *listenErrors) reporter(table string, log *slog.Logger, onChange func())
 		defer onChange()
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if delete(s.byAddress, addr); err == nil {
+		delete(s.byAddress, addr)
+		if err == nil {
 			return
 		}
 		if s.byAddress == nil {
@@ -74,54 +85,73 @@ func (s *listenErrors) reporter(table string, log *slog.Logger, onChange func())
 // listen opens the control socket. It returns one function for each server, on that socket and on the cluster
 // port. Each function serves until the agent stops.
 func (n *Node) listen() ([]func(), error) {
-	local, err := localsock.Listen(n.Config.Socket)
+	local, err := localsock.Listen(n.cfg.Socket)
 	if err != nil {
 		return nil, err
 	}
 	// With cgo, looking up the groups may query a slow or unreachable directory service. The first lease must
 	// not wait for that.
 	go func() {
-		n.logError("opening the control socket for others than root", localsock.GrantGroupAccess(n.Config.Socket))
+		n.logError("opening the control socket for others than root", localsock.GrantGroupAccess(n.cfg.Socket))
 	}()
-	b, o := n.backend, api.Options{Node: n.id.Name, Version: n.Version, Log: n.Log, Diagnose: n.diagnose,
-		Drift: func(ctx context.Context) []drift.Difference { return n.drift.differences(ctx, "", "") },
-		Traps: tomcatLinter{n.id.Name, n.raft.State, n.network.Slow, n.balancers, n.directory.IsWitness}.lint,
-		View:  func() api.View { return admin.View(n.backend) }, Users: n.users, Tokens: &n.tokenAttempts,
-		Memory: n.diagnostics}
-	pages := openConsole(n)
-	if pages != nil {
-		o.Console = pages.Link
-	}
-	full, join := api.NewServer(b, o), api.NewJoinServer(b, o)
-	if pages != nil {
-		pages.API = full
-		n.background = append(n.background, pages.Loop)
-	}
-	serve := func(handler *api.Server, ln net.Listener, who func(net.Conn) api.Caller) func() {
-		server := handler.HTTP()
-		if handler == join {
-			server.Handler = n.withHistory(join)
-		}
-		server.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
-			return api.WithCaller(transport.ConnContext(ctx, c), who(c))
-		}
-		return func() {
-			context.AfterFunc(n.ctx, func() { server.Close() })
-			if err := server.Serve(ln); !errors.Is(err, http.ErrServerClosed) && n.ctx.Err() == nil {
-				n.fail(fmt.Errorf("serving %s: %w", ln.Addr(), err))
-			}
-		}
-	}
-	leases := n.network.Mux.Listener(transport.ALPNLease)
-	joins := &netutil.LimitListener{Listener: n.network.Mux.Listener(transport.ALPNJoin), MaxConns: transport.MaxJoinConns} // anybody may call
+	full, join := n.buildAPIServers()
+	joinHTTP := join.HTTP()
+	joinHTTP.Handler = n.withHistory(join)
+	rpcs := n.network.Mux.Listener(transport.ALPNLease)
+	// Joins are not authenticated by a certificate, so their connections are limited.
+	joins := &netutil.LimitListener{Listener: n.network.Mux.Listener(transport.ALPNJoin), MaxConns: transport.MaxJoinConns}
 	return []func(){
-		serve(full, local, n.localCaller),
-		serve(full, n.network.Mux.Listener(transport.ALPNAPI), fromNode(n.directory.IsWitness)),
-		serve(full, n.network.Mux.Listener(transport.UserProtocol), n.userCaller),
-		serve(join, joins, func(net.Conn) api.Caller { return api.Caller{} }),
-		func() { n.network.Server.Serve(n.ctx, leases) },
+		n.serveFunc(full.HTTP(), local, n.localCaller),
+		n.serveFunc(full.HTTP(), n.network.Mux.Listener(transport.ALPNAPI), n.nodeCaller),
+		n.serveFunc(full.HTTP(), n.network.Mux.Listener(transport.UserProtocol), n.userCaller),
+		n.serveFunc(joinHTTP, joins, func(net.Conn) api.Caller { return api.Caller{} }),
+		func() { n.network.Server.Serve(n.ctx, rpcs) },
 	}, nil
 }
+
+// buildAPIServers creates the handlers of the full API and of the join protocol, and the console if it is configured.
+func (n *Node) buildAPIServers() (full, join *api.Server) {
+	linter := tomcatLinter{node: n.id.Name, directory: n.directory, links: n.network.Slow, balancers: n.balancers}
+	opts := api.Options{
+		Node:     n.id.Name,
+		Version:  n.opts.Version,
+		Log:      n.log,
+		Diagnose: n.diagnose,
+		Drift:    n.drift.allDifferences,
+		Traps:    linter.lint,
+		View:     n.view,
+		Users:    n.users,
+		Tokens:   &n.tokenAttempts,
+		Memory:   n.diagnostics,
+	}
+	console := n.buildConsole()
+	if console != nil {
+		opts.Console = console.Link
+	}
+	full, join = api.NewServer(n.backend, opts), api.NewJoinServer(n.backend, opts)
+	if console != nil {
+		console.API = full
+		n.addLoops(console.Loop)
+	}
+	return full, join
+}
+
+// serveFunc returns a function that runs server on ln until the agent stops. If the server fails, so does the agent.
+// identify determines the caller of each connection.
+func (n *Node) serveFunc(server *http.Server, ln net.Listener, identify func(net.Conn) api.Caller) func() {
+	server.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
+		return api.WithCaller(transport.ConnContext(ctx, c), identify(c))
+	}
+	return func() {
+		context.AfterFunc(n.ctx, func() { server.Close() })
+		err := server.Serve(ln)
+		if !errors.Is(err, http.ErrServerClosed) && n.ctx.Err() == nil {
+			n.fail(fmt.Errorf("serving %s: %w", ln.Addr(), err))
+		}
+	}
+}
+
+func (n *Node) view() api.View { return admin.View(n.backend) }
 
 // localCaller identifies the operating system user at the other end of the control socket.
 func (n *Node) localCaller(c net.Conn) api.Caller {
@@ -134,20 +164,23 @@ func (n *Node) localCaller(c net.Conn) api.Caller {
 }
 
 // nodeCaller identifies a caller with a node certificate: another agent, or a person who can read its key.
-func fromNode(witness func(node string) bool) func(net.Conn) api.Caller {
-	return func(c net.Conn) api.Caller {
-		peer, ok := transport.PeerOf(c)
-		if !ok {
-			return api.Caller{}
+func (n *Node) nodeCaller(c net.Conn) api.Caller {
+	peer, ok := transport.PeerOf(c)
+	if !ok {
+		return api.Caller{}
+	}
+	// The role is checked for each request, because the node may be removed while the connection is open.
+	role := func() localsock.Role {
+		if _, authorized := transport.PeerOf(c); !authorized {
+			return ""
 		}
-		role := func() localsock.Role {
-			if _, still := transport.PeerOf(c); !still {
-				return ""
-			}
-			return localsock.Admin
-		}
-		return api.Caller{Node: peer.Name, Witness: witness(peer.Name), Role: role,
-			Name: func() string { return text.AdminAccount + " on " + peer.Name }}
+		return localsock.Admin
+	}
+	return api.Caller{
+		Node:    peer.Name,
+		Witness: n.directory.IsWitness(peer.Name),
+		Role:    role,
+		Name:    func() string { return text.AdminAccount + " on " + peer.Name },
 	}
 }
 
@@ -157,11 +190,14 @@ func (n *Node) userCaller(c net.Conn) api.Caller {
 	if !ok {
 		return api.Caller{}
 	}
-	return api.Caller{User: user.KeyID, Role: func() localsock.Role { return localsock.Role(n.users().Role(user.KeyID)) },
+	return api.Caller{
+		User: user.KeyID,
+		Role: func() localsock.Role { return localsock.Role(n.users().Role(user.KeyID)) },
 		Name: func() string {
 			host, _, _ := net.SplitHostPort(c.RemoteAddr().String())
 			return user.Name + " from " + host
-		}}
+		},
+	}
 }
 
 // users returns the users of the cluster, as far as this node knows them.

@@ -20,6 +20,7 @@ import (
 	"hacluster/internal/agent/diagnostics"
 	"hacluster/internal/agent/heartbeat"
 	"hacluster/internal/agent/members"
+	"hacluster/internal/agent/runner"
 	"hacluster/internal/balancer"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
@@ -47,76 +48,117 @@ type Options struct {
 
 	Warnings func() []string // returns warnings about the agent's system service
 
+	// The remaining options are for tests.
 	clock         clock.Clock                                 // replaces clock.Now
 	suspendedTime func() time.Duration                        // replaces the measured time in suspend since boot
 	openStack     func(*slog.Logger) (*stack.Stack, error)    // replaces stack.Open, to use another network namespace
 	wrapDial      func(transport.DialFunc) transport.DialFunc // wraps the RPC connections to other agents
 }
 
-// describeEnforcement lists the mechanisms that enforce the expiry of a lease on this node, for the status.
-func (o Options) describeEnforcement(t *heartbeat.TimingStore) string {
-	text := "agent"
-	if o.Supervisor != nil {
-		text += ", supervisor"
+func (o Options) withDefaults() Options {
+	if o.clock == nil {
+		o.clock = clock.Now
 	}
-	if lifetime := t.DescribeLifetimeLayer(); lifetime != "" {
-		text += ", " + lifetime
-	} else {
-		text += " only"
+	if o.Log == nil {
+		o.Log = slog.New(slog.DiscardHandler)
 	}
-	if o.Watchdog != nil {
-		text += fmt.Sprintf(", watchdog (%s, %s)", o.Watchdog.Identity, o.Watchdog.Timeout)
+	if o.openStack == nil {
+		o.openStack = stack.Open
 	}
-	return text
+	return o
 }
 
-// Node is a running agent.
+// Node is one agent. It owns all components, which Open creates and connects.
 type Node struct {
-	Options
-	id identity.Identity
+	opts      Options
+	cfg       config.Node // had.toml
+	id        identity.Identity
+	log       *slog.Logger
+	clock     clock.Clock
+	startedAt time.Time
 
-	waker         *waker
-	directory     *members.Directory
-	network       *members.Network
-	tokenAttempts transport.FailureLimiter // wrong ones
-	stack         *stack.Stack
-	leases        *heartbeat.Keeper
-	controller    *controller.Controller
-	reconciler    *reconciler
-	raft          *raft.Raft
-	backend       *admin.Backend
-	told
-	knowledge
-	life
-}
+	// Membership and consensus.
+	keys      *members.KeyStore
+	directory *members.Directory
+	network   *members.Network
+	raft      *raft.Raft
+	timing    *heartbeat.TimingStore
+	leases    *heartbeat.Keeper
 
-// knowledge is for people: no decision depends on it.
-type knowledge struct {
-	drift        *driftChecker
-	diagnostics  *diagnostics.Memory
-	listenErrors listenErrors
-}
+	// The resources on this node.
+	reconciler *reconciler
+	waker      *waker // wakes the reconciler
+	runners    *runner.Set
+	vips       *vipSet
+	stack      *stack.Stack // the kernel's addresses, filter and connections
+	deadline   *supervisorDeadline
+	steps      *stepQueue
 
-// told are those outside of the cluster whom the leader tells what happens.
-type told struct {
+	// The work of a leader.
+	controller     *controller.Controller
+	fenceDevices   *controller.Devices
+	balancers      *balancer.Keeper
+	balancerConfig atomic.Pointer[config.Cluster] // the configuration that balancers uses
 	notifier       *notify.Post
 	restartGrace   restartGrace
-	balancers      *balancer.Keeper
-	balancerConfig atomic.Pointer[config.Cluster] // what the balancers send requests to
+
+	// Monitors, which mainly contribute to this node's report.
+	disk         *diskMonitor
+	links        *members.LinkMonitor
+	reachability *reachabilityMonitor
+	drift        *driftChecker
+	leaderless   *controller.LeaderMonitor
+	pauses       *diagnostics.Recorder
+	diagnostics  *diagnostics.Memory
+	listenErrors listenErrors
+
+	// The API for administrators.
+	backend       *admin.Backend
+	tokenAttempts transport.FailureLimiter // limits attempts with wrong tokens
+
+	// The lifetime of the agent.
+	ctx        context.Context // canceled when the agent stops
+	cancel     context.CancelCauseFunc
+	loops      []func(context.Context) // started by Run
+	goroutines sync.WaitGroup          // awaited by close
 }
 
-// life is how long a node and its goroutines run.
-type life struct {
-	ctx        context.Context
-	cancel     context.CancelCauseFunc
-	background []func(context.Context) // for Run
-	loops      sync.WaitGroup
+// state returns the latest applied state.
+func (n *Node) state() cluster.State { return n.directory.State() }
+
+// latestKnownState is like state, but returns the checkpoint of the previous process while that is newer.
+func (n *Node) latestKnownState() cluster.State {
+	return n.reconciler.checkpoint.latestState(n.raft.State())
+}
+
+// isActiveLeader reports whether this node leads and has applied all earlier decisions.
+func (n *Node) isActiveLeader() bool {
+	_, leads := n.controller.View()
+	return leads
+}
+
+// onConfigChange is called by the reconcile loop with each new configuration, and passes it to the components outside
+// that loop. c is nil if this process has never been able to parse a configuration.
+func (n *Node) onConfigChange(st cluster.State, c *config.Cluster) {
+	if c == nil {
+		// This node may still become leader, and then it is the only one that sends notifications.
+		n.notifier.Configure(config.AppliedReceivers(st))
+		return
+	}
+	if n.id.Role != cluster.RoleWitness { // a witness never leads
+		n.fenceDevices.Configure(c.Fences)
+		n.configureBalancers(*c)
+	}
+	n.notifier.Configure(c.Receivers) // also on a witness, which may be the last node left
+	n.drift.configure(*c)
+	n.reachability.configure(*c)
 }
 
 // onStateChange is called by Raft after it has applied an entry.
 func (n *Node) onStateChange(st cluster.State) {
 	n.network.Applied(st)
-	if e, news := n.reconciler.phases.ObserveState(st); news {
+	e, isNew := n.reconciler.phases.ObserveState(st)
+	if isNew {
 		n.controller.Moves.ObserveEvent(e) // each event is measured once
 	}
 	n.leases.Applied(st) // the lease must know the state before any loop acts on it
@@ -138,19 +180,19 @@ func (n *Node) Run(ctx context.Context) error {
 		return err
 	}
 	for _, serve := range servers {
-		n.loops.Go(serve)
+		n.goroutines.Go(serve)
 	}
-	for _, loop := range append(n.background, n.bootstrapCluster) {
-		n.loops.Go(func() { loop(n.ctx) })
+	for _, loop := range n.loops {
+		n.goroutines.Go(func() { loop(n.ctx) })
 	}
-	n.Log.Info("had is running", "node", n.id.Name, "role", n.id.Role, "cluster", n.id.Cluster, "version", n.Version)
+	n.log.Info("had is running", "node", n.id.Name, "role", n.id.Role, "cluster", n.id.Cluster, "version", n.opts.Version)
 	select {
 	case <-n.ctx.Done():
 	case <-n.raft.Done():
 		// Without its store this node cannot follow decisions, so it releases its VIPs and the other nodes
 		// continue.
 		n.fail(fmt.Errorf("raft has stopped: %w", n.raft.Err()))
-		n.reconciler.vips.releaseAll()
+		n.vips.releaseAll()
 	}
 	if err := context.Cause(n.ctx); !errors.Is(err, context.Canceled) {
 		return err
@@ -158,54 +200,13 @@ func (n *Node) Run(ctx context.Context) error {
 	return nil
 }
 
+// fail stops the agent and makes Run return err.
 func (n *Node) fail(err error) { n.cancel(err) }
 
+// logError logs a non-nil error as a warning, unless the agent is stopping.
 func (n *Node) logError(what string, err error) {
 	if err != nil && n.ctx.Err() == nil {
-		n.Log.Warn(what, "err", err)
-	}
-}
-
-// bootstrapCluster commits the first entries of a new cluster, retrying as needed. It does nothing unless
-// `hactl init` has marked this node as the founder.
-func (n *Node) bootstrapCluster(ctx context.Context) {
-	boot, founder, err := identity.LoadBootstrap(n.Config.DataDir)
-	if err != nil || !founder {
-		return
-	}
-	for ctx.Err() == nil {
-		changed := n.raft.Changed()
-		st := n.raft.State()
-		if _, known := st.Nodes[n.id.Name]; known {
-			n.logError("removing the bootstrap marker", identity.ClearBootstrap(n.Config.DataDir))
-			return
-		}
-		if n.raft.IsLeader() {
-			for _, c := range []cluster.Proposal{
-				{
-					Command: cluster.InitCluster{ID: n.id.ClusterID, Cluster: n.id.Cluster},
-					Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: "cluster " + n.id.Cluster + " is founded"},
-				},
-				{
-					Command: cluster.UpsertNode{
-						Node: n.id.Name,
-						Info: &cluster.NodeState{ID: n.id.NodeID, Role: n.id.Role,
-							Addresses: boot.Addresses, Gossip: boot.Gossip, Version: n.Version},
-					},
-					Reason: cluster.Reason{Rule: cluster.RuleNode,
-						Text: fmt.Sprintf("node %s is a %s now", n.id.Name, n.id.Role)},
-				},
-			} {
-				c.At, c.By = time.Now(), n.id.Name
-				_, err := n.controller.Propose(ctx, c)
-				n.logError("founding the cluster", err)
-			}
-		}
-		select {
-		case <-ctx.Done():
-		case <-changed:
-		case <-time.After(100 * time.Millisecond):
-		}
+		n.log.Warn(what, "err", err)
 	}
 }
 
@@ -226,19 +227,19 @@ func (n *Node) close() {
 	if n.network != nil {
 		n.logError("closing the cluster port", n.network.Close())
 	}
-	n.loops.Wait()
+	n.goroutines.Wait()
 	if n.waker != nil {
 		n.logError("closing the alarm", n.waker.Close())
 	}
 	if n.leases != nil {
 		n.leases.Close()
 	}
-	if n.reconciler != nil {
-		n.reconciler.runners.Close()
+	if n.runners != nil {
+		n.runners.Close()
 	}
 	//safeguard:abandoned-start
 	if n.leases != nil && n.leases.IsAbandoned() { // a start may have been in progress when Abandon killed
-		supervisor.KillAll(n.reconciler.deadline.exclusiveResources(), 0, n.Log)
+		supervisor.KillAll(n.deadline.exclusiveResources(), 0, n.log)
 	}
 	if n.stack != nil {
 		n.logError("closing the address table", n.stack.Close())

@@ -17,15 +17,27 @@ import (
 
 // buildNotifier creates the component that sends notifications.
 func (n *Node) buildNotifier() {
-	n.notifier = notify.New(notify.Config{Ctx: n.ctx, Node: n.id.Name, Cluster: n.id.Cluster, Clock: n.clock, Log: n.Log,
-		Witness: n.id.Role == cluster.RoleWitness, Go: n.loops.Go, Now: n.notificationSummary, News: n.waker.Wake,
-		Leads: leads(n.controller), Relay: relay{n.id.Name, n.directory.State, n.network.Slow}.send})
-	transport.Handle(&n.network.Server, relayRPC, func(ctx context.Context, from string, e notify.Errand) (string, error) {
-		if from != n.raft.Leader() || n.directory.IsWitness(from) {
-			return "", controller.ErrNotLeader
-		}
-		return n.notifier.Send(ctx, e)
+	n.notifier = notify.New(notify.Config{
+		Ctx:     n.ctx,
+		Node:    n.id.Name,
+		Cluster: n.id.Cluster,
+		Clock:   n.clock,
+		Log:     n.log,
+		Witness: n.id.Role == cluster.RoleWitness,
+		Go:      n.goroutines.Go,
+		Now:     n.notificationSummary,
+		News:    n.waker.Wake,
+		Leads:   n.isActiveLeader,
+		Relay:   n.relayNotification,
 	})
+}
+
+// handleRelay sends a notification on behalf of the leader. It refuses all other callers.
+func (n *Node) handleRelay(ctx context.Context, from string, e notify.Errand) (string, error) {
+	if from != n.raft.Leader() || n.directory.IsWitness(from) {
+		return "", controller.ErrNotLeader
+	}
+	return n.notifier.Send(ctx, e)
 }
 
 // relayRPC makes a member send a notification on behalf of the leader.
@@ -34,32 +46,19 @@ var relayRPC = transport.Method[notify.Errand, string]{Name: "send"}
 // maxRelays limits how many members try to send one notification, because the receiver itself may be down.
 const maxRelays = 2
 
-// relay sends notifications through other members, in case only the leader has lost the receiver's network.
-type relay struct {
-	node  string // name of this node
-	state func() cluster.State
-	links *transport.Client
-}
-
-func (r relay) send(ctx context.Context, e notify.Errand, limit time.Duration) (string, bool) {
-	nodes := r.state().Nodes
+// relayNotification sends a notification through other members, in case only the leader has lost the receiver's
+// network. It returns the receiver's response and whether any member succeeded.
+func (n *Node) relayNotification(ctx context.Context, e notify.Errand, limit time.Duration) (string, bool) {
+	nodes := n.state().Nodes
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(nodes)), func(name string) bool {
-		return name == r.node || nodes[name].Lost || nodes[name].Role != cluster.RoleMember
+		return name == n.id.Name || nodes[name].Lost || nodes[name].Role != cluster.RoleMember
 	})
 	for _, name := range others[:min(len(others), maxRelays)] {
-		if answer, err := transport.Call(ctx, r.links, name, relayRPC, e, limit+time.Second); err == nil {
+		if answer, err := transport.Call(ctx, n.network.Slow, name, relayRPC, e, limit+time.Second); err == nil {
 			return answer, true
 		}
 	}
 	return "", false
-}
-
-// leads reports whether this node leads, and knows every earlier decision.
-func leads(c *controller.Controller) func() bool {
-	return func() bool {
-		_, leads := c.View()
-		return leads
-	}
 }
 
 // The restart of an agent looks like an outage for up to restartGracePeriod. Notifications wait that long, at
@@ -77,22 +76,37 @@ type restartGrace struct {
 }
 
 // shouldWait reports whether a notification should still wait. It starts a new grace period if one is due.
-func (d *restartGrace) shouldWait(now time.Time) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if now.Sub(d.began) > restartGraceInterval {
-		d.began = now
+func (g *restartGrace) shouldWait(now time.Time) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if now.Sub(g.began) > restartGraceInterval {
+		g.began = now
 	}
-	return now.Sub(d.began) < restartGracePeriod
+	return now.Sub(g.began) < restartGracePeriod
+}
+
+// statusAfterRestartGrace returns the status of the cluster. If that could be explained by the restart of an agent,
+// it polls until the status is certain or the grace period is over.
+func (n *Node) statusAfterRestartGrace(ctx context.Context) (api.Status, error) {
+	for {
+		st, err := n.backend.Status(ctx)
+		if err != nil || st.Stale || !st.IsDownUncertain() {
+			return st, err
+		}
+		wait := n.restartGrace.shouldWait(n.clock())
+		if !wait {
+			return st, nil
+		}
+		if !clock.Sleep(ctx, 200*time.Millisecond) {
+			return st, nil
+		}
+	}
 }
 
 // notificationSummary returns the state of the cluster for inclusion in a notification. It is the leader's
 // view, or this node's own view if there is no leader.
 func (n *Node) notificationSummary(ctx context.Context) notify.Now {
-	st, err := n.backend.Status(ctx)
-	for err == nil && !st.Stale && st.IsDownUncertain() && n.restartGrace.shouldWait(n.clock()) && clock.Sleep(ctx, 200*time.Millisecond) {
-		st, err = n.backend.Status(ctx)
-	}
+	st, err := n.statusAfterRestartGrace(ctx)
 	if err != nil {
 		return notify.Now{}
 	}
@@ -103,8 +117,16 @@ func (n *Node) notificationSummary(ctx context.Context) notify.Now {
 			// the standby handles requests, whatever is wrong on the owner
 			g.Owner, g.Resources = g.Standbys[ready].Node, nil
 		}
-		out.Groups = append(out.Groups, notify.Group{Name: g.Name, Owner: g.Owner, State: g.State,
-			Served: isGroupAvailable(g, st.At), Settled: isGroupSettled(g), Ordered: g.Offline, Unwell: g.UnhealthyResource(), Standby: ready >= 0})
+		out.Groups = append(out.Groups, notify.Group{
+			Name:    g.Name,
+			Owner:   g.Owner,
+			State:   g.State,
+			Served:  isGroupAvailable(g, st.At),
+			Settled: isGroupSettled(g),
+			Ordered: g.Offline,
+			Unwell:  g.UnhealthyResource(),
+			Standby: ready >= 0,
+		})
 	}
 	return out
 }

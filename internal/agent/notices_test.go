@@ -12,7 +12,8 @@ import (
 func TestFailedGroupIsNotSettled(t *testing.T) {
 	for state, want := range map[string]bool{"online": true, "pending": false, "failed": false} {
 		g := api.GroupStatus{State: state}
-		if g.Phase = cluster.PhaseOwned; isGroupSettled(g) != want {
+		g.Phase = cluster.PhaseOwned
+		if isGroupSettled(g) != want {
 			t.Errorf("%s: settled is %v", state, !want)
 		}
 	}

@@ -5,10 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"hacluster/internal/agent/address"
@@ -20,7 +18,6 @@ import (
 	"hacluster/internal/agent/members"
 	"hacluster/internal/agent/runner"
 	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/identity"
 	"hacluster/internal/lease"
@@ -28,195 +25,264 @@ import (
 	"hacluster/internal/supervisor"
 	"hacluster/internal/transport"
 	"hacluster/raft"
-	"hacluster/raft/votes"
 	"hacluster/vip/filter"
-	"hacluster/vip/stack"
 )
 
-// Open starts everything but the loops. The error says what to do.
-func Open(o Options) (_ *Node, err error) {
-	begun := clock.Now()
-	if o.clock == nil {
-		o.clock = clock.Now
-	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
-	if o.openStack == nil {
-		o.openStack = stack.Open
-	}
-	n := &Node{Options: o}
+// Open loads the node's files, opens the cluster port and the Raft store, and connects all components. Their loops
+// start in Run, which also closes the Node. Errors are worded for administrators.
+func Open(opts Options) (*Node, error) {
+	startedAt := clock.Now()
+	opts = opts.withDefaults()
+	n := &Node{opts: opts, cfg: opts.Config, log: opts.Log, clock: opts.clock, startedAt: startedAt}
 	n.ctx, n.cancel = context.WithCancelCause(context.Background())
-	defer func() {
-		if err != nil {
-			n.close()
-		}
-	}()
-	if n.id, err = identity.Open(n.Config.DataDir, n.Config.Name, n.Config.TLS.Cert); err != nil {
+	if err := n.open(); err != nil {
+		n.close()
 		return nil, err
 	}
-	times, err := heartbeat.OpenTimingStore(n.Config.DataDir, n.Log)
-	if err != nil {
-		return nil, err
-	}
-	if n.waker, err = newWaker(n.ctx, n.Log); err != nil {
-		return nil, err
-	}
-	ring, err := members.OpenKeyStore(n.Config, n.id.Role)
-	if err != nil {
-		return nil, err
-	}
-	if err := n.openNetwork(ring.Credentials, times); err != nil {
-		return nil, err
-	}
-	if n.stack, err = o.openStack(n.Log); err != nil {
-		return nil, fmt.Errorf("opening the kernel's address table: %w", err)
-	}
-	devices := &controller.Devices{Ctx: n.ctx, Name: n.id.Name, Log: n.Log, Tasks: &n.loops, OnChange: n.waker.Wake}
-	leaderless := &controller.LeaderMonitor{File: filepath.Join(n.Config.DataDir, controller.LeaderSeenFile), StartedAt: begun,
-		Clock: n.clock, Log: n.Log, Timing: times, OnChange: n.waker.Wake}
-	if err := n.openActor(begun, times, devices, leaderless, ring.Warnings); err != nil {
-		return nil, err
-	}
-	if err := n.openRaft(times.Current(), ring.Seals); err != nil {
-		return nil, err
-	}
-	times.OnChange = func(t lease.Timing) { n.logError("failed to change the Raft timers", n.raft.SetTiming(t)) }
-	leaderless.Raft = n.raft
-	n.background = append(n.background, leaderless.Run, func(ctx context.Context) { times.Run(ctx, n.leases) })
-	n.reconciler.checkpoint, n.reconciler.runners.SavedOutdated = openCheckpointStore(n.Config.DataDir, n.id.ClusterID, n.raft.State(), n.Log)
-	n.openBackend(ring, devices, leaderless)
-	n.buildMetrics()
-	n.background = append(n.background, (&bootGuard{n: n, authority: ring.CAFingerprint}).run)
-	return n, n.directory.StartGossip(n.Version, ring.GossipKey(), n.controller.Kick)
+	return n, nil
 }
 
-// openNetwork opens the cluster port for the nodes of the cluster.
-func (n *Node) openNetwork(own *pki.Credentials, times *heartbeat.TimingStore) (err error) {
-	n.directory = members.OpenDirectory(n.Config, n.id, n.Log)
-	door := &members.Authorizer{Membership: n.directory}
-	n.directory.Guests = door
-	n.network, err = members.OpenNetwork(members.Config{Ctx: n.ctx, Directory: n.directory, Credentials: own,
-		Authorizer: door, Timing: times.Current, Log: n.Log, OnChange: n.waker.Wake, WrapDial: n.wrapDial})
+// open creates the components in the order of their dependencies.
+func (n *Node) open() (err error) {
+	if err := n.loadFiles(); err != nil {
+		return err
+	}
+	if n.waker, err = newWaker(n.ctx, n.log); err != nil {
+		return err
+	}
+	if err := n.openNetwork(); err != nil {
+		return err
+	}
+	if n.stack, err = n.opts.openStack(n.log); err != nil {
+		return fmt.Errorf("opening the kernel's address table: %w", err)
+	}
+
+	// Raft calls onStateChange as soon as it is open, so the components that follow the state must exist first.
+	// They read the state through the directory, or get Raft later in openRaft.
+	n.steps = newStepQueue(n.waker.Wake)
+	n.buildLeases()
+	n.buildBalancers()
+	n.buildController()
+	n.buildNotifier()
+	n.buildMonitors()
+	n.buildVIPs()
+	if err := n.buildRunners(); err != nil {
+		return err
+	}
+	n.buildReconciler()
+	if err := n.openRaft(); err != nil {
+		return err
+	}
+
+	n.reconciler.loadCheckpoint(n.cfg.DataDir, n.id.ClusterID, n.raft.State())
+	n.addLoops(n.reconciler.checkpoint.runWriter)
+	n.buildBackend()
+	n.buildMetrics()
+	n.registerHandlers()
+	n.addLoops((&bootGuard{n: n}).run, n.bootstrapCluster)
+	return n.directory.StartGossip(n.opts.Version, n.keys.GossipKey(), n.controller.Kick)
+}
+
+// addLoops registers functions that Run starts, each in its own goroutine. They must return when their context is
+// canceled.
+func (n *Node) addLoops(loops ...func(context.Context)) {
+	n.loops = append(n.loops, loops...)
+}
+
+// loadFiles reads the node's identity, the timing of its last run, and its keys.
+func (n *Node) loadFiles() (err error) {
+	if n.id, err = identity.Open(n.cfg.DataDir, n.cfg.Name, n.cfg.TLS.Cert); err != nil {
+		return err
+	}
+	if n.timing, err = heartbeat.OpenTimingStore(n.cfg.DataDir, n.log); err != nil {
+		return err
+	}
+	n.keys, err = members.OpenKeyStore(n.cfg, n.id.Role)
 	return err
 }
 
-// openActor makes this node's lease, its controller, and the actor that uses both.
-func (n *Node) openActor(begun time.Time, times *heartbeat.TimingStore, devices *controller.Devices,
-	leaderless *controller.LeaderMonitor, keys func() []string) error {
-	name, net, steps := n.id.Name, n.network, newStepQueue(n.waker.Wake)
-	recorder := diagnostics.Open(n.Config.DataDir, n.Log)
-	n.background = append(n.background, recorder.Loop)
-	n.leases = heartbeat.New(heartbeat.Config{Ctx: n.ctx, Name: name, StartedAt: begun, Clock: n.clock,
-		Suspend: clock.NewSuspendDetector(n.suspendedTime), Log: n.Log, Timing: times.Local, LongestPromise: times.Promised,
-		LeaseFile: supervisor.LeaseFilePath(n.Config.Socket), Links: net.Links, Alternates: net.Alternates, Router: net,
-		NeedsBootGuard: func(st cluster.State) bool { return votes.Partner(st, name) != "" },
-		Pauses:         recorder, Waker: n.waker})
-	n.buildBalancers()
-	n.controller = controller.New(controller.Config{Ctx: n.ctx, Name: name, Clock: n.clock, Log: n.Log,
-		Timing: times, Leases: n.leases, Devices: devices, Directory: n.directory, Network: net, Balancers: n.balancers})
-	n.buildNotifier()
-	n.drift = newDriftChecker(n.id, n.directory, net, n.waker.Wake)
-	tickles := address.NewOfTickle(address.ConfigOfTickle{Node: name, Boot: n.leases.Process, State: n.directory.State, Conns: n.stack.Conns,
-		Clock: n.clock, Log: n.Log, Links: &transport.Client{Dial: net.Links.Dial, DialReverse: net.Links.DialReverse}})
-	links := members.NewLinkMonitor(net, members.LinkConfig{Process: n.leases.Process, DownAddresses: n.stack.VIPs.Unplugged,
-		Clock: n.clock, Record: steps.add})
-	answerPeers(n, tickles)
-	doors := address.NewOfGate(address.ConfigOfGate{Timing: times.Local,
-		Unsupported: filter.Supported(), VIPs: n.stack.VIPs, Gate: n.stack.Filter,
-		Conns: n.stack.Conns, Clock: n.clock, Required: times.Local().Layer == lease.Filter,
-		Log: n.Log, Down: n.stack.Forwarder.TakeDown})
-	addresses := NewAddresses(AddressConfig{Timing: times.Current,
-		nodeName: name, IPs: n.directory.IPs, clock: n.clock, log: n.Log,
-		State: n.directory.State, stack: n.stack, filter: doors, leases: n.leases, tickles: tickles, Record: steps.add,
-		Wake: n.waker.Wake, Go: n.loops.Go})
-	runners := n.newRunners(steps, addresses)
-	room := &diskMonitor{dir: n.Config.DataDir, requiredFile: raft.StoreFile, onChange: n.waker.Wake}
-	clients := &reachabilityMonitor{nodeName: name, State: n.directory.State, onChange: n.waker.Wake,
-		Own: func() (cluster.Report, bool) { return n.leases.Reports.Get(name).Content(), n.leases.Remaining() > 0 }}
-	n.reconciler = New(Config{nodeName: name, bootID: clock.StartID(),
-		clock: n.clock, log: n.Log, State: n.directory.State, waker: n.waker,
-		leases: n.leases, timing: times, runners: runners, vips: addresses, steps: steps, Fail: n.fail,
-		deadline:   newSupervisorDeadline(n.Supervisor, doors, clock.NewSuspendDetector(n.suspendedTime)),
-		Configured: func(st cluster.State, c *config.Cluster) { configure(n, devices, clients, st, c) },
-		Report: func(r *cluster.Report) {
-			r.Version, r.Layers, r.DiskFailing = n.Version, n.describeEnforcement(times), room.hasFailed()
-			r.Warnings = slices.Concat(r.Warnings, devices.Warnings(), room.Warnings(), keys(), net.Redundancy.Warnings(),
-				n.notifier.Warnings(), n.drift.Warnings(), n.balancers.Warnings(), n.listenErrors.Warnings())
-			if n.Warnings != nil {
-				r.Warnings = append(r.Warnings, n.Warnings()...)
-			}
-			if n.id.Role == cluster.RoleMember && times.IsLifetimeUnmeasured() {
-				r.Warnings = append(r.Warnings, heartbeat.UnmeasuredWarning)
-			}
-			r.UnreachableNodes, r.UnreachableVIPs, r.Leaderless = net.Ports.Unreachable(), clients.unreachableEndpoints(), leaderless.RecentGap()
-			r.Pauses = recorder.Pauses()
-			n.controller.Moves.AddLeaderDurations(*r, name)
-			if n.id.Role == cluster.RoleWitness {
-				*r = dropMemberOnlyFields(*r)
-			}
-		}})
-	n.background = append(n.background, n.leases.Run, n.controller.Run, tickles.Run, links.Run, net.Ports.Run,
-		net.Redundancy.Run, room.run, n.drift.Loop, clients.run,
-		func(ctx context.Context) { addresses.watchKernel(ctx, links.Check) })
-	return os.MkdirAll(runners.StateDir, 0o750)
-}
-
-// configure passes a new configuration to the parts beside the actor. c is nil if this agent cannot read it.
-func configure(n *Node, devices *controller.Devices, clients *reachabilityMonitor, st cluster.State, c *config.Cluster) {
-	if c == nil { // this node may lead all the same, and then no other one sends messages
-		n.notifier.Configure(config.AppliedReceivers(st))
-		return
-	}
-	if n.id.Role != cluster.RoleWitness { // a witness never leads
-		devices.Configure(c.Fences)
-		n.told.follow(*c)
-	}
-	n.notifier.Configure(c.Receivers) // on a witness, too: it may be the last node
-	n.drift.configure(*c)
-	clients.configure(*c)
-}
-
-// answerPeers has the questions of other agents answered.
-func answerPeers(n *Node, tickles *address.Teller) {
-	net := n.network
-	registerLintHandlers(&net.Server, n.directory.IsWitness)
-	n.diagnostics = &diagnostics.Memory{Node: n.id.Name, Data: n.Config.DataDir, State: n.directory.State, Links: net.Slow}
-	n.diagnostics.Serve(&net.Server, n.directory.IsWitness)
-	transport.Handle(&net.Server, heartbeat.RPC, withWitnessSanitizing(n.directory.IsWitness, n.leases.HandleHeartbeat))
-	transport.Handle(&net.Server, mayStopRPC, func(_ context.Context, from, process string) (bool, error) {
-		return n.controller.Members.MayStop(from, process)
+// openNetwork opens the cluster port.
+func (n *Node) openNetwork() (err error) {
+	n.directory = members.OpenDirectory(n.cfg, n.id, n.log)
+	authorizer := &members.Authorizer{Membership: n.directory}
+	n.directory.Guests = authorizer
+	n.network, err = members.OpenNetwork(members.Config{
+		Ctx:         n.ctx,
+		Directory:   n.directory,
+		Credentials: n.keys.Credentials,
+		Authorizer:  authorizer,
+		Timing:      n.timing.Current,
+		Log:         n.log,
+		OnChange:    n.waker.Wake,
+		WrapDial:    n.opts.wrapDial,
 	})
-	transport.Handle(&net.Server, address.Ask, func(_ context.Context, from string, l address.List) (struct{}, error) {
-		return struct{}{}, tickles.Hear(from, l)
+	if err != nil {
+		return err
+	}
+	n.addLoops(n.directory.PersistPeers, n.network.Ports.Run, n.network.Redundancy.Run)
+	return nil
+}
+
+// buildLeases creates the component that sends and answers heartbeats.
+func (n *Node) buildLeases() {
+	n.pauses = diagnostics.Open(n.cfg.DataDir, n.log)
+	n.leases = heartbeat.New(heartbeat.Config{
+		Ctx:            n.ctx,
+		Name:           n.id.Name,
+		StartedAt:      n.startedAt,
+		Clock:          n.clock,
+		Suspend:        clock.NewSuspendDetector(n.opts.suspendedTime),
+		Log:            n.log,
+		Timing:         n.timing.Local,
+		LongestPromise: n.timing.Promised,
+		LeaseFile:      supervisor.LeaseFilePath(n.cfg.Socket),
+		Links:          n.network.Links,
+		Alternates:     n.network.Alternates,
+		Router:         n.network,
+		NeedsBootGuard: n.needsBootGuard,
+		Pauses:         n.pauses,
+		Waker:          n.waker,
 	})
+	saveTiming := func(ctx context.Context) { n.timing.Run(ctx, n.leases) }
+	n.addLoops(n.leases.Run, n.pauses.Loop, saveTiming)
 }
 
-// newRunners makes what starts, stops and probes the resources of this node.
-func (n *Node) newRunners(steps *stepQueue, addresses *vipSet) *runner.Set {
-	runners := runner.NewSet(runner.SetConfig{Node: n.id.Name, Host: n.Config.Addresses[0],
-		StateDir: filepath.Join(n.Config.DataDir, "resources"),
-		RunDir:   filepath.Join(filepath.Dir(n.Config.Socket), "resources"), Log: n.Log, Clock: n.clock, Wake: n.waker.Wake,
-		LeaseEnd: n.leases.Expiry, Record: steps.add, Parse: config.ParseApplied, NewAddressDriver: addresses.newDriver})
-	runners.ProbeObservers = []runner.ProbeObserver{n.diagnostics.Note}
-	runners.Examiner = diagnostics.New(n.Config.DataDir, isDiskAlmostFull, n.Log)
-	return runners
+// buildController creates the component that makes the cluster's decisions while this node is the leader.
+func (n *Node) buildController() {
+	n.fenceDevices = &controller.Devices{
+		Ctx:      n.ctx,
+		Name:     n.id.Name,
+		Log:      n.log,
+		Tasks:    &n.goroutines,
+		OnChange: n.waker.Wake,
+	}
+	n.controller = controller.New(controller.Config{
+		Ctx:       n.ctx,
+		Name:      n.id.Name,
+		Clock:     n.clock,
+		Log:       n.log,
+		Timing:    n.timing,
+		Leases:    n.leases,
+		Devices:   n.fenceDevices,
+		Directory: n.directory,
+		Network:   n.network,
+		Balancers: n.balancers,
+	})
+	n.addLoops(n.controller.Run)
 }
 
+// buildMonitors creates the components that observe this node and its surroundings.
+func (n *Node) buildMonitors() {
+	n.leaderless = &controller.LeaderMonitor{
+		File:      filepath.Join(n.cfg.DataDir, controller.LeaderSeenFile),
+		StartedAt: n.startedAt,
+		Clock:     n.clock,
+		Log:       n.log,
+		Timing:    n.timing,
+		OnChange:  n.waker.Wake,
+	}
+	n.links = members.NewLinkMonitor(n.network, members.LinkConfig{
+		Process:       n.leases.Process,
+		DownAddresses: n.stack.VIPs.Unplugged,
+		Clock:         n.clock,
+		Record:        n.steps.add,
+	})
+	n.diagnostics = &diagnostics.Memory{
+		Node:  n.id.Name,
+		Data:  n.cfg.DataDir,
+		State: n.directory.State,
+		Links: n.network.Slow,
+	}
+	n.drift = newDriftChecker(n.id, n.directory, n.network, n.waker.Wake)
+	n.disk = &diskMonitor{dir: n.cfg.DataDir, requiredFile: raft.StoreFile, onChange: n.waker.Wake}
+	n.reachability = &reachabilityMonitor{nodeName: n.id.Name, local: n, onChange: n.waker.Wake}
+	n.addLoops(n.leaderless.Run, n.links.Run, n.drift.guard.Loop, n.disk.run, n.reachability.run)
+}
+
+// buildVIPs creates what all virtual IPs share. Their drivers are created when a configuration is applied.
+func (n *Node) buildVIPs() {
+	tickles := address.NewOfTickle(address.ConfigOfTickle{
+		Node:  n.id.Name,
+		Boot:  n.leases.Process,
+		State: n.directory.State,
+		Conns: n.stack.Conns,
+		Clock: n.clock,
+		Log:   n.log,
+		Links: &transport.Client{Dial: n.network.Links.Dial, DialReverse: n.network.Links.DialReverse},
+	})
+	vipFilter := address.NewOfGate(address.ConfigOfGate{
+		Timing:      n.timing.Local,
+		Unsupported: filter.Supported(),
+		VIPs:        n.stack.VIPs,
+		Gate:        n.stack.Filter,
+		Conns:       n.stack.Conns,
+		Clock:       n.clock,
+		Required:    n.timing.Local().Layer == lease.Filter,
+		Log:         n.log,
+		Down:        n.stack.Forwarder.TakeDown,
+	})
+	n.vips = newVIPSet(n, vipFilter, tickles)
+	watchKernel := func(ctx context.Context) { n.vips.watchKernel(ctx, n.links.Check) }
+	n.addLoops(tickles.Run, watchKernel)
+}
+
+// buildRunners creates the component that starts, stops and probes this node's resources.
+func (n *Node) buildRunners() error {
+	stateDir := filepath.Join(n.cfg.DataDir, "resources")
+	n.runners = runner.NewSet(runner.SetConfig{
+		Node:             n.id.Name,
+		Host:             n.cfg.Addresses[0],
+		StateDir:         stateDir,
+		RunDir:           filepath.Join(filepath.Dir(n.cfg.Socket), "resources"),
+		Log:              n.log,
+		Clock:            n.clock,
+		Wake:             n.waker.Wake,
+		LeaseEnd:         n.leases.Expiry,
+		Record:           n.steps.add,
+		Parse:            config.ParseApplied,
+		NewAddressDriver: n.vips.newDriver,
+	})
+	n.runners.ProbeObservers = []runner.ProbeObserver{n.diagnostics.Note}
+	n.runners.Examiner = diagnostics.New(n.cfg.DataDir, isDiskAlmostFull, n.log)
+	n.vips.runners = n.runners
+	return os.MkdirAll(stateDir, 0o750)
+}
+
+// buildReconciler creates the reconcile loop and its link to the supervisor.
+func (n *Node) buildReconciler() {
+	n.deadline = newSupervisorDeadline(n.opts.Supervisor, n.vips.filter, clock.NewSuspendDetector(n.opts.suspendedTime))
+	n.reconciler = newReconciler(n)
+	n.addLoops(n.reconciler.run)
+}
+
+// startedFile marks a data directory in which Raft has been opened before. From then on, a missing store means data
+// loss and not a new node.
 const startedFile = "started"
 
-func (n *Node) openRaft(timing lease.Timing, seals func() [][]byte) error {
-	dir := n.Config.DataDir
+// openRaft opens the Raft store and passes it to the components that were built before it.
+func (n *Node) openRaft() error {
+	dir := n.cfg.DataDir
 	_, founder, err := identity.LoadBootstrap(dir)
 	if err != nil {
 		return err
 	}
 	_, err = os.Stat(filepath.Join(dir, startedFile))
 	fresh := errors.Is(err, fs.ErrNotExist)
-	rc := raft.Config{Name: n.id.Name, DataDir: dir, Fresh: fresh, Dialer: n.network.Dialer,
-		Listener: n.network.Mux.Listener(transport.ALPNRaft), Timing: timing, Incarnation: n.id.Incarnation, Log: n.Log,
-		Changed: n.onStateChange, Witness: n.directory.IsWitness, Knew: n.leases.Reports.MaxApplied, Seals: seals,
-		Admitted: n.directory.SavedIndex()}
+	rc := raft.Config{
+		Name:        n.id.Name,
+		DataDir:     dir,
+		Fresh:       fresh,
+		Dialer:      n.network.Dialer,
+		Listener:    n.network.Mux.Listener(transport.ALPNRaft),
+		Timing:      n.timing.Current(),
+		Incarnation: n.id.Incarnation,
+		Log:         n.log,
+		Changed:     n.onStateChange,
+		Witness:     n.directory.IsWitness,
+		Knew:        n.leases.Reports.MaxApplied,
+		Seals:       n.keys.Seals,
+		Admitted:    n.directory.SavedIndex(),
+	}
 	if founder && fresh {
 		if err := raft.Bootstrap(dir, n.id.Name); err != nil && !errors.Is(err, raft.ErrExists) {
 			return err
@@ -225,11 +291,15 @@ func (n *Node) openRaft(timing lease.Timing, seals func() [][]byte) error {
 	if n.raft, err = raft.Open(rc); err != nil {
 		return err
 	}
+
 	n.directory.SetRaft(n.raft)
 	n.controller.Open(n.raft)
 	n.notifier.Open(n.raft, n.raft)
 	n.balancers.Open(n.raft, n.raft)
 	n.leases.Open(n.raft, n.controller)
+	n.leaderless.Raft = n.raft
+	n.timing.OnChange = func(t lease.Timing) { n.logError("failed to change the Raft timers", n.raft.SetTiming(t)) }
+
 	if st := n.raft.State(); st.Index > 0 && st.Incarnation != n.id.Incarnation {
 		return identity.ErrIncarnation
 	}
@@ -239,28 +309,94 @@ func (n *Node) openRaft(timing lease.Timing, seals func() [][]byte) error {
 	return nil
 }
 
-// openBackend makes the API for administrators.
-func (n *Node) openBackend(ring *members.KeyStore, devices *controller.Devices, leaderless *controller.LeaderMonitor) {
-	name, times := n.id.Name, n.reconciler.timing
-	member := &apply.Member{Node: name, Host: n.Config.Addresses[0], Log: n.Log, VIPs: n.stack.VIPs, ARP: n.stack.ARP,
-		Watchdog: n.Watchdog != nil}
-	rotation := &members.Rotation{Node: name, Keys: ring, Links: n.network.Links, Raft: n.raft,
-		Committer: n.controller, Gossip: n.directory, Log: n.Log}
-	n.backend = &admin.Backend{Node: name, Clock: n.clock, Timing: times.Current, Raft: n.raft, Dialer: n.network.Dialer,
-		Witness: n.directory.IsWitness, Controller: n.controller, Devices: devices, Rotation: rotation, Post: n.notifier,
-		Stored: n.raft.Stored,
-		Drift:  n.drift.differences, Balancers: admin.Balancers{Keeper: n.balancers, Raft: n.raft,
-			Controller: n.controller},
-		Joins: &members.Registrar{Keys: ring, Raft: n.raft, Controller: n.controller, Timing: times.Current},
-		Leader: &apply.Leader{Self: member, Links: n.network.Slow, Clock: n.clock, Raft: n.raft, Controller: n.controller,
-			Timing: times.Current, Spec: n.reconciler.runners.Spec},
-		Reader: &admin.Reader{Node: name, Cluster: n.id.Cluster, Port: n.Config.Port, IPs: n.directory.IPs,
-			Layers: n.describeEnforcement(times), Clock: n.clock,
-			Timing: times.Current, Known: func() cluster.State { return n.reconciler.checkpoint.latestState(n.raft.State()) },
-			Raft: n.raft, Controller: n.controller, Leases: n.leases, Gossip: n.directory.GossipMembers, Starting: leaderless.IsStarting,
-			Alone: leaderless.LeaderlessFor}}
+// buildBackend creates the implementation of the API for administrators.
+func (n *Node) buildBackend() {
+	rotation := &members.Rotation{
+		Node:      n.id.Name,
+		Keys:      n.keys,
+		Links:     n.network.Links,
+		Raft:      n.raft,
+		Committer: n.controller,
+		Gossip:    n.directory,
+		Log:       n.log,
+	}
 	rotation.RegisterHandlers(&n.network.Server)
+	n.addLoops(rotation.Run)
+
+	registrar := &members.Registrar{Keys: n.keys, Raft: n.raft, Controller: n.controller, Timing: n.timing.Current}
+	n.backend = &admin.Backend{
+		Node:       n.id.Name,
+		Clock:      n.clock,
+		Timing:     n.timing.Current,
+		Raft:       n.raft,
+		Dialer:     n.network.Dialer,
+		Witness:    n.directory.IsWitness,
+		Controller: n.controller,
+		Devices:    n.fenceDevices,
+		Rotation:   rotation,
+		Post:       n.notifier,
+		Stored:     n.raft.Stored,
+		Drift:      n.drift.differences,
+		Balancers:  admin.Balancers{Keeper: n.balancers, Raft: n.raft, Controller: n.controller},
+		Joins:      registrar,
+		Leader:     n.newConfigApplier(),
+		Reader:     n.newStatusReader(),
+	}
+}
+
+// newConfigApplier creates the component that checks and commits a new configuration on the leader. It also registers
+// the handlers with which this node takes part in the checks of another leader.
+func (n *Node) newConfigApplier() *apply.Leader {
+	member := &apply.Member{
+		Node:     n.id.Name,
+		Host:     n.cfg.Addresses[0],
+		Log:      n.log,
+		VIPs:     n.stack.VIPs,
+		ARP:      n.stack.ARP,
+		Watchdog: n.opts.Watchdog != nil,
+	}
 	member.Answer(&n.network.Server, n.raft.Leader)
-	n.background = append(n.background, n.reconciler.run, n.reconciler.checkpoint.runWriter, n.directory.PersistPeers, rotation.Run,
-		n.balancers.Loop)
+	return &apply.Leader{
+		Self:       member,
+		Links:      n.network.Slow,
+		Clock:      n.clock,
+		Raft:       n.raft,
+		Controller: n.controller,
+		Timing:     n.timing.Current,
+		Spec:       n.runners.Spec,
+	}
+}
+
+// newStatusReader creates the component that assembles the status of the cluster.
+func (n *Node) newStatusReader() *admin.Reader {
+	return &admin.Reader{
+		Node:       n.id.Name,
+		Cluster:    n.id.Cluster,
+		Port:       n.cfg.Port,
+		IPs:        n.directory.IPs,
+		Layers:     n.describeEnforcement(),
+		Clock:      n.clock,
+		Timing:     n.timing.Current,
+		Known:      n.latestKnownState,
+		Raft:       n.raft,
+		Controller: n.controller,
+		Leases:     n.leases,
+		Gossip:     n.directory.GossipMembers,
+		Starting:   n.leaderless.IsStarting,
+		Alone:      n.leaderless.LeaderlessFor,
+	}
+}
+
+// registerHandlers registers the RPC handlers that their components do not register themselves. The server starts in
+// Run.
+func (n *Node) registerHandlers() {
+	server := &n.network.Server
+	transport.Handle(server, heartbeat.RPC, withWitnessSanitizing(n.directory.IsWitness, n.leases.HandleHeartbeat))
+	transport.Handle(server, mayStopRPC, n.handleMayStop)
+	transport.Handle(server, relayRPC, n.handleRelay)
+	transport.Handle(server, address.Ask, func(_ context.Context, from string, l address.List) (struct{}, error) {
+		return struct{}{}, n.vips.tickles.Hear(from, l)
+	})
+	registerLintHandlers(server, n.directory.IsWitness)
+	n.diagnostics.Serve(server, n.directory.IsWitness)
 }

@@ -25,13 +25,18 @@ const (
 // on the service's own machine, so they cannot detect a firewall that blocks clients.
 type reachabilityMonitor struct {
 	nodeName string
-	State    func() cluster.State
+	local    localView
 	onChange func() // called when unreachableEndpoints changes; must not block
-	// Own is the report of this node, and whether it holds a lease.
-	Own func() (r cluster.Report, leased bool)
 
 	endpoints   atomic.Pointer[[]clientEndpoint]
 	unreachable atomic.Pointer[map[string]string]
+}
+
+// localView is what this node knows about the cluster and itself. *Node implements it.
+type localView interface {
+	state() cluster.State
+	sentReport() cluster.Report
+	hasLease() bool
 }
 
 // clientEndpoint is an address (VIP:port) to which the clients of a group connect.
@@ -39,7 +44,7 @@ type clientEndpoint struct{ group, addr string }
 
 // configure derives the endpoints from the probes: if a probe checks a port on the node itself, clients are
 // assumed to use that port at the VIPs.
-func (o *reachabilityMonitor) configure(c config.Cluster) {
+func (m *reachabilityMonitor) configure(c config.Cluster) {
 	var all []clientEndpoint
 	for _, g := range c.Groups {
 		for _, r := range g.EssentialResources() {
@@ -48,15 +53,15 @@ func (o *reachabilityMonitor) configure(c config.Cluster) {
 			}
 		}
 	}
-	o.endpoints.Store(&all)
+	m.endpoints.Store(&all)
 }
 
 func clientEndpoints(g config.Group, virtualIP netip.Addr) (out []clientEndpoint) {
 	for _, r := range g.EssentialResources() {
 		for _, p := range r.Probes {
-			at := clientEndpoint{g.Name, netip.AddrPortFrom(virtualIP, uint16(p.TargetPort())).String()}
-			if isWebProbe(p) && probesOwnNode(p, virtualIP) && !slices.Contains(out, at) {
-				out = append(out, at)
+			e := clientEndpoint{group: g.Name, addr: netip.AddrPortFrom(virtualIP, uint16(p.TargetPort())).String()}
+			if isWebProbe(p) && probesOwnNode(p, virtualIP) && !slices.Contains(out, e) {
+				out = append(out, e)
 			}
 		}
 	}
@@ -70,17 +75,17 @@ func isWebProbe(p health.Spec) bool { return p.URL != "" || p.Kind == health.Kin
 
 // probesOwnNode reports whether a probe targets the node that runs it, directly or through the VIP.
 func probesOwnNode(p health.Spec, virtualIP netip.Addr) bool {
-	at, err := netip.ParseAddr(p.TargetHost())
-	return p.TargetsLocalNode() || err == nil && at == virtualIP
+	addr, err := netip.ParseAddr(p.TargetHost())
+	return p.TargetsLocalNode() || err == nil && addr == virtualIP
 }
 
 // run checks the endpoints periodically until ctx is canceled.
-func (o *reachabilityMonitor) run(ctx context.Context) {
+func (m *reachabilityMonitor) run(ctx context.Context) {
 	failed := map[clientEndpoint]int{}
 	for clock.Sleep(ctx, reachabilityInterval) {
-		o.check(failed, func(at string) error {
+		m.check(failed, func(addr string) error {
 			d := net.Dialer{Timeout: reachabilityTimeout}
-			conn, err := d.DialContext(ctx, "tcp", at)
+			conn, err := d.DialContext(ctx, "tcp", addr)
 			if err == nil {
 				err = conn.Close()
 			}
@@ -91,18 +96,21 @@ func (o *reachabilityMonitor) run(ctx context.Context) {
 
 // check tries each endpoint once and updates failed, which counts consecutive failures. Only endpoints that
 // this node has reached before are counted, because the others may be blocked on purpose.
-func (o *reachabilityMonitor) check(failed map[clientEndpoint]int, dial func(at string) error) {
-	endpoints := o.endpoints.Load()
+func (m *reachabilityMonitor) check(failed map[clientEndpoint]int, dial func(addr string) error) {
+	endpoints := m.endpoints.Load()
 	if endpoints == nil {
 		return
 	}
-	unreachable, st := map[string]string{}, o.State()
+	unreachable := map[string]string{}
+	st := m.local.state()
 	incidents := st.OpenIncidents()
 	for _, e := range *endpoints {
 		g, incident := st.Groups[e.group], incidents[e.group]
 		failures, everReached := failed[e]
 		switch {
-		case g.Phase != cluster.PhaseOwned || g.Owner == o.nodeName || len(g.OfflineResources) > 0:
+		case g.Phase != cluster.PhaseOwned || g.Owner == m.nodeName:
+			failures = 0
+		case len(g.OfflineResources) > 0:
 			// an administrator has stopped some of its resources
 			failures = 0
 		case g.Drain != nil: // the previous owner still has the VIP and would connect to itself
@@ -110,12 +118,16 @@ func (o *reachabilityMonitor) check(failed map[clientEndpoint]int, dial func(at 
 		case incident.Impact() == cluster.ImpactOutage:
 			// the group is known to be down, so a failure says nothing about a firewall
 			failures = 0
-		case dial(e.addr) == nil:
-			failures, everReached = 0, true
-		case o.isCutOff(e.group, g.Owner): // the network is down, so the failure says nothing about a firewall
-			failures = 0
 		default:
-			failures++
+			err := dial(e.addr)
+			if err == nil {
+				failures = 0
+				everReached = true
+			} else if m.isCutOff(e.group, g.Owner) {
+				failures = 0 // the network is down, so the failure says nothing about a firewall
+			} else {
+				failures++
+			}
 		}
 		if everReached {
 			failed[e] = failures
@@ -124,21 +136,21 @@ func (o *reachabilityMonitor) check(failed map[clientEndpoint]int, dial func(at 
 			unreachable[e.group] = e.addr
 		}
 	}
-	if !maps.Equal(o.unreachableEndpoints(), unreachable) {
-		o.unreachable.Store(&unreachable)
-		o.onChange()
+	if !maps.Equal(m.unreachableEndpoints(), unreachable) {
+		m.unreachable.Store(&unreachable)
+		m.onChange()
 	}
 }
 
 // isCutOff reports whether this node may have lost the client network of a group, or cannot reach its owner.
-func (o *reachabilityMonitor) isCutOff(group, owner string) bool {
-	r, leased := o.Own()
-	return !leased || r.Groups[group].HasLocalObstacle() || slices.Contains(r.UnreachableNodes, owner)
+func (m *reachabilityMonitor) isCutOff(group, owner string) bool {
+	r := m.local.sentReport()
+	return !m.local.hasLease() || r.Groups[group].HasLocalObstacle() || slices.Contains(r.UnreachableNodes, owner)
 }
 
 // unreachableEndpoints maps groups to an endpoint that this node could reach before and no longer can.
-func (o *reachabilityMonitor) unreachableEndpoints() map[string]string {
-	if k := o.unreachable.Load(); k != nil {
+func (m *reachabilityMonitor) unreachableEndpoints() map[string]string {
+	if k := m.unreachable.Load(); k != nil {
 		return *k
 	}
 	return nil

@@ -15,13 +15,12 @@ import (
 // The database, which has a TCP probe, must never be contacted, because it would block this node.
 func TestBlockedEndpointIsReported(t *testing.T) {
 	owner, stopped := "a", map[string]bool{}
-	news := 0
-	o := &reachabilityMonitor{nodeName: "b", onChange: func() { news++ },
-		Own: func() (cluster.Report, bool) { return cluster.Report{}, true },
-		State: func() cluster.State {
-			return cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: owner, Phase: cluster.PhaseOwned,
-				OfflineResources: stopped}}}
-		}}
+	changes := 0
+	o := &reachabilityMonitor{nodeName: "b", onChange: func() { changes++ }}
+	currentState := func() cluster.State {
+		return cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: owner, Phase: cluster.PhaseOwned,
+			OfflineResources: stopped}}}
+	}
 	probe := func(url string) health.Spec { return health.Spec{Kind: health.KindHTTP, URL: url} }
 	o.configure(config.Cluster{Groups: []config.Group{{GroupPolicy: cluster.GroupPolicy{Name: "web"},
 		Resources: []config.Resource{
@@ -29,12 +28,14 @@ func TestBlockedEndpointIsReported(t *testing.T) {
 				probe("https://db:5432/"), {Kind: health.KindTCP, Host: "127.0.0.1", Port: 3306}}},
 			{Spec: resources.Spec{Address: netip.MustParsePrefix("10.0.0.5/24")}},
 		}}}})
-	open, asked := false, []string{}
+	open, dialed := false, []string{}
 	failed := map[clientEndpoint]int{}
-	look := func(times int) string {
+	check := func(times int) string {
+		o.local = fixedView{st: currentState(), leased: true}
 		for range times {
 			o.check(failed, func(at string) error {
-				if asked = append(asked, at); open {
+				dialed = append(dialed, at)
+				if open {
 					return nil
 				}
 				return errors.New("timeout")
@@ -42,30 +43,31 @@ func TestBlockedEndpointIsReported(t *testing.T) {
 		}
 		return o.unreachableEndpoints()["web"]
 	}
-	if got := look(2 * unreachableThreshold); got != "" {
+	if got := check(2 * unreachableThreshold); got != "" {
 		t.Errorf("what was never open here is told: %s", got)
 	}
 	open = true
-	look(1)
+	check(1)
 	open = false
-	if got := look(unreachableThreshold - 1); got != "" {
+	if got := check(unreachableThreshold - 1); got != "" {
 		t.Errorf("a short restart is told: %s", got)
 	}
-	if got := look(1); got != "10.0.0.5:8080" || news != 1 {
-		t.Errorf("got %q and %d news", got, news)
+	if got := check(1); got != "10.0.0.5:8080" || changes != 1 {
+		t.Errorf("got %q and %d changes", got, changes)
 	}
 	stopped["tomcat"] = true
-	if got := look(unreachableThreshold); got != "" {
+	if got := check(unreachableThreshold); got != "" {
 		t.Errorf("what an administrator has stopped is told: %s", got)
 	}
 	delete(stopped, "tomcat")
-	look(unreachableThreshold)
-	if owner = "b"; look(1) != "" || news != 4 {
-		t.Errorf("the group is here now: %q, %d news", o.unreachableEndpoints(), news)
+	check(unreachableThreshold)
+	owner = "b"
+	if check(1) != "" || changes != 4 {
+		t.Errorf("the group is here now: %q, %d changes", o.unreachableEndpoints(), changes)
 	}
-	for _, at := range asked {
+	for _, at := range dialed {
 		if at != "10.0.0.5:8080" {
-			t.Fatalf("asked %s", at)
+			t.Fatalf("dialed %s", at)
 		}
 	}
 }
@@ -79,9 +81,9 @@ func TestReachabilityIgnoresExplainedFailures(t *testing.T) {
 		return cluster.State{Groups: map[string]cluster.GroupState{"web": g}, Events: events}
 	}
 	type step struct {
-		st    cluster.State
-		open  bool
-		looks int
+		st     cluster.State
+		open   bool
+		checks int
 	}
 	down := cluster.Event{Group: "web", Reason: cluster.Reason{Cause: cluster.CauseDown}}
 	out := cluster.Event{Node: "b"}
@@ -96,14 +98,12 @@ func TestReachabilityIgnoresExplainedFailures(t *testing.T) {
 		o, failed := &reachabilityMonitor{nodeName: "b", onChange: func() {}}, map[clientEndpoint]int{}
 		o.endpoints.Store(&[]clientEndpoint{{"web", "10.0.0.5:8080"}})
 		for _, s := range steps {
-			o.State = func() cluster.State { return s.st }
-			o.Own = func() (r cluster.Report, leased bool) {
-				for _, e := range s.st.Events { // each event names an unreachable node
-					r.UnreachableNodes = append(r.UnreachableNodes, e.Node)
-				}
-				return r, !slices.Contains(r.UnreachableNodes, "b")
+			var r cluster.Report
+			for _, e := range s.st.Events { // each event names an unreachable node
+				r.UnreachableNodes = append(r.UnreachableNodes, e.Node)
 			}
-			for range s.looks {
+			o.local = fixedView{st: s.st, report: r, leased: !slices.Contains(r.UnreachableNodes, "b")}
+			for range s.checks {
 				o.check(failed, func(string) error {
 					if s.open {
 						return nil
@@ -147,3 +147,14 @@ func TestProbesOwnNode(t *testing.T) {
 		}
 	}
 }
+
+// fixedView is a localView with constant results.
+type fixedView struct {
+	st     cluster.State
+	report cluster.Report
+	leased bool
+}
+
+func (v fixedView) state() cluster.State       { return v.st }
+func (v fixedView) sentReport() cluster.Report { return v.report }
+func (v fixedView) hasLease() bool             { return v.leased }

@@ -31,7 +31,7 @@ func TestRenewalNeedsNoFullPass(t *testing.T) {
 	if len(grants) < 10 || 2*len(fullPasses) > len(grants) {
 		t.Errorf("%d renewals, %d whole rounds", len(grants), len(fullPasses))
 	}
-	if median > n.reconciler.timing.Current().Heartbeat {
+	if median > n.timing.Current().Heartbeat {
 		t.Errorf("the gate shuts %v before the end of the lease: it does not follow the renewals", median)
 	}
 }

@@ -126,7 +126,8 @@ func TestRejoinWaitsUntilOldIdentityIsGone(t *testing.T) {
 		t.Fatal("the proposal was to fail")
 	}
 	refused("without a leader", "c", "has just been elected")
-	if d.controller.RunOnce(t.Context()); !d.isLeader() {
+	d.controller.RunOnce(t.Context())
+	if !d.isLeader() {
 		t.Fatal("it does not lead again")
 	}
 	refused("by a leader that has just been elected", "c", "cannot know before")

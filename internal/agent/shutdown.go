@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -28,9 +27,7 @@ func (n *Node) announceShutdown() {
 	defer cancel()
 	var notice sync.WaitGroup
 	notice.Go(func() { n.leases.ExtendForRestart(ctx) })
-	if n.raft.IsLeader() && !n.isOnlyVoter() {
-		n.logError("handing leadership over", n.raft.TransferLeadership(ctx, ""))
-	}
+	n.transferLeadership(ctx)
 	n.logError("leaving gossip", n.directory.StopGossip(true))
 	notice.Wait()
 }
@@ -41,14 +38,15 @@ func (n *Node) announceShutdown() {
 // The VIPs stay until the lease expires, and the next agent adopts them. If the nftables filter enforces the
 // lease and nothing has to be killed, the lease is first extended to cover the restart (L3).
 func (n *Node) Abandon(err error) {
-	exclusive, timing := n.reconciler.deadline.exclusiveResources(), n.reconciler.timing.Local()
+	exclusive := n.deadline.exclusiveResources()
+	timing := n.timing.Local()
 	if timing.Layer == lease.Filter && len(exclusive) == 0 && n.raft.State().OwnsAnyGroup(n.id.Name) {
 		ctx, cancel := context.WithTimeout(n.ctx, timing.Lease/2)
 		n.leases.ExtendForRestart(ctx)
 		cancel()
 	}
 	n.leases.Abandon() // a kill may be slow; meanwhile nothing must start and the lease must not be renewed
-	supervisor.KillAll(n.reconciler.deadline.exclusiveResources(), 0, n.Log)
+	supervisor.KillAll(n.deadline.exclusiveResources(), 0, n.log)
 	n.fail(err)
 }
 
@@ -56,45 +54,68 @@ func (n *Node) Abandon(err error) {
 // standbyTimeout for standbys to become ready. It returns an error if ctx is canceled or no handover is
 // possible.
 func (n *Node) Leave(ctx context.Context, standbyTimeout time.Duration) error {
-	defer n.reconciler.beginLeave(standbyTimeout)()
-	defer n.reconciler.vips.resetDrainingConns()
-	timing := n.reconciler.timing.Current()
-	look := time.NewTicker(timing.Patient / 4)
-	defer look.Stop()
+	stopTimer := n.reconciler.beginLeave(standbyTimeout)
+	defer stopTimer()
+	defer n.vips.resetDrainingConns()
+	timing := n.timing.Current()
+	poll := time.NewTicker(timing.Patient / 4)
+	defer poll.Stop()
 	// A new agent does not know yet what the previous process owned. It waits to find out, but no longer than
 	// that process's lease can last.
 	caughtUp, _ := n.leases.CaughtUp()
-	expiry := time.After(catchUpTimeout(timing.Longest, n.leases.Uptime(), caughtUp, n.raft.Leader()))
-	for expired := false; ; {
+	timeout := time.After(catchUpTimeout(timing.Longest, n.leases.Uptime(), caughtUp, n.raft.Leader()))
+	timedOut := false
+	for {
 		changed := n.raft.Changed()
-		st, owns := n.raft.State(), ""
-		for name, gs := range st.Groups {
-			if gs.Owner == n.id.Name {
-				owns = cmp.Or(owns, name)
-			}
+		ownedGroup := anyOwnedGroup(n.raft.State(), n.id.Name)
+		caughtUp, leaseChanged := n.leases.CaughtUp()
+		if ownedGroup == "" && (caughtUp || timedOut) {
+			return nil
 		}
-		known, longer := n.leases.CaughtUp()
-		if owns == "" && (known || expired) || n.leases.IsStartBlocked() {
-			break
+		if n.leases.IsStartBlocked() {
+			return nil // the boot guard has not let this process start anything
 		}
-		if isHandoverFutile(known, expired, n.leases.Remaining(), n.raft.Leader(), n.leases.Reports.Get(n.id.Name).Content()) {
+		if isHandoverFutile(caughtUp, timedOut, n.leases.Remaining(), n.raft.Leader(), n.sentReport()) {
 			return fmt.Errorf("group %s is still given to this node: nobody can take it over in order, and the lease has ended",
-				owns)
+				ownedGroup)
 		}
 		select {
 		case <-ctx.Done():
-			if owns == "" {
+			if ownedGroup == "" {
 				return fmt.Errorf("learning what this node owns: %w", ctx.Err())
 			}
-			return fmt.Errorf("group %s is still here: %w", owns, ctx.Err())
+			return fmt.Errorf("group %s is still here: %w", ownedGroup, ctx.Err())
 		case <-changed:
-		case <-longer:
-		case <-expiry:
-			expired = true
-		case <-look.C:
+		case <-leaseChanged:
+		case <-timeout:
+			timedOut = true
+		case <-poll.C:
 		}
 	}
-	return nil
+}
+
+// anyOwnedGroup returns the name of one group that node owns, or "" if it owns none.
+func anyOwnedGroup(st cluster.State, node string) string {
+	for name, gs := range st.Groups {
+		if gs.Owner == node {
+			return name
+		}
+	}
+	return ""
+}
+
+// isHandoverFutile reports whether a stopping agent should give up waiting for a handover, although the state still
+// assigns groups to it. timedOut is true once catchUpTimeout has passed.
+func isHandoverFutile(caughtUp, timedOut bool, leaseLeft time.Duration, leader string, r cluster.Report) bool {
+	if leaseLeft > 0 || holdsGroups(r) {
+		return false
+	}
+	if timedOut {
+		return true // the loss of the lease is not temporary; this node may have been removed
+	}
+	// Without a leader no node can take over, for example when all nodes are shutting down. An agent that has not
+	// caught up must still wait, because it does not know what the previous process held.
+	return caughtUp && leader == ""
 }
 
 // catchUpTimeout is how long a stopping agent waits to learn what it owns. Without a leader it cannot learn that, so it
@@ -112,19 +133,18 @@ var mayStopRPC = transport.Method[string, bool]{Name: "may-stop"}
 // ReleaseVote follows Leave. With dynamic quorum it waits until the remaining member keeps quorum without this node,
 // or until ctx ends. Then it hands the leadership over.
 func (n *Node) ReleaseVote(ctx context.Context) error {
-	begun, logged := n.clock(), false
+	begun := n.clock()
+	logged := false
 	for !n.mayStop(ctx) {
 		if !logged && n.clock().Sub(begun) > time.Second {
-			n.Log.Info("waiting for the votes to change, so that the cluster keeps quorum without this node")
+			n.log.Info("waiting for the votes to change, so that the cluster keeps quorum without this node")
 			logged = true
 		}
 		if !clock.Sleep(ctx, 50*time.Millisecond) {
 			return fmt.Errorf("waiting for the votes to change: %w", ctx.Err())
 		}
 	}
-	if n.raft.IsLeader() && !n.isOnlyVoter() {
-		n.logError("handing leadership over", n.raft.TransferLeadership(ctx, ""))
-	}
+	n.transferLeadership(ctx)
 	return nil
 }
 
@@ -143,24 +163,21 @@ func (n *Node) mayStop(ctx context.Context) bool {
 	default:
 		granted, err = transport.Call(ctx, n.network.Slow, leader, mayStopRPC, n.leases.Process, time.Second)
 	}
-	if err != nil { // an election may be in progress; once the lease has expired, the quorum is already lost
+	if err != nil {
+		// An election may be in progress, so a voter keeps waiting. Once its lease has expired, quorum is lost anyway.
 		return !slices.Contains(st.Voters.Names, n.id.Name) || n.leases.Remaining() == 0
 	}
 	return granted
 }
 
-// isHandoverFutile reports that a leaving agent has nothing left to hand over, whatever its state says: its lease has expired,
-// nothing of its groups runs here, and there is no leader, as when all nodes are switched off. If it knows a leader,
-// this may be temporary; after a whole lease it is not, as for a node that was removed. Until then a new agent does not
-// know what the previous process held.
-func isHandoverFutile(known, expired bool, left time.Duration, leader string, r cluster.Report) bool {
-	if left > 0 || !expired && (!known || leader != "") {
-		return false
+// handleMayStop answers mayStopRPC on the leader.
+func (n *Node) handleMayStop(_ context.Context, from, process string) (bool, error) {
+	return n.controller.Members.MayStop(from, process)
+}
+
+// transferLeadership passes the leadership on if this node has it and there is another voter.
+func (n *Node) transferLeadership(ctx context.Context) {
+	if n.raft.IsLeader() && !n.isOnlyVoter() {
+		n.logError("handing leadership over", n.raft.TransferLeadership(ctx, ""))
 	}
-	for _, g := range r.Groups { // order-free
-		if g.Holding {
-			return false
-		}
-	}
-	return true
 }

@@ -15,7 +15,8 @@ import (
 	"hacluster/internal/transport"
 )
 
-// Questions about the Tomcats of a node.
+// tomcatFactsRPC queries the settings of a node's Tomcats, and sessionRPC makes a node send a test request to
+// one of them.
 var (
 	tomcatFactsRPC = transport.Method[struct{}, tomcatlint.Facts]{Name: "tomcats"}
 	sessionRPC     = transport.Method[tomcatlint.Session, tomcatlint.Session]{Name: "session"}
@@ -24,11 +25,11 @@ var (
 const (
 	tomcatFactsTimeout = 3 * time.Second
 	sessionTimeout     = 5 * time.Second
-	lintTimeout        = 15 * time.Second // for all of it
+	lintTimeout        = 15 * time.Second // for the checks of all nodes together
 )
 
-// registerLintHandlers has a node answer the questions of others. A Tomcat may trust whoever asks it from its own machine, so no
-// witness chooses what that is.
+// registerLintHandlers makes s answer the requests of tomcatLinter. A Tomcat may trust requests from its own
+// machine, so a witness must not be able to trigger one.
 func registerLintHandlers(s *transport.Server, isWitness func(node string) bool) {
 	transport.Handle(s, tomcatFactsRPC, func(ctx context.Context, _ string, _ struct{}) (tomcatlint.Facts, error) {
 		return localTomcatFacts(ctx)
@@ -43,48 +44,44 @@ func registerLintHandlers(s *transport.Server, isWitness func(node string) bool)
 	})
 }
 
-// localTomcatFacts takes no longer than another node waits for it.
+// localTomcatFacts inspects this node's Tomcats, with the same timeout that a remote caller uses.
 func localTomcatFacts(ctx context.Context) (tomcatlint.Facts, error) {
 	ctx, cancel := context.WithTimeout(ctx, tomcatFactsTimeout)
 	defer cancel()
 	return tomcatlint.Look(ctx)
 }
 
-// witnessFacts is what is read of the traps.Facts of a witness.
+// witnessFacts is the only part of tomcatlint.Facts that is decoded from a witness. A stolen witness could
+// otherwise invent any number of Tomcats.
 type witnessFacts struct {
 	Now time.Time `json:"now"`
 }
 
-// tomcatLinter looks for traps on all nodes.
-type tomcatLinter struct {
-	node      string // this one
-	state     func() cluster.State
-	links     *transport.Client
-	balancers *balancer.Keeper
-	witness   func(node string) bool
+// nodeDirectory lists the nodes and their rights. *members.Directory implements it.
+type nodeDirectory interface {
+	State() cluster.State
+	IsWitness(node string) bool
 }
 
-// lint leaves a node out that does not answer.
-func (i tomcatLinter) lint(ctx context.Context) []tomcatlint.Finding {
+// tomcatLinter runs the configuration checks of package tomcatlint across all nodes.
+type tomcatLinter struct {
+	node      string // name of this node
+	directory nodeDirectory
+	links     *transport.Client
+	balancers *balancer.Keeper
+}
+
+// lint returns the findings for all nodes that respond.
+func (l tomcatLinter) lint(ctx context.Context) []tomcatlint.Finding {
 	ctx, cancel := context.WithTimeout(ctx, lintTimeout)
 	defer cancel()
 	var mu sync.Mutex
-	var asked sync.WaitGroup
+	var wg sync.WaitGroup
 	nodes := map[string]tomcatlint.Facts{}
-	for name := range i.state().Nodes { // order-free: fills a map
-		asked.Go(func() {
-			begun, f, err := time.Now(), tomcatlint.Facts{}, error(nil)
-			switch {
-			case name == i.node:
-				f, err = localTomcatFacts(ctx)
-			case i.witness(name): // a stolen one would invent a million Tomcats
-				var said witnessFacts
-				said, err = transport.Call(ctx, i.links, name, transport.Method[struct{}, witnessFacts]{Name: tomcatFactsRPC.Name}, struct{}{},
-					tomcatFactsTimeout)
-				f.Now = said.Now
-			default:
-				f, err = transport.Call(ctx, i.links, name, tomcatFactsRPC, struct{}{}, tomcatFactsTimeout)
-			}
+	for name := range l.directory.State().Nodes { // order-free: fills a map
+		wg.Go(func() {
+			begun := time.Now()
+			f, err := l.queryFacts(ctx, name)
 			if err != nil {
 				return
 			}
@@ -94,20 +91,34 @@ func (i tomcatLinter) lint(ctx context.Context) []tomcatlint.Finding {
 			nodes[name] = f
 		})
 	}
-	asked.Wait()
-	return slices.Concat(tomcatlint.Clocks(nodes), tomcatlint.Find(nodes, i.balancerMembers(ctx)), tomcatlint.Sessions(ctx, nodes, i.trySession))
+	wg.Wait()
+	return slices.Concat(tomcatlint.Clocks(nodes), tomcatlint.Find(nodes, l.balancerMembers(ctx)), tomcatlint.Sessions(ctx, nodes, l.trySession))
 }
 
-func (i tomcatLinter) trySession(ctx context.Context, node string, s tomcatlint.Session) (tomcatlint.Session, error) {
-	if node == i.node {
+// queryFacts returns the facts about a node's Tomcats and clock.
+func (l tomcatLinter) queryFacts(ctx context.Context, node string) (tomcatlint.Facts, error) {
+	if node == l.node {
+		return localTomcatFacts(ctx)
+	}
+	if l.directory.IsWitness(node) {
+		rpc := transport.Method[struct{}, witnessFacts]{Name: tomcatFactsRPC.Name}
+		facts, err := transport.Call(ctx, l.links, node, rpc, struct{}{}, tomcatFactsTimeout)
+		return tomcatlint.Facts{Now: facts.Now}, err
+	}
+	return transport.Call(ctx, l.links, node, tomcatFactsRPC, struct{}{}, tomcatFactsTimeout)
+}
+
+// trySession makes a node send a test request to its own Tomcat.
+func (l tomcatLinter) trySession(ctx context.Context, node string, s tomcatlint.Session) (tomcatlint.Session, error) {
+	if node == l.node {
 		return s.Try(ctx)
 	}
-	return transport.Call(ctx, i.links, node, sessionRPC, s, sessionTimeout)
+	return transport.Call(ctx, l.links, node, sessionRPC, s, sessionTimeout)
 }
 
-// balancerMembers are the Tomcats as the web servers in front know them.
-func (i tomcatLinter) balancerMembers(ctx context.Context) (all []tomcatlint.Member) {
-	for page, members := range i.balancers.Pages() { // order-free: sorted below
+// balancerMembers returns the Tomcats as the Apache load balancers know them.
+func (l tomcatLinter) balancerMembers(ctx context.Context) (all []tomcatlint.Member) {
+	for page, members := range l.balancers.Pages() { // order-free: sorted below
 		for _, m := range members {
 			addresses, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", m.Host)
 			for i, a := range addresses {

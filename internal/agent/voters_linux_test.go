@@ -30,7 +30,7 @@ func TestNonvoterOwnsGroupAndIsPromoted(t *testing.T) {
 	c.mustWrite(api.ApplyRequest{Config: c.webConfig(fmt.Sprintf("preferred_owners = [%q]", spare))})
 	first := c.waitOnline(spare, 0)
 	// A lease that was not renewed would have expired after this time.
-	time.Sleep(2 * c.nodes[spare].agent.reconciler.timing.Current().Longest)
+	time.Sleep(2 * c.nodes[spare].agent.timing.Current().Longest)
 	if again := c.waitOnline(spare, 0); again != first {
 		t.Errorf("%+v was followed by %+v: the lease of a node without a vote has ended", first, again)
 	}

@@ -20,7 +20,8 @@ func TestClusterLifecycle(t *testing.T) {
 	c := startCluster(t, "a", "b", "w")
 	step := func(name string, run func(t *testing.T)) {
 		t.Helper()
-		if !t.Run(name, func(t *testing.T) { c.t = t; run(t) }) {
+		passed := t.Run(name, func(t *testing.T) { c.t = t; run(t) })
+		if !passed {
 			t.FailNow()
 		}
 		c.t = t
@@ -169,7 +170,7 @@ func TestClusterLifecycle(t *testing.T) {
 			nodeStatus(st, next.name).State != "up" || st.Stale || webStatus(st).State != "online" {
 			t.Errorf("right after the election: %v, %+v", err, st)
 		}
-		stopped, longest := time.Now(), next.agent.reconciler.timing.Current().Longest
+		stopped, longest := time.Now(), next.agent.timing.Current().Longest
 		c.waitFor("no promise of the stopped leader is left", func() error {
 			if left := longest - time.Since(stopped); left > 0 {
 				return errors.New(left.String())
@@ -302,7 +303,7 @@ func (c *testCluster) checkOwnerLoss(t *testing.T) {
 	old := c.waitOnline("", 0)
 	owner := c.nodes[old.node]
 	before := time.Now() // the owner's last heartbeat comes after this
-	timing := owner.agent.reconciler.timing.Current()
+	timing := owner.agent.timing.Current()
 	owner.stop()
 	var took time.Duration
 	measured := c.measureMove(t, map[string]string{"a": "b", "b": "a"}[old.node], "detected",

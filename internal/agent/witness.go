@@ -11,23 +11,50 @@ import (
 )
 
 // heartbeatHandler answers a heartbeat of a node.
-type heartbeatHandler = func(ctx context.Context, from string, b heartbeat.Heartbeat) (heartbeat.Answer, error)
+type heartbeatHandler = func(ctx context.Context, from string, hb heartbeat.Heartbeat) (heartbeat.Answer, error)
 
-// dropMemberOnlyFields leaves out of a witness's report what only members have to say. Of a large cluster that would be more than
-// members read from a witness at a time.
+// withWitnessSanitizing returns a handler that sanitizes the heartbeats of witnesses before it calls next.
+func withWitnessSanitizing(isWitness func(node string) bool, next heartbeatHandler) heartbeatHandler {
+	return func(ctx context.Context, from string, hb heartbeat.Heartbeat) (heartbeat.Answer, error) {
+		if isWitness(from) {
+			hb = sanitizeWitnessHeartbeat(hb)
+		}
+		return next(ctx, from, hb)
+	}
+}
+
+// sanitizeWitnessHeartbeat removes from a heartbeat what a witness has no reason to send, and bounds the rest.
+//
+// A witness often runs on a less protected machine. Without this, an attacker with its key could write to the event
+// log, or mark as proven a probe that has never passed.
+func sanitizeWitnessHeartbeat(hb heartbeat.Heartbeat) heartbeat.Heartbeat {
+	// The record of a takeover quotes every entry, so duplicates could inflate it.
+	hb.Expired = slices.Compact(slices.Sorted(slices.Values(hb.Expired)))
+	if hb.Report != nil {
+		r := dropMemberOnlyFields(*hb.Report)
+		r = truncateTexts(r)
+		r = dropUnencodableTimes(r)
+		hb.Report = &r
+	}
+	return hb
+}
+
+// dropMemberOnlyFields removes the parts of a report that only members may fill. A witness also applies it to
+// its own report, which in a large cluster would exceed the size that members accept from a witness.
 func dropMemberOnlyFields(r cluster.Report) cluster.Report {
 	r.Groups, r.Steps, r.UnreachableVIPs, r.Pauses = nil, nil, nil, nil
 	return r
 }
 
-// What is believed of the words of a witness.
+// These constants limit the texts in the report of a witness.
 const (
 	maxWitnessWarnings  = 10
-	maxWitnessTextBytes = 400 // bytes
-	maxWitnessNameBytes = 64  // bytes
+	maxWitnessTextBytes = 400
+	maxWitnessNameBytes = 64
 )
 
-// truncateTexts makes each text in a report one short line. They are shown to people, and some reach the history.
+// truncateTexts reduces each text in a report to one short line. The texts are shown to administrators, and
+// some are copied to the event log.
 func truncateTexts(r cluster.Report) cluster.Report {
 	r.Warnings = slices.Clone(r.Warnings[:min(len(r.Warnings), maxWitnessWarnings)])
 	for i, w := range r.Warnings {
@@ -39,27 +66,17 @@ func truncateTexts(r cluster.Report) cluster.Report {
 	for _, field := range []*string{&r.Node, &r.ID, &r.Version, &r.BootID, &r.Leaderless.Why} {
 		*field = text.Abbreviate(*field, maxWitnessNameBytes)
 	}
+	return r
+}
+
+// dropUnencodableTimes removes times that encoding/json can decode but not encode. They would break the encoding of
+// everything that includes them.
+func dropUnencodableTimes(r cluster.Report) cluster.Report {
 	for _, at := range []*time.Time{&r.Leaderless.Since, &r.Leaderless.Until} {
 		*at = at.UTC()
-		if _, err := at.MarshalText(); err != nil { // Go reads times that it cannot write
+		if _, err := at.MarshalText(); err != nil {
 			r.Leaderless = cluster.Leaderless{}
 		}
 	}
 	return r
-}
-
-// withWitnessSanitizing makes every witness modest and brief. Who has stolen one could write into the history what he likes, and
-// have the cluster believe a probe that has never passed.
-func withWitnessSanitizing(witness func(node string) bool, answer heartbeatHandler) heartbeatHandler {
-	return func(ctx context.Context, from string, b heartbeat.Heartbeat) (heartbeat.Answer, error) {
-		if !witness(from) {
-			return answer(ctx, from, b)
-		}
-		b.Expired = slices.Compact(slices.Sorted(slices.Values(b.Expired))) // each mention is quoted in a takeover
-		if b.Report != nil {
-			r := truncateTexts(dropMemberOnlyFields(*b.Report))
-			b.Report = &r
-		}
-		return answer(ctx, from, b)
-	}
 }

@@ -24,14 +24,14 @@ func isWitness(node string) bool { return node == "w" }
 
 func TestWitnessReportLosesMemberOnlyFields(t *testing.T) {
 	var got cluster.Report
-	hear := withWitnessSanitizing(isWitness, func(_ context.Context, _ string, b heartbeat.Heartbeat) (heartbeat.Answer, error) {
+	handle := withWitnessSanitizing(isWitness, func(_ context.Context, _ string, b heartbeat.Heartbeat) (heartbeat.Answer, error) {
 		got = *b.Report
 		return heartbeat.Answer{}, nil
 	})
-	said := cluster.Report{Version: "1", Steps: []cluster.Step{{Kind: cluster.StepConflict}},
+	report := cluster.Report{Version: "1", Steps: []cluster.Step{{Kind: cluster.StepConflict}},
 		Groups: map[string]cluster.GroupReport{"web": {Proven: map[string][]string{"tomcat": {"x"}}}}}
 	for from, want := range map[string]int{"n1": 1, "w": 0} {
-		if _, err := hear(t.Context(), from, heartbeat.Heartbeat{Report: &said}); err != nil {
+		if _, err := handle(t.Context(), from, heartbeat.Heartbeat{Report: &report}); err != nil {
 			t.Fatal(err)
 		}
 		if len(got.Steps) != want || len(got.Groups) != want || got.Version != "1" {
@@ -82,8 +82,8 @@ func TestTomcatsOfWitnessAreIgnored(t *testing.T) {
 		return tomcatlint.Facts{Now: time.Now(), Tomcats: []tomcatlint.Tomcat{{Fault: "invented"}}}, nil
 	})
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"n2": {}, "w": {}}}
-	i := tomcatLinter{node: "n1", state: func() cluster.State { return st }, links: linksTo(t, s, "n1"),
-		balancers: &balancer.Keeper{}, witness: isWitness}
+	i := tomcatLinter{node: "n1", directory: fixedDirectory(st), links: linksTo(t, s, "n1"),
+		balancers: &balancer.Keeper{}}
 	var tomcats []string
 	for _, f := range i.lint(t.Context()) {
 		if strings.Contains(f.Text, "invented") {
@@ -99,7 +99,7 @@ func TestTomcatsOfWitnessAreIgnored(t *testing.T) {
 // later.
 func TestWitnessTextsAreTruncated(t *testing.T) {
 	long := cluster.DiskFull + "\n" + strings.Repeat("\xffx", 30_000)
-	said := cluster.Report{Warnings: slices.Repeat([]string{long}, 100)}
+	report := cluster.Report{Warnings: slices.Repeat([]string{long}, 100)}
 	var fill func(v reflect.Value)
 	fill = func(v reflect.Value) {
 		switch {
@@ -111,10 +111,10 @@ func TestWitnessTextsAreTruncated(t *testing.T) {
 			}
 		}
 	}
-	fill(reflect.ValueOf(&said).Elem())
-	said.Leaderless.Since = time.Now().In(time.FixedZone("", 24*3600)) // JSON cannot encode these two times
-	said.Leaderless.Until = time.Date(9999, 12, 31, 23, 0, 0, 0, time.FixedZone("", -2*3600))
-	hear := withWitnessSanitizing(isWitness, func(_ context.Context, _ string, b heartbeat.Heartbeat) (heartbeat.Answer, error) {
+	fill(reflect.ValueOf(&report).Elem())
+	report.Leaderless.Since = time.Now().In(time.FixedZone("", 24*3600)) // JSON cannot encode these two times
+	report.Leaderless.Until = time.Date(9999, 12, 31, 23, 0, 0, 0, time.FixedZone("", -2*3600))
+	handle := withWitnessSanitizing(isWitness, func(_ context.Context, _ string, b heartbeat.Heartbeat) (heartbeat.Answer, error) {
 		text, err := json.Marshal(b)
 		if len(text) > 8<<10 || strings.Contains(string(text), `\n`) {
 			t.Errorf("%d bytes are believed: %.200s", len(text), text)
@@ -122,7 +122,7 @@ func TestWitnessTextsAreTruncated(t *testing.T) {
 		return heartbeat.Answer{}, err
 	})
 	again := slices.Repeat([]string{"n1", "n2"}, 6000)
-	if _, err := hear(t.Context(), "w", heartbeat.Heartbeat{Report: &said, Expired: again}); err != nil {
+	if _, err := handle(t.Context(), "w", heartbeat.Heartbeat{Report: &report, Expired: again}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -131,3 +131,9 @@ func TestWitnessTextsAreTruncated(t *testing.T) {
 type onlyGuest string
 
 func (g onlyGuest) IsGuest(node string) bool { return node == string(g) }
+
+// fixedDirectory is a nodeDirectory with a constant state, in which w is the only witness.
+type fixedDirectory cluster.State
+
+func (d fixedDirectory) State() cluster.State     { return cluster.State(d) }
+func (fixedDirectory) IsWitness(node string) bool { return isWitness(node) }

@@ -82,8 +82,17 @@ func (r *Registrar) Join(ctx context.Context, req api.JoinRequest) (api.JoinResp
 			fmt.Sprintf("run hactl token --rejoin %s on a member, then hactl node rejoin with it", req.Name),
 			"node %s was admitted, but not added to the Raft group: %v", req.Name, err)
 	}
-	return api.JoinResponse{Cluster: st.Cluster, ClusterID: st.ID, Incarnation: st.Incarnation, CA: keys.caCert, CAKey: key,
-		Cert: cert, Gossip: keys.gossip, Nodes: maps.Clone(st.Nodes), Index: st.Index}, nil
+	return api.JoinResponse{
+		Cluster:     st.Cluster,
+		ClusterID:   st.ID,
+		Incarnation: st.Incarnation,
+		CA:          keys.caCert,
+		CAKey:       key,
+		Cert:        cert,
+		Gossip:      keys.gossip,
+		Nodes:       maps.Clone(st.Nodes),
+		Index:       st.Index,
+	}, nil
 }
 
 // validateJoin checks the syntax of the name and the addresses in a request.
@@ -225,8 +234,13 @@ func (r *Registrar) CreateToken(ctx context.Context, req api.TokenRequest) (api.
 	err := r.Controller.Commit(ctx, cluster.Proposal{
 		Command: cluster.CreateToken{
 			ID: token.ID,
-			Token: &cluster.Token{Hash: token.Hash(), Role: role, Rejoin: req.Rejoin,
-				Created: time.Now(), Expires: time.Now().Add(ttl)},
+			Token: &cluster.Token{
+				Hash:    token.Hash(),
+				Role:    role,
+				Rejoin:  req.Rejoin,
+				Created: time.Now(),
+				Expires: time.Now().Add(ttl),
+			},
 		},
 		Reason: cluster.Reason{Rule: cluster.RuleNode, Text: "a " + description},
 	})

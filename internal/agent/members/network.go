@@ -65,17 +65,35 @@ type Network struct {
 func OpenNetwork(cfg Config) (*Network, error) {
 	n := &Network{cfg: cfg, paths: &transport.Paths{Resolve: cfg.Directory.Resolve}}
 	deadAfter := func() time.Duration { return 2 * cfg.Timing().RaftHeartbeat }
-	n.Dialer = &transport.Dialer{Credentials: cfg.Credentials, Resolve: cfg.Directory.Resolve,
-		TrustedAddresses: cfg.Directory.RecordedAddresses, Allow: cfg.Authorizer.Allow, Timeout: rpcTimeout, DeadPeerTimeout: deadAfter, Paths: n.paths,
-		Hosts: cfg.Directory.hosts, RequestReverse: n.requestCallBack, Relays: n.relayCandidates, OnIndirect: func() { n.Ports.Kick() }}
+	n.Dialer = &transport.Dialer{
+		Credentials:      cfg.Credentials,
+		Resolve:          cfg.Directory.Resolve,
+		TrustedAddresses: cfg.Directory.RecordedAddresses,
+		Allow:            cfg.Authorizer.Allow,
+		Timeout:          rpcTimeout,
+		DeadPeerTimeout:  deadAfter,
+		Paths:            n.paths,
+		Hosts:            cfg.Directory.hosts,
+		RequestReverse:   n.requestCallBack,
+		Relays:           n.relayCandidates,
+		OnIndirect:       func() { n.Ports.Kick() },
+	}
 	n.Ports = controller.NewPortChecker(cfg.Directory, n, cfg.OnChange)
 	n.buildLinks()
 	n.Redundancy = &RedundancyMonitor{network: n, localIPs: cfg.Directory.IPs, onChange: cfg.OnChange}
 	n.configureServer()
 	var err error
 	n.Mux, err = transport.Listen(cfg.Directory.localAddresses(),
-		transport.Config{Credentials: cfg.Credentials, Allow: cfg.Authorizer.Allow, AllowUser: cfg.Authorizer.AllowUser, IsClusterAddress: cfg.Directory.IsClusterAddress,
-			Log: cfg.Log, DeadPeerTimeout: deadAfter, Paths: n.paths, Hosts: cfg.Directory.hosts})
+		transport.Config{
+			Credentials:      cfg.Credentials,
+			Allow:            cfg.Authorizer.Allow,
+			AllowUser:        cfg.Authorizer.AllowUser,
+			IsClusterAddress: cfg.Directory.IsClusterAddress,
+			Log:              cfg.Log,
+			DeadPeerTimeout:  deadAfter,
+			Paths:            n.paths,
+			Hosts:            cfg.Directory.hosts,
+		})
 	if err == nil {
 		n.Mux.ServeRelay(n.Dialer, cfg.Directory.RelayTargets)
 	}

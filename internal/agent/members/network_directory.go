@@ -69,9 +69,18 @@ func (d *Directory) SetRaft(r *raft.Raft) { d.raft.Store(r) }
 func (d *Directory) StartGossip(version string, key []byte, onChange func()) error {
 	first := d.localAddresses()[0]
 	ip, _, _ := net.SplitHostPort(cmp.Or(d.hosts.IP(first), first))
-	m, err := gossip.Open(gossip.Config{Name: d.cfg.Name, Role: d.cfg.Role, Version: version,
-		Port: d.cfg.GossipPort, Key: key, Advertise: []string{ip}, Addresses: d.localAddresses(), Seeds: d.gossipSeeds, OnChange: onChange,
-		Log: d.log})
+	m, err := gossip.Open(gossip.Config{
+		Name:      d.cfg.Name,
+		Role:      d.cfg.Role,
+		Version:   version,
+		Port:      d.cfg.GossipPort,
+		Key:       key,
+		Advertise: []string{ip},
+		Addresses: d.localAddresses(),
+		Seeds:     d.gossipSeeds,
+		OnChange:  onChange,
+		Log:       d.log,
+	})
 	if err == nil {
 		d.gossip.Store(m)
 	}

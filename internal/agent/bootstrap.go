@@ -1,0 +1,63 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/identity"
+)
+
+// bootstrapCluster commits the first entries of a new cluster, retrying as needed. It does nothing unless
+// `hactl init` has marked this node as the founder.
+func (n *Node) bootstrapCluster(ctx context.Context) {
+	boot, founder, err := identity.LoadBootstrap(n.cfg.DataDir)
+	if err != nil || !founder {
+		return
+	}
+	for ctx.Err() == nil {
+		changed := n.raft.Changed()
+		st := n.raft.State()
+		if _, known := st.Nodes[n.id.Name]; known {
+			n.logError("removing the bootstrap marker", identity.ClearBootstrap(n.cfg.DataDir))
+			return
+		}
+		if n.raft.IsLeader() {
+			for _, c := range n.bootstrapProposals(boot) {
+				c.At, c.By = time.Now(), n.id.Name
+				_, err := n.controller.Propose(ctx, c)
+				n.logError("founding the cluster", err)
+			}
+		}
+		select {
+		case <-ctx.Done():
+		case <-changed:
+		case <-time.After(100 * time.Millisecond):
+		}
+	}
+}
+
+// bootstrapProposals returns the entries that create the cluster and add this node to it.
+func (n *Node) bootstrapProposals(boot identity.Bootstrap) []cluster.Proposal {
+	return []cluster.Proposal{
+		{
+			Command: cluster.InitCluster{ID: n.id.ClusterID, Cluster: n.id.Cluster},
+			Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: "cluster " + n.id.Cluster + " is founded"},
+		},
+		{
+			Command: cluster.UpsertNode{
+				Node: n.id.Name,
+				Info: &cluster.NodeState{
+					ID:        n.id.NodeID,
+					Role:      n.id.Role,
+					Addresses: boot.Addresses,
+					Gossip:    boot.Gossip,
+					Version:   n.opts.Version,
+				},
+			},
+			Reason: cluster.Reason{Rule: cluster.RuleNode,
+				Text: fmt.Sprintf("node %s is a %s now", n.id.Name, n.id.Role)},
+		},
+	}
+}
