@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"errors"
 	"io/fs"
 	"os"
@@ -14,22 +15,22 @@ import (
 	"hacluster/internal/api"
 )
 
-// A machine that has just been given the programs has no agent that could be started.
+// A freshly installed machine has no agent that the user could start.
 func TestAMachineOfNoClusterIsToldToJoinOne(t *testing.T) {
 	e := newEnv(&buffer{}, &buffer{})
 	e.Config = filepath.Join(t.TempDir(), "had.toml")
 	_, err := e.status(t.Context())
 	e.close()
-	var told *api.Error
+	var apiErr *api.Error
 	if err == nil {
 		t.Skip("needs a machine on which no agent runs")
 	}
-	if !errors.As(err, &told) || !strings.Contains(told.Hint, "hactl join") {
+	if !errors.As(err, &apiErr) || !strings.Contains(apiErr.Hint, "hactl join") {
 		t.Errorf("got %v", err)
 	}
 }
 
-// The variable of a script that is not set must not have the whole cluster left alone.
+// An unset shell variable must not put the whole cluster into maintenance mode.
 func TestMaintenanceOfNothingIsNotThatOfTheCluster(t *testing.T) {
 	for _, args := range [][]string{{""}, {"--group", ""}, {"--node="}} {
 		var out, errs buffer
@@ -47,26 +48,30 @@ func TestMaintenanceOfAnArgumentNamesTheFlags(t *testing.T) {
 	}
 }
 
-// Whoever follows an advice word by word must not be told that there is no such command or option.
+// Every hactl command line that a message suggests must parse.
 func TestCommandsInMessagesAreAccepted(t *testing.T) {
-	// where the parts of a text meet, and where something is put in
+	// This matches string concatenations and format verbs.
 	joined := regexp.MustCompile(`"\s*\+\s*(?:([\w.()\[\]]+)\s*\+\s*)?"|%(?:\[\d\])?[sdv]`)
 	comments := regexp.MustCompile(`(?m)(^|\s)//.*$`)
 	quoted := regexp.MustCompile("`hactl ([^`\n\"]+)`")
-	var unheard func([]*cli.Command)
-	unheard = func(all []*cli.Command) {
+	var stubActions func([]*cli.Command)
+	stubActions = func(all []*cli.Command) {
 		for _, c := range all {
-			if unheard(c.Subcommands); len(c.Subcommands) == 0 {
+			stubActions(c.Subcommands)
+			if len(c.Subcommands) == 0 {
 				c.Action = func(*cli.Context) error { return nil }
 			}
 		}
 	}
-	tried := 0
+	tried := map[string]bool{}
 	err := filepath.WalkDir("../..", func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return err
 		}
 		text, err := os.ReadFile(path)
+		if !bytes.Contains(text, []byte("hactl")) {
+			return err
+		}
 		whole := joined.ReplaceAllStringFunc(comments.ReplaceAllString(string(text), ""), func(s string) string {
 			if s[0] == '"' && joined.FindStringSubmatch(s)[1] == "" {
 				return ""
@@ -74,16 +79,19 @@ func TestCommandsInMessagesAreAccepted(t *testing.T) {
 			return "group"
 		})
 		for _, m := range quoted.FindAllStringSubmatch(whole, -1) {
+			if tried[m[1]] {
+				continue
+			}
+			tried[m[1]] = true
 			app := lone().env().app()
-			unheard(app.Commands)
-			tried++
+			stubActions(app.Commands)
 			if err := app.RunContext(t.Context(), append([]string{"hactl"}, arrange(app, strings.Fields(m[1]))...)); err != nil {
 				t.Errorf("%s: `hactl %s`: %v", path, m[1], err)
 			}
 		}
 		return err
 	})
-	if err != nil || tried < 50 {
-		t.Errorf("%d commands, %v", tried, err)
+	if err != nil || len(tried) < 50 {
+		t.Errorf("%d commands, %v", len(tried), err)
 	}
 }

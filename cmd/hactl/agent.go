@@ -27,14 +27,14 @@ func agentCommand(e *env) *cli.Command {
 	}}
 }
 
-// agentLine is one of `agent list -o json`.
+// ocfAgentSummary is one element of the output of `agent list -o json`.
 type agentLine struct {
 	Agent   string `json:"agent"`
 	Summary string `json:"summary,omitempty"`
-	Foreign string `json:"foreign,omitempty"` // why it cannot work without Pacemaker; empty: it can
+	Foreign string `json:"foreign,omitempty"` // Why the agent needs Pacemaker, if it does.
 }
 
-// agents lists the OCF agents of this machine.
+// listOCFAgents prints the OCF agents that are installed on this machine.
 func (e *env) agents() error {
 	all := []agentLine{}
 	t := table{head: []string{"AGENT", "WHAT"}}
@@ -85,7 +85,8 @@ func (e *env) showAgent(ctx context.Context, name string) error {
 		if p.Default != "" {
 			what += "; default: " + p.Default
 		} else if p.Required {
-			what, required = what+"; required", append(required, p.Name+` = "..."`)
+			what += "; required"
+			required = append(required, p.Name+` = "..."`)
 		}
 		t.add(p.Name, p.Type, what)
 	}
@@ -104,7 +105,8 @@ func (e *env) showAgent(ctx context.Context, name string) error {
 	return nil
 }
 
-// agentsHere checks the agents of a configuration on this machine. Those that are not installed here are not checked.
+// checkLocalOCFAgents checks the OCF resources in c against the agents on this machine. It also returns the
+// agents that are not installed and so could not be checked.
 func agentsHere(ctx context.Context, c config.Cluster) (faults map[config.ResourceID][]resources.AgentProblem,
 	absent []string) {
 	faults = map[config.ResourceID][]resources.AgentProblem{}

@@ -13,15 +13,15 @@ import (
 	"hacluster/internal/schema"
 )
 
-// applyVerb is `hactl apply`.
+// applyCmd implements `hactl apply`.
 type applyVerb struct {
 	*env
-	File        string // required; names Text, if that is set
-	Text        string // empty: that of the file
+	File        string // The file to read or, if Text is set, its name in messages.
+	Text        string // The configuration, if it does not come from a file.
 	IfVersion   uint64
 	DryRun      bool
 	Wait        bool
-	AllowOutage bool // also what clients notice
+	AllowOutage bool // Allow more downtime than a switchover causes.
 }
 
 func applyCommand(e *env) *cli.Command {
@@ -39,7 +39,7 @@ func allowOutageFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "allow-outage", Usage: "also if clients notice more than a move"}
 }
 
-// planCommand is `hactl apply --dry-run`, by the name under which people look for it.
+// planCommand returns `hactl plan`, an alias for `hactl apply --dry-run`.
 func planCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "plan", Usage: "what hactl apply would start, stop, move and restart; nothing is changed",
 		ArgsUsage: "FILE", Action: withArg("file", func(c *cli.Context, file string) error {
@@ -47,24 +47,13 @@ func planCommand(e *env) *cli.Command {
 		})}
 }
 
-// outageAhead says why a configuration is refused that is not allowed an outage.
+// outageWarning explains why a change needs --allow-outage.
 const outageAhead = "clients would notice more than a move"
 
 func (v *applyVerb) run(ctx context.Context) error {
-	text := []byte(v.Text)
-	if v.Text == "" {
-		var err error
-		if text, err = os.ReadFile(v.File); err != nil {
-			return fmt.Errorf("reading the configuration: %w", err)
-		}
-	}
-	// The leader checks again, against the existing nodes; this check finds a mistake without asking it.
-	if _, err := config.ParseCluster(v.File, text, config.Environment{AllowHiddenSecrets: true}); err != nil {
-		if v.Text != "" {
-			return &localError{err: fmt.Errorf("%s does not fit this version: %w", v.File, err), code: api.CodeInvalid,
-				hint: "take it from `hactl config export`, correct it, and apply that file"}
-		}
-		return faulty(v.File, err)
+	text, err := v.readConfig()
+	if err != nil {
+		return err
 	}
 	w := api.ApplyRequest{Config: string(text), File: v.File, IfVersion: v.IfVersion, DryRun: true}
 	plan, err := v.write(ctx, w)
@@ -72,16 +61,7 @@ func (v *applyVerb) run(ctx context.Context) error {
 		return err
 	}
 	if v.DryRun {
-		if v.JSON {
-			return v.printJSON(plan)
-		}
-		v.changes(plan)
-		if plan.Outage {
-			plan.Warnings = append(plan.Warnings, outageAhead+": apply needs --allow-outage")
-		}
-		v.warn(plan)
-		v.say(plan.Message)
-		return nil
+		return v.printPlan(plan)
 	}
 	if !v.JSON {
 		v.changes(plan)
@@ -96,12 +76,46 @@ func (v *applyVerb) run(ctx context.Context) error {
 			return err
 		}
 	}
-	w.DryRun, w.IfVersion = false, plan.Version // else it might do something else than planned
+	w.DryRun = false
+	w.IfVersion = plan.Version // Fail if the configuration has changed since the plan.
 	reply, err := v.write(ctx, w)
 	if err != nil {
 		return err
 	}
 	return v.accepted(ctx, reply, v.Wait, applied(reply.Version, before, v.Now))
+}
+
+// readConfig returns the text of the configuration after validating it.
+func (v *applyVerb) readConfig() ([]byte, error) {
+	text := []byte(v.Text)
+	if v.Text == "" {
+		var err error
+		if text, err = os.ReadFile(v.File); err != nil {
+			return nil, fmt.Errorf("reading the configuration: %w", err)
+		}
+	}
+	// Find errors without contacting the cluster. The leader checks again against the actual nodes.
+	if _, err := config.ParseCluster(v.File, text, config.Environment{AllowHiddenSecrets: true}); err != nil {
+		if v.Text != "" {
+			return nil, &localError{err: fmt.Errorf("%s does not fit this version: %w", v.File, err), code: api.CodeInvalid,
+				hint: "take it from `hactl config export`, correct it, and apply that file"}
+		}
+		return nil, faulty(v.File, err)
+	}
+	return text, nil
+}
+
+func (v *applyVerb) printPlan(plan api.Reply) error {
+	if v.JSON {
+		return v.printJSON(plan)
+	}
+	v.changes(plan)
+	if plan.Outage {
+		plan.Warnings = append(plan.Warnings, outageAhead+": apply needs --allow-outage")
+	}
+	v.warn(plan)
+	v.say(plan.Message)
+	return nil
 }
 
 func (v *applyVerb) changes(r api.Reply) {
@@ -116,7 +130,8 @@ func (v *applyVerb) changes(r api.Reply) {
 	}
 }
 
-// clusterOf reads a cluster.toml that no cluster has to know. Its secrets may be hidden, as `config show` prints them.
+// loadClusterFile parses a cluster.toml without contacting a cluster. It accepts secrets that `config show`
+// has hidden.
 func clusterOf(file string, layer lease.Layer) (config.Cluster, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -129,7 +144,7 @@ func clusterOf(file string, layer lease.Layer) (config.Cluster, error) {
 	return c, nil
 }
 
-// faulty shows all faults of a file.
+// invalidFileError converts a parse error into an error that lists every problem in the file.
 func faulty(file string, err error) error {
 	faults := schema.Errors(err)
 	if len(faults) == 0 {

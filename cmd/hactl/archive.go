@@ -20,10 +20,11 @@ import (
 	"hacluster/internal/secret"
 )
 
-// maxFile bounds a file of an archive, in bytes. The end of a longer text is kept.
+// maxArchiveFileSize limits each file in an archive, in bytes. Longer files lose their beginning.
 const maxFile = 8 << 20
 
-// writeArchive writes a new tar.gz with the files below a folder, and returns its size.
+// writeArchive creates a tar.gz archive that contains the files under dir, and returns its size. It never
+// overwrites an existing file.
 func writeArchive(path, folder string, files map[string]string, at time.Time) (size int64, err error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if errors.Is(err, fs.ErrExist) {
@@ -52,15 +53,16 @@ func writeArchive(path, folder string, files map[string]string, at time.Time) (s
 	return size, nil
 }
 
-// Join tokens and keys in PEM are secret by their form. A log may have other words between the lines of a key, or lack
-// its end. Anybody on the network can have "-----BEGIN" logged, so the words after it are kept.
+// These patterns match join tokens and PEM keys. In a log, a key may be interleaved with other text or lack
+// its end marker. An attacker can also cause "-----BEGIN" to be logged, so only the base64 lines of a block
+// are redacted.
 var (
 	tokenForm = regexp.MustCompile(`had2\.[0-9a-f]+\.[0-9a-f]+`)
 	pemBlock  = regexp.MustCompile(`(?s)-----BEGIN.*?(-----END|$)`)
 	pemLine   = regexp.MustCompile(`[A-Za-z0-9+/]{20,}=*|[A-Za-z0-9+/=]+(\s|\\+[rn])*-----END`)
 )
 
-// censor hides secrets wherever they are, and control characters.
+// redactor removes secrets and control characters from text.
 type censor struct{ known *strings.Replacer }
 
 func newCensor(values []string) censor {
@@ -70,7 +72,7 @@ func newCensor(values []string) censor {
 		if len(v) < secret.MinRedactLength {
 			continue
 		}
-		for range 3 { // as it is, as JSON and logs have it, and such a text in JSON
+		for range 3 { // Match the plain value and up to two levels of JSON escaping.
 			pairs = append(pairs, v, schema.Hidden)
 			quoted, _ := json.Marshal(v)
 			v = string(quoted[1 : len(quoted)-1])
@@ -84,7 +86,7 @@ func (c censor) hide(text string) string {
 	text = pemBlock.ReplaceAllStringFunc(text, func(block string) string {
 		return pemLine.ReplaceAllString(block, schema.Hidden)
 	})
-	return strings.Map(func(r rune) rune { // a terminal would obey these
+	return strings.Map(func(r rune) rune { // A terminal would interpret control characters.
 		if unicode.IsControl(r) && r != '\n' && r != '\t' {
 			return ' '
 		}

@@ -9,7 +9,7 @@ import (
 	"hacluster/internal/cliutil"
 )
 
-// withArg is the action of a verb with one argument, which what names.
+// withArg returns an action that requires exactly one argument. what names the argument in error messages.
 func withArg(what string, run func(c *cli.Context, arg string) error) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		arg, err := oneArg(c, what)
@@ -20,7 +20,7 @@ func withArg(what string, run func(c *cli.Context, arg string) error) cli.Action
 	}
 }
 
-// withoutArgs is the action of a verb that takes none.
+// withoutArgs returns an action that rejects arguments.
 func withoutArgs(run cli.ActionFunc) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		if err := noArgs(c); err != nil {
@@ -30,7 +30,7 @@ func withoutArgs(run cli.ActionFunc) cli.ActionFunc {
 	}
 }
 
-// oneArg returns the single argument of a verb.
+// oneArg returns the command's only argument, or a usage error.
 func oneArg(c *cli.Context, what string) (string, error) {
 	switch c.Args().Len() {
 	case 0:
@@ -42,7 +42,7 @@ func oneArg(c *cli.Context, what string) (string, error) {
 		strings.Join(c.Args().Tail(), " "))
 }
 
-// noArgs refuses arguments of a verb that takes none.
+// noArgs returns a usage error if the command has arguments.
 func noArgs(c *cli.Context) error {
 	if c.Args().Present() {
 		return usagef(helpHint(c), "%s takes no argument, not %q", c.Command.Name, strings.Join(c.Args().Slice(), " "))
@@ -50,29 +50,34 @@ func noArgs(c *cli.Context) error {
 	return nil
 }
 
-// nodeFlag is the --node of a command. It hides the global one in both spellings: with the global -n the order would be
-// for every node.
+// nodeFlag returns a command's own --node flag. It must also shadow the global -n. Otherwise "-n NODE" would
+// only select the agent, and the request would apply to all nodes.
 func nodeFlag(usage string) cli.Flag {
 	return &cli.StringFlag{Name: "node", Aliases: []string{"n"}, Usage: usage}
 }
 
-// refuseEmpty finds a flag with the value of a variable that is not set. Left out, it means every node, the whole
-// cluster, another cluster, or at once.
+// rejectEmptyFlags rejects empty flag values, which usually come from an unset shell variable. Treating such
+// a flag as omitted could widen the request to all nodes, select another cluster, or run a scheduled action
+// immediately.
 func refuseEmpty(c *cli.Context, flags []cli.Flag) error {
 	for _, f := range flags {
-		if f, ok := f.(*cli.StringFlag); ok && c.IsSet(f.Name) && c.String(f.Name) == "" &&
-			!slices.Contains([]string{"reason", "pre", "post"}, f.Name) {
+		f, ok := f.(*cli.StringFlag)
+		if !ok || !c.IsSet(f.Name) {
+			continue
+		}
+		mayBeEmpty := slices.Contains([]string{"reason", "pre", "post"}, f.Name)
+		if c.String(f.Name) == "" && !mayBeEmpty {
 			return usagef("give it a value, or leave the flag out", "--%s is empty", f.Name)
 		}
 	}
 	return nil
 }
 
-// refuseRepeated finds a flag of a command that has two values. The parser keeps the last one, so `--node n1 --node n2`
-// would leave n1 out without a word.
+// rejectRepeatedFlags rejects a single-value flag that is given twice. The parser would silently drop n1 from
+// `--node n1 --node n2`.
 func refuseRepeated(c *cli.Context) error {
 	seen := map[cli.Flag]bool{}
-	args := c.Lineage()[1].Args().Tail() // arrange has put the flags first
+	args := c.Lineage()[1].Args().Tail() // reorderArgs has put the flags first.
 	for i := 0; i < len(args) && strings.HasPrefix(args[i], "-") && args[i] != "--"; i++ {
 		name, _, hasValue := strings.Cut(strings.TrimLeft(args[i], "-"), "=")
 		f := lookup(c.Command.Flags, name)
@@ -82,9 +87,16 @@ func refuseRepeated(c *cli.Context) error {
 		if _, many := f.(*cli.StringSliceFlag); seen[f] && !many {
 			return usagef("it takes one value: "+helpHint(c), "%s is given twice", cliutil.FlagWithDashes(name))
 		}
-		if seen[f] = true; !hasValue {
+		seen[f] = true
+		if !hasValue {
 			i++
 		}
 	}
 	return nil
+}
+
+// parseNameList splits a list at commas and spaces, and returns the sorted, distinct names.
+func names(list string) []string {
+	return slices.Compact(
+		slices.Sorted(slices.Values(strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' }))))
 }

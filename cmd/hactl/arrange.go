@@ -7,23 +7,24 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// commandLine is the words of a command line, by what they are.
+// commandLine holds the words of a command line, grouped by their role.
 type commandLine struct {
-	globals []string // flags of hactl itself, with their values
-	path    []string // the command and its subcommand
-	local   []string // flags of that command
-	rest    []string // its arguments
-	leaf    bool     // no further subcommand can follow
-	help    bool     // somebody asks for --help
+	globals []string // The global flags and their values.
+	path    []string // The command and its subcommand.
+	local   []string // The command's flags and their values.
+	rest    []string // The positional arguments.
+	leaf    bool     // No further subcommand can follow.
+	help    bool     // --help or -h was given.
 }
 
-// arrange reorders a command line so that flags may stand anywhere. The parser of package cli ends at the first
-// argument that is no flag, but people write `hactl group move web --to n2 -o json`. Global flags are placed before
-// the command, its own flags before its arguments. The text after "--" stays where it is. Unknown flags go to the
-// command, which refuses them.
+// reorderArgs reorders a command line so that flags may appear anywhere, as in `hactl group move web --to n2
+// -o json`. Package cli stops parsing flags at the first positional argument, so global flags are moved
+// before the command, and the command's flags before its arguments. Everything after "--" is positional.
+// Unknown flags are passed to the command, which rejects them.
 func arrange(app *cli.App, args []string) []string {
 	var l commandLine
-	commands, flags := app.Commands, []cli.Flag(nil)
+	var flags []cli.Flag
+	commands := app.Commands
 	for i := 0; i < len(args); i++ {
 		a := args[i]
 		if a == "--" {
@@ -32,7 +33,8 @@ func arrange(app *cli.App, args []string) []string {
 		}
 		if len(a) < 2 || a[0] != '-' {
 			if sub := command(commands, a); sub != nil && !l.leaf {
-				l.path, commands, flags = append(l.path, a), sub.Subcommands, sub.Flags
+				l.path = append(l.path, a)
+				commands, flags = sub.Subcommands, sub.Flags
 				l.leaf = len(commands) == 0
 			} else {
 				l.leaf = true
@@ -41,39 +43,46 @@ func arrange(app *cli.App, args []string) []string {
 			continue
 		}
 		name, _, hasValue := strings.Cut(strings.TrimLeft(a, "-"), "=")
-		f, to := lookup(flags, name), &l.local
-		if len(l.path) > 0 && !l.leaf { // between the two words of a command
+		f := lookup(flags, name)
+		if len(l.path) > 0 && !l.leaf { // The flag is between a command and its subcommand.
 			f = lookup(flagsAhead(commands, args[i+1:]), name)
 		}
-		if l.help = l.help || f == nil && (a == "--help" || a == "-h"); l.help {
+		if f == nil && (a == "--help" || a == "-h") {
+			l.help = true
 			break
 		}
+		isGlobal := false
 		if f == nil && name != "help" && name != "h" {
-			if f = lookup(app.Flags, name); f != nil {
-				to = &l.globals
-			}
+			f = lookup(app.Flags, name)
+			isGlobal = f != nil
 		}
-		*to = append(*to, a)
-		if f != nil && takesValue(f) && !hasValue {
-			if i++; i == len(args) {
-				// The parser reports that the value of the last flag is missing.
-				if to == &l.globals {
-					return l.globals
+		words := []string{a}
+		if takesValue(f) && !hasValue {
+			i++
+			if i == len(args) {
+				// Keep the flag last, so that the parser reports its missing value.
+				if isGlobal {
+					return append(l.globals, a)
 				}
-				return slices.Concat(l.globals, l.path, l.local)
+				return slices.Concat(l.globals, l.path, l.local, words)
 			}
-			*to = append(*to, args[i])
+			words = append(words, args[i])
+		}
+		if isGlobal {
+			l.globals = append(l.globals, words...)
+		} else {
+			l.local = append(l.local, words...)
 		}
 	}
 	return l.ordered()
 }
 
-// ordered returns the words as the parser needs them.
+// ordered returns the words in the order that the parser requires.
 func (l commandLine) ordered() []string {
 	switch {
 	case l.help && len(l.path) == 0:
 		return slices.Concat(l.globals, []string{"help"}, l.rest)
-	case l.help: // whatever else is on the line, because people ask for help while they type
+	case l.help: // Ignore the rest of the line, which may be incomplete.
 		return slices.Concat(l.globals, l.path, []string{"--help"})
 	case len(l.path) == 0 && len(l.rest) == 0 && slices.Equal(l.local, []string{"--version"}):
 		l.local = []string{"version"}
@@ -98,7 +107,7 @@ func command(commands []*cli.Command, name string) *cli.Command {
 	return nil
 }
 
-// flagsAhead are the flags of the first of the commands that the arguments name.
+// flagsOfNextCommand returns the flags of the first command that args names.
 func flagsAhead(commands []*cli.Command, args []string) []cli.Flag {
 	for _, a := range args {
 		if c := command(commands, a); c != nil {

@@ -8,7 +8,7 @@ import (
 	"hacluster/internal/api/apitest"
 )
 
-// An order for one node must never become one for all of them, nor a move at night one that happens now.
+// A mistake in a flag must not extend a request to all nodes, or run a scheduled switchover immediately.
 func TestAnOrderIsNotWidenedByItsFlags(t *testing.T) {
 	var got []api.Request
 	w := tomcats()
@@ -33,4 +33,48 @@ func TestAnOrderIsNotWidenedByItsFlags(t *testing.T) {
 			t.Errorf("%s: %+v", line, got)
 		}
 	}
+}
+
+func TestFlagsMayStandAnywhere(t *testing.T) {
+	app := newEnv(&buffer{}, &buffer{}).app()
+	app.Setup()
+	for _, c := range []struct{ in, want string }{
+		{"group move web --to n2 -o json", "-o json group move --to n2 web"},
+		{"-o json group --timeout 5s move web --wait", "-o json --timeout 5s group move --wait web"},
+		{"group move --to=n2 web", "group move --to=n2 web"},
+		{"group move web -- --to", "group move -- web --to"},
+		{"group move web --nope", "group move --nope web"},
+		{"group move web --to", "group move --to"},
+		{"group move web -o", "-o"},
+		{"status --help", "status --help"},
+		{"node show node", "node show node"},
+	} {
+		if got := strings.Join(arrange(app, strings.Fields(c.in)), " "); got != c.want {
+			t.Errorf("%q: got %q, want %q", c.in, got, c.want)
+		}
+	}
+}
+
+// FuzzReorderArgs checks that reordering loses no word except the "--" separator.
+func FuzzArrange(f *testing.F) {
+	f.Add("group move web --to n2 -o json")
+	f.Add("-- -- -")
+	f.Add("--to\n-o\n=\n--=")
+	app := newEnv(&buffer{}, &buffer{}).app()
+	app.Setup()
+	f.Fuzz(func(t *testing.T, line string) {
+		in := strings.Fields(line)
+		seen := map[string]int{}
+		for _, w := range arrange(app, in) {
+			seen[w]++
+		}
+		if len(in) > 0 && strings.HasPrefix(in[len(in)-1], "-") {
+			return // The flag has no value, so the line is rejected.
+		}
+		for _, w := range in {
+			if seen[w]--; seen[w] < 0 && w != "--" {
+				t.Fatalf("%q lost %q", line, w)
+			}
+		}
+	})
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// asker asks the user questions. It reads whole lines and waits no longer than ctx.
+// prompter asks the user questions on the terminal.
 type asker struct {
 	*env
 	in *bufio.Reader
@@ -16,8 +16,8 @@ type asker struct {
 
 func (e *env) asker() *asker { return &asker{e, bufio.NewReader(e.In)} }
 
-// line asks and returns the answer without surrounding spaces. Where nobody can answer, the hint names the flags to
-// use instead.
+// readLine asks a question and returns the trimmed answer. If hactl is not interactive, it returns a usage
+// error that suggests the given flags.
 func (a *asker) line(ctx context.Context, question, flags string) (string, error) {
 	if !a.Asks || a.JSON {
 		return "", usagef("answer beforehand with "+flags, "nobody is here to answer: %s", question)
@@ -32,7 +32,8 @@ func (a *asker) line(ctx context.Context, question, flags string) (string, error
 
 var errSilent = refusef("run the command again", "no answer; nothing was changed")
 
-// typed waits for somebody who types, but no longer than ctx. Without an answer read ends with the process.
+// readWithContext calls read and returns early if ctx is done. A blocked read cannot be interrupted, so its
+// goroutine then remains until the process exits.
 func typed[T any](ctx context.Context, read func() (T, error)) (text T, err error) {
 	got := make(chan struct{})
 	var late T
@@ -49,7 +50,7 @@ func typed[T any](ctx context.Context, read func() (T, error)) (text T, err erro
 	}
 }
 
-// yes asks a question and accepts only the whole word.
+// confirm asks a question and returns an error unless the answer is exactly "yes".
 func (a *asker) yes(ctx context.Context, question, flags string) error {
 	text, err := a.line(ctx, question+" [yes/no]", flags)
 	if err != nil {
@@ -61,10 +62,10 @@ func (a *asker) yes(ctx context.Context, question, flags string) error {
 	return nil
 }
 
-// yesFlag answers the question of goOn beforehand.
+// yesFlag returns the flag that skips the confirmation prompt.
 func yesFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "do not ask"}
 }
 
-// goOn asks whether to do what has just been described.
+// confirm asks whether to proceed with the action that was just described.
 func (e *env) goOn(ctx context.Context) error { return e.asker().yes(ctx, "Go on?", "--yes") }

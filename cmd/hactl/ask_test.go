@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// silence is a person who does not type.
+// blockingReader simulates a user who does not type.
 type silence struct{ asked, ends chan struct{} }
 
 func (s silence) Read([]byte) (int, error) {
@@ -16,7 +16,6 @@ func (s silence) Read([]byte) (int, error) {
 	return 0, io.EOF
 }
 
-// Whoever has second thoughts presses Ctrl-C, and expects to be heard while hactl waits for him.
 func TestCtrlCEndsAQuestion(t *testing.T) {
 	for _, line := range []string{"user passwd anna", "join 10.0.0.1 --token -", "node rejoin --token -",
 		"resource fail --test tomcat"} {

@@ -31,7 +31,7 @@ func balancerCommand(e *env) *cli.Command {
 		}}
 }
 
-// balancers is `hactl balancer status`.
+// balancerStatus implements `hactl balancer status`.
 func (e *env) balancers(c *cli.Context) error {
 	st, err := e.status(c.Context)
 	switch {
@@ -41,7 +41,6 @@ func (e *env) balancers(c *cli.Context) error {
 		return api.Errorf(api.CodeNoQuorum, "`hactl status` shows who is missing",
 			"only a leader can ask the web servers, and %s knows none", st.Node)
 	}
-	faults := false
 	if e.JSON {
 		if st.Balancers == nil {
 			st.Balancers = []balancer.Server{}
@@ -54,19 +53,21 @@ func (e *env) balancers(c *cli.Context) error {
 		e.members(st.Balancers)
 		e.remarks(st.Balancers, false)
 	}
-	for _, s := range st.Balancers {
-		faults = faults || s.Fault || slices.ContainsFunc(s.Members, func(m balancer.Member) bool { return m.Fault })
-	}
-	if err == nil && faults {
+	if err == nil && slices.ContainsFunc(st.Balancers, hasBalancerProblem) {
 		return exitError(exitFailed)
 	}
 	return err
 }
 
-// remarks prints the troubles of web servers and their members, with advice: with faults the problems, else those that
-// an administrator has ordered.
+func hasBalancerProblem(s balancer.Server) bool {
+	return s.Fault || slices.ContainsFunc(s.Members, func(m balancer.Member) bool { return m.Fault })
+}
+
+// printBalancerRemarks prints the problems of load balancers and their members if faults is true. Otherwise
+// it prints notes about states that an administrator requested.
 func (e *env) remarks(all []balancer.Server, faults bool) {
-	color, label, begun := yellow, "Note", false
+	begun := false
+	color, label := yellow, "Note"
 	if faults {
 		color, label = red, "Problem"
 	}
@@ -94,7 +95,7 @@ func (e *env) remarks(all []balancer.Server, faults bool) {
 	}
 }
 
-// members prints a table for each web server.
+// printBalancerMembers prints a table for each load balancer.
 func (e *env) members(all []balancer.Server) {
 	first := true
 	for _, s := range all {
@@ -116,12 +117,12 @@ func (e *env) members(all []balancer.Server) {
 	}
 }
 
-// balancedAs is reached when the web servers do with a node what the order says.
+// balancerGoal is reached when all load balancers have applied the action to the node.
 func balancedAs(order, node string) goal {
 	return func(st api.Status) (string, bool, error) {
 		if order != "activate" {
 			n, err := st.FindNode(node)
-			for _, m := range membersOf(st, node) { // the last one that serves is not taken out
+			for _, m := range membersOf(st, node) { // The last working member is never taken out of rotation.
 				if n.Clients == "" && m.Activation == httpd.Active && m.State != httpd.Error {
 					return node + " still gets requests: " + cmp.Or(m.Why, "a web server has not been told yet"), false, err
 				}

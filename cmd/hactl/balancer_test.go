@@ -5,7 +5,7 @@ import (
 	"hacluster/internal/balancer"
 )
 
-// balanced has a web server in front of n1, which is drained, and n2, which does not answer.
+// withBalancers adds load balancers for which n1 is drained and n2 is unreachable.
 func balanced(s *api.Status) {
 	s.Balancers = []balancer.Server{{Name: "front", URL: "http://10.0.0.21/jk-status", Members: []balancer.Member{
 		{Balancer: "lb", Name: "tomcat-1", Node: "n1", Activation: "disabled", State: "ok", Busy: 3, Finishing: true,

@@ -26,10 +26,10 @@ import (
 	"hacluster/internal/text"
 )
 
-// bundleVerb is `hactl bundle`: one archive for those who help from afar.
+// bundleCmd implements `hactl bundle`, which collects diagnostics from all nodes into a support archive.
 type bundleVerb struct {
 	*env
-	File string // empty: named after the cluster and the time
+	File string // The default name contains the cluster name and the time.
 }
 
 func bundleCommand(e *env) *cli.Command {
@@ -48,23 +48,23 @@ func bundleCommand(e *env) *cli.Command {
 }
 
 const (
-	bundleTimeout = 30 * time.Second // for all nodes
-	bundleDial    = 3 * time.Second  // for the first answer at one address
+	bundleTimeout = 30 * time.Second // For all nodes together.
+	bundleDial    = 3 * time.Second  // For the first response from one address.
 
-	witnessAnswer = maxFile // bounds an answer of a witness, in bytes
+	witnessAnswer = maxFile // In bytes.
 )
 
-// source is a node with what it has answered.
+// bundleNode holds what was collected from one node.
 type source struct {
 	Name    string `json:"name"`
 	Answers bool   `json:"answers"`
 	Version string `json:"version,omitempty"`
-	Why     string `json:"why,omitempty"` // it does not answer
+	Why     string `json:"why,omitempty"` // Why the node did not respond.
 
 	addresses []string
 	role      cluster.Role
-	texts     map[string]string // by file
-	values    []string          // secrets of the configuration
+	texts     map[string]string // File contents by name.
+	values    []string          // The secrets in its configurations.
 }
 
 func (v *bundleVerb) run(ctx context.Context) error {
@@ -92,13 +92,14 @@ func (v *bundleVerb) run(ctx context.Context) error {
 	return v.done(all, size)
 }
 
-// files are the texts of the archive by their names, without secrets.
+// redactedFiles returns the contents of the archive by file name.
 func (v *bundleVerb) files(ctx context.Context, all []*source, index string) map[string]string {
 	values := v.localSecrets()
 	for _, s := range all {
 		values = append(values, s.values...)
 	}
-	censor, files := newCensor(values), map[string]string{}
+	censor := newCensor(values)
+	files := map[string]string{}
 	for _, s := range all {
 		for name, text := range s.texts {
 			files[s.Name+"/"+name] = censor.hide(text)
@@ -117,7 +118,6 @@ func (v *bundleVerb) files(ctx context.Context, all []*source, index string) map
 	return files
 }
 
-// done says what is in the archive.
 func (v *bundleVerb) done(all []*source, size int64) error {
 	if v.JSON {
 		return v.printJSON(struct {
@@ -138,7 +138,8 @@ func (v *bundleVerb) done(all []*source, size int64) error {
 	return nil
 }
 
-// sources finds the nodes of the cluster: from the agent or, where none answers, from the files of this node.
+// findNodes returns the cluster's name and nodes. It reads them from the local files if the agent does not
+// respond.
 func (v *bundleVerb) sources(ctx context.Context) (cluster string, all []*source, err error) {
 	asking, cancel := context.WithTimeout(ctx, bundleDial)
 	defer cancel()
@@ -152,28 +153,42 @@ func (v *bundleVerb) sources(ctx context.Context) (cluster string, all []*source
 			all = []*source{{Name: st.Node}}
 		}
 	} else {
-		n, e := config.LoadNode(v.Config)
-		if e != nil {
+		cluster, all = v.nodesFromFiles()
+		if len(all) == 0 {
 			return "", nil, err
 		}
-		id, e := identity.Load(n.DataDir)
-		peers, e2 := identity.LoadPeers(n.DataDir)
-		if errors.Join(e, e2) != nil {
-			return "", nil, err
-		}
-		cluster, all = id.Cluster, []*source{{Name: id.Name, Why: err.Error()}}
-		for _, name := range slices.Sorted(maps.Keys(peers.Nodes)) {
-			if peer := peers.Nodes[name]; name != id.Name {
-				all = append(all, &source{Name: name, addresses: peer.Addresses, role: peer.Role})
-			}
-		}
+		all[0].Why = err.Error()
 	}
-	for _, name := range append([]string{cluster}, sourceNames(all)...) { // they become parts of paths
+	for _, name := range append([]string{cluster}, sourceNames(all)...) { // The names become paths in the archive.
 		if err := pki.CheckName(name); err != nil {
 			return "", nil, refusef("report this", "the agent answered a name that is none: %w", err)
 		}
 	}
 	return cluster, all, nil
+}
+
+// nodesFromFiles returns the local node followed by its known peers, or nothing if the files cannot be read.
+func (v *bundleVerb) nodesFromFiles() (clusterName string, nodes []*source) {
+	n, err := config.LoadNode(v.Config)
+	if err != nil {
+		return "", nil
+	}
+	id, err := identity.Load(n.DataDir)
+	if err != nil {
+		return "", nil
+	}
+	peers, err := identity.LoadPeers(n.DataDir)
+	if err != nil {
+		return "", nil
+	}
+	nodes = []*source{{Name: id.Name}}
+	for _, name := range slices.Sorted(maps.Keys(peers.Nodes)) {
+		if name != id.Name {
+			peer := peers.Nodes[name]
+			nodes = append(nodes, &source{Name: name, addresses: peer.Addresses, role: peer.Role})
+		}
+	}
+	return id.Cluster, nodes
 }
 
 func sourceNames(all []*source) (out []string) {
@@ -183,32 +198,22 @@ func sourceNames(all []*source) (out []string) {
 	return out
 }
 
-// ask collects what one node knows, from the first of its addresses that answers.
+// queryNode collects a node's diagnostics from the first of its addresses that responds.
 func (v *bundleVerb) ask(ctx context.Context, s *source) {
 	var clients []*api.Client
 	own, err := v.connect()
 	if err == nil {
-		clients = append(clients, own) // it may be this node
+		clients = append(clients, own) // The selected agent may be the wanted node.
 	}
-	if n, err := config.LoadNode(v.Config); err == nil {
-		if cred, err := pki.LoadCredentials(n.TLS.CA, n.TLS.Cert, n.TLS.Key); err == nil {
-			for _, a := range s.addresses {
-				c := dialMember(cred, a)
-				if s.role == cluster.RoleWitness {
-					c = dialNode(cred, a)
-					c.MaxResponseBytes = witnessAnswer
-				}
-				clients = append(clients, c)
-			}
-		}
-	}
+	clients = append(clients, v.directClients(s)...)
 	for i, c := range clients {
 		one, cancel := context.WithTimeout(ctx, bundleDial)
 		version, err := c.Version(one)
 		cancel()
 		switch {
 		case err == nil && version.Node == s.Name:
-			s.Answers, s.Version, s.Why = true, text.Abbreviate(version.Version, longestWord), ""
+			s.Answers, s.Why = true, ""
+			s.Version = text.Abbreviate(version.Version, longestWord)
 			if c != own && s.role == cluster.RoleWitness {
 				s.texts = copied(ctx, c)
 			} else {
@@ -229,15 +234,37 @@ func (v *bundleVerb) ask(ctx context.Context, s *source) {
 	}
 }
 
-// collect asks a node for everything.
+// directClients returns a client for each address of a node, or none if this machine has no node certificate.
+func (v *bundleVerb) directClients(node *source) []*api.Client {
+	n, err := config.LoadNode(v.Config)
+	if err != nil {
+		return nil
+	}
+	cred, err := pki.LoadCredentials(n.TLS.CA, n.TLS.Cert, n.TLS.Key)
+	if err != nil {
+		return nil
+	}
+	var clients []*api.Client
+	for _, addr := range node.addresses {
+		client := dialMember(cred, addr)
+		if node.role == cluster.RoleWitness {
+			client = dialNode(cred, addr)
+			client.MaxResponseBytes = witnessAnswer
+		}
+		clients = append(clients, client)
+	}
+	return clients
+}
+
+// collect runs the read-only commands against one node and stores their output.
 func (v *bundleVerb) collect(ctx context.Context, c *api.Client, s *source) {
 	s.texts = map[string]string{}
 	screen := func(file string, json bool, verb func(*env) error) {
 		var out bytes.Buffer
-		e := *v.env
-		e.client, e.Out, e.Err, e.JSON, e.Color, e.Fold, e.Width, e.Height = c, &out, &out, json, false, false, 160, 0
-		e.Zone = time.UTC
-		if err := verb(&e); err != nil {
+		e := v.captureTo(&out)
+		e.client = c
+		e.JSON = json
+		if err := verb(e); err != nil {
 			if _, only := isExit(err); !only {
 				fmt.Fprintln(&out, "hactl:", err)
 			}
@@ -256,7 +283,7 @@ func (v *bundleVerb) collect(ctx context.Context, c *api.Client, s *source) {
 		st, err := e.status(ctx)
 		for _, g := range st.Groups {
 			e.printf("--- %s\n", clean(g.Name))
-			err = errors.Join(err, (&why{e, g.Name, true}).run(ctx))
+			err = errors.Join(err, (&why{env: e, Group: g.Name, Long: true}).run(ctx))
 		}
 		return err
 	})
@@ -276,8 +303,19 @@ func (v *bundleVerb) collect(ctx context.Context, c *api.Client, s *source) {
 	}
 }
 
-// copied are the answers of a witness on another machine, as they are. It may be stolen, so nothing that it says is
-// rendered, names a file, or counts as a secret.
+// captureTo returns a copy of the environment that writes plain text with UTC times to out.
+func (v *bundleVerb) captureTo(out *bytes.Buffer) *env {
+	e := *v.env
+	e.Out, e.Err = out, out
+	e.Color = false
+	e.Fold = false
+	e.Width, e.Height = 160, 0
+	e.Zone = time.UTC
+	return &e
+}
+
+// collectFromWitness returns the raw responses of a remote witness. A witness may be compromised, so its
+// responses are never rendered, used as file names or added to the secrets to redact.
 func copied(ctx context.Context, c *api.Client) map[string]string {
 	texts := map[string]string{}
 	for _, what := range []string{"status", "version"} {
@@ -291,7 +329,8 @@ func copied(ctx context.Context, c *api.Client) map[string]string {
 	return texts
 }
 
-// diagnosis adds what a node says of its machine to texts, and returns its evidence by file.
+// collectDiagnosis adds a node's system diagnostics to texts. It returns the diagnostics of hung services by
+// file name.
 func diagnosis(ctx context.Context, c *api.Client, texts map[string]string) map[string]string {
 	d, err := c.Diagnosis(ctx)
 	if err != nil {
@@ -302,27 +341,23 @@ func diagnosis(ctx context.Context, c *api.Client, texts map[string]string) map[
 	return d.Evidence
 }
 
-// index is the first file to read.
+// renderIndex returns the content of index.txt.
 func (v *bundleVerb) index(cluster string, all []*source, at time.Time) string {
 	var out bytes.Buffer
-	e := *v.env
-	e.Out, e.Color, e.Width = &out, false, 160
+	e := v.captureTo(&out)
 	host, _ := os.Hostname()
 	e.printf("cluster %s at %s, collected on %s by hactl %s\n\n", cluster, timefmt.Timestamp(at), host, version)
 	t := table{head: []string{"NODE", "ANSWERS", "VERSION", "DETAIL"}}
 	for _, s := range all {
-		answers := "no"
-		if s.Answers {
-			answers = "yes"
-		}
-		t.add(s.Name, answers, s.Version, s.Why)
+		t.add(s.Name, yesNo(s.Answers), s.Version, s.Why)
 	}
 	e.render(t)
 	e.printf("\nEach node has a folder with its own view. Its texts of hactl have the time in UTC.\n")
 	return out.String()
 }
 
-// localSecrets are keys that no text should have: if one has them all the same, they are hidden there.
+// localSecrets returns the gossip key. No collected text should contain it, so redacting it is only a
+// precaution.
 func (v *bundleVerb) localSecrets() (values []string) {
 	if n, err := config.LoadNode(v.Config); err == nil {
 		if text, err := os.ReadFile(n.TLS.GossipKey); err == nil {
@@ -332,8 +367,9 @@ func (v *bundleVerb) localSecrets() (values []string) {
 	return values
 }
 
-// secretsOf are the secrets of a configuration and of those before it, of which logs and events may still tell. A
-// program may repeat one line of a value, or a login without its scheme.
+// configSecrets returns the secrets of the current and the previous configurations, any of which may appear
+// in logs. It includes the fragments that a program might print: single lines, and credentials without their
+// scheme, such as "Bearer".
 func secretsOf(f api.Config) (all []string) {
 	for _, c := range append(f.Former, f) {
 		_, values := config.Redact(c.Text)
@@ -347,7 +383,7 @@ func secretsOf(f api.Config) (all []string) {
 	return all
 }
 
-// fenceSecrets are the passwords of fence devices, as far as this machine has their files.
+// fenceSecrets returns the passwords of the fence devices whose secret files are readable on this machine.
 func fenceSecrets(text string) (values []string) {
 	c, err := config.ParseCluster("cluster.toml", []byte(text), config.Environment{AlreadyApplied: true})
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// unpack reads an archive of hactl bundle: its files without their folder.
+// readBundle returns the files of a bundle by their path below its top directory.
 func unpack(t *testing.T, path string) map[string]string {
 	t.Helper()
 	f, err := os.Open(path)
@@ -49,8 +49,8 @@ func unpack(t *testing.T, path string) map[string]string {
 	}
 }
 
-// TestABundleHasEveryNodeAndNoSecret puts every kind of secret where one could slip through: in the configuration and
-// its comments, in an event, in a detail and in the log.
+// The test plants secrets wherever they could leak: in the configuration and its comments, in an event, in a
+// resource detail and in the log.
 func TestABundleHasEveryNodeAndNoSecret(t *testing.T) {
 	f := found(t)
 	fence, gossip := f.path("bmc"), ""
@@ -106,7 +106,7 @@ header = { Authorization = "Bearer header-s3cret" }
 	archive := filepath.Join(t.TempDir(), "b.tar.gz")
 	args := []string{"--config", f.path("etc/had.toml"), "--node", f.addr, "bundle", archive}
 	e := d.env()
-	e.Zone = time.FixedZone("", 2*60*60) // who reads it far away does not know that
+	e.Zone = time.FixedZone("", 2*60*60) // The bundle must not use the local time zone.
 	if code := e.run(bounded(t), args); code != 0 || !strings.Contains(d.Out.String(), "1 of 2 nodes") {
 		t.Fatalf("%d: %s%s", code, d.Out, d.Err)
 	}
@@ -135,7 +135,8 @@ header = { Authorization = "Bearer header-s3cret" }
 	}
 }
 
-// A stolen one would name a device as the file of a secret, hide words of others, or have gigabytes rendered.
+// A compromised witness could otherwise name a device as a secret file, have other nodes' text redacted, or
+// exhaust memory.
 func TestABundleOnlyCopiesWhatAWitnessSays(t *testing.T) {
 	f := found(t)
 	m, d := machine{t.TempDir()}, lone()
@@ -167,7 +168,7 @@ func TestABundleOnlyCopiesWhatAWitnessSays(t *testing.T) {
 	}
 }
 
-// An agent that does not run is when help is needed most.
+// A bundle is most needed when the local agent is down.
 func TestABundleWithoutAnAgentHasWhatTheOthersKnow(t *testing.T) {
 	f := found(t)
 	m, d := machine{t.TempDir()}, lone()

@@ -18,29 +18,29 @@ import (
 	"hacluster/internal/watchdog"
 )
 
-// checkVerb is `hactl check`.
+// checkCmd implements `hactl check`.
 type checkVerb struct {
 	*env
-	File string // required
+	File string
 }
 
 func checkCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "check", Usage: "check a cluster.toml or had.toml, change nothing", ArgsUsage: "FILE",
-		Action: withArg("file", func(c *cli.Context, file string) error { return (&checkVerb{e, file}).run(c.Context) })}
+		Action: withArg("file", func(c *cli.Context, file string) error { return (&checkVerb{env: e, File: file}).run(c.Context) })}
 }
 
-// checked is the output of `check -o json` for a file without faults.
+// checkResult is the output of `check -o json` for a valid file.
 type checked struct {
 	File   string   `json:"file"`
-	Kind   string   `json:"kind"` // cluster or node
+	Kind   string   `json:"kind"` // "cluster" or "node".
 	Name   string   `json:"name"`
 	Groups []string `json:"groups,omitempty"`
 
-	KernelLease config.KernelLease `json:"kernel_lease,omitempty"` // auto: the nodes decide when it is applied
+	KernelLease config.KernelLease `json:"kernel_lease,omitempty"` // "auto" is resolved when it is applied.
 
-	Alone string `json:"alone,omitempty"` // why the cluster did not check it too; empty: it did, or it is a had.toml
+	Alone string `json:"alone,omitempty"` // Why the cluster could not check a cluster.toml.
 
-	Absent []string `json:"absent,omitempty"` // OCF agents that nobody could ask for their parameters
+	Absent []string `json:"absent,omitempty"` // OCF agents whose parameters could not be checked.
 }
 
 func (v *checkVerb) run(ctx context.Context) error {
@@ -55,7 +55,8 @@ func (v *checkVerb) run(ctx context.Context) error {
 		if err != nil {
 			return faulty(v.File, err)
 		}
-		c.Kind, c.Name, what = "node", n.Name, fmt.Sprintf("node %s, %s", n.Name, n.Role)
+		c.Kind, c.Name = "node", n.Name
+		what = fmt.Sprintf("node %s, %s", n.Name, n.Role)
 	} else {
 		cl, err := config.ParseCluster(v.File, text, config.Environment{NodeAddresses: v.nodes(), AllowHiddenSecrets: true})
 		if err != nil {
@@ -90,8 +91,9 @@ func (v *checkVerb) run(ctx context.Context) error {
 	return nil
 }
 
-// ask has the cluster check the file as `apply` would, and returns why it could not.
-func (v *checkVerb) ask(ctx context.Context, name, theText string) (alone string, err error) {
+// checkOnCluster validates the file with a dry run of `apply`. If the cluster is unavailable, it returns the
+// reason instead of an error.
+func (v *checkVerb) ask(ctx context.Context, name, content string) (alone string, err error) {
 	st, err := v.status(ctx)
 	switch {
 	case err != nil:
@@ -101,8 +103,8 @@ func (v *checkVerb) ask(ctx context.Context, name, theText string) (alone string
 	case st.Cluster != name:
 		return fmt.Sprintf("This node is in cluster %s: run it on a node of %s.", st.Cluster, name), nil
 	}
-	_, err = v.write(ctx, api.ApplyRequest{Config: theText, File: v.File, DryRun: true})
-	if refusal := (*api.Error)(nil); errors.As(err, &refusal) {
+	_, err = v.write(ctx, api.ApplyRequest{Config: content, File: v.File, DryRun: true})
+	if refusal, ok := errors.AsType[*api.Error](err); ok {
 		switch refusal.Code {
 		case api.CodeNoQuorum, api.CodeTimeout, api.CodeUnreachable, api.CodeUnauthorized:
 			return "The cluster has not checked it: " + refusal.Message + ".", nil
@@ -111,13 +113,15 @@ func (v *checkVerb) ask(ctx context.Context, name, theText string) (alone string
 	return "", err
 }
 
-// alone checks with what this machine has: its OCF agents, and whether a watchdog guards it. The other owners are
-// taken to be set up like this one.
+// checkLocally validates the file against this machine's OCF agents and watchdog setting, and assumes that
+// the other nodes are set up alike. It returns the OCF agents that are not installed.
 func (v *checkVerb) alone(ctx context.Context, text []byte, c config.Cluster) (absent []string, err error) {
 	known := config.Environment{NodeAddresses: v.nodes(), AllowHiddenSecrets: true}
 	known.AgentErrors, absent = agentsHere(ctx, c)
 	if n, err := config.LoadNode(v.Config); err != nil || n.Watchdog.Mode == watchdog.Off {
-		if known.WithoutWatchdog = c.Nodes; len(c.Nodes)+len(c.Fences) == 0 { // else a device may be for each of them
+		known.WithoutWatchdog = c.Nodes
+		// If the nodes are not listed, a missing watchdog is certain to matter only without any fence device.
+		if len(c.Nodes) == 0 && len(c.Fences) == 0 {
 			known.WithoutWatchdog = []string{"its owner"}
 		}
 	}
@@ -125,12 +129,11 @@ func (v *checkVerb) alone(ctx context.Context, text []byte, c config.Cluster) (a
 	return absent, err
 }
 
-// nodes returns the addresses by which members reach each other, as far as the files of this machine contain them:
-// its own, and those of the node that it joined.
+// knownNodeAddresses maps the node addresses in this machine's files to node names.
 func (v *checkVerb) nodes() map[netip.Addr]string {
 	n, err := config.LoadNode(v.Config)
 	if err != nil {
-		return nil // no member, or not readable by this user
+		return nil // This is not a node, or the user may not read the file.
 	}
 	out := map[netip.Addr]string{}
 	peers, _ := identity.LoadPeers(n.DataDir)
@@ -149,8 +152,8 @@ func (v *checkVerb) nodes() map[netip.Addr]string {
 	return out
 }
 
-// isNodeFile distinguishes had.toml from cluster.toml by the keys that exist only in the first. Text that is not TOML
-// goes to the parser of cluster.toml, whose message is as good.
+// isNodeFile reports whether text has keys that only had.toml has. Invalid TOML counts as cluster.toml,
+// because either parser reports the syntax error.
 func isNodeFile(text []byte) bool {
 	var m map[string]any
 	if err := toml.Unmarshal(text, &m); err != nil {

@@ -15,8 +15,7 @@ import (
 	"hacluster/internal/identity"
 )
 
-// On a member `hactl check` refuses a floating address by which a node is reached: taken elsewhere, the cluster would
-// lose that node.
+// Moving a VIP that is also a node's address would disconnect that node.
 func TestCheckRefusesTheAddressOfANode(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string) string {
@@ -45,7 +44,7 @@ func TestCheckRefusesTheAddressOfANode(t *testing.T) {
 	}
 }
 
-// `apply` refuses a witness as an owner; so does `check` where it can ask the cluster.
+// Only the cluster knows that an owner is a witness.
 func TestCheckAsksTheClusterThatTheFileIsFor(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "cluster.toml")
 	text := "name = \"prod\"\n[[group]]\nname = \"g\"\npreferred_owners = [\"w1\"]\n[[group.resource]]\nname = \"v\"\n" +
@@ -94,7 +93,7 @@ func TestCheckAsksTheClusterThatTheFileIsFor(t *testing.T) {
 	}
 }
 
-// Without the cluster, check uses what this machine has: its agents, and its watchdog.
+// Without a cluster, check uses the local OCF agents and watchdog setting.
 func TestCheckAsksTheAgentsOfThisMachine(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("says: agents are for Linux")

@@ -12,7 +12,7 @@ import (
 	"hacluster/internal/config"
 )
 
-// shells are the scripts of `hactl completion`: a few lines that call `hactl __complete`.
+// completionScripts holds the script for each shell. They all delegate to `hactl __complete`.
 var shells = map[string]string{
 	"bash": `# hactl completion for bash: source <(hactl completion bash)
 _hactl() {
@@ -61,7 +61,8 @@ func completionCommand(e *env) *cli.Command {
 		})}
 }
 
-// completeVerb is the hidden `hactl __complete -- WORDS...`. It prints the possible last words, one per line.
+// completeCmd implements the hidden `hactl __complete -- WORDS...`. It prints the completions of the last
+// word, one per line.
 type completeVerb struct {
 	*env
 	App   *cli.App
@@ -70,7 +71,7 @@ type completeVerb struct {
 
 func completeCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "__complete", Hidden: true, Action: func(c *cli.Context) error {
-		return (&completeVerb{e, e.app(), c.Args().Slice()}).run(c.Context)
+		return (&completeVerb{env: e, App: e.app(), Words: c.Args().Slice()}).run(c.Context)
 	}}
 }
 
@@ -89,9 +90,13 @@ func (v *completeVerb) run(ctx context.Context) error {
 
 // candidates returns the words that can follow before. When it returns none, the shell offers files.
 func (v *completeVerb) candidates(ctx context.Context, before []string, partial string) []string {
-	commands, flags, path := v.App.Commands, []cli.Flag(nil), ""
-	var pending cli.Flag
-	given := 0
+	commands := v.App.Commands
+	var (
+		path    string     // The command so far, such as "group move".
+		flags   []cli.Flag // The flags of that command.
+		pending cli.Flag   // The flag whose value comes next.
+		given   int        // The number of positional arguments.
+	)
 	for _, w := range before {
 		if pending != nil {
 			v.apply(pending, w)
@@ -110,7 +115,8 @@ func (v *completeVerb) candidates(ctx context.Context, before []string, partial 
 			continue
 		}
 		if sub := command(commands, w); sub != nil && given == 0 {
-			commands, flags, path = sub.Subcommands, sub.Flags, strings.TrimSpace(path+" "+w)
+			commands, flags = sub.Subcommands, sub.Flags
+			path = strings.TrimSpace(path + " " + w)
 		} else {
 			given++
 		}
@@ -142,9 +148,10 @@ func (v *completeVerb) candidates(ctx context.Context, before []string, partial 
 	return nil
 }
 
-// apply takes a global flag on the unfinished line, so that names come from the agent that the line addresses.
+// applyGlobalFlag applies a flag from the incomplete line, so that names are completed by the agent that the
+// line addresses.
 func (v *completeVerb) apply(flag cli.Flag, value string) {
-	if !slices.Contains(v.App.Flags, flag) { // a command may have one of the same name
+	if !slices.Contains(v.App.Flags, flag) { // A command's flag may shadow a global flag.
 		return
 	}
 	switch flag.Names()[0] {
@@ -173,14 +180,15 @@ func (v *completeVerb) values(ctx context.Context, flag cli.Flag) []string {
 	case "to":
 		return v.nodeNames(ctx)
 	case "node":
-		if !slices.Contains(v.App.Flags, flag) { // the global one is an address
+		if !slices.Contains(v.App.Flags, flag) { // The global --node takes an address.
 			return v.nodeNames(ctx)
 		}
 	}
 	return nil
 }
 
-// known asks the agent with a short timeout, because the shell waits. Without an answer the status is empty.
+// quickStatus returns the status, or an empty one on any error. Its timeout is short because the shell is
+// waiting.
 func (v *completeVerb) known(ctx context.Context) api.Status {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

@@ -36,7 +36,7 @@ func configCommand(e *env) *cli.Command {
 		}}
 }
 
-// versionsOf reads the arguments.
+// parseVersionArgs parses up to limit arguments as configuration versions.
 func versionsOf(c *cli.Context, most int) (versions []uint64, err error) {
 	if c.Args().Len() > most {
 		return nil, usagef(helpHint(c), "%s takes no more than %s", c.Command.Name, count(most, "version"))
@@ -51,14 +51,14 @@ func versionsOf(c *cli.Context, most int) (versions []uint64, err error) {
 	return versions, nil
 }
 
-// configVerb is `hactl config`.
+// configCmd implements the subcommands of `hactl config`.
 type configVerb struct {
 	*env
 	Wait        bool
 	AllowOutage bool
 }
 
-// all returns the configurations that the cluster still has, newest first.
+// fetchVersions returns the configurations that the cluster has retained, latest first.
 func (v *configVerb) all(ctx context.Context) ([]api.Config, error) {
 	f, err := ask(ctx, v.env, defaultTimeout, (*api.Client).Config)
 	switch {
@@ -72,7 +72,8 @@ func (v *configVerb) all(ctx context.Context) ([]api.Config, error) {
 	return append([]api.Config{f}, former...), nil
 }
 
-// pick returns the configuration of the n-th argument, or the one that was in force back changes ago.
+// selectConfig returns the configuration that versions[argIndex] names, or all[defaultIndex] if that argument
+// was omitted.
 func pick(all []api.Config, versions []uint64, n, back int) (api.Config, error) {
 	i := back
 	if n < len(versions) {
@@ -115,10 +116,10 @@ func (v *configVerb) print(ctx context.Context, versions []uint64, secrets bool)
 	if v.JSON {
 		return v.printJSON(struct {
 			api.Config
-			Hidden int `json:"hidden"` // values that are not shown
+			Hidden int `json:"hidden"` // The number of hidden secrets.
 		}{f, hidden})
 	}
-	v.printf("%s", f.Text) // to be redirected into a file: nothing is added
+	v.printf("%s", f.Text) // Print nothing else, so that stdout can be redirected to a file.
 	if hidden > 0 {
 		v.progress("hactl: %s hidden; applied again, they keep their value", count(hidden, "secret value"))
 	}
@@ -148,7 +149,7 @@ func (v *configVerb) history(ctx context.Context, _ []uint64) error {
 	return nil
 }
 
-// differences are the changes from one configuration to another.
+// diffConfigs describes the changes between two configurations.
 func differences(from, to api.Config) []string {
 	var parsed [2]config.Cluster
 	for i, f := range []api.Config{from, to} {
@@ -173,7 +174,7 @@ func (v *configVerb) diff(ctx context.Context, versions []uint64) error {
 	if err != nil {
 		return err
 	}
-	changes := append([]string{}, differences(from, to)...) // in JSON a list is never null
+	changes := append([]string{}, differences(from, to)...) // Encode an empty list as [] instead of null.
 	if v.JSON {
 		return v.printJSON(changes)
 	}
@@ -204,7 +205,8 @@ func (v *configVerb) rollback(ctx context.Context, versions []uint64) error {
 		IfVersion: all[0].Version, DryRun: v.DryRun, Wait: v.Wait, AllowOutage: v.AllowOutage}).run(ctx)
 }
 
-// withheld reports that the agent has left the secrets out of a configuration. Stars in a comment are no sign of that.
+// hasHiddenSecrets reports whether the agent has replaced secrets in text with placeholders. A placeholder in
+// a comment does not count.
 func withheld(text string) bool {
 	_, readable := config.HideSecrets(text)
 	_, secrets := config.HideSecrets(strings.ReplaceAll(text, schema.Hidden, "x"))

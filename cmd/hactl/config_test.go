@@ -31,7 +31,7 @@ func TestConfigHidesSecretsUnlessAsked(t *testing.T) {
 	if code := d.hactl(bounded(t), "config", "export"); code != 0 {
 		t.Errorf("with stars in a comment: exit code %d\n%s", code, d.Err)
 	}
-	shown := w.ConfigText // what an agent answers to others than an admin
+	shown := w.ConfigText // This is what the agent returns to callers without the admin role.
 	w.ConfigText = strings.ReplaceAll(shown, "s3cret", "********")
 	if code := d.hactl(bounded(t), "config", "export"); code == 0 || !strings.Contains(d.Err.String(), "role admin") {
 		t.Errorf("without the right to see secrets: exit code %d\n%s%s", code, d.Out, d.Err)
@@ -46,7 +46,7 @@ func TestConfigHidesSecretsUnlessAsked(t *testing.T) {
 	}
 }
 
-// The manual begins a change with `config show > cluster.toml`: what applies such a file must not stand alone.
+// The manual starts each change with `config show > cluster.toml`, so all commands must accept such a file.
 func TestAFileWithHiddenSecretsIsAsGoodAsAnyOther(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "cluster.toml")
 	text := "name = \"prod\"\n[[group]]\nname = \"g\"\n[[group.resource]]\nname = \"app\"\ntype = \"process\"\n" +
@@ -63,7 +63,7 @@ func TestAFileWithHiddenSecretsIsAsGoodAsAnyOther(t *testing.T) {
 	}
 }
 
-// Between the plan and the order somebody else may apply a configuration, with which the order would do something else.
+// Another user may apply a configuration between the dry run and the real request.
 func TestWhatIsAppliedIsWhatWasPlanned(t *testing.T) {
 	w := tomcats()
 	w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) {

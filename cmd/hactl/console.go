@@ -13,24 +13,19 @@ import (
 
 func consoleCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "console", Usage: "print a link that opens the cluster in a browser, once",
-		Action: withoutArgs(func(c *cli.Context) error { return (&consoleVerb{e}).run(c.Context) })}
+		Action: withoutArgs(func(c *cli.Context) error { return e.printConsoleLink(c.Context) })}
 }
 
-// consoleVerb is `hactl console`.
-type consoleVerb struct {
-	*env
-}
-
-func (v *consoleVerb) run(ctx context.Context) error {
-	link, err := ask(ctx, v.env, defaultTimeout, (*api.Client).Console)
+func (e *env) printConsoleLink(ctx context.Context) error {
+	link, err := ask(ctx, e, defaultTimeout, (*api.Client).Console)
 	if err != nil {
 		return err
 	}
-	if v.JSON {
-		return v.printJSON(link)
+	if e.JSON {
+		return e.printJSON(link)
 	}
-	v.printf("%s\n", strings.Join(link.URLs, "\n"))
-	v.progress("Good for %s and one browser. If it warns of the certificate, import the file tls/ca.crt of the node "+
+	e.printf("%s\n", strings.Join(link.URLs, "\n"))
+	e.progress("Good for %s and one browser. If it warns of the certificate, import the file tls/ca.crt of the node "+
 		"there.", timefmt.Duration(link.Lasts))
 	return nil
 }

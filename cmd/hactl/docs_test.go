@@ -41,7 +41,6 @@ func TestTheManualNamesEveryCommandAndFlag(t *testing.T) {
 	walk("", app.Commands)
 }
 
-// TestTheManualShowsAnUpgrade: it has what the command prints in the middle of one.
 func TestTheManualShowsAnUpgrade(t *testing.T) {
 	doc, err := os.ReadFile("../../docs/cli.md")
 	if err != nil {

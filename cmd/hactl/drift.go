@@ -13,13 +13,13 @@ import (
 	"hacluster/internal/drift"
 )
 
-// driftTimeout is enough to read web applications for the first time.
+// driftTimeout allows for the first, uncached scan of large web applications.
 const driftTimeout = 30 * time.Second
 
-// driftVerb is `hactl drift`.
+// driftCmd implements `hactl drift show` and `hactl drift diff`.
 type driftVerb struct {
 	*env
-	File   string // only this one, or those below it; empty: all
+	File   string // If set, only this file or directory is shown.
 	Values bool
 }
 
@@ -52,10 +52,11 @@ func (v *driftVerb) run(ctx context.Context) error {
 	return exitError(exitFailed)
 }
 
-// isUnder reports whether a file is the named one, or is in that folder. A relative name may be in any folder. The file
-// may be on Windows, whatever hactl runs on.
+// isUnder reports whether file is the named path or is inside it. A relative path matches at any depth. Both
+// separators are accepted because the node may run a different operating system.
 func isUnder(file, named string) bool {
-	file, named = strings.ReplaceAll(file, `\`, "/")+"/", strings.TrimRight(strings.ReplaceAll(named, `\`, "/"), "/")+"/"
+	file = strings.ReplaceAll(file, `\`, "/") + "/"
+	named = strings.TrimRight(strings.ReplaceAll(named, `\`, "/"), "/") + "/"
 	return strings.HasPrefix(file, named) || strings.Contains(file, "/"+named)
 }
 

@@ -14,7 +14,6 @@ import (
 	"hacluster/internal/drift"
 )
 
-// The manual shows what is printed.
 func TestDriftIsShownAsInTheManual(t *testing.T) {
 	manual, err := os.ReadFile("../../docs/cli.md")
 	if err != nil {
@@ -57,7 +56,7 @@ func TestValidateWarnsOfFilesThatDifferOrAreNotComparedForLong(t *testing.T) {
 	unread := []drift.Difference{{Group: "web", Node: "n2", What: drift.Unread, Why: "n1 does not answer"}}
 	for name, c := range map[string]struct {
 		found    []drift.Difference
-		warnings []string // of the status
+		warnings []string // The warnings in the status.
 		broken   bool
 		want     []string
 	}{

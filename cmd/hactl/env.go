@@ -21,57 +21,71 @@ import (
 	"hacluster/internal/pki"
 )
 
-// Time limits of commands without --timeout.
+// These limits apply unless --timeout is given.
 const (
 	defaultTimeout = 10 * time.Second
-	applyTimeout   = 45 * time.Second // every node tries its agents, scripts and new probes, each for 5 to 10 s
+	applyTimeout   = 45 * time.Second // Nodes try OCF agents, scripts and new probes for 5 to 10s each.
 	defaultWait    = 2 * time.Minute
-	electionWait   = 6 * time.Second // until there is a leader; one is elected within seconds, if there is a majority
-	secondLook     = 3 * time.Second // an election or the restart of an agent has ended by then
+	electionWait   = 6 * time.Second // With quorum, a leader is elected within seconds.
+	secondLook     = 3 * time.Second // Long enough for an election or an agent restart.
 )
 
-// env is what the verbs share: output, clock and global flags. A test creates one and sets what it needs.
+// env holds what all commands share: the terminal, the clock, the global flags and the connection to the
+// agent.
 type env struct {
 	In       io.Reader
-	Asks     bool // In is a terminal
+	Asks     bool // In is a terminal.
 	Out, Err io.Writer
 	Now      func() time.Time
 	Zone     *time.Location
 	Color    bool
-	Width    int  // columns of a table at most
-	Height   int  // lines of the terminal; 0: Out is no terminal
-	Fold     bool // stderr is a terminal: long messages are wrapped
-	JSON     bool
-	DryRun   bool          // writes are only tried
-	Config   string        // had.toml
-	Named    bool          // a flag has named Config
-	Socket   string        // empty: from had.toml
-	Remote   string        // --node; empty: the socket
-	Cert     string        // of the user who calls Remote; empty: this node calls
-	Timeout  time.Duration // 0: the default of the verb
-	Finish   time.Duration // how much longer --wait waits by default: until open connections have finished
-	Poll     time.Duration // between two requests while waiting
-	Redraw   time.Duration // between two updates of status --watch
-	Elects   time.Duration // how long to retry without a leader
-	Doubts   time.Duration // how long status asks again while the verdict "down" is unsure
-	Verbs    []func(*env) *cli.Command
+	Width    int  // The maximum width of a table.
+	Height   int  // The height of the terminal, or 0 if Out is not one.
+	Fold     bool // Err is a terminal, so long messages are wrapped.
+
+	JSON    bool
+	DryRun  bool          // Send every request as a dry run.
+	Config  string        // The path of had.toml.
+	Named   bool          // A flag has selected Config.
+	Socket  string        // If empty, had.toml determines it.
+	Remote  string        // The global --node. If empty, the local socket is used.
+	Cert    string        // The user certificate for Remote. The default is the node's.
+	Timeout time.Duration // 0 selects the command's default.
+
+	Finish time.Duration // Added to the default --wait timeout for draining connections.
+	Poll   time.Duration
+	Redraw time.Duration // For status --watch.
+	Elects time.Duration // How long to retry while there is no leader.
+	Doubts time.Duration // How long status rechecks an uncertain "down".
+	Verbs  []func(*env) *cli.Command
 
 	client    *api.Client
-	unwritten error // why output was not written
+	unwritten error // The last error from writing to Out.
 }
 
 func newEnv(stdout, stderr io.Writer) *env {
 	columns, lines := terminal(stdout)
 	return &env{
-		Width: max(columns, width), Height: lines,
-		In: os.Stdin, Asks: term.IsTerminal(int(os.Stdin.Fd())), Out: stdout, Err: stderr, Now: time.Now, Zone: time.Local,
-		Poll: 200 * time.Millisecond, Redraw: time.Second, Elects: electionWait, Doubts: secondLook, Verbs: verbs(),
-		Config: config.NodeFile(), Fold: isTerminal(stderr),
-		Color: isTerminal(stdout) && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb",
+		Width:  max(columns, width),
+		Height: lines,
+		In:     os.Stdin,
+		Asks:   term.IsTerminal(int(os.Stdin.Fd())),
+		Out:    stdout,
+		Err:    stderr,
+		Now:    time.Now,
+		Zone:   time.Local,
+		Poll:   200 * time.Millisecond,
+		Redraw: time.Second,
+		Elects: electionWait,
+		Doubts: secondLook,
+		Verbs:  verbs(),
+		Config: config.NodeFile(),
+		Fold:   isTerminal(stderr),
+		Color:  isTerminal(stdout) && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb",
 	}
 }
 
-// terminal returns its size; zero for anything else.
+// terminalSize returns the size of w, or zeros if w is not a terminal.
 func terminal(w io.Writer) (columns, lines int) {
 	if f, ok := w.(*os.File); ok {
 		columns, lines, _ = term.GetSize(int(f.Fd()))
@@ -84,9 +98,10 @@ func isTerminal(w io.Writer) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// globals reads the global flags.
 func (e *env) globals(c *cli.Context) error {
-	e.Config, e.Remote, e.Cert = c.String("config"), c.String("node"), c.String("cert")
+	e.Config = c.String("config")
+	e.Remote = c.String("node")
+	e.Cert = c.String("cert")
 	e.Named = c.IsSet("config") || c.IsSet("instance")
 	if e.Cert != "" && e.Remote == "" {
 		return usagef("name any member of the cluster with --node", "--cert is for calling a node")
@@ -113,7 +128,8 @@ func (e *env) globals(c *cli.Context) error {
 	default:
 		return usagef("use -o table or -o json", "the output format %q is unknown", o)
 	}
-	if e.Timeout = c.Duration("timeout"); e.Timeout < 0 || c.IsSet("timeout") && e.Timeout == 0 {
+	e.Timeout = c.Duration("timeout")
+	if c.IsSet("timeout") && e.Timeout <= 0 {
 		return usagef("use a time like 30s or 5m", "--timeout %v is not positive", e.Timeout)
 	}
 	if c.Bool("no-color") {
@@ -122,7 +138,7 @@ func (e *env) globals(c *cli.Context) error {
 	return nil
 }
 
-// bounded returns a context that ends after --timeout, or after def.
+// withTimeout returns a context that expires after --timeout or, by default, after def.
 func (e *env) bounded(ctx context.Context, def time.Duration) (context.Context, context.CancelFunc) {
 	if e.Timeout > 0 {
 		def = e.Timeout
@@ -149,9 +165,9 @@ func (e *env) connect() (*api.Client, error) {
 			if id, err := identity.Load(n.DataDir); err == nil && id.SupersededBy != "" {
 				idle = id.Superseded().Error()
 			}
-		case e.Named: // another agent's answer would be taken for this one's
+		case e.Named: // The default socket could belong to another cluster's agent.
 			return nil, err
-		default: // this user may lack the right to read the agent's had.toml, or this machine may have none
+		default: // The user may not read had.toml, or this machine has none.
 			path = config.DefaultNode().Socket
 			if errors.Is(err, fs.ErrNotExist) {
 				idle = "this machine is in no cluster: begin one with `hactl init`, or add it to one with `hactl join`; to ask " +
@@ -170,7 +186,7 @@ func (e *env) close() {
 	}
 }
 
-// ask calls the agent within --timeout, or within def.
+// callAgent connects to the agent and runs call with --timeout or, by default, def.
 func ask[T any](ctx context.Context, e *env, def time.Duration,
 	call func(*api.Client, context.Context) (T, error)) (answer T, err error) {
 	c, err := e.connect()
@@ -186,7 +202,7 @@ func (e *env) status(ctx context.Context) (api.Status, error) {
 	return ask(ctx, e, defaultTimeout, (*api.Client).Status)
 }
 
-// history returns the events that are kept and newer than since.
+// fetchEvents returns the retained events with a sequence number above since.
 func (e *env) history(ctx context.Context, since uint64) ([]cluster.Event, error) {
 	return ask(ctx, e, defaultTimeout, func(c *api.Client, ctx context.Context) ([]cluster.Event, error) {
 		return c.Events(ctx, since)
@@ -200,7 +216,7 @@ func (e *env) write(ctx context.Context, w api.Request) (api.Reply, error) {
 	return e.writeWithin(ctx, defaultTimeout, w)
 }
 
-// order sends a write, prints the reply and, with wait, follows until the goal is reached.
+// submit sends a request and prints the reply. If wait is set, it also waits for the goal.
 func (e *env) order(ctx context.Context, w api.Request, wait bool, g goal) error {
 	reply, err := e.write(ctx, w)
 	if err != nil {
@@ -209,7 +225,7 @@ func (e *env) order(ctx context.Context, w api.Request, wait bool, g goal) error
 	return e.accepted(ctx, reply, wait, g)
 }
 
-// writeWithin is write for what takes longer than others.
+// sendWithTimeout sends a request, honoring --dry-run, and retries it while there is no leader.
 func (e *env) writeWithin(ctx context.Context, limit time.Duration, w api.Request) (api.Reply, error) {
 	if e.DryRun {
 		w = api.AsDryRun(w)
@@ -223,8 +239,8 @@ func (e *env) writeWithin(ctx context.Context, limit time.Duration, w api.Reques
 	return reply, err
 }
 
-// repeating bounds how long a refused call is repeated: at most for most, and early enough that the last call can be
-// answered before ctx ends. An interrupted call may have taken effect.
+// retryContext returns a context that limits retries. It expires after limit, and early enough before ctx
+// that the last attempt can finish, because an interrupted attempt has an unknown outcome.
 func repeating(ctx context.Context, most time.Duration) (context.Context, context.CancelFunc) {
 	if end, ok := ctx.Deadline(); ok {
 		left := time.Until(end)
@@ -233,28 +249,30 @@ func repeating(ctx context.Context, most time.Duration) (context.Context, contex
 	return context.WithTimeout(ctx, most)
 }
 
-// whenLed repeats a call that was refused before anything was begun, in case an election is under way.
+// retryUntilLeader retries call for as long as it fails without having reached a leader, up to
+// e.ElectionTimeout.
 func whenLed[T any](ctx context.Context, e *env, call func() (T, error)) (T, error) {
 	ctx, cancel := repeating(ctx, e.Elects)
 	defer cancel()
-	begun, said := time.Now(), e.JSON
+	begun := time.Now()
+	said := false
 	for {
 		r, err := call()
 		var refusal *api.Error
-		if err == nil || !errors.As(err, &refusal) || !refusal.Untried {
+		if !errors.As(err, &refusal) || !refusal.Untried {
 			return r, err
 		}
 		if !e.pause(ctx) {
 			return r, err
 		}
-		if !said && time.Since(begun) >= time.Second {
+		if !said && !e.JSON && time.Since(begun) >= time.Second {
 			e.progress("waiting: %s", clean(refusal.Message))
 			said = true
 		}
 	}
 }
 
-// pause waits until the agent is asked again; false: ctx has ended.
+// waitForNextPoll sleeps for the poll interval. It returns false if ctx is done.
 func (e *env) pause(ctx context.Context) bool { return clock.Sleep(ctx, e.Poll) }
 
 // printJSON writes v to stdout.
@@ -268,22 +286,22 @@ func (e *env) printJSON(v any) error {
 	return nil
 }
 
-// printf writes to stdout. A command whose output is lost goes on, and fails at its end.
+// printf writes to stdout. A write error does not interrupt the command but makes it fail at the end.
 func (e *env) printf(format string, args ...any) {
 	if _, err := fmt.Fprintf(e.Out, format, args...); err != nil {
 		e.unwritten = fmt.Errorf("writing the output: %w", err)
 	}
 }
 
-// say prints one line from an agent.
+// printMessage prints a message from an agent as one sanitized line with local times.
 func (e *env) say(text string) { e.printf("%s\n", e.local(clean(text))) }
 
-// progress informs a user who waits; stdout stays clean for scripts.
+// progressf prints a line to stderr, which keeps stdout clean for scripts.
 func (e *env) progress(format string, args ...any) {
 	fmt.Fprintln(e.Err, e.local(fmt.Sprintf(format, args...)))
 }
 
-// list is the action of a verb that shows one part of the status.
+// listAction returns the action of a command that shows one part of the status.
 func list[T any](e *env, part func(api.Status) T, screen func(api.Status, T)) cli.ActionFunc {
 	return withoutArgs(func(c *cli.Context) error {
 		st, err := e.status(c.Context)
@@ -296,4 +314,12 @@ func list[T any](e *env, part func(api.Status) T, screen func(api.Status, T)) cl
 		screen(st, part(st))
 		return nil
 	})
+}
+
+// withOptionalTimeout returns a context that has a deadline only if --timeout was given.
+func (e *env) endless(ctx context.Context) (context.Context, context.CancelFunc) {
+	if e.Timeout > 0 {
+		return context.WithTimeout(ctx, e.Timeout)
+	}
+	return context.WithCancel(ctx)
 }

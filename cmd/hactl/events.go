@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -19,17 +18,17 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// eventsVerb is `hactl events`.
+// eventsCmd implements `hactl events`.
 type eventsVerb struct {
 	*env
 	Follow bool
-	Since  string // number of an event, or a duration; empty: only the newest
-	Group  string // only of this group
-	Last   int    // the greatest number of events; 0: the newest 20, with Since all
-	Long   bool   // with evidence and rejected alternatives
+	Since  string // An event number, a duration or a time.
+	Group  string // If set, only this group's events are shown.
+	Last   int    // The maximum number of events. 0 selects the default.
+	Long   bool   // Also show evidence and rejected candidates.
 }
 
-// newest is how many events are shown without --since and --last.
+// defaultEventCount is how many events are shown without --since and --last.
 const newest = 20
 
 func eventsCommand(e *env) *cli.Command {
@@ -62,12 +61,17 @@ func (v *eventsVerb) run(ctx context.Context) error {
 		return err
 	}
 	if len(events) > 0 {
-		if oldest := events[0]; v.Since != "" && oldest.Seq > after+1 && (age == 0 || v.Now().Sub(oldest.Time) < age) {
+		oldest := events[0]
+		someDiscarded := oldest.Seq > after+1
+		wantsOlder := age == 0 || v.Now().Sub(oldest.Time) < age
+		if v.Since != "" && someDiscarded && wantsOlder {
 			v.progress("hactl: events before number %d are no longer kept: look in the log of a node that led then", oldest.Seq)
 		}
 		after = events[len(events)-1].Seq
 	}
-	if events = v.choose(events, age); len(events) == 0 && v.Group != "" { // a removed group has some
+	events = v.choose(events, age)
+	// Check the group name only if nothing matched, because a removed group may still have events.
+	if len(events) == 0 && v.Group != "" {
 		if st, err := v.status(ctx); err == nil && !st.Stale {
 			if _, err := st.FindGroup(v.Group); err != nil {
 				return err
@@ -80,11 +84,12 @@ func (v *eventsVerb) run(ctx context.Context) error {
 	return v.follow(ctx, after)
 }
 
-// follow prints events as they happen. The end by Ctrl-C is no error; the end by --timeout is one.
+// follow prints new events until Ctrl-C or --timeout.
 func (v *eventsVerb) follow(ctx context.Context, after uint64) error {
 	bound, cancel := v.endless(ctx)
 	defer cancel()
-	for lost := false; v.pause(bound); {
+	lost := false
+	for v.pause(bound) {
 		events, err := v.history(bound, after)
 		if err != nil && !lost && bound.Err() == nil {
 			v.progress("hactl: %s; trying again", clean(err.Error()))
@@ -94,7 +99,8 @@ func (v *eventsVerb) follow(ctx context.Context, after uint64) error {
 			if after != 0 && ev.Seq > after+1 {
 				v.progress("hactl: %d events between %d and %d are no longer kept", ev.Seq-after-1, after, ev.Seq)
 			}
-			if after = ev.Seq; !v.about(ev) {
+			after = ev.Seq
+			if !v.about(ev) {
 				continue
 			}
 			if err := v.show(ev); err != nil {
@@ -105,23 +111,8 @@ func (v *eventsVerb) follow(ctx context.Context, after uint64) error {
 	return ended(ctx)
 }
 
-// endless returns a context that ends with Ctrl-C or --timeout.
-func (e *env) endless(ctx context.Context) (context.Context, context.CancelFunc) {
-	if e.Timeout > 0 {
-		return context.WithTimeout(ctx, e.Timeout)
-	}
-	return context.WithCancel(ctx)
-}
-
-// ended returns the result of that end: Ctrl-C is no error, and --timeout sets an exit code without a message.
-func ended(ctx context.Context) error {
-	if ctx.Err() != nil && !errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return nil
-	}
-	return exitError(exitTimeout)
-}
-
-// show prints one event. JSON stands on one line, because a stream has no end at which a list could be closed.
+// printEvent prints one event. JSON is printed as one object per line because a stream cannot be a closed
+// list.
 func (v *eventsVerb) show(ev cluster.Event) error {
 	if v.JSON {
 		return json.NewEncoder(v.Out).Encode(ev)
@@ -140,19 +131,19 @@ func (v *eventsVerb) parseSince() (after uint64, age time.Duration, err error) {
 	if age, err = time.ParseDuration(v.Since); err == nil && age > 0 {
 		return 0, age, nil
 	}
-	if at := v.moment(v.Since, v.Now(), -1); !at.IsZero() && at.Before(v.Now()) {
+	if at := v.moment(v.Since, v.Now(), towardPast); !at.IsZero() && at.Before(v.Now()) {
 		return 0, v.Now().Sub(at), nil
 	}
 	return 0, 0, usagef("use the number of an event, or a time like 10m, 02:30 or \"2026-12-21 02:30\"",
 		"--since %q is neither a number nor a time", v.Since)
 }
 
-// choose keeps the requested events.
+// filter returns the events that the flags select.
 func (v *eventsVerb) choose(events []cluster.Event, age time.Duration) []cluster.Event {
 	kept := []cluster.Event{}
 	for i, ev := range events {
 		if !v.JSON && begins(ev, events[i+1:]) {
-			continue // its second half has the same information, and the time of the end
+			continue // The later event has the same information.
 		}
 		if v.about(ev) && (age == 0 || v.Now().Sub(ev.Time) <= age) {
 			kept = append(kept, ev)
@@ -168,12 +159,12 @@ func (v *eventsVerb) choose(events []cluster.Event, age time.Duration) []cluster
 	return kept
 }
 
-// about reports whether an event was requested. A time without a majority concerns every group.
+// matchesGroup reports whether an event passes the --group filter. A loss of quorum affects every group.
 func (v *eventsVerb) about(ev cluster.Event) bool {
 	return v.Group == "" || ev.Group == v.Group || ev.Reason.Rule == cluster.RuleNoQuorum
 }
 
-// begins reports that an event is the first half of a change of owner whose second half is among the later ones.
+// isCompletedRelease reports whether ev starts a change of owner that one of the later events completes.
 func begins(ev cluster.Event, later []cluster.Event) bool {
 	return ev.Kind == string(cluster.CmdRelease) &&
 		slices.ContainsFunc(later, func(e cluster.Event) bool { return e.Group == ev.Group && e.ChangesOwner() })
@@ -194,7 +185,7 @@ func (v *eventsVerb) print(events []cluster.Event) error {
 	return nil
 }
 
-// line prints one event: number, time, what, and the reason wrapped below it.
+// printEventText prints an event's headline, with the reason wrapped below it.
 func (v *eventsVerb) line(ev cluster.Event) {
 	head := fmt.Sprintf("%5d  %s  ", ev.Seq, v.clock(ev.Time))
 	v.printf("%s%s\n", head, v.paint(bold, wrap(eventWhat(ev), len(head), 7)))
@@ -218,7 +209,7 @@ func (v *eventsVerb) line(ev cluster.Event) {
 	}
 }
 
-// eventWhat describes in a few words what an event changed.
+// eventHeadline summarizes an event in a few words.
 func eventWhat(ev cluster.Event) string {
 	var b strings.Builder
 	word := cmp.Or(string(ev.Reason.Rule), ev.Kind)
@@ -239,14 +230,14 @@ func eventWhat(ev cluster.Event) string {
 	}
 	b.WriteString(word)
 	switch {
-	// the location of the group does not matter
+	// The owner is irrelevant to these events.
 	case ev.Kind == string(cluster.CmdGroupAdmin), ev.Kind == string(cluster.CmdTest):
 		if ev.Node != "" {
 			b.WriteString(" on " + ev.Node)
 		}
-	case ev.Kind == string(cluster.CmdRelease): // it has not arrived yet
+	case ev.Kind == string(cluster.CmdRelease): // The group has no new owner yet.
 		b.WriteString(" begins: " + ev.From + " gives it up")
-	case ev.Reason.Everywhere && ev.From != "": // nothing has moved
+	case ev.Reason.Everywhere && ev.From != "": // Nothing has moved.
 		b.WriteString(" " + ev.From)
 	case ev.From != "" && ev.To != "" && ev.From != ev.To:
 		b.WriteString(" " + ev.From + " -> " + ev.To)
@@ -269,7 +260,7 @@ func alternatives(r cluster.Reason) []cluster.Rejected {
 		func(x cluster.Rejected) bool { return x.Why == string(cluster.RoleWitness) })
 }
 
-// reason prints why a group is on its node.
+// printReason prints the rule, the evidence and the rejected candidates of a decision.
 func (e *env) reason(r cluster.Reason) {
 	if r.Text != "" {
 		e.item("Why", string(r.Rule)+": "+r.Text)

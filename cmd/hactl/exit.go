@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,7 +13,7 @@ import (
 	"hacluster/internal/text"
 )
 
-// Exit codes. They are part of the interface: docs/cli.md and the help list them.
+// The exit codes are a stable interface, which docs/cli.md and the help document.
 const (
 	exitOK          = 0
 	exitFailed      = 1
@@ -52,10 +53,10 @@ func (e *env) finish(err error) int {
 	return code
 }
 
-// codeUsage is the code of a wrong command line with -o json; agents never send it.
+// codeUsage marks a command line error in JSON output. Agents never send it.
 const codeUsage api.Code = "usage"
 
-// exitOf turns any error into an exit code and a message.
+// classifyError returns the exit code and the message for an error.
 func exitOf(err error) (int, *api.Error) {
 	if local, ok := errors.AsType[*localError](err); ok {
 		shown := &api.Error{Code: cmp.Or(local.code, api.CodeRefused), Message: local.Error(), Hint: local.hint,
@@ -71,7 +72,7 @@ func exitOf(err error) (int, *api.Error) {
 	shown := api.AsError(err)
 	var refused *api.Error
 	if !errors.As(err, &refused) && shown.Code == api.CodeInternal {
-		// not from the agent, but from a file or a disk
+		// The error is not from the agent, so it is probably a local file error.
 		shown.Code, shown.Hint = api.CodeRefused, "check the disk and the permissions, then try again"
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
@@ -91,12 +92,12 @@ func exitOf(err error) (int, *api.Error) {
 	return exitFailed, shown
 }
 
-// localError is a refusal by hactl itself.
+// localError is an error with a hint that originates in hactl rather than in an agent.
 type localError struct {
 	err    error
 	hint   string
 	faults []string
-	code   api.Code // empty: refused
+	code   api.Code // The default is api.CodeRefused.
 }
 
 func (l *localError) Error() string { return l.err.Error() }
@@ -107,19 +108,29 @@ func refusef(hint, format string, args ...any) error {
 	return &localError{err: fmt.Errorf(format, args...), hint: hint}
 }
 
-// usagef reports a wrong command line; exit code 64 (EX_USAGE of sysexits.h).
+// usagef returns a command line error, which results in exit code 64 (EX_USAGE in sysexits.h).
 func usagef(hint, format string, args ...any) error {
 	return &localError{err: fmt.Errorf(format, args...), hint: hint, code: codeUsage}
 }
 
-// exitError ends the command with a code and without a message, because the output contains it.
+// exitError sets the exit code without printing a message. Commands use it when their output already shows
+// the problem.
 type exitError int
 
 func (x exitError) Error() string { return fmt.Sprintf("exit code %d", int(x)) }
 
-// isExit reports whether err contains only an exit code.
+// asExitCode returns the code of an exitError, and false for other errors.
 func isExit(err error) (int, bool) {
 	var x exitError
 	ok := errors.As(err, &x)
 	return int(x), ok
+}
+
+// watchResult returns the result of a command that runs until it is stopped: nil if Ctrl-C canceled ctx, and
+// otherwise the timeout exit code.
+func ended(ctx context.Context) error {
+	if ctx.Err() != nil && !errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return nil
+	}
+	return exitError(exitTimeout)
 }

@@ -12,11 +12,11 @@ import (
 	"hacluster/internal/forecast"
 )
 
-// failVerb is `hactl resource fail`.
+// failCmd implements `hactl resource fail`.
 type failVerb struct {
 	*env
-	Resource string // required; GROUP/RESOURCE where the name alone is ambiguous
-	Node     string // empty: the owner of its group
+	Resource string // A resource name or GROUP/RESOURCE.
+	Node     string // The default is the group's owner.
 	Yes      bool
 	Wait     bool
 }
@@ -70,7 +70,7 @@ func (v *failVerb) run(ctx context.Context) error {
 	return v.accepted(ctx, reply, v.Wait, tested(before, group, name, reply.Target))
 }
 
-// expected says what follows, and what clients notice.
+// describeForecast simulates the failure and describes its impact on clients.
 func (v *failVerb) expected(ctx context.Context, w api.FailResourceRequest) string {
 	c, err := v.living(ctx)
 	if err != nil {
@@ -82,14 +82,15 @@ func (v *failVerb) expected(ctx context.Context, w api.FailResourceRequest) stri
 	if i < 0 {
 		return "clients notice nothing"
 	}
-	g, what := r.Groups[i], "stays there"
+	g := r.Groups[i]
+	what := "stays there"
 	if g.Owner != g.From {
 		what = "moves to " + g.Owner
 	}
 	return fmt.Sprintf("group %s %s, and clients notice %s", w.Group, what, noticed(g))
 }
 
-// tested is reached when the resource has failed on the node since, and all of its group is online again.
+// recoveredGoal is reached when the resource has failed on the node and its group is online again.
 func tested(before api.Status, group, resource, node string) goal {
 	find := func(st api.Status) (g api.GroupStatus, r api.ResourceStatus) {
 		g, _ = st.FindGroup(group)

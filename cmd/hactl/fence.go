@@ -15,16 +15,16 @@ import (
 	"hacluster/internal/api"
 )
 
-// fenceTimeout bounds a fencing: two levels of slow devices with retries. After that hactl no longer waits, and the
-// fencing continues.
+// fenceTimeout allows for two levels of slow devices with retries. The operation continues if hactl stops
+// waiting.
 const fenceTimeout = 10 * time.Minute
 
-// fenceVerb is `hactl node fence`.
+// fenceCmd implements `hactl node fence`.
 type fenceVerb struct {
 	*env
-	Node   string // required without Check
-	Action string // reboot, off or on; empty: as configured
-	Check  bool   // only ask the devices
+	Node   string // Optional with Check.
+	Action string // "reboot", "off" or "on". Empty means the configured action.
+	Check  bool   // Only query the devices.
 	Yes    bool
 }
 
@@ -99,8 +99,8 @@ func (v *fenceVerb) run(ctx context.Context) error {
 	return nil
 }
 
-// send is write for calls that take minutes. An answer without a result comes from an agent that does not support
-// fencing.
+// send sends a fence request and guarantees that a successful reply has a result. An agent that does not
+// support fencing replies without one.
 func (v *fenceVerb) send(ctx context.Context, w api.Request) (api.Reply, error) {
 	reply, err := v.writeWithin(ctx, fenceTimeout, w)
 	if err == nil && reply.Fenced == nil {
@@ -109,7 +109,7 @@ func (v *fenceVerb) send(ctx context.Context, w api.Request) (api.Reply, error) 
 	return reply, err
 }
 
-// explain describes the effect of the command, its target and an alternative.
+// printImpact describes the node and what fencing would do to it.
 func (v *fenceVerb) explain(n api.NodeStatus, st api.Status) {
 	heard := "never heard by the present leader"
 	if n.LastSeen >= 0 {
@@ -130,13 +130,14 @@ func (v *fenceVerb) explain(n api.NodeStatus, st api.Status) {
 		meaning += " When a device confirms it, what it owned starts elsewhere without further waiting."
 	}
 	v.item("Meaning", meaning)
-	if left := st.Quorum.Alive - 1; n.Voter && n.State == api.NodeUp && v.Action != "on" && left == st.Quorum.Needed {
+	losesVote := n.Voter && n.State == api.NodeUp && v.Action != "on"
+	if left := st.Quorum.Alive - 1; losesVote && left == st.Quorum.Needed {
 		v.item("Votes", "without it "+strconv.Itoa(left)+" of "+strconv.Itoa(st.Quorum.Voters)+
 			" voters are up, and none of them may fail.")
 	}
 }
 
-// check asks the devices and prints their answers.
+// check queries the devices and prints their responses.
 func (v *fenceVerb) check(ctx context.Context) error {
 	reply, err := v.send(ctx, api.FenceCheckRequest{Node: v.Node})
 	if err != nil {

@@ -90,31 +90,32 @@ func (e *env) showGroup(ctx context.Context, name string) error {
 	if len(g.Resources) > 0 {
 		e.printf("\n")
 		for i := range g.Resources {
-			g.Resources[i].Group = "" // it is printed above
+			g.Resources[i].Group = "" // Omit the column, because the name is printed above.
 		}
 		e.resourcesTable(g.Resources)
 	}
 	return nil
 }
 
-// groupMove is `hactl group move`.
+// moveCmd implements `hactl group move`.
 type groupMove struct {
 	*env
-	Group string // required
+	Group string
 	To    string
-	At    time.Time     // zero: now
-	Pin   time.Time     // until then the group stays there; zero: not pinned
-	Drain time.Duration // 0: open connections end with the move
+	At    time.Time     // The zero time means now.
+	Pin   time.Time     // If set, the group is pinned until then.
+	Drain time.Duration // How long open connections may stay on the previous owner.
 	Force bool
 	Wait  bool
-	Leave bool // with Wait: not until open connections have finished
+	Leave bool // Do not wait for those connections.
 }
 
 func readMove(e *env, c *cli.Context) (v *groupMove, err error) {
 	v = &groupMove{env: e, Group: c.Args().First(), To: c.String("to"), Drain: c.Duration("drain-timeout"),
 		Force: c.Bool("force"), Wait: c.Bool("wait")}
 	if c.Args().Len() == 2 && v.To == "" {
-		if v.To = c.Args().Get(1); v.To == "" {
+		v.To = c.Args().Get(1)
+		if v.To == "" {
 			return nil, usagef("name it, or leave it out: then the cluster chooses", "the node is empty")
 		}
 	} else if v.Group, err = oneArg(c, "group"); err != nil {
@@ -125,7 +126,7 @@ func readMove(e *env, c *cli.Context) (v *groupMove, err error) {
 		return nil, err
 	}
 	if !v.At.IsZero() {
-		from = v.At // the group is pinned from then on
+		from = v.At // A time of day in --pin-until is relative to the move.
 	}
 	if v.Pin, err = e.later(c, "pin-until", from); err != nil {
 		return nil, err
@@ -173,7 +174,8 @@ func (e *env) switchGroup(ctx context.Context, wantOffline bool, group string, w
 	return e.order(ctx, api.GroupStateRequest{Offline: wantOffline, Group: group}, wait, goal)
 }
 
-// groupBefore returns the state of the group before a write that is waited for.
+// groupBaseline returns the status of the group before a request, for a goal to compare with. It does nothing
+// unless wait is set.
 func (e *env) groupBefore(ctx context.Context, name string, wait bool) (api.GroupStatus, error) {
 	if !wait {
 		return api.GroupStatus{}, nil
@@ -185,14 +187,14 @@ func (e *env) groupBefore(ctx context.Context, name string, wait bool) (api.Grou
 	return st.FindGroup(name)
 }
 
-// notes prints the present notes about a group, after its reason.
+// printGroupNotes prints the notes of a group without repeating the reason for the last decision.
 func (e *env) notes(g api.GroupStatus) {
 	for _, n := range g.Notes {
 		e.item("Note", strings.TrimPrefix(n, g.Why.Text+"; "))
 	}
 }
 
-// outage describes the newest outage since then that ended without a move.
+// printLastOutage prints the latest outage that ended without a move, if there is one.
 func (e *env) outage(g api.GroupStatus) {
 	if o := g.Outage; o != nil {
 		e.item("Outage", fmt.Sprintf("%s (%s): %s", e.ago(o.Time), e.clock(o.Time), o.Reason.Text))

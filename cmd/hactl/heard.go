@@ -19,23 +19,24 @@ import (
 	"hacluster/raft"
 )
 
-// heard is what was received from another node of the cluster.
+// peerReport is the result of contacting another node before quorum is forced.
 type heard struct {
 	Name    string
 	Voter   bool
 	Witness bool
-	At      string // an address at which it may still run; empty: none
+	At      string // An address at which the node may still be running.
 	Status  *standing
-	Err     error // why there is no status
+	Err     error // Why Status is nil.
 }
 
-// standing is the only part of a status that is decoded: the node may be a stolen witness; see api.Client.Get.
+// peerStatus is the part of api.Status that is decoded. It is minimal because the node may be a compromised
+// witness; see api.Client.Get.
 type standing struct {
 	Leader string           `json:"leader"`
 	Log    *api.LogPosition `json:"log"`
 }
 
-// position returns the last entry in its log; false when it did not report it.
+// position returns the last entry in the node's log, and false if the node did not report it.
 func (h heard) position() (raft.Position, bool) {
 	if h.Status == nil || h.Status.Log == nil {
 		return raft.Position{}, false
@@ -44,7 +45,7 @@ func (h heard) position() (raft.Position, bool) {
 	return raft.Position{Term: l.Term, Index: l.Index, Applied: l.Applied}, true
 }
 
-// listen asks every other node at the same time, with the certificate of this node.
+// queryPeers contacts all other nodes concurrently with this node's certificate.
 func (v *forceVerb) listen(ctx context.Context, r remains) []heard {
 	ctx, cancel := v.bounded(ctx, 5*time.Second)
 	defer cancel()
@@ -75,8 +76,9 @@ func (v *forceVerb) listen(ctx context.Context, r remains) []heard {
 	return out
 }
 
-// hear asks at one address. Whatever accepts a connection there may be a member whose agent is frozen. A witness has to
-// show its certificate: a stolen one can record any address as its own, also one of a survivor.
+// query contacts the node at one address. A member counts as possibly running if anything accepts the
+// connection, because its agent may be frozen. A witness must also present its certificate, because a
+// compromised witness could have registered a survivor's address as its own.
 func (h *heard) hear(ctx context.Context, cred *pki.Credentials, addr string) {
 	one, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()

@@ -25,14 +25,14 @@ const examples = `  hactl status
   hactl events --follow
 `
 
-// appHelp ends the help of hactl itself.
+// appHelp is the footer of the top-level help.
 const appHelp = `
 Global options may stand anywhere on the line; each command has --help.
 
 Exit codes:
 ` + exitCodes + "\nExamples:\n" + examples
 
-// manCommand is the hidden `hactl __man`, for packages.
+// manCommand returns the hidden `hactl __man`, which prints the man page for packaging.
 func manCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "__man", Hidden: true, Action: func(*cli.Context) error {
 		e.printf("%s", cliutil.ManPage(e.app(), version, cliutil.Note{Title: "exit status", Text: exitCodes},
@@ -42,7 +42,7 @@ func manCommand(e *env) *cli.Command {
 	}}
 }
 
-// setHelp gives the app and every command a help text that fits the terminal; that of the library does not.
+// setHelp replaces the library's help texts with ones that are wrapped to fit a terminal.
 func setHelp(app *cli.App) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "hactl - %s\n\nUsage: hactl COMMAND [options] [arguments]\n", app.Usage)
@@ -60,7 +60,7 @@ func setHelp(app *cli.App) {
 	each("hactl", app.Commands)
 }
 
-// helpVerb is `hactl help [COMMAND...]`.
+// helpCmd implements `hactl help [COMMAND...]`.
 type helpVerb struct {
 	*env
 	App   *cli.App
@@ -70,7 +70,9 @@ type helpVerb struct {
 func helpCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "help", Aliases: []string{"h"},
 		Usage: "what hactl can do, or one of its commands", ArgsUsage: "[COMMAND...]",
-		Action: func(c *cli.Context) error { return (&helpVerb{e, e.app(), c.Args().Slice()}).run(c.Context) }}
+		Action: func(c *cli.Context) error {
+			return (&helpVerb{env: e, App: e.app(), Words: c.Args().Slice()}).run(c.Context)
+		}}
 }
 
 func (v *helpVerb) run(context.Context) error {

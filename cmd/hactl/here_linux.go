@@ -5,8 +5,8 @@ import (
 	"os/exec"
 )
 
-// here reads what this machine has of had beyond what its agent knows: the journal also has former agents, and the
-// supervisor.
+// collectHostFiles returns diagnostics that the running agent cannot provide, such as the journal of previous
+// agents and of the supervisor.
 func (v *bundleVerb) here(ctx context.Context) map[string]string {
 	texts := map[string]string{}
 	for _, c := range []struct {

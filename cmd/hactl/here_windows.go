@@ -2,5 +2,5 @@ package main
 
 import "context"
 
-// here adds nothing: the log of a Windows service is in what its agent answers.
+// collectHostFiles returns nothing. On Windows the agent's own diagnostics include the service log.
 func (*bundleVerb) here(context.Context) map[string]string { return nil }

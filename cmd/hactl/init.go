@@ -13,11 +13,11 @@ import (
 	"hacluster/internal/text"
 )
 
-// initVerb is `hactl init`: the certificate authority, the gossip key and the first node of a new cluster.
+// initCmd implements `hactl init`, which creates the CA, the gossip key and the first node of a cluster.
 type initVerb struct {
 	*env
 	place
-	Cluster string // required
+	Cluster string
 }
 
 func initCommand(e *env) *cli.Command {
@@ -36,7 +36,7 @@ func initCommand(e *env) *cli.Command {
 			if err != nil {
 				return err
 			}
-			return (&initVerb{e, p, cluster}).run(c.Context)
+			return (&initVerb{env: e, place: p, Cluster: cluster}).run(c.Context)
 		})}
 }
 
@@ -65,7 +65,8 @@ func (v *initVerb) run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("making this node's certificate: %w", err)
 	}
-	err = v.store(secrets{ca.CertPEM(), caKey, cert, key, pki.NewGossipKey()}, id, func() error {
+	keys := secrets{ca: ca.CertPEM(), caKey: caKey, cert: cert, key: key, gossip: pki.NewGossipKey()}
+	err = v.store(keys, id, func() error {
 		return identity.SaveBootstrap(v.Node.DataDir, identity.Bootstrap{Addresses: v.peers(v.Node.Port),
 			Gossip: v.peers(v.Node.GossipPort)})
 	})
@@ -77,23 +78,29 @@ func (v *initVerb) run(ctx context.Context) error {
 		return err
 	}
 	if v.JSON {
-		return v.printJSON(v.started(id))
+		return v.printJSON(newSetupResult(id, v.config(), v.Node.DataDir))
 	}
+	v.printNextSteps(id, runs)
+	return nil
+}
+
+func (v *initVerb) printNextSteps(id identity.Identity, agentStarted bool) {
 	v.printf("Cluster %s has its first node: %s (%s).\n\nNext:\n", v.Cluster, id.Name, id.Role)
-	next := []string{"as " + text.AdminAccount + ":", "had install --now",
-		"for each other node:", "hactl token",
-		"on that machine:", "hactl join " + v.peers(v.Node.Port)[0] + " --token TOKEN --address ITS_OWN_ADDRESS",
-		"groups:", "hactl apply cluster.toml"}
-	if runs {
-		next = next[2:]
+	steps := []struct{ label, command string }{
+		{"as " + text.AdminAccount + ":", "had install --now"},
+		{"for each other node:", "hactl token"},
+		{"on that machine:", "hactl join " + v.peers(v.Node.Port)[0] + " --token TOKEN --address ITS_OWN_ADDRESS"},
+		{"groups:", "hactl apply cluster.toml"},
 	}
-	for i := 0; i < len(next); i += 2 {
-		v.printf("  %d. %-20s %s\n", i/2+1, next[i], next[i+1])
+	if agentStarted {
+		steps = steps[1:]
+	}
+	for i, step := range steps {
+		v.printf("  %d. %-20s %s\n", i+1, step.label, step.command)
 	}
 	v.printf("\n")
 	v.printf("%s\n", wrap("Two members work without a witness. For automatic failover after a server crash, add a "+
 		"witness as the third node (hactl token --role witness).", 0, 0))
-	return nil
 }
 
 // certIdentity returns the identity in the node's certificate.

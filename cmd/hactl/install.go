@@ -20,15 +20,15 @@ import (
 	"hacluster/internal/schema"
 )
 
-// place is the directory and the settings of a new node; `init` and `join` share it.
+// nodeSetup describes the node that `init` or `join` creates.
 type place struct {
-	Dir      string // had.toml and tls/ below it
+	Dir      string // The directory for had.toml and tls/.
 	Node     config.Node
-	Instance string // empty: the node of this machine
-	Start    bool   // the agent, where a package has installed its unit
+	Instance string // The name of an additional witness instance, if any.
+	Start    bool   // Start the agent if a package has installed its unit.
 }
 
-// placeFlags returns the flags that set a place.
+// setupFlags returns the flags that parseNodeSetup reads.
 func placeFlags() []cli.Flag {
 	d := config.DefaultNode()
 	return []cli.Flag{
@@ -44,21 +44,14 @@ func placeFlags() []cli.Flag {
 	}
 }
 
-// placeOf reads the flags.
 func placeOf(c *cli.Context) (place, error) {
 	role, err := parseRole(c.String("role"))
 	if err != nil {
 		return place{}, err
 	}
-	name := c.String("name")
-	if name == "" {
-		if name, err = os.Hostname(); err != nil {
-			return place{}, usagef("name this node with --name", "the host name is unknown: %v", err)
-		}
-		name, _, _ = strings.Cut(strings.ToLower(name), ".")
-	}
-	if err := pki.CheckName(name); err != nil {
-		return place{}, usagef("use --name with lower-case letters, digits and dashes", "%v", err)
+	name, err := parseNodeName(c)
+	if err != nil {
+		return place{}, err
 	}
 	n, dir, err := foldersOf(c)
 	if err != nil {
@@ -73,7 +66,7 @@ func placeOf(c *cli.Context) (place, error) {
 	}
 	n.Name, n.Role, n.Addresses = name, role, c.StringSlice("address")
 	n.Port, n.GossipPort = c.Int("port"), c.Int("gossip-port")
-	if c.IsSet("socket") { // the global flag: here it sets where the agent listens
+	if c.IsSet("socket") { // Here the global flag sets where the agent will listen.
 		n.Socket = c.String("socket")
 	}
 	tls := filepath.Join(dir, "tls")
@@ -82,20 +75,42 @@ func placeOf(c *cli.Context) (place, error) {
 	p := place{Dir: dir, Node: n, Instance: c.String("instance")}
 	p.Start = !c.Bool("no-start") && p.config() == config.InstanceFile(p.Instance)
 	if _, err := config.ParseNode(p.config(), n.Encode()); err != nil {
-		f := schema.Errors(err)
-		if len(f) == 0 {
-			return place{}, err
-		}
-		var reasons []string
-		for _, x := range f {
-			reasons = append(reasons, x.Key+": "+x.Reason)
-		}
-		return place{}, usagef("correct the flags; "+f[0].Hint, "%s", strings.Join(reasons, "; "))
+		return place{}, invalidFlagsError(err)
 	}
 	return p, nil
 }
 
-// foldersOf returns a node with the folders that the flags name, and the one for its had.toml.
+// invalidFlagsError converts the errors in a generated had.toml into a usage error.
+func invalidFlagsError(err error) error {
+	problems := schema.Errors(err)
+	if len(problems) == 0 {
+		return err
+	}
+	var reasons []string
+	for _, x := range problems {
+		reasons = append(reasons, x.Key+": "+x.Reason)
+	}
+	return usagef("correct the flags; "+problems[0].Hint, "%s", strings.Join(reasons, "; "))
+}
+
+// parseNodeName returns --name or, by default, the short host name.
+func parseNodeName(c *cli.Context) (string, error) {
+	name := c.String("name")
+	if name == "" {
+		hostname, err := os.Hostname()
+		if err != nil {
+			return "", usagef("name this node with --name", "the host name is unknown: %v", err)
+		}
+		name, _, _ = strings.Cut(strings.ToLower(hostname), ".")
+	}
+	if err := pki.CheckName(name); err != nil {
+		return "", usagef("use --name with lower-case letters, digits and dashes", "%v", err)
+	}
+	return name, nil
+}
+
+// parseDirectories returns the default node configuration with the selected data directory, and the directory
+// for had.toml.
 func foldersOf(c *cli.Context) (n config.Node, dir string, err error) {
 	instance := c.String("instance")
 	n, dir = config.DefaultInstance(instance), filepath.Dir(config.InstanceFile(instance))
@@ -109,11 +124,14 @@ func foldersOf(c *cli.Context) (n config.Node, dir string, err error) {
 				"instance %s needs ports of its own", instance)
 		}
 	}
-	for flag, folder := range map[string]*string{"dir": &dir, "data-dir": &n.DataDir} {
-		if c.IsSet(flag) {
-			if *folder, err = filepath.Abs(c.String(flag)); err != nil {
-				return n, "", fmt.Errorf("finding %s: %w", c.String(flag), err)
-			}
+	if c.IsSet("dir") {
+		if dir, err = filepath.Abs(c.String("dir")); err != nil {
+			return n, "", fmt.Errorf("finding %s: %w", c.String("dir"), err)
+		}
+	}
+	if c.IsSet("data-dir") {
+		if n.DataDir, err = filepath.Abs(c.String("data-dir")); err != nil {
+			return n, "", fmt.Errorf("finding %s: %w", c.String("data-dir"), err)
 		}
 	}
 	return n, dir, nil
@@ -121,7 +139,7 @@ func foldersOf(c *cli.Context) (n config.Node, dir string, err error) {
 
 func (p place) config() string { return filepath.Join(p.Dir, "had.toml") }
 
-// fresh refuses a machine that is or was a node: nothing may be overwritten, above all no key.
+// checkUnused returns an error if this machine has any files of a node, so that no key is ever overwritten.
 func (p place) fresh() error {
 	for _, dir := range []string{p.Dir, p.Node.DataDir} {
 		if err := pki.CheckOwnerRecursively(dir); err != nil {
@@ -141,11 +159,11 @@ func (p place) fresh() error {
 			return fmt.Errorf("looking for %s: %w", f, err)
 		}
 	}
-	// a missing directory is fine; an unreadable one fails at the first write
+	// A missing directory is fine, and an unreadable one fails at the first write.
 	entries, _ := os.ReadDir(p.Node.DataDir)
 	for _, e := range entries {
 		f := filepath.Join(p.Node.DataDir, e.Name())
-		if e.Name() != "lost+found" && !slices.Contains(there, f) { // which a separate file system contains
+		if e.Name() != "lost+found" && !slices.Contains(there, f) { // The directory may be a mount point.
 			there = append(there, f)
 		}
 	}
@@ -174,7 +192,7 @@ func checkDataFormat(dataDir string) error {
 	return nil
 }
 
-// newKey makes the key of a node, with the request for its certificate and the id that the node has by it.
+// newNodeKey generates a node's key and certificate signing request. The node ID is derived from the key.
 func newKey(name string) (key, csr []byte, nodeID string, err error) {
 	if key, csr, err = pki.NewCSR(name); err != nil {
 		return nil, nil, "", fmt.Errorf("making this node's key: %w", err)
@@ -183,10 +201,9 @@ func newKey(name string) (key, csr []byte, nodeID string, err error) {
 	return key, csr, nodeID, err
 }
 
-// secrets are the files that a node needs besides had.toml. A witness has no caKey.
+// keyMaterial holds a node's keys and certificates. A witness has no caKey.
 type secrets struct{ ca, caKey, cert, key, gossip []byte }
 
-// caKey is the file with the key of the authority.
 func caKey(t config.TLSFiles) string { return filepath.Join(filepath.Dir(t.CA), "ca.key") }
 
 func (s secrets) write(t config.TLSFiles) error {
@@ -195,7 +212,7 @@ func (s secrets) write(t config.TLSFiles) error {
 		data []byte
 	}{{caKey(t), s.caKey}, {t.CA, s.ca}, {t.Key, s.key}, {t.Cert, s.cert}} {
 		if len(f.data) == 0 {
-			continue // a witness does not get the key of the authority
+			continue // A witness does not get the CA key.
 		}
 		if err := pki.WriteFile(f.path, f.data); err != nil {
 			return err
@@ -204,7 +221,8 @@ func (s secrets) write(t config.TLSFiles) error {
 	return identity.SaveGossipKey(t.GossipKey, s.gossip)
 }
 
-// store writes all files. had.toml comes last, so that an agent never starts with incomplete files.
+// writeFiles writes all files of the node. It writes had.toml last, so that an agent never starts with
+// incomplete files.
 func (p place) store(s secrets, id identity.Identity, more func() error) error {
 	for _, folder := range []string{p.Dir, filepath.Dir(p.Node.TLS.Key), p.Node.DataDir} {
 		if err := pki.MakeFolder(folder); err != nil {
@@ -236,9 +254,8 @@ func (p place) identity(cluster, clusterID, nodeID string) identity.Identity {
 	return identity.Identity{Cluster: cluster, ClusterID: clusterID, Name: p.Node.Name, NodeID: nodeID, Role: p.Node.Role}
 }
 
-// ownAddresses refuses an address that this machine does not have: had would wait for it for ever, and no other node
-// could reach this one. Text that is no address is left to the check of had.toml, and a name that does not resolve
-// yet may do so later.
+// checkOwnAddresses rejects addresses that this machine does not have, because had would wait for them
+// forever. It accepts names that do not resolve yet, and leaves syntax errors to the validation of had.toml.
 func ownAddresses(all []string) error {
 	own, err := net.InterfaceAddrs()
 	if err != nil {
@@ -251,7 +268,7 @@ func ownAddresses(all []string) error {
 		ips := []net.IP{net.ParseIP(text)}
 		if ips[0] == nil {
 			ips, _ = net.LookupIP(text)
-			// Installers write the name of a machine beside 127.0.0.1 or 127.0.1.1 into its own /etc/hosts.
+			// OS installers often map the host name to a loopback address in /etc/hosts.
 			if i := slices.IndexFunc(ips, net.IP.IsLoopback); i >= 0 {
 				return usagef("use --address with one of: "+strings.Join(localAddresses(), ", ")+"; or correct /etc/hosts",
 					"here %s is the name of %s, which no other machine reaches", text, ips[i])
@@ -265,7 +282,8 @@ func ownAddresses(all []string) error {
 	return nil
 }
 
-// localAddresses returns the addresses of this machine that others can reach.
+// localAddresses returns this machine's global unicast addresses for a hint, or a placeholder if there are
+// none.
 func localAddresses() []string {
 	found := []string{}
 	addrs, err := net.InterfaceAddrs()
@@ -283,7 +301,7 @@ func localAddresses() []string {
 	return found
 }
 
-// started is the output of `init` and `join` with -o json.
+// setupResult is the JSON output of `init`, `join` and `node rejoin`.
 type started struct {
 	Cluster   string       `json:"cluster"`
 	ClusterID string       `json:"cluster_id"`
@@ -294,6 +312,14 @@ type started struct {
 	DataDir   string       `json:"data_dir"`
 }
 
-func (p place) started(id identity.Identity) started {
-	return started{id.Cluster, id.ClusterID, id.Name, id.NodeID, id.Role, p.config(), p.Node.DataDir}
+func newSetupResult(id identity.Identity, configPath, dataDir string) started {
+	return started{
+		Cluster:   id.Cluster,
+		ClusterID: id.ClusterID,
+		Name:      id.Name,
+		NodeID:    id.NodeID,
+		Role:      id.Role,
+		Config:    configPath,
+		DataDir:   dataDir,
+	}
 }

@@ -18,11 +18,11 @@ import (
 	"hacluster/internal/transport"
 )
 
-// joinVerb is `hactl join`: this machine becomes a node of an existing cluster.
+// joinCmd implements `hactl join`, which adds this machine to an existing cluster.
 type joinVerb struct {
 	*env
 	place
-	Member string // host:port of any member of the cluster
+	Member string // The host:port of any member.
 	Token  pki.Token
 }
 
@@ -42,7 +42,8 @@ func joinCommand(e *env) *cli.Command {
 			if err != nil {
 				return err
 			}
-			return (&joinVerb{e, p, withPort(member, config.DefaultNode().Port), token}).run(c.Context)
+			member = withPort(member, config.DefaultNode().Port)
+			return (&joinVerb{env: e, place: p, Member: member, Token: token}).run(c.Context)
 		})}
 }
 
@@ -74,7 +75,7 @@ func (v *joinVerb) run(ctx context.Context) error {
 	if err := verifyJoined(j, key, id, v.Token.Fingerprint); err != nil {
 		return err
 	}
-	err = v.store(secrets{j.CA, j.CAKey, j.Cert, key, j.Gossip}, id, func() error {
+	err = v.store(keysFromJoin(j, key), id, func() error {
 		return identity.SavePeers(v.Node.DataDir, identity.Peers{Index: j.Index, Nodes: j.Nodes})
 	})
 	if err != nil {
@@ -85,7 +86,7 @@ func (v *joinVerb) run(ctx context.Context) error {
 		return err
 	}
 	if v.JSON {
-		return v.printJSON(v.started(id))
+		return v.printJSON(newSetupResult(id, v.config(), v.Node.DataDir))
 	}
 	v.printf("This machine is now node %s (%s) of cluster %s.\n\nNext, here, as %s:\n", id.Name, id.Role,
 		clean(id.Cluster), text.AdminAccount)
@@ -100,7 +101,11 @@ func (v *joinVerb) run(ctx context.Context) error {
 	return nil
 }
 
-// howToReach is the remedy for a member that was not reached, for that reason.
+func keysFromJoin(j api.JoinResponse, nodeKey []byte) secrets {
+	return secrets{ca: j.CA, caKey: j.CAKey, cert: j.Cert, key: nodeKey, gossip: j.Gossip}
+}
+
+// unreachableHint returns the hint for a failed connection to a member.
 func howToReach(addr, why string) string {
 	if strings.Contains(why, transport.LockedOutText) {
 		return "see that no agent runs on this machine, and repeat the command after a minute"
@@ -108,8 +113,8 @@ func howToReach(addr, why string) string {
 	return "check the address, that had runs there, and that no firewall is between: TCP " + portOf(addr)
 }
 
-// joinAt connects to the member at an address. A witness would learn the token, and the authority's key, which it must
-// not have.
+// joinDialer returns a dialer for join requests. It rejects a witness, which would otherwise see the token
+// and the CA key.
 func joinAt(addr string, token pki.Token) api.Dial {
 	return func(ctx context.Context) (net.Conn, error) {
 		c, err := transport.DialJoin(ctx, []string{addr}, token.Fingerprint)
@@ -126,7 +131,8 @@ func joinAt(addr string, token pki.Token) api.Dial {
 	}
 }
 
-// verifyJoined checks the answer of the cluster before any of it is written.
+// verifyJoinResponse checks that the CA matches the token's fingerprint and that the certificate belongs to
+// this node.
 func verifyJoined(j api.JoinResponse, key []byte, id identity.Identity, fingerprint string) error {
 	ca, err := pki.ParseCert(j.CA)
 	if err == nil && id.Role != cluster.RoleWitness {

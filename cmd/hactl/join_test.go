@@ -22,12 +22,12 @@ import (
 	"hacluster/internal/transport"
 )
 
-// machine is a temporary directory in the place of a machine's file system.
+// machine is a temporary directory that stands in for a machine's file system.
 type machine struct{ dir string }
 
 func (m machine) path(p string) string { return filepath.Join(m.dir, p) }
 
-// args are the flags that keep `init` and `join` inside the machine.
+// args returns an `init` or `join` command line that writes only below the machine's directory.
 func (m machine) args(verb, name string, more ...string) []string {
 	return append([]string{verb, "--name", name, "--address", "127.0.0.1", "--dir", m.path("etc"), "--data-dir",
 		m.path("data"), "--socket", m.path("had.sock"), "-o", "json"}, more...)
@@ -35,7 +35,7 @@ func (m machine) args(verb, name string, more ...string) []string {
 
 func lone() *desk { return &desk{sock: "/nonexistent/had.sock"} }
 
-// tree lists all files with mode and content, to see that nothing was changed.
+// snapshot returns the mode and content of every file.
 func (m machine) tree(t *testing.T) map[string]string {
 	t.Helper()
 	files := map[string]string{}
@@ -87,7 +87,7 @@ func TestInitMakesAFirstNodeThatTheAgentCanStart(t *testing.T) {
 			t.Errorf("%s is %s", f, c[:10])
 		}
 	}
-	// A second time nothing is touched, whatever of it is left.
+	// A second init must change nothing, whichever files remain.
 	for _, gone := range []string{"", "etc/had.toml", "data/identity.json", "data/bootstrap.json", "etc/tls/node.key",
 		"etc/tls/node.crt", "etc/tls/ca.crt", "etc/tls/ca.key"} {
 		if gone != "" {
@@ -138,9 +138,9 @@ func TestInitSaysWhatComesNext(t *testing.T) {
 	golden(t, "init-again", strings.ReplaceAll(d.screen([]string{"init", "..."}, code), m.dir, "/DIR"))
 }
 
-// founder is a running first node: its credentials behind a real port.
+// firstNode is a fake agent with real credentials on a real port.
 type founder struct {
-	refuses atomic.Bool // the certificates of all nodes
+	refuses atomic.Bool // Reject all node certificates.
 	machine
 	world *apitest.Backend
 	cred  *pki.Credentials
@@ -254,7 +254,7 @@ func TestJoinBringsEverythingANodeNeeds(t *testing.T) {
 	if _, ok, _ := identity.LoadBootstrap(n.DataDir); ok {
 		t.Fatal("a joined node must not found a second cluster")
 	}
-	// Its certificate opens the API of the others.
+	// The new certificate must be accepted by the other nodes.
 	if code := d.hactl(bounded(t), "--config", m.path("etc/had.toml"), "--node", f.addr, "group", "list"); code != 0 ||
 		!strings.Contains(d.Out.String(), "web") {
 		t.Fatalf("%d %s %s", code, d.Out, d.Err)
@@ -289,7 +289,7 @@ func TestARefusedJoinWritesNothing(t *testing.T) {
 	}
 }
 
-// Who steals a witness could otherwise use the token himself, and would get the key of the authority with the answer.
+// A compromised witness could otherwise use the token itself and obtain the CA key.
 func TestNobodyJoinsByWayOfAWitness(t *testing.T) {
 	f := found(t)
 	f.becomeWitness(t)
@@ -302,7 +302,7 @@ func TestNobodyJoinsByWayOfAWitness(t *testing.T) {
 	if code != exitFailed || !strings.Contains(d.Err.String(), "use the address of a member") {
 		t.Errorf("%d %s", code, d.Err)
 	}
-	// Nor is it believed: it could name any command as that of a rolling run.
+	// --node must reject it too, because it could report any command as that of a rolling run.
 	d = lone()
 	code = d.hactl(bounded(t), "--config", f.path("etc/had.toml"), "--node", f.addr, "status")
 	if code != exitFailed || !strings.Contains(d.Err.String(), "its answers are not trusted") {
@@ -310,7 +310,7 @@ func TestNobodyJoinsByWayOfAWitness(t *testing.T) {
 	}
 }
 
-// fingerprint is the fingerprint that tokens of this cluster carry.
+// fingerprint returns the CA fingerprint that this cluster's tokens contain.
 func (f *founder) fingerprint() string { return pki.Fingerprint(f.cred.CA()) }
 
 func TestTheAPIIsClosedToWhoHasNoCertificateOfTheCluster(t *testing.T) {
@@ -324,7 +324,7 @@ func TestTheAPIIsClosedToWhoHasNoCertificateOfTheCluster(t *testing.T) {
 		!strings.Contains(d.Err.String(), "needs the certificates of a node") {
 		t.Fatalf("no certificate: %d %s", code, d.Err)
 	}
-	// On the join protocol there is nothing but join.
+	// The join protocol must expose no other endpoint.
 	c := api.NewClient("n1", joinDial(f))
 	defer c.Close()
 	if _, err := c.Status(bounded(t)); err == nil || !strings.Contains(err.Error(), "there is no /v1/status") {
@@ -338,7 +338,7 @@ func joinDial(f *founder) api.Dial {
 	}
 }
 
-// becomeWitness has the agent answer with the certificate of a witness.
+// becomeWitness makes the node present the certificate of a witness.
 func (f *founder) becomeWitness(t *testing.T) {
 	t.Helper()
 	caPEM, err := os.ReadFile(f.path("etc/tls/ca.crt"))
@@ -370,7 +370,7 @@ func (f *founder) becomeWitness(t *testing.T) {
 	}
 }
 
-// The name never changes, and cluster.toml must repeat it.
+// The name is permanent, and cluster.toml must repeat it.
 func TestAClusterGetsNoNameThatItsFileCannotHave(t *testing.T) {
 	m, d := machine{t.TempDir()}, lone()
 	if code := d.hactl(bounded(t), m.args("init", "n1", "--cluster", "My_Site")...); code != exitUsage ||

@@ -7,13 +7,14 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"hacluster/internal/api"
 	"hacluster/internal/api/apitest"
 	"hacluster/internal/cluster"
 )
 
-// A script gives all of stdout to a parser, and looks through lists without asking first whether they are there.
+// Scripts parse all of stdout and iterate over lists without checking for null.
 func TestJSONIsAllThatIsPrintedAndHasNoNullForAList(t *testing.T) {
 	nothing := []string{"true"}
 	if runtime.GOOS == "windows" {
@@ -47,11 +48,13 @@ func TestJSONIsAllThatIsPrintedAndHasNoNullForAList(t *testing.T) {
 	}
 }
 
-// On stderr a refusal is one object, also of a command that has waited for long.
+// Stderr must contain only the JSON error, even after a long wait.
 func TestWhoReadsJSONIsToldNoProgress(t *testing.T) {
-	d := sit(t, tomcats())
-	code := d.hactl(bounded(t), strings.Fields("group move web --to n2 --wait --timeout 1100ms -o json")...)
-	if code != exitTimeout || !json.Valid([]byte(d.Err.String())) {
-		t.Errorf("exit code %d: %s", code, d.Err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		d := newPipeFixture(t, tomcats())
+		code := d.hactl(bounded(t), strings.Fields("group move web --to n2 --wait --timeout 1100ms -o json")...)
+		if code != exitTimeout || !json.Valid([]byte(d.Err.String())) {
+			t.Errorf("exit code %d: %s", code, d.Err)
+		}
+	})
 }

@@ -1,6 +1,9 @@
-// Command hactl shows and controls a cluster. It decides nothing: it asks an agent, over the local socket or over
-// mutual TLS, and displays the answer. Only `init`, `join`, `node rejoin` and `quorum force` change the files of a
-// node, those of this machine.
+// Command hactl inspects and controls a cluster. It sends requests to an agent over the local socket or
+// mutual TLS and prints the responses. Only `init`, `join`, `node rejoin` and `quorum force` change a node's
+// files, and only on the local machine.
+//
+// Each command has a function such as statusCommand that declares its flags. Larger commands also have a type
+// such as statusCmd that holds the parsed options.
 package main
 
 import (
@@ -28,7 +31,7 @@ var version = cliutil.Version(linked)
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 
-// run is hactl with the arguments without the program's name. It returns the exit code.
+// run runs hactl and returns the exit code. args excludes the program name.
 func run(args []string, stdout, stderr io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -44,7 +47,7 @@ func (e *env) run(ctx context.Context, args []string) int {
 	return e.finish(cmp.Or(err, e.unwritten))
 }
 
-// verbs returns all commands, in the order of the help.
+// allCommands returns the top-level commands in the order in which the help lists them.
 func verbs() []func(*env) *cli.Command {
 	return []func(*env) *cli.Command{
 		statusCommand, groupCommand, nodeCommand, resourceCommand, maintenanceCommand, rollingCommand, upgradeCommand,
@@ -55,7 +58,7 @@ func verbs() []func(*env) *cli.Command {
 	}
 }
 
-// app returns the whole command tree.
+// newApp builds the command tree.
 func (e *env) app() *cli.App {
 	app := &cli.App{
 		Name:           "hactl",
@@ -63,8 +66,8 @@ func (e *env) app() *cli.App {
 		Writer:         e.Out,
 		ErrWriter:      e.Err,
 		HideVersion:    true,
-		Suggest:        false,                        // noCommand handles it, for all levels
-		ExitErrHandler: func(*cli.Context, error) {}, // only main exits
+		Suggest:        false,                        // handleUnknownCommand suggests at all levels.
+		ExitErrHandler: func(*cli.Context, error) {}, // Only main may exit.
 		OnUsageError:   onUsage,
 		Action:         noCommand,
 		Before:         func(c *cli.Context) error { return cmp.Or(refuseEmpty(c, c.App.Flags), e.globals(c)) },
@@ -82,23 +85,25 @@ func (e *env) app() *cli.App {
 	for _, command := range e.Verbs {
 		app.Commands = append(app.Commands, command(e))
 	}
-	var finish func(cs []*cli.Command)
-	finish = func(cs []*cli.Command) {
-		for _, c := range cs {
-			c.OnUsageError, c.HideHelpCommand = onUsage, true
-			c.Before = func(ctx *cli.Context) error { return cmp.Or(refuseEmpty(ctx, c.Flags), refuseRepeated(ctx)) }
-			if len(c.Subcommands) > 0 {
-				c.Action = noCommand
-			}
-			finish(c.Subcommands)
-		}
-	}
-	finish(app.Commands)
+	addUsageChecks(app.Commands)
 	setHelp(app)
 	return app
 }
 
-// What package flag says of a flag: its value is invalid, or there is none of that name.
+// addUsageChecks installs the command line validation and error handling on all commands, recursively.
+func addUsageChecks(commands []*cli.Command) {
+	for _, c := range commands {
+		c.OnUsageError = onUsage
+		c.HideHelpCommand = true
+		c.Before = func(ctx *cli.Context) error { return cmp.Or(refuseEmpty(ctx, c.Flags), refuseRepeated(ctx)) }
+		if len(c.Subcommands) > 0 {
+			c.Action = noCommand
+		}
+		addUsageChecks(c.Subcommands)
+	}
+}
+
+// These patterns match the errors of package flag, which has no error types.
 var (
 	invalid   = regexp.MustCompile(`^invalid value (".*") for flag -([\w-]+): `)
 	undefined = regexp.MustCompile(`^flag provided but not defined: -(.*)`)
@@ -110,8 +115,9 @@ func onUsage(c *cli.Context, err error, _ bool) error {
 	if c.Command != nil {
 		flags = slices.Concat(c.Command.Flags, flags)
 	}
-	theText, hint := strings.TrimSuffix(err.Error(), "\n"), helpHint(c)
-	if m := invalid.FindStringSubmatch(theText); m != nil {
+	message := strings.TrimSuffix(err.Error(), "\n")
+	hint := helpHint(c)
+	if m := invalid.FindStringSubmatch(message); m != nil {
 		switch lookup(flags, m[2]).(type) {
 		case *cli.DurationFlag:
 			return usagef("write it like 90s, 30m or 2h", "%s %s is not a time", cliutil.FlagWithDashes(m[2]), m[1])
@@ -119,20 +125,20 @@ func onUsage(c *cli.Context, err error, _ bool) error {
 			return usagef("write it like 3", "%s %s is not a number", cliutil.FlagWithDashes(m[2]), m[1])
 		}
 	}
-	if m := undefined.FindStringSubmatch(theText); m != nil {
+	if m := undefined.FindStringSubmatch(message); m != nil {
 		var names []string
 		for _, f := range flags {
 			names = append(names, f.Names()...)
 		}
-		theText = "there is no option " + cliutil.FlagWithDashes(m[1])
+		message = "there is no option " + cliutil.FlagWithDashes(m[1])
 		if meant := text.ClosestMatch(m[1], names); meant != "" {
 			hint = fmt.Sprintf("did you mean %s? %s", cliutil.FlagWithDashes(meant), hint)
 		}
 	}
-	return usagef(hint, "%s", theText)
+	return usagef(hint, "%s", message)
 }
 
-// noCommand answers a command line without a command, or with an unknown one.
+// handleUnknownCommand is the action for a missing or unknown command.
 func noCommand(c *cli.Context) error {
 	commands := c.App.Commands
 	if c.Command != nil && len(c.Command.Subcommands) > 0 {
@@ -147,8 +153,8 @@ func noCommand(c *cli.Context) error {
 		return usagef(helpHint(c), "say what to do: %s", strings.Join(names, ", "))
 	}
 	hint := "the commands are: " + strings.Join(names, ", ")
-	if under := parents(c.App.Commands, word); len(under) > 0 &&
-		(c.Command == nil || len(c.Command.Subcommands) == 0 || c.Command.Name == c.App.Name) {
+	atTopLevel := c.Command == nil || len(c.Command.Subcommands) == 0 || c.Command.Name == c.App.Name
+	if under := parents(c.App.Commands, word); atTopLevel && len(under) > 0 {
 		hint = fmt.Sprintf("did you mean `%s`?", strings.Join(under, "`, or `"))
 	} else if near := text.ClosestMatch(word, names); near != "" {
 		hint = fmt.Sprintf("did you mean %q? %s", near, helpHint(c))
@@ -166,7 +172,8 @@ func visible(commands []*cli.Command) (names []string) {
 	return names
 }
 
-// parents returns the commands that have the word as a subcommand, followed by the word.
+// commandsWithSubcommand returns the full command lines, such as "hactl node drain", whose subcommand is
+// word.
 func parents(commands []*cli.Command, word string) (out []string) {
 	for _, c := range commands {
 		for _, sub := range c.Subcommands {

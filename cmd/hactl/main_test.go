@@ -5,12 +5,14 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 	"unicode/utf8"
 
@@ -28,7 +30,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-// buffer is written by hactl and read by the test at the same time.
+// buffer is a bytes.Buffer that is safe for concurrent use.
 type buffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -46,26 +48,70 @@ func (b *buffer) String() string {
 	return b.b.String()
 }
 
-// desk is a person at a terminal in front of a world.
+// fixture runs hactl commands and captures their output.
 type desk struct {
 	sock     string
+	pipe     pipes // If set, it is used instead of sock.
 	Out, Err *buffer
 	color    bool
 }
 
-// sit starts the real API server over the world on a control socket.
+// newFixture serves the backend with the real API server on a local socket.
 func sit(t *testing.T, w api.Backend) *desk {
 	t.Helper()
 	return &desk{sock: apitest.Serve(t, w, api.Options{Node: "n1", Version: "0.2.0"})}
 }
 
-// env is what hactl runs in here: a fixed clock, no files of this machine.
+// newPipeFixture is like newFixture but works inside a synctest bubble.
+func newPipeFixture(t *testing.T, backend api.Backend) *desk {
+	listener := make(pipes)
+	server := api.NewServer(backend, api.Options{Node: "n1"}).HTTP()
+	server.ConnContext = apitest.AdminConnContext
+	go server.Serve(listener)
+	t.Cleanup(func() { server.Close() })
+	return &desk{pipe: listener}
+}
+
+// runWithFakeClock runs a subtest in a synctest bubble.
+func runWithFakeClock(t *testing.T, name string, test func(*testing.T)) {
+	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
+}
+
+// pipeListener is an in-memory listener. Unlike a socket, it lets the synctest clock advance.
+type pipes chan net.Conn
+
+func (p pipes) Addr() net.Addr { return &net.UnixAddr{} }
+func (p pipes) Close() error   { close(p); return nil }
+
+func (p pipes) Accept() (net.Conn, error) {
+	if c, ok := <-p; ok {
+		return c, nil
+	}
+	return nil, net.ErrClosed
+}
+
+func (p pipes) dial(context.Context) (net.Conn, error) {
+	near, far := net.Pipe()
+	p <- far
+	return near, nil
+}
+
+// env returns an environment with empty output buffers, a fixed clock and no had.toml.
 func (d *desk) env() *env {
 	d.Out, d.Err = &buffer{}, &buffer{}
 	e := newEnv(d.Out, d.Err)
-	e.Redraw, e.Doubts = time.Millisecond, 0
-	e.Now, e.Zone, e.Poll, e.Config, e.Socket, e.Color = func() time.Time { return noon }, time.UTC, time.Millisecond,
-		"/nonexistent/had.toml", d.sock, d.color
+	e.Now = func() time.Time { return noon }
+	e.Zone = time.UTC
+	e.Color = d.color
+	e.Config = "/nonexistent/had.toml"
+	e.Socket = d.sock
+	e.Poll = time.Millisecond
+	e.Redraw = time.Millisecond
+	e.Doubts = 0
+	if d.pipe != nil {
+		e.client = api.NewClient("n1", d.pipe.dial)
+		e.Poll = 30 * time.Millisecond // Fake time is free, but each poll costs CPU time.
+	}
 	return e
 }
 
@@ -73,7 +119,7 @@ func (d *desk) env() *env {
 func (d *desk) hactl(ctx context.Context, args ...string) int { return d.env().run(ctx, args) }
 
 func bounded(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -104,7 +150,7 @@ func golden(t *testing.T, name, got string) {
 	}
 }
 
-// screen is what a person sees.
+// transcript formats the command line, its output and its exit code.
 func (d *desk) screen(args []string, code int) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "$ hactl %s\n%s", strings.Join(args, " "), d.Out)
@@ -137,7 +183,7 @@ func history(w *apitest.Backend) {
 	)
 }
 
-// crowd is a cluster that fits on no screen: long names, many addresses, hostile details.
+// withOversizedTexts adds long names, many addresses and control characters.
 func crowd(s *api.Status) {
 	s.Health, s.Stale, s.Leader = api.HealthDown, true, ""
 	s.Quorum = api.Quorum{Voters: 7, Alive: 2, Needed: 4,
@@ -161,7 +207,7 @@ func crowd(s *api.Status) {
 	s.Warnings = []string{strings.Repeat("unit tomcat10.service is enabled at boot ", 5)}
 }
 
-// many is a cluster with 1,000 groups, one of which is down and some of which have no standby.
+// withManyGroups creates 1,000 groups, of which one is down and some have no standby.
 func many(s *api.Status) {
 	s.Health = api.HealthDown
 	web := s.Groups[0]
@@ -184,7 +230,7 @@ func many(s *api.Status) {
 	}
 }
 
-// gated is a cluster whose kernel lease is the gate.
+// withFilter makes the nftables filter enforce the leases.
 func gated(s *api.Status) {
 	timing, err := lease.Derive(lease.LAN, lease.Filter, lease.Overrides{})
 	if err != nil {
@@ -196,15 +242,15 @@ func gated(s *api.Status) {
 	}
 }
 
-// upgrading is a cluster in the middle of a rolling upgrade.
+// withUpgrade puts the cluster in the middle of a rolling upgrade.
 func upgrading(s *api.Status) {
-	for i, name := range []string{"tomcat1", "tomcat2", "witness"} { // as in the manual
+	for i, name := range []string{"tomcat1", "tomcat2", "witness"} { // The manual uses these names.
 		s.Nodes[i].Name, s.Nodes[i].Version = name, "v1.0.0"
 	}
 	s.Nodes[2].Version = "v1.1.0"
 }
 
-// ill is a cluster in which much is not as it should be.
+// withProblems adds a variety of failures and warnings.
 func ill(s *api.Status) {
 	gated(s)
 	s.Health, s.Quorum.Alive, s.Quorum.Margin = api.HealthDown, 2, "no further voter may fail"
@@ -221,7 +267,7 @@ func ill(s *api.Status) {
 		"n2: its kernel does not carry the gate, so it owns nothing: no nf_tables in this kernel"}
 }
 
-// screens are command lines whose whole output is kept.
+// goldenCases lists the commands whose output is compared with a golden file.
 var screens = []struct {
 	name  string
 	args  string
@@ -372,14 +418,14 @@ func applying(_ *apitest.Backend, w api.Request) (api.Reply, error) {
 	return r, nil
 }
 
-// notified is the answer of a leader with two receivers.
+// replyToNotifyTest replies like a leader with two receivers.
 func notified(*apitest.Backend, api.Request) (api.Reply, error) {
 	return api.Reply{Message: "sent from node n1; 1 of 2 did not take it", Notified: []api.NotifyResult{
 		{Receiver: "slack", Answer: "200 OK: ok"},
 		{Receiver: "mail", Fault: "mail.example.org:587: logging in: 535 5.7.8 Error: authentication failed"}}}, nil
 }
 
-// fencing is what devices say: the board of n2 answers or not.
+// fenceHandler returns a handler for fence requests that confirms the operation or fails it.
 func fencing(confirmed bool) func(*apitest.Backend, api.Request) (api.Reply, error) {
 	return func(_ *apitest.Backend, w api.Request) (api.Reply, error) {
 		if _, ok := w.(api.FenceCheckRequest); ok {
@@ -403,7 +449,7 @@ func fencing(confirmed bool) func(*apitest.Backend, api.Request) (api.Reply, err
 	}
 }
 
-// A wide terminal is used: every row of a table stands on one line.
+// On a wide terminal, each row fits on one line.
 func TestTablesAreAsWideAsTheTerminal(t *testing.T) {
 	w := tomcats()
 	w.Update(ill)
@@ -418,7 +464,7 @@ func TestTablesAreAsWideAsTheTerminal(t *testing.T) {
 	}
 }
 
-// What a hung service does may fill ten lines.
+// The detail of a hung service can be ten lines long.
 func TestADetailIsToldOnce(t *testing.T) {
 	w := tomcats()
 	w.Update(func(s *api.Status) {

@@ -17,9 +17,10 @@ func maintenanceCommand(e *env) *cli.Command {
 			&cli.StringFlag{Name: "group", Usage: "this `GROUP`"},
 			&cli.StringFlag{Name: "resource", Usage: "this `RESOURCE`, or GROUP/RESOURCE"}}, append(more, e.dryRun())...),
 			Action: func(c *cli.Context) error {
-				if of := c.Args().First(); c.Args().Present() {
-					return usagef(fmt.Sprintf("say what %[1]s is: --group %[1]s, --node %[1]s or --resource %[1]s", of),
-						"%s takes no argument, not %q", name, of)
+				if c.Args().Present() {
+					arg := c.Args().First()
+					return usagef(fmt.Sprintf("say what %[1]s is: --group %[1]s, --node %[1]s or --resource %[1]s", arg),
+						"%s takes no argument, not %q", name, arg)
 				}
 				return (&maintenance{env: e, Off: name == "off", Node: c.String("node"), Group: c.String("group"),
 					Resource: c.String("resource"), For: c.Duration("for"), Reason: c.String("reason")}).run(c.Context)
@@ -34,12 +35,13 @@ func maintenanceCommand(e *env) *cli.Command {
 		}}
 }
 
-// maintenance is `hactl maintenance on` and `off`. At most one of Node, Group and Resource is set.
+// maintenanceCmd implements `hactl maintenance on` and `off`. At most one of Node, Group and Resource may be
+// set.
 type maintenance struct {
 	*env
 	Off                   bool
 	Node, Group, Resource string
-	For                   time.Duration // 0: until it is ended
+	For                   time.Duration // 0 means until it is turned off.
 	Reason                string
 }
 

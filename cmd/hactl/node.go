@@ -55,19 +55,19 @@ const (
 	failbackImmediate = "immediate"
 )
 
-// nodeAdmin is `hactl node pause`, `drain`, `resume` and `remove`.
+// nodeCmd implements `hactl node pause`, `drain`, `resume` and `remove`.
 type nodeAdmin struct {
 	*env
-	Verb  nodeAction // required
-	Node  string     // required
+	Verb  nodeAction
+	Node  string
 	Drain time.Duration
-	To    string // of drain: the first choice for its groups
+	To    string // The preferred destination for a drain.
 	Force bool
 	Wait  bool
 
-	Failback string // of resume; empty: as the configuration says
+	Failback string // The value of --failback for resume.
 
-	had []string // groups that it owned before a drain
+	had []string // The groups that the node owned before the drain.
 }
 
 func (v *nodeAdmin) run(ctx context.Context) error {
@@ -81,7 +81,7 @@ func (v *nodeAdmin) run(ctx context.Context) error {
 	return v.act(ctx)
 }
 
-// failback resumes the node, and returns the groups that a drain has moved away and that nobody has moved since.
+// resumeWithFailback resumes the node and moves back the groups whose last move was its drain.
 func (v *nodeAdmin) failback(ctx context.Context) error {
 	v.Wait = !v.DryRun
 	if err := v.act(ctx); err != nil {
@@ -120,7 +120,7 @@ func (v *nodeAdmin) act(ctx context.Context) error {
 		if n, err := before.FindNode(v.Node); err == nil {
 			v.had = slices.Clone(n.Groups)
 			for _, g := range before.Groups {
-				if n.State != api.NodeUp && drainedFrom(g, n.Name) { // the command is repeated
+				if n.State != api.NodeUp && drainedFrom(g, n.Name) { // An earlier attempt has moved it.
 					v.had = append(v.had, g.Name)
 				}
 			}
@@ -142,7 +142,7 @@ func (v *nodeAdmin) request() api.Request {
 	}
 }
 
-// goal is reached when the node has the state that the verb requested.
+// goal is reached when the node is in the requested state.
 func (v *nodeAdmin) goal(st api.Status) (string, bool, error) {
 	n, err := st.FindNode(v.Node)
 	if err != nil {
@@ -162,7 +162,11 @@ func (v *nodeAdmin) goal(st api.Status) (string, bool, error) {
 		return where, n.State == api.NodePaused || n.State == api.NodeDown, nil
 	}
 	for _, g := range st.Groups {
-		if g.Owner == n.Name && !g.Offline && (g.IsDown(st.At) || !g.IsComplete()) { // whatever other nodes serve
+		if g.Owner != n.Name || g.Offline {
+			continue
+		}
+		// The group must work on this node, even if other nodes also handle its requests.
+		if g.IsDown(st.At) || !g.IsComplete() {
 			return where + ", but " + at(g), false, nil
 		}
 	}
@@ -170,23 +174,25 @@ func (v *nodeAdmin) goal(st api.Status) (string, bool, error) {
 	return where, ready, nil
 }
 
-// standsBy reports that a node votes, and could take each group that it may own.
+// standbyReadiness reports whether a node is up, has its vote and could take over every group that it may
+// own.
 func standsBy(st api.Status, n api.NodeStatus) (where string, ready bool) {
 	where = n.Name + " is " + n.State
 	if n.State != api.NodeUp {
 		return where, false
 	}
-	// It has just joined: a script must not stop the next node yet. A second witness gets no vote.
+	// A script must not stop the next node before this one votes.
 	if st.Quorum.Dynamic && st.Quorum.Pending != "" {
 		return where + ", but " + st.Quorum.Pending, false
 	}
-	if !st.Quorum.Dynamic && !n.Voter && st.Quorum.Voters == st.Quorum.Needed &&
-		!(n.Role == cluster.RoleWitness && witnessVotes(st)) {
+	needsMoreVoters := !st.Quorum.Dynamic && st.Quorum.Voters == st.Quorum.Needed
+	isSecondWitness := n.Role == cluster.RoleWitness && witnessVotes(st) // It never gets a vote.
+	if needsMoreVoters && !n.Voter && !isSecondWitness {
 		return where + ", but has no vote yet", false
 	}
 	for _, g := range st.Groups {
 		for _, s := range g.Standbys {
-			if s.Node == n.Name && !s.Ready && !g.Offline && s.Why != cluster.AntiAffine {
+			if s.Node == n.Name && shouldBecomeReady(g, s) {
 				return fmt.Sprintf("%s, but not ready to take %s: %s", where, g.Name, s.Why), false
 			}
 		}
@@ -197,7 +203,13 @@ func standsBy(st api.Status, n api.NodeStatus) (where string, ready bool) {
 	return where + " and ready", true
 }
 
-// elsewhere is reached when what a drained node owned serves again. A node that is lost meanwhile owns nothing either.
+// shouldBecomeReady reports whether a standby is not ready although it is expected to be.
+func shouldBecomeReady(g api.GroupStatus, s api.StandbyStatus) bool {
+	return !s.Ready && !g.Offline && s.Why != cluster.AntiAffine
+}
+
+// drainedGroupsOnline is the last part of the drain goal: the node's groups must be online again. Owning
+// nothing is not enough, because that is also true of a node that failed during the drain.
 func (v *nodeAdmin) elsewhere(st api.Status, n api.NodeStatus) (string, bool, error) {
 	where := n.Name + " is drained"
 	if n.State == api.NodeDown {
@@ -214,7 +226,7 @@ func (v *nodeAdmin) elsewhere(st api.Status, n api.NodeStatus) (string, bool, er
 			return where + ", but " + at(g), false, nil
 		}
 	}
-	if st.ShutdownLosesQuorum(n.Name) { // also where a voter was lost during the drain
+	if st.ShutdownLosesQuorum(n.Name) { // Another voter may have failed during the drain.
 		where += voteNeeded
 	}
 	return where, true, nil
@@ -222,12 +234,12 @@ func (v *nodeAdmin) elsewhere(st api.Status, n api.NodeStatus) (string, bool, er
 
 const voteNeeded = ", but must not be stopped: the others need its vote"
 
-// drainedFrom reports whether a drain has moved the group off a node, and nothing has moved it since.
+// wasDrainedFrom reports whether the group's last move was caused by draining node.
 func drainedFrom(g api.GroupStatus, node string) bool {
 	return g.Move != nil && g.Move.From == node && g.Move.Reason.Rule == cluster.RuleDrain
 }
 
-// drained reports that a node has neither groups nor open connections of groups.
+// drainProgress reports whether the node has neither groups nor draining connections left.
 func drained(st api.Status, n api.NodeStatus) (where string, done bool) {
 	for _, g := range st.Groups {
 		why := ""

@@ -1,9 +1,7 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
-	"net"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -13,37 +11,15 @@ import (
 	"hacluster/internal/api/apitest"
 )
 
-// pipes is a listener in memory, behind which the time of synctest can pass.
-type pipes chan net.Conn
-
-func (p pipes) Addr() net.Addr { return &net.UnixAddr{} }
-func (p pipes) Close() error   { close(p); return nil }
-
-func (p pipes) Accept() (net.Conn, error) {
-	if c, ok := <-p; ok {
-		return c, nil
-	}
-	return nil, net.ErrClosed
-}
-
-func (p pipes) dial(context.Context) (net.Conn, error) {
-	near, far := net.Pipe()
-	p <- far
-	return near, nil
-}
-
 func TestADrainIsWaitedForAsLongAsItsClientsMayFinish(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const finish = 30 * time.Minute
-		w := tomcats() // in which the drain never ends
+		w := tomcats() // The drain never finishes.
 		w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) { return api.Reply{Finish: finish}, nil }
-		srv, l := api.NewServer(w, api.Options{Node: "n1"}).HTTP(), make(pipes)
-		srv.ConnContext = apitest.AdminConnContext
-		go srv.Serve(l)
-		defer srv.Close()
-		d, begun := lone(), time.Now()
+		d := newPipeFixture(t, w)
 		e := d.env()
-		e.client, e.Poll = api.NewClient("n1", l.dial), time.Minute
+		e.Poll = time.Minute
+		begun := time.Now()
 		code := e.run(t.Context(), strings.Fields("node drain n1 --wait --drain-timeout 1m"))
 		if took := time.Since(begun); code == exitOK || took != defaultWait+time.Minute+finish {
 			t.Errorf("exit code %d after %s: %s", code, took, d.Err)
@@ -51,7 +27,7 @@ func TestADrainIsWaitedForAsLongAsItsClientsMayFinish(t *testing.T) {
 	})
 }
 
-// A script stops the node next, and reads no progress.
+// A script stops the node next and does not read the progress text.
 func TestAScriptIsWarnedThatTheVoteOfADrainedNodeHasBecomeNeeded(t *testing.T) {
 	for alive, want := range map[int]int{3: 0, 2: 1} {
 		d := sit(t, &staged{Backend: tomcats(), stages: []func(*api.Status){func(s *api.Status) {
@@ -68,7 +44,7 @@ func TestAScriptIsWarnedThatTheVoteOfADrainedNodeHasBecomeNeeded(t *testing.T) {
 	}
 }
 
-// A script goes on with the next node then.
+// A script would otherwise continue with the next node.
 func TestAnOwnerThatDoesNotServeIsNotReady(t *testing.T) {
 	st, err := tomcats().Status(t.Context())
 	if err != nil {

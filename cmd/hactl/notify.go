@@ -27,7 +27,7 @@ func notifyCommand(e *env) *cli.Command {
 		}}
 }
 
-// notify sends a test message to a receiver, or to all.
+// sendTestNotification sends a test notification to a receiver, or to all if receiver is empty.
 func (e *env) notify(ctx context.Context, receiver string) error {
 	reply, err := e.writeWithin(ctx, notifyTimeout,
 		api.NotifyTestRequest{Receiver: receiver})
@@ -41,11 +41,7 @@ func (e *env) notify(ctx context.Context, receiver string) error {
 	} else {
 		t := table{head: []string{"RECEIVER", "TAKEN", "ANSWER"}}
 		for _, a := range reply.Notified {
-			taken := "yes"
-			if a.Fault != "" {
-				taken = "no"
-			}
-			t.add(a.Receiver, taken, cmp.Or(a.Fault, a.Answer))
+			t.add(a.Receiver, yesNo(a.Fault == ""), cmp.Or(a.Fault, a.Answer))
 		}
 		e.render(t)
 		e.printf("\n%s\n", reply.Message)

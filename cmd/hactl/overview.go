@@ -10,15 +10,15 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// What `hactl status` shows of a large cluster without --all, so that it fits a screen.
+// These limits keep `hactl status` on one screen unless --all is given.
 const (
-	mostGroups   = 12 // rows of groups; with no more than these, everything is shown
-	mostWarnings = 5  // and as many notes
-	mostNames    = 3  // groups and nodes named in one line
+	mostGroups   = 12 // Nothing is omitted for clusters with up to this many groups.
+	mostWarnings = 5  // It also limits notes.
+	mostNames    = 3  // Names per line.
 )
 
-// overview keeps the groups that need somebody's attention most, and of their resources those with a fault. told are
-// the notes to show. rest says what was left out; it is empty when the status is shown whole.
+// condenseStatus reduces the status of a large cluster to the most urgent groups and their failing resources.
+// It also returns the notes to show, and a summary of what was omitted, if anything.
 func overview(st api.Status, all bool) (shown api.Status, told []note, rest string) {
 	if all || len(st.Groups) <= mostGroups {
 		return st, notes(st.Groups), ""
@@ -28,20 +28,7 @@ func overview(st api.Status, all bool) (shown api.Status, told []note, rest stri
 	told = notes(groups)
 	hidden := max(0, len(told)-mostWarnings)
 	told = told[:len(told)-hidden]
-	states := map[string]int{}
-	for _, g := range groups[mostGroups:] {
-		states[g.State]++
-	}
-	var counts []string
-	for state, n := range states {
-		counts = append(counts, fmt.Sprintf("%d %s", n, state))
-	}
-	slices.Sort(counts)
-	rest = fmt.Sprintf("%d more groups (%s)", len(groups)-mostGroups, strings.Join(counts, ", "))
-	if hidden > 0 {
-		rest += " and " + count(hidden, "more note")
-	}
-	rest += ": `hactl status --all` shows them"
+	rest = describeOmitted(groups[mostGroups:], hidden)
 	st.Groups = groups[:mostGroups]
 	for i, g := range st.Groups {
 		st.Groups[i].Resources = slices.DeleteFunc(slices.Clone(g.Resources), func(r api.ResourceStatus) bool {
@@ -60,7 +47,24 @@ func overview(st api.Status, all bool) (shown api.Status, told []note, rest stri
 	return st, told, rest
 }
 
-// urgency is the place of a group in the overview: the lowest first.
+func describeOmitted(groups []api.GroupStatus, noteCount int) string {
+	states := map[string]int{}
+	for _, g := range groups {
+		states[g.State]++
+	}
+	var counts []string
+	for state, n := range states {
+		counts = append(counts, fmt.Sprintf("%d %s", n, state))
+	}
+	slices.Sort(counts)
+	summary := fmt.Sprintf("%d more groups (%s)", len(groups), strings.Join(counts, ", "))
+	if noteCount > 0 {
+		summary += " and " + count(noteCount, "more note")
+	}
+	return summary + ": `hactl status --all` shows them"
+}
+
+// urgencyRank returns the sort key of a group. Lower ranks are more urgent.
 func urgency(g api.GroupStatus, st api.Status) int {
 	switch {
 	case g.IsDown(st.At):
@@ -81,13 +85,13 @@ func troubled(r api.ResourceStatus) bool {
 	return r.State != cluster.StateOnline || r.IsFailing()
 }
 
-// note is a text that holds for these groups.
+// groupNote is a note and the groups that it applies to.
 type note struct {
 	Text   string
 	Groups []string
 }
 
-// notes returns the notes of all groups, each text once.
+// mergeNotes returns the distinct notes of the groups.
 func notes(groups []api.GroupStatus) []note {
 	var all []note
 	at := map[string]int{}
@@ -105,7 +109,7 @@ func notes(groups []api.GroupStatus) []note {
 	return all
 }
 
-// firstNames lists the first names, and how many there are besides.
+// abbreviateNames joins the first few names and counts the rest.
 func firstNames(all []string) string {
 	if more := len(all) - mostNames; more > 1 {
 		return fmt.Sprintf("%s and %d more", strings.Join(all[:mostNames], ", "), more)

@@ -23,7 +23,7 @@ func TestMomentsToCome(t *testing.T) {
 	}
 }
 
-// What a user writes as local time reaches the cluster as an instant, and comes back as local time.
+// Times are entered and shown in the user's time zone.
 func TestAMoveIsPlanned(t *testing.T) {
 	w := tomcats()
 	w.OnWrite = func(_ *apitest.Backend, wr api.Request) (api.Reply, error) {
@@ -42,7 +42,7 @@ func TestAMoveIsPlanned(t *testing.T) {
 	if wr := w.Writes()[0].(api.MoveRequest); wr.Node != "n2" || !wr.At.Equal(at) || !wr.Pin.Equal(at.Add(time.Hour)) {
 		t.Errorf("written: %+v", wr)
 	}
-	e = d.env() // at 03:00, and then until 06:00 of that night
+	e = d.env() // The time of day in --pin-until is relative to --at.
 	e.Now, e.Zone = time.Now, time.FixedZone("", 0)
 	now := time.Now().UTC()
 	hour := func(after time.Duration) string { return now.Add(after).Format("15:04") }

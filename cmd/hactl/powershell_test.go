@@ -3,9 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -14,11 +12,10 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// cmdlets are the functions of the PowerShell module HaCluster, with the verbs that they run. A switch of the function
-// may choose another verb.
+// cmdlets maps the functions of the PowerShell module HaCluster to hactl commands.
 var cmdlets = []struct {
 	name, verb string
-	instead    map[string]string // switch -> verb
+	instead    map[string]string // Switches that select another command.
 }{
 	{name: "Get-HaCluster", verb: "status"},
 	{name: "Test-HaCluster", verb: "validate"},
@@ -47,7 +44,7 @@ var cmdlets = []struct {
 	{name: "Set-HaConfiguration", verb: "apply"},
 }
 
-// notInModule are the verbs that set a machine up, try it, ask questions, write a file, print no JSON, or are for
+// notInModule lists the commands that set up or test a machine, prompt, write a file, print no JSON or need
 // Linux.
 var notInModule = []string{"config show", "config export", "config history", "config diff", "config rollback",
 	"bundle", "init", "token", "join", "quorum force", "keys rotate", "node rejoin",
@@ -95,7 +92,7 @@ function Invoke-Hactl([string[]] $Command, [System.Collections.IDictionary] $Giv
 }
 `
 
-// module writes the functions.
+// generateModule returns the source of the PowerShell functions.
 func module(t *testing.T) string {
 	t.Helper()
 	b := strings.Builder{}
@@ -125,7 +122,7 @@ func writeFunction(b *strings.Builder, name string, verb *cli.Command, flags []c
 	fmt.Fprintf(b, "\nfunction %s {\n    <#\n    .SYNOPSIS\n    %s\n", name, plainText(verb.Usage))
 	var params, options []string
 	if verb.ArgsUsage != "" {
-		arg, must := strings.Fields(verb.ArgsUsage)[0], "Mandatory, " // what may follow is an option as well
+		arg, must := strings.Fields(verb.ArgsUsage)[0], "Mandatory, " // Further arguments also exist as flags.
 		if name, optional := strings.CutPrefix(arg, "["); optional {
 			arg, must = strings.TrimSuffix(name, "]"), ""
 		}
@@ -148,19 +145,19 @@ func writeFunction(b *strings.Builder, name string, verb *cli.Command, flags []c
 		param := camel(long)
 		switch f.(type) {
 		case *cli.BoolFlag:
-			if long == "dry-run" { // -WhatIf
+			if long == "dry-run" { // It maps to -WhatIf.
 				try = "SupportsShouldProcess"
 				choice += "        if ($WhatIfPreference) { $command += '--dry-run' }\n" +
 					"        elseif (-not $PSCmdlet.ShouldProcess(\"hactl $command\")) { return }\n"
 				continue
 			}
 			if long == "follow" || long == "watch" {
-				continue // they never end
+				continue // These flags make the command run forever.
 			}
 			params = append(params, "[switch] $"+param)
 		default:
 			piped := ""
-			if long == "node" && verb.ArgsUsage != "" { // a resource of Get-HaResource is that of one node
+			if long == "node" && verb.ArgsUsage != "" { // Each result of Get-HaResource belongs to one node.
 				piped = "[Parameter(ValueFromPipelineByPropertyName)] "
 			}
 			params = append(params, piped+"[string] $"+param)
@@ -175,7 +172,7 @@ func writeFunction(b *strings.Builder, name string, verb *cli.Command, flags []c
 		try, strings.Join(params, ",\n        "), words, choice, strings.Join(options, "\n            "))
 }
 
-// camel makes a parameter's name: drain-timeout is DrainTimeout.
+// parameterName converts a flag name such as drain-timeout to DrainTimeout.
 func camel(name string) string {
 	var b strings.Builder
 	for word := range strings.SplitSeq(name, "-") {
@@ -201,7 +198,6 @@ func findVerb(t *testing.T, path string) *cli.Command {
 	return found
 }
 
-// The module for PowerShell has every verb, and says what hactl says.
 func TestThePowerShellModuleIsOfTheseVerbs(t *testing.T) {
 	var known []string
 	for _, f := range cmdlets {
@@ -231,42 +227,5 @@ func TestThePowerShellModuleIsOfTheseVerbs(t *testing.T) {
 	}
 	if got, err := os.ReadFile(file); err != nil || string(got) != want {
 		t.Errorf("%s is not up to date: go test ./cmd/hactl -rewrite (%v)", file, err)
-	}
-}
-
-// TestThePowerShellModuleRuns has PowerShell call a program in the place of hactl, which notes its arguments.
-func TestThePowerShellModuleRuns(t *testing.T) {
-	if _, err := exec.LookPath("pwsh"); err != nil || runtime.GOOS == "windows" {
-		t.Skip("needs pwsh, on Linux")
-	}
-	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "hactl"), []byte(`#!/bin/sh
-shift 2; echo "$*" >>"$0.calls"
-case $* in
-  "resource list") printf '[\n  {"name": "tomcat", "node": "n2"}\n]\n' ;;
-  events) printf '{"seq": 1}\n{"seq": 2}\n' ;;
-  "node drain n9") echo '{"error":{"message":"no such node"}}' >&2; exit 1 ;;
-esac
-`), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
-	out, err := exec.CommandContext(t.Context(), "pwsh", "-NoProfile", "-NonInteractive", "-Command", `
-		$ErrorActionPreference = 'Stop'
-		Import-Module ../../examples/powershell/HaCluster
-		Get-HaResource | Stop-HaResource
-		Move-HaGroup web -To n2 -WhatIf
-		(Get-HaEvent).seq -join ','
-		try { Suspend-HaNode n9 -Drain; 'goes on' } catch { "$_".Trim() }
-		try { Stop-HaGroup web -Confirm } catch { 'asks' }
-		$WhatIfPreference = $true
-		Stop-HaGroup web`).CombinedOutput()
-	if want := "1,2\nno such node.\nasks\n"; err != nil || string(out) != want {
-		t.Errorf("it prints %q (%v), want %q", out, err, want)
-	}
-	const want = "resource list\nresource offline tomcat --node=n2\ngroup move web --dry-run --to=n2\nevents\n" +
-		"node drain n9\ngroup offline web --dry-run\n"
-	if calls, _ := os.ReadFile(filepath.Join(dir, "hactl.calls")); string(calls) != want {
-		t.Errorf("it calls\n%s\nwant\n%s", calls, want)
 	}
 }

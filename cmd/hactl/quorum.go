@@ -22,12 +22,13 @@ import (
 	"hacluster/raft"
 )
 
-// forceVerb is `hactl quorum force`: the majority is permanently lost, and this node continues alone.
+// forceQuorumCmd implements `hactl quorum force`, which makes this node the only voter after quorum is lost
+// permanently.
 type forceVerb struct {
 	*env
-	Lost   []string // names of the nodes that are gone; empty: ask
-	Sure   bool     // answer every question with yes
-	Behind bool     // although another survivor has a newer log
+	Lost   []string // The lost nodes. If it is empty, the user is prompted.
+	Sure   bool     // Skip all confirmations.
+	Behind bool     // Proceed even if this node's log may not be the latest.
 }
 
 func quorumCommand(e *env) *cli.Command {
@@ -49,11 +50,6 @@ func quorumCommand(e *env) *cli.Command {
 	}}
 }
 
-func names(list string) []string {
-	return slices.Compact(
-		slices.Sorted(slices.Values(strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' }))))
-}
-
 func (v *forceVerb) run(ctx context.Context) error {
 	var r remains
 	var keep string
@@ -73,7 +69,7 @@ func (v *forceVerb) run(ctx context.Context) error {
 	return v.next(ctx, r, keep, started)
 }
 
-// approve checks that the quorum must be forced on this node, and has the administrator confirm it.
+// checkAndConfirm verifies that forcing quorum on this node is necessary, and has the user confirm it.
 func (v *forceVerb) approve(ctx context.Context, r remains) error {
 	switch {
 	case r.storeErr != nil:
@@ -96,6 +92,23 @@ func (v *forceVerb) approve(ctx context.Context, r remains) error {
 		return err
 	}
 	ask := v.asker()
+	if err := v.determineLostNodes(ctx, ask, r, others); err != nil {
+		return err
+	}
+	if err := v.checkLost(r, others); err != nil {
+		return err
+	}
+	if err := v.newest(r, others); err != nil {
+		return err
+	}
+	if voter := r.followsOnlyVoter(); voter != "" {
+		return v.confirmPoweredOff(ctx, ask, voter)
+	}
+	return v.confirm(ctx, ask, r)
+}
+
+// determineLostNodes fills in Lost if --lost was not given. It prompts unless the only voter is lost.
+func (v *forceVerb) determineLostNodes(ctx context.Context, ask *asker, r remains, others []heard) error {
 	if voter := r.followsOnlyVoter(); voter != "" && len(v.Lost) == 0 {
 		for _, h := range others {
 			if h.Name == voter || h.Status == nil {
@@ -110,28 +123,10 @@ func (v *forceVerb) approve(ctx context.Context, r remains) error {
 		}
 		v.Lost = names(text)
 	}
-	if err := v.checkLost(r, others); err != nil {
-		return err
-	}
-	if err := v.newest(r, others); err != nil {
-		return err
-	}
-	if voter := r.followsOnlyVoter(); voter != "" {
-		return v.confirmPoweredOff(ctx, ask, voter)
-	}
-	return v.confirm(ctx, ask, r)
+	return nil
 }
 
-// followsOnlyVoter returns the other member if dynamic quorum has made it the only voter, and "" otherwise.
-func (r remains) followsOnlyVoter() string {
-	voters := slices.DeleteFunc(slices.Clone(r.found.Servers), func(s raft.Server) bool { return !s.Voter })
-	if len(voters) != 1 || r.votes() || !r.found.State.UsesDynamicQuorum() {
-		return ""
-	}
-	return voters[0].Name
-}
-
-// confirmPoweredOff is the one question after a crash of the only voter.
+// confirmPoweredOff asks the single question that is needed after the only voter has crashed.
 func (v *forceVerb) confirmPoweredOff(ctx context.Context, ask *asker, voter string) error {
 	if !v.JSON {
 		v.printf("%s\n", wrap(fmt.Sprintf("Warning: This node cannot tell whether %s is off or only unreachable. Only your "+
@@ -150,22 +145,20 @@ func (v *forceVerb) show(r remains, others []heard) {
 	v.item("Cluster", r.id.Cluster+", as node "+r.id.Name+" knows it")
 	v.printf("\n")
 	t := table{head: []string{"NODE", "VOTE", "HERE", "LOG"}}
-	t.add(r.id.Name, map[bool]string{true: "yes", false: "no"}[r.votes()], "this node", sayPosition(r.found.Position))
+	t.add(r.id.Name, yesNo(r.votes()), "this node", sayPosition(r.found.Position))
 	for _, h := range others {
-		vote, here, at := "no", "does not answer", ""
-		if h.Voter {
-			vote = "yes"
-		}
+		here := "does not answer"
 		if h.At != "" {
 			here = "something answers"
 		}
 		if h.Status != nil {
 			here = "answers"
 		}
+		at := ""
 		if p, ok := h.position(); ok {
 			at = sayPosition(p)
 		}
-		t.add(h.Name, vote, here, at)
+		t.add(h.Name, yesNo(h.Voter), here, at)
 	}
 	v.render(t)
 	if n := len(r.found.State.Events); n > 0 {
@@ -180,7 +173,7 @@ func sayPosition(p raft.Position) string {
 	return fmt.Sprintf("entry %d of term %d, %d applied", p.Index, p.Term, p.Applied)
 }
 
-// current refuses a node whose state is old, or may be.
+// checkStateIsCurrent rejects a node whose copy of the cluster state may be stale.
 func (v *forceVerb) current(r remains) error {
 	switch {
 	case r.found.State.Nodes[r.id.Name].ID != r.id.NodeID:
@@ -192,11 +185,7 @@ func (v *forceVerb) current(r remains) error {
 	return nil
 }
 
-func (r remains) votes() bool {
-	return slices.Contains(r.found.Servers, raft.Server{Name: r.id.Name, Voter: true})
-}
-
-// needed refuses where a majority may still be possible without force.
+// checkQuorumIsLost returns an error if the cluster has quorum, or would have it once this node starts.
 func (v *forceVerb) needed(r remains, others []heard) error {
 	voters, alive := 0, 0
 	if r.votes() {
@@ -223,7 +212,7 @@ func (v *forceVerb) needed(r remains, others []heard) error {
 	return nil
 }
 
-// checkLost compares the administrator's statement with the answers of the nodes.
+// checkLostNodes verifies that the nodes that are declared lost are unreachable, and that all others respond.
 func (v *forceVerb) checkLost(r remains, others []heard) error {
 	for _, name := range v.Lost {
 		i := slices.IndexFunc(others, func(h heard) bool { return h.Name == name })
@@ -248,7 +237,7 @@ func (v *forceVerb) checkLost(r remains, others []heard) error {
 	return nil
 }
 
-// newest refuses when another survivor has a newer log.
+// checkLogIsLatest returns an error if another survivor has a newer log, unless the user accepts that.
 func (v *forceVerb) newest(r remains, others []heard) error {
 	best, at := r.id.Name, r.found.Position
 	for _, h := range others {
@@ -276,7 +265,7 @@ func (v *forceVerb) newest(r remains, others []heard) error {
 		"%s knows more (%s) than this node (%s)", best, sayPosition(at), sayPosition(r.found.Position))
 }
 
-// confirm asks the administrator to confirm the conditions.
+// confirmRisks has the user confirm the conditions that hactl cannot verify.
 func (v *forceVerb) confirm(ctx context.Context, ask *asker, r remains) error {
 	if v.Sure {
 		return nil
@@ -314,7 +303,8 @@ func (v *forceVerb) confirm(ctx context.Context, ask *asker, r remains) error {
 	return nil
 }
 
-// force changes the files. The identity comes first, so that an interrupted run leaves a node that refuses to start.
+// rewriteState makes this node the only voter of a new incarnation of the cluster, and returns the backup
+// directory. It writes the identity first, so that an interrupted run leaves a node that refuses to start.
 func (v *forceVerb) force(r remains) (keep string, err error) {
 	keep = filepath.Join(r.node.DataDir, "before-force-"+v.Now().Format("20060102-150405"))
 	next := r.id
@@ -329,7 +319,7 @@ func (v *forceVerb) force(r remains) (keep string, err error) {
 			Rule: cluster.RuleQuorumForce, Text: fmt.Sprintf("an administrator let %s go on alone: the majority is lost for "+
 				"good", r.id.Name), Evidence: evidence},
 	}
-	// The agent would wait for that entry (raft.Config.Admitted), and nobody is left to send it.
+	// Otherwise the agent would wait for the log entry at that index, which no node can send anymore.
 	if kept, err := identity.LoadPeers(r.node.DataDir); err == nil && kept.Index > r.found.State.Index {
 		kept.Index = r.found.State.Index
 		if err := identity.SavePeers(r.node.DataDir, kept); err != nil {
@@ -340,9 +330,10 @@ func (v *forceVerb) force(r remains) (keep string, err error) {
 		return "", err
 	}
 	if err := raft.Recover(r.node.DataDir, keep, r.id.Name, last); err != nil {
-		found, lerr := raft.Look(r.node.DataDir)
-		// nothing has been changed yet; had may have been started while the questions were open
-		if errors.Is(err, raft.ErrInUse) || lerr == nil && found.State.Incarnation == r.id.Incarnation {
+		found, readErr := raft.Look(r.node.DataDir)
+		// Restore the identity if the store is unchanged. had may have been started during the prompts.
+		unchanged := readErr == nil && found.State.Incarnation == r.id.Incarnation
+		if unchanged || errors.Is(err, raft.ErrInUse) {
 			err = errors.Join(err, identity.Save(r.node.DataDir, r.id))
 		}
 		return "", err
@@ -350,14 +341,15 @@ func (v *forceVerb) force(r remains) (keep string, err error) {
 	return keep, nil
 }
 
-// forced is the output of `quorum force` with -o json.
+// forceQuorumResult is the JSON output of `quorum force`.
 type forced struct {
 	Cluster string   `json:"cluster"`
 	Node    string   `json:"node"`
 	Lost    []string `json:"lost"`
-	Rejoin  []string `json:"rejoin"` // every other node: its certificate is refused from now on
-	Kept    string   `json:"kept"`   // directory with the previous state
-	// by node, the token for `hactl node rejoin`; only if this command has started the agent
+	Rejoin  []string `json:"rejoin"` // All other nodes. Their certificates are now invalid.
+	Kept    string   `json:"kept"`   // The directory with the previous state.
+	// Tokens holds each node's token for `hactl node rejoin`. It is set only if the command started the
+	// agent.
 	Tokens map[string]string `json:"tokens,omitempty"`
 }
 
@@ -370,7 +362,7 @@ func (v *forceVerb) rejoinTokens(ctx context.Context, nodes []string) map[string
 	for _, name := range nodes {
 		w := api.TokenRequest{Rejoin: name, TTL: rejoinDays * 24 * time.Hour}
 		reply, err := ask(ctx, v.env, defaultTimeout, func(c *api.Client, ctx context.Context) (api.Reply, error) {
-			for { // the agent has just started, and must first open its socket and elect itself
+			for { // The agent has just started and must first open its socket and elect itself.
 				reply, err := c.Write(ctx, w)
 				if err == nil || !v.pause(ctx) {
 					return reply, err

@@ -14,7 +14,7 @@ import (
 	"hacluster/raft"
 )
 
-// survivors is what n1 of five finds and hears.
+// fiveNodeSurvivors returns the files of n1 and the reports of its four peers.
 func survivors() (remains, []heard) {
 	r := remains{id: identity.Identity{Cluster: "prod", Name: "n1"},
 		found: raft.Found{Position: raft.Position{Term: 4, Index: 90, Applied: 88}}}
@@ -112,7 +112,7 @@ func TestForceNeedsAStateThatKnowsThisNode(t *testing.T) {
 	}
 }
 
-// The list that a node has kept may be newer than its log, and nobody is left to send the entries in between.
+// The saved peer list may be newer than the log, and no node can send the missing entries anymore.
 func TestAForcedNodeWaitsForNoEntry(t *testing.T) {
 	r := remains{id: identity.Identity{Cluster: "prod", Name: "n1"}}
 	r.node.DataDir = t.TempDir()
@@ -136,7 +136,7 @@ func TestAForcedNodeWaitsForNoEntry(t *testing.T) {
 	}
 }
 
-// A stolen witness has named the sshd of the survivor as its address, and so it never seemed to be gone.
+// A compromised witness could register a survivor's SSH port as its address and so never appear to be lost.
 func TestOnlyItsCertificateShowsThatAWitnessIsThere(t *testing.T) {
 	f := found(t)
 	web := httptest.NewServer(http.NotFoundHandler())

@@ -20,18 +20,17 @@ import (
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/identity"
-	"hacluster/internal/localsock"
 	"hacluster/internal/pki"
 	"hacluster/internal/text"
 	"hacluster/internal/transport"
 	"hacluster/raft"
 )
 
-// rejoinVerb is `hactl node rejoin`: this node lost its store and returns with a new identity.
+// rejoinCmd implements `hactl node rejoin`, which gives this node a new identity and an empty store.
 type rejoinVerb struct {
 	*env
-	Member string    // host:port of any other member; empty: the nodes that this one knows
-	Token  pki.Token // optional: the zero Token proves the old identity by its certificate
+	Member string    // The host:port of a member. The default is all known members.
+	Token  pki.Token // If it is zero, the old certificate is used to request a token.
 	Yes    bool
 }
 
@@ -55,82 +54,6 @@ func rejoinCommand(e *env) *cli.Command {
 			}
 			return v.run(c.Context)
 		}}
-}
-
-// remains is what is left of a node on its disk.
-type remains struct {
-	node     config.Node
-	id       identity.Identity // NodeID is empty when no file contains it
-	cred     *pki.Credentials  // nil: unreadable
-	found    raft.Found
-	storeErr error
-}
-
-// stopped refuses to change the files of a running agent.
-func (e *env) stopped(ctx context.Context, n config.Node) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	if pid := runsFor(e.Config); pid != 0 {
-		return refusef("run `"+text.StopCommand(serviceOf(e.Config))+"` first", "had is running on this node (process %d)", pid)
-	}
-	conn, err := localsock.Dial(ctx, n.Socket)
-	if err != nil {
-		return nil
-	}
-	conn.Close()
-	return refusef("run `"+text.StopCommand(serviceOf(e.Config))+"` first", "had is running on this node")
-}
-
-// look reads what is left of this node; it changes nothing.
-func (e *env) look(ctx context.Context) (remains, error) {
-	n, err := config.LoadNode(e.Config)
-	if err != nil {
-		return remains{}, refusef("name it with --config; a machine without one joins: `hactl join`, in the place of a "+
-			"former node with a token from `hactl token --rejoin NODE`", "this needs the had.toml of the node: %w", err)
-	}
-	r := remains{node: n}
-	if err := checkDataFormat(n.DataDir); err != nil {
-		return r, err
-	}
-	if err := e.stopped(ctx, n); err != nil {
-		return r, err
-	}
-	if r.found, r.storeErr = raft.Look(n.DataDir); errors.Is(r.storeErr, raft.ErrInUse) {
-		return r, refusef("run `"+text.StopCommand(serviceOf(e.Config))+"` first", "had is running on this node: %w", r.storeErr)
-	}
-	r.cred, _ = pki.LoadCredentials(n.TLS.CA, n.TLS.Cert, n.TLS.Key)
-	id, err := identity.Load(n.DataDir)
-	switch {
-	case err == nil && id.Name != n.Name:
-		return r, refusef("set name back", "had.toml names this node %s, its data directory is of node %s", n.Name, id.Name)
-	case err == nil:
-		r.id = id
-	default:
-		r.id = identity.Identity{Name: n.Name, Role: n.Role}
-		if r.cred != nil {
-			c := r.cred.Identity
-			r.id.Cluster, r.id.ClusterID, r.id.NodeID = c.Cluster, c.ClusterID, c.NodeID
-		}
-		if r.storeErr == nil {
-			r.storeErr = err
-		}
-	}
-	return r, nil
-}
-
-// finding describes what is wrong with the store.
-func (r remains) finding() string {
-	switch {
-	case errors.Is(r.storeErr, raft.ErrWiped), errors.Is(r.storeErr, fs.ErrNotExist):
-		return "the replicated state in " + r.node.DataDir + " is gone"
-	case r.storeErr != nil:
-		text := r.storeErr.Error()
-		if i := strings.Index(text, ". Nothing was changed"); i > 0 {
-			text = text[:i]
-		}
-		return strings.TrimPrefix(text, raft.ErrStorage.Error()+": ")
-	}
-	return fmt.Sprintf("the replicated state in %s is intact, up to entry %d", r.node.DataDir, r.found.Index)
 }
 
 // rejoin checks the files of the stopped node, asks for confirmation, and replaces its identity.
@@ -184,7 +107,7 @@ func (v *rejoinVerb) run(ctx context.Context) error {
 		return nil
 	}
 	if v.JSON {
-		return v.printJSON(started{id.Cluster, id.ClusterID, id.Name, id.NodeID, id.Role, v.Config, r.node.DataDir})
+		return v.printJSON(newSetupResult(id, v.Config, r.node.DataDir))
 	}
 	v.printf("\nNode %s of cluster %s has a new identity.\nThe old files are in %s.\n\n"+
 		"Next, here, as %s:\n  %s\n  hactl status\n\n%s\n", id.Name, clean(id.Cluster), aside, text.AdminAccount,
@@ -215,14 +138,14 @@ func (v *rejoinVerb) explain(r remains, aside string, byToken bool) {
 		", nothing is deleted.")
 }
 
-// members returns the addresses to ask.
+// memberAddresses returns the addresses to send the join request to.
 func (v *rejoinVerb) members(r remains) ([]string, error) {
 	if v.Member != "" {
 		return []string{v.Member}, nil
 	}
 	var all []string
 	known := map[string]cluster.NodeState{}
-	if peers, err := identity.LoadPeers(r.node.DataDir); err == nil { // otherwise the argument is enough
+	if peers, err := identity.LoadPeers(r.node.DataDir); err == nil { // The file may be lost too.
 		maps.Copy(known, peers.Nodes)
 	}
 	maps.Copy(known, r.found.State.Nodes)
@@ -259,7 +182,7 @@ func (v *rejoinVerb) replace(ctx context.Context, r remains, members []string,
 	if err := verifyJoined(j, key, id, v.Token.Fingerprint); err != nil {
 		return id, err
 	}
-	if err := v.swap(r.node, aside, secrets{j.CA, j.CAKey, j.Cert, key, j.Gossip}, id,
+	if err := replaceNodeFiles(r.node, aside, keysFromJoin(j, key), id,
 		identity.Peers{Index: j.Index, Nodes: j.Nodes}); err != nil {
 		return id, refusef("fix the cause, run `hactl token --rejoin "+id.Name+
 			"` on another node, then this again with --token",
@@ -268,28 +191,32 @@ func (v *rejoinVerb) replace(ctx context.Context, r remains, members []string,
 	return id, nil
 }
 
-// hangsUpFor is how long a member may not listen to this machine; see wire.HangsUp.
+// blockDuration is slightly longer than members block a machine whose certificate they have rejected
+// repeatedly.
 const hangsUpFor = 65 * time.Second
 
-// ask tries the members in turn until one answers. While there is no leader, as after a restart, it waits. It also
-// waits while they hang up: the agent of a removed node was refused again and again until it was stopped for this.
+// joinWithRetry sends the join request, and retries while there is no leader or while the members block this
+// machine. They do so after the agent of a removed node has kept trying to connect.
 func (v *rejoinVerb) ask(ctx context.Context, r remains, members []string, want api.JoinRequest) (api.JoinResponse, error) {
-	begun, said := time.Now(), v.JSON
-	for tries := 0; ; {
+	const maxRetries = 10
+	begun := time.Now()
+	said := false
+	tries := 0
+	for {
 		once, cancel := v.bounded(ctx, 3*defaultTimeout)
 		j, err := v.askOnce(once, r, members, want)
 		cancel()
 		var e *api.Error
 		switch {
-		case err == nil || !errors.As(err, &e):
+		case !errors.As(err, &e):
 			return j, err
 		case strings.Contains(e.Message, transport.LockedOutText) && time.Since(begun) < hangsUpFor:
-			if !said {
+			if !said && !v.JSON {
 				v.progress("the other nodes do not listen to this machine for up to a minute, because they had to refuse its " +
 					"agent often: waiting")
 				said = true
 			}
-		case e.Code != api.CodeNoQuorum && !e.Untried || tries == 10:
+		case e.Code != api.CodeNoQuorum && !e.Untried, tries == maxRetries:
 			return j, err
 		default:
 			tries++
@@ -300,8 +227,8 @@ func (v *rejoinVerb) ask(ctx context.Context, r remains, members []string, want 
 	}
 }
 
-// askOnce works in two steps, so that the old certificate is refused only when it is no longer needed: with it the
-// node gets a token for itself, and with the token the new identity.
+// tryMembers sends the join request to the first reachable member. Without a token, it first requests one
+// with the old certificate, which stays valid until the token is used.
 func (v *rejoinVerb) askOnce(ctx context.Context, r remains, members []string,
 	want api.JoinRequest) (j api.JoinResponse, err error) {
 	for _, addr := range members {
@@ -316,7 +243,7 @@ func (v *rejoinVerb) askOnce(ctx context.Context, r remains, members []string,
 		}
 		var e *api.Error
 		switch {
-		case err == nil || !errors.As(err, &e):
+		case !errors.As(err, &e):
 			return j, err
 		case e.Code == api.CodeUnauthorized && v.Token.ID == "":
 			e.Hint = "the cluster no longer accepts the old certificate: run `hactl token --rejoin " + r.id.Name +
@@ -330,7 +257,7 @@ func (v *rejoinVerb) askOnce(ctx context.Context, r remains, members []string,
 	return j, err
 }
 
-// ownToken gets a token for this node with its old certificate.
+// requestToken uses the old certificate to obtain a rejoin token, and stores it in the command.
 func (v *rejoinVerb) ownToken(ctx context.Context, r remains, addr string) error {
 	client := dialMember(r.cred, addr)
 	defer client.Close()
@@ -350,8 +277,9 @@ func (v *rejoinVerb) ownToken(ctx context.Context, r remains, addr string) error
 	return nil
 }
 
-// swap changes the files. Meanwhile there is no identity, and had refuses to start.
-func (v *rejoinVerb) swap(n config.Node, aside string, s secrets, id identity.Identity, nodes identity.Peers) error {
+// replaceNodeFiles moves the old files to backupDir and writes the new ones. The identity is removed first
+// and written last, so had refuses to start in between.
+func replaceNodeFiles(n config.Node, aside string, s secrets, id identity.Identity, nodes identity.Peers) error {
 	old, err := raft.Files(n.DataDir)
 	if err != nil {
 		return err
@@ -382,12 +310,4 @@ func (v *rejoinVerb) swap(n config.Node, aside string, s secrets, id identity.Id
 		return err
 	}
 	return identity.Save(n.DataDir, id)
-}
-
-// serviceOf is the service of the agent that reads a had.toml. A machine with several witnesses has one for each.
-func serviceOf(file string) string {
-	if _, name, ok := strings.Cut(filepath.Dir(file), "@"); ok && file == config.InstanceFile(name) {
-		return "had@" + name
-	}
-	return "had"
 }

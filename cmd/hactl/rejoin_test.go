@@ -18,7 +18,7 @@ import (
 	"hacluster/internal/text"
 )
 
-// broken is a joined node whose store is damaged, and the founder that still runs.
+// newDamagedNode returns a running first node and a joined node whose store is damaged.
 func broken(t *testing.T) (*founder, machine, *desk) {
 	t.Helper()
 	f := found(t)
@@ -42,25 +42,24 @@ func broken(t *testing.T) (*founder, machine, *desk) {
 	return f, m, d
 }
 
-// answers runs hactl with a person who types.
+// hactlWithInput runs hactl interactively with the given input.
 func (d *desk) answers(t *testing.T, typed string, args ...string) int {
 	e := d.env()
 	e.In, e.Asks = strings.NewReader(typed), true
 	return e.run(bounded(t), args)
 }
 
-// The others do not listen for a while to a machine whose agent they had to refuse again and again, as that of a
-// removed node. Who follows the advice of `hactl status` there must not have to guess that.
+// Members temporarily block a machine whose certificate they keep rejecting, such as that of a removed node.
 func TestARejoinWaitsUntilTheOthersListenAgain(t *testing.T) {
 	f, m, d := broken(t)
-	door, err := net.Listen("tcp", "127.0.0.1:0")
+	proxy, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { door.Close() })
+	t.Cleanup(func() { proxy.Close() })
 	go func() {
 		for n := 0; ; n++ {
-			near, err := door.Accept()
+			near, err := proxy.Accept()
 			if err != nil {
 				return
 			}
@@ -78,7 +77,7 @@ func TestARejoinWaitsUntilTheOthersListenAgain(t *testing.T) {
 		}
 	}()
 	if code := d.hactl(bounded(t), "--config", m.path("etc/had.toml"), "node", "rejoin", "--yes", "--token",
-		f.token.String(), door.Addr().String()); code != 0 || !strings.Contains(d.Err.String(), "do not listen") {
+		f.token.String(), proxy.Addr().String()); code != 0 || !strings.Contains(d.Err.String(), "do not listen") {
 		t.Errorf("%d %s", code, d.Err)
 	}
 }
@@ -186,7 +185,7 @@ func TestARejoinThatIsNotWantedChangesNothing(t *testing.T) {
 	}
 }
 
-// Who follows the advice must not stop the agent of another cluster.
+// A hint must not make the user stop the agent of another cluster.
 func TestAnInstanceIsAdvisedItsOwnService(t *testing.T) {
 	for instance, want := range map[string]string{"": "had", "shop": "had@shop"} {
 		if got := serviceOf(config.InstanceFile(instance)); got != want {

@@ -17,8 +17,8 @@ import (
 	"hacluster/internal/transport"
 )
 
-// remote returns a client for the agent at addr over mutual TLS, with the certificates that had.toml names. Any
-// member may answer, because the user need not know which node has the address today.
+// remoteClient returns a mutual TLS client for the member at addr. It authenticates with --cert or else with
+// this node's certificate. It accepts any member, because the user may not know which node has the address.
 func (e *env) remote(addr string) (*api.Client, error) {
 	if e.Cert != "" {
 		return e.asUser(withPort(addr, config.DefaultNode().Port))
@@ -36,7 +36,7 @@ func (e *env) remote(addr string) (*api.Client, error) {
 	return dialMember(cred, withPort(addr, n.Port)), nil
 }
 
-// asUser returns a client for the agent at an address, with the certificate of a user.
+// userClient returns a client that authenticates with the user certificate in --cert.
 func (e *env) asUser(addr string) (*api.Client, error) {
 	text, err := os.ReadFile(e.Cert)
 	if err != nil {
@@ -49,19 +49,20 @@ func (e *env) asUser(addr string) (*api.Client, error) {
 	return dial(membersOnly(cfg), addr), nil
 }
 
-// dialMember returns a client for the member of the cluster that answers at the address, whichever it is.
+// memberClient returns a client that accepts any member at addr, but no witness.
 func dialMember(cred *pki.Credentials, addr string) *api.Client {
 	return dial(membersOnly(asNode(cred)), addr)
 }
 
-// longestWord bounds what is shown of a witness's words, in bytes.
+// maxUntrustedText limits the length of text from a witness that is shown, in bytes.
 const longestWord = 500
 
-// dialNode is dialMember for questions about the node that answers, which may be a witness.
+// anyNodeClient is like memberClient but also accepts a witness. Use it only to query a node about itself.
 func dialNode(cred *pki.Credentials, addr string) *api.Client { return dial(asNode(cred), addr) }
 
-// membersOnly has cfg refuse a witness. Who has stolen one can answer at any address, and administrators act on
-// answers: they apply the configuration that was shown, and go on with the command of a rolling run.
+// rejectWitness makes cfg reject the certificate of a witness. An attacker with a witness's key could respond
+// at any address, and administrators act on responses: they apply the configuration that was shown, or run
+// the command of a rolling run.
 func membersOnly(cfg *tls.Config) *tls.Config {
 	ofCluster := cfg.VerifyConnection
 	cfg.VerifyConnection = func(cs tls.ConnectionState) error {
@@ -76,7 +77,7 @@ func membersOnly(cfg *tls.Config) *tls.Config {
 	return cfg
 }
 
-// asNode is the TLS of a client with the certificate of this node.
+// nodeTLSConfig returns a client configuration that presents this node's certificate.
 func asNode(cred *pki.Credentials) *tls.Config {
 	cfg := pki.JoinClient(pki.Fingerprint(cred.CA()), transport.ALPNAPI)
 	cfg.GetClientCertificate = cred.Client("", nil, transport.ALPNAPI).GetClientCertificate
@@ -113,7 +114,7 @@ func portOf(addr string) string {
 	return port
 }
 
-// firstHost is the host of the best of the addresses of a node; empty: it has none.
+// firstHost returns the host of the first address, or "" if there is none.
 func firstHost(addresses []string) string {
 	if len(addresses) == 0 {
 		return ""

@@ -14,7 +14,7 @@ import (
 	"hacluster/internal/pki"
 )
 
-// The agent runs and the network works: advice about either would mislead.
+// The agent and the network work, so a hint about either would mislead.
 func TestAUserWhoseFileIsOlderThanTheKeysIsToldToGetANewOne(t *testing.T) {
 	node := httptest.NewUnstartedServer(nil)
 	node.Config.ErrorLog = log.New(io.Discard, "", 0)

@@ -23,7 +23,8 @@ func renderCommand(e *env) *cli.Command {
 			Action: withoutArgs(func(c *cli.Context) error {
 				v := &renderVerb{env: e, Text: text, File: c.String("file"), Self: c.String("on"), Choice: chosen(c),
 					NeedsAJP: name == "mod_jk"}
-				if v.Httpd = text != nil; !v.Httpd {
+				v.Httpd = text != nil
+				if !v.Httpd {
 					v.Text = v.serverXML
 				}
 				if err := v.hosts(c.StringSlice("address")); err != nil {
@@ -45,7 +46,7 @@ func renderCommand(e *env) *cli.Command {
 		}}
 }
 
-// poolFlags choose a Tomcat, and replace what the cluster's configuration says of it.
+// poolFlags returns the flags that select a Tomcat and override settings derived from the configuration.
 func poolFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "file", Usage: "from this cluster.toml; no agent is asked"},
@@ -77,21 +78,21 @@ func chosen(c *cli.Context) httpdconf.Choice {
 			Retry: c.Duration("retry")}}
 }
 
-// renderVerb is `hactl render`.
+// renderCmd implements the subcommands of `hactl render`.
 type renderVerb struct {
 	*env
 	httpdconf.Choice
-	Text     func([]httpdconf.Pool) string // required
-	Httpd    bool                          // it is for httpd, not for Tomcat
-	NeedsAJP bool                          // no other protocol will do
-	File     string                        // cluster.toml; empty: the one in force
-	Self     string                        // for which node; empty: the one that answers
+	Text     func([]httpdconf.Pool) string
+	Httpd    bool   // The output is for Apache rather than Tomcat.
+	NeedsAJP bool   // The module supports only AJP.
+	File     string // A cluster.toml to use instead of the current configuration.
+	Self     string // The node for server.xml. The default is the responding node.
 }
 
-// host matches names and addresses of machines.
+// hostPattern matches host names and IP addresses.
 var host = regexp.MustCompile(`^[\w.:-]+$`)
 
-// hosts reads addresses as they are given on the command line.
+// parseHosts parses NODE=ADDRESS pairs.
 func (v *renderVerb) hosts(pairs []string) error {
 	v.Hosts = map[string]string{}
 	for _, pair := range pairs {
@@ -104,7 +105,6 @@ func (v *renderVerb) hosts(pairs []string) error {
 	return nil
 }
 
-// fits checks the numbers of the command line.
 func (v *renderVerb) fits() error {
 	for _, port := range []int{v.AJP, v.HTTP, v.HTTPS} {
 		if port < 0 || port > math.MaxUint16 {
@@ -147,7 +147,7 @@ func (v *renderVerb) run(ctx context.Context) error {
 	if v.JSON {
 		return v.printJSON(map[string]string{"text": text})
 	}
-	v.printf("%s", text) // to be redirected into a file
+	v.printf("%s", text) // Print nothing else, so that stdout can be redirected to a file.
 	for _, p := range pools {
 		v.progress("%s; if that is wrong, correct it with these options", p.Taken())
 	}
@@ -165,7 +165,8 @@ func (v *renderVerb) serverXML(pools []httpdconf.Pool) string {
 	return ""
 }
 
-// cluster returns the configuration, and the members of the cluster.
+// loadCluster returns the configuration and the member names. When it queries an agent, it also fills in the
+// default node and addresses.
 func (v *renderVerb) cluster(ctx context.Context) (config.Cluster, []string, error) {
 	if v.File != "" {
 		c, err := clusterOf(v.File, lease.Filter)

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// TestTheExamplesAreAsRendered makes each file of the examples anew. With -rewrite they are written.
+// With -rewrite, this test updates the example files.
 func TestTheExamplesAreAsRendered(t *testing.T) {
 	const addresses = " --address tomcat1=10.0.0.11 --address tomcat2=10.0.0.12"
 	for _, c := range []struct{ dir, file, args string }{
@@ -49,7 +49,7 @@ func TestTheExamplesAreAsRendered(t *testing.T) {
 	}
 }
 
-// TestRenderOfTheLivingCluster takes addresses and the node from the agent that answers.
+// The addresses and the default node come from the agent.
 func TestRenderOfTheLivingCluster(t *testing.T) {
 	w := tomcats()
 	w.ConfigText = `name = "idm"
@@ -82,7 +82,7 @@ probe = [{ type = "ajp" }]
 	}
 }
 
-// httpd would not start with these.
+// Apache would not start with these values.
 func TestRenderRefusesWhatHTTPDWould(t *testing.T) {
 	const file = " --file ../../examples/tomcat-mod_jk/cluster.toml"
 	for args, want := range map[string]string{
@@ -101,7 +101,7 @@ func TestRenderRefusesWhatHTTPDWould(t *testing.T) {
 	}
 }
 
-// A balancer without members would be printed.
+// The result would be a balancer without members.
 func TestRenderRefusesAFileWithoutNodes(t *testing.T) {
 	text, err := os.ReadFile("../../examples/tomcat-mod_jk/cluster.toml")
 	if err != nil {
@@ -118,7 +118,7 @@ func TestRenderRefusesAFileWithoutNodes(t *testing.T) {
 	}
 }
 
-// Two applications, of which one answers below "/".
+// One of the two applications is deployed at "/".
 func TestRenderSendsEachApplicationToItsOwnTomcat(t *testing.T) {
 	for name, c := range map[string]struct{ groups, paths, want string }{
 		"the general one first": {"root shop", "/health /shop/health", "ProxyPass \"/shop\" \"balancer://shop/shop\""},

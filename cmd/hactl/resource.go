@@ -35,8 +35,7 @@ func resourceCommand(e *env) *cli.Command {
 	}}
 }
 
-// switchResource brings a resource online or takes it offline. It is given by its name, or as GROUP/RESOURCE. Without
-// a node it is that on every node.
+// setResourceState brings a resource online or takes it offline, on one node or, if node is empty, on all.
 func (e *env) switchResource(ctx context.Context, wantOffline bool, resource, node string, wait bool) error {
 	st, err := e.status(ctx)
 	if err != nil {
@@ -54,7 +53,7 @@ func (e *env) switchResource(ctx context.Context, wantOffline bool, resource, no
 		resourceIs(group, name, node, want))
 }
 
-// findResource finds the group of a resource that is given by its name, or as GROUP/RESOURCE.
+// findResource resolves a resource name or GROUP/RESOURCE. It fails if the name is ambiguous.
 func findResource(st api.Status, arg string) (group, name string, err error) {
 	var in, names []string
 	for _, r := range st.AllResources() {
@@ -62,7 +61,8 @@ func findResource(st api.Status, arg string) (group, name string, err error) {
 			names = append(names, r.Name)
 		}
 		if (r.Name == arg || r.Group+"/"+r.Name == arg) && !slices.Contains(in, r.Group) {
-			in, name = append(in, r.Group), r.Name
+			in = append(in, r.Group)
+			name = r.Name
 		}
 	}
 	switch len(in) {
@@ -75,25 +75,35 @@ func findResource(st api.Status, arg string) (group, name string, err error) {
 		"several groups have a resource %q: %s", arg, strings.Join(in, ", "))
 }
 
-// resourceIs is reached when the resource has that state on the given node or, without one, wherever a node reports it.
+// resourceStateGoal is reached when the resource is in the wanted state on node or, if node is empty, on all
+// nodes that are not down.
 func resourceIs(group, name, node string, want cluster.ResourceState) goal {
 	return func(st api.Status) (string, bool, error) {
-		where, done := fmt.Sprintf("%s is not shown yet", name), false
-		if node != "" { // the status shows a resource on each node where it is to run
-			where, done = fmt.Sprintf("%s does not run on %s while group %s is elsewhere; the order is kept", name, node,
-				group), true
-		}
+		where := ""
 		for _, r := range st.AllResources() {
-			n, _ := st.FindNode(r.Node)
-			if r.Group != group || r.Name != name || node != "" && r.Node != node || node == "" && n.State == api.NodeDown {
+			if r.Group != group || r.Name != name {
 				continue
 			}
-			where, done = fmt.Sprintf("%s is %s on %s", name, r.State, r.Node),
-				r.State == want || want == cluster.StateOffline && stopped(r)
-			if !done {
-				break
+			if node != "" && r.Node != node {
+				continue
+			}
+			if n, _ := st.FindNode(r.Node); node == "" && n.State == api.NodeDown {
+				continue
+			}
+			where = fmt.Sprintf("%s is %s on %s", name, r.State, r.Node)
+			reached := r.State == want || (want == cluster.StateOffline && stopped(r))
+			if !reached {
+				return where, false, nil
 			}
 		}
-		return where, done, nil
+		switch {
+		case where != "":
+			return where, true, nil
+		case node != "": // The status lists a resource only on the nodes where it should run.
+			return fmt.Sprintf("%s does not run on %s while group %s is elsewhere; the order is kept",
+				name, node, group), true, nil
+		default:
+			return name + " is not shown yet", false, nil
+		}
 	}
 }

@@ -37,7 +37,7 @@ func rollingCommand(e *env) *cli.Command {
 				Action: func(c *cli.Context) error {
 					v := &rollingRun{env: e, Continue: c.Bool("continue"), Yes: c.Bool("yes"), Within: c.Duration("ready-within"),
 						Nodes: names(c.String("nodes"))}
-					if c.IsSet("nodes") && len(v.Nodes) == 0 { // an empty variable of a script must not restart all of them
+					if c.IsSet("nodes") && len(v.Nodes) == 0 { // An unset shell variable must not select all nodes.
 						return usagef("name them, or leave out --nodes for all", "--nodes names no node")
 					}
 					v.Run = cluster.RollingRun{Command: c.Args().Slice(), Pre: c.String("pre"), Post: c.String("post"),
@@ -52,29 +52,30 @@ func rollingCommand(e *env) *cli.Command {
 		}}
 }
 
-// rollingRun is `hactl rolling run`. The cluster decides when a node is free; this process only runs the command.
+// rollingCmd implements `hactl rolling run`. The cluster drains and resumes the nodes. This process only runs
+// the user's command for each node and reports the result.
 type rollingRun struct {
 	*env
 	Run      cluster.RollingRun
-	Nodes    []string // empty: all
+	Nodes    []string // Empty means all nodes.
 	Continue bool
 	Yes      bool
-	Within   time.Duration // from the end of the command until the node is ready
+	Within   time.Duration // How long a node may take to be ready after the command.
 
-	mine string // the node for which this process runs the command, or has
-	ran  string // the newest on which it has succeeded
-	bad  string // the newest on which it has failed
+	mine string // The last node for which this process started the command.
+	ran  string // The last node for which the command succeeded.
+	bad  string // The last node that this process reported as failed.
 
-	back   string    // the node that is on its way back
-	since  time.Time // it is
-	warned bool      // the user knows how to keep the others from it
+	back   string // The node that is expected to become ready.
+	since  time.Time
+	warned bool
 
-	lost  time.Time // when the agent first did not answer; zero: it answers
-	alone bool      // the user knows that it does not
+	lost  time.Time // It is zero while the agent responds.
+	alone bool
 }
 
-// hear tells a user who waits that the agent has not answered for longer than an election takes, and that it does so
-// again.
+// trackReachability records the result of a call. It notifies the user when the agent has been unreachable
+// for longer than an election takes, and when it responds again.
 func (v *rollingRun) hear(err error) {
 	switch {
 	case err == nil:
@@ -115,6 +116,11 @@ func (v *rollingRun) run(ctx context.Context) error {
 		}
 		return v.steer(ctx)
 	}
+	return v.startRun(ctx, st)
+}
+
+// startRun starts a new run for the selected nodes and follows it.
+func (v *rollingRun) startRun(ctx context.Context, st api.Status) error {
 	for _, n := range st.Nodes {
 		if why := setAside(st, n); why != "" && len(v.Nodes) == 0 && st.Rolling == nil {
 			return refusef("name the nodes with --nodes, with or without this one",
@@ -140,7 +146,7 @@ func (v *rollingRun) run(ctx context.Context) error {
 	return v.steer(ctx)
 }
 
-// setAside says how an administrator has taken a node out of service; empty: nobody has.
+// outOfServiceReason describes how an administrator has taken a node out of service, or returns "".
 func setAside(st api.Status, n api.NodeStatus) string {
 	here := cluster.Scope{Node: n.Name}
 	switch {
@@ -152,11 +158,13 @@ func setAside(st api.Status, n api.NodeStatus) string {
 	return ""
 }
 
-// steer follows the run to its end. An agent that restarts, or a leader that changes, only takes time.
+// followRun polls the run and performs this process's steps until the run is over. It tolerates agent
+// restarts and leader changes.
 func (v *rollingRun) steer(ctx context.Context) error {
 	ctx, cancel := v.endless(ctx)
 	defer cancel()
-	begun, said := time.Now(), ""
+	begun := time.Now()
+	said := ""
 	var last *api.RollingStatus
 	for {
 		st, err := v.status(ctx)
@@ -167,29 +175,20 @@ func (v *rollingRun) steer(ctx context.Context) error {
 			v.hear(err)
 		}
 		switch {
-		case err != nil: // it may be this node's turn
+		case err != nil: // The agent may be down because it is this node's turn.
 		case st.Rolling == nil:
-			left, failed := v.undone(last, st)
-			switch {
-			case len(left) > 0:
-				return refusef("run the rest with --nodes "+strings.Join(left, ",")+"; `hactl events` says who ended it",
-					"the run was ended before its time: %s not done", strings.Join(left, " and "))
-			case len(failed) > 0: // no more than --max-failed
-				return refusef("repair it and `hactl node resume` it; then run the command with --nodes "+strings.Join(failed, ","),
-					"the run has ended, and it has failed on %s", strings.Join(failed, " and "))
-			}
-			return v.accepted(ctx, api.Reply{Message: "every node is done after " + timefmt.Duration(time.Since(begun))}, false, nil)
+			return v.reportOutcome(ctx, last, st, time.Since(begun))
 		case st.Rolling.Stopped != "":
 			return refusef("`hactl rolling end`; then repair it, `hactl node resume` it, and run the rest with --nodes",
 				"the run has stopped: %s", st.Rolling.Stopped)
 		default:
 			last = st.Rolling
-			now := *last.Current()
-			if text := turnText(st.Rolling, now) + stuck(st, now); plot(text) != said {
+			turn := *last.Current()
+			if text := turnText(st.Rolling, turn) + stuck(st, turn); plot(text) != said {
 				v.progress("%6s  %s", timefmt.Duration(time.Since(begun)), clean(text))
 				said = plot(text)
 			}
-			if err := v.act(ctx, st, now); err != nil && ctx.Err() == nil {
+			if err := v.act(ctx, st, turn); err != nil && ctx.Err() == nil {
 				return err
 			}
 		}
@@ -203,8 +202,23 @@ func (v *rollingRun) steer(ctx context.Context) error {
 	}
 }
 
-// undone are the nodes on which the command has not ended, and those that are not ready after it; failed are those on
-// which it has failed. The last word of the run is older than what this process has done since.
+// reportOutcome reports whether a run that is over has completed all of its nodes.
+func (v *rollingRun) reportOutcome(ctx context.Context, last *api.RollingStatus, st api.Status,
+	elapsed time.Duration) error {
+	left, failed := v.undone(last, st)
+	switch {
+	case len(left) > 0:
+		return refusef("run the rest with --nodes "+strings.Join(left, ",")+"; `hactl events` says who ended it",
+			"the run was ended before its time: %s not done", strings.Join(left, " and "))
+	case len(failed) > 0: // These were tolerated by --max-failed.
+		return refusef("repair it and `hactl node resume` it; then run the command with --nodes "+strings.Join(failed, ","),
+			"the run has ended, and it has failed on %s", strings.Join(failed, " and "))
+	}
+	return v.accepted(ctx, api.Reply{Message: "every node is done after " + timefmt.Duration(elapsed)}, false, nil)
+}
+
+// unfinishedNodes returns the nodes that a run did not complete, and those on which it failed. last is the
+// final status that was seen, and may predate what this process did afterward.
 func (v *rollingRun) undone(last *api.RollingStatus, st api.Status) (nodes, failed []string) {
 	if last == nil {
 		return nil, nil
@@ -214,12 +228,12 @@ func (v *rollingRun) undone(last *api.RollingStatus, st api.Status) (nodes, fail
 		switch t.Step {
 		case cluster.RollingDone:
 			continue
-		case cluster.RollingRunning: // after a reboot the leader alone goes on
+		case cluster.RollingRunning: // After a reboot, the leader continues without a report.
 			ended = ended || last.Reboot
 		case cluster.RollingRan, cluster.RollingResuming, cluster.RollingReady:
 			ended = true
 		}
-		n, _ := st.FindNode(t.Node) // one that was removed is not up
+		n, _ := st.FindNode(t.Node) // A removed node counts as not ready.
 		if t.Step == cluster.RollingFailed || t.Node == v.bad {
 			failed = append(failed, t.Node)
 		} else if _, ready := standsBy(st, n); !ended || !ready {
@@ -229,39 +243,51 @@ func (v *rollingRun) undone(last *api.RollingStatus, st api.Status) (nodes, fail
 	return nodes, failed
 }
 
-// turnText describes how far a run is.
-func turnText(r *api.RollingStatus, now cluster.RollingTurn) string {
+// describeRunProgress describes the current turn and counts the finished ones.
+func turnText(r *api.RollingStatus, turn cluster.RollingTurn) string {
 	done := 0
 	for _, t := range r.Turns {
 		if t.IsFinished() {
 			done++
 		}
 	}
-	text := fmt.Sprintf("%s (%d of %d done)", api.DescribeTurn(now), done, len(r.Turns))
+	text := fmt.Sprintf("%s (%d of %d done)", api.DescribeTurn(turn), done, len(r.Turns))
 	if r.Waits != "" {
 		text += "; " + r.Waits
 	}
 	return text
 }
 
-// stuck says why a group has not left the node that is drained; empty: the leader names no reason.
-func stuck(st api.Status, now cluster.RollingTurn) string {
+// describeDrainBlocker returns a suffix that explains why a group has not left the draining node, or "".
+func stuck(st api.Status, turn cluster.RollingTurn) string {
 	for _, g := range st.Groups {
-		if now.Step == cluster.RollingDraining && g.Owner == now.Node && len(g.Notes) > 0 {
+		if turn.Step == cluster.RollingDraining && g.Owner == turn.Node && len(g.Notes) > 0 {
 			return "; group " + g.Name + ": " + g.Notes[0]
 		}
 	}
 	return ""
 }
 
-// adopt makes the run of somebody else one of this process, which then runs its commands with the rights of this user.
-// Only root may do everything anyway.
+// adoptRun takes over an interrupted run. Its commands will run with this user's privileges, so the user must
+// confirm them unless root started the run.
 func (v *rollingRun) adopt(ctx context.Context, r cluster.RollingRun) error {
 	v.Run = r
 	history, err := v.history(ctx, 0)
 	if err != nil {
 		return err
 	}
+	by := lastRunInitiator(history)
+	//safeguard:foreign-run
+	if v.Yes || strings.HasPrefix(by, text.AdminAccount+" on ") {
+		return nil
+	}
+	lines := slices.DeleteFunc([]string{r.Pre, api.QuoteCommand(r.Command), r.Post}, func(s string) bool { return s == "" })
+	return v.asker().yes(ctx, clean("this run was begun by "+by+": "+strings.Join(lines, "; "))+
+		"\nRun that here, with your rights?", "--yes")
+}
+
+// lastRunInitiator returns the user who started the latest rolling run.
+func lastRunInitiator(history []cluster.Event) string {
 	by := "somebody"
 	for _, e := range history {
 		if e.Kind != string(cluster.CmdRolling) {
@@ -274,17 +300,11 @@ func (v *rollingRun) adopt(ctx context.Context, r cluster.RollingRun) error {
 			}
 		}
 	}
-	//safeguard:foreign-run
-	if v.Yes || strings.HasPrefix(by, text.AdminAccount+" on ") {
-		return nil
-	}
-	lines := slices.DeleteFunc([]string{r.Pre, api.QuoteCommand(r.Command), r.Post}, func(s string) bool { return s == "" })
-	return v.asker().yes(ctx, clean("this run was begun by "+by+": "+strings.Join(lines, "; "))+
-		"\nRun that here, with your rights?", "--yes")
+	return by
 }
 
-// ours refuses the commands of a run that has taken the place of this one: whoever may begin one would otherwise have
-// them run with the rights of this user.
+// checkSameCommands rejects a run that has replaced ours. Otherwise any operator could have commands executed
+// with this user's privileges.
 func (v *rollingRun) ours(r cluster.RollingRun) error {
 	//safeguard:foreign-command
 	if slices.Equal(r.Command, v.Run.Command) && r.Pre == v.Run.Pre && r.Post == v.Run.Post {

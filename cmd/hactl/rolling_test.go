@@ -16,7 +16,7 @@ import (
 	"hacluster/internal/proc"
 )
 
-// The agent that hactl asks may be on a node that is worked on, and never come back.
+// The agent may be on the node that is being worked on, and may never return.
 func TestARollingRunSaysThatItsAgentIsGone(t *testing.T) {
 	w := tomcats()
 	w.Update(func(s *api.Status) {
@@ -35,7 +35,7 @@ func TestARollingRunSaysThatItsAgentIsGone(t *testing.T) {
 			select {
 			case <-ctx.Done():
 				t.Fatalf("never said %q: %s", what, d.Err)
-			case <-time.After(time.Millisecond): // polling a condition, bounded by ctx
+			case <-time.After(time.Millisecond):
 			}
 		}
 	}
@@ -51,7 +51,7 @@ func TestARollingRunSaysThatItsAgentIsGone(t *testing.T) {
 	}
 }
 
-// Somebody else may end the run. What is left must not count as done.
+// If another user aborts the run, the remaining nodes must not count as done.
 func TestARollingRunThatIsEndedSaysWhatIsLeft(t *testing.T) {
 	for name, c := range map[string]struct {
 		left cluster.RollingStep
@@ -74,7 +74,7 @@ func TestARollingRunThatIsEndedSaysWhatIsLeft(t *testing.T) {
 			select {
 			case <-ctx.Done():
 				t.Fatalf("%s: it never began: %s", name, d.Err)
-			case <-time.After(time.Millisecond): // polling a condition, bounded by ctx
+			case <-time.After(time.Millisecond):
 			}
 		}
 		w.Update(func(s *api.Status) { s.Rolling = nil })
@@ -84,7 +84,7 @@ func TestARollingRunThatIsEndedSaysWhatIsLeft(t *testing.T) {
 	}
 }
 
-// With --max-failed a run goes on after a failure. Who reads only its end must learn of it.
+// With --max-failed, a run continues after a failure. Its final message must still report the failure.
 func TestARunThatTookAFailureSaysSo(t *testing.T) {
 	for name, failed := range map[string]cluster.RollingStep{"before the last node": cluster.RollingFailed,
 		"on the last node": cluster.RollingReady} {
@@ -108,10 +108,10 @@ func TestARunThatTookAFailureSaysSo(t *testing.T) {
 	}
 }
 
-// The leader is fast: of the last steps of a run this process sees only the end. They are no failure.
+// The leader may finish the last steps between two polls, which is not a failure.
 func TestARunThatEndsBetweenTwoLooksIsDone(t *testing.T) {
 	for name, c := range map[string]struct {
-		turns, then []cluster.RollingTurn // none: the run has ended
+		turns, then []cluster.RollingTurn // Empty if the run is over.
 	}{
 		"the command": {[]cluster.RollingTurn{{Node: "n1", Step: cluster.RollingFree}}, nil},
 		"ready in the moment in which its time has expired": {
@@ -164,7 +164,7 @@ func TestAnEmptyListOfNodesIsNotAllOfThem(t *testing.T) {
 	}
 }
 
-// A new version that does not work is not brought to the next node.
+// A broken update must not reach the next node.
 func TestANodeThatDoesNotGetReadyEndsTheRun(t *testing.T) {
 	w := tomcats()
 	w.Update(func(s *api.Status) {
@@ -185,7 +185,7 @@ func TestANodeThatDoesNotGetReadyEndsTheRun(t *testing.T) {
 	}
 }
 
-// A nightly job must end, also where a machine does not come back, or its command has not restarted it.
+// A nightly job must exit even if a machine never reboots or never returns.
 func TestNobodyWaitsForABootForEver(t *testing.T) {
 	w := tomcats()
 	w.Update(func(s *api.Status) {
@@ -199,7 +199,6 @@ func TestNobodyWaitsForABootForEver(t *testing.T) {
 	}
 }
 
-// Whoever presses Ctrl-C has to know how the run goes on, whatever was running.
 func TestAnInterruptedRunSaysHowItGoesOn(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("needs a shell with sleep")
@@ -218,7 +217,7 @@ func TestAnInterruptedRunSaysHowItGoesOn(t *testing.T) {
 				stop()
 				return
 			}
-			time.Sleep(time.Millisecond) // polling a condition, bounded by ctx
+			time.Sleep(time.Millisecond)
 		}
 	}()
 	code := d.env().run(ctx, []string{"rolling", "run", "--continue", "--yes"})
@@ -227,7 +226,7 @@ func TestAnInterruptedRunSaysHowItGoesOn(t *testing.T) {
 	}
 }
 
-// An operator may begin a run, and must not get the rights of root by that.
+// An operator may start a run but must not gain root privileges through it.
 func TestTheCommandsOfSomebodyElseAreNotRun(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("for Linux only: the command of this test")
@@ -269,7 +268,7 @@ func TestTheCommandsOfSomebodyElseAreNotRun(t *testing.T) {
 	}
 }
 
-// While --continue asks its question the node may be taken back, and own the group.
+// The node may be resumed and take over a group while --continue is prompting.
 func TestACommandIsNotRunWhenItsTurnHasPassed(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("for Linux only: the command of this test")
@@ -294,7 +293,7 @@ func TestACommandIsNotRunWhenItsTurnHasPassed(t *testing.T) {
 	}
 }
 
-// A playbook goes on after the restart. What fails then must not be done to the next node.
+// A playbook continues after the reboot. If it fails then, it must not run for the next node.
 func TestACommandThatFailsAfterTheBootStopsTheRun(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("for Linux only: the command of this test")
@@ -306,7 +305,7 @@ func TestACommandThatFailsAfterTheBootStopsTheRun(t *testing.T) {
 				Reboot: true, Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingFree}}}}
 		})
 		w.OnWrite = func(w *apitest.Backend, _ api.Request) (api.Reply, error) {
-			w.Update(func(s *api.Status) { s.Rolling = nil }) // it has booted, and was the last one
+			w.Update(func(s *api.Status) { s.Rolling = nil }) // The last node has rebooted.
 			return api.Reply{}, nil
 		}
 		d := sit(t, w)
@@ -317,7 +316,7 @@ func TestACommandThatFailsAfterTheBootStopsTheRun(t *testing.T) {
 	}
 }
 
-// Somebody has drained a node for its bad memory. The nightly run must not give it the group.
+// A node that was drained because of faulty hardware must not be resumed by a nightly run.
 func TestARunLeavesANodeAloneThatWasSetAside(t *testing.T) {
 	for name, change := range map[string]func(*api.Status){
 		"drained":    func(s *api.Status) { s.Nodes[1].State = "paused" },
@@ -339,14 +338,14 @@ func TestARunLeavesANodeAloneThatWasSetAside(t *testing.T) {
 	}
 }
 
-// A lost connection does not end hactl. Who goes on elsewhere must not run the command beside it.
+// hactl can outlive its SSH connection, so --continue elsewhere must not start the command a second time.
 func TestACommandThatMayStillRunIsNotRunAgain(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("for Linux only: the command of this test")
 	}
 	for name, c := range map[string]struct {
 		args []string
-		step cluster.RollingStep // of n1, which comes first
+		step cluster.RollingStep // The step of n1, the first node.
 		runs int
 		want string
 	}{
@@ -365,7 +364,7 @@ func TestACommandThatMayStillRunIsNotRunAgain(t *testing.T) {
 			w.OnWrite = func(w *apitest.Backend, r api.Request) (api.Reply, error) {
 				if reportedTurn(r).Step == cluster.RollingRan {
 					w.Update(func(s *api.Status) {
-						next := cluster.RollingRunning // by the other one
+						next := cluster.RollingRunning // The other hactl has started it.
 						if c.step == cluster.RollingRunning {
 							next = cluster.RollingFree
 						}
@@ -387,7 +386,7 @@ func TestACommandThatMayStillRunIsNotRunAgain(t *testing.T) {
 	}
 }
 
-// What the command has started would otherwise go on changing a node that nobody watches any more.
+// Child processes would otherwise keep changing the node unsupervised.
 func TestATimeoutEndsAllThatTheCommandHasStarted(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("for Linux only: the shell of this test")
@@ -399,9 +398,15 @@ func TestATimeoutEndsAllThatTheCommandHasStarted(t *testing.T) {
 			Turns:   []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingFree}}}}
 	})
 	d := sit(t, w)
-	code := d.env().run(bounded(t), []string{"--timeout", "500ms", "rolling", "run", "--continue", "--yes"})
-	if code != exitTimeout {
-		t.Errorf("exit code %d: %s", code, d.Err)
+	// On a slow machine, the timeout can expire before the child has started.
+	for timeout := 500 * time.Millisecond; timeout < time.Minute; timeout *= 2 {
+		code := d.hactl(bounded(t), "--timeout", timeout.String(), "rolling", "run", "--continue", "--yes")
+		if code != exitTimeout {
+			t.Fatalf("exit code %d: %s", code, d.Err)
+		}
+		if strings.Contains(d.Err.String(), "child ") {
+			break
+		}
 	}
 	_, text, _ := strings.Cut(d.Err.String(), "child ")
 	pid, err := strconv.Atoi(strings.Fields(text)[0])

@@ -13,11 +13,11 @@ import (
 	"hacluster/internal/pki"
 )
 
-// maxToken bounds the bytes that are read for a token.
+// maxSecretSize limits the length of a token or password, in bytes.
 const maxToken = 4096
 
-// tokenFlags returns two ways to pass a token: other users of the machine can see a command line, and the shell
-// stores it.
+// tokenFlags returns the flags for passing a token. Files and stdin are supported because a command line is
+// visible to other users and is saved in the shell history.
 func tokenFlags(usage string) []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "token", Usage: usage + "; - reads it from stdin"},
@@ -25,7 +25,7 @@ func tokenFlags(usage string) []cli.Flag {
 	}
 }
 
-// tokenOf reads the token; the zero Token: none was given.
+// readToken returns the token that the flags specify, or the zero Token if there is none.
 func tokenOf(c *cli.Context, in io.Reader) (pki.Token, error) {
 	text, file := c.String("token"), c.String("token-file")
 	var err error
@@ -53,7 +53,7 @@ func tokenOf(c *cli.Context, in io.Reader) (pki.Token, error) {
 	return token, nil
 }
 
-// readSecret reads one short text.
+// readSecret reads until EOF and rejects empty or oversized input.
 func readSecret(ctx context.Context, from io.Reader) (string, error) {
 	b, err := typed(ctx, func() ([]byte, error) { return io.ReadAll(io.LimitReader(from, maxToken+1)) })
 	switch {

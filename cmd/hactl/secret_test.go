@@ -50,7 +50,7 @@ func TestATokenComesFromTheCommandLineAFileOrStdin(t *testing.T) {
 	}
 }
 
-// On most machines /etc/hosts has the own name beside a loopback address: no other node would reach this one.
+// /etc/hosts often maps the host name to a loopback address, which other nodes cannot reach.
 func TestANameForThisMachineOnlyIsRefused(t *testing.T) {
 	err := ownAddresses([]string{"localhost"})
 	if err == nil || !strings.Contains(err.Error(), "no other machine reaches") {
@@ -58,7 +58,7 @@ func TestANameForThisMachineOnlyIsRefused(t *testing.T) {
 	}
 }
 
-// TestAnAddressOfAnotherMachineIsRefused: it made a cluster of "0 of 0 voters".
+// Such an address would create a cluster with "0 of 0 voters".
 func TestAnAddressOfAnotherMachineIsRefused(t *testing.T) {
 	for _, args := range [][]string{{"init", "--cluster", "c"},
 		{"join", "10.0.0.1", "--token", pki.NewToken(strings.Repeat("ab", 32)).String()}} {

@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
+	"path/filepath"
+	"strings"
 
 	"hacluster/internal/config"
 )
@@ -57,4 +59,12 @@ func (e *env) withAgentStopped(ctx context.Context, step func() error) (started 
 		e.progress("hactl: warning: failed to start had: %v", startErr)
 	}
 	return startErr == nil, err
+}
+
+// serviceName returns the service that uses a had.toml. Each witness instance has its own.
+func serviceOf(file string) string {
+	if _, name, ok := strings.Cut(filepath.Dir(file), "@"); ok && file == config.InstanceFile(name) {
+		return "had@" + name
+	}
+	return "had"
 }

@@ -1,14 +1,88 @@
 package main
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"errors"
+	"os"
 	"os/exec"
+	"path/filepath"
+	"strconv"
 	"strings"
+
+	"hacluster/internal/config"
+	"hacluster/internal/text"
 )
+
+// startAgent enables and starts the agent of a new node, and reports whether it did. It does nothing unless a
+// package has installed the unit, because users who copy the binaries decide how to run them.
+func (v place) start(ctx context.Context) (runs bool, err error) {
+	if !v.Start {
+		return false, nil
+	}
+	for _, needed := range []string{filepath.Join(text.PackagedUnitDir, "had.service"), "/run/systemd/system"} {
+		if _, err := os.Stat(needed); err != nil {
+			return false, nil
+		}
+	}
+	args := []string{"install", "--now"}
+	if v.Instance != "" {
+		args = append(args, "--instance", v.Instance)
+	}
+	if out, err := exec.CommandContext(ctx, "/usr/bin/had", args...).CombinedOutput(); err != nil {
+		return false, &localError{err: errors.New("the node is made, but its agent does not start: " +
+			cmp.Or(string(bytes.TrimSpace(out)), err.Error())),
+			hint: "see `" + text.TailLogCommand("had") + "`, then run had install --now"}
+	}
+	return true, nil
+}
 
 const serviceManager = "systemctl"
 
 func serviceExists(ctx context.Context, service string) bool {
 	out, err := exec.CommandContext(ctx, serviceManager, "show", "--property=LoadState", service).Output()
 	return err == nil && strings.TrimSpace(string(out)) == "LoadState=loaded"
+}
+
+// findSupervisor returns the PID of a `had run` process that uses the given had.toml, or 0. Between two
+// starts of its agent, that process has neither a socket nor a file lock by which it could be detected.
+func runsFor(file string) (pid int) {
+	entries, err := os.ReadDir("/proc")
+	if err != nil {
+		return 0
+	}
+	for _, e := range entries {
+		id, err := strconv.Atoi(e.Name())
+		if err != nil {
+			continue
+		}
+		line, err := os.ReadFile(filepath.Join("/proc", e.Name(), "cmdline"))
+		if err != nil {
+			continue
+		}
+		args := strings.Split(strings.TrimRight(string(line), "\x00"), "\x00")
+		if len(args) < 2 || filepath.Base(args[0]) != "had" || args[1] != "run" {
+			continue
+		}
+		if path := configPathFromArgs(args); path == file || path == filepath.Clean(file) {
+			return id
+		}
+	}
+	return 0
+}
+
+// configPathFromArgs returns the had.toml that a command line of had selects.
+func configPathFromArgs(args []string) string {
+	path := config.NodeFile()
+	for i, a := range args {
+		for _, name := range []string{"--config", "-config", "-c"} {
+			if a == name && i+1 < len(args) {
+				path = args[i+1]
+			} else if v, ok := strings.CutPrefix(a, name+"="); ok {
+				path = v
+			}
+		}
+	}
+	return path
 }

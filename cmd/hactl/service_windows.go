@@ -5,9 +5,15 @@ import (
 	"os/exec"
 )
 
+// startAgent does nothing. The user starts the agent with `had install --now`.
+func (place) start(context.Context) (bool, error) { return false, nil }
+
 // serviceManager is net.exe because, unlike sc.exe, it waits until the service has stopped or started.
 const serviceManager = "net.exe"
 
 func serviceExists(ctx context.Context, service string) bool {
 	return exec.CommandContext(ctx, "sc.exe", "query", service).Run() == nil
 }
+
+// findSupervisor returns 0. The Windows service always keeps its files open, so it is detected by their lock.
+func runsFor(string) (pid int) { return 0 }

@@ -12,13 +12,13 @@ import (
 	"hacluster/internal/proc"
 )
 
-// shell runs a command line.
+// shellPrefix is the argument list that runs a command line.
 var shell = []string{"/bin/sh", "-c"}
 
-// endsWithin is how long an interrupted command has to end in order.
+// terminateTimeout is the time between SIGTERM and SIGKILL for an interrupted command.
 const endsWithin = 10 * time.Second
 
-// runWhole runs a command. When its context ends, everything that the command has started ends too.
+// runProcessTree runs cmd. If its context is canceled, its descendants are terminated too.
 func runWhole(cmd *exec.Cmd) error {
 	var all []proc.ID
 	cmd.WaitDelay = endsWithin
@@ -37,8 +37,8 @@ func runWhole(cmd *exec.Cmd) error {
 	ctx, cancel := context.WithTimeout(context.Background(), endsWithin)
 	defer cancel()
 	for _, p := range all {
-		d, gone := proc.WatchExit(p)
-		if gone != nil {
+		d, watchErr := proc.WatchExit(p)
+		if watchErr != nil {
 			continue
 		}
 		select {

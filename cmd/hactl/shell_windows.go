@@ -7,10 +7,10 @@ import (
 	"hacluster/internal/proc"
 )
 
-// shell runs a command line.
+// shellPrefix is the argument list that runs a command line.
 var shell = []string{"cmd.exe", "/C"}
 
-// runWhole runs a command. When its context ends, everything that the command has started ends too.
+// runProcessTree runs cmd. If its context is canceled, its descendants are terminated too.
 func runWhole(cmd *exec.Cmd) error {
 	cmd.SysProcAttr = &syscall.SysProcAttr{}
 	end, err := proc.StartIsolated(cmd)

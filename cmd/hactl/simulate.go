@@ -17,11 +17,11 @@ import (
 	"hacluster/internal/lease"
 )
 
-// simulateVerb is `hactl simulate`.
+// simulateCmd implements `hactl simulate`.
 type simulateVerb struct {
 	*env
-	Events []string // required
-	File   string   // cluster.toml of a new cluster; empty: the living one
+	Events []string
+	File   string // A cluster.toml to simulate instead of the running cluster.
 	Start  time.Duration
 }
 
@@ -38,7 +38,7 @@ func simulateCommand(e *env) *cli.Command {
 			}
 			events := c.Args().Slice()
 			if !slices.ContainsFunc(events, func(s string) bool { return strings.Contains(s, " ") }) {
-				events = []string{strings.Join(events, " ")} // it was typed without quotes
+				events = []string{strings.Join(events, " ")} // A single event was typed without quotes.
 			}
 			return (&simulateVerb{env: e, Events: events, File: c.String("file"), Start: c.Duration("start")}).run(c.Context)
 		}}
@@ -62,14 +62,15 @@ func (v *simulateVerb) run(ctx context.Context) error {
 	return nil
 }
 
-// most is how many steps and groups are shown.
+// maxSimulationRows limits the number of steps and groups that are printed.
 const most = 40
 
 func (v *simulateVerb) show(r forecast.Result) {
 	for _, s := range r.Steps[:min(most, len(r.Steps))] {
 		v.step(s)
 	}
-	t, starts := table{head: []string{"GROUP", "FROM", "TO", "CLIENTS NOTICE"}}, false
+	starts := false
+	t := table{head: []string{"GROUP", "FROM", "TO", "CLIENTS NOTICE"}}
 	for _, g := range r.Groups[:min(most, len(r.Groups))] {
 		to := g.Owner
 		if g.Down {
@@ -96,7 +97,6 @@ func (v *simulateVerb) show(r forecast.Result) {
 	}
 }
 
-// cluster is the one to simulate.
 func (v *simulateVerb) cluster(ctx context.Context) (forecast.Cluster, error) {
 	if v.File == "" {
 		return v.living(ctx)
@@ -108,7 +108,7 @@ func (v *simulateVerb) cluster(ctx context.Context) (forecast.Cluster, error) {
 	return forecast.FromConfig(c, v.Now()), nil
 }
 
-// living is the cluster as an agent knows it.
+// fetchForecastInput returns a model of the running cluster.
 func (e *env) living(ctx context.Context) (forecast.Cluster, error) {
 	return ask(ctx, e, defaultTimeout, func(c *api.Client, ctx context.Context) (forecast.Cluster, error) {
 		view, err := c.View(ctx)
@@ -127,7 +127,6 @@ func (e *env) living(ctx context.Context) (forecast.Cluster, error) {
 	})
 }
 
-// step prints one link of the chain.
 func (v *simulateVerb) step(s forecast.Step) {
 	text, why := s.Text, s.Why
 	if s.Event != nil {
@@ -142,7 +141,7 @@ func (v *simulateVerb) step(s forecast.Step) {
 	}
 }
 
-// noticed is for how long clients would notice something.
+// describeDowntime describes the simulated impact on a group's clients.
 func noticed(g forecast.Outcome) string {
 	switch {
 	case g.Down:

@@ -50,21 +50,6 @@ func TestNoValueOfAnOptionIsDropped(t *testing.T) {
 	}
 }
 
-// Nothing but what stands elsewhere too is cut off.
-func TestFlagsAreNotCutOff(t *testing.T) {
-	d := lone()
-	e := d.env()
-	e.Width = 80
-	tb := table{head: []string{"NODE", "FLAGS", "OWNS", "ADDRESS"}, shrink: []string{"OWNS"}}
-	tb.add("a-node-with-a-long-name", "drained,leaving,needs-restart,must-rejoin,no-vote,isolated", "web",
-		"198.18.0.11:7400")
-	e.render(tb)
-	if out := strings.Join(strings.Fields(d.Out.String()), ""); strings.Contains(out, "…") ||
-		!strings.Contains(out, "needs-restart,") || !strings.Contains(out, "isolated") {
-		t.Errorf("%s", d.Out)
-	}
-}
-
 func TestAWrongValueIsAnsweredWithARightOne(t *testing.T) {
 	d, tried := lone(), 0
 	try := func(path []string, flags []cli.Flag) {

@@ -15,11 +15,11 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// statusVerb is `hactl status`: the whole cluster on one screen, and its health as the exit code.
+// statusCmd implements `hactl status`. Its exit code reflects the health of the cluster.
 type statusVerb struct {
 	*env
 	Watch bool
-	All   bool // every group, however many there are
+	All   bool // Show all groups, even if they do not fit on a screen.
 }
 
 func statusCommand(e *env) *cli.Command {
@@ -28,7 +28,7 @@ func statusCommand(e *env) *cli.Command {
 			Usage: "show it anew every second; ends with Ctrl-C or --timeout"},
 			&cli.BoolFlag{Name: "all", Aliases: []string{"a"}, Usage: "every group, where there are more than a screen holds"}},
 		Action: withoutArgs(func(c *cli.Context) error {
-			return (&statusVerb{e, c.Bool("watch"), c.Bool("all")}).run(c.Context)
+			return (&statusVerb{env: e, Watch: c.Bool("watch"), All: c.Bool("all")}).run(c.Context)
 		})}
 }
 
@@ -56,7 +56,8 @@ func (v *statusVerb) run(ctx context.Context) error {
 	return exitError(exitDown)
 }
 
-// settled asks again for a moment while the answer is unsure: the exit code "down" wakes somebody up.
+// fetchSettledStatus returns the status, and briefly rechecks an uncertain "down" to avoid false alerts in
+// monitoring.
 func (v *statusVerb) settled(ctx context.Context) (api.Status, error) {
 	ctx, cancel := v.bounded(ctx, defaultTimeout)
 	defer cancel()
@@ -64,14 +65,14 @@ func (v *statusVerb) settled(ctx context.Context) (api.Status, error) {
 	defer stop()
 	st, err := v.status(ctx)
 	for err == nil && st.IsDownUncertain() && v.pause(doubting) {
-		if again, err := v.status(ctx); err == nil { // else the former answer says more than the error
+		if again, err := v.status(ctx); err == nil { // On an error, the previous status is more useful.
 			st = again
 		}
 	}
 	return st, err
 }
 
-// noGroups is the text when no group is known. A node without a leader may not know them yet.
+// noGroupsMessage explains an empty group list. A node without a leader may not know the groups yet.
 func noGroups(st api.Status) string {
 	if st.Stale {
 		return "This node does not know the groups before it has heard a leader.\n" +
@@ -107,7 +108,8 @@ func (v *statusVerb) screen(st api.Status) {
 	v.footer(st, told, rs)
 }
 
-// footer prints what stands below the tables: warnings, notes and the newest event. rs are the resources shown above.
+// printFooter prints the warnings, the notes and the latest event. rs lists the resources that were already
+// shown.
 func (v *statusVerb) footer(st api.Status, told []note, rs []api.ResourceStatus) {
 	var blank bool
 	say := func(color, label, text string) {
@@ -137,21 +139,24 @@ func (v *statusVerb) footer(st api.Status, told []note, rs []api.ResourceStatus)
 	for _, m := range st.Maintenance {
 		say(yellow, "Note", api.DescribeMaintenance(m))
 	}
-	said := false // a note contains the text of the newest event
+	reasonShown := false
 	for _, n := range told {
-		said = said || st.LastEvent != nil && strings.Contains(n.Text, st.LastEvent.Reason.Text)
+		if st.LastEvent != nil && strings.Contains(n.Text, st.LastEvent.Reason.Text) {
+			reasonShown = true
+		}
 		say("", "Note", firstNames(n.Groups)+": "+n.Text)
 	}
 	if ev := st.LastEvent; ev != nil {
 		text := fmt.Sprintf("%s (%s) %s", v.ago(ev.Time), v.clock(ev.Time), eventWhat(*ev))
-		if !said {
+		if !reasonShown {
 			text += ": " + ev.Reason.Text
 		}
 		say("", "Newest", text)
 	}
 }
 
-// untold leaves out of a text what the table of resources has: some details are ten lines long.
+// stripResourceDetails removes from text the details that the resource table already shows, which can be
+// long.
 func untold(text string, rs []api.ResourceStatus) string {
 	for _, r := range rs {
 		if r.Detail != "" {
@@ -161,7 +166,7 @@ func untold(text string, rs []api.ResourceStatus) string {
 	return text
 }
 
-// cluster prints the lines about the cluster as a whole.
+// printHeader prints the lines about the cluster as a whole.
 func (v *statusVerb) cluster(st api.Status) {
 	color := red
 	switch st.Health {
@@ -202,7 +207,7 @@ func (e *env) nodesTable(nodes []api.NodeStatus) {
 		switch {
 		case n.LastSeen >= 0:
 			seen = timefmt.Duration(n.LastSeen) + " ago"
-		case n.State == api.NodeDown || n.State == api.NodeJoining: // otherwise nobody here can know it
+		case n.State == api.NodeDown || n.State == api.NodeJoining: // In other states it is unknown.
 			seen = "never"
 		}
 		lease := ""
@@ -217,9 +222,10 @@ func (e *env) nodesTable(nodes []api.NodeStatus) {
 			n.Flags = append(slices.Clone(n.Flags), "no-vote")
 		}
 		state := n.State
-		// it is also paused, but that was not asked for
+		// A drain also pauses the node. Show the state that the user requested.
 		if i := slices.IndexFunc(n.Flags, api.IsDrainFlag); i >= 0 && state == api.NodePaused {
-			state, n.Flags = n.Flags[i], slices.Delete(slices.Clone(n.Flags), i, i+1)
+			state = n.Flags[i]
+			n.Flags = slices.Delete(slices.Clone(n.Flags), i, i+1)
 		}
 		t.add(n.Name, role, state, strings.Join(n.Flags, ","), seen, lease, strings.Join(n.Groups, ","), n.Version,
 			strings.Join(n.Addresses, ", "))
@@ -237,7 +243,7 @@ func (e *env) groupsTable(groups []api.GroupStatus) {
 		var standbys []string
 		for _, s := range g.Standbys {
 			why := cmp.Or(s.Why, "not ready")
-			if s.Ready && g.Why.Everywhere { // it serves like the owner
+			if s.Ready && g.Why.Everywhere { // The standby handles requests like the owner.
 				owner += ", " + s.Node
 				continue
 			} else if s.Ready {

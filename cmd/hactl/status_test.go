@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -11,11 +12,11 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// recovering is a cluster whose first answers say "down", for the reason that change gives.
+// recoveringBackend first reports "down", for the reason that change sets, and then recovers.
 type recovering struct {
 	*apitest.Backend
 	change func(*api.Status)
-	downs  int32 // answers
+	downs  int32 // The number of "down" responses.
 	asked  atomic.Int32
 }
 
@@ -57,5 +58,47 @@ func TestStatusAsksAgainBeforeItCallsDownWhatIsNotKnown(t *testing.T) {
 				t.Errorf("exit code %d, want %d\n%s%s", got, c.want, d.Out, d.Err)
 			}
 		})
+	}
+}
+
+func TestStatusIsWatchedUntilCtrlC(t *testing.T) {
+	w := tomcats()
+	d := sit(t, w)
+	if code := d.hactl(bounded(t), "status", "--watch", "--timeout", "50ms"); code != exitTimeout {
+		t.Errorf("exit code %d after --timeout", code)
+	}
+	for _, c := range []struct {
+		height int
+		args   []string
+		again  string // The start of each frame.
+	}{
+		{0, nil, "Cluster"}, {8, nil, "\x1b[H"}, {0, []string{"-o", "json"}, `{"cluster":`},
+	} {
+		w.SetReadError(nil)
+		e := d.env()
+		e.Height = c.height
+		ctx, stop := context.WithCancel(bounded(t))
+		done := make(chan int, 1)
+		go func() { done <- e.run(ctx, append([]string{"status", "--watch"}, c.args...)) }()
+		wait := func(n int, text func() string, part string) {
+			t.Helper()
+			for strings.Count(text(), part) < n {
+				if ctx.Err() != nil {
+					t.Fatalf("never saw %q %d times: %s%s", part, n, d.Out, d.Err)
+				}
+				time.Sleep(time.Millisecond)
+			}
+		}
+		wait(3, d.Out.String, c.again)
+		w.SetReadError(api.Errorf(api.CodeUnreachable, "", "gone"))
+		where := d.Out
+		if len(c.args) > 0 {
+			where = d.Err
+		}
+		wait(1, where.String, "gone; trying again")
+		stop()
+		if code := <-done; code != 0 {
+			t.Errorf("exit code %d: %s", code, d.Err)
+		}
 	}
 }

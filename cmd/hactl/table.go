@@ -8,10 +8,10 @@ import (
 	"unicode/utf8"
 )
 
-// width is the width of every paragraph, and of a table unless the terminal is wider: 80 columns.
+// textWidth is the width of paragraphs, and of tables unless the terminal is wider.
 const width = 80
 
-// Colours (ECMA-48 SGR). They never carry meaning alone: the word is always printed.
+// These are ECMA-48 SGR sequences. Color is never the only carrier of information.
 const (
 	red    = "\x1b[31m"
 	green  = "\x1b[32m"
@@ -21,7 +21,7 @@ const (
 	plain  = "\x1b[0m"
 )
 
-// paint colours a text that is already padded.
+// colorize applies a color if colors are enabled. Measure the width of s before calling it.
 func (e *env) paint(color, s string) string {
 	if !e.Color || color == "" || s == "" {
 		return s
@@ -29,7 +29,7 @@ func (e *env) paint(color, s string) string {
 	return color + s + plain
 }
 
-// stateColor returns the colour for the word of a state or verdict.
+// stateColor returns the color for a state or a health status.
 func stateColor(word string) string {
 	switch word {
 	case "online", "up", "healthy", "ok":
@@ -45,9 +45,9 @@ func stateColor(word string) string {
 	return ""
 }
 
-// table is rows under a header. The last column is never cut: a long text is wrapped there, or below its row where
-// the column is narrow. The columns in shrink are cut, first to last, when a line would be too wide, so their content
-// must also be shown elsewhere.
+// table is a text table. Its last column is never truncated: long text is wrapped, or printed below the row
+// if the column is narrow. If the table is too wide, the columns named in shrink are truncated in that order,
+// so their content must also be available elsewhere.
 type table struct {
 	head   []string
 	rows   [][]string
@@ -62,13 +62,13 @@ func (t *table) add(cells ...string) {
 }
 
 const (
-	least    = 8  // the least width of a column
-	narrow   = 30 // a last column in which no text is wrapped
-	unbroken = 15 // the longest word that is never broken
-	below    = 7  // indentation of text below a row
+	least    = 8  // A truncated column keeps at least this width.
+	narrow   = 30 // If the last column is narrower, long text goes below the row.
+	unbroken = 15 // Words up to this length are never split.
+	below    = 7  // The indentation of text below a row.
 )
 
-// render writes the table; a column that is empty in all rows is left out.
+// printTable prints t, omitting columns that are empty in all rows.
 func (e *env) render(t table) {
 	for _, r := range t.rows {
 		r[len(r)-1] = e.local(r[len(r)-1])
@@ -77,44 +77,65 @@ func (e *env) render(t table) {
 	if len(keep) == 0 {
 		return
 	}
-	last := keep[len(keep)-1]
-	widths, room := t.widths(keep, e.Width)
-	line := func(cells []string, color func(string) string) {
-		rest := slices.Clone(cells)
-		row := func() (text string, more bool) { // the rest is printed in the lines below
-			var b strings.Builder
-			for _, i := range keep[:len(keep)-1] {
-				cell := cut(rest[i], widths[i])
-				if cell == rest[i] || slices.Contains(t.shrink, t.head[i]) || cells[i] == t.head[i] {
-					rest[i] = ""
-				} else {
-					cell, rest[i] = split(rest[i], widths[i])
-					more = true
-				}
-				b.WriteString(e.paint(color(cells[i]), cell) + strings.Repeat(" ", widths[i]-utf8.RuneCountInString(cell)+2))
-			}
-			return b.String(), more
-		}
-		text, at := cells[last], e.Width-room
-		first, more := row()
-		under := utf8.RuneCountInString(text) > max(room, 0) && room < narrow
-		if !under {
-			first += e.paint(color(text), wrapTo(e.Width, text, at, at))
-		}
-		e.printf("%s\n", strings.TrimRight(first, " "))
-		for more {
-			var next string
-			next, more = row()
-			e.printf("%s\n", strings.TrimRight(next, " "))
-		}
-		if under {
-			e.printf("%s%s\n", strings.Repeat(" ", below),
-				strings.TrimRight(e.paint(color(text), wrapTo(e.Width, text, below, below)), " "))
-		}
-	}
-	line(t.head, func(string) string { return bold })
+	layout := tableLayout{table: t, leading: keep[:len(keep)-1], last: keep[len(keep)-1]}
+	layout.widths, layout.lastWidth = t.widths(keep, e.Width)
+	e.printRow(layout, t.head, func(string) string { return bold })
 	for _, r := range t.rows {
-		line(r, stateColor)
+		e.printRow(layout, r, stateColor)
+	}
+}
+
+// tableLayout is a table with its column widths.
+type tableLayout struct {
+	table     table
+	leading   []int // The indexes of the visible columns except the last.
+	last      int   // The index of the last visible column.
+	widths    []int // By column index.
+	lastWidth int   // The space that remains for the last column. It may be negative.
+}
+
+// printRow prints one row, which may take several lines. color returns the color for the text of a cell.
+func (e *env) printRow(l tableLayout, cells []string, color func(string) string) {
+	lines := e.formatLeadingCells(l, cells, color)
+	text := cells[l.last]
+	fits := utf8.RuneCountInString(text) <= max(l.lastWidth, 0)
+	if fits || l.lastWidth >= narrow {
+		start := e.Width - l.lastWidth
+		lines[0] += e.paint(color(text), wrapTo(e.Width, text, start, start))
+	} else {
+		wrapped := wrapTo(e.Width, text, below, below)
+		lines = append(lines, strings.Repeat(" ", below)+e.paint(color(text), wrapped))
+	}
+	for _, line := range lines {
+		e.printf("%s\n", strings.TrimRight(line, " "))
+	}
+}
+
+// formatLeadingCells returns the padded lines for all cells but the last. A cell that is too wide is truncated if its
+// column allows that, and otherwise continues on the next line.
+func (e *env) formatLeadingCells(l tableLayout, cells []string, color func(string) string) []string {
+	var lines []string
+	remaining := slices.Clone(cells)
+	for {
+		var line strings.Builder
+		continues := false
+		for _, i := range l.leading {
+			heading := l.table.head[i]
+			mayTruncate := slices.Contains(l.table.shrink, heading) || cells[i] == heading
+			cell := cut(remaining[i], l.widths[i])
+			if cell == remaining[i] || mayTruncate {
+				remaining[i] = ""
+			} else {
+				cell, remaining[i] = split(remaining[i], l.widths[i])
+				continues = true
+			}
+			padding := l.widths[i] - utf8.RuneCountInString(cell) + 2
+			line.WriteString(e.paint(color(cells[i]), cell) + strings.Repeat(" ", padding))
+		}
+		lines = append(lines, line.String())
+		if !continues {
+			return lines
+		}
 	}
 }
 
@@ -134,10 +155,11 @@ func (t *table) widths(keep []int, width int) (widths []int, room int) {
 	for _, name := range t.shrink {
 		if i := slices.Index(t.head, name); missing() > 0 && widths[i] > least {
 			by := min(widths[i]-least, missing())
-			widths[i], room = widths[i]-by, room+by
+			widths[i] -= by
+			room += by
 		}
 	}
-	for missing() > 0 { // then the widest column that can spare something, even if the table stays too wide
+	for missing() > 0 { // Narrow the widest column, for as long as one can be narrowed.
 		widest := -1
 		for i, w := range widths {
 			if w > t.longestWord(i) && (widest < 0 || w > widths[widest]) {
@@ -153,7 +175,7 @@ func (t *table) widths(keep []int, width int) (widths []int, room int) {
 	return widths, room
 }
 
-// longestWord is the width that a column keeps: scripts look for words like must-rejoin. Longer names are broken.
+// minWidth returns the width that a column needs to keep words such as "must-rejoin" intact for scripts.
 func (t *table) longestWord(column int) (n int) {
 	for _, r := range t.rows {
 		for word := range strings.SplitAfterSeq(r[column], ",") {
@@ -176,7 +198,7 @@ func (t *table) used() []int {
 	return keep
 }
 
-// cut shortens s to n characters.
+// truncate shortens s to n characters, including an ellipsis.
 func cut(s string, n int) string {
 	if utf8.RuneCountInString(s) <= n {
 		return s
@@ -185,7 +207,7 @@ func cut(s string, n int) string {
 	return string(r[:max(0, n-1)]) + "…"
 }
 
-// split breaks s after n characters at most, behind a comma where there is one.
+// splitCell splits s after at most n characters, preferably after a comma.
 func split(s string, n int) (head, rest string) {
 	r := []rune(s)
 	if len(r) <= n {
@@ -201,7 +223,7 @@ func split(s string, n int) (head, rest string) {
 	return string(r[:at]), string(r[at:])
 }
 
-// clean makes one line of a text from outside: the output of a probe must not move the cursor of the terminal.
+// sanitize turns untrusted text, such as probe output, into one line without terminal control characters.
 func clean(s string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
@@ -214,8 +236,8 @@ func clean(s string) string {
 	}, s)
 }
 
-// wrap breaks a text into lines. The first line begins after first characters that exist already; the others are
-// indented.
+// wrap sanitizes and word-wraps text. The first line starts at column first, and the following lines are
+// indented by indent.
 func wrap(text string, first, indent int) string { return wrapTo(width, text, first, indent) }
 
 func wrapTo(width int, text string, first, indent int) string {
@@ -232,10 +254,12 @@ func wrapTo(width int, text string, first, indent int) string {
 			b.WriteByte(' ')
 			col++
 		}
-		for col+n > width && width-col > 0 { // a word longer than a line
+		for col+n > width && width-col > 0 { // Split a word that is longer than a line.
 			r := []rune(w)
 			b.WriteString(string(r[:width-col]) + "\n" + strings.Repeat(" ", indent))
-			w, n, col = string(r[width-col:]), n-(width-col), indent
+			w = string(r[width-col:])
+			n -= width - col
+			col = indent
 		}
 		b.WriteString(w)
 		col += n
@@ -243,10 +267,10 @@ func wrapTo(width int, text string, first, indent int) string {
 	return b.String()
 }
 
-// labelled is the column in which the text of an item begins.
+// labelWidth is the column at which the text of an item starts.
 const labelled = 9
 
-// item prints "label  text", with the text wrapped under itself.
+// printItem prints a label and its text with a hanging indent.
 func (e *env) item(label, text string) { e.itemColor("", label, text) }
 
 func (e *env) itemColor(color, label, text string) {
@@ -262,4 +286,11 @@ func count(n int, what string) string {
 		return "1 " + what
 	}
 	return fmt.Sprintf("%d %ss", n, what)
+}
+
+func yesNo(b bool) string {
+	if b {
+		return "yes"
+	}
+	return "no"
 }

@@ -18,13 +18,13 @@ import (
 	"hacluster/internal/lease"
 )
 
-// timingVerb is `hactl timing`.
+// timingCmd implements `hactl timing`.
 type timingVerb struct {
 	*env
-	Profile string       // empty: what the cluster uses
-	Layer   string       // with a profile or a file: address or gate; empty: address, which every kernel supports
-	File    string       // cluster.toml; empty: the one in force
-	Load    api.Workload // Start and Stop, which no configuration knows
+	Profile string       // The default is the cluster's profile.
+	Layer   string       // "address" (the default) or "gate". It needs Profile or File.
+	File    string       // A cluster.toml to use instead of the current configuration.
+	Load    api.Workload // Only Start and Stop, which the configuration lacks.
 }
 
 func timingCommand(e *env) *cli.Command {
@@ -53,6 +53,13 @@ func (v *timingVerb) run(ctx context.Context) error {
 	if v.JSON {
 		return v.printJSON(r)
 	}
+	v.printReport(r)
+	v.printExplanation(r)
+	return nil
+}
+
+func (v *timingVerb) printReport(r api.TimingReport) {
+	t := r.Timing
 	v.printf("%s  %s\n%s    %s\n", v.paint(bold, "Timing profile"), t.Profile, v.paint(bold, "Kernel lease"),
 		kernelLease(t.Layer))
 	v.printf("%s          %s\n\n", v.paint(bold, "Pauses"), toleratedPauses(t))
@@ -75,7 +82,13 @@ func (v *timingVerb) run(ctx context.Context) error {
 		v.render(out)
 		v.printf("\n")
 	}
-	explained, wait := r.Outages, exact(r.TakeoverWait)
+}
+
+// printExplanation prints how the estimates are computed, and their limits.
+func (v *timingVerb) printExplanation(r api.TimingReport) {
+	t := r.Timing
+	explained := r.Outages
+	wait := exact(r.TakeoverWait)
 	if i := slices.IndexFunc(r.Groups,
 		func(g api.GroupTiming) bool { return g.Outages[1].Fault == api.FaultSharedLoss }); i >= 0 {
 		explained = slices.Insert(slices.Clone(explained), 1, r.Groups[i].Outages[1])
@@ -96,7 +109,6 @@ func (v *timingVerb) run(ctx context.Context) error {
 		v.printf("%s\n", wrap(fmt.Sprintf("Node %s has no gate, and therefore longer leases: %s instead of %s.", node,
 			exact(r.Slower[node]), exact(t.TakeoverWait(0))), 0, 0))
 	}
-	return nil
 }
 
 // toleratedPauses describes guarantee L4 for a timing.
@@ -107,7 +119,7 @@ func toleratedPauses(t lease.Timing) string {
 	return fmt.Sprintf("up to %s cause no failover or restart, with default probes", t.PauseTolerance())
 }
 
-// kernelLease describes which layer of the kernel is used.
+// describeKernelLease describes how the kernel enforces lease expiry.
 func kernelLease(l lease.Layer) string {
 	if l == lease.Filter {
 		return "gate: the kernel counts milliseconds"
@@ -115,8 +127,8 @@ func kernelLease(l lease.Layer) string {
 	return "address lifetime: the kernel counts whole seconds"
 }
 
-// timing returns the timing and the groups of the cluster or of a file, or the timing of a profile. slower is that of
-// api.TimingReport.
+// loadTiming returns the timing of the selected profile, file or running cluster, and its groups. For slower,
+// see api.TimingReport.Slower.
 func (v *timingVerb) timing(ctx context.Context) (t lease.Timing, groups []config.Group,
 	slower map[string]time.Duration, err error) {
 	switch {
@@ -153,7 +165,7 @@ func (v *timingVerb) timing(ctx context.Context) (t lease.Timing, groups []confi
 	return st.Timing, parsed.Groups, slower, err
 }
 
-// assumes describes the group of the options.
+// describeWorkload describes the workload that the flags specify.
 func assumes(l api.Workload) string {
 	if l.Start+l.Stop == 0 {
 		return api.DefaultAssumptions
@@ -161,7 +173,8 @@ func assumes(l api.Workload) string {
 	return fmt.Sprintf("a cold standby that starts in %s, with the default hung_timeout of 30s", l.Start)
 }
 
-// ofGroups computes the outages of the groups from their own probes. Equal groups share an entry.
+// groupTimings estimates the downtime of each group from its probes. Groups with the same description share
+// an entry.
 func ofGroups(t lease.Timing, groups []config.Group, given api.Workload) (out []api.GroupTiming) {
 	for _, g := range groups {
 		l, assumes, hangs := loadOf(g, given)
@@ -178,36 +191,38 @@ func ofGroups(t lease.Timing, groups []config.Group, given api.Workload) (out []
 	return out
 }
 
-// exclusive reports that a group has a service that may run on one node only.
+// hasExclusiveService reports whether the group has a service that may run on only one node at a time.
 func exclusive(g config.Group) bool {
 	return slices.ContainsFunc(g.Resources, func(r config.Resource) bool {
 		return r.Exclusive && !r.ResourcePolicy.Address
 	})
 }
 
-// loadOf reads from the configuration what a group adds to the cluster's own times, and describes it. hangs reports
-// that a hang of its services is detected. given has what only the administrator knows.
+// groupWorkload derives a group's workload from its configuration and describes it. given supplies the start
+// and stop times.
 func loadOf(g config.Group, given api.Workload) (l api.Workload, assumes string, hangs bool) {
-	var slowest time.Duration // to detect a hang
+	var slowest time.Duration // The longest time to detect a hang.
 	assumes = "hot standby; no probe detects a hang"
 	for _, r := range g.Resources {
 		if r.ResourcePolicy.Address {
 			continue
 		}
 		if r.RunOn == cluster.RunOnOwner {
-			l.Cold, l.Hung = true, max(l.Hung, r.HungTimeout)
+			l.Cold = true
+			l.Hung = max(l.Hung, r.HungTimeout)
 			if r.Exclusive {
 				l.StopBudget = max(l.StopBudget, r.StopBudget)
 			}
 		}
-		// the fastest probe of each service, and of these the slowest
+		// The fastest probe of a service detects its hang, and the slowest service determines the estimate.
 		probes := slices.DeleteFunc(slices.Clone(r.Probes), func(p health.Spec) bool { return !p.DetectsHang() })
 		if len(probes) == 0 {
 			continue
 		}
 		p := slices.MinFunc(probes, func(a, b health.Spec) int { return cmp.Compare(condemns(a), condemns(b)) })
 		if took := condemns(p); took > slowest {
-			slowest, l.Interval, l.Timeout, l.Fall = took, p.Interval, p.Timeout, p.Fall
+			slowest = took
+			l.Interval, l.Timeout, l.Fall = p.Interval, p.Timeout, p.Fall
 			l.FailureDelay = p.FailureDelay
 			assumes = fmt.Sprintf("hot standby; the probe %s of %s detects a hang: every %s, %d failures in a row, timeout %s",
 				p.Name, r.Name, p.Interval, p.Fall, p.Timeout)
@@ -227,12 +242,11 @@ func loadOf(g config.Group, given api.Workload) (l api.Workload, assumes string,
 	return l, assumes, slowest > 0
 }
 
-// condemns is about how long a probe needs to detect a hang.
+// hangDetectionTime estimates how long a probe takes to detect a hang.
 func condemns(p health.Spec) time.Duration {
 	return max(time.Duration(p.Fall)*max(p.Interval, p.Timeout), p.FailureDelay)
 }
 
-// timingValues is the table of the times of a profile.
 func timingValues(t lease.Timing) table {
 	type value struct {
 		name string

@@ -39,7 +39,6 @@ unit = "postgresql.service"
 stop_budget = "2s"
 `
 
-// The times are those of the groups, or say for which group they are.
 func TestTimingUsesTheProbesOfTheGroups(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "cluster.toml")
 	if err := os.WriteFile(file, []byte(probedGroups), 0o600); err != nil {
@@ -72,7 +71,7 @@ func TestTimingUsesTheProbesOfTheGroups(t *testing.T) {
 	}
 }
 
-// The longer lease of an owner of exclusive services is no measure for a node without a gate.
+// The baseline is the normal lease, not the longer lease of an owner of exclusive services.
 func TestTimingComparesANodeWithoutAGateWithTheOthers(t *testing.T) {
 	w := tomcats()
 	w.ConfigText = probedGroups

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -16,13 +17,13 @@ import (
 	"hacluster/internal/text"
 )
 
-// tokenVerb is `hactl token`.
+// tokenCmd implements `hactl token`.
 type tokenVerb struct {
 	*env
 	Role cluster.Role
 	TTL  time.Duration
 
-	Rejoin string // optional: the member that lost its store
+	Rejoin string // The node that will rejoin, if any.
 }
 
 func tokenCommand(e *env) *cli.Command {
@@ -37,13 +38,13 @@ func tokenCommand(e *env) *cli.Command {
 			if err != nil {
 				return err
 			}
-			if c.Duration("ttl") <= 0 { // the cluster would take that for one hour
+			if c.Duration("ttl") <= 0 { // The cluster would replace 0 with its default.
 				return usagef("use a time like 30m", "--ttl %v is not positive", c.Duration("ttl"))
 			}
 			if c.IsSet("rejoin") && c.IsSet("role") {
 				return usagef("leave --role out", "a node comes back in the role it had")
 			}
-			return (&tokenVerb{e, role, c.Duration("ttl"), c.String("rejoin")}).run(c.Context)
+			return (&tokenVerb{env: e, Role: role, TTL: c.Duration("ttl"), Rejoin: c.String("rejoin")}).run(c.Context)
 		})}
 }
 
@@ -56,29 +57,22 @@ func (v *tokenVerb) run(ctx context.Context) error {
 	if v.JSON {
 		return v.printJSON(r)
 	}
-	address, role, removed := "ADDRESS", v.Role, v.Rejoin != ""
+	address := "ADDRESS"
+	role := v.Role
+	removed := v.Rejoin != ""
 	if st, err := v.status(ctx); err == nil {
-		if n, err := st.FindNode(v.Rejoin); err == nil { // it comes back in the role it had
+		if n, err := st.FindNode(v.Rejoin); err == nil { // A node rejoins in its previous role.
 			role, removed = n.Role, false
 		}
 		if role == cluster.RoleWitness && st.Node == v.Rejoin {
 			v.TTL = api.WitnessTokenTTL
 		}
-		asked := st.Node
-		for _, n := range st.Nodes {
-			if asked == v.Rejoin && n.Role == cluster.RoleMember && n.Responds() { // its own agent is stopped by then
-				asked = n.Name
-			}
-		}
-		if n, err := st.FindNode(asked); err == nil && len(n.Addresses) > 0 {
-			// On one line of a terminal it can be copied into any shell.
-			address = strings.TrimSuffix(n.Addresses[0], fmt.Sprintf(":%d", config.DefaultNode().Port))
-		}
+		address = cmp.Or(joinAddress(st, v.Rejoin), address)
 	}
 	asRole := ""
 	if role != cluster.RoleMember {
 		asRole = " --role " + string(role)
-	} else if removed { // its role is forgotten
+	} else if removed { // The role of a removed node is unknown.
 		asRole = "\nFor a witness add --role witness to that."
 	}
 	v.printf("%s\n", r.Token)
@@ -94,6 +88,22 @@ func (v *tokenVerb) run(ctx context.Context) error {
 		"On the new machine, as "+text.AdminAccount+", with that token for TOKEN:\n"+
 		"  hactl join %s --token TOKEN --address ITS_OWN_ADDRESS%s", v.Role, timefmt.Duration(v.TTL), clean(address), asRole)
 	return nil
+}
+
+// joinAddress returns the address to suggest for joining, or "". It prefers the responding node unless that is the
+// rejoining node, whose agent will be stopped.
+func joinAddress(st api.Status, rejoining string) string {
+	contact := st.Node
+	for _, n := range st.Nodes {
+		if contact == rejoining && n.Role == cluster.RoleMember && n.Responds() {
+			contact = n.Name
+		}
+	}
+	if n, err := st.FindNode(contact); err == nil && len(n.Addresses) > 0 {
+		// Omit the default port, so that the command fits on one line.
+		return strings.TrimSuffix(n.Addresses[0], fmt.Sprintf(":%d", config.DefaultNode().Port))
+	}
+	return ""
 }
 
 func parseRole(s string) (cluster.Role, error) {

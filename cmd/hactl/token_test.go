@@ -7,7 +7,7 @@ import (
 	"hacluster/internal/api"
 )
 
-// The command that is printed for the new machine must work as it is: without its role a witness is refused.
+// The printed command must work unchanged, and a witness is rejected without --role.
 func TestATokenToComeBackNamesTheRole(t *testing.T) {
 	for node, want := range map[string]string{"w1": "ITS_OWN_ADDRESS --role witness\n", "n2": "ITS_OWN_ADDRESS\n"} {
 		d := sit(t, tomcats())
@@ -17,7 +17,7 @@ func TestATokenToComeBackNamesTheRole(t *testing.T) {
 	}
 }
 
-// The agent of the node that is to come back is stopped by then.
+// The agent of the rejoining node will be stopped.
 func TestATokenToComeBackNamesAnotherNode(t *testing.T) {
 	d := sit(t, tomcats())
 	if d.hactl(bounded(t), "token", "--rejoin", "n1"); !strings.Contains(d.Err.String(), "node rejoin 198.18.0.12 ") {
@@ -25,7 +25,7 @@ func TestATokenToComeBackNamesAnotherNode(t *testing.T) {
 	}
 }
 
-// A witness gets a token for itself for a short time only, whatever it has asked for.
+// A token that a witness requests for itself has a fixed, short lifetime.
 func TestATokenOfAWitnessNamesItsShorterTime(t *testing.T) {
 	w := tomcats()
 	w.Update(func(s *api.Status) { s.Node = "w1" })

@@ -16,64 +16,80 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// act runs a command where it is this process's turn.
-func (v *rollingRun) act(ctx context.Context, st api.Status, now cluster.RollingTurn) error {
+// advanceTurn does this process's part of the current step, if it has one.
+func (v *rollingRun) act(ctx context.Context, st api.Status, turn cluster.RollingTurn) error {
 	r := st.Rolling.RollingRun
 	if err := v.ours(r); err != nil {
 		return err
 	}
-	if now.Step == cluster.RollingResuming || now.Step == cluster.RollingRan && r.Reboot {
-		return v.returns(ctx, now, st.Rolling.Waits)
-	}
-	switch now.Step {
+	switch turn.Step {
 	case cluster.RollingFree:
-	case cluster.RollingReady:
-		return v.tell(ctx, now, cluster.RollingDone, v.shell(ctx, st, now.Node, r.Post))
+		return v.work(ctx, st, turn)
 	case cluster.RollingRunning:
-		if v.mine == now.Node || r.Reboot && !v.sameBoot(ctx, now) {
+		return v.recoverTurn(ctx, st, turn)
+	case cluster.RollingRan:
+		if r.Reboot {
+			return v.returns(ctx, turn, st.Rolling.Waits)
+		}
+	case cluster.RollingResuming:
+		return v.returns(ctx, turn, st.Rolling.Waits)
+	case cluster.RollingReady:
+		postErr := v.shell(ctx, st, turn.Node, r.Post)
+		return v.tell(ctx, turn, cluster.RollingDone, postErr)
+	}
+	return nil
+}
+
+// recoverTurn repeats a command that another process started and never finished, unless the node is rebooting.
+func (v *rollingRun) recoverTurn(ctx context.Context, st api.Status, turn cluster.RollingTurn) error {
+	if v.mine == turn.Node {
+		return nil
+	}
+	if st.Rolling.Reboot {
+		if rebooting := v.waitForPendingReboot(ctx, turn.Node); rebooting {
 			return nil
 		}
-		if err := v.again(ctx, now.Node); err != nil {
-			return err
-		}
-	default:
-		return nil
 	}
-	return v.work(ctx, st, now)
-}
-
-// work runs the command for a node, if the cluster agrees that it is still its turn.
-func (v *rollingRun) work(ctx context.Context, st api.Status, now cluster.RollingTurn) error {
-	r := st.Rolling.RollingRun
-	now.Step = cluster.RollingRunning
-	//safeguard:command-out-of-turn
-	if taken, err := v.report(ctx, now); !taken {
+	if err := v.again(ctx, turn.Node); err != nil {
 		return err
 	}
-	v.mine = now.Node
-	err := v.shell(ctx, st, now.Node, r.Pre)
+	return v.work(ctx, st, turn)
+}
+
+// runTurn runs the command for a node, provided that the cluster confirms that it is still the node's turn.
+func (v *rollingRun) work(ctx context.Context, st api.Status, turn cluster.RollingTurn) error {
+	r := st.Rolling.RollingRun
+	turn.Step = cluster.RollingRunning
+	//safeguard:command-out-of-turn
+	if taken, err := v.report(ctx, turn); !taken {
+		return err
+	}
+	v.mine = turn.Node
+	err := v.shell(ctx, st, turn.Node, r.Pre)
 	if err == nil {
-		err = v.command(ctx, st, now.Node, r.Command)
-		switch {
-		case err == nil || !r.Reboot:
-		case !disconnected(err) && v.booted(ctx, now.Node):
-			return refusef("the cluster has taken it back: look at it. `hactl rolling end` ends the run; then resume the node "+
-				"that is drained", "the command has failed after the boot of %s: %v", now.Node, err)
-		case v.leaves(ctx, now.Node):
-			err = nil // the connection over which it was ordered ended first
+		err = v.command(ctx, st, turn.Node, r.Command)
+		if err != nil && r.Reboot {
+			if !disconnected(err) && v.booted(ctx, turn.Node) {
+				return refusef("the cluster has taken it back: look at it. `hactl rolling end` ends the run; then resume the node "+
+					"that is drained", "the command has failed after the boot of %s: %v", turn.Node, err)
+			}
+			if wentDown := v.leaves(ctx, turn.Node); wentDown {
+				err = nil // The reboot broke the command's connection.
+			}
 		}
 	}
-	if ctx.Err() != nil { // the command may have been interrupted
+	if ctx.Err() != nil { // The command may have been interrupted.
 		return nil
 	}
 	if err == nil {
-		v.ran = now.Node
+		v.ran = turn.Node
 	}
-	return v.tell(ctx, now, cluster.RollingRan, err)
+	return v.tell(ctx, turn, cluster.RollingRan, err)
 }
 
-// again agrees to run a command that has begun elsewhere, and of whose end nobody has told. A hactl may still be at it,
-// as after a lost connection: then the command would run twice, and the next node be taken out before both have ended.
+// confirmRerun decides whether to repeat a command whose result was never reported. Another hactl may still
+// be running it, for example after a lost SSH connection. The command would then run twice, and the next node
+// could be drained before both have finished.
 func (v *rollingRun) again(ctx context.Context, node string) error {
 	//safeguard:command-runs-twice
 	if !v.Continue || v.mine != "" {
@@ -90,80 +106,91 @@ func (v *rollingRun) again(ctx context.Context, node string) error {
 	return nil
 }
 
-// warnAfter is how long a node may take until the user is told that the others wait for it.
+// slowNodeWarningDelay is how long to wait for a node before advising the user how to stop the run.
 const warnAfter = time.Minute
 
-// returns ends the turn of a node that does not get ready. What was done to it may be wrong, and must not be done to
-// the others.
-func (v *rollingRun) returns(ctx context.Context, now cluster.RollingTurn, waits string) error {
-	if v.back != now.Node {
-		v.back, v.since, v.warned = now.Node, time.Now(), false
+// checkReadyTimeout fails the turn of a node that does not become ready in time. The command may have broken
+// the node, and must not be run for the others.
+func (v *rollingRun) returns(ctx context.Context, turn cluster.RollingTurn, waits string) error {
+	if v.back != turn.Node {
+		v.back = turn.Node
+		v.since = time.Now()
+		v.warned = false
 	}
 	took := time.Since(v.since)
-	if now.Step == cluster.RollingRan { // the cluster itself takes it back when it has booted
+	if turn.Step == cluster.RollingRan { // The cluster resumes the node by itself after the reboot.
 		if took < v.Within {
 			return nil
 		}
 		return refusef("look at that machine; then `hactl rolling run --continue` goes on, `hactl rolling end` ends the run",
-			"%s has not booted %s after the command", now.Node, timefmt.Duration(took))
+			"%s has not booted %s after the command", turn.Node, timefmt.Duration(took))
 	}
 	if took >= v.Within {
-		return v.tell(ctx, now, cluster.RollingFailed, fmt.Errorf("not ready %s after the command: %s", timefmt.Duration(took), waits))
+		return v.tell(ctx, turn, cluster.RollingFailed, fmt.Errorf("not ready %s after the command: %s", timefmt.Duration(took), waits))
 	}
 	if took >= warnAfter && !v.warned {
 		v.warned = true
 		v.progress("  what to do: if the command has broken it, press Ctrl-C and run `hactl rolling end` before you "+
-			"repair it: as soon as %s is ready the next node has its turn", now.Node)
+			"repair it: as soon as %s is ready the next node has its turn", turn.Node)
 	}
 	return nil
 }
 
-// Times for a machine that restarts.
 const (
-	leavesWithin = time.Minute // after the order
-	staysFor     = 30 * time.Second
+	leavesWithin = time.Minute      // How long a node may take to go down after a reboot command.
+	staysFor     = 30 * time.Second // How long to wait for the reboot of an interrupted command.
 )
 
-// leaves reports whether the node goes down, as after an order to restart.
+// waitForShutdown reports whether the node goes down, or its turn advances, within shutdownTimeout.
 func (v *rollingRun) leaves(ctx context.Context, node string) bool {
 	return v.sees(ctx, leavesWithin, func(st api.Status) bool {
 		n, err := st.FindNode(node)
-		return err == nil && (n.State == api.NodeDown || slices.Contains(n.Flags, api.FlagLeaving)) ||
-			st.Rolling.Current() == nil || st.Rolling.Current().Step != cluster.RollingRunning
+		if err == nil && (n.State == api.NodeDown || slices.Contains(n.Flags, api.FlagLeaving)) {
+			return true
+		}
+		turn := st.Rolling.Current()
+		return turn == nil || turn.Step != cluster.RollingRunning
 	})
 }
 
-// disconnected reports that a command has ended as ssh does when its connection breaks, or by a signal.
+// isDisconnect reports whether a command was killed by a signal or exited with 255, as ssh does when its
+// connection breaks.
 func disconnected(err error) bool {
 	exit, ok := errors.AsType[*exec.ExitError](err)
 	return ok && (exit.ExitCode() == 255 || exit.ExitCode() == -1)
 }
 
-// booted reports that the cluster has seen the node after its restart already.
+// hasRebooted reports whether the cluster has already seen the node reboot, and has therefore advanced its turn.
 func (v *rollingRun) booted(ctx context.Context, node string) bool {
-	runs := false
-	return v.sees(ctx, leavesWithin, func(st api.Status) bool {
-		now := st.Rolling.Current()
-		runs = now != nil && now.Node == node && now.Step == cluster.RollingRunning
+	stillRunning := false
+	gotStatus := v.sees(ctx, leavesWithin, func(st api.Status) bool {
+		stillRunning = isCommandRunning(st.Rolling, node)
 		return true
-	}) && !runs
+	})
+	return gotStatus && !stillRunning
 }
 
-// sameBoot reports whether a node that was to restart is up and does not.
-func (v *rollingRun) sameBoot(ctx context.Context, now cluster.RollingTurn) bool {
-	return !v.sees(ctx, staysFor, func(st api.Status) bool {
-		n, err := st.FindNode(now.Node)
-		t := st.Rolling.Current()
-		return err != nil || n.State == api.NodeDown || t == nil || t.Node != now.Node || t.Step != cluster.RollingRunning
+// waitForPendingReboot reports whether the node goes down, or its turn advances, within pendingRebootTimeout.
+func (v *rollingRun) waitForPendingReboot(ctx context.Context, node string) bool {
+	return v.sees(ctx, staysFor, func(st api.Status) bool {
+		n, err := st.FindNode(node)
+		return err != nil || n.State == api.NodeDown || !isCommandRunning(st.Rolling, node)
 	})
 }
 
-// sees reports whether a status is as asked within a time.
+func isCommandRunning(run *api.RollingStatus, node string) bool {
+	turn := run.Current()
+	return turn != nil && turn.Node == node && turn.Step == cluster.RollingRunning
+}
+
+// waitForStatus polls until ok returns true or the run is over. It returns false after limit.
 func (v *rollingRun) sees(ctx context.Context, limit time.Duration, ok func(api.Status) bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for ctx.Err() == nil {
-		if st, err := v.status(ctx); err == nil && !st.Stale && (st.Rolling == nil || ok(st)) {
+		st, err := v.status(ctx)
+		isCurrent := err == nil && !st.Stale
+		if isCurrent && (st.Rolling == nil || ok(st)) {
 			return true
 		}
 		v.pause(ctx)
@@ -171,36 +198,50 @@ func (v *rollingRun) sees(ctx context.Context, limit time.Duration, ok func(api.
 	return false
 }
 
-// tell passes on what came of a command.
-func (v *rollingRun) tell(ctx context.Context, now cluster.RollingTurn, step cluster.RollingStep, failed error) error {
-	now.Step = step
+// reportResult advances the turn to step, or marks it as failed if failed is not nil.
+func (v *rollingRun) tell(ctx context.Context, turn cluster.RollingTurn, step cluster.RollingStep, failed error) error {
+	turn.Step = step
 	if failed != nil {
-		now.Step, now.Why = cluster.RollingFailed, failed.Error()
-		v.bad = now.Node
+		turn.Step, turn.Why = cluster.RollingFailed, failed.Error()
+		v.bad = turn.Node
 	}
-	_, err := v.report(ctx, now)
+	_, err := v.report(ctx, turn)
 	return err
 }
 
-// report brings a node to a step. False without an error: the run is beyond it. The cluster may be without a leader for
-// a moment.
-func (v *rollingRun) report(ctx context.Context, now cluster.RollingTurn) (taken bool, err error) {
-	w := api.RollingTurnRequest{Rolling: &cluster.RollingRun{Turns: []cluster.RollingTurn{now}}}
-	for shown := ""; ; {
-		_, err := v.write(ctx, w)
-		var refusal *api.Error
-		if errors.As(err, &refusal) && refusal.Code == api.CodeNotReady && v.pause(ctx) { // the node is needed again
-			if refusal.Message != shown {
-				shown = refusal.Message
-				v.progress("%s", clean(shown))
+// reportStep asks the cluster to advance a node to turn.Step, and retries after temporary errors. It returns false
+// and no error if the run has already moved beyond that step.
+func (v *rollingRun) report(ctx context.Context, turn cluster.RollingTurn) (accepted bool, err error) {
+	req := api.RollingTurnRequest{Rolling: &cluster.RollingRun{Turns: []cluster.RollingTurn{turn}}}
+	lastMessage := ""
+	for {
+		_, err := v.write(ctx, req)
+		if err == nil {
+			return true, nil
+		}
+		if apiErr, ok := errors.AsType[*api.Error](err); ok {
+			switch apiErr.Code {
+			case api.CodeNotReady: // The cluster needs the node again for now.
+				if !v.pause(ctx) {
+					return false, err
+				}
+				if apiErr.Message != lastMessage {
+					lastMessage = apiErr.Message
+					v.progress("%s", clean(lastMessage))
+				}
+				continue
+			case api.CodeRefused:
+				if v.past(ctx, turn) {
+					return false, nil
+				}
+				return false, err
+			case api.CodeNoQuorum, api.CodeUnreachable, api.CodeTimeout:
+			// Retry below.
+			default:
+				return false, err
 			}
-			continue
 		}
-		if err == nil || errors.As(err, &refusal) && refusal.Code == api.CodeRefused && v.past(ctx, now) {
-			return err == nil, nil
-		}
-		if ctx.Err() != nil || errors.As(err, &refusal) && refusal.Code != api.CodeNoQuorum &&
-			refusal.Code != api.CodeUnreachable && refusal.Code != api.CodeTimeout {
+		if ctx.Err() != nil {
 			return false, err
 		}
 		v.hear(err)
@@ -208,14 +249,18 @@ func (v *rollingRun) report(ctx context.Context, now cluster.RollingTurn) (taken
 	}
 }
 
-// past reports whether the run has gone beyond a step already: an earlier try has arrived, or the node has booted.
-func (v *rollingRun) past(ctx context.Context, told cluster.RollingTurn) bool {
+// isPastCommand reports whether the run has already moved beyond the command of this turn, because an earlier
+// report arrived or the node has rebooted.
+func (v *rollingRun) past(ctx context.Context, reported cluster.RollingTurn) bool {
 	st, err := v.status(ctx)
 	if err != nil || st.Rolling == nil {
 		return err == nil
 	}
-	now := st.Rolling.Current()
-	return now == nil || now.Node != told.Node || now.Step != cluster.RollingFree && now.Step != cluster.RollingRunning
+	turn := st.Rolling.Current()
+	if turn == nil || turn.Node != reported.Node {
+		return true
+	}
+	return turn.Step != cluster.RollingFree && turn.Step != cluster.RollingRunning
 }
 
 func (v *rollingRun) shell(ctx context.Context, st api.Status, node, command string) error {
@@ -225,7 +270,7 @@ func (v *rollingRun) shell(ctx context.Context, st api.Status, node, command str
 	return v.command(ctx, st, node, append(slices.Clone(shell), command))
 }
 
-// command runs a program here for a node.
+// runCommand runs a program on this machine with the node's name and address substituted.
 func (v *rollingRun) command(ctx context.Context, st api.Status, node string, argv []string) error {
 	n, err := st.FindNode(node)
 	if err != nil {

@@ -24,13 +24,14 @@ func upgradeCommand(e *env) *cli.Command {
 			}}}}
 }
 
-// upgrade shows how far an upgrade is. The version is by default the newest that a node runs.
+// upgradeStatus prints the progress of an upgrade to the given version, which defaults to the latest that any
+// node runs.
 func (e *env) upgrade(ctx context.Context, to string) error {
 	st, err := e.status(ctx)
 	if err != nil {
 		return err
 	}
-	u := explain.UpgradeOf(st, strings.ReplaceAll(to, "~", "-")) // packages write 1.0.0~rc.1
+	u := explain.UpgradeOf(st, strings.ReplaceAll(to, "~", "-")) // Package versions look like 1.0.0~rc.1.
 	if e.JSON {
 		err = e.printJSON(u)
 	} else {
@@ -92,20 +93,20 @@ func (e *env) upgradeTable(u explain.Upgrade) {
 			e.install(u.Oldest, true)
 		}
 	}
-	// This is last: people copy the last command that they see.
+	// Print the next step last, because users copy the last command that they see.
 	if i := slices.IndexFunc(u.Nodes, func(n explain.UpgradeNode) bool { return n.Name == u.Next }); i >= 0 {
 		at := firstHost(u.Nodes[i].Addresses)
 		e.item("Next", fmt.Sprintf("%s (%s): as %s there, in the folder with %s", u.Next, at, text.AdminAccount, u.To))
 		e.install(u.To, explain.Older(u.To, u.Nodes[i].Version))
 		again := "hactl upgrade status"
-		if explain.Older(u.To, u.Newest) { // without the version it would name the way forward
+		if explain.Older(u.To, u.Newest) { // Without the version, it would suggest upgrading again.
 			again += " " + u.To
 		}
 		e.item("", "Then run `"+again+"` again.")
 	}
 }
 
-// install prints how a node gets a version of had; back: it has a newer one.
+// printInstallCommands prints the commands that install a version of had.
 func (e *env) install(version string, back bool) {
 	if file := text.InstallPackageCommand(version, back); file != "" {
 		e.printf("           %s\n         or, where had was copied by hand:\n", clean(file))

@@ -41,12 +41,12 @@ func userCommand(e *env) *cli.Command {
 	}}
 }
 
-// userVerb is `hactl user`.
+// userCmd implements the subcommands of `hactl user`.
 type userVerb struct {
 	*env
 	Name string
 	Role localsock.Role
-	File string // empty: NAME.pem
+	File string // The default is NAME.pem.
 }
 
 func (v *userVerb) add(ctx context.Context) error {
@@ -60,7 +60,7 @@ func (v *userVerb) add(ctx context.Context) error {
 	if v.File == "" {
 		v.File = v.Name + ".pem"
 	}
-	// The file comes first: a user without a certificate would be of no use.
+	// Create the file first, so that no user is added whose certificate cannot be saved.
 	f, err := os.OpenFile(v.File, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if errors.Is(err, fs.ErrExist) {
 		return refusef("name another with --file", "%s exists already", v.File)
@@ -69,8 +69,7 @@ func (v *userVerb) add(ctx context.Context) error {
 		return err
 	}
 	f.Close()
-	r, err := v.write(ctx, api.AddUserRequest{User: v.Name,
-		UserRole: v.Role, CSR: csr})
+	r, err := v.write(ctx, api.AddUserRequest{User: v.Name, UserRole: v.Role, CSR: csr})
 	if err != nil {
 		return errors.Join(err, os.Remove(v.File))
 	}
@@ -102,46 +101,53 @@ func (v *userVerb) list(ctx context.Context) error {
 	return nil
 }
 
-// passwd reads a password from the keyboard, twice, or from standard input.
 func (v *userVerb) passwd(ctx context.Context) error {
-	read := func(string) (string, error) {
-		text, err := readSecret(ctx, v.In)
-		if err != nil {
-			return "", usagef("run it in a terminal, or pass the password on standard input", "the password: %v", err)
-		}
-		return strings.TrimRight(text, "\r\n"), nil
-	}
-	if keyboard := int(os.Stdin.Fd()); v.Asks {
-		read = func(question string) (string, error) {
-			echoes, err := term.GetState(keyboard)
-			if err != nil {
-				return "", err
-			}
-			v.progress("%s", question)
-			text, err := typed(ctx, func() ([]byte, error) { return term.ReadPassword(keyboard) })
-			if err != nil {
-				term.Restore(keyboard, echoes) // else the shell would stay silent
-			}
-			return string(text), err
-		}
-	}
-	text, err := read("New password for " + v.Name + ":")
+	text, err := v.readPassword(ctx)
 	if err != nil {
 		return err
 	}
-	if v.Asks {
-		if again, err := read("Once more:"); err != nil || again != text {
-			return refusef("run the command again", "the two are not the same; nothing was changed")
-		}
-	}
-	kept, err := secret.HashPassword(text)
+	hash, err := secret.HashPassword(text)
 	if err != nil {
 		return usagef(fmt.Sprintf("take %d characters or more", secret.MinPasswordLength), "the password: %v", err)
 	}
-	return v.order(ctx, api.SetPasswordRequest{User: v.Name, Password: kept}, false, nil)
+	return v.order(ctx, api.SetPasswordRequest{User: v.Name, Password: hash}, false, nil)
+}
+
+// readPassword prompts for a password twice on a terminal, and otherwise reads it from stdin.
+func (v *userVerb) readPassword(ctx context.Context) (string, error) {
+	if !v.Asks {
+		password, err := readSecret(ctx, v.In)
+		if err != nil {
+			return "", usagef("run it in a terminal, or pass the password on standard input", "the password: %v", err)
+		}
+		return strings.TrimRight(password, "\r\n"), nil
+	}
+	password, err := v.promptHidden(ctx, "New password for "+v.Name+":")
+	if err != nil {
+		return "", err
+	}
+	repeated, err := v.promptHidden(ctx, "Once more:")
+	if err != nil || repeated != password {
+		return "", refusef("run the command again", "the two are not the same; nothing was changed")
+	}
+	return password, nil
+}
+
+// promptHidden reads a line from the terminal without echoing it.
+func (v *userVerb) promptHidden(ctx context.Context, prompt string) (string, error) {
+	fd := int(os.Stdin.Fd())
+	state, err := term.GetState(fd)
+	if err != nil {
+		return "", err
+	}
+	v.progress("%s", prompt)
+	line, err := typed(ctx, func() ([]byte, error) { return term.ReadPassword(fd) })
+	if err != nil {
+		term.Restore(fd, state) // An interrupted read leaves echo turned off.
+	}
+	return string(line), err
 }
 
 func (v *userVerb) remove(ctx context.Context) error {
-	return v.order(ctx, api.RemoveUserRequest{User: v.Name}, false,
-		nil)
+	return v.order(ctx, api.RemoveUserRequest{User: v.Name}, false, nil)
 }

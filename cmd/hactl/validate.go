@@ -44,10 +44,10 @@ func (e *env) validate(ctx context.Context) error {
 	return exitError(exitDown)
 }
 
-// trapsTimeout is for all nodes, which try whether a session outlives a move.
+// tomcatCheckTimeout allows all nodes to test whether a session survives a switchover.
 const trapsTimeout = 20 * time.Second
 
-// traps are what the nodes find between web servers and Tomcats.
+// checkTomcats returns the findings of the Apache and Tomcat configuration checks.
 func (e *env) traps(ctx context.Context, st api.Status) []tomcatlint.Finding {
 	found, err := ask(ctx, e, trapsTimeout, (*api.Client).Traps)
 	if err == nil {
@@ -57,12 +57,13 @@ func (e *env) traps(ctx context.Context, st api.Status) []tomcatlint.Finding {
 		Text: "Tomcats and clocks were not examined: " + err.Error()}}
 }
 
-// drifted compares the files now: the status warns of them only after a minute or two.
+// checkDrift compares the files of the nodes now. The status reports differences only after a minute or two.
 func (e *env) drifted(ctx context.Context, st api.Status) (found []tomcatlint.Finding) {
 	all, err := ask(ctx, e, driftTimeout, (*api.Client).Drift)
 	if err != nil {
 		refusal, ok := errors.AsType[*api.Error](err)
-		return []tomcatlint.Finding{{Check: "files", Subject: st.Node, Trap: !ok || refusal.Code != api.CodeRefused, // a witness
+		onWitness := ok && refusal.Code == api.CodeRefused // A witness may not read the files of members.
+		return []tomcatlint.Finding{{Check: "files", Subject: st.Node, Trap: !onWitness,
 			Text: "the files of the nodes were not compared: " + err.Error()}}
 	}
 	all = slices.DeleteFunc(all, func(d drift.Difference) bool { return d.What == drift.Unread })
@@ -75,7 +76,7 @@ func (e *env) drifted(ctx context.Context, st api.Status) (found []tomcatlint.Fi
 	return found
 }
 
-// checks prints a table of all checks, with the faults at its end, next to the prompt.
+// printValidation prints all checks, with the failures last so that they are next to the prompt.
 func (e *env) checks(r explain.Validation) {
 	t := table{head: []string{"CHECK", "OF", "RESULT", "DETAIL"}, shrink: []string{"OF"}}
 	order := []explain.Verdict{explain.OK, explain.Warn, explain.Fault}

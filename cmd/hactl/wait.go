@@ -20,7 +20,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// dryRun is the flag of verbs that change something: the leader checks the command and changes nothing.
+// dryRunFlag returns the --dry-run flag, which sets e.DryRun.
 func (e *env) dryRun() cli.Flag {
 	return &cli.BoolFlag{Name: "dry-run", Usage: "say what would happen, change nothing", Destination: &e.DryRun}
 }
@@ -28,14 +28,15 @@ func (e *env) dryRun() cli.Flag {
 var waitFlag = &cli.BoolFlag{Name: "wait", Aliases: []string{"w"},
 	Usage: "follow until it is done (bounded by --timeout, default 2m)"}
 
-// goal checks a status. It reports that the goal is reached, or the present progress, or an error when it will not be
-// reached.
+// A goal is the condition that --wait waits for. It describes the progress and reports whether the condition
+// holds. It returns an error if the condition can no longer be reached.
 type goal func(api.Status) (where string, done bool, err error)
 
-// accepted prints the reply to a write and, with wait, follows until the goal is reached.
+// handleReply prints a reply. If wait is set, it first waits for the goal.
 func (e *env) accepted(ctx context.Context, r api.Reply, wait bool, g goal) error {
 	if e.DryRun {
-		wait, r.Message = false, "nothing was changed; without --dry-run: "+r.Message
+		wait = false
+		r.Message = "nothing was changed; without --dry-run: " + r.Message
 	}
 	if !e.JSON {
 		e.warn(r)
@@ -50,7 +51,7 @@ func (e *env) accepted(ctx context.Context, r api.Reply, wait bool, g goal) erro
 			return err
 		}
 		reached, needed := strings.CutSuffix(where, voteNeeded)
-		if needed { // a script does not see where
+		if needed { // JSON output does not include the progress text.
 			r.Warnings = append(r.Warnings, where)
 		}
 		if !e.JSON {
@@ -62,23 +63,21 @@ func (e *env) accepted(ctx context.Context, r api.Reply, wait bool, g goal) erro
 		return e.printJSON(r)
 	}
 	e.say(r.Message)
-	for _, effect := range r.Effects {
-		if e.DryRun {
+	if e.DryRun {
+		for _, effect := range r.Effects {
 			e.say(effect)
 		}
 	}
 	return nil
 }
 
-// warn prints warnings about an accepted write.
 func (e *env) warn(r api.Reply) {
 	for _, w := range r.Warnings {
 		e.progress("hactl: warning: %s", clean(w))
 	}
 }
 
-// whenReady repeats a write that was refused only because a standby is not ready yet, until it is ready or time has
-// run out.
+// sendWhenReady sends a request, and retries it for as long as a standby is not ready and ctx allows.
 func (e *env) whenReady(ctx context.Context, w api.Request) (api.Reply, error) {
 	again, cancel := repeating(ctx, math.MaxInt64)
 	defer cancel()
@@ -86,7 +85,8 @@ func (e *env) whenReady(ctx context.Context, w api.Request) (api.Reply, error) {
 	for {
 		reply, err := e.write(ctx, w)
 		var refusal *api.Error
-		if err == nil || !errors.As(err, &refusal) || refusal.Code != api.CodeNotReady || e.DryRun {
+		notReady := errors.As(err, &refusal) && refusal.Code == api.CodeNotReady
+		if !notReady || e.DryRun {
 			return reply, err
 		}
 		if story := plot(refusal.Message); story != said && !e.JSON {
@@ -99,9 +99,9 @@ func (e *env) whenReady(ctx context.Context, w api.Request) (api.Reply, error) {
 	}
 }
 
-// follow reads the status until the goal is reached, fails or time has run out. It prints progress to stderr once
-// this takes longer than a second. It tolerates an agent or a leader that does not respond for a while, because the
-// write has been accepted.
+// waitForGoal polls the status until the goal is reached, fails or times out. After one second it starts
+// printing progress to stderr. It tolerates an unreachable agent or leader, because the request was already
+// accepted.
 func (e *env) follow(ctx context.Context, g goal) (where string, took time.Duration, err error) {
 	c, err := e.connect()
 	if err != nil {
@@ -110,11 +110,12 @@ func (e *env) follow(ctx context.Context, g goal) (where string, took time.Durat
 	outer := ctx
 	ctx, cancel := e.bounded(ctx, defaultWait+e.Finish)
 	defer cancel()
-	start, said := time.Now(), ""
+	start := time.Now()
+	said := ""
 	for {
 		st, err := c.Status(ctx)
 		switch {
-		case err == nil && st.Stale: // it lacks what the other nodes report
+		case err == nil && st.Stale: // A stale status lacks the reports of the other nodes.
 			where = st.Node + " has no answer from a leader"
 		case err == nil:
 			var done bool
@@ -126,12 +127,14 @@ func (e *env) follow(ctx context.Context, g goal) (where string, took time.Durat
 		case ctx.Err() == nil:
 			where = err.Error()
 		}
-		if took = time.Since(start); took >= time.Second && plot(where) != said && ctx.Err() == nil && !e.JSON {
+		took = time.Since(start)
+		showProgress := !e.JSON && took >= time.Second && ctx.Err() == nil
+		if showProgress && plot(where) != said {
 			e.progress("%6s  %s", timefmt.Duration(took), clean(where))
 			said = plot(where)
 		}
 		if !e.pause(ctx) {
-			if outer.Err() != nil && !errors.Is(outer.Err(), context.DeadlineExceeded) {
+			if errors.Is(outer.Err(), context.Canceled) {
 				return where, took, refusef("it goes on without hactl: see `hactl status`", "interrupted: %s", where)
 			}
 			return where, took, api.Errorf(api.CodeTimeout, "it goes on: see `hactl status`; a longer --timeout waits longer",
@@ -140,13 +143,13 @@ func (e *env) follow(ctx context.Context, g goal) (where string, took time.Durat
 	}
 }
 
-// plot removes the figures from a text: a text in which only figures change is no news, and would be a new line at
-// each check. Figures in names are kept.
+// stripNumbers removes numbers that are not part of a name, so that a changing counter does not count as new
+// progress.
 func plot(where string) string { return figures.ReplaceAllString(where, "$1") }
 
 var figures = regexp.MustCompile(`(^|[^\w.-])\d[\w.]*`)
 
-// at describes the state of a group.
+// describeGroup describes the state of a group in one line.
 func at(g api.GroupStatus) string {
 	s := g.Name + " is " + g.State
 	if g.Owner != "" {
@@ -161,7 +164,7 @@ func at(g api.GroupStatus) string {
 	return s
 }
 
-// gaveUp is the error for a group that will not reach the requested state.
+// groupFailedError returns the error for a group that will not reach the requested state.
 func gaveUp(g api.GroupStatus) error {
 	why := g.Why.Text
 	if len(g.Notes) > 0 {
@@ -170,12 +173,13 @@ func gaveUp(g api.GroupStatus) error {
 	return refusef("see `hactl group show "+g.Name+"` for the resource and the reason", "%s: %s", at(g), why)
 }
 
-// takenOff reports that somebody has taken the group offline since: it will not come online.
+// wasTakenOffline reports whether an administrator has taken the group offline since before.
 func takenOff(g, before api.GroupStatus) bool {
 	return g.Offline && g.Phase == cluster.PhaseUnowned && !g.Since.Equal(before.Since)
 }
 
-// moved is reached when the group is online on its target or, without a target, on any other node than before.
+// movedGoal is reached when the group is online on target or, if target is empty, on any node other than its
+// previous owner.
 func moved(name, target string, before api.GroupStatus) goal {
 	return func(st api.Status) (string, bool, error) {
 		g, err := st.FindGroup(name)
@@ -197,8 +201,8 @@ func moved(name, target string, before api.GroupStatus) goal {
 	}
 }
 
-// finished is reached when, after a move, no connection is open on the former owner any more. Its service may then be
-// stopped.
+// connectionsDrainedGoal is reached when moved is reached and the previous owner has no open connections, so
+// that its service can be stopped.
 func finished(name string, moved goal) goal {
 	waited := false
 	return func(st api.Status) (string, bool, error) {
@@ -229,14 +233,14 @@ func online(name string, before api.GroupStatus) goal {
 			return "", false, err
 		case g.IsComplete():
 			return at(g), true, nil
-		case g.GaveUp && !g.Since.Equal(before.Since), takenOff(g, before): // not before: this command is to fix that
+		case g.GaveUp && !g.Since.Equal(before.Since), takenOff(g, before): // Ignore an earlier failure.
 			return "", false, gaveUp(g)
 		}
 		return at(g), false, nil
 	}
 }
 
-// offline is reached when no node owns the group, and its services have stopped on the standbys, too.
+// offlineGoal is reached when the group has no owner and its services have also stopped on the standbys.
 func offline(name string) goal {
 	return func(st api.Status) (string, bool, error) {
 		g, err := st.FindGroup(name)
@@ -248,8 +252,9 @@ func offline(name string) goal {
 		}
 		var unknown error
 		for _, r := range g.Resources {
-			switch n, _ := st.FindNode(r.Node); {
-			case stopped(r), n.State == api.NodeJoining: // that one has started nothing yet
+			n, _ := st.FindNode(r.Node)
+			switch {
+			case stopped(r), n.State == api.NodeJoining: // A joining node has not started anything.
 			case n.State == api.NodeDown:
 				unknown = refusef("if that machine runs, stop it there by hand; the group stays offline",
 					"%s, but it is not known whether %s has stopped on %s, which is down", at(g), r.Name, r.Node)
@@ -261,52 +266,36 @@ func offline(name string) goal {
 	}
 }
 
-// stopped reports that nothing of a resource runs on its node. One that has failed stays so when it is ordered offline.
+// isStopped reports whether nothing of the resource is running. A failed resource keeps its state when it is
+// taken offline.
 func stopped(r api.ResourceStatus) bool {
 	return r.State == cluster.StateOffline || r.State == cluster.StateFailed && !r.Left
 }
 
-// serving reports that clients get all of a group that they are to get, if not from its owner then from another node.
+// isServing reports whether the group is fully available, from its owner or from another active node.
 func serving(g api.GroupStatus) bool {
 	return g.IsComplete() || g.Why.Everywhere && g.State == api.GroupPartial && g.HasReadyStandby()
 }
 
-// forHuman is how long `apply --wait` waits for what a person may have to fix: a probe that has never passed, and a
-// standby that was not ready before either and does not start.
+// manualFixGrace is how long `apply --wait` waits for problems that may need a manual fix, such as a probe
+// that has never passed or a standby that was already not ready.
 const forHuman = 10 * time.Second
 
-// applied is reached when the configuration is in force everywhere, every group has its wanted state, and every node
-// that could take a group before can take it again. A group that had failed before gets time to recover, because the
-// new configuration may be the correction.
+// appliedGoal is reached when all nodes use the configuration, every group is in its wanted state, and every
+// standby that was ready is ready again. A group that had already failed gets time to recover, because the
+// new configuration may fix it.
 func applied(version uint64, before api.Status, now func() time.Time) goal {
 	begun := now()
 	return func(st api.Status) (string, bool, error) {
-		for _, n := range st.Nodes {
-			switch {
-			case !n.Responds(), n.Config >= version:
-			case n.Config == 0:
-				return n.Name + " has read no configuration; if it runs a former version, upgrade it", false, nil
-			default:
-				return fmt.Sprintf("%s follows configuration %d, not yet %d", n.Name, n.Config, version), false, nil
-			}
+		if pending := pendingConfigNode(st, version); pending != "" {
+			return pending, false, nil
 		}
-		late, done := now().Sub(begun) >= forHuman, "every group has settled"
+		late := now().Sub(begun) >= forHuman
+		done := "every group has settled"
 		for _, g := range st.Groups {
 			old, _ := before.FindGroup(g.Name)
-			switch {
-			case g.GaveUp && !g.Since.Equal(old.Since):
-				return "", false, gaveUp(g)
-			case !serving(g) && !g.IsOfflineAsRequested(), neverPassed(g) != "":
-				if probe := neverPassed(g); late && probe != "" {
-					return "", false, refusef("correct the probe and apply the file again", "%s: %s", at(g), probe)
-				}
-				return at(g), false, nil
-			case !g.IsComplete() && starts(g, g.Owner): // the others serve meanwhile
-				return at(g), false, nil
-			case undecided(g, late) != "":
-				return at(g) + "; " + undecided(g, late), false, nil
-			case len(g.Former) > 0:
-				return fmt.Sprintf("%s; former settings on %s", at(g), strings.Join(g.Former, ", ")), false, nil
+			if pending, err := pendingGroupChange(g, old, late); pending != "" || err != nil {
+				return pending, false, err
 			}
 			for _, r := range g.Resources {
 				if r.Side && r.Node == g.Owner && r.State == cluster.StateFailed {
@@ -315,7 +304,7 @@ func applied(version uint64, before api.Status, now func() time.Time) goal {
 			}
 			for _, s := range g.Standbys {
 				n, _ := st.FindNode(s.Node)
-				if s.Ready || g.Offline || s.Why == cluster.AntiAffine || n.State != api.NodeUp {
+				if !shouldBecomeReady(g, s) || n.State != api.NodeUp {
 					continue
 				}
 				unready := fmt.Sprintf("%s is not ready to take %s: %s", s.Node, g.Name, s.Why)
@@ -325,7 +314,6 @@ func applied(version uint64, before api.Status, now func() time.Time) goal {
 				done += "; " + unready
 			}
 		}
-		//safeguard:apply-before-votes
 		if st.Quorum.Pending != "" {
 			return st.Quorum.Pending, false, nil
 		}
@@ -346,7 +334,48 @@ func applied(version uint64, before api.Status, now func() time.Time) goal {
 	}
 }
 
-// neverPassed is what a resource on the owner says of a probe that has never passed; empty: there is none.
+// pendingConfigNode describes a responding node that does not use the configuration version yet, or returns "".
+func pendingConfigNode(st api.Status, version uint64) string {
+	for _, n := range st.Nodes {
+		switch {
+		case !n.Responds(), n.Config >= version:
+		case n.Config == 0:
+			return n.Name + " has read no configuration; if it runs a former version, upgrade it"
+		default:
+			return fmt.Sprintf("%s follows configuration %d, not yet %d", n.Name, n.Config, version)
+		}
+	}
+	return ""
+}
+
+// pendingGroupChange describes why a group has not settled on its owner after a configuration change, or returns "".
+// It returns an error if the group will not settle.
+func pendingGroupChange(g, before api.GroupStatus, late bool) (string, error) {
+	if g.GaveUp && !g.Since.Equal(before.Since) {
+		return "", gaveUp(g)
+	}
+	if probe := neverPassed(g); probe != "" {
+		if late {
+			return "", refusef("correct the probe and apply the file again", "%s: %s", at(g), probe)
+		}
+		return at(g), nil
+	}
+	if !serving(g) && !g.IsOfflineAsRequested() {
+		return at(g), nil
+	}
+	if !g.IsComplete() && starts(g, g.Owner) { // Other nodes handle the requests meanwhile.
+		return at(g), nil
+	}
+	if resource := undecided(g, late); resource != "" {
+		return at(g) + "; " + resource, nil
+	}
+	if len(g.Former) > 0 {
+		return fmt.Sprintf("%s; former settings on %s", at(g), strings.Join(g.Former, ", ")), nil
+	}
+	return "", nil
+}
+
+// neverPassedProbe returns the detail of a resource on the owner with a probe that has never passed, or "".
 func neverPassed(g api.GroupStatus) string {
 	for _, r := range g.Resources {
 		if r.Node == g.Owner && strings.Contains(r.Detail, health.NeverPassed) {
@@ -356,25 +385,26 @@ func neverPassed(g api.GroupStatus) string {
 	return ""
 }
 
-// undecided is what a resource on the owner says whose probes have no verdict yet, as new ones; empty: there is none.
-// When it is late, probes that have said nothing do not count: perhaps they cannot be asked.
+// undecidedHealth describes a resource on the owner whose health is not established yet, or returns "". After
+// the grace period it ignores probes without any result, because they may be unable to run.
 func undecided(g api.GroupStatus, late bool) string {
 	for _, r := range g.Resources {
-		if r.Node == g.Owner && (r.Verdict == cluster.HealthFailing || !late && r.Verdict == string(health.Unknown)) {
+		awaitsFirstResult := !late && r.Verdict == string(health.Unknown)
+		if r.Node == g.Owner && (r.Verdict == cluster.HealthFailing || awaitsFirstResult) {
 			return r.Name + ": " + r.Detail
 		}
 	}
 	return ""
 }
 
-// starts reports that a resource of the group is starting on the node.
+// isStartingOn reports whether a resource of the group is starting on node.
 func starts(g api.GroupStatus, node string) bool {
 	return slices.ContainsFunc(g.Resources, func(r api.ResourceStatus) bool {
 		return r.Node == node && (r.State == cluster.StateOnlinePending || r.Verdict == cluster.HealthStarting)
 	})
 }
 
-// ready reports that the group was online on the node, or would have moved there.
+// isReadyOn reports whether the group is online on node or could move there.
 func ready(g api.GroupStatus, node string) bool {
 	return g.Owner == node && g.State == api.GroupOnline ||
 		slices.ContainsFunc(g.Standbys, func(s api.StandbyStatus) bool { return s.Node == node && s.Ready })

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"hacluster/health"
@@ -16,7 +17,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// staged is a world in which a write starts something; every status asked for after it shows the next stage.
+// stagedBackend advances through its stages, one for each status request after the first write.
 type staged struct {
 	*apitest.Backend
 	started bool
@@ -233,13 +234,13 @@ func TestWaitFollowsUntilItIsDone(t *testing.T) {
 			api.Reply{Message: "m"}, nil, nil, 0, "vip does not run on n2 while group web is elsewhere", ""},
 		{"a group that is not there", "group move shop --wait", moving, nil, nil, 1, "", `no group "shop"`},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		runWithFakeClock(t, c.name, func(t *testing.T) {
 			w := tomcats()
 			w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) { return c.reply, nil }
 			if c.before != nil {
 				w.Update(c.before)
 			}
-			d := sit(t, &staged{Backend: w, stages: c.stages})
+			d := newPipeFixture(t, &staged{Backend: w, stages: c.stages})
 			code := d.hactl(bounded(t), strings.Fields(c.args)...)
 			if code != c.code || !strings.Contains(d.Out.String(), c.out) || !strings.Contains(d.Err.String(), c.err) {
 				t.Fatalf("got %d, want %d\nout: %s\nerr: %s", code, c.code, d.Out, d.Err)
@@ -251,7 +252,7 @@ func TestWaitFollowsUntilItIsDone(t *testing.T) {
 	}
 }
 
-// Agents write times for everybody; a person reads those of the clock on the wall, wherever they stand.
+// Agents write times in UTC.
 func TestTimesAreThoseOfWhoReads(t *testing.T) {
 	w := tomcats()
 	w.OnWrite = func(w *apitest.Backend, _ api.Request) (api.Reply, error) {
@@ -289,54 +290,57 @@ func TestWaitTellsNoNewsWhereOnlyFiguresChange(t *testing.T) {
 }
 
 func TestWaitTellsWhatItWaitsForAndSurvivesALeaderThatIsAway(t *testing.T) {
-	w := tomcats()
-	w.OnWrite = func(w *apitest.Backend, _ api.Request) (api.Reply, error) {
-		w.Update(releasing)
-		w.SetReadError(errAway)
-		return api.Reply{Message: "web moves", Target: "n2"}, nil
-	}
-	d := sit(t, w)
-	ctx := bounded(t)
-	done := make(chan int, 1)
-	e := d.env()
-	go func() { done <- e.run(ctx, []string{"group", "move", "web", "--to", "n2", "--wait"}) }()
-	look := func(what string) {
-		t.Helper()
-		for !strings.Contains(d.Err.String(), what) {
-			select {
-			case <-ctx.Done():
-				t.Fatalf("never said %q: %s", what, d.Err)
-			case code := <-done:
-				t.Fatalf("ended with %d: %s", code, d.Err)
-			case <-time.After(time.Millisecond):
+	synctest.Test(t, func(t *testing.T) {
+		w := tomcats()
+		w.OnWrite = func(w *apitest.Backend, _ api.Request) (api.Reply, error) {
+			w.Update(releasing)
+			w.SetReadError(errAway)
+			return api.Reply{Message: "web moves", Target: "n2"}, nil
+		}
+		d := newPipeFixture(t, w)
+		ctx := bounded(t)
+		done := make(chan int, 1)
+		e := d.env()
+		go func() { done <- e.run(ctx, []string{"group", "move", "web", "--to", "n2", "--wait"}) }()
+		look := func(what string) {
+			t.Helper()
+			for !strings.Contains(d.Err.String(), what) {
+				select {
+				case <-ctx.Done():
+					t.Fatalf("never said %q: %s", what, d.Err)
+				case code := <-done:
+					t.Fatalf("ended with %d: %s", code, d.Err)
+				case <-time.After(time.Millisecond):
+				}
 			}
 		}
-	}
-	look("the leader is away")
-	w.SetReadError(nil)
-	look("web is pending on n1, which is releasing it")
-	w.Update(starting)
-	w.Update(onN2)
-	if code := <-done; code != 0 || !regexp.MustCompile(`web is online on n2 after 1(\.\d)?s`).MatchString(d.Out.String()) {
-		t.Fatalf("got %d: %s", code, d.Out)
-	}
+		look("the leader is away")
+		w.SetReadError(nil)
+		look("web is pending on n1, which is releasing it")
+		w.Update(starting)
+		time.Sleep(200 * time.Millisecond)
+		w.Update(onN2)
+		if code := <-done; code != 0 || !regexp.MustCompile(`web is online on n2 after 1(\.\d)?s`).MatchString(d.Out.String()) {
+			t.Fatalf("got %d: %s", code, d.Out)
+		}
+	})
 }
 
-// A moment without a leader is waited out, where nothing was begun: what may have taken effect is not repeated.
+// Only a request that never reached a leader may be retried.
 func TestAnElectionIsWaitedOut(t *testing.T) {
 	untried := api.UntriedErrorf("bring nodes back", "the cluster has no leader")
 	for _, c := range []struct {
 		name    string
 		args    string
 		refusal *api.Error
-		times   int64 // refused before it is taken
+		times   int64 // The number of rejections before success.
 		elects  time.Duration
 		code    int
-		calls   int64 // 0: any number over 2
-		told    int   // lines about it
+		calls   int64 // 0 means at least 3.
+		told    int   // The expected number of progress lines.
 	}{
 		{"a moment", "group move web", untried, 3, time.Minute, exitOK, 4, 0},
-		// it asks what would change first
+		// apply sends a dry run first.
 		{"a moment, apply", "apply testdata/cluster.toml", untried, 2, time.Minute, exitOK, 4, 0},
 
 		{"no majority", "group move web", untried, math.MaxInt, 1200 * time.Millisecond, exitDown, 0, 1},
@@ -347,7 +351,7 @@ func TestAnElectionIsWaitedOut(t *testing.T) {
 		{"refused", "group move web", api.Errorf(api.CodeRefused, "", "it is a witness"), math.MaxInt, time.Minute,
 			exitFailed, 1, 0},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		runWithFakeClock(t, c.name, func(t *testing.T) {
 			w, calls := tomcats(), atomic.Int64{}
 			w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) {
 				if calls.Add(1) <= c.times {
@@ -355,7 +359,7 @@ func TestAnElectionIsWaitedOut(t *testing.T) {
 				}
 				return api.Reply{Message: "done"}, nil
 			}
-			d := sit(t, w)
+			d := newPipeFixture(t, w)
 			e := d.env()
 			e.Elects = c.elects
 			code := e.run(bounded(t), strings.Fields(c.args))
@@ -372,37 +376,39 @@ func TestAnElectionIsWaitedOut(t *testing.T) {
 	}
 }
 
-// A move costs clients nothing: it waits for the standby, says so, and gives up with the reason.
+// A switchover must not cause downtime, so it waits for the standby.
 func TestAMoveWaitsForAReadyStandby(t *testing.T) {
-	starting := api.Errorf(api.CodeNotReady, "use --force", "tomcat on n2 is online-pending")
-	for _, c := range []struct {
-		args  string
-		times int64 // refused before it is taken
-		code  int
-	}{
-		{"group move web", 3, exitOK},
-		{"group move web --wait --to n1", 3, exitOK},
-		{"group move web --timeout 1s", math.MaxInt, exitFailed},
-	} {
-		w, calls := tomcats(), atomic.Int64{}
-		w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) {
-			if calls.Add(1) <= c.times {
-				return api.Reply{}, starting
+	synctest.Test(t, func(t *testing.T) {
+		starting := api.Errorf(api.CodeNotReady, "use --force", "tomcat on n2 is online-pending")
+		for _, c := range []struct {
+			args  string
+			times int64 // The number of rejections before success.
+			code  int
+		}{
+			{"group move web", 3, exitOK},
+			{"group move web --wait --to n1", 3, exitOK},
+			{"group move web --timeout 1s", math.MaxInt, exitFailed},
+		} {
+			w, calls := tomcats(), atomic.Int64{}
+			w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) {
+				if calls.Add(1) <= c.times {
+					return api.Reply{}, starting
+				}
+				return api.Reply{Message: "done", Target: "n1"}, nil
 			}
-			return api.Reply{Message: "done", Target: "n1"}, nil
+			d := newPipeFixture(t, w)
+			if code := d.hactl(bounded(t), strings.Fields(c.args)...); code != c.code || calls.Load() < 3 {
+				t.Errorf("%s: exit code %d after %d calls: %s", c.args, code, calls.Load(), d.Err)
+			}
+			if n := strings.Count(d.Err.String(), "waiting: tomcat on n2 is online-pending\n"); n != 1 {
+				t.Errorf("%s: told %d times: %s", c.args, n, d.Err)
+			}
 		}
-		d := sit(t, w)
-		if code := d.hactl(bounded(t), strings.Fields(c.args)...); code != c.code || calls.Load() < 3 {
-			t.Errorf("%s: exit code %d after %d calls: %s", c.args, code, calls.Load(), d.Err)
-		}
-		if n := strings.Count(d.Err.String(), "waiting: tomcat on n2 is online-pending\n"); n != 1 {
-			t.Errorf("%s: told %d times: %s", c.args, n, d.Err)
-		}
-	}
+	})
 }
 
-// A standby that was not ready before either, and a probe that never passes, may need a person: nobody waits for two
-// minutes to be told so.
+// A standby that was already not ready, or a probe that never passes, may need a manual fix. The user should
+// learn that without waiting for the full timeout.
 func TestApplyDoesNotWaitForAPerson(t *testing.T) {
 	now := noon
 	st := apitest.HealthyStatus(noon)
@@ -511,7 +517,7 @@ func TestAResumedNodeGetsBackWhatADrainMovedAway(t *testing.T) {
 				moves++
 				w.Update(func(s *api.Status) {
 					s.Groups[0].Owner, s.Groups[0].Epoch = r.Node, 9
-					s.Groups[0].Notes = []string{"draining 3 connections on n2 until 12:00:30"} // which it does not wait for
+					s.Groups[0].Notes = []string{"draining 3 connections on n2 until 12:00:30"} // Failback ignores this.
 				})
 			}
 			return api.Reply{Message: r.Info().Endpoint}, nil
@@ -523,7 +529,7 @@ func TestAResumedNodeGetsBackWhatADrainMovedAway(t *testing.T) {
 	}
 }
 
-// Who takes a group offline to migrate its database must know that the standby has stopped, too.
+// Before a database migration, the user must know that the standby has stopped too.
 func TestAGroupIsOfflineWhenItsStandbysHaveStopped(t *testing.T) {
 	for name, c := range map[string]struct {
 		node          string

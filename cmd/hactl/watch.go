@@ -10,8 +10,8 @@ import (
 	"hacluster/internal/clock"
 )
 
-// watch shows the status repeatedly until Ctrl-C or --timeout: in place on a terminal, otherwise one below the other;
-// with -o json one object per line. An agent that does not respond is reported and asked again.
+// watch prints the status repeatedly until Ctrl-C or --timeout. It redraws in place on a terminal, and prints
+// one object per line with -o json. It reports errors and keeps trying.
 func (v *statusVerb) watch(ctx context.Context) error {
 	bound, cancel := v.endless(ctx)
 	defer cancel()
@@ -19,7 +19,7 @@ func (v *statusVerb) watch(ctx context.Context) error {
 		var b bytes.Buffer
 		page := *v.env
 		page.Out = &b
-		if columns, lines := terminal(v.Out); lines > 0 { // its size may have changed
+		if columns, lines := terminal(v.Out); lines > 0 { // The terminal may have been resized.
 			page.Width, page.Height = max(columns, width), lines
 		}
 		st, err := v.status(bound)
@@ -48,7 +48,8 @@ func (v *statusVerb) watch(ctx context.Context) error {
 	}
 }
 
-// frame is one picture. On a terminal it replaces the previous one (ECMA-48 CUP, EL, ED), and notes where it was cut.
+// renderFrame formats one update. On a terminal, it overwrites the previous one (ECMA-48 CUP, EL and ED) and
+// is truncated to the window height.
 func (e *env) frame(text string, first bool) string {
 	if e.Height == 0 {
 		if first {

@@ -9,13 +9,13 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// ago returns the duration since t in two units at most; empty for the zero instant.
+// formatAgo formats the time since t. It returns "" for the zero time.
 func (e *env) ago(t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}
 	d := e.Now().Sub(t)
-	if d < 0 { // the clocks of two machines differ
+	if d < 0 { // The node's clock is ahead of ours.
 		d = 0
 	}
 	if d >= 10*time.Second {
@@ -24,7 +24,7 @@ func (e *env) ago(t time.Time) string {
 	return timefmt.Duration(d) + " ago"
 }
 
-// clock returns t as local time: only the hour for today, else with the date.
+// formatTime formats t in the user's time zone, and omits today's date.
 func (e *env) clock(t time.Time) string {
 	if t.IsZero() {
 		return ""
@@ -36,8 +36,14 @@ func (e *env) clock(t time.Time) string {
 	return t.Format("2006-01-02 15:04:05")
 }
 
-// moment reads a date, a time of day, or both, in the user's time zone. Of a time of day it is the last one before now,
-// or with direction 1 the next one. Zero: the text is no time.
+// These are the directions for parseTime, as a number of days.
+const (
+	towardPast   = -1
+	towardFuture = 1
+)
+
+// parseTime parses a date, a time of day or both in the user's time zone. A time of day means its nearest
+// occurrence from now in the given direction. It returns the zero time for invalid input.
 func (e *env) moment(text string, now time.Time, direction int) time.Time {
 	now = now.In(e.Zone)
 	for _, layout := range []string{"15:04", "15:04:05", time.DateOnly, "2006-01-02 15:04", time.DateTime, time.RFC3339} {
@@ -57,10 +63,11 @@ func (e *env) moment(text string, now time.Time, direction int) time.Time {
 	return time.Time{}
 }
 
-// later reads the time of a flag; a time of day is the next one after now. Zero: it was not given.
+// parseFutureFlag parses a time flag, in which a time of day means its next occurrence. It returns the zero
+// time if the flag is not set.
 func (e *env) later(c *cli.Context, flag string, now time.Time) (time.Time, error) {
 	text := c.String(flag)
-	at := e.moment(text, now, 1)
+	at := e.moment(text, now, towardFuture)
 	if text != "" && at.IsZero() {
 		return at, usagef("use a time like 02:00, \"2026-12-24 02:00\" or 2026-12-24T02:00:00Z", "--%s %q is no time", flag,
 			text)
@@ -68,7 +75,8 @@ func (e *env) later(c *cli.Context, flag string, now time.Time) (time.Time, erro
 	return at, nil
 }
 
-// instant matches a time as agents write it in a text (RFC 3339), because they do not know the reader's time zone.
+// timestampPattern matches the RFC 3339 times that agents put in messages because they do not know the user's
+// time zone.
 var instant = regexp.MustCompile(`\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)`)
 
 // local converts the times in a text to the reader's time zone.
@@ -82,7 +90,7 @@ func (e *env) local(text string) string {
 	})
 }
 
-// exact formats a duration for sums: rounded to 10 ms from one second on.
+// formatEstimate rounds a duration to 1ms, or to 10ms from one second up.
 func exact(d time.Duration) string {
 	if d < time.Second {
 		return d.Round(time.Millisecond).String()

@@ -15,11 +15,11 @@ import (
 	"hacluster/internal/explain"
 )
 
-// why is `hactl why`: what whoever is woken at night needs to know about a group.
+// whyCmd implements `hactl why`, which explains the state of a group and what to do about it.
 type why struct {
 	*env
-	Group string // empty: the only one
-	Long  bool   // with the whole newest move
+	Group string // It may be empty if there is only one group.
+	Long  bool   // Show everything, including the details of the last move.
 }
 
 func whyCommand(e *env) *cli.Command {
@@ -33,7 +33,7 @@ func whyCommand(e *env) *cli.Command {
 				_, err := oneArg(c, "group")
 				return err
 			}
-			return (&why{e, c.Args().First(), c.Bool("long")}).run(c.Context)
+			return (&why{env: e, Group: c.Args().First(), Long: c.Bool("long")}).run(c.Context)
 		}}
 }
 
@@ -70,10 +70,11 @@ func (v *why) run(ctx context.Context) error {
 	return nil
 }
 
-// mostLines is how long an explanation may be: who is woken at night reads no more.
+// maxExplanationLines keeps an explanation short enough to read during an incident.
 const mostLines = 15
 
-// told is one item of an explanation. Those with the highest rank are left out first.
+// explanationItem is one labeled item. To save space, items are dropped from rank 5 down to rank 1. Rank 0 is
+// always shown.
 type told struct {
 	label, text string
 	rank        int
@@ -105,7 +106,7 @@ func (v *why) explain(x explain.Explanation) {
 	}
 }
 
-// fit leaves out what matters least until the rest is short enough, and says so.
+// shorten drops the least important items until the rest fits, and adds a pointer to --long.
 func (v *why) fit(items []told) []told {
 	lines := func(t told) int { return 1 + strings.Count(wrap(v.local(t.text), labelled, labelled), "\n") }
 	left := 0
@@ -126,7 +127,6 @@ func (v *why) fit(items []told) []told {
 	return append(items, told{"More", "`hactl why " + v.Group + " --long`", 0})
 }
 
-// move prints the whole newest change of owner.
 func (v *why) move(m api.Move) {
 	v.printf("\n")
 	v.item("Move", fmt.Sprintf("%s %s (epoch %d, event %d)", m.Group, fromTo(m.From, m.To), m.Epoch, m.Seq))
@@ -156,7 +156,7 @@ func (e *env) took(m api.Move) {
 	}
 	line, label := "", "Took"
 	for _, part := range append(tookParts(m), total(m)) {
-		if line != "" && len(line)+3+len(part) > width-labelled { // a name and its figure stay together
+		if line != "" && len(line)+3+len(part) > width-labelled { // Break only between phases.
 			e.item(label, line+",")
 			line, label = "", ""
 		}
@@ -183,7 +183,6 @@ func tookParts(m api.Move) (parts []string) {
 	return parts
 }
 
-// tickled describes what the new owner did for clients of the lost one.
 func tickled(m api.Move) string {
 	return fmt.Sprintf("tickled %d clients of the lost owner", m.Tickled)
 }
@@ -191,9 +190,9 @@ func tickled(m api.Move) string {
 func total(m api.Move) string {
 	word := "total"
 	switch {
-	case m.Part: // the leader changed meanwhile
+	case m.Part: // The leader changed during the move.
 		word = "known"
-	case !m.Done: // or its end was not reported
+	case !m.Done: // The new owner has not reported completion.
 		word = "so far"
 	}
 	return word + " " + timefmt.Duration(m.Total)

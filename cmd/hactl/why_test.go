@@ -10,7 +10,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// timed has the newest move of web measured from end to end.
+// withTimedMove adds a move for which all phases were measured.
 func timed(s *api.Status) {
 	const us = time.Microsecond
 	g := &s.Groups[0]
@@ -26,7 +26,7 @@ func timed(s *api.Status) {
 	g.Move = &m
 }
 
-// partly is after a change of the leader, and after a decision that moved nothing.
+// withPartialMove adds a move during which the leader changed, and a later decision that moved nothing.
 func partly(s *api.Status) {
 	timed(s)
 	g := &s.Groups[0]
@@ -36,7 +36,7 @@ func partly(s *api.Status) {
 		Text: "group web has failed on n1 and stays there: no other node can take it"}
 }
 
-// TestABenchmarkCanStackWhatWhyPrints reads the JSON as a program would that knows nothing but docs/cli.md.
+// The test reads the JSON like a program that is written from docs/cli.md alone.
 func TestABenchmarkCanStackWhatWhyPrints(t *testing.T) {
 	w := tomcats()
 	w.Update(timed)
@@ -99,7 +99,7 @@ func TestWhySaysHowManyClientsWereTickled(t *testing.T) {
 	}
 }
 
-// Whoever is woken at night reads a screen of 15 lines: what matters least is left out, and the way to it is shown.
+// The explanation must fit in 15 lines and point to --long for the rest.
 func TestAnExplanationIsShort(t *testing.T) {
 	long := strings.Repeat("a long sentence ", 20)
 	w := tomcats()

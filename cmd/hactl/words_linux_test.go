@@ -1,7 +1,6 @@
 package main
 
-// private is the mode of a file with a key.
+// keyFileMode is the mode of a private key file.
 const private = "-rw------- "
 
-// same compares a text with the expected one.
 func same(got, want string) bool { return got == want }

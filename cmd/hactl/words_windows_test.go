@@ -9,17 +9,17 @@ import (
 	"hacluster/internal/text"
 )
 
-// private is the mode of any file: the rights of its folder protect a key.
+// keyFileMode is the mode of any file on Windows, where the ACL of the directory protects keys.
 const private = "-rw-rw-rw- "
 
-// same compares a text with the expected one, which has the commands and folders of Linux. Theirs are longer or
-// shorter, so a line may end elsewhere.
+// matchesGolden compares output with a golden file that contains Linux commands and paths. It ignores line
+// breaks because the Windows equivalents have different lengths.
 func same(got, want string) bool {
 	one := func(text string) string { return filepath.ToSlash(strings.Join(strings.Fields(text), " ")) }
 	n := config.DefaultNode()
 	linux := strings.NewReplacer(
 		text.StartCommand("had"), "systemctl start had",
-		"`"+text.RestartAgentCommand+"` there", "`systemctl restart had` there", // the same command also follows hactl init
+		"`"+text.RestartAgentCommand+"` there", "`systemctl restart had` there", // hactl init prints the same command.
 		"as "+text.AdminAccount, "as root",
 		filepath.ToSlash(text.TailLogCommand("had")), "journalctl -u had -n 50",
 		"./had.exe install --now", "install had hactl /usr/local/bin/ && systemctl restart had",
@@ -27,7 +27,7 @@ func same(got, want string) bool {
 		filepath.ToSlash(filepath.Dir(n.DataDir)), "/etc/had",
 	)
 	packaged := regexp.MustCompile(`msiexec /i had-(\S+)-windows-amd64.msi`)
-	const back = "apt install ./had_1.0.0_*.deb or, where had was copied by hand: " // an installer refuses that
+	const back = "apt install ./had_1.0.0_*.deb or, where had was copied by hand: " // The installer cannot downgrade.
 	return packaged.ReplaceAllString(linux.Replace(one(got)), "apt install ./had_${1}_*.deb") ==
 		strings.ReplaceAll(one(want), back, "")
 }

@@ -22,8 +22,6 @@ var leaseMutants = []weakening{
 		"if false {", tests("raft/votes", "TestBootGuard")},
 	{"guard-ignores-address", "an only voter starts although another machine has its virtual IP",
 		"if g.quietSince.IsZero() {", tests("raft/votes", "TestBootGuard")},
-	{"apply-before-votes", "apply --wait returns before the joined nodes vote",
-		"if false {", tests("cmd/hactl", "TestApplyWaitsUntilJoinedNodesVote")},
 	{"voter-replaying", "a voter promises before it has its own log again",
 		"case p == nil:", tests("internal/lease", "TestVoterAnswersOnlyValidHeartbeats")},
 	{"voter-unaware", "a voter promises something to a node that does not know what it has lost",

@@ -1,0 +1,108 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+	"time"
+
+	"hacluster/internal/config"
+	"hacluster/internal/identity"
+	"hacluster/internal/localsock"
+	"hacluster/internal/pki"
+	"hacluster/internal/text"
+	"hacluster/raft"
+)
+
+// nodeFiles is what could be read from the disk of a stopped node.
+type remains struct {
+	node     config.Node
+	id       identity.Identity // NodeID is empty if no file contains it.
+	cred     *pki.Credentials  // It is nil if the certificate is unreadable.
+	found    raft.Found
+	storeErr error
+}
+
+// checkAgentStopped returns an error if had is running with this configuration.
+func (e *env) stopped(ctx context.Context, n config.Node) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	if pid := runsFor(e.Config); pid != 0 {
+		return refusef("run `"+text.StopCommand(serviceOf(e.Config))+"` first", "had is running on this node (process %d)", pid)
+	}
+	conn, err := localsock.Dial(ctx, n.Socket)
+	if err != nil {
+		return nil
+	}
+	conn.Close()
+	return refusef("run `"+text.StopCommand(serviceOf(e.Config))+"` first", "had is running on this node")
+}
+
+// inspectNodeFiles reads the files of the stopped local node without changing them.
+func (e *env) look(ctx context.Context) (remains, error) {
+	n, err := config.LoadNode(e.Config)
+	if err != nil {
+		return remains{}, refusef("name it with --config; a machine without one joins: `hactl join`, in the place of a "+
+			"former node with a token from `hactl token --rejoin NODE`", "this needs the had.toml of the node: %w", err)
+	}
+	r := remains{node: n}
+	if err := checkDataFormat(n.DataDir); err != nil {
+		return r, err
+	}
+	if err := e.stopped(ctx, n); err != nil {
+		return r, err
+	}
+	r.found, r.storeErr = raft.Look(n.DataDir)
+	if errors.Is(r.storeErr, raft.ErrInUse) {
+		return r, refusef("run `"+text.StopCommand(serviceOf(e.Config))+"` first", "had is running on this node: %w", r.storeErr)
+	}
+	r.cred, _ = pki.LoadCredentials(n.TLS.CA, n.TLS.Cert, n.TLS.Key)
+	id, err := identity.Load(n.DataDir)
+	switch {
+	case err == nil && id.Name != n.Name:
+		return r, refusef("set name back", "had.toml names this node %s, its data directory is of node %s", n.Name, id.Name)
+	case err == nil:
+		r.id = id
+	default:
+		r.id = identity.Identity{Name: n.Name, Role: n.Role}
+		if r.cred != nil {
+			c := r.cred.Identity
+			r.id.Cluster, r.id.ClusterID, r.id.NodeID = c.Cluster, c.ClusterID, c.NodeID
+		}
+		if r.storeErr == nil {
+			r.storeErr = err
+		}
+	}
+	return r, nil
+}
+
+// describeStore describes the condition of the Raft store.
+func (r remains) finding() string {
+	switch {
+	case errors.Is(r.storeErr, raft.ErrWiped), errors.Is(r.storeErr, fs.ErrNotExist):
+		return "the replicated state in " + r.node.DataDir + " is gone"
+	case r.storeErr != nil:
+		text := r.storeErr.Error()
+		if i := strings.Index(text, ". Nothing was changed"); i > 0 {
+			text = text[:i]
+		}
+		return strings.TrimPrefix(text, raft.ErrStorage.Error()+": ")
+	}
+	return fmt.Sprintf("the replicated state in %s is intact, up to entry %d", r.node.DataDir, r.found.Index)
+}
+
+func (r remains) votes() bool {
+	return slices.Contains(r.found.Servers, raft.Server{Name: r.id.Name, Voter: true})
+}
+
+// followsOnlyVoter returns the other member if dynamic quorum has made it the only voter, and "" otherwise.
+func (r remains) followsOnlyVoter() string {
+	voters := slices.DeleteFunc(slices.Clone(r.found.Servers), func(s raft.Server) bool { return !s.Voter })
+	if len(voters) != 1 || r.votes() || !r.found.State.UsesDynamicQuorum() {
+		return ""
+	}
+	return voters[0].Name
+}
