@@ -1,3 +1,5 @@
+//go:build integration
+
 package agent
 
 import (
@@ -20,6 +22,7 @@ import (
 	"hacluster/internal/cluster"
 	"hacluster/internal/identity"
 	"hacluster/internal/pki"
+	"hacluster/internal/testutil"
 	"hacluster/internal/transport"
 )
 
@@ -110,30 +113,6 @@ func TestNodeAuthentication(t *testing.T) {
 	if got := a.agent.raft.State(); len(got.Nodes) != 2 {
 		t.Errorf("members at the end: %v", got.Nodes)
 	}
-}
-
-// loadCA reads the cluster CA from a member's files.
-func (m *testNode) loadCA() *pki.CA {
-	m.c.t.Helper()
-	cert, err := os.ReadFile(m.cfg.TLS.CA)
-	m.must(err)
-	key, err := os.ReadFile(filepath.Join(filepath.Dir(m.cfg.TLS.CA), "ca.key"))
-	m.must(err)
-	ca, err := pki.ParseCA(cert, key)
-	m.must(err)
-	return ca
-}
-
-// follower returns a node that is neither the leader nor a, through which the others join.
-func (c *testCluster) follower() *testNode {
-	leader := c.leader()
-	for _, m := range c.running() {
-		if m != leader && m.name != "a" {
-			return m
-		}
-	}
-	c.t.Fatal("no follower")
-	return nil
 }
 
 // helloFrame is a valid request in the RPC framing.
@@ -378,7 +357,7 @@ func TestWitnessIsReadOnly(t *testing.T) {
 }
 
 func TestOpenRefusesWipedDataDir(t *testing.T) {
-	needNetwork(t)
+	testutil.RequireIsolatedNetwork(t)
 	c := &testCluster{t: t, dir: t.TempDir(), nodes: map[string]*testNode{}}
 	m := c.add("a")
 	m.initCluster()
@@ -392,7 +371,7 @@ func TestOpenRefusesWipedDataDir(t *testing.T) {
 }
 
 func TestOpenRefusesSecondAgent(t *testing.T) {
-	needNetwork(t)
+	testutil.RequireIsolatedNetwork(t)
 	c := &testCluster{t: t, dir: t.TempDir(), nodes: map[string]*testNode{}}
 	t.Cleanup(c.close)
 	m := c.add("a")
@@ -405,4 +384,70 @@ func TestOpenRefusesSecondAgent(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "another") {
 		t.Errorf("a second agent: %v", err)
 	}
+}
+
+// forge uses the CA of a member to create credentials whose admission names a log index far in the future.
+func (m *testNode) forge(name string, sponsor *pki.Credentials) *pki.Credentials {
+	key, csr, err := pki.NewCSR(name)
+	m.must(err)
+	id := sponsor.Identity
+	id.Name = name
+	id.NodeID, err = pki.RequestID(csr, name)
+	m.must(err)
+	id, err = sponsor.Admit(id, string(cluster.RoleMember), 1<<40)
+	m.must(err)
+	ca := m.loadCA()
+	cert, err := ca.Issue(csr, id)
+	m.must(err)
+	forged, err := pki.NewCredentials(ca.CertPEM(), cert, key)
+	m.must(err)
+	return forged
+}
+
+func TestRemovalRevokesForgedCertificates(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, "a", "b", "c")
+	stolen, leader := c.follower(), c.leader()
+	connect := func(as *pki.Credentials) *api.Client {
+		dialer := tls.Dialer{Config: as.Client(leader.name, func(pki.Identity) error { return nil }, transport.ALPNAPI)}
+		client := api.NewClient(leader.name, func(ctx context.Context) (net.Conn, error) {
+			return dialer.DialContext(ctx, "tcp", leader.addresses(7400)[0])
+		})
+		t.Cleanup(func() { client.Close() })
+		return client
+	}
+	own, err := pki.LoadCredentials(stolen.cfg.TLS.CA, stolen.cfg.TLS.Cert, stolen.cfg.TLS.Key)
+	stolen.must(err)
+	first := stolen.forge("first", own)
+	second := stolen.forge("second", first)
+	open := connect(second)
+	for _, client := range []*api.Client{connect(first), open} {
+		if _, err := client.Status(t.Context()); err != nil {
+			t.Fatalf("before the removal: %v", err)
+		}
+	}
+
+	c.mustWrite(api.RemoveNodeRequest{Node: stolen.name, Force: true})
+	c.waitFor("the removal is applied", func() error {
+		if _, member := leader.agent.raft.State().Nodes[stolen.name]; member {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	for name, client := range map[string]*api.Client{
+		"the first certificate":                  connect(first),
+		"the second certificate":                 connect(second),
+		"a connection that was already open":     open,
+		"a certificate forged after the removal": connect(stolen.forge("third", first)),
+	} {
+		if _, err := client.Write(t.Context(), api.TokenRequest{}); err == nil {
+			t.Errorf("%s obtained a join token", name)
+		}
+	}
+	if !leader.agent.directory.IsWitness("first") {
+		t.Error("the forged node still has the rights of a member")
+	}
+	stolen.cancel()
+	<-stolen.done
+	stolen.agent = nil
 }

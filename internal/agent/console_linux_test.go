@@ -1,3 +1,5 @@
+//go:build integration
+
 package agent
 
 import (
@@ -15,7 +17,6 @@ import (
 	"testing"
 
 	"hacluster/internal/api"
-	"hacluster/internal/cluster"
 	"hacluster/internal/pki"
 	"hacluster/internal/transport"
 )
@@ -67,46 +68,4 @@ func TestConsoleRejectsPassForgedWithCAKey(t *testing.T) {
 		}
 		return err
 	})
-}
-
-func TestOnlyMembersCanSignPasses(t *testing.T) {
-	key, csr, err := pki.NewCSR("a")
-	if err != nil {
-		t.Fatal(err)
-	}
-	ca, err := pki.NewCA("lab", "id")
-	if err != nil {
-		t.Fatal(err)
-	}
-	cert, err := ca.Issue(csr, pki.Identity{Cluster: "lab", ClusterID: "id", Name: "a"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	own, err := pki.NewCredentials(ca.CertPEM(), cert, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	text, nodes := []byte("pass"), func(id string, role cluster.Role) cluster.State {
-		return cluster.State{Nodes: map[string]cluster.NodeState{"a": {ID: id, Role: role}}}
-	}
-	id := own.Identity.NodeID
-	for name, c := range map[string]struct {
-		st   cluster.State
-		text string
-		want bool
-	}{
-		"a member":                 {nodes(id, cluster.RoleMember), "pass", true},
-		"of another text":          {nodes(id, cluster.RoleMember), "path", false},
-		"a witness":                {nodes(id, cluster.RoleWitness), "pass", false},
-		"a node that was replaced": {nodes("other", cluster.RoleMember), "pass", false},
-	} {
-		if got := isSignedByMember(c.st, []byte(c.text), newPassSigner(own)(text)); got != c.want {
-			t.Errorf("%s: %t", name, got)
-		}
-	}
-	for _, wrong := range [][]byte{nil, {0}, {200, 1}, {1, 1, 1}} {
-		if isSignedByMember(nodes("", cluster.RoleMember), text, wrong) {
-			t.Errorf("%v is a seal", wrong)
-		}
-	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"hacluster/internal/cluster"
 	"hacluster/internal/pki"
 )
 
@@ -34,4 +35,46 @@ func TestConsoleCertificateRenewal(t *testing.T) {
 			t.Error("it is replaced without a reason")
 		}
 	})
+}
+
+func TestOnlyMembersCanSignPasses(t *testing.T) {
+	key, csr, err := pki.NewCSR("a")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ca, err := pki.NewCA("lab", "id")
+	if err != nil {
+		t.Fatal(err)
+	}
+	cert, err := ca.Issue(csr, pki.Identity{Cluster: "lab", ClusterID: "id", Name: "a"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	own, err := pki.NewCredentials(ca.CertPEM(), cert, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, nodes := []byte("pass"), func(id string, role cluster.Role) cluster.State {
+		return cluster.State{Nodes: map[string]cluster.NodeState{"a": {ID: id, Role: role}}}
+	}
+	id := own.Identity.NodeID
+	for name, c := range map[string]struct {
+		st   cluster.State
+		text string
+		want bool
+	}{
+		"a member":                 {nodes(id, cluster.RoleMember), "pass", true},
+		"of another text":          {nodes(id, cluster.RoleMember), "path", false},
+		"a witness":                {nodes(id, cluster.RoleWitness), "pass", false},
+		"a node that was replaced": {nodes("other", cluster.RoleMember), "pass", false},
+	} {
+		if got := isSignedByMember(c.st, []byte(c.text), newPassSigner(own)(text)); got != c.want {
+			t.Errorf("%s: %t", name, got)
+		}
+	}
+	for _, wrong := range [][]byte{nil, {0}, {200, 1}, {1, 1, 1}} {
+		if isSignedByMember(nodes("", cluster.RoleMember), text, wrong) {
+			t.Errorf("%v is a seal", wrong)
+		}
+	}
 }

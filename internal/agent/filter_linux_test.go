@@ -1,3 +1,5 @@
+//go:build integration
+
 package agent
 
 import (
@@ -6,8 +8,6 @@ import (
 	"net"
 	"net/netip"
 	"regexp"
-	"runtime/debug"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,9 +16,7 @@ import (
 
 	"hacluster/internal/api"
 	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
 	"hacluster/internal/lease"
-	"hacluster/internal/supervisor"
 	"hacluster/vip/filter"
 	"hacluster/vip/stack"
 )
@@ -97,7 +95,7 @@ func TestAgentRestartLosesNoPackets(t *testing.T) {
 	p := g.ping(time.Millisecond)
 	defer p.close()
 	g.waitForReplies(p, "a", 100)
-	for range often(3) {
+	for range 3 {
 		g.nodes["a"].stop()
 		shown := sh(t, "ip", "-n", netnsName(t, "a"), "-o", "addr", "show", "to", testVIP.Addr().String())
 		if !regexp.MustCompile(`valid_lft [3-9]sec`).MatchString(shown) {
@@ -121,9 +119,6 @@ func TestFlushedFilterIsRestored(t *testing.T) {
 	g.waitForReplies(p, "a", 100)
 	for i, damage := range []string{"flush ruleset", "delete table inet had", "flush table arp had"} {
 		for _, node := range []string{"a", "b"} {
-			if node == "b" && i > 0 && testing.Short() { // it takes gateEvery, whatever the damage was
-				continue
-			}
 			g.nft(node, damage)
 			flushed := time.Now()
 			g.waitFor(fmt.Sprintf("%s on %s is fixed", damage, node), func() error { return g.checkFilter(node, node == "a") })
@@ -277,9 +272,6 @@ func TestOwnerWithoutFilterFailsOver(t *testing.T) {
 // kernel_lease is changed back and forth while the VIP is in use. The timing must follow, and no packet may
 // be lost.
 func TestKernelLeaseChangeLosesNoPackets(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the full run has it")
-	}
 	g := startVIPCluster(t, `timing = "fast"`)
 	g.waitForOtherLeader("a")
 	p := g.ping(time.Millisecond)
@@ -317,107 +309,4 @@ func TestVIPIsRestoredAfterSuspend(t *testing.T) {
 		return g.checkFilter("a", true)
 	})
 	g.waitForVIP("a")
-}
-
-// checkFilter returns an error unless the node's filter contains exactly the VIP, open or closed as given.
-func (g *vipCluster) checkFilter(node string, open bool) error {
-	entries, err := g.nodes[node].agent.stack.Filter.Entries()
-	if err != nil {
-		return err
-	}
-	if len(entries) != 1 || entries[0].Address != testVIP.Addr() || entries[0].Alive != open {
-		return fmt.Errorf("%s: the gate is %+v, want open %v", node, entries, open)
-	}
-	return nil
-}
-
-// waitForReplies waits until a node has sent n replies in total.
-func (g *vipCluster) waitForReplies(p *pinger, node string, n int) {
-	g.t.Helper()
-	g.waitFor(fmt.Sprintf("%s has answered %d times", node, n), func() error {
-		if _, got := p.repliesFrom(node); got < n {
-			return fmt.Errorf("%d", got)
-		}
-		return nil
-	})
-}
-
-// waitForOtherLeader waits until the leadership has settled on a node other than the owner.
-func (g *vipCluster) waitForOtherLeader(owner string) {
-	g.t.Helper()
-	g.waitFor("a node that owns nothing leads", func() error {
-		if l := g.leader(); l.name == owner {
-			return errors.New(l.name + " leads")
-		}
-		return nil
-	})
-}
-
-// isRaceEnabled reports whether this binary was built with the race detector.
-func isRaceEnabled() bool {
-	info, ok := debug.ReadBuildInfo()
-	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
-}
-
-// After an agent is killed, only the remainder of its lease covers the VIP until the next agent has a lease.
-// This test measures that time, so it needs a quiet machine.
-func TestKilledAgentRegainsLeaseInTime(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the full run has it")
-	}
-	g := startVIPCluster(t, "timing = \"lan\"\nkernel_lease = \"gate\"")
-	g.moveToChildProcess()
-	g.waitForVIP("a")
-	g.waitForOtherLeader("a")
-	p := g.ping(time.Millisecond)
-	defer p.close()
-	file := supervisor.LeaseFilePath(g.nodes["a"].cfg.Socket)
-	var took []time.Duration
-	moved := 0
-	back := func() {
-		t.Helper()
-		g.waitFor("a owns the group", func() error {
-			// If a restart was too slow, the group has failed over.
-			if gs := g.state().Groups["web"]; gs.Owner != "a" || gs.Phase != cluster.PhaseOwned {
-				moved++
-				_, err := g.write(api.MoveRequest{Group: "web", Node: "a"})
-				return errors.Join(err, errors.New("it does not yet"))
-			}
-			return nil
-		})
-	}
-	for range 7 {
-		back()
-		_, n := p.repliesFrom("a")
-		g.waitForReplies(p, "a", n+300)
-		killed := clock.Now()
-		if err := g.child.Process.Kill(); err != nil {
-			t.Fatal(err)
-		}
-		_ = g.child.Wait()
-		old := supervisor.ReadLeaseFile(file)
-		g.startChild()
-		g.waitFor("the next agent has a lease", func() error {
-			if !supervisor.ReadLeaseFile(file).After(old) {
-				return errors.New("none yet")
-			}
-			return nil
-		})
-		took = append(took, clock.Now().Sub(killed).Round(time.Millisecond))
-	}
-	slices.Sort(took)
-	t.Logf("from the death of the agent to the first lease of the next: %v", took)
-	limit := 150 * time.Millisecond
-	if testing.Short() { // other tests run beside it
-		limit *= 2
-	}
-	// The race detector triples the startup time, so with it only the client impact is checked.
-	if !isRaceEnabled() && took[len(took)/2] > limit {
-		t.Errorf("half of the agents took longer than %v: %v", limit, took)
-	}
-	back()
-	g.waitForVIP("a")
-	if moved == 0 {
-		g.wantAllAnsweredBy(p, "a")
-	}
 }

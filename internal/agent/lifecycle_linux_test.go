@@ -1,6 +1,9 @@
+//go:build integration
+
 package agent
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -244,18 +247,6 @@ func (c *testCluster) checkStatusOnAllNodes(t *testing.T) {
 	}
 }
 
-func (c *testCluster) waitForNodeState(name, state, flag string) {
-	c.t.Helper()
-	c.waitFor(fmt.Sprintf("node %s is %s %s", name, state, flag), func() error {
-		st, err := c.running()[0].client.Status(c.t.Context())
-		if n := nodeStatus(st, name); err != nil || n.State != state || flag != "" && !slices.Contains(n.Flags, flag) ||
-			flag == "" && len(n.Flags) > 0 {
-			return fmt.Errorf("%v, %s, %q", err, n.State, n.Flags)
-		}
-		return nil
-	})
-}
-
 // checkEventLog reads the events from every node at several offsets, and then follows a switchover.
 func (c *testCluster) checkEventLog(t *testing.T) {
 	want := c.state().Events
@@ -386,4 +377,91 @@ func (c *testCluster) checkQuorumLoss(t *testing.T) {
 		}
 	}
 	c.waitOnline("", 0)
+}
+
+// measureMove starts timing a change of owner. The returned function checks that the cluster's own record
+// fits that time and has the phases in want, plus an optional network phase. After a change of leader the
+// record may be marked as partial instead.
+func (c *testCluster) measureMove(t *testing.T, to string, want ...string) func() {
+	t.Helper()
+	term, begun := c.leader().agent.raft.Term(), time.Now()
+	return func() {
+		t.Helper()
+		var m api.Move
+		c.waitFor("the move is measured", func() error {
+			st, err := c.running()[0].client.Status(t.Context())
+			if err != nil {
+				return err
+			}
+			if g := webStatus(st); g.Move == nil || g.Move.Epoch != g.Epoch || g.Move.To != to || !g.Move.Done {
+				return fmt.Errorf("epoch %d, %+v", g.Epoch, g.Move)
+			}
+			m = *webStatus(st).Move
+			return nil
+		})
+		var got []string
+		for _, p := range m.Phases {
+			if p.Name != "network" {
+				got = append(got, p.Name)
+			}
+		}
+		switch took := time.Since(begun); {
+		case m.Part && c.leader().agent.raft.Term() != term:
+			t.Logf("the leader changed: %v of %v are known, %q", m.Total, took, got)
+		case m.Part || !slices.Equal(got, want) || m.Total > took && want[0] != "detected":
+			t.Errorf("in %v: %+v, want %q", took, m, want)
+		default:
+			t.Logf("%+v", m.Phases)
+		}
+	}
+}
+
+// checkMoveTimesRecorded checks that later commands have added the measured times to the events of earlier
+// moves.
+func (c *testCluster) checkMoveTimesRecorded(t *testing.T) {
+	whole := 0
+	for _, e := range c.state().Events {
+		if e.Took.Acquired > 0 {
+			whole++
+		}
+		if e.Took.Acquired > 0 && !e.ChangesOwner() {
+			t.Errorf("%+v", e)
+		}
+	}
+	if whole == 0 {
+		t.Error("the history knows of no change of owner what taking over took")
+	}
+}
+
+// checkShutdownNotices restarts the leader, once as owner and once as standby. The next leader must know that
+// the shutdown was graceful. A pause of the machine can lose a notice, so each case has three attempts.
+func (c *testCluster) checkShutdownNotices(t *testing.T) {
+	for _, owns := range []bool{true, false} {
+		if !c.tryShutdownNotice(t, owns) {
+			t.Errorf("no leader knows that the former one ended in order, which owned the group: %v", owns)
+		}
+	}
+}
+
+func (c *testCluster) tryShutdownNotice(t *testing.T, owns bool) (known bool) {
+	for tries := 0; tries < 3 && !known; tries++ {
+		stops := c.nodes[c.waitOnline("", 0).node]
+		if !owns {
+			stops = c.nodes[map[string]string{"a": "b", "b": "a"}[stops.name]]
+		}
+		c.waitFor(stops.name+" leads", func() error {
+			switch heard, _, _, leads := stops.agent.controller.NodeReports(); {
+			case leads && len(heard) == len(c.state().Nodes): // all nodes are connected, so a transfer is possible
+				return nil
+			case stops.agent.raft.IsLeader():
+				return errors.New("just elected")
+			}
+			return cmp.Or(c.leader().agent.raft.TransferLeadership(t.Context(), stops.name), errors.New("handed over"))
+		})
+		stops.stop()
+		known = c.leader().agent.leases.Reports.Get(stops.name).Ending
+		stops.start()
+		c.waitForNodeState(stops.name, "up", "")
+	}
+	return known
 }

@@ -1,6 +1,11 @@
+//go:build integration
+
 package agent
 
 import (
+	"log/slog"
+	"os"
+	"strings"
 	"testing"
 
 	"go.uber.org/goleak"
@@ -14,8 +19,14 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).triggerFunc"))
 }
 
-// needNetwork skips the test unless the process has its own network namespace.
-func needNetwork(t *testing.T) {
-	t.Helper()
-	testutil.RequireIsolatedNetwork(t)
+// testLog writes to the test's log. It discards output during cleanup unless HAD_TEST_LOG is set.
+type testLog struct{ t testing.TB }
+
+func (l testLog) Write(b []byte) (int, error) {
+	if l.t.Context().Err() == nil || os.Getenv("HAD_TEST_LOG") != "" {
+		l.t.Log(strings.TrimSuffix(string(b), "\n"))
+	}
+	return len(b), nil
 }
+
+func discard() *slog.Logger { return slog.New(slog.DiscardHandler) }

@@ -1,3 +1,5 @@
+//go:build integration
+
 package agent
 
 import (
@@ -37,9 +39,6 @@ func (m *testNode) breakLinks() {
 // A firewall rule is loaded late on the leader, and then the RPC connections to it break. Another node must
 // become leader, and the status must name the port and the direction.
 func TestFirewalledLeaderIsReplaced(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the full run has it")
-	}
 	c := startCluster(t, "a", "b", "w")
 	c.mustWrite(api.ApplyRequest{Config: c.webConfig("")})
 	first := c.waitOnline("", 0)

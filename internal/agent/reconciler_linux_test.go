@@ -1,3 +1,5 @@
+//go:build integration
+
 package agent
 
 import (
@@ -5,14 +7,16 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
+	"hacluster/internal/lease"
 	"hacluster/internal/reconcile"
 	"hacluster/internal/testutil"
+	"hacluster/resources/driver"
 )
 
 // A group is not released until the resources of its previous configuration are known to have stopped (S2).
@@ -85,52 +89,60 @@ func TestReleaseWaitsForRetiredResources(t *testing.T) {
 	})
 }
 
-// A machine that has lost its disk rejoins with a new identity. Unless the old identity is known to be gone,
-// two nodes could have the same name (S1, S4).
-func TestRejoinWaitsUntilOldIdentityIsGone(t *testing.T) {
+// Go timers stop during a suspend, so a separate alarm must wake the agent when its lease expires (S1).
+func TestLeaseExpiryWakesReconciler(t *testing.T) {
 	t.Parallel()
 	d := newSteppedNode(t)
-	d.assignToB()
-	limit := 2 * d.reconciler.timing.Current().Suspect
-	tokens := map[string]string{}
-	for _, node := range []string{"b", "c"} {
-		r, err := d.backend.Joins.CreateToken(t.Context(), api.TokenRequest{Rejoin: node})
-		if err != nil {
-			t.Fatal(err)
-		}
-		tokens[node] = r.Token
+	d.mu.Lock()
+	d.now = clock.Now()
+	d.mu.Unlock()
+	d.leases.Step(lease.HeartbeatRequested{})
+	select {
+	case <-d.waker.wakeups: // discard the wakeup caused by the new lease
+	default:
 	}
-	refused := func(when, node, want string) {
-		t.Helper()
-		got := ""
-		if _, e := d.backend.Joins.Admit(d.raft.State(), api.JoinRequest{Token: tokens[node], Name: node, ID: "new",
-			Role: cluster.RoleMember}); e != nil {
-			got = e.Message
-		}
-		if want == "" && got != "" || !strings.Contains(got, want) {
-			t.Errorf("%s, %s: %q, want %q", when, node, got, want)
-		}
+	end := d.clock().Add(d.leases.Remaining())
+	select {
+	case <-d.waker.wakeups:
+	case <-time.After(ioTimeout):
+		t.Fatal("the lease has ended, and nothing woke the agent")
 	}
-	d.advance(time.Second)
-	d.sendHeartbeat("c")
-	refused("while it speaks", "c", "may be up under its former identity")
-	d.advance(limit - 1)
-	refused("a moment too early", "c", "may be up under its former identity")
-	d.advance(1)
-	refused("when it has been silent", "c", "")
-	refused("while it owns something", "b", "still owns group web")
-	// A time that cannot be encoded makes the proposal fail with an unknown outcome, so the controller stops
-	// acting as leader.
-	never := time.Date(100_000, 1, 1, 0, 0, 0, 0, time.UTC)
-	if _, err := d.controller.Propose(t.Context(), cluster.Proposal{Command: cluster.RecordEvent{}, At: never}); err == nil {
-		t.Fatal("the proposal was to fail")
+	if now := clock.Now(); now.Before(end) {
+		t.Errorf("woken %v before the end of the lease", end.Sub(now))
 	}
-	refused("without a leader", "c", "has just been elected")
-	d.controller.RunOnce(t.Context())
-	if !d.isLeader() {
-		t.Fatal("it does not lead again")
+}
+
+// An agent whose supervisor has died kills its exclusive resources, which may take long. It must not restart
+// them meanwhile, because no supervisor would stop them (S1, S2). The simulator found this case.
+func TestAbandonedAgentStartsNothing(t *testing.T) {
+	t.Parallel()
+	d := newSteppedNode(t)
+	d.leases.Abandon()
+	if next, end := d.reconciler.runPass(), d.clock().Add(d.leases.Remaining()); !next.Equal(end) {
+		t.Errorf("acts again in %v, want the end of the lease in %v", next.Sub(d.clock()), end.Sub(d.clock()))
 	}
-	refused("by a leader that has just been elected", "c", "cannot know before")
-	d.advance(limit)
-	refused("by a leader that has waited for it", "c", "")
+}
+
+// A start that is in progress when an abandoned agent kills its resources must not outlive the agent (S2).
+// The simulator found this case.
+func TestAbandonedAgentKillsLateStart(t *testing.T) {
+	t.Parallel()
+	d := newSteppedNode(t)
+	d.reconciler.runPass()
+	specs := d.deadline.exclusiveResources()
+	if len(specs) != 1 {
+		t.Fatalf("exclusive: %v", specs)
+	}
+	svc, err := driver.New(specs[0], d.log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.leases.Abandon()
+	if err := svc.Start(t.Context(), 1); err != nil {
+		t.Fatal(err)
+	}
+	d.closeOnce()
+	if st, err := svc.Status(t.Context()); err != nil || st.Running {
+		t.Errorf("%+v, %v", st, err)
+	}
 }

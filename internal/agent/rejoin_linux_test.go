@@ -1,7 +1,11 @@
+//go:build integration
+
 package agent
 
 import (
+	"strings"
 	"testing"
+	"time"
 
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
@@ -53,4 +57,54 @@ func TestRemovedWitnessCannotRejoinAsMember(t *testing.T) {
 			t.Errorf("as a %s: %v", role, refusal)
 		}
 	}
+}
+
+// A machine that has lost its disk rejoins with a new identity. Unless the old identity is known to be gone,
+// two nodes could have the same name (S1, S4).
+func TestRejoinWaitsUntilOldIdentityIsGone(t *testing.T) {
+	t.Parallel()
+	d := newSteppedNode(t)
+	d.assignToB()
+	limit := 2 * d.reconciler.timing.Current().Suspect
+	tokens := map[string]string{}
+	for _, node := range []string{"b", "c"} {
+		r, err := d.backend.Joins.CreateToken(t.Context(), api.TokenRequest{Rejoin: node})
+		if err != nil {
+			t.Fatal(err)
+		}
+		tokens[node] = r.Token
+	}
+	refused := func(when, node, want string) {
+		t.Helper()
+		got := ""
+		if _, e := d.backend.Joins.Admit(d.raft.State(), api.JoinRequest{Token: tokens[node], Name: node, ID: "new",
+			Role: cluster.RoleMember}); e != nil {
+			got = e.Message
+		}
+		if want == "" && got != "" || !strings.Contains(got, want) {
+			t.Errorf("%s, %s: %q, want %q", when, node, got, want)
+		}
+	}
+	d.advance(time.Second)
+	d.sendHeartbeat("c")
+	refused("while it speaks", "c", "may be up under its former identity")
+	d.advance(limit - 1)
+	refused("a moment too early", "c", "may be up under its former identity")
+	d.advance(1)
+	refused("when it has been silent", "c", "")
+	refused("while it owns something", "b", "still owns group web")
+	// A time that cannot be encoded makes the proposal fail with an unknown outcome, so the controller stops
+	// acting as leader.
+	never := time.Date(100_000, 1, 1, 0, 0, 0, 0, time.UTC)
+	if _, err := d.controller.Propose(t.Context(), cluster.Proposal{Command: cluster.RecordEvent{}, At: never}); err == nil {
+		t.Fatal("the proposal was to fail")
+	}
+	refused("without a leader", "c", "has just been elected")
+	d.controller.RunOnce(t.Context())
+	if !d.isLeader() {
+		t.Fatal("it does not lead again")
+	}
+	refused("by a leader that has just been elected", "c", "cannot know before")
+	d.advance(limit)
+	refused("by a leader that has waited for it", "c", "")
 }

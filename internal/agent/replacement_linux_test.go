@@ -1,3 +1,5 @@
+//go:build integration
+
 package agent
 
 import (
@@ -27,23 +29,6 @@ func (c *testCluster) replaceDisk(name string) {
 	})
 	m.start()
 	c.waitAllVoting()
-}
-
-// waitAllVoting waits until every running node is up and has a vote.
-func (c *testCluster) waitAllVoting() {
-	c.t.Helper()
-	c.waitFor("all nodes are up and vote", func() error {
-		st, err := c.running()[0].client.Status(c.t.Context())
-		if err != nil {
-			return err
-		}
-		for _, m := range c.running() {
-			if n := nodeStatus(st, m.name); n.State != "up" || !n.Voter {
-				return fmt.Errorf("leader %q, node %s: %s, votes: %v", st.Leader, m.name, n.State, n.Voter)
-			}
-		}
-		return nil
-	})
 }
 
 // replaceMachine removes a node and joins a new one.
@@ -103,9 +88,6 @@ func TestRestartAfterReplacingNodes(t *testing.T) {
 // e is down while the disks of a and b are replaced. When e returns, c and d are down. The remaining three
 // nodes form a quorum only if e accepts two keys that it has never seen.
 func TestReturningNodeAcceptsNewIdentities(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the full run has it")
-	}
 	t.Parallel()
 	c := startCluster(t, "a", "b", "c", "d", "e")
 	c.compact()

@@ -1,3 +1,5 @@
+//go:build integration
+
 package agent
 
 import (
@@ -111,7 +113,7 @@ func TestKeyRotationWithoutOutage(t *testing.T) {
 func TestConcurrentKeyRotations(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "a", "b", "w")
-	for range often(5) {
+	for range 5 {
 		var both sync.WaitGroup
 		for range 3 {
 			both.Go(func() {

@@ -1,3 +1,5 @@
+//go:build integration
+
 package agent
 
 import (
@@ -12,7 +14,6 @@ import (
 	"hacluster/internal/cluster"
 	"hacluster/internal/lease"
 	"hacluster/internal/testutil"
-	"hacluster/resources/driver"
 )
 
 // steppedNode is the leader of a cluster with one voter. Its loops do not run and its clock stands still, so
@@ -28,7 +29,7 @@ type steppedNode struct {
 
 func newSteppedNode(t *testing.T, more ...func(*Options)) *steppedNode {
 	t.Helper()
-	needNetwork(t)
+	testutil.RequireIsolatedNetwork(t)
 	c := newCluster(t)
 	m := c.add("a")
 	m.initCluster()
@@ -134,7 +135,7 @@ func (d *steppedNode) isLeader() bool {
 }
 
 // assignToB makes b the owner of the group and promises it a lease.
-func (d *steppedNode) assignToB() (epoch uint64, wait time.Duration) {
+func (d *steppedNode) assignToB() {
 	d.t.Helper()
 	d.sendHeartbeat("b")
 	d.sendHeartbeat("c")
@@ -142,67 +143,5 @@ func (d *steppedNode) assignToB() (epoch uint64, wait time.Duration) {
 	gs := d.raft.State().Groups["web"]
 	if gs.Owner != "b" || d.sendHeartbeat("b") == nil {
 		d.t.Fatalf("owner %q, epoch %d, or it is promised nothing", gs.Owner, gs.Epoch)
-	}
-	return gs.Epoch, promised(d.timing.Current().Lease)
-}
-
-// promised is how long a voter keeps to a lease of that length.
-func promised(bound time.Duration) time.Duration { return bound + bound/200 }
-
-// Go timers stop during a suspend, so a separate alarm must wake the agent when its lease expires (S1).
-func TestLeaseExpiryWakesReconciler(t *testing.T) {
-	t.Parallel()
-	d := newSteppedNode(t)
-	d.mu.Lock()
-	d.now = clock.Now()
-	d.mu.Unlock()
-	d.leases.Step(lease.HeartbeatRequested{})
-	select {
-	case <-d.waker.wakeups: // discard the wakeup caused by the new lease
-	default:
-	}
-	end := d.clock().Add(d.leases.Remaining())
-	select {
-	case <-d.waker.wakeups:
-	case <-time.After(ioTimeout):
-		t.Fatal("the lease has ended, and nothing woke the agent")
-	}
-	if now := clock.Now(); now.Before(end) {
-		t.Errorf("woken %v before the end of the lease", end.Sub(now))
-	}
-}
-
-// An agent whose supervisor has died kills its exclusive resources, which may take long. It must not restart
-// them meanwhile, because no supervisor would stop them (S1, S2). The simulator found this case.
-func TestAbandonedAgentStartsNothing(t *testing.T) {
-	t.Parallel()
-	d := newSteppedNode(t)
-	d.leases.Abandon()
-	if next, end := d.reconciler.runPass(), d.clock().Add(d.leases.Remaining()); !next.Equal(end) {
-		t.Errorf("acts again in %v, want the end of the lease in %v", next.Sub(d.clock()), end.Sub(d.clock()))
-	}
-}
-
-// A start that is in progress when an abandoned agent kills its resources must not outlive the agent (S2).
-// The simulator found this case.
-func TestAbandonedAgentKillsLateStart(t *testing.T) {
-	t.Parallel()
-	d := newSteppedNode(t)
-	d.reconciler.runPass()
-	specs := d.deadline.exclusiveResources()
-	if len(specs) != 1 {
-		t.Fatalf("exclusive: %v", specs)
-	}
-	svc, err := driver.New(specs[0], d.log)
-	if err != nil {
-		t.Fatal(err)
-	}
-	d.leases.Abandon()
-	if err := svc.Start(t.Context(), 1); err != nil {
-		t.Fatal(err)
-	}
-	d.closeOnce()
-	if st, err := svc.Status(t.Context()); err != nil || st.Running {
-		t.Errorf("%+v, %v", st, err)
 	}
 }

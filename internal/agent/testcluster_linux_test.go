@@ -1,3 +1,5 @@
+//go:build integration
+
 package agent
 
 import (
@@ -9,6 +11,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -149,7 +152,7 @@ func startCluster(t *testing.T, names ...string) *testCluster {
 // startClusterWith is like startCluster, but calls prepare for each node before it starts.
 func startClusterWith(t *testing.T, prepare func(*testNode), names ...string) *testCluster {
 	t.Helper()
-	needNetwork(t)
+	testutil.RequireIsolatedNetwork(t)
 	c := newCluster(t)
 	t.Cleanup(c.close)
 	for i, name := range names {
@@ -544,4 +547,57 @@ func wantRefusal(t *testing.T, err error, code api.Code, text, hint string) {
 		b, _ := json.Marshal(e)
 		t.Errorf("got %v (%s), want code %s, %q, and to do: %q", err, b, code, text, hint)
 	}
+}
+
+// loadCA reads the cluster CA from a member's files.
+func (m *testNode) loadCA() *pki.CA {
+	m.c.t.Helper()
+	cert, err := os.ReadFile(m.cfg.TLS.CA)
+	m.must(err)
+	key, err := os.ReadFile(filepath.Join(filepath.Dir(m.cfg.TLS.CA), "ca.key"))
+	m.must(err)
+	ca, err := pki.ParseCA(cert, key)
+	m.must(err)
+	return ca
+}
+
+// follower returns a node that is neither the leader nor a, through which the others join.
+func (c *testCluster) follower() *testNode {
+	leader := c.leader()
+	for _, m := range c.running() {
+		if m != leader && m.name != "a" {
+			return m
+		}
+	}
+	c.t.Fatal("no follower")
+	return nil
+}
+
+// waitAllVoting waits until every running node is up and has a vote.
+func (c *testCluster) waitAllVoting() {
+	c.t.Helper()
+	c.waitFor("all nodes are up and vote", func() error {
+		st, err := c.running()[0].client.Status(c.t.Context())
+		if err != nil {
+			return err
+		}
+		for _, m := range c.running() {
+			if n := nodeStatus(st, m.name); n.State != "up" || !n.Voter {
+				return fmt.Errorf("leader %q, node %s: %s, votes: %v", st.Leader, m.name, n.State, n.Voter)
+			}
+		}
+		return nil
+	})
+}
+
+func (c *testCluster) waitForNodeState(name, state, flag string) {
+	c.t.Helper()
+	c.waitFor(fmt.Sprintf("node %s is %s %s", name, state, flag), func() error {
+		st, err := c.running()[0].client.Status(c.t.Context())
+		if n := nodeStatus(st, name); err != nil || n.State != state || flag != "" && !slices.Contains(n.Flags, flag) ||
+			flag == "" && len(n.Flags) > 0 {
+			return fmt.Errorf("%v, %s, %q", err, n.State, n.Flags)
+		}
+		return nil
+	})
 }

@@ -1,3 +1,5 @@
+//go:build integration
+
 package agent
 
 import (
@@ -84,9 +86,6 @@ func (g *vipCluster) connectionLists(node string) int {
 // The standby knows the owner's connections, even after its own restart. When the owner is lost, tickle ACKs
 // reset the clients within a second of the takeover, and the record of the move counts them.
 func TestTickleResetsClientsOfLostOwner(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the full run has it")
-	}
 	g := startVIPCluster(t, `timing = "lan"`)
 	g.startDiscardService()
 	g.waitForOtherLeader("a")

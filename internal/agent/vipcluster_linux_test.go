@@ -1,9 +1,12 @@
+//go:build integration
+
 package agent
 
 import (
 	"context"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"log/slog"
@@ -52,7 +55,7 @@ var sh, inNetns = testutil.Run, testutil.InNamespace
 // top-level keys of the configuration.
 func startVIPCluster(t *testing.T, keys string) *vipCluster {
 	t.Helper()
-	needNetwork(t)
+	testutil.RequireIsolatedNetwork(t)
 	for _, tool := range []string{"ip", "nft"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skip("needs " + tool)
@@ -83,14 +86,6 @@ func startVIPCluster(t *testing.T, keys string) *vipCluster {
 	g.apply(keys)
 	g.waitForVIP("a")
 	return g
-}
-
-// often is how many times something is done in the full run; once shows it.
-func often(times int) int {
-	if testing.Short() {
-		return 1
-	}
-	return times
 }
 
 // startAgentsInNamespaces starts a cluster whose members manage VIPs in their own namespaces.
@@ -355,4 +350,38 @@ func (g *vipCluster) killChild() {
 		_ = g.child.Wait()
 		g.child = nil
 	}
+}
+
+// checkFilter returns an error unless the node's filter contains exactly the VIP, open or closed as given.
+func (g *vipCluster) checkFilter(node string, open bool) error {
+	entries, err := g.nodes[node].agent.stack.Filter.Entries()
+	if err != nil {
+		return err
+	}
+	if len(entries) != 1 || entries[0].Address != testVIP.Addr() || entries[0].Alive != open {
+		return fmt.Errorf("%s: the gate is %+v, want open %v", node, entries, open)
+	}
+	return nil
+}
+
+// waitForReplies waits until a node has sent n replies in total.
+func (g *vipCluster) waitForReplies(p *pinger, node string, n int) {
+	g.t.Helper()
+	g.waitFor(fmt.Sprintf("%s has answered %d times", node, n), func() error {
+		if _, got := p.repliesFrom(node); got < n {
+			return fmt.Errorf("%d", got)
+		}
+		return nil
+	})
+}
+
+// waitForOtherLeader waits until the leadership has settled on a node other than the owner.
+func (g *vipCluster) waitForOtherLeader(owner string) {
+	g.t.Helper()
+	g.waitFor("a node that owns nothing leads", func() error {
+		if l := g.leader(); l.name == owner {
+			return errors.New(l.name + " leads")
+		}
+		return nil
+	})
 }

@@ -1,15 +1,25 @@
+//go:build integration
+
 package agent
 
 import (
 	"context"
 	"log/slog"
+	"net/netip"
+	"path/filepath"
 	"testing"
 	"time"
 
 	"hacluster/internal/agent/address"
 	"hacluster/internal/agent/address/addresstest"
+	"hacluster/internal/agent/heartbeat"
+	"hacluster/internal/agent/members"
+	"hacluster/internal/agent/runner"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/internal/lease"
+	"hacluster/resources"
 	"hacluster/vip/filter"
 )
 
@@ -38,4 +48,49 @@ func newTestAddress(t *testing.T) *testAddress {
 	a.Gate.Follow(true, true, 0)
 	t.Cleanup(func() { a.Close() })
 	return &testAddress{b, a}
+}
+
+// With tickle = false, the clients of a lost owner are left to their own timeouts.
+func TestTickleCanBeSwitchedOff(t *testing.T) {
+	b := newTestAddress(t)
+	n := &Node{log: discard(), clock: clock.Now, stack: b.Stack, leases: &heartbeat.Keeper{},
+		directory: &members.Directory{}}
+	all := newVIPSet(n, b.Gate, address.NewOfTickle(address.ConfigOfTickle{}))
+	for _, on := range []bool{true, false} {
+		r := config.Resource{ResourcePolicy: cluster.ResourcePolicy{Name: "ip", Address: true},
+			Spec: resources.Spec{Address: netip.MustParsePrefix("198.18.0.101/24"), Tickle: on}}
+		a := all.newDriver("web", runner.Address{Resource: r, PossibleOwner: true}).(vipDriver)
+		if got := a.Tickle != nil; got != on {
+			t.Errorf("tickle = %v: clients are told %v", on, got)
+		}
+		a.Close()
+	}
+}
+
+// TestSuspendDropsLease in package heartbeat covers the effect on the lease.
+func TestSuspendRemovesVIPs(t *testing.T) {
+	b := newTestAddress(t)
+	var slept time.Duration
+	runners := runner.NewSet(runner.SetConfig{})
+	a := newReconciler(&Node{clock: clock.Now, runners: runners,
+		vips:     &vipSet{stack: b.Stack, runners: runners},
+		deadline: newSupervisorDeadline(nil, b.Gate, clock.NewSuspendDetector(func() time.Duration { return slept }))})
+	a.leases = heartbeat.New(heartbeat.Config{Name: "a", Clock: clock.Now, Suspend: clock.NewSuspendDetector(nil),
+		Timing: func() lease.Timing { return lease.Timing{} }, LeaseFile: filepath.Join(t.TempDir(), "lease")})
+	if err := b.Start(t.Context(), 1); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		slept   time.Duration
+		stays   bool
+		noticed bool
+	}{{0, true, false}, {20 * time.Millisecond, false, true}, {20 * time.Millisecond, false, false}} {
+		slept = c.slept
+		if got := a.handleSuspend(); got != c.noticed {
+			t.Errorf("after %v of suspend: noticed %v", c.slept, got)
+		}
+		if there, err := b.VIPs.Present(b.Spec); there != c.stays || err != nil {
+			t.Errorf("after %v of suspend: %v, %v", c.slept, there, err)
+		}
+	}
 }
