@@ -22,7 +22,7 @@ const (
 	icmpv6NeighborSol    = 135
 	icmpv6NeighborAdv    = 136
 	ndOptTargetLinkLayer = 2
-	// ndHopLimit proves that a neighbour discovery packet was not forwarded (RFC 4861 7.1).
+	// ndHopLimit proves that a neighbor discovery packet was not forwarded (RFC 4861 7.1).
 	ndHopLimit = 255
 	// naOverride asks the receiver to replace the link-layer address it has cached (RFC 4861 4.4).
 	naOverride = 0x20
@@ -43,9 +43,9 @@ type arpPacket struct {
 	TargetIP  netip.Addr
 }
 
-// frame is the packet in a broadcast Ethernet frame from its sender.
+// frame encodes the packet as a broadcast Ethernet frame.
 func (p arpPacket) frame() []byte {
-	b := ethernet(broadcastMAC, p.SenderMAC, etherTypeARP, arpLen)
+	b := ethernetHeader(broadcastMAC, p.SenderMAC, etherTypeARP, arpLen)
 	b = append(b, 0, 1, 8, 0, 6, 4) // Ethernet, IPv4, their address lengths
 	b = binary.BigEndian.AppendUint16(b, p.Op)
 	b = append(b, p.SenderMAC...)
@@ -54,7 +54,7 @@ func (p arpPacket) frame() []byte {
 	return append(b, p.TargetIP.AsSlice()...)
 }
 
-// parseARP reads an Ethernet frame; ok is false for everything that is not a whole Ethernet/IPv4 ARP packet.
+// parseARP decodes an Ethernet frame. ok is false unless it holds a complete Ethernet/IPv4 ARP packet.
 func parseARP(frame []byte) (p arpPacket, ok bool) {
 	if len(frame) < etherLen+arpLen || binary.BigEndian.Uint16(frame[12:]) != etherTypeARP {
 		return arpPacket{}, false
@@ -72,30 +72,30 @@ func parseARP(frame []byte) (p arpPacket, ok bool) {
 	}, true
 }
 
-// gratuitousARP is the pair of frames that makes neighbours update their caches: some listen to requests only, some to
-// replies only (RFC 5944 4.6; RFC 5227 3 prefers the request).
+// gratuitousARP returns a request and a reply that make neighbors update their caches. Both are needed
+// because some systems honor only one kind (RFC 5944 4.6; RFC 5227 3 prefers the request).
 func gratuitousARP(ip netip.Addr, mac net.HardwareAddr) [][]byte {
 	request := arpPacket{Op: arpRequest, SenderMAC: mac, SenderIP: ip, TargetMAC: zeroMAC, TargetIP: ip}
 	reply := arpPacket{Op: arpReply, SenderMAC: mac, SenderIP: ip, TargetMAC: mac, TargetIP: ip}
 	return [][]byte{request.frame(), reply.frame()}
 }
 
-// arpProbe asks who has ip without claiming it: the sender address is 0.0.0.0, so no cache learns from it (RFC 5227
+// arpProbe returns an ARP request for ip. Its sender address is 0.0.0.0, so it updates no cache (RFC 5227
 // 2.1.1).
 func arpProbe(ip netip.Addr, mac net.HardwareAddr) []byte {
 	return arpPacket{Op: arpRequest, SenderMAC: mac, SenderIP: netip.IPv4Unspecified(), TargetMAC: zeroMAC,
 		TargetIP: ip}.frame()
 }
 
-// unsolicitedNA is a neighbour advertisement to all nodes with the override flag (RFC 4861 7.2.6).
+// unsolicitedNA returns a neighbor advertisement to all nodes with the override flag (RFC 4861 7.2.6).
 func unsolicitedNA(ip netip.Addr, mac net.HardwareAddr) []byte {
 	body := append([]byte{icmpv6NeighborAdv, 0, 0, 0, naOverride, 0, 0, 0}, ip.AsSlice()...)
 	body = append(body, ndOptTargetLinkLayer, 1)
 	return ndFrame(mac, ip, allNodes, append(body, mac...))
 }
 
-// dadSolicitation asks who has ip in the way of duplicate address detection: from the unspecified address and without
-// the source link-layer option, so no cache learns from it (RFC 4862 5.4.2); the answer goes to all nodes.
+// dadSolicitation returns a duplicate address detection probe for ip. It has the unspecified source address
+// and no link-layer option, so it updates no cache (RFC 4862 5.4.2). A holder replies to all nodes.
 func dadSolicitation(ip netip.Addr, mac net.HardwareAddr) []byte {
 	body := append([]byte{icmpv6NeighborSol, 0, 0, 0, 0, 0, 0, 0}, ip.AsSlice()...)
 	return ndFrame(mac, netip.IPv6Unspecified(), solicitedNode(ip), body)
@@ -111,24 +111,24 @@ func solicitedNode(ip netip.Addr) netip.Addr {
 func ndFrame(mac net.HardwareAddr, src, dst netip.Addr, body []byte) []byte {
 	d := dst.As16()
 	group := net.HardwareAddr{0x33, 0x33, d[12], d[13], d[14], d[15]} // RFC 2464 7
-	b := ethernet(group, mac, etherTypeIPv6, ipv6Len+len(body))
+	b := ethernetHeader(group, mac, etherTypeIPv6, ipv6Len+len(body))
 	b = append(b, 0x60, 0, 0, 0)
 	b = binary.BigEndian.AppendUint16(b, uint16(len(body)))
 	b = append(b, icmpv6, ndHopLimit)
 	b = append(b, src.AsSlice()...)
 	b = append(b, dst.AsSlice()...)
-	binary.BigEndian.PutUint16(body[2:], checksum(src, dst, body))
+	binary.BigEndian.PutUint16(body[2:], icmpv6Checksum(src, dst, body))
 	return append(b, body...)
 }
 
-// advertisement is a received neighbour advertisement.
+// advertisement is a received neighbor advertisement.
 type advertisement struct {
 	Target netip.Addr
 	MAC    net.HardwareAddr // from the target link-layer option, else the sender of the frame
 }
 
-// parseNA reads an Ethernet frame; ok is false for everything that is not a valid neighbour advertisement by RFC 4861
-// 7.1.2.
+// parseNA decodes an Ethernet frame. ok is false unless it holds a valid neighbor advertisement (RFC 4861
+// 7.1.2).
 func parseNA(frame []byte) (a advertisement, ok bool) {
 	if len(frame) < etherLen+ipv6Len+24 || binary.BigEndian.Uint16(frame[12:]) != etherTypeIPv6 {
 		return advertisement{}, false
@@ -139,7 +139,7 @@ func parseNA(frame []byte) (a advertisement, ok bool) {
 		return advertisement{}, false
 	}
 	src, dst, body := netip.AddrFrom16([16]byte(ip[8:24])), netip.AddrFrom16([16]byte(ip[24:40])), ip[ipv6Len:ipv6Len+size]
-	if body[0] != icmpv6NeighborAdv || body[1] != 0 || checksum(src, dst, body) != 0 {
+	if body[0] != icmpv6NeighborAdv || body[1] != 0 || icmpv6Checksum(src, dst, body) != 0 {
 		return advertisement{}, false
 	}
 	a = advertisement{Target: netip.AddrFrom16([16]byte(body[8:24])), MAC: net.HardwareAddr(frame[6:12:12])}
@@ -158,13 +158,13 @@ func parseNA(frame []byte) (a advertisement, ok bool) {
 	return a, true
 }
 
-// checksum is that of an ICMPv6 message with its pseudo header (RFC 8200 8.1).
-func checksum(src, dst netip.Addr, body []byte) uint16 {
+// icmpv6Checksum computes the checksum of an ICMPv6 message and its pseudo header (RFC 8200 8.1).
+func icmpv6Checksum(src, dst netip.Addr, body []byte) uint16 {
 	return netutil.Checksum(icmpv6+len(body), src.AsSlice(), dst.AsSlice(), body)
 }
 
-// ethernet starts a frame with room for size more bytes.
-func ethernet(dst, src net.HardwareAddr, etherType uint16, size int) []byte {
+// ethernetHeader returns a frame header with capacity for size bytes of payload.
+func ethernetHeader(dst, src net.HardwareAddr, etherType uint16, size int) []byte {
 	b := make([]byte, 0, etherLen+size)
 	b = append(b, dst...)
 	b = append(b, src...)

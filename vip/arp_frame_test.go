@@ -30,7 +30,7 @@ func TestGratuitousARPOnTheWire(t *testing.T) {
 	}
 }
 
-func TestNeighbourAdvertisementOnTheWire(t *testing.T) {
+func TestNeighborAdvertisementOnTheWire(t *testing.T) {
 	f := unsolicitedNA(testV6OfArp, testMACOfArp)
 	want := "333300000001 020000000001 86dd 60000000 0020 3a ff" +
 		"fd000018000000000000000000000100 ff020000000000000000000000000001 88 00 "

@@ -14,22 +14,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Announcer announces and probes the addresses of a Manager. It is safe for concurrent use.
+// Announcer announces the VIPs of a Manager and detects address conflicts, with ARP for IPv4 and neighbor
+// discovery for IPv6. It is safe for concurrent use.
 type Announcer struct {
 	vips *Manager
 
-	// The packet socket for announcements is opened at the first one and kept. Closing a packet socket waits for an RCU
-	// grace period, which would cost 15 ms during a takeover.
+	// The packet socket is opened on first use and kept open. Closing one waits for an RCU grace period,
+	// which would add 15 ms to a takeover.
 	mu     sync.Mutex
 	fd     int
 	open   bool
 	closed bool
 }
 
-// NewAnnouncer prepares an Announcer. It opens no socket yet.
+// NewAnnouncer returns an Announcer for the VIPs of a Manager.
 func NewAnnouncer(vips *Manager) *Announcer { return &Announcer{vips: vips} }
 
-// Close frees the socket; call it once, after Rivals and Conflict have returned.
+// Close closes the socket. Call it after all other calls have returned.
 func (a *Announcer) Close() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -41,10 +42,10 @@ func (a *Announcer) Close() error {
 	return unix.Close(a.fd)
 }
 
-// Announce tells the neighbours that the address lives here: IPv4 by a gratuitous ARP request and reply, IPv6 by an
-// unsolicited neighbour advertisement with the override flag. One set per call; the caller repeats. It returns
-// vip.ErrGone when this node does not hold the address, because clients would be sent to the wrong node. Interfaces
-// without neighbours (loopback, NOARP) have nothing to announce.
+// Announce updates the neighbors' caches with a gratuitous ARP request and reply (IPv4) or an unsolicited
+// neighbor advertisement (IPv6). It sends them once, and does nothing on loopback and NOARP interfaces.
+//
+// If this node does not hold the VIP, Announce sends nothing and returns ErrGone or ErrForeign.
 func (a *Announcer) Announce(s Spec) error {
 	if err := a.announce(s); err != nil {
 		return fmt.Errorf("announcing VIP %s: %w", s, err)
@@ -60,7 +61,7 @@ func (a *Announcer) announce(s Spec) error {
 	//safeguard:announce-unheld
 	link, err := v.HeldLink(s)
 	if err == nil {
-		err = talks(link)
+		err = checkEthernet(link)
 	}
 	if err != nil || link.NoARP {
 		return err
@@ -74,8 +75,8 @@ func (a *Announcer) announce(s Spec) error {
 	return a.send(link, frames)
 }
 
-// talks refuses an interface that has neighbours but is no Ethernet.
-func talks(link Link) error {
+// checkEthernet returns an error for an interface that resolves neighbors but is not Ethernet.
+func checkEthernet(link Link) error {
 	if !link.NoARP && !link.Ethernet {
 		return fmt.Errorf("interface %s is not an Ethernet: %w", link.Name, errors.ErrUnsupported)
 	}
@@ -89,7 +90,7 @@ func (a *Announcer) send(link Link, frames [][]byte) error {
 		return net.ErrClosed
 	}
 	if !a.open {
-		fd, err := a.packetSocket()
+		fd, err := a.openPacketSocket()
 		if err != nil {
 			return err
 		}
@@ -102,8 +103,8 @@ func (a *Announcer) send(link Link, frames [][]byte) error {
 	return errors.Join(errs...)
 }
 
-// packetSocket opens an AF_PACKET socket that receives nothing until it is bound to a protocol.
-func (a *Announcer) packetSocket() (fd int, err error) {
+// openPacketSocket opens an AF_PACKET socket, which receives nothing until it is bound to a protocol.
+func (a *Announcer) openPacketSocket() (fd int, err error) {
 	err = a.vips.Namespace().Do(func() (err error) {
 		fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 		return err
@@ -129,31 +130,31 @@ func networkOrder(v uint16) uint16 {
 	return binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, v))
 }
 
-// wire is the interface on the link of an address, and the link-layer addresses of this node: a second interface on
-// the same link may answer for the address.
-func (a *Announcer) wire(s Spec) (link Link, own map[string]bool, err error) {
+// resolveLink returns the interface for a VIP and all MAC addresses of this node. A second local interface on
+// the same network may reply for the VIP, which is not a conflict.
+func (a *Announcer) resolveLink(s Spec) (link Link, own map[string]bool, err error) {
 	v, err := a.vips.Snapshot()
 	if err == nil {
 		link, err = v.Resolve(s)
 	}
 	if err == nil {
-		err = talks(link)
+		err = checkEthernet(link)
 	}
 	return link, v.MACs(), err
 }
 
-// probe asks who has an address without claiming it.
-func probe(ip netip.Addr, link Link) []byte {
+// probeFrame returns a frame that makes a holder of ip reply, without claiming the address.
+func probeFrame(ip netip.Addr, link Link) []byte {
 	if ip.Is4() {
 		return arpProbe(ip, link.MAC)
 	}
 	return dadSolicitation(ip, link.MAC)
 }
 
-// WatchConflicts calls heard for every frame in which another machine uses the address, until ctx ends; then it returns nil.
-// Such a frame is an announcement, a request with the address as sender, or the answer to Probe.
-func (a *Announcer) WatchConflicts(ctx context.Context, s Spec, heard func(Holder)) error {
-	link, own, err := a.wire(s)
+// WatchConflicts calls onConflict for each frame in which another machine claims the VIP: an announcement, a
+// request with the VIP as sender, or a reply to Probe. It returns nil when ctx is canceled.
+func (a *Announcer) WatchConflicts(ctx context.Context, s Spec, onConflict func(Holder)) error {
+	link, localMACs, err := a.resolveLink(s)
 	if err != nil {
 		return fmt.Errorf("listening for other holders of VIP %s: %w", s, err)
 	}
@@ -161,29 +162,29 @@ func (a *Announcer) WatchConflicts(ctx context.Context, s Spec, heard func(Holde
 		<-ctx.Done()
 		return nil
 	}
-	l, err := a.listen(ctx, link, own, s.Address.Addr())
+	l, err := a.listen(ctx, link, localMACs, s.Address.Addr())
 	if err != nil {
 		return fmt.Errorf("listening for other holders of VIP %s: %w", s, err)
 	}
 	defer l.close()
 	for {
-		_, by, err := l.next(ctx, time.Now().Add(time.Hour))
+		_, holder, err := l.next(ctx, time.Now().Add(time.Hour))
 		switch {
 		case ctx.Err() != nil:
 			return nil
 		case err == nil:
-			heard(by)
+			onConflict(holder)
 		case !errors.Is(err, os.ErrDeadlineExceeded):
 			return fmt.Errorf("listening for other holders of VIP %s: %w", s, err)
 		}
 	}
 }
 
-// Probe asks once who has an address that this node holds. Its own kernel does not answer.
+// Probe sends one probe for a VIP that this node holds. WatchConflicts reports any replies.
 func (a *Announcer) Probe(s Spec) error {
-	link, _, err := a.wire(s)
+	link, _, err := a.resolveLink(s)
 	if err == nil && !link.NoARP {
-		err = a.send(link, [][]byte{probe(s.Address.Addr(), link)})
+		err = a.send(link, [][]byte{probeFrame(s.Address.Addr(), link)})
 	}
 	if err != nil {
 		return fmt.Errorf("probing for another holder of VIP %s: %w", s, err)

@@ -13,12 +13,12 @@ import (
 	"hacluster/vip/viptest"
 )
 
-// Without an announcement the client keeps the old owner's link-layer address; with it the entry follows at once.
-func TestClientFollowsTheAnnouncementAtOnce(t *testing.T) {
+// The client keeps the old owner's MAC address until the new owner announces the VIP.
+func TestAnnounceUpdatesClientCache(t *testing.T) {
 	t.Parallel()
-	w := newWorldOfArp(t)
+	w := newAnnouncerFixture(t)
 	mac1, mac2 := w.MAC(w.N1), w.MAC(w.N2)
-	for _, s := range w.both() {
+	for _, s := range w.specs() {
 		ip := s.Address.Addr()
 		viptest.Must(t, w.m1.Add(s, 30*time.Second))
 		w.SendDatagram(ip)
@@ -42,10 +42,10 @@ func TestClientFollowsTheAnnouncementAtOnce(t *testing.T) {
 	}
 }
 
-func TestAnnounceRefusesWhatIsNotHeld(t *testing.T) {
+func TestAnnounceRequiresHeldAddress(t *testing.T) {
 	t.Parallel()
-	w := newWorldOfArp(t)
-	for _, s := range w.both() {
+	w := newAnnouncerFixture(t)
+	for _, s := range w.specs() {
 		if err := w.m1.Announce(s); !errors.Is(err, ErrGone) {
 			t.Errorf("Announce of an absent address: %v, want ErrGone", err)
 		}
@@ -56,14 +56,14 @@ func TestAnnounceRefusesWhatIsNotHeld(t *testing.T) {
 	}
 	lo := Spec{Address: w.v6.Address, Interface: "lo"}
 	viptest.Must(t, w.m1.Add(lo, 10*time.Second))
-	viptest.Must(t, w.m1.Announce(lo)) // nobody to tell, no error
+	viptest.Must(t, w.m1.Announce(lo)) // a no-op on loopback
 }
 
-func TestConflictFindsAHolderAndNoAbsentOne(t *testing.T) {
+func TestConflictReportsOnlyOtherHolders(t *testing.T) {
 	t.Parallel()
-	w := newWorldOfArp(t)
+	w := newAnnouncerFixture(t)
 	ctx := context.Background()
-	for _, s := range w.both() {
+	for _, s := range w.specs() {
 		start := time.Now()
 		if h, found, err := w.m2.Conflict(ctx, s, 300*time.Millisecond); found || err != nil {
 			t.Errorf("%s: Conflict without a holder = %v, %v, %v", s, h, found, err)
@@ -87,13 +87,13 @@ func TestConflictFindsAHolderAndNoAbsentOne(t *testing.T) {
 	}
 }
 
-// One question covers addresses of both families, and one that has no interface does not keep the others from it.
-func TestConflictsFindsTheFewThatAreHeldAmongMany(t *testing.T) {
+// One call covers both families, and a VIP without an interface does not affect the others.
+func TestConflictsWithManyAddresses(t *testing.T) {
 	t.Parallel()
-	w := newWorldOfArp(t)
+	w := newAnnouncerFixture(t)
 	specs := []Spec{{Address: w.v4.Address, Interface: "none0"}}
 	var want []netip.Addr
-	for _, s := range w.both() {
+	for _, s := range w.specs() {
 		for i := range 100 {
 			if specs = append(specs, s); i%33 == 0 {
 				viptest.Must(t, w.m1.Add(s, 30*time.Second))
@@ -112,7 +112,7 @@ func TestConflictsFindsTheFewThatAreHeldAmongMany(t *testing.T) {
 // A second interface of the holder on the same wire answers for the VIP too (Linux answers ARP for any local address).
 func TestOwnSecondInterfaceIsNoConflict(t *testing.T) {
 	t.Parallel()
-	w := newWorldOfArp(t)
+	w := newAnnouncerFixture(t)
 	w.IP(w.Switch, "link", "add", "p1b", "type", "veth", "peer", "name", "eth1", "netns", w.N1)
 	w.IP(w.Switch, "link", "set", "p1b", "master", "br0", "up")
 	w.IP(w.N1, "link", "set", "eth1", "up")
@@ -122,11 +122,11 @@ func TestOwnSecondInterfaceIsNoConflict(t *testing.T) {
 	}
 }
 
-// Two nodes that probe at once must not take each other for holders, or neither would take over.
-func TestTwoProbingNodesAreNoHolders(t *testing.T) {
+// Two nodes that probe at the same time must not treat each other as holders, or neither would take over.
+func TestConcurrentProbesDoNotConflict(t *testing.T) {
 	t.Parallel()
-	w := newWorldOfArp(t)
-	for _, s := range w.both() {
+	w := newAnnouncerFixture(t)
+	for _, s := range w.specs() {
 		found := make(chan bool, 2)
 		for _, m := range []*node{w.m1, w.m2} {
 			go func() {
@@ -144,7 +144,7 @@ func TestTwoProbingNodesAreNoHolders(t *testing.T) {
 
 func TestConflictEndsWithItsContext(t *testing.T) {
 	t.Parallel()
-	w := newWorldOfArp(t)
+	w := newAnnouncerFixture(t)
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()
 	start := time.Now()
@@ -156,10 +156,10 @@ func TestConflictEndsWithItsContext(t *testing.T) {
 	}
 }
 
-// Not a benchmark: the figures are in the log, the bound only catches a blunder.
-func TestTimeOfAddAnnounceAndRemove(t *testing.T) {
-	w := newWorldOfArp(t)
-	for _, s := range w.both() {
+// The test logs the latencies. Its limit only catches gross regressions.
+func TestAddAnnounceRemoveLatency(t *testing.T) {
+	w := newAnnouncerFixture(t)
+	for _, s := range w.specs() {
 		var add, remove, renew []time.Duration
 		viptest.Must(t, w.m1.Add(s, 10*time.Second))
 		viptest.Must(t, w.m1.Announce(s)) // opens the socket

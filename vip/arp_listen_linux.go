@@ -15,28 +15,29 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// probes is how often an address is asked for within the wait; a single lost frame must not hide a holder.
-const probes = 3
+// probeCount is the number of probes for each address, so that one lost frame does not hide a holder.
+const probeCount = 3
 
 // Conflict is Conflicts for one address.
 func (a *Announcer) Conflict(ctx context.Context, s Spec, wait time.Duration) (Holder, bool, error) {
 	held, err := a.Conflicts(ctx, []Spec{s}, wait)
-	by, found := held[s.Address.Addr()]
-	return by, found, err
+	holder, found := held[s.Address.Addr()]
+	return holder, found, err
 }
 
-// Conflicts asks the network which of the addresses other machines hold: IPv4 by ARP probes (RFC 5227), IPv6 by
-// solicitations in the way of duplicate address detection (RFC 4862). It returns when each has been answered for, or
-// after wait. No answer does not prove that an address is free: the holder may be unreachable from here. A second node
-// that probes at the same moment is not a holder. The error is about addresses that could not be asked for; the
-// result is valid for the others.
+// Conflicts probes the network and returns the VIPs that other machines hold (RFC 5227 for IPv4, RFC 4862 for
+// IPv6). It returns as soon as every VIP has a holder, or after wait. A missing reply does not prove that an
+// address is free, because its holder may be unreachable.
+//
+// The error covers the VIPs that could not be probed. The result is still valid for the others.
 func (a *Announcer) Conflicts(ctx context.Context, specs []Spec, wait time.Duration) (map[netip.Addr]Holder,
 	error) {
 	v, err := a.vips.Snapshot()
 	if err != nil {
 		return nil, fmt.Errorf("probing for other holders: %w", err)
 	}
-	// One socket serves a link and a family: the kernel hands each frame to every socket there.
+	// The kernel copies each frame to every packet socket, so VIPs with the same interface and family share
+	// one.
 	type wire struct {
 		index int
 		v4    bool
@@ -46,7 +47,7 @@ func (a *Announcer) Conflicts(ctx context.Context, specs []Spec, wait time.Durat
 	for _, s := range specs {
 		link, err := v.Resolve(s)
 		if err == nil {
-			err = talks(link)
+			err = checkEthernet(link)
 		}
 		if w := (wire{link.Index, s.Address.Addr().Is4()}); err != nil {
 			errs = append(errs, fmt.Errorf("probing for another holder of VIP %s: %w", s, err))
@@ -56,10 +57,10 @@ func (a *Announcer) Conflicts(ctx context.Context, specs []Spec, wait time.Durat
 	}
 	held := map[netip.Addr]Holder{}
 	var mu sync.Mutex
-	var asked sync.WaitGroup
+	var wg sync.WaitGroup
 	for w, link := range links {
-		asked.Go(func() {
-			found, err := a.ask(ctx, link, v.MACs(), wanted[w], wait)
+		wg.Go(func() {
+			found, err := a.probeLink(ctx, link, v.MACs(), wanted[w], wait)
 			mu.Lock()
 			defer mu.Unlock()
 			maps.Copy(held, found)
@@ -68,86 +69,87 @@ func (a *Announcer) Conflicts(ctx context.Context, specs []Spec, wait time.Durat
 			}
 		})
 	}
-	asked.Wait()
+	wg.Wait()
 	return held, errors.Join(errs...)
 }
 
-// ask is Conflicts for addresses of one family on one link.
-func (a *Announcer) ask(ctx context.Context, link Link, own map[string]bool, ips []netip.Addr,
+// probeLink probes for addresses of one family on one interface.
+func (a *Announcer) probeLink(ctx context.Context, link Link, localMACs map[string]bool, ips []netip.Addr,
 	wait time.Duration) (map[netip.Addr]Holder, error) {
-	l, err := a.listen(ctx, link, own, ips...)
+	l, err := a.listen(ctx, link, localMACs, ips...)
 	if err != nil {
 		return nil, err
 	}
 	defer l.close()
 	held := map[netip.Addr]Holder{}
-	for range probes {
+	for range probeCount {
 		for ip := range l.wanted {
-			if err := l.send(probe(ip, link)); err != nil {
+			if err := l.send(probeFrame(ip, link)); err != nil {
 				return held, errors.Join(ctx.Err(), err)
 			}
 		}
-		for until := time.Now().Add(wait / probes); len(l.wanted) > 0; {
-			ip, by, err := l.next(ctx, until)
+		for until := time.Now().Add(wait / probeCount); len(l.wanted) > 0; {
+			ip, holder, err := l.next(ctx, until)
 			if errors.Is(err, os.ErrDeadlineExceeded) {
 				break
 			} else if err != nil {
 				return held, err
 			}
-			held[ip] = by
+			held[ip] = holder
 			delete(l.wanted, ip)
 		}
 	}
 	return held, nil
 }
 
-// listener is a packet socket that hears other machines use some addresses of one family on one link.
+// listener receives the frames in which other machines claim the wanted addresses. It covers one address
+// family on one interface.
 type listener struct {
-	file   *os.File
-	link   Link
-	wanted map[netip.Addr]bool
-	own    map[string]bool // link-layer addresses of this node
-	stop   func() bool     // ends the watch of the context
+	file          *os.File
+	link          Link
+	wanted        map[netip.Addr]bool
+	localMACs     map[string]bool
+	stopAfterFunc func() bool // detaches the listener from its context
 }
 
-// listen opens a listener. When ctx ends, so do its calls.
-func (a *Announcer) listen(ctx context.Context, link Link, own map[string]bool, ips ...netip.Addr) (*listener,
+// listen opens a listener. Canceling ctx interrupts its reads and writes.
+func (a *Announcer) listen(ctx context.Context, link Link, localMACs map[string]bool, ips ...netip.Addr) (*listener,
 	error) {
 	protocol := uint16(etherTypeIPv6)
 	if ips[0].Is4() {
 		protocol = etherTypeARP
 	}
-	fd, err := a.packetSocket()
+	fd, err := a.openPacketSocket()
 	if err != nil {
 		return nil, err
 	}
-	err = unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, answersOnly(ips))
+	err = unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, claimFilter(ips))
 	if protocol == etherTypeIPv6 && err == nil {
-		// The filter of the network card must also pass the all-nodes group where the kernel does not use IPv6 itself.
+		// Replies go to the all-nodes group, which the interface has not joined if IPv6 is disabled on it.
 		err = unix.SetsockoptPacketMreq(fd, unix.SOL_PACKET, unix.PACKET_ADD_MEMBERSHIP, &unix.PacketMreq{
 			Ifindex: int32(link.Index), Type: unix.PACKET_MR_MULTICAST, Alen: 6, Address: [8]byte{0x33, 0x33, 0, 0, 0, 1}})
 	}
 	if err == nil {
-		// The socket is bound last: from here on frames are queued, already filtered.
+		// Binding starts the delivery of frames, so it must come after the filter is attached.
 		err = unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: networkOrder(protocol), Ifindex: link.Index})
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("listening on %s: %w", link.Name, err), unix.Close(fd))
 	}
-	l := &listener{file: os.NewFile(uintptr(fd), "packet socket"), link: link, own: own, wanted: map[netip.Addr]bool{}}
+	l := &listener{file: os.NewFile(uintptr(fd), "packet socket"), link: link, localMACs: localMACs, wanted: map[netip.Addr]bool{}}
 	for _, ip := range ips {
 		l.wanted[ip] = true
 	}
-	l.stop = context.AfterFunc(ctx, func() { _ = l.file.SetDeadline(time.Unix(1, 0)) })
+	l.stopAfterFunc = context.AfterFunc(ctx, func() { _ = l.file.SetDeadline(time.Unix(1, 0)) })
 	return l, nil
 }
 
 func (l *listener) close() {
-	l.stop()
+	l.stopAfterFunc()
 	_ = l.file.Close() // nothing is buffered
 }
 
-// send waits while the network card is behind.
+// send writes a frame. It blocks while the send buffer is full.
 func (l *listener) send(frame []byte) error {
 	if _, err := l.file.Write(frame); err != nil {
 		return fmt.Errorf("sending on %s: %w", l.link.Name, err)
@@ -155,15 +157,14 @@ func (l *listener) send(frame []byte) error {
 	return nil
 }
 
-// next waits for a frame in which another machine uses one of the addresses as its own. os.ErrDeadlineExceeded: none
-// has come in time.
+// next waits for another machine to claim a wanted address. On timeout it returns os.ErrDeadlineExceeded.
 func (l *listener) next(ctx context.Context, until time.Time) (netip.Addr, Holder, error) {
 	err := l.file.SetReadDeadline(until)
 	buf := make([]byte, 2048)
 	for err == nil && ctx.Err() == nil {
 		var n int
 		n, err = l.file.Read(buf)
-		if ip, mac := speaker(buf[:n]); l.wanted[ip] && !l.own[string(mac)] {
+		if ip, mac := claimedAddress(buf[:n]); l.wanted[ip] && !l.localMACs[string(mac)] {
 			return ip, Holder{MAC: slices.Clone(mac), Interface: l.link.Name}, nil
 		}
 	}
@@ -173,8 +174,8 @@ func (l *listener) next(ctx context.Context, until time.Time) (netip.Addr, Holde
 	return netip.Addr{}, Holder{}, fmt.Errorf("listening for answers: %w", err)
 }
 
-// speaker is the address that the sender of a frame uses as its own, and its link-layer address; zero: none.
-func speaker(frame []byte) (netip.Addr, []byte) {
+// claimedAddress returns the IP and MAC address that the sender of a frame claims, or zero values.
+func claimedAddress(frame []byte) (netip.Addr, []byte) {
 	if p, ok := parseARP(frame); ok {
 		return p.SenderIP, p.SenderMAC
 	}
@@ -182,10 +183,10 @@ func speaker(frame []byte) (netip.Addr, []byte) {
 	return a.Target, a.MAC
 }
 
-// answersOnly accepts frames that can show a user of one of the addresses: ARP with it as the sender's, or a neighbour
-// advertisement with it as the target. Busy servers receive far more IPv6 frames than these. It compares the bits in
-// which all addresses agree.
-func answersOnly(ips []netip.Addr) *unix.SockFprog {
+// claimFilter returns a BPF program that accepts ARP packets from, or neighbor advertisements for, one of the
+// addresses. It keeps the other traffic of a busy server out of the socket. The program compares only the
+// bits that all addresses share, so the reader must check the address again.
+func claimFilter(ips []netip.Addr) *unix.SockFprog {
 	const nextHeader, icmpType, icmpTarget, arpSender = etherLen + 6, etherLen + ipv6Len,
 		//safeguard:conflict-deaf-nd
 		//safeguard:conflict-deaf

@@ -14,28 +14,29 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// Announcer makes Windows ask the neighbours for their hardware addresses, from the floating address: whoever receives
-// the question learns where that address is (RFC 826). Windows lets no program send or receive such packets itself.
+// Announcer announces VIPs and detects address conflicts. Programs cannot send or receive ARP on Windows, so
+// it makes Windows resolve neighbors with the VIP as the sender. Receivers of such a request update their
+// caches (RFC 826).
 type Announcer struct {
 	vips  *Manager
-	tasks sync.WaitGroup // questions; each ends after a few seconds
+	tasks sync.WaitGroup // running resolutions, each of which times out after a few seconds
 }
 
-// most is how many neighbours are asked. The question goes to the whole network, so one is enough for all who know the
-// address already.
-const most = 8
+// maxNeighbors limits the neighbors that one announcement resolves. Requests are broadcast, so a single one
+// reaches every machine that has already cached the VIP.
+const maxNeighbors = 8
 
-// NewAnnouncer returns the Announcer for the addresses of a Manager.
+// NewAnnouncer returns an Announcer for the VIPs of a Manager.
 func NewAnnouncer(vips *Manager) *Announcer { return &Announcer{vips: vips} }
 
-// Close waits for the questions.
+// Close waits for running resolutions.
 func (a *Announcer) Close() error {
 	a.tasks.Wait()
 	return nil
 }
 
-// Announce asks the gateway and other neighbours, and does not wait for their answers. vip.ErrGone: the address is not
-// here.
+// Announce starts resolving the gateway and other neighbors, without waiting for replies. It returns ErrGone
+// or ErrForeign if this node does not hold the VIP.
 func (a *Announcer) Announce(s Spec) error {
 	v, err := a.vips.Snapshot()
 	if err != nil {
@@ -48,18 +49,18 @@ func (a *Announcer) Announce(s Spec) error {
 	if link.NoARP {
 		return nil
 	}
-	known, err := neighbours(s.Address, link.Index)
+	known, err := listNeighbors(s.Address, link.Index)
 	if err != nil {
 		return fmt.Errorf("announcing VIP %s: %w", s, err)
 	}
 	from := toSockaddr(s.Address.Addr())
 	for _, to := range known {
-		a.tasks.Go(func() { _ = resolve(&to, &from) }) // its answer does not matter
+		a.tasks.Go(func() { _ = resolveNeighbor(&to, &from) }) // only the request matters
 	}
 	return nil
 }
 
-// Conflict asks the network whether another machine has the address, and waits that long for the answer.
+// Conflict reports whether another machine replies for the VIP within wait.
 func (a *Announcer) Conflict(ctx context.Context, s Spec, wait time.Duration) (Holder, bool, error) {
 	v, err := a.vips.Snapshot()
 	if err != nil {
@@ -71,8 +72,8 @@ func (a *Announcer) Conflict(ctx context.Context, s Spec, wait time.Duration) (H
 	}
 	answers := make(chan net.HardwareAddr, 1)
 	a.tasks.Go(func() {
-		to := neighbour{Address: toSockaddr(s.Address.Addr()), InterfaceIndex: uint32(link.Index)}
-		if resolve(&to, nil) == nil {
+		to := neighborRow{Address: toSockaddr(s.Address.Addr()), InterfaceIndex: uint32(link.Index)}
+		if resolveNeighbor(&to, nil) == nil {
 			answers <- to.mac()
 		}
 	})
@@ -89,45 +90,45 @@ func (a *Announcer) Conflict(ctx context.Context, s Spec, wait time.Duration) (H
 	return Holder{}, false, nil
 }
 
-// askedAtOnce bounds the questions that are under way, each of which takes a thread.
-const askedAtOnce = 512
+// maxConcurrentProbes limits concurrent probes, because each one blocks a thread.
+const maxConcurrentProbes = 512
 
-// Conflicts is Conflict for many addresses. The error is about those that could not be asked for; the result is valid
-// for the others.
+// Conflicts returns the VIPs that other machines hold. The error covers the VIPs that could not be probed.
+// The result is still valid for the others.
 func (a *Announcer) Conflicts(ctx context.Context, specs []Spec, wait time.Duration) (map[netip.Addr]Holder,
 	error) {
-	held, turns := map[netip.Addr]Holder{}, make(chan struct{}, askedAtOnce)
+	held, turns := map[netip.Addr]Holder{}, make(chan struct{}, maxConcurrentProbes)
 	var errs []error
 	var mu sync.Mutex
-	var asked sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, s := range specs {
 		turns <- struct{}{}
-		asked.Go(func() {
-			by, found, err := a.Conflict(ctx, s, wait)
+		wg.Go(func() {
+			holder, found, err := a.Conflict(ctx, s, wait)
 			<-turns
 			mu.Lock()
 			defer mu.Unlock()
 			if errs = append(errs, err); found {
-				held[s.Address.Addr()] = by
+				held[s.Address.Addr()] = holder
 			}
 		})
 	}
-	asked.Wait()
+	wg.Wait()
 	return held, errors.Join(errs...)
 }
 
-// WatchConflicts reports nothing: Windows itself watches for other users of its addresses, and the table of addresses shows
-// what it finds.
+// WatchConflicts blocks until ctx is canceled and reports nothing. Windows detects conflicts itself and marks
+// them in its address table.
 func (*Announcer) WatchConflicts(ctx context.Context, _ Spec, _ func(Holder)) error {
 	<-ctx.Done()
 	return nil
 }
 
-// Probe does nothing, for the same reason.
+// Probe does nothing, because Windows detects conflicts itself.
 func (*Announcer) Probe(Spec) error { return nil }
 
-// neighbour is MIB_IPNET_ROW2.
-type neighbour struct {
+// neighborRow is MIB_IPNET_ROW2.
+type neighborRow struct {
 	Address               windows.RawSockaddrInet6
 	InterfaceIndex        uint32
 	InterfaceLuid         uint64
@@ -138,15 +139,15 @@ type neighbour struct {
 	ReachabilityTime      uint32
 }
 
-const isRouter = 1 // in Flags
+const flagIsRouter = 1 // a bit of neighborRow.Flags
 
-// neighbourTable is MIB_IPNET_TABLE2.
-type neighbourTable struct {
+// neighborTable is MIB_IPNET_TABLE2.
+type neighborTable struct {
 	NumEntries uint32
-	Table      [1]neighbour
+	Table      [1]neighborRow
 }
 
-func (n *neighbour) mac() net.HardwareAddr {
+func (n *neighborRow) mac() net.HardwareAddr {
 	return bytes.Clone(n.PhysicalAddress[:min(int(n.PhysicalAddressLength), len(n.PhysicalAddress))])
 }
 
@@ -156,8 +157,9 @@ var (
 	resolveIpNetEntry2 = iphlpapi.NewProc("ResolveIpNetEntry2")
 )
 
-// neighbours lists machines of the subnet, and gateways, that this machine has talked to on an interface.
-func neighbours(subnet netip.Prefix, index int) (out []neighbour, err error) {
+// listNeighbors returns up to maxNeighbors entries of an interface's neighbor cache: routers first, then
+// hosts in the subnet.
+func listNeighbors(subnet netip.Prefix, index int) (out []neighborRow, err error) {
 	if err := getIpNetTable2.Find(); err != nil {
 		return nil, err
 	}
@@ -165,29 +167,30 @@ func neighbours(subnet netip.Prefix, index int) (out []neighbour, err error) {
 	if subnet.Addr().Is4() {
 		family = windows.AF_INET
 	}
-	var t *neighbourTable
+	var t *neighborTable
 	if code, _, _ := getIpNetTable2.Call(family, uintptr(unsafe.Pointer(&t))); code != 0 {
 		return nil, fmt.Errorf("reading the table of neighbours: %w", windows.Errno(code))
 	}
 	defer windows.FreeMibTable(unsafe.Pointer(t))
-	var others []neighbour
+	var others []neighborRow
 	for _, n := range unsafe.Slice(&t.Table[0], t.NumEntries) {
 		at := fromSockaddr(n.Address)
 		switch {
 		case int(n.InterfaceIndex) != index || n.PhysicalAddressLength == 0 || at.IsMulticast() ||
 			n.PhysicalAddress[0]&1 != 0:
-		case n.Flags&isRouter != 0:
+		case n.Flags&flagIsRouter != 0:
 			out = append(out, n)
 		case subnet.Contains(at):
 			others = append(others, n)
 		}
 	}
 	out = append(out, others...)
-	return out[:min(len(out), most)], nil
+	return out[:min(len(out), maxNeighbors)], nil
 }
 
-// resolve asks a neighbour for its hardware address. from chooses the sender; nil leaves that to Windows.
-func resolve(to *neighbour, from *windows.RawSockaddrInet6) error {
+// resolveNeighbor resolves a neighbor's MAC address. from is the sender address; if it is nil, Windows
+// chooses.
+func resolveNeighbor(to *neighborRow, from *windows.RawSockaddrInet6) error {
 	if err := resolveIpNetEntry2.Find(); err != nil {
 		return err
 	}

@@ -9,25 +9,25 @@ import (
 	"unsafe"
 )
 
-// The layout of netioapi.h on 64 bits. `go vet` for Windows finds a difference too.
+// These compile-time assertions check the 64-bit layout of netioapi.h.
 var (
-	_ [88]byte = [unsafe.Sizeof(neighbour{})]byte{}
-	_ [32]byte = [unsafe.Offsetof(neighbour{}.InterfaceLuid)]byte{}
-	_ [40]byte = [unsafe.Offsetof(neighbour{}.PhysicalAddress)]byte{}
-	_ [72]byte = [unsafe.Offsetof(neighbour{}.PhysicalAddressLength)]byte{}
-	_ [80]byte = [unsafe.Offsetof(neighbour{}.Flags)]byte{}
-	_ [84]byte = [unsafe.Offsetof(neighbour{}.ReachabilityTime)]byte{}
-	_ [8]byte  = [unsafe.Offsetof(neighbourTable{}.Table)]byte{}
+	_ [88]byte = [unsafe.Sizeof(neighborRow{})]byte{}
+	_ [32]byte = [unsafe.Offsetof(neighborRow{}.InterfaceLuid)]byte{}
+	_ [40]byte = [unsafe.Offsetof(neighborRow{}.PhysicalAddress)]byte{}
+	_ [72]byte = [unsafe.Offsetof(neighborRow{}.PhysicalAddressLength)]byte{}
+	_ [80]byte = [unsafe.Offsetof(neighborRow{}.Flags)]byte{}
+	_ [84]byte = [unsafe.Offsetof(neighborRow{}.ReachabilityTime)]byte{}
+	_ [8]byte  = [unsafe.Offsetof(neighborTable{}.Table)]byte{}
 )
 
-// Wine lists neighbours and asks none, so this only shows that a missing call is no fault of the address.
-func TestWithoutAnAnswer(t *testing.T) {
+// Wine lists neighbors but cannot resolve them. The test only shows that this is not reported as a conflict.
+func TestAnnouncerWithoutNeighborReplies(t *testing.T) {
 	m, err := Open(slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
 	a := NewAnnouncer(m)
-	if _, err := neighbours(netip.MustParsePrefix("127.0.0.0/8"), 1); err != nil {
+	if _, err := listNeighbors(netip.MustParsePrefix("127.0.0.0/8"), 1); err != nil {
 		t.Error(err)
 	}
 	v, err := m.Snapshot()
@@ -39,8 +39,8 @@ func TestWithoutAnAnswer(t *testing.T) {
 		t.Skip("needs the interface lo of wine:", err)
 	}
 	s := Spec{Address: netip.MustParsePrefix("127.0.0.9/8"), Interface: loopback.Name}
-	if by, found, err := a.Conflict(t.Context(), s, time.Millisecond); found || err != nil {
-		t.Errorf("another holder: %v, %t, %v", by, found, err)
+	if holder, found, err := a.Conflict(t.Context(), s, time.Millisecond); found || err != nil {
+		t.Errorf("another holder: %v, %t, %v", holder, found, err)
 	}
 	if err := a.Announce(s); !errors.Is(err, ErrGone) {
 		t.Errorf("announcing an address that is not here: %v", err)

@@ -8,22 +8,22 @@ import (
 	"hacluster/vip/viptest"
 )
 
-// worldOfArp is that of viptest with an Announcer on both nodes.
-type worldOfArp struct {
+// announcerFixture is a test network with an Announcer on both nodes.
+type announcerFixture struct {
 	*viptest.Network
 	v4, v6 Spec
 	m1, m2 *node
 }
 
-func newWorldOfArp(t *testing.T) *worldOfArp {
+func newAnnouncerFixture(t *testing.T) *announcerFixture {
 	t.Helper()
-	w := &worldOfArp{Network: viptest.New(t), v4: Spec{Group: "web", Resource: "ip", Address: viptest.V4},
+	w := &announcerFixture{Network: viptest.New(t), v4: Spec{Group: "web", Resource: "ip", Address: viptest.V4},
 		v6: Spec{Group: "web", Resource: "ip6", Address: viptest.V6}}
 	w.m1, w.m2 = w.open(w.N1), w.open(w.N2)
 	return w
 }
 
-func (w *worldOfArp) both() []Spec { return []Spec{w.v4, w.v6} }
+func (w *announcerFixture) specs() []Spec { return []Spec{w.v4, w.v6} }
 
 // node is a Manager and its Announcer.
 type node struct {
@@ -31,8 +31,7 @@ type node struct {
 	*Announcer
 }
 
-// open opens it in a namespace.
-func (w *worldOfArp) open(ns string) *node {
+func (w *announcerFixture) open(ns string) *node {
 	w.T.Helper()
 	m := &node{}
 	w.In(ns, func() (err error) {

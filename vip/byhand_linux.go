@@ -9,15 +9,15 @@ import (
 	"hacluster/vip/internal/nl"
 )
 
-// RemoveForeign removes a copy, set by somebody else, of an address that this node holds. It would stay when the
-// lifetime of ours ends.
+// RemoveForeign removes the copies of a VIP that had did not add. They have no lifetime and would outlive the
+// lease.
 func (m *Manager) RemoveForeign(s Spec) error {
-	m.change.Lock()
-	defer m.change.Unlock()
-	there, err := m.find(s.Address.Addr())
-	for _, a := range there {
-		if !a.ours() {
-			err = errors.Join(err, m.clear(a))
+	m.changeMu.Lock()
+	defer m.changeMu.Unlock()
+	copies, err := m.findCopies(s.Address.Addr())
+	for _, a := range copies {
+		if !a.isManaged() {
+			err = errors.Join(err, m.removeCopy(a))
 		}
 	}
 	if err != nil {
@@ -26,21 +26,23 @@ func (m *Manager) RemoveForeign(s Spec) error {
 	return nil
 }
 
-// clear removes an address of the cluster, ours or set by hand. When the first IPv4 address of a subnet is removed,
-// the kernel removes the others of the subnet too, unless promote_secondaries is set. clear refuses that case: it
-// concerns more than one floating address, and an administrator has to decide.
-func (m *Manager) clear(a kernelAddr) error {
-	if a.ours() {
+// removeCopy removes one copy of a VIP, managed or foreign.
+//
+// Unless promote_secondaries is set, removing the primary IPv4 address of a subnet also removes its
+// secondaries, which may include the node's own address. In that case removeCopy changes nothing and returns
+// ErrForeign.
+func (m *Manager) removeCopy(a kernelAddr) error {
+	if a.isManaged() {
 		return m.remove(a)
 	}
-	all, err := m.route.addresses()
+	all, err := m.rtnl.addresses()
 	if err != nil {
 		return err
 	}
-	name := m.route.linkName(a.index)
+	name := m.rtnl.linkName(a.index)
 	for _, o := range all.all {
 		second := o.index == a.index && o.prefix.Masked() == a.prefix.Masked() && o.flags&ifaFSecondary != 0
-		if second && a.prefix.Addr().Is4() && a.flags&ifaFSecondary == 0 && !promotes(m.ns, name) {
+		if second && a.prefix.Addr().Is4() && a.flags&ifaFSecondary == 0 && !promotesSecondaries(m.ns, name) {
 			return fmt.Errorf("%w: %s on %s, and the kernel would remove %s with it: "+
 				"run sysctl net.ipv4.conf.%[3]s.promote_secondaries=1", ErrForeign, a.prefix, name, o.prefix)
 		}
@@ -49,8 +51,9 @@ func (m *Manager) clear(a kernelAddr) error {
 	return m.remove(a)
 }
 
-// promotes reports whether the other addresses of a subnet stay when the first one is removed.
-func promotes(ns nl.Namespace, link string) (yes bool) {
+// promotesSecondaries reports whether the interface keeps secondary addresses when their primary is removed.
+// It returns false if the settings cannot be read.
+func promotesSecondaries(ns nl.Namespace, link string) (yes bool) {
 	err := ns.Do(func() error {
 		for _, of := range []string{"all", link} {
 			b, err := os.ReadFile("/proc/sys/net/ipv4/conf/" + of + "/promote_secondaries")

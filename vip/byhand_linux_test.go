@@ -11,14 +11,13 @@ import (
 	"hacluster/vip/viptest"
 )
 
-// Who may add an address replaces what somebody set by hand: that one would outlive the lease. Everything else leaves
-// it alone.
-func TestAnAddressThatWasSetByHandIsReplaced(t *testing.T) {
+// Add and Remove delete a foreign copy, which would outlive the lease. Renew and Sweep leave it alone.
+func TestAddReplacesForeignAddress(t *testing.T) {
 	t.Parallel()
 	for _, shape := range []string{"as a host address", "with its subnet", "on another interface"} {
 		t.Run(shape, func(t *testing.T) {
-			w := newWorld(t)
-			for _, s := range w.both() {
+			w := newFixture(t)
+			for _, s := range w.specs() {
 				dev, prefix := "eth0", s.Address.String()
 				switch shape {
 				case "as a host address":
@@ -61,10 +60,10 @@ func TestAnAddressThatWasSetByHandIsReplaced(t *testing.T) {
 	}
 }
 
-// The node's own address must not go with one that was set by hand before it.
-func TestTheAddressOfTheNodeDoesNotGoWithOneThatWasSetByHand(t *testing.T) {
+// The node's own address is a secondary of the foreign copy here, and must not be removed with it.
+func TestReplacingForeignAddressKeepsSecondaries(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	own := "198.18.0.1/24"
 	w.IP(w.N1, "addr", "del", own, "dev", "eth0")
 	w.IP(w.N1, "addr", "add", w.v4.Address.String(), "dev", "eth0")

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// The calls that change the table of addresses. What they return is not believed: their callers read the table.
+// These calls change the address table. Callers verify each change by reading the table back.
 
 var (
 	initializeUnicastIpAddressEntry = iphlpapi.NewProc("InitializeUnicastIpAddressEntry")
@@ -18,7 +18,7 @@ var (
 	deleteUnicastIpAddressEntry     = iphlpapi.NewProc("DeleteUnicastIpAddressEntry")
 )
 
-// call passes a row to Windows.
+// call invokes an IP Helper function that takes an address row.
 func call(p *windows.LazyProc, r *windows.MibUnicastIpAddressRow) error {
 	if err := p.Find(); err != nil {
 		return err
@@ -29,7 +29,7 @@ func call(p *windows.LazyProc, r *windows.MibUnicastIpAddressRow) error {
 	return nil
 }
 
-// initAddress gives a row the values that stand for no change.
+// initAddress fills a row with the default values.
 func initAddress(r *windows.MibUnicastIpAddressRow) error {
 	if err := initializeUnicastIpAddressEntry.Find(); err != nil {
 		return err

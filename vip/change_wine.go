@@ -12,15 +12,15 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// Wine has no calls that change addresses. With the build tag "wine", which only tests use, the program ip of the Linux
-// host changes them. That shows the order of things, and is no evidence for Windows.
+// Wine cannot change addresses, so test builds with the tag "wine" run the Linux host's ip command instead.
+// This exercises the sequence of calls, but proves nothing about Windows itself.
 
 func initAddress(*windows.MibUnicastIpAddressRow) error { return nil }
 
-func createAddress(r *windows.MibUnicastIpAddressRow) error { return ip("replace", r) }
+func createAddress(r *windows.MibUnicastIpAddressRow) error { return runIP("replace", r) }
 
-// renewals are under way, by address. Windows renews at once. Wine needs up to a second to start the program: an agent
-// that waited for it would be taken for a frozen one.
+// renewals tracks the renewals that run in the background. Wine needs up to a second to start a program, and
+// an agent that blocked that long would appear frozen.
 var renewals struct {
 	sync.Mutex
 	ends map[netip.Addr]chan struct{}
@@ -31,7 +31,7 @@ func renewAddress(r *windows.MibUnicastIpAddressRow) error {
 	defer renewals.Unlock()
 	a, next := fromSockaddr(r.Address), *r
 	if renewals.ends[a] != nil {
-		return nil // the next one counts
+		return nil // a renewal is already running
 	}
 	if renewals.ends == nil {
 		renewals.ends = map[netip.Addr]chan struct{}{}
@@ -40,7 +40,7 @@ func renewAddress(r *windows.MibUnicastIpAddressRow) error {
 	renewals.ends[a] = end
 	go func() {
 		defer close(end)
-		_ = ip("change", &next)
+		_ = runIP("change", &next)
 		renewals.Lock()
 		defer renewals.Unlock()
 		delete(renewals.ends, a)
@@ -48,7 +48,7 @@ func renewAddress(r *windows.MibUnicastIpAddressRow) error {
 	return nil
 }
 
-// deleteAddress waits for a renewal, which would bring the address back.
+// deleteAddress first waits for a running renewal, which would recreate the address.
 func deleteAddress(r *windows.MibUnicastIpAddressRow) error {
 	renewals.Lock()
 	end := renewals.ends[fromSockaddr(r.Address)]
@@ -56,16 +56,16 @@ func deleteAddress(r *windows.MibUnicastIpAddressRow) error {
 	if end != nil {
 		<-end
 	}
-	return ip("del", r)
+	return runIP("del", r)
 }
 
-// ip runs the program, and waits until the table shows the result: nothing else reports it.
-func ip(verb string, r *windows.MibUnicastIpAddressRow) error {
+// runIP runs "ip address" and polls the address table for the result, because Wine reports no exit status.
+func runIP(verb string, r *windows.MibUnicastIpAddressRow) error {
 	on := windows.MibIfRow2{InterfaceIndex: r.InterfaceIndex}
 	if err := windows.GetIfEntry2Ex(windows.MibIfEntryNormal, &on); err != nil {
 		return err
 	}
-	own := row{MibUnicastIpAddressRow: *r}
+	own := addressRow{MibUnicastIpAddressRow: *r}
 	args := []string{"/unix", "/usr/sbin/ip", "address", verb,
 		netip.PrefixFrom(own.addr(), int(r.OnLinkPrefixLength)).String(), "dev", windows.UTF16ToString(on.Alias[:])}
 	if verb != "del" {
@@ -73,8 +73,8 @@ func ip(verb string, r *windows.MibUnicastIpAddressRow) error {
 	}
 	_ = exec.Command("start", args...).Run()
 	for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
-		there, err := find(own.addr())
-		if err != nil || (len(there) > 0) == (verb != "del") {
+		copies, err := findCopies(own.addr())
+		if err != nil || (len(copies) > 0) == (verb != "del") {
 			return err
 		}
 	}

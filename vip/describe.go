@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// maxDescribed bounds the interfaces, and the routes, of a description. A router has a million routes.
+// maxDescribed limits the interfaces and the routes in a description. A router can have a million routes.
 const maxDescribed = 500
 
-// Describe lists the interfaces of this node with their addresses, and its routes, for people. With an error it returns
-// what could be read.
+// Describe returns a human-readable list of this node's interfaces, addresses and routes. On error it also
+// returns the part that it could read.
 func (m *Manager) Describe() (string, error) {
 	v, err := m.Snapshot()
 	if err != nil {
@@ -34,17 +34,17 @@ func (v Snapshot) describe() string {
 		}
 		l := v.links[index]
 		state := "down"
-		if l.up() && l.carrier() {
+		if l.isUp() && l.hasCarrier() {
 			state = "up"
-		} else if l.up() {
+		} else if l.isUp() {
 			state = "no carrier"
 		}
 		fmt.Fprintln(&b, strings.TrimSpace(fmt.Sprintf("%s  %s  %s", l.name, state, l.mac)))
 		for _, a := range v.addrs.all {
 			switch {
 			case a.index != index:
-			case a.ours():
-				fmt.Fprintf(&b, "  %s  by had, for %v at most\n", a.prefix, time.Duration(a.valid)*time.Second)
+			case a.isManaged():
+				fmt.Fprintf(&b, "  %s  by had, for %v at most\n", a.prefix, time.Duration(a.validSeconds)*time.Second)
 			default:
 				fmt.Fprintf(&b, "  %s\n", a.prefix)
 			}

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// describeRoutes describes the routes of this node but those of table local, which follow from its addresses.
+// describeRoutes lists this node's routes. It omits the local table, which only mirrors the addresses.
 func describeRoutes(m *Manager, link func(int) string) (string, error) {
 	var all []rtnetlink.Route
 	err := m.ns.Do(func() (err error) {

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-func TestANodeIsDescribed(t *testing.T) {
-	w := newWorld(t)
+func TestDescribe(t *testing.T) {
+	w := newFixture(t)
 	if err := w.m1.Add(w.v4, time.Minute); err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,3 @@
-// This file knows how late this machine removes an address when its lifetime has ended. For Linux that is
-// known from its source. For Windows `had selftest` measures it.
-
 package vip
 
 import (
@@ -11,20 +8,21 @@ import (
 	"hacluster/internal/lease"
 )
 
-// ExpiryDelay is how late this machine removes addresses.
+// ExpiryDelay describes how long after the end of its lifetime this machine removes an address. For Linux the
+// bound is known from the kernel source. On Windows, `had selftest` measures it.
 type ExpiryDelay struct {
-	NeedsMeasurement bool          // it is not that of Linux, so this node needs leases of its own length
-	Measured         bool          // with Own: else nothing is known
-	Max              time.Duration // with Measured
+	NeedsMeasurement bool          // the bound of Linux does not apply
+	Measured         bool          // Max was measured on this version of the operating system
+	Max              time.Duration // the longest measured delay
 }
 
-// Slack is how late this machine must be expected to be, and whether its lifetimes count as a layer that ends a lease.
-// Zero is as late as Linux.
+// Slack returns the delay that leases must allow for, and whether address lifetimes are reliable enough to
+// enforce a lease. A zero delay means that the bound of Linux applies.
 func (l ExpiryDelay) Slack() (late time.Duration, counts bool) {
 	if !l.NeedsMeasurement {
 		return 0, true
 	}
-	late = 2 * l.Max // a few measurements do not show the worst
+	late = 2 * l.Max // a few samples may miss the worst case
 	if !l.Measured || late > lease.AssumedRemovalDelay {
 		return lease.AssumedRemovalDelay, false
 	}
@@ -32,18 +30,18 @@ func (l ExpiryDelay) Slack() (late time.Duration, counts bool) {
 }
 
 const (
-	tries = 6
-	// patience is how long a removal may take: a system that is later does not count as one that removes addresses.
-	patience = 3 * time.Second
-	look     = 5 * time.Millisecond
+	expirySamples = 6
+	// expiryTimeout is the delay after which a measurement fails.
+	expiryTimeout      = 3 * time.Second
+	expiryPollInterval = 5 * time.Millisecond
 )
 
-// MeasureExpiryDelay adds an address and renews it, as an agent does, and then leaves it alone, as a frozen one does. It returns
-// the longest time from the end of the lifetime to the removal, also with the error that it was too long. The address
-// must be free, and is gone afterwards.
+// MeasureExpiryDelay repeatedly adds an address, renews it and lets it expire, as a frozen agent would. It
+// returns the longest delay between the end of the lifetime and the removal. If the address is still present
+// after expiryTimeout, it returns the delay so far with an error. The address must be unused.
 func (m *Manager) MeasureExpiryDelay(s Spec) (most time.Duration, err error) {
-	for try := range tries {
-		late, err := once(m, s, time.Duration(try)*time.Second/tries)
+	for try := range expirySamples {
+		late, err := once(m, s, time.Duration(try)*time.Second/expirySamples)
 		if err != nil {
 			return late, err
 		}
@@ -52,15 +50,15 @@ func (m *Manager) MeasureExpiryDelay(s Spec) (most time.Duration, err error) {
 	return most, nil
 }
 
-// once measures one removal. pause is the time between adding and renewing: a system that looks once a second is found
-// out by different ones.
+// sampleExpiryDelay measures one expiry. Varying pause, the time between adding and renewing, exposes systems
+// that check lifetimes only once per second.
 func once(m *Manager, s Spec, pause time.Duration) (time.Duration, error) {
 	if err := m.Add(s, 3*time.Second); err != nil {
 		return 0, err
 	}
 	time.Sleep(pause)
 	end := clock.Now().Add(time.Second)
-	if err := m.Renew([]Spec{s}, 1900*time.Millisecond); err != nil { // for a whole second
+	if err := m.Renew([]Spec{s}, 1900*time.Millisecond); err != nil { // rounded down to one second
 		return 0, err
 	}
 	for {
@@ -70,10 +68,10 @@ func once(m *Manager, s Spec, pause time.Duration) (time.Duration, error) {
 		case err != nil:
 			return 0, err
 		case !here:
-			return max(late, look), nil
-		case late > patience:
-			return late, fmt.Errorf("%s is still here %v after the end of its lifetime", s, patience)
+			return max(late, expiryPollInterval), nil
+		case late > expiryTimeout:
+			return late, fmt.Errorf("%s is still here %v after the end of its lifetime", s, expiryTimeout)
 		}
-		time.Sleep(look)
+		time.Sleep(expiryPollInterval)
 	}
 }

@@ -1,4 +1,4 @@
 package vip
 
-// LoadExpiryDelay is the same on every machine.
+// LoadExpiryDelay returns the zero value, because Linux needs no measurement.
 func LoadExpiryDelay() (ExpiryDelay, error) { return ExpiryDelay{}, nil }

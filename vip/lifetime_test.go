@@ -7,7 +7,7 @@ import (
 	"hacluster/internal/lease"
 )
 
-func TestWhatAMeasurementIsWorth(t *testing.T) {
+func TestExpiryDelaySlack(t *testing.T) {
 	for name, c := range map[string]struct {
 		ExpiryDelay
 		late   time.Duration

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/windows/registry"
 )
 
-func TestTheResultIsOfThisWindows(t *testing.T) {
+func TestExpiryDelayIsPerWindowsVersion(t *testing.T) {
 	check := func(when string, want ExpiryDelay) {
 		t.Helper()
 		if got, err := LoadExpiryDelay(); got != want || err != nil {
@@ -24,12 +24,12 @@ func TestTheResultIsOfThisWindows(t *testing.T) {
 	check("never measured", ExpiryDelay{NeedsMeasurement: true})
 	keep(70 * time.Millisecond)
 	check("measured", ExpiryDelay{NeedsMeasurement: true, Measured: true, Max: 70 * time.Millisecond})
-	k, err := registry.OpenKey(registry.LOCAL_MACHINE, key, registry.SET_VALUE)
+	k, err := registry.OpenKey(registry.LOCAL_MACHINE, expiryDelayKey, registry.SET_VALUE)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer k.Close()
-	if err := k.SetStringValue(value, "6.3.9600 70ms"); err != nil {
+	if err := k.SetStringValue(expiryDelayValue, "6.3.9600 70ms"); err != nil {
 		t.Fatal(err)
 	}
 	check("measured on another version", ExpiryDelay{NeedsMeasurement: true, Max: 70 * time.Millisecond})

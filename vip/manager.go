@@ -9,31 +9,35 @@ import (
 	"hacluster/internal/clock"
 )
 
-// Add is AddBy with a lifetime that counts from the call.
+// Add is AddBy with a lifetime that starts now.
 func (m *Manager) Add(s Spec, lifetime time.Duration) error {
 	return m.AddBy(s, clock.Now().Add(lifetime))
 }
 
-// AddBy puts the address on its interface, for a lifetime that ends at an instant (boot time), and reads back that it
-// is there. Callers with a lease pass its end: a process that is paused between computing a lifetime and the call would
-// pass one that is too long. An address that this node already holds gets the new lifetime; one that it holds on
-// another interface moves. The kernel gets what is left in whole seconds, rounded down. A copy that was set by hand is
-// replaced, because it would outlive the lease. Errors: ErrLifetime, ErrForeign, ErrNoInterface, ErrLate.
+// AddBy adds the VIP to its interface until deadline, an instant on the boot-time clock, and verifies the
+// result. The kernel lifetime is rounded down to whole seconds. Lease holders must use AddBy rather than Add,
+// because a relative lifetime becomes too long if the process is paused before the call.
+//
+// A VIP that this node already holds gets the new lifetime, and moves if it is on another interface. A
+// foreign copy is replaced, because it would outlive the lease.
+//
+// The error may wrap ErrLifetime, ErrForeign, ErrNoInterface, ErrLate or ErrGone.
 func (m *Manager) AddBy(s Spec, deadline time.Time) error {
-	m.change.Lock()
-	defer m.change.Unlock()
+	m.changeMu.Lock()
+	defer m.changeMu.Unlock()
 	if err := m.add(s, deadline); err != nil {
 		return fmt.Errorf("adding VIP %s: %w", s, err)
 	}
 	return nil
 }
 
-// Renew is RenewBy with a lifetime that counts from the call.
+// Renew is RenewBy with a lifetime that starts now.
 func (m *Manager) Renew(specs []Spec, lifetime time.Duration) error {
 	return m.RenewBy(specs, clock.Now().Add(lifetime))
 }
 
-// Present reports whether this node holds the address in working order. ErrForeign: somebody else added it.
+// Present reports whether this node holds a usable copy of the VIP. It returns ErrForeign if there is only a
+// foreign copy.
 func (m *Manager) Present(s Spec) (bool, error) {
 	v, err := m.Snapshot()
 	if err != nil {
@@ -42,8 +46,9 @@ func (m *Manager) Present(s Spec) (bool, error) {
 	return v.Present(s)
 }
 
-// Resolve finds the interface of an address: the named one, else the one that has another address of the same subnet.
-// The error wraps ErrNoInterface and lists the candidates.
+// Resolve returns the interface for a VIP: the configured one, or else the one with an address in the VIP's
+// subnet. See Link.Mismatch for an exception. If there is no unique match, the error wraps ErrNoInterface and
+// lists the candidates.
 func (m *Manager) Resolve(s Spec) (Link, error) {
 	v, err := m.Snapshot()
 	if err != nil {
@@ -60,11 +65,11 @@ func (m *Manager) resolve(s Spec) (Link, error) {
 	return v.resolve(s)
 }
 
-// choose picks the interface of an address.
-func choose(s Spec, links map[int]kernelLink, addrs []kernelAddr) (Link, error) {
+// chooseLink picks the interface of an address.
+func chooseLink(s Spec, links map[int]kernelLink, addrs []kernelAddr) (Link, error) {
 	rank := map[int]int{} // by interface: how well its best address fits
 	for _, a := range addrs {
-		rank[a.index] = max(rank[a.index], fit(s, a))
+		rank[a.index] = max(rank[a.index], matchSubnet(s, a))
 	}
 	if s.Interface != "" {
 		for _, l := range links {
@@ -72,18 +77,18 @@ func choose(s Spec, links map[int]kernelLink, addrs []kernelAddr) (Link, error) 
 				continue
 			}
 			// The subnet decides. Clients would hear of no move on a card that is mistyped, or has got another one's name.
-			right, err := choose(Spec{Address: s.Address}, links, addrs)
+			right, err := chooseLink(Spec{Address: s.Address}, links, addrs)
 			sure := slices.ContainsFunc(addrs, func(a kernelAddr) bool { // a wider subnet may be that of a VPN
-				return a.index == right.Index && fit(s, a) >= contains && a.prefix.Bits() >= s.Address.Bits()
+				return a.index == right.Index && matchSubnet(s, a) >= contains && a.prefix.Bits() >= s.Address.Bits()
 			})
 			if err != nil || !sure || rank[l.index] >= contains {
-				return l.link(rank[l.index] > 0), nil
+				return l.toLink(rank[l.index] > 0), nil
 			}
 			right.Mismatch = fmt.Sprintf("interface is %q, but its subnet is that of %s", l.name, right.Name)
 			return right, nil
 		}
 		return Link{}, fmt.Errorf("%w: there is no interface %q; there are: %s", ErrNoInterface, s.Interface,
-			describe(links, addrs))
+			describeLinks(links, addrs))
 	}
 	best, found := 0, []kernelLink(nil)
 	for _, l := range links {
@@ -98,10 +103,10 @@ func choose(s Spec, links map[int]kernelLink, addrs []kernelAddr) (Link, error) 
 	}
 	switch len(found) {
 	case 1:
-		return found[0].link(true), nil
+		return found[0].toLink(true), nil
 	case 0:
 		return Link{}, fmt.Errorf("%w: no interface has an address in %s; there are: %s; "+
-			"set interface = \"...\" or correct the address", ErrNoInterface, s.Address.Masked(), describe(links, addrs))
+			"set interface = \"...\" or correct the address", ErrNoInterface, s.Address.Masked(), describeLinks(links, addrs))
 	}
 	names := make([]string, 0, len(found))
 	for _, l := range found {
@@ -115,12 +120,12 @@ func choose(s Spec, links map[int]kernelLink, addrs []kernelAddr) (Link, error) 
 // contains is the fit of an address whose subnet has the VIP in it.
 const contains = 2
 
-// fit rates how well an address marks its interface as the right one for the VIP: from 0, not at all, to 3, exactly
+// matchSubnet rates how well an address marks its interface as the right one for the VIP: from 0, not at all, to 3, exactly
 // the same subnet. The VIP itself and other VIPs of ours do not count, or the first VIP would attract the others to a
 // wrong interface.
-func fit(s Spec, a kernelAddr) int {
+func matchSubnet(s Spec, a kernelAddr) int {
 	switch {
-	case a.ours() || a.prefix.Addr() == s.Address.Addr():
+	case a.isManaged() || a.prefix.Addr() == s.Address.Addr():
 		return 0
 	case a.prefix.Masked() == s.Address.Masked():
 		return 3
@@ -132,16 +137,16 @@ func fit(s Spec, a kernelAddr) int {
 	return 0
 }
 
-func (l kernelLink) link(inSubnet bool) Link {
-	return Link{Name: l.name, Index: l.index, Up: l.up(), Carrier: l.carrier(), MAC: l.mac, InSubnet: inSubnet,
+func (l kernelLink) toLink(inSubnet bool) Link {
+	return Link{Name: l.name, Index: l.index, Up: l.isUp(), Carrier: l.hasCarrier(), MAC: l.mac, InSubnet: inSubnet,
 		NoARP: l.flags&(iffLoopback|iffNoARP) != 0, Ethernet: l.hardware == hardwareEthernet && len(l.mac) == 6}
 }
 
-// describe lists all interfaces with their addresses, for error messages.
-func describe(links map[int]kernelLink, addrs []kernelAddr) string {
+// describeLinks lists the interfaces and their addresses for error messages.
+func describeLinks(links map[int]kernelLink, addrs []kernelAddr) string {
 	own := map[int][]string{}
 	for _, a := range addrs {
-		if !a.ours() && !a.prefix.Addr().IsLinkLocalUnicast() {
+		if !a.isManaged() && !a.prefix.Addr().IsLinkLocalUnicast() {
 			own[a.index] = append(own[a.index], a.prefix.String())
 		}
 	}
@@ -154,7 +159,7 @@ func describe(links map[int]kernelLink, addrs []kernelAddr) string {
 		if len(own[l.index]) > 0 {
 			text = strings.Join(own[l.index], ", ")
 		}
-		if !l.up() {
+		if !l.isUp() {
 			text += ", down"
 		}
 		all = append(all, l.name+" ("+text+")")

@@ -54,21 +54,21 @@ const maxLabel = 15
 
 // kernelAddr is one address as the kernel reports it.
 type kernelAddr struct {
-	prefix netip.Prefix // the local address with the prefix length of its subnet
-	index  int          // interface
-	proto  uint8
-	label  string
-	flags  uint32
-	valid  uint32 // seconds
+	prefix       netip.Prefix // the local address with the prefix length of its subnet
+	index        int          // interface
+	proto        uint8
+	label        string
+	flags        uint32
+	validSeconds uint32 // seconds
 }
 
-// ours reports whether had added the address.
-func (a kernelAddr) ours() bool {
+// isManaged reports whether had added the address.
+func (a kernelAddr) isManaged() bool {
 	return a.proto == protoHad || a.prefix.Addr().Is4() && strings.HasSuffix(a.label, labelSuffix)
 }
 
-// label is the tag for old kernels, empty when it does not fit.
-func label(ifname string) string {
+// labelFor is the tag for old kernels, empty when it does not fit.
+func labelFor(ifname string) string {
 	if len(ifname)+len(labelSuffix) > maxLabel {
 		return ""
 	}
@@ -82,7 +82,7 @@ func parseAddr(b []byte) (a kernelAddr, ok bool) {
 	}
 	family, bits := b[0], int(b[1])
 	a.flags, a.index = uint32(b[2]), int(binary.NativeEndian.Uint32(b[4:]))
-	a.valid = lifetimeForever
+	a.validSeconds = lifetimeForever
 	var local, address netip.Addr
 	ok = nl.EachAttr(b[8:], func(kind uint16, v []byte) {
 		switch kind {
@@ -98,7 +98,7 @@ func parseAddr(b []byte) (a kernelAddr, ok bool) {
 			}
 		case ifaCacheInfo:
 			if len(v) >= 8 {
-				a.valid = binary.NativeEndian.Uint32(v[4:])
+				a.validSeconds = binary.NativeEndian.Uint32(v[4:])
 			}
 		case ifaProto:
 			if len(v) >= 1 {
@@ -123,8 +123,8 @@ type kernelLink struct {
 	mac      net.HardwareAddr
 }
 
-func (l kernelLink) up() bool      { return l.flags&iffUp != 0 }
-func (l kernelLink) carrier() bool { return l.flags&iffLowerUp != 0 }
+func (l kernelLink) isUp() bool       { return l.flags&iffUp != 0 }
+func (l kernelLink) hasCarrier() bool { return l.flags&iffLowerUp != 0 }
 
 // parseLink reads the payload of RTM_NEWLINK and RTM_DELLINK: struct ifinfomsg and attributes.
 func parseLink(b []byte) (l kernelLink, ok bool) {

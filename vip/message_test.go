@@ -59,7 +59,7 @@ func TestLifetimesAreRoundedDown(t *testing.T) {
 	}
 }
 
-func TestOursIsDecidedByTheTagOnly(t *testing.T) {
+func TestIsManagedDependsOnlyOnTag(t *testing.T) {
 	v4, v6 := netip.PrefixFrom(testV4, 32), netip.PrefixFrom(testV6, 128)
 	for _, c := range []struct {
 		name string
@@ -72,19 +72,19 @@ func TestOursIsDecidedByTheTagOnly(t *testing.T) {
 		{"no label, no protocol", kernelAddr{prefix: v4, label: "eth0"}, false},
 		{"another protocol", kernelAddr{prefix: v6, proto: 3}, false},
 	} {
-		if got := c.a.ours(); got != c.want {
+		if got := c.a.isManaged(); got != c.want {
 			t.Errorf("%s: ours = %v, want %v", c.name, got, c.want)
 		}
 	}
-	if got := label("verylongname0"); got != "" {
+	if got := labelFor("verylongname0"); got != "" {
 		t.Errorf("label that does not fit is %q, want none", got)
 	}
-	if got := label("enp0s31f6ab"); got != "enp0s31f6ab:had" {
+	if got := labelFor("enp0s31f6ab"); got != "enp0s31f6ab:had" {
 		t.Errorf("label that just fits is %q", got)
 	}
 }
 
-func TestAddressesThatCannotFloatAreRefused(t *testing.T) {
+func TestSpecValidation(t *testing.T) {
 	for address, text := range map[string]string{
 		"198.18.0.0/24": "network or broadcast", "198.18.0.255/24": "network or broadcast", "224.0.0.5/24": "not a unicast",
 		"::/64": "not a unicast", "::ffff:198.18.0.1/120": "write 198.18.0.1",
@@ -104,7 +104,7 @@ func TestAddressesThatCannotFloatAreRefused(t *testing.T) {
 	}
 }
 
-func TestRemoversAreNamedWithTheSetting(t *testing.T) {
+func TestDescribeRemovers(t *testing.T) {
 	root := fstest.MapFS{"run/systemd/netif/state": {}, "run/NetworkManager/devices/2": {}}
 	text := DescribeRemovers(root, "eth0")
 	for _, want := range []string{"systemd-networkd runs here", "KeepConfiguration=static", "NetworkManager runs here",

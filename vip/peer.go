@@ -6,9 +6,9 @@ import (
 	"net/netip"
 )
 
-// Peer is another node as seen on the link of a floating address.
+// Peer is the address of a node on the network of a VIP.
 type Peer struct {
-	Address netip.Addr       // of the family of the floating address, and not floating itself
+	Address netip.Addr       // the node's own address, in the family of the VIP
 	MAC     net.HardwareAddr // Ethernet
 }
 
@@ -28,7 +28,7 @@ func ParsePeer(s string) (p Peer, err error) {
 	return p, err
 }
 
-// ValidateFor refuses a peer to which no rule could forward the packets for the address.
+// ValidateFor returns an error if packets for the VIP a cannot be forwarded to the peer.
 func (p Peer) ValidateFor(a netip.Addr) error {
 	if p.Address.Is4() != a.Is4() || len(p.MAC) != 6 {
 		return fmt.Errorf("%s cannot be reached by what is sent to %s: an address of the same family and an Ethernet "+

@@ -8,9 +8,9 @@ import (
 	"hacluster/vip/viptest"
 )
 
-func TestARemovalIsReadBack(t *testing.T) {
+func TestRemovalIsReadBack(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	other := w.open(w.N1)
 	add := func() error { return other.Add(w.v4, time.Minute) }
 	viptest.ExpectReadBack(t, add, func() error { return w.m1.Remove(w.v4) }, "still there")

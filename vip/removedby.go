@@ -7,12 +7,11 @@ import (
 	"strings"
 )
 
-// removers lists programs that are known to remove addresses that they did not add, with a file that exists while the
-// program runs.
+// removers lists network managers that are known to remove addresses they did not add.
 var removers = []struct {
-	running string // below the root of the file system
+	running string // a path, relative to the root, that exists while the program runs
 	name    string
-	setting string // %s is the interface
+	setting string // the remedy; %s is the interface
 }{
 	{"run/systemd/netif/state", "systemd-networkd",
 		"set KeepConfiguration=static under [Network] in the .network file of %s (systemd.network(5), systemd 243 or newer)"},
@@ -22,8 +21,8 @@ var removers = []struct {
 	{"run/dhcpcd", "dhcpcd", "add \"denyinterfaces %s\" (dhcpcd.conf(5)) where the interface has a fixed address"},
 }
 
-// DescribeRemovers names the programs on this host that usually remove addresses that they did not add, and what to change, in
-// one sentence for the log. root is the file system of the host: os.DirFS("/").
+// DescribeRemovers returns a log hint that names the running programs that may have removed a VIP, and how to
+// configure them. root is the host's file system, normally os.DirFS("/").
 func DescribeRemovers(root fs.FS, ifname string) string {
 	var found []string
 	for _, r := range removers {

@@ -18,7 +18,7 @@ func TestInterfaceIsChosenBySubnet(t *testing.T) {
 		4: {name: "eth2", index: 4},
 	}
 	addr := func(index int, p string, proto uint8) kernelAddr {
-		return kernelAddr{prefix: mustPrefix(p), index: index, proto: proto, valid: lifetimeForever}
+		return kernelAddr{prefix: mustPrefix(p), index: index, proto: proto, validSeconds: lifetimeForever}
 	}
 	base := []kernelAddr{addr(1, "127.0.0.1/8", 0), addr(2, "198.18.0.1/24", 0), addr(2, "fe80::1/64", 0),
 		addr(3, "198.19.0.1/16", 0), addr(3, "fd00:1::1/64", 0), addr(3, "fe80::2/64", 0)}
@@ -59,7 +59,7 @@ func TestInterfaceIsChosenBySubnet(t *testing.T) {
 		{name: "link-local fits everywhere", vip: "fe80::100/64", texts: []string{"eth0, eth1 all have"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			l, err := choose(Spec{Address: mustPrefix(c.vip), Interface: c.iface}, links,
+			l, err := chooseLink(Spec{Address: mustPrefix(c.vip), Interface: c.iface}, links,
 				append(base[:len(base):len(base)], c.more...))
 			if c.want != "" && (err != nil || l.Name != c.want) {
 				t.Errorf("got %q, %v, want %s", l.Name, err, c.want)
@@ -76,10 +76,10 @@ func TestInterfaceIsChosenBySubnet(t *testing.T) {
 	}
 }
 
-func TestResolveAsksTheKernel(t *testing.T) {
+func TestResolveReadsKernelState(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	for _, s := range w.both() {
+	w := newFixture(t)
+	for _, s := range w.specs() {
 		l, err := w.m1.Resolve(s)
 		if err != nil || l.Name != "eth0" || !l.Up || !l.Carrier || !l.InSubnet || l.MAC.String() != w.MAC(w.N1) {
 			t.Errorf("Resolve(%s) = %+v, %v", s, l, err)

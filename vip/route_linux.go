@@ -18,15 +18,15 @@ const batchSize = 64
 // listTries bounds how often a list is requested again because it changed while the kernel sent it.
 const listTries = 5
 
-// route sends requests to rtnetlink; several goroutines may use it.
-type route struct {
+// rtnetlinkClient sends requests to rtnetlink; several goroutines may use it.
+type rtnetlinkClient struct {
 	ns     nl.Namespace
 	mu     sync.Mutex
 	sock   *nl.Socket // kept open; nil until needed and after any error, because answers may be left in it
 	closed bool
 
-	allAddresses shared[addressTable]
-	allLinks     shared[map[int]kernelLink]
+	allAddresses coalescer[addressTable]
+	allLinks     coalescer[map[int]kernelLink]
 }
 
 // request is one rtnetlink message to be acknowledged.
@@ -36,14 +36,14 @@ type request struct {
 	body  []byte
 }
 
-func openRoute(ns nl.Namespace) (*route, error) {
-	r := &route{ns: ns}
+func openRoute(ns nl.Namespace) (*rtnetlinkClient, error) {
+	r := &rtnetlinkClient{ns: ns}
 	_, err := r.socket()
 	return r, err
 }
 
 // socket returns the socket for requests. The caller holds mu.
-func (r *route) socket() (*nl.Socket, error) {
+func (r *rtnetlinkClient) socket() (*nl.Socket, error) {
 	if r.closed {
 		return nil, net.ErrClosed
 	}
@@ -58,7 +58,7 @@ func (r *route) socket() (*nl.Socket, error) {
 	return r.sock, nil
 }
 
-func (r *route) close() {
+func (r *rtnetlinkClient) close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.closed = true
@@ -66,7 +66,7 @@ func (r *route) close() {
 }
 
 // forget closes the socket. The caller holds mu.
-func (r *route) forget() (err error) {
+func (r *rtnetlinkClient) forget() (err error) {
 	if r.sock != nil {
 		err = r.sock.Close()
 		r.sock = nil
@@ -76,7 +76,7 @@ func (r *route) forget() (err error) {
 
 // do sends all requests and returns one error for each. Each batch is a single system call, so the process cannot be
 // paused between two of its requests.
-func (r *route) do(reqs ...request) []error {
+func (r *rtnetlinkClient) do(reqs ...request) []error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	errs := make([]error, len(reqs))
@@ -93,7 +93,7 @@ func (r *route) do(reqs ...request) []error {
 }
 
 // batch fills in one error per request, or returns the error that left the results unknown.
-func (r *route) batch(reqs []request, errs []error) error {
+func (r *rtnetlinkClient) batch(reqs []request, errs []error) error {
 	s, err := r.socket()
 	if err != nil {
 		return err
@@ -125,7 +125,7 @@ func (r *route) batch(reqs []request, errs []error) error {
 }
 
 // list requests all objects of a kind and visits the payload of each. It calls begin before each attempt.
-func (r *route) list(kind uint16, body []byte, begin func(), visit func([]byte)) error {
+func (r *rtnetlinkClient) list(kind uint16, body []byte, begin func(), visit func([]byte)) error {
 	for range listTries {
 		begin()
 		err := r.collect(nl.AppendMessage(nil, kind, unix.NLM_F_DUMP, 0, body), visit)
@@ -136,7 +136,7 @@ func (r *route) list(kind uint16, body []byte, begin func(), visit func([]byte))
 	return errors.New("the kernel's list kept changing while it was read")
 }
 
-func (r *route) collect(ask []byte, visit func([]byte)) error {
+func (r *rtnetlinkClient) collect(ask []byte, visit func([]byte)) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s, err := r.socket()
@@ -154,9 +154,11 @@ func (r *route) collect(ask []byte, visit func([]byte)) error {
 }
 
 // addresses lists all addresses of both families, as they were at some moment after the call began.
-func (r *route) addresses() (addressTable, error) { return r.allAddresses.get(r.listAddresses) }
+func (r *rtnetlinkClient) addresses() (addressTable, error) {
+	return r.allAddresses.get(r.listAddresses)
+}
 
-func (r *route) listAddresses() (addressTable, error) {
+func (r *rtnetlinkClient) listAddresses() (addressTable, error) {
 	var all []kernelAddr
 	err := r.list(unix.RTM_GETADDR, make([]byte, unix.SizeofIfAddrmsg), func() { all = all[:0] }, func(b []byte) {
 		if a, ok := parseAddr(b); ok {
@@ -174,9 +176,9 @@ func (r *route) listAddresses() (addressTable, error) {
 const skipStats = 1 << 3
 
 // links lists all interfaces by index, as they were at some moment after the call began. The result is read-only.
-func (r *route) links() (map[int]kernelLink, error) { return r.allLinks.get(r.listLinks) }
+func (r *rtnetlinkClient) links() (map[int]kernelLink, error) { return r.allLinks.get(r.listLinks) }
 
-func (r *route) listLinks() (map[int]kernelLink, error) {
+func (r *rtnetlinkClient) listLinks() (map[int]kernelLink, error) {
 	all := map[int]kernelLink{}
 	body := nl.AppendAttr(make([]byte, unix.SizeofIfInfomsg), unix.IFLA_EXT_MASK,
 		binary.NativeEndian.AppendUint32(nil, skipStats))
@@ -192,7 +194,7 @@ func (r *route) listLinks() (map[int]kernelLink, error) {
 }
 
 // linkName returns the name of an interface.
-func (r *route) linkName(index int) string {
+func (r *rtnetlinkClient) linkName(index int) string {
 	links, _ := r.links() // then only its number is known
 	return Snapshot{links: links}.linkName(index)
 }
@@ -200,8 +202,8 @@ func (r *route) linkName(index int) string {
 // Snapshot reads the state from the kernel. The result is from after the call began, never from before. Simultaneous
 // callers share it.
 func (m *Manager) Snapshot() (v Snapshot, err error) {
-	if v.links, err = m.route.links(); err == nil {
-		v.addrs, err = m.route.addresses()
+	if v.links, err = m.rtnl.links(); err == nil {
+		v.addrs, err = m.rtnl.addresses()
 	}
 	if err != nil {
 		return Snapshot{}, fmt.Errorf("looking at this node's addresses: %w", err)

@@ -14,14 +14,14 @@ import (
 	"hacluster/internal/clock"
 )
 
-// row is an address in the table of Windows.
-type row struct {
+// addressRow is an entry of the Windows unicast address table.
+type addressRow struct {
 	windows.MibUnicastIpAddressRow
-	ours bool // had added it
+	managed bool // had added the address
 }
 
-// rows reads all addresses of this machine.
-func rows() ([]row, error) {
+// readAddressRows returns all addresses of this machine.
+func readAddressRows() ([]addressRow, error) {
 	marks, err := readMarks()
 	if err != nil {
 		return nil, err
@@ -31,28 +31,29 @@ func rows() ([]row, error) {
 		return nil, fmt.Errorf("reading the table of addresses: %w", err)
 	}
 	defer windows.FreeMibTable(unsafe.Pointer(t))
-	all := make([]row, t.NumEntries)
+	all := make([]addressRow, t.NumEntries)
 	for i, r := range unsafe.Slice(&t.Table[0], t.NumEntries) {
-		all[i] = row{MibUnicastIpAddressRow: r}
-		made, marked := marks[all[i].key()]
-		all[i].ours = marked && (made == anyTime || made == all[i].created())
+		all[i] = addressRow{MibUnicastIpAddressRow: r}
+		made, marked := marks[all[i].markName()]
+		all[i].managed = marked && (made == creationPending || made == all[i].creationTime())
 	}
 	return all, nil
 }
 
-// find lists where on this machine an address is, ours or not.
-func find(a netip.Addr) (there []row, err error) {
-	all, err := rows()
+// findCopies returns the managed and foreign copies of an address on all interfaces.
+func findCopies(a netip.Addr) (copies []addressRow, err error) {
+	all, err := readAddressRows()
 	for _, r := range all {
 		if r.addr() == a {
-			there = append(there, r)
+			copies = append(copies, r)
 		}
 	}
-	return there, err
+	return copies, err
 }
 
-// newRow is an address that can be used at once, is not chosen as a source, and has no lifetime yet.
-func newRow(s Spec, link Link) (r row, err error) {
+// newAddressRow returns a row for a VIP that is usable immediately and is never chosen as a source address.
+// The caller must set the lifetime.
+func newAddressRow(s Spec, link Link) (r addressRow, err error) {
 	on := windows.MibIfRow2{InterfaceIndex: uint32(link.Index)}
 	if err := windows.GetIfEntry2Ex(windows.MibIfEntryNormal, &on); err != nil {
 		return r, fmt.Errorf("asking for interface %s: %w", link.Name, err)
@@ -63,19 +64,20 @@ func newRow(s Spec, link Link) (r row, err error) {
 	r.InterfaceLuid, r.InterfaceIndex = on.InterfaceLuid, on.InterfaceIndex
 	r.Address = toSockaddr(s.Address.Addr())
 	r.OnLinkPrefixLength = uint8(s.hostPrefix().Bits())
-	if !link.InSubnet { // then nothing else tells Windows that the clients of the subnet are on this link
+	if !link.InSubnet { // the prefix gives Windows the missing on-link route to the subnet
 		r.OnLinkPrefixLength = uint8(s.Address.Bits())
 	}
 	r.SkipAsSource = 1
-	// Since Windows 10 this makes the address usable while the detection of duplicates runs. It takes 3 s for IPv4.
+	// Since Windows 10 this makes the address usable during duplicate address detection, which takes 3 s for
+	// IPv4.
 	r.DadState = windows.IpDadStatePreferred
 	return r, nil
 }
 
-func (r *row) addr() netip.Addr { return fromSockaddr(r.Address) }
+func (r *addressRow) addr() netip.Addr { return fromSockaddr(r.Address) }
 
-// RenewalCreates reports whether Windows creates a missing address when it is renewed, and removes it again. Renewals
-// are described for existing addresses only.
+// RenewalCreates tests whether renewing a missing address creates it, which Microsoft does not document. If
+// so, it removes the address again.
 func RenewalCreates(s Spec) (bool, error) {
 	v, err := (&Manager{}).Snapshot()
 	if err != nil {
@@ -85,22 +87,22 @@ func RenewalCreates(s Spec) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	r, err := newRow(s, link)
+	r, err := newAddressRow(s, link)
 	if err == nil {
-		err = r.live(clock.Now().Add(5 * time.Second))
+		err = r.setLifetime(clock.Now().Add(5 * time.Second))
 	}
 	if err != nil {
 		return false, err
 	}
-	_ = renewAddress(&r.MibUnicastIpAddressRow) // the table tells
-	there, err := find(r.addr())
-	if err != nil || len(there) == 0 {
+	_ = renewAddress(&r.MibUnicastIpAddressRow) // the result is read from the table
+	copies, err := findCopies(r.addr())
+	if err != nil || len(copies) == 0 {
 		return false, err
 	}
 	return true, r.remove()
 }
 
-// toSockaddr is the address as a SOCKADDR_INET of Windows, which has room for both families.
+// toSockaddr converts an address of either family to a SOCKADDR_INET.
 func toSockaddr(a netip.Addr) (s windows.RawSockaddrInet6) {
 	if a.Is4() {
 		*(*windows.RawSockaddrInet4)(unsafe.Pointer(&s)) = windows.RawSockaddrInet4{Family: windows.AF_INET, Addr: a.As4()}
@@ -109,7 +111,7 @@ func toSockaddr(a netip.Addr) (s windows.RawSockaddrInet6) {
 	return windows.RawSockaddrInet6{Family: windows.AF_INET6, Addr: a.As16()}
 }
 
-// fromSockaddr is the reverse of Sockaddr.
+// fromSockaddr is the inverse of toSockaddr.
 func fromSockaddr(s windows.RawSockaddrInet6) netip.Addr {
 	if s.Family == windows.AF_INET {
 		return netip.AddrFrom4((*windows.RawSockaddrInet4)(unsafe.Pointer(&s)).Addr)
@@ -117,37 +119,37 @@ func fromSockaddr(s windows.RawSockaddrInet6) netip.Addr {
 	return netip.AddrFrom16(s.Addr)
 }
 
-// address returns the row in the form that both operating systems share.
-func (r *row) address() kernelAddr {
+// toKernelAddr converts the row to the platform-independent form.
+func (r *addressRow) toKernelAddr() kernelAddr {
 	a := kernelAddr{prefix: netip.PrefixFrom(r.addr(), int(r.OnLinkPrefixLength)), index: int(r.InterfaceIndex),
-		valid: r.ValidLifetime}
-	if r.ours {
+		validSeconds: r.ValidLifetime}
+	if r.managed {
 		a.proto = protoHad
 	}
-	if r.duplicate() {
+	if r.isDuplicate() {
 		a.flags = ifaFDADFailed
 	}
 	return a
 }
 
-// duplicate reports that another machine uses the address, as Windows has found out.
-func (r *row) duplicate() bool { return r.DadState == windows.IpDadStateDuplicate }
+// isDuplicate reports whether Windows has detected another machine with the address.
+func (r *addressRow) isDuplicate() bool { return r.DadState == windows.IpDadStateDuplicate }
 
-// live sets the lifetime that ends no later than deadline.
-func (r *row) live(deadline time.Time) error {
+// setLifetime gives the row a lifetime that ends no later than deadline.
+func (r *addressRow) setLifetime(deadline time.Time) error {
 	seconds, err := wholeSeconds(deadline.Sub(clock.Now()))
 	r.ValidLifetime, r.PreferredLifetime = seconds, seconds
 	return err
 }
 
-// remove removes the address, and reads back that it is gone.
-func (r *row) remove() error {
+// remove deletes the address, verifies that it is gone, and deletes its mark.
+func (r *addressRow) remove() error {
 	failed := deleteAddress(&r.MibUnicastIpAddressRow)
-	there, err := find(r.addr())
+	copies, err := findCopies(r.addr())
 	if err != nil {
 		return errors.Join(failed, err)
 	}
-	for _, left := range there {
+	for _, left := range copies {
 		if left.InterfaceLuid == r.InterfaceLuid {
 			return errors.Join(fmt.Errorf("%s is still there after its removal", r.addr()), failed)
 		}
@@ -155,26 +157,27 @@ func (r *row) remove() error {
 	return r.unmark()
 }
 
-// Windows has no mark on an address that says who added it. So the registry has a value for each address of ours: when
-// it was created. Each value is written as a whole, which matters because the agent and the supervisor use them.
+// marksKey is the registry key that records which addresses had added, because Windows cannot tag an address.
+// Each address has a mark: a value that holds its creation time. Values are written atomically, so the agent
+// and the supervisor can share them.
 const marksKey = `SOFTWARE\had\addresses`
 
-// anyTime marks an address that is about to be created.
-const anyTime = 0
+// creationPending is the mark of an address that is about to be created. It matches any creation time.
+const creationPending = 0
 
-// key names an address on an interface.
-func (r *row) key() string { return fmt.Sprintf("%s %x", r.addr(), r.InterfaceLuid) }
+// markName returns the name of the registry value for this address and interface.
+func (r *addressRow) markName() string { return fmt.Sprintf("%s %x", r.addr(), r.InterfaceLuid) }
 
-// created is when Windows created the address, in units of 100 ns.
-func (r *row) created() uint64 {
+// creationTime returns when Windows created the address, in units of 100 ns.
+func (r *addressRow) creationTime() uint64 {
 	return uint64(r.CreationTimeStamp.HighDateTime)<<32 | uint64(r.CreationTimeStamp.LowDateTime)
 }
 
-func (r *row) mark(created uint64) error {
+func (r *addressRow) mark(created uint64) error {
 	k, _, err := registry.CreateKey(registry.LOCAL_MACHINE, marksKey, registry.SET_VALUE)
 	if err == nil {
 		defer k.Close()
-		err = k.SetQWordValue(r.key(), created)
+		err = k.SetQWordValue(r.markName(), created)
 	}
 	if err != nil {
 		return fmt.Errorf("noting in the registry that %s is ours: %w", r.addr(), err)
@@ -182,11 +185,11 @@ func (r *row) mark(created uint64) error {
 	return nil
 }
 
-func (r *row) unmark() error {
+func (r *addressRow) unmark() error {
 	k, err := registry.OpenKey(registry.LOCAL_MACHINE, marksKey, registry.SET_VALUE)
 	if err == nil {
 		defer k.Close()
-		err = k.DeleteValue(r.key())
+		err = k.DeleteValue(r.markName())
 	}
 	if err != nil && !errors.Is(err, registry.ErrNotExist) {
 		return fmt.Errorf("noting in the registry that %s is gone: %w", r.addr(), err)
@@ -209,19 +212,19 @@ func readMarks() (map[string]uint64, error) {
 	}
 	marks := make(map[string]uint64, len(names))
 	for _, name := range names {
-		if created, _, err := k.GetIntegerValue(name); err == nil { // else it was deleted meanwhile
+		if created, _, err := k.GetIntegerValue(name); err == nil { // the value may have been deleted since it was listed
 			marks[name] = created
 		}
 	}
 	return marks, nil
 }
 
-// filterInterface is FilterInterface of MIB_IF_ROW2: a driver between an adapter and the protocols, listed like an
-// adapter.
+// filterInterface is the FilterInterface flag of MIB_IF_ROW2. It identifies filter drivers, which Windows
+// lists as if they were adapters.
 const filterInterface = 1 << 1
 
-// links reads all interfaces by index.
-func links() (map[int]kernelLink, error) {
+// readLinks returns all interfaces by index.
+func readLinks() (map[int]kernelLink, error) {
 	var t *windows.MibIfTable2
 	if err := windows.GetIfTable2Ex(windows.MibIfEntryNormal, &t); err != nil {
 		return nil, fmt.Errorf("reading the table of interfaces: %w", err)

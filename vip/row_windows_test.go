@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// The layout of netioapi.h on 64 bits. `go vet` for Windows finds a difference too.
+// These compile-time assertions check the 64-bit layout of netioapi.h.
 var (
 	_ [80]byte = [unsafe.Sizeof(windows.MibUnicastIpAddressRow{})]byte{}
 	_ [32]byte = [unsafe.Offsetof(windows.MibUnicastIpAddressRow{}.InterfaceLuid)]byte{}
@@ -27,7 +27,7 @@ func TestSockaddr(t *testing.T) {
 	}
 }
 
-func TestWhatDiffersBetweenTwoMoments(t *testing.T) {
+func TestDiffSnapshots(t *testing.T) {
 	at := func(up bool, addrs ...string) Snapshot {
 		l := kernelLink{name: "Ethernet", index: 7, flags: iffUp}
 		if up {
@@ -49,7 +49,7 @@ func TestWhatDiffersBetweenTwoMoments(t *testing.T) {
 		new(at(true, "10.0.0.1/24")):                 {false, true},
 		{}:                                           {true, true},
 	} {
-		if links, addrs := differ(before, *now); links != want[0] || addrs != want[1] {
+		if links, addrs := diffSnapshots(before, *now); links != want[0] || addrs != want[1] {
 			t.Errorf("%+v: got %v and %v, want %v", now, links, addrs, want)
 		}
 	}

@@ -5,41 +5,42 @@ import (
 	"sync"
 )
 
-// shared uses one answer of the kernel for all callers that asked before the request was sent. Each caller gets data
-// from after its own call. When a hundred addresses are checked at the same moment, the kernel lists them twice and
-// not a hundred times, and renewals do not wait behind that. The zero value is ready.
-type shared[T any] struct {
+// coalescer merges concurrent reads of the same data. Unlike with singleflight, a caller never joins a read
+// that has already started, so the result is never older than the call. Checking a hundred VIPs at once takes
+// two address dumps instead of a hundred, which would delay renewals. The zero value is ready to use.
+type coalescer[T any] struct {
 	mu      sync.Mutex
-	running *question[T] // the request that was sent last
-	next    *question[T] // not sent yet; new callers join it
+	running *sharedCall[T] // the most recently started call
+	next    *sharedCall[T] // the call that new callers join; not started yet
 }
 
-type question[T any] struct {
+type sharedCall[T any] struct {
 	done chan struct{}
 	v    T
 	err  error
 }
 
-// get sends the request, or waits for another caller that is about to send it. The value is shared and read-only.
-func (s *shared[T]) get(ask func() (T, error)) (T, error) {
+// get returns the result of a fetch that starts after get was called. The result is shared and must not be
+// modified.
+func (s *coalescer[T]) get(fetch func() (T, error)) (T, error) {
 	s.mu.Lock()
-	mine, before := s.next, s.running
-	if mine != nil {
+	call, previous := s.next, s.running
+	if call != nil {
 		s.mu.Unlock()
-		<-mine.done
-		return mine.v, mine.err
+		<-call.done
+		return call.v, call.err
 	}
-	mine = &question[T]{done: make(chan struct{})}
-	s.next = mine
+	call = &sharedCall[T]{done: make(chan struct{})}
+	s.next = call
 	s.mu.Unlock()
-	defer close(mine.done)
-	if before != nil {
-		<-before.done
+	defer close(call.done)
+	if previous != nil {
+		<-previous.done
 	}
-	runtime.Gosched() // the kernel answers before another goroutine runs: let those that are about to ask join now
+	runtime.Gosched() // fetch may never block, so give runnable callers a chance to join first
 	s.mu.Lock()
-	s.running, s.next = mine, nil // later callers may know of something newer
+	s.running, s.next = call, nil // later callers need a newer result
 	s.mu.Unlock()
-	mine.v, mine.err = ask()
-	return mine.v, mine.err
+	call.v, call.err = fetch()
+	return call.v, call.err
 }

@@ -9,11 +9,11 @@ import (
 	"testing/synctest"
 )
 
-// However many ask while a question is under way, one more answers them all, and nobody gets an answer to a question
-// that was put before it asked.
-func TestOneAnswerServesAllWhoWait(t *testing.T) {
+// All callers that arrive during a fetch share the next fetch. None gets a result that is older than its
+// call.
+func TestCoalescerSharesFreshResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var s shared[int]
+		var s coalescer[int]
 		var questions int
 		release := make(chan struct{})
 		ask := func() (int, error) {
@@ -30,7 +30,7 @@ func TestOneAnswerServesAllWhoWait(t *testing.T) {
 			}
 		})
 		synctest.Wait()
-		for range 100 { // the first question is under way: they must not have its answer
+		for range 100 { // these callers must not get the result of the running fetch
 			all.Go(func() {
 				n, err := s.get(ask)
 				if n != 2 || err != nil {
@@ -61,16 +61,15 @@ func TestOneAnswerServesAllWhoWait(t *testing.T) {
 	})
 }
 
-// In a process with one thread the kernel answers before another goroutine gets a turn. Who is ready to ask joins all
-// the same.
-func TestOneAnswerServesAllWhoAreAboutToAsk(t *testing.T) {
+// With one thread, a fetch finishes before any other goroutine runs. Runnable callers must still be merged.
+func TestCoalescerOnSingleThread(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	var s shared[int]
+	var s coalescer[int]
 	var questions atomic.Int64
 	var all sync.WaitGroup
 	for range 100 {
 		all.Go(func() {
-			for range 6 { // as one address asks
+			for range 6 { // the reads for one VIP
 				if _, err := s.get(func() (int, error) { return int(questions.Add(1)), nil }); err != nil {
 					t.Error(err)
 				}

@@ -8,25 +8,25 @@ import (
 	"time"
 )
 
-// addressTable is all addresses of this node at one moment. Several callers share it, so it is read-only.
+// addressTable holds all addresses of this node at one moment. It is shared and must not be modified.
 type addressTable struct {
-	all  []kernelAddr // by address
-	rest []kernelAddr // those that are not ours: they determine the interface of an address
+	all     []kernelAddr // sorted by address
+	foreign []kernelAddr // those that had did not add; they determine the interface for a VIP
 }
 
 func newAddressTable(all []kernelAddr) addressTable {
 	slices.SortStableFunc(all, func(a, b kernelAddr) int { return a.prefix.Addr().Compare(b.prefix.Addr()) })
 	t := addressTable{all: all}
 	for _, a := range all {
-		if !a.ours() {
-			t.rest = append(t.rest, a)
+		if !a.isManaged() {
+			t.foreign = append(t.foreign, a)
 		}
 	}
 	return t
 }
 
-// at returns where on this node an address is, ours or not. Its cost does not depend on the number of addresses.
-func (t addressTable) at(ip netip.Addr) []kernelAddr {
+// copiesOf returns the managed and foreign copies of an address on all interfaces.
+func (t addressTable) copiesOf(ip netip.Addr) []kernelAddr {
 	first, _ := slices.BinarySearchFunc(t.all, ip, func(a kernelAddr, ip netip.Addr) int {
 		return a.prefix.Addr().Compare(ip)
 	})
@@ -37,25 +37,26 @@ func (t addressTable) at(ip netip.Addr) []kernelAddr {
 	return t.all[first:last:last]
 }
 
-// present finds the address as this node holds it. ErrForeign: only somebody else's copy exists. ErrGone: it is
-// missing or unusable.
-func (t addressTable) present(ip netip.Addr, name func(index int) string) (kernelAddr, error) {
-	there := t.at(ip)
-	for _, a := range there {
+// findManaged returns the usable managed copy of an address. If there is none, it returns ErrForeign if a
+// foreign copy exists, and ErrGone otherwise. name provides interface names for the error.
+func (t addressTable) findManaged(ip netip.Addr, name func(index int) string) (kernelAddr, error) {
+	copies := t.copiesOf(ip)
+	for _, a := range copies {
 		//safeguard:foreign-adopted
-		if a.ours() && a.flags&ifaFDADFailed == 0 {
+		if a.isManaged() && a.flags&ifaFDADFailed == 0 {
 			return a, nil
 		}
 	}
-	for _, a := range there {
-		if !a.ours() {
+	for _, a := range copies {
+		if !a.isManaged() {
 			return kernelAddr{}, fmt.Errorf("%w: %s on %s", ErrForeign, a.prefix, name(a.index))
 		}
 	}
 	return kernelAddr{}, ErrGone
 }
 
-// Snapshot is the state of this node's interfaces and addresses at one moment, for callers with several questions.
+// Snapshot holds this node's interfaces and addresses, so that several queries need only one read from the
+// kernel.
 type Snapshot struct {
 	links map[int]kernelLink
 	addrs addressTable
@@ -68,7 +69,7 @@ func (v Snapshot) linkName(index int) string {
 	return fmt.Sprintf("interface %d", index)
 }
 
-// Resolve is Manager.Resolve at that moment.
+// Resolve is like Manager.Resolve, but uses the snapshot.
 func (v Snapshot) Resolve(s Spec) (Link, error) {
 	l, err := v.resolve(s)
 	if err != nil {
@@ -81,12 +82,12 @@ func (v Snapshot) resolve(s Spec) (Link, error) {
 	if err := s.validate(); err != nil {
 		return Link{}, err
 	}
-	return choose(s, v.links, v.addrs.rest)
+	return chooseLink(s, v.links, v.addrs.foreign)
 }
 
-// Present is Manager.Present at that moment.
+// Present is like Manager.Present, but uses the snapshot.
 func (v Snapshot) Present(s Spec) (bool, error) {
-	_, err := v.addrs.present(s.Address.Addr(), v.linkName)
+	_, err := v.addrs.findManaged(s.Address.Addr(), v.linkName)
 	if errors.Is(err, ErrGone) {
 		return false, nil
 	}
@@ -96,9 +97,9 @@ func (v Snapshot) Present(s Spec) (bool, error) {
 	return true, nil
 }
 
-// HeldLink returns the interface on which this node holds the address. ErrGone and ErrForeign when it does not.
+// HeldLink returns the interface on which this node holds the VIP, or ErrGone or ErrForeign.
 func (v Snapshot) HeldLink(s Spec) (Link, error) {
-	a, err := v.addrs.present(s.Address.Addr(), v.linkName)
+	a, err := v.addrs.findManaged(s.Address.Addr(), v.linkName)
 	if err != nil {
 		return Link{}, err
 	}
@@ -106,12 +107,12 @@ func (v Snapshot) HeldLink(s Spec) (Link, error) {
 	if !ok {
 		return Link{}, fmt.Errorf("%w: interface %d is gone", ErrNoInterface, a.index)
 	}
-	return l.link(slices.ContainsFunc(v.addrs.rest, func(o kernelAddr) bool {
-		return o.index == a.index && fit(s, o) > 0
+	return l.toLink(slices.ContainsFunc(v.addrs.foreign, func(o kernelAddr) bool {
+		return o.index == a.index && matchSubnet(s, o) > 0
 	})), nil
 }
 
-// MACs returns the link-layer addresses of this node.
+// MACs returns the set of this node's MAC addresses, keyed by their raw bytes.
 func (v Snapshot) MACs() map[string]bool {
 	own := map[string]bool{}
 	for _, l := range v.links {
@@ -120,7 +121,7 @@ func (v Snapshot) MACs() map[string]bool {
 	return own
 }
 
-// Peer returns how other nodes reach this node on the link of an address.
+// Peer returns this node's own address on the network of a VIP.
 func (v Snapshot) Peer(s Spec) (Peer, error) {
 	link, err := v.resolve(s)
 	if err != nil {
@@ -128,8 +129,8 @@ func (v Snapshot) Peer(s Spec) (Peer, error) {
 	}
 	best := Peer{MAC: link.MAC}
 	rank := 0
-	for _, a := range v.addrs.rest {
-		if r := fit(s, a); a.index == link.Index && r > rank {
+	for _, a := range v.addrs.foreign {
+		if r := matchSubnet(s, a); a.index == link.Index && r > rank {
 			best.Address, rank = a.prefix.Addr(), r
 		}
 	}
@@ -139,17 +140,17 @@ func (v Snapshot) Peer(s Spec) (Peer, error) {
 	return best, best.ValidateFor(s.Address.Addr())
 }
 
-// FindForeign finds an address on this node that was not added by had, as the kernel has it; false: there is none.
+// FindForeign returns a copy of the VIP that had did not add, if there is one.
 func (v Snapshot) FindForeign(s Spec) (set Held, found bool) {
-	for _, a := range v.addrs.at(s.Address.Addr()) {
-		if !a.ours() {
-			return a.held(v.links), true
+	for _, a := range v.addrs.copiesOf(s.Address.Addr()) {
+		if !a.isManaged() {
+			return a.toHeld(v.links), true
 		}
 	}
 	return Held{}, false
 }
 
-// Held lists the addresses of had on this node, as the kernel has them.
+// Held returns the addresses that had has added to this node.
 func (m *Manager) Held() ([]Held, error) {
 	v, err := m.Snapshot()
 	if err != nil {
@@ -157,17 +158,17 @@ func (m *Manager) Held() ([]Held, error) {
 	}
 	var held []Held
 	for _, a := range v.addrs.all {
-		if a.ours() {
-			held = append(held, a.held(v.links))
+		if a.isManaged() {
+			held = append(held, a.toHeld(v.links))
 		}
 	}
 	return held, nil
 }
 
-func (a kernelAddr) held(links map[int]kernelLink) Held {
+func (a kernelAddr) toHeld(links map[int]kernelLink) Held {
 	valid := Forever
-	if a.valid != lifetimeForever {
-		valid = time.Duration(a.valid) * time.Second
+	if a.validSeconds != lifetimeForever {
+		valid = time.Duration(a.validSeconds) * time.Second
 	}
 	return Held{Address: a.prefix, Interface: links[a.index].name, Valid: valid}
 }

@@ -34,7 +34,7 @@ func subnetRoute(kind, flags uint16, subnet netip.Prefix, index int) request {
 const lastResort = 1 << 20
 
 // reach makes the kernel send to the subnet of the address by the interface, and reports whether it did not before.
-func (r *route) reach(s Spec, link Link) (added bool, err error) {
+func (r *rtnetlinkClient) reach(s Spec, link Link) (added bool, err error) {
 	if link.InSubnet || s.Address.IsSingleIP() {
 		return false, nil
 	}
@@ -73,7 +73,7 @@ func reachAgain(m *Manager, specs []Spec) {
 			continue
 		}
 		tried[to] = true
-		added, err := m.route.reach(s, link)
+		added, err := m.rtnl.reach(s, link)
 		if err != nil {
 			m.log.Debug("clients of the subnet may not be answered", "vip", s.Address, "err", err)
 		}
@@ -84,8 +84,8 @@ func reachAgain(m *Manager, specs []Spec) {
 	}
 }
 
-// leave removes the route that was added with the address, unless another address of ours needs it.
-func (m *Manager) leave(s Spec) error {
+// removeSubnetRoute removes the route that was added with the address, unless another address of ours needs it.
+func (m *Manager) removeSubnetRoute(s Spec) error {
 	if s.Interface == "" || s.Address.IsSingleIP() {
 		return nil
 	}
@@ -98,11 +98,11 @@ func (m *Manager) leave(s Spec) error {
 		return nil // the route was removed with its interface
 	}
 	for _, a := range v.addrs.all {
-		if a.ours() && a.index == link.Index && s.Address.Contains(a.prefix.Addr()) {
+		if a.isManaged() && a.index == link.Index && s.Address.Contains(a.prefix.Addr()) {
 			return nil
 		}
 	}
-	err = m.route.do(subnetRoute(unix.RTM_DELROUTE, 0, s.Address.Masked(), link.Index))[0]
+	err = m.rtnl.do(subnetRoute(unix.RTM_DELROUTE, 0, s.Address.Masked(), link.Index))[0]
 	if err != nil && !errors.Is(err, unix.ESRCH) && !errors.Is(err, unix.ENOENT) {
 		return fmt.Errorf("removing the route to %s on %s: %w", s.Address.Masked(), link.Name, err)
 	}

@@ -10,11 +10,11 @@ import (
 	"hacluster/vip/viptest"
 )
 
-// On an interface that has no address of the subnet clients are answered all the same: the route comes with the first
-// address and goes with the last.
-func TestANamedInterfaceNeedsNoAddressOfTheSubnet(t *testing.T) {
+// On an interface without an address in the subnet, a route is added with the first VIP and removed with the
+// last.
+func TestNamedInterfaceGetsSubnetRoute(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	w.Serve(w.N1)
 	for _, c := range []struct{ client, first, second, subnet, family string }{
 		{"198.19.0.3/24", "198.19.0.100/24", "198.19.0.101/24", "198.19.0.0/24", "-4"},
@@ -41,11 +41,11 @@ func TestANamedInterfaceNeedsNoAddressOfTheSubnet(t *testing.T) {
 	}
 }
 
-// A restart of systemd-networkd removes routes that it does not know, and so does an interface that goes down. The
-// address stays, and without the route its clients are not answered.
-func TestTheRouteOfANamedInterfaceComesBack(t *testing.T) {
+// Restarting systemd-networkd or taking the interface down removes the route but keeps the VIP, so replies to
+// clients would be lost.
+func TestRenewRestoresSubnetRoute(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	w.Serve(w.N1)
 	w.IP(w.Client, "addr", "add", "198.19.0.3/24", "dev", "eth0")
 	s := Spec{Address: netip.MustParsePrefix("198.19.0.100/24"), Interface: "eth0"}
@@ -65,10 +65,11 @@ func TestTheRouteOfANamedInterfaceComesBack(t *testing.T) {
 	}
 }
 
-// The node's own address was gone for a moment, as in a DHCP renewal. A database may admit only that one.
-func TestTheNodeCallsOthersFromItsOwnAddressAgain(t *testing.T) {
+// When the node's own address returns, for example after a DHCP renewal, it must be the source of outgoing
+// connections again. A database may accept only that address.
+func TestSubnetRouteYieldsToOtherRoutes(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	viptest.Must(t, w.m1.Add(Spec{Address: netip.MustParsePrefix("198.19.0.100/24"), Interface: "eth0"}, 10*time.Second))
 	w.IP(w.N1, "addr", "add", "198.19.0.11/24", "dev", "eth0", "noprefixroute") // as NetworkManager does
 	w.IP(w.N1, "route", "add", "198.19.0.0/24", "dev", "eth0", "src", "198.19.0.11", "metric", "100")
@@ -77,19 +78,19 @@ func TestTheNodeCallsOthersFromItsOwnAddressAgain(t *testing.T) {
 	}
 }
 
-// Otherwise each renewal of a thousand addresses would ask the kernel a thousand times for the same route.
-func TestTheRouteOfManyAddressesIsAskedForOnce(t *testing.T) {
+// Otherwise renewing a thousand VIPs would add the same route a thousand times.
+func TestSharedSubnetRouteIsRestoredOnce(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	var all []Spec
 	for _, a := range []string{"198.19.0.100/24", "198.19.0.101/24", "198.19.0.102/24"} {
 		all = append(all, Spec{Address: netip.MustParsePrefix(a), Interface: "eth0"})
 		viptest.Must(t, w.m1.Add(all[len(all)-1], 10*time.Second))
 	}
 	requests := func(specs []Spec) uint32 {
-		before := w.m1.route.sock.Seq
+		before := w.m1.rtnl.sock.Seq
 		viptest.Must(t, w.m1.Renew(specs, 10*time.Second))
-		return w.m1.route.sock.Seq - before
+		return w.m1.rtnl.sock.Seq - before
 	}
 	if one, three := requests(all[:1]), requests(all); three != one+2 { // each address has its lifetime
 		t.Errorf("%d requests for one address, %d for three of one subnet", one, three)

@@ -1,6 +1,8 @@
-// Package vip owns floating addresses on this node: it adds, renews, watches and removes them, and always
-// reads their state from the kernel. It does not decide whether this node may hold an address. The caller decides,
-// and passes the lifetime after which the kernel itself must remove the address. DESIGN.md gives the reasons.
+// Package vip adds, renews, announces, watches and removes the virtual IP addresses (VIPs) of this node. It
+// always reads their state from the kernel. The caller decides whether the node may hold a VIP, and passes
+// the deadline at which the kernel itself must remove it.
+//
+// An address is "managed" if had added it, and "foreign" otherwise. See DESIGN.md.
 package vip
 
 import (
@@ -13,33 +15,35 @@ import (
 )
 
 var (
-	// ErrGone: the address is not, or no longer, on this node. Renew and Announce never add it again.
+	// ErrGone means that the VIP is not on this node. Renew and Announce never add it again.
 	ErrGone = errors.New("the address is not on this node")
-	// ErrForeign: the address is on this node but was not added by had. It is never adopted or renewed; Add replaces it.
+	// ErrForeign means that the address is on this node, but had did not add it. Add replaces such an
+	// address; it is never adopted or renewed.
 	ErrForeign = errors.New("the address is on this node but was not added by had")
-	// ErrLifetime: less than a second is left; the kernel counts address lifetimes in whole seconds.
+	// ErrLifetime means that less than a second remains. The kernel counts lifetimes in whole seconds.
 	ErrLifetime = errors.New("the lifetime left is below 1s, the smallest the kernel can enforce")
-	// ErrLate: the lifetime expired while the address was added or renewed; it has been removed again.
+	// ErrLate means that the deadline passed while the VIP was being added or renewed, so it was removed
+	// again.
 	ErrLate = errors.New("the lifetime ended while the address was being armed")
-	// ErrNoInterface: no interface, or more than one, fits the address.
+	// ErrNoInterface means that no interface, or more than one, matches the VIP.
 	ErrNoInterface = errors.New("no interface fits")
 )
 
-// minLifetime is the smallest valid_lft that is not "remove at once".
+// minLifetime is the smallest valid_lft that the kernel accepts.
 const minLifetime = time.Second
 
 // Forever is Held.Valid of an address without a lifetime.
 const Forever = time.Duration(math.MaxInt64)
 
-// Spec is one configured floating address.
+// Spec is the configuration of one VIP.
 type Spec struct {
 	Group     string       // optional: for messages only
 	Resource  string       // optional: for messages only
-	Address   netip.Prefix // required: the address and the subnet it lives in; the kernel gets it as /32 or /128
+	Address   netip.Prefix // the VIP and its subnet; the kernel gets a /32 or /128
 	Interface string       // optional: empty means the interface that has another address of the subnet
 }
 
-// String returns the address, with the resource where it is known.
+// String returns the address, followed by the group and resource if they are set.
 func (s Spec) String() string {
 	if s.Resource == "" {
 		return s.Address.String()
@@ -47,7 +51,7 @@ func (s Spec) String() string {
 	return fmt.Sprintf("%s (%s/%s)", s.Address, s.Group, s.Resource)
 }
 
-// validate refuses what cannot be a floating address.
+// validate returns an error if the address cannot be used as a VIP.
 func (s Spec) validate() error {
 	a := s.Address.Addr()
 	switch {
@@ -72,38 +76,37 @@ func lastAddr(p netip.Prefix) netip.Addr {
 	return netip.AddrFrom4(b)
 }
 
-// hostPrefix returns the form in which the kernel gets the address: see "Host prefix" in DESIGN.md.
+// hostPrefix returns the VIP as a /32 or /128. See "Host prefix" in DESIGN.md.
 func (s Spec) hostPrefix() netip.Prefix {
 	return netip.PrefixFrom(s.Address.Addr(), s.Address.Addr().BitLen())
 }
 
-// Link is the interface of an address.
+// Link describes the network interface of a VIP.
 type Link struct {
 	Name    string
 	Index   int
 	Up      bool             // administratively up
-	Carrier bool             // it has a carrier
-	MAC     net.HardwareAddr // empty where the interface has none
-	// NoARP: the interface has no neighbours (loopback, NOARP), so there is nothing to announce and no conflict is
-	// possible.
+	Carrier bool             // the physical link is up
+	MAC     net.HardwareAddr // empty if the interface has none
+	// NoARP is set for loopback and NOARP interfaces, which need no announcements or conflict detection.
 	NoARP    bool
 	Ethernet bool
-	// InSubnet: the interface has an address in the VIP's subnet. It can be false only for an interface that was chosen
-	// by name; then the node answers clients by any route it has to them.
+	// InSubnet is set if the interface has another address in the VIP's subnet. Resolve returns an interface
+	// without one only if it was configured by name.
 	InSubnet bool
-	// Mismatch says why this is not the interface that was named: that lacks the subnet. Empty: it is, or none was.
+	// Mismatch explains why this interface was chosen instead of the configured one, which lacks the VIP's
+	// subnet. It is normally empty.
 	Mismatch string
 }
 
-// Held is one of our addresses as the kernel has it.
+// Held is an address on this node, as reported by the kernel.
 type Held struct {
-	Address   netip.Prefix  // always /32 or /128
-	Interface string        // name
-	Valid     time.Duration // until the kernel removes it, whole seconds; Forever when somebody removed the lifetime
+	Address   netip.Prefix // /32 or /128 for managed addresses on Linux
+	Interface string
+	Valid     time.Duration // the remaining lifetime in whole seconds, or Forever
 }
 
-// wholeSeconds returns the kernel lifetime that ends no later than d from now. It is rounded down, and never 0, which
-// the kernel refuses.
+// wholeSeconds rounds d down to a kernel lifetime. It returns ErrLifetime if d is less than a second.
 func wholeSeconds(d time.Duration) (uint32, error) {
 	if d < minLifetime {
 		return 0, fmt.Errorf("%w (%v)", ErrLifetime, max(d, 0).Round(time.Millisecond))

@@ -14,37 +14,36 @@ import (
 	"hacluster/vip/internal/nl"
 )
 
-// Manager manages the addresses of one network namespace: that of the thread that called Open. It is safe for
-// concurrent use. It stores nothing about addresses; every call asks the kernel.
+// Manager manages the VIPs of one network namespace. It caches nothing: every call reads the kernel's state.
+// It is safe for concurrent use.
 type Manager struct {
-	log   *slog.Logger
-	ns    nl.Namespace
-	route *route
+	log  *slog.Logger
+	ns   nl.Namespace
+	rtnl *rtnetlinkClient
 
-	change    sync.Mutex // held while addresses are changed: reading, changing and reading back belong together
-	unguarded bool       // the kernel refused a renewal with the guard flag although the address was there
+	changeMu            sync.Mutex // serializes each sequence of read, change and verify
+	noCreateUnsupported bool       // the kernel rejects renewals with the no-create flag; guarded by changeMu
 }
 
-// Open prepares a Manager; the error names what the operating system lacks.
+// Open returns a Manager for the network namespace of the calling thread.
 func Open(log *slog.Logger) (*Manager, error) {
 	ns, err := nl.CurrentNamespace()
 	if err != nil {
 		return nil, fmt.Errorf("opening the address manager: %w", err)
 	}
 	m := &Manager{log: log, ns: ns}
-	if m.route, err = openRoute(ns); err != nil {
+	if m.rtnl, err = openRoute(ns); err != nil {
 		return nil, errors.Join(fmt.Errorf("opening the address manager: %w", err), ns.Close())
 	}
 	return m, nil
 }
 
-// Namespace returns the namespace of the addresses. Other packages that manage these addresses open their sockets
-// there, and are closed first.
+// Namespace returns the Manager's network namespace. It is valid until Close.
 func (m *Manager) Namespace() nl.Namespace { return m.ns }
 
-// Close frees the sockets; call it once, after Watch has returned. The addresses stay until the kernel lifetime ends.
+// Close closes the sockets. Call it once, after Watch has returned. VIPs remain until their lifetimes end.
 func (m *Manager) Close() error {
-	m.route.close()
+	m.rtnl.close()
 	return m.ns.Close()
 }
 
@@ -53,15 +52,15 @@ func (m *Manager) add(s Spec, deadline time.Time) error {
 	if err != nil {
 		return err
 	}
-	there, err := m.find(s.Address.Addr())
+	copies, err := m.findCopies(s.Address.Addr())
 	if err != nil {
 		return err
 	}
 	flags := uint16(unix.NLM_F_CREATE | unix.NLM_F_EXCL)
-	for _, a := range there {
-		if a.ours() && a.index == link.Index && a.prefix == s.hostPrefix() && a.flags&(ifaFDADFailed|ifaFTentative) == 0 {
+	for _, a := range copies {
+		if a.isManaged() && a.index == link.Index && a.prefix == s.hostPrefix() && a.flags&(ifaFDADFailed|ifaFTentative) == 0 {
 			flags = unix.NLM_F_CREATE | unix.NLM_F_REPLACE
-		} else if err := m.clear(a); err != nil {
+		} else if err := m.removeCopy(a); err != nil {
 			return err
 		}
 	}
@@ -69,33 +68,33 @@ func (m *Manager) add(s Spec, deadline time.Time) error {
 	if err != nil {
 		return err
 	}
-	body := armBody(s.hostPrefix(), link.Index, label(link.Name), seconds, false)
-	err = m.route.do(request{unix.RTM_NEWADDR, flags, body})[0]
+	body := armBody(s.hostPrefix(), link.Index, labelFor(link.Name), seconds, false)
+	err = m.rtnl.do(request{unix.RTM_NEWADDR, flags, body})[0]
 	if errors.Is(err, unix.EEXIST) {
 		return fmt.Errorf("%w: it appeared on %s while it was being added", ErrForeign, link.Name)
 	}
 	if err != nil {
 		return err
 	}
-	if _, err := m.route.reach(s, link); err != nil {
+	if _, err := m.rtnl.reach(s, link); err != nil {
 		m.log.Error("clients of the subnet may not be answered", "vip", s.Address, "err", err)
 	}
-	return m.verify(s, link, deadline)
+	return m.verifyAdded(s, link, deadline)
 }
 
-// verify reads back the result of add. It removes the address when the lease has expired, or when the kernel does not
-// support our tag: an address that cannot be recognised would never be removed.
-func (m *Manager) verify(s Spec, link Link, deadline time.Time) error {
-	there, err := m.find(s.Address.Addr())
+// verifyAdded reads back a VIP that was just added. It removes the VIP if the deadline has passed, or if the
+// kernel did not store the tag, without which Sweep could not find it.
+func (m *Manager) verifyAdded(s Spec, link Link, deadline time.Time) error {
+	copies, err := m.findCopies(s.Address.Addr())
 	if err != nil {
 		return err
 	}
-	for _, a := range there {
+	for _, a := range copies {
 		if a.index != link.Index || a.prefix != s.hostPrefix() {
 			continue
 		}
 		switch {
-		case !a.ours():
+		case !a.isManaged():
 			untagged := errors.New("the kernel cannot tag the address as ours: IPv6, and interface names over 11 characters, " +
 				"need Linux 5.18")
 			return errors.Join(untagged, m.remove(a))
@@ -110,21 +109,22 @@ func (m *Manager) verify(s Spec, link Link, deadline time.Time) error {
 	return fmt.Errorf("%w: it vanished from %s right after it was added", ErrGone, link.Name)
 }
 
-// RenewBy gives all addresses a new lifetime, in one system call, which ends at an instant, as in AddBy. It never
-// creates an address: a missing one is reported as ErrGone, and the caller decides. The error joins one error per
-// address that was not renewed; ErrLifetime means that none was changed. It also restores the routes that came with the
-// addresses.
+// RenewBy sets the lifetimes of the VIPs to end at deadline, as AddBy does, and restores their subnet routes.
+// It never creates an address.
+//
+// The result joins one error for each VIP that was not renewed, such as ErrGone, ErrForeign or ErrLate.
+// ErrLifetime means that too little time remains to renew any VIP.
 func (m *Manager) RenewBy(specs []Spec, deadline time.Time) error {
-	m.change.Lock()
-	defer m.change.Unlock()
-	all, err := m.route.addresses()
+	m.changeMu.Lock()
+	defer m.changeMu.Unlock()
+	all, err := m.rtnl.addresses()
 	if err != nil {
 		return fmt.Errorf("renewing VIPs: %w", err)
 	}
 	var errs []error
 	var addrs []kernelAddr
 	for _, s := range specs {
-		a, err := all.present(s.Address.Addr(), m.route.linkName)
+		a, err := all.findManaged(s.Address.Addr(), m.rtnl.linkName)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("renewing VIP %s: %w", s, err))
 			continue
@@ -134,13 +134,13 @@ func (m *Manager) RenewBy(specs []Spec, deadline time.Time) error {
 	if len(addrs) == 0 {
 		return errors.Join(errs...)
 	}
-	errs = append(errs, m.arm(addrs, deadline)...)
+	errs = append(errs, m.setLifetimes(addrs, deadline)...)
 	reachAgain(m, specs)
 	return errors.Join(errs...)
 }
 
-// arm sets a new lifetime on existing addresses.
-func (m *Manager) arm(addrs []kernelAddr, deadline time.Time) []error {
+// setLifetimes renews existing addresses in batches, and returns an error for each failure.
+func (m *Manager) setLifetimes(addrs []kernelAddr, deadline time.Time) []error {
 	reqs := make([]request, len(addrs))
 	seconds, err := wholeSeconds(deadline.Sub(clock.Now()))
 	if err != nil {
@@ -148,12 +148,12 @@ func (m *Manager) arm(addrs []kernelAddr, deadline time.Time) []error {
 	}
 	for i, a := range addrs {
 		//safeguard:renewal-creates
-		reqs[i] = request{unix.RTM_NEWADDR, unix.NLM_F_REPLACE, armBody(a.prefix, a.index, a.label, seconds, !m.unguarded)}
+		reqs[i] = request{unix.RTM_NEWADDR, unix.NLM_F_REPLACE, armBody(a.prefix, a.index, a.label, seconds, !m.noCreateUnsupported)}
 	}
 	var errs []error
-	for i, err := range m.route.do(reqs...) {
-		if errors.Is(err, unix.EINVAL) && !m.unguarded {
-			err = m.refused(addrs[i], deadline)
+	for i, err := range m.rtnl.do(reqs...) {
+		if errors.Is(err, unix.EINVAL) && !m.noCreateUnsupported {
+			err = m.retryRejectedRenewal(addrs[i], deadline)
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("renewing VIP %s: %w", addrs[i].prefix.Addr(), err))
@@ -163,112 +163,113 @@ func (m *Manager) arm(addrs []kernelAddr, deadline time.Time) []error {
 	if clock.Now().Before(deadline) {
 		return errs
 	}
-	// This process was paused meanwhile and renewed an address without a lease for it.
+	// The process was paused past the deadline, so the new lifetimes may outlast the lease.
 	for _, a := range addrs {
 		errs = append(errs, fmt.Errorf("renewing VIP %s: %w", a.prefix.Addr(), errors.Join(ErrLate, m.remove(a))))
 	}
 	return errs
 }
 
-// refused finds out why a guarded renewal was refused: the address is gone, or this kernel does not support the guard
-// flag.
-func (m *Manager) refused(a kernelAddr, deadline time.Time) error {
-	all, err := m.route.addresses()
+// retryRejectedRenewal handles EINVAL from a renewal with the no-create flag. Normally this means that the
+// address is gone. If it still exists, the kernel does not support the flag, and this and all later renewals
+// omit it.
+func (m *Manager) retryRejectedRenewal(a kernelAddr, deadline time.Time) error {
+	all, err := m.rtnl.addresses()
 	if err != nil {
 		return err
 	}
-	if _, err := all.present(a.prefix.Addr(), m.route.linkName); err != nil {
+	if _, err := all.findManaged(a.prefix.Addr(), m.rtnl.linkName); err != nil {
 		return err
 	}
 	m.log.Warn("the kernel refuses guarded renewals: going on without the guard", "vip", a.prefix.Addr())
-	m.unguarded = true
+	m.noCreateUnsupported = true
 	seconds, err := wholeSeconds(deadline.Sub(clock.Now()))
 	if err != nil {
 		return err
 	}
-	return m.route.do(request{unix.RTM_NEWADDR, unix.NLM_F_REPLACE,
+	return m.rtnl.do(request{unix.RTM_NEWADDR, unix.NLM_F_REPLACE,
 		armBody(a.prefix, a.index, a.label, seconds, false)})[0]
 }
 
-// Remove removes the address from this node, from every interface and whoever added it, and reads back that it is
-// gone. It is no error when the address was not there. ErrForeign: an address that somebody else added cannot be
-// removed, and the caller must not report a release.
+// Remove removes all managed and foreign copies of the VIP and verifies that they are gone. A missing VIP is
+// not an error. ErrForeign means that a foreign copy cannot be removed safely. After any error the caller
+// must not report the VIP as released.
 func (m *Manager) Remove(s Spec) error {
-	m.change.Lock()
-	defer m.change.Unlock()
-	there, err := m.find(s.Address.Addr())
+	m.changeMu.Lock()
+	defer m.changeMu.Unlock()
+	copies, err := m.findCopies(s.Address.Addr())
 	if err != nil {
 		return fmt.Errorf("removing VIP %s: %w", s, err)
 	}
 	var errs []error
-	for _, a := range there {
-		errs = append(errs, m.clear(a))
+	for _, a := range copies {
+		errs = append(errs, m.removeCopy(a))
 	}
 	//safeguard:remove-unread
-	if there, err = m.find(s.Address.Addr()); err == nil && len(there) > 0 && errors.Join(errs...) == nil {
+	if copies, err = m.findCopies(s.Address.Addr()); err == nil && len(copies) > 0 && errors.Join(errs...) == nil {
 		err = errors.New("the address is still there after its removal")
 	}
 	if err := errors.Join(append(errs, err)...); err != nil {
 		return fmt.Errorf("removing VIP %s: %w", s, err)
 	}
-	if err := m.leave(s); err != nil { // it serves nobody, so the address counts as released
+	if err := m.removeSubnetRoute(s); err != nil { // a leftover route attracts no traffic, so the VIP is still released
 		m.log.Warn("a route is left", "vip", s.Address, "err", err)
 	}
 	return nil
 }
 
-// remove deletes one address as it was read.
+// remove deletes one address, if it still exists.
 func (m *Manager) remove(a kernelAddr) error {
-	err := m.route.do(request{unix.RTM_DELADDR, 0, removeBody(a)})[0]
+	err := m.rtnl.do(request{unix.RTM_DELADDR, 0, removeBody(a)})[0]
 	if errors.Is(err, unix.EADDRNOTAVAIL) || errors.Is(err, unix.ENODEV) {
 		return nil // already removed, or removed with its interface
 	}
 	return err
 }
 
-// Sweep removes the addresses of had for which keep returns false, and returns the removed ones. keep gets the prefix
-// as the kernel has it (/32 or /128), so compare addresses, not prefixes.
+// Sweep removes the managed addresses for which keep returns false, and returns them. keep receives a /32 or
+// /128, not the configured prefix.
 func (m *Manager) Sweep(keep func(netip.Prefix) bool) ([]Held, error) {
-	m.change.Lock()
-	defer m.change.Unlock()
-	all, err := m.route.addresses()
+	m.changeMu.Lock()
+	defer m.changeMu.Unlock()
+	all, err := m.rtnl.addresses()
 	if err != nil {
 		return nil, fmt.Errorf("sweeping VIPs: %w", err)
 	}
-	links, err := m.route.links()
+	links, err := m.rtnl.links()
 	if err != nil {
 		links = nil // names are for messages only
 	}
 	var swept []Held
 	var errs []error
 	for _, a := range all.all {
-		if !a.ours() || keep(a.prefix) {
+		if !a.isManaged() || keep(a.prefix) {
 			continue
 		}
 		if err := m.remove(a); err != nil {
 			errs = append(errs, fmt.Errorf("sweeping VIP %s: %w", a.prefix.Addr(), err))
 			continue
 		}
-		swept = append(swept, a.held(links))
+		swept = append(swept, a.toHeld(links))
 	}
-	all, err = m.route.addresses()
+	all, err = m.rtnl.addresses()
 	if err != nil {
 		errs = append(errs, fmt.Errorf("sweeping VIPs: %w", err))
 	}
 	for _, a := range all.all {
 		//safeguard:sweep-unread 2 lines
-		if a.ours() && !keep(a.prefix) {
+		if a.isManaged() && !keep(a.prefix) {
 			errs = append(errs, fmt.Errorf("sweeping VIP %s: it is still there", a.prefix.Addr()))
 		}
 	}
 	return swept, errors.Join(errs...)
 }
 
-// find lists where on this node an address is, ours or not.
-func (m *Manager) find(ip netip.Addr) ([]kernelAddr, error) {
-	all, err := m.route.addresses()
+// findCopies returns the managed and foreign copies of an address on all interfaces.
+func (m *Manager) findCopies(ip netip.Addr) ([]kernelAddr, error) {
+	all, err := m.rtnl.addresses()
 	if err != nil {
 		return nil, err
 	}
-	return all.at(ip), nil
+	return all.copiesOf(ip), nil
 }

@@ -22,8 +22,8 @@ import (
 
 func TestAddAndRemoveAreIdempotentAndReadBack(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	for _, s := range w.both() {
+	w := newFixture(t)
+	for _, s := range w.specs() {
 		for range 3 {
 			viptest.Must(t, w.m1.Add(s, 10*time.Second))
 		}
@@ -36,7 +36,7 @@ func TestAddAndRemoveAreIdempotentAndReadBack(t *testing.T) {
 	}
 	held, err := w.m1.Held()
 	viptest.Must(t, err)
-	for _, s := range w.both() {
+	for _, s := range w.specs() {
 		i := slices.IndexFunc(held, func(h Held) bool { return h.Address == s.hostPrefix() })
 		if i < 0 || len(held) != 2 {
 			t.Fatalf("Held = %v, want two with %s", held, s.hostPrefix())
@@ -45,7 +45,7 @@ func TestAddAndRemoveAreIdempotentAndReadBack(t *testing.T) {
 			t.Errorf("Held %+v, want eth0 with about 10s left", h)
 		}
 	}
-	for _, s := range w.both() {
+	for _, s := range w.specs() {
 		for range 3 {
 			viptest.Must(t, w.m1.Remove(s))
 		}
@@ -57,10 +57,10 @@ func TestAddAndRemoveAreIdempotentAndReadBack(t *testing.T) {
 
 func TestAddressIsNeitherTentativeNorPrimaryNorRouted(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	routes := func() string { return w.IP(w.N1, "route") + w.IP(w.N1, "-6", "route") }
 	before := routes()
-	for _, s := range w.both() {
+	for _, s := range w.specs() {
 		viptest.Must(t, w.m1.Add(s, 10*time.Second))
 		line := w.IP(w.N1, "-o", "addr", "show", "to", s.Address.Addr().String())
 		for _, bad := range []string{"tentative", "dadfailed", "secondary"} {
@@ -75,7 +75,8 @@ func TestAddressIsNeitherTentativeNorPrimaryNorRouted(t *testing.T) {
 	if got := routes(); got != before {
 		t.Errorf("routes changed by Add:\n%s\nbefore:\n%s", got, before)
 	}
-	// The primary goes: a VIP in its subnet as a secondary would go with it (promote_secondaries is 0 by default).
+	// If the VIP were a secondary, deleting the primary would delete it too (promote_secondaries is 0 by
+	// default).
 	w.IP(w.N1, "addr", "del", "198.18.0.1/24", "dev", "eth0")
 	if ok, err := w.m1.Present(w.v4); !ok || err != nil {
 		t.Errorf("Present = %v, %v after the primary was deleted", ok, err)
@@ -84,8 +85,8 @@ func TestAddressIsNeitherTentativeNorPrimaryNorRouted(t *testing.T) {
 
 func TestSourceAddressSelectionNeverUsesTheVIP(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	for _, s := range w.both() {
+	w := newFixture(t)
+	for _, s := range w.specs() {
 		viptest.Must(t, w.m1.Add(s, 30*time.Second))
 	}
 	// The primary is deleted and added again, as a DHCP client does: the VIP is now the first address of the interface.
@@ -106,8 +107,8 @@ func TestSourceAddressSelectionNeverUsesTheVIP(t *testing.T) {
 
 func TestKernelRemovesTheAddressAtTheEndOfItsLifetime(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	for _, s := range w.both() {
+	w := newFixture(t)
+	for _, s := range w.specs() {
 		var took []time.Duration
 		for range 3 {
 			start := time.Now()
@@ -120,18 +121,18 @@ func TestKernelRemovesTheAddressAtTheEndOfItsLifetime(t *testing.T) {
 			took = append(took, time.Since(start))
 		}
 		t.Logf("lifetime 1s of %s ended after %v", s, took)
-		slices.Sort(took) // on a starved machine a single late look says nothing about the kernel
+		slices.Sort(took) // use the median, because a single poll can be late on a busy machine
 		if took[0] < 900*time.Millisecond || took[1] > 1300*time.Millisecond {
 			t.Errorf("lifetime 1s of %s ended after %v, want 0.9s to 1.3s", s, took)
 		}
 	}
 }
 
-// The known flaw of the kernel lease, pinned: see "The kernel lease" in DESIGN.md. Its check never runs less than a
-// second after the one before, and every insertion of any address runs one.
+// This pins a known weakness (see "Address lifetimes" in DESIGN.md): the kernel checks lifetimes at most once
+// per second, and adding any address triggers a check.
 func TestForeignInsertionDelaysTheKernelByLessThanASecond(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	start := time.Now()
 	viptest.Must(t, w.m1.Add(w.v4, 1050*time.Millisecond))
 	testutil.EventuallyWithin(t, time.Second, "0.8s pass", func() bool { return time.Since(start) > 800*time.Millisecond })
@@ -147,7 +148,7 @@ func TestForeignInsertionDelaysTheKernelByLessThanASecond(t *testing.T) {
 
 func TestLifetimeBelowASecondIsRefused(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	if err := w.m1.Add(w.v4, 999*time.Millisecond); !errors.Is(err, ErrLifetime) {
 		t.Errorf("Add with 999ms: %v, want ErrLifetime", err)
 	}
@@ -165,20 +166,20 @@ func TestLifetimeBelowASecondIsRefused(t *testing.T) {
 
 func TestRenewKeepsAndNeverRecreates(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	for _, s := range w.both() {
+	w := newFixture(t)
+	for _, s := range w.specs() {
 		viptest.Must(t, w.m1.Add(s, 1100*time.Millisecond))
 	}
 	for start := time.Now(); time.Since(start) < 2500*time.Millisecond; time.Sleep(100 * time.Millisecond) {
-		viptest.Must(t, w.m1.Renew(w.both(), 1100*time.Millisecond))
+		viptest.Must(t, w.m1.Renew(w.specs(), 1100*time.Millisecond))
 	}
-	for _, s := range w.both() {
+	for _, s := range w.specs() {
 		if !w.HasAddress(w.N1, s.Address) {
 			t.Errorf("%s is gone although it was renewed", s)
 		}
 	}
 	w.IP(w.N1, "addr", "del", w.v4.hostPrefix().String(), "dev", "eth0")
-	err := w.m1.Renew(w.both(), 5*time.Second)
+	err := w.m1.Renew(w.specs(), 5*time.Second)
 	if !errors.Is(err, ErrGone) || !strings.Contains(err.Error(), w.v4.Address.String()) ||
 		strings.Contains(err.Error(), w.v6.Address.String()) {
 		t.Errorf("Renew after the IPv4 address was deleted: %v, want ErrGone for it only", err)
@@ -191,65 +192,65 @@ func TestRenewKeepsAndNeverRecreates(t *testing.T) {
 	}
 }
 
-// The address goes between the look and the renewal: only the kernel can refuse then.
-func TestRenewalOfAnAddressThatJustVanishedIsRefusedByTheKernel(t *testing.T) {
+// If the address disappears between the check and the renewal, only the kernel can prevent its recreation.
+func TestKernelRejectsRenewalOfMissingAddress(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	var seen []kernelAddr
-	for _, s := range w.both() {
+	for _, s := range w.specs() {
 		viptest.Must(t, w.m1.Add(s, 10*time.Second))
-		there, err := w.m1.find(s.Address.Addr())
+		copies, err := w.m1.findCopies(s.Address.Addr())
 		viptest.Must(t, err)
-		seen = append(seen, there...)
+		seen = append(seen, copies...)
 	}
-	for _, s := range w.both() {
+	for _, s := range w.specs() {
 		viptest.Must(t, w.m1.Remove(s))
 	}
-	w.m1.change.Lock()
-	errs := w.m1.arm(seen, clock.Now().Add(10*time.Second))
-	w.m1.change.Unlock()
+	w.m1.changeMu.Lock()
+	errs := w.m1.setLifetimes(seen, clock.Now().Add(10*time.Second))
+	w.m1.changeMu.Unlock()
 	if len(errs) != 2 || !errors.Is(errs[0], ErrGone) || !errors.Is(errs[1], ErrGone) {
 		t.Errorf("arm = %v, want ErrGone for both", errs)
 	}
-	for _, s := range w.both() {
+	for _, s := range w.specs() {
 		if w.HasAddress(w.N1, s.Address) {
 			t.Errorf("the renewal created %s", s)
 		}
 	}
-	if w.m1.unguarded {
+	if w.m1.noCreateUnsupported {
 		t.Error("this kernel seems to refuse guarded renewals of addresses that are there")
 	}
 }
 
-// A future kernel may refuse the guard for an address that is there: renewals must go on without it.
-func TestRenewalFallsBackWhenTheGuardIsRefused(t *testing.T) {
+// A future kernel may reject the no-create flag for existing addresses. Renewals must then continue without
+// it.
+func TestRenewalFallsBackWithoutNoCreateFlag(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	for _, s := range w.both() {
+	w := newFixture(t)
+	for _, s := range w.specs() {
 		viptest.Must(t, w.m1.Add(s, 5*time.Second))
-		there, err := w.m1.find(s.Address.Addr())
+		copies, err := w.m1.findCopies(s.Address.Addr())
 		viptest.Must(t, err)
-		w.m1.change.Lock()
-		err = w.m1.refused(there[0], clock.Now().Add(30*time.Second))
-		w.m1.change.Unlock()
+		w.m1.changeMu.Lock()
+		err = w.m1.retryRejectedRenewal(copies[0], clock.Now().Add(30*time.Second))
+		w.m1.changeMu.Unlock()
 		viptest.Must(t, err)
 		viptest.Must(t, w.m1.Renew([]Spec{s}, 40*time.Second))
 	}
 	held, err := w.m1.Held()
 	if err != nil || len(held) != 2 || held[0].Valid < 35*time.Second || held[1].Valid < 35*time.Second ||
-		!w.m1.unguarded {
+		!w.m1.noCreateUnsupported {
 		t.Errorf("Held = %v, %v, want both renewed to 40s without the guard", held, err)
 	}
 }
 
-// The kernel lease: the agent is frozen, the address goes, and the thawed agent does not bring it back.
 func TestFrozenHolderLosesTheAddressAndDoesNotBringItBack(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	holder := w.holder(w.N1, "1100ms")
+	w := newFixture(t)
+	holder := w.startHolder(w.N1, "1100ms")
 	viptest.Must(t, holder.cmd.Process.Signal(unix.SIGSTOP))
 	start := time.Now()
-	for _, s := range w.both() {
+	for _, s := range w.specs() {
 		testutil.EventuallyWithin(t, 2*time.Second, "the kernel removes "+s.String(),
 			func() bool { return !w.HasAddress(w.N1, s.Address) })
 	}
@@ -263,27 +264,27 @@ func TestFrozenHolderLosesTheAddressAndDoesNotBringItBack(t *testing.T) {
 			break
 		}
 	}
-	for _, s := range w.both() {
+	for _, s := range w.specs() {
 		if w.HasAddress(w.N1, s.Address) {
 			t.Errorf("%s came back after the thaw", s)
 		}
 	}
 }
 
-// A process that was stopped between reading the clock and the system call armed an address for a lease that has
-// expired.
-func TestLateArmingIsUndone(t *testing.T) {
+// A process that is paused between reading the clock and the system call sets a lifetime for an expired
+// lease.
+func TestLateAddAndRenewalAreUndone(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	viptest.Must(t, w.m1.Add(w.v4, 30*time.Second))
-	there, err := w.m1.find(w.v4.Address.Addr())
+	copies, err := w.m1.findCopies(w.v4.Address.Addr())
 	viptest.Must(t, err)
 
-	w.m1.route.mu.Lock() // the stop
+	w.m1.rtnl.mu.Lock() // simulates the pause
 	armed := make(chan []error)
-	go func() { armed <- w.m1.arm(there, clock.Now().Add(1050*time.Millisecond)) }()
-	time.Sleep(1200 * time.Millisecond) // past the deadline whatever happens
-	w.m1.route.mu.Unlock()
+	go func() { armed <- w.m1.setLifetimes(copies, clock.Now().Add(1050*time.Millisecond)) }()
+	time.Sleep(1200 * time.Millisecond) // past the deadline
+	w.m1.rtnl.mu.Unlock()
 	if errs := <-armed; !errors.Is(errors.Join(errs...), ErrLate) {
 		t.Errorf("a late renewal: %v, want ErrLate", errs)
 	}
@@ -294,7 +295,7 @@ func TestLateArmingIsUndone(t *testing.T) {
 	link, err := w.m1.Resolve(w.v4)
 	viptest.Must(t, err)
 	viptest.Must(t, w.m1.Add(w.v4, 30*time.Second))
-	if err := w.m1.verify(w.v4, link, clock.Now()); !errors.Is(err, ErrLate) {
+	if err := w.m1.verifyAdded(w.v4, link, clock.Now()); !errors.Is(err, ErrLate) {
 		t.Errorf("a late Add: %v, want ErrLate", err)
 	}
 	if w.HasAddress(w.N1, w.v4.Address) {
@@ -304,9 +305,9 @@ func TestLateArmingIsUndone(t *testing.T) {
 
 func TestLeftoversOfAKilledHolderAreSwept(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	w.IP(w.N1, "addr", "add", "198.18.0.77/24", "dev", "eth0") // somebody else's
-	holder := w.holder(w.N1, "60s")
+	w := newFixture(t)
+	w.IP(w.N1, "addr", "add", "198.18.0.77/24", "dev", "eth0") // a foreign address
+	holder := w.startHolder(w.N1, "60s")
 	viptest.Must(t, holder.cmd.Process.Kill())
 	_ = holder.cmd.Wait() // reports the kill
 	kept, err := w.m1.Sweep(func(p netip.Prefix) bool { return p.Addr() == w.v4.Address.Addr() })
@@ -328,7 +329,7 @@ func TestLeftoversOfAKilledHolderAreSwept(t *testing.T) {
 
 func TestAddressMovesWhenItsInterfaceIsChanged(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	viptest.Must(t, w.m1.Add(w.v4, 10*time.Second))
 	w.IP(w.N1, "link", "add", "other0", "type", "veth", "peer", "name", "other1")
 	w.IP(w.N1, "addr", "add", "198.18.0.9/24", "dev", "other0")
@@ -341,10 +342,10 @@ func TestAddressMovesWhenItsInterfaceIsChanged(t *testing.T) {
 	}
 }
 
-// An address that loses its lifetime by a foreign hand is still ours by its label, and Renew gives the lifetime back.
-func TestLabelAloneMarksAnIPv4AddressAsOurs(t *testing.T) {
+// An address with the label but without a lifetime is still managed, and Renew restores the lifetime.
+func TestLabelAloneMarksIPv4AddressAsManaged(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	w.IP(w.N1, "addr", "add", w.v4.hostPrefix().String(), "dev", "eth0", "label", "eth0:had")
 	held, err := w.m1.Held()
 	if err != nil || len(held) != 1 || held[0].Valid != Forever {
@@ -357,13 +358,13 @@ func TestLabelAloneMarksAnIPv4AddressAsOurs(t *testing.T) {
 	viptest.Must(t, w.m1.Remove(w.v4))
 }
 
-// holder is this test binary as another process that holds both addresses.
+// holder is a helper process that holds both VIPs.
 type holder struct {
 	cmd   *exec.Cmd
 	lines chan string
 }
 
-func (w *world) holder(ns, lifetime string) holder {
+func (w *fixture) startHolder(ns, lifetime string) holder {
 	w.T.Helper()
 	exe, err := os.Executable()
 	viptest.Must(w.T, err)
@@ -386,7 +387,7 @@ func (w *world) holder(ns, lifetime string) holder {
 	return holder{cmd, lines}
 }
 
-// TestHolderProcess is not a test: it is what the process started by holder does.
+// TestHolderProcess is the helper process that startHolder runs.
 func TestHolderProcess(t *testing.T) {
 	lifetime, err := time.ParseDuration(os.Getenv("HAD_VIP_HOLD"))
 	if err != nil {

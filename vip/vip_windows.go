@@ -12,42 +12,42 @@ import (
 	"hacluster/vip/internal/nl"
 )
 
-// Manager manages the addresses of this machine. It is safe for concurrent use. It stores nothing but the marks of our
-// addresses; every call asks Windows.
+// Manager manages the VIPs of this machine. It caches nothing: every call reads the address table and the
+// marks in the registry. It is safe for concurrent use.
 type Manager struct {
-	log    *slog.Logger
-	change sync.Mutex // held while addresses are changed: reading, changing and reading back belong together
+	log      *slog.Logger
+	changeMu sync.Mutex // serializes each sequence of read, change and verify
 }
 
-// Open prepares a Manager.
+// Open returns a Manager.
 func Open(log *slog.Logger) (*Manager, error) { return &Manager{log: log}, nil }
 
-// Namespace does nothing on Windows.
+// Namespace returns a placeholder, because Windows has no network namespaces.
 func (*Manager) Namespace() nl.Namespace { return nl.Namespace{} }
 
 // Close does nothing. The addresses stay until their lifetime ends.
 func (*Manager) Close() error { return nil }
 
-// Snapshot reads the state from Windows.
+// Snapshot reads the current interfaces and addresses.
 func (*Manager) Snapshot() (v Snapshot, err error) {
-	all, err := rows()
+	all, err := readAddressRows()
 	if err == nil {
-		v.links, err = links()
+		v.links, err = readLinks()
 	}
 	if err != nil {
 		return Snapshot{}, fmt.Errorf("looking at this machine's addresses: %w", err)
 	}
-	v.addrs = table(all)
+	v.addrs = tableFromRows(all)
 	return v, nil
 }
 
-// describeRoutes describes none on Windows.
+// describeRoutes is not implemented on Windows.
 func describeRoutes(*Manager, func(int) string) (string, error) { return "", nil }
 
-func table(all []row) addressTable {
+func tableFromRows(all []addressRow) addressTable {
 	addrs := make([]kernelAddr, len(all))
 	for i, r := range all {
-		addrs[i] = r.address()
+		addrs[i] = r.toKernelAddr()
 	}
 	return newAddressTable(addrs)
 }
@@ -57,96 +57,97 @@ func (m *Manager) add(s Spec, deadline time.Time) error {
 	if err != nil {
 		return err
 	}
-	there, err := find(s.Address.Addr())
+	copies, err := findCopies(s.Address.Addr())
 	if err != nil {
 		return err
 	}
 	held := false
-	for _, r := range there {
-		if r.ours && !r.duplicate() && int(r.InterfaceIndex) == link.Index {
+	for _, r := range copies {
+		if r.managed && !r.isDuplicate() && int(r.InterfaceIndex) == link.Index {
 			held = true
-		} else if err := m.clear(r); err != nil {
+		} else if err := m.removeCopy(r); err != nil {
 			return err
 		}
 	}
 	if held {
 		return errors.Join(m.renew([]Spec{s}, deadline)...)
 	}
-	r, err := newRow(s, link)
+	r, err := newAddressRow(s, link)
 	if err != nil {
 		return err
 	}
-	// Before it is added: if this process is killed in between, the supervisor must recognise the address.
-	if err := r.mark(anyTime); err != nil {
+	// Mark the address first, so that the supervisor recognizes it even if this process is killed right after
+	// adding it.
+	if err := r.mark(creationPending); err != nil {
 		return err
 	}
-	if err := r.live(deadline); err != nil {
+	if err := r.setLifetime(deadline); err != nil {
 		return errors.Join(err, r.unmark())
 	}
 	if err := createAddress(&r.MibUnicastIpAddressRow); err != nil {
-		return errors.Join(err, r.remove()) // and its mark
+		return errors.Join(err, r.remove()) // also deletes the mark
 	}
-	all, err := rows()
+	all, err := readAddressRows()
 	if err != nil {
 		return err
 	}
-	if r, err = readBack(all, s.Address.Addr(), deadline); err != nil {
+	if r, err = verifyChange(all, s.Address.Addr(), deadline); err != nil {
 		return err
 	}
-	return r.mark(r.created())
+	return r.mark(r.creationTime())
 }
 
-// readBack finds our address in what Windows has after a change. It removes the address if the lease has expired, or
-// if another machine uses it.
-func readBack(all []row, a netip.Addr, deadline time.Time) (row, error) {
+// verifyChange returns the managed row for an address that was just added or renewed. It removes the address
+// if the deadline has passed or another machine uses it.
+func verifyChange(all []addressRow, a netip.Addr, deadline time.Time) (addressRow, error) {
 	for _, r := range all {
 		switch {
-		case !r.ours || r.addr() != a:
+		case !r.managed || r.addr() != a:
 			continue
 		case !clock.Now().Before(deadline):
 			return r, errors.Join(ErrLate, r.remove())
-		case r.duplicate():
+		case r.isDuplicate():
 			return r, errors.Join(errors.New("another machine uses the address (duplicate address detection)"), r.remove())
 		}
 		return r, nil
 	}
-	return row{}, ErrGone
+	return addressRow{}, ErrGone
 }
 
-// RenewBy gives all addresses a new lifetime, which ends at an instant, as in AddBy. It never creates one: a missing
-// address is reported as ErrGone, and the caller decides. The error joins one error per address that was not renewed.
+// RenewBy sets the lifetimes of the VIPs to end at deadline, as AddBy does. It never creates an address. The
+// result joins one error for each VIP that was not renewed, such as ErrGone.
 func (m *Manager) RenewBy(specs []Spec, deadline time.Time) error {
-	m.change.Lock()
-	defer m.change.Unlock()
+	m.changeMu.Lock()
+	defer m.changeMu.Unlock()
 	return errors.Join(m.renew(specs, deadline)...)
 }
 
-// renew reads the table twice, however many addresses there are: others wait for it.
+// renew runs with changeMu held, so it reads the address table only twice, regardless of the number of VIPs.
 func (m *Manager) renew(specs []Spec, deadline time.Time) (errs []error) {
-	all, err := rows()
+	all, err := readAddressRows()
 	if err != nil {
 		return []error{fmt.Errorf("renewing VIPs: %w", err)}
 	}
-	table, name := table(all), func(index int) string { return fmt.Sprintf("interface %d", index) }
+	table, name := tableFromRows(all), func(index int) string { return fmt.Sprintf("interface %d", index) }
 	failed := make([]error, len(specs))
 	for i, s := range specs {
-		if _, failed[i] = table.present(s.Address.Addr(), name); failed[i] != nil {
+		if _, failed[i] = table.findManaged(s.Address.Addr(), name); failed[i] != nil {
 			continue
 		}
 		for _, r := range all {
-			if r.ours && r.addr() == s.Address.Addr() && failed[i] == nil {
-				if failed[i] = r.live(deadline); failed[i] == nil {
+			if r.managed && r.addr() == s.Address.Addr() && failed[i] == nil {
+				if failed[i] = r.setLifetime(deadline); failed[i] == nil {
 					failed[i] = renewAddress(&r.MibUnicastIpAddressRow)
 				}
 			}
 		}
 	}
-	if all, err = rows(); err != nil {
+	if all, err = readAddressRows(); err != nil {
 		return []error{fmt.Errorf("renewing VIPs: %w", err)}
 	}
 	for i, s := range specs {
 		if failed[i] == nil {
-			_, failed[i] = readBack(all, s.Address.Addr(), deadline)
+			_, failed[i] = verifyChange(all, s.Address.Addr(), deadline)
 		}
 		if failed[i] != nil {
 			errs = append(errs, fmt.Errorf("renewing VIP %s: %w", s, failed[i]))
@@ -155,22 +156,22 @@ func (m *Manager) renew(specs []Spec, deadline time.Time) (errs []error) {
 	return errs
 }
 
-// Remove removes the address from this machine, from every interface and whoever added it, and reads back that it is
-// gone. It is no error when the address was not there.
-func (m *Manager) Remove(s Spec) error { return m.remove(s, func(row) bool { return true }) }
+// Remove removes all managed and foreign copies of the VIP and verifies that they are gone. A missing VIP is
+// not an error.
+func (m *Manager) Remove(s Spec) error { return m.remove(s, func(addressRow) bool { return true }) }
 
-// RemoveForeign removes a copy, set by somebody else, of an address that this node holds.
+// RemoveForeign removes the copies of a VIP that had did not add.
 func (m *Manager) RemoveForeign(s Spec) error {
-	return m.remove(s, func(r row) bool { return !r.ours })
+	return m.remove(s, func(r addressRow) bool { return !r.managed })
 }
 
-func (m *Manager) remove(s Spec, which func(row) bool) error {
-	m.change.Lock()
-	defer m.change.Unlock()
-	there, err := find(s.Address.Addr())
-	for _, r := range there {
+func (m *Manager) remove(s Spec, which func(addressRow) bool) error {
+	m.changeMu.Lock()
+	defer m.changeMu.Unlock()
+	copies, err := findCopies(s.Address.Addr())
+	for _, r := range copies {
 		if which(r) {
-			err = errors.Join(err, m.clear(r))
+			err = errors.Join(err, m.removeCopy(r))
 		}
 	}
 	if err != nil {
@@ -179,36 +180,36 @@ func (m *Manager) remove(s Spec, which func(row) bool) error {
 	return nil
 }
 
-// clear removes an address of the cluster, ours or set by hand.
-func (m *Manager) clear(r row) error {
-	if !r.ours {
+// removeCopy removes one copy of a VIP, managed or foreign.
+func (m *Manager) removeCopy(r addressRow) error {
+	if !r.managed {
 		m.log.Warn("removing a floating address that was set by hand", "vip", r.addr())
 	}
 	return r.remove()
 }
 
-// Sweep removes the addresses of had for which keep returns false, and returns the removed ones. keep gets the prefix
-// as Windows has it, so compare addresses, not prefixes.
+// Sweep removes the managed addresses for which keep returns false, and returns them. The prefix length that
+// keep receives may differ from the configured one.
 func (m *Manager) Sweep(keep func(netip.Prefix) bool) ([]Held, error) {
-	m.change.Lock()
-	defer m.change.Unlock()
-	all, err := rows()
+	m.changeMu.Lock()
+	defer m.changeMu.Unlock()
+	all, err := readAddressRows()
 	if err != nil {
 		return nil, fmt.Errorf("sweeping VIPs: %w", err)
 	}
-	known, _ := links() // names are for messages only
+	known, _ := readLinks() // names are for messages only
 	var swept []Held
 	var errs []error
 	for _, r := range all {
-		a := r.address()
-		if !r.ours || keep(a.prefix) {
+		a := r.toKernelAddr()
+		if !r.managed || keep(a.prefix) {
 			continue
 		}
 		if err := r.remove(); err != nil {
 			errs = append(errs, fmt.Errorf("sweeping VIP %s: %w", r.addr(), err))
 			continue
 		}
-		swept = append(swept, a.held(known))
+		swept = append(swept, a.toHeld(known))
 	}
 	return swept, errors.Join(errs...)
 }

@@ -18,29 +18,29 @@ import (
 	"hacluster/internal/testutil"
 )
 
-// What follows shows what the Manager does with the answers of the system, which here are those of wine and of the ip
-// program of the host. It is no evidence for Windows.
+// These tests run the Manager against Wine and the host's ip command. They prove nothing about Windows
+// itself.
 
-// host runs ip on the host, and does not wait for it.
-func host(args string) {
+// runHostIP starts ip on the host without waiting for it.
+func runHostIP(args string) {
 	_ = exec.Command("start", append([]string{"/unix", "/usr/sbin/ip"}, strings.Fields(args)...)...).Run()
 }
 
-const own = "hadwine0" // the interface of these tests
+const testInterface = "hadwine0"
 
 func TestMain(m *testing.M) {
-	host("link add " + own + " type veth peer name hadwine1")
-	for _, args := range []string{"link set hadwine1 up", "link set " + own + " up",
-		"address add 198.18.77.1/24 dev " + own} {
-		host(args)
+	runHostIP("link add " + testInterface + " type veth peer name hadwine1")
+	for _, args := range []string{"link set hadwine1 up", "link set " + testInterface + " up",
+		"address add 198.18.77.1/24 dev " + testInterface} {
+		runHostIP(args)
 	}
 	code := m.Run()
-	host("link del " + own)
+	runHostIP("link del " + testInterface)
 	os.Exit(code)
 }
 
-// bench is a Manager, and an address for that interface.
-func bench(t *testing.T) (*Manager, Spec) {
+// newManager returns a Manager and a VIP for testInterface.
+func newManager(t *testing.T) (*Manager, Spec) {
 	t.Helper()
 	m, err := Open(slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -49,7 +49,7 @@ func bench(t *testing.T) (*Manager, Spec) {
 	s := Spec{Group: "web", Resource: "ip", Address: netip.MustParsePrefix("198.18.77.100/24")}
 	testutil.Eventually(t, "the interface", func() bool {
 		l, err := m.Resolve(s)
-		return err == nil && l.Name == own && l.Up && l.Carrier && l.InSubnet && l.Ethernet
+		return err == nil && l.Name == testInterface && l.Up && l.Carrier && l.InSubnet && l.Ethernet
 	})
 	t.Cleanup(func() {
 		if err := m.Remove(s); err != nil {
@@ -59,8 +59,8 @@ func bench(t *testing.T) (*Manager, Spec) {
 	return m, s
 }
 
-// holds checks whether the address is here, and ours.
-func holds(t *testing.T, m *Manager, s Spec, want bool) {
+// checkHeld checks whether the node has a managed copy of the VIP.
+func checkHeld(t *testing.T, m *Manager, s Spec, want bool) {
 	t.Helper()
 	if ok, err := m.Present(s); ok != want || err != nil {
 		t.Errorf("present: %t, %v; want %t", ok, err, want)
@@ -73,16 +73,16 @@ func holds(t *testing.T, m *Manager, s Spec, want bool) {
 }
 
 func TestAddRenewRemove(t *testing.T) {
-	m, s := bench(t)
+	m, s := newManager(t)
 	if err := m.Renew([]Spec{s}, time.Minute); !errors.Is(err, ErrGone) {
 		t.Errorf("renewing a missing address: %v", err)
 	}
-	holds(t, m, s, false)
-	for range 2 { // the second time it is there already
+	checkHeld(t, m, s, false)
+	for range 2 { // Add is idempotent
 		if err := m.Add(s, time.Minute); err != nil {
 			t.Fatal(err)
 		}
-		holds(t, m, s, true)
+		checkHeld(t, m, s, true)
 	}
 	if err := m.Renew([]Spec{s}, time.Minute); err != nil {
 		t.Error(err)
@@ -91,7 +91,7 @@ func TestAddRenewRemove(t *testing.T) {
 		if err := m.Remove(s); err != nil {
 			t.Error(err)
 		}
-		holds(t, m, s, false)
+		checkHeld(t, m, s, false)
 	}
 	if err := m.Add(s, time.Second/2); !errors.Is(err, ErrLifetime) {
 		t.Errorf("added for half a second: %v", err)
@@ -99,55 +99,54 @@ func TestAddRenewRemove(t *testing.T) {
 }
 
 // S1: an address whose lease has expired while it was added or renewed is removed again.
-func TestWhatComesLateGoes(t *testing.T) {
-	m, s := bench(t)
+func TestLateChangeIsUndone(t *testing.T) {
+	m, s := newManager(t)
 	if err := m.Add(s, time.Minute); err != nil {
 		t.Fatal(err)
 	}
-	all, err := rows()
+	all, err := readAddressRows()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := readBack(all, s.Address.Addr(), clock.Now()); !errors.Is(err, ErrLate) {
+	if _, err := verifyChange(all, s.Address.Addr(), clock.Now()); !errors.Is(err, ErrLate) {
 		t.Errorf("read back after the lease: %v", err)
 	}
-	holds(t, m, s, false)
+	checkHeld(t, m, s, false)
 }
 
-// S1: the supervisor is another process, and the agent may have been killed before it could note when Windows created
-// the address.
-func TestAnotherProcessRemovesOurs(t *testing.T) {
-	m, s := bench(t)
+// S1: the supervisor must find a VIP even if the agent was killed before it recorded the creation time.
+func TestAnotherProcessSweepsManagedAddress(t *testing.T) {
+	m, s := newManager(t)
 	if err := m.Add(s, time.Minute); err != nil {
 		t.Fatal(err)
 	}
-	there, err := find(s.Address.Addr())
-	if err != nil || len(there) != 1 {
-		t.Fatal(there, err)
+	copies, err := findCopies(s.Address.Addr())
+	if err != nil || len(copies) != 1 {
+		t.Fatal(copies, err)
 	}
-	if err := there[0].mark(anyTime); err != nil {
+	if err := copies[0].mark(creationPending); err != nil {
 		t.Error(err)
 	}
 	swept, err := (&Manager{log: m.log}).Sweep(func(netip.Prefix) bool { return false })
-	if err != nil || len(swept) != 1 || swept[0].Address != s.hostPrefix() || swept[0].Interface != own {
+	if err != nil || len(swept) != 1 || swept[0].Address != s.hostPrefix() || swept[0].Interface != testInterface {
 		t.Errorf("swept %v, %v", swept, err)
 	}
-	holds(t, m, s, false)
+	checkHeld(t, m, s, false)
 }
 
-// An address that was set by hand is not ours, also if we had it before.
-func TestSetByHand(t *testing.T) {
-	m, s := bench(t)
-	host("address add " + s.hostPrefix().String() + " dev " + own)
-	var there []row
+// A manually added address is foreign even if a stale mark exists for it.
+func TestForeignAddressIsNotManaged(t *testing.T) {
+	m, s := newManager(t)
+	runHostIP("address add " + s.hostPrefix().String() + " dev " + testInterface)
+	var copies []addressRow
 	testutil.Eventually(t, "the address", func() bool {
-		there, _ = find(s.Address.Addr())
-		return len(there) == 1
+		copies, _ = findCopies(s.Address.Addr())
+		return len(copies) == 1
 	})
 	if ok, err := m.Present(s); ok || !errors.Is(err, ErrForeign) {
 		t.Errorf("present: %t, %v", ok, err)
 	}
-	if err := there[0].mark(there[0].created() - 1); err != nil {
+	if err := copies[0].mark(copies[0].creationTime() - 1); err != nil {
 		t.Error(err)
 	}
 	if ok, err := m.Present(s); ok || !errors.Is(err, ErrForeign) {
@@ -159,11 +158,11 @@ func TestSetByHand(t *testing.T) {
 	if err := m.Add(s, time.Minute); err != nil {
 		t.Error(err)
 	}
-	holds(t, m, s, true)
+	checkHeld(t, m, s, true)
 }
 
 func TestWatch(t *testing.T) {
-	m, s := bench(t)
+	m, s := newManager(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	seen, ended := make(chan bool, 100), make(chan error, 1)
 	go func() { ended <- m.Watch(ctx, func(links bool) { seen <- links }) }()
@@ -189,8 +188,8 @@ func TestWatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	next(false)
-	host("link set " + own + " down")
-	defer host("link set " + own + " up")
+	runHostIP("link set " + testInterface + " down")
+	defer runHostIP("link set " + testInterface + " up")
 	next(true)
 	if cancel(); <-ended != nil {
 		t.Error("it did not end with its context")

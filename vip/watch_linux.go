@@ -15,24 +15,25 @@ import (
 	"hacluster/vip/internal/nl"
 )
 
-// watchBuffer holds the events of a busy moment. After an overflow the watch resynchronises.
-const watchBuffer = 1 << 20
+// watchBufferSize is the receive buffer for events, in bytes. After an overflow the watcher resynchronizes.
+const watchBufferSize = 1 << 20
 
-// watchRetry is the pause before a broken subscription is opened again.
-const watchRetry = 200 * time.Millisecond
+const resubscribeDelay = 200 * time.Millisecond
 
-// Watch calls changed when an address was added or removed, or something about an interface may have changed (links),
-// until ctx ends; then it returns nil. It begins with a call for both, and makes another one whenever events were lost:
-// a caller that reads the state on each call never misses a change. changed is called from one goroutine and should not
-// block. Renewals are not reported. An error means that the first subscription failed.
+// Watch calls changed whenever an address is added or removed, and with links set whenever an interface may
+// have changed. Renewals are not reported. It also calls changed(true) at the start and after events were
+// lost, so a caller that rereads the state on each call misses nothing. changed runs on the calling goroutine
+// and should not block.
+//
+// Watch returns nil when ctx is canceled, or an error if the first subscription fails.
 func (m *Manager) Watch(ctx context.Context, changed func(links bool)) error {
-	return (&watch{m: m, changed: changed}).until(ctx, watchBuffer)
+	return (&watcher{m: m, changed: changed}).run(ctx, watchBufferSize)
 }
 
-// until subscribes repeatedly until ctx ends.
-func (w *watch) until(ctx context.Context, buffer int) error {
+// run keeps a subscription open until ctx is canceled.
+func (w *watcher) run(ctx context.Context, buffer int) error {
 	for first := true; ctx.Err() == nil; first = false {
-		err := w.run(ctx, buffer)
+		err := w.runSubscription(ctx, buffer)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -43,18 +44,19 @@ func (w *watch) until(ctx context.Context, buffer int) error {
 			continue // after an overflow there is no need to wait
 		}
 		w.m.log.Warn("address watch interrupted: subscribing again", "err", err)
-		clock.Sleep(ctx, watchRetry)
+		clock.Sleep(ctx, resubscribeDelay)
 	}
 	return nil
 }
 
 var errSubscribe = errors.New("subscribing to address and link events")
 
-// watch distinguishes a new address from a renewed one.
-type watch struct {
+// watcher turns rtnetlink events into callbacks. The kernel sends the same event for a new address and for a
+// renewal, so the watcher tracks which addresses exist.
+type watcher struct {
 	m       *Manager
 	changed func(links bool)
-	addrs   map[addrKey]bool
+	known   map[addrKey]bool
 }
 
 type addrKey struct {
@@ -62,27 +64,27 @@ type addrKey struct {
 	prefix netip.Prefix
 }
 
-// run is one subscription, from its resync to its error.
-func (w *watch) run(ctx context.Context, buffer int) error {
+// runSubscription subscribes, resynchronizes, and handles events until an error occurs.
+func (w *watcher) runSubscription(ctx context.Context, buffer int) error {
 	f, err := subscribe(w.m.ns, buffer)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errSubscribe, err)
 	}
-	stop := context.AfterFunc(ctx, func() { f.Close() }) // ends the wait
+	stop := context.AfterFunc(ctx, func() { f.Close() }) // interrupts Read
 	defer func() {
 		if stop() {
 			f.Close()
 		}
 	}()
-	if err := w.load(); err != nil {
+	if err := w.loadKnown(); err != nil {
 		return err
 	}
 	w.changed(true)
-	buf := make([]byte, eventsMost)
+	buf := make([]byte, maxEventSize)
 	for err == nil {
 		var n int
 		if n, err = f.Read(buf); err == nil {
-			err = nl.EachMessage(buf[:n], w.event)
+			err = nl.EachMessage(buf[:n], w.handleEvent)
 		}
 	}
 	if ctx.Err() != nil {
@@ -91,11 +93,14 @@ func (w *watch) run(ctx context.Context, buffer int) error {
 	return fmt.Errorf("reading address and link events: %w", err)
 }
 
-// eventsMost is the greatest length of a datagram of events.
-const eventsMost = 64 << 10
+// maxEventSize is the maximum size of an event datagram, in bytes.
+const maxEventSize = 64 << 10
 
-// subscribe opens a socket that receives the events. It is read into one buffer, which the socket of package netlink
-// does not support.
+// subscribe opens a socket that receives address and link events.
+//
+// It returns a file, so that the caller can reuse one buffer. The library's Receive and AddrSubscribe
+// allocate 64 KiB for each event, and every renewal of every VIP causes an event. AddrSubscribe also hides
+// the ENOBUFS error that signals lost events.
 func subscribe(ns nl.Namespace, buffer int) (f *os.File, err error) {
 	err = ns.Do(func() error {
 		sock, err := rtnl.Subscribe(unix.NETLINK_ROUTE, unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR)
@@ -104,46 +109,46 @@ func subscribe(ns nl.Namespace, buffer int) (f *os.File, err error) {
 		}
 		defer sock.Close()
 		if err := sock.SetReceiveBufferSize(buffer, true); err != nil {
-			_ = sock.SetReceiveBufferSize(buffer, false) // without CAP_NET_ADMIN: up to the allowed size
+			_ = sock.SetReceiveBufferSize(buffer, false) // without CAP_NET_ADMIN, rmem_max applies
 		}
 		fd, err := unix.FcntlInt(uintptr(sock.GetFd()), unix.F_DUPFD_CLOEXEC, 0)
 		if err != nil {
 			return err
 		}
-		// refuses messages from other processes: netlink(7)
+		// Connecting to the kernel rejects messages from other processes (netlink(7)).
 		if err := unix.Connect(fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
 			return errors.Join(err, unix.Close(fd))
 		}
-		f = os.NewFile(uintptr(fd), "address and link events") // not blocking, like the original descriptor
+		f = os.NewFile(uintptr(fd), "address and link events") // non-blocking, like the original descriptor
 		return nil
 	})
 	return f, err
 }
 
-// load stores the present addresses as known. It runs after the subscription, so no change is missed in between.
-func (w *watch) load() error {
-	all, err := w.m.route.addresses()
+// loadKnown records the current addresses. It must run after subscribing, so that no change is missed.
+func (w *watcher) loadKnown() error {
+	all, err := w.m.rtnl.addresses()
 	if err != nil {
 		return err
 	}
-	w.addrs = map[addrKey]bool{}
+	w.known = map[addrKey]bool{}
 	for _, a := range all.all {
-		w.addrs[addrKey{a.index, a.prefix}] = true
+		w.known[addrKey{a.index, a.prefix}] = true
 	}
 	return nil
 }
 
-// event reports one message of the kernel if it may contain a change.
-func (w *watch) event(h nl.Header, data []byte) error {
+// handleEvent calls changed unless the event is only a renewal.
+func (w *watcher) handleEvent(h nl.Header, data []byte) error {
 	switch h.Kind {
 	case unix.RTM_NEWADDR, unix.RTM_DELADDR:
 		a, ok := parseAddr(data)
 		key, added := addrKey{a.index, a.prefix}, h.Kind == unix.RTM_NEWADDR
-		if !ok || added && w.addrs[key] { // a renewal
+		if !ok || added && w.known[key] { // a renewal
 			return nil
 		}
-		if delete(w.addrs, key); added {
-			w.addrs[key] = true
+		if delete(w.known, key); added {
+			w.known[key] = true
 		}
 		w.changed(false)
 	case unix.RTM_NEWLINK, unix.RTM_DELLINK:

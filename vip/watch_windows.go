@@ -14,14 +14,16 @@ import (
 	"hacluster/internal/clock"
 )
 
-// lookAgain is how often the tables are read without a notification. A notification is only a hint.
-const lookAgain = time.Second
+// pollInterval is how often Watch rereads the tables in case a notification was missed.
+const pollInterval = time.Second
 
-// Watch calls changed when an address was added or removed, or an interface has changed (links), until ctx ends; then
-// it returns nil. It begins with a call for both. changed is called from one goroutine and should not block. Renewals
-// are not reported. An error means that the subscription failed.
+// Watch calls changed whenever an address is added or removed, and with links set whenever an interface
+// changes. Renewals are not reported. It also calls changed(true) at the start. changed runs on the calling
+// goroutine and should not block.
+//
+// Watch returns nil when ctx is canceled, or an error if it cannot start.
 func (m *Manager) Watch(ctx context.Context, changed func(links bool)) error {
-	news, stop, err := subscribe()
+	wake, stop, err := subscribe()
 	if err != nil {
 		return err
 	}
@@ -31,13 +33,13 @@ func (m *Manager) Watch(ctx context.Context, changed func(links bool)) error {
 		return err
 	}
 	changed(true)
-	tick := time.NewTicker(lookAgain)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-news:
+		case <-wake:
 		case <-tick.C:
 		}
 		now, err := m.Snapshot()
@@ -45,15 +47,15 @@ func (m *Manager) Watch(ctx context.Context, changed func(links bool)) error {
 			m.log.Warn("watching addresses and interfaces", "err", err)
 			continue
 		}
-		if links, addrs := differ(last, now); links || addrs {
+		if links, addrs := diffSnapshots(last, now); links || addrs {
 			changed(links)
 		}
 		last = now
 	}
 }
 
-// differ reports what is not the same at two moments, lifetimes aside.
-func differ(last, now Snapshot) (links, addrs bool) {
+// diffSnapshots reports whether the interfaces and the addresses differ, ignoring lifetimes.
+func diffSnapshots(last, now Snapshot) (links, addrs bool) {
 	links = !maps.EqualFunc(last.links, now.links, func(a, b kernelLink) bool {
 		return a.name == b.name && a.flags == b.flags
 	})
@@ -63,46 +65,46 @@ func differ(last, now Snapshot) (links, addrs bool) {
 	return links, addrs
 }
 
-// listeners get a hint at each notification of Windows.
-var listeners struct {
+// subscribers holds the channels to wake on each notification from Windows.
+var subscribers struct {
 	sync.Mutex
 	all map[chan struct{}]bool
 }
 
-// notified is what Windows calls. It is made once, because a callback is never freed.
-var notified = sync.OnceValue(func() uintptr {
+// notifyCallback returns the callback for Windows. It is created once, because Go never frees callbacks.
+var notifyCallback = sync.OnceValue(func() uintptr {
 	return windows.NewCallback(func(_, _, _ uintptr) uintptr {
-		listeners.Lock()
-		defer listeners.Unlock()
-		for c := range listeners.all { // order-free
+		subscribers.Lock()
+		defer subscribers.Unlock()
+		for c := range subscribers.all { // order-free
 			clock.Wake(c)
 		}
 		return 0
 	})
 })
 
-// subscribe returns a channel that gets a hint when an address or an interface may have changed.
-func subscribe() (news chan struct{}, stop func(), err error) {
-	news = make(chan struct{}, 1)
+// subscribe returns a channel that receives a value when an address or an interface may have changed.
+func subscribe() (wake chan struct{}, stop func(), err error) {
+	wake = make(chan struct{}, 1)
 	var addresses, interfaces windows.Handle
-	if err := windows.NotifyUnicastIpAddressChange(windows.AF_UNSPEC, notified(), nil, false, &addresses); err != nil {
+	if err := windows.NotifyUnicastIpAddressChange(windows.AF_UNSPEC, notifyCallback(), nil, false, &addresses); err != nil {
 		return nil, nil, fmt.Errorf("asking for notifications about addresses: %w", err)
 	}
-	if err := windows.NotifyIpInterfaceChange(windows.AF_UNSPEC, notified(), nil, false, &interfaces); err != nil {
+	if err := windows.NotifyIpInterfaceChange(windows.AF_UNSPEC, notifyCallback(), nil, false, &interfaces); err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("asking for notifications about interfaces: %w", err),
 			windows.CancelMibChangeNotify2(addresses))
 	}
-	listeners.Lock()
-	defer listeners.Unlock()
-	if listeners.all == nil {
-		listeners.all = map[chan struct{}]bool{}
+	subscribers.Lock()
+	defer subscribers.Unlock()
+	if subscribers.all == nil {
+		subscribers.all = map[chan struct{}]bool{}
 	}
-	listeners.all[news] = true
-	return news, func() {
+	subscribers.all[wake] = true
+	return wake, func() {
 		windows.CancelMibChangeNotify2(addresses)
 		windows.CancelMibChangeNotify2(interfaces)
-		listeners.Lock()
-		defer listeners.Unlock()
-		delete(listeners.all, news)
+		subscribers.Lock()
+		defer subscribers.Unlock()
+		delete(subscribers.all, wake)
 	}, nil
 }

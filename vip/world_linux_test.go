@@ -8,25 +8,25 @@ import (
 	"hacluster/vip/viptest"
 )
 
-// world is that of viptest with a Manager on both nodes.
-type world struct {
+// fixture is a test network with a Manager on both nodes.
+type fixture struct {
 	*viptest.Network
 	v4, v6 Spec
 	m1, m2 *Manager
 }
 
-func newWorld(t *testing.T) *world {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	w := &world{Network: viptest.New(t), v4: Spec{Group: "web", Resource: "ip", Address: viptest.V4},
+	w := &fixture{Network: viptest.New(t), v4: Spec{Group: "web", Resource: "ip", Address: viptest.V4},
 		v6: Spec{Group: "web", Resource: "ip6", Address: viptest.V6}}
 	w.m1, w.m2 = w.open(w.N1), w.open(w.N2)
 	return w
 }
 
-func (w *world) both() []Spec { return []Spec{w.v4, w.v6} }
+func (w *fixture) specs() []Spec { return []Spec{w.v4, w.v6} }
 
-// open is a Manager in the namespace.
-func (w *world) open(ns string) *Manager {
+// open returns a Manager for the namespace.
+func (w *fixture) open(ns string) *Manager {
 	w.T.Helper()
 	var m *Manager
 	w.In(ns, func() (err error) {

@@ -10,11 +10,11 @@ import (
 	"hacluster/vip/internal/nl"
 )
 
-// goingOn is the states of connections in which this side still has data to send or to get acknowledged. In
-// fin-wait-2 everything was sent and acknowledged.
-const goingOn = resetStates &^ (1<<unix.BPF_TCP_FIN_WAIT2 | 1<<unix.BPF_TCP_SYN_SENT)
+// activeStates are the TCP states in which this side may still have data to send or to be acknowledged. In
+// FIN-WAIT-2 everything has been acknowledged.
+const activeStates = resetStates &^ (1<<unix.BPF_TCP_FIN_WAIT2 | 1<<unix.BPF_TCP_SYN_SENT)
 
-// Connections lists the open TCP connections of this node to an address.
+// Connections returns the open TCP connections whose local address is a.
 func (k *Table) Connections(a netip.Addr) ([]Conn, error) {
 	conns, err := k.connections(nl.Canonical(a))
 	if err != nil {
@@ -29,9 +29,9 @@ func (k *Table) connections(a netip.Addr) (all []Conn, err error) {
 		return nil, err
 	}
 	defer s.Close()
-	socks, err := s.listAll(a, goingOn)
-	for _, one := range socks {
-		all = append(all, one.conn())
+	socks, err := s.listByAddr(a, activeStates)
+	for _, sock := range socks {
+		all = append(all, sock.conn())
 	}
 	return all, err
 }

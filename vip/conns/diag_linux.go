@@ -21,8 +21,7 @@ const (
 	condLocal = 7
 	// attrFilter is INET_DIAG_REQ_BYTECODE.
 	attrFilter = 1
-	// idOffset and idLen give the position of the socket's identity in struct inet_diag_msg, and the part of it that the
-	// kernel expects back.
+	// idOffset and idLen locate struct inet_diag_sockid within struct inet_diag_msg.
 	idOffset, idLen = 4, 48
 )
 
@@ -30,33 +29,35 @@ const (
 type socket struct {
 	family byte
 	state  byte
-	id     [idLen]byte // ports, addresses, interface and cookie: the cookie is never used for another socket
+	id     [idLen]byte // ports, addresses, interface, and a cookie that is never reused
 }
 
-// diag is a socket to the kernel's socket monitoring.
-type diag struct {
+// diagSocket is a sock_diag(7) socket. vishvananda/netlink cannot replace it: the library has no kernel-side
+// address filter, and destroys only IPv4 sockets, one per request.
+type diagSocket struct {
 	*nl.Socket
-	end time.Time // after it a list or a reset ends with ErrResetTimeout
+	deadline time.Time // after this time, listing and resetting fail with ErrResetTimeout
 }
 
-func (k *Table) openDiag() (*diag, error) {
+func (k *Table) openDiag() (*diagSocket, error) {
 	s, err := k.ns.Open(unix.NETLINK_INET_DIAG)
 	if errors.Is(err, unix.EPROTONOSUPPORT) {
 		return nil, fmt.Errorf("%w: %w", ErrResetUnsupported, err)
 	}
-	return &diag{Socket: s, end: time.Now().Add(nl.ReplyTimeout)}, err
+	return &diagSocket{Socket: s, deadline: time.Now().Add(nl.ReplyTimeout)}, err
 }
 
-// listAll lists the connections of one local address in some states.
-func (s *diag) listAll(a netip.Addr, states uint32) (all []socket, err error) {
-	return s.listBy(localFilter(a), states)
+// listByAddr returns the sockets with local address a whose state is in the bit mask states.
+func (s *diagSocket) listByAddr(a netip.Addr, states uint32) (all []socket, err error) {
+	return s.listByFilter(localFilter(a), states)
 }
 
-// listBy is listAll with a filter for any local addresses. The kernel walks through its whole table of connections,
-// for all namespaces. That takes half a millisecond or more, because the table grows with the memory. So one request
-// covers both families, which only the old form of the request can do: a service that listens on all addresses of
-// both families has its IPv4 connections in IPv6 sockets.
-func (s *diag) listBy(filter []byte, states uint32) ([]socket, error) {
+// listByFilter returns the sockets that match a bytecode filter and whose state is in the bit mask states.
+//
+// Both families must be searched, because a dual-stack listener keeps its IPv4 connections in IPv6 sockets.
+// Each request scans the connection table of all namespaces, which takes 0.5 ms or more, so listByFilter uses
+// the legacy request, which covers both families at once.
+func (s *diagSocket) listByFilter(filter []byte, states uint32) ([]socket, error) {
 	body := make([]byte, 4+idLen, 4+idLen+8) // struct inet_diag_req
 	body = binary.NativeEndian.AppendUint32(body, states)
 	body = append(body, 0, 0, 0, 0)
@@ -65,7 +66,7 @@ func (s *diag) listBy(filter []byte, states uint32) ([]socket, error) {
 	body = append(body, filter...)
 	var found []socket
 	err := s.List(nl.AppendMessage(nil, tcpDiag, unix.NLM_F_DUMP, 0, body), func(data []byte) error {
-		if !time.Now().Before(s.end) {
+		if !time.Now().Before(s.deadline) {
 			return ErrResetTimeout
 		}
 		if len(data) >= idOffset+idLen {
@@ -74,7 +75,7 @@ func (s *diag) listBy(filter []byte, states uint32) ([]socket, error) {
 		return nil
 	})
 	switch {
-	case errors.Is(err, unix.ENOENT): // the kernel module for TCP is missing
+	case errors.Is(err, unix.ENOENT): // the tcp_diag module is missing
 		return nil, fmt.Errorf("%w: %w", ErrResetUnsupported, err)
 	case err != nil:
 		return nil, err
@@ -82,9 +83,8 @@ func (s *diag) listBy(filter []byte, states uint32) ([]socket, error) {
 	return found, nil
 }
 
-// destroy closes sockets and returns how many. A socket that has already closed is no error. The kernel works within
-// the system call and reports only failures.
-func (s *diag) destroy(socks []socket) (int, error) {
+// destroy closes sockets and returns how many it closed. A socket that is already closed is not an error.
+func (s *diagSocket) destroy(socks []socket) (int, error) {
 	var b []byte
 	for i, one := range socks {
 		b = nl.AppendMessage(b, sockDestroy, 0, uint32(i), diagRequest(one.family, ^uint32(0), one.id))
@@ -120,16 +120,16 @@ func (s *diag) destroy(socks []socket) (int, error) {
 	}
 }
 
-// diagRequest is struct inet_diag_req_v2.
+// diagRequest encodes struct inet_diag_req_v2.
 func diagRequest(family byte, states uint32, id [idLen]byte) []byte {
 	b := []byte{family, unix.IPPROTO_TCP, 0, 0}
 	b = binary.NativeEndian.AppendUint32(b, states)
 	return append(b, id[:]...)
 }
 
-// localFilter is a program of one step (struct inet_diag_bc_op and inet_diag_hostcond). For a socket with the address
-// it jumps to its end, which accepts; for any other behind its end, which rejects. An IPv4 address also matches its
-// IPv4-mapped IPv6 form.
+// localFilter returns bytecode that matches sockets with local address a, or its IPv4-mapped form. It is a
+// single instruction (struct inet_diag_bc_op and inet_diag_hostcond). A match jumps to the end of the
+// program, which accepts. A mismatch jumps past the end, which rejects.
 func localFilter(a netip.Addr) []byte {
 	family := byte(unix.AF_INET6)
 	if a.Is4() {

@@ -1,7 +1,3 @@
-// This file lets the kernel forward TCP connections between two nodes. After a planned move, open connections
-// finish on the old owner of the floating address, and new ones go to the new owner. See "Connections on two nodes"
-// in vip/DESIGN.md.
-
 package conns
 
 import (
@@ -9,26 +5,26 @@ import (
 	"time"
 )
 
-// MaxDrainTime is the longest time that connections may continue on a node that has given its address away.
+// MaxDrainTime is the maximum time that connections may continue on the old owner of a VIP.
 const MaxDrainTime = time.Hour
 
-// drainTableName is the name of the tables, one in family ip and one in ip6, that exist while connections are forwarded.
+// drainTableName names the ip and ip6 tables that exist while connections are forwarded.
 const drainTableName = "had-drain"
 
-// Drain is what the kernel does for an address whose connections are on two nodes.
+// Drain is the forwarding state of a VIP whose connections are split between two nodes after a switchover.
 type Drain struct {
 	Address netip.Addr
-	// the new owner, if this node gave the address away: new connections are forwarded to it; else invalid
+	// NewOwner is valid if this node handed the VIP over. New connections are forwarded to it.
 	NewOwner netip.Addr
-	// the old owner, if this node took the address: connections unknown here are forwarded to it; else invalid
+	// OldOwner is valid if this node took the VIP over. Packets of unknown connections are forwarded to it.
 	OldOwner  netip.Addr
-	Remaining time.Duration // until the kernel ends the longer of the two automatically
+	Remaining time.Duration // until the kernel stops forwarding in both directions
 }
 
-// MuteReason is why an address is muted.
+// MuteReason is a bit that records why a VIP is muted.
 type MuteReason uint8
 
 const (
-	MuteDraining     MuteReason = 1 << iota // it is here for its open connections only
-	MuteLeaseExpired                        // it waits for the next lease
+	MuteDraining     MuteReason = 1 << iota // the VIP remains only for its open connections
+	MuteLeaseExpired                        // the VIP remains until the node gets a new lease
 )

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// At the end of a lease the agent and the supervisor remove the same tables. What the other has removed is no error.
-func TestTwoMayRemoveTheTablesAtOnce(t *testing.T) {
+// When a lease expires, the agent and the supervisor delete the same tables. Both must succeed.
+func TestConcurrentTakeDown(t *testing.T) {
 	t.Parallel()
 	w := newWorldOfForward(t)
 	other := w.open(w.N1)

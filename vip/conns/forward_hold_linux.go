@@ -15,70 +15,72 @@ import (
 	"hacluster/vip"
 )
 
-// holdAt lists when a packet is forwarded again, in milliseconds after its arrival: the new owner drops it while its
-// gate is closed.
-var holdAt = []time.Duration{2, 4, 8, 14, 20, 28, 36, 48, 64, 96, 128, 256}
+// relaySchedule lists when a SYN is sent to the new owner, in milliseconds after its arrival. It is repeated
+// because the new owner drops it until its filter opens.
+var relaySchedule = []time.Duration{2, 4, 8, 14, 20, 28, 36, 48, 64, 96, 128, 256}
 
 const (
-	holdMost = 4096                 // packets held at once
-	holdTick = 2 * time.Millisecond // longest time between two checks
+	maxPendingSYNs    = 4096
+	relayPollInterval = 2 * time.Millisecond
 )
 
-// held is a packet that opens a connection, and how often it was forwarded.
-type held struct {
-	packet []byte
-	came   time.Time
-	times  int
+// pendingSYN is a captured SYN packet that is still being relayed.
+type pendingSYN struct {
+	packet  []byte
+	arrived time.Time
+	sends   int
 }
 
-// RelaySYNs receives the packets that open connections to an address, from right before DrainTo. The caller must
-// call run, which sends each packet to the new owner several times until ctx ends. Without it, packets that arrive
-// before the new owner has opened its gate would be lost, and the client would retry only after a second. This node
-// answers none of them, so only the owner with the open gate does. own lists the connections that this node has right
-// after DrainTo: the packets that opened those are not forwarded.
+// RelaySYNs starts capturing the SYN packets for a VIP. Call it just before DrainTo. It covers the gap in
+// which the filters of both nodes are closed: a SYN that is dropped then would cost the client a one-second
+// retransmission.
+//
+// The caller must call run, which sends each captured SYN to the new owner several times, and closes the
+// socket when ctx is canceled. own lists this node's connections right after DrainTo. Their SYNs were already
+// answered here and are not relayed.
 func (f *Forwarder) RelaySYNs(s vip.Spec, to vip.Peer) (run func(ctx context.Context, own []Conn) error,
 	err error) {
 	link, err := f.vips.Resolve(s)
 	if err != nil {
 		return nil, err
 	}
-	fd, err := f.holdSocket(s.Address.Addr(), link.Index)
+	fd, err := f.openSYNSocket(s.Address.Addr(), link.Index)
 	if err != nil {
 		return nil, fmt.Errorf("hearing what opens connections to %s: %w", s.Address.Addr(), err)
 	}
 	return func(ctx context.Context, own []Conn) error {
 		defer unix.Close(fd)
-		if err := hold(ctx, fd, own, holdTo(s.Address.Addr(), link.Index, to.MAC)); err != nil {
+		if err := relay(ctx, fd, own, linkLayerDest(s.Address.Addr(), link.Index, to.MAC)); err != nil {
 			return fmt.Errorf("holding what opens connections to %s: %w", s.Address.Addr(), err)
 		}
 		return nil
 	}, nil
 }
 
-func hold(ctx context.Context, fd int, own []Conn, dest *unix.SockaddrLinklayer) error {
+func relay(ctx context.Context, fd int, own []Conn, dest *unix.SockaddrLinklayer) error {
 	mine := map[string]bool{}
 	for _, k := range own {
 		mine[string(k.Key())] = true
 	}
-	var all []held
+	var all []pendingSYN
 	buf := make([]byte, 2048)
 	for ctx.Err() == nil {
 		n, _, err := unix.Recvfrom(fd, buf, 0)
 		switch {
 		//safeguard:hold-sends-own
-		case err == nil && len(all) < holdMost && sumTCP(buf[:n]) && !mine[opens(buf[:n])]:
-			all = append(all, held{packet: append([]byte(nil), buf[:n]...), came: time.Now()})
+		case err == nil && len(all) < maxPendingSYNs && fillTCPChecksum(buf[:n]) && !mine[connKeyOf(buf[:n])]:
+			all = append(all, pendingSYN{packet: append([]byte(nil), buf[:n]...), arrived: time.Now()})
 		case err != nil && !errors.Is(err, unix.EAGAIN) && !errors.Is(err, unix.EINTR):
 			return err
 		}
 		kept := all[:0]
 		for _, h := range all {
-			if time.Since(h.came) >= holdAt[h.times]*time.Millisecond {
+			if time.Since(h.arrived) >= relaySchedule[h.sends]*time.Millisecond {
 				_ = unix.Sendto(fd, h.packet, 0, dest) // an error costs only this try
-				h.times++
+				h.sends++
 			}
 			//safeguard:hold-once
-			if h.times < len(holdAt) {
+			if h.sends < len(relaySchedule) {
 				kept = append(kept, h)
 			}
 		}
@@ -87,13 +89,13 @@ func hold(ctx context.Context, fd int, own []Conn, dest *unix.SockaddrLinklayer)
 	return nil
 }
 
-func holdTo(a netip.Addr, index int, mac net.HardwareAddr) *unix.SockaddrLinklayer {
+func linkLayerDest(a netip.Addr, index int, mac net.HardwareAddr) *unix.SockaddrLinklayer {
 	to := &unix.SockaddrLinklayer{Protocol: etherType(a), Ifindex: index, Halen: 6}
 	copy(to.Addr[:], mac)
 	return to
 }
 
-// etherType is in network byte order.
+// etherType returns the EtherType of the address family, in network byte order.
 func etherType(a netip.Addr) uint16 {
 	kind := uint16(unix.ETH_P_IPV6)
 	if a.Is4() {
@@ -102,8 +104,8 @@ func etherType(a netip.Addr) uint16 {
 	return binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, kind))
 }
 
-// holdSocket receives the packets that open TCP connections to the address, without the link's header.
-func (f *Forwarder) holdSocket(a netip.Addr, index int) (fd int, err error) {
+// openSYNSocket opens a packet socket that receives the SYNs for an address, without link-layer headers.
+func (f *Forwarder) openSYNSocket(a netip.Addr, index int) (fd int, err error) {
 	err = f.vips.Namespace().Do(func() (err error) {
 		fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0) // receives nothing until it is bound
 		return err
@@ -111,8 +113,8 @@ func (f *Forwarder) holdSocket(a netip.Addr, index int) (fd int, err error) {
 	if err != nil {
 		return -1, err
 	}
-	filter := holdFilter(a)
-	timeout := unix.NsecToTimeval(int64(holdTick))
+	filter := synFilter(a)
+	timeout := unix.NsecToTimeval(int64(relayPollInterval))
 	err = errors.Join(unix.SetsockoptSockFprog(fd,
 		unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}),
 		unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &timeout),
@@ -126,8 +128,8 @@ func (f *Forwarder) holdSocket(a netip.Addr, index int) (fd int, err error) {
 	return fd, nil
 }
 
-// holdFilter accepts TCP to the address with SYN and without ACK.
-func holdFilter(a netip.Addr) []unix.SockFilter {
+// synFilter returns a BPF program that accepts TCP segments to the address with SYN set and ACK clear.
+func synFilter(a netip.Addr) []unix.SockFilter {
 	const load, byteAt, wordAt, jump = unix.BPF_LD | unix.BPF_ABS, unix.BPF_B, unix.BPF_W,
 		unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K
 	var f []unix.SockFilter
@@ -160,8 +162,8 @@ func holdFilter(a netip.Addr) []unix.SockFilter {
 	return f
 }
 
-// opens returns the connection that a packet opens, in the form of tcp.Conn.Key.
-func opens(p []byte) string {
+// connKeyOf returns the Conn.Key of a complete IPv4 or IPv6 TCP packet.
+func connKeyOf(p []byte) string {
 	if p[0]>>4 == 4 {
 		head := int(p[0]&15) * 4
 		return string(p[12:20]) + string(p[head:head+4])
@@ -169,9 +171,9 @@ func opens(p []byte) string {
 	return string(p[8:44])
 }
 
-// sumTCP fills in the checksum. A sender on the same machine leaves it to the hardware, which is not involved here.
-// It returns false for an incomplete packet.
-func sumTCP(p []byte) bool {
+// fillTCPChecksum recomputes the TCP checksum of an IP packet. A sender on the same host leaves it to
+// checksum offload, which a relayed packet bypasses. It returns false if the packet is truncated.
+func fillTCPChecksum(p []byte) bool {
 	if len(p) < 20 {
 		return false
 	}

@@ -19,33 +19,34 @@ import (
 	"hacluster/vip/internal/nl"
 )
 
-// Forwarder is what this node forwards to other nodes. It is safe for concurrent use.
+// Forwarder makes the kernel forward TCP packets between the old and the new owner of a VIP, so that open
+// connections survive a switchover. It is safe for concurrent use. See "Draining connections" in
+// vip/DESIGN.md.
 type Forwarder struct {
-	vips  *vip.Manager
-	gate  *filter.Filter
-	conns *Table
+	vips   *vip.Manager
+	filter *filter.Filter
+	conns  *Table
 
 	mu    sync.Mutex
 	rules filter.Conn
-	mute  *filter.Muter
-	muted map[netip.Addr]MuteReason // all that hold for it
+	muter *filter.Muter
+	muted map[netip.Addr]MuteReason // bit set of the current reasons
 }
 
-// NewForwarder prepares Forwards for the addresses of a Manager behind their gate. It opens no socket yet.
+// NewForwarder returns a Forwarder. It opens its sockets on first use.
 func NewForwarder(vips *vip.Manager, gate *filter.Filter, conns *Table) *Forwarder {
-	return &Forwarder{vips: vips, gate: gate, conns: conns, rules: filter.NewConn(vips.Namespace()),
-		mute: filter.NewMuter(vips.Namespace()), muted: map[netip.Addr]MuteReason{}}
+	return &Forwarder{vips: vips, filter: gate, conns: conns, rules: filter.NewConn(vips.Namespace()),
+		muter: filter.NewMuter(vips.Namespace()), muted: map[netip.Addr]MuteReason{}}
 }
 
-// Close frees the sockets. The kernel continues to forward.
+// Close closes the sockets, which unmutes all VIPs. The kernel continues to forward.
 func (f *Forwarder) Close() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return errors.Join(f.rules.Close(), f.mute.Close())
+	return errors.Join(f.rules.Close(), f.muter.Close())
 }
 
-// Supported is nil where the kernel can forward connections to a node that has given its address away. The kernel is
-// asked once.
+// Supported returns nil if the kernel can forward connections. The result is cached for the process.
 func (*Forwarder) Supported() error { return supported() }
 
 var supported = sync.OnceValue(func() error {
@@ -53,10 +54,10 @@ var supported = sync.OnceValue(func() error {
 	if err != nil {
 		return fmt.Errorf("asking for forwarding of connections: %w", err)
 	}
-	for _, l := range lanes {
+	for _, l := range drainTables {
 		t := c.AddTable(&nftables.Table{Family: l.table.Family, Name: fmt.Sprintf("had-check-%d", os.Getpid())})
-		ch := c.AddChain(filter.NewChain(t, "c", nftables.ChainHookPrerouting, priority).Chain)
-		c.AddRule(&nftables.Rule{Table: t, Chain: ch, Exprs: append(l.destination(), &expr.Dup{RegAddr: 1})})
+		ch := c.AddChain(filter.NewChain(t, "c", nftables.ChainHookPrerouting, chainPriority).Chain)
+		c.AddRule(&nftables.Rule{Table: t, Chain: ch, Exprs: append(l.loadDestination(), &expr.Dup{RegAddr: 1})})
 		c.DelTable(t)
 	}
 	if err := c.Flush(); err != nil {
@@ -65,72 +66,71 @@ var supported = sync.OnceValue(func() error {
 	return nil
 })
 
-// Ready sets up the tables that forward, still without elements. Existing elements stay.
+// Ready creates the forwarding tables ahead of a drain. Existing elements are kept.
 func (f *Forwarder) Ready() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if err := f.ready(); err != nil {
+	if err := f.ensureTables(); err != nil {
 		return fmt.Errorf("setting up the forwarding of connections: %w", err)
 	}
 	return nil
 }
 
-// Mute keeps an address behind a closed gate silent if somebody flushes the packet rules. That lasts until
-// Unmute for each reason, or the end of this process, and for the newest d at most. EndDrain unmutes for Draining.
-// It needs Linux 5.12.
-func (f *Forwarder) Mute(a netip.Addr, why MuteReason, d time.Duration) error {
+// Mute keeps a VIP unreachable even if the nftables ruleset, and with it the closed filter, is flushed. The
+// VIP stays muted until every reason is cleared, the process exits, or the d of the latest call elapses.
+// EndDrain clears MuteDraining. Mute requires Linux 5.12.
+func (f *Forwarder) Mute(a netip.Addr, reason MuteReason, d time.Duration) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.muted[nl.Canonical(a)] |= why
-	if err := f.mute.Add(nl.Canonical(a), d); err != nil {
+	f.muted[nl.Canonical(a)] |= reason
+	if err := f.muter.Add(nl.Canonical(a), d); err != nil {
 		return fmt.Errorf("protecting %s from a flush of the packet rules: %w", a, err)
 	}
 	return nil
 }
 
-// Unmute lets an address answer again, unless it is muted for another reason. It asks the kernel nothing where nothing
-// is muted.
-func (f *Forwarder) Unmute(a netip.Addr, why MuteReason) {
+// Unmute clears one reason, and unmutes the VIP if no other reason remains.
+func (f *Forwarder) Unmute(a netip.Addr, reason MuteReason) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.unmute(nl.Canonical(a), why)
+	f.unmute(nl.Canonical(a), reason)
 }
 
-func (f *Forwarder) unmute(a netip.Addr, why MuteReason) {
-	if f.muted[a] &^= why; f.muted[a] == 0 {
+func (f *Forwarder) unmute(a netip.Addr, reason MuteReason) {
+	if f.muted[a] &^= reason; f.muted[a] == 0 {
 		delete(f.muted, a)
-		f.mute.Remove(a)
+		f.muter.Remove(a)
 	}
 }
 
-func (f *Forwarder) ready() error {
-	if f.rules.Check(tables()) == nil {
+func (f *Forwarder) ensureTables() error {
+	if f.rules.Check(drainRuleset()) == nil {
 		return nil
 	}
-	return f.rules.SetUp(tables())
+	return f.rules.SetUp(drainRuleset())
 }
 
-func laneOf(a netip.Addr) lane {
+func drainTableFor(a netip.Addr) drainTable {
 	if a.Is4() {
-		return lanes[0]
+		return drainTables[0]
 	}
-	return lanes[1]
+	return drainTables[1]
 }
 
-// elementsOf lists the elements for an address in each of the sets.
+// elementsOf returns the elements that belong to the VIP a in each of the sets.
 func (f *Forwarder) elementsOf(a netip.Addr, sets []*nftables.Set) (map[*nftables.Set][]nftables.SetElement, error) {
-	l, found := laneOf(a), map[*nftables.Set][]nftables.SetElement{}
+	l, found := drainTableFor(a), map[*nftables.Set][]nftables.SetElement{}
 	for _, s := range sets {
 		elems, err := f.rules.Elements(s)
 		if err != nil {
 			return nil, err
 		}
 		at := uint32(0)
-		if s == l.mine || s == l.theirs {
-			at = l.size // after the source
+		if s == l.localConns || s == l.forwardedConns {
+			at = l.addrLen // connection keys start with the client's address
 		}
 		for _, e := range elems {
-			if bytes.Equal(e.Key[at:at+l.size], a.AsSlice()) {
+			if bytes.Equal(e.Key[at:at+l.addrLen], a.AsSlice()) {
 				found[s] = append(found[s], nftables.SetElement{Key: e.Key, Val: e.Val})
 			}
 		}
@@ -138,9 +138,10 @@ func (f *Forwarder) elementsOf(a netip.Addr, sets []*nftables.Set) (map[*nftable
 	return found, nil
 }
 
-// exchange removes the elements for an address from some sets and adds what add collects, in one transaction.
-// add gets the elements that were found. Those of the set mine are not removed.
-func (f *Forwarder) exchange(a netip.Addr, sets []*nftables.Set,
+// replaceElements deletes the elements of a VIP from the sets and applies add, in one transaction. add
+// receives the elements that existed. Those of localConns are only read, not deleted. The transaction is
+// retried if an element expires between reading and deleting it.
+func (f *Forwarder) replaceElements(a netip.Addr, sets []*nftables.Set,
 	add func(*nftables.Conn, map[*nftables.Set][]nftables.SetElement) error) error {
 	for try := 1; ; try++ {
 		remove, err := f.elementsOf(a, sets)
@@ -149,8 +150,8 @@ func (f *Forwarder) exchange(a netip.Addr, sets []*nftables.Set,
 		}
 		err = f.rules.Change(func(c *nftables.Conn) (err error) {
 			for _, s := range sets {
-				if e := remove[s]; s != laneOf(a).mine {
-					err = errors.Join(err, inParts(c.SetDeleteElements, s, e))
+				if e := remove[s]; s != drainTableFor(a).localConns {
+					err = errors.Join(err, changeInChunks(c.SetDeleteElements, s, e))
 				}
 			}
 			return errors.Join(err, add(c, remove))
@@ -161,15 +162,16 @@ func (f *Forwarder) exchange(a netip.Addr, sets []*nftables.Set,
 	}
 }
 
-// DrainTo gives an address away while its open connections continue. One transaction closes the gate for everything
-// but open TCP connections, and forwards new connections to the new owner. Both end automatically after d. The
-// address stays, and must get a lifetime that ends with the drain. self is this node on the link. DrainTo reads back
-// that the gate is closed.
+// DrainTo hands a VIP over to another node while its open connections continue on this node, self. One
+// transaction closes the filter for everything but open TCP connections, and forwards new connections to the
+// new owner. The kernel ends the drain after d. DrainTo verifies that the filter is closed.
+//
+// The VIP stays on the interface. The caller must give it a lifetime that ends with the drain.
 func (f *Forwarder) DrainTo(a netip.Addr, self, to vip.Peer, d time.Duration) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	a = nl.Canonical(a)
-	err := errors.Join(self.ValidateFor(a), to.ValidateFor(a), validate(d))
+	err := errors.Join(self.ValidateFor(a), to.ValidateFor(a), validateDrainTime(d))
 	if err == nil {
 		err = f.drainTo(a, self, to, d)
 	}
@@ -182,8 +184,7 @@ func (f *Forwarder) DrainTo(a netip.Addr, self, to vip.Peer, d time.Duration) er
 	return nil
 }
 
-// validate checks how long a drain is to last.
-func validate(d time.Duration) error {
+func validateDrainTime(d time.Duration) error {
 	if d < filter.MinTimeout || d > MaxDrainTime {
 		return fmt.Errorf("a drain of %v: want %v to %v", d, filter.MinTimeout, MaxDrainTime)
 	}
@@ -191,51 +192,53 @@ func validate(d time.Duration) error {
 }
 
 func (f *Forwarder) drainTo(a netip.Addr, self, to vip.Peer, d time.Duration) error {
-	if err := f.ready(); err != nil {
+	if err := f.ensureTables(); err != nil {
 		return err
 	}
-	_ = f.mute.SetUp() // now, while the gate is open; Mute tries again, and says why it cannot
-	l := laneOf(a)
-	sets := append(l.nodes(), l.theirs)
-	err := f.exchange(a, sets, func(c *nftables.Conn, had map[*nftables.Set][]nftables.SetElement) error {
+	_ = f.muter.SetUp() // do the slow part before the filter closes; Mute retries and reports errors
+	l := drainTableFor(a)
+	sets := append(l.peerSets(), l.forwardedConns)
+	err := f.replaceElements(a, sets, func(c *nftables.Conn, existing map[*nftables.Set][]nftables.SetElement) error {
 		//safeguard:drain-there-outlives
-		errs := []error{c.SetAddElements(l.there, pairs(a.AsSlice(), to.Address.AsSlice(), d)), l.hear(c, a, to, d),
+		errs := []error{c.SetAddElements(l.newOwner, mapEntry(a.AsSlice(), to.Address.AsSlice(), d)), l.queuePeerMAC(c, a, to, d),
 			//safeguard:drain-gate-unread 17 lines
 			filter.BeginDrain(c, a, d)}
-		// A node that gives back what it took a moment ago still gets packets for connections of the node it took it from.
+		// If this node only just took the VIP over, it still receives packets for the previous owner's
+		// connections. Keep forwarding them for the whole drain.
 		//safeguard:drain-back-ends-early
-		for _, s := range []*nftables.Set{l.back, l.from} {
-			for i := range had[s] {
-				had[s][i].Timeout = d
+		for _, s := range []*nftables.Set{l.oldOwner, l.peerMACs} {
+			for i := range existing[s] {
+				existing[s][i].Timeout = d
 			}
-			errs = append(errs, c.SetAddElements(s, had[s]))
+			errs = append(errs, c.SetAddElements(s, existing[s]))
 		}
 		if a.Is4() {
 			//safeguard:drain-asks-as-owner
-			errs = append(errs, c.SetAddElements(filter.ARPSenders, pairs(a.AsSlice(), self.Address.AsSlice(), d)))
+			errs = append(errs, c.SetAddElements(filter.ARPSenders, mapEntry(a.AsSlice(), self.Address.AsSlice(), d)))
 		}
 		return errors.Join(errs...)
 	})
 	if err != nil {
 		return err
 	}
-	return f.gate.CheckShut(a)
+	return f.filter.CheckShut(a)
 }
 
-// hear adds to the transaction that packets from a node are not forwarded to that node.
-func (l lane) hear(c *nftables.Conn, a netip.Addr, p vip.Peer, d time.Duration) error {
+// queuePeerMAC records a peer's MAC address, so that packets from the peer are not forwarded back to it.
+// Adding, deleting and adding again resets the timeout whether or not the element exists.
+func (l drainTable) queuePeerMAC(c *nftables.Conn, a netip.Addr, p vip.Peer, d time.Duration) error {
 	e := []nftables.SetElement{{Key: append(append(slices.Clone(a.AsSlice()), p.MAC...), 0, 0), Timeout: d}}
-	return errors.Join(c.SetAddElements(l.from, e), c.SetDeleteElements(l.from, e), c.SetAddElements(l.from, e))
+	return errors.Join(c.SetAddElements(l.peerMACs, e), c.SetDeleteElements(l.peerMACs, e), c.SetAddElements(l.peerMACs, e))
 }
 
-// TakeFrom prepares this node for an address that another node gives away with its connections. Until d has expired,
-// TCP packets for the address that belong to no connection known here are forwarded to the old owner. Call it before
-// the gate is opened and the address is announced.
+// TakeFrom prepares this node to take over a VIP that the old owner is draining. For the duration d, TCP
+// packets of unknown connections are forwarded to the old owner. Call it before opening the filter and
+// announcing the VIP.
 func (f *Forwarder) TakeFrom(a netip.Addr, old vip.Peer, d time.Duration) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	a = nl.Canonical(a)
-	err := errors.Join(old.ValidateFor(a), validate(d))
+	err := errors.Join(old.ValidateFor(a), validateDrainTime(d))
 	if err == nil {
 		err = f.takeFrom(a, old, d)
 	}
@@ -246,13 +249,13 @@ func (f *Forwarder) TakeFrom(a netip.Addr, old vip.Peer, d time.Duration) error 
 }
 
 func (f *Forwarder) takeFrom(a netip.Addr, old vip.Peer, d time.Duration) error {
-	if err := f.ready(); err != nil {
+	if err := f.ensureTables(); err != nil {
 		return err
 	}
-	l := laneOf(a)
+	l := drainTableFor(a)
 	//safeguard:drain-back-again
-	return f.exchange(a, []*nftables.Set{l.there, l.back, l.mine},
-		func(c *nftables.Conn, had map[*nftables.Set][]nftables.SetElement) error {
+	return f.replaceElements(a, []*nftables.Set{l.newOwner, l.oldOwner, l.localConns},
+		func(c *nftables.Conn, existing map[*nftables.Set][]nftables.SetElement) error {
 			// The connections are listed after the set: an element that has no connection now will not get one.
 			conns, err := f.conns.Connections(a)
 			if err != nil {
@@ -267,20 +270,21 @@ func (f *Forwarder) takeFrom(a netip.Addr, old vip.Peer, d time.Duration) error 
 				fresh = append(fresh, nftables.SetElement{Key: key, Timeout: 2 * MaxDrainTime})
 			}
 			var over []nftables.SetElement
-			for _, e := range had[l.mine] {
+			for _, e := range existing[l.localConns] {
 				if !have[string(e.Key)] {
 					over = append(over, nftables.SetElement{Key: e.Key})
 				}
 			}
-			return errors.Join(inParts(c.SetDeleteElements, l.mine, over), inParts(c.SetAddElements, l.mine, fresh),
-				l.hear(c, a, old, d),
+			return errors.Join(changeInChunks(c.SetDeleteElements, l.localConns, over), changeInChunks(c.SetAddElements, l.localConns, fresh),
+				l.queuePeerMAC(c, a, old, d),
 				//safeguard:drain-back-outlives
-				c.SetAddElements(l.back, pairs(a.AsSlice(), old.Address.AsSlice(), d)))
+				c.SetAddElements(l.oldOwner, mapEntry(a.AsSlice(), old.Address.AsSlice(), d)))
 		})
 }
 
-// inParts changes a set by a limited number of elements at a time, because one message can name only so many.
-func inParts(change func(*nftables.Set, []nftables.SetElement) error, s *nftables.Set, e []nftables.SetElement) error {
+// changeInChunks applies change to a few elements at a time, because a netlink attribute is limited to 64
+// KiB.
+func changeInChunks(change func(*nftables.Set, []nftables.SetElement) error, s *nftables.Set, e []nftables.SetElement) error {
 	for part := range slices.Chunk(e, 500) {
 		if err := change(s, part); err != nil {
 			return err
@@ -289,9 +293,8 @@ func inParts(change func(*nftables.Set, []nftables.SetElement) error, s *nftable
 	return nil
 }
 
-// EndDrain ends what DrainTo or TakeFrom began for the address. The gate stays as it is, but an address whose gate is
-// closed is now closed for open connections too. It is no error when there was nothing to end. The tables are removed
-// with the last address.
+// EndDrain undoes DrainTo or TakeFrom for a VIP, if either is in effect. A closed filter then blocks open
+// connections too. Ending the last drain deletes the forwarding tables.
 func (f *Forwarder) EndDrain(a netip.Addr) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -303,8 +306,9 @@ func (f *Forwarder) EndDrain(a netip.Addr) error {
 }
 
 func (f *Forwarder) endDrain(a netip.Addr) error {
-	// There may be a million connections. Without these sets nothing is forwarded, and the next drain drops old ones.
-	err := f.exchange(a, laneOf(a).nodes(), func(c *nftables.Conn, _ map[*nftables.Set][]nftables.SetElement) error {
+	// Clearing the peer sets stops all forwarding. The connection sets can hold a million elements, so they
+	// are left for the next drain to clean up.
+	err := f.replaceElements(a, drainTableFor(a).peerSets(), func(c *nftables.Conn, _ map[*nftables.Set][]nftables.SetElement) error {
 		return filter.EndDrain(c, a)
 	})
 	if err != nil && !errors.Is(err, filter.ErrMissing) {
@@ -314,25 +318,24 @@ func (f *Forwarder) endDrain(a netip.Addr) error {
 	if err != nil || len(left) > 0 {
 		return err
 	}
-	return f.rules.Drop(tables())
+	return f.rules.Drop(drainRuleset())
 }
 
-// TakeDown ends everything that DrainTo and TakeFrom began.
+// TakeDown stops all forwarding and unmutes all VIPs.
 func (f *Forwarder) TakeDown() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	_ = f.mute.Close() // the socket is gone in any case
+	_ = f.muter.Close() // the socket is closed even on error
 	if _, err := f.rules.Begin(); err != nil {
-		return nil // nothing can have been begun either
+		return nil // without nftables there is nothing to remove
 	}
-	if err := f.rules.Drop(tables()); err != nil {
+	if err := f.rules.Drop(drainRuleset()); err != nil {
 		return fmt.Errorf("ending the forwarding of connections: %w", err)
 	}
 	return nil
 }
 
-// Drains lists the addresses whose connections are on two nodes, as the kernel has them; it is empty where there is
-// no table.
+// Drains reads the active drains from the kernel, sorted by VIP. Missing tables are not an error.
 func (f *Forwarder) Drains() ([]Drain, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -345,9 +348,9 @@ func (f *Forwarder) Drains() ([]Drain, error) {
 
 func (f *Forwarder) drains() ([]Drain, error) {
 	var all []Drain
-	for _, l := range lanes {
+	for _, l := range drainTables {
 		by := map[netip.Addr]*Drain{}
-		for _, s := range []*nftables.Set{l.there, l.back} {
+		for _, s := range []*nftables.Set{l.newOwner, l.oldOwner} {
 			elems, err := f.rules.Elements(s)
 			if err != nil {
 				return nil, fmt.Errorf("asking which connections are forwarded: %w", err)
@@ -361,7 +364,7 @@ func (f *Forwarder) drains() ([]Drain, error) {
 				if by[a] == nil {
 					by[a] = &Drain{Address: a}
 				}
-				if by[a].Remaining = max(by[a].Remaining, e.Expires); s == l.there {
+				if by[a].Remaining = max(by[a].Remaining, e.Expires); s == l.newOwner {
 					by[a].NewOwner = node
 				} else {
 					by[a].OldOwner = node

@@ -22,8 +22,8 @@ import (
 	"hacluster/vip/viptest"
 )
 
-// drainWorld is two nodes that both run the service, and both VIPs on the first.
-type drainWorld struct {
+// drainFixture has two nodes that run the service. The first node owns both VIPs initially.
+type drainFixture struct {
 	*worldOfForward
 	m     [2]*nodeOfForward
 	ns    [2]string
@@ -34,21 +34,21 @@ type drainWorld struct {
 const (
 	servicePort = 8
 	bigAnswer   = 4 << 20
-	drainFor    = 20 * time.Second
+	drainTime   = 20 * time.Second
 )
 
-func newDrainWorld(t *testing.T) *drainWorld {
+func newDrainFixture(t *testing.T) *drainFixture {
 	t.Helper()
 	w := newWorldOfForward(t)
 	if err := w.m1.Supported(); err != nil {
 		t.Skip("needs a kernel that can duplicate packets:", err)
 	}
-	d := &drainWorld{worldOfForward: w, m: [2]*nodeOfForward{w.m1, w.m2}, ns: [2]string{w.N1, w.N2}}
+	d := &drainFixture{worldOfForward: w, m: [2]*nodeOfForward{w.m1, w.m2}, ns: [2]string{w.N1, w.N2}}
 	for i, m := range d.m {
 		viptest.Must(t, m.SetUp())
 		viptest.Must(t, m.Guard(w.Addrs()...))
 		d.peers[i] = map[netip.Addr]vip.Peer{}
-		for _, s := range w.both() {
+		for _, s := range w.specs() {
 			seen, err := m.Snapshot()
 			viptest.Must(t, err)
 			p, err := seen.Peer(s)
@@ -63,9 +63,9 @@ func newDrainWorld(t *testing.T) *drainWorld {
 			}
 			d.peers[i][s.Address.Addr()] = p
 		}
-		d.service(i)
+		d.startService(i)
 	}
-	for _, s := range w.both() {
+	for _, s := range w.specs() {
 		viptest.Must(t, d.m[0].Add(s, time.Hour))
 		viptest.Must(t, d.m[0].OpenUntil([]netip.Addr{s.Address.Addr()}, viptest.FromNow(time.Hour)))
 		viptest.Must(t, d.m[0].Announce(s))
@@ -73,8 +73,9 @@ func newDrainWorld(t *testing.T) *drainWorld {
 	return d
 }
 
-// service answers lines: "name" at once, "slow" after a second and a half, "big" with much at a measured pace.
-func (d *drainWorld) service(node int) {
+// startService starts a server that replies to each line with the node's name: to "name" immediately, to
+// "slow" after 1.5 s, and to "big" after a large, paced payload.
+func (d *drainFixture) startService(node int) {
 	d.T.Helper()
 	var ln net.Listener
 	d.In(d.ns[node], func() (err error) {
@@ -112,9 +113,9 @@ func (d *drainWorld) service(node int) {
 }
 
 // dial opens a connection from the client.
-func (d *drainWorld) dial(a netip.Addr) (net.Conn, error) { return d.dialFor(a, 5*time.Second) }
+func (d *drainFixture) dial(a netip.Addr) (net.Conn, error) { return d.dialTimeout(a, 5*time.Second) }
 
-func (d *drainWorld) dialFor(a netip.Addr, bound time.Duration) (net.Conn, error) {
+func (d *drainFixture) dialTimeout(a netip.Addr, bound time.Duration) (net.Conn, error) {
 	var c net.Conn
 	var err error
 	d.In(d.Client, func() error {
@@ -124,8 +125,8 @@ func (d *drainWorld) dialFor(a netip.Addr, bound time.Duration) (net.Conn, error
 	return c, err
 }
 
-// ask sends one line and returns which node answered.
-func askNode(c net.Conn, what string) (string, error) {
+// query sends one line and returns the name of the node that replied.
+func query(c net.Conn, what string) (string, error) {
 	if err := c.SetDeadline(time.Now().Add(15 * time.Second)); err != nil {
 		return "", err
 	}
@@ -141,21 +142,21 @@ func askNode(c net.Conn, what string) (string, error) {
 	return strings.TrimSpace(line), err
 }
 
-// requests are some of one kind.
+// requests collects the results of one kind of request.
 type requests struct {
 	kind    string
 	done    atomic.Int64
-	slow    atomic.Int64 // took over half a second although answered at once: a packet was lost
+	slow    atomic.Int64 // "name" requests that took over 500 ms, which indicates a lost packet
 	mu      sync.Mutex
 	failed  []string
 	workers sync.WaitGroup
 }
 
-func (d *drainWorld) one(l *requests, a netip.Addr) {
+func (d *drainFixture) runRequest(l *requests, a netip.Addr) {
 	began := time.Now()
 	c, err := d.dial(a)
 	if err == nil {
-		_, err = askNode(c, l.kind)
+		_, err = query(c, l.kind)
 		c.Close()
 	}
 	if l.done.Add(1); l.kind == "name" && time.Since(began) > 500*time.Millisecond {
@@ -168,8 +169,8 @@ func (d *drainWorld) one(l *requests, a netip.Addr) {
 	}
 }
 
-// start has requests begun at a pace until stop is closed.
-func (d *drainWorld) start(kind string, every time.Duration, stop chan struct{}) *requests {
+// startRequests starts requests at a fixed interval until stop is closed.
+func (d *drainFixture) startRequests(kind string, every time.Duration, stop chan struct{}) *requests {
 	l := &requests{kind: kind}
 	l.workers.Go(func() {
 		tick := time.NewTicker(every)
@@ -180,14 +181,14 @@ func (d *drainWorld) start(kind string, every time.Duration, stop chan struct{})
 				return
 			case <-tick.C:
 			}
-			l.workers.Go(func() { d.one(l, d.Addrs()[i%2]) })
+			l.workers.Go(func() { d.runRequest(l, d.Addrs()[i%2]) })
 		}
 	})
 	return l
 }
 
-// keep holds connections open and asks again and again, until stop is closed.
-func (d *drainWorld) keep(n int, stop chan struct{}) *requests {
+// startKeepAlive sends requests over n persistent connections until stop is closed.
+func (d *drainFixture) startKeepAlive(n int, stop chan struct{}) *requests {
 	l := &requests{kind: "keep"}
 	for i := range n {
 		l.workers.Go(func() {
@@ -199,7 +200,7 @@ func (d *drainWorld) keep(n int, stop chan struct{}) *requests {
 					return
 				case <-time.After(10 * time.Millisecond):
 				}
-				_, err = askNode(c, "name")
+				_, err = query(c, "name")
 				l.done.Add(1)
 			}
 			l.mu.Lock()
@@ -210,7 +211,7 @@ func (d *drainWorld) keep(n int, stop chan struct{}) *requests {
 	return l
 }
 
-func (l *requests) verdict(t *testing.T) {
+func (l *requests) check(t *testing.T) {
 	l.workers.Wait()
 	t.Logf("%-5s %5d requests, %d failed, %d slow", l.kind, l.done.Load(), len(l.failed), l.slow.Load())
 	if len(l.failed) > 0 {
@@ -221,17 +222,17 @@ func (l *requests) verdict(t *testing.T) {
 	}
 }
 
-// move is what the agents do for a planned move, without what they say to each other in between.
-func (d *drainWorld) move() {
+// switchOver makes the kernel changes that the two agents make in a switchover.
+func (d *drainFixture) switchOver() {
 	d.T.Helper()
 	from, to := d.owner, 1-d.owner
 	d.owner = to
-	for _, s := range d.both() {
+	for _, s := range d.specs() {
 		a := s.Address.Addr()
 		began := time.Now()
-		viptest.Must(d.T, d.m[from].DrainTo(a, d.peers[from][a], d.peers[to][a], drainFor))
+		viptest.Must(d.T, d.m[from].DrainTo(a, d.peers[from][a], d.peers[to][a], drainTime))
 		given := time.Now()
-		viptest.Must(d.T, d.m[to].TakeFrom(a, d.peers[from][a], drainFor))
+		viptest.Must(d.T, d.m[to].TakeFrom(a, d.peers[from][a], drainTime))
 		taken := time.Now()
 		viptest.Must(d.T, d.m[to].Add(s, time.Hour))
 		viptest.Must(d.T, d.m[to].OpenUntil([]netip.Addr{a}, viptest.FromNow(time.Hour)))
@@ -241,13 +242,13 @@ func (d *drainWorld) move() {
 	}
 }
 
-// finish waits until the node that gave the addresses away has no connections left, and cleans up on both.
-func (d *drainWorld) finish() {
+// finishDrain waits until the old owner has no connections left, then ends the drain on both nodes.
+func (d *drainFixture) finishDrain() {
 	d.T.Helper()
 	old := d.m[1-d.owner]
-	for _, s := range d.both() {
+	for _, s := range d.specs() {
 		a := s.Address.Addr()
-		testutil.EventuallyWithin(d.T, drainFor, "the connections of "+a.String()+" end", func() bool {
+		testutil.EventuallyWithin(d.T, drainTime, "the connections of "+a.String()+" end", func() bool {
 			conns, err := old.Connections(a)
 			viptest.Must(d.T, err)
 			return len(conns) == 0
@@ -258,9 +259,9 @@ func (d *drainWorld) finish() {
 	}
 }
 
-func TestConnectionsFinishWhereTheyBeganAndNewOnesGoToTheNewOwner(t *testing.T) {
+func TestDrainKeepsOldConnectionsAndMovesNewOnes(t *testing.T) {
 	t.Parallel()
-	d := newDrainWorld(t)
+	d := newDrainFixture(t)
 	a := d.Addrs()
 	var old []net.Conn
 	for _, a := range a {
@@ -268,32 +269,32 @@ func TestConnectionsFinishWhereTheyBeganAndNewOnesGoToTheNewOwner(t *testing.T) 
 		viptest.Must(t, err)
 		old = append(old, c)
 	}
-	for range 2 { // the second time back, with connections of both nodes
+	for range 2 { // the second switchover moves back while both nodes have connections
 		owner := d.owner
-		d.move()
+		d.switchOver()
 		for i, a := range a {
-			if got, err := askNode(old[i], "name"); err != nil || got != "node0" {
+			if got, err := query(old[i], "name"); err != nil || got != "node0" {
 				t.Errorf("%s: an open connection is answered by %q, %v", a, got, err)
 			}
 			c, err := d.dial(a)
 			viptest.Must(t, err)
 			defer c.Close()
-			if got, err := askNode(c, "name"); err != nil || got != fmt.Sprintf("node%d", 1-owner) {
+			if got, err := query(c, "name"); err != nil || got != fmt.Sprintf("node%d", 1-owner) {
 				t.Errorf("%s: a new connection after the move from node%d is answered by %q, %v", a, owner, got, err)
 			}
 			old = append(old, c)
 		}
 	}
-	// What was begun on the second node goes on as well.
+	// The connections that were opened on the second node continue too.
 	for i := 2; i < 4; i++ {
-		if got, err := askNode(old[i], "name"); err != nil || got != "node1" {
+		if got, err := query(old[i], "name"); err != nil || got != "node1" {
 			t.Errorf("a connection of the second node is answered by %q, %v", got, err)
 		}
 	}
 	for _, c := range old {
 		c.Close()
 	}
-	d.finish()
+	d.finishDrain()
 	for i, m := range d.m {
 		if left, err := m.Drains(); err != nil || len(left) != 0 {
 			t.Errorf("node%d still forwards %v, %v", i, left, err)
@@ -306,30 +307,30 @@ func TestConnectionsFinishWhereTheyBeganAndNewOnesGoToTheNewOwner(t *testing.T) 
 	}
 }
 
-func TestMovesUnderLoadLoseNothing(t *testing.T) {
+func TestSwitchoverUnderLoadLosesNoRequests(t *testing.T) {
 	t.Parallel()
-	d := newDrainWorld(t)
+	d := newDrainFixture(t)
 	stop := make(chan struct{})
-	loads := []*requests{d.start("name", 5*time.Millisecond, stop), d.start("slow", 50*time.Millisecond, stop),
-		d.start("big", 250*time.Millisecond, stop), d.keep(4, stop)}
+	loads := []*requests{d.startRequests("name", 5*time.Millisecond, stop), d.startRequests("slow", 50*time.Millisecond, stop),
+		d.startRequests("big", 250*time.Millisecond, stop), d.startKeepAlive(4, stop)}
 	for range 4 {
 		select {
-		case <-time.After(2 * time.Second): // less than some requests last: connections of several moves are open at once
+		case <-time.After(2 * time.Second): // connections from several switchovers overlap
 		case <-t.Context().Done():
 		}
-		d.move()
+		d.switchOver()
 	}
 	<-time.After(time.Second)
 	close(stop)
 	for _, l := range loads {
-		l.verdict(t)
+		l.check(t)
 	}
-	d.finish()
+	d.finishDrain()
 }
 
-func TestADrainedAddressIsSilentAndTakesNothingNew(t *testing.T) {
+func TestDrainingAddressIgnoresARPAndNewConnections(t *testing.T) {
 	t.Parallel()
-	d := newDrainWorld(t)
+	d := newDrainFixture(t)
 	var open []net.Conn
 	for _, a := range d.Addrs() {
 		c, err := d.dial(a)
@@ -337,18 +338,18 @@ func TestADrainedAddressIsSilentAndTakesNothingNew(t *testing.T) {
 		defer c.Close()
 		open = append(open, c)
 	}
-	// Given away to a node that does not take it.
-	for _, s := range d.both() {
+	// Drain to a node that never takes the VIPs over.
+	for _, s := range d.specs() {
 		a := s.Address.Addr()
 		viptest.Must(t, d.m[0].DrainTo(a, d.peers[0][a], d.peers[1][a], 3*time.Second))
 	}
 	for i, a := range d.Addrs() {
-		if got, err := askNode(open[i], "name"); err != nil || got != "node0" {
+		if got, err := query(open[i], "name"); err != nil || got != "node0" {
 			t.Errorf("%s: an open connection is answered by %q, %v", a, got, err)
 		}
 	}
 	for _, a := range d.Addrs() {
-		if c, err := d.dialFor(a, viptest.NoReplyTimeout); err == nil {
+		if c, err := d.dialTimeout(a, viptest.NoReplyTimeout); err == nil {
 			c.Close()
 			t.Errorf("%s: a new connection was answered", a)
 		}
@@ -359,7 +360,7 @@ func TestADrainedAddressIsSilentAndTakesNothingNew(t *testing.T) {
 				t.Errorf("the gate is open for %s", e.Address)
 			}
 		}
-		for _, s := range d.both() {
+		for _, s := range d.specs() {
 			if h, found, err := d.m[1].Conflict(t.Context(), s, 100*time.Millisecond); err != nil || found {
 				t.Errorf("%s is answered for by %v, %v", s, h, err)
 			}
@@ -374,7 +375,7 @@ func TestADrainedAddressIsSilentAndTakesNothingNew(t *testing.T) {
 		n[0].Remote.String() != open[0].LocalAddr().String() {
 		t.Errorf("connections %v, %v, want the one from %s", n, err, open[0].LocalAddr())
 	}
-	// The kernel ends it, whoever is alive.
+	// The kernel ends the drain without help from the agent.
 	testutil.EventuallyWithin(t, 5*time.Second, "the end of the drain", func() bool {
 		left, err := d.m[0].Drains()
 		viptest.Must(t, err)
@@ -389,18 +390,18 @@ func TestADrainedAddressIsSilentAndTakesNothingNew(t *testing.T) {
 	}
 }
 
-func TestAMutedAddressStaysSilentAfterAFlush(t *testing.T) {
+func TestMuteSurvivesRulesetFlush(t *testing.T) {
 	t.Parallel()
-	d := newDrainWorld(t)
-	for _, s := range d.both() {
+	d := newDrainFixture(t)
+	for _, s := range d.specs() {
 		a := s.Address.Addr()
 		viptest.Must(t, d.m[0].DrainTo(a, d.peers[0][a], d.peers[1][a], time.Minute))
 		viptest.Must(t, d.m[0].Mute(a, MuteDraining, time.Minute))
-		d.m[0].Unmute(a, MuteLeaseExpired) // another reason has ended
+		d.m[0].Unmute(a, MuteLeaseExpired) // clearing another reason must not unmute
 	}
 	testutil.Run(t, "ip", "netns", "exec", d.N1, "nft", "flush ruleset")
 	for _, muted := range []bool{true, false} {
-		for _, s := range d.both() {
+		for _, s := range d.specs() {
 			a, wait := s.Address.Addr(), 5*time.Second
 			if muted {
 				wait = 200 * time.Millisecond
@@ -410,7 +411,7 @@ func TestAMutedAddressStaysSilentAfterAFlush(t *testing.T) {
 			if _, found, err := d.m[1].Conflict(t.Context(), s, wait); err != nil || found == muted {
 				t.Errorf("%s is answered for: %v, muted: %v; %v", s, found, muted, err)
 			}
-			c, err := d.dialFor(a, wait)
+			c, err := d.dialTimeout(a, wait)
 			if err == nil {
 				c.Close()
 			}
@@ -424,9 +425,9 @@ func TestAMutedAddressStaysSilentAfterAFlush(t *testing.T) {
 	}
 }
 
-func TestWhatIsLeftOfADrainIsReset(t *testing.T) {
+func TestResetClosesDrainingConnections(t *testing.T) {
 	t.Parallel()
-	d := newDrainWorld(t)
+	d := newDrainFixture(t)
 	if err := d.m[0].ResetSupported(); err != nil {
 		t.Skip("needs CONFIG_INET_DIAG_DESTROY:", err)
 	}
@@ -437,9 +438,9 @@ func TestWhatIsLeftOfADrainIsReset(t *testing.T) {
 		defer c.Close()
 		old = append(old, c)
 	}
-	d.move()
+	d.switchOver()
 	for i, a := range d.Addrs() {
-		if got, err := askNode(old[i], "name"); err != nil || got != "node0" {
+		if got, err := query(old[i], "name"); err != nil || got != "node0" {
 			t.Fatalf("%s: %q, %v", a, got, err)
 		}
 		if n, err := d.m[0].Reset(a); err != nil || n != 1 {
@@ -452,36 +453,36 @@ func TestWhatIsLeftOfADrainIsReset(t *testing.T) {
 	}
 }
 
-func TestAConnectionOpenedBetweenTheGatesIsNotLost(t *testing.T) {
+func TestSYNIsRelayedWhileBothFiltersAreClosed(t *testing.T) {
 	t.Parallel()
-	d := newDrainWorld(t)
-	for _, s := range d.both() {
+	d := newDrainFixture(t)
+	for _, s := range d.specs() {
 		a := s.Address.Addr()
-		c, err := d.dial(a) // the client knows the neighbour
+		c, err := d.dial(a) // fills the client's neighbor cache
 		viptest.Must(t, err)
 		defer c.Close()
 		run, err := d.m[0].RelaySYNs(s, d.peers[1][a])
 		viptest.Must(t, err)
-		last, err := d.dial(a) // heard, and answered here: must not be sent on
+		last, err := d.dial(a) // captured but accepted here, so it must not be relayed
 		viptest.Must(t, err)
 		defer last.Close()
-		viptest.Must(t, d.m[0].DrainTo(a, d.peers[0][a], d.peers[1][a], drainFor))
+		viptest.Must(t, d.m[0].DrainTo(a, d.peers[0][a], d.peers[1][a], drainTime))
 		own, err := d.m[0].Connections(a)
 		viptest.Must(t, err)
 		ctx, end := context.WithCancel(t.Context())
 		over := make(chan error, 1)
 		go func() { over <- run(ctx, own) }()
-		viptest.Must(t, d.m[1].TakeFrom(a, d.peers[0][a], drainFor))
+		viptest.Must(t, d.m[1].TakeFrom(a, d.peers[0][a], drainTime))
 		viptest.Must(t, d.m[1].Add(s, time.Hour))
 		opened := make(chan error, 1)
 		began := time.Now()
 		time.AfterFunc(60*time.Millisecond, func() { opened <- d.m[1].OpenUntil([]netip.Addr{a}, viptest.FromNow(time.Hour)) })
-		between, err := d.dial(a) // nobody announces: it goes to the old owner
+		between, err := d.dial(a) // without an announcement, the SYN goes to the old owner
 		took := time.Since(began)
 		viptest.Must(t, <-opened)
 		viptest.Must(t, err)
 		defer between.Close()
-		if got, err := askNode(between, "name"); err != nil || got != "node1" {
+		if got, err := query(between, "name"); err != nil || got != "node1" {
 			t.Errorf("%s: %q, %v", a, got, err)
 		}
 		if took < 50*time.Millisecond || took > 500*time.Millisecond {
@@ -490,7 +491,7 @@ func TestAConnectionOpenedBetweenTheGatesIsNotLost(t *testing.T) {
 		t.Logf("%s: opened 60ms after the first packet, connected after %v", a, took)
 		viptest.Must(t, d.m[1].Announce(s))
 		for name, c := range map[string]net.Conn{"before": c, "last before": last} {
-			if got, err := askNode(c, "name"); err != nil || got != "node0" {
+			if got, err := query(c, "name"); err != nil || got != "node0" {
 				t.Errorf("%s: the connection %s it: %q, %v", a, name, got, err)
 			}
 		}

@@ -13,16 +13,16 @@ import (
 	"hacluster/vip/viptest"
 )
 
-// A busy server has more connections than fit into one message to the kernel, and an address may come back before they
-// have ended.
-func TestAnAddressWithManyConnectionsComesAndGoes(t *testing.T) {
+// A busy server has more connections than fit into one netlink message, and a VIP may move back while they
+// are open.
+func TestDrainWithManyConnections(t *testing.T) {
 	t.Parallel()
-	d := newDrainWorld(t)
-	d.move()
+	d := newDrainFixture(t)
+	d.switchOver()
 	const many = 10000
 	for _, a := range d.Addrs() {
-		l := laneOf(a)
-		for i, s := range []*nftables.Set{l.theirs, l.mine} {
+		l := drainTableFor(a)
+		for i, s := range []*nftables.Set{l.forwardedConns, l.localConns} {
 			var all []nftables.SetElement
 			for n := range uint32(many) {
 				key := slices.Concat(d.peers[0][a].Address.AsSlice(), a.AsSlice(), binary.BigEndian.AppendUint32(nil, n))
@@ -35,10 +35,10 @@ func TestAnAddressWithManyConnectionsComesAndGoes(t *testing.T) {
 	}
 	begun := time.Now()
 	for _, a := range d.Addrs() {
-		viptest.Must(t, d.m[1].DrainTo(a, d.peers[1][a], d.peers[0][a], drainFor))
-		viptest.Must(t, d.m[0].TakeFrom(a, d.peers[1][a], drainFor))
-		viptest.Must(t, d.m[0].DrainTo(a, d.peers[0][a], d.peers[1][a], drainFor))
-		viptest.Must(t, d.m[1].TakeFrom(a, d.peers[0][a], drainFor))
+		viptest.Must(t, d.m[1].DrainTo(a, d.peers[1][a], d.peers[0][a], drainTime))
+		viptest.Must(t, d.m[0].TakeFrom(a, d.peers[1][a], drainTime))
+		viptest.Must(t, d.m[0].DrainTo(a, d.peers[0][a], d.peers[1][a], drainTime))
+		viptest.Must(t, d.m[1].TakeFrom(a, d.peers[0][a], drainTime))
 	}
 	for _, m := range d.m {
 		for _, a := range []netip.Addr{d.v4.Address.Addr(), d.v6.Address.Addr()} {
@@ -51,17 +51,17 @@ func TestAnAddressWithManyConnectionsComesAndGoes(t *testing.T) {
 	t.Log("took", time.Since(begun))
 }
 
-// Each new connection is noted for as long as a drain may last. A busy server has more in that time than a set holds,
-// so one that has ended is forgotten sooner.
-func TestAConnectionThatHasEndedIsForgottenSoon(t *testing.T) {
+// Open connections are tracked for longer than any drain. Closed ones must expire sooner, or a busy server
+// would fill the set.
+func TestClosedConnectionExpiresSooner(t *testing.T) {
 	t.Parallel()
-	d := newDrainWorld(t)
-	d.move()
+	d := newDrainFixture(t)
+	d.switchOver()
 	for _, a := range d.Addrs() {
 		c, err := d.dial(a)
 		viptest.Must(t, err)
 		left := func() time.Duration {
-			noted, err := d.m[1].rules.Elements(laneOf(a).mine)
+			noted, err := d.m[1].rules.Elements(drainTableFor(a).localConns)
 			viptest.Must(t, err)
 			if len(noted) != 1 {
 				t.Fatalf("%s: %d connections are noted, want one", a, len(noted))
@@ -72,6 +72,6 @@ func TestAConnectionThatHasEndedIsForgottenSoon(t *testing.T) {
 			t.Errorf("%s: an open connection is forgotten in %v", a, got)
 		}
 		c.Close()
-		testutil.EventuallyWithin(t, 5*time.Second, "its end is noted", func() bool { return left() <= afterEnd })
+		testutil.EventuallyWithin(t, 5*time.Second, "its end is noted", func() bool { return left() <= closedConnTimeout })
 	}
 }

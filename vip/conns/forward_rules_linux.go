@@ -11,140 +11,140 @@ import (
 )
 
 const (
-	priority = -310    // before the gate, before connection tracking
-	setSize  = 1 << 20 // connections that one set can hold
-	// afterEnd is how long a connection is known after its client has closed it. The other side may still send.
-	afterEnd = 10 * time.Minute
+	chainPriority   = -310    // before the filter and connection tracking
+	maxTrackedConns = 1 << 20 // per set
+	// closedConnTimeout is how long a connection stays tracked after the client closes it. The server may
+	// still be sending.
+	closedConnTimeout = 10 * time.Minute
 )
 
-// lane is the sets and rules that forward the connections of one family. Its table exists only while an address is
-// drained.
-type lane struct {
-	table       *nftables.Table
-	there, back *nftables.Set // maps with timeouts: floating address to the node it is forwarded to
-	// floating address and hardware address of that node: packets from there are not sent back to it
-	from         *nftables.Set
-	mine, theirs *nftables.Set // connections whose first packet was seen here: kept, and forwarded
-	addresses    uint32        // offset of source and destination in the header
-	hops         uint32        // offset of the hop count
-	size         uint32        // of an address
+// drainTable describes the nftables table that forwards the connections of one address family. The table
+// exists only during a drain.
+type drainTable struct {
+	table              *nftables.Table
+	newOwner, oldOwner *nftables.Set // map a VIP to the peer that packets are forwarded to
+	// peerMACs holds pairs of VIP and peer MAC address. Packets from a peer are never forwarded back.
+	peerMACs                   *nftables.Set
+	localConns, forwardedConns *nftables.Set // connections whose SYN arrived at this node
+	sourceOffset               uint32        // in the IP header; the destination follows the source
+	hopLimitOffset             uint32        // in the IP header
+	addrLen                    uint32        // in bytes
 }
 
-var lanes = []lane{
-	newLane(nftables.TableFamilyIPv4, nftables.TypeIPAddr, 12, 8, 51),
-	newLane(nftables.TableFamilyIPv6, nftables.TypeIP6Addr, 8, 7, 61),
+var drainTables = []drainTable{
+	newDrainTable(nftables.TableFamilyIPv4, nftables.TypeIPAddr, 12, 8, 51),
+	newDrainTable(nftables.TableFamilyIPv6, nftables.TypeIP6Addr, 8, 7, 61),
 }
 
-func newLane(f nftables.TableFamily, key nftables.SetDatatype, addresses, hops, id uint32) lane {
+func newDrainTable(f nftables.TableFamily, key nftables.SetDatatype, sourceOffset, hopLimitOffset, id uint32) drainTable {
 	t := &nftables.Table{Family: f, Name: drainTableName}
 	conn := nftables.MustConcatSetType(key, key, nftables.TypeMark) // source, destination, both ports
-	seen := func(name string, id uint32) *nftables.Set {
+	connSet := func(name string, id uint32) *nftables.Set {
 		return &nftables.Set{Table: t, Name: name, KeyType: conn, Concatenation: true, HasTimeout: true, Dynamic: true,
-			Size: setSize, ID: id}
+			Size: maxTrackedConns, ID: id}
 	}
-	node := func(name string, id uint32) *nftables.Set {
+	peerMap := func(name string, id uint32) *nftables.Set {
 		return &nftables.Set{Table: t, Name: name, KeyType: key, DataType: key, IsMap: true, HasTimeout: true, ID: id}
 	}
-	return lane{table: t, there: node("there", id), back: node("back", id+1),
-		from: &nftables.Set{Table: t, Name: "from", KeyType: nftables.MustConcatSetType(key, nftables.TypeEtherAddr),
+	return drainTable{table: t, newOwner: peerMap("there", id), oldOwner: peerMap("back", id+1),
+		peerMACs: &nftables.Set{Table: t, Name: "from", KeyType: nftables.MustConcatSetType(key, nftables.TypeEtherAddr),
 			Concatenation: true, HasTimeout: true, ID: id + 2},
-		mine: seen("mine", id+3), theirs: seen("theirs", id+4), addresses: addresses, hops: hops, size: key.Bytes}
+		localConns: connSet("mine", id+3), forwardedConns: connSet("theirs", id+4), sourceOffset: sourceOffset, hopLimitOffset: hopLimitOffset, addrLen: key.Bytes}
 }
 
-func (l lane) sets() []*nftables.Set {
-	return []*nftables.Set{l.there, l.back, l.from, l.mine, l.theirs}
+func (l drainTable) sets() []*nftables.Set {
+	return []*nftables.Set{l.newOwner, l.oldOwner, l.peerMACs, l.localConns, l.forwardedConns}
 }
 
-// nodes lists the sets that name the other node of an address.
-func (l lane) nodes() []*nftables.Set {
-	all := []*nftables.Set{l.there, l.back, l.from}
+// peerSets returns the sets that are keyed by VIP rather than by connection.
+func (l drainTable) peerSets() []*nftables.Set {
+	all := []*nftables.Set{l.newOwner, l.oldOwner, l.peerMACs}
 	if l.table.Family == nftables.TableFamilyIPv4 {
 		all = append(all, filter.ARPSenders)
 	}
 	return all
 }
 
-// register is the first of the 4-byte registers from which keys of several parts are built.
-const register = 8
+// keyRegister is NFT_REG32_00, the first of the 4-byte registers in which concatenated keys are built.
+const keyRegister = 8
 
-// tuple loads the key of the packet's connection.
-func (l lane) tuple() []expr.Any {
+// loadConnKey loads the packet's addresses and ports, in the layout of Conn.Key.
+func (l drainTable) loadConnKey() []expr.Any {
 	return []expr.Any{
-		&expr.Payload{DestRegister: register, Base: expr.PayloadBaseNetworkHeader, Offset: l.addresses, Len: 2 * l.size},
-		&expr.Payload{DestRegister: register + 2*l.size/4, Base: expr.PayloadBaseTransportHeader, Offset: 0, Len: 4},
+		&expr.Payload{DestRegister: keyRegister, Base: expr.PayloadBaseNetworkHeader, Offset: l.sourceOffset, Len: 2 * l.addrLen},
+		&expr.Payload{DestRegister: keyRegister + 2*l.addrLen/4, Base: expr.PayloadBaseTransportHeader, Offset: 0, Len: 4},
 	}
 }
 
-func (l lane) destination() []expr.Any {
-	return filter.Load(expr.PayloadBaseNetworkHeader, l.addresses+l.size, l.size)
+func (l drainTable) loadDestination() []expr.Any {
+	return filter.Load(expr.PayloadBaseNetworkHeader, l.sourceOffset+l.addrLen, l.addrLen)
 }
 
-// to matches packets whose destination has an entry, and loads that entry.
-func (l lane) to(s *nftables.Set) []expr.Any {
-	return append(l.destination(), &expr.Lookup{SourceRegister: 1, DestRegister: 2, IsDestRegSet: true,
+// lookUpPeer matches packets whose destination is in the map s, and loads the peer for forwardToPeer.
+func (l drainTable) lookUpPeer(s *nftables.Set) []expr.Any {
+	return append(l.loadDestination(), &expr.Lookup{SourceRegister: 1, DestRegister: 2, IsDestRegSet: true,
 		SetName: s.Name, SetID: s.ID})
 }
 
-// known matches packets of connections in the set.
-func (l lane) known(s *nftables.Set) []expr.Any {
-	return append(l.tuple(), &expr.Lookup{SourceRegister: register, SetName: s.Name, SetID: s.ID})
+// isTracked matches packets whose connection is in the set.
+func (l drainTable) isTracked(s *nftables.Set) []expr.Any {
+	return append(l.loadConnKey(), &expr.Lookup{SourceRegister: keyRegister, SetName: s.Name, SetID: s.ID})
 }
 
-// note has the set know the packet's connection from now on, for the duration d.
-func (l lane) note(s *nftables.Set, d time.Duration) []expr.Any {
-	return append(l.tuple(), &expr.Dynset{SrcRegKey: register, SetName: s.Name, SetID: s.ID,
+// track adds the packet's connection to the set, or updates it, with timeout d.
+func (l drainTable) track(s *nftables.Set, d time.Duration) []expr.Any {
+	return append(l.loadConnKey(), &expr.Dynset{SrcRegKey: keyRegister, SetName: s.Name, SetID: s.ID,
 		Operation: unix.NFT_DYNSET_OP_UPDATE, Timeout: d})
 }
 
-// stranger matches packets that did not come from the node to which packets of their address are forwarded, and that
-// have hops left. The kernel decrements the hop count of duplicated packets but never checks it: without this rule a
-// packet that no node knows would circulate for ever.
-func (l lane) stranger() []expr.Any {
+// mayForward matches packets that did not come from the peer and have hops left. The kernel decrements the
+// hop limit of duplicated packets but never checks it, so a packet that neither node recognizes would
+// otherwise loop forever.
+func (l drainTable) mayForward() []expr.Any {
 	return []expr.Any{
-		&expr.Payload{DestRegister: register, Base: expr.PayloadBaseNetworkHeader,
-			Offset: l.addresses + l.size, Len: l.size},
-		&expr.Payload{DestRegister: register + l.size/4, Base: expr.PayloadBaseLLHeader, Offset: 6, Len: 6},
+		&expr.Payload{DestRegister: keyRegister, Base: expr.PayloadBaseNetworkHeader,
+			Offset: l.sourceOffset + l.addrLen, Len: l.addrLen},
+		&expr.Payload{DestRegister: keyRegister + l.addrLen/4, Base: expr.PayloadBaseLLHeader, Offset: 6, Len: 6},
 		//safeguard:drain-goes-round
-		&expr.Lookup{SourceRegister: register, SetName: l.from.Name, SetID: l.from.ID, Invert: true},
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: l.hops, Len: 1},
+		&expr.Lookup{SourceRegister: keyRegister, SetName: l.peerMACs.Name, SetID: l.peerMACs.ID, Invert: true},
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: l.hopLimitOffset, Len: 1},
 		&expr.Cmp{Op: expr.CmpOpGt, Register: 1, Data: []byte{1}},
 	}
 }
 
-// forward sends the packet unchanged to the node that to has loaded, and ends its processing here.
-var forward = append([]expr.Any{&expr.Dup{RegAddr: 2}}, filter.Drop...)
+// forwardToPeer sends a copy of the packet to the peer loaded by lookUpPeer and drops the original.
+var forwardToPeer = append([]expr.Any{&expr.Dup{RegAddr: 2}}, filter.Drop...)
 
-// closing matches a segment with the flag FIN or RST.
-var closing = filter.TCPFlags(0x05, expr.CmpOpNeq, 0)
+var finOrRST = filter.TCPFlags(0x05, expr.CmpOpNeq, 0)
 
-// chain returns the rules that forward: see "Connections on two nodes" in vip/DESIGN.md.
-func (l lane) chain() filter.Chain {
-	return filter.NewChain(l.table, "drain", nftables.ChainHookPrerouting, priority,
+// chain returns the forwarding rules. See "Draining connections" in vip/DESIGN.md.
+func (l drainTable) chain() filter.Chain {
+	return filter.NewChain(l.table, "drain", nftables.ChainHookPrerouting, chainPriority,
 		filter.Join(filter.Loopback, filter.Accept),
-		filter.Join(filter.TCP, l.to(l.there), filter.SYN, l.note(l.theirs, 2*MaxDrainTime)),
+		filter.Join(filter.TCP, l.lookUpPeer(l.newOwner), filter.SYN, l.track(l.forwardedConns, 2*MaxDrainTime)),
 		//safeguard:drain-openings-dropped
-		filter.Join(filter.TCP, filter.SYN, l.stranger(), l.to(l.there), forward),
-		filter.Join(filter.TCP, l.to(l.back), filter.SYN, l.note(l.mine, 2*MaxDrainTime)),
+		filter.Join(filter.TCP, filter.SYN, l.mayForward(), l.lookUpPeer(l.newOwner), forwardToPeer),
+		filter.Join(filter.TCP, l.lookUpPeer(l.oldOwner), filter.SYN, l.track(l.localConns, 2*MaxDrainTime)),
 		filter.Join(filter.TCP, filter.SYN, filter.Accept),
-		filter.Join(filter.TCP, closing, l.known(l.theirs), l.note(l.theirs, afterEnd)),
-		filter.Join(filter.TCP, closing, l.known(l.mine), l.note(l.mine, afterEnd)),
+		filter.Join(filter.TCP, finOrRST, l.isTracked(l.forwardedConns), l.track(l.forwardedConns, closedConnTimeout)),
+		filter.Join(filter.TCP, finOrRST, l.isTracked(l.localConns), l.track(l.localConns, closedConnTimeout)),
 		//safeguard:drain-theirs-dropped
-		filter.Join(filter.TCP, l.known(l.theirs), l.stranger(), l.to(l.there), forward),
-		filter.Join(filter.TCP, l.known(l.mine), filter.Accept),
+		filter.Join(filter.TCP, l.isTracked(l.forwardedConns), l.mayForward(), l.lookUpPeer(l.newOwner), forwardToPeer),
+		filter.Join(filter.TCP, l.isTracked(l.localConns), filter.Accept),
 		//safeguard:drain-strays-kept
-		filter.Join(filter.TCP, l.stranger(), l.to(l.back), forward),
+		filter.Join(filter.TCP, l.mayForward(), l.lookUpPeer(l.oldOwner), forwardToPeer),
 	)
 }
 
-// tables returns all tables for forwarding.
-func tables() (t filter.Tables) {
-	for _, l := range lanes {
-		t.Markers, t.Sets, t.Chains = append(t.Markers, l.theirs), append(t.Sets, l.sets()...), append(t.Chains, l.chain())
+// drainRuleset returns the forwarding tables of both address families.
+func drainRuleset() (t filter.Tables) {
+	for _, l := range drainTables {
+		t.Markers, t.Sets, t.Chains = append(t.Markers, l.forwardedConns), append(t.Sets, l.sets()...), append(t.Chains, l.chain())
 	}
 	return t
 }
 
-// pairs returns the elements of a map with a timeout.
-func pairs(key, value []byte, d time.Duration) []nftables.SetElement {
+// mapEntry returns a single map element with timeout d.
+func mapEntry(key, value []byte, d time.Duration) []nftables.SetElement {
 	return []nftables.SetElement{{Key: key, Val: value, Timeout: d}}
 }

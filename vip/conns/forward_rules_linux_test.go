@@ -16,78 +16,78 @@ import (
 	"hacluster/vip/viptest"
 )
 
-// A router may keep the old owner's hardware address for as long as it likes: what it sends there finds the new owner.
-func TestAClientThatDidNotHearOfTheMoveIsForwarded(t *testing.T) {
+// A router may keep the old owner's MAC address indefinitely. Its packets must still reach the new owner.
+func TestClientWithStaleARPEntryIsForwarded(t *testing.T) {
 	t.Parallel()
-	d := newDrainWorld(t)
-	d.settled()
-	for _, s := range d.both() {
+	d := newDrainFixture(t)
+	d.waitForLinkLocal()
+	for _, s := range d.specs() {
 		d.IP(d.Client, "neigh", "replace", s.Address.Addr().String(), "lladdr", d.MAC(d.N1), "dev", "eth0", "nud", "permanent")
 	}
-	// which would answer the new owner's question to the old one
+	// The client would send its ARP replies to the old owner, so the new owner needs a static entry.
 	for _, client := range []string{"198.18.0.3", "fd00:18::3"} {
 		d.IP(d.N2, "neigh", "replace", client, "lladdr", d.MAC(d.Client), "dev", "eth0", "nud", "permanent")
 	}
-	d.move()
+	d.switchOver()
 	for _, a := range d.Addrs() {
-		c, err := d.dialFor(a, 3*time.Second)
+		c, err := d.dialTimeout(a, 3*time.Second)
 		if err != nil {
 			t.Errorf("%s: %v", a, err)
 			continue
 		}
 		defer c.Close()
-		if got, err := askNode(c, "name"); err != nil || got != "node1" {
+		if got, err := query(c, "name"); err != nil || got != "node1" {
 			t.Errorf("%s: a new connection is answered by %q, %v", a, got, err)
 		}
 	}
 }
 
-// An address goes there, back, and there again, all within the time of the first drain. A client that keeps the
-// hardware address of the first node has a connection to the second one.
-func TestAConnectionSurvivesAnAddressThatGoesBackAndForth(t *testing.T) {
+// The VIP moves three times within the first drain. A client that keeps the first node's MAC address has a
+// connection to the second node.
+func TestConnectionSurvivesRepeatedSwitchovers(t *testing.T) {
 	t.Parallel()
-	d := newDrainWorld(t)
-	d.settled()
-	for _, s := range d.both() {
+	d := newDrainFixture(t)
+	d.waitForLinkLocal()
+	for _, s := range d.specs() {
 		d.IP(d.Client, "neigh", "replace", s.Address.Addr().String(), "lladdr", d.MAC(d.N1), "dev", "eth0", "nud", "permanent")
 	}
 	for _, client := range []string{"198.18.0.3", "fd00:18::3"} {
 		d.IP(d.N2, "neigh", "replace", client, "lladdr", d.MAC(d.Client), "dev", "eth0", "nud", "permanent")
 	}
-	d.move()
+	d.switchOver()
 	open := map[netip.Addr]net.Conn{}
 	for _, a := range d.Addrs() {
-		c, err := d.dialFor(a, 3*time.Second)
+		c, err := d.dialTimeout(a, 3*time.Second)
 		viptest.Must(t, err)
 		defer c.Close()
 		open[a] = c
 	}
 	for _, a := range d.Addrs() {
-		viptest.Must(t, d.m[1].DrainTo(a, d.peers[1][a], d.peers[0][a], drainFor))
+		viptest.Must(t, d.m[1].DrainTo(a, d.peers[1][a], d.peers[0][a], drainTime))
 		viptest.Must(t, d.m[0].TakeFrom(a, d.peers[1][a], time.Second))
-		viptest.Must(t, d.m[0].DrainTo(a, d.peers[0][a], d.peers[1][a], drainFor))
-		viptest.Must(t, d.m[1].TakeFrom(a, d.peers[0][a], drainFor))
+		viptest.Must(t, d.m[0].DrainTo(a, d.peers[0][a], d.peers[1][a], drainTime))
+		viptest.Must(t, d.m[1].TakeFrom(a, d.peers[0][a], drainTime))
 	}
-	<-time.After(1100 * time.Millisecond) // the time of the second drain has expired
+	<-time.After(1100 * time.Millisecond) // the second drain expires
 	for a, c := range open {
-		if got, err := askNode(c, "name"); err != nil || got != "node1" {
+		if got, err := query(c, "name"); err != nil || got != "node1" {
 			t.Errorf("%s: an open connection is answered by %q, %v", a, got, err)
 		}
 	}
 }
 
-// The kernel names the sender when it looks for a neighbour. With the floating address there the client would learn
-// that it is still on the old owner; that is not said, and its connection goes on all the same.
-func TestTheOldOwnerAsksForNeighboursUnderItsOwnName(t *testing.T) {
+// An ARP request with the VIP as sender would point the client's cache back at the old owner. The old owner
+// must still be able to resolve the client.
+func TestOldOwnerSendsARPFromOwnAddress(t *testing.T) {
 	t.Parallel()
-	d := newDrainWorld(t)
+	d := newDrainFixture(t)
 	a := d.v4.Address.Addr() // IPv6 has no counterpart
 	c, err := d.dial(a)
 	viptest.Must(t, err)
 	defer c.Close()
-	d.move()
+	d.switchOver()
 	d.IP(d.N1, "neigh", "flush", "dev", "eth0")
-	if got, err := askNode(c, "name"); err != nil || got != "node0" {
+	if got, err := query(c, "name"); err != nil || got != "node0" {
 		t.Errorf("an open connection is answered by %q, %v", got, err)
 	}
 	if got, want := d.CachedMAC(a), d.MAC(d.N2); got != want {
@@ -95,11 +95,11 @@ func TestTheOldOwnerAsksForNeighboursUnderItsOwnName(t *testing.T) {
 	}
 }
 
-// Whoever is alive: what a move began on the new owner ends in the kernel too.
-func TestForwardingBackEndsAutomatically(t *testing.T) {
+// The kernel stops forwarding without help from the agent.
+func TestForwardingToOldOwnerExpires(t *testing.T) {
 	t.Parallel()
-	d := newDrainWorld(t)
-	for _, s := range d.both() {
+	d := newDrainFixture(t)
+	for _, s := range d.specs() {
 		a := s.Address.Addr()
 		viptest.Must(t, d.m[1].TakeFrom(a, d.peers[0][a], time.Second))
 	}
@@ -115,16 +115,15 @@ func TestForwardingBackEndsAutomatically(t *testing.T) {
 	})
 }
 
-// The end of a drain closes the gate for connections that were open, before the kernel would.
-func TestTheEndOfADrainClosesTheGateForAll(t *testing.T) {
+func TestEndDrainBlocksOpenConnections(t *testing.T) {
 	t.Parallel()
-	d := newDrainWorld(t)
+	d := newDrainFixture(t)
 	for _, a := range d.Addrs() {
 		c, err := d.dial(a)
 		viptest.Must(t, err)
 		defer c.Close()
-		viptest.Must(t, d.m[0].DrainTo(a, d.peers[0][a], d.peers[1][a], drainFor))
-		if got, err := askNode(c, "name"); err != nil || got != "node0" {
+		viptest.Must(t, d.m[0].DrainTo(a, d.peers[0][a], d.peers[1][a], drainTime))
+		if got, err := query(c, "name"); err != nil || got != "node0" {
 			t.Errorf("%s: while it drains: %q, %v", a, got, err)
 		}
 		viptest.Must(t, d.m[0].EndDrain(a))
@@ -136,47 +135,47 @@ func TestTheEndOfADrainClosesTheGateForAll(t *testing.T) {
 	}
 }
 
-// The gate stands without the tables that forward: what opens a connection does not pass it.
-func TestTheGateOfADrainLetsNothingNewIn(t *testing.T) {
+// The filter blocks SYNs even if the forwarding tables are deleted.
+func TestFilterBlocksNewConnectionsDuringDrain(t *testing.T) {
 	t.Parallel()
-	d := newDrainWorld(t)
+	d := newDrainFixture(t)
 	for _, a := range d.Addrs() {
 		c, err := d.dial(a)
 		viptest.Must(t, err)
 		defer c.Close()
-		viptest.Must(t, d.m[0].DrainTo(a, d.peers[0][a], d.peers[1][a], drainFor))
+		viptest.Must(t, d.m[0].DrainTo(a, d.peers[0][a], d.peers[1][a], drainTime))
 		family := "ip6"
 		if a.Is4() {
 			family = "ip"
 		}
 		d.NFT(d.N1, "delete", "table", family, drainTableName)
-		if got, err := askNode(c, "name"); err != nil || got != "node0" {
+		if got, err := query(c, "name"); err != nil || got != "node0" {
 			t.Errorf("%s: an open connection is answered by %q, %v", a, got, err)
 		}
-		if c, err := d.dialFor(a, viptest.NoReplyTimeout); err == nil {
+		if c, err := d.dialTimeout(a, viptest.NoReplyTimeout); err == nil {
 			c.Close()
 			t.Errorf("%s: a new connection was answered", a)
 		}
 	}
 }
 
-// What no node knows is forwarded once and answered by a reset: the kernel does not look at the hops of what it
-// duplicates, so nothing else would keep such a packet from going round.
-func TestAPacketThatNobodyKnowsDoesNotGoRound(t *testing.T) {
+// A packet that neither node recognizes is forwarded only once. The kernel does not check the hop limit of
+// duplicated packets, so only the rules prevent a loop.
+func TestUnknownPacketDoesNotLoop(t *testing.T) {
 	t.Parallel()
-	d := newDrainWorld(t)
-	d.settled()
-	for _, a := range d.Addrs() { // the client knows the neighbour
+	d := newDrainFixture(t)
+	d.waitForLinkLocal()
+	for _, a := range d.Addrs() { // fill the client's neighbor cache
 		c, err := d.dial(a)
 		viptest.Must(t, err)
 		defer c.Close()
 	}
-	d.move()
-	d.move() // each node forwards to the other now
+	d.switchOver()
+	d.switchOver() // each node forwards to the other now
 	const strays = 50
 	for _, a := range d.Addrs() {
 		before := d.received(d.N1) + d.received(d.N2)
-		d.stray(a, strays)
+		d.sendStrayACKs(a, strays)
 		last := before
 		testutil.EventuallyWithin(t, 3*time.Second, "quiet", func() bool {
 			<-time.After(100 * time.Millisecond)
@@ -193,9 +192,9 @@ func TestAPacketThatNobodyKnowsDoesNotGoRound(t *testing.T) {
 	}
 }
 
-// settled waits until the nodes have link-local addresses that they may use: without one the kernel asks for no
-// neighbour of family IPv6 on behalf of what it forwards.
-func (d *drainWorld) settled() {
+// waitForLinkLocal waits until both nodes have usable link-local addresses. Without one, the kernel does not
+// resolve IPv6 neighbors for forwarded packets.
+func (d *drainFixture) waitForLinkLocal() {
 	d.T.Helper()
 	for _, ns := range d.ns {
 		testutil.EventuallyWithin(d.T, 10*time.Second, "the link-local address is usable", func() bool {
@@ -206,10 +205,10 @@ func (d *drainWorld) settled() {
 }
 
 // received counts the packets that have come in over eth0.
-func (d *drainWorld) received(ns string) int {
+func (d *drainFixture) received(ns string) int {
 	d.T.Helper()
 	n := -1
-	for _, line := range strings.Split(d.devices(ns), "\n") {
+	for _, line := range strings.Split(d.readNetDev(ns), "\n") {
 		if rest, ok := strings.CutPrefix(strings.TrimSpace(line), "eth0:"); ok {
 			var size int
 			if _, err := fmt.Sscan(rest, &size, &n); err != nil {
@@ -220,7 +219,7 @@ func (d *drainWorld) received(ns string) int {
 	return n
 }
 
-func (d *drainWorld) devices(ns string) (text string) {
+func (d *drainFixture) readNetDev(ns string) (text string) {
 	d.T.Helper()
 	d.In(ns, func() error {
 		b, err := os.ReadFile("/proc/thread-self/net/dev")
@@ -230,8 +229,8 @@ func (d *drainWorld) devices(ns string) (text string) {
 	return text
 }
 
-// stray sends acknowledgements of connections that were never opened.
-func (d *drainWorld) stray(a netip.Addr, n int) {
+// sendStrayACKs sends ACKs for connections that were never opened.
+func (d *drainFixture) sendStrayACKs(a netip.Addr, n int) {
 	d.T.Helper()
 	family, to := unix.AF_INET6, unix.Sockaddr(&unix.SockaddrInet6{Addr: a.As16()})
 	if a.Is4() {
@@ -247,7 +246,7 @@ func (d *drainWorld) stray(a netip.Addr, n int) {
 			b := make([]byte, 20)
 			binary.BigEndian.PutUint16(b[0:], uint16(2000+i))
 			binary.BigEndian.PutUint16(b[2:], servicePort)
-			b[12], b[13] = 5<<4, 0x10 // the checksum is wrong: nobody who is to forward looks at it
+			b[12], b[13] = 5<<4, 0x10 // forwarding ignores the invalid checksum
 			if err := unix.Sendto(fd, b, 0, to); err != nil {
 				return err
 			}

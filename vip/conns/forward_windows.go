@@ -10,10 +10,10 @@ import (
 	"hacluster/vip/internal/nl"
 )
 
-// Forwarder has no implementation on Windows yet; what needs an address returns an error.
+// Forwarder is a stub, because connections cannot be forwarded on Windows.
 type Forwarder struct{}
 
-// NewForwarder does nothing on Windows.
+// NewForwarder returns the stub.
 func NewForwarder(*vip.Manager, *filter.Filter, *Table) *Forwarder { return &Forwarder{} }
 
 // Close does nothing.
@@ -45,7 +45,7 @@ func (*Forwarder) EndDrain(netip.Addr) error { return nl.ErrWindows }
 // TakeDown does nothing.
 func (*Forwarder) TakeDown() error { return nil }
 
-// Drains returns none.
+// Drains returns nil.
 func (*Forwarder) Drains() ([]Drain, error) { return nil, nil }
 
 // RelaySYNs always fails on Windows.

@@ -25,7 +25,7 @@ func newWorldOfForward(t *testing.T) *worldOfForward {
 	return w
 }
 
-func (w *worldOfForward) both() []vip.Spec { return []vip.Spec{w.v4, w.v6} }
+func (w *worldOfForward) specs() []vip.Spec { return []vip.Spec{w.v4, w.v6} }
 
 // nodeOfForward is a node with what it needs for a planned move.
 type nodeOfForward struct {

@@ -13,8 +13,8 @@ import (
 	"hacluster/vip/viptest"
 )
 
-// listen4 accepts connections over a socket that knows IPv4 only.
-func (w *world) listen4(ns string, port uint16) {
+// listen4 accepts connections on an IPv4-only socket.
+func (w *fixture) listen4(ns string, port uint16) {
 	w.T.Helper()
 	var l net.Listener
 	w.In(ns, func() (err error) {
@@ -34,7 +34,7 @@ func (w *world) listen4(ns string, port uint16) {
 }
 
 // dial opens a connection from the client that is closed with the test.
-func (w *world) dial(to netip.AddrPort) net.Conn {
+func (w *fixture) dial(to netip.AddrPort) net.Conn {
 	w.T.Helper()
 	var c net.Conn
 	w.In(w.Client, func() (err error) {
@@ -45,35 +45,35 @@ func (w *world) dial(to netip.AddrPort) net.Conn {
 	return c
 }
 
-// broken waits for an idle connection to end, and tells when it did and how.
-func broken(c net.Conn) <-chan ending {
-	out := make(chan ending, 1)
+// watchClose reports when and how an idle connection is closed.
+func watchClose(c net.Conn) <-chan closeEvent {
+	out := make(chan closeEvent, 1)
 	go func() {
 		_, err := c.Read(make([]byte, 1))
-		out <- ending{time.Now(), err}
+		out <- closeEvent{time.Now(), err}
 	}()
 	return out
 }
 
-type ending struct {
+type closeEvent struct {
 	at  time.Time
 	err error
 }
 
-// S1 and the end of a hold: what waits on a connection of an address that leaves learns of it at once, nothing new
-// gets in meanwhile, and connections of other addresses and listeners stay.
-func TestReleaseResetsIdleConnectionsAtOnce(t *testing.T) {
+// Releasing a VIP resets its connections immediately and admits no new ones (S1). Listeners and the
+// connections of other addresses are not affected.
+func TestReleaseResetsIdleConnections(t *testing.T) {
 	t.Parallel()
-	w := newGated(t)
+	w := newGuardedFixture(t)
 	const port4 = 8
 	w.listen4(w.N1, port4)
 	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	v4, v6 := w.Addrs()[0], w.Addrs()[1]
 	other := w.dial(netip.AddrPortFrom(netip.MustParseAddr("198.18.0.1"), viptest.Port))
-	ends := map[string]<-chan ending{
-		"IPv4":             broken(w.dial(netip.AddrPortFrom(v4, port4))),
-		"IPv4 within IPv6": broken(w.dial(netip.AddrPortFrom(v4, viptest.Port))),
-		"IPv6":             broken(w.dial(netip.AddrPortFrom(v6, viptest.Port))),
+	ends := map[string]<-chan closeEvent{
+		"IPv4":             watchClose(w.dial(netip.AddrPortFrom(v4, port4))),
+		"IPv4 within IPv6": watchClose(w.dial(netip.AddrPortFrom(v4, viptest.Port))),
+		"IPv6":             watchClose(w.dial(netip.AddrPortFrom(v6, viptest.Port))),
 	}
 	begun := time.Now()
 	viptest.Must(t, w.m1.Shut(w.Addrs()...))
@@ -81,7 +81,7 @@ func TestReleaseResetsIdleConnectionsAtOnce(t *testing.T) {
 	defer stop()
 	newcomers := make(chan netip.Addr, 1000)
 	done := make(chan struct{})
-	go func() { // who comes after the gate was shut
+	go func() { // clients that connect after the filter has closed
 		defer close(done)
 		for ctx.Err() == nil {
 			for _, a := range w.Addrs() {
@@ -97,7 +97,7 @@ func TestReleaseResetsIdleConnectionsAtOnce(t *testing.T) {
 		viptest.Must(t, err)
 		total += n
 	}
-	for _, s := range w.both() {
+	for _, s := range w.specs() {
 		viptest.Must(t, w.m1.Remove(s))
 	}
 	took := time.Since(begun)
@@ -115,7 +115,7 @@ func TestReleaseResetsIdleConnectionsAtOnce(t *testing.T) {
 			t.Errorf("%s: the client still waits", name)
 		}
 	}
-	<-time.After(viptest.NoReplyTimeout) // in which newcomers go on trying
+	<-time.After(viptest.NoReplyTimeout) // new clients keep trying
 	stop()
 	<-done
 	close(newcomers)
@@ -132,12 +132,12 @@ func TestReleaseResetsIdleConnectionsAtOnce(t *testing.T) {
 	}
 }
 
-func TestThousandConnectionsAreResetInTime(t *testing.T) {
-	w := newGated(t) // not parallel: it is about time
+func TestResetThousandConnections(t *testing.T) {
+	w := newGuardedFixture(t) // not parallel: it is about time
 	const many = 1000
 	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	for _, a := range w.Addrs() {
-		var ends []<-chan ending
+		var ends []<-chan closeEvent
 		w.In(w.Client, func() error {
 			for range many {
 				c, err := net.DialTimeout("tcp", netip.AddrPortFrom(a, viptest.Port).String(), 5*time.Second)
@@ -145,7 +145,7 @@ func TestThousandConnectionsAreResetInTime(t *testing.T) {
 					return err
 				}
 				t.Cleanup(func() { c.Close() })
-				ends = append(ends, broken(c))
+				ends = append(ends, watchClose(c))
 			}
 			return nil
 		})
@@ -174,16 +174,16 @@ func TestThousandConnectionsAreResetInTime(t *testing.T) {
 	}
 }
 
-// Where time has expired nothing is ended any more: the connections may be those of a later hold.
-func TestResetDoesNothingWhenTimeHasExpired(t *testing.T) {
+// After the deadline no connection may be closed, because the node may have acquired the VIP again.
+func TestResetDoesNothingAfterDeadline(t *testing.T) {
 	t.Parallel()
-	w := newGated(t)
+	w := newGuardedFixture(t)
 	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	c := w.dial(netip.AddrPortFrom(w.Addrs()[0], viptest.Port))
 	s, err := w.m1.openDiag()
 	viptest.Must(t, err)
 	defer s.Close()
-	s.end = time.Now()
+	s.deadline = time.Now()
 	if n, err := s.reset(w.Addrs()[0]); n != 0 || !errors.Is(err, ErrResetTimeout) {
 		t.Errorf("reset when time has expired = %d, %v", n, err)
 	}
@@ -192,10 +192,10 @@ func TestResetDoesNothingWhenTimeHasExpired(t *testing.T) {
 	}
 }
 
-// A list that is not whole must not pass for one: its connections would be taken for ended.
-func TestAListOfSocketsThatIsLateOrFailsIsAnError(t *testing.T) {
+// With a partial list, the missing connections would be treated as closed.
+func TestIncompleteSocketListIsAnError(t *testing.T) {
 	t.Parallel()
-	w := newGated(t)
+	w := newGuardedFixture(t)
 	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	w.dial(netip.AddrPortFrom(w.Addrs()[0], viptest.Port))
 	sound := localFilter(w.Addrs()[0])
@@ -210,25 +210,25 @@ func TestAListOfSocketsThatIsLateOrFailsIsAnError(t *testing.T) {
 	} {
 		s, err := w.m1.openDiag()
 		viptest.Must(t, err)
-		s.end = time.Now().Add(c.left)
-		if all, err := s.listBy(c.filter, anySocket); !errors.Is(err, c.want) || (len(all) > 0) != (c.want == nil) {
+		s.deadline = time.Now().Add(c.left)
+		if all, err := s.listByFilter(c.filter, allConnStates); !errors.Is(err, c.want) || (len(all) > 0) != (c.want == nil) {
 			t.Errorf("%s: %d sockets, %v, want %v", name, len(all), err, c.want)
 		}
 		s.Close()
 	}
 }
 
-func TestResetSaysWhatIsMissing(t *testing.T) {
+func TestResetReportsMissingCapability(t *testing.T) {
 	t.Parallel()
-	w := newGated(t)
+	w := newGuardedFixture(t)
 	viptest.Must(t, w.m1.ResetSupported())
 	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	w.dial(netip.AddrPortFrom(w.Addrs()[0], viptest.Port))
 	s, err := w.m1.openDiag()
 	viptest.Must(t, err)
 	defer s.Close()
-	s.end = time.Now().Add(time.Minute)
-	w.In(w.N1, func() error { // on a thread that ends afterwards
+	s.deadline = time.Now().Add(time.Minute)
+	w.In(w.N1, func() error { // the thread is discarded, so it can drop its capabilities
 		header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 		var none [2]unix.CapUserData
 		if err := unix.Capset(&header, &none[0]); err != nil {
@@ -241,11 +241,11 @@ func TestResetSaysWhatIsMissing(t *testing.T) {
 	})
 }
 
-func TestResetIsNotWaitedForLongerThanItsLimit(t *testing.T) {
+func TestRunWithTimeout(t *testing.T) {
 	end := make(chan struct{})
 	defer close(end)
 	begun := time.Now()
-	_, err := inTime(resetLimit, func() (int, error) { <-end; return 0, nil })
+	_, err := runWithTimeout(resetTimeout, func() (int, error) { <-end; return 0, nil })
 	if took := time.Since(begun); !errors.Is(err, ErrResetTimeout) || took > time.Second {
 		t.Errorf("what does not end was waited for %v: %v", took, err)
 	}

@@ -1,5 +1,6 @@
-// Package conns handles the TCP connections of clients to floating addresses of this node. It lists them, resets them
-// when an address leaves, and sends tickles to the clients of a lost owner, so that they notice the loss.
+// Package conns handles the TCP connections of clients to VIPs. It lists them, resets them when a VIP is
+// released, forwards them between two nodes after a switchover, and sends tickle ACKs to the clients of a
+// failed owner.
 package conns
 
 import (
@@ -8,15 +9,15 @@ import (
 	"net/netip"
 )
 
-// ErrResetTimeout: the time for it expired before all connections of an address were reset.
+// ErrResetTimeout means that the deadline passed before all connections were listed or reset.
 var ErrResetTimeout = errors.New("not all connections were reset in time")
 
-// Conn is one TCP connection to a floating address, as this node has it.
+// Conn identifies a TCP connection. Local is the VIP's end and Remote is the client's.
 type Conn struct {
 	Local, Remote netip.AddrPort
 }
 
-// Key returns the addresses and ports as one string of bytes: both addresses, then both ports, the client's first.
+// Key returns the remote address, local address, remote port and local port, in network byte order.
 func (k Conn) Key() []byte {
 	b := append(k.Remote.Addr().AsSlice(), k.Local.Addr().AsSlice()...)
 	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(b, k.Remote.Port()), k.Local.Port())

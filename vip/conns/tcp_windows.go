@@ -7,32 +7,32 @@ import (
 	"hacluster/vip/internal/nl"
 )
 
-// ErrResetUnsupported: had resets no connections on Windows.
+// ErrResetUnsupported is always returned by Reset on Windows.
 var ErrResetUnsupported = errors.New("connections are not reset on Windows: clients of an address that leaves wait for their " +
 	"own timeouts")
 
-// Table has no implementation on Windows yet; what needs an address returns an error.
+// Table is a stub, because had does not manage connections on Windows.
 type Table struct{}
 
-// NewTable does nothing on Windows.
+// NewTable returns the stub.
 func NewTable(nl.Namespace) *Table { return &Table{} }
 
 // Connections always fails on Windows.
 func (*Table) Connections(netip.Addr) ([]Conn, error) { return nil, nl.ErrWindows }
 
-// ResetSupported returns nil: there is nothing that an administrator could change.
+// ResetSupported returns nil to avoid a warning that an administrator could not act on.
 func (*Table) ResetSupported() error { return nil }
 
 // Reset always fails on Windows.
 func (*Table) Reset(netip.Addr) (int, error) { return 0, ErrResetUnsupported }
 
-// Waiting lists none.
+// Waiting returns nil.
 func (*Table) Waiting([]netip.Addr) (map[netip.Addr][]Waiting, error) { return nil, nil }
 
 // Unknown always fails on Windows.
 func (*Table) Unknown(netip.Addr, []Conn) ([]Conn, error) { return nil, nl.ErrWindows }
 
-// Tickler has no implementation on Windows yet.
+// Tickler is a stub on Windows.
 type Tickler struct{}
 
 // Tickler always fails on Windows.

@@ -5,35 +5,35 @@ import (
 	"slices"
 )
 
-// MaxTickles bounds the connections of one address that are recorded in case its owner is lost. The newest are kept.
+// MaxTickles limits the connections per VIP that are recorded for tickle ACKs. The newest are kept.
 const MaxTickles = 4096
 
-// Waiting is a connection in which the other side may wait for this node.
+// Waiting is a connection whose client may be waiting for a response.
 type Waiting struct {
 	Conn
-	Cookie uint64 // of this one socket, never used again
+	Cookie uint64 // the kernel's unique ID of the socket
 }
 
-// AgeTracker finds the newest connections of an address, because the kernel does not report their age: it compares each
-// list with the one before. The zero value is ready.
+// AgeTracker finds the newest connections of a VIP by comparing successive lists, because the kernel does not
+// report the age of a connection. The zero value is ready to use.
 type AgeTracker struct {
-	look  uint64
-	since map[uint64]uint64 // cookie -> number of the list in which it first appeared
+	generation uint64
+	firstSeen  map[uint64]uint64 // maps a cookie to the generation in which it first appeared
 }
 
-// Newest returns at most MaxTickles of the connections found. The order is the same for the same connections.
+// Newest records the current connections and returns up to MaxTickles of the newest, in a stable order.
 func (a *AgeTracker) Newest(found []Waiting) []Conn {
-	a.look++
-	since := make(map[uint64]uint64, len(found))
+	a.generation++
+	firstSeen := make(map[uint64]uint64, len(found))
 	for _, w := range found {
-		if since[w.Cookie] = a.look; a.since[w.Cookie] != 0 {
-			since[w.Cookie] = a.since[w.Cookie]
+		if firstSeen[w.Cookie] = a.generation; a.firstSeen[w.Cookie] != 0 {
+			firstSeen[w.Cookie] = a.firstSeen[w.Cookie]
 		}
 	}
-	a.since = since
+	a.firstSeen = firstSeen
 	found = slices.Clone(found)
 	slices.SortFunc(found, func(x, y Waiting) int {
-		return cmp.Or(cmp.Compare(since[x.Cookie], since[y.Cookie]), cmp.Compare(x.Cookie, y.Cookie))
+		return cmp.Or(cmp.Compare(firstSeen[x.Cookie], firstSeen[y.Cookie]), cmp.Compare(x.Cookie, y.Cookie))
 	})
 	//safeguard:tickle-oldest
 	found = found[max(0, len(found)-MaxTickles):]

@@ -17,62 +17,62 @@ const (
 	condJump = 1
 	// cookieOffset is the position of the cookie in struct inet_diag_sockid.
 	cookieOffset = 40
-	// clientWaits is the states in which a client may wait for an answer, or for the rest of one. In close-wait the
-	// client has sent everything.
+	// waitingStates are the TCP states in which a client may be waiting for a response. In CLOSE-WAIT the
+	// client has only finished sending.
 	//safeguard:tickle-half-closed
-	clientWaits = 1<<unix.BPF_TCP_ESTABLISHED | 1<<unix.BPF_TCP_CLOSE_WAIT | 1<<unix.BPF_TCP_FIN_WAIT1
-	// anySocket is all states of a connection, including time-wait.
-	anySocket = ^uint32(1<<unix.BPF_TCP_LISTEN | 1<<unix.BPF_TCP_CLOSE)
+	waitingStates = 1<<unix.BPF_TCP_ESTABLISHED | 1<<unix.BPF_TCP_CLOSE_WAIT | 1<<unix.BPF_TCP_FIN_WAIT1
+	// allConnStates are all states of a connection, including TIME-WAIT.
+	allConnStates = ^uint32(1<<unix.BPF_TCP_LISTEN | 1<<unix.BPF_TCP_CLOSE)
 
 	//safeguard:tickle-resets
 	tcpACK = 0x10
 	tcpLen = 20
 )
 
-// Waiting lists the connections to addresses of this node in which the client may wait for this node. The kernel
-// walks through its connections once, however many addresses there are.
+// Waiting returns, for each local address, the connections whose clients may be waiting for a response. It
+// needs only one scan of the kernel's connection table.
 func (k *Table) Waiting(addrs []netip.Addr) (map[netip.Addr][]Waiting, error) {
 	s, err := k.openDiag()
 	if err != nil {
 		return nil, fmt.Errorf("listing connections: %w", err)
 	}
 	defer s.Close()
-	found, err := s.listBy(localsFilter(addrs), clientWaits)
+	found, err := s.listByFilter(anyLocalFilter(addrs), waitingStates)
 	if err != nil {
 		return nil, fmt.Errorf("listing connections: %w", err)
 	}
 	out := map[netip.Addr][]Waiting{}
-	for _, one := range found {
-		c := one.conn()
-		out[c.Local.Addr()] = append(out[c.Local.Addr()], Waiting{c, binary.NativeEndian.Uint64(one.id[cookieOffset:])})
+	for _, sock := range found {
+		c := sock.conn()
+		out[c.Local.Addr()] = append(out[c.Local.Addr()], Waiting{c, binary.NativeEndian.Uint64(sock.id[cookieOffset:])})
 	}
 	return out, nil
 }
 
-// Unknown returns those of the connections to an address of this node for which its kernel has no socket. A socket in
-// time-wait is from a time when the address was here before. Nobody waits on it, and it would answer in place of a
-// reset, so it is closed and its connection counts as unknown. Kernels that cannot close it keep it, and the
-// connection counts as known.
+// Unknown returns those of conns, all with local address a, for which this node has no socket.
+//
+// A TIME-WAIT socket is left over from when this node last held the VIP, and would suppress the reset that a
+// tickle ACK should provoke. Unknown closes such a socket and, if that succeeds, returns its connection too.
 func (k *Table) Unknown(a netip.Addr, conns []Conn) ([]Conn, error) {
 	s, err := k.openDiag()
 	if err != nil {
 		return nil, fmt.Errorf("listing the sockets of %s: %w", a, err)
 	}
 	defer s.Close()
-	socks, err := s.listAll(nl.Canonical(a), anySocket)
+	socks, err := s.listByAddr(nl.Canonical(a), allConnStates)
 	if err != nil {
 		return nil, fmt.Errorf("listing the sockets of %s: %w", a, err)
 	}
 	known := make(map[Conn]socket, len(socks))
-	for _, one := range socks {
-		known[one.conn()] = one
+	for _, sock := range socks {
+		known[sock.conn()] = sock
 	}
 	var out []Conn
 	for _, c := range conns {
-		one, ok := known[c]
+		sock, ok := known[c]
 		//safeguard:tickle-time-wait
-		if ok && one.state == unix.BPF_TCP_TIME_WAIT {
-			_, err := s.destroy([]socket{one})
+		if ok && sock.state == unix.BPF_TCP_TIME_WAIT {
+			_, err := s.destroy([]socket{sock})
 			ok = err != nil
 		}
 		if !ok {
@@ -82,42 +82,43 @@ func (k *Table) Unknown(a netip.Addr, conns []Conn) ([]Conn, error) {
 	return out, nil
 }
 
-// localsFilter is localFilter for any of several addresses: each condition but the last is followed by a jump to the
-// end, which accepts.
-func localsFilter(addrs []netip.Addr) []byte {
+// anyLocalFilter returns bytecode that matches sockets with any of the local addresses. Each condition but
+// the last is followed by a jump to the end of the program, which accepts.
+func anyLocalFilter(addrs []netip.Addr) []byte {
 	const jump = 4
 	var b []byte
 	for i := len(addrs) - 1; i >= 0; i-- {
-		one := localFilter(nl.Canonical(addrs[i]))
+		cond := localFilter(nl.Canonical(addrs[i]))
 		if len(b) > 0 {
-			binary.NativeEndian.PutUint16(one[2:], uint16(len(one)+jump)) // no match: to the next condition
-			one = append(one, condJump, jump)
+			binary.NativeEndian.PutUint16(cond[2:], uint16(len(cond)+jump)) // a mismatch skips to the next condition
+			cond = append(cond, condJump, jump)
 			//safeguard:tickle-one-address
-			one = binary.NativeEndian.AppendUint16(one, uint16(jump+len(b)))
+			cond = binary.NativeEndian.AppendUint16(cond, uint16(jump+len(b)))
 		}
-		b = append(one, b...)
+		b = append(cond, b...)
 	}
 	return b
 }
 
-// Tickler sends tickles from one address of this node. It receives nothing.
+// Tickler sends tickle ACKs from one local address.
 type Tickler struct {
 	fd    int
 	local netip.Addr
-	// control message for IPv6: the kernel checks for each packet that the address is here, as it does for IPv4
-	from []byte
+	// pktInfo is an IPV6_PKTINFO control message. It makes the kernel check for each packet that the source
+	// address is still local, as it always does for IPv4.
+	pktInfo []byte
 }
 
-// Tickler opens a socket that sends tickles from an address, which must be on this node.
+// Tickler opens a socket that sends tickle ACKs from a, which must be an address of this node.
 func (k *Table) Tickler(a netip.Addr) (*Tickler, error) {
 	t := &Tickler{local: nl.Canonical(a)}
-	var at unix.Sockaddr
+	var bindAddr unix.Sockaddr
 	family := unix.AF_INET6
 	if t.local.Is4() {
-		family, at = unix.AF_INET, &unix.SockaddrInet4{Addr: t.local.As4()}
+		family, bindAddr = unix.AF_INET, &unix.SockaddrInet4{Addr: t.local.As4()}
 	} else {
-		at = &unix.SockaddrInet6{Addr: t.local.As16()}
-		t.from = unix.PktInfo6(&unix.Inet6Pktinfo{Addr: t.local.As16()})
+		bindAddr = &unix.SockaddrInet6{Addr: t.local.As16()}
+		t.pktInfo = unix.PktInfo6(&unix.Inet6Pktinfo{Addr: t.local.As16()})
 	}
 	err := k.ns.Do(func() (err error) {
 		t.fd, err = unix.Socket(family, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.IPPROTO_TCP)
@@ -128,11 +129,11 @@ func (k *Table) Tickler(a netip.Addr) (*Tickler, error) {
 	}
 	// Without a filter the socket would receive a copy of every segment for the address. With IPPROTO_RAW it would
 	// receive nothing, but then the kernel would send from any address.
-	deaf := []unix.SockFilter{{Code: unix.BPF_RET | unix.BPF_K, K: 0}}
-	err = unix.SetsockoptSockFprog(t.fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: 1, Filter: &deaf[0]})
+	dropAll := []unix.SockFilter{{Code: unix.BPF_RET | unix.BPF_K, K: 0}}
+	err = unix.SetsockoptSockFprog(t.fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: 1, Filter: &dropAll[0]})
 	//safeguard:tickle-from-anywhere 3 lines
 	if err == nil {
-		err = unix.Bind(t.fd, at)
+		err = unix.Bind(t.fd, bindAddr)
 	}
 	if err != nil {
 		if errors.Is(err, unix.EADDRNOTAVAIL) {
@@ -146,10 +147,11 @@ func (k *Table) Tickler(a netip.Addr) (*Tickler, error) {
 // Close closes the socket.
 func (t *Tickler) Close() error { return unix.Close(t.fd) }
 
-// Send sends one tickle to each client and returns how many were sent; the error is the first one. A tickle is a bare
-// acknowledgement with wrong numbers. The client's kernel answers it with the numbers of its connection (RFC 9293
-// 3.10.7.4). This node's kernel has no such connection and resets it. Nothing is sent once the address has left this
-// node: for IPv4 the kernel finds no route then.
+// Send sends a tickle ACK to each client, and returns the number sent and the first error.
+//
+// A tickle ACK has invalid sequence numbers, so the client replies with the correct ones (RFC 9293 3.10.7.4).
+// This node has no such connection and responds with a valid reset. Once the VIP is removed, the kernel
+// refuses to send.
 func (t *Tickler) Send(conns []Conn) (sent int, first error) {
 	for _, c := range conns {
 		var to unix.Sockaddr
@@ -161,7 +163,7 @@ func (t *Tickler) Send(conns []Conn) (sent int, first error) {
 		if c.Local.Addr() != t.local || c.Remote.Addr().Is4() != t.local.Is4() {
 			return sent, fmt.Errorf("connection %s to %s is not of %s", c.Remote, c.Local, t.local)
 		}
-		_, err := unix.SendmsgN(t.fd, tickleSegment(c), t.from, to, unix.MSG_DONTWAIT)
+		_, err := unix.SendmsgN(t.fd, tickleSegment(c), t.pktInfo, to, unix.MSG_DONTWAIT)
 		switch {
 		case err == nil:
 			sent++
@@ -172,8 +174,7 @@ func (t *Tickler) Send(conns []Conn) (sent int, first error) {
 	return sent, first
 }
 
-// tickleSegment is a TCP segment of the connection that carries nothing but ACK, with both numbers zero. The kernel
-// adds the IP header.
+// tickleSegment returns a bare TCP ACK with zero sequence numbers. The kernel adds the IP header.
 func tickleSegment(c Conn) []byte {
 	local, remote := c.Local.Addr().AsSlice(), c.Remote.Addr().AsSlice()
 	b := binary.BigEndian.AppendUint16(nil, c.Local.Port())

@@ -22,8 +22,8 @@ import (
 	"hacluster/vip/viptest"
 )
 
-// onesTotal is the ones' complement sum of RFC 1071, written here anew.
-func onesTotal(parts ...[]byte) uint16 {
+// onesComplementSum implements RFC 1071 independently of the code under test.
+func onesComplementSum(parts ...[]byte) uint16 {
 	all := bytes.Join(parts, nil)
 	if len(all)%2 == 1 {
 		all = append(all, 0)
@@ -40,7 +40,7 @@ func onesTotal(parts ...[]byte) uint16 {
 
 // The segments were computed by another program. The fields are at the offsets of RFC 9293 3.1, the pseudo headers
 // those of 3.1 there and of RFC 8200 8.1.
-func TestATickleIsASegmentWithNothingButACK(t *testing.T) {
+func TestTickleSegmentIsBareACK(t *testing.T) {
 	for _, v := range []struct{ local, remote, segment string }{
 		{"192.0.2.10:443", "198.51.100.7:51234", "01bbc822000000000000000050100400f5b10000"},
 		{"[2001:db8::10]:443", "[2001:db8:ffff::7]:51234", "01bbc822000000000000000050100400866e0000"},
@@ -58,7 +58,7 @@ func TestATickleIsASegmentWithNothingButACK(t *testing.T) {
 		}
 		return b
 	}
-	for i := range 4000 { // also sums that fold twice
+	for i := range 4000 { // enough to include sums that carry twice
 		n := []int{4, 16}[i%2]
 		at := func() netip.AddrPort {
 			a, _ := netip.AddrFromSlice(next(n))
@@ -66,7 +66,7 @@ func TestATickleIsASegmentWithNothingButACK(t *testing.T) {
 		}
 		c := Conn{Local: at(), Remote: at()}
 		tcp := tickleSegment(c)
-		if len(tcp) != 20 || onesTotal(c.Local.Addr().AsSlice(), c.Remote.Addr().AsSlice(),
+		if len(tcp) != 20 || onesComplementSum(c.Local.Addr().AsSlice(), c.Remote.Addr().AsSlice(),
 			[]byte{0, 6, 0, 20}, tcp) != 0xffff {
 			t.Fatalf("%+v: the checksum or the length is wrong: %x", c, tcp)
 		}
@@ -77,8 +77,8 @@ func TestATickleIsASegmentWithNothingButACK(t *testing.T) {
 	}
 }
 
-func TestTheNewestConnectionsAreKept(t *testing.T) {
-	conn := func(i int) Waiting { // cookies fall: they do not tell the age
+func TestAgeTrackerKeepsNewest(t *testing.T) {
+	conn := func(i int) Waiting { // descending cookies, so that they do not reveal the age
 		return Waiting{Conn{Local: netip.MustParseAddrPort("198.18.0.100:80"),
 			Remote: netip.AddrPortFrom(netip.MustParseAddr("198.18.0.3"), uint16(i))}, uint64(100000 - i)}
 	}
@@ -101,13 +101,13 @@ func TestTheNewestConnectionsAreKept(t *testing.T) {
 	if again := a.Newest(found); !slices.Equal(got, again) {
 		t.Error("the same connections give another list")
 	}
-	if few := a.Newest(found[:3]); len(few) != 3 || len(a.since) != 3 {
-		t.Errorf("%d connections, %d remembered", len(few), len(a.since))
+	if few := a.Newest(found[:3]); len(few) != 3 || len(a.firstSeen) != 3 {
+		t.Errorf("%d connections, %d remembered", len(few), len(a.firstSeen))
 	}
 }
 
-// hoard accepts connections on all addresses of a namespace and does nothing with them.
-func (w *world) hoard(ns, network string, port uint16) {
+// acceptAndIdle accepts connections on all addresses of a namespace and keeps them open.
+func (w *fixture) acceptAndIdle(ns, network string, port uint16) {
 	w.T.Helper()
 	var l net.Listener
 	w.In(ns, func() (err error) {
@@ -137,22 +137,22 @@ func (w *world) hoard(ns, network string, port uint16) {
 	}()
 }
 
-// The case that tickles are for: the owner vanishes without a word, and the client of the new one waits on what it
-// had open.
-func TestAClientOfALostOwnerNoticesWithinASecond(t *testing.T) {
-	for _, listener := range []bool{true, false} { // a hot standby has one that fits, a cold one has not
+// The owner disappears without closing its connections. Tickle ACKs from the new owner must unblock the
+// clients.
+func TestTickleResetsClientsOfFailedOwner(t *testing.T) {
+	for _, listener := range []bool{true, false} { // a hot standby has a listener, a cold standby does not
 		t.Run(fmt.Sprintf("listener %v", listener), func(t *testing.T) { lostOwner(t, listener) })
 	}
 }
 
 func lostOwner(t *testing.T, listener bool) {
 	t.Parallel()
-	w := newWorld(t)
-	for _, s := range w.both() {
+	w := newFixture(t)
+	for _, s := range w.specs() {
 		viptest.Must(t, w.m1.Add(s, time.Minute))
 	}
-	w.hoard(w.N1, "tcp4", 8)
-	w.hoard(w.N1, "tcp", viptest.Port)
+	w.acceptAndIdle(w.N1, "tcp4", 8)
+	w.acceptAndIdle(w.N1, "tcp", viptest.Port)
 	v4, v6 := w.Addrs()[0], w.Addrs()[1]
 	kinds := []netip.AddrPort{netip.AddrPortFrom(v4, 8), netip.AddrPortFrom(v4, viptest.Port),
 		netip.AddrPortFrom(v6, viptest.Port)}
@@ -160,18 +160,18 @@ func lostOwner(t *testing.T, listener bool) {
 	for _, to := range kinds {
 		tickled, left = append(tickled, w.dial(to)), append(left, w.dial(to))
 	}
-	w.dial(netip.AddrPortFrom(netip.MustParseAddr("198.18.0.1"), viptest.Port)) // of another address: nobody's business
+	w.dial(netip.AddrPortFrom(netip.MustParseAddr("198.18.0.1"), viptest.Port)) // not to a VIP, so it must not be listed
 	known, err := w.m1.Waiting(w.Addrs())
 	viptest.Must(t, err)
 	if len(known[v4]) != 4 || len(known[v6]) != 2 || len(known) != 2 {
 		t.Fatalf("listed %v", known)
 	}
 	w.IP(w.Switch, "link", "set", "p1", "down") // no FIN, no RST
-	var ends, hang []<-chan ending
+	var ends, hang []<-chan closeEvent
 	for i := range kinds {
-		ends, hang = append(ends, broken(tickled[i])), append(hang, broken(left[i]))
+		ends, hang = append(ends, watchClose(tickled[i])), append(hang, watchClose(left[i]))
 	}
-	for _, s := range w.both() {
+	for _, s := range w.specs() {
 		viptest.Must(t, w.m2.Add(s, time.Minute))
 		viptest.Must(t, w.m2.Announce(s))
 	}
@@ -214,7 +214,7 @@ func lostOwner(t *testing.T, listener bool) {
 			t.Errorf("%s: the client still waits", kinds[i])
 		}
 	}
-	for i, end := range hang { // by now three seconds without a tickle
+	for i, end := range hang { // the control group got no tickle ACK
 		select {
 		case e := <-end:
 			t.Errorf("%s: a client that was not tickled noticed %v: this test shows nothing", kinds[i], e.err)
@@ -226,11 +226,11 @@ func lostOwner(t *testing.T, listener bool) {
 	}
 }
 
-// What lives on this node is known, so that it is left out; and even a tickle does not end it.
-func TestSocketsOfThisNodeAreKnownAndOutliveATickle(t *testing.T) {
+// Unknown excludes connections that exist on this node, and a tickle ACK does not harm them.
+func TestLocalConnectionsSurviveTickle(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	for _, s := range w.both() {
+	w := newFixture(t)
+	for _, s := range w.specs() {
 		viptest.Must(t, w.m1.Add(s, time.Minute))
 	}
 	w.Serve(w.N1)
@@ -268,7 +268,7 @@ func TestSocketsOfThisNodeAreKnownAndOutliveATickle(t *testing.T) {
 }
 
 // dialFrom opens a connection from the client's port.
-func (w *world) dialFrom(port int, to netip.AddrPort) net.Conn {
+func (w *fixture) dialFrom(port int, to netip.AddrPort) net.Conn {
 	w.T.Helper()
 	var c net.Conn
 	w.In(w.Client, func() (err error) {
@@ -280,15 +280,14 @@ func (w *world) dialFrom(port int, to netip.AddrPort) net.Conn {
 	return c
 }
 
-// A node that had the address a minute ago has kept what it closed itself in time-wait, and the kernel of a client
-// that goes through its ports, as one of a reverse proxy does, has taken one of these for a connection to the owner
-// that is lost now.
-func TestAFormerTurnDoesNotAnswerForALostOwner(t *testing.T) {
+// A node that recently held the VIP still has sockets in TIME-WAIT. A client that cycles through its ports,
+// such as a reverse proxy, has reused one of them for a connection to the owner that has now failed.
+func TestStaleTimeWaitSocketDoesNotBlockTickle(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	w.hoard(w.N2, "tcp", viptest.Port)
+	w := newFixture(t)
+	w.acceptAndIdle(w.N2, "tcp", viptest.Port)
 	for i, a := range w.Addrs() {
-		spec := w.both()[i]
+		spec := w.specs()[i]
 		to := netip.AddrPortFrom(a, viptest.Port)
 		viptest.Must(t, w.m1.Add(spec, time.Minute))
 		var l net.Listener
@@ -314,7 +313,7 @@ func TestAFormerTurnDoesNotAnswerForALostOwner(t *testing.T) {
 		viptest.Must(t, w.m1.Remove(spec))
 		viptest.Must(t, w.m2.Add(spec, time.Minute))
 		viptest.Must(t, w.m2.Announce(spec))
-		waits := broken(w.dialFrom(40001+i, to))
+		waits := watchClose(w.dialFrom(40001+i, to))
 		w.IP(w.Switch, "link", "set", "p2", "down")
 		viptest.Must(t, w.m1.Add(spec, time.Minute))
 		viptest.Must(t, w.m1.Announce(spec))
@@ -347,12 +346,12 @@ func TestAFormerTurnDoesNotAnswerForALostOwner(t *testing.T) {
 	}
 }
 
-// A client that has said all it had to say may wait for the answer all the same.
-func TestAClientThatHasSaidAllStillWaits(t *testing.T) {
+// A client that has finished sending may still be waiting for the response.
+func TestWaitingIncludesHalfClosedConnections(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	viptest.Must(t, w.m1.Add(w.v4, time.Minute))
-	w.hoard(w.N1, "tcp4", 8)
+	w.acceptAndIdle(w.N1, "tcp4", 8)
 	a := w.Addrs()[0]
 	c := w.dial(netip.AddrPortFrom(a, 8))
 	viptest.Must(t, c.(*net.TCPConn).CloseWrite())
@@ -367,10 +366,10 @@ func TestAClientThatHasSaidAllStillWaits(t *testing.T) {
 	}
 }
 
-// S1: the kernel itself sends nothing from an address that is not here, or behind a gate that is shut.
-func TestNoTickleLeavesFromAnAddressThatIsNotHeld(t *testing.T) {
+// The kernel sends no tickle ACK from a VIP that was removed or whose filter is closed (S1).
+func TestTickleRequiresHeldAddress(t *testing.T) {
 	t.Parallel()
-	w := newGated(t)
+	w := newGuardedFixture(t)
 	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	conns, ticklers := map[netip.Addr][]Conn{}, map[netip.Addr]*Tickler{}
 	for _, a := range w.Addrs() {
@@ -398,7 +397,7 @@ func TestNoTickleLeavesFromAnAddressThatIsNotHeld(t *testing.T) {
 	}
 	testutil.EventuallyWithin(t, 2*time.Second, "both are seen on the wire", func() bool { return seen.Load() >= 2 })
 	viptest.Must(t, w.m1.Shut(w.Addrs()...))
-	settled := func() int64 { // the capture has nothing left to read
+	settled := func() int64 { // waits until the capture is idle
 		last := seen.Load()
 		for {
 			<-time.After(150 * time.Millisecond)
@@ -416,7 +415,7 @@ func TestNoTickleLeavesFromAnAddressThatIsNotHeld(t *testing.T) {
 		t.Errorf("%d packets left from behind a shut gate", now-before)
 	}
 	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
-	for _, s := range w.both() {
+	for _, s := range w.specs() {
 		viptest.Must(t, w.m1.Remove(s))
 	}
 	before = settled()
@@ -436,10 +435,9 @@ func TestNoTickleLeavesFromAnAddressThatIsNotHeld(t *testing.T) {
 	}
 }
 
-// One walk through the kernel's connections serves many addresses.
-func TestConnectionsOfManyAddressesAreToldApart(t *testing.T) {
+func TestWaitingGroupsByAddress(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	w.Serve(w.N1)
 	var addrs []netip.Addr
 	for i := range 40 {

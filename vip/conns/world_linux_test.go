@@ -12,24 +12,24 @@ import (
 	"hacluster/vip/viptest"
 )
 
-// world is that of viptest with all that tickles and resets need on both nodes.
-type world struct {
+// fixture is a test network with all VIP components on both nodes.
+type fixture struct {
 	*viptest.Network
 	v4, v6 vip.Spec
 	m1, m2 *node
 }
 
-func newWorld(t *testing.T) *world {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	w := &world{Network: viptest.New(t), v4: vip.Spec{Group: "web", Resource: "ip", Address: viptest.V4},
+	w := &fixture{Network: viptest.New(t), v4: vip.Spec{Group: "web", Resource: "ip", Address: viptest.V4},
 		v6: vip.Spec{Group: "web", Resource: "ip6", Address: viptest.V6}}
 	w.m1, w.m2 = w.open(w.N1), w.open(w.N2)
 	return w
 }
 
-func (w *world) both() []vip.Spec { return []vip.Spec{w.v4, w.v6} }
+func (w *fixture) specs() []vip.Spec { return []vip.Spec{w.v4, w.v6} }
 
-// node is a node with what it needs for an address that has clients.
+// node holds the VIP components of one namespace.
 type node struct {
 	*vip.Manager
 	*vip.Announcer
@@ -37,8 +37,7 @@ type node struct {
 	*Table
 }
 
-// open opens it in a namespace.
-func (w *world) open(ns string) *node {
+func (w *fixture) open(ns string) *node {
 	w.T.Helper()
 	m := &node{}
 	w.In(ns, func() (err error) {
@@ -56,15 +55,15 @@ func (w *world) open(ns string) *node {
 	return m
 }
 
-// newGated has an echo server on the first node, which has both VIPs, guarded and closed.
-func newGated(t *testing.T) *world {
-	w := newWorld(t)
+// newGuardedFixture gives the first node an echo server and both VIPs, behind a closed filter.
+func newGuardedFixture(t *testing.T) *fixture {
+	w := newFixture(t)
 	if _, err := exec.LookPath("nft"); err != nil {
 		t.Skip("needs nft (nftables)")
 	}
 	viptest.Must(t, w.m1.SetUp())
 	viptest.Must(t, w.m1.Guard(w.Addrs()...))
-	for _, s := range w.both() {
+	for _, s := range w.specs() {
 		viptest.Must(t, w.m1.Add(s, time.Minute))
 	}
 	w.Serve(w.N1)

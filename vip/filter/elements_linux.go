@@ -13,34 +13,35 @@ import (
 	"hacluster/vip/internal/nl"
 )
 
-// elements is a transaction that is being built: a batch, or one of the library's.
-type elements interface {
+// transaction collects changes to set elements. It is implemented by *batch and *nftables.Conn.
+type transaction interface {
 	SetAddElements(*nftables.Set, []nftables.SetElement) error
 	SetDeleteElements(*nftables.Set, []nftables.SetElement) error
 }
 
-// change sends what add collects for the addresses, in as many transactions as they need. doing begins an error.
-func (g *Filter) change(doing string, addrs []netip.Addr, add func(elements, lane, []nftables.SetElement) error) error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for some := range slices.Chunk(addrs, batchMost) {
+// changeElements commits the changes that add queues for the addresses, in as many transactions as needed.
+// operation is the prefix for errors.
+func (f *Filter) changeElements(operation string, addrs []netip.Addr, add func(transaction, familySets, []nftables.SetElement) error) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for chunk := range slices.Chunk(addrs, maxBatchAddrs) {
 		c := newBatch()
-		err := byLane(some, func(l lane, e []nftables.SetElement) error { return add(c, l, e) })
+		err := forEachFamily(chunk, func(family familySets, e []nftables.SetElement) error { return add(c, family, e) })
 		if err == nil {
-			err = g.commit(c)
+			err = f.commit(c)
 		}
 		if errors.Is(err, unix.ENOENT) {
 			err = errors.Join(ErrNotSetUp, err)
 		}
 		if err != nil {
-			return fmt.Errorf("%s %s: %w", doing, few(some), err)
+			return fmt.Errorf("%s %s: %w", operation, summarizeAddrs(chunk), err)
 		}
 	}
 	return nil
 }
 
-// few returns the names of the first of many addresses.
-func few(addrs []netip.Addr) string {
+// summarizeAddrs formats addresses for an error message, abbreviating a long list.
+func summarizeAddrs(addrs []netip.Addr) string {
 	const most = 4
 	if len(addrs) <= most+1 {
 		return fmt.Sprint(addrs)
@@ -48,28 +49,28 @@ func few(addrs []netip.Addr) string {
 	return fmt.Sprintf("%v and %d more", addrs[:most], len(addrs)-most)
 }
 
-// byLane calls add for each lane that has some of the addresses. An IPv4 address belongs to two lanes, one for IP and
-// one for ARP.
-func byLane(addrs []netip.Addr, add func(lane, []nftables.SetElement) error) error {
-	for _, l := range lanes {
+// forEachFamily calls add with each family's sets and the addresses that belong in them. An IPv4 address
+// belongs to two families, inet4 and arp4.
+func forEachFamily(addrs []netip.Addr, add func(familySets, []nftables.SetElement) error) error {
+	for _, family := range families {
 		var e []nftables.SetElement
 		for _, a := range addrs {
-			if key := nl.Canonical(a).AsSlice(); uint32(len(key)) == l.managed.KeyType.Bytes {
+			if key := nl.Canonical(a).AsSlice(); uint32(len(key)) == family.managed.KeyType.Bytes {
 				e = append(e, nftables.SetElement{Key: key})
 			}
 		}
 		if len(e) == 0 {
 			continue
 		}
-		if err := add(l, e); err != nil {
+		if err := add(family, e); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// lasting returns the elements with a timeout.
-func lasting(e []nftables.SetElement, d time.Duration) []nftables.SetElement {
+// withTimeout returns a copy of the elements with timeout d.
+func withTimeout(e []nftables.SetElement, d time.Duration) []nftables.SetElement {
 	timed := make([]nftables.SetElement, len(e))
 	for i := range e {
 		timed[i] = nftables.SetElement{Key: e[i].Key, Timeout: d}
@@ -77,10 +78,10 @@ func lasting(e []nftables.SetElement, d time.Duration) []nftables.SetElement {
 	return timed
 }
 
-// list returns the elements of a set that have not expired, with the time they have left (0 in permanent sets).
-// ErrNotSetUp: the set does not exist.
-func (g *Filter) list(s *nftables.Set) (map[netip.Addr]time.Duration, error) {
-	elems, err := g.rules.Elements(s)
+// listSet returns the unexpired addresses in a set and their remaining time, which is 0 in sets without
+// timeouts. It returns ErrNotSetUp if the set does not exist.
+func (f *Filter) listSet(s *nftables.Set) (map[netip.Addr]time.Duration, error) {
+	elems, err := f.rules.Elements(s)
 	all := map[netip.Addr]time.Duration{}
 	for _, e := range elems {
 		if a, ok := netip.AddrFromSlice(e.Key); ok {
@@ -88,25 +89,26 @@ func (g *Filter) list(s *nftables.Set) (map[netip.Addr]time.Duration, error) {
 			all[a] = e.Expires
 		}
 	}
-	return all, missing(err)
+	return all, wrapNotSetUp(err)
 }
 
-// missing adds ErrNotSetUp to an error that says so in the words of nf_tables.
-func missing(err error) error {
+// wrapNotSetUp wraps ErrMissing in ErrNotSetUp and returns other errors unchanged.
+func wrapNotSetUp(err error) error {
 	if errors.Is(err, ErrMissing) {
 		return fmt.Errorf("%w: %w", ErrNotSetUp, err)
 	}
 	return err
 }
 
-// proven returns the addresses whose gate is open.
-func (g *Filter) proven() (map[netip.Addr]bool, error) {
-	if _, err := g.list(arp4.managed); err != nil {
+// openAddrs returns the addresses that can still be renewed. It returns ErrNotSetUp if either table is
+// missing.
+func (f *Filter) openAddrs() (map[netip.Addr]bool, error) {
+	if _, err := f.listSet(arp4.managed); err != nil {
 		return nil, err
 	}
 	open := map[netip.Addr]bool{}
-	for _, l := range []lane{inet4, inet6} {
-		proof, err := g.list(l.proof)
+	for _, family := range []familySets{inet4, inet6} {
+		proof, err := f.listSet(family.proof)
 		if err != nil {
 			return nil, err
 		}

@@ -8,27 +8,27 @@ import (
 	"github.com/google/nftables"
 )
 
-// BeginDrain adds to a transaction that the gate is closed for an address, except for open TCP connections, which may
-// pass for the duration d. CheckShut reads back that it is closed.
+// BeginDrain queues changes that close the filter for a VIP, but let its open TCP connections pass for the
+// duration d. After committing tx, verify the result with CheckShut.
 func BeginDrain(tx *nftables.Conn, a netip.Addr, d time.Duration) error {
-	return byLane([]netip.Addr{a}, func(l lane, e []nftables.SetElement) error {
+	return forEachFamily([]netip.Addr{a}, func(family familySets, e []nftables.SetElement) error {
 		//safeguard:drain-gate-open
-		err := shut(tx, l, e)
-		if l.pass != nil {
+		err := queueShut(tx, family, e)
+		if family.pass != nil {
 			//safeguard:drain-pass-outlives
-			err = errors.Join(err, tx.SetAddElements(l.pass, lasting(e, d)))
+			err = errors.Join(err, tx.SetAddElements(family.pass, withTimeout(e, d)))
 		}
 		return err
 	})
 }
 
-// EndDrain adds to a transaction the end of what BeginDrain allowed.
+// EndDrain queues changes that end the exception for open connections that BeginDrain made.
 func EndDrain(tx *nftables.Conn, a netip.Addr) error {
-	return byLane([]netip.Addr{a}, func(l lane, e []nftables.SetElement) error {
-		if l.pass == nil {
+	return forEachFamily([]netip.Addr{a}, func(family familySets, e []nftables.SetElement) error {
+		if family.pass == nil {
 			return nil
 		}
 		//safeguard:drain-pass-stays
-		return errors.Join(tx.SetAddElements(l.pass, lasting(e, MinTimeout)), tx.SetDeleteElements(l.pass, e))
+		return errors.Join(tx.SetAddElements(family.pass, withTimeout(e, MinTimeout)), tx.SetDeleteElements(family.pass, e))
 	})
 }

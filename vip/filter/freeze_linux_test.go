@@ -22,9 +22,9 @@ import (
 
 const holderVariable = "HAD_TEST_GATE_HOLDER"
 
-// TestGateHolder is no test: it is the process that another test starts, stops and thaws. It renews until its gate
+// TestHolderProcess is the helper process of TestFilterClosesWhileHolderIsFrozen. It renews until its filter
 // has closed.
-func TestGateHolder(t *testing.T) {
+func TestHolderProcess(t *testing.T) {
 	ns := os.Getenv(holderVariable)
 	if ns == "" {
 		return
@@ -40,7 +40,8 @@ func TestGateHolder(t *testing.T) {
 	until := clock.Now().Add(300 * time.Millisecond)
 	viptest.Must(t, m.OpenUntil(addrs, until))
 	fmt.Println("open")
-	// The instant is read before each pause, so most stops come between it and the message: the worst a program can do.
+	// The deadline is computed before sleeping, so most freezes hit the worst case: between reading the clock
+	// and renewing.
 	for {
 		until = clock.Now().Add(300 * time.Millisecond)
 		time.Sleep(20 * time.Millisecond)
@@ -53,9 +54,9 @@ func TestGateHolder(t *testing.T) {
 	}
 }
 
-func TestGateClosesWhileItsHolderIsFrozenAndStaysClosed(t *testing.T) {
+func TestFilterClosesWhileHolderIsFrozen(t *testing.T) {
 	t.Parallel()
-	w := newGated(t)
+	w := newGuardedFixture(t)
 	self, err := os.Executable()
 	viptest.Must(t, err)
 	for _, freeze := range []time.Duration{200 * time.Millisecond, 700 * time.Millisecond} {
@@ -65,11 +66,11 @@ func TestGateClosesWhileItsHolderIsFrozenAndStaysClosed(t *testing.T) {
 		viptest.Must(t, err)
 		viptest.Must(t, holder.Start())
 		ended := make(chan struct{})
-		said := make(chan string, 16)
+		output := make(chan string, 16)
 		go func() {
-			defer close(said)
+			defer close(output)
 			for lines := bufio.NewScanner(pipe); lines.Scan(); {
-				said <- lines.Text()
+				output <- lines.Text()
 			}
 		}()
 		t.Cleanup(func() {
@@ -80,7 +81,7 @@ func TestGateClosesWhileItsHolderIsFrozenAndStaysClosed(t *testing.T) {
 				_ = holder.Wait()
 			}
 		})
-		hear(t, said, "open")
+		expectLine(t, output, "open")
 		for _, a := range w.Addrs() {
 			if !w.CanConnect(w.Client, a, time.Second) {
 				t.Fatalf("%s is not reachable while its holder runs", a)
@@ -93,7 +94,7 @@ func TestGateClosesWhileItsHolderIsFrozenAndStaysClosed(t *testing.T) {
 		testutil.EventuallyWithin(t, 2*time.Second, "the stop ends", func() bool { return clock.Now().After(stopped.Add(freeze)) })
 		if freeze > 300*time.Millisecond {
 			for _, a := range w.Addrs() {
-				if w.alive(w.m1, a) || w.CanConnect(w.Client, a, viptest.NoReplyTimeout) {
+				if w.isOpen(w.m1, a) || w.CanConnect(w.Client, a, viptest.NoReplyTimeout) {
 					t.Errorf("%s is open %v after its holder was frozen", a, freeze)
 				}
 			}
@@ -103,9 +104,9 @@ func TestGateClosesWhileItsHolderIsFrozenAndStaysClosed(t *testing.T) {
 				t.Errorf("an echo came %v after the stop", last)
 			}
 			viptest.Must(t, holder.Process.Signal(unix.SIGCONT))
-			hear(t, said, ErrLate.Error())   // with the lease of before the stop
-			hear(t, said, ErrClosed.Error()) // with a new lease: the gate stays closed all the same
-			if w.alive(w.m1, w.Addrs()[0]) || w.CanConnect(w.Client, w.Addrs()[0], viptest.NoReplyTimeout) {
+			expectLine(t, output, ErrLate.Error())   // the deadline from before the freeze
+			expectLine(t, output, ErrClosed.Error()) // a new deadline does not reopen the filter
+			if w.isOpen(w.m1, w.Addrs()[0]) || w.CanConnect(w.Client, w.Addrs()[0], viptest.NoReplyTimeout) {
 				t.Error("the thawed holder opened the gate again")
 			}
 		} else {
@@ -113,7 +114,7 @@ func TestGateClosesWhileItsHolderIsFrozenAndStaysClosed(t *testing.T) {
 			thawed := clock.Now()
 			testutil.EventuallyWithin(t, 2*time.Second, "the holder renews for a while",
 				func() bool { return clock.Now().After(thawed.Add(500 * time.Millisecond)) })
-			if !w.alive(w.m1, w.Addrs()[0]) {
+			if !w.isOpen(w.m1, w.Addrs()[0]) {
 				t.Error("a short stop cost the holder its gate")
 			}
 			viptest.Must(t, holder.Process.Kill())
@@ -125,13 +126,13 @@ func TestGateClosesWhileItsHolderIsFrozenAndStaysClosed(t *testing.T) {
 	}
 }
 
-// hear waits for a line.
-func hear(t *testing.T, said <-chan string, what string) {
+// expectLine waits for a line that contains what.
+func expectLine(t *testing.T, output <-chan string, what string) {
 	t.Helper()
 	late := time.After(5 * time.Second)
 	for {
 		select {
-		case line, ok := <-said:
+		case line, ok := <-output:
 			if strings.Contains(line, what) {
 				t.Logf("the holder says: %s", line)
 				return

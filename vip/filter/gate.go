@@ -1,6 +1,7 @@
-// Package filter is the kernel's gate in front of floating addresses: tables of nf_tables whose elements have
-// timeouts. An address can be reached until the end of a lease and not a millisecond longer, whatever happens to this
-// process. The package decides nothing: its caller gives the end of the lease. See "The gate" in vip/DESIGN.md.
+// Package filter enforces leases on VIPs with nftables. The traffic of a VIP passes only while a set element
+// with a timeout exists, so the kernel blocks it by the end of the lease even if this process is frozen. The
+// caller supplies the deadline. The configuration and error messages call the filter the "gate". See "The
+// nftables filter" in vip/DESIGN.md.
 package filter
 
 import (
@@ -10,30 +11,31 @@ import (
 )
 
 var (
-	// ErrNotSetUp: had's nf_tables tables do not exist. Either SetUp was never called, or somebody flushed the whole
-	// ruleset (`nft flush ruleset`, a restart of nftables.service). Nothing is gated until SetUp and Guard are called
-	// again.
+	// ErrNotSetUp means that the filter's tables do not exist: SetUp was not called, or the ruleset was
+	// flushed, for example by a restart of nftables.service. All traffic passes until SetUp and Guard are
+	// called again.
 	ErrNotSetUp = errors.New("the kernel gate is not set up")
-	// ErrClosed: the gate for the address has closed, and a renewal does not reopen it.
+	// ErrClosed means that the filter has closed for a VIP. A renewal does not reopen it.
 	ErrClosed = errors.New("the kernel gate has closed")
-	// ErrLate: too little of the lease is left, or the message arrived too late.
+	// ErrLate means that too little of the lease remains, or that the transaction reached the kernel too
+	// late.
 	ErrLate = errors.New("the lease ends before the gate could be opened")
 )
 
-// TableName is the name of had's own tables, one in family inet and one in family arp.
+// TableName names the filter's tables in the inet and arp families.
 const TableName = "had"
 
-// ticketLife is the longest time that a message to the gate may take; the kernel refuses it afterwards. The gate
-// closes this much before the end of the lease: see "The gate" in vip/DESIGN.md.
-const ticketLife = 25 * time.Millisecond
+// ticketTimeout is the maximum time between reading the clock and the kernel processing a new timeout. The
+// kernel rejects slower transactions. To compensate, the filter closes this much before the deadline.
+const ticketTimeout = 25 * time.Millisecond
 
-// MinTimeout is the shortest time for which the gate is opened. The kernel could round less than two ticks at 100 Hz down
-// to 0, which means forever.
+// MinTimeout is the shortest timeout of a set element. At 100 Hz the kernel could round less than two ticks
+// down to 0, which means forever.
 const MinTimeout = 20 * time.Millisecond
 
-// Entry is one guarded address as the kernel has it.
+// Entry is the kernel's state of one guarded VIP.
 type Entry struct {
 	Address   netip.Addr
-	Alive     bool          // packets for it pass
-	Remaining time.Duration // until the gate closes automatically, in milliseconds; 0 when it is closed
+	Alive     bool          // the filter is open
+	Remaining time.Duration // until the filter closes, to the millisecond; 0 if it is closed
 }

@@ -17,46 +17,46 @@ import (
 	"hacluster/vip/internal/nl"
 )
 
-// Filter is the kernel gate of one network namespace. It is safe for concurrent use. Its own state only decides which
-// of the two alive sets is written next.
+// Filter is the nftables filter of one network namespace. It is safe for concurrent use. The kernel holds the
+// filter's state; nextSide and deadlines only select which alive sets to write.
 type Filter struct {
-	mu    sync.Mutex
-	ns    nl.Namespace
-	rules Conn
-	sock  *nl.Socket               // for changes of elements; kept open; nil until needed and after any error
-	side  int                      // of the alive sets: the one that the next renewal writes
-	ends  map[netip.Addr]time.Time // armed by this process; missing: unknown
+	mu        sync.Mutex
+	ns        nl.Namespace
+	rules     Conn
+	sock      *nl.Socket               // sends batches; nil before first use and after an error
+	nextSide  int                      // index of the alive set that the next renewal writes
+	deadlines map[netip.Addr]time.Time // the deadlines that this process has set
 
-	stall func() // tests only: pauses the process between reading the clock and sending the message
+	beforeSend func() // lets tests pause between reading the clock and sending the transaction
 }
 
-// New prepares a Gate. It opens no socket yet.
+// New returns a Filter. It opens its sockets on first use.
 func New(ns nl.Namespace) *Filter { return &Filter{ns: ns, rules: NewConn(ns)} }
 
-// Close frees the sockets. The tables stay in the kernel.
-func (g *Filter) Close() error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return errors.Join(g.rules.Close(), g.forget())
+// Close closes the sockets. The tables stay in the kernel.
+func (f *Filter) Close() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return errors.Join(f.rules.Close(), f.closeSocket())
 }
 
-// forget closes the socket for elements, because answers may be left in it after an error. The caller holds mu.
-func (g *Filter) forget() (err error) {
-	if g.sock != nil {
-		err = g.sock.Close()
-		g.sock = nil
+// closeSocket closes the socket for batches. The caller holds f.mu.
+func (f *Filter) closeSocket() (err error) {
+	if f.sock != nil {
+		err = f.sock.Close()
+		f.sock = nil
 	}
 	return err
 }
 
-// Supported is nil where the kernel supports the gate and this process may set it up. It creates and deletes scratch
-// tables within one transaction, so they are never visible.
+// Supported returns nil if the kernel supports the filter and this process may set it up. It creates and
+// deletes scratch tables in one transaction, so they are never visible.
 func Supported() error {
 	c, err := nftables.New(nftables.AsLasting())
 	if err != nil {
 		return fmt.Errorf("asking for the kernel gate: %w", err)
 	}
-	// Closing waits until the kernel has freed the tables. An agent that starts has no time for that.
+	// Closing blocks until the kernel has freed the tables, which would delay the agent's start.
 	defer func() { go c.CloseLasting() }()
 	name := fmt.Sprintf("had-check-%d", os.Getpid())
 	for _, f := range []nftables.TableFamily{nftables.TableFamilyINet, nftables.TableFamilyARP} {
@@ -86,77 +86,80 @@ func Supported() error {
 	return nil
 }
 
-// IntactMessage tells administrators what is known of the gate when Entries returns no error.
+// IntactMessage describes the state of the filter to administrators when Entries succeeds.
 const IntactMessage = "all rules of the tables inet had and arp had are there"
 
-// SetUp creates had's tables, sets and rules. It takes over those of a previous process with all live elements, and
-// no packet is lost. Call it again after ErrNotSetUp. It fails when the tables belong to somebody else.
-func (g *Filter) SetUp() error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if err := g.rules.SetUp(tables()); err != nil {
+// SetUp creates the filter's tables, sets and rules. It adopts those of a previous process, with their
+// elements and without dropping packets. Call it again after ErrNotSetUp. It fails if another program has
+// tables of the same name.
+func (f *Filter) SetUp() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err := f.rules.SetUp(filterTables()); err != nil {
 		return fmt.Errorf("setting up the kernel gate: %w", err)
 	}
 	return nil
 }
 
-// Guard puts addresses under the gate, which is closed for them until it is opened. Call it before the address is
-// added to an interface. For an address that is already served, call OpenUntil first.
-func (g *Filter) Guard(addrs ...netip.Addr) error {
-	return g.change("guarding", addrs, func(c elements, l lane, e []nftables.SetElement) error {
-		return c.SetAddElements(l.managed, e)
+// Guard starts filtering the VIPs, which blocks them until OpenUntil. Call it before adding a VIP to an
+// interface. For a VIP that is already in use, call OpenUntil first.
+func (f *Filter) Guard(addrs ...netip.Addr) error {
+	return f.changeElements("guarding", addrs, func(c transaction, family familySets, e []nftables.SetElement) error {
+		return c.SetAddElements(family.managed, e)
 	})
 }
 
-// Unguard removes addresses from the gate, after they were removed from the node. It is no error when they were not
-// guarded.
-func (g *Filter) Unguard(addrs ...netip.Addr) error {
-	return g.change("ungating", addrs, func(c elements, l lane, e []nftables.SetElement) error {
+// Unguard stops filtering the VIPs. Call it after removing them from the node. VIPs that are not guarded are
+// ignored.
+func (f *Filter) Unguard(addrs ...netip.Addr) error {
+	return f.changeElements("ungating", addrs, func(c transaction, family familySets, e []nftables.SetElement) error {
 		// Deleting a missing element would abort the transaction; adding an existing one does nothing.
-		return errors.Join(c.SetAddElements(l.managed, e), c.SetDeleteElements(l.managed, e))
+		return errors.Join(c.SetAddElements(family.managed, e), c.SetDeleteElements(family.managed, e))
 	})
 }
 
-// Shut closes the gate for the addresses at once, and reads back that it is closed. A renewal that arrives later is
-// refused. It is no error when the gate was closed already.
-func (g *Filter) Shut(addrs ...netip.Addr) error {
-	err := g.change("shutting the gate for", addrs, func(c elements, l lane, e []nftables.SetElement) error {
-		return shut(c, l, e)
+// Shut closes the filter for the VIPs immediately and verifies the result. Later renewals fail with
+// ErrClosed. Shut is idempotent.
+func (f *Filter) Shut(addrs ...netip.Addr) error {
+	err := f.changeElements("shutting the gate for", addrs, func(c transaction, family familySets, e []nftables.SetElement) error {
+		return queueShut(c, family, e)
 	})
 	if err != nil {
 		return err
 	}
-	return g.CheckShut(addrs...)
+	return f.CheckShut(addrs...)
 }
 
-// shut adds to the transaction that the gate is closed.
-func shut(c elements, l lane, e []nftables.SetElement) error {
+// queueShut queues the deletion of the elements from all sets with timeouts. Each is added first, because
+// deleting a missing element would abort the transaction.
+func queueShut(c transaction, family familySets, e []nftables.SetElement) error {
 	var errs []error
-	for _, s := range l.timed() {
-		errs = append(errs, c.SetAddElements(s, lasting(e, MinTimeout)), c.SetDeleteElements(s, e))
+	for _, s := range family.timed() {
+		errs = append(errs, c.SetAddElements(s, withTimeout(e, MinTimeout)), c.SetDeleteElements(s, e))
 	}
 	return errors.Join(errs...)
 }
 
-// CheckShut reads back that the gate is closed.
-func (g *Filter) CheckShut(addrs ...netip.Addr) error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+// CheckShut returns an error if the filter is open for any of the VIPs, and forgets their deadlines. Draining
+// connections may still pass.
+func (f *Filter) CheckShut(addrs ...netip.Addr) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	for _, a := range addrs {
-		delete(g.ends, nl.Canonical(a))
+		delete(f.deadlines, nl.Canonical(a))
 	}
-	for _, l := range lanes {
-		for _, s := range l.timed() {
-			if s == l.pass {
+	for _, family := range families {
+		for _, s := range family.timed() {
+			if s == family.pass {
 				continue
 			}
-			left, err := g.list(s)
+			left, err := f.listSet(s)
 			if err != nil {
 				return fmt.Errorf("shutting the gate: %w", err)
 			}
 			for _, a := range addrs {
 				//safeguard:gate-shut-unread
-				if _, there := left[nl.Canonical(a)]; there {
+				if _, exists := left[nl.Canonical(a)]; exists {
 					return fmt.Errorf("shutting the gate for %s: it is open again", a)
 				}
 			}
@@ -165,11 +168,11 @@ func (g *Filter) CheckShut(addrs ...netip.Addr) error {
 	return nil
 }
 
-// ShutAll closes the gate for every guarded address. Where there is no gate it does nothing.
-func (g *Filter) ShutAll() error {
-	addrs, err := g.guarded()
+// ShutAll closes the filter for every guarded VIP. It does nothing if the filter is not set up.
+func (f *Filter) ShutAll() error {
+	addrs, err := f.guardedAddrs()
 	if err == nil && len(addrs) > 0 {
-		err = g.Shut(addrs...)
+		err = f.Shut(addrs...)
 	}
 	if errors.Is(err, ErrNotSetUp) {
 		return nil
@@ -177,21 +180,21 @@ func (g *Filter) ShutAll() error {
 	return err
 }
 
-// guarded lists the addresses under the gate, without checking that its rules are complete. ErrNotSetUp when there is
-// no gate, when tables of this name belong to somebody else, or when this kernel has no nf_tables.
-func (g *Filter) guarded() ([]netip.Addr, error) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	c, err := g.rules.Begin()
+// guardedAddrs returns the guarded VIPs without checking the rules. It returns ErrNotSetUp if the table is
+// missing or belongs to another program, or if the kernel lacks nftables.
+func (f *Filter) guardedAddrs() ([]netip.Addr, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	c, err := f.rules.Begin()
 	if err != nil {
 		return nil, fmt.Errorf("asking the kernel gate: %w", err)
 	}
-	if there, err := hasOwnTable(c, inet4.managed); err != nil || !there {
-		return nil, errors.Join(ErrNotSetUp, err, g.rules.Close())
+	if exists, err := hasOwnTable(c, inet4.managed); err != nil || !exists {
+		return nil, errors.Join(ErrNotSetUp, err, f.rules.Close())
 	}
 	var all []netip.Addr
-	for _, l := range []lane{inet4, inet6} {
-		found, err := g.list(l.managed)
+	for _, family := range []familySets{inet4, inet6} {
+		found, err := f.listSet(family.managed)
 		if err != nil {
 			return nil, fmt.Errorf("asking the kernel gate: %w", err)
 		}
@@ -203,46 +206,46 @@ func (g *Filter) guarded() ([]netip.Addr, error) {
 	return all, nil
 }
 
-// OpenUntil opens the gate for the addresses until an instant of the boot-time clock, whether it was open or not. The
-// caller must hold a lease until then. Errors: ErrLate, ErrNotSetUp.
-func (g *Filter) OpenUntil(addrs []netip.Addr, until time.Time) error {
-	return g.arming(addrs, until, true)
+// OpenUntil opens the filter for the VIPs until an instant on the boot-time clock. The caller must hold a
+// lease until then. The error may wrap ErrLate or ErrNotSetUp.
+func (f *Filter) OpenUntil(addrs []netip.Addr, until time.Time) error {
+	return f.setDeadline(addrs, until, true)
 }
 
-// RenewUntil keeps the gate open until an instant of the boot-time clock. It never reopens a closed gate: those
-// addresses are reported as ErrClosed, and the others are renewed. Errors: ErrClosed, ErrLate, ErrNotSetUp.
-func (g *Filter) RenewUntil(addrs []netip.Addr, until time.Time) error {
+// RenewUntil is like OpenUntil, but never reopens the filter. It reports ErrClosed for each VIP whose filter
+// has closed, and renews the others.
+func (f *Filter) RenewUntil(addrs []netip.Addr, until time.Time) error {
 	//safeguard:gate-reopened
-	return g.arming(addrs, until, false)
+	return f.setDeadline(addrs, until, false)
 }
 
-func (g *Filter) arming(addrs []netip.Addr, until time.Time, fresh bool) error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+func (f *Filter) setDeadline(addrs []netip.Addr, until time.Time, mayOpen bool) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	all := make([]netip.Addr, len(addrs))
 	for i, a := range addrs {
 		all[i] = nl.Canonical(a)
 	}
 	var errs []error
 	//safeguard:gate-side-by-message
-	for some := range slices.Chunk(all, batchMost) {
-		err := g.armSome(some, until, fresh)
+	for chunk := range slices.Chunk(all, maxBatchAddrs) {
+		err := f.setChunkDeadline(chunk, until, mayOpen)
 		if errs = append(errs, err); err != nil && !errors.Is(err, ErrClosed) {
 			return errors.Join(errs...)
 		}
 	}
 	if len(all) > 0 {
-		g.side = 1 - g.side // not sooner: each transaction leaves the other side as it was
+		f.nextSide = 1 - f.nextSide // once per call, so that every chunk alternates between the sides
 	}
 	return errors.Join(errs...)
 }
 
-// armSome renews or opens as many addresses as fit into one transaction. Those whose gate had closed are reported as
+// setChunkDeadline renews or opens as many addresses as fit into one transaction. Those whose gate had closed are reported as
 // ErrClosed, and the others are renewed.
-func (g *Filter) armSome(todo []netip.Addr, until time.Time, fresh bool) error {
+func (f *Filter) setChunkDeadline(todo []netip.Addr, until time.Time, mayOpen bool) error {
 	var gone []error
 	for try := 0; len(todo) > 0; {
-		err := g.armGate(todo, until, fresh)
+		err := f.trySetDeadline(todo, until, mayOpen)
 		if err == nil {
 			break
 		}
@@ -250,12 +253,12 @@ func (g *Filter) armSome(todo []netip.Addr, until time.Time, fresh bool) error {
 			return fmt.Errorf("opening the kernel gate: %w", err)
 		}
 		// An element that the transaction needs no longer exists: find out which one.
-		proven, err := g.proven()
+		proven, err := f.openAddrs()
 		if err != nil {
 			return fmt.Errorf("opening the kernel gate: %w", err)
 		}
 		before := len(todo)
-		if !fresh {
+		if !mayOpen {
 			todo = slices.DeleteFunc(todo, func(a netip.Addr) bool {
 				if !proven[a] {
 					gone = append(gone, fmt.Errorf("renewing the kernel gate for %s: %w", a, ErrClosed))
@@ -265,101 +268,107 @@ func (g *Filter) armSome(todo []netip.Addr, until time.Time, fresh bool) error {
 		}
 		if try++; len(todo) == before && try >= MaxAttempts {
 			return fmt.Errorf("opening the kernel gate: %w: the message was under way for over %v, %d times",
-				ErrLate, ticketLife, try)
+				ErrLate, ticketTimeout, try)
 		}
 	}
 	return errors.Join(gone...)
 }
 
-// armGate is one attempt. ENOENT: the ticket had expired, the gate was closed for an address to renew, or the tables
-// do not exist.
-func (g *Filter) armGate(addrs []netip.Addr, until time.Time, fresh bool) error {
+// trySetDeadline makes one attempt in two transactions. The first adds a random, short-lived ticket. The
+// second deletes the ticket and sets the timeouts, so it fails if the process was paused in between.
+//
+// ENOENT means that the ticket expired, that the filter has closed for a VIP to renew, or that the tables are
+// missing.
+func (f *Filter) trySetDeadline(addrs []netip.Addr, until time.Time, mayOpen bool) error {
 	ticket := []nftables.SetElement{{Key: make([]byte, 4)}}
 	rand.Read(ticket[0].Key)
 	c := newBatch()
-	if err := c.SetAddElements(tickets, lasting(ticket, ticketLife)); err != nil {
+	if err := c.SetAddElements(tickets, withTimeout(ticket, ticketTimeout)); err != nil {
 		return err
 	}
-	if err := g.commit(c); err != nil {
+	if err := f.commit(c); err != nil {
 		return err
 	}
-	// The ticket was made before now, so a transaction that finds it is handled before now + ticketLife. Subtract
+	// The ticket was made before now, so a transaction that finds it is handled before now + ticketTimeout. Subtract
 	// only once: for the zero time Sub saturates, and a second subtraction would overflow to a very long time.
 	//safeguard:gate-no-margin
-	left := until.Sub(clock.Now().Add(ticketLife))
+	left := until.Sub(clock.Now().Add(ticketTimeout))
 	if left < MinTimeout {
 		return ErrLate
 	}
-	if g.stall != nil {
-		g.stall()
+	if f.beforeSend != nil {
+		f.beforeSend()
 	}
 	c = newBatch()
 	//safeguard:gate-no-ticket
 	if err := c.SetDeleteElements(tickets, ticket); err != nil {
 		return err
 	}
-	sides := g.sides(addrs, until)
-	err := byLane(addrs, func(l lane, e []nftables.SetElement) error {
-		return arm(c, l, sides, lasting(e, left), fresh)
+	sides := f.sidesToWrite(addrs, until)
+	err := forEachFamily(addrs, func(family familySets, e []nftables.SetElement) error {
+		return queueTimeouts(c, family, sides, withTimeout(e, left), mayOpen)
 	})
 	if err != nil {
 		return err
 	}
-	if err := g.commit(c); err != nil {
+	if err := f.commit(c); err != nil {
 		return err
 	}
-	if g.ends == nil {
-		g.ends = map[netip.Addr]time.Time{}
+	if f.deadlines == nil {
+		f.deadlines = map[netip.Addr]time.Time{}
 	}
 	for _, a := range addrs {
-		g.ends[a] = until
+		f.deadlines[a] = until
 	}
 	return nil
 }
 
-// sides returns the alive sets that must be written. It is one set while the other still covers the address, so that
-// no packet is dropped in between. It is both when an older entry could outlive the new one.
-func (g *Filter) sides(addrs []netip.Addr, until time.Time) []int {
+// sidesToWrite returns the indexes of the alive sets to write. Normally this is one set, so that the other
+// lets packets pass during the update. It is both if an existing element could outlive the new deadline.
+func (f *Filter) sidesToWrite(addrs []netip.Addr, until time.Time) []int {
 	for _, a := range addrs {
 		//safeguard:gate-one-side
-		if end, ok := g.ends[a]; !ok || until.Before(end) {
+		if end, ok := f.deadlines[a]; !ok || until.Before(end) {
 			return []int{0, 1}
 		}
 	}
-	return []int{g.side}
+	return []int{f.nextSide}
 }
 
-// arm adds to the transaction a new timeout for the elements. Kernels before 6.12 do not change the timeout of an
-// existing element, so it is deleted and added. A missing element cannot be deleted, so it is added first.
-func arm(c *batch, l lane, sides []int, e []nftables.SetElement, fresh bool) error {
+// queueTimeouts queues new timeouts for the elements. Kernels before 6.12 cannot update a timeout, so each
+// element is added (in case it is missing), deleted, and added again.
+//
+// Without mayOpen the proof element is not added first, so the transaction fails if it has expired. With
+// mayOpen, any drain exception is removed.
+func queueTimeouts(c *batch, family familySets, sides []int, e []nftables.SetElement, mayOpen bool) error {
 	var errs []error
-	if l.proof != nil {
-		if fresh {
-			errs = append(errs, c.SetAddElements(l.proof, e), c.SetAddElements(l.pass, e), c.SetDeleteElements(l.pass, e))
+	if family.proof != nil {
+		if mayOpen {
+			errs = append(errs, c.SetAddElements(family.proof, e), c.SetAddElements(family.pass, e), c.SetDeleteElements(family.pass, e))
 		}
-		errs = append(errs, c.SetDeleteElements(l.proof, e), c.SetAddElements(l.proof, e))
+		errs = append(errs, c.SetDeleteElements(family.proof, e), c.SetAddElements(family.proof, e))
 	}
 	for _, side := range sides {
-		s := l.alive[side]
+		s := family.alive[side]
 		errs = append(errs, c.SetAddElements(s, e), c.SetDeleteElements(s, e), c.SetAddElements(s, e))
 	}
 	return errors.Join(errs...)
 }
 
-// Entries lists the guarded addresses as the kernel has them. ErrNotSetUp when there is no gate, or its rules were
-// removed.
-func (g *Filter) Entries() ([]Entry, error) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if err := missing(g.rules.Check(tables())); err != nil {
+// Entries reads the guarded VIPs from the kernel, sorted by address. It returns ErrNotSetUp if tables or
+// rules are missing.
+func (f *Filter) Entries() ([]Entry, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err := wrapNotSetUp(f.rules.Check(filterTables())); err != nil {
 		return nil, fmt.Errorf("asking the kernel gate: %w", err)
 	}
 	var all []Entry
-	for _, l := range []lane{inet4, inet6} {
+	for _, family := range []familySets{inet4, inet6} {
 		var found [3]map[netip.Addr]time.Duration
-		for i, s := range []*nftables.Set{l.alive[0], l.alive[1], l.managed} {
+		for i, s := range []*nftables.Set{family.alive[0], family.alive[1], family.managed} {
 			var err error
-			if found[i], err = g.list(s); err != nil {
+			if found[i], err = f.listSet(s); err != nil {
 				return nil, fmt.Errorf("asking the kernel gate: %w", err)
 			}
 		}
@@ -372,12 +381,11 @@ func (g *Filter) Entries() ([]Entry, error) {
 	return all, nil
 }
 
-// TakeDown deletes had's tables, and with them the gate. Call it after the addresses were released. It is no error
-// when there are no tables.
-func (g *Filter) TakeDown() error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if err := g.rules.Drop(tables()); err != nil {
+// TakeDown deletes the filter's tables, if they exist. Call it after releasing the VIPs.
+func (f *Filter) TakeDown() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err := f.rules.Drop(filterTables()); err != nil {
 		return fmt.Errorf("removing the kernel gate: %w", err)
 	}
 	return nil

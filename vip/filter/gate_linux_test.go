@@ -19,33 +19,33 @@ import (
 	"hacluster/vip/viptest"
 )
 
-func TestGateIsClosedUnlessOpenAndLeavesOtherAddressesAlone(t *testing.T) {
+func TestFilterBlocksOnlyClosedAddresses(t *testing.T) {
 	t.Parallel()
-	w := newGated(t)
+	w := newGuardedFixture(t)
 	own := []netip.Addr{netip.MustParseAddr("198.18.0.1"), netip.MustParseAddr("fd00:18::1")}
 	for _, a := range w.Addrs() {
-		if w.CanConnect(w.Client, a, viptest.NoReplyTimeout) || w.alive(w.m1, a) {
+		if w.CanConnect(w.Client, a, viptest.NoReplyTimeout) || w.isOpen(w.m1, a) {
 			t.Errorf("%s is reachable before it was opened", a)
 		}
 	}
 	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	for _, a := range w.Addrs() {
-		if !w.CanConnect(w.Client, a, 2*time.Second) || !w.alive(w.m1, a) {
+		if !w.CanConnect(w.Client, a, 2*time.Second) || !w.isOpen(w.m1, a) {
 			t.Errorf("%s is not reachable although it was opened", a)
 		}
 	}
 	for range 2 {
 		viptest.Must(t, w.m1.Shut(w.Addrs()...))
 	}
-	heard := w.Received.Load()
+	received := w.Received.Load()
 	for _, a := range w.Addrs() {
-		s := w.Stream(a, time.Millisecond) // the client knows the neighbour: its datagrams do arrive
-		if w.CanConnect(w.Client, a, viptest.NoReplyTimeout) || w.alive(w.m1, a) {
+		s := w.Stream(a, time.Millisecond) // the client has cached the MAC address, so datagrams reach the filter
+		if w.CanConnect(w.Client, a, viptest.NoReplyTimeout) || w.isOpen(w.m1, a) {
 			t.Errorf("%s is reachable after it was shut", a)
 		}
 		testutil.EventuallyWithin(t, time.Second, "some datagrams", func() bool { return s.Sent.Load() > 50 })
 		s.Stop()
-		if n := w.Received.Load() - heard; n != 0 {
+		if n := w.Received.Load() - received; n != 0 {
 			t.Errorf("%s: %d datagrams got in after it was shut", a, n)
 		}
 		if w.CanConnect(w.N1, a, viptest.NoReplyTimeout) {
@@ -67,9 +67,9 @@ func TestGateIsClosedUnlessOpenAndLeavesOtherAddressesAlone(t *testing.T) {
 	}
 }
 
-func TestGateClosesToTheMillisecondAndNeverLate(t *testing.T) {
+func TestFilterClosesJustBeforeDeadline(t *testing.T) {
 	t.Parallel()
-	w := newGated(t)
+	w := newGuardedFixture(t)
 	const d = 300 * time.Millisecond
 	for _, a := range w.Addrs() {
 		s := w.Stream(a, time.Millisecond)
@@ -77,7 +77,7 @@ func TestGateClosesToTheMillisecondAndNeverLate(t *testing.T) {
 		for range 20 {
 			end := viptest.FromNow(d)
 			viptest.Must(t, w.m1.OpenUntil([]netip.Addr{a}, end))
-			testutil.EventuallyWithin(t, 2*time.Second, "the gate closes", func() bool { return !w.alive(w.m1, a) })
+			testutil.EventuallyWithin(t, 2*time.Second, "the gate closes", func() bool { return !w.isOpen(w.m1, a) })
 			testutil.EventuallyWithin(t, 2*time.Second, "the lease ends",
 				func() bool { return clock.Now().After(end.Add(20 * time.Millisecond)) })
 			early = append(early, time.Duration(end.UnixNano()-s.Last.Load()))
@@ -85,23 +85,24 @@ func TestGateClosesToTheMillisecondAndNeverLate(t *testing.T) {
 		s.Stop()
 		slices.Sort(early)
 		t.Logf("%s: open for %v, last echo before the end: median %v, %v to %v", a, d, early[10], early[0], early[19])
-		// An echo takes its way after it has passed the gate.
+		// Allow for the transit time of an echo that has already passed the filter.
 		if early[0] < -5*time.Millisecond {
 			t.Errorf("%s: an echo came %v after the end of the lease", a, -early[0])
 		}
-		if early[10] > 2*ticketLife {
+		if early[10] > 2*ticketTimeout {
 			t.Errorf("%s: the gate closes %v too early", a, early[10])
 		}
 	}
 }
 
-func TestRenewalLosesNothing(t *testing.T) {
+func TestRenewalDropsNoPackets(t *testing.T) {
 	t.Parallel()
-	w := newGated(t)
+	w := newGuardedFixture(t)
 	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(400*time.Millisecond)))
 	var streams []*viptest.Stream
 	for _, a := range w.Addrs() {
-		viptest.Must(t, nilUnless(w.CanConnect(w.Client, a, 2*time.Second), "first connection")) // resolves the neighbour
+		// fills the neighbor cache
+		viptest.Must(t, nilUnless(w.CanConnect(w.Client, a, 2*time.Second), "first connection"))
 		streams = append(streams, w.Stream(a, 500*time.Microsecond))
 	}
 	end := time.Now().Add(3 * time.Second)
@@ -115,7 +116,7 @@ func TestRenewalLosesNothing(t *testing.T) {
 			for time.Now().Before(end) {
 				<-tick.C
 				n++
-				if !w.CanConnect(w.Client, a, 800*time.Millisecond) { // less than the second after which a lost SYN is sent again
+				if !w.CanConnect(w.Client, a, 800*time.Millisecond) { // a lost SYN is retransmitted only after one second
 					bad++
 				}
 			}
@@ -151,79 +152,79 @@ func nilUnless(ok bool, what string) error {
 	return errors.New(what + " did not come about")
 }
 
-func TestRenewalNeverOpensWhatHasClosed(t *testing.T) {
+func TestRenewalNeverReopensFilter(t *testing.T) {
 	t.Parallel()
-	w := newGated(t)
+	w := newGuardedFixture(t)
 	a, b := w.Addrs()[0], w.Addrs()[1]
 	renew := func(addrs ...netip.Addr) error { return w.m1.RenewUntil(addrs, viptest.FromNow(2*time.Minute)) }
 
-	if err := renew(a); !errors.Is(err, ErrClosed) || w.alive(w.m1, a) {
+	if err := renew(a); !errors.Is(err, ErrClosed) || w.isOpen(w.m1, a) {
 		t.Errorf("renewing what was never open = %v, want ErrClosed", err)
 	}
 	viptest.Must(t, w.m1.OpenUntil([]netip.Addr{a}, viptest.FromNow(200*time.Millisecond)))
 	viptest.Must(t, w.m1.OpenUntil([]netip.Addr{b}, viptest.FromNow(time.Minute)))
-	testutil.EventuallyWithin(t, time.Second, "the gate closes", func() bool { return !w.alive(w.m1, a) })
+	testutil.EventuallyWithin(t, time.Second, "the gate closes", func() bool { return !w.isOpen(w.m1, a) })
 	err := renew(a, b)
 	if !errors.Is(err, ErrClosed) || !strings.Contains(err.Error(), a.String()) ||
 		strings.Contains(err.Error(), b.String()) {
 		t.Errorf("renewing one that closed and one that is open = %v, want ErrClosed for %s only", err, a)
 	}
-	if w.alive(w.m1, a) || !w.alive(w.m1, b) || w.CanConnect(w.Client, a, viptest.NoReplyTimeout) || !w.CanConnect(w.Client, b, time.Second) {
+	if w.isOpen(w.m1, a) || !w.isOpen(w.m1, b) || w.CanConnect(w.Client, a, viptest.NoReplyTimeout) || !w.CanConnect(w.Client, b, time.Second) {
 		t.Errorf("after it: %s must be closed and %s open", a, b)
 	}
-	for _, e := range gateOf(t, w.m1) {
+	for _, e := range mustEntries(t, w.m1) {
 		if e.Address == b && e.Remaining < 90*time.Second {
 			t.Errorf("%s was not renewed because %s had closed: %+v", b, a, e)
 		}
 	}
 	viptest.Must(t, w.m1.Shut(b))
-	if err := renew(a, b); !errors.Is(err, ErrClosed) || w.alive(w.m1, b) {
+	if err := renew(a, b); !errors.Is(err, ErrClosed) || w.isOpen(w.m1, b) {
 		t.Errorf("renewing what was shut = %v, want ErrClosed", err)
 	}
 }
 
 func TestMessageInTransitTooLongIsRefused(t *testing.T) {
 	t.Parallel()
-	w := newGated(t)
+	w := newGuardedFixture(t)
 	for name, arm := range map[string]func([]netip.Addr, time.Time) error{"OpenUntil": w.m1.OpenUntil,
 		"RenewUntil": w.m1.RenewUntil} {
 		viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(5*time.Second)))
 		stops := 0
-		w.m1.stall = func() { // as if the process was stopped between the clock and the message, each time
+		w.m1.beforeSend = func() { // pause on every attempt
 			stops++
 			begin := time.Now()
-			testutil.EventuallyWithin(t, time.Second, "the stop", func() bool { return time.Since(begin) > 2*ticketLife })
+			testutil.EventuallyWithin(t, time.Second, "the stop", func() bool { return time.Since(begin) > 2*ticketTimeout })
 		}
 		if err := arm(w.Addrs(), viptest.FromNow(30*time.Second)); !errors.Is(err, ErrLate) || stops != MaxAttempts {
 			t.Errorf("%s stopped %d times = %v, want ErrLate after %d tries", name, stops, err, MaxAttempts)
 		}
-		for _, e := range gateOf(t, w.m1) {
+		for _, e := range mustEntries(t, w.m1) {
 			if e.Remaining > 5*time.Second {
 				t.Errorf("%s: the late message was taken: %+v", name, e)
 			}
 		}
-		// Stopped once: the second try counts anew and still ends with the lease.
+		// After one long pause, the second attempt recomputes the timeout and meets the deadline.
 		stops = 0
-		stall := w.m1.stall
-		w.m1.stall = func() {
+		stall := w.m1.beforeSend
+		w.m1.beforeSend = func() {
 			if stops == 0 {
 				stall()
 			}
 		}
 		end := viptest.FromNow(10 * time.Second)
 		viptest.Must(t, arm(w.Addrs(), end))
-		endsWith(t, w.m1, end)
-		// Stopped, but not too long: it is not refused and still does not end late.
-		w.m1.stall = func() {
+		checkDeadline(t, w.m1, end)
+		// A short pause is tolerated, and the filter still closes in time.
+		w.m1.beforeSend = func() {
 			begin := time.Now()
-			testutil.EventuallyWithin(t, time.Second, "the stop", func() bool { return time.Since(begin) > ticketLife/2 })
+			testutil.EventuallyWithin(t, time.Second, "the stop", func() bool { return time.Since(begin) > ticketTimeout/2 })
 		}
 		end = viptest.FromNow(20 * time.Second)
 		viptest.Must(t, arm(w.Addrs(), end))
-		endsWith(t, w.m1, end)
-		w.m1.stall = nil
+		checkDeadline(t, w.m1, end)
+		w.m1.beforeSend = nil
 	}
-	for name, end := range map[string]time.Time{"at the end of the lease": viptest.FromNow(ticketLife), "without one": {},
+	for name, end := range map[string]time.Time{"at the end of the lease": viptest.FromNow(ticketTimeout), "without one": {},
 		"long after it": time.Unix(-1<<40, 0)} {
 		if err := w.m1.OpenUntil(w.Addrs(), end); !errors.Is(err, ErrLate) {
 			t.Errorf("OpenUntil %s = %v, want ErrLate", name, err)
@@ -231,40 +232,40 @@ func TestMessageInTransitTooLongIsRefused(t *testing.T) {
 	}
 }
 
-// endsWith checks that the gate closes with the lease: a little early, never late.
-func endsWith(t *testing.T, m *node, end time.Time) {
+// checkDeadline checks that the filter closes shortly before end, and never after it.
+func checkDeadline(t *testing.T, m *node, end time.Time) {
 	t.Helper()
 	left := end.Sub(clock.Now())
-	for _, e := range gateOf(t, m) {
+	for _, e := range mustEntries(t, m) {
 		if e.Remaining > left || e.Remaining < left-150*time.Millisecond {
 			t.Errorf("%+v, but the lease has %v left", e, left)
 		}
 	}
 }
 
-func gateOf(t *testing.T, m *node) []Entry {
+func mustEntries(t *testing.T, m *node) []Entry {
 	t.Helper()
 	e, err := m.Entries()
 	viptest.Must(t, err)
 	return e
 }
 
-func TestRenewalCanShortenAndSoCanANewProcess(t *testing.T) {
+func TestRenewalCanShortenDeadline(t *testing.T) {
 	t.Parallel()
-	w := newGated(t)
+	w := newGuardedFixture(t)
 	for name, next := range map[string]*node{"the same process": w.m1, "a new process": w.open(w.N1)} {
 		viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 		viptest.Must(t, w.m1.RenewUntil(w.Addrs(), viptest.FromNow(2*time.Minute)))
 		viptest.Must(t, next.RenewUntil(w.Addrs(), viptest.FromNow(200*time.Millisecond)))
 		testutil.EventuallyWithin(t, time.Second, name+" shortens the time", func() bool {
-			return !w.alive(w.m1, w.Addrs()[0]) && !w.alive(w.m1, w.Addrs()[1])
+			return !w.isOpen(w.m1, w.Addrs()[0]) && !w.isOpen(w.m1, w.Addrs()[1])
 		})
 	}
 }
 
-func TestNewProcessTakesOverAnOpenGateWithoutALoss(t *testing.T) {
+func TestNewProcessAdoptsOpenFilter(t *testing.T) {
 	t.Parallel()
-	w := newGated(t)
+	w := newGuardedFixture(t)
 	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(20*time.Second)))
 	var streams []*viptest.Stream
 	for _, a := range w.Addrs() {
@@ -283,16 +284,16 @@ func TestNewProcessTakesOverAnOpenGateWithoutALoss(t *testing.T) {
 			func() bool { return s.Got.Load() == s.Sent.Load() })
 		t.Logf("%d of %d datagrams answered", s.Got.Load(), s.Sent.Load())
 	}
-	for _, e := range gateOf(t, w.m1) {
+	for _, e := range mustEntries(t, w.m1) {
 		if !e.Alive || e.Remaining < 15*time.Second {
 			t.Errorf("after the takeover: %+v", e)
 		}
 	}
 }
 
-func TestEstablishedConnectionsMakeNoProgressWhileTheGateIsClosed(t *testing.T) {
+func TestClosedFilterBlocksEstablishedConnections(t *testing.T) {
 	t.Parallel()
-	w := newGated(t)
+	w := newGuardedFixture(t)
 	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	for _, a := range w.Addrs() {
 		c, err := w.Connect(w.Client, a, 2*time.Second)
@@ -313,9 +314,9 @@ func TestEstablishedConnectionsMakeNoProgressWhileTheGateIsClosed(t *testing.T) 
 	}
 }
 
-func TestGateLeavesTheRulesOfOthersAlone(t *testing.T) {
+func TestFilterPreservesForeignRules(t *testing.T) {
 	t.Parallel()
-	w := newGated(t)
+	w := newGuardedFixture(t)
 	viptest.Must(t, w.m1.TakeDown())
 	w.NFT(w.N1, "add table inet site; add chain inet site input { type filter hook input priority 0; policy accept; };"+
 		"add set inet site ban { type ipv4_addr; flags timeout; }; add element inet site ban { 198.18.9.9 };"+
@@ -350,7 +351,7 @@ func TestGateLeavesTheRulesOfOthersAlone(t *testing.T) {
 
 func TestFlushedRulesetIsNoticedAndFixed(t *testing.T) {
 	t.Parallel()
-	w := newGated(t)
+	w := newGuardedFixture(t)
 	for name, damage := range map[string]string{"ruleset": "flush ruleset", "arp table": "delete table arp had",
 		"inet table": "delete table inet had"} {
 		viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
@@ -367,7 +368,7 @@ func TestFlushedRulesetIsNoticedAndFixed(t *testing.T) {
 		viptest.Must(t, w.m1.SetUp())
 		viptest.Must(t, w.m1.Guard(w.Addrs()...))
 	}
-	w.NFT(w.N1, "flush table arp had") // takes the rules, leaves the sets
+	w.NFT(w.N1, "flush table arp had") // deletes the rules but keeps the sets
 	if _, err := w.m1.Entries(); !errors.Is(err, ErrNotSetUp) {
 		t.Errorf("rules flushed: Gate = %v, want ErrNoGate", err)
 	}
@@ -378,11 +379,11 @@ func TestFlushedRulesetIsNoticedAndFixed(t *testing.T) {
 	}
 }
 
-func TestSupportedSaysWhatIsMissing(t *testing.T) {
+func TestSupportedReportsMissingCapability(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	w.In(w.N1, Supported)
-	w.In(w.N1, func() error { // on a thread that ends afterwards
+	w.In(w.N1, func() error { // the thread is discarded, so it can drop its capabilities
 		header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 		var none [2]unix.CapUserData
 		if err := unix.Capset(&header, &none[0]); err != nil {
@@ -441,7 +442,7 @@ func benchmarkRenew(b *testing.B, n int) (err error) {
 
 func TestShuttingIsReadBack(t *testing.T) {
 	t.Parallel()
-	w := newGated(t)
+	w := newGuardedFixture(t)
 	other := w.open(w.N1)
 	open := func() error { return other.OpenUntil(w.Addrs(), viptest.FromNow(10*time.Second)) }
 	viptest.ExpectReadBack(t, open, func() error { return w.m1.Shut(w.Addrs()...) }, "open again")

@@ -8,16 +8,16 @@ import (
 	"hacluster/vip/internal/nl"
 )
 
-// Filter never has an address behind it: filters of Windows have no timeout, and none concerns ARP.
+// Filter is a stub, because Windows packet filters have no timeouts and do not cover ARP.
 type Filter struct{}
 
 // Supported always fails on Windows.
 func Supported() error { return errors.New("there is no gate on Windows") }
 
-// IntactMessage tells administrators what is known of the gate when Entries returns no error.
+// IntactMessage describes the state of the filter to administrators when Entries succeeds.
 const IntactMessage = "there is no gate on Windows"
 
-// New does nothing on Windows.
+// New returns the stub.
 func New(nl.Namespace) *Filter { return &Filter{} }
 
 // Close does nothing.
@@ -44,7 +44,7 @@ func (*Filter) Shut(...netip.Addr) error { return nl.ErrWindows }
 // ShutAll does nothing.
 func (*Filter) ShutAll() error { return nil }
 
-// Entries returns none.
+// Entries returns nil.
 func (*Filter) Entries() ([]Entry, error) { return nil, nil }
 
 // TakeDown does nothing.

@@ -18,10 +18,10 @@ import (
 	"hacluster/vip/viptest"
 )
 
-// What an address that is prepared but not owned must be: not there, for everybody.
+// A VIP behind a closed filter must be undetectable from the network.
 func TestGuardedAddressOnTheInterfaceIsInvisible(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	w.In(w.N1, func() error {
 		return errors.Join(os.WriteFile("/proc/sys/net/ipv4/conf/eth0/arp_notify", []byte("1"), 0o644),
 			os.WriteFile("/proc/sys/net/ipv6/conf/eth0/ndisc_notify", []byte("1"), 0o644))
@@ -29,14 +29,14 @@ func TestGuardedAddressOnTheInterfaceIsInvisible(t *testing.T) {
 	viptest.Must(t, w.m1.SetUp())
 	viptest.Must(t, w.m1.Guard(w.Addrs()...))
 	seen := w.Capture(w.MAC(w.N1))
-	for _, s := range w.both() {
+	for _, s := range w.specs() {
 		viptest.Must(t, w.m1.Add(s, time.Minute))
 	}
 	announce := func() { // the kernel announces its addresses when the link-layer address is set
 		w.IP(w.N1, "link", "set", "eth0", "address", w.MAC(w.N1))
 	}
 	announce()
-	for _, s := range w.both() {
+	for _, s := range w.specs() {
 		a := s.Address.Addr()
 		w.SendDatagram(a)
 		if holder, found, err := w.m2.Conflict(context.Background(), s, viptest.NoReplyTimeout); found || err != nil {
@@ -45,17 +45,18 @@ func TestGuardedAddressOnTheInterfaceIsInvisible(t *testing.T) {
 		if mac := w.CachedMAC(a); mac != "" {
 			t.Errorf("%s was resolved to %s", a, mac)
 		}
-		client := w.clientIn(s)
+		client := w.clientAddr(s)
 		if line := w.IP(w.N1, "neigh", "show", "to", client.String()); strings.Contains(line, "lladdr") {
 			t.Errorf("%s: the node has taken note of who asked: %s", a, line)
 		}
-		// Local programs that insist on the VIP as their source, or advertise it; without the need to resolve the client.
+		// Local programs may send from the VIP or advertise it. The static entry lets them do so without
+		// resolving the client.
 		w.IP(w.N1, "neigh", "replace", client.String(), "lladdr", w.MAC(w.Client), "dev", "eth0", "nud", "permanent")
-		w.In(w.N1, func() error { return speakAs(t, a, client) })
+		w.In(w.N1, func() error { return sendFromVIP(t, a, client) })
 	}
-	// Whatever left before this marker, which has one VIP in its payload, was seen before it.
+	// Send a marker with a VIP in its payload. Any leaked frame is captured before it.
 	w.In(w.N1, func() error {
-		c, err := net.Dial("udp", netip.AddrPortFrom(w.clientIn(w.v4), 9).String())
+		c, err := net.Dial("udp", netip.AddrPortFrom(w.clientAddr(w.v4), 9).String())
 		if err != nil {
 			return err
 		}
@@ -64,7 +65,7 @@ func TestGuardedAddressOnTheInterfaceIsInvisible(t *testing.T) {
 		return err
 	})
 	testutil.EventuallyWithin(t, 2*time.Second, "the marker", func() bool { return seen.Load() > 0 })
-	marked := time.Now() // frames of different processors may overtake each other a little
+	marked := time.Now() // frames from different CPUs may be slightly reordered
 	testutil.EventuallyWithin(t, time.Second, "the rest", func() bool { return time.Since(marked) > viptest.NoReplyTimeout })
 	if n := seen.Load() - 1; n != 0 {
 		t.Errorf("the node sent %d frames with a closed VIP in them", n)
@@ -80,17 +81,17 @@ func TestGuardedAddressOnTheInterfaceIsInvisible(t *testing.T) {
 	}
 }
 
-// clientIn is the client's own address in the family of a VIP.
-func (w *world) clientIn(s vip.Spec) netip.Addr {
+// clientAddr returns the client's address in the family of a VIP.
+func (w *fixture) clientAddr(s vip.Spec) netip.Addr {
 	if s.Address.Addr().Is4() {
 		return netip.MustParseAddr("198.18.0.3")
 	}
 	return netip.MustParseAddr("fd00:18::3")
 }
 
-// speakAs sends a datagram from the VIP and, for IPv6, an advertisement for it from another address. The kernel may
-// refuse both.
-func speakAs(t *testing.T, vip, to netip.Addr) error {
+// sendFromVIP sends a datagram from the VIP and, for IPv6, an advertisement for it from another address. The
+// kernel may reject both.
+func sendFromVIP(t *testing.T, vip, to netip.Addr) error {
 	c, err := net.DialUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(vip, 0)),
 		net.UDPAddrFromAddrPort(netip.AddrPortFrom(to, 9)))
 	if err != nil {
@@ -113,29 +114,29 @@ func speakAs(t *testing.T, vip, to netip.Addr) error {
 	return nil
 }
 
-func TestStandbyForwardsToTheOwnerAndHearsItsAnnouncement(t *testing.T) {
+func TestStandbyRoutesToOwnerAndReceivesAnnouncement(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	viptest.Must(t, w.m1.SetUp())
 	viptest.Must(t, w.m1.Guard(w.Addrs()...))
 	w.In(w.N1, func() error {
 		return errors.Join(os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0o644),
 			os.WriteFile("/proc/sys/net/ipv6/conf/all/forwarding", []byte("1"), 0o644))
 	})
-	for _, s := range w.both() {
+	for _, s := range w.specs() {
 		viptest.Must(t, w.m2.Add(s, time.Minute))
 	}
 	w.Serve(w.N2)
 	w.IP(w.Client, "route", "add", "198.18.0.100/32", "via", "198.18.0.1")
 	w.IP(w.Client, "-6", "route", "add", "fd00:18::100/128", "via", "fd00:18::1")
-	for _, s := range w.both() {
+	for _, s := range w.specs() {
 		a := s.Address.Addr()
 		if !w.CanConnect(w.Client, a, 3*time.Second) {
 			t.Errorf("%s: a standby stops what it forwards to the owner", a)
 		}
 		w.IP(w.N1, "neigh", "replace", a.String(), "lladdr", "02:00:00:00:00:99", "dev", "eth0", "nud", "stale")
-		if a.Is4() { // the request alone: the reply of Announce would hide that it is dropped
-			w.announce4(w.N2, a)
+		if a.Is4() { // only the request, because the reply that Announce also sends would mask a drop
+			w.sendGratuitousARP(w.N2, a)
 		} else {
 			viptest.Must(t, w.m2.Announce(s))
 		}
@@ -145,8 +146,7 @@ func TestStandbyForwardsToTheOwnerAndHearsItsAnnouncement(t *testing.T) {
 	}
 }
 
-// announce4 sends a gratuitous ARP request.
-func (w *world) announce4(ns string, a netip.Addr) {
+func (w *fixture) sendGratuitousARP(ns string, a netip.Addr) {
 	w.T.Helper()
 	mac, err := net.ParseMAC(w.MAC(ns))
 	viptest.Must(w.T, err)

@@ -9,9 +9,9 @@ import (
 )
 
 // A node may have more addresses than fit into one message to the kernel.
-func TestAGateOfAThousandAddresses(t *testing.T) {
+func TestFilterWithThousandAddresses(t *testing.T) {
 	t.Parallel()
-	w := newGated(t)
+	w := newGuardedFixture(t)
 	var all []netip.Addr
 	for i := range 500 {
 		all = append(all, netip.AddrFrom4([4]byte{198, 19, byte(i / 250), byte(1 + i%250)}),
@@ -39,9 +39,9 @@ func TestAGateOfAThousandAddresses(t *testing.T) {
 			t.Fatalf("%d of %d are open", n, len(all))
 		}
 	}
-	for _, l := range []lane{inet4, inet6} { // each renewal writes one side, for all of them
-		for _, s := range l.alive {
-			left, err := w.m1.list(s)
+	for _, family := range []familySets{inet4, inet6} { // two renewals must have written both sides for every address
+		for _, s := range family.alive {
+			left, err := w.m1.listSet(s)
 			viptest.Must(t, err)
 			for _, a := range all {
 				if len(a.AsSlice()) == int(s.KeyType.Bytes) && left[a] <= first {
@@ -57,15 +57,15 @@ func TestAGateOfAThousandAddresses(t *testing.T) {
 	viptest.Must(t, w.m1.Unguard(all...))
 }
 
-func TestFewOfManyAddressesAreNamed(t *testing.T) {
+func TestSummarizeAddrs(t *testing.T) {
 	var all []netip.Addr
 	for i := range 6 {
 		all = append(all, netip.AddrFrom4([4]byte{198, 18, 0, byte(i)}))
 	}
-	if got := few(all[:5]); got != "[198.18.0.0 198.18.0.1 198.18.0.2 198.18.0.3 198.18.0.4]" {
+	if got := summarizeAddrs(all[:5]); got != "[198.18.0.0 198.18.0.1 198.18.0.2 198.18.0.3 198.18.0.4]" {
 		t.Error(got)
 	}
-	if got := few(all); got != "[198.18.0.0 198.18.0.1 198.18.0.2 198.18.0.3] and 2 more" {
+	if got := summarizeAddrs(all); got != "[198.18.0.0 198.18.0.1 198.18.0.2 198.18.0.3] and 2 more" {
 		t.Error(got)
 	}
 }

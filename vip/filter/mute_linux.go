@@ -12,23 +12,24 @@ import (
 	"hacluster/vip/internal/nl"
 )
 
-// Muter keeps silent the addresses that are here behind a closed gate, also when the gate is flushed. Its
-// tables belong to this process: `nft flush ruleset` spares them, and they end with it. They only drop what a closed
-// gate drops, too. Only one goroutine may use it at a time.
+// Muter keeps VIPs unreachable if the ruleset is flushed while their filter is closed. Its tables are owned
+// by its socket, so `nft flush ruleset` skips them and they disappear when the process exits. They drop only
+// packets that a closed filter also drops.
 //
-// Every error ends all of it. So no fault leaves an address silent that has come back.
+// Any error closes the socket and thus unmutes all VIPs, so that a failure cannot block a VIP that is back in
+// service. A Muter is not safe for concurrent use.
 type Muter struct {
 	rules Conn
 	ready bool
-	held  map[netip.Addr]bool
+	muted map[netip.Addr]bool
 }
 
-// NewMuter prepares a Mute. It opens no socket yet.
+// NewMuter returns a Muter. It opens its socket on first use.
 func NewMuter(ns nl.Namespace) *Muter {
-	return &Muter{rules: NewConn(ns), held: map[netip.Addr]bool{}}
+	return &Muter{rules: NewConn(ns), muted: map[netip.Addr]bool{}}
 }
 
-// SetUp sets up the tables, still without addresses. It needs Linux 5.12.
+// SetUp creates the empty tables if necessary. It requires Linux 5.12.
 func (m *Muter) SetUp() error {
 	if m.ready {
 		return nil
@@ -40,36 +41,36 @@ func (m *Muter) SetUp() error {
 	return nil
 }
 
-// Add mutes an address until Remove, and for d at most.
+// Add mutes a VIP until Remove is called or d elapses. The minimum for d is one second.
 func (m *Muter) Add(a netip.Addr, d time.Duration) error {
 	if err := m.SetUp(); err != nil {
 		return err
 	}
-	m.held[a] = true
-	return m.change(a, d)
+	m.muted[a] = true
+	return m.setTimeout(a, d)
 }
 
-// Remove lets an address answer again. The tables go with the last one.
+// Remove unmutes a VIP. Removing the last one deletes the tables.
 func (m *Muter) Remove(a netip.Addr) {
-	was := m.held[a]
-	switch delete(m.held, a); {
-	case m.ready && len(m.held) == 0:
+	was := m.muted[a]
+	switch delete(m.muted, a); {
+	case m.ready && len(m.muted) == 0:
 		if m.ready = false; m.rules.Drop(muteTables()) != nil {
-			_ = m.Close() // has the same effect, but keeps other programs waiting
+			_ = m.Close() // also deletes the tables, but blocks other nftables users for longer
 		}
 	case was:
-		_ = m.change(a, 0) // after an error nothing is muted
+		_ = m.setTimeout(a, 0) // an error unmutes everything
 	}
 }
 
-// change replaces the elements of an address; without a time it only removes them.
-func (m *Muter) change(a netip.Addr, d time.Duration) error {
+// setTimeout replaces the elements of a VIP. If d is zero, it only deletes them.
+func (m *Muter) setTimeout(a netip.Addr, d time.Duration) error {
 	sets := []*nftables.Set{muted6}
 	if a.Is4() {
 		sets = []*nftables.Set{muted4, mutedARP}
 	}
 	err := m.rules.Change(func(c *nftables.Conn) (err error) {
-		for _, s := range sets { // an element that has expired cannot be deleted
+		for _, s := range sets { // add first, because deleting an expired element fails
 			e := []nftables.SetElement{{Key: a.AsSlice(), Timeout: max(d, time.Second)}}
 			if err = errors.Join(err, c.SetAddElements(s, e), c.SetDeleteElements(s, e)); d > 0 {
 				err = errors.Join(err, c.SetAddElements(s, e))
@@ -83,10 +84,10 @@ func (m *Muter) change(a netip.Addr, d time.Duration) error {
 	return nil
 }
 
-// Close ends all of it.
+// Close unmutes all VIPs. The Muter can be used again.
 func (m *Muter) Close() error {
 	m.ready = false
-	clear(m.held)
+	clear(m.muted)
 	return m.rules.Close()
 }
 
@@ -99,12 +100,12 @@ var (
 	mutedARP = &nftables.Set{Table: muteARP, Name: "muted4", KeyType: nftables.TypeIPAddr, HasTimeout: true, ID: 3}
 )
 
-// muteTables come right after the chains of the gate.
+// muteTables returns the Muter's ruleset. Its chains run directly after those of the filter.
 func muteTables() Tables {
 	v4, v6 := Meta(expr.MetaKeyNFPROTO, unix.NFPROTO_IPV4), Meta(expr.MetaKeyNFPROTO, unix.NFPROTO_IPV6)
 	const network, transport = expr.PayloadBaseNetworkHeader, expr.PayloadBaseTransportHeader
 	muted := func(s *nftables.Set, base expr.PayloadBase, offset uint32) []expr.Any {
-		return append(Load(base, offset, s.KeyType.Bytes), in(s)...)
+		return append(Load(base, offset, s.KeyType.Bytes), inSet(s)...)
 	}
 	return Tables{Markers: []*nftables.Set{muted4, mutedARP}, Sets: []*nftables.Set{muted4, muted6, mutedARP},
 		Chains: []Chain{
@@ -117,11 +118,11 @@ func muteTables() Tables {
 			NewChain(muteInet, "out", nftables.ChainHookPostrouting, priorityOut+1,
 				Join(TCP, Accept),
 				Join(v6, muted(muted6, network, 8), local(true), Drop),
-				Join(v6, Meta(expr.MetaKeyL4PROTO, unix.IPPROTO_ICMPV6), match(transport, 0, advertise),
+				Join(v6, Meta(expr.MetaKeyL4PROTO, unix.IPPROTO_ICMPV6), matchBytes(transport, 0, neighborAdvertisement),
 					muted(muted6, transport, 8), Drop),
 			),
 			NewChain(muteARP, "out", nftables.ChainHookRef(arpOut), 1,
-				Join(match(network, 0, ethernet...), muted(mutedARP, network, 14), Drop),
+				Join(matchBytes(network, 0, arpEthernetIPv4...), muted(mutedARP, network, 14), Drop),
 			),
 		}}
 }

@@ -1,6 +1,3 @@
-// This file is the part of nf_tables that the kernel gate and the forwarding of connections share: a connection to
-// the tables of one network namespace, and the parts from which rules are built.
-
 package filter
 
 import (
@@ -17,33 +14,34 @@ import (
 	"hacluster/vip/internal/nl"
 )
 
-// MaxAttempts bounds how often an operation is repeated after a change by another program made it fail.
+// MaxAttempts limits the attempts of an operation that can fail because of a concurrent change or expiry.
 const MaxAttempts = 3
 
-// ErrMissing: a set or a rule does not exist.
+// ErrMissing means that a set or a rule does not exist.
 var ErrMissing = errors.New("nf_tables is incomplete")
 
-// Conn is a connection to the tables of one network namespace. Only one goroutine may use it at a time.
+// Conn is an nftables connection in one network namespace. Package conns uses it too. It is not safe for
+// concurrent use.
 type Conn struct {
 	ns   nl.Namespace
-	conn *nftables.Conn // kept open; nil until needed and after any error
+	conn *nftables.Conn // nil before first use and after an error
 	sock *nfnl.Conn
 }
 
-// most is the size of the buffers of the socket, in bytes. A transaction about the connections of a busy server has
-// hundreds of thousands of elements, and the kernel refuses one that is longer than the buffer.
-const most = 1 << 29
+// socketBufferSize is in bytes. A transaction for the connections of a busy server can have hundreds of
+// thousands of elements, and the kernel rejects one that exceeds the buffer.
+const socketBufferSize = 1 << 29
 
-// NewConn prepares a Conn. It opens no socket yet.
+// NewConn returns a Conn. It opens its socket on first use.
 func NewConn(ns nl.Namespace) Conn { return Conn{ns: ns} }
 
-// Begin starts a transaction or a series of requests. It opens the socket when there is none.
+// Begin starts a transaction or a series of queries, which must finish within nl.ReplyTimeout.
 func (c *Conn) Begin() (*nftables.Conn, error) {
 	if c.conn == nil {
 		err := c.ns.Do(func() (err error) {
 			c.conn, err = nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(s *nfnl.Conn) error {
 				c.sock = s
-				return errors.Join(s.SetWriteBuffer(most), s.SetReadBuffer(most))
+				return errors.Join(s.SetWriteBuffer(socketBufferSize), s.SetReadBuffer(socketBufferSize))
 			}))
 			return err
 		})
@@ -58,7 +56,7 @@ func (c *Conn) Begin() (*nftables.Conn, error) {
 	return c.conn, nil
 }
 
-// Change sends what collect adds as one transaction: all of it takes effect or nothing.
+// Change commits the changes that collect queues as one atomic transaction.
 func (c *Conn) Change(collect func(*nftables.Conn) error) error {
 	tx, err := c.Begin()
 	if err != nil {
@@ -68,12 +66,12 @@ func (c *Conn) Change(collect func(*nftables.Conn) error) error {
 		err = tx.Flush()
 	}
 	if err != nil {
-		err = errors.Join(err, c.Close()) // answers may be left in the socket
+		err = errors.Join(err, c.Close()) // unread replies may remain in the socket
 	}
 	return err
 }
 
-// Elements lists the elements of a set that have not expired. ErrMissing: the set does not exist.
+// Elements returns the unexpired elements of a set, or ErrMissing if the set does not exist.
 func (c *Conn) Elements(s *nftables.Set) (elems []nftables.SetElement, err error) {
 	for range MaxAttempts {
 		var tx *nftables.Conn
@@ -89,7 +87,7 @@ func (c *Conn) Elements(s *nftables.Set) (elems []nftables.SetElement, err error
 		if errors.Is(err, unix.ENOENT) {
 			return nil, fmt.Errorf("%w: set %s: %w", ErrMissing, s.Name, err)
 		}
-		if errors.Is(err, os.ErrDeadlineExceeded) { // it would take as long again
+		if errors.Is(err, os.ErrDeadlineExceeded) { // a retry would time out too
 			break
 		}
 	}
@@ -98,24 +96,24 @@ func (c *Conn) Elements(s *nftables.Set) (elems []nftables.SetElement, err error
 
 // Check returns ErrMissing when a table does not exist or has lost rules.
 func (c *Conn) Check(t Tables) error {
-	for _, b := range t.Chains { // the kernel keeps the sets that rules name
+	for _, chain := range t.Chains { // sets need no check, because they cannot be deleted while rules use them
 		tx, err := c.Begin()
 		if err != nil {
 			return err
 		}
-		rules, err := tx.GetRules(b.Table, b.Chain)
+		rules, err := tx.GetRules(chain.Table, chain.Chain)
 		if err != nil {
-			return errors.Join(fmt.Errorf("asking for the rules of chain %s: %w", b.Name, err), c.Close())
+			return errors.Join(fmt.Errorf("asking for the rules of chain %s: %w", chain.Name, err), c.Close())
 		}
 		//safeguard:gate-rules-unseen
-		if len(rules) != len(b.Rules) {
-			return fmt.Errorf("%w: chain %s has %d rules instead of %d", ErrMissing, b.Name, len(rules), len(b.Rules))
+		if len(rules) != len(chain.Rules) {
+			return fmt.Errorf("%w: chain %s has %d rules instead of %d", ErrMissing, chain.Name, len(rules), len(chain.Rules))
 		}
 	}
 	return nil
 }
 
-// Close closes the socket and discards what was collected. The next Begin opens another socket.
+// Close closes the socket and discards queued changes. The next Begin opens a new socket.
 func (c *Conn) Close() (err error) {
 	if c.conn != nil {
 		err = c.conn.CloseLasting()
@@ -126,15 +124,14 @@ func (c *Conn) Close() (err error) {
 
 // Tables is a group of tables that belong together, with their sets and chains.
 type Tables struct {
-	Markers []*nftables.Set // one in each table: a table of this name without it belongs to somebody else
+	Markers []*nftables.Set // one set per table, which distinguishes it from another program's table of the same name
 	Sets    []*nftables.Set
 	Chains  []Chain
 }
 
-// SetUp creates what does not exist yet. Existing elements of sets stay. Each chain gets all its rules at once, in a
-// transaction of its own, because the library cannot read the echo of many rules.
+// SetUp creates missing tables, sets and chains, and replaces the rules. Existing set elements are kept.
 func (c *Conn) SetUp(t Tables) error {
-	return c.fill(t, func(tx *nftables.Conn) error {
+	return c.populate(t, func(tx *nftables.Conn) error {
 		for _, s := range t.Markers {
 			if _, err := hasOwnTable(tx, s); err != nil {
 				return err
@@ -145,10 +142,11 @@ func (c *Conn) SetUp(t Tables) error {
 	})
 }
 
-// fill gives tables their sets, chains and rules; first begins its first transaction.
-func (c *Conn) fill(t Tables, first func(*nftables.Conn) error) error {
+// populate creates the sets and chains in a transaction that starts with prepare. It then replaces the rules
+// in one transaction per chain, because the library cannot read the echo of many rules.
+func (c *Conn) populate(t Tables, prepare func(*nftables.Conn) error) error {
 	err := c.Change(func(tx *nftables.Conn) error {
-		if err := first(tx); err != nil {
+		if err := prepare(tx); err != nil {
 			return err
 		}
 		for _, s := range t.Sets {
@@ -156,40 +154,40 @@ func (c *Conn) fill(t Tables, first func(*nftables.Conn) error) error {
 				return err
 			}
 		}
-		for _, b := range t.Chains {
-			tx.AddChain(b.Chain)
+		for _, chain := range t.Chains {
+			tx.AddChain(chain.Chain)
 		}
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	for _, b := range t.Chains {
+	for _, chain := range t.Chains {
 		err := c.Change(func(tx *nftables.Conn) error {
-			tx.FlushChain(b.Chain)
-			for _, r := range b.Rules {
-				tx.AddRule(&nftables.Rule{Table: b.Table, Chain: b.Chain, Exprs: r})
+			tx.FlushChain(chain.Chain)
+			for _, r := range chain.Rules {
+				tx.AddRule(&nftables.Rule{Table: chain.Table, Chain: chain.Chain, Exprs: r})
 			}
 			return nil
 		})
 		if err != nil {
-			return fmt.Errorf("rules of chain %s %s: %w", b.Table.Name, b.Name, err)
+			return fmt.Errorf("rules of chain %s %s: %w", chain.Table.Name, chain.Name, err)
 		}
 	}
 	return nil
 }
 
-// Drop removes tables with all their content. It is no error when they do not exist. The agent and the supervisor
-// both call it at the end of a lease, so a table may disappear meanwhile; then Drop lists the tables again.
+// Drop deletes the tables, if they exist. It retries if a table disappears concurrently, because the agent
+// and the supervisor both call it when a lease expires.
 func (c *Conn) Drop(t Tables) (err error) {
 	for range MaxAttempts {
 		err = c.Change(func(tx *nftables.Conn) error {
 			for _, s := range t.Markers {
-				there, err := hasOwnTable(tx, s)
+				exists, err := hasOwnTable(tx, s)
 				if err != nil {
 					return err
 				}
-				if there {
+				if exists {
 					tx.DelTable(s.Table)
 				}
 			}
@@ -202,8 +200,8 @@ func (c *Conn) Drop(t Tables) (err error) {
 	return err
 }
 
-// hasOwnTable reports whether the table of a set exists. A table without the set is an error, because it belongs to somebody
-// else.
+// hasOwnTable reports whether the table of the marker set s exists. If the table lacks the set, it belongs to
+// another program, which is an error.
 func hasOwnTable(tx *nftables.Conn, s *nftables.Set) (bool, error) {
 	tables, err := tx.ListTablesOfFamily(s.Table.Family)
 	if err != nil {

@@ -13,18 +13,19 @@ import (
 // tableOwner is NFT_TABLE_F_OWNER of include/uapi/linux/netfilter/nf_tables.h, since Linux 5.12.
 const tableOwner = 2
 
-// SetUpOwned creates tables that only this Conn can change or flush. They end with its socket, so also with any error.
+// SetUpOwned creates tables that only this Conn can change or flush. The kernel deletes them when the socket
+// is closed, which also happens after any error.
 func (c *Conn) SetUpOwned(t Tables) error {
 	for _, s := range t.Markers {
-		if err := c.own(s.Table); err != nil {
+		if err := c.createOwnedTable(s.Table); err != nil {
 			return errors.Join(fmt.Errorf("creating table %s: %w", s.Table.Name, err), c.Close())
 		}
 	}
-	return c.fill(t, func(*nftables.Conn) error { return nil })
+	return c.populate(t, func(*nftables.Conn) error { return nil })
 }
 
-// own creates a table by a transaction of its own, because the library sends no flags.
-func (c *Conn) own(t *nftables.Table) error {
+// createOwnedTable builds its own messages, because google/nftables does not send table flags.
+func (c *Conn) createOwnedTable(t *nftables.Table) error {
 	if _, err := c.Begin(); err != nil {
 		return err
 	}

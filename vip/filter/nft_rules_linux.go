@@ -15,7 +15,7 @@ type Chain struct {
 	Rules [][]expr.Any
 }
 
-// NewChain returns a chain that accepts what none of its rules drops.
+// NewChain returns a base chain with the policy accept.
 func NewChain(t *nftables.Table, name string, hook *nftables.ChainHook, priority nftables.ChainPriority,
 	rules ...[]expr.Any) Chain {
 	policy := nftables.ChainPolicyAccept
@@ -28,9 +28,9 @@ var (
 	Drop   = []expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}}
 	Accept = []expr.Any{&expr.Verdict{Kind: expr.VerdictAccept}}
 
-	// TCP matches the protocol.
+	// TCP matches TCP segments.
 	TCP = Meta(expr.MetaKeyL4PROTO, unix.IPPROTO_TCP)
-	// SYN matches a segment that opens a TCP connection: it has the flag SYN and not ACK.
+	// SYN matches a segment that opens a TCP connection: SYN is set and ACK is clear.
 	SYN = TCPFlags(0x12, expr.CmpOpEq, 0x02)
 	// NotSYN matches every other segment.
 	NotSYN = TCPFlags(0x12, expr.CmpOpNeq, 0x02)
@@ -41,10 +41,10 @@ var (
 	}
 )
 
-// Join makes one rule of several parts.
+// Join concatenates expressions into one rule.
 func Join(parts ...[]expr.Any) []expr.Any { return slices.Concat(parts...) }
 
-// TCPFlags compares the flags of a TCP segment that are in the mask. RFC 9293: they are at offset 13.
+// TCPFlags compares the masked flags of a TCP segment, which are at offset 13 (RFC 9293).
 func TCPFlags(mask byte, op expr.CmpOp, value byte) []expr.Any {
 	return append(Load(expr.PayloadBaseTransportHeader, 13, 1),
 		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{mask}, Xor: []byte{0}},

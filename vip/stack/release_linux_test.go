@@ -13,15 +13,15 @@ import (
 	"hacluster/vip/viptest"
 )
 
-// gated is a node with an echo server and both VIPs, guarded and closed.
-type gated struct {
+// fixture is a node with an echo server and both VIPs, behind a closed filter.
+type fixture struct {
 	*viptest.Network
 	*Stack
 }
 
-func newGated(t *testing.T) gated {
+func newFixture(t *testing.T) fixture {
 	t.Helper()
-	w := gated{Network: viptest.New(t)}
+	w := fixture{Network: viptest.New(t)}
 	if _, err := exec.LookPath("nft"); err != nil {
 		t.Skip("needs nft (nftables)")
 	}
@@ -39,10 +39,11 @@ func newGated(t *testing.T) gated {
 	return w
 }
 
-// What the supervisor does: it needs nothing of the agent, and what the agent sends later does not open the gate again.
-func TestReleaseShutsTheGateAndRemovesTheAddresses(t *testing.T) {
+// The supervisor releases VIPs without the agent's help, and a late renewal by the agent must not reopen the
+// filter.
+func TestReleaseShutsFilterAndRemovesAddresses(t *testing.T) {
 	t.Parallel()
-	w := newGated(t)
+	w := newFixture(t)
 	viptest.Must(t, w.Filter.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	w.In(w.N1, func() error {
 		_, err := Release()
@@ -60,7 +61,7 @@ func TestReleaseShutsTheGateAndRemovesTheAddresses(t *testing.T) {
 		if w.HasAddress(w.N1, p) {
 			t.Errorf("%s is there after the release", a)
 		}
-		// an agent that was stopped before it added the address, and goes on
+		// Simulate an agent that was frozen just before adding the VIP and now resumes.
 		viptest.Must(t, w.VIPs.Add(vip.Spec{Address: p}, time.Minute))
 		if err := w.Filter.RenewUntil([]netip.Addr{a}, viptest.FromNow(time.Minute)); !errors.Is(err, filter.ErrClosed) {
 			t.Errorf("renewing after the release = %v, want ErrClosed", err)
@@ -71,12 +72,12 @@ func TestReleaseShutsTheGateAndRemovesTheAddresses(t *testing.T) {
 	}
 }
 
-// Without a gate, or with tables of the same name that are not ours, the addresses are removed all the same.
-func TestReleaseNeedsNoGate(t *testing.T) {
+// The VIPs are removed even if the filter is missing or another program has tables of the same name.
+func TestReleaseWithoutFilter(t *testing.T) {
 	t.Parallel()
 	for name, damage := range map[string]string{"no tables": "flush ruleset",
 		"foreign table": "flush ruleset; add table inet had; add chain inet had mine"} {
-		w := newGated(t)
+		w := newFixture(t)
 		w.NFT(w.N1, damage)
 		w.In(w.N1, func() error {
 			held, err := Release()

@@ -1,5 +1,5 @@
-// Package stack opens everything that a node uses of its kernel's network stack for floating addresses, and releases
-// all addresses at once. A caller that needs only one part gets only that part.
+// Package stack bundles the components that manage a node's VIPs in the kernel, and releases all VIPs at
+// once.
 package stack
 
 import (
@@ -13,11 +13,11 @@ import (
 	"hacluster/vip/filter"
 )
 
-// shutFirst bounds how long the removal of the addresses waits for the gate to close: another program's large rule
-// set may hold the kernel's lock on nf_tables for seconds.
-const shutFirst = 50 * time.Millisecond
+// shutTimeout limits how long Release waits for the filter to close before it removes the VIPs. Another
+// program that loads a large ruleset can hold the nftables lock for seconds.
+const shutTimeout = 50 * time.Millisecond
 
-// Stack is the network stack of one namespace: that of the thread that called Open.
+// Stack holds the VIP components of one network namespace.
 type Stack struct {
 	VIPs      *vip.Manager
 	ARP       *vip.Announcer
@@ -26,7 +26,7 @@ type Stack struct {
 	Forwarder *conns.Forwarder
 }
 
-// Open opens all parts; the error names what the operating system lacks.
+// Open returns a Stack for the network namespace of the calling thread.
 func Open(log *slog.Logger) (*Stack, error) {
 	m, err := vip.Open(log)
 	if err != nil {
@@ -37,13 +37,14 @@ func Open(log *slog.Logger) (*Stack, error) {
 	return s, nil
 }
 
-// Close frees the sockets; call it once, after all calls have returned. Addresses and tables stay in the kernel.
+// Close closes the sockets. Call it once, after all other calls have returned. VIPs and the filter stay in
+// the kernel.
 func (s *Stack) Close() error {
 	return errors.Join(s.Forwarder.Close(), s.Filter.Close(), s.ARP.Close(), s.VIPs.Close())
 }
 
-// Release closes the gate and removes every address that had ever added on this node. An error of the gate does not
-// stop the removal of the addresses. A missing gate is no error.
+// Release closes the filter, removes all managed VIPs, stops forwarding, and returns the removed VIPs. It
+// removes the VIPs even if closing the filter fails. A missing filter is not an error.
 func (s *Stack) Release() ([]vip.Held, error) {
 	shut := make(chan error, 1)
 	go func() { shut <- s.Filter.ShutAll() }()
@@ -51,7 +52,7 @@ func (s *Stack) Release() ([]vip.Held, error) {
 	waited := true
 	select {
 	case gate = <-shut:
-	case <-time.After(shutFirst):
+	case <-time.After(shutTimeout):
 		waited = false
 	}
 	swept, err := s.VIPs.Sweep(func(netip.Prefix) bool { return false })
@@ -61,10 +62,10 @@ func (s *Stack) Release() ([]vip.Held, error) {
 	return swept, errors.Join(err, gate, s.Forwarder.TakeDown())
 }
 
-// TakeDown deletes had's tables: call it after Release. It is no error when there are no tables.
+// TakeDown deletes had's nftables tables, if they exist. Call it after Release.
 func (s *Stack) TakeDown() error { return errors.Join(s.Filter.TakeDown(), s.Forwarder.TakeDown()) }
 
-// Release does the same as the method Release, for callers without an open Stack.
+// Release opens a temporary Stack and calls its Release method.
 func Release() ([]vip.Held, error) {
 	s, err := Open(slog.New(slog.DiscardHandler))
 	if err != nil {

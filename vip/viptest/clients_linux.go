@@ -20,29 +20,29 @@ import (
 )
 
 const (
-	// Port is the port of the echo servers of a World.
+	// Port is the port of the echo servers.
 	Port = 7
-	// NoReplyTimeout is how long a client waits where no answer is expected.
+	// NoReplyTimeout is how long a client waits when no reply is expected.
 	NoReplyTimeout = 150 * time.Millisecond
 )
 
-// Addrs are the two VIPs without their prefix.
-func (w *Network) Addrs() []netip.Addr {
+// Addrs returns the IPv4 and the IPv6 VIP.
+func (nw *Network) Addrs() []netip.Addr {
 	return []netip.Addr{V4.Addr(), V6.Addr()}
 }
 
-// FromNow returns an instant of the clock by which leases end.
+// FromNow returns a deadline d from now on the boot-time clock.
 func FromNow(d time.Duration) time.Time { return clock.Now().Add(d) }
 
 // Serve echoes UDP and TCP on every address of a namespace.
-func (w *Network) Serve(ns string) {
-	w.T.Helper()
+func (nw *Network) Serve(ns string) {
+	nw.T.Helper()
 	var tcp net.Listener
-	w.In(ns, func() (err error) {
+	nw.In(ns, func() (err error) {
 		tcp, err = net.Listen("tcp", fmt.Sprintf(":%d", Port))
 		return err
 	})
-	w.T.Cleanup(func() { tcp.Close() })
+	nw.T.Cleanup(func() { tcp.Close() })
 	go func() {
 		for {
 			c, err := tcp.Accept()
@@ -63,14 +63,14 @@ func (w *Network) Serve(ns string) {
 		}
 	}()
 	// One UDP socket for each address: a wildcard socket would answer IPv4 from the node's own address.
-	for _, a := range w.Addrs() {
+	for _, a := range nw.Addrs() {
 		var udp net.PacketConn
-		w.In(ns, func() (err error) {
+		nw.In(ns, func() (err error) {
 			lc := net.ListenConfig{Control: freebind}
 			udp, err = lc.ListenPacket(context.Background(), "udp", netip.AddrPortFrom(a, Port).String())
 			return err
 		})
-		w.T.Cleanup(func() { udp.Close() })
+		nw.T.Cleanup(func() { udp.Close() })
 		go func() {
 			b := make([]byte, 64)
 			for {
@@ -84,7 +84,7 @@ func (w *Network) Serve(ns string) {
 					}
 					continue
 				}
-				w.Received.Add(1)
+				nw.Received.Add(1)
 				udp.WriteTo(b[:n], from)
 			}
 		}()
@@ -92,29 +92,29 @@ func (w *Network) Serve(ns string) {
 }
 
 // Connect opens a TCP connection from a namespace.
-func (w *Network) Connect(ns string, a netip.Addr, bound time.Duration) (net.Conn, error) {
+func (nw *Network) Connect(ns string, a netip.Addr, timeout time.Duration) (net.Conn, error) {
 	var c net.Conn
 	var err error
-	w.In(ns, func() error {
-		c, err = net.DialTimeout("tcp", netip.AddrPortFrom(a, Port).String(), bound)
+	nw.In(ns, func() error {
+		c, err = net.DialTimeout("tcp", netip.AddrPortFrom(a, Port).String(), timeout)
 		return nil
 	})
 	return c, err
 }
 
-// CanConnect reports whether a connection can be opened.
-func (w *Network) CanConnect(ns string, a netip.Addr, bound time.Duration) bool {
-	c, err := w.Connect(ns, a, bound)
+// CanConnect reports whether a TCP connection to the echo server succeeds within the timeout.
+func (nw *Network) CanConnect(ns string, a netip.Addr, timeout time.Duration) bool {
+	c, err := nw.Connect(ns, a, timeout)
 	if err == nil {
 		c.Close()
 	}
 	return err == nil
 }
 
-// Echo reports whether the written text is returned within the bound.
-func Echo(t *testing.T, c net.Conn, text string, bound time.Duration) bool {
+// Echo writes text and reports whether it comes back within the timeout.
+func Echo(t *testing.T, c net.Conn, text string, timeout time.Duration) bool {
 	t.Helper()
-	Must(t, c.SetDeadline(time.Now().Add(bound)))
+	Must(t, c.SetDeadline(time.Now().Add(timeout)))
 	if _, err := c.Write([]byte(text)); err != nil {
 		t.Logf("writing: %v", err)
 		return false
@@ -122,7 +122,7 @@ func Echo(t *testing.T, c net.Conn, text string, bound time.Duration) bool {
 	return Receives(c, text)
 }
 
-// Receives reports whether a text is received.
+// Receives reports whether the next bytes read from c equal text.
 func Receives(c net.Conn, text string) bool {
 	b := make([]byte, len(text))
 	for got := 0; got < len(b); {
@@ -135,7 +135,7 @@ func Receives(c net.Conn, text string) bool {
 	return string(b) == text
 }
 
-// Stream is a client that sends numbered datagrams at a steady rate and records the echoes.
+// Stream is a client that sends datagrams at a steady rate and counts the echoes.
 type Stream struct {
 	conn net.Conn
 	Sent atomic.Int64
@@ -146,15 +146,15 @@ type Stream struct {
 }
 
 // Stream starts a stream from the client.
-func (w *Network) Stream(a netip.Addr, pace time.Duration) *Stream {
-	w.T.Helper()
+func (nw *Network) Stream(a netip.Addr, interval time.Duration) *Stream {
+	nw.T.Helper()
 	s := &Stream{stop: make(chan struct{})}
-	w.In(w.Client, func() (err error) {
+	nw.In(nw.Client, func() (err error) {
 		s.conn, err = net.Dial("udp", netip.AddrPortFrom(a, Port).String())
 		return err
 	})
 	s.done.Go(func() {
-		tick := time.NewTicker(pace)
+		tick := time.NewTicker(interval)
 		defer tick.Stop()
 		for {
 			select {
@@ -180,11 +180,11 @@ func (w *Network) Stream(a netip.Addr, pace time.Duration) *Stream {
 			s.Got.Add(1)
 		}
 	}()
-	w.T.Cleanup(func() { s.Stop(); s.conn.Close() })
+	nw.T.Cleanup(func() { s.Stop(); s.conn.Close() })
 	return s
 }
 
-// Stop stops sending; echoes are still received.
+// Stop stops sending. Echoes are still counted.
 func (s *Stream) Stop() {
 	select {
 	case <-s.stop:
@@ -194,13 +194,13 @@ func (s *Stream) Stop() {
 	s.done.Wait()
 }
 
-// Capture counts the frames from a link-layer address that carry one of the VIPs anywhere, as the client sees them.
-func (w *Network) Capture(from string) *atomic.Int64 {
-	w.T.Helper()
+// Capture counts the frames that reach the client from the given MAC address and contain a VIP.
+func (nw *Network) Capture(from string) *atomic.Int64 {
+	nw.T.Helper()
 	mac, err := net.ParseMAC(from)
-	Must(w.T, err)
+	Must(nw.T, err)
 	var fd int
-	w.In(w.Client, func() (err error) {
+	nw.In(nw.Client, func() (err error) {
 		const all = unix.ETH_P_ALL<<8 | unix.ETH_P_ALL>>8
 		fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, all)
 		if err != nil {
@@ -223,21 +223,21 @@ func (w *Network) Capture(from string) *atomic.Int64 {
 			if err != nil || n < 14 || !bytes.Equal(b[6:12], mac) {
 				continue
 			}
-			for _, a := range w.Addrs() {
+			for _, a := range nw.Addrs() {
 				if bytes.Contains(b[14:n], a.AsSlice()) {
 					seen.Add(1)
 				}
 			}
 		}
 	})
-	w.T.Cleanup(func() { close(stop); done.Wait(); unix.Close(fd) })
+	nw.T.Cleanup(func() { close(stop); done.Wait(); unix.Close(fd) })
 	return &seen
 }
 
 // NFT runs the command-line tool in a namespace, independent of the tested library.
-func (w *Network) NFT(ns string, args ...string) string {
-	w.T.Helper()
-	return testutil.Run(w.T, "ip", append([]string{"netns", "exec", ns, "nft"}, args...)...)
+func (nw *Network) NFT(ns string, args ...string) string {
+	nw.T.Helper()
+	return testutil.Run(nw.T, "ip", append([]string{"netns", "exec", ns, "nft"}, args...)...)
 }
 
 // freebind allows a socket on an address that is not on this node.

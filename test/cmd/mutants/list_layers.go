@@ -7,7 +7,7 @@ import "slices"
 
 var gateMutants = []weakening{
 	{"gate-one-message", "all addresses of a node go into one message, which the kernel refuses where they are many",
-		"const batchMost = 1 << 20", tests("vip/filter", "TestAGateOfAThousandAddresses")},
+		"const batchMost = 1 << 20", tests("vip/filter", "TestFilterWithThousandAddresses")},
 	{"conflict-deaf", "a probe for an IPv4 address does not hear who has it",
 		"etherLen + ipv6Len + 8, etherLen + 24", tests("vip", "TestConflictFindsAHolder")},
 	{"conflict-deaf-nd", "a probe for an IPv6 address does not hear who has it",
@@ -15,7 +15,7 @@ var gateMutants = []weakening{
 	{"gate-side-by-message", "each message about some of the addresses writes the other side of the gate than the one " +
 		"before",
 		"for some := range slices.Chunk(all, batchMost) {\ng.side = 1 - g.side",
-		tests("vip/filter", "TestAGateOfAThousandAddresses")},
+		tests("vip/filter", "TestFilterWithThousandAddresses")},
 	{"gate-reopened-while-released", "a renewal opens the gate that was shut because the group is given away",
 		"} else if g.guarded[a] {", tests("internal/agent/address", "TestKeeper")},
 	{"gate-unleased-passes", "an address without a lease is reached after a flush of the rules and a restart of the agent",

@@ -8,11 +8,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Namespace is a network namespace in which sockets are opened. A daemon has only one. A lab or a test has several,
-// and a socket that is opened later, on any thread, must belong to the right one.
+// Namespace is a handle to a network namespace. It lets tests run several nodes in one process: a socket that
+// is opened later, on any thread, still belongs to the right node.
 type Namespace struct{ fd int }
 
-// CurrentNamespace returns the namespace of the calling thread. Close it when no more sockets are opened in it.
+// CurrentNamespace returns the namespace of the calling thread. The caller must close it.
 func CurrentNamespace() (Namespace, error) {
 	fd, err := unix.Open("/proc/thread-self/ns/net", unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -21,7 +21,7 @@ func CurrentNamespace() (Namespace, error) {
 	return Namespace{fd}, nil
 }
 
-// Do runs f with the calling thread in the namespace.
+// Do runs f on a thread in the namespace and waits for it.
 func (n Namespace) Do(f func() error) error {
 	runtime.LockOSThread()
 	var want, have unix.Stat_t

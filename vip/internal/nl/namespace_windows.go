@@ -2,8 +2,8 @@ package nl
 
 import "errors"
 
-// ErrWindows is the error of everything in the subpackages of vip that Windows cannot do.
+// ErrWindows is returned by operations that are not supported on Windows.
 var ErrWindows = errors.New("only a Linux node can do this")
 
-// Namespace is nothing on Windows.
+// Namespace is a placeholder, because Windows has no network namespaces.
 type Namespace struct{}

@@ -16,8 +16,8 @@ const ReplyTimeout = 2 * time.Second
 // ErrInterrupted: the listed objects changed while the kernel listed them.
 var ErrInterrupted = errors.New("the list was interrupted by a change")
 
-// errCut: a message from the kernel is shorter than its header says.
-var errCut = errors.New("the kernel's answer is cut short")
+// errTruncated: a message from the kernel is shorter than its header says.
+var errTruncated = errors.New("the kernel's answer is cut short")
 
 // Socket is a plain netlink socket, for requests that the kernel handles within the system call. Only one goroutine
 // may use it. Nobody but the kernel can send to it.
@@ -140,7 +140,7 @@ func EachMessage(b []byte, visit func(h Header, data []byte) error) error {
 	for len(b) >= unix.SizeofNlMsghdr {
 		size := int(binary.NativeEndian.Uint32(b))
 		if size < unix.SizeofNlMsghdr || size > len(b) {
-			return errCut
+			return errTruncated
 		}
 		h := Header{binary.NativeEndian.Uint16(b[4:]), binary.NativeEndian.Uint16(b[6:]), binary.NativeEndian.Uint32(b[8:])}
 		if err := visit(h, b[unix.SizeofNlMsghdr:size]); err != nil {
@@ -154,7 +154,7 @@ func EachMessage(b []byte, visit func(h Header, data []byte) error) error {
 // AckError is the error in an acknowledgement, with the kernel's own explanation when it gave one.
 func AckError(flags uint16, data []byte) error {
 	if len(data) < 4 {
-		return errCut
+		return errTruncated
 	}
 	errno := -int32(binary.NativeEndian.Uint32(data))
 	if errno == 0 {

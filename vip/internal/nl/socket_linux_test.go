@@ -35,8 +35,8 @@ func TestEachMessage(t *testing.T) {
 		"nothing":                    {},
 		"two":                        {b: two, want: 2},
 		"the last without its pad":   {b: message(1, 0, 0, []byte("odd"))[:19], want: 1},
-		"longer than there is":       {b: lies, err: errCut},
-		"shorter than its own head":  {b: small, err: errCut},
+		"longer than there is":       {b: lies, err: errTruncated},
+		"shorter than its own head":  {b: small, err: errTruncated},
 		"the first ends it":          {b: two, ends: stop, want: 1, err: stop},
 		"what is left is no message": {b: append(slices.Clone(two), 1, 2, 3), want: 2},
 	} {
@@ -69,7 +69,7 @@ func TestAckError(t *testing.T) {
 		"refused":                 {data: code(unix.EPERM), is: unix.EPERM, text: unix.EPERM.Error()},
 		"refused with a reason":   {flags: both, data: told, is: unix.EINVAL, text: unix.EINVAL.Error() + " (too odd)"},
 		"the reason is elsewhere": {flags: unix.NLM_F_ACK_TLVS, data: told, is: unix.EINVAL, text: unix.EINVAL.Error()},
-		"cut":                     {data: []byte{1, 2, 3}, is: errCut, text: errCut.Error()},
+		"cut":                     {data: []byte{1, 2, 3}, is: errTruncated, text: errTruncated.Error()},
 	} {
 		err := AckError(x.flags, x.data)
 		if !errors.Is(err, x.is) || err != nil && err.Error() != x.text {
@@ -89,7 +89,7 @@ func FuzzEachMessage(f *testing.F) {
 			_ = AckError(h.Flags, data)
 			return nil
 		})
-		if visited > len(b) || err != nil && !errors.Is(err, errCut) {
+		if visited > len(b) || err != nil && !errors.Is(err, errTruncated) {
 			t.Errorf("visited %d of %d bytes: %v", visited, len(b), err)
 		}
 	})
