@@ -1,15 +1,11 @@
 package vip
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
-	"os"
 	"sync"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -54,16 +50,19 @@ func (a *Announcer) Announce(s Spec) error {
 }
 
 func (a *Announcer) announce(s Spec) error {
-	v, err := a.vips.Snapshot()
+	snap, err := a.vips.Snapshot()
 	if err != nil {
 		return err
 	}
 	//safeguard:announce-unheld
-	link, err := v.HeldLink(s)
-	if err == nil {
-		err = checkEthernet(link)
+	link, err := snap.HeldLink(s)
+	if err != nil {
+		return err
 	}
-	if err != nil || link.NoARP {
+	if link.NoARP {
+		return nil
+	}
+	if err := checkEthernet(link); err != nil {
 		return err
 	}
 	var frames [][]byte
@@ -128,66 +127,4 @@ func sendFrame(fd int, link Link, frame []byte) error {
 // networkOrder is htons(3).
 func networkOrder(v uint16) uint16 {
 	return binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, v))
-}
-
-// resolveLink returns the interface for a VIP and all MAC addresses of this node. A second local interface on
-// the same network may reply for the VIP, which is not a conflict.
-func (a *Announcer) resolveLink(s Spec) (link Link, own map[string]bool, err error) {
-	v, err := a.vips.Snapshot()
-	if err == nil {
-		link, err = v.Resolve(s)
-	}
-	if err == nil {
-		err = checkEthernet(link)
-	}
-	return link, v.MACs(), err
-}
-
-// probeFrame returns a frame that makes a holder of ip reply, without claiming the address.
-func probeFrame(ip netip.Addr, link Link) []byte {
-	if ip.Is4() {
-		return arpProbe(ip, link.MAC)
-	}
-	return dadSolicitation(ip, link.MAC)
-}
-
-// WatchConflicts calls onConflict for each frame in which another machine claims the VIP: an announcement, a
-// request with the VIP as sender, or a reply to Probe. It returns nil when ctx is canceled.
-func (a *Announcer) WatchConflicts(ctx context.Context, s Spec, onConflict func(Holder)) error {
-	link, localMACs, err := a.resolveLink(s)
-	if err != nil {
-		return fmt.Errorf("listening for other holders of VIP %s: %w", s, err)
-	}
-	if link.NoARP {
-		<-ctx.Done()
-		return nil
-	}
-	l, err := a.listen(ctx, link, localMACs, s.Address.Addr())
-	if err != nil {
-		return fmt.Errorf("listening for other holders of VIP %s: %w", s, err)
-	}
-	defer l.close()
-	for {
-		_, holder, err := l.next(ctx, time.Now().Add(time.Hour))
-		switch {
-		case ctx.Err() != nil:
-			return nil
-		case err == nil:
-			onConflict(holder)
-		case !errors.Is(err, os.ErrDeadlineExceeded):
-			return fmt.Errorf("listening for other holders of VIP %s: %w", s, err)
-		}
-	}
-}
-
-// Probe sends one probe for a VIP that this node holds. WatchConflicts reports any replies.
-func (a *Announcer) Probe(s Spec) error {
-	link, _, err := a.resolveLink(s)
-	if err == nil && !link.NoARP {
-		err = a.send(link, [][]byte{probeFrame(s.Address.Addr(), link)})
-	}
-	if err != nil {
-		return fmt.Errorf("probing for another holder of VIP %s: %w", s, err)
-	}
-	return nil
 }

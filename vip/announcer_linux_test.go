@@ -1,3 +1,5 @@
+//go:build integration
+
 package vip
 
 import (
@@ -95,7 +97,8 @@ func TestConflictsWithManyAddresses(t *testing.T) {
 	var want []netip.Addr
 	for _, s := range w.specs() {
 		for i := range 100 {
-			if specs = append(specs, s); i%33 == 0 {
+			specs = append(specs, s)
+			if i%33 == 0 {
 				viptest.Must(t, w.m1.Add(s, 30*time.Second))
 				want = append(want, s.Address.Addr())
 			}
@@ -184,5 +187,52 @@ func TestAddAnnounceRemoveLatency(t *testing.T) {
 		if add[25] > 50*time.Millisecond || remove[25] > 50*time.Millisecond {
 			t.Errorf("moving %s takes far too long", s)
 		}
+	}
+}
+
+// Another holder is detected both by its announcement and by its reply to a probe.
+func TestWatchConflictsReportsOtherHolder(t *testing.T) {
+	t.Parallel()
+	w := newAnnouncerFixture(t)
+	for _, s := range w.specs() {
+		viptest.Must(t, w.m1.Add(s, 30*time.Second))
+		ctx, end := context.WithCancel(t.Context())
+		conflicts, ended := make(chan Holder, 100), make(chan error)
+		go func() { ended <- w.m1.WatchConflicts(ctx, s, func(h Holder) { conflicts <- h }) }()
+		expectConflict := func(what string, do func() error) {
+			t.Helper()
+			testutil.EventuallyWithin(t, 10*time.Second, what, func() bool {
+				viptest.Must(t, do())
+				select {
+				case h := <-conflicts:
+					if h.MAC.String() != w.MAC(w.N2) || h.Interface != "eth0" {
+						t.Fatalf("%s: detected %+v, want %s", what, h, w.MAC(w.N2))
+					}
+					return true
+				case <-time.After(20 * time.Millisecond):
+					return false
+				}
+			})
+		}
+		w.IP(w.N2, "addr", "add", s.Address.String(), "dev", "eth0", "nodad") // without an announcement
+		expectConflict("it answers a probe", func() error { return w.m1.Probe(s) })
+		w.IP(w.N2, "addr", "del", s.Address.String(), "dev", "eth0")
+		viptest.Must(t, w.m2.Add(s, 30*time.Second))
+		expectConflict("it announces the address", func() error { return w.m2.Announce(s) })
+		viptest.Must(t, w.m2.Remove(s))
+		time.Sleep(50 * time.Millisecond) // let frames in flight arrive
+		for len(conflicts) > 0 {
+			<-conflicts
+		}
+		viptest.Must(t, w.m1.Announce(s))
+		viptest.Must(t, w.m2.Probe(s))
+		w.SendDatagram(s.Address.Addr())
+		select {
+		case h := <-conflicts:
+			t.Errorf("%s: detected %+v, but nobody else uses the address", s, h)
+		case <-time.After(200 * time.Millisecond):
+		}
+		end()
+		viptest.Must(t, <-ended)
 	}
 }

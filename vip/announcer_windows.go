@@ -38,11 +38,11 @@ func (a *Announcer) Close() error {
 // Announce starts resolving the gateway and other neighbors, without waiting for replies. It returns ErrGone
 // or ErrForeign if this node does not hold the VIP.
 func (a *Announcer) Announce(s Spec) error {
-	v, err := a.vips.Snapshot()
+	snap, err := a.vips.Snapshot()
 	if err != nil {
 		return err
 	}
-	link, err := v.HeldLink(s)
+	link, err := snap.HeldLink(s)
 	if err != nil {
 		return fmt.Errorf("announcing VIP %s: %w", s, err)
 	}
@@ -62,11 +62,11 @@ func (a *Announcer) Announce(s Spec) error {
 
 // Conflict reports whether another machine replies for the VIP within wait.
 func (a *Announcer) Conflict(ctx context.Context, s Spec, wait time.Duration) (Holder, bool, error) {
-	v, err := a.vips.Snapshot()
+	snap, err := a.vips.Snapshot()
 	if err != nil {
 		return Holder{}, false, err
 	}
-	link, err := v.Resolve(s)
+	link, err := snap.Resolve(s)
 	if err != nil || link.NoARP {
 		return Holder{}, false, err
 	}
@@ -79,7 +79,7 @@ func (a *Announcer) Conflict(ctx context.Context, s Spec, wait time.Duration) (H
 	})
 	select {
 	case mac := <-answers:
-		if len(mac) == 0 || v.MACs()[string(mac)] {
+		if len(mac) == 0 || snap.MACs()[string(mac)] {
 			break
 		}
 		return Holder{MAC: mac, Interface: link.Name}, true, nil
@@ -97,18 +97,20 @@ const maxConcurrentProbes = 512
 // The result is still valid for the others.
 func (a *Announcer) Conflicts(ctx context.Context, specs []Spec, wait time.Duration) (map[netip.Addr]Holder,
 	error) {
-	held, turns := map[netip.Addr]Holder{}, make(chan struct{}, maxConcurrentProbes)
+	held := map[netip.Addr]Holder{}
+	slots := make(chan struct{}, maxConcurrentProbes)
 	var errs []error
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, s := range specs {
-		turns <- struct{}{}
+		slots <- struct{}{}
 		wg.Go(func() {
 			holder, found, err := a.Conflict(ctx, s, wait)
-			<-turns
+			<-slots
 			mu.Lock()
 			defer mu.Unlock()
-			if errs = append(errs, err); found {
+			errs = append(errs, err)
+			if found {
 				held[s.Address.Addr()] = holder
 			}
 		})
@@ -174,13 +176,16 @@ func listNeighbors(subnet netip.Prefix, index int) (out []neighborRow, err error
 	defer windows.FreeMibTable(unsafe.Pointer(t))
 	var others []neighborRow
 	for _, n := range unsafe.Slice(&t.Table[0], t.NumEntries) {
-		at := fromSockaddr(n.Address)
+		addr := fromSockaddr(n.Address)
+		isResolved := n.PhysicalAddressLength != 0
+		isMulticast := addr.IsMulticast() || n.PhysicalAddress[0]&1 != 0
+		if int(n.InterfaceIndex) != index || !isResolved || isMulticast {
+			continue
+		}
 		switch {
-		case int(n.InterfaceIndex) != index || n.PhysicalAddressLength == 0 || at.IsMulticast() ||
-			n.PhysicalAddress[0]&1 != 0:
 		case n.Flags&flagIsRouter != 0:
 			out = append(out, n)
-		case subnet.Contains(at):
+		case subnet.Contains(addr):
 			others = append(others, n)
 		}
 	}

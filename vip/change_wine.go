@@ -29,7 +29,8 @@ var renewals struct {
 func renewAddress(r *windows.MibUnicastIpAddressRow) error {
 	renewals.Lock()
 	defer renewals.Unlock()
-	a, next := fromSockaddr(r.Address), *r
+	a := fromSockaddr(r.Address)
+	next := *r
 	if renewals.ends[a] != nil {
 		return nil // a renewal is already running
 	}
@@ -74,7 +75,8 @@ func runIP(verb string, r *windows.MibUnicastIpAddressRow) error {
 	_ = exec.Command("start", args...).Run()
 	for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		copies, err := findCopies(own.addr())
-		if err != nil || (len(copies) > 0) == (verb != "del") {
+		present, wantPresent := len(copies) > 0, verb != "del"
+		if err != nil || present == wantPresent {
 			return err
 		}
 	}

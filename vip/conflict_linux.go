@@ -32,35 +32,38 @@ func (a *Announcer) Conflict(ctx context.Context, s Spec, wait time.Duration) (H
 // The error covers the VIPs that could not be probed. The result is still valid for the others.
 func (a *Announcer) Conflicts(ctx context.Context, specs []Spec, wait time.Duration) (map[netip.Addr]Holder,
 	error) {
-	v, err := a.vips.Snapshot()
+	snap, err := a.vips.Snapshot()
 	if err != nil {
 		return nil, fmt.Errorf("probing for other holders: %w", err)
 	}
 	// The kernel copies each frame to every packet socket, so VIPs with the same interface and family share
 	// one.
-	type wire struct {
+	type socketKey struct {
 		index int
 		v4    bool
 	}
-	links, wanted := map[wire]Link{}, map[wire][]netip.Addr{}
+	links := map[socketKey]Link{}
+	wanted := map[socketKey][]netip.Addr{}
 	var errs []error
 	for _, s := range specs {
-		link, err := v.Resolve(s)
+		link, err := snap.Resolve(s)
 		if err == nil {
 			err = checkEthernet(link)
 		}
-		if w := (wire{link.Index, s.Address.Addr().Is4()}); err != nil {
+		if err != nil {
 			errs = append(errs, fmt.Errorf("probing for another holder of VIP %s: %w", s, err))
 		} else if !link.NoARP {
-			links[w], wanted[w] = link, append(wanted[w], s.Address.Addr())
+			key := socketKey{index: link.Index, v4: s.Address.Addr().Is4()}
+			links[key] = link
+			wanted[key] = append(wanted[key], s.Address.Addr())
 		}
 	}
 	held := map[netip.Addr]Holder{}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for w, link := range links {
+	for key, link := range links {
 		wg.Go(func() {
-			found, err := a.probeLink(ctx, link, v.MACs(), wanted[w], wait)
+			found, err := a.probeLink(ctx, link, snap.MACs(), wanted[key], wait)
 			mu.Lock()
 			defer mu.Unlock()
 			maps.Copy(held, found)
@@ -187,30 +190,104 @@ func claimedAddress(frame []byte) (netip.Addr, []byte) {
 // addresses. It keeps the other traffic of a busy server out of the socket. The program compares only the
 // bits that all addresses share, so the reader must check the address again.
 func claimFilter(ips []netip.Addr) *unix.SockFprog {
-	const nextHeader, icmpType, icmpTarget, arpSender = etherLen + 6, etherLen + ipv6Len,
+	// Offsets in the frame.
+	const (
+		nextHeader = etherLen + 6
+		icmpType   = etherLen + ipv6Len
 		//safeguard:conflict-deaf-nd
+		icmpTarget = etherLen + ipv6Len + 8
 		//safeguard:conflict-deaf
-		etherLen + ipv6Len + 8, etherLen + 14
-	type test struct{ size, at, mask, want uint32 }
-	tests, at := []test(nil), uint32(arpSender)
+		arpSender = etherLen + 14
+	)
+	type comparison struct{ size, offset, mask, want uint32 }
+	var tests []comparison
+	addrOffset := uint32(arpSender)
 	if ips[0].Is6() {
-		tests, at = []test{{unix.BPF_B, nextHeader, 0xff, icmpv6}, {unix.BPF_B, icmpType, 0xff, icmpv6NeighborAdv}},
-			icmpTarget
+		addrOffset = icmpTarget
+		tests = []comparison{
+			{size: unix.BPF_B, offset: nextHeader, mask: 0xff, want: icmpv6},
+			{size: unix.BPF_B, offset: icmpType, mask: 0xff, want: icmpv6NeighborAdv},
+		}
 	}
 	for i := 0; i < ips[0].BitLen()/8; i += 4 {
-		first, mask := binary.BigEndian.Uint32(ips[0].AsSlice()[i:]), ^uint32(0)
+		first := binary.BigEndian.Uint32(ips[0].AsSlice()[i:])
+		mask := ^uint32(0)
 		for _, ip := range ips {
 			mask &^= first ^ binary.BigEndian.Uint32(ip.AsSlice()[i:])
 		}
-		tests = append(tests, test{unix.BPF_W, at + uint32(i), mask, first & mask})
+		tests = append(tests, comparison{size: unix.BPF_W, offset: addrOffset + uint32(i), mask: mask, want: first & mask})
 	}
+	// Each comparison takes three instructions. A mismatch jumps to the last instruction, which rejects the frame.
 	var prog []unix.SockFilter
 	for i, x := range tests {
-		prog = append(prog, unix.SockFilter{Code: uint16(unix.BPF_LD | unix.BPF_ABS | x.size), K: x.at},
+		prog = append(prog, unix.SockFilter{Code: uint16(unix.BPF_LD | unix.BPF_ABS | x.size), K: x.offset},
 			unix.SockFilter{Code: unix.BPF_ALU | unix.BPF_AND | unix.BPF_K, K: x.mask},
 			unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, Jf: uint8(3*(len(tests)-1-i) + 1), K: x.want})
 	}
 	prog = append(prog, unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: 2048},
 		unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: 0})
 	return &unix.SockFprog{Len: uint16(len(prog)), Filter: &prog[0]}
+}
+
+// WatchConflicts calls onConflict for each frame in which another machine claims the VIP: an announcement, a
+// request with the VIP as sender, or a reply to Probe. It returns nil when ctx is canceled.
+func (a *Announcer) WatchConflicts(ctx context.Context, s Spec, onConflict func(Holder)) error {
+	link, localMACs, err := a.resolveLink(s)
+	if err != nil {
+		return fmt.Errorf("listening for other holders of VIP %s: %w", s, err)
+	}
+	if link.NoARP {
+		<-ctx.Done()
+		return nil
+	}
+	l, err := a.listen(ctx, link, localMACs, s.Address.Addr())
+	if err != nil {
+		return fmt.Errorf("listening for other holders of VIP %s: %w", s, err)
+	}
+	defer l.close()
+	for {
+		_, holder, err := l.next(ctx, time.Now().Add(time.Hour))
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case err == nil:
+			onConflict(holder)
+		case !errors.Is(err, os.ErrDeadlineExceeded):
+			return fmt.Errorf("listening for other holders of VIP %s: %w", s, err)
+		}
+	}
+}
+
+// Probe sends one probe for a VIP that this node holds. WatchConflicts reports any replies.
+func (a *Announcer) Probe(s Spec) error {
+	link, _, err := a.resolveLink(s)
+	if err == nil && !link.NoARP {
+		err = a.send(link, [][]byte{probeFrame(s.Address.Addr(), link)})
+	}
+	if err != nil {
+		return fmt.Errorf("probing for another holder of VIP %s: %w", s, err)
+	}
+	return nil
+}
+
+// resolveLink returns the interface for a VIP and all MAC addresses of this node. A second local interface on
+// the same network may reply for the VIP, which is not a conflict.
+func (a *Announcer) resolveLink(s Spec) (link Link, localMACs map[string]bool, err error) {
+	snap, err := a.vips.Snapshot()
+	if err != nil {
+		return Link{}, nil, err
+	}
+	link, err = snap.Resolve(s)
+	if err != nil {
+		return Link{}, nil, err
+	}
+	return link, snap.MACs(), checkEthernet(link)
+}
+
+// probeFrame returns a frame that makes a holder of ip reply, without claiming the address.
+func probeFrame(ip netip.Addr, link Link) []byte {
+	if ip.Is4() {
+		return arpProbe(ip, link.MAC)
+	}
+	return dadSolicitation(ip, link.MAC)
 }

@@ -14,25 +14,25 @@ const maxDescribed = 500
 // Describe returns a human-readable list of this node's interfaces, addresses and routes. On error it also
 // returns the part that it could read.
 func (m *Manager) Describe() (string, error) {
-	v, err := m.Snapshot()
+	snap, err := m.Snapshot()
 	if err != nil {
 		return "", err
 	}
-	routes, err := describeRoutes(m, v.linkName)
+	routes, err := m.describeRoutes(snap.linkName)
 	if err != nil {
 		err = fmt.Errorf("listing routes: %w", err)
 	}
-	return v.describe() + "\n" + routes, err
+	return snap.describe() + "\n" + routes, err
 }
 
-func (v Snapshot) describe() string {
+func (snap Snapshot) describe() string {
 	var b strings.Builder
-	for n, index := range slices.Sorted(maps.Keys(v.links)) {
+	for n, index := range slices.Sorted(maps.Keys(snap.links)) {
 		if n == maxDescribed {
-			fmt.Fprintf(&b, "and %d more\n", len(v.links)-n)
+			fmt.Fprintf(&b, "and %d more\n", len(snap.links)-n)
 			break
 		}
-		l := v.links[index]
+		l := snap.links[index]
 		state := "down"
 		if l.isUp() && l.hasCarrier() {
 			state = "up"
@@ -40,7 +40,7 @@ func (v Snapshot) describe() string {
 			state = "no carrier"
 		}
 		fmt.Fprintln(&b, strings.TrimSpace(fmt.Sprintf("%s  %s  %s", l.name, state, l.mac)))
-		for _, a := range v.addrs.all {
+		for _, a := range snap.addrs.all {
 			switch {
 			case a.index != index:
 			case a.isManaged():

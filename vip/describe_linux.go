@@ -5,19 +5,20 @@ import (
 	"fmt"
 	"strings"
 
-	rtnetlink "github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
 
 // describeRoutes lists this node's routes. It omits the local table, which only mirrors the addresses.
-func describeRoutes(m *Manager, link func(int) string) (string, error) {
-	var all []rtnetlink.Route
+func (m *Manager) describeRoutes(linkName func(int) string) (string, error) {
+	var all []netlink.Route
+	// The dump can be huge, so it uses a socket of its own and does not block renewals.
 	err := m.ns.Do(func() (err error) {
-		every := &rtnetlink.Route{Table: unix.RT_TABLE_UNSPEC}
-		all, err = rtnetlink.RouteListFiltered(rtnetlink.FAMILY_ALL, every, rtnetlink.RT_FILTER_TABLE)
+		anyTable := &netlink.Route{Table: unix.RT_TABLE_UNSPEC}
+		all, err = netlink.RouteListFiltered(netlink.FAMILY_ALL, anyTable, netlink.RT_FILTER_TABLE)
 		return err
 	})
-	if errors.Is(err, rtnetlink.ErrDumpInterrupted) {
+	if errors.Is(err, netlink.ErrDumpInterrupted) {
 		err = nil
 	}
 	var b strings.Builder
@@ -26,16 +27,17 @@ func describeRoutes(m *Manager, link func(int) string) (string, error) {
 		if r.Table == unix.RT_TABLE_LOCAL {
 			continue
 		}
-		if n++; n > maxDescribed {
+		n++
+		if n > maxDescribed {
 			fmt.Fprintln(&b, "and more")
 			break
 		}
-		fmt.Fprintln(&b, describeRoute(r, link))
+		fmt.Fprintln(&b, describeRoute(r, linkName))
 	}
 	return b.String(), err
 }
 
-func describeRoute(r rtnetlink.Route, link func(int) string) string {
+func describeRoute(r netlink.Route, linkName func(int) string) string {
 	text := r.Dst.String()
 	if r.Type != unix.RTN_UNICAST {
 		text += fmt.Sprintf(" type %d", r.Type)
@@ -44,7 +46,7 @@ func describeRoute(r rtnetlink.Route, link func(int) string) string {
 		text += " via " + r.Gw.String()
 	}
 	if r.LinkIndex != 0 {
-		text += " on " + link(r.LinkIndex)
+		text += " on " + linkName(r.LinkIndex)
 	}
 	if r.Priority != 0 {
 		text += fmt.Sprintf(" metric %d", r.Priority)

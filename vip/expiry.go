@@ -18,15 +18,15 @@ type ExpiryDelay struct {
 
 // Slack returns the delay that leases must allow for, and whether address lifetimes are reliable enough to
 // enforce a lease. A zero delay means that the bound of Linux applies.
-func (l ExpiryDelay) Slack() (late time.Duration, counts bool) {
+func (l ExpiryDelay) Slack() (delay time.Duration, reliable bool) {
 	if !l.NeedsMeasurement {
 		return 0, true
 	}
-	late = 2 * l.Max // a few samples may miss the worst case
-	if !l.Measured || late > lease.AssumedRemovalDelay {
+	delay = 2 * l.Max // a few samples may miss the worst case
+	if !l.Measured || delay > lease.AssumedRemovalDelay {
 		return lease.AssumedRemovalDelay, false
 	}
-	return late, true
+	return delay, true
 }
 
 const (
@@ -39,20 +39,20 @@ const (
 // MeasureExpiryDelay repeatedly adds an address, renews it and lets it expire, as a frozen agent would. It
 // returns the longest delay between the end of the lifetime and the removal. If the address is still present
 // after expiryTimeout, it returns the delay so far with an error. The address must be unused.
-func (m *Manager) MeasureExpiryDelay(s Spec) (most time.Duration, err error) {
+func (m *Manager) MeasureExpiryDelay(s Spec) (maxDelay time.Duration, err error) {
 	for try := range expirySamples {
-		late, err := once(m, s, time.Duration(try)*time.Second/expirySamples)
+		delay, err := m.sampleExpiryDelay(s, time.Duration(try)*time.Second/expirySamples)
 		if err != nil {
-			return late, err
+			return delay, err
 		}
-		most = max(most, late)
+		maxDelay = max(maxDelay, delay)
 	}
-	return most, nil
+	return maxDelay, nil
 }
 
 // sampleExpiryDelay measures one expiry. Varying pause, the time between adding and renewing, exposes systems
 // that check lifetimes only once per second.
-func once(m *Manager, s Spec, pause time.Duration) (time.Duration, error) {
+func (m *Manager) sampleExpiryDelay(s Spec, pause time.Duration) (time.Duration, error) {
 	if err := m.Add(s, 3*time.Second); err != nil {
 		return 0, err
 	}
@@ -62,15 +62,15 @@ func once(m *Manager, s Spec, pause time.Duration) (time.Duration, error) {
 		return 0, err
 	}
 	for {
-		here, err := m.Present(s)
-		late := clock.Now().Sub(end)
+		present, err := m.Present(s)
+		delay := clock.Now().Sub(end)
 		switch {
 		case err != nil:
 			return 0, err
-		case !here:
-			return max(late, expiryPollInterval), nil
-		case late > expiryTimeout:
-			return late, fmt.Errorf("%s is still here %v after the end of its lifetime", s, expiryTimeout)
+		case !present:
+			return max(delay, expiryPollInterval), nil
+		case delay > expiryTimeout:
+			return delay, fmt.Errorf("%s is still here %v after the end of its lifetime", s, expiryTimeout)
 		}
 		time.Sleep(expiryPollInterval)
 	}

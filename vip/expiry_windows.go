@@ -25,37 +25,44 @@ func windowsVersion() string {
 
 // LoadExpiryDelay returns the stored measurement. A missing measurement is not an error.
 func LoadExpiryDelay() (ExpiryDelay, error) {
-	l := ExpiryDelay{NeedsMeasurement: true}
-	k, err := registry.OpenKey(registry.LOCAL_MACHINE, expiryDelayKey, registry.QUERY_VALUE)
-	if err == nil {
-		defer k.Close()
-		var text, on, most string
-		if text, _, err = k.GetStringValue(expiryDelayValue); err == nil {
-			_, err = fmt.Sscan(text, &on, &most)
-		}
-		if err == nil {
-			l.Max, err = time.ParseDuration(most)
-		}
-		l.Measured = err == nil && on == windowsVersion()
-	}
+	version, maxDelay, err := readMeasurement()
 	if errors.Is(err, registry.ErrNotExist) {
-		return l, nil
+		return ExpiryDelay{NeedsMeasurement: true}, nil
 	}
 	if err != nil {
-		return l, fmt.Errorf("reading from the registry how late addresses are removed: %w", err)
+		return ExpiryDelay{NeedsMeasurement: true},
+			fmt.Errorf("reading from the registry how late addresses are removed: %w", err)
 	}
-	return l, nil
+	return ExpiryDelay{NeedsMeasurement: true, Measured: version == windowsVersion(), Max: maxDelay}, nil
+}
+
+func readMeasurement() (version string, maxDelay time.Duration, err error) {
+	k, err := registry.OpenKey(registry.LOCAL_MACHINE, expiryDelayKey, registry.QUERY_VALUE)
+	if err != nil {
+		return "", 0, err
+	}
+	defer k.Close()
+	text, _, err := k.GetStringValue(expiryDelayValue)
+	if err != nil {
+		return "", 0, err
+	}
+	var duration string
+	if _, err := fmt.Sscan(text, &version, &duration); err != nil {
+		return "", 0, err
+	}
+	maxDelay, err = time.ParseDuration(duration)
+	return version, maxDelay, err
 }
 
 // SaveExpiryDelay stores a measurement. Zero deletes the stored one.
-func SaveExpiryDelay(most time.Duration) error {
+func SaveExpiryDelay(maxDelay time.Duration) error {
 	k, _, err := registry.CreateKey(registry.LOCAL_MACHINE, expiryDelayKey, registry.SET_VALUE)
 	if err != nil {
 		return err
 	}
 	defer k.Close()
-	if most > 0 {
-		return k.SetStringValue(expiryDelayValue, windowsVersion()+" "+most.String())
+	if maxDelay > 0 {
+		return k.SetStringValue(expiryDelayValue, windowsVersion()+" "+maxDelay.String())
 	}
 	if err := k.DeleteValue(expiryDelayValue); !errors.Is(err, registry.ErrNotExist) {
 		return err

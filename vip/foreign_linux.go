@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"os"
 	"strings"
-
-	"hacluster/vip/internal/nl"
 )
 
 // RemoveForeign removes the copies of a VIP that had did not add. They have no lifetime and would outlive the
@@ -35,14 +33,16 @@ func (m *Manager) removeCopy(a kernelAddr) error {
 	if a.isManaged() {
 		return m.remove(a)
 	}
-	all, err := m.rtnl.addresses()
+	table, err := m.rtnl.addresses()
 	if err != nil {
 		return err
 	}
 	name := m.rtnl.linkName(a.index)
-	for _, o := range all.all {
-		second := o.index == a.index && o.prefix.Masked() == a.prefix.Masked() && o.flags&ifaFSecondary != 0
-		if second && a.prefix.Addr().Is4() && a.flags&ifaFSecondary == 0 && !promotesSecondaries(m.ns, name) {
+	isPrimary := a.prefix.Addr().Is4() && a.flags&ifaFSecondary == 0
+	for _, o := range table.all {
+		sameSubnet := o.index == a.index && o.prefix.Masked() == a.prefix.Masked()
+		dependsOnCopy := isPrimary && sameSubnet && o.flags&ifaFSecondary != 0
+		if dependsOnCopy && !m.promotesSecondaries(name) {
 			return fmt.Errorf("%w: %s on %s, and the kernel would remove %s with it: "+
 				"run sysctl net.ipv4.conf.%[3]s.promote_secondaries=1", ErrForeign, a.prefix, name, o.prefix)
 		}
@@ -53,16 +53,16 @@ func (m *Manager) removeCopy(a kernelAddr) error {
 
 // promotesSecondaries reports whether the interface keeps secondary addresses when their primary is removed.
 // It returns false if the settings cannot be read.
-func promotesSecondaries(ns nl.Namespace, link string) (yes bool) {
-	err := ns.Do(func() error {
-		for _, of := range []string{"all", link} {
-			b, err := os.ReadFile("/proc/sys/net/ipv4/conf/" + of + "/promote_secondaries")
+func (m *Manager) promotesSecondaries(link string) (enabled bool) {
+	err := m.ns.Do(func() error {
+		for _, scope := range []string{"all", link} {
+			b, err := os.ReadFile("/proc/sys/net/ipv4/conf/" + scope + "/promote_secondaries")
 			if err != nil {
 				return err
 			}
-			yes = yes || strings.TrimSpace(string(b)) == "1"
+			enabled = enabled || strings.TrimSpace(string(b)) == "1"
 		}
 		return nil
 	})
-	return yes && err == nil
+	return enabled && err == nil
 }

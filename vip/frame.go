@@ -14,6 +14,7 @@ const (
 	etherLen      = 14
 	arpLen        = 28
 	ipv6Len       = 40
+	naLen         = 24 // a neighbor advertisement without options
 
 	arpRequest = 1
 	arpReply   = 2
@@ -130,15 +131,20 @@ type advertisement struct {
 // parseNA decodes an Ethernet frame. ok is false unless it holds a valid neighbor advertisement (RFC 4861
 // 7.1.2).
 func parseNA(frame []byte) (a advertisement, ok bool) {
-	if len(frame) < etherLen+ipv6Len+24 || binary.BigEndian.Uint16(frame[12:]) != etherTypeIPv6 {
+	if len(frame) < etherLen+ipv6Len+naLen || binary.BigEndian.Uint16(frame[12:]) != etherTypeIPv6 {
 		return advertisement{}, false
 	}
 	ip := frame[etherLen:]
 	size := int(binary.BigEndian.Uint16(ip[4:]))
-	if ip[0]>>4 != 6 || ip[6] != icmpv6 || ip[7] != ndHopLimit || size < 24 || len(ip) < ipv6Len+size {
+	version, nextHeader, hopLimit := ip[0]>>4, ip[6], ip[7]
+	if version != 6 || nextHeader != icmpv6 || hopLimit != ndHopLimit {
 		return advertisement{}, false
 	}
-	src, dst, body := netip.AddrFrom16([16]byte(ip[8:24])), netip.AddrFrom16([16]byte(ip[24:40])), ip[ipv6Len:ipv6Len+size]
+	if size < naLen || len(ip) < ipv6Len+size {
+		return advertisement{}, false
+	}
+	src, dst := netip.AddrFrom16([16]byte(ip[8:24])), netip.AddrFrom16([16]byte(ip[24:40]))
+	body := ip[ipv6Len : ipv6Len+size]
 	if body[0] != icmpv6NeighborAdv || body[1] != 0 || icmpv6Checksum(src, dst, body) != 0 {
 		return advertisement{}, false
 	}
@@ -146,7 +152,8 @@ func parseNA(frame []byte) (a advertisement, ok bool) {
 	if a.Target.IsMulticast() {
 		return advertisement{}, false
 	}
-	for opts := body[24:]; len(opts) > 0; {
+	// Each option starts with its type and its length in units of 8 bytes.
+	for opts := body[naLen:]; len(opts) > 0; {
 		if len(opts) < 8 || opts[1] == 0 || len(opts) < int(opts[1])*8 {
 			return advertisement{}, false // a length of 0 makes the whole packet invalid (RFC 4861 4.6)
 		}

@@ -3,16 +3,8 @@ package vip
 import (
 	"bytes"
 	"encoding/hex"
-	"net"
-	"net/netip"
 	"strings"
 	"testing"
-)
-
-var (
-	testMACOfArp = net.HardwareAddr{2, 0, 0, 0, 0, 1}
-	testV4OfArp  = netip.MustParseAddr("198.18.0.100")
-	testV6OfArp  = netip.MustParseAddr("fd00:18::100")
 )
 
 func TestGratuitousARPOnTheWire(t *testing.T) {
@@ -20,18 +12,18 @@ func TestGratuitousARPOnTheWire(t *testing.T) {
 		"ffffffffffff 020000000001 0806 0001 0800 06 04 0001 020000000001 c6120064 000000000000 c6120064",
 		"ffffffffffff 020000000001 0806 0001 0800 06 04 0002 020000000001 c6120064 020000000001 c6120064",
 	} {
-		if got := hex.EncodeToString(gratuitousARP(testV4OfArp, testMACOfArp)[i]); got != strings.ReplaceAll(want, " ", "") {
+		if got := hex.EncodeToString(gratuitousARP(testV4, testMAC)[i]); got != strings.ReplaceAll(want, " ", "") {
 			t.Errorf("frame %d\ngot  %s\nwant %s", i, got, want)
 		}
 	}
-	p, ok := parseARP(arpProbe(testV4OfArp, testMACOfArp))
-	if !ok || p.Op != arpRequest || !p.SenderIP.IsUnspecified() || p.TargetIP != testV4OfArp {
+	p, ok := parseARP(arpProbe(testV4, testMAC))
+	if !ok || p.Op != arpRequest || !p.SenderIP.IsUnspecified() || p.TargetIP != testV4 {
 		t.Errorf("a probe reads as %+v, %v: it must not claim the address (RFC 5227 2.1.1)", p, ok)
 	}
 }
 
 func TestNeighborAdvertisementOnTheWire(t *testing.T) {
-	f := unsolicitedNA(testV6OfArp, testMACOfArp)
+	f := unsolicitedNA(testV6, testMAC)
 	want := "333300000001 020000000001 86dd 60000000 0020 3a ff" +
 		"fd000018000000000000000000000100 ff020000000000000000000000000001 88 00 "
 	want = strings.ReplaceAll(want, " ", "")
@@ -40,10 +32,10 @@ func TestNeighborAdvertisementOnTheWire(t *testing.T) {
 		t.Errorf("got %s, want it to begin with %s", got, want)
 	}
 	a, ok := parseNA(f)
-	if !ok || a.Target != testV6OfArp || a.MAC.String() != testMACOfArp.String() {
+	if !ok || a.Target != testV6 || a.MAC.String() != testMAC.String() {
 		t.Errorf("parseNA = %+v, %v", a, ok)
 	}
-	s := dadSolicitation(testV6OfArp, testMACOfArp)
+	s := dadSolicitation(testV6, testMAC)
 	if got := hex.EncodeToString(s[:6]); got != "3333ff000100" {
 		t.Errorf("the solicitation goes to %s, want the solicited-node group 3333ff000100", got)
 	}
@@ -67,14 +59,14 @@ func TestForgedAdvertisementsAreIgnored(t *testing.T) {
 		}},
 		{"another protocol", func(b []byte) []byte { b[etherLen+6] = 17; return b }},
 	} {
-		if a, ok := parseNA(c.change(unsolicitedNA(testV6OfArp, testMACOfArp))); ok {
+		if a, ok := parseNA(c.change(unsolicitedNA(testV6, testMAC))); ok {
 			t.Errorf("%s: accepted as %+v", c.name, a)
 		}
 	}
 }
 
 func FuzzParseARP(f *testing.F) {
-	for _, b := range append(gratuitousARP(testV4OfArp, testMACOfArp), arpProbe(testV4OfArp, testMACOfArp), nil, make([]byte, 42)) {
+	for _, b := range append(gratuitousARP(testV4, testMAC), arpProbe(testV4, testMAC), nil, make([]byte, 42)) {
 		f.Add(b)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -91,7 +83,7 @@ func FuzzParseARP(f *testing.F) {
 }
 
 func FuzzParseNA(f *testing.F) {
-	for _, b := range [][]byte{unsolicitedNA(testV6OfArp, testMACOfArp), dadSolicitation(testV6OfArp, testMACOfArp), nil, make([]byte, 90)} {
+	for _, b := range [][]byte{unsolicitedNA(testV6, testMAC), dadSolicitation(testV6, testMAC), nil, make([]byte, 90)} {
 		f.Add(b)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -32,7 +32,7 @@ func Open(log *slog.Logger) (*Manager, error) {
 		return nil, fmt.Errorf("opening the address manager: %w", err)
 	}
 	m := &Manager{log: log, ns: ns}
-	if m.rtnl, err = openRoute(ns); err != nil {
+	if m.rtnl, err = openRtnetlink(ns); err != nil {
 		return nil, errors.Join(fmt.Errorf("opening the address manager: %w", err), ns.Close())
 	}
 	return m, nil
@@ -47,6 +47,21 @@ func (m *Manager) Close() error {
 	return m.ns.Close()
 }
 
+// Snapshot reads the current interfaces and addresses. Concurrent callers may share a result, but it is never
+// older than the call.
+func (m *Manager) Snapshot() (Snapshot, error) {
+	links, err := m.rtnl.links()
+	if err != nil {
+		return Snapshot{}, fmt.Errorf("looking at this node's addresses: %w", err)
+	}
+	addrs, err := m.rtnl.addresses()
+	if err != nil {
+		return Snapshot{}, fmt.Errorf("looking at this node's addresses: %w", err)
+	}
+	return Snapshot{links: links, addrs: addrs}, nil
+}
+
+// add implements AddBy. The caller holds m.changeMu.
 func (m *Manager) add(s Spec, deadline time.Time) error {
 	link, err := m.resolve(s)
 	if err != nil {
@@ -56,31 +71,40 @@ func (m *Manager) add(s Spec, deadline time.Time) error {
 	if err != nil {
 		return err
 	}
-	flags := uint16(unix.NLM_F_CREATE | unix.NLM_F_EXCL)
+	request := addrRequest{
+		addr:  kernelAddr{prefix: s.hostPrefix(), index: link.Index, label: labelFor(link.Name)},
+		flags: unix.NLM_F_CREATE | unix.NLM_F_EXCL,
+	}
+	// A usable managed copy in the right place only needs a new lifetime. All other copies are removed.
 	for _, a := range copies {
-		if a.isManaged() && a.index == link.Index && a.prefix == s.hostPrefix() && a.flags&(ifaFDADFailed|ifaFTentative) == 0 {
-			flags = unix.NLM_F_CREATE | unix.NLM_F_REPLACE
-		} else if err := m.removeCopy(a); err != nil {
+		inPlace := a.index == link.Index && a.prefix == s.hostPrefix()
+		if inPlace && a.isManaged() && a.hasPassedDAD() {
+			request.flags = unix.NLM_F_CREATE | unix.NLM_F_REPLACE
+			continue
+		}
+		if err := m.removeCopy(a); err != nil {
 			return err
 		}
 	}
-	seconds, err := wholeSeconds(deadline.Sub(clock.Now()))
+	request.seconds, err = wholeSeconds(deadline.Sub(clock.Now()))
 	if err != nil {
 		return err
 	}
-	body := armBody(s.hostPrefix(), link.Index, labelFor(link.Name), seconds, false)
-	err = m.rtnl.do(request{unix.RTM_NEWADDR, flags, body})[0]
+	err = m.rtnl.setAddress(request)
 	if errors.Is(err, unix.EEXIST) {
 		return fmt.Errorf("%w: it appeared on %s while it was being added", ErrForeign, link.Name)
 	}
 	if err != nil {
 		return err
 	}
-	if _, err := m.rtnl.reach(s, link); err != nil {
+	if _, err := m.addSubnetRoute(s, link); err != nil {
 		m.log.Error("clients of the subnet may not be answered", "vip", s.Address, "err", err)
 	}
 	return m.verifyAdded(s, link, deadline)
 }
+
+// hasPassedDAD reports whether duplicate address detection has succeeded or was skipped.
+func (a kernelAddr) hasPassedDAD() bool { return a.flags&(ifaFDADFailed|ifaFTentative) == 0 }
 
 // verifyAdded reads back a VIP that was just added. It removes the VIP if the deadline has passed, or if the
 // kernel did not store the tag, without which Sweep could not find it.
@@ -101,7 +125,7 @@ func (m *Manager) verifyAdded(s Spec, link Link, deadline time.Time) error {
 		//safeguard:late-arming-stands
 		case !clock.Now().Before(deadline):
 			return errors.Join(ErrLate, m.remove(a))
-		case a.flags&(ifaFDADFailed|ifaFTentative) != 0:
+		case !a.hasPassedDAD():
 			return fmt.Errorf("the kernel does not use the address on %s (duplicate address detection)", link.Name)
 		}
 		return nil
@@ -117,14 +141,14 @@ func (m *Manager) verifyAdded(s Spec, link Link, deadline time.Time) error {
 func (m *Manager) RenewBy(specs []Spec, deadline time.Time) error {
 	m.changeMu.Lock()
 	defer m.changeMu.Unlock()
-	all, err := m.rtnl.addresses()
+	table, err := m.rtnl.addresses()
 	if err != nil {
 		return fmt.Errorf("renewing VIPs: %w", err)
 	}
 	var errs []error
 	var addrs []kernelAddr
 	for _, s := range specs {
-		a, err := all.findManaged(s.Address.Addr(), m.rtnl.linkName)
+		a, err := table.findManaged(s.Address.Addr(), m.rtnl.linkName)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("renewing VIP %s: %w", s, err))
 			continue
@@ -135,23 +159,23 @@ func (m *Manager) RenewBy(specs []Spec, deadline time.Time) error {
 		return errors.Join(errs...)
 	}
 	errs = append(errs, m.setLifetimes(addrs, deadline)...)
-	reachAgain(m, specs)
+	m.restoreSubnetRoutes(specs)
 	return errors.Join(errs...)
 }
 
 // setLifetimes renews existing addresses in batches, and returns an error for each failure.
 func (m *Manager) setLifetimes(addrs []kernelAddr, deadline time.Time) []error {
-	reqs := make([]request, len(addrs))
+	reqs := make([]addrRequest, len(addrs))
 	seconds, err := wholeSeconds(deadline.Sub(clock.Now()))
 	if err != nil {
 		return []error{fmt.Errorf("renewing VIPs: %w", err)}
 	}
 	for i, a := range addrs {
 		//safeguard:renewal-creates
-		reqs[i] = request{unix.RTM_NEWADDR, unix.NLM_F_REPLACE, armBody(a.prefix, a.index, a.label, seconds, !m.noCreateUnsupported)}
+		reqs[i] = addrRequest{addr: a, seconds: seconds, flags: unix.NLM_F_REPLACE, noCreate: !m.noCreateUnsupported}
 	}
 	var errs []error
-	for i, err := range m.rtnl.do(reqs...) {
+	for i, err := range m.rtnl.setAddresses(reqs) {
 		if errors.Is(err, unix.EINVAL) && !m.noCreateUnsupported {
 			err = m.retryRejectedRenewal(addrs[i], deadline)
 		}
@@ -174,11 +198,11 @@ func (m *Manager) setLifetimes(addrs []kernelAddr, deadline time.Time) []error {
 // address is gone. If it still exists, the kernel does not support the flag, and this and all later renewals
 // omit it.
 func (m *Manager) retryRejectedRenewal(a kernelAddr, deadline time.Time) error {
-	all, err := m.rtnl.addresses()
+	table, err := m.rtnl.addresses()
 	if err != nil {
 		return err
 	}
-	if _, err := all.findManaged(a.prefix.Addr(), m.rtnl.linkName); err != nil {
+	if _, err := table.findManaged(a.prefix.Addr(), m.rtnl.linkName); err != nil {
 		return err
 	}
 	m.log.Warn("the kernel refuses guarded renewals: going on without the guard", "vip", a.prefix.Addr())
@@ -187,8 +211,7 @@ func (m *Manager) retryRejectedRenewal(a kernelAddr, deadline time.Time) error {
 	if err != nil {
 		return err
 	}
-	return m.rtnl.do(request{unix.RTM_NEWADDR, unix.NLM_F_REPLACE,
-		armBody(a.prefix, a.index, a.label, seconds, false)})[0]
+	return m.rtnl.setAddress(addrRequest{addr: a, seconds: seconds, flags: unix.NLM_F_REPLACE})
 }
 
 // Remove removes all managed and foreign copies of the VIP and verifies that they are gone. A missing VIP is
@@ -205,11 +228,13 @@ func (m *Manager) Remove(s Spec) error {
 	for _, a := range copies {
 		errs = append(errs, m.removeCopy(a))
 	}
+	remaining, err := m.findCopies(s.Address.Addr())
+	err = errors.Join(append(errs, err)...)
 	//safeguard:remove-unread
-	if copies, err = m.findCopies(s.Address.Addr()); err == nil && len(copies) > 0 && errors.Join(errs...) == nil {
+	if err == nil && len(remaining) > 0 {
 		err = errors.New("the address is still there after its removal")
 	}
-	if err := errors.Join(append(errs, err)...); err != nil {
+	if err != nil {
 		return fmt.Errorf("removing VIP %s: %w", s, err)
 	}
 	if err := m.removeSubnetRoute(s); err != nil { // a leftover route attracts no traffic, so the VIP is still released
@@ -220,7 +245,7 @@ func (m *Manager) Remove(s Spec) error {
 
 // remove deletes one address, if it still exists.
 func (m *Manager) remove(a kernelAddr) error {
-	err := m.rtnl.do(request{unix.RTM_DELADDR, 0, removeBody(a)})[0]
+	err := m.rtnl.deleteAddress(a)
 	if errors.Is(err, unix.EADDRNOTAVAIL) || errors.Is(err, unix.ENODEV) {
 		return nil // already removed, or removed with its interface
 	}
@@ -232,7 +257,7 @@ func (m *Manager) remove(a kernelAddr) error {
 func (m *Manager) Sweep(keep func(netip.Prefix) bool) ([]Held, error) {
 	m.changeMu.Lock()
 	defer m.changeMu.Unlock()
-	all, err := m.rtnl.addresses()
+	table, err := m.rtnl.addresses()
 	if err != nil {
 		return nil, fmt.Errorf("sweeping VIPs: %w", err)
 	}
@@ -242,7 +267,7 @@ func (m *Manager) Sweep(keep func(netip.Prefix) bool) ([]Held, error) {
 	}
 	var swept []Held
 	var errs []error
-	for _, a := range all.all {
+	for _, a := range table.all {
 		if !a.isManaged() || keep(a.prefix) {
 			continue
 		}
@@ -252,11 +277,11 @@ func (m *Manager) Sweep(keep func(netip.Prefix) bool) ([]Held, error) {
 		}
 		swept = append(swept, a.toHeld(links))
 	}
-	all, err = m.rtnl.addresses()
+	table, err = m.rtnl.addresses()
 	if err != nil {
 		errs = append(errs, fmt.Errorf("sweeping VIPs: %w", err))
 	}
-	for _, a := range all.all {
+	for _, a := range table.all {
 		//safeguard:sweep-unread 2 lines
 		if a.isManaged() && !keep(a.prefix) {
 			errs = append(errs, fmt.Errorf("sweeping VIP %s: it is still there", a.prefix.Addr()))
@@ -267,9 +292,9 @@ func (m *Manager) Sweep(keep func(netip.Prefix) bool) ([]Held, error) {
 
 // findCopies returns the managed and foreign copies of an address on all interfaces.
 func (m *Manager) findCopies(ip netip.Addr) ([]kernelAddr, error) {
-	all, err := m.rtnl.addresses()
+	table, err := m.rtnl.addresses()
 	if err != nil {
 		return nil, err
 	}
-	return all.copiesOf(ip), nil
+	return table.copiesOf(ip), nil
 }

@@ -1,3 +1,5 @@
+//go:build integration
+
 package vip
 
 import (
@@ -13,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"hacluster/internal/clock"
@@ -210,7 +213,7 @@ func TestKernelRejectsRenewalOfMissingAddress(t *testing.T) {
 	errs := w.m1.setLifetimes(seen, clock.Now().Add(10*time.Second))
 	w.m1.changeMu.Unlock()
 	if len(errs) != 2 || !errors.Is(errs[0], ErrGone) || !errors.Is(errs[1], ErrGone) {
-		t.Errorf("arm = %v, want ErrGone for both", errs)
+		t.Errorf("setLifetimes = %v, want ErrGone for both", errs)
 	}
 	for _, s := range w.specs() {
 		if w.HasAddress(w.N1, s.Address) {
@@ -411,4 +414,69 @@ func TestHolderProcess(t *testing.T) {
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
+}
+
+func TestResolveReadsKernelState(t *testing.T) {
+	t.Parallel()
+	w := newFixture(t)
+	for _, s := range w.specs() {
+		l, err := w.m1.Resolve(s)
+		if err != nil || l.Name != "eth0" || !l.Up || !l.Carrier || !l.InSubnet || l.MAC.String() != w.MAC(w.N1) {
+			t.Errorf("Resolve(%s) = %+v, %v", s, l, err)
+		}
+	}
+	_, err := w.m1.Resolve(Spec{Group: "web", Resource: "ip", Address: mustPrefix("198.19.0.9/24")})
+	want := "finding the interface of VIP 198.19.0.9/24 (web/ip): no interface fits: no interface has an address in " +
+		"198.19.0.0/24; there are: eth0 (198.18.0.1/24, fd00:18::1/64); set interface = \"...\" or correct the address"
+	if err == nil || err.Error() != want {
+		t.Errorf("got  %v\nwant %s", err, want)
+	}
+}
+
+func TestRemovalIsReadBack(t *testing.T) {
+	t.Parallel()
+	w := newFixture(t)
+	other := w.open(w.N1)
+	add := func() error { return other.Add(w.v4, time.Minute) }
+	viptest.ExpectReadBack(t, add, func() error { return w.m1.Remove(w.v4) }, "still there")
+	viptest.ExpectReadBack(t, add, func() error {
+		_, err := w.m1.Sweep(func(netip.Prefix) bool { return false })
+		return err
+	}, "still there")
+}
+
+func TestDescribe(t *testing.T) {
+	w := newFixture(t)
+	if err := w.m1.Add(w.v4, time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	text, err := w.m1.Describe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Log(text)
+	for _, want := range []string{w.v4.Address.Addr().String() + "/32  by had, for ", "\nlo  ", " on "} {
+		if !strings.Contains("\n"+text, want) {
+			t.Errorf("no %q in\n%s", want, text)
+		}
+	}
+}
+
+// The library's socket timeout also expires while the process is paused. That must not fail the request.
+func TestLibraryRequestIsRetriedAfterTimeout(t *testing.T) {
+	t.Parallel()
+	w := newFixture(t)
+	timedOut := false
+	err := w.m1.rtnl.withHandle(func(h *netlink.Handle) error {
+		if !timedOut {
+			timedOut = true
+			return unix.EAGAIN
+		}
+		link, err := h.LinkByName("eth0")
+		if err == nil && link.Attrs().HardwareAddr.String() != w.MAC(w.N1) {
+			t.Error("the new socket is in the wrong namespace")
+		}
+		return err
+	})
+	viptest.Must(t, err)
 }

@@ -29,20 +29,20 @@ func (*Manager) Namespace() nl.Namespace { return nl.Namespace{} }
 func (*Manager) Close() error { return nil }
 
 // Snapshot reads the current interfaces and addresses.
-func (*Manager) Snapshot() (v Snapshot, err error) {
+func (*Manager) Snapshot() (snap Snapshot, err error) {
 	all, err := readAddressRows()
 	if err == nil {
-		v.links, err = readLinks()
+		snap.links, err = readLinks()
 	}
 	if err != nil {
 		return Snapshot{}, fmt.Errorf("looking at this machine's addresses: %w", err)
 	}
-	v.addrs = tableFromRows(all)
-	return v, nil
+	snap.addrs = tableFromRows(all)
+	return snap, nil
 }
 
 // describeRoutes is not implemented on Windows.
-func describeRoutes(*Manager, func(int) string) (string, error) { return "", nil }
+func (*Manager) describeRoutes(func(int) string) (string, error) { return "", nil }
 
 func tableFromRows(all []addressRow) addressTable {
 	addrs := make([]kernelAddr, len(all))
@@ -52,6 +52,7 @@ func tableFromRows(all []addressRow) addressTable {
 	return newAddressTable(addrs)
 }
 
+// add implements AddBy. The caller holds m.changeMu.
 func (m *Manager) add(s Spec, deadline time.Time) error {
 	link, err := m.resolve(s)
 	if err != nil {
@@ -128,18 +129,13 @@ func (m *Manager) renew(specs []Spec, deadline time.Time) (errs []error) {
 	if err != nil {
 		return []error{fmt.Errorf("renewing VIPs: %w", err)}
 	}
-	table, name := tableFromRows(all), func(index int) string { return fmt.Sprintf("interface %d", index) }
+	table := tableFromRows(all)
+	linkName := func(index int) string { return fmt.Sprintf("interface %d", index) }
 	failed := make([]error, len(specs))
 	for i, s := range specs {
-		if _, failed[i] = table.findManaged(s.Address.Addr(), name); failed[i] != nil {
-			continue
-		}
-		for _, r := range all {
-			if r.managed && r.addr() == s.Address.Addr() && failed[i] == nil {
-				if failed[i] = r.setLifetime(deadline); failed[i] == nil {
-					failed[i] = renewAddress(&r.MibUnicastIpAddressRow)
-				}
-			}
+		_, failed[i] = table.findManaged(s.Address.Addr(), linkName)
+		if failed[i] == nil {
+			failed[i] = renewRows(all, s.Address.Addr(), deadline)
 		}
 	}
 	if all, err = readAddressRows(); err != nil {
@@ -156,6 +152,22 @@ func (m *Manager) renew(specs []Spec, deadline time.Time) (errs []error) {
 	return errs
 }
 
+// renewRows sets a new lifetime on the managed rows of an address.
+func renewRows(rows []addressRow, a netip.Addr, deadline time.Time) error {
+	for _, r := range rows {
+		if !r.managed || r.addr() != a {
+			continue
+		}
+		if err := r.setLifetime(deadline); err != nil {
+			return err
+		}
+		if err := renewAddress(&r.MibUnicastIpAddressRow); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Remove removes all managed and foreign copies of the VIP and verifies that they are gone. A missing VIP is
 // not an error.
 func (m *Manager) Remove(s Spec) error { return m.remove(s, func(addressRow) bool { return true }) }
@@ -165,12 +177,12 @@ func (m *Manager) RemoveForeign(s Spec) error {
 	return m.remove(s, func(r addressRow) bool { return !r.managed })
 }
 
-func (m *Manager) remove(s Spec, which func(addressRow) bool) error {
+func (m *Manager) remove(s Spec, matches func(addressRow) bool) error {
 	m.changeMu.Lock()
 	defer m.changeMu.Unlock()
 	copies, err := findCopies(s.Address.Addr())
 	for _, r := range copies {
-		if which(r) {
+		if matches(r) {
 			err = errors.Join(err, m.removeCopy(r))
 		}
 	}

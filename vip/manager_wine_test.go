@@ -191,7 +191,8 @@ func TestWatch(t *testing.T) {
 	runHostIP("link set " + testInterface + " down")
 	defer runHostIP("link set " + testInterface + " up")
 	next(true)
-	if cancel(); <-ended != nil {
+	cancel()
+	if <-ended != nil {
 		t.Error("it did not end with its context")
 	}
 }

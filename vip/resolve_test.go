@@ -64,8 +64,8 @@ func TestInterfaceIsChosenBySubnet(t *testing.T) {
 			if c.want != "" && (err != nil || l.Name != c.want) {
 				t.Errorf("got %q, %v, want %s", l.Name, err, c.want)
 			}
-			if astray := c.iface != "" && c.want != "" && c.want != c.iface; astray != (l.Mismatch != "") {
-				t.Errorf("astray: %q", l.Mismatch)
+			if mismatch := c.iface != "" && c.want != "" && c.want != c.iface; mismatch != (l.Mismatch != "") {
+				t.Errorf("mismatch: %q", l.Mismatch)
 			}
 			for _, text := range c.texts {
 				if err == nil || !errors.Is(err, ErrNoInterface) || !strings.Contains(err.Error(), text) {
@@ -73,22 +73,5 @@ func TestInterfaceIsChosenBySubnet(t *testing.T) {
 				}
 			}
 		})
-	}
-}
-
-func TestResolveReadsKernelState(t *testing.T) {
-	t.Parallel()
-	w := newFixture(t)
-	for _, s := range w.specs() {
-		l, err := w.m1.Resolve(s)
-		if err != nil || l.Name != "eth0" || !l.Up || !l.Carrier || !l.InSubnet || l.MAC.String() != w.MAC(w.N1) {
-			t.Errorf("Resolve(%s) = %+v, %v", s, l, err)
-		}
-	}
-	_, err := w.m1.Resolve(Spec{Group: "web", Resource: "ip", Address: mustPrefix("198.19.0.9/24")})
-	want := "finding the interface of VIP 198.19.0.9/24 (web/ip): no interface fits: no interface has an address in " +
-		"198.19.0.0/24; there are: eth0 (198.18.0.1/24, fd00:18::1/64); set interface = \"...\" or correct the address"
-	if err == nil || err.Error() != want {
-		t.Errorf("got  %v\nwant %s", err, want)
 	}
 }

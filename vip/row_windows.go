@@ -34,8 +34,8 @@ func readAddressRows() ([]addressRow, error) {
 	all := make([]addressRow, t.NumEntries)
 	for i, r := range unsafe.Slice(&t.Table[0], t.NumEntries) {
 		all[i] = addressRow{MibUnicastIpAddressRow: r}
-		made, marked := marks[all[i].markName()]
-		all[i].managed = marked && (made == creationPending || made == all[i].creationTime())
+		created, marked := marks[all[i].markName()]
+		all[i].managed = marked && (created == creationPending || created == all[i].creationTime())
 	}
 	return all, nil
 }
@@ -79,11 +79,11 @@ func (r *addressRow) addr() netip.Addr { return fromSockaddr(r.Address) }
 // RenewalCreates tests whether renewing a missing address creates it, which Microsoft does not document. If
 // so, it removes the address again.
 func RenewalCreates(s Spec) (bool, error) {
-	v, err := (&Manager{}).Snapshot()
+	snap, err := (&Manager{}).Snapshot()
 	if err != nil {
 		return false, err
 	}
-	link, err := v.Resolve(s)
+	link, err := snap.Resolve(s)
 	if err != nil {
 		return false, err
 	}
@@ -144,14 +144,14 @@ func (r *addressRow) setLifetime(deadline time.Time) error {
 
 // remove deletes the address, verifies that it is gone, and deletes its mark.
 func (r *addressRow) remove() error {
-	failed := deleteAddress(&r.MibUnicastIpAddressRow)
+	deleteErr := deleteAddress(&r.MibUnicastIpAddressRow)
 	copies, err := findCopies(r.addr())
 	if err != nil {
-		return errors.Join(failed, err)
+		return errors.Join(deleteErr, err)
 	}
 	for _, left := range copies {
 		if left.InterfaceLuid == r.InterfaceLuid {
-			return errors.Join(fmt.Errorf("%s is still there after its removal", r.addr()), failed)
+			return errors.Join(fmt.Errorf("%s is still there after its removal", r.addr()), deleteErr)
 		}
 	}
 	return r.unmark()
@@ -247,7 +247,7 @@ func readLinks() (map[int]kernelLink, error) {
 		case windows.IF_TYPE_SOFTWARE_LOOPBACK:
 			l.flags |= iffLoopback
 		case windows.IF_TYPE_ETHERNET_CSMACD:
-			l.hardware = hardwareEthernet
+			l.ethernet = true
 		}
 		all[l.index] = l
 	}

@@ -1,212 +1,233 @@
 package vip
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
+	"slices"
 	"sync"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"hacluster/vip/internal/nl"
 )
 
-// batchSize keeps the answers to one batch within the default receive buffer.
-const batchSize = 64
+const (
+	// batchSize keeps the replies to one batch of requests within the default receive buffer.
+	batchSize = 64
+	// maxDumpAttempts limits the attempts of a dump that concurrent changes keep interrupting.
+	maxDumpAttempts = 5
+)
 
-// listTries bounds how often a list is requested again because it changed while the kernel sent it.
-const listTries = 5
-
-// rtnetlinkClient sends requests to rtnetlink; several goroutines may use it.
+// rtnetlinkClient reads and changes the links, addresses and routes of one network namespace. It is safe for
+// concurrent use.
 type rtnetlinkClient struct {
-	ns     nl.Namespace
+	ns nl.Namespace
+
 	mu     sync.Mutex
-	sock   *nl.Socket // kept open; nil until needed and after any error, because answers may be left in it
+	handle *netlink.Handle // for everything that the library supports; nil until needed
+	sock   *nl.Socket      // for the address messages that need IFA_PROTO; nil until needed
 	closed bool
 
-	allAddresses coalescer[addressTable]
-	allLinks     coalescer[map[int]kernelLink]
+	addressDumps coalescer[addressTable]
+	linkDumps    coalescer[map[int]kernelLink]
 }
 
-// request is one rtnetlink message to be acknowledged.
-type request struct {
-	kind  uint16
-	flags uint16
-	body  []byte
-}
-
-func openRoute(ns nl.Namespace) (*rtnetlinkClient, error) {
-	r := &rtnetlinkClient{ns: ns}
-	_, err := r.socket()
-	return r, err
-}
-
-// socket returns the socket for requests. The caller holds mu.
-func (r *rtnetlinkClient) socket() (*nl.Socket, error) {
-	if r.closed {
-		return nil, net.ErrClosed
+// openRtnetlink opens both sockets, so that a lack of netlink support is reported at startup.
+func openRtnetlink(ns nl.Namespace) (*rtnetlinkClient, error) {
+	c := &rtnetlinkClient{ns: ns}
+	if err := c.ensureOpen(); err != nil {
+		c.close()
+		return nil, err
 	}
-	if r.sock == nil {
-		s, err := r.ns.Open(unix.NETLINK_ROUTE)
+	return c, nil
+}
+
+// ensureOpen opens the sockets that are not open. The caller holds c.mu.
+func (c *rtnetlinkClient) ensureOpen() error {
+	if c.closed {
+		return net.ErrClosed
+	}
+	if c.sock == nil {
+		sock, err := c.ns.Open(unix.NETLINK_ROUTE)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		s.Explain()
-		r.sock = s
+		sock.EnableExtendedAck()
+		c.sock = sock
 	}
-	return r.sock, nil
-}
-
-func (r *rtnetlinkClient) close() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.closed = true
-	_ = r.forget()
-}
-
-// forget closes the socket. The caller holds mu.
-func (r *rtnetlinkClient) forget() (err error) {
-	if r.sock != nil {
-		err = r.sock.Close()
-		r.sock = nil
+	if c.handle != nil {
+		return nil
 	}
-	return err
-}
-
-// do sends all requests and returns one error for each. Each batch is a single system call, so the process cannot be
-// paused between two of its requests.
-func (r *rtnetlinkClient) do(reqs ...request) []error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	errs := make([]error, len(reqs))
-	for first := 0; first < len(reqs); first += batchSize {
-		last := min(first+batchSize, len(reqs))
-		if err := r.batch(reqs[first:last], errs[first:last]); err != nil {
-			for i := first; i < len(reqs); i++ {
-				errs[i] = err
-			}
-			return errs
+	// NewHandleAt is not used, because it always calls setns(2), which requires CAP_SYS_ADMIN.
+	return c.ns.Do(func() error {
+		handle, err := netlink.NewHandle(unix.NETLINK_ROUTE)
+		if err != nil {
+			return fmt.Errorf("opening a netlink socket: %w", err)
 		}
-	}
-	return errs
+		c.handle = handle
+		return handle.SetSocketTimeout(nl.ReplyTimeout)
+	})
 }
 
-// batch fills in one error per request, or returns the error that left the results unknown.
-func (r *rtnetlinkClient) batch(reqs []request, errs []error) error {
-	s, err := r.socket()
-	if err != nil {
+func (c *rtnetlinkClient) close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closed = true
+	c.closeSockets()
+}
+
+// closeSockets discards the sockets along with any unread replies. The caller holds c.mu.
+func (c *rtnetlinkClient) closeSockets() {
+	if c.sock != nil {
+		_ = c.sock.Close()
+		c.sock = nil
+	}
+	if c.handle != nil {
+		c.handle.Close()
+		c.handle = nil
+	}
+}
+
+// withSocket calls f with exclusive use of the socket for address messages.
+func (c *rtnetlinkClient) withSocket(f func(*nl.Socket) error) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err := c.ensureOpen(); err != nil {
 		return err
 	}
-	var b []byte
-	base := s.Seq + 1
-	for _, q := range reqs {
-		s.Seq++
-		b = nl.AppendMessage(b, q.kind, q.flags|unix.NLM_F_ACK, s.Seq, q.body)
-	}
-	err = s.Send(b)
-	for missing := len(reqs); err == nil && missing > 0; {
-		var answers []byte
-		if answers, err = s.Next(); err != nil {
-			break
-		}
-		err = nl.EachMessage(answers, func(h nl.Header, data []byte) error {
-			if i := h.Seq - base; i < uint32(len(reqs)) && h.Kind == unix.NLMSG_ERROR {
-				errs[i] = nl.AckError(h.Flags, data)
-				missing--
-			}
-			return nil
-		})
-	}
-	if err != nil {
-		err = errors.Join(err, r.forget())
+	err := f(c.sock)
+	if err != nil && !errors.Is(err, nl.ErrInterrupted) {
+		c.closeSockets()
 	}
 	return err
 }
 
-// list requests all objects of a kind and visits the payload of each. It calls begin before each attempt.
-func (r *rtnetlinkClient) list(kind uint16, body []byte, begin func(), visit func([]byte)) error {
-	for range listTries {
-		begin()
-		err := r.collect(nl.AppendMessage(nil, kind, unix.NLM_F_DUMP, 0, body), visit)
-		if !errors.Is(err, nl.ErrInterrupted) {
+// withHandle calls f, which must be idempotent, with exclusive use of the library's handle.
+//
+// The library's timeout (EAGAIN) also expires if the process is paused during a request, and an abandoned dump
+// blocks the next one on the same socket (EBUSY). In both cases f is retried once on a new socket.
+func (c *rtnetlinkClient) withHandle(f func(*netlink.Handle) error) (err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for range 2 {
+		if err := c.ensureOpen(); err != nil {
+			return err
+		}
+		err = f(c.handle)
+		if !errors.Is(err, unix.EAGAIN) && !errors.Is(err, unix.EBUSY) {
+			return err
+		}
+		c.closeSockets()
+	}
+	return err
+}
+
+// setAddresses sends the requests and returns one result for each. Each batch is a single system call, so the
+// process cannot be paused between its requests.
+func (c *rtnetlinkClient) setAddresses(requests []addrRequest) []error {
+	var results []error
+	err := c.withSocket(func(sock *nl.Socket) error {
+		for batch := range slices.Chunk(requests, batchSize) {
+			batchResults, err := sendAddrRequests(sock, batch)
+			if err != nil {
+				return err
+			}
+			results = append(results, batchResults...)
+		}
+		return nil
+	})
+	for len(results) < len(requests) {
+		results = append(results, err)
+	}
+	return results
+}
+
+func (c *rtnetlinkClient) setAddress(request addrRequest) error {
+	return c.setAddresses([]addrRequest{request})[0]
+}
+
+// deleteAddress deletes an address. For IPv4 the kernel also compares the label, and so keeps an address that
+// another program has put in its place since it was read.
+func (c *rtnetlinkClient) deleteAddress(a kernelAddr) error {
+	return c.withHandle(func(h *netlink.Handle) error {
+		return h.AddrDel(nil, &netlink.Addr{IPNet: toIPNet(a.prefix), LinkIndex: a.index, Label: a.label})
+	})
+}
+
+func toIPNet(p netip.Prefix) *net.IPNet {
+	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
+}
+
+// retryDump repeats dump while concurrent changes interrupt it.
+func retryDump(dump func() error) error {
+	for range maxDumpAttempts {
+		err := dump()
+		if !errors.Is(err, nl.ErrInterrupted) && !errors.Is(err, netlink.ErrDumpInterrupted) {
 			return err
 		}
 	}
 	return errors.New("the kernel's list kept changing while it was read")
 }
 
-func (r *rtnetlinkClient) collect(ask []byte, visit func([]byte)) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	s, err := r.socket()
-	if err != nil {
-		return err
-	}
-	err = s.List(ask, func(data []byte) error {
-		visit(data)
-		return nil
-	})
-	if err != nil && !errors.Is(err, nl.ErrInterrupted) {
-		err = errors.Join(err, r.forget())
-	}
-	return err
+// addresses returns all addresses. The result is never older than the call, and must not be modified.
+func (c *rtnetlinkClient) addresses() (addressTable, error) {
+	return c.addressDumps.get(c.listAddresses)
 }
 
-// addresses lists all addresses of both families, as they were at some moment after the call began.
-func (r *rtnetlinkClient) addresses() (addressTable, error) {
-	return r.allAddresses.get(r.listAddresses)
-}
-
-func (r *rtnetlinkClient) listAddresses() (addressTable, error) {
-	var all []kernelAddr
-	err := r.list(unix.RTM_GETADDR, make([]byte, unix.SizeofIfAddrmsg), func() { all = all[:0] }, func(b []byte) {
-		if a, ok := parseAddr(b); ok {
-			all = append(all, a)
-		}
+func (c *rtnetlinkClient) listAddresses() (addressTable, error) {
+	var addrs []kernelAddr
+	err := retryDump(func() error {
+		return c.withSocket(func(sock *nl.Socket) (err error) {
+			addrs, err = dumpAddrs(sock)
+			return err
+		})
 	})
 	if err != nil {
 		return addressTable{}, fmt.Errorf("listing addresses: %w", err)
 	}
-	return newAddressTable(all), nil
+	return newAddressTable(addrs), nil
 }
 
-// skipStats is RTEXT_FILTER_SKIP_STATS (include/uapi/linux/rtnetlink.h): the counters are most of the data about an
-// interface.
-const skipStats = 1 << 3
+// links returns all interfaces by index. The result is never older than the call, and must not be modified.
+func (c *rtnetlinkClient) links() (map[int]kernelLink, error) { return c.linkDumps.get(c.listLinks) }
 
-// links lists all interfaces by index, as they were at some moment after the call began. The result is read-only.
-func (r *rtnetlinkClient) links() (map[int]kernelLink, error) { return r.allLinks.get(r.listLinks) }
-
-func (r *rtnetlinkClient) listLinks() (map[int]kernelLink, error) {
-	all := map[int]kernelLink{}
-	body := nl.AppendAttr(make([]byte, unix.SizeofIfInfomsg), unix.IFLA_EXT_MASK,
-		binary.NativeEndian.AppendUint32(nil, skipStats))
-	err := r.list(unix.RTM_GETLINK, body, func() { clear(all) }, func(b []byte) {
-		if l, ok := parseLink(b); ok {
-			all[l.index] = l
-		}
+func (c *rtnetlinkClient) listLinks() (map[int]kernelLink, error) {
+	var links []netlink.Link
+	err := retryDump(func() error {
+		return c.withHandle(func(h *netlink.Handle) (err error) {
+			links, err = h.LinkList()
+			return err
+		})
 	})
 	if err != nil {
 		return nil, fmt.Errorf("listing interfaces: %w", err)
 	}
-	return all, nil
+	byIndex := make(map[int]kernelLink, len(links))
+	for _, link := range links {
+		byIndex[link.Attrs().Index] = toKernelLink(link.Attrs())
+	}
+	return byIndex, nil
 }
 
-// linkName returns the name of an interface.
-func (r *rtnetlinkClient) linkName(index int) string {
-	links, _ := r.links() // then only its number is known
+func toKernelLink(attrs *netlink.LinkAttrs) kernelLink {
+	l := kernelLink{
+		name:     attrs.Name,
+		index:    attrs.Index,
+		flags:    attrs.RawFlags,
+		ethernet: attrs.EncapType == "ether",
+		mac:      slices.Clone(attrs.HardwareAddr),
+	}
+	if l.mac == nil && (l.ethernet || l.isLoopback()) {
+		l.mac = make(net.HardwareAddr, 6) // the library omits an all-zero address
+	}
+	return l
+}
+
+// linkName returns the name of an interface for messages, or its index if the name cannot be read.
+func (c *rtnetlinkClient) linkName(index int) string {
+	links, _ := c.links()
 	return Snapshot{links: links}.linkName(index)
-}
-
-// Snapshot reads the state from the kernel. The result is from after the call began, never from before. Simultaneous
-// callers share it.
-func (m *Manager) Snapshot() (v Snapshot, err error) {
-	if v.links, err = m.rtnl.links(); err == nil {
-		v.addrs, err = m.rtnl.addresses()
-	}
-	if err != nil {
-		return Snapshot{}, fmt.Errorf("looking at this node's addresses: %w", err)
-	}
-	return v, nil
 }

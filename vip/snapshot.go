@@ -62,32 +62,32 @@ type Snapshot struct {
 	addrs addressTable
 }
 
-func (v Snapshot) linkName(index int) string {
-	if l := v.links[index]; l.name != "" {
+func (snap Snapshot) linkName(index int) string {
+	if l := snap.links[index]; l.name != "" {
 		return l.name
 	}
 	return fmt.Sprintf("interface %d", index)
 }
 
 // Resolve is like Manager.Resolve, but uses the snapshot.
-func (v Snapshot) Resolve(s Spec) (Link, error) {
-	l, err := v.resolve(s)
+func (snap Snapshot) Resolve(s Spec) (Link, error) {
+	l, err := snap.resolve(s)
 	if err != nil {
 		return Link{}, fmt.Errorf("finding the interface of VIP %s: %w", s, err)
 	}
 	return l, nil
 }
 
-func (v Snapshot) resolve(s Spec) (Link, error) {
+func (snap Snapshot) resolve(s Spec) (Link, error) {
 	if err := s.validate(); err != nil {
 		return Link{}, err
 	}
-	return chooseLink(s, v.links, v.addrs.foreign)
+	return chooseLink(s, snap.links, snap.addrs.foreign)
 }
 
 // Present is like Manager.Present, but uses the snapshot.
-func (v Snapshot) Present(s Spec) (bool, error) {
-	_, err := v.addrs.findManaged(s.Address.Addr(), v.linkName)
+func (snap Snapshot) Present(s Spec) (bool, error) {
+	_, err := snap.addrs.findManaged(s.Address.Addr(), snap.linkName)
 	if errors.Is(err, ErrGone) {
 		return false, nil
 	}
@@ -98,53 +98,56 @@ func (v Snapshot) Present(s Spec) (bool, error) {
 }
 
 // HeldLink returns the interface on which this node holds the VIP, or ErrGone or ErrForeign.
-func (v Snapshot) HeldLink(s Spec) (Link, error) {
-	a, err := v.addrs.findManaged(s.Address.Addr(), v.linkName)
+func (snap Snapshot) HeldLink(s Spec) (Link, error) {
+	a, err := snap.addrs.findManaged(s.Address.Addr(), snap.linkName)
 	if err != nil {
 		return Link{}, err
 	}
-	l, ok := v.links[a.index]
+	l, ok := snap.links[a.index]
 	if !ok {
 		return Link{}, fmt.Errorf("%w: interface %d is gone", ErrNoInterface, a.index)
 	}
-	return l.toLink(slices.ContainsFunc(v.addrs.foreign, func(o kernelAddr) bool {
-		return o.index == a.index && matchSubnet(s, o) > 0
-	})), nil
+	inSubnet := slices.ContainsFunc(snap.addrs.foreign, func(o kernelAddr) bool {
+		return o.index == a.index && matchSubnet(s, o) != matchNone
+	})
+	return l.toLink(inSubnet), nil
 }
 
 // MACs returns the set of this node's MAC addresses, keyed by their raw bytes.
-func (v Snapshot) MACs() map[string]bool {
+func (snap Snapshot) MACs() map[string]bool {
 	own := map[string]bool{}
-	for _, l := range v.links {
+	for _, l := range snap.links {
 		own[string(l.mac)] = true
 	}
 	return own
 }
 
 // Peer returns this node's own address on the network of a VIP.
-func (v Snapshot) Peer(s Spec) (Peer, error) {
-	link, err := v.resolve(s)
+func (snap Snapshot) Peer(s Spec) (Peer, error) {
+	link, err := snap.resolve(s)
 	if err != nil {
 		return Peer{}, err
 	}
 	best := Peer{MAC: link.MAC}
-	rank := 0
-	for _, a := range v.addrs.foreign {
-		if r := matchSubnet(s, a); a.index == link.Index && r > rank {
-			best.Address, rank = a.prefix.Addr(), r
+	bestMatch := matchNone
+	for _, a := range snap.addrs.foreign {
+		match := matchSubnet(s, a)
+		if a.index == link.Index && match > bestMatch {
+			best.Address = a.prefix.Addr()
+			bestMatch = match
 		}
 	}
-	if rank == 0 {
+	if bestMatch == matchNone {
 		return Peer{}, fmt.Errorf("interface %s has no address in the subnet of %s", link.Name, s.Address)
 	}
 	return best, best.ValidateFor(s.Address.Addr())
 }
 
 // FindForeign returns a copy of the VIP that had did not add, if there is one.
-func (v Snapshot) FindForeign(s Spec) (set Held, found bool) {
-	for _, a := range v.addrs.copiesOf(s.Address.Addr()) {
+func (snap Snapshot) FindForeign(s Spec) (set Held, found bool) {
+	for _, a := range snap.addrs.copiesOf(s.Address.Addr()) {
 		if !a.isManaged() {
-			return a.toHeld(v.links), true
+			return a.toHeld(snap.links), true
 		}
 	}
 	return Held{}, false
@@ -152,14 +155,14 @@ func (v Snapshot) FindForeign(s Spec) (set Held, found bool) {
 
 // Held returns the addresses that had has added to this node.
 func (m *Manager) Held() ([]Held, error) {
-	v, err := m.Snapshot()
+	snap, err := m.Snapshot()
 	if err != nil {
 		return nil, fmt.Errorf("asking which VIPs are held: %w", err)
 	}
 	var held []Held
-	for _, a := range v.addrs.all {
+	for _, a := range snap.addrs.all {
 		if a.isManaged() {
-			held = append(held, a.toHeld(v.links))
+			held = append(held, a.toHeld(snap.links))
 		}
 	}
 	return held, nil
@@ -171,4 +174,30 @@ func (a kernelAddr) toHeld(links map[int]kernelLink) Held {
 		valid = time.Duration(a.validSeconds) * time.Second
 	}
 	return Held{Address: a.prefix, Interface: links[a.index].name, Valid: valid}
+}
+
+// Unplugged returns the addresses of this node that exist only on interfaces that are down or have no
+// carrier.
+func (m *Manager) Unplugged() ([]netip.Addr, error) {
+	snap, err := m.Snapshot()
+	if err != nil {
+		return nil, fmt.Errorf("asking for interfaces without a carrier: %w", err)
+	}
+	return unpluggedAddrs(snap.links, snap.addrs.all), nil
+}
+
+func unpluggedAddrs(links map[int]kernelLink, addrs []kernelAddr) (out []netip.Addr) {
+	works := map[netip.Addr]bool{}
+	for _, a := range addrs {
+		l, known := links[a.index]
+		linkWorks := !known || (l.isUp() && l.hasCarrier()) // an unknown interface may have just been added
+		works[a.prefix.Addr()] = works[a.prefix.Addr()] || linkWorks
+	}
+	for a, w := range works {
+		if !w {
+			out = append(out, a)
+		}
+	}
+	slices.SortFunc(out, netip.Addr.Compare)
+	return out
 }

@@ -1,108 +1,130 @@
 package vip
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
-
-	"hacluster/vip/internal/nl"
 )
 
-// An interface that was chosen by name need not have another address in the subnet of the VIP. Then the kernel does
-// not know that the clients of that subnet are on this link: it would answer them by the default route, or not at
-// all. So a route is added with the address, marked as ours, and removed with the last address that needs it. A route
-// that is left by a killed process is removed by the next Remove; it diverts nobody's traffic.
+// An interface that is configured by name may have no other address in the VIP's subnet. The kernel would then
+// reply to clients in that subnet through the default route, or not at all. So had adds a route to the subnet
+// with the first VIP that needs it, and removes it with the last. A route left by a killed process attracts no
+// traffic, and the next Remove deletes it.
 
-// subnetRoute is the message about the route to the subnet of an address on an interface.
-func subnetRoute(kind, flags uint16, subnet netip.Prefix, index int) request {
-	b := []byte{familyOf(subnet.Addr()), byte(subnet.Bits()), 0, 0, unix.RT_TABLE_MAIN, protoHad, unix.RT_SCOPE_LINK,
-		unix.RTN_UNICAST, 0, 0, 0, 0}
-	b = nl.AppendAttr(b, unix.RTA_DST, subnet.Addr().AsSlice())
-	b = nl.AppendAttr(b, unix.RTA_OIF, binary.NativeEndian.AppendUint32(nil, uint32(index)))
-	if kind == unix.RTM_NEWROUTE {
-		b = nl.AppendAttr(b, unix.RTA_PRIORITY, binary.NativeEndian.AppendUint32(nil, lastResort))
+// subnetRouteMetric is high so that any other route to the subnet takes precedence, for example when the node's
+// own address returns. Connections over had's route would use the VIP as their source.
+const subnetRouteMetric = 1 << 20
+
+// subnetRoute returns the route to the VIP's subnet without a metric, which on deletion matches any metric.
+func subnetRoute(s Spec, link Link) *netlink.Route {
+	return &netlink.Route{
+		Dst:       toIPNet(s.Address.Masked()),
+		LinkIndex: link.Index,
+		Scope:     netlink.SCOPE_LINK,
+		Protocol:  protoHad,
 	}
-	return request{kind, flags, b}
 }
 
-// lastResort is the metric of that route. Any other one to the subnet comes first, as when the node's own address is
-// back: by ours the node would call others from the floating address.
-const lastResort = 1 << 20
+func (s Spec) mayNeedSubnetRoute() bool { return s.Interface != "" && !s.Address.IsSingleIP() }
 
-// reach makes the kernel send to the subnet of the address by the interface, and reports whether it did not before.
-func (r *rtnetlinkClient) reach(s Spec, link Link) (added bool, err error) {
+// addSubnetRoute adds the route to the VIP's subnet if it is needed, and reports whether it was missing.
+func (m *Manager) addSubnetRoute(s Spec, link Link) (added bool, err error) {
 	if link.InSubnet || s.Address.IsSingleIP() {
 		return false, nil
 	}
-	err = r.do(subnetRoute(unix.RTM_NEWROUTE, unix.NLM_F_CREATE|unix.NLM_F_EXCL, s.Address.Masked(), link.Index))[0]
-	if err != nil && !errors.Is(err, unix.EEXIST) {
+	route := subnetRoute(s, link)
+	route.Priority = subnetRouteMetric
+	err = m.rtnl.withHandle(func(h *netlink.Handle) error { return h.RouteAdd(route) })
+	if errors.Is(err, unix.EEXIST) {
+		return false, nil
+	}
+	if err != nil {
 		return false, fmt.Errorf("adding the route to %s on %s: %w", s.Address.Masked(), link.Name, err)
 	}
-	return err == nil, nil
+	return true, nil
 }
 
-// reachAgain restores the routes of held addresses. An interface that goes down loses its routes and keeps its IPv4
-// addresses, and systemd-networkd removes at each start the routes that it does not know. It is tried with each
-// renewal, so errors are for debugging only.
-func reachAgain(m *Manager, specs []Spec) {
-	named := func(s Spec) bool { return s.Interface != "" && !s.Address.IsSingleIP() }
-	if !slices.ContainsFunc(specs, named) {
+// restoreSubnetRoutes adds the missing routes of held VIPs. An interface that goes down loses its routes but keeps
+// its IPv4 addresses, and systemd-networkd removes unknown routes when it starts. Every renewal tries again, so
+// errors are logged only at debug level.
+func (m *Manager) restoreSubnetRoutes(specs []Spec) {
+	if !slices.ContainsFunc(specs, Spec.mayNeedSubnetRoute) {
 		return
 	}
-	v, err := m.Snapshot()
+	snap, err := m.Snapshot()
 	if err != nil {
 		m.log.Debug("looking for the routes of addresses", "err", err)
 		return
 	}
-	type way struct {
-		subnet netip.Prefix
-		link   int
-	}
-	tried := map[way]bool{} // a thousand addresses may share one
-	for _, s := range specs {
-		if present, _ := v.Present(s); !present || !named(s) {
-			continue
-		}
-		link, err := v.resolve(s)
-		to := way{s.Address.Masked(), link.Index}
-		if err != nil || !link.Up || tried[to] {
-			continue
-		}
-		tried[to] = true
-		added, err := m.rtnl.reach(s, link)
+	for _, r := range snap.routedSubnets(specs) {
+		added, err := m.addSubnetRoute(r.spec, r.link)
 		if err != nil {
-			m.log.Debug("clients of the subnet may not be answered", "vip", s.Address, "err", err)
+			m.log.Debug("clients of the subnet may not be answered", "vip", r.spec.Address, "err", err)
 		}
 		if added {
-			m.log.Warn("the route to the clients of an address was gone and is back", "vip", s.Address, "interface", link.Name,
+			m.log.Warn("the route to the clients of an address was gone and is back",
+				"vip", r.spec.Address, "interface", r.link.Name,
 				"usually", "systemd-networkd was restarted: set ManageForeignRoutes=no (networkd.conf(5))")
 		}
 	}
 }
 
-// removeSubnetRoute removes the route that was added with the address, unless another address of ours needs it.
+// routedSubnet is a subnet on an interface, represented by its first VIP.
+type routedSubnet struct {
+	spec Spec
+	link Link
+}
+
+// routedSubnets returns the subnets of held VIPs that may need a route. It lists each only once, because a
+// thousand VIPs can share a route.
+func (snap Snapshot) routedSubnets(specs []Spec) []routedSubnet {
+	type routeKey struct {
+		subnet    netip.Prefix
+		linkIndex int
+	}
+	seen := map[routeKey]bool{}
+	var subnets []routedSubnet
+	for _, s := range specs {
+		present, _ := snap.Present(s)
+		if !present || !s.mayNeedSubnetRoute() {
+			continue
+		}
+		link, err := snap.resolve(s)
+		if err != nil || !link.Up {
+			continue
+		}
+		key := routeKey{s.Address.Masked(), link.Index}
+		if !seen[key] {
+			seen[key] = true
+			subnets = append(subnets, routedSubnet{s, link})
+		}
+	}
+	return subnets
+}
+
+// removeSubnetRoute removes the route to the VIP's subnet, unless another managed address needs it.
 func (m *Manager) removeSubnetRoute(s Spec) error {
-	if s.Interface == "" || s.Address.IsSingleIP() {
+	if !s.mayNeedSubnetRoute() {
 		return nil
 	}
-	v, err := m.Snapshot()
+	snap, err := m.Snapshot()
 	if err != nil {
 		return err
 	}
-	link, err := v.resolve(s)
+	link, err := snap.resolve(s)
 	if err != nil {
 		return nil // the route was removed with its interface
 	}
-	for _, a := range v.addrs.all {
+	for _, a := range snap.addrs.all {
 		if a.isManaged() && a.index == link.Index && s.Address.Contains(a.prefix.Addr()) {
 			return nil
 		}
 	}
-	err = m.rtnl.do(subnetRoute(unix.RTM_DELROUTE, 0, s.Address.Masked(), link.Index))[0]
+	err = m.rtnl.withHandle(func(h *netlink.Handle) error { return h.RouteDel(subnetRoute(s, link)) })
 	if err != nil && !errors.Is(err, unix.ESRCH) && !errors.Is(err, unix.ENOENT) {
 		return fmt.Errorf("removing the route to %s on %s: %w", s.Address.Masked(), link.Name, err)
 	}

@@ -1,3 +1,5 @@
+//go:build integration
+
 package vip
 
 import (
@@ -87,12 +89,17 @@ func TestSharedSubnetRouteIsRestoredOnce(t *testing.T) {
 		all = append(all, Spec{Address: netip.MustParsePrefix(a), Interface: "eth0"})
 		viptest.Must(t, w.m1.Add(all[len(all)-1], 10*time.Second))
 	}
-	requests := func(specs []Spec) uint32 {
-		before := w.m1.rtnl.sock.Seq
-		viptest.Must(t, w.m1.Renew(specs, 10*time.Second))
-		return w.m1.rtnl.sock.Seq - before
+	snap, err := w.m1.Snapshot()
+	viptest.Must(t, err)
+	if subnets := snap.routedSubnets(all); len(subnets) != 1 {
+		t.Errorf("routes to restore: %v, want one", subnets)
 	}
-	if one, three := requests(all[:1]), requests(all); three != one+2 { // each address has its lifetime
+	requests := func(specs []Spec) uint32 {
+		before := w.m1.rtnl.sock.NextSequence()
+		viptest.Must(t, w.m1.Renew(specs, 10*time.Second))
+		return w.m1.rtnl.sock.NextSequence() - before
+	}
+	if one, three := requests(all[:1]), requests(all); three != one+2 { // one renewal for each address
 		t.Errorf("%d requests for one address, %d for three of one subnet", one, three)
 	}
 }

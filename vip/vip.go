@@ -61,10 +61,19 @@ func (s Spec) validate() error {
 		return fmt.Errorf("%s is not a unicast address", a)
 	case a.Is4In6():
 		return fmt.Errorf("%s is an IPv4 address written as IPv6: write %s", a, a.Unmap())
-	case a.Is4() && s.Address.Bits() < 31 && (a == s.Address.Masked().Addr() || a == lastAddr(s.Address)):
+	case isNetworkOrBroadcast(s.Address):
 		return fmt.Errorf("%s is the network or broadcast address of %s", a, s.Address.Masked())
 	}
 	return nil
+}
+
+// isNetworkOrBroadcast reports whether the address of p is the network or broadcast address of its subnet. IPv6,
+// /31 (RFC 3021) and /32 subnets have neither.
+func isNetworkOrBroadcast(p netip.Prefix) bool {
+	if !p.Addr().Is4() || p.Bits() >= 31 {
+		return false
+	}
+	return p.Addr() == p.Masked().Addr() || p.Addr() == lastAddr(p)
 }
 
 // lastAddr returns the highest address of an IPv4 prefix.
@@ -114,4 +123,10 @@ func wholeSeconds(d time.Duration) (uint32, error) {
 	// The all-ones value means forever.
 	//safeguard:kernel-lifetime-rounded-up
 	return uint32(min(int64(d/time.Second), math.MaxUint32-1)), nil
+}
+
+// Holder is another machine that uses a VIP, as detected by ARP or IPv6 neighbor discovery.
+type Holder struct {
+	MAC       net.HardwareAddr
+	Interface string // the local interface that received the holder's frame
 }

@@ -9,8 +9,6 @@ import (
 	"testing"
 	"testing/fstest"
 	"time"
-
-	"hacluster/vip/internal/nl"
 )
 
 var (
@@ -18,29 +16,6 @@ var (
 	testV4  = netip.MustParseAddr("198.18.0.100")
 	testV6  = netip.MustParseAddr("fd00:18::100")
 )
-
-func FuzzParseAddr(f *testing.F) {
-	f.Add(armBody(netip.PrefixFrom(testV4, 32), 2, "eth0:had", 5, true))
-	f.Add(armBody(netip.PrefixFrom(testV6, 128), 2, "", 5, false))
-	f.Add([]byte{})
-	f.Fuzz(func(t *testing.T, b []byte) {
-		if a, ok := parseAddr(b); ok && !a.prefix.IsValid() {
-			t.Errorf("accepted %+v", a)
-		}
-	})
-}
-
-func FuzzParseLink(f *testing.F) {
-	b := make([]byte, 16)
-	b[4] = 2
-	f.Add(nl.AppendAttr(nl.AppendAttr(b, iflaIfname, []byte("eth0\x00")), iflaAddress, testMAC))
-	f.Add([]byte{})
-	f.Fuzz(func(t *testing.T, b []byte) {
-		if l, ok := parseLink(b); ok && (l.name == "" || l.index <= 0) {
-			t.Errorf("accepted %+v", l)
-		}
-	})
-}
 
 func TestLifetimesAreRoundedDown(t *testing.T) {
 	for _, c := range []struct {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/mdlayher/netlink"
 	rtnl "github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
@@ -27,13 +28,14 @@ const resubscribeDelay = 200 * time.Millisecond
 //
 // Watch returns nil when ctx is canceled, or an error if the first subscription fails.
 func (m *Manager) Watch(ctx context.Context, changed func(links bool)) error {
-	return (&watcher{m: m, changed: changed}).run(ctx, watchBufferSize)
+	w := &watcher{m: m, changed: changed}
+	return w.run(ctx, watchBufferSize)
 }
 
 // run keeps a subscription open until ctx is canceled.
-func (w *watcher) run(ctx context.Context, buffer int) error {
+func (w *watcher) run(ctx context.Context, bufferSize int) error {
 	for first := true; ctx.Err() == nil; first = false {
-		err := w.runSubscription(ctx, buffer)
+		err := w.runSubscription(ctx, bufferSize)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -65,8 +67,8 @@ type addrKey struct {
 }
 
 // runSubscription subscribes, resynchronizes, and handles events until an error occurs.
-func (w *watcher) runSubscription(ctx context.Context, buffer int) error {
-	f, err := subscribe(w.m.ns, buffer)
+func (w *watcher) runSubscription(ctx context.Context, bufferSize int) error {
+	f, err := subscribe(w.m.ns, bufferSize)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errSubscribe, err)
 	}
@@ -101,15 +103,15 @@ const maxEventSize = 64 << 10
 // It returns a file, so that the caller can reuse one buffer. The library's Receive and AddrSubscribe
 // allocate 64 KiB for each event, and every renewal of every VIP causes an event. AddrSubscribe also hides
 // the ENOBUFS error that signals lost events.
-func subscribe(ns nl.Namespace, buffer int) (f *os.File, err error) {
+func subscribe(ns nl.Namespace, bufferSize int) (f *os.File, err error) {
 	err = ns.Do(func() error {
 		sock, err := rtnl.Subscribe(unix.NETLINK_ROUTE, unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR)
 		if err != nil {
 			return err
 		}
 		defer sock.Close()
-		if err := sock.SetReceiveBufferSize(buffer, true); err != nil {
-			_ = sock.SetReceiveBufferSize(buffer, false) // without CAP_NET_ADMIN, rmem_max applies
+		if err := sock.SetReceiveBufferSize(bufferSize, true); err != nil {
+			_ = sock.SetReceiveBufferSize(bufferSize, false) // without CAP_NET_ADMIN, rmem_max applies
 		}
 		fd, err := unix.FcntlInt(uintptr(sock.GetFd()), unix.F_DUPFD_CLOEXEC, 0)
 		if err != nil {
@@ -127,30 +129,32 @@ func subscribe(ns nl.Namespace, buffer int) (f *os.File, err error) {
 
 // loadKnown records the current addresses. It must run after subscribing, so that no change is missed.
 func (w *watcher) loadKnown() error {
-	all, err := w.m.rtnl.addresses()
+	table, err := w.m.rtnl.addresses()
 	if err != nil {
 		return err
 	}
 	w.known = map[addrKey]bool{}
-	for _, a := range all.all {
+	for _, a := range table.all {
 		w.known[addrKey{a.index, a.prefix}] = true
 	}
 	return nil
 }
 
 // handleEvent calls changed unless the event is only a renewal.
-func (w *watcher) handleEvent(h nl.Header, data []byte) error {
-	switch h.Kind {
-	case unix.RTM_NEWADDR, unix.RTM_DELADDR:
-		a, ok := parseAddr(data)
-		key, added := addrKey{a.index, a.prefix}, h.Kind == unix.RTM_NEWADDR
-		if !ok || added && w.known[key] { // a renewal
-			return nil
-		}
-		if delete(w.known, key); added {
+func (w *watcher) handleEvent(event netlink.Message) error {
+	switch event.Header.Type {
+	case unix.RTM_NEWADDR:
+		a, ok := parseAddr(event.Data)
+		key := addrKey{a.index, a.prefix}
+		if ok && !w.known[key] {
 			w.known[key] = true
+			w.changed(false)
 		}
-		w.changed(false)
+	case unix.RTM_DELADDR:
+		if a, ok := parseAddr(event.Data); ok {
+			delete(w.known, addrKey{a.index, a.prefix})
+			w.changed(false)
+		}
 	case unix.RTM_NEWLINK, unix.RTM_DELLINK:
 		w.changed(true)
 	}

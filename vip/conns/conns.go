@@ -18,7 +18,7 @@ type Conn struct {
 }
 
 // Key returns the remote address, local address, remote port and local port, in network byte order.
-func (k Conn) Key() []byte {
-	b := append(k.Remote.Addr().AsSlice(), k.Local.Addr().AsSlice()...)
-	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(b, k.Remote.Port()), k.Local.Port())
+func (c Conn) Key() []byte {
+	b := append(c.Remote.Addr().AsSlice(), c.Local.Addr().AsSlice()...)
+	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(b, c.Remote.Port()), c.Local.Port())
 }

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
 	"hacluster/vip/internal/nl"
@@ -39,8 +40,8 @@ type diagSocket struct {
 	deadline time.Time // after this time, listing and resetting fail with ErrResetTimeout
 }
 
-func (k *Table) openDiag() (*diagSocket, error) {
-	s, err := k.ns.Open(unix.NETLINK_INET_DIAG)
+func (table *Table) openDiag() (*diagSocket, error) {
+	s, err := table.ns.Open(unix.NETLINK_INET_DIAG)
 	if errors.Is(err, unix.EPROTONOSUPPORT) {
 		return nil, fmt.Errorf("%w: %w", ErrResetUnsupported, err)
 	}
@@ -58,19 +59,22 @@ func (s *diagSocket) listByAddr(a netip.Addr, states uint32) (all []socket, err 
 // Each request scans the connection table of all namespaces, which takes 0.5 ms or more, so listByFilter uses
 // the legacy request, which covers both families at once.
 func (s *diagSocket) listByFilter(filter []byte, states uint32) ([]socket, error) {
-	body := make([]byte, 4+idLen, 4+idLen+8) // struct inet_diag_req
-	body = binary.NativeEndian.AppendUint32(body, states)
-	body = append(body, 0, 0, 0, 0)
-	body = binary.NativeEndian.AppendUint16(body, uint16(unix.SizeofRtAttr+len(filter)))
-	body = binary.NativeEndian.AppendUint16(body, attrFilter)
-	body = append(body, filter...)
+	attrs := netlink.NewAttributeEncoder()
+	attrs.Bytes(attrFilter, filter)
+	encoded, err := attrs.Encode()
+	if err != nil {
+		return nil, err
+	}
+	request := make([]byte, idOffset+idLen+8) // struct inet_diag_req; only idiag_states is set
+	binary.NativeEndian.PutUint32(request[idOffset+idLen:], states)
+
 	var found []socket
-	err := s.List(nl.AppendMessage(nil, tcpDiag, unix.NLM_F_DUMP, 0, body), func(data []byte) error {
+	err = s.Dump(tcpDiag, append(request, encoded...), func(data []byte) error {
 		if !time.Now().Before(s.deadline) {
 			return ErrResetTimeout
 		}
 		if len(data) >= idOffset+idLen {
-			found = append(found, socket{data[0], data[1], [idLen]byte(data[idOffset:])})
+			found = append(found, socket{family: data[0], state: data[1], id: [idLen]byte(data[idOffset:])})
 		}
 		return nil
 	})
@@ -85,39 +89,30 @@ func (s *diagSocket) listByFilter(filter []byte, states uint32) ([]socket, error
 
 // destroy closes sockets and returns how many it closed. A socket that is already closed is not an error.
 func (s *diagSocket) destroy(socks []socket) (int, error) {
-	var b []byte
-	for i, one := range socks {
-		b = nl.AppendMessage(b, sockDestroy, 0, uint32(i), diagRequest(one.family, ^uint32(0), one.id))
+	requests := make([]netlink.Message, len(socks))
+	for i, sock := range socks {
+		requests[i] = nl.NewRequest(sockDestroy, 0, diagRequest(sock.family, ^uint32(0), sock.id))
 	}
-	if err := s.Send(b); err != nil {
+	if err := s.Send(requests...); err != nil {
 		return 0, err
 	}
-	n := len(socks)
+	// The kernel has processed all requests by now, and has replied only to those that failed.
+	closed := len(socks)
 	var errs []error
-	for {
-		b, err := s.Answer()
-		if errors.Is(err, unix.EAGAIN) {
-			return n, errors.Join(errs...)
+	err := s.ReadQueuedAcks(func(_ uint32, result error) error {
+		closed--
+		if errors.Is(result, unix.EOPNOTSUPP) || errors.Is(result, unix.EPERM) {
+			return fmt.Errorf("%w: %w", ErrResetUnsupported, result)
 		}
-		if err == nil {
-			err = nl.EachMessage(b, func(h nl.Header, data []byte) error {
-				if h.Kind != unix.NLMSG_ERROR {
-					return nil
-				}
-				n--
-				switch err := nl.AckError(h.Flags, data); {
-				case errors.Is(err, unix.EOPNOTSUPP), errors.Is(err, unix.EPERM):
-					return fmt.Errorf("%w: %w", ErrResetUnsupported, err)
-				case err != nil && !errors.Is(err, unix.ENOENT):
-					errs = append(errs, err)
-				}
-				return nil
-			})
+		if !errors.Is(result, unix.ENOENT) {
+			errs = append(errs, result)
 		}
-		if err != nil {
-			return n, err
-		}
+		return nil
+	})
+	if err != nil {
+		return closed, err
 	}
+	return closed, errors.Join(errs...)
 }
 
 // diagRequest encodes struct inet_diag_req_v2.
@@ -142,4 +137,16 @@ func localFilter(a netip.Addr) []byte {
 	b = append(b, family, byte(a.BitLen()), 0, 0)
 	b = binary.NativeEndian.AppendUint32(b, ^uint32(0)) // any port
 	return append(b, a.AsSlice()...)
+}
+
+// conn parses a struct inet_diag_sockid.
+func (s socket) conn() Conn {
+	addr := func(b []byte) netip.Addr {
+		if s.family == unix.AF_INET {
+			return netip.AddrFrom4([4]byte(b))
+		}
+		return netip.AddrFrom16([16]byte(b)).Unmap()
+	}
+	return Conn{Local: netip.AddrPortFrom(addr(s.id[4:20]), binary.BigEndian.Uint16(s.id[0:])),
+		Remote: netip.AddrPortFrom(addr(s.id[20:36]), binary.BigEndian.Uint16(s.id[2:]))}
 }

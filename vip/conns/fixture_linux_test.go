@@ -1,3 +1,5 @@
+//go:build integration
+
 package conns
 
 import (
@@ -35,6 +37,7 @@ type node struct {
 	*vip.Announcer
 	*filter.Filter
 	*Table
+	*Forwarder
 }
 
 func (w *fixture) open(ns string) *node {
@@ -47,8 +50,9 @@ func (w *fixture) open(ns string) *node {
 	m.Announcer = vip.NewAnnouncer(m.Manager)
 	m.Filter = filter.New(m.Namespace())
 	m.Table = NewTable(m.Namespace())
+	m.Forwarder = NewForwarder(m.Manager, m.Filter, m.Table)
 	w.T.Cleanup(func() {
-		if err := errors.Join(m.Filter.Close(), m.Announcer.Close(), m.Manager.Close()); err != nil {
+		if err := errors.Join(m.Forwarder.Close(), m.Filter.Close(), m.Announcer.Close(), m.Manager.Close()); err != nil {
 			w.T.Errorf("closing: %v", err)
 		}
 	})

@@ -34,9 +34,15 @@ type Forwarder struct {
 }
 
 // NewForwarder returns a Forwarder. It opens its sockets on first use.
-func NewForwarder(vips *vip.Manager, gate *filter.Filter, conns *Table) *Forwarder {
-	return &Forwarder{vips: vips, filter: gate, conns: conns, rules: filter.NewConn(vips.Namespace()),
-		muter: filter.NewMuter(vips.Namespace()), muted: map[netip.Addr]MuteReason{}}
+func NewForwarder(vips *vip.Manager, vipFilter *filter.Filter, conns *Table) *Forwarder {
+	return &Forwarder{
+		vips:   vips,
+		filter: vipFilter,
+		conns:  conns,
+		rules:  filter.NewConn(vips.Namespace()),
+		muter:  filter.NewMuter(vips.Namespace()),
+		muted:  map[netip.Addr]MuteReason{},
+	}
 }
 
 // Close closes the sockets, which unmutes all VIPs. The kernel continues to forward.
@@ -54,10 +60,10 @@ var supported = sync.OnceValue(func() error {
 	if err != nil {
 		return fmt.Errorf("asking for forwarding of connections: %w", err)
 	}
-	for _, l := range drainTables {
-		t := c.AddTable(&nftables.Table{Family: l.table.Family, Name: fmt.Sprintf("had-check-%d", os.Getpid())})
+	for _, dt := range drainTables {
+		t := c.AddTable(&nftables.Table{Family: dt.table.Family, Name: fmt.Sprintf("had-check-%d", os.Getpid())})
 		ch := c.AddChain(filter.NewChain(t, "c", nftables.ChainHookPrerouting, chainPriority).Chain)
-		c.AddRule(&nftables.Rule{Table: t, Chain: ch, Exprs: append(l.loadDestination(), &expr.Dup{RegAddr: 1})})
+		c.AddRule(&nftables.Rule{Table: t, Chain: ch, Exprs: append(dt.loadDestination(), &expr.Dup{RegAddr: 1})})
 		c.DelTable(t)
 	}
 	if err := c.Flush(); err != nil {
@@ -97,7 +103,8 @@ func (f *Forwarder) Unmute(a netip.Addr, reason MuteReason) {
 }
 
 func (f *Forwarder) unmute(a netip.Addr, reason MuteReason) {
-	if f.muted[a] &^= reason; f.muted[a] == 0 {
+	f.muted[a] &^= reason
+	if f.muted[a] == 0 {
 		delete(f.muted, a)
 		f.muter.Remove(a)
 	}
@@ -117,20 +124,23 @@ func drainTableFor(a netip.Addr) drainTable {
 	return drainTables[1]
 }
 
+type elementsBySet map[*nftables.Set][]nftables.SetElement
+
 // elementsOf returns the elements that belong to the VIP a in each of the sets.
-func (f *Forwarder) elementsOf(a netip.Addr, sets []*nftables.Set) (map[*nftables.Set][]nftables.SetElement, error) {
-	l, found := drainTableFor(a), map[*nftables.Set][]nftables.SetElement{}
+func (f *Forwarder) elementsOf(a netip.Addr, sets []*nftables.Set) (elementsBySet, error) {
+	dt := drainTableFor(a)
+	found := elementsBySet{}
 	for _, s := range sets {
 		elems, err := f.rules.Elements(s)
 		if err != nil {
 			return nil, err
 		}
-		at := uint32(0)
-		if s == l.localConns || s == l.forwardedConns {
-			at = l.addrLen // connection keys start with the client's address
+		offset := uint32(0)
+		if s == dt.localConns || s == dt.forwardedConns {
+			offset = dt.addrLen // connection keys start with the client's address
 		}
 		for _, e := range elems {
-			if bytes.Equal(e.Key[at:at+l.addrLen], a.AsSlice()) {
+			if bytes.Equal(e.Key[offset:offset+dt.addrLen], a.AsSlice()) {
 				found[s] = append(found[s], nftables.SetElement{Key: e.Key, Val: e.Val})
 			}
 		}
@@ -142,21 +152,21 @@ func (f *Forwarder) elementsOf(a netip.Addr, sets []*nftables.Set) (map[*nftable
 // receives the elements that existed. Those of localConns are only read, not deleted. The transaction is
 // retried if an element expires between reading and deleting it.
 func (f *Forwarder) replaceElements(a netip.Addr, sets []*nftables.Set,
-	add func(*nftables.Conn, map[*nftables.Set][]nftables.SetElement) error) error {
+	add func(*nftables.Conn, elementsBySet) error) error {
 	for try := 1; ; try++ {
-		remove, err := f.elementsOf(a, sets)
+		existing, err := f.elementsOf(a, sets)
 		if err != nil {
 			return err
 		}
 		err = f.rules.Change(func(c *nftables.Conn) (err error) {
 			for _, s := range sets {
-				if e := remove[s]; s != drainTableFor(a).localConns {
-					err = errors.Join(err, changeInChunks(c.SetDeleteElements, s, e))
+				if s != drainTableFor(a).localConns {
+					err = errors.Join(err, changeInChunks(c.SetDeleteElements, s, existing[s]))
 				}
 			}
-			return errors.Join(err, add(c, remove))
+			return errors.Join(err, add(c, existing))
 		})
-		if err == nil || try == filter.MaxAttempts || !errors.Is(err, unix.ENOENT) {
+		if !errors.Is(err, unix.ENOENT) || try == filter.MaxAttempts {
 			return err
 		}
 	}
@@ -196,17 +206,20 @@ func (f *Forwarder) drainTo(a netip.Addr, self, to vip.Peer, d time.Duration) er
 		return err
 	}
 	_ = f.muter.SetUp() // do the slow part before the filter closes; Mute retries and reports errors
-	l := drainTableFor(a)
-	sets := append(l.peerSets(), l.forwardedConns)
-	err := f.replaceElements(a, sets, func(c *nftables.Conn, existing map[*nftables.Set][]nftables.SetElement) error {
+	dt := drainTableFor(a)
+	sets := append(dt.peerSets(), dt.forwardedConns)
+	err := f.replaceElements(a, sets, func(c *nftables.Conn, existing elementsBySet) error {
 		//safeguard:drain-there-outlives
-		errs := []error{c.SetAddElements(l.newOwner, mapEntry(a.AsSlice(), to.Address.AsSlice(), d)), l.queuePeerMAC(c, a, to, d),
+		errs := []error{
+			c.SetAddElements(dt.newOwner, mapEntry(a.AsSlice(), to.Address.AsSlice(), d)),
+			dt.queuePeerMAC(c, a, to, d),
 			//safeguard:drain-gate-unread 17 lines
-			filter.BeginDrain(c, a, d)}
+			filter.BeginDrain(c, a, d),
+		}
 		// If this node only just took the VIP over, it still receives packets for the previous owner's
 		// connections. Keep forwarding them for the whole drain.
 		//safeguard:drain-back-ends-early
-		for _, s := range []*nftables.Set{l.oldOwner, l.peerMACs} {
+		for _, s := range []*nftables.Set{dt.oldOwner, dt.peerMACs} {
 			for i := range existing[s] {
 				existing[s][i].Timeout = d
 			}
@@ -226,9 +239,10 @@ func (f *Forwarder) drainTo(a netip.Addr, self, to vip.Peer, d time.Duration) er
 
 // queuePeerMAC records a peer's MAC address, so that packets from the peer are not forwarded back to it.
 // Adding, deleting and adding again resets the timeout whether or not the element exists.
-func (l drainTable) queuePeerMAC(c *nftables.Conn, a netip.Addr, p vip.Peer, d time.Duration) error {
-	e := []nftables.SetElement{{Key: append(append(slices.Clone(a.AsSlice()), p.MAC...), 0, 0), Timeout: d}}
-	return errors.Join(c.SetAddElements(l.peerMACs, e), c.SetDeleteElements(l.peerMACs, e), c.SetAddElements(l.peerMACs, e))
+func (dt drainTable) queuePeerMAC(c *nftables.Conn, a netip.Addr, p vip.Peer, d time.Duration) error {
+	key := slices.Concat(a.AsSlice(), p.MAC, []byte{0, 0}) // padded to a multiple of 4 bytes
+	e := []nftables.SetElement{{Key: key, Timeout: d}}
+	return errors.Join(c.SetAddElements(dt.peerMACs, e), c.SetDeleteElements(dt.peerMACs, e), c.SetAddElements(dt.peerMACs, e))
 }
 
 // TakeFrom prepares this node to take over a VIP that the old owner is draining. For the duration d, TCP
@@ -252,34 +266,41 @@ func (f *Forwarder) takeFrom(a netip.Addr, old vip.Peer, d time.Duration) error 
 	if err := f.ensureTables(); err != nil {
 		return err
 	}
-	l := drainTableFor(a)
-	//safeguard:drain-back-again
-	return f.replaceElements(a, []*nftables.Set{l.newOwner, l.oldOwner, l.localConns},
-		func(c *nftables.Conn, existing map[*nftables.Set][]nftables.SetElement) error {
-			// The connections are listed after the set: an element that has no connection now will not get one.
-			conns, err := f.conns.Connections(a)
-			if err != nil {
-				return err
-			}
-			have := map[string]bool{}
-			var fresh []nftables.SetElement
-			for _, k := range conns {
-				key := k.Key()
-				have[string(key)] = true
-				//safeguard:drain-own-forgotten
-				fresh = append(fresh, nftables.SetElement{Key: key, Timeout: 2 * MaxDrainTime})
-			}
-			var over []nftables.SetElement
-			for _, e := range existing[l.localConns] {
-				if !have[string(e.Key)] {
-					over = append(over, nftables.SetElement{Key: e.Key})
-				}
-			}
-			return errors.Join(changeInChunks(c.SetDeleteElements, l.localConns, over), changeInChunks(c.SetAddElements, l.localConns, fresh),
-				l.queuePeerMAC(c, a, old, d),
-				//safeguard:drain-back-outlives
-				c.SetAddElements(l.oldOwner, mapEntry(a.AsSlice(), old.Address.AsSlice(), d)))
-		})
+	dt := drainTableFor(a)
+	// Clearing newOwner matters if the VIP returns while this node is still draining it.
+	sets := []*nftables.Set{dt.newOwner, dt.oldOwner, dt.localConns}
+	return f.replaceElements(a, sets, func(c *nftables.Conn, existing elementsBySet) error {
+		// The connections are listed after the set was read, so an element without a connection is stale.
+		conns, err := f.conns.Connections(a)
+		if err != nil {
+			return err
+		}
+		return errors.Join(
+			dt.queueLocalConns(c, existing[dt.localConns], conns),
+			dt.queuePeerMAC(c, a, old, d),
+			c.SetAddElements(dt.oldOwner, mapEntry(a.AsSlice(), old.Address.AsSlice(), d)),
+		)
+	})
+}
+
+// queueLocalConns updates the set localConns from its tracked elements to this node's open connections.
+func (dt drainTable) queueLocalConns(c *nftables.Conn, tracked []nftables.SetElement, open []Conn) error {
+	isOpen := map[string]bool{}
+	var current, stale []nftables.SetElement
+	for _, conn := range open {
+		key := conn.Key()
+		isOpen[string(key)] = true
+		current = append(current, nftables.SetElement{Key: key, Timeout: openConnTimeout})
+	}
+	for _, e := range tracked {
+		if !isOpen[string(e.Key)] {
+			stale = append(stale, nftables.SetElement{Key: e.Key})
+		}
+	}
+	return errors.Join(
+		changeInChunks(c.SetDeleteElements, dt.localConns, stale),
+		changeInChunks(c.SetAddElements, dt.localConns, current),
+	)
 }
 
 // changeInChunks applies change to a few elements at a time, because a netlink attribute is limited to 64
@@ -308,7 +329,7 @@ func (f *Forwarder) EndDrain(a netip.Addr) error {
 func (f *Forwarder) endDrain(a netip.Addr) error {
 	// Clearing the peer sets stops all forwarding. The connection sets can hold a million elements, so they
 	// are left for the next drain to clean up.
-	err := f.replaceElements(a, drainTableFor(a).peerSets(), func(c *nftables.Conn, _ map[*nftables.Set][]nftables.SetElement) error {
+	err := f.replaceElements(a, drainTableFor(a).peerSets(), func(c *nftables.Conn, _ elementsBySet) error {
 		return filter.EndDrain(c, a)
 	})
 	if err != nil && !errors.Is(err, filter.ErrMissing) {
@@ -348,9 +369,9 @@ func (f *Forwarder) Drains() ([]Drain, error) {
 
 func (f *Forwarder) drains() ([]Drain, error) {
 	var all []Drain
-	for _, l := range drainTables {
-		by := map[netip.Addr]*Drain{}
-		for _, s := range []*nftables.Set{l.newOwner, l.oldOwner} {
+	for _, dt := range drainTables {
+		byVIP := map[netip.Addr]*Drain{}
+		for _, s := range []*nftables.Set{dt.newOwner, dt.oldOwner} {
 			elems, err := f.rules.Elements(s)
 			if err != nil {
 				return nil, fmt.Errorf("asking which connections are forwarded: %w", err)
@@ -361,17 +382,18 @@ func (f *Forwarder) drains() ([]Drain, error) {
 				if !ok || !valid {
 					continue
 				}
-				if by[a] == nil {
-					by[a] = &Drain{Address: a}
+				if byVIP[a] == nil {
+					byVIP[a] = &Drain{Address: a}
 				}
-				if by[a].Remaining = max(by[a].Remaining, e.Expires); s == l.newOwner {
-					by[a].NewOwner = node
+				byVIP[a].Remaining = max(byVIP[a].Remaining, e.Expires)
+				if s == dt.newOwner {
+					byVIP[a].NewOwner = node
 				} else {
-					by[a].OldOwner = node
+					byVIP[a].OldOwner = node
 				}
 			}
 		}
-		for _, d := range by {
+		for _, d := range byVIP {
 			all = append(all, *d)
 		}
 	}

@@ -1,20 +1,25 @@
+//go:build integration
+
 package conns
 
 import (
 	"bufio"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
 
 	"hacluster/internal/testutil"
@@ -24,8 +29,8 @@ import (
 
 // drainFixture has two nodes that run the service. The first node owns both VIPs initially.
 type drainFixture struct {
-	*worldOfForward
-	m     [2]*nodeOfForward
+	*fixture
+	m     [2]*node
 	ns    [2]string
 	peers [2]map[netip.Addr]vip.Peer
 	owner int
@@ -39,11 +44,11 @@ const (
 
 func newDrainFixture(t *testing.T) *drainFixture {
 	t.Helper()
-	w := newWorldOfForward(t)
+	w := newFixture(t)
 	if err := w.m1.Supported(); err != nil {
 		t.Skip("needs a kernel that can duplicate packets:", err)
 	}
-	d := &drainFixture{worldOfForward: w, m: [2]*nodeOfForward{w.m1, w.m2}, ns: [2]string{w.N1, w.N2}}
+	d := &drainFixture{fixture: w, m: [2]*node{w.m1, w.m2}, ns: [2]string{w.N1, w.N2}}
 	for i, m := range d.m {
 		viptest.Must(t, m.SetUp())
 		viptest.Must(t, m.Guard(w.Addrs()...))
@@ -159,7 +164,8 @@ func (d *drainFixture) runRequest(l *requests, a netip.Addr) {
 		_, err = query(c, l.kind)
 		c.Close()
 	}
-	if l.done.Add(1); l.kind == "name" && time.Since(began) > 500*time.Millisecond {
+	l.done.Add(1)
+	if l.kind == "name" && time.Since(began) > 500*time.Millisecond {
 		l.slow.Add(1)
 	}
 	if err != nil {
@@ -357,7 +363,7 @@ func TestDrainingAddressIgnoresARPAndNewConnections(t *testing.T) {
 		viptest.Must(t, err)
 		for _, e := range entries {
 			if e.Alive {
-				t.Errorf("the gate is open for %s", e.Address)
+				t.Errorf("the filter is open for %s", e.Address)
 			}
 		}
 		for _, s := range d.specs() {
@@ -443,7 +449,7 @@ func TestResetClosesDrainingConnections(t *testing.T) {
 		if got, err := query(old[i], "name"); err != nil || got != "node0" {
 			t.Fatalf("%s: %q, %v", a, got, err)
 		}
-		if n, err := d.m[0].Reset(a); err != nil || n != 1 {
+		if n, err := d.m[0].resetWithin(a, time.Minute); err != nil || n != 1 {
 			t.Errorf("%s: reset %d: %v", a, n, err)
 		}
 		viptest.Must(t, old[i].SetDeadline(time.Now().Add(2*time.Second)))
@@ -497,5 +503,95 @@ func TestSYNIsRelayedWhileBothFiltersAreClosed(t *testing.T) {
 		}
 		end()
 		viptest.Must(t, <-over)
+	}
+}
+
+// When a lease expires, the agent and the supervisor delete the same tables. Both must succeed.
+func TestConcurrentTakeDown(t *testing.T) {
+	t.Parallel()
+	w := newFixture(t)
+	other := w.open(w.N1)
+	for range 50 {
+		if err := w.m1.SetUp(); err != nil {
+			t.Fatal(err)
+		}
+		if err := w.m1.Ready(); err != nil {
+			t.Fatal(err)
+		}
+		var both sync.WaitGroup
+		for _, m := range []*node{w.m1, other} {
+			both.Go(func() {
+				if err := m.Forwarder.TakeDown(); err != nil {
+					t.Error(err)
+				}
+				if err := m.Filter.TakeDown(); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		both.Wait()
+	}
+}
+
+// A busy server has more connections than fit into one netlink message, and a VIP may move back while they
+// are open.
+func TestDrainWithManyConnections(t *testing.T) {
+	t.Parallel()
+	d := newDrainFixture(t)
+	d.switchOver()
+	const many = 10000
+	for _, a := range d.Addrs() {
+		l := drainTableFor(a)
+		for i, s := range []*nftables.Set{l.forwardedConns, l.localConns} {
+			var all []nftables.SetElement
+			for n := range uint32(many) {
+				key := slices.Concat(d.peers[0][a].Address.AsSlice(), a.AsSlice(), binary.BigEndian.AppendUint32(nil, n))
+				all = append(all, nftables.SetElement{Key: key, Timeout: time.Hour})
+			}
+			for some := range slices.Chunk(all, 1000) {
+				viptest.Must(t, d.m[i].rules.Change(func(c *nftables.Conn) error { return c.SetAddElements(s, some) }))
+			}
+		}
+	}
+	begun := time.Now()
+	for _, a := range d.Addrs() {
+		viptest.Must(t, d.m[1].DrainTo(a, d.peers[1][a], d.peers[0][a], drainTime))
+		viptest.Must(t, d.m[0].TakeFrom(a, d.peers[1][a], drainTime))
+		viptest.Must(t, d.m[0].DrainTo(a, d.peers[0][a], d.peers[1][a], drainTime))
+		viptest.Must(t, d.m[1].TakeFrom(a, d.peers[0][a], drainTime))
+	}
+	for _, m := range d.m {
+		for _, a := range []netip.Addr{d.v4.Address.Addr(), d.v6.Address.Addr()} {
+			viptest.Must(t, m.EndDrain(a))
+		}
+		if left, err := m.Drains(); err != nil || len(left) > 0 {
+			t.Errorf("left %v, %v", left, err)
+		}
+	}
+	t.Log("took", time.Since(begun))
+}
+
+// Open connections are tracked for longer than any drain. Closed ones must expire sooner, or a busy server
+// would fill the set.
+func TestClosedConnectionExpiresSooner(t *testing.T) {
+	t.Parallel()
+	d := newDrainFixture(t)
+	d.switchOver()
+	for _, a := range d.Addrs() {
+		c, err := d.dial(a)
+		viptest.Must(t, err)
+		left := func() time.Duration {
+			noted, err := d.m[1].rules.Elements(drainTableFor(a).localConns)
+			viptest.Must(t, err)
+			if len(noted) != 1 {
+				t.Fatalf("%s: %d connections are noted, want one", a, len(noted))
+			}
+			return noted[0].Expires
+		}
+		if got := left(); got <= MaxDrainTime {
+			t.Errorf("%s: an open connection is forgotten in %v", a, got)
+		}
+		c.Close()
+		testutil.EventuallyWithin(t, 5*time.Second, "its end is noted", func() bool { return left() <= closedConnTimeout })
 	}
 }

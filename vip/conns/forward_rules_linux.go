@@ -13,6 +13,8 @@ import (
 const (
 	chainPriority   = -310    // before the filter and connection tracking
 	maxTrackedConns = 1 << 20 // per set
+	// openConnTimeout keeps an open connection tracked for longer than any drain.
+	openConnTimeout = 2 * MaxDrainTime
 	// closedConnTimeout is how long a connection stays tracked after the client closes it. The server may
 	// still be sending.
 	closedConnTimeout = 10 * time.Minute
@@ -46,20 +48,28 @@ func newDrainTable(f nftables.TableFamily, key nftables.SetDatatype, sourceOffse
 	peerMap := func(name string, id uint32) *nftables.Set {
 		return &nftables.Set{Table: t, Name: name, KeyType: key, DataType: key, IsMap: true, HasTimeout: true, ID: id}
 	}
-	return drainTable{table: t, newOwner: peerMap("there", id), oldOwner: peerMap("back", id+1),
+	return drainTable{
+		table:    t,
+		newOwner: peerMap("there", id),
+		oldOwner: peerMap("back", id+1),
 		peerMACs: &nftables.Set{Table: t, Name: "from", KeyType: nftables.MustConcatSetType(key, nftables.TypeEtherAddr),
 			Concatenation: true, HasTimeout: true, ID: id + 2},
-		localConns: connSet("mine", id+3), forwardedConns: connSet("theirs", id+4), sourceOffset: sourceOffset, hopLimitOffset: hopLimitOffset, addrLen: key.Bytes}
+		localConns:     connSet("mine", id+3),
+		forwardedConns: connSet("theirs", id+4),
+		sourceOffset:   sourceOffset,
+		hopLimitOffset: hopLimitOffset,
+		addrLen:        key.Bytes,
+	}
 }
 
-func (l drainTable) sets() []*nftables.Set {
-	return []*nftables.Set{l.newOwner, l.oldOwner, l.peerMACs, l.localConns, l.forwardedConns}
+func (dt drainTable) sets() []*nftables.Set {
+	return []*nftables.Set{dt.newOwner, dt.oldOwner, dt.peerMACs, dt.localConns, dt.forwardedConns}
 }
 
 // peerSets returns the sets that are keyed by VIP rather than by connection.
-func (l drainTable) peerSets() []*nftables.Set {
-	all := []*nftables.Set{l.newOwner, l.oldOwner, l.peerMACs}
-	if l.table.Family == nftables.TableFamilyIPv4 {
+func (dt drainTable) peerSets() []*nftables.Set {
+	all := []*nftables.Set{dt.newOwner, dt.oldOwner, dt.peerMACs}
+	if dt.table.Family == nftables.TableFamilyIPv4 {
 		all = append(all, filter.ARPSenders)
 	}
 	return all
@@ -69,45 +79,45 @@ func (l drainTable) peerSets() []*nftables.Set {
 const keyRegister = 8
 
 // loadConnKey loads the packet's addresses and ports, in the layout of Conn.Key.
-func (l drainTable) loadConnKey() []expr.Any {
+func (dt drainTable) loadConnKey() []expr.Any {
 	return []expr.Any{
-		&expr.Payload{DestRegister: keyRegister, Base: expr.PayloadBaseNetworkHeader, Offset: l.sourceOffset, Len: 2 * l.addrLen},
-		&expr.Payload{DestRegister: keyRegister + 2*l.addrLen/4, Base: expr.PayloadBaseTransportHeader, Offset: 0, Len: 4},
+		&expr.Payload{DestRegister: keyRegister, Base: expr.PayloadBaseNetworkHeader, Offset: dt.sourceOffset, Len: 2 * dt.addrLen},
+		&expr.Payload{DestRegister: keyRegister + 2*dt.addrLen/4, Base: expr.PayloadBaseTransportHeader, Offset: 0, Len: 4},
 	}
 }
 
-func (l drainTable) loadDestination() []expr.Any {
-	return filter.Load(expr.PayloadBaseNetworkHeader, l.sourceOffset+l.addrLen, l.addrLen)
+func (dt drainTable) loadDestination() []expr.Any {
+	return filter.Load(expr.PayloadBaseNetworkHeader, dt.sourceOffset+dt.addrLen, dt.addrLen)
 }
 
 // lookUpPeer matches packets whose destination is in the map s, and loads the peer for forwardToPeer.
-func (l drainTable) lookUpPeer(s *nftables.Set) []expr.Any {
-	return append(l.loadDestination(), &expr.Lookup{SourceRegister: 1, DestRegister: 2, IsDestRegSet: true,
+func (dt drainTable) lookUpPeer(s *nftables.Set) []expr.Any {
+	return append(dt.loadDestination(), &expr.Lookup{SourceRegister: 1, DestRegister: 2, IsDestRegSet: true,
 		SetName: s.Name, SetID: s.ID})
 }
 
 // isTracked matches packets whose connection is in the set.
-func (l drainTable) isTracked(s *nftables.Set) []expr.Any {
-	return append(l.loadConnKey(), &expr.Lookup{SourceRegister: keyRegister, SetName: s.Name, SetID: s.ID})
+func (dt drainTable) isTracked(s *nftables.Set) []expr.Any {
+	return append(dt.loadConnKey(), &expr.Lookup{SourceRegister: keyRegister, SetName: s.Name, SetID: s.ID})
 }
 
 // track adds the packet's connection to the set, or updates it, with timeout d.
-func (l drainTable) track(s *nftables.Set, d time.Duration) []expr.Any {
-	return append(l.loadConnKey(), &expr.Dynset{SrcRegKey: keyRegister, SetName: s.Name, SetID: s.ID,
+func (dt drainTable) track(s *nftables.Set, d time.Duration) []expr.Any {
+	return append(dt.loadConnKey(), &expr.Dynset{SrcRegKey: keyRegister, SetName: s.Name, SetID: s.ID,
 		Operation: unix.NFT_DYNSET_OP_UPDATE, Timeout: d})
 }
 
 // mayForward matches packets that did not come from the peer and have hops left. The kernel decrements the
 // hop limit of duplicated packets but never checks it, so a packet that neither node recognizes would
 // otherwise loop forever.
-func (l drainTable) mayForward() []expr.Any {
+func (dt drainTable) mayForward() []expr.Any {
 	return []expr.Any{
 		&expr.Payload{DestRegister: keyRegister, Base: expr.PayloadBaseNetworkHeader,
-			Offset: l.sourceOffset + l.addrLen, Len: l.addrLen},
-		&expr.Payload{DestRegister: keyRegister + l.addrLen/4, Base: expr.PayloadBaseLLHeader, Offset: 6, Len: 6},
+			Offset: dt.sourceOffset + dt.addrLen, Len: dt.addrLen},
+		&expr.Payload{DestRegister: keyRegister + dt.addrLen/4, Base: expr.PayloadBaseLLHeader, Offset: 6, Len: 6},
 		//safeguard:drain-goes-round
-		&expr.Lookup{SourceRegister: keyRegister, SetName: l.peerMACs.Name, SetID: l.peerMACs.ID, Invert: true},
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: l.hopLimitOffset, Len: 1},
+		&expr.Lookup{SourceRegister: keyRegister, SetName: dt.peerMACs.Name, SetID: dt.peerMACs.ID, Invert: true},
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: dt.hopLimitOffset, Len: 1},
 		&expr.Cmp{Op: expr.CmpOpGt, Register: 1, Data: []byte{1}},
 	}
 }
@@ -118,28 +128,36 @@ var forwardToPeer = append([]expr.Any{&expr.Dup{RegAddr: 2}}, filter.Drop...)
 var finOrRST = filter.TCPFlags(0x05, expr.CmpOpNeq, 0)
 
 // chain returns the forwarding rules. See "Draining connections" in vip/DESIGN.md.
-func (l drainTable) chain() filter.Chain {
-	return filter.NewChain(l.table, "drain", nftables.ChainHookPrerouting, chainPriority,
+func (dt drainTable) chain() filter.Chain {
+	return filter.NewChain(dt.table, "drain", nftables.ChainHookPrerouting, chainPriority,
 		filter.Join(filter.Loopback, filter.Accept),
-		filter.Join(filter.TCP, l.lookUpPeer(l.newOwner), filter.SYN, l.track(l.forwardedConns, 2*MaxDrainTime)),
+
+		// The old owner tracks and forwards new connections. The new owner tracks and keeps them.
+		filter.Join(filter.TCP, dt.lookUpPeer(dt.newOwner), filter.SYN, dt.track(dt.forwardedConns, openConnTimeout)),
 		//safeguard:drain-openings-dropped
-		filter.Join(filter.TCP, filter.SYN, l.mayForward(), l.lookUpPeer(l.newOwner), forwardToPeer),
-		filter.Join(filter.TCP, l.lookUpPeer(l.oldOwner), filter.SYN, l.track(l.localConns, 2*MaxDrainTime)),
+		filter.Join(filter.TCP, filter.SYN, dt.mayForward(), dt.lookUpPeer(dt.newOwner), forwardToPeer),
+		filter.Join(filter.TCP, dt.lookUpPeer(dt.oldOwner), filter.SYN, dt.track(dt.localConns, openConnTimeout)),
 		filter.Join(filter.TCP, filter.SYN, filter.Accept),
-		filter.Join(filter.TCP, finOrRST, l.isTracked(l.forwardedConns), l.track(l.forwardedConns, closedConnTimeout)),
-		filter.Join(filter.TCP, finOrRST, l.isTracked(l.localConns), l.track(l.localConns, closedConnTimeout)),
+
+		// Closed connections expire sooner.
+		filter.Join(filter.TCP, finOrRST, dt.isTracked(dt.forwardedConns), dt.track(dt.forwardedConns, closedConnTimeout)),
+		filter.Join(filter.TCP, finOrRST, dt.isTracked(dt.localConns), dt.track(dt.localConns, closedConnTimeout)),
+
+		// Packets of tracked connections follow their SYN. All others belong to the old owner.
 		//safeguard:drain-theirs-dropped
-		filter.Join(filter.TCP, l.isTracked(l.forwardedConns), l.mayForward(), l.lookUpPeer(l.newOwner), forwardToPeer),
-		filter.Join(filter.TCP, l.isTracked(l.localConns), filter.Accept),
+		filter.Join(filter.TCP, dt.isTracked(dt.forwardedConns), dt.mayForward(), dt.lookUpPeer(dt.newOwner), forwardToPeer),
+		filter.Join(filter.TCP, dt.isTracked(dt.localConns), filter.Accept),
 		//safeguard:drain-strays-kept
-		filter.Join(filter.TCP, l.mayForward(), l.lookUpPeer(l.oldOwner), forwardToPeer),
+		filter.Join(filter.TCP, dt.mayForward(), dt.lookUpPeer(dt.oldOwner), forwardToPeer),
 	)
 }
 
 // drainRuleset returns the forwarding tables of both address families.
 func drainRuleset() (t filter.Tables) {
-	for _, l := range drainTables {
-		t.Markers, t.Sets, t.Chains = append(t.Markers, l.forwardedConns), append(t.Sets, l.sets()...), append(t.Chains, l.chain())
+	for _, dt := range drainTables {
+		t.Markers = append(t.Markers, dt.forwardedConns)
+		t.Sets = append(t.Sets, dt.sets()...)
+		t.Chains = append(t.Chains, dt.chain())
 	}
 	return t
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -29,8 +30,8 @@ var ErrResetUnsupported = errors.New("this kernel does not reset connections (CO
 	"clients of an address that leaves wait for their own timeouts")
 
 // ResetSupported returns nil if the kernel supports Reset.
-func (k *Table) ResetSupported() error {
-	s, err := k.openDiag()
+func (table *Table) ResetSupported() error {
+	s, err := table.openDiag()
 	if err != nil {
 		return err
 	}
@@ -45,19 +46,22 @@ func (k *Table) ResetSupported() error {
 // connections out, and before removing the VIP, which the segments need as their source.
 //
 // Reset gives up with ErrResetTimeout after 20 ms. The error may also wrap ErrResetUnsupported.
-func (k *Table) Reset(a netip.Addr) (int, error) {
-	s, err := k.openDiag()
-	if err == nil {
-		s.deadline = time.Now().Add(resetTimeout)
-		var n int
-		if n, err = runWithTimeout(resetTimeout, func() (int, error) {
-			defer s.Close()
-			return s.reset(nl.Canonical(a))
-		}); err == nil {
-			return n, nil
-		}
+func (table *Table) Reset(a netip.Addr) (int, error) { return table.resetWithin(a, resetTimeout) }
+
+func (table *Table) resetWithin(a netip.Addr, timeout time.Duration) (int, error) {
+	s, err := table.openDiag()
+	if err != nil {
+		return 0, fmt.Errorf("resetting connections of %s: %w", a, err)
 	}
-	return 0, fmt.Errorf("resetting connections of %s: %w", a, err)
+	s.deadline = time.Now().Add(timeout)
+	n, err := runWithTimeout(timeout, func() (int, error) {
+		defer s.Close()
+		return s.reset(nl.Canonical(a))
+	})
+	if err != nil {
+		return 0, fmt.Errorf("resetting connections of %s: %w", a, err)
+	}
+	return n, nil
 }
 
 // runWithTimeout returns the result of f, or ErrResetTimeout after limit while f keeps running. With very
@@ -72,12 +76,12 @@ func runWithTimeout(limit time.Duration, f func() (int, error)) (int, error) {
 		n, err := f()
 		done <- outcome{n, err}
 	}()
-	late := time.NewTimer(limit)
-	defer late.Stop()
+	timer := time.NewTimer(limit)
+	defer timer.Stop()
 	select {
 	case o := <-done:
 		return o.n, o.err
-	case <-late.C:
+	case <-timer.C:
 		return 0, ErrResetTimeout
 	}
 }
@@ -89,14 +93,13 @@ func (s *diagSocket) reset(a netip.Addr) (int, error) {
 		return 0, err
 	}
 	n := 0
-	for len(all) > 0 {
+	for batch := range slices.Chunk(all, resetBatchSize) {
 		if !time.Now().Before(s.deadline) {
 			return n, ErrResetTimeout
 		}
-		batch := all[:min(resetBatchSize, len(all))]
-		all = all[len(batch):]
-		ended, err := s.destroy(batch)
-		if n += ended; err != nil {
+		closed, err := s.destroy(batch)
+		n += closed
+		if err != nil {
 			return n, err
 		}
 	}

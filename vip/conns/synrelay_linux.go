@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -22,6 +23,9 @@ var relaySchedule = []time.Duration{2, 4, 8, 14, 20, 28, 36, 48, 64, 96, 128, 25
 const (
 	maxPendingSYNs    = 4096
 	relayPollInterval = 2 * time.Millisecond
+
+	minIPv4HeaderLen = 20
+	ipv6HeaderLen    = 40
 )
 
 // pendingSYN is a captured SYN packet that is still being relayed.
@@ -57,36 +61,44 @@ func (f *Forwarder) RelaySYNs(s vip.Spec, to vip.Peer) (run func(ctx context.Con
 	}, nil
 }
 
+// relay reads SYNs from fd and sends them to dest until ctx is canceled. It skips those of the connections own.
 func relay(ctx context.Context, fd int, own []Conn, dest *unix.SockaddrLinklayer) error {
-	mine := map[string]bool{}
-	for _, k := range own {
-		mine[string(k.Key())] = true
+	accepted := map[string]bool{}
+	for _, c := range own {
+		accepted[string(c.Key())] = true
 	}
-	var all []pendingSYN
+	var pending []pendingSYN
 	buf := make([]byte, 2048)
 	for ctx.Err() == nil {
-		n, _, err := unix.Recvfrom(fd, buf, 0)
-		switch {
-		//safeguard:hold-sends-own
-		case err == nil && len(all) < maxPendingSYNs && fillTCPChecksum(buf[:n]) && !mine[connKeyOf(buf[:n])]:
-			all = append(all, pendingSYN{packet: append([]byte(nil), buf[:n]...), arrived: time.Now()})
-		case err != nil && !errors.Is(err, unix.EAGAIN) && !errors.Is(err, unix.EINTR):
+		n, _, err := unix.Recvfrom(fd, buf, 0) // times out after relayPollInterval
+		if err != nil && !errors.Is(err, unix.EAGAIN) && !errors.Is(err, unix.EINTR) {
 			return err
 		}
-		kept := all[:0]
-		for _, h := range all {
-			if time.Since(h.arrived) >= relaySchedule[h.sends]*time.Millisecond {
-				_ = unix.Sendto(fd, h.packet, 0, dest) // an error costs only this try
-				h.sends++
-			}
-			//safeguard:hold-once
-			if h.sends < len(relaySchedule) {
-				kept = append(kept, h)
+		if err == nil && len(pending) < maxPendingSYNs {
+			packet := slices.Clone(buf[:n])
+			complete := fillTCPChecksum(packet)
+			if complete && !accepted[connKeyOf(packet)] {
+				pending = append(pending, pendingSYN{packet: packet, arrived: time.Now()})
 			}
 		}
-		all = kept
+		pending = sendDueSYNs(fd, pending, dest)
 	}
 	return nil
+}
+
+// sendDueSYNs sends the SYNs that are due according to relaySchedule, and returns those that have sends left.
+func sendDueSYNs(fd int, pending []pendingSYN, dest *unix.SockaddrLinklayer) []pendingSYN {
+	kept := pending[:0]
+	for _, syn := range pending {
+		if time.Since(syn.arrived) >= relaySchedule[syn.sends]*time.Millisecond {
+			_ = unix.Sendto(fd, syn.packet, 0, dest) // an error costs only this attempt
+			syn.sends++
+		}
+		if syn.sends < len(relaySchedule) {
+			kept = append(kept, syn)
+		}
+	}
+	return kept
 }
 
 func linkLayerDest(a netip.Addr, index int, mac net.HardwareAddr) *unix.SockaddrLinklayer {
@@ -130,36 +142,43 @@ func (f *Forwarder) openSYNSocket(a netip.Addr, index int) (fd int, err error) {
 
 // synFilter returns a BPF program that accepts TCP segments to the address with SYN set and ACK clear.
 func synFilter(a netip.Addr) []unix.SockFilter {
-	const load, byteAt, wordAt, jump = unix.BPF_LD | unix.BPF_ABS, unix.BPF_B, unix.BPF_W,
-		unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K
-	var f []unix.SockFilter
-	want := func(code uint16, offset, value uint32) {
-		// the jump to the end is inserted below
-		f = append(f, unix.SockFilter{Code: code, K: offset}, unix.SockFilter{Code: jump, K: value, Jf: 0xff})
+	const (
+		tcpFlagsOffset = 13
+		syn, ack       = 0x02, 0x10
+		toReject       = 0xff // a placeholder for the jump to the last instruction
+	)
+	load := func(mode uint16, offset uint32) unix.SockFilter {
+		return unix.SockFilter{Code: unix.BPF_LD | mode, K: offset}
 	}
-	proto, dest := uint32(6), uint32(24)
+	require := func(value uint32) unix.SockFilter {
+		return unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: value, Jf: toReject}
+	}
+	protocolOffset, destOffset := uint32(6), uint32(24)
+	loadHeaderLen := unix.SockFilter{Code: unix.BPF_LDX | unix.BPF_IMM, K: ipv6HeaderLen}
 	if a.Is4() {
-		proto, dest = 9, 16
+		protocolOffset, destOffset = 9, 16
+		loadHeaderLen = unix.SockFilter{Code: unix.BPF_LDX | unix.BPF_B | unix.BPF_MSH}
 	}
-	want(load|byteAt, proto, unix.IPPROTO_TCP)
-	for i, b := uint32(0), a.AsSlice(); int(i) < len(b); i += 4 {
-		want(load|wordAt, dest+i, binary.BigEndian.Uint32(b[i:]))
+
+	prog := []unix.SockFilter{load(unix.BPF_ABS|unix.BPF_B, protocolOffset), require(unix.IPPROTO_TCP)}
+	for word := range slices.Chunk(a.AsSlice(), 4) {
+		prog = append(prog, load(unix.BPF_ABS|unix.BPF_W, destOffset), require(binary.BigEndian.Uint32(word)))
+		destOffset += 4
 	}
-	if a.Is4() { // the header's length is its first byte's lower half, in words
-		f = append(f, unix.SockFilter{Code: unix.BPF_LDX | unix.BPF_B | unix.BPF_MSH})
-	} else {
-		f = append(f, unix.SockFilter{Code: unix.BPF_LDX | unix.BPF_IMM, K: 40})
-	}
-	f = append(f, unix.SockFilter{Code: unix.BPF_LD | unix.BPF_B | unix.BPF_IND, K: 13},
-		unix.SockFilter{Code: unix.BPF_ALU | unix.BPF_AND | unix.BPF_K, K: 0x12},
-		unix.SockFilter{Code: jump, K: 0x02, Jf: 0xff}, unix.SockFilter{Code: unix.BPF_RET, K: 0xffff},
-		unix.SockFilter{Code: unix.BPF_RET})
-	for i := range f {
-		if f[i].Jf == 0xff {
-			f[i].Jf = uint8(len(f) - 2 - i)
+	prog = append(prog,
+		loadHeaderLen,
+		load(unix.BPF_IND|unix.BPF_B, tcpFlagsOffset),
+		unix.SockFilter{Code: unix.BPF_ALU | unix.BPF_AND | unix.BPF_K, K: syn | ack},
+		require(syn),
+		unix.SockFilter{Code: unix.BPF_RET, K: 0xffff}, // accept
+		unix.SockFilter{Code: unix.BPF_RET},            // reject
+	)
+	for i := range prog {
+		if prog[i].Jf == toReject {
+			prog[i].Jf = uint8(len(prog) - 2 - i)
 		}
 	}
-	return f
+	return prog
 }
 
 // connKeyOf returns the Conn.Key of a complete IPv4 or IPv6 TCP packet.
@@ -174,20 +193,28 @@ func connKeyOf(p []byte) string {
 // fillTCPChecksum recomputes the TCP checksum of an IP packet. A sender on the same host leaves it to
 // checksum offload, which a relayed packet bypasses. It returns false if the packet is truncated.
 func fillTCPChecksum(p []byte) bool {
-	if len(p) < 20 {
+	if len(p) < minIPv4HeaderLen {
 		return false
 	}
-	head, size, pseudo := int(p[0]&15)*4, 0, []byte(nil)
-	if p[0]>>4 == 4 {
-		size, pseudo = int(binary.BigEndian.Uint16(p[2:])), p[12:20]
-	} else if len(p) >= 40 {
-		head, size, pseudo = 40, 40+int(binary.BigEndian.Uint16(p[4:])), p[8:40]
-	}
-	if head < 20 || size < head+20 || size > len(p) {
+	var headerLen, totalLen int
+	var addresses []byte // source and destination, for the pseudo header
+	switch {
+	case p[0]>>4 == 4:
+		headerLen = int(p[0]&15) * 4
+		totalLen = int(binary.BigEndian.Uint16(p[2:]))
+		addresses = p[12:20]
+	case len(p) >= ipv6HeaderLen:
+		headerLen = ipv6HeaderLen
+		totalLen = ipv6HeaderLen + int(binary.BigEndian.Uint16(p[4:]))
+		addresses = p[8:40]
+	default:
 		return false
 	}
-	body := p[head:size]
+	if headerLen < minIPv4HeaderLen || totalLen < headerLen+tcpLen || totalLen > len(p) {
+		return false
+	}
+	body := p[headerLen:totalLen]
 	binary.BigEndian.PutUint16(body[16:], 0)
-	binary.BigEndian.PutUint16(body[16:], netutil.Checksum(unix.IPPROTO_TCP+len(body), pseudo, body))
+	binary.BigEndian.PutUint16(body[16:], netutil.Checksum(unix.IPPROTO_TCP+len(body), addresses, body))
 	return true
 }

@@ -26,9 +26,7 @@ func (a *AgeTracker) Newest(found []Waiting) []Conn {
 	a.generation++
 	firstSeen := make(map[uint64]uint64, len(found))
 	for _, w := range found {
-		if firstSeen[w.Cookie] = a.generation; a.firstSeen[w.Cookie] != 0 {
-			firstSeen[w.Cookie] = a.firstSeen[w.Cookie]
-		}
+		firstSeen[w.Cookie] = cmp.Or(a.firstSeen[w.Cookie], a.generation)
 	}
 	a.firstSeen = firstSeen
 	found = slices.Clone(found)

@@ -31,8 +31,8 @@ const (
 
 // Waiting returns, for each local address, the connections whose clients may be waiting for a response. It
 // needs only one scan of the kernel's connection table.
-func (k *Table) Waiting(addrs []netip.Addr) (map[netip.Addr][]Waiting, error) {
-	s, err := k.openDiag()
+func (table *Table) Waiting(addrs []netip.Addr) (map[netip.Addr][]Waiting, error) {
+	s, err := table.openDiag()
 	if err != nil {
 		return nil, fmt.Errorf("listing connections: %w", err)
 	}
@@ -53,8 +53,8 @@ func (k *Table) Waiting(addrs []netip.Addr) (map[netip.Addr][]Waiting, error) {
 //
 // A TIME-WAIT socket is left over from when this node last held the VIP, and would suppress the reset that a
 // tickle ACK should provoke. Unknown closes such a socket and, if that succeeds, returns its connection too.
-func (k *Table) Unknown(a netip.Addr, conns []Conn) ([]Conn, error) {
-	s, err := k.openDiag()
+func (table *Table) Unknown(a netip.Addr, conns []Conn) ([]Conn, error) {
+	s, err := table.openDiag()
 	if err != nil {
 		return nil, fmt.Errorf("listing the sockets of %s: %w", a, err)
 	}
@@ -69,13 +69,13 @@ func (k *Table) Unknown(a netip.Addr, conns []Conn) ([]Conn, error) {
 	}
 	var out []Conn
 	for _, c := range conns {
-		sock, ok := known[c]
+		sock, exists := known[c]
 		//safeguard:tickle-time-wait
-		if ok && sock.state == unix.BPF_TCP_TIME_WAIT {
+		if exists && sock.state == unix.BPF_TCP_TIME_WAIT {
 			_, err := s.destroy([]socket{sock})
-			ok = err != nil
+			exists = err != nil
 		}
-		if !ok {
+		if !exists {
 			out = append(out, c)
 		}
 	}
@@ -110,17 +110,18 @@ type Tickler struct {
 }
 
 // Tickler opens a socket that sends tickle ACKs from a, which must be an address of this node.
-func (k *Table) Tickler(a netip.Addr) (*Tickler, error) {
+func (table *Table) Tickler(a netip.Addr) (*Tickler, error) {
 	t := &Tickler{local: nl.Canonical(a)}
 	var bindAddr unix.Sockaddr
 	family := unix.AF_INET6
 	if t.local.Is4() {
-		family, bindAddr = unix.AF_INET, &unix.SockaddrInet4{Addr: t.local.As4()}
+		family = unix.AF_INET
+		bindAddr = &unix.SockaddrInet4{Addr: t.local.As4()}
 	} else {
 		bindAddr = &unix.SockaddrInet6{Addr: t.local.As16()}
 		t.pktInfo = unix.PktInfo6(&unix.Inet6Pktinfo{Addr: t.local.As16()})
 	}
-	err := k.ns.Do(func() (err error) {
+	err := table.ns.Do(func() (err error) {
 		t.fd, err = unix.Socket(family, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.IPPROTO_TCP)
 		return err
 	})
@@ -179,7 +180,7 @@ func tickleSegment(c Conn) []byte {
 	local, remote := c.Local.Addr().AsSlice(), c.Remote.Addr().AsSlice()
 	b := binary.BigEndian.AppendUint16(nil, c.Local.Port())
 	b = binary.BigEndian.AppendUint16(b, c.Remote.Port())
-	b = append(b, make([]byte, 8)...)                          // sequence and acknowledgement number
+	b = append(b, make([]byte, 8)...)                          // sequence and acknowledgment number
 	b = append(b, tcpLen/4<<4, tcpACK, 0x04, 0x00, 0, 0, 0, 0) // window 1024, checksum, urgent
 	//safeguard:tickle-checksum
 	binary.BigEndian.PutUint16(b[16:], netutil.Checksum(unix.IPPROTO_TCP+tcpLen, local, remote, b))

@@ -1,6 +1,7 @@
 package filter
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -8,7 +9,7 @@ import (
 	"time"
 
 	"github.com/google/nftables"
-	nfnl "github.com/mdlayher/netlink"
+	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
 	"hacluster/vip/internal/nl"
@@ -25,7 +26,7 @@ var ErrMissing = errors.New("nf_tables is incomplete")
 type Conn struct {
 	ns   nl.Namespace
 	conn *nftables.Conn // nil before first use and after an error
-	sock *nfnl.Conn
+	sock *netlink.Conn
 }
 
 // socketBufferSize is in bytes. A transaction for the connections of a busy server can have hundreds of
@@ -39,7 +40,7 @@ func NewConn(ns nl.Namespace) Conn { return Conn{ns: ns} }
 func (c *Conn) Begin() (*nftables.Conn, error) {
 	if c.conn == nil {
 		err := c.ns.Do(func() (err error) {
-			c.conn, err = nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(s *nfnl.Conn) error {
+			c.conn, err = nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(s *netlink.Conn) error {
 				c.sock = s
 				return errors.Join(s.SetWriteBuffer(socketBufferSize), s.SetReadBuffer(socketBufferSize))
 			}))
@@ -72,26 +73,34 @@ func (c *Conn) Change(collect func(*nftables.Conn) error) error {
 }
 
 // Elements returns the unexpired elements of a set, or ErrMissing if the set does not exist.
-func (c *Conn) Elements(s *nftables.Set) (elems []nftables.SetElement, err error) {
+func (c *Conn) Elements(s *nftables.Set) ([]nftables.SetElement, error) {
+	var lastErr error
 	for range MaxAttempts {
-		var tx *nftables.Conn
-		if tx, err = c.Begin(); err != nil {
+		tx, err := c.Begin()
+		if err != nil {
 			return nil, err
 		}
-		if _, err = tx.GetSetByName(s.Table, s.Name); err == nil {
-			if elems, err = tx.GetSetElements(s); err == nil {
-				return elems, nil
-			}
+		elems, err := readElements(tx, s)
+		if err == nil {
+			return elems, nil
 		}
-		err = errors.Join(err, c.Close())
+		lastErr = errors.Join(err, c.Close())
 		if errors.Is(err, unix.ENOENT) {
-			return nil, fmt.Errorf("%w: set %s: %w", ErrMissing, s.Name, err)
+			return nil, fmt.Errorf("%w: set %s: %w", ErrMissing, s.Name, lastErr)
 		}
-		if errors.Is(err, os.ErrDeadlineExceeded) { // a retry would time out too
-			break
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			break // a retry would time out too
 		}
 	}
-	return nil, fmt.Errorf("listing set %s: %w", s.Name, err)
+	return nil, fmt.Errorf("listing set %s: %w", s.Name, lastErr)
+}
+
+// readElements looks the set up first, so that a missing set yields ENOENT.
+func readElements(tx *nftables.Conn, s *nftables.Set) ([]nftables.SetElement, error) {
+	if _, err := tx.GetSetByName(s.Table, s.Name); err != nil {
+		return nil, err
+	}
+	return tx.GetSetElements(s)
 }
 
 // Check returns ErrMissing when a table does not exist or has lost rules.
@@ -214,4 +223,43 @@ func hasOwnTable(tx *nftables.Conn, s *nftables.Set) (bool, error) {
 		return false, fmt.Errorf("there is a table %q that is not had's: rename it: %w", s.Table.Name, err)
 	}
 	return true, nil
+}
+
+// tableOwner is NFT_TABLE_F_OWNER of include/uapi/linux/netfilter/nf_tables.h, since Linux 5.12.
+const tableOwner = 2
+
+// SetUpOwned creates tables that only this Conn can change or flush. The kernel deletes them when the socket
+// is closed, which also happens after any error.
+func (c *Conn) SetUpOwned(t Tables) error {
+	for _, s := range t.Markers {
+		if err := c.createOwnedTable(s.Table); err != nil {
+			return errors.Join(fmt.Errorf("creating table %s: %w", s.Table.Name, err), c.Close())
+		}
+	}
+	return c.populate(t, func(*nftables.Conn) error { return nil })
+}
+
+// createOwnedTable builds its own messages, because google/nftables does not send table flags.
+func (c *Conn) createOwnedTable(t *nftables.Table) error {
+	if _, err := c.Begin(); err != nil {
+		return err
+	}
+	attrs, err := netlink.MarshalAttributes([]netlink.Attribute{{Type: unix.NFTA_TABLE_NAME, Data: []byte(t.Name + "\x00")},
+		{Type: unix.NFTA_TABLE_FLAGS, Data: binary.BigEndian.AppendUint32(nil, tableOwner)}})
+	if err != nil {
+		return err
+	}
+	delimiter := func(kind netlink.HeaderType) netlink.Message {
+		return netlink.Message{Header: netlink.Header{Type: kind, Flags: netlink.Request},
+			Data: []byte{unix.AF_UNSPEC, unix.NFNETLINK_V0, 0, unix.NFNL_SUBSYS_NFTABLES}}
+	}
+	create := netlink.Message{Data: append([]byte{byte(t.Family), unix.NFNETLINK_V0, 0, 0}, attrs...),
+		Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_NEWTABLE,
+			Flags: netlink.Request | netlink.Acknowledge | netlink.Create | netlink.Excl}}
+	if _, err := c.sock.SendMessages([]netlink.Message{delimiter(unix.NFNL_MSG_BATCH_BEGIN), create,
+		delimiter(unix.NFNL_MSG_BATCH_END)}); err != nil {
+		return err
+	}
+	_, err = c.sock.Receive()
+	return err
 }

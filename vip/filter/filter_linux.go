@@ -71,7 +71,7 @@ func Supported() error {
 			return fmt.Errorf("asking for the kernel gate: %w", err)
 		}
 		if f == nftables.TableFamilyINet {
-			c.AddRule(&nftables.Rule{Table: t, Chain: ch, Exprs: Join(local(false), Accept)})
+			c.AddRule(&nftables.Rule{Table: t, Chain: ch, Exprs: Join(toLocal, Accept)})
 		}
 		c.DelTable(t)
 	}
@@ -121,9 +121,7 @@ func (f *Filter) Unguard(addrs ...netip.Addr) error {
 // Shut closes the filter for the VIPs immediately and verifies the result. Later renewals fail with
 // ErrClosed. Shut is idempotent.
 func (f *Filter) Shut(addrs ...netip.Addr) error {
-	err := f.changeElements("shutting the gate for", addrs, func(c transaction, family familySets, e []nftables.SetElement) error {
-		return queueShut(c, family, e)
-	})
+	err := f.changeElements("shutting the gate for", addrs, queueShut)
 	if err != nil {
 		return err
 	}
@@ -219,6 +217,7 @@ func (f *Filter) RenewUntil(addrs []netip.Addr, until time.Time) error {
 	return f.setDeadline(addrs, until, false)
 }
 
+// setDeadline implements OpenUntil (with mayOpen) and RenewUntil.
 func (f *Filter) setDeadline(addrs []netip.Addr, until time.Time, mayOpen bool) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -230,7 +229,8 @@ func (f *Filter) setDeadline(addrs []netip.Addr, until time.Time, mayOpen bool) 
 	//safeguard:gate-side-by-message
 	for chunk := range slices.Chunk(all, maxBatchAddrs) {
 		err := f.setChunkDeadline(chunk, until, mayOpen)
-		if errs = append(errs, err); err != nil && !errors.Is(err, ErrClosed) {
+		errs = append(errs, err)
+		if err != nil && !errors.Is(err, ErrClosed) {
 			return errors.Join(errs...)
 		}
 	}
@@ -240,38 +240,40 @@ func (f *Filter) setDeadline(addrs []netip.Addr, until time.Time, mayOpen bool) 
 	return errors.Join(errs...)
 }
 
-// setChunkDeadline renews or opens as many addresses as fit into one transaction. Those whose gate had closed are reported as
-// ErrClosed, and the others are renewed.
-func (f *Filter) setChunkDeadline(todo []netip.Addr, until time.Time, mayOpen bool) error {
-	var gone []error
-	for try := 0; len(todo) > 0; {
-		err := f.trySetDeadline(todo, until, mayOpen)
+// setChunkDeadline opens or renews VIPs that fit into one transaction. A renewal reports ErrClosed for the VIPs
+// whose filter has closed, and retries without them.
+func (f *Filter) setChunkDeadline(addrs []netip.Addr, until time.Time, mayOpen bool) error {
+	var closedErrs []error
+	for attempt := 1; len(addrs) > 0; attempt++ {
+		err := f.trySetDeadline(addrs, until, mayOpen)
 		if err == nil {
 			break
 		}
 		if !errors.Is(err, unix.ENOENT) {
 			return fmt.Errorf("opening the kernel gate: %w", err)
 		}
-		// An element that the transaction needs no longer exists: find out which one.
-		proven, err := f.openAddrs()
+
+		// ENOENT does not say what is missing. If it is neither a table nor a VIP's proof, it is the ticket.
+		open, err := f.openAddrs()
 		if err != nil {
 			return fmt.Errorf("opening the kernel gate: %w", err)
 		}
-		before := len(todo)
-		if !mayOpen {
-			todo = slices.DeleteFunc(todo, func(a netip.Addr) bool {
-				if !proven[a] {
-					gone = append(gone, fmt.Errorf("renewing the kernel gate for %s: %w", a, ErrClosed))
-				}
-				return !proven[a]
-			})
+		var retry []netip.Addr
+		for _, a := range addrs {
+			if mayOpen || open[a] {
+				retry = append(retry, a)
+			} else {
+				closedErrs = append(closedErrs, fmt.Errorf("renewing the kernel gate for %s: %w", a, ErrClosed))
+			}
 		}
-		if try++; len(todo) == before && try >= MaxAttempts {
+		ticketExpired := len(retry) == len(addrs)
+		if ticketExpired && attempt >= MaxAttempts {
 			return fmt.Errorf("opening the kernel gate: %w: the message was under way for over %v, %d times",
-				ErrLate, ticketTimeout, try)
+				ErrLate, ticketTimeout, attempt)
 		}
+		addrs = retry
 	}
-	return errors.Join(gone...)
+	return errors.Join(closedErrs...)
 }
 
 // trySetDeadline makes one attempt in two transactions. The first adds a random, short-lived ticket. The
@@ -289,8 +291,8 @@ func (f *Filter) trySetDeadline(addrs []netip.Addr, until time.Time, mayOpen boo
 	if err := f.commit(c); err != nil {
 		return err
 	}
-	// The ticket was made before now, so a transaction that finds it is handled before now + ticketTimeout. Subtract
-	// only once: for the zero time Sub saturates, and a second subtraction would overflow to a very long time.
+	// The ticket already exists, so a transaction that finds it runs before now + ticketTimeout. The margin is
+	// added to now, not subtracted from the result: Sub saturates for the zero time, and would then overflow.
 	//safeguard:gate-no-margin
 	left := until.Sub(clock.Now().Add(ticketTimeout))
 	if left < MinTimeout {
@@ -365,20 +367,36 @@ func (f *Filter) Entries() ([]Entry, error) {
 	}
 	var all []Entry
 	for _, family := range []familySets{inet4, inet6} {
-		var found [3]map[netip.Addr]time.Duration
-		for i, s := range []*nftables.Set{family.alive[0], family.alive[1], family.managed} {
-			var err error
-			if found[i], err = f.listSet(s); err != nil {
-				return nil, fmt.Errorf("asking the kernel gate: %w", err)
-			}
+		entries, err := f.familyEntries(family)
+		if err != nil {
+			return nil, fmt.Errorf("asking the kernel gate: %w", err)
 		}
-		for a := range found[2] {
-			left := max(found[0][a], found[1][a])
-			all = append(all, Entry{Address: a, Alive: left > 0, Remaining: left})
-		}
+		all = append(all, entries...)
 	}
 	slices.SortFunc(all, func(a, b Entry) int { return a.Address.Compare(b.Address) })
 	return all, nil
+}
+
+func (f *Filter) familyEntries(family familySets) ([]Entry, error) {
+	remaining := map[netip.Addr]time.Duration{}
+	for _, side := range family.alive {
+		timeouts, err := f.listSet(side)
+		if err != nil {
+			return nil, err
+		}
+		for a, timeout := range timeouts {
+			remaining[a] = max(remaining[a], timeout)
+		}
+	}
+	guarded, err := f.listSet(family.managed)
+	if err != nil {
+		return nil, err
+	}
+	var entries []Entry
+	for a := range guarded {
+		entries = append(entries, Entry{Address: a, Alive: remaining[a] > 0, Remaining: remaining[a]})
+	}
+	return entries, nil
 }
 
 // TakeDown deletes the filter's tables, if they exist. Call it after releasing the VIPs.

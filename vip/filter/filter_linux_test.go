@@ -1,3 +1,5 @@
+//go:build integration
+
 package filter
 
 import (
@@ -77,7 +79,7 @@ func TestFilterClosesJustBeforeDeadline(t *testing.T) {
 		for range 20 {
 			end := viptest.FromNow(d)
 			viptest.Must(t, w.m1.OpenUntil([]netip.Addr{a}, end))
-			testutil.EventuallyWithin(t, 2*time.Second, "the gate closes", func() bool { return !w.isOpen(w.m1, a) })
+			testutil.EventuallyWithin(t, 2*time.Second, "the filter closes", func() bool { return !w.isOpen(w.m1, a) })
 			testutil.EventuallyWithin(t, 2*time.Second, "the lease ends",
 				func() bool { return clock.Now().After(end.Add(20 * time.Millisecond)) })
 			early = append(early, time.Duration(end.UnixNano()-s.Last.Load()))
@@ -90,7 +92,7 @@ func TestFilterClosesJustBeforeDeadline(t *testing.T) {
 			t.Errorf("%s: an echo came %v after the end of the lease", a, -early[0])
 		}
 		if early[10] > 2*ticketTimeout {
-			t.Errorf("%s: the gate closes %v too early", a, early[10])
+			t.Errorf("%s: the filter closes %v too early", a, early[10])
 		}
 	}
 }
@@ -102,7 +104,9 @@ func TestRenewalDropsNoPackets(t *testing.T) {
 	var streams []*viptest.Stream
 	for _, a := range w.Addrs() {
 		// fills the neighbor cache
-		viptest.Must(t, nilUnless(w.CanConnect(w.Client, a, 2*time.Second), "first connection"))
+		if !w.CanConnect(w.Client, a, 2*time.Second) {
+			t.Fatalf("%s is not reachable", a)
+		}
 		streams = append(streams, w.Stream(a, 500*time.Microsecond))
 	}
 	end := time.Now().Add(3 * time.Second)
@@ -145,13 +149,6 @@ func TestRenewalDropsNoPackets(t *testing.T) {
 	}
 }
 
-func nilUnless(ok bool, what string) error {
-	if ok {
-		return nil
-	}
-	return errors.New(what + " did not come about")
-}
-
 func TestRenewalNeverReopensFilter(t *testing.T) {
 	t.Parallel()
 	w := newGuardedFixture(t)
@@ -163,7 +160,7 @@ func TestRenewalNeverReopensFilter(t *testing.T) {
 	}
 	viptest.Must(t, w.m1.OpenUntil([]netip.Addr{a}, viptest.FromNow(200*time.Millisecond)))
 	viptest.Must(t, w.m1.OpenUntil([]netip.Addr{b}, viptest.FromNow(time.Minute)))
-	testutil.EventuallyWithin(t, time.Second, "the gate closes", func() bool { return !w.isOpen(w.m1, a) })
+	testutil.EventuallyWithin(t, time.Second, "the filter closes", func() bool { return !w.isOpen(w.m1, a) })
 	err := renew(a, b)
 	if !errors.Is(err, ErrClosed) || !strings.Contains(err.Error(), a.String()) ||
 		strings.Contains(err.Error(), b.String()) {
@@ -186,7 +183,7 @@ func TestRenewalNeverReopensFilter(t *testing.T) {
 func TestMessageInTransitTooLongIsRefused(t *testing.T) {
 	t.Parallel()
 	w := newGuardedFixture(t)
-	for name, arm := range map[string]func([]netip.Addr, time.Time) error{"OpenUntil": w.m1.OpenUntil,
+	for name, setDeadline := range map[string]func([]netip.Addr, time.Time) error{"OpenUntil": w.m1.OpenUntil,
 		"RenewUntil": w.m1.RenewUntil} {
 		viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(5*time.Second)))
 		stops := 0
@@ -195,7 +192,7 @@ func TestMessageInTransitTooLongIsRefused(t *testing.T) {
 			begin := time.Now()
 			testutil.EventuallyWithin(t, time.Second, "the stop", func() bool { return time.Since(begin) > 2*ticketTimeout })
 		}
-		if err := arm(w.Addrs(), viptest.FromNow(30*time.Second)); !errors.Is(err, ErrLate) || stops != MaxAttempts {
+		if err := setDeadline(w.Addrs(), viptest.FromNow(30*time.Second)); !errors.Is(err, ErrLate) || stops != MaxAttempts {
 			t.Errorf("%s stopped %d times = %v, want ErrLate after %d tries", name, stops, err, MaxAttempts)
 		}
 		for _, e := range mustEntries(t, w.m1) {
@@ -212,7 +209,7 @@ func TestMessageInTransitTooLongIsRefused(t *testing.T) {
 			}
 		}
 		end := viptest.FromNow(10 * time.Second)
-		viptest.Must(t, arm(w.Addrs(), end))
+		retryIfLate(t, func() error { return setDeadline(w.Addrs(), end) })
 		checkDeadline(t, w.m1, end)
 		// A short pause is tolerated, and the filter still closes in time.
 		w.m1.beforeSend = func() {
@@ -220,7 +217,7 @@ func TestMessageInTransitTooLongIsRefused(t *testing.T) {
 			testutil.EventuallyWithin(t, time.Second, "the stop", func() bool { return time.Since(begin) > ticketTimeout/2 })
 		}
 		end = viptest.FromNow(20 * time.Second)
-		viptest.Must(t, arm(w.Addrs(), end))
+		retryIfLate(t, func() error { return setDeadline(w.Addrs(), end) })
 		checkDeadline(t, w.m1, end)
 		w.m1.beforeSend = nil
 	}
@@ -269,7 +266,9 @@ func TestNewProcessAdoptsOpenFilter(t *testing.T) {
 	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(20*time.Second)))
 	var streams []*viptest.Stream
 	for _, a := range w.Addrs() {
-		viptest.Must(t, nilUnless(w.CanConnect(w.Client, a, 2*time.Second), "first connection"))
+		if !w.CanConnect(w.Client, a, 2*time.Second) {
+			t.Fatalf("%s is not reachable", a)
+		}
 		streams = append(streams, w.Stream(a, 200*time.Microsecond))
 	}
 	for begin := time.Now(); time.Since(begin) < time.Second; {
@@ -304,12 +303,12 @@ func TestClosedFilterBlocksEstablishedConnections(t *testing.T) {
 		}
 		viptest.Must(t, w.m1.Shut(a))
 		if viptest.Echo(t, c, "shut", 2*viptest.NoReplyTimeout) {
-			t.Errorf("%s: an established connection goes on while the gate is closed", a)
+			t.Errorf("%s: an established connection goes on while the filter is closed", a)
 		}
 		viptest.Must(t, w.m1.OpenUntil([]netip.Addr{a}, viptest.FromNow(time.Minute)))
 		viptest.Must(t, c.SetDeadline(time.Now().Add(10*time.Second)))
 		if !viptest.Receives(c, "shut") {
-			t.Errorf("%s: the connection did not go on after the gate was opened again", a)
+			t.Errorf("%s: the connection did not go on after the filter was opened again", a)
 		}
 	}
 }
@@ -334,12 +333,12 @@ func TestFilterPreservesForeignRules(t *testing.T) {
 		t.Errorf("the rules before:\n%s\nand after:\n%s", before, after)
 	}
 	if _, err := w.m1.Entries(); !errors.Is(err, ErrNotSetUp) {
-		t.Errorf("Gate without a gate = %v, want ErrNoGate", err)
+		t.Errorf("Entries without tables = %v, want ErrNoGate", err)
 	}
 	w.NFT(w.N1, "add table inet had; add chain inet had mine")
 	before = w.NFT(w.N1, "list", "ruleset")
 	if err := w.m1.SetUp(); err == nil || !strings.Contains(err.Error(), "not had's") {
-		t.Errorf("OpenGate with a foreign table of that name = %v", err)
+		t.Errorf("SetUp with a foreign table of that name = %v", err)
 	}
 	if err := w.m1.TakeDown(); err == nil {
 		t.Error("a foreign table was taken for ours")
@@ -363,19 +362,19 @@ func TestFlushedRulesetIsNoticedAndFixed(t *testing.T) {
 			t.Errorf("%s flushed: Guard = %v, want ErrNoGate", name, err)
 		}
 		if _, err := w.m1.Entries(); !errors.Is(err, ErrNotSetUp) {
-			t.Errorf("%s flushed: Gate = %v, want ErrNoGate", name, err)
+			t.Errorf("%s flushed: Entries = %v, want ErrNoGate", name, err)
 		}
 		viptest.Must(t, w.m1.SetUp())
 		viptest.Must(t, w.m1.Guard(w.Addrs()...))
 	}
 	w.NFT(w.N1, "flush table arp had") // deletes the rules but keeps the sets
 	if _, err := w.m1.Entries(); !errors.Is(err, ErrNotSetUp) {
-		t.Errorf("rules flushed: Gate = %v, want ErrNoGate", err)
+		t.Errorf("rules flushed: Entries = %v, want ErrNoGate", err)
 	}
 	viptest.Must(t, w.m1.SetUp())
 	viptest.Must(t, w.m1.Shut(w.Addrs()...))
 	if w.CanConnect(w.Client, w.Addrs()[0], viptest.NoReplyTimeout) {
-		t.Error("the fixed gate lets traffic pass")
+		t.Error("the fixed filter lets traffic pass")
 	}
 }
 
@@ -446,4 +445,101 @@ func TestShuttingIsReadBack(t *testing.T) {
 	other := w.open(w.N1)
 	open := func() error { return other.OpenUntil(w.Addrs(), viptest.FromNow(10*time.Second)) }
 	viptest.ExpectReadBack(t, open, func() error { return w.m1.Shut(w.Addrs()...) }, "open again")
+}
+
+// A node may have more addresses than fit into one message to the kernel.
+func TestFilterWithThousandAddresses(t *testing.T) {
+	w := newGuardedFixture(t)
+	var all []netip.Addr
+	for i := range 500 {
+		all = append(all, netip.AddrFrom4([4]byte{198, 19, byte(i / 250), byte(1 + i%250)}),
+			netip.AddrFrom16([16]byte{0xfd, 0, 0, 0x19, 14: byte(i / 250), 15: byte(1 + i%250)}))
+	}
+	open := func() (n int) {
+		entries, err := w.m1.Entries()
+		viptest.Must(t, err)
+		for _, e := range entries {
+			if e.Alive {
+				n++
+			}
+		}
+		return n
+	}
+	viptest.Must(t, w.m1.Guard(all...))
+	if entries, err := w.m1.Entries(); err != nil || len(entries) < len(all) || open() != 0 {
+		t.Fatalf("%d are guarded, %d open: %v", len(entries), open(), err)
+	}
+	const first = 10 * time.Minute
+	retryIfLate(t, func() error { return w.m1.OpenUntil(all, viptest.FromNow(first)) })
+	for range 2 {
+		retryIfLate(t, func() error { return w.m1.RenewUntil(all, viptest.FromNow(time.Hour)) })
+		if n := open(); n != len(all) {
+			t.Fatalf("%d of %d are open", n, len(all))
+		}
+	}
+	for _, family := range []familySets{inet4, inet6} { // two renewals must have written both sides for every address
+		for _, s := range family.alive {
+			left, err := w.m1.listSet(s)
+			viptest.Must(t, err)
+			for _, a := range all {
+				if len(a.AsSlice()) == int(s.KeyType.Bytes) && left[a] <= first {
+					t.Fatalf("%s: two renewals left %s with %v", s.Name, a, left[a])
+				}
+			}
+		}
+	}
+	viptest.Must(t, w.m1.Shut(all...))
+	if n := open(); n != 0 {
+		t.Errorf("%d are open after they were shut", n)
+	}
+	viptest.Must(t, w.m1.Unguard(all...))
+}
+
+// retryIfLate repeats change while it returns ErrLate. On a busy machine tickets expire, and the filter is right
+// to reject the transaction. Any other error fails the test.
+func retryIfLate(t *testing.T, change func() error) {
+	t.Helper()
+	testutil.EventuallySucceeds(t, "a transaction arrives in time", func() error {
+		err := change()
+		if !errors.Is(err, ErrLate) {
+			viptest.Must(t, err)
+		}
+		return err
+	})
+}
+
+// Reads must reflect the kernel's state, and distinguish a missing set from an empty one.
+func TestFilterStateIsReadFromKernel(t *testing.T) {
+	t.Parallel()
+	w := newGuardedFixture(t)
+	m := w.m1
+	viptest.Must(t, m.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	left, err := m.listSet(inet4.managed)
+	if err != nil || len(left) != 1 {
+		t.Errorf("%v, %v", left, err)
+	}
+	for _, s := range inet4.alive {
+		left, err := m.listSet(s)
+		if d := left[w.v4.Address.Addr()]; err != nil || d <= 0 || d > time.Minute {
+			t.Errorf("%s: %v, %v", s.Name, left, err)
+		}
+	}
+	gone := *inet4.managed
+	gone.Name = "nothing"
+	if got, err := m.listSet(&gone); !errors.Is(err, ErrNotSetUp) {
+		t.Errorf("a set that is missing: %v, %v", got, err)
+	}
+	if err := m.rules.Check(filterTables()); err != nil {
+		t.Error(err)
+	}
+	testutil.Run(t, "ip", "netns", "exec", w.N1, "nft", "flush", "chain", "inet", TableName, "out")
+	if err := wrapNotSetUp(m.rules.Check(filterTables())); !errors.Is(err, ErrNotSetUp) {
+		t.Errorf("without the rules of one chain: %v", err)
+	}
+	testutil.Run(t, "ip", "netns", "exec", w.N1, "nft", "delete", "table", "arp", TableName)
+	if err := wrapNotSetUp(m.rules.Check(filterTables())); !errors.Is(err, ErrNotSetUp) {
+		t.Errorf("without a table: %v", err)
+	}
 }

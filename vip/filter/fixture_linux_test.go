@@ -1,3 +1,5 @@
+//go:build integration
+
 package filter
 
 import (
@@ -78,6 +80,6 @@ func (w *fixture) isOpen(m *node, a netip.Addr) bool {
 			return e.Alive
 		}
 	}
-	w.T.Fatalf("%s is not under the gate: %v", a, entries)
+	w.T.Fatalf("%s is not under the filter: %v", a, entries)
 	return false
 }

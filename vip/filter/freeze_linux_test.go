@@ -1,3 +1,5 @@
+//go:build integration
+
 package filter
 
 import (
@@ -107,7 +109,7 @@ func TestFilterClosesWhileHolderIsFrozen(t *testing.T) {
 			expectLine(t, output, ErrLate.Error())   // the deadline from before the freeze
 			expectLine(t, output, ErrClosed.Error()) // a new deadline does not reopen the filter
 			if w.isOpen(w.m1, w.Addrs()[0]) || w.CanConnect(w.Client, w.Addrs()[0], viptest.NoReplyTimeout) {
-				t.Error("the thawed holder opened the gate again")
+				t.Error("the thawed holder opened the filter again")
 			}
 		} else {
 			viptest.Must(t, holder.Process.Signal(unix.SIGCONT))
@@ -115,7 +117,7 @@ func TestFilterClosesWhileHolderIsFrozen(t *testing.T) {
 			testutil.EventuallyWithin(t, 2*time.Second, "the holder renews for a while",
 				func() bool { return clock.Now().After(thawed.Add(500 * time.Millisecond)) })
 			if !w.isOpen(w.m1, w.Addrs()[0]) {
-				t.Error("a short stop cost the holder its gate")
+				t.Error("a short stop cost the holder its filter")
 			}
 			viptest.Must(t, holder.Process.Kill())
 		}

@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/google/nftables"
-	"github.com/google/nftables/expr"
-	"golang.org/x/sys/unix"
 
 	"hacluster/vip/internal/nl"
 )
@@ -52,13 +50,15 @@ func (m *Muter) Add(a netip.Addr, d time.Duration) error {
 
 // Remove unmutes a VIP. Removing the last one deletes the tables.
 func (m *Muter) Remove(a netip.Addr) {
-	was := m.muted[a]
-	switch delete(m.muted, a); {
+	wasMuted := m.muted[a]
+	delete(m.muted, a)
+	switch {
 	case m.ready && len(m.muted) == 0:
-		if m.ready = false; m.rules.Drop(muteTables()) != nil {
+		m.ready = false
+		if err := m.rules.Drop(muteTables()); err != nil {
 			_ = m.Close() // also deletes the tables, but blocks other nftables users for longer
 		}
-	case was:
+	case wasMuted:
 		_ = m.setTimeout(a, 0) // an error unmutes everything
 	}
 }
@@ -72,7 +72,8 @@ func (m *Muter) setTimeout(a netip.Addr, d time.Duration) error {
 	err := m.rules.Change(func(c *nftables.Conn) (err error) {
 		for _, s := range sets { // add first, because deleting an expired element fails
 			e := []nftables.SetElement{{Key: a.AsSlice(), Timeout: max(d, time.Second)}}
-			if err = errors.Join(err, c.SetAddElements(s, e), c.SetDeleteElements(s, e)); d > 0 {
+			err = errors.Join(err, c.SetAddElements(s, e), c.SetDeleteElements(s, e))
+			if d > 0 {
 				err = errors.Join(err, c.SetAddElements(s, e))
 			}
 		}
@@ -102,27 +103,24 @@ var (
 
 // muteTables returns the Muter's ruleset. Its chains run directly after those of the filter.
 func muteTables() Tables {
-	v4, v6 := Meta(expr.MetaKeyNFPROTO, unix.NFPROTO_IPV4), Meta(expr.MetaKeyNFPROTO, unix.NFPROTO_IPV6)
-	const network, transport = expr.PayloadBaseNetworkHeader, expr.PayloadBaseTransportHeader
-	muted := func(s *nftables.Set, base expr.PayloadBase, offset uint32) []expr.Any {
-		return append(Load(base, offset, s.KeyType.Bytes), inSet(s)...)
-	}
-	return Tables{Markers: []*nftables.Set{muted4, mutedARP}, Sets: []*nftables.Set{muted4, muted6, mutedARP},
+	return Tables{
+		Markers: []*nftables.Set{muted4, mutedARP},
+		Sets:    []*nftables.Set{muted4, muted6, mutedARP},
 		Chains: []Chain{
 			NewChain(muteInet, "in", nftables.ChainHookPrerouting, priorityIn+1,
 				Join(TCP, NotSYN, Accept),
 				Join(Loopback, Accept),
-				Join(v4, muted(muted4, network, 16), local(false), Drop),
-				Join(v6, muted(muted6, network, 24), local(false), Drop),
+				Join(isIPv4, ipv4Destination, inSet(muted4), toLocal, Drop),
+				Join(isIPv6, ipv6Destination, inSet(muted6), toLocal, Drop),
 			),
 			NewChain(muteInet, "out", nftables.ChainHookPostrouting, priorityOut+1,
 				Join(TCP, Accept),
-				Join(v6, muted(muted6, network, 8), local(true), Drop),
-				Join(v6, Meta(expr.MetaKeyL4PROTO, unix.IPPROTO_ICMPV6), matchBytes(transport, 0, neighborAdvertisement),
-					muted(muted6, transport, 8), Drop),
+				Join(isIPv6, ipv6Source, inSet(muted6), fromLocal, Drop),
+				Join(isICMPv6(neighborAdvertisement), ndTarget, inSet(muted6), Drop),
 			),
 			NewChain(muteARP, "out", nftables.ChainHookRef(arpOut), 1,
-				Join(matchBytes(network, 0, arpEthernetIPv4...), muted(mutedARP, network, 14), Drop),
+				Join(isARP, arpSender, inSet(mutedARP), Drop),
 			),
-		}}
+		},
+	}
 }

@@ -23,9 +23,6 @@ const (
 // ICMPv6 types (RFC 4861).
 const neighborSolicitation, neighborAdvertisement = 135, 136
 
-// arpEthernetIPv4 is the start of an ARP packet: hardware type 1, protocol 0x0800, address lengths 6 and 4.
-var arpEthernetIPv4 = []byte{0, 1, 8, 0, 6, 4}
-
 // familySets holds the sets for one address family in one table. All but managed have timeouts. The arp table
 // has no proof or pass set.
 type familySets struct {
@@ -39,9 +36,9 @@ var (
 	inetTable = &nftables.Table{Family: nftables.TableFamilyINet, Name: TableName}
 	arpTable  = &nftables.Table{Family: nftables.TableFamilyARP, Name: TableName}
 
-	inet4 = newFamilySets(inetTable, "4", nftables.TypeIPAddr, 1, true)
-	inet6 = newFamilySets(inetTable, "6", nftables.TypeIP6Addr, 11, true)
-	arp4  = newFamilySets(arpTable, "4", nftables.TypeIPAddr, 21, false)
+	inet4 = newFamilySets(inetTable, "4", nftables.TypeIPAddr, 1)
+	inet6 = newFamilySets(inetTable, "6", nftables.TypeIP6Addr, 11)
+	arp4  = newFamilySets(arpTable, "4", nftables.TypeIPAddr, 21)
 	// tickets holds a short-lived element for each pending change of a deadline. See trySetDeadline.
 	tickets = &nftables.Set{Table: inetTable, Name: "tickets", KeyType: nftables.TypeMark, HasTimeout: true, ID: 31}
 
@@ -54,7 +51,7 @@ var (
 )
 
 // newFamilySets defines the sets. Their IDs matter only within the transaction that creates them.
-func newFamilySets(t *nftables.Table, suffix string, key nftables.SetDatatype, id uint32, proof bool) familySets {
+func newFamilySets(t *nftables.Table, suffix string, key nftables.SetDatatype, id uint32) familySets {
 	timed := func(name string, id uint32) *nftables.Set {
 		return &nftables.Set{Table: t, Name: name + suffix, KeyType: key, HasTimeout: true, ID: id}
 	}
@@ -62,7 +59,7 @@ func newFamilySets(t *nftables.Table, suffix string, key nftables.SetDatatype, i
 		managed: &nftables.Set{Table: t, Name: "managed" + suffix, KeyType: key, ID: id},
 		alive:   [2]*nftables.Set{timed("alive_a", id+1), timed("alive_b", id+2)},
 	}
-	if proof {
+	if t.Family == nftables.TableFamilyINet {
 		family.proof = timed("proof", id+3)
 		family.pass = timed("pass", id+4)
 	}
@@ -93,64 +90,81 @@ func filterTables() Tables {
 }
 
 func filterChains() []Chain {
-	const nfprotoAt, protoAt = expr.MetaKeyNFPROTO, expr.MetaKeyL4PROTO
-	v4 := Meta(nfprotoAt, unix.NFPROTO_IPV4)
-	v6 := Meta(nfprotoAt, unix.NFPROTO_IPV6)
-	discovery := func(kind byte) []expr.Any {
-		return Join(v6, Meta(protoAt, unix.IPPROTO_ICMPV6), matchBytes(expr.PayloadBaseTransportHeader, 0, kind),
-			isClosed(inet6, expr.PayloadBaseTransportHeader, 8), Drop)
-	}
-	request := append(arpEthernetIPv4[:6:6], 0, 1)
-	ongoing := func(version []expr.Any, family familySets, offset uint32, more ...[]expr.Any) []expr.Any {
-		return Join(version, Load(expr.PayloadBaseNetworkHeader, offset, family.pass.KeyType.Bytes), inSet(family.pass), TCP,
-			Join(more...), Accept)
-	}
 	return []Chain{
 		NewChain(inetTable, "in", nftables.ChainHookPrerouting, priorityIn,
+			// A draining VIP keeps its open connections, and accepts new ones only from this node.
 			//safeguard:drain-accepts
-			ongoing(v4, inet4, 16, NotSYN),
-			ongoing(v6, inet6, 24, NotSYN),
-			ongoing(v4, inet4, 16, Loopback),
-			ongoing(v6, inet6, 24, Loopback),
-			Join(v4, isClosed(inet4, expr.PayloadBaseNetworkHeader, 16), local(false), Drop),
-			Join(v6, isClosed(inet6, expr.PayloadBaseNetworkHeader, 24), local(false), Drop),
-			discovery(neighborSolicitation),
+			Join(isIPv4, ipv4Destination, inSet(inet4.pass), TCP, NotSYN, Accept),
+			Join(isIPv6, ipv6Destination, inSet(inet6.pass), TCP, NotSYN, Accept),
+			Join(isIPv4, ipv4Destination, inSet(inet4.pass), TCP, Loopback, Accept),
+			Join(isIPv6, ipv6Destination, inSet(inet6.pass), TCP, Loopback, Accept),
+
+			Join(isIPv4, ipv4Destination, inet4.isClosed(), toLocal, Drop),
+			Join(isIPv6, ipv6Destination, inet6.isClosed(), toLocal, Drop),
+			Join(isICMPv6(neighborSolicitation), ndTarget, inet6.isClosed(), Drop),
 		),
 		NewChain(inetTable, "out", nftables.ChainHookPostrouting, priorityOut,
-			ongoing(v4, inet4, 12),
-			ongoing(v6, inet6, 8),
-			// Segments that reset a connection pass when the address leaves: they open nothing and keep nothing open.
-			//safeguard:reset-shut-in
+			Join(isIPv4, ipv4Source, inSet(inet4.pass), TCP, Accept),
+			Join(isIPv6, ipv6Source, inSet(inet6.pass), TCP, Accept),
+			// Resets must reach the clients of a VIP that is being released. They cannot keep a connection alive.
 			Join(TCP, tcpReset, Accept),
-			Join(v4, isClosed(inet4, expr.PayloadBaseNetworkHeader, 12), local(true), Drop),
-			Join(v6, isClosed(inet6, expr.PayloadBaseNetworkHeader, 8), local(true), Drop),
-			discovery(neighborAdvertisement),
+
+			Join(isIPv4, ipv4Source, inet4.isClosed(), fromLocal, Drop),
+			Join(isIPv6, ipv6Source, inet6.isClosed(), fromLocal, Drop),
+			Join(isICMPv6(neighborAdvertisement), ndTarget, inet6.isClosed(), Drop),
 		),
 		NewChain(arpTable, "in", nftables.ChainHookRef(arpIn), 0,
-			// The announcement of the new owner (sender and target are the VIP) must reach this node's own neighbour cache.
-			Join(matchBytes(expr.PayloadBaseNetworkHeader, 0, request...), Load(expr.PayloadBaseNetworkHeader, 14, 4),
-				inSet(arp4.managed), Accept),
-			Join(matchBytes(expr.PayloadBaseNetworkHeader, 0, request...), isClosed(arp4, expr.PayloadBaseNetworkHeader, 24),
-				Drop),
+			// The new owner's gratuitous ARP has the VIP as sender and target, and must update this node's cache.
+			Join(isARPRequest, arpSender, inSet(arp4.managed), Accept),
+			Join(isARPRequest, arpTarget, arp4.isClosed(), Drop),
 		),
 		NewChain(arpTable, "out", nftables.ChainHookRef(arpOut), 0,
-			Join(matchBytes(expr.PayloadBaseNetworkHeader, 0, request...), Load(expr.PayloadBaseNetworkHeader, 14, 4),
-				[]expr.Any{
-					&expr.Lookup{SourceRegister: 1, DestRegister: 2, IsDestRegSet: true, SetName: ARPSenders.Name, SetID: ARPSenders.ID},
-					&expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: 2,
-						Base: expr.PayloadBaseNetworkHeader, Offset: 14, Len: 4},
-				}, Accept),
-			Join(matchBytes(expr.PayloadBaseNetworkHeader, 0, arpEthernetIPv4...), isClosed(arp4, expr.PayloadBaseNetworkHeader, 14),
-				Drop),
+			Join(isARPRequest, arpSender, rewriteARPSender, Accept),
+			Join(isARP, arpSender, arp4.isClosed(), Drop),
 		),
 	}
 }
 
-// tcpReset matches segments with the RST flag.
-var tcpReset = TCPFlags(0x04, expr.CmpOpNeq, 0)
+const arpSenderOffset = 14
+
+// These expressions load an address from the packet for a following inSet or isClosed.
+var (
+	ipv4Source      = Load(expr.PayloadBaseNetworkHeader, 12, 4)
+	ipv4Destination = Load(expr.PayloadBaseNetworkHeader, 16, 4)
+	ipv6Source      = Load(expr.PayloadBaseNetworkHeader, 8, 16)
+	ipv6Destination = Load(expr.PayloadBaseNetworkHeader, 24, 16)
+	arpSender       = Load(expr.PayloadBaseNetworkHeader, arpSenderOffset, 4)
+	arpTarget       = Load(expr.PayloadBaseNetworkHeader, 24, 4)
+	ndTarget        = Load(expr.PayloadBaseTransportHeader, 8, 16)
+)
+
+var (
+	isIPv4    = Meta(expr.MetaKeyNFPROTO, unix.NFPROTO_IPV4)
+	isIPv6    = Meta(expr.MetaKeyNFPROTO, unix.NFPROTO_IPV6)
+	tcpReset  = TCPFlags(0x04, expr.CmpOpNeq, 0)
+	fromLocal = matchLocal(true)
+	toLocal   = matchLocal(false)
+
+	// ARP for IPv4 on Ethernet starts with hardware type 1, protocol 0x0800 and the address lengths 6 and 4. The
+	// operation follows.
+	isARP        = matchBytes(expr.PayloadBaseNetworkHeader, 0, []byte{0, 1, 8, 0, 6, 4})
+	isARPRequest = matchBytes(expr.PayloadBaseNetworkHeader, 0, []byte{0, 1, 8, 0, 6, 4, 0, 1})
+
+	// rewriteARPSender matches if the loaded address is in ARPSenders, and writes its replacement to the packet.
+	rewriteARPSender = []expr.Any{
+		&expr.Lookup{SourceRegister: 1, DestRegister: 2, IsDestRegSet: true, SetName: ARPSenders.Name, SetID: ARPSenders.ID},
+		&expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: 2,
+			Base: expr.PayloadBaseNetworkHeader, Offset: arpSenderOffset, Len: 4},
+	}
+)
+
+func isICMPv6(messageType byte) []expr.Any {
+	return Join(isIPv6, Meta(expr.MetaKeyL4PROTO, unix.IPPROTO_ICMPV6),
+		matchBytes(expr.PayloadBaseTransportHeader, 0, []byte{messageType}))
+}
 
 // matchBytes matches packets that contain value at the offset.
-func matchBytes(base expr.PayloadBase, offset uint32, value ...byte) []expr.Any {
+func matchBytes(base expr.PayloadBase, offset uint32, value []byte) []expr.Any {
 	return append(Load(base, offset, uint32(len(value))), &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: value})
 }
 
@@ -158,9 +172,9 @@ func inSet(s *nftables.Set) []expr.Any {
 	return []expr.Any{&expr.Lookup{SourceRegister: 1, SetName: s.Name, SetID: s.ID}}
 }
 
-// isClosed matches if the address at the offset is guarded and in neither alive set.
-func isClosed(family familySets, base expr.PayloadBase, offset uint32) []expr.Any {
-	all := append(Load(base, offset, family.managed.KeyType.Bytes), inSet(family.managed)...)
+// isClosed matches if the loaded address is guarded and in neither alive set.
+func (family familySets) isClosed() []expr.Any {
+	all := inSet(family.managed)
 	for _, s := range family.alive {
 		all = append(all, &expr.Lookup{SourceRegister: 1, SetName: s.Name, SetID: s.ID, Invert: true})
 	}
@@ -169,7 +183,7 @@ func isClosed(family familySets, base expr.PayloadBase, offset uint32) []expr.An
 
 // matchLocal matches if the packet's source or destination is an address of this node. Packets that this node
 // only routes to or from the VIP's owner must pass.
-func local(source bool) []expr.Any {
+func matchLocal(source bool) []expr.Any {
 	return []expr.Any{
 		&expr.Fib{Register: 1, ResultADDRTYPE: true, FlagSADDR: source, FlagDADDR: !source},
 		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: binaryutil.NativeEndian.PutUint32(unix.RTN_LOCAL)},

@@ -1,3 +1,5 @@
+//go:build integration
+
 package stack
 
 import (
@@ -53,7 +55,7 @@ func TestReleaseShutsFilterAndRemovesAddresses(t *testing.T) {
 	viptest.Must(t, err)
 	for _, e := range entries {
 		if e.Alive {
-			t.Errorf("%s: the gate is open after the release", e.Address)
+			t.Errorf("%s: the filter is open after the release", e.Address)
 		}
 	}
 	for _, p := range []netip.Prefix{viptest.V4, viptest.V6} {

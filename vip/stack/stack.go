@@ -48,18 +48,18 @@ func (s *Stack) Close() error {
 func (s *Stack) Release() ([]vip.Held, error) {
 	shut := make(chan error, 1)
 	go func() { shut <- s.Filter.ShutAll() }()
-	var gate error
-	waited := true
+	var shutErr error
+	timedOut := false
 	select {
-	case gate = <-shut:
+	case shutErr = <-shut:
 	case <-time.After(shutTimeout):
-		waited = false
+		timedOut = true
 	}
 	swept, err := s.VIPs.Sweep(func(netip.Prefix) bool { return false })
-	if !waited {
-		gate = <-shut
+	if timedOut {
+		shutErr = <-shut
 	}
-	return swept, errors.Join(err, gate, s.Forwarder.TakeDown())
+	return swept, errors.Join(err, shutErr, s.Forwarder.TakeDown())
 }
 
 // TakeDown deletes had's nftables tables, if they exist. Call it after Release.

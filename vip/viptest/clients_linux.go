@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"sync"
@@ -125,14 +126,8 @@ func Echo(t *testing.T, c net.Conn, text string, timeout time.Duration) bool {
 // Receives reports whether the next bytes read from c equal text.
 func Receives(c net.Conn, text string) bool {
 	b := make([]byte, len(text))
-	for got := 0; got < len(b); {
-		n, err := c.Read(b[got:])
-		if err != nil {
-			return false
-		}
-		got += n
-	}
-	return string(b) == text
+	_, err := io.ReadFull(c, b)
+	return err == nil && string(b) == text
 }
 
 // Stream is a client that sends datagrams at a steady rate and counts the echoes.

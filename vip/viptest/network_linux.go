@@ -137,12 +137,12 @@ func Must(t *testing.T, err error) {
 // undo, until do returns an error that contains want.
 func ExpectReadBack(t *testing.T, undo func() error, do func() error, want string) {
 	t.Helper()
-	over := make(chan struct{})
+	stop := make(chan struct{})
 	var other sync.WaitGroup
 	other.Go(func() {
 		for {
 			select {
-			case <-over:
+			case <-stop:
 				return
 			default:
 				_ = undo() // may fail because it races with do
@@ -150,13 +150,13 @@ func ExpectReadBack(t *testing.T, undo func() error, do func() error, want strin
 		}
 	})
 	defer other.Wait()
-	defer close(over)
+	defer close(stop)
 	tries := 0
-	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); tries++ {
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); tries++ {
 		if err := do(); err != nil && strings.Contains(err.Error(), want) {
 			t.Logf("noticed in try %d: %v", tries+1, err)
 			return
 		}
 	}
-	t.Errorf("%d times it said done, and what it did was undone at once", tries)
+	t.Errorf("the operation never noticed that it was undone, in %d attempts", tries)
 }

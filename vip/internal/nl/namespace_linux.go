@@ -25,12 +25,12 @@ func CurrentNamespace() (Namespace, error) {
 func (n Namespace) Do(f func() error) error {
 	runtime.LockOSThread()
 	var want, have unix.Stat_t
-	err := errors.Join(unix.Fstat(n.fd, &want), unix.Stat("/proc/thread-self/ns/net", &have))
-	if err != nil || want.Ino == have.Ino && want.Dev == have.Dev {
+	if err := errors.Join(unix.Fstat(n.fd, &want), unix.Stat("/proc/thread-self/ns/net", &have)); err != nil {
+		runtime.UnlockOSThread()
+		return fmt.Errorf("comparing network namespaces: %w", err)
+	}
+	if want.Ino == have.Ino && want.Dev == have.Dev {
 		defer runtime.UnlockOSThread()
-		if err != nil {
-			return fmt.Errorf("comparing network namespaces: %w", err)
-		}
 		return f()
 	}
 	runtime.UnlockOSThread()

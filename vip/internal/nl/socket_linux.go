@@ -6,24 +6,27 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 )
 
-// ReplyTimeout bounds the wait for the kernel. It answers within the system call; a longer wait means that the
-// answer was lost.
+// ReplyTimeout limits the wait for a reply. The kernel replies within the system call that sends the request, so
+// a timeout means that the reply was lost.
 const ReplyTimeout = 2 * time.Second
 
-// ErrInterrupted: the listed objects changed while the kernel listed them.
+// ErrInterrupted means that a dump may be inconsistent, because its objects changed while it ran.
 var ErrInterrupted = errors.New("the list was interrupted by a change")
 
-// errTruncated: a message from the kernel is shorter than its header says.
 var errTruncated = errors.New("the kernel's answer is cut short")
 
-// Socket is a plain netlink socket, for requests that the kernel handles within the system call. Only one goroutine
-// may use it. Nobody but the kernel can send to it.
+// Socket is a blocking netlink socket. It is not safe for concurrent use. After an error it may contain unread
+// replies and should be closed.
+//
+// It is used instead of netlink.Conn, which does not report which request of a batch failed and has no
+// non-blocking read. Its deadlines also expire while the process is paused, even if the reply is already queued.
 type Socket struct {
 	fd  int
-	Seq uint32 // of the last request
+	seq uint32 // the last sequence number used
 	buf []byte
 }
 
@@ -40,75 +43,106 @@ func (n Namespace) Open(protocol int) (*Socket, error) {
 	timeout := unix.NsecToTimeval(int64(ReplyTimeout))
 	err = unix.SetsockoptTimeval(s.fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &timeout)
 	if err == nil {
-		err = unix.Connect(s.fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}) // no messages from others: netlink(7)
+		err = unix.Connect(s.fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}) // rejects other senders
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("preparing a netlink socket: %w", err), s.Close())
 	}
-	_ = unix.SetsockoptInt(s.fd, unix.SOL_NETLINK, unix.NETLINK_CAP_ACK, 1) // shorter answers; optional
+	_ = unix.SetsockoptInt(s.fd, unix.SOL_NETLINK, unix.NETLINK_CAP_ACK, 1) // optional: errors omit the request
 	return s, nil
 }
 
-// Close ends it.
+// Close closes the socket.
 func (s *Socket) Close() error { return unix.Close(s.fd) }
 
-// Explain asks the kernel for more detail in errors; old kernels do not support it.
-func (s *Socket) Explain() { _ = unix.SetsockoptInt(s.fd, unix.SOL_NETLINK, unix.NETLINK_EXT_ACK, 1) }
+// EnableExtendedAck makes the kernel add an explanation to errors, if it supports that.
+func (s *Socket) EnableExtendedAck() {
+	_ = unix.SetsockoptInt(s.fd, unix.SOL_NETLINK, unix.NETLINK_EXT_ACK, 1)
+}
 
-// Send sends messages that the kernel handles within the call.
-func (s *Socket) Send(b []byte) error {
+// NextSequence allocates a sequence number.
+func (s *Socket) NextSequence() uint32 {
+	s.seq++
+	return s.seq
+}
+
+// NewRequest returns a request message. The length of body must be a multiple of 4.
+func NewRequest(kind netlink.HeaderType, flags netlink.HeaderFlags, body []byte) netlink.Message {
+	return netlink.Message{
+		Header: netlink.Header{Length: uint32(unix.SizeofNlMsghdr + len(body)), Type: kind, Flags: flags | netlink.Request},
+		Data:   body,
+	}
+}
+
+// Send numbers the requests consecutively and sends them in one system call.
+func (s *Socket) Send(requests ...netlink.Message) error {
+	var datagram []byte
+	for _, request := range requests {
+		request.Header.Sequence = s.NextSequence()
+		b, err := request.MarshalBinary()
+		if err != nil {
+			return err
+		}
+		datagram = append(datagram, b...)
+	}
+	return s.SendRaw(datagram)
+}
+
+// SendRaw sends encoded messages in one system call.
+func (s *Socket) SendRaw(datagram []byte) error {
 	for {
-		if err := unix.Sendto(s.fd, b, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); !errors.Is(err, unix.EINTR) {
+		err := unix.Sendto(s.fd, datagram, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK})
+		if !errors.Is(err, unix.EINTR) {
 			return err
 		}
 	}
 }
 
-// Answer reads one datagram that has already arrived; EAGAIN: there is none. The result is valid until the next read.
-func (s *Socket) Answer() ([]byte, error) { return s.receive(unix.MSG_DONTWAIT) }
-
-// Next waits for one datagram and reads it. The result is valid until the next read.
-func (s *Socket) Next() ([]byte, error) {
-	b, err := s.receive(0)
-	if err != nil {
-		return nil, fmt.Errorf("reading the kernel's answer: %w", err)
+// Execute sends requests, which must have the Acknowledge flag, and returns the kernel's result for each. If err
+// is not nil, the results are unknown.
+func (s *Socket) Execute(requests []netlink.Message) (results []error, err error) {
+	firstSeq := s.seq + 1
+	if err := s.Send(requests...); err != nil {
+		return nil, err
 	}
-	return b, nil
-}
-
-func (s *Socket) receive(flags int) ([]byte, error) {
-	for {
-		n, _, err := unix.Recvfrom(s.fd, s.buf, flags)
-		if !errors.Is(err, unix.EINTR) {
-			return s.buf[:max(n, 0)], err
+	results = make([]error, len(requests))
+	for pending := len(requests); pending > 0; {
+		err := s.readNext(func(m netlink.Message) error {
+			i := m.Header.Sequence - firstSeq
+			if m.Header.Type == netlink.Error && i < uint32(len(requests)) {
+				results[i] = ackError(m)
+				pending--
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
 		}
 	}
+	return results, nil
 }
 
-// List sends one request for a list and visits each object of the answer, to the end. After an error, answers may be
-// left in the socket.
-func (s *Socket) List(request []byte, each func(data []byte) error) error {
-	s.Seq++
-	binary.NativeEndian.PutUint32(request[8:], s.Seq)
-	if err := s.Send(request); err != nil {
+// Dump sends a dump request and calls visit with the payload of each reply, which is valid only during the call.
+// After ErrInterrupted the socket can still be used.
+func (s *Socket) Dump(kind netlink.HeaderType, body []byte, visit func(data []byte) error) error {
+	if err := s.Send(NewRequest(kind, netlink.Dump, body)); err != nil {
 		return err
 	}
-	interrupted, over := false, false
-	for !over {
-		b, err := s.Next()
-		if err == nil {
-			err = EachMessage(b, func(h Header, data []byte) error {
-				if h.Seq != s.Seq {
-					return fmt.Errorf("the kernel answered %d to question %d", h.Seq, s.Seq)
-				}
-				interrupted = interrupted || h.Flags&unix.NLM_F_DUMP_INTR != 0
-				if h.Kind == unix.NLMSG_ERROR || h.Kind == unix.NLMSG_DONE { // the second has its own error if it was interrupted
-					over = true
-					return AckError(h.Flags, data)
-				}
-				return each(data)
-			})
-		}
+	var interrupted, done bool
+	for !done {
+		err := s.readNext(func(m netlink.Message) error {
+			if m.Header.Sequence != s.seq {
+				return fmt.Errorf("the kernel answered %d to question %d", m.Header.Sequence, s.seq)
+			}
+			if m.Header.Flags&netlink.DumpInterrupted != 0 {
+				interrupted = true
+			}
+			if m.Header.Type == netlink.Error || m.Header.Type == netlink.Done { // both carry an error code
+				done = true
+				return ackError(m)
+			}
+			return visit(m.Data)
+		})
 		if err != nil {
 			return err
 		}
@@ -119,55 +153,93 @@ func (s *Socket) List(request []byte, each func(data []byte) error) error {
 	return nil
 }
 
-// AppendMessage adds a netlink message; body must be padded to 4 bytes.
-func AppendMessage(b []byte, kind, flags uint16, seq uint32, body []byte) []byte {
-	b = binary.NativeEndian.AppendUint32(b, uint32(unix.SizeofNlMsghdr+len(body)))
-	b = binary.NativeEndian.AppendUint16(b, kind)
-	b = binary.NativeEndian.AppendUint16(b, flags|unix.NLM_F_REQUEST)
-	b = binary.NativeEndian.AppendUint32(b, seq)
-	b = binary.NativeEndian.AppendUint32(b, 0)
-	return append(b, body...)
+// ReadQueuedAcks calls visit for each acknowledgment that has already arrived, without blocking. result is the
+// kernel's error for the request, or nil. It stops at the first error that visit returns.
+func (s *Socket) ReadQueuedAcks(visit func(seq uint32, result error) error) error {
+	for {
+		datagram, err := s.receive(unix.MSG_DONTWAIT)
+		if errors.Is(err, unix.EAGAIN) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		err = EachMessage(datagram, func(m netlink.Message) error {
+			if m.Header.Type != netlink.Error {
+				return nil
+			}
+			return visit(m.Header.Sequence, ackError(m))
+		})
+		if err != nil {
+			return err
+		}
+	}
 }
 
-// Header is the part of struct nlmsghdr that is used here.
-type Header struct {
-	Kind, Flags uint16
-	Seq         uint32
+// readNext waits for one datagram and calls visit for each of its messages.
+func (s *Socket) readNext(visit func(netlink.Message) error) error {
+	datagram, err := s.receive(0)
+	if err != nil {
+		return fmt.Errorf("reading the kernel's answer: %w", err)
+	}
+	return EachMessage(datagram, visit)
 }
 
-// EachMessage visits the messages of one datagram and stops at the first error.
-func EachMessage(b []byte, visit func(h Header, data []byte) error) error {
+// receive reads one datagram, which is valid until the next read.
+func (s *Socket) receive(flags int) ([]byte, error) {
+	for {
+		n, _, err := unix.Recvfrom(s.fd, s.buf, flags)
+		if !errors.Is(err, unix.EINTR) {
+			return s.buf[:max(n, 0)], err
+		}
+	}
+}
+
+// EachMessage calls visit for each message of a datagram, and stops at the first error. The library splits
+// datagrams only inside netlink.Conn.
+func EachMessage(b []byte, visit func(netlink.Message) error) error {
 	for len(b) >= unix.SizeofNlMsghdr {
-		size := int(binary.NativeEndian.Uint32(b))
+		header := netlink.Header{
+			Length:   binary.NativeEndian.Uint32(b),
+			Type:     netlink.HeaderType(binary.NativeEndian.Uint16(b[4:])),
+			Flags:    netlink.HeaderFlags(binary.NativeEndian.Uint16(b[6:])),
+			Sequence: binary.NativeEndian.Uint32(b[8:]),
+		}
+		size := int(header.Length)
 		if size < unix.SizeofNlMsghdr || size > len(b) {
 			return errTruncated
 		}
-		h := Header{binary.NativeEndian.Uint16(b[4:]), binary.NativeEndian.Uint16(b[6:]), binary.NativeEndian.Uint32(b[8:])}
-		if err := visit(h, b[unix.SizeofNlMsghdr:size]); err != nil {
+		if err := visit(netlink.Message{Header: header, Data: b[unix.SizeofNlMsghdr:size]}); err != nil {
 			return err
 		}
-		b = b[min((size+3)&^3, len(b)):]
+		padded := (size + unix.NLMSG_ALIGNTO - 1) &^ (unix.NLMSG_ALIGNTO - 1)
+		b = b[min(padded, len(b)):]
 	}
 	return nil
 }
 
-// AckError is the error in an acknowledgement, with the kernel's own explanation when it gave one.
-func AckError(flags uint16, data []byte) error {
-	if len(data) < 4 {
+// ackError returns the error in an acknowledgment (struct nlmsgerr), with the kernel's explanation if it has one.
+func ackError(m netlink.Message) error {
+	if len(m.Data) < 4 {
 		return errTruncated
 	}
-	errno := -int32(binary.NativeEndian.Uint32(data))
+	errno := unix.Errno(-int32(binary.NativeEndian.Uint32(m.Data)))
 	if errno == 0 {
 		return nil
 	}
-	err := error(unix.Errno(errno))
-	const head = 4 + unix.SizeofNlMsghdr
-	if flags&unix.NLM_F_ACK_TLVS != 0 && flags&unix.NLM_F_CAPPED != 0 && len(data) > head {
-		EachAttr(data[head:], func(kind uint16, v []byte) {
-			if kind == unix.NLMSGERR_ATTR_MSG {
-				err = fmt.Errorf("%w (%s)", err, unix.ByteSliceToString(v))
-			}
-		})
+	// The attributes directly follow the struct only if the request is not echoed.
+	const extended = netlink.AcknowledgeTLVs | netlink.Capped
+	if m.Header.Flags&extended != extended || len(m.Data) <= unix.SizeofNlMsgerr {
+		return errno
 	}
-	return err
+	attrs, err := netlink.NewAttributeDecoder(m.Data[unix.SizeofNlMsgerr:])
+	if err != nil {
+		return errno
+	}
+	for attrs.Next() {
+		if attrs.Type() == unix.NLMSGERR_ATTR_MSG {
+			return fmt.Errorf("%w (%s)", errno, attrs.String())
+		}
+	}
+	return errno
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/mdlayher/netlink"
+	"github.com/mdlayher/netlink/nltest"
 	"golang.org/x/sys/unix"
 )
 
@@ -21,32 +23,32 @@ func message(kind, flags uint16, seq uint32, data []byte) []byte {
 
 func TestEachMessage(t *testing.T) {
 	two := slices.Concat(message(1, 2, 3, []byte("odd")), message(4, 5, 6, nil))
-	lies := message(1, 0, 0, nil)
-	binary.NativeEndian.PutUint32(lies, 17)
+	tooLong := message(1, 0, 0, nil)
+	binary.NativeEndian.PutUint32(tooLong, 17)
 	small := message(1, 0, 0, nil)
 	binary.NativeEndian.PutUint32(small, 15)
 	stop := errors.New("stop")
 	for name, x := range map[string]struct {
-		b    []byte
-		ends error // what visit returns
-		want int
-		err  error
+		b        []byte
+		visitErr error
+		want     int
+		err      error
 	}{
 		"nothing":                    {},
 		"two":                        {b: two, want: 2},
 		"the last without its pad":   {b: message(1, 0, 0, []byte("odd"))[:19], want: 1},
-		"longer than there is":       {b: lies, err: errTruncated},
+		"longer than there is":       {b: tooLong, err: errTruncated},
 		"shorter than its own head":  {b: small, err: errTruncated},
-		"the first ends it":          {b: two, ends: stop, want: 1, err: stop},
+		"the first ends it":          {b: two, visitErr: stop, want: 1, err: stop},
 		"what is left is no message": {b: append(slices.Clone(two), 1, 2, 3), want: 2},
 	} {
-		var got []Header
-		err := EachMessage(x.b, func(h Header, data []byte) error {
-			got = append(got, h)
-			if h == (Header{1, 2, 3}) && string(data) != "odd" {
-				t.Errorf("%s: data %q", name, data)
+		var got []netlink.Header
+		err := EachMessage(x.b, func(m netlink.Message) error {
+			got = append(got, m.Header)
+			if m.Header == (netlink.Header{Length: 19, Type: 1, Flags: 2, Sequence: 3}) && string(m.Data) != "odd" {
+				t.Errorf("%s: data %q", name, m.Data)
 			}
-			return x.ends
+			return x.visitErr
 		})
 		if len(got) != x.want || !errors.Is(err, x.err) {
 			t.Errorf("%s: %v, %v; want %d and %v", name, got, err, x.want, x.err)
@@ -56,22 +58,22 @@ func TestEachMessage(t *testing.T) {
 
 func TestAckError(t *testing.T) {
 	code := func(e unix.Errno) []byte { return binary.NativeEndian.AppendUint32(nil, uint32(-int32(e))) }
-	told := slices.Concat(code(unix.EINVAL), make([]byte, unix.SizeofNlMsghdr),
-		AppendAttr(nil, unix.NLMSGERR_ATTR_MSG, []byte("too odd\x00")))
+	explained := slices.Concat(code(unix.EINVAL), make([]byte, unix.SizeofNlMsghdr),
+		nltest.MustMarshalAttributes([]netlink.Attribute{{Type: unix.NLMSGERR_ATTR_MSG, Data: []byte("too odd\x00")}}))
 	const both = unix.NLM_F_ACK_TLVS | unix.NLM_F_CAPPED
 	for name, x := range map[string]struct {
-		flags uint16
+		flags netlink.HeaderFlags
 		data  []byte
 		is    error
 		text  string
 	}{
 		"done":                    {data: code(0)},
 		"refused":                 {data: code(unix.EPERM), is: unix.EPERM, text: unix.EPERM.Error()},
-		"refused with a reason":   {flags: both, data: told, is: unix.EINVAL, text: unix.EINVAL.Error() + " (too odd)"},
-		"the reason is elsewhere": {flags: unix.NLM_F_ACK_TLVS, data: told, is: unix.EINVAL, text: unix.EINVAL.Error()},
+		"refused with a reason":   {flags: both, data: explained, is: unix.EINVAL, text: unix.EINVAL.Error() + " (too odd)"},
+		"the reason is elsewhere": {flags: unix.NLM_F_ACK_TLVS, data: explained, is: unix.EINVAL, text: unix.EINVAL.Error()},
 		"cut":                     {data: []byte{1, 2, 3}, is: errTruncated, text: errTruncated.Error()},
 	} {
-		err := AckError(x.flags, x.data)
+		err := ackError(netlink.Message{Header: netlink.Header{Flags: x.flags}, Data: x.data})
 		if !errors.Is(err, x.is) || err != nil && err.Error() != x.text {
 			t.Errorf("%s: %v, want %q", name, err, x.text)
 		}
@@ -84,9 +86,9 @@ func FuzzEachMessage(f *testing.F) {
 	f.Add([]byte{16, 0, 0, 0})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		visited := 0
-		err := EachMessage(b, func(h Header, data []byte) error {
-			visited += unix.SizeofNlMsghdr + len(data)
-			_ = AckError(h.Flags, data)
+		err := EachMessage(b, func(m netlink.Message) error {
+			visited += unix.SizeofNlMsghdr + len(m.Data)
+			_ = ackError(m)
 			return nil
 		})
 		if visited > len(b) || err != nil && !errors.Is(err, errTruncated) {
