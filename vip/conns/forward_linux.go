@@ -209,16 +209,14 @@ func (f *Forwarder) drainTo(a netip.Addr, self, to vip.Peer, d time.Duration) er
 	dt := drainTableFor(a)
 	sets := append(dt.peerSets(), dt.forwardedConns)
 	err := f.replaceElements(a, sets, func(c *nftables.Conn, existing elementsBySet) error {
-		//safeguard:drain-there-outlives
 		errs := []error{
 			c.SetAddElements(dt.newOwner, mapEntry(a.AsSlice(), to.Address.AsSlice(), d)),
 			dt.queuePeerMAC(c, a, to, d),
-			//safeguard:drain-gate-unread 17 lines
+			//safeguard:drain-gate-unread 19 lines
 			filter.BeginDrain(c, a, d),
 		}
 		// If this node only just took the VIP over, it still receives packets for the previous owner's
 		// connections. Keep forwarding them for the whole drain.
-		//safeguard:drain-back-ends-early
 		for _, s := range []*nftables.Set{dt.oldOwner, dt.peerMACs} {
 			for i := range existing[s] {
 				existing[s][i].Timeout = d
@@ -226,7 +224,6 @@ func (f *Forwarder) drainTo(a netip.Addr, self, to vip.Peer, d time.Duration) er
 			errs = append(errs, c.SetAddElements(s, existing[s]))
 		}
 		if a.Is4() {
-			//safeguard:drain-asks-as-owner
 			errs = append(errs, c.SetAddElements(filter.ARPSenders, mapEntry(a.AsSlice(), self.Address.AsSlice(), d)))
 		}
 		return errors.Join(errs...)

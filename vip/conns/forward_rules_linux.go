@@ -115,7 +115,6 @@ func (dt drainTable) mayForward() []expr.Any {
 		&expr.Payload{DestRegister: keyRegister, Base: expr.PayloadBaseNetworkHeader,
 			Offset: dt.sourceOffset + dt.addrLen, Len: dt.addrLen},
 		&expr.Payload{DestRegister: keyRegister + dt.addrLen/4, Base: expr.PayloadBaseLLHeader, Offset: 6, Len: 6},
-		//safeguard:drain-goes-round
 		&expr.Lookup{SourceRegister: keyRegister, SetName: dt.peerMACs.Name, SetID: dt.peerMACs.ID, Invert: true},
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: dt.hopLimitOffset, Len: 1},
 		&expr.Cmp{Op: expr.CmpOpGt, Register: 1, Data: []byte{1}},
@@ -134,7 +133,6 @@ func (dt drainTable) chain() filter.Chain {
 
 		// The old owner tracks and forwards new connections. The new owner tracks and keeps them.
 		filter.Join(filter.TCP, dt.lookUpPeer(dt.newOwner), filter.SYN, dt.track(dt.forwardedConns, openConnTimeout)),
-		//safeguard:drain-openings-dropped
 		filter.Join(filter.TCP, filter.SYN, dt.mayForward(), dt.lookUpPeer(dt.newOwner), forwardToPeer),
 		filter.Join(filter.TCP, dt.lookUpPeer(dt.oldOwner), filter.SYN, dt.track(dt.localConns, openConnTimeout)),
 		filter.Join(filter.TCP, filter.SYN, filter.Accept),
@@ -144,10 +142,8 @@ func (dt drainTable) chain() filter.Chain {
 		filter.Join(filter.TCP, finOrRST, dt.isTracked(dt.localConns), dt.track(dt.localConns, closedConnTimeout)),
 
 		// Packets of tracked connections follow their SYN. All others belong to the old owner.
-		//safeguard:drain-theirs-dropped
 		filter.Join(filter.TCP, dt.isTracked(dt.forwardedConns), dt.mayForward(), dt.lookUpPeer(dt.newOwner), forwardToPeer),
 		filter.Join(filter.TCP, dt.isTracked(dt.localConns), filter.Accept),
-		//safeguard:drain-strays-kept
 		filter.Join(filter.TCP, dt.mayForward(), dt.lookUpPeer(dt.oldOwner), forwardToPeer),
 	)
 }

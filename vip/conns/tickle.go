@@ -33,7 +33,6 @@ func (a *AgeTracker) Newest(found []Waiting) []Conn {
 	slices.SortFunc(found, func(x, y Waiting) int {
 		return cmp.Or(cmp.Compare(firstSeen[x.Cookie], firstSeen[y.Cookie]), cmp.Compare(x.Cookie, y.Cookie))
 	})
-	//safeguard:tickle-oldest
 	found = found[max(0, len(found)-MaxTickles):]
 	conns := make([]Conn, len(found))
 	for i, w := range found {

@@ -19,12 +19,10 @@ const (
 	cookieOffset = 40
 	// waitingStates are the TCP states in which a client may be waiting for a response. In CLOSE-WAIT the
 	// client has only finished sending.
-	//safeguard:tickle-half-closed
 	waitingStates = 1<<unix.BPF_TCP_ESTABLISHED | 1<<unix.BPF_TCP_CLOSE_WAIT | 1<<unix.BPF_TCP_FIN_WAIT1
 	// allConnStates are all states of a connection, including TIME-WAIT.
 	allConnStates = ^uint32(1<<unix.BPF_TCP_LISTEN | 1<<unix.BPF_TCP_CLOSE)
 
-	//safeguard:tickle-resets
 	tcpACK = 0x10
 	tcpLen = 20
 )
@@ -70,7 +68,6 @@ func (table *Table) Unknown(a netip.Addr, conns []Conn) ([]Conn, error) {
 	var out []Conn
 	for _, c := range conns {
 		sock, exists := known[c]
-		//safeguard:tickle-time-wait
 		if exists && sock.state == unix.BPF_TCP_TIME_WAIT {
 			_, err := s.destroy([]socket{sock})
 			exists = err != nil
@@ -92,7 +89,6 @@ func anyLocalFilter(addrs []netip.Addr) []byte {
 		if len(b) > 0 {
 			binary.NativeEndian.PutUint16(cond[2:], uint16(len(cond)+jump)) // a mismatch skips to the next condition
 			cond = append(cond, condJump, jump)
-			//safeguard:tickle-one-address
 			cond = binary.NativeEndian.AppendUint16(cond, uint16(jump+len(b)))
 		}
 		b = append(cond, b...)
@@ -182,7 +178,6 @@ func tickleSegment(c Conn) []byte {
 	b = binary.BigEndian.AppendUint16(b, c.Remote.Port())
 	b = append(b, make([]byte, 8)...)                          // sequence and acknowledgment number
 	b = append(b, tcpLen/4<<4, tcpACK, 0x04, 0x00, 0, 0, 0, 0) // window 1024, checksum, urgent
-	//safeguard:tickle-checksum
 	binary.BigEndian.PutUint16(b[16:], netutil.Checksum(unix.IPPROTO_TCP+tcpLen, local, remote, b))
 	return b
 }

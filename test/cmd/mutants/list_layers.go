@@ -6,15 +6,17 @@ import "slices"
 // keeps on disk.
 
 var gateMutants = []weakening{
-	{"gate-one-message", "all addresses of a node go into one message, which the kernel refuses where they are many",
-		"const batchMost = 1 << 20", tests("vip/filter", "TestFilterWithThousandAddresses")},
-	{"conflict-deaf", "a probe for an IPv4 address does not hear who has it",
-		"etherLen + ipv6Len + 8, etherLen + 24", tests("vip", "TestConflictFindsAHolder")},
-	{"conflict-deaf-nd", "a probe for an IPv6 address does not hear who has it",
-		"etherLen + ipv6Len + 12, etherLen + 14", tests("vip", "TestConflictFindsAHolder")},
-	{"gate-side-by-message", "each message about some of the addresses writes the other side of the gate than the one " +
-		"before",
-		"for some := range slices.Chunk(all, batchMost) {\ng.side = 1 - g.side",
+	{"gate-one-message", "all VIPs are sent in one transaction, which can be too large for the kernel",
+		"const maxBatchAddrs = 1 << 20",
+		tests("vip/filter", "TestFilterWithThousandAddresses")},
+	{"conflict-deaf", "conflict detection misses IPv4 replies",
+		"arpSender = etherLen + 24",
+		tests("vip", "TestConflictReportsOnlyOtherHolders")},
+	{"conflict-deaf-nd", "conflict detection misses IPv6 replies",
+		"icmpTarget = etherLen + ipv6Len + 12",
+		tests("vip", "TestConflictReportsOnlyOtherHolders")},
+	{"gate-side-by-message", "the alive sets alternate per transaction instead of per renewal",
+		"for chunk := range slices.Chunk(all, maxBatchAddrs) {\nf.nextSide = 1 - f.nextSide",
 		tests("vip/filter", "TestFilterWithThousandAddresses")},
 	{"gate-reopened-while-released", "a renewal opens the gate that was shut because the group is given away",
 		"} else if g.guarded[a] {", tests("internal/agent/address", "TestKeeper")},
