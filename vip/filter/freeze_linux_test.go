@@ -62,7 +62,7 @@ func TestFilterClosesWhileHolderIsFrozen(t *testing.T) {
 	self, err := os.Executable()
 	viptest.Must(t, err)
 	for _, freeze := range []time.Duration{200 * time.Millisecond, 700 * time.Millisecond} {
-		holder := exec.Command(self, "-test.run=^TestGateHolder$", "-test.v")
+		holder := exec.Command(self, "-test.run=^TestHolderProcess$", "-test.v")
 		holder.Env = append(os.Environ(), holderVariable+"="+w.N1)
 		pipe, err := holder.StdoutPipe()
 		viptest.Must(t, err)
