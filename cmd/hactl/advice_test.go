@@ -16,10 +16,10 @@ import (
 )
 
 // A freshly installed machine has no agent that the user could start.
-func TestAMachineOfNoClusterIsToldToJoinOne(t *testing.T) {
+func TestUnconfiguredMachineGetsJoinHint(t *testing.T) {
 	e := newEnv(&buffer{}, &buffer{})
 	e.Config = filepath.Join(t.TempDir(), "had.toml")
-	_, err := e.status(t.Context())
+	_, err := e.fetchStatus(t.Context())
 	e.close()
 	var apiErr *api.Error
 	if err == nil {
@@ -31,7 +31,7 @@ func TestAMachineOfNoClusterIsToldToJoinOne(t *testing.T) {
 }
 
 // An unset shell variable must not put the whole cluster into maintenance mode.
-func TestMaintenanceOfNothingIsNotThatOfTheCluster(t *testing.T) {
+func TestMaintenanceRejectsEmptyScope(t *testing.T) {
 	for _, args := range [][]string{{""}, {"--group", ""}, {"--node="}} {
 		var out, errs buffer
 		if code := run(append([]string{"maintenance", "on"}, args...), &out, &errs); code != exitUsage {
@@ -40,7 +40,7 @@ func TestMaintenanceOfNothingIsNotThatOfTheCluster(t *testing.T) {
 	}
 }
 
-func TestMaintenanceOfAnArgumentNamesTheFlags(t *testing.T) {
+func TestMaintenanceArgumentSuggestsFlags(t *testing.T) {
 	var out, errs buffer
 	if code := run([]string{"maintenance", "on", "web"}, &out, &errs); code != exitUsage ||
 		!strings.Contains(errs.String(), "--group web") {
@@ -83,9 +83,9 @@ func TestCommandsInMessagesAreAccepted(t *testing.T) {
 				continue
 			}
 			tried[m[1]] = true
-			app := lone().env().app()
+			app := newFixtureWithoutAgent().env().newApp()
 			stubActions(app.Commands)
-			if err := app.RunContext(t.Context(), append([]string{"hactl"}, arrange(app, strings.Fields(m[1]))...)); err != nil {
+			if err := app.RunContext(t.Context(), append([]string{"hactl"}, reorderArgs(app, strings.Fields(m[1]))...)); err != nil {
 				t.Errorf("%s: `hactl %s`: %v", path, m[1], err)
 			}
 		}

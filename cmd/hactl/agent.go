@@ -19,28 +19,28 @@ import (
 func agentCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "agent", Usage: "OCF agents, which run services of type ocf", Subcommands: []*cli.Command{
 		{Name: "list", Usage: "those that are installed on this machine",
-			Action: withoutArgs(func(c *cli.Context) error { return e.agents() })},
+			Action: withoutArgs(func(c *cli.Context) error { return e.listOCFAgents() })},
 		{Name: "show", Usage: "what one does, and its parameters", ArgsUsage: "AGENT",
 			Action: withArg("agent", func(c *cli.Context, name string) error {
-				return e.showAgent(c.Context, strings.TrimPrefix(name, "ocf:"))
+				return e.showOCFAgent(c.Context, strings.TrimPrefix(name, "ocf:"))
 			})},
 	}}
 }
 
 // ocfAgentSummary is one element of the output of `agent list -o json`.
-type agentLine struct {
-	Agent   string `json:"agent"`
-	Summary string `json:"summary,omitempty"`
-	Foreign string `json:"foreign,omitempty"` // Why the agent needs Pacemaker, if it does.
+type ocfAgentSummary struct {
+	Agent       string `json:"agent"`
+	Summary     string `json:"summary,omitempty"`
+	Unsupported string `json:"foreign,omitempty"` // Why the agent needs Pacemaker, if it does.
 }
 
 // listOCFAgents prints the OCF agents that are installed on this machine.
-func (e *env) agents() error {
-	all := []agentLine{}
+func (e *env) listOCFAgents() error {
+	all := []ocfAgentSummary{}
 	t := table{head: []string{"AGENT", "WHAT"}}
 	for _, name := range ocf.Names() {
 		why, _ := ocf.UnsupportedReason(resources.Agent{Name: name})
-		a := agentLine{Agent: name, Summary: ocf.Summary(name), Foreign: why}
+		a := ocfAgentSummary{Agent: name, Summary: ocf.Summary(name), Unsupported: why}
 		all = append(all, a)
 		if why != "" {
 			a.Summary = "needs Pacemaker: it " + why
@@ -53,11 +53,11 @@ func (e *env) agents() error {
 	if len(all) == 0 {
 		return usagef("install the package resource-agents", "there is no agent on this machine")
 	}
-	e.render(t)
+	e.printTable(t)
 	return nil
 }
 
-func (e *env) showAgent(ctx context.Context, name string) error {
+func (e *env) showOCFAgent(ctx context.Context, name string) error {
 	m, err := ocf.Load(ctx, name)
 	if errors.Is(err, ocf.ErrNotInstalled) {
 		names := ocf.Names()
@@ -73,8 +73,8 @@ func (e *env) showAgent(ctx context.Context, name string) error {
 	if e.JSON {
 		return e.printJSON(m)
 	}
-	e.printf("%s  %s\n\n%s\n\n", e.paint(bold, name), clean(m.Summary),
-		wrap(clean(strings.Join(strings.Fields(m.Text), " ")), 0, 0))
+	e.printf("%s  %s\n\n%s\n\n", e.colorize(bold, name), sanitize(m.Summary),
+		wrap(sanitize(strings.Join(strings.Fields(m.Text), " ")), 0, 0))
 	if why, instead := ocf.UnsupportedReason(resources.Agent{Name: name}); why != "" {
 		e.printf("%s\n\n", wrap("It "+why+". What to do: "+instead+".", 0, 0))
 	}
@@ -90,7 +90,7 @@ func (e *env) showAgent(ctx context.Context, name string) error {
 		}
 		t.add(p.Name, p.Type, what)
 	}
-	e.render(t)
+	e.printTable(t)
 	var times []string
 	for _, action := range []string{"start", "stop", "monitor"} {
 		if d := m.Timeout(action); d > 0 {
@@ -107,7 +107,7 @@ func (e *env) showAgent(ctx context.Context, name string) error {
 
 // checkLocalOCFAgents checks the OCF resources in c against the agents on this machine. It also returns the
 // agents that are not installed and so could not be checked.
-func agentsHere(ctx context.Context, c config.Cluster) (faults map[config.ResourceID][]resources.AgentProblem,
+func checkLocalOCFAgents(ctx context.Context, c config.Cluster) (faults map[config.ResourceID][]resources.AgentProblem,
 	absent []string) {
 	faults = map[config.ResourceID][]resources.AgentProblem{}
 	for _, g := range c.Groups {

@@ -21,11 +21,11 @@ import (
 )
 
 // maxArchiveFileSize limits each file in an archive, in bytes. Longer files lose their beginning.
-const maxFile = 8 << 20
+const maxArchiveFileSize = 8 << 20
 
 // writeArchive creates a tar.gz archive that contains the files under dir, and returns its size. It never
 // overwrites an existing file.
-func writeArchive(path, folder string, files map[string]string, at time.Time) (size int64, err error) {
+func writeArchive(path, dir string, files map[string]string, at time.Time) (size int64, err error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if errors.Is(err, fs.ErrExist) {
 		return 0, usagef("name another file", "%s is there already", path)
@@ -37,8 +37,8 @@ func writeArchive(path, folder string, files map[string]string, at time.Time) (s
 	archive := tar.NewWriter(packed)
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		text := files[name]
-		text = text[max(0, len(text)-maxFile):]
-		err = errors.Join(err, archive.WriteHeader(&tar.Header{Name: folder + "/" + name, Mode: 0o600,
+		text = text[max(0, len(text)-maxArchiveFileSize):]
+		err = errors.Join(err, archive.WriteHeader(&tar.Header{Name: dir + "/" + name, Mode: 0o600,
 			Size: int64(len(text)), ModTime: at}))
 		_, e := archive.Write([]byte(text))
 		err = errors.Join(err, e)
@@ -57,15 +57,15 @@ func writeArchive(path, folder string, files map[string]string, at time.Time) (s
 // its end marker. An attacker can also cause "-----BEGIN" to be logged, so only the base64 lines of a block
 // are redacted.
 var (
-	tokenForm = regexp.MustCompile(`had2\.[0-9a-f]+\.[0-9a-f]+`)
-	pemBlock  = regexp.MustCompile(`(?s)-----BEGIN.*?(-----END|$)`)
-	pemLine   = regexp.MustCompile(`[A-Za-z0-9+/]{20,}=*|[A-Za-z0-9+/=]+(\s|\\+[rn])*-----END`)
+	tokenPattern = regexp.MustCompile(`had2\.[0-9a-f]+\.[0-9a-f]+`)
+	pemBlock     = regexp.MustCompile(`(?s)-----BEGIN.*?(-----END|$)`)
+	pemLine      = regexp.MustCompile(`[A-Za-z0-9+/]{20,}=*|[A-Za-z0-9+/=]+(\s|\\+[rn])*-----END`)
 )
 
 // redactor removes secrets and control characters from text.
-type censor struct{ known *strings.Replacer }
+type redactor struct{ known *strings.Replacer }
 
-func newCensor(values []string) censor {
+func newRedactor(values []string) redactor {
 	var pairs []string
 	slices.SortFunc(values, func(a, b string) int { return cmp.Or(cmp.Compare(len(b), len(a)), strings.Compare(a, b)) })
 	for _, v := range slices.Compact(values) {
@@ -78,11 +78,11 @@ func newCensor(values []string) censor {
 			v = string(quoted[1 : len(quoted)-1])
 		}
 	}
-	return censor{strings.NewReplacer(pairs...)}
+	return redactor{strings.NewReplacer(pairs...)}
 }
 
-func (c censor) hide(text string) string {
-	text = tokenForm.ReplaceAllString(c.known.Replace(text), schema.Hidden)
+func (c redactor) redact(text string) string {
+	text = tokenPattern.ReplaceAllString(c.known.Replace(text), schema.Hidden)
 	text = pemBlock.ReplaceAllStringFunc(text, func(block string) string {
 		return pemLine.ReplaceAllString(block, schema.Hidden)
 	})

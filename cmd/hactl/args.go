@@ -59,7 +59,7 @@ func nodeFlag(usage string) cli.Flag {
 // rejectEmptyFlags rejects empty flag values, which usually come from an unset shell variable. Treating such
 // a flag as omitted could widen the request to all nodes, select another cluster, or run a scheduled action
 // immediately.
-func refuseEmpty(c *cli.Context, flags []cli.Flag) error {
+func rejectEmptyFlags(c *cli.Context, flags []cli.Flag) error {
 	for _, f := range flags {
 		f, ok := f.(*cli.StringFlag)
 		if !ok || !c.IsSet(f.Name) {
@@ -75,12 +75,12 @@ func refuseEmpty(c *cli.Context, flags []cli.Flag) error {
 
 // rejectRepeatedFlags rejects a single-value flag that is given twice. The parser would silently drop n1 from
 // `--node n1 --node n2`.
-func refuseRepeated(c *cli.Context) error {
+func rejectRepeatedFlags(c *cli.Context) error {
 	seen := map[cli.Flag]bool{}
 	args := c.Lineage()[1].Args().Tail() // reorderArgs has put the flags first.
 	for i := 0; i < len(args) && strings.HasPrefix(args[i], "-") && args[i] != "--"; i++ {
 		name, _, hasValue := strings.Cut(strings.TrimLeft(args[i], "-"), "=")
-		f := lookup(c.Command.Flags, name)
+		f := findFlag(c.Command.Flags, name)
 		if !takesValue(f) {
 			continue
 		}
@@ -96,7 +96,7 @@ func refuseRepeated(c *cli.Context) error {
 }
 
 // parseNameList splits a list at commas and spaces, and returns the sorted, distinct names.
-func names(list string) []string {
+func parseNameList(list string) []string {
 	return slices.Compact(
 		slices.Sorted(slices.Values(strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' }))))
 }

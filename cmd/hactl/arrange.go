@@ -21,7 +21,7 @@ type commandLine struct {
 // -o json`. Package cli stops parsing flags at the first positional argument, so global flags are moved
 // before the command, and the command's flags before its arguments. Everything after "--" is positional.
 // Unknown flags are passed to the command, which rejects them.
-func arrange(app *cli.App, args []string) []string {
+func reorderArgs(app *cli.App, args []string) []string {
 	var l commandLine
 	var flags []cli.Flag
 	commands := app.Commands
@@ -32,7 +32,7 @@ func arrange(app *cli.App, args []string) []string {
 			break
 		}
 		if len(a) < 2 || a[0] != '-' {
-			if sub := command(commands, a); sub != nil && !l.leaf {
+			if sub := findCommand(commands, a); sub != nil && !l.leaf {
 				l.path = append(l.path, a)
 				commands, flags = sub.Subcommands, sub.Flags
 				l.leaf = len(commands) == 0
@@ -43,9 +43,9 @@ func arrange(app *cli.App, args []string) []string {
 			continue
 		}
 		name, _, hasValue := strings.Cut(strings.TrimLeft(a, "-"), "=")
-		f := lookup(flags, name)
+		f := findFlag(flags, name)
 		if len(l.path) > 0 && !l.leaf { // The flag is between a command and its subcommand.
-			f = lookup(flagsAhead(commands, args[i+1:]), name)
+			f = findFlag(flagsOfNextCommand(commands, args[i+1:]), name)
 		}
 		if f == nil && (a == "--help" || a == "-h") {
 			l.help = true
@@ -53,7 +53,7 @@ func arrange(app *cli.App, args []string) []string {
 		}
 		isGlobal := false
 		if f == nil && name != "help" && name != "h" {
-			f = lookup(app.Flags, name)
+			f = findFlag(app.Flags, name)
 			isGlobal = f != nil
 		}
 		words := []string{a}
@@ -98,7 +98,7 @@ func (l commandLine) ordered() []string {
 	return out
 }
 
-func command(commands []*cli.Command, name string) *cli.Command {
+func findCommand(commands []*cli.Command, name string) *cli.Command {
 	for _, c := range commands {
 		if c.HasName(name) {
 			return c
@@ -108,16 +108,16 @@ func command(commands []*cli.Command, name string) *cli.Command {
 }
 
 // flagsOfNextCommand returns the flags of the first command that args names.
-func flagsAhead(commands []*cli.Command, args []string) []cli.Flag {
+func flagsOfNextCommand(commands []*cli.Command, args []string) []cli.Flag {
 	for _, a := range args {
-		if c := command(commands, a); c != nil {
+		if c := findCommand(commands, a); c != nil {
 			return c.Flags
 		}
 	}
 	return nil
 }
 
-func lookup(flags []cli.Flag, name string) cli.Flag {
+func findFlag(flags []cli.Flag, name string) cli.Flag {
 	for _, f := range flags {
 		if slices.Contains(f.Names(), name) {
 			return f

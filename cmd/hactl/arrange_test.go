@@ -9,34 +9,34 @@ import (
 )
 
 // A mistake in a flag must not extend a request to all nodes, or run a scheduled switchover immediately.
-func TestAnOrderIsNotWidenedByItsFlags(t *testing.T) {
+func TestFlagsDoNotWidenRequest(t *testing.T) {
 	var got []api.Request
-	w := tomcats()
+	w := healthyBackend()
 	w.OnWrite = func(_ *apitest.Backend, r api.Request) (api.Reply, error) {
 		got = append(got, r)
 		return api.Reply{Message: "m"}, nil
 	}
 	for _, line := range []string{"resource offline tomcat --node=", "group move web --at=", "node drain n1 --to=",
 		"--instance= node drain n1", "maintenance on -n="} {
-		d := sit(t, w)
-		if code := d.hactl(bounded(t), strings.Fields(line)...); code != exitUsage || len(got) > 0 {
+		d := newFixture(t, w)
+		if code := d.hactl(testContext(t), strings.Fields(line)...); code != exitUsage || len(got) > 0 {
 			t.Errorf("%s: exit code %d, orders %+v", line, code, got)
 		}
 	}
-	if code := sit(t, w).hactl(bounded(t), "group", "move", "web", ""); code != exitUsage {
+	if code := newFixture(t, w).hactl(testContext(t), "group", "move", "web", ""); code != exitUsage {
 		t.Errorf("a move to a node without a name: exit code %d", code)
 	}
 	for _, line := range []string{"resource offline tomcat -n n2", "resource -n n2 offline tomcat",
 		"maintenance on -n n2", "maintenance --node n2 on"} {
 		got = nil
-		if sit(t, w).hactl(bounded(t), strings.Fields(line)...); len(got) != 1 || got[0].Info().Names.Node != "n2" {
+		if newFixture(t, w).hactl(testContext(t), strings.Fields(line)...); len(got) != 1 || got[0].Info().Names.Node != "n2" {
 			t.Errorf("%s: %+v", line, got)
 		}
 	}
 }
 
-func TestFlagsMayStandAnywhere(t *testing.T) {
-	app := newEnv(&buffer{}, &buffer{}).app()
+func TestReorderArgs(t *testing.T) {
+	app := newEnv(&buffer{}, &buffer{}).newApp()
 	app.Setup()
 	for _, c := range []struct{ in, want string }{
 		{"group move web --to n2 -o json", "-o json group move --to n2 web"},
@@ -49,23 +49,23 @@ func TestFlagsMayStandAnywhere(t *testing.T) {
 		{"status --help", "status --help"},
 		{"node show node", "node show node"},
 	} {
-		if got := strings.Join(arrange(app, strings.Fields(c.in)), " "); got != c.want {
+		if got := strings.Join(reorderArgs(app, strings.Fields(c.in)), " "); got != c.want {
 			t.Errorf("%q: got %q, want %q", c.in, got, c.want)
 		}
 	}
 }
 
 // FuzzReorderArgs checks that reordering loses no word except the "--" separator.
-func FuzzArrange(f *testing.F) {
+func FuzzReorderArgs(f *testing.F) {
 	f.Add("group move web --to n2 -o json")
 	f.Add("-- -- -")
 	f.Add("--to\n-o\n=\n--=")
-	app := newEnv(&buffer{}, &buffer{}).app()
+	app := newEnv(&buffer{}, &buffer{}).newApp()
 	app.Setup()
 	f.Fuzz(func(t *testing.T, line string) {
 		in := strings.Fields(line)
 		seen := map[string]int{}
-		for _, w := range arrange(app, in) {
+		for _, w := range reorderArgs(app, in) {
 			seen[w]++
 		}
 		if len(in) > 0 && strings.HasPrefix(in[len(in)-1], "-") {

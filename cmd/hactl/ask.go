@@ -9,50 +9,50 @@ import (
 )
 
 // prompter asks the user questions on the terminal.
-type asker struct {
-	*env
-	in *bufio.Reader
+type prompter struct {
+	env *env
+	in  *bufio.Reader
 }
 
-func (e *env) asker() *asker { return &asker{e, bufio.NewReader(e.In)} }
+func (e *env) newPrompter() *prompter { return &prompter{e, bufio.NewReader(e.In)} }
 
 // readLine asks a question and returns the trimmed answer. If hactl is not interactive, it returns a usage
 // error that suggests the given flags.
-func (a *asker) line(ctx context.Context, question, flags string) (string, error) {
-	if !a.Asks || a.JSON {
+func (a *prompter) readLine(ctx context.Context, question, flags string) (string, error) {
+	if !a.env.Interactive || a.env.JSON {
 		return "", usagef("answer beforehand with "+flags, "nobody is here to answer: %s", question)
 	}
-	a.printf("%s ", question)
-	text, err := typed(ctx, func() (string, error) { return a.in.ReadString('\n') })
+	a.env.printf("%s ", question)
+	text, err := readWithContext(ctx, func() (string, error) { return a.in.ReadString('\n') })
 	if err != nil && text == "" {
-		return "", errSilent
+		return "", errNoAnswer
 	}
 	return strings.TrimSpace(text), nil
 }
 
-var errSilent = refusef("run the command again", "no answer; nothing was changed")
+var errNoAnswer = refusef("run the command again", "no answer; nothing was changed")
 
 // readWithContext calls read and returns early if ctx is done. A blocked read cannot be interrupted, so its
 // goroutine then remains until the process exits.
-func typed[T any](ctx context.Context, read func() (T, error)) (text T, err error) {
-	got := make(chan struct{})
-	var late T
-	var fault error
+func readWithContext[T any](ctx context.Context, read func() (T, error)) (text T, err error) {
+	done := make(chan struct{})
+	var result T
+	var readErr error
 	go func() {
-		defer close(got)
-		late, fault = read()
+		defer close(done)
+		result, readErr = read()
 	}()
 	select {
-	case <-got:
-		return late, fault
+	case <-done:
+		return result, readErr
 	case <-ctx.Done():
-		return text, errSilent
+		return text, errNoAnswer
 	}
 }
 
 // confirm asks a question and returns an error unless the answer is exactly "yes".
-func (a *asker) yes(ctx context.Context, question, flags string) error {
-	text, err := a.line(ctx, question+" [yes/no]", flags)
+func (a *prompter) confirm(ctx context.Context, question, flags string) error {
+	text, err := a.readLine(ctx, question+" [yes/no]", flags)
 	if err != nil {
 		return err
 	}
@@ -68,4 +68,6 @@ func yesFlag() cli.Flag {
 }
 
 // confirm asks whether to proceed with the action that was just described.
-func (e *env) goOn(ctx context.Context) error { return e.asker().yes(ctx, "Go on?", "--yes") }
+func (e *env) confirm(ctx context.Context) error {
+	return e.newPrompter().confirm(ctx, "Go on?", "--yes")
+}

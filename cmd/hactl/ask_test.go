@@ -8,20 +8,20 @@ import (
 )
 
 // blockingReader simulates a user who does not type.
-type silence struct{ asked, ends chan struct{} }
+type blockingReader struct{ asked, ends chan struct{} }
 
-func (s silence) Read([]byte) (int, error) {
+func (s blockingReader) Read([]byte) (int, error) {
 	close(s.asked)
 	<-s.ends
 	return 0, io.EOF
 }
 
-func TestCtrlCEndsAQuestion(t *testing.T) {
+func TestCtrlCInterruptsPrompt(t *testing.T) {
 	for _, line := range []string{"user passwd anna", "join 10.0.0.1 --token -", "node rejoin --token -",
 		"resource fail --test tomcat"} {
-		d, ctx := sit(t, tomcats()), bounded(t)
-		e, in := d.env(), silence{make(chan struct{}), make(chan struct{})}
-		e.In, e.Asks = in, strings.HasPrefix(line, "resource")
+		d, ctx := newFixture(t, healthyBackend()), testContext(t)
+		e, in := d.env(), blockingReader{make(chan struct{}), make(chan struct{})}
+		e.In, e.Interactive = in, strings.HasPrefix(line, "resource")
 		typed, ctrlC := context.WithCancel(ctx)
 		done := make(chan int, 1)
 		go func() { done <- e.run(typed, strings.Fields(line)) }()

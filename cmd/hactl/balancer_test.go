@@ -6,7 +6,7 @@ import (
 )
 
 // withBalancers adds load balancers for which n1 is drained and n2 is unreachable.
-func balanced(s *api.Status) {
+func withBalancers(s *api.Status) {
 	s.Balancers = []balancer.Server{{Name: "front", URL: "http://10.0.0.21/jk-status", Members: []balancer.Member{
 		{Balancer: "lb", Name: "tomcat-1", Node: "n1", Activation: "disabled", State: "ok", Busy: 3, Finishing: true,
 			Trouble: balancer.Trouble{Why: "it is drained: clients with a session may go on for another 41s",

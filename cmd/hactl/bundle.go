@@ -27,8 +27,8 @@ import (
 )
 
 // bundleCmd implements `hactl bundle`, which collects diagnostics from all nodes into a support archive.
-type bundleVerb struct {
-	*env
+type bundleCmd struct {
+	env  *env
 	File string // The default name contains the cluster name and the time.
 }
 
@@ -36,7 +36,7 @@ func bundleCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "bundle", ArgsUsage: "[FILE]",
 		Usage: "one archive for those who help: what every node knows, without secrets",
 		Action: func(c *cli.Context) error {
-			v := &bundleVerb{env: e}
+			v := &bundleCmd{env: e}
 			if c.Args().Present() {
 				var err error
 				if v.File, err = oneArg(c, "file to write"); err != nil {
@@ -48,39 +48,39 @@ func bundleCommand(e *env) *cli.Command {
 }
 
 const (
-	bundleTimeout = 30 * time.Second // For all nodes together.
-	bundleDial    = 3 * time.Second  // For the first response from one address.
+	bundleTimeout     = 30 * time.Second // For all nodes together.
+	bundleDialTimeout = 3 * time.Second  // For the first response from one address.
 
-	witnessAnswer = maxFile // In bytes.
+	maxWitnessResponse = maxArchiveFileSize // In bytes.
 )
 
 // bundleNode holds what was collected from one node.
-type source struct {
-	Name    string `json:"name"`
-	Answers bool   `json:"answers"`
-	Version string `json:"version,omitempty"`
-	Why     string `json:"why,omitempty"` // Why the node did not respond.
+type bundleNode struct {
+	Name      string `json:"name"`
+	Responded bool   `json:"answers"`
+	Version   string `json:"version,omitempty"`
+	Why       string `json:"why,omitempty"` // Why the node did not respond.
 
 	addresses []string
 	role      cluster.Role
 	texts     map[string]string // File contents by name.
-	values    []string          // The secrets in its configurations.
+	secrets   []string          // The secrets in its configurations.
 }
 
-func (v *bundleVerb) run(ctx context.Context) error {
-	ctx, cancel := v.bounded(ctx, bundleTimeout)
+func (v *bundleCmd) run(ctx context.Context) error {
+	ctx, cancel := v.env.withTimeout(ctx, bundleTimeout)
 	defer cancel()
-	cluster, all, err := v.sources(ctx)
+	cluster, nodes, err := v.findNodes(ctx)
 	if err != nil {
 		return err
 	}
-	var asked sync.WaitGroup
-	for _, s := range all {
-		asked.Go(func() { v.ask(ctx, s) })
+	var wg sync.WaitGroup
+	for _, s := range nodes {
+		wg.Go(func() { v.queryNode(ctx, s) })
 	}
-	asked.Wait()
-	at := v.Now()
-	files := v.files(ctx, all, v.index(cluster, all, at))
+	wg.Wait()
+	at := v.env.Now()
+	files := v.redactedFiles(ctx, nodes, v.renderIndex(cluster, nodes, at))
 	name := "had-" + cluster + "-" + at.UTC().Format("20060102-150405")
 	if v.File == "" {
 		v.File = name + ".tar.gz"
@@ -89,68 +89,68 @@ func (v *bundleVerb) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return v.done(all, size)
+	return v.printSummary(nodes, size)
 }
 
 // redactedFiles returns the contents of the archive by file name.
-func (v *bundleVerb) files(ctx context.Context, all []*source, index string) map[string]string {
+func (v *bundleCmd) redactedFiles(ctx context.Context, all []*bundleNode, index string) map[string]string {
 	values := v.localSecrets()
 	for _, s := range all {
-		values = append(values, s.values...)
+		values = append(values, s.secrets...)
 	}
-	censor := newCensor(values)
+	redactor := newRedactor(values)
 	files := map[string]string{}
 	for _, s := range all {
 		for name, text := range s.texts {
-			files[s.Name+"/"+name] = censor.hide(text)
+			files[s.Name+"/"+name] = redactor.redact(text)
 		}
 	}
-	if v.Remote == "" {
-		here := v.here(ctx)
-		for name, text := range here {
-			files["here/"+name] = censor.hide(text)
+	if v.env.Remote == "" {
+		hostFiles := v.collectHostFiles(ctx)
+		for name, text := range hostFiles {
+			files["here/"+name] = redactor.redact(text)
 		}
-		if len(here) > 0 {
+		if len(hostFiles) > 0 {
 			index += "The folder here is from the machine on which hactl ran.\n"
 		}
 	}
-	files["index.txt"] = censor.hide(index)
+	files["index.txt"] = redactor.redact(index)
 	return files
 }
 
-func (v *bundleVerb) done(all []*source, size int64) error {
-	if v.JSON {
-		return v.printJSON(struct {
-			File  string    `json:"file"`
-			Nodes []*source `json:"nodes"`
+func (v *bundleCmd) printSummary(all []*bundleNode, size int64) error {
+	if v.env.JSON {
+		return v.env.printJSON(struct {
+			File  string        `json:"file"`
+			Nodes []*bundleNode `json:"nodes"`
 		}{v.File, all})
 	}
 	answered := 0
 	for _, s := range all {
-		if s.Answers {
+		if s.Responded {
 			answered++
 		} else {
-			v.printf("%s is missing: %s\n", s.Name, wrap(clean(s.Why), 2, 2))
+			v.env.printf("%s is missing: %s\n", s.Name, wrap(sanitize(s.Why), 2, 2))
 		}
 	}
-	v.printf("%s: %d KB, %d of %s\n", v.File, (size+1023)/1024, answered, count(len(all), "node"))
-	v.printf("%s\n", wrap("Keys, tokens and the secrets of cluster.toml are not in it. Names and addresses are.", 0, 0))
+	v.env.printf("%s: %d KB, %d of %s\n", v.File, (size+1023)/1024, answered, pluralize(len(all), "node"))
+	v.env.printf("%s\n", wrap("Keys, tokens and the secrets of cluster.toml are not in it. Names and addresses are.", 0, 0))
 	return nil
 }
 
 // findNodes returns the cluster's name and nodes. It reads them from the local files if the agent does not
 // respond.
-func (v *bundleVerb) sources(ctx context.Context) (cluster string, all []*source, err error) {
-	asking, cancel := context.WithTimeout(ctx, bundleDial)
+func (v *bundleCmd) findNodes(ctx context.Context) (cluster string, all []*bundleNode, err error) {
+	statusCtx, cancel := context.WithTimeout(ctx, bundleDialTimeout)
 	defer cancel()
-	st, err := v.status(asking)
+	st, err := v.env.fetchStatus(statusCtx)
 	if err == nil {
 		for _, n := range st.Nodes {
-			all = append(all, &source{Name: n.Name, addresses: n.Addresses, role: n.Role})
+			all = append(all, &bundleNode{Name: n.Name, addresses: n.Addresses, role: n.Role})
 		}
 		cluster = st.Cluster
 		if len(all) == 0 {
-			all = []*source{{Name: st.Node}}
+			all = []*bundleNode{{Name: st.Node}}
 		}
 	} else {
 		cluster, all = v.nodesFromFiles()
@@ -159,7 +159,7 @@ func (v *bundleVerb) sources(ctx context.Context) (cluster string, all []*source
 		}
 		all[0].Why = err.Error()
 	}
-	for _, name := range append([]string{cluster}, sourceNames(all)...) { // The names become paths in the archive.
+	for _, name := range append([]string{cluster}, bundleNodeNames(all)...) { // The names become paths in the archive.
 		if err := pki.CheckName(name); err != nil {
 			return "", nil, refusef("report this", "the agent answered a name that is none: %w", err)
 		}
@@ -168,8 +168,8 @@ func (v *bundleVerb) sources(ctx context.Context) (cluster string, all []*source
 }
 
 // nodesFromFiles returns the local node followed by its known peers, or nothing if the files cannot be read.
-func (v *bundleVerb) nodesFromFiles() (clusterName string, nodes []*source) {
-	n, err := config.LoadNode(v.Config)
+func (v *bundleCmd) nodesFromFiles() (clusterName string, nodes []*bundleNode) {
+	n, err := config.LoadNode(v.env.Config)
 	if err != nil {
 		return "", nil
 	}
@@ -181,17 +181,17 @@ func (v *bundleVerb) nodesFromFiles() (clusterName string, nodes []*source) {
 	if err != nil {
 		return "", nil
 	}
-	nodes = []*source{{Name: id.Name}}
+	nodes = []*bundleNode{{Name: id.Name}}
 	for _, name := range slices.Sorted(maps.Keys(peers.Nodes)) {
 		if name != id.Name {
 			peer := peers.Nodes[name]
-			nodes = append(nodes, &source{Name: name, addresses: peer.Addresses, role: peer.Role})
+			nodes = append(nodes, &bundleNode{Name: name, addresses: peer.Addresses, role: peer.Role})
 		}
 	}
 	return id.Cluster, nodes
 }
 
-func sourceNames(all []*source) (out []string) {
+func bundleNodeNames(all []*bundleNode) (out []string) {
 	for _, s := range all {
 		out = append(out, s.Name)
 	}
@@ -199,33 +199,33 @@ func sourceNames(all []*source) (out []string) {
 }
 
 // queryNode collects a node's diagnostics from the first of its addresses that responds.
-func (v *bundleVerb) ask(ctx context.Context, s *source) {
+func (v *bundleCmd) queryNode(ctx context.Context, s *bundleNode) {
 	var clients []*api.Client
-	own, err := v.connect()
+	selected, err := v.env.connect()
 	if err == nil {
-		clients = append(clients, own) // The selected agent may be the wanted node.
+		clients = append(clients, selected) // The selected agent may be the wanted node.
 	}
 	clients = append(clients, v.directClients(s)...)
 	for i, c := range clients {
-		one, cancel := context.WithTimeout(ctx, bundleDial)
-		version, err := c.Version(one)
+		attemptCtx, cancel := context.WithTimeout(ctx, bundleDialTimeout)
+		version, err := c.Version(attemptCtx)
 		cancel()
 		switch {
 		case err == nil && version.Node == s.Name:
-			s.Answers, s.Why = true, ""
-			s.Version = text.Abbreviate(version.Version, longestWord)
-			if c != own && s.role == cluster.RoleWitness {
-				s.texts = copied(ctx, c)
+			s.Responded, s.Why = true, ""
+			s.Version = text.Abbreviate(version.Version, maxUntrustedText)
+			if c != selected && s.role == cluster.RoleWitness {
+				s.texts = collectFromWitness(ctx, c)
 			} else {
 				v.collect(ctx, c, s)
 			}
 		case err != nil && (i > 0 || s.Why == ""):
-			s.Why = text.Abbreviate(err.Error(), longestWord)
+			s.Why = text.Abbreviate(err.Error(), maxUntrustedText)
 		}
 		if i > 0 {
 			c.Close()
 		}
-		if s.Answers {
+		if s.Responded {
 			return
 		}
 	}
@@ -235,8 +235,8 @@ func (v *bundleVerb) ask(ctx context.Context, s *source) {
 }
 
 // directClients returns a client for each address of a node, or none if this machine has no node certificate.
-func (v *bundleVerb) directClients(node *source) []*api.Client {
-	n, err := config.LoadNode(v.Config)
+func (v *bundleCmd) directClients(node *bundleNode) []*api.Client {
+	n, err := config.LoadNode(v.env.Config)
 	if err != nil {
 		return nil
 	}
@@ -246,10 +246,10 @@ func (v *bundleVerb) directClients(node *source) []*api.Client {
 	}
 	var clients []*api.Client
 	for _, addr := range node.addresses {
-		client := dialMember(cred, addr)
+		client := memberClient(cred, addr)
 		if node.role == cluster.RoleWitness {
-			client = dialNode(cred, addr)
-			client.MaxResponseBytes = witnessAnswer
+			client = anyNodeClient(cred, addr)
+			client.MaxResponseBytes = maxWitnessResponse
 		}
 		clients = append(clients, client)
 	}
@@ -257,58 +257,58 @@ func (v *bundleVerb) directClients(node *source) []*api.Client {
 }
 
 // collect runs the read-only commands against one node and stores their output.
-func (v *bundleVerb) collect(ctx context.Context, c *api.Client, s *source) {
+func (v *bundleCmd) collect(ctx context.Context, c *api.Client, s *bundleNode) {
 	s.texts = map[string]string{}
-	screen := func(file string, json bool, verb func(*env) error) {
+	capture := func(file string, json bool, verb func(*env) error) {
 		var out bytes.Buffer
 		e := v.captureTo(&out)
 		e.client = c
 		e.JSON = json
 		if err := verb(e); err != nil {
-			if _, only := isExit(err); !only {
+			if _, exitCodeOnly := asExitCode(err); !exitCodeOnly {
 				fmt.Fprintln(&out, "hactl:", err)
 			}
 		}
 		s.texts[file] += out.String()
 	}
-	status := func(e *env) error { return (&statusVerb{env: e, All: true}).run(ctx) }
-	events := func(e *env) error { return (&eventsVerb{env: e, Long: true, Since: "0"}).run(ctx) }
-	screen("status.txt", false, status)
-	screen("status.json", true, status)
-	screen("events.txt", false, events)
-	screen("events.json", true, events)
-	screen("timing.txt", false, func(e *env) error { return (&timingVerb{env: e}).run(ctx) })
-	screen("validate.txt", false, func(e *env) error { return e.validate(ctx) })
-	screen("why.txt", false, func(e *env) error {
-		st, err := e.status(ctx)
+	status := func(e *env) error { return (&statusCmd{env: e, All: true}).run(ctx) }
+	events := func(e *env) error { return (&eventsCmd{env: e, Long: true, Since: "0"}).run(ctx) }
+	capture("status.txt", false, status)
+	capture("status.json", true, status)
+	capture("events.txt", false, events)
+	capture("events.json", true, events)
+	capture("timing.txt", false, func(e *env) error { return (&timingCmd{env: e}).run(ctx) })
+	capture("validate.txt", false, func(e *env) error { return e.validate(ctx) })
+	capture("why.txt", false, func(e *env) error {
+		st, err := e.fetchStatus(ctx)
 		for _, g := range st.Groups {
-			e.printf("--- %s\n", clean(g.Name))
-			err = errors.Join(err, (&why{env: e, Group: g.Name, Long: true}).run(ctx))
+			e.printf("--- %s\n", sanitize(g.Name))
+			err = errors.Join(err, (&whyCmd{env: e, Group: g.Name, Long: true}).run(ctx))
 		}
 		return err
 	})
-	screen("version.json", true, func(e *env) error {
+	capture("version.json", true, func(e *env) error {
 		version, err := c.Version(ctx)
 		return errors.Join(err, e.printJSON(version))
 	})
-	screen("cluster.toml", false, func(e *env) error {
+	capture("cluster.toml", false, func(e *env) error {
 		f, err := c.Config(ctx)
 		text, _ := config.Redact(f.Text)
-		s.values = secretsOf(f)
+		s.secrets = configSecrets(f)
 		e.printf("%s", text)
 		return err
 	})
-	for file, text := range diagnosis(ctx, c, s.texts) {
+	for file, text := range collectDiagnosis(ctx, c, s.texts) {
 		s.texts["evidence/"+filepath.Base(file)] = text
 	}
 }
 
 // captureTo returns a copy of the environment that writes plain text with UTC times to out.
-func (v *bundleVerb) captureTo(out *bytes.Buffer) *env {
+func (v *bundleCmd) captureTo(out *bytes.Buffer) *env {
 	e := *v.env
 	e.Out, e.Err = out, out
 	e.Color = false
-	e.Fold = false
+	e.WrapErrors = false
 	e.Width, e.Height = 160, 0
 	e.Zone = time.UTC
 	return &e
@@ -316,7 +316,7 @@ func (v *bundleVerb) captureTo(out *bytes.Buffer) *env {
 
 // collectFromWitness returns the raw responses of a remote witness. A witness may be compromised, so its
 // responses are never rendered, used as file names or added to the secrets to redact.
-func copied(ctx context.Context, c *api.Client) map[string]string {
+func collectFromWitness(ctx context.Context, c *api.Client) map[string]string {
 	texts := map[string]string{}
 	for _, what := range []string{"status", "version"} {
 		var answer json.RawMessage
@@ -325,13 +325,13 @@ func copied(ctx context.Context, c *api.Client) map[string]string {
 		}
 		texts[what+".json"] = string(answer) + "\n"
 	}
-	diagnosis(ctx, c, texts)
+	collectDiagnosis(ctx, c, texts)
 	return texts
 }
 
 // collectDiagnosis adds a node's system diagnostics to texts. It returns the diagnostics of hung services by
 // file name.
-func diagnosis(ctx context.Context, c *api.Client, texts map[string]string) map[string]string {
+func collectDiagnosis(ctx context.Context, c *api.Client, texts map[string]string) map[string]string {
 	d, err := c.Diagnosis(ctx)
 	if err != nil {
 		d.Service = "hactl: " + err.Error() + "\n"
@@ -342,24 +342,24 @@ func diagnosis(ctx context.Context, c *api.Client, texts map[string]string) map[
 }
 
 // renderIndex returns the content of index.txt.
-func (v *bundleVerb) index(cluster string, all []*source, at time.Time) string {
+func (v *bundleCmd) renderIndex(cluster string, all []*bundleNode, at time.Time) string {
 	var out bytes.Buffer
 	e := v.captureTo(&out)
 	host, _ := os.Hostname()
 	e.printf("cluster %s at %s, collected on %s by hactl %s\n\n", cluster, timefmt.Timestamp(at), host, version)
 	t := table{head: []string{"NODE", "ANSWERS", "VERSION", "DETAIL"}}
 	for _, s := range all {
-		t.add(s.Name, yesNo(s.Answers), s.Version, s.Why)
+		t.add(s.Name, yesNo(s.Responded), s.Version, s.Why)
 	}
-	e.render(t)
+	e.printTable(t)
 	e.printf("\nEach node has a folder with its own view. Its texts of hactl have the time in UTC.\n")
 	return out.String()
 }
 
 // localSecrets returns the gossip key. No collected text should contain it, so redacting it is only a
 // precaution.
-func (v *bundleVerb) localSecrets() (values []string) {
-	if n, err := config.LoadNode(v.Config); err == nil {
+func (v *bundleCmd) localSecrets() (values []string) {
+	if n, err := config.LoadNode(v.env.Config); err == nil {
 		if text, err := os.ReadFile(n.TLS.GossipKey); err == nil {
 			values = append(values, strings.TrimSpace(string(text)))
 		}
@@ -370,7 +370,7 @@ func (v *bundleVerb) localSecrets() (values []string) {
 // configSecrets returns the secrets of the current and the previous configurations, any of which may appear
 // in logs. It includes the fragments that a program might print: single lines, and credentials without their
 // scheme, such as "Bearer".
-func secretsOf(f api.Config) (all []string) {
+func configSecrets(f api.Config) (all []string) {
 	for _, c := range append(f.Former, f) {
 		_, values := config.Redact(c.Text)
 		for _, value := range append(values, fenceSecrets(c.Text)...) {

@@ -20,7 +20,7 @@ import (
 )
 
 // readBundle returns the files of a bundle by their path below its top directory.
-func unpack(t *testing.T, path string) map[string]string {
+func readBundle(t *testing.T, path string) map[string]string {
 	t.Helper()
 	f, err := os.Open(path)
 	if err != nil {
@@ -51,8 +51,8 @@ func unpack(t *testing.T, path string) map[string]string {
 
 // The test plants secrets wherever they could leak: in the configuration and its comments, in an event, in a
 // resource detail and in the log.
-func TestABundleHasEveryNodeAndNoSecret(t *testing.T) {
-	f := found(t)
+func TestBundleCoversAllNodesAndRedactsSecrets(t *testing.T) {
+	f := startFirstNode(t)
 	fence, gossip := f.path("bmc"), ""
 	if err := os.WriteFile(fence, []byte("fence-s3cret\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -66,7 +66,7 @@ func TestABundleHasEveryNodeAndNoSecret(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.world.ConfigText = `name = "prod"
+	f.backend.ConfigText = `name = "prod"
 # password = "comment-s3cret"
 [[fence]]
 name = "bmc"
@@ -95,22 +95,22 @@ header = { Authorization = "Bearer header-s3cret" }
 		f.token.String(), gossip, string(key)}, "\n")
 	f.diagnosis = api.Diagnosis{Network: "eth0\n", Gate: "the gate\n", Service: "ActiveState=active\n",
 		Log: all + "\nlast\n"}
-	f.world.Update(func(st *api.Status) {
+	f.backend.Update(func(st *api.Status) {
 		st.Nodes[0].Addresses, st.Nodes[1].Addresses = []string{f.addr}, []string{"127.0.0.1:1"}
 		st.Nodes = st.Nodes[:2]
 		st.Groups[0].Resources[1].Detail = all
 	})
-	f.world.AddEvents(cluster.Event{Kind: "config", Time: noon, Reason: cluster.Reason{Rule: "config", Text: all}})
+	f.backend.AddEvents(cluster.Event{Kind: "config", Time: noon, Reason: cluster.Reason{Rule: "config", Text: all}})
 
-	d := lone()
+	d := newFixtureWithoutAgent()
 	archive := filepath.Join(t.TempDir(), "b.tar.gz")
 	args := []string{"--config", f.path("etc/had.toml"), "--node", f.addr, "bundle", archive}
 	e := d.env()
 	e.Zone = time.FixedZone("", 2*60*60) // The bundle must not use the local time zone.
-	if code := e.run(bounded(t), args); code != 0 || !strings.Contains(d.Out.String(), "1 of 2 nodes") {
+	if code := e.run(testContext(t), args); code != 0 || !strings.Contains(d.Out.String(), "1 of 2 nodes") {
 		t.Fatalf("%d: %s%s", code, d.Out, d.Err)
 	}
-	files := unpack(t, archive)
+	files := readBundle(t, archive)
 	for name, want := range map[string]string{"index.txt": "n2    no", "n1/status.txt": "Cluster",
 		"n1/status.json": `"web"`, "n1/events.txt": "12:00:00  config", "n1/events.json": `"config"`,
 		"n1/why.txt": "--- web", "n1/timing.txt": "heartbeat",
@@ -130,83 +130,83 @@ header = { Authorization = "Bearer header-s3cret" }
 	if info, err := os.Stat(archive); err != nil || info.Mode().Perm() != 0o600 && runtime.GOOS != "windows" {
 		t.Errorf("%v, %v", info.Mode(), err)
 	}
-	if code := d.hactl(bounded(t), args...); code != exitUsage || !strings.Contains(d.Err.String(), "is there already") {
+	if code := d.hactl(testContext(t), args...); code != exitUsage || !strings.Contains(d.Err.String(), "is there already") {
 		t.Errorf("a second time: %d: %s", code, d.Err)
 	}
 }
 
 // A compromised witness could otherwise name a device as a secret file, have other nodes' text redacted, or
 // exhaust memory.
-func TestABundleOnlyCopiesWhatAWitnessSays(t *testing.T) {
-	f := found(t)
-	m, d := machine{t.TempDir()}, lone()
-	if code := d.hactl(bounded(t), m.args("join", "n2", f.addr, "--token", f.token.String())...); code != 0 {
+func TestBundleDoesNotInterpretWitnessResponses(t *testing.T) {
+	f := startFirstNode(t)
+	m, d := machine{t.TempDir()}, newFixtureWithoutAgent()
+	if code := d.hactl(testContext(t), m.args("join", "n2", f.addr, "--token", f.token.String())...); code != 0 {
 		t.Fatal(d.Err)
 	}
 	f.becomeWitness(t)
-	f.world.ConfigText = "name = 'prod'\n[[notify]]\nname = 'chat'\ntype = 'webhook'\nurl = 'https://example.org/'\n"
-	ask := func(role cluster.Role) *source {
-		v := &bundleVerb{env: d.env()}
-		v.Config, v.Socket = m.path("etc/had.toml"), m.path("none")
-		s := &source{Name: "n1", addresses: []string{f.addr}, role: role}
-		v.ask(bounded(t), s)
+	f.backend.ConfigText = "name = 'prod'\n[[notify]]\nname = 'chat'\ntype = 'webhook'\nurl = 'https://example.org/'\n"
+	prompt := func(role cluster.Role) *bundleNode {
+		v := &bundleCmd{env: d.env()}
+		v.env.Config, v.env.Socket = m.path("etc/had.toml"), m.path("none")
+		s := &bundleNode{Name: "n1", addresses: []string{f.addr}, role: role}
+		v.queryNode(testContext(t), s)
 		return s
 	}
-	if s := ask(cluster.RoleMember); s.Answers {
+	if s := prompt(cluster.RoleMember); s.Responded {
 		t.Error("it answers in the place of a member")
 	}
 	f.diagnosis = api.Diagnosis{Log: "last", Evidence: map[string]string{"/": "x"}}
-	s := ask(cluster.RoleWitness)
-	if files := slices.Sorted(maps.Keys(s.texts)); len(s.values) > 0 || s.texts["log.txt"] != "last" ||
+	s := prompt(cluster.RoleWitness)
+	if files := slices.Sorted(maps.Keys(s.texts)); len(s.secrets) > 0 || s.texts["log.txt"] != "last" ||
 		strings.Join(files, " ") != "gate.txt log.txt network.txt service.txt status.json version.json" ||
 		!strings.Contains(s.texts["status.json"], `"web"`) {
-		t.Errorf("it has %q hidden, and gives %q", s.values, s.texts)
+		t.Errorf("it has %q hidden, and gives %q", s.secrets, s.texts)
 	}
-	f.diagnosis.Log = strings.Repeat("x", witnessAnswer)
-	if text := ask(cluster.RoleWitness).texts["service.txt"]; !strings.Contains(text, "an answer of more than") {
+	f.diagnosis.Log = strings.Repeat("x", maxWitnessResponse)
+	if text := prompt(cluster.RoleWitness).texts["service.txt"]; !strings.Contains(text, "an answer of more than") {
 		t.Errorf("of a huge answer it says %q", text)
 	}
 }
 
 // A bundle is most needed when the local agent is down.
-func TestABundleWithoutAnAgentHasWhatTheOthersKnow(t *testing.T) {
-	f := found(t)
-	m, d := machine{t.TempDir()}, lone()
-	if code := d.hactl(bounded(t), m.args("join", "n2", f.addr, "--token", f.token.String())...); code != 0 {
+func TestBundleWorksWithoutLocalAgent(t *testing.T) {
+	f := startFirstNode(t)
+	m, d := machine{t.TempDir()}, newFixtureWithoutAgent()
+	if code := d.hactl(testContext(t), m.args("join", "n2", f.addr, "--token", f.token.String())...); code != 0 {
 		t.Fatal(d.Err)
 	}
 	archive := filepath.Join(t.TempDir(), "b.tar.gz")
 	e := d.env()
 	e.Socket = ""
-	if code := e.run(bounded(t), []string{"--config", m.path("etc/had.toml"), "bundle", archive}); code != 0 ||
+	if code := e.run(testContext(t), []string{"--config", m.path("etc/had.toml"), "bundle", archive}); code != 0 ||
 		!strings.Contains(d.Out.String(), "n2 is missing") || !strings.Contains(d.Out.String(), "1 of 2 nodes") {
 		t.Fatalf("%d: %s%s", code, d.Out, d.Err)
 	}
-	if text := unpack(t, archive)["n1/status.txt"]; !strings.Contains(text, "Cluster") {
+	if text := readBundle(t, archive)["n1/status.txt"]; !strings.Contains(text, "Cluster") {
 		t.Errorf("n1: %s", text)
 	}
 }
 
-func TestALongTextKeepsItsEnd(t *testing.T) {
+func TestArchiveKeepsEndOfLongFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "a.tar.gz")
-	if _, err := writeArchive(path, "a", map[string]string{"log": strings.Repeat("x", maxFile) + "end", "b": ""},
+	if _, err := writeArchive(path, "a", map[string]string{"log": strings.Repeat("x", maxArchiveFileSize) + "end", "b": ""},
 		time.Unix(0, 0)); err != nil {
 		t.Fatal(err)
 	}
-	files := unpack(t, path)
-	if text := files["log"]; len(text) != maxFile || !strings.HasSuffix(text, "end") || len(files) != 2 {
+	files := readBundle(t, path)
+	if text := files["log"]; len(text) != maxArchiveFileSize || !strings.HasSuffix(text, "end") || len(files) != 2 {
 		t.Errorf("%d bytes, %d files", len(text), len(files))
 	}
 }
 
-func TestShortValuesAreNotSearchedFor(t *testing.T) {
+func TestRedactorIgnoresShortValues(t *testing.T) {
 	values := []string{"1", "false", "longer", "longer-still", "longer"}
-	if got := newCensor(slices.Clone(values)).hide("1 false longer-still longer"); got != "1 false ******** ********" {
+	if got := newRedactor(slices.Clone(values)).redact("1 false longer-still longer"); got != "1 false ******** ********" {
 		t.Error(got)
 	}
 }
 
-func TestAKeyIsHiddenAndTheRestOfItsLogIsKept(t *testing.T) {
+func TestRedactorKeepsLogAroundKey(t *testing.T) {
 	line := strings.Repeat("k3Y+", 16)
 	for name, text := range map[string]string{
 		"a file":         "-----BEGIN PRIVATE KEY-----\n" + line + "\nk3Y=\n-----END PRIVATE KEY-----\n",
@@ -214,14 +214,14 @@ func TestAKeyIsHiddenAndTheRestOfItsLogIsKept(t *testing.T) {
 		"a journal":      "n1 app: -----BEGIN PRIVATE KEY-----\nn1 app: " + line + "\nn1 app: -----END PRIVATE KEY-----\n",
 		"without an end": "refused: -----BEGIN\n" + line + "\n",
 	} {
-		got := newCensor(nil).hide(text + "the lease of n1 has expired\n")
+		got := newRedactor(nil).redact(text + "the lease of n1 has expired\n")
 		if strings.Contains(got, "k3Y") || !strings.Contains(got, "the lease of n1 has expired") {
 			t.Errorf("%s: %q", name, got)
 		}
 	}
 }
 
-func TestFormerSecretsAndPartsOfOneAreHidden(t *testing.T) {
+func TestRedactorCoversPreviousAndPartialSecrets(t *testing.T) {
 	const file = `name = "prod"
 [[group]]
 name = "web"
@@ -233,7 +233,7 @@ env = { KEYS = "first-s3cret\nsecond-s3cret" }
 probe = [{ type = "http", url = "http://127.0.0.1/", header = { Authorization = "Bearer %s-s3cret" } }]
 `
 	f := api.Config{Text: fmt.Sprintf(file, "new"), Former: []api.Config{{Text: fmt.Sprintf(file, "old")}}}
-	got := newCensor(secretsOf(f)).hide("bad login new-s3cret, old-s3cret; first-s3cret second-s3cret \x1b[2J\n")
+	got := newRedactor(configSecrets(f)).redact("bad login new-s3cret, old-s3cret; first-s3cret second-s3cret \x1b[2J\n")
 	if strings.ContainsAny(got, "3\x1b") || !strings.HasPrefix(got, "bad login ") || !strings.HasSuffix(got, "\n") {
 		t.Errorf("%q", got)
 	}

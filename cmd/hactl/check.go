@@ -19,18 +19,18 @@ import (
 )
 
 // checkCmd implements `hactl check`.
-type checkVerb struct {
-	*env
+type checkCmd struct {
+	env  *env
 	File string
 }
 
 func checkCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "check", Usage: "check a cluster.toml or had.toml, change nothing", ArgsUsage: "FILE",
-		Action: withArg("file", func(c *cli.Context, file string) error { return (&checkVerb{env: e, File: file}).run(c.Context) })}
+		Action: withArg("file", func(c *cli.Context, file string) error { return (&checkCmd{env: e, File: file}).run(c.Context) })}
 }
 
 // checkResult is the output of `check -o json` for a valid file.
-type checked struct {
+type checkResult struct {
 	File   string   `json:"file"`
 	Kind   string   `json:"kind"` // "cluster" or "node".
 	Name   string   `json:"name"`
@@ -38,54 +38,54 @@ type checked struct {
 
 	KernelLease config.KernelLease `json:"kernel_lease,omitempty"` // "auto" is resolved when it is applied.
 
-	Alone string `json:"alone,omitempty"` // Why the cluster could not check a cluster.toml.
+	NotCheckedReason string `json:"alone,omitempty"` // Why the cluster could not check a cluster.toml.
 
-	Absent []string `json:"absent,omitempty"` // OCF agents whose parameters could not be checked.
+	MissingAgents []string `json:"absent,omitempty"` // OCF agents whose parameters could not be checked.
 }
 
-func (v *checkVerb) run(ctx context.Context) error {
+func (v *checkCmd) run(ctx context.Context) error {
 	text, err := os.ReadFile(v.File)
 	if err != nil {
 		return fmt.Errorf("reading the configuration: %w", err)
 	}
-	c := checked{File: v.File, Kind: "cluster"}
+	c := checkResult{File: v.File, Kind: "cluster"}
 	var what string
 	if isNodeFile(text) {
 		n, err := config.ParseNode(v.File, text)
 		if err != nil {
-			return faulty(v.File, err)
+			return invalidFileError(v.File, err)
 		}
 		c.Kind, c.Name = "node", n.Name
 		what = fmt.Sprintf("node %s, %s", n.Name, n.Role)
 	} else {
-		cl, err := config.ParseCluster(v.File, text, config.Environment{NodeAddresses: v.nodes(), AllowHiddenSecrets: true})
+		cl, err := config.ParseCluster(v.File, text, config.Environment{NodeAddresses: v.knownNodeAddresses(), AllowHiddenSecrets: true})
 		if err != nil {
-			return faulty(v.File, err)
+			return invalidFileError(v.File, err)
 		}
 		for _, g := range cl.Groups {
 			c.Groups = append(c.Groups, g.Name)
 		}
 		c.Name, c.KernelLease = cl.Name, cl.KernelLease
-		if c.Alone, err = v.ask(ctx, cl.Name, string(text)); err != nil {
+		if c.NotCheckedReason, err = v.checkOnCluster(ctx, cl.Name, string(text)); err != nil {
 			return err
 		}
-		if c.Alone != "" {
-			if c.Absent, err = v.alone(ctx, text, cl); err != nil {
-				return faulty(v.File, err)
+		if c.NotCheckedReason != "" {
+			if c.MissingAgents, err = v.checkLocally(ctx, text, cl); err != nil {
+				return invalidFileError(v.File, err)
 			}
 		}
-		what = fmt.Sprintf("cluster %s, timing %s, %s", cl.Name, cl.Timing.Profile, count(len(cl.Groups), "group"))
+		what = fmt.Sprintf("cluster %s, timing %s, %s", cl.Name, cl.Timing.Profile, pluralize(len(cl.Groups), "group"))
 	}
-	if v.JSON {
-		return v.printJSON(c)
+	if v.env.JSON {
+		return v.env.printJSON(c)
 	}
-	v.printf("%s is fine: %s\n", v.File, what)
-	if c.Alone != "" {
-		v.printf("%s\n", wrap("Not checked: whether its nodes are members, its units are installed and its addresses fit "+
-			"the networks. "+c.Alone, 0, 0))
+	v.env.printf("%s is fine: %s\n", v.File, what)
+	if c.NotCheckedReason != "" {
+		v.env.printf("%s\n", wrap("Not checked: whether its nodes are members, its units are installed and its addresses fit "+
+			"the networks. "+c.NotCheckedReason, 0, 0))
 	}
-	if len(c.Absent) > 0 {
-		v.printf("%s\n", wrap("Nor were the parameters of "+strings.Join(c.Absent,
+	if len(c.MissingAgents) > 0 {
+		v.env.printf("%s\n", wrap("Nor were the parameters of "+strings.Join(c.MissingAgents,
 			", ")+": not installed on this machine.", 0, 0))
 	}
 	return nil
@@ -93,8 +93,8 @@ func (v *checkVerb) run(ctx context.Context) error {
 
 // checkOnCluster validates the file with a dry run of `apply`. If the cluster is unavailable, it returns the
 // reason instead of an error.
-func (v *checkVerb) ask(ctx context.Context, name, content string) (alone string, err error) {
-	st, err := v.status(ctx)
+func (v *checkCmd) checkOnCluster(ctx context.Context, name, content string) (notCheckedReason string, err error) {
+	st, err := v.env.fetchStatus(ctx)
 	switch {
 	case err != nil:
 		return "No agent answers here: run it as " + text.AdminAccount + " on a node of the cluster.", nil
@@ -103,11 +103,11 @@ func (v *checkVerb) ask(ctx context.Context, name, content string) (alone string
 	case st.Cluster != name:
 		return fmt.Sprintf("This node is in cluster %s: run it on a node of %s.", st.Cluster, name), nil
 	}
-	_, err = v.write(ctx, api.ApplyRequest{Config: content, File: v.File, DryRun: true})
-	if refusal, ok := errors.AsType[*api.Error](err); ok {
-		switch refusal.Code {
+	_, err = v.env.send(ctx, api.ApplyRequest{Config: content, File: v.File, DryRun: true})
+	if apiErr, ok := errors.AsType[*api.Error](err); ok {
+		switch apiErr.Code {
 		case api.CodeNoQuorum, api.CodeTimeout, api.CodeUnreachable, api.CodeUnauthorized:
-			return "The cluster has not checked it: " + refusal.Message + ".", nil
+			return "The cluster has not checked it: " + apiErr.Message + ".", nil
 		}
 	}
 	return "", err
@@ -115,10 +115,10 @@ func (v *checkVerb) ask(ctx context.Context, name, content string) (alone string
 
 // checkLocally validates the file against this machine's OCF agents and watchdog setting, and assumes that
 // the other nodes are set up alike. It returns the OCF agents that are not installed.
-func (v *checkVerb) alone(ctx context.Context, text []byte, c config.Cluster) (absent []string, err error) {
-	known := config.Environment{NodeAddresses: v.nodes(), AllowHiddenSecrets: true}
-	known.AgentErrors, absent = agentsHere(ctx, c)
-	if n, err := config.LoadNode(v.Config); err != nil || n.Watchdog.Mode == watchdog.Off {
+func (v *checkCmd) checkLocally(ctx context.Context, text []byte, c config.Cluster) (absent []string, err error) {
+	known := config.Environment{NodeAddresses: v.knownNodeAddresses(), AllowHiddenSecrets: true}
+	known.AgentErrors, absent = checkLocalOCFAgents(ctx, c)
+	if n, err := config.LoadNode(v.env.Config); err != nil || n.Watchdog.Mode == watchdog.Off {
 		known.WithoutWatchdog = c.Nodes
 		// If the nodes are not listed, a missing watchdog is certain to matter only without any fence device.
 		if len(c.Nodes) == 0 && len(c.Fences) == 0 {
@@ -130,8 +130,8 @@ func (v *checkVerb) alone(ctx context.Context, text []byte, c config.Cluster) (a
 }
 
 // knownNodeAddresses maps the node addresses in this machine's files to node names.
-func (v *checkVerb) nodes() map[netip.Addr]string {
-	n, err := config.LoadNode(v.Config)
+func (v *checkCmd) knownNodeAddresses() map[netip.Addr]string {
+	n, err := config.LoadNode(v.env.Config)
 	if err != nil {
 		return nil // This is not a node, or the user may not read the file.
 	}

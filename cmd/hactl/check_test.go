@@ -16,7 +16,7 @@ import (
 )
 
 // Moving a VIP that is also a node's address would disconnect that node.
-func TestCheckRefusesTheAddressOfANode(t *testing.T) {
+func TestCheckRejectsNodeAddressAsVIP(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string) string {
 		t.Helper()
@@ -45,24 +45,24 @@ func TestCheckRefusesTheAddressOfANode(t *testing.T) {
 }
 
 // Only the cluster knows that an owner is a witness.
-func TestCheckAsksTheClusterThatTheFileIsFor(t *testing.T) {
+func TestCheckUsesMatchingCluster(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "cluster.toml")
 	text := "name = \"prod\"\n[[group]]\nname = \"g\"\npreferred_owners = [\"w1\"]\n[[group.resource]]\nname = \"v\"\n" +
 		"type = \"address\"\naddress = \"10.0.0.5/24\"\n"
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	w := tomcats()
+	w := healthyBackend()
 	w.OnWrite = func(_ *apitest.Backend, wr api.Request) (api.Reply, error) {
 		if apply, ok := wr.(api.ApplyRequest); !ok || !apply.DryRun || apply.Config != text {
 			t.Errorf("check wrote %+v", wr)
 		}
-		refusal := api.Errorf(api.CodeInvalid, "fix it", "the configuration has faults")
-		refusal.Faults = []string{"\"w1\" is a witness"}
-		return api.Reply{}, refusal
+		apiErr := api.Errorf(api.CodeInvalid, "fix it", "the configuration has faults")
+		apiErr.Faults = []string{"\"w1\" is a witness"}
+		return api.Reply{}, apiErr
 	}
-	d := sit(t, w)
-	if code := d.hactl(bounded(t), "check", file); code != exitFailed ||
+	d := newFixture(t, w)
+	if code := d.hactl(testContext(t), "check", file); code != exitFailed ||
 		!strings.Contains(d.Err.String(), "is a witness") {
 		t.Errorf("exit code %d: %s%s", code, d.Out, d.Err)
 	}
@@ -70,31 +70,31 @@ func TestCheckAsksTheClusterThatTheFileIsFor(t *testing.T) {
 		"no leader":        func(s *api.Status) { s.Leader = "" },
 		"in cluster other": func(s *api.Status) { s.Cluster = "other" },
 	} {
-		w := tomcats()
+		w := healthyBackend()
 		w.Update(change)
-		d := sit(t, w)
-		if code := d.hactl(bounded(t), "check", file); code != exitOK || !strings.Contains(d.Out.String(), name) ||
+		d := newFixture(t, w)
+		if code := d.hactl(testContext(t), "check", file); code != exitOK || !strings.Contains(d.Out.String(), name) ||
 			!strings.Contains(d.Out.String(), "Not checked: ") || len(w.Writes()) > 0 {
 			t.Errorf("%s: exit code %d: %s%s", name, code, d.Out, d.Err)
 		}
 	}
-	w = tomcats()
+	w = healthyBackend()
 	w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) {
 		return api.Reply{}, api.Errorf(api.CodeUnauthorized, "", "this needs the role admin")
 	}
-	d = sit(t, w)
-	if code := d.hactl(bounded(t), "check", file); code != exitOK || !strings.Contains(d.Out.String(), "this needs") {
+	d = newFixture(t, w)
+	if code := d.hactl(testContext(t), "check", file); code != exitOK || !strings.Contains(d.Out.String(), "this needs") {
 		t.Errorf("for a viewer: exit code %d: %s%s", code, d.Out, d.Err)
 	}
-	d = lone()
-	if code := d.hactl(bounded(t), "check", file); code != exitOK ||
+	d = newFixtureWithoutAgent()
+	if code := d.hactl(testContext(t), "check", file); code != exitOK ||
 		!strings.Contains(d.Out.String(), "No agent answers") {
 		t.Errorf("exit code %d: %s%s", code, d.Out, d.Err)
 	}
 }
 
 // Without a cluster, check uses the local OCF agents and watchdog setting.
-func TestCheckAsksTheAgentsOfThisMachine(t *testing.T) {
+func TestCheckUsesLocalOCFAgents(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("says: agents are for Linux")
 	}

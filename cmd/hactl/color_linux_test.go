@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestATerminalHasColoursUnlessTheEnvironmentForbidsThem(t *testing.T) {
+func TestEnvironmentDisablesColor(t *testing.T) {
 	terminal, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
 	if err != nil {
 		t.Skip("needs a pseudo-terminal:", err)

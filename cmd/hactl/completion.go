@@ -13,7 +13,7 @@ import (
 )
 
 // completionScripts holds the script for each shell. They all delegate to `hactl __complete`.
-var shells = map[string]string{
+var completionScripts = map[string]string{
 	"bash": `# hactl completion for bash: source <(hactl completion bash)
 _hactl() {
   local IFS=$'\n'
@@ -52,7 +52,7 @@ func completionCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "completion", Usage: "print the completion script of a shell",
 		ArgsUsage: "bash|zsh|fish|powershell",
 		Action: withArg("shell: bash, zsh, fish or powershell", func(c *cli.Context, shell string) error {
-			script, ok := shells[shell]
+			script, ok := completionScripts[shell]
 			if !ok {
 				return usagef("use bash, zsh, fish or powershell", "there is no completion for the shell %q", shell)
 			}
@@ -63,33 +63,33 @@ func completionCommand(e *env) *cli.Command {
 
 // completeCmd implements the hidden `hactl __complete -- WORDS...`. It prints the completions of the last
 // word, one per line.
-type completeVerb struct {
-	*env
+type completeCmd struct {
+	env   *env
 	App   *cli.App
 	Words []string
 }
 
 func completeCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "__complete", Hidden: true, Action: func(c *cli.Context) error {
-		return (&completeVerb{env: e, App: e.app(), Words: c.Args().Slice()}).run(c.Context)
+		return (&completeCmd{env: e, App: e.newApp(), Words: c.Args().Slice()}).run(c.Context)
 	}}
 }
 
-func (v *completeVerb) run(ctx context.Context) error {
+func (v *completeCmd) run(ctx context.Context) error {
 	if len(v.Words) == 0 {
 		return nil
 	}
 	partial := strings.Trim(v.Words[len(v.Words)-1], `"`)
 	for _, w := range v.candidates(ctx, v.Words[:len(v.Words)-1], partial) {
 		if strings.HasPrefix(w, partial) {
-			v.printf("%s\n", clean(w))
+			v.env.printf("%s\n", sanitize(w))
 		}
 	}
 	return nil
 }
 
 // candidates returns the words that can follow before. When it returns none, the shell offers files.
-func (v *completeVerb) candidates(ctx context.Context, before []string, partial string) []string {
+func (v *completeCmd) candidates(ctx context.Context, before []string, partial string) []string {
 	commands := v.App.Commands
 	var (
 		path    string     // The command so far, such as "group move".
@@ -99,22 +99,22 @@ func (v *completeVerb) candidates(ctx context.Context, before []string, partial 
 	)
 	for _, w := range before {
 		if pending != nil {
-			v.apply(pending, w)
+			v.applyGlobalFlag(pending, w)
 			pending = nil
 			continue
 		}
 		if strings.HasPrefix(w, "-") {
 			name, value, hasValue := strings.Cut(strings.TrimLeft(w, "-"), "=")
-			f := lookup(append(slices.Clone(flags), v.App.Flags...), name)
+			f := findFlag(append(slices.Clone(flags), v.App.Flags...), name)
 			switch {
 			case f != nil && hasValue:
-				v.apply(f, value)
+				v.applyGlobalFlag(f, value)
 			case f != nil && takesValue(f):
 				pending = f
 			}
 			continue
 		}
-		if sub := command(commands, w); sub != nil && given == 0 {
+		if sub := findCommand(commands, w); sub != nil && given == 0 {
 			commands, flags = sub.Subcommands, sub.Flags
 			path = strings.TrimSpace(path + " " + w)
 		} else {
@@ -125,7 +125,7 @@ func (v *completeVerb) candidates(ctx context.Context, before []string, partial 
 	case path == "user add" && pending != nil && pending.Names()[0] == "role":
 		return []string{"viewer", "operator", "admin"}
 	case pending != nil:
-		return v.values(ctx, pending)
+		return v.flagValues(ctx, pending)
 	case strings.HasPrefix(partial, "-"):
 		var names []string
 		for _, f := range append(slices.Clone(flags), v.App.Flags...) {
@@ -133,7 +133,7 @@ func (v *completeVerb) candidates(ctx context.Context, before []string, partial 
 		}
 		return names
 	case len(commands) > 0:
-		return visible(commands)
+		return visibleCommandNames(commands)
 	case path == "group move" && given == 1:
 		return v.nodeNames(ctx)
 	case given > 0:
@@ -150,24 +150,24 @@ func (v *completeVerb) candidates(ctx context.Context, before []string, partial 
 
 // applyGlobalFlag applies a flag from the incomplete line, so that names are completed by the agent that the
 // line addresses.
-func (v *completeVerb) apply(flag cli.Flag, value string) {
+func (v *completeCmd) applyGlobalFlag(flag cli.Flag, value string) {
 	if !slices.Contains(v.App.Flags, flag) { // A command's flag may shadow a global flag.
 		return
 	}
 	switch flag.Names()[0] {
 	case "socket":
-		v.Socket = value
+		v.env.Socket = value
 	case "node":
-		v.Remote = value
+		v.env.Remote = value
 	case "config":
-		v.Config = value
+		v.env.Config = value
 	case "instance":
-		v.Config = config.InstanceFile(value)
+		v.env.Config = config.InstanceFile(value)
 	}
 }
 
-// values returns the possible values of a flag.
-func (v *completeVerb) values(ctx context.Context, flag cli.Flag) []string {
+// flagValues returns the possible values of a flag.
+func (v *completeCmd) flagValues(ctx context.Context, flag cli.Flag) []string {
 	switch flag.Names()[0] {
 	case "output":
 		return []string{"table", "json"}
@@ -189,25 +189,25 @@ func (v *completeVerb) values(ctx context.Context, flag cli.Flag) []string {
 
 // quickStatus returns the status, or an empty one on any error. Its timeout is short because the shell is
 // waiting.
-func (v *completeVerb) known(ctx context.Context) api.Status {
+func (v *completeCmd) quickStatus(ctx context.Context) api.Status {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	st, err := v.status(ctx)
+	st, err := v.env.fetchStatus(ctx)
 	if err != nil {
 		return api.Status{}
 	}
 	return st
 }
 
-func (v *completeVerb) groupNames(ctx context.Context) (names []string) {
-	for _, g := range v.known(ctx).Groups {
+func (v *completeCmd) groupNames(ctx context.Context) (names []string) {
+	for _, g := range v.quickStatus(ctx).Groups {
 		names = append(names, g.Name)
 	}
 	return names
 }
 
-func (v *completeVerb) nodeNames(ctx context.Context) (names []string) {
-	for _, n := range v.known(ctx).Nodes {
+func (v *completeCmd) nodeNames(ctx context.Context) (names []string) {
+	for _, n := range v.quickStatus(ctx).Nodes {
 		names = append(names, n.Name)
 	}
 	return names

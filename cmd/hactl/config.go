@@ -15,31 +15,31 @@ import (
 )
 
 func configCommand(e *env) *cli.Command {
-	verb := func(name, usage, args string, run func(*configVerb, context.Context, []uint64) error,
+	verb := func(name, usage, args string, run func(*configCmd, context.Context, []uint64) error,
 		flags ...cli.Flag) *cli.Command {
 		return &cli.Command{Name: name, Usage: usage, ArgsUsage: args, Flags: flags, Action: func(c *cli.Context) error {
-			versions, err := versionsOf(c, strings.Count(args, "["))
+			versions, err := parseVersionArgs(c, strings.Count(args, "["))
 			if err != nil {
 				return err
 			}
-			return run(&configVerb{env: e, Wait: c.Bool("wait"), AllowOutage: c.Bool("allow-outage")}, c.Context, versions)
+			return run(&configCmd{env: e, Wait: c.Bool("wait"), AllowOutage: c.Bool("allow-outage")}, c.Context, versions)
 		}}
 	}
 	return &cli.Command{Name: "config", Usage: "the cluster.toml in force, and those before it",
 		Subcommands: []*cli.Command{
-			verb("show", "print it without its secrets, for reading and changing", "[VERSION]", (*configVerb).show),
-			verb("export", "print it with its secrets, as it was applied", "[VERSION]", (*configVerb).export),
-			verb("history", "which were in force, since when", "", (*configVerb).history),
-			verb("diff", "what has changed since a version (default: the one before)", "[FROM] [TO]", (*configVerb).diff),
-			verb("rollback", "apply a former one again (default: the one before)", "[VERSION]", (*configVerb).rollback,
-				allowOutageFlag(), e.dryRun(), waitFlag),
+			verb("show", "print it without its secrets, for reading and changing", "[VERSION]", (*configCmd).show),
+			verb("export", "print it with its secrets, as it was applied", "[VERSION]", (*configCmd).export),
+			verb("history", "which were in force, since when", "", (*configCmd).history),
+			verb("diff", "what has changed since a version (default: the one before)", "[FROM] [TO]", (*configCmd).diff),
+			verb("rollback", "apply a former one again (default: the one before)", "[VERSION]", (*configCmd).rollback,
+				allowOutageFlag(), e.dryRunFlag(), waitFlag),
 		}}
 }
 
 // parseVersionArgs parses up to limit arguments as configuration versions.
-func versionsOf(c *cli.Context, most int) (versions []uint64, err error) {
-	if c.Args().Len() > most {
-		return nil, usagef(helpHint(c), "%s takes no more than %s", c.Command.Name, count(most, "version"))
+func parseVersionArgs(c *cli.Context, limit int) (versions []uint64, err error) {
+	if c.Args().Len() > limit {
+		return nil, usagef(helpHint(c), "%s takes no more than %s", c.Command.Name, pluralize(limit, "version"))
 	}
 	for _, arg := range c.Args().Slice() {
 		n, err := strconv.ParseUint(arg, 10, 64)
@@ -52,15 +52,15 @@ func versionsOf(c *cli.Context, most int) (versions []uint64, err error) {
 }
 
 // configCmd implements the subcommands of `hactl config`.
-type configVerb struct {
-	*env
+type configCmd struct {
+	env         *env
 	Wait        bool
 	AllowOutage bool
 }
 
 // fetchVersions returns the configurations that the cluster has retained, latest first.
-func (v *configVerb) all(ctx context.Context) ([]api.Config, error) {
-	f, err := ask(ctx, v.env, defaultTimeout, (*api.Client).Config)
+func (v *configCmd) fetchVersions(ctx context.Context) ([]api.Config, error) {
+	f, err := callAgent(ctx, v.env, defaultTimeout, (*api.Client).Config)
 	switch {
 	case err != nil:
 		return nil, err
@@ -74,13 +74,13 @@ func (v *configVerb) all(ctx context.Context) ([]api.Config, error) {
 
 // selectConfig returns the configuration that versions[argIndex] names, or all[defaultIndex] if that argument
 // was omitted.
-func pick(all []api.Config, versions []uint64, n, back int) (api.Config, error) {
-	i := back
-	if n < len(versions) {
-		i = slices.IndexFunc(all, func(c api.Config) bool { return c.Version == versions[n] })
+func selectConfig(all []api.Config, versions []uint64, argIndex, defaultIndex int) (api.Config, error) {
+	i := defaultIndex
+	if argIndex < len(versions) {
+		i = slices.IndexFunc(all, func(c api.Config) bool { return c.Version == versions[argIndex] })
 		if i < 0 {
 			return api.Config{}, refusef("`hactl config history` lists those that are kept",
-				"configuration %d is not kept", versions[n])
+				"configuration %d is not kept", versions[argIndex])
 		}
 	}
 	if i >= len(all) {
@@ -89,68 +89,68 @@ func pick(all []api.Config, versions []uint64, n, back int) (api.Config, error) 
 	return all[i], nil
 }
 
-func (v *configVerb) show(ctx context.Context, versions []uint64) error {
+func (v *configCmd) show(ctx context.Context, versions []uint64) error {
 	return v.print(ctx, versions, false)
 }
 
-func (v *configVerb) export(ctx context.Context, versions []uint64) error {
+func (v *configCmd) export(ctx context.Context, versions []uint64) error {
 	return v.print(ctx, versions, true)
 }
 
-func (v *configVerb) print(ctx context.Context, versions []uint64, secrets bool) error {
-	all, err := v.all(ctx)
+func (v *configCmd) print(ctx context.Context, versions []uint64, secrets bool) error {
+	all, err := v.fetchVersions(ctx)
 	if err != nil {
 		return err
 	}
-	f, err := pick(all, versions, 0, 0)
+	f, err := selectConfig(all, versions, 0, 0)
 	if err != nil {
 		return err
 	}
 	hidden := 0
 	if !secrets {
 		f.Text, hidden = config.HideSecrets(f.Text)
-	} else if withheld(f.Text) {
+	} else if hasHiddenSecrets(f.Text) {
 		return refusef("ask somebody with the role admin, or take `hactl config show`",
 			"the secrets of the configuration are for the role admin")
 	}
-	if v.JSON {
-		return v.printJSON(struct {
+	if v.env.JSON {
+		return v.env.printJSON(struct {
 			api.Config
 			Hidden int `json:"hidden"` // The number of hidden secrets.
 		}{f, hidden})
 	}
-	v.printf("%s", f.Text) // Print nothing else, so that stdout can be redirected to a file.
+	v.env.printf("%s", f.Text) // Print nothing else, so that stdout can be redirected to a file.
 	if hidden > 0 {
-		v.progress("hactl: %s hidden; applied again, they keep their value", count(hidden, "secret value"))
+		v.env.progressf("hactl: %s hidden; applied again, they keep their value", pluralize(hidden, "secret value"))
 	}
 	return nil
 }
 
-func (v *configVerb) history(ctx context.Context, _ []uint64) error {
-	all, err := v.all(ctx)
+func (v *configCmd) history(ctx context.Context, _ []uint64) error {
+	all, err := v.fetchVersions(ctx)
 	if err != nil {
 		return err
 	}
-	if v.JSON {
+	if v.env.JSON {
 		for i := range all {
 			all[i].Text, _ = config.HideSecrets(all[i].Text)
 		}
-		return v.printJSON(all)
+		return v.env.printJSON(all)
 	}
 	t := table{head: []string{"VERSION", "APPLIED", "ON", "CHANGES"}}
 	for i, f := range all {
 		changes := "the oldest that is kept"
 		if i+1 < len(all) {
-			changes = strings.Join(differences(all[i+1], f), "; ")
+			changes = strings.Join(diffConfigs(all[i+1], f), "; ")
 		}
-		t.add(fmt.Sprint(f.Version), v.clock(f.At), f.By, changes)
+		t.add(fmt.Sprint(f.Version), v.env.formatTime(f.At), f.By, changes)
 	}
-	v.render(t)
+	v.env.printTable(t)
 	return nil
 }
 
 // diffConfigs describes the changes between two configurations.
-func differences(from, to api.Config) []string {
+func diffConfigs(from, to api.Config) []string {
 	var parsed [2]config.Cluster
 	for i, f := range []api.Config{from, to} {
 		var err error
@@ -161,53 +161,53 @@ func differences(from, to api.Config) []string {
 	return config.Diff(parsed[0], parsed[1])
 }
 
-func (v *configVerb) diff(ctx context.Context, versions []uint64) error {
-	all, err := v.all(ctx)
+func (v *configCmd) diff(ctx context.Context, versions []uint64) error {
+	all, err := v.fetchVersions(ctx)
 	if err != nil {
 		return err
 	}
-	from, err := pick(all, versions, 0, 1)
+	from, err := selectConfig(all, versions, 0, 1)
 	if err != nil {
 		return err
 	}
-	to, err := pick(all, versions, 1, 0)
+	to, err := selectConfig(all, versions, 1, 0)
 	if err != nil {
 		return err
 	}
-	changes := append([]string{}, differences(from, to)...) // Encode an empty list as [] instead of null.
-	if v.JSON {
-		return v.printJSON(changes)
+	changes := append([]string{}, diffConfigs(from, to)...) // Encode an empty list as [] instead of null.
+	if v.env.JSON {
+		return v.env.printJSON(changes)
 	}
-	v.printf("From configuration %d (%s) to %d (%s):\n", from.Version, v.clock(from.At), to.Version, v.clock(to.At))
+	v.env.printf("From configuration %d (%s) to %d (%s):\n", from.Version, v.env.formatTime(from.At), to.Version, v.env.formatTime(to.At))
 	for _, c := range changes {
-		v.printf("  %s\n", wrap(c, 2, 4))
+		v.env.printf("  %s\n", wrap(c, 2, 4))
 	}
 	switch {
 	case len(changes) > 0:
-	case withheld(from.Text) || withheld(to.Text):
-		v.printf("  no difference but in comments and layout, or in secrets, which are for the role admin\n")
+	case hasHiddenSecrets(from.Text) || hasHiddenSecrets(to.Text):
+		v.env.printf("  no difference but in comments and layout, or in secrets, which are for the role admin\n")
 	default:
-		v.printf("  no difference but in comments and layout\n")
+		v.env.printf("  no difference but in comments and layout\n")
 	}
 	return nil
 }
 
-func (v *configVerb) rollback(ctx context.Context, versions []uint64) error {
-	all, err := v.all(ctx)
+func (v *configCmd) rollback(ctx context.Context, versions []uint64) error {
+	all, err := v.fetchVersions(ctx)
 	if err != nil {
 		return err
 	}
-	f, err := pick(all, versions, 0, 1)
+	f, err := selectConfig(all, versions, 0, 1)
 	if err != nil {
 		return err
 	}
-	return (&applyVerb{env: v.env, File: fmt.Sprintf("configuration %d", f.Version), Text: f.Text,
-		IfVersion: all[0].Version, DryRun: v.DryRun, Wait: v.Wait, AllowOutage: v.AllowOutage}).run(ctx)
+	return (&applyCmd{env: v.env, File: fmt.Sprintf("configuration %d", f.Version), Text: f.Text,
+		IfVersion: all[0].Version, DryRun: v.env.DryRun, Wait: v.Wait, AllowOutage: v.AllowOutage}).run(ctx)
 }
 
 // hasHiddenSecrets reports whether the agent has replaced secrets in text with placeholders. A placeholder in
 // a comment does not count.
-func withheld(text string) bool {
+func hasHiddenSecrets(text string) bool {
 	_, readable := config.HideSecrets(text)
 	_, secrets := config.HideSecrets(strings.ReplaceAll(text, schema.Hidden, "x"))
 	return readable < secrets

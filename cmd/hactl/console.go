@@ -17,7 +17,7 @@ func consoleCommand(e *env) *cli.Command {
 }
 
 func (e *env) printConsoleLink(ctx context.Context) error {
-	link, err := ask(ctx, e, defaultTimeout, (*api.Client).Console)
+	link, err := callAgent(ctx, e, defaultTimeout, (*api.Client).Console)
 	if err != nil {
 		return err
 	}
@@ -25,7 +25,7 @@ func (e *env) printConsoleLink(ctx context.Context) error {
 		return e.printJSON(link)
 	}
 	e.printf("%s\n", strings.Join(link.URLs, "\n"))
-	e.progress("Good for %s and one browser. If it warns of the certificate, import the file tls/ca.crt of the node "+
+	e.progressf("Good for %s and one browser. If it warns of the certificate, import the file tls/ca.crt of the node "+
 		"there.", timefmt.Duration(link.Lasts))
 	return nil
 }

@@ -9,13 +9,13 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-func TestTheManualNamesEveryCommandAndFlag(t *testing.T) {
+func TestEveryCommandAndFlagIsDocumented(t *testing.T) {
 	b, err := os.ReadFile("../../docs/cli.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	doc := string(b)
-	app := newEnv(&buffer{}, &buffer{}).app()
+	app := newEnv(&buffer{}, &buffer{}).newApp()
 	flags := func(of string, fs []cli.Flag) {
 		for _, f := range fs {
 			if name := "`--" + f.Names()[0]; !strings.Contains(doc, name) {
@@ -41,7 +41,7 @@ func TestTheManualNamesEveryCommandAndFlag(t *testing.T) {
 	walk("", app.Commands)
 }
 
-func TestTheManualShowsAnUpgrade(t *testing.T) {
+func TestUpgradeOutputMatchesManual(t *testing.T) {
 	doc, err := os.ReadFile("../../docs/cli.md")
 	if err != nil {
 		t.Fatal(err)

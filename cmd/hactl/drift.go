@@ -17,29 +17,29 @@ import (
 const driftTimeout = 30 * time.Second
 
 // driftCmd implements `hactl drift show` and `hactl drift diff`.
-type driftVerb struct {
-	*env
-	File   string // If set, only this file or directory is shown.
-	Values bool
+type driftCmd struct {
+	env        *env
+	File       string // If set, only this file or directory is shown.
+	ShowValues bool
 }
 
 func driftCommand(e *env) *cli.Command {
 	const usage = "files that differ between the nodes, and must not"
 	return &cli.Command{Name: "drift", Usage: usage, Subcommands: []*cli.Command{
 		{Name: "show", Usage: "the files, compared now", Action: withoutArgs(func(c *cli.Context) error {
-			return (&driftVerb{env: e}).run(c.Context)
+			return (&driftCmd{env: e}).run(c.Context)
 		})},
 		{Name: "diff", Usage: "the values that differ in them", ArgsUsage: "[FILE]", Action: func(c *cli.Context) error {
 			if c.Args().Len() > 1 {
 				return usagef("name one file or folder, or none for all", "%d files are too many", c.Args().Len())
 			}
-			return (&driftVerb{env: e, File: c.Args().First(), Values: true}).run(c.Context)
+			return (&driftCmd{env: e, File: c.Args().First(), ShowValues: true}).run(c.Context)
 		}},
 	}}
 }
 
-func (v *driftVerb) run(ctx context.Context) error {
-	all, err := ask(ctx, v.env, driftTimeout, (*api.Client).Drift)
+func (v *driftCmd) run(ctx context.Context) error {
+	all, err := callAgent(ctx, v.env, driftTimeout, (*api.Client).Drift)
 	if err != nil {
 		return err
 	}
@@ -60,19 +60,19 @@ func isUnder(file, named string) bool {
 	return strings.HasPrefix(file, named) || strings.Contains(file, "/"+named)
 }
 
-func (v *driftVerb) show(all []drift.Difference) error {
-	if !v.Values {
+func (v *driftCmd) show(all []drift.Difference) error {
+	if !v.ShowValues {
 		all = slices.CompactFunc(all, func(a, b drift.Difference) bool { return a.Compare(b) == 0 })
 	}
 	switch {
-	case v.JSON:
-		return v.printJSON(all)
+	case v.env.JSON:
+		return v.env.printJSON(all)
 	case len(all) == 0 && v.File != "":
-		v.say("no difference is known in " + clean(v.File) + "; `[[group.files]]` in cluster.toml says what is compared")
+		v.env.printMessage("no difference is known in " + sanitize(v.File) + "; `[[group.files]]` in cluster.toml says what is compared")
 	case len(all) == 0:
-		v.say("nothing differs; `[[group.files]]` in cluster.toml says what is compared")
-	case v.Values:
-		v.values(all)
+		v.env.printMessage("nothing differs; `[[group.files]]` in cluster.toml says what is compared")
+	case v.ShowValues:
+		v.printValues(all)
 	default:
 		t := table{head: []string{"GROUP", "NODE", "OWNER", "FILE", "DIFFERENCE"}}
 		for _, d := range all {
@@ -81,12 +81,12 @@ func (v *driftVerb) show(all []drift.Difference) error {
 			}
 			t.add(d.Group, d.Node, d.Owner, d.File, d.Text())
 		}
-		v.render(t)
+		v.env.printTable(t)
 	}
 	return nil
 }
 
-func (v *driftVerb) values(all []drift.Difference) {
+func (v *driftCmd) printValues(all []drift.Difference) {
 	last := ""
 	for _, d := range all {
 		head := d.File + " on " + d.Node + " (group " + d.Group + ")"
@@ -94,12 +94,12 @@ func (v *driftVerb) values(all []drift.Difference) {
 			head = "files on " + d.Node
 		}
 		if head != last {
-			v.printf("%s\n", clean(head))
+			v.env.printf("%s\n", sanitize(head))
 			last = head
 		}
-		v.printf("  %s\n", clean(d.Text()))
+		v.env.printf("  %s\n", sanitize(d.Text()))
 		if d.What == drift.Changed && d.Key != "" {
-			v.printf("    %s: %s\n    %s: %s\n", d.Node, clean(cmp.Or(d.Here, "none")), d.Owner, clean(cmp.Or(d.There, "none")))
+			v.env.printf("    %s: %s\n    %s: %s\n", d.Node, sanitize(cmp.Or(d.Here, "none")), d.Owner, sanitize(cmp.Or(d.There, "none")))
 		}
 	}
 }

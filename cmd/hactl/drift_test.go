@@ -14,7 +14,7 @@ import (
 	"hacluster/internal/drift"
 )
 
-func TestDriftIsShownAsInTheManual(t *testing.T) {
+func TestDriftOutputMatchesManual(t *testing.T) {
 	manual, err := os.ReadFile("../../docs/cli.md")
 	if err != nil {
 		t.Fatal(err)
@@ -24,8 +24,8 @@ func TestDriftIsShownAsInTheManual(t *testing.T) {
 	war := drift.Difference{Group: "idm", Node: "tomcat2", Owner: "tomcat1", File: "/var/lib/tomcat10/webapps/idm.war",
 		What: drift.Missing}
 	for verb, values := range map[string]bool{"show": false, "diff": true} {
-		desk := &desk{}
-		v := &driftVerb{env: desk.env(), Values: values}
+		desk := &fixture{}
+		v := &driftCmd{env: desk.env(), ShowValues: values}
 		if err := v.show([]drift.Difference{d, war}); err != nil {
 			t.Error(err)
 		}
@@ -35,7 +35,7 @@ func TestDriftIsShownAsInTheManual(t *testing.T) {
 	}
 }
 
-func TestAFileIsNamedWithOrWithoutItsFolder(t *testing.T) {
+func TestIsUnder(t *testing.T) {
 	for named, want := range map[string]bool{"/etc/tomcat10/server.xml": true, "/etc/tomcat10/": true, "server.xml": true,
 		"tomcat10/server.xml": true, "/etc/tomcat1": false, "server": false, "/server.xml": false} {
 		if got := isUnder("/etc/tomcat10/server.xml", named); got != want {
@@ -49,7 +49,7 @@ func TestAFileIsNamedWithOrWithoutItsFolder(t *testing.T) {
 	}
 }
 
-func TestValidateWarnsOfFilesThatDifferOrAreNotComparedForLong(t *testing.T) {
+func TestValidateWarnsAboutDrift(t *testing.T) {
 	missing := func(node, file string) drift.Difference {
 		return drift.Difference{Group: "web", Node: node, File: file, What: drift.Missing}
 	}
@@ -68,16 +68,16 @@ func TestValidateWarnsOfFilesThatDifferOrAreNotComparedForLong(t *testing.T) {
 		"several have": {found: unread, warnings: []string{"n2: the files of group web are not compared"},
 			want: []string{"are not compared"}},
 	} {
-		w := tomcats()
+		w := healthyBackend()
 		w.Update(func(s *api.Status) { s.Warnings = c.warnings })
-		d := &desk{sock: apitest.Serve(t, w, api.Options{Node: "n1",
+		d := &fixture{sock: apitest.Serve(t, w, api.Options{Node: "n1",
 			Drift: func(context.Context) []drift.Difference {
 				if c.broken {
 					panic(http.ErrAbortHandler)
 				}
 				return c.found
 			}})}
-		code, out := d.hactl(bounded(t), "validate"), d.Out.String()
+		code, out := d.hactl(testContext(t), "validate"), d.Out.String()
 		if code != min(1, len(c.want)) || !strings.Contains(out, fmt.Sprintf(" %d warn,", len(c.want))) ||
 			slices.ContainsFunc(c.want, func(s string) bool { return !strings.Contains(out, s) }) {
 			t.Errorf("%s: exit code %d, want %q in\n%s", name, code, c.want, out)

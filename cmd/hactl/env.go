@@ -23,70 +23,70 @@ import (
 
 // These limits apply unless --timeout is given.
 const (
-	defaultTimeout = 10 * time.Second
-	applyTimeout   = 45 * time.Second // Nodes try OCF agents, scripts and new probes for 5 to 10s each.
-	defaultWait    = 2 * time.Minute
-	electionWait   = 6 * time.Second // With quorum, a leader is elected within seconds.
-	secondLook     = 3 * time.Second // Long enough for an election or an agent restart.
+	defaultTimeout     = 10 * time.Second
+	applyTimeout       = 45 * time.Second // Nodes try OCF agents, scripts and new probes for 5 to 10s each.
+	defaultWaitTimeout = 2 * time.Minute
+	electionTimeout    = 6 * time.Second // With quorum, a leader is elected within seconds.
+	recheckTimeout     = 3 * time.Second // Long enough for an election or an agent restart.
 )
 
 // env holds what all commands share: the terminal, the clock, the global flags and the connection to the
 // agent.
 type env struct {
-	In       io.Reader
-	Asks     bool // In is a terminal.
-	Out, Err io.Writer
-	Now      func() time.Time
-	Zone     *time.Location
-	Color    bool
-	Width    int  // The maximum width of a table.
-	Height   int  // The height of the terminal, or 0 if Out is not one.
-	Fold     bool // Err is a terminal, so long messages are wrapped.
+	In          io.Reader
+	Interactive bool // In is a terminal.
+	Out, Err    io.Writer
+	Now         func() time.Time
+	Zone        *time.Location
+	Color       bool
+	Width       int  // The maximum width of a table.
+	Height      int  // The height of the terminal, or 0 if Out is not one.
+	WrapErrors  bool // Err is a terminal, so long messages are wrapped.
 
-	JSON    bool
-	DryRun  bool          // Send every request as a dry run.
-	Config  string        // The path of had.toml.
-	Named   bool          // A flag has selected Config.
-	Socket  string        // If empty, had.toml determines it.
-	Remote  string        // The global --node. If empty, the local socket is used.
-	Cert    string        // The user certificate for Remote. The default is the node's.
-	Timeout time.Duration // 0 selects the command's default.
+	JSON             bool
+	DryRun           bool          // Send every request as a dry run.
+	Config           string        // The path of had.toml.
+	ConfigIsExplicit bool          // A flag has selected Config.
+	Socket           string        // If empty, had.toml determines it.
+	Remote           string        // The global --node. If empty, the local socket is used.
+	Cert             string        // The user certificate for Remote. The default is the node's.
+	Timeout          time.Duration // 0 selects the command's default.
 
-	Finish time.Duration // Added to the default --wait timeout for draining connections.
-	Poll   time.Duration
-	Redraw time.Duration // For status --watch.
-	Elects time.Duration // How long to retry while there is no leader.
-	Doubts time.Duration // How long status rechecks an uncertain "down".
-	Verbs  []func(*env) *cli.Command
+	ExtraWait       time.Duration // Added to the default --wait timeout for draining connections.
+	PollInterval    time.Duration
+	RedrawInterval  time.Duration // For status --watch.
+	ElectionTimeout time.Duration // How long to retry while there is no leader.
+	RecheckTimeout  time.Duration // How long status rechecks an uncertain "down".
+	Commands        []func(*env) *cli.Command
 
-	client    *api.Client
-	unwritten error // The last error from writing to Out.
+	client   *api.Client
+	writeErr error // The last error from writing to Out.
 }
 
 func newEnv(stdout, stderr io.Writer) *env {
-	columns, lines := terminal(stdout)
+	columns, lines := terminalSize(stdout)
 	return &env{
-		Width:  max(columns, width),
-		Height: lines,
-		In:     os.Stdin,
-		Asks:   term.IsTerminal(int(os.Stdin.Fd())),
-		Out:    stdout,
-		Err:    stderr,
-		Now:    time.Now,
-		Zone:   time.Local,
-		Poll:   200 * time.Millisecond,
-		Redraw: time.Second,
-		Elects: electionWait,
-		Doubts: secondLook,
-		Verbs:  verbs(),
-		Config: config.NodeFile(),
-		Fold:   isTerminal(stderr),
-		Color:  isTerminal(stdout) && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb",
+		Width:           max(columns, textWidth),
+		Height:          lines,
+		In:              os.Stdin,
+		Interactive:     term.IsTerminal(int(os.Stdin.Fd())),
+		Out:             stdout,
+		Err:             stderr,
+		Now:             time.Now,
+		Zone:            time.Local,
+		PollInterval:    200 * time.Millisecond,
+		RedrawInterval:  time.Second,
+		ElectionTimeout: electionTimeout,
+		RecheckTimeout:  recheckTimeout,
+		Commands:        allCommands(),
+		Config:          config.NodeFile(),
+		WrapErrors:      isTerminal(stderr),
+		Color:           isTerminal(stdout) && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb",
 	}
 }
 
 // terminalSize returns the size of w, or zeros if w is not a terminal.
-func terminal(w io.Writer) (columns, lines int) {
+func terminalSize(w io.Writer) (columns, lines int) {
 	if f, ok := w.(*os.File); ok {
 		columns, lines, _ = term.GetSize(int(f.Fd()))
 	}
@@ -98,11 +98,11 @@ func isTerminal(w io.Writer) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-func (e *env) globals(c *cli.Context) error {
+func (e *env) parseGlobalFlags(c *cli.Context) error {
 	e.Config = c.String("config")
 	e.Remote = c.String("node")
 	e.Cert = c.String("cert")
-	e.Named = c.IsSet("config") || c.IsSet("instance")
+	e.ConfigIsExplicit = c.IsSet("config") || c.IsSet("instance")
 	if e.Cert != "" && e.Remote == "" {
 		return usagef("name any member of the cluster with --node", "--cert is for calling a node")
 	}
@@ -139,7 +139,7 @@ func (e *env) globals(c *cli.Context) error {
 }
 
 // withTimeout returns a context that expires after --timeout or, by default, after def.
-func (e *env) bounded(ctx context.Context, def time.Duration) (context.Context, context.CancelFunc) {
+func (e *env) withTimeout(ctx context.Context, def time.Duration) (context.Context, context.CancelFunc) {
 	if e.Timeout > 0 {
 		def = e.Timeout
 	}
@@ -153,30 +153,30 @@ func (e *env) connect() (*api.Client, error) {
 	}
 	var err error
 	if e.Remote != "" {
-		e.client, err = e.remote(e.Remote)
+		e.client, err = e.remoteClient(e.Remote)
 		return e.client, err
 	}
-	path, idle := e.Socket, ""
+	path, noAgentHint := e.Socket, ""
 	if path == "" {
 		n, err := config.LoadNode(e.Config)
 		switch {
 		case err == nil:
 			path = n.Socket
 			if id, err := identity.Load(n.DataDir); err == nil && id.SupersededBy != "" {
-				idle = id.Superseded().Error()
+				noAgentHint = id.Superseded().Error()
 			}
-		case e.Named: // The default socket could belong to another cluster's agent.
+		case e.ConfigIsExplicit: // The default socket could belong to another cluster's agent.
 			return nil, err
 		default: // The user may not read had.toml, or this machine has none.
 			path = config.DefaultNode().Socket
 			if errors.Is(err, fs.ErrNotExist) {
-				idle = "this machine is in no cluster: begin one with `hactl init`, or add it to one with `hactl join`; to ask " +
+				noAgentHint = "this machine is in no cluster: begin one with `hactl init`, or add it to one with `hactl join`; to ask " +
 					"another node, name it with --node"
 			}
 		}
 	}
 	e.client = api.NewSocketClient(path)
-	e.client.NoAgentHint = idle
+	e.client.NoAgentHint = noAgentHint
 	return e.client, nil
 }
 
@@ -187,93 +187,93 @@ func (e *env) close() {
 }
 
 // callAgent connects to the agent and runs call with --timeout or, by default, def.
-func ask[T any](ctx context.Context, e *env, def time.Duration,
+func callAgent[T any](ctx context.Context, e *env, def time.Duration,
 	call func(*api.Client, context.Context) (T, error)) (answer T, err error) {
 	c, err := e.connect()
 	if err != nil {
 		return answer, err
 	}
-	ctx, cancel := e.bounded(ctx, def)
+	ctx, cancel := e.withTimeout(ctx, def)
 	defer cancel()
 	return call(c, ctx)
 }
 
-func (e *env) status(ctx context.Context) (api.Status, error) {
-	return ask(ctx, e, defaultTimeout, (*api.Client).Status)
+func (e *env) fetchStatus(ctx context.Context) (api.Status, error) {
+	return callAgent(ctx, e, defaultTimeout, (*api.Client).Status)
 }
 
 // fetchEvents returns the retained events with a sequence number above since.
-func (e *env) history(ctx context.Context, since uint64) ([]cluster.Event, error) {
-	return ask(ctx, e, defaultTimeout, func(c *api.Client, ctx context.Context) ([]cluster.Event, error) {
+func (e *env) fetchEvents(ctx context.Context, since uint64) ([]cluster.Event, error) {
+	return callAgent(ctx, e, defaultTimeout, func(c *api.Client, ctx context.Context) ([]cluster.Event, error) {
 		return c.Events(ctx, since)
 	})
 }
 
-func (e *env) write(ctx context.Context, w api.Request) (api.Reply, error) {
+func (e *env) send(ctx context.Context, w api.Request) (api.Reply, error) {
 	if _, ok := w.(api.ApplyRequest); ok {
-		return e.writeWithin(ctx, applyTimeout, w)
+		return e.sendWithTimeout(ctx, applyTimeout, w)
 	}
-	return e.writeWithin(ctx, defaultTimeout, w)
+	return e.sendWithTimeout(ctx, defaultTimeout, w)
 }
 
 // submit sends a request and prints the reply. If wait is set, it also waits for the goal.
-func (e *env) order(ctx context.Context, w api.Request, wait bool, g goal) error {
-	reply, err := e.write(ctx, w)
+func (e *env) submit(ctx context.Context, w api.Request, wait bool, g goal) error {
+	reply, err := e.send(ctx, w)
 	if err != nil {
 		return err
 	}
-	return e.accepted(ctx, reply, wait, g)
+	return e.handleReply(ctx, reply, wait, g)
 }
 
 // sendWithTimeout sends a request, honoring --dry-run, and retries it while there is no leader.
-func (e *env) writeWithin(ctx context.Context, limit time.Duration, w api.Request) (api.Reply, error) {
+func (e *env) sendWithTimeout(ctx context.Context, limit time.Duration, w api.Request) (api.Reply, error) {
 	if e.DryRun {
 		w = api.AsDryRun(w)
 	}
-	reply, err := ask(ctx, e, limit, func(c *api.Client, ctx context.Context) (api.Reply, error) {
-		return whenLed(ctx, e, func() (api.Reply, error) { return c.Write(ctx, w) })
+	reply, err := callAgent(ctx, e, limit, func(c *api.Client, ctx context.Context) (api.Reply, error) {
+		return retryUntilLeader(ctx, e, func() (api.Reply, error) { return c.Write(ctx, w) })
 	})
 	if reply.StoredOnlyOn != "" && !e.JSON {
-		e.progress("hactl: warning: %s", clean(api.OneDiskWarning(reply.StoredOnlyOn)))
+		e.progressf("hactl: warning: %s", sanitize(api.OneDiskWarning(reply.StoredOnlyOn)))
 	}
 	return reply, err
 }
 
 // retryContext returns a context that limits retries. It expires after limit, and early enough before ctx
 // that the last attempt can finish, because an interrupted attempt has an unknown outcome.
-func repeating(ctx context.Context, most time.Duration) (context.Context, context.CancelFunc) {
+func retryContext(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	if end, ok := ctx.Deadline(); ok {
 		left := time.Until(end)
-		most = min(most, left-min(left/4, time.Second))
+		limit = min(limit, left-min(left/4, time.Second))
 	}
-	return context.WithTimeout(ctx, most)
+	return context.WithTimeout(ctx, limit)
 }
 
 // retryUntilLeader retries call for as long as it fails without having reached a leader, up to
 // e.ElectionTimeout.
-func whenLed[T any](ctx context.Context, e *env, call func() (T, error)) (T, error) {
-	ctx, cancel := repeating(ctx, e.Elects)
+func retryUntilLeader[T any](ctx context.Context, e *env, call func() (T, error)) (T, error) {
+	ctx, cancel := retryContext(ctx, e.ElectionTimeout)
 	defer cancel()
-	begun := time.Now()
-	said := false
+	started := time.Now()
+	notified := false
 	for {
 		r, err := call()
-		var refusal *api.Error
-		if !errors.As(err, &refusal) || !refusal.Untried {
+		var apiErr *api.Error
+		if !errors.As(err, &apiErr) || !apiErr.Untried {
 			return r, err
 		}
-		if !e.pause(ctx) {
+		if !e.waitForNextPoll(ctx) {
 			return r, err
 		}
-		if !said && !e.JSON && time.Since(begun) >= time.Second {
-			e.progress("waiting: %s", clean(refusal.Message))
-			said = true
+		if !notified && !e.JSON && time.Since(started) >= time.Second {
+			e.progressf("waiting: %s", sanitize(apiErr.Message))
+			notified = true
 		}
 	}
 }
 
 // waitForNextPoll sleeps for the poll interval. It returns false if ctx is done.
-func (e *env) pause(ctx context.Context) bool { return clock.Sleep(ctx, e.Poll) }
+func (e *env) waitForNextPoll(ctx context.Context) bool { return clock.Sleep(ctx, e.PollInterval) }
 
 // printJSON writes v to stdout.
 func (e *env) printJSON(v any) error {
@@ -289,22 +289,22 @@ func (e *env) printJSON(v any) error {
 // printf writes to stdout. A write error does not interrupt the command but makes it fail at the end.
 func (e *env) printf(format string, args ...any) {
 	if _, err := fmt.Fprintf(e.Out, format, args...); err != nil {
-		e.unwritten = fmt.Errorf("writing the output: %w", err)
+		e.writeErr = fmt.Errorf("writing the output: %w", err)
 	}
 }
 
 // printMessage prints a message from an agent as one sanitized line with local times.
-func (e *env) say(text string) { e.printf("%s\n", e.local(clean(text))) }
+func (e *env) printMessage(text string) { e.printf("%s\n", e.localizeTimes(sanitize(text))) }
 
 // progressf prints a line to stderr, which keeps stdout clean for scripts.
-func (e *env) progress(format string, args ...any) {
-	fmt.Fprintln(e.Err, e.local(fmt.Sprintf(format, args...)))
+func (e *env) progressf(format string, args ...any) {
+	fmt.Fprintln(e.Err, e.localizeTimes(fmt.Sprintf(format, args...)))
 }
 
 // listAction returns the action of a command that shows one part of the status.
-func list[T any](e *env, part func(api.Status) T, screen func(api.Status, T)) cli.ActionFunc {
+func listAction[T any](e *env, part func(api.Status) T, screen func(api.Status, T)) cli.ActionFunc {
 	return withoutArgs(func(c *cli.Context) error {
-		st, err := e.status(c.Context)
+		st, err := e.fetchStatus(c.Context)
 		if err != nil {
 			return err
 		}
@@ -317,7 +317,7 @@ func list[T any](e *env, part func(api.Status) T, screen func(api.Status, T)) cl
 }
 
 // withOptionalTimeout returns a context that has a deadline only if --timeout was given.
-func (e *env) endless(ctx context.Context) (context.Context, context.CancelFunc) {
+func (e *env) withOptionalTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if e.Timeout > 0 {
 		return context.WithTimeout(ctx, e.Timeout)
 	}

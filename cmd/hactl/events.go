@@ -19,8 +19,8 @@ import (
 )
 
 // eventsCmd implements `hactl events`.
-type eventsVerb struct {
-	*env
+type eventsCmd struct {
+	env    *env
 	Follow bool
 	Since  string // An event number, a duration or a time.
 	Group  string // If set, only this group's events are shown.
@@ -29,7 +29,7 @@ type eventsVerb struct {
 }
 
 // defaultEventCount is how many events are shown without --since and --last.
-const newest = 20
+const defaultEventCount = 20
 
 func eventsCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "events", Usage: "what happened, and why",
@@ -46,33 +46,33 @@ func eventsCommand(e *env) *cli.Command {
 			if c.IsSet("last") && c.Int("last") < 1 {
 				return usagef("use -n 5 for the newest five", "--last %d shows nothing", c.Int("last"))
 			}
-			return (&eventsVerb{env: e, Follow: c.Bool("follow"), Since: c.String("since"), Group: c.String("group"),
+			return (&eventsCmd{env: e, Follow: c.Bool("follow"), Since: c.String("since"), Group: c.String("group"),
 				Last: c.Int("last"), Long: c.Bool("long")}).run(c.Context)
 		})}
 }
 
-func (v *eventsVerb) run(ctx context.Context) error {
+func (v *eventsCmd) run(ctx context.Context) error {
 	after, age, err := v.parseSince()
 	if err != nil {
 		return err
 	}
-	events, err := v.history(ctx, after)
+	events, err := v.env.fetchEvents(ctx, after)
 	if err != nil {
 		return err
 	}
 	if len(events) > 0 {
 		oldest := events[0]
 		someDiscarded := oldest.Seq > after+1
-		wantsOlder := age == 0 || v.Now().Sub(oldest.Time) < age
+		wantsOlder := age == 0 || v.env.Now().Sub(oldest.Time) < age
 		if v.Since != "" && someDiscarded && wantsOlder {
-			v.progress("hactl: events before number %d are no longer kept: look in the log of a node that led then", oldest.Seq)
+			v.env.progressf("hactl: events before number %d are no longer kept: look in the log of a node that led then", oldest.Seq)
 		}
 		after = events[len(events)-1].Seq
 	}
-	events = v.choose(events, age)
+	events = v.filter(events, age)
 	// Check the group name only if nothing matched, because a removed group may still have events.
 	if len(events) == 0 && v.Group != "" {
-		if st, err := v.status(ctx); err == nil && !st.Stale {
+		if st, err := v.env.fetchStatus(ctx); err == nil && !st.Stale {
 			if _, err := st.FindGroup(v.Group); err != nil {
 				return err
 			}
@@ -85,43 +85,43 @@ func (v *eventsVerb) run(ctx context.Context) error {
 }
 
 // follow prints new events until Ctrl-C or --timeout.
-func (v *eventsVerb) follow(ctx context.Context, after uint64) error {
-	bound, cancel := v.endless(ctx)
+func (v *eventsCmd) follow(ctx context.Context, after uint64) error {
+	watchCtx, cancel := v.env.withOptionalTimeout(ctx)
 	defer cancel()
-	lost := false
-	for v.pause(bound) {
-		events, err := v.history(bound, after)
-		if err != nil && !lost && bound.Err() == nil {
-			v.progress("hactl: %s; trying again", clean(err.Error()))
+	unreachable := false
+	for v.env.waitForNextPoll(watchCtx) {
+		events, err := v.env.fetchEvents(watchCtx, after)
+		if err != nil && !unreachable && watchCtx.Err() == nil {
+			v.env.progressf("hactl: %s; trying again", sanitize(err.Error()))
 		}
-		lost = err != nil
+		unreachable = err != nil
 		for _, ev := range events {
 			if after != 0 && ev.Seq > after+1 {
-				v.progress("hactl: %d events between %d and %d are no longer kept", ev.Seq-after-1, after, ev.Seq)
+				v.env.progressf("hactl: %d events between %d and %d are no longer kept", ev.Seq-after-1, after, ev.Seq)
 			}
 			after = ev.Seq
-			if !v.about(ev) {
+			if !v.matchesGroup(ev) {
 				continue
 			}
-			if err := v.show(ev); err != nil {
+			if err := v.printEvent(ev); err != nil {
 				return err
 			}
 		}
 	}
-	return ended(ctx)
+	return watchResult(ctx)
 }
 
 // printEvent prints one event. JSON is printed as one object per line because a stream cannot be a closed
 // list.
-func (v *eventsVerb) show(ev cluster.Event) error {
-	if v.JSON {
-		return json.NewEncoder(v.Out).Encode(ev)
+func (v *eventsCmd) printEvent(ev cluster.Event) error {
+	if v.env.JSON {
+		return json.NewEncoder(v.env.Out).Encode(ev)
 	}
-	v.line(ev)
+	v.printEventText(ev)
 	return nil
 }
 
-func (v *eventsVerb) parseSince() (after uint64, age time.Duration, err error) {
+func (v *eventsCmd) parseSince() (after uint64, age time.Duration, err error) {
 	if v.Since == "" {
 		return 0, 0, nil
 	}
@@ -131,27 +131,27 @@ func (v *eventsVerb) parseSince() (after uint64, age time.Duration, err error) {
 	if age, err = time.ParseDuration(v.Since); err == nil && age > 0 {
 		return 0, age, nil
 	}
-	if at := v.moment(v.Since, v.Now(), towardPast); !at.IsZero() && at.Before(v.Now()) {
-		return 0, v.Now().Sub(at), nil
+	if at := v.env.parseTime(v.Since, v.env.Now(), towardPast); !at.IsZero() && at.Before(v.env.Now()) {
+		return 0, v.env.Now().Sub(at), nil
 	}
 	return 0, 0, usagef("use the number of an event, or a time like 10m, 02:30 or \"2026-12-21 02:30\"",
 		"--since %q is neither a number nor a time", v.Since)
 }
 
 // filter returns the events that the flags select.
-func (v *eventsVerb) choose(events []cluster.Event, age time.Duration) []cluster.Event {
+func (v *eventsCmd) filter(events []cluster.Event, age time.Duration) []cluster.Event {
 	kept := []cluster.Event{}
 	for i, ev := range events {
-		if !v.JSON && begins(ev, events[i+1:]) {
+		if !v.env.JSON && isCompletedRelease(ev, events[i+1:]) {
 			continue // The later event has the same information.
 		}
-		if v.about(ev) && (age == 0 || v.Now().Sub(ev.Time) <= age) {
+		if v.matchesGroup(ev) && (age == 0 || v.env.Now().Sub(ev.Time) <= age) {
 			kept = append(kept, ev)
 		}
 	}
 	last := v.Last
 	if last == 0 && v.Since == "" {
-		last = newest
+		last = defaultEventCount
 	}
 	if last > 0 && len(kept) > last {
 		kept = kept[len(kept)-last:]
@@ -160,25 +160,25 @@ func (v *eventsVerb) choose(events []cluster.Event, age time.Duration) []cluster
 }
 
 // matchesGroup reports whether an event passes the --group filter. A loss of quorum affects every group.
-func (v *eventsVerb) about(ev cluster.Event) bool {
+func (v *eventsCmd) matchesGroup(ev cluster.Event) bool {
 	return v.Group == "" || ev.Group == v.Group || ev.Reason.Rule == cluster.RuleNoQuorum
 }
 
 // isCompletedRelease reports whether ev starts a change of owner that one of the later events completes.
-func begins(ev cluster.Event, later []cluster.Event) bool {
+func isCompletedRelease(ev cluster.Event, later []cluster.Event) bool {
 	return ev.Kind == string(cluster.CmdRelease) &&
 		slices.ContainsFunc(later, func(e cluster.Event) bool { return e.Group == ev.Group && e.ChangesOwner() })
 }
 
-func (v *eventsVerb) print(events []cluster.Event) error {
+func (v *eventsCmd) print(events []cluster.Event) error {
 	switch {
-	case v.JSON && !v.Follow:
-		return v.printJSON(events)
+	case v.env.JSON && !v.Follow:
+		return v.env.printJSON(events)
 	case len(events) == 0 && !v.Follow:
-		v.printf("No events.\n")
+		v.env.printf("No events.\n")
 	}
 	for _, ev := range events {
-		if err := v.show(ev); err != nil {
+		if err := v.printEvent(ev); err != nil {
 			return err
 		}
 	}
@@ -186,31 +186,31 @@ func (v *eventsVerb) print(events []cluster.Event) error {
 }
 
 // printEventText prints an event's headline, with the reason wrapped below it.
-func (v *eventsVerb) line(ev cluster.Event) {
-	head := fmt.Sprintf("%5d  %s  ", ev.Seq, v.clock(ev.Time))
-	v.printf("%s%s\n", head, v.paint(bold, wrap(eventWhat(ev), len(head), 7)))
+func (v *eventsCmd) printEventText(ev cluster.Event) {
+	head := fmt.Sprintf("%5d  %s  ", ev.Seq, v.env.formatTime(ev.Time))
+	v.env.printf("%s%s\n", head, v.env.colorize(bold, wrap(eventHeadline(ev), len(head), 7)))
 	if ev.Reason.Text != "" {
-		v.printf("       %s\n", wrap(v.local(ev.Reason.Text), 7, 7))
+		v.env.printf("       %s\n", wrap(v.env.localizeTimes(ev.Reason.Text), 7, 7))
 	}
 	if v.Long {
 		for _, s := range ev.Reason.Evidence {
-			v.printf("       seen: %s\n", wrap(v.local(s), 13, 13))
+			v.env.printf("       seen: %s\n", wrap(v.env.localizeTimes(s), 13, 13))
 		}
-		for _, r := range alternatives(ev.Reason) {
-			v.printf("       not %s\n", wrap(v.local(r.Node+": "+r.Why), 11, 11))
+		for _, r := range rejectedCandidates(ev.Reason) {
+			v.env.printf("       not %s\n", wrap(v.env.localizeTimes(r.Node+": "+r.Why), 11, 11))
 		}
 		if m := api.NewMove(ev, ev.Took, true); ev.ChangesOwner() && len(m.Phases) > 0 {
-			v.printf("       took %s: %s\n", timefmt.Duration(m.Total),
-				wrap(strings.Join(tookParts(m), ", "), 12+len(timefmt.Duration(m.Total))+2, 12))
+			v.env.printf("       took %s: %s\n", timefmt.Duration(m.Total),
+				wrap(strings.Join(describePhases(m), ", "), 12+len(timefmt.Duration(m.Total))+2, 12))
 			if m.Tickled > 0 {
-				v.printf("       %s\n", tickled(m))
+				v.env.printf("       %s\n", describeTickles(m))
 			}
 		}
 	}
 }
 
 // eventHeadline summarizes an event in a few words.
-func eventWhat(ev cluster.Event) string {
+func eventHeadline(ev cluster.Event) string {
 	var b strings.Builder
 	word := cmp.Or(string(ev.Reason.Rule), ev.Kind)
 	switch {
@@ -254,21 +254,21 @@ func eventWhat(ev cluster.Event) string {
 	return b.String()
 }
 
-// alternatives returns the nodes that were not chosen, without witnesses, which never own a group.
-func alternatives(r cluster.Reason) []cluster.Rejected {
+// rejectedCandidates returns the nodes that were not chosen, without witnesses, which never own a group.
+func rejectedCandidates(r cluster.Reason) []cluster.Rejected {
 	return slices.DeleteFunc(slices.Clone(r.Rejected),
 		func(x cluster.Rejected) bool { return x.Why == string(cluster.RoleWitness) })
 }
 
 // printReason prints the rule, the evidence and the rejected candidates of a decision.
-func (e *env) reason(r cluster.Reason) {
+func (e *env) printReason(r cluster.Reason) {
 	if r.Text != "" {
-		e.item("Why", string(r.Rule)+": "+r.Text)
+		e.printItem("Why", string(r.Rule)+": "+r.Text)
 	}
 	for _, s := range r.Evidence {
-		e.item("Seen", s)
+		e.printItem("Seen", s)
 	}
-	for _, x := range alternatives(r) {
-		e.item("Not", x.Node+": "+x.Why)
+	for _, x := range rejectedCandidates(r) {
+		e.printItem("Not", x.Node+": "+x.Why)
 	}
 }

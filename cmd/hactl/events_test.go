@@ -10,10 +10,10 @@ import (
 	"hacluster/internal/cluster"
 )
 
-func TestEventsFollowShowsWhatHappensUntilTheTimeout(t *testing.T) {
-	w := tomcats()
-	history(w)
-	d := sit(t, w)
+func TestEventsFollow(t *testing.T) {
+	w := healthyBackend()
+	addSampleEvents(w)
+	d := newFixture(t, w)
 	for _, asJSON := range []bool{false, true} {
 		e := d.env()
 		args := []string{"events", "--follow", "--since", "2"}
@@ -21,7 +21,7 @@ func TestEventsFollowShowsWhatHappensUntilTheTimeout(t *testing.T) {
 		if asJSON { // The first iteration has already added the event for n9.
 			args, node, want = append(args, "-o", "json"), "n8", `"node":"n8"`
 		}
-		ctx, stop := context.WithCancel(bounded(t))
+		ctx, stop := context.WithCancel(testContext(t))
 		done := make(chan int, 1)
 		go func() { done <- e.run(ctx, args) }()
 		wait := func(text string) {
@@ -48,27 +48,27 @@ func TestEventsFollowShowsWhatHappensUntilTheTimeout(t *testing.T) {
 			}
 		}
 	}
-	if code := d.hactl(bounded(t), "events", "-f", "--timeout", "30ms"); code != exitTimeout {
+	if code := d.hactl(testContext(t), "events", "-f", "--timeout", "30ms"); code != exitTimeout {
 		t.Fatalf("exit %d: %s", code, d.Err)
 	}
 }
 
-func TestEventsShowsAsManyAsAskedFor(t *testing.T) {
-	w := tomcats()
-	history(w)
-	d := sit(t, w)
-	if code := d.hactl(bounded(t), "events", "-n", "2"); code != 0 || strings.Count(d.Out.String(), "epoch") != 2 ||
+func TestEventsLimit(t *testing.T) {
+	w := healthyBackend()
+	addSampleEvents(w)
+	d := newFixture(t, w)
+	if code := d.hactl(testContext(t), "events", "-n", "2"); code != 0 || strings.Count(d.Out.String(), "epoch") != 2 ||
 		strings.Contains(d.Out.String(), "configuration 7") {
 		t.Errorf("exit code %d: %s%s", code, d.Out, d.Err)
 	}
 }
 
-func TestEventsThatAreNoLongerKeptAreMissedAloud(t *testing.T) {
-	w := tomcats()
+func TestEventsFollowReportsGap(t *testing.T) {
+	w := healthyBackend()
 	w.AddEvents(cluster.Event{Seq: 5, Time: noon, Kind: "note"})
-	d := sit(t, w)
+	d := newFixture(t, w)
 	e := d.env()
-	ctx, stop := context.WithCancel(bounded(t))
+	ctx, stop := context.WithCancel(testContext(t))
 	done := make(chan int, 1)
 	go func() { done <- e.run(ctx, []string{"events", "-f"}) }()
 	for !strings.Contains(d.Out.String(), "    5  ") && ctx.Err() == nil {
@@ -86,12 +86,12 @@ func TestEventsThatAreNoLongerKeptAreMissedAloud(t *testing.T) {
 }
 
 // Guarantee E1: discarded events must not look like a period in which nothing happened.
-func TestAHistoryThatBeginsLaterThanAskedSaysSo(t *testing.T) {
-	w := tomcats()
+func TestEventsReportsDiscardedHistory(t *testing.T) {
+	w := healthyBackend()
 	w.AddEvents(cluster.Event{Seq: 5, Time: noon.Add(-time.Hour), Kind: "note"})
 	for since, says := range map[string]bool{"2h": true, "10m": false, "0": true, "4": false} {
-		d := sit(t, w)
-		code := d.hactl(bounded(t), "events", "--since", since)
+		d := newFixture(t, w)
+		code := d.hactl(testContext(t), "events", "--since", since)
 		if code != 0 || strings.Contains(d.Err.String(), "before number 5 are no longer kept") != says {
 			t.Errorf("since %s: exit code %d: %q", since, code, d.Err)
 		}
@@ -104,7 +104,7 @@ func TestSince(t *testing.T) {
 		"10m": 10 * time.Minute, "02:30": 330 * time.Minute, "22:00": 10 * time.Hour, "2026-03-05": 8 * time.Hour,
 		"2026-03-04 08:00": 24 * time.Hour, "2026-03-05T07:00:00Z": time.Hour, "2027-01-01": 0, "soon": 0,
 	} {
-		v := &eventsVerb{env: &env{Now: func() time.Time { return now }, Zone: time.UTC}, Since: text}
+		v := &eventsCmd{env: &env{Now: func() time.Time { return now }, Zone: time.UTC}, Since: text}
 		if _, age, err := v.parseSince(); age != want || (err != nil) != (want == 0) {
 			t.Errorf("%s: %v, %v", text, age, err)
 		}

@@ -23,29 +23,29 @@ const (
 	exitTimeout     = 124
 )
 
-// finish prints the error, if any, and returns the exit code.
-func (e *env) finish(err error) int {
+// reportError prints the error, if any, and returns the exit code.
+func (e *env) reportError(err error) int {
 	if err == nil {
 		return exitOK
 	}
-	if code, ok := isExit(err); ok {
+	if code, ok := asExitCode(err); ok {
 		return code
 	}
-	code, shown := exitOf(err)
+	code, shown := classifyError(err)
 	if e.JSON {
 		json.NewEncoder(e.Err).Encode(map[string]*api.Error{"error": shown})
 		return code
 	}
 	fold := func(s string, first int) string {
-		s = e.local(s)
-		if e.Fold {
+		s = e.localizeTimes(s)
+		if e.WrapErrors {
 			return wrap(s, first, first)
 		}
-		return clean(s)
+		return sanitize(s)
 	}
 	fmt.Fprintf(e.Err, "hactl: %s\n", fold(shown.Message, 7))
 	for _, f := range shown.Faults {
-		e.progress("  %s", clean(f))
+		e.progressf("  %s", sanitize(f))
 	}
 	if shown.Hint != "" {
 		fmt.Fprintf(e.Err, "  what to do: %s\n", fold(shown.Hint, 14))
@@ -57,7 +57,7 @@ func (e *env) finish(err error) int {
 const codeUsage api.Code = "usage"
 
 // classifyError returns the exit code and the message for an error.
-func exitOf(err error) (int, *api.Error) {
+func classifyError(err error) (int, *api.Error) {
 	if local, ok := errors.AsType[*localError](err); ok {
 		shown := &api.Error{Code: cmp.Or(local.code, api.CodeRefused), Message: local.Error(), Hint: local.hint,
 			Faults: local.faults}
@@ -120,7 +120,7 @@ type exitError int
 func (x exitError) Error() string { return fmt.Sprintf("exit code %d", int(x)) }
 
 // asExitCode returns the code of an exitError, and false for other errors.
-func isExit(err error) (int, bool) {
+func asExitCode(err error) (int, bool) {
 	var x exitError
 	ok := errors.As(err, &x)
 	return int(x), ok
@@ -128,7 +128,7 @@ func isExit(err error) (int, bool) {
 
 // watchResult returns the result of a command that runs until it is stopped: nil if Ctrl-C canceled ctx, and
 // otherwise the timeout exit code.
-func ended(ctx context.Context) error {
+func watchResult(ctx context.Context) error {
 	if ctx.Err() != nil && !errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return nil
 	}

@@ -13,8 +13,8 @@ import (
 )
 
 // failCmd implements `hactl resource fail`.
-type failVerb struct {
-	*env
+type failCmd struct {
+	env      *env
 	Resource string // A resource name or GROUP/RESOURCE.
 	Node     string // The default is the group's owner.
 	Yes      bool
@@ -26,18 +26,18 @@ func failCommand(e *env) *cli.Command {
 		ArgsUsage: "RESOURCE",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "test", Usage: "required: it is a test on the running cluster"},
 			nodeFlag("on this `NODE` (default: on the owner of its group)"),
-			yesFlag(), waitFlag, e.dryRun()},
+			yesFlag(), waitFlag, e.dryRunFlag()},
 		Action: withArg("resource", func(c *cli.Context, r string) error {
 			if !c.Bool("test") {
 				return usagef("add --test; `hactl resource offline "+r+"` stops it", "resource fail is for tests only")
 			}
-			return (&failVerb{env: e, Resource: r, Node: c.String("node"), Yes: c.Bool("yes"),
+			return (&failCmd{env: e, Resource: r, Node: c.String("node"), Yes: c.Bool("yes"),
 				Wait: c.Bool("wait")}).run(c.Context)
 		})}
 }
 
-func (v *failVerb) run(ctx context.Context) error {
-	before, err := v.status(ctx)
+func (v *failCmd) run(ctx context.Context) error {
+	before, err := v.env.fetchStatus(ctx)
 	if err != nil {
 		return err
 	}
@@ -46,33 +46,33 @@ func (v *failVerb) run(ctx context.Context) error {
 		return err
 	}
 	w := api.FailResourceRequest{Group: group, Resource: name, Node: v.Node, DryRun: true}
-	if v.DryRun || !v.Yes {
-		plan, err := v.write(ctx, w)
+	if v.env.DryRun || !v.Yes {
+		plan, err := v.env.send(ctx, w)
 		if err != nil {
 			return err
 		}
-		plan.Message += "; " + v.expected(ctx, w)
-		if v.DryRun {
-			return v.accepted(ctx, plan, false, nil)
+		plan.Message += "; " + v.describeForecast(ctx, w)
+		if v.env.DryRun {
+			return v.env.handleReply(ctx, plan, false, nil)
 		}
-		if !v.JSON {
-			v.say(plan.Message)
+		if !v.env.JSON {
+			v.env.printMessage(plan.Message)
 		}
-		if err := v.goOn(ctx); err != nil {
+		if err := v.env.confirm(ctx); err != nil {
 			return err
 		}
 	}
 	w.DryRun = false
-	reply, err := v.write(ctx, w)
+	reply, err := v.env.send(ctx, w)
 	if err != nil {
 		return err
 	}
-	return v.accepted(ctx, reply, v.Wait, tested(before, group, name, reply.Target))
+	return v.env.handleReply(ctx, reply, v.Wait, recoveredGoal(before, group, name, reply.Target))
 }
 
 // describeForecast simulates the failure and describes its impact on clients.
-func (v *failVerb) expected(ctx context.Context, w api.FailResourceRequest) string {
-	c, err := v.living(ctx)
+func (v *failCmd) describeForecast(ctx context.Context, w api.FailResourceRequest) string {
+	c, err := v.env.fetchForecastInput(ctx)
 	if err != nil {
 		return "what follows is not known: " + err.Error()
 	}
@@ -87,11 +87,11 @@ func (v *failVerb) expected(ctx context.Context, w api.FailResourceRequest) stri
 	if g.Owner != g.From {
 		what = "moves to " + g.Owner
 	}
-	return fmt.Sprintf("group %s %s, and clients notice %s", w.Group, what, noticed(g))
+	return fmt.Sprintf("group %s %s, and clients notice %s", w.Group, what, describeDowntime(g))
 }
 
 // recoveredGoal is reached when the resource has failed on the node and its group is online again.
-func tested(before api.Status, group, resource, node string) goal {
+func recoveredGoal(before api.Status, group, resource, node string) goal {
 	find := func(st api.Status) (g api.GroupStatus, r api.ResourceStatus) {
 		g, _ = st.FindGroup(group)
 		if i := slices.IndexFunc(g.Resources, func(r api.ResourceStatus) bool {
@@ -105,15 +105,15 @@ func tested(before api.Status, group, resource, node string) goal {
 	return func(st api.Status) (string, bool, error) {
 		g, r := find(st)
 		switch {
-		case takenOff(g, old):
-			return "", false, gaveUp(g)
+		case wasTakenOffline(g, old):
+			return "", false, groupFailedError(g)
 		case g.Epoch == old.Epoch && r.Since.Equal(was.Since):
 			return fmt.Sprintf("%s has not failed on %s yet", resource, node), false, nil
 		case g.GaveUp:
-			return "", false, gaveUp(g)
+			return "", false, groupFailedError(g)
 		case r.Name != "" && r.State != cluster.StateOnline:
-			return fmt.Sprintf("%s; %s is %s on %s", at(g), resource, r.State, node), false, nil
+			return fmt.Sprintf("%s; %s is %s on %s", describeGroup(g), resource, r.State, node), false, nil
 		}
-		return at(g), g.IsComplete(), nil
+		return describeGroup(g), g.IsComplete(), nil
 	}
 }

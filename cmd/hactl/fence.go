@@ -20,8 +20,8 @@ import (
 const fenceTimeout = 10 * time.Minute
 
 // fenceCmd implements `hactl node fence`.
-type fenceVerb struct {
-	*env
+type fenceCmd struct {
+	env    *env
 	Node   string // Optional with Check.
 	Action string // "reboot", "off" or "on". Empty means the configured action.
 	Check  bool   // Only query the devices.
@@ -37,7 +37,7 @@ func fenceCommand(e *env) *cli.Command {
 			yesFlag(),
 		},
 		Action: func(c *cli.Context) error {
-			v := &fenceVerb{env: e, Action: c.String("action"), Check: c.Bool("check"), Yes: c.Bool("yes")}
+			v := &fenceCmd{env: e, Action: c.String("action"), Check: c.Bool("check"), Yes: c.Bool("yes")}
 			if !slices.Contains([]string{"", "reboot", "off", "on"}, v.Action) {
 				return usagef("use reboot, off or on", "the action %q is unknown", v.Action)
 			}
@@ -55,11 +55,11 @@ func fenceCommand(e *env) *cli.Command {
 		}}
 }
 
-func (v *fenceVerb) run(ctx context.Context) error {
+func (v *fenceCmd) run(ctx context.Context) error {
 	if v.Check {
 		return v.check(ctx)
 	}
-	st, err := v.status(ctx)
+	st, err := v.env.fetchStatus(ctx)
 	if err != nil {
 		return err
 	}
@@ -67,11 +67,11 @@ func (v *fenceVerb) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !v.JSON {
-		v.explain(n, st)
+	if !v.env.JSON {
+		v.printImpact(n, st)
 	}
 	if !v.Yes {
-		if err := v.goOn(ctx); err != nil {
+		if err := v.env.confirm(ctx); err != nil {
 			return err
 		}
 	}
@@ -79,30 +79,30 @@ func (v *fenceVerb) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if v.JSON {
-		if err := v.printJSON(reply); err != nil {
+	if v.env.JSON {
+		if err := v.env.printJSON(reply); err != nil {
 			return err
 		}
 	} else {
-		v.printf("\n")
+		v.env.printf("\n")
 		for _, line := range reply.Fenced.Devices {
-			v.printf("  %s\n", wrap(line, 2, 4))
+			v.env.printf("  %s\n", wrap(line, 2, 4))
 		}
 	}
 	if !reply.Fenced.Confirmed {
 		return refusef("nothing counts as proven, and what was switched may have been; "+
 			"look at the node itself, and run `hactl node fence --check "+v.Node+"`", "%s", reply.Message)
 	}
-	if !v.JSON {
-		v.printf("%s\n", wrap(reply.Message, 0, 0))
+	if !v.env.JSON {
+		v.env.printf("%s\n", wrap(reply.Message, 0, 0))
 	}
 	return nil
 }
 
 // send sends a fence request and guarantees that a successful reply has a result. An agent that does not
 // support fencing replies without one.
-func (v *fenceVerb) send(ctx context.Context, w api.Request) (api.Reply, error) {
-	reply, err := v.writeWithin(ctx, fenceTimeout, w)
+func (v *fenceCmd) send(ctx context.Context, w api.Request) (api.Reply, error) {
+	reply, err := v.env.sendWithTimeout(ctx, fenceTimeout, w)
 	if err == nil && reply.Fenced == nil {
 		err = refusef("upgrade the agent", "the agent answered without a result: %s", reply.Message)
 	}
@@ -110,13 +110,13 @@ func (v *fenceVerb) send(ctx context.Context, w api.Request) (api.Reply, error) 
 }
 
 // printImpact describes the node and what fencing would do to it.
-func (v *fenceVerb) explain(n api.NodeStatus, st api.Status) {
+func (v *fenceCmd) printImpact(n api.NodeStatus, st api.Status) {
 	heard := "never heard by the present leader"
 	if n.LastSeen >= 0 {
 		heard = "heard " + timefmt.Duration(n.LastSeen) + " ago"
 	}
-	v.item("Node", n.Name+" ("+string(n.Role)+"), "+n.State+", "+heard)
-	v.item("Owns", cmp.Or(strings.Join(n.Groups, ", "), "nothing"))
+	v.env.printItem("Node", n.Name+" ("+string(n.Role)+"), "+n.State+", "+heard)
+	v.env.printItem("Owns", cmp.Or(strings.Join(n.Groups, ", "), "nothing"))
 	meaning := "its devices take its power away at once, without a shutdown: what it has not written to disk is lost."
 	switch {
 	case v.Action == "on":
@@ -129,22 +129,22 @@ func (v *fenceVerb) explain(n api.NodeStatus, st api.Status) {
 	case len(n.Groups) > 0:
 		meaning += " When a device confirms it, what it owned starts elsewhere without further waiting."
 	}
-	v.item("Meaning", meaning)
+	v.env.printItem("Meaning", meaning)
 	losesVote := n.Voter && n.State == api.NodeUp && v.Action != "on"
 	if left := st.Quorum.Alive - 1; losesVote && left == st.Quorum.Needed {
-		v.item("Votes", "without it "+strconv.Itoa(left)+" of "+strconv.Itoa(st.Quorum.Voters)+
+		v.env.printItem("Votes", "without it "+strconv.Itoa(left)+" of "+strconv.Itoa(st.Quorum.Voters)+
 			" voters are up, and none of them may fail.")
 	}
 }
 
 // check queries the devices and prints their responses.
-func (v *fenceVerb) check(ctx context.Context) error {
+func (v *fenceCmd) check(ctx context.Context) error {
 	reply, err := v.send(ctx, api.FenceCheckRequest{Node: v.Node})
 	if err != nil {
 		return err
 	}
-	if v.JSON {
-		if err := v.printJSON(reply.Fenced); err != nil {
+	if v.env.JSON {
+		if err := v.env.printJSON(reply.Fenced); err != nil {
 			return err
 		}
 	} else {
@@ -156,11 +156,11 @@ func (v *fenceVerb) check(ctx context.Context) error {
 			}
 			t.add(h.Node, strconv.Itoa(h.Level), h.Device, cmp.Or(h.State, "-"), word)
 		}
-		v.render(t)
-		v.printf("\n%s\n", reply.Message)
+		v.env.printTable(t)
+		v.env.printf("\n%s\n", reply.Message)
 		for _, h := range reply.Fenced.Health {
 			if h.Fault != "" {
-				v.printf("%s: %s\n", h.Node, wrap(h.Device+": "+h.Fault, len(h.Node)+2, 2))
+				v.env.printf("%s: %s\n", h.Node, wrap(h.Device+": "+h.Fault, len(h.Node)+2, 2))
 			}
 		}
 	}

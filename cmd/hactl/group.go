@@ -16,20 +16,20 @@ var drainFlag = &cli.DurationFlag{Name: "drain-timeout", Value: 30 * time.Second
 	Usage: "how long open connections may finish on the old owner (hot standby); 0: they end with the move"}
 
 func groupCommand(e *env) *cli.Command {
-	admin := func(name, usage string, wantOffline bool) *cli.Command {
-		return &cli.Command{Name: name, Usage: usage, ArgsUsage: "GROUP", Flags: []cli.Flag{waitFlag, e.dryRun()},
+	subcommand := func(name, usage string, wantOffline bool) *cli.Command {
+		return &cli.Command{Name: name, Usage: usage, ArgsUsage: "GROUP", Flags: []cli.Flag{waitFlag, e.dryRunFlag()},
 			Action: withArg("group", func(c *cli.Context, group string) error {
-				return e.switchGroup(c.Context, wantOffline, group, c.Bool("wait"))
+				return e.setGroupState(c.Context, wantOffline, group, c.Bool("wait"))
 			})}
 	}
 	return &cli.Command{Name: "group", Usage: "show and move groups, set them on- or offline", Subcommands: []*cli.Command{
-		{Name: "list", Usage: "all groups", Action: list(e, func(st api.Status) []api.GroupStatus { return st.Groups },
+		{Name: "list", Usage: "all groups", Action: listAction(e, func(st api.Status) []api.GroupStatus { return st.Groups },
 			func(st api.Status, all []api.GroupStatus) {
 				if len(all) == 0 {
-					e.printf("%s\n", noGroups(st))
+					e.printf("%s\n", noGroupsMessage(st))
 					return
 				}
-				e.groupsTable(all)
+				e.printGroups(all)
 			})},
 		{Name: "show", Usage: "all about one group", ArgsUsage: "GROUP",
 			Action: withArg("group", func(c *cli.Context, group string) error { return e.showGroup(c.Context, group) })},
@@ -38,25 +38,25 @@ func groupCommand(e *env) *cli.Command {
 				&cli.StringFlag{Name: "at", Usage: "not now, but at this `TIME`, for example 02:00"},
 				&cli.StringFlag{Name: "pin-until", Usage: "keep the group there until this `TIME`, unless it fails there"},
 				drainFlag, &cli.BoolFlag{Name: "force", Usage: "at once, also to a standby that is not ready; while the group is " +
-					"leaving: kill what does not stop"}, waitFlag, e.dryRun()},
+					"leaving: kill what does not stop"}, waitFlag, e.dryRunFlag()},
 			Action: func(c *cli.Context) error {
-				v, err := readMove(e, c)
+				v, err := parseMoveCmd(e, c)
 				if err != nil {
 					return err
 				}
 				return v.run(c.Context)
 			}},
 		{Name: "cancel", Usage: "cancel the planned move of a group, and its pin", ArgsUsage: "GROUP",
-			Flags: []cli.Flag{e.dryRun()}, Action: withArg("group", func(c *cli.Context, group string) error {
-				return e.order(c.Context, api.CancelMoveRequest{Group: group}, false, nil)
+			Flags: []cli.Flag{e.dryRunFlag()}, Action: withArg("group", func(c *cli.Context, group string) error {
+				return e.submit(c.Context, api.CancelMoveRequest{Group: group}, false, nil)
 			})},
-		admin("online", "bring a group online, and keep it online", false),
-		admin("offline", "take a group offline; it stays so until `online`", true),
+		subcommand("online", "bring a group online, and keep it online", false),
+		subcommand("offline", "take a group offline; it stays so until `online`", true),
 	}}
 }
 
 func (e *env) showGroup(ctx context.Context, name string) error {
-	st, err := e.status(ctx)
+	st, err := e.fetchStatus(ctx)
 	if err != nil {
 		return err
 	}
@@ -67,15 +67,15 @@ func (e *env) showGroup(ctx context.Context, name string) error {
 	if e.JSON {
 		return e.printJSON(g)
 	}
-	e.item("Group", g.Name)
-	e.itemColor(stateColor(g.State), "State", g.State)
-	e.item("Owner", fmt.Sprintf("%s, epoch %d, %s", cmp.Or(g.Owner, "none"), g.Epoch, g.Phase))
-	e.item("Since", e.ago(g.Since)+" ("+e.clock(g.Since)+")")
+	e.printItem("Group", g.Name)
+	e.printColoredItem(stateColor(g.State), "State", g.State)
+	e.printItem("Owner", fmt.Sprintf("%s, epoch %d, %s", cmp.Or(g.Owner, "none"), g.Epoch, g.Phase))
+	e.printItem("Since", e.formatAgo(g.Since)+" ("+e.formatTime(g.Since)+")")
 	if len(g.Addresses) > 0 {
-		e.item("Address", strings.Join(g.Addresses, ", "))
+		e.printItem("Address", strings.Join(g.Addresses, ", "))
 	}
-	e.reason(g.Why)
-	e.outage(g)
+	e.printReason(g.Why)
+	e.printLastOutage(g)
 	for _, s := range g.Standbys {
 		text := s.Node + ": ready"
 		if !s.Ready {
@@ -84,34 +84,34 @@ func (e *env) showGroup(ctx context.Context, name string) error {
 				text += ": " + s.Why
 			}
 		}
-		e.item("Standby", text)
+		e.printItem("Standby", text)
 	}
-	e.notes(g)
+	e.printGroupNotes(g)
 	if len(g.Resources) > 0 {
 		e.printf("\n")
 		for i := range g.Resources {
 			g.Resources[i].Group = "" // Omit the column, because the name is printed above.
 		}
-		e.resourcesTable(g.Resources)
+		e.printResources(g.Resources)
 	}
 	return nil
 }
 
 // moveCmd implements `hactl group move`.
-type groupMove struct {
-	*env
-	Group string
-	To    string
-	At    time.Time     // The zero time means now.
-	Pin   time.Time     // If set, the group is pinned until then.
-	Drain time.Duration // How long open connections may stay on the previous owner.
-	Force bool
-	Wait  bool
-	Leave bool // Do not wait for those connections.
+type moveCmd struct {
+	env           *env
+	Group         string
+	To            string
+	At            time.Time     // The zero time means now.
+	Pin           time.Time     // If set, the group is pinned until then.
+	Drain         time.Duration // How long open connections may stay on the previous owner.
+	Force         bool
+	Wait          bool
+	SkipDrainWait bool // Do not wait for those connections.
 }
 
-func readMove(e *env, c *cli.Context) (v *groupMove, err error) {
-	v = &groupMove{env: e, Group: c.Args().First(), To: c.String("to"), Drain: c.Duration("drain-timeout"),
+func parseMoveCmd(e *env, c *cli.Context) (v *moveCmd, err error) {
+	v = &moveCmd{env: e, Group: c.Args().First(), To: c.String("to"), Drain: c.Duration("drain-timeout"),
 		Force: c.Bool("force"), Wait: c.Bool("wait")}
 	if c.Args().Len() == 2 && v.To == "" {
 		v.To = c.Args().Get(1)
@@ -122,13 +122,13 @@ func readMove(e *env, c *cli.Context) (v *groupMove, err error) {
 		return nil, err
 	}
 	from := e.Now()
-	if v.At, err = e.later(c, "at", from); err != nil {
+	if v.At, err = e.parseFutureFlag(c, "at", from); err != nil {
 		return nil, err
 	}
 	if !v.At.IsZero() {
 		from = v.At // A time of day in --pin-until is relative to the move.
 	}
-	if v.Pin, err = e.later(c, "pin-until", from); err != nil {
+	if v.Pin, err = e.parseFutureFlag(c, "pin-until", from); err != nil {
 		return nil, err
 	}
 	if !v.At.IsZero() && (v.Force || v.Wait) {
@@ -137,50 +137,50 @@ func readMove(e *env, c *cli.Context) (v *groupMove, err error) {
 	return v, nil
 }
 
-func (v *groupMove) run(ctx context.Context) error {
-	before, err := v.groupBefore(ctx, v.Group, v.Wait)
+func (v *moveCmd) run(ctx context.Context) error {
+	before, err := v.env.groupBaseline(ctx, v.Group, v.Wait)
 	if err != nil {
 		return err
 	}
-	patience := defaultTimeout
+	timeout := defaultTimeout
 	if v.Wait {
-		v.Finish = v.Drain
-		patience = defaultWait + v.Finish
+		v.env.ExtraWait = v.Drain
+		timeout = defaultWaitTimeout + v.env.ExtraWait
 	}
-	ctx, cancel := v.bounded(ctx, patience)
+	ctx, cancel := v.env.withTimeout(ctx, timeout)
 	defer cancel()
-	reply, err := v.whenReady(ctx, api.MoveRequest{Group: v.Group, Node: v.To, Force: v.Force,
+	reply, err := v.env.sendWhenReady(ctx, api.MoveRequest{Group: v.Group, Node: v.To, Force: v.Force,
 		Drain: v.Drain, At: v.At, Pin: v.Pin})
 	if err != nil {
 		return err
 	}
-	goal := moved(v.Group, cmp.Or(reply.Target, v.To), before)
-	if !v.Leave {
-		goal = finished(v.Group, goal)
+	goal := movedGoal(v.Group, cmp.Or(reply.Target, v.To), before)
+	if !v.SkipDrainWait {
+		goal = connectionsDrainedGoal(v.Group, goal)
 	}
-	return v.accepted(ctx, reply, v.Wait, goal)
+	return v.env.handleReply(ctx, reply, v.Wait, goal)
 }
 
-// switchGroup brings a group online or takes it offline.
-func (e *env) switchGroup(ctx context.Context, wantOffline bool, group string, wait bool) error {
-	before, err := e.groupBefore(ctx, group, wait)
+// setGroupState brings a group online or takes it offline.
+func (e *env) setGroupState(ctx context.Context, wantOffline bool, group string, wait bool) error {
+	before, err := e.groupBaseline(ctx, group, wait)
 	if err != nil {
 		return err
 	}
-	goal := online(group, before)
+	goal := onlineGoal(group, before)
 	if wantOffline {
-		goal = offline(group)
+		goal = offlineGoal(group)
 	}
-	return e.order(ctx, api.GroupStateRequest{Offline: wantOffline, Group: group}, wait, goal)
+	return e.submit(ctx, api.GroupStateRequest{Offline: wantOffline, Group: group}, wait, goal)
 }
 
 // groupBaseline returns the status of the group before a request, for a goal to compare with. It does nothing
 // unless wait is set.
-func (e *env) groupBefore(ctx context.Context, name string, wait bool) (api.GroupStatus, error) {
+func (e *env) groupBaseline(ctx context.Context, name string, wait bool) (api.GroupStatus, error) {
 	if !wait {
 		return api.GroupStatus{}, nil
 	}
-	st, err := e.status(ctx)
+	st, err := e.fetchStatus(ctx)
 	if err != nil {
 		return api.GroupStatus{}, err
 	}
@@ -188,15 +188,15 @@ func (e *env) groupBefore(ctx context.Context, name string, wait bool) (api.Grou
 }
 
 // printGroupNotes prints the notes of a group without repeating the reason for the last decision.
-func (e *env) notes(g api.GroupStatus) {
+func (e *env) printGroupNotes(g api.GroupStatus) {
 	for _, n := range g.Notes {
-		e.item("Note", strings.TrimPrefix(n, g.Why.Text+"; "))
+		e.printItem("Note", strings.TrimPrefix(n, g.Why.Text+"; "))
 	}
 }
 
 // printLastOutage prints the latest outage that ended without a move, if there is one.
-func (e *env) outage(g api.GroupStatus) {
+func (e *env) printLastOutage(g api.GroupStatus) {
 	if o := g.Outage; o != nil {
-		e.item("Outage", fmt.Sprintf("%s (%s): %s", e.ago(o.Time), e.clock(o.Time), o.Reason.Text))
+		e.printItem("Outage", fmt.Sprintf("%s (%s): %s", e.formatAgo(o.Time), e.formatTime(o.Time), o.Reason.Text))
 	}
 }

@@ -20,24 +20,24 @@ import (
 )
 
 // peerReport is the result of contacting another node before quorum is forced.
-type heard struct {
-	Name    string
-	Voter   bool
-	Witness bool
-	At      string // An address at which the node may still be running.
-	Status  *standing
-	Err     error // Why Status is nil.
+type peerReport struct {
+	Name        string
+	Voter       bool
+	Witness     bool
+	LiveAddress string // An address at which the node may still be running.
+	Status      *peerStatus
+	Err         error // Why Status is nil.
 }
 
 // peerStatus is the part of api.Status that is decoded. It is minimal because the node may be a compromised
 // witness; see api.Client.Get.
-type standing struct {
+type peerStatus struct {
 	Leader string           `json:"leader"`
 	Log    *api.LogPosition `json:"log"`
 }
 
 // position returns the last entry in the node's log, and false if the node did not report it.
-func (h heard) position() (raft.Position, bool) {
+func (h peerReport) position() (raft.Position, bool) {
 	if h.Status == nil || h.Status.Log == nil {
 		return raft.Position{}, false
 	}
@@ -46,26 +46,26 @@ func (h heard) position() (raft.Position, bool) {
 }
 
 // queryPeers contacts all other nodes concurrently with this node's certificate.
-func (v *forceVerb) listen(ctx context.Context, r remains) []heard {
-	ctx, cancel := v.bounded(ctx, 5*time.Second)
+func (v *forceQuorumCmd) queryPeers(ctx context.Context, r nodeFiles) []peerReport {
+	ctx, cancel := v.env.withTimeout(ctx, 5*time.Second)
 	defer cancel()
 	voters := map[string]bool{}
-	for _, s := range r.found.Servers {
+	for _, s := range r.store.Servers {
 		voters[s.Name] = s.Voter
 	}
-	var out []heard
-	for _, name := range slices.Sorted(maps.Keys(r.found.State.Nodes)) {
+	var out []peerReport
+	for _, name := range slices.Sorted(maps.Keys(r.store.State.Nodes)) {
 		if name != r.id.Name {
-			out = append(out, heard{Name: name, Voter: voters[name], Err: errors.New("does not answer"),
-				Witness: r.found.State.Nodes[name].Role == cluster.RoleWitness})
+			out = append(out, peerReport{Name: name, Voter: voters[name], Err: errors.New("does not answer"),
+				Witness: r.store.State.Nodes[name].Role == cluster.RoleWitness})
 		}
 	}
 	var all sync.WaitGroup
 	for i := range out {
 		h := &out[i]
 		all.Go(func() {
-			for _, addr := range r.found.State.Nodes[h.Name].Addresses {
-				h.hear(ctx, r.cred, addr)
+			for _, addr := range r.store.State.Nodes[h.Name].Addresses {
+				h.query(ctx, r.cred, addr)
 				if h.Status != nil {
 					return
 				}
@@ -79,36 +79,36 @@ func (v *forceVerb) listen(ctx context.Context, r remains) []heard {
 // query contacts the node at one address. A member counts as possibly running if anything accepts the
 // connection, because its agent may be frozen. A witness must also present its certificate, because a
 // compromised witness could have registered a survivor's address as its own.
-func (h *heard) hear(ctx context.Context, cred *pki.Credentials, addr string) {
-	one, cancel := context.WithTimeout(ctx, 2*time.Second)
+func (h *peerReport) query(ctx context.Context, cred *pki.Credentials, addr string) {
+	attemptCtx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	var d net.Dialer
-	conn, err := d.DialContext(one, "tcp", addr)
+	conn, err := d.DialContext(attemptCtx, "tcp", addr)
 	if err != nil {
 		return
 	}
 	conn.Close()
-	var shown atomic.Bool
-	cfg := asNode(cred)
-	ofCluster := cfg.VerifyConnection
+	var authenticated atomic.Bool
+	cfg := nodeTLSConfig(cred)
+	verifyCluster := cfg.VerifyConnection
 	cfg.VerifyConnection = func(cs tls.ConnectionState) error {
 		if node, err := pki.PeerIdentity(cs); err != nil || node.Name != h.Name {
 			return fmt.Errorf("another machine answers at %s", addr)
 		}
-		shown.Store(true)
-		return ofCluster(cs)
+		authenticated.Store(true)
+		return verifyCluster(cs)
 	}
-	client := dial(cfg, addr)
+	client := newTLSClient(cfg, addr)
 	defer client.Close()
-	var st standing
-	err = client.Get(one, "/v1/status", &st)
-	if shown.Load() || !h.Witness {
-		h.At = addr
+	var st peerStatus
+	err = client.Get(attemptCtx, "/v1/status", &st)
+	if authenticated.Load() || !h.Witness {
+		h.LiveAddress = addr
 	}
 	if err != nil {
-		h.Err = errors.New(text.Abbreviate(err.Error(), longestWord))
+		h.Err = errors.New(text.Abbreviate(err.Error(), maxUntrustedText))
 		return
 	}
-	st.Leader = text.Abbreviate(st.Leader, longestWord)
+	st.Leader = text.Abbreviate(st.Leader, maxUntrustedText)
 	h.Status, h.Err = &st, nil
 }

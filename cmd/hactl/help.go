@@ -35,7 +35,7 @@ Exit codes:
 // manCommand returns the hidden `hactl __man`, which prints the man page for packaging.
 func manCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "__man", Hidden: true, Action: func(*cli.Context) error {
-		e.printf("%s", cliutil.ManPage(e.app(), version, cliutil.Note{Title: "exit status", Text: exitCodes},
+		e.printf("%s", cliutil.ManPage(e.newApp(), version, cliutil.Note{Title: "exit status", Text: exitCodes},
 			cliutil.Note{Title: "examples", Text: examples},
 			cliutil.Note{Title: "see also", Text: "had(8), /usr/share/doc/had/docs/cli.md"}))
 		return nil
@@ -46,14 +46,14 @@ func manCommand(e *env) *cli.Command {
 func setHelp(app *cli.App) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "hactl - %s\n\nUsage: hactl COMMAND [options] [arguments]\n", app.Usage)
-	helpCommands(&b, app.Commands)
-	helpFlags(&b, "Global options", app.Flags)
-	app.CustomAppHelpTemplate = literal(b.String() + appHelp)
+	writeHelpCommands(&b, app.Commands)
+	writeHelpFlags(&b, "Global options", app.Flags)
+	app.CustomAppHelpTemplate = escapeTemplate(b.String() + appHelp)
 	var each func(prefix string, cs []*cli.Command)
 	each = func(prefix string, cs []*cli.Command) {
 		for _, c := range cs {
 			name := prefix + " " + c.Name
-			c.CustomHelpTemplate = literal(commandHelp(name, c))
+			c.CustomHelpTemplate = escapeTemplate(commandHelp(name, c))
 			each(name, c.Subcommands)
 		}
 	}
@@ -61,8 +61,8 @@ func setHelp(app *cli.App) {
 }
 
 // helpCmd implements `hactl help [COMMAND...]`.
-type helpVerb struct {
-	*env
+type helpCmd struct {
+	env   *env
 	App   *cli.App
 	Words []string
 }
@@ -71,25 +71,25 @@ func helpCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "help", Aliases: []string{"h"},
 		Usage: "what hactl can do, or one of its commands", ArgsUsage: "[COMMAND...]",
 		Action: func(c *cli.Context) error {
-			return (&helpVerb{env: e, App: e.app(), Words: c.Args().Slice()}).run(c.Context)
+			return (&helpCmd{env: e, App: e.newApp(), Words: c.Args().Slice()}).run(c.Context)
 		}}
 }
 
-func (v *helpVerb) run(context.Context) error {
+func (v *helpCmd) run(context.Context) error {
 	text, commands := v.App.CustomAppHelpTemplate, v.App.Commands
 	for _, w := range v.Words {
-		c := command(commands, w)
+		c := findCommand(commands, w)
 		if c == nil {
 			return usagef("see `hactl help`", "there is no command %q", w)
 		}
 		text, commands = c.CustomHelpTemplate, c.Subcommands
 	}
-	v.printf("%s", strings.ReplaceAll(text, `{{"{{"}}`, "{{"))
+	v.env.printf("%s", strings.ReplaceAll(text, `{{"{{"}}`, "{{"))
 	return nil
 }
 
-// literal escapes a text for the template engine.
-func literal(s string) string { return strings.ReplaceAll(s, "{{", `{{"{{"}}`) }
+// escapeTemplate escapes a text for the template engine.
+func escapeTemplate(s string) string { return strings.ReplaceAll(s, "{{", `{{"{{"}}`) }
 
 func commandHelp(name string, c *cli.Command) string {
 	var b strings.Builder
@@ -107,34 +107,34 @@ func commandHelp(name string, c *cli.Command) string {
 	if c.Description != "" {
 		b.WriteString("\n" + c.Description + "\n")
 	}
-	helpCommands(&b, c.Subcommands)
-	helpFlags(&b, "Options", c.Flags)
+	writeHelpCommands(&b, c.Subcommands)
+	writeHelpFlags(&b, "Options", c.Flags)
 	if len(c.Subcommands) == 0 {
 		b.WriteString("\nGlobal options and exit codes: hactl help\n")
 	}
 	return b.String()
 }
 
-func helpCommands(b *strings.Builder, cs []*cli.Command) {
+func writeHelpCommands(b *strings.Builder, cs []*cli.Command) {
 	var rows [][2]string
 	for _, c := range cs {
 		if !c.Hidden {
 			rows = append(rows, [2]string{c.Name, c.Usage})
 		}
 	}
-	helpRows(b, "Commands", rows)
+	writeHelpRows(b, "Commands", rows)
 }
 
-func helpFlags(b *strings.Builder, title string, flags []cli.Flag) {
+func writeHelpFlags(b *strings.Builder, title string, flags []cli.Flag) {
 	var rows [][2]string
 	for _, f := range flags {
 		label, usage := cliutil.DescribeFlag(f)
 		rows = append(rows, [2]string{label, usage})
 	}
-	helpRows(b, title, rows)
+	writeHelpRows(b, title, rows)
 }
 
-func helpRows(b *strings.Builder, title string, rows [][2]string) {
+func writeHelpRows(b *strings.Builder, title string, rows [][2]string) {
 	if len(rows) == 0 {
 		return
 	}

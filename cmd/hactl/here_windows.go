@@ -3,4 +3,4 @@ package main
 import "context"
 
 // collectHostFiles returns nothing. On Windows the agent's own diagnostics include the service log.
-func (*bundleVerb) here(context.Context) map[string]string { return nil }
+func (*bundleCmd) collectHostFiles(context.Context) map[string]string { return nil }

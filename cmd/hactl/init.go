@@ -14,16 +14,16 @@ import (
 )
 
 // initCmd implements `hactl init`, which creates the CA, the gossip key and the first node of a cluster.
-type initVerb struct {
-	*env
-	place
+type initCmd struct {
+	env     *env
+	setup   nodeSetup
 	Cluster string
 }
 
 func initCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "init", Usage: "make this machine the first node of a new cluster",
 		Flags: append([]cli.Flag{&cli.StringFlag{Name: "cluster", Usage: "name of the new cluster (required)"}},
-			placeFlags()...),
+			setupFlags()...),
 		Action: withoutArgs(func(c *cli.Context) error {
 			cluster := c.String("cluster")
 			if cluster == "" {
@@ -32,27 +32,27 @@ func initCommand(e *env) *cli.Command {
 			if err := config.CheckName(cluster); err != nil {
 				return usagef("choose another one with --cluster", "the name of the cluster: %v", err)
 			}
-			p, err := placeOf(c)
+			p, err := parseNodeSetup(c)
 			if err != nil {
 				return err
 			}
-			return (&initVerb{env: e, place: p, Cluster: cluster}).run(c.Context)
+			return (&initCmd{env: e, setup: p, Cluster: cluster}).run(c.Context)
 		})}
 }
 
-func (v *initVerb) run(ctx context.Context) error {
-	if v.Node.Role == cluster.RoleWitness {
+func (v *initCmd) run(ctx context.Context) error {
+	if v.setup.Node.Role == cluster.RoleWitness {
 		return usagef("found the cluster on a member, then let the witness join",
 			"a witness never leads, so it cannot be the first node")
 	}
-	if err := v.fresh(); err != nil {
+	if err := v.setup.checkUnused(); err != nil {
 		return err
 	}
-	key, csr, nodeID, err := newKey(v.Node.Name)
+	key, csr, nodeID, err := newNodeKey(v.setup.Node.Name)
 	if err != nil {
 		return err
 	}
-	id := v.identity(v.Cluster, pki.NewID(), nodeID)
+	id := v.setup.newIdentity(v.Cluster, pki.NewID(), nodeID)
 	ca, err := pki.NewCA(v.Cluster, id.ClusterID)
 	if err != nil {
 		return fmt.Errorf("making the certificate authority: %w", err)
@@ -65,41 +65,41 @@ func (v *initVerb) run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("making this node's certificate: %w", err)
 	}
-	keys := secrets{ca: ca.CertPEM(), caKey: caKey, cert: cert, key: key, gossip: pki.NewGossipKey()}
-	err = v.store(keys, id, func() error {
-		return identity.SaveBootstrap(v.Node.DataDir, identity.Bootstrap{Addresses: v.peers(v.Node.Port),
-			Gossip: v.peers(v.Node.GossipPort)})
+	keys := keyMaterial{ca: ca.CertPEM(), caKey: caKey, cert: cert, key: key, gossip: pki.NewGossipKey()}
+	err = v.setup.writeFiles(keys, id, func() error {
+		return identity.SaveBootstrap(v.setup.Node.DataDir, identity.Bootstrap{Addresses: v.setup.addressesWithPort(v.setup.Node.Port),
+			Gossip: v.setup.addressesWithPort(v.setup.Node.GossipPort)})
 	})
 	if err != nil {
 		return err
 	}
-	runs, err := v.start(ctx)
+	agentStarted, err := v.setup.startAgent(ctx)
 	if err != nil {
 		return err
 	}
-	if v.JSON {
-		return v.printJSON(newSetupResult(id, v.config(), v.Node.DataDir))
+	if v.env.JSON {
+		return v.env.printJSON(newSetupResult(id, v.setup.configPath(), v.setup.Node.DataDir))
 	}
-	v.printNextSteps(id, runs)
+	v.printNextSteps(id, agentStarted)
 	return nil
 }
 
-func (v *initVerb) printNextSteps(id identity.Identity, agentStarted bool) {
-	v.printf("Cluster %s has its first node: %s (%s).\n\nNext:\n", v.Cluster, id.Name, id.Role)
+func (v *initCmd) printNextSteps(id identity.Identity, agentStarted bool) {
+	v.env.printf("Cluster %s has its first node: %s (%s).\n\nNext:\n", v.Cluster, id.Name, id.Role)
 	steps := []struct{ label, command string }{
 		{"as " + text.AdminAccount + ":", "had install --now"},
 		{"for each other node:", "hactl token"},
-		{"on that machine:", "hactl join " + v.peers(v.Node.Port)[0] + " --token TOKEN --address ITS_OWN_ADDRESS"},
+		{"on that machine:", "hactl join " + v.setup.addressesWithPort(v.setup.Node.Port)[0] + " --token TOKEN --address ITS_OWN_ADDRESS"},
 		{"groups:", "hactl apply cluster.toml"},
 	}
 	if agentStarted {
 		steps = steps[1:]
 	}
 	for i, step := range steps {
-		v.printf("  %d. %-20s %s\n", i+1, step.label, step.command)
+		v.env.printf("  %d. %-20s %s\n", i+1, step.label, step.command)
 	}
-	v.printf("\n")
-	v.printf("%s\n", wrap("Two members work without a witness. For automatic failover after a server crash, add a "+
+	v.env.printf("\n")
+	v.env.printf("%s\n", wrap("Two members work without a witness. For automatic failover after a server crash, add a "+
 		"witness as the third node (hactl token --role witness).", 0, 0))
 }
 

@@ -21,7 +21,7 @@ import (
 )
 
 // nodeSetup describes the node that `init` or `join` creates.
-type place struct {
+type nodeSetup struct {
 	Dir      string // The directory for had.toml and tls/.
 	Node     config.Node
 	Instance string // The name of an additional witness instance, if any.
@@ -29,7 +29,7 @@ type place struct {
 }
 
 // setupFlags returns the flags that parseNodeSetup reads.
-func placeFlags() []cli.Flag {
+func setupFlags() []cli.Flag {
 	d := config.DefaultNode()
 	return []cli.Flag{
 		&cli.StringFlag{Name: "name", Usage: "of this node (default: the host name)"},
@@ -44,25 +44,25 @@ func placeFlags() []cli.Flag {
 	}
 }
 
-func placeOf(c *cli.Context) (place, error) {
+func parseNodeSetup(c *cli.Context) (nodeSetup, error) {
 	role, err := parseRole(c.String("role"))
 	if err != nil {
-		return place{}, err
+		return nodeSetup{}, err
 	}
 	name, err := parseNodeName(c)
 	if err != nil {
-		return place{}, err
+		return nodeSetup{}, err
 	}
-	n, dir, err := foldersOf(c)
+	n, dir, err := parseDirectories(c)
 	if err != nil {
-		return place{}, err
+		return nodeSetup{}, err
 	}
 	if len(c.StringSlice("address")) == 0 {
-		return place{}, usagef("use --address with one of: "+strings.Join(localAddresses(), ", "),
+		return nodeSetup{}, usagef("use --address with one of: "+strings.Join(localAddresses(), ", "),
 			"say under which address the other nodes reach this one")
 	}
-	if err := ownAddresses(c.StringSlice("address")); err != nil {
-		return place{}, err
+	if err := checkOwnAddresses(c.StringSlice("address")); err != nil {
+		return nodeSetup{}, err
 	}
 	n.Name, n.Role, n.Addresses = name, role, c.StringSlice("address")
 	n.Port, n.GossipPort = c.Int("port"), c.Int("gossip-port")
@@ -72,10 +72,10 @@ func placeOf(c *cli.Context) (place, error) {
 	tls := filepath.Join(dir, "tls")
 	n.TLS = config.TLSFiles{CA: filepath.Join(tls, "ca.crt"), Cert: filepath.Join(tls, "node.crt"),
 		Key: filepath.Join(tls, "node.key"), GossipKey: filepath.Join(tls, "gossip.key")}
-	p := place{Dir: dir, Node: n, Instance: c.String("instance")}
-	p.Start = !c.Bool("no-start") && p.config() == config.InstanceFile(p.Instance)
-	if _, err := config.ParseNode(p.config(), n.Encode()); err != nil {
-		return place{}, invalidFlagsError(err)
+	p := nodeSetup{Dir: dir, Node: n, Instance: c.String("instance")}
+	p.Start = !c.Bool("no-start") && p.configPath() == config.InstanceFile(p.Instance)
+	if _, err := config.ParseNode(p.configPath(), n.Encode()); err != nil {
+		return nodeSetup{}, invalidFlagsError(err)
 	}
 	return p, nil
 }
@@ -111,7 +111,7 @@ func parseNodeName(c *cli.Context) (string, error) {
 
 // parseDirectories returns the default node configuration with the selected data directory, and the directory
 // for had.toml.
-func foldersOf(c *cli.Context) (n config.Node, dir string, err error) {
+func parseDirectories(c *cli.Context) (n config.Node, dir string, err error) {
 	instance := c.String("instance")
 	n, dir = config.DefaultInstance(instance), filepath.Dir(config.InstanceFile(instance))
 	if instance != "" {
@@ -137,10 +137,10 @@ func foldersOf(c *cli.Context) (n config.Node, dir string, err error) {
 	return n, dir, nil
 }
 
-func (p place) config() string { return filepath.Join(p.Dir, "had.toml") }
+func (p nodeSetup) configPath() string { return filepath.Join(p.Dir, "had.toml") }
 
 // checkUnused returns an error if this machine has any files of a node, so that no key is ever overwritten.
-func (p place) fresh() error {
+func (p nodeSetup) checkUnused() error {
 	for _, dir := range []string{p.Dir, p.Node.DataDir} {
 		if err := pki.CheckOwnerRecursively(dir); err != nil {
 			return err
@@ -150,11 +150,11 @@ func (p place) fresh() error {
 		return err
 	}
 	t := p.Node.TLS
-	files := append([]string{p.config(), caKey(t), t.CA, t.Cert, t.Key, t.GossipKey}, identity.Files(p.Node.DataDir)...)
-	var there []string
+	files := append([]string{p.configPath(), caKeyPath(t), t.CA, t.Cert, t.Key, t.GossipKey}, identity.Files(p.Node.DataDir)...)
+	var existing []string
 	for _, f := range files {
 		if _, err := os.Lstat(f); err == nil {
-			there = append(there, f)
+			existing = append(existing, f)
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("looking for %s: %w", f, err)
 		}
@@ -163,18 +163,18 @@ func (p place) fresh() error {
 	entries, _ := os.ReadDir(p.Node.DataDir)
 	for _, e := range entries {
 		f := filepath.Join(p.Node.DataDir, e.Name())
-		if e.Name() != "lost+found" && !slices.Contains(there, f) { // The directory may be a mount point.
-			there = append(there, f)
+		if e.Name() != "lost+found" && !slices.Contains(existing, f) { // The directory may be a mount point.
+			existing = append(existing, f)
 		}
 	}
-	if len(there) == 0 {
+	if len(existing) == 0 {
 		return nil
 	}
-	who := "files of a node are already here"
+	problem := "files of a node are already here"
 	if id, err := identity.Load(p.Node.DataDir); err == nil {
-		who = fmt.Sprintf("this machine already is node %s of cluster %s", id.Name, id.Cluster)
+		problem = fmt.Sprintf("this machine already is node %s of cluster %s", id.Name, id.Cluster)
 	}
-	return &localError{err: fmt.Errorf("%s; nothing was changed", who), faults: there,
+	return &localError{err: fmt.Errorf("%s; nothing was changed", problem), faults: existing,
 		hint: "to use it as it is, start the agent; if the cluster refuses it, run `hactl token --rejoin NODE` on a member " +
 			"and `hactl node rejoin --token TOKEN` here; to begin anew, run `hactl node remove` on another node, stop the " +
 			"agent here, and delete these files and " + p.Node.DataDir}
@@ -193,7 +193,7 @@ func checkDataFormat(dataDir string) error {
 }
 
 // newNodeKey generates a node's key and certificate signing request. The node ID is derived from the key.
-func newKey(name string) (key, csr []byte, nodeID string, err error) {
+func newNodeKey(name string) (key, csr []byte, nodeID string, err error) {
 	if key, csr, err = pki.NewCSR(name); err != nil {
 		return nil, nil, "", fmt.Errorf("making this node's key: %w", err)
 	}
@@ -201,16 +201,16 @@ func newKey(name string) (key, csr []byte, nodeID string, err error) {
 	return key, csr, nodeID, err
 }
 
-// keyMaterial holds a node's keys and certificates. A witness has no caKey.
-type secrets struct{ ca, caKey, cert, key, gossip []byte }
+// keyMaterial holds a node's keys and certificates. A witness has no caKeyPath.
+type keyMaterial struct{ ca, caKey, cert, key, gossip []byte }
 
-func caKey(t config.TLSFiles) string { return filepath.Join(filepath.Dir(t.CA), "ca.key") }
+func caKeyPath(t config.TLSFiles) string { return filepath.Join(filepath.Dir(t.CA), "ca.key") }
 
-func (s secrets) write(t config.TLSFiles) error {
+func (s keyMaterial) write(t config.TLSFiles) error {
 	for _, f := range []struct {
 		path string
 		data []byte
-	}{{caKey(t), s.caKey}, {t.CA, s.ca}, {t.Key, s.key}, {t.Cert, s.cert}} {
+	}{{caKeyPath(t), s.caKey}, {t.CA, s.ca}, {t.Key, s.key}, {t.Cert, s.cert}} {
 		if len(f.data) == 0 {
 			continue // A witness does not get the CA key.
 		}
@@ -223,7 +223,7 @@ func (s secrets) write(t config.TLSFiles) error {
 
 // writeFiles writes all files of the node. It writes had.toml last, so that an agent never starts with
 // incomplete files.
-func (p place) store(s secrets, id identity.Identity, more func() error) error {
+func (p nodeSetup) writeFiles(s keyMaterial, id identity.Identity, saveMembership func() error) error {
 	for _, folder := range []string{p.Dir, filepath.Dir(p.Node.TLS.Key), p.Node.DataDir} {
 		if err := pki.MakeFolder(folder); err != nil {
 			return fmt.Errorf("making the folders of the node: %w", err)
@@ -235,14 +235,14 @@ func (p place) store(s secrets, id identity.Identity, more func() error) error {
 	if err := identity.Save(p.Node.DataDir, id); err != nil {
 		return err
 	}
-	if err := more(); err != nil {
+	if err := saveMembership(); err != nil {
 		return err
 	}
-	return pki.WriteFile(p.config(), p.Node.Encode())
+	return pki.WriteFile(p.configPath(), p.Node.Encode())
 }
 
-// peers returns the node's addresses with a port.
-func (p place) peers(port int) []string {
+// addressesWithPort returns the node's addresses with a port.
+func (p nodeSetup) addressesWithPort(port int) []string {
 	var all []string
 	for _, a := range p.Node.Addresses {
 		all = append(all, net.JoinHostPort(a, strconv.Itoa(port)))
@@ -250,13 +250,13 @@ func (p place) peers(port int) []string {
 	return all
 }
 
-func (p place) identity(cluster, clusterID, nodeID string) identity.Identity {
+func (p nodeSetup) newIdentity(cluster, clusterID, nodeID string) identity.Identity {
 	return identity.Identity{Cluster: cluster, ClusterID: clusterID, Name: p.Node.Name, NodeID: nodeID, Role: p.Node.Role}
 }
 
 // checkOwnAddresses rejects addresses that this machine does not have, because had would wait for them
 // forever. It accepts names that do not resolve yet, and leaves syntax errors to the validation of had.toml.
-func ownAddresses(all []string) error {
+func checkOwnAddresses(all []string) error {
 	own, err := net.InterfaceAddrs()
 	if err != nil {
 		return fmt.Errorf("asking for the addresses of this machine: %w", err)
@@ -302,7 +302,7 @@ func localAddresses() []string {
 }
 
 // setupResult is the JSON output of `init`, `join` and `node rejoin`.
-type started struct {
+type setupResult struct {
 	Cluster   string       `json:"cluster"`
 	ClusterID string       `json:"cluster_id"`
 	Name      string       `json:"name"`
@@ -312,8 +312,8 @@ type started struct {
 	DataDir   string       `json:"data_dir"`
 }
 
-func newSetupResult(id identity.Identity, configPath, dataDir string) started {
-	return started{
+func newSetupResult(id identity.Identity, configPath, dataDir string) setupResult {
+	return setupResult{
 		Cluster:   id.Cluster,
 		ClusterID: id.ClusterID,
 		Name:      id.Name,

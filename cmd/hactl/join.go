@@ -19,9 +19,9 @@ import (
 )
 
 // joinCmd implements `hactl join`, which adds this machine to an existing cluster.
-type joinVerb struct {
-	*env
-	place
+type joinCmd struct {
+	env    *env
+	setup  nodeSetup
 	Member string // The host:port of any member.
 	Token  pki.Token
 }
@@ -29,84 +29,84 @@ type joinVerb struct {
 func joinCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "join", Usage: "make this machine a node of an existing cluster",
 		ArgsUsage: "ADDRESS[:PORT]",
-		Flags:     append(tokenFlags("made by hactl token on a node of the cluster (required)"), placeFlags()...),
+		Flags:     append(tokenFlags("made by hactl token on a node of the cluster (required)"), setupFlags()...),
 		Action: withArg("address of any member of the cluster", func(c *cli.Context, member string) error {
-			token, err := tokenOf(c, e.In)
+			token, err := readToken(c, e.In)
 			if err != nil {
 				return err
 			}
 			if token == (pki.Token{}) {
 				return usagef("run `hactl token` on a node of the cluster and use --token", "a node joins with a token only")
 			}
-			p, err := placeOf(c)
+			p, err := parseNodeSetup(c)
 			if err != nil {
 				return err
 			}
 			member = withPort(member, config.DefaultNode().Port)
-			return (&joinVerb{env: e, place: p, Member: member, Token: token}).run(c.Context)
+			return (&joinCmd{env: e, setup: p, Member: member, Token: token}).run(c.Context)
 		})}
 }
 
-func (v *joinVerb) run(ctx context.Context) error {
-	if err := v.fresh(); err != nil {
+func (v *joinCmd) run(ctx context.Context) error {
+	if err := v.setup.checkUnused(); err != nil {
 		return err
 	}
-	key, csr, nodeID, err := newKey(v.Node.Name)
+	key, csr, nodeID, err := newNodeKey(v.setup.Node.Name)
 	if err != nil {
 		return err
 	}
-	asking, cancel := v.bounded(ctx, defaultTimeout)
+	joinCtx, cancel := v.env.withTimeout(ctx, defaultTimeout)
 	defer cancel()
-	client := api.NewClient("the node at "+v.Member, joinAt(v.Member, v.Token))
+	client := api.NewClient("the node at "+v.Member, joinDialer(v.Member, v.Token))
 	defer client.Close()
-	j, err := whenLed(asking, v.env, func() (api.JoinResponse, error) {
-		return client.PostJoin(asking, api.JoinRequest{Token: v.Token.String(), Name: v.Node.Name, Role: v.Node.Role, CSR: csr,
-			Version: version, Addresses: v.peers(v.Node.Port), Gossip: v.peers(v.Node.GossipPort)})
+	j, err := retryUntilLeader(joinCtx, v.env, func() (api.JoinResponse, error) {
+		return client.PostJoin(joinCtx, api.JoinRequest{Token: v.Token.String(), Name: v.setup.Node.Name, Role: v.setup.Node.Role, CSR: csr,
+			Version: version, Addresses: v.setup.addressesWithPort(v.setup.Node.Port), Gossip: v.setup.addressesWithPort(v.setup.Node.GossipPort)})
 	})
 	if err != nil {
 		var e *api.Error
 		if errors.As(err, &e) && e.Code == api.CodeUnreachable {
-			e.Hint = howToReach(v.Member, e.Message)
+			e.Hint = unreachableHint(v.Member, e.Message)
 		}
 		return err
 	}
-	id := v.identity(j.Cluster, j.ClusterID, nodeID)
+	id := v.setup.newIdentity(j.Cluster, j.ClusterID, nodeID)
 	id.Incarnation = j.Incarnation
-	if err := verifyJoined(j, key, id, v.Token.Fingerprint); err != nil {
+	if err := verifyJoinResponse(j, key, id, v.Token.Fingerprint); err != nil {
 		return err
 	}
-	err = v.store(keysFromJoin(j, key), id, func() error {
-		return identity.SavePeers(v.Node.DataDir, identity.Peers{Index: j.Index, Nodes: j.Nodes})
+	err = v.setup.writeFiles(keysFromJoin(j, key), id, func() error {
+		return identity.SavePeers(v.setup.Node.DataDir, identity.Peers{Index: j.Index, Nodes: j.Nodes})
 	})
 	if err != nil {
 		return err
 	}
-	runs, err := v.start(ctx)
+	agentStarted, err := v.setup.startAgent(ctx)
 	if err != nil {
 		return err
 	}
-	if v.JSON {
-		return v.printJSON(newSetupResult(id, v.config(), v.Node.DataDir))
+	if v.env.JSON {
+		return v.env.printJSON(newSetupResult(id, v.setup.configPath(), v.setup.Node.DataDir))
 	}
-	v.printf("This machine is now node %s (%s) of cluster %s.\n\nNext, here, as %s:\n", id.Name, id.Role,
-		clean(id.Cluster), text.AdminAccount)
+	v.env.printf("This machine is now node %s (%s) of cluster %s.\n\nNext, here, as %s:\n", id.Name, id.Role,
+		sanitize(id.Cluster), text.AdminAccount)
 	instance := ""
-	if v.Instance != "" {
-		instance = " --instance " + v.Instance
+	if v.setup.Instance != "" {
+		instance = " --instance " + v.setup.Instance
 	}
-	if !runs {
-		v.printf("  had install --now%s\n", instance)
+	if !agentStarted {
+		v.env.printf("  had install --now%s\n", instance)
 	}
-	v.printf("  hactl%s status\n", instance)
+	v.env.printf("  hactl%s status\n", instance)
 	return nil
 }
 
-func keysFromJoin(j api.JoinResponse, nodeKey []byte) secrets {
-	return secrets{ca: j.CA, caKey: j.CAKey, cert: j.Cert, key: nodeKey, gossip: j.Gossip}
+func keysFromJoin(j api.JoinResponse, nodeKey []byte) keyMaterial {
+	return keyMaterial{ca: j.CA, caKey: j.CAKey, cert: j.Cert, key: nodeKey, gossip: j.Gossip}
 }
 
 // unreachableHint returns the hint for a failed connection to a member.
-func howToReach(addr, why string) string {
+func unreachableHint(addr, why string) string {
 	if strings.Contains(why, transport.LockedOutText) {
 		return "see that no agent runs on this machine, and repeat the command after a minute"
 	}
@@ -115,7 +115,7 @@ func howToReach(addr, why string) string {
 
 // joinDialer returns a dialer for join requests. It rejects a witness, which would otherwise see the token
 // and the CA key.
-func joinAt(addr string, token pki.Token) api.Dial {
+func joinDialer(addr string, token pki.Token) api.Dial {
 	return func(ctx context.Context) (net.Conn, error) {
 		c, err := transport.DialJoin(ctx, []string{addr}, token.Fingerprint)
 		if err != nil {
@@ -133,7 +133,7 @@ func joinAt(addr string, token pki.Token) api.Dial {
 
 // verifyJoinResponse checks that the CA matches the token's fingerprint and that the certificate belongs to
 // this node.
-func verifyJoined(j api.JoinResponse, key []byte, id identity.Identity, fingerprint string) error {
+func verifyJoinResponse(j api.JoinResponse, key []byte, id identity.Identity, fingerprint string) error {
 	ca, err := pki.ParseCert(j.CA)
 	if err == nil && id.Role != cluster.RoleWitness {
 		_, err = pki.ParseCA(j.CA, j.CAKey)

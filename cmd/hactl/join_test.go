@@ -33,10 +33,10 @@ func (m machine) args(verb, name string, more ...string) []string {
 		m.path("data"), "--socket", m.path("had.sock"), "-o", "json"}, more...)
 }
 
-func lone() *desk { return &desk{sock: "/nonexistent/had.sock"} }
+func newFixtureWithoutAgent() *fixture { return &fixture{sock: "/nonexistent/had.sock"} }
 
 // snapshot returns the mode and content of every file.
-func (m machine) tree(t *testing.T) map[string]string {
+func (m machine) snapshot(t *testing.T) map[string]string {
 	t.Helper()
 	files := map[string]string{}
 	err := filepath.Walk(m.dir, func(p string, info os.FileInfo, err error) error {
@@ -54,9 +54,9 @@ func (m machine) tree(t *testing.T) map[string]string {
 	return files
 }
 
-func TestInitMakesAFirstNodeThatTheAgentCanStart(t *testing.T) {
-	m, d := machine{t.TempDir()}, lone()
-	if code := d.hactl(bounded(t), m.args("init", "n1", "--cluster", "prod")...); code != 0 {
+func TestInitCreatesFirstNode(t *testing.T) {
+	m, d := machine{t.TempDir()}, newFixtureWithoutAgent()
+	if code := d.hactl(testContext(t), m.args("init", "n1", "--cluster", "prod")...); code != 0 {
 		t.Fatal(d.Err)
 	}
 	n, err := config.LoadNode(m.path("etc/had.toml"))
@@ -81,9 +81,9 @@ func TestInitMakesAFirstNodeThatTheAgentCanStart(t *testing.T) {
 	if b, ok, err := identity.LoadBootstrap(n.DataDir); !ok || err != nil || cmp.Diff(want, b) != "" {
 		t.Fatal(b, ok, err)
 	}
-	before := m.tree(t)
+	before := m.snapshot(t)
 	for f, c := range before {
-		if strings.Contains(f, ".key") && !strings.HasPrefix(c, private) {
+		if strings.Contains(f, ".key") && !strings.HasPrefix(c, keyFileMode) {
 			t.Errorf("%s is %s", f, c[:10])
 		}
 	}
@@ -96,65 +96,65 @@ func TestInitMakesAFirstNodeThatTheAgentCanStart(t *testing.T) {
 			}
 			delete(before, gone)
 		}
-		code := d.hactl(bounded(t), m.args("init", "n2", "--cluster", "other")...)
+		code := d.hactl(testContext(t), m.args("init", "n2", "--cluster", "other")...)
 		if code != 1 || !strings.Contains(d.Err.String(), "nothing was changed") ||
 			!strings.Contains(d.Err.String(), "hactl node remove") {
 			t.Fatalf("without %s: %d %s", gone, code, d.Err)
 		}
-		if diff := cmp.Diff(before, m.tree(t)); diff != "" {
+		if diff := cmp.Diff(before, m.snapshot(t)); diff != "" {
 			t.Fatalf("without %s, init changed: %s", gone, diff)
 		}
 	}
 }
 
-func TestInitLeavesTheStateOfAnAgentAlone(t *testing.T) {
-	m, d := machine{t.TempDir()}, lone()
+func TestInitPreservesExistingState(t *testing.T) {
+	m, d := machine{t.TempDir()}, newFixtureWithoutAgent()
 	if err := os.MkdirAll(m.path("data/lost+found"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(m.path("data/raft.db"), []byte("votes"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if code := d.hactl(bounded(t), m.args("init", "n1", "--cluster", "prod")...); code != 1 ||
+	if code := d.hactl(testContext(t), m.args("init", "n1", "--cluster", "prod")...); code != 1 ||
 		!strings.Contains(d.Err.String(), "raft.db") {
 		t.Fatal(code, d.Err)
 	}
 	if err := os.Remove(m.path("data/raft.db")); err != nil {
 		t.Fatal(err)
 	}
-	if code := d.hactl(bounded(t), m.args("init", "n1", "--cluster", "prod")...); code != 0 {
+	if code := d.hactl(testContext(t), m.args("init", "n1", "--cluster", "prod")...); code != 0 {
 		t.Fatal(code, d.Err)
 	}
 }
 
-func TestInitSaysWhatComesNext(t *testing.T) {
-	m, d := machine{t.TempDir()}, lone()
+func TestInitPrintsNextSteps(t *testing.T) {
+	m, d := machine{t.TempDir()}, newFixtureWithoutAgent()
 	args := m.args("init", "n1", "--cluster", "prod", "-o", "table")
-	if code := d.hactl(bounded(t), args...); code != 0 {
+	if code := d.hactl(testContext(t), args...); code != 0 {
 		t.Fatal(d.Err)
 	}
-	golden(t, "init", strings.ReplaceAll(d.Out.String(), m.dir, "/DIR"))
-	code := d.hactl(bounded(t), args...)
-	golden(t, "init-again", strings.ReplaceAll(d.screen([]string{"init", "..."}, code), m.dir, "/DIR"))
+	checkGolden(t, "init", strings.ReplaceAll(d.Out.String(), m.dir, "/DIR"))
+	code := d.hactl(testContext(t), args...)
+	checkGolden(t, "init-again", strings.ReplaceAll(d.transcript([]string{"init", "..."}, code), m.dir, "/DIR"))
 }
 
 // firstNode is a fake agent with real credentials on a real port.
-type founder struct {
+type firstNode struct {
 	refuses atomic.Bool // Reject all node certificates.
 	machine
-	world *apitest.Backend
-	cred  *pki.Credentials
-	addr  string
-	token pki.Token
+	backend *apitest.Backend
+	cred    *pki.Credentials
+	addr    string
+	token   pki.Token
 
 	diagnosis api.Diagnosis
 }
 
-func found(t *testing.T) *founder {
+func startFirstNode(t *testing.T) *firstNode {
 	t.Helper()
-	f := &founder{machine: machine{t.TempDir()}, world: tomcats()}
-	d := lone()
-	if code := d.hactl(bounded(t), f.args("init", "n1", "--cluster", "prod")...); code != 0 {
+	f := &firstNode{machine: machine{t.TempDir()}, backend: healthyBackend()}
+	d := newFixtureWithoutAgent()
+	if code := d.hactl(testContext(t), f.args("init", "n1", "--cluster", "prod")...); code != 0 {
 		t.Fatal(d.Err)
 	}
 	n, err := config.LoadNode(f.path("etc/had.toml"))
@@ -181,7 +181,7 @@ func found(t *testing.T) *founder {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.world.OnJoin = func(j api.JoinRequest) (api.JoinResponse, error) {
+	f.backend.OnJoin = func(j api.JoinRequest) (api.JoinResponse, error) {
 		tok, err := pki.ParseToken(j.Token)
 		if err != nil || !tok.Matches(f.token.Hash()) {
 			return api.JoinResponse{}, api.Errorf(api.CodeUnauthorized, "make a new one: hactl token",
@@ -201,7 +201,7 @@ func found(t *testing.T) *founder {
 }
 
 // listen serves the API and the join protocol on one port, as the agent does.
-func (f *founder) listen(t *testing.T) {
+func (f *firstNode) listen(t *testing.T) {
 	t.Helper()
 	mux, err := transport.Listen([]string{"127.0.0.1:0"}, transport.Config{Credentials: f.cred, Allow: func(pki.Identity) error {
 		if f.refuses.Load() {
@@ -214,9 +214,9 @@ func (f *founder) listen(t *testing.T) {
 	}
 	f.addr = mux.Addrs()[0].String()
 	done := make(chan error, 2)
-	full, join := api.NewServer(f.world, api.Options{Node: "n1", Version: "0.2.0",
+	full, join := api.NewServer(f.backend, api.Options{Node: "n1", Version: "0.2.0",
 		Diagnose: func(context.Context) api.Diagnosis { return f.diagnosis }}).HTTP(),
-		api.NewJoinServer(f.world, api.Options{}).HTTP()
+		api.NewJoinServer(f.backend, api.Options{}).HTTP()
 	full.ConnContext = apitest.AdminConnContext
 	go func() { done <- full.Serve(mux.Listener(transport.ALPNAPI)) }()
 	go func() { done <- join.Serve(mux.Listener(transport.ALPNJoin)) }()
@@ -229,13 +229,13 @@ func (f *founder) listen(t *testing.T) {
 	})
 }
 
-func TestJoinBringsEverythingANodeNeeds(t *testing.T) {
-	f := found(t)
-	m, d := machine{t.TempDir()}, lone()
-	if code := d.hactl(bounded(t), m.args("join", "n2", f.addr, "--token", f.token.String())...); code != 0 {
+func TestJoinWritesNodeFiles(t *testing.T) {
+	f := startFirstNode(t)
+	m, d := machine{t.TempDir()}, newFixtureWithoutAgent()
+	if code := d.hactl(testContext(t), m.args("join", "n2", f.addr, "--token", f.token.String())...); code != 0 {
 		t.Fatal(d.Err)
 	}
-	var s started
+	var s setupResult
 	if err := json.Unmarshal([]byte(d.Out.String()), &s); err != nil || s.Name != "n2" ||
 		s.ClusterID != f.cred.Identity.ClusterID {
 		t.Fatal(s, err)
@@ -255,14 +255,14 @@ func TestJoinBringsEverythingANodeNeeds(t *testing.T) {
 		t.Fatal("a joined node must not found a second cluster")
 	}
 	// The new certificate must be accepted by the other nodes.
-	if code := d.hactl(bounded(t), "--config", m.path("etc/had.toml"), "--node", f.addr, "group", "list"); code != 0 ||
+	if code := d.hactl(testContext(t), "--config", m.path("etc/had.toml"), "--node", f.addr, "group", "list"); code != 0 ||
 		!strings.Contains(d.Out.String(), "web") {
 		t.Fatalf("%d %s %s", code, d.Out, d.Err)
 	}
 }
 
-func TestARefusedJoinWritesNothing(t *testing.T) {
-	f, other := found(t), found(t)
+func TestRejectedJoinWritesNothing(t *testing.T) {
+	f, other := startFirstNode(t), startFirstNode(t)
 	lost := pki.NewToken(f.fingerprint())
 	for _, c := range []struct {
 		name, addr, token string
@@ -274,12 +274,12 @@ func TestARefusedJoinWritesNothing(t *testing.T) {
 		{"nobody there", "127.0.0.1:1", f.token.String(), 69, "no firewall is between: TCP 1"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			m, d := machine{t.TempDir()}, lone()
-			code := d.hactl(bounded(t), m.args("join", "n2", c.addr, "--token", c.token)...)
+			m, d := machine{t.TempDir()}, newFixtureWithoutAgent()
+			code := d.hactl(testContext(t), m.args("join", "n2", c.addr, "--token", c.token)...)
 			if code != c.code || !strings.Contains(d.Err.String(), c.text) {
 				t.Fatalf("%d %s", code, d.Err)
 			}
-			if files := m.tree(t); len(files) != 0 {
+			if files := m.snapshot(t); len(files) != 0 {
 				t.Fatalf("left behind: %v", files)
 			}
 			if strings.Contains(d.Err.String(), "secret") || strings.Contains(d.Err.String(), c.token) {
@@ -290,56 +290,56 @@ func TestARefusedJoinWritesNothing(t *testing.T) {
 }
 
 // A compromised witness could otherwise use the token itself and obtain the CA key.
-func TestNobodyJoinsByWayOfAWitness(t *testing.T) {
-	f := found(t)
+func TestClientRejectsWitness(t *testing.T) {
+	f := startFirstNode(t)
 	f.becomeWitness(t)
-	f.world.OnJoin = func(j api.JoinRequest) (api.JoinResponse, error) {
+	f.backend.OnJoin = func(j api.JoinRequest) (api.JoinResponse, error) {
 		t.Errorf("the witness knows %s", j.Token)
 		return api.JoinResponse{}, errors.New("no")
 	}
-	m, d := machine{t.TempDir()}, lone()
-	code := d.hactl(bounded(t), m.args("join", "n2", f.addr, "--token", f.token.String())...)
+	m, d := machine{t.TempDir()}, newFixtureWithoutAgent()
+	code := d.hactl(testContext(t), m.args("join", "n2", f.addr, "--token", f.token.String())...)
 	if code != exitFailed || !strings.Contains(d.Err.String(), "use the address of a member") {
 		t.Errorf("%d %s", code, d.Err)
 	}
 	// --node must reject it too, because it could report any command as that of a rolling run.
-	d = lone()
-	code = d.hactl(bounded(t), "--config", f.path("etc/had.toml"), "--node", f.addr, "status")
+	d = newFixtureWithoutAgent()
+	code = d.hactl(testContext(t), "--config", f.path("etc/had.toml"), "--node", f.addr, "status")
 	if code != exitFailed || !strings.Contains(d.Err.String(), "its answers are not trusted") {
 		t.Errorf("%d %s", code, d.Err)
 	}
 }
 
 // fingerprint returns the CA fingerprint that this cluster's tokens contain.
-func (f *founder) fingerprint() string { return pki.Fingerprint(f.cred.CA()) }
+func (f *firstNode) fingerprint() string { return pki.Fingerprint(f.cred.CA()) }
 
-func TestTheAPIIsClosedToWhoHasNoCertificateOfTheCluster(t *testing.T) {
-	f, other := found(t), found(t)
-	d := lone()
-	code := d.hactl(bounded(t), "--config", other.path("etc/had.toml"), "--node", f.addr, "status")
+func TestAPIRequiresClusterCertificate(t *testing.T) {
+	f, other := startFirstNode(t), startFirstNode(t)
+	d := newFixtureWithoutAgent()
+	code := d.hactl(testContext(t), "--config", other.path("etc/had.toml"), "--node", f.addr, "status")
 	if code != 69 || d.Out.String() != "" {
 		t.Fatalf("a node of another cluster: %d %s %s", code, d.Out, d.Err)
 	}
-	if code := d.hactl(bounded(t), "--node", f.addr, "status"); code != 1 ||
+	if code := d.hactl(testContext(t), "--node", f.addr, "status"); code != 1 ||
 		!strings.Contains(d.Err.String(), "needs the certificates of a node") {
 		t.Fatalf("no certificate: %d %s", code, d.Err)
 	}
 	// The join protocol must expose no other endpoint.
 	c := api.NewClient("n1", joinDial(f))
 	defer c.Close()
-	if _, err := c.Status(bounded(t)); err == nil || !strings.Contains(err.Error(), "there is no /v1/status") {
+	if _, err := c.Status(testContext(t)); err == nil || !strings.Contains(err.Error(), "there is no /v1/status") {
 		t.Fatal(err)
 	}
 }
 
-func joinDial(f *founder) api.Dial {
+func joinDial(f *firstNode) api.Dial {
 	return func(ctx context.Context) (net.Conn, error) {
 		return transport.DialJoin(ctx, []string{f.addr}, f.fingerprint())
 	}
 }
 
 // becomeWitness makes the node present the certificate of a witness.
-func (f *founder) becomeWitness(t *testing.T) {
+func (f *firstNode) becomeWitness(t *testing.T) {
 	t.Helper()
 	caPEM, err := os.ReadFile(f.path("etc/tls/ca.crt"))
 	if err != nil {
@@ -371,16 +371,16 @@ func (f *founder) becomeWitness(t *testing.T) {
 }
 
 // The name is permanent, and cluster.toml must repeat it.
-func TestAClusterGetsNoNameThatItsFileCannotHave(t *testing.T) {
-	m, d := machine{t.TempDir()}, lone()
-	if code := d.hactl(bounded(t), m.args("init", "n1", "--cluster", "My_Site")...); code != exitUsage ||
+func TestInitRejectsInvalidClusterName(t *testing.T) {
+	m, d := machine{t.TempDir()}, newFixtureWithoutAgent()
+	if code := d.hactl(testContext(t), m.args("init", "n1", "--cluster", "My_Site")...); code != exitUsage ||
 		!strings.Contains(d.Err.String(), "lower-case") {
 		t.Errorf("%d: %s", code, d.Err)
 	}
 }
 
-func TestAMachineThatWasOftenRefusedIsToldToWait(t *testing.T) {
-	if hint := howToReach("n1:7400", "EOF: a member "+transport.LockedOutText); !strings.Contains(hint, "after a minute") {
+func TestBlockedMachineGetsWaitHint(t *testing.T) {
+	if hint := unreachableHint("n1:7400", "EOF: a member "+transport.LockedOutText); !strings.Contains(hint, "after a minute") {
 		t.Error(hint)
 	}
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // Scripts parse all of stdout and iterate over lists without checking for null.
-func TestJSONIsAllThatIsPrintedAndHasNoNullForAList(t *testing.T) {
+func TestJSONOutputIsValidWithoutNullLists(t *testing.T) {
 	nothing := []string{"true"}
 	if runtime.GOOS == "windows" {
 		nothing = []string{"cmd", "/c", "exit"}
@@ -25,7 +25,7 @@ func TestJSONIsAllThatIsPrintedAndHasNoNullForAList(t *testing.T) {
 		"rolling run --continue --yes",
 		"config diff 7 7",
 	} {
-		w := tomcats()
+		w := healthyBackend()
 		w.Update(func(s *api.Status) {
 			s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: nothing,
 				Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingFree}}}}
@@ -36,8 +36,8 @@ func TestJSONIsAllThatIsPrintedAndHasNoNullForAList(t *testing.T) {
 			w.Update(func(s *api.Status) { s.Rolling = nil })
 			return api.Reply{Message: "m"}, nil
 		}
-		d := sit(t, w)
-		code := d.hactl(bounded(t), append(strings.Fields(args), "-o", "json")...)
+		d := newFixture(t, w)
+		code := d.hactl(testContext(t), append(strings.Fields(args), "-o", "json")...)
 		values, err := 0, error(nil)
 		for in := json.NewDecoder(strings.NewReader(d.Out.String())); err == nil; values++ {
 			err = in.Decode(new(any))
@@ -49,10 +49,10 @@ func TestJSONIsAllThatIsPrintedAndHasNoNullForAList(t *testing.T) {
 }
 
 // Stderr must contain only the JSON error, even after a long wait.
-func TestWhoReadsJSONIsToldNoProgress(t *testing.T) {
+func TestJSONSuppressesProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := newPipeFixture(t, tomcats())
-		code := d.hactl(bounded(t), strings.Fields("group move web --to n2 --wait --timeout 1100ms -o json")...)
+		d := newPipeFixture(t, healthyBackend())
+		code := d.hactl(testContext(t), strings.Fields("group move web --to n2 --wait --timeout 1100ms -o json")...)
 		if code != exitTimeout || !json.Valid([]byte(d.Err.String())) {
 			t.Errorf("exit code %d: %s", code, d.Err)
 		}

@@ -40,15 +40,15 @@ func run(args []string, stdout, stderr io.Writer) int {
 
 // run executes one command line in this environment.
 func (e *env) run(ctx context.Context, args []string) int {
-	app := e.app()
+	app := e.newApp()
 	app.Setup()
 	defer e.close()
-	err := app.RunContext(ctx, append([]string{app.Name}, arrange(app, args)...))
-	return e.finish(cmp.Or(err, e.unwritten))
+	err := app.RunContext(ctx, append([]string{app.Name}, reorderArgs(app, args)...))
+	return e.reportError(cmp.Or(err, e.writeErr))
 }
 
 // allCommands returns the top-level commands in the order in which the help lists them.
-func verbs() []func(*env) *cli.Command {
+func allCommands() []func(*env) *cli.Command {
 	return []func(*env) *cli.Command{
 		statusCommand, groupCommand, nodeCommand, resourceCommand, maintenanceCommand, rollingCommand, upgradeCommand,
 		whyCommand, eventsCommand, notifyCommand, balancerCommand, timingCommand, simulateCommand, planCommand, applyCommand,
@@ -59,7 +59,7 @@ func verbs() []func(*env) *cli.Command {
 }
 
 // newApp builds the command tree.
-func (e *env) app() *cli.App {
+func (e *env) newApp() *cli.App {
 	app := &cli.App{
 		Name:           "hactl",
 		Usage:          "show and steer a failover cluster",
@@ -68,9 +68,9 @@ func (e *env) app() *cli.App {
 		HideVersion:    true,
 		Suggest:        false,                        // handleUnknownCommand suggests at all levels.
 		ExitErrHandler: func(*cli.Context, error) {}, // Only main may exit.
-		OnUsageError:   onUsage,
-		Action:         noCommand,
-		Before:         func(c *cli.Context) error { return cmp.Or(refuseEmpty(c, c.App.Flags), e.globals(c)) },
+		OnUsageError:   handleFlagError,
+		Action:         handleUnknownCommand,
+		Before:         func(c *cli.Context) error { return cmp.Or(rejectEmptyFlags(c, c.App.Flags), e.parseGlobalFlags(c)) },
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "config", Value: e.Config, Usage: "had.toml of this node: its socket and certificates"},
 			&cli.StringFlag{Name: "instance", Usage: "the agent had@`NAME` of this machine, the witness of one more cluster"},
@@ -82,7 +82,7 @@ func (e *env) app() *cli.App {
 			&cli.BoolFlag{Name: "no-color", Usage: "no colours (also: NO_COLOR)"},
 		},
 	}
-	for _, command := range e.Verbs {
+	for _, command := range e.Commands {
 		app.Commands = append(app.Commands, command(e))
 	}
 	addUsageChecks(app.Commands)
@@ -93,11 +93,11 @@ func (e *env) app() *cli.App {
 // addUsageChecks installs the command line validation and error handling on all commands, recursively.
 func addUsageChecks(commands []*cli.Command) {
 	for _, c := range commands {
-		c.OnUsageError = onUsage
+		c.OnUsageError = handleFlagError
 		c.HideHelpCommand = true
-		c.Before = func(ctx *cli.Context) error { return cmp.Or(refuseEmpty(ctx, c.Flags), refuseRepeated(ctx)) }
+		c.Before = func(ctx *cli.Context) error { return cmp.Or(rejectEmptyFlags(ctx, c.Flags), rejectRepeatedFlags(ctx)) }
 		if len(c.Subcommands) > 0 {
-			c.Action = noCommand
+			c.Action = handleUnknownCommand
 		}
 		addUsageChecks(c.Subcommands)
 	}
@@ -105,27 +105,27 @@ func addUsageChecks(commands []*cli.Command) {
 
 // These patterns match the errors of package flag, which has no error types.
 var (
-	invalid   = regexp.MustCompile(`^invalid value (".*") for flag -([\w-]+): `)
-	undefined = regexp.MustCompile(`^flag provided but not defined: -(.*)`)
+	invalidValuePattern  = regexp.MustCompile(`^invalid value (".*") for flag -([\w-]+): `)
+	undefinedFlagPattern = regexp.MustCompile(`^flag provided but not defined: -(.*)`)
 )
 
-// onUsage turns an error of the flag parser into a usage error.
-func onUsage(c *cli.Context, err error, _ bool) error {
+// handleFlagError turns an error of the flag parser into a usage error.
+func handleFlagError(c *cli.Context, err error, _ bool) error {
 	flags := c.App.Flags
 	if c.Command != nil {
 		flags = slices.Concat(c.Command.Flags, flags)
 	}
 	message := strings.TrimSuffix(err.Error(), "\n")
 	hint := helpHint(c)
-	if m := invalid.FindStringSubmatch(message); m != nil {
-		switch lookup(flags, m[2]).(type) {
+	if m := invalidValuePattern.FindStringSubmatch(message); m != nil {
+		switch findFlag(flags, m[2]).(type) {
 		case *cli.DurationFlag:
 			return usagef("write it like 90s, 30m or 2h", "%s %s is not a time", cliutil.FlagWithDashes(m[2]), m[1])
 		case *cli.IntFlag, *cli.Uint64Flag:
 			return usagef("write it like 3", "%s %s is not a number", cliutil.FlagWithDashes(m[2]), m[1])
 		}
 	}
-	if m := undefined.FindStringSubmatch(message); m != nil {
+	if m := undefinedFlagPattern.FindStringSubmatch(message); m != nil {
 		var names []string
 		for _, f := range flags {
 			names = append(names, f.Names()...)
@@ -139,12 +139,12 @@ func onUsage(c *cli.Context, err error, _ bool) error {
 }
 
 // handleUnknownCommand is the action for a missing or unknown command.
-func noCommand(c *cli.Context) error {
+func handleUnknownCommand(c *cli.Context) error {
 	commands := c.App.Commands
 	if c.Command != nil && len(c.Command.Subcommands) > 0 {
 		commands = c.Command.Subcommands
 	}
-	names := visible(commands)
+	names := visibleCommandNames(commands)
 	word := c.Args().First()
 	if word == "" {
 		if c.Command == nil || c.Command.Name == c.App.Name || c.Command.Name == "" {
@@ -154,7 +154,7 @@ func noCommand(c *cli.Context) error {
 	}
 	hint := "the commands are: " + strings.Join(names, ", ")
 	atTopLevel := c.Command == nil || len(c.Command.Subcommands) == 0 || c.Command.Name == c.App.Name
-	if under := parents(c.App.Commands, word); atTopLevel && len(under) > 0 {
+	if under := commandsWithSubcommand(c.App.Commands, word); atTopLevel && len(under) > 0 {
 		hint = fmt.Sprintf("did you mean `%s`?", strings.Join(under, "`, or `"))
 	} else if near := text.ClosestMatch(word, names); near != "" {
 		hint = fmt.Sprintf("did you mean %q? %s", near, helpHint(c))
@@ -162,8 +162,8 @@ func noCommand(c *cli.Context) error {
 	return usagef(hint, "there is no command %q", word)
 }
 
-// visible returns the names of the commands that are not hidden.
-func visible(commands []*cli.Command) (names []string) {
+// visibleCommandNames returns the names of the commands that are not hidden.
+func visibleCommandNames(commands []*cli.Command) (names []string) {
 	for _, c := range commands {
 		if !c.Hidden {
 			names = append(names, c.Name)
@@ -174,7 +174,7 @@ func visible(commands []*cli.Command) (names []string) {
 
 // commandsWithSubcommand returns the full command lines, such as "hactl node drain", whose subcommand is
 // word.
-func parents(commands []*cli.Command, word string) (out []string) {
+func commandsWithSubcommand(commands []*cli.Command, word string) (out []string) {
 	for _, c := range commands {
 		for _, sub := range c.Subcommands {
 			if sub.Name == word && !c.Hidden && !sub.Hidden {

@@ -49,27 +49,27 @@ func (b *buffer) String() string {
 }
 
 // fixture runs hactl commands and captures their output.
-type desk struct {
+type fixture struct {
 	sock     string
-	pipe     pipes // If set, it is used instead of sock.
+	pipe     pipeListener // If set, it is used instead of sock.
 	Out, Err *buffer
 	color    bool
 }
 
 // newFixture serves the backend with the real API server on a local socket.
-func sit(t *testing.T, w api.Backend) *desk {
+func newFixture(t *testing.T, w api.Backend) *fixture {
 	t.Helper()
-	return &desk{sock: apitest.Serve(t, w, api.Options{Node: "n1", Version: "0.2.0"})}
+	return &fixture{sock: apitest.Serve(t, w, api.Options{Node: "n1", Version: "0.2.0"})}
 }
 
 // newPipeFixture is like newFixture but works inside a synctest bubble.
-func newPipeFixture(t *testing.T, backend api.Backend) *desk {
-	listener := make(pipes)
+func newPipeFixture(t *testing.T, backend api.Backend) *fixture {
+	listener := make(pipeListener)
 	server := api.NewServer(backend, api.Options{Node: "n1"}).HTTP()
 	server.ConnContext = apitest.AdminConnContext
 	go server.Serve(listener)
 	t.Cleanup(func() { server.Close() })
-	return &desk{pipe: listener}
+	return &fixture{pipe: listener}
 }
 
 // runWithFakeClock runs a subtest in a synctest bubble.
@@ -78,26 +78,26 @@ func runWithFakeClock(t *testing.T, name string, test func(*testing.T)) {
 }
 
 // pipeListener is an in-memory listener. Unlike a socket, it lets the synctest clock advance.
-type pipes chan net.Conn
+type pipeListener chan net.Conn
 
-func (p pipes) Addr() net.Addr { return &net.UnixAddr{} }
-func (p pipes) Close() error   { close(p); return nil }
+func (p pipeListener) Addr() net.Addr { return &net.UnixAddr{} }
+func (p pipeListener) Close() error   { close(p); return nil }
 
-func (p pipes) Accept() (net.Conn, error) {
+func (p pipeListener) Accept() (net.Conn, error) {
 	if c, ok := <-p; ok {
 		return c, nil
 	}
 	return nil, net.ErrClosed
 }
 
-func (p pipes) dial(context.Context) (net.Conn, error) {
+func (p pipeListener) dial(context.Context) (net.Conn, error) {
 	near, far := net.Pipe()
 	p <- far
 	return near, nil
 }
 
 // env returns an environment with empty output buffers, a fixed clock and no had.toml.
-func (d *desk) env() *env {
+func (d *fixture) env() *env {
 	d.Out, d.Err = &buffer{}, &buffer{}
 	e := newEnv(d.Out, d.Err)
 	e.Now = func() time.Time { return noon }
@@ -105,34 +105,34 @@ func (d *desk) env() *env {
 	e.Color = d.color
 	e.Config = "/nonexistent/had.toml"
 	e.Socket = d.sock
-	e.Poll = time.Millisecond
-	e.Redraw = time.Millisecond
-	e.Doubts = 0
+	e.PollInterval = time.Millisecond
+	e.RedrawInterval = time.Millisecond
+	e.RecheckTimeout = 0
 	if d.pipe != nil {
 		e.client = api.NewClient("n1", d.pipe.dial)
-		e.Poll = 30 * time.Millisecond // Fake time is free, but each poll costs CPU time.
+		e.PollInterval = 30 * time.Millisecond // Fake time is free, but each poll costs CPU time.
 	}
 	return e
 }
 
 // hactl runs one command line.
-func (d *desk) hactl(ctx context.Context, args ...string) int { return d.env().run(ctx, args) }
+func (d *fixture) hactl(ctx context.Context, args ...string) int { return d.env().run(ctx, args) }
 
-func bounded(t *testing.T) context.Context {
+func testContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-func tomcats() *apitest.Backend {
+func healthyBackend() *apitest.Backend {
 	w := &apitest.Backend{}
 	w.Update(func(s *api.Status) { *s = apitest.HealthyStatus(noon) })
 	w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) { return api.Reply{Message: "done"}, nil }
 	return w
 }
 
-// golden compares got with testdata/NAME.golden.
-func golden(t *testing.T, name, got string) {
+// checkGolden compares got with testdata/NAME.golden.
+func checkGolden(t *testing.T, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", name+".golden")
 	if *rewrite {
@@ -145,13 +145,13 @@ func golden(t *testing.T, name, got string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !same(got, string(want)) {
+	if !matchesGolden(got, string(want)) {
 		t.Errorf("got:\n%s\nwant:\n%s\n(go test ./cmd/hactl -rewrite, then read the difference)", got, want)
 	}
 }
 
 // transcript formats the command line, its output and its exit code.
-func (d *desk) screen(args []string, code int) string {
+func (d *fixture) transcript(args []string, code int) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "$ hactl %s\n%s", strings.Join(args, " "), d.Out)
 	if s := d.Err.String(); s != "" {
@@ -161,7 +161,7 @@ func (d *desk) screen(args []string, code int) string {
 	return strings.ReplaceAll(b.String(), d.sock, "/run/had/had.sock")
 }
 
-func history(w *apitest.Backend) {
+func addSampleEvents(w *apitest.Backend) {
 	at := func(ago time.Duration, kind string, e cluster.Event) cluster.Event {
 		e.Time, e.Kind, e.By = noon.Add(-ago), kind, "w1"
 		return e
@@ -184,7 +184,7 @@ func history(w *apitest.Backend) {
 }
 
 // withOversizedTexts adds long names, many addresses and control characters.
-func crowd(s *api.Status) {
+func withOversizedTexts(s *api.Status) {
 	s.Health, s.Stale, s.Leader = api.HealthDown, true, ""
 	s.Quorum = api.Quorum{Voters: 7, Alive: 2, Needed: 4,
 		Margin: "no quorum: two more of n1, n2, n3, n4, n5 must come back before anything can be decided"}
@@ -208,7 +208,7 @@ func crowd(s *api.Status) {
 }
 
 // withManyGroups creates 1,000 groups, of which one is down and some have no standby.
-func many(s *api.Status) {
+func withManyGroups(s *api.Status) {
 	s.Health = api.HealthDown
 	web := s.Groups[0]
 	s.Groups, s.Nodes[0].Groups = nil, nil
@@ -231,7 +231,7 @@ func many(s *api.Status) {
 }
 
 // withFilter makes the nftables filter enforce the leases.
-func gated(s *api.Status) {
+func withFilter(s *api.Status) {
 	timing, err := lease.Derive(lease.LAN, lease.Filter, lease.Overrides{})
 	if err != nil {
 		panic(err)
@@ -243,7 +243,7 @@ func gated(s *api.Status) {
 }
 
 // withUpgrade puts the cluster in the middle of a rolling upgrade.
-func upgrading(s *api.Status) {
+func withUpgrade(s *api.Status) {
 	for i, name := range []string{"tomcat1", "tomcat2", "witness"} { // The manual uses these names.
 		s.Nodes[i].Name, s.Nodes[i].Version = name, "v1.0.0"
 	}
@@ -251,8 +251,8 @@ func upgrading(s *api.Status) {
 }
 
 // withProblems adds a variety of failures and warnings.
-func ill(s *api.Status) {
-	gated(s)
+func withProblems(s *api.Status) {
+	withFilter(s)
 	s.Health, s.Quorum.Alive, s.Quorum.Margin = api.HealthDown, 2, "no further voter may fail"
 	s.Nodes[0].Flags, s.Nodes[0].Config = []string{"no-vote"}, 7
 	s.Nodes[1].Gate, s.Nodes[1].NoGate, s.Nodes[1].State, s.Nodes[1].Version, s.Nodes[1].Config = false,
@@ -268,7 +268,7 @@ func ill(s *api.Status) {
 }
 
 // goldenCases lists the commands whose output is compared with a golden file.
-var screens = []struct {
+var goldenCases = []struct {
 	name  string
 	args  string
 	world func(*api.Status)
@@ -299,12 +299,12 @@ var screens = []struct {
 		s.Nodes[0].Groups = nil
 		s.Quorum = api.Quorum{Voters: 1, Alive: 1, Needed: 1, Margin: "no loss can be taken: join two more nodes"}
 	}},
-	{name: "status-crowded", args: "status", world: crowd, code: 2},
-	{name: "status-many", args: "status", world: many, code: 2},
+	{name: "status-crowded", args: "status", world: withOversizedTexts, code: 2},
+	{name: "status-many", args: "status", world: withManyGroups, code: 2},
 	{name: "status-json", args: "status -o json"},
 	{name: "group-list", args: "group list"},
 	{name: "group-show", args: "group show web"},
-	{name: "group-show-crowded", args: "group show " + strings.Repeat("verylongname", 5), world: crowd},
+	{name: "group-show-crowded", args: "group show " + strings.Repeat("verylongname", 5), world: withOversizedTexts},
 	{name: "group-show-missing", args: "group show shop", code: 1},
 	{name: "group-move", args: "group move web --to n2", write: func(*apitest.Backend, api.Request) (api.Reply, error) {
 		return api.Reply{Message: "web moves from n1 to n2", Epoch: 5, Target: "n2"}, nil
@@ -321,16 +321,16 @@ var screens = []struct {
 		write: func(*apitest.Backend, api.Request) (api.Reply, error) {
 			return api.Reply{}, api.Errorf(api.CodeNoQuorum, "start n2 or w1", "nothing can be decided: 1 of 3 voters answers")
 		}},
-	{name: "why", args: "why web", world: timed},
-	{name: "why-json", args: "why web -o json", world: timed},
-	{name: "why-part", args: "why web --long", world: partly},
+	{name: "why", args: "why web", world: withTimedMove},
+	{name: "why-json", args: "why web -o json", world: withTimedMove},
+	{name: "why-part", args: "why web --long", world: withPartialMove},
 	{name: "why-unmeasured", args: "why web --long", world: func(s *api.Status) {
-		timed(s)
+		withTimedMove(s)
 		s.Groups[0].Move.Phases = nil
 	}},
 	{name: "why-none", args: "why web"},
 	{name: "why-outage", args: "why web", world: func(s *api.Status) {
-		timed(s)
+		withTimedMove(s)
 		s.Groups[0].Outage = &cluster.Event{Time: noon.Add(-5 * time.Second),
 			Reason: cluster.Reason{Rule: cluster.RuleEscalation, Cause: cluster.CauseOutage,
 				Text: "tomcat on n1 serves again after 2m20s: hung: no answer"}}
@@ -347,43 +347,43 @@ var screens = []struct {
 	{name: "timing-gate", args: "timing --profile fast --kernel-lease gate"},
 	{name: "timing-json", args: "timing --profile standard -o json"},
 	{name: "validate", args: "validate"},
-	{name: "validate-gate", args: "validate", world: gated},
-	{name: "validate-faults", args: "validate", code: 2, world: ill},
-	{name: "validate-json", args: "validate -o json", world: gated},
-	{name: "status-gate", args: "status", world: gated},
-	{name: "status-faults", args: "status", code: 2, world: ill},
+	{name: "validate-gate", args: "validate", world: withFilter},
+	{name: "validate-faults", args: "validate", code: 2, world: withProblems},
+	{name: "validate-json", args: "validate -o json", world: withFilter},
+	{name: "status-gate", args: "status", world: withFilter},
+	{name: "status-faults", args: "status", code: 2, world: withProblems},
 	{name: "apply-gate", args: "apply testdata/cluster.toml",
 		write: func(_ *apitest.Backend, w api.Request) (api.Reply, error) {
 			return api.Reply{Message: "configuration 8 is in force; kernel lease: gate", Version: 8, Warnings: []string{
 				"node n2 does not respond: it cannot own anything until it says that its kernel carries the gate"}}, nil
 		}},
-	{name: "upgrade-status", args: "upgrade status", code: 1, world: upgrading},
-	{name: "upgrade-status-json", args: "upgrade status -o json", code: 1, world: upgrading},
+	{name: "upgrade-status", args: "upgrade status", code: 1, world: withUpgrade},
+	{name: "upgrade-status-json", args: "upgrade status -o json", code: 1, world: withUpgrade},
 	{name: "upgrade-status-begins", args: "upgrade status v0.3.0", code: 1},
 	{name: "upgrade-status-done", args: "upgrade status"},
 	{name: "upgrade-status-down", args: "upgrade status", code: 1, world: func(s *api.Status) {
-		upgrading(s)
+		withUpgrade(s)
 		s.Nodes[1].State = "down"
 	}},
 	{name: "upgrade-status-commits", args: "upgrade status", code: 1, world: func(s *api.Status) {
 		s.Nodes[1].Version, s.Nodes[2].Version = "3b55572", "93b8388"
 	}},
-	{name: "upgrade-status-back", args: "upgrade status v1.0.0", code: 1, world: upgrading},
+	{name: "upgrade-status-back", args: "upgrade status v1.0.0", code: 1, world: withUpgrade},
 	{name: "upgrade-status-no-leader", args: "upgrade status", code: 2, world: func(s *api.Status) {
-		upgrading(s)
+		withUpgrade(s)
 		s.Stale, s.Leader, s.Nodes[1].State, s.Nodes[2].State = true, "", "unknown", "unknown"
 		s.Nodes[1].Version, s.Nodes[2].Version = "", ""
 	}},
-	{name: "node-fence", args: "node fence n2 --yes", write: fencing(true)},
-	{name: "node-fence-failed", args: "node fence n2 --yes --action off", code: 1, write: fencing(false)},
+	{name: "node-fence", args: "node fence n2 --yes", write: fenceHandler(true)},
+	{name: "node-fence-failed", args: "node fence n2 --yes --action off", code: 1, write: fenceHandler(false)},
 	{name: "node-fence-nobody", args: "node fence n2", code: 64},
-	{name: "node-fence-check", args: "node fence --check", code: 1, write: fencing(false)},
-	{name: "notify-test", args: "notify test", code: 1, write: notified},
-	{name: "notify-test-json", args: "notify test mail -o json", code: 1, write: notified},
-	{name: "balancer-status", args: "balancer status", code: 1, world: balanced},
-	{name: "balancer-status-json", args: "balancer status -o json", code: 1, world: balanced},
+	{name: "node-fence-check", args: "node fence --check", code: 1, write: fenceHandler(false)},
+	{name: "notify-test", args: "notify test", code: 1, write: replyToNotifyTest},
+	{name: "notify-test-json", args: "notify test mail -o json", code: 1, write: replyToNotifyTest},
+	{name: "balancer-status", args: "balancer status", code: 1, world: withBalancers},
+	{name: "balancer-status-json", args: "balancer status -o json", code: 1, world: withBalancers},
 	{name: "balancer-none", args: "balancer status"},
-	{name: "node-fence-json", args: "node fence n2 --yes -o json", write: fencing(true)},
+	{name: "node-fence-json", args: "node fence n2 --yes -o json", write: fenceHandler(true)},
 	{name: "token", args: "token --role witness", write: func(*apitest.Backend, api.Request) (api.Reply, error) {
 		return api.Reply{Message: "token made", Token: "had2.0123456789ab.00112233445566778899aabbccddeeff.FINGERPRINT"}, nil
 	}},
@@ -392,8 +392,8 @@ var screens = []struct {
 	{name: "check-faults", args: "check testdata/faulty.toml", code: 1},
 	{name: "apply-faults", args: "apply testdata/faulty.toml", code: 1},
 	{name: "apply-faults-json", args: "apply testdata/faulty.toml -o json", code: 1},
-	{name: "apply-dry-run", args: "apply testdata/cluster.toml --dry-run", write: applying},
-	{name: "apply", args: "apply testdata/cluster.toml", write: applying},
+	{name: "apply-dry-run", args: "apply testdata/cluster.toml --dry-run", write: replyToApply},
+	{name: "apply", args: "apply testdata/cluster.toml", write: replyToApply},
 	{name: "apply-refused", args: "apply testdata/cluster.toml", code: 1,
 		write: func(*apitest.Backend, api.Request) (api.Reply, error) {
 			e := api.Errorf(api.CodeInvalid, "", "the configuration has 2 faults")
@@ -409,7 +409,7 @@ var screens = []struct {
 	{name: "no-subcommand", args: "node", code: 64},
 }
 
-func applying(_ *apitest.Backend, w api.Request) (api.Reply, error) {
+func replyToApply(_ *apitest.Backend, w api.Request) (api.Reply, error) {
 	r := api.Reply{Message: "configuration 8 would be applied", Version: 8,
 		Changes: []string{"group web: priority 2000 -> 3000", "group shop: new"}}
 	if !w.Info().DryRun {
@@ -419,14 +419,14 @@ func applying(_ *apitest.Backend, w api.Request) (api.Reply, error) {
 }
 
 // replyToNotifyTest replies like a leader with two receivers.
-func notified(*apitest.Backend, api.Request) (api.Reply, error) {
+func replyToNotifyTest(*apitest.Backend, api.Request) (api.Reply, error) {
 	return api.Reply{Message: "sent from node n1; 1 of 2 did not take it", Notified: []api.NotifyResult{
 		{Receiver: "slack", Answer: "200 OK: ok"},
 		{Receiver: "mail", Fault: "mail.example.org:587: logging in: 535 5.7.8 Error: authentication failed"}}}, nil
 }
 
 // fenceHandler returns a handler for fence requests that confirms the operation or fails it.
-func fencing(confirmed bool) func(*apitest.Backend, api.Request) (api.Reply, error) {
+func fenceHandler(confirmed bool) func(*apitest.Backend, api.Request) (api.Reply, error) {
 	return func(_ *apitest.Backend, w api.Request) (api.Reply, error) {
 		if _, ok := w.(api.FenceCheckRequest); ok {
 			return api.Reply{Message: "asked from node n1", Fenced: &api.FenceResult{Confirmed: false, Health: []api.FenceHealth{
@@ -450,14 +450,14 @@ func fencing(confirmed bool) func(*apitest.Backend, api.Request) (api.Reply, err
 }
 
 // On a wide terminal, each row fits on one line.
-func TestTablesAreAsWideAsTheTerminal(t *testing.T) {
-	w := tomcats()
-	w.Update(ill)
-	d := sit(t, w)
-	for columns, want := range map[int]int{width: 1, 160: 0} {
+func TestTablesUseTerminalWidth(t *testing.T) {
+	w := healthyBackend()
+	w.Update(withProblems)
+	d := newFixture(t, w)
+	for columns, want := range map[int]int{textWidth: 1, 160: 0} {
 		e := d.env()
 		e.Width = columns
-		e.run(bounded(t), []string{"node", "list"})
+		e.run(testContext(t), []string{"node", "list"})
 		if got := strings.Count(d.Out.String(), "\n       198.18.0.11:7400"); got != want {
 			t.Errorf("%d columns: %d addresses below their rows, want %d:\n%s", columns, got, want, d.Out)
 		}
@@ -465,44 +465,44 @@ func TestTablesAreAsWideAsTheTerminal(t *testing.T) {
 }
 
 // The detail of a hung service can be ten lines long.
-func TestADetailIsToldOnce(t *testing.T) {
-	w := tomcats()
+func TestStatusShowsDetailOnce(t *testing.T) {
+	w := healthyBackend()
 	w.Update(func(s *api.Status) {
 		s.Groups[0].Resources[0].Detail = "overheated"
 		s.Groups[0].Standbys = []api.StandbyStatus{{Node: "n2", Why: "tomcat is hung: overheated"}}
 		s.Warnings = []string{"group web has no node to fail over to (n2: tomcat is hung: overheated)"}
 	})
-	d := sit(t, w)
-	d.hactl(bounded(t), "status")
+	d := newFixture(t, w)
+	d.hactl(testContext(t), "status")
 	if got := d.Out.String(); strings.Count(got, "overheated") != 1 || !strings.Contains(got, "n2 (tomcat is hung)") {
 		t.Error(got)
 	}
 }
 
-func TestScreens(t *testing.T) {
-	for _, c := range screens {
+func TestGoldenOutput(t *testing.T) {
+	for _, c := range goldenCases {
 		t.Run(c.name, func(t *testing.T) {
-			w := tomcats()
+			w := healthyBackend()
 			if c.world != nil {
 				w.Update(c.world)
 			}
 			if c.write != nil {
 				w.OnWrite = c.write
 			}
-			history(w)
-			d := sit(t, w)
+			addSampleEvents(w)
+			d := newFixture(t, w)
 			args := strings.Fields(c.args)
-			code := d.hactl(bounded(t), args...)
+			code := d.hactl(testContext(t), args...)
 			if code != c.code {
 				t.Errorf("exit %d, want %d", code, c.code)
 			}
-			s := d.screen(args, code)
-			golden(t, c.name, s)
+			s := d.transcript(args, code)
+			checkGolden(t, c.name, s)
 			if strings.Contains(c.args, "json") {
 				return
 			}
 			for line := range strings.Lines(s) {
-				if line = strings.TrimSuffix(line, "\n"); utf8.RuneCountInString(line) > width && !strings.HasPrefix(line, "$") &&
+				if line = strings.TrimSuffix(line, "\n"); utf8.RuneCountInString(line) > textWidth && !strings.HasPrefix(line, "$") &&
 					!strings.Contains(s, "hactl: ") {
 					t.Errorf("%d columns: %s", utf8.RuneCountInString(line), line)
 				}

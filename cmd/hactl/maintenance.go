@@ -15,14 +15,14 @@ func maintenanceCommand(e *env) *cli.Command {
 		return &cli.Command{Name: name, Usage: usage, Flags: append([]cli.Flag{
 			nodeFlag("what runs on this `NODE`"),
 			&cli.StringFlag{Name: "group", Usage: "this `GROUP`"},
-			&cli.StringFlag{Name: "resource", Usage: "this `RESOURCE`, or GROUP/RESOURCE"}}, append(more, e.dryRun())...),
+			&cli.StringFlag{Name: "resource", Usage: "this `RESOURCE`, or GROUP/RESOURCE"}}, append(more, e.dryRunFlag())...),
 			Action: func(c *cli.Context) error {
 				if c.Args().Present() {
 					arg := c.Args().First()
 					return usagef(fmt.Sprintf("say what %[1]s is: --group %[1]s, --node %[1]s or --resource %[1]s", arg),
 						"%s takes no argument, not %q", name, arg)
 				}
-				return (&maintenance{env: e, Off: name == "off", Node: c.String("node"), Group: c.String("group"),
+				return (&maintenanceCmd{env: e, Off: name == "off", Node: c.String("node"), Group: c.String("group"),
 					Resource: c.String("resource"), For: c.Duration("for"), Reason: c.String("reason")}).run(c.Context)
 			}}
 	}
@@ -37,15 +37,15 @@ func maintenanceCommand(e *env) *cli.Command {
 
 // maintenanceCmd implements `hactl maintenance on` and `off`. At most one of Node, Group and Resource may be
 // set.
-type maintenance struct {
-	*env
+type maintenanceCmd struct {
+	env                   *env
 	Off                   bool
 	Node, Group, Resource string
 	For                   time.Duration // 0 means until it is turned off.
 	Reason                string
 }
 
-func (v *maintenance) run(ctx context.Context) error {
+func (v *maintenanceCmd) run(ctx context.Context) error {
 	named := 0
 	for _, name := range []string{v.Node, v.Group, v.Resource} {
 		if name != "" {
@@ -61,7 +61,7 @@ func (v *maintenance) run(ctx context.Context) error {
 	}
 	w := api.MaintenanceRequest{Off: v.Off, Node: v.Node, Group: v.Group, For: v.For, Reason: v.Reason}
 	if v.Resource != "" {
-		st, err := v.status(ctx)
+		st, err := v.env.fetchStatus(ctx)
 		if err != nil {
 			return err
 		}
@@ -69,5 +69,5 @@ func (v *maintenance) run(ctx context.Context) error {
 			return err
 		}
 	}
-	return v.order(ctx, w, false, nil)
+	return v.env.submit(ctx, w, false, nil)
 }

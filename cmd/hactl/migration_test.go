@@ -8,23 +8,23 @@ import (
 )
 
 func TestCommandsLeaveVersion1DataUnchanged(t *testing.T) {
-	f, m, _ := broken(t)
+	f, m, _ := newDamagedNode(t)
 	const old = `{"cluster": "c", "cluster_id": "i", "name": "n2", "node_id": "x", "role": "member"}`
 	if err := os.WriteFile(m.path("data/identity.json"), []byte(old), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	before := m.tree(t)
+	before := m.snapshot(t)
 	for name, args := range map[string][]string{
 		"init":         m.args("init", "n2", "--cluster", "c"),
 		"join":         m.args("join", "n2", f.addr, "--token", f.token.String()),
 		"node rejoin":  {"--config", m.path("etc/had.toml"), "node", "rejoin", "--yes"},
 		"quorum force": {"--config", m.path("etc/had.toml"), "quorum", "force"},
 	} {
-		d := lone()
-		if code := d.hactl(bounded(t), args...); code == 0 || !strings.Contains(d.Err.String(), "hactl config export") {
+		d := newFixtureWithoutAgent()
+		if code := d.hactl(testContext(t), args...); code == 0 || !strings.Contains(d.Err.String(), "hactl config export") {
 			t.Errorf("%s: exit code %d without the migration steps: %s", name, code, d.Err)
 		}
-		if !reflect.DeepEqual(m.tree(t), before) {
+		if !reflect.DeepEqual(m.snapshot(t), before) {
 			t.Fatalf("%s changed the files", name)
 		}
 	}

@@ -14,26 +14,26 @@ import (
 )
 
 func nodeCommand(e *env) *cli.Command {
-	admin := func(name, usage string, verb nodeAction, flags ...cli.Flag) *cli.Command {
-		return &cli.Command{Name: name, Usage: usage, ArgsUsage: "NODE", Flags: append(flags, e.dryRun()),
+	subcommand := func(name, usage string, verb nodeAction, flags ...cli.Flag) *cli.Command {
+		return &cli.Command{Name: name, Usage: usage, ArgsUsage: "NODE", Flags: append(flags, e.dryRunFlag()),
 			Action: withArg("node", func(c *cli.Context, node string) error {
-				return (&nodeAdmin{env: e, Verb: verb, Node: node, Drain: c.Duration("drain-timeout"), Force: c.Bool("force"),
+				return (&nodeCmd{env: e, Action: verb, Node: node, Drain: c.Duration("drain-timeout"), Force: c.Bool("force"),
 					Wait: c.Bool("wait"), To: c.String("to"), Failback: c.String("failback")}).run(c.Context)
 			})}
 	}
 	force := func(usage string) cli.Flag { return &cli.BoolFlag{Name: "force", Usage: usage} }
 	return &cli.Command{Name: "node", Usage: "list, pause, drain, resume, remove, rejoin and fence nodes",
 		Subcommands: []*cli.Command{
-			{Name: "list", Usage: "all nodes", Action: list(e, func(st api.Status) []api.NodeStatus { return st.Nodes },
-				func(_ api.Status, all []api.NodeStatus) { e.nodesTable(all) })},
-			admin("pause", "place nothing more on a node; what it owns stays", nodePause, waitFlag),
-			admin("drain", "pause a node and move away what it owns", nodeDrain, waitFlag, drainFlag,
+			{Name: "list", Usage: "all nodes", Action: listAction(e, func(st api.Status) []api.NodeStatus { return st.Nodes },
+				func(_ api.Status, all []api.NodeStatus) { e.printNodes(all) })},
+			subcommand("pause", "place nothing more on a node; what it owns stays", nodePause, waitFlag),
+			subcommand("drain", "pause a node and move away what it owns", nodeDrain, waitFlag, drainFlag,
 				&cli.StringFlag{Name: "to", Usage: "the `NODE` for its groups; those that it cannot take go to another one"},
 				force("at once, also to a standby that is not ready; what no other node can take goes offline")),
-			admin("resume", "let a node own groups again", nodeResume, waitFlag, drainFlag,
+			subcommand("resume", "let a node own groups again", nodeResume, waitFlag, drainFlag,
 				&cli.StringFlag{Name: "failback", Value: failbackPolicy, Usage: "`WHEN` groups return that a drain has moved " +
 					"away: immediate (as soon as the node is ready), or policy (as auto_failback says)"}),
-			admin("remove", "take a node out of the cluster for good", nodeRemove,
+			subcommand("remove", "take a node out of the cluster for good", nodeRemove,
 				force("also a node that is up, or a lost one that owns a group")),
 			rejoinCommand(e),
 			fenceCommand(e),
@@ -56,81 +56,81 @@ const (
 )
 
 // nodeCmd implements `hactl node pause`, `drain`, `resume` and `remove`.
-type nodeAdmin struct {
-	*env
-	Verb  nodeAction
-	Node  string
-	Drain time.Duration
-	To    string // The preferred destination for a drain.
-	Force bool
-	Wait  bool
+type nodeCmd struct {
+	env    *env
+	Action nodeAction
+	Node   string
+	Drain  time.Duration
+	To     string // The preferred destination for a drain.
+	Force  bool
+	Wait   bool
 
 	Failback string // The value of --failback for resume.
 
-	had []string // The groups that the node owned before the drain.
+	drainedGroups []string // The groups that the node owned before the drain.
 }
 
-func (v *nodeAdmin) run(ctx context.Context) error {
+func (v *nodeCmd) run(ctx context.Context) error {
 	switch v.Failback {
 	case "", failbackPolicy:
 	case failbackImmediate:
-		return v.failback(ctx)
+		return v.resumeWithFailback(ctx)
 	default:
 		return usagef("say --failback immediate or --failback policy", "--failback %q is not known", v.Failback)
 	}
-	return v.act(ctx)
+	return v.submitRequest(ctx)
 }
 
 // resumeWithFailback resumes the node and moves back the groups whose last move was its drain.
-func (v *nodeAdmin) failback(ctx context.Context) error {
-	v.Wait = !v.DryRun
-	if err := v.act(ctx); err != nil {
+func (v *nodeCmd) resumeWithFailback(ctx context.Context) error {
+	v.Wait = !v.env.DryRun
+	if err := v.submitRequest(ctx); err != nil {
 		return err
 	}
-	st, err := v.status(ctx)
+	st, err := v.env.fetchStatus(ctx)
 	if err != nil {
 		return err
 	}
 	for _, g := range st.Groups {
-		if !drainedFrom(g, v.Node) || g.Owner == v.Node || g.Offline {
+		if !wasDrainedFrom(g, v.Node) || g.Owner == v.Node || g.Offline {
 			continue
 		}
-		if v.DryRun {
+		if v.env.DryRun {
 			reply := api.Reply{Message: fmt.Sprintf("%s returns to %s when it is ready", g.Name, v.Node)}
-			if err := v.accepted(ctx, reply, false, nil); err != nil {
+			if err := v.env.handleReply(ctx, reply, false, nil); err != nil {
 				return err
 			}
 			continue
 		}
-		if err := (&groupMove{env: v.env, Group: g.Name, To: v.Node, Drain: v.Drain, Wait: true,
-			Leave: true}).run(ctx); err != nil {
+		if err := (&moveCmd{env: v.env, Group: g.Name, To: v.Node, Drain: v.Drain, Wait: true,
+			SkipDrainWait: true}).run(ctx); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (v *nodeAdmin) act(ctx context.Context) error {
-	if v.Verb == nodeDrain && v.Wait {
-		v.Finish = v.Drain
-		before, err := v.status(ctx)
+func (v *nodeCmd) submitRequest(ctx context.Context) error {
+	if v.Action == nodeDrain && v.Wait {
+		v.env.ExtraWait = v.Drain
+		before, err := v.env.fetchStatus(ctx)
 		if err != nil {
 			return err
 		}
 		if n, err := before.FindNode(v.Node); err == nil {
-			v.had = slices.Clone(n.Groups)
+			v.drainedGroups = slices.Clone(n.Groups)
 			for _, g := range before.Groups {
-				if n.State != api.NodeUp && drainedFrom(g, n.Name) { // An earlier attempt has moved it.
-					v.had = append(v.had, g.Name)
+				if n.State != api.NodeUp && wasDrainedFrom(g, n.Name) { // An earlier attempt has moved it.
+					v.drainedGroups = append(v.drainedGroups, g.Name)
 				}
 			}
 		}
 	}
-	return v.order(ctx, v.request(), v.Wait, v.goal)
+	return v.env.submit(ctx, v.request(), v.Wait, v.goal)
 }
 
-func (v *nodeAdmin) request() api.Request {
-	switch v.Verb {
+func (v *nodeCmd) request() api.Request {
+	switch v.Action {
 	case nodeDrain:
 		return api.DrainRequest{Node: v.Node, To: v.To, Force: v.Force, Drain: v.Drain}
 	case nodeResume:
@@ -143,23 +143,23 @@ func (v *nodeAdmin) request() api.Request {
 }
 
 // goal is reached when the node is in the requested state.
-func (v *nodeAdmin) goal(st api.Status) (string, bool, error) {
+func (v *nodeCmd) goal(st api.Status) (string, bool, error) {
 	n, err := st.FindNode(v.Node)
 	if err != nil {
 		return "", false, err
 	}
-	where := n.Name + " is " + n.State
-	switch v.Verb {
+	progress := n.Name + " is " + n.State
+	switch v.Action {
 	case nodeDrain:
-		if where, done := drained(st, n); !done {
-			return where, false, nil
+		if progress, done := drainProgress(st, n); !done {
+			return progress, false, nil
 		}
 		if n.Clients != "" && n.State != api.NodeDown {
 			return "clients finish on " + n.Name + ": " + n.Clients, false, nil
 		}
-		return v.elsewhere(st, n)
+		return v.drainedGroupsOnline(st, n)
 	case nodePause:
-		return where, n.State == api.NodePaused || n.State == api.NodeDown, nil
+		return progress, n.State == api.NodePaused || n.State == api.NodeDown, nil
 	}
 	for _, g := range st.Groups {
 		if g.Owner != n.Name || g.Offline {
@@ -167,40 +167,40 @@ func (v *nodeAdmin) goal(st api.Status) (string, bool, error) {
 		}
 		// The group must work on this node, even if other nodes also handle its requests.
 		if g.IsDown(st.At) || !g.IsComplete() {
-			return where + ", but " + at(g), false, nil
+			return progress + ", but " + describeGroup(g), false, nil
 		}
 	}
-	where, ready := standsBy(st, n)
-	return where, ready, nil
+	progress, ready := standbyReadiness(st, n)
+	return progress, ready, nil
 }
 
 // standbyReadiness reports whether a node is up, has its vote and could take over every group that it may
 // own.
-func standsBy(st api.Status, n api.NodeStatus) (where string, ready bool) {
-	where = n.Name + " is " + n.State
+func standbyReadiness(st api.Status, n api.NodeStatus) (progress string, ready bool) {
+	progress = n.Name + " is " + n.State
 	if n.State != api.NodeUp {
-		return where, false
+		return progress, false
 	}
 	// A script must not stop the next node before this one votes.
 	if st.Quorum.Dynamic && st.Quorum.Pending != "" {
-		return where + ", but " + st.Quorum.Pending, false
+		return progress + ", but " + st.Quorum.Pending, false
 	}
 	needsMoreVoters := !st.Quorum.Dynamic && st.Quorum.Voters == st.Quorum.Needed
-	isSecondWitness := n.Role == cluster.RoleWitness && witnessVotes(st) // It never gets a vote.
+	isSecondWitness := n.Role == cluster.RoleWitness && hasVotingWitness(st) // It never gets a vote.
 	if needsMoreVoters && !n.Voter && !isSecondWitness {
-		return where + ", but has no vote yet", false
+		return progress + ", but has no vote yet", false
 	}
 	for _, g := range st.Groups {
 		for _, s := range g.Standbys {
 			if s.Node == n.Name && shouldBecomeReady(g, s) {
-				return fmt.Sprintf("%s, but not ready to take %s: %s", where, g.Name, s.Why), false
+				return fmt.Sprintf("%s, but not ready to take %s: %s", progress, g.Name, s.Why), false
 			}
 		}
 	}
 	if n.Clients != "" {
-		return where + ", but " + n.Clients, false
+		return progress + ", but " + n.Clients, false
 	}
-	return where + " and ready", true
+	return progress + " and ready", true
 }
 
 // shouldBecomeReady reports whether a standby is not ready although it is expected to be.
@@ -210,37 +210,37 @@ func shouldBecomeReady(g api.GroupStatus, s api.StandbyStatus) bool {
 
 // drainedGroupsOnline is the last part of the drain goal: the node's groups must be online again. Owning
 // nothing is not enough, because that is also true of a node that failed during the drain.
-func (v *nodeAdmin) elsewhere(st api.Status, n api.NodeStatus) (string, bool, error) {
-	where := n.Name + " is drained"
+func (v *nodeCmd) drainedGroupsOnline(st api.Status, n api.NodeStatus) (string, bool, error) {
+	progress := n.Name + " is drained"
 	if n.State == api.NodeDown {
-		where = n.Name + " is down and owns nothing"
+		progress = n.Name + " is down and owns nothing"
 	}
 	for _, g := range st.Groups {
 		switch {
-		case !slices.Contains(v.had, g.Name), g.Offline, serving(g):
+		case !slices.Contains(v.drainedGroups, g.Name), g.Offline, isServing(g):
 		case g.GaveUp:
-			return "", false, gaveUp(g)
+			return "", false, groupFailedError(g)
 		case v.Force && g.Phase == cluster.PhaseUnowned:
-			where += "; " + at(g)
+			progress += "; " + describeGroup(g)
 		default:
-			return where + ", but " + at(g), false, nil
+			return progress + ", but " + describeGroup(g), false, nil
 		}
 	}
 	if st.ShutdownLosesQuorum(n.Name) { // Another voter may have failed during the drain.
-		where += voteNeeded
+		progress += voteNeededSuffix
 	}
-	return where, true, nil
+	return progress, true, nil
 }
 
-const voteNeeded = ", but must not be stopped: the others need its vote"
+const voteNeededSuffix = ", but must not be stopped: the others need its vote"
 
 // wasDrainedFrom reports whether the group's last move was caused by draining node.
-func drainedFrom(g api.GroupStatus, node string) bool {
+func wasDrainedFrom(g api.GroupStatus, node string) bool {
 	return g.Move != nil && g.Move.From == node && g.Move.Reason.Rule == cluster.RuleDrain
 }
 
 // drainProgress reports whether the node has neither groups nor draining connections left.
-func drained(st api.Status, n api.NodeStatus) (where string, done bool) {
+func drainProgress(st api.Status, n api.NodeStatus) (progress string, done bool) {
 	for _, g := range st.Groups {
 		why := ""
 		if len(g.Notes) > 0 {
@@ -256,6 +256,6 @@ func drained(st api.Status, n api.NodeStatus) (where string, done bool) {
 	return n.Name + " is drained", len(n.Groups) == 0 && !slices.Contains(n.Flags, api.FlagDraining)
 }
 
-func witnessVotes(st api.Status) bool {
+func hasVotingWitness(st api.Status) bool {
 	return slices.ContainsFunc(st.Nodes, func(n api.NodeStatus) bool { return n.Voter && n.Role == cluster.RoleWitness })
 }

@@ -11,29 +11,29 @@ import (
 	"hacluster/internal/api/apitest"
 )
 
-func TestADrainIsWaitedForAsLongAsItsClientsMayFinish(t *testing.T) {
+func TestDrainExtendsWaitTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const finish = 30 * time.Minute
-		w := tomcats() // The drain never finishes.
+		w := healthyBackend() // The drain never finishes.
 		w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) { return api.Reply{Finish: finish}, nil }
 		d := newPipeFixture(t, w)
 		e := d.env()
-		e.Poll = time.Minute
-		begun := time.Now()
+		e.PollInterval = time.Minute
+		started := time.Now()
 		code := e.run(t.Context(), strings.Fields("node drain n1 --wait --drain-timeout 1m"))
-		if took := time.Since(begun); code == exitOK || took != defaultWait+time.Minute+finish {
+		if took := time.Since(started); code == exitOK || took != defaultWaitTimeout+time.Minute+finish {
 			t.Errorf("exit code %d after %s: %s", code, took, d.Err)
 		}
 	})
 }
 
 // A script stops the node next and does not read the progress text.
-func TestAScriptIsWarnedThatTheVoteOfADrainedNodeHasBecomeNeeded(t *testing.T) {
+func TestDrainWarnsInJSONWhenVoteIsNeeded(t *testing.T) {
 	for alive, want := range map[int]int{3: 0, 2: 1} {
-		d := sit(t, &staged{Backend: tomcats(), stages: []func(*api.Status){func(s *api.Status) {
+		d := newFixture(t, &stagedBackend{Backend: healthyBackend(), stages: []func(*api.Status){func(s *api.Status) {
 			s.Nodes[0].State, s.Nodes[0].Groups, s.Groups[0].Owner, s.Quorum.Alive = "paused", nil, "n2", alive
 		}}})
-		code := d.hactl(bounded(t), strings.Fields("node drain n1 --wait -o json")...)
+		code := d.hactl(testContext(t), strings.Fields("node drain n1 --wait -o json")...)
 		var reply api.Reply
 		if err := json.Unmarshal([]byte(d.Out.String()), &reply); err != nil || code != exitOK {
 			t.Fatalf("exit code %d, %v: %s", code, err, d.Err)
@@ -45,16 +45,16 @@ func TestAScriptIsWarnedThatTheVoteOfADrainedNodeHasBecomeNeeded(t *testing.T) {
 }
 
 // A script would otherwise continue with the next node.
-func TestAnOwnerThatDoesNotServeIsNotReady(t *testing.T) {
-	st, err := tomcats().Status(t.Context())
+func TestResumeWaitsForOwnedGroups(t *testing.T) {
+	st, err := healthyBackend().Status(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	v := nodeAdmin{Verb: nodeResume, Node: st.Groups[0].Owner}
+	v := nodeCmd{Action: nodeResume, Node: st.Groups[0].Owner}
 	for state, want := range map[string]bool{"online": true, "pending": false, "failed": false} {
 		st.Groups[0].State = state
-		if where, done, _ := v.goal(st); done != want {
-			t.Errorf("%s: %s", state, where)
+		if progress, done, _ := v.goal(st); done != want {
+			t.Errorf("%s: %s", state, progress)
 		}
 	}
 }

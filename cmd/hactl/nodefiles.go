@@ -18,46 +18,46 @@ import (
 )
 
 // nodeFiles is what could be read from the disk of a stopped node.
-type remains struct {
+type nodeFiles struct {
 	node     config.Node
 	id       identity.Identity // NodeID is empty if no file contains it.
 	cred     *pki.Credentials  // It is nil if the certificate is unreadable.
-	found    raft.Found
+	store    raft.Found
 	storeErr error
 }
 
 // checkAgentStopped returns an error if had is running with this configuration.
-func (e *env) stopped(ctx context.Context, n config.Node) error {
+func (e *env) checkAgentStopped(ctx context.Context, n config.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	if pid := runsFor(e.Config); pid != 0 {
-		return refusef("run `"+text.StopCommand(serviceOf(e.Config))+"` first", "had is running on this node (process %d)", pid)
+	if pid := findSupervisor(e.Config); pid != 0 {
+		return refusef("run `"+text.StopCommand(serviceName(e.Config))+"` first", "had is running on this node (process %d)", pid)
 	}
 	conn, err := localsock.Dial(ctx, n.Socket)
 	if err != nil {
 		return nil
 	}
 	conn.Close()
-	return refusef("run `"+text.StopCommand(serviceOf(e.Config))+"` first", "had is running on this node")
+	return refusef("run `"+text.StopCommand(serviceName(e.Config))+"` first", "had is running on this node")
 }
 
 // inspectNodeFiles reads the files of the stopped local node without changing them.
-func (e *env) look(ctx context.Context) (remains, error) {
+func (e *env) inspectNodeFiles(ctx context.Context) (nodeFiles, error) {
 	n, err := config.LoadNode(e.Config)
 	if err != nil {
-		return remains{}, refusef("name it with --config; a machine without one joins: `hactl join`, in the place of a "+
+		return nodeFiles{}, refusef("name it with --config; a machine without one joins: `hactl join`, in the place of a "+
 			"former node with a token from `hactl token --rejoin NODE`", "this needs the had.toml of the node: %w", err)
 	}
-	r := remains{node: n}
+	r := nodeFiles{node: n}
 	if err := checkDataFormat(n.DataDir); err != nil {
 		return r, err
 	}
-	if err := e.stopped(ctx, n); err != nil {
+	if err := e.checkAgentStopped(ctx, n); err != nil {
 		return r, err
 	}
-	r.found, r.storeErr = raft.Look(n.DataDir)
+	r.store, r.storeErr = raft.Look(n.DataDir)
 	if errors.Is(r.storeErr, raft.ErrInUse) {
-		return r, refusef("run `"+text.StopCommand(serviceOf(e.Config))+"` first", "had is running on this node: %w", r.storeErr)
+		return r, refusef("run `"+text.StopCommand(serviceName(e.Config))+"` first", "had is running on this node: %w", r.storeErr)
 	}
 	r.cred, _ = pki.LoadCredentials(n.TLS.CA, n.TLS.Cert, n.TLS.Key)
 	id, err := identity.Load(n.DataDir)
@@ -80,7 +80,7 @@ func (e *env) look(ctx context.Context) (remains, error) {
 }
 
 // describeStore describes the condition of the Raft store.
-func (r remains) finding() string {
+func (r nodeFiles) describeStore() string {
 	switch {
 	case errors.Is(r.storeErr, raft.ErrWiped), errors.Is(r.storeErr, fs.ErrNotExist):
 		return "the replicated state in " + r.node.DataDir + " is gone"
@@ -91,17 +91,17 @@ func (r remains) finding() string {
 		}
 		return strings.TrimPrefix(text, raft.ErrStorage.Error()+": ")
 	}
-	return fmt.Sprintf("the replicated state in %s is intact, up to entry %d", r.node.DataDir, r.found.Index)
+	return fmt.Sprintf("the replicated state in %s is intact, up to entry %d", r.node.DataDir, r.store.Index)
 }
 
-func (r remains) votes() bool {
-	return slices.Contains(r.found.Servers, raft.Server{Name: r.id.Name, Voter: true})
+func (r nodeFiles) isVoter() bool {
+	return slices.Contains(r.store.Servers, raft.Server{Name: r.id.Name, Voter: true})
 }
 
-// followsOnlyVoter returns the other member if dynamic quorum has made it the only voter, and "" otherwise.
-func (r remains) followsOnlyVoter() string {
-	voters := slices.DeleteFunc(slices.Clone(r.found.Servers), func(s raft.Server) bool { return !s.Voter })
-	if len(voters) != 1 || r.votes() || !r.found.State.UsesDynamicQuorum() {
+// otherSoleVoter returns the other member if dynamic quorum has made it the only voter, and "" otherwise.
+func (r nodeFiles) otherSoleVoter() string {
+	voters := slices.DeleteFunc(slices.Clone(r.store.Servers), func(s raft.Server) bool { return !s.Voter })
+	if len(voters) != 1 || r.isVoter() || !r.store.State.UsesDynamicQuorum() {
 		return ""
 	}
 	return voters[0].Name

@@ -22,14 +22,14 @@ func notifyCommand(e *env) *cli.Command {
 					if c.Args().Len() > 1 {
 						return usagef("name one receiver, or none for all", "%d receivers are too many", c.Args().Len())
 					}
-					return e.notify(c.Context, c.Args().First())
+					return e.sendTestNotification(c.Context, c.Args().First())
 				}},
 		}}
 }
 
 // sendTestNotification sends a test notification to a receiver, or to all if receiver is empty.
-func (e *env) notify(ctx context.Context, receiver string) error {
-	reply, err := e.writeWithin(ctx, notifyTimeout,
+func (e *env) sendTestNotification(ctx context.Context, receiver string) error {
+	reply, err := e.sendWithTimeout(ctx, notifyTimeout,
 		api.NotifyTestRequest{Receiver: receiver})
 	if err != nil {
 		return err
@@ -43,7 +43,7 @@ func (e *env) notify(ctx context.Context, receiver string) error {
 		for _, a := range reply.Notified {
 			t.add(a.Receiver, yesNo(a.Fault == ""), cmp.Or(a.Fault, a.Answer))
 		}
-		e.render(t)
+		e.printTable(t)
 		e.printf("\n%s\n", reply.Message)
 	}
 	if slices.ContainsFunc(reply.Notified, func(a api.NotifyResult) bool { return a.Fault != "" }) {

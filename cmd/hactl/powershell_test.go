@@ -93,18 +93,18 @@ function Invoke-Hactl([string[]] $Command, [System.Collections.IDictionary] $Giv
 `
 
 // generateModule returns the source of the PowerShell functions.
-func module(t *testing.T) string {
+func generateModule(t *testing.T) string {
 	t.Helper()
 	b := strings.Builder{}
 	b.WriteString(moduleHead)
 	var names []string
 	for _, f := range cmdlets {
 		names = append(names, "'"+f.name+"'")
-		verb := findVerb(t, f.verb)
+		verb := commandAt(t, f.verb)
 		flags, words := verb.Flags, "@('"+strings.ReplaceAll(f.verb, " ", "', '")+"')"
 		choice := ""
 		for name, other := range f.instead {
-			for _, flag := range findVerb(t, other).Flags {
+			for _, flag := range commandAt(t, other).Flags {
 				if !slices.ContainsFunc(flags, func(f cli.Flag) bool { return f.Names()[0] == flag.Names()[0] }) {
 					flags = append(slices.Clone(flags), flag)
 				}
@@ -126,7 +126,7 @@ func writeFunction(b *strings.Builder, name string, verb *cli.Command, flags []c
 		if name, optional := strings.CutPrefix(arg, "["); optional {
 			arg, must = strings.TrimSuffix(name, "]"), ""
 		}
-		arg = camel(strings.ToLower(arg))
+		arg = parameterName(strings.ToLower(arg))
 		params = append(params, fmt.Sprintf("[Parameter(%sPosition = 0, ValueFromPipeline, "+
 			"ValueFromPipelineByPropertyName)]\n        [Alias('Name')] [string] $%s", must, arg))
 		if words += " + $" + arg; must == "" {
@@ -142,7 +142,7 @@ func writeFunction(b *strings.Builder, name string, verb *cli.Command, flags []c
 	try := ""
 	for _, f := range flags {
 		long, usage := f.Names()[0], plainText(f.(cli.DocGenerationFlag).GetUsage())
-		param := camel(long)
+		param := parameterName(long)
 		switch f.(type) {
 		case *cli.BoolFlag:
 			if long == "dry-run" { // It maps to -WhatIf.
@@ -173,7 +173,7 @@ func writeFunction(b *strings.Builder, name string, verb *cli.Command, flags []c
 }
 
 // parameterName converts a flag name such as drain-timeout to DrainTimeout.
-func camel(name string) string {
+func parameterName(name string) string {
 	var b strings.Builder
 	for word := range strings.SplitSeq(name, "-") {
 		b.WriteRune(unicode.ToUpper(rune(word[0])))
@@ -184,9 +184,9 @@ func camel(name string) string {
 
 func plainText(s string) string { return strings.ReplaceAll(s, "`", "") }
 
-func findVerb(t *testing.T, path string) *cli.Command {
+func commandAt(t *testing.T, path string) *cli.Command {
 	t.Helper()
-	commands := newEnv(&buffer{}, &buffer{}).app().Commands
+	commands := newEnv(&buffer{}, &buffer{}).newApp().Commands
 	var found *cli.Command
 	for word := range strings.FieldsSeq(path) {
 		i := slices.IndexFunc(commands, func(c *cli.Command) bool { return c.Name == word })
@@ -198,7 +198,7 @@ func findVerb(t *testing.T, path string) *cli.Command {
 	return found
 }
 
-func TestThePowerShellModuleIsOfTheseVerbs(t *testing.T) {
+func TestPowerShellModuleMatchesCommands(t *testing.T) {
 	var known []string
 	for _, f := range cmdlets {
 		known = append(known, f.verb)
@@ -217,9 +217,9 @@ func TestThePowerShellModuleIsOfTheseVerbs(t *testing.T) {
 			}
 		}
 	}
-	walk("", newEnv(&buffer{}, &buffer{}).app().Commands)
+	walk("", newEnv(&buffer{}, &buffer{}).newApp().Commands)
 	file := filepath.Join("..", "..", "examples", "powershell", "HaCluster", "HaCluster.psm1")
-	want := module(t)
+	want := generateModule(t)
 	if *rewrite {
 		if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
 			t.Fatal(err)

@@ -24,11 +24,11 @@ import (
 
 // forceQuorumCmd implements `hactl quorum force`, which makes this node the only voter after quorum is lost
 // permanently.
-type forceVerb struct {
-	*env
-	Lost   []string // The lost nodes. If it is empty, the user is prompted.
-	Sure   bool     // Skip all confirmations.
-	Behind bool     // Proceed even if this node's log may not be the latest.
+type forceQuorumCmd struct {
+	env         *env
+	Lost        []string // The lost nodes. If it is empty, the user is prompted.
+	SkipPrompts bool     // Skip all confirmations.
+	AllowStale  bool     // Proceed even if this node's log may not be the latest.
 }
 
 func quorumCommand(e *env) *cli.Command {
@@ -40,9 +40,9 @@ func quorumCommand(e *env) *cli.Command {
 				&cli.BoolFlag{Name: "yes-i-know", Usage: "do not ask; for scripts, with --lost"},
 			},
 			Action: withoutArgs(func(c *cli.Context) error {
-				v := &forceVerb{env: e, Lost: names(c.String("lost")), Sure: c.Bool("yes-i-know"),
-					Behind: c.Bool("although-behind")}
-				if v.Sure && len(v.Lost) == 0 {
+				v := &forceQuorumCmd{env: e, Lost: parseNameList(c.String("lost")), SkipPrompts: c.Bool("yes-i-know"),
+					AllowStale: c.Bool("although-behind")}
+				if v.SkipPrompts && len(v.Lost) == 0 {
 					return usagef("name the lost nodes with --lost", "--yes-i-know needs --lost")
 				}
 				return v.run(c.Context)
@@ -50,66 +50,66 @@ func quorumCommand(e *env) *cli.Command {
 	}}
 }
 
-func (v *forceVerb) run(ctx context.Context) error {
-	var r remains
-	var keep string
-	started, err := v.withAgentStopped(ctx, func() (err error) {
-		if r, err = v.look(ctx); err != nil {
+func (v *forceQuorumCmd) run(ctx context.Context) error {
+	var r nodeFiles
+	var backupDir string
+	started, err := v.env.withAgentStopped(ctx, func() (err error) {
+		if r, err = v.env.inspectNodeFiles(ctx); err != nil {
 			return err
 		}
-		if err := v.approve(ctx, r); err != nil {
+		if err := v.checkAndConfirm(ctx, r); err != nil {
 			return err
 		}
-		keep, err = v.force(r)
+		backupDir, err = v.rewriteState(r)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return v.next(ctx, r, keep, started)
+	return v.printNextSteps(ctx, r, backupDir, started)
 }
 
 // checkAndConfirm verifies that forcing quorum on this node is necessary, and has the user confirm it.
-func (v *forceVerb) approve(ctx context.Context, r remains) error {
+func (v *forceQuorumCmd) checkAndConfirm(ctx context.Context, r nodeFiles) error {
 	switch {
 	case r.storeErr != nil:
 		return refusef("use another survivor. If there is none, the cluster is lost: "+
-			"`hactl init` and `hactl apply` make a new one", "this node cannot go on: %s", r.finding())
+			"`hactl init` and `hactl apply` make a new one", "this node cannot go on: %s", r.describeStore())
 	case r.id.Role == cluster.RoleWitness:
 		return refusef("use a member that survived. If there is none, `hactl init` and `hactl apply` make a new cluster, "+
 			"with which this witness can `hactl join`", "a witness never leads, so it cannot go on alone")
 	case r.cred == nil:
-		return refusef("restore the files named in "+v.Config, "the certificate of this node cannot be read")
+		return refusef("restore the files named in "+v.env.Config, "the certificate of this node cannot be read")
 	}
-	if err := v.current(r); err != nil {
+	if err := v.checkStateIsCurrent(r); err != nil {
 		return err
 	}
-	others := v.listen(ctx, r)
-	if !v.JSON {
-		v.show(r, others)
+	others := v.queryPeers(ctx, r)
+	if !v.env.JSON {
+		v.printNodeLogs(r, others)
 	}
-	if err := v.needed(r, others); err != nil {
+	if err := v.checkQuorumIsLost(r, others); err != nil {
 		return err
 	}
-	ask := v.asker()
-	if err := v.determineLostNodes(ctx, ask, r, others); err != nil {
+	prompt := v.env.newPrompter()
+	if err := v.determineLostNodes(ctx, prompt, r, others); err != nil {
 		return err
 	}
-	if err := v.checkLost(r, others); err != nil {
+	if err := v.checkLostNodes(r, others); err != nil {
 		return err
 	}
-	if err := v.newest(r, others); err != nil {
+	if err := v.checkLogIsLatest(r, others); err != nil {
 		return err
 	}
-	if voter := r.followsOnlyVoter(); voter != "" {
-		return v.confirmPoweredOff(ctx, ask, voter)
+	if voter := r.otherSoleVoter(); voter != "" {
+		return v.confirmPoweredOff(ctx, prompt, voter)
 	}
-	return v.confirm(ctx, ask, r)
+	return v.confirmRisks(ctx, prompt, r)
 }
 
 // determineLostNodes fills in Lost if --lost was not given. It prompts unless the only voter is lost.
-func (v *forceVerb) determineLostNodes(ctx context.Context, ask *asker, r remains, others []heard) error {
-	if voter := r.followsOnlyVoter(); voter != "" && len(v.Lost) == 0 {
+func (v *forceQuorumCmd) determineLostNodes(ctx context.Context, prompt *prompter, r nodeFiles, others []peerReport) error {
+	if voter := r.otherSoleVoter(); voter != "" && len(v.Lost) == 0 {
 		for _, h := range others {
 			if h.Name == voter || h.Status == nil {
 				v.Lost = append(v.Lost, h.Name)
@@ -117,68 +117,68 @@ func (v *forceVerb) determineLostNodes(ctx context.Context, ask *asker, r remain
 		}
 	}
 	if len(v.Lost) == 0 {
-		text, err := ask.line(ctx, "Which nodes are gone for good? Names, separated by commas:", "--lost NODES --yes-i-know")
+		text, err := prompt.readLine(ctx, "Which nodes are gone for good? Names, separated by commas:", "--lost NODES --yes-i-know")
 		if err != nil {
 			return err
 		}
-		v.Lost = names(text)
+		v.Lost = parseNameList(text)
 	}
 	return nil
 }
 
 // confirmPoweredOff asks the single question that is needed after the only voter has crashed.
-func (v *forceVerb) confirmPoweredOff(ctx context.Context, ask *asker, voter string) error {
-	if !v.JSON {
-		v.printf("%s\n", wrap(fmt.Sprintf("Warning: This node cannot tell whether %s is off or only unreachable. Only your "+
+func (v *forceQuorumCmd) confirmPoweredOff(ctx context.Context, prompt *prompter, voter string) error {
+	if !v.env.JSON {
+		v.env.printf("%s\n", wrap(fmt.Sprintf("Warning: This node cannot tell whether %s is off or only unreachable. Only your "+
 			"confirmation prevents a split brain. If %[1]s is running or paused, or boots while it cannot reach this node, "+
 			"both nodes may answer for the virtual IP and run the exclusive services.", voter), 0, 0))
 	}
-	if v.Sure {
+	if v.SkipPrompts {
 		return nil
 	}
-	return ask.yes(ctx, fmt.Sprintf("Have you checked that %s is powered off?", voter),
+	return prompt.confirm(ctx, fmt.Sprintf("Have you checked that %s is powered off?", voter),
 		"--lost "+strings.Join(v.Lost, ",")+" --yes-i-know")
 }
 
-// show lists the nodes with the last entries in their logs.
-func (v *forceVerb) show(r remains, others []heard) {
-	v.item("Cluster", r.id.Cluster+", as node "+r.id.Name+" knows it")
-	v.printf("\n")
+// printNodeLogs lists the nodes with the last entries in their logs.
+func (v *forceQuorumCmd) printNodeLogs(r nodeFiles, others []peerReport) {
+	v.env.printItem("Cluster", r.id.Cluster+", as node "+r.id.Name+" knows it")
+	v.env.printf("\n")
 	t := table{head: []string{"NODE", "VOTE", "HERE", "LOG"}}
-	t.add(r.id.Name, yesNo(r.votes()), "this node", sayPosition(r.found.Position))
+	t.add(r.id.Name, yesNo(r.isVoter()), "this node", describePosition(r.store.Position))
 	for _, h := range others {
-		here := "does not answer"
-		if h.At != "" {
-			here = "something answers"
+		reachability := "does not answer"
+		if h.LiveAddress != "" {
+			reachability = "something answers"
 		}
 		if h.Status != nil {
-			here = "answers"
+			reachability = "answers"
 		}
-		at := ""
+		logPosition := ""
 		if p, ok := h.position(); ok {
-			at = sayPosition(p)
+			logPosition = describePosition(p)
 		}
-		t.add(h.Name, yesNo(h.Voter), here, at)
+		t.add(h.Name, yesNo(h.Voter), reachability, logPosition)
 	}
-	v.render(t)
-	if n := len(r.found.State.Events); n > 0 {
-		e := r.found.State.Events[n-1]
-		v.printf("\n")
-		v.item("Newest", "that this node knows of: "+e.Time.In(v.Zone).Format(time.DateTime)+" "+e.Reason.Text)
+	v.env.printTable(t)
+	if n := len(r.store.State.Events); n > 0 {
+		e := r.store.State.Events[n-1]
+		v.env.printf("\n")
+		v.env.printItem("Newest", "that this node knows of: "+e.Time.In(v.env.Zone).Format(time.DateTime)+" "+e.Reason.Text)
 	}
-	v.printf("\n")
+	v.env.printf("\n")
 }
 
-func sayPosition(p raft.Position) string {
+func describePosition(p raft.Position) string {
 	return fmt.Sprintf("entry %d of term %d, %d applied", p.Index, p.Term, p.Applied)
 }
 
 // checkStateIsCurrent rejects a node whose copy of the cluster state may be stale.
-func (v *forceVerb) current(r remains) error {
+func (v *forceQuorumCmd) checkStateIsCurrent(r nodeFiles) error {
 	switch {
-	case r.found.State.Nodes[r.id.Name].ID != r.id.NodeID:
+	case r.store.State.Nodes[r.id.Name].ID != r.id.NodeID:
 		return refusef("use another survivor", "this node has not received the state since it joined")
-	case !r.votes() && !v.Behind && r.followsOnlyVoter() == "":
+	case !r.isVoter() && !v.AllowStale && r.otherSoleVoter() == "":
 		return refusef("use a member that survived and has a vote; if there is none, add --although-behind",
 			"this node has no vote, its copy of the state may be old")
 	}
@@ -186,12 +186,12 @@ func (v *forceVerb) current(r remains) error {
 }
 
 // checkQuorumIsLost returns an error if the cluster has quorum, or would have it once this node starts.
-func (v *forceVerb) needed(r remains, others []heard) error {
+func (v *forceQuorumCmd) checkQuorumIsLost(r nodeFiles, others []peerReport) error {
 	voters, alive := 0, 0
-	if r.votes() {
+	if r.isVoter() {
 		alive++
 	}
-	for _, s := range r.found.Servers {
+	for _, s := range r.store.Servers {
 		if s.Voter {
 			voters++
 		}
@@ -213,19 +213,19 @@ func (v *forceVerb) needed(r remains, others []heard) error {
 }
 
 // checkLostNodes verifies that the nodes that are declared lost are unreachable, and that all others respond.
-func (v *forceVerb) checkLost(r remains, others []heard) error {
+func (v *forceQuorumCmd) checkLostNodes(r nodeFiles, others []peerReport) error {
 	for _, name := range v.Lost {
-		i := slices.IndexFunc(others, func(h heard) bool { return h.Name == name })
+		i := slices.IndexFunc(others, func(h peerReport) bool { return h.Name == name })
 		switch {
 		case name == r.id.Name:
 			return refusef("name the others", "%s is this node", name)
 		case i < 0:
-			return refusef("the other nodes are: "+strings.Join(slices.Sorted(maps.Keys(r.found.State.Nodes)), ", "),
+			return refusef("the other nodes are: "+strings.Join(slices.Sorted(maps.Keys(r.store.State.Nodes)), ", "),
 				"%s is not a node of this cluster", name)
-		case others[i].At != "":
+		case others[i].LiveAddress != "":
 			return refusef("bring it back into the cluster: start had there, or fix its network; "+
 				"if that is another machine now, or a stolen one, keep this node from reaching it",
-				"%s is not gone: something answers at %s", name, others[i].At)
+				"%s is not gone: something answers at %s", name, others[i].LiveAddress)
 		}
 	}
 	for _, h := range others {
@@ -238,61 +238,61 @@ func (v *forceVerb) checkLost(r remains, others []heard) error {
 }
 
 // checkLogIsLatest returns an error if another survivor has a newer log, unless the user accepts that.
-func (v *forceVerb) newest(r remains, others []heard) error {
-	best, at := r.id.Name, r.found.Position
+func (v *forceQuorumCmd) checkLogIsLatest(r nodeFiles, others []peerReport) error {
+	best, at := r.id.Name, r.store.Position
 	for _, h := range others {
 		if p, ok := h.position(); ok && p.Compare(at) > 0 {
 			best, at = h.Name, p
 		}
 	}
 	if best == r.id.Name {
-		if !v.JSON {
-			v.item("State", "No surviving node has newer cluster state than "+best+". Changes that were stored only on "+
+		if !v.env.JSON {
+			v.env.printItem("State", "No surviving node has newer cluster state than "+best+". Changes that were stored only on "+
 				"the lost nodes will be lost.")
-			v.printf("\n")
+			v.env.printf("\n")
 		}
 		return nil
 	}
-	if v.Behind {
+	if v.AllowStale {
 		return nil
 	}
 	instead := "run this on " + best + " instead"
-	if r.found.State.Nodes[best].Role == cluster.RoleWitness {
+	if r.store.State.Nodes[best].Role == cluster.RoleWitness {
 		instead = "a witness cannot go on"
 	}
 	return refusef(fmt.Sprintf("%s; --although-behind takes this node all the same, and what only %s knows is lost",
 		instead, best),
-		"%s knows more (%s) than this node (%s)", best, sayPosition(at), sayPosition(r.found.Position))
+		"%s knows more (%s) than this node (%s)", best, describePosition(at), describePosition(r.store.Position))
 }
 
 // confirmRisks has the user confirm the conditions that hactl cannot verify.
-func (v *forceVerb) confirm(ctx context.Context, ask *asker, r remains) error {
-	if v.Sure {
+func (v *forceQuorumCmd) confirmRisks(ctx context.Context, prompt *prompter, r nodeFiles) error {
+	if v.SkipPrompts {
 		return nil
 	}
 	const flags = "--yes-i-know"
 	lost := strings.Join(v.Lost, ", ")
-	v.printf("%s\n", wrap("Lost nodes that see each other may be a majority: started "+
+	v.env.printf("%s\n", wrap("Lost nodes that see each other may be a majority: started "+
 		"with their old disks they go on without this node, own the same groups, and both answer for the same addresses. "+
 		"No software can tell that from here.", 0, 0))
-	if err := ask.yes(ctx, fmt.Sprintf("Are %s powered off, and will they never start again with their disks as they are?",
+	if err := prompt.confirm(ctx, fmt.Sprintf("Are %s powered off, and will they never start again with their disks as they are?",
 		lost), flags); err != nil {
 		return err
 	}
 	var owned []string
-	for _, g := range slices.Sorted(maps.Keys(r.found.State.Groups)) {
-		if owner := r.found.State.Groups[g].Owner; owner != "" && owner != r.id.Name {
+	for _, g := range slices.Sorted(maps.Keys(r.store.State.Groups)) {
+		if owner := r.store.State.Groups[g].Owner; owner != "" && owner != r.id.Name {
 			owned = append(owned, g+" (on "+owner+")")
 		}
 	}
 	if len(owned) > 0 {
-		v.printf("\n%s\n", wrap("Owned by others: "+strings.Join(owned, ", ")+". They start here when the leases of their "+
+		v.env.printf("\n%s\n", wrap("Owned by others: "+strings.Join(owned, ", ")+". They start here when the leases of their "+
 			"owners have expired. If they still run there, they will run twice.", 0, 0))
-		if err := ask.yes(ctx, "Do you know for certain that they run there no longer?", flags); err != nil {
+		if err := prompt.confirm(ctx, "Do you know for certain that they run there no longer?", flags); err != nil {
 			return err
 		}
 	}
-	name, err := ask.line(ctx,
+	name, err := prompt.readLine(ctx,
 		"\nThe state from before is kept, but there is no way back. Type the name of the cluster to go on:", flags)
 	if err != nil {
 		return err
@@ -305,31 +305,31 @@ func (v *forceVerb) confirm(ctx context.Context, ask *asker, r remains) error {
 
 // rewriteState makes this node the only voter of a new incarnation of the cluster, and returns the backup
 // directory. It writes the identity first, so that an interrupted run leaves a node that refuses to start.
-func (v *forceVerb) force(r remains) (keep string, err error) {
-	keep = filepath.Join(r.node.DataDir, "before-force-"+v.Now().Format("20060102-150405"))
+func (v *forceQuorumCmd) rewriteState(r nodeFiles) (backupDir string, err error) {
+	backupDir = filepath.Join(r.node.DataDir, "before-force-"+v.env.Now().Format("20060102-150405"))
 	next := r.id
 	next.Incarnation, next.SupersededBy = pki.NewID(), ""
-	evidence := []string{"lost: " + strings.Join(v.Lost, ", "), "this node's log: " + sayPosition(r.found.Position),
-		"the state from before is in " + keep}
+	evidence := []string{"lost: " + strings.Join(v.Lost, ", "), "this node's log: " + describePosition(r.store.Position),
+		"the state from before is in " + backupDir}
 	last := cluster.Proposal{
 		Command: cluster.ForceQuorum{Node: r.id.Name, Incarnation: next.Incarnation},
-		At:      v.Now(),
+		At:      v.env.Now(),
 		By:      r.id.Name,
 		Reason: cluster.Reason{
 			Rule: cluster.RuleQuorumForce, Text: fmt.Sprintf("an administrator let %s go on alone: the majority is lost for "+
 				"good", r.id.Name), Evidence: evidence},
 	}
 	// Otherwise the agent would wait for the log entry at that index, which no node can send anymore.
-	if kept, err := identity.LoadPeers(r.node.DataDir); err == nil && kept.Index > r.found.State.Index {
-		kept.Index = r.found.State.Index
-		if err := identity.SavePeers(r.node.DataDir, kept); err != nil {
+	if peers, err := identity.LoadPeers(r.node.DataDir); err == nil && peers.Index > r.store.State.Index {
+		peers.Index = r.store.State.Index
+		if err := identity.SavePeers(r.node.DataDir, peers); err != nil {
 			return "", err
 		}
 	}
 	if err := identity.Save(r.node.DataDir, next); err != nil {
 		return "", err
 	}
-	if err := raft.Recover(r.node.DataDir, keep, r.id.Name, last); err != nil {
+	if err := raft.Recover(r.node.DataDir, backupDir, r.id.Name, last); err != nil {
 		found, readErr := raft.Look(r.node.DataDir)
 		// Restore the identity if the store is unchanged. had may have been started during the prompts.
 		unchanged := readErr == nil && found.State.Incarnation == r.id.Incarnation
@@ -338,16 +338,16 @@ func (v *forceVerb) force(r remains) (keep string, err error) {
 		}
 		return "", err
 	}
-	return keep, nil
+	return backupDir, nil
 }
 
 // forceQuorumResult is the JSON output of `quorum force`.
-type forced struct {
-	Cluster string   `json:"cluster"`
-	Node    string   `json:"node"`
-	Lost    []string `json:"lost"`
-	Rejoin  []string `json:"rejoin"` // All other nodes. Their certificates are now invalid.
-	Kept    string   `json:"kept"`   // The directory with the previous state.
+type forceQuorumResult struct {
+	Cluster   string   `json:"cluster"`
+	Node      string   `json:"node"`
+	Lost      []string `json:"lost"`
+	Rejoin    []string `json:"rejoin"` // All other nodes. Their certificates are now invalid.
+	BackupDir string   `json:"kept"`   // The directory with the previous state.
 	// Tokens holds each node's token for `hactl node rejoin`. It is set only if the command started the
 	// agent.
 	Tokens map[string]string `json:"tokens,omitempty"`
@@ -357,20 +357,20 @@ type forced struct {
 const rejoinDays = 7
 
 // rejoinTokens returns a token for each node, or nil if the agent fails to create one.
-func (v *forceVerb) rejoinTokens(ctx context.Context, nodes []string) map[string]string {
+func (v *forceQuorumCmd) rejoinTokens(ctx context.Context, nodes []string) map[string]string {
 	tokens := map[string]string{}
 	for _, name := range nodes {
 		w := api.TokenRequest{Rejoin: name, TTL: rejoinDays * 24 * time.Hour}
-		reply, err := ask(ctx, v.env, defaultTimeout, func(c *api.Client, ctx context.Context) (api.Reply, error) {
+		reply, err := callAgent(ctx, v.env, defaultTimeout, func(c *api.Client, ctx context.Context) (api.Reply, error) {
 			for { // The agent has just started and must first open its socket and elect itself.
 				reply, err := c.Write(ctx, w)
-				if err == nil || !v.pause(ctx) {
+				if err == nil || !v.env.waitForNextPoll(ctx) {
 					return reply, err
 				}
 			}
 		})
 		if err != nil {
-			v.progress("hactl: warning: failed to create a rejoin token for %s: %v", name, err)
+			v.env.progressf("hactl: warning: failed to create a rejoin token for %s: %v", name, err)
 			return nil
 		}
 		tokens[name] = reply.Token
@@ -378,8 +378,8 @@ func (v *forceVerb) rejoinTokens(ctx context.Context, nodes []string) map[string
 	return tokens
 }
 
-// whenGroupsStart describes how long a newly started agent waits before it takes over the groups of lost nodes.
-func whenGroupsStart(st cluster.State) string {
+// describeTakeoverDelay describes how long a newly started agent waits before it takes over the groups of lost nodes.
+func describeTakeoverDelay(st cluster.State) string {
 	const expired = "when the old leases have expired"
 	c, err := config.ParseApplied(st)
 	if err != nil {
@@ -388,9 +388,9 @@ func whenGroupsStart(st cluster.State) string {
 	return fmt.Sprintf("after about %.0f seconds, %s", math.Ceil(c.Timing.Longest.Seconds()), expired)
 }
 
-func (v *forceVerb) next(ctx context.Context, r remains, keep string, started bool) error {
-	out := forced{Cluster: r.id.Cluster, Node: r.id.Name, Lost: v.Lost, Rejoin: []string{}, Kept: keep}
-	for _, name := range slices.Sorted(maps.Keys(r.found.State.Nodes)) {
+func (v *forceQuorumCmd) printNextSteps(ctx context.Context, r nodeFiles, backupDir string, started bool) error {
+	out := forceQuorumResult{Cluster: r.id.Cluster, Node: r.id.Name, Lost: v.Lost, Rejoin: []string{}, BackupDir: backupDir}
+	for _, name := range slices.Sorted(maps.Keys(r.store.State.Nodes)) {
 		if name != r.id.Name {
 			out.Rejoin = append(out.Rejoin, name)
 		}
@@ -398,18 +398,18 @@ func (v *forceVerb) next(ctx context.Context, r remains, keep string, started bo
 	if started {
 		out.Tokens = v.rejoinTokens(ctx, out.Rejoin)
 	}
-	if v.JSON {
-		return v.printJSON(out)
+	if v.env.JSON {
+		return v.env.printJSON(out)
 	}
 	if out.Tokens != nil {
-		v.printf("\n%s is now the only voter.\nThe groups start %s.\nRun `hactl status` to follow the progress.\n"+
-			"The previous state is in %s.\n", r.id.Name, whenGroupsStart(r.found.State), keep)
+		v.env.printf("\n%s is now the only voter.\nThe groups start %s.\nRun `hactl status` to follow the progress.\n"+
+			"The previous state is in %s.\n", r.id.Name, describeTakeoverDelay(r.store.State), backupDir)
 		for _, name := range out.Rejoin {
-			v.printf("\nWhen %s is back, run this there within %d days. Keep the token secret.\n"+
+			v.env.printf("\nWhen %s is back, run this there within %d days. Keep the token secret.\n"+
 				"  hactl node rejoin --token %s\n", name, rejoinDays, out.Tokens[name])
 		}
-		if r.followsOnlyVoter() == "" && len(out.Rejoin) > 1 {
-			v.printf("\nWarning: Do not start had on these nodes before they rejoin. Together they\ncould form a second cluster.\n")
+		if r.otherSoleVoter() == "" && len(out.Rejoin) > 1 {
+			v.env.printf("\nWarning: Do not start had on these nodes before they rejoin. Together they\ncould form a second cluster.\n")
 		}
 		return nil
 	}
@@ -417,21 +417,21 @@ func (v *forceVerb) next(ctx context.Context, r remains, keep string, started bo
 	if len(r.node.Addresses) > 0 {
 		member = r.node.Addresses[0]
 	}
-	v.printf("\nNode %s goes on alone as cluster %s.\nThe state from before is in %s.\n\nNext:\n", r.id.Name,
-		clean(r.id.Cluster), keep)
-	v.printf("  1. here, as %s:  %s; hactl status\n", text.AdminAccount, text.StartCommand("had"))
-	v.printf("     The groups start %s.\n", whenGroupsStart(r.found.State))
-	v.printf("  2. One node alone survives no loss. Bring the others back, with had stopped:\n")
+	v.env.printf("\nNode %s goes on alone as cluster %s.\nThe state from before is in %s.\n\nNext:\n", r.id.Name,
+		sanitize(r.id.Cluster), backupDir)
+	v.env.printf("  1. here, as %s:  %s; hactl status\n", text.AdminAccount, text.StartCommand("had"))
+	v.env.printf("     The groups start %s.\n", describeTakeoverDelay(r.store.State))
+	v.env.printf("  2. One node alone survives no loss. Bring the others back, with had stopped:\n")
 	for _, name := range out.Rejoin {
-		v.printf("       here:   hactl token --rejoin %s\n       on %s:  hactl node rejoin %s --token TOKEN\n",
+		v.env.printf("       here:   hactl token --rejoin %s\n       on %s:  hactl node rejoin %s --token TOKEN\n",
 			name, name, member)
 	}
-	v.printf("     One that is gone for good:  hactl node remove NODE\n")
-	if voter := r.followsOnlyVoter(); voter != "" {
-		v.printf("  3. Start %s only with its network connected.\n", voter)
+	v.env.printf("     One that is gone for good:  hactl node remove NODE\n")
+	if voter := r.otherSoleVoter(); voter != "" {
+		v.env.printf("  3. Start %s only with its network connected.\n", voter)
 		return nil
 	}
-	v.printf("  3. Do not start had on them before: their certificates are refused here, but\n" +
+	v.env.printf("  3. Do not start had on them before: their certificates are refused here, but\n" +
 		"     they do not refuse each other. Disable it until then: a boot starts it.\n")
 	return nil
 }

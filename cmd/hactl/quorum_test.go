@@ -15,69 +15,69 @@ import (
 )
 
 // fiveNodeSurvivors returns the files of n1 and the reports of its four peers.
-func survivors() (remains, []heard) {
-	r := remains{id: identity.Identity{Cluster: "prod", Name: "n1"},
-		found: raft.Found{Position: raft.Position{Term: 4, Index: 90, Applied: 88}}}
-	r.found.State = cluster.State{Nodes: map[string]cluster.NodeState{},
+func fiveNodeSurvivors() (nodeFiles, []peerReport) {
+	r := nodeFiles{id: identity.Identity{Cluster: "prod", Name: "n1"},
+		store: raft.Found{Position: raft.Position{Term: 4, Index: 90, Applied: 88}}}
+	r.store.State = cluster.State{Nodes: map[string]cluster.NodeState{},
 		Groups: map[string]cluster.GroupState{"web": {Owner: "n3", Phase: cluster.PhaseOwned}}}
-	var others []heard
+	var others []peerReport
 	for _, name := range []string{"n1", "n2", "n3", "n4", "n5"} {
-		r.found.Servers = append(r.found.Servers, raft.Server{Name: name, Voter: true})
-		r.found.State.Nodes[name] = cluster.NodeState{ID: name}
+		r.store.Servers = append(r.store.Servers, raft.Server{Name: name, Voter: true})
+		r.store.State.Nodes[name] = cluster.NodeState{ID: name}
 		if name != "n1" {
-			others = append(others, heard{Name: name, Voter: true, Err: errors.New("does not answer")})
+			others = append(others, peerReport{Name: name, Voter: true, Err: errors.New("does not answer")})
 		}
 	}
-	others[0] = heard{Name: "n2", Voter: true, At: "n2:7400",
-		Status: &standing{Log: &api.LogPosition{Term: 4, Index: 89, Applied: 88}}}
+	others[0] = peerReport{Name: "n2", Voter: true, LiveAddress: "n2:7400",
+		Status: &peerStatus{Log: &api.LogPosition{Term: 4, Index: 89, Applied: 88}}}
 	return r, others
 }
 
-func TestForceAsksWhatACarefulColleagueWouldAsk(t *testing.T) {
+func TestForceQuorumChecksAndPrompts(t *testing.T) {
 	for _, tc := range []struct {
 		name, lost, typed, want string
-		change                  func(*forceVerb, []heard)
+		change                  func(*forceQuorumCmd, []peerReport)
 	}{
 		{name: "all is well considered", lost: "n3,n4,n5", typed: "yes\nyes\nprod\n"},
-		{name: "for a script", lost: "n3,n4,n5", change: func(v *forceVerb, _ []heard) { v.Sure = true }},
+		{name: "for a script", lost: "n3,n4,n5", change: func(v *forceQuorumCmd, _ []peerReport) { v.SkipPrompts = true }},
 		{name: "not sure that they are off", lost: "n3,n4,n5", typed: "no\n", want: "nothing was changed"},
 		{name: "not sure that the groups are down", lost: "n3,n4,n5", typed: "yes\nperhaps\n", want: "nothing was changed"},
 		{name: "another cluster", lost: "n3,n4,n5", typed: "yes\nyes\ntest\n", want: "nothing was changed"},
 		{name: "a lost node answers", lost: "n2,n3,n4,n5", want: "n2 is not gone"},
 		{name: "something answers at a lost node's address", lost: "n3,n4,n5", want: "n5 is not gone",
-			change: func(_ *forceVerb, o []heard) { o[3].At = "n5:7400" }},
+			change: func(_ *forceQuorumCmd, o []peerReport) { o[3].LiveAddress = "n5:7400" }},
 		{name: "a node is forgotten", lost: "n3,n4", want: "n5 is not named as lost"},
 		{name: "another survivor has a longer log", lost: "n3,n4,n5", want: "n2 knows more",
-			change: func(_ *forceVerb, o []heard) { o[0].Status.Log.Index = 91 }},
+			change: func(_ *forceQuorumCmd, o []peerReport) { o[0].Status.Log.Index = 91 }},
 		{name: "another survivor has a later term", lost: "n3,n4,n5", want: "n2 knows more",
-			change: func(_ *forceVerb, o []heard) { o[0].Status.Log = &api.LogPosition{Term: 5, Index: 3} }},
+			change: func(_ *forceQuorumCmd, o []peerReport) { o[0].Status.Log = &api.LogPosition{Term: 5, Index: 3} }},
 		{name: "one without a vote has a longer log", lost: "n3,n4,n5", want: "n2 knows more",
-			change: func(_ *forceVerb, o []heard) { o[0].Status.Log.Index, o[0].Voter = 91, false }},
+			change: func(_ *forceQuorumCmd, o []peerReport) { o[0].Status.Log.Index, o[0].Voter = 91, false }},
 		{name: "and that is accepted", lost: "n3,n4,n5", typed: "yes\nyes\nprod\n",
-			change: func(v *forceVerb, o []heard) { o[0].Status.Log.Index, v.Behind = 91, true }},
+			change: func(v *forceQuorumCmd, o []peerReport) { o[0].Status.Log.Index, v.AllowStale = 91, true }},
 		{name: "a majority is there", lost: "n4,n5", want: "nothing is to be forced",
-			change: func(_ *forceVerb, o []heard) { o[1] = o[0]; o[1].Name = "n3" }},
+			change: func(_ *forceQuorumCmd, o []peerReport) { o[1] = o[0]; o[1].Name = "n3" }},
 		{name: "somebody leads", lost: "n3,n4,n5", want: "n4 leads",
-			change: func(_ *forceVerb, o []heard) { o[0].Status.Leader = "n4" }},
+			change: func(_ *forceQuorumCmd, o []peerReport) { o[0].Status.Leader = "n4" }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			d := lone()
+			d := newFixtureWithoutAgent()
 			e := d.env()
-			e.In, e.Asks = strings.NewReader(tc.typed), true
-			r, others := survivors()
-			v := &forceVerb{env: e, Lost: names(tc.lost)}
+			e.In, e.Interactive = strings.NewReader(tc.typed), true
+			r, others := fiveNodeSurvivors()
+			v := &forceQuorumCmd{env: e, Lost: parseNameList(tc.lost)}
 			if tc.change != nil {
 				tc.change(v, others)
 			}
-			err := v.needed(r, others)
+			err := v.checkQuorumIsLost(r, others)
 			if err == nil {
-				err = v.checkLost(r, others)
+				err = v.checkLostNodes(r, others)
 			}
 			if err == nil {
-				err = v.newest(r, others)
+				err = v.checkLogIsLatest(r, others)
 			}
 			if err == nil {
-				err = v.confirm(bounded(t), e.asker(), r)
+				err = v.confirmRisks(testContext(t), e.newPrompter(), r)
 			}
 			if tc.want == "" && err != nil || tc.want != "" && (err == nil || !strings.Contains(err.Error(), tc.want)) {
 				t.Fatalf("got %v, want %q\n%s", err, tc.want, d.Out)
@@ -89,32 +89,32 @@ func TestForceAsksWhatACarefulColleagueWouldAsk(t *testing.T) {
 	}
 }
 
-func TestForceShowsWhatTheNodesHave(t *testing.T) {
-	d := lone()
-	r, others := survivors()
-	r.found.State.Events = []cluster.Event{{Time: noon, Reason: cluster.Reason{Text: "the lease of n3 has expired"}}}
-	others[3].At = "n5:7400"
-	(&forceVerb{env: d.env()}).show(r, others)
-	golden(t, "quorum-force", d.Out.String())
+func TestForceQuorumShowsLogPositions(t *testing.T) {
+	d := newFixtureWithoutAgent()
+	r, others := fiveNodeSurvivors()
+	r.store.State.Events = []cluster.Event{{Time: noon, Reason: cluster.Reason{Text: "the lease of n3 has expired"}}}
+	others[3].LiveAddress = "n5:7400"
+	(&forceQuorumCmd{env: d.env()}).printNodeLogs(r, others)
+	checkGolden(t, "quorum-force", d.Out.String())
 }
 
-func TestForceNeedsAStateThatKnowsThisNode(t *testing.T) {
+func TestForceQuorumRequiresNodeInState(t *testing.T) {
 	for _, c := range []struct {
 		id            string
 		votes, behind bool
 		ok            bool
 	}{{"n1", true, false, true}, {"n1", false, false, false}, {"n1", false, true, true}, {"rejoined", true, true, false}} {
-		r, _ := survivors()
-		r.id.NodeID, r.found.Servers[0].Voter = c.id, c.votes
-		if err := (&forceVerb{Behind: c.behind}).current(r); (err == nil) != c.ok {
+		r, _ := fiveNodeSurvivors()
+		r.id.NodeID, r.store.Servers[0].Voter = c.id, c.votes
+		if err := (&forceQuorumCmd{AllowStale: c.behind}).checkStateIsCurrent(r); (err == nil) != c.ok {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}
 }
 
 // The saved peer list may be newer than the log, and no node can send the missing entries anymore.
-func TestAForcedNodeWaitsForNoEntry(t *testing.T) {
-	r := remains{id: identity.Identity{Cluster: "prod", Name: "n1"}}
+func TestForceQuorumLowersPeerIndex(t *testing.T) {
+	r := nodeFiles{id: identity.Identity{Cluster: "prod", Name: "n1"}}
 	r.node.DataDir = t.TempDir()
 	dir, nodes := r.node.DataDir, map[string]cluster.NodeState{"n1": {ID: "n1", Role: cluster.RoleMember}}
 	admission := cluster.Proposal{Command: cluster.UpsertNode{Node: "n1", Info: new(nodes["n1"])}}
@@ -123,10 +123,10 @@ func TestAForcedNodeWaitsForNoEntry(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.found, err = raft.Look(dir); err != nil {
+	if r.store, err = raft.Look(dir); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := (&forceVerb{env: lone().env()}).force(r); err != nil {
+	if _, err := (&forceQuorumCmd{env: newFixtureWithoutAgent().env()}).rewriteState(r); err != nil {
 		t.Fatal(err)
 	}
 	found, err := raft.Look(dir)
@@ -137,8 +137,8 @@ func TestAForcedNodeWaitsForNoEntry(t *testing.T) {
 }
 
 // A compromised witness could register a survivor's SSH port as its address and so never appear to be lost.
-func TestOnlyItsCertificateShowsThatAWitnessIsThere(t *testing.T) {
-	f := found(t)
+func TestWitnessIsLiveOnlyWithCertificate(t *testing.T) {
+	f := startFirstNode(t)
 	web := httptest.NewServer(http.NotFoundHandler())
 	defer web.Close()
 	other := web.Listener.Addr().String()
@@ -155,9 +155,9 @@ func TestOnlyItsCertificateShowsThatAWitnessIsThere(t *testing.T) {
 		{name: "another node for a member", node: "n2", addr: f.addr, there: true},
 	} {
 		f.refuses.Store(c.refuses)
-		h := heard{Name: c.node, Witness: c.witness}
-		h.hear(bounded(t), f.cred, c.addr)
-		if (h.At != "") != c.there || (h.Status != nil) != c.tells {
+		h := peerReport{Name: c.node, Witness: c.witness}
+		h.query(testContext(t), f.cred, c.addr)
+		if (h.LiveAddress != "") != c.there || (h.Status != nil) != c.tells {
 			t.Errorf("%s: %+v", c.name, h)
 		}
 	}

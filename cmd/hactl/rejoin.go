@@ -27,8 +27,8 @@ import (
 )
 
 // rejoinCmd implements `hactl node rejoin`, which gives this node a new identity and an empty store.
-type rejoinVerb struct {
-	*env
+type rejoinCmd struct {
+	env    *env
 	Member string    // The host:port of a member. The default is all known members.
 	Token  pki.Token // If it is zero, the old certificate is used to request a token.
 	Yes    bool
@@ -40,7 +40,7 @@ func rejoinCommand(e *env) *cli.Command {
 		Flags: append(tokenFlags("made by hactl token --rejoin on another node; without it the old certificate must still "+
 			"be good"), yesFlag()),
 		Action: func(c *cli.Context) error {
-			v := &rejoinVerb{env: e, Yes: c.Bool("yes")}
+			v := &rejoinCmd{env: e, Yes: c.Bool("yes")}
 			if c.Args().Present() {
 				addr, err := oneArg(c, "address of any other member")
 				if err != nil {
@@ -49,7 +49,7 @@ func rejoinCommand(e *env) *cli.Command {
 				v.Member = withPort(addr, config.DefaultNode().Port)
 			}
 			var err error
-			if v.Token, err = tokenOf(c, e.In); err != nil {
+			if v.Token, err = readToken(c, e.In); err != nil {
 				return err
 			}
 			return v.run(c.Context)
@@ -57,69 +57,69 @@ func rejoinCommand(e *env) *cli.Command {
 }
 
 // rejoin checks the files of the stopped node, asks for confirmation, and replaces its identity.
-func (v *rejoinVerb) rejoin(ctx context.Context, r remains, aside string) (identity.Identity, error) {
+func (v *rejoinCmd) rejoin(ctx context.Context, r nodeFiles, backupDir string) (identity.Identity, error) {
 	if err := r.id.Superseded(); err != nil && v.Token.ID == "" {
 		return identity.Identity{}, refusef("add --token", "%w", err)
 	}
 	byToken := v.Token.ID != ""
-	members, err := v.members(r)
+	members, err := v.memberAddresses(r)
 	switch {
 	case err != nil:
 		return identity.Identity{}, err
 	case r.storeErr == nil && !byToken:
 		return identity.Identity{}, refusef("if this machine was restored from a backup or a snapshot, or the others refuse its certificate (it "+
 			"was removed, or they went on without it by `hactl quorum force`), run `hactl token --rejoin "+r.id.Name+
-			"` there and use --token; else start it: `"+text.StartCommand(serviceOf(v.Config))+"`",
-			"nothing is wrong here: %s", r.finding())
+			"` there and use --token; else start it: `"+text.StartCommand(serviceName(v.env.Config))+"`",
+			"nothing is wrong here: %s", r.describeStore())
 	case r.cred == nil && !byToken:
 		return identity.Identity{}, refusef("run `hactl token --rejoin "+r.id.Name+"` on another node and use --token",
 			"the old certificate of this node cannot be read, so it proves nothing")
 	}
-	if !v.JSON {
-		v.explain(r, aside, byToken)
+	if !v.env.JSON {
+		v.printPlan(r, backupDir, byToken)
 	}
 	if !v.Yes {
-		if err := v.goOn(ctx); err != nil {
+		if err := v.env.confirm(ctx); err != nil {
 			return identity.Identity{}, err
 		}
 	}
-	return v.replace(ctx, r, members, aside)
+	return v.replaceIdentity(ctx, r, members, backupDir)
 }
 
-func (v *rejoinVerb) run(ctx context.Context) error {
-	var r remains
+func (v *rejoinCmd) run(ctx context.Context) error {
+	var r nodeFiles
 	var id identity.Identity
-	var aside string
-	running, err := v.withAgentStopped(ctx, func() (err error) {
-		if r, err = v.look(ctx); err != nil {
+	var backupDir string
+	running, err := v.env.withAgentStopped(ctx, func() (err error) {
+		if r, err = v.env.inspectNodeFiles(ctx); err != nil {
 			return err
 		}
-		aside = filepath.Join(r.node.DataDir, "before-rejoin-"+v.Now().Format("20060102-150405"))
-		id, err = v.rejoin(ctx, r, aside)
+		backupDir = filepath.Join(r.node.DataDir, "before-rejoin-"+v.env.Now().Format("20060102-150405"))
+		id, err = v.rejoin(ctx, r, backupDir)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	if running && !v.JSON {
-		v.printf("\nNode %s has rejoined cluster %s, and had is running: see `hactl status`.\nThe old files are in %s.\n",
-			id.Name, clean(id.Cluster), aside)
+	if running && !v.env.JSON {
+		v.env.printf("\nNode %s has rejoined cluster %s, and had is running: see `hactl status`.\nThe old files are in %s.\n",
+			id.Name, sanitize(id.Cluster), backupDir)
 		return nil
 	}
-	if v.JSON {
-		return v.printJSON(newSetupResult(id, v.Config, r.node.DataDir))
+	if v.env.JSON {
+		return v.env.printJSON(newSetupResult(id, v.env.Config, r.node.DataDir))
 	}
-	v.printf("\nNode %s of cluster %s has a new identity.\nThe old files are in %s.\n\n"+
-		"Next, here, as %s:\n  %s\n  hactl status\n\n%s\n", id.Name, clean(id.Cluster), aside, text.AdminAccount,
-		text.EnableAgentCommand(serviceOf(v.Config)),
+	v.env.printf("\nNode %s of cluster %s has a new identity.\nThe old files are in %s.\n\n"+
+		"Next, here, as %s:\n  %s\n  hactl status\n\n%s\n", id.Name, sanitize(id.Cluster), backupDir, text.AdminAccount,
+		text.EnableAgentCommand(serviceName(v.env.Config)),
 		wrap("It gets the state from the others. "+
 			"The old files may be deleted once nobody wants to know what happened to them.", 0, 0))
 	return nil
 }
 
-func (v *rejoinVerb) explain(r remains, aside string, byToken bool) {
-	v.item("Node", fmt.Sprintf("%s (%s) of cluster %s", r.id.Name, r.id.Role, cmp.Or(r.id.Cluster, "?")))
-	v.item("Found", r.finding())
+func (v *rejoinCmd) printPlan(r nodeFiles, backupDir string, byToken bool) {
+	v.env.printItem("Node", fmt.Sprintf("%s (%s) of cluster %s", r.id.Name, r.id.Role, cmp.Or(r.id.Cluster, "?")))
+	v.env.printItem("Found", r.describeStore())
 	meaning := "with its store the node has forgotten which leaders it voted for and what it confirmed. " +
 		"Under its old identity it could undo what the cluster has decided, so it comes back empty under a new one. " +
 		"The other nodes have everything; they bring it up to date."
@@ -128,18 +128,18 @@ func (v *rejoinVerb) explain(r remains, aside string, byToken bool) {
 			"be another history than the cluster's, so it is put aside and the node comes back empty under a new identity. " +
 			"The other nodes bring it up to date."
 	}
-	v.item("Meaning", meaning)
+	v.env.printItem("Meaning", meaning)
 	proof := "proven by the old certificate"
 	if byToken {
 		proof = "allowed by the token"
 	}
-	v.item("Then", "1. the cluster takes away the vote of the old identity and refuses its certificate; "+
-		"2. it admits a new identity under the same name, "+proof+"; 3. the old files move to "+aside+
+	v.env.printItem("Then", "1. the cluster takes away the vote of the old identity and refuses its certificate; "+
+		"2. it admits a new identity under the same name, "+proof+"; 3. the old files move to "+backupDir+
 		", nothing is deleted.")
 }
 
 // memberAddresses returns the addresses to send the join request to.
-func (v *rejoinVerb) members(r remains) ([]string, error) {
+func (v *rejoinCmd) memberAddresses(r nodeFiles) ([]string, error) {
 	if v.Member != "" {
 		return []string{v.Member}, nil
 	}
@@ -148,7 +148,7 @@ func (v *rejoinVerb) members(r remains) ([]string, error) {
 	if peers, err := identity.LoadPeers(r.node.DataDir); err == nil { // The file may be lost too.
 		maps.Copy(known, peers.Nodes)
 	}
-	maps.Copy(known, r.found.State.Nodes)
+	maps.Copy(known, r.store.State.Nodes)
 	for _, name := range slices.Sorted(maps.Keys(known)) {
 		if name != r.id.Name && known[name].Role != cluster.RoleWitness {
 			all = append(all, known[name].Addresses...)
@@ -161,28 +161,28 @@ func (v *rejoinVerb) members(r remains) ([]string, error) {
 	return all, nil
 }
 
-// replace requests the new identity from the cluster and changes the files of this node.
-func (v *rejoinVerb) replace(ctx context.Context, r remains, members []string,
-	aside string) (identity.Identity, error) {
-	ctx, cancel := v.bounded(ctx, 3*defaultTimeout+hangsUpFor)
+// replaceIdentity requests the new identity from the cluster and changes the files of this node.
+func (v *rejoinCmd) replaceIdentity(ctx context.Context, r nodeFiles, members []string,
+	backupDir string) (identity.Identity, error) {
+	ctx, cancel := v.env.withTimeout(ctx, 3*defaultTimeout+blockDuration)
 	defer cancel()
-	key, csr, nodeID, err := newKey(r.id.Name)
+	key, csr, nodeID, err := newNodeKey(r.id.Name)
 	if err != nil {
 		return identity.Identity{}, err
 	}
-	p := place{Node: r.node}
+	p := nodeSetup{Node: r.node}
 	want := api.JoinRequest{Name: r.id.Name, Role: r.id.Role, CSR: csr, Version: version,
-		Addresses: p.peers(r.node.Port), Gossip: p.peers(r.node.GossipPort)}
-	j, err := v.ask(ctx, r, members, want)
+		Addresses: p.addressesWithPort(r.node.Port), Gossip: p.addressesWithPort(r.node.GossipPort)}
+	j, err := v.joinWithRetry(ctx, r, members, want)
 	if err != nil {
 		return identity.Identity{}, err
 	}
 	id := identity.Identity{Cluster: j.Cluster, ClusterID: j.ClusterID, Name: r.id.Name, NodeID: nodeID, Role: r.id.Role,
 		Incarnation: j.Incarnation}
-	if err := verifyJoined(j, key, id, v.Token.Fingerprint); err != nil {
+	if err := verifyJoinResponse(j, key, id, v.Token.Fingerprint); err != nil {
 		return id, err
 	}
-	if err := replaceNodeFiles(r.node, aside, keysFromJoin(j, key), id,
+	if err := replaceNodeFiles(r.node, backupDir, keysFromJoin(j, key), id,
 		identity.Peers{Index: j.Index, Nodes: j.Nodes}); err != nil {
 		return id, refusef("fix the cause, run `hactl token --rejoin "+id.Name+
 			"` on another node, then this again with --token",
@@ -193,28 +193,28 @@ func (v *rejoinVerb) replace(ctx context.Context, r remains, members []string,
 
 // blockDuration is slightly longer than members block a machine whose certificate they have rejected
 // repeatedly.
-const hangsUpFor = 65 * time.Second
+const blockDuration = 65 * time.Second
 
 // joinWithRetry sends the join request, and retries while there is no leader or while the members block this
 // machine. They do so after the agent of a removed node has kept trying to connect.
-func (v *rejoinVerb) ask(ctx context.Context, r remains, members []string, want api.JoinRequest) (api.JoinResponse, error) {
+func (v *rejoinCmd) joinWithRetry(ctx context.Context, r nodeFiles, members []string, want api.JoinRequest) (api.JoinResponse, error) {
 	const maxRetries = 10
-	begun := time.Now()
-	said := false
+	started := time.Now()
+	notified := false
 	tries := 0
 	for {
-		once, cancel := v.bounded(ctx, 3*defaultTimeout)
-		j, err := v.askOnce(once, r, members, want)
+		attemptCtx, cancel := v.env.withTimeout(ctx, 3*defaultTimeout)
+		j, err := v.tryMembers(attemptCtx, r, members, want)
 		cancel()
 		var e *api.Error
 		switch {
 		case !errors.As(err, &e):
 			return j, err
-		case strings.Contains(e.Message, transport.LockedOutText) && time.Since(begun) < hangsUpFor:
-			if !said && !v.JSON {
-				v.progress("the other nodes do not listen to this machine for up to a minute, because they had to refuse its " +
+		case strings.Contains(e.Message, transport.LockedOutText) && time.Since(started) < blockDuration:
+			if !notified && !v.env.JSON {
+				v.env.progressf("the other nodes do not listen to this machine for up to a minute, because they had to refuse its " +
 					"agent often: waiting")
-				said = true
+				notified = true
 			}
 		case e.Code != api.CodeNoQuorum && !e.Untried, tries == maxRetries:
 			return j, err
@@ -229,14 +229,14 @@ func (v *rejoinVerb) ask(ctx context.Context, r remains, members []string, want 
 
 // tryMembers sends the join request to the first reachable member. Without a token, it first requests one
 // with the old certificate, which stays valid until the token is used.
-func (v *rejoinVerb) askOnce(ctx context.Context, r remains, members []string,
+func (v *rejoinCmd) tryMembers(ctx context.Context, r nodeFiles, members []string,
 	want api.JoinRequest) (j api.JoinResponse, err error) {
 	for _, addr := range members {
 		if v.Token.ID == "" {
-			err = v.ownToken(ctx, r, addr)
+			err = v.requestToken(ctx, r, addr)
 		}
 		if v.Token.ID != "" {
-			client := api.NewClient("the node at "+addr, joinAt(addr, v.Token))
+			client := api.NewClient("the node at "+addr, joinDialer(addr, v.Token))
 			want.Token = v.Token.String()
 			j, err = client.PostJoin(ctx, want)
 			client.Close()
@@ -252,14 +252,14 @@ func (v *rejoinVerb) askOnce(ctx context.Context, r remains, members []string,
 		case e.Code != api.CodeUnreachable:
 			return j, err
 		}
-		e.Hint = howToReach(addr, e.Message)
+		e.Hint = unreachableHint(addr, e.Message)
 	}
 	return j, err
 }
 
 // requestToken uses the old certificate to obtain a rejoin token, and stores it in the command.
-func (v *rejoinVerb) ownToken(ctx context.Context, r remains, addr string) error {
-	client := dialMember(r.cred, addr)
+func (v *rejoinCmd) requestToken(ctx context.Context, r nodeFiles, addr string) error {
+	client := memberClient(r.cred, addr)
 	defer client.Close()
 	reply, err := client.Write(ctx, api.TokenRequest{Rejoin: r.id.Name,
 		TTL: 10 * time.Minute})
@@ -279,19 +279,19 @@ func (v *rejoinVerb) ownToken(ctx context.Context, r remains, addr string) error
 
 // replaceNodeFiles moves the old files to backupDir and writes the new ones. The identity is removed first
 // and written last, so had refuses to start in between.
-func replaceNodeFiles(n config.Node, aside string, s secrets, id identity.Identity, nodes identity.Peers) error {
+func replaceNodeFiles(n config.Node, backupDir string, s keyMaterial, id identity.Identity, nodes identity.Peers) error {
 	old, err := raft.Files(n.DataDir)
 	if err != nil {
 		return err
 	}
-	if err := identity.SetAside(n.DataDir, aside, append(old, "started")...); err != nil {
+	if err := identity.SetAside(n.DataDir, backupDir, append(old, "started")...); err != nil {
 		return err
 	}
-	tls := filepath.Join(aside, "tls")
+	tls := filepath.Join(backupDir, "tls")
 	if err := os.MkdirAll(tls, 0o700); err != nil {
 		return err
 	}
-	for _, path := range []string{caKey(n.TLS), n.TLS.CA, n.TLS.Key, n.TLS.Cert, n.TLS.GossipKey} {
+	for _, path := range []string{caKeyPath(n.TLS), n.TLS.CA, n.TLS.Key, n.TLS.Cert, n.TLS.GossipKey} {
 		was, err := os.ReadFile(path)
 		if err == nil {
 			err = pki.WriteFile(filepath.Join(tls, filepath.Base(path)), was)

@@ -19,14 +19,14 @@ import (
 )
 
 // newDamagedNode returns a running first node and a joined node whose store is damaged.
-func broken(t *testing.T) (*founder, machine, *desk) {
+func newDamagedNode(t *testing.T) (*firstNode, machine, *fixture) {
 	t.Helper()
-	f := found(t)
-	m, d := machine{t.TempDir()}, lone()
-	if code := d.hactl(bounded(t), m.args("join", "n2", f.addr, "--token", f.token.String())...); code != 0 {
+	f := startFirstNode(t)
+	m, d := machine{t.TempDir()}, newFixtureWithoutAgent()
+	if code := d.hactl(testContext(t), m.args("join", "n2", f.addr, "--token", f.token.String())...); code != 0 {
 		t.Fatal(d.Err)
 	}
-	f.world.SetHandlers(func(world *apitest.Backend) {
+	f.backend.SetHandlers(func(world *apitest.Backend) {
 		world.OnWrite = func(_ *apitest.Backend, w api.Request) (api.Reply, error) {
 			if req, ok := w.(api.TokenRequest); !ok || req.Rejoin != "n2" {
 				t.Errorf("asked for %+v", w)
@@ -43,15 +43,15 @@ func broken(t *testing.T) (*founder, machine, *desk) {
 }
 
 // hactlWithInput runs hactl interactively with the given input.
-func (d *desk) answers(t *testing.T, typed string, args ...string) int {
+func (d *fixture) hactlWithInput(t *testing.T, typed string, args ...string) int {
 	e := d.env()
-	e.In, e.Asks = strings.NewReader(typed), true
-	return e.run(bounded(t), args)
+	e.In, e.Interactive = strings.NewReader(typed), true
+	return e.run(testContext(t), args)
 }
 
 // Members temporarily block a machine whose certificate they keep rejecting, such as that of a removed node.
-func TestARejoinWaitsUntilTheOthersListenAgain(t *testing.T) {
-	f, m, d := broken(t)
+func TestRejoinRetriesWhileBlocked(t *testing.T) {
+	f, m, d := newDamagedNode(t)
 	proxy, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -76,20 +76,20 @@ func TestARejoinWaitsUntilTheOthersListenAgain(t *testing.T) {
 			go func() { io.Copy(near, far); near.Close() }()
 		}
 	}()
-	if code := d.hactl(bounded(t), "--config", m.path("etc/had.toml"), "node", "rejoin", "--yes", "--token",
+	if code := d.hactl(testContext(t), "--config", m.path("etc/had.toml"), "node", "rejoin", "--yes", "--token",
 		f.token.String(), proxy.Addr().String()); code != 0 || !strings.Contains(d.Err.String(), "do not listen") {
 		t.Errorf("%d %s", code, d.Err)
 	}
 }
 
-func TestRejoinReplacesTheIdentityAndKeepsTheOldFiles(t *testing.T) {
-	_, m, d := broken(t)
-	before := m.tree(t)
+func TestRejoinReplacesIdentityAndKeepsBackup(t *testing.T) {
+	_, m, d := newDamagedNode(t)
+	before := m.snapshot(t)
 	old, err := identity.Load(m.path("data"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if code := d.answers(t, "yes\n", "--config", m.path("etc/had.toml"), "node", "rejoin"); code != 0 {
+	if code := d.hactlWithInput(t, "yes\n", "--config", m.path("etc/had.toml"), "node", "rejoin"); code != 0 {
 		t.Fatal(d.Out, d.Err)
 	}
 	for _, want := range []string{"raft.db is damaged", "new identity", text.EnableAgentCommand("had")} {
@@ -114,11 +114,11 @@ func TestRejoinReplacesTheIdentityAndKeepsTheOldFiles(t *testing.T) {
 			t.Errorf("%s is still there: the node would start on it", gone)
 		}
 	}
-	aside, err := filepath.Glob(m.path("data/before-rejoin-*"))
-	if err != nil || len(aside) != 1 {
-		t.Fatal(aside, err)
+	backupDir, err := filepath.Glob(m.path("data/before-rejoin-*"))
+	if err != nil || len(backupDir) != 1 {
+		t.Fatal(backupDir, err)
 	}
-	after := machine{aside[0]}.tree(t)
+	after := machine{backupDir[0]}.snapshot(t)
 	for was, kept := range map[string]string{"data/raft.db": "raft.db", "data/identity.json": "identity.json",
 		"data/peers.json": "peers.json", "etc/tls/node.crt": "tls/node.crt", "etc/tls/node.key": "tls/node.key",
 		"etc/tls/ca.key": "tls/ca.key", "etc/tls/gossip.key": "tls/gossip.key"} {
@@ -128,18 +128,18 @@ func TestRejoinReplacesTheIdentityAndKeepsTheOldFiles(t *testing.T) {
 	}
 }
 
-func TestARejoinWithARefusedCertificateAsksForAToken(t *testing.T) {
-	f, m, d := broken(t)
+func TestRejoinWithRejectedCertificateSuggestsToken(t *testing.T) {
+	f, m, d := newDamagedNode(t)
 	f.refuses.Store(true)
-	if code := d.hactl(bounded(t), "--config", m.path("etc/had.toml"), "node", "rejoin", "--yes"); code != 1 ||
+	if code := d.hactl(testContext(t), "--config", m.path("etc/had.toml"), "node", "rejoin", "--yes"); code != 1 ||
 		!strings.Contains(d.Err.String(), "hactl token --rejoin n2") {
 		t.Errorf("%d %s", code, d.Err)
 	}
 }
 
-func TestARejoinThatIsNotWantedChangesNothing(t *testing.T) {
-	f, m, d := broken(t)
-	before := m.tree(t)
+func TestAbortedRejoinChangesNothing(t *testing.T) {
+	f, m, d := newDamagedNode(t)
+	before := m.snapshot(t)
 	conf := []string{"--config", m.path("etc/had.toml"), "node", "rejoin"}
 	for _, tc := range []struct {
 		name, typed, text string
@@ -155,40 +155,40 @@ func TestARejoinThatIsNotWantedChangesNothing(t *testing.T) {
 			more: []string{"127.0.0.1:1"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			join := f.world.OnJoin
-			defer f.world.SetHandlers(func(w *apitest.Backend) { w.OnJoin = join })
+			join := f.backend.OnJoin
+			defer f.backend.SetHandlers(func(w *apitest.Backend) { w.OnJoin = join })
 			if tc.refuse {
-				f.world.SetHandlers(func(w *apitest.Backend) {
+				f.backend.SetHandlers(func(w *apitest.Backend) {
 					w.OnJoin = func(api.JoinRequest) (api.JoinResponse, error) {
 						return api.JoinResponse{}, api.Errorf(api.CodeRefused, "wait", "node n2 still owns group web")
 					}
 				})
 			}
-			code := d.answers(t, tc.typed, append(conf, tc.more...)...)
+			code := d.hactlWithInput(t, tc.typed, append(conf, tc.more...)...)
 			if code != tc.code || !strings.Contains(d.Err.String(), tc.text) {
 				t.Fatalf("%d %s", code, d.Err)
 			}
-			if diff := cmp.Diff(before, m.tree(t)); diff != "" {
+			if diff := cmp.Diff(before, m.snapshot(t)); diff != "" {
 				t.Fatal("changed: ", diff)
 			}
 		})
 	}
-	if code := d.hactl(bounded(t), conf...); code != 64 || !strings.Contains(d.Err.String(), "--yes") {
+	if code := d.hactl(testContext(t), conf...); code != 64 || !strings.Contains(d.Err.String(), "--yes") {
 		t.Errorf("without a person: %d %s", code, d.Err)
 	}
-	if code := d.hactl(bounded(t), "--config", m.path("etc/had.toml"), "quorum", "force"); code != 1 ||
+	if code := d.hactl(testContext(t), "--config", m.path("etc/had.toml"), "quorum", "force"); code != 1 ||
 		!strings.Contains(d.Err.String(), "use another survivor") {
 		t.Errorf("forcing on a damaged store: %d %s", code, d.Err)
 	}
-	if code := d.hactl(bounded(t), "quorum", "force", "--yes-i-know"); code != 64 {
+	if code := d.hactl(testContext(t), "quorum", "force", "--yes-i-know"); code != 64 {
 		t.Errorf("forcing without names: %d %s", code, d.Err)
 	}
 }
 
 // A hint must not make the user stop the agent of another cluster.
-func TestAnInstanceIsAdvisedItsOwnService(t *testing.T) {
+func TestServiceName(t *testing.T) {
 	for instance, want := range map[string]string{"": "had", "shop": "had@shop"} {
-		if got := serviceOf(config.InstanceFile(instance)); got != want {
+		if got := serviceName(config.InstanceFile(instance)); got != want {
 			t.Errorf("instance %q: %s", instance, got)
 		}
 	}

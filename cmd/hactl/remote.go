@@ -19,9 +19,9 @@ import (
 
 // remoteClient returns a mutual TLS client for the member at addr. It authenticates with --cert or else with
 // this node's certificate. It accepts any member, because the user may not know which node has the address.
-func (e *env) remote(addr string) (*api.Client, error) {
+func (e *env) remoteClient(addr string) (*api.Client, error) {
 	if e.Cert != "" {
-		return e.asUser(withPort(addr, config.DefaultNode().Port))
+		return e.userClient(withPort(addr, config.DefaultNode().Port))
 	}
 	n, err := config.LoadNode(e.Config)
 	if err != nil {
@@ -33,11 +33,11 @@ func (e *env) remote(addr string) (*api.Client, error) {
 		return nil, refusef("run hactl as "+text.AdminAccount+" on a node of the cluster",
 			"--node needs the certificates of a node: %w", err)
 	}
-	return dialMember(cred, withPort(addr, n.Port)), nil
+	return memberClient(cred, withPort(addr, n.Port)), nil
 }
 
 // userClient returns a client that authenticates with the user certificate in --cert.
-func (e *env) asUser(addr string) (*api.Client, error) {
+func (e *env) userClient(addr string) (*api.Client, error) {
 	text, err := os.ReadFile(e.Cert)
 	if err != nil {
 		return nil, err
@@ -46,25 +46,27 @@ func (e *env) asUser(addr string) (*api.Client, error) {
 	if err != nil {
 		return nil, refusef("use a file that `hactl user add` has written", "reading %s: %w", e.Cert, err)
 	}
-	return dial(membersOnly(cfg), addr), nil
+	return newTLSClient(rejectWitness(cfg), addr), nil
 }
 
 // memberClient returns a client that accepts any member at addr, but no witness.
-func dialMember(cred *pki.Credentials, addr string) *api.Client {
-	return dial(membersOnly(asNode(cred)), addr)
+func memberClient(cred *pki.Credentials, addr string) *api.Client {
+	return newTLSClient(rejectWitness(nodeTLSConfig(cred)), addr)
 }
 
 // maxUntrustedText limits the length of text from a witness that is shown, in bytes.
-const longestWord = 500
+const maxUntrustedText = 500
 
 // anyNodeClient is like memberClient but also accepts a witness. Use it only to query a node about itself.
-func dialNode(cred *pki.Credentials, addr string) *api.Client { return dial(asNode(cred), addr) }
+func anyNodeClient(cred *pki.Credentials, addr string) *api.Client {
+	return newTLSClient(nodeTLSConfig(cred), addr)
+}
 
 // rejectWitness makes cfg reject the certificate of a witness. An attacker with a witness's key could respond
 // at any address, and administrators act on responses: they apply the configuration that was shown, or run
 // the command of a rolling run.
-func membersOnly(cfg *tls.Config) *tls.Config {
-	ofCluster := cfg.VerifyConnection
+func rejectWitness(cfg *tls.Config) *tls.Config {
+	verifyCluster := cfg.VerifyConnection
 	cfg.VerifyConnection = func(cs tls.ConnectionState) error {
 		node, err := pki.PeerIdentity(cs)
 		//safeguard:answered-by-a-witness
@@ -72,19 +74,19 @@ func membersOnly(cfg *tls.Config) *tls.Config {
 			return api.Errorf(api.CodeRefused, "use the address of a member, or run hactl on the witness itself",
 				"%s is a witness: its answers are not trusted", node.Name)
 		}
-		return ofCluster(cs)
+		return verifyCluster(cs)
 	}
 	return cfg
 }
 
 // nodeTLSConfig returns a client configuration that presents this node's certificate.
-func asNode(cred *pki.Credentials) *tls.Config {
+func nodeTLSConfig(cred *pki.Credentials) *tls.Config {
 	cfg := pki.JoinClient(pki.Fingerprint(cred.CA()), transport.ALPNAPI)
 	cfg.GetClientCertificate = cred.Client("", nil, transport.ALPNAPI).GetClientCertificate
 	return cfg
 }
 
-func dial(cfg *tls.Config, addr string) *api.Client {
+func newTLSClient(cfg *tls.Config, addr string) *api.Client {
 	return api.NewClient("the agent at "+addr, func(ctx context.Context) (net.Conn, error) {
 		c, err := (&tls.Dialer{Config: cfg}).DialContext(ctx, "tcp", addr)
 		if errors.Is(err, pki.ErrUnproven) {

@@ -15,14 +15,14 @@ import (
 )
 
 // The agent and the network work, so a hint about either would mislead.
-func TestAUserWhoseFileIsOlderThanTheKeysIsToldToGetANewOne(t *testing.T) {
+func TestOutdatedUserCertificateHint(t *testing.T) {
 	node := httptest.NewUnstartedServer(nil)
 	node.Config.ErrorLog = log.New(io.Discard, "", 0)
 	node.StartTLS()
 	defer node.Close()
 	cfg := pki.JoinClient("")
 	cfg.VerifyConnection = func(tls.ConnectionState) error { return fmt.Errorf("n1 %w it", pki.ErrUnproven) }
-	_, err := dial(cfg, node.Listener.Addr().String()).Version(t.Context())
+	_, err := newTLSClient(cfg, node.Listener.Addr().String()).Version(t.Context())
 	var e *api.Error
 	if !errors.As(err, &e) || e.Code != api.CodeUnauthorized || !strings.Contains(e.Hint, "`hactl user add`") {
 		t.Errorf("got %#v", err)

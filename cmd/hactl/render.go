@@ -21,16 +21,16 @@ func renderCommand(e *env) *cli.Command {
 	verb := func(name, usage string, text func([]httpdconf.Pool) string, flags ...cli.Flag) *cli.Command {
 		return &cli.Command{Name: name, Usage: usage, Flags: append(flags, poolFlags()...),
 			Action: withoutArgs(func(c *cli.Context) error {
-				v := &renderVerb{env: e, Text: text, File: c.String("file"), Self: c.String("on"), Choice: chosen(c),
+				v := &renderCmd{env: e, Render: text, File: c.String("file"), Node: c.String("on"), options: parseRenderFlags(c),
 					NeedsAJP: name == "mod_jk"}
-				v.Httpd = text != nil
-				if !v.Httpd {
-					v.Text = v.serverXML
+				v.ForApache = text != nil
+				if !v.ForApache {
+					v.Render = v.serverXML
 				}
-				if err := v.hosts(c.StringSlice("address")); err != nil {
+				if err := v.parseHosts(c.StringSlice("address")); err != nil {
 					return err
 				}
-				if err := v.fits(); err != nil {
+				if err := v.validateFlags(); err != nil {
 					return err
 				}
 				return v.run(c.Context)
@@ -71,7 +71,7 @@ func limitFlags() []cli.Flag {
 	}
 }
 
-func chosen(c *cli.Context) httpdconf.Choice {
+func parseRenderFlags(c *cli.Context) httpdconf.Choice {
 	return httpdconf.Choice{Group: c.String("group"), Path: c.String("path"), AJP: c.Int("ajp-port"),
 		HTTP: c.Int("http-port"), HTTPS: c.Int("https-port"), Replicate: c.Bool("replicate-sessions"),
 		Limits: httpdconf.Limits{Ping: c.Duration("ping-timeout"), Reply: c.Duration("reply-timeout"),
@@ -79,39 +79,39 @@ func chosen(c *cli.Context) httpdconf.Choice {
 }
 
 // renderCmd implements the subcommands of `hactl render`.
-type renderVerb struct {
-	*env
-	httpdconf.Choice
-	Text     func([]httpdconf.Pool) string
-	Httpd    bool   // The output is for Apache rather than Tomcat.
-	NeedsAJP bool   // The module supports only AJP.
-	File     string // A cluster.toml to use instead of the current configuration.
-	Self     string // The node for server.xml. The default is the responding node.
+type renderCmd struct {
+	env       *env
+	options   httpdconf.Choice
+	Render    func([]httpdconf.Pool) string
+	ForApache bool   // The output is for Apache rather than Tomcat.
+	NeedsAJP  bool   // The module supports only AJP.
+	File      string // A cluster.toml to use instead of the current configuration.
+	Node      string // The node for server.xml. The default is the responding node.
 }
 
 // hostPattern matches host names and IP addresses.
-var host = regexp.MustCompile(`^[\w.:-]+$`)
+var hostPattern = regexp.MustCompile(`^[\w.:-]+$`)
 
 // parseHosts parses NODE=ADDRESS pairs.
-func (v *renderVerb) hosts(pairs []string) error {
-	v.Hosts = map[string]string{}
+func (v *renderCmd) parseHosts(pairs []string) error {
+	v.options.Hosts = map[string]string{}
 	for _, pair := range pairs {
 		node, address, ok := strings.Cut(pair, "=")
-		if !ok || node == "" || !host.MatchString(address) {
+		if !ok || node == "" || !hostPattern.MatchString(address) {
 			return usagef("write it like tomcat1=10.0.0.11", "%q is no address of a node", pair)
 		}
-		v.Hosts[node] = address
+		v.options.Hosts[node] = address
 	}
 	return nil
 }
 
-func (v *renderVerb) fits() error {
-	for _, port := range []int{v.AJP, v.HTTP, v.HTTPS} {
+func (v *renderCmd) validateFlags() error {
+	for _, port := range []int{v.options.AJP, v.options.HTTP, v.options.HTTPS} {
 		if port < 0 || port > math.MaxUint16 {
 			return usagef("a port is a number up to 65535", "there is no port %d", port)
 		}
 	}
-	for _, d := range []time.Duration{v.Limits.Ping, v.Limits.Reply, v.Limits.Retry} {
+	for _, d := range []time.Duration{v.options.Limits.Ping, v.options.Limits.Reply, v.options.Limits.Retry} {
 		if d < 0 {
 			return usagef("write it like 2s", "%s is no time to wait", d)
 		}
@@ -119,16 +119,16 @@ func (v *renderVerb) fits() error {
 	return nil
 }
 
-func (v *renderVerb) run(ctx context.Context) error {
-	c, nodes, err := v.cluster(ctx)
+func (v *renderCmd) run(ctx context.Context) error {
+	c, nodes, err := v.loadCluster(ctx)
 	if err != nil {
 		return err
 	}
-	pools, err := httpdconf.Pools(c, nodes, v.Choice)
+	pools, err := httpdconf.Pools(c, nodes, v.options)
 	if err != nil {
 		return refusef("`hactl help render mod_jk` lists the options that say what the configuration does not", "%w", err)
 	}
-	if err := httpdconf.Apart(pools); v.Httpd && err != nil {
+	if err := httpdconf.Apart(pools); v.ForApache && err != nil {
 		return refusef("give the probe of each a page below its own path, or print each alone with --group and --path",
 			"%w", err)
 	}
@@ -140,24 +140,24 @@ func (v *renderVerb) run(ctx context.Context) error {
 		return refusef("add a probe of type ajp, or use --ajp-port 8009", "no probe of group %s names the port for AJP",
 			pools[i].Name)
 	}
-	text := v.Text(pools)
+	text := v.Render(pools)
 	if text == "" {
-		return refusef("choose one with --on: "+strings.Join(nodes, ", "), "no Tomcat runs on %q", v.Self)
+		return refusef("choose one with --on: "+strings.Join(nodes, ", "), "no Tomcat runs on %q", v.Node)
 	}
-	if v.JSON {
-		return v.printJSON(map[string]string{"text": text})
+	if v.env.JSON {
+		return v.env.printJSON(map[string]string{"text": text})
 	}
-	v.printf("%s", text) // Print nothing else, so that stdout can be redirected to a file.
+	v.env.printf("%s", text) // Print nothing else, so that stdout can be redirected to a file.
 	for _, p := range pools {
-		v.progress("%s; if that is wrong, correct it with these options", p.Taken())
+		v.env.progressf("%s; if that is wrong, correct it with these options", p.Taken())
 	}
 	return nil
 }
 
-func (v *renderVerb) serverXML(pools []httpdconf.Pool) string {
+func (v *renderCmd) serverXML(pools []httpdconf.Pool) string {
 	for _, p := range pools {
 		for _, m := range p.Nodes {
-			if m.Name == v.Self {
+			if m.Name == v.Node {
 				return httpdconf.ServerXML(p, m)
 			}
 		}
@@ -167,12 +167,12 @@ func (v *renderVerb) serverXML(pools []httpdconf.Pool) string {
 
 // loadCluster returns the configuration and the member names. When it queries an agent, it also fills in the
 // default node and addresses.
-func (v *renderVerb) cluster(ctx context.Context) (config.Cluster, []string, error) {
+func (v *renderCmd) loadCluster(ctx context.Context) (config.Cluster, []string, error) {
 	if v.File != "" {
-		c, err := clusterOf(v.File, lease.Filter)
+		c, err := loadClusterFile(v.File, lease.Filter)
 		return c, c.Nodes, err
 	}
-	st, err := v.status(ctx)
+	st, err := v.env.fetchStatus(ctx)
 	if err != nil {
 		return config.Cluster{}, nil, err
 	}
@@ -180,12 +180,12 @@ func (v *renderVerb) cluster(ctx context.Context) (config.Cluster, []string, err
 		return config.Cluster{}, nil, refusef("name the file that you will apply: --file FILE",
 			"no configuration has been applied yet")
 	}
-	all, err := (&configVerb{env: v.env}).all(ctx)
+	all, err := (&configCmd{env: v.env}).fetchVersions(ctx)
 	if err != nil {
 		return config.Cluster{}, nil, err
 	}
-	if v.Self == "" {
-		v.Self = st.Node
+	if v.Node == "" {
+		v.Node = st.Node
 	}
 	var nodes []string
 	for _, n := range st.Nodes {
@@ -193,7 +193,7 @@ func (v *renderVerb) cluster(ctx context.Context) (config.Cluster, []string, err
 			continue
 		}
 		nodes = append(nodes, n.Name)
-		v.Hosts[n.Name] = cmp.Or(v.Hosts[n.Name], firstHost(n.Addresses))
+		v.options.Hosts[n.Name] = cmp.Or(v.options.Hosts[n.Name], firstHost(n.Addresses))
 	}
 	c, err := config.ParseCluster("cluster.toml", []byte(all[0].Text), config.Environment{AlreadyApplied: true, AllowHiddenSecrets: true})
 	return c, nodes, err

@@ -10,7 +10,7 @@ import (
 )
 
 // With -rewrite, this test updates the example files.
-func TestTheExamplesAreAsRendered(t *testing.T) {
+func TestExamplesMatchRenderOutput(t *testing.T) {
 	const addresses = " --address tomcat1=10.0.0.11 --address tomcat2=10.0.0.12"
 	for _, c := range []struct{ dir, file, args string }{
 		{"tomcat-mod_jk", "tomcat.conf", "mod_jk"},
@@ -33,7 +33,7 @@ func TestTheExamplesAreAsRendered(t *testing.T) {
 		dir := filepath.Join("../../examples", c.dir)
 		var out, errs buffer
 		args := append([]string{"render"}, strings.Fields(c.args+addresses+" --file "+filepath.Join(dir, "cluster.toml"))...)
-		if code := newEnv(&out, &errs).run(bounded(t), args); code != 0 {
+		if code := newEnv(&out, &errs).run(testContext(t), args); code != 0 {
 			t.Errorf("hactl %s: exit code %d: %s", strings.Join(args, " "), code, errs.String())
 			continue
 		}
@@ -50,8 +50,8 @@ func TestTheExamplesAreAsRendered(t *testing.T) {
 }
 
 // The addresses and the default node come from the agent.
-func TestRenderOfTheLivingCluster(t *testing.T) {
-	w := tomcats()
+func TestRenderFromRunningCluster(t *testing.T) {
+	w := healthyBackend()
 	w.ConfigText = `name = "idm"
 [[group]]
 name = "web"
@@ -63,7 +63,7 @@ unit = "tomcat10.service"
 run_on = "every-node"
 probe = [{ type = "ajp" }]
 `
-	d := sit(t, w)
+	d := newFixture(t, w)
 	for args, want := range map[string]string{
 		"render mod_jk":                              "worker.web-n2.host=198.18.0.12\n",
 		"render mod_jk --address n2=10.9.9.9":        "worker.web-n2.host=10.9.9.9\n",
@@ -75,7 +75,7 @@ probe = [{ type = "ajp" }]
 		"render mod_jk --group shop":                 `there is no group "shop": the groups are web`,
 		"render mod_jk --address n2":                 "write it like tomcat1=10.0.0.11",
 	} {
-		d.hactl(bounded(t), strings.Fields(args)...)
+		d.hactl(testContext(t), strings.Fields(args)...)
 		if got := d.Out.String() + d.Err.String(); !strings.Contains(got, want) {
 			t.Errorf("hactl %s has no %q:\n%s", args, want, got)
 		}
@@ -83,7 +83,7 @@ probe = [{ type = "ajp" }]
 }
 
 // Apache would not start with these values.
-func TestRenderRefusesWhatHTTPDWould(t *testing.T) {
+func TestRenderRejectsInvalidValues(t *testing.T) {
 	const file = " --file ../../examples/tomcat-mod_jk/cluster.toml"
 	for args, want := range map[string]string{
 		"mod_jk --address tomcat1=web1.example.org --address tomcat2=b": "Require host web1.example.org b",
@@ -94,7 +94,7 @@ func TestRenderRefusesWhatHTTPDWould(t *testing.T) {
 		"mod_jk --address tomcat1=a\\nListen":                           "is no address of a node",
 	} {
 		var out, errs buffer
-		newEnv(&out, &errs).run(bounded(t), append([]string{"render"}, strings.Fields(args+file)...))
+		newEnv(&out, &errs).run(testContext(t), append([]string{"render"}, strings.Fields(args+file)...))
 		if got := out.String() + errs.String(); !strings.Contains(got, want) {
 			t.Errorf("%s: %.300s", args, got)
 		}
@@ -102,7 +102,7 @@ func TestRenderRefusesWhatHTTPDWould(t *testing.T) {
 }
 
 // The result would be a balancer without members.
-func TestRenderRefusesAFileWithoutNodes(t *testing.T) {
+func TestRenderRejectsFileWithoutNodes(t *testing.T) {
 	text, err := os.ReadFile("../../examples/tomcat-mod_jk/cluster.toml")
 	if err != nil {
 		t.Fatal(err)
@@ -112,14 +112,14 @@ func TestRenderRefusesAFileWithoutNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out, errs buffer
-	newEnv(&out, &errs).run(bounded(t), []string{"render", "mod_jk", "--file", file})
+	newEnv(&out, &errs).run(testContext(t), []string{"render", "mod_jk", "--file", file})
 	if out.String() != "" || !strings.Contains(errs.String(), "add `nodes`") {
 		t.Errorf("%.300s%s", out.String(), errs.String())
 	}
 }
 
 // One of the two applications is deployed at "/".
-func TestRenderSendsEachApplicationToItsOwnTomcat(t *testing.T) {
+func TestRenderRoutesEachApplication(t *testing.T) {
 	for name, c := range map[string]struct{ groups, paths, want string }{
 		"the general one first": {"root shop", "/health /shop/health", "ProxyPass \"/shop\" \"balancer://shop/shop\""},
 		"the same path":         {"root shop", "/health /health", "the groups root and shop both serve /"},
@@ -146,7 +146,7 @@ resource = [{ name = "tomcat%d", type = "systemd", unit = "tomcat%[2]d.service",
 		if strings.HasSuffix(name, "for mod_jk") {
 			module = "mod_jk"
 		}
-		newEnv(&out, &errs).run(bounded(t), []string{"render", module, "--file", file,
+		newEnv(&out, &errs).run(testContext(t), []string{"render", module, "--file", file,
 			"--address", "n1=a", "--address", "n2=b"})
 		got := out.String() + errs.String()
 		first, _, _ := strings.Cut(got, `ProxyPass "/" "balancer`)
@@ -156,9 +156,9 @@ resource = [{ name = "tomcat%d", type = "systemd", unit = "tomcat%[2]d.service",
 	}
 }
 
-func TestRenderOfModJKNeedsAPortForAJP(t *testing.T) {
-	d := lone()
-	code := d.hactl(bounded(t), "render", "mod_jk", "--file", "../../examples/tomcat-sessions/cluster.toml",
+func TestRenderModJKRequiresAJPPort(t *testing.T) {
+	d := newFixtureWithoutAgent()
+	code := d.hactl(testContext(t), "render", "mod_jk", "--file", "../../examples/tomcat-sessions/cluster.toml",
 		"--address", "tomcat1=10.0.0.11", "--address", "tomcat2=10.0.0.12")
 	if code == 0 || !strings.Contains(d.Err.String(), "--ajp-port") {
 		t.Errorf("%d: %s%s", code, d.Out, d.Err)

@@ -13,31 +13,31 @@ import (
 )
 
 func resourceCommand(e *env) *cli.Command {
-	admin := func(name, usage string, wantOffline bool) *cli.Command {
+	subcommand := func(name, usage string, wantOffline bool) *cli.Command {
 		return &cli.Command{Name: name, Usage: usage, ArgsUsage: "RESOURCE",
-			Flags: []cli.Flag{nodeFlag("on this `NODE` only (default: on every node)"), waitFlag, e.dryRun()},
+			Flags: []cli.Flag{nodeFlag("on this `NODE` only (default: on every node)"), waitFlag, e.dryRunFlag()},
 			Action: withArg("resource", func(c *cli.Context, r string) error {
-				return e.switchResource(c.Context, wantOffline, r, c.String("node"), c.Bool("wait"))
+				return e.setResourceState(c.Context, wantOffline, r, c.String("node"), c.Bool("wait"))
 			})}
 	}
 	return &cli.Command{Name: "resource", Usage: "list resources, set them on- or offline", Subcommands: []*cli.Command{
-		{Name: "list", Usage: "all resources, on each node where they run", Action: list(e, api.Status.AllResources,
+		{Name: "list", Usage: "all resources, on each node where they run", Action: listAction(e, api.Status.AllResources,
 			func(_ api.Status, all []api.ResourceStatus) {
 				if len(all) == 0 {
 					e.printf("No resources yet.\n")
 					return
 				}
-				e.resourcesTable(all)
+				e.printResources(all)
 			})},
-		admin("online", "bring a resource online, also one that was stopped by hand", false),
-		admin("offline", "take a resource offline; it stays so until `online`", true),
+		subcommand("online", "bring a resource online, also one that was stopped by hand", false),
+		subcommand("offline", "take a resource offline; it stays so until `online`", true),
 		failCommand(e),
 	}}
 }
 
 // setResourceState brings a resource online or takes it offline, on one node or, if node is empty, on all.
-func (e *env) switchResource(ctx context.Context, wantOffline bool, resource, node string, wait bool) error {
-	st, err := e.status(ctx)
+func (e *env) setResourceState(ctx context.Context, wantOffline bool, resource, node string, wait bool) error {
+	st, err := e.fetchStatus(ctx)
 	if err != nil {
 		return err
 	}
@@ -49,37 +49,37 @@ func (e *env) switchResource(ctx context.Context, wantOffline bool, resource, no
 	if wantOffline {
 		want = cluster.StateOffline
 	}
-	return e.order(ctx, api.ResourceStateRequest{Offline: wantOffline, Group: group, Resource: name, Node: node}, wait,
-		resourceIs(group, name, node, want))
+	return e.submit(ctx, api.ResourceStateRequest{Offline: wantOffline, Group: group, Resource: name, Node: node}, wait,
+		resourceStateGoal(group, name, node, want))
 }
 
 // findResource resolves a resource name or GROUP/RESOURCE. It fails if the name is ambiguous.
 func findResource(st api.Status, arg string) (group, name string, err error) {
-	var in, names []string
+	var groups, names []string
 	for _, r := range st.AllResources() {
 		if !slices.Contains(names, r.Name) {
 			names = append(names, r.Name)
 		}
-		if (r.Name == arg || r.Group+"/"+r.Name == arg) && !slices.Contains(in, r.Group) {
-			in = append(in, r.Group)
+		if (r.Name == arg || r.Group+"/"+r.Name == arg) && !slices.Contains(groups, r.Group) {
+			groups = append(groups, r.Group)
 			name = r.Name
 		}
 	}
-	switch len(in) {
+	switch len(groups) {
 	case 0:
 		return "", "", api.UnknownNameError("resource", arg, names)
 	case 1:
-		return in[0], name, nil
+		return groups[0], name, nil
 	}
-	return "", "", api.Errorf(api.CodeInvalid, "name the group too: "+strings.Join(in, "/"+name+" or ")+"/"+name,
-		"several groups have a resource %q: %s", arg, strings.Join(in, ", "))
+	return "", "", api.Errorf(api.CodeInvalid, "name the group too: "+strings.Join(groups, "/"+name+" or ")+"/"+name,
+		"several groups have a resource %q: %s", arg, strings.Join(groups, ", "))
 }
 
 // resourceStateGoal is reached when the resource is in the wanted state on node or, if node is empty, on all
 // nodes that are not down.
-func resourceIs(group, name, node string, want cluster.ResourceState) goal {
+func resourceStateGoal(group, name, node string, want cluster.ResourceState) goal {
 	return func(st api.Status) (string, bool, error) {
-		where := ""
+		progress := ""
 		for _, r := range st.AllResources() {
 			if r.Group != group || r.Name != name {
 				continue
@@ -90,15 +90,15 @@ func resourceIs(group, name, node string, want cluster.ResourceState) goal {
 			if n, _ := st.FindNode(r.Node); node == "" && n.State == api.NodeDown {
 				continue
 			}
-			where = fmt.Sprintf("%s is %s on %s", name, r.State, r.Node)
-			reached := r.State == want || (want == cluster.StateOffline && stopped(r))
+			progress = fmt.Sprintf("%s is %s on %s", name, r.State, r.Node)
+			reached := r.State == want || (want == cluster.StateOffline && isStopped(r))
 			if !reached {
-				return where, false, nil
+				return progress, false, nil
 			}
 		}
 		switch {
-		case where != "":
-			return where, true, nil
+		case progress != "":
+			return progress, true, nil
 		case node != "": // The status lists a resource only on the nodes where it should run.
 			return fmt.Sprintf("%s does not run on %s while group %s is elsewhere; the order is kept",
 				name, node, group), true, nil

@@ -33,10 +33,10 @@ func rollingCommand(e *env) *cli.Command {
 					&cli.BoolFlag{Name: "continue", Usage: "go on with a run that was interrupted, from any member"},
 					&cli.BoolFlag{Name: "yes", Aliases: []string{"y"},
 						Usage: "run commands of somebody else, and interrupted ones, without a question"},
-					drainFlag, e.dryRun()},
+					drainFlag, e.dryRunFlag()},
 				Action: func(c *cli.Context) error {
-					v := &rollingRun{env: e, Continue: c.Bool("continue"), Yes: c.Bool("yes"), Within: c.Duration("ready-within"),
-						Nodes: names(c.String("nodes"))}
+					v := &rollingCmd{env: e, Continue: c.Bool("continue"), Yes: c.Bool("yes"), ReadyTimeout: c.Duration("ready-within"),
+						Nodes: parseNameList(c.String("nodes"))}
 					if c.IsSet("nodes") && len(v.Nodes) == 0 { // An unset shell variable must not select all nodes.
 						return usagef("name them, or leave out --nodes for all", "--nodes names no node")
 					}
@@ -45,65 +45,65 @@ func rollingCommand(e *env) *cli.Command {
 					return v.run(c.Context)
 				}},
 			{Name: "end", Usage: "end a run before its time; the node that is worked on stays drained",
-				Flags: []cli.Flag{e.dryRun()},
+				Flags: []cli.Flag{e.dryRunFlag()},
 				Action: withoutArgs(func(c *cli.Context) error {
-					return e.order(c.Context, api.AbortRollingRequest{}, false, nil)
+					return e.submit(c.Context, api.AbortRollingRequest{}, false, nil)
 				})},
 		}}
 }
 
 // rollingCmd implements `hactl rolling run`. The cluster drains and resumes the nodes. This process only runs
 // the user's command for each node and reports the result.
-type rollingRun struct {
-	*env
-	Run      cluster.RollingRun
-	Nodes    []string // Empty means all nodes.
-	Continue bool
-	Yes      bool
-	Within   time.Duration // How long a node may take to be ready after the command.
+type rollingCmd struct {
+	env          *env
+	Run          cluster.RollingRun
+	Nodes        []string // Empty means all nodes.
+	Continue     bool
+	Yes          bool
+	ReadyTimeout time.Duration // How long a node may take to be ready after the command.
 
-	mine string // The last node for which this process started the command.
-	ran  string // The last node for which the command succeeded.
-	bad  string // The last node that this process reported as failed.
+	lastStarted   string // The last node for which this process started the command.
+	lastSucceeded string // The last node for which the command succeeded.
+	lastFailed    string // The last node that this process reported as failed.
 
-	back   string // The node that is expected to become ready.
-	since  time.Time
-	warned bool
+	awaitedNode    string // The node that is expected to become ready.
+	awaitedSince   time.Time
+	warnedSlowNode bool
 
-	lost  time.Time // It is zero while the agent responds.
-	alone bool
+	unreachableSince  time.Time // It is zero while the agent responds.
+	warnedUnreachable bool
 }
 
 // trackReachability records the result of a call. It notifies the user when the agent has been unreachable
 // for longer than an election takes, and when it responds again.
-func (v *rollingRun) hear(err error) {
+func (v *rollingCmd) trackReachability(err error) {
 	switch {
 	case err == nil:
-		if v.alone {
-			v.progress("the agent answers again")
+		if v.warnedUnreachable {
+			v.env.progressf("the agent answers again")
 		}
-		v.lost, v.alone = time.Time{}, false
-	case v.lost.IsZero():
-		v.lost = time.Now()
-	case !v.alone && time.Since(v.lost) >= v.Elects:
-		v.alone = true
-		v.progress("no answer for %s: %s", timefmt.Duration(time.Since(v.lost)), clean(err.Error()))
-		v.progress("  what to do: if this agent stays away, press Ctrl-C here, and run `hactl rolling run --continue` on " +
+		v.unreachableSince, v.warnedUnreachable = time.Time{}, false
+	case v.unreachableSince.IsZero():
+		v.unreachableSince = time.Now()
+	case !v.warnedUnreachable && time.Since(v.unreachableSince) >= v.env.ElectionTimeout:
+		v.warnedUnreachable = true
+		v.env.progressf("no answer for %s: %s", timefmt.Duration(time.Since(v.unreachableSince)), sanitize(err.Error()))
+		v.env.progressf("  what to do: if this agent stays away, press Ctrl-C here, and run `hactl rolling run --continue` on " +
 			"another node")
 	}
 }
 
-func (v *rollingRun) run(ctx context.Context) error {
+func (v *rollingCmd) run(ctx context.Context) error {
 	switch {
 	case v.Continue && (len(v.Run.Command) > 0 || len(v.Nodes) > 0):
 		return usagef("say only `hactl rolling run --continue`", "the interrupted run has its command and nodes")
-	case v.Continue && v.DryRun:
+	case v.Continue && v.env.DryRun:
 		return usagef("`hactl status` shows how far the run is", "--continue runs the command, and has no dry run")
 	case !v.Continue && len(v.Run.Command) == 0:
 		return usagef("for example: `hactl rolling run -- ansible-playbook patch.yml --limit {node}`",
 			"name the command, after --")
 	}
-	st, err := v.status(ctx)
+	st, err := v.env.fetchStatus(ctx)
 	if err != nil {
 		return err
 	}
@@ -111,18 +111,18 @@ func (v *rollingRun) run(ctx context.Context) error {
 		if st.Rolling == nil {
 			return refusef("`hactl events` shows how it ended", "no rolling run is in progress")
 		}
-		if err := v.adopt(ctx, st.Rolling.RollingRun); err != nil {
+		if err := v.adoptRun(ctx, st.Rolling.RollingRun); err != nil {
 			return err
 		}
-		return v.steer(ctx)
+		return v.followRun(ctx)
 	}
 	return v.startRun(ctx, st)
 }
 
 // startRun starts a new run for the selected nodes and follows it.
-func (v *rollingRun) startRun(ctx context.Context, st api.Status) error {
+func (v *rollingCmd) startRun(ctx context.Context, st api.Status) error {
 	for _, n := range st.Nodes {
-		if why := setAside(st, n); why != "" && len(v.Nodes) == 0 && st.Rolling == nil {
+		if why := outOfServiceReason(st, n); why != "" && len(v.Nodes) == 0 && st.Rolling == nil {
 			return refusef("name the nodes with --nodes, with or without this one",
 				"%s is %s, and the run would put it back into service", n.Name, why)
 		}
@@ -135,19 +135,19 @@ func (v *rollingRun) startRun(ctx context.Context, st api.Status) error {
 			return err
 		}
 	}
-	reply, err := v.write(ctx, api.StartRollingRequest{Rolling: &v.Run})
+	reply, err := v.env.send(ctx, api.StartRollingRequest{Rolling: &v.Run})
 	if err != nil {
 		return err
 	}
-	if v.DryRun {
-		return v.accepted(ctx, reply, false, nil)
+	if v.env.DryRun {
+		return v.env.handleReply(ctx, reply, false, nil)
 	}
-	v.progress("%s", clean(reply.Message))
-	return v.steer(ctx)
+	v.env.progressf("%s", sanitize(reply.Message))
+	return v.followRun(ctx)
 }
 
 // outOfServiceReason describes how an administrator has taken a node out of service, or returns "".
-func setAside(st api.Status, n api.NodeStatus) string {
+func outOfServiceReason(st api.Status, n api.NodeStatus) string {
 	here := cluster.Scope{Node: n.Name}
 	switch {
 	case n.State == api.NodePaused, slices.ContainsFunc(n.Flags, api.IsDrainFlag):
@@ -160,42 +160,42 @@ func setAside(st api.Status, n api.NodeStatus) string {
 
 // followRun polls the run and performs this process's steps until the run is over. It tolerates agent
 // restarts and leader changes.
-func (v *rollingRun) steer(ctx context.Context) error {
-	ctx, cancel := v.endless(ctx)
+func (v *rollingCmd) followRun(ctx context.Context) error {
+	ctx, cancel := v.env.withOptionalTimeout(ctx)
 	defer cancel()
-	begun := time.Now()
-	said := ""
+	started := time.Now()
+	lastShown := ""
 	var last *api.RollingStatus
 	for {
-		st, err := v.status(ctx)
+		st, err := v.env.fetchStatus(ctx)
 		if err == nil && st.Stale {
 			err = errors.New(st.Node + " knows no leader")
 		}
 		if ctx.Err() == nil {
-			v.hear(err)
+			v.trackReachability(err)
 		}
 		switch {
 		case err != nil: // The agent may be down because it is this node's turn.
 		case st.Rolling == nil:
-			return v.reportOutcome(ctx, last, st, time.Since(begun))
+			return v.reportOutcome(ctx, last, st, time.Since(started))
 		case st.Rolling.Stopped != "":
 			return refusef("`hactl rolling end`; then repair it, `hactl node resume` it, and run the rest with --nodes",
 				"the run has stopped: %s", st.Rolling.Stopped)
 		default:
 			last = st.Rolling
 			turn := *last.Current()
-			if text := turnText(st.Rolling, turn) + stuck(st, turn); plot(text) != said {
-				v.progress("%6s  %s", timefmt.Duration(time.Since(begun)), clean(text))
-				said = plot(text)
+			if text := describeRunProgress(st.Rolling, turn) + describeDrainBlocker(st, turn); stripNumbers(text) != lastShown {
+				v.env.progressf("%6s  %s", timefmt.Duration(time.Since(started)), sanitize(text))
+				lastShown = stripNumbers(text)
 			}
-			if err := v.act(ctx, st, turn); err != nil && ctx.Err() == nil {
+			if err := v.advanceTurn(ctx, st, turn); err != nil && ctx.Err() == nil {
 				return err
 			}
 		}
-		if !v.pause(ctx) {
+		if !v.env.waitForNextPoll(ctx) {
 			const hint = "`hactl rolling run --continue` goes on, `hactl rolling end` ends it"
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				return api.Errorf(api.CodeTimeout, hint, "not done after %s", timefmt.Duration(time.Since(begun)))
+				return api.Errorf(api.CodeTimeout, hint, "not done after %s", timefmt.Duration(time.Since(started)))
 			}
 			return refusef(hint, "interrupted")
 		}
@@ -203,9 +203,9 @@ func (v *rollingRun) steer(ctx context.Context) error {
 }
 
 // reportOutcome reports whether a run that is over has completed all of its nodes.
-func (v *rollingRun) reportOutcome(ctx context.Context, last *api.RollingStatus, st api.Status,
+func (v *rollingCmd) reportOutcome(ctx context.Context, last *api.RollingStatus, st api.Status,
 	elapsed time.Duration) error {
-	left, failed := v.undone(last, st)
+	left, failed := v.unfinishedNodes(last, st)
 	switch {
 	case len(left) > 0:
 		return refusef("run the rest with --nodes "+strings.Join(left, ",")+"; `hactl events` says who ended it",
@@ -214,17 +214,17 @@ func (v *rollingRun) reportOutcome(ctx context.Context, last *api.RollingStatus,
 		return refusef("repair it and `hactl node resume` it; then run the command with --nodes "+strings.Join(failed, ","),
 			"the run has ended, and it has failed on %s", strings.Join(failed, " and "))
 	}
-	return v.accepted(ctx, api.Reply{Message: "every node is done after " + timefmt.Duration(elapsed)}, false, nil)
+	return v.env.handleReply(ctx, api.Reply{Message: "every node is done after " + timefmt.Duration(elapsed)}, false, nil)
 }
 
 // unfinishedNodes returns the nodes that a run did not complete, and those on which it failed. last is the
 // final status that was seen, and may predate what this process did afterward.
-func (v *rollingRun) undone(last *api.RollingStatus, st api.Status) (nodes, failed []string) {
+func (v *rollingCmd) unfinishedNodes(last *api.RollingStatus, st api.Status) (nodes, failed []string) {
 	if last == nil {
 		return nil, nil
 	}
 	for _, t := range last.Turns {
-		ended := t.Node == v.ran
+		ended := t.Node == v.lastSucceeded
 		switch t.Step {
 		case cluster.RollingDone:
 			continue
@@ -234,9 +234,9 @@ func (v *rollingRun) undone(last *api.RollingStatus, st api.Status) (nodes, fail
 			ended = true
 		}
 		n, _ := st.FindNode(t.Node) // A removed node counts as not ready.
-		if t.Step == cluster.RollingFailed || t.Node == v.bad {
+		if t.Step == cluster.RollingFailed || t.Node == v.lastFailed {
 			failed = append(failed, t.Node)
-		} else if _, ready := standsBy(st, n); !ended || !ready {
+		} else if _, ready := standbyReadiness(st, n); !ended || !ready {
 			nodes = append(nodes, t.Node)
 		}
 	}
@@ -244,7 +244,7 @@ func (v *rollingRun) undone(last *api.RollingStatus, st api.Status) (nodes, fail
 }
 
 // describeRunProgress describes the current turn and counts the finished ones.
-func turnText(r *api.RollingStatus, turn cluster.RollingTurn) string {
+func describeRunProgress(r *api.RollingStatus, turn cluster.RollingTurn) string {
 	done := 0
 	for _, t := range r.Turns {
 		if t.IsFinished() {
@@ -259,7 +259,7 @@ func turnText(r *api.RollingStatus, turn cluster.RollingTurn) string {
 }
 
 // describeDrainBlocker returns a suffix that explains why a group has not left the draining node, or "".
-func stuck(st api.Status, turn cluster.RollingTurn) string {
+func describeDrainBlocker(st api.Status, turn cluster.RollingTurn) string {
 	for _, g := range st.Groups {
 		if turn.Step == cluster.RollingDraining && g.Owner == turn.Node && len(g.Notes) > 0 {
 			return "; group " + g.Name + ": " + g.Notes[0]
@@ -270,9 +270,9 @@ func stuck(st api.Status, turn cluster.RollingTurn) string {
 
 // adoptRun takes over an interrupted run. Its commands will run with this user's privileges, so the user must
 // confirm them unless root started the run.
-func (v *rollingRun) adopt(ctx context.Context, r cluster.RollingRun) error {
+func (v *rollingCmd) adoptRun(ctx context.Context, r cluster.RollingRun) error {
 	v.Run = r
-	history, err := v.history(ctx, 0)
+	history, err := v.env.fetchEvents(ctx, 0)
 	if err != nil {
 		return err
 	}
@@ -282,7 +282,7 @@ func (v *rollingRun) adopt(ctx context.Context, r cluster.RollingRun) error {
 		return nil
 	}
 	lines := slices.DeleteFunc([]string{r.Pre, api.QuoteCommand(r.Command), r.Post}, func(s string) bool { return s == "" })
-	return v.asker().yes(ctx, clean("this run was begun by "+by+": "+strings.Join(lines, "; "))+
+	return v.env.newPrompter().confirm(ctx, sanitize("this run was begun by "+by+": "+strings.Join(lines, "; "))+
 		"\nRun that here, with your rights?", "--yes")
 }
 
@@ -305,7 +305,7 @@ func lastRunInitiator(history []cluster.Event) string {
 
 // checkSameCommands rejects a run that has replaced ours. Otherwise any operator could have commands executed
 // with this user's privileges.
-func (v *rollingRun) ours(r cluster.RollingRun) error {
+func (v *rollingCmd) checkSameCommands(r cluster.RollingRun) error {
 	//safeguard:foreign-command
 	if slices.Equal(r.Command, v.Run.Command) && r.Pre == v.Run.Pre && r.Post == v.Run.Post {
 		return nil

@@ -17,16 +17,16 @@ import (
 )
 
 // The agent may be on the node that is being worked on, and may never return.
-func TestARollingRunSaysThatItsAgentIsGone(t *testing.T) {
-	w := tomcats()
+func TestRollingReportsUnreachableAgent(t *testing.T) {
+	w := healthyBackend()
 	w.Update(func(s *api.Status) {
 		s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"reboot"},
 			Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingRan}}}}
 	})
-	d := sit(t, w)
+	d := newFixture(t, w)
 	e := d.env()
-	e.Elects = 20 * time.Millisecond
-	ctx, stop := context.WithCancel(bounded(t))
+	e.ElectionTimeout = 20 * time.Millisecond
+	ctx, stop := context.WithCancel(testContext(t))
 	done := make(chan int, 1)
 	go func() { done <- e.run(ctx, []string{"rolling", "run", "--continue", "--yes"}) }()
 	look := func(what string) {
@@ -52,7 +52,7 @@ func TestARollingRunSaysThatItsAgentIsGone(t *testing.T) {
 }
 
 // If another user aborts the run, the remaining nodes must not count as done.
-func TestARollingRunThatIsEndedSaysWhatIsLeft(t *testing.T) {
+func TestRollingReportsUnfinishedNodes(t *testing.T) {
 	for name, c := range map[string]struct {
 		left cluster.RollingStep
 		code int
@@ -62,13 +62,13 @@ func TestARollingRunThatIsEndedSaysWhatIsLeft(t *testing.T) {
 			"the run was ended before its time: n2 not done"},
 		"the last one is on its way back": {cluster.RollingResuming, 0, "every node is done"},
 	} {
-		w := tomcats()
+		w := healthyBackend()
 		w.Update(func(s *api.Status) {
 			s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"true"},
 				Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingRan}, {Node: "n2", Step: c.left}}}}
 		})
-		d := sit(t, w)
-		e, ctx, done := d.env(), bounded(t), make(chan int, 1)
+		d := newFixture(t, w)
+		e, ctx, done := d.env(), testContext(t), make(chan int, 1)
 		go func() { done <- e.run(ctx, []string{"rolling", "run", "--continue", "--yes"}) }()
 		for !strings.Contains(d.Err.String(), "0 of 2 done") {
 			select {
@@ -85,10 +85,10 @@ func TestARollingRunThatIsEndedSaysWhatIsLeft(t *testing.T) {
 }
 
 // With --max-failed, a run continues after a failure. Its final message must still report the failure.
-func TestARunThatTookAFailureSaysSo(t *testing.T) {
+func TestRollingReportsToleratedFailure(t *testing.T) {
 	for name, failed := range map[string]cluster.RollingStep{"before the last node": cluster.RollingFailed,
 		"on the last node": cluster.RollingReady} {
-		w := tomcats()
+		w := healthyBackend()
 		w.Update(func(s *api.Status) {
 			s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"true"}, Post: "exit 3",
 				Turns: []cluster.RollingTurn{{Node: "n1", Step: failed}, {Node: "n2", Step: cluster.RollingDone}}}}
@@ -100,8 +100,8 @@ func TestARunThatTookAFailureSaysSo(t *testing.T) {
 			w.Update(func(s *api.Status) { s.Rolling = nil })
 			return api.Reply{Message: "m"}, nil
 		}
-		d := sit(t, w)
-		code := d.hactl(bounded(t), "rolling", "run", "--continue", "--yes")
+		d := newFixture(t, w)
+		code := d.hactl(testContext(t), "rolling", "run", "--continue", "--yes")
 		if code != exitFailed || !strings.Contains(d.Err.String(), "it has failed on n1") {
 			t.Errorf("%s: exit code %d: %s%s", name, code, d.Out, d.Err)
 		}
@@ -109,7 +109,7 @@ func TestARunThatTookAFailureSaysSo(t *testing.T) {
 }
 
 // The leader may finish the last steps between two polls, which is not a failure.
-func TestARunThatEndsBetweenTwoLooksIsDone(t *testing.T) {
+func TestRollingMayFinishBetweenPolls(t *testing.T) {
 	for name, c := range map[string]struct {
 		turns, then []cluster.RollingTurn // Empty if the run is over.
 	}{
@@ -118,7 +118,7 @@ func TestARunThatEndsBetweenTwoLooksIsDone(t *testing.T) {
 			[]cluster.RollingTurn{{Node: "n1", Step: cluster.RollingResuming}, {Node: "n2"}},
 			[]cluster.RollingTurn{{Node: "n1", Step: cluster.RollingDone}, {Node: "n2", Step: cluster.RollingFree}}},
 	} {
-		w := tomcats()
+		w := healthyBackend()
 		begin := func(turns []cluster.RollingTurn) {
 			w.Update(func(s *api.Status) {
 				s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Turns: turns,
@@ -136,28 +136,28 @@ func TestARunThatEndsBetweenTwoLooksIsDone(t *testing.T) {
 			}
 			return api.Reply{Message: "m"}, nil
 		}
-		d := sit(t, w)
-		code := d.hactl(bounded(t), "rolling", "run", "--continue", "--yes", "--ready-within", "1ns")
+		d := newFixture(t, w)
+		code := d.hactl(testContext(t), "rolling", "run", "--continue", "--yes", "--ready-within", "1ns")
 		if code != 0 || !strings.Contains(d.Out.String(), "every node is done") {
 			t.Errorf("%s: exit code %d: %s%s", name, code, d.Out, d.Err)
 		}
 	}
 }
 
-func TestNodesOfARunMayHaveSpacesBetweenThem(t *testing.T) {
-	w := tomcats()
-	d := sit(t, w)
-	if code := d.hactl(bounded(t), "rolling", "run", "--dry-run", "--nodes", "n1, n2", "--", "true"); code != 0 ||
+func TestRollingNodeListAllowsSpaces(t *testing.T) {
+	w := healthyBackend()
+	d := newFixture(t, w)
+	if code := d.hactl(testContext(t), "rolling", "run", "--dry-run", "--nodes", "n1, n2", "--", "true"); code != 0 ||
 		len(w.Writes()[0].(api.StartRollingRequest).Rolling.Turns) != 2 {
 		t.Errorf("exit code %d: %s", code, d.Err)
 	}
 }
 
-func TestAnEmptyListOfNodesIsNotAllOfThem(t *testing.T) {
+func TestRollingRejectsEmptyNodeList(t *testing.T) {
 	for _, list := range []string{"", " ", ","} {
-		w := tomcats()
-		d := sit(t, w)
-		if code := d.hactl(bounded(t), "rolling", "run", "--dry-run", "--nodes", list, "--", "true"); code != exitUsage ||
+		w := healthyBackend()
+		d := newFixture(t, w)
+		if code := d.hactl(testContext(t), "rolling", "run", "--dry-run", "--nodes", list, "--", "true"); code != exitUsage ||
 			len(w.Writes()) > 0 {
 			t.Errorf("%q: exit code %d: %s%s", list, code, d.Out, d.Err)
 		}
@@ -165,8 +165,8 @@ func TestAnEmptyListOfNodesIsNotAllOfThem(t *testing.T) {
 }
 
 // A broken update must not reach the next node.
-func TestANodeThatDoesNotGetReadyEndsTheRun(t *testing.T) {
-	w := tomcats()
+func TestRollingStopsWhenNodeIsNotReady(t *testing.T) {
+	w := healthyBackend()
 	w.Update(func(s *api.Status) {
 		s.Rolling = &api.RollingStatus{Waits: "tomcat answers 404", RollingRun: cluster.RollingRun{Command: []string{"true"},
 			Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingResuming}, {Node: "n2"}}}}
@@ -178,39 +178,39 @@ func TestANodeThatDoesNotGetReadyEndsTheRun(t *testing.T) {
 		w.Update(func(s *api.Status) { s.Rolling.Stopped = "n1 is not ready" })
 		return api.Reply{Message: "m"}, nil
 	}
-	d := sit(t, w)
-	code := d.env().run(bounded(t), []string{"rolling", "run", "--continue", "--yes", "--ready-within", "100ms"})
+	d := newFixture(t, w)
+	code := d.env().run(testContext(t), []string{"rolling", "run", "--continue", "--yes", "--ready-within", "100ms"})
 	if code != exitFailed || !strings.Contains(d.Err.String(), "the run has stopped") {
 		t.Errorf("exit code %d: %s", code, d.Err)
 	}
 }
 
 // A nightly job must exit even if a machine never reboots or never returns.
-func TestNobodyWaitsForABootForEver(t *testing.T) {
-	w := tomcats()
+func TestRollingRebootTimesOut(t *testing.T) {
+	w := healthyBackend()
 	w.Update(func(s *api.Status) {
 		s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"true"}, Reboot: true,
 			Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingRan}, {Node: "n2"}}}}
 	})
-	d := sit(t, w)
-	code := d.env().run(bounded(t), []string{"rolling", "run", "--continue", "--yes", "--ready-within", "100ms"})
+	d := newFixture(t, w)
+	code := d.env().run(testContext(t), []string{"rolling", "run", "--continue", "--yes", "--ready-within", "100ms"})
 	if code != exitFailed || !strings.Contains(d.Err.String(), "n1 has not booted") {
 		t.Errorf("exit code %d: %s", code, d.Err)
 	}
 }
 
-func TestAnInterruptedRunSaysHowItGoesOn(t *testing.T) {
+func TestRollingInterruptSuggestsContinue(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("needs a shell with sleep")
 	}
 	began := filepath.Join(t.TempDir(), "began")
-	w := tomcats()
+	w := healthyBackend()
 	w.Update(func(s *api.Status) {
 		s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"true"}, Post: "touch " + began +
 			"; exec sleep 60", Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingReady}}}}
 	})
-	d := sit(t, w)
-	ctx, stop := context.WithCancel(bounded(t))
+	d := newFixture(t, w)
+	ctx, stop := context.WithCancel(testContext(t))
 	go func() {
 		for {
 			if _, err := os.Stat(began); err == nil || ctx.Err() != nil {
@@ -227,7 +227,7 @@ func TestAnInterruptedRunSaysHowItGoesOn(t *testing.T) {
 }
 
 // An operator may start a run but must not gain root privileges through it.
-func TestTheCommandsOfSomebodyElseAreNotRun(t *testing.T) {
+func TestRollingRejectsOtherUsersCommands(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("for Linux only: the command of this test")
 	}
@@ -245,7 +245,7 @@ func TestTheCommandsOfSomebodyElseAreNotRun(t *testing.T) {
 			"no dry run"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w, file := tomcats(), filepath.Join(t.TempDir(), "file")
+			w, file := healthyBackend(), filepath.Join(t.TempDir(), "file")
 			begin := func(s *api.Status) {
 				s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"touch", file},
 					Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingFree}}}}
@@ -259,8 +259,8 @@ func TestTheCommandsOfSomebodyElseAreNotRun(t *testing.T) {
 				}
 				return api.Reply{Message: "m"}, nil
 			}
-			d := sit(t, w)
-			d.env().run(bounded(t), append([]string{"rolling", "run"}, c.args...))
+			d := newFixture(t, w)
+			d.env().run(testContext(t), append([]string{"rolling", "run"}, c.args...))
 			if _, err := os.Stat(file); (err == nil) != c.runs || !strings.Contains(d.Out.String()+d.Err.String(), c.want) {
 				t.Errorf("%v: %s%s", err, d.Out, d.Err)
 			}
@@ -269,11 +269,11 @@ func TestTheCommandsOfSomebodyElseAreNotRun(t *testing.T) {
 }
 
 // The node may be resumed and take over a group while --continue is prompting.
-func TestACommandIsNotRunWhenItsTurnHasPassed(t *testing.T) {
+func TestRollingSkipsCommandAfterTurnPassed(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("for Linux only: the command of this test")
 	}
-	w, file := tomcats(), filepath.Join(t.TempDir(), "file")
+	w, file := healthyBackend(), filepath.Join(t.TempDir(), "file")
 	w.Update(func(s *api.Status) {
 		s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"touch", file},
 			Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingRunning}}}}
@@ -286,20 +286,20 @@ func TestACommandIsNotRunWhenItsTurnHasPassed(t *testing.T) {
 		w.Update(func(s *api.Status) { s.Rolling = nil })
 		return api.Reply{}, api.Errorf(api.CodeRefused, "", "it is not the turn of this node")
 	}
-	d := sit(t, w)
-	d.hactl(bounded(t), "rolling", "run", "--continue", "--yes")
+	d := newFixture(t, w)
+	d.hactl(testContext(t), "rolling", "run", "--continue", "--yes")
 	if _, err := os.Stat(file); err == nil || asked != 3 || strings.Count(d.Err.String(), "the command waits") != 1 {
 		t.Errorf("it was run: %t, after %d questions: %s", err == nil, asked, d.Err)
 	}
 }
 
 // A playbook continues after the reboot. If it fails then, it must not run for the next node.
-func TestACommandThatFailsAfterTheBootStopsTheRun(t *testing.T) {
+func TestRollingStopsOnFailureAfterReboot(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("for Linux only: the command of this test")
 	}
 	for code, fails := range map[string]bool{"2": true, "255": false} {
-		w := tomcats()
+		w := healthyBackend()
 		w.Update(func(s *api.Status) {
 			s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"sh", "-c", "exit " + code},
 				Reboot: true, Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingFree}}}}
@@ -308,8 +308,8 @@ func TestACommandThatFailsAfterTheBootStopsTheRun(t *testing.T) {
 			w.Update(func(s *api.Status) { s.Rolling = nil }) // The last node has rebooted.
 			return api.Reply{}, nil
 		}
-		d := sit(t, w)
-		d.hactl(bounded(t), "rolling", "run", "--continue", "--yes")
+		d := newFixture(t, w)
+		d.hactl(testContext(t), "rolling", "run", "--continue", "--yes")
 		if strings.Contains(d.Err.String(), "after the boot of n1") != fails {
 			t.Errorf("exit code %s: %s", code, d.Err)
 		}
@@ -317,7 +317,7 @@ func TestACommandThatFailsAfterTheBootStopsTheRun(t *testing.T) {
 }
 
 // A node that was drained because of faulty hardware must not be resumed by a nightly run.
-func TestARunLeavesANodeAloneThatWasSetAside(t *testing.T) {
+func TestRollingDoesNotResumeDrainedNode(t *testing.T) {
 	for name, change := range map[string]func(*api.Status){
 		"drained":    func(s *api.Status) { s.Nodes[1].State = "paused" },
 		"or drained": func(s *api.Status) { s.Nodes[1].State, s.Nodes[1].Flags = "down", []string{"drained"} },
@@ -325,21 +325,21 @@ func TestARunLeavesANodeAloneThatWasSetAside(t *testing.T) {
 			s.Maintenance = cluster.Maintenances{{}, {Scope: cluster.Scope{Node: "n2"}}}
 		},
 	} {
-		w := tomcats()
+		w := healthyBackend()
 		w.Update(change)
-		d := sit(t, w)
-		if code := d.hactl(bounded(t), "rolling", "run", "--dry-run", "--", "true"); code != exitFailed ||
+		d := newFixture(t, w)
+		if code := d.hactl(testContext(t), "rolling", "run", "--dry-run", "--", "true"); code != exitFailed ||
 			!strings.Contains(d.Err.String(), name) {
 			t.Errorf("%s: %d: %s", name, code, d.Err)
 		}
-		if code := d.hactl(bounded(t), "rolling", "run", "--dry-run", "--nodes", "n2", "--", "true"); code != exitOK {
+		if code := d.hactl(testContext(t), "rolling", "run", "--dry-run", "--nodes", "n2", "--", "true"); code != exitOK {
 			t.Errorf("%s, by its name: %d: %s", name, code, d.Err)
 		}
 	}
 }
 
 // hactl can outlive its SSH connection, so --continue elsewhere must not start the command a second time.
-func TestACommandThatMayStillRunIsNotRunAgain(t *testing.T) {
+func TestRollingDoesNotRunCommandTwice(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("for Linux only: the command of this test")
 	}
@@ -354,7 +354,7 @@ func TestACommandThatMayStillRunIsNotRunAgain(t *testing.T) {
 		"after another has taken it up": {[]string{"--continue", "--yes"}, cluster.RollingFree, 1, "another hactl"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w, file := tomcats(), filepath.Join(t.TempDir(), "file")
+			w, file := healthyBackend(), filepath.Join(t.TempDir(), "file")
 			w.AddEvents(cluster.Event{Kind: string(cluster.CmdRolling),
 				Reason: cluster.Reason{Evidence: []string{"ordered by root on n1"}}})
 			w.Update(func(s *api.Status) {
@@ -376,8 +376,8 @@ func TestACommandThatMayStillRunIsNotRunAgain(t *testing.T) {
 				}
 				return api.Reply{Message: "m"}, nil
 			}
-			d := sit(t, w)
-			d.env().run(bounded(t), append([]string{"rolling", "run"}, c.args...))
+			d := newFixture(t, w)
+			d.env().run(testContext(t), append([]string{"rolling", "run"}, c.args...))
 			ran, _ := os.ReadFile(file)
 			if strings.Count(string(ran), "\n") != c.runs || !strings.Contains(d.Out.String()+d.Err.String(), c.want) {
 				t.Errorf("ran for %q: %s%s", ran, d.Out, d.Err)
@@ -387,20 +387,20 @@ func TestACommandThatMayStillRunIsNotRunAgain(t *testing.T) {
 }
 
 // Child processes would otherwise keep changing the node unsupervised.
-func TestATimeoutEndsAllThatTheCommandHasStarted(t *testing.T) {
+func TestRollingTimeoutTerminatesChildren(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("for Linux only: the shell of this test")
 	}
-	w := tomcats()
+	w := healthyBackend()
 	w.Update(func(s *api.Status) {
 		s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{
 			Command: []string{"sh", "-c", "sleep 600 & echo child $!; wait"},
 			Turns:   []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingFree}}}}
 	})
-	d := sit(t, w)
+	d := newFixture(t, w)
 	// On a slow machine, the timeout can expire before the child has started.
 	for timeout := 500 * time.Millisecond; timeout < time.Minute; timeout *= 2 {
-		code := d.hactl(bounded(t), "--timeout", timeout.String(), "rolling", "run", "--continue", "--yes")
+		code := d.hactl(testContext(t), "--timeout", timeout.String(), "rolling", "run", "--continue", "--yes")
 		if code != exitTimeout {
 			t.Fatalf("exit code %d: %s", code, d.Err)
 		}

@@ -14,7 +14,7 @@ import (
 )
 
 // maxSecretSize limits the length of a token or password, in bytes.
-const maxToken = 4096
+const maxSecretSize = 4096
 
 // tokenFlags returns the flags for passing a token. Files and stdin are supported because a command line is
 // visible to other users and is saved in the shell history.
@@ -26,7 +26,7 @@ func tokenFlags(usage string) []cli.Flag {
 }
 
 // readToken returns the token that the flags specify, or the zero Token if there is none.
-func tokenOf(c *cli.Context, in io.Reader) (pki.Token, error) {
+func readToken(c *cli.Context, in io.Reader) (pki.Token, error) {
 	text, file := c.String("token"), c.String("token-file")
 	var err error
 	switch {
@@ -55,12 +55,12 @@ func tokenOf(c *cli.Context, in io.Reader) (pki.Token, error) {
 
 // readSecret reads until EOF and rejects empty or oversized input.
 func readSecret(ctx context.Context, from io.Reader) (string, error) {
-	b, err := typed(ctx, func() ([]byte, error) { return io.ReadAll(io.LimitReader(from, maxToken+1)) })
+	b, err := readWithContext(ctx, func() ([]byte, error) { return io.ReadAll(io.LimitReader(from, maxSecretSize+1)) })
 	switch {
 	case err != nil:
 		return "", err
-	case len(b) > maxToken:
-		return "", fmt.Errorf("more than %d bytes", maxToken)
+	case len(b) > maxSecretSize:
+		return "", fmt.Errorf("more than %d bytes", maxSecretSize)
 	case strings.TrimSpace(string(b)) == "":
 		return "", errors.New("there is nothing")
 	}

@@ -12,10 +12,10 @@ import (
 	"hacluster/internal/pki"
 )
 
-func TestATokenComesFromTheCommandLineAFileOrStdin(t *testing.T) {
+func TestTokenSources(t *testing.T) {
 	want := pki.NewToken(strings.Repeat("ab", 32))
 	file, big := filepath.Join(t.TempDir(), "token"), filepath.Join(t.TempDir(), "big")
-	for path, text := range map[string]string{file: want.String() + "\n", big: strings.Repeat("x", maxToken+1)} {
+	for path, text := range map[string]string{file: want.String() + "\n", big: strings.Repeat("x", maxSecretSize+1)} {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -42,7 +42,7 @@ func TestATokenComesFromTheCommandLineAFileOrStdin(t *testing.T) {
 		if err := set.Parse(c.args); err != nil {
 			t.Fatal(err)
 		}
-		got, err := tokenOf(cli.NewContext(nil, set, nil), strings.NewReader(c.stdin))
+		got, err := readToken(cli.NewContext(nil, set, nil), strings.NewReader(c.stdin))
 		if c.fault == "" && (err != nil || got != want) ||
 			c.fault != "" && (err == nil || !strings.Contains(err.Error(), c.fault)) {
 			t.Errorf("%s: got %v, %v", name, got, err)
@@ -51,24 +51,24 @@ func TestATokenComesFromTheCommandLineAFileOrStdin(t *testing.T) {
 }
 
 // /etc/hosts often maps the host name to a loopback address, which other nodes cannot reach.
-func TestANameForThisMachineOnlyIsRefused(t *testing.T) {
-	err := ownAddresses([]string{"localhost"})
+func TestLoopbackHostNameIsRejected(t *testing.T) {
+	err := checkOwnAddresses([]string{"localhost"})
 	if err == nil || !strings.Contains(err.Error(), "no other machine reaches") {
 		t.Errorf("got %v", err)
 	}
 }
 
 // Such an address would create a cluster with "0 of 0 voters".
-func TestAnAddressOfAnotherMachineIsRefused(t *testing.T) {
+func TestForeignAddressIsRejected(t *testing.T) {
 	for _, args := range [][]string{{"init", "--cluster", "c"},
 		{"join", "10.0.0.1", "--token", pki.NewToken(strings.Repeat("ab", 32)).String()}} {
-		m, d := machine{t.TempDir()}, lone()
-		code := d.hactl(bounded(t), append(args, "--name", "n1", "--address", "203.0.113.9", "--dir", m.path("etc"),
+		m, d := machine{t.TempDir()}, newFixtureWithoutAgent()
+		code := d.hactl(testContext(t), append(args, "--name", "n1", "--address", "203.0.113.9", "--dir", m.path("etc"),
 			"--data-dir", m.path("data"))...)
 		if code != exitUsage || !strings.Contains(d.Err.String(), "this machine does not have the address 203.0.113.9") {
 			t.Errorf("%s: %d %s", args[0], code, d.Err)
 		}
-		if files := m.tree(t); len(files) > 0 {
+		if files := m.snapshot(t); len(files) > 0 {
 			t.Errorf("%s left %v", args[0], files)
 		}
 	}

@@ -13,14 +13,14 @@ import (
 
 // managesAgent reports whether the service manager runs the agent of this had.toml, so that hactl can stop and start it.
 func (e *env) managesAgent(ctx context.Context) bool {
-	service := serviceOf(e.Config)
+	service := serviceName(e.Config)
 	standard := e.Config == config.NodeFile() || service != "had"
 	return standard && e.Remote == "" && serviceExists(ctx, service)
 }
 
 // controlAgent has the service manager "stop" or "start" the agent, and waits for the result.
 func (e *env) controlAgent(ctx context.Context, action string) error {
-	service := serviceOf(e.Config)
+	service := serviceName(e.Config)
 	if out, err := exec.CommandContext(ctx, serviceManager, action, service).CombinedOutput(); err != nil {
 		return fmt.Errorf("running %s %s %s: %w: %s", serviceManager, action, service, err, bytes.TrimSpace(out))
 	}
@@ -34,7 +34,7 @@ func (e *env) withAgentStopped(ctx context.Context, step func() error) (started 
 	if !e.managesAgent(ctx) {
 		return false, step()
 	}
-	st, err := e.status(ctx)
+	st, err := e.fetchStatus(ctx)
 	wasRunning := err == nil
 	if wasRunning {
 		if st.Leader != "" {
@@ -42,7 +42,7 @@ func (e *env) withAgentStopped(ctx context.Context, step func() error) (started 
 				"had is running on this node, and the cluster has quorum with the leader %s", st.Leader)
 		}
 		if !e.JSON {
-			e.progress("Stopping had on this node.")
+			e.progressf("Stopping had on this node.")
 		}
 		if err := e.controlAgent(ctx, "stop"); err != nil {
 			return false, err
@@ -52,17 +52,17 @@ func (e *env) withAgentStopped(ctx context.Context, step func() error) (started 
 		return false, err
 	}
 	if err != nil && !e.JSON {
-		e.progress("The command did not complete. Starting had on this node again.")
+		e.progressf("The command did not complete. Starting had on this node again.")
 	}
 	startErr := e.controlAgent(context.WithoutCancel(ctx), "start")
 	if startErr != nil {
-		e.progress("hactl: warning: failed to start had: %v", startErr)
+		e.progressf("hactl: warning: failed to start had: %v", startErr)
 	}
 	return startErr == nil, err
 }
 
 // serviceName returns the service that uses a had.toml. Each witness instance has its own.
-func serviceOf(file string) string {
+func serviceName(file string) string {
 	if _, name, ok := strings.Cut(filepath.Dir(file), "@"); ok && file == config.InstanceFile(name) {
 		return "had@" + name
 	}

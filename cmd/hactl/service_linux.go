@@ -17,7 +17,7 @@ import (
 
 // startAgent enables and starts the agent of a new node, and reports whether it did. It does nothing unless a
 // package has installed the unit, because users who copy the binaries decide how to run them.
-func (v place) start(ctx context.Context) (runs bool, err error) {
+func (v nodeSetup) startAgent(ctx context.Context) (runs bool, err error) {
 	if !v.Start {
 		return false, nil
 	}
@@ -47,7 +47,7 @@ func serviceExists(ctx context.Context, service string) bool {
 
 // findSupervisor returns the PID of a `had run` process that uses the given had.toml, or 0. Between two
 // starts of its agent, that process has neither a socket nor a file lock by which it could be detected.
-func runsFor(file string) (pid int) {
+func findSupervisor(file string) (pid int) {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
 		return 0

@@ -6,7 +6,7 @@ import (
 )
 
 // startAgent does nothing. The user starts the agent with `had install --now`.
-func (place) start(context.Context) (bool, error) { return false, nil }
+func (nodeSetup) startAgent(context.Context) (bool, error) { return false, nil }
 
 // serviceManager is net.exe because, unlike sc.exe, it waits until the service has stopped or started.
 const serviceManager = "net.exe"
@@ -16,4 +16,4 @@ func serviceExists(ctx context.Context, service string) bool {
 }
 
 // findSupervisor returns 0. The Windows service always keeps its files open, so it is detected by their lock.
-func runsFor(string) (pid int) { return 0 }
+func findSupervisor(string) (pid int) { return 0 }

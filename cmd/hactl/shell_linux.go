@@ -13,15 +13,15 @@ import (
 )
 
 // shellPrefix is the argument list that runs a command line.
-var shell = []string{"/bin/sh", "-c"}
+var shellPrefix = []string{"/bin/sh", "-c"}
 
 // terminateTimeout is the time between SIGTERM and SIGKILL for an interrupted command.
-const endsWithin = 10 * time.Second
+const terminateTimeout = 10 * time.Second
 
 // runProcessTree runs cmd. If its context is canceled, its descendants are terminated too.
-func runWhole(cmd *exec.Cmd) error {
+func runProcessTree(cmd *exec.Cmd) error {
 	var all []proc.ID
-	cmd.WaitDelay = endsWithin
+	cmd.WaitDelay = terminateTimeout
 	cmd.Cancel = func() error {
 		main, err := proc.Identify(cmd.Process.Pid)
 		if err != nil {
@@ -34,7 +34,7 @@ func runWhole(cmd *exec.Cmd) error {
 		return err
 	}
 	err := cmd.Run()
-	ctx, cancel := context.WithTimeout(context.Background(), endsWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), terminateTimeout)
 	defer cancel()
 	for _, p := range all {
 		d, watchErr := proc.WatchExit(p)

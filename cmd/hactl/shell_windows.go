@@ -8,10 +8,10 @@ import (
 )
 
 // shellPrefix is the argument list that runs a command line.
-var shell = []string{"cmd.exe", "/C"}
+var shellPrefix = []string{"cmd.exe", "/C"}
 
 // runProcessTree runs cmd. If its context is canceled, its descendants are terminated too.
-func runWhole(cmd *exec.Cmd) error {
+func runProcessTree(cmd *exec.Cmd) error {
 	cmd.SysProcAttr = &syscall.SysProcAttr{}
 	end, err := proc.StartIsolated(cmd)
 	defer end()

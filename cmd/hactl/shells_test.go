@@ -11,15 +11,15 @@ import (
 	"testing"
 )
 
-func TestCompletionScriptsAreAcceptedByTheirShells(t *testing.T) {
+func TestCompletionScriptSyntax(t *testing.T) {
 	for _, shell := range []string{"bash", "zsh", "fish"} {
-		script := shells[shell]
+		script := completionScripts[shell]
 		t.Run(shell, func(t *testing.T) {
 			path, err := exec.LookPath(shell)
 			if err != nil {
 				t.Skipf("needs %s", shell)
 			}
-			cmd := exec.CommandContext(bounded(t), path, "-n")
+			cmd := exec.CommandContext(testContext(t), path, "-n")
 			cmd.Stdin = strings.NewReader(script)
 			if out, err := cmd.CombinedOutput(); err != nil {
 				t.Fatalf("%v: %s", err, out)
@@ -29,7 +29,7 @@ func TestCompletionScriptsAreAcceptedByTheirShells(t *testing.T) {
 }
 
 // A fake hactl records the arguments that the module passes.
-func TestThePowerShellModuleRuns(t *testing.T) {
+func TestPowerShellModuleRuns(t *testing.T) {
 	if _, err := exec.LookPath("pwsh"); err != nil || runtime.GOOS == "windows" {
 		t.Skip("needs pwsh, on Linux")
 	}

@@ -18,8 +18,8 @@ import (
 )
 
 // simulateCmd implements `hactl simulate`.
-type simulateVerb struct {
-	*env
+type simulateCmd struct {
+	env    *env
 	Events []string
 	File   string // A cluster.toml to simulate instead of the running cluster.
 	Start  time.Duration
@@ -40,12 +40,12 @@ func simulateCommand(e *env) *cli.Command {
 			if !slices.ContainsFunc(events, func(s string) bool { return strings.Contains(s, " ") }) {
 				events = []string{strings.Join(events, " ")} // A single event was typed without quotes.
 			}
-			return (&simulateVerb{env: e, Events: events, File: c.String("file"), Start: c.Duration("start")}).run(c.Context)
+			return (&simulateCmd{env: e, Events: events, File: c.String("file"), Start: c.Duration("start")}).run(c.Context)
 		}}
 }
 
-func (v *simulateVerb) run(ctx context.Context) error {
-	cluster, err := v.cluster(ctx)
+func (v *simulateCmd) run(ctx context.Context) error {
+	cluster, err := v.loadCluster(ctx)
 	if err != nil {
 		return err
 	}
@@ -55,62 +55,62 @@ func (v *simulateVerb) run(ctx context.Context) error {
 		return err
 	}
 	r := cluster.Play(events)
-	if v.JSON {
-		return v.printJSON(r)
+	if v.env.JSON {
+		return v.env.printJSON(r)
 	}
-	v.show(r)
+	v.printResult(r)
 	return nil
 }
 
 // maxSimulationRows limits the number of steps and groups that are printed.
-const most = 40
+const maxSimulationRows = 40
 
-func (v *simulateVerb) show(r forecast.Result) {
-	for _, s := range r.Steps[:min(most, len(r.Steps))] {
-		v.step(s)
+func (v *simulateCmd) printResult(r forecast.Result) {
+	for _, s := range r.Steps[:min(maxSimulationRows, len(r.Steps))] {
+		v.printStep(s)
 	}
 	starts := false
 	t := table{head: []string{"GROUP", "FROM", "TO", "CLIENTS NOTICE"}}
-	for _, g := range r.Groups[:min(most, len(r.Groups))] {
+	for _, g := range r.Groups[:min(maxSimulationRows, len(r.Groups))] {
 		to := g.Owner
 		if g.Down {
 			to = ""
 		}
-		t.add(g.Group, cmp.Or(g.From, "-"), cmp.Or(to, "-"), noticed(g))
+		t.add(g.Group, cmp.Or(g.From, "-"), cmp.Or(to, "-"), describeDowntime(g))
 		starts = starts || g.Starts
 	}
-	v.printf("\n")
+	v.env.printf("\n")
 	if len(r.Groups) > 0 {
-		v.render(t)
+		v.env.printTable(t)
 	} else {
-		v.printf("No client of a floating address notices anything, and no group moves.\n")
+		v.env.printf("No client of a floating address notices anything, and no group moves.\n")
 	}
 	if starts {
-		v.item("Note", "--start says how long a service takes to start")
+		v.env.printItem("Note", "--start says how long a service takes to start")
 	}
-	if len(r.Steps) > most || len(r.Groups) > most {
-		v.item("Note", fmt.Sprintf("%s and %s in all: -o json shows them", count(len(r.Steps), "step"),
-			count(len(r.Groups), "group")))
+	if len(r.Steps) > maxSimulationRows || len(r.Groups) > maxSimulationRows {
+		v.env.printItem("Note", fmt.Sprintf("%s and %s in all: -o json shows them", pluralize(len(r.Steps), "step"),
+			pluralize(len(r.Groups), "group")))
 	}
 	for _, n := range r.Notes {
-		v.item("Note", n)
+		v.env.printItem("Note", n)
 	}
 }
 
-func (v *simulateVerb) cluster(ctx context.Context) (forecast.Cluster, error) {
+func (v *simulateCmd) loadCluster(ctx context.Context) (forecast.Cluster, error) {
 	if v.File == "" {
-		return v.living(ctx)
+		return v.env.fetchForecastInput(ctx)
 	}
-	c, err := clusterOf(v.File, lease.Filter)
+	c, err := loadClusterFile(v.File, lease.Filter)
 	if err != nil {
 		return forecast.Cluster{}, err
 	}
-	return forecast.FromConfig(c, v.Now()), nil
+	return forecast.FromConfig(c, v.env.Now()), nil
 }
 
 // fetchForecastInput returns a model of the running cluster.
-func (e *env) living(ctx context.Context) (forecast.Cluster, error) {
-	return ask(ctx, e, defaultTimeout, func(c *api.Client, ctx context.Context) (forecast.Cluster, error) {
+func (e *env) fetchForecastInput(ctx context.Context) (forecast.Cluster, error) {
+	return callAgent(ctx, e, defaultTimeout, func(c *api.Client, ctx context.Context) (forecast.Cluster, error) {
 		view, err := c.View(ctx)
 		if err != nil {
 			return forecast.Cluster{}, err
@@ -127,22 +127,22 @@ func (e *env) living(ctx context.Context) (forecast.Cluster, error) {
 	})
 }
 
-func (v *simulateVerb) step(s forecast.Step) {
+func (v *simulateCmd) printStep(s forecast.Step) {
 	text, why := s.Text, s.Why
 	if s.Event != nil {
-		text, why = eventWhat(*s.Event), s.Event.Reason.Text
+		text, why = eventHeadline(*s.Event), s.Event.Reason.Text
 	}
 	if s.Again > 0 {
-		text += fmt.Sprintf(" (and %s later)", count(s.Again, "time"))
+		text += fmt.Sprintf(" (and %s later)", pluralize(s.Again, "time"))
 	}
-	v.printf("%7s  %s\n", timefmt.Duration(s.At), v.paint(bold, wrap(text, 9, 9)))
+	v.env.printf("%7s  %s\n", timefmt.Duration(s.At), v.env.colorize(bold, wrap(text, 9, 9)))
 	if why != "" {
-		v.printf("         %s\n", wrap(v.local(why), 9, 9))
+		v.env.printf("         %s\n", wrap(v.env.localizeTimes(why), 9, 9))
 	}
 }
 
 // describeDowntime describes the simulated impact on a group's clients.
-func noticed(g forecast.Outcome) string {
+func describeDowntime(g forecast.Outcome) string {
 	switch {
 	case g.Down:
 		return "it is down"

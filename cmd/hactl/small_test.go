@@ -10,48 +10,48 @@ import (
 	"hacluster/internal/cluster"
 )
 
-func TestACommandBelowAnotherIsFound(t *testing.T) {
-	d := lone()
-	if code := d.hactl(bounded(t), "move", "idm"); code != 64 ||
+func TestSubcommandIsSuggested(t *testing.T) {
+	d := newFixtureWithoutAgent()
+	if code := d.hactl(testContext(t), "move", "idm"); code != 64 ||
 		!strings.Contains(d.Err.String(), "did you mean `hactl group move`?") {
 		t.Errorf("%d %s", code, d.Err)
 	}
 }
 
-func TestAnOrderForOneNodeNamesThatNode(t *testing.T) {
+func TestSingleNodeRequestNamesNode(t *testing.T) {
 	ev := cluster.Event{Kind: string(cluster.CmdGroupAdmin), Group: "idm", Node: "n1", From: "n2", To: "n2",
 		Reason: cluster.Reason{Rule: cluster.RuleOnline}}
-	if got := eventWhat(ev); got != "idm online on n1" {
+	if got := eventHeadline(ev); got != "idm online on n1" {
 		t.Errorf("got %q", got)
 	}
 }
 
-func TestASimilarOptionIsNamed(t *testing.T) {
-	d := lone()
-	if code := d.hactl(bounded(t), "group", "move", "idm", "--drain-timout", "5s"); code != exitUsage ||
+func TestSimilarFlagIsSuggested(t *testing.T) {
+	d := newFixtureWithoutAgent()
+	if code := d.hactl(testContext(t), "group", "move", "idm", "--drain-timout", "5s"); code != exitUsage ||
 		!strings.Contains(d.Err.String(), "there is no option --drain-timout") ||
 		!strings.Contains(d.Err.String(), "did you mean --drain-timeout? see `hactl group move --help`") {
 		t.Errorf("%d %s", code, d.Err)
 	}
 }
 
-func TestNoValueOfAnOptionIsDropped(t *testing.T) {
+func TestRepeatedFlagIsRejected(t *testing.T) {
 	for line, want := range map[string]bool{
 		"maintenance on --node n1 --for 1h --node=n2": true,
 		"group move --to n1 idm --wait --to n2":       true,
 		"maintenance on --reason --for --for 1h":      false,
 		"rolling run --pre a -- echo --pre b":         false,
 	} {
-		d := lone()
-		d.hactl(bounded(t), strings.Fields(line)...)
+		d := newFixtureWithoutAgent()
+		d.hactl(testContext(t), strings.Fields(line)...)
 		if got := strings.Contains(d.Err.String(), "is given twice"); got != want {
 			t.Errorf("%s: %s", line, d.Err)
 		}
 	}
 }
 
-func TestAWrongValueIsAnsweredWithARightOne(t *testing.T) {
-	d, tried := lone(), 0
+func TestInvalidFlagValueShowsExample(t *testing.T) {
+	d, tried := newFixtureWithoutAgent(), 0
 	try := func(path []string, flags []cli.Flag) {
 		for _, f := range flags {
 			want := ""
@@ -65,7 +65,7 @@ func TestAWrongValueIsAnsweredWithARightOne(t *testing.T) {
 			}
 			tried++
 			args := append(slices.Clone(path), "--"+f.Names()[0], "1x")
-			if code := d.hactl(bounded(t), args...); code != exitUsage || !strings.Contains(d.Err.String(), want) ||
+			if code := d.hactl(testContext(t), args...); code != exitUsage || !strings.Contains(d.Err.String(), want) ||
 				!strings.Contains(d.Err.String(), "what to do: write it like ") {
 				t.Errorf("%v: exit code %d: %s", args, code, d.Err)
 			}
@@ -79,7 +79,7 @@ func TestAWrongValueIsAnsweredWithARightOne(t *testing.T) {
 			each(below, c.Subcommands)
 		}
 	}
-	app := d.env().app()
+	app := d.env().newApp()
 	try(nil, app.Flags)
 	each(nil, app.Commands)
 	if tried < 10 {

@@ -16,8 +16,8 @@ import (
 )
 
 // statusCmd implements `hactl status`. Its exit code reflects the health of the cluster.
-type statusVerb struct {
-	*env
+type statusCmd struct {
+	env   *env
 	Watch bool
 	All   bool // Show all groups, even if they do not fit on a screen.
 }
@@ -28,24 +28,24 @@ func statusCommand(e *env) *cli.Command {
 			Usage: "show it anew every second; ends with Ctrl-C or --timeout"},
 			&cli.BoolFlag{Name: "all", Aliases: []string{"a"}, Usage: "every group, where there are more than a screen holds"}},
 		Action: withoutArgs(func(c *cli.Context) error {
-			return (&statusVerb{env: e, Watch: c.Bool("watch"), All: c.Bool("all")}).run(c.Context)
+			return (&statusCmd{env: e, Watch: c.Bool("watch"), All: c.Bool("all")}).run(c.Context)
 		})}
 }
 
-func (v *statusVerb) run(ctx context.Context) error {
+func (v *statusCmd) run(ctx context.Context) error {
 	if v.Watch {
 		return v.watch(ctx)
 	}
-	st, err := v.settled(ctx)
+	st, err := v.fetchSettledStatus(ctx)
 	if err != nil {
 		return err
 	}
-	if v.JSON {
-		if err := v.printJSON(st); err != nil {
+	if v.env.JSON {
+		if err := v.env.printJSON(st); err != nil {
 			return err
 		}
 	} else {
-		v.screen(st)
+		v.printStatus(st)
 	}
 	switch st.Health {
 	case api.HealthOK:
@@ -58,14 +58,14 @@ func (v *statusVerb) run(ctx context.Context) error {
 
 // fetchSettledStatus returns the status, and briefly rechecks an uncertain "down" to avoid false alerts in
 // monitoring.
-func (v *statusVerb) settled(ctx context.Context) (api.Status, error) {
-	ctx, cancel := v.bounded(ctx, defaultTimeout)
+func (v *statusCmd) fetchSettledStatus(ctx context.Context) (api.Status, error) {
+	ctx, cancel := v.env.withTimeout(ctx, defaultTimeout)
 	defer cancel()
-	doubting, stop := context.WithTimeout(ctx, v.Doubts)
+	recheckCtx, stop := context.WithTimeout(ctx, v.env.RecheckTimeout)
 	defer stop()
-	st, err := v.status(ctx)
-	for err == nil && st.IsDownUncertain() && v.pause(doubting) {
-		if again, err := v.status(ctx); err == nil { // On an error, the previous status is more useful.
+	st, err := v.env.fetchStatus(ctx)
+	for err == nil && st.IsDownUncertain() && v.env.waitForNextPoll(recheckCtx) {
+		if again, err := v.env.fetchStatus(ctx); err == nil { // On an error, the previous status is more useful.
 			st = again
 		}
 	}
@@ -73,7 +73,7 @@ func (v *statusVerb) settled(ctx context.Context) (api.Status, error) {
 }
 
 // noGroupsMessage explains an empty group list. A node without a leader may not know the groups yet.
-func noGroups(st api.Status) string {
+func noGroupsMessage(st api.Status) string {
 	if st.Stale {
 		return "This node does not know the groups before it has heard a leader.\n" +
 			strings.TrimPrefix(st.Quorum.Margin, "no quorum: ") + "."
@@ -81,83 +81,83 @@ func noGroups(st api.Status) string {
 	return "No groups yet: describe them in a cluster.toml, then `hactl apply cluster.toml`."
 }
 
-func (v *statusVerb) screen(st api.Status) {
-	st, told, rest := overview(st, v.All)
+func (v *statusCmd) printStatus(st api.Status) {
+	st, notes, omitted := condenseStatus(st, v.All)
 	rs := st.AllResources()
 	for _, g := range st.Groups {
 		for i := range g.Standbys {
-			g.Standbys[i].Why = untold(g.Standbys[i].Why, rs)
+			g.Standbys[i].Why = stripResourceDetails(g.Standbys[i].Why, rs)
 		}
 	}
-	v.cluster(st)
-	v.printf("\n")
-	v.nodesTable(st.Nodes)
-	v.printf("\n")
+	v.printHeader(st)
+	v.env.printf("\n")
+	v.env.printNodes(st.Nodes)
+	v.env.printf("\n")
 	if len(st.Groups) == 0 {
-		v.printf("%s\n", noGroups(st))
+		v.env.printf("%s\n", noGroupsMessage(st))
 	} else {
-		v.groupsTable(st.Groups)
-		if rest != "" {
-			v.printf("%s\n", wrapTo(v.Width, rest, 0, 0))
+		v.env.printGroups(st.Groups)
+		if omitted != "" {
+			v.env.printf("%s\n", wrapTo(v.env.Width, omitted, 0, 0))
 		}
 	}
 	if len(rs) > 0 {
-		v.printf("\n")
-		v.resourcesTable(rs)
+		v.env.printf("\n")
+		v.env.printResources(rs)
 	}
-	v.footer(st, told, rs)
+	v.printFooter(st, notes, rs)
 }
 
 // printFooter prints the warnings, the notes and the latest event. rs lists the resources that were already
 // shown.
-func (v *statusVerb) footer(st api.Status, told []note, rs []api.ResourceStatus) {
+func (v *statusCmd) printFooter(st api.Status, notes []groupNote, rs []api.ResourceStatus) {
 	var blank bool
-	say := func(color, label, text string) {
+	printItem := func(color, label, text string) {
 		if !blank {
-			v.printf("\n")
+			v.env.printf("\n")
 			blank = true
 		}
-		v.itemColor(color, label, text)
+		v.env.printColoredItem(color, label, text)
 	}
 	for _, w := range st.Warnings {
-		say(yellow, "Warning", untold(w, rs))
+		printItem(yellow, "Warning", stripResourceDetails(w, rs))
 	}
 	for _, n := range st.Nodes {
 		if text := n.Remedy(); text != "" {
-			say("", "Note", text)
+			printItem("", "Note", text)
 		}
 	}
 	if r := st.Rolling; r != nil {
 		text := "rolling run `" + api.QuoteCommand(r.Command) + "`: "
 		if now := r.Current(); now != nil {
-			text += turnText(r, *now) + "; `hactl rolling run --continue` goes on if it was interrupted"
+			text += describeRunProgress(r, *now) + "; `hactl rolling run --continue` goes on if it was interrupted"
 		} else {
 			text += "stopped, " + r.Stopped + "; `hactl rolling end` ends it"
 		}
-		say(yellow, "Note", text)
+		printItem(yellow, "Note", text)
 	}
 	for _, m := range st.Maintenance {
-		say(yellow, "Note", api.DescribeMaintenance(m))
+		printItem(yellow, "Note", api.DescribeMaintenance(m))
 	}
 	reasonShown := false
-	for _, n := range told {
+	for _, n := range notes {
 		if st.LastEvent != nil && strings.Contains(n.Text, st.LastEvent.Reason.Text) {
 			reasonShown = true
 		}
-		say("", "Note", firstNames(n.Groups)+": "+n.Text)
+		printItem("", "Note", abbreviateNames(n.Groups)+": "+n.Text)
 	}
 	if ev := st.LastEvent; ev != nil {
-		text := fmt.Sprintf("%s (%s) %s", v.ago(ev.Time), v.clock(ev.Time), eventWhat(*ev))
+		text := fmt.Sprintf("%s (%s) %s", v.env.formatAgo(ev.Time), v.env.formatTime(ev.Time), eventHeadline(*ev))
 		if !reasonShown {
 			text += ": " + ev.Reason.Text
 		}
-		say("", "Newest", text)
+		printItem("", "Newest", text)
 	}
 }
 
 // stripResourceDetails removes from text the details that the resource table already shows, which can be
 // long.
-func untold(text string, rs []api.ResourceStatus) string {
+func stripResourceDetails(text string, rs []api.ResourceStatus) string {
 	for _, r := range rs {
 		if r.Detail != "" {
 			text = strings.ReplaceAll(text, ": "+r.Detail, "")
@@ -167,7 +167,7 @@ func untold(text string, rs []api.ResourceStatus) string {
 }
 
 // printHeader prints the lines about the cluster as a whole.
-func (v *statusVerb) cluster(st api.Status) {
+func (v *statusCmd) printHeader(st api.Status) {
 	color := red
 	switch st.Health {
 	case api.HealthOK:
@@ -175,31 +175,31 @@ func (v *statusVerb) cluster(st api.Status) {
 	case api.HealthDegraded:
 		color = yellow
 	}
-	v.printf("%s  %s  %s\n", v.paint(bold, "Cluster"), cut(clean(st.Cluster), 40),
-		v.paint(color, strings.ToUpper(string(st.Health))))
+	v.env.printf("%s  %s  %s\n", v.env.colorize(bold, "Cluster"), truncate(sanitize(st.Cluster), 40),
+		v.env.colorize(color, strings.ToUpper(string(st.Health))))
 	color = ""
 	if st.Quorum.Alive < st.Quorum.Needed {
 		color = red
 	}
-	v.itemColor(color, "Quorum", st.Quorum.Summary())
+	v.env.printColoredItem(color, "Quorum", st.Quorum.Summary())
 	if st.Quorum.Survives != "" {
-		v.item("", st.Quorum.Survives)
+		v.env.printItem("", st.Quorum.Survives)
 	}
 	if st.Leader == "" {
-		v.itemColor(red, "Leader", "none")
+		v.env.printColoredItem(red, "Leader", "none")
 	} else {
-		v.item("Leader", st.Leader)
+		v.env.printItem("Leader", st.Leader)
 	}
-	seen := fmt.Sprintf("config %d, timing %s, reported by %s at %s", st.Config, st.Profile, st.Node, v.clock(st.At))
+	seen := fmt.Sprintf("config %d, timing %s, reported by %s at %s", st.Config, st.Profile, st.Node, v.env.formatTime(st.At))
 	if st.Stale {
-		v.itemColor(yellow, "State", seen+" from its own copy: it cannot reach the leader, so this may be old")
+		v.env.printColoredItem(yellow, "State", seen+" from its own copy: it cannot reach the leader, so this may be old")
 	} else {
-		v.item("State", seen)
+		v.env.printItem("State", seen)
 	}
-	v.item("Lease", kernelLease(st.Timing.Layer))
+	v.env.printItem("Lease", describeKernelLease(st.Timing.Layer))
 }
 
-func (e *env) nodesTable(nodes []api.NodeStatus) {
+func (e *env) printNodes(nodes []api.NodeStatus) {
 	t := table{head: []string{"NODE", "ROLE", "STATE", "FLAGS", "SEEN", "LEASE", "OWNS", "VERSION", "ADDRESS"},
 		shrink: []string{"OWNS"}}
 	for _, n := range nodes {
@@ -230,10 +230,10 @@ func (e *env) nodesTable(nodes []api.NodeStatus) {
 		t.add(n.Name, role, state, strings.Join(n.Flags, ","), seen, lease, strings.Join(n.Groups, ","), n.Version,
 			strings.Join(n.Addresses, ", "))
 	}
-	e.render(t)
+	e.printTable(t)
 }
 
-func (e *env) groupsTable(groups []api.GroupStatus) {
+func (e *env) printGroups(groups []api.GroupStatus) {
 	t := table{head: []string{"GROUP", "STATE", "OWNER", "SINCE", "ADDRESSES", "STANDBY"}, shrink: []string{"ADDRESSES"}}
 	for _, g := range groups {
 		owner := cmp.Or(g.Owner, "-")
@@ -251,17 +251,17 @@ func (e *env) groupsTable(groups []api.GroupStatus) {
 			}
 			standbys = append(standbys, s.Node+" ("+why+")")
 		}
-		t.add(g.Name, g.State, owner, e.ago(g.Since), strings.Join(g.Addresses, ","), strings.Join(standbys, ", "))
+		t.add(g.Name, g.State, owner, e.formatAgo(g.Since), strings.Join(g.Addresses, ","), strings.Join(standbys, ", "))
 	}
-	e.render(t)
+	e.printTable(t)
 }
 
-func (e *env) resourcesTable(rs []api.ResourceStatus) {
+func (e *env) printResources(rs []api.ResourceStatus) {
 	t := table{head: []string{"GROUP", "RESOURCE", "TYPE", "NODE", "STATE", "VERDICT", "FOR", "DETAIL"},
 		shrink: []string{"RESOURCE"}}
 	for _, r := range rs {
 		t.add(r.Group, r.Name, r.Type, r.Node, string(r.State), r.Verdict,
-			strings.TrimSuffix(e.ago(r.Since), " ago"), r.Detail)
+			strings.TrimSuffix(e.formatAgo(r.Since), " ago"), r.Detail)
 	}
-	e.render(t)
+	e.printTable(t)
 }

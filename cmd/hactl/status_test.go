@@ -13,14 +13,14 @@ import (
 )
 
 // recoveringBackend first reports "down", for the reason that change sets, and then recovers.
-type recovering struct {
+type recoveringBackend struct {
 	*apitest.Backend
 	change func(*api.Status)
 	downs  int32 // The number of "down" responses.
 	asked  atomic.Int32
 }
 
-func (r *recovering) Status(context.Context) (api.Status, error) {
+func (r *recoveringBackend) Status(context.Context) (api.Status, error) {
 	st := apitest.HealthyStatus(noon)
 	if r.asked.Add(1) <= r.downs {
 		st.Health = api.HealthDown
@@ -29,7 +29,7 @@ func (r *recovering) Status(context.Context) (api.Status, error) {
 	return st, nil
 }
 
-func TestStatusAsksAgainBeforeItCallsDownWhatIsNotKnown(t *testing.T) {
+func TestStatusRechecksUncertainDown(t *testing.T) {
 	all := func(state cluster.ResourceState) func(*api.Status) {
 		return func(st *api.Status) {
 			for i := range st.Groups[0].Resources {
@@ -51,20 +51,20 @@ func TestStatusAsksAgainBeforeItCallsDownWhatIsNotKnown(t *testing.T) {
 		"a majority that stays away":    {stale, 1 << 30, 20 * time.Millisecond, exitDown},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d := sit(t, &recovering{Backend: tomcats(), change: c.change, downs: c.downs})
+			d := newFixture(t, &recoveringBackend{Backend: healthyBackend(), change: c.change, downs: c.downs})
 			e := d.env()
-			e.Doubts = c.doubts
-			if got := e.run(bounded(t), []string{"status"}); got != c.want {
+			e.RecheckTimeout = c.doubts
+			if got := e.run(testContext(t), []string{"status"}); got != c.want {
 				t.Errorf("exit code %d, want %d\n%s%s", got, c.want, d.Out, d.Err)
 			}
 		})
 	}
 }
 
-func TestStatusIsWatchedUntilCtrlC(t *testing.T) {
-	w := tomcats()
-	d := sit(t, w)
-	if code := d.hactl(bounded(t), "status", "--watch", "--timeout", "50ms"); code != exitTimeout {
+func TestStatusWatch(t *testing.T) {
+	w := healthyBackend()
+	d := newFixture(t, w)
+	if code := d.hactl(testContext(t), "status", "--watch", "--timeout", "50ms"); code != exitTimeout {
 		t.Errorf("exit code %d after --timeout", code)
 	}
 	for _, c := range []struct {
@@ -77,7 +77,7 @@ func TestStatusIsWatchedUntilCtrlC(t *testing.T) {
 		w.SetReadError(nil)
 		e := d.env()
 		e.Height = c.height
-		ctx, stop := context.WithCancel(bounded(t))
+		ctx, stop := context.WithCancel(testContext(t))
 		done := make(chan int, 1)
 		go func() { done <- e.run(ctx, append([]string{"status", "--watch"}, c.args...)) }()
 		wait := func(n int, text func() string, part string) {
@@ -91,11 +91,11 @@ func TestStatusIsWatchedUntilCtrlC(t *testing.T) {
 		}
 		wait(3, d.Out.String, c.again)
 		w.SetReadError(api.Errorf(api.CodeUnreachable, "", "gone"))
-		where := d.Out
+		progress := d.Out
 		if len(c.args) > 0 {
-			where = d.Err
+			progress = d.Err
 		}
-		wait(1, where.String, "gone; trying again")
+		wait(1, progress.String, "gone; trying again")
 		stop()
 		if code := <-done; code != 0 {
 			t.Errorf("exit code %d: %s", code, d.Err)

@@ -9,24 +9,24 @@ import (
 )
 
 // textWidth is the width of paragraphs, and of tables unless the terminal is wider.
-const width = 80
+const textWidth = 80
 
 // These are ECMA-48 SGR sequences. Color is never the only carrier of information.
 const (
-	red    = "\x1b[31m"
-	green  = "\x1b[32m"
-	yellow = "\x1b[33m"
-	bold   = "\x1b[1m"
-	faint  = "\x1b[2m"
-	plain  = "\x1b[0m"
+	red        = "\x1b[31m"
+	green      = "\x1b[32m"
+	yellow     = "\x1b[33m"
+	bold       = "\x1b[1m"
+	faint      = "\x1b[2m"
+	resetColor = "\x1b[0m"
 )
 
 // colorize applies a color if colors are enabled. Measure the width of s before calling it.
-func (e *env) paint(color, s string) string {
+func (e *env) colorize(color, s string) string {
 	if !e.Color || color == "" || s == "" {
 		return s
 	}
-	return color + s + plain
+	return color + s + resetColor
 }
 
 // stateColor returns the color for a state or a health status.
@@ -56,24 +56,24 @@ type table struct {
 
 func (t *table) add(cells ...string) {
 	for i := range cells {
-		cells[i] = clean(cells[i])
+		cells[i] = sanitize(cells[i])
 	}
 	t.rows = append(t.rows, cells)
 }
 
 const (
-	least    = 8  // A truncated column keeps at least this width.
-	narrow   = 30 // If the last column is narrower, long text goes below the row.
-	unbroken = 15 // Words up to this length are never split.
-	below    = 7  // The indentation of text below a row.
+	minColumnWidth  = 8  // A truncated column keeps at least this width.
+	minWrapWidth    = 30 // If the last column is narrower, long text goes below the row.
+	maxUnbrokenWord = 15 // Words up to this length are never split.
+	belowRowIndent  = 7  // The indentation of text below a row.
 )
 
 // printTable prints t, omitting columns that are empty in all rows.
-func (e *env) render(t table) {
+func (e *env) printTable(t table) {
 	for _, r := range t.rows {
-		r[len(r)-1] = e.local(r[len(r)-1])
+		r[len(r)-1] = e.localizeTimes(r[len(r)-1])
 	}
-	keep := t.used()
+	keep := t.nonEmptyColumns()
 	if len(keep) == 0 {
 		return
 	}
@@ -99,12 +99,12 @@ func (e *env) printRow(l tableLayout, cells []string, color func(string) string)
 	lines := e.formatLeadingCells(l, cells, color)
 	text := cells[l.last]
 	fits := utf8.RuneCountInString(text) <= max(l.lastWidth, 0)
-	if fits || l.lastWidth >= narrow {
+	if fits || l.lastWidth >= minWrapWidth {
 		start := e.Width - l.lastWidth
-		lines[0] += e.paint(color(text), wrapTo(e.Width, text, start, start))
+		lines[0] += e.colorize(color(text), wrapTo(e.Width, text, start, start))
 	} else {
-		wrapped := wrapTo(e.Width, text, below, below)
-		lines = append(lines, strings.Repeat(" ", below)+e.paint(color(text), wrapped))
+		wrapped := wrapTo(e.Width, text, belowRowIndent, belowRowIndent)
+		lines = append(lines, strings.Repeat(" ", belowRowIndent)+e.colorize(color(text), wrapped))
 	}
 	for _, line := range lines {
 		e.printf("%s\n", strings.TrimRight(line, " "))
@@ -122,15 +122,15 @@ func (e *env) formatLeadingCells(l tableLayout, cells []string, color func(strin
 		for _, i := range l.leading {
 			heading := l.table.head[i]
 			mayTruncate := slices.Contains(l.table.shrink, heading) || cells[i] == heading
-			cell := cut(remaining[i], l.widths[i])
+			cell := truncate(remaining[i], l.widths[i])
 			if cell == remaining[i] || mayTruncate {
 				remaining[i] = ""
 			} else {
-				cell, remaining[i] = split(remaining[i], l.widths[i])
+				cell, remaining[i] = splitCell(remaining[i], l.widths[i])
 				continues = true
 			}
 			padding := l.widths[i] - utf8.RuneCountInString(cell) + 2
-			line.WriteString(e.paint(color(cells[i]), cell) + strings.Repeat(" ", padding))
+			line.WriteString(e.colorize(color(cells[i]), cell) + strings.Repeat(" ", padding))
 		}
 		lines = append(lines, line.String())
 		if !continues {
@@ -153,8 +153,8 @@ func (t *table) widths(keep []int, width int) (widths []int, room int) {
 	}
 	missing := func() int { return utf8.RuneCountInString(t.head[last]) - room }
 	for _, name := range t.shrink {
-		if i := slices.Index(t.head, name); missing() > 0 && widths[i] > least {
-			by := min(widths[i]-least, missing())
+		if i := slices.Index(t.head, name); missing() > 0 && widths[i] > minColumnWidth {
+			by := min(widths[i]-minColumnWidth, missing())
 			widths[i] -= by
 			room += by
 		}
@@ -162,7 +162,7 @@ func (t *table) widths(keep []int, width int) (widths []int, room int) {
 	for missing() > 0 { // Narrow the widest column, for as long as one can be narrowed.
 		widest := -1
 		for i, w := range widths {
-			if w > t.longestWord(i) && (widest < 0 || w > widths[widest]) {
+			if w > t.minWidth(i) && (widest < 0 || w > widths[widest]) {
 				widest = i
 			}
 		}
@@ -176,10 +176,10 @@ func (t *table) widths(keep []int, width int) (widths []int, room int) {
 }
 
 // minWidth returns the width that a column needs to keep words such as "must-rejoin" intact for scripts.
-func (t *table) longestWord(column int) (n int) {
+func (t *table) minWidth(column int) (n int) {
 	for _, r := range t.rows {
 		for word := range strings.SplitAfterSeq(r[column], ",") {
-			if length := utf8.RuneCountInString(word); length <= unbroken {
+			if length := utf8.RuneCountInString(word); length <= maxUnbrokenWord {
 				n = max(n, length)
 			}
 		}
@@ -187,8 +187,8 @@ func (t *table) longestWord(column int) (n int) {
 	return max(n, len(t.head[column]))
 }
 
-// used returns the columns with any content.
-func (t *table) used() []int {
+// nonEmptyColumns returns the columns with any content.
+func (t *table) nonEmptyColumns() []int {
 	var keep []int
 	for i := range t.head {
 		if slices.ContainsFunc(t.rows, func(r []string) bool { return r[i] != "" }) {
@@ -199,7 +199,7 @@ func (t *table) used() []int {
 }
 
 // truncate shortens s to n characters, including an ellipsis.
-func cut(s string, n int) string {
+func truncate(s string, n int) string {
 	if utf8.RuneCountInString(s) <= n {
 		return s
 	}
@@ -208,7 +208,7 @@ func cut(s string, n int) string {
 }
 
 // splitCell splits s after at most n characters, preferably after a comma.
-func split(s string, n int) (head, rest string) {
+func splitCell(s string, n int) (head, rest string) {
 	r := []rune(s)
 	if len(r) <= n {
 		return s, ""
@@ -224,7 +224,7 @@ func split(s string, n int) (head, rest string) {
 }
 
 // sanitize turns untrusted text, such as probe output, into one line without terminal control characters.
-func clean(s string) string {
+func sanitize(s string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
 		case r == '\n' || r == '\t' || r == '\r':
@@ -238,12 +238,12 @@ func clean(s string) string {
 
 // wrap sanitizes and word-wraps text. The first line starts at column first, and the following lines are
 // indented by indent.
-func wrap(text string, first, indent int) string { return wrapTo(width, text, first, indent) }
+func wrap(text string, first, indent int) string { return wrapTo(textWidth, text, first, indent) }
 
 func wrapTo(width int, text string, first, indent int) string {
 	var b strings.Builder
 	col := first
-	for i, w := range strings.Fields(clean(text)) {
+	for i, w := range strings.Fields(sanitize(text)) {
 		n := utf8.RuneCountInString(w)
 		switch {
 		case i == 0:
@@ -268,20 +268,20 @@ func wrapTo(width int, text string, first, indent int) string {
 }
 
 // labelWidth is the column at which the text of an item starts.
-const labelled = 9
+const labelWidth = 9
 
 // printItem prints a label and its text with a hanging indent.
-func (e *env) item(label, text string) { e.itemColor("", label, text) }
+func (e *env) printItem(label, text string) { e.printColoredItem("", label, text) }
 
-func (e *env) itemColor(color, label, text string) {
-	label = clean(label)
-	pad := max(1, labelled-utf8.RuneCountInString(label))
+func (e *env) printColoredItem(color, label, text string) {
+	label = sanitize(label)
+	pad := max(1, labelWidth-utf8.RuneCountInString(label))
 	at := utf8.RuneCountInString(label) + pad
-	e.printf("%s%s%s\n", e.paint(bold, label), strings.Repeat(" ", pad),
-		e.paint(color, wrap(e.local(text), at, min(at, labelled))))
+	e.printf("%s%s%s\n", e.colorize(bold, label), strings.Repeat(" ", pad),
+		e.colorize(color, wrap(e.localizeTimes(text), at, min(at, labelWidth))))
 }
 
-func count(n int, what string) string {
+func pluralize(n int, what string) string {
 	if n == 1 {
 		return "1 " + what
 	}

@@ -17,11 +17,11 @@ func FuzzTable(f *testing.F) {
 		e := newEnv(out, out)
 		tab := table{head: []string{"A", "B", "C", "D"}, shrink: []string{"C"}}
 		tab.add(a, b, c, fmt.Sprint(n))
-		e.render(tab)
-		e.item("Label", a+" "+b+" "+c)
+		e.printTable(tab)
+		e.printItem("Label", a+" "+b+" "+c)
 		for line := range strings.Lines(out.String()) {
 			line = strings.TrimSuffix(line, "\n")
-			if len([]rune(line)) > width {
+			if len([]rune(line)) > textWidth {
 				t.Fatalf("%d columns: %q", len([]rune(line)), line)
 			}
 			if strings.ContainsFunc(line, func(r rune) bool { return r < ' ' || r == 0x7f }) {
@@ -31,40 +31,40 @@ func FuzzTable(f *testing.F) {
 	})
 }
 
-func TestColoursAreForTerminalsOnlyAndCarryNoMeaningAlone(t *testing.T) {
-	d := sit(t, tomcats())
-	if d.hactl(bounded(t), "status"); strings.Contains(d.Out.String(), "\x1b") {
+func TestColorIsOptional(t *testing.T) {
+	d := newFixture(t, healthyBackend())
+	if d.hactl(testContext(t), "status"); strings.Contains(d.Out.String(), "\x1b") {
 		t.Fatal("colours without a terminal")
 	}
 	bare := d.Out.String()
 	d.color = true
-	d.hactl(bounded(t), "status")
+	d.hactl(testContext(t), "status")
 	colored := d.Out.String()
-	if !strings.Contains(colored, green+"HEALTHY"+plain) {
+	if !strings.Contains(colored, green+"HEALTHY"+resetColor) {
 		t.Fatalf("no colours: %q", colored)
 	}
-	for _, c := range []string{red, green, yellow, bold, faint, plain} {
+	for _, c := range []string{red, green, yellow, bold, faint, resetColor} {
 		colored = strings.ReplaceAll(colored, c, "")
 	}
 	if d := cmp.Diff(bare, colored); d != "" {
 		t.Fatalf("colours change the text: %s", d)
 	}
 	for _, flag := range []string{"--no-color", "-o=json"} {
-		if d.hactl(bounded(t), "status", flag); strings.Contains(d.Out.String(), "\x1b") {
+		if d.hactl(testContext(t), "status", flag); strings.Contains(d.Out.String(), "\x1b") {
 			t.Fatalf("colours in spite of %s", flag)
 		}
 	}
 }
 
 // Only columns whose content is shown elsewhere may be truncated.
-func TestFlagsAreNotCutOff(t *testing.T) {
-	d := lone()
+func TestNodeFlagsAreNotTruncated(t *testing.T) {
+	d := newFixtureWithoutAgent()
 	e := d.env()
 	e.Width = 80
 	tb := table{head: []string{"NODE", "FLAGS", "OWNS", "ADDRESS"}, shrink: []string{"OWNS"}}
 	tb.add("a-node-with-a-long-name", "drained,leaving,needs-restart,must-rejoin,no-vote,isolated", "web",
 		"198.18.0.11:7400")
-	e.render(tb)
+	e.printTable(tb)
 	if out := strings.Join(strings.Fields(d.Out.String()), ""); strings.Contains(out, "…") ||
 		!strings.Contains(out, "needs-restart,") || !strings.Contains(out, "isolated") {
 		t.Errorf("%s", d.Out)

@@ -19,8 +19,8 @@ import (
 )
 
 // timingCmd implements `hactl timing`.
-type timingVerb struct {
-	*env
+type timingCmd struct {
+	env     *env
 	Profile string       // The default is the cluster's profile.
 	Layer   string       // "address" (the default) or "gate". It needs Profile or File.
 	File    string       // A cluster.toml to use instead of the current configuration.
@@ -37,34 +37,34 @@ func timingCommand(e *env) *cli.Command {
 			&cli.DurationFlag{Name: "stop", Usage: "cold standby: how long it takes to stop"},
 		},
 		Action: withoutArgs(func(c *cli.Context) error {
-			return (&timingVerb{env: e, Profile: c.String("profile"), Layer: c.String("kernel-lease"), File: c.String("file"),
+			return (&timingCmd{env: e, Profile: c.String("profile"), Layer: c.String("kernel-lease"), File: c.String("file"),
 				Load: api.Workload{Start: c.Duration("start"), Stop: c.Duration("stop")}}).run(c.Context)
 		})}
 }
 
-func (v *timingVerb) run(ctx context.Context) error {
-	t, groups, slower, err := v.timing(ctx)
+func (v *timingCmd) run(ctx context.Context) error {
+	t, groups, slower, err := v.loadTiming(ctx)
 	if err != nil {
 		return err
 	}
 	r := api.TimingReport{Timing: t, TakeoverWait: t.TakeoverWait(0), PauseTolerance: t.PauseTolerance(),
-		Assumes: assumes(v.Load),
-		Outages: api.Outages(t, v.Load), Groups: ofGroups(t, groups, v.Load), Slower: slower}
-	if v.JSON {
-		return v.printJSON(r)
+		Assumes: describeWorkload(v.Load),
+		Outages: api.Outages(t, v.Load), Groups: groupTimings(t, groups, v.Load), Slower: slower}
+	if v.env.JSON {
+		return v.env.printJSON(r)
 	}
 	v.printReport(r)
 	v.printExplanation(r)
 	return nil
 }
 
-func (v *timingVerb) printReport(r api.TimingReport) {
+func (v *timingCmd) printReport(r api.TimingReport) {
 	t := r.Timing
-	v.printf("%s  %s\n%s    %s\n", v.paint(bold, "Timing profile"), t.Profile, v.paint(bold, "Kernel lease"),
-		kernelLease(t.Layer))
-	v.printf("%s          %s\n\n", v.paint(bold, "Pauses"), toleratedPauses(t))
-	v.render(timingValues(t))
-	v.printf("\n")
+	v.env.printf("%s  %s\n%s    %s\n", v.env.colorize(bold, "Timing profile"), t.Profile, v.env.colorize(bold, "Kernel lease"),
+		describeKernelLease(t.Layer))
+	v.env.printf("%s          %s\n\n", v.env.colorize(bold, "Pauses"), toleratedPauses(t))
+	v.env.printTable(timingTable(t))
+	v.env.printf("\n")
 	shown := r.Groups
 	if len(shown) == 0 {
 		shown = []api.GroupTiming{{Assumes: r.Assumes, Outages: r.Outages}}
@@ -74,40 +74,40 @@ func (v *timingVerb) printReport(r api.TimingReport) {
 		if len(g.Groups) > 0 {
 			title = "Group " + strings.Join(g.Groups, ", ") + ": "
 		}
-		v.printf("%s\n", wrap(title+g.Assumes, 0, 2))
+		v.env.printf("%s\n", wrap(title+g.Assumes, 0, 2))
 		out := table{head: []string{"FAULT", "BEST", "TYPICAL", "WORST"}}
 		for _, o := range g.Outages {
-			out.add(o.Fault, exact(o.Best), exact(o.Typical), exact(o.Worst))
+			out.add(o.Fault, formatEstimate(o.Best), formatEstimate(o.Typical), formatEstimate(o.Worst))
 		}
-		v.render(out)
-		v.printf("\n")
+		v.env.printTable(out)
+		v.env.printf("\n")
 	}
 }
 
 // printExplanation prints how the estimates are computed, and their limits.
-func (v *timingVerb) printExplanation(r api.TimingReport) {
+func (v *timingCmd) printExplanation(r api.TimingReport) {
 	t := r.Timing
 	explained := r.Outages
-	wait := exact(r.TakeoverWait)
+	wait := formatEstimate(r.TakeoverWait)
 	if i := slices.IndexFunc(r.Groups,
 		func(g api.GroupTiming) bool { return g.Outages[1].Fault == api.FaultSharedLoss }); i >= 0 {
 		explained = slices.Insert(slices.Clone(explained), 1, r.Groups[i].Outages[1])
 		patient := t
 		patient.Lease = t.Patient
-		wait += " (" + exact(patient.TakeoverWait(0)) + " where it also runs an exclusive service)"
+		wait += " (" + formatEstimate(patient.TakeoverWait(0)) + " where it also runs an exclusive service)"
 	}
 	for _, o := range explained {
-		v.printf("%-13s  %s\n", o.Fault, wrap(o.How, 15, 15))
+		v.env.printf("%-13s  %s\n", o.Fault, wrap(o.How, 15, 15))
 	}
 	text := "Outages as clients see them, on a quiet LAN. Estimates but for the lease: no node acts for a silent one " +
 		"before " + wait + " after its last heartbeat."
 	if len(r.Groups) == 0 {
 		text += " `hactl timing --file cluster.toml` uses the probes of your groups."
 	}
-	v.printf("\n%s\n", wrap(text, 0, 0))
+	v.env.printf("\n%s\n", wrap(text, 0, 0))
 	for _, node := range slices.Sorted(maps.Keys(r.Slower)) {
-		v.printf("%s\n", wrap(fmt.Sprintf("Node %s has no gate, and therefore longer leases: %s instead of %s.", node,
-			exact(r.Slower[node]), exact(t.TakeoverWait(0))), 0, 0))
+		v.env.printf("%s\n", wrap(fmt.Sprintf("Node %s has no gate, and therefore longer leases: %s instead of %s.", node,
+			formatEstimate(r.Slower[node]), formatEstimate(t.TakeoverWait(0))), 0, 0))
 	}
 }
 
@@ -120,7 +120,7 @@ func toleratedPauses(t lease.Timing) string {
 }
 
 // describeKernelLease describes how the kernel enforces lease expiry.
-func kernelLease(l lease.Layer) string {
+func describeKernelLease(l lease.Layer) string {
 	if l == lease.Filter {
 		return "gate: the kernel counts milliseconds"
 	}
@@ -129,7 +129,7 @@ func kernelLease(l lease.Layer) string {
 
 // loadTiming returns the timing of the selected profile, file or running cluster, and its groups. For slower,
 // see api.TimingReport.Slower.
-func (v *timingVerb) timing(ctx context.Context) (t lease.Timing, groups []config.Group,
+func (v *timingCmd) loadTiming(ctx context.Context) (t lease.Timing, groups []config.Group,
 	slower map[string]time.Duration, err error) {
 	switch {
 	case v.Profile != "" && v.File != "":
@@ -144,10 +144,10 @@ func (v *timingVerb) timing(ctx context.Context) (t lease.Timing, groups []confi
 		}
 		return t, nil, nil, nil
 	case v.File != "":
-		c, err := clusterOf(v.File, lease.Layer(v.Layer))
+		c, err := loadClusterFile(v.File, lease.Layer(v.Layer))
 		return c.Timing, c.Groups, nil, err
 	}
-	st, err := v.status(ctx)
+	st, err := v.env.fetchStatus(ctx)
 	if err != nil {
 		return t, nil, nil, err
 	}
@@ -157,7 +157,7 @@ func (v *timingVerb) timing(ctx context.Context) (t lease.Timing, groups []confi
 			slower[n.Name] = n.TakeoverWait
 		}
 	}
-	f, err := ask(ctx, v.env, defaultTimeout, (*api.Client).Config)
+	f, err := callAgent(ctx, v.env, defaultTimeout, (*api.Client).Config)
 	if err != nil || f.Version == 0 {
 		return st.Timing, nil, slower, err
 	}
@@ -166,7 +166,7 @@ func (v *timingVerb) timing(ctx context.Context) (t lease.Timing, groups []confi
 }
 
 // describeWorkload describes the workload that the flags specify.
-func assumes(l api.Workload) string {
+func describeWorkload(l api.Workload) string {
 	if l.Start+l.Stop == 0 {
 		return api.DefaultAssumptions
 	}
@@ -175,15 +175,15 @@ func assumes(l api.Workload) string {
 
 // groupTimings estimates the downtime of each group from its probes. Groups with the same description share
 // an entry.
-func ofGroups(t lease.Timing, groups []config.Group, given api.Workload) (out []api.GroupTiming) {
+func groupTimings(t lease.Timing, groups []config.Group, given api.Workload) (out []api.GroupTiming) {
 	for _, g := range groups {
-		l, assumes, hangs := loadOf(g, given)
+		l, assumes, detectsHang := groupWorkload(g, given)
 		if i := slices.IndexFunc(out, func(o api.GroupTiming) bool { return o.Assumes == assumes }); i >= 0 {
 			out[i].Groups = append(out[i].Groups, g.Name)
 			continue
 		}
-		outages := slices.DeleteFunc(api.Outages(t, l), func(o api.Outage) bool { return !hangs && o.Fault == api.FaultHang })
-		if l.StopBudget == 0 && t.Patient > t.Lease && slices.ContainsFunc(groups, exclusive) {
+		outages := slices.DeleteFunc(api.Outages(t, l), func(o api.Outage) bool { return !detectsHang && o.Fault == api.FaultHang })
+		if l.StopBudget == 0 && t.Patient > t.Lease && slices.ContainsFunc(groups, hasExclusiveService) {
 			outages = slices.Insert(outages, 1, api.SharedLoss(t, l))
 		}
 		out = append(out, api.GroupTiming{Groups: []string{g.Name}, Assumes: assumes, Outages: outages})
@@ -192,7 +192,7 @@ func ofGroups(t lease.Timing, groups []config.Group, given api.Workload) (out []
 }
 
 // hasExclusiveService reports whether the group has a service that may run on only one node at a time.
-func exclusive(g config.Group) bool {
+func hasExclusiveService(g config.Group) bool {
 	return slices.ContainsFunc(g.Resources, func(r config.Resource) bool {
 		return r.Exclusive && !r.ResourcePolicy.Address
 	})
@@ -200,7 +200,7 @@ func exclusive(g config.Group) bool {
 
 // groupWorkload derives a group's workload from its configuration and describes it. given supplies the start
 // and stop times.
-func loadOf(g config.Group, given api.Workload) (l api.Workload, assumes string, hangs bool) {
+func groupWorkload(g config.Group, given api.Workload) (l api.Workload, assumes string, detectsHang bool) {
 	var slowest time.Duration // The longest time to detect a hang.
 	assumes = "hot standby; no probe detects a hang"
 	for _, r := range g.Resources {
@@ -219,8 +219,8 @@ func loadOf(g config.Group, given api.Workload) (l api.Workload, assumes string,
 		if len(probes) == 0 {
 			continue
 		}
-		p := slices.MinFunc(probes, func(a, b health.Spec) int { return cmp.Compare(condemns(a), condemns(b)) })
-		if took := condemns(p); took > slowest {
+		p := slices.MinFunc(probes, func(a, b health.Spec) int { return cmp.Compare(hangDetectionTime(a), hangDetectionTime(b)) })
+		if took := hangDetectionTime(p); took > slowest {
 			slowest = took
 			l.Interval, l.Timeout, l.Fall = p.Interval, p.Timeout, p.Fall
 			l.FailureDelay = p.FailureDelay
@@ -243,11 +243,11 @@ func loadOf(g config.Group, given api.Workload) (l api.Workload, assumes string,
 }
 
 // hangDetectionTime estimates how long a probe takes to detect a hang.
-func condemns(p health.Spec) time.Duration {
+func hangDetectionTime(p health.Spec) time.Duration {
 	return max(time.Duration(p.Fall)*max(p.Interval, p.Timeout), p.FailureDelay)
 }
 
-func timingValues(t lease.Timing) table {
+func timingTable(t lease.Timing) table {
 	type value struct {
 		name string
 		d    time.Duration

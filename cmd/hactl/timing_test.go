@@ -39,14 +39,14 @@ unit = "postgresql.service"
 stop_budget = "2s"
 `
 
-func TestTimingUsesTheProbesOfTheGroups(t *testing.T) {
+func TestTimingUsesGroupProbes(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "cluster.toml")
 	if err := os.WriteFile(file, []byte(probedGroups), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	w := tomcats()
+	w := healthyBackend()
 	w.ConfigText = probedGroups
-	d := sit(t, w)
+	d := newFixture(t, w)
 	web := "Group web: hot standby; the probe ajp of tomcat detects a hang: every 200ms, 5 failures in a row, timeout " +
 		"100ms"
 	for args, want := range map[string][]string{
@@ -58,7 +58,7 @@ func TestTimingUsesTheProbesOfTheGroups(t *testing.T) {
 		"timing --profile lan": {"Assumed: a hot standby, and a default HTTP probe",
 			"--file cluster.toml"},
 	} {
-		code := d.hactl(bounded(t), strings.Fields(args)...)
+		code := d.hactl(testContext(t), strings.Fields(args)...)
 		got := strings.Join(strings.Fields(d.Out.String()), " ")
 		for _, w := range want {
 			if code != 0 || !strings.Contains(got, w) {
@@ -66,21 +66,21 @@ func TestTimingUsesTheProbesOfTheGroups(t *testing.T) {
 			}
 		}
 	}
-	if code := d.hactl(bounded(t), "timing", "--profile", "lan", "--file", file); code != exitUsage {
+	if code := d.hactl(testContext(t), "timing", "--profile", "lan", "--file", file); code != exitUsage {
 		t.Errorf("exit code %d: %s", code, d.Err)
 	}
 }
 
 // The baseline is the normal lease, not the longer lease of an owner of exclusive services.
-func TestTimingComparesANodeWithoutAGateWithTheOthers(t *testing.T) {
-	w := tomcats()
+func TestTimingReportsNodeWithoutFilter(t *testing.T) {
+	w := healthyBackend()
 	w.ConfigText = probedGroups
 	w.Update(func(s *api.Status) {
-		gated(s)
+		withFilter(s)
 		s.Nodes[1].TakeoverWait = time.Minute
 	})
-	d := sit(t, w)
-	d.hactl(bounded(t), "timing")
+	d := newFixture(t, w)
+	d.hactl(testContext(t), "timing")
 	if got := strings.Join(strings.Fields(d.Out.String()), " "); !strings.Contains(got, "1m0s instead of 2.51s") {
 		t.Error(got)
 	}

@@ -18,8 +18,8 @@ import (
 )
 
 // tokenCmd implements `hactl token`.
-type tokenVerb struct {
-	*env
+type tokenCmd struct {
+	env  *env
 	Role cluster.Role
 	TTL  time.Duration
 
@@ -44,23 +44,23 @@ func tokenCommand(e *env) *cli.Command {
 			if c.IsSet("rejoin") && c.IsSet("role") {
 				return usagef("leave --role out", "a node comes back in the role it had")
 			}
-			return (&tokenVerb{env: e, Role: role, TTL: c.Duration("ttl"), Rejoin: c.String("rejoin")}).run(c.Context)
+			return (&tokenCmd{env: e, Role: role, TTL: c.Duration("ttl"), Rejoin: c.String("rejoin")}).run(c.Context)
 		})}
 }
 
-func (v *tokenVerb) run(ctx context.Context) error {
-	r, err := v.write(ctx, api.TokenRequest{Role: v.Role, TTL: v.TTL,
+func (v *tokenCmd) run(ctx context.Context) error {
+	r, err := v.env.send(ctx, api.TokenRequest{Role: v.Role, TTL: v.TTL,
 		Rejoin: v.Rejoin})
 	if err != nil {
 		return err
 	}
-	if v.JSON {
-		return v.printJSON(r)
+	if v.env.JSON {
+		return v.env.printJSON(r)
 	}
 	address := "ADDRESS"
 	role := v.Role
 	removed := v.Rejoin != ""
-	if st, err := v.status(ctx); err == nil {
+	if st, err := v.env.fetchStatus(ctx); err == nil {
 		if n, err := st.FindNode(v.Rejoin); err == nil { // A node rejoins in its previous role.
 			role, removed = n.Role, false
 		}
@@ -75,18 +75,18 @@ func (v *tokenVerb) run(ctx context.Context) error {
 	} else if removed { // The role of a removed node is unknown.
 		asRole = "\nFor a witness add --role witness to that."
 	}
-	v.printf("%s\n", r.Token)
+	v.env.printf("%s\n", r.Token)
 	if v.Rejoin != "" {
-		v.progress("Good for node %s within %s; whoever has it can take the place of %[1]s, keep it secret.\n"+
+		v.env.progressf("Good for node %s within %s; whoever has it can take the place of %[1]s, keep it secret.\n"+
 			"On %[1]s, with had stopped, as "+text.AdminAccount+", with that token for TOKEN:\n"+
 			"  hactl node rejoin %[3]s --token TOKEN\nOr on a new machine that takes its place:\n"+
 			"  hactl join %[3]s --token TOKEN --name %[1]s --address ITS_OWN_ADDRESS%[4]s", v.Rejoin,
-			timefmt.Duration(v.TTL), clean(address), asRole)
+			timefmt.Duration(v.TTL), sanitize(address), asRole)
 		return nil
 	}
-	v.progress("Good for one %s within %s; whoever has it can join, keep it secret.\n"+
+	v.env.progressf("Good for one %s within %s; whoever has it can join, keep it secret.\n"+
 		"On the new machine, as "+text.AdminAccount+", with that token for TOKEN:\n"+
-		"  hactl join %s --token TOKEN --address ITS_OWN_ADDRESS%s", v.Role, timefmt.Duration(v.TTL), clean(address), asRole)
+		"  hactl join %s --token TOKEN --address ITS_OWN_ADDRESS%s", v.Role, timefmt.Duration(v.TTL), sanitize(address), asRole)
 	return nil
 }
 

@@ -17,32 +17,32 @@ import (
 )
 
 // advanceTurn does this process's part of the current step, if it has one.
-func (v *rollingRun) act(ctx context.Context, st api.Status, turn cluster.RollingTurn) error {
+func (v *rollingCmd) advanceTurn(ctx context.Context, st api.Status, turn cluster.RollingTurn) error {
 	r := st.Rolling.RollingRun
-	if err := v.ours(r); err != nil {
+	if err := v.checkSameCommands(r); err != nil {
 		return err
 	}
 	switch turn.Step {
 	case cluster.RollingFree:
-		return v.work(ctx, st, turn)
+		return v.runTurn(ctx, st, turn)
 	case cluster.RollingRunning:
 		return v.recoverTurn(ctx, st, turn)
 	case cluster.RollingRan:
 		if r.Reboot {
-			return v.returns(ctx, turn, st.Rolling.Waits)
+			return v.checkReadyTimeout(ctx, turn, st.Rolling.Waits)
 		}
 	case cluster.RollingResuming:
-		return v.returns(ctx, turn, st.Rolling.Waits)
+		return v.checkReadyTimeout(ctx, turn, st.Rolling.Waits)
 	case cluster.RollingReady:
-		postErr := v.shell(ctx, st, turn.Node, r.Post)
-		return v.tell(ctx, turn, cluster.RollingDone, postErr)
+		postErr := v.runShell(ctx, st, turn.Node, r.Post)
+		return v.reportResult(ctx, turn, cluster.RollingDone, postErr)
 	}
 	return nil
 }
 
 // recoverTurn repeats a command that another process started and never finished, unless the node is rebooting.
-func (v *rollingRun) recoverTurn(ctx context.Context, st api.Status, turn cluster.RollingTurn) error {
-	if v.mine == turn.Node {
+func (v *rollingCmd) recoverTurn(ctx context.Context, st api.Status, turn cluster.RollingTurn) error {
+	if v.lastStarted == turn.Node {
 		return nil
 	}
 	if st.Rolling.Reboot {
@@ -50,30 +50,30 @@ func (v *rollingRun) recoverTurn(ctx context.Context, st api.Status, turn cluste
 			return nil
 		}
 	}
-	if err := v.again(ctx, turn.Node); err != nil {
+	if err := v.confirmRerun(ctx, turn.Node); err != nil {
 		return err
 	}
-	return v.work(ctx, st, turn)
+	return v.runTurn(ctx, st, turn)
 }
 
 // runTurn runs the command for a node, provided that the cluster confirms that it is still the node's turn.
-func (v *rollingRun) work(ctx context.Context, st api.Status, turn cluster.RollingTurn) error {
+func (v *rollingCmd) runTurn(ctx context.Context, st api.Status, turn cluster.RollingTurn) error {
 	r := st.Rolling.RollingRun
 	turn.Step = cluster.RollingRunning
 	//safeguard:command-out-of-turn
-	if taken, err := v.report(ctx, turn); !taken {
+	if accepted, err := v.reportStep(ctx, turn); !accepted {
 		return err
 	}
-	v.mine = turn.Node
-	err := v.shell(ctx, st, turn.Node, r.Pre)
+	v.lastStarted = turn.Node
+	err := v.runShell(ctx, st, turn.Node, r.Pre)
 	if err == nil {
-		err = v.command(ctx, st, turn.Node, r.Command)
+		err = v.runCommand(ctx, st, turn.Node, r.Command)
 		if err != nil && r.Reboot {
-			if !disconnected(err) && v.booted(ctx, turn.Node) {
+			if !isDisconnect(err) && v.hasRebooted(ctx, turn.Node) {
 				return refusef("the cluster has taken it back: look at it. `hactl rolling end` ends the run; then resume the node "+
 					"that is drained", "the command has failed after the boot of %s: %v", turn.Node, err)
 			}
-			if wentDown := v.leaves(ctx, turn.Node); wentDown {
+			if wentDown := v.waitForShutdown(ctx, turn.Node); wentDown {
 				err = nil // The reboot broke the command's connection.
 			}
 		}
@@ -82,68 +82,68 @@ func (v *rollingRun) work(ctx context.Context, st api.Status, turn cluster.Rolli
 		return nil
 	}
 	if err == nil {
-		v.ran = turn.Node
+		v.lastSucceeded = turn.Node
 	}
-	return v.tell(ctx, turn, cluster.RollingRan, err)
+	return v.reportResult(ctx, turn, cluster.RollingRan, err)
 }
 
 // confirmRerun decides whether to repeat a command whose result was never reported. Another hactl may still
 // be running it, for example after a lost SSH connection. The command would then run twice, and the next node
 // could be drained before both have finished.
-func (v *rollingRun) again(ctx context.Context, node string) error {
+func (v *rollingCmd) confirmRerun(ctx context.Context, node string) error {
 	//safeguard:command-runs-twice
-	if !v.Continue || v.mine != "" {
+	if !v.Continue || v.lastStarted != "" {
 		return refusef("`hactl status` shows how far that one is", "another hactl has taken this run over")
 	}
 	if !v.Yes {
-		if err := v.asker().yes(ctx, "the command for "+node+" has begun, and nobody has said how it ended. Look first "+
+		if err := v.env.newPrompter().confirm(ctx, "the command for "+node+" has begun, and nobody has said how it ended. Look first "+
 			"whether a hactl still runs it, where the run was begun.\nWas it interrupted, and is it to run again?",
 			"--yes"); err != nil {
 			return err
 		}
 	}
-	v.progress("the command was interrupted on %s: it is run again", node)
+	v.env.progressf("the command was interrupted on %s: it is run again", node)
 	return nil
 }
 
 // slowNodeWarningDelay is how long to wait for a node before advising the user how to stop the run.
-const warnAfter = time.Minute
+const slowNodeWarningDelay = time.Minute
 
 // checkReadyTimeout fails the turn of a node that does not become ready in time. The command may have broken
 // the node, and must not be run for the others.
-func (v *rollingRun) returns(ctx context.Context, turn cluster.RollingTurn, waits string) error {
-	if v.back != turn.Node {
-		v.back = turn.Node
-		v.since = time.Now()
-		v.warned = false
+func (v *rollingCmd) checkReadyTimeout(ctx context.Context, turn cluster.RollingTurn, waits string) error {
+	if v.awaitedNode != turn.Node {
+		v.awaitedNode = turn.Node
+		v.awaitedSince = time.Now()
+		v.warnedSlowNode = false
 	}
-	took := time.Since(v.since)
+	took := time.Since(v.awaitedSince)
 	if turn.Step == cluster.RollingRan { // The cluster resumes the node by itself after the reboot.
-		if took < v.Within {
+		if took < v.ReadyTimeout {
 			return nil
 		}
 		return refusef("look at that machine; then `hactl rolling run --continue` goes on, `hactl rolling end` ends the run",
 			"%s has not booted %s after the command", turn.Node, timefmt.Duration(took))
 	}
-	if took >= v.Within {
-		return v.tell(ctx, turn, cluster.RollingFailed, fmt.Errorf("not ready %s after the command: %s", timefmt.Duration(took), waits))
+	if took >= v.ReadyTimeout {
+		return v.reportResult(ctx, turn, cluster.RollingFailed, fmt.Errorf("not ready %s after the command: %s", timefmt.Duration(took), waits))
 	}
-	if took >= warnAfter && !v.warned {
-		v.warned = true
-		v.progress("  what to do: if the command has broken it, press Ctrl-C and run `hactl rolling end` before you "+
+	if took >= slowNodeWarningDelay && !v.warnedSlowNode {
+		v.warnedSlowNode = true
+		v.env.progressf("  what to do: if the command has broken it, press Ctrl-C and run `hactl rolling end` before you "+
 			"repair it: as soon as %s is ready the next node has its turn", turn.Node)
 	}
 	return nil
 }
 
 const (
-	leavesWithin = time.Minute      // How long a node may take to go down after a reboot command.
-	staysFor     = 30 * time.Second // How long to wait for the reboot of an interrupted command.
+	shutdownTimeout      = time.Minute      // How long a node may take to go down after a reboot command.
+	pendingRebootTimeout = 30 * time.Second // How long to wait for the reboot of an interrupted command.
 )
 
 // waitForShutdown reports whether the node goes down, or its turn advances, within shutdownTimeout.
-func (v *rollingRun) leaves(ctx context.Context, node string) bool {
-	return v.sees(ctx, leavesWithin, func(st api.Status) bool {
+func (v *rollingCmd) waitForShutdown(ctx context.Context, node string) bool {
+	return v.waitForStatus(ctx, shutdownTimeout, func(st api.Status) bool {
 		n, err := st.FindNode(node)
 		if err == nil && (n.State == api.NodeDown || slices.Contains(n.Flags, api.FlagLeaving)) {
 			return true
@@ -155,15 +155,15 @@ func (v *rollingRun) leaves(ctx context.Context, node string) bool {
 
 // isDisconnect reports whether a command was killed by a signal or exited with 255, as ssh does when its
 // connection breaks.
-func disconnected(err error) bool {
+func isDisconnect(err error) bool {
 	exit, ok := errors.AsType[*exec.ExitError](err)
 	return ok && (exit.ExitCode() == 255 || exit.ExitCode() == -1)
 }
 
 // hasRebooted reports whether the cluster has already seen the node reboot, and has therefore advanced its turn.
-func (v *rollingRun) booted(ctx context.Context, node string) bool {
+func (v *rollingCmd) hasRebooted(ctx context.Context, node string) bool {
 	stillRunning := false
-	gotStatus := v.sees(ctx, leavesWithin, func(st api.Status) bool {
+	gotStatus := v.waitForStatus(ctx, shutdownTimeout, func(st api.Status) bool {
 		stillRunning = isCommandRunning(st.Rolling, node)
 		return true
 	})
@@ -171,8 +171,8 @@ func (v *rollingRun) booted(ctx context.Context, node string) bool {
 }
 
 // waitForPendingReboot reports whether the node goes down, or its turn advances, within pendingRebootTimeout.
-func (v *rollingRun) waitForPendingReboot(ctx context.Context, node string) bool {
-	return v.sees(ctx, staysFor, func(st api.Status) bool {
+func (v *rollingCmd) waitForPendingReboot(ctx context.Context, node string) bool {
+	return v.waitForStatus(ctx, pendingRebootTimeout, func(st api.Status) bool {
 		n, err := st.FindNode(node)
 		return err != nil || n.State == api.NodeDown || !isCommandRunning(st.Rolling, node)
 	})
@@ -184,54 +184,54 @@ func isCommandRunning(run *api.RollingStatus, node string) bool {
 }
 
 // waitForStatus polls until ok returns true or the run is over. It returns false after limit.
-func (v *rollingRun) sees(ctx context.Context, limit time.Duration, ok func(api.Status) bool) bool {
+func (v *rollingCmd) waitForStatus(ctx context.Context, limit time.Duration, ok func(api.Status) bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for ctx.Err() == nil {
-		st, err := v.status(ctx)
+		st, err := v.env.fetchStatus(ctx)
 		isCurrent := err == nil && !st.Stale
 		if isCurrent && (st.Rolling == nil || ok(st)) {
 			return true
 		}
-		v.pause(ctx)
+		v.env.waitForNextPoll(ctx)
 	}
 	return false
 }
 
 // reportResult advances the turn to step, or marks it as failed if failed is not nil.
-func (v *rollingRun) tell(ctx context.Context, turn cluster.RollingTurn, step cluster.RollingStep, failed error) error {
+func (v *rollingCmd) reportResult(ctx context.Context, turn cluster.RollingTurn, step cluster.RollingStep, failed error) error {
 	turn.Step = step
 	if failed != nil {
 		turn.Step, turn.Why = cluster.RollingFailed, failed.Error()
-		v.bad = turn.Node
+		v.lastFailed = turn.Node
 	}
-	_, err := v.report(ctx, turn)
+	_, err := v.reportStep(ctx, turn)
 	return err
 }
 
 // reportStep asks the cluster to advance a node to turn.Step, and retries after temporary errors. It returns false
 // and no error if the run has already moved beyond that step.
-func (v *rollingRun) report(ctx context.Context, turn cluster.RollingTurn) (accepted bool, err error) {
+func (v *rollingCmd) reportStep(ctx context.Context, turn cluster.RollingTurn) (accepted bool, err error) {
 	req := api.RollingTurnRequest{Rolling: &cluster.RollingRun{Turns: []cluster.RollingTurn{turn}}}
 	lastMessage := ""
 	for {
-		_, err := v.write(ctx, req)
+		_, err := v.env.send(ctx, req)
 		if err == nil {
 			return true, nil
 		}
 		if apiErr, ok := errors.AsType[*api.Error](err); ok {
 			switch apiErr.Code {
 			case api.CodeNotReady: // The cluster needs the node again for now.
-				if !v.pause(ctx) {
+				if !v.env.waitForNextPoll(ctx) {
 					return false, err
 				}
 				if apiErr.Message != lastMessage {
 					lastMessage = apiErr.Message
-					v.progress("%s", clean(lastMessage))
+					v.env.progressf("%s", sanitize(lastMessage))
 				}
 				continue
 			case api.CodeRefused:
-				if v.past(ctx, turn) {
+				if v.isPastCommand(ctx, turn) {
 					return false, nil
 				}
 				return false, err
@@ -244,15 +244,15 @@ func (v *rollingRun) report(ctx context.Context, turn cluster.RollingTurn) (acce
 		if ctx.Err() != nil {
 			return false, err
 		}
-		v.hear(err)
-		v.pause(ctx)
+		v.trackReachability(err)
+		v.env.waitForNextPoll(ctx)
 	}
 }
 
 // isPastCommand reports whether the run has already moved beyond the command of this turn, because an earlier
 // report arrived or the node has rebooted.
-func (v *rollingRun) past(ctx context.Context, reported cluster.RollingTurn) bool {
-	st, err := v.status(ctx)
+func (v *rollingCmd) isPastCommand(ctx context.Context, reported cluster.RollingTurn) bool {
+	st, err := v.env.fetchStatus(ctx)
 	if err != nil || st.Rolling == nil {
 		return err == nil
 	}
@@ -263,15 +263,15 @@ func (v *rollingRun) past(ctx context.Context, reported cluster.RollingTurn) boo
 	return turn.Step != cluster.RollingFree && turn.Step != cluster.RollingRunning
 }
 
-func (v *rollingRun) shell(ctx context.Context, st api.Status, node, command string) error {
+func (v *rollingCmd) runShell(ctx context.Context, st api.Status, node, command string) error {
 	if command == "" {
 		return nil
 	}
-	return v.command(ctx, st, node, append(slices.Clone(shell), command))
+	return v.runCommand(ctx, st, node, append(slices.Clone(shellPrefix), command))
 }
 
 // runCommand runs a program on this machine with the node's name and address substituted.
-func (v *rollingRun) command(ctx context.Context, st api.Status, node string, argv []string) error {
+func (v *rollingCmd) runCommand(ctx context.Context, st api.Status, node string, argv []string) error {
 	n, err := st.FindNode(node)
 	if err != nil {
 		return err
@@ -289,8 +289,8 @@ func (v *rollingRun) command(ctx context.Context, st api.Status, node string, ar
 	}
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Env = append(os.Environ(), "HAD_NODE="+node, "HAD_ADDRESS="+address)
-	cmd.Stdout, cmd.Stderr = v.Err, v.Err
-	if err := runWhole(cmd); err != nil {
+	cmd.Stdout, cmd.Stderr = v.env.Err, v.env.Err
+	if err := runProcessTree(cmd); err != nil {
 		return fmt.Errorf("%s: %w", api.QuoteCommand(args), err)
 	}
 	return nil

@@ -18,16 +18,16 @@ func upgradeCommand(e *env) *cli.Command {
 			Usage: "which node is next, by which command; exit code 0 all nodes run VERSION, 1 not yet, 2 no leader",
 			Action: func(c *cli.Context) error {
 				if !c.Args().Present() {
-					return e.upgrade(c.Context, "")
+					return e.upgradeStatus(c.Context, "")
 				}
-				return withArg("version", func(c *cli.Context, to string) error { return e.upgrade(c.Context, to) })(c)
+				return withArg("version", func(c *cli.Context, to string) error { return e.upgradeStatus(c.Context, to) })(c)
 			}}}}
 }
 
 // upgradeStatus prints the progress of an upgrade to the given version, which defaults to the latest that any
 // node runs.
-func (e *env) upgrade(ctx context.Context, to string) error {
-	st, err := e.status(ctx)
+func (e *env) upgradeStatus(ctx context.Context, to string) error {
+	st, err := e.fetchStatus(ctx)
 	if err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func (e *env) upgrade(ctx context.Context, to string) error {
 	if e.JSON {
 		err = e.printJSON(u)
 	} else {
-		e.upgradeTable(u)
+		e.printUpgrade(u)
 	}
 	switch {
 	case err != nil:
@@ -48,7 +48,7 @@ func (e *env) upgrade(ctx context.Context, to string) error {
 	return nil
 }
 
-func (e *env) upgradeTable(u explain.Upgrade) {
+func (e *env) printUpgrade(u explain.Upgrade) {
 	done := 0
 	t := table{head: []string{"NODE", "ROLE", "OWNS", "VERSION", "UPGRADE"}, shrink: []string{"OWNS"}}
 	for _, n := range u.Nodes {
@@ -68,48 +68,48 @@ func (e *env) upgradeTable(u explain.Upgrade) {
 	}
 	switch {
 	case u.Done:
-		e.item("Upgrade", "every node runs "+u.To)
+		e.printItem("Upgrade", "every node runs "+u.To)
 	case u.To == "":
-		e.item("Upgrade", "the nodes run different versions")
+		e.printItem("Upgrade", "the nodes run different versions")
 	default:
-		e.item("Upgrade", fmt.Sprintf("%d of %d nodes run %s", done, len(u.Nodes), u.To))
+		e.printItem("Upgrade", fmt.Sprintf("%d of %d nodes run %s", done, len(u.Nodes), u.To))
 	}
-	e.render(t)
+	e.printTable(t)
 	if u.Done {
 		return
 	}
 	e.printf("\n")
 	for _, w := range u.Waits {
-		e.itemColor(yellow, "Wait", w)
+		e.printColoredItem(yellow, "Wait", w)
 	}
 	switch {
 	case explain.Older(u.To, u.Newest):
-		e.item("Before", "the configuration in force must have no key that only "+u.Newest+" knows: see `hactl config "+
+		e.printItem("Before", "the configuration in force must have no key that only "+u.Newest+" knows: see `hactl config "+
 			"rollback`")
 	case explain.Older(u.Oldest, u.To):
-		e.item("Later", "apply keys of cluster.toml that only "+u.To+" knows when every node runs it")
+		e.printItem("Later", "apply keys of cluster.toml that only "+u.To+" knows when every node runs it")
 		if done > 0 {
-			e.item("Back", "a node that does not work with "+u.To+" gets "+u.Oldest+" again:")
-			e.install(u.Oldest, true)
+			e.printItem("Back", "a node that does not work with "+u.To+" gets "+u.Oldest+" again:")
+			e.printInstallCommands(u.Oldest, true)
 		}
 	}
 	// Print the next step last, because users copy the last command that they see.
 	if i := slices.IndexFunc(u.Nodes, func(n explain.UpgradeNode) bool { return n.Name == u.Next }); i >= 0 {
 		at := firstHost(u.Nodes[i].Addresses)
-		e.item("Next", fmt.Sprintf("%s (%s): as %s there, in the folder with %s", u.Next, at, text.AdminAccount, u.To))
-		e.install(u.To, explain.Older(u.To, u.Nodes[i].Version))
+		e.printItem("Next", fmt.Sprintf("%s (%s): as %s there, in the folder with %s", u.Next, at, text.AdminAccount, u.To))
+		e.printInstallCommands(u.To, explain.Older(u.To, u.Nodes[i].Version))
 		again := "hactl upgrade status"
 		if explain.Older(u.To, u.Newest) { // Without the version, it would suggest upgrading again.
 			again += " " + u.To
 		}
-		e.item("", "Then run `"+again+"` again.")
+		e.printItem("", "Then run `"+again+"` again.")
 	}
 }
 
 // printInstallCommands prints the commands that install a version of had.
-func (e *env) install(version string, back bool) {
-	if file := text.InstallPackageCommand(version, back); file != "" {
-		e.printf("           %s\n         or, where had was copied by hand:\n", clean(file))
+func (e *env) printInstallCommands(version string, downgrade bool) {
+	if file := text.InstallPackageCommand(version, downgrade); file != "" {
+		e.printf("           %s\n         or, where had was copied by hand:\n", sanitize(file))
 	}
 	e.printf("           %s\n", text.InstallBinariesCommand)
 }

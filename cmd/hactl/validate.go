@@ -23,17 +23,17 @@ func validateCommand(e *env) *cli.Command {
 
 // validate checks the running cluster and changes nothing.
 func (e *env) validate(ctx context.Context) error {
-	st, err := e.status(ctx)
+	st, err := e.fetchStatus(ctx)
 	if err != nil {
 		return err
 	}
-	r := explain.Of(st, append(e.traps(ctx, st), e.drifted(ctx, st)...))
+	r := explain.Of(st, append(e.checkTomcats(ctx, st), e.checkDrift(ctx, st)...))
 	if e.JSON {
 		if err := e.printJSON(r); err != nil {
 			return err
 		}
 	} else {
-		e.checks(r)
+		e.printValidation(r)
 	}
 	switch r.Verdict {
 	case explain.OK:
@@ -45,11 +45,11 @@ func (e *env) validate(ctx context.Context) error {
 }
 
 // tomcatCheckTimeout allows all nodes to test whether a session survives a switchover.
-const trapsTimeout = 20 * time.Second
+const tomcatCheckTimeout = 20 * time.Second
 
 // checkTomcats returns the findings of the Apache and Tomcat configuration checks.
-func (e *env) traps(ctx context.Context, st api.Status) []tomcatlint.Finding {
-	found, err := ask(ctx, e, trapsTimeout, (*api.Client).Traps)
+func (e *env) checkTomcats(ctx context.Context, st api.Status) []tomcatlint.Finding {
+	found, err := callAgent(ctx, e, tomcatCheckTimeout, (*api.Client).Traps)
 	if err == nil {
 		return found
 	}
@@ -58,11 +58,11 @@ func (e *env) traps(ctx context.Context, st api.Status) []tomcatlint.Finding {
 }
 
 // checkDrift compares the files of the nodes now. The status reports differences only after a minute or two.
-func (e *env) drifted(ctx context.Context, st api.Status) (found []tomcatlint.Finding) {
-	all, err := ask(ctx, e, driftTimeout, (*api.Client).Drift)
+func (e *env) checkDrift(ctx context.Context, st api.Status) (found []tomcatlint.Finding) {
+	all, err := callAgent(ctx, e, driftTimeout, (*api.Client).Drift)
 	if err != nil {
-		refusal, ok := errors.AsType[*api.Error](err)
-		onWitness := ok && refusal.Code == api.CodeRefused // A witness may not read the files of members.
+		apiErr, ok := errors.AsType[*api.Error](err)
+		onWitness := ok && apiErr.Code == api.CodeRefused // A witness may not read the files of members.
 		return []tomcatlint.Finding{{Check: "files", Subject: st.Node, Trap: !onWitness,
 			Text: "the files of the nodes were not compared: " + err.Error()}}
 	}
@@ -77,7 +77,7 @@ func (e *env) drifted(ctx context.Context, st api.Status) (found []tomcatlint.Fi
 }
 
 // printValidation prints all checks, with the failures last so that they are next to the prompt.
-func (e *env) checks(r explain.Validation) {
+func (e *env) printValidation(r explain.Validation) {
 	t := table{head: []string{"CHECK", "OF", "RESULT", "DETAIL"}, shrink: []string{"OF"}}
 	order := []explain.Verdict{explain.OK, explain.Warn, explain.Fault}
 	checks := slices.SortedStableFunc(slices.Values(r.Checks), func(a, b explain.Check) int {
@@ -88,7 +88,7 @@ func (e *env) checks(r explain.Validation) {
 		counts[c.Verdict]++
 		t.add(c.Check, c.Subject, string(c.Verdict), c.Detail)
 	}
-	e.render(t)
-	e.printf("\n%s  %d ok, %d warn, %d fault\n", clean(r.Cluster), counts[explain.OK], counts[explain.Warn],
+	e.printTable(t)
+	e.printf("\n%s  %d ok, %d warn, %d fault\n", sanitize(r.Cluster), counts[explain.OK], counts[explain.Warn],
 		counts[explain.Fault])
 }

@@ -90,7 +90,7 @@ func TestExitCodes(t *testing.T) {
 		{args: "node fence n2 --yes", want: 1}, // The agent does not support fencing.
 		{args: "node fence n2 --yes", write: refuse(api.CodeTimeout), want: 124},
 		{args: "node fence n2 --yes", write: refuse(api.CodeNoQuorum), want: 2},
-		{args: "node fence n2 --yes", write: fencing(true), want: 0},
+		{args: "node fence n2 --yes", write: fenceHandler(true), want: 0},
 		{args: "node fence n2 --action reset", want: 64},
 		{args: "node fence --check --action off", want: 64},
 		{args: "simulate", want: 64},
@@ -108,7 +108,7 @@ func TestExitCodes(t *testing.T) {
 		{args: "balancer status", world: func(s *api.Status) { s.Stale = true }, want: 2},
 		{args: "balancer drain", want: 64},
 		{args: "balancer drain n1", want: 0},
-		{args: "balancer activate n2 --wait", world: balanced, want: 0},
+		{args: "balancer activate n2 --wait", world: withBalancers, want: 0},
 		{args: "help gruop", want: 64},
 		{args: "init", want: 64},
 		{args: "init --cluster c --name n1", want: 64},
@@ -117,17 +117,17 @@ func TestExitCodes(t *testing.T) {
 		{args: "join 10.0.0.1 --token x", want: 64},
 	} {
 		t.Run(c.args, func(t *testing.T) {
-			w := tomcats()
+			w := healthyBackend()
 			if c.world != nil {
 				w.Update(c.world)
 			}
 			if c.write != nil {
 				w.OnWrite = c.write
 			}
-			d := sit(t, w)
+			d := newFixture(t, w)
 			e := d.env()
 			args := strings.Fields(c.args)
-			if got := e.run(bounded(t), args); got != c.want {
+			if got := e.run(testContext(t), args); got != c.want {
 				t.Fatalf("got %d, want %d: %s", got, c.want, d.Err)
 			}
 			if said := d.Err.String(); c.want > 2 || c.want > 0 && args[0] != "status" && args[0] != "validate" {
@@ -139,22 +139,22 @@ func TestExitCodes(t *testing.T) {
 	}
 }
 
-func TestVersionWithoutAnAgentIsNoError(t *testing.T) {
-	d := lone()
-	if code := d.hactl(bounded(t), "version"); code != 0 || !strings.Contains(d.Out.String(), "had    unknown: ") {
+func TestVersionSucceedsWithoutAgent(t *testing.T) {
+	d := newFixtureWithoutAgent()
+	if code := d.hactl(testContext(t), "version"); code != 0 || !strings.Contains(d.Out.String(), "had    unknown: ") {
 		t.Fatal(code, d.Out)
 	}
-	d = sit(t, tomcats())
-	if code := d.hactl(bounded(t), "version", "-o", "json"); code != 0 ||
+	d = newFixture(t, healthyBackend())
+	if code := d.hactl(testContext(t), "version", "-o", "json"); code != 0 ||
 		!strings.Contains(d.Out.String(), `"node": "n1"`) {
 		t.Fatal(code, d.Out)
 	}
 }
 
-func TestCompletionOffersWhatFits(t *testing.T) {
-	d := sit(t, tomcats())
+func TestCompletionCandidates(t *testing.T) {
+	d := newFixture(t, healthyBackend())
 	var all []string
-	for _, c := range d.env().app().Commands {
+	for _, c := range d.env().newApp().Commands {
 		if !c.Hidden {
 			all = append(all, c.Name)
 		}
@@ -185,7 +185,7 @@ func TestCompletionOffersWhatFits(t *testing.T) {
 		{[]string{"maintenance", "on", "--node", "n1", "--group", ""}, "web"}, // This --node is not the global flag.
 		{[]string{""}, strings.Join(all, " ")},
 	} {
-		d.hactl(bounded(t), append([]string{"__complete", "--"}, c.words...)...)
+		d.hactl(testContext(t), append([]string{"__complete", "--"}, c.words...)...)
 		if got := strings.Join(strings.Fields(d.Out.String()), " "); got != c.want {
 			t.Errorf("%q: got %q, want %q", c.words, got, c.want)
 		}
@@ -193,22 +193,22 @@ func TestCompletionOffersWhatFits(t *testing.T) {
 }
 
 // A script must not replace the last backup by an empty file when the disk is full.
-func TestLostOutputIsAFailure(t *testing.T) {
-	d := sit(t, tomcats())
+func TestOutputErrorFailsCommand(t *testing.T) {
+	d := newFixture(t, healthyBackend())
 	full, w := io.Pipe()
 	full.CloseWithError(errors.New("no space left on device"))
 	e := d.env()
 	e.Out = w
-	if code := e.run(bounded(t), []string{"status"}); code != exitFailed || !strings.Contains(d.Err.String(), "no space") {
+	if code := e.run(testContext(t), []string{"status"}); code != exitFailed || !strings.Contains(d.Err.String(), "no space") {
 		t.Errorf("exit code %d: %s", code, d.Err)
 	}
 }
 
 // This checks the recipe for a new command in CONTRIBUTING.md.
-func TestANewVerbIsOneFunction(t *testing.T) {
+func TestNewCommandNeedsOneFunction(t *testing.T) {
 	dummy := func(e *env) *cli.Command {
 		return &cli.Command{Name: "dummy", Usage: "say hello", Action: func(*cli.Context) error {
-			e.say("hello")
+			e.printMessage("hello")
 			return nil
 		}}
 	}
@@ -216,7 +216,7 @@ func TestANewVerbIsOneFunction(t *testing.T) {
 		"__complete -- du": "dummy"} {
 		var out, errs bytes.Buffer
 		e := newEnv(&out, &errs)
-		e.Verbs = append(e.Verbs, dummy)
+		e.Commands = append(e.Commands, dummy)
 		if code := e.run(t.Context(), strings.Fields(args)); code != 0 || !strings.Contains(out.String(), want) {
 			t.Errorf("hactl %s: %d, %s%s", args, code, out.String(), errs.String())
 		}

@@ -10,7 +10,7 @@ import (
 
 func versionCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "version", Usage: "of hactl, and of the agent if it answers",
-		Action: withoutArgs(e.versions)}
+		Action: withoutArgs(e.printVersions)}
 }
 
 // versions is the output of `version -o json`.
@@ -19,9 +19,9 @@ type versions struct {
 	Agent *api.Version `json:"agent,omitempty"`
 }
 
-func (e *env) versions(c *cli.Context) error {
+func (e *env) printVersions(c *cli.Context) error {
 	r := versions{Hactl: api.Version{Version: version, Go: runtime.Version(), OS: runtime.GOOS, Arch: runtime.GOARCH}}
-	a, err := ask(c.Context, e, defaultTimeout, (*api.Client).Version)
+	a, err := callAgent(c.Context, e, defaultTimeout, (*api.Client).Version)
 	if err == nil {
 		r.Agent = &a
 	}
@@ -33,7 +33,7 @@ func (e *env) versions(c *cli.Context) error {
 		e.printf("had    %s\n", wrap("unknown: "+err.Error(), 7, 7))
 		return nil
 	}
-	e.printf("had    %s  %s %s/%s on %s\n", clean(r.Agent.Version), clean(r.Agent.Go), clean(r.Agent.OS),
-		clean(r.Agent.Arch), clean(r.Agent.Node))
+	e.printf("had    %s  %s %s/%s on %s\n", sanitize(r.Agent.Version), sanitize(r.Agent.Go), sanitize(r.Agent.OS),
+		sanitize(r.Agent.Arch), sanitize(r.Agent.Node))
 	return nil
 }

@@ -18,18 +18,18 @@ import (
 )
 
 // stagedBackend advances through its stages, one for each status request after the first write.
-type staged struct {
+type stagedBackend struct {
 	*apitest.Backend
 	started bool
 	stages  []func(*api.Status)
 }
 
-func (s *staged) Write(ctx context.Context, w api.Request) (api.Reply, error) {
+func (s *stagedBackend) Write(ctx context.Context, w api.Request) (api.Reply, error) {
 	s.started = true
 	return s.Backend.Write(ctx, w)
 }
 
-func (s *staged) Status(ctx context.Context) (api.Status, error) {
+func (s *stagedBackend) Status(ctx context.Context) (api.Status, error) {
 	if s.started && len(s.stages) > 0 {
 		if s.stages[0] != nil {
 			s.Backend.Update(s.stages[0])
@@ -39,39 +39,39 @@ func (s *staged) Status(ctx context.Context) (api.Status, error) {
 	return s.Backend.Status(ctx)
 }
 
-func group(f func(*api.GroupStatus)) func(*api.Status) {
+func changeGroup(f func(*api.GroupStatus)) func(*api.Status) {
 	return func(s *api.Status) { f(&s.Groups[0]) }
 }
 
 var (
-	releasing = group(func(g *api.GroupStatus) { g.Phase, g.State = cluster.PhaseReleasing, "pending" })
-	starting  = group(func(g *api.GroupStatus) {
+	releasing = changeGroup(func(g *api.GroupStatus) { g.Phase, g.State = cluster.PhaseReleasing, "pending" })
+	starting  = changeGroup(func(g *api.GroupStatus) {
 		g.Phase, g.Owner, g.Epoch, g.State = cluster.PhaseOwned, "n2", 5, "pending"
 	})
-	onN2     = group(func(g *api.GroupStatus) { g.State = "online" })
-	openOnN1 = group(func(g *api.GroupStatus) {
+	onN2     = changeGroup(func(g *api.GroupStatus) { g.State = "online" })
+	openOnN1 = changeGroup(func(g *api.GroupStatus) {
 		g.State, g.Notes = "online", []string{"draining 3 connections on n1 until 2026-03-01T12:00:30Z"}
 	})
-	closedOnN1 = group(func(g *api.GroupStatus) { g.Notes = nil })
-	onN1Again  = group(func(g *api.GroupStatus) {
+	closedOnN1 = changeGroup(func(g *api.GroupStatus) { g.Notes = nil })
+	onN1Again  = changeGroup(func(g *api.GroupStatus) {
 		g.Phase, g.Owner, g.Epoch, g.State, g.Why.Text = cluster.PhaseOwned, "n1", 6, "online", "tomcat did not start on n2"
 	})
-	failed = group(func(g *api.GroupStatus) {
+	failed = changeGroup(func(g *api.GroupStatus) {
 		g.State, g.GaveUp, g.Since, g.Notes = "failed", true, noon.Add(time.Second),
 			[]string{"tomcat failed on n2: exit status 1"}
 	})
-	restarting = group(func(g *api.GroupStatus) { g.State, g.Notes = "failed", nil })
-	recovered  = group(func(g *api.GroupStatus) { g.State, g.GaveUp = "online", false })
-	unowned    = group(func(g *api.GroupStatus) {
+	restarting = changeGroup(func(g *api.GroupStatus) { g.State, g.Notes = "failed", nil })
+	recovered  = changeGroup(func(g *api.GroupStatus) { g.State, g.GaveUp = "online", false })
+	unowned    = changeGroup(func(g *api.GroupStatus) {
 		g.Phase, g.Owner, g.State, g.Resources = cluster.PhaseUnowned, "", "offline", nil
 	})
-	takenAway = group(func(g *api.GroupStatus) {
+	takenAway = changeGroup(func(g *api.GroupStatus) {
 		g.Phase, g.Owner, g.State, g.Offline, g.Since = cluster.PhaseUnowned, "", "offline", true, noon.Add(time.Second)
 	})
 	errAway = errors.New("the leader is away")
 )
 
-func TestWaitFollowsUntilItIsDone(t *testing.T) {
+func TestWaitGoals(t *testing.T) {
 	moving := api.Reply{Message: "web moves from n1 to n2", Epoch: 5, Target: "n2"}
 	paused := func(s *api.Status) { s.Nodes[0].State = "paused" }
 	gone := func(s *api.Status) {
@@ -119,7 +119,7 @@ func TestWaitFollowsUntilItIsDone(t *testing.T) {
 			[]func(*api.Status){starting, openOnN1}, 124, "",
 			"web is online on n2; draining 3 connections on n1 until 12:00:30"},
 		{"a move without a resource that is offline by order", "group move web --to n2 --wait --timeout 1s", moving, nil,
-			[]func(*api.Status){starting, group(func(g *api.GroupStatus) {
+			[]func(*api.Status){starting, changeGroup(func(g *api.GroupStatus) {
 				g.State, g.Resources[2].State = "partial-online", cluster.StateOffline
 			})}, 0, "web is online on n2", ""},
 		{"a move to wherever", "group move web --wait", api.Reply{Message: "m"}, nil,
@@ -210,7 +210,7 @@ func TestWaitFollowsUntilItIsDone(t *testing.T) {
 		{"apply of a new group", "apply testdata/cluster.toml --wait --timeout 1s", api.Reply{Message: "m", Version: 8},
 			unowned, []func(*api.Status){follow}, 124, "", "web is offline"},
 		{"apply of a group that is not to start", "apply testdata/cluster.toml --wait", api.Reply{Message: "m", Version: 8},
-			nil, []func(*api.Status){follow, group(func(g *api.GroupStatus) { g.State, g.Offline = "offline", true })}, 0,
+			nil, []func(*api.Status){follow, changeGroup(func(g *api.GroupStatus) { g.State, g.Offline = "offline", true })}, 0,
 			"every group has settled", ""},
 		{"apply of what fails", "apply testdata/cluster.toml --wait", api.Reply{Message: "m", Version: 8}, nil,
 			[]func(*api.Status){follow, failed}, 1, "", "exit status 1"},
@@ -222,7 +222,7 @@ func TestWaitFollowsUntilItIsDone(t *testing.T) {
 			0, "m", "apply needs --allow-outage"},
 		{"a drain of the only one that serves", "balancer drain n2 --wait --timeout 1s", api.Reply{Message: "m"}, nil,
 			[]func(*api.Status){func(s *api.Status) {
-				balanced(s)
+				withBalancers(s)
 				s.Balancers[0].Members[1].State, s.Balancers[0].Members[1].Why = "ok", "no other member could serve"
 			}}, 124, "", "n2 still gets requests: no other member could serve"},
 		{"a resource, while a node is down", "resource offline tomcat --wait --timeout 1s", api.Reply{Message: "m"}, nil,
@@ -235,13 +235,13 @@ func TestWaitFollowsUntilItIsDone(t *testing.T) {
 		{"a group that is not there", "group move shop --wait", moving, nil, nil, 1, "", `no group "shop"`},
 	} {
 		runWithFakeClock(t, c.name, func(t *testing.T) {
-			w := tomcats()
+			w := healthyBackend()
 			w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) { return c.reply, nil }
 			if c.before != nil {
 				w.Update(c.before)
 			}
-			d := newPipeFixture(t, &staged{Backend: w, stages: c.stages})
-			code := d.hactl(bounded(t), strings.Fields(c.args)...)
+			d := newPipeFixture(t, &stagedBackend{Backend: w, stages: c.stages})
+			code := d.hactl(testContext(t), strings.Fields(c.args)...)
 			if code != c.code || !strings.Contains(d.Out.String(), c.out) || !strings.Contains(d.Err.String(), c.err) {
 				t.Fatalf("got %d, want %d\nout: %s\nerr: %s", code, c.code, d.Out, d.Err)
 			}
@@ -253,18 +253,18 @@ func TestWaitFollowsUntilItIsDone(t *testing.T) {
 }
 
 // Agents write times in UTC.
-func TestTimesAreThoseOfWhoReads(t *testing.T) {
-	w := tomcats()
+func TestMessagesUseLocalTime(t *testing.T) {
+	w := healthyBackend()
 	w.OnWrite = func(w *apitest.Backend, _ api.Request) (api.Reply, error) {
 		w.Update(unowned)
 		return api.Reply{Message: "next try at 2026-03-01T12:00:30Z", Warnings: []string{"since 2026-03-01T11:00:00Z"}}, nil
 	}
-	d := sit(t, w)
+	d := newFixture(t, w)
 	for _, line := range []string{"group offline web", "group offline web --wait",
 		"apply testdata/cluster.toml --dry-run"} {
 		e := d.env()
 		e.Zone = time.FixedZone("", 2*60*60)
-		code := e.run(bounded(t), strings.Fields(line))
+		code := e.run(testContext(t), strings.Fields(line))
 		if said := d.Out.String() + d.Err.String(); code != 0 || !strings.Contains(said, "next try at 14:00:30\n") ||
 			!strings.Contains(said, "warning: since 13:00:00\n") || strings.Contains(said, "2026") {
 			t.Errorf("%s: exit code %d: %s", line, code, said)
@@ -272,7 +272,7 @@ func TestTimesAreThoseOfWhoReads(t *testing.T) {
 	}
 }
 
-func TestWaitTellsNoNewsWhereOnlyFiguresChange(t *testing.T) {
+func TestProgressIgnoresChangingNumbers(t *testing.T) {
 	for _, c := range []struct {
 		a, b string
 		news bool
@@ -283,22 +283,22 @@ func TestWaitTellsNoNewsWhereOnlyFiguresChange(t *testing.T) {
 		{"web is pending on n1", "web is pending on n2", true},
 		{"web is pending on node-1", "web is pending on node-2", true},
 	} {
-		if got := plot(c.a) != plot(c.b); got != c.news {
+		if got := stripNumbers(c.a) != stripNumbers(c.b); got != c.news {
 			t.Errorf("%q after %q: news %v, want %v", c.b, c.a, got, c.news)
 		}
 	}
 }
 
-func TestWaitTellsWhatItWaitsForAndSurvivesALeaderThatIsAway(t *testing.T) {
+func TestWaitShowsProgressAndSurvivesLeaderLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := tomcats()
+		w := healthyBackend()
 		w.OnWrite = func(w *apitest.Backend, _ api.Request) (api.Reply, error) {
 			w.Update(releasing)
 			w.SetReadError(errAway)
 			return api.Reply{Message: "web moves", Target: "n2"}, nil
 		}
 		d := newPipeFixture(t, w)
-		ctx := bounded(t)
+		ctx := testContext(t)
 		done := make(chan int, 1)
 		e := d.env()
 		go func() { done <- e.run(ctx, []string{"group", "move", "web", "--to", "n2", "--wait"}) }()
@@ -327,17 +327,17 @@ func TestWaitTellsWhatItWaitsForAndSurvivesALeaderThatIsAway(t *testing.T) {
 }
 
 // Only a request that never reached a leader may be retried.
-func TestAnElectionIsWaitedOut(t *testing.T) {
+func TestRequestIsRetriedDuringElection(t *testing.T) {
 	untried := api.UntriedErrorf("bring nodes back", "the cluster has no leader")
 	for _, c := range []struct {
-		name    string
-		args    string
-		refusal *api.Error
-		times   int64 // The number of rejections before success.
-		elects  time.Duration
-		code    int
-		calls   int64 // 0 means at least 3.
-		told    int   // The expected number of progress lines.
+		name   string
+		args   string
+		apiErr *api.Error
+		times  int64 // The number of rejections before success.
+		elects time.Duration
+		code   int
+		calls  int64 // 0 means at least 3.
+		told   int   // The expected number of progress lines.
 	}{
 		{"a moment", "group move web", untried, 3, time.Minute, exitOK, 4, 0},
 		// apply sends a dry run first.
@@ -352,24 +352,24 @@ func TestAnElectionIsWaitedOut(t *testing.T) {
 			exitFailed, 1, 0},
 	} {
 		runWithFakeClock(t, c.name, func(t *testing.T) {
-			w, calls := tomcats(), atomic.Int64{}
+			w, calls := healthyBackend(), atomic.Int64{}
 			w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) {
 				if calls.Add(1) <= c.times {
-					return api.Reply{}, c.refusal
+					return api.Reply{}, c.apiErr
 				}
 				return api.Reply{Message: "done"}, nil
 			}
 			d := newPipeFixture(t, w)
 			e := d.env()
-			e.Elects = c.elects
-			code := e.run(bounded(t), strings.Fields(c.args))
+			e.ElectionTimeout = c.elects
+			code := e.run(testContext(t), strings.Fields(c.args))
 			if n := calls.Load(); code != c.code || c.calls > 0 && n != c.calls || c.calls == 0 && n < 3 {
 				t.Errorf("exit code %d after %d calls: %s", code, n, d.Err)
 			}
 			if n := strings.Count(d.Err.String(), "waiting: the cluster has no leader\n"); n != c.told {
 				t.Errorf("told %d times: %s", n, d.Err)
 			}
-			if c.code != exitOK && !strings.Contains(d.Err.String(), c.refusal.Message) {
+			if c.code != exitOK && !strings.Contains(d.Err.String(), c.apiErr.Message) {
 				t.Errorf("the refusal is not shown: %s", d.Err)
 			}
 		})
@@ -377,7 +377,7 @@ func TestAnElectionIsWaitedOut(t *testing.T) {
 }
 
 // A switchover must not cause downtime, so it waits for the standby.
-func TestAMoveWaitsForAReadyStandby(t *testing.T) {
+func TestMoveWaitsForReadyStandby(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		starting := api.Errorf(api.CodeNotReady, "use --force", "tomcat on n2 is online-pending")
 		for _, c := range []struct {
@@ -389,7 +389,7 @@ func TestAMoveWaitsForAReadyStandby(t *testing.T) {
 			{"group move web --wait --to n1", 3, exitOK},
 			{"group move web --timeout 1s", math.MaxInt, exitFailed},
 		} {
-			w, calls := tomcats(), atomic.Int64{}
+			w, calls := healthyBackend(), atomic.Int64{}
 			w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) {
 				if calls.Add(1) <= c.times {
 					return api.Reply{}, starting
@@ -397,7 +397,7 @@ func TestAMoveWaitsForAReadyStandby(t *testing.T) {
 				return api.Reply{Message: "done", Target: "n1"}, nil
 			}
 			d := newPipeFixture(t, w)
-			if code := d.hactl(bounded(t), strings.Fields(c.args)...); code != c.code || calls.Load() < 3 {
+			if code := d.hactl(testContext(t), strings.Fields(c.args)...); code != c.code || calls.Load() < 3 {
 				t.Errorf("%s: exit code %d after %d calls: %s", c.args, code, calls.Load(), d.Err)
 			}
 			if n := strings.Count(d.Err.String(), "waiting: tomcat on n2 is online-pending\n"); n != 1 {
@@ -409,25 +409,25 @@ func TestAMoveWaitsForAReadyStandby(t *testing.T) {
 
 // A standby that was already not ready, or a probe that never passes, may need a manual fix. The user should
 // learn that without waiting for the full timeout.
-func TestApplyDoesNotWaitForAPerson(t *testing.T) {
+func TestApplyDoesNotWaitForManualFix(t *testing.T) {
 	now := noon
 	st := apitest.HealthyStatus(noon)
 	st.Nodes[0].State, st.Groups[0].Owner = "up", "n2"
 	st.Groups[0].Standbys = []api.StandbyStatus{{Node: "n1", Why: "tomcat is failed"}}
-	look := applied(st.Config, st, func() time.Time { return now })
-	if where, done, err := look(st); done || err != nil || !strings.Contains(where, "n1 is not ready to take") {
-		t.Errorf("at first: %q, %v, %v", where, done, err)
+	look := appliedGoal(st.Config, st, func() time.Time { return now })
+	if progress, done, err := look(st); done || err != nil || !strings.Contains(progress, "n1 is not ready to take") {
+		t.Errorf("at first: %q, %v, %v", progress, done, err)
 	}
-	now = now.Add(forHuman)
-	if where, done, err := look(st); !done || err != nil || !strings.Contains(where, "settled; n1 is not ready to take") {
-		t.Errorf("later: %q, %v, %v", where, done, err)
+	now = now.Add(manualFixGrace)
+	if progress, done, err := look(st); !done || err != nil || !strings.Contains(progress, "settled; n1 is not ready to take") {
+		t.Errorf("later: %q, %v, %v", progress, done, err)
 	}
 	for _, r := range []api.ResourceStatus{{State: cluster.StateOnlinePending},
 		{State: cluster.StateOnline, Verdict: cluster.HealthStarting}} {
 		r.Node, r.Name = "n1", "tomcat"
 		st.Groups[0].Resources = []api.ResourceStatus{r}
-		if where, done, err := look(st); done || err != nil {
-			t.Errorf("the standby is starting (%s): %q, %v, %v", r.State, where, done, err)
+		if progress, done, err := look(st); done || err != nil {
+			t.Errorf("the standby is starting (%s): %q, %v, %v", r.State, progress, done, err)
 		}
 	}
 	const why = "the probe http has never passed since it was configured: check its port and path"
@@ -438,27 +438,27 @@ func TestApplyDoesNotWaitForAPerson(t *testing.T) {
 	}
 }
 
-func TestAnApplyHasNotSettledWhileOneOfAllTomcatsStarts(t *testing.T) {
+func TestApplyWaitsForStartingOwner(t *testing.T) {
 	st := apitest.HealthyStatus(noon)
 	g := &st.Groups[0]
 	g.Why.Everywhere, g.State, g.Standbys = true, "partial-online", []api.StandbyStatus{{Node: "n2", Ready: true}}
 	g.Resources = []api.ResourceStatus{{Node: g.Owner, Name: "tomcat", State: cluster.StateOnlinePending}}
-	if where, done, err := applied(st.Config, st, time.Now)(st); done || err != nil {
-		t.Errorf("%q, %v, %v", where, done, err)
+	if progress, done, err := appliedGoal(st.Config, st, time.Now)(st); done || err != nil {
+		t.Errorf("%q, %v, %v", progress, done, err)
 	}
 }
 
-func TestAnApplyHasNotSettledWhileAProbeFails(t *testing.T) {
+func TestApplyWaitsWhileProbeFails(t *testing.T) {
 	now, st := noon, apitest.HealthyStatus(noon)
 	g := &st.Groups[0]
 	g.Standbys, g.Resources = nil, []api.ResourceStatus{{Node: g.Owner, Name: "tomcat", State: cluster.StateOnline,
 		Verdict: cluster.HealthFailing, Detail: "http failed, 1 in a row"}}
-	look := applied(st.Config, st, func() time.Time { return now })
+	look := appliedGoal(st.Config, st, func() time.Time { return now })
 	for range 2 {
-		if where, done, err := look(st); done || err != nil || !strings.Contains(where, "http failed") {
-			t.Errorf("after %v: %q, %v, %v", now.Sub(noon), where, done, err)
+		if progress, done, err := look(st); done || err != nil || !strings.Contains(progress, "http failed") {
+			t.Errorf("after %v: %q, %v, %v", now.Sub(noon), progress, done, err)
 		}
-		now = now.Add(forHuman)
+		now = now.Add(manualFixGrace)
 	}
 	g.Resources[0].Verdict, g.Resources[0].Detail = cluster.HealthUnhealthy, "the probe http"+health.NeverPassed
 	if _, done, err := look(st); done || err == nil {
@@ -466,9 +466,9 @@ func TestAnApplyHasNotSettledWhileAProbeFails(t *testing.T) {
 	}
 }
 
-func TestTheConfigurationInForceIsPrinted(t *testing.T) {
-	w := tomcats()
-	d := sit(t, w)
+func TestConfigShowPrintsCurrentVersion(t *testing.T) {
+	w := healthyBackend()
+	d := newFixture(t, w)
 	if code := d.hactl(t.Context(), "config", "show"); code != 0 || d.Out.String() != "name = \"idm\"\n" {
 		t.Errorf("%d: %q, %s", code, d.Out, d.Err)
 	}
@@ -478,8 +478,8 @@ func TestTheConfigurationInForceIsPrinted(t *testing.T) {
 	}
 }
 
-func TestADryRunChangesNothingAndWaitsForNothing(t *testing.T) {
-	w := tomcats()
+func TestDryRunNeitherChangesNorWaits(t *testing.T) {
+	w := healthyBackend()
 	w.OnWrite = func(_ *apitest.Backend, r api.Request) (api.Reply, error) {
 		if !r.Info().DryRun {
 			t.Errorf("%T is not a dry run", r)
@@ -488,8 +488,8 @@ func TestADryRunChangesNothingAndWaitsForNothing(t *testing.T) {
 	}
 	for _, args := range []string{"group move web --wait", "group offline web", "node drain n1 --wait", "node pause n1",
 		"node remove n1", "resource online tomcat"} {
-		d := sit(t, w)
-		code := d.hactl(bounded(t), strings.Fields(args+" --dry-run")...)
+		d := newFixture(t, w)
+		code := d.hactl(testContext(t), strings.Fields(args+" --dry-run")...)
 		if got := d.Out.String(); code != 0 || !strings.Contains(got, "nothing was changed; without --dry-run: it would") ||
 			!strings.Contains(got, "nobody is served") {
 			t.Errorf("hactl %s: %d, %s%s", args, code, got, d.Err)
@@ -497,7 +497,7 @@ func TestADryRunChangesNothingAndWaitsForNothing(t *testing.T) {
 	}
 }
 
-func TestAResumedNodeGetsBackWhatADrainMovedAway(t *testing.T) {
+func TestResumeWithImmediateFailback(t *testing.T) {
 	for _, c := range []struct {
 		rule  cluster.Rule
 		flag  string
@@ -505,7 +505,7 @@ func TestAResumedNodeGetsBackWhatADrainMovedAway(t *testing.T) {
 	}{
 		{cluster.RuleDrain, "immediate", 1}, {cluster.RuleMove, "immediate", 0}, {cluster.RuleDrain, "policy", 0},
 	} {
-		w := tomcats()
+		w := healthyBackend()
 		w.Update(func(s *api.Status) {
 			g := &s.Groups[0]
 			g.Owner, g.Standbys = "n2", []api.StandbyStatus{{Node: "n1", Ready: true}}
@@ -522,15 +522,15 @@ func TestAResumedNodeGetsBackWhatADrainMovedAway(t *testing.T) {
 			}
 			return api.Reply{Message: r.Info().Endpoint}, nil
 		}
-		d := sit(t, w)
-		if code := d.hactl(bounded(t), "node", "resume", "n1", "--failback", c.flag); code != 0 || moves != c.moves {
+		d := newFixture(t, w)
+		if code := d.hactl(testContext(t), "node", "resume", "n1", "--failback", c.flag); code != 0 || moves != c.moves {
 			t.Errorf("%s after %s: exit code %d, %d moves, want %d\n%s%s", c.flag, c.rule, code, moves, c.moves, d.Out, d.Err)
 		}
 	}
 }
 
 // Before a database migration, the user must know that the standby has stopped too.
-func TestAGroupIsOfflineWhenItsStandbysHaveStopped(t *testing.T) {
+func TestOfflineWaitsForStandbys(t *testing.T) {
 	for name, c := range map[string]struct {
 		node          string
 		state         cluster.ResourceState
@@ -548,7 +548,7 @@ func TestAGroupIsOfflineWhenItsStandbysHaveStopped(t *testing.T) {
 			Groups: []api.GroupStatus{{Name: "web", State: "offline", Phase: cluster.PhaseUnowned,
 				Resources: []api.ResourceStatus{{Name: "tomcat", Node: "n2", State: c.state, Verdict: c.verdict,
 					Left: c.verdict != ""}}}}}
-		if text, done, err := offline("web")(st); done != c.done || (err != nil) != c.refused {
+		if text, done, err := offlineGoal("web")(st); done != c.done || (err != nil) != c.refused {
 			t.Errorf("%s: %v, %q, %v", name, done, text, err)
 		}
 	}
@@ -558,8 +558,8 @@ func TestApplyWaitsUntilJoinedNodesVote(t *testing.T) {
 	st := apitest.HealthyStatus(noon)
 	for pending, want := range map[string]bool{"": true, "n3 is waiting for its vote": false} {
 		st.Quorum.Pending = pending
-		if where, done, err := applied(st.Config, st, time.Now)(st); done != want || err != nil {
-			t.Errorf("pending %q: %q, %v, %v", pending, where, done, err)
+		if progress, done, err := appliedGoal(st.Config, st, time.Now)(st); done != want || err != nil {
+			t.Errorf("pending %q: %q, %v, %v", pending, progress, done, err)
 		}
 	}
 }

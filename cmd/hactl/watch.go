@@ -12,45 +12,45 @@ import (
 
 // watch prints the status repeatedly until Ctrl-C or --timeout. It redraws in place on a terminal, and prints
 // one object per line with -o json. It reports errors and keeps trying.
-func (v *statusVerb) watch(ctx context.Context) error {
-	bound, cancel := v.endless(ctx)
+func (v *statusCmd) watch(ctx context.Context) error {
+	watchCtx, cancel := v.env.withOptionalTimeout(ctx)
 	defer cancel()
 	for first := true; ; first = false {
 		var b bytes.Buffer
 		page := *v.env
 		page.Out = &b
-		if columns, lines := terminal(v.Out); lines > 0 { // The terminal may have been resized.
-			page.Width, page.Height = max(columns, width), lines
+		if columns, lines := terminalSize(v.env.Out); lines > 0 { // The terminal may have been resized.
+			page.Width, page.Height = max(columns, textWidth), lines
 		}
-		st, err := v.status(bound)
+		st, err := v.env.fetchStatus(watchCtx)
 		switch {
-		case bound.Err() != nil:
-			return ended(ctx)
-		case err != nil && v.JSON:
-			_, shown := exitOf(err)
-			v.progress("hactl: %s; trying again", clean(shown.Message))
-		case v.JSON:
-			if err := json.NewEncoder(v.Out).Encode(st); err != nil {
+		case watchCtx.Err() != nil:
+			return watchResult(ctx)
+		case err != nil && v.env.JSON:
+			_, shown := classifyError(err)
+			v.env.progressf("hactl: %s; trying again", sanitize(shown.Message))
+		case v.env.JSON:
+			if err := json.NewEncoder(v.env.Out).Encode(st); err != nil {
 				return fmt.Errorf("writing the output: %w", err)
 			}
 		case err != nil:
-			_, shown := exitOf(err)
-			page.itemColor(red, v.clock(v.Now()), shown.Message+"; trying again")
+			_, shown := classifyError(err)
+			page.printColoredItem(red, v.env.formatTime(v.env.Now()), shown.Message+"; trying again")
 		default:
-			(&statusVerb{env: &page, All: v.All}).screen(st)
+			(&statusCmd{env: &page, All: v.All}).printStatus(st)
 		}
 		if b.Len() > 0 {
-			v.printf("%s", page.frame(b.String(), first))
+			v.env.printf("%s", page.renderFrame(b.String(), first))
 		}
-		if !clock.Sleep(bound, v.Redraw) {
-			return ended(ctx)
+		if !clock.Sleep(watchCtx, v.env.RedrawInterval) {
+			return watchResult(ctx)
 		}
 	}
 }
 
 // renderFrame formats one update. On a terminal, it overwrites the previous one (ECMA-48 CUP, EL and ED) and
 // is truncated to the window height.
-func (e *env) frame(text string, first bool) string {
+func (e *env) renderFrame(text string, first bool) string {
 	if e.Height == 0 {
 		if first {
 			return text

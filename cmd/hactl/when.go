@@ -10,7 +10,7 @@ import (
 )
 
 // formatAgo formats the time since t. It returns "" for the zero time.
-func (e *env) ago(t time.Time) string {
+func (e *env) formatAgo(t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}
@@ -25,7 +25,7 @@ func (e *env) ago(t time.Time) string {
 }
 
 // formatTime formats t in the user's time zone, and omits today's date.
-func (e *env) clock(t time.Time) string {
+func (e *env) formatTime(t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}
@@ -44,7 +44,7 @@ const (
 
 // parseTime parses a date, a time of day or both in the user's time zone. A time of day means its nearest
 // occurrence from now in the given direction. It returns the zero time for invalid input.
-func (e *env) moment(text string, now time.Time, direction int) time.Time {
+func (e *env) parseTime(text string, now time.Time, direction int) time.Time {
 	now = now.In(e.Zone)
 	for _, layout := range []string{"15:04", "15:04:05", time.DateOnly, "2006-01-02 15:04", time.DateTime, time.RFC3339} {
 		at, err := time.ParseInLocation(layout, text, e.Zone)
@@ -65,9 +65,9 @@ func (e *env) moment(text string, now time.Time, direction int) time.Time {
 
 // parseFutureFlag parses a time flag, in which a time of day means its next occurrence. It returns the zero
 // time if the flag is not set.
-func (e *env) later(c *cli.Context, flag string, now time.Time) (time.Time, error) {
+func (e *env) parseFutureFlag(c *cli.Context, flag string, now time.Time) (time.Time, error) {
 	text := c.String(flag)
-	at := e.moment(text, now, towardFuture)
+	at := e.parseTime(text, now, towardFuture)
 	if text != "" && at.IsZero() {
 		return at, usagef("use a time like 02:00, \"2026-12-24 02:00\" or 2026-12-24T02:00:00Z", "--%s %q is no time", flag,
 			text)
@@ -77,21 +77,21 @@ func (e *env) later(c *cli.Context, flag string, now time.Time) (time.Time, erro
 
 // timestampPattern matches the RFC 3339 times that agents put in messages because they do not know the user's
 // time zone.
-var instant = regexp.MustCompile(`\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)`)
+var timestampPattern = regexp.MustCompile(`\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)`)
 
-// local converts the times in a text to the reader's time zone.
-func (e *env) local(text string) string {
-	return instant.ReplaceAllStringFunc(text, func(s string) string {
+// localizeTimes converts the times in a text to the reader's time zone.
+func (e *env) localizeTimes(text string) string {
+	return timestampPattern.ReplaceAllStringFunc(text, func(s string) string {
 		t, err := time.Parse(time.RFC3339Nano, s)
 		if err != nil {
 			return s
 		}
-		return e.clock(t)
+		return e.formatTime(t)
 	})
 }
 
 // formatEstimate rounds a duration to 1ms, or to 10ms from one second up.
-func exact(d time.Duration) string {
+func formatEstimate(d time.Duration) string {
 	if d < time.Second {
 		return d.Round(time.Millisecond).String()
 	}

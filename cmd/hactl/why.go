@@ -16,8 +16,8 @@ import (
 )
 
 // whyCmd implements `hactl why`, which explains the state of a group and what to do about it.
-type why struct {
-	*env
+type whyCmd struct {
+	env   *env
 	Group string // It may be empty if there is only one group.
 	Long  bool   // Show everything, including the details of the last move.
 }
@@ -33,12 +33,12 @@ func whyCommand(e *env) *cli.Command {
 				_, err := oneArg(c, "group")
 				return err
 			}
-			return (&why{env: e, Group: c.Args().First(), Long: c.Bool("long")}).run(c.Context)
+			return (&whyCmd{env: e, Group: c.Args().First(), Long: c.Bool("long")}).run(c.Context)
 		}}
 }
 
-func (v *why) run(ctx context.Context) error {
-	st, err := v.status(ctx)
+func (v *whyCmd) run(ctx context.Context) error {
+	st, err := v.env.fetchStatus(ctx)
 	if err != nil {
 		return err
 	}
@@ -49,13 +49,13 @@ func (v *why) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	events, err := v.history(ctx, 0)
+	events, err := v.env.fetchEvents(ctx, 0)
 	if err != nil {
 		return err
 	}
 	x := explain.Group(st, events, g)
-	if v.JSON {
-		return v.printJSON(struct {
+	if v.env.JSON {
+		return v.env.printJSON(struct {
 			Group string    `json:"group"`
 			Move  *api.Move `json:"move"`
 
@@ -63,79 +63,81 @@ func (v *why) run(ctx context.Context) error {
 			Explained explain.Explanation `json:"explained"`
 		}{g.Name, g.Move, g.Outage, x})
 	}
-	v.explain(x)
+	v.printExplanation(x)
 	if v.Long && g.Move != nil {
-		v.move(*g.Move)
+		v.printMove(*g.Move)
 	}
 	return nil
 }
 
 // maxExplanationLines keeps an explanation short enough to read during an incident.
-const mostLines = 15
+const maxExplanationLines = 15
 
 // explanationItem is one labeled item. To save space, items are dropped from rank 5 down to rank 1. Rank 0 is
 // always shown.
-type told struct {
+type explanationItem struct {
 	label, text string
 	rank        int
 }
 
-func (v *why) explain(x explain.Explanation) {
-	items := []told{{"Now", x.Now, 0}, {"Why", x.Why, 0}}
+func (v *whyCmd) printExplanation(x explain.Explanation) {
+	items := []explanationItem{{"Now", x.Now, 0}, {"Why", x.Why, 0}}
 	for i, s := range x.Seen {
-		items = append(items, told{"Seen", s, min(2*i, 5)})
+		items = append(items, explanationItem{"Seen", s, min(2*i, 5)})
 	}
 	if !x.When.IsZero() {
-		items = append(items, told{"When", v.clock(x.When) + ", " + v.ago(x.When), 0})
+		items = append(items, explanationItem{"When", v.env.formatTime(x.When) + ", " + v.env.formatAgo(x.When), 0})
 	}
-	items = append(items, told{"Outage", x.Outage, 0})
+	items = append(items, explanationItem{"Outage", x.Outage, 0})
 	for _, n := range x.Notes {
-		items = append(items, told{"Note", n, 4})
+		items = append(items, explanationItem{"Note", n, 4})
 	}
 	if len(x.Do) == 0 {
-		items = append(items, told{"Do", "nothing: all is well now", 0})
+		items = append(items, explanationItem{"Do", "nothing: all is well now", 0})
 	}
 	for i, text := range x.Do {
-		items = append(items, told{"Do", text, min(i, 3)})
+		items = append(items, explanationItem{"Do", text, min(i, 3)})
 	}
 	if !v.Long {
-		items = v.fit(items)
+		items = v.shorten(items)
 	}
 	for _, t := range items {
-		v.item(t.label, t.text)
+		v.env.printItem(t.label, t.text)
 	}
 }
 
 // shorten drops the least important items until the rest fits, and adds a pointer to --long.
-func (v *why) fit(items []told) []told {
-	lines := func(t told) int { return 1 + strings.Count(wrap(v.local(t.text), labelled, labelled), "\n") }
-	left := 0
-	for _, t := range items {
-		left += lines(t)
+func (v *whyCmd) shorten(items []explanationItem) []explanationItem {
+	lines := func(t explanationItem) int {
+		return 1 + strings.Count(wrap(v.env.localizeTimes(t.text), labelWidth, labelWidth), "\n")
 	}
-	if left <= mostLines {
+	lineCount := 0
+	for _, t := range items {
+		lineCount += lines(t)
+	}
+	if lineCount <= maxExplanationLines {
 		return items
 	}
 	for rank := 5; rank > 0; rank-- {
-		for i := len(items) - 1; i >= 0 && left >= mostLines; i-- {
+		for i := len(items) - 1; i >= 0 && lineCount >= maxExplanationLines; i-- {
 			if items[i].rank == rank {
-				left -= lines(items[i])
+				lineCount -= lines(items[i])
 				items = slices.Delete(items, i, i+1)
 			}
 		}
 	}
-	return append(items, told{"More", "`hactl why " + v.Group + " --long`", 0})
+	return append(items, explanationItem{"More", "`hactl why " + v.Group + " --long`", 0})
 }
 
-func (v *why) move(m api.Move) {
-	v.printf("\n")
-	v.item("Move", fmt.Sprintf("%s %s (epoch %d, event %d)", m.Group, fromTo(m.From, m.To), m.Epoch, m.Seq))
-	v.item("When", v.clock(m.Time)+", "+v.ago(m.Time))
-	v.reason(m.Reason)
-	v.took(m)
+func (v *whyCmd) printMove(m api.Move) {
+	v.env.printf("\n")
+	v.env.printItem("Move", fmt.Sprintf("%s %s (epoch %d, event %d)", m.Group, describeOwnerChange(m.From, m.To), m.Epoch, m.Seq))
+	v.env.printItem("When", v.env.formatTime(m.Time)+", "+v.env.formatAgo(m.Time))
+	v.env.printReason(m.Reason)
+	v.env.printPhases(m)
 }
 
-func fromTo(from, to string) string {
+func describeOwnerChange(from, to string) string {
 	switch {
 	case from == to:
 		return "stays on " + to
@@ -147,17 +149,17 @@ func fromTo(from, to string) string {
 	return from + " -> " + to
 }
 
-// took prints the time of each phase of a move.
-func (e *env) took(m api.Move) {
+// printPhases prints the time of each phase of a move.
+func (e *env) printPhases(m api.Move) {
 	longest, ok := m.LongestPhase()
 	if !ok {
-		e.item("Took", "not measured: the leader changed meanwhile")
+		e.printItem("Took", "not measured: the leader changed meanwhile")
 		return
 	}
 	line, label := "", "Took"
-	for _, part := range append(tookParts(m), total(m)) {
-		if line != "" && len(line)+3+len(part) > width-labelled { // Break only between phases.
-			e.item(label, line+",")
+	for _, part := range append(describePhases(m), describeTotal(m)) {
+		if line != "" && len(line)+3+len(part) > textWidth-labelWidth { // Break only between phases.
+			e.printItem(label, line+",")
 			line, label = "", ""
 		}
 		if line != "" {
@@ -165,29 +167,29 @@ func (e *env) took(m api.Move) {
 		}
 		line += part
 	}
-	e.item(label, line)
+	e.printItem(label, line)
 	by := ""
 	if longest.Node != "" {
 		by = " on " + longest.Node
 	}
 	if m.Tickled > 0 {
-		e.item("Clients", tickled(m))
+		e.printItem("Clients", describeTickles(m))
 	}
-	e.item("Longest", fmt.Sprintf("%s%s: %s of %s", longest.Name, by, timefmt.Duration(longest.Took), timefmt.Duration(m.Total)))
+	e.printItem("Longest", fmt.Sprintf("%s%s: %s of %s", longest.Name, by, timefmt.Duration(longest.Took), timefmt.Duration(m.Total)))
 }
 
-func tookParts(m api.Move) (parts []string) {
+func describePhases(m api.Move) (parts []string) {
 	for _, p := range m.Phases {
 		parts = append(parts, p.Name+" "+timefmt.Duration(p.Took))
 	}
 	return parts
 }
 
-func tickled(m api.Move) string {
+func describeTickles(m api.Move) string {
 	return fmt.Sprintf("tickled %d clients of the lost owner", m.Tickled)
 }
 
-func total(m api.Move) string {
+func describeTotal(m api.Move) string {
 	word := "total"
 	switch {
 	case m.Part: // The leader changed during the move.

@@ -11,7 +11,7 @@ import (
 )
 
 // withTimedMove adds a move for which all phases were measured.
-func timed(s *api.Status) {
+func withTimedMove(s *api.Status) {
 	const us = time.Microsecond
 	g := &s.Groups[0]
 	g.Why = cluster.Reason{Rule: cluster.RuleFailover,
@@ -27,8 +27,8 @@ func timed(s *api.Status) {
 }
 
 // withPartialMove adds a move during which the leader changed, and a later decision that moved nothing.
-func partly(s *api.Status) {
-	timed(s)
+func withPartialMove(s *api.Status) {
+	withTimedMove(s)
 	g := &s.Groups[0]
 	g.Move.Part, g.Move.Phases = true, append([]api.MovePhase(nil), g.Move.Phases[5:7]...)
 	g.Move.Total = g.Move.Phases[0].Took + g.Move.Phases[1].Took
@@ -37,11 +37,11 @@ func partly(s *api.Status) {
 }
 
 // The test reads the JSON like a program that is written from docs/cli.md alone.
-func TestABenchmarkCanStackWhatWhyPrints(t *testing.T) {
-	w := tomcats()
-	w.Update(timed)
-	d := sit(t, w)
-	if code := d.hactl(bounded(t), "why", "web", "-o", "json"); code != 0 {
+func TestWhyJSONPhasesAddUp(t *testing.T) {
+	w := healthyBackend()
+	w.Update(withTimedMove)
+	d := newFixture(t, w)
+	if code := d.hactl(testContext(t), "why", "web", "-o", "json"); code != 0 {
 		t.Fatal(code, d.Err)
 	}
 	var out struct {
@@ -72,27 +72,27 @@ func TestABenchmarkCanStackWhatWhyPrints(t *testing.T) {
 	}
 }
 
-func TestLongEventsSayWhatTheyTook(t *testing.T) {
-	w := tomcats()
+func TestLongEventsShowPhases(t *testing.T) {
+	w := healthyBackend()
 	w.AddEvents(cluster.Event{Time: noon, Kind: "takeover", Group: "web", From: "n1", To: "n2", By: "w1",
 		Took: cluster.MoveDurations{Committed: 2 * time.Millisecond, Tickled: 12}},
 		cluster.Event{Time: noon, Kind: "release", Group: "web", From: "n2",
 			Took: cluster.MoveDurations{Decided: time.Millisecond}})
-	d := sit(t, w)
-	d.hactl(bounded(t), "events", "--long")
+	d := newFixture(t, w)
+	d.hactl(testContext(t), "events", "--long")
 	if got := d.Out.String(); strings.Count(got, "took") != 1 ||
 		!strings.Contains(got, "took 2ms: committed 2ms\n       tickled 12 clients of the lost owner\n") {
 		t.Error(got)
 	}
 }
 
-func TestWhySaysHowManyClientsWereTickled(t *testing.T) {
+func TestWhyShowsTickleCount(t *testing.T) {
 	for n, want := range map[int]bool{0: false, 12: true} {
-		w := tomcats()
-		w.Update(timed)
+		w := healthyBackend()
+		w.Update(withTimedMove)
 		w.Update(func(s *api.Status) { s.Groups[0].Move.Tickled = n })
-		d := sit(t, w)
-		if code := d.hactl(bounded(t), "why", "web", "--long"); code != 0 || strings.Contains(d.Out.String(),
+		d := newFixture(t, w)
+		if code := d.hactl(testContext(t), "why", "web", "--long"); code != 0 || strings.Contains(d.Out.String(),
 			"tickled 12 clients of the lost owner\n") != want || strings.Contains(d.Out.String(), "tickled") != want {
 			t.Errorf("%d: %d, %s", n, code, d.Out)
 		}
@@ -100,17 +100,17 @@ func TestWhySaysHowManyClientsWereTickled(t *testing.T) {
 }
 
 // The explanation must fit in 15 lines and point to --long for the rest.
-func TestAnExplanationIsShort(t *testing.T) {
+func TestWhyLimitsLength(t *testing.T) {
 	long := strings.Repeat("a long sentence ", 20)
-	w := tomcats()
+	w := healthyBackend()
 	w.Update(func(s *api.Status) {
 		s.Warnings, s.Groups[0].Notes = []string{"first", long, long, long}, []string{long, long}
 	})
 	for args, want := range map[string]bool{"why web": true, "why web --long": false} {
-		d := sit(t, w)
-		d.hactl(bounded(t), strings.Fields(args)...)
+		d := newFixture(t, w)
+		d.hactl(testContext(t), strings.Fields(args)...)
 		got := d.Out.String()
-		if short := strings.Count(got, "\n") <= mostLines; short != want || strings.Contains(got, "web --long`") != want ||
+		if short := strings.Count(got, "\n") <= maxExplanationLines; short != want || strings.Contains(got, "web --long`") != want ||
 			!strings.Contains(got, "Do       first\n") {
 			t.Errorf("hactl %s:\n%s", args, got)
 		}

@@ -1,6 +1,6 @@
 package main
 
 // keyFileMode is the mode of a private key file.
-const private = "-rw------- "
+const keyFileMode = "-rw------- "
 
-func same(got, want string) bool { return got == want }
+func matchesGolden(got, want string) bool { return got == want }

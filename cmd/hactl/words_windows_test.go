@@ -10,11 +10,11 @@ import (
 )
 
 // keyFileMode is the mode of any file on Windows, where the ACL of the directory protects keys.
-const private = "-rw-rw-rw- "
+const keyFileMode = "-rw-rw-rw- "
 
 // matchesGolden compares output with a golden file that contains Linux commands and paths. It ignores line
 // breaks because the Windows equivalents have different lengths.
-func same(got, want string) bool {
+func matchesGolden(got, want string) bool {
 	one := func(text string) string { return filepath.ToSlash(strings.Join(strings.Fields(text), " ")) }
 	n := config.DefaultNode()
 	linux := strings.NewReplacer(

@@ -119,7 +119,7 @@ var storeMutants = []weakening{
 	{"rolled-maintained", "a rolling run that is broken off leaves its node in maintenance", "",
 		tests("internal/scheduler", "TestScenarios/rolling-ended")},
 	{"command-runs-twice", "two hactl run one command at once, and the next node is taken out before both end",
-		"if false {", tests("cmd/hactl", "TestACommandThatMayStillRunIsNotRunAgain")},
+		"if false {", tests("cmd/hactl", "TestRollingDoesNotRunCommandTwice")},
 	{"resumed-maintained", "a node that is taken back during a rolling run stays in maintenance", "",
 		tests("internal/scheduler", "TestScenarios/rolling-ended")},
 	{"maintained-moves", "a group moves away from what an administrator works on",
