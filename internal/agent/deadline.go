@@ -16,14 +16,19 @@ import (
 // removes the VIPs and stops the exclusive resources, even if the agent is frozen or dead. All times are on
 // the boot-time clock. The methods must not block.
 type Supervisor interface {
-	Deadline(until time.Time) // replaces the deadline; zero means that nothing is held
-	// The following variant sets a deadline later than the lease, for use when the nftables filter enforces
+	// Deadline replaces the deadline; zero means that nothing is held.
+	Deadline(until time.Time)
+	// Backup sets a deadline later than the lease, for use when the nftables filter enforces
 	// the lease. slept is the total time in suspend when the lease was obtained.
 	Backup(until, lease time.Time, slept time.Duration)
-	Exclusive(specs []resources.Spec) // sets the resources to stop at the deadline
-	Armed() bool                      // reports whether the latest deadline and resources were delivered
-	Alive()                           // signals that the reconcile loop is making progress
-	Actions() []supervisor.Action     // returns what the supervisor has done since the last call
+	// Exclusive sets the resources to stop at the deadline.
+	Exclusive(specs []resources.Spec)
+	// Armed reports whether the latest deadline and resources were delivered.
+	Armed() bool
+	// Alive signals that the reconcile loop is making progress.
+	Alive()
+	// Actions returns what the supervisor has done since the last call.
+	Actions() []supervisor.Action
 }
 
 // noSupervisor is the Supervisor of an agent that runs without one.

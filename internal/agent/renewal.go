@@ -29,22 +29,22 @@ type fullPass struct {
 
 // extendDeadlines passes a renewed lease on to the filter and the supervisor. It opens and starts nothing. It
 // returns false if anything else may have changed, in which case the caller must run a full pass.
-func (a *reconciler) extendDeadlines() bool {
-	now := a.clock()
-	suspended := a.handleSuspend()
-	if suspended || a.leases.IsAbandoned() {
+func (r *reconciler) extendDeadlines() bool {
+	now := r.clock()
+	suspended := r.handleSuspend()
+	if suspended || r.leases.IsAbandoned() {
 		return false
 	}
-	last := a.lastPass.Load()
+	last := r.lastPass.Load()
 	if last == nil || now.Sub(last.at) >= fullPassInterval {
 		return false
 	}
-	st := a.node.state()
-	caughtUp, _ := a.leases.CaughtUp()
+	st := r.node.state()
+	caughtUp, _ := r.leases.CaughtUp()
 	if st.Index != last.index || caughtUp != last.caughtUp {
 		return false
 	}
-	leased, _ := a.leases.GroupLeases(st)
+	leased, _ := r.leases.GroupLeases(st)
 	if !isPlainRenewal(last.leased, leased, now) {
 		return false
 	}
@@ -53,19 +53,19 @@ func (a *reconciler) extendDeadlines() bool {
 		expiries[addr] = leased[group]
 	}
 	if len(expiries) > 0 {
-		extended := a.vips.filter.Prolong(expiries)
+		extended := r.vips.filter.Prolong(expiries)
 		if !extended {
 			return false
 		}
 	}
-	a.deadline.supervisor.Alive()
-	if h := a.deadline.holding(last.holding, leased); h.Held {
-		a.deadline.send(h, now)
+	r.deadline.supervisor.Alive()
+	if h := r.deadline.holding(last.holding, leased); h.Held {
+		r.deadline.send(h, now)
 	}
 	next := *last
 	next.leased = leased
-	a.lastPass.Store(&next)
-	a.lastProgress.Store(now.UnixNano())
+	r.lastPass.Store(&next)
+	r.lastProgress.Store(now.UnixNano())
 	return true
 }
 
@@ -89,15 +89,15 @@ func isPlainRenewal(before, after map[string]time.Time, now time.Time) bool {
 }
 
 // recordFullPass saves the input of a full pass for extendDeadlines.
-func (a *reconciler) recordFullPass(began time.Time, caughtUp bool, st cluster.State, local reconcile.Local, fronts []address.Front,
+func (r *reconciler) recordFullPass(began time.Time, caughtUp bool, st cluster.State, local reconcile.Local, filterEntries []address.Front,
 	holding map[string]bool) {
 	addrs := map[netip.Addr]string{}
-	for _, f := range fronts {
+	for _, f := range filterEntries {
 		if !f.Until.IsZero() {
 			addrs[f.Addr] = f.Group
 		}
 	}
-	a.lastPass.Store(&fullPass{
+	r.lastPass.Store(&fullPass{
 		at:       began,
 		index:    st.Index,
 		caughtUp: caughtUp,

@@ -177,8 +177,7 @@ func (s *vipSet) prepareForwarding(st cluster.State) {
 
 // maintain brings the filter and the lifetimes of the VIPs in line with the lease. The reconcile loop calls
 // it in every full pass. It returns when it must be called again, and the entries that the filter now has.
-func (s *vipSet) maintain(st cluster.State, local reconcile.Local,
-	released map[string]uint64) (time.Time, []address.Front) {
+func (s *vipSet) maintain(st cluster.State, local reconcile.Local) (time.Time, []address.Front) {
 	var all []address.Kept
 	var tickled []vip.Spec
 	s.snapshot.Store(new(s.drivers()))
@@ -197,7 +196,7 @@ func (s *vipSet) maintain(st cluster.State, local reconcile.Local,
 		leased := local.Leased[group]
 		owned := gs.Owner == s.nodeName && gs.Phase == cluster.PhaseOwned
 		a.Miss(local.Resources[group][resource].State, owned, leased)
-		mine := owned && released[group] < gs.Epoch
+		mine := owned && local.Released[group] < gs.Epoch
 		all = append(all, address.Kept{
 			Address: a.Address,
 			Runner:  r,

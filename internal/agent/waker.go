@@ -20,25 +20,25 @@ type waker struct {
 
 // newWaker must be called before the other components are built: they use it to trigger the reconcile loop.
 func newWaker(ctx context.Context, log *slog.Logger) (*waker, error) {
-	b := &waker{wakeups: make(chan struct{}, 1), ctx: ctx, log: log, leaseChanged: make(chan struct{}, 1)}
+	w := &waker{wakeups: make(chan struct{}, 1), ctx: ctx, log: log, leaseChanged: make(chan struct{}, 1)}
 	var err error
-	b.alarm, err = clock.NewAlarm(b.Wake)
-	return b, err
+	w.alarm, err = clock.NewAlarm(w.Wake)
+	return w, err
 }
 
 // Wake requests a full pass of the reconcile loop.
-func (b *waker) Wake() {
-	clock.Wake(b.wakeups)
+func (w *waker) Wake() {
+	clock.Wake(w.wakeups)
 }
 
 // LeaseChanged signals that the lease now expires at until, and sets the alarm for that time.
-func (b *waker) LeaseChanged(until time.Time) {
+func (w *waker) LeaseChanged(until time.Time) {
 	//safeguard:alarm-unset
-	if err := b.alarm.Set(until); err != nil && b.ctx.Err() == nil {
-		b.log.Warn("setting the alarm for the end of the lease", "err", err)
+	if err := w.alarm.Set(until); err != nil && w.ctx.Err() == nil {
+		w.log.Warn("setting the alarm for the end of the lease", "err", err)
 	}
-	clock.Wake(b.leaseChanged)
+	clock.Wake(w.leaseChanged)
 }
 
 // Close stops the alarm.
-func (b *waker) Close() error { return b.alarm.Close() }
+func (w *waker) Close() error { return w.alarm.Close() }

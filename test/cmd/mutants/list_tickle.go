@@ -27,8 +27,6 @@ var tickleMutants = []weakening{
 		"if done && false {", tests("internal/agent/address", "TestTheNewOwnerTicklesWhatTheLostOneLeft")},
 	{"tickle-given-up", "what an interruption of the lease has ended is not begun anew",
 		"if err == nil || err != nil {", tests("internal/agent/address", "TestTicklesThatWereInterruptedAreBegunAnew")},
-	{"tickle-switched-on", "tickle = false switches nothing off",
-		"if r.Spec.Tickle || true {", tests("internal/agent", "TestTickleCanBeSwitchedOff")},
 	{"tickle-planned", "clients of an owner that gave the address up are tickled too",
 		"return true", tests("internal/agent/address", "TestOnlyAnOwnerThatWasLostIsOne")},
 	{"tickle-late-list", "an older list replaces a newer one",
