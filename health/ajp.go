@@ -11,8 +11,8 @@ import (
 	"hacluster/internal/schema"
 )
 
-// CPING from a web server and the CPONG of a servlet container, AJP13 with Tomcat's extension ("ajpv13a", CPing
-// packet type 10, CPong 9). A connector with a secret answers CPING without it.
+// These are the CPING (type 10) and CPONG (type 9) packets of AJP13, as defined in Tomcat's "ajpv13a"
+// document. A connector that requires a secret responds to CPING without it.
 var (
 	cping = []byte{0x12, 0x34, 0x00, 0x01, 0x0A}
 	cpong = []byte{0x41, 0x42, 0x00, 0x01, 0x09}
@@ -20,17 +20,32 @@ var (
 
 const defaultAJPPort = 8009
 
-// KindAJP asks for a CPONG, which a connector gives only when one of its worker threads is free.
+// KindAJP sends a CPING. An AJP connector only responds with a CPONG if one of its worker threads is free.
 const KindAJP Kind = "ajp"
 
-var ajpType = Type{Kind: KindAJP, Keys: []string{"host", "port", "max_latency", "timeout_min"}, SettingsHint: "port",
-	Level: IsAlive, Fall: 3, Rise: 2, Source: FromService,
-	Parse: func(t *schema.Table, s *Spec, _ string) {
-		s.Host = parseHost(t, "127.0.0.1")
-		s.Port = t.Int("port", defaultAJPPort, 1, 65535)
-		s.MaxLatency = parseMaxLatency(t, s.Timeout)
+var ajpType = Type{
+	Kind:   KindAJP,
+	Source: FromService,
+	Keys: []Key{
+		hostKey,
+		{Name: "port", Default: "`8009`", Example: `8010`,
+			Doc: "the port of the AJP connector"},
+		maxLatencyKey,
+		timeoutMinKey,
 	},
-	NewCheck: func(s Spec, _ UnitStateFunc) CheckFunc { return newTCPCheck(s, checkAJP) }}
+	SettingsHint: "port",
+	Level:        IsAlive,
+	Fall:         3,
+	Rise:         2,
+	Parse:        parseAJP,
+	NewCheck:     func(s Spec, _ UnitStateFunc) CheckFunc { return newTCPCheck(s, checkAJP) },
+}
+
+func parseAJP(t *schema.Table, s *Spec, _ string) {
+	s.Host = parseHost(t, "127.0.0.1")
+	s.Port = t.Int("port", defaultAJPPort, 1, 65535)
+	s.MaxLatency = parseMaxLatency(t, s.Timeout)
+}
 
 func checkAJP(_ context.Context, conn net.Conn) Observation {
 	if _, err := conn.Write(cping); err != nil {
@@ -42,8 +57,8 @@ func checkAJP(_ context.Context, conn net.Conn) Observation {
 	return observef(Pass, "CPONG from %s", conn.RemoteAddr())
 }
 
-// readCPong reads the five bytes of a CPONG and nothing more. It stops at the first wrong byte, so that it does not
-// wait for a peer that sends half a frame of another protocol.
+// readCPong reads the five bytes of a CPONG and nothing more. It stops at the first wrong byte, so that it
+// does not wait for a peer that sent a partial frame of another protocol.
 func readCPong(r io.Reader) error {
 	got := make([]byte, 0, len(cpong))
 	for len(got) < len(cpong) {

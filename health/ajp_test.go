@@ -10,6 +10,7 @@ import (
 )
 
 func TestAJP(t *testing.T) {
+	t.Parallel()
 	pong := string(cpong)
 	tests := []struct {
 		name    string
@@ -18,45 +19,46 @@ func TestAJP(t *testing.T) {
 		want    Outcome
 		detail  string
 	}{
-		{"a CPONG passes", saying(pong), 0, Pass, "CPONG"},
-		{"a CPONG byte by byte in time passes", dripping(pong, time.Millisecond), 0, Pass, "CPONG"},
-		{"a peer that accepts and never answers times out", silentOfHealth, brief, Timeout, "in time"},
-		{"a peer that accepts and closes fails", closing, 0, Fail, ""},
+		{"a CPONG passes", respondWith(pong), 0, Pass, "CPONG"},
+		{"a CPONG byte by byte in time passes", respondSlowly(pong, time.Millisecond), 0, Pass, "CPONG"},
+		{"a peer that accepts and never answers times out", neverRespond, time.Second, Timeout, "in time"},
+		{"a peer that accepts and closes fails", closeAfterFirstByte, 0, Fail, ""},
 		{"so does one that reads the ping first", func(c net.Conn) { io.ReadFull(c, make([]byte, 5)) }, 0, Fail, "closed"},
-		{"a peer that resets fails", reset, 0, Fail, ""},
-		{"garbage fails at once", saying("HTTP/1.1 400 Bad Request\r\n"), 0, Wrong, "wrong answer: got 48"},
-		{"half a frame of something else fails at once", saying("AB\x00\x02"), 0, Wrong, "wrong answer: got 41 42 00 02"},
-		{"half a CPONG times out", saying(pong[:3]), brief, Timeout, "in time"},
-		{"bytes slower than the timeout time out", dripping(pong, 100*time.Millisecond), brief, Timeout, "in time"},
+		{"a peer that resets fails", resetAfterFirstByte, 0, Fail, ""},
+		{"garbage fails at once", respondWith("HTTP/1.1 400 Bad Request\r\n"), 0, Wrong, "wrong answer: got 48"},
+		{"half a frame of something else fails at once", respondWith("AB\x00\x02"), 0, Wrong, "wrong answer: got 41 42 00 02"},
+		{"half a CPONG times out", respondWith(pong[:3]), time.Second, Timeout, "in time"},
+		{"bytes slower than the timeout time out", respondSlowly(pong, 600*time.Millisecond), time.Second, Timeout, "in time"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			expect(t, check(t, Spec{Kind: KindAJP, Host: "127.0.0.1", Port: peer(t, tt.serve), Timeout: tt.timeout}),
+			t.Parallel()
+			expect(t, runCheck(t, Spec{Kind: KindAJP, Host: "127.0.0.1", Port: startPeer(t, tt.serve), Timeout: tt.timeout}),
 				tt.want, tt.detail)
 		})
 	}
 	t.Run("a slow CPONG warns", func(t *testing.T) {
-		port := peer(t, dripping(pong, 20*time.Millisecond))
-		expect(t, check(t, Spec{Kind: KindAJP, Host: "127.0.0.1", Port: port, MaxLatency: 30 * time.Millisecond}),
+		port := startPeer(t, respondSlowly(pong, 20*time.Millisecond))
+		expect(t, runCheck(t, Spec{Kind: KindAJP, Host: "127.0.0.1", Port: port, MaxLatency: 30 * time.Millisecond}),
 			Warn, "slow")
 	})
 }
 
-func TestAJPSendsACPING(t *testing.T) {
+func TestAJPSendsCPING(t *testing.T) {
 	got := make(chan []byte, 1)
-	port := peer(t, func(c net.Conn) {
+	port := startPeer(t, func(c net.Conn) {
 		b := make([]byte, 5)
 		io.ReadFull(c, b)
 		got <- b
 		c.Write(cpong)
 	})
-	expect(t, check(t, Spec{Kind: KindAJP, Host: "127.0.0.1", Port: port}), Pass, "")
+	expect(t, runCheck(t, Spec{Kind: KindAJP, Host: "127.0.0.1", Port: port}), Pass, "")
 	if b, want := <-got, []byte{0x12, 0x34, 0, 1, 0x0a}; !bytes.Equal(b, want) {
 		t.Errorf("got % x, want % x", b, want)
 	}
 }
 
-func FuzzReadPong(f *testing.F) {
+func FuzzReadCPong(f *testing.F) {
 	for _, s := range []string{"", "A", string(cpong), "AB\x00\x01\x09more", "AB\x00\x02", "\x12\x34\x00\x01\x0a",
 		"HTTP/1.1 200 OK"} {
 		f.Add([]byte(s))

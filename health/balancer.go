@@ -12,33 +12,49 @@ import (
 	"hacluster/internal/schema"
 )
 
-// KindBalancer asks a web server about the members that it balances requests over.
+// KindBalancer reads the state of the load balancer members from the status page of Apache httpd.
 const KindBalancer Kind = "balancer"
 
-var balancerType = Type{Kind: KindBalancer, Keys: []string{"url", "ca_file", "server_name"}, SettingsHint: "url",
-	Level: IsAlive, Fall: 3, Rise: 2, Source: FromService, NewCheck: newBalancerCheck,
-	Parse: func(t *schema.Table, s *Spec, _ string) {
-		parseURLAndTLS(t, s, "http://127.0.0.1/jk-status")
-	}}
+var balancerType = Type{
+	Kind:   KindBalancer,
+	Source: FromService,
+	Keys: []Key{
+		{Name: "url", Default: "*required*", Example: `"https://127.0.0.1/jk-status"`,
+			Doc: "the status page of mod_jk or mod_proxy; http or https"},
+		caFileKey,
+		serverNameKey,
+	},
+	SettingsHint: "url",
+	Level:        IsAlive,
+	Fall:         3,
+	Rise:         2,
+	Parse:        parseBalancer,
+	NewCheck:     newBalancerCheck,
+}
 
-// newBalancerCheck builds a probe that asks a web server whether the members of its balancers can serve. One that answers,
-// but has nobody behind it, is of no use to clients.
+func parseBalancer(t *schema.Table, s *Spec, _ string) {
+	parseURLAndTLS(t, s, "http://127.0.0.1/jk-status")
+}
+
+// newBalancerCheck returns a check that reads the status page at s.URL. A web server that responds but has no
+// working backend is of no use to clients, so it fails the check.
 func newBalancerCheck(s Spec, _ UnitStateFunc) CheckFunc {
 	return func(ctx context.Context) Observation {
 		var requestErr error
-		members, err := httpd.Members(ctx, s.URL, func(req *http.Request) (*http.Response, error) {
+		sendWithLogin := func(req *http.Request) (*http.Response, error) {
 			setBasicAuthFromURL(req)
 			resp, err := s.roundTrip(req)
 			requestErr = err
 			return resp, err
-		}, s.roundTrip)
+		}
+		members, err := httpd.Members(ctx, s.URL, sendWithLogin, s.roundTrip)
 		if requestErr != nil {
 			return s.classifyRequestError(requestErr)
 		}
-		if isTimeout(err) { // in the middle of the page
+		if isTimeout(err) { // The timeout occurred while reading the page.
 			return classifyError(err)
 		}
-		if errors.Is(err, httpd.ErrRefused) { // httpd answers, and clients need no login
+		if errors.Is(err, httpd.ErrRefused) { // Only the probe's login failed, and clients need none.
 			return Observation{Outcome: Warn, Detail: err.Error(), Broken: true}
 		}
 		if err != nil {
@@ -48,11 +64,12 @@ func newBalancerCheck(s Spec, _ UnitStateFunc) CheckFunc {
 	}
 }
 
-// classifyMembers fails a web server if one of its balancers has no member that could take a request. It warns of each
-// member in error.
+// classifyMembers fails the check if any balancer has no member that can take a request. Otherwise it warns
+// about members that are busy or in error.
 func classifyMembers(all []httpd.Member) Observation {
 	var balancers, problems []string
-	hasActiveMember, active := map[string]bool{}, 0
+	hasActiveMember := map[string]bool{}
+	active := 0
 	for _, m := range all {
 		if !slices.Contains(balancers, m.Balancer) {
 			balancers = append(balancers, m.Balancer)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,12 +11,12 @@ import (
 	"hacluster/internal/httpd/httpdtest"
 )
 
-func TestAWebServerNeedsAMemberThatCanServe(t *testing.T) {
+func TestBalancerRequiresUsableMember(t *testing.T) {
 	jk := httpdtest.New(t, "tomcat1", "tomcat2")
 	p := NewProbe(Spec{Kind: KindBalancer, URL: jk.URL, Timeout: 10 * time.Second}, nil)
 	for _, c := range []struct {
-		first, second string // states
-		activation    string // of the second
+		first, second string // states of the two members
+		activation    string // of the second member
 		want          Outcome
 		detail        string
 	}{
@@ -41,36 +40,31 @@ func TestAWebServerNeedsAMemberThatCanServe(t *testing.T) {
 	}
 }
 
-// Without a source a type would prove nothing: a service that hangs would be left alone.
-func TestEachTypeSaysWhoAnswers(t *testing.T) {
-	sources := []Source{FromService, FromKernel, FromSystem, FromCommand, FromOtherHost}
-	for _, typ := range Types {
-		if !slices.Contains(sources, typ.Source) {
-			t.Errorf("type %s has the source %q: use one of %v (DESIGN.md, who answers)", typ.Kind, typ.Source, sources)
-		}
-	}
-}
-
-// A frozen httpd gives no status page, so this probe finds it, and `hactl timing` may say so.
-func TestABalancerProbeSeesAHang(t *testing.T) {
+// A frozen httpd does not serve its status page, so `hactl timing` can count on this probe to detect it.
+func TestBalancerDetectsHang(t *testing.T) {
 	if !(Spec{Kind: KindBalancer}).DetectsHang() || (Spec{Kind: KindTCP}).DetectsHang() {
 		t.Error("a probe of type balancer needs an answer of httpd, one of type tcp only that of its kernel")
 	}
 }
 
-func TestABalancerProbeJudgesBrokenAnswersAsHTTPDoes(t *testing.T) {
+func TestBalancerClassifiesMalformedResponses(t *testing.T) {
 	for answer, want := range map[string]Outcome{"hello\r\n\r\n": Wrong,
 		"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n":           Wrong,
 		"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n<?xml ver":  Wrong,
-		"HTTP/1.1 401 Unauthorized\r\nContent-Length: 0\r\n\r\n": Warn, // but for a login: clients need none
+		"HTTP/1.1 401 Unauthorized\r\nContent-Length: 0\r\n\r\n": Warn, // Clients need no login.
 		"HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nhalf":     Timeout} {
-		url := fmt.Sprintf("http://127.0.0.1:%d/jk-status", peer(t, saying(answer)))
-		expect(t, check(t, Spec{Kind: KindBalancer, URL: url, Timeout: brief}), want, "")
+		url := fmt.Sprintf("http://127.0.0.1:%d/jk-status", startPeer(t, respondWith(answer)))
+		s := Spec{Kind: KindBalancer, URL: url}
+		if want == Timeout {
+			s.Timeout = shortTimeout
+		}
+		expect(t, runCheck(t, s), want, "")
 	}
 }
 
-// httpd cannot read its AuthUserFile. It still asks for a login, unless it is broken altogether.
-func TestAWebServerThatCannotCheckTheLoginOfTheProbeServes(t *testing.T) {
+// If httpd cannot read its AuthUserFile, it still responds to anonymous requests with 401, unless it is
+// completely broken.
+func TestBalancerWarnsIfOnlyLoginIsBroken(t *testing.T) {
 	for anonymous, want := range map[int]Outcome{http.StatusUnauthorized: Warn, http.StatusInternalServerError: Wrong} {
 		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if _, _, login := r.BasicAuth(); login {
@@ -79,8 +73,9 @@ func TestAWebServerThatCannotCheckTheLoginOfTheProbeServes(t *testing.T) {
 				w.WriteHeader(anonymous)
 			}
 		}))
-		r := check(t, Spec{Kind: KindBalancer, URL: strings.Replace(srv.URL, "//", "//had:s3cret@", 1)})
-		if expect(t, r, want, "500"); r.Broken != (want == Warn) { // it has seen no member: somebody must be told
+		r := runCheck(t, Spec{Kind: KindBalancer, URL: strings.Replace(srv.URL, "//", "//had:s3cret@", 1)})
+		expect(t, r, want, "500")
+		if r.Broken != (want == Warn) { // The administrator must be notified.
 			t.Errorf("%s, broken: %v", r.Outcome, r.Broken)
 		}
 		srv.Close()

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// classifiedError is a network error with the outcome that it proves.
+// classifiedError is an error whose outcome is already known. classifyError passes that outcome through.
 type classifiedError struct {
 	outcome Outcome
 	err     error
@@ -23,47 +23,54 @@ type classifiedError struct {
 func (f *classifiedError) Error() string { return f.err.Error() }
 func (f *classifiedError) Unwrap() error { return f.err }
 
-// dial connects to the first address of host that accepts. net.Dialer would report the error of the first address;
-// dial reports the one that proves most. With "localhost" on a machine without IPv6, the first error is "cannot
-// assign address" (no evidence) and the second is "connection refused" (evidence).
+// dial connects to the first address of host that accepts the connection.
+//
+// If all addresses fail, dial returns the error that says most about the service, whereas net.Dialer would
+// return the first. For example, "localhost" on a machine without IPv6 yields "cannot assign address", which
+// is a local problem, and then "connection refused", which shows that the service is down.
 func (s Spec) dial(ctx context.Context, host, port string) (net.Conn, error) {
 	addrs, err := resolve(ctx, host)
 	if err != nil {
 		return nil, err
 	}
-	here := slices.ContainsFunc(addrs, isLocalAddress)
-	if s.UsesOwnAddress && !here { // as when its cable is out: the default route would lead to silence, or to another machine
+	isLocal := slices.ContainsFunc(addrs, isLocalAddress)
+	if s.UsesOwnAddress && !isLocal {
+		// The node has lost its address, for example because its link is down. The connection would follow the
+		// default route and time out, or reach another machine.
 		return nil, &classifiedError{outcome: Skip, err: fmt.Errorf("%s is %s: %w", OwnAddress, host, errAddressNotLocal)}
 	}
 	if remote, ok := ctx.Value(remoteKey{}).(*atomic.Bool); ok {
-		remote.Store(!here)
+		remote.Store(!isLocal)
 	}
-	var worst *classifiedError
+	var strongest *classifiedError
 	for i, addr := range addrs {
 		conn, err := dialOne(ctx, net.JoinHostPort(addr.String(), port), len(addrs)-i)
 		if err == nil {
 			return conn, nil
 		}
-		if f := classifyConnectError(err); worst == nil || evidenceRank(f.outcome) > evidenceRank(worst.outcome) {
-			worst = f
+		if f := classifyConnectError(err); strongest == nil || evidenceRank(f.outcome) > evidenceRank(strongest.outcome) {
+			strongest = f
 		}
 	}
-	return nil, worst
+	return nil, strongest
 }
 
 var errAddressNotLocal = errors.New("no interface of this node has that address in use")
 
-// remoteKey is that of a flag in the context of a check: dial says by it whether the host is another machine.
+// remoteKey is the context key of an *atomic.Bool in which dial records whether the target is another
+// machine.
 type remoteKey struct{}
 
-// isLocalAddress reports whether this machine can use the address now. To bind it would prove nothing: former hosts of
-// keepalived often have ip_nonlocal_bind.
+// isLocalAddress reports whether addr is currently a usable address of this machine. Binding to addr would
+// not show that, because hosts that used to run keepalived often have ip_nonlocal_bind set.
 func isLocalAddress(addr netip.Addr) bool {
 	if addr.IsLoopback() || addr.IsUnspecified() {
 		return true
 	}
-	if addr.Is6() { // one that is listed may be tentative (RFC 4862); a usable one is its own source (RFC 6724, rule 1)
-		c, err := net.DialUDP("udp6", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(addr, 9))) // sends nothing
+	if addr.Is6() {
+		// A listed IPv6 address may still be tentative (RFC 4862). The kernel selects a usable address as the source
+		// for itself (RFC 6724, rule 1).
+		c, err := net.DialUDP("udp6", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(addr, 9))) // This sends no packet.
 		if err != nil {
 			return false
 		}
@@ -71,13 +78,17 @@ func isLocalAddress(addr netip.Addr) bool {
 		return c.LocalAddr().(*net.UDPAddr).IP.Equal(addr.AsSlice())
 	}
 	own, err := net.InterfaceAddrs()
-	return err != nil || slices.ContainsFunc(own, func(a net.Addr) bool {
+	if err != nil {
+		return true // Most probes target this machine.
+	}
+	return slices.ContainsFunc(own, func(a net.Addr) bool {
 		n, ok := a.(*net.IPNet)
 		return ok && n.IP.Equal(addr.AsSlice())
 	})
 }
 
-// dialOne gives each address an equal share of the remaining time.
+// dialOne connects to addr. It uses only an equal share of the time until the deadline, so that each of the
+// remainingAddrs, which include addr, gets a chance.
 func dialOne(ctx context.Context, addr string, remainingAddrs int) (net.Conn, error) {
 	if end, ok := ctx.Deadline(); ok && remainingAddrs > 1 {
 		share, cancel := context.WithTimeout(ctx, time.Until(end)/time.Duration(remainingAddrs))
@@ -88,8 +99,8 @@ func dialOne(ctx context.Context, addr string, remainingAddrs int) (net.Conn, er
 	return d.DialContext(ctx, "tcp", addr)
 }
 
-// resolve turns host into at least one address. A name that cannot be resolved proves nothing about the service
-// behind it, so the outcome is Skip, also when the name server does not answer in time.
+// resolve returns at least one address for host. A DNS failure or timeout says nothing about the service, so
+// the error has the outcome Skip.
 func resolve(ctx context.Context, host string) ([]netip.Addr, error) {
 	if addr, err := netip.ParseAddr(host); err == nil {
 		return []netip.Addr{addr.Unmap()}, nil
@@ -109,10 +120,10 @@ func resolve(ctx context.Context, host string) ([]netip.Addr, error) {
 	return addrs, nil
 }
 
-// evidenceRank orders the outcomes of a failed connection by how much they prove about the service.
+// evidenceRank orders the outcomes of failed connection attempts by how much they say about the service.
 func evidenceRank(o Outcome) int {
 	switch o {
-	case Timeout: // a busy service may listen at one address only, and the other one refuses
+	case Timeout: // A busy service may listen on only one address, while the others refuse.
 		return 2
 	case Fail:
 		return 1
@@ -120,8 +131,9 @@ func evidenceRank(o Outcome) int {
 	return 0
 }
 
-// classifyConnectError classifies an error from before the peer could answer. Only an error that a peer (or its host) caused
-// is evidence. All others, such as a lack of file descriptors or of a route, are faults of this node.
+// classifyConnectError classifies an error that occurred before the connection was established. Only errors
+// caused by the peer or its host count against the service. All others, such as a missing route or a lack of
+// file descriptors, are problems of this node.
 func classifyConnectError(err error) *classifiedError {
 	switch {
 	case isAny(err, peerErrors):
@@ -132,36 +144,44 @@ func classifyConnectError(err error) *classifiedError {
 	return &classifiedError{outcome: Skip, err: err}
 }
 
-// errWrongResponse marks an answer that is not the wanted one. Who gives it lives, and is not killed for it.
+// errWrongResponse marks an unexpected response. A service that responds is alive and is not killed.
 var errWrongResponse = errors.New("wrong answer")
 
-// classifyError turns an error on an open connection into an answer. The peer is responsible for it, unless the fault is
-// known to be ours. What is not known otherwise is Fail: the service is dead.
+// classifyError turns an error from dial or from an open connection into an observation. Errors that are not
+// known to be timeouts, local problems or wrong responses have the outcome Fail.
 func classifyError(err error) Observation {
-	var f *classifiedError
-	var roots x509.SystemRootsError
-	var untrusted *tls.CertificateVerificationError
-	var op *net.OpError
-	// An alert of TLS in either direction, as when the server wants a client's certificate.
-	alert := errors.As(err, &op) && (op.Op == "remote error" || op.Op == "local error")
+	if known, ok := errors.AsType[*classifiedError](err); ok {
+		return Observation{Outcome: known.outcome, Detail: known.Error(), Broken: errors.Is(known, errAddressNotLocal)}
+	}
+	_, noSystemRoots := errors.AsType[x509.SystemRootsError](err)
 	switch {
-	case errors.As(err, &f):
-		return Observation{Outcome: f.outcome, Detail: f.Error(), Broken: errors.Is(f, errAddressNotLocal)}
 	case isTimeout(err):
 		return observef(Timeout, "no answer in time")
-	case isAny(err, localErrors), errors.As(err, &roots), errors.Is(err, context.Canceled):
+	case isAny(err, localErrors), noSystemRoots, errors.Is(err, context.Canceled):
 		return observef(Skip, "%v", err)
-	case errors.Is(err, errWrongResponse), errors.As(err, &untrusted), errors.As(err, new(tls.RecordHeaderError)), alert:
+	case errors.Is(err, errWrongResponse), isTLSError(err):
 		return observef(Wrong, "%v", err)
 	}
 	return observef(Fail, "%v", err)
 }
 
-// wrongResponse marks an error within an answer as a wrong answer, also its early end: Tomcat breaks a page off that loses
-// its database after the first 8 KB. A server that has died refuses the next check. A timeout stays one; see judge.
+// isTLSError reports whether the peer responded, but one side rejected the TLS session.
+func isTLSError(err error) bool {
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
+	// crypto/tls reports received and sent alerts this way, for example if the server requires a client certificate.
+	op, ok := errors.AsType[*net.OpError](err)
+	isAlert := ok && (op.Op == "remote error" || op.Op == "local error")
+	return untrusted || notTLS || isAlert
+}
+
+// wrongResponse marks an error that occurred after the response began, including a premature end. For
+// example, Tomcat aborts a page that loses its database after the first 8 KB. If the server crashed instead,
+// it refuses the next check. classifyError still recognizes a timeout inside the returned error.
 func wrongResponse(err error) error { return fmt.Errorf("%w: %w", errWrongResponse, err) }
 
-// wrongResponseOrTimeout is malformed, unless the time is up: the library takes half a line for a wrong one.
+// wrongResponseOrTimeout is like wrongResponse, but returns a timeout if the deadline has passed. Parsers
+// such as net/http report a line that was cut off by the deadline as malformed.
 func wrongResponseOrTimeout(ctx context.Context, err error) error {
 	if end, limited := ctx.Deadline(); limited && !time.Now().Before(end) {
 		return context.DeadlineExceeded
@@ -170,22 +190,21 @@ func wrongResponseOrTimeout(ctx context.Context, err error) error {
 }
 
 func isTimeout(err error) bool {
-	var ne net.Error
-	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) ||
-		isAny(err, timeoutErrors) || (errors.As(err, &ne) && ne.Timeout())
+	if netErr, ok := errors.AsType[net.Error](err); ok && netErr.Timeout() {
+		return true
+	}
+	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) || isAny(err, timeoutErrors)
 }
 
 func isAny(err error, targets []error) bool {
 	return slices.ContainsFunc(targets, func(t error) bool { return errors.Is(err, t) })
 }
 
-// deadlined is implemented by connections and by socket files.
-type deadlined interface{ SetDeadline(t time.Time) error }
-
-// bindDeadline ends all reads and writes of c when ctx ends, for whatever reason. Call the returned function when done.
-func bindDeadline(ctx context.Context, c deadlined) (release func()) {
+// bindDeadline makes all reads and writes on c fail once ctx is done. The caller must call release
+// afterwards.
+func bindDeadline(ctx context.Context, c net.Conn) (release func()) {
 	if end, ok := ctx.Deadline(); ok {
-		// The guard around the check still bounds a connection that does not support deadlines.
+		// If this fails, Probe.Check still enforces the timeout.
 		_ = c.SetDeadline(end)
 	}
 	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })

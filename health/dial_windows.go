@@ -2,14 +2,15 @@ package health
 
 import "golang.org/x/sys/windows"
 
-// peerErrors: see dial_linux.go. Go has invented the syscall.ECONN... names for Windows; no call returns them.
+// peerErrors are caused by the peer or by the network path to it. The syscall.ECONN* constants cannot be used
+// here: on Windows they are placeholders that no system call returns.
 var peerErrors = []error{windows.WSAECONNREFUSED, windows.WSAECONNRESET, windows.WSAECONNABORTED,
 	windows.WSAEHOSTUNREACH, windows.WSAEHOSTDOWN}
 
-// timeoutErrors mean that nobody answered.
+// timeoutErrors mean that the peer did not respond.
 var timeoutErrors = []error{windows.WSAETIMEDOUT}
 
-// localErrors are shortages and prohibitions of this node.
+// localErrors mean that this node lacked the resources, route or permission to send the request.
 var localErrors = []error{
 	windows.WSAEMFILE, windows.WSAENOBUFS, windows.WSAEADDRNOTAVAIL, windows.WSAEACCES, windows.WSAENETUNREACH,
 	windows.WSAENETDOWN, windows.WSAEAFNOSUPPORT, windows.WSAEINVAL,

@@ -2,7 +2,7 @@ package health
 
 import "syscall"
 
-// errno has the errors that this operating system reports.
+// errno maps POSIX names to the errors that this operating system returns.
 var errno = map[string]error{
 	"ECONNREFUSED":  syscall.ECONNREFUSED,
 	"ECONNRESET":    syscall.ECONNRESET,

@@ -2,7 +2,7 @@ package health
 
 import "golang.org/x/sys/windows"
 
-// errno has the errors that this operating system reports.
+// errno maps POSIX names to the errors that this operating system returns.
 var errno = map[string]error{
 	"ECONNREFUSED":  windows.WSAECONNREFUSED,
 	"ECONNRESET":    windows.WSAECONNRESET,

@@ -7,16 +7,16 @@ import (
 	"testing"
 )
 
-// The disk of a probe's file says nothing of the service, which would be killed for its silence.
-func TestAFileThatHangsIsNoHungService(t *testing.T) {
+// A hung disk under the probe's CA file must not make the service look unresponsive.
+func TestBlockedCAFileIsSkipped(t *testing.T) {
 	ca := filepath.Join(t.TempDir(), "ca.pem")
-	if err := syscall.Mkfifo(ca, 0o600); err != nil { // whoever opens it waits, as on a mount that hangs
+	if err := syscall.Mkfifo(ca, 0o600); err != nil { // Opening a FIFO blocks, like a hung mount.
 		t.Fatal(err)
 	}
 	for _, kind := range []Kind{KindHTTP, KindBalancer} {
-		expect(t, check(t, Spec{Kind: kind, URL: "https://127.0.0.1:1/", CAFile: ca, Timeout: brief}), Skip, ca)
+		expect(t, runCheck(t, Spec{Kind: kind, URL: "https://127.0.0.1:1/", CAFile: ca, Timeout: shortTimeout}), Skip, ca)
 	}
-	if err := os.WriteFile(ca, nil, 0o600); err != nil { // ends the read
+	if err := os.WriteFile(ca, nil, 0o600); err != nil { // This unblocks the reader.
 		t.Fatal(err)
 	}
 }

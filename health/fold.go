@@ -10,376 +10,436 @@ import (
 	"hacluster/internal/backoff"
 )
 
-// Tracker is the known health of one resource: a value, changed only by building a new one, without a clock. The
-// rules are in DESIGN.md. Its invariants:
+// Tracker combines the probe results of one resource into a health status. It is an immutable value and never
+// reads a clock. DESIGN.md describes the rules. These invariants hold:
 //
-//  1. A Skip changes no count. But three in a row delete the failures before them.
-//  2. A probe is condemned only by Fall failures (Wrong, Fail, Timeout) without a success (Pass, Warn) between them.
-//  3. A condemned probe stays so until Rise successes without a failure between them, those skips, or Started.
-//  4. The results of one probe do not change the counts of another; their order among each other does not matter.
+//   - A probe goes down only after Spec.Fall failures (Wrong, Fail, Timeout) with no success (Pass, Warn) in
+//     between.
+//   - A Skip changes no counter, but three consecutive skips discard the failures before them.
+//   - A probe stays down until it has Spec.Rise consecutive successes, until its failures are discarded, or
+//     until the resource is started again.
+//   - The results of one probe never change the counters of another, so the order between probes does not
+//     matter.
 type Tracker struct {
-	probes         []probeState // sorted by name; never changed in place
-	grace          time.Duration
-	startedAt      time.Time // zero: not since this fold was created
-	startCompleted bool      // that start has ended, as former probes have shown
-	slowStarts     int       // consecutive starts for which the grace was too short
+	probes         []probeState  // sorted by name; copied before every change
+	grace          time.Duration // initial grace period of a start
+	startedAt      time.Time     // zero if the tracker has seen no start
+	startCompleted bool          // previously configured probes have already seen the service come up
+	slowStarts     int           // consecutive starts that exceeded the grace period
 }
 
-// NewTracker creates a Fold without results. A start may take startGrace before failures count; 0 means no grace. A Fall
-// or Rise below 1 counts as 1. Names of probes must differ.
+// NewTracker returns a Tracker without results. After a start, a probe that has not passed yet may fail for
+// startGrace without consequences. A Fall or Rise below 1 counts as 1. The names of the probes must be
+// unique.
 func NewTracker(specs []Spec, startGrace time.Duration) Tracker {
-	f := Tracker{grace: startGrace}
+	t := Tracker{grace: startGrace}
 	for _, s := range specs {
-		f.probes = append(f.probes, probeState{probeConfig: probeConfig{name: s.Name, kind: s.Kind, source: s.Source(),
-			fall: max(s.Fall, 1), rise: max(s.Rise, 1), responseInterval: s.Interval + s.Timeout, failureDelay: s.FailureDelay}})
+		cfg := probeConfig{
+			name:             s.Name,
+			kind:             s.Kind,
+			fall:             max(s.Fall, 1),
+			rise:             max(s.Rise, 1),
+			failureDelay:     s.FailureDelay,
+			responseInterval: s.Interval + s.Timeout,
+		}
+		t.probes = append(t.probes, probeState{cfg: cfg, source: s.Source()})
 	}
-	slices.SortStableFunc(f.probes, func(a, b probeState) int { return cmp.Compare(a.name, b.name) })
-	return f
+	slices.SortStableFunc(t.probes, func(a, b probeState) int { return cmp.Compare(a.cfg.name, b.cfg.name) })
+	return t
 }
 
-// WithStart deletes the results so far: the resource was started at now, and its grace begins. Results of checks that
-// began earlier are ignored from now on, because they concern the old process.
-func (f Tracker) WithStart(now time.Time) Tracker {
-	probes := make([]probeState, len(f.probes))
-	for i, p := range f.probes {
-		probes[i] = probeState{probeConfig: p.probeConfig, waiting: waiting{silentStarts: p.silentStarts},
-			doubt: doubt{unproven: p.unproven, everResponded: p.everResponded}}
-		if !p.passedSinceStart && !p.silentSince.IsZero() {
-			probes[i].silentStarts++
-		}
-		if !p.passedSinceStart && !p.blockedSince.IsZero() {
-			probes[i].blockedStarts = p.blockedStarts + 1
-		}
+// WithStart records that the resource was started at now. It discards all results and begins the grace
+// period. Results of checks that began before now will be ignored, because they concern the previous process.
+func (t Tracker) WithStart(now time.Time) Tracker {
+	next := Tracker{grace: t.grace, startedAt: now, slowStarts: t.slowStarts}
+	for _, p := range t.probes {
+		next.probes = append(next.probes, p.afterStart())
 	}
-	next := Tracker{probes: probes, grace: f.grace, startedAt: now, slowStarts: f.slowStarts}
+	graceExceeded := t.hasGracePeriod() && !now.Before(t.graceEnd())
 	//safeguard:slow-start-killed-for-ever
-	if f.HasComeUp() {
+	if t.HasComeUp() {
 		next.slowStarts = 0
-	} else if !f.startedAt.IsZero() && f.grace > 0 && !now.Before(f.graceEnd()) && !f.OnlyUnprovenProbesFail() {
+	} else if graceExceeded && !t.OnlyUnprovenProbesFail() {
 		next.slowStarts++
 	}
 	return next
 }
 
-// maxGraceDoublings bounds how often the grace doubles.
+// hasGracePeriod reports whether a start with a grace period has been recorded. The period may be over.
+func (t Tracker) hasGracePeriod() bool { return !t.startedAt.IsZero() && t.grace > 0 }
+
+// maxGraceDoublings limits how often the grace period doubles.
 const maxGraceDoublings = 3
 
-// graceEnd is when a start takes too long. The time doubles with each start that ended for that reason: the service may
-// only be slow, and would otherwise be killed for ever.
-func (f Tracker) graceEnd() time.Time {
-	return f.startedAt.Add(backoff.WithMaxDoublings(f.grace, maxGraceDoublings).Delay(f.slowStarts))
+// graceEnd returns the end of the grace period. The period doubles with each start that exceeded it.
+// Otherwise a service that is merely slow would be killed during every start.
+func (t Tracker) graceEnd() time.Time {
+	return t.startedAt.Add(backoff.WithMaxDoublings(t.grace, maxGraceDoublings).Delay(t.slowStarts))
 }
 
-// HasComeUp reports whether the service has come up since the start: it has passed a probe, or still answered one when its
-// grace was over. A probe of its process or of another machine passes at once, so it counts only if no other is
-// awaited.
-func (f Tracker) HasComeUp() bool {
-	return f.startCompleted || slices.ContainsFunc(f.probes, func(p probeState) bool {
-		up := p.passedSinceStart || p.lastResponseAt.After(f.graceEnd())
-		return up && (p.source != FromSystem && p.source != FromOtherHost || f.describeAwaitedProbes() == "")
-	})
-}
-
-// WithStartCompleted ends the grace: probes that were configured before these have passed since the start.
-func (f Tracker) WithStartCompleted() Tracker {
-	f.startCompleted = true
-	return f
-}
-
-// WithUnproven sets which probes have never passed since they were configured, on any node. The probes themselves may be
-// wrong, so until they pass they never make the resource dead, and hung only if it answered them before.
-func (f Tracker) WithUnproven(never func(probe string) bool) Tracker {
-	f.probes = slices.Clone(f.probes)
-	for i, p := range f.probes {
-		f.probes[i].unproven = never(p.name)
+// HasComeUp reports whether the service has passed a probe since it was started, or has responded to one
+// after the grace period. Probes of the process or of another host pass immediately, so they only count once
+// the start waits for no other probe.
+func (t Tracker) HasComeUp() bool {
+	if t.startCompleted {
+		return true
 	}
-	return f
+	for _, p := range t.probes {
+		sawService := p.passedSinceStart || p.lastResponseAt.After(t.graceEnd())
+		if !sawService {
+			continue
+		}
+		if p.exercisesService() || t.describeAwaitedProbes() == "" {
+			return true
+		}
+	}
+	return false
 }
 
-// GraceDeadline returns when the verdict may change from starting to another without a new result; zero when it cannot.
-func (f Tracker) GraceDeadline() time.Time {
-	waits := slices.ContainsFunc(f.probes, func(p probeState) bool { return !p.passedSinceStart })
-	if f.startedAt.IsZero() || f.startCompleted || f.grace <= 0 || !waits {
+// WithStartCompleted ends the grace period. It is used when the probes are replaced after the previous ones
+// had already seen the service come up.
+func (t Tracker) WithStartCompleted() Tracker {
+	t.startCompleted = true
+	return t
+}
+
+// WithUnproven marks the probes that have not passed on any node since they were configured. Such a probe may
+// be misconfigured. Until it passes, it never makes the resource Dead, and it makes the resource Hung only if
+// the service used to respond to it.
+func (t Tracker) WithUnproven(isUnproven func(probe string) bool) Tracker {
+	t.probes = slices.Clone(t.probes)
+	for i, p := range t.probes {
+		t.probes[i].unproven = isUnproven(p.cfg.name)
+	}
+	return t
+}
+
+// GraceDeadline returns the time at which the status can leave Starting without a new result, or the zero
+// time if there is none.
+func (t Tracker) GraceDeadline() time.Time {
+	awaitsProbe := slices.ContainsFunc(t.probes, func(p probeState) bool { return !p.passedSinceStart })
+	if !t.hasGracePeriod() || t.startCompleted || !awaitsProbe {
 		return time.Time{}
 	}
-	return f.graceEnd()
+	return t.graceEnd()
 }
 
-// StartedAt returns when the resource was started, as passed to Started; zero: not known.
-func (f Tracker) StartedAt() time.Time { return f.startedAt }
+// StartedAt returns the time that was passed to WithStart, or the zero time if the start time is unknown.
+func (t Tracker) StartedAt() time.Time { return t.startedAt }
 
-// HasFailedSinceStart reports that a probe has not passed since the start and has failed so often that only the grace prevents a
-// verdict.
-func (f Tracker) HasFailedSinceStart() bool {
-	return slices.ContainsFunc(f.probes, func(p probeState) bool { return !p.passedSinceStart && p.down })
+// HasFailedSinceStart reports whether a probe is down and has not passed since the start. In that case only
+// the grace period keeps the resource from being marked unhealthy.
+func (t Tracker) HasFailedSinceStart() bool {
+	return slices.ContainsFunc(t.probes, func(p probeState) bool { return !p.passedSinceStart && p.down })
 }
 
-func (f Tracker) inGrace(at time.Time) bool {
-	return !f.startedAt.IsZero() && !f.startCompleted && at.Before(f.graceEnd())
+func (t Tracker) inGrace(at time.Time) bool {
+	return !t.startedAt.IsZero() && !t.startCompleted && at.Before(t.graceEnd())
 }
 
-// Add adds one result. Results of unknown probes, and of checks that began before the start, change nothing.
-func (f Tracker) Add(r Result) Tracker {
-	i := slices.IndexFunc(f.probes, func(p probeState) bool { return p.name == r.Probe })
-	if i < 0 || !f.startedAt.IsZero() && r.At.Add(-r.Latency).Before(f.startedAt) {
-		return f
+// Add returns the tracker with r recorded. It ignores results of unknown probes and of checks that began
+// before the start.
+func (t Tracker) Add(r Result) Tracker {
+	i := slices.IndexFunc(t.probes, func(p probeState) bool { return p.cfg.name == r.Probe })
+	predatesStart := !t.startedAt.IsZero() && r.startedAt().Before(t.startedAt)
+	if i < 0 || predatesStart {
+		return t
 	}
-	f.probes = slices.Clone(f.probes)
-	f.probes[i] = f.probes[i].add(r, f.inGrace(r.At))
-	f.probes[i].broken = r.Broken && r.At.Sub(f.startedAt) >= brokenProbeDelay
-	assignSources(f.probes)
-	return f
+	t.probes = slices.Clone(t.probes)
+	t.probes[i].record(r, t.inGrace(r.At))
+	t.probes[i].broken = r.Broken && r.At.Sub(t.startedAt) >= brokenProbeDelay
+	assignSources(t.probes)
+	return t
 }
 
-// assignSources says who answers the probes that connect. One that asks another machine asks what the service needs, such
-// as its database, if a probe that sees as much has asked this machine. Otherwise the service may be there, as in a
-// container.
+// assignSources decides what the probes that connect to another machine are checking. If an equally thorough
+// probe checks this machine, the other machine is taken to be a dependency, such as a database. Otherwise the
+// service itself may be running there, for example in a container.
 func assignSources(probes []probeState) {
-	here := map[Source]bool{}
+	checkedLocally := map[Source]bool{}
 	for _, p := range probes {
-		if by := p.kind.Type().Source; (by == FromService || by == FromKernel) && !p.remote && p.last.Outcome != "" {
-			here[FromKernel], here[by] = true, true
+		source := p.cfg.kind.Type().Source
+		if source.usesServicePort() && p.hasResult() && !p.remote {
+			checkedLocally[source] = true
+			checkedLocally[FromKernel] = true // Any request is at least as thorough as a bare connection.
 		}
 	}
 	for i := range probes {
 		p := &probes[i]
-		if p.source = p.kind.Type().Source; p.remote && here[p.source] {
+		p.source = p.cfg.kind.Type().Source
+		if p.remote && checkedLocally[p.source] {
 			p.source = FromOtherHost
 		}
 	}
 }
 
-// Parts of the reason that Verdict gives. Other packages look for them in the reports of nodes, which may have another
-// version: do not change the words.
+// These phrases are part of the reason that Status returns. Do not change them: other packages search for
+// them in the reports of nodes, which may run another version.
 const (
-	// NeverPassed follows the name of a probe that may be wrong itself.
+	// NeverPassed follows the name of a probe that may be misconfigured.
 	NeverPassed = " has never passed since it was configured"
-	// LeftToStart follows the time that a service still has to start.
+	// LeftToStart follows the remaining grace period.
 	LeftToStart = " left to start"
 )
 
-// Status returns the combined result of all probes at now, with the reason on one line.
-func (f Tracker) Status(now time.Time) (Status, string) {
-	if len(f.probes) == 0 {
+// Status returns the health of the resource at now, and a one-line reason.
+func (t Tracker) Status(now time.Time) (Status, string) {
+	if len(t.probes) == 0 {
 		return Unknown, "no probe is configured"
 	}
 	awaited := ""
-	if f.inGrace(now) {
-		awaited = f.describeAwaitedProbes()
+	if t.inGrace(now) {
+		awaited = t.describeAwaitedProbes()
 	}
-	if v, why := f.statusOfDownProbes(awaited != ""); v != "" {
-		return v, why
+	starting := awaited != ""
+	if status, reason := t.statusOfDownProbes(starting); status != "" {
+		return status, reason
 	}
-	if awaited != "" {
-		return Starting, fmt.Sprintf("%s; %v%s", awaited, f.graceEnd().Sub(now).Round(time.Second), LeftToStart)
+	if starting {
+		return Starting, fmt.Sprintf("%s; %v%s", awaited, t.graceEnd().Sub(now).Round(time.Second), LeftToStart)
 	}
-	if why := f.describeWarnings(); why != "" {
-		if slices.ContainsFunc(f.probes, probeState.lastFailed) {
-			return Failing, why
+	if reason := t.describeWarnings(); reason != "" {
+		if slices.ContainsFunc(t.probes, probeState.lastFailed) {
+			return Failing, reason
 		}
-		return Degraded, why
+		return Degraded, reason
 	}
-	return f.statusWithoutFailures()
+	return t.statusWithoutFailures()
 }
 
-// brokenProbeDelay is how long after a start a check may be unable to run because of that start, as one in a container.
+// brokenProbeDelay is how long after a start a check may be unable to run before it counts as broken. The
+// check may depend on the start, for example if it runs inside the service's container.
 const brokenProbeDelay = 10 * time.Second
 
-// HasNoWorkingProbe reports that there is no probe, or that each has been broken since the start, as without its script. Then only
-// the operating system knows about the service, and a start waits for no probe until one can be asked again.
-func (f Tracker) HasNoWorkingProbe() bool {
-	return !slices.ContainsFunc(f.probes, func(p probeState) bool { return p.last.Outcome != "" || !p.broken })
+// HasNoWorkingProbe reports whether there are no probes, or all of them are broken and have no result, for
+// example because a script is missing. A start then relies on the operating system alone.
+func (t Tracker) HasNoWorkingProbe() bool {
+	return !slices.ContainsFunc(t.probes, func(p probeState) bool { return p.hasResult() || !p.broken })
 }
 
-// OnlyUnprovenProbesFail reports that probes fail, and that each of them may be wrong itself: it has never passed.
-func (f Tracker) OnlyUnprovenProbesFail() bool {
-	doubted := false
-	for _, p := range f.probes {
+// OnlyUnprovenProbesFail reports whether at least one probe is failing and every failing probe may be
+// misconfigured.
+func (t Tracker) OnlyUnprovenProbesFail() bool {
+	anyFailing := false
+	for _, p := range t.probes {
 		if p.lastFailed() || p.down {
 			if !p.mayBeMisconfigured() {
 				return false
 			}
-			doubted = true
+			anyFailing = true
 		}
 	}
-	return doubted
+	return anyFailing
 }
 
-// IsDownWithErrors reports that a probe condemns the resource for a wrong answer, and not only for a late one.
-func (f Tracker) IsDownWithErrors() bool {
-	return slices.ContainsFunc(f.probes, func(p probeState) bool {
-		return p.down && !f.isAJPPoolBusy(p) && p.lastFailed() && (p.last.Outcome != Timeout || p.mayBeMisconfigured())
-	})
-}
-
-// AllProbesHavePassed reports that each probe that can be asked has passed since the start, as far as this Fold has seen. Only
-// then are a few failures a slip. After a restart of the agent they may be the newest of thousands.
-func (f Tracker) AllProbesHavePassed() bool {
-	return !slices.ContainsFunc(f.probes, func(p probeState) bool { return !p.passedSinceStart && !(p.lastSkipped() && !p.lastFailed()) })
-}
-
-// HasWrongResponse reports that the service answered a probe the last time, but not as wanted, and that the probe is known to work.
-func (f Tracker) HasWrongResponse() bool {
-	return slices.ContainsFunc(f.probes, func(p probeState) bool { return p.last.Outcome == Wrong && !p.mayBeMisconfigured() })
-}
-
-// IsRecovering reports that each probe that condemns the resource passed the last time: it only needs more successes to
-// reach rise.
-func (f Tracker) IsRecovering() bool {
-	return !slices.ContainsFunc(f.probes, func(p probeState) bool { return p.down && !p.lastPassed() })
-}
-
-// responded reports that the service passed a probe the last time it was asked, or has not been asked yet, as after a
-// start of the agent. Then a process that seems to be gone counts as dead only after the next check of the service: a
-// pid file may be missing for other reasons.
-func responded(probes []probeState, starting bool) bool {
-	return slices.ContainsFunc(probes, func(p probeState) bool {
-		return (p.source == FromService || p.source == FromKernel) &&
-			(p.lastPassed() || p.last.Outcome == "" && !starting)
-	})
-}
-
-// statusOfDownProbes returns the verdict of the probes that condemn the resource, with the reason, or nothing. Dead: the
-// operating system reports it as gone, or it refuses every connection. Hung: it does not answer a probe. Unwell: it
-// answers all of them, but not as wanted.
-func (f Tracker) statusOfDownProbes(starting bool) (Status, string) {
-	var gone, hung, refused, unwell []string
-	for _, p := range f.probes {
-		if !p.down || starting && (!p.passedSinceStart || p.source == FromOtherHost) || f.isAJPPoolBusy(p) {
+// IsDownWithErrors reports whether a probe is down and its last check failed for a reason other than
+// slowness. The timeout of a probe that may be misconfigured also counts as an error.
+func (t Tracker) IsDownWithErrors() bool {
+	for _, p := range t.probes {
+		if !p.down || !p.lastFailed() || t.isAJPPoolBusy(p) {
 			continue
 		}
-		why := p.describe()
-		switch {
-		case p.mayBeMisconfigured(), p.source == FromSystem && responded(f.probes, starting):
-			unwell = append(unwell, why)
-		case p.source == FromSystem:
-			gone = append(gone, why)
-		case p.isResponding() || p.source == FromOtherHost:
-			unwell = append(unwell, why)
-		case p.last.Outcome == Fail && p.source != FromCommand:
-			refused = append(refused, why)
-		default:
-			hung = append(hung, why)
+		if p.last.Outcome != Timeout || p.mayBeMisconfigured() {
+			return true
 		}
 	}
-	answered := slices.ContainsFunc(f.probes, func(p probeState) bool { return !p.isIndirect() && p.isResponding() })
+	return false
+}
+
+// AllProbesHavePassed reports whether this tracker has seen every probe pass since the start, apart from
+// probes that cannot run. Only then can a few failures be considered transient: after an agent restart, they
+// may be the latest of thousands.
+func (t Tracker) AllProbesHavePassed() bool {
+	for _, p := range t.probes {
+		onlySkipped := p.lastSkipped() && !p.lastFailed()
+		if !p.passedSinceStart && !onlySkipped {
+			return false
+		}
+	}
+	return true
+}
+
+// HasWrongResponse reports whether a probe that is known to work got a wrong response in its last check.
+func (t Tracker) HasWrongResponse() bool {
+	return slices.ContainsFunc(t.probes, func(p probeState) bool { return p.last.Outcome == Wrong && !p.mayBeMisconfigured() })
+}
+
+// IsRecovering reports whether every probe that is down passed its last check, and only needs more successes
+// to reach Spec.Rise.
+func (t Tracker) IsRecovering() bool {
+	return !slices.ContainsFunc(t.probes, func(p probeState) bool { return p.down && !p.lastPassed() })
+}
+
+// mayStillRespond reports whether a probe of the service or its port passed its last check, or has no result
+// yet because the agent just started. A process that seems to be gone then counts as dead only after the next
+// check of the service, because a PID file can be missing for other reasons.
+func (t Tracker) mayStillRespond(starting bool) bool {
+	return slices.ContainsFunc(t.probes, func(p probeState) bool {
+		notCheckedYet := !p.hasResult() && !starting
+		return p.source.usesServicePort() && (p.lastPassed() || notCheckedYet)
+	})
+}
+
+// statusOfDownProbes returns the status and reason that follow from the probes that are down, or empty
+// strings if none of them counts. The resource is Dead if its process is gone or it refuses every connection,
+// Hung if it does not respond to some probe, and otherwise Unhealthy.
+func (t Tracker) statusOfDownProbes(starting bool) (Status, string) {
+	var gone, hung, refused, unhealthy []string
+	for _, p := range t.probes {
+		excusedByStart := starting && (!p.passedSinceStart || p.source == FromOtherHost)
+		if !p.down || excusedByStart || t.isAJPPoolBusy(p) {
+			continue
+		}
+		reason := p.describe()
+		switch {
+		case p.mayBeMisconfigured(), p.source == FromSystem && t.mayStillRespond(starting):
+			unhealthy = append(unhealthy, reason)
+		case p.source == FromSystem:
+			gone = append(gone, reason)
+		case p.isResponding() || p.source == FromOtherHost:
+			unhealthy = append(unhealthy, reason)
+		case p.last.Outcome == Fail && p.source != FromCommand:
+			refused = append(refused, reason)
+		default:
+			hung = append(hung, reason)
+		}
+	}
+	anyResponding := slices.ContainsFunc(t.probes, func(p probeState) bool { return !p.isIndirect() && p.isResponding() })
+	refusesEverything := len(refused) > 0 && len(hung) == 0 && !anyResponding
 	switch {
-	case len(gone) > 0, len(refused) > 0 && len(hung) == 0 && !answered:
-		return Dead, joinReasons(gone, refused, hung, unwell)
+	case len(gone) > 0, refusesEverything:
+		return Dead, joinReasons(gone, refused, hung, unhealthy)
 	case len(hung)+len(refused) > 0:
-		return Hung, joinReasons(hung, refused, unwell)
-	case len(unwell) > 0:
-		return Unhealthy, joinReasons(unwell)
+		return Hung, joinReasons(hung, refused, unhealthy)
+	case len(unhealthy) > 0:
+		return Unhealthy, joinReasons(unhealthy)
 	}
 	return "", ""
 }
 
-// maxTimeoutDoublings bounds how often the time limit for a silent service doubles.
+// maxTimeoutDoublings limits how often the timeouts of HangDeadline and BlockedDeadline double.
 const maxTimeoutDoublings = 7
 
-// HangDeadline returns when the service will have been silent for too long: limit after the first unanswered check of
-// a probe that condemns it. Zero: each check is answered. Each answer to another probe delays that instant, because a
-// hanging service may wait for a database, which a restart does not repair. For the same reason the limit doubles
-// with each start that did not help.
-func (f Tracker) HangDeadline(limit time.Duration) (end time.Time) {
-	for _, p := range f.probes {
-		if p.source == FromSystem || p.source == FromOtherHost || !p.down || p.mayBeMisconfigured() || p.silentSince.IsZero() {
+// HangDeadline returns the time at which the service will have been unresponsive for limit, counted from the
+// first unanswered check of a probe that is down. It returns the zero time if there is no such probe.
+//
+// The service may be waiting for a database, which a restart does not repair. Therefore each response to
+// another probe postpones the deadline, and limit doubles with each restart that did not help.
+func (t Tracker) HangDeadline(limit time.Duration) time.Time {
+	timeout := backoff.WithMaxDoublings(limit, maxTimeoutDoublings)
+	var deadline time.Time
+	for _, p := range t.probes {
+		if p.exercisesService() && p.isReliablyDown() && !p.silentSince.IsZero() {
+			deadline = earlierDeadline(deadline, t.silentSince(p).Add(timeout.Delay(p.silentStarts)))
+		}
+	}
+	return deadline
+}
+
+// BlockedDeadline returns the time at which a probe that is down will have timed out or been refused for
+// limit, even if the service responds to other requests. The limit doubles with each restart that did not
+// help. It returns the zero time if all probes get responses, or if the service is slow for all requests.
+func (t Tracker) BlockedDeadline(limit time.Duration) time.Time {
+	timeout := backoff.WithMaxDoublings(limit, maxTimeoutDoublings)
+	var deadline time.Time
+	for _, p := range t.probes {
+		if p.isBlocked() {
+			deadline = earlierDeadline(deadline, p.blockedSince.Add(timeout.Delay(p.blockedStarts)))
+		}
+	}
+	return deadline
+}
+
+// earlierDeadline returns the earlier of two deadlines. A zero value of current means that there is none yet.
+func earlierDeadline(current, candidate time.Time) time.Time {
+	if current.IsZero() || candidate.Before(current) {
+		return candidate
+	}
+	return current
+}
+
+// silentSince returns the time since which the whole service has been unresponsive. This is when p stopped
+// getting responses, or, if another probe got one later, when that probe's next response is due. Only
+// responses of the service itself count, because the kernel also accepts connections for a frozen process.
+func (t Tracker) silentSince(p probeState) time.Time {
+	since := p.silentSince
+	for _, other := range t.probes {
+		if other.source != FromService || !other.lastResponseAt.After(p.silentSince) {
 			continue
 		}
-		until := f.silentSince(p).Add(backoff.WithMaxDoublings(limit, maxTimeoutDoublings).Delay(p.silentStarts))
-		if end.IsZero() || until.Before(end) {
-			end = until
+		if due := other.lastResponseAt.Add(other.cfg.responseInterval); due.After(since) {
+			since = due
 		}
 	}
-	return end
+	return since
 }
 
-// BlockedDeadline returns when a service will have kept a probe waiting or refused it for too long, whatever else it
-// answers: limit after the probe last got an answer. The limit doubles with each start that did not help. Zero: each
-// probe is answered, or everything is slow.
-func (f Tracker) BlockedDeadline(limit time.Duration) (end time.Time) {
-	for _, p := range f.probes {
-		//safeguard:slow-is-blocked
-		slow := p.isRespondingLate() && p.lateResponse.Latency >= p.last.Latency
-		// What refuses a tcp probe may be a database on this machine.
-		unanswered := p.last.Outcome == Timeout && !slow || p.last.Outcome == Fail && p.source == FromService
-		if p.source == FromSystem || p.isIndirect() || !p.down || p.mayBeMisconfigured() || !unanswered {
-			continue
-		}
-		if until := p.blockedSince.Add(backoff.WithMaxDoublings(limit, maxTimeoutDoublings).Delay(p.blockedStarts)); end.IsZero() || until.Before(end) {
-			end = until
-		}
+// isAJPPoolBusy reports whether the failures of p can be explained by an exhausted AJP thread pool. CPING
+// then times out although Tomcat works, while HTTP responds from its own pool. This is tolerated up to twice
+// Spec.Fall, provided that an HTTP probe has passed since the timeouts began.
+func (t Tracker) isAJPPoolBusy(p probeState) bool {
+	onlyTimeouts := p.timeouts == p.failures
+	if p.cfg.kind != KindAJP || !onlyTimeouts || p.reachedDoubleFall {
+		return false
 	}
-	return end
-}
-
-// silentSince returns when the silence of a probe began, or the time of the last answer to another probe since then.
-// Only answers of the service itself count, because the kernel accepts connections for a frozen process too.
-func (f Tracker) silentSince(p probeState) time.Time {
-	last := p.silentSince
-	for _, o := range f.probes {
-		if until := o.lastResponseAt.Add(o.responseInterval); o.source == FromService && o.lastResponseAt.After(p.silentSince) &&
-			until.After(last) {
-			last = until
-		}
-	}
-	return last
-}
-
-// isAJPPoolBusy is the special rule for Tomcat: when all AJP threads are busy, CPING times out although the server works,
-// and HTTP answers on its own pool. While HTTP answers, AJP silence condemns only at twice its Fall. An answer from
-// before the silence does not count.
-func (f Tracker) isAJPPoolBusy(p probeState) bool {
-	return p.kind == KindAJP && !p.reachedDoubleFall && p.timeouts == p.failures && slices.ContainsFunc(f.probes, func(o probeState) bool {
-		return o.kind == KindHTTP && !o.isIndirect() && o.lastPassed() && !o.down && o.last.At.After(p.silentSince)
+	return slices.ContainsFunc(t.probes, func(other probeState) bool {
+		isHTTPOfService := other.cfg.kind == KindHTTP && !other.isIndirect()
+		isHealthy := other.lastPassed() && !other.down
+		return isHTTPOfService && isHealthy && other.last.At.After(p.silentSince)
 	})
 }
 
-// describeAwaitedProbes describes the probes that a start still waits for; empty: there are none. It waits for those that have not
-// passed since the start. It does not wait for one that cannot be asked, once another has passed or all are broken, nor
-// for a failed one of another machine: the start does not make that machine answer.
-func (f Tracker) describeAwaitedProbes() string {
-	var whys, others []string
+// describeAwaitedProbes describes the probes that the start is still waiting for, or returns "" if there are
+// none.
+//
+// A start waits for every probe that has not passed yet, with two exceptions. It does not wait for a probe
+// that cannot run, once another has passed or all are broken. It also does not wait for a probe of another
+// host that is down, because the start has no effect on that host.
+func (t Tracker) describeAwaitedProbes() string {
+	var reasons, others []string
 	decided := false
-	for _, p := range f.probes {
+	for _, p := range t.probes {
 		switch {
 		case p.source == FromOtherHost && p.down:
-			decided, others = true, append(others, p.describe())
+			decided = true
+			others = append(others, p.describe())
 		case p.passedSinceStart:
 			decided = true
-		case p.last.Outcome == "" && p.lastSkipped():
+		case !p.hasResult() && p.lastSkipped():
 			others = append(others, p.describe())
-		case p.unproven && p.down: // it may be wrong itself, but a service that is starting refuses too
-			whys = append(whys, fmt.Sprintf("%s does not pass yet%s (if the service has started: check the probe's %s)",
-				p.name, detailSuffix(p.last.Detail), p.kind.Type().SettingsHint))
-		case p.lastFailed(): // failures are expected now: a count would look like a verdict
-			whys = append(whys, p.name+" does not pass yet"+detailSuffix(p.last.Detail))
+		case p.unproven && p.down: // The probe may be misconfigured, or the service is not up yet.
+			reasons = append(reasons, fmt.Sprintf("%s does not pass yet%s (if the service has started: check the probe's %s)",
+				p.cfg.name, detailSuffix(p.last.Detail), p.cfg.kind.Type().SettingsHint))
+		case p.lastFailed(): // Failures are expected during a start, so their count is left out.
+			reasons = append(reasons, p.cfg.name+" does not pass yet"+detailSuffix(p.last.Detail))
 		default:
-			whys = append(whys, p.describe())
+			reasons = append(reasons, p.describe())
 		}
 	}
 	//safeguard:broken-probe-awaited
-	if len(whys) == 0 && (decided || f.HasNoWorkingProbe()) {
+	if len(reasons) == 0 && (decided || t.HasNoWorkingProbe()) {
 		return ""
 	}
-	return joinReasons(whys, others)
+	return joinReasons(reasons, others)
 }
 
-func (f Tracker) describeWarnings() string {
-	var whys []string
-	for _, p := range f.probes {
-		if p.lastFailed() || p.last.Outcome == Warn || f.isAJPPoolBusy(p) && p.down {
-			whys = append(whys, p.describe())
+// describeWarnings describes the probes that fail or warn, or returns "" if there are none.
+func (t Tracker) describeWarnings() string {
+	var reasons []string
+	for _, p := range t.probes {
+		toleratedAsBusy := p.down && t.isAJPPoolBusy(p)
+		if p.lastFailed() || p.last.Outcome == Warn || toleratedAsBusy {
+			reasons = append(reasons, p.describe())
 		}
 	}
-	return joinReasons(whys)
+	return joinReasons(reasons)
 }
 
-// statusWithoutFailures returns the verdict when no probe condemns the resource.
-func (f Tracker) statusWithoutFailures() (Status, string) {
-	var unasked, skips []string
+// statusWithoutFailures returns the status and reason when no probe is down, failing or warning.
+func (t Tracker) statusWithoutFailures() (Status, string) {
+	var withoutResult, skips []string
 	passed := 0
-	for _, p := range f.probes {
+	for _, p := range t.probes {
 		if p.lastSkipped() {
 			skips = append(skips, p.describe())
 		}
@@ -387,13 +447,13 @@ func (f Tracker) statusWithoutFailures() (Status, string) {
 		case p.lastPassed() && p.skips < skipsUntilStale:
 			passed++
 		case !p.lastSkipped():
-			unasked = append(unasked, p.describe())
+			withoutResult = append(withoutResult, p.describe())
 		}
 	}
 	switch {
-	case len(unasked) > 0:
-		return Unknown, joinReasons(unasked, skips)
-	case passed == 0, slices.ContainsFunc(f.probes, func(p probeState) bool { return p.downBeforeSkips }):
+	case len(withoutResult) > 0:
+		return Unknown, joinReasons(withoutResult, skips)
+	case passed == 0, slices.ContainsFunc(t.probes, func(p probeState) bool { return p.downBeforeSkips }):
 		return Unknown, joinReasons(skips)
 	case passed == 1:
 		return Healthy, joinReasons([]string{"1 probe passes"}, skips)

@@ -13,13 +13,13 @@ import (
 
 var t0 = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 
-func spec(name string, kind Kind) Spec {
+func testSpec(name string, kind Kind) Spec {
 	return Spec{Name: name, Kind: kind, Level: IsAlive, Fall: 3, Rise: 2}
 }
 
-// story feeds lines such as "ajp timeout timeout pass", one second between the results of a line, and "start" which
-// starts the resource. Each line begins a second after the one before.
-func story(f Tracker, lines ...string) (Tracker, time.Time) {
+// replay applies a script to f and returns the tracker and the final time. A line such as "ajp timeout pass"
+// adds results of the named probe, one second apart. The line "start" starts the resource.
+func replay(f Tracker, lines ...string) (Tracker, time.Time) {
 	now := t0
 	for _, line := range lines {
 		words := strings.Fields(line)
@@ -35,17 +35,17 @@ func story(f Tracker, lines ...string) (Tracker, time.Time) {
 	return f, now
 }
 
-func TestVerdict(t *testing.T) {
-	tcp, web, ajp, proc := spec("tcp", KindTCP), spec("web", KindHTTP), spec("ajp", KindAJP), spec("proc", KindProcess)
+func TestStatus(t *testing.T) {
+	tcp, web, ajp, proc := testSpec("tcp", KindTCP), testSpec("web", KindHTTP), testSpec("ajp", KindAJP), testSpec("proc", KindProcess)
 	proc.Fall = 1
-	gateway := spec("gateway", KindPing)
+	gateway := testSpec("gateway", KindPing)
 	tests := []struct {
 		name  string
 		specs []Spec
 		story []string
-		later time.Duration // time of the verdict after the last result
+		later time.Duration // time between the last result and the call of Status
 		want  Status
-		why   string // contained in the reason
+		why   string // substring of the reason
 	}{
 		{"no probe knows nothing", nil, nil, 0, Unknown, "no probe"},
 		{"no result knows nothing", []Spec{web}, nil, 0, Unknown, "web has not answered yet"},
@@ -74,7 +74,7 @@ func TestVerdict(t *testing.T) {
 		{"what answers is not gone", []Spec{web, proc}, []string{"web pass", "proc pass fail fail"},
 			0, Unhealthy, "proc failed"},
 		{"nor is what was not asked yet", []Spec{web, proc}, []string{"proc fail"}, 0, Unhealthy, "proc failed"},
-		{"whatever it speaks", []Spec{spec("jk", KindBalancer), proc}, []string{"jk pass", "proc pass fail"},
+		{"whatever it speaks", []Spec{testSpec("jk", KindBalancer), proc}, []string{"jk pass", "proc pass fail"},
 			0, Unhealthy, "proc failed"},
 		{"until it answers no more", []Spec{web, proc},
 			[]string{"web pass", "proc pass fail", "web fail"}, 0, Dead, "proc failed"},
@@ -94,7 +94,7 @@ func TestVerdict(t *testing.T) {
 			[]string{"web wrong wrong wrong", "ajp timeout timeout timeout"}, 0, Hung, ""},
 		{"a gateway that is away makes nobody hang", []Spec{web, gateway}, []string{"web pass", "gateway fail fail fail"}, 0,
 			Unhealthy, "gateway failed"},
-		{"a script that fails may mean either", []Spec{spec("own", KindScript)}, []string{"own fail fail fail"}, 0, Hung, ""},
+		{"a script that fails may mean either", []Spec{testSpec("own", KindScript)}, []string{"own fail fail fail"}, 0, Hung, ""},
 
 		{"a start is starting before any result", []Spec{web}, []string{"start"}, 0, Starting, "30s left"},
 		{"failures during the start are starting", []Spec{web}, []string{"start", "web fail fail fail fail timeout"}, 0,
@@ -135,7 +135,7 @@ func TestVerdict(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			f, now := story(NewTracker(tt.specs, 30*time.Second), tt.story...)
+			f, now := replay(NewTracker(tt.specs, 30*time.Second), tt.story...)
 			got, why := f.Status(now.Add(tt.later))
 			if got != tt.want || !strings.Contains(why, tt.why) {
 				t.Errorf("got %s (%s), want %s (...%s...)", got, why, tt.want, tt.why)
@@ -148,7 +148,7 @@ func TestVerdict(t *testing.T) {
 }
 
 func TestResultsOfChecksThatBeganBeforeTheStartAreIgnored(t *testing.T) {
-	f := NewTracker([]Spec{spec("web", KindHTTP)}, time.Minute).WithStart(t0)
+	f := NewTracker([]Spec{testSpec("web", KindHTTP)}, time.Minute).WithStart(t0)
 	old := Result{Probe: "web", Outcome: Pass, At: t0.Add(time.Second), Latency: 2 * time.Second}
 	if got, why := f.Add(old).Status(t0.Add(time.Second)); got != Starting {
 		t.Errorf("a pass of the old process: got %s (%s), want starting", got, why)
@@ -159,8 +159,8 @@ func TestResultsOfChecksThatBeganBeforeTheStartAreIgnored(t *testing.T) {
 	}
 }
 
-func TestGraceEndsIsTheOnlyInstantTheVerdictWaitsFor(t *testing.T) {
-	f := NewTracker([]Spec{spec("web", KindHTTP)}, time.Minute)
+func TestGraceDeadline(t *testing.T) {
+	f := NewTracker([]Spec{testSpec("web", KindHTTP)}, time.Minute)
 	if got := f.GraceDeadline(); !got.IsZero() {
 		t.Errorf("without a start: got %v, want none", got)
 	}
@@ -174,15 +174,15 @@ func TestGraceEndsIsTheOnlyInstantTheVerdictWaitsFor(t *testing.T) {
 	}
 }
 
-func TestAddLeavesTheOldValueAlone(t *testing.T) {
-	f, now := story(NewTracker([]Spec{spec("web", KindHTTP)}, 0), "web fail fail")
+func TestAddDoesNotModifyReceiver(t *testing.T) {
+	f, now := replay(NewTracker([]Spec{testSpec("web", KindHTTP)}, 0), "web fail fail")
 	_ = f.Add(Result{Probe: "web", Outcome: Fail, At: now})
 	if got, why := f.Status(now); got != Failing {
 		t.Errorf("got %s (%s), want the old failing", got, why)
 	}
 }
 
-// outcomes and kinds for the properties.
+// These generators are shared by the property tests.
 var (
 	outcomes = rapid.SampledFrom([]Outcome{Pass, Warn, Wrong, Fail, Timeout, Skip})
 	kinds    = rapid.SampledFrom(Kinds())
@@ -210,17 +210,18 @@ func drawResults(t *rapid.T, specs []Spec) []Result {
 	return rs
 }
 
-func condemns(v Status) bool { return v == Unhealthy || v == Hung || v == Dead }
+func isDown(v Status) bool { return v == Unhealthy || v == Hung || v == Dead }
 
 func TestPropertyAFewSkipsChangeNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		specs := drawSpecs(t)
 		with, without := NewTracker(specs, 0), NewTracker(specs, 0)
-		skips := map[string]int{} // in a row
+		skips := map[string]int{} // consecutive skips by probe
 		for _, r := range drawResults(t, specs) {
 			switch r.Outcome {
 			case Skip:
-				if skips[r.Probe]++; skips[r.Probe] < skipsUntilStale {
+				skips[r.Probe]++
+				if skips[r.Probe] < skipsUntilStale {
 					with = with.Add(r)
 				}
 			default:
@@ -231,19 +232,19 @@ func TestPropertyAFewSkipsChangeNothing(t *testing.T) {
 		now := t0.Add(time.Hour)
 		a, whyA := with.Status(now)
 		b, whyB := without.Status(now)
-		if condemns(a) != condemns(b) || condemns(a) && a != b {
+		if isDown(a) != isDown(b) || isDown(a) && a != b {
 			t.Fatalf("with skips %s (%s), without %s (%s)", a, whyA, b, whyB)
 		}
 	})
 }
 
-func TestPropertyCondemnedOnlyAfterFallFailuresInARow(t *testing.T) {
+func TestPropertyDownRequiresFallFailures(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		specs := drawSpecs(t)
-		fold := NewTracker(specs, 0)
+		tracker := NewTracker(specs, 0)
 		row, reached := map[string]int{}, false
 		for _, r := range drawResults(t, specs) {
-			fold = fold.Add(r)
+			tracker = tracker.Add(r)
 			switch r.Outcome {
 			case Pass, Warn:
 				row[r.Probe] = 0
@@ -253,28 +254,28 @@ func TestPropertyCondemnedOnlyAfterFallFailuresInARow(t *testing.T) {
 			for _, s := range specs {
 				reached = reached || row[s.Name] >= s.Fall
 			}
-			if v, why := fold.Status(r.At); condemns(v) && !reached {
+			if v, why := tracker.Status(r.At); isDown(v) && !reached {
 				t.Fatalf("%s (%s) though no probe failed its fall in a row", v, why)
 			}
 		}
 	})
 }
 
-// The other direction: a fold that never condemned would satisfy the property above.
-func TestPropertyFallFailuresInARowDoCondemn(t *testing.T) {
+// A tracker that never marks a resource down would satisfy the previous property, so this tests the converse.
+func TestPropertyFallFailuresCauseDown(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		specs := drawSpecs(t)
-		fold := NewTracker(specs, 0)
+		tracker := NewTracker(specs, 0)
 		for _, r := range drawResults(t, specs) {
-			fold = fold.Add(r)
+			tracker = tracker.Add(r)
 		}
 		bad := rapid.SampledFrom(specs).Draw(t, "bad")
 		now := t0.Add(time.Hour)
-		for range 2 * bad.Fall { // twice, for AJP beside HTTP
-			fold = fold.Add(Result{Probe: bad.Name,
+		for range 2 * bad.Fall { // An AJP probe next to a passing HTTP probe needs twice as many.
+			tracker = tracker.Add(Result{Probe: bad.Name,
 				Outcome: rapid.SampledFrom([]Outcome{Wrong, Fail, Timeout}).Draw(t, "failure"), At: now})
 		}
-		if v, why := fold.Status(now); !condemns(v) {
+		if v, why := tracker.Status(now); !isDown(v) {
 			t.Fatalf("got %s (%s) after %d failures in a row of %s", v, why, 2*bad.Fall, bad.Name)
 		}
 	})
@@ -290,7 +291,7 @@ func TestPropertyTheOrderOfIndependentProbesDoesNotMatter(t *testing.T) {
 		for _, r := range results {
 			a = a.Add(r)
 		}
-		for _, s := range order { // all of one probe, then all of the next
+		for _, s := range order { // Add the results probe by probe.
 			for _, r := range results {
 				if r.Probe == s.Name {
 					b = b.Add(r)
@@ -309,46 +310,47 @@ func TestPropertyTheOrderOfIndependentProbesDoesNotMatter(t *testing.T) {
 func TestPropertyHealthyDoesNotDependOnTheTime(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		specs := drawSpecs(t)
-		fold := NewTracker(specs, 20*time.Second)
+		tracker := NewTracker(specs, 20*time.Second)
 		if rapid.Bool().Draw(t, "started") {
-			fold = fold.WithStart(t0)
+			tracker = tracker.WithStart(t0)
 		}
 		for _, r := range drawResults(t, specs) {
-			fold = fold.Add(r)
+			tracker = tracker.Add(r)
 		}
-		first, _ := fold.Status(t0)
+		first, _ := tracker.Status(t0)
 		for _, after := range []time.Duration{10 * time.Second, time.Hour} {
-			if v, why := fold.Status(t0.Add(after)); (v == Healthy) != (first == Healthy) {
+			if v, why := tracker.Status(t0.Add(after)); (v == Healthy) != (first == Healthy) {
 				t.Fatalf("after %v: %s (%s), at first %s", after, v, why, first)
 			}
 		}
 	})
 }
 
-func TestPropertyAStartIsNeverCondemnedBeforeItsFirstPass(t *testing.T) {
+func TestPropertyStartingUntilFirstPass(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		specs := drawSpecs(t)
-		fold := NewTracker(specs, time.Hour).WithStart(t0)
+		tracker := NewTracker(specs, time.Hour).WithStart(t0)
 		for _, r := range drawResults(t, specs) {
 			if r.Outcome == Pass || r.Outcome == Warn {
 				continue
 			}
-			fold = fold.Add(r)
-			// the service; until then a probe of another machine may end the start, and kills nothing
-			asked := slices.ContainsFunc(fold.probes, func(p probeState) bool { return p.lastFailed() && p.source != FromOtherHost })
-			if v, why := fold.Status(r.At); v != Starting && (asked || v != Unhealthy) {
+			tracker = tracker.Add(r)
+			// Until the service itself has been checked, a probe of another host may end the start with
+			// Unhealthy.
+			asked := slices.ContainsFunc(tracker.probes, func(p probeState) bool { return p.lastFailed() && p.source != FromOtherHost })
+			if v, why := tracker.Status(r.At); v != Starting && (asked || v != Unhealthy) {
 				t.Fatalf("got %s (%s), want starting", v, why)
 			}
 		}
 	})
 }
 
-func TestSilenceIsBorneForAWhile(t *testing.T) {
+func TestHangDeadline(t *testing.T) {
 	const limit = 30 * time.Second
-	web, ajp, gateway := spec("web", KindHTTP), spec("ajp", KindAJP), spec("gateway", KindPing)
+	web, ajp, gateway := testSpec("web", KindHTTP), testSpec("ajp", KindAJP), testSpec("gateway", KindPing)
 	for name, c := range map[string]struct {
 		story []string
-		since time.Duration // after t0; 0: there is none
+		since time.Duration // start of the silence after t0; 0 means no deadline
 		limit time.Duration
 	}{
 		"timeouts that condemn": {[]string{"web pass timeout timeout timeout"}, 2 * time.Second, limit},
@@ -369,7 +371,7 @@ func TestSilenceIsBorneForAWhile(t *testing.T) {
 			2 * time.Second, limit},
 		"a gateway is not the service": {[]string{"gateway timeout timeout timeout"}, 0, 0},
 	} {
-		f, _ := story(NewTracker([]Spec{web, ajp, gateway}, 0), c.story...)
+		f, _ := replay(NewTracker([]Spec{web, ajp, gateway}, 0), c.story...)
 		want := time.Time{}
 		if c.since > 0 {
 			want = t0.Add(c.since + c.limit)
@@ -380,10 +382,10 @@ func TestSilenceIsBorneForAWhile(t *testing.T) {
 	}
 }
 
-// A request for another page shows which of the two it is: an overloaded server answers it as late.
-func TestASlowServiceIsNotBlocked(t *testing.T) {
+// The follow-up request distinguishes the two cases: an overloaded server is slow for that request too.
+func TestSlowServiceIsNotBlocked(t *testing.T) {
 	for late, blocked := range map[time.Duration]bool{time.Millisecond: true, 4 * time.Second: false} {
-		f := NewTracker([]Spec{spec("web", KindHTTP)}, 0)
+		f := NewTracker([]Spec{testSpec("web", KindHTTP)}, 0)
 		for i := range 5 {
 			at := t0.Add(time.Duration(i) * 5 * time.Second)
 			f = f.Add(Result{Probe: "web", Outcome: Timeout, At: at, Latency: time.Second})
@@ -395,8 +397,8 @@ func TestASlowServiceIsNotBlocked(t *testing.T) {
 	}
 }
 
-// A database or a backend on another machine neither condemns a service to be killed, nor answers in its place.
-func TestAProbeOfAnotherMachine(t *testing.T) {
+// A dependency on another machine neither gets the service killed nor counts as a response of the service.
+func TestStatusWithRemoteProbe(t *testing.T) {
 	type asked struct {
 		kind    Kind
 		remote  bool
@@ -405,7 +407,7 @@ func TestAProbeOfAnotherMachine(t *testing.T) {
 	for name, c := range map[string]struct {
 		probes []asked
 		want   Status
-		killed time.Duration // within that; 0: never
+		killed time.Duration // time within which the service is killed; 0 means never
 	}{
 		"the database is down":       {[]asked{{KindTCP, false, Pass}, {KindTCP, true, Fail}}, Unhealthy, 0},
 		"the backend is silent":      {[]asked{{KindHTTP, false, Pass}, {KindHTTP, true, Timeout}}, Unhealthy, 0},
@@ -419,7 +421,7 @@ func TestAProbeOfAnotherMachine(t *testing.T) {
 	} {
 		var specs []Spec
 		for i, p := range c.probes {
-			specs = append(specs, spec(fmt.Sprint(i), p.kind))
+			specs = append(specs, testSpec(fmt.Sprint(i), p.kind))
 		}
 		f, now := NewTracker(specs, 0), t0
 		for end := t0.Add(cmp.Or(c.killed, time.Hour)); now.Before(end); now = now.Add(time.Second) {
@@ -435,8 +437,8 @@ func TestAProbeOfAnotherMachine(t *testing.T) {
 	}
 }
 
-// A start waits for the service, and not for its database.
-func TestAStartBesideAProbeOfAnotherMachine(t *testing.T) {
+// A start waits for the service, but not for its database.
+func TestStartWithRemoteProbe(t *testing.T) {
 	for name, c := range map[string]struct {
 		web, db []Outcome
 		want    Status
@@ -448,7 +450,7 @@ func TestAStartBesideAProbeOfAnotherMachine(t *testing.T) {
 		"it goes down during the start":  {[]Outcome{Fail}, []Outcome{Pass, Fail, Fail, Fail}, Starting},
 		"it comes back during the start": {[]Outcome{Pass}, []Outcome{Fail, Fail, Fail, Pass}, Healthy},
 	} {
-		f := NewTracker([]Spec{spec("web", KindHTTP), spec("db", KindTCP)}, time.Minute).WithStart(t0)
+		f := NewTracker([]Spec{testSpec("web", KindHTTP), testSpec("db", KindTCP)}, time.Minute).WithStart(t0)
 		for _, o := range c.web {
 			f = f.Add(Result{Probe: "web", Outcome: o, At: t0})
 		}
@@ -461,8 +463,9 @@ func TestAStartBesideAProbeOfAnotherMachine(t *testing.T) {
 	}
 }
 
-// The address waits for a start. So only one that may have been killed for being slow gets more time.
-func TestWhichStartGetsMoreTime(t *testing.T) {
+// The VIP waits for the start, so the grace period only grows if the service may have been killed for being
+// slow.
+func TestGraceGrowsOnlyAfterSlowStart(t *testing.T) {
 	for name, c := range map[string]struct {
 		story   string
 		untried bool
@@ -473,8 +476,8 @@ func TestWhichStartGetsMoreTime(t *testing.T) {
 		"it answered for long":      {"web " + strings.Repeat("wrong ", 70) + "fail fail fail", false, time.Minute},
 		"the probe may be wrong":    {"web fail fail fail", true, time.Minute},
 	} {
-		f := NewTracker([]Spec{spec("web", KindHTTP), spec("proc", KindProcess)}, time.Minute)
-		f, _ = story(f.WithUnproven(func(string) bool { return c.untried }), "start", "proc pass", c.story)
+		f := NewTracker([]Spec{testSpec("web", KindHTTP), testSpec("proc", KindProcess)}, time.Minute)
+		f, _ = replay(f.WithUnproven(func(string) bool { return c.untried }), "start", "proc pass", c.story)
 		again := t0.Add(time.Hour)
 		if got := f.WithStart(again).GraceDeadline().Sub(again); got != c.want {
 			t.Errorf("%s: the second start has %v", name, got)
@@ -482,14 +485,14 @@ func TestWhichStartGetsMoreTime(t *testing.T) {
 	}
 }
 
-func TestAWrongAnswerIsNotALateOne(t *testing.T) {
+func TestIsDownWithErrors(t *testing.T) {
 	for told, want := range map[string]bool{
 		"web pass wrong wrong wrong":       true,
 		"web pass wrong":                   false,
 		"web pass timeout timeout timeout": false,
-		"web timeout timeout timeout":      true, // it has never passed
+		"web timeout timeout timeout":      true, // The probe is unproven.
 	} {
-		f, _ := story(NewTracker([]Spec{spec("web", KindHTTP)}, time.Minute).WithUnproven(func(string) bool { return true }),
+		f, _ := replay(NewTracker([]Spec{testSpec("web", KindHTTP)}, time.Minute).WithUnproven(func(string) bool { return true }),
 			"start", told)
 		if got := f.IsDownWithErrors(); got != want {
 			t.Errorf("%s: %v", told, got)
@@ -497,9 +500,10 @@ func TestAWrongAnswerIsNotALateOne(t *testing.T) {
 	}
 }
 
-// A probe that is new may be the one that is wrong. It moves the group to where it passes, and kills nothing.
-func TestAProbeThatNeverPassedKillsNothing(t *testing.T) {
-	web, proc := spec("web", KindHTTP), spec("proc", KindProcess)
+// A new probe may be misconfigured. It can move the group to a node where it passes, but must not get the
+// service killed.
+func TestUnprovenProbeDoesNotKillService(t *testing.T) {
+	web, proc := testSpec("web", KindHTTP), testSpec("proc", KindProcess)
 	for name, c := range map[string]struct {
 		story []string
 		want  Status
@@ -522,7 +526,7 @@ func TestAProbeThatNeverPassedKillsNothing(t *testing.T) {
 		"it passed before the start": {[]string{"start", "web pass", "start", "web fail fail fail"}, Dead, "3 in a row"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f, now := story(NewTracker([]Spec{web, proc}, time.Minute).WithUnproven(func(string) bool { return true }), c.story...)
+			f, now := replay(NewTracker([]Spec{web, proc}, time.Minute).WithUnproven(func(string) bool { return true }), c.story...)
 			if got, why := f.Status(now.Add(time.Minute)); got != c.want || !strings.Contains(why, c.why) {
 				t.Errorf("got %s (%s), want %s (%s)", got, why, c.want, c.why)
 			}
@@ -533,7 +537,7 @@ func TestAProbeThatNeverPassedKillsNothing(t *testing.T) {
 	}
 }
 
-func TestTheMarkOfAProbeIsWhatItAsks(t *testing.T) {
+func TestFingerprint(t *testing.T) {
 	a := Spec{Name: "web", Kind: KindHTTP, URL: "http://127.0.0.1:8080/", Timeout: time.Second, Fall: 3,
 		Header: map[string]string{"a": "1", "b": "2"}}
 	slower, other := a, a
@@ -541,7 +545,7 @@ func TestTheMarkOfAProbeIsWhatItAsks(t *testing.T) {
 	if a.Fingerprint() != slower.Fingerprint() || a.Fingerprint() == other.Fingerprint() {
 		t.Errorf("%s, slower %s, another port %s", a.Fingerprint(), slower.Fingerprint(), other.Fingerprint())
 	}
-	// After an upgrade a probe with another mark counts as one that has never passed.
+	// If an upgrade changed the fingerprint, the probe would count as unproven again.
 	secrets := Spec{Kind: KindHTTP, URL: "http://probe:s3cret@{address}/?token=s3cret"}
 	if got, want := secrets.Fingerprint(), "946659d81a8a8d74"; got != want {
 		t.Errorf("the mark is %s, former versions have %s: it depends on how secrets are shown", got, want)
@@ -551,13 +555,14 @@ func TestTheMarkOfAProbeIsWhatItAsks(t *testing.T) {
 	}
 }
 
-// A database may be away for long, and Java pauses meanwhile. A start would wait for that database.
-func TestAServiceWithWrongAnswersHasTheSameTimeForAPauseAsAHealthyOne(t *testing.T) {
+// The JVM may pause during a long database outage. A restart would not help, because it would wait for the
+// database.
+func TestPauseIsToleratedAfterWrongResponses(t *testing.T) {
 	for _, c := range []struct {
 		then string
 		want Status
 	}{{" timeout", Unhealthy}, {" fail fail", Unhealthy}, {" timeout timeout timeout", Hung}, {" fail fail fail", Dead}} {
-		f, now := story(NewTracker([]Spec{spec("web", KindHTTP)}, 0), "web pass"+strings.Repeat(" wrong", 310)+c.then)
+		f, now := replay(NewTracker([]Spec{testSpec("web", KindHTTP)}, 0), "web pass"+strings.Repeat(" wrong", 310)+c.then)
 		if got, why := f.Status(now); got != c.want {
 			t.Errorf("after%s: %s (%s), want %s", c.then, got, why, c.want)
 		}
@@ -567,10 +572,10 @@ func TestAServiceWithWrongAnswersHasTheSameTimeForAPauseAsAHealthyOne(t *testing
 	}
 }
 
-// A script fails while the port is closed, and misses its tool once the service answers.
-func TestFailuresDoNotOutlastAProbeThatCannotBeAskedAnyMore(t *testing.T) {
+// For example, a script fails while the port is closed, and hits a missing tool once the service responds.
+func TestRepeatedSkipsDiscardFailures(t *testing.T) {
 	for _, before := range []string{"web fail fail fail", "web pass timeout timeout timeout", "web wrong wrong wrong"} {
-		f, now := story(NewTracker([]Spec{spec("web", KindHTTP)}, 0), before+" skip skip")
+		f, now := replay(NewTracker([]Spec{testSpec("web", KindHTTP)}, 0), before+" skip skip")
 		if got, _ := f.Status(now); got == Unknown {
 			t.Errorf("%s: two skips have ended the verdict", before)
 		}
@@ -582,8 +587,8 @@ func TestFailuresDoNotOutlastAProbeThatCannotBeAskedAnyMore(t *testing.T) {
 	}
 }
 
-// A port that accepts connections says nothing of the errors that another probe saw until it broke.
-func TestAShallowProbeDoesNotAcquit(t *testing.T) {
+// An open port does not refute the errors that a more thorough probe saw before it broke.
+func TestStatusIsUnknownAfterDownProbeBreaks(t *testing.T) {
 	f := NewTracker([]Spec{{Name: "page", Kind: KindHTTP, Fall: 2}, {Name: "port", Kind: KindTCP}}, 0)
 	for i, step := range []struct {
 		page Outcome
@@ -594,6 +599,36 @@ func TestAShallowProbeDoesNotAcquit(t *testing.T) {
 		f = f.Add(Result{Probe: "page", Outcome: step.page, At: now}).Add(Result{Probe: "port", Outcome: Pass, At: now})
 		if got, why := f.Status(now); got != step.want {
 			t.Errorf("result %d, %s: %s, want %s: %s", i, step.page, got, step.want, why)
+		}
+	}
+}
+
+// The probe is checked every second here, as it is while another failing probe triggers it.
+func TestFailureDelayAppliesToPausesButNotCrashes(t *testing.T) {
+	for name, c := range map[string]struct {
+		kind   Kind
+		result Result
+		want   int // number of the check that makes the resource unhealthy
+	}{
+		"paused JVM":           {KindHTTP, Result{Outcome: Timeout, Latency: time.Second}, 11},
+		"unreachable database": {KindHTTP, Result{Outcome: Wrong}, 12},
+		"unreachable gateway":  {KindPing, Result{Outcome: Fail}, 12},
+		"unreachable host":     {KindTCP, Result{Outcome: Fail, Remote: true}, 12},
+		"closed port":          {KindHTTP, Result{Outcome: Fail}, 3},
+		"process has exited":   {KindProcess, Result{Outcome: Fail}, 3},
+	} {
+		r, checks := c.result, 0
+		r.Probe, r.At = "p", time.Unix(1000, 0)
+		f := NewTracker([]Spec{{Name: "p", Kind: c.kind, Fall: 3, FailureDelay: 10500 * time.Millisecond}}, 0)
+		f = f.Add(r).Add(Result{Probe: "p", Outcome: Pass, At: r.At}) // an earlier failure must not count
+		r.At = r.At.Add(time.Minute)
+		for verdict := Failing; verdict == Failing && checks < 100; checks++ {
+			r.At = r.At.Add(time.Second)
+			f = f.Add(r)
+			verdict, _ = f.Status(r.At)
+		}
+		if checks != c.want {
+			t.Errorf("%s: unhealthy after %d checks, want %d", name, checks, c.want)
 		}
 	}
 }

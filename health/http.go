@@ -15,27 +15,50 @@ import (
 	"net/url"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"hacluster/internal/secret"
 	"hacluster/internal/text"
 )
 
-// maxBody is how many bytes of a response body are read; maxHeader is the same for its header.
+// These are the maximum numbers of bytes that are read of a response.
 const (
 	maxBody   = 64 << 10
 	maxHeader = 64 << 10
 )
 
-// KindHTTP requests a page, by http or https.
+// KindHTTP requests a page over HTTP or HTTPS.
 const KindHTTP Kind = "http"
 
-var httpType = Type{Kind: KindHTTP, Keys: []string{"url", "status", "body", "header", "want_header", "max_latency",
-	"timeout_min", "ca_file", "server_name"}, SettingsHint: "port and path",
-	Level: IsAlive, Fall: 3, Rise: 2, Source: FromService, Parse: parseHTTP, NewCheck: newHTTPCheck}
+var httpType = Type{
+	Kind:   KindHTTP,
+	Source: FromService,
+	Keys: []Key{
+		{Name: "url", Default: "*required*", Example: `"https://127.0.0.1/health"`,
+			Doc: "http or https"},
+		{Name: "status", Default: "*200 to 399*", Example: `[200, 302]`,
+			Doc: "array of accepted status codes"},
+		{Name: "body", Default: "*none*", Example: `"UP"`,
+			Doc: "regular expression that the first 64 KiB of the body must match"},
+		{Name: "header", Default: "*none*", Example: `{ Host = "app.example" }`,
+			Doc: "table of request headers; `Host` is allowed"},
+		{Name: "want_header", Default: "*none*", Example: `{ X-Role = "^primary$" }`,
+			Doc: "table of response headers and the regular expressions they must match"},
+		maxLatencyKey,
+		timeoutMinKey,
+		caFileKey,
+		serverNameKey,
+	},
+	SettingsHint: "port and path",
+	Level:        IsAlive,
+	Fall:         3,
+	Rise:         2,
+	Parse:        parseHTTP,
+	NewCheck:     newHTTPCheck,
+}
 
-// newHTTPCheck builds a probe that requests a page. Redirects count as answers and are not followed. There is no proxy,
-// and no connection is kept.
+// newHTTPCheck returns a check that requests s.URL. A redirect counts as the response and is not followed.
 func newHTTPCheck(s Spec, _ UnitStateFunc) CheckFunc {
 	return func(ctx context.Context) Observation {
 		req, err := s.newRequest(ctx)
@@ -51,22 +74,24 @@ func newHTTPCheck(s Spec, _ UnitStateFunc) CheckFunc {
 	}
 }
 
-// classifyRequestError judges an error of roundTrip, which may quote a line of the server.
+// classifyRequestError classifies an error from roundTrip. It redacts secrets, because the error may quote
+// the server.
 func (s Spec) classifyRequestError(err error) Observation {
-	a := classifyError(err)
-	a.Detail = secret.RedactKnown(a.Detail, s.Secrets())
-	return a
+	obs := classifyError(err)
+	obs.Detail = secret.RedactKnown(obs.Detail, s.Secrets())
+	return obs
 }
 
-// isConnectionError reports an error of the connection, as opposed to one in what was received.
+// isConnectionError reports whether err concerns the connection rather than the data received.
 func isConnectionError(err error) bool {
 	return isAny(err, []error{io.EOF, io.ErrUnexpectedEOF}) || errors.As(err, new(*net.OpError))
 }
 
-// missingPagePath is a page that no application has.
+// missingPagePath is a path that no application is expected to serve.
 const missingPagePath = "/had-probe"
 
-// newMissingPageCheck asks the same server for a page that it does not have. It answers 404 unless it hangs as a whole.
+// newMissingPageCheck returns a check that requests a nonexistent page from the server of s.URL. The server
+// responds with 404 unless it hangs as a whole.
 func newMissingPageCheck(s Spec) CheckFunc {
 	s.Body, s.WantHeader = "", nil
 	if u, err := url.Parse(s.URL); err == nil {
@@ -76,63 +101,80 @@ func newMissingPageCheck(s Spec) CheckFunc {
 	return newHTTPCheck(s, nil)
 }
 
-// roundTrip sends one request on a new connection, without proxy, redirects or cookies: a kept connection can still
-// work when the service accepts no new ones. The CA file is read each time. Its errors are for judge.
+// roundTrip sends req without proxy, redirects or cookies. It always opens a new connection, because an
+// existing one can keep working when the service accepts no new ones. It rereads the CA file each time.
+// Closing the response body closes the connection. Pass errors to classifyRequestError.
 func (s Spec) roundTrip(req *http.Request) (*http.Response, error) {
 	conf, err := secret.ClientTLSConfig(req.Context(), s.CAFile, cmp.Or(s.ServerName, s.TargetHost()))
 	if err != nil {
 		return nil, &classifiedError{outcome: Skip, err: err}
 	}
-	port := cmp.Or(req.URL.Port(), map[string]string{"http": "80", "https": "443"}[req.URL.Scheme])
+	port := cmp.Or(req.URL.Port(), strconv.Itoa(defaultPorts[req.URL.Scheme]))
 	conn, err := s.dial(req.Context(), req.URL.Hostname(), port)
 	if err != nil {
 		return nil, err
 	}
 	release := bindDeadline(req.Context(), conn)
-	end := closerFunc(func() error { release(); return conn.Close() })
 	resp, err := exchange(conn, conf, req)
 	if err != nil {
-		end()
+		release()
+		conn.Close()
 		return nil, err
 	}
-	resp.Body = struct {
-		io.Reader
-		io.Closer
-	}{resp.Body, end}
-	if code, words, ok := strings.Cut(resp.Status, " "); ok {
-		resp.Status = code + " " + secret.RedactKnown(words, s.Secrets()) // the server may echo one
+	resp.Body = connBody{Reader: resp.Body, conn: conn, release: release}
+	if code, phrase, ok := strings.Cut(resp.Status, " "); ok {
+		resp.Status = code + " " + secret.RedactKnown(phrase, s.Secrets()) // The server may echo a secret.
 	}
 	return resp, nil
 }
 
-type closerFunc func() error
+// connBody is a response body that closes its connection instead of draining it.
+type connBody struct {
+	io.Reader
+	conn    net.Conn
+	release func() // the result of bindDeadline
+}
 
-func (c closerFunc) Close() error { return c() }
+func (b connBody) Close() error {
+	b.release()
+	return b.conn.Close()
+}
 
-// exchange writes a request and reads the header of its answer. http.Transport would not say whether the server has
-// said anything, and it drops an answer that comes before the request is written.
+// isInterimStatus reports whether another response follows one with this status code (RFC 9110, section 15.2).
+func isInterimStatus(code int) bool { return code/100 == 1 && code != http.StatusSwitchingProtocols }
+
+// exchange writes req and reads the response header. It does not use http.Transport, which hides whether the
+// server sent anything at all and drops a response that arrives before the request has been written.
 func exchange(conn net.Conn, conf *tls.Config, req *http.Request) (*http.Response, error) {
-	unanswered := func(err error) error { return err }
+	clientCertRequested := false
+	explainNoResponse := func(err error) error {
+		if clientCertRequested {
+			return explainClientCertReset(err)
+		}
+		return err
+	}
 	if req.URL.Scheme == "https" {
-		// The alert by which a server refuses a client can get lost: Windows drops it when the reset follows.
 		conf.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			unanswered = explainClientCertReset
+			clientCertRequested = true
 			return new(tls.Certificate), nil
 		}
-		secure := tls.Client(conn, conf)
-		if err := secure.Handshake(); isConnectionError(err) {
-			return nil, unanswered(err)
-		} else if err != nil {
+		tlsConn := tls.Client(conn, conf)
+		err := tlsConn.Handshake()
+		if isConnectionError(err) {
+			return nil, explainNoResponse(err)
+		}
+		if err != nil {
 			return nil, wrongResponse(err)
 		}
-		conn = secure
+		conn = tlsConn
 	}
 	req.Close = true
-	_ = req.Write(conn) // the server may have answered all the same, or said why not: reading tells
+	// Even if the write fails, the server may have sent a response or an alert, which the read will find.
+	_ = req.Write(conn)
 	limited := &io.LimitedReader{R: conn, N: maxHeader}
 	in := bufio.NewReader(limited)
 	if _, err := in.Peek(1); err != nil {
-		return nil, unanswered(fmt.Errorf("waiting for the answer: %w", err))
+		return nil, explainNoResponse(fmt.Errorf("waiting for the answer: %w", err))
 	}
 	for {
 		resp, err := http.ReadResponse(in, req)
@@ -141,14 +183,15 @@ func exchange(conn net.Conn, conf *tls.Config, req *http.Request) (*http.Respons
 			return nil, wrongResponse(fmt.Errorf("its header has more than %d bytes", maxHeader))
 		case err != nil:
 			return nil, wrongResponseOrTimeout(req.Context(), err)
-		case resp.StatusCode/100 != 1 || resp.StatusCode == http.StatusSwitchingProtocols:
+		case !isInterimStatus(resp.StatusCode):
 			limited.N = math.MaxInt64
 			return resp, nil
 		}
 	}
 }
 
-// explainClientCertReset takes the reset of a server that has asked for a client's certificate for its refusal.
+// explainClientCertReset treats a connection reset as a rejection by a server that requested a client
+// certificate. The TLS alert that would say so can be lost: Windows drops it when a reset follows.
 func explainClientCertReset(err error) error {
 	if !isAny(err, peerErrors) {
 		return err
@@ -173,7 +216,7 @@ func (s Spec) newRequest(ctx context.Context) (*http.Request, error) {
 	return req, nil
 }
 
-// setBasicAuthFromURL uses the user of the URL, as http.Client does.
+// setBasicAuthFromURL sends the credentials in the URL, as http.Client does.
 func setBasicAuthFromURL(req *http.Request) {
 	if u := req.URL.User; u != nil {
 		password, _ := u.Password()
@@ -181,22 +224,24 @@ func setBasicAuthFromURL(req *http.Request) {
 	}
 }
 
-// classifyResponse reads the body even when no pattern is configured: a server that stops in the middle of a small
-// answer hangs as much as one that never begins.
+// classifyResponse compares resp with the expected status, headers and body. It reads the body even if no
+// pattern is configured, because a server can also hang in the middle of a response.
 func (s Spec) classifyResponse(resp *http.Response) Observation {
 	if !s.acceptsStatus(resp.StatusCode) {
 		return observef(Wrong, "status %s%s", strings.TrimSpace(resp.Status), s.bodyExcerpt(resp.Body))
 	}
-	for _, name := range slices.Sorted(maps.Keys(s.WantHeader)) { // so that each check names the same fault
-		if !slices.ContainsFunc(resp.Header.Values(name), func(v string) bool { return matchesPattern(s.WantHeader[name], v) }) {
-			got := secret.Redact(secret.RedactKnown(resp.Header.Get(name), s.Secrets())) // the server may echo it
+	for _, name := range slices.Sorted(maps.Keys(s.WantHeader)) { // Sorted, so that each check reports the same header.
+		matches := func(value string) bool { return matchesPattern(s.WantHeader[name], value) }
+		if !slices.ContainsFunc(resp.Header.Values(name), matches) {
+			got := secret.Redact(secret.RedactKnown(resp.Header.Get(name), s.Secrets())) // The server may echo a secret.
 			return observef(Wrong, "status %s, but header %s is %q", resp.Status, name, got)
 		}
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
 	if err != nil {
-		return classifyError(wrongResponseOrTimeout(resp.Request.Context(), fmt.Errorf("status %s, but the page breaks off after %d bytes: %w",
-			strings.TrimSpace(resp.Status), len(body), err)))
+		err = fmt.Errorf("status %s, but the page breaks off after %d bytes: %w",
+			strings.TrimSpace(resp.Status), len(body), err)
+		return classifyError(wrongResponseOrTimeout(resp.Request.Context(), err))
 	}
 	if !matchesPattern(s.Body, string(body)) {
 		return observef(Wrong, "status %s, but the first %d bytes of the body do not match %q", resp.Status, len(body), s.Body)
@@ -204,7 +249,8 @@ func (s Spec) classifyResponse(resp *http.Response) Observation {
 	return observef(Pass, "status %s", resp.Status)
 }
 
-// bodyExcerpt is the beginning of a refusal, which says what is wrong, unless it is a page for a browser.
+// bodyExcerpt returns ": " and the redacted beginning of an error response, which often names the problem. It
+// returns "" for an empty body and for HTML.
 func (s Spec) bodyExcerpt(body io.Reader) string {
 	content, _ := io.ReadAll(io.LimitReader(body, maxBody))
 	line := text.Abbreviate(secret.Redact(secret.RedactKnown(string(content), s.Secrets())), 120)
@@ -214,7 +260,8 @@ func (s Spec) bodyExcerpt(body io.Reader) string {
 	return ": " + line
 }
 
-// Secrets are what a request tells the server, by name. A server may repeat a login without its scheme, or decoded.
+// Secrets returns, by name, the sensitive values that the probe sends. It includes the forms in which a
+// server may echo them: decoded, and without the authorization scheme.
 func (s Spec) Secrets() map[string]string {
 	all := map[string]string{}
 	maps.Copy(all, s.Header)
@@ -223,7 +270,7 @@ func (s Spec) Secrets() map[string]string {
 	for parameter := range strings.SplitSeq(query, "&") {
 		if name, value, _ := strings.Cut(parameter, "="); secret.IsSensitiveQueryParam(name) {
 			all[name] = value
-			all[name+"_decoded"], _ = url.QueryUnescape(value) // empty if it is not encoded well
+			all[name+"_decoded"], _ = url.QueryUnescape(value) // Empty if the encoding is invalid.
 		}
 	}
 	maps.DeleteFunc(all, func(name, value string) bool {
@@ -241,7 +288,7 @@ func (s Spec) Secrets() map[string]string {
 	return all
 }
 
-// matchesPattern reports whether a text matches a pattern, which parseHTTP has checked.
+// matchesPattern reports whether text matches a regular expression that parseHTTP has validated.
 func matchesPattern(pattern, text string) bool {
 	ok, _ := regexp.MatchString(pattern, text)
 	return ok

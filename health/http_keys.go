@@ -11,6 +11,14 @@ import (
 	"hacluster/internal/secret"
 )
 
+// These keys are read by parseURLAndTLS.
+var (
+	caFileKey = Key{Name: "ca_file", Default: "*system roots*", Example: `"/etc/had/app-ca.pem"`,
+		Doc: "https: trust only this CA, or this very certificate; absolute path"}
+	serverNameKey = Key{Name: "server_name", Default: "*host of the URL*", Example: `"app.example"`,
+		Doc: "https: name to verify"}
+)
+
 // parseHTTP reads the keys of a probe of type http.
 func parseHTTP(t *schema.Table, s *Spec, _ string) {
 	parseURLAndTLS(t, s, "http://127.0.0.1:8080/health")
@@ -29,7 +37,7 @@ func parseHTTP(t *schema.Table, s *Spec, _ string) {
 	s.MaxLatency = parseMaxLatency(t, s.Timeout)
 }
 
-// parseURLAndTLS reads the URL, and how its certificate is checked.
+// parseURLAndTLS reads the keys url, ca_file and server_name. Error messages suggest the example URL.
 func parseURLAndTLS(t *schema.Table, s *Spec, example string) {
 	secure := false
 	hint := "write it like \"" + example + "\""
@@ -46,7 +54,7 @@ func parseURLAndTLS(t *schema.Table, s *Spec, example string) {
 	}
 }
 
-// checkURL reports faults of a probe's URL, and whether the URL is https.
+// checkURL records the errors of s.URL in t and reports whether the scheme is https.
 func checkURL(t *schema.Table, s Spec, hint string) (secure bool) {
 	raw := s.URL
 	u, err := url.Parse(s.ForNode("127.0.0.1").URL)
@@ -71,13 +79,15 @@ func checkURL(t *schema.Table, s Spec, hint string) (secure bool) {
 	return u.Scheme == "https"
 }
 
-// redactURL is a URL for a message, without its password. The URL may be faulty, so url.Redacted does not help.
+// redactURL formats a URL for a message, without its password. url.Redacted cannot be used, because the URL
+// may be invalid.
 func redactURL(raw string) string {
 	return schema.FormatValue(secret.Redact(urlLoginPattern.ReplaceAllString(raw, "${1}(hidden)@")))
 }
 
 var urlLoginPattern = regexp.MustCompile(`^((?:\w+://)?[^:/@]*:).*@`)
 
+// parseStatus reads the accepted HTTP status codes. It returns nil if the key is missing.
 func parseStatus(t *schema.Table) []int {
 	const hint = "write it like [200, 302]"
 	v := t.Value("status")
@@ -110,6 +120,7 @@ func parseStatus(t *schema.Table) []int {
 
 const patternHint = "the syntax is described at https://pkg.go.dev/regexp/syntax"
 
+// validatePattern returns why pattern is not a regular expression, or "" if it is one.
 func validatePattern(pattern string) string {
 	if _, err := regexp.Compile(pattern); err != nil {
 		return err.Error()
@@ -117,19 +128,21 @@ func validatePattern(pattern string) string {
 	return ""
 }
 
-// headerPattern is a field name of RFC 9110 section 5.1.
+// headerPattern matches a field name as defined in RFC 9110, section 5.1.
 var headerPattern = regexp.MustCompile("^[A-Za-z0-9!#$%&'*+.^_`|~-]+$")
 
+// validateHeader returns a reason and a hint if the header cannot be sent, and empty strings otherwise.
 func validateHeader(name, value string) (reason, hint string) {
 	if !headerPattern.MatchString(name) {
 		return "not a header name", "use letters, digits and hyphens"
 	}
 	for _, r := range value {
-		if r < 0x20 && r != '\t' || r == 0x7f {
+		isControl := r < 0x20 || r == 0x7f
+		if isControl && r != '\t' {
 			return "the value contains a control character", "remove it"
 		}
 	}
-	if strings.EqualFold(name, "Host") && strings.ContainsAny(value, " \t/") { // net/http would send an empty one
+	if strings.EqualFold(name, "Host") && strings.ContainsAny(value, " \t/") { // net/http would send an empty Host.
 		return "not the name of a host", "write the name alone, or name:port"
 	}
 	return "", ""

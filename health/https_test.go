@@ -23,9 +23,9 @@ import (
 	"time"
 )
 
-// authority makes a CA file, and a certificate for app.example that it signed. Without names the certificate is the
-// one of the file itself, as keytool makes them, and out of date.
-func authority(t *testing.T, names bool) (caFile string, cert tls.Certificate) {
+// newTestCA returns a CA file and a certificate for app.example signed by that CA. If names is false, the
+// certificate is the one in the file: self-signed and without names, as keytool creates them, and expired.
+func newTestCA(t *testing.T, names bool) (caFile string, cert tls.Certificate) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -59,7 +59,7 @@ func authority(t *testing.T, names bool) (caFile string, cert tls.Certificate) {
 
 func serveTLS(t *testing.T, cert tls.Certificate, options ...func(*tls.Config)) *httptest.Server {
 	srv := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-	srv.Config.ErrorLog = log.New(io.Discard, "", 0) // of the handshakes that must fail
+	srv.Config.ErrorLog = log.New(io.Discard, "", 0) // Some handshakes are expected to fail.
 	srv.TLS = &tls.Config{Certificates: []tls.Certificate{cert}}
 	for _, set := range options {
 		set(srv.TLS)
@@ -70,10 +70,10 @@ func serveTLS(t *testing.T, cert tls.Certificate, options ...func(*tls.Config)) 
 }
 
 func TestHTTPS(t *testing.T) {
-	caFile, cert := authority(t, true)
-	otherCA, _ := authority(t, true)
+	caFile, cert := newTestCA(t, true)
+	otherCA, _ := newTestCA(t, true)
 	srv := serveTLS(t, cert)
-	ownFile, own := authority(t, false)
+	ownFile, own := newTestCA(t, false)
 	keytool := serveTLS(t, own)
 	empty := filepath.Join(t.TempDir(), "empty.pem")
 	if err := os.WriteFile(empty, nil, 0o600); err != nil {
@@ -104,8 +104,8 @@ func TestHTTPS(t *testing.T) {
 		{"a server that wants a client's certificate lives",
 			Spec{CAFile: caFile, ServerName: "app.example", URL: choosy.URL}, Wrong, "certificate required"},
 		{"so does one with another version of TLS", Spec{CAFile: caFile, URL: old.URL}, Wrong, "protocol version"},
-		{"a TLS peer that never answers times out", Spec{URL: fmt.Sprintf("https://127.0.0.1:%d", peer(t, silentOfHealth)),
-			Timeout: brief}, Timeout, ""},
+		{"a TLS peer that never answers times out", Spec{URL: fmt.Sprintf("https://127.0.0.1:%d", startPeer(t, neverRespond)),
+			Timeout: shortTimeout}, Timeout, ""},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -113,21 +113,21 @@ func TestHTTPS(t *testing.T) {
 			if tt.spec.URL == "" {
 				tt.spec.URL = srv.URL
 			}
-			expect(t, check(t, tt.spec), tt.want, tt.detail)
+			expect(t, runCheck(t, tt.spec), tt.want, tt.detail)
 		})
 	}
 	t.Run("a refusal that comes while a long request is written is heard", func(t *testing.T) {
 		for i := 0; i < 100 && !t.Failed(); i++ {
-			got := check(t, Spec{Kind: KindHTTP, CAFile: caFile, ServerName: "app.example", URL: choosy.URL,
+			got := runCheck(t, Spec{Kind: KindHTTP, CAFile: caFile, ServerName: "app.example", URL: choosy.URL,
 				Header: map[string]string{"X-Token": strings.Repeat("x", 30_000)}})
 			expect(t, got, Wrong, "certificate required")
 		}
 	})
 }
 
-// The server sends no alert, which is how Windows shows one that a reset follows.
-func TestAResetIsARefusalIfTheServerWantedACertificate(t *testing.T) {
-	caFile, cert := authority(t, true)
+// The server sends no TLS alert, to mimic Windows, which drops an alert that is followed by a reset.
+func TestResetAfterClientCertRequestIsWrongResponse(t *testing.T) {
+	caFile, cert := newTestCA(t, true)
 	for name, c := range map[string]struct {
 		auth   tls.ClientAuthType
 		linger int
@@ -137,13 +137,13 @@ func TestAResetIsARefusalIfTheServerWantedACertificate(t *testing.T) {
 		"it resets without asking":    {tls.NoClientCert, 0, Fail},
 		"it asks, and its child dies": {tls.RequestClientCert, -1, Fail},
 	} {
-		port := peer(t, func(conn net.Conn) {
+		port := startPeer(t, func(conn net.Conn) {
 			secure := tls.Server(conn, &tls.Config{Certificates: []tls.Certificate{cert}, ClientAuth: c.auth})
 			http.ReadRequest(bufio.NewReader(secure))
 			conn.(*net.TCPConn).SetLinger(c.linger)
 			conn.Close()
 		})
-		r := check(t, Spec{Kind: KindHTTP, URL: fmt.Sprintf("https://127.0.0.1:%d/", port), CAFile: caFile,
+		r := runCheck(t, Spec{Kind: KindHTTP, URL: fmt.Sprintf("https://127.0.0.1:%d/", port), CAFile: caFile,
 			ServerName: "app.example", Timeout: 10 * time.Second})
 		if r.Outcome != c.want {
 			t.Errorf("%s: %s (%s), want %s", name, r.Outcome, r.Detail, c.want)
@@ -151,8 +151,8 @@ func TestAResetIsARefusalIfTheServerWantedACertificate(t *testing.T) {
 	}
 }
 
-// A server that speaks a TLS which the probe does not like lives, and may well serve browsers.
-func TestTLSThatTheProbeRefusesIsAWrongAnswer(t *testing.T) {
+// A server whose TLS the probe rejects is alive, and may work for browsers.
+func TestRejectedTLSIsWrongResponse(t *testing.T) {
 	serverHello := "\x02\x00\x00\x26\x03\x01" + strings.Repeat("r", 32) + "\x00\x00\x2f\x00"
 	for name, c := range map[string]struct {
 		answer string
@@ -162,32 +162,32 @@ func TestTLSThatTheProbeRefusesIsAWrongAnswer(t *testing.T) {
 		"TLS 1.0":               {"\x16\x03\x01\x00\x2a" + serverHello, Wrong},
 		"it closes":             {"", Fail},
 	} {
-		port := peer(t, func(conn net.Conn) {
+		port := startPeer(t, func(conn net.Conn) {
 			conn.Read(make([]byte, 8192))
 			io.WriteString(conn, c.answer)
 			conn.Close()
 		})
-		r := check(t, Spec{Kind: KindHTTP, URL: fmt.Sprintf("https://127.0.0.1:%d/", port), Timeout: 10 * time.Second})
+		r := runCheck(t, Spec{Kind: KindHTTP, URL: fmt.Sprintf("https://127.0.0.1:%d/", port), Timeout: 10 * time.Second})
 		if r.Outcome != c.want {
 			t.Errorf("%s: %s (%s), want %s", name, r.Outcome, r.Detail, c.want)
 		}
 	}
 }
 
-func TestABrokenAnswerIsQuotedWithoutSecrets(t *testing.T) {
-	url := fmt.Sprintf("http://127.0.0.1:%d/", peer(t, saying("HTTP/1.1 200 OK\r\nbad sesame123\r\n\r\n")))
-	r := check(t, Spec{Kind: KindHTTP, URL: url, Header: map[string]string{"X-Token": "sesame123"}, Timeout: time.Minute})
+func TestMalformedResponseIsRedacted(t *testing.T) {
+	url := fmt.Sprintf("http://127.0.0.1:%d/", startPeer(t, respondWith("HTTP/1.1 200 OK\r\nbad sesame123\r\n\r\n")))
+	r := runCheck(t, Spec{Kind: KindHTTP, URL: url, Header: map[string]string{"X-Token": "sesame123"}, Timeout: time.Minute})
 	if r.Outcome != Wrong || strings.Contains(r.Detail, "sesame123") {
 		t.Errorf("%s: %s", r.Outcome, r.Detail)
 	}
 }
 
-func TestAShortHeaderIsNotTakenForASecret(t *testing.T) {
-	s := Spec{Kind: KindHTTP, URL: fmt.Sprintf("http://127.0.0.1:%d/", refused(t)), Header: map[string]string{"X": "1"}}
-	expect(t, check(t, s), Fail, "127.0.0.1")
+func TestShortHeaderIsNotRedacted(t *testing.T) {
+	s := Spec{Kind: KindHTTP, URL: fmt.Sprintf("http://127.0.0.1:%d/", closedPort(t)), Header: map[string]string{"X": "1"}}
+	expect(t, runCheck(t, s), Fail, "127.0.0.1")
 }
 
-func TestTheOwnAddressMayFollowALogin(t *testing.T) {
+func TestOwnAddressInURLWithCredentials(t *testing.T) {
 	s := Spec{URL: "http://had:pw@{address}/jk-status"}
 	if url, host := s.ForNode("10.0.0.1").URL, s.TargetHost(); url != "http://had:pw@10.0.0.1/jk-status" || host != OwnAddress {
 		t.Errorf("%s asks %s", url, host)

@@ -22,10 +22,11 @@ var (
 	icmpCloseHandle = iphlpapi.NewProc("IcmpCloseHandle")
 )
 
-// ipReqTimedOut is IP_REQ_TIMED_OUT: nobody answered.
+// ipReqTimedOut is IP_REQ_TIMED_OUT, which means that no reply arrived.
 const ipReqTimedOut = windows.Errno(11010)
 
-// sendEchoRequests waits twice as long for each further answer: a call does not see the late answer to the one before.
+// sendEchoRequests pings to until it gets a reply. If ctx ends first, the error wraps errNoEchoReply. The
+// wait doubles with each request, because IcmpSendEcho does not see late replies to earlier requests.
 func sendEchoRequests(ctx context.Context, to netip.Addr) error {
 	open := icmpCreateFile
 	if to.Is6() {
@@ -51,17 +52,17 @@ func sendEchoRequests(ctx context.Context, to netip.Addr) error {
 		if err != nil && !errors.Is(err, ipReqTimedOut) {
 			return fmt.Errorf("sending an echo request to %s: %w", to, err)
 		}
-		select { // a router may answer at once that the host is unreachable
+		select { // Keep the pace even if a router reported immediately that the host is unreachable.
 		case <-next:
 		case <-ctx.Done():
 		}
 	}
 }
 
-// echoOnce sends one request and waits. The error is that of a request without any reply. An unreachable host has one,
-// of a router.
+// echoOnce sends one echo request and waits for the reply. It returns an error if there was no reply at all.
+// If a router reports that the host is unreachable, it returns false and no error.
 func echoOnce(h uintptr, to netip.Addr, wait time.Duration) (answered bool, err error) {
-	const status4, status6 = 4, 28 // where ICMP_ECHO_REPLY and ICMPV6_ECHO_REPLY have their status
+	const status4, status6 = 4, 28 // Offsets of Status in ICMP_ECHO_REPLY and ICMPV6_ECHO_REPLY.
 	payload, reply := new([16]byte), new([256]byte)
 	var replies uintptr
 	status := status4

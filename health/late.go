@@ -5,75 +5,82 @@ import (
 	"time"
 )
 
-// followUpTimeout bounds the wait for a late answer.
+// followUpTimeout is how long a follow-up request waits for a response.
 const followUpTimeout = 10 * time.Minute
 
-// followUp tells a service that hangs from one that is slow, or in which one page waits for a database. After a check
-// without an answer in time it asks for something simpler (Probe.other), and waits. Any answer shows that the service
-// still works, so it must not be killed for its silence. The zero value is ready.
+// followUp distinguishes a hung service from one that is slow, or in which one page waits for a database.
+// After a check has timed out, it sends a simpler request in the background and waits much longer. Any
+// response shows that the service is alive and must not be killed. The zero value is ready to use.
 type followUp struct {
 	cancel context.CancelFunc
-	done   chan struct{} // closed when nobody waits any more; nil: nobody has waited
+	done   chan struct{} // closed when the request has returned; nil if there is none
 
-	up       bool // the service has answered since it last refused, or since the probes began
-	timeouts int  // timeouts in a row
+	up       bool // the service has responded since it last refused a connection
+	timeouts int  // consecutive timeouts
 }
 
-// startupCheckDelay is the pause between the checks of a service that accepts connections and has never answered one.
+// startupCheckDelay is the pause between checks of a service that accepts connections but has not responded
+// yet.
 const startupCheckDelay = 3 * time.Second
 
-// throttleDuringStartup pauses while a service starts behind an open port, as Tomcat does. Each check that was given up stays in its
-// queue, and hundreds of them would take all its threads in its first second. The late answer ends the pause.
-func (l *followUp) throttleDuringStartup(ctx context.Context, s Spec) {
-	if l.done == nil || l.up || l.timeouts < 2*s.Fall { // twice: see Fold.isAJPPoolBusy
+// throttleDuringStartup sleeps if the service seems to be starting behind an open port, as Tomcat does. Each
+// check that times out stays in the accept queue, and hundreds of them would occupy all threads as soon as
+// the service is up. A response to the follow-up request ends the sleep.
+func (f *followUp) throttleDuringStartup(ctx context.Context, s Spec) {
+	if f.done == nil || f.up || f.timeouts < 2*s.Fall { // An AJP probe may need twice Fall timeouts to count.
 		return
 	}
 	select {
 	case <-ctx.Done():
-	case <-l.done:
+	case <-f.done:
 	case <-time.After(startupCheckDelay):
 	}
 }
 
-// update starts to wait after a timeout, and ends that after any other result of the probe.
-func (l *followUp) update(ctx context.Context, s *scheduledProbe, o Outcome, answered func(Result)) {
+// update starts a follow-up request after a timeout, unless one is in flight, and cancels it after any other
+// outcome except Skip. If the request gets a response, deliver is called from another goroutine with a Late
+// result.
+func (f *followUp) update(ctx context.Context, s *scheduledProbe, o Outcome, deliver func(Result)) {
 	if s.spec.Source() != FromService || o == Skip {
 		return
 	}
 	if o != Timeout {
-		l.up, l.timeouts = o != Fail, 0
-		l.stop()
+		f.up = o != Fail
+		f.timeouts = 0
+		f.stop()
 		return
 	}
-	if l.timeouts++; l.done != nil {
+	f.timeouts++
+	if f.done != nil {
 		select {
-		case <-l.done:
+		case <-f.done:
+			f.cancel()
 		default:
-			return // it still waits
+			return // The previous request is still in flight.
 		}
-		l.cancel()
 	}
-	ctx, l.cancel = context.WithTimeout(ctx, followUpTimeout)
+	ctx, f.cancel = context.WithTimeout(ctx, followUpTimeout)
 	done := make(chan struct{})
-	l.done = done
+	f.done = done
 	go func() {
 		defer close(done)
 		begin := time.Now()
-		if a := s.probe.followUpCheck(ctx); ctx.Err() == nil && a.Outcome.isResponse() {
-			answered(Result{Probe: s.spec.Name, Outcome: Late, Latency: time.Since(begin), Detail: oneLine(a.Detail)})
+		obs := s.probe.followUpCheck(ctx)
+		if ctx.Err() == nil && obs.Outcome.isResponse() {
+			deliver(Result{Probe: s.spec.Name, Outcome: Late, Latency: time.Since(begin), Detail: oneLine(obs.Detail)})
 		}
 	}()
 }
 
-// stop ends the wait. A call that is stuck is left behind, and no other one begins until it returns.
-func (l *followUp) stop() {
-	if l.done == nil {
+// stop cancels the follow-up request. A stuck request is abandoned, and no new one starts until it returns.
+func (f *followUp) stop() {
+	if f.done == nil {
 		return
 	}
-	l.cancel()
+	f.cancel()
 	select {
-	case <-l.done:
-		l.done = nil
+	case <-f.done:
+		f.done = nil
 	case <-time.After(cleanupTimeout):
 	}
 }

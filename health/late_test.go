@@ -13,9 +13,9 @@ import (
 	"hacluster/internal/clock"
 )
 
-// A page that takes five seconds is no hang, whatever the timeout of its probe: nobody may kill the service for it. One
-// that never answers is.
-func TestASlowServiceIsNotSilent(t *testing.T) {
+// A page that takes five seconds must not get the service killed, whatever the probe's timeout. A service
+// that never responds is hung.
+func TestSlowServiceIsNotHung(t *testing.T) {
 	for name, c := range map[string]struct {
 		kind    Kind
 		takes   time.Duration
@@ -35,22 +35,23 @@ func TestASlowServiceIsNotSilent(t *testing.T) {
 				var asked atomic.Int32
 				build := func(s Spec) *Probe {
 					return newProbeWithCheck(s, func(ctx context.Context) Observation {
-						if asked.Add(1); !clock.Sleep(ctx, c.takes) {
+						asked.Add(1)
+						if !clock.Sleep(ctx, c.takes) {
 							return observef(Timeout, "no answer")
 						}
 						return observef(Pass, "status 200")
 					})
 				}
-				fold := NewTracker([]Spec{spec}, 0)
-				fold = fold.Add(Result{Probe: "page", Outcome: Pass, At: time.Now()})
-				r := newRunner([]Spec{spec}, build, func(res Result) { fold = fold.Add(res) }, time.Now)
+				tracker := NewTracker([]Spec{spec}, 0)
+				tracker = tracker.Add(Result{Probe: "page", Outcome: Pass, At: time.Now()})
+				r := newRunner([]Spec{spec}, build, func(res Result) { tracker = tracker.Add(res) }, time.Now)
 				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 				defer cancel()
 				r.Run(ctx)
-				if v, why := fold.Status(time.Now()); v != c.verdict || !strings.Contains(why, c.why) {
+				if v, why := tracker.Status(time.Now()); v != c.verdict || !strings.Contains(why, c.why) {
 					t.Errorf("it is %s: %s", v, why)
 				}
-				if end := fold.HangDeadline(30 * time.Second); !end.After(time.Now()) != c.silent {
+				if end := tracker.HangDeadline(30 * time.Second); !end.After(time.Now()) != c.silent {
 					t.Errorf("silent for too long at %v, it is %v", end, time.Now())
 				}
 				if n, most := asked.Load(), int32(2*60+2*60/5+2); n > most {
@@ -61,36 +62,36 @@ func TestASlowServiceIsNotSilent(t *testing.T) {
 	}
 }
 
-// The first answer of a server that starts comes late. That says nothing about a hang a minute later.
-func TestAStartIsNoSlowService(t *testing.T) {
+// The first response of a starting server is late. That must not excuse a hang a minute later.
+func TestSlowStartDoesNotExcuseHang(t *testing.T) {
 	spec := Spec{Name: "page", Kind: KindHTTP, Interval: time.Second, Timeout: time.Second, Fall: 3, Rise: 1}
 	began := time.Now()
 	at := func(s int) time.Time { return began.Add(time.Duration(s) * time.Second) }
-	fold := NewTracker([]Spec{spec}, 2*time.Minute).WithStart(began)
+	tracker := NewTracker([]Spec{spec}, 2*time.Minute).WithStart(began)
 	for s := 2; s < 9; s++ {
-		fold = fold.Add(Result{Probe: "page", Outcome: Timeout, Latency: time.Second, At: at(s)})
+		tracker = tracker.Add(Result{Probe: "page", Outcome: Timeout, Latency: time.Second, At: at(s)})
 	}
-	fold = fold.Add(Result{Probe: "page", Outcome: Late, Latency: 8 * time.Second, At: at(9)})
-	fold = fold.Add(Result{Probe: "page", Outcome: Pass, At: at(10)})
+	tracker = tracker.Add(Result{Probe: "page", Outcome: Late, Latency: 8 * time.Second, At: at(9)})
+	tracker = tracker.Add(Result{Probe: "page", Outcome: Pass, At: at(10)})
 	for s := 60; s < 64; s++ {
-		fold = fold.Add(Result{Probe: "page", Outcome: Timeout, Latency: time.Second, At: at(s)})
+		tracker = tracker.Add(Result{Probe: "page", Outcome: Timeout, Latency: time.Second, At: at(s)})
 	}
-	if v, why := fold.Status(at(64)); v != Hung {
+	if v, why := tracker.Status(at(64)); v != Hung {
 		t.Errorf("it is %s: %s", v, why)
 	}
 }
 
-// On a busy machine one check got no answer in time, and the next request one after 37 ms. When the service is frozen
-// a minute later, nobody may say that it still answers.
-func TestAnAnswerFromBeforeAFreezeProvesNothing(t *testing.T) {
+// On a busy machine, one check times out and the follow-up request gets a response after 37 ms. When the
+// service is frozen later, it must not be reported as still responding.
+func TestEarlierLateResponseDoesNotExcuseFreeze(t *testing.T) {
 	const every = 300 * time.Millisecond
 	spec := Spec{Name: "page", Kind: KindHTTP, Interval: every, Timeout: 250 * time.Millisecond, Fall: 3, Rise: 1}
 	for name, between := range map[string]time.Duration{"a minute before": time.Minute, "just before": 0} {
 		now := time.Unix(1000, 0)
-		fold := NewTracker([]Spec{spec}, 0).Add(Result{Probe: "page", Outcome: Pass, At: now})
+		tracker := NewTracker([]Spec{spec}, 0).Add(Result{Probe: "page", Outcome: Pass, At: now})
 		add := func(after time.Duration, o Outcome, took time.Duration) {
 			now = now.Add(after)
-			fold = fold.Add(Result{Probe: "page", Outcome: o, Latency: took, At: now})
+			tracker = tracker.Add(Result{Probe: "page", Outcome: o, Latency: took, At: now})
 		}
 		add(every, Timeout, spec.Timeout)
 		add(37*time.Millisecond, Late, 37*time.Millisecond)
@@ -98,38 +99,39 @@ func TestAnAnswerFromBeforeAFreezeProvesNothing(t *testing.T) {
 			add(every, Pass, time.Millisecond)
 		}
 		now = now.Add(between)
-		for range 3 { // frozen
+		for range 3 { // The service is frozen.
 			add(every, Timeout, spec.Timeout)
 		}
-		if v, why := fold.Status(now); v != Hung || strings.Contains(why, "other requests") {
+		if v, why := tracker.Status(now); v != Hung || strings.Contains(why, "other requests") {
 			t.Errorf("%s: it is %s: %s", name, v, why)
 		}
 	}
 }
 
-// A service was paused for 25 s, and went on. Its next hang is not borne for twice as long.
-func TestOneLongPauseExcusesNoHang(t *testing.T) {
+// After a service has recovered from a pause of 25 s, its next hang is not tolerated for twice that time.
+func TestLongPauseDoesNotExcuseHang(t *testing.T) {
 	spec := Spec{Name: "page", Kind: KindHTTP, Interval: time.Second, Timeout: time.Second, Fall: 3, Rise: 1}
-	for passes, want := range map[int]Status{15: Hung, 1: Unhealthy, 0: Unhealthy} { // an overloaded one is quick at times
-		fold, now := NewTracker([]Spec{spec}, 0), t0
+	// An overloaded service passes occasionally.
+	for passes, want := range map[int]Status{15: Hung, 1: Unhealthy, 0: Unhealthy} {
+		tracker, now := NewTracker([]Spec{spec}, 0), t0
 		add := func(times int, o Outcome, took time.Duration) {
 			for range times {
 				now = now.Add(time.Second)
-				fold = fold.Add(Result{Probe: "page", Outcome: o, Latency: took, At: now})
+				tracker = tracker.Add(Result{Probe: "page", Outcome: o, Latency: took, At: now})
 			}
 		}
 		add(25, Timeout, time.Second)
 		add(1, Late, 25*time.Second)
 		add(passes, Pass, time.Millisecond)
 		add(15, Timeout, time.Second)
-		if v, why := fold.Status(now); v != want {
+		if v, why := tracker.Status(now); v != want {
 			t.Errorf("after %d passes it is %s: %s", passes, v, why)
 		}
 	}
 }
 
-// One page waits for a database that does not answer. The server is well.
-func TestAPageThatHangsIsNotAServerThatHangs(t *testing.T) {
+// One page waits for an unresponsive database, while the server itself works.
+func TestHungPageIsNotHungServer(t *testing.T) {
 	done := make(chan struct{})
 	mux := http.NewServeMux()
 	mux.HandleFunc("/health", func(http.ResponseWriter, *http.Request) { <-done })
@@ -138,71 +140,75 @@ func TestAPageThatHangsIsNotAServerThatHangs(t *testing.T) {
 	defer close(done)
 	spec := Spec{Name: "page", Kind: KindHTTP, URL: srv.URL + "/health?deep=1", Interval: 50 * time.Millisecond,
 		Timeout: 50 * time.Millisecond, Fall: 2}
-	fold := NewTracker([]Spec{spec}, 0).Add(Result{Probe: "page", Outcome: Pass, At: time.Now()})
+	tracker := NewTracker([]Spec{spec}, 0).Add(Result{Probe: "page", Outcome: Pass, At: time.Now()})
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	NewRunner([]Spec{spec}, nil, func(r Result) {
-		if fold = fold.Add(r); r.Outcome != Late {
+		if ctx.Err() != nil {
 			return
 		}
-		if v, _ := fold.Status(time.Now()); v == Unhealthy {
+		tracker = tracker.Add(r)
+		if r.Outcome != Late {
+			return
+		}
+		if v, _ := tracker.Status(time.Now()); v == Unhealthy {
 			cancel()
 		}
 	}, time.Now).Run(ctx)
-	if v, why := fold.Status(time.Now()); v != Unhealthy || !strings.Contains(why, "answers other requests") {
+	if v, why := tracker.Status(time.Now()); v != Unhealthy || !strings.Contains(why, "answers other requests") {
 		t.Errorf("it is %s: %s", v, why)
 	}
 }
 
-// An application that needs longer to start than it may is killed once, not for ever.
-func TestAStartThatTookTooLongGetsMoreTime(t *testing.T) {
+// An application that needs longer than the grace period to start must not be killed forever.
+func TestGraceDoublesAfterSlowStart(t *testing.T) {
 	const grace, limit = 3 * time.Minute, 30 * time.Second
 	spec := Spec{Name: "page", Kind: KindHTTP, Interval: time.Second, Timeout: time.Second, Fall: 3, Rise: 1}
 	for outcome, name := range map[Outcome]string{Timeout: "it is silent", Fail: "it refuses connections"} {
 		t.Run(name, func(t *testing.T) {
-			fold, begun := NewTracker([]Spec{spec}, grace), time.Now()
+			tracker, begun := NewTracker([]Spec{spec}, grace), time.Now()
 			killed := func(at time.Time) bool {
-				v, _ := fold.Status(at)
-				return v == Dead || v == Hung && !at.Before(fold.HangDeadline(limit))
+				v, _ := tracker.Status(at)
+				return v == Dead || v == Hung && !at.Before(tracker.HangDeadline(limit))
 			}
 			for _, want := range []time.Duration{grace, 2 * grace, 4 * grace} {
-				fold = fold.WithStart(begun)
+				tracker = tracker.WithStart(begun)
 				now := begun
 				for !killed(now) && now.Sub(begun) < time.Hour {
 					now = now.Add(time.Second)
-					fold = fold.Add(Result{Probe: "page", Outcome: outcome, At: now})
+					tracker = tracker.Add(Result{Probe: "page", Outcome: outcome, At: now})
 				}
 				if took := now.Sub(begun); took < want || took > want+5*limit {
 					t.Errorf("killed after %v, want a little more than %v", took, want)
 				}
 				begun = now
 			}
-			fold = fold.WithStart(begun).Add(Result{Probe: "page", Outcome: Pass, At: begun.Add(time.Minute)})
-			if end := fold.WithStart(begun).GraceDeadline(); !end.Equal(begun.Add(grace)) {
+			tracker = tracker.WithStart(begun).Add(Result{Probe: "page", Outcome: Pass, At: begun.Add(time.Minute)})
+			if end := tracker.WithStart(begun).GraceDeadline(); !end.Equal(begun.Add(grace)) {
 				t.Errorf("after a start that succeeded it may take %v", end.Sub(begun))
 			}
 		})
 	}
 }
 
-// A process may outlive its port, as a Tomcat does after an overload. That it was slow before says nothing then.
-func TestAServiceThatWasSlowIsDeadWhenItRefuses(t *testing.T) {
+// A process can outlive its port, as Tomcat does after an overload. Earlier slowness does not excuse that.
+func TestSlowServiceIsDeadWhenPortCloses(t *testing.T) {
 	spec := Spec{Name: "page", Kind: KindHTTP, Interval: time.Second, Timeout: time.Second, Fall: 3, Rise: 1}
 	at := func(s int) time.Time { return time.Unix(int64(1000+s), 0) }
-	fold := NewTracker([]Spec{spec}, 0).Add(Result{Probe: "page", Outcome: Pass, At: at(0)}).
+	tracker := NewTracker([]Spec{spec}, 0).Add(Result{Probe: "page", Outcome: Pass, At: at(0)}).
 		Add(Result{Probe: "page", Outcome: Timeout, Latency: time.Second, At: at(1)}).
 		Add(Result{Probe: "page", Outcome: Late, Latency: 2 * time.Second, At: at(3)}).
 		Add(Result{Probe: "page", Outcome: Pass, At: at(4)})
-	// An overloaded service may reset connections, so it gets twice the time that it needed.
+	// An overloaded service may reset connections, so failures are tolerated for twice its last latency.
 	for s, want := range []Status{Failing, Failing, Unhealthy, Unhealthy, Unhealthy, Dead} {
-		fold = fold.Add(Result{Probe: "page", Outcome: Fail, At: at(10 + s)})
-		if v, why := fold.Status(at(10 + s)); v != want {
+		tracker = tracker.Add(Result{Probe: "page", Outcome: Fail, At: at(10 + s)})
+		if v, why := tracker.Status(at(10 + s)); v != want {
 			t.Errorf("after %d s it is %s, want %s: %s", s, v, want, why)
 		}
 	}
 }
 
-func TestAStuckWaitForALateAnswerHoldsNoCheckBack(t *testing.T) {
+func TestStuckFollowUpDoesNotBlockChecks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var calls, results atomic.Int32
 		release := make(chan struct{})
@@ -212,7 +218,7 @@ func TestAStuckWaitForALateAnswerHoldsNoCheckBack(t *testing.T) {
 			case 1:
 				return observef(Timeout, "no answer")
 			case 2:
-				<-release // deaf to its context
+				<-release // Ignore the context.
 			}
 			return observef(Pass, "ok")
 		}

@@ -3,71 +3,81 @@ package health
 import "time"
 
 const (
-	// latencyFactor is how many times the slowest recent answer a check waits. So a garbage collection that is longer
-	// than any before is not taken for a hang at once, and a service that is always fast is not waited for long.
+	// latencyFactor is the ratio of the timeout to the highest recent latency. It leaves room for a garbage
+	// collection pause that is longer than any before, while a hang of a fast service is still detected
+	// quickly.
 	latencyFactor = 3
-	// peakHalfLife is how fast a slow answer loses its weight: half of it in this time.
+	// peakHalfLife is the time in which the highest recent latency decays to half.
 	peakHalfLife = 5 * time.Minute
 )
 
-// adaptiveTimeout determines how long one check waits for an answer: a multiple of the time that the service needed
-// recently, between a floor and a ceiling. With a floor of zero it is always the ceiling. It is a value and reads no
-// clock.
+// adaptiveTimeout computes the timeout of a check as a multiple of the highest recent latency, limited by
+// floor and ceiling. With a floor of zero the timeout is always the ceiling. It is an immutable value and
+// never reads a clock.
 type adaptiveTimeout struct {
 	floor, ceiling   time.Duration
-	maxShortTimeouts int // timeouts in a row after which the verdict stands, and there is no more hurry
+	maxShortTimeouts int // consecutive timeouts after which the probe is down anyway and can afford to wait
 
-	timeouts    int           // timeouts in a row
-	peak        time.Duration // the slowest recent answer, as of noted
+	timeouts    int           // consecutive timeouts
+	peak        time.Duration // highest recent latency, as of peakAt
 	peakAt      time.Time
-	up          bool      // the service has passed a check since it last refused one
-	silentSince time.Time // begin of the first of consecutive timeouts; zero: the newest check was answered
+	up          bool      // the service has passed a check since it last refused a connection
+	silentSince time.Time // when the first of the consecutive timeouts began, or zero
 }
 
-// limit returns how long a check that begins now waits. Only an answer teaches what the service needs. So it is the
-// ceiling until there is one, and in a silence that goes on: else a service that stays slow would never be heard.
-func (p adaptiveTimeout) limit(now time.Time) time.Duration {
-	if p.floor == 0 || p.peakAt.IsZero() || p.timeouts >= p.maxShortTimeouts {
-		return p.ceiling
+// limit returns the timeout for a check that begins at now. Latency can only be learned from responses, so
+// limit returns the ceiling until there is a measurement, and after many timeouts. Otherwise a service that
+// has become permanently slower would never pass again.
+func (t adaptiveTimeout) limit(now time.Time) time.Duration {
+	if t.floor == 0 || t.peakAt.IsZero() || t.timeouts >= t.maxShortTimeouts {
+		return t.ceiling
 	}
-	return min(max((latencyFactor*p.decayedPeak(now)).Round(time.Millisecond), p.floor), p.ceiling)
+	timeout := (latencyFactor * t.decayedPeak(now)).Round(time.Millisecond)
+	return min(max(timeout, t.floor), t.ceiling)
 }
 
-// decayedPeak returns what is left of the peak: halved at each full half-life, linear in between.
-func (p adaptiveTimeout) decayedPeak(now time.Time) time.Duration {
-	peak, age := p.peak, now.Sub(p.peakAt)
+// decayedPeak returns the peak latency, halved for each full half-life and interpolated linearly in between.
+func (t adaptiveTimeout) decayedPeak(now time.Time) time.Duration {
+	peak, age := t.peak, now.Sub(t.peakAt)
 	for ; age >= peakHalfLife && peak > 0; age -= peakHalfLife {
 		peak /= 2
 	}
 	return peak - time.Duration(float64(peak)/2*float64(max(age, 0))/float64(peakHalfLife))
 }
 
-// withResult returns the patience after a check from begin to end. An answer that ends a silence shows how long the
-// service was paused, which no single check has measured. That time counts too, so that a second pause of this length
-// does not come close to a verdict. A refused connection counts for nothing: the process that was silent before is
-// gone. Neither does the first answer of a process: Tomcat opens its ports before it deploys its applications.
-func (p adaptiveTimeout) withResult(o Outcome, begin, end time.Time) adaptiveTimeout {
-	if o.Passed() && p.peakAt.IsZero() && latencyFactor*end.Sub(begin) <= p.floor {
-		p.peakAt = end // the floor is enough for it
+// withResult records a check that ran from begin to end.
+//
+// A pass after timeouts shows how long the service was paused, which no single check has measured. The whole
+// pause counts as latency, so that another pause of that length is tolerated. Timeouts that end in a refused
+// connection do not count, because that process is gone. Nor does the first response of a process, because
+// Tomcat opens its ports before it deploys its applications.
+func (t adaptiveTimeout) withResult(o Outcome, begin, end time.Time) adaptiveTimeout {
+	if o.Passed() && t.peakAt.IsZero() && latencyFactor*end.Sub(begin) <= t.floor {
+		t.peakAt = end // The first response was fast enough to start using the floor.
 	}
 	switch o {
 	case Timeout:
-		if p.timeouts++; p.silentSince.IsZero() {
-			p.silentSince = begin
+		t.timeouts++
+		if t.silentSince.IsZero() {
+			t.silentSince = begin
 		}
 	case Pass, Warn:
 		took := end.Sub(begin)
-		if !p.silentSince.IsZero() {
-			took = min(end.Sub(p.silentSince), p.ceiling)
+		if !t.silentSince.IsZero() {
+			took = min(end.Sub(t.silentSince), t.ceiling)
 		}
-		if p.up && took >= p.decayedPeak(end) {
-			p.peak, p.peakAt = took, end
+		if t.up && took >= t.decayedPeak(end) {
+			t.peak, t.peakAt = took, end
 		}
-		p.silentSince, p.timeouts, p.up = time.Time{}, 0, true
+		t.silentSince = time.Time{}
+		t.timeouts = 0
+		t.up = true
 	case Wrong:
-		p.silentSince = time.Time{}
+		t.silentSince = time.Time{}
 	case Fail:
-		p.silentSince, p.timeouts, p.up = time.Time{}, 0, false
+		t.silentSince = time.Time{}
+		t.timeouts = 0
+		t.up = false
 	}
-	return p
+	return t
 }

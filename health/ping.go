@@ -3,26 +3,51 @@ package health
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/netip"
 	"syscall"
+	"time"
 
 	"hacluster/internal/schema"
 )
 
-// KindPing sends an echo request to a host.
+// KindPing sends ICMP echo requests to a host.
 const KindPing Kind = "ping"
 
-var pingType = Type{Kind: KindPing, Keys: []string{"host"}, SettingsHint: "settings",
-	Level: LooksAlive, Fall: 3, Rise: 2, Source: FromOtherHost, NewCheck: newPingCheck,
-	Parse: func(t *schema.Table, s *Spec, _ string) {
-		if !t.Has("host") {
-			t.Errorf("host", "name what to ping, such as the gateway", "is missing")
-		}
-		s.Host = schema.Host(t, "host", "")
-	}}
+var pingType = Type{
+	Kind:   KindPing,
+	Source: FromOtherHost,
+	Keys: []Key{
+		{Name: "host", Default: "*required*", Example: `"10.0.0.1"`,
+			Doc: "IP or host name"},
+	},
+	SettingsHint: "settings",
+	Level:        LooksAlive,
+	Fall:         3,
+	Rise:         2,
+	Parse:        parsePing,
+	NewCheck:     newPingCheck,
+}
 
-// newPingCheck builds a probe that sends an ICMP echo to a host, usually the gateway. It distinguishes "this node is cut
-// off" from "the service is broken". Without the right to send, the outcome is Skip.
+// echoInterval is how often an echo request is repeated within one check, so that one lost packet is not a failure.
+const echoInterval = 200 * time.Millisecond
+
+// errNoEchoReply means that echo requests were sent, but no reply arrived.
+var errNoEchoReply = errors.New("did not answer")
+
+func noEchoReplyError(to netip.Addr, requests int) error {
+	return fmt.Errorf("%s %w %d echo requests", to, errNoEchoReply, requests)
+}
+
+func parsePing(t *schema.Table, s *Spec, _ string) {
+	if !t.Has("host") {
+		t.Errorf("host", "name what to ping, such as the gateway", "is missing")
+	}
+	s.Host = schema.Host(t, "host", "")
+}
+
+// newPingCheck returns a check that pings s.Host, usually the gateway. It distinguishes a node that is cut
+// off from a service that is broken. If the agent is not permitted to send ICMP, the outcome is Skip.
 func newPingCheck(s Spec, _ UnitStateFunc) CheckFunc {
 	return func(ctx context.Context) Observation {
 		addrs, err := resolve(ctx, s.Host)
@@ -34,7 +59,8 @@ func newPingCheck(s Spec, _ UnitStateFunc) CheckFunc {
 }
 
 func ping(ctx context.Context, to netip.Addr) Observation {
-	switch err := Ping(ctx, to); {
+	err := sendEchoRequests(ctx, to)
+	switch {
 	case err == nil:
 		return observef(Pass, "%s answered", to)
 	case errors.Is(err, errNoEchoReply):
@@ -44,8 +70,8 @@ func ping(ctx context.Context, to netip.Addr) Observation {
 	}
 }
 
-// classifyPingError judges an echo request that did not get through. A ping asks about the network of this node, so here a missing
-// route is evidence.
+// classifyPingError classifies an error from sending an echo request. Unlike other probes, a ping checks the
+// network of this node, so a missing route is a failure.
 func classifyPingError(err error) Observation {
 	if isAny(err, []error{syscall.ENETUNREACH, syscall.ENETDOWN}) {
 		return observef(Fail, "%v", err)

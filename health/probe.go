@@ -2,7 +2,6 @@ package health
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -11,39 +10,35 @@ import (
 	"hacluster/internal/text"
 )
 
-// cleanupTimeout is how long after its timeout a check may still clean up (kill a script, close a connection) before it is
-// abandoned.
+// cleanupTimeout is how long a check may take after its timeout to kill a script or close a connection. After
+// that it is abandoned.
 const cleanupTimeout = 100 * time.Millisecond
 
-// agentPauseThreshold is how late after its hard timeout a check may return before the delay counts as one of this agent (SIGSTOP,
-// an overloaded machine) and not of the service.
+// agentPauseThreshold is how late a timeout may be noticed, beyond cleanupTimeout, before the delay is
+// attributed to this agent (SIGSTOP, an overloaded machine) instead of the service.
 const agentPauseThreshold = 250 * time.Millisecond
 
-// maxDetail bounds Result.Detail, in bytes.
+// maxDetail is the maximum length of Result.Detail in bytes.
 const maxDetail = 200
 
-func observef(o Outcome, format string, args ...any) Observation {
-	return Observation{Outcome: o, Detail: fmt.Sprintf(format, args...)}
-}
-
-// NewProbe builds the probe that s describes, which package config has checked. It runs no check and opens no file: files
-// can change later, so each check reads them.
+// NewProbe returns the probe for s, which package config must have validated. Only systemd probes use units.
+// NewProbe opens no files: they can change, so each check reads them.
 func NewProbe(s Spec, units UnitStateFunc) *Probe {
-	ask := func(context.Context) Observation {
+	check := func(context.Context) Observation {
 		return observef(Skip, "this version has no probes of type %q", s.Kind)
 	}
-	if t := s.Kind.Type(); t.NewCheck != nil { // else the leader, which asks whether it passes, has a later version
-		ask = t.NewCheck(s, units)
+	if t := s.Kind.Type(); t.NewCheck != nil { // A leader with a newer version may send an unknown type.
+		check = t.NewCheck(s, units)
 	}
-	p := newProbeWithCheck(s, ask)
+	p := newProbeWithCheck(s, check)
 	if s.URL != "" {
 		p.followUpCheck = newMissingPageCheck(s)
 	}
 	return p
 }
 
-// timeoutOutcome returns what a timeout means: mostly that the service hangs. Where the operating system does not answer
-// in time, that proves nothing about the service.
+// timeoutOutcome returns the outcome of a check that has to be abandoned. If it is the operating system that
+// does not respond, this says nothing about the service.
 func timeoutOutcome(k Kind) Outcome {
 	if k.Type().Source == FromSystem {
 		return Skip
@@ -51,49 +46,58 @@ func timeoutOutcome(k Kind) Outcome {
 	return Timeout
 }
 
-func newProbeWithCheck(s Spec, ask CheckFunc) *Probe {
-	return &Probe{spec: s, check: ask, followUpCheck: ask, onTimeout: timeoutOutcome(s.Kind),
-		timeout: adaptiveTimeout{floor: s.TimeoutMin, ceiling: s.Timeout, maxShortTimeouts: 2 * s.Fall}} // twice: see Fold.isAJPPoolBusy
+func newProbeWithCheck(s Spec, check CheckFunc) *Probe {
+	return &Probe{
+		spec:          s,
+		check:         check,
+		followUpCheck: check,
+		onTimeout:     timeoutOutcome(s.Kind),
+		// An AJP probe may need twice Fall timeouts to count.
+		timeout: adaptiveTimeout{floor: s.TimeoutMin, ceiling: s.Timeout, maxShortTimeouts: 2 * s.Fall},
+	}
 }
 
-// Probe checks one service in one way. Its checks return in time although an Asker may get stuck. At most one stuck
-// call exists per probe: until it returns, further checks report it at once and start nothing.
+// Probe runs the checks of one Spec and enforces their timeout, even if the CheckFunc gets stuck. While a
+// call is stuck, further checks return immediately, so each probe leaks at most one goroutine.
 type Probe struct {
 	spec          Spec
 	check         CheckFunc
-	followUpCheck CheckFunc   // asks whether the service still responds to anything: see late.go
-	onTimeout     Outcome     // see timeoutOutcome
-	remote        atomic.Bool // as Result.Remote, of the newest check
+	followUpCheck CheckFunc   // finds out after a timeout whether the service responds to anything
+	onTimeout     Outcome     // outcome of an abandoned check
+	remote        atomic.Bool // the latest check targeted another machine
 
 	mu          sync.Mutex
-	running     bool // a call is running
-	stuck       bool // and was abandoned
-	lastExcused bool // the last check was excused because the agent was paused
+	running     bool // a call of check has not returned yet
+	stuck       bool // that call was abandoned
+	lastExcused bool // the last timeout was excused because the agent was paused
 	timeout     adaptiveTimeout
 }
 
-// Check runs one check. It returns by the probe's timeout plus Epsilon, even when ctx has no deadline and whatever the
-// peer or the operating system does. When ctx ends first the outcome is Skip: an interrupted check is no evidence.
+// Check runs one check. It returns at most 100 ms after the probe's timeout, whatever the peer or the
+// operating system does. If ctx ends before the check has passed, the outcome is Skip.
 func (p *Probe) Check(ctx context.Context) Result {
 	begin := time.Now()
-	a, ok := p.tryBegin()
+	obs, ok := p.tryBegin()
 	if ok {
-		a = p.runWithTimeout(ctx, begin, p.currentTimeout(begin))
+		obs = p.runWithTimeout(ctx, begin, p.currentTimeout(begin))
 	}
-	if ctx.Err() != nil && !a.Outcome.Passed() {
-		a = observef(Skip, "interrupted: %v", ctx.Err())
+	if ctx.Err() != nil && !obs.Outcome.Passed() {
+		obs = observef(Skip, "interrupted: %v", ctx.Err())
 	}
 	end := time.Now()
 	latency := end.Sub(begin)
-	p.adaptTimeout(a.Outcome, begin, end)
-	if limit := p.spec.MaxLatency; a.Outcome == Pass && limit > 0 && latency > limit {
-		a = observef(Warn, "slow: %v, limit %v; %s", latency.Round(time.Millisecond), limit, a.Detail)
+	p.adaptTimeout(obs.Outcome, begin, end)
+	limit := p.spec.MaxLatency
+	tooSlow := limit > 0 && latency > limit
+	if obs.Outcome == Pass && tooSlow {
+		obs = observef(Warn, "slow: %v, limit %v; %s", latency.Round(time.Millisecond), limit, obs.Detail)
 	}
-	return Result{Probe: p.spec.Name, Outcome: a.Outcome, Latency: latency, Detail: oneLine(a.Detail), At: end,
-		Broken: a.Broken, Remote: p.remote.Load()}
+	return Result{Probe: p.spec.Name, Outcome: obs.Outcome, Latency: latency, Detail: oneLine(obs.Detail), At: end,
+		Broken: obs.Broken, Remote: p.remote.Load()}
 }
 
-// tryBegin starts the only call; if one is running already, the answer says why not.
+// tryBegin marks the probe as running. If it is already running, tryBegin returns false and the observation
+// to report instead.
 func (p *Probe) tryBegin() (Observation, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -107,38 +111,39 @@ func (p *Probe) tryBegin() (Observation, bool) {
 	return Observation{}, true
 }
 
-// runWithTimeout runs the call in its own goroutine and abandons it when it takes too long.
+// runWithTimeout runs the check in its own goroutine, and abandons it if it does not return within limit plus
+// cleanupTimeout.
 func (p *Probe) runWithTimeout(ctx context.Context, begin time.Time, limit time.Duration) Observation {
 	limited, cancel := context.WithTimeout(context.WithValue(ctx, remoteKey{}, &p.remote), limit)
 	done := make(chan Observation, 1)
 	go func() {
 		defer cancel()
-		a := p.check(limited)
+		obs := p.check(limited)
 		p.mu.Lock()
 		p.running, p.stuck = false, false
 		p.mu.Unlock()
-		done <- a
+		done <- obs
 	}()
 
 	select {
-	case a := <-done:
-		return p.excuseAgentPause(a, begin, limit)
+	case obs := <-done:
+		return p.excuseAgentPause(obs, begin, limit)
 	case <-limited.Done():
 	}
 	timer := time.NewTimer(cleanupTimeout)
 	defer timer.Stop()
 	select {
-	case a := <-done:
-		return p.excuseAgentPause(a, begin, limit)
+	case obs := <-done:
+		return p.excuseAgentPause(obs, begin, limit)
 	case <-timer.C:
 	}
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.running { // it ended at the last moment; its answer is in the channel or will be there at once
+	if !p.running { // The check returned just now, but may not have sent its observation yet.
 		select {
-		case a := <-done:
-			return a
+		case obs := <-done:
+			return obs
 		default:
 			return observef(p.onTimeout, "no answer within %v", limit)
 		}
@@ -159,22 +164,22 @@ func (p *Probe) adaptTimeout(o Outcome, begin, end time.Time) {
 	p.timeout = p.timeout.withResult(o, begin, end)
 }
 
-// excuseAgentPause turns a timeout into Skip when this process evidently was paused meanwhile: a frozen agent must not condemn
-// a service that it did not watch. It never excuses two checks in a row, because a hang must also be found on a
-// machine that is always late.
-func (p *Probe) excuseAgentPause(a Observation, begin time.Time, limit time.Duration) Observation {
+// excuseAgentPause turns a timeout into Skip if this process was evidently paused during the check, because a
+// frozen agent cannot know whether the service responded. It never excuses two consecutive checks, so that a
+// hang is also detected on a machine that is always overloaded.
+func (p *Probe) excuseAgentPause(obs Observation, begin time.Time, limit time.Duration) Observation {
 	over := time.Since(begin) - limit - cleanupTimeout
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if a.Outcome != Timeout || over < agentPauseThreshold || p.lastExcused {
+	if obs.Outcome != Timeout || over < agentPauseThreshold || p.lastExcused {
 		p.lastExcused = false
-		return a
+		return obs
 	}
 	p.lastExcused = true
 	return observef(Skip, "this agent was paused for %v during the check", over.Round(time.Millisecond))
 }
 
-// oneLine is the first line of a text from outside.
+// oneLine returns the first line of untrusted text, shortened to maxDetail.
 func oneLine(s string) string {
 	first, _, _ := strings.Cut(strings.TrimSpace(s), "\n")
 	return text.Abbreviate(first, maxDetail)

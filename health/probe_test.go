@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -13,23 +14,23 @@ import (
 	"hacluster/internal/clock"
 )
 
-func guarded(timeout time.Duration, ask CheckFunc) *Probe {
+func newTestProbe(timeout time.Duration, ask CheckFunc) *Probe {
 	return newProbeWithCheck(Spec{Name: "probe", Timeout: timeout}, ask)
 }
 
-func TestAStuckCheckIsLeftBehindAndOnlyOnce(t *testing.T) {
+func TestStuckCheckIsAbandonedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan bool)
 		var calls atomic.Int32
-		g := guarded(time.Second, func(context.Context) Observation {
+		g := newTestProbe(time.Second, func(context.Context) Observation {
 			calls.Add(1)
-			<-release // deaf to its context
+			<-release // Ignore the context.
 			return observef(Pass, "at last")
 		})
 		begin := time.Now()
 		expect(t, g.Check(context.Background()), Timeout, "itself is stuck")
 		if took := time.Since(begin); took != time.Second+cleanupTimeout {
-			t.Errorf("took %v, want timeout plus Epsilon", took)
+			t.Errorf("took %v, want timeout plus cleanupTimeout", took)
 		}
 		begin = time.Now()
 		for range 3 {
@@ -50,7 +51,7 @@ func TestAStuckCheckIsLeftBehindAndOnlyOnce(t *testing.T) {
 	})
 }
 
-func TestAnOperatingSystemThatIsStuckIsNoEvidence(t *testing.T) {
+func TestStuckSystemCheckIsSkipped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan bool)
 		g := newProbeWithCheck(Spec{Name: "probe", Kind: KindProcess, Timeout: time.Second},
@@ -61,13 +62,13 @@ func TestAnOperatingSystemThatIsStuckIsNoEvidence(t *testing.T) {
 	})
 }
 
-func TestAnInterruptedCheckIsNoEvidence(t *testing.T) {
+func TestInterruptedCheckIsSkipped(t *testing.T) {
 	for _, own := range []Outcome{Fail, Timeout, Skip} {
 		t.Run(string(own), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 				defer cancel()
-				g := guarded(time.Second,
+				g := newTestProbe(time.Second,
 					func(ctx context.Context) Observation { <-ctx.Done(); return Observation{Outcome: own, Detail: "x"} })
 				expect(t, g.Check(ctx), Skip, "interrupted")
 			})
@@ -75,9 +76,9 @@ func TestAnInterruptedCheckIsNoEvidence(t *testing.T) {
 	}
 }
 
-func TestASecondCheckAtTheSameTimeIsNotStarted(t *testing.T) {
+func TestConcurrentCheckIsSkipped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := guarded(time.Second, func(ctx context.Context) Observation { <-ctx.Done(); return observef(Timeout, "late") })
+		g := newTestProbe(time.Second, func(ctx context.Context) Observation { <-ctx.Done(); return observef(Timeout, "late") })
 		first := make(chan Result)
 		go func() { first <- g.Check(context.Background()) }()
 		synctest.Wait()
@@ -86,9 +87,10 @@ func TestASecondCheckAtTheSameTimeIsNotStarted(t *testing.T) {
 	})
 }
 
-// The Asker sleeps past its time without having been abandoned, as it does when the whole process was frozen.
-func TestAFrozenAgentCondemnsNobodyButNotTwiceInARow(t *testing.T) {
-	g := guarded(time.Second, nil)
+// The check returns long after its timeout without having been abandoned, as it does when the whole process
+// was frozen.
+func TestAgentPauseIsNotExcusedTwiceInARow(t *testing.T) {
+	g := newTestProbe(time.Second, nil)
 	late := time.Now().Add(-10 * time.Second)
 	for i, want := range []Outcome{Skip, Timeout, Skip, Timeout} {
 		if got := g.excuseAgentPause(observef(Timeout, "late"), late, time.Second); got.Outcome != want {
@@ -100,15 +102,15 @@ func TestAFrozenAgentCondemnsNobodyButNotTwiceInARow(t *testing.T) {
 	}
 }
 
-func TestAProbeOfALaterVersionIsNoEvidence(t *testing.T) {
+func TestUnknownProbeTypeIsSkipped(t *testing.T) {
 	expect(t, NewProbe(Spec{Kind: "later", Timeout: time.Second}, nil).Check(t.Context()), Skip, `no probes of type "later"`)
 }
 
-func TestWhatAnErrorProves(t *testing.T) {
+func TestClassifyError(t *testing.T) {
 	tests := []struct {
 		err     error
-		connect Outcome // before the connection stands
-		talk    Outcome // after
+		connect Outcome // while connecting
+		talk    Outcome // on an open connection
 	}{
 		{errno["ECONNREFUSED"], Fail, Fail},
 		{errno["ECONNRESET"], Fail, Fail},
@@ -136,7 +138,7 @@ func TestWhatAnErrorProves(t *testing.T) {
 	}
 }
 
-func TestACheckWaitsAsLongAsTheServiceWasSeenToNeed(t *testing.T) {
+func TestCheckUsesAdaptiveTimeout(t *testing.T) {
 	const ms = time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
 		needs := 80 * ms
@@ -151,11 +153,11 @@ func TestACheckWaitsAsLongAsTheServiceWasSeenToNeed(t *testing.T) {
 			needs, waits time.Duration
 			want         Outcome
 		}{
-			{95 * ms, 95 * ms, Pass}, // it has just started
+			{95 * ms, 95 * ms, Pass}, // The first response after a start is ignored.
 			{80 * ms, 80 * ms, Pass},
-			{time.Hour, 240 * ms, Timeout}, // three times what it needed before
-			{10 * ms, 10 * ms, Pass},       // it had kept the probe waiting for 250 ms in all
-			{600 * ms, 600 * ms, Pass},     // which is now no hang
+			{time.Hour, 240 * ms, Timeout}, // The timeout is three times the peak.
+			{10 * ms, 10 * ms, Pass},       // The pause lasted 250 ms in total.
+			{600 * ms, 600 * ms, Pass},     // The timeout has grown to 750 ms.
 			{time.Hour, time.Second, Timeout},
 		} {
 			needs = step.needs
@@ -167,7 +169,7 @@ func TestACheckWaitsAsLongAsTheServiceWasSeenToNeed(t *testing.T) {
 	})
 }
 
-func TestAProbeAsksItsOwnNode(t *testing.T) {
+func TestForNodeReplacesOwnAddress(t *testing.T) {
 	for _, c := range []struct {
 		spec       Spec
 		address    string
@@ -181,6 +183,16 @@ func TestAProbeAsksItsOwnNode(t *testing.T) {
 	} {
 		if got := c.spec.ForNode(c.address); got.Host != c.host || got.URL != c.page {
 			t.Errorf("%+v on %s: host %q, URL %q", c.spec, c.address, got.Host, got.URL)
+		}
+	}
+}
+
+// The results of a type without a source could not be interpreted, and a hung service would go unnoticed.
+func TestEveryTypeHasSource(t *testing.T) {
+	sources := []Source{FromService, FromKernel, FromSystem, FromCommand, FromOtherHost}
+	for _, typ := range Types {
+		if !slices.Contains(sources, typ.Source) {
+			t.Errorf("type %s has the source %q: use one of %v (DESIGN.md, Sources)", typ.Kind, typ.Source, sources)
 		}
 	}
 }

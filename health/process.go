@@ -9,32 +9,42 @@ import (
 	"time"
 
 	"hacluster/internal/fsutil"
-	"hacluster/internal/proc"
 	"hacluster/internal/schema"
 )
 
-// KindProcess checks whether a process runs.
+// KindProcess checks whether a process is running.
 const KindProcess Kind = "process"
 
-var processType = Type{Kind: KindProcess, Keys: []string{"pid_file", "process"}, SettingsHint: "settings",
-	Level: LooksAlive, Fall: 1, Rise: 1, Source: FromSystem, NewCheck: newProcessCheck,
-	Parse: func(t *schema.Table, s *Spec, _ string) {
-		s.PIDFile = schema.Absolute(t, "pid_file")
-		s.Process = t.Str("process", "")
-		if !t.Has("pid_file") && s.Process == "" {
-			t.Errorf("process", "write one of the two, or both: the name then guards against a recycled process id",
-				"a process probe needs pid_file or process")
-		}
-	}}
-
-func matchesProcessName(actual, want string) bool {
-	return actual == want[:min(len(want), proc.MaxNameLength)]
+var processType = Type{
+	Kind:   KindProcess,
+	Source: FromSystem,
+	Keys: []Key{
+		{Name: "pid_file", Default: "*this or `process`*", Example: `"/run/app.pid"`,
+			Doc: "absolute path of a file with the process id"},
+		{Name: "process", Default: "*this or `pid_file`*", Example: `"java"`,
+			Doc: "name as in `/proc/PID/comm`; with `pid_file` both must fit"},
+	},
+	SettingsHint: "settings",
+	Level:        LooksAlive,
+	Fall:         1,
+	Rise:         1,
+	Parse:        parseProcess,
+	NewCheck:     newProcessCheck,
 }
 
-// pidFileRewriteDelay is how long a service may take from emptying its pid file to writing it.
+func parseProcess(t *schema.Table, s *Spec, _ string) {
+	s.PIDFile = schema.Absolute(t, "pid_file")
+	s.Process = t.Str("process", "")
+	if !t.Has("pid_file") && s.Process == "" {
+		t.Errorf("process", "write one of the two, or both: the name then guards against a recycled process id",
+			"a process probe needs pid_file or process")
+	}
+}
+
+// pidFileRewriteDelay is how long a service may take between truncating its PID file and writing it.
 const pidFileRewriteDelay = 20 * time.Millisecond
 
-// readPID returns the process that a pid file names; 0: none, and the answer says why.
+// readPID returns the process ID in a PID file. If there is none, it returns 0 and the observation to report.
 func readPID(path string) (int, Observation) {
 	b, err := readSmallFile(path)
 	if err == nil && len(b) == 0 {
@@ -64,12 +74,13 @@ func readSmallFile(path string) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, 4<<10))
 }
 
-// parsePID reads a pid file: the first line, a number above 0.
+// parsePID parses the first line of a PID file, which must be a positive number.
 func parsePID(b []byte) (int, error) {
 	line, _, _ := strings.Cut(string(b), "\n")
 	pid, err := strconv.ParseInt(strings.TrimSpace(line), 10, 32)
 	if err != nil || pid < 1 {
-		// Not quoted: the service may have made it a link to a file that only root can read.
+		// Do not quote the content: the service may have replaced the file with a link to one that only root
+		// can read.
 		return 0, errors.New("no process id in its first line")
 	}
 	return int(pid), nil

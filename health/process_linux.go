@@ -12,7 +12,7 @@ import (
 	"hacluster/internal/proc"
 )
 
-// newProcessCheck builds a probe that asks the kernel whether a process exists. A zombie does not count.
+// newProcessCheck returns a check that passes if the process exists and is not a zombie.
 func newProcessCheck(s Spec, _ UnitStateFunc) CheckFunc {
 	if s.PIDFile == "" {
 		return func(ctx context.Context) Observation { return checkProcessName(ctx, s.Process) }
@@ -20,8 +20,8 @@ func newProcessCheck(s Spec, _ UnitStateFunc) CheckFunc {
 	return func(context.Context) Observation { return checkPIDFile(s.PIDFile, s.Process) }
 }
 
-// checkPIDFile checks the process that the file names. If a name is configured, another process with a reused pid does
-// not pass.
+// checkPIDFile checks the process in the PID file at path. If name is set, the process must have that name,
+// which protects against a reused PID.
 func checkPIDFile(path, name string) Observation {
 	pid, failure := readPID(path)
 	if pid == 0 {
@@ -43,7 +43,7 @@ func checkPIDFile(path, name string) Observation {
 	return classifyProcessState(pid, st)
 }
 
-// checkProcessName looks for any running process of that name.
+// checkProcessName searches /proc for processes with the given name and reports the healthiest one.
 func checkProcessName(ctx context.Context, name string) Observation {
 	dir, err := os.Open("/proc")
 	if err != nil {
@@ -65,19 +65,20 @@ func checkProcessName(ctx context.Context, name string) Observation {
 		}
 		st, err := proc.ReadStat(pid)
 		if err != nil || !matchesProcessName(st.Name, name) {
-			continue // a process that has just ended is not the one
+			continue // An error means that the process has just exited.
 		}
-		a := classifyProcessState(pid, st)
-		if a.Outcome == Pass {
-			return a
+		obs := classifyProcessState(pid, st)
+		if obs.Outcome == Pass {
+			return obs
 		}
 		if found.Outcome == Fail {
-			found = a
+			found = obs
 		}
 	}
 	return found
 }
 
+// classifyProcessState maps the state letter in /proc/PID/stat to an outcome. See proc_pid_stat(5).
 func classifyProcessState(pid int, st proc.Stat) Observation {
 	switch {
 	case st.Dead():
@@ -86,4 +87,9 @@ func classifyProcessState(pid int, st proc.Stat) Observation {
 		return observef(Warn, "process %d (%s) is stopped by a signal or a debugger", pid, st.Name)
 	}
 	return observef(Pass, "process %d (%s) lives", pid, st.Name)
+}
+
+// matchesProcessName compares a name from /proc, which the kernel truncates, with the configured name.
+func matchesProcessName(actual, want string) bool {
+	return actual == want[:min(len(want), proc.MaxNameLength)]
 }

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// newProcessCheck builds a probe that asks Windows whether a process exists.
+// newProcessCheck returns a check that passes if the process exists.
 func newProcessCheck(s Spec, _ UnitStateFunc) CheckFunc {
 	if s.PIDFile == "" {
 		return func(context.Context) Observation { return checkProgramName(s.Process) }
@@ -18,8 +18,8 @@ func newProcessCheck(s Spec, _ UnitStateFunc) CheckFunc {
 	return func(context.Context) Observation { return checkPIDFile(s.PIDFile, s.Process) }
 }
 
-// checkPIDFile checks the process that the file names. If a name is configured, another process with a reused id does not
-// pass.
+// checkPIDFile checks the process in the PID file at path. If want is set, the program must have that name,
+// which protects against a reused PID.
 func checkPIDFile(path, want string) Observation {
 	pid, failure := readPID(path)
 	if pid == 0 {
@@ -33,7 +33,7 @@ func checkPIDFile(path, want string) Observation {
 		return observef(Skip, "looking at process %d: %v", pid, err)
 	}
 	defer windows.CloseHandle(p)
-	// A process that has ended stays there for as long as somebody has a handle.
+	// A process that has exited can still be opened while any handle to it exists.
 	if ended, err := windows.WaitForSingleObject(p, 0); err != nil || ended == windows.WAIT_OBJECT_0 {
 		return observef(Fail, "process %d has ended", pid)
 	}
@@ -49,7 +49,7 @@ func checkPIDFile(path, want string) Observation {
 	return observef(Pass, "process %d (%s) lives", pid, name)
 }
 
-// checkProgramName looks for any process of that program.
+// checkProgramName passes if any process runs the given program.
 func checkProgramName(want string) Observation {
 	list, err := windows.CreateToolhelp32Snapshot(windows.TH32CS_SNAPPROCESS, 0)
 	if err != nil {
@@ -68,7 +68,7 @@ func checkProgramName(want string) Observation {
 	return observef(Fail, "no process %q", want)
 }
 
-// matchesProgramName compares names of programs as Windows does: without regard to case, and ".exe" may be left out.
+// matchesProgramName compares program names as Windows does: case is ignored and ".exe" is optional.
 func matchesProgramName(actual, want string) bool {
 	return strings.EqualFold(actual, want) || strings.EqualFold(actual, want+".exe")
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestAProcessIsFoundByItsNameAndByItsFile(t *testing.T) {
+func TestProcessOnWindows(t *testing.T) {
 	own := filepath.Base(os.Args[0])
 	file := filepath.Join(t.TempDir(), "pid")
 	if err := os.WriteFile(file, fmt.Appendln(nil, os.Getpid()), 0o644); err != nil {
@@ -28,6 +28,6 @@ func TestAProcessIsFoundByItsNameAndByItsFile(t *testing.T) {
 		{Spec{PIDFile: file + ".none"}, Fail, "is not there"},
 	} {
 		c.spec.Kind = KindProcess
-		expect(t, check(t, c.spec), c.want, c.says)
+		expect(t, runCheck(t, c.spec), c.want, c.says)
 	}
 }

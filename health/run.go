@@ -13,30 +13,31 @@ import (
 type Observer func(Result)
 
 const (
-	// maxInitialJitter bounds the random wait before a probe's first check, so that not all fire at once.
+	// maxInitialJitter limits the random delay of the first check, which keeps probes from all running at
+	// once.
 	maxInitialJitter = 500 * time.Millisecond
-	// minCheckGap is the least time between the beginnings of two checks of one probe, however often it is kicked. Otherwise
-	// a burst of events could collect Fall failures within a few milliseconds.
+	// minCheckGap is the minimum time between the start of a check and a requested extra check of the same
+	// probe. Without it, a burst of events could accumulate Spec.Fall failures within milliseconds.
 	minCheckGap = 100 * time.Millisecond
 )
 
-// Runner runs the probes of one resource. The only timers are those of the probes' intervals.
+// Runner runs the probes of one resource at their intervals and passes the results to an Observer.
 type Runner struct {
 	probes  []*scheduledProbe
 	observe Observer
 	clock   func() time.Time
-	mu      sync.Mutex // one result at a time
+	mu      sync.Mutex // serializes calls of observe
 }
 
 // scheduledProbe is one probe with its pending request for an immediate check.
 type scheduledProbe struct {
 	spec          Spec
 	probe         *Probe
-	checkRequests chan bool // true: by an event, so the check may trigger others; false: by another probe
+	checkRequests chan bool // the value says whether the requested check may trigger other probes
 }
 
-// NewRunner builds the probes; units is as in New. Result.At comes from clock. An Interval of 0 or less counts as one
-// second.
+// NewRunner returns a Runner for specs. Only systemd probes use units. Result.At is read from clock. An
+// Interval of zero or less counts as one second.
 func NewRunner(specs []Spec, units UnitStateFunc, o Observer, clock func() time.Time) *Runner {
 	return newRunner(specs, func(s Spec) *Probe { return NewProbe(s, units) }, o, clock)
 }
@@ -52,13 +53,16 @@ func newRunner(specs []Spec, build func(Spec) *Probe, o Observer, clock func() t
 	return r
 }
 
-// CheckNow requests an immediate check of every probe, after an event of the operating system. Kicks before the check
-// begins count as one; a kick during a check causes another check after it.
+// CheckNow requests an immediate check of every probe, for example after an event from the operating system.
+// Requests that arrive before the check begins are merged. A request during a check causes another check
+// after it.
 func (r *Runner) CheckNow() { r.requestChecks(func(Spec) bool { return true }, true) }
 
-func (r *Runner) requestChecks(which func(Spec) bool, mayTrigger bool) {
+// requestChecks requests an extra check of each matching probe that has no request pending. mayTrigger says whether
+// those checks may in turn trigger related probes.
+func (r *Runner) requestChecks(matches func(Spec) bool, mayTrigger bool) {
 	for _, s := range r.probes {
-		if !which(s.spec) {
+		if !matches(s.spec) {
 			continue
 		}
 		select {
@@ -68,8 +72,8 @@ func (r *Runner) requestChecks(which func(Spec) bool, mayTrigger bool) {
 	}
 }
 
-// Run blocks until ctx ends and its goroutines are joined, at most Epsilon later. An abandoned check continues until
-// its call returns. Call Run only once.
+// Run runs the probes until ctx ends. It does not wait for checks that are stuck. Run must be called only
+// once.
 func (r *Runner) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	for _, s := range r.probes {
@@ -78,9 +82,8 @@ func (r *Runner) Run(ctx context.Context) {
 	wg.Wait()
 }
 
-// runProbe checks on a fixed grid of intervals from the first check on. A kicked check is an extra one, and a check that
-// takes longer than the interval skips points of the grid. After a timeout the newest skipped point is made up for at
-// once. Otherwise, where the timeout equals the interval, finding a hang would take twice as long as Fall promises.
+// runProbe checks one probe on a fixed schedule until ctx ends. Requested checks are additional and do not
+// shift the schedule.
 func (r *Runner) runProbe(ctx context.Context, s *scheduledProbe) {
 	next := time.Now().Add(rand.N(min(s.spec.Interval, maxInitialJitter)))
 	timer := time.NewTimer(time.Until(next))
@@ -88,7 +91,7 @@ func (r *Runner) runProbe(ctx context.Context, s *scheduledProbe) {
 	var begun time.Time
 	var followUp followUp
 	defer followUp.stop()
-	healthy := false
+	passedBefore := false
 	for {
 		mayTrigger := true
 		select {
@@ -107,28 +110,38 @@ func (r *Runner) runProbe(ctx context.Context, s *scheduledProbe) {
 		}
 		r.deliver(res)
 		followUp.update(ctx, s, res.Outcome, r.deliver)
-		healthy = r.triggerRelatedProbes(s, res, healthy, mayTrigger)
+		if res.Outcome != Skip {
+			if mayTrigger {
+				r.triggerRelatedProbes(s.spec, res.Outcome, passedBefore)
+			}
+			passedBefore = res.Outcome.Passed()
+		}
 		followUp.throttleDuringStartup(ctx, s.spec)
 		next = nextCheckTime(next, begun, time.Now(), s.spec.Interval, res.Outcome)
 		timer.Reset(time.Until(next))
 	}
 }
 
-// nextCheckTime returns the grid point of the next check. next is the point of the last check (a kicked one may have
-// begun before it), which ended now with an outcome.
+// nextCheckTime returns when the next check is due. The previous check ran from begun until now and had
+// outcome o. next is the time that was scheduled then, which may still be in the future if the check was an
+// extra one.
+//
+// Scheduled times that passed during the check are skipped, except that the last one is made up immediately
+// after a timeout. Otherwise a probe whose timeout equals its interval would take twice as long to detect a
+// hang.
 func nextCheckTime(next, begun, now time.Time, interval time.Duration, o Outcome) time.Time {
 	late := now.Sub(next)
 	if late < 0 {
 		return next
 	}
-	newest := next.Add(late / interval * interval)
-	if o == Timeout && newest.After(begun) {
-		return newest
+	lastMissed := next.Add(late / interval * interval)
+	if o == Timeout && lastMissed.After(begun) {
+		return lastMissed
 	}
-	return newest.Add(interval)
+	return lastMissed.Add(interval)
 }
 
-// deliver passes a result on, with the time by the Runner's clock.
+// deliver stamps res with the Runner's clock and passes it to the observer.
 func (r *Runner) deliver(res Result) {
 	res.At = r.clock()
 	r.mu.Lock()
@@ -136,27 +149,19 @@ func (r *Runner) deliver(res Result) {
 	r.observe(res)
 }
 
-// triggerRelatedProbes triggers the probes that can confirm or refute the last result of one probe. Checks that it triggered do not
-// trigger others, so two failing probes do not trigger each other for ever. It returns whether the probe passes now.
-func (r *Runner) triggerRelatedProbes(s *scheduledProbe, res Result, healthy, mayTrigger bool) bool {
-	if res.Outcome == Skip {
-		return healthy
+// triggerRelatedProbes requests checks of the probes that can confirm or refute the outcome of spec. Those
+// checks do not trigger further ones, so two failing probes cannot trigger each other forever.
+func (r *Runner) triggerRelatedProbes(spec Spec, outcome Outcome, passedBefore bool) {
+	// When a cheap probe fails or recovers, the thorough probes show what that means for clients.
+	if spec.Level == LooksAlive && (!outcome.Passed() || !passedBefore) {
+		r.requestChecks(func(other Spec) bool { return other.Level == IsAlive }, false)
 	}
-	ok := res.Outcome.Passed()
-	if !mayTrigger {
-		return ok
+	// A process that seems to be gone only counts as dead once the service has also stopped responding.
+	if spec.Source() == FromSystem && !outcome.Passed() {
+		r.requestChecks(func(other Spec) bool { return other.Source().usesServicePort() }, false)
 	}
-	// After a failure of the looks-alive probe, or its first pass after failures, the is-alive probe shows what it means.
-	if s.spec.Level == LooksAlive && (!ok || !healthy) {
-		r.requestChecks(func(o Spec) bool { return o.Level == IsAlive }, false)
+	// A fresh HTTP result distinguishes an exhausted AJP thread pool from a hang.
+	if spec.Kind == KindAJP && outcome == Timeout {
+		r.requestChecks(func(other Spec) bool { return other.Kind == KindHTTP }, false)
 	}
-	// A service whose process is gone cannot answer (Fold.responded).
-	if !ok && s.spec.Source() == FromSystem {
-		r.requestChecks(func(o Spec) bool { return o.Source() == FromService || o.Source() == FromKernel }, false)
-	}
-	// AJP timed out: the answer to HTTP distinguishes a busy pool from a hang (Fold.isAJPPoolBusy).
-	if s.spec.Kind == KindAJP && res.Outcome == Timeout {
-		r.requestChecks(func(o Spec) bool { return o.Kind == KindHTTP }, false)
-	}
-	return ok
 }

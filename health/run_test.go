@@ -12,42 +12,41 @@ import (
 	"hacluster/internal/clock"
 )
 
-// service is the fake world of these tests: each probe of it takes a time and gives an outcome, which a test may
-// change.
-type service struct {
+// fakeService gives each probe a latency and an outcome, which a test can change, and records the checks.
+type fakeService struct {
 	mu      sync.Mutex
-	takes   map[string]time.Duration
+	latency map[string]time.Duration
 	outcome map[string]Outcome
 	begun   map[string][]time.Time
 	results []Result
 }
 
-func newService() *service {
-	return &service{takes: map[string]time.Duration{}, outcome: map[string]Outcome{}, begun: map[string][]time.Time{}}
+func newFakeService() *fakeService {
+	return &fakeService{latency: map[string]time.Duration{}, outcome: map[string]Outcome{}, begun: map[string][]time.Time{}}
 }
 
-// build makes guarded probes of the service: the fake is behind the same guard as a real question.
-func (w *service) build(s Spec) *Probe {
+// build returns a real Probe whose check calls the fake service.
+func (w *fakeService) build(s Spec) *Probe {
 	s.Timeout = max(s.Timeout, time.Second)
 	return newProbeWithCheck(s, func(ctx context.Context) Observation {
 		w.mu.Lock()
 		w.begun[s.Name] = append(w.begun[s.Name], time.Now())
-		takes, outcome := w.takes[s.Name], w.outcome[s.Name]
+		takes, outcome := w.latency[s.Name], w.outcome[s.Name]
 		w.mu.Unlock()
 		clock.Sleep(ctx, takes)
 		return observef(outcome, "seen")
 	})
 }
 
-// set changes what a probe of the service sees from now on.
-func (w *service) set(name string, takes time.Duration, o Outcome) {
+// set changes the latency and outcome of future checks of the named probe.
+func (w *fakeService) set(name string, takes time.Duration, o Outcome) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.takes[name], w.outcome[name] = takes, o
+	w.latency[name], w.outcome[name] = takes, o
 }
 
-// start runs the probes in a bubble. Read results only after stop.
-func (w *service) start(t *testing.T, specs ...Spec) (r *Runner, stop func()) {
+// start runs the probes in the current synctest bubble. Read results only after calling stop.
+func (w *fakeService) start(t *testing.T, specs ...Spec) (r *Runner, stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	r = newRunner(specs, w.build, func(res Result) { w.results = append(w.results, res) }, func() time.Time { return t0 })
@@ -56,34 +55,34 @@ func (w *service) start(t *testing.T, specs ...Spec) (r *Runner, stop func()) {
 	return r, func() { cancel(); <-done }
 }
 
-func (w *service) count(name string) int { return len(w.begins(name)) }
+func (w *fakeService) count(name string) int { return len(w.checkTimes(name)) }
 
-func (w *service) begins(name string) []time.Time {
+func (w *fakeService) checkTimes(name string) []time.Time {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.begun[name])
 }
 
-func every(name string, interval time.Duration, level Level) Spec {
+func specWithInterval(name string, interval time.Duration, level Level) Spec {
 	return Spec{Name: name, Kind: KindTCP, Interval: interval, Level: level}
 }
 
-func TestChecksKeepTheirGridHoweverLongTheyTake(t *testing.T) {
+func TestScheduleDoesNotDrift(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newService()
-		w.outcome["a"], w.takes["a"] = Pass, 37*time.Millisecond
-		_, stop := w.start(t, every("a", time.Second, IsAlive))
+		w := newFakeService()
+		w.outcome["a"], w.latency["a"] = Pass, 37*time.Millisecond
+		_, stop := w.start(t, specWithInterval("a", time.Second, IsAlive))
 		begin := time.Now()
 		time.Sleep(100 * time.Second)
 		stop()
-		if first := w.begins("a")[0].Sub(begin); first < 0 || first >= maxInitialJitter {
+		if first := w.checkTimes("a")[0].Sub(begin); first < 0 || first >= maxInitialJitter {
 			t.Errorf("the first check came after %v, want less than %v", first, maxInitialJitter)
 		}
 		if n := w.count("a"); n != 100 {
 			t.Errorf("got %d checks in 100 intervals", n)
 		}
 		for i := 1; i < w.count("a"); i++ {
-			if got := w.begins("a")[i].Sub(w.begins("a")[i-1]); got != time.Second {
+			if got := w.checkTimes("a")[i].Sub(w.checkTimes("a")[i-1]); got != time.Second {
 				t.Fatalf("check %d came %v after the one before", i, got)
 			}
 		}
@@ -93,11 +92,11 @@ func TestChecksKeepTheirGridHoweverLongTheyTake(t *testing.T) {
 	})
 }
 
-func TestAnOverlongCheckLeavesOutPointsOfTheGrid(t *testing.T) {
+func TestLongCheckSkipsScheduledChecks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newService()
-		w.outcome["a"], w.takes["a"] = Pass, 2500*time.Millisecond
-		s := every("a", time.Second, IsAlive)
+		w := newFakeService()
+		w.outcome["a"], w.latency["a"] = Pass, 2500*time.Millisecond
+		s := specWithInterval("a", time.Second, IsAlive)
 		s.Timeout = 5 * time.Second
 		_, stop := w.start(t, s)
 		time.Sleep(30 * time.Second)
@@ -108,13 +107,13 @@ func TestAnOverlongCheckLeavesOutPointsOfTheGrid(t *testing.T) {
 	})
 }
 
-// TestAHangIsKnownAfterFallTimeouts: the timeout is the interval by default, so that each check of what hangs ends on
-// the next point of the grid, or a hair behind it.
-func TestAHangIsKnownAfterFallTimeouts(t *testing.T) {
+// By default the timeout equals the interval, so each check of a hung service ends at or just after the next
+// scheduled time. That must not halve the rate of checks.
+func TestTimeoutsDoNotReduceCheckRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newService()
-		w.outcome["a"], w.takes["a"] = Timeout, time.Hour
-		_, stop := w.start(t, every("a", time.Second, IsAlive))
+		w := newFakeService()
+		w.outcome["a"], w.latency["a"] = Timeout, time.Hour
+		_, stop := w.start(t, specWithInterval("a", time.Second, IsAlive))
 		begin := time.Now()
 		time.Sleep(20*time.Second + maxInitialJitter)
 		hung := w.count("a")
@@ -122,10 +121,10 @@ func TestAHangIsKnownAfterFallTimeouts(t *testing.T) {
 			t.Errorf("%d checks of a second each in 20 seconds", hung)
 		}
 		w.set("a", 0, Pass)
-		first := w.begins("a")[0]
+		first := w.checkTimes("a")[0]
 		time.Sleep(5 * time.Second)
 		stop()
-		for _, at := range w.begins("a")[hung:] {
+		for _, at := range w.checkTimes("a")[hung:] {
 			if at.Sub(first)%time.Second != 0 {
 				t.Errorf("the check %s after the first is not on the grid", at.Sub(first))
 			}
@@ -136,7 +135,7 @@ func TestAHangIsKnownAfterFallTimeouts(t *testing.T) {
 	})
 }
 
-func TestFollowing(t *testing.T) {
+func TestNextCheckTime(t *testing.T) {
 	const sec = time.Second
 	at := func(d time.Duration) time.Time { return t0.Add(d) }
 	for name, c := range map[string]struct {
@@ -160,17 +159,17 @@ func TestFollowing(t *testing.T) {
 	}
 }
 
-func TestProbesDoNotAllFireAtOnce(t *testing.T) {
+func TestFirstCheckIsJittered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		firsts := map[time.Duration]bool{}
 		for range 20 {
-			w := newService()
+			w := newFakeService()
 			w.outcome["a"] = Pass
 			begin := time.Now()
-			_, stop := w.start(t, every("a", time.Second, IsAlive))
+			_, stop := w.start(t, specWithInterval("a", time.Second, IsAlive))
 			time.Sleep(maxInitialJitter)
 			stop()
-			firsts[w.begins("a")[0].Sub(begin)] = true
+			firsts[w.checkTimes("a")[0].Sub(begin)] = true
 		}
 		if len(firsts) < 10 {
 			t.Errorf("20 first checks fell on %d instants", len(firsts))
@@ -178,13 +177,13 @@ func TestProbesDoNotAllFireAtOnce(t *testing.T) {
 	})
 }
 
-func TestAFailureOfLooksAliveAsksIsAliveAtOnce(t *testing.T) {
+func TestLooksAliveFailureTriggersIsAlive(t *testing.T) {
 	for _, bad := range []Outcome{Fail, Timeout} {
 		t.Run(string(bad), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newService()
+				w := newFakeService()
 				w.outcome["cheap"], w.outcome["deep"] = Pass, Pass
-				_, stop := w.start(t, every("cheap", time.Second, LooksAlive), every("deep", time.Hour, IsAlive))
+				_, stop := w.start(t, specWithInterval("cheap", time.Second, LooksAlive), specWithInterval("deep", time.Hour, IsAlive))
 				defer stop()
 				time.Sleep(10 * time.Second)
 				synctest.Wait()
@@ -195,7 +194,7 @@ func TestAFailureOfLooksAliveAsksIsAliveAtOnce(t *testing.T) {
 				if got := w.count("deep") - before; got != 1 {
 					t.Fatalf("got %d deep checks after the failure, want 1", got)
 				}
-				cheap, deep := w.begins("cheap"), w.begins("deep")
+				cheap, deep := w.checkTimes("cheap"), w.checkTimes("deep")
 				if lag := deep[len(deep)-1].Sub(cheap[len(cheap)-1]); lag != 0 {
 					t.Errorf("the deep check came %v later, want at once", lag)
 				}
@@ -210,11 +209,11 @@ func TestAFailureOfLooksAliveAsksIsAliveAtOnce(t *testing.T) {
 	}
 }
 
-func TestASkippedLooksAliveAsksForNothing(t *testing.T) {
+func TestSkipTriggersNoProbes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newService()
+		w := newFakeService()
 		w.outcome["cheap"], w.outcome["deep"] = Skip, Pass
-		_, stop := w.start(t, every("cheap", time.Second, LooksAlive), every("deep", time.Hour, IsAlive))
+		_, stop := w.start(t, specWithInterval("cheap", time.Second, LooksAlive), specWithInterval("deep", time.Hour, IsAlive))
 		time.Sleep(time.Minute)
 		stop()
 		if got := w.count("deep"); got != 1 {
@@ -223,17 +222,17 @@ func TestASkippedLooksAliveAsksForNothing(t *testing.T) {
 	})
 }
 
-func TestSilentAJPAsksHTTPAtOnceAndTheyDoNotChaseEachOther(t *testing.T) {
+func TestAJPTimeoutTriggersHTTPWithoutLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newService()
+		w := newFakeService()
 		w.set("ajp", time.Hour, Timeout)
 		w.set("web", time.Hour, Timeout)
-		ajp, web := every("ajp", 10*time.Second, IsAlive), every("web", time.Hour, LooksAlive)
+		ajp, web := specWithInterval("ajp", 10*time.Second, IsAlive), specWithInterval("web", time.Hour, LooksAlive)
 		ajp.Kind, web.Kind = KindAJP, KindHTTP
 		_, stop := w.start(t, ajp, web)
 		time.Sleep(95 * time.Second)
 		stop()
-		if got := w.count("ajp"); got < 11 || got > 12 { // one waits for a late answer
+		if got := w.count("ajp"); got < 11 || got > 12 { // The count includes one follow-up request.
 			t.Errorf("got %d AJP checks, want its 10 and at most one for the first of HTTP", got-1)
 		}
 		if got := w.count("web"); got < 11 || got > 12 {
@@ -242,11 +241,11 @@ func TestSilentAJPAsksHTTPAtOnceAndTheyDoNotChaseEachOther(t *testing.T) {
 	})
 }
 
-func TestAKickChecksEverythingAtOnceAndABurstOfKicksIsOneEachMinGap(t *testing.T) {
+func TestCheckNowIsImmediateAndRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newService()
+		w := newFakeService()
 		w.outcome["a"], w.outcome["b"] = Fail, Fail
-		r, stop := w.start(t, every("a", time.Hour, IsAlive), every("b", time.Hour, LooksAlive))
+		r, stop := w.start(t, specWithInterval("a", time.Hour, IsAlive), specWithInterval("b", time.Hour, LooksAlive))
 		defer stop()
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
@@ -268,15 +267,15 @@ func TestAKickChecksEverythingAtOnceAndABurstOfKicksIsOneEachMinGap(t *testing.T
 	})
 }
 
-func TestRunEndsSoonAlsoWithAStuckCheck(t *testing.T) {
+func TestRunReturnsDespiteStuckCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan bool)
 		build := func(s Spec) *Probe {
-			return guarded(time.Minute, func(context.Context) Observation { <-release; return Observation{} })
+			return newTestProbe(time.Minute, func(context.Context) Observation { <-release; return Observation{} })
 		}
 		var got []Result
 		ctx, cancel := context.WithCancel(t.Context())
-		r := newRunner([]Spec{every("a", time.Second, IsAlive)}, build, func(r Result) { got = append(got, r) }, time.Now)
+		r := newRunner([]Spec{specWithInterval("a", time.Second, IsAlive)}, build, func(r Result) { got = append(got, r) }, time.Now)
 		done := make(chan bool)
 		go func() { r.Run(ctx); close(done) }()
 		time.Sleep(2 * time.Second)
@@ -293,20 +292,19 @@ func TestRunEndsSoonAlsoWithAStuckCheck(t *testing.T) {
 	})
 }
 
-// A stuck or silent probe must not keep another from its grid.
 func TestOneStuckProbeDelaysNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan bool)
-		w := newService()
+		w := newFakeService()
 		w.outcome["good"] = Pass
 		build := func(s Spec) *Probe {
 			if s.Name == "stuck" {
-				return guarded(time.Second, func(context.Context) Observation { <-release; return Observation{} })
+				return newTestProbe(time.Second, func(context.Context) Observation { <-release; return Observation{} })
 			}
 			return w.build(s)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
-		specs := []Spec{every("stuck", time.Second, IsAlive), every("good", time.Second, IsAlive)}
+		specs := []Spec{specWithInterval("stuck", time.Second, IsAlive), specWithInterval("good", time.Second, IsAlive)}
 		r := newRunner(specs, build, func(r Result) { w.results = append(w.results, r) }, time.Now)
 		done := make(chan bool)
 		go func() { r.Run(ctx); close(done) }()
@@ -320,18 +318,18 @@ func TestOneStuckProbeDelaysNoOther(t *testing.T) {
 	})
 }
 
-// From outcomes to verdict: how long a hang takes to be called one.
-func TestAHangIsKnownAfterFallIntervals(t *testing.T) {
+// This test connects a Runner to a Tracker and measures the time until the status is Hung.
+func TestHangIsDetectedWithinFallIntervals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newService()
+		w := newFakeService()
 		s := Spec{Name: "web", Kind: KindHTTP, Level: IsAlive, Interval: time.Second, Timeout: time.Second, Fall: 3, Rise: 2}
-		fold := NewTracker([]Spec{s}, 0)
+		tracker := NewTracker([]Spec{s}, 0)
 		var hungAt time.Time
 		w.outcome["web"] = Pass
 		ctx, cancel := context.WithCancel(t.Context())
 		r := newRunner([]Spec{s}, w.build, func(res Result) {
-			fold = fold.Add(res)
-			if v, _ := fold.Status(res.At); v == Hung && hungAt.IsZero() {
+			tracker = tracker.Add(res)
+			if v, _ := tracker.Status(res.At); v == Hung && hungAt.IsZero() {
 				hungAt = res.At
 			}
 		}, time.Now)
@@ -350,17 +348,20 @@ func TestAHangIsKnownAfterFallIntervals(t *testing.T) {
 	})
 }
 
-func TestRunWithRealPeersLeavesNothingBehind(t *testing.T) {
+func TestRunWithRealPeersLeaksNothing(t *testing.T) {
 	specs := []Spec{
-		{Name: "silent", Kind: KindAJP, Host: "127.0.0.1", Port: peer(t, silentOfHealth), Interval: 20 * time.Millisecond,
+		{Name: "silent", Kind: KindAJP, Host: "127.0.0.1", Port: startPeer(t, neverRespond), Interval: 20 * time.Millisecond,
 			Timeout: 30 * time.Millisecond},
-		{Name: "open", Kind: KindTCP, Host: "127.0.0.1", Port: peer(t, silentOfHealth), Interval: 20 * time.Millisecond,
-			Timeout: time.Second},
+		{Name: "open", Kind: KindTCP, Host: "127.0.0.1", Port: startPeer(t, neverRespond), Interval: 20 * time.Millisecond,
+			Timeout: longTimeout},
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), longTimeout)
 	defer cancel()
 	var seen []string
 	NewRunner(specs, nil, func(r Result) {
+		if r.Outcome == Skip {
+			return // A loaded machine looks like a paused agent.
+		}
 		if s := r.Probe + " " + string(r.Outcome); !slices.Contains(seen, s) {
 			seen = append(seen, s)
 		}
@@ -374,8 +375,9 @@ func TestRunWithRealPeersLeavesNothingBehind(t *testing.T) {
 	}
 }
 
-// Tomcat opens its port before it deploys, and in the end answers every request that has waited.
-func TestAServiceThatStartsBehindItsPortIsSpared(t *testing.T) {
+// Tomcat opens its port before it deploys its applications, and then processes every request that has queued
+// up.
+func TestChecksAreThrottledDuringStartup(t *testing.T) {
 	for before, spared := range map[Outcome]bool{Fail: true, Pass: false} {
 		synctest.Test(t, func(t *testing.T) {
 			var asked atomic.Int32

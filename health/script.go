@@ -12,22 +12,38 @@ import (
 	"hacluster/internal/secret"
 )
 
-// waitDelay bounds the wait for a pipe that a grandchild outside the script's process group still holds open.
+// waitDelay limits the wait for the output pipe, which a descendant outside the script's process group may
+// keep open.
 const waitDelay = cleanupTimeout / 2
 
-// KindScript runs a command. Exit code 0 passes, or those of Nagios plugins.
+// KindScript runs a command, which passes by exiting with 0. It optionally follows the conventions of Nagios
+// plugins.
 const KindScript Kind = "script"
 
-var scriptType = Type{Kind: KindScript, Keys: []string{"command", "nagios"}, SettingsHint: "command",
-	Level: IsAlive, Fall: 3, Rise: 2, Source: FromCommand, NewCheck: newScriptCheck,
-	Parse: func(t *schema.Table, s *Spec, _ string) {
-		s.Command = schema.RequiredCommand(t, "command")
-		s.Nagios = t.Bool("nagios", false)
-	}}
+var scriptType = Type{
+	Kind:   KindScript,
+	Source: FromCommand,
+	Keys: []Key{
+		{Name: "command", Default: "*required*", Example: `["/usr/local/bin/check"]`,
+			Doc: "exit 0 passes, any other code fails"},
+		{Name: "nagios", Default: "`false`", Example: `true`,
+			Doc: "the command is a Nagios plugin: 1 warns, 3 (unknown) has no effect"},
+	},
+	SettingsHint: "command",
+	Level:        IsAlive,
+	Fall:         3,
+	Rise:         2,
+	Parse:        parseScript,
+	NewCheck:     newScriptCheck,
+}
 
-// newScriptCheck builds a probe that runs a command and uses its exit code. The command gets no input, a minimal
-// environment and its own process group. That group is killed when the script ends, and at a timeout all of its
-// descendants are.
+func parseScript(t *schema.Table, s *Spec, _ string) {
+	s.Command = schema.RequiredCommand(t, "command")
+	s.Nagios = t.Bool("nagios", false)
+}
+
+// newScriptCheck returns a check that runs s.Command with no input, a minimal environment and its own process
+// group. The group is killed when the script exits. On a timeout, all descendants are killed too.
 func newScriptCheck(s Spec, _ UnitStateFunc) CheckFunc {
 	return func(ctx context.Context) Observation { return runScript(ctx, s.Command, s.Nagios) }
 }
@@ -35,7 +51,7 @@ func newScriptCheck(s Spec, _ UnitStateFunc) CheckFunc {
 func runScript(ctx context.Context, command []string, nagios bool) Observation {
 	out := &proc.HeadBuffer{}
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
-	cmd.Stdout, cmd.Stderr = out, out // the same writer: exec then uses one pipe and one goroutine
+	cmd.Stdout, cmd.Stderr = out, out // With the same writer, exec uses one pipe and one goroutine.
 	cmd.Env = proc.Environment()
 	cmd.WaitDelay = waitDelay
 	err := proc.Run(cmd)
@@ -55,15 +71,15 @@ func runScript(ctx context.Context, command []string, nagios bool) Observation {
 	return observef(Skip, "the script did not end on its own: %v", err)
 }
 
-// brokenCheckf is the answer of a check that cannot run. It proves nothing about the service.
+// brokenCheckf returns the observation of a check that cannot run, which says nothing about the service.
 func brokenCheckf(format string, args ...any) Observation {
-	a := observef(Skip, "the check itself is broken: "+format, args...)
-	a.Broken = true
-	return a
+	obs := observef(Skip, "the check itself is broken: "+format, args...)
+	obs.Broken = true
+	return obs
 }
 
-// classifyExitCode: 0 passes, every other code fails. For a Nagios plugin, 1 is a warning and 3 means unknown. A shell
-// that cannot run a command returns 126 or 127.
+// classifyExitCode maps the exit code of a script to an outcome. A shell returns 126 or 127 if it cannot run
+// a command. A Nagios plugin returns 1 for WARNING and 3 for UNKNOWN.
 func classifyExitCode(code int, nagios bool, out []byte) Observation {
 	text := statusLine(out)
 	switch {
@@ -79,10 +95,11 @@ func classifyExitCode(code int, nagios bool, out []byte) Observation {
 	return observef(Fail, "exit code %d%s", code, detailSuffix(text))
 }
 
-// statusLine returns the plugin's status text: the first line that is not empty, without the performance data after "|".
+// statusLine returns the first non-empty line of a script's output, without the Nagios performance data after
+// "|".
 func statusLine(out []byte) string {
 	text := strings.TrimSpace(string(out))
 	text, _, _ = strings.Cut(text, "\n")
-	text, _, _ = strings.Cut(secret.Redact(text), "|") // it becomes part of the history
+	text, _, _ = strings.Cut(secret.Redact(text), "|") // The text is stored in the event log.
 	return oneLine(text)
 }

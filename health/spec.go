@@ -1,5 +1,7 @@
-// Package health checks whether a service works. It contains probes for several protocols, and a pure function (Fold)
-// that combines their results into a verdict. A probe always ends by its timeout, whatever the peer does.
+// Package health checks whether a service works.
+//
+// A Probe runs one kind of check and enforces its timeout. A Runner schedules the probes of a resource, and a
+// Tracker combines their results into a Status. DESIGN.md describes the rules and how to add a probe type.
 package health
 
 import (
@@ -15,72 +17,77 @@ import (
 	"hacluster/internal/schema"
 )
 
-// Kind names a Type of probe.
+// Kind is the name of a probe Type, as written in cluster.toml.
 type Kind string
 
-// Level is how thorough a probe is (WSFC LooksAlive, IsAlive).
+// Level says how thorough a probe is. The terms come from Windows Server Failover Clustering.
 type Level string
 
 const (
-	LooksAlive Level = "looks-alive" // cheap
-	IsAlive    Level = "is-alive"    // deep
+	LooksAlive Level = "looks-alive" // a cheap, frequent check
+	IsAlive    Level = "is-alive"    // a thorough check that makes the service do work
 )
 
-// Spec is one configured probe. Which fields apply depends on Kind; config validates that. The tags are those of
-// strict.Properties.
+// Spec is the configuration of one probe. Which fields apply depends on Kind. See schema.Properties for the
+// tags.
 type Spec struct {
 	Name     string
 	Kind     Kind          `key:"type"`
 	Level    Level         `key:"level"`
 	Interval time.Duration `key:"interval"`
 	Timeout  time.Duration `key:"timeout"`
-	// tcp, http, ajp: a check waits between this and Timeout, depending on recent answers; 0: always Timeout
+	// If TimeoutMin is set, the timeout adapts to recent latencies and lies between TimeoutMin and Timeout.
 	TimeoutMin time.Duration     `key:"timeout_min"`
-	Fall       int               `key:"fall"` // consecutive failures that condemn the probe
-	Rise       int               `key:"rise"` // consecutive successes that end that
-	Host       string            `key:"host"` // tcp, ajp, ping
-	Port       int               `key:"port"` // tcp, ajp
+	Fall       int               `key:"fall"` // consecutive failures after which the probe is down
+	Rise       int               `key:"rise"` // consecutive successes after which it is up again
+	Host       string            `key:"host"`
+	Port       int               `key:"port"`
 	URL        string            `key:"url,secret"`
-	Status     []int             `key:"status"`        // http: accepted codes; empty: 200-399
-	Body       string            `key:"body"`          // http: regular expression the first 64 KiB must match
-	Header     map[string]string `key:"header,secret"` // http: request headers
-	WantHeader map[string]string `key:"want_header"`   // http: response headers, regular expressions
-	MaxLatency time.Duration     `key:"max_latency"`   // http, ajp: slower counts as degraded; 0: no limit
-	CAFile     string            `key:"ca_file"`       // https: trust only this CA; empty: system roots
-	ServerName string            `key:"server_name"`   // https: name to verify; empty: host of the URL
+	Status     []int             `key:"status"`        // accepted HTTP status codes; empty means 200 to 399
+	Body       string            `key:"body"`          // regular expression that the first 64 KiB must match
+	Header     map[string]string `key:"header,secret"` // request headers
+	WantHeader map[string]string `key:"want_header"`   // regular expressions that response headers must match
+	MaxLatency time.Duration     `key:"max_latency"`   // slower responses cause a warning; 0 means no limit
+	CAFile     string            `key:"ca_file"`       // the only CAs to trust; empty means the system roots
+	ServerName string            `key:"server_name"`   // TLS name to verify; empty means the host of URL
 	Command    []string          `key:"command,command"`
-	Nagios     bool              `key:"nagios"` // script: it has the exit codes of Nagios plugins
+	Nagios     bool              `key:"nagios"` // Command uses the exit codes of Nagios plugins
 	Unit       string            `key:"unit"`
-	PIDFile    string            `key:"pid_file"` // process
-	Process    string            `key:"process"`  // process: name as in /proc/PID/comm
+	PIDFile    string            `key:"pid_file"`
+	Process    string            `key:"process"` // process name as in /proc/PID/comm
+
+	// Options holds, by key name, the values of type-specific keys that have no field above. It lets a new Type define
+	// keys in its own file. The values are displayed, so they must not be secrets.
+	Options map[string]string `key:",inline"`
 
 	// FailureDelay is how long failures that a pause can cause must last before the probe fails, in addition to Fall.
 	// It comes from the timing profile, and is zero for a probe with its own interval or fall.
 	FailureDelay time.Duration
 
-	UsesOwnAddress bool // On has put the address of this node into Host or URL
+	UsesOwnAddress bool // ForNode has replaced OwnAddress in Host or URL
 }
 
-// Source returns who answers the probe; empty for an unknown kind.
+// Source returns what responds to the probe, or "" if its kind is unknown.
 func (s Spec) Source() Source { return s.Kind.Type().Source }
 
-// DetectsHang reports that the probe detects a service that runs and does not answer.
+// DetectsHang reports whether the probe can detect a service that is running but not responding.
 func (s Spec) DetectsHang() bool { return s.Source() == FromService || s.Source() == FromCommand }
 
-// OwnAddress stands in a host or URL for the address by which the other nodes reach the one that probes. A service that
-// listens there, and not on 127.0.0.1, has the same configuration for every node.
+// OwnAddress is a placeholder in a host or URL for the cluster address of the node that runs the probe. It
+// lets all nodes share one configuration for a service that does not listen on 127.0.0.1.
 const OwnAddress = "{address}"
 
-// ownAddressURLPattern matches a URL up to that host, which no parser takes for one. A login may stand before it.
+// ownAddressURLPattern matches a URL up to the host OwnAddress, which url.Parse would reject. The first group
+// is the scheme and the optional credentials.
 var ownAddressURLPattern = regexp.MustCompile(`^([^/]*//(?:[^/?#]*@)?)` + regexp.QuoteMeta(OwnAddress))
 
-// ForNode returns the probe as it runs on the node with that address.
+// ForNode returns s with OwnAddress replaced by address.
 func (s Spec) ForNode(address string) Spec {
 	s.UsesOwnAddress = s.TargetHost() == OwnAddress
 	if s.Host == OwnAddress {
 		s.Host = address
 	}
-	if strings.Contains(address, ":") { // RFC 3986 section 3.2.2
+	if strings.Contains(address, ":") { // URLs enclose IPv6 addresses in brackets (RFC 3986, section 3.2.2).
 		address = "[" + address + "]"
 	}
 	if m := ownAddressURLPattern.FindStringSubmatch(s.URL); m != nil {
@@ -89,15 +96,8 @@ func (s Spec) ForNode(address string) Spec {
 	return s
 }
 
-// parseHost reads the machine to ask.
-func parseHost(t *schema.Table, def string) string {
-	if t.Value("host") == OwnAddress {
-		return OwnAddress
-	}
-	return schema.Host(t, "host", def)
-}
-
-// TargetHost returns the machine that the probe asks, which may be OwnAddress; empty: none, or the node itself.
+// TargetHost returns the host that the probe connects to, which may be OwnAddress. It returns "" if the probe
+// does not use the network.
 func (s Spec) TargetHost() string {
 	if ownAddressURLPattern.MatchString(s.URL) {
 		return OwnAddress
@@ -108,14 +108,18 @@ func (s Spec) TargetHost() string {
 	return s.Host
 }
 
-// TargetsLocalNode reports whether the probe surely asks the node on which it runs. Any other host may be that one, too.
+// TargetsLocalNode reports whether the probe is certain to connect to the node that runs it. It does not
+// resolve names, so false does not mean that the target is remote.
 func (s Spec) TargetsLocalNode() bool {
 	host := s.TargetHost()
-	at, err := netip.ParseAddr(host)
-	return host == OwnAddress || host == "localhost" || err == nil && at.IsLoopback()
+	if host == OwnAddress || host == "localhost" {
+		return true
+	}
+	addr, err := netip.ParseAddr(host)
+	return err == nil && addr.IsLoopback()
 }
 
-// TargetPort returns the port that the probe asks; 0: none.
+// TargetPort returns the port that the probe connects to, or 0 if there is none.
 func (s Spec) TargetPort() int {
 	u, err := url.Parse(s.ForNode("127.0.0.1").URL)
 	if err != nil || s.URL == "" {
@@ -124,65 +128,26 @@ func (s Spec) TargetPort() int {
 	if port, err := strconv.Atoi(u.Port()); err == nil {
 		return port
 	}
-	return map[string]int{"http": 80, "https": 443}[u.Scheme]
+	return defaultPorts[u.Scheme]
 }
 
-// Fingerprint identifies what the probe asks and which answer it expects. Its name, interval and limits do not count. Nodes of
-// different versions compare it, so it leaves out the keys that are not set: one of them may not know them.
+// defaultPorts maps URL schemes to their default ports.
+var defaultPorts = map[string]int{"http": 80, "https": 443}
+
+// Fingerprint identifies what the probe requests and which response it expects, ignoring its name, timing and
+// thresholds. Nodes that run different versions compare fingerprints, so unset keys are left out: the older
+// version may not know them.
 func (s Spec) Fingerprint() string {
-	s.Name, s.Level, s.Interval, s.Timeout, s.TimeoutMin, s.Fall, s.Rise, s.MaxLatency = "", "", 0, 0, 0, 0, 0, 0
-	h, unset := fnv.New64a(), schema.Properties(Spec{})
-	for i, p := range schema.Properties(s) {
-		if p.Value != unset[i].Value {
-			fmt.Fprintf(h, "%s=%q ", p.Name, p.Value)
+	s.Level = ""
+	s.Interval, s.Timeout, s.TimeoutMin, s.MaxLatency = 0, 0, 0, 0
+	s.Fall, s.Rise = 0, 0
+
+	unset := schema.Properties(Spec{})
+	hash := fnv.New64a()
+	for _, p := range schema.Properties(s) {
+		if p.Value != schema.FindProperty(unset, p.Name).Value {
+			fmt.Fprintf(hash, "%s=%q ", p.Name, p.Value)
 		}
 	}
-	return fmt.Sprintf("%016x", h.Sum64())
+	return fmt.Sprintf("%016x", hash.Sum64())
 }
-
-// Outcome is the result of one check.
-type Outcome string
-
-// Passed reports that the check speaks for the service, if only with a warning.
-func (o Outcome) Passed() bool { return o == Pass || o == Warn }
-
-// isResponse reports that the service has responded in time, as wanted or not.
-func (o Outcome) isResponse() bool { return o.Passed() || o == Wrong }
-
-// Failed reports that the check speaks against the service.
-func (o Outcome) Failed() bool { return o == Wrong || o == Fail || o == Timeout }
-
-const (
-	Pass    Outcome = "pass"
-	Warn    Outcome = "warn"    // serves, but slow or Nagios WARNING
-	Wrong   Outcome = "wrong"   // answered, but not as wanted: the service runs and has a fault
-	Fail    Outcome = "fail"    // connection refused, or process gone
-	Timeout Outcome = "timeout" // no answer in time: the sign of a hang
-	Late    Outcome = "late"    // an answer after the timeout: slow, and no hang
-	Skip    Outcome = "skip"    // could not be asked (Nagios UNKNOWN, invalid probe): never condemns
-)
-
-// Result is one check.
-type Result struct {
-	Probe   string
-	Outcome Outcome
-	Latency time.Duration
-	Detail  string // the observation, on one line
-	Broken  bool   // the check itself cannot run, until an administrator has fixed it
-	Remote  bool   // it has connected, or tried to, to another machine
-	At      time.Time
-}
-
-// Status is the combined result of the probes.
-type Status string
-
-const (
-	Unknown   Status = "unknown"
-	Starting  Status = "starting" // not passed since the start, and still within its grace
-	Healthy   Status = "healthy"
-	Degraded  Status = "degraded" // passes with warnings
-	Failing   Status = "failing"  // the newest check failed, and fall has not been reached
-	Unhealthy Status = "unwell"   // it answers, but not as wanted
-	Hung      Status = "hung"     // it runs and does not answer
-	Dead      Status = "dead"     // it refuses connections, or its process is gone
-)

@@ -5,238 +5,334 @@ import (
 	"time"
 )
 
-// probeState is what is known about one probe.
-type probeState struct {
-	probeConfig
+const (
+	// skipsUntilStale is the number of consecutive skips after which earlier results no longer count.
+	skipsUntilStale = 3
+	// lateResponseTTL is how long after a late response further timeouts may be attributed to slowness.
+	lateResponseTTL = 5 * time.Minute
+	// slowRecoveryPeriod keeps one long pause from excusing the next hang. Once the service has responded in time this
+	// long after its last late response, timeouts are attributed to slowness for at most this long.
+	slowRecoveryPeriod = 10 * time.Second
+)
 
-	last             Result // the last outcome that was no Skip; Outcome "" before
-	skipDetail       string // detail of the last result if that was a Skip
-	skips            int    // how many of the last results were a Skip
-	broken           bool   // and the check itself could not run, long after the start
-	passedSinceStart bool   // at least once since the start
-	remote           bool   // as Result.Remote
-	doubt
-	waiting
-	blocked
-	failures          int       // failures in the last series of failures
-	timeouts          int       // how many of them were timeouts
-	successes         int       // successes since that series
-	failingSince      time.Time // when the first check of that series began
-	down              bool
-	reachedDoubleFall bool // 2*fall failures in one series since it was condemned
-}
-
-// probeConfig is what the configuration says about the probe.
+// probeConfig is the part of a Spec that a Tracker needs.
 type probeConfig struct {
 	name             string
 	kind             Kind
-	source           Source // see attribute
 	fall             int
 	rise             int
-	failureDelay     time.Duration // as Spec.FailureDelay
-	responseInterval time.Duration // the next answer arrives no later than this after the last one
+	failureDelay     time.Duration
+	responseInterval time.Duration // the longest time between two responses of a working service
 }
 
-// waiting is how long the service has kept a probe waiting.
-type waiting struct {
-	silentSince    time.Time // begin of the first check since the last answer of any kind; zero: the last check was answered
-	lastResponseAt time.Time // time of the last answer of any kind
-	silentStarts   int       // consecutive starts that did not end a silence
-	lateResponse   Result    // the newest late answer; Outcome "": none
-	followUpSince  time.Time // since when the service owes such an answer (type late); zero: it owes none
+// probeState is what a Tracker knows about one probe.
+type probeState struct {
+	cfg probeConfig
+	// source is the Source of the probe's type, or FromOtherHost if the probe turns out to check a dependency.
+	source Source
+
+	last             Result // the last result other than Skip and Late; the zero value if there is none
+	remote           bool   // that check targeted another machine
+	passedSinceStart bool
+
+	// These fields implement the fall and rise thresholds.
+	down              bool      // the probe reached fall and has not reached rise since
+	reachedDoubleFall bool      // the probe reached twice its fall and has not reached rise since
+	failures          int       // length of the latest series of failures
+	timeouts          int       // number of timeouts in that series
+	failingSince      time.Time // when the first check of that series began
+	successes         int       // successes since that series
+
+	// These fields track checks that could not run.
+	skips           int    // consecutive skips
+	skipDetail      string // detail of the latest one
+	broken          bool   // the check is broken, and the start is too long ago to explain it
+	downBeforeSkips bool   // the probe was down when skips made its failures stale
+
+	// These fields show whether the probe may be misconfigured.
+	unproven            bool // the probe has never passed since it was configured
+	everResponded       bool // the service has responded to it, correctly or not
+	consecutiveTimeouts int
+
+	// These fields detect a hang. Responses to follow-up requests count as responses.
+	silentSince    time.Time // since when there has been no response; zero if the last check got one
+	lastResponseAt time.Time
+	silentStarts   int       // consecutive starts after which the service did not respond
+	lateResponse   Result    // the latest response to a follow-up request; the zero value if there is none
+	followUpSince  time.Time // since when such a response has been outstanding, or zero
+
+	// These fields detect a blocked service. Responses to follow-up requests are ignored.
+	unanswered    int       // consecutive checks without a response
+	blockedSince  time.Time // when the first of them began, or zero
+	blockedStarts int       // consecutive starts after which the probe stayed blocked
 }
 
-// blocked is how long the checks of a probe have got no answer, whatever else the service answers.
-type blocked struct {
-	blockedSince  time.Time // begin of the first of them; zero: the last one was answered
-	unanswered    int       // how many they are
-	blockedStarts int       // consecutive starts after which it did not pass
-}
-
-// after adds a failure. A wrong answer is an answer: however long those have lasted, the next pause is a new one.
-func (b blocked) after(r Result) blocked {
-	switch b.unanswered++; {
-	case r.Outcome == Wrong:
-		b.blockedSince, b.unanswered = time.Time{}, 0
-	case b.blockedSince.IsZero():
-		b.blockedSince = r.At.Add(-r.Latency)
+// afterStart returns the state for a new start of the resource. It keeps only what is known about the probe itself,
+// and how many starts have not helped.
+func (p probeState) afterStart() probeState {
+	next := probeState{
+		cfg:           p.cfg,
+		source:        p.source,
+		unproven:      p.unproven,
+		everResponded: p.everResponded,
+		silentStarts:  p.silentStarts,
 	}
-	return b
+	if p.passedSinceStart {
+		return next
+	}
+	if !p.silentSince.IsZero() {
+		next.silentStarts++
+	}
+	if !p.blockedSince.IsZero() {
+		next.blockedStarts = p.blockedStarts + 1
+	}
+	return next
 }
 
-// doubt is what shows whether the probe itself may be wrong.
-type doubt struct {
-	unproven            bool // it has never passed since it was configured
-	everResponded       bool // the service has answered it, if only as not wanted
-	consecutiveTimeouts int  // consecutive timeouts
-
-	downBeforeSkips bool // it condemned the resource until it could not be asked any more: other probes may see less
-}
-
-func (p probeState) add(r Result, inGrace bool) probeState {
+// record updates the state with r. inGrace says whether r falls into the grace period of a start.
+func (p *probeState) record(r Result, inGrace bool) {
 	r.Detail = oneLine(r.Detail)
-	if r.Outcome == Late {
-		if !p.silentSince.IsZero() {
-			p.silentSince, p.lastResponseAt, p.silentStarts, p.everResponded, p.followUpSince = r.At, r.At, 0, true, time.Time{}
-			//safeguard:slow-start-is-slow
-			if p.passedSinceStart || !inGrace { // while it starts, everything takes long
-				p.lateResponse = r
-			}
-		}
-		return p
-	}
-	switch {
-	case r.Outcome.isResponse():
-		p.silentSince, p.lastResponseAt, p.silentStarts, p.everResponded = time.Time{}, r.At, 0, true
-	case p.silentSince.IsZero() && (r.Outcome == Fail || r.Outcome == Timeout):
-		p.silentSince = r.At.Add(-r.Latency)
-	}
+	starting := inGrace && !p.passedSinceStart
 	switch r.Outcome {
 	case Pass, Warn:
-		p.successes++
-		// The first success ends the start: earlier failures were those of a service that was not up yet.
-		if p.successes >= p.rise || !p.passedSinceStart && inGrace {
-			p.down, p.reachedDoubleFall = false, false
-		}
-		p.passedSinceStart, p.unproven, p.blocked = true, false, blocked{}
+		p.recordSuccess(starting)
+		p.recordCompletedCheck(r)
 	case Wrong, Fail, Timeout:
-		p.blocked = p.blocked.after(r)
-		if p.successes > 0 || p.last.Outcome == "" {
-			p.failures, p.timeouts, p.successes = 0, 0, 0
-			p.failingSince = r.At.Add(-r.Latency)
-		}
-		p.failures++
-		if r.Outcome == Timeout {
-			p.timeouts++
-		}
-		//safeguard:probe-fails-in-a-pause
-		if !p.mayBePause(r, inGrace) {
-			p.down = p.down || p.failures >= p.fall
-			p.reachedDoubleFall = p.reachedDoubleFall || p.failures >= 2*p.fall
-		}
-	default: // Skip, and anything unknown: no evidence
-		p.skips, p.skipDetail = p.skips+1, r.Detail
-		if p.skips >= skipsUntilStale && (p.lastFailed() || p.down) {
-			return p.forgiven(p.down && p.lastFailed() && (p.passedSinceStart || !inGrace))
-		}
-		return p
+		p.recordFailure(r, starting)
+		p.recordCompletedCheck(r)
+	case Late:
+		p.recordLateResponse(r, starting)
+	default:
+		p.recordSkip(r, starting)
 	}
-	p.remote = r.Remote
-	if p.consecutiveTimeouts++; r.Outcome != Timeout {
+}
+
+func (p *probeState) recordSuccess(starting bool) {
+	p.successes++
+	// One success is enough during a start, because the earlier failures only showed that the service was not up yet.
+	if p.successes >= p.cfg.rise || starting {
+		p.down = false
+		p.reachedDoubleFall = false
+	}
+	p.passedSinceStart = true
+	p.unproven = false
+	p.blockedStarts = 0
+}
+
+func (p *probeState) recordFailure(r Result, starting bool) {
+	beginsSeries := p.successes > 0 || !p.hasResult()
+	if beginsSeries {
+		p.failures, p.timeouts, p.successes = 0, 0, 0
+		p.failingSince = r.startedAt()
+	}
+	p.failures++
+	if r.Outcome == Timeout {
+		p.timeouts++
+	}
+	//safeguard:probe-fails-in-a-pause
+	if starting || !p.mayBePause(r) {
+		p.down = p.down || p.failures >= p.cfg.fall
+		p.reachedDoubleFall = p.reachedDoubleFall || p.failures >= 2*p.cfg.fall
+	}
+}
+
+// recordCompletedCheck does the bookkeeping that successes and failures share.
+func (p *probeState) recordCompletedCheck(r Result) {
+	if r.Outcome.isResponse() {
+		p.recordSignOfLife(r.At)
+		p.silentSince = time.Time{}
+		p.blockedSince = time.Time{}
+		p.unanswered = 0
+	} else {
+		p.recordNoResponse(r)
+	}
+	if r.Outcome == Timeout {
+		p.consecutiveTimeouts++
+	} else {
 		p.consecutiveTimeouts = 0
 	}
+	p.last = r
+	p.remote = r.Remote
+	p.skips = 0
+	p.skipDetail = ""
+	p.downBeforeSkips = false
+}
+
+// recordSignOfLife records a response of any kind, including a wrong or late one.
+func (p *probeState) recordSignOfLife(at time.Time) {
+	p.lastResponseAt = at
+	p.everResponded = true
+	p.silentStarts = 0
+	p.followUpSince = time.Time{}
+}
+
+// recordNoResponse records a check that timed out or was refused.
+func (p *probeState) recordNoResponse(r Result) {
+	p.unanswered++
 	if p.silentSince.IsZero() {
-		p.followUpSince = time.Time{}
-	} else if p.followUpSince.IsZero() { // also for a refusal: it is no answer either
-		//safeguard:frozen-is-slow
+		p.silentSince = r.startedAt()
+	}
+	if p.blockedSince.IsZero() {
+		p.blockedSince = r.startedAt()
+	}
+	if p.followUpSince.IsZero() {
 		p.followUpSince = r.At
 	}
-	p.last, p.skips, p.skipDetail, p.downBeforeSkips = r, 0, "", false
-	return p
+}
+
+// recordLateResponse records the response to a follow-up request, which restarts the hang timeout.
+func (p *probeState) recordLateResponse(r Result, starting bool) {
+	if p.silentSince.IsZero() {
+		return // A regular check has received a response in the meantime.
+	}
+	p.recordSignOfLife(r.At)
+	p.silentSince = r.At
+	// Every service is slow while it starts, which must not excuse a later hang.
+	if !starting {
+		p.lateResponse = r
+	}
+}
+
+// recordSkip records a check that could not run. After skipsUntilStale of them it discards the earlier failures, because
+// no success could ever clear them.
+func (p *probeState) recordSkip(r Result, starting bool) {
+	p.skips++
+	p.skipDetail = r.Detail
+	hasFailures := p.lastFailed() || p.down
+	if p.skips < skipsUntilStale || !hasFailures {
+		return
+	}
+	*p = probeState{
+		cfg:              p.cfg,
+		source:           p.source,
+		remote:           p.remote,
+		passedSinceStart: p.passedSinceStart,
+		skips:            p.skips,
+		skipDetail:       p.skipDetail,
+		downBeforeSkips:  p.down && p.lastFailed() && !starting,
+		unproven:         p.unproven,
+		everResponded:    p.everResponded,
+		lastResponseAt:   p.lastResponseAt,
+		silentStarts:     p.silentStarts,
+	}
 }
 
 // mayBePause reports whether a tolerated pause of the service or the network can explain the failures up to r. Counting
 // checks is not enough, because a failing probe triggers extra checks of the other probes. A process that has exited
 // and a closed local port are never caused by a pause.
-func (p probeState) mayBePause(r Result, inGrace bool) bool {
-	starting := inGrace && !p.passedSinceStart
-	if p.failureDelay == 0 || starting || p.source == FromSystem {
+func (p probeState) mayBePause(r Result) bool {
+	if p.cfg.failureDelay == 0 || p.source == FromSystem {
 		return false
 	}
-	if r.Outcome == Fail && !r.Remote && !p.isIndirect() {
+	localPortClosed := r.Outcome == Fail && !r.Remote && !p.isIndirect()
+	if localPortClosed {
 		return false
 	}
-	return r.At.Sub(p.failingSince) < p.failureDelay
+	return r.At.Sub(p.failingSince) < p.cfg.failureDelay
 }
 
-// skipsUntilStale is after how many skips in a row the results before them say nothing about the present.
-const skipsUntilStale = 3
-
-// forgiven is the probe without its failures: no success could ever end them.
-func (p probeState) forgiven(suspects bool) probeState {
-	return probeState{probeConfig: p.probeConfig, skipDetail: p.skipDetail, skips: p.skips, passedSinceStart: p.passedSinceStart, remote: p.remote,
-		doubt:   doubt{unproven: p.unproven, everResponded: p.everResponded, downBeforeSkips: suspects},
-		waiting: waiting{lastResponseAt: p.lastResponseAt, silentStarts: p.silentStarts}}
-}
-
+func (p probeState) hasResult() bool   { return p.last.Outcome != "" }
+func (p probeState) lastPassed() bool  { return p.last.Outcome.Passed() }
+func (p probeState) lastFailed() bool  { return p.last.Outcome.Failed() }
 func (p probeState) lastSkipped() bool { return p.skips > 0 }
 
-func (p probeState) lastFailed() bool { return p.last.Outcome.Failed() }
+// isIndirect reports whether the probe can fail for reasons that have nothing to do with the service.
+func (p probeState) isIndirect() bool { return p.source == FromCommand || p.source == FromOtherHost }
 
-// mayBeMisconfigured reports that the probe itself may be wrong. A wrong path is answered, for example with status 404. When such
-// answers end, the service hangs, whatever the path.
-func (p probeState) mayBeMisconfigured() bool {
-	return p.unproven && !(p.everResponded && p.consecutiveTimeouts >= p.fall)
+// exercisesService reports whether the probe needs more than a running process to pass, and concerns the service
+// rather than another host.
+func (p probeState) exercisesService() bool {
+	return p.source != FromSystem && p.source != FromOtherHost
 }
 
-// isResponding reports that the service responded to the last check, whatever the answer was, or still does so late.
+// mayBeMisconfigured reports whether the probe's own settings can explain its failures. That is no longer the case if
+// the service has stopped responding: a wrong path causes a 404, but not a timeout.
+func (p probeState) mayBeMisconfigured() bool {
+	stoppedResponding := p.everResponded && p.consecutiveTimeouts >= p.cfg.fall
+	return p.unproven && !stoppedResponding
+}
+
+// isReliablyDown reports whether the probe is down for a reason other than its own settings.
+func (p probeState) isReliablyDown() bool { return p.down && !p.mayBeMisconfigured() }
+
+// isResponding reports whether the service responds to the probe, even if wrongly or late.
 func (p probeState) isResponding() bool {
 	return p.lastPassed() || p.isRespondingWrongly() || p.isRespondingLate()
 }
 
-// isRespondingWrongly reports that the failures of the probe are wrong answers. As after right ones, it takes fall checks without an
-// answer to end that.
+// isRespondingWrongly reports whether the current failures are wrong responses. As with correct responses, it takes
+// fall checks without a response to end that state.
 func (p probeState) isRespondingWrongly() bool {
-	return p.lastFailed() && p.unanswered < min(p.failures, p.fall)
+	return p.lastFailed() && p.unanswered < min(p.failures, p.cfg.fall)
 }
 
-const (
-	// lateResponseTTL is how long a service that was slow counts as slow again when it does not answer in time.
-	lateResponseTTL = 5 * time.Minute
-	// slowRecoveryPeriod bounds for how long, once it has answered in time that long after its last late answer. One long pause
-	// must not excuse the next hang.
-	slowRecoveryPeriod = 10 * time.Second
-)
-
-// isRespondingLate reports that the service does not hang, although this probe gets no answer in time: it answers other requests
-// late, and has not kept the newest of them waiting for much longer than the one before. An answer from before a freeze
-// proves nothing about it.
+// isRespondingLate reports whether the service is slow rather than hung. It must have responded to a follow-up request
+// recently, and the current follow-up must not be taking much longer than that one. Without the second condition, a
+// response from before a freeze would excuse the freeze.
 func (p probeState) isRespondingLate() bool {
-	borne := 2 * p.lateResponse.Latency
-	if p.lastResponseAt.Sub(p.lateResponse.At) >= slowRecoveryPeriod {
-		borne = min(borne, slowRecoveryPeriod)
+	late := p.lateResponse
+	if late.Outcome != Late || p.last.At.Sub(late.At) > lateResponseTTL {
+		return false
 	}
-	//safeguard:slow-is-hung 2 lines
-	return p.lateResponse.Outcome == Late && p.last.At.Sub(p.lateResponse.At) <= lateResponseTTL &&
-		(p.followUpSince.IsZero() || p.last.At.Sub(p.followUpSince) <= borne)
+	if p.followUpSince.IsZero() {
+		return true
+	}
+	tolerated := 2 * late.Latency
+	hasRecovered := p.lastResponseAt.Sub(late.At) >= slowRecoveryPeriod
+	if hasRecovered {
+		tolerated = min(tolerated, slowRecoveryPeriod)
+	}
+	return p.last.At.Sub(p.followUpSince) <= tolerated
 }
 
-// isIndirect reports that a failure of the probe does not show whether the service responds.
-func (p probeState) isIndirect() bool { return p.source == FromCommand || p.source == FromOtherHost }
-
-func (p probeState) lastPassed() bool { return p.last.Outcome.Passed() }
-
-func detailSuffix(d string) string {
-	if d == "" {
-		return ""
+// isBlocked reports whether the service keeps timing out or refusing this probe, and is not just slow for all requests.
+func (p probeState) isBlocked() bool {
+	if p.source == FromSystem || p.isIndirect() || !p.isReliablyDown() {
+		return false
 	}
-	return ": " + d
+	switch p.last.Outcome {
+	case Timeout:
+		slowForAllRequests := p.isRespondingLate() && p.lateResponse.Latency >= p.last.Latency
+		return !slowForAllRequests
+	case Fail:
+		// A tcp probe does not count, because its port may belong to a database on this machine.
+		return p.source == FromService
+	}
+	return false
 }
 
-// describe describes the last result of one probe.
+// describe explains the state of the probe for the reason of a Status.
 func (p probeState) describe() string {
 	switch {
 	case p.lastSkipped():
-		return p.name + " could not be asked" + detailSuffix(p.skipDetail)
-	case p.last.Outcome == "":
-		return p.name + " has not answered yet"
+		return p.cfg.name + " could not be asked" + detailSuffix(p.skipDetail)
+	case !p.hasResult():
+		return p.cfg.name + " has not answered yet"
 	case p.down && p.lastPassed():
-		return fmt.Sprintf("%s passed %d of the %d times that acquit after %d failures", p.name, p.successes, p.rise, p.failures)
+		return fmt.Sprintf("%s passed %d of the %d times that acquit after %d failures", p.cfg.name, p.successes, p.cfg.rise, p.failures)
 	case p.unproven && p.down && !p.mayBeMisconfigured():
-		return fmt.Sprintf("%s did not answer, %d in a row (%d condemn); it answered before, but never as wanted%s", p.name,
-			p.consecutiveTimeouts, p.fall, detailSuffix(p.last.Detail))
+		return fmt.Sprintf("%s did not answer, %d in a row (%d condemn); it answered before, but never as wanted%s", p.cfg.name,
+			p.consecutiveTimeouts, p.cfg.fall, detailSuffix(p.last.Detail))
 	case p.unproven && p.down:
-		return fmt.Sprintf("the probe %s%s: check its %s%s", p.name, NeverPassed, p.kind.Type().SettingsHint,
+		return fmt.Sprintf("the probe %s%s: check its %s%s", p.cfg.name, NeverPassed, p.cfg.kind.Type().SettingsHint,
 			detailSuffix(p.last.Detail))
 	case p.last.Outcome == Timeout && p.isRespondingLate() && !p.isRespondingWrongly():
 		return fmt.Sprintf("%s did not answer in time, %d in a row (%d condemn); the service answers other requests, the "+
-			"newest after %v", p.name, p.unanswered, p.fall, p.lateResponse.Latency.Round(time.Millisecond))
+			"newest after %v", p.cfg.name, p.unanswered, p.cfg.fall, p.lateResponse.Latency.Round(time.Millisecond))
 	case p.last.Outcome == Timeout && !p.isRespondingWrongly():
-		return fmt.Sprintf("%s did not answer, %d in a row (%d condemn)%s", p.name, p.unanswered, p.fall, detailSuffix(p.last.Detail))
+		return fmt.Sprintf("%s did not answer, %d in a row (%d condemn)%s", p.cfg.name, p.unanswered, p.cfg.fall, detailSuffix(p.last.Detail))
 	case p.lastFailed():
-		return fmt.Sprintf("%s failed, %d in a row (%d condemn)%s", p.name, p.failures, p.fall, detailSuffix(p.last.Detail))
+		return fmt.Sprintf("%s failed, %d in a row (%d condemn)%s", p.cfg.name, p.failures, p.cfg.fall, detailSuffix(p.last.Detail))
 	case p.last.Outcome == Warn:
-		return p.name + " warns" + detailSuffix(p.last.Detail)
+		return p.cfg.name + " warns" + detailSuffix(p.last.Detail)
 	}
-	return p.name + " passes" + detailSuffix(p.last.Detail)
+	return p.cfg.name + " passes" + detailSuffix(p.last.Detail)
+}
+
+// detailSuffix returns ": " followed by detail, or "" if detail is empty.
+func detailSuffix(detail string) string {
+	if detail == "" {
+		return ""
+	}
+	return ": " + detail
 }

@@ -6,18 +6,34 @@ import (
 	"hacluster/internal/schema"
 )
 
-// KindSystemd checks whether a unit is active.
+// KindSystemd checks whether a systemd unit is active.
 const KindSystemd Kind = "systemd"
 
-var systemdType = Type{Kind: KindSystemd, Keys: []string{"unit"}, SettingsHint: "settings",
-	Level: LooksAlive, Fall: 1, Rise: 1, Source: FromSystem, NewCheck: newSystemdCheck,
-	Parse: func(t *schema.Table, s *Spec, unit string) { s.Unit = schema.Unit(t, "unit", unit) }}
+var systemdType = Type{
+	Kind:   KindSystemd,
+	Source: FromSystem,
+	Keys: []Key{
+		{Name: "unit", Default: "*the resource's unit*", Example: `"tomcat10.service"`,
+			Doc: "the unit that must be active"},
+	},
+	SettingsHint: "settings",
+	Level:        LooksAlive,
+	Fall:         1,
+	Rise:         1,
+	Parse:        parseSystemd,
+	NewCheck:     newSystemdCheck,
+}
 
-// UnitStateFunc returns ActiveState, SubState and LoadState of a unit from systemd.
+func parseSystemd(t *schema.Table, s *Spec, unit string) {
+	s.Unit = schema.Unit(t, "unit", unit)
+}
+
+// UnitStateFunc returns the ActiveState, SubState and LoadState of a systemd unit. The caller supplies it,
+// because the systemd driver owns the D-Bus connection.
 type UnitStateFunc func(ctx context.Context, unit string) (active, sub, load string, err error)
 
-// newSystemdCheck builds a probe that asks systemd for the state of a unit. "active" is the opinion of systemd and does
-// not prove that the service responds: use it together with a probe that asks the service.
+// newSystemdCheck returns a check that queries the state of s.Unit. An active unit can still be hung, so this
+// probe should be combined with one that sends requests to the service.
 func newSystemdCheck(s Spec, units UnitStateFunc) CheckFunc {
 	return func(ctx context.Context) Observation {
 		active, sub, load, err := units(ctx, s.Unit)
@@ -28,8 +44,9 @@ func newSystemdCheck(s Spec, units UnitStateFunc) CheckFunc {
 	}
 }
 
-// classifyUnitState maps org.freedesktop.systemd1.Unit's states. "activating" is no pass, because it includes auto-restart.
-// During a start the grace of the fold covers it.
+// classifyUnitState maps the states of org.freedesktop.systemd1.Unit to an outcome. "activating" fails,
+// because it includes the automatic restart after a crash. During a normal start, the grace period covers
+// that failure.
 func classifyUnitState(unit, active, sub, load string) Observation {
 	switch {
 	case load == "not-found":

@@ -8,25 +8,40 @@ import (
 	"hacluster/internal/schema"
 )
 
-// KindTCP checks whether the port accepts a connection.
+// KindTCP checks whether a port accepts connections.
 const KindTCP Kind = "tcp"
 
-var tcpType = Type{Kind: KindTCP, Keys: []string{"host", "port", "timeout_min"}, SettingsHint: "port",
-	Level: LooksAlive, Fall: 3, Rise: 2, Source: FromKernel,
-	Parse: func(t *schema.Table, s *Spec, _ string) {
-		s.Host = parseHost(t, "127.0.0.1")
-		if !t.Has("port") {
-			t.Errorf("port", "write the port the service listens on", "is missing")
-		}
-		s.Port = t.Int("port", 0, 1, 65535)
+var tcpType = Type{
+	Kind:   KindTCP,
+	Source: FromKernel,
+	Keys: []Key{
+		hostKey,
+		{Name: "port", Default: "*required*", Example: `8080`,
+			Doc: "the TCP port"},
+		timeoutMinKey,
 	},
-	NewCheck: func(s Spec, _ UnitStateFunc) CheckFunc {
-		return newTCPCheck(s, func(_ context.Context, conn net.Conn) Observation {
-			return observef(Pass, "connected to %s", conn.RemoteAddr())
-		})
-	}}
+	SettingsHint: "port",
+	Level:        LooksAlive,
+	Fall:         3,
+	Rise:         2,
+	Parse:        parseTCP,
+	NewCheck:     func(s Spec, _ UnitStateFunc) CheckFunc { return newTCPCheck(s, reportConnected) },
+}
 
-// newTCPCheck builds an Asker that connects to the service and lets ask speak with it. Reads and writes end with the check.
+func parseTCP(t *schema.Table, s *Spec, _ string) {
+	s.Host = parseHost(t, "127.0.0.1")
+	if !t.Has("port") {
+		t.Errorf("port", "write the port the service listens on", "is missing")
+	}
+	s.Port = t.Int("port", 0, 1, 65535)
+}
+
+func reportConnected(_ context.Context, conn net.Conn) Observation {
+	return observef(Pass, "connected to %s", conn.RemoteAddr())
+}
+
+// newTCPCheck returns a check that connects to s.Host and s.Port and calls converse with the connection.
+// Reads and writes fail when the check times out.
 func newTCPCheck(s Spec, converse func(context.Context, net.Conn) Observation) CheckFunc {
 	return func(ctx context.Context) Observation {
 		conn, err := s.dial(ctx, s.Host, strconv.Itoa(s.Port))
@@ -34,7 +49,8 @@ func newTCPCheck(s Spec, converse func(context.Context, net.Conn) Observation) C
 			return classifyError(err)
 		}
 		defer conn.Close()
-		defer bindDeadline(ctx, conn)() // one absolute deadline: slow bytes do not extend it
+		release := bindDeadline(ctx, conn) // The deadline is absolute, so a slow sender cannot extend it.
+		defer release()
 		return converse(ctx, conn)
 	}
 }

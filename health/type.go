@@ -2,6 +2,7 @@ package health
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -9,41 +10,72 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// Type is the definition of one type of probe. Each has a file of its own.
+// Types is the registry of probe types. Messages and the manual list them in this order.
+var Types = []Type{tcpType, httpType, ajpType, processType, scriptType, systemdType, pingType, balancerType}
+
+// Type defines a type of probe. Each type has its own file and one entry in Types.
 type Type struct {
-	Kind         Kind
-	Keys         []string // keys of [[group.resource.probe]] for this type; those of other types are refused
-	SettingsHint string   // what to check first when a probe has never passed
-	// Defaults. A check that costs the service nothing is looks-alive; one that makes it work is is-alive. The operating
-	// system does not report a missing process by accident, but a network loses packets.
-	Level      Level
+	Kind Kind
+	// Source says what responds to the probe, and therefore what its results show.
+	Source Source
+	// Keys lists the type-specific keys of [[group.resource.probe]]. The keys of other types are rejected.
+	Keys []Key
+	// SettingsHint completes the advice "check its ..." for a probe that has never passed.
+	SettingsHint string
+
+	// Level is the default level: LooksAlive if a check costs the service nothing, and IsAlive otherwise.
+	Level Level
+	// Fall and Rise are the default thresholds. They should be above 1 unless a single result is reliable.
 	Fall, Rise int
-	Source     Source // who answers: it decides what a result proves
-	// Parse reads the keys. unit is that of the resource; empty: it has none.
-	Parse    func(t *schema.Table, s *Spec, unit string)
-	NewCheck func(s Spec, units UnitStateFunc) CheckFunc // s is as Parse has made it
+
+	// Parse reads Keys from t into s and records errors in t. The common keys are already set in s. unit is the systemd
+	// unit of the resource, or "".
+	Parse func(t *schema.Table, s *Spec, unit string)
+	// NewCheck returns the check for a Spec that Parse has accepted.
+	NewCheck func(s Spec, units UnitStateFunc) CheckFunc
 }
 
-// Source is who answers a probe.
+// Key describes a type-specific key. The tables in docs/configuration.md are generated from it.
+type Key struct {
+	Name    string
+	Default string // the default value, in Markdown
+	Doc     string // the meaning, in Markdown
+	Example string // a valid TOML value other than the default
+}
+
+// These keys are shared by several types.
+var (
+	// hostKey is read by parseHost.
+	hostKey = Key{Name: "host", Default: "`127.0.0.1`", Example: `"{address}"`,
+		Doc: "IP or host name, or `{address}`"}
+	// maxLatencyKey is read by parseMaxLatency and enforced by Probe.Check.
+	maxLatencyKey = Key{Name: "max_latency", Default: "*no limit*", Example: `"500ms"`,
+		Doc: "a slower answer counts as degraded; <= timeout"}
+	// timeoutMinKey enables the adaptive timeout. Package config reads it, so a type only has to list it.
+	timeoutMinKey = Key{Name: "timeout_min", Default: "*always `timeout`*", Example: `"100ms"`,
+		Doc: "the shortest wait; see above"}
+)
+
+// Source says what responds to a probe.
 type Source string
 
 const (
-	// the service itself: an answer shows that it does not hang
+	// FromService is the service itself. Any response shows that it is not hung.
 	FromService Source = "service"
-	// the kernel, for the service: it accepts connections also when the service is frozen
+	// FromKernel is the TCP stack, which accepts connections even if the service is frozen.
 	FromKernel Source = "kernel"
-	// the operating system: it knows whether the service has ended, and not whether it works
+	// FromSystem is the operating system, which knows whether the service is running but not whether it works.
 	FromSystem Source = "system"
-	// a command of the administrator: it may fail for other reasons than the service
+	// FromCommand is a user-defined command, which can fail for reasons other than the service.
 	FromCommand Source = "command"
-	// another host
+	// FromOtherHost is another machine, such as the gateway or a database.
 	FromOtherHost Source = "elsewhere"
 )
 
-// Types lists them in the order of docs/configuration.md.
-var Types = []Type{tcpType, httpType, ajpType, processType, scriptType, systemdType, pingType, balancerType}
+// usesServicePort reports whether probes with this source connect to the service.
+func (s Source) usesServicePort() bool { return s == FromService || s == FromKernel }
 
-// Kinds are their names.
+// Kinds returns the names of all Types.
 func Kinds() (all []Kind) {
 	for _, t := range Types {
 		all = append(all, t.Kind)
@@ -51,7 +83,7 @@ func Kinds() (all []Kind) {
 	return all
 }
 
-// Type returns the definition of a kind; the zero value for an unknown one.
+// Type returns the definition of k, or the zero value if k is unknown.
 func (k Kind) Type() Type {
 	if i := slices.IndexFunc(Types, func(t Type) bool { return t.Kind == k }); i >= 0 {
 		return Types[i]
@@ -59,17 +91,33 @@ func (k Kind) Type() Type {
 	return Type{}
 }
 
-// CheckFunc runs one check. It should return when ctx ends, but need not.
+// CheckFunc runs one check. It should return when ctx ends, and is abandoned if it does not. It must be safe for
+// concurrent use, because a follow-up request can overlap the next check.
 type CheckFunc func(ctx context.Context) Observation
 
-// Observation is the result of one check, without its times.
+// Observation is what a CheckFunc found. Probe.Check adds the timing to make it a Result.
 type Observation struct {
 	Outcome Outcome
-	Detail  string // the observation
-	Broken  bool   // the check itself cannot run; with Warn: the service lives, and no more could be seen
+	Detail  string
+	// Broken says that the check cannot work until an administrator fixes it. The outcome is then Skip, or Warn if the
+	// check could at least see that the service is alive.
+	Broken bool
 }
 
-// parseMaxLatency reads the latency from which on a service counts as slow.
+// observef returns an Observation with a formatted detail.
+func observef(o Outcome, format string, args ...any) Observation {
+	return Observation{Outcome: o, Detail: fmt.Sprintf(format, args...)}
+}
+
+// parseHost reads the key host, which may be an IP address, a host name or OwnAddress.
+func parseHost(t *schema.Table, def string) string {
+	if t.Value("host") == OwnAddress {
+		return OwnAddress
+	}
+	return schema.Host(t, "host", def)
+}
+
+// parseMaxLatency reads the latency above which a successful check becomes a warning.
 func parseMaxLatency(t *schema.Table, timeout time.Duration) time.Duration {
 	d := t.Duration("max_latency", 0, schema.Positive)
 	if d > timeout {

@@ -10,11 +10,11 @@ import (
 	"hacluster/resources"
 )
 
-// checkAgents reports what no possible owner can run of the resources of agents, by the names of group and resource.
+// checkAgents records the errors that all possible owners have found in the OCF agent settings of a resource.
 func checkAgents(groups []*parsedGroup, errs map[ResourceID][]resources.AgentProblem) {
 	for _, p := range groups {
 		for _, r := range p.resources {
-			for _, f := range errs[ResourceID{p.group.Name, r.resource.Name}] {
+			for _, f := range errs[ResourceID{Group: p.group.Name, Resource: r.resource.Name}] {
 				t, key := r.table, f.Key
 				if f.Param != "" {
 					t, key = t.Sub(f.Key), f.Param
@@ -36,7 +36,7 @@ func agentType(a resources.Agent) string { return a.Name[strings.LastIndexAny(a.
 
 // checkAgentNames refuses OCF agents that add an IP address. It also refuses the path of an agent of the package
 // resource-agents, because the rules for these agents apply by name.
-func checkAgentNames(p *parsedGroup) {
+func (p *parsedGroup) checkAgentNames() {
 	for _, r := range p.resources {
 		agent := r.resource.Spec.Agent
 		if _, kind, stock := strings.Cut(path.Clean(agent.Name), "/ocf/resource.d/heartbeat/"); stock {
@@ -48,51 +48,62 @@ func checkAgentNames(p *parsedGroup) {
 	}
 }
 
-// deviceParamByAgent are the agents whose resource is on a device that several machines reach. Two that write to it destroy it.
-// Each has the parameter that names the device.
+// deviceParamByAgent lists the OCF agents that manage shared storage, each with the parameter that names the
+// device. Two nodes that write to such a device at the same time destroy its data.
 var deviceParamByAgent = map[string]string{"Filesystem": "device", "LVM": "volgrpname", "LVM-activate": "vgname", "ZFS": "pool",
 	"Raid1": "raiddev", "mdraid": "md_dev"}
 
-// devicelessFilesystems are the file systems that a server shares out, or that are on no device.
+// devicelessFilesystems are network and virtual file systems, which several nodes can mount safely.
 var devicelessFilesystems = []string{"nfs", "nfs4", "cifs", "smbfs", "smb3", "glusterfs", "ceph", "tmpfs", "overlay",
 	"none", "bind", "efs", "aznfs", "lustre", "sshfs", "fuse.sshfs", "cvfs"}
 
-// Device names what a resource writes to, if that is a device. A copy of such an agent counts, too, if it has kept its
-// name.
-func (r Resource) Device() (name string, uses bool) {
-	a := r.Spec.Agent
-	param, uses := deviceParamByAgent[agentType(a)]
-	return a.Params[param], uses && !slices.Contains(devicelessFilesystems, a.Params["fstype"]) &&
-		!slices.Contains(strings.Split(a.Params["options"], ","), "bind")
+// Device reports whether the resource writes to a block device, and returns the name of that device. OCF
+// agents are recognized by their base name, so copies under another provider count too.
+func (r Resource) Device() (name string, usesDevice bool) {
+	agent := r.Spec.Agent
+	param, managesStorage := deviceParamByAgent[agentType(agent)]
+	isDeviceless := slices.Contains(devicelessFilesystems, agent.Params["fstype"])
+	isBindMount := slices.Contains(strings.Split(agent.Params["options"], ","), "bind")
+	return agent.Params[param], managesStorage && !isDeviceless && !isBindMount
 }
 
-// checkConcurrentDeviceUse reports a device that two nodes would use at once, unless the file says that they may.
+// checkConcurrentDeviceUse rejects a device that two nodes could use at the same time, unless the file allows
+// it with exclusive = false.
 func checkConcurrentDeviceUse(groups []*parsedGroup) {
 	const unless = "; only if each node has a device of its own, or the file system is made for that, " +
 		"add exclusive = false"
-	users, shared := map[string]string{}, map[string]bool{} // by device
+	type deviceUser struct {
+		group         string
+		allowsSharing bool
+	}
+	users := map[string]deviceUser{}
 	for _, p := range groups {
 		for _, r := range p.resources {
-			device, uses := r.resource.Device()
-			shares := r.table.Has("exclusive") && !r.resource.Exclusive
-			switch other := users[device]; {
-			case !uses:
-			case r.resource.RunOn == cluster.RunOnEveryNode && !shares:
+			device, usesDevice := r.resource.Device()
+			if !usesDevice {
+				continue
+			}
+			allowsSharing := r.table.Has("exclusive") && !r.resource.Exclusive
+			other := users[device]
+			usedByOtherGroup := device != "" && other.group != "" && other.group != p.group.Name
+			bothAllowSharing := allowsSharing && other.allowsSharing
+			switch {
+			case r.resource.RunOn == cluster.RunOnEveryNode && !allowsSharing:
 				r.table.Errorf("run_on", "remove it"+unless, "all nodes would write to the device at once, which destroys its data")
-			case device != "" && other != "" && other != p.group.Name && !(shares && shared[device]):
+			case usedByOtherGroup && !bothAllowSharing:
 				r.table.Errorf("params", "use it in one group"+unless+" to both",
-					"group %s has the device %s, too: two nodes would write to it", other, device)
+					"group %s has the device %s, too: two nodes would write to it", other.group, device)
 			default:
-				users[device], shared[device] = p.group.Name, shares
+				users[device] = deviceUser{group: p.group.Name, allowsSharing: allowsSharing}
 			}
 		}
 	}
 }
 
-// checkSharedDevicesAreFenced reports shared devices on nodes with neither a fence device nor a watchdog. A file system may
-// refuse to be unmounted, and a frozen node writes its buffers when it wakes up.
-func checkSharedDevicesAreFenced(groups []*parsedGroup, policy fence.Policy, devices []*parsedFence, unguarded []string) {
-	left := slices.DeleteFunc(slices.Clone(unguarded), func(node string) bool {
+// checkSharedDevicesAreFenced rejects shared storage on nodes that have neither a fence device nor a
+// watchdog. Unmounting can fail, and a frozen node flushes its buffers when it resumes.
+func checkSharedDevicesAreFenced(groups []*parsedGroup, policy fence.Policy, devices []*parsedFence, withoutWatchdog []string) {
+	unprotected := slices.DeleteFunc(slices.Clone(withoutWatchdog), func(node string) bool {
 		return policy != fence.Never && slices.ContainsFunc(devices, func(p *parsedFence) bool {
 			_, ok := p.device.Nodes[node]
 			return ok
@@ -100,13 +111,14 @@ func checkSharedDevicesAreFenced(groups []*parsedGroup, policy fence.Policy, dev
 	})
 	for _, p := range groups {
 		for _, r := range p.resources {
-			open := slices.DeleteFunc(slices.Clone(left), func(node string) bool {
+			unprotectedOwners := slices.DeleteFunc(slices.Clone(unprotected), func(node string) bool {
 				return len(r.resource.PossibleOwners) > 0 && !slices.Contains(r.resource.PossibleOwners, node)
 			})
-			if _, uses := r.resource.Device(); uses && r.resource.Exclusive && len(open) > 0 {
+			_, usesDevice := r.resource.Device()
+			if usesDevice && r.resource.Exclusive && len(unprotectedOwners) > 0 {
 				r.table.Errorf("agent",
 					`add a [[fence]] for it, or write [watchdog] mode = "required" into its had.toml and restart had`,
-					"nothing stops %s from writing to the shared device after its lease", strings.Join(open, " and "))
+					"nothing stops %s from writing to the shared device after its lease", strings.Join(unprotectedOwners, " and "))
 			}
 		}
 	}

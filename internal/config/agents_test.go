@@ -23,12 +23,12 @@ agent = "heartbeat:Filesystem"
 params = { device = "/dev/sdb1", directory = "/srv", fstype = "ext4" }
 `
 
-// Two machines that write to one disk destroy it, and a node that is frozen keeps what it has not written yet.
-func TestASharedDeviceNeedsSomethingThatEndsItsNode(t *testing.T) {
+// Two nodes that write to one disk destroy its data, and a frozen node flushes its buffers when it resumes.
+func TestSharedDeviceRequiresFencingOrWatchdog(t *testing.T) {
 	for name, c := range map[string]struct {
 		old, new  string
 		unguarded []string
-		want      string // empty: accepted
+		want      string // empty if the file is valid
 	}{
 		"a fence device for one, a watchdog for the other": {"", "", []string{"n1"}, ""},
 		"neither for one": {"", "", []string{"n1", "n2"}, "nothing stops n2 from writing"},
@@ -62,7 +62,7 @@ func TestASharedDeviceNeedsSomethingThatEndsItsNode(t *testing.T) {
 	}
 }
 
-func TestWhatNodesSayOfAnAgentHasItsLine(t *testing.T) {
+func TestAgentErrorsHaveLineNumbers(t *testing.T) {
 	_, err := ParseCluster("x.toml", []byte(onDisk), Environment{AgentErrors: map[ResourceID][]resources.AgentProblem{{"db", "disk"}: {
 		{Key: "params", Param: "device", Reason: "is wrong", Hint: "fix it"}, {Key: "agent", Reason: "is absent",
 			Hint: "install it"}}}})
@@ -73,8 +73,8 @@ func TestWhatNodesSayOfAnAgentHasItsLine(t *testing.T) {
 	}
 }
 
-// An address is given back in time also when its node is frozen, which no agent can do.
-func TestTheAddressOfAnAgentIsOurs(t *testing.T) {
+// A VIP must expire even if its node is frozen, which an OCF agent cannot ensure.
+func TestIPaddrAgentBecomesAddressResource(t *testing.T) {
 	c := mustParse(t, `
 name = "idm"
 [[group]]
@@ -100,8 +100,9 @@ params = { ip = "10.0.0.5", cidr_netmask = "255.255.254.0", nic = "eth1" }
 	}
 }
 
-// By its path IPaddr2 would have no lease in the kernel. A file in force must stay readable all the same.
-func TestAnInstalledAgentIsNotNamedByItsPath(t *testing.T) {
+// Named by its path, IPaddr2 would bypass the kernel lease. A file that is already applied must still be
+// readable.
+func TestStockAgentPathIsRejected(t *testing.T) {
 	for _, path := range []string{"/usr/lib/ocf/resource.d/heartbeat/IPaddr2", "/lib/ocf/resource.d/heartbeat//IPaddr2"} {
 		text := []byte(strings.Replace(onDisk, "heartbeat:Filesystem", path, 1))
 		if _, err := ParseCluster("x.toml", text, Environment{}); !strings.Contains(fmt.Sprint(err), `write "heartbeat:IPaddr2"`) {

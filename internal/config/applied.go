@@ -9,17 +9,19 @@ import (
 	"hacluster/internal/schema"
 )
 
-// AppliedLayer returns the layer of the kernel lease that was chosen when the state was applied.
+// AppliedLayer returns the kernel lease layer that was selected when the current configuration was applied.
 func AppliedLayer(st cluster.State) lease.Layer {
 	return cmp.Or(lease.Layer(st.KernelLease), lease.Address)
 }
 
-// ParseApplied reads the configuration in force as the leader that proposed it did: with the layer that was chosen then.
+// ParseApplied parses the current configuration in st, with the kernel lease layer that the leader selected
+// when it was applied.
 func ParseApplied(st cluster.State) (Cluster, error) {
 	return ParseCluster("cluster.toml", []byte(st.ConfigText), Environment{KernelLease: AppliedLayer(st), AlreadyApplied: true})
 }
 
-// AppliedReceivers are those of the configuration in force that this version can read, whatever it makes of the rest.
+// AppliedReceivers returns the valid notification receivers of the current configuration. It ignores errors
+// in the rest of the file, which may have been written for a newer version.
 func AppliedReceivers(st cluster.State) (all []notify.Receiver) {
 	t, err := schema.Open("cluster.toml", []byte(st.ConfigText), clusterSchema())
 	if err != nil {
@@ -27,14 +29,16 @@ func AppliedReceivers(st cluster.State) (all []notify.Receiver) {
 	}
 	for _, one := range t.Tables("notify") {
 		before := t.ErrorCount()
-		if p := parseReceiver(one); t.ErrorCount() == before {
+		p := parseReceiver(one)
+		if t.ErrorCount() == before {
 			all = append(all, p.receiver)
 		}
 	}
 	return all
 }
 
-// UnchangedGroups returns the groups that are the same in two files, also if this version cannot read one of them.
+// UnchangedGroups returns the names of the groups that are equal in two cluster.toml texts, even if this
+// version does not know all their keys.
 func UnchangedGroups(one, other string) map[string]bool {
 	return schema.EqualTables("group", one, other)
 }

@@ -7,8 +7,8 @@ import (
 	"hacluster/internal/lease"
 )
 
-// A state from before there was a choice means the address lifetime.
-func TestAnOldStateMeansTheAddressLifetime(t *testing.T) {
+// A state written before kernel_lease existed has no layer.
+func TestAppliedLayerDefaultsToAddress(t *testing.T) {
 	c, err := ParseApplied(cluster.State{ConfigText: "name = \"lab\"\n"})
 	if err != nil || c.Timing.Layer != lease.Address {
 		t.Errorf("%s, %v", c.Timing.Layer, err)

@@ -8,13 +8,12 @@ import (
 	"hacluster/health"
 	"hacluster/internal/balancer"
 	"hacluster/internal/schema"
-	"hacluster/internal/timefmt"
 )
 
 // passwordSecret names the secret with which had logs in to the status pages.
 const passwordSecret = "password"
 
-// parsedBalancer is a [[balancer]] with its position in the file.
+// parsedBalancer is a [[balancer]] with the table that it was read from, for error messages.
 type parsedBalancer struct {
 	table    *schema.Table
 	balancer balancer.Balancer
@@ -29,7 +28,7 @@ func parseBalancer(t *schema.Table) *parsedBalancer {
 	for _, e := range urls {
 		u, err := url.Parse(e.Value)
 		switch {
-		case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "":
+		case err != nil || !hasHTTPScheme(u) || u.Hostname() == "":
 			t.ErrorfAt(e.Line, "url", "write it like "+example, "%s is not the address of a web server", schema.FormatValue(e.Value))
 		case u.User != nil:
 			t.ErrorfAt(e.Line, "url", `use username = "had" and secrets = { password = "/etc/had/balancer/password" }`,
@@ -38,7 +37,8 @@ func parseBalancer(t *schema.Table) *parsedBalancer {
 			t.ErrorfAt(e.Line, "url", "use https, or remove ca_file", "ca_file applies to https only")
 		}
 	}
-	if b.URLs = schema.Values(urls); !t.Has("url") || t.IsEmptyArray("url") {
+	b.URLs = schema.Values(urls)
+	if !t.Has("url") || t.IsEmptyArray("url") {
 		t.Errorf("url", "write it like "+example, "name the status page of each web server")
 	}
 	b.Access.Username = t.Str("username", "")
@@ -67,7 +67,9 @@ func parseBalancer(t *schema.Table) *parsedBalancer {
 	return p
 }
 
-// checkBalancers reports balancers with the same name, and members of nodes that do not exist.
+func hasHTTPScheme(u *url.URL) bool { return u.Scheme == "http" || u.Scheme == "https" }
+
+// checkBalancers rejects duplicate names and URLs, and members that are mapped to unknown nodes.
 func checkBalancers(all []*parsedBalancer, owners roster) {
 	names, urls := map[string]bool{}, map[string]string{}
 	for _, p := range all {
@@ -84,7 +86,7 @@ func checkBalancers(all []*parsedBalancer, owners roster) {
 	}
 }
 
-// GroupsOnPort are the groups whose services answer at a port, as far as their probes ask it.
+// GroupsOnPort returns the groups that have a resource with a probe of port.
 func (c Cluster) GroupsOnPort(port int) (groups []string) {
 	for _, n := range c.ResourcesOnPort(port) {
 		groups = append(groups, n.Group)
@@ -92,28 +94,14 @@ func (c Cluster) GroupsOnPort(port int) (groups []string) {
 	return slices.Compact(groups)
 }
 
-// ResourcesOnPort are these services, in the order of the file.
+// ResourcesOnPort returns the resources that have a probe of port, in file order.
 func (c Cluster) ResourcesOnPort(port int) (all []ResourceID) {
 	for _, g := range c.Groups {
 		for _, r := range g.Resources {
 			if slices.ContainsFunc(r.Probes, func(p health.Spec) bool { return port != 0 && p.TargetPort() == port }) {
-				all = append(all, ResourceID{g.Name, r.Name})
+				all = append(all, ResourceID{Group: g.Name, Resource: r.Name})
 			}
 		}
 	}
 	return all
-}
-
-func flattenBalancer(b balancer.Balancer) diffObject {
-	return diffObject{scope: "balancer " + b.Name, summary: " (" + schema.FormatList(b.URLs) + ")", properties: []schema.Property{
-		{Name: "url", Value: schema.FormatList(b.URLs)},
-		{Name: "username", Value: b.Access.Username},
-		{Name: "password", Value: b.Access.PasswordFile},
-		{Name: "ca_file", Value: b.Access.CAFile},
-		{Name: "members", Value: schema.FormatMap(b.Members)},
-		{Name: "sessions", Value: timefmt.Setting(b.Sessions)},
-		{Name: "quiet", Value: timefmt.Setting(b.Quiet)},
-		{Name: "requests", Value: timefmt.Setting(b.Requests)},
-		{Name: "busy", Value: schema.FormatValue(int64(b.Busy))},
-	}}
 }

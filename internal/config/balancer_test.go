@@ -7,7 +7,7 @@ import (
 	"hacluster/health"
 )
 
-func TestAPortTellsWhichGroupsServeThere(t *testing.T) {
+func TestGroupsOnPort(t *testing.T) {
 	c := Cluster{}
 	for name, p := range map[string]health.Spec{
 		"selfservice": {Kind: health.KindAJP, Host: health.OwnAddress, Port: 8009},

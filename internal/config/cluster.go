@@ -11,11 +11,12 @@ import (
 	"hacluster/internal/schema"
 )
 
-// Defaults of cluster.toml. Sources: docs/configuration.md and, where ours differs from Windows, the reason there.
+// These are the defaults of cluster.toml. docs/configuration.md explains those that differ from Windows
+// failover clusters.
 const (
 	defaultGroupWaitDelay = 2 * time.Minute
 
-	defaultFailoverThreshold = -1 // nodes - 1
+	defaultFailoverThreshold = -1 // the number of nodes minus one
 	defaultFailoverPeriod    = 6 * time.Hour
 	defaultRetryPeriod       = time.Hour
 	defaultPriority          = 2000
@@ -32,14 +33,15 @@ const (
 
 	defaultProbeTimeout = time.Second // or the interval, when that is shorter
 
-	// minInterval keeps the checks of a probe from becoming the load that they should detect.
+	// minInterval keeps the checks of a probe from overloading the service.
 	minInterval = 10 * time.Millisecond
-	// minTimeout is the time that an overloaded machine may need to answer itself on loopback.
+	// minTimeout is the lowest timeout_min. An overloaded machine may need this long to respond on loopback.
 	minTimeout = 20 * time.Millisecond
 )
 
-// ParseCluster reads the text of cluster.toml; file is its name in messages. The error joins every fault of the text
-// (see strict.Faults). Owners are checked against the lists in the file or, without such lists, against known.
+// ParseCluster parses and validates the text of cluster.toml. file is the name used in messages. The returned
+// error joins all errors in the text; see schema.Errors. Owners are checked against the nodes listed in the
+// file, or against env if the file lists none.
 func ParseCluster(file string, text []byte, env Environment) (Cluster, error) {
 	t, err := schema.Open(file, text, clusterSchema())
 	if err != nil {
@@ -49,13 +51,18 @@ func ParseCluster(file string, text []byte, env Environment) (Cluster, error) {
 	c.KernelLease, c.Timing = parseTiming(t, env.KernelLease)
 	c.GroupWaitDelay = t.Duration("group_wait_delay", defaultGroupWaitDelay, 0)
 	c.StaticQuorum = !t.Bool("dynamic_quorum", true)
-	nodes, witnesses := t.List("nodes", `["tomcat1", "tomcat2"]`), t.List("witnesses", `["witness"]`)
+	nodes := t.List("nodes", `["tomcat1", "tomcat2"]`)
+	witnesses := t.List("witnesses", `["witness"]`)
 	c.Nodes, c.Witnesses = schema.Values(nodes), schema.Values(witnesses)
 	c.FencePolicy = schema.Enum(t, "fence_policy", defaultFencePolicy, fence.Policies)
 	c.FenceAction = schema.Enum(t, "fence_action", defaultFenceAction, fence.Actions)
-	fences, receivers := parseEach(t, "fence", parseFence), parseEach(t, "notify", parseReceiver)
-	balancers, groups := parseEach(t, "balancer", parseBalancer), parseEach(t, "group", parseGroup)
+	fences := parseEach(t, "fence", parseFence)
+	receivers := parseEach(t, "notify", parseReceiver)
+	balancers := parseEach(t, "balancer", parseBalancer)
+	groups := parseEach(t, "group", parseGroup)
 	t.RejectUnknownKeys()
+
+	// Errors on the same line are reported in the order of these checks.
 	owners := newRoster(t, nodes, witnesses, env)
 	checkRelations(groups, owners, env.NodeAddresses)
 	checkUnitsInstalled(groups, env.MissingUnits)
@@ -64,15 +71,16 @@ func ParseCluster(file string, text []byte, env Environment) (Cluster, error) {
 	checkContained(groups, env.Uncontained)
 	checkSharedDevicesAreFenced(groups, c.FencePolicy, fences, env.WithoutWatchdog)
 	if !env.AlreadyApplied {
+		// An older version may have applied a file that breaks these rules, and that file must stay readable.
 		checkCircularProbes(groups)
 		checkFencedInTime(t, c)
 		checkConcurrentDeviceUse(groups)
 		for _, p := range groups {
-			checkSideResourceDependencies(p)
-			checkAgentNames(p)
+			p.checkSideResourceDependencies()
+			p.checkAgentNames()
 		}
 		if !env.AllowHiddenSecrets {
-			schema.RefuseHidden(t)
+			t.RejectHiddenSecrets()
 		}
 	}
 	checkFences(t, c.FencePolicy, fences, owners)
@@ -81,6 +89,7 @@ func ParseCluster(file string, text []byte, env Environment) (Cluster, error) {
 	if err := t.Err(); err != nil {
 		return Cluster{}, err
 	}
+
 	for _, p := range fences {
 		c.Fences = append(c.Fences, p.device)
 	}
@@ -99,7 +108,7 @@ func ParseCluster(file string, text []byte, env Environment) (Cluster, error) {
 	return c, nil
 }
 
-// parseEach reads the tables of an array.
+// parseEach calls parse for each table of the array at key.
 func parseEach[T any](t *schema.Table, key string, parse func(*schema.Table) T) (all []T) {
 	for _, one := range t.Tables(key) {
 		all = append(all, parse(one))
@@ -107,7 +116,8 @@ func parseEach[T any](t *schema.Table, key string, parse func(*schema.Table) T) 
 	return all
 }
 
-// parsedGroup is a group with its position in the file, for the relations that are checked after all groups are read.
+// parsedGroup is a group with its positions in the file, for the checks that run after all groups have been
+// read.
 type parsedGroup struct {
 	table           *schema.Table
 	group           Group
@@ -140,8 +150,8 @@ func parseGroup(t *schema.Table) *parsedGroup {
 	p.resources = parseEach(t, "resource", func(t *schema.Table) *parsedResource { return parseResource(t, *g) })
 	p.group.Files = parseEach(t, "files", parseFiles)
 	t.RejectUnknownKeys()
-	defaultDependencies(p)
-	defaultRestartActions(p)
+	p.setDefaultDependencies()
+	p.setDefaultRestartActions()
 	parseFreezeTimeouts(p.resources)
 	for _, r := range p.resources {
 		p.group.Resources = append(p.group.Resources, r.resource)
@@ -167,7 +177,8 @@ func parseFailoverThreshold(t *schema.Table) int {
 	return defaultFailoverThreshold
 }
 
-// parseFailbackWindow reads "22-4": from 22:00 until 04:00 by the leader's local clock.
+// parseFailbackWindow reads a range of hours such as "22-4", which means 22:00 to 04:00 in the leader's time
+// zone. It returns -1, -1 if the key is missing or invalid.
 func parseFailbackWindow(t *schema.Table) (from, to int) {
 	const hint = `write two different hours of 0 to 23 like "22-4"`
 	if !t.Has("failback_window") {
@@ -178,16 +189,23 @@ func parseFailbackWindow(t *schema.Table) (from, to int) {
 	if t.ErrorCount() > before {
 		return -1, -1
 	}
-	a, b, ok := strings.Cut(s, "-")
-	from, errFrom := strconv.Atoi(strings.TrimSpace(a))
-	to, errTo := strconv.Atoi(strings.TrimSpace(b))
-	if !ok || errFrom != nil || errTo != nil || from < 0 || from > 23 || to < 0 || to > 23 || from == to {
+	fromText, toText, _ := strings.Cut(s, "-")
+	from, fromValid := parseHour(fromText)
+	to, toValid := parseHour(toText)
+	if !fromValid || !toValid || from == to {
 		t.Errorf("failback_window", hint, "%q is not a window of hours", s)
 		return -1, -1
 	}
 	return from, to
 }
 
+// parseHour parses an hour of the day, from 0 to 23.
+func parseHour(s string) (hour int, ok bool) {
+	hour, err := strconv.Atoi(strings.TrimSpace(s))
+	return hour, err == nil && 0 <= hour && hour <= 23
+}
+
+// parseRetryPeriod reads retry_period_on_failure. It returns 0 for "never".
 func parseRetryPeriod(t *schema.Table) time.Duration {
 	const key = "retry_period_on_failure"
 	if t.Value(key) == "never" {
@@ -209,9 +227,9 @@ func parsePriority(t *schema.Table) int {
 	return defaultPriority
 }
 
-// defaultRestartActions makes "restart" the default in a group of which everything runs on every node: there is
-// nothing that could fail over.
-func defaultRestartActions(p *parsedGroup) {
+// setDefaultRestartActions makes "restart" the default in a group whose resources all run on every node,
+// because such a group cannot fail over.
+func (p *parsedGroup) setDefaultRestartActions() {
 	policy := p.policy()
 	for _, r := range p.resources {
 		if policy.RunsEverywhere() && !r.table.Has("restart_action") {
@@ -220,7 +238,7 @@ func defaultRestartActions(p *parsedGroup) {
 	}
 }
 
-// policy has the resources of the group as they are read so far, and nothing else.
+// policy returns a GroupPolicy in which only Resources is set.
 func (p *parsedGroup) policy() (g cluster.GroupPolicy) {
 	for _, r := range p.resources {
 		g.Resources = append(g.Resources, r.resource.ResourcePolicy)
@@ -228,10 +246,11 @@ func (p *parsedGroup) policy() (g cluster.GroupPolicy) {
 	return g
 }
 
-// defaultDependencies makes an address without depends_on depend on all services of its group, so that clients reach
-// only a node where the service is online. It does not change an address on which a service depends because it binds
-// to it. A side resource is left out: its failure would take the address away, and nothing would restart or move.
-func defaultDependencies(p *parsedGroup) {
+// setDefaultDependencies makes each VIP without depends_on depend on all services of its group, so that
+// clients only reach a node where the services are online. It skips a VIP that a service depends on in order
+// to bind to it. Side resources are left out: their failure would remove the VIP without causing a restart or
+// failover.
+func (p *parsedGroup) setDefaultDependencies() {
 	group := p.policy()
 	var services []cluster.Dependency
 	for _, r := range p.resources {
@@ -239,15 +258,18 @@ func defaultDependencies(p *parsedGroup) {
 			services = append(services, cluster.Dependency{Name: r.resource.Name})
 		}
 	}
-	edges := p.dependencyGraph()
-	var add []*parsedResource
-	for _, r := range p.resources {
-		needed := slices.ContainsFunc(services, func(s cluster.Dependency) bool { return hasPath(edges, s.Name, r.resource.Name) })
-		if r.resource.ResourcePolicy.Address && !r.table.Has("depends_on") && len(services) > 0 && !needed {
-			add = append(add, r)
-		}
+	if len(services) == 0 {
+		return
 	}
-	for _, r := range add {
+	graph := p.dependencyGraph()
+	for _, r := range p.resources {
+		if !r.resource.ResourcePolicy.Address || r.table.Has("depends_on") {
+			continue
+		}
+		dependsOnVIP := func(service cluster.Dependency) bool { return hasPath(graph, service.Name, r.resource.Name) }
+		if slices.ContainsFunc(services, dependsOnVIP) {
+			continue
+		}
 		if len(services) == 1 {
 			r.resource.DependsOn = &services[0]
 		} else {
@@ -256,28 +278,11 @@ func defaultDependencies(p *parsedGroup) {
 	}
 }
 
-// dependencyGraph lists what each resource of the group depends on.
+// dependencyGraph maps the name of each resource to the names that it depends on.
 func (p *parsedGroup) dependencyGraph() map[string][]string {
 	edges := map[string][]string{}
 	for _, r := range p.resources {
 		edges[r.resource.Name] = exprNames(r.resource.DependsOn)
 	}
 	return edges
-}
-
-// hasPath reports whether a path leads from one name to another along the edges.
-func hasPath(edges map[string][]string, from, to string) bool {
-	seen := map[string]bool{}
-	var walk func(name string) bool
-	walk = func(name string) bool {
-		if name == to {
-			return true
-		}
-		if seen[name] {
-			return false
-		}
-		seen[name] = true
-		return slices.ContainsFunc(edges[name], walk)
-	}
-	return walk(from)
 }

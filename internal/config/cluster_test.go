@@ -3,7 +3,6 @@ package config
 import (
 	"net/netip"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -37,7 +36,7 @@ func loadFile(t *testing.T, file string) Cluster {
 	return mustParse(t, string(text))
 }
 
-func TestAClusterIsFilledWithDefaults(t *testing.T) {
+func TestClusterDefaults(t *testing.T) {
 	c := mustParse(t, `name = "idm"
 [[group]]
 name = "idm"
@@ -103,7 +102,7 @@ func TestHotStandbyChangesTheDefaults(t *testing.T) {
 	}
 }
 
-func TestAnAddressFollowsTheServicesUnlessTheyFollowIt(t *testing.T) {
+func TestDefaultDependenciesOfVIP(t *testing.T) {
 	const address, service = "\n[[group.resource]]\nname = %\ntype = \"address\"\naddress = \"10.0.0.#/24\"\n",
 		"\n[[group.resource]]\nname = %\ntype = \"systemd\"\nunit = #\n"
 	res := func(kind, name, arg, deps string) string {
@@ -138,7 +137,7 @@ func TestAnAddressFollowsTheServicesUnlessTheyFollowIt(t *testing.T) {
 	}
 }
 
-func TestACenturyCountsAsAYearSoThatItsMultiplesDoNotOverflow(t *testing.T) {
+func TestDurationIsCappedAtOneYear(t *testing.T) {
 	c := mustParse(t, `name = "idm"
 group = [{ name = "g", resource = [{ name = "r", type = "systemd", unit = "u", pending_timeout = "876000h" }] }]`)
 	if got := c.Groups[0].Resources[0].Spec.PendingTimeout; got != 8760*time.Hour {
@@ -209,132 +208,10 @@ func TestOwnersAreCheckedAgainstTheCluster(t *testing.T) {
 	}
 }
 
-func TestAFileThatIsTooLargeIsRefused(t *testing.T) {
+func TestOversizedFileIsRejected(t *testing.T) {
 	_, err := ParseCluster("cluster.toml", slices.Repeat([]byte("# fill\n"), 1<<20/7+1), Environment{})
 	if len(schema.Errors(err)) != 1 || !strings.Contains(err.Error(), "the limit is 1048576") {
 		t.Error(err)
-	}
-}
-
-// Every key that is declared is read, and every key that is read is declared: valid-everything has them all.
-func TestEveryKeyIsUsedAndDocumented(t *testing.T) {
-	doc, err := os.ReadFile("../../docs/configuration.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	sections := map[string]string{}
-	title := ""
-	for _, line := range strings.Split(string(doc), "\n") {
-		if strings.HasPrefix(line, "##") {
-			title = strings.Trim(line, "# ")
-		}
-		sections[title] += line + "\n"
-	}
-	where := map[string]string{"node": "had.toml", "cluster": "cluster.toml"}
-	for file, keys := range map[string]map[string][]string{"testdata/valid-node-relative.toml": nodeKeys,
-		"testdata/valid-everything.toml": clusterKeys()} {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for kind, list := range keys {
-			section := where[kind]
-			if section == "" {
-				section = tableTitle[kind]
-			}
-			for _, key := range list {
-				if !strings.Contains(sections[section], "\n| `"+key+"` |") {
-					t.Errorf("docs/configuration.md: no row for %s in section %q", key, section)
-				}
-				if !regexp.MustCompile(`(?m)^\[*(group\.|group\.resource\.)?` + key + `(\]| =)`).Match(text) {
-					t.Errorf("%s does not use %s of %s", file, key, kind)
-				}
-			}
-			for _, row := range regexp.MustCompile("(?m)^\\| `([a-z_]+)` \\|").FindAllStringSubmatch(sections[section], -1) {
-				if !slices.Contains(list, row[1]) {
-					t.Errorf("docs/configuration.md: %s has a row for %s, which is no key", section, row[1])
-				}
-			}
-		}
-	}
-}
-
-// TestEveryTypeIsDocumented: the keys of a type are of no use to somebody who does not know that it exists.
-func TestEveryTypeIsDocumented(t *testing.T) {
-	doc, err := os.ReadFile("../../docs/configuration.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	types := map[string][]string{}
-	for _, kind := range resources.Kinds() {
-		types["[[group.resource]]"] = append(types["[[group.resource]]"], string(kind))
-	}
-	for _, kind := range health.Kinds() {
-		types["[[group.resource.probe]]"] = append(types["[[group.resource.probe]]"], string(kind))
-	}
-	for section, want := range types {
-		_, text, _ := strings.Cut(string(doc), "\n### "+section+"\n")
-		_, said, _ := strings.Cut(text, "\n- `type` is ")
-		said, _, _ = strings.Cut(said, ".\n")
-		last := len(want) - 1
-		want := "`" + strings.Join(want[:last], "`, `") + "` or `" + want[last] + "`"
-		if said = strings.Join(strings.Fields(said), " "); said != want {
-			t.Errorf("docs/configuration.md: below the table of %s stands that `type` is %s, and it is %s", section, said, want)
-		}
-	}
-}
-
-// TestTheManualNamesTheTypesOfEachKey: whoever adds a type that has known keys changes their rows, too.
-func TestTheManualNamesTheTypesOfEachKey(t *testing.T) {
-	doc, err := os.ReadFile("../../docs/configuration.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	check := func(section, what, text string, all, want []string) {
-		got := slices.DeleteFunc(slices.Clone(all), func(typ string) bool {
-			return !slices.Contains(strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(" ,;`", r) }), typ)
-		})
-		if !slices.Equal(got, want) {
-			t.Errorf("docs/configuration.md: %s of %s names the types %v, it is for %v", what, section, got, want)
-		}
-	}
-	for section, c := range map[string]struct {
-		types  []string
-		fields typesByKey
-	}{
-		"[[group.resource]]":       {schema.Strings(resources.Kinds()), resourceTypesByKey()},
-		"[[group.resource.probe]]": {schema.Strings(health.Kinds()), probeTypesByKey()},
-	} {
-		_, text, _ := strings.Cut(string(doc), "\n### "+section+"\n")
-		text, _, _ = strings.Cut(text, "\n###")
-		_, byType, _ := strings.Cut(text, "\nBy type:\n")
-		columns := map[string]string{}
-		for _, row := range regexp.MustCompile("(?m)^\\| `([a-z_]+)` \\| ([^|]*) \\|").FindAllStringSubmatch(byType, -1) {
-			columns[row[1]] += row[2] + " "
-		}
-		if len(columns) < 10 {
-			t.Errorf("docs/configuration.md: %s has %d keys by type only", section, len(columns))
-		}
-		for key, of := range columns {
-			check(section, "the row `"+key+"`", of, c.types, c.fields[key])
-		}
-	}
-	_, text, _ := strings.Cut(string(doc), "\n### [[group.resource.probe]]\n")
-	for begin, is := range map[string]func(health.Type) bool{
-		"- The default of `level` is": func(k health.Type) bool { return k.Level == health.IsAlive },
-		"| `timeout_min` |":           func(k health.Type) bool { return slices.Contains(k.Keys, "timeout_min") },
-		"| `fall` |":                  func(k health.Type) bool { return k.Fall != 3 },
-		"| `rise` |":                  func(k health.Type) bool { return k.Rise != 2 },
-	} {
-		var want []string
-		for _, typ := range health.Types {
-			if is(typ) {
-				want = append(want, string(typ.Kind))
-			}
-		}
-		_, line, _ := strings.Cut(text, "\n"+begin)
-		line, _, _ = strings.Cut(line, "\n")
-		check("[[group.resource.probe]]", `the line "`+begin+`..."`, line, schema.Strings(health.Kinds()), want)
 	}
 }
 
@@ -344,7 +221,7 @@ func FuzzCluster(f *testing.F) {
 		c, err := ParseCluster("cluster.toml", text, Environment{Members: []string{"tomcat1", "tomcat2"},
 			Witnesses: []string{"witness"}})
 		if err != nil {
-			checkFaults(t, string(text), err)
+			checkErrorsAreComplete(t, string(text), err)
 			return
 		}
 		if lines := Diff(c, c); len(lines) > 0 {
@@ -363,7 +240,7 @@ func FuzzCluster(f *testing.F) {
 	})
 }
 
-func TestAUnitThatNoNodeHasIsAFault(t *testing.T) {
+func TestMissingUnitIsRejected(t *testing.T) {
 	text := "name = \"idm\"\n[[group]]\nname = \"idm\"\n[[group.resource]]\nname = \"tomcat\"\n" +
 		"type = \"systemd\"\nunit = \"tomcat01\"\n"
 	near := NearestUnit("tomcat01.service", []string{"tomcat10.socket", "ssh.service", "tomcat10.service"})
@@ -379,7 +256,7 @@ func TestAUnitThatNoNodeHasIsAFault(t *testing.T) {
 	}
 }
 
-func TestASlipInAKeyIsOneFault(t *testing.T) {
+func TestMisspelledKeyCausesOneError(t *testing.T) {
 	text, err := os.ReadFile("../../examples/minimal/cluster.toml")
 	if err != nil {
 		t.Fatal(err)
@@ -394,7 +271,7 @@ func TestASlipInAKeyIsOneFault(t *testing.T) {
 	}
 }
 
-func TestAGroupThatRunsEverywhereRestartsOnly(t *testing.T) {
+func TestEveryNodeGroupDefaultsToRestart(t *testing.T) {
 	const group = "name = \"idm\"\n[[group]]\nname = \"idm\"\nstandby = \"hot\"\n[[group.resource]]\nname = \"tomcat\"\n" +
 		"type = \"systemd\"\nunit = \"tomcat10\"\nrun_on = \"every-node\"\n"
 	const vip = "[[group.resource]]\nname = \"vip\"\ntype = \"address\"\naddress = \"10.0.0.5/24\"\n"
@@ -409,7 +286,7 @@ func TestAGroupThatRunsEverywhereRestartsOnly(t *testing.T) {
 	}
 }
 
-func TestAUnitMayServeSeveralGroups(t *testing.T) {
+func TestSharedUnit(t *testing.T) {
 	c := mustParse(t, `name = "idm"
 [[group]]
 name = "web"

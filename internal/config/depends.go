@@ -1,5 +1,3 @@
-// This file reads and writes the expressions of depends_on, such as "db and (cache or disk)".
-
 package config
 
 import (
@@ -12,11 +10,11 @@ import (
 	"hacluster/internal/schema"
 )
 
-// maxExprDepth bounds the parentheses of a depends_on expression.
+// maxExprDepth limits the nesting of parentheses in a depends_on expression.
 const maxExprDepth = 50
 
-// parseExpr reads `a`, `a and b`, `a or b` with parentheses; `and` binds tighter than `or`. An empty text is no
-// dependency: nil. It does not check whether the names exist.
+// parseExpr parses a depends_on expression such as "db and (cache or disk)". "and" binds tighter than "or".
+// It returns nil for an empty text, and does not check whether the names exist.
 func parseExpr(text string) (*cluster.Dependency, error) {
 	p := exprParser{tokens: tokenizeExpr(text)}
 	if len(p.tokens) == 0 {
@@ -32,7 +30,7 @@ func parseExpr(text string) (*cluster.Dependency, error) {
 	return &e, nil
 }
 
-// formatExpr renders an expression so that Parse reads it back; nil renders as "".
+// formatExpr is the inverse of parseExpr. It returns "" for nil.
 func formatExpr(e *cluster.Dependency) string {
 	if e == nil {
 		return ""
@@ -50,14 +48,14 @@ func formatExpr(e *cluster.Dependency) string {
 	switch {
 	case e.Name != "":
 		return e.Name
-	case len(e.All) > 0: // nested groups keep their parentheses, which are part of the value
+	case len(e.All) > 0: // A nested "and" keeps its parentheses, so that it parses to the same tree.
 		return join(e.All, " and ", func(c cluster.Dependency) bool { return c.Name == "" })
 	default:
 		return join(e.Any, " or ", func(c cluster.Dependency) bool { return len(c.Any) > 0 })
 	}
 }
 
-// exprNames lists the names of an expression, each once, in order.
+// exprNames returns the distinct resource names in e, in order of appearance.
 func exprNames(e *cluster.Dependency) []string {
 	var all []string
 	var walk func(e cluster.Dependency)
@@ -96,7 +94,6 @@ func (p *exprParser) peek() string {
 	return ""
 }
 
-// parseOr reads terms joined by "or"; a single term is returned as it is.
 func (p *exprParser) parseOr(depth int) (cluster.Dependency, error) {
 	return p.parseChain("or", depth, p.parseAnd, func(all []cluster.Dependency) cluster.Dependency { return cluster.Dependency{Any: all} })
 }
@@ -105,7 +102,8 @@ func (p *exprParser) parseAnd(depth int) (cluster.Dependency, error) {
 	return p.parseChain("and", depth, p.parseTerm, func(all []cluster.Dependency) cluster.Dependency { return cluster.Dependency{All: all} })
 }
 
-// parseChain reads operands of one level, and builds a node when there is more than one.
+// parseChain parses operands separated by word, using next for each. It returns a single operand unchanged
+// and combines several with build.
 func (p *exprParser) parseChain(word string, depth int, next func(int) (cluster.Dependency, error),
 	build func([]cluster.Dependency) cluster.Dependency) (cluster.Dependency, error) {
 	first, err := next(depth)

@@ -8,73 +8,102 @@ import (
 	"strings"
 
 	"hacluster/health"
+	"hacluster/internal/balancer"
+	"hacluster/internal/fence"
+	"hacluster/internal/notify"
 	"hacluster/internal/schema"
 	"hacluster/internal/timefmt"
 )
 
-// Diff lists in one line each what the new configuration changes, for an administrator who is about to apply it.
-// Objects are matched by name. The order of groups and probes is not compared, because it has no effect. No lines:
-// nothing changes.
+// Diff describes the changes from old to new, one per line, for an administrator who is about to apply them.
+// Objects are matched by name, after detecting renames. The order of groups and probes is ignored, because it
+// has no effect.
 func Diff(old, new Cluster) []string {
-	names := DetectRenames(old, new)
-	before, after := flatten(old.Rename(names)), flatten(new)
 	var lines []string
-	add := func(scope, format string, args ...any) {
-		line := fmt.Sprintf(format, args...)
-		if scope != "" {
-			line = scope + ": " + line
-		}
-		lines = append(lines, line)
-	}
-	for _, r := range names {
+	renames := DetectRenames(old, new)
+	for _, r := range renames {
 		if r.Resource == "" {
-			add("", "group %s: renamed %s", r.Group, r.To)
+			lines = append(lines, fmt.Sprintf("group %s: renamed %s", r.Group, r.To))
 		} else {
-			add("", "group %s: resource %s: renamed %s", r.Group, r.Resource, r.To)
+			lines = append(lines, fmt.Sprintf("group %s: resource %s: renamed %s", r.Group, r.Resource, r.To))
 		}
 	}
-	gone := func(all []diffObject, other []diffObject, word string) {
-		for _, f := range all {
-			if findObject(other, f.scope) == nil && (f.parent == "" || findObject(other, f.parent) != nil) {
-				add(f.scope, "%s%s", word, f.summary)
-			}
-		}
+	before, after := flatten(old.Rename(renames)), flatten(new)
+	for _, object := range objectsMissingFrom(after, before) {
+		lines = append(lines, object.withScope("removed"+object.summary))
 	}
-	gone(before, after, "removed")
-	for _, f := range after {
-		was := findObject(before, f.scope)
-		if was == nil {
+	for _, object := range after {
+		previous := findObject(before, object.scope)
+		if previous == nil {
 			continue
 		}
-		for i, p := range f.properties {
-			from := was.properties[i]
-			if p.Name == orderOfResources && !haveSameNames(from.Value, p.Value) {
-				continue // something was added or removed, which has its own line
-			}
-			switch {
-			case from.Value == p.Value:
-			case from.DisplayValue() == p.DisplayValue():
-				add(f.scope, "%s %s: a value that is not shown has changed", p.Name, p.DisplayValue())
-			default:
-				add(f.scope, "%s %s -> %s", p.Name, cmp.Or(from.DisplayValue(), "none"), cmp.Or(p.DisplayValue(), "none"))
-			}
+		for _, change := range diffProperties(previous.properties, object.properties) {
+			lines = append(lines, object.withScope(change))
 		}
 	}
-	gone(after, before, "added")
+	for _, object := range objectsMissingFrom(before, after) {
+		lines = append(lines, object.withScope("added"+object.summary))
+	}
 	return lines
 }
 
-// diffObject is one object of a flattened configuration: the cluster, a group, a resource or a probe.
+// objectsMissingFrom returns the candidates that are not in existing. It leaves out those whose parent is missing too,
+// because the line about the parent covers them.
+func objectsMissingFrom(existing, candidates []diffObject) (missing []diffObject) {
+	for _, object := range candidates {
+		parentExists := object.parent == "" || findObject(existing, object.parent) != nil
+		if parentExists && findObject(existing, object.scope) == nil {
+			missing = append(missing, object)
+		}
+	}
+	return missing
+}
+
+// diffProperties describes each property that differs. A property that one side lacks counts as empty there.
+func diffProperties(before, after []schema.Property) (changes []string) {
+	seen := map[string]bool{}
+	for _, p := range slices.Concat(after, before) {
+		if seen[p.Name] {
+			continue
+		}
+		seen[p.Name] = true
+		from, to := schema.FindProperty(before, p.Name), schema.FindProperty(after, p.Name)
+		if from.Value == to.Value {
+			continue
+		}
+		if p.Name == orderOfResources && !haveSameNames(from.Value, to.Value) {
+			continue // Added and removed resources have their own lines.
+		}
+		if from.DisplayValue() == to.DisplayValue() {
+			changes = append(changes, fmt.Sprintf("%s %s: a value that is not shown has changed", p.Name, to.DisplayValue()))
+		} else {
+			changes = append(changes, fmt.Sprintf("%s %s -> %s", p.Name,
+				cmp.Or(from.DisplayValue(), "none"), cmp.Or(to.DisplayValue(), "none")))
+		}
+	}
+	return changes
+}
+
+// diffObject is one object of a flattened configuration, such as the cluster, a group, a resource or a probe.
 type diffObject struct {
-	scope      string // "group idm: resource vip"
+	scope      string // identifies the object, such as "group idm: resource vip"; empty for the cluster
 	parent     string // scope of the object that contains it
-	summary    string // " (systemd tomcat10.service)", for added and removed
+	summary    string // printed after "added" or "removed", such as " (systemd tomcat10.service)"
 	properties []schema.Property
 }
 
+// withScope prefixes a line of the diff with the object that it is about.
+func (o diffObject) withScope(line string) string {
+	if o.scope == "" {
+		return line
+	}
+	return o.scope + ": " + line
+}
+
+// orderOfResources is a pseudo-property of a group that lists the names of its resources.
 const orderOfResources = "order of resources"
 
-// haveSameNames reports whether two lists hold the same names.
+// haveSameNames reports whether two comma-separated lists contain the same names in any order.
 func haveSameNames(a, b string) bool {
 	x, y := strings.Split(a, ", "), strings.Split(b, ", ")
 	slices.Sort(x)
@@ -91,7 +120,7 @@ func findObject(all []diffObject, scope string) *diffObject {
 	return nil
 }
 
-// flatten flattens a configuration; the properties of one kind of object always have the same number and order.
+// flatten lists all objects of a configuration, parents first.
 func flatten(c Cluster) []diffObject {
 	t := c.Timing
 	all := []diffObject{{properties: []schema.Property{
@@ -99,10 +128,12 @@ func flatten(c Cluster) []diffObject {
 		{Name: "timing", Value: string(t.Profile)},
 		{Name: "kernel_lease", Value: string(c.KernelLease)},
 		{Name: "kernel lease in force", Value: string(t.Layer)},
-		{Name: "heartbeat", Value: timefmt.Setting(t.Heartbeat)}, {Name: "lease", Value: timefmt.Setting(t.Lease)},
+		{Name: "heartbeat", Value: timefmt.Setting(t.Heartbeat)},
+		{Name: "lease", Value: timefmt.Setting(t.Lease)},
 		{Name: "patient_lease", Value: timefmt.Setting(t.Patient)},
 		{Name: "longest_lease", Value: timefmt.Setting(t.Longest)},
-		{Name: "suspect", Value: timefmt.Setting(t.Suspect)}, {Name: "raft_heartbeat", Value: timefmt.Setting(t.RaftHeartbeat)},
+		{Name: "suspect", Value: timefmt.Setting(t.Suspect)},
+		{Name: "raft_heartbeat", Value: timefmt.Setting(t.RaftHeartbeat)},
 		{Name: "raft_election", Value: timefmt.Setting(t.RaftElection)},
 		{Name: "raft_leader_lease", Value: timefmt.Setting(t.RaftLease)},
 		{Name: "group_wait_delay", Value: timefmt.Setting(c.GroupWaitDelay)},
@@ -124,13 +155,15 @@ func flatten(c Cluster) []diffObject {
 	for _, g := range c.Groups {
 		all = append(all, flattenGroup(g))
 		for _, r := range g.Resources {
-			f := flattenResource(r)
-			f.parent, f.scope = "group "+g.Name, "group "+g.Name+": resource "+r.Name
-			all = append(all, f)
+			resource := flattenResource(r)
+			resource.parent = "group " + g.Name
+			resource.scope = resource.parent + ": resource " + r.Name
+			all = append(all, resource)
 			for _, p := range r.Probes {
-				pf := flattenProbe(p)
-				pf.parent, pf.scope = f.scope, f.scope+": probe "+p.Name
-				all = append(all, pf)
+				probe := flattenProbe(p)
+				probe.parent = resource.scope
+				probe.scope = resource.scope + ": probe " + p.Name
+				all = append(all, probe)
 			}
 		}
 	}
@@ -146,13 +179,15 @@ func flattenGroup(g Group) diffObject {
 	if g.FailbackFrom >= 0 {
 		window = fmt.Sprintf("%d-%d", g.FailbackFrom, g.FailbackTo)
 	}
-	failback, threshold, retry := "prevent", strconv.Itoa(g.FailoverThreshold), timefmt.Setting(g.RetryPeriod)
+	failback := "prevent"
 	if g.AutoFailback {
 		failback = "allow"
 	}
+	threshold := strconv.Itoa(g.FailoverThreshold)
 	if g.FailoverThreshold < 0 {
 		threshold = "nodes - 1"
 	}
+	retry := timefmt.Setting(g.RetryPeriod)
 	if g.RetryPeriod == 0 {
 		retry = "never"
 	}
@@ -174,7 +209,8 @@ func flattenGroup(g Group) diffObject {
 }
 
 func flattenResource(r Resource) diffObject {
-	s, what := r.Spec, string(r.Spec.Kind)
+	s := r.Spec
+	what := string(s.Kind)
 	if s.Address.IsValid() {
 		what += " " + s.Address.String()
 	}
@@ -204,4 +240,77 @@ func flattenResource(r Resource) diffObject {
 
 func flattenProbe(p health.Spec) diffObject {
 	return diffObject{summary: " (" + string(p.Kind) + ")", properties: schema.Properties(p)}
+}
+
+func flattenFence(d fence.Device) diffObject {
+	nodes := map[string]string{}
+	for name, p := range d.Nodes {
+		nodes[name] = schema.FormatMap(p)
+	}
+	return diffObject{scope: "fence " + d.Name, summary: " (" + d.Agent + ")", properties: []schema.Property{
+		{Name: "agent", Value: d.Agent},
+		{Name: "nodes", Value: schema.FormatMap(nodes)},
+		{Name: "params", Value: schema.FormatMap(d.Params)},
+		{Name: "secrets", Value: schema.FormatMap(d.Secrets)},
+		{Name: "method", Value: string(d.Method)},
+		{Name: "level", Value: strconv.Itoa(d.Level)},
+		{Name: "delay", Value: timefmt.Setting(d.Delay)},
+		{Name: "timeout", Value: timefmt.Setting(d.Timeout)},
+		{Name: "retries", Value: strconv.Itoa(d.Retries)},
+		{Name: "retry_delay", Value: timefmt.Setting(d.RetryDelay)},
+	}}
+}
+
+func flattenReceiver(r notify.Receiver) diffObject {
+	return diffObject{scope: "notify " + r.Name, summary: " (" + string(r.Type) + ")", properties: []schema.Property{
+		{Name: "type", Value: string(r.Type)},
+		{Name: "events", Value: schema.FormatList(schema.Strings(r.Events))},
+		{Name: "groups", Value: schema.FormatList(r.Groups)},
+		{Name: "timeout", Value: timefmt.Setting(r.Timeout)},
+		{Name: "leaderless_after", Value: timefmt.Setting(r.Leaderless)},
+		{Name: "secrets", Value: schema.FormatMap(r.Secrets)},
+		{Name: "url", Value: schema.FormatURLOrigin(r.HTTP.URL)},
+		{Name: "header", Value: schema.FormatSecretMap(r.HTTP.Header)},
+		{Name: "body", Value: schema.EscapeControls(r.HTTP.Body)},
+		{Name: "command", Value: schema.FormatCommand(r.Command)},
+		{Name: "server", Value: r.Mail.Server},
+		{Name: "encryption", Value: string(r.Mail.Encryption)},
+		{Name: "from", Value: r.Mail.From},
+		{Name: "to", Value: schema.FormatList(r.Mail.To)},
+		{Name: "username", Value: r.Mail.Username},
+	}}
+}
+
+func flattenBalancer(b balancer.Balancer) diffObject {
+	return diffObject{scope: "balancer " + b.Name, summary: " (" + schema.FormatList(b.URLs) + ")", properties: []schema.Property{
+		{Name: "url", Value: schema.FormatList(b.URLs)},
+		{Name: "username", Value: b.Access.Username},
+		{Name: "password", Value: b.Access.PasswordFile},
+		{Name: "ca_file", Value: b.Access.CAFile},
+		{Name: "members", Value: schema.FormatMap(b.Members)},
+		{Name: "sessions", Value: timefmt.Setting(b.Sessions)},
+		{Name: "quiet", Value: timefmt.Setting(b.Quiet)},
+		{Name: "requests", Value: timefmt.Setting(b.Requests)},
+		{Name: "busy", Value: schema.FormatValue(int64(b.Busy))},
+	}}
+}
+
+// formatFiles formats all [[group.files]] of a group on one line.
+func formatFiles(g Group) string {
+	var all []string
+	for _, f := range g.Files {
+		text := schema.FormatList(f.Paths)
+		if len(f.Except) > 0 {
+			text += " except " + schema.FormatList(f.Except)
+		}
+		if len(f.Differ) > 0 {
+			var values []string
+			for _, v := range f.Differ {
+				values = append(values, v.String())
+			}
+			text += "; must differ: " + schema.FormatList(values)
+		}
+		all = append(all, text+"; require "+strconv.FormatBool(f.Require))
+	}
+	return strings.Join(all, " | ")
 }

@@ -13,7 +13,7 @@ import (
 	"hacluster/resources"
 )
 
-func TestDiffSaysWhatChanges(t *testing.T) {
+func TestDiff(t *testing.T) {
 	const old = `name = "idm"
 [[group]]
 name = "idm"
@@ -84,8 +84,9 @@ address = "10.0.0.9/24"
 	}
 }
 
-// Without the key the limits of the agent count, which may be longer than the default of other types.
-func TestDiffSeesALimitThatReplacesThatOfAnAgent(t *testing.T) {
+// Without pending_timeout, the timeouts of the OCF agent apply, which may be longer than the default of other
+// types.
+func TestDiffShowsOverrideOfAgentTimeout(t *testing.T) {
 	const file = "name = \"c\"\n[[group]]\nname = \"g\"\n[[group.resource]]\nname = \"db\"\ntype = \"ocf\"\n" +
 		"agent = \"heartbeat:pgsql\"\n"
 	got := Diff(mustParse(t, file), mustParse(t, file+"pending_timeout = \"3m\"\n"))
@@ -94,20 +95,21 @@ func TestDiffSeesALimitThatReplacesThatOfAnAgent(t *testing.T) {
 	}
 }
 
-// unseen are the fields that Diff need not show: identities, which show as removed and added, and what Policy derives.
-var unseen = []string{"Fences.Name", "Groups.GroupPolicy.Name",
-	"Timing.Late", "Groups.Resources.Probes.Own", // of one node, and never configured
+// fieldsNotInDiff are the fields that Diff need not show: names, which appear as removed and added, and
+// derived values.
+var fieldsNotInDiff = []string{"Fences.Name", "Groups.GroupPolicy.Name",
+	"Timing.RemovalDelay", "Groups.Resources.Probes.UsesOwnAddress", // set per node, never configured
 	"Groups.Resources.Probes.FailureDelay", // derived from the timing, the interval and fall
-	"Groups.GroupPolicy.PossibleOwners", "Groups.GroupPolicy.Resources", "Groups.GroupPolicy.FailbackTo",
-	// shown with FailbackFrom
+	"Groups.GroupPolicy.PossibleOwners", "Groups.GroupPolicy.Resources",
+	"Groups.GroupPolicy.FailbackTo",   // shown with FailbackFrom
 	"Groups.Resources.Spec.EveryNode", // shown as run_on
 	"Groups.Resources.ResourcePolicy.Address", "Groups.Resources.Spec.Group", "Groups.Resources.Spec.Name",
 	"Groups.Resources.Spec.FreezeTimeout",
 	"Groups.Resources.Spec.PendingTimeout", "Groups.Resources.Spec.StopBudget", "Groups.Resources.Spec.StateDir",
 	"Groups.Resources.Spec.RunDir", "Groups.Resources.Spec.Exclusive", "Groups.Resources.Spec.Probed",
-	"Groups.Resources.Spec.Sent"}
+	"Groups.Resources.Spec.ProbeSecrets"}
 
-// What the diff says is printed and kept in the history: no password may be in it.
+// The diff is printed and stored in the event log, so it must not contain passwords.
 func TestDiffHidesSecrets(t *testing.T) {
 	was := flattenProbe(health.Spec{URL: "http://me:old@h/",
 		Header: map[string]string{"Authorization": "Basic old"}}).properties
@@ -124,15 +126,15 @@ func TestDiffHidesSecrets(t *testing.T) {
 	}
 }
 
-// No field of a configuration may change unseen: a change that apply does not show is one nobody agreed to.
-func TestDiffSeesEveryField(t *testing.T) {
+// `hactl apply` must show every change, because the administrator confirms only what it shows.
+func TestDiffCoversEveryField(t *testing.T) {
 	base := func() Cluster { return loadFile(t, "testdata/valid-everything.toml") }
 	count := 0
 	var visit func(get func(c *Cluster) reflect.Value, path string)
 	visit = func(get func(c *Cluster) reflect.Value, path string) {
 		c := base()
 		v := get(&c)
-		if slices.Contains(unseen, path) {
+		if slices.Contains(fieldsNotInDiff, path) {
 			return
 		}
 		switch {
@@ -147,7 +149,7 @@ func TestDiffSeesEveryField(t *testing.T) {
 			visit(func(c *Cluster) reflect.Value { return get(c).Index(0) }, path)
 			return
 		}
-		change(t, path, v)
+		mutateField(t, path, v)
 		count++
 		if lines := Diff(base(), c); len(lines) == 0 {
 			t.Errorf("a change of %s is not seen", path)
@@ -159,8 +161,8 @@ func TestDiffSeesEveryField(t *testing.T) {
 	}
 }
 
-// change gives a field another value.
-func change(t *testing.T, path string, v reflect.Value) {
+// mutateField sets v to a different value.
+func mutateField(t *testing.T, path string, v reflect.Value) {
 	t.Helper()
 	switch v.Kind() {
 	case reflect.String:
@@ -176,7 +178,11 @@ func change(t *testing.T, path string, v reflect.Value) {
 		}
 	case reflect.Map:
 		m := reflect.MakeMap(v.Type())
-		m.SetMapIndex(reflect.ValueOf("x"), reflect.New(v.Type().Elem()).Elem())
+		entry := reflect.New(v.Type().Elem()).Elem()
+		if path == "Groups.Resources.Probes.Options" {
+			entry.SetString("x") // An empty option is the same as none.
+		}
+		m.SetMapIndex(reflect.ValueOf("x"), entry)
 		v.Set(m)
 	case reflect.Pointer:
 		e, err := parseExpr("x")
@@ -191,7 +197,8 @@ func change(t *testing.T, path string, v reflect.Value) {
 	}
 }
 
-// The history keeps these lines longer than the former configurations, by which a bundle knows what to hide.
+// The event log keeps these lines longer than the old configurations from which a support bundle learns what
+// to redact.
 func TestDiffShowsOnlyTheHostOfAWebhook(t *testing.T) {
 	const text = "name = \"c\"\n[[notify]]\nname = \"ops\"\ntype = \"webhook\"\n" +
 		"url = \"https://chat.example/hooks/one\"\nheader = { X-Room = \"one\" }\n"

@@ -11,19 +11,20 @@ import (
 	"hacluster/resources"
 )
 
-// TestANewTypeIsOneValue: what CONTRIBUTING.md says of a new type of resource or probe is all that it takes. Its keys
-// are known, and refused elsewhere; a change is shown; the probe asks.
-func TestANewTypeIsOneValue(t *testing.T) {
+// Registering a resource type or probe type must be enough for its keys to be parsed, compared and used.
+func TestNewTypeNeedsOnlyRegistration(t *testing.T) {
 	services, probes := resources.Types, health.Types
 	t.Cleanup(func() { resources.Types, health.Types = services, probes })
 	resources.Types = append(slices.Clone(services), resources.Type{Kind: "dummy", Keys: []string{"command"},
 		Parse: func(t *schema.Table, s *resources.Spec) { s.Command = schema.RequiredCommand(t, "command") }})
-	health.Types = append(slices.Clone(probes), health.Type{Kind: "dummy", Keys: []string{"host"}, Level: health.IsAlive,
-		Fall: 5, Rise: 1,
-		Parse: func(t *schema.Table, s *health.Spec, _ string) { s.Host = schema.Host(t, "host", "localhost") },
+	health.Types = append(slices.Clone(probes), health.Type{Kind: "dummy", Keys: []health.Key{{Name: "greeting"}},
+		Level: health.IsAlive, Fall: 5, Rise: 1,
+		Parse: func(t *schema.Table, s *health.Spec, _ string) {
+			s.Options = map[string]string{"greeting": t.Str("greeting", "")}
+		},
 		NewCheck: func(s health.Spec, _ health.UnitStateFunc) health.CheckFunc {
 			return func(context.Context) health.Observation {
-				return health.Observation{Outcome: health.Pass, Detail: s.Host}
+				return health.Observation{Outcome: health.Pass, Detail: s.Options["greeting"]}
 			}
 		}})
 	text := func(more string) string {
@@ -38,12 +39,12 @@ command = ["/bin/app"]
 ` + more + `
 [[group.resource.probe]]
 type = "dummy"
-host = "gateway"
+greeting = "hello"
 `
 	}
 	c := mustParse(t, text(""))
 	r := c.Groups[0].Resources[0]
-	if r.Spec.Kind != "dummy" || len(r.Spec.Command) != 1 || r.Probes[0].Fall != 5 || r.Probes[0].Host != "gateway" {
+	if r.Spec.Kind != "dummy" || len(r.Spec.Command) != 1 || r.Probes[0].Fall != 5 || r.Probes[0].Options["greeting"] != "hello" {
 		t.Errorf("%+v", r)
 	}
 	_, err := ParseCluster("x.toml", []byte(text(`unit = "a.service"`)), Environment{})
@@ -55,7 +56,14 @@ host = "gateway"
 		!NeedsRestart(r, changed.Groups[0].Resources[0]) {
 		t.Errorf("the diff says %q", lines)
 	}
-	if got := health.NewProbe(r.Probes[0], nil).Check(t.Context()); got.Outcome != health.Pass || got.Detail != "gateway" {
+	changed = mustParse(t, strings.Replace(text(""), "hello", "bye", 1))
+	if lines := Diff(c, changed); len(lines) != 1 || !strings.Contains(lines[0], "greeting hello -> bye") {
+		t.Errorf("the diff says %q", lines)
+	}
+	if changed.Groups[0].Resources[0].Probes[0].Fingerprint() == r.Probes[0].Fingerprint() {
+		t.Error("the fingerprint ignores the new key")
+	}
+	if got := health.NewProbe(r.Probes[0], nil).Check(t.Context()); got.Outcome != health.Pass || got.Detail != "hello" {
 		t.Errorf("it answers %+v", got)
 	}
 }

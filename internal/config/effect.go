@@ -6,24 +6,26 @@ import (
 	"hacluster/resources"
 )
 
-// NeedsRestart reports that a running resource uses its new settings only after a restart. All other settings, above all
-// limits and probes, take effect at once: the new settings still control the same object of the operating system.
+// NeedsRestart reports whether a running resource must be restarted to use its new settings. Changes to other
+// settings, such as timeouts and probes, take effect immediately, because the resource still controls the
+// same unit, process or address.
 func NeedsRestart(old, new Resource) bool {
-	is := schema.Properties(new.Spec)
-	for i, was := range schema.Properties(old.Spec) {
-		if was.NeedsRestart && was.Value != is[i].Value {
+	after := schema.Properties(new.Spec)
+	for _, before := range schema.Properties(old.Spec) {
+		if before.NeedsRestart && before.Value != schema.FindProperty(after, before.Name).Value {
 			return true
 		}
 	}
 	return false
 }
 
-// IsSingleInstance reports that two nodes must never have the resource at the same time (S1, S2).
+// IsSingleInstance reports whether the resource must never be active on two nodes at the same time (S1, S2).
 func (r Resource) IsSingleInstance() bool {
 	return r.RunOn == cluster.RunOnOwner && (r.Exclusive || r.ResourcePolicy.Address)
 }
 
-// RequiredRestarts lists the existing resources that a new configuration restarts or stops.
+// RequiredRestarts lists the resources that a new configuration restarts, or removes from a group that
+// continues to exist.
 func RequiredRestarts(old, new Cluster) (out []cluster.Restart) {
 	old = old.Rename(DetectRenames(old, new))
 	for _, g := range old.Groups {
@@ -37,7 +39,7 @@ func RequiredRestarts(old, new Cluster) (out []cluster.Restart) {
 	for _, g := range new.Groups {
 		for _, r := range g.Resources {
 			if was, ok := old.Resource(g.Name, r.Name); ok && NeedsRestart(was, r) {
-				if r.Spec.Kind == resources.KindShared { // the group that runs the unit does not wait for this one
+				if r.Spec.Kind == resources.KindShared { // The group that runs the unit does not wait for this group.
 					r.RunOn = cluster.RunOnOwner
 				}
 				out = append(out, cluster.Restart{Group: g.Name, Resource: r.Name, RunOn: r.RunOn,
@@ -48,7 +50,7 @@ func RequiredRestarts(old, new Cluster) (out []cluster.Restart) {
 	return out
 }
 
-// Resource returns a resource of a group.
+// Resource looks up a resource by group and name.
 func (c Cluster) Resource(group, name string) (Resource, bool) {
 	for _, g := range c.Groups {
 		for _, r := range g.Resources {

@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// What a resource is started with takes a restart, and nothing else does. A new field of Resource takes none until it
-// is entered here.
-func TestOnlyWhatAResourceIsStartedWithRestartsIt(t *testing.T) {
+// Only the settings that a resource is started with require a restart. A new field that does must be listed
+// here.
+func TestNeedsRestart(t *testing.T) {
 	restarts := []string{"Spec.Kind", "Spec.Unit", "Spec.Command", "Spec.Dir", "Spec.Env", "Spec.User", "Spec.Start",
 		"Spec.Address", "Spec.Interface", "Spec.Agent.Name", "Spec.Agent.Params", "Spec.Agent.Secrets"}
 	base := func() Resource { return loadFile(t, "testdata/valid-everything.toml").Groups[0].Resources[0] }
@@ -26,7 +26,7 @@ func TestOnlyWhatAResourceIsStartedWithRestartsIt(t *testing.T) {
 			}
 			return
 		}
-		change(t, path, v)
+		mutateField(t, path, v)
 		if got, want := NeedsRestart(base(), r), slices.Contains(restarts, path); got != want {
 			t.Errorf("a change of %s restarts the resource: %v, want %v", path, got, want)
 		}

@@ -3,14 +3,12 @@ package config
 import (
 	"maps"
 	"slices"
-	"strconv"
 	"time"
 
 	"hacluster/internal/cluster"
 	"hacluster/internal/fence"
 	"hacluster/internal/schema"
 	"hacluster/internal/timefmt"
-	"hacluster/internal/watchdog"
 )
 
 const (
@@ -22,22 +20,15 @@ const (
 
 const nodesExample = `nodes = { tomcat1 = { plug = "1" }, tomcat2 = { plug = "2" } }`
 
-// Watchdog is [watchdog] of had.toml.
-type Watchdog struct {
-	Mode    watchdog.Mode
-	Device  string
-	Timeout time.Duration
-}
-
-// parsedFence is a [[fence]] with its position in the file.
+// parsedFence is a [[fence]] with the tables that it was read from, for error messages.
 type parsedFence struct {
 	table  *schema.Table
 	nodes  *schema.Table
 	device fence.Device
 }
 
-// parseFence reads a [[fence]] as far as possible without its agent, which is not installed everywhere. fence.Check
-// checks the parameters with the agent.
+// parseFence reads a [[fence]]. It does not validate the parameters against the fence agent, which may not be
+// installed on this machine. Package fence does that later.
 func parseFence(t *schema.Table) *parsedFence {
 	p := &parsedFence{table: t}
 	d := &p.device
@@ -61,7 +52,7 @@ func parseFence(t *schema.Table) *parsedFence {
 	return p
 }
 
-// parseFenceDuration reads a duration that delays a takeover, and is therefore bounded.
+// parseFenceDuration reads a duration that delays a takeover and therefore has an upper limit.
 func parseFenceDuration(t *schema.Table, key string, def, low time.Duration) time.Duration {
 	d := t.Duration(key, def, low)
 	if d > maxFenceDuration {
@@ -101,14 +92,14 @@ func (p *parsedFence) parseNodes() {
 	}
 }
 
-// checkFences reports contradictions between the devices, the nodes and the policy.
+// checkFences rejects contradictions between the fence devices, the nodes and the fence policy.
 func checkFences(t *schema.Table, policy fence.Policy, devices []*parsedFence, owners roster) {
 	names, fenced := map[string]bool{}, map[string]bool{}
 	for _, p := range devices {
 		checkUniqueName(p.table, "there are two fence devices", p.device.Name, names)
 		for _, node := range slices.Sorted(maps.Keys(p.device.Nodes)) {
 			fenced[node] = true
-			if !slices.Contains(owners.witnesses, node) { // an administrator may order a witness to be fenced
+			if !slices.Contains(owners.witnesses, node) { // A witness can be fenced manually.
 				owners.checkOwnerNames(p.table, "nodes", []schema.Elem{{Value: node, Line: p.nodes.Line(node)}})
 			}
 		}
@@ -129,7 +120,8 @@ func checkFences(t *schema.Table, policy fence.Policy, devices []*parsedFence, o
 	}
 }
 
-// checkFencedInTime refuses a `suspect` after which an owner has lost its groups: it would not be fenced any more.
+// checkFencedInTime rejects the fence policy "always" if a node becomes suspect only after its lease has
+// expired. The node would already have lost its groups, and would never be fenced.
 func checkFencedInTime(t *schema.Table, c Cluster) {
 	if c.FencePolicy == fence.Always && c.Timing.Patient > 0 && c.Timing.Suspect >= c.Timing.Patient {
 		t.Errorf("fence_policy", "lower suspect in timing_override, or raise lease and patient_lease beyond it",
@@ -138,7 +130,8 @@ func checkFencedInTime(t *schema.Table, c Cluster) {
 	}
 }
 
-// fencingPolicy returns the part on which decisions depend: the nodes that some device can fence.
+// fencingPolicy returns the fencing settings that the scheduler needs, or the zero value if no node can be
+// fenced.
 func (c Cluster) fencingPolicy() cluster.FencingPolicy {
 	nodes := map[string]bool{}
 	for _, d := range c.Fences {
@@ -151,42 +144,4 @@ func (c Cluster) fencingPolicy() cluster.FencingPolicy {
 	}
 	return cluster.FencingPolicy{When: cluster.FenceWhen(c.FencePolicy), Action: cluster.FenceAction(c.FenceAction),
 		Nodes: slices.Sorted(maps.Keys(nodes))}
-}
-
-// parseWatchdog reads [watchdog] of had.toml.
-func parseWatchdog(t *schema.Table, def Watchdog) Watchdog {
-	w := Watchdog{Mode: schema.Enum(t, "mode", def.Mode, watchdog.Modes),
-		Device: parseFilePath(t, "device", def.Device)}
-	w.Timeout = t.Duration("timeout", def.Timeout, time.Second)
-	if w.Timeout > watchdog.MaxTimeout {
-		t.Errorf("timeout", "use 5s to 10m", "%s is too long", timefmt.Setting(w.Timeout))
-	}
-	if w.Timeout < watchdog.MinTimeout {
-		t.Errorf("timeout", "use 5s to 10m", "%s is shorter than a restart of had may take: it would reset a healthy machine",
-			timefmt.Setting(w.Timeout))
-	}
-	if w.Timeout%time.Second != 0 {
-		t.Errorf("timeout", "watchdog devices count whole seconds", "%s is not a whole number of seconds",
-			timefmt.Setting(w.Timeout))
-	}
-	return w
-}
-
-func flattenFence(d fence.Device) diffObject {
-	nodes := map[string]string{}
-	for name, p := range d.Nodes {
-		nodes[name] = schema.FormatMap(p)
-	}
-	return diffObject{scope: "fence " + d.Name, summary: " (" + d.Agent + ")", properties: []schema.Property{
-		{Name: "agent", Value: d.Agent},
-		{Name: "nodes", Value: schema.FormatMap(nodes)},
-		{Name: "params", Value: schema.FormatMap(d.Params)},
-		{Name: "secrets", Value: schema.FormatMap(d.Secrets)},
-		{Name: "method", Value: string(d.Method)},
-		{Name: "level", Value: strconv.Itoa(d.Level)},
-		{Name: "delay", Value: timefmt.Setting(d.Delay)},
-		{Name: "timeout", Value: timefmt.Setting(d.Timeout)},
-		{Name: "retries", Value: strconv.Itoa(d.Retries)},
-		{Name: "retry_delay", Value: timefmt.Setting(d.RetryDelay)},
-	}}
 }

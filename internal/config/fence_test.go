@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestAFenceDeviceIsFilledWithDefaults(t *testing.T) {
+func TestFenceDefaults(t *testing.T) {
 	c := mustParse(t, `name = "idm"
 [[fence]]
 name = "bmc"
@@ -36,26 +36,7 @@ address = "10.0.0.5/24"`)
 	}
 }
 
-// The parameters of the example are those that the real agents know.
-func TestExampleOfFencingFitsTheAgents(t *testing.T) {
-	c := loadFile(t, "../../examples/fencing/cluster.toml")
-	for _, d := range c.Fences {
-		if _, err := os.Stat("/usr/sbin/" + d.Agent); err != nil {
-			t.Skip("needs fence-agents")
-		}
-	}
-	if _, err := fence.Load(t.Context(), c.Fences, fence.Options{Self: "witness"}); err != nil {
-		t.Error(err)
-	}
-	for _, node := range c.Nodes {
-		if levels := fence.Plan(c.Fences, node); len(levels) != 2 || len(levels[0].Devices) != 1 ||
-			len(levels[1].Devices) != 2 {
-			t.Errorf("%s: %+v", node, levels)
-		}
-	}
-}
-
-func TestSecretsAreRefusedWithoutBeingRepeated(t *testing.T) {
+func TestErrorsDoNotQuoteSecrets(t *testing.T) {
 	text, err := os.ReadFile("testdata/invalid-fence.toml")
 	if err != nil {
 		t.Fatal(err)

@@ -3,14 +3,13 @@ package config
 import (
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 
 	"hacluster/internal/drift"
 	"hacluster/internal/schema"
 )
 
-// elementIndexPattern matches which of several elements with the same name is meant.
+// elementIndexPattern matches the index in a path such as //Connector[2]/@port.
 var elementIndexPattern = regexp.MustCompile(`\[\d+\]`)
 
 // parseFiles reads a [[group.files]].
@@ -36,7 +35,8 @@ func parseFiles(t *schema.Table) drift.Files {
 	for _, v := range t.List("differ", `["server.xml //Engine/@jvmRoute"]`) {
 		file, path, ok := strings.Cut(v.Value, " ")
 		path = strings.TrimSpace(path)
-		if !ok || path == "" || strings.ContainsAny(elementIndexPattern.ReplaceAllString(path, ""), "[]() ") {
+		usesUnsupportedXPath := strings.ContainsAny(elementIndexPattern.ReplaceAllString(path, ""), "[]() ")
+		if !ok || path == "" || usesUnsupportedXPath {
 			t.ErrorfAt(v.Line, "differ", `write a file and an attribute, an element or a property, like `+
 				`"server.xml //Engine/@jvmRoute" or "idm.properties node.name"`, "%q names no value", v.Value)
 		}
@@ -44,24 +44,4 @@ func parseFiles(t *schema.Table) drift.Files {
 	}
 	t.RejectUnknownKeys()
 	return f
-}
-
-// formatFiles are all files of a group in one line.
-func formatFiles(g Group) string {
-	var all []string
-	for _, f := range g.Files {
-		text := schema.FormatList(f.Paths)
-		if len(f.Except) > 0 {
-			text += " except " + schema.FormatList(f.Except)
-		}
-		if len(f.Differ) > 0 {
-			var values []string
-			for _, v := range f.Differ {
-				values = append(values, v.String())
-			}
-			text += "; must differ: " + schema.FormatList(values)
-		}
-		all = append(all, text+"; require "+strconv.FormatBool(f.Require))
-	}
-	return strings.Join(all, " | ")
 }

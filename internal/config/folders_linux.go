@@ -1,7 +1,11 @@
+//go:build unix
+
 package config
 
-// defaultDirs are where a node keeps had.toml and its certificates, its data, and what a reboot may delete.
+// defaultDirs returns the directories for had.toml and certificates, for persistent data, and for runtime
+// files.
 func defaultDirs() (etc, data, run string) { return "/etc/had", "/var/lib/had", "/run/had" }
 
-// hasWatchdog says whether had uses the watchdog devices of this system.
+// hasWatchdog says whether had supports watchdog devices on this system. It is also true on macOS, where hactl only
+// validates files for Linux nodes.
 const hasWatchdog = true

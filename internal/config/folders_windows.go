@@ -6,16 +6,18 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// defaultDirs are where a node keeps had.toml and its certificates, its data, and what a reboot may delete.
+// defaultDirs returns the directories for had.toml and certificates, for persistent data, and for runtime
+// files.
 func defaultDirs() (etc, data, run string) {
-	all, err := windows.KnownFolderPath(windows.FOLDERID_ProgramData, 0)
+	programData, err := windows.KnownFolderPath(windows.FOLDERID_ProgramData, 0)
 	if err != nil {
-		// The environment is not asked: a user could change it. A path without a drive would depend on the current one.
-		all = `C:\ProgramData`
+		// Do not fall back to the environment, which a user could change, or to a path that depends on the
+		// current drive.
+		programData = `C:\ProgramData`
 	}
-	etc = filepath.Join(all, "had")
+	etc = filepath.Join(programData, "had")
 	return etc, filepath.Join(etc, "data"), filepath.Join(etc, "run")
 }
 
-// hasWatchdog says whether had uses the watchdog devices of this system.
+// hasWatchdog says whether had supports watchdog devices on this system.
 const hasWatchdog = false

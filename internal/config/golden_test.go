@@ -11,9 +11,9 @@ import (
 	"hacluster/internal/schema"
 )
 
-var rewrite = flag.Bool("rewrite", false, "rewrite the expected texts in testdata")
+var rewrite = flag.Bool("rewrite", false, "rewrite the golden files in testdata and the generated tables of the manual")
 
-// parse reads a file of testdata or examples by its name: had and node files as a node, all others as a cluster.
+// parse parses a file from testdata or examples as had.toml or cluster.toml, depending on its name.
 func parse(file string, text []byte) (any, error) {
 	base := filepath.Base(file)
 	if strings.HasPrefix(base, "had") || strings.Contains(base, "-node-") {
@@ -31,7 +31,7 @@ func glob(t *testing.T, pattern string, least int) []string {
 	return files
 }
 
-func TestWrongFilesAreRefusedWithTheExactText(t *testing.T) {
+func TestInvalidFilesMatchGoldenErrors(t *testing.T) {
 	for _, file := range glob(t, "testdata/invalid-*.toml", 36) {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			text, err := os.ReadFile(file)
@@ -52,22 +52,23 @@ func TestWrongFilesAreRefusedWithTheExactText(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if inLinuxFolders(got) != filepath.ToSlash(string(want)) {
-				t.Errorf("got\n%s\nwant\n%s\n(go test ./internal/config -run Wrong -rewrite, then read the difference)", got, want)
+			if withLinuxDirs(got) != filepath.ToSlash(string(want)) {
+				t.Errorf("got\n%s\nwant\n%s\n(go test ./internal/config -rewrite, then read the difference)", got, want)
 			}
-			checkFaults(t, string(text), func() error { _, err := parse(file, text); return err }())
+			checkErrorsAreComplete(t, string(text), func() error { _, err := parse(file, text); return err }())
 		})
 	}
 }
 
-// inLinuxFolders gives a text the folders of Linux, which the expected texts have.
-func inLinuxFolders(text string) string {
+// withLinuxDirs replaces this system's default directories with those of Linux, which the golden files use.
+func withLinuxDirs(text string) string {
 	etc, data, _ := defaultDirs()
 	return filepath.ToSlash(strings.NewReplacer(data, "/var/lib/had", etc, "/etc/had").Replace(text))
 }
 
-// checkFaults looks at what every fault must have: an order, a line inside the file, a key and what to do.
-func checkFaults(t *testing.T, text string, err error) {
+// checkErrorsAreComplete verifies that the errors are sorted, and that each has a valid line, a key, a reason
+// and a hint.
+func checkErrorsAreComplete(t *testing.T, text string, err error) {
 	t.Helper()
 	errs := schema.Errors(err)
 	if len(errs) == 0 {
@@ -87,7 +88,7 @@ func checkFaults(t *testing.T, text string, err error) {
 	}
 }
 
-func TestRightFilesAreAccepted(t *testing.T) {
+func TestValidFilesAreAccepted(t *testing.T) {
 	for _, file := range append(glob(t, "testdata/valid-*.toml", 4), glob(t, "../../examples/*/*.toml", 5)...) {
 		text, err := os.ReadFile(file)
 		if err != nil {

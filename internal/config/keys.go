@@ -22,7 +22,7 @@ func clusterSchema() *schema.Schema {
 		Private: []string{"notify.url", "notify.header"}}
 }
 
-// secretKeys are the keys of cluster.toml whose values are not shown, with their tables.
+// secretKeys returns the dotted keys of cluster.toml that may contain secrets.
 func secretKeys() (all []string) {
 	for _, key := range schema.SecretKeys(resources.Spec{}) {
 		all = append(all, "group.resource."+key)
@@ -33,15 +33,15 @@ func secretKeys() (all []string) {
 	return all
 }
 
-// HideSecrets replaces the secrets in the text of a cluster.toml, and returns how many there are. ParseCluster refuses
-// such a text.
+// HideSecrets replaces the secrets in the text of a cluster.toml with a placeholder, and returns how many it
+// replaced. ParseCluster rejects such a text unless Environment.AllowHiddenSecrets is set.
 func HideSecrets(text string) (shown string, hidden int) { return clusterSchema().Hide(text) }
 
-// RevealSecrets puts back what HideSecrets has replaced, from the configuration in force.
+// RevealSecrets undoes HideSecrets by copying the secrets from the text of the current configuration.
 func RevealSecrets(text, current string) string { return clusterSchema().Reveal(text, current) }
 
-// Redact is HideSecrets for readers outside of the cluster: without comments. It also returns the values that it has
-// hidden.
+// Redact is like HideSecrets for text that leaves the cluster. It also removes comments, and returns the
+// hidden values.
 func Redact(text string) (shown string, values []string) { return clusterSchema().Redact(text) }
 
 // nodeKeys are the keys of had.toml by table, in the order of docs/configuration.md.
@@ -55,7 +55,7 @@ var nodeKeys = map[string][]string{
 	"console":  {"listen", "cert", "key"},
 }
 
-// clusterKeys are the keys of cluster.toml by table.
+// clusterKeys returns the keys of cluster.toml by table.
 func clusterKeys() map[string][]string {
 	return map[string][]string{
 		"cluster": {"name", "timing", "kernel_lease", "timing_override", "group_wait_delay", "dynamic_quorum",
@@ -93,7 +93,7 @@ var tableTitle = map[string]string{
 	"group.files": "[[group.files]]",
 }
 
-// typesByKey lists the keys that only some types have, each with these types.
+// typesByKey maps each type-specific key to the types that accept it.
 type typesByKey map[string][]string
 
 func (f typesByKey) add(typ string, keys []string) {
@@ -113,12 +113,14 @@ func resourceTypesByKey() typesByKey {
 func probeTypesByKey() typesByKey {
 	f := typesByKey{}
 	for _, t := range health.Types {
-		f.add(string(t.Kind), t.Keys)
+		for _, key := range t.Keys {
+			f[key.Name] = append(f[key.Name], string(t.Kind))
+		}
 	}
 	return f
 }
 
-// withTypeSpecificKeys returns the keys that all types have, and those of each type.
+// withTypeSpecificKeys returns common followed by the sorted keys of f.
 func withTypeSpecificKeys(common []string, f typesByKey) []string {
 	return append(common, slices.Sorted(maps.Keys(f))...)
 }
@@ -138,7 +140,7 @@ var (
 
 const nameHint = "use 1 to 63 lower-case letters, digits and hyphens, with a letter or digit at both ends"
 
-// CheckName returns why a file could not have this name for a cluster, and what to do.
+// CheckName returns an error with a hint if name is not valid for a cluster, node, group or resource.
 func CheckName(name string) error {
 	if !schema.IsName(name) {
 		return fmt.Errorf("%s is not a name: %s", schema.FormatValue(name), nameHint)
@@ -146,7 +148,7 @@ func CheckName(name string) error {
 	return nil
 }
 
-// parseName reads a required name.
+// parseName reads the required key name. what is the kind of object, for the error message.
 func parseName(t *schema.Table, what string) string {
 	s, ok := t.RequiredStr("name", "give the "+what+" a name")
 	if ok && !schema.IsName(s) {

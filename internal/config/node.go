@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"hacluster/internal/cluster"
@@ -17,17 +18,18 @@ import (
 	"hacluster/internal/watchdog"
 )
 
-// NodeFile is where had.toml is, unless a program is told otherwise.
+// NodeFile returns the default path of had.toml.
 func NodeFile() string { return InstanceFile("") }
 
-// InstanceFile is where the had.toml of an instance is: a further agent of this machine, the witness of one more
-// cluster.
+// InstanceFile returns the path of had.toml for a named instance. An instance is an additional agent on this
+// machine that acts as the witness of another cluster.
 func InstanceFile(instance string) string {
 	etc, _, _ := instanceDirs(instance)
 	return filepath.Join(etc, "had.toml")
 }
 
-// instanceDirs returns the folders of an instance; that without a name is the node.
+// instanceDirs returns the configuration, data and runtime directories of an instance. The empty name is the
+// main agent.
 func instanceDirs(instance string) (etc, data, run string) {
 	etc, data, run = defaultDirs()
 	if instance != "" {
@@ -37,10 +39,10 @@ func instanceDirs(instance string) (etc, data, run string) {
 	return etc, data, run
 }
 
-// DefaultNode is had.toml with only the required keys: Name and Addresses have no default.
+// DefaultNode returns the defaults of had.toml. Name and Addresses have none.
 func DefaultNode() Node { return DefaultInstance("") }
 
-// DefaultInstance is DefaultNode in the folders of an instance.
+// DefaultInstance is like DefaultNode, with the directories of the named instance.
 func DefaultInstance(instance string) Node {
 	etc, data, run := instanceDirs(instance)
 	tls := filepath.Join(etc, "tls")
@@ -62,7 +64,8 @@ func DefaultInstance(instance string) Node {
 	}
 }
 
-// LoadNode reads had.toml. The error joins every Fault of the file (see Faults), or says why the file cannot be read.
+// LoadNode reads and validates had.toml. If the file is readable, the returned error joins all errors in it;
+// see schema.Errors.
 func LoadNode(file string) (Node, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -76,8 +79,8 @@ func LoadNode(file string) (Node, error) {
 	return n, err
 }
 
-// ParseNode does what LoadNode does, for a text that was already read. file is its name in messages, and relative
-// paths are relative to its folder.
+// ParseNode parses and validates the text of had.toml. file is the name used in messages, and relative paths
+// are resolved against its directory.
 func ParseNode(file string, text []byte) (Node, error) {
 	t, err := schema.Open(file, text, nodeSchema())
 	if err != nil {
@@ -124,7 +127,8 @@ func ParseNode(file string, text []byte) (Node, error) {
 	return n, nil
 }
 
-// parseFilePath reads a path; a relative one is relative to the folder of the file, not to where the agent was started.
+// parseFilePath reads a path. A relative path is resolved against the directory of the file, not the working
+// directory.
 func parseFilePath(t *schema.Table, key, def string) string {
 	path := t.Str(key, def)
 	if t.Has(key) && path == "" {
@@ -137,12 +141,13 @@ func parseFilePath(t *schema.Table, key, def string) string {
 	return resolvePath(filepath.Dir(t.File()), path)
 }
 
-// resolvePath is the path that a file in a folder means. On Windows a path that begins with one separator lacks its drive:
-// it is that of the folder, not the current one.
+// resolvePath resolves path against dir. On Windows, a path that begins with a single separator gets the
+// drive of dir instead of the current drive.
 func resolvePath(dir, path string) string {
 	separators := len(path) - len(strings.TrimLeft(path, `/\`))
+	dirHasDrive := len(dir) > 1 && dir[1] == ':'
 	switch {
-	case separators == 1 && len(dir) > 1 && dir[1] == ':':
+	case separators == 1 && dirHasDrive:
 		return dir[:2] + path
 	case separators > 0, schema.IsAbs(path):
 		return path
@@ -168,17 +173,17 @@ func parseNodeAddresses(t *schema.Table) []string {
 	return schema.Values(elems)
 }
 
-var plainAddress = regexp.MustCompile(`^[\w.:%\[\]-]{1,300}$`) // also in the zone of an IPv6 address
+var plainAddress = regexp.MustCompile(`^[\w.:%\[\]-]{1,300}$`) // This also restricts the zone of an IPv6 address.
 
-const maxAddresses = 32 // of one node
+const maxAddresses = 32 // per node
 
-// CheckAddresses refuses what is no list of addresses (host:port) at which one node can be reached. Another node has
-// made it, and people put such addresses into commands.
+// CheckAddresses validates the host:port addresses that another node reports for itself. The input is
+// untrusted, and administrators paste these addresses into shell commands.
 func CheckAddresses(all []string) error {
 	switch n := len(all); {
 	case n == 0:
 		return errors.New("there is no address")
-	case n > maxAddresses: // every node keeps them, and a node says its own
+	case n > maxAddresses: // Every node stores the list.
 		return fmt.Errorf("a node has at most %d addresses, not %d", maxAddresses, n)
 	}
 	for _, a := range all {
@@ -193,8 +198,8 @@ func CheckAddresses(all []string) error {
 	return nil
 }
 
-// Encode writes a commented had.toml that ParseNode reads back to the same value. Paths are written as they are; a
-// relative one is read back relative to the folder of the new file.
+// Encode returns a commented had.toml that ParseNode reads back to the same value. Paths are written
+// unchanged, so a relative path will be resolved against the directory of the new file.
 func (n Node) Encode() []byte {
 	var b bytes.Buffer
 	printf := func(format string, args ...any) { fmt.Fprintf(&b, format, args...) }
@@ -225,8 +230,8 @@ func (n Node) Encode() []byte {
 	return b.Bytes()
 }
 
-// quote renders a TOML string. A path without control characters becomes a literal string, so that a Windows path
-// stays readable.
+// quote formats s as a TOML string. It uses a literal string for text with backslashes where possible, so
+// that Windows paths stay readable.
 func quote(s string) string {
 	plain := utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return r < 0x20 || r == 0x7f })
 	if plain && strings.Contains(s, `\`) && !strings.Contains(s, "'") {
@@ -247,4 +252,30 @@ func quote(s string) string {
 	}
 	b.WriteByte('"')
 	return b.String()
+}
+
+// Watchdog is the [watchdog] table of had.toml.
+type Watchdog struct {
+	Mode    watchdog.Mode
+	Device  string
+	Timeout time.Duration
+}
+
+// parseWatchdog reads [watchdog] of had.toml.
+func parseWatchdog(t *schema.Table, def Watchdog) Watchdog {
+	w := Watchdog{Mode: schema.Enum(t, "mode", def.Mode, watchdog.Modes),
+		Device: parseFilePath(t, "device", def.Device)}
+	w.Timeout = t.Duration("timeout", def.Timeout, time.Second)
+	if w.Timeout > watchdog.MaxTimeout {
+		t.Errorf("timeout", "use 5s to 10m", "%s is too long", timefmt.Setting(w.Timeout))
+	}
+	if w.Timeout < watchdog.MinTimeout {
+		t.Errorf("timeout", "use 5s to 10m", "%s is shorter than a restart of had may take: it would reset a healthy machine",
+			timefmt.Setting(w.Timeout))
+	}
+	if w.Timeout%time.Second != 0 {
+		t.Errorf("timeout", "watchdog devices count whole seconds", "%s is not a whole number of seconds",
+			timefmt.Setting(w.Timeout))
+	}
+	return w
 }

@@ -18,7 +18,7 @@ import (
 	"hacluster/internal/watchdog"
 )
 
-func TestANodeIsFilledWithDefaults(t *testing.T) {
+func TestNodeDefaults(t *testing.T) {
 	got, err := ParseNode("/etc/had/had.toml", []byte("name = \"n1\"\naddresses = [\"10.0.0.1\"]\n"))
 	if err != nil {
 		t.Fatal(err)
@@ -30,7 +30,7 @@ func TestANodeIsFilledWithDefaults(t *testing.T) {
 	}
 }
 
-func TestRelativePathsAreRelativeToTheFolderOfTheFile(t *testing.T) {
+func TestRelativePathsUseDirectoryOfFile(t *testing.T) {
 	text, err := os.ReadFile("testdata/valid-node-relative.toml")
 	if err != nil {
 		t.Fatal(err)
@@ -50,7 +50,7 @@ func TestRelativePathsAreRelativeToTheFolderOfTheFile(t *testing.T) {
 	}
 }
 
-func TestPathsOfBothSystems(t *testing.T) {
+func TestResolvePath(t *testing.T) {
 	for _, c := range []struct{ folder, path, want string }{
 		{"/etc/had", "/srv/had", "/srv/had"},
 		{"/etc/had", `\srv\had`, `\srv\had`}, // a Windows file that is checked on Linux
@@ -71,8 +71,8 @@ func TestPathsOfBothSystems(t *testing.T) {
 	}
 }
 
-// TestDefaultPathsAreWhole: a path that lacks the drive would depend on where the agent was started.
-func TestDefaultPathsAreWhole(t *testing.T) {
+// A path without a drive would depend on the agent's working directory.
+func TestDefaultPathsAreAbsolute(t *testing.T) {
 	n := DefaultNode()
 	for _, path := range []string{NodeFile(), n.DataDir, n.Socket, n.TLS.CA, n.TLS.Cert, n.TLS.Key, n.TLS.GossipKey} {
 		if !filepath.IsAbs(path) {
@@ -88,7 +88,7 @@ func TestDefaultPathsAreWhole(t *testing.T) {
 	}
 }
 
-func TestAFileThatCannotBeReadSaysWhy(t *testing.T) {
+func TestLoadNodeReportsUnreadableFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "had.toml")
 	_, err := LoadNode(file)
 	if !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), file) || schema.Errors(err) != nil {
@@ -150,7 +150,7 @@ func FuzzNode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text []byte) {
 		n, err := ParseNode("/etc/had/had.toml", text)
 		if err != nil {
-			checkFaults(t, string(text), err)
+			checkErrorsAreComplete(t, string(text), err)
 			return
 		}
 		again, err := ParseNode("/etc/had/had.toml", n.Encode())
@@ -177,8 +177,8 @@ func seedFuzz(f *testing.F, pattern string) {
 	}
 }
 
-// A node says at which addresses it is, and all others keep them. One of them may be a stolen witness.
-func TestANodeHasFewAddresses(t *testing.T) {
+// Every node stores the addresses that the others report, and one of them may be a compromised witness.
+func TestNodeAddressCountIsLimited(t *testing.T) {
 	some := slices.Repeat([]string{"198.18.0.1:7400"}, maxAddresses)
 	if err := CheckAddresses(some); err != nil {
 		t.Error(err)

@@ -21,7 +21,7 @@ import (
 
 const maxNotifyTimeout = time.Minute
 
-// receiverTypesByKey are the keys that only some types have, each with these types.
+// receiverTypesByKey returns the type-specific keys of [[notify]].
 func receiverTypesByKey() typesByKey {
 	f := typesByKey{}
 	f.add(string(notify.Webhook), []string{"url", "header", "body"})
@@ -31,10 +31,10 @@ func receiverTypesByKey() typesByKey {
 }
 
 var (
-	secretPattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`) // {{.Secret.NAME}}
+	secretPattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`) // a valid NAME in {{.Secret.NAME}}
 	headerPattern = regexp.MustCompile(`^[A-Za-z0-9-]+$`)
 	secretHeader  = regexp.MustCompile(`(?i)^(proxy-)?authorization$`)
-	// services whose addresses are secrets: whoever has one can write there
+	// secretHosts matches services whose webhook URLs are secrets, because the URL alone allows posting.
 	secretHosts = regexp.MustCompile(
 		`(?i)(^|\.)(slack\.com|office\.com|logic\.azure\.com|powerplatform\.com|discord\.com)$`)
 )
@@ -42,7 +42,7 @@ var (
 const secretFileHint = "write the value into a file on every node, for its owner only, and name it by " +
 	`secrets = { token = "/etc/had/notify/token" }; here it is {{.Secret.token}}`
 
-// parsedReceiver is a [[notify]] with its position in the file.
+// parsedReceiver is a [[notify]] with its positions in the file, for error messages.
 type parsedReceiver struct {
 	table    *schema.Table
 	groups   []schema.Elem
@@ -64,7 +64,7 @@ func parseReceiver(t *schema.Table) *parsedReceiver {
 	}
 	r.Leaderless = t.Duration("leaderless_after", notify.DefaultLeaderless, time.Second)
 	if r.Type != "" {
-		t.RejectKeysOfOtherTypes(receiverTypesByKey(), string(r.Type), "receiver", func(string) string { return "" })
+		t.RejectKeysOfOtherTypes(receiverTypesByKey(), string(r.Type), "receiver", nil)
 	}
 	switch r.Type {
 	case notify.Webhook:
@@ -78,7 +78,7 @@ func parseReceiver(t *schema.Table) *parsedReceiver {
 	return p
 }
 
-// parseEventKinds reads which news a receiver is told.
+// parseEventKinds reads the kinds of events that a receiver is notified of.
 func parseEventKinds(t *schema.Table) (out []notify.Kind) {
 	if !t.Has("events") {
 		return notify.DefaultKinds
@@ -99,6 +99,7 @@ func parseEventKinds(t *schema.Table) (out []notify.Kind) {
 	return out
 }
 
+// validateSecretFile validates one entry of a secrets table. It returns empty strings if the entry is valid.
 func validateSecretFile(name, path string) (reason, hint string) {
 	if !secretPattern.MatchString(name) {
 		return schema.FormatValue(name) + " cannot be used as {{.Secret.NAME}}", "use letters, digits and _"
@@ -113,40 +114,53 @@ func validateSecretFile(name, path string) (reason, hint string) {
 func parseWebhook(t *schema.Table, secrets map[string]string) (r notify.Request) {
 	r.URL, _ = t.RequiredStr("url", `write it like "https://example.org/hook"`)
 	checkTemplate(t, "url", r.URL, secrets, false)
-	if u, err := url.Parse(r.URL); r.URL != "" && r.URL != schema.Hidden && !strings.Contains(r.URL, "{{") {
-		password := false
-		if err == nil {
-			_, password = u.User.Password()
-		}
-		switch {
-		case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "":
-			t.Errorf("url", `write it like "https://example.org/hook"`, "it is not the address of a web server")
-		case password || secretHosts.MatchString(u.Hostname()):
-			t.Errorf("url", secretFileHint, "the address is a secret, and this file is shown and copied in clear text")
-		}
-	}
+	checkWebhookURL(t, r.URL)
 	r.Header = t.StringMap("header", func(name, value string) (reason, hint string) {
-		err := notify.CheckTemplate(value, secrets, false)
-		switch {
-		case !headerPattern.MatchString(name):
-			return schema.FormatValue(name) + " is not the name of a header", "use letters, digits and hyphens"
-		case err != nil:
-			return err.Error(), templateHint
-		case value == schema.Hidden: // see Known.Hidden
-		case (secretHeader.MatchString(name) || secret.IsSensitiveName(name)) && !strings.Contains(value, ".Secret."):
-			return "this file is shown and copied to all nodes in clear text", secretFileHint
-		}
-		return "", ""
+		return validateWebhookHeader(name, value, secrets)
 	})
 	isJSON := true
-	for name, value := range r.Header { // order-free: one at most
+	for name, value := range r.Header {
 		if strings.EqualFold(name, "Content-Type") {
-			isJSON = strings.Contains(value, "json") // a hidden one is checked when it is revealed
+			isJSON = strings.Contains(value, "json") // A hidden value is checked again once it is restored.
 		}
 	}
 	r.Body = t.Str("body", "")
 	checkTemplate(t, "body", r.Body, secrets, isJSON)
 	return r
+}
+
+// checkWebhookURL rejects a literal URL that is invalid or contains a secret. It ignores templates and placeholders.
+func checkWebhookURL(t *schema.Table, raw string) {
+	if raw == "" || raw == schema.Hidden || strings.Contains(raw, "{{") {
+		return
+	}
+	u, err := url.Parse(raw)
+	if err != nil || !hasHTTPScheme(u) || u.Host == "" {
+		t.Errorf("url", `write it like "https://example.org/hook"`, "it is not the address of a web server")
+		return
+	}
+	_, hasPassword := u.User.Password()
+	if hasPassword || secretHosts.MatchString(u.Hostname()) {
+		t.Errorf("url", secretFileHint, "the address is a secret, and this file is shown and copied in clear text")
+	}
+}
+
+// validateWebhookHeader returns a reason and a hint if a header is invalid or contains a secret in clear text.
+func validateWebhookHeader(name, value string, secrets map[string]string) (reason, hint string) {
+	if !headerPattern.MatchString(name) {
+		return schema.FormatValue(name) + " is not the name of a header", "use letters, digits and hyphens"
+	}
+	if err := notify.CheckTemplate(value, secrets, false); err != nil {
+		return err.Error(), templateHint
+	}
+	if value == schema.Hidden {
+		return "", "" // The leader validates the value after it has restored it.
+	}
+	isSensitive := secretHeader.MatchString(name) || secret.IsSensitiveName(name)
+	if isSensitive && !strings.Contains(value, ".Secret.") {
+		return "this file is shown and copied to all nodes in clear text", secretFileHint
+	}
+	return "", ""
 }
 
 const templateHint = "see docs/configuration.md for what a template can use"
@@ -157,11 +171,10 @@ func checkTemplate(t *schema.Table, key, text string, secrets map[string]string,
 	}
 }
 
-// parseMail reads where mail goes.
+// parseMail reads the keys of an email receiver.
 func parseMail(t *schema.Table, secrets map[string]string) (l notify.Letter) {
 	l.Server, _ = t.RequiredStr("server", `write it like "mail.example.org:587"`)
-	host, port, err := net.SplitHostPort(l.Server)
-	if n, bad := strconv.ParseUint(port, 10, 16); l.Server != "" && (err != nil || bad != nil || n == 0 || host == "") {
+	if l.Server != "" && !isHostPort(l.Server) {
 		t.Errorf("server", `write it like "mail.example.org:587"`, "%s has no host with a port", schema.FormatValue(l.Server))
 	}
 	l.Encryption = schema.Enum(t, "encryption", notify.StartTLS, notify.Encryptions)
@@ -175,13 +188,14 @@ func parseMail(t *schema.Table, secrets map[string]string) (l notify.Letter) {
 			t.ErrorfAt(e.Line, "to", `write it like ["oncall@example.org"]`, "%v", err)
 		}
 	}
-	if l.To = schema.Values(to); !t.Has("to") || t.IsEmptyArray("to") {
+	l.To = schema.Values(to)
+	if !t.Has("to") || t.IsEmptyArray("to") {
 		t.Errorf("to", `write it like ["oncall@example.org"]`, "nobody would get the mail")
 	}
 	l.Username = t.Str("username", "")
-	_, has := secrets[notify.PasswordSecret]
+	_, hasPassword := secrets[notify.PasswordSecret]
 	switch {
-	case l.Username != "" && !has:
+	case l.Username != "" && !hasPassword:
 		t.Errorf("username", `add secrets = { password = "/etc/had/notify/mail" }`, "there is no password for it")
 	case l.Username != "" && l.Encryption == notify.Plain:
 		t.Errorf("encryption", `use "starttls" or "tls"`, "the password would be sent in clear text")
@@ -189,6 +203,17 @@ func parseMail(t *schema.Table, secrets map[string]string) (l notify.Letter) {
 	return l
 }
 
+// isHostPort reports whether s consists of a host and a numeric port other than 0.
+func isHostPort(s string) bool {
+	host, port, err := net.SplitHostPort(s)
+	if err != nil || host == "" {
+		return false
+	}
+	n, err := strconv.ParseUint(port, 10, 16)
+	return err == nil && n != 0
+}
+
+// validateMailAddress accepts only a bare email address, without a display name.
 func validateMailAddress(s string) error {
 	if a, err := mail.ParseAddress(s); err != nil || a.Address != s || strings.ContainsAny(s, " \r\n") {
 		return errors.New(schema.FormatValue(s) + " is not a mail address")
@@ -196,7 +221,7 @@ func validateMailAddress(s string) error {
 	return nil
 }
 
-// checkReceivers reports receivers with the same name, and groups that do not exist.
+// checkReceivers rejects duplicate receiver names and references to unknown groups.
 func checkReceivers(receivers []*parsedReceiver, groups []*parsedGroup) {
 	var known []string
 	for _, g := range groups {
@@ -214,31 +239,11 @@ func checkReceivers(receivers []*parsedReceiver, groups []*parsedGroup) {
 	}
 }
 
-// receiverNames are the names, which the replicated state needs.
+// receiverNames returns the sorted names of the receivers.
 func (c Cluster) receiverNames() (out []string) {
 	for _, r := range c.Receivers {
 		out = append(out, r.Name)
 	}
 	slices.Sort(out)
 	return out
-}
-
-func flattenReceiver(r notify.Receiver) diffObject {
-	return diffObject{scope: "notify " + r.Name, summary: " (" + string(r.Type) + ")", properties: []schema.Property{
-		{Name: "type", Value: string(r.Type)},
-		{Name: "events", Value: schema.FormatList(schema.Strings(r.Events))},
-		{Name: "groups", Value: schema.FormatList(r.Groups)},
-		{Name: "timeout", Value: timefmt.Setting(r.Timeout)},
-		{Name: "leaderless_after", Value: timefmt.Setting(r.Leaderless)},
-		{Name: "secrets", Value: schema.FormatMap(r.Secrets)},
-		{Name: "url", Value: schema.FormatURLOrigin(r.HTTP.URL)},
-		{Name: "header", Value: schema.FormatSecretMap(r.HTTP.Header)},
-		{Name: "body", Value: schema.EscapeControls(r.HTTP.Body)},
-		{Name: "command", Value: schema.FormatCommand(r.Command)},
-		{Name: "server", Value: r.Mail.Server},
-		{Name: "encryption", Value: string(r.Mail.Encryption)},
-		{Name: "from", Value: r.Mail.From},
-		{Name: "to", Value: schema.FormatList(r.Mail.To)},
-		{Name: "username", Value: r.Mail.Username},
-	}}
 }

@@ -1,8 +1,12 @@
 package config
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 	"time"
+
+	"hacluster/health"
 )
 
 func TestDefaultProbesOutlastTheToleratedPause(t *testing.T) {
@@ -34,6 +38,41 @@ type = "ajp"
 		}
 		if got := cluster.Policy().PauseTolerance; got != cluster.Timing.PauseTolerance() {
 			t.Errorf("%s: the leader tolerates a pause of %v", c.timing, got)
+		}
+	}
+}
+
+// parseWithProbe parses a cluster whose only probe has the given type and the example values of keys.
+func parseWithProbe(kind health.Kind, keys []health.Key) (Cluster, error) {
+	text := fmt.Sprintf(`name = "lab"
+[[group]]
+name = "web"
+[[group.resource]]
+name = "app"
+type = "systemd"
+unit = "app"
+[[group.resource.probe]]
+type = %q
+`, kind)
+	for _, key := range keys {
+		text += key.Name + " = " + key.Example + "\n"
+	}
+	return ParseCluster("cluster.toml", []byte(text), Environment{})
+}
+
+// Each key that a probe type declares must be either required, or visible in the diff when it is removed.
+func TestEveryProbeKeyIsParsed(t *testing.T) {
+	for _, typ := range health.Types {
+		complete, err := parseWithProbe(typ.Kind, typ.Keys)
+		if err != nil {
+			t.Errorf("%s: the examples are invalid: %v", typ.Kind, err)
+			continue
+		}
+		for i, key := range typ.Keys {
+			without, err := parseWithProbe(typ.Kind, slices.Concat(typ.Keys[:i], typ.Keys[i+1:]))
+			if err == nil && len(Diff(complete, without)) == 0 {
+				t.Errorf("%s: the key %s has no effect", typ.Kind, key.Name)
+			}
 		}
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"hacluster/internal/lease"
 )
 
-// Policy returns the part of this configuration that placement needs. It works for every Cluster that Parse returned,
-// and the result satisfies placement's rules.
+// Policy returns the part of the configuration that the scheduler needs, with the groups sorted by name. The
+// policy is valid for every Cluster that ParseCluster returns.
 func (c Cluster) Policy() cluster.Policy {
 	p := cluster.Policy{SuspectAfter: c.Timing.Suspect, PauseTolerance: c.Timing.PauseTolerance(),
 		GroupWaitDelay: c.GroupWaitDelay, StaticQuorum: c.StaticQuorum,
@@ -33,21 +33,23 @@ func (g Group) policies() (all []cluster.ResourcePolicy) {
 	return all
 }
 
-// EssentialResources returns the resources that the clients of the group need: all but the side resources.
+// EssentialResources returns the resources that the clients of the group need, which are all except the side
+// resources.
 func (g Group) EssentialResources() []Resource {
 	policy := cluster.GroupPolicy{Resources: g.policies()}
 	return slices.DeleteFunc(slices.Clone(g.Resources), func(r Resource) bool { return policy.IsOptional(r.ResourcePolicy) })
 }
 
-// possibleOwners returns the intersection of the resources' owners, in the order of the first list. limited is false when
-// no resource names any; then every member is possible.
+// possibleOwners returns the nodes that all resources of the group allow, in the order of the first list. If
+// no resource restricts its owners, limited is false and every member is a possible owner.
 func (g Group) possibleOwners() (owners []string, limited bool) {
 	for _, r := range g.Resources {
 		if len(r.PossibleOwners) == 0 {
 			continue
 		}
 		if !limited {
-			owners, limited = slices.Clone(r.PossibleOwners), true
+			owners = slices.Clone(r.PossibleOwners)
+			limited = true
 			continue
 		}
 		owners = slices.DeleteFunc(owners, func(name string) bool { return !slices.Contains(r.PossibleOwners, name) })

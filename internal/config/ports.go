@@ -18,7 +18,8 @@ const (
 
 func listenExample(port int) string { return fmt.Sprintf(`listen = "127.0.0.1:%d"`, port) }
 
-// parseListen reads one address with its port, or an array of them. The agent uses the other ports itself.
+// parseListen reads the key listen, which is one IP:port or an array of them. Error messages suggest port.
+// The ports in used are rejected, because the agent already listens on them.
 func parseListen(t *schema.Table, port int, used ...int) (all []string) {
 	const key = "listen"
 	example := listenExample(port)
@@ -48,7 +49,7 @@ func parseListen(t *schema.Table, port int, used ...int) (all []string) {
 	return all
 }
 
-// parseConsole reads where people look at the cluster in a browser.
+// parseConsole reads the [console] table. n supplies the role and the ports that are already in use.
 func parseConsole(t *schema.Table, n Node) Console {
 	used := []int{n.Port, n.GossipPort}
 	for _, at := range n.Metrics {
@@ -64,7 +65,7 @@ func parseConsole(t *schema.Table, n Node) Console {
 	return c
 }
 
-// encodeListeners writes the tables of the ports for others, or comments that show how.
+// encodeListeners writes the [metrics] and [console] tables, or commented examples if they are disabled.
 func (n Node) encodeListeners(to io.Writer) {
 	table := func(name, what string, listen []string, port int) {
 		fmt.Fprintf(to, "\n# %s; nowhere by default.\n", what)

@@ -10,7 +10,7 @@ import (
 	"hacluster/resources"
 )
 
-// probeIntervals are the intervals that a resource sets for probes without one.
+// probeIntervals are a resource's default intervals for the two probe levels.
 type probeIntervals struct{ looksAlive, isAlive time.Duration }
 
 // delayProbeFailures makes the probes of a resource outlast the pause that the timing profile tolerates. A probe with
@@ -44,30 +44,30 @@ func parseProbes(t *schema.Table, s resources.Spec, intervals probeIntervals) []
 
 func parseProbe(t *schema.Table, r resources.Spec, intervals probeIntervals) health.Spec {
 	s := health.Spec{Kind: schema.RequiredEnum(t, "type", "say what the probe speaks: ", health.Kinds())}
-	def := s.Kind.Type()
+	typ := s.Kind.Type()
 	s.Name = string(s.Kind)
 	if t.Has("name") {
 		s.Name = parseName(t, "probe")
 	}
-	s.Level = schema.Enum(t, "level", def.Level, probeLevels)
+	s.Level = schema.Enum(t, "level", typ.Level, probeLevels)
 	interval := intervals.looksAlive
 	if s.Level == health.IsAlive {
 		interval = intervals.isAlive
 	}
 	s.Interval = t.Duration("interval", interval, minInterval)
 	parseProbeTimeouts(t, &s)
-	s.Fall = t.Int("fall", def.Fall, 1, 1000)
-	s.Rise = t.Int("rise", def.Rise, 1, 1000)
+	s.Fall = t.Int("fall", typ.Fall, 1, 1000)
+	s.Rise = t.Int("rise", typ.Rise, 1, 1000)
 	if s.Kind != "" {
-		t.RejectKeysOfOtherTypes(probeTypesByKey(), string(s.Kind), "probe", func(string) string { return "" })
-		def.Parse(t, &s, r.Unit)
+		t.RejectKeysOfOtherTypes(probeTypesByKey(), string(s.Kind), "probe", nil)
+		typ.Parse(t, &s, r.Unit)
 	}
 	t.RejectUnknownKeys()
 	return s
 }
 
-// parseProbeTimeouts reads how long a check waits. Where the wait adapts to the service, only its floor must fit into the
-// interval: a check that takes longer skips the following ones.
+// parseProbeTimeouts reads timeout and timeout_min. With an adaptive timeout, only the minimum must fit into
+// the interval. A check that takes longer causes the following ones to be skipped.
 func parseProbeTimeouts(t *schema.Table, s *health.Spec) {
 	if !t.Has("timeout_min") {
 		s.Timeout = t.Duration("timeout", min(defaultProbeTimeout, s.Interval), schema.Positive)

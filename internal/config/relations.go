@@ -2,7 +2,6 @@ package config
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -16,29 +15,26 @@ import (
 	"hacluster/resources"
 )
 
-// roster is the list of nodes that may own a group.
+// roster lists the nodes that the configuration may refer to.
 type roster struct {
-	members   []string // empty: the nodes are not known, and every name passes
+	members   []string // empty if the nodes are unknown, in which case any name is accepted
 	witnesses []string
-	source    string // source of members, for messages
+	source    string // where members came from, for messages
 }
 
-// newRoster joins the lists of the file with the members that the cluster knows, and reports contradictions.
+// newRoster combines the nodes listed in the file with those of the running cluster, and rejects
+// contradictions.
 func newRoster(t *schema.Table, nodes, witnesses []schema.Elem, env Environment) roster {
 	r := roster{members: schema.Values(nodes), witnesses: append(schema.Values(witnesses), env.Witnesses...),
 		source: "nodes"}
 	if !t.Has("nodes") {
 		r.members, r.source = env.Members, "the cluster"
 	}
-	for _, list := range []struct {
-		key   string
-		elems []schema.Elem
-	}{{"nodes", nodes}, {"witnesses", witnesses}} {
-		for _, e := range list.elems {
-			if !schema.IsName(e.Value) {
-				t.ErrorfAt(e.Line, list.key, nameHint, "%s is not a name", schema.FormatValue(e.Value))
-			}
-		}
+	for _, e := range nodes {
+		checkNodeName(t, "nodes", e)
+	}
+	for _, e := range witnesses {
+		checkNodeName(t, "witnesses", e)
 	}
 	for _, e := range witnesses {
 		switch {
@@ -58,16 +54,21 @@ func newRoster(t *schema.Table, nodes, witnesses []schema.Elem, env Environment)
 	return r
 }
 
-// checkOwnerNames reports names that cannot be owners.
+// checkNodeName rejects an element of the array at key that is not a valid name.
+func checkNodeName(t *schema.Table, key string, e schema.Elem) {
+	if !schema.IsName(e.Value) {
+		t.ErrorfAt(e.Line, key, nameHint, "%s is not a name", schema.FormatValue(e.Value))
+	}
+}
+
+// checkOwnerNames rejects owners that are witnesses, unknown nodes or invalid names.
 func (r roster) checkOwnerNames(t *schema.Table, key string, owners []schema.Elem) {
 	for _, e := range owners {
 		switch {
 		case slices.Contains(r.witnesses, e.Value):
 			t.ErrorfAt(e.Line, key, "remove it: a witness votes and owns nothing", "%q is a witness", e.Value)
 		case len(r.members) == 0 || slices.Contains(r.members, e.Value):
-			if !schema.IsName(e.Value) {
-				t.ErrorfAt(e.Line, key, nameHint, "%s is not a name", schema.FormatValue(e.Value))
-			}
+			checkNodeName(t, key, e)
 		default:
 			hint := cmp.Or(text.DidYouMean(e.Value, r.members), "known members: "+strings.Join(r.members, ", "))
 			t.ErrorfAt(e.Line, key, hint, "node %q does not exist in %s", e.Value, r.source)
@@ -75,7 +76,8 @@ func (r roster) checkOwnerNames(t *schema.Table, key string, owners []schema.Ele
 	}
 }
 
-// checkRelations reports contradictions between values that are each valid on their own.
+// checkRelations rejects contradictions between values that are each valid on their own. nodes maps the
+// addresses of the nodes to their names.
 func checkRelations(groups []*parsedGroup, owners roster, nodes map[netip.Addr]string) {
 	names := map[string]bool{}
 	addresses := map[netip.Addr]string{}
@@ -88,24 +90,25 @@ func checkRelations(groups []*parsedGroup, owners roster, nodes map[netip.Addr]s
 		owners.checkOwnerNames(p.table, "preferred_owners", p.preferredOwners)
 		for _, r := range p.resources {
 			owners.checkOwnerNames(r.table, "possible_owners", r.possibleOwners)
-			checkUniqueAddressAndUnit(p, r, addresses, units)
+			p.checkUniqueAddressAndUnit(r, addresses, units)
 		}
-		if p.hasUnknownKey() { // the other checks may pass once that key is right
+		if p.hasUnknownKey() { // The remaining errors might only be consequences of a misspelled key.
 			continue
 		}
-		checkResourceNames(p)
+		p.checkResourceNames()
 		for _, r := range p.resources {
-			checkRetryPeriod(p, r)
+			p.checkRetryPeriod(r)
 		}
-		checkOwners(p, owners)
-		checkStandby(p)
-		checkDependencies(p)
+		p.checkOwners(owners)
+		p.checkStandby()
+		p.checkDependencies()
 	}
 	checkStartOrder(groups)
 	checkSharedUnits(groups, units)
 }
 
-// checkSharedUnits reports shared units that no other resource runs where they are used.
+// checkSharedUnits rejects resources of type shared whose unit is not in units, the units that other
+// resources run.
 func checkSharedUnits(groups []*parsedGroup, units map[string]string) {
 	for _, p := range groups {
 		for _, r := range p.resources {
@@ -116,7 +119,7 @@ func checkSharedUnits(groups []*parsedGroup, units map[string]string) {
 	}
 }
 
-// checkStartOrder reports groups that are to start after one that does not exist, or after each other.
+// checkStartOrder rejects unknown groups and cycles in start_after.
 func checkStartOrder(groups []*parsedGroup) {
 	byName, after := map[string]*parsedGroup{}, map[string][]string{}
 	var names []string
@@ -139,13 +142,13 @@ func checkStartOrder(groups []*parsedGroup) {
 	}
 }
 
-// hasUnknownKey reports that the group or one of its resources has an unknown key.
+// hasUnknownKey reports whether the group or one of its resources has an unknown key.
 func (p *parsedGroup) hasUnknownKey() bool {
 	return p.table.HasUnknownKey() || slices.ContainsFunc(p.resources, func(r *parsedResource) bool { return r.table.HasUnknownKey() })
 }
 
-// checkResourceNames reports an empty group and resources with the same name.
-func checkResourceNames(p *parsedGroup) {
+// checkResourceNames rejects a group without resources, and duplicate resource names.
+func (p *parsedGroup) checkResourceNames() {
 	if len(p.resources) == 0 && (!p.table.Has("resource") || p.table.IsEmptyArray("resource")) {
 		p.table.Errorf("resource", "add at least one [[group.resource]] below it, or remove the group",
 			"group %q has no resources", p.group.Name)
@@ -156,8 +159,7 @@ func checkResourceNames(p *parsedGroup) {
 	}
 }
 
-// checkUniqueName reports a name that one of the same kind has already. two begins the message, and seen has the names so
-// far.
+// checkUniqueName rejects name if it is already in seen, and adds it to seen.
 func checkUniqueName(t *schema.Table, messagePrefix, name string, seen map[string]bool) {
 	if name != "" && seen[name] {
 		t.Errorf("name", "rename one of them", "%s called %q", messagePrefix, name)
@@ -165,55 +167,29 @@ func checkUniqueName(t *schema.Table, messagePrefix, name string, seen map[strin
 	seen[name] = true
 }
 
-// checkUniqueAddressAndUnit reports settings that only one resource of the whole cluster may have.
-func checkUniqueAddressAndUnit(p *parsedGroup, r *parsedResource, addresses map[netip.Addr]string, units map[string]string) {
-	here := "resource " + r.resource.Name + " of group " + p.group.Name
-	if a := r.resource.Spec.Address.Addr(); r.resource.Spec.Address.IsValid() {
+// checkUniqueAddressAndUnit rejects a resource whose address or unit is already in use anywhere in the
+// cluster. The maps describe the users so far, and r is added to them.
+func (p *parsedGroup) checkUniqueAddressAndUnit(r *parsedResource, addresses map[netip.Addr]string, units map[string]string) {
+	description := "resource " + r.resource.Name + " of group " + p.group.Name
+	if r.resource.Spec.Address.IsValid() {
+		a := r.resource.Spec.Address.Addr()
 		if other, ok := addresses[a]; ok {
 			r.table.Errorf("address", "give each its own address", "%v is also the address of %s", a, other)
 		}
-		addresses[a] = here
+		addresses[a] = description
 	}
 	if unit := r.resource.Spec.Unit; unit != "" && r.resource.Spec.Kind != resources.KindShared {
 		if other, ok := units[unit]; ok {
 			r.table.Errorf("unit", `one resource runs the unit; in other groups use it with type = "shared"`,
 				"%s is also the unit of %s", unit, other)
 		}
-		units[unit] = here
+		units[unit] = description
 	}
 }
 
-// checkUnitsInstalled reports units that no node has.
-func checkUnitsInstalled(groups []*parsedGroup, missing map[string]MissingUnit) {
-	for _, p := range groups {
-		for _, r := range p.resources {
-			a, ok := missing[r.resource.Spec.Unit]
-			if !ok {
-				continue
-			}
-			hint := "install it there first"
-			if a.Nearest != "" {
-				hint = fmt.Sprintf("did you mean %q?", a.Nearest)
-			}
-			r.table.Errorf("unit", hint, "unit %s is not installed on %s", r.resource.Spec.Unit, strings.Join(a.Nodes, " and "))
-		}
-	}
-}
-
-// checkVIPsUsable reports addresses that no node can hold.
-func checkVIPsUsable(groups []*parsedGroup, unusable map[netip.Prefix]string) {
-	for _, p := range groups {
-		for _, r := range p.resources {
-			if why, ok := unusable[r.resource.Spec.Address]; ok && r.resource.Spec.Address.IsValid() {
-				r.table.Errorf("address", `correct it, or set or remove interface = "..."`, "no node can carry %s: %s",
-					r.resource.Spec.Address, why)
-			}
-		}
-	}
-}
-
-// checkRetryPeriod reports a retry that would begin before the restarts of the last round have expired.
-func checkRetryPeriod(p *parsedGroup, r *parsedResource) {
+// checkRetryPeriod rejects a retry period so short that the restarts of the previous attempt would still
+// count.
+func (p *parsedGroup) checkRetryPeriod(r *parsedResource) {
 	retry, period := p.group.RetryPeriod, r.resource.RestartPeriod
 	if retry == 0 || retry >= period {
 		return
@@ -227,8 +203,8 @@ func checkRetryPeriod(p *parsedGroup, r *parsedResource) {
 		timefmt.Setting(retry), timefmt.Setting(period), r.resource.Name)
 }
 
-// checkOwners reports a group without a possible owner, and preferred owners that are not possible.
-func checkOwners(p *parsedGroup, owners roster) {
+// checkOwners rejects a group without a possible owner, and preferred owners that are not possible owners.
+func (p *parsedGroup) checkOwners(owners roster) {
 	possible, limited := p.group.possibleOwners()
 	if !limited {
 		return
@@ -248,27 +224,28 @@ func checkOwners(p *parsedGroup, owners roster) {
 	}
 }
 
-// checkStandby reports a standby that the resources do not provide, and resources that do not fit the standby.
-func checkStandby(p *parsedGroup) {
-	everywhere := false
+// checkStandby requires that a group has a hot standby exactly if one of its services runs on every node.
+func (p *parsedGroup) checkStandby() {
+	hasHotService := false
 	for _, r := range p.resources {
 		if r.resource.RunOn != cluster.RunOnEveryNode || r.resource.ResourcePolicy.Address {
 			continue
 		}
-		everywhere = true
+		hasHotService = true
 		if p.group.Standby == cluster.StandbyCold {
 			r.table.Errorf("run_on", `write standby = "hot" in the group, or run_on = "owner" here`,
 				"resource %s runs on every node, and the standby of group %s is cold", r.resource.Name, p.group.Name)
 		}
 	}
-	if p.group.Standby == cluster.StandbyHot && !everywhere && len(p.resources) > 0 {
+	if p.group.Standby == cluster.StandbyHot && !hasHotService && len(p.resources) > 0 {
 		p.table.Errorf("standby", `write run_on = "every-node" for the service that is to be ready, or standby = "cold"`,
 			"the standby is hot, and no resource of group %s runs on every node", p.group.Name)
 	}
 }
 
-// checkDependencies reports unknown names, cycles, and services on every node that depend on a resource of the owner.
-func checkDependencies(p *parsedGroup) {
+// checkDependencies rejects unknown names and cycles in depends_on, and resources that run on every node but
+// depend on one that runs only on the owner.
+func (p *parsedGroup) checkDependencies() {
 	byName := map[string]*parsedResource{}
 	var names []string
 	for _, r := range p.resources {
@@ -295,24 +272,29 @@ func checkDependencies(p *parsedGroup) {
 	}
 }
 
-// checkCircularProbes reports a service whose probe asks a floating address that waits for the service: neither would
-// ever come online. On a standby, the owner would answer the probe.
+// checkCircularProbes rejects a probe of a VIP that depends on the probed service, because neither would ever
+// come online. It also rejects a probe of the VIP for a service that runs on every node, because each standby
+// would probe the owner.
 func checkCircularProbes(groups []*parsedGroup) {
 	for _, p := range groups {
 		for _, r := range p.resources {
-			for _, a := range p.resources {
-				everywhere := r.resource.RunOn == cluster.RunOnEveryNode
-				if a.resource.Spec.Address.IsValid() && anyProbeTargets(r.resource.Probes, a.resource.Spec.Address.Addr()) &&
-					(everywhere || hasPath(p.dependencyGraph(), a.resource.Name, r.resource.Name)) {
+			for _, vip := range p.resources {
+				address := vip.resource.Spec.Address
+				if !address.IsValid() || !anyProbeTargets(r.resource.Probes, address.Addr()) {
+					continue
+				}
+				runsOnStandby := r.resource.RunOn == cluster.RunOnEveryNode
+				vipWaitsForService := hasPath(p.dependencyGraph(), vip.resource.Name, r.resource.Name)
+				if runsOnStandby || vipWaitsForService {
 					r.table.Errorf("probe", "ask 127.0.0.1 or another address that every node has",
-						"it asks %v, which is only where %s is online", a.resource.Spec.Address.Addr(), r.resource.Name)
+						"it asks %v, which is only where %s is online", address.Addr(), r.resource.Name)
 				}
 			}
 		}
 	}
 }
 
-// anyProbeTargets reports that one of the probes uses the address.
+// anyProbeTargets reports whether one of the probes connects to a.
 func anyProbeTargets(probes []health.Spec, a netip.Addr) bool {
 	return slices.ContainsFunc(probes, func(s health.Spec) bool {
 		got, err := netip.ParseAddr(s.TargetHost())
@@ -344,13 +326,16 @@ func findCycles(names []string, edges map[string][]string) [][]string {
 	return found
 }
 
-// checkSideResourceDependencies reports a service that is never restarted although others need it. They would stop with it for good, and
-// no failure of theirs would move the group.
-func checkSideResourceDependencies(p *parsedGroup) {
-	g, edges := p.policy(), p.dependencyGraph()
-	if len(edges) < len(p.resources) || len(findCycles(slices.Sorted(maps.Keys(edges)), edges)) > 0 {
-		return // a name twice, or a circle: that is told already, and needed would not end
+// checkSideResourceDependencies rejects a side resource, which is never restarted, if essential resources
+// depend on it. Its failure would stop them permanently without causing a failover.
+func (p *parsedGroup) checkSideResourceDependencies() {
+	graph := p.dependencyGraph()
+	hasDuplicateNames := len(graph) < len(p.resources)
+	hasCycles := len(findCycles(slices.Sorted(maps.Keys(graph)), graph)) > 0
+	if hasDuplicateNames || hasCycles {
+		return // Both have been reported already, and hasEssentialDependent would not terminate.
 	}
+	g := p.policy()
 	for i, r := range g.Resources {
 		if g.IsOptional(r) && hasEssentialDependent(g, r) {
 			p.resources[i].table.Errorf("restart_action", "leave restart_action out, or take "+r.Name+" out of depends_on",
@@ -359,10 +344,29 @@ func checkSideResourceDependencies(p *parsedGroup) {
 	}
 }
 
-// hasEssentialDependent reports whether something that clients need cannot run without a side resource.
+// hasEssentialDependent reports whether a resource that clients need depends on side, directly or through
+// other side resources. The dependencies must not have cycles.
 func hasEssentialDependent(g cluster.GroupPolicy, side cluster.ResourcePolicy) bool {
 	isEssential := func(name string) bool { r, _ := g.Resource(name); return !g.IsOptional(r) }
 	return slices.ContainsFunc(g.Resources, func(o cluster.ResourcePolicy) bool {
-		return o.DependsOn.Mentions(side.Name) && !o.DependsOn.IsSatisfied(isEssential) && (!g.IsOptional(o) || hasEssentialDependent(g, o))
+		requiresSide := o.DependsOn.Mentions(side.Name) && !o.DependsOn.IsSatisfied(isEssential)
+		return requiresSide && (!g.IsOptional(o) || hasEssentialDependent(g, o))
 	})
+}
+
+// hasPath reports whether to can be reached from from along the edges.
+func hasPath(edges map[string][]string, from, to string) bool {
+	seen := map[string]bool{}
+	var walk func(name string) bool
+	walk = func(name string) bool {
+		if name == to {
+			return true
+		}
+		if seen[name] {
+			return false
+		}
+		seen[name] = true
+		return slices.ContainsFunc(edges[name], walk)
+	}
+	return walk(from)
 }

@@ -7,20 +7,23 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// DetectRenames lists what a new configuration only renames: groups first, then resources, by the new names of their
-// groups. A resource is the same if it controls the same unit, command or address; a group is the same if it has most
-// of these resources.
+// DetectRenames lists the groups and then the resources that a new configuration renames. Resources are
+// listed under the new name of their group. A resource is the same if it controls the same unit, command or
+// address. A removed group is matched with the added group that has the most of its resources.
 func DetectRenames(old, new Cluster) (out []cluster.Rename) {
 	for _, g := range old.Groups {
 		if new.group(g.Name) != nil {
 			continue
 		}
-		to, most := "", 0
-		for _, h := range new.Groups {
-			taken := old.group(h.Name) != nil || slices.ContainsFunc(out,
-				func(r cluster.Rename) bool { return r.To == h.Name })
-			if n := countCommonResources(g, h); !taken && n > most {
-				to, most = h.Name, n
+		to, mostInCommon := "", 0
+		for _, candidate := range new.Groups {
+			existedBefore := old.group(candidate.Name) != nil
+			alreadyMatched := slices.ContainsFunc(out, func(r cluster.Rename) bool { return r.To == candidate.Name })
+			if existedBefore || alreadyMatched {
+				continue
+			}
+			if n := countCommonResources(g, candidate); n > mostInCommon {
+				to, mostInCommon = candidate.Name, n
 			}
 		}
 		if to != "" {
@@ -35,14 +38,15 @@ func DetectRenames(old, new Cluster) (out []cluster.Rename) {
 	return out
 }
 
-// detectResourceRenames lists the resources of one group that continue under a new name.
+// detectResourceRenames lists the resources of one group whose old name disappears and whose successor has a
+// new name.
 func detectResourceRenames(old, new Group) (out []cluster.Rename) {
 	successors := Successors(Cluster{Groups: []Group{old}}, Cluster{Groups: []Group{new}})
 	has := func(g Group, name string) bool {
 		return slices.ContainsFunc(g.Resources, func(r Resource) bool { return r.Name == name })
 	}
 	for _, r := range old.Resources {
-		if to, ok := successors[ResourceID{old.Name, r.Name}]; ok && !has(new, r.Name) && !has(old, to.Resource) {
+		if to, ok := successors[ResourceID{Group: old.Name, Resource: r.Name}]; ok && !has(new, r.Name) && !has(old, to.Resource) {
 			out = append(out, cluster.Rename{Group: old.Name, Resource: r.Name, To: to.Resource})
 		}
 	}
@@ -52,36 +56,43 @@ func detectResourceRenames(old, new Group) (out []cluster.Rename) {
 // ResourceID identifies a resource.
 type ResourceID struct{ Group, Resource string }
 
-// Successors returns the new name of each resource that a new configuration renames. The new one controls the same
-// unit, command or address, and nothing restarts.
+// Successors maps each resource that continues under another ID in the new configuration to that ID. The
+// successor controls the same unit, command or address, so nothing needs to be restarted.
 func Successors(old, new Cluster) map[ResourceID]ResourceID {
-	goesOn := func(n ResourceID) bool { // under its own name
-		was, ok := old.Resource(n.Group, n.Resource)
-		is, known := new.Resource(n.Group, n.Resource)
-		return ok && known && !NeedsRestart(was, is)
+	keepsRunning := func(id ResourceID) bool {
+		before, existed := old.Resource(id.Group, id.Resource)
+		after, exists := new.Resource(id.Group, id.Resource)
+		return existed && exists && !NeedsRestart(before, after)
 	}
-	out, taken := map[ResourceID]ResourceID{}, map[ResourceID]bool{}
+	successors := map[ResourceID]ResourceID{}
+	assigned := map[ResourceID]bool{}
 	for _, g := range old.Groups {
 		for _, r := range g.Resources {
-			free := func(n ResourceID) bool {
-				_, used := old.Resource(n.Group, n.Resource) // what a node has noted under that name would be overwritten
-				return !taken[n] && !goesOn(n) && !(used && r.Spec.Kind.Type().TrackedByName)
+			id := ResourceID{Group: g.Name, Resource: r.Name}
+			if keepsRunning(id) {
+				continue
 			}
-			if was := (ResourceID{g.Name, r.Name}); !goesOn(was) {
-				if is, ok := new.findSuccessor(r, free); ok {
-					out[was], taken[is] = is, true
-				}
+			isAvailable := func(candidate ResourceID) bool {
+				// Some drivers store state, such as a PID file, under the name of the resource.
+				_, nameWasUsed := old.Resource(candidate.Group, candidate.Resource)
+				wouldOverwriteState := nameWasUsed && r.Spec.Kind.Type().TrackedByName
+				return !assigned[candidate] && !keepsRunning(candidate) && !wouldOverwriteState
+			}
+			if successor, ok := new.findSuccessor(r, isAvailable); ok {
+				successors[id] = successor
+				assigned[successor] = true
 			}
 		}
 	}
-	return out
+	return successors
 }
 
-// findSuccessor finds the first resource that controls the same object as another, and may be its successor.
+// findSuccessor returns the first available resource of c that can replace r without a restart.
 func (c Cluster) findSuccessor(r Resource, isAvailable func(ResourceID) bool) (ResourceID, bool) {
 	for _, g := range c.Groups {
 		for _, o := range g.Resources {
-			if n := (ResourceID{g.Name, o.Name}); !NeedsRestart(r, o) && isAvailable(n) {
+			n := ResourceID{Group: g.Name, Resource: o.Name}
+			if !NeedsRestart(r, o) && isAvailable(n) {
 				return n, true
 			}
 		}
@@ -89,7 +100,7 @@ func (c Cluster) findSuccessor(r Resource, isAvailable func(ResourceID) bool) (R
 	return ResourceID{}, false
 }
 
-// countCommonResources counts the resources of a whose objects b controls, too.
+// countCommonResources counts the resources of a that some resource of b can replace without a restart.
 func countCommonResources(a, b Group) (n int) {
 	for _, r := range a.Resources {
 		if slices.ContainsFunc(b.Resources, func(o Resource) bool { return !NeedsRestart(r, o) }) {
@@ -108,7 +119,7 @@ func (c Cluster) group(name string) *Group {
 	return nil
 }
 
-// Rename returns the configuration with new names, to be compared with one that has them.
+// Rename returns a copy of c with the renames applied, so that it can be compared with the new configuration.
 func (c Cluster) Rename(names []cluster.Rename) Cluster {
 	c.Groups = slices.Clone(c.Groups)
 	for i, g := range c.Groups {
@@ -118,16 +129,16 @@ func (c Cluster) Rename(names []cluster.Rename) Cluster {
 				break
 			}
 		}
-		own := map[string]string{}
+		newNames := map[string]string{}
 		for _, r := range names {
 			if r.Resource != "" && r.Group == g.Name {
-				own[r.Resource] = r.To
+				newNames[r.Resource] = r.To
 			}
 		}
 		g.Resources = slices.Clone(g.Resources)
 		for j, r := range g.Resources {
-			r.Name = cmp.Or(own[r.Name], r.Name)
-			r.DependsOn = r.DependsOn.Rename(own)
+			r.Name = cmp.Or(newNames[r.Name], r.Name)
+			r.DependsOn = r.DependsOn.Rename(newNames)
 			r.Spec.Group, r.Spec.Name = g.Name, r.Name
 			g.Resources[j] = r
 		}

@@ -8,7 +8,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-func TestARemovedResourceStopsAndARenamedOneDoesNot(t *testing.T) {
+func TestRemovalStopsResourceButRenameDoesNot(t *testing.T) {
 	const old = `name = "idm"
 [[group]]
 name = "idm"
@@ -39,9 +39,9 @@ run_on = "every-node"
 	}
 }
 
-// A resource goes on under another name wherever that is, and only once.
+// A resource can continue under another name in any group, but has at most one successor.
 func TestSuccessors(t *testing.T) {
-	cluster := func(units ...string) (c Cluster) { // GROUP, RESOURCE, UNIT and so on
+	cluster := func(units ...string) (c Cluster) { // The arguments are triples of group, resource and unit.
 		for ; len(units) > 0; units = units[3:] {
 			if n := len(c.Groups); n == 0 || c.Groups[n-1].Name != units[0] {
 				c.Groups = append(c.Groups, Group{GroupPolicy: cluster.GroupPolicy{Name: units[0]}})
@@ -73,8 +73,9 @@ func TestSuccessors(t *testing.T) {
 	}
 }
 
-// The group that runs the unit does not wait for one that shares it, so that one cannot restart on its standby first.
-func TestASharedUnitThatChangesRestartsOnTheOwner(t *testing.T) {
+// The group that runs the unit does not wait for a group that shares it, so the latter cannot restart on its
+// standby first.
+func TestChangedSharedUnitRestartsOnOwner(t *testing.T) {
 	file := func(unit string) Cluster {
 		text := `name = "idm"`
 		for _, g := range [][2]string{{"web", "systemd"}, {"shop", "shared"}} {
@@ -93,7 +94,7 @@ resource = [{ name = "httpd", type = %q, unit = %q, run_on = "every-node" }]`, g
 	}
 }
 
-// The pid file of the first process would replace that of the second one.
+// Without a restart, the PID file of one process would overwrite that of the other.
 func TestProcessesThatExchangeTheirNamesAreRestarted(t *testing.T) {
 	text := func(first, second string) string {
 		return fmt.Sprintf(`name = "idm"

@@ -1,12 +1,15 @@
 package config
 
 import (
+	"slices"
+	"time"
+
 	"hacluster/internal/cluster"
 	"hacluster/internal/schema"
 	"hacluster/resources"
 )
 
-// parsedResource is a resource with its position in the file.
+// parsedResource is a resource with its positions in the file, for error messages.
 type parsedResource struct {
 	table          *schema.Table
 	resource       Resource
@@ -22,11 +25,11 @@ func parseResource(t *schema.Table, g cluster.GroupPolicy) *parsedResource {
 	}
 	kind := schema.RequiredEnum(t, "type", "say what the resource is: ", resources.Kinds())
 	policy.DependsOn = parseDependsOn(t)
-	where := cluster.RunOnOwner
-	if kind == resources.KindShared { // the unit runs on every node, whoever owns this group
-		where = cluster.RunOnEveryNode
+	defaultRunOn := cluster.RunOnOwner
+	if kind == resources.KindShared { // A shared unit runs on every node, regardless of who owns this group.
+		defaultRunOn = cluster.RunOnEveryNode
 	}
-	policy.RunOn = schema.Enum(t, "run_on", where, runOns)
+	policy.RunOn = schema.Enum(t, "run_on", defaultRunOn, runOns)
 	policy.Address = kind == resources.KindAddress || resources.IsAddressAgent(t, kind)
 	policy.Exclusive = parseExclusive(t, policy)
 	p.possibleOwners = t.List("possible_owners", `["tomcat1", "tomcat2"]`)
@@ -45,7 +48,17 @@ func parseResource(t *schema.Table, g cluster.GroupPolicy) *parsedResource {
 		looksAlive: t.Duration("looks_alive_interval", defaultLooksAliveInterval, minInterval),
 		isAlive:    t.Duration("is_alive_interval", defaultIsAliveInterval, minInterval),
 	}
-	r.Spec = resources.Spec{Group: g.Name, Name: policy.Name, Kind: kind,
+	r.Spec = parseResourceSpec(t, g.Name, kind, *policy, intervals.looksAlive)
+	r.Probes = parseProbes(t, r.Spec, intervals)
+	t.RejectUnknownKeys()
+	return p
+}
+
+// parseResourceSpec reads the type-specific keys of a resource and returns the settings for its driver. kind is empty if
+// the key type is invalid.
+func parseResourceSpec(t *schema.Table, group string, kind resources.Kind, policy cluster.ResourcePolicy,
+	statusInterval time.Duration) resources.Spec {
+	spec := resources.Spec{Group: group, Name: policy.Name, Kind: kind,
 		EveryNode:      policy.RunOn == cluster.RunOnEveryNode,
 		PendingTimeout: policy.PendingTimeout, StopBudget: policy.StopBudget}
 	if kind != "" {
@@ -56,17 +69,17 @@ func parseResource(t *schema.Table, g cluster.GroupPolicy) *parsedResource {
 			}
 			return typ.ForeignKeyHint(t, key)
 		})
-		typ.Parse(t, &r.Spec)
+		typ.Parse(t, &spec)
 	}
-	if r.Spec.Kind == resources.KindScript || r.Spec.Kind == resources.KindOCF && t.Has("looks_alive_interval") {
-		r.Spec.StatusInterval = intervals.looksAlive
+	// An OCF agent has its own defaults for the monitor interval and the timeouts, which zero values select.
+	overridesMonitorInterval := spec.Kind == resources.KindOCF && t.Has("looks_alive_interval")
+	if spec.Kind == resources.KindScript || overridesMonitorInterval {
+		spec.StatusInterval = statusInterval
 	}
-	if r.Spec.Kind == resources.KindOCF && !t.Has("pending_timeout") {
-		r.Spec.PendingTimeout = 0
+	if spec.Kind == resources.KindOCF && !t.Has("pending_timeout") {
+		spec.PendingTimeout = 0
 	}
-	r.Probes = parseProbes(t, r.Spec, intervals)
-	t.RejectUnknownKeys()
-	return p
+	return spec
 }
 
 func parseDependsOn(t *schema.Table) *cluster.Dependency {
@@ -84,8 +97,8 @@ func parseDependsOn(t *schema.Table) *cluster.Dependency {
 	return e
 }
 
-// parseExclusive reads whether guarantee S2 applies, which a service that runs on the owner has unless it is turned
-// off.
+// parseExclusive reads whether the service must never run on two nodes at once (S2). This is the default for
+// services that run only on the owner. The result is always false for a VIP.
 func parseExclusive(t *schema.Table, policy *cluster.ResourcePolicy) bool {
 	everywhere := policy.RunOn == cluster.RunOnEveryNode
 	if policy.Address && everywhere {
@@ -99,10 +112,11 @@ func parseExclusive(t *schema.Table, policy *cluster.ResourcePolicy) bool {
 	return exclusive && !policy.Address
 }
 
+// parseRestart reads the restart settings and the timeouts for starting and stopping into policy.
 func parseRestart(t *schema.Table, policy *cluster.ResourcePolicy, standby cluster.Standby) {
 	action := cluster.RestartThenFailover
 	if standby == cluster.StandbyHot {
-		action = cluster.RestartFailoverFirst // the standby takes over faster than any restart
+		action = cluster.RestartFailoverFirst // A hot standby takes over faster than any restart.
 	}
 	policy.RestartAction = schema.Enum(t, "restart_action", action, restartActions)
 	policy.RestartThreshold = t.Int("restart_threshold", defaultRestartThreshold, 0, 1_000_000)
@@ -110,4 +124,33 @@ func parseRestart(t *schema.Table, policy *cluster.ResourcePolicy, standby clust
 	policy.RestartDelay = t.Duration("restart_delay", defaultRestartDelay, 0)
 	policy.PendingTimeout = t.Duration("pending_timeout", defaultPendingTimeout, schema.Positive)
 	policy.StopBudget = t.Duration("stop_budget", defaultStopBudget, schema.Positive)
+}
+
+const defaultFreezeTimeout = time.Minute
+
+// parseFreezeTimeouts reads freeze_timeout for the resources of a group. The timeout stays 0, which means "kill", for
+// every resource that must not be frozen.
+func parseFreezeTimeouts(all []*parsedResource) {
+	// A frozen process keeps its files open, so storage could not be unmounted before another node mounts it.
+	storage := slices.IndexFunc(all, func(p *parsedResource) bool {
+		return !p.resource.ResourcePolicy.Address && p.resource.Spec.MayBeStorage()
+	})
+	for _, p := range all {
+		if !slices.Contains(p.resource.Spec.Kind.Type().Keys, "freeze_timeout") {
+			continue
+		}
+		errs := p.table.ErrorCount()
+		timeout := p.table.Duration("freeze_timeout", defaultFreezeTimeout, 0)
+		requested := p.table.Has("freeze_timeout") && timeout > 0 && p.table.ErrorCount() == errs
+		switch {
+		case p.resource.Exclusive && storage < 0:
+			p.resource.FreezeTimeout, p.resource.Spec.FreezeTimeout = timeout, timeout
+		case !requested:
+		case !p.resource.Exclusive:
+			p.table.Errorf("freeze_timeout", "remove the key", "only an exclusive service is frozen when its lease expires")
+		default:
+			p.table.Errorf("freeze_timeout", "remove the key",
+				"the service cannot be frozen, because resource %q of this group may be storage", all[storage].resource.Name)
+		}
+	}
 }

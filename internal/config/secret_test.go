@@ -29,7 +29,7 @@ Authorization = """
 Bearer s3cret"""
 `
 
-func TestSecretsAreHiddenAndTheRestStays(t *testing.T) {
+func TestHideSecrets(t *testing.T) {
 	got, hidden := HideSecrets(withSecrets)
 	want := strings.NewReplacer(`"s3cret"`, `"********"`, `'s3cret'`, `"********"`, ":s3cret@", ":********@",
 		"\"\"\"\nBearer s3cret\"\"\"", `"********"`).Replace(withSecrets)
@@ -41,7 +41,7 @@ func TestSecretsAreHiddenAndTheRestStays(t *testing.T) {
 	}
 }
 
-func TestATokenInAURLIsHidden(t *testing.T) {
+func TestTokenInURLIsHidden(t *testing.T) {
 	text := strings.Replace(withSecrets, "probe:s3cret@127.0.0.1:8443/a@b",
 		"127.0.0.1/?key=k&full=1&Auth=a&token=s3cret", 1)
 	shown, _ := HideSecrets(text)
@@ -56,8 +56,8 @@ func TestATokenInAURLIsHidden(t *testing.T) {
 	}
 }
 
-// {address} is no host for package url.
-func TestAURLWithTheOwnAddressHidesItsSecretsAndNoMore(t *testing.T) {
+// Package url does not accept {address} as a host.
+func TestHideSecretsInURLWithPlaceholder(t *testing.T) {
 	for login, want := range map[string]string{"": "", "probe:s3cret@": "probe:********@"} {
 		text := strings.Replace(withSecrets, "probe:s3cret@127.0.0.1", login+"{address}", 1)
 		shown, _ := HideSecrets(text)
@@ -76,7 +76,7 @@ func TestAURLWithTheOwnAddressHidesItsSecretsAndNoMore(t *testing.T) {
 	}
 }
 
-func TestAPasswordThatSpoilsItsURLIsNamedAsTheCause(t *testing.T) {
+func TestUnescapedPasswordInURLGetsHint(t *testing.T) {
 	text := strings.Replace(withSecrets, "s3cret@127.0.0.1:8443/a@b", "s3cret%@{address}", 1)
 	_, err := ParseCluster("c", []byte(text), Environment{})
 	if got := fmt.Sprint(err); !strings.Contains(got, "%25") || !strings.Contains(got, "@{address}") ||
@@ -85,8 +85,8 @@ func TestAPasswordThatSpoilsItsURLIsNamedAsTheCause(t *testing.T) {
 	}
 }
 
-// Who edits what was printed for reading keeps the values, wherever their tables are now.
-func TestHiddenSecretsAreKept(t *testing.T) {
+// A user who edits a text with hidden secrets keeps their values, even after reordering the tables.
+func TestRevealSecrets(t *testing.T) {
 	shown, _ := HideSecrets(withSecrets)
 	if got := RevealSecrets(shown, withSecrets); got != withSecrets {
 		t.Errorf("revealed:\n%s\nwant\n%s", got, withSecrets)
@@ -98,8 +98,8 @@ func TestHiddenSecretsAreKept(t *testing.T) {
 	}
 }
 
-// A text that was printed for reading would replace every password by stars.
-func TestATextWithHiddenSecretsIsRefused(t *testing.T) {
+// Applying such a text would replace every password with asterisks.
+func TestHiddenSecretsAreRejected(t *testing.T) {
 	if _, err := ParseCluster("cluster.toml", []byte(withSecrets), Environment{}); err != nil {
 		t.Fatal(err)
 	}
@@ -115,8 +115,8 @@ func TestATextWithHiddenSecretsIsRefused(t *testing.T) {
 	}
 }
 
-// What leaves the cluster has no comment: it may be an old line with a password.
-func TestWhatIsPublishedHasNeitherSecretsNorComments(t *testing.T) {
+// Comments must not leave the cluster, because one may be an old line with a password.
+func TestRedactRemovesSecretsAndComments(t *testing.T) {
 	got, values := Redact("\ufeff" + withSecrets + "# env = { DB_PASSWORD = \"former\" }\n" +
 		"[[group]]\nname = \"#1\" # s3cret")
 	want := `
@@ -145,8 +145,8 @@ name = "#1"`
 	}
 }
 
-// FuzzHide: whatever the reader accepts, no value of an environment or a header is left in what is shown, and the
-// result is still a file with the same groups.
+// FuzzHide checks that hiding secrets in a valid file leaves no environment or header value visible, and that
+// the result still has the same groups.
 func FuzzHide(f *testing.F) {
 	f.Add(withSecrets)
 	for _, name := range []string{"valid-everything", "valid-inline"} {
@@ -188,8 +188,8 @@ func FuzzHide(f *testing.F) {
 	})
 }
 
-// Whoever has the URL of a webhook can write there, and no rule tells which part of it is the key.
-func TestAWebhookIsHiddenAndKept(t *testing.T) {
+// The URL of a webhook is enough to post to it, and any part of it may be the secret.
+func TestWebhookIsHiddenAndRevealed(t *testing.T) {
 	const text = `name = "idm"
 [[notify]]
 name = "chat"

@@ -9,19 +9,22 @@ import (
 	"hacluster/internal/schema"
 )
 
-// KernelLease is the key kernel_lease: the kernel layer that ends the lease of a dead or frozen node.
+// KernelLease is the value of kernel_lease. It selects how the kernel enforces lease expiry if the agent is
+// dead or frozen.
 type KernelLease string
 
 const (
-	// the gate where every possible owner supports it, decided when the configuration is applied
+	// KernelAuto selects the nftables filter if all possible owners support it when the configuration is
+	// applied.
 	KernelAuto    KernelLease = "auto"
-	KernelGate    KernelLease = "gate"    // the gate, always
-	KernelAddress KernelLease = "address" // the lifetime of the address, always
+	KernelGate    KernelLease = "gate"    // always use the nftables filter
+	KernelAddress KernelLease = "address" // always use the address lifetime
 )
 
 var kernelLeases = []KernelLease{KernelAuto, KernelGate, KernelAddress}
 
-// Layers lists the layers that the key can select. The first one is used when nothing is known of the nodes.
+// Layers returns the layers that k can select. The first is used if the capabilities of the nodes are
+// unknown.
 func (k KernelLease) Layers() []lease.Layer {
 	switch k {
 	case KernelGate:
@@ -41,8 +44,9 @@ func parseProfile(t *schema.Table) lease.Profile {
 	return schema.Enum(t, "timing", lease.Standard, lease.Profiles)
 }
 
-// parseTiming reads the profile, the layer and the overrides, which must be valid on every layer that the key can
-// select. known is the layer that was selected; a layer that the key cannot select is ignored.
+// parseTiming reads timing, kernel_lease and [timing_override]. The overrides must be valid for every layer
+// that kernel_lease can select. It returns the timing for the selected layer, or for the default layer if
+// kernel_lease does not allow that one.
 func parseTiming(t *schema.Table, selected lease.Layer) (KernelLease, lease.Timing) {
 	profile := parseProfile(t)
 	kernel := schema.Enum(t, "kernel_lease", KernelAuto, kernelLeases)
@@ -64,7 +68,7 @@ func parseTiming(t *schema.Table, selected lease.Layer) (KernelLease, lease.Timi
 			errs[l] = strings.Split(err.Error(), "\n")
 		}
 	}
-	if t.ErrorCount() == before { // sums of values that are themselves wrong would only confuse
+	if t.ErrorCount() == before { // Constraints between values that are themselves invalid would only confuse.
 		reportTimingErrors(t, overrideTable, layers, errs)
 	}
 	if !slices.Contains(layers, selected) {
@@ -73,16 +77,17 @@ func parseTiming(t *schema.Table, selected lease.Layer) (KernelLease, lease.Timi
 	return kernel, timings[selected]
 }
 
-// reportTimingErrors reports every fault once. A fault that exists only on some of the layers is reported with their names.
+// reportTimingErrors records each violated timing constraint once. If only some layers violate it, the
+// message names the layer.
 func reportTimingErrors(t, overrideTable *schema.Table, layers []lease.Layer, errs map[lease.Layer][]string) {
 	for i, l := range layers {
 		for _, violation := range errs[l] {
-			everywhere := true
+			onAllLayers := true
 			for _, other := range layers {
-				everywhere = everywhere && slices.Contains(errs[other], violation)
+				onAllLayers = onAllLayers && slices.Contains(errs[other], violation)
 			}
 			switch {
-			case !everywhere:
+			case !onAllLayers:
 				reportTimingError(t, overrideTable, "with kernel_lease "+string(l)+": "+violation, violation)
 			case i == 0:
 				reportTimingError(t, overrideTable, violation, violation)
@@ -91,7 +96,7 @@ func reportTimingErrors(t, overrideTable *schema.Table, layers []lease.Layer, er
 	}
 }
 
-// reportTimingError reports a violated relation, at the override that comes first in it.
+// reportTimingError records a violated constraint at the first override that its text, relation, mentions.
 func reportTimingError(t, overrideTable *schema.Table, reason, relation string) {
 	hint := "change the override, or remove it and choose another timing profile"
 	if reason != relation {

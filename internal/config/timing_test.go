@@ -18,7 +18,7 @@ type = "address"
 address = "198.18.0.9/24"
 `
 
-func TestTheKernelLeaseIsWhatTheKeyCameTo(t *testing.T) {
+func TestKernelLeaseSelectsLayer(t *testing.T) {
 	for name, c := range map[string]struct {
 		keys  string
 		known lease.Layer
@@ -46,8 +46,8 @@ func TestTheKernelLeaseIsWhatTheKeyCameTo(t *testing.T) {
 	}
 }
 
-// What is accepted under auto holds on both layers: apply must never find out later that it does not.
-func TestAnAcceptedFileHoldsOnEveryLayerItCanComeTo(t *testing.T) {
+// A file that is accepted with kernel_lease = "auto" must be valid for whichever layer is selected later.
+func TestAcceptedTimingIsValidOnEveryLayer(t *testing.T) {
 	accepted := 0
 	rapid.Check(t, func(t *rapid.T) {
 		text := "name = \"idm\"\ntiming = \"" + string(rapid.SampledFrom(lease.Profiles).Draw(t, "profile")) +

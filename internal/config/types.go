@@ -1,9 +1,10 @@
-// Package config reads had.toml (this node) and cluster.toml (the groups). Both are strict: an unknown key is an error
-// with the nearest known key, and all faults of a file are reported at once, each with file, line, key and reason.
+// Package config parses and validates had.toml, which configures one node, and cluster.toml, which is
+// replicated to all nodes. It also compares two cluster configurations.
+//
+// Unknown keys are errors. All errors of a file are reported at once, each with its line, key and reason.
 package config
 
 import (
-	"net/netip"
 	"time"
 
 	"hacluster/health"
@@ -16,25 +17,25 @@ import (
 	"hacluster/resources"
 )
 
-// Console is where people look at the cluster in a browser.
+// Console is the [console] table of had.toml, which configures the web console.
 type Console struct {
-	Listen    []string // IP:port; none: nowhere
-	Cert, Key string   // PEM files; empty: the cluster makes a certificate
+	Listen    []string // IP:port addresses; empty disables the console
+	Cert, Key string   // PEM files; if empty, the cluster issues a certificate
 }
 
-// Node is had.toml: the settings of this machine. Everything else is in the replicated cluster configuration.
+// Node is the content of had.toml, the settings of this machine. All other settings are in Cluster.
 type Node struct {
 	Name       string
 	Role       cluster.Role
 	Addresses  []string // IPs or host names of this node on the cluster networks, in order of preference
-	Port       int      // TCP: Raft, leases and API
+	Port       int      // TCP port for Raft, leases and the API
 	GossipPort int      // UDP and TCP
 	DataDir    string
-	Socket     string // local control
+	Socket     string // path of the control socket for hactl
 	TLS        TLSFiles
 	Log        Log
 	Watchdog   Watchdog
-	Metrics    []string // IP:port where monitoring and load balancers ask; none: nowhere
+	Metrics    []string // IP:port addresses for monitoring and load balancers; empty disables them
 	Console    Console
 }
 
@@ -47,62 +48,37 @@ type Log struct {
 	Format string // text, json
 }
 
-// Cluster is cluster.toml.
+// Cluster is the content of cluster.toml.
 type Cluster struct {
 	Name           string
 	KernelLease    KernelLease
-	Timing         lease.Timing // on the layer that KernelLease selected
+	Timing         lease.Timing // derived for the selected kernel lease layer
 	GroupWaitDelay time.Duration
 	StaticQuorum   bool     // dynamic_quorum = false
-	Nodes          []string // optional: the members this file expects; owners are checked against them
+	Nodes          []string // expected members, against which owners are checked; optional
 	Witnesses      []string
 	FencePolicy    fence.Policy
 	FenceAction    fence.Action // Off or Reboot
 	Fences         []fence.Device
-	Receivers      []notify.Receiver // of notifications
+	Receivers      []notify.Receiver
 	Balancers      []balancer.Balancer
 	Groups         []Group
 }
 
-// Group is one [[group]].
+// Group is one [[group]]. It is a group policy extended by the settings that the scheduler does not need.
 type Group struct {
 	cluster.GroupPolicy
-	Resources []Resource    // shadows GroupPolicy.Resources, which Policy() fills
-	Files     []drift.Files // that must be equal on all nodes
+	Resources []Resource    // shadows GroupPolicy.Resources, which is only set in the result of Cluster.Policy
+	Files     []drift.Files // files that must be equal on all nodes
 }
 
-// Resource is one [[group.resource]].
+// Resource is one [[group.resource]]. It is a resource policy extended by the settings that the scheduler
+// does not need.
 type Resource struct {
 	cluster.ResourcePolicy
 	Spec            resources.Spec
-	PossibleOwners  []string      // possible_owners of this resource; empty: all
-	HungTimeout     time.Duration // hung_timeout: a service that answers no probe for this long is killed and restarted
-	DeadlockTimeout time.Duration // deadlock_timeout: a driver call over its bound is abandoned after this additional time
+	PossibleOwners  []string      // empty means all members
+	HungTimeout     time.Duration // a service that responds to no probe for this long is killed and restarted
+	DeadlockTimeout time.Duration // a driver call that exceeds its timeout by this much is abandoned
 	Probes          []health.Spec
-}
-
-// Environment is what the cluster knows in addition to the file. The zero value checks owners only against the lists in the
-// file.
-type Environment struct {
-	Members         []string
-	Witnesses       []string
-	NodeAddresses   map[netip.Addr]string                   // addresses by which members reach each other, with the name of the node
-	MissingUnits    map[string]MissingUnit                  // systemd units that no possible owner has
-	UnusableVIPs    map[netip.Prefix]string                 // addresses that no possible owner can hold, and why
-	AgentErrors     map[ResourceID][]resources.AgentProblem // what is wrong with the agents of resources on every possible owner
-	WithoutWatchdog []string                                // members without a watchdog
-	// Uncontained lists the exclusive units whose service a possible owner could not kill.
-	Uncontained map[ResourceID]Uncontained
-	// KernelLease is the layer that kernel_lease = "auto" selected when the configuration was applied; empty: the
-	// address lifetime.
-	KernelLease lease.Layer
-	// the configuration was applied, perhaps by an older version: faults that are not fatal are accepted
-	AlreadyApplied     bool
-	AllowHiddenSecrets bool // the leader puts hidden secrets back (RevealSecrets)
-}
-
-// MissingUnit tells on which nodes a systemd unit was not found.
-type MissingUnit struct {
-	Nodes   []string
-	Nearest string // the most similar unit on one of them; may be empty
 }

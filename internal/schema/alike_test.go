@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestTablesAreAlikeByWhatTheySay(t *testing.T) {
+func TestEqualTables(t *testing.T) {
 	const one = `group = [{ name = "same", a = 1 }, { name = "changed", resource = [{ address = "x" }] }]`
 	other := `future = true
 [[group]]

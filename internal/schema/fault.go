@@ -12,16 +12,16 @@ import (
 	"unicode/utf8"
 )
 
-// Error is one error in a file, with advice.
+// Error is one error in a configuration file.
 type Error struct {
 	File   string
-	Line   int    // from 1; 0: the fault has no line
-	Key    string // dotted, without indices: group.resource.unit; empty: syntax
+	Line   int    // 1-based; 0 if the error has no line
+	Key    string // dotted and without indices, such as group.resource.unit; empty for syntax errors
 	Reason string
-	Hint   string // what to do; may be empty
+	Hint   string // how to fix the error; may be empty
 }
 
-// Error renders the fault on one line: file:line: key: reason: hint.
+// Error formats the error on one line as "file:line: key: reason: hint".
 func (f Error) Error() string {
 	var b strings.Builder
 	b.WriteString(f.File)
@@ -53,8 +53,8 @@ func EscapeControls(s string) string {
 	return b.String()
 }
 
-// Errors returns the faults inside an error of this package, ordered by line; nil for errors of other kinds, such as a
-// file that cannot be read.
+// Errors returns the individual errors that err joins, ordered by line. It returns nil for errors that do not
+// come from this package, such as a failure to read the file.
 func Errors(err error) []Error {
 	var joined interface{ Unwrap() []error }
 	if errors.As(err, &joined) {
@@ -70,7 +70,8 @@ func Errors(err error) []Error {
 	return nil
 }
 
-// joinErrors orders the faults by line and joins them; nil when there are none.
+// joinErrors sorts the errors by line, removes adjacent duplicates and joins the rest. It returns nil if
+// there are none.
 func joinErrors(all []Error) error {
 	all = slices.SortedStableFunc(slices.Values(all), func(a, b Error) int { return cmp.Compare(a.Line, b.Line) })
 	var errs []error
@@ -80,7 +81,7 @@ func joinErrors(all []Error) error {
 	return errors.Join(errs...)
 }
 
-// FormatValue renders a decoded TOML value for a message.
+// FormatValue formats a decoded TOML value for a message. Long strings are shortened.
 func FormatValue(v any) string {
 	switch v := v.(type) {
 	case string:
@@ -99,7 +100,7 @@ func FormatValue(v any) string {
 	}
 }
 
-// Strings returns the words of an enum as strings.
+// Strings converts the values of an enum to plain strings.
 func Strings[S ~string](words []S) []string {
 	all := make([]string, len(words))
 	for i, w := range words {
@@ -108,7 +109,7 @@ func Strings[S ~string](words []S) []string {
 	return all
 }
 
-// FormatChoices renders words for a sentence: a, b or c.
+// FormatChoices joins words as "a, b or c".
 func FormatChoices[S ~string](words []S) string {
 	all := Strings(words)
 	if len(all) < 2 {

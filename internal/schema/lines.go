@@ -5,29 +5,39 @@ import (
 	"strings"
 )
 
-// lineIndex stores the line of each key, table and array element of a TOML text, because the decoder does not report
-// it. It is a scanner, not a parser, and is only used for text that the decoder has accepted. On any other text it
-// ends, but may be wrong.
+// lineIndex records the line of each key, table and array element of a TOML text, because the decoder does
+// not report them. Entries are identified by paths built with childPath and elementPath.
+//
+// The index is only meaningful for text that the decoder has accepted. On other text, building it still
+// terminates.
 type lineIndex struct {
-	lineByPath  map[string]int // path -> line from 1
-	tableCounts map[string]int // path of an array of tables -> how many headers were seen
-	spans       []stringSpan   // every string, in order
+	lineByPath  map[string]int // 1-based
+	tableCounts map[string]int // number of headers seen so far, by the path of an array of tables
+	spans       []stringSpan   // all string values, in order
 }
 
-// childPath returns the path of a key inside the table at path. NUL cannot occur in a TOML key unescaped, and an escaped
-// one only makes two faults share a line.
-func childPath(path, key string) string { return path + "\x00" + key }
+// In a path, each key and each array index is preceded by a separator. These bytes cannot occur unescaped in a TOML
+// key, and an escaped one at worst gives an error the wrong line.
+const (
+	keySeparator   = "\x00"
+	indexSeparator = "\x01"
+)
+
+const byteOrderMark = "\ufeff"
+
+// childPath returns the path of a key in the table at path.
+func childPath(path, key string) string { return path + keySeparator + key }
 
 // elementPath returns the path of the n-th element of the array at path.
-func elementPath(path string, n int) string { return path + "\x01" + strconv.Itoa(n) }
+func elementPath(path string, n int) string { return path + indexSeparator + strconv.Itoa(n) }
 
-// line returns the line of the path, or of the nearest enclosing table that has one.
+// line returns the line of path, or of the nearest enclosing table that has one.
 func (x *lineIndex) line(path string) int {
 	for {
 		if n, ok := x.lineByPath[path]; ok {
 			return n
 		}
-		i := strings.LastIndexAny(path, "\x00\x01")
+		i := strings.LastIndexAny(path, keySeparator+indexSeparator)
 		if i < 0 {
 			return 1
 		}
@@ -35,14 +45,14 @@ func (x *lineIndex) line(path string) int {
 	}
 }
 
-// indexLines scans the whole text.
+// indexLines builds the index of a TOML text.
 func indexLines(text string) *lineIndex {
 	x := &lineIndex{lineByPath: map[string]int{}, tableCounts: map[string]int{}}
-	s := &lineScanner{text: strings.TrimPrefix(text, "\ufeff"), line: 1, index: x}
+	s := &lineScanner{text: strings.TrimPrefix(text, byteOrderMark), line: 1, index: x}
 	table := ""
 	for {
 		s.skipBlank("")
-		if s.pos >= len(s.text) {
+		if s.atEnd() {
 			return x
 		}
 		if s.text[s.pos] == '[' {
@@ -53,13 +63,17 @@ func indexLines(text string) *lineIndex {
 	}
 }
 
-// resolve turns the parts of a header or dotted key into a path, and enters the newest element of arrays of tables.
-// The line of a table is that of its first mention. The last part gets the present line when it is defined here and
-// not only part of a longer path.
+// resolve appends the parts of a header or dotted key to path, and returns the result. An array of tables
+// resolves to its latest element.
+//
+// It records line for each part that is mentioned for the first time. It also does so for the last part,
+// which is being defined here, unless isPrefix says that parts is only the beginning of a longer key.
 func (x *lineIndex) resolve(path string, parts []string, line int, isPrefix bool) string {
 	for i, part := range parts {
 		path = childPath(path, part)
-		if _, ok := x.lineByPath[path]; !ok || i == len(parts)-1 && !isPrefix {
+		_, seen := x.lineByPath[path]
+		definedHere := i == len(parts)-1 && !isPrefix
+		if !seen || definedHere {
 			x.lineByPath[path] = line
 		}
 		if n := x.tableCounts[path]; n > 0 {
@@ -69,6 +83,7 @@ func (x *lineIndex) resolve(path string, parts []string, line int, isPrefix bool
 	return path
 }
 
+// lineScanner walks through a TOML text and fills a lineIndex.
 type lineScanner struct {
 	text  string
 	pos   int
@@ -76,9 +91,11 @@ type lineScanner struct {
 	index *lineIndex
 }
 
+func (s *lineScanner) atEnd() bool { return s.pos >= len(s.text) }
+
 func (s *lineScanner) hasPrefix(prefix string) bool { return strings.HasPrefix(s.text[s.pos:], prefix) }
 
-// advance skips one byte and counts the line that it may end.
+// advance skips one byte and counts line breaks.
 func (s *lineScanner) advance() {
 	if s.text[s.pos] == '\n' {
 		s.line++
@@ -88,10 +105,10 @@ func (s *lineScanner) advance() {
 
 // skipBlank skips white space, line ends, comments and the given separators.
 func (s *lineScanner) skipBlank(separators string) {
-	for s.pos < len(s.text) {
+	for !s.atEnd() {
 		switch c := s.text[s.pos]; {
 		case c == '#':
-			for s.pos < len(s.text) && s.text[s.pos] != '\n' {
+			for !s.atEnd() && s.text[s.pos] != '\n' {
 				s.pos++
 			}
 		case strings.IndexByte(" \t\r\n", c) >= 0, strings.IndexByte(separators, c) >= 0:
@@ -103,20 +120,21 @@ func (s *lineScanner) skipBlank(separators string) {
 }
 
 func (s *lineScanner) skipSpace() {
-	for s.pos < len(s.text) && (s.text[s.pos] == ' ' || s.text[s.pos] == '\t') {
+	for !s.atEnd() && (s.text[s.pos] == ' ' || s.text[s.pos] == '\t') {
 		s.pos++
 	}
 }
 
 // scanHeader reads [a.b] or [[a.b]] and returns the path of the table that it opens.
 func (s *lineScanner) scanHeader() string {
-	line, array := s.line, s.hasPrefix("[[")
+	line := s.line
+	array := s.hasPrefix("[[")
 	s.pos++
 	if array {
 		s.pos++
 	}
 	parts := s.scanKey()
-	for s.pos < len(s.text) && s.text[s.pos] == ']' {
+	for !s.atEnd() && s.text[s.pos] == ']' {
 		s.pos++
 	}
 	if !array || len(parts) == 0 {
@@ -139,12 +157,10 @@ func (s *lineScanner) scanKeyValue(table string) {
 	line, before := s.line, s.pos
 	path := s.index.resolve(table, s.scanKey(), line, false)
 	s.skipSpace()
-	if s.pos < len(s.text) && s.text[s.pos] == '=' {
-		s.pos++
-	}
+	s.skipOptional("=")
 	s.skipSpace()
 	s.scanValue(path)
-	if s.pos == before { // not TOML: always move on
+	if s.pos == before { // The text is not valid TOML. Make progress anyway.
 		s.advance()
 	}
 }
@@ -154,7 +170,7 @@ func (s *lineScanner) scanKey() []string {
 	var parts []string
 	for {
 		s.skipSpace()
-		if s.pos >= len(s.text) {
+		if s.atEnd() {
 			return parts
 		}
 		start := s.pos
@@ -167,27 +183,27 @@ func (s *lineScanner) scanKey() []string {
 			}
 			parts = append(parts, part)
 		default:
-			for s.pos < len(s.text) && strings.IndexByte(" \t\r\n.=[]{},#\"'", s.text[s.pos]) < 0 {
+			for !s.atEnd() && strings.IndexByte(" \t\r\n.=[]{},#\"'", s.text[s.pos]) < 0 {
 				s.pos++
 			}
 			parts = append(parts, s.text[start:s.pos])
 		}
 		s.skipSpace()
-		if s.pos >= len(s.text) || s.text[s.pos] != '.' {
+		if s.atEnd() || s.text[s.pos] != '.' {
 			return parts
 		}
 		s.pos++
 	}
 }
 
-// skipString skips a string of any of the four kinds.
+// skipString skips a basic or literal string, which may be multiline.
 func (s *lineScanner) skipString() {
 	quote := s.text[s.pos : s.pos+1]
 	triple := strings.Repeat(quote, 3)
 	if s.hasPrefix(triple) {
 		s.pos += 3
 		s.skipPast(triple, quote == `"`)
-		for i := 0; i < 2 && s.hasPrefix(quote); i++ { // up to two quotes may precede the closing three
+		for i := 0; i < 2 && s.hasPrefix(quote); i++ { // Up to two quotes may precede the closing three.
 			s.pos++
 		}
 		return
@@ -196,9 +212,9 @@ func (s *lineScanner) skipString() {
 	s.skipPast(quote, quote == `"`)
 }
 
-// skipPast skips everything up to and including the end mark.
+// skipPast skips everything up to and including end. If escapes is true, a backslash escapes the next byte.
 func (s *lineScanner) skipPast(end string, escapes bool) {
-	for s.pos < len(s.text) {
+	for !s.atEnd() {
 		if s.hasPrefix(end) {
 			s.pos += len(end)
 			return
@@ -212,52 +228,55 @@ func (s *lineScanner) skipPast(end string, escapes bool) {
 
 // scanValue skips one value and records the lines of its elements.
 func (s *lineScanner) scanValue(path string) {
-	if s.pos >= len(s.text) {
+	if s.atEnd() {
 		return
 	}
 	switch s.text[s.pos] {
 	case '"', '\'':
 		from := s.pos
 		s.skipString()
-		s.index.spans = append(s.index.spans, stringSpan{path, from, s.pos})
+		s.index.spans = append(s.index.spans, stringSpan{path: path, from: from, to: s.pos})
 	case '[':
-		s.pos++
-		for n := 0; ; n++ {
-			s.skipBlank(",")
-			if s.closed(']') {
-				return
-			}
-			before := s.pos
-			s.index.lineByPath[elementPath(path, n)] = s.line
-			s.scanValue(elementPath(path, n))
-			if s.pos == before {
-				s.advance()
-			}
-		}
+		s.scanArray(path)
 	case '{':
-		s.pos++
-		for {
-			s.skipBlank(",")
-			if s.closed('}') {
-				return
-			}
-			s.scanKeyValue(path)
-		}
+		s.scanInlineTable(path)
 	default:
-		for s.pos < len(s.text) && strings.IndexByte(",]}#\n", s.text[s.pos]) < 0 {
+		for !s.atEnd() && strings.IndexByte(",]}#\n", s.text[s.pos]) < 0 {
 			s.pos++
 		}
 	}
 }
 
-// closed skips the closing bracket, or reports that the text has ended.
-func (s *lineScanner) closed(bracket byte) bool {
-	if s.pos >= len(s.text) {
-		return true
+// scanArray skips an array, including its brackets, and records the line of each element.
+func (s *lineScanner) scanArray(path string) {
+	s.pos++
+	s.skipBlank(",")
+	for n := 0; !s.atEnd() && !s.hasPrefix("]"); n++ {
+		before := s.pos
+		s.index.lineByPath[elementPath(path, n)] = s.line
+		s.scanValue(elementPath(path, n))
+		if s.pos == before { // The text is not valid TOML. Make progress anyway.
+			s.advance()
+		}
+		s.skipBlank(",")
 	}
-	if s.text[s.pos] == bracket {
-		s.pos++
-		return true
+	s.skipOptional("]")
+}
+
+// scanInlineTable skips an inline table, including its braces, and records the line of each key.
+func (s *lineScanner) scanInlineTable(path string) {
+	s.pos++
+	s.skipBlank(",")
+	for !s.atEnd() && !s.hasPrefix("}") {
+		s.scanKeyValue(path)
+		s.skipBlank(",")
 	}
-	return false
+	s.skipOptional("}")
+}
+
+// skipOptional skips token if it comes next.
+func (s *lineScanner) skipOptional(token string) {
+	if s.hasPrefix(token) {
+		s.pos += len(token)
+	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/BurntSushi/toml"
 )
 
-func TestEveryKeyHasTheLineWhereItStands(t *testing.T) {
+func TestIndexLines(t *testing.T) {
 	text := strings.Join([]string{
 		`name = "idm" # = [`,     // 1
 		`a.b."c.d" = 1`,          // 2
@@ -78,7 +78,8 @@ func TestEveryKeyHasTheLineWhereItStands(t *testing.T) {
 	}
 }
 
-// FuzzLines: whatever the decoder accepts, every key and element in it has a line, and a plain key stands on its line.
+// FuzzLines checks that every key and element of a valid text has a line, and that a plain key appears on
+// that line.
 func FuzzLines(f *testing.F) {
 	for _, file := range []string{"valid-everything", "valid-inline", "invalid-many-lines", "valid-node-relative"} {
 		text, err := os.ReadFile("../config/testdata/" + file + ".toml")
@@ -93,7 +94,7 @@ func FuzzLines(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		x := indexLines(text) // must end on any text
+		x := indexLines(text) // This must terminate on any text.
 		m := map[string]any{}
 		if _, err := toml.Decode(text, &m); err != nil {
 			return
@@ -129,7 +130,7 @@ func FuzzLines(f *testing.F) {
 	})
 }
 
-// A scanner that goes quadratic would let one apply stall a node.
+// A scanner with quadratic run time would let one `hactl apply` stall a node.
 func TestLinesOfALargeFileAreIndexedInLinearTime(t *testing.T) {
 	var b strings.Builder
 	for i := range 20000 {

@@ -15,82 +15,137 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// Property is one key of a configuration with its value, for display and comparison.
+// Property is a configuration key with its formatted value, for display and comparison.
 type Property struct {
 	Name         string
-	Value        string // rendered; text after a zero byte is compared and never shown
-	NeedsRestart bool   // a service uses it only after a restart
+	Value        string // text after a NUL byte is secret: it is compared but never displayed
+	NeedsRestart bool   // a change takes effect only when the service is restarted
 }
 
-// DisplayValue returns the part of a value that may be printed.
+// secretSeparator divides a Property value into the displayed part and the secret part.
+const secretSeparator = "\x00"
+
+// DisplayValue returns the part of the value that is safe to print.
 func (p Property) DisplayValue() string {
-	value, _, _ := strings.Cut(p.Value, "\x00")
+	value, _, _ := strings.Cut(p.Value, secretSeparator)
 	return value
 }
 
-// Properties lists the fields of a struct that have a tag like `key:"header,secret"`, in their order. The words after
-// the name of the key are:
-//   - command: program and arguments, told apart from any other
-//   - secret: the values are never shown, of a URL its password
-//   - restart: a service takes it up only when it is started again
-//   - inline: the field is a struct with such fields of its own
-func Properties(of any) (all []Property) {
-	v := reflect.ValueOf(of)
+// Properties returns, in order, the fields of a struct that have a tag such as `key:"header,secret"`. These
+// options may follow the key name:
+//
+//   - command: the field is a program with arguments.
+//   - secret: the values of a map, or the password and tokens of a URL, are not displayed.
+//   - restart: a change takes effect only when the service is restarted.
+//   - inline: the field is a struct with tagged fields, or a map[string]string with one entry per key.
+func Properties(structValue any) (all []Property) {
+	v := reflect.ValueOf(structValue)
 	for i := range v.NumField() {
 		tag, ok := v.Type().Field(i).Tag.Lookup("key")
 		if !ok {
 			continue
 		}
-		name, options, _ := strings.Cut(tag, ",")
-		has := func(word string) bool { return slices.Contains(strings.Split(options, ","), word) }
-		if has("inline") {
-			all = append(all, Properties(v.Field(i).Interface())...)
+		name, options := parseKeyTag(tag)
+		value := v.Field(i).Interface()
+		if slices.Contains(options, "inline") {
+			all = append(all, inlineProperties(value)...)
 			continue
 		}
-		p := Property{Name: name, NeedsRestart: has("restart")}
-		switch x := v.Field(i).Interface().(type) {
-		case []string:
-			if p.Value = FormatList(x); has("command") {
-				p.Value = FormatCommand(x)
-			}
-		case []int:
-			words := make([]string, len(x))
-			for i, n := range x {
-				words[i] = strconv.Itoa(n)
-			}
-			p.Value = FormatList(words)
-		case map[string]string:
-			if p.Value = FormatMap(x); has("secret") {
-				p.Value = FormatSecretMap(x)
-			}
-		case time.Duration:
-			if x != 0 {
-				p.Value = timefmt.Setting(x)
-			}
-		case int:
-			if x != 0 {
-				p.Value = strconv.Itoa(x)
-			}
-		case netip.Prefix:
-			if x.IsValid() {
-				p.Value = x.String()
-			}
-		case string:
-			if p.Value = x; has("secret") {
-				p.Value = formatSecretURL(x)
-			}
-		default:
-			p.Value = fmt.Sprint(x)
-		}
-		all = append(all, p)
+		all = append(all, Property{
+			Name:         name,
+			Value:        formatField(value, options),
+			NeedsRestart: slices.Contains(options, "restart"),
+		})
 	}
 	return all
 }
 
-// FormatList renders a list of names, which hold no commas.
+// FindProperty returns the property with the given name. If there is none, the result has an empty value.
+func FindProperty(all []Property, name string) Property {
+	for _, p := range all {
+		if p.Name == name {
+			return p
+		}
+	}
+	return Property{Name: name}
+}
+
+// SecretKeys returns the keys of the struct fields that have the tag option "secret". See Properties.
+func SecretKeys(structValue any) (all []string) {
+	t := reflect.TypeOf(structValue)
+	for i := range t.NumField() {
+		name, options := parseKeyTag(t.Field(i).Tag.Get("key"))
+		if slices.Contains(options, "secret") {
+			all = append(all, name)
+		}
+	}
+	return all
+}
+
+func parseKeyTag(tag string) (name string, options []string) {
+	parts := strings.Split(tag, ",")
+	return parts[0], parts[1:]
+}
+
+// inlineProperties returns the properties of a struct, or one property per entry of a map, sorted by name.
+func inlineProperties(value any) (all []Property) {
+	entries, isMap := value.(map[string]string)
+	if !isMap {
+		return Properties(value)
+	}
+	for _, name := range slices.Sorted(maps.Keys(entries)) {
+		all = append(all, Property{Name: name, Value: entries[name]})
+	}
+	return all
+}
+
+// formatField returns the Property value of a field with the given tag options. A zero number, duration or prefix means
+// that the key is not set, and is formatted as "".
+func formatField(value any, options []string) string {
+	isSecret := slices.Contains(options, "secret")
+	switch v := value.(type) {
+	case string:
+		if isSecret {
+			return formatSecretURL(v)
+		}
+	case []string:
+		if slices.Contains(options, "command") {
+			return FormatCommand(v)
+		}
+		return FormatList(v)
+	case []int:
+		numbers := make([]string, len(v))
+		for i, n := range v {
+			numbers[i] = strconv.Itoa(n)
+		}
+		return FormatList(numbers)
+	case map[string]string:
+		if isSecret {
+			return FormatSecretMap(v)
+		}
+		return FormatMap(v)
+	case time.Duration:
+		if v == 0 {
+			return ""
+		}
+		return timefmt.Setting(v)
+	case int:
+		if v == 0 {
+			return ""
+		}
+	case netip.Prefix:
+		if !v.IsValid() {
+			return ""
+		}
+	}
+	return fmt.Sprint(value)
+}
+
+// FormatList joins names, which must not contain commas.
 func FormatList(all []string) string { return strings.Join(all, ", ") }
 
-// FormatCommand renders program and arguments so that two different ones never look alike.
+// FormatCommand formats a program and its arguments, with enough quoting that different commands never look
+// the same.
 func FormatCommand(args []string) string {
 	quoted := make([]string, len(args))
 	for i, a := range args {
@@ -102,7 +157,7 @@ func FormatCommand(args []string) string {
 	return strings.Join(quoted, " ")
 }
 
-// FormatMap renders a table of strings.
+// FormatMap formats a table of strings, sorted by key.
 func FormatMap(m map[string]string) string {
 	var all []string
 	for _, k := range slices.Sorted(maps.Keys(m)) {
@@ -111,29 +166,32 @@ func FormatMap(m map[string]string) string {
 	return strings.Join(all, ", ")
 }
 
-// FormatSecretMap shows only the names, because values of an environment and of request headers may be passwords.
+// FormatSecretMap returns a Property value that displays only the keys of m, because environment variables
+// and request headers may contain passwords.
 func FormatSecretMap(m map[string]string) string {
 	if len(m) == 0 {
 		return ""
 	}
-	return FormatList(slices.Sorted(maps.Keys(m))) + "\x00" + FormatMap(m)
+	return FormatList(slices.Sorted(maps.Keys(m))) + secretSeparator + FormatMap(m)
 }
 
-// FormatURLOrigin shows only the scheme and the host of a URL, because the path of a webhook may be its secret.
+// FormatURLOrigin returns a Property value that displays only the scheme and host of a URL, because the path
+// of a webhook may be its secret.
 func FormatURLOrigin(raw string) string {
 	u, err := url.Parse(raw)
 	switch {
 	case raw == "":
 		return ""
-	case err != nil || u.Host == "": // a template
-		return Hidden + "\x00" + raw
+	case err != nil || u.Host == "": // The URL is a template.
+		return Hidden + secretSeparator + raw
 	}
-	return u.Scheme + "://" + u.Host + "\x00" + raw
+	return u.Scheme + "://" + u.Host + secretSeparator + raw
 }
 
+// formatSecretURL returns a Property value that displays a URL without its password and tokens.
 func formatSecretURL(raw string) string {
 	if shown := secret.RedactQuery(urlPasswordPattern.ReplaceAllString(raw, "${1}xxxxx@"), Hidden); shown != raw {
-		return shown + "\x00" + raw
+		return shown + secretSeparator + raw
 	}
 	return raw
 }

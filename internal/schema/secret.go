@@ -2,7 +2,6 @@ package schema
 
 import (
 	"net/url"
-	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,41 +11,45 @@ import (
 	"hacluster/internal/secret"
 )
 
-// Hidden stands for a secret value in a text that was made for reading.
+// Hidden is the placeholder that replaces a secret value in displayed text.
 const Hidden = "********"
 
-// stringSpan is where a string stands in a text, with its quotes.
+// stringSpan is the byte range of a string value in a TOML text, including its quotes.
 type stringSpan struct {
-	path     string // in the line index
+	path     string // path in the lineIndex
 	from, to int
 }
 
-// key returns the dotted key of a path, without indices.
+// key returns the dotted key of the string, without array indices.
 func (p stringSpan) key() string {
-	parts := strings.Split(p.path, "\x00")[1:]
+	parts := strings.Split(p.path, keySeparator)[1:]
 	for i := range parts {
-		parts[i], _, _ = strings.Cut(parts[i], "\x01")
+		parts[i], _, _ = strings.Cut(parts[i], indexSeparator)
 	}
 	return strings.Join(parts, ".")
 }
 
-// secretSpans returns the places of all strings that are secret, or that contain a password.
-func (s *Schema) secretSpans(x *lineIndex) []stringSpan {
-	return slices.DeleteFunc(slices.Clone(x.spans), func(p stringSpan) bool {
-		key := p.key()
-		return !slices.ContainsFunc(slices.Concat(s.Secret, s.Private), func(hidden string) bool {
-			return key == hidden || strings.HasPrefix(key, hidden+".")
-		})
-	})
+// secretSpans returns the strings whose keys are listed in s.Secret or s.Private, or are nested below such a
+// key.
+func (s *Schema) secretSpans(index *lineIndex) (spans []stringSpan) {
+	secretKeys := slices.Concat(s.Secret, s.Private)
+	for _, span := range index.spans {
+		key := span.key()
+		covers := func(secretKey string) bool { return key == secretKey || strings.HasPrefix(key, secretKey+".") }
+		if slices.ContainsFunc(secretKeys, covers) {
+			spans = append(spans, span)
+		}
+	}
+	return spans
 }
 
-// Hide replaces every secret value of a valid text by Hidden, and returns how many there are. Everything else stays as
-// it is, with comments and layout.
+// Hide replaces every secret in a valid TOML text with Hidden, and returns the number of values changed.
+// Comments and layout are preserved.
 func (s *Schema) Hide(text string) (shown string, hidden int) {
-	text, bom := strings.CutPrefix(text, "\ufeff")
+	text, bom := strings.CutPrefix(text, byteOrderMark)
 	var b strings.Builder
 	if bom {
-		b.WriteString("\ufeff")
+		b.WriteString(byteOrderMark)
 	}
 	at := 0
 	for _, p := range s.secretSpans(indexLines(text)) {
@@ -62,18 +65,19 @@ func (s *Schema) Hide(text string) (shown string, hidden int) {
 	return b.String(), hidden
 }
 
-// Reveal puts the values back that Hide has replaced, from a text that has them. A value stays hidden whose key that
-// text lacks.
+// Reveal undoes Hide by copying the secrets into text from the unmasked document from. A value stays hidden
+// if from has no matching one.
 func (s *Schema) Reveal(text, from string) string {
-	text, bom := strings.CutPrefix(text, "\ufeff")
-	from = strings.TrimPrefix(from, "\ufeff")
-	known, index := map[string]string{}, indexLines(from)
+	text, bom := strings.CutPrefix(text, byteOrderMark)
+	from = strings.TrimPrefix(from, byteOrderMark)
+	known := map[string]string{}
+	index := indexLines(from)
 	for _, p := range s.secretSpans(index) {
 		known[index.pathByNames(from, p.path)] = from[p.from:p.to]
 	}
 	var b strings.Builder
 	if bom {
-		b.WriteString("\ufeff")
+		b.WriteString(byteOrderMark)
 	}
 	at := 0
 	index = indexLines(text)
@@ -88,39 +92,45 @@ func (s *Schema) Reveal(text, from string) string {
 	return b.String()
 }
 
-// pathByNames replaces the positions in a path by the names of the tables there, so that it fits a text in another order.
+// pathByNames replaces the array indices in path with the names of those tables, so that the path stays the
+// same if the tables are reordered.
 func (x *lineIndex) pathByNames(text, path string) string {
 	names := map[string]string{}
 	for _, p := range x.spans {
-		if table, ok := strings.CutSuffix(p.path, "\x00name"); ok {
+		if table, ok := strings.CutSuffix(p.path, keySeparator+"name"); ok {
 			names[table] = text[p.from:p.to]
 		}
 	}
-	out, at := "", 0
-	for i := range len(path) + 1 {
-		if i < len(path) && path[i] != 0 && path[i] != 1 {
-			continue
+	var named strings.Builder
+	for start := 0; start < len(path); {
+		// A segment consists of a separator and a key or index.
+		end := len(path)
+		if n := strings.IndexAny(path[start+1:], keySeparator+indexSeparator); n >= 0 {
+			end = start + 1 + n
 		}
-		part := path[at:i]
-		if name, ok := names[path[:i]]; ok && strings.HasPrefix(part, "\x01") {
-			part = "\x01" + name
+		segment := path[start:end]
+		if name, ok := names[path[:end]]; ok && strings.HasPrefix(segment, indexSeparator) {
+			segment = indexSeparator + name
 		}
-		out, at = out+part, i
+		named.WriteString(segment)
+		start = end
 	}
-	return out
+	return named.String()
 }
 
-// urlPasswordPattern is that of a URL, which ends at the last @ before the path.
+// urlPasswordPattern matches the password of a URL, which ends at the last @ before the path.
 var urlPasswordPattern = regexp.MustCompile(`(://[^:/?#@]*:)[^/?#]*@`)
 
-// hostPlaceholderPattern is a host like {address}, which is filled in later.
+// hostPlaceholderPattern matches a host such as {address}, which url.Parse would reject.
 var hostPlaceholderPattern = regexp.MustCompile(`([/@])\{(\w+)\}`)
 
+// parseURL is like url.Parse, but accepts a placeholder as the host.
 func parseURL(raw string) (*url.URL, error) {
 	return url.Parse(hostPlaceholderPattern.ReplaceAllString(raw, "$1$2"))
 }
 
-// mask masks the quoted string at a place, or only its password and tokens when the key has a URL.
+// mask returns the replacement for the quoted string at p. A string whose own key is in s.Secret is a URL, in
+// which only the password and tokens are masked. Any other string is masked completely.
 func (s *Schema) mask(p stringSpan, quoted string) string {
 	const masked = `"` + Hidden + `"`
 	if !slices.Contains(s.Secret, p.key()) {
@@ -139,18 +149,18 @@ func (s *Schema) mask(p stringSpan, quoted string) string {
 	if urlPasswordPattern.MatchString(quoted) {
 		return urlPasswordPattern.ReplaceAllString(quoted, "${1}"+Hidden+"@")
 	}
-	return masked // written with escapes
+	return masked // The password cannot be located, because the URL contains TOML escapes.
 }
 
-// unquote returns the value of a string as TOML writes it.
+// unquote decodes a quoted TOML string.
 func unquote(quoted string) (string, error) {
 	var v struct{ K string }
 	_, err := toml.Decode("K = "+quoted, &v)
 	return v.K, err
 }
 
-// RefuseHidden reports every secret whose value is Hidden: the text was printed for reading.
-func RefuseHidden(t *Table) {
+// RejectHiddenSecrets records an error for every secret in the file that contains the Hidden placeholder.
+func (t *Table) RejectHiddenSecrets() {
 	for _, p := range t.doc.schema.secretSpans(t.doc.lines) {
 		if strings.Contains(t.doc.text[p.from:p.to], Hidden) {
 			t.doc.errs = append(t.doc.errs, Error{File: t.doc.file, Line: t.doc.lines.line(p.path), Key: p.key(),
@@ -160,14 +170,55 @@ func RefuseHidden(t *Table) {
 	}
 }
 
-// SecretKeys lists the keys of a struct that Properties never shows, or not entirely.
-func SecretKeys(of any) (all []string) {
-	t := reflect.TypeOf(of)
-	for i := range t.NumField() {
-		name, options, _ := strings.Cut(t.Field(i).Tag.Get("key"), ",")
-		if slices.Contains(strings.Split(options, ","), "secret") {
-			all = append(all, name)
+// Redact is like Hide, but for text that leaves the cluster. It also removes comments, which may contain
+// anything. It returns the hidden values, so that the caller can redact them in other texts.
+func (s *Schema) Redact(text string) (shown string, values []string) {
+	text = strings.TrimPrefix(text, byteOrderMark)
+	index := indexLines(text)
+	hidden := s.secretSpans(index)
+	var b strings.Builder
+	at := 0
+	for _, p := range index.spans {
+		b.WriteString(stripComments(text[at:p.from]))
+		quoted := text[p.from:p.to]
+		if slices.Contains(hidden, p) {
+			if masked := s.mask(p, quoted); masked != quoted {
+				values = append(values, extractSecret(quoted))
+				quoted = masked
+			}
+		}
+		b.WriteString(quoted)
+		at = p.to
+	}
+	b.WriteString(stripComments(text[at:]))
+	return b.String(), slices.DeleteFunc(values, func(v string) bool { return v == "" })
+}
+
+// extractSecret returns the password if the quoted TOML string is a URL that has one, and otherwise the whole
+// value.
+func extractSecret(quoted string) string {
+	value, err := unquote(quoted)
+	if err != nil {
+		return ""
+	}
+	if u, err := parseURL(value); err == nil {
+		if password, ok := u.User.Password(); ok {
+			return password
 		}
 	}
-	return all
+	return value
+}
+
+// stripComments removes the comments from a piece of TOML that contains no string values.
+func stripComments(part string) string {
+	lines := strings.SplitAfter(part, "\n")
+	for i, l := range lines {
+		if before, _, found := strings.Cut(l, "#"); found {
+			lines[i] = strings.TrimRight(before, " \t")
+			if strings.HasSuffix(l, "\n") {
+				lines[i] += "\n"
+			}
+		}
+	}
+	return strings.Join(lines, "")
 }

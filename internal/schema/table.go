@@ -1,8 +1,9 @@
-// Package schema reads a TOML file with known keys, and reports all faults in it at once: with file, line, key,
-// reason and advice.
+// Package schema reads TOML files strictly. It rejects unknown keys and reports all errors of a file at once,
+// each with its line, key, reason and a hint. It also formats values for comparison and hides secrets.
 package schema
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -18,25 +19,28 @@ import (
 	"hacluster/internal/text"
 )
 
-// maxFileSize bounds a configuration file, because it is sent through Raft and read from peers.
+// maxFileSize limits a configuration file, in bytes, because the file is replicated through Raft and received
+// from peers.
 const maxFileSize = 1 << 20
 
 // Schema describes one kind of file.
 type Schema struct {
-	Name  string              // of the file, for messages
-	Root  string              // the top-level table
-	Keys  map[string][]string // by table
-	Order []string            // of the tables that are searched for a misplaced key
-	Title map[string]string   // the name of each in a message
-	Other *Schema             // another file to which the key may belong; only its top level is searched
-	// Secret lists the keys with values that are not shown, with their tables: group.resource.env. Of a URL it is the
-	// password.
+	Name  string              // file name for messages
+	Root  string              // name of the top-level table in Keys
+	Keys  map[string][]string // known keys by table
+	Order []string            // order in which tables are searched for a misplaced key
+	Title map[string]string   // how messages refer to each table
+	Other *Schema             // another file whose top level is searched for a misplaced key
+	// Secret lists dotted keys that contain secrets, such as group.resource.env. All values of a table are
+	// hidden. A string is taken to be a URL, in which the password and tokens are hidden.
 	Secret []string
-	// Private lists keys of which no part is shown, as the URL of a webhook: its path may be the secret.
+	// Private lists dotted keys that are hidden completely, such as the URL of a webhook, whose path may be
+	// the secret.
 	Private []string
 }
 
-// document is one file while it is read. It is decoded loosely, so that all its wrong values can be reported at once.
+// document is the state shared by all tables of one file. The file is decoded into maps instead of structs,
+// so that one invalid value does not hide the others.
 type document struct {
 	file   string
 	text   string // without a byte order mark
@@ -45,8 +49,9 @@ type document struct {
 	errs   []Error
 }
 
-// Open decodes the text and returns its top-level table. Only a syntax error hides the other faults. After everything
-// has been read, Err of the top-level table has all faults.
+// Open decodes text and returns its top-level table. file is the name used in messages. Open fails only if
+// the text is too large or not valid TOML. All other errors are collected while the tables are read, and
+// returned by Table.Err.
 func Open(file string, text []byte, schema *Schema) (*Table, error) {
 	d := &document{file: file, schema: schema}
 	if len(text) > maxFileSize {
@@ -57,38 +62,44 @@ func Open(file string, text []byte, schema *Schema) (*Table, error) {
 	if _, err := toml.Decode(string(text), &m); err != nil {
 		return nil, joinErrors([]Error{syntaxError(file, err)})
 	}
-	d.text = strings.TrimPrefix(string(text), "\ufeff")
+	d.text = strings.TrimPrefix(string(text), byteOrderMark)
 	d.lines = indexLines(d.text)
 	return &Table{doc: d, kind: schema.Root, values: m}, nil
 }
 
-// EqualTables has the names of the tables of a top-level array that say the same in two texts, whatever their keys mean.
+// EqualTables compares the top-level array of tables at key in two TOML texts, and returns the names of the
+// tables that are equal in both. It needs no schema.
 func EqualTables(key, one, other string) map[string]bool {
 	tables := func(text string) (list []map[string]any) {
 		var top map[string]toml.Primitive
-		if meta, err := toml.Decode(text, &top); err != nil || meta.PrimitiveDecode(top[key], &list) != nil {
+		meta, err := toml.Decode(text, &top)
+		if err != nil {
+			return nil
+		}
+		if err := meta.PrimitiveDecode(top[key], &list); err != nil {
 			return nil
 		}
 		return list
 	}
-	before, alike := map[string]map[string]any{}, map[string]bool{}
+	before, equal := map[string]map[string]any{}, map[string]bool{}
 	for _, t := range tables(one) {
 		before[fmt.Sprint(t["name"])] = t
 	}
 	for _, t := range tables(other) {
 		if name := fmt.Sprint(t["name"]); reflect.DeepEqual(t, before[name]) {
-			alike[name] = true
+			equal[name] = true
 		}
 	}
-	return alike
+	return equal
 }
 
+// syntaxError converts an error of the TOML decoder, and adds hints for mistakes that are common on Windows.
 func syntaxError(file string, err error) Error {
 	f := Error{File: file, Line: 1, Reason: "not valid TOML: " + err.Error(),
 		Hint: "the rest of the file is checked once this is right"}
 	if p, ok := errors.AsType[toml.ParseError](err); ok {
 		reason := p.Message
-		if reason == "" { // the decoder leaves some messages incomplete
+		if reason == "" { // The decoder leaves Message empty for some errors.
 			reason = err.Error()
 			if _, after, ok := strings.Cut(reason, "): "); ok {
 				reason = after
@@ -107,37 +118,39 @@ func syntaxError(file string, err error) Error {
 	return f
 }
 
-// Table is one table of the document with typed access to its keys. Every getter returns the default when the key is
-// absent or wrong, and reports what is wrong.
+// Table gives typed access to one TOML table. Each getter returns its default if the key is missing or
+// invalid, and records an error if it is invalid.
 type Table struct {
 	doc    *document
-	kind   string // selects the list of known keys
-	path   string // in the line index
-	key    string // dotted, for messages; empty at the root
+	kind   string // index into Schema.Keys
+	path   string // path in the lineIndex
+	key    string // dotted key for messages; empty at the root
 	values map[string]any
 
-	hasUnknownKey bool // Done has found an unknown key
+	hasUnknownKey bool
 }
 
-// Err joins all faults of the file, including those of other tables.
+// Err joins all errors recorded for the file, including those of other tables. It returns nil if there are
+// none.
 func (t *Table) Err() error { return joinErrors(t.doc.errs) }
 
-// ErrorCount returns the number of faults, by which a caller sees whether a value that it read was valid.
+// ErrorCount returns the number of errors recorded for the file. Compare it before and after a getter to
+// learn whether the value was valid.
 func (t *Table) ErrorCount() int { return len(t.doc.errs) }
 
-// File returns the name of the file, as in messages.
+// File returns the file name that was passed to Open.
 func (t *Table) File() string { return t.doc.file }
 
-// HasUnknownKey reports that Done has found an unknown key.
+// HasUnknownKey reports whether RejectUnknownKeys has found an unknown key in this table.
 func (t *Table) HasUnknownKey() bool { return t.hasUnknownKey }
 
-// Value returns the value of the key as the TOML decoder gives it; nil: there is none.
+// Value returns the value of key as decoded from TOML, or nil if the key is missing.
 func (t *Table) Value(key string) any { return t.values[key] }
 
-// Keys returns the existing keys, sorted.
+// Keys returns the keys that are present, sorted.
 func (t *Table) Keys() []string { return slices.Sorted(maps.Keys(t.values)) }
 
-// IsEmptyArray reports that the key is an array without elements.
+// IsEmptyArray reports whether the value of key is an array without elements.
 func (t *Table) IsEmptyArray(key string) bool {
 	array, ok := t.values[key].([]any)
 	return ok && len(array) == 0
@@ -149,13 +162,13 @@ func (t *Table) Has(key string) bool { _, ok := t.values[key]; return ok }
 // Line returns the line of the key, or of the table when the key is missing.
 func (t *Table) Line(key string) int { return t.doc.lines.line(childPath(t.path, key)) }
 
-// ElementLine returns the line of an element of an array, from 0.
+// ElementLine returns the line of the element with the 0-based index i in the array at key.
 func (t *Table) ElementLine(key string, i int) int {
 	return t.doc.lines.line(elementPath(childPath(t.path, key), i))
 }
 
 func (t *Table) dottedKey(key string) string {
-	if key == "" { // TOML allows it
+	if key == "" { // TOML allows an empty key.
 		key = `""`
 	}
 	if t.key == "" {
@@ -164,19 +177,19 @@ func (t *Table) dottedKey(key string) string {
 	return t.key + "." + key
 }
 
-// Errorf reports an error in a key. The hint gives advice.
+// Errorf records an error for key. The format gives the reason, and hint says how to fix it.
 func (t *Table) Errorf(key, hint, format string, args ...any) {
 	t.ErrorfAt(t.Line(key), key, hint, format, args...)
 }
 
-// ErrorfAt is Fault for another line than that of the key, such as that of an element.
+// ErrorfAt is like Errorf with an explicit line, such as that of an array element.
 func (t *Table) ErrorfAt(line int, key, hint, format string, args ...any) {
 	reason := fmt.Sprintf(format, args...)
 	t.doc.errs = append(t.doc.errs, Error{File: t.doc.file, Line: line, Key: t.dottedKey(key),
 		Reason: reason, Hint: hint})
 }
 
-// Str reads a string, which may be empty; see Required.
+// Str reads a string, which may be empty.
 func (t *Table) Str(key, def string) string {
 	v, ok := t.values[key]
 	if !ok {
@@ -203,7 +216,7 @@ func stringHint(v any) string {
 	}
 }
 
-// RequiredStr reads a string that must exist and not be empty.
+// RequiredStr reads a string that must be present and not empty. It returns false if it recorded an error.
 func (t *Table) RequiredStr(key, hint string) (string, bool) {
 	if !t.Has(key) {
 		t.Errorf(key, hint, "is missing")
@@ -221,7 +234,7 @@ func (t *Table) RequiredStr(key, hint string) (string, bool) {
 	return s, true
 }
 
-// Enum reads one of a list of words.
+// Enum reads a string that must be one of words.
 func Enum[S ~string](t *Table, key string, def S, words []S) S {
 	v, ok := t.values[key]
 	if !ok {
@@ -254,7 +267,7 @@ func (t *Table) Bool(key string, def bool) bool {
 	return b
 }
 
-// Int reads a whole number between low and high.
+// Int reads an integer between low and high, inclusive.
 func (t *Table) Int(key string, def, low, high int) int {
 	v, ok := t.values[key]
 	if !ok {
@@ -272,7 +285,8 @@ func (t *Table) Int(key string, def, low, high int) int {
 	return int(n)
 }
 
-// Duration reads a string such as "5s" that must be at least low; low 0 allows zero, low 1ns asks for any positive one.
+// Duration reads a string such as "5s". The duration must be at least low; pass Positive to reject only zero
+// and negative values. Durations longer than a year are reduced to a year.
 func (t *Table) Duration(key string, def, low time.Duration) time.Duration {
 	v, ok := t.values[key]
 	if !ok {
@@ -312,15 +326,16 @@ func Values(elems []Elem) []string {
 	return all
 }
 
-// List reads an array of strings without empty or repeated ones; example is shown when the value is not such an array.
-func (t *Table) List(key, example string) []Elem { return readList(t, key, example, false) }
+// List reads an array of unique, non-empty strings. Error messages suggest example.
+func (t *Table) List(key, example string) []Elem { return t.readList(key, example, false) }
 
-// Arguments is List for the arguments of a program, which may be empty and may be repeated.
+// Arguments reads the arguments of a program. Unlike List, it allows empty and repeated strings.
 func Arguments(t *Table, key, example string) []string {
-	return Values(readList(t, key, example, true))
+	return Values(t.readList(key, example, true))
 }
 
-func readList(t *Table, key, example string, repeats bool) []Elem {
+// readList reads an array of strings. Empty and repeated strings are only accepted if isArguments is true.
+func (t *Table) readList(key, example string, isArguments bool) []Elem {
 	v, ok := t.values[key]
 	if !ok {
 		return nil
@@ -337,33 +352,35 @@ func readList(t *Table, key, example string, repeats bool) []Elem {
 		switch {
 		case !ok:
 			t.ErrorfAt(line, key, "write it like "+example, "element %d is %s, not a string", i+1, FormatValue(v))
-		case s == "" && !repeats, strings.ContainsRune(s, 0):
+		case s == "" && !isArguments, strings.ContainsRune(s, 0):
 			t.ErrorfAt(line, key, "remove it", "element %d is empty or contains a NUL character", i+1)
-		case !repeats && slices.ContainsFunc(all, func(e Elem) bool { return e.Value == s }):
+		case !isArguments && slices.ContainsFunc(all, func(e Elem) bool { return e.Value == s }):
 			t.ErrorfAt(line, key, "remove one", "%s is listed twice", FormatValue(s))
 		default:
-			all = append(all, Elem{s, line})
+			all = append(all, Elem{Value: s, Line: line})
 		}
 	}
 	return all
 }
 
-// Command reads program and arguments.
+// Command reads a program and its arguments. The program must be an absolute path or a name without a slash.
 func (t *Table) Command(key string) []string {
 	args := Arguments(t, key, commandExample)
-	if t.Has(key) && len(args) == 0 {
-		if v, ok := t.values[key].([]any); ok && len(v) == 0 {
-			t.Errorf(key, "write it like "+commandExample, "the command is empty")
-		}
+	if t.IsEmptyArray(key) {
+		t.Errorf(key, "write it like "+commandExample, "the command is empty")
+	}
+	if len(args) == 0 {
 		return nil
 	}
-	if len(args) > 0 && (args[0] == "" || strings.Contains(args[0], "/") && !IsAbs(args[0])) {
+	isRelativePath := strings.Contains(args[0], "/") && !IsAbs(args[0])
+	if args[0] == "" || isRelativePath {
 		t.Errorf(key, absolutePathHint, "%s is not an absolute path", FormatValue(args[0]))
 	}
 	return args
 }
 
-// StringMap reads a table of strings; check returns the reason why an entry is wrong, or "".
+// StringMap reads a table of strings. check returns a reason and a hint for an invalid entry, and an empty
+// reason for a valid one. The result is nil if there are no valid entries.
 func (t *Table) StringMap(key string, check func(name, value string) (reason, hint string)) map[string]string {
 	v, ok := t.values[key]
 	if !ok {
@@ -380,7 +397,7 @@ func (t *Table) StringMap(key string, check func(name, value string) (reason, hi
 		line := t.doc.lines.line(childPath(childPath(t.path, key), name))
 		s, ok := v.(string)
 		if !ok {
-			t.ErrorfAt(line, key+"."+name, stringHint(v), "the value is not a string") // and may be a secret
+			t.ErrorfAt(line, key+"."+name, stringHint(v), "the value is not a string") // The value may be a secret.
 			continue
 		}
 		if reason, hint := check(name, s); reason != "" {
@@ -393,4 +410,101 @@ func (t *Table) StringMap(key string, check func(name, value string) (reason, hi
 		return nil
 	}
 	return all
+}
+
+// Sub returns the table at key. A missing or invalid table is returned as empty, so that its defaults apply.
+func (t *Table) Sub(key string) *Table {
+	s := &Table{doc: t.doc, kind: key, path: childPath(t.path, key), key: t.dottedKey(key), values: map[string]any{}}
+	if v, ok := t.values[key]; ok {
+		if values, isTable := v.(map[string]any); isTable {
+			s.values = values
+		} else {
+			t.Errorf(key, "write it as a table: ["+s.key+"]", "%s is not a table", FormatValue(v))
+		}
+	}
+	return s
+}
+
+// Tables returns the elements of the array of tables at key.
+func (t *Table) Tables(key string) []*Table {
+	v, ok := t.values[key]
+	if !ok {
+		return nil
+	}
+	path, dotted := childPath(t.path, key), t.dottedKey(key)
+	var maps []map[string]any
+	switch v := v.(type) {
+	case []map[string]any:
+		maps = v
+	case []any:
+		for i, e := range v {
+			m, ok := e.(map[string]any)
+			if !ok {
+				t.ErrorfAt(t.doc.lines.line(elementPath(path, i)), key, "begin each with [["+dotted+"]]", "%s is not a table", FormatValue(e))
+				m = nil
+			}
+			maps = append(maps, m) // A nil entry preserves the indices of the following tables.
+		}
+	default:
+		t.Errorf(key, "begin each with [["+dotted+"]], in double brackets", "%s is not an array of tables", FormatValue(v))
+	}
+	var all []*Table
+	for i, m := range maps {
+		if m != nil {
+			all = append(all, &Table{doc: t.doc, kind: dotted, path: elementPath(path, i), key: dotted, values: m})
+		}
+	}
+	return all
+}
+
+// RejectUnknownKeys records an error for each key that the schema does not list. Call it after reading the
+// table. If an unknown key looks like a misspelling, earlier errors about the intended key, such as "is
+// missing", are removed.
+func (t *Table) RejectUnknownKeys() {
+	for _, key := range slices.Sorted(maps.Keys(t.values)) {
+		if slices.Contains(t.doc.schema.Keys[t.kind], key) {
+			continue
+		}
+		if meant := text.ClosestMatch(key, t.doc.schema.Keys[t.kind]); meant != "" {
+			line := t.Line(meant)
+			t.doc.errs = slices.DeleteFunc(t.doc.errs,
+				func(f Error) bool { return f.Line == line && f.Key == t.dottedKey(meant) })
+		}
+		t.Errorf(key, t.unknownKeyHint(key), "unknown key")
+		t.hasUnknownKey = true
+	}
+}
+
+// unknownKeyHint suggests the table or file that key belongs to, or the key that was probably meant.
+func (t *Table) unknownKeyHint(key string) string {
+	known := t.doc.schema
+	for _, kind := range known.Order {
+		if slices.Contains(known.Keys[kind], key) {
+			return "it belongs to " + known.Title[kind]
+		}
+	}
+	if hint := text.DidYouMean(key, known.Keys[t.kind]); hint != "" {
+		return hint
+	}
+	if other := known.Other; other != nil && slices.Contains(other.Keys[other.Root], key) {
+		return "it belongs to " + other.Name
+	}
+	return "known here: " + strings.Join(known.Keys[t.kind], ", ")
+}
+
+// RejectKeysOfOtherTypes records an error for each key that, according to typesByKey, does not apply to typ.
+// what names the object in messages, such as "probe". hintFor may return a specific hint for a key, and may
+// be nil.
+func (t *Table) RejectKeysOfOtherTypes(typesByKey map[string][]string, typ, what string, hintFor func(key string) string) {
+	for _, key := range slices.Sorted(maps.Keys(typesByKey)) {
+		types := typesByKey[key]
+		if !t.Has(key) || slices.Contains(types, typ) {
+			continue
+		}
+		hint := "remove it, or change the type"
+		if hintFor != nil {
+			hint = cmp.Or(hintFor(key), hint)
+		}
+		t.Errorf(key, hint, "applies to type %s, and this %s is of type %s", FormatChoices(types), what, typ)
+	}
 }

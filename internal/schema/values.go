@@ -4,14 +4,18 @@ import (
 	"fmt"
 	"net/netip"
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
+
+	"hacluster/internal/secret"
 )
 
-// Positive is the shortest duration that is not zero, for Table.Duration.
+// Positive is the lower limit for Table.Duration that accepts any duration above zero.
 const Positive = time.Nanosecond
 
-// maxDuration is what longer durations count as. Who writes one means "never", and multiples of it must not overflow.
+// maxDuration caps configured durations so that their multiples do not overflow. Anything longer means
+// "never" in practice.
 const maxDuration = 365 * 24 * time.Hour
 
 const (
@@ -19,23 +23,24 @@ const (
 	absolutePathHint = "write the whole path: the file is the same on every node, the working directory is not"
 )
 
-// IsAbs reports whether a path is absolute on either operating system: a file may be checked on one and used on the
-// other.
+// IsAbs reports whether path is absolute on Linux or on Windows. A file may be validated on one system and
+// used on the other.
 func IsAbs(path string) bool {
 	drive := len(path) > 2 && path[1] == ':' && (path[2] == '\\' || path[2] == '/')
 	return drive || strings.HasPrefix(path, "/") || strings.HasPrefix(path, `\\`)
 }
 
-// Absolute reads a path that must mean the same on every node.
+// AbsolutePath reads an optional path, which must be absolute so that it means the same on every node.
 func Absolute(t *Table, key string) string {
 	path := t.Str(key, "")
-	if t.Has(key) && t.values[key] == path && !IsAbs(path) {
+	isValidString := t.values[key] == path // Otherwise the key is missing, or Str has recorded an error.
+	if isValidString && !IsAbs(path) {
 		t.Errorf(key, absolutePathHint, "%s is not an absolute path", FormatValue(path))
 	}
 	return path
 }
 
-// RequiredCommand reads a command that must exist.
+// RequiredCommand is like Command, but records an error if the key is missing.
 func RequiredCommand(t *Table, key string) []string {
 	if !t.Has(key) {
 		t.Errorf(key, "write it like "+commandExample, "is missing")
@@ -44,7 +49,8 @@ func RequiredCommand(t *Table, key string) []string {
 	return t.Command(key)
 }
 
-// RequiredEnum is Enum for a required key; it returns S("") when the key is missing or wrong.
+// RequiredEnum is like Enum for a required key. It returns "" if the key is missing or invalid. The choices
+// are appended to hint.
 func RequiredEnum[S ~string](t *Table, key, hint string, words []S) S {
 	if !t.Has(key) {
 		t.Errorf(key, hint+FormatChoices(words), "is missing")
@@ -53,12 +59,12 @@ func RequiredEnum[S ~string](t *Table, key, hint string, words []S) S {
 	return Enum(t, key, "", words)
 }
 
-// unitPattern is systemd.unit(5): the characters of a unit name, with a suffix for the type.
+// unitPattern matches a unit name with its type suffix, as defined in systemd.unit(5).
 var unitPattern = regexp.MustCompile(
 	`^[A-Za-z0-9:_.\\@-]+\.(service|socket|target|mount|scope|slice|timer|path|device|swap|automount)$`)
 
-// Unit reads the name of a systemd unit; without a suffix it is a service, as for systemctl. An empty default makes it
-// required.
+// Unit reads the name of a systemd unit. Like systemctl, it appends ".service" to a name without a suffix.
+// The key is required if def is empty.
 func Unit(t *Table, key, def string) string {
 	if !t.Has(key) && def != "" {
 		return def
@@ -79,7 +85,7 @@ func Unit(t *Table, key, def string) string {
 	return unit
 }
 
-// hostPattern is an RFC 1123 host name, also with a dot at the end.
+// hostPattern matches an RFC 1123 host name with an optional trailing dot.
 var hostPattern = regexp.MustCompile(
 	`^[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?(\.[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?)*\.?$`)
 
@@ -98,7 +104,8 @@ func Host(t *Table, key, def string) string {
 	return host
 }
 
-// ValidateHost describes the fault of an IP address or host name of one machine.
+// ValidateHost returns a reason and a hint if s is not the IP address or host name of a single machine. It
+// returns empty strings if s is valid.
 func ValidateHost(s string) (reason, hint string) {
 	ip, err := netip.ParseAddr(s)
 	switch {
@@ -125,3 +132,57 @@ var namePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 // IsName reports whether s can name a cluster, node, group, resource or probe. It must be a DNS label, because names
 // become host names in certificates, address labels and cgroup names.
 func IsName(s string) bool { return namePattern.MatchString(s) }
+
+// paramNamePattern matches the parameter names of OCF agents and fence agents.
+var paramNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
+
+// Params reads the table as the parameters of an OCF agent or fence agent, and converts integers and booleans
+// to strings. It rejects parameters that look like secrets, and suggests a file in exampleDir instead.
+func Params(t *Table, exampleDir string) map[string]string {
+	params := map[string]string{}
+	for _, name := range t.Keys() {
+		var value string
+		switch v := t.Value(name).(type) {
+		case string:
+			value = v
+		case int64:
+			value = strconv.FormatInt(v, 10)
+		case bool:
+			value = "0"
+			if v {
+				value = "1"
+			}
+		default:
+			t.Errorf(name, `write a string, a whole number, true or false`, "%s is none of them", FormatValue(v))
+			continue
+		}
+		switch {
+		case !paramNamePattern.MatchString(name):
+			t.Errorf(name, "use the names that the agent's metadata lists", "%s is not the name of a parameter", FormatValue(name))
+		case strings.ContainsAny(value, "\n\r\x00"):
+			t.Errorf(name, "remove it", "the value contains a line break or NUL, which would begin another option")
+		case secret.IsSensitiveName(name):
+			hint := fmt.Sprintf("write the value into a file on every node, for its owner only, "+
+				"and name it by secrets = { %s = \"%s/%[1]s\" }", name, exampleDir)
+			t.Errorf(name, hint, "this file is shown and copied to all nodes in clear text")
+		default:
+			params[name] = value
+		}
+	}
+	if len(params) == 0 {
+		return nil
+	}
+	return params
+}
+
+// ValidateSecretParam validates an agent parameter whose value is stored in the file at path. It returns
+// empty strings if the parameter is valid, and can be passed to Table.StringMap.
+func ValidateSecretParam(name, path string) (reason, hint string) {
+	switch {
+	case !paramNamePattern.MatchString(name):
+		return FormatValue(name) + " is not the name of a parameter", "use the names that the agent's metadata lists"
+	case !IsAbs(path):
+		return FormatValue(path) + " is not an absolute path", "write the whole path of a file whose first line is the secret"
+	}
+	return "", ""
+}

@@ -150,7 +150,7 @@ var placementMutants = []weakening{
 	{"grace-after-lost-quorum", "the leader replaces an owner whose switch port returns last",
 		"case false:", tests("test/sim", "TestTheOwnersSwitchPortMayReturnLast")},
 	{"probe-fails-in-a-pause", "a garbage collection pause counts as a hang",
-		"if true {", tests("health", "TestAProbeOutlastsAPauseButNotACrash")},
+		"if true {", tests("health", "TestFailureDelayAppliesToPausesButNotCrashes")},
 	{"lifetime-outlasts-long-lease", "after a flush of nftables, a frozen node answers beyond a long lease",
 		"if false {", tests("test/sim", "TestAFlushBesideAFrozenAgentCausesNoSplitBrain")},
 	{"carrier-loss-fails-immediately", "a link that flaps causes a failover",

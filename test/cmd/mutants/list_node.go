@@ -81,8 +81,6 @@ var leaderMutants = []weakening{
 		tests("internal/agent/apply", "TestANewNameAndNewSettingsComeOneAfterTheOther")},
 	{"blocked-for-ever", "a service whose application is blocked stays so for ever while another port of it answers",
 		"false && blocked.IsZero()", tests("internal/reconcile", "TestABlockedServiceIsRestartedInTheEnd")},
-	{"slow-is-blocked", "a service that is only slow is started again while clients use it",
-		"slow := false", tests("health", "TestASlowServiceIsNotBlocked")},
 	{"unfit-unreported", "a standby does not say that its cable is out",
 		"f.away = away", tests("internal/agent/address", "TestWhatKeepsAnAddressAway")},
 	{"rejoin-while-alive", "a node rejoins while its old identity may hold a lease",
