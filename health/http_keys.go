@@ -45,7 +45,7 @@ func parseURLAndTLS(t *schema.Table, s *Spec, example string) {
 		s.URL = raw
 		secure = checkURL(t, *s, hint)
 	}
-	s.CAFile = schema.Absolute(t, "ca_file")
+	s.CAFile = t.AbsolutePath("ca_file")
 	s.ServerName = t.Str("server_name", "")
 	for _, key := range []string{"ca_file", "server_name"} {
 		if t.Has(key) && s.URL != "" && !secure {

@@ -43,7 +43,7 @@ func parsePing(t *schema.Table, s *Spec, _ string) {
 	if !t.Has("host") {
 		t.Errorf("host", "name what to ping, such as the gateway", "is missing")
 	}
-	s.Host = schema.Host(t, "host", "")
+	s.Host = t.Host("host", "")
 }
 
 // newPingCheck returns a check that pings s.Host, usually the gateway. It distinguishes a node that is cut

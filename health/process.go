@@ -33,7 +33,7 @@ var processType = Type{
 }
 
 func parseProcess(t *schema.Table, s *Spec, _ string) {
-	s.PIDFile = schema.Absolute(t, "pid_file")
+	s.PIDFile = t.AbsolutePath("pid_file")
 	s.Process = t.Str("process", "")
 	if !t.Has("pid_file") && s.Process == "" {
 		t.Errorf("process", "write one of the two, or both: the name then guards against a recycled process id",

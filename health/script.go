@@ -38,7 +38,7 @@ var scriptType = Type{
 }
 
 func parseScript(t *schema.Table, s *Spec, _ string) {
-	s.Command = schema.RequiredCommand(t, "command")
+	s.Command = t.RequiredCommand("command")
 	s.Nagios = t.Bool("nagios", false)
 }
 

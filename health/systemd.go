@@ -25,7 +25,7 @@ var systemdType = Type{
 }
 
 func parseSystemd(t *schema.Table, s *Spec, unit string) {
-	s.Unit = schema.Unit(t, "unit", unit)
+	s.Unit = t.Unit("unit", unit)
 }
 
 // UnitStateFunc returns the ActiveState, SubState and LoadState of a systemd unit. The caller supplies it,

@@ -114,7 +114,7 @@ func parseHost(t *schema.Table, def string) string {
 	if t.Value("host") == OwnAddress {
 		return OwnAddress
 	}
-	return schema.Host(t, "host", def)
+	return t.Host("host", def)
 }
 
 // parseMaxLatency reads the latency above which a successful check becomes a warning.

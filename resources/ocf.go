@@ -37,7 +37,7 @@ var ocfType = Type{Kind: KindOCF, Keys: []string{"agent", "params", "secrets", "
 	Calls: CallPolicy{TimesOutStart: true, TimesOutStop: true, StatusTimeout: 5 * time.Minute, RunningInterval: 10 * time.Second,
 		StoppedInterval: time.Minute},
 	Parse: func(t *schema.Table, s *Spec) {
-		s.Agent = Agent{Name: agentName(t), Params: schema.Params(t.Sub("params"), "/etc/had/secrets"),
+		s.Agent = Agent{Name: agentName(t), Params: t.Sub("params").Params("/etc/had/secrets"),
 			Secrets: t.StringMap("secrets", schema.ValidateSecretParam), Level: t.Int("check_level", 0, 0, 1000)}
 		for name := range s.Agent.Secrets {
 			if _, twice := s.Agent.Params[name]; twice {

@@ -13,7 +13,7 @@ var processType = Type{Kind: KindProcess,
 	Keys:     []string{"command", "dir", "env", "user", "stop_signal", "exclusive", "freeze_timeout"},
 	Required: []string{"command"}, TrackedByName: true,
 	Parse: func(t *schema.Table, s *Spec) {
-		s.Command = schema.RequiredCommand(t, "command")
+		s.Command = t.RequiredCommand("command")
 		s.parseSurroundings(t)
 		s.StopSignal = schema.Enum(t, "stop_signal", "SIGTERM", stopSignals)
 	}}
@@ -22,7 +22,7 @@ var stopSignals = []string{"SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP", "SIGUSR1", 
 
 // parseSurroundings reads the working directory, environment and user of a program.
 func (s *Spec) parseSurroundings(t *schema.Table) {
-	s.Dir = schema.Absolute(t, "dir")
+	s.Dir = t.AbsolutePath("dir")
 	s.Env = t.StringMap("env", func(name, value string) (reason, hint string) {
 		if name == "" || strings.ContainsAny(name, "=\x00") || strings.ContainsRune(value, 0) {
 			return "not an environment variable", `remove "=" and NUL characters`

@@ -9,7 +9,7 @@ var scriptType = Type{Kind: KindScript, Keys: []string{"start", "stop", "status"
 	Required: []string{"start", "stop", "status"}, TrackedByName: true, Calls: CallPolicy{TimesOutStart: true},
 	Parse: func(t *schema.Table, s *Spec) {
 		s.parseSurroundings(t)
-		s.Start = schema.RequiredCommand(t, "start")
-		s.Stop = schema.RequiredCommand(t, "stop")
-		s.Status = schema.RequiredCommand(t, "status")
+		s.Start = t.RequiredCommand("start")
+		s.Stop = t.RequiredCommand("stop")
+		s.Status = t.RequiredCommand("status")
 	}}

@@ -18,5 +18,5 @@ var serviceType = Type{Kind: KindWindowsService, Keys: []string{"unit", "start",
 		if strings.ContainsAny(s.Unit, "/\\\x00\n") { // CreateService refuses slashes
 			t.Errorf("unit", hint, "%s is not the name of a service", schema.FormatValue(s.Unit))
 		}
-		s.Start = schema.Arguments(t, "start", `["first", "second"]`)
+		s.Start = t.Arguments("start", `["first", "second"]`)
 	}}

@@ -7,4 +7,4 @@ import "hacluster/internal/schema"
 const KindShared Kind = "shared"
 
 var sharedType = Type{Kind: KindShared, Keys: []string{"unit"}, Required: []string{"unit"},
-	Parse: func(t *schema.Table, s *Spec) { s.Unit = schema.Unit(t, "unit", "") }}
+	Parse: func(t *schema.Table, s *Spec) { s.Unit = t.Unit("unit", "") }}

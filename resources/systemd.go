@@ -12,7 +12,7 @@ const KindSystemd Kind = "systemd"
 
 var systemdType = Type{Kind: KindSystemd, Keys: []string{"unit", "exclusive", "freeze_timeout"},
 	Required:       []string{"unit"},
-	Parse:          func(t *schema.Table, s *Spec) { s.Unit = schema.Unit(t, "unit", "") },
+	Parse:          func(t *schema.Table, s *Spec) { s.Unit = t.Unit("unit", "") },
 	ForeignKeyHint: inUnit, UsesJournal: true}
 
 // directives are the settings of a unit that do what keys of other types do (systemd.exec(5), systemd.kill(5)).

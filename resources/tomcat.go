@@ -7,5 +7,5 @@ const KindTomcat Kind = "tomcat"
 
 var tomcatType = Type{Kind: KindTomcat, Keys: []string{"unit", "exclusive", "freeze_timeout"},
 	Required:       []string{"unit"},
-	Parse:          func(t *schema.Table, s *Spec) { s.Unit = schema.Unit(t, "unit", "") },
+	Parse:          func(t *schema.Table, s *Spec) { s.Unit = t.Unit("unit", "") },
 	ForeignKeyHint: inUnit, UsesJournal: true, Calls: CallPolicy{TimesOutStart: true}}

@@ -52,7 +52,7 @@ func parseBalancer(t *schema.Table) *parsedBalancer {
 		t.Errorf("username", `write both: username = "had" and secrets = { password = "/etc/had/balancer/password" }`,
 			"a login needs a name and a password")
 	}
-	b.Access.CAFile = schema.Absolute(t, "ca_file")
+	b.Access.CAFile = t.AbsolutePath("ca_file")
 	b.Members = t.StringMap("members", func(_, member string) (reason, hint string) {
 		if member == "" {
 			return "the name is empty", "write the name or the route of its member"

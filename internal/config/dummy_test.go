@@ -16,7 +16,7 @@ func TestNewTypeNeedsOnlyRegistration(t *testing.T) {
 	services, probes := resources.Types, health.Types
 	t.Cleanup(func() { resources.Types, health.Types = services, probes })
 	resources.Types = append(slices.Clone(services), resources.Type{Kind: "dummy", Keys: []string{"command"},
-		Parse: func(t *schema.Table, s *resources.Spec) { s.Command = schema.RequiredCommand(t, "command") }})
+		Parse: func(t *schema.Table, s *resources.Spec) { s.Command = t.RequiredCommand("command") }})
 	health.Types = append(slices.Clone(probes), health.Type{Kind: "dummy", Keys: []health.Key{{Name: "greeting"}},
 		Level: health.IsAlive, Fall: 5, Rise: 1,
 		Parse: func(t *schema.Table, s *health.Spec, _ string) {

@@ -71,7 +71,7 @@ func parseFenceAgent(t *schema.Table) string {
 	return agent
 }
 
-func parseFenceParams(t *schema.Table) fence.Params { return schema.Params(t, "/etc/had/fence") }
+func parseFenceParams(t *schema.Table) fence.Params { return t.Params("/etc/had/fence") }
 
 // parseNodes reads which nodes the device can fence, with the parameters of each.
 func (p *parsedFence) parseNodes() {

@@ -70,7 +70,7 @@ func parseReceiver(t *schema.Table) *parsedReceiver {
 	case notify.Webhook:
 		r.HTTP = parseWebhook(t, r.Secrets)
 	case notify.Command:
-		r.Command = schema.RequiredCommand(t, "command")
+		r.Command = t.RequiredCommand("command")
 	case notify.Mail:
 		r.Mail = parseMail(t, r.Secrets)
 	}

@@ -330,7 +330,7 @@ func Values(elems []Elem) []string {
 func (t *Table) List(key, example string) []Elem { return t.readList(key, example, false) }
 
 // Arguments reads the arguments of a program. Unlike List, it allows empty and repeated strings.
-func Arguments(t *Table, key, example string) []string {
+func (t *Table) Arguments(key, example string) []string {
 	return Values(t.readList(key, example, true))
 }
 
@@ -365,7 +365,7 @@ func (t *Table) readList(key, example string, isArguments bool) []Elem {
 
 // Command reads a program and its arguments. The program must be an absolute path or a name without a slash.
 func (t *Table) Command(key string) []string {
-	args := Arguments(t, key, commandExample)
+	args := t.Arguments(key, commandExample)
 	if t.IsEmptyArray(key) {
 		t.Errorf(key, "write it like "+commandExample, "the command is empty")
 	}

@@ -31,7 +31,7 @@ func IsAbs(path string) bool {
 }
 
 // AbsolutePath reads an optional path, which must be absolute so that it means the same on every node.
-func Absolute(t *Table, key string) string {
+func (t *Table) AbsolutePath(key string) string {
 	path := t.Str(key, "")
 	isValidString := t.values[key] == path // Otherwise the key is missing, or Str has recorded an error.
 	if isValidString && !IsAbs(path) {
@@ -41,7 +41,7 @@ func Absolute(t *Table, key string) string {
 }
 
 // RequiredCommand is like Command, but records an error if the key is missing.
-func RequiredCommand(t *Table, key string) []string {
+func (t *Table) RequiredCommand(key string) []string {
 	if !t.Has(key) {
 		t.Errorf(key, "write it like "+commandExample, "is missing")
 		return nil
@@ -65,7 +65,7 @@ var unitPattern = regexp.MustCompile(
 
 // Unit reads the name of a systemd unit. Like systemctl, it appends ".service" to a name without a suffix.
 // The key is required if def is empty.
-func Unit(t *Table, key, def string) string {
+func (t *Table) Unit(key, def string) string {
 	if !t.Has(key) && def != "" {
 		return def
 	}
@@ -90,7 +90,7 @@ var hostPattern = regexp.MustCompile(
 	`^[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?(\.[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?)*\.?$`)
 
 // Host reads an IP address or a host name.
-func Host(t *Table, key, def string) string {
+func (t *Table) Host(key, def string) string {
 	host := t.Str(key, def)
 	if !t.Has(key) {
 		return host
@@ -138,7 +138,7 @@ var paramNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
 
 // Params reads the table as the parameters of an OCF agent or fence agent, and converts integers and booleans
 // to strings. It rejects parameters that look like secrets, and suggests a file in exampleDir instead.
-func Params(t *Table, exampleDir string) map[string]string {
+func (t *Table) Params(exampleDir string) map[string]string {
 	params := map[string]string{}
 	for _, name := range t.Keys() {
 		var value string
