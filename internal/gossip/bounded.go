@@ -10,21 +10,21 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// The library accepts 20 MB on each of up to 128 connections before it checks the key. Real messages are far smaller:
-// a node takes less than a kilobyte.
+// memberlist reads up to 20 MB on each of up to 128 connections before it checks the key. These limits are
+// much lower, because the state of one node takes less than a kilobyte.
 const (
-	maxStreamBytes = 1024 * maxMembers // bytes read from one connection
-	maxStreams     = 8                 // connections of others that are open at once; more are closed
+	maxStreamBytes = 1024 * maxMembers // per connection
+	maxStreams     = 8                 // concurrent incoming connections; further ones are closed
 )
 
-// The library does not authenticate the byte that names the version of its encryption. With 0 there it takes padding
-// off a message that has none, and panics: anybody could end the agent by altering a captured message, and the library
-// sends one to each caller. So only what begins as nodes send it reaches the library. A connection carries one message
-// in each direction.
+// memberlist does not authenticate the byte that holds the encryption version. If it is changed to 0,
+// memberlist removes padding that does not exist and panics. Any host could crash the agent this way, because
+// memberlist sends an encrypted message to every client. guardedTransport therefore passes on only messages
+// with the expected header. A TCP connection carries one message in each direction.
 const (
-	encryptedMsgType  = 10 // first byte on a connection; four of the length follow
-	versionOffset     = 5  // on a connection; in a packet it is the first byte
-	encryptionVersion = 1  // without padding
+	encryptedMsgType  = 10 // first byte of a TCP message, followed by a 4-byte length
+	versionOffset     = 5  // in a TCP message; a UDP packet starts with the version
+	encryptionVersion = 1  // the version without padding
 )
 
 var (
@@ -32,17 +32,17 @@ var (
 	errBadHeader     = errors.New("not encrypted as nodes do it")
 )
 
-// transport carries the gossip: a port for UDP and TCP.
+// transport is a memberlist transport that can report its UDP and TCP port.
 type transport interface {
 	memberlist.NodeAwareTransport
 	GetAutoBindPort() int
 }
 
-// listen opens the gossip port on every address of the machine; port 0: any.
+// listen opens the gossip port on all local addresses. Port 0 selects a free port.
 func listen(port int, l *log.Logger) (transport, error) {
 	tries := 1
 	if port == 0 {
-		tries = 10 // the kernel chooses one that is free for TCP, but may be in use for UDP
+		tries = 10 // The kernel picks a free TCP port, but the same UDP port may be in use.
 	}
 	for {
 		t, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{BindAddrs: []string{""},
@@ -50,13 +50,14 @@ func listen(port int, l *log.Logger) (transport, error) {
 		if err == nil {
 			return t, nil
 		}
-		if tries--; tries == 0 {
+		tries--
+		if tries == 0 {
 			return nil, err
 		}
 	}
 }
 
-// guardedTransport is a transport with these limits.
+// guardedTransport wraps a transport and protects memberlist from oversized and tampered messages.
 type guardedTransport struct {
 	transport
 	streams  chan net.Conn
@@ -75,7 +76,7 @@ func newGuardedTransport(t transport) *guardedTransport {
 	return b
 }
 
-// forwardStreams passes on the connections of others, with their limits, and closes those for which there is no slot.
+// forwardStreams wraps incoming connections in limitedConn, and closes those that exceed maxStreams.
 func (b *guardedTransport) forwardStreams() {
 	for {
 		select {
@@ -99,7 +100,7 @@ func (b *guardedTransport) forwardStreams() {
 	}
 }
 
-// forwardPackets passes on the packets of the right version.
+// forwardPackets passes on the packets that have the expected encryption version.
 func (b *guardedTransport) forwardPackets() {
 	for {
 		select {
@@ -129,8 +130,8 @@ func (b *guardedTransport) DialTimeout(addr string, timeout time.Duration) (net.
 	return b.DialAddressTimeout(memberlist.Address{Addr: addr}, timeout)
 }
 
-// DialAddressTimeout implements memberlist.NodeAwareTransport: the limits apply, because any host may answer at the
-// address.
+// DialAddressTimeout implements memberlist.NodeAwareTransport. Outgoing connections are limited too, because
+// any host may respond at the address.
 func (b *guardedTransport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	c, err := b.transport.DialAddressTimeout(a, timeout)
 	if err != nil {
@@ -139,7 +140,8 @@ func (b *guardedTransport) DialAddressTimeout(a memberlist.Address, timeout time
 	return &limitedConn{Conn: c, remaining: maxStreamBytes, onClose: func() {}}, nil
 }
 
-// Shutdown implements memberlist.Transport. That of the library returns only after all received data is read.
+// Shutdown implements memberlist.Transport. It discards pending input, because the inner Shutdown blocks
+// until that has been consumed.
 func (b *guardedTransport) Shutdown() error {
 	b.stopOnce.Do(func() { close(b.done) })
 	b.wg.Wait()
@@ -156,7 +158,8 @@ func (b *guardedTransport) Shutdown() error {
 	}
 }
 
-// limitedConn is a connection with a limit on the bytes read, which must begin as expected. One goroutine reads it.
+// limitedConn limits the bytes read from a connection and validates the message header. Read is not safe for
+// concurrent use.
 type limitedConn struct {
 	net.Conn
 	remaining int
@@ -170,15 +173,23 @@ func (s *limitedConn) Read(p []byte) (int, error) {
 		return 0, errLimitExceeded
 	}
 	n, err := s.Conn.Read(p[:min(len(p), s.remaining)])
-	at := maxStreamBytes - s.remaining
-	for i := 0; i < n && at+i <= versionOffset; i++ {
-		if at+i == 0 && p[i] != encryptedMsgType || at+i == versionOffset && p[i] != encryptionVersion {
-			s.remaining = 0
-			return 0, errBadHeader
-		}
+	offset := maxStreamBytes - s.remaining
+	if !matchesHeader(p[:n], offset) {
+		s.remaining = 0
+		return 0, errBadHeader
 	}
 	s.remaining -= n
 	return n, err
+}
+
+// matchesHeader reports whether data, which starts at offset in the stream, is consistent with the expected header.
+func matchesHeader(data []byte, offset int) bool {
+	matches := func(position int, want byte) bool {
+		i := position - offset
+		inData := 0 <= i && i < len(data)
+		return !inData || data[i] == want
+	}
+	return matches(0, encryptedMsgType) && matches(versionOffset, encryptionVersion)
 }
 
 // Close implements net.Conn.

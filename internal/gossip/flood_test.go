@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// After a flood the journal drops the decisions, too.
+// After a log flood, journald would also drop important messages.
 func TestPeerCannotFloodLog(t *testing.T) {
 	var out bytes.Buffer
 	log := slog.New(slog.NewTextHandler(&out, nil))

@@ -10,17 +10,17 @@ import (
 	"hacluster/internal/text"
 )
 
-// truncateForLog bounds a text of another node in the log.
+// truncateForLog limits text from another node to 300 characters.
 func truncateForLog(text string) string { return fmt.Sprintf("%.300s", text) }
 
-// logWriter passes memberlist's lines to slog. Any host can cause them with garbage on the port, so each kind of
-// warning is logged once in 30 s; everything else is for debugging.
+// logWriter forwards memberlist's log to slog. Warnings and errors are rate limited, because any host can
+// cause them by sending garbage. Everything else is logged at debug level.
 type logWriter struct {
 	log     *slog.Logger
 	limiter text.LogLimiter
 }
 
-// Write implements io.Writer; memberlist writes "[LEVEL] memberlist: text".
+// Write implements io.Writer. memberlist writes lines of the form "[LEVEL] memberlist: text".
 func (w *logWriter) Write(b []byte) (int, error) {
 	line := strings.TrimSpace(string(b))
 	level := slog.LevelDebug
@@ -32,11 +32,11 @@ func (w *logWriter) Write(b []byte) (int, error) {
 	}
 	line = truncateForLog(strings.TrimPrefix(line, "memberlist: "))
 	kind := line
-	if i := strings.IndexAny(line, ":'("); i >= 0 { // the name of a node is in quotes or brackets
+	if i := strings.IndexAny(line, ":'("); i >= 0 { // Node names follow in quotes or parentheses.
 		kind = strings.TrimSpace(line[:i])
 	}
 	if level >= slog.LevelWarn {
-		words := strings.Fields(kind) // after the first ones the sender may choose them
+		words := strings.Fields(kind) // The sender may control everything after the first three words.
 		if _, allowed := w.limiter.Allow(fmt.Sprint(words[:min(3, len(words))]), time.Now()); !allowed {
 			return len(b), nil
 		}

@@ -1,5 +1,5 @@
-// Package gossip lists the running nodes, their addresses and versions: hints for status, discovery and joining.
-// No decision depends on it; DESIGN.md says why.
+// Package gossip tracks which nodes are running, with their addresses and versions. The result is only a hint
+// for status output, discovery and joining. No failover decision depends on it (see DESIGN.md).
 package gossip
 
 import (
@@ -18,6 +18,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"hacluster/internal/backoff"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/text"
@@ -25,50 +26,51 @@ import (
 
 const (
 	keySize      = 32 // AES-256
-	minJoinDelay = time.Second
+	minJoinDelay = 2 * time.Second
 	maxJoinDelay = 30 * time.Second
-	tcpTimeout   = 2 * time.Second // of one TCP exchange with a peer
+	tcpTimeout   = 2 * time.Second // for one exchange with a peer
 	leaveTimeout = time.Second
-	maxMembers   = 1024 // kept; more than any cluster has
+	maxMembers   = 1024 // limits memory; far above any real cluster size
 )
 
-// Intervals of the gossip while nothing changes; DESIGN.md explains them.
+// These settings keep the CPU usage of an idle cluster low (see DESIGN.md).
 const (
-	gossipInterval = time.Second     // of messages that were not sent at once, nor with a probe
-	probeInterval  = 2 * time.Second // of one node
-	// times probeInterval, until a node that does not respond counts as gone; grows with the logarithm of the cluster
+	gossipInterval = time.Second     // for broadcasts that no ping has carried yet
+	probeInterval  = 2 * time.Second // One node is probed per interval.
+	// suspicionMultiplier is the number of probe intervals after which a suspected node is declared dead.
+	// memberlist scales it with the logarithm of the cluster size.
 	suspicionMultiplier = 2
-	flushFanout         = 3 // nodes that are notified at once
+	flushFanout         = 3 // number of nodes that receive a change immediately
 	leaveFlushInterval  = 50 * time.Millisecond
 )
 
-// Config is what Open needs; all fields are required unless marked.
+// Config configures Open. Fields are required unless they are marked as optional.
 type Config struct {
 	Name    string
 	Role    cluster.Role
 	Version string
-	Port    int    // UDP and TCP; 0: any, for tests
-	Key     []byte // 32 bytes; a node with another key cannot take part
-	// IPs or host names of this node in order of preference; the first that resolves is announced
+	Port    int    // for UDP and TCP; 0 selects a free port
+	Key     []byte // the shared 32-byte encryption key
+	// Advertise lists this node's IPs or host names. The first that resolves becomes its gossip address.
 	Advertise []string
-	Addresses []string        // host:port of the cluster port, announced to others
-	Seeds     func() []string // optional: host:port (gossip) of known peers, called before every attempt
-	OnChange  func()          // optional: the list has changed; called from one goroutine, may call Members
+	Addresses []string        // host:port addresses of this node's cluster port
+	Seeds     func() []string // optional; returns the gossip addresses (host:port) of known peers
+	OnChange  func()          // optional; called from one goroutine after a change, and may call Members
 	Log       *slog.Logger    // optional
 
-	testTransport transport // optional, for tests: instead of the network
+	testTransport transport // replaces the network in tests
 }
 
-// Member is what is known of a node.
+// Member describes a node as gossip sees it.
 type Member struct {
 	Name      string
-	Role      cluster.Role // empty: it sent metadata that this version cannot read
+	Role      cluster.Role // empty if the node's metadata could not be decoded
 	Version   string
-	Addresses []string // host:port of its cluster port
-	Alive     bool     // by gossip; false: it was a member and is gone
+	Addresses []string // host:port addresses of the node's cluster port
+	Alive     bool     // false if the node has left or is considered dead
 }
 
-// Membership is this node's part in the gossip.
+// Membership runs the gossip protocol on this node.
 type Membership struct {
 	cfg  Config
 	list *memberlist.Memberlist
@@ -76,22 +78,23 @@ type Membership struct {
 	log  *slog.Logger
 	meta []byte
 
-	conflictLogLimiter text.LogLimiter // of the log
+	conflictLogLimiter text.LogLimiter
 
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
-	wake   chan struct{} // room for one
+	wake   chan struct{} // signals notifyLoop
 
 	mu          sync.Mutex
 	members     map[string]Member
-	aliveByAddr map[string]string // alive members' gossip address -> name
+	aliveByAddr map[string]string // names of live members, by gossip address
 
 	closeOnce sync.Once
 	closeErr  error
 }
 
-// Open starts the gossip. It does not wait for peers: it looks for them until Close.
+// Open starts gossiping. It does not wait for peers, but keeps trying to join them in the background until
+// Close.
 func Open(cfg Config) (*Membership, error) {
 	if len(cfg.Key) != keySize {
 		return nil, fmt.Errorf("the gossip key has %d bytes, wanted %d: "+
@@ -123,7 +126,7 @@ func Open(cfg Config) (*Membership, error) {
 	return m, nil
 }
 
-// startMemberlist opens the port and starts the library.
+// startMemberlist opens the gossip port and sets m.list and m.keys.
 func (m *Membership) startMemberlist(advertise netip.Addr) (err error) {
 	c := memberlist.DefaultLANConfig()
 	c.Name = m.cfg.Name
@@ -132,12 +135,19 @@ func (m *Membership) startMemberlist(advertise netip.Addr) (err error) {
 	}
 	c.Keyring = m.keys
 	c.TCPTimeout = tcpTimeout
-	c.GossipInterval, c.ProbeInterval, c.SuspicionMult = gossipInterval, probeInterval, suspicionMultiplier
-	c.EnableCompression = false // messages are small; one decoder less that reads foreign bytes
-	// A node that returns at another address announces that once. If it is refused, it is not found for half a minute.
+	c.GossipInterval = gossipInterval
+	c.ProbeInterval = probeInterval
+	c.SuspicionMult = suspicionMultiplier
+	c.EnableCompression = false // Messages are small, and a decompressor would add attack surface.
+	// A node that returns at a new address announces it only once. Rejecting that would hide the node for 30
+	// seconds.
 	c.DeadNodeReclaimTime = time.Nanosecond
 	c.Logger = log.New(&logWriter{log: m.log}, "", 0)
-	c.Delegate, c.Events, c.Conflict, c.Alive = (*delegate)(m), (*delegate)(m), (*delegate)(m), (*delegate)(m)
+	callbacks := (*delegate)(m)
+	c.Delegate = callbacks
+	c.Events = callbacks
+	c.Conflict = callbacks
+	c.Alive = callbacks
 	t := m.cfg.testTransport
 	if t == nil {
 		if t, err = listen(m.cfg.Port, c.Logger); err != nil {
@@ -145,7 +155,8 @@ func (m *Membership) startMemberlist(advertise netip.Addr) (err error) {
 		}
 	}
 	t = newGuardedTransport(t)
-	c.Transport, c.BindPort = t, t.GetAutoBindPort()
+	c.Transport = t
+	c.BindPort = t.GetAutoBindPort()
 	c.AdvertiseAddr, c.AdvertisePort = advertise.String(), c.BindPort
 	if m.list, err = memberlist.Create(c); err != nil {
 		return errors.Join(err, t.Shutdown())
@@ -153,7 +164,7 @@ func (m *Membership) startMemberlist(advertise netip.Addr) (err error) {
 	return nil
 }
 
-// firstIP is the first address that is an IP, or resolves to one.
+// firstIP returns the IP of the first entry of addrs that is an IP or resolves to one.
 func firstIP(ctx context.Context, addrs []string) (netip.Addr, error) {
 	if len(addrs) == 0 {
 		return netip.Addr{}, errors.New("gossip: this node has no address to tell to others")
@@ -174,16 +185,17 @@ func firstIP(ctx context.Context, addrs []string) (netip.Addr, error) {
 	return netip.Addr{}, fmt.Errorf("gossip: no address resolves: %w", errors.Join(errs...))
 }
 
-// Addr is the gossip address that is announced to others.
+// Addr returns the gossip address (IP:port) that this node advertises.
 func (m *Membership) Addr() string {
 	n := m.list.LocalNode()
 	return net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port)))
 }
 
-// oldKeyGracePeriod is how long the former key is accepted: until every running node has the new one.
+// oldKeyGracePeriod gives all running nodes time to switch to a new key.
 const oldKeyGracePeriod = time.Minute
 
-// Rekey sends with another key from now on. Nodes without that key receive nothing from this one meanwhile.
+// Rekey encrypts all further messages with key, so nodes that do not have it yet cannot read them. The
+// previous key is accepted for another minute.
 func (m *Membership) Rekey(key []byte) error {
 	oldKey := m.keys.GetPrimaryKey()
 	if err := m.keys.AddKey(key); err != nil {
@@ -192,11 +204,11 @@ func (m *Membership) Rekey(key []byte) error {
 	if err := m.keys.UseKey(key); err != nil {
 		return fmt.Errorf("taking up the new gossip key: %w", err)
 	}
-	time.AfterFunc(oldKeyGracePeriod, func() { m.keys.RemoveKey(oldKey) }) // refused if it is in use again
+	time.AfterFunc(oldKeyGracePeriod, func() { m.keys.RemoveKey(oldKey) }) // This fails if oldKey is primary again.
 	return nil
 }
 
-// Members returns all nodes known since Open, including this one, by name.
+// Members returns all nodes seen since Open, including this one, sorted by name.
 func (m *Membership) Members() []Member {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -209,7 +221,8 @@ func (m *Membership) Members() []Member {
 	return out
 }
 
-// Close ends the gossip and waits for it; with leave the others are notified that this node leaves in order.
+// Close stops gossiping and waits for the background goroutines. If leave is true, it first notifies the
+// other nodes.
 func (m *Membership) Close(leave bool) error {
 	m.closeOnce.Do(func() {
 		m.cancel()
@@ -228,14 +241,14 @@ func (m *Membership) Close(leave bool) error {
 	return m.closeErr
 }
 
-// leave notifies the others directly, because the gossip is slow.
+// leave announces this node's departure without waiting for the next gossip interval.
 func (m *Membership) leave() error {
 	left := make(chan error, 1)
 	m.wg.Go(func() { left <- m.list.Leave(leaveTimeout) })
 	for {
 		select {
 		case err := <-left:
-			time.Sleep(leaveFlushInterval) // for the answers to the last pings, which Close would wait for in vain
+			time.Sleep(leaveFlushInterval) // Receive the last acks, or Close would wait for the pings to time out.
 			return err
 		case <-time.After(leaveFlushInterval):
 			m.flushBroadcasts()
@@ -243,19 +256,20 @@ func (m *Membership) leave() error {
 	}
 }
 
-// flushBroadcasts sends pending messages to a few nodes at once: memberlist adds them to any ping.
+// flushBroadcasts pings a few arbitrary nodes, because memberlist attaches pending broadcasts to every ping.
 func (m *Membership) flushBroadcasts() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	left := flushFanout
-	for addr, name := range m.aliveByAddr { // in any order
+	remaining := flushFanout
+	for addr, name := range m.aliveByAddr {
 		to, err := netip.ParseAddrPort(addr)
 		if name == m.cfg.Name || err != nil {
 			continue
 		}
-		if left--; left < 0 {
+		if remaining == 0 {
 			return
 		}
+		remaining--
 		m.wg.Go(func() {
 			if _, err := m.list.Ping(name, net.UDPAddrFromAddrPort(to)); err != nil {
 				m.log.Debug("gossip: telling a node", "node", name, "err", err)
@@ -264,7 +278,7 @@ func (m *Membership) flushBroadcasts() {
 	}
 }
 
-// notifyLoop calls Changed outside of memberlist's locks, and forwards the change.
+// notifyLoop calls OnChange outside of memberlist's locks and propagates each change immediately.
 func (m *Membership) notifyLoop() {
 	for {
 		select {
@@ -279,38 +293,44 @@ func (m *Membership) notifyLoop() {
 	}
 }
 
-// joinLoop calls known peers that are not in the list. It runs until Close: after a long partition each half has
-// forgotten the other, and gossip alone would not merge them.
+// joinLoop keeps joining seeds that are not live members. It runs until Close, because after a long partition
+// each side has forgotten the other, and gossip alone would not merge them.
 func (m *Membership) joinLoop() {
-	pause := minJoinDelay
-	for {
-		found := true
+	delays := backoff.Policy{Initial: minJoinDelay, Max: maxJoinDelay}
+	var delay time.Duration
+	for m.ctx.Err() == nil {
+		joinedAll := true
 		for _, addr := range m.cfg.Seeds() {
 			if m.ctx.Err() != nil {
 				return
 			}
-			ip, err := m.resolveAddr(addr)
-			if err == nil {
-				if ip == m.Addr() || m.hasAliveMemberAt(ip) {
-					continue
-				}
-				_, err = m.list.Join([]string{ip})
-			}
-			if err != nil {
-				found = false
+			if err := m.joinSeed(addr); err != nil {
+				joinedAll = false
 				m.log.Debug("gossip: peer does not answer", "addr", addr, "err", err)
 			}
 		}
-		if pause = min(2*pause, maxJoinDelay); found {
-			pause = maxJoinDelay
+		delay = delays.Next(delay)
+		if joinedAll {
+			delay = maxJoinDelay
 		}
-		if !clock.Sleep(m.ctx, pause) {
-			return
-		}
+		clock.Sleep(m.ctx, delay)
 	}
 }
 
-// resolveAddr turns a host name into an address.
+// joinSeed joins the node at addr, unless it is this node or already a live member.
+func (m *Membership) joinSeed(addr string) error {
+	resolved, err := m.resolveAddr(addr)
+	if err != nil {
+		return err
+	}
+	if resolved == m.Addr() || m.hasAliveMemberAt(resolved) {
+		return nil
+	}
+	_, err = m.list.Join([]string{resolved})
+	return err
+}
+
+// resolveAddr converts host:port to IP:port.
 func (m *Membership) resolveAddr(addr string) (string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -330,15 +350,19 @@ func (m *Membership) hasAliveMemberAt(addr string) bool {
 	return ok
 }
 
-// delegate is what memberlist calls; it holds its own lock then, so nothing here may call it back or block.
+// delegate keeps memberlist's callbacks out of the exported methods of Membership. memberlist holds its lock
+// during a callback, so callbacks must not block or call memberlist.
 type delegate Membership
 
-// NotifyAlive implements memberlist.AliveDelegate: anybody with the key can announce any number of nodes, and the
-// library would keep and ping them all.
+// NotifyAlive implements memberlist.AliveDelegate. It limits new nodes, because anyone with the key can
+// announce any number of them, and memberlist would store and probe them all.
 func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if _, known := d.members[n.Name]; !known && (len(d.members) >= maxMembers || len(n.Name) > maxFieldLength) {
+	if _, known := d.members[n.Name]; known {
+		return nil
+	}
+	if len(d.members) >= maxMembers || len(n.Name) > maxFieldLength {
 		return errLimitExceeded
 	}
 	return nil
@@ -387,7 +411,7 @@ func (d *delegate) NotifyConflict(existing, other *memberlist.Node) {
 // NodeMeta implements memberlist.Delegate.
 func (d *delegate) NodeMeta(int) []byte { return d.meta }
 
-// NotifyMsg implements memberlist.Delegate; nothing but membership is gossiped.
+// NotifyMsg implements memberlist.Delegate. This package sends no user messages.
 func (d *delegate) NotifyMsg([]byte) {}
 
 // GetBroadcasts implements memberlist.Delegate.

@@ -28,8 +28,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(waitForProbes{m}) }
 
-// waitForProbes runs the tests, and then waits for a probe of memberlist that is under way: its Shutdown does not, and
-// the probe of a node that has gone ends with its own timeout only. Nothing else gets more time.
+// waitForProbes runs the tests and then waits for memberlist's running probes, which outlive Shutdown until
+// they time out. Any other leaked goroutine fails immediately.
 type waitForProbes struct{ *testing.M }
 
 func (m waitForProbes) Run() int {
@@ -40,7 +40,7 @@ func (m waitForProbes) Run() int {
 		fmt.Println(err)
 		return 1
 	}
-	for end := time.Now().Add(longest); goleak.Find() != nil && time.Now().Before(end); { // Find waits
+	for end := time.Now().Add(longest); goleak.Find() != nil && time.Now().Before(end); { // Find sleeps between retries.
 	}
 	return code
 }
@@ -72,6 +72,7 @@ func findMember(m *Membership, name string) (Member, bool) {
 }
 
 func TestNodesFindEachOther(t *testing.T) {
+	t.Parallel()
 	a := open(t, "a", nil)
 	var mu sync.Mutex
 	changes := 0
@@ -114,6 +115,7 @@ func TestPeerThatComesLaterIsFound(t *testing.T) {
 }
 
 func TestWrongKeyCannotJoin(t *testing.T) {
+	t.Parallel()
 	a := open(t, "a", nil)
 	asked := make(chan struct{}, 100)
 	stranger := open(t, "x", func(c *Config) {
@@ -121,7 +123,7 @@ func TestWrongKeyCannotJoin(t *testing.T) {
 		c.Seeds = func() []string { asked <- struct{}{}; return []string{a.Addr()} }
 	})
 	<-asked
-	<-asked // the first attempt has ended
+	<-asked // The first attempt has finished.
 	if n, err := stranger.list.Join([]string{a.Addr()}); err == nil || n != 0 {
 		t.Errorf("joined %d, %v", n, err)
 	}
@@ -134,6 +136,7 @@ func TestWrongKeyCannotJoin(t *testing.T) {
 }
 
 func TestGossipSurvivesGarbage(t *testing.T) {
+	t.Parallel()
 	var mu sync.Mutex
 	var logged bytes.Buffer
 	a := open(t, "a", func(c *Config) {
@@ -150,7 +153,7 @@ func TestGossipSurvivesGarbage(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.Write([]byte("\n\x00\x00\x00\x13\x01GET / HTTP/1.0\r\n\r\n")) // it begins as the library expects
+		c.Write([]byte("\n\x00\x00\x00\x13\x01GET / HTTP/1.0\r\n\r\n")) // The header is valid.
 		c.Close()
 	}
 	b := open(t, "b", func(c *Config) { c.Seeds = func() []string { return []string{a.Addr()} } })
@@ -235,16 +238,17 @@ func FuzzDecodeMeta(f *testing.F) {
 	})
 }
 
-// TestStreamSizeIsLimited: a message of 19 MB, which the library would take in before it asked for the
-// key, ends after the first, and whoever knows nothing is read no further. The gossip goes on.
+// memberlist would read a 19 MB message before checking the key. The connection must be closed early, and
+// gossip must keep working.
 func TestStreamSizeIsLimited(t *testing.T) {
+	t.Parallel()
 	const size = 19 << 20
 	a := open(t, "a", nil)
-	head := []byte{encryptedMsgType, 0, 0, 0, 0, encryptionVersion} // with the length
+	head := []byte{encryptedMsgType, 0, 0, 0, 0, encryptionVersion} // Bytes 1 to 4 are the length.
 	binary.BigEndian.PutUint32(head[1:], size)
 	var strangers sync.WaitGroup
 	var whole atomic.Int32
-	for range 3 { // more would meet the deadline of the library before their end
+	for range 3 { // More senders would hit memberlist's own deadline instead of the limit.
 		strangers.Go(func() {
 			c, err := net.Dial("tcp", a.Addr())
 			if err != nil {
@@ -269,8 +273,7 @@ func TestStreamSizeIsLimited(t *testing.T) {
 	})
 }
 
-// TestShutdownDiscardsUnreadInput: nobody takes the packet and the connection that are there, and the port is
-// free all the same.
+// Shutdown releases the port even if received packets and connections were never consumed.
 func TestShutdownDiscardsUnreadInput(t *testing.T) {
 	l := log.New(io.Discard, "", 0)
 	inner, err := listen(0, l)
@@ -300,7 +303,7 @@ func TestShutdownDiscardsUnreadInput(t *testing.T) {
 	again.Shutdown()
 }
 
-// A stolen witness has the key of gossip.
+// A compromised witness has the gossip key and can announce fake nodes.
 func TestMemberCountIsLimited(t *testing.T) {
 	d := &delegate{members: map[string]Member{"n1": {}}}
 	for i := range maxMembers - 1 {
@@ -315,9 +318,10 @@ func TestMemberCountIsLimited(t *testing.T) {
 	}
 }
 
-// Without a key anybody can get a message, and send it back with another version of the encryption. The library would
-// panic, and so end this test.
+// Without the key, any host can obtain a message and return it with a different encryption version. If it
+// reached memberlist, this test would panic.
 func TestTamperedEncryptionVersionDoesNotPanic(t *testing.T) {
+	t.Parallel()
 	a := open(t, "a", nil)
 	call := func(parts ...[]byte) []byte {
 		c, err := net.Dial("tcp", a.Addr())
@@ -326,7 +330,7 @@ func TestTamperedEncryptionVersionDoesNotPanic(t *testing.T) {
 		}
 		defer c.Close()
 		for _, part := range parts {
-			c.Write(part) // it may have hung up
+			c.Write(part) // The server may have closed the connection.
 		}
 		answer, _ := io.ReadAll(c)
 		return answer
@@ -339,7 +343,7 @@ func TestTamperedEncryptionVersionDoesNotPanic(t *testing.T) {
 	call(seen)
 	call(seen[:versionOffset], seen[versionOffset:])
 
-	// A packet that is long enough to have padding, and ends with more of it than it has.
+	// The last byte of this packet claims more padding than the packet contains.
 	block, _ := aes.NewCipher(testKey)
 	gcm, _ := cipher.NewGCM(block)
 	packet := make([]byte, 1+gcm.NonceSize())

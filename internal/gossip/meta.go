@@ -11,17 +11,18 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// maxFieldLength bounds one string of the metadata.
+// maxFieldLength limits a node name and each string in the metadata, in bytes.
 const maxFieldLength = 255
 
-// metadata is part of every announcement of a node, so its keys are short.
+// metadata is sent with every announcement of a node, so its JSON keys are short.
 type metadata struct {
 	Role      cluster.Role `json:"r"`
 	Version   string       `json:"v,omitempty"`
 	Addresses []string     `json:"a,omitempty"`
 }
 
-// encodeMeta drops addresses from the end until the rest fits: they are hints, and the replicated state has them all.
+// encodeMeta encodes m and drops trailing addresses until the result fits. That is harmless, because the
+// replicated state has all addresses.
 func encodeMeta(m metadata) ([]byte, error) {
 	if err := m.validate(); err != nil {
 		return nil, fmt.Errorf("gossip metadata of this node: %w", err)
@@ -41,7 +42,8 @@ func encodeMeta(m metadata) ([]byte, error) {
 	}
 }
 
-// decodeMeta reads what another node sent. Unknown keys are of a newer version and ignored.
+// decodeMeta decodes and validates another node's metadata. It ignores unknown keys, which a newer version
+// may add.
 func decodeMeta(b []byte) (metadata, error) {
 	if len(b) > memberlist.MetaMaxSize {
 		return metadata{}, fmt.Errorf("decoding gossip metadata: %d bytes, at most %d", len(b), memberlist.MetaMaxSize)
@@ -66,7 +68,7 @@ func (m metadata) validate() error {
 		}
 		for _, r := range s {
 			if !unicode.IsPrint(r) {
-				return fmt.Errorf("%q has characters that cannot be printed", s) // it is shown on terminals
+				return fmt.Errorf("%q has characters that cannot be printed", s) // The text is shown on terminals.
 			}
 		}
 	}

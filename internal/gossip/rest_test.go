@@ -20,7 +20,7 @@ import (
 
 const memPort = 7401
 
-// memNetwork is a network in memory. What nobody takes is dropped.
+// memNetwork is an in-memory network. It drops packets that cannot be delivered.
 type memNetwork struct {
 	mu         sync.Mutex
 	transports map[string]*memTransport
@@ -39,7 +39,7 @@ func (w *memNetwork) sent() int {
 	return w.packets
 }
 
-// memTransport is a node's part in it.
+// memTransport connects one node to a memNetwork.
 type memTransport struct {
 	w       *memNetwork
 	addr    netip.AddrPort
@@ -114,7 +114,7 @@ func (t *memTransport) Shutdown() error {
 	return nil
 }
 
-// start opens a node of the world that looks for all others.
+// start opens a node that uses the first three addresses of the network as seeds.
 func (w *memNetwork) start(t *testing.T, name, ip string) *Membership {
 	t.Helper()
 	m, err := Open(Config{Name: name, Role: cluster.RoleMember,
@@ -126,7 +126,7 @@ func (w *memNetwork) start(t *testing.T, name, ip string) *Membership {
 	return m
 }
 
-// expectWithin says how long something took, in the time of the bubble; an error if longer than most.
+// expectWithin polls until ok returns true and returns the elapsed time. It reports an error after limit.
 func expectWithin(t *testing.T, limit time.Duration, what string, ok func() bool) time.Duration {
 	t.Helper()
 	begun := time.Now()
@@ -145,7 +145,7 @@ func hasMember(m *Membership, name, ip string, alive bool) bool {
 	return ok && member.Alive == alive && (ip == "" || slices.Equal(member.Addresses, []string{ip + ":7400"}))
 }
 
-// withThreeNodes is a cluster whose nodes have all seen each other, and have nothing more to say.
+// withThreeNodes calls run in a synctest bubble, with a cluster that has converged and is idle.
 func withThreeNodes(t *testing.T, run func(t *testing.T, w *memNetwork, a, b, c *Membership)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &memNetwork{transports: map[string]*memTransport{}}
@@ -164,11 +164,11 @@ func withThreeNodes(t *testing.T, run func(t *testing.T, w *memNetwork, a, b, c 
 		for _, m := range all {
 			m.Close(false)
 		}
-		time.Sleep(time.Minute) // what memberlist starts and does not wait for ends on its own
+		time.Sleep(time.Minute) // Let the goroutines that outlive memberlist's Shutdown time out.
 	})
 }
 
-// While nothing happens, each node asks one other whether it is there, every two seconds, and says nothing else.
+// Each node sends one probe every two seconds, and each probe is acknowledged.
 func TestIdleClusterSendsOnlyProbes(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, w *memNetwork, a, b, c *Membership) {
 		before := w.sent()
@@ -179,7 +179,6 @@ func TestIdleClusterSendsOnlyProbes(t *testing.T) {
 	})
 }
 
-// A node that goes says so at once, and is not held up by it.
 func TestLeavePropagatesImmediately(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, w *memNetwork, a, b, c *Membership) {
 		begun := time.Now()
@@ -193,7 +192,7 @@ func TestLeavePropagatesImmediately(t *testing.T) {
 	})
 }
 
-// Who meets one node is known to all at once, and so is where to find it.
+// A node that joins through one peer becomes known to all, together with its addresses.
 func TestJoinPropagatesImmediately(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, w *memNetwork, a, b, c *Membership) {
 		if err := c.Close(true); err != nil {
@@ -207,7 +206,7 @@ func TestJoinPropagatesImmediately(t *testing.T) {
 			Key: testKey, Advertise: []string{"10.0.0.9"}, Addresses: []string{"10.0.0.9:7400"},
 			Seeds: func() []string {
 				if met {
-					<-ctx.Done() // it calls nobody else
+					<-ctx.Done() // Prevent further join attempts.
 				}
 				met = true
 				return []string{"10.0.0.1:7401"}
@@ -223,13 +222,12 @@ func TestJoinPropagatesImmediately(t *testing.T) {
 	})
 }
 
-// A node that falls silent counts as gone after some seconds, and is found again at another address.
 func TestCrashedNodeRejoinsAtNewAddress(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, w *memNetwork, a, b, c *Membership) {
 		c.Close(false)
 		missed := expectWithin(t, 15*time.Second, "a and b miss c",
 			func() bool { return hasMember(a, "c", "", false) && hasMember(b, "c", "", false) })
-		time.Sleep(time.Millisecond) // the clock of the bubble may not have moved since, which no real start achieves
+		time.Sleep(time.Millisecond) // A real restart takes time, but the fake clock may not have advanced.
 		c = w.start(t, "c", "10.0.0.9")
 		defer c.Close(false)
 		found := expectWithin(t, 5*time.Second, "a and b find c",
@@ -238,14 +236,13 @@ func TestCrashedNodeRejoinsAtNewAddress(t *testing.T) {
 	})
 }
 
-// A node that nobody heard for a moment, while it was there, does not stay gone.
 func TestMemberRecoversAfterPacketLoss(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, w *memNetwork, a, b, c *Membership) {
 		w.mu.Lock()
 		there := w.transports["10.0.0.3:7401"]
 		delete(w.transports, "10.0.0.3:7401")
 		w.mu.Unlock()
-		time.Sleep(5 * time.Second) // it is suspected, and counts as gone if it cannot say in time that it is there
+		time.Sleep(5 * time.Second) // c is suspected, and may be declared dead.
 		w.mu.Lock()
 		w.transports["10.0.0.3:7401"] = there
 		w.mu.Unlock()

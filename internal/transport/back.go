@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,76 +9,100 @@ import (
 	"time"
 )
 
-// A firewall may drop new connections to a node that can still make its own. Such a node is asked, over a connection
-// that it has made before, to call the one that needs it, which then uses the new connection as if it had made it.
-// The protocol's name says so.
+// reversePrefix marks the ALPN name of a reverse connection.
+//
+// A firewall may block new connections to a node that can still open its own. A peer then sends that node a
+// request over an existing connection. The node dials the peer, and both sides use the new connection as if
+// the peer had dialed.
 const reversePrefix = "back/"
 
-// fallbackTTL is how long after a node could not be called in time the other ways are tried without a delay.
+// fallbackTTL is how long dials start the indirect routes early after the direct route has failed.
 const fallbackTTL = 10 * time.Second
 
-// fallback is how a node was reached that could not be called in time.
+// fallback records a dial in which the direct route failed or was too slow.
 type fallback struct {
-	route string // empty: not at all
+	route string // the route that succeeded; empty if the dial timed out
 	at    time.Time
 }
 
 var errNoWaiter = errors.New("nobody waits for this connection any more")
 
+// A Router provides indirect routes to a node that a Dialer cannot reach directly.
+type Router interface {
+	// RequestReverse makes node connect to this node and returns the connection (see Mux.AwaitReverse).
+	RequestReverse(ctx context.Context, node, alpn string) (*Conn, error)
+	// Relays returns the nodes that may be able to relay a connection to node.
+	Relays(node string) []string
+	// NotifyIndirect is called after a dial has succeeded on an indirect route. It must not block.
+	NotifyIndirect()
+}
+
+// A route is one of these constants or the name of a relay.
 const (
 	routeDirect  = "direct"
 	routeReverse = "back"
 )
 
-// dialWithFallback takes whichever comes first: a connection that this node makes, one that the peer was asked to make, or one
-// by way of another node.
+// dialWithFallback races a direct connection, a reverse connection and the relays, and returns the first that
+// succeeds.
 func (d *Dialer) dialWithFallback(ctx context.Context, node, alpn string) (*Conn, error) {
-	ways, stagger := []string{routeDirect, routeReverse}, d.stagger()
-	if d.Relays != nil {
-		//safeguard:nobody-carries
-		ways = append(ways, d.Relays(node)...)
-	}
-	d.mu.Lock()
-	last := d.fallbacks[node]
-	d.mu.Unlock()
-	blocked := time.Since(last.at) < fallbackTTL
-	if blocked {
+	routes := []string{routeDirect, routeReverse}
+	//safeguard:nobody-carries
+	routes = append(routes, d.Router.Relays(node)...)
+	stagger := d.stagger()
+	lastRoute, directFailedRecently := d.recentFallback(node)
+	if directFailedRecently {
 		stagger /= 10
-		ways = moveToFront(last.route, ways)
+		routes = moveToFront(lastRoute, routes)
 	}
-	var why error // of this node's own attempt; that a peer could not be asked is no news
-	c, route, err := raceDials(ctx, ways, stagger, func(ctx context.Context, route string) (c *Conn, err error) {
+
+	var directErr error
+	c, route, err := raceDials(ctx, routes, stagger, func(ctx context.Context, route string) (*Conn, error) {
 		switch route {
 		case routeDirect:
-			c, err = d.DialDirect(ctx, node, alpn)
-			why = err
+			c, err := d.DialDirect(ctx, node, alpn)
+			directErr = err
 			return c, err
 		case routeReverse:
-			return d.RequestReverse(ctx, node, alpn)
+			return d.Router.RequestReverse(ctx, node, alpn)
+		default:
+			return d.tryRelay(ctx, route, node, alpn)
 		}
-		return d.tryRelay(ctx, route, node, alpn)
 	})
-	// Who has little time never comes to the other ways if it waits for its own attempt first, so one that found no end
-	// counts as well. One that was cancelled may have lost to another dial.
-	if err == nil && route != routeDirect || err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && !blocked {
-		d.mu.Lock()
-		if d.fallbacks == nil {
-			d.fallbacks = map[string]fallback{}
+	if err != nil {
+		// A caller with a short timeout would never get as far as the indirect routes, so a timeout counts as a
+		// failure of the direct route. A cancellation does not, because a concurrent dial may have succeeded.
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) && !directFailedRecently {
+			d.recordFallback(node, "")
 		}
-		d.fallbacks[node] = fallback{route, time.Now()}
-		d.mu.Unlock()
-		if err == nil && d.OnIndirect != nil {
-			d.OnIndirect()
-		}
+		return nil, cmp.Or(directErr, err) // The error of the direct route is the most useful.
 	}
-	if err != nil && why != nil {
-		return nil, why
+	if route != routeDirect {
+		d.recordFallback(node, route)
+		d.Router.NotifyIndirect()
 	}
-	return c, err
+	return c, nil
 }
 
-// PreferDirect says that a node was reached directly: from now on that is tried first, and connections to it that another
-// node carries are made anew.
+// recentFallback reports whether the direct route to node failed within fallbackTTL, and which route worked instead.
+func (d *Dialer) recentFallback(node string) (route string, ok bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	last := d.fallbacks[node]
+	return last.route, time.Since(last.at) < fallbackTTL
+}
+
+func (d *Dialer) recordFallback(node, route string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.fallbacks == nil {
+		d.fallbacks = map[string]fallback{}
+	}
+	d.fallbacks[node] = fallback{route: route, at: time.Now()}
+}
+
+// PreferDirect records that a node is directly reachable again. Later dials try the direct route first, and
+// relayed connections to the node are aborted so that their users reconnect.
 func (d *Dialer) PreferDirect(node string) {
 	d.mu.Lock()
 	delete(d.fallbacks, node)
@@ -85,15 +110,17 @@ func (d *Dialer) PreferDirect(node string) {
 	d.Paths.abortRelayed(node)
 }
 
-// reverseKey names a connection that somebody waits for.
+// reverseKey identifies the reverse connection that AwaitReverse is waiting for.
 type reverseKey struct{ node, alpn string }
 
-// AwaitReverse has a node asked to call this one, by ask, and gives the connection that it then makes (DialReverse).
+// AwaitReverse calls sendRequest, which must cause the node to call DialReverse, and waits for the resulting
+// connection until ctx is done.
 func (m *Mux) AwaitReverse(ctx context.Context, node, alpn string, sendRequest func() error) (*Conn, error) {
-	if ctx.Err() != nil { // another way has won
+	if ctx.Err() != nil { // Another route has already won.
 		return nil, ctx.Err()
 	}
-	waiter, key := make(chan *Conn, 1), reverseKey{node, alpn}
+	waiter := make(chan *Conn, 1)
+	key := reverseKey{node, alpn}
 	m.mu.Lock()
 	m.reverseWaiters[key] = append(m.reverseWaiters[key], waiter)
 	m.mu.Unlock()
@@ -121,7 +148,7 @@ func (m *Mux) AwaitReverse(ctx context.Context, node, alpn string, sendRequest f
 	}
 }
 
-// deliverReverse gives a connection that was asked for to one who waits for it. m.mu is held.
+// deliverReverse passes a reverse connection to a waiting AwaitReverse. The caller must hold m.mu.
 func (m *Mux) deliverReverse(c *Conn, alpn string) error {
 	for _, waiter := range m.reverseWaiters[reverseKey{c.peer.Name, alpn}] {
 		select {
@@ -133,9 +160,11 @@ func (m *Mux) deliverReverse(c *Conn, alpn string) error {
 	return errNoWaiter
 }
 
-// DialReverse calls a node that asked for it, and serves the connection as if the node had made it.
+// DialReverse connects to a node that requested a reverse connection, and delivers the connection to the
+// local listener as if the node had dialed.
 func (m *Mux) DialReverse(ctx context.Context, d *Dialer, node, alpn string) error {
-	// The name is sent in clear text, to an address that the node has chosen: it could be a command to another server.
+	// The requester chooses both the address and the protocol name, which is sent in clear text. An arbitrary
+	// name could inject a command into an unrelated server.
 	if alpn != ALPNRaft && alpn != ALPNLease && alpn != ALPNAPI {
 		return fmt.Errorf("%s asks for a call by a protocol that does not exist", node)
 	}

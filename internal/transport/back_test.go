@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// nobody listens there
+// closedPort is an address that refuses connections.
 const closedPort = "127.0.0.1:1"
 
-// TestDialFallsBackToReverseConnection: n2 cannot open a connection to n1, which can open one to n2.
+// n2 cannot connect to n1, but n1 can connect to n2.
 func TestDialFallsBackToReverseConnection(t *testing.T) {
 	w := newFixture(t)
 	n1, _ := w.listen(Config{Credentials: w.creds("n1")})
@@ -21,12 +21,12 @@ func TestDialFallsBackToReverseConnection(t *testing.T) {
 	w.serveGreeting(n1, ALPNLease)
 	from1, from2 := w.dialer("n1", at2), w.dialer("n2", closedPort)
 	asked := 0
-	from2.RequestReverse = func(ctx context.Context, node, alpn string) (*Conn, error) {
+	from2.Router = fakeRouter{reverse: func(ctx context.Context, node, alpn string) (*Conn, error) {
 		return n2.AwaitReverse(ctx, node, alpn, func() error {
 			asked++
 			return n1.DialReverse(ctx, from1, "n2", alpn)
 		})
-	}
+	}}
 	for range 2 {
 		c, err := from2.Dial(t.Context(), "n1", ALPNLease)
 		if err != nil {
@@ -46,8 +46,8 @@ func TestDialFallsBackToReverseConnection(t *testing.T) {
 	}
 }
 
-// TestDialTimeoutSpeedsUpNextFallback: the own attempt hangs, and the caller gives up before a node that does not answer
-// soon is asked to call. The next time it is asked at once.
+// The direct dial hangs, and the caller times out before the reverse route starts. The next dial starts that
+// route early.
 func TestDialTimeoutSpeedsUpNextFallback(t *testing.T) {
 	w := newFixture(t)
 	n1, _ := w.listen(Config{Credentials: w.creds("n1")})
@@ -59,10 +59,10 @@ func TestDialTimeoutSpeedsUpNextFallback(t *testing.T) {
 	}
 	defer silent.Close()
 	from1, from2 := w.dialer("n1", at2), w.dialer("n2", silent.Addr().String())
-	from2.Stagger = 10 * time.Second // a tenth of it the next time
-	from2.RequestReverse = func(ctx context.Context, node, alpn string) (*Conn, error) {
+	from2.Stagger = 10 * time.Second // The second dial uses a tenth of this.
+	from2.Router = fakeRouter{reverse: func(ctx context.Context, node, alpn string) (*Conn, error) {
 		return n2.AwaitReverse(ctx, node, alpn, func() error { return n1.DialReverse(ctx, from1, "n2", alpn) })
-	}
+	}}
 	soon, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
 	if _, err := from2.Dial(soon, "n1", ALPNLease); err == nil {
@@ -77,7 +77,7 @@ func TestDialTimeoutSpeedsUpNextFallback(t *testing.T) {
 	c.Close()
 }
 
-// TestUnrequestedReverseConnectionIsRejected: who gave up leaves nothing behind.
+// An AwaitReverse that timed out leaves no waiter behind.
 func TestUnrequestedReverseConnectionIsRejected(t *testing.T) {
 	w := newFixture(t)
 	n1, _ := w.listen(Config{Credentials: w.creds("n1")})
@@ -101,7 +101,7 @@ func TestUnrequestedReverseConnectionIsRejected(t *testing.T) {
 	}
 }
 
-// The name of the protocol is in the first bytes, in clear text. A server of another kind may obey it.
+// The protocol name is sent in clear text, and an unrelated server might execute it as a command.
 func TestDialReverseRejectsUnknownProtocol(t *testing.T) {
 	w := newFixture(t)
 	n1, _ := w.listen(Config{Credentials: w.creds("n1")})
@@ -113,3 +113,19 @@ func TestDialReverseRejectsUnknownProtocol(t *testing.T) {
 		t.Error("no error")
 	}
 }
+
+// fakeRouter offers fixed relays. Reverse connections fail unless reverse is set.
+type fakeRouter struct {
+	reverse func(ctx context.Context, node, alpn string) (*Conn, error)
+	relays  []string
+}
+
+func (r fakeRouter) RequestReverse(ctx context.Context, node, alpn string) (*Conn, error) {
+	if r.reverse == nil {
+		return nil, errors.New("the peer is not connected")
+	}
+	return r.reverse(ctx, node, alpn)
+}
+
+func (r fakeRouter) Relays(string) []string { return r.relays }
+func (r fakeRouter) NotifyIndirect()        {}

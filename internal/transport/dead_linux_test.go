@@ -1,3 +1,5 @@
+//go:build integration
+
 package transport
 
 import (
@@ -11,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestDeadPeerIsNoticed unplugs the network under an idle and under a busy connection. It runs in a network namespace
-// of its own, which lives as long as the thread and the sockets in it.
+// The test drops all packets of an idle and a busy connection. It uses its own network namespace, which
+// exists as long as its thread and sockets do.
 func TestDeadPeerIsNoticed(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root for a network namespace")
@@ -30,7 +32,7 @@ func TestDeadPeerIsNoticed(t *testing.T) {
 	}
 	ready, cut, gone := make(chan pair), make(chan struct{}), make(chan error, 1)
 	go func() {
-		runtime.LockOSThread() // never unlocked: the thread, and with it the namespace, ends with the goroutine
+		runtime.LockOSThread() // The thread stays locked, so it exits with the goroutine.
 		var p pair
 		m, err := inNamespace(func() (*Mux, error) {
 			return Listen([]string{"127.0.0.1:0"}, Config{Credentials: srv, DeadPeerTimeout: d.DeadPeerTimeout})

@@ -17,52 +17,45 @@ import (
 
 const defaultStagger = 100 * time.Millisecond
 
-// dialedAddrPrefix begins a name among the protocols that a caller offers. The rest of it is the address that was dialed, and a
-// node refuses the call unless that is one of its own. TLS proves who answers, but not that nobody passes the bytes on:
-// whoever did could stop them later, without any key. A recorded address is not named: it may lead through NAT.
+// dialedAddrPrefix starts an extra ALPN name in which a client states the address that it dialed. The server
+// rejects the connection unless the address is one of its own.
+//
+// TLS authenticates the server but does not reveal a TCP proxy, whose operator could cut the connection later
+// without needing a key. Trusted addresses are not stated, because they may legitimately go through NAT.
 const dialedAddrPrefix = "at/"
 
-// Dialer calls nodes by name. The zero value of an optional field means its default. A Dialer must not be copied.
+// Dialer connects to nodes by name. Credentials and Resolve are required. A Dialer must not be copied after
+// first use.
 type Dialer struct {
-	Credentials      *pki.Credentials           // required
-	Resolve          func(node string) []string // required: host:port in order of preference, asked at every call
-	TrustedAddresses func(node string) []string // those that no other node can have made up; nil: all
-	Allow            func(pki.Identity) error   // nil: all nodes of this cluster
-	Stagger          time.Duration              // head start of one address before the next is tried beside it; 0: 100ms
-	Timeout          time.Duration              // bound on one address, handshake included; 0: 5s
+	Credentials      *pki.Credentials
+	Resolve          func(node string) []string // returns host:port addresses in order of preference
+	TrustedAddresses func(node string) []string // returns addresses that no peer can have forged; nil trusts all
+	Allow            func(pki.Identity) error   // authorizes a node; nil allows all nodes of this cluster
+	Stagger          time.Duration              // delay before the next address is tried in parallel; default 100 ms
+	Timeout          time.Duration              // per address, including the handshake; default 5 s
 	DeadPeerTimeout  TimeoutFunc
-	Paths            *Paths     // which addresses are out; nil: not known
-	Hosts            *HostCache // nil: host names need a name server
+	Paths            *Paths     // tracks which addresses are down
+	Hosts            *HostCache // provides fallback IPs when DNS fails
+	Router           Router     // enables indirect routes
 
-	// RequestReverse has a node call this one, as Mux.Await does; nil: none is asked to.
-	RequestReverse func(ctx context.Context, node, alpn string) (*Conn, error)
-	// Relays are the nodes that may carry a connection to a node; nil: none.
-	Relays func(node string) []string
-	// OnIndirect is called when a node was not reached directly, but in another way; it must not wait. nil: nobody asks
-	OnIndirect func()
-
-	learned
-}
-
-// learned is what a Dialer has learned by its dials.
-type learned struct {
 	mu            sync.Mutex
-	lastGoodAddr  map[string]string       // node -> address that answered last
-	fallbacks     map[string]fallback     // node -> how it was reached
-	relayFailedAt map[[2]string]time.Time // carrier and node -> when that failed
-	relayDials    map[[2]string]int       // carrier and node -> dials for leases under way
+	lastGoodAddr  map[string]string   // by node
+	fallbacks     map[string]fallback // by node
+	relayFailedAt map[relayRoute]time.Time
+	relayDials    map[relayRoute]int // lease dials in progress
 }
 
-// Dial connects to a node. Its addresses are tried in order, beginning with the one that answered last, those that
-// are out (Paths) at the end; the next starts when one fails or after Stagger, the first finished handshake wins (RFC
-// 8305). All attempts have ended when Dial returns. The peer is proven to be the node.
+// Dial connects to a node and authenticates it.
 //
-// With TLS 1.3 a client is done before the server has judged its certificate: a refusal shows in the first Read.
+// It tries the last working address first, and addresses that are down last. The next attempt starts when one
+// fails or after Stagger, and the first completed handshake wins (RFC 8305). If Router is set, a reverse
+// connection and relays take part in the same way. All attempts have finished when Dial returns.
 //
-// A node that does not answer soon is asked to call, if it can be, and tried by way of other nodes.
+// In TLS 1.3 the client completes its handshake before the server verifies the client certificate, so a
+// rejection appears as an error of the first Read.
 func (d *Dialer) Dial(ctx context.Context, node, alpn string) (_ net.Conn, err error) {
 	var c *Conn
-	if d.RequestReverse == nil {
+	if d.Router == nil {
 		c, err = d.DialDirect(ctx, node, alpn)
 	} else {
 		c, err = d.dialWithFallback(ctx, node, alpn)
@@ -73,7 +66,8 @@ func (d *Dialer) Dial(ctx context.Context, node, alpn string) (_ net.Conn, err e
 	return d.trackAndAuthorize(c, alpn)
 }
 
-// trackAndAuthorize tracks a connection for Mux.Recheck. Its peer may have been removed during the handshake.
+// trackAndAuthorize makes c visible to Mux.Reauthorize and then authorizes the peer again, because it may
+// have been removed during the handshake.
 func (d *Dialer) trackAndAuthorize(c *Conn, alpn string) (net.Conn, error) {
 	c.untrack = d.Paths.track(c, alpn)
 	if d.Allow != nil {
@@ -86,7 +80,7 @@ func (d *Dialer) trackAndAuthorize(c *Conn, alpn string) (net.Conn, error) {
 	return c, nil
 }
 
-// DialDirect is Dial where only a connection that this node makes will do.
+// DialDirect connects to a node without any fallback. Paths does not track the connection.
 func (d *Dialer) DialDirect(ctx context.Context, node, alpn string) (*Conn, error) {
 	addrs := d.candidateAddrs(node)
 	if len(addrs) == 0 {
@@ -105,7 +99,7 @@ func (d *Dialer) DialDirect(ctx context.Context, node, alpn string) (*Conn, erro
 	return c, nil
 }
 
-// dialAny connects to a node at the first of these addresses that answers, and returns that.
+// dialAny connects to a node at the first of addrs that responds, and also returns that address.
 func (d *Dialer) dialAny(ctx context.Context, node string, addrs []string, alpn string) (*Conn, string, error) {
 	c, addr, err := raceDials(ctx, addrs, d.stagger(), func(ctx context.Context, addr string) (*Conn, error) {
 		offer := []string{alpn}
@@ -121,7 +115,7 @@ func (d *Dialer) dialAny(ctx context.Context, node string, addrs []string, alpn 
 	return c, addr, nil
 }
 
-// DialAddress connects to a node at one of its addresses (host:port), and no other.
+// DialAddress connects to a node at one specific address (host:port).
 func (d *Dialer) DialAddress(ctx context.Context, node, addr, alpn string) (net.Conn, error) {
 	c, _, err := d.dialAny(ctx, node, d.Hosts.withCachedIPs([]string{addr}), alpn)
 	if err != nil {
@@ -130,12 +124,12 @@ func (d *Dialer) DialAddress(ctx context.Context, node, addr, alpn string) (net.
 	return d.trackAndAuthorize(c, alpn)
 }
 
-// LockedOutText is in the error of DialJoin when a member does not listen to this machine for a minute: it has refused too
-// many certificates of it, as those of a removed node whose agent still runs.
+// LockedOutText appears in the error of DialJoin when the member has probably locked this host out for
+// presenting too many rejected certificates. A removed node whose agent is still running causes that.
 const LockedOutText = "hangs up for a minute"
 
-// DialJoin connects to whichever member answers at one of the addresses, without a certificate, and proves by the
-// fingerprint of a join token that it belongs to the token's cluster.
+// DialJoin connects to the first member that responds at one of addrs, without a client certificate. It
+// authenticates the member with the CA fingerprint from a join token.
 func DialJoin(ctx context.Context, addrs []string, fingerprint string) (net.Conn, error) {
 	var d Dialer
 	if len(addrs) == 0 {
@@ -156,11 +150,11 @@ func DialJoin(ctx context.Context, addrs []string, fingerprint string) (net.Conn
 
 func (d *Dialer) stagger() time.Duration { return cmp.Or(d.Stagger, defaultStagger) }
 
-// candidateAddrs puts the address that answered last first, and those that are out last. The last known IP of each name is one
-// of them: a lease must not end because a name server does not answer.
+// candidateAddrs returns the addresses of a node in the order in which to dial them.
 func (d *Dialer) candidateAddrs(node string) []string { return d.sortAddrs(node, d.Resolve(node)) }
 
-// sortAddrs is order for these addresses of a node.
+// sortAddrs puts the last working address first, and addresses that are down last. It adds the cached IP of
+// each host name, so that a DNS outage cannot make a lease expire.
 func (d *Dialer) sortAddrs(node string, addresses []string) []string {
 	d.mu.Lock()
 	good := d.lastGoodAddr[node]
@@ -168,7 +162,7 @@ func (d *Dialer) sortAddrs(node string, addresses []string) []string {
 	return d.Paths.sortDownLast(node, moveToFront(good, d.Hosts.withCachedIPs(addresses)))
 }
 
-// moveToFront returns the list with one of it at its beginning, if it is there.
+// moveToFront returns list with item in the first position, if list contains it. It does not modify list.
 func moveToFront(item string, list []string) []string {
 	if i := slices.Index(list, item); i > 0 {
 		return slices.Concat(list[i:i+1], list[:i], list[i+1:])
@@ -176,7 +170,7 @@ func moveToFront(item string, list []string) []string {
 	return list
 }
 
-// dialTLS connects to one address and shakes hands.
+// dialTLS connects to one address and runs the TLS handshake.
 func (d *Dialer) dialTLS(ctx context.Context, addr string, cfg *tls.Config) (*Conn, error) {
 	deadPeerTimeout := d.DeadPeerTimeout.get()
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(d.Timeout, defaultHandshakeTimeout))
@@ -197,19 +191,20 @@ func (d *Dialer) dialTLS(ctx context.Context, addr string, cfg *tls.Config) (*Co
 	return c, nil
 }
 
-// setDeadPeerTimeout sets how long a connection may go without an answer.
+// setDeadPeerTimeout limits how long sent data may stay unacknowledged, if the operating system supports
+// that.
 func setDeadPeerTimeout(raw *net.TCPConn, timeout time.Duration) error {
 	rc, err := raw.SyscallConn()
 	if err != nil {
 		return err
 	}
-	if err := setUserTimeout(rc, timeout); !errors.Is(err, errors.ErrUnsupported) { // Mux logs that
+	if err := setUserTimeout(rc, timeout); !errors.Is(err, errors.ErrUnsupported) { // The Mux warns of missing support.
 		return err
 	}
 	return nil
 }
 
-// clientHandshake runs the TLS handshake of the calling side, and reads the identity of the peer.
+// clientHandshake runs the client side of the TLS handshake and records the peer's identity.
 func clientHandshake(ctx context.Context, raw net.Conn, cfg *tls.Config) (*Conn, error) {
 	c := &Conn{Conn: tls.Client(raw, cfg), raw: raw}
 	if err := c.HandshakeContext(ctx); err != nil {
@@ -224,13 +219,14 @@ func clientHandshake(ctx context.Context, raw net.Conn, cfg *tls.Config) (*Conn,
 	return c, err
 }
 
-// raceDials runs try on the addresses as Dial describes and joins all of its goroutines.
+// raceDials dials the targets in order and returns the first connection, together with its target. Each dial
+// starts when another fails or stagger has elapsed. raceDials cancels the remaining dials and waits for them.
 func raceDials(ctx context.Context, targets []string, stagger time.Duration,
 	dial func(context.Context, string) (*Conn, error)) (*Conn, string, error) {
 	type result struct {
-		conn *Conn
-		addr string
-		err  error
+		conn   *Conn
+		target string
+		err    error
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -242,17 +238,18 @@ func raceDials(ctx context.Context, targets []string, stagger time.Duration,
 		if started == len(targets) {
 			return
 		}
-		addr := targets[started]
+		target := targets[started]
 		started++
 		timer.Reset(stagger)
 		go func() {
-			c, err := dial(ctx, addr)
-			results <- result{c, addr, err}
+			c, err := dial(ctx, target)
+			results <- result{conn: c, target: target, err: err}
 		}()
 	}
 	var winner result
 	var errs []error
-	for startNext(); finished < started; {
+	startNext()
+	for finished < started {
 		select {
 		case <-timer.C:
 			if winner.conn == nil {
@@ -275,5 +272,5 @@ func raceDials(ctx context.Context, targets []string, stagger time.Duration,
 	if winner.conn == nil {
 		return nil, "", errors.Join(errs...)
 	}
-	return winner.conn, winner.addr, nil
+	return winner.conn, winner.target, nil
 }

@@ -8,22 +8,22 @@ import (
 	"hacluster/internal/clock"
 )
 
-// HostCache has the last known IP of each address with a host name, so that no node needs a name server to open its port
-// or to find another one. Addresses are host:port. A nil Hosts knows none. It is safe for concurrent use.
+// HostCache maps addresses with a host name (host:port) to their last known IP:port, so that a node can
+// listen and reach its peers while DNS is down. It is safe for concurrent use. A nil cache is always empty.
 type HostCache struct {
 	changed chan struct{}
 	mu      sync.Mutex
 	ips     map[string]string
 }
 
-// NewHostCache returns a Hosts that knows these IPs, by address.
+// NewHostCache returns a cache that contains a copy of ips.
 func NewHostCache(ips map[string]string) *HostCache {
 	h := &HostCache{changed: make(chan struct{}, 1), ips: map[string]string{}}
 	maps.Copy(h.ips, ips)
 	return h
 }
 
-// IP returns the address with its last known IP in place of the host name; empty: none is known.
+// IP returns the last known IP:port of addr, or "" if there is none.
 func (h *HostCache) IP(addr string) string {
 	if h == nil {
 		return ""
@@ -33,7 +33,7 @@ func (h *HostCache) IP(addr string) string {
 	return h.ips[addr]
 }
 
-// withCachedIPs returns the addresses, and then the last known IPs of them.
+// withCachedIPs returns addrs followed by their cached IPs.
 func (h *HostCache) withCachedIPs(addrs []string) []string {
 	all := slices.Clone(addrs)
 	for _, a := range addrs {
@@ -44,10 +44,10 @@ func (h *HostCache) withCachedIPs(addrs []string) []string {
 	return all
 }
 
-// Changed delivers when IP has another answer than before.
+// Changed returns a channel that receives a value after an entry has changed.
 func (h *HostCache) Changed() <-chan struct{} { return h.changed }
 
-// record records where an address has led.
+// record stores the IP:port to which addr resolved.
 func (h *HostCache) record(addr, ip string) {
 	if h == nil || ip == addr {
 		return

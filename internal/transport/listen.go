@@ -15,28 +15,59 @@ import (
 	"hacluster/internal/netutil"
 )
 
-// How long name servers are waited for.
 const (
-	lookupTimeout       = 6 * time.Second        // a second server is asked after 5 s; at 8 s the agent counts as frozen
-	cachedLookupTimeout = 500 * time.Millisecond // if the last known IP is still here: the former agent's lease is ending
+	// lookupTimeout limits the DNS lookups at startup. The resolver tries a second server after 5 s, and the
+	// supervisor considers the agent frozen after 8 s.
+	lookupTimeout = 6 * time.Second
+	// cachedLookupTimeout applies if the cached IP is still assigned to this machine. It is short because the lease
+	// of the previous agent process is running out.
+	cachedLookupTimeout = 500 * time.Millisecond
 )
 
-// rebindInterval is how often a node with a host name looks whether it still has the IP on which it listens.
+// rebindInterval is how often a Mux that listens on a host name checks that the machine still has the IP.
 const rebindInterval = 2 * time.Second
 
-// Listen opens the port on every address (host:port), in their order. On Linux an address that is not there yet is
-// bound all the same and serves as soon as it appears. The error joins the faults of all addresses.
+// Listen returns a Mux that listens on all addrs (host:port). On Linux it can bind an address that is not
+// assigned yet, which starts working as soon as it appears. The error lists every address that failed.
 func Listen(addrs []string, cfg Config) (*Mux, error) {
 	cfg.setDefaults()
-	m := &Mux{cfg: cfg, listeners: map[string]*protocolListener{}, conns: map[*Conn]struct{}{},
-		reverseWaiters: map[reverseKey][]chan *Conn{}, rejections: rejectionLog{log: cfg.Log}, certFailures: FailureLimiter{MaxFailures: maxRejectedCerts}}
+	m := &Mux{
+		cfg:            cfg,
+		listeners:      map[string]*protocolListener{},
+		conns:          map[*Conn]struct{}{},
+		reverseWaiters: map[reverseKey][]chan *Conn{},
+		rejections:     rejectionLog{log: cfg.Log},
+		certFailures:   FailureLimiter{MaxFailures: maxRejectedCerts},
+	}
 	m.tls = m.serverTLS(addrs)
+	opened, err := m.openSockets(addrs)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	m.stopWatchers = cancel
+	for i, ln := range slices.Clone(m.sockets) {
+		m.wg.Go(func() { m.acceptLoop(ln) })
+		if _, err := netip.ParseAddrPort(opened[i]); err == nil {
+			continue // Only a host name can move to another IP.
+		}
+		m.wg.Go(func() {
+			for clock.Sleep(ctx, rebindInterval) {
+				m.rebindIfMoved(ctx, i, opened[i], isExternalAddr)
+			}
+		})
+	}
+	return m, nil
+}
+
+// openSockets fills m.sockets and returns the configured address of each socket. If any address fails, it closes all
+// sockets.
+func (m *Mux) openSockets(addrs []string) (opened []string, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 	defer cancel()
 	var errs []error
-	var opened []string
 	for i, a := range addrs {
-		if slices.Index(addrs, a) < i {
+		if slices.Index(addrs, a) < i { // Skip duplicates.
 			continue
 		}
 		ln, err := m.listenWithFallback(ctx, a)
@@ -48,7 +79,8 @@ func Listen(addrs []string, cfg Config) (*Mux, error) {
 		case err != nil:
 			errs = append(errs, fmt.Errorf("listening on %s: %w", a, err))
 		default:
-			m.sockets, opened = append(m.sockets, ln), append(opened, a)
+			m.sockets = append(m.sockets, ln)
+			opened = append(opened, a)
 		}
 	}
 	if len(addrs) == 0 {
@@ -60,30 +92,19 @@ func Listen(addrs []string, cfg Config) (*Mux, error) {
 		}
 		return nil, errors.Join(errs...)
 	}
-	following, end := context.WithCancel(context.Background())
-	m.stopWatchers = end
-	for i, ln := range slices.Clone(m.sockets) {
-		m.wg.Go(func() { m.acceptLoop(ln) })
-		if _, err := netip.ParseAddrPort(opened[i]); err != nil {
-			m.wg.Go(func() {
-				for clock.Sleep(following, rebindInterval) {
-					m.rebindIfMoved(following, i, opened[i], isExternalAddr)
-				}
-			})
-		}
-	}
-	return m, nil
+	return opened, nil
 }
 
-// rebindIfMoved moves socket i to the new IP of its host name, if this machine has that and has lost the former one, as by
-// DHCP. Two members that nobody can call would not reach each other.
+// rebindIfMoved moves socket i to the new IP of its host name if the old IP is no longer usable and the new
+// one is, for example after a DHCP change. Otherwise two members that both changed their IP could not reach
+// each other.
 func (m *Mux) rebindIfMoved(ctx context.Context, i int, addr string, isUsable func(ip string) bool) {
 	if isUsable(m.Addrs()[i].String()) {
 		return
 	}
 	ln, err := m.listen(ctx, addr)
 	if err != nil {
-		return // the name still has the former IP, or none
+		return // The name still resolves to the old IP, or does not resolve.
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -98,14 +119,14 @@ func (m *Mux) rebindIfMoved(ctx context.Context, i int, addr string, isUsable fu
 	m.wg.Go(func() { m.acceptLoop(ln) })
 }
 
-// listen opens one socket. A host name is looked up.
+// listen opens one socket, resolving a host name if necessary.
 func (m *Mux) listen(ctx context.Context, addr string) (net.Listener, error) {
 	lc := net.ListenConfig{Control: listenControl, KeepAliveConfig: keepAliveConfig(m.cfg.DeadPeerTimeout.get())}
 	return lc.Listen(ctx, "tcp", addr)
 }
 
-// serverTLS asks every caller for a certificate, except those that offer the join protocol. own are the
-// addresses of this node.
+// serverTLS returns a configuration that requires a client certificate, except for the join protocol. It also
+// rejects a client that states that it dialed an address outside ownAddrs.
 func (m *Mux) serverTLS(ownAddrs []string) *tls.Config {
 	mutual := m.cfg.Credentials.Server(m.cfg.Allow, ALPNRaft, ALPNLease, ALPNAPI, reversePrefix+ALPNRaft,
 		reversePrefix+ALPNLease, reversePrefix+ALPNAPI, alpnRelay)
@@ -114,11 +135,12 @@ func (m *Mux) serverTLS(ownAddrs []string) *tls.Config {
 	both := mutual.Clone()
 	both.GetConfigForClient = func(h *tls.ClientHelloInfo) (*tls.Config, error) {
 		if slices.Contains(h.SupportedProtos, ALPNJoin) {
-			return join, nil // speaks nothing but ALPNJoin
+			return join, nil // This configuration negotiates only ALPNJoin.
 		}
 		for _, offered := range h.SupportedProtos {
-			if at, said := strings.CutPrefix(offered, dialedAddrPrefix); said && !slices.Contains(m.cfg.Hosts.withCachedIPs(ownAddrs), at) {
-				return nil, fmt.Errorf("the caller dialed %q, which is no address of this node: somebody is in between", at)
+			dialed, ok := strings.CutPrefix(offered, dialedAddrPrefix)
+			if ok && !slices.Contains(m.cfg.Hosts.withCachedIPs(ownAddrs), dialed) {
+				return nil, fmt.Errorf("the caller dialed %q, which is no address of this node: somebody is in between", dialed)
 			}
 		}
 		return mutual, nil
@@ -126,7 +148,7 @@ func (m *Mux) serverTLS(ownAddrs []string) *tls.Config {
 	return both
 }
 
-// listenWithFallback listens on one address. A host name that does not resolve stands for its last known IP.
+// listenWithFallback listens on addr. If the host name does not resolve, it listens on the cached IP instead.
 func (m *Mux) listenWithFallback(ctx context.Context, addr string) (net.Listener, error) {
 	cachedIP := m.cfg.Hosts.IP(addr)
 	if isLocalAddr(cachedIP) {
@@ -135,27 +157,29 @@ func (m *Mux) listenWithFallback(ctx context.Context, addr string) (net.Listener
 		defer cancel()
 	}
 	ln, err := m.listen(ctx, addr)
-	if err == nil && isLoopbackAddr(ln.Addr().String()) && cachedIP != "" && !isLoopbackAddr(cachedIP) {
-		ln.Close() // installers write the name of a machine beside 127.0.1.1 into its /etc/hosts
+	resolvedToLoopback := err == nil && isLoopbackAddr(ln.Addr().String())
+	hadExternalIP := cachedIP != "" && !isLoopbackAddr(cachedIP)
+	if resolvedToLoopback && hadExternalIP {
+		ln.Close() // Installers map the machine's name to 127.0.1.1 in /etc/hosts.
 		err = &net.DNSError{Name: addr, Err: "it stands for " + ln.Addr().String() + ", which no other machine reaches"}
 	}
 	if cachedIP != "" && errors.As(err, new(*net.DNSError)) {
 		m.cfg.Log.Warn("a name of this node does not resolve; listening on its last known IP", "ip", cachedIP, "err", err)
 		ln, err = m.listen(context.Background(), cachedIP)
 	}
-	if err == nil && isLocalAddr(ln.Addr().String()) { // a name server may be wrong
+	if err == nil && isLocalAddr(ln.Addr().String()) { // Do not cache a wrong DNS answer.
 		m.cfg.Hosts.record(addr, ln.Addr().String())
 	}
 	return ln, err
 }
 
-// isLocalAddr reports whether this machine has the IP of an address (IP:port).
+// isLocalAddr reports whether the IP of addr (IP:port) is assigned to this machine.
 func isLocalAddr(addr string) bool {
 	at, err := netip.ParseAddrPort(addr)
 	return err == nil && len(netutil.MissingAddresses([]netip.Addr{at.Addr().WithZone("")})) == 0
 }
 
-// isExternalAddr reports whether other machines may reach this one at an address (IP:port).
+// isExternalAddr reports whether addr (IP:port) is a local address that other machines can use.
 func isExternalAddr(addr string) bool { return isLocalAddr(addr) && !isLoopbackAddr(addr) }
 
 func isLoopbackAddr(addr string) bool {

@@ -2,7 +2,7 @@ package transport
 
 import "testing"
 
-// Linux opens the port also on an IP that the machine does not have.
+// This test relies on Linux binding an IP that the machine does not have.
 func TestLoopbackLookupDoesNotReplaceCachedIP(t *testing.T) {
 	const name, known = "localhost:0", "198.18.0.1:0"
 	m, err := Listen([]string{name}, Config{Credentials: newFixture(t).creds("n1"),

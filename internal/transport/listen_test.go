@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// startProxy passes every connection on to an address, and returns its own.
+// startProxy starts a TCP proxy to the given address and returns the proxy's address.
 func startProxy(t *testing.T, to string) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -30,7 +30,8 @@ func startProxy(t *testing.T, to string) string {
 	return ln.Addr().String()
 }
 
-// Who has stolen a witness can name his own machine in gossip as an address of a member. That outlasts his removal.
+// An attacker with a witness's keys can gossip their own machine as a member's address. That entry would
+// outlast the removal of the witness.
 func TestProxyAtUntrustedAddressIsRejected(t *testing.T) {
 	w := newFixture(t)
 	m, addr := w.listen(Config{Credentials: w.creds("n1"), Hosts: NewHostCache(nil)})
@@ -46,12 +47,12 @@ func TestProxyAtUntrustedAddressIsRejected(t *testing.T) {
 		c.Close()
 		t.Error("n1 was reached by way of an address that it does not have")
 	}
-	mustGreet(t, dialer(addr), "n1", ALPNLease, ALPNLease+" for n2") // a new address of its own
+	mustGreet(t, dialer(addr), "n1", ALPNLease, ALPNLease+" for n2") // n1 really has this address.
 	recorded = []string{between}
-	mustGreet(t, dialer(between), "n1", ALPNLease, ALPNLease+" for n2") // NAT
+	mustGreet(t, dialer(between), "n1", ALPNLease, ALPNLease+" for n2") // A trusted address may go through NAT.
 }
 
-// With port 0 each look at the name gives another address.
+// With port 0, every bind yields a new address, which stands in for a changed IP.
 func TestListenerRebindsWhenHostNameMoves(t *testing.T) {
 	w := newFixture(t)
 	const name = "localhost:0"
@@ -64,7 +65,8 @@ func TestListenerRebindsWhenHostNameMoves(t *testing.T) {
 	w.serveGreeting(m, ALPNLease)
 	former := m.Addrs()[0].String()
 	for why, has := range map[string]bool{"the machine still has its IP": true, "it has neither IP": false} {
-		if m.rebindIfMoved(t.Context(), 0, name, func(string) bool { return has }); m.Addrs()[0].String() != former {
+		m.rebindIfMoved(t.Context(), 0, name, func(string) bool { return has })
+		if m.Addrs()[0].String() != former {
 			t.Fatalf("the port has moved, although %s", why)
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"net"
 )
 
-// protocolListener is the part of the Mux that one protocol's server sees.
+// protocolListener is the net.Listener for one protocol of a Mux.
 type protocolListener struct {
 	mux   *Mux
 	alpn  string
@@ -27,7 +27,7 @@ func (l *protocolListener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close refuses the protocol from now on; connections that were accepted stay.
+// Close makes the Mux reject the protocol and aborts queued connections. Accepted connections stay open.
 func (l *protocolListener) Close() error {
 	l.mux.mu.Lock()
 	if l.mux.listeners[l.alpn] != l {
@@ -48,5 +48,5 @@ func (l *protocolListener) Close() error {
 	}
 }
 
-// Addr implements net.Listener with the first address.
+// Addr implements net.Listener. It returns the first address of the Mux.
 func (l *protocolListener) Addr() net.Addr { return l.mux.sockets[0].Addr() }

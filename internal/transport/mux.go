@@ -16,33 +16,34 @@ import (
 	"sync"
 	"time"
 
+	"hacluster/internal/backoff"
 	"hacluster/internal/netutil"
 	"hacluster/internal/pki"
 	"hacluster/internal/text"
 )
 
 const (
-	maxHandshakes       = 64               // under way at once
-	maxHandshakeBytes   = 8 << 10          // bytes that a caller may send in a handshake: certificates are slow to parse
-	backlog             = 64               // finished connections that wait for Accept, for each protocol
-	MaxJoinConns        = 32               // open connections of callers without a certificate
-	joinLifetime        = 60 * time.Second // of one such connection
-	maxUserConns        = 128              // open connections of users
-	maxConnsPerIdentity = 100              // open connections of one node or user, for each protocol
-	maxRejectedCerts    = 100              // certificates from one source in a minute; others may share its address
+	maxHandshakes       = 64               // concurrent handshakes
+	maxHandshakeBytes   = 8 << 10          // bytes from a client during the handshake; certificates are slow to parse
+	backlog             = 64               // connections per protocol that wait for Accept
+	MaxJoinConns        = 32               // open connections of clients without a certificate
+	joinLifetime        = 60 * time.Second // maximum age of a connection without a certificate
+	maxUserConns        = 128              // open connections of all users together
+	maxConnsPerIdentity = 100              // open connections per node or user, and per protocol
+	maxRejectedCerts    = 100              // per source and minute; generous because hosts may share an address
 )
 
-// Config is what a Mux needs.
+// Config configures a Mux. Only Credentials is required.
 type Config struct {
-	Credentials      *pki.Credentials         // required
-	Allow            func(pki.Identity) error // refuses removed nodes and foreign installations; nil: all of this cluster
-	AllowUser        func(pki.User) error     // refuses those who are no users, or not any more; nil: there are none
-	IsClusterAddress func(netip.Addr) bool    // an address of a node, which is never kept waiting; nil: none is
-	Log              *slog.Logger             // nil: none
+	Credentials      *pki.Credentials
+	Allow            func(pki.Identity) error // authorizes a node; nil allows all nodes of this cluster
+	AllowUser        func(pki.User) error     // authorizes a user; nil rejects all users
+	IsClusterAddress func(netip.Addr) bool    // exempts the addresses of nodes from lockout
+	Log              *slog.Logger
 	DeadPeerTimeout  TimeoutFunc
-	HandshakeTimeout time.Duration // bound on one handshake; 0: 5s
-	Paths            *Paths        // notes connections; nil: nobody does
-	Hosts            *HostCache    // nil: host names need a name server
+	HandshakeTimeout time.Duration // defaults to 5 seconds
+	Paths            *Paths        // tracks the accepted connections
+	Hosts            *HostCache    // provides fallback IPs when DNS fails
 }
 
 func (c *Config) setDefaults() {
@@ -52,33 +53,34 @@ func (c *Config) setDefaults() {
 	c.HandshakeTimeout = cmp.Or(c.HandshakeTimeout, defaultHandshakeTimeout)
 }
 
-// Mux serves all protocols of a node on all its addresses.
+// Mux accepts connections on all addresses of a node, authenticates them and passes them to one listener per
+// protocol.
 type Mux struct {
 	cfg               Config
 	tls               *tls.Config
-	wg                sync.WaitGroup // accept loops and handshakes
-	stopWatchers      func()         // of what follows host names
+	wg                sync.WaitGroup // all background goroutines
+	stopWatchers      func()         // stops the goroutines that watch host names
 	rejections        rejectionLog
-	certFailures      FailureLimiter // with certificates that are refused
-	warnNoUserTimeout sync.Once      // logs that setUserTimeout has no effect here
+	certFailures      FailureLimiter // locks out sources of too many rejected certificates
+	warnNoUserTimeout sync.Once
 
 	mu             sync.Mutex
 	closed         bool
 	sockets        []net.Listener
 	listeners      map[string]*protocolListener
 	pending        []*handshake       // oldest first
-	conns          map[*Conn]struct{} // handed out or waiting for Accept
-	joins          []*Conn            // those of them without a certificate, oldest first
+	conns          map[*Conn]struct{} // accepted or waiting for Accept
+	joins          []*Conn            // the conns that use the join protocol, oldest first
 	reverseWaiters map[reverseKey][]chan *Conn
 }
 
-// handshake is a connection that has not proven anything yet.
+// handshake is an accepted connection that is not yet authenticated.
 type handshake struct {
 	raw  net.Conn
 	from netip.Addr
 }
 
-// Addrs are the addresses listened on.
+// Addrs returns the addresses on which the Mux listens.
 func (m *Mux) Addrs() []net.Addr {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -89,13 +91,13 @@ func (m *Mux) Addrs() []net.Addr {
 	return out
 }
 
-// Listener delivers the connections of one protocol. A protocol nobody listens to is refused; asking twice without
-// closing the first panics, because two owners of one protocol are a bug in the program.
+// Listener returns the listener for a protocol. The Mux rejects connections for protocols that have none.
+// Listener panics if the protocol already has an open listener.
 func (m *Mux) Listener(alpn string) net.Listener {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.listeners[alpn] != nil {
-		panic("wire: two listeners for " + alpn)
+		panic("transport: two listeners for " + alpn)
 	}
 	l := &protocolListener{mux: m, alpn: alpn, queue: make(chan *Conn, backlog), done: make(chan struct{})}
 	if m.closed {
@@ -106,16 +108,17 @@ func (m *Mux) Listener(alpn string) net.Listener {
 	return l
 }
 
-// hasListener reports whether somebody listens to a protocol.
 func (m *Mux) hasListener(alpn string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.listeners[alpn] != nil
 }
 
-// Reauthorize asks Allow again about every open connection and ends those it now refuses, also those of Paths that this
-// node has made. To be called when a node was removed or replaced: connections live long. It does not see a handshake,
-// and a peer can delay the end of that. So each connection is asked about once more when its tracking begins.
+// Reauthorize aborts every connection whose peer is no longer allowed, including outgoing connections that
+// Paths tracks. Call it after a node or user was removed or replaced.
+//
+// It does not cover handshakes in progress, which a peer can prolong. Each connection is therefore authorized
+// again when its tracking starts.
 func (m *Mux) Reauthorize() {
 	m.mu.Lock()
 	conns := maps.Clone(m.conns)
@@ -128,7 +131,7 @@ func (m *Mux) Reauthorize() {
 	}
 }
 
-// authorize returns why the other end of a connection is refused now.
+// authorize returns an error if the node or user at the other end of c is not currently allowed.
 func (m *Mux) authorize(c *Conn) error {
 	switch {
 	case c.user.KeyID != "":
@@ -139,7 +142,7 @@ func (m *Mux) authorize(c *Conn) error {
 	return m.cfg.Allow(c.peer)
 }
 
-// Close stops listening, ends every connection and waits for all goroutines.
+// Close stops listening, aborts all connections and waits for the background goroutines.
 func (m *Mux) Close() error {
 	m.stopWatchers()
 	m.mu.Lock()
@@ -167,26 +170,27 @@ func (m *Mux) Close() error {
 }
 
 func (m *Mux) acceptLoop(ln net.Listener) {
-	wait := 5 * time.Millisecond
+	delays := backoff.Policy{Initial: 5 * time.Millisecond, Max: time.Second}
+	wait := delays.Initial
 	for {
 		raw, err := ln.Accept()
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err != nil { // out of files or memory: others may give some back
+		if err != nil { // A shortage of file descriptors or memory may be temporary.
 			m.rejections.record(ln.Addr().String(), fmt.Errorf("accepting connections: %w", err))
 			time.Sleep(wait)
-			wait = min(2*wait, time.Second)
+			wait = delays.Next(wait)
 			continue
 		}
-		wait = 5 * time.Millisecond
+		wait = delays.Initial
 		h := &handshake{raw: raw, from: addrOf(raw.RemoteAddr())}
 		//safeguard:refused-again
-		if m.certFailures.RetryAfter(h.from, time.Now()) > 0 && (m.cfg.IsClusterAddress == nil || !m.cfg.IsClusterAddress(h.from)) {
+		if m.isLockedOut(h.from) {
 			raw.Close()
 			continue
 		}
-		if !m.addPending(h) {
+		if ok := m.addPending(h); !ok {
 			raw.Close()
 			return
 		}
@@ -194,10 +198,18 @@ func (m *Mux) acceptLoop(ln net.Listener) {
 	}
 }
 
+// isLockedOut reports whether a source has presented too many rejected certificates. Nodes are never locked out.
+func (m *Mux) isLockedOut(source netip.Addr) bool {
+	if m.certFailures.RetryAfter(source, time.Now()) == 0 {
+		return false
+	}
+	return m.cfg.IsClusterAddress == nil || !m.cfg.IsClusterAddress(source)
+}
+
 var errFlood = errors.New("too many connections at once do not say who they are, and this machine has most of them")
 
-// addPending adds a pending handshake; false: the Mux is closed. When there are too many, the oldest one of the machine that
-// has the most is closed. So a machine that floods the port only displaces its own.
+// addPending registers a handshake. It returns false if the Mux is closed. At the limit it evicts the oldest
+// handshake of the source that has the most, so a host that floods the port evicts only its own.
 func (m *Mux) addPending(h *handshake) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -214,7 +226,7 @@ func (m *Mux) addPending(h *handshake) bool {
 	return true
 }
 
-// handleConn runs the handshake of an accepted connection, and delivers or refuses it.
+// handleConn authenticates an accepted connection and then delivers or rejects it.
 func (m *Mux) handleConn(h *handshake) {
 	c, err := m.serverHandshake(h)
 	m.mu.Lock()
@@ -222,45 +234,59 @@ func (m *Mux) handleConn(h *handshake) {
 		m.pending = slices.Delete(m.pending, i, i+1)
 	}
 	if err == nil {
-		alpn := c.ConnectionState().NegotiatedProtocol
-		if c.user.KeyID != "" {
-			alpn = UserProtocol
-		}
-		if strings.HasPrefix(alpn, reversePrefix) {
-			err = m.deliverReverse(c, strings.TrimPrefix(alpn, reversePrefix))
-		} else {
-			err = m.deliver(c, alpn)
-		}
+		err = m.dispatch(c)
 	}
 	m.mu.Unlock()
 	if err == nil {
 		return
 	}
-	if !errors.Is(err, errNoWaiter) && !errors.Is(err, net.ErrClosed) { // the latter is by admit, or at the end
+	if !errors.Is(err, errNoWaiter) && !errors.Is(err, net.ErrClosed) { // ErrClosed means eviction or shutdown.
 		m.rejections.record(h.raw.RemoteAddr().String(), err)
 	}
-	if refused := (certRejectedError{}); errors.As(err, &refused) {
+	if errors.As(err, new(certRejectedError)) {
 		m.certFailures.RecordFailure(h.from, time.Now())
 		closeAfterDraining(h.raw)
 	}
 	h.raw.Close()
 }
 
-// serverHandshake runs the TLS handshake, and finds out which node or user has called.
+// dispatch passes an authenticated connection to its listener, or to the dial that requested it as a reverse
+// connection. The caller must hold m.mu.
+func (m *Mux) dispatch(c *Conn) error {
+	if c.user.KeyID != "" {
+		return m.deliver(c, UserProtocol)
+	}
+	alpn, isReverse := strings.CutPrefix(c.ConnectionState().NegotiatedProtocol, reversePrefix)
+	if isReverse {
+		return m.deliverReverse(c, alpn)
+	}
+	return m.deliver(c, alpn)
+}
+
+// applyDeadPeerTimeout sets the TCP user timeout. If the system does not support it, it only logs one warning.
+func (m *Mux) applyDeadPeerTimeout(c net.Conn) error {
+	tcpConn, ok := c.(*net.TCPConn)
+	if !ok {
+		return nil
+	}
+	rawConn, err := tcpConn.SyscallConn()
+	if err != nil {
+		return err
+	}
+	err = setUserTimeout(rawConn, m.cfg.DeadPeerTimeout.get())
+	if errors.Is(err, errors.ErrUnsupported) {
+		m.warnNoUserTimeout.Do(func() {
+			m.cfg.Log.Warn("this system does not bound how long it sends again: a dead connection is noticed later", "err", err)
+		})
+		return nil
+	}
+	return err
+}
+
+// serverHandshake runs the TLS handshake and identifies the node or user that connected.
 func (m *Mux) serverHandshake(h *handshake) (*Conn, error) {
-	if tc, ok := h.raw.(*net.TCPConn); ok {
-		rc, err := tc.SyscallConn()
-		if err != nil {
-			return nil, err
-		}
-		err = setUserTimeout(rc, m.cfg.DeadPeerTimeout.get())
-		if errors.Is(err, errors.ErrUnsupported) {
-			m.warnNoUserTimeout.Do(func() {
-				m.cfg.Log.Warn("this system does not bound how long it sends again: a dead connection is noticed later", "err", err)
-			})
-		} else if err != nil {
-			return nil, err
-		}
+	if err := m.applyDeadPeerTimeout(h.raw); err != nil {
+		return nil, err
 	}
 	if err := h.raw.SetDeadline(time.Now().Add(m.cfg.HandshakeTimeout)); err != nil {
 		return nil, err
@@ -270,7 +296,7 @@ func (m *Mux) serverHandshake(h *handshake) (*Conn, error) {
 	if err := c.Handshake(); err != nil {
 		return nil, err
 	}
-	in.N = math.MaxInt64
+	in.N = math.MaxInt64 // The limit applies only to the handshake.
 	cs := c.ConnectionState()
 	if user, ok := pki.PeerUser(cs); ok {
 		c.user = user
@@ -284,7 +310,7 @@ func (m *Mux) serverHandshake(h *handshake) (*Conn, error) {
 	return c, h.raw.SetDeadline(time.Time{})
 }
 
-// limitedConn is a connection that is read through a limit.
+// limitedConn is a connection whose reads go through a limiting reader.
 type limitedConn struct {
 	net.Conn
 	in io.Reader
@@ -292,7 +318,8 @@ type limitedConn struct {
 
 func (b limitedConn) Read(p []byte) (int, error) { return b.in.Read(p) }
 
-// deliver queues a connection for its protocol. m.mu is held.
+// deliver authorizes a connection, starts tracking it and queues it on its protocol's listener. The caller
+// must hold m.mu.
 func (m *Mux) deliver(c *Conn, alpn string) error {
 	if err := m.authorize(c); err != nil {
 		return err
@@ -304,7 +331,8 @@ func (m *Mux) deliver(c *Conn, alpn string) error {
 	if alpn == UserProtocol && m.countUserConns() >= maxUserConns {
 		return fmt.Errorf("%d connections of users are open already", maxUserConns)
 	}
-	if c.alpn = alpn; m.countSameIdentity(c) >= maxConnsPerIdentity {
+	c.alpn = alpn
+	if m.countSameIdentity(c) >= maxConnsPerIdentity {
 		return fmt.Errorf("%d connections of %s are open already", maxConnsPerIdentity, c.peer.Name+c.user.Name)
 	}
 	var expiry *time.Timer
@@ -329,18 +357,24 @@ func (m *Mux) deliver(c *Conn, alpn string) error {
 	}
 	m.conns[c] = struct{}{}
 	if alpn == ALPNJoin {
-		if len(m.joins) >= MaxJoinConns {
-			victim := netutil.IndexOfBusiestSource(m.joins, func(c *Conn) netip.Addr { return addrOf(c.RemoteAddr()) })
-			m.joins[victim].abort()
-			m.joins = slices.Delete(m.joins, victim, victim+1)
-		}
-		m.joins = append(m.joins, c)
+		m.addJoinConn(c)
 		expiry = time.AfterFunc(joinLifetime, c.abort)
 	}
 	return nil
 }
 
-// rejectionLog logs only some of the refused connections: anyone can cause them.
+// addJoinConn registers a connection of the join protocol. At the limit it evicts the oldest connection of the source
+// that has the most. The caller must hold m.mu.
+func (m *Mux) addJoinConn(c *Conn) {
+	if len(m.joins) >= MaxJoinConns {
+		victim := netutil.IndexOfBusiestSource(m.joins, func(c *Conn) netip.Addr { return addrOf(c.RemoteAddr()) })
+		m.joins[victim].abort()
+		m.joins = slices.Delete(m.joins, victim, victim+1)
+	}
+	m.joins = append(m.joins, c)
+}
+
+// rejectionLog logs rejected connections with a rate limit, because any host can cause them.
 type rejectionLog struct {
 	log     *slog.Logger
 	limiter text.LogLimiter

@@ -10,27 +10,26 @@ import (
 	"hacluster/internal/pki"
 )
 
-// Paths knows which addresses cannot be reached because a cable is out, here or at a peer, and ends the connections
-// that use them: of a connection whose packets go nowhere TCP says nothing for DeadPeerTimeout, and this node knows at
-// once.
+// Paths tracks which addresses are down because a local or remote interface has no carrier, and aborts the
+// Raft and lease connections that use them. TCP itself would notice only after the dead peer timeout.
 //
-// A connection is ended only where its peer has another address that may work: whoever has one network only loses
-// nothing to a link that flaps. All of it is a hint. An address that is out is still tried, last, and one that
-// answers counts as in.
+// A connection is aborted only if its peer has another usable address, so a flapping link does no harm to a
+// node with a single network. The information is only a hint: an address that is down is still dialed last,
+// and a peer's address counts as up again once it responds.
 //
-// It tracks Raft and lease connections, and leaves others alone. The zero value is ready. It must not be copied.
+// The zero value is ready to use. A Paths must not be copied.
 type Paths struct {
-	Resolve func(node string) []string // as of the Dialer; nil: nobody has another address
+	Resolve func(node string) []string // same as Dialer.Resolve; if nil, no connection is aborted
 
 	mu        sync.Mutex
 	conns     map[*Conn]struct{}
-	localDown []netip.Addr            // this node's addresses that are out
-	peerDown  map[string][]netip.Addr // node -> those of its own
+	localDown []netip.Addr
+	peerDown  map[string][]netip.Addr // by node
 
-	source func(to string) netip.Addr // tests only: by which address of this node packets leave; nil: asked of the kernel
+	source func(to string) netip.Addr // replaces sourceAddrFor in tests
 }
 
-// SetLocalDown says which addresses of this node are on interfaces without a carrier now; all others are in.
+// SetLocalDown replaces the set of local addresses whose interface has no carrier.
 func (p *Paths) SetLocalDown(addrs []netip.Addr) {
 	p.mu.Lock()
 	p.localDown = slices.Clone(addrs)
@@ -38,20 +37,21 @@ func (p *Paths) SetLocalDown(addrs []netip.Addr) {
 	p.abortWhere(func(c *Conn) bool { return slices.Contains(addrs, addrOf(c.LocalAddr())) })
 }
 
-// SetPeerDown says the same of a peer, by its own word.
+// SetPeerDown replaces the set of addresses that a peer reports as down.
 func (p *Paths) SetPeerDown(node string, addrs []netip.Addr) {
 	p.mu.Lock()
 	if p.peerDown == nil {
 		p.peerDown = map[string][]netip.Addr{}
 	}
-	if p.peerDown[node] = slices.Clone(addrs); len(addrs) == 0 {
+	p.peerDown[node] = slices.Clone(addrs)
+	if len(addrs) == 0 {
 		delete(p.peerDown, node)
 	}
 	p.mu.Unlock()
 	p.abortWhere(func(c *Conn) bool { return c.peer.Name == node && slices.Contains(addrs, addrOf(c.RemoteAddr())) })
 }
 
-// abortRelayed ends the connections to a node that another one carries.
+// abortRelayed aborts the relayed connections to a node.
 func (p *Paths) abortRelayed(node string) {
 	if p == nil {
 		return
@@ -59,7 +59,7 @@ func (p *Paths) abortRelayed(node string) {
 	p.abortWhere(func(c *Conn) bool { return c.relay != "" && c.peer.Name == node })
 }
 
-// addTrackedTo adds the tracked connections to a set.
+// addTrackedTo adds the tracked connections to conns and returns it.
 func (p *Paths) addTrackedTo(conns map[*Conn]struct{}) map[*Conn]struct{} {
 	if p != nil {
 		p.mu.Lock()
@@ -69,7 +69,7 @@ func (p *Paths) addTrackedTo(conns map[*Conn]struct{}) map[*Conn]struct{} {
 	return conns
 }
 
-// abortWhere ends the connections that go nowhere, where there is another way.
+// abortWhere aborts each matching connection whose peer has a usable address.
 func (p *Paths) abortWhere(matches func(*Conn) bool) {
 	var candidates []*Conn
 	p.mu.Lock()
@@ -91,7 +91,7 @@ func (p *Paths) abortWhere(matches func(*Conn) bool) {
 	}
 }
 
-// hasUsableAddr says that a node has an address that is not known to be out.
+// hasUsableAddr reports whether a node has an address that is not known to be down.
 func (p *Paths) hasUsableAddr(node string) bool {
 	if p.Resolve == nil {
 		return false
@@ -99,7 +99,8 @@ func (p *Paths) hasUsableAddr(node string) bool {
 	return slices.ContainsFunc(p.Resolve(node), func(a string) bool { return !p.isDown(node, a) })
 }
 
-// isDown says that a node cannot be reached at an address (host:port), as far as is known.
+// isDown reports whether a node's address (host:port), or the local address that is used to reach it, is
+// known to be down.
 func (p *Paths) isDown(node, addr string) bool {
 	p.mu.Lock()
 	localDown, peerDown := p.localDown, p.peerDown[node]
@@ -120,7 +121,7 @@ func (p *Paths) isDown(node, addr string) bool {
 	return sourceAddr.IsValid() && slices.Contains(localDown, sourceAddr)
 }
 
-// sortDownLast puts the addresses that are out behind the others; the order is kept otherwise.
+// sortDownLast moves the addresses that are down to the end and otherwise preserves the order.
 func (p *Paths) sortDownLast(node string, addrs []string) []string {
 	if p == nil {
 		return addrs
@@ -136,10 +137,12 @@ func (p *Paths) sortDownLast(node string, addrs []string) []string {
 	return append(up, down...)
 }
 
-// track tracks a connection whose handshake is done, until forget is called. The peer's address has answered, so it no
-// longer counts as out.
+// track tracks a Raft or lease connection until untrack is called, and marks the peer's address as up. It
+// ignores other connections.
 func (p *Paths) track(c *Conn, alpn string) (untrack func()) {
-	if p == nil || c.peer == (pki.Identity{}) || alpn != ALPNRaft && alpn != ALPNLease {
+	isNode := c.peer != pki.Identity{}
+	isTrackedProtocol := alpn == ALPNRaft || alpn == ALPNLease
+	if p == nil || !isNode || !isTrackedProtocol {
 		return func() {}
 	}
 	p.mu.Lock()
@@ -158,12 +161,12 @@ func (p *Paths) track(c *Conn, alpn string) (untrack func()) {
 	}
 }
 
-// sourceAddrFor asks the kernel by which address of this node packets to host:port leave; no packet is sent. The zero
-// Addr: by none.
+// sourceAddrFor returns the local address that the kernel would use to reach IP:port, or the zero Addr if
+// there is no route. It sends no packet.
 func sourceAddrFor(to string) netip.Addr {
 	at, err := netip.ParseAddrPort(to)
 	if err != nil {
-		return netip.Addr{} // a name: nobody is asked for it here
+		return netip.Addr{} // Resolving a host name could block.
 	}
 	c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(at))
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"hacluster/internal/pki"
 )
 
-// twoNets is a node n1 that listens at two addresses, and n2 that calls it; by which of its own addresses n2 calls
-// the test says.
+// twoNets has a node n1 that listens on two addresses and a node n2 that dials it. sourceAddrs sets the local
+// address that n2 appears to use for each of them.
 type twoNets struct {
 	fixture
 	d           *Dialer
@@ -36,12 +36,12 @@ func newTwoNets(t *testing.T, alpn string) *twoNets {
 		n.addrs = append(n.addrs, a.String())
 	}
 	n.d = w.dialer("n2", n.addrs...)
-	n.d.Stagger = time.Minute // so that only the order decides
+	n.d.Stagger = time.Minute // Only the order decides which address is used.
 	n.d.Paths = &Paths{Resolve: n.d.Resolve, source: func(to string) netip.Addr { return n.sourceAddrs[to] }}
 	return n
 }
 
-// connect gives both ends of a new connection.
+// connect returns both ends of a new connection.
 func (n *twoNets) connect(alpn string) (near, far *Conn) {
 	n.t.Helper()
 	c, err := n.d.Dial(n.t.Context(), "n1", alpn)
@@ -56,7 +56,7 @@ func (n *twoNets) connect(alpn string) (near, far *Conn) {
 	return c.(*Conn), f.(*Conn)
 }
 
-// isClosedLocally says whether this end was closed here; the other end is not asked.
+// isClosedLocally reports whether this end of the connection has been closed.
 func isClosedLocally(c *Conn) bool {
 	return errors.Is(c.NetConn().SetDeadline(time.Time{}), net.ErrClosed)
 }
@@ -70,15 +70,15 @@ func parseAddrs(list ...string) (out []netip.Addr) {
 	return out
 }
 
-// A connection whose peer says that its address is out is ended at both protocols between nodes, the next one uses
-// the other address, and goes on using it when the cable is in again.
+// When a peer reports an address as down, its connection is aborted. New connections use the other address,
+// even after the link has recovered.
 func TestPeerLinkDownSwitchesAddress(t *testing.T) {
 	n := newTwoNets(t, ALPNLease)
 	first, far := n.connect(ALPNLease)
 	if remoteAddr(first) != n.addrs[0] {
 		t.Fatalf("called at %s", remoteAddr(first))
 	}
-	n.d.Paths.SetPeerDown("n3", parseAddrs("127.0.0.2")) // who says so speaks of itself only
+	n.d.Paths.SetPeerDown("n3", parseAddrs("127.0.0.2")) // A node can report only its own addresses.
 	n.d.Paths.SetPeerDown("n1", parseAddrs("127.0.0.3"))
 	if isClosedLocally(first) {
 		t.Fatal("a connection to another address, or node, was ended")
@@ -95,14 +95,14 @@ func TestPeerLinkDownSwitchesAddress(t *testing.T) {
 	if third, _ := n.connect(ALPNLease); isClosedLocally(second) || remoteAddr(third) != n.addrs[1] {
 		t.Error("the cable is in again, and the connection left the network that works")
 	}
-	// The other end has two ways back, too: what it accepted it ends by the same word.
+	// The accepting side also aborts its connection, because it knows a second address of n2.
 	n.mux.cfg.Paths.SetLocalDown(parseAddrs("127.0.0.2"))
 	if !isClosedLocally(far) {
 		t.Error("an accepted connection stays")
 	}
 }
 
-// What leaves by an interface without a carrier is ended, and tried last; this node's other connections stay.
+// Only connections that use the interface without a carrier are aborted, and their address is dialed last.
 func TestLocalLinkDownSwitchesAddress(t *testing.T) {
 	n := newTwoNets(t, ALPNRaft)
 	first, _ := n.connect(ALPNRaft)
@@ -125,7 +125,7 @@ func TestLocalLinkDownSwitchesAddress(t *testing.T) {
 	}
 }
 
-// With one network, or with both out, a connection is all there is: a link that flaps must not cost it.
+// With a single network, or with both down, a flapping link must not abort the only connection.
 func TestConnectionIsKeptWithoutAlternative(t *testing.T) {
 	n := newTwoNets(t, ALPNRaft)
 	first, far := n.connect(ALPNRaft)
@@ -141,7 +141,7 @@ func TestConnectionIsKeptWithoutAlternative(t *testing.T) {
 	}
 }
 
-// An address that was said to be out and answers is in: the word that it is in again may be lost.
+// The peer's report that an address is up again may be lost.
 func TestSuccessfulDialMarksAddressUp(t *testing.T) {
 	n := newTwoNets(t, ALPNLease)
 	n.d.Paths.SetPeerDown("n1", parseAddrs("127.0.0.2", "127.0.0.3"))
@@ -153,7 +153,6 @@ func TestSuccessfulDialMarksAddressUp(t *testing.T) {
 	}
 }
 
-// What is closed is forgotten, and only what is between nodes is looked after.
 func TestPathsIgnoresClosedAndAPIConnections(t *testing.T) {
 	n := newTwoNets(t, ALPNAPI)
 	c, far := n.connect(ALPNAPI)
@@ -184,7 +183,8 @@ func TestSourceAddrFor(t *testing.T) {
 	}
 }
 
-// A node that was away has called a machine that was replaced meanwhile. That one answers for ever.
+// A node with stale state may have dialed a machine that has since been replaced. That machine never closes
+// the connection.
 func TestReauthorizeClosesOutgoingConnection(t *testing.T) {
 	n := newTwoNets(t, ALPNLease)
 	near, far := n.connect(ALPNLease)

@@ -1,33 +1,34 @@
-// This file carries typed questions between agents: one connection to each, many questions on it at a time. The
-// handler decides who may ask what.
-
 package transport
 
 import (
 	"bufio"
+	"context"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"time"
 )
 
 const (
-	maxFrameSize             = 4 << 20   // bytes of one message
-	maxRestrictedFrameSize   = 64 << 10  // of a question from a peer that has little to say
-	restrictedBytesPerSecond = 512 << 10 // of all such peers in a second; heartbeats are some hundred bytes
-	frameOverhead            = 1 << 10   // that the shortest one counts
+	maxFrameSize             = 4 << 20   // bytes
+	maxRestrictedFrameSize   = 64 << 10  // bytes, for restricted peers and Client.SmallResponses
+	restrictedBytesPerSecond = 512 << 10 // shared by all restricted peers; a heartbeat has a few hundred bytes
+	frameOverhead            = 1 << 10   // bytes that the rate limit charges per frame in addition to its size
 
-	maxRateLimitDelay = time.Second // of a question for its turn; its answer is of no use later
+	maxRateLimitDelay = time.Second // A later response would be useless.
 )
 
-// frame is one message on a connection: a question or, with the same ID, its answer.
+// frame is one RPC message: a request, or the response with the same ID. On the wire it is a 4-byte
+// big-endian length followed by JSON.
 type frame struct {
 	ID     uint64          `json:"id"`
-	Method string          `json:"kind,omitempty"` // of a question
+	Method string          `json:"kind,omitempty"` // requests only
 	Body   json.RawMessage `json:"body,omitempty"`
-	Error  string          `json:"refused,omitempty"` // why there is no answer
-	// from the called side: call me by this protocol, I cannot call you; no answer, and no ID
+	Error  string          `json:"refused,omitempty"` // responses only; replaces Body
+	// ReverseALPN is sent by the server to request a reverse connection with this protocol. Such a frame has
+	// no ID and gets no response.
 	ReverseALPN string `json:"call,omitempty"`
 }
 
@@ -45,7 +46,7 @@ func writeFrame(w io.Writer, f frame) error {
 	return err
 }
 
-// readFrame also returns the length of the frame in bytes, with all that decoding drops.
+// readFrame reads one frame and also returns its encoded size in bytes, which includes ignored fields.
 func readFrame(r *bufio.Reader, maxSize uint32) (frame, int, error) {
 	var head [4]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -64,4 +65,36 @@ func readFrame(r *bufio.Reader, maxSize uint32) (frame, int, error) {
 		return frame{}, 0, fmt.Errorf("decoding frame: %w", err)
 	}
 	return f, len(body), nil
+}
+
+// ErrUnknownMethod is the error that a Server sends for a method without a handler.
+var ErrUnknownMethod = errors.New("this agent does not know the question: upgrade it")
+
+// Method describes an RPC with its request and response types, which are encoded as JSON.
+type Method[Req, Resp any] struct {
+	Name   string // identifies the method on the wire
+	Inline bool   // the handler never blocks, so it runs on the goroutine that reads the connection
+}
+
+// RemoteError is an error that the peer returned instead of a response.
+type RemoteError struct{ Message string }
+
+func (r RemoteError) Error() string { return r.Message }
+
+// Call sends a request to a peer and waits up to timeout for the response. A RemoteError means that the peer
+// rejected the request. After any other error it is unknown whether the peer received it.
+func Call[Req, Resp any](ctx context.Context, client *Client, peer string, method Method[Req, Resp], request Req,
+	timeout time.Duration) (response Resp, err error) {
+	body, err := json.Marshal(request)
+	if err != nil {
+		return response, fmt.Errorf("encoding question: %w", err)
+	}
+	f, err := client.forPeer(peer).call(ctx, frame{Method: method.Name, Body: body}, timeout)
+	if err != nil {
+		return response, err
+	}
+	if err := json.Unmarshal(f.Body, &response); err != nil {
+		return response, fmt.Errorf("decoding the answer of %s: %w", peer, err)
+	}
+	return response, nil
 }

@@ -20,7 +20,7 @@ func TestFrameRoundTrip(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var b bytes.Buffer
-			for range 2 { // two in one stream: each ends where it says
+			for range 2 { // Two frames in one stream check the framing.
 				if err := writeFrame(&b, m); err != nil {
 					t.Fatal(err)
 				}

@@ -14,52 +14,52 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// ErrConnectionLost ends the calls in flight when their connection breaks.
+// ErrConnectionLost is returned by calls that were in flight when their connection broke.
 var ErrConnectionLost = errors.New("connection to the peer broke")
 
-// peerClient is one connection to a peer, made when first needed and again after a fault. A call without an answer in
-// time closes it, so that the next one tries the peer's other addresses.
+// peerClient multiplexes calls over one connection to a peer, which it opens on demand. A call that times out
+// closes the connection, so that the next call can try the peer's other addresses.
 type peerClient struct {
-	dial        func(ctx context.Context) (net.Conn, error) // required
-	dialReverse func(alpn string)                           // calls the peer, which asked for it; nil: such requests are ignored
+	dial        func(ctx context.Context) (net.Conn, error)
+	dialReverse func(alpn string) // may be nil; see Client.DialReverse
 
-	smallResponses bool // as Links.Small
+	smallResponses bool // see Client.SmallResponses
 
 	mu           sync.Mutex
 	dials        dialGroup
 	conn         net.Conn
 	lastID       uint64
 	waiting      map[uint64]chan frame
-	outstanding  int // answers that conn has yet to bring, also those that nobody waits for any more
+	outstanding  int // responses still expected on conn, including those of abandoned calls
 	wg           sync.WaitGroup
-	reverseDials atomic.Int32 // that the peer has asked for, in progress
+	reverseDials atomic.Int32 // number in progress
 	closed       bool
 }
 
-// call sends a question and waits for its answer, at most for limit.
-func (l *peerClient) call(ctx context.Context, f frame, timeout time.Duration) (frame, error) {
+// call sends a request and waits up to timeout for the response.
+func (c *peerClient) call(ctx context.Context, f frame, timeout time.Duration) (frame, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	conn, err := l.connect(ctx)
+	conn, err := c.connect(ctx)
 	if err != nil {
 		return frame{}, err
 	}
 	sent := time.Now()
 	response := make(chan frame, 1)
-	l.mu.Lock()
-	if l.conn != conn {
-		l.mu.Unlock()
+	c.mu.Lock()
+	if c.conn != conn {
+		c.mu.Unlock()
 		return frame{}, ErrConnectionLost
 	}
-	l.lastID++
-	l.outstanding++
-	f.ID = l.lastID
-	l.waiting[f.ID] = response
+	c.lastID++
+	c.outstanding++
+	f.ID = c.lastID
+	c.waiting[f.ID] = response
 	conn.SetWriteDeadline(sent.Add(timeout))
 	err = writeFrame(conn, f)
-	l.mu.Unlock()
+	c.mu.Unlock()
 	if err != nil {
-		l.dropConn(conn)
+		c.dropConn(conn)
 		return frame{}, err
 	}
 	select {
@@ -72,30 +72,31 @@ func (l *peerClient) call(ctx context.Context, f frame, timeout time.Duration) (
 		}
 		return a, nil
 	case <-ctx.Done():
-		l.mu.Lock()
-		delete(l.waiting, f.ID)
-		l.mu.Unlock()
-		// a question that has spent its time waiting for the connection says nothing about it
+		c.mu.Lock()
+		delete(c.waiting, f.ID)
+		c.mu.Unlock()
+		// A call that spent most of its time waiting for the dial is no evidence that the new connection is
+		// dead.
 		//safeguard:new-connection-dropped
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) && time.Since(sent) >= timeout/2 {
-			l.dropConn(conn)
+			c.dropConn(conn)
 		}
 		return frame{}, ctx.Err()
 	}
 }
 
-// A dial does not end with the question that has begun it: a distant peer, or one behind a third node, needs longer
-// than a heartbeat waits. Dials overlap, because the kernel repeats a lost first packet only after a second.
+// A dial outlives the call that started it, because connecting to a distant or relayed peer takes longer than
+// a heartbeat waits. Dials overlap, because the kernel retransmits a lost SYN only after a second.
 const (
 	rpcDialTimeout = time.Second
 	redialInterval = 50 * time.Millisecond
 )
 
-// dialGroup are those under way. The first one that succeeds ends the others.
+// dialGroup holds the dials in progress. The first that succeeds cancels the others.
 type dialGroup struct {
-	ctx    context.Context // nil: none was begun since
+	ctx    context.Context // nil before the first dial and after cancelAll
 	cancel context.CancelFunc
-	latest *dialAttempt // nil: it has ended
+	latest *dialAttempt // nil once that dial has finished
 }
 
 func (d *dialGroup) cancelAll() {
@@ -105,62 +106,70 @@ func (d *dialGroup) cancelAll() {
 	*d = dialGroup{}
 }
 
-// dialAttempt is one dial.
 type dialAttempt struct {
 	started time.Time
 	done    chan struct{}
-	err     error // once it is done
+	err     error // valid once done is closed
 }
 
-// connect waits for the connection. It makes one attempt of its own, unless another one has just begun and succeeds.
-func (l *peerClient) connect(ctx context.Context) (net.Conn, error) {
-	for own := (*dialAttempt)(nil); ctx.Err() == nil; {
-		l.mu.Lock()
-		conn, closed, a, tried := l.conn, l.closed, l.dials.latest, own != nil
-		if conn == nil && !closed && !tried && (a == nil || time.Since(a.started) >= redialInterval) {
-			own = l.startDial()
-			a = own
-		}
-		l.mu.Unlock()
+// connect returns the current connection or establishes one. If another call has just started a dial, connect
+// waits for that dial first. It fails when a dial that it started itself has failed.
+func (c *peerClient) connect(ctx context.Context) (net.Conn, error) {
+	var ownDial *dialAttempt
+	for ctx.Err() == nil {
+		c.mu.Lock()
 		switch {
-		case closed:
+		case c.closed:
+			c.mu.Unlock()
 			return nil, net.ErrClosed
-		case conn != nil:
+		case c.conn != nil:
+			conn := c.conn
+			c.mu.Unlock()
 			return conn, nil
-		case tried:
-			return nil, cmp.Or(own.err, ErrConnectionLost)
+		case ownDial != nil:
+			c.mu.Unlock()
+			return nil, cmp.Or(ownDial.err, ErrConnectionLost)
 		}
+		attempt := c.dials.latest
+		if attempt == nil || time.Since(attempt.started) >= redialInterval {
+			ownDial = c.startDial()
+			attempt = ownDial
+		}
+		c.mu.Unlock()
 		select {
 		case <-ctx.Done():
-		case <-a.done:
+		case <-attempt.done:
 		}
 	}
 	return nil, ctx.Err()
 }
 
-// startDial dials in the background. The caller holds mu.
-func (l *peerClient) startDial() *dialAttempt {
-	if l.dials.ctx == nil {
-		l.dials.ctx, l.dials.cancel = context.WithCancel(context.Background())
+// startDial dials in the background. The caller must hold c.mu.
+func (c *peerClient) startDial() *dialAttempt {
+	if c.dials.ctx == nil {
+		c.dials.ctx, c.dials.cancel = context.WithCancel(context.Background())
 	}
-	ctx, cancel := context.WithTimeout(l.dials.ctx, rpcDialTimeout)
+	ctx, cancel := context.WithTimeout(c.dials.ctx, rpcDialTimeout)
 	a := &dialAttempt{started: time.Now(), done: make(chan struct{})}
-	l.dials.latest = a
-	l.wg.Go(func() {
+	c.dials.latest = a
+	c.wg.Go(func() {
 		defer close(a.done)
 		defer cancel()
-		conn, err := l.dial(ctx)
-		l.mu.Lock()
-		if a.err = err; l.dials.latest == a {
-			l.dials.latest = nil
+		conn, err := c.dial(ctx)
+		c.mu.Lock()
+		a.err = err
+		if c.dials.latest == a {
+			c.dials.latest = nil
 		}
-		first := err == nil && !l.closed && l.conn == nil
+		first := err == nil && !c.closed && c.conn == nil
 		if first {
-			l.dials.cancelAll()
-			l.conn, l.waiting, l.outstanding = conn, map[uint64]chan frame{}, 0
-			l.wg.Go(func() { l.readLoop(conn) })
+			c.dials.cancelAll()
+			c.conn = conn
+			c.waiting = map[uint64]chan frame{}
+			c.outstanding = 0
+			c.wg.Go(func() { c.readLoop(conn) })
 		}
-		l.mu.Unlock()
+		c.mu.Unlock()
 		if err == nil && !first {
 			conn.Close()
 		}
@@ -168,150 +177,162 @@ func (l *peerClient) startDial() *dialAttempt {
 	return a
 }
 
-// readLoop passes answers to their callers until the connection ends.
-func (l *peerClient) readLoop(conn net.Conn) {
-	r, maxSize := bufio.NewReader(conn), uint32(maxFrameSize)
-	if l.smallResponses {
+// readLoop passes responses to the waiting calls until the connection fails.
+func (c *peerClient) readLoop(conn net.Conn) {
+	r := bufio.NewReader(conn)
+	maxSize := uint32(maxFrameSize)
+	if c.smallResponses {
 		maxSize = maxRestrictedFrameSize
 	}
 	limiter := rate.NewLimiter(restrictedBytesPerSecond, 2*maxRestrictedFrameSize)
 	for {
 		f, size, err := readFrame(r, maxSize)
-		if err != nil || !l.throttle(conn, f, size, limiter) {
-			l.dropConn(conn)
+		if err == nil {
+			err = c.throttle(conn, f, size, limiter)
+		}
+		if err != nil {
+			c.dropConn(conn)
 			return
 		}
 		if f.ReverseALPN != "" {
-			l.startReverseDial(f.ReverseALPN)
+			c.startReverseDial(f.ReverseALPN)
 			continue
 		}
-		l.mu.Lock()
-		response := l.waiting[f.ID]
-		delete(l.waiting, f.ID)
-		l.mu.Unlock()
+		c.mu.Lock()
+		response := c.waiting[f.ID]
+		delete(c.waiting, f.ID)
+		c.mu.Unlock()
 		if response != nil {
 			response <- f
 		}
 	}
 }
 
-// throttle lets one answer for each question pass at once. Other frames wait their turn, 250 ms at most: a stolen witness
-// could take all time of a member with them. False: the frame is too long for that, or the connection was dropped.
-func (l *peerClient) throttle(conn net.Conn, f frame, size int, limiter *rate.Limiter) bool {
-	l.mu.Lock()
-	current := l.conn == conn
-	owed := current && f.ReverseALPN == "" && l.outstanding > 0
-	if owed {
-		l.outstanding--
+// throttle delays unsolicited frames by up to 250 ms each, so that a compromised witness cannot use them to
+// consume a member's CPU time. One response per request passes immediately. It returns an error if the frame
+// exceeds the limiter's burst or conn has been dropped.
+func (c *peerClient) throttle(conn net.Conn, f frame, size int, limiter *rate.Limiter) error {
+	c.mu.Lock()
+	current := c.conn == conn
+	solicited := current && f.ReverseALPN == "" && c.outstanding > 0
+	if solicited {
+		c.outstanding--
 	}
-	l.mu.Unlock()
-	return owed || current && limiter.WaitN(context.Background(), frameOverhead+size) == nil
+	c.mu.Unlock()
+	if !current {
+		return ErrConnectionLost
+	}
+	if solicited {
+		return nil
+	}
+	return limiter.WaitN(context.Background(), frameOverhead+size)
 }
 
-// dropConn drops a connection and ends the calls on it.
-func (l *peerClient) dropConn(conn net.Conn) {
-	l.mu.Lock()
-	if l.conn == conn {
-		l.conn = nil
-		for _, response := range l.waiting {
+// dropConn closes conn and fails the calls that are waiting on it.
+func (c *peerClient) dropConn(conn net.Conn) {
+	c.mu.Lock()
+	if c.conn == conn {
+		c.conn = nil
+		for _, response := range c.waiting {
 			close(response)
 		}
-		l.waiting = nil
+		c.waiting = nil
 	}
-	l.mu.Unlock()
+	c.mu.Unlock()
 	conn.Close()
 }
 
-func (l *peerClient) close() {
-	l.mu.Lock()
-	l.closed = true
-	conn := l.conn
-	l.dials.cancelAll()
-	l.mu.Unlock()
+func (c *peerClient) close() {
+	c.mu.Lock()
+	c.closed = true
+	conn := c.conn
+	c.dials.cancelAll()
+	c.mu.Unlock()
 	if conn != nil {
-		l.dropConn(conn)
+		c.dropConn(conn)
 	}
-	l.wg.Wait()
+	c.wg.Wait()
 }
 
-// maxReverseDials bounds the simultaneous calls that a peer has asked for.
+// maxReverseDials limits the concurrent reverse dials that one peer can request.
 const maxReverseDials = 8
 
-// startReverseDial calls the peer because it cannot call this node.
-func (l *peerClient) startReverseDial(alpn string) {
-	if l.dialReverse == nil {
+// startReverseDial handles the peer's request for a reverse connection in the background.
+func (c *peerClient) startReverseDial(alpn string) {
+	if c.dialReverse == nil {
 		return
 	}
-	if l.reverseDials.Add(1) > maxReverseDials {
-		l.reverseDials.Add(-1)
+	if c.reverseDials.Add(1) > maxReverseDials {
+		c.reverseDials.Add(-1)
 		return
 	}
-	l.wg.Go(func() {
-		defer l.reverseDials.Add(-1)
-		l.dialReverse(alpn)
+	c.wg.Go(func() {
+		defer c.reverseDials.Add(-1)
+		c.dialReverse(alpn)
 	})
 }
 
 // DialFunc connects to a peer.
 type DialFunc func(ctx context.Context, peer string) (net.Conn, error)
 
-// Client keeps one connection to each peer, made when first needed. Dial is required.
+// Client is the RPC client that Call uses. It keeps one connection to each peer, opened on demand. Only Dial
+// is required.
 type Client struct {
 	Dial           DialFunc
-	DialReverse    func(peer, alpn string) // calls a peer that asked for it; nil: such requests are ignored
-	SmallResponses bool                    // all answers are short: a peer cannot make this node keep a long one
+	DialReverse    func(peer, alpn string) // opens a reverse connection at a peer's request; nil ignores such requests
+	SmallResponses bool                    // limits responses to 64 KiB, so that a peer cannot tie up much memory
 
 	mu     sync.Mutex
 	peers  map[string]*peerClient
 	closed bool
 }
 
-func (l *Client) forPeer(peer string) *peerClient {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.peers == nil {
-		l.peers = map[string]*peerClient{}
+func (c *Client) forPeer(peer string) *peerClient {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.peers == nil {
+		c.peers = map[string]*peerClient{}
 	}
-	if l.peers[peer] == nil {
-		l.peers[peer] = &peerClient{closed: l.closed, smallResponses: l.SmallResponses,
-			dial: func(ctx context.Context) (net.Conn, error) { return l.Dial(ctx, peer) }}
-		if l.DialReverse != nil {
-			l.peers[peer].dialReverse = func(alpn string) { l.DialReverse(peer, alpn) }
+	if c.peers[peer] == nil {
+		c.peers[peer] = &peerClient{closed: c.closed, smallResponses: c.SmallResponses,
+			dial: func(ctx context.Context) (net.Conn, error) { return c.Dial(ctx, peer) }}
+		if c.DialReverse != nil {
+			c.peers[peer].dialReverse = func(alpn string) { c.DialReverse(peer, alpn) }
 		}
 	}
-	return l.peers[peer]
+	return c.peers[peer]
 }
 
-// Conn is the current connection to a peer; nil: there is none.
-func (l *Client) Conn(peer string) net.Conn {
-	client := l.forPeer(peer)
+// Conn returns the current connection to a peer, or nil if there is none.
+func (c *Client) Conn(peer string) net.Conn {
+	client := c.forPeer(peer)
 	client.mu.Lock()
 	defer client.mu.Unlock()
 	return client.conn
 }
 
-// Retain ends the connections to all peers but these. A later question makes a new one.
-func (l *Client) Retain(peers map[string]bool) {
+// Retain closes the connections to all peers except the given ones. A later call reconnects.
+func (c *Client) Retain(peers map[string]bool) {
 	var removed []*peerClient
-	l.mu.Lock()
-	for peer, client := range l.peers {
+	c.mu.Lock()
+	for peer, client := range c.peers {
 		if !peers[peer] {
 			removed = append(removed, client)
-			delete(l.peers, peer)
+			delete(c.peers, peer)
 		}
 	}
-	l.mu.Unlock()
+	c.mu.Unlock()
 	for _, client := range removed {
 		client.close()
 	}
 }
 
-// Close ends all calls and connections. Later questions fail.
-func (l *Client) Close() {
-	l.mu.Lock()
-	l.closed = true
-	all := maps.Clone(l.peers)
-	l.mu.Unlock() // a dial that is waited for may ask for Conn
+// Close closes all connections. Pending and later calls fail.
+func (c *Client) Close() {
+	c.mu.Lock()
+	c.closed = true
+	all := maps.Clone(c.peers)
+	c.mu.Unlock() // Closing waits for dials, which may call Conn.
 	for _, client := range all {
 		client.close()
 	}

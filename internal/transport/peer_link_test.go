@@ -18,7 +18,7 @@ import (
 	"time"
 )
 
-// fakePeer is the other end of a link: each dial gives it one more connection.
+// fakePeer receives the remote end of each dialed connection.
 type fakePeer struct {
 	conns chan net.Conn
 	dials int
@@ -28,17 +28,17 @@ func newFakePeer() *fakePeer { return &fakePeer{conns: make(chan net.Conn, 8)} }
 
 func (f *fakePeer) dial(context.Context) (net.Conn, error) {
 	near, other := net.Pipe()
-	f.dials++ // dials come one at a time
+	f.dials++ // These tests dial sequentially.
 	f.conns <- other
 	return near, nil
 }
 
-// call is Ask with frames.
+// call is like Call, but takes and returns raw frames.
 func (l *Client) call(ctx context.Context, peer string, f frame, limit time.Duration) (frame, error) {
 	return l.forPeer(peer).call(ctx, f, limit)
 }
 
-// readRequests reads n questions of one connection.
+// readRequests reads n frames from c.
 func readRequests(t *testing.T, c net.Conn, n int) []frame {
 	r := bufio.NewReader(c)
 	var out []frame
@@ -74,7 +74,7 @@ func TestResponsesMayArriveOutOfOrder(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		// An answer to nothing is dropped and harms nobody.
+		// A response with an unknown ID is ignored.
 		if err := writeFrame(c, frame{ID: 999, Body: json.RawMessage("1")}); err != nil {
 			t.Error(err)
 		}
@@ -127,7 +127,7 @@ func TestCallTimeoutCausesReconnect(t *testing.T) {
 			if _, _, err := readFrame(r, maxFrameSize); err != nil {
 				t.Errorf("reading the question: %v", err)
 			}
-			_, _, err := readFrame(r, maxFrameSize) // never answers
+			_, _, err := readFrame(r, maxFrameSize) // The peer never responds.
 			read <- err
 		}()
 		before := time.Now()
@@ -169,7 +169,7 @@ func TestCanceledCallKeepsConnection(t *testing.T) {
 		if err := <-given; !errors.Is(err, context.Canceled) {
 			t.Errorf("given up: %v", err)
 		}
-		writeFrame(c, frame{ID: first[0].ID}) // too late
+		writeFrame(c, frame{ID: first[0].ID}) // This call has been canceled.
 		writeFrame(c, frame{ID: second[0].ID})
 		if err := <-kept; err != nil {
 			t.Errorf("kept: %v", err)
@@ -241,8 +241,8 @@ func TestNextCallRetriesFailedDial(t *testing.T) {
 	}
 }
 
-// Close is what the end of an agent waits for: it ends calls under way, joins the readers, and nothing dials
-// afterwards.
+// The agent's shutdown relies on Close failing pending calls, waiting for the readers and preventing new
+// dials.
 func TestClientCloseFailsPendingAndNewCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakePeer()
@@ -284,27 +284,27 @@ func TestCloseDiscardsConnectionOfPendingDial(t *testing.T) {
 	})
 }
 
-// A dial asks which other nodes are connected: they may carry it.
+// A dial calls Conn to find connected nodes that can relay.
 func TestCloseDoesNotDeadlockWithDial(t *testing.T) {
 	var ls Client
-	begun := make(chan struct{})
+	started := make(chan struct{})
 	ls.Dial = func(ctx context.Context, _ string) (net.Conn, error) {
-		close(begun)
+		close(started)
 		<-ctx.Done()
 		ls.Conn("carrier")
 		return nil, ctx.Err()
 	}
 	var asking sync.WaitGroup
 	asking.Go(func() { ls.call(t.Context(), "b", frame{}, time.Hour) })
-	<-begun
+	<-started
 	ls.Close()
 	asking.Wait()
 }
 
-// A witness is 80 ms away, and has not answered for a while. So heartbeats wait when it is back.
+// A witness with a round-trip time of 80 ms returns after an outage, while heartbeats are already waiting.
 func TestClientReconnectsToHighLatencyPeer(t *testing.T) {
 	const away, every, limit = 80 * time.Millisecond, 75 * time.Millisecond, 300 * time.Millisecond
-	for _, trips := range []time.Duration{2, 3, 6} { // TCP and TLS; more by way of a third node
+	for _, trips := range []time.Duration{2, 3, 6} { // TCP and TLS need two; a relay needs more.
 		synctest.Test(t, func(t *testing.T) {
 			back := time.Now().Add(time.Second + time.Millisecond)
 			var all sync.WaitGroup
@@ -350,7 +350,7 @@ func TestClientReconnectsToHighLatencyPeer(t *testing.T) {
 	}
 }
 
-// A stolen witness names ever new addresses, and begins a long answer at each of them.
+// A compromised witness could keep announcing new addresses and start a large response at each.
 func TestClientDropsRemovedPeerAndOversizedResponse(t *testing.T) {
 	for name, end := range map[string]func(*Client, net.Conn){
 		"it is not listed any more": func(l *Client, _ net.Conn) { l.Retain(map[string]bool{"other": true}) },
@@ -395,13 +395,13 @@ func TestOnlyUnsolicitedFramesAreRateLimited(t *testing.T) {
 			cancel()
 			synctest.Wait()
 			send := func(f frame, times int) time.Duration {
-				begun := time.Now()
+				started := time.Now()
 				for range times {
 					if err := writeFrame(c, f); err != nil {
 						t.Fatal(err)
 					}
 				}
-				return time.Since(begun)
+				return time.Since(started)
 			}
 			if took := send(frame{ReverseALPN: "raft"}, 100) + send(frame{ID: 1, Error: long}, asked); took != 0 {
 				t.Errorf("some calls and late answers took %v", took)
@@ -414,7 +414,7 @@ func TestOnlyUnsolicitedFramesAreRateLimited(t *testing.T) {
 	}
 }
 
-// With two networks a leader that had got other addresses did not hear a member, whose service was then left dead.
+// With two networks, the newest connection may belong to a client that ignores reverse dial requests.
 func TestReverseDialIsRequestedOnAllConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, hello := &Server{Authenticate: func(net.Conn) (string, bool) { return "a", true }}, Method[int, int]{Name: "hello"}
@@ -432,7 +432,8 @@ func TestReverseDialIsRequestedOnAllConnections(t *testing.T) {
 			}
 		}
 		err := s.RequestReverseDial("a", "lease")
-		if synctest.Wait(); err != nil || len(calls) != 1 {
+		synctest.Wait()
+		if err != nil || len(calls) != 1 {
 			t.Errorf("%d calls: %v", len(calls), err)
 		}
 	})

@@ -15,26 +15,27 @@ import (
 )
 
 const (
-	maxConcurrentRequests = 64          // questions of one peer that are answered at the same time; more are refused
-	writeTimeout          = time.Second // of an answer, to a peer that does not read
+	maxConcurrentRequests = 64          // per peer; further requests are rejected
+	writeTimeout          = time.Second // per frame
 )
 
 var errBusy = fmt.Errorf("it answers %d questions of this node already", maxConcurrentRequests)
 
-// Server answers the questions of peers. Who is required: it returns the name in a peer's certificate, never one that
-// the peer claims. It is asked before each answer. Handle comes before Serve.
+// Server handles RPC requests from peers. Register all handlers with Handle before calling Serve. Each
+// handler is responsible for authorizing its caller.
 type Server struct {
+	// Authenticate is required and returns the name in the peer's certificate. It is called before every request.
 	Authenticate func(net.Conn) (peer string, ok bool)
-	// IsRestricted reports that a peer has little to say, as witnesses have. Its questions are bounded in size and rate: a stolen
-	// witness could otherwise keep a member busy until its lease ends. nil: no peer is bounded.
+	// IsRestricted optionally reports whether a peer's requests are limited in size and rate. It is meant for
+	// witnesses: a compromised witness could otherwise keep a member busy until its lease expires.
 	IsRestricted func(peer string) bool
-	limiter      *rate.Limiter // bytes of such peers
+	limiter      *rate.Limiter // bytes from all restricted peers
 
 	handlers map[string]handler
 
 	mu       sync.Mutex
-	conns    map[string][]*serverConn // peer -> open connections, oldest first
-	inFlight map[string]int           // peer -> its questions that are being answered
+	conns    map[string][]*serverConn // by peer, oldest first
+	inFlight map[string]int           // number of running handlers, by peer
 }
 
 type handler struct {
@@ -42,22 +43,26 @@ type handler struct {
 	serve  func(ctx context.Context, from string, body json.RawMessage) (any, error)
 }
 
-// Handle sets the answer to a kind of question. An error refuses it.
-func Handle[Q, A any](s *Server, method Method[Q, A], serve func(ctx context.Context, from string, request Q) (A, error)) {
+// Handle registers the handler for a method. The caller receives an error from serve as a RemoteError.
+func Handle[Req, Resp any](s *Server, method Method[Req, Resp],
+	serve func(ctx context.Context, from string, request Req) (Resp, error)) {
 	if s.handlers == nil {
-		s.handlers, s.limiter = map[string]handler{}, rate.NewLimiter(restrictedBytesPerSecond, 2*maxRestrictedFrameSize)
+		s.handlers = map[string]handler{}
+		s.limiter = rate.NewLimiter(restrictedBytesPerSecond, 2*maxRestrictedFrameSize)
 	}
-	s.handlers[method.Name] = handler{method.Inline,
-		func(ctx context.Context, from string, body json.RawMessage) (any, error) {
-			var request Q
+	s.handlers[method.Name] = handler{
+		inline: method.Inline,
+		serve: func(ctx context.Context, from string, body json.RawMessage) (any, error) {
+			var request Req
 			if err := json.Unmarshal(body, &request); err != nil {
 				return nil, fmt.Errorf("decoding question: %w", err)
 			}
 			return serve(ctx, from, request)
-		}}
+		},
+	}
 }
 
-// Serve answers until the listener is closed.
+// Serve accepts connections until ln is closed, and then waits until they have closed too.
 func (s *Server) Serve(ctx context.Context, ln net.Listener) {
 	var conns sync.WaitGroup
 	defer conns.Wait()
@@ -70,20 +75,20 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) {
 	}
 }
 
-// serverConn is a connection that a peer has made.
+// serverConn is a connection that a peer has opened.
 type serverConn struct {
 	conn net.Conn
-	mu   sync.Mutex // of writing
+	mu   sync.Mutex // serializes writes
 }
 
-func (l *serverConn) write(f frame) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.conn.SetWriteDeadline(time.Now().Add(writeTimeout))
-	return writeFrame(l.conn, f)
+func (sc *serverConn) write(f frame) error {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	sc.conn.SetWriteDeadline(time.Now().Add(writeTimeout))
+	return writeFrame(sc.conn, f)
 }
 
-// ServeConn answers on one connection until it ends, or ctx does.
+// ServeConn handles the requests on one connection until it fails or ctx is done.
 func (s *Server) ServeConn(ctx context.Context, conn net.Conn) {
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	defer stop()
@@ -92,69 +97,86 @@ func (s *Server) ServeConn(ctx context.Context, conn net.Conn) {
 	if !ok {
 		return
 	}
-	var answers sync.WaitGroup
-	defer answers.Wait()
-	l := &serverConn{conn: conn}
-	defer s.trackConn(peer, l)()
+	var handlers sync.WaitGroup
+	defer handlers.Wait()
+	sc := &serverConn{conn: conn}
+	untrack := s.trackConn(peer, sc)
+	defer untrack()
 	var broken atomic.Bool
 	write := func(f frame) {
-		if l.write(f) != nil {
+		if err := sc.write(f); err != nil {
 			broken.Store(true)
 			conn.Close()
 		}
 	}
-	r, maxSize := bufio.NewReader(conn), uint32(maxFrameSize)
-	small := s.IsRestricted != nil && s.IsRestricted(peer)
-	if small {
+	r := bufio.NewReader(conn)
+	maxSize := uint32(maxFrameSize)
+	restricted := s.IsRestricted != nil && s.IsRestricted(peer)
+	if restricted {
 		maxSize = maxRestrictedFrameSize
 	}
 	for {
 		f, size, err := readFrame(r, maxSize)
-		//safeguard:witness-talks
-		if err != nil || small && !s.waitForRateLimit(ctx, frameOverhead+size) {
+		if err != nil {
 			return
 		}
-		// The buffers hold thousands of questions. At this pace they would outlast the removal of the peer by minutes.
+		//safeguard:witness-talks
+		if restricted {
+			if ok := s.waitForRateLimit(ctx, frameOverhead+size); !ok {
+				return
+			}
+		}
+		// The socket buffers can hold thousands of requests. Under the rate limit, they would still be served
+		// minutes after the peer was removed.
 		if _, ok := s.Authenticate(conn); !ok || broken.Load() {
 			return
 		}
-		if s.handlers[f.Method].inline { // at rest all are: a goroutine for each would have to grow its stack first
+		if s.handlers[f.Method].inline { // An idle cluster sends only these. A new goroutine would have to grow its stack.
 			write(s.dispatch(ctx, peer, f))
 			continue
 		}
-		if !s.takes(peer, 1) {
+		if ok := s.acquireSlot(peer); !ok {
 			write(frame{ID: f.ID, Error: errBusy.Error()})
 			continue
 		}
-		answers.Go(func() {
-			defer s.takes(peer, -1)
+		handlers.Go(func() {
+			defer s.releaseSlot(peer)
 			write(s.dispatch(ctx, peer, f))
 		})
 	}
 }
 
-// waitForRateLimit waits until it is the turn of so many bytes of a peer that has little to say. False: too many wait already.
-// Without that bound a stolen witness could book minutes in advance, which the one that replaces it would have to wait.
+// waitForRateLimit waits until a restricted peer may send size bytes. It returns false if that would take
+// longer than maxRateLimitDelay. Otherwise a compromised witness could reserve minutes of capacity and so
+// block its replacement.
 func (s *Server) waitForRateLimit(ctx context.Context, size int) bool {
 	ctx, cancel := context.WithTimeout(ctx, maxRateLimitDelay)
 	defer cancel()
 	return s.limiter.WaitN(ctx, size) == nil
 }
 
-// takes adds n to the open questions of a peer, over all of its connections; false: there are too many.
-func (s *Server) takes(peer string, n int) bool {
+// acquireSlot counts a new request from peer, across all its connections. It returns false if the peer is at
+// its limit.
+func (s *Server) acquireSlot(peer string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if n > 0 && s.inFlight[peer] >= maxConcurrentRequests {
+	if s.inFlight[peer] >= maxConcurrentRequests {
 		return false
 	}
 	if s.inFlight == nil {
 		s.inFlight = map[string]int{}
 	}
-	s.inFlight[peer] += n
+	s.inFlight[peer]++
 	return true
 }
 
+func (s *Server) releaseSlot(peer string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.inFlight[peer]--
+}
+
+// dispatch runs the handler for a request and returns the response frame.
 func (s *Server) dispatch(ctx context.Context, peer string, f frame) frame {
 	h, known := s.handlers[f.Method]
 	if !known {
@@ -171,22 +193,22 @@ func (s *Server) dispatch(ctx context.Context, peer string, f frame) frame {
 	return frame{ID: f.ID, Body: body}
 }
 
-// trackConn registers a connection until the returned function is called.
-func (s *Server) trackConn(peer string, l *serverConn) (untrack func()) {
+// trackConn registers a connection until untrack is called.
+func (s *Server) trackConn(peer string, sc *serverConn) (untrack func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.conns == nil {
 		s.conns = map[string][]*serverConn{}
 	}
-	s.conns[peer] = append(s.conns[peer], l)
+	s.conns[peer] = append(s.conns[peer], sc)
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.conns[peer] = slices.DeleteFunc(s.conns[peer], func(o *serverConn) bool { return o == l })
+		s.conns[peer] = slices.DeleteFunc(s.conns[peer], func(o *serverConn) bool { return o == sc })
 	}
 }
 
-// HasConnFrom reports whether a peer has an open connection to this node.
+// HasConnFrom reports whether a peer has an open connection to this server.
 func (s *Server) HasConnFrom(peer string) bool { return len(s.connsFrom(peer)) > 0 }
 
 func (s *Server) connsFrom(peer string) []*serverConn {
@@ -195,21 +217,27 @@ func (s *Server) connsFrom(peer string) []*serverConn {
 	return slices.Clone(s.conns[peer])
 }
 
-// RequestReverseDial asks a peer to make a connection to this node by a protocol, because this node cannot, as after a change of that
-// peer's firewall. It needs a connection that the peer has made. It asks on each of them, the newest first: the peer
-// ignores it on some (Links.Back), and others may be dead.
+// RequestReverseDial requests that a peer open a connection to this node, for example because the peer's
+// firewall blocks incoming connections. It fails unless the peer is already connected.
+//
+// The request goes out on every connection from the peer, newest first, because some may be dead or belong to
+// a Client without DialReverse.
 func (s *Server) RequestReverseDial(peer, alpn string) error {
 	conns := s.connsFrom(peer)
 	if len(conns) == 0 {
 		return fmt.Errorf("%s has no connection to this node over which it could be asked to call", peer)
 	}
-	newest, began := len(conns)-1, time.Now()
+	start := time.Now()
+	newest := len(conns) - 1
 	if err := conns[newest].write(frame{ReverseALPN: alpn}); err != nil {
 		return err
 	}
-	for _, l := range slices.Backward(conns[:newest]) {
-		if time.Since(began) >= writeTimeout || l.write(frame{ReverseALPN: alpn}) != nil {
-			break // a peer that reads slowly, or not at all, would cost writeTimeout for each
+	for _, sc := range slices.Backward(conns[:newest]) {
+		if time.Since(start) >= writeTimeout {
+			break // A slow reader must not cost writeTimeout on each of its connections.
+		}
+		if err := sc.write(frame{ReverseALPN: alpn}); err != nil {
+			break
 		}
 	}
 	return nil

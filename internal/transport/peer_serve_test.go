@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// pipeListener is a listener whose connections are dialed in the same process. Who dials is b.
+// pipeListener is an in-memory listener.
 type pipeListener struct {
 	conns chan net.Conn
 	done  chan struct{}
@@ -39,7 +39,7 @@ func (p *pipeListener) Accept() (net.Conn, error) {
 func (p *pipeListener) Close() error   { close(p.done); return nil }
 func (p *pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-// withServer runs a server in a bubble, with a link to it.
+// withServer runs s in a synctest bubble and passes run a client that authenticates as "b".
 func withServer(t *testing.T, s *Server, run func(t *testing.T, l *Client)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -97,7 +97,7 @@ func TestServerDispatchesRequests(t *testing.T) {
 			t.Errorf("%v", err)
 		}
 		unknown := Method[int, int]{Name: "of a later version"}
-		for range 2 { // the connection lives on
+		for range 2 { // The connection stays usable.
 			if _, err := Call(t.Context(), l, "a", unknown, 1, time.Second); !errors.As(err, &no) ||
 				!strings.Contains(no.Message, "upgrade") {
 				t.Errorf("%v", err)
@@ -109,23 +109,22 @@ func TestServerDispatchesRequests(t *testing.T) {
 	})
 }
 
-// What waits holds up nothing that comes after it on the same connection.
 func TestSlowRequestDoesNotBlockOthers(t *testing.T) {
 	withServer(t, newServer(), func(t *testing.T, l *Client) {
 		done := make(chan error)
 		go func() { _, err := Call(t.Context(), l, "a", waitMethod, time.Minute, time.Hour); done <- err }()
 		synctest.Wait()
-		begun := time.Now()
-		if _, err := Call(t.Context(), l, "a", doubleMethod, 1, time.Second); err != nil || time.Since(begun) > 0 {
-			t.Errorf("a question behind it: %v after %v", err, time.Since(begun))
+		started := time.Now()
+		if _, err := Call(t.Context(), l, "a", doubleMethod, 1, time.Second); err != nil || time.Since(started) > 0 {
+			t.Errorf("a question behind it: %v after %v", err, time.Since(started))
 		}
-		if err := <-done; err != nil || time.Since(begun) != time.Minute {
-			t.Errorf("%v after %v", err, time.Since(begun))
+		if err := <-done; err != nil || time.Since(started) != time.Minute {
+			t.Errorf("%v after %v", err, time.Since(started))
 		}
 	})
 }
 
-// Whoever has the key of a witness must not keep a member from its heartbeats, over however many connections it asks.
+// A compromised witness must not delay a member's heartbeats, however many connections it uses.
 func TestConcurrentRequestsPerPeerAreLimited(t *testing.T) {
 	withServer(t, newServer(), func(t *testing.T, l *Client) {
 		var asked sync.WaitGroup
@@ -148,7 +147,6 @@ func TestConcurrentRequestsPerPeerAreLimited(t *testing.T) {
 	})
 }
 
-// A node that cannot call another one asks it, over a connection that it has made, to call.
 func TestRequestReverseDial(t *testing.T) {
 	s := newServer()
 	withServer(t, s, func(t *testing.T, l *Client) {
@@ -169,7 +167,7 @@ func TestRequestReverseDial(t *testing.T) {
 	})
 }
 
-// Who has stolen a witness has a hundred connections to a member, and reads from each at the last moment.
+// A compromised witness opens 100 connections and reads from each just before the write timeout.
 func TestSlowReaderDoesNotBlockReverseDialRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &Server{Authenticate: func(net.Conn) (string, bool) { return "w", true }}
@@ -209,7 +207,7 @@ func TestUnauthenticatedConnectionIsClosed(t *testing.T) {
 	<-done
 }
 
-// Who has stolen a witness has a hundred connections to a member, and asks as much as the network carries.
+// A compromised witness sends requests as fast as the network allows.
 func TestRestrictedPeerIsRateLimited(t *testing.T) {
 	s := &Server{IsRestricted: func(string) bool { return true }}
 	length := Method[string, int]{Name: "length"}
@@ -218,13 +216,13 @@ func TestRestrictedPeerIsRateLimited(t *testing.T) {
 		if _, err := Call(t.Context(), l, "a", length, strings.Repeat("x", maxRestrictedFrameSize), time.Second); err == nil {
 			t.Error("a long question was answered")
 		}
-		begun := time.Now()
+		started := time.Now()
 		for range 10 * restrictedBytesPerSecond / frameOverhead {
 			if n, err := Call(t.Context(), l, "a", length, "x", time.Second); n != 1 || err != nil {
 				t.Fatal(n, err)
 			}
 		}
-		if took := time.Since(begun); took < 9*time.Second || took > 11*time.Second {
+		if took := time.Since(started); took < 9*time.Second || took > 11*time.Second {
 			t.Errorf("the questions of 10 s were answered in %v", took)
 		}
 	})
@@ -235,19 +233,20 @@ func TestRateLimitCountsWholeFrame(t *testing.T) {
 	padded := Method[int, int]{Name: strings.Repeat("x", 31*frameOverhead)}
 	Handle(s, padded, func(context.Context, string, int) (int, error) { return 0, nil })
 	withServer(t, s, func(t *testing.T, l *Client) {
-		begun := time.Now()
+		started := time.Now()
 		for range 10 * restrictedBytesPerSecond / (32 * frameOverhead) {
 			if _, err := Call(t.Context(), l, "a", padded, 0, time.Second); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if took := time.Since(begun); took < 9*time.Second {
+		if took := time.Since(started); took < 9*time.Second {
 			t.Errorf("the bytes of 10 s were read in %v", took)
 		}
 	})
 }
 
-// They would be answered long after the peer was removed, with the rights of the next node of its name.
+// Buffered requests of a removed node would otherwise run with the permissions of the next node that has its
+// name.
 func TestBufferedRequestsAreDroppedAfterDisconnect(t *testing.T) {
 	for name, removed := range map[string]bool{"the peer was removed": true, "it has hung up": false} {
 		s, answered := &Server{}, 0
@@ -270,7 +269,8 @@ func TestBufferedRequestsAreDroppedAfterDisconnect(t *testing.T) {
 		stop := time.AfterFunc(5*time.Second, func() { near.Close() })
 		s.ServeConn(t.Context(), near)
 		stop.Stop()
-		if peer.Wait(); answered != 1 {
+		peer.Wait()
+		if answered != 1 {
 			t.Errorf("%s: %d questions were answered", name, answered)
 		}
 	}
@@ -278,13 +278,14 @@ func TestBufferedRequestsAreDroppedAfterDisconnect(t *testing.T) {
 
 func TestRateLimitCannotBeReservedFarAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, begun := newServer(), time.Now()
-		var thief sync.WaitGroup
+		s, started := newServer(), time.Now()
+		var attacker sync.WaitGroup
 		for range 1000 {
-			thief.Go(func() { s.waitForRateLimit(t.Context(), maxRestrictedFrameSize) })
+			attacker.Go(func() { s.waitForRateLimit(t.Context(), maxRestrictedFrameSize) })
 		}
-		if thief.Wait(); !s.waitForRateLimit(t.Context(), frameOverhead) || time.Since(begun) > 2*maxRateLimitDelay {
-			t.Errorf("the next witness is not heard, or after %v", time.Since(begun))
+		attacker.Wait()
+		if !s.waitForRateLimit(t.Context(), frameOverhead) || time.Since(started) > 2*maxRateLimitDelay {
+			t.Errorf("the next witness is not heard, or after %v", time.Since(started))
 		}
 	})
 }

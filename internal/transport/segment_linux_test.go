@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A node behind a tunnel, or with larger packets than its switch, would be up by its heartbeats and get no decision.
+// Behind a link with a small MTU, a node would otherwise exchange heartbeats but receive no Raft entries.
 func TestSegmentSizeFitsMinimumMTU(t *testing.T) {
 	w := newFixture(t)
 	m, addr := w.listen(Config{Credentials: w.creds("n1")})

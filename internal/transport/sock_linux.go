@@ -8,14 +8,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// errReset: the other end has closed the connection, and does not read what was sent.
+// errReset means that the peer closed the connection without reading all data.
 const errReset = unix.ECONNRESET
 
-// errPortTaken is the system's answer to a second listener.
+// errPortTaken means that another socket is listening on the port.
 const errPortTaken = unix.EADDRINUSE
 
-// setUserTimeout bounds how long sent data may stay without acknowledgement before the connection is dead (tcp(7),
-// TCP_USER_TIMEOUT); the default of the kernel is a quarter of an hour.
+// setUserTimeout limits how long sent data may stay unacknowledged before the connection fails (tcp(7),
+// TCP_USER_TIMEOUT). The kernel's default is about 15 minutes.
 func setUserTimeout(c syscall.RawConn, d time.Duration) error {
 	var err error
 	if cerr := c.Control(func(fd uintptr) {
@@ -29,24 +29,25 @@ func setUserTimeout(c syscall.RawConn, d time.Duration) error {
 	return nil
 }
 
-// maxSegment is how many bytes a packet between nodes may carry. Every network takes such packets (RFC 8200 section 5:
-// 1280 bytes). Where a tunnel or a switch drops larger ones silently, heartbeats pass and what is longer does not.
+// maxSegment is the TCP payload that fits the minimum IPv6 MTU (RFC 8200, section 5). If a tunnel or switch
+// silently dropped larger packets, heartbeats would get through while longer messages would not.
 const maxSegment = 1280 - 40 - 20
 
-// dialControl makes packets small enough for any network, in both directions (tcp(7), TCP_MAXSEG). It is best effort:
-// most networks need none of it.
+// dialControl limits the segment size in both directions (tcp(7), TCP_MAXSEG). It ignores a failure, because
+// most networks do not need the limit.
 func dialControl(_, _ string, c syscall.RawConn) error {
 	return c.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG, maxSegment) })
 }
 
-// listenControl does the same for accepted connections. It also lets the port be opened on an address that is not there
-// yet (ip(7), IP_FREEBIND), so that a network that comes up late or flaps neither stops the start nor needs a restart.
+// listenControl limits the segment size of accepted connections. It also allows binding an address that is
+// not assigned yet (ip(7), IP_FREEBIND), so that a late or flapping network neither prevents startup nor
+// requires a restart.
 func listenControl(network, _ string, c syscall.RawConn) error {
 	if err := dialControl(network, "", c); err != nil {
 		return err
 	}
 	return c.Control(func(fd uintptr) {
-		// Best effort: where it is refused, the bind itself reports the missing address.
+		// If the option cannot be set, bind reports the missing address.
 		if network == "tcp6" {
 			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_IPV6, unix.IPV6_FREEBIND, 1)
 			return

@@ -9,17 +9,17 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// errReset: the other end has closed the connection, and does not read what was sent.
+// errReset means that the peer closed the connection without reading all data.
 const errReset = windows.WSAECONNRESET
 
-// errPortTaken is the system's answer to a second listener.
+// errPortTaken means that another socket is listening on the port.
 const errPortTaken = windows.WSAEADDRINUSE
 
-// tcpMaxRT is TCP_MAXRT of ws2ipdef.h: seconds of retransmission after which a connection is dead.
+// tcpMaxRT is TCP_MAXRT from ws2ipdef.h, the retransmission timeout in seconds.
 const tcpMaxRT = 5
 
-// setUserTimeout bounds how long sent data may stay without acknowledgement, in whole seconds rounded up. The error
-// wraps errors.ErrUnsupported where the system does not know the option.
+// setUserTimeout limits how long sent data may stay unacknowledged, rounded up to whole seconds. The error
+// wraps errors.ErrUnsupported if the system lacks the option.
 func setUserTimeout(c syscall.RawConn, d time.Duration) error {
 	var err error
 	if cerr := c.Control(func(fd uintptr) {
@@ -37,8 +37,8 @@ func setUserTimeout(c syscall.RawConn, d time.Duration) error {
 	return nil
 }
 
-// dialControl does nothing: Windows finds out itself which packets get through.
+// dialControl does nothing, because Windows detects MTU black holes itself.
 func dialControl(string, string, syscall.RawConn) error { return nil }
 
-// listenControl does nothing: Windows cannot bind an address that is not there.
+// listenControl does nothing, because Windows cannot bind an unassigned address.
 func listenControl(string, string, syscall.RawConn) error { return nil }

@@ -10,46 +10,54 @@ import (
 	"time"
 )
 
-// Two nodes may not reach each other although a third one reaches both: a broken route, a filter between two sites.
-// The third one then carries their connections: it copies bytes that it cannot read, for both ends prove to each other
-// who they are. So a broken way between two nodes costs no decision.
+// alpnRelay is the protocol by which a third node relays connections between two nodes that cannot reach each
+// other, for example because of a broken route or a firewall between sites.
+//
+// The client sends one length byte and the name of the target. The relay connects to the target, replies with
+// one byte, and then copies data in both directions. It cannot read that data, because the client and the
+// target run their own TLS handshake.
 const alpnRelay = "had-through/1"
 
 const (
-	// maxRelayedConns bounds the connections that a node carries at a time.
+	// maxRelayedConns limits the connections that a node relays concurrently.
 	maxRelayedConns = 64
-	// relayRetryDelay is how long a carrier is not asked again for a node that it could not reach. It is shorter than a dial
-	// that gets no answer, so the next one asks again: an agent that restarts must be reached within its lease.
+	// relayRetryDelay is how long a relay is skipped for a target that it failed to reach. It is shorter than
+	// a dial timeout, so the next dial tries again: a restarting agent must be reached before its lease
+	// expires.
 	relayRetryDelay = 300 * time.Millisecond
-	// maxRelayDials bounds the dials for leases to one node that another one is asked to carry at a time. They overlap, and
-	// those to a frozen node would take all places of the carrier.
+	// maxRelayDials limits concurrent lease dials per relay and target. These dials overlap, so a frozen
+	// target would otherwise use up all of the relay's slots.
 	maxRelayDials = 2
 )
 
-// tryRelay connects to a node by way of another one.
+type relayRoute struct{ relay, target string }
+
+// tryRelay connects to node through relay, unless that route has just failed or has too many dials in
+// progress.
 func (d *Dialer) tryRelay(ctx context.Context, relay, node, alpn string) (*Conn, error) {
-	route := [2]string{relay, node}
+	route := relayRoute{relay, node}
 	d.mu.Lock()
-	again := time.Since(d.relayFailedAt[route]) > relayRetryDelay
+	failedRecently := time.Since(d.relayFailedAt[route]) <= relayRetryDelay
 	d.mu.Unlock()
-	if !again {
+	if failedRecently {
 		return nil, fmt.Errorf("%s did not reach %s a moment ago", relay, node)
 	}
 	if alpn == ALPNLease {
+		inProgress := d.addRelayDials(route, 1)
 		defer d.addRelayDials(route, -1)
-		if d.addRelayDials(route, 1) > maxRelayDials {
+		if inProgress > maxRelayDials {
 			return nil, fmt.Errorf("%s is asked for %s already", relay, node)
 		}
 	}
 	c, err := d.dialViaRelay(ctx, relay, node, alpn)
-	if err != nil && ctx.Err() != nil { // another way was faster, or the caller has no more time: that proves nothing
+	if err != nil && ctx.Err() != nil { // A canceled or timed-out dial is not the relay's failure.
 		return nil, err
 	}
 	if err != nil {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		if d.relayFailedAt == nil {
-			d.relayFailedAt = map[[2]string]time.Time{}
+			d.relayFailedAt = map[relayRoute]time.Time{}
 		}
 		d.relayFailedAt[route] = time.Now()
 		return nil, fmt.Errorf("by way of %s: %w", relay, err)
@@ -57,20 +65,20 @@ func (d *Dialer) tryRelay(ctx context.Context, relay, node, alpn string) (*Conn,
 	return c, nil
 }
 
-// addRelayDials counts the dials by a way, and returns how many are under way.
-func (d *Dialer) addRelayDials(route [2]string, n int) int {
+// addRelayDials adds n to the number of dials in progress on a route and returns the new number.
+func (d *Dialer) addRelayDials(route relayRoute, n int) int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.relayDials == nil {
-		d.relayDials = map[[2]string]int{}
+		d.relayDials = map[relayRoute]int{}
 	}
 	d.relayDials[route] += n
 	return d.relayDials[route]
 }
 
-// dialViaRelay asks via to connect to the node (see Mux.carry), and runs a second handshake inside that connection.
+// dialViaRelay runs the client side of alpnRelay, followed by the TLS handshake with node.
 func (d *Dialer) dialViaRelay(ctx context.Context, relay, node, alpn string) (*Conn, error) {
-	if len(node) > math.MaxUint8 { // its length is sent as one byte: the carrier would connect to another node
+	if len(node) > math.MaxUint8 { // The length byte would overflow, and the relay would read a different name.
 		return nil, errors.New("no node has so long a name")
 	}
 	outer, err := d.DialDirect(ctx, relay, alpnRelay)
@@ -79,14 +87,11 @@ func (d *Dialer) dialViaRelay(ctx context.Context, relay, node, alpn string) (*C
 	}
 	stop := context.AfterFunc(ctx, outer.abort)
 	defer stop()
-	ready := make([]byte, 1)
-	if _, err = outer.Write(append([]byte{byte(len(node))}, node...)); err == nil {
-		_, err = io.ReadFull(outer, ready)
+	if err := requestRelay(outer, node); err != nil {
+		outer.abort()
+		return nil, err
 	}
-	var c *Conn
-	if err == nil {
-		c, err = clientHandshake(ctx, outer, d.Credentials.Client(node, d.Allow, alpn))
-	}
+	c, err := clientHandshake(ctx, outer, d.Credentials.Client(node, d.Allow, alpn))
 	if err != nil {
 		outer.abort()
 		return nil, err
@@ -95,9 +100,11 @@ func (d *Dialer) dialViaRelay(ctx context.Context, relay, node, alpn string) (*C
 	return c, nil
 }
 
-// ServeRelay carries connections for nodes that do not reach each other, until the Mux is closed. ends gives the addresses
-// of a node to which a caller may be connected; none: it is refused. The caller can send there what it likes, so it
-// must have no say in them. d knows which one answers: who asks gives up before a dead one has been tried.
+// ServeRelay relays connections in the background until the Mux is closed.
+//
+// allowedTargets returns the addresses of node that caller may connect to, or none to reject the request. The
+// caller can send arbitrary data to them, so it must not be able to influence them. d sorts the addresses,
+// because the caller would give up before a dead address times out.
 func (m *Mux) ServeRelay(d *Dialer, allowedTargets func(caller, node string) []string) {
 	l := m.Listener(alpnRelay)
 	slots := make(chan struct{}, maxRelayedConns)
@@ -105,69 +112,94 @@ func (m *Mux) ServeRelay(d *Dialer, allowedTargets func(caller, node string) []s
 		ctx, cancel := context.WithCancel(context.Background())
 		defer cancel()
 		for {
-			c, err := l.Accept()
+			accepted, err := l.Accept()
 			if err != nil {
 				return
 			}
+			c := accepted.(*Conn)
 			select {
 			case slots <- struct{}{}:
 				m.wg.Go(func() {
 					defer func() { <-slots }()
-					m.relayConn(ctx, c, func(node string) []string { return d.sortAddrs(node, allowedTargets(c.(*Conn).peer.Name, node)) })
+					m.relayConn(ctx, c, func(node string) []string {
+						return d.sortAddrs(node, allowedTargets(c.peer.Name, node))
+					})
 				})
 			default:
-				c.(*Conn).abort()
+				c.abort()
 				c.Close()
 			}
 		}
 	})
 }
 
-// relayConn serves one connection: the length of a node's name, the name, and after one byte as the answer, what the two
-// ends have to say. Who asks notices a failure. Here it would fill the log for as long as a node is down.
-func (m *Mux) relayConn(ctx context.Context, c net.Conn, resolve func(node string) []string) {
+// relayConn runs the server side of alpnRelay. It does not log failures: the client reports them, and here
+// they would fill the log for as long as a node is down.
+func (m *Mux) relayConn(ctx context.Context, c *Conn, resolve func(node string) []string) {
 	defer c.Close()
-	name := make([]byte, 1, 256)
-	if c.SetDeadline(time.Now().Add(m.cfg.HandshakeTimeout)) != nil {
+	if err := c.SetDeadline(time.Now().Add(m.cfg.HandshakeTimeout)); err != nil {
 		return
 	}
-	if _, err := io.ReadFull(c, name); err != nil {
+	node, err := readRelayRequest(c)
+	if err != nil {
 		return
 	}
-	name = name[:name[0]]
-	if _, err := io.ReadFull(c, name); err != nil {
+	target := dialFirstTCP(ctx, resolve(node), m.cfg.DeadPeerTimeout.get())
+	if target == nil {
 		return
 	}
-	far := dialFirstTCP(ctx, resolve(string(name)), m.cfg.DeadPeerTimeout.get())
-	if far == nil {
+	defer target.Close()
+	if _, err := c.Write([]byte{1}); err != nil {
 		return
 	}
-	defer far.Close()
-	if _, err := c.Write([]byte{1}); err != nil || c.SetDeadline(time.Time{}) != nil {
+	if err := c.SetDeadline(time.Time{}); err != nil {
 		return
 	}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_, _ = io.Copy(far, c)
-		far.Close()
+		_, _ = io.Copy(target, c)
+		target.Close()
 	}()
-	_, _ = io.Copy(c, far)
-	c.(*Conn).abort()
+	_, _ = io.Copy(c, target)
+	c.abort()
 	<-done
 }
 
-// dialFirstTCP opens a plain TCP connection to the first address that answers; nil: none does.
+// requestRelay sends the name of the target and waits until the relay has connected to it.
+func requestRelay(relay io.ReadWriter, node string) error {
+	request := append([]byte{byte(len(node))}, node...)
+	if _, err := relay.Write(request); err != nil {
+		return err
+	}
+	var ack [1]byte
+	_, err := io.ReadFull(relay, ack[:])
+	return err
+}
+
+func readRelayRequest(client io.Reader) (node string, err error) {
+	var length [1]byte
+	if _, err := io.ReadFull(client, length[:]); err != nil {
+		return "", err
+	}
+	name := make([]byte, length[0])
+	_, err = io.ReadFull(client, name)
+	return string(name), err
+}
+
+// dialFirstTCP tries addrs one at a time and returns the first plain TCP connection, or nil if all fail.
 func dialFirstTCP(ctx context.Context, addrs []string, timeout time.Duration) net.Conn {
 	for _, addr := range addrs {
 		nd := net.Dialer{Timeout: timeout, KeepAliveConfig: keepAliveConfig(timeout), Control: dialControl}
 		c, err := nd.DialContext(ctx, "tcp", addr)
-		if err == nil {
-			if setDeadPeerTimeout(c.(*net.TCPConn), timeout) == nil {
-				return c
-			}
-			c.Close()
+		if err != nil {
+			continue
 		}
+		if err := setDeadPeerTimeout(c.(*net.TCPConn), timeout); err != nil {
+			c.Close()
+			continue
+		}
+		return c
 	}
 	return nil
 }

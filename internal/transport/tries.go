@@ -10,14 +10,14 @@ import (
 )
 
 const (
-	failureWindow = time.Minute // from the first of them on
-	maxSources    = 1000        // that are remembered
+	failureWindow = time.Minute // starts at a source's first failure
+	maxSources    = 1000        // limits memory
 )
 
-// FailureLimiter counts the failed attempts of each source of connections. A source with too many must wait. The zero value is
-// ready.
+// FailureLimiter locks out a source (see netutil.SourcePrefix) that fails too often within a minute, until
+// that minute is over. The zero value is ready to use, and it is safe for concurrent use.
 type FailureLimiter struct {
-	MaxFailures int // failed attempts of one source; 0: 10
+	MaxFailures int // per source; defaults to 10
 
 	mu      sync.Mutex
 	sources map[netip.Prefix]failureCount
@@ -25,10 +25,10 @@ type FailureLimiter struct {
 
 type failureCount struct {
 	n      int
-	expiry time.Time // when they are forgotten
+	expiry time.Time
 }
 
-// RetryAfter is how long a source has to wait; 0: it may try.
+// RetryAfter returns how long a source remains locked out, or 0 if it is not locked out.
 func (t *FailureLimiter) RetryAfter(from netip.Addr, now time.Time) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -57,7 +57,8 @@ func (t *FailureLimiter) RecordFailure(from netip.Addr, now time.Time) {
 	}
 }
 
-// evict drops what no longer counts, or else the source that may try again first.
+// evict removes the expired entries. If that is not enough, it also removes the oldest entry other than
+// except.
 func (t *FailureLimiter) evict(except netip.Prefix, now time.Time) {
 	var oldest netip.Prefix
 	for source, s := range t.sources {

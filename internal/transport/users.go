@@ -11,12 +11,13 @@ import (
 	"hacluster/internal/pki"
 )
 
-// certRejectedError is the error of a handshake with somebody whose certificate is refused.
+// certRejectedError marks a handshake that failed because the client's certificate is not authorized.
 type certRejectedError struct{ error }
 
 func (r certRejectedError) Unwrap() error { return r.error }
 
-// newVerifier decides whose handshake succeeds: nodes decides about nodes.
+// newVerifier returns a tls.Config.VerifyConnection function that checks user certificates itself and passes
+// all others to verifyNode.
 func (m *Mux) newVerifier(verifyNode func(tls.ConnectionState) error) func(tls.ConnectionState) error {
 	return func(cs tls.ConnectionState) error {
 		user, ok := pki.PeerUser(cs)
@@ -33,7 +34,7 @@ func (m *Mux) newVerifier(verifyNode func(tls.ConnectionState) error) func(tls.C
 	}
 }
 
-// verifyUser lets users speak to the API, and to nothing else.
+// verifyUser accepts authorized users of this cluster, and only for the API protocol.
 func (m *Mux) verifyUser(u pki.User, alpn string) error {
 	own := m.cfg.Credentials.Identity
 	switch {
@@ -44,16 +45,18 @@ func (m *Mux) verifyUser(u pki.User, alpn string) error {
 		return fmt.Errorf("user %s is of cluster %s, this is %s", u.Name, u.Cluster, own.Cluster)
 	case m.cfg.AllowUser == nil:
 		return errors.New("this node serves no users")
-	case !m.hasListener(UserProtocol): // an agent that starts does not know them yet: greet asks again, and blames no certificate
+	case !m.hasListener(UserProtocol):
+		// A starting agent does not know its users yet. Mux.deliver rejects the connection after the handshake, so
+		// the client does not see a certificate error.
 		return nil
 	}
 	return m.cfg.AllowUser(u)
 }
 
-// countSameIdentity counts the connections of the same node or user by the same protocol. Without a bound, a stolen witness
-// could leave no memory for the leases. m.mu is held.
+// countSameIdentity counts the open connections with the same node or user and the same protocol as c.
+// Without a limit on them, a compromised witness could exhaust a member's memory. The caller must hold m.mu.
 func (m *Mux) countSameIdentity(c *Conn) (n int) {
-	for o := range m.conns { // order-free: counts
+	for o := range m.conns {
 		if o.alpn == c.alpn && o.peer.NodeID == c.peer.NodeID && o.user.KeyID == c.user.KeyID {
 			n++
 		}
@@ -61,7 +64,7 @@ func (m *Mux) countSameIdentity(c *Conn) (n int) {
 	return n
 }
 
-// countUserConns counts the connections of users. m.mu is held.
+// countUserConns counts the open connections of users. The caller must hold m.mu.
 func (m *Mux) countUserConns() (n int) {
 	for c := range m.conns {
 		if c.user.KeyID != "" {
@@ -71,11 +74,19 @@ func (m *Mux) countUserConns() (n int) {
 	return n
 }
 
-// closeAfterDraining ends a connection so that the peer can read why: what it has sent meanwhile would make the system throw that
-// away.
+// closeAfterDraining closes a connection so that the peer can still read the TLS alert. Closing a socket with
+// unread data would send a TCP reset, which discards the alert.
 func closeAfterDraining(raw net.Conn) {
-	if c, ok := raw.(*net.TCPConn); ok && c.CloseWrite() == nil && c.SetReadDeadline(time.Now().Add(time.Second)) == nil {
-		_, _ = io.CopyN(io.Discard, c, 64<<10)
+	defer raw.Close()
+	c, ok := raw.(*net.TCPConn)
+	if !ok {
+		return
 	}
-	raw.Close()
+	if err := c.CloseWrite(); err != nil {
+		return
+	}
+	if err := c.SetReadDeadline(time.Now().Add(time.Second)); err != nil {
+		return
+	}
+	_, _ = io.CopyN(io.Discard, c, 64<<10)
 }

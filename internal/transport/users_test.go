@@ -31,7 +31,7 @@ func (w fixture) user(name string, alpn string) *tls.Config {
 	return cfg
 }
 
-// TestUsersAreRestrictedToAPI: they have a listener of their own there, until they are removed.
+// Users get their own listener and lose their connections when they are removed.
 func TestUsersAreRestrictedToAPI(t *testing.T) {
 	w := newFixture(t)
 	var removed atomic.Bool
@@ -62,7 +62,7 @@ func TestUsersAreRestrictedToAPI(t *testing.T) {
 		}
 		return err
 	}
-	for _, name := range []string{"anna", "ben"} { // the agent has just been started, and does not know its users
+	for _, name := range []string{"anna", "ben"} { // The agent is starting and has no listener for users yet.
 		if err := speak(name, ALPNAPI); err == nil || strings.Contains(err.Error(), "bad certificate") {
 			t.Errorf("%s is served by nobody: %v", name, err)
 		}
@@ -95,7 +95,7 @@ func TestUsersAreRestrictedToAPI(t *testing.T) {
 	removed.Store(true)
 	m.Reauthorize()
 	buf := make([]byte, 1)
-	if _, err := anna.Read(buf); err == nil { // the x
+	if _, err := anna.Read(buf); err == nil { // This reads the "x" from above.
 		_, err = anna.Read(buf)
 		if err == nil {
 			t.Error("a removed user stays connected")
@@ -145,8 +145,7 @@ func TestFailureLimiter(t *testing.T) {
 	}
 }
 
-// TestRefusedCertificatesAreLimited: a source that shows too many of them is not listened to for a while, unless it is
-// the address of a node.
+// A source of too many rejected certificates is locked out, unless it is a node's address.
 func TestRefusedCertificatesAreLimited(t *testing.T) {
 	for _, ours := range []bool{false, true} {
 		w := newFixture(t)

@@ -1,8 +1,13 @@
-// Package transport carries every protocol between nodes over one TCP port: mutual TLS, and ALPN tells the protocols apart.
+// Package transport multiplexes all protocols between nodes over one TCP port. Connections use mutual TLS,
+// and ALPN selects the protocol.
 //
-// A Mux listens, a Dialer calls. Both survive hostile or broken peers: a handshake has little time, few may be under
-// way at once, and only the join protocol is served to who has no certificate. Names are node names; addresses are
-// looked up at each call, so that a node may change them.
+// A Mux accepts connections and a Dialer opens them. If a node is not directly reachable, the Dialer falls
+// back to a reverse connection or to a relay. Client and Server implement typed RPC on top of such
+// connections.
+//
+// Peers may be broken or hostile. Handshakes are limited in time, size and number, and a client without a
+// certificate can use only the join protocol. Nodes are identified by name and resolved on every dial, so
+// their addresses can change.
 package transport
 
 import (
@@ -16,14 +21,15 @@ import (
 	"hacluster/internal/pki"
 )
 
-// The protocols on the port. Version 1.0.0 of had uses "/1", so its TLS handshakes fail.
+// These are the ALPN protocol names. had 1.0.0 uses the suffix "/1", so its handshakes fail.
 const (
 	ALPNRaft  = "had-raft/2"
 	ALPNLease = "had-lease/2"
 	ALPNAPI   = "http/1.1" // the name that net/http negotiates
 	ALPNJoin  = "had-join/2"
 
-	// UserProtocol is no protocol, but the name by which a Mux delivers the connections of users, who speak ALPNAPI.
+	// UserProtocol selects the Mux listener for clients with a user certificate. It is not sent over the
+	// network: users negotiate ALPNAPI.
 	UserProtocol = "users"
 )
 
@@ -32,20 +38,20 @@ const (
 	defaultDeadPeerTimeout  = 5 * time.Second
 )
 
-// Conn is a connection whose TLS handshake is done.
+// Conn is a connection that has completed its TLS handshake.
 type Conn struct {
 	*tls.Conn
-	raw         net.Conn     // below TLS: a socket, or the connection to the node that carries it
-	peer        pki.Identity // zero on the join protocol, where the caller has no certificate
+	raw         net.Conn     // the socket, or the *Conn to the relay
+	peer        pki.Identity // zero for users and for clients of the join protocol
 	user        pki.User
-	alpn        string // the protocol for which a Mux has delivered it
-	relay       string // the node that carries it; empty: none does
-	untrack     func() // removes it from the Mux and the Paths that track it; nil: none does
+	alpn        string // the protocol of the listener that received the connection
+	relay       string // the name of the relaying node, if any
+	untrack     func() // removes the connection from Mux and Paths; may be nil
 	untrackOnce sync.Once
-	aborted     atomic.Bool // it is tracked until its user closes it
+	aborted     atomic.Bool // An aborted connection stays tracked until Close.
 }
 
-// Close ends the connection, orderly where the peer still listens.
+// Close closes the connection gracefully and stops tracking it.
 func (c *Conn) Close() error {
 	if c.untrack != nil {
 		c.untrackOnce.Do(c.untrack)
@@ -53,7 +59,7 @@ func (c *Conn) Close() error {
 	return c.Conn.Close()
 }
 
-// abort ends the connection without waiting for anything.
+// abort closes the underlying socket without a TLS close notification, so it never blocks.
 func (c *Conn) abort() {
 	c.aborted.Store(true)
 	if outer, ok := c.raw.(*Conn); ok {
@@ -64,8 +70,9 @@ func (c *Conn) abort() {
 	c.raw.Close()
 }
 
-// PeerOf is who is at the other end of a connection that came from this package; false for others, on the join
-// protocol, and when this node has ended it: what is left in its buffers may be of a node that was removed.
+// PeerOf returns the authenticated node at the other end of c. It returns false if c is not a *Conn, if the
+// peer has no node certificate, or if this node has aborted the connection. In the last case, buffered data
+// may come from a node that has been removed.
 func PeerOf(c net.Conn) (pki.Identity, bool) {
 	w, ok := c.(*Conn)
 	if !ok || w.peer == (pki.Identity{}) || w.aborted.Load() {
@@ -74,7 +81,8 @@ func PeerOf(c net.Conn) (pki.Identity, bool) {
 	return w.peer, true
 }
 
-// UserOf is the user at the other end of a connection that came from Users; false for others.
+// UserOf returns the authenticated user at the other end of c. It returns false unless c came from the
+// UserProtocol listener.
 func UserOf(c net.Conn) (pki.User, bool) {
 	w, ok := c.(*Conn)
 	if !ok || w.user.KeyID == "" {
@@ -85,7 +93,7 @@ func UserOf(c net.Conn) (pki.User, bool) {
 
 type peerKey struct{}
 
-// ConnContext is for http.Server.ConnContext: handlers find the peer with PeerFromContext.
+// ConnContext stores the peer's identity for PeerFromContext. Use it as http.Server.ConnContext.
 func ConnContext(ctx context.Context, c net.Conn) context.Context {
 	if id, ok := PeerOf(c); ok {
 		return context.WithValue(ctx, peerKey{}, id)
@@ -93,20 +101,20 @@ func ConnContext(ctx context.Context, c net.Conn) context.Context {
 	return ctx
 }
 
-// PeerFromContext is the node that sent a request; false where the request did not come from one.
+// PeerFromContext returns the node that sent an HTTP request. It returns false if the sender is not a node.
 func PeerFromContext(ctx context.Context) (pki.Identity, bool) {
 	id, ok := ctx.Value(peerKey{}).(pki.Identity)
 	return id, ok
 }
 
-// keepAliveConfig finds out about a dead peer while nothing is sent; while something is, the user timeout does. The kernel
-// counts in whole seconds.
-func keepAliveConfig(deadAfter time.Duration) net.KeepAliveConfig {
-	return net.KeepAliveConfig{Enable: true, Idle: max(time.Second, deadAfter/2), Interval: time.Second, Count: 3}
+// keepAliveConfig configures TCP keepalives, which detect a dead peer on an idle connection. The TCP user
+// timeout covers connections with unacknowledged data. The kernel accepts only whole seconds.
+func keepAliveConfig(deadPeerTimeout time.Duration) net.KeepAliveConfig {
+	return net.KeepAliveConfig{Enable: true, Idle: max(time.Second, deadPeerTimeout/2), Interval: time.Second, Count: 3}
 }
 
-// TimeoutFunc returns how long a peer may be unresponsive before its connection is closed. It is called for each new
-// connection, because the timing of a cluster can change. A nil function means 5 seconds.
+// TimeoutFunc returns how long a peer may be unresponsive before its connection is closed. It is called for
+// each new connection, because the timing of a cluster can change. A nil function means 5 seconds.
 type TimeoutFunc func() time.Duration
 
 func (f TimeoutFunc) get() time.Duration {

@@ -71,7 +71,7 @@ func (w fixture) listen(cfg Config) (*Mux, string) {
 	return m, m.Addrs()[0].String()
 }
 
-// serveGreeting answers every connection of a protocol with its name and the peer's.
+// serveGreeting responds to each connection of a protocol with "PROTOCOL for PEER".
 func (w fixture) serveGreeting(m *Mux, alpn string) {
 	ln := m.Listener(alpn)
 	done := make(chan struct{})
@@ -124,7 +124,7 @@ func TestEachProtocolReachesItsListener(t *testing.T) {
 	mustGreet(t, d, "n1", ALPNRaft, "had-raft/2 for n2")
 	mustGreet(t, d, "n1", ALPNLease, "had-lease/2 for n2")
 
-	// Nobody serves the API here: the connection ends without a byte.
+	// The API has no listener, so the connection closes without data.
 	c, err := d.Dial(t.Context(), "n1", ALPNAPI)
 	if err != nil {
 		t.Fatal(err)
@@ -189,7 +189,7 @@ func TestJoinNeedsNoCertificateAndGetsNothingElse(t *testing.T) {
 	}
 }
 
-// Certificates are parsed before anybody asks whose they are. TLS allows 256 KiB of them, which took up to 43 ms.
+// Certificates are parsed before they are verified. TLS allows 256 KiB of them, which takes up to 43 ms.
 func TestOversizedHandshakeIsRejected(t *testing.T) {
 	w := newFixture(t)
 	m, addr := w.listen(Config{Credentials: w.creds("n1")})
@@ -229,7 +229,7 @@ func TestUnauthorizedNodesAreRejected(t *testing.T) {
 		if _, err := other.dialer("n2", addr).Dial(t.Context(), "n1", ALPNRaft); err == nil {
 			t.Error("it believed the peer")
 		}
-		open, addr := w.listen(Config{Credentials: w.creds("n1")}) // Allow would have to know n2 by its key
+		open, addr := w.listen(Config{Credentials: w.creds("n1")}) // Without Allow, only the CA is checked.
 		w.serveGreeting(open, ALPNRaft)
 		blind := other.creds("n2").Client("n1", nil, ALPNRaft)
 		blind.InsecureSkipVerify, blind.VerifyConnection = true, nil
@@ -281,10 +281,10 @@ func TestUnauthorizedNodesAreRejected(t *testing.T) {
 
 func TestMuxSurvivesMalformedHandshakes(t *testing.T) {
 	w := newFixture(t)
-	m, addr := w.listen(Config{Credentials: w.creds("n1"), HandshakeTimeout: 300 * time.Millisecond})
+	m, addr := w.listen(Config{Credentials: w.creds("n1")})
 	w.serveGreeting(m, ALPNRaft)
 	d := w.dialer("n2", addr)
-	open := func(t *testing.T) net.Conn {
+	open := func(t *testing.T, addr string) net.Conn {
 		t.Helper()
 		c, err := net.Dial("tcp", addr)
 		if err != nil {
@@ -296,8 +296,8 @@ func TestMuxSurvivesMalformedHandshakes(t *testing.T) {
 	t.Run("garbage", func(t *testing.T) {
 		for _, s := range []string{"GET / HTTP/1.0\r\n\r\n", strings.Repeat("\x00", 70000),
 			"\x16\x03\x01\xff\xff" + strings.Repeat("A", 70000), "\x16\x03\x01\x00\x05hello"} {
-			c := open(t)
-			io.WriteString(c, s) // the other end may hang up half way
+			c := open(t, addr)
+			io.WriteString(c, s) // The server may close the connection early.
 			if tc, ok := c.(*net.TCPConn); ok {
 				tc.CloseWrite()
 			}
@@ -308,7 +308,8 @@ func TestMuxSurvivesMalformedHandshakes(t *testing.T) {
 		mustGreet(t, d, "n1", ALPNRaft, "had-raft/2 for n2")
 	})
 	t.Run("a peer that sends a byte now and then is cut off", func(t *testing.T) {
-		c := open(t)
+		_, addr := w.listen(Config{Credentials: w.creds("n1"), HandshakeTimeout: 300 * time.Millisecond})
+		c := open(t, addr)
 		start := time.Now()
 		tick := time.NewTicker(20 * time.Millisecond)
 		defer tick.Stop()
@@ -326,7 +327,7 @@ func TestMuxSurvivesMalformedHandshakes(t *testing.T) {
 
 func TestThousandSilentConnections(t *testing.T) {
 	w := newFixture(t)
-	// A long handshake bound: the flood must not be survived by waiting.
+	// The long timeout ensures that eviction, not expiry, makes room.
 	m, addr := w.listen(Config{Credentials: w.creds("n1"), HandshakeTimeout: time.Minute})
 	w.serveGreeting(m, ALPNRaft)
 	for range 1000 {
@@ -362,7 +363,7 @@ func TestHandshakeFloodEvictsOnlyItsSource(t *testing.T) {
 		t.Cleanup(func() { c.Close() })
 		return c
 	}
-	from("127.0.0.2") // the oldest, but alone
+	from("127.0.0.2") // This is the oldest connection, but the only one from its source.
 	for range maxHandshakes + 16 {
 		from("127.0.0.3")
 	}
@@ -387,7 +388,7 @@ func TestDialTriesEveryAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	refused.Close()
-	silent, err := net.Listen("tcp", "127.0.0.1:0") // the kernel connects, nobody answers
+	silent, err := net.Listen("tcp", "127.0.0.1:0") // The kernel accepts connections, but nothing responds.
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -415,7 +416,7 @@ func TestDialTriesEveryAddress(t *testing.T) {
 	}
 }
 
-// While no name server answers, a node is still found where it was last.
+// A node stays reachable at its cached IP while DNS is down.
 func TestDialCachesResolvedIP(t *testing.T) {
 	w := newFixture(t)
 	m, addr := w.listen(Config{Credentials: w.creds("n1")})
@@ -432,7 +433,7 @@ func TestDialCachesResolvedIP(t *testing.T) {
 	mustGreet(t, d, "n1", ALPNLease, "had-lease/2 for n2")
 }
 
-// The second network of a node is only ever called in this way, until the first one is out.
+// Until the primary network fails, only DialAddress uses a node's secondary address.
 func TestDialAddressCachesResolvedIP(t *testing.T) {
 	w := newFixture(t)
 	m, addr := w.listen(Config{Credentials: w.creds("n1")})
@@ -456,30 +457,6 @@ func TestListenReportsEveryAddress(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "another had") || !strings.Contains(err.Error(), "99999") {
 		t.Errorf("got %v", err)
 	}
-}
-
-// The supervisor would take the agent for frozen, and nothing would name the cause.
-func TestListenTimesOutOnUnresponsiveDNS(t *testing.T) {
-	silent := &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
-		<-t.Context().Done()
-		return nil, t.Context().Err()
-	}}
-	usual := net.DefaultResolver
-	net.DefaultResolver = silent
-	defer func() { net.DefaultResolver = usual }()
-	begun := time.Now()
-	_, err := Listen([]string{"n1.example.org:0"}, Config{Credentials: newFixture(t).creds("n1")})
-	took := time.Since(begun)
-	if err == nil || !strings.Contains(err.Error(), "/etc/hosts") || took > lookupTimeout+3*time.Second {
-		t.Errorf("after %v: %v", took, err)
-	}
-	begun = time.Now()
-	m, err := Listen([]string{"n1.example.org:0"}, Config{Credentials: newFixture(t).creds("n1"),
-		Hosts: NewHostCache(map[string]string{"n1.example.org:0": "127.0.0.1:0"})})
-	if took := time.Since(begun); err != nil || took > lookupTimeout/2 {
-		t.Fatalf("with a known IP, after %v: %v", took, err)
-	}
-	m.Close()
 }
 
 func TestMuxCloseClosesListenersAndConnections(t *testing.T) {
@@ -511,7 +488,7 @@ func TestMuxCloseClosesListenersAndConnections(t *testing.T) {
 	}
 }
 
-// A node that joins has a connection for a second, and somebody without a token must not end it.
+// A host without a token must not be able to evict the connection of a joining node.
 func TestJoinFloodEvictsOnlyItsSource(t *testing.T) {
 	w := newFixture(t)
 	m, addr := w.listen(Config{Credentials: w.creds("n1")})
@@ -525,7 +502,7 @@ func TestJoinFloodEvictsOnlyItsSource(t *testing.T) {
 		t.Cleanup(func() { c.Close() })
 		return c
 	}
-	from("127.0.0.2") // the oldest, but alone
+	from("127.0.0.2") // This is the oldest connection, but the only one from its source.
 	for range MaxJoinConns + 4 {
 		from("127.0.0.3")
 	}
@@ -536,7 +513,7 @@ func TestJoinFloodEvictsOnlyItsSource(t *testing.T) {
 	})
 }
 
-// Whoever has the key of a witness must not exhaust the memory of the members.
+// A compromised witness must not be able to exhaust a member's memory.
 func TestConnectionsPerNodeAreLimited(t *testing.T) {
 	w := newFixture(t)
 	m, addr := w.listen(Config{Credentials: w.creds("n1")})
@@ -566,7 +543,8 @@ func TestConnectionsPerNodeAreLimited(t *testing.T) {
 	}
 }
 
-// A peer can hold the end of its handshake back until it was removed. Its certificate has passed by then.
+// A peer can delay the end of its handshake until after its removal. Its certificate has been accepted by
+// then.
 func TestNodeRemovedDuringHandshakeIsRejected(t *testing.T) {
 	w := newFixture(t)
 	once := func() func(pki.Identity) error {

@@ -74,9 +74,7 @@ func OpenNetwork(cfg Config) (*Network, error) {
 		DeadPeerTimeout:  deadAfter,
 		Paths:            n.paths,
 		Hosts:            cfg.Directory.hosts,
-		RequestReverse:   n.requestCallBack,
-		Relays:           n.relayCandidates,
-		OnIndirect:       func() { n.Ports.Kick() },
+		Router:           n,
 	}
 	n.Ports = controller.NewPortChecker(cfg.Directory, n, cfg.OnChange)
 	n.buildLinks()
@@ -132,9 +130,9 @@ func (n *Network) configureServer() {
 // maxRelays limits how many nodes are tried as relays for one connection.
 const maxRelays = 2
 
-// relayCandidates returns connected nodes that might relay a connection to a node that is not directly
+// Relays returns connected nodes that might relay a connection to a node that is not directly
 // reachable.
-func (n *Network) relayCandidates(to string) (out []string) {
+func (n *Network) Relays(to string) (out []string) {
 	for _, node := range n.cfg.Directory.OtherNodes() {
 		if node != to && len(out) < maxRelays && n.Links.Conn(node) != nil {
 			out = append(out, node)
@@ -218,13 +216,16 @@ func (n *Network) EnsureConnected(ctx context.Context, node string) {
 	}
 }
 
-// requestCallBack uses an existing connection to make a node open a new connection to this node. That works
+// RequestReverse uses an existing connection to make a node open a new connection to this node. That works
 // when a firewall blocks only one direction.
-func (n *Network) requestCallBack(ctx context.Context, to, alpn string) (*transport.Conn, error) {
+func (n *Network) RequestReverse(ctx context.Context, to, alpn string) (*transport.Conn, error) {
 	return n.Mux.AwaitReverse(ctx, to, alpn, func() error { return n.Server.RequestReverseDial(to, alpn) })
 }
 
-// callBack opens the connection that a peer has requested with requestCallBack.
+// NotifyIndirect implements transport.Router. It triggers a check of the direct routes.
+func (n *Network) NotifyIndirect() { n.Ports.Kick() }
+
+// callBack opens the connection that a peer has requested with RequestReverse.
 func (n *Network) callBack(to, alpn string) {
 	ctx, cancel := context.WithTimeout(n.cfg.Ctx, rpcTimeout)
 	defer cancel()
