@@ -8,18 +8,22 @@ import (
 	"hacluster/internal/schema"
 )
 
-// KindAddress is a floating address. It has no driver: package internal/agent/address manages it.
+// KindAddress is a virtual IP. It has no driver, because package internal/agent/address manages it.
 const KindAddress Kind = "address"
 
-var addressType = Type{Kind: KindAddress, Keys: []string{"address", "interface", "tickle"}, Required: []string{"address"},
+var addressType = Type{
+	Kind:     KindAddress,
+	Keys:     []string{"address", "interface", "tickle"},
+	Required: []string{"address"},
 	Parse: func(t *schema.Table, s *Spec) {
-		s.Address = readAddress(t)
+		s.Address = parseAddress(t)
 		s.Interface = t.Str("interface", "")
 		s.Tickle = t.Bool("tickle", true)
-	}}
+	},
+}
 
-// readAddress reads a floating address with its prefix length.
-func readAddress(t *schema.Table) netip.Prefix {
+// parseAddress reads the key address. After reporting an error to t, it returns the zero prefix.
+func parseAddress(t *schema.Table) netip.Prefix {
 	const hint = `write it with its prefix length, like "10.0.0.5/24"`
 	s, ok := t.RequiredStr("address", "write the floating address with its prefix length, like \"10.0.0.5/24\"")
 	if !ok {
@@ -41,15 +45,16 @@ func readAddress(t *schema.Table) netip.Prefix {
 		}
 		return netip.Prefix{}
 	}
-	if reason, hint := prefixFault(p); reason != "" {
+	if reason, hint := validateVIP(p); reason != "" {
 		t.Errorf("address", hint, "%v %s", p, reason)
 		return netip.Prefix{}
 	}
 	return p
 }
 
-// prefixFault says why an address cannot be a floating address.
-func prefixFault(p netip.Prefix) (reason, hint string) {
+// validateVIP returns why a prefix cannot be a virtual IP, and a hint for the user. Both are empty if it is
+// valid.
+func validateVIP(p netip.Prefix) (reason, hint string) {
 	a := p.Addr()
 	const other = "choose a free host address of the subnet"
 	switch {
@@ -65,7 +70,7 @@ func prefixFault(p netip.Prefix) (reason, hint string) {
 		return "is the broadcast address", other
 	case p.Bits() == 0:
 		return "has prefix length 0", "write the prefix length of the subnet, like /24"
-	case a.BitLen()-p.Bits() < 2: // RFC 3021, RFC 6164: no network or broadcast address there
+	case a.BitLen()-p.Bits() < 2: // Such subnets have no network or broadcast address (RFC 3021, RFC 6164).
 		return "", ""
 	case p.Masked().Addr() == a && a.Is4():
 		return "is the network address", other
@@ -77,7 +82,7 @@ func prefixFault(p netip.Prefix) (reason, hint string) {
 	return "", ""
 }
 
-// isBroadcast says whether all host bits of an IPv4 prefix are set.
+// isBroadcast reports whether all host bits of an IPv4 prefix are set.
 func isBroadcast(p netip.Prefix) bool {
 	b := p.Addr().As4()
 	for bit := p.Bits(); bit < 32; bit++ {

@@ -12,7 +12,7 @@ import (
 // Freezer is implemented by drivers that can suspend a service without ending its processes. A frozen process executes
 // nothing, so freezing satisfies guarantee S2 as killing does. Stop and Kill of such a driver never thaw the service.
 //
-// The agent and the supervisor may call these methods at the same time. Instants are boot time (package boottime).
+// The agent and the supervisor may call these methods at the same time. Instants are boot time (package clock).
 type Freezer interface {
 	// Freeze returns nil only when the kernel confirms that every process of the service is frozen. After any error the
 	// caller must kill the service. leaseEnd becomes FreezeState.Since, unless the service is frozen already.

@@ -2,9 +2,13 @@ package resources
 
 import "hacluster/internal/schema"
 
-// KindShared is a unit that a resource of another group starts, stops and restarts. The group that has it is only where
-// the unit serves.
+// KindShared refers to a unit that a resource of another group starts and stops. It restricts its own group
+// to nodes on which the unit runs.
 const KindShared Kind = "shared"
 
-var sharedType = Type{Kind: KindShared, Keys: []string{"unit"}, Required: []string{"unit"},
-	Parse: func(t *schema.Table, s *Spec) { s.Unit = t.Unit("unit", "") }}
+var sharedType = Type{
+	Kind:     KindShared,
+	Keys:     []string{"unit"},
+	Required: []string{"unit"},
+	Parse:    func(t *schema.Table, s *Spec) { s.Unit = t.Unit("unit", "") },
+}

@@ -1,11 +1,9 @@
-// Package resources defines what a resource is: its types with their keys, and the interface of their drivers. The
-// drivers are in the package driver below it, because most programs need none.
+// Package resources defines the resource types, their configuration keys and the interfaces of their drivers.
+// The drivers are in subpackages, so that code which only reads the configuration does not link them.
 package resources
 
 import (
 	"context"
-	"errors"
-	"log/slog"
 	"net/netip"
 	"slices"
 	"time"
@@ -14,23 +12,23 @@ import (
 // Kind names a Type of resource.
 type Kind string
 
-// Spec is one configured resource. Which fields apply depends on Kind; config validates that. The tags are those of
-// strict.Properties.
+// Spec is one configured resource. The field comments name the kinds to which a field applies. The key tags
+// are read by schema.Properties.
 type Spec struct {
 	Group string
 	Name  string
 	Kind  Kind `key:"type,restart"`
 
 	Address   netip.Prefix `key:"address,restart"`   // address
-	Interface string       `key:"interface,restart"` // address; empty: the interface is found by subnet
-	Tickle    bool         `key:"tickle"`            // address: inform clients when their owner was lost
+	Interface string       `key:"interface,restart"` // address: if empty, it is chosen by subnet
+	Tickle    bool         `key:"tickle"`            // address: send tickle ACKs after a failover
 
 	Unit string `key:"unit,restart"` // systemd, windows-service, tomcat, shared
 
 	Command    []string          `key:"command,command,restart"` // process: program and arguments
 	Dir        string            `key:"dir,restart"`             // process, script: working directory
 	Env        map[string]string `key:"env,secret,restart"`      // process, script: added to a minimal environment
-	User       string            `key:"user,restart"`            // process, script: run as
+	User       string            `key:"user,restart"`            // process, script: user to run as
 	StopSignal string            `key:"stop_signal"`             // process: default SIGTERM
 
 	Start  []string `key:"start,command,restart"` // script; windows-service: parameters
@@ -39,26 +37,35 @@ type Spec struct {
 
 	Agent Agent `key:",inline" json:",omitzero"` // ocf
 
-	StatusInterval time.Duration `key:"looks_alive_interval"` // script, ocf: how often to ask
+	StatusInterval time.Duration `key:"looks_alive_interval"` // script, ocf: time between status commands
 
-	EveryNode      bool          // run_on = "every-node": a unit that is enabled at boot is no fault then
-	Exclusive      bool          // script: only an answer of Status proves that it is stopped; set by the node
-	Probed         bool          // it has a probe; set by the node
-	PendingTimeout time.Duration // bound on start and stop; ocf: 0 is what the agent advises
-	StopBudget     time.Duration // bound on a kill at the end of a lease
-	FreezeTimeout  time.Duration // how long it may stay frozen after the end of a lease; 0: it is killed
-	StateDir       string        // process, script, ocf: where its pid file and log live; set by the node
-	// systemd: where it is recorded who stopped it; script, ocf: whether it was started. Deleted by a reboot; set by the
-	// node
+	// EveryNode is set for run_on = "every-node". Such a unit may be enabled at boot.
+	EveryNode bool
+	// Exclusive means that the service must never run on two nodes, so a stop must be proven. The agent sets it.
+	Exclusive bool
+	// Probed reports whether the resource has a probe. The agent sets it.
+	Probed bool
+	// PendingTimeout limits a start or a stop. For an OCF agent, 0 selects the timeout from its metadata.
+	PendingTimeout time.Duration
+	// StopBudget limits the kill after a lease has expired.
+	StopBudget time.Duration
+	// FreezeTimeout is how long the service may stay frozen after its lease has expired. If it is 0, the service is
+	// killed instead.
+	FreezeTimeout time.Duration
+	// StateDir holds the PID file and the log of a process, a script or an OCF agent. The agent sets it.
+	StateDir string
+	// RunDir holds state that a reboot must delete: who stopped a unit, and whether a script or an OCF agent was
+	// started. The agent sets it.
 	RunDir string
-	// the secrets that its probes send it, by name: it may write them into its log; set by the node
+	// ProbeSecrets holds the secrets that probes send to the service, by name. They are masked in the service's output.
+	// The agent sets it.
 	ProbeSecrets map[string]string `json:"-"`
 }
 
-// Scripted reports that only a command tells whether the resource runs.
+// Scripted reports whether the state of the resource can be learned only by running a command.
 func (s Spec) Scripted() bool { return s.Kind == KindScript || s.Kind == KindOCF }
 
-// Programs are those that the resource needs on a node, by name or path.
+// Programs returns the names or paths of the programs that the resource needs on a node.
 func (s Spec) Programs() (names []string) {
 	for _, command := range [][]string{s.Command, s.Start, s.Stop, s.Status} {
 		if len(command) > 0 && !slices.Contains(names, command[0]) {
@@ -68,33 +75,6 @@ func (s Spec) Programs() (names []string) {
 	return names
 }
 
-// Status is the state that the operating system reports.
-type Status struct {
-	Running bool
-	Failed  bool // exited or crashed since it was started
-	Pending bool // starting or stopping
-	// the main process has ended and another process still runs, or may run: only a Kill proves that none does
-	Leftovers  bool
-	PID        int    // main process, 0 when there is none
-	ManualStop bool   // stopped or stopping, because somebody other than the cluster requested it
-	Restarting bool   // with ManualStop: it is about to start again
-	Ineligible string // why it could not be started now; empty: no reason is known
-	Detail     string // one line
-
-	// These fields are set for exclusive services only (package containment).
-	Boundary  Boundary
-	Escaped   bool   // with Failed and Left: the service runs outside Boundary, and Detail has the cause and the remedy
-	Unmanaged string // describes an instance that runs although the resource is stopped; empty if there is none
-
-	// Since is when the current run was started, by the boot-time clock (package boottime). Zero: nothing runs, or the
-	// operating system does not report it, as for a script. It is the same in every answer about the same start.
-	Since time.Time
-	// Progress is when something that is starting last showed that it goes on, by the same clock. Zero: it shows nothing.
-	Progress time.Time
-	// Freeze is read from the kernel. A frozen service still counts as Running.
-	Freeze FreezeState
-}
-
 // KillContext bounds a kill by the stop budget, unless the caller has set a deadline.
 func (s Spec) KillContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, limited := ctx.Deadline(); limited {
@@ -102,42 +82,3 @@ func (s Spec) KillContext(ctx context.Context) (context.Context, context.CancelF
 	}
 	return context.WithTimeout(ctx, s.StopBudget)
 }
-
-// Driver runs one resource. Start and Stop block until the operating system confirms the goal or ctx ends; the caller
-// bounds them by ctx. All methods may be called after a restart of the agent: they ask the operating system what
-// runs.
-type Driver interface {
-	Start(ctx context.Context, epoch uint64) error
-	Stop(ctx context.Context, epoch uint64) error // orderly
-	Kill(ctx context.Context) error               // at once; nil only when the OS confirms that nothing runs
-	Status(ctx context.Context) (Status, error)
-}
-
-// NewDriver makes the driver of a resource. It does not ask the operating system; an error names the fault in the Spec.
-type NewDriver func(Spec, *slog.Logger) (Driver, error)
-
-// Watcher is implemented by drivers that detect changes automatically. Watch blocks until ctx ends and calls wake at
-// each change that may affect Status; wake must not block. An event is only a hint.
-type Watcher interface {
-	Watch(ctx context.Context, wake func()) error
-}
-
-// Adopter is implemented by drivers of resources that another program, such as systemd, also controls. Adopt
-// transfers this control to the cluster and Disown returns it; neither changes what runs. Adopt is called repeatedly
-// on every possible owner, and does nothing when nothing has to change.
-type Adopter interface {
-	Adopt(ctx context.Context) error
-	Disown(ctx context.Context) error
-}
-
-// Warner is implemented by drivers that can find settings by which the resource would run without the cluster, such
-// as a unit that is enabled at boot. Each warning is one sentence with advice.
-type Warner interface {
-	Warnings(ctx context.Context) []string
-}
-
-// ErrNoLease ends a start or a thaw for a reason that does not concern the resource. Test with errors.Is.
-var ErrNoLease = errors.New("the lease ended before the start did")
-
-// ProgressFactor bounds a start that keeps reporting progress, in multiples of pending_timeout.
-const ProgressFactor = 10

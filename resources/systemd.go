@@ -10,19 +10,25 @@ import (
 // KindSystemd is a unit that systemd runs.
 const KindSystemd Kind = "systemd"
 
-var systemdType = Type{Kind: KindSystemd, Keys: []string{"unit", "exclusive", "freeze_timeout"},
+var systemdType = Type{
+	Kind:           KindSystemd,
+	Keys:           []string{"unit", "exclusive", "freeze_timeout"},
 	Required:       []string{"unit"},
 	Parse:          func(t *schema.Table, s *Spec) { s.Unit = t.Unit("unit", "") },
-	ForeignKeyHint: inUnit, UsesJournal: true}
+	ForeignKeyHint: unitSettingHint,
+	UsesJournal:    true,
+}
 
-// directives are the settings of a unit that do what keys of other types do (systemd.exec(5), systemd.kill(5)).
-var directives = map[string]string{"env": "Environment=NAME=value", "dir": "WorkingDirectory=/path",
+// unitDirectives maps keys of other resource types to the equivalent unit settings (systemd.exec(5),
+// systemd.kill(5)).
+var unitDirectives = map[string]string{"env": "Environment=NAME=value", "dir": "WorkingDirectory=/path",
 	"user":        "User=name",
 	"stop_signal": "KillSignal=SIGTERM"}
 
-// inUnit advises how an administrator changes the unit itself.
-func inUnit(t *schema.Table, key string) string {
-	directive, ok := directives[key]
+// unitSettingHint explains how to set the equivalent of key in the unit. It returns "" if there is no
+// equivalent.
+func unitSettingHint(t *schema.Table, key string) string {
+	directive, ok := unitDirectives[key]
 	if !ok {
 		return ""
 	}

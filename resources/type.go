@@ -9,36 +9,38 @@ import (
 	"hacluster/internal/schema"
 )
 
-// Type is a kind of resource as written in cluster.toml. Each has a file of its own, and its driver is in the package
-// driver.
+// Type describes one resource type of cluster.toml. Each type is defined in its own file and listed in Types.
+// Package driver maps the types to their drivers.
 type Type struct {
 	Kind     Kind
-	Keys     []string                       // keys of [[group.resource]] for this type; those of other types are refused
-	Required []string                       // the required ones
-	Parse    func(t *schema.Table, s *Spec) // reads the keys
-	// ForeignKeyHint advises where this type has a setting for which other types have a key; nil: nowhere.
+	Keys     []string                       // keys of [[group.resource]] that this type accepts
+	Required []string                       // subset of Keys that must be set
+	Parse    func(t *schema.Table, s *Spec) // reads the keys into s and reports errors to t
+	// ForeignKeyHint, if set, returns advice for a user who has set a key that belongs to another type.
 	ForeignKeyHint func(t *schema.Table, key string) string
 
-	UsesJournal   bool // what it writes is in the log of Spec.Unit
-	TrackedByName bool // a node finds what runs of it by the name of the resource, not by a name that the system gives
+	UsesJournal   bool // the service's output is in the journal of Spec.Unit
+	TrackedByName bool // a running instance is found by its resource name instead of a unit name
 	Calls         CallPolicy
 }
 
-// CallPolicy is how a node calls the driver of a type. Zero values fit a driver that asks the operating system.
+// CallPolicy describes how the agent calls the driver of a type. The zero value suits a driver whose status
+// queries are cheap.
 type CallPolicy struct {
-	// The driver ends a start, or a stop, that takes too long. So the call may take ProgressFactor times as long as
-	// pending_timeout.
+	// TimesOutStart and TimesOutStop are set if the driver enforces its own timeout. The agent then allows
+	// the call ProgressFactor times pending_timeout.
 	TimesOutStart, TimesOutStop bool
 
-	StatusTimeout time.Duration // of one call of Status
-	// Between two calls of Status while the service runs, and while it does not. Both are set, or none.
+	StatusTimeout time.Duration // limits one call of Status
+	// RunningInterval and StoppedInterval are the times between calls of Status while the service is running
+	// and stopped. Set both or neither.
 	RunningInterval, StoppedInterval time.Duration
 }
 
-// Types lists them in the order of docs/configuration.md.
-var Types = []Type{addressType, systemdType, serviceType, tomcatType, sharedType, processType, scriptType, ocfType}
+// Types lists all resource types in the order of docs/configuration.md.
+var Types = []Type{addressType, systemdType, windowsServiceType, tomcatType, sharedType, processType, scriptType, ocfType}
 
-// Kinds are their names.
+// Kinds returns the names of all resource types.
 func Kinds() (all []Kind) {
 	for _, t := range Types {
 		all = append(all, t.Kind)
@@ -46,7 +48,7 @@ func Kinds() (all []Kind) {
 	return all
 }
 
-// Type returns the definition of a kind; the zero value for an unknown one.
+// Type returns the definition of a kind, or the zero value if the kind is unknown.
 func (k Kind) Type() Type {
 	if i := slices.IndexFunc(Types, func(t Type) bool { return t.Kind == k }); i >= 0 {
 		return Types[i]
@@ -54,8 +56,8 @@ func (k Kind) Type() Type {
 	return Type{}
 }
 
-// CheckRequired names what a Spec lacks for its type. Package config reports it with line numbers; this is for a Spec that
-// came from another node.
+// CheckRequired returns an error if the type is unknown or a required key is empty. It is meant for a Spec
+// from another node. Package config reports the same errors with line numbers.
 func (s Spec) CheckRequired() error {
 	t := s.Kind.Type()
 	if t.Kind == "" {

@@ -15,19 +15,19 @@ var unitDirs = []string{
 	"/run/systemd/generator.late",
 }
 
-// aliasDepth bounds chains of aliases.
-const aliasDepth = 8
+// maxAliasDepth limits chains of aliases, which may be circular.
+const maxAliasDepth = 8
 
-// UnitName returns the name under which systemd runs a unit, which its cgroup and its signals have. It adds .service
-// to a name without a type, as systemctl does, and follows aliases, such as mysql for mariadb.service. Aliases are
-// links in the unit directories, so systemd need not respond.
+// UnitName returns the canonical name of a unit, which systemd uses for its cgroup and its signals. It adds
+// .service to a name without a type, as systemctl does, and follows aliases such as mysql for
+// mariadb.service. It reads the links in the unit directories, so it works while systemd is unresponsive.
 func UnitName(name string) string {
 	names := UnitNames(name)
 	return names[len(names)-1]
 }
 
-// UnitNames returns the full name and the aliases to which it leads; the last one is UnitName. A unit that was renamed
-// while it ran still has its cgroup under one of the others.
+// UnitNames returns the chain of aliases from name to the canonical name. A unit that was renamed while
+// running still has its cgroup under one of the earlier names.
 func UnitNames(name string) []string {
 	switch filepath.Ext(name) {
 	case ".service", ".socket", ".target", ".mount", ".automount", ".timer", ".path", ".slice",
@@ -36,7 +36,7 @@ func UnitNames(name string) []string {
 		name += ".service"
 	}
 	var names []string
-	for ; name != "" && len(names) <= aliasDepth; name = aliasOf(name) {
+	for ; name != "" && len(names) <= maxAliasDepth; name = aliasOf(name) {
 		names = append(names, name)
 	}
 	return names
@@ -53,13 +53,13 @@ func aliasOf(name string) string {
 				continue
 			}
 			target, err := os.Readlink(filepath.Join(dir, file))
-			if err != nil { // the unit itself
+			if err != nil { // The file is the unit itself.
 				return ""
 			}
 			if !filepath.IsAbs(target) {
 				target = filepath.Join(dir, target)
 			}
-			if !isUnitDir(filepath.Dir(target)) { // masked, or linked from elsewhere: it keeps its name
+			if !isUnitDir(filepath.Dir(target)) { // A masked or linked unit keeps its name.
 				return ""
 			}
 			return strings.Replace(filepath.Base(target), "@.", "@"+instance+".", 1)
@@ -71,11 +71,12 @@ func aliasOf(name string) string {
 	return ""
 }
 
-// isUnitDir recognises a unit directory by any path: /lib may be a link to /usr/lib.
+// isUnitDir reports whether dir is one of unitDirs. It compares files instead of paths, because /lib may link
+// to /usr/lib.
 func isUnitDir(dir string) bool {
-	is, err := os.Stat(dir)
+	info, err := os.Stat(dir)
 	return err == nil && slices.ContainsFunc(unitDirs, func(known string) bool {
 		st, err := os.Stat(known)
-		return err == nil && os.SameFile(is, st)
+		return err == nil && os.SameFile(info, st)
 	})
 }

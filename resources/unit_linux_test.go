@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestAUnitIsCalledByItsOwnName(t *testing.T) {
+func TestUnitNameResolvesAliases(t *testing.T) {
 	etc, lib, opt := t.TempDir(), t.TempDir(), t.TempDir()
 	old := unitDirs
 	unitDirs = []string{etc, lib}
@@ -27,7 +27,7 @@ func TestAUnitIsCalledByItsOwnName(t *testing.T) {
 			err = os.Symlink(target, file)
 		}
 		if err != nil {
-			t.Skip("needs links: ", err)
+			t.Fatal(err)
 		}
 	}
 	for name, want := range map[string]string{

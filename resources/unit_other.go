@@ -2,5 +2,5 @@
 
 package resources
 
-// UnitName returns the name of a service of Windows, which has no aliases.
+// UnitName returns name unchanged, because only systemd units have aliases.
 func UnitName(name string) string { return name }

@@ -1,5 +1,3 @@
-// This file reads the files of properties that Java programs have, such as catalina.properties.
-
 package java
 
 import (
@@ -7,33 +5,35 @@ import (
 	"strings"
 )
 
-// Properties returns each key with its value, in the order of the text, as java.util.Properties.load reads them. It does not
-// resolve escapes.
+// Properties iterates over the keys and values of a properties file such as catalina.properties. It follows
+// java.util.Properties.load, but does not resolve escape sequences.
 func Properties(text string) iter.Seq2[string, string] {
 	return func(yield func(key, value string) bool) {
 		var entry strings.Builder
 		for line := range strings.Lines(text) {
 			line = strings.TrimSpace(line)
-			if entry.Len() == 0 && (line == "" || line[0] == '#' || line[0] == '!') {
+			blankOrComment := line == "" || line[0] == '#' || line[0] == '!'
+			if entry.Len() == 0 && blankOrComment {
 				continue
 			}
 			line, continued := strings.CutSuffix(line, `\`)
-			if entry.WriteString(line); continued {
+			entry.WriteString(line)
+			if continued {
 				continue
 			}
-			if !yield(split(entry.String())) {
+			if !yield(splitProperty(entry.String())) {
 				return
 			}
 			entry.Reset()
 		}
 		if entry.Len() > 0 {
-			yield(split(entry.String()))
+			yield(splitProperty(entry.String()))
 		}
 	}
 }
 
-// split ends the key at the first "=", ":" or blank.
-func split(entry string) (key, value string) {
+// splitProperty splits an entry at the first "=", ":" or blank.
+func splitProperty(entry string) (key, value string) {
 	at := strings.IndexAny(entry, "=: \t")
 	if at < 0 {
 		return entry, ""

@@ -1,5 +1,5 @@
-// Package java asks a running JVM for its thread dump and its heap, as the tools of a JDK do.
+// Package java runs diagnostic commands in a running JVM and parses Java properties files.
 package java
 
-// MaxResponseSize bounds an answer.
+// MaxResponseSize is the number of bytes after which the output of a JVM command is truncated.
 const MaxResponseSize = 2 << 20

@@ -8,69 +8,88 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
 	"hacluster/internal/proc"
 )
 
-// JVM is a process with HotSpot. It is asked as jcmd does, by its socket, because most servers have no JDK, and because
-// jcmd as the service's user does not get through the sandbox of Debian's Tomcat.
+// JVM is a running HotSpot process. This package speaks the attach protocol itself instead of running jcmd,
+// because most servers have no JDK, and because jcmd cannot reach into the sandbox of Debian's Tomcat as the
+// service's user.
 type JVM struct {
 	proc.ID
-	inner string // its process id in its own namespace
-	root  string // its file system
+	namespacePID string // PID of the process in its own PID namespace
+	root         string // path to the root directory of the process
 }
 
-// FindJVM returns the first JVM among processes; nil: there is none, or a signal would end it.
+// FindJVM returns the first of the processes that is a JVM and handles SIGQUIT, or nil if there is none.
 func FindJVM(pids []int) *JVM {
 	for _, pid := range pids {
-		dir := filepath.Join("/proc", strconv.Itoa(pid))
-		maps, _ := os.ReadFile(dir + "/maps")
-		status, _ := os.ReadFile(dir + "/status")
-		id, err := proc.Identify(pid)
-		if err != nil || !strings.Contains(string(maps), "/libjvm.so") || !catches(string(status), unix.SIGQUIT) {
+		p, err := procfs.NewProc(pid)
+		if err != nil || !hasLoadedHotSpot(p) {
 			continue
 		}
-		inner := strings.Fields(proc.StatusField(string(status), "NSpid"))
-		if len(inner) == 0 {
-			inner = []string{strconv.Itoa(pid)}
+		dir := filepath.Join("/proc", strconv.Itoa(pid))
+		status, _ := os.ReadFile(dir + "/status")
+		id, err := proc.Identify(pid)
+		if err != nil || !catchesSignal(string(status), unix.SIGQUIT) {
+			continue
 		}
-		return &JVM{id, inner[len(inner)-1], dir + "/root"}
+		return &JVM{ID: id, namespacePID: strconv.Itoa(innermostPID(p)), root: dir + "/root"}
 	}
 	return nil
 }
 
-const longest = 4 * time.Second // for one answer
+func hasLoadedHotSpot(p procfs.Proc) bool {
+	mappings, _ := p.ProcMaps()
+	return slices.ContainsFunc(mappings, func(m *procfs.ProcMap) bool {
+		return strings.Contains(m.Pathname, "/libjvm.so")
+	})
+}
 
-// catches reports that a process has a handler for a signal. A JVM with -Xrs, or one that has just begun, has none for
-// SIGQUIT, and would be killed by it.
-func catches(status string, sig unix.Signal) bool {
+// innermostPID returns the PID that a process has in its own PID namespace.
+func innermostPID(p procfs.Proc) int {
+	status, err := p.NewStatus()
+	if err != nil || len(status.NSpids) == 0 {
+		return p.PID
+	}
+	return int(status.NSpids[len(status.NSpids)-1])
+}
+
+const commandTimeout = 4 * time.Second
+
+// catchesSignal reports whether a process has a handler for sig, given the contents of its /proc/PID/status.
+// SIGQUIT would kill a JVM that runs with -Xrs or has only just started.
+func catchesSignal(status string, sig unix.Signal) bool {
 	caught, err := strconv.ParseUint(proc.StatusField(status, "SigCgt"), 16, 64)
 	return err == nil && caught&(1<<(sig-1)) != 0
 }
 
-// Running reports whether it has not ended.
+// Running reports whether the JVM is known to be alive.
 func (j *JVM) Running() bool {
 	alive, err := j.Alive()
 	return alive && err == nil
 }
 
-// Execute has the JVM carry out a command of the tools of the JDK, and returns what it prints.
+// Execute runs an attach command, such as "threaddump", with up to three arguments and returns its output. It
+// gives up after 4 seconds. A nil JVM returns errors.ErrUnsupported.
 func (j *JVM) Execute(ctx context.Context, command ...string) (string, error) {
 	if j == nil {
 		return "", errors.ErrUnsupported
 	}
-	ctx, cancel := context.WithTimeout(ctx, longest)
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	path := filepath.Join(j.root, "tmp/.java_pid"+j.inner)
+	path := filepath.Join(j.root, "tmp/.java_pid"+j.namespacePID)
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", path)
 	if err != nil {
-		if err := j.open(ctx, path); err != nil {
+		if err := j.startAttachListener(ctx, path); err != nil {
 			return "", err
 		}
 		if conn, err = new(net.Dialer).DialContext(ctx, "unix", path); err != nil {
@@ -79,7 +98,8 @@ func (j *JVM) Execute(ctx context.Context, command ...string) (string, error) {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	// the version of the protocol, the command, and always three arguments
+	// A request consists of the protocol version, the command and exactly three arguments, each terminated by
+	// NUL.
 	request := strings.Join(append([]string{"1"}, command...), "\x00") + strings.Repeat("\x00", 5-len(command))
 	if _, err := io.WriteString(conn, request); err != nil {
 		return "", fmt.Errorf("asking the JVM: %w", err)
@@ -95,10 +115,11 @@ func (j *JVM) Execute(ctx context.Context, command ...string) (string, error) {
 	return text, nil
 }
 
-// open has the JVM open its socket: SIGQUIT means that, while a certain file is there. If the JVM does not allow it, it
-// writes a thread dump to its log instead.
-func (j *JVM) open(ctx context.Context, path string) error {
-	remove, err := j.attach()
+// startAttachListener makes the JVM open its attach socket by sending SIGQUIT while the attach file exists.
+// The signal is sent even if the file cannot be created, because the JVM then writes a thread dump to its log
+// instead.
+func (j *JVM) startAttachListener(ctx context.Context, path string) error {
+	remove, attachErr := j.createAttachFile()
 	defer remove()
 	if err := j.Signal(unix.SIGQUIT); err != nil {
 		return fmt.Errorf("asking the JVM: %w", err)
@@ -112,14 +133,15 @@ func (j *JVM) open(ctx context.Context, path string) error {
 		case <-time.After(10 * time.Millisecond):
 		}
 		if ctx.Err() != nil || !j.Running() {
-			return errors.Join(errors.New("the JVM does not open its socket; its thread dump may be in its log"), err)
+			return errors.Join(errors.New("the JVM does not open its socket; its thread dump may be in its log"), attachErr)
 		}
 	}
 }
 
-// attach makes the file that tells the JVM to open its socket. Whoever runs the JVM may have made its file system, with
-// links and mounts to places where only root may write: there, nothing is made.
-func (j *JVM) attach() (remove func(), err error) {
+// createAttachFile creates the file that asks the JVM to open its socket. The JVM's user may have pointed
+// /tmp at a directory that only root can write to, so the file is created only where that user could create
+// it. remove is never nil.
+func (j *JVM) createAttachFile() (remove func(), err error) {
 	var owner unix.Stat_t
 	if err := unix.Stat(filepath.Dir(j.root), &owner); err != nil {
 		return func() {}, err
@@ -129,21 +151,25 @@ func (j *JVM) attach() (remove func(), err error) {
 		return func() {}, err
 	}
 	info, err := dir.Stat(".")
-	if err == nil {
-		of := info.Sys().(*syscall.Stat_t)
-		if of.Uid != owner.Uid && of.Mode&0o002 == 0 && (of.Gid != owner.Gid || of.Mode&0o020 == 0) {
-			err = fmt.Errorf("its user may not write in %s", dir.Name())
-		}
+	if err == nil && !canWrite(owner.Uid, owner.Gid, info.Sys().(*syscall.Stat_t)) {
+		err = fmt.Errorf("its user may not write in %s", dir.Name())
 	}
 	if err != nil {
 		return func() { dir.Close() }, err
 	}
-	name := ".attach_pid" + j.inner
+	name := ".attach_pid" + j.namespacePID
 	f, err := dir.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return func() { dir.Close() }, err
 	}
-	// a file of somebody else does not count
+	// The JVM ignores an attach file that belongs to another user.
 	err = errors.Join(f.Chown(int(owner.Uid), int(owner.Gid)), f.Close())
 	return func() { _ = dir.Remove(name); dir.Close() }, err
+}
+
+// canWrite reports whether a user owns a directory or has write permission for it.
+func canWrite(uid, gid uint32, dir *syscall.Stat_t) bool {
+	worldWritable := dir.Mode&0o002 != 0
+	groupWritable := dir.Gid == gid && dir.Mode&0o020 != 0
+	return dir.Uid == uid || worldWritable || groupWritable
 }

@@ -3,7 +3,6 @@ package java
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -12,17 +11,16 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"hacluster/internal/proc"
 )
 
-// SIGQUIT ends a process without a handler for it, such as a JVM with -Xrs.
-func TestOnlyAProcessThatCatchesTheSignalIsAsked(t *testing.T) {
+// SIGQUIT kills a process that has no handler for it, such as a JVM with -Xrs.
+func TestFindJVMRequiresSIGQUITHandler(t *testing.T) {
 	for mask, want := range map[string]bool{"2000000101005ccf": true, "2000000101005ccb": false, "": false} {
-		if got := catches("Name:\tjava\nSigCgt:\t"+mask+"\n", unix.SIGQUIT); got != want {
+		if got := catchesSignal("Name:\tjava\nSigCgt:\t"+mask+"\n", unix.SIGQUIT); got != want {
 			t.Errorf("signals %q: got %v", mask, got)
 		}
 	}
@@ -36,8 +34,9 @@ func TestOnlyAProcessThatCatchesTheSignalIsAsked(t *testing.T) {
 	}
 }
 
-// fakeJVM answers at the socket of a JVM.
-func fakeJVM(t *testing.T, answer string) *JVM {
+// fakeJVM serves an attach socket. answer is a format string that receives the request. If it is empty, the JVM calls
+// onHang and never responds.
+func fakeJVM(t *testing.T, answer string, onHang func()) *JVM {
 	t.Helper()
 	root := t.TempDir()
 	if err := os.Mkdir(filepath.Join(root, "tmp"), 0o755); err != nil {
@@ -59,7 +58,8 @@ func fakeJVM(t *testing.T, answer string) *JVM {
 			for i := range asked {
 				asked[i], _ = r.ReadString(0)
 			}
-			if answer == "" { // hangs until the other side gives up
+			if answer == "" { // Hang until the client disconnects.
+				onHang()
 				_, _ = io.Copy(io.Discard, c)
 			}
 			fmt.Fprintf(c, answer, strings.ReplaceAll(strings.Join(asked, ""), "\x00", "|"))
@@ -70,45 +70,21 @@ func fakeJVM(t *testing.T, answer string) *JVM {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &JVM{ID: me, inner: "7", root: root}
+	return &JVM{ID: me, namespacePID: "7", root: root}
 }
 
-func TestAJVMIsAskedAsJcmdDoes(t *testing.T) {
-	if got, err := fakeJVM(t, "0\nasked %s").Execute(t.Context(), "jcmd", "GC.heap_info"); err != nil ||
+func TestAttachProtocol(t *testing.T) {
+	if got, err := fakeJVM(t, "0\nasked %s", nil).Execute(t.Context(), "jcmd", "GC.heap_info"); err != nil ||
 		got != "asked 1|jcmd|GC.heap_info|||" {
 		t.Errorf("got %q, %v", got, err)
 	}
-	if _, err := fakeJVM(t, "101\nno %s").Execute(t.Context(), "threaddump"); err == nil ||
+	if _, err := fakeJVM(t, "101\nno %s", nil).Execute(t.Context(), "threaddump"); err == nil ||
 		!strings.Contains(err.Error(), "refuses threaddump") {
 		t.Error(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	if _, err := fakeJVM(t, "").Execute(ctx, "threaddump"); err == nil || !strings.Contains(err.Error(), "does not answer") {
+	if _, err := fakeJVM(t, "", cancel).Execute(ctx, "threaddump"); err == nil || !strings.Contains(err.Error(), "does not answer") {
 		t.Error(err)
-	}
-}
-
-// Whoever runs a JVM can have its /tmp lead to a folder where only root may write.
-func TestNoFileIsMadeWhereTheUserOfTheJVMMayNotWrite(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("only root could make one")
-	}
-	process, other := t.TempDir(), t.TempDir()
-	root := filepath.Join(process, "root")
-	if err := errors.Join(os.Chown(process, 1, 1), os.Mkdir(root, 0o755),
-		os.Symlink(other, filepath.Join(root, "tmp"))); err != nil {
-		t.Fatal(err)
-	}
-	for mode, want := range map[os.FileMode]int{0o755: 0, 0o777: 1} {
-		if err := os.Chmod(other, mode); err != nil {
-			t.Fatal(err)
-		}
-		remove, err := (&JVM{inner: "7", root: root}).attach()
-		made, _ := os.ReadDir(other)
-		remove()
-		if left, _ := os.ReadDir(other); len(made) != want || len(left) != 0 || (err == nil) != (want == 1) {
-			t.Errorf("mode %o: made %v, left %v, %v", mode, made, left, err)
-		}
 	}
 }

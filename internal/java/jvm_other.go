@@ -7,14 +7,15 @@ import (
 	"errors"
 )
 
-// JVM cannot be asked on Windows: that takes code in its process.
+// JVM is a placeholder, because attaching is supported only on Linux. On Windows it would require code
+// injection.
 type JVM struct{}
 
-// FindJVM finds none.
+// FindJVM returns nil.
 func FindJVM([]int) *JVM { return nil }
 
-// Execute is not supported.
+// Execute returns errors.ErrUnsupported.
 func (j *JVM) Execute(context.Context, ...string) (string, error) { return "", errors.ErrUnsupported }
 
-// Running is false.
+// Running returns false.
 func (j *JVM) Running() bool { return false }

@@ -7,20 +7,23 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
-// NewCgroup makes a cgroup of its own for one start, below the cgroup this process is in (the one systemd delegates to
-// the agent's unit). An error means that this machine gives none, which is not fatal: process group and marks remain.
+// NewCgroup creates a cgroup for one start of a program and returns its directory. The cgroup is a child of
+// the cgroup of this process, which systemd delegates to the agent's unit. After an error the caller can
+// still track the program by its process group and its environment.
 func NewCgroup(name string) (string, error) {
 	root, err := cgroup2Mount()
 	if err != nil {
 		return "", err
 	}
-	own, err := cgroup2Of("self")
+	own, err := cgroup2Of(os.Getpid())
 	if err != nil {
 		return "", err
 	}
@@ -31,18 +34,32 @@ func NewCgroup(name string) (string, error) {
 	return dir, nil
 }
 
-// cgroup2Of is the cgroup of a process in the unified hierarchy.
-func cgroup2Of(pid string) (own string, err error) {
-	b, err := os.ReadFile(filepath.Join("/proc", pid, "cgroup"))
-	for line := range strings.Lines(string(b)) {
-		if p, ok := strings.CutPrefix(strings.TrimSpace(line), "0::"); ok {
-			own = filepath.Clean("/" + p) // "/.." is a cgroup outside of our cgroup namespace: then the root we see
-		}
+// readCgroups returns the cgroups of a process, one per hierarchy.
+func readCgroups(pid int) ([]procfs.Cgroup, error) {
+	p, err := procfs.NewProc(pid)
+	if err != nil {
+		return nil, err
 	}
-	return own, err
+	return p.Cgroups()
 }
 
-// cgroup2Mount finds where the unified hierarchy is: /sys/fs/cgroup, or /sys/fs/cgroup/unified beside version 1.
+// unifiedHierarchyID is the ID of the version 2 hierarchy in /proc/PID/cgroup (cgroups(7)).
+const unifiedHierarchyID = 0
+
+// cgroup2Of returns the cgroup path of a process in the unified hierarchy, or "" if it has none.
+func cgroup2Of(pid int) (string, error) {
+	cgroups, err := readCgroups(pid)
+	for _, c := range cgroups {
+		if c.HierarchyID == unifiedHierarchyID {
+			// A cgroup outside our cgroup namespace begins with "/..", which Clean maps to the visible root.
+			return filepath.Clean("/" + c.Path), nil
+		}
+	}
+	return "", err
+}
+
+// cgroup2Mount returns the mount point of the unified hierarchy. Systems that also use cgroup version 1 mount
+// it at /sys/fs/cgroup/unified.
 func cgroup2Mount() (string, error) {
 	for _, dir := range []string{"/sys/fs/cgroup", "/sys/fs/cgroup/unified"} {
 		if isCgroup2(dir) {
@@ -58,7 +75,8 @@ func isCgroup2(dir string) bool {
 	return unix.Statfs(dir, &st) == nil && st.Type == unix.CGROUP2_SUPER_MAGIC
 }
 
-// CgroupProcesses lists the processes of a cgroup and of those below it. A cgroup that is gone has none.
+// CgroupProcesses lists the live processes of a cgroup and its descendants. A missing cgroup has no
+// processes.
 func CgroupProcesses(dir string) ([]ID, error) {
 	var procs []ID
 	err := filepath.WalkDir(dir, func(p string, e fs.DirEntry, err error) error {
@@ -85,8 +103,8 @@ func CgroupProcesses(dir string) ([]ID, error) {
 	return procs, nil
 }
 
-// CgroupEmpty asks the kernel whether the cgroup and those below it hold no process. The list of processes does not
-// tell: it leaves out one that has begun to exit and still has its files and sockets open.
+// CgroupEmpty reports whether a cgroup and its descendants contain no process. It reads cgroup.events,
+// because cgroup.procs omits an exiting process that still has its files and sockets open.
 func CgroupEmpty(dir string) (bool, error) {
 	b, err := os.ReadFile(filepath.Join(dir, "cgroup.events"))
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENODEV) {
@@ -98,23 +116,23 @@ func CgroupEmpty(dir string) (bool, error) {
 	return strings.Contains(string(b), "populated 0\n"), nil
 }
 
-// systemdCgroupOf is the cgroup in which systemd put a process: that of its own hierarchy where version 1 is in use.
+// systemdCgroupOf returns the cgroup path of a process in systemd's named hierarchy if cgroup version 1 is in use, and
+// otherwise in the unified hierarchy. It returns "/" if the path is unknown.
 func systemdCgroupOf(pid int) string {
-	b, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "cgroup"))
-	if err != nil {
-		return "/"
-	}
-	own := "/"
-	for line := range strings.Lines(string(b)) {
-		for _, mark := range []string{"0::", ":name=systemd:"} {
-			if _, p, ok := strings.Cut(strings.TrimSpace(line), mark); ok && (own == "/" || mark != "0::") {
-				own = p
-			}
+	cgroups, _ := readCgroups(pid)
+	path := "/"
+	for _, c := range cgroups {
+		switch {
+		case slices.Contains(c.Controllers, "name=systemd"):
+			path = c.Path
+		case c.HierarchyID == unifiedHierarchyID && path == "/":
+			path = c.Path
 		}
 	}
-	return filepath.Clean("/" + own)
+	return filepath.Clean("/" + path)
 }
 
+// readPIDs parses a cgroup.procs file. A missing file counts as empty.
 func readPIDs(file string) ([]int, error) {
 	f, err := os.Open(file)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -127,35 +145,31 @@ func readPIDs(file string) ([]int, error) {
 	var pids []int
 	sc := bufio.NewScanner(f)
 	for sc.Scan() {
-		// 0 is a process outside of our pid namespace; it cannot be one of ours.
+		// A process outside our PID namespace is listed as 0. It cannot belong to a resource.
 		if pid, err := strconv.Atoi(sc.Text()); err == nil && pid > 0 {
 			pids = append(pids, pid)
 		}
 	}
-	if err := sc.Err(); err != nil && !errors.Is(err, unix.ENODEV) { // ENODEV: removed while reading
+	if err := sc.Err(); err != nil && !errors.Is(err, unix.ENODEV) { // ENODEV means that the cgroup was removed.
 		return nil, err
 	}
 	return pids, nil
 }
 
-// killCgroup kills all that is in dir and below at once (cgroup.kill, Linux 5.14), also what forks meanwhile. It
-// reports whether the kernel took the order.
+// killCgroup kills all processes of a cgroup and its descendants, including concurrent forks (cgroup.kill,
+// Linux 5.14). It reports whether the kernel accepted the request.
 func killCgroup(dir string) bool {
 	if !isCgroup2(dir) {
 		return false
 	}
-	f, err := os.OpenFile(filepath.Join(dir, "cgroup.kill"), os.O_WRONLY, 0) // no O_CREATE: 0 on an older kernel
-	if err != nil {
-		return false
-	}
-	_, err = f.WriteString("1")
-	return errors.Join(err, f.Close()) == nil
+	return writeCgroupFile(dir, "cgroup.kill", "1") == nil
 }
 
-// isOwnCgroup reports whether NewCgroup may have made a cgroup.
+// isOwnCgroup reports whether the name of a cgroup has the prefix that NewCgroup uses.
 func isOwnCgroup(dir string) bool { return strings.HasPrefix(filepath.Base(dir), CgroupPrefix) }
 
-// RemoveCgroup removes an empty cgroup, those below it first.
+// RemoveCgroup removes an empty cgroup and its descendants. It refuses a cgroup that NewCgroup did not
+// create.
 func RemoveCgroup(dir string) error {
 	if !isOwnCgroup(dir) {
 		return fmt.Errorf("cgroup %q is not one of this program", dir)
@@ -176,4 +190,58 @@ func RemoveCgroup(dir string) error {
 		}
 	}
 	return err
+}
+
+// Cgroups returns the cgroup paths of the process in systemd's hierarchy and in the unified hierarchy.
+func (p ID) Cgroups() []string {
+	unified, _ := cgroup2Of(p.PID) // The path is empty if the process has exited.
+	return []string{systemdCgroupOf(p.PID), unified}
+}
+
+// moveProcesses moves the processes that are in one cgroup now, each with all its threads, to another cgroup.
+func moveProcesses(from, to string) error {
+	pids, err := readPIDs(filepath.Join(from, "cgroup.procs"))
+	if err != nil {
+		return err
+	}
+	for _, pid := range pids {
+		if err := writeCgroupFile(to, "cgroup.procs", strconv.Itoa(pid)); err != nil && !errors.Is(err, unix.ESRCH) {
+			return err
+		}
+	}
+	return nil
+}
+
+func writeCgroupFile(dir, name, value string) error {
+	f, err := os.OpenFile(filepath.Join(dir, name), os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(value)
+	return errors.Join(err, f.Close())
+}
+
+// killCgroupProcesses sends SIGKILL to all processes of a cgroup and its descendants, and returns how many it
+// found. The count is 0 only if the cgroup is empty or there is an error.
+func killCgroupProcesses(dir string) (found int, err error) {
+	procs, err := CgroupProcesses(dir)
+	if err != nil {
+		return 0, err
+	}
+	if len(procs) > 0 {
+		if accepted := killCgroup(dir); !accepted { // Version 1 and kernels before 5.14 have no cgroup.kill.
+			for _, p := range procs {
+				err = errors.Join(err, p.Signal(unix.SIGKILL))
+			}
+		}
+		return len(procs), err
+	}
+	// Version 1 has no cgroup.events, but its process list includes exiting processes.
+	if !isCgroup2(dir) {
+		return 0, nil
+	}
+	if empty, err := CgroupEmpty(dir); err != nil || empty {
+		return 0, err
+	}
+	return 1, nil // At least one process is still exiting.
 }

@@ -9,47 +9,49 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ExitWatcher waits for the end of one process, child or not. The pidfd sits in the Go runtime's epoll set (pidfd_open(2): it
-// becomes readable when the process ends), so the wait costs a parked goroutine and no thread, and nothing polls.
+// ExitWatcher waits for one process to exit. The process need not be a child. A pidfd becomes readable when
+// its process exits (pidfd_open(2)), so the Go runtime can wait for it with epoll and needs no extra thread.
 type ExitWatcher struct {
-	ch   chan struct{} // closed when the process has ended
+	done chan struct{} // closed when the process has exited
 	file *os.File
 	wg   sync.WaitGroup
 }
 
-// WatchExit begins to wait for p. The error is unix.ESRCH when p has ended already. The caller must call Stop.
+// WatchExit starts watching p. The error is unix.ESRCH if p has already exited, and wraps
+// errors.ErrUnsupported before Linux 5.3. The caller must call Stop.
 func WatchExit(p ID) (*ExitWatcher, error) {
-	fd, err := p.Open()
+	fd, err := p.openPIDFD()
 	if err != nil {
 		return nil, err
 	}
-	if err := unix.SetNonblock(fd, true); err != nil { // else os.NewFile would not use epoll
+	if err := unix.SetNonblock(fd, true); err != nil { // os.NewFile uses epoll only for nonblocking files.
 		unix.Close(fd)
 		return nil, fmt.Errorf("preparing the pidfd of process %d: %w", p.PID, err)
 	}
-	d := &ExitWatcher{ch: make(chan struct{}), file: os.NewFile(uintptr(fd), "pidfd")}
+	d := &ExitWatcher{done: make(chan struct{}), file: os.NewFile(uintptr(fd), "pidfd")}
 	raw, err := d.file.SyscallConn()
 	if err != nil {
 		d.file.Close()
 		return nil, fmt.Errorf("preparing the pidfd of process %d: %w", p.PID, err)
 	}
 	d.wg.Go(func() {
-		if err := raw.Read(ended); err == nil {
-			close(d.ch)
+		if err := raw.Read(hasExited); err == nil {
+			close(d.done)
 		}
 	})
 	return d, nil
 }
 
-// Done is closed when the process has ended; nil for a nil Death, which never ends.
+// Done returns a channel that is closed when the process has exited. For a nil watcher it returns a nil
+// channel, which blocks forever.
 func (d *ExitWatcher) Done() <-chan struct{} {
 	if d == nil {
 		return nil
 	}
-	return d.ch
+	return d.done
 }
 
-// Stop gives up waiting and joins the goroutine.
+// Stop releases the watcher and waits for its goroutine. It does nothing for a nil watcher.
 func (d *ExitWatcher) Stop() {
 	if d != nil {
 		d.file.Close()
@@ -57,8 +59,8 @@ func (d *ExitWatcher) Stop() {
 	}
 }
 
-// ended asks the pidfd without blocking.
-func ended(fd uintptr) bool {
+// hasExited polls a pidfd without blocking.
+func hasExited(fd uintptr) bool {
 	for {
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
 		if !errors.Is(err, unix.EINTR) {

@@ -16,12 +16,12 @@ import (
 	"hacluster/internal/clock"
 )
 
-// frozenPrefix begins the name of the child cgroup that holds frozen processes. The expiry of the lease follows, in
-// nanoseconds of boot time, so the kernel holds all that a new agent must know about the freeze.
+// frozenPrefix begins the name of the child cgroup that holds frozen processes. The expiry of the lease
+// follows, in nanoseconds of boot time, so a restarted agent can read the whole freeze state from the kernel.
 const frozenPrefix = "had-frozen-"
 
-// freezerPoll is the interval at which the freezer's lock and state are checked.
-const freezerPoll = 2 * time.Millisecond
+// freezerPollInterval is how often the freezer's lock and state are checked.
+const freezerPollInterval = 2 * time.Millisecond
 
 // ErrThawTooLate reports that the deadline of a thaw had passed, and that nothing was thawed.
 var ErrThawTooLate = errors.New("the deadline for the thaw has passed")
@@ -42,8 +42,8 @@ func FreezerOf(dirs ...string) Freezer {
 	return Freezer{}
 }
 
-// Freeze returns nil when the kernel confirms that all processes are frozen. It also completes an interrupted freeze,
-// and adds processes that were started since. State reports the since of the first call.
+// Freeze returns nil when the kernel confirms that all processes are frozen. A repeated call completes an
+// interrupted freeze and includes newer processes. State reports the since argument of the first call.
 func (f Freezer) Freeze(ctx context.Context, since time.Time) error {
 	unlock, err := f.lock(ctx)
 	if err != nil {
@@ -64,7 +64,7 @@ func (f Freezer) Freeze(ctx context.Context, since time.Time) error {
 		if _, confirmed, err := f.State(); confirmed || err != nil {
 			return err
 		}
-		if !clock.Sleep(ctx, freezerPoll) {
+		if !clock.Sleep(ctx, freezerPollInterval) {
 			return fmt.Errorf("waiting for cgroup %s to freeze: %w", child, ctx.Err())
 		}
 	}
@@ -119,20 +119,21 @@ func (f Freezer) Thaw(ctx context.Context, deadline time.Time) error {
 		if err == nil {
 			return nil
 		}
-		if !clock.Sleep(ctx, freezerPoll) {
+		if !clock.Sleep(ctx, freezerPollInterval) {
 			return fmt.Errorf("removing cgroup %s: %w", c.frozen, err)
 		}
 	}
 }
 
-// State reads from the kernel since when processes are frozen (zero: none is), and whether all processes are.
+// State reads the freeze state from the kernel. since is zero if no process is frozen. confirmed reports
+// whether all processes are frozen.
 func (f Freezer) State() (since time.Time, confirmed bool, err error) {
 	c, err := f.children()
 	if err != nil || c.frozen == "" {
 		return time.Time{}, false, err
 	}
 	events, err := os.ReadFile(filepath.Join(c.frozen, "cgroup.events"))
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENODEV) { // thawed or killed meanwhile
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENODEV) { // A concurrent thaw or kill removed it.
 		return time.Time{}, false, nil
 	}
 	if err != nil {
@@ -142,7 +143,9 @@ func (f Freezer) State() (since time.Time, confirmed bool, err error) {
 	if err != nil {
 		return time.Time{}, false, err
 	}
-	return c.since, strings.Contains(string(events), "frozen 1\n") && len(outside) == 0 && !c.others, nil
+	childFrozen := strings.Contains(string(events), "frozen 1\n")
+	allInChild := len(outside) == 0 && !c.others
+	return c.since, childFrozen && allInChild, nil
 }
 
 // KillFrozen sends SIGKILL to the frozen processes, which exit without being thawed. It does not wait for them.
@@ -151,15 +154,15 @@ func (f Freezer) KillFrozen() error {
 	if err != nil || c.frozen == "" {
 		return err
 	}
-	_, err = killDir(c.frozen)
+	_, err = killCgroupProcesses(c.frozen)
 	return err
 }
 
 // childCgroups describes the child cgroups that contain processes.
 type childCgroups struct {
-	frozen string    // directory of the one that Freeze created; empty: there is none
-	since  time.Time // from its name
-	others bool      // there are others
+	frozen string    // directory of the child that Freeze created, if any
+	since  time.Time // parsed from the name of that directory
+	others bool      // whether any other child contains processes
 }
 
 func (f Freezer) children() (c childCgroups, err error) {
@@ -206,13 +209,16 @@ func (f Freezer) lock(ctx context.Context) (unlock func(), err error) {
 		return nil, fmt.Errorf("opening cgroup %s: %w", f.dir, err)
 	}
 	unlock = func() {
-		_ = unix.Flock(fd, unix.LOCK_UN) // a child between fork and exec may share the descriptor
+		_ = unix.Flock(fd, unix.LOCK_UN) // A child between fork and exec may share the descriptor.
 		_ = unix.Close(fd)
 	}
 	for {
 		//safeguard:freeze-during-thaw
 		err = unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB)
-		if !errors.Is(err, unix.EWOULDBLOCK) || !clock.Sleep(ctx, freezerPoll) {
+		if !errors.Is(err, unix.EWOULDBLOCK) {
+			break
+		}
+		if !clock.Sleep(ctx, freezerPollInterval) {
 			break
 		}
 	}
@@ -221,27 +227,4 @@ func (f Freezer) lock(ctx context.Context) (unlock func(), err error) {
 		return nil, fmt.Errorf("locking cgroup %s: %w", f.dir, err)
 	}
 	return unlock, nil
-}
-
-// moveProcesses moves the processes that are in one cgroup now, each with all its threads, to another cgroup.
-func moveProcesses(from, to string) error {
-	pids, err := readPIDs(filepath.Join(from, "cgroup.procs"))
-	if err != nil {
-		return err
-	}
-	for _, pid := range pids {
-		if err := writeCgroupFile(to, "cgroup.procs", strconv.Itoa(pid)); err != nil && !errors.Is(err, unix.ESRCH) {
-			return err
-		}
-	}
-	return nil
-}
-
-func writeCgroupFile(dir, name, value string) error {
-	f, err := os.OpenFile(filepath.Join(dir, name), os.O_WRONLY, 0)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(value)
-	return errors.Join(err, f.Close())
 }

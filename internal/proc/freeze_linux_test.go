@@ -1,3 +1,5 @@
+//go:build integration
+
 package proc
 
 import (
@@ -29,7 +31,7 @@ func frozenShell(t *testing.T) (f Freezer, since time.Time) {
 		cmd.Process.Kill()
 		cmd.Wait()
 		for left := 1; left > 0; time.Sleep(time.Millisecond) {
-			left, _ = killDir(dir)
+			left, _ = killCgroupProcesses(dir)
 		}
 		if err := RemoveCgroup(dir); err != nil {
 			t.Error(err)
@@ -47,7 +49,7 @@ func frozenShell(t *testing.T) (f Freezer, since time.Time) {
 	return f, since
 }
 
-func TestAThawNeedsALease(t *testing.T) {
+func TestThawFailsAfterDeadline(t *testing.T) {
 	f, since := frozenShell(t)
 	if err := f.Thaw(t.Context(), since); !errors.Is(err, ErrThawTooLate) {
 		t.Errorf("thaw after the deadline: %v", err)
@@ -67,7 +69,7 @@ func TestAThawNeedsALease(t *testing.T) {
 }
 
 // An agent may be paused after it has checked its lease for a thaw. The supervisor must then kill the service.
-func TestAFreezeFailsWhileAThawIsInProgress(t *testing.T) {
+func TestFreezeFailsDuringThaw(t *testing.T) {
 	f, since := frozenShell(t)
 	unlock, err := f.lock(t.Context())
 	if err != nil {

@@ -21,19 +21,20 @@ var (
 	setConsoleCtrlHandler = kernel32.NewProc("SetConsoleCtrlHandler")
 )
 
-// Family is the processes of one start of a program: a job object, whose name is made from the mark. The name is known
-// for as long as somebody has a handle of the job. The first process inherits one, and hands it on to what it starts.
+// Family identifies the processes that belong to one start of a program. They are in a job object whose name
+// is derived from Mark. Windows keeps that name only while a handle to the job is open, so the first process
+// inherits a handle and passes it on to its children.
 type Family struct {
-	Main   ID     // PID 0: not known
+	Main   ID     // has PID 0 if the main process is unknown
 	Cgroup string // not used on Windows
-	Mark   string // NAME=VALUE in the environment of all
+	Mark   string // NAME=VALUE pair that all members inherit in their environment
 }
 
-// NewCgroup returns nothing: a job object needs no preparation.
+// NewCgroup returns an empty name, because Windows uses a job object that needs no preparation.
 func NewCgroup(string) (string, error) { return "", nil }
 
-// job opens the job object, or makes an empty one. Children can inherit the handle.
-func (f Family) job() (windows.Handle, error) {
+// openJob returns an inheritable handle to the job object, and creates the job if it does not exist.
+func (f Family) openJob() (windows.Handle, error) {
 	_, mark, _ := strings.Cut(f.Mark, "=")
 	name, err := windows.UTF16PtrFromString(`Global\` + CgroupPrefix + mark)
 	if err != nil {
@@ -48,24 +49,24 @@ func (f Family) job() (windows.Handle, error) {
 	return job, nil
 }
 
-// Start starts the first process.
+// Start starts cmd as the first process of the family.
 func (f Family) Start(cmd *exec.Cmd) error {
-	job, err := f.job()
+	job, err := f.openJob()
 	if err != nil {
 		return err
 	}
 	defer windows.CloseHandle(job)
 	cmd.SysProcAttr.AdditionalInheritedHandles = []syscall.Handle{syscall.Handle(job)}
-	return startIn(job, cmd)
+	return startInJob(job, cmd)
 }
 
-// Hold keeps the job object, and with it its name, until release is called.
+// Hold keeps the job object and its name alive until release is called.
 func (f Family) Hold() (release func(), err error) {
-	job, err := f.job()
+	job, err := f.openJob()
 	if err != nil {
 		return nil, err
 	}
-	// Some programs start others outside of any job, and would fail where they may not.
+	// Some programs start their children outside any job, and fail if the job forbids that.
 	info := windows.JOBOBJECT_EXTENDED_LIMIT_INFORMATION{}
 	info.BasicLimitInformation.LimitFlags = windows.JOB_OBJECT_LIMIT_BREAKAWAY_OK
 	_, err = windows.SetInformationJobObject(job, windows.JobObjectExtendedLimitInformation,
@@ -76,57 +77,59 @@ func (f Family) Hold() (release func(), err error) {
 	return func() { windows.CloseHandle(job) }, nil
 }
 
-// Join adds a process that runs already. What it starts from now on belongs to the family, too. The error is
-// syscall.ESRCH when it has ended.
+// Join adds a running process and its future children to the family. The error is syscall.ESRCH if the
+// process has exited.
 func (f Family) Join(p ID) error {
-	return f.with(p, windows.PROCESS_SET_QUOTA|windows.PROCESS_TERMINATE, func(job, process windows.Handle) error {
+	return f.withHandles(p, windows.PROCESS_SET_QUOTA|windows.PROCESS_TERMINATE, func(job, process windows.Handle) error {
 		return windows.AssignProcessToJobObject(job, process)
 	})
 }
 
-// ShareHandle gives a process a handle of the job, so that the name lasts as long as the process. Errors are as in Join.
+// ShareHandle gives a process a handle to the job, so that the job's name lasts as long as the process. The
+// error is syscall.ESRCH if the process has exited.
 func (f Family) ShareHandle(p ID) error {
 	const query = 0x0004 // JOB_OBJECT_QUERY
-	return f.with(p, windows.PROCESS_DUP_HANDLE, func(job, process windows.Handle) error {
+	return f.withHandles(p, windows.PROCESS_DUP_HANDLE, func(job, process windows.Handle) error {
 		var theirs windows.Handle
 		return windows.DuplicateHandle(windows.CurrentProcess(), job, process, &theirs, query, false, 0)
 	})
 }
 
-func (f Family) with(p ID, access uint32, do func(job, process windows.Handle) error) error {
+// withHandles calls do with handles to the job and the process. It ignores an error of do if the process has exited.
+func (f Family) withHandles(p ID, access uint32, do func(job, process windows.Handle) error) error {
 	process, err := p.open(access)
 	if err != nil {
 		return err
 	}
 	defer windows.CloseHandle(process)
-	job, err := f.job()
+	job, err := f.openJob()
 	if err != nil {
 		return err
 	}
 	defer windows.CloseHandle(job)
-	if err := do(job, process); err != nil && !ended(process) {
+	if err := do(job, process); err != nil && !HasExited(process) {
 		return fmt.Errorf("putting process %d into a job object: %w", p.PID, err)
 	}
 	return nil
 }
 
-// StartIsolated starts a command that is killed with all that it has started when its context ends. What it leaves behind
-// at its own end runs on. Call end after Wait.
-func StartIsolated(cmd *exec.Cmd) (end func(), err error) {
+// StartIsolated starts cmd in a new job object, which is terminated when the context of cmd is done. If cmd
+// exits normally, its children keep running. The caller must call release after cmd.Wait.
+func StartIsolated(cmd *exec.Cmd) (release func(), err error) {
 	job, err := windows.CreateJobObject(nil, nil)
 	if err != nil {
 		return func() {}, fmt.Errorf("making a job object: %w", err)
 	}
 	cmd.Cancel = func() error { return windows.TerminateJobObject(job, 1) }
-	return func() { windows.CloseHandle(job) }, startIn(job, cmd)
+	return func() { windows.CloseHandle(job) }, startInJob(job, cmd)
 }
 
-// Run runs a short program with everything that it starts, which ends with it. cmd.Process is nil when the program
-// could not be started.
+// Run runs a short-lived program and then kills any processes that it left behind. cmd.Process is nil if the
+// program could not be started.
 func Run(cmd *exec.Cmd) error {
 	cmd.SysProcAttr = &syscall.SysProcAttr{}
-	end, err := StartIsolated(cmd)
-	defer end()
+	release, err := StartIsolated(cmd)
+	defer release()
 	if err != nil {
 		return err
 	}
@@ -134,32 +137,36 @@ func Run(cmd *exec.Cmd) error {
 	return cmd.Wait()
 }
 
-// console is held while this process treats Ctrl+C differently, or is at another console.
-var console sync.Mutex
+// consoleMu is held while this process changes its handling of Ctrl+C or is attached to another console.
+var consoleMu sync.Mutex
 
 // interruptWindow is far longer than Windows needs to deliver Ctrl+C.
 const interruptWindow = 50 * time.Millisecond
 
-// ignoreInterrupts has this process ignore Ctrl+C, or not. Children inherit that. A process at a console of its own
-// leaves it as it is: there a person types Ctrl+C.
-func ignoreInterrupts(yes uintptr) {
+// ignoreInterrupts sets whether this process and its future children ignore Ctrl+C. It does nothing if the
+// process has a console, because the user must be able to interrupt it there.
+func ignoreInterrupts(ignore bool) {
+	var flag uintptr
+	if ignore {
+		flag = 1
+	}
 	if _, err := windows.GetConsoleCP(); err != nil {
-		setConsoleCtrlHandler.Call(0, yes)
+		setConsoleCtrlHandler.Call(0, flag)
 	}
 }
 
-// startIn starts a process in a job. It is suspended until it is there, so that nothing escapes.
-func startIn(job windows.Handle, cmd *exec.Cmd) error {
+// startInJob starts cmd suspended and resumes it inside the job, so that no child can escape.
+func startInJob(job windows.Handle, cmd *exec.Cmd) error {
 	cmd.SysProcAttr.CreationFlags |= windows.CREATE_SUSPENDED
-	console.Lock()
-	ignoreInterrupts(0)
+	consoleMu.Lock()
+	ignoreInterrupts(false)
 	err := cmd.Start()
-	ignoreInterrupts(1)
-	console.Unlock()
+	ignoreInterrupts(true)
+	consoleMu.Unlock()
 	if err != nil {
 		return err
 	}
-	if err := enter(job, cmd.Process.Pid); err != nil {
+	if err := assignAndResume(job, cmd.Process.Pid); err != nil {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 		return err
@@ -167,9 +174,9 @@ func startIn(job windows.Handle, cmd *exec.Cmd) error {
 	return nil
 }
 
-// enter puts a suspended process into a job and resumes it.
-func enter(job windows.Handle, pid int) error {
-	h, _, err := open(pid, windows.PROCESS_SET_QUOTA|windows.PROCESS_TERMINATE|windows.PROCESS_SUSPEND_RESUME)
+// assignAndResume assigns a suspended process to a job and resumes it.
+func assignAndResume(job windows.Handle, pid int) error {
+	h, _, err := openProcess(pid, windows.PROCESS_SET_QUOTA|windows.PROCESS_TERMINATE|windows.PROCESS_SUSPEND_RESUME)
 	if err != nil {
 		return err
 	}
@@ -183,19 +190,19 @@ func enter(job windows.Handle, pid int) error {
 	return nil
 }
 
-// mostMembers is how many processes are listed. While there are more, the family is not gone.
-const mostMembers = 1000
+// maxListedMembers limits the result of Members. A truncated list still shows that the family is not empty.
+const maxListedMembers = 1000
 
-// Members lists the processes.
+// Members lists the live processes of the family.
 func (f Family) Members() ([]ID, error) {
-	job, err := f.job()
+	job, err := f.openJob()
 	if err != nil {
 		return nil, err
 	}
 	defer windows.CloseHandle(job)
 	var list struct { // JOBOBJECT_BASIC_PROCESS_ID_LIST
 		assigned, listed uint32
-		pids             [mostMembers]uintptr
+		pids             [maxListedMembers]uintptr
 	}
 	err = windows.QueryInformationJobObject(job, windows.JobObjectBasicProcessIdList, uintptr(unsafe.Pointer(&list)),
 		uint32(unsafe.Sizeof(list)), nil)
@@ -218,32 +225,33 @@ func (f Family) Members() ([]ID, error) {
 	return all, nil
 }
 
-// IsEmpty reports whether no process is left.
+// IsEmpty reports whether all processes of the family have exited. It returns false with any error.
 func (f Family) IsEmpty() (bool, error) {
 	all, err := f.Members()
 	return err == nil && len(all) == 0, err
 }
 
-// RequestStop sends Ctrl+C to all processes at the console of the main one. It fails when this process has a console itself.
+// RequestStop sends Ctrl+C to all processes that share the console of the main process. It fails if the
+// calling process has a console.
 func (f Family) RequestStop(syscall.Signal) error {
-	console.Lock()
-	defer console.Unlock()
-	ignoreInterrupts(1)
+	consoleMu.Lock()
+	defer consoleMu.Unlock()
+	ignoreInterrupts(true)
 	if ok, _, err := attachConsole.Call(uintptr(f.Main.PID)); ok == 0 {
 		return fmt.Errorf("opening the console of process %d: %w", f.Main.PID, err)
 	}
 	defer freeConsole.Call()
-	defer time.Sleep(interruptWindow) // this process receives it too, and has to ignore it
+	defer time.Sleep(interruptWindow) // This process also receives the event and must still ignore it then.
 	return windows.GenerateConsoleCtrlEvent(windows.CTRL_C_EVENT, 0)
 }
 
-// Kill kills all at once.
+// Kill terminates all processes of the job object.
 func (f Family) Kill() {
-	if job, err := f.job(); err == nil {
+	if job, err := f.openJob(); err == nil {
 		_ = windows.TerminateJobObject(job, 1)
 		windows.CloseHandle(job)
 	}
 }
 
-// Remove does nothing: a job object ends with its last process.
+// Remove does nothing, because Windows deletes an unused job object automatically.
 func (f Family) Remove() error { return nil }

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"net/netip"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -19,8 +20,9 @@ type Listener struct {
 	Inode   uint64
 }
 
-// Listeners lists the listening TCP sockets in the network namespace of this process (proc_net_tcp in the kernel's
-// documentation). The kernel walks its connection table for this, which can take milliseconds.
+// Listeners lists the listening TCP sockets in the network namespace of this process (proc_net_tcp in the
+// kernel's documentation). The kernel walks its connection table for this, which can take milliseconds.
+// Package procfs is not used here, because it would also read and parse every established connection.
 func Listeners() ([]Listener, error) {
 	v4, err4 := readListeners("/proc/net/tcp")
 	v6, err6 := readListeners("/proc/net/tcp6")
@@ -77,13 +79,8 @@ func SocketHolders(inode uint64) ([]ID, error) {
 	want := fmt.Sprintf("socket:[%d]", inode)
 	var holders []ID
 	for _, p := range all {
-		dir := fmt.Sprintf("/proc/%d/fd/", p.PID)
-		fds, _ := os.ReadDir(dir) // The process may have exited.
-		for _, fd := range fds {
-			if target, _ := os.Readlink(dir + fd.Name()); target == want {
-				holders = append(holders, ID{p.PID, p.Start})
-				break
-			}
+		if slices.Contains(OpenFiles(p.PID), want) {
+			holders = append(holders, ID{p.PID, p.Start})
 		}
 	}
 	return holders, err

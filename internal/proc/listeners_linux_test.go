@@ -1,7 +1,6 @@
 package proc
 
 import (
-	"strings"
 	"testing"
 )
 
@@ -11,17 +10,6 @@ func FuzzParseListener(f *testing.F) {
 	f.Fuzz(func(t *testing.T, line string) {
 		if l, ok := parseListener(line); ok && !l.Address.IsValid() {
 			t.Errorf("accepted an invalid address: %+v", l)
-		}
-	})
-}
-
-func FuzzParseSession(f *testing.F) {
-	f.Add("UID=1\nSCOPE=session-c1.scope\nSERVICE=su\nLEADER=7\nMONOTONIC=12\n")
-	f.Add("SCOPE=session-/../../init.scope\nMONOTONIC=12\n")
-	f.Add("MONOTONIC=12\n")
-	f.Fuzz(func(t *testing.T, text string) {
-		if s, ok := parseSession(text); ok && (s.Scope == "" || strings.Contains(s.Scope, "/")) {
-			t.Errorf("accepted a scope that names another cgroup: %+v", s)
 		}
 	})
 }

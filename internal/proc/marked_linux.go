@@ -8,47 +8,71 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
-// FindMarked lists the processes that were started with this NAME=VALUE, in the network namespace of this one, oldest
-// first. Those that hide their environment are left out.
-func FindMarked(mark string) (out []MarkedProcess) {
+// FindMarked lists the processes in our network namespace whose initial environment contains the NAME=VALUE pair mark,
+// oldest first. It omits processes whose environment it cannot read.
+func FindMarked(mark string) (found []MarkedProcess) {
 	all, _ := List()
-	network := func(pid string) string {
-		ns, _ := os.Readlink(filepath.Join("/proc", pid, "ns/net"))
-		return ns
-	}
-	here := network("self")
-	root, _ := cgroup2Mount()
 	for _, s := range all {
-		pid := strconv.Itoa(s.PID)
-		b, err := os.ReadFile(filepath.Join("/proc", pid, "environ"))
-		if err != nil || !strings.Contains("\x00"+string(b), "\x00"+mark+"\x00") || network(pid) != here {
+		env, _ := readEnviron(s.PID)
+		if !slices.Contains(env, mark) || !SharesNetwork(s.PID) {
 			continue
 		}
-		p := MarkedProcess{ID: ID{s.PID, s.Start}, Environ: map[string]string{}}
-		for v := range strings.SplitSeq(string(b), "\x00") {
-			name, value, _ := strings.Cut(v, "=")
+		p := MarkedProcess{ID: ID{s.PID, s.Start}, Cgroup: trustedCgroupOf(s.PID), Environ: map[string]string{}}
+		for _, pair := range env {
+			name, value, _ := strings.Cut(pair, "=")
 			p.Environ[name] = value
 		}
-		p.User = realUser(pid)
-		if own, _ := cgroup2Of(pid); root != "" && isOwnCgroup(own) {
-			p.Cgroup = filepath.Join(root, own)
+		// The real user ID shows who started the process, even if the program is set-user-ID.
+		if uids := UserIDs(s.PID); uids != nil {
+			p.User = strconv.FormatUint(uids[0], 10)
 		}
-		var st unix.Stat_t // systemd gives each user who logs in a cgroup in which he can make others
-		if unix.Stat(p.Cgroup, &st) != nil || int(st.Uid) != os.Geteuid() {
-			p.Cgroup = ""
-		}
-		out = append(out, p)
+		found = append(found, p)
 	}
-	slices.SortFunc(out, func(a, b MarkedProcess) int { return cmp.Or(cmp.Compare(a.Start, b.Start), a.PID-b.PID) })
-	return out
+	slices.SortFunc(found, func(a, b MarkedProcess) int { return cmp.Or(cmp.Compare(a.Start, b.Start), a.PID-b.PID) })
+	return found
 }
 
-// realUser is who has started a process: one that is set-user-id acts for somebody else.
-func realUser(pid string) string {
-	status, _ := os.ReadFile(filepath.Join("/proc", pid, "status"))
-	id, _, _ := strings.Cut(StatusField(string(status), "Uid"), "\t")
-	return id
+// trustedCgroupOf returns the cgroup directory of a process if our user created it with NewCgroup, and "" otherwise.
+func trustedCgroupOf(pid int) string {
+	root, _ := cgroup2Mount()
+	path, _ := cgroup2Of(pid)
+	if root == "" || !isOwnCgroup(path) {
+		return ""
+	}
+	// The name alone proves nothing, because systemd lets every logged-in user create cgroups.
+	dir := filepath.Join(root, path)
+	var st unix.Stat_t
+	if err := unix.Stat(dir, &st); err != nil || int(st.Uid) != os.Geteuid() {
+		return ""
+	}
+	return dir
+}
+
+// HasMark reports whether the process was started with this NAME=VALUE pair in its environment.
+func (p ID) HasMark(mark string) bool {
+	has, _ := hasMark(p.PID, mark)
+	return has
+}
+
+// hasMark reports whether the initial environment of a process contains the NAME=VALUE pair. Without
+// CAP_SYS_PTRACE, the error wraps fs.ErrPermission for a process that has another user or more privileges.
+func hasMark(pid int, mark string) (bool, error) {
+	env, err := readEnviron(pid)
+	if err != nil || mark == "" {
+		return false, err
+	}
+	return slices.Contains(env, mark), nil
+}
+
+// readEnviron returns the initial environment of a process. Package procfs reads at most 1 MiB of it.
+func readEnviron(pid int) ([]string, error) {
+	p, err := procfs.NewProc(pid)
+	if err != nil {
+		return nil, err
+	}
+	return p.Environ()
 }

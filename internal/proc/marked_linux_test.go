@@ -7,8 +7,8 @@ import (
 	"hacluster/internal/testutil"
 )
 
-// What Marked finds may be killed.
-func TestOnlyTheWholeNameIsAMark(t *testing.T) {
+// Processes that FindMarked returns may be killed, so a partial match must not count.
+func TestFindMarkedMatchesWholeVariable(t *testing.T) {
 	mark := "MARK=" + t.TempDir()
 	start := func(variable string) int {
 		cmd := exec.CommandContext(t.Context(), "sleep", "60")

@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	MaxLogSize = 10 << 20 // bytes; one old file of about the same size is kept
+	MaxLogSize = 10 << 20 // in bytes; one rotated file of about the same size is kept
 
-	followEvery = 100 * time.Millisecond
+	followInterval = 100 * time.Millisecond
 )
 
-// OpenLog opens the file to which a resource prints. It must be a file: a pipe breaks when its reader ends, and a
-// program that outlives the reader is killed by SIGPIPE at its next output.
+// OpenLog opens the log file of a resource for appending, and rotates it first if necessary. Resources write
+// to a file instead of a pipe, because SIGPIPE would kill them after the agent has exited.
 func OpenLog(name string, log *slog.Logger) (*os.File, error) {
 	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 		return nil, fmt.Errorf("making the state directory: %w", err)
@@ -32,57 +32,61 @@ func OpenLog(name string, log *slog.Logger) (*os.File, error) {
 	return f, nil
 }
 
-// ReadTail is the end of a file, of most bytes.
-func ReadTail(f *os.File, most int64) string {
+// ReadTail returns the last limit bytes of a file, or as much as it could read.
+func ReadTail(f *os.File, limit int64) string {
 	if at, err := f.Seek(0, io.SeekEnd); err == nil {
-		_, _ = f.Seek(max(0, at-most), io.SeekStart)
+		_, _ = f.Seek(max(0, at-limit), io.SeekStart)
 	}
-	text, _ := io.ReadAll(io.LimitReader(f, most))
+	text, _ := io.ReadAll(io.LimitReader(f, limit))
 	return string(text)
 }
 
-// FollowLog copies what is added to a log from now on. stop copies the rest and ends that.
-func FollowLog(name string, to io.Writer) (stop func(), err error) {
+// FollowLog copies everything that is appended to a log file from now on to w. The stop function copies the
+// remaining output and waits for the copying to finish.
+func FollowLog(name string, w io.Writer) (stop func(), err error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, fmt.Errorf("reading the log: %w", err)
 	}
-	at, err := f.Seek(0, io.SeekEnd)
+	offset, err := f.Seek(0, io.SeekEnd)
 	if err != nil {
 		f.Close()
 		return nil, fmt.Errorf("reading the log: %w", err)
 	}
-	end := make(chan struct{})
+	stopped := make(chan struct{})
 	var reader sync.WaitGroup
 	reader.Go(func() {
 		defer f.Close()
 		for last := false; ; {
-			if st, err := f.Stat(); err == nil && st.Size() < at { // rotated
-				at, _ = f.Seek(0, io.SeekStart)
+			if st, err := f.Stat(); err == nil && st.Size() < offset { // The log was rotated.
+				offset, _ = f.Seek(0, io.SeekStart)
 			}
-			n, _ := io.Copy(to, f)
-			if at += n; last {
+			n, _ := io.Copy(w, f)
+			offset += n
+			if last {
 				return
 			}
 			select {
-			case <-end:
+			case <-stopped:
 				last = true
-			case <-time.After(followEvery):
+			case <-time.After(followInterval):
 			}
 		}
 	})
-	return func() { close(end); reader.Wait() }, nil
+	return func() { close(stopped); reader.Wait() }, nil
 }
 
-// LimitLogSize rotates a log that is larger than MaxLogSize. An error is only logged: it is no reason to stop the resource.
+// LimitLogSize rotates a log that is larger than MaxLogSize. It only logs errors, because they are no reason
+// to stop the resource.
 func LimitLogSize(name string, log *slog.Logger) {
 	if err := rotateLog(name, MaxLogSize); err != nil {
 		log.Warn("log cannot be rotated", "err", err)
 	}
 }
 
-// rotateLog copies a log that is larger than limit to NAME.1 and empties it. The program keeps its descriptor, opened
-// for append, and continues at the start of the file. A line that is written between copy and truncation can be lost.
+// rotateLog copies a log that is larger than limit bytes to NAME.1 and truncates it. The program has the file
+// open for appending, so it continues at the start. Output that is written between the copy and the
+// truncation is lost.
 func rotateLog(name string, limit int64) error {
 	f, err := os.OpenFile(name, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -99,7 +103,7 @@ func rotateLog(name string, limit int64) error {
 	if st.Size() <= limit {
 		return nil
 	}
-	// Of a log far over the limit only the newest part is copied, to bound the use of the disk.
+	// If the log is far over the limit, copy only its end to bound disk usage.
 	if _, err := f.Seek(max(0, st.Size()-2*limit), io.SeekStart); err != nil {
 		return fmt.Errorf("rotating the log: %w", err)
 	}

@@ -34,7 +34,7 @@ func TestLogIsRotatedWhileItIsWritten(t *testing.T) {
 	}
 }
 
-func FuzzOutput(f *testing.F) {
+func FuzzTailBuffer(f *testing.F) {
 	f.Add("one\x00two\n\x1b[31m", 10)
 	f.Fuzz(func(t *testing.T, s string, n int) {
 		out := &TailBuffer{Limit: 16}
@@ -43,13 +43,13 @@ func FuzzOutput(f *testing.F) {
 			out.Write([]byte(rest[:k]))
 			rest = rest[k:]
 		}
-		if got := out.String(); len(out.b) > 16 || strings.ContainsAny(got, "\n\x00\x1b") || !utf8.ValidString(got) {
+		if got := out.String(); len(out.buf) > 16 || strings.ContainsAny(got, "\n\x00\x1b") || !utf8.ValidString(got) {
 			t.Fatalf("got %q", got)
 		}
 	})
 }
 
-func TestTheLastWordsNameTheFault(t *testing.T) {
+func TestLastErrorLine(t *testing.T) {
 	const bind = "testservice: listening for HTTP: bind: address already in use"
 	const caused = "Caused by: java.net.BindException: Address already in use"
 	for log, want := range map[string]string{
@@ -62,7 +62,7 @@ func TestTheLastWordsNameTheFault(t *testing.T) {
 		"error: of the run before" + strings.Repeat("\nfine", ErrorSearchLines): "",
 		"error \x1b[31mred\x00\xff": "error [31mred ?",
 		"error " + strings.Repeat("x", 200): "error " + strings.Repeat("x",
-			wordsMost-9) + "...",
+			maxErrorLineLength-9) + "...",
 	} {
 		if got := LastErrorLine(log); got != want {
 			t.Errorf("%q: got %q, want %q", log, got, want)
@@ -70,17 +70,17 @@ func TestTheLastWordsNameTheFault(t *testing.T) {
 	}
 }
 
-func FuzzLastWords(f *testing.F) {
+func FuzzLastErrorLine(f *testing.F) {
 	f.Add("error\nat x\n\xff")
 	f.Fuzz(func(t *testing.T, log string) {
 		if got := LastErrorLine(log); strings.ContainsAny(got, "\n\x1b\x00") || !utf8.ValidString(got) ||
-			len(got) > wordsMost {
+			len(got) > maxErrorLineLength {
 			t.Errorf("%q", got)
 		}
 	})
 }
 
-func TestAPasswordThatIsNotInTheConfigurationIsHiddenToo(t *testing.T) {
+func TestTailBufferMasksUnknownPasswords(t *testing.T) {
 	out := &TailBuffer{Limit: TailLimit}
 	fmt.Fprintln(out, "no driver for jdbc:postgresql://db/x?user=u&password=hunter2")
 	if got := out.String(); strings.Contains(got, "hunter2") || !strings.Contains(got, "no driver for") {

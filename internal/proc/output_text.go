@@ -1,78 +1,131 @@
-// This file keeps what the programs of resources print: in a log of bounded size, and its end for messages,
-// without secrets.
-
 package proc
 
 import (
 	"bytes"
+	"context"
+	"os/exec"
 	"regexp"
 	"strings"
+	"sync"
+	"time"
 
 	"hacluster/internal/secret"
 	"hacluster/internal/text"
 )
 
-// What a program wrote before it ended often names the cause that the operating system does not know.
+// The last output of a program often explains a failure better than its exit status does.
 const (
-	ErrorSearchLines = 20  // of the end of a log that are looked at
-	wordsMost        = 160 // bytes of the line that is returned
+	ErrorSearchLines   = 20  // number of lines that LastErrorLine searches
+	maxErrorLineLength = 160 // maximum length of its result, in bytes
 )
 
-// ExitStatus is part of the description of a program that ended unexpectedly. driver.LastErrorLine reads the log only for a
-// failure that contains it.
+// ExitStatus is part of the description of a program that exited unexpectedly. driver.LastErrorLine reads a
+// log file only for a failure whose description contains it.
 const ExitStatus = "exit status"
 
 // TailLimit is how many bytes are kept from the end of a command's output.
 const TailLimit = 4096
 
-// faulty matches a line that tells of a fault.
-var faulty = regexp.MustCompile(`(?i)error|exception|fatal|severe|panic|cannot|failed|denied|expired|in use|no such`)
+// errorPattern matches log lines that report an error.
+var errorPattern = regexp.MustCompile(`(?i)error|exception|fatal|severe|panic|cannot|failed|denied|expired|in use|no such`)
 
-// LastErrorLine returns the line that tells why a program ended: the last one that names a fault; empty: none does. The
-// frames of a stack trace tell nothing.
-func LastErrorLine(log string) (words string) {
+// LastErrorLine returns the last line near the end of log that reports an error, or "" if there is none. It
+// skips the frames of Java stack traces.
+func LastErrorLine(log string) (last string) {
 	lines := strings.Split(strings.TrimRight(log, "\n"), "\n")
 	for _, line := range lines[max(0, len(lines)-ErrorSearchLines):] {
 		line = text.OneLine(line)
-		if !strings.HasPrefix(line, "at ") && faulty.MatchString(line) {
-			words = line
+		if !strings.HasPrefix(line, "at ") && errorPattern.MatchString(line) {
+			last = line
 		}
 	}
-	return text.Abbreviate(words, wordsMost)
+	return text.Abbreviate(last, maxErrorLineLength)
 }
 
-// TailBuffer keeps the end of what is written to it.
+// TailBuffer keeps the end of a program's output. It is not safe for concurrent use.
 type TailBuffer struct {
-	Limit int // bytes
-	cut   bool
-	b     []byte
+	Limit     int // in bytes
+	truncated bool
+	buf       []byte
 
-	OnLine  func()            // optional: called when a line has ended
-	Secrets map[string]string // secrets: the output of a command becomes part of the history of the cluster
+	OnLine  func()            // if set, called for each write that completes a line
+	Secrets map[string]string // values to mask, by name, because the output may end up in the event log
 }
 
 func (t *TailBuffer) Write(p []byte) (int, error) {
 	if t.OnLine != nil && bytes.IndexByte(p, '\n') >= 0 {
 		t.OnLine()
 	}
-	t.b = append(t.b, p...)
-	if n := len(t.b) - t.Limit; n > 0 {
-		t.b, t.cut = append(t.b[:0], t.b[n:]...), true
+	t.buf = append(t.buf, p...)
+	if n := len(t.buf) - t.Limit; n > 0 {
+		t.buf = append(t.buf[:0], t.buf[n:]...)
+		t.truncated = true
 	}
 	return len(p), nil
 }
 
-// Text is the kept text, without secrets.
-func (t *TailBuffer) Text() string { return secret.Redact(secret.RedactKnown(string(t.b), t.Secrets)) }
+// Text returns the buffered output with secrets masked.
+func (t *TailBuffer) Text() string {
+	return secret.Redact(secret.RedactKnown(string(t.buf), t.Secrets))
+}
 
-// String returns the kept text on one line, ready to follow a message.
+// String formats the masked output as a one-line suffix for an error message. It returns "" if there was no
+// output.
 func (t *TailBuffer) String() string {
 	s := text.OneLine(t.Text())
 	if s == "" {
 		return ""
 	}
-	if t.cut {
+	if t.truncated {
 		s = "..." + s
 	}
 	return ": output: " + s
+}
+
+// HeadBuffer keeps the beginning of a program's output and discards the rest, so that the program never
+// blocks on a full pipe. It is safe for concurrent use, because package exec may still write after its
+// WaitDelay.
+type HeadBuffer struct {
+	Limit int // in bytes; 0 means 4 KiB
+
+	mu        sync.Mutex
+	buf       []byte
+	truncated bool
+}
+
+func (h *HeadBuffer) Write(p []byte) (int, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.Limit == 0 {
+		h.Limit = 4 << 10
+	}
+	n := min(len(p), h.Limit-len(h.buf))
+	h.buf = append(h.buf, p[:n]...)
+	h.truncated = h.truncated || n < len(p)
+	return len(p), nil
+}
+
+// Text returns the buffered output and reports whether further output was discarded.
+func (h *HeadBuffer) Text() (text string, truncated bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return string(h.buf), h.truncated
+}
+
+func (h *HeadBuffer) String() string {
+	text, _ := h.Text()
+	return text
+}
+
+// Output runs a program with normal priority and returns the last limit bytes of its standard output, even if
+// the program fails. It does not mask secrets.
+func Output(ctx context.Context, limit int, program string, args ...string) string {
+	out := &TailBuffer{Limit: limit}
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Stdout = out
+	cmd.WaitDelay = time.Second
+	if err := WithNormalPriority(cmd.Start); err == nil {
+		_ = cmd.Wait()
+	}
+	return string(out.buf)
 }

@@ -1,5 +1,6 @@
-// Package proc starts, finds and ends processes, with their cgroups on Linux and their job objects on Windows. It
-// identifies a process by its id and its start time, because the operating system uses an id again.
+// Package proc starts, finds, freezes and kills processes, using cgroups on Linux and job objects on Windows.
+// It also captures their output and sets scheduling priorities. A process is identified by its PID and its
+// start time, because operating systems reuse PIDs.
 package proc
 
 import (
@@ -8,23 +9,32 @@ import (
 	"hacluster/internal/clock"
 )
 
-// CgroupPrefix begins the name of every cgroup that is made here. Only such a one is ever killed whole: a damaged file
-// must never end a machine.
+// CgroupPrefix begins the name of every cgroup that NewCgroup creates. Family.Kill ignores other cgroups, so
+// that a damaged PID file cannot kill every process of the machine.
 const CgroupPrefix = "had-resource-"
 
 // SearchPath is the PATH of the programs that are started on Linux: resources, OCF agents and scripts.
 const SearchPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-// MaxNameLength is TASK_COMM_LEN without its final zero: the kernel cuts longer names.
+// MaxNameLength is the length in bytes to which Linux truncates process names (TASK_COMM_LEN minus the final
+// NUL).
 const MaxNameLength = 15
 
-// ErrStillRunning reports that something was killed, and the operating system still shows a part of it.
+// ErrStillRunning reports that part of a service is still running after a stop or a kill.
 var ErrStillRunning = errors.New("still running")
 
-// BootID names this boot of the machine; a process id means nothing in another one.
+// BootID identifies the current boot of the machine. A PID and a start time are valid only within one boot.
 func BootID() (string, error) {
 	if id := clock.BootID(); id != "" {
 		return id, nil
 	}
 	return "", errors.New("the operating system does not tell the id of this boot")
+}
+
+// MarkedProcess is a process that FindMarked found by a variable in its environment.
+type MarkedProcess struct {
+	ID
+	User    string            // real user ID, in decimal
+	Cgroup  string            // directory of its cgroup, if the calling user created that with NewCgroup
+	Environ map[string]string // initial environment
 }

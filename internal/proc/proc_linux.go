@@ -6,80 +6,112 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
 	"hacluster/internal/clock"
 )
 
-// Stat is the part of /proc/PID/stat (proc_pid_stat(5)) that tells one process from another.
+// Stat holds the fields of /proc/PID/stat that had uses (proc_pid_stat(5)).
 type Stat struct {
 	PID     int
-	Name    string // the process's own choice, cut to MaxNameLength bytes
+	Name    string // chosen by the process; at most MaxNameLength bytes
 	State   byte
 	Parent  int
 	Session int
 	Threads int
-	Start   uint64 // field 22: clock ticks after boot
+	Start   uint64 // in clock ticks since boot
 }
 
-// Dead says that the process has ended, even if nobody has reaped it yet. A first thread that has ended before the
-// others shows as Z too, with the number of threads that go on.
+// Dead reports whether the process has exited, even if it has not been reaped. The state is also Z when only
+// the main thread has exited, so the number of threads must be checked as well.
 func (p Stat) Dead() bool {
 	return (p.State == 'Z' || p.State == 'X' || p.State == 'x') && p.Threads <= 1
 }
 
-// parseStat reads one line of /proc/PID/stat. The name in parentheses is chosen by the program and may hold spaces and
-// parentheses itself, so the fields are counted from the last closing one.
-func parseStat(b []byte) (Stat, error) {
-	open, end := bytes.IndexByte(b, '('), bytes.LastIndexByte(b, ')')
-	if open < 0 || end < open {
-		return Stat{}, errors.New("no process name in parentheses")
-	}
-	f := strings.Fields(string(b[end+1:]))
-	if len(f) < 20 {
-		return Stat{}, fmt.Errorf("%d fields after the name, want 20 or more", len(f))
-	}
-	if len(f[0]) != 1 {
-		return Stat{}, fmt.Errorf("state %q is not one letter", f[0])
-	}
-	pid, err1 := strconv.Atoi(strings.TrimSpace(string(b[:open])))
-	parent, err2 := strconv.Atoi(f[1])
-	session, err3 := strconv.Atoi(f[3])
-	threads, err4 := strconv.Atoi(f[17])
-	start, err5 := strconv.ParseUint(f[19], 10, 64)
-	if err := errors.Join(err1, err2, err3, err4, err5); err != nil {
-		return Stat{}, err
-	}
-	if pid < 1 {
-		return Stat{}, fmt.Errorf("process id %d", pid)
-	}
-	return Stat{PID: pid, Name: string(b[open+1 : end]), State: f[0][0], Parent: parent, Session: session,
-		Threads: threads, Start: start}, nil
-}
-
-// ReadStat asks for one process. The error is fs.ErrNotExist when there is none with this id.
+// ReadStat reads /proc/PID/stat. The error matches fs.ErrNotExist if the process does not exist or disappears during
+// the call.
 func ReadStat(pid int) (Stat, error) {
-	b, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "stat"))
-	if errors.Is(err, unix.ESRCH) { // it ended between open and read
-		return Stat{}, fs.ErrNotExist
-	}
+	p, err := procfs.NewProc(pid)
 	if err != nil {
-		return Stat{}, err
+		return Stat{}, normalizeGone(err)
 	}
-	st, err := parseStat(b)
-	if err != nil {
-		return Stat{}, fmt.Errorf("reading /proc/%d/stat: %w", pid, err)
-	}
-	return st, nil
+	return statOf(p)
 }
 
-// StatusField returns the value of a line in the text of /proc/PID/status (proc_pid_status(5)); empty: it has none.
+func statOf(p procfs.Proc) (Stat, error) {
+	st, err := p.Stat()
+	if err != nil {
+		return Stat{}, normalizeGone(err)
+	}
+	return Stat{
+		PID:     st.PID,
+		Name:    st.Comm,
+		State:   st.State[0],
+		Parent:  st.PPID,
+		Session: st.Session,
+		Threads: st.NumThreads,
+		Start:   st.Starttime,
+	}, nil
+}
+
+// normalizeGone maps ESRCH to fs.ErrNotExist. Package procfs passes the kernel's errors through: ENOENT if a process is
+// reaped before its file is opened, and ESRCH if it is reaped between the open and the read.
+func normalizeGone(err error) error {
+	if errors.Is(err, unix.ESRCH) {
+		return fs.ErrNotExist
+	}
+	return err
+}
+
+// UserIDs returns the real, effective, saved and file system user IDs of a process, or nil if they cannot be read.
+func UserIDs(pid int) []uint64 {
+	p, err := procfs.NewProc(pid)
+	if err != nil {
+		return nil
+	}
+	status, err := p.NewStatus()
+	if err != nil {
+		return nil
+	}
+	return status.UIDs[:]
+}
+
+// CommandLine returns the program and arguments of a process. The result is empty for kernel threads and for
+// processes that have exited or cannot be read.
+func CommandLine(pid int) []string {
+	p, err := procfs.NewProc(pid)
+	if err != nil {
+		return nil
+	}
+	args, _ := p.CmdLine()
+	return args
+}
+
+// OpenFiles returns the targets of the file descriptors of a process, such as "/dev/null" or "socket:[4711]". The
+// result is empty if the process has exited or may not be inspected.
+func OpenFiles(pid int) []string {
+	p, err := procfs.NewProc(pid)
+	if err != nil {
+		return nil
+	}
+	targets, _ := p.FileDescriptorTargets()
+	return targets
+}
+
+// SharesNetwork reports whether a process is in the network namespace of this process.
+func SharesNetwork(pid int) bool {
+	own, _ := os.Readlink("/proc/self/ns/net")
+	other, _ := os.Readlink(fmt.Sprintf("/proc/%d/ns/net", pid))
+	return own == other
+}
+
+// StatusField returns one value from the contents of /proc/PID/status (proc_pid_status(5)), or "" if it is
+// missing. It is meant for fields that procfs.ProcStatus lacks, such as SigCgt and State.
 func StatusField(status, name string) string {
 	for line := range strings.Lines(status) {
 		if value, ok := strings.CutPrefix(line, name+":"); ok {
@@ -89,34 +121,39 @@ func StatusField(status, name string) string {
 	return ""
 }
 
-// Identify names the process that has an id now.
+// Identify returns the ID of the process that currently has the PID.
 func Identify(pid int) (ID, error) {
 	st, err := ReadStat(pid)
 	return ID{pid, st.Start}, err
 }
 
-// Reap removes the process if it has ended and is a child of this one that nobody waits for.
+// Reap reaps the process if it is a zombie child of this process. Nothing else may be waiting for it.
 func (p ID) Reap() {
-	if st, err := ReadStat(p.PID); err == nil && st.Start == p.Start && st.Dead() && st.Parent == os.Getpid() {
+	st, err := ReadStat(p.PID)
+	if err != nil || st.Start != p.Start {
+		return
+	}
+	if st.Dead() && st.Parent == os.Getpid() {
 		_, _ = unix.Wait4(p.PID, nil, unix.WNOHANG, nil)
 	}
 }
 
-// ID names one process for good: an id alone is used again by the kernel.
+// ID identifies one process, even after the kernel has reused its PID.
 type ID struct {
 	PID   int
-	Start uint64
+	Start uint64 // in clock ticks since boot
 }
 
-// UserHZ is the unit of what the kernel tells of time in clock ticks (USER_HZ, 100 on every platform that Go knows).
+// UserHZ is the number of clock ticks per second in /proc (USER_HZ). It is 100 on all platforms that Go
+// supports.
 const UserHZ = 100
 
-// StartTime is when the process was started.
+// StartTime returns when the process was started, by the boot-time clock.
 func (p ID) StartTime() time.Time {
 	return clock.FromBoot(time.Duration(p.Start) * (time.Second / UserHZ))
 }
 
-// Alive asks whether exactly this process still runs.
+// Alive reports whether the process is still running.
 func (p ID) Alive() (bool, error) {
 	st, err := ReadStat(p.PID)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -128,11 +165,11 @@ func (p ID) Alive() (bool, error) {
 	return st.Start == p.Start && !st.Dead(), nil
 }
 
-// Open gives a pidfd of exactly this process, or unix.ESRCH. The identity is checked after the open, when the
-// descriptor already pins the process.
-func (p ID) Open() (int, error) {
+// openPIDFD returns a pidfd for the process, or unix.ESRCH if it is gone. The start time is checked after
+// opening, because the PID could be reused between an earlier check and the open.
+func (p ID) openPIDFD() (int, error) {
 	fd, err := unix.PidfdOpen(p.PID, 0)
-	if errors.Is(err, unix.EINVAL) { // no leader of a thread group has this id any more
+	if errors.Is(err, unix.EINVAL) { // The PID no longer belongs to a thread group leader.
 		return -1, unix.ESRCH
 	}
 	if errors.Is(err, unix.ENOSYS) {
@@ -151,138 +188,63 @@ func (p ID) Open() (int, error) {
 	return fd, nil
 }
 
-// Signal sends sig to exactly this process; a process that is gone is no error.
+// Signal sends sig to the process. It returns nil if the process is gone.
 func (p ID) Signal(sig unix.Signal) error {
-	fd, err := p.Open()
-	if errors.Is(err, errors.ErrUnsupported) { // an old kernel: as exact as it can be
+	fd, err := p.openPIDFD()
+	switch {
+	case errors.Is(err, errors.ErrUnsupported):
+		// Without pidfds, a small window remains in which the PID could be reused.
 		if alive, err := p.Alive(); err != nil || !alive {
 			return err
 		}
-		if err := unix.Kill(p.PID, sig); err != nil && !errors.Is(err, unix.ESRCH) {
-			return fmt.Errorf("sending %s to process %d: %w", unix.SignalName(sig), p.PID, err)
-		}
+		err = unix.Kill(p.PID, sig)
+	case errors.Is(err, unix.ESRCH):
 		return nil
-	}
-	if errors.Is(err, unix.ESRCH) {
-		return nil
-	}
-	if err != nil {
+	case err != nil:
 		return err
+	default:
+		defer unix.Close(fd)
+		err = unix.PidfdSendSignal(fd, sig, nil, 0)
 	}
-	defer unix.Close(fd)
-	if err := unix.PidfdSendSignal(fd, sig, nil, 0); err != nil && !errors.Is(err, unix.ESRCH) {
+	if err != nil && !errors.Is(err, unix.ESRCH) {
 		return fmt.Errorf("sending %s to process %d: %w", unix.SignalName(sig), p.PID, err)
 	}
 	return nil
 }
 
-// List lists every process that can be read. Processes come and go meanwhile; those are left out.
-func List() ([]Stat, error) { return list(func(int) bool { return true }) }
+// List returns all live processes. It omits those that it cannot read or that exit during the call.
+func List() ([]Stat, error) { return listMatching(func(int) bool { return true }) }
 
-// younger lists a process and those that got their ids after it. That is fast also among thousands of older ones.
-func younger(pid int) ([]Stat, error) {
-	text, _ := os.ReadFile("/proc/loadavg") // it ends with the newest id; unknown counts as 0
+// listNewer returns the process with the PID and those whose PIDs were assigned later. Unlike List, it stays
+// fast when thousands of older processes exist.
+func listNewer(pid int) ([]Stat, error) {
+	// The last field is the most recently assigned PID, which procfs.LoadAvg lacks. After an error it counts as 0.
+	text, _ := os.ReadFile("/proc/loadavg")
 	newest, _ := strconv.Atoi(string(bytes.TrimSpace(text[bytes.LastIndexByte(text, ' ')+1:])))
-	return list(func(id int) bool { return between(pid, id, newest) })
+	return listMatching(func(id int) bool { return inPIDRange(pid, id, newest) })
 }
 
-// between reports whether an id lies from one to another. Ids begin again at the bottom.
-func between(from, id, to int) bool {
-	if from <= to {
-		return from <= id && id <= to
+// inPIDRange reports whether pid is in the inclusive range from first to last, which may wrap around.
+func inPIDRange(first, pid, last int) bool {
+	if first <= last {
+		return first <= pid && pid <= last
 	}
-	return from <= id || id <= to
+	return first <= pid || pid <= last
 }
 
-func list(wanted func(pid int) bool) ([]Stat, error) {
-	dir, err := os.Open("/proc")
-	if err != nil {
-		return nil, err
-	}
-	defer dir.Close()
-	names, err := dir.Readdirnames(-1)
+func listMatching(wanted func(pid int) bool) ([]Stat, error) {
+	procs, err := procfs.AllProcs()
 	if err != nil {
 		return nil, err
 	}
 	var all []Stat
-	for _, n := range names {
-		pid, err := strconv.Atoi(n)
-		if err != nil || !wanted(pid) {
+	for _, p := range procs {
+		if !wanted(p.PID) {
 			continue
 		}
-		if st, err := ReadStat(pid); err == nil && !st.Dead() {
+		if st, err := statOf(p); err == nil && !st.Dead() {
 			all = append(all, st)
 		}
 	}
 	return all, nil
-}
-
-// FindRelated finds the processes that belong to a start without a cgroup: those whose environment carries the start's own
-// random mark, and, while main is known to be alive, its session and descendants. Once main is gone its id may stand
-// for a stranger's session, so only the mark counts then. An error comes with what was found all the same.
-func FindRelated(main ID, mark string) ([]ID, error) {
-	all, err := List()
-	if err != nil {
-		return nil, fmt.Errorf("listing processes: %w", err)
-	}
-	mainAlive := slices.ContainsFunc(all, func(s Stat) bool { return s.PID == main.PID && s.Start == main.Start })
-	ours, hidden := map[int]bool{}, []Stat(nil)
-	if mainAlive {
-		ours[main.PID] = true
-	}
-	for _, s := range all {
-		marked, err := hasMark(s.PID, mark)
-		if mainAlive && s.Session == main.PID || marked {
-			ours[s.PID] = true
-		} else if errors.Is(err, fs.ErrPermission) && s.Start >= main.Start && s.PID != 1 {
-			hidden = append(hidden, s)
-		}
-	}
-	found := withDescendants(all, ours)
-	return found, unseen(hidden, ours)
-}
-
-// withDescendants adds their descendants to a set of processes, and lists it.
-func withDescendants(all []Stat, ours map[int]bool) (found []ID) {
-	for grown := true; grown; {
-		grown = false
-		for _, s := range all {
-			if !ours[s.PID] && ours[s.Parent] {
-				ours[s.PID], grown = true, true
-			}
-		}
-	}
-	for _, s := range all {
-		if ours[s.PID] {
-			found = append(found, ID{s.PID, s.Start})
-		}
-	}
-	return found
-}
-
-// unseen is the doubt about processes that do not let themselves be looked at: without a cgroup of their own, those
-// that a resource started are in the agent's.
-func unseen(hidden []Stat, ours map[int]bool) error {
-	for _, s := range hidden {
-		if !ours[s.PID] && systemdCgroupOf(s.PID) == systemdCgroupOf(os.Getpid()) {
-			return fmt.Errorf("process %d may belong to it and hides its environment; give the agent CAP_SYS_PTRACE "+
-				"(run: had install, then: systemctl restart had): %w", s.PID, fs.ErrPermission)
-		}
-	}
-	return nil
-}
-
-// hasMark looks for one NAME=VALUE in the environment a process was started with. The error is fs.ErrPermission for a
-// process of another user, or with more rights than this one, where CAP_SYS_PTRACE is missing.
-func hasMark(pid int, mark string) (bool, error) {
-	b, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "environ"))
-	if err != nil || mark == "" {
-		return false, err
-	}
-	for v := range bytes.SplitSeq(b, []byte{0}) {
-		if string(v) == mark {
-			return true, nil
-		}
-	}
-	return false, nil
 }

@@ -13,15 +13,15 @@ import (
 	"hacluster/internal/clock"
 )
 
-// ID names one process for good: an id alone is used again by Windows.
+// ID identifies one process, even after Windows has reused its PID.
 type ID struct {
 	PID   int
-	Start uint64 // by the wall clock, in ns since 1970
+	Start uint64 // in Unix nanoseconds, by the wall clock
 }
 
-// open opens the process with the given access besides that to its times. The error is syscall.ESRCH when there is none
-// with this id.
-func open(pid int, access uint32) (windows.Handle, ID, error) {
+// openProcess opens a process with the given access rights, plus the rights to query it and wait for it. The
+// error is syscall.ESRCH if no process has the PID.
+func openProcess(pid int, access uint32) (windows.Handle, ID, error) {
 	h, err := windows.OpenProcess(access|windows.PROCESS_QUERY_LIMITED_INFORMATION|windows.SYNCHRONIZE, false, uint32(pid))
 	if errors.Is(err, windows.ERROR_INVALID_PARAMETER) {
 		return 0, ID{}, syscall.ESRCH
@@ -37,51 +37,54 @@ func open(pid int, access uint32) (windows.Handle, ID, error) {
 	return h, ID{pid, start}, nil
 }
 
-// birth is far longer than the system needs to start a process.
-const birth = time.Second
+// creationTimeout is far longer than Windows needs to create a process.
+const creationTimeout = time.Second
 
-// CreationTime is when a process was started, as in ID. One that is being started has no time yet, but any value (seen under
-// wine). It would count as another process later, or as older than its parent. So this waits for a time that can be.
+// CreationTime returns the start time of a process in Unix nanoseconds. It waits for a plausible value,
+// because a process that is still being created can report an arbitrary one (seen under Wine). With that
+// value the process would later look like a different process, or older than its parent.
 func CreationTime(h windows.Handle) (uint64, error) {
-	for end := time.Now().Add(birth); ; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(creationTimeout); ; time.Sleep(time.Millisecond) {
 		var created, exited, kernel, user windows.Filetime
 		if err := windows.GetProcessTimes(h, &created, &exited, &kernel, &user); err != nil {
 			return 0, fmt.Errorf("asking when a process was started: %w", err)
 		}
 		const in1970, in2339 = 11_644_473_600, 2 * 11_644_473_600 // seconds since 1601
 		seconds := (uint64(created.HighDateTime)<<32 | uint64(created.LowDateTime)) / 1e7
-		if in1970 < seconds && seconds < in2339 || time.Now().After(end) {
+		plausible := in1970 < seconds && seconds < in2339
+		if plausible || time.Now().After(end) {
 			return uint64(created.Nanoseconds()), nil
 		}
 	}
 }
 
-// Identify names the process that has an id now.
+// Identify returns the ID of the process that currently has the PID.
 func Identify(pid int) (ID, error) {
-	h, id, err := open(pid, 0)
+	h, id, err := openProcess(pid, 0)
 	if err == nil {
 		windows.CloseHandle(h)
 	}
 	return id, err
 }
 
-// open opens exactly this process. The error is syscall.ESRCH when it has ended.
+// open returns a handle to the process. The error is syscall.ESRCH if the process has exited.
 func (p ID) open(access uint32) (windows.Handle, error) {
-	h, id, err := open(p.PID, access)
-	if err == nil && (id != p || ended(h)) {
+	h, id, err := openProcess(p.PID, access)
+	if err == nil && (id != p || HasExited(h)) {
 		windows.CloseHandle(h)
 		return 0, syscall.ESRCH
 	}
 	return h, err
 }
 
-// ended asks a process handle without blocking. A process that has ended exists for as long as somebody has a handle.
-func ended(h windows.Handle) bool {
+// HasExited polls a process handle without blocking. Windows keeps an exited process until its last handle is
+// closed.
+func HasExited(h windows.Handle) bool {
 	event, err := windows.WaitForSingleObject(h, 0)
 	return err == nil && event == windows.WAIT_OBJECT_0
 }
 
-// Alive asks whether exactly this process still runs.
+// Alive reports whether the process is still running.
 func (p ID) Alive() (bool, error) {
 	h, err := p.open(0)
 	if errors.Is(err, syscall.ESRCH) {
@@ -93,8 +96,8 @@ func (p ID) Alive() (bool, error) {
 	return err == nil, err
 }
 
-// Signal kills exactly this process with syscall.SIGKILL. Windows has no other signals. A process that is gone is no
-// error.
+// Signal terminates the process if sig is syscall.SIGKILL, and ignores other signals. It returns nil if the
+// process is gone.
 func (p ID) Signal(sig syscall.Signal) error {
 	if sig != syscall.SIGKILL {
 		return nil
@@ -107,40 +110,41 @@ func (p ID) Signal(sig syscall.Signal) error {
 		return err
 	}
 	defer windows.CloseHandle(h)
-	if err := windows.TerminateProcess(h, 1); err != nil && !ended(h) {
+	if err := windows.TerminateProcess(h, 1); err != nil && !HasExited(h) {
 		return fmt.Errorf("killing process %d: %w", p.PID, err)
 	}
 	return nil
 }
 
-// Reap does nothing: Windows keeps no process for its parent.
+// Reap does nothing, because Windows has no zombie processes.
 func (p ID) Reap() {}
 
-// begun has the starts of processes by our clock. They are converted once, because the wall clock may be set later.
-var begun = struct {
+// startTimes caches start times by the boot-time clock. Each is converted only once, so that it stays the
+// same when the wall clock is set.
+var startTimes = struct {
 	sync.Mutex
 	at map[ID]time.Time
 }{at: map[ID]time.Time{}}
 
-// StartTime is when the process was started.
+// StartTime returns when the process was started, by the boot-time clock.
 func (p ID) StartTime() time.Time {
-	begun.Lock()
-	defer begun.Unlock()
-	if at, ok := begun.at[p]; ok {
+	startTimes.Lock()
+	defer startTimes.Unlock()
+	if at, ok := startTimes.at[p]; ok {
 		return at
 	}
-	for old := range begun.at {
+	for old := range startTimes.at {
 		if alive, err := old.Alive(); err == nil && !alive {
-			delete(begun.at, old)
+			delete(startTimes.at, old)
 		}
 	}
-	// Not in the future: the clock may have been set back since.
+	// The wall clock may have been set back since the start, but the result must not be in the future.
 	at := clock.Now().Add(min(0, -time.Since(time.Unix(0, int64(p.Start)))))
-	begun.at[p] = at
+	startTimes.at[p] = at
 	return at
 }
 
-// Environment is the part of our environment without which programs for Windows do not start.
+// Environment returns the variables of this process that Windows programs need in order to start.
 func Environment() []string {
 	var env []string
 	for _, k := range []string{"SystemRoot", "SystemDrive", "ComSpec", "PATH", "PATHEXT", "TEMP", "TMP", "ProgramData",
@@ -150,14 +154,14 @@ func Environment() []string {
 	return env
 }
 
-// ExitWatcher waits for the end of one process.
+// ExitWatcher waits for one process to exit.
 type ExitWatcher struct {
-	ch            chan struct{} // closed when the process has ended
+	done          chan struct{} // closed when the process has exited
 	process, stop windows.Handle
 	wg            sync.WaitGroup
 }
 
-// WatchExit begins to wait for p. The error is syscall.ESRCH when p has ended already. The caller must call Stop.
+// WatchExit starts watching p. The error is syscall.ESRCH if p has already exited. The caller must call Stop.
 func WatchExit(p ID) (*ExitWatcher, error) {
 	h, err := p.open(0)
 	if err != nil {
@@ -167,30 +171,35 @@ func WatchExit(p ID) (*ExitWatcher, error) {
 	if err != nil {
 		return nil, errors.Join(err, windows.CloseHandle(h))
 	}
-	d := &ExitWatcher{ch: make(chan struct{}), process: h, stop: stop}
+	d := &ExitWatcher{done: make(chan struct{}), process: h, stop: stop}
 	d.wg.Go(func() {
 		event, err := windows.WaitForMultipleObjects([]windows.Handle{h, stop}, false, windows.INFINITE)
 		if err == nil && event == windows.WAIT_OBJECT_0 {
-			close(d.ch)
+			close(d.done)
 		}
 	})
 	return d, nil
 }
 
-// Done is closed when the process has ended; nil for a nil Death, which never ends.
+// Done returns a channel that is closed when the process has exited. For a nil watcher it returns a nil
+// channel, which blocks forever.
 func (d *ExitWatcher) Done() <-chan struct{} {
 	if d == nil {
 		return nil
 	}
-	return d.ch
+	return d.done
 }
 
-// Stop gives up waiting and joins the goroutine.
+// Stop releases the watcher and waits for its goroutine. It does nothing for a nil watcher.
 func (d *ExitWatcher) Stop() {
 	if d == nil {
 		return
 	}
 	_ = windows.SetEvent(d.stop)
 	d.wg.Wait()
-	_, _ = windows.CloseHandle(d.process), windows.CloseHandle(d.stop)
+	windows.CloseHandle(d.process)
+	windows.CloseHandle(d.stop)
 }
+
+// FindMarked returns nil, because Windows does not expose the environment of other processes.
+func FindMarked(string) []MarkedProcess { return nil }

@@ -14,17 +14,18 @@ import (
 	"hacluster/internal/clock"
 )
 
-// A process that was started before the clock was set back has not begun in the future: its service would count as
-// starting for as long as the clock was wrong.
-func TestNoProcessBeginsInTheFuture(t *testing.T) {
+// After the wall clock is set back, a start time in the future would make the service count as starting until
+// the clock catches up.
+func TestStartTimeIsNeverInFuture(t *testing.T) {
 	p := ID{PID: os.Getpid(), Start: uint64(time.Now().Add(time.Hour).UnixNano())}
 	if since := p.StartTime(); since.After(clock.Now()) {
 		t.Errorf("it begins in %v", since.Sub(clock.Now()))
 	}
 }
 
-// A process that is listed while it is being started has its name already: with another one it would count as gone.
-func TestAProcessHasItsNameFromTheBeginning(t *testing.T) {
+// A process that is listed during its creation must already have its final ID. Otherwise it would later count
+// as gone.
+func TestIDIsValidDuringProcessCreation(t *testing.T) {
 	began := uint64(time.Now().Add(-time.Second).UnixNano())
 	for range 2 {
 		ended := make(chan error, 1)

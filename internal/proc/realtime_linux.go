@@ -7,67 +7,70 @@ import (
 	"runtime"
 	"strconv"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
-// priority is the lowest there is of the real-time policy SCHED_RR (sched(7)): before everything that has no such
-// policy, behind whatever else has one. The agent uses a percent or two of a processor, but wants it within
-// milliseconds. A nice value would not do: the kernel counts it only among the processes of one session where it
-// groups by session (CONFIG_SCHED_AUTOGROUP, the default of most distributions), and only within one control group
-// where those have weights.
-const priority = 1
+// realtimePriority is the lowest priority of SCHED_RR (sched(7)), so had precedes all normal processes but no
+// other real-time process. The agent uses little CPU time but needs it within milliseconds. A nice value is
+// not enough: it applies only within one session under CONFIG_SCHED_AUTOGROUP, which most distributions
+// enable, and only within one cgroup if cgroups have CPU weights.
+const realtimePriority = 1
 
-// nice is what is left where the real-time policy is refused: without the right to it (CAP_SYS_NICE, or
-// RLIMIT_RTPRIO), or by a kernel that shares real time out to control groups (CONFIG_RT_GROUP_SCHED).
-const nice = -15
+// fallbackNice is used if the kernel refuses the real-time policy. That happens without CAP_SYS_NICE or
+// RLIMIT_RTPRIO, and under CONFIG_RT_GROUP_SCHED.
+const fallbackNice = -15
 
-// RaisePriority gives every thread of this process precedence; threads and processes that they start inherit it. An error
-// says that the process has none, or the weaker one of a nice value.
+// RaisePriority gives all threads of this process real-time priority, so that an overloaded but healthy node
+// still renews its leases in time. New threads and child processes inherit the priority; see
+// WithNormalPriority. After an error the process has at best a negative nice value.
 func RaisePriority() error {
-	err := threads(func(id int) error {
+	err := forEachThread(func(id int) error {
 		return unix.SchedSetAttr(id, &unix.SchedAttr{Size: unix.SizeofSchedAttr,
-			Policy: unix.SCHED_RR, Priority: priority}, 0)
+			Policy: unix.SCHED_RR, Priority: realtimePriority}, 0)
 	})
 	if err == nil {
 		return nil
 	}
 	err = fmt.Errorf("real-time priority (SCHED_RR): %w", err)
-	if e := threads(func(id int) error { return unix.Setpriority(unix.PRIO_PROCESS, id, nice) }); e != nil {
-		return errors.Join(err, fmt.Errorf("nice value %d: %w", nice, e))
+	if e := forEachThread(func(id int) error { return unix.Setpriority(unix.PRIO_PROCESS, id, fallbackNice) }); e != nil {
+		return errors.Join(err, fmt.Errorf("nice value %d: %w", fallbackNice, e))
 	}
-	return errors.Join(err, session(nice))
+	return errors.Join(err, setAutogroupNice(fallbackNice))
 }
 
-// session sets the nice value of this session as against others (sched(7), "The autogroup feature").
-func session(nice int) error {
+// setAutogroupNice sets the nice value of this session relative to other sessions (sched(7), "The autogroup
+// feature").
+func setAutogroupNice(nice int) error {
 	const file = "/proc/self/autogroup"
-	if _, err := os.Stat(file); err != nil { // the kernel does not group by session
+	if _, err := os.Stat(file); err != nil { // The kernel has no autogroups.
 		return nil
 	}
-	// The first processes of a machine or a container may be in no session's group: the nice value of each process
-	// counts then, and the kernel takes none for all of them (EINVAL).
+	// EINVAL means that the process is in no autogroup, like the first processes of a machine or container.
+	// The nice value of the process itself applies then.
 	if err := os.WriteFile(file, []byte(strconv.Itoa(nice)), 0o644); err != nil && !errors.Is(err, unix.EINVAL) {
 		return fmt.Errorf("nice value %d of the session: %w", nice, err)
 	}
 	return nil
 }
 
-// threads calls do for every thread of this process, until there is none that began meanwhile; the first error ends it.
-func threads(do func(id int) error) error {
-	done := map[string]bool{}
-	for more := true; more; {
-		more = false
-		list, err := os.ReadDir("/proc/self/task")
+// forEachThread calls do for every thread of this process, including threads that are created meanwhile. It
+// stops at the first error, but ignores threads that have exited.
+func forEachThread(do func(id int) error) error {
+	done := map[int]bool{}
+	for foundNew := true; foundNew; {
+		foundNew = false
+		all, err := procfs.AllThreads(os.Getpid())
 		if err != nil {
 			return fmt.Errorf("listing the threads of this process: %w", err)
 		}
-		for _, t := range list {
-			id, err := strconv.Atoi(t.Name())
-			if err != nil || done[t.Name()] {
+		for _, thread := range all {
+			if done[thread.PID] {
 				continue
 			}
-			done[t.Name()], more = true, true
-			if err := do(id); err != nil && !errors.Is(err, unix.ESRCH) {
+			done[thread.PID] = true
+			foundNew = true
+			if err := do(thread.PID); err != nil && !errors.Is(err, unix.ESRCH) {
 				return err
 			}
 		}
@@ -75,16 +78,17 @@ func threads(do func(id int) error) error {
 	return nil
 }
 
-// WithNormalPriority calls start, which starts a process, so that the process inherits the ordinary policy and priority and not
-// those of had: a service that runs wild must not starve the agent that watches it, or the machine.
+// WithNormalPriority calls start on a thread with normal priority. A process that start creates therefore
+// does not inherit real-time priority, with which a runaway service could starve the agent and the whole
+// machine.
 func WithNormalPriority(start func() error) error {
 	done := make(chan error, 1)
 	go func() {
-		// A process inherits them from the thread that forks. This one ends with the goroutine: it is never unlocked.
+		// The thread is never unlocked, so the runtime discards it when the goroutine returns.
 		runtime.LockOSThread()
-		// Giving precedence up needs no right.
-		if err := unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_NORMAL},
-			0); err != nil {
+		// Lowering the priority needs no privilege.
+		normal := &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_NORMAL}
+		if err := unix.SchedSetAttr(0, normal, 0); err != nil {
 			_ = unix.Setpriority(unix.PRIO_PROCESS, 0, 0)
 		}
 		done <- start()

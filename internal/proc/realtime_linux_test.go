@@ -1,3 +1,5 @@
+//go:build integration
+
 package proc
 
 import (
@@ -14,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// runsAs is the scheduling policy and the nice value of a process that is started so.
-func runsAs(t *testing.T, run func(*exec.Cmd) error) string {
+// childScheduling starts a process with run and describes its scheduling policy and priority.
+func childScheduling(t *testing.T, run func(*exec.Cmd) error) string {
 	t.Helper()
 	cmd := exec.Command("cat", "/proc/self/stat")
 	var out strings.Builder
@@ -35,42 +37,48 @@ func runsAs(t *testing.T, run func(*exec.Cmd) error) string {
 }
 
 const (
-	urgent   = "policy 2, real-time priority 1, nice 0"
-	ordinary = "policy 0, real-time priority 0, nice 0"
+	realtimeScheduling = "policy 2, real-time priority 1, nice 0"
+	normalScheduling   = "policy 0, real-time priority 0, nice 0"
 )
 
-func raised(t *testing.T) {
+func mustRaisePriority(t *testing.T) {
 	t.Helper()
-	if err := unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: priority},
+	if err := unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: realtimePriority},
 		0); err != nil {
 		t.Skip("needs the right to a real-time policy: ", err)
 	}
+	t.Cleanup(func() { // Later tests must not run busy loops with real-time priority.
+		normal := &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_NORMAL}
+		if err := forEachThread(func(id int) error { return unix.SchedSetAttr(id, normal, 0) }); err != nil {
+			t.Error(err)
+		}
+	})
 	if err := RaisePriority(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func TestWhatIsStartedOrdinarilyHasNoPrecedence(t *testing.T) {
-	raised(t)
-	if got := runsAs(t, (*exec.Cmd).Start); got != urgent {
-		t.Errorf("a plain child of a raised process: %s, want %s", got, urgent)
+func TestWithNormalPriority(t *testing.T) {
+	mustRaisePriority(t)
+	if got := childScheduling(t, (*exec.Cmd).Start); got != realtimeScheduling {
+		t.Errorf("a plain child of a raised process: %s, want %s", got, realtimeScheduling)
 	}
-	if got := runsAs(t, func(c *exec.Cmd) error { return WithNormalPriority(c.Start) }); got != ordinary {
-		t.Errorf("an ordinary child: %s, want %s", got, ordinary)
+	if got := childScheduling(t, func(c *exec.Cmd) error { return WithNormalPriority(c.Start) }); got != normalScheduling {
+		t.Errorf("an ordinary child: %s, want %s", got, normalScheduling)
 	}
-	// The thread that was lowered has ended: those that are left start children with precedence as before.
+	// The thread with normal priority must not be reused for later children.
 	for range 20 {
-		if got := runsAs(t, (*exec.Cmd).Start); got != urgent {
+		if got := childScheduling(t, (*exec.Cmd).Start); got != realtimeScheduling {
 			t.Fatalf("after an ordinary child a plain one: %s", got)
 		}
 	}
 }
 
-// Every thread has it, those that were there before and those that come later.
-func TestEveryThreadIsRaised(t *testing.T) {
-	raised(t)
+// Both existing and newly created threads get real-time priority.
+func TestRaisePriorityCoversAllThreads(t *testing.T) {
+	mustRaisePriority(t)
 	done := make(chan struct{})
-	for range 8 { // threads that are in a call of the system while Raise looks, and others that begin then
+	for range 8 { // These goroutines occupy threads in system calls and cause new threads to start.
 		go func() {
 			for {
 				select {
@@ -87,9 +95,9 @@ func TestEveryThreadIsRaised(t *testing.T) {
 		t.Fatal(err)
 	}
 	seen := 0
-	if err := threads(func(id int) error {
+	if err := forEachThread(func(id int) error {
 		a, err := unix.SchedGetAttr(id, 0)
-		if err == nil && (a.Policy != unix.SCHED_RR || a.Priority != priority) {
+		if err == nil && (a.Policy != unix.SCHED_RR || a.Priority != realtimePriority) {
 			err = fmt.Errorf("thread %d: policy %d, priority %d", id, a.Policy, a.Priority)
 		}
 		seen++
@@ -99,27 +107,27 @@ func TestEveryThreadIsRaised(t *testing.T) {
 	}
 }
 
-// asSession is set in the process that TestWithoutRealTimeANiceValueIsLeft starts.
-const asSession = "HAD_TEST_SESSION"
+// inSessionVar is set when TestAutogroupNiceIsSet runs itself as a child process.
+const inSessionVar = "HAD_TEST_SESSION"
 
-// Without the right to real time a process runs at a nice value, and against other sessions, too. In a session of its
-// own: that of the test may be the machine's first, which has no group (a CI runner that is the child of init).
-func TestWithoutRealTimeANiceValueIsLeft(t *testing.T) {
+// The test runs itself in a new session, because its original session may have no autogroup, for example on a
+// CI runner that is a child of init.
+func TestAutogroupNiceIsSet(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root")
 	}
 	if _, err := os.Stat("/proc/self/autogroup"); err != nil {
 		t.Skip("needs a kernel that groups processes by session")
 	}
-	if os.Getenv(asSession) == "" {
+	if os.Getenv(inSessionVar) == "" {
 		cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
-		cmd.Env, cmd.SysProcAttr = append(os.Environ(), asSession+"=1"), &syscall.SysProcAttr{Setsid: true}
+		cmd.Env, cmd.SysProcAttr = append(os.Environ(), inSessionVar+"=1"), &syscall.SysProcAttr{Setsid: true}
 		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS: "+t.Name()) {
 			t.Errorf("%v\n%s", err, out)
 		}
 		return
 	}
-	if err := session(-3); err != nil {
+	if err := setAutogroupNice(-3); err != nil {
 		t.Fatal(err)
 	}
 	text, err := os.ReadFile("/proc/self/autogroup")
@@ -128,9 +136,9 @@ func TestWithoutRealTimeANiceValueIsLeft(t *testing.T) {
 	}
 }
 
-// A session without a group of its own is no fault: the nice value of the process is enough there. The kernel says
-// the same of it as of a nice value that does not exist.
-func TestASessionWithoutAGroupIsNoFault(t *testing.T) {
+// The kernel returns EINVAL both for a missing autogroup and for an invalid nice value, so the test uses the
+// latter to simulate the former.
+func TestMissingAutogroupIsIgnored(t *testing.T) {
 	const none = 99
 	if _, err := os.Stat("/proc/self/autogroup"); err != nil {
 		t.Skip("needs a kernel that groups processes by session")
@@ -138,7 +146,19 @@ func TestASessionWithoutAGroupIsNoFault(t *testing.T) {
 	if err := os.WriteFile("/proc/self/autogroup", []byte(strconv.Itoa(none)), 0o644); !errors.Is(err, unix.EINVAL) {
 		t.Fatalf("nice value %d: %v", none, err)
 	}
-	if err := session(none); err != nil {
+	if err := setAutogroupNice(none); err != nil {
 		t.Error(err)
+	}
+}
+
+// Searching a large journal takes seconds of CPU time, which must not delay had or the services.
+func TestOutputUsesNormalPriority(t *testing.T) {
+	mustRaisePriority(t)
+	said := Output(t.Context(), 4096, "cat", "/proc/self/stat")
+	if f := strings.Fields(said[strings.LastIndex(said, ")")+1:]); len(f) < 39 || f[38] != "0" { // proc_pid_stat(5), 41
+		t.Errorf("its policy is not the ordinary one: %q", said)
+	}
+	if got := Output(t.Context(), 4, "echo", "abcdef"); got != "def\n" {
+		t.Errorf("%q is not the end", got)
 	}
 }

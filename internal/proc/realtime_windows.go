@@ -6,7 +6,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// RaisePriority gives this process the priority class "high" (SetPriorityClass).
+// RaisePriority moves this process to the high priority class, so that an overloaded but healthy node still
+// renews its leases in time.
 func RaisePriority() error {
 	if err := windows.SetPriorityClass(windows.CurrentProcess(), windows.HIGH_PRIORITY_CLASS); err != nil {
 		return fmt.Errorf("setting the priority class: %w", err)
@@ -14,5 +15,5 @@ func RaisePriority() error {
 	return nil
 }
 
-// WithNormalPriority calls start, which starts a process: Windows does not hand a high priority class on to children.
+// WithNormalPriority calls start. On Windows, child processes do not inherit the high priority class.
 func WithNormalPriority(start func() error) error { return start() }

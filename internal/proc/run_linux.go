@@ -11,33 +11,41 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Run runs a short program, whose process group ends with it. When its context ends, KillTree ends it. cmd.Process is
-// nil when the program could not be started. The program also ends with this process: nobody would enforce its time
-// limit, and a fence agent could switch off a node that has long been back.
+// Run runs a short-lived program and then kills the rest of its process group. When the context of cmd is
+// done, KillTree kills the program. cmd.Process is nil if the program could not be started.
+//
+// The program is also killed when this process exits. Otherwise nothing would enforce its timeout, and a late
+// fence agent could power off a node that has already recovered.
 func Run(cmd *exec.Cmd) error {
-	cmd.Dir, cmd.Cancel = "/", func() error { return KillTree(cmd.Process.Pid) }
+	cmd.Dir = "/"
+	cmd.Cancel = func() error { return KillTree(cmd.Process.Pid) }
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	// That signal comes with the end of the thread that has started the program, so this one waits for it.
-	if err := WithNormalPriority(func() error {
-		if err := start(cmd); err != nil {
+	// Pdeathsig is sent when the parent thread exits, so that thread must wait for the program. WNOWAIT
+	// leaves the program unreaped, which keeps its process group ID from being reused before the kill below.
+	err := WithNormalPriority(func() error {
+		if err := startUnprotected(cmd); err != nil {
 			return err
 		}
-		for errors.Is(unix.Waitid(unix.P_PID, cmd.Process.Pid, nil, unix.WEXITED|unix.WNOWAIT, nil), unix.EINTR) {
+		for {
+			err := unix.Waitid(unix.P_PID, cmd.Process.Pid, nil, unix.WEXITED|unix.WNOWAIT, nil)
+			if !errors.Is(err, unix.EINTR) {
+				return nil
+			}
 		}
-		return nil
-	}); err != nil {
+	})
+	if err != nil {
 		return err
 	}
-	_ = unix.Kill(-cmd.Process.Pid, unix.SIGKILL) // ESRCH is impossible: the zombie is still in the group
+	_ = unix.Kill(-cmd.Process.Pid, unix.SIGKILL)
 	return cmd.Wait()
 }
 
-// KillTree kills a child that leads a process group, with that group and its descendants: `su` and `timeout` leave the
-// group, and each check that hangs in them would leave a process behind. The child must not be reaped yet, so that its
-// number is its own. A daemon, whose parent has ended, is not found.
+// KillTree kills a child that leads a process group, together with the group and the child's descendants.
+// Killing the group is not enough, because su and timeout leave it. The child must not have been reaped, or
+// its PID could have been reused. KillTree does not find daemons whose parent has exited.
 func KillTree(pid int) error {
-	_ = unix.Kill(-pid, unix.SIGSTOP) // it starts nothing more, and leaves the processor to the search
-	all, _ := younger(pid)            // without them the group is killed all the same
+	_ = unix.Kill(-pid, unix.SIGSTOP) // A stopped group cannot fork or take CPU time from the search.
+	all, _ := listNewer(pid)          // After an error, at least the group is killed.
 	err := unix.Kill(-pid, unix.SIGKILL)
 	for _, p := range withDescendants(all, map[int]bool{pid: true}) {
 		_ = p.Signal(unix.SIGKILL)
@@ -45,22 +53,26 @@ func KillTree(pid int) error {
 	return err
 }
 
-// Start starts a program without the priority of the agent, and without its protection when memory runs out: a program
-// that uses the memory up must itself be killed.
-func Start(cmd *exec.Cmd) error { return WithNormalPriority(func() error { return start(cmd) }) }
+// Start starts a program without the agent's real-time priority and without its protection from the OOM
+// killer.
+func Start(cmd *exec.Cmd) error {
+	return WithNormalPriority(func() error { return startUnprotected(cmd) })
+}
 
-func start(cmd *exec.Cmd) error {
+func startUnprotected(cmd *exec.Cmd) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	// An error only leaves the child as protected as the agent.
+	// A program that exhausts memory must itself be the victim of the OOM killer. After an error it merely
+	// stays as protected as the agent.
 	if own, err := os.ReadFile("/proc/self/oom_score_adj"); err == nil && strings.HasPrefix(string(own), "-") {
 		_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", cmd.Process.Pid), []byte("0"), 0)
 	}
 	return nil
 }
 
-// Environment keeps the agent's own (tokens, proxies) out of the programs that it runs.
+// Environment returns a minimal environment for helper programs, which must not see the agent's tokens or
+// proxy settings.
 func Environment() []string {
 	return []string{"PATH=" + SearchPath, "LC_ALL=C", "HOME=/"}
 }

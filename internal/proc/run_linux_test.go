@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-func TestAProgramEndsWithWhoRunsIt(t *testing.T) {
+func TestRunKillsProgramWhenParentExits(t *testing.T) {
 	if os.Getenv("RUNS_A_PROGRAM") != "" {
 		cmd := exec.CommandContext(t.Context(), "sh", "-c", "echo runs; exec sleep 30")
 		cmd.Stdout = os.Stdout
@@ -32,13 +32,14 @@ func TestAProgramEndsWithWhoRunsIt(t *testing.T) {
 		t.Fatalf("%q, %v", line, err)
 	}
 	killed := time.Now()
-	if _, _ = io.Copy(io.Discard, out); time.Since(killed) > 15*time.Second { // until nobody has the pipe
+	_, _ = io.Copy(io.Discard, out) // EOF means that all writers have exited.
+	if time.Since(killed) > 15*time.Second {
 		t.Error("the program has outlived its parent")
 	}
 }
 
-// As `su -c` does, and `timeout`.
-func TestWhatLeavesTheGroupOfAProgramThatHangsEndsWithIt(t *testing.T) {
+// Commands such as `su -c` and `timeout` leave the process group.
+func TestRunKillsDescendantsOutsideProcessGroup(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	out, in, err := os.Pipe()
@@ -58,15 +59,15 @@ func TestWhatLeavesTheGroupOfAProgramThatHangsEndsWithIt(t *testing.T) {
 	}
 	cancel()
 	_ = out.SetReadDeadline(time.Now().Add(15 * time.Second))
-	if rest, err := io.ReadAll(lines); err != nil || len(rest) > 0 { // until nobody has the pipe
+	if rest, err := io.ReadAll(lines); err != nil || len(rest) > 0 { // EOF means that all writers have exited.
 		t.Errorf("something has outlived the program: %q, %v", rest, err)
 	}
 }
 
-func TestIDsBeginAgainAtTheBottom(t *testing.T) {
+func TestPIDRangeWrapsAround(t *testing.T) {
 	for ids, want := range map[[3]int]bool{{500, 500, 600}: true, {500, 600, 600}: true, {500, 499, 600}: false,
 		{500, 601, 600}: false, {500, 900, 310}: true, {500, 310, 310}: true, {500, 400, 310}: false} {
-		if between(ids[0], ids[1], ids[2]) != want {
+		if inPIDRange(ids[0], ids[1], ids[2]) != want {
 			t.Errorf("%v: %v", ids, !want)
 		}
 	}

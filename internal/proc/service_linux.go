@@ -12,49 +12,32 @@ import (
 	"time"
 
 	"hacluster/internal/backoff"
-
-	"golang.org/x/sys/unix"
-
 	"hacluster/internal/clock"
 )
 
-// ServiceMounts lists where systemd keeps units, by hierarchy: version 2, version 2 beside version 1, or version 1.
+// ServiceMounts lists the cgroup hierarchies in which systemd keeps units in unified, hybrid and legacy mode.
 var ServiceMounts = []string{"/sys/fs/cgroup", "/sys/fs/cgroup/unified", "/sys/fs/cgroup/systemd"}
 
-// ServiceCgroups finds the cgroup directories of a service without asking systemd: they are in a slice below systemd's
-// own cgroup. There is none when the service has no process.
+// ServiceCgroups finds the cgroup directories of a service without querying systemd. The result is empty if
+// the service has no cgroup. It returns an error for other unit types, and if no hierarchy is mounted.
 func ServiceCgroups(unit string) ([]string, error) {
 	if !strings.HasSuffix(unit, ".service") {
 		return nil, fmt.Errorf("unit %s is no service: what it runs is not in one cgroup", unit)
 	}
 	var dirs []string
-	name, mounted := strings.ReplaceAll(unit, "/", "_"), false
+	name := strings.ReplaceAll(unit, "/", "_")
+	mounted := false
 	for _, mount := range ServiceMounts {
 		root := filepath.Join(mount, SystemdCgroup())
 		if _, err := os.Stat(filepath.Join(root, "cgroup.procs")); err != nil {
 			continue
 		}
 		mounted = true
-		err := filepath.WalkDir(root, func(p string, e fs.DirEntry, err error) error {
-			switch {
-			case errors.Is(err, fs.ErrNotExist):
-				return nil
-			case err != nil:
-				return err
-			case !e.IsDir():
-				return nil
-			case strings.TrimPrefix(filepath.Base(p), "_") == name:
-				// with names such as memory.service, which are files of the kernel
-				dirs = append(dirs, p)
-				return fs.SkipDir
-			case p != root && !strings.HasSuffix(p, ".slice"):
-				return fs.SkipDir
-			}
-			return nil
-		})
+		found, err := findInSlices(root, name)
 		if err != nil {
 			return nil, fmt.Errorf("looking for the cgroup of unit %s: %w", unit, err)
 		}
+		dirs = append(dirs, found...)
 	}
 	if !mounted {
 		return nil, fmt.Errorf("looking for the cgroup of unit %s: no hierarchy with systemd's units is mounted", unit)
@@ -62,10 +45,34 @@ func ServiceCgroups(unit string) ([]string, error) {
 	return dirs, nil
 }
 
-// SystemdCgroup returns the cgroup below which process 1 keeps its units: its own, without init.scope.
+// findInSlices returns the cgroups with the given name below root. It descends only into slices, because a service may
+// create child cgroups with any name.
+func findInSlices(root, name string) (dirs []string, err error) {
+	err = filepath.WalkDir(root, func(p string, e fs.DirEntry, err error) error {
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+			return nil
+		case err != nil:
+			return err
+		case !e.IsDir():
+			return nil
+		case strings.TrimPrefix(filepath.Base(p), "_") == name:
+			// systemd prefixes "_" to names such as memory.service, which could clash with the kernel's files.
+			dirs = append(dirs, p)
+			return fs.SkipDir
+		case p != root && !strings.HasSuffix(p, ".slice"):
+			return fs.SkipDir
+		}
+		return nil
+	})
+	return dirs, err
+}
+
+// SystemdCgroup returns the cgroup path below which systemd keeps its units.
 func SystemdCgroup() string { return strings.TrimSuffix(systemdCgroupOf(1), "/init.scope") }
 
-// KillService kills all processes in the cgroup of a service until the kernel reports it as empty, or ctx ends.
+// KillService kills the processes in the cgroup of a service until the kernel reports it as empty. If ctx is
+// done first, the error wraps ErrStillRunning.
 func KillService(ctx context.Context, unit string) error {
 	delays := backoff.Policy{Initial: time.Millisecond, Max: 25 * time.Millisecond}
 	for wait := delays.Initial; ; wait = delays.Next(wait) {
@@ -75,7 +82,7 @@ func KillService(ctx context.Context, unit string) error {
 		}
 		left := 0
 		for _, dir := range dirs {
-			n, err := killDir(dir)
+			n, err := killCgroupProcesses(dir)
 			if err != nil {
 				return err
 			}
@@ -90,42 +97,17 @@ func KillService(ctx context.Context, unit string) error {
 	}
 }
 
-// killDir kills all processes in one cgroup and below, and returns how many are left: 0 when the kernel reports it as
-// empty.
-func killDir(dir string) (left int, err error) {
-	procs, err := CgroupProcesses(dir)
-	if err != nil {
-		return 0, err
-	}
-	if len(procs) > 0 && !killCgroup(dir) { // version 1, or before Linux 5.14: one by one
-		for _, p := range procs {
-			err = errors.Join(err, p.Signal(unix.SIGKILL))
-		}
-	}
-	if err != nil || len(procs) > 0 {
-		return len(procs), err
-	}
-	// version 1 has no report for empty; its list of processes also names those that are about to end
-	if !isCgroup2(dir) {
-		return 0, nil
-	}
-	empty, err := CgroupEmpty(dir)
-	if err == nil && !empty {
-		left = 1
-	}
-	return left, err
-}
-
-// ServiceDirs returns the current or former directories of a service's cgroup: one per hierarchy in which systemd keeps
-// units. cgroup is what systemd says of it; it forgets that when the service has ended.
+// ServiceDirs returns the existing cgroup directories of a service, one per hierarchy. cgroup is the unit's
+// ControlGroup property. systemd clears that property when the service stops, so an empty value is derived
+// from slice and service.
 func ServiceDirs(cgroup, slice, service string) []string {
 	if cgroup == "" {
-		if slice == "" { // not a service, so it has no processes
+		if slice == "" { // The unit is not a service.
 			return nil
 		}
 		cgroup = path.Join(slicePath(slice), strings.ReplaceAll(service, "/", "_"))
 	}
-	if !strings.HasSuffix(cgroup, ".service") { // never the root or a slice
+	if !strings.HasSuffix(cgroup, ".service") { // Never return the root or a slice, because callers kill the contents.
 		return nil
 	}
 	var dirs []string
@@ -152,8 +134,8 @@ func slicePath(slice string) string {
 	return path.Join(p, slice)
 }
 
-// SystemdBootID identifies this run of systemd as process 1. The boot id alone is not enough: in a container it is that
-// of the host, and the container boots more often.
+// SystemdBootID identifies the current run of PID 1. The kernel's boot ID is not enough, because it stays the
+// same when a container reboots.
 func SystemdBootID() (string, error) {
 	boot, err := BootID()
 	if err != nil {

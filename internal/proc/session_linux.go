@@ -71,15 +71,3 @@ func (s Session) Processes() ([]ID, error) {
 	}
 	return nil, nil
 }
-
-// Cgroups returns the cgroup paths of the process in systemd's hierarchy and in the unified hierarchy.
-func (p ID) Cgroups() []string {
-	unified, _ := cgroup2Of(strconv.Itoa(p.PID)) // The path is empty if the process has exited.
-	return []string{systemdCgroupOf(p.PID), unified}
-}
-
-// HasMark reports whether the process was started with this NAME=VALUE pair in its environment.
-func (p ID) HasMark(mark string) bool {
-	has, _ := hasMark(p.PID, mark)
-	return has
-}

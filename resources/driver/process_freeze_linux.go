@@ -25,11 +25,7 @@ func (d *process) Thaw(ctx context.Context, leaseEnd time.Time) error {
 	if err != nil {
 		return err
 	}
-	err = f.Thaw(ctx, leaseEnd)
-	if errors.Is(err, proc.ErrThawTooLate) {
-		return resources.ErrNoLease
-	}
-	return err
+	return resources.ThawCgroup(ctx, f, leaseEnd)
 }
 
 // freezer returns the freezer of a program that was started completely and is still in its cgroup.
@@ -49,6 +45,5 @@ func (d *process) freezer() (proc.Freezer, error) {
 
 // freezeState reads from the kernel whether the processes of a start are frozen.
 func freezeState(r Record) (resources.FreezeState, error) {
-	since, confirmed, err := proc.FreezerOf(r.Cgroup).State()
-	return resources.FreezeState{Since: since, Confirmed: confirmed}, err
+	return resources.CgroupFreezeState(proc.FreezerOf(r.Cgroup))
 }

@@ -1,2 +1,2 @@
-// Package drivertest has what the tests of the drivers for Linux share. On other systems it is empty.
+// Package drivertest provides helpers for testing the Linux drivers. It is empty on other systems.
 package drivertest

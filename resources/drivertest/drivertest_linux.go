@@ -20,22 +20,23 @@ import (
 	"hacluster/resources"
 )
 
-// Log writes to the output of the test.
+// Log returns a logger that writes to the test's output.
 func Log(t *testing.T) *slog.Logger { return slog.New(slog.NewTextHandler(t.Output(), nil)) }
 
-// Median sorts d and returns its middle.
+// Median sorts d in place and returns its median.
 func Median(d []time.Duration) time.Duration {
 	slices.Sort(d)
 	return d[len(d)/2]
 }
 
-// Alive reports that a process exists and is no zombie.
+// Alive reports whether a process exists and is not a zombie.
 func Alive(pid int) bool {
 	st, err := proc.ReadStat(pid)
 	return err == nil && !st.Dead()
 }
 
-// Watch watches a resource until the test ends and gives the channel of its wakes.
+// Watch runs the driver's Watch method until the test finishes. The channel receives the time of each wake
+// call.
 func Watch(t *testing.T, d resources.Driver) <-chan time.Time {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -50,7 +51,7 @@ func Watch(t *testing.T, d resources.Driver) <-chan time.Time {
 	return wakes
 }
 
-// DrainWakes takes wakes away until none has come for a while.
+// DrainWakes discards wake calls until none has arrived for 200 ms.
 func DrainWakes(wakes <-chan time.Time) {
 	for {
 		select {
@@ -61,7 +62,7 @@ func DrainWakes(wakes <-chan time.Time) {
 	}
 }
 
-// WantStatus returns the status, and ends the test if it is another one.
+// WantStatus returns the driver's status. It fails the test unless Running and Failed have the given values.
 func WantStatus(t *testing.T, d resources.Driver, running, failed bool) resources.Status {
 	t.Helper()
 	st, err := d.Status(context.Background())
@@ -74,7 +75,7 @@ func WantStatus(t *testing.T, d resources.Driver, running, failed bool) resource
 	return st
 }
 
-// MustStart starts the resource in epoch 7, or ends the test.
+// MustStart starts the resource in epoch 7 and fails the test on an error.
 func MustStart(t *testing.T, d resources.Driver) {
 	t.Helper()
 	if err := d.Start(context.Background(), 7); err != nil {
@@ -82,7 +83,7 @@ func MustStart(t *testing.T, d resources.Driver) {
 	}
 }
 
-// Context returns a context that ends after d, or with the test.
+// Context returns a context that expires after d or when the test finishes.
 func Context(t *testing.T, d time.Duration) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), d)
@@ -90,7 +91,7 @@ func Context(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-// WantError ends the test unless err contains text and wraps want; nil stands for any error.
+// WantError fails the test unless err contains text and wraps want. A nil want matches any error.
 func WantError(t *testing.T, err, want error, text string) {
 	t.Helper()
 	if err == nil || want != nil && !errors.Is(err, want) || !strings.Contains(err.Error(), text) {
@@ -98,7 +99,7 @@ func WantError(t *testing.T, err, want error, text string) {
 	}
 }
 
-// Atoi parses s, or ends the test.
+// Atoi parses a decimal number and fails the test on an error.
 func Atoi(t *testing.T, s string) int {
 	t.Helper()
 	n, err := strconv.Atoi(s)
@@ -108,8 +109,8 @@ func Atoi(t *testing.T, s string) int {
 	return n
 }
 
-// NeedSystemd skips a test outside of a node of the lab (`labctl inside`). These tests stop D-Bus and reload systemd,
-// which the machine of a developer must be spared.
+// NeedSystemd skips the test unless it runs in a lab node (`labctl inside`). Such tests stop D-Bus and reload
+// systemd, which must not happen on a developer's machine.
 func NeedSystemd(t *testing.T) {
 	t.Helper()
 	if manager, _ := os.ReadFile("/run/systemd/container"); string(manager) != "lab\n" {
@@ -117,7 +118,7 @@ func NeedSystemd(t *testing.T) {
 	}
 }
 
-// Shell runs a command and returns its output, or ends the test.
+// Shell runs a shell command and returns its trimmed output. It fails the test if the command fails.
 func Shell(t *testing.T, cmd string) string {
 	t.Helper()
 	c := exec.Command("sh", "-c", cmd)
@@ -129,8 +130,8 @@ func Shell(t *testing.T, cmd string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// InstallUnit installs a unit until the test ends, and returns its driver and its name. In the lines of the service, %D
-// stands for a folder of its own and %U for that name.
+// InstallUnit installs a unit for the duration of the test and returns its driver and name. service is the
+// content of the [Service] section, in which %D stands for a temporary directory and %U for the unit's name.
 func InstallUnit(t *testing.T, open resources.NewDriver,
 	service string) (resources.Driver, string) {
 	t.Helper()
@@ -161,7 +162,7 @@ func InstallUnit(t *testing.T, open resources.NewDriver,
 	return d, unit
 }
 
-// Run runs the tests of a package and returns their exit code. A goroutine that is left counts as a failure.
+// Run runs the tests of a package and returns the exit code. It fails if goroutines remain after closeBus.
 func Run(m *testing.M, closeBus func()) int {
 	code := m.Run()
 	closeBus()

@@ -2,7 +2,6 @@ package systemd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -69,11 +68,7 @@ func (d *Driver) Thaw(ctx context.Context, leaseEnd time.Time) error {
 	if err != nil {
 		return err
 	}
-	err = f.Thaw(ctx, leaseEnd)
-	if errors.Is(err, proc.ErrThawTooLate) {
-		return resources.ErrNoLease
-	}
-	return err
+	return resources.ThawCgroup(ctx, f, leaseEnd)
 }
 
 // freezer finds the cgroup of the unit without asking systemd.
@@ -88,8 +83,7 @@ func (p unitProps) freezer() proc.Freezer {
 }
 
 func (p unitProps) freezeState() (resources.FreezeState, error) {
-	since, confirmed, err := p.freezer().State()
-	return resources.FreezeState{Since: since, Confirmed: confirmed}, err
+	return resources.CgroupFreezeState(p.freezer())
 }
 
 // killFrozen sends SIGKILL to frozen processes. It precedes the stop job, so that nothing that the job does can let

@@ -1,0 +1,77 @@
+package resources
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+)
+
+// Driver runs one resource. Start and Stop block until the operating system confirms the result or ctx is
+// done. All methods query the operating system, so they also work on a service that a previous agent started.
+type Driver interface {
+	Start(ctx context.Context, epoch uint64) error
+	Stop(ctx context.Context, epoch uint64) error // stops gracefully
+	Kill(ctx context.Context) error               // stops immediately; nil only if the OS confirms that nothing runs
+	Status(ctx context.Context) (Status, error)
+}
+
+// NewDriver creates the driver of a resource without querying the service. It returns an error if the Spec is
+// invalid.
+type NewDriver func(Spec, *slog.Logger) (Driver, error)
+
+// Watcher is implemented by drivers that detect changes automatically. Watch blocks until ctx ends and calls wake at
+// each change that may affect Status; wake must not block. An event is only a hint.
+type Watcher interface {
+	Watch(ctx context.Context, wake func()) error
+}
+
+// Adopter is implemented by drivers of resources that another program, such as systemd, also controls. Adopt
+// transfers this control to the cluster and Disown returns it; neither changes what runs. Adopt is called repeatedly
+// on every possible owner, and does nothing when nothing has to change.
+type Adopter interface {
+	Adopt(ctx context.Context) error
+	Disown(ctx context.Context) error
+}
+
+// Warner is implemented by drivers that detect settings which could run the resource outside the cluster's
+// control, such as a unit that is enabled at boot. Each warning includes advice.
+type Warner interface {
+	Warnings(ctx context.Context) []string
+}
+
+// Status is the state that the operating system reports.
+type Status struct {
+	Running bool
+	Failed  bool // exited or crashed since it was started
+	Pending bool // starting or stopping
+	// Leftovers reports that the main process has exited but other processes may still run. Only a successful
+	// Kill proves that none does.
+	Leftovers  bool
+	PID        int    // main process, 0 when there is none
+	ManualStop bool   // stopped or stopping at the request of an administrator or another program
+	Restarting bool   // with ManualStop: the stop is part of a restart
+	Ineligible string // why this node cannot start the resource; empty if no reason is known
+	Detail     string // one-line description for users
+
+	// These fields are set for exclusive services only (package containment).
+	Boundary  Boundary
+	Escaped   bool   // with Failed and Leftovers: the service runs outside Boundary; Detail has cause and remedy
+	Unmanaged string // describes an instance that runs although the resource is stopped; empty if there is none
+
+	// Since is when the current run was started, by the boot-time clock. It does not change during a run. It
+	// is zero if nothing runs or the time is unknown, as for a script.
+	Since time.Time
+	// Progress is when a starting service last showed activity, by the same clock. It is zero if the driver
+	// does not track progress.
+	Progress time.Time
+	// Freeze is read from the kernel. A frozen service still counts as Running.
+	Freeze FreezeState
+}
+
+// ErrNoLease reports that a start or a thaw was abandoned because the lease expired. It is not a failure of
+// the resource.
+var ErrNoLease = errors.New("the lease ended before the start did")
+
+// ProgressFactor bounds a start that keeps reporting progress, in multiples of pending_timeout.
+const ProgressFactor = 10
