@@ -12,7 +12,7 @@ import (
 	"hacluster/resources"
 )
 
-// Service is what the configuration says about an exclusive service on this node.
+// Service is the configuration of an exclusive service on this node.
 type Service struct {
 	Spec   resources.Spec
 	Probes []health.Spec
@@ -51,7 +51,8 @@ func (n *Neighbors) Add(spec resources.Spec, probes []health.Spec) {
 func (s Service) portProbes() (probes []health.Spec) {
 	for _, p := range s.Probes {
 		address, err := netip.ParseAddr(p.TargetHost())
-		isLocal := p.TargetsLocalNode() || err == nil && s.VIPs[address]
+		isVIP := err == nil && s.VIPs[address]
+		isLocal := p.TargetsLocalNode() || isVIP
 		if isLocal && p.TargetPort() != 0 {
 			probes = append(probes, p)
 		}
@@ -59,8 +60,8 @@ func (s Service) portProbes() (probes []health.Spec) {
 	return probes
 }
 
-// responds runs the probes of local ports once, and reports whether none of them fails.
-func (s Service) responds(ctx context.Context) bool {
+// portProbesPass runs the probes of local ports once, and reports whether none of them fails.
+func (s Service) portProbesPass(ctx context.Context) bool {
 	return !slices.ContainsFunc(s.portProbes(), func(p health.Spec) bool {
 		return !health.NewProbe(p.ForNode(s.Host), nil).Check(ctx).Outcome.Passed()
 	})
@@ -80,13 +81,13 @@ func (o outsider) String() string {
 
 // escape is a service that runs outside its boundary.
 type escape struct {
-	outsider            // the process that revealed it
-	killable  []proc.ID // processes that the start is proven to have created
-	unproven  []proc.ID // processes that may belong to something else, and are therefore never killed
-	inSession bool      // the unproven processes are in a session of su, runuser or sudo
+	revealedBy outsider  // the process that revealed it
+	killable   []proc.ID // processes that the start is proven to have created
+	unproven   []proc.ID // processes that may belong to something else, and are therefore never killed
+	inSession  bool      // the unproven processes are in a session of su, runuser or sudo
 }
 
-// Violation says why a service cannot be exclusive.
+// Violation explains why a service cannot be exclusive.
 type Violation struct {
 	Cause, Remedy string
 }
@@ -98,7 +99,7 @@ const otherProgramRemedy = "If the process is a proxy in front of the service or
 
 func (e *escape) violation(spec resources.Spec) Violation {
 	v := Violation{Cause: fmt.Sprintf("%s, outside the cgroup of %s, so the service could run on two nodes",
-		e.outsider, spec.Name)}
+		e.revealedBy, spec.Name)}
 	switch {
 	case len(e.unproven) > 0 && !e.inSession:
 		v.Remedy = "stop that process and let the resource run the service directly, or set exclusive = false. " +
@@ -124,7 +125,7 @@ func unmanagedViolation(spec resources.Spec, evidence string) *Violation {
 // Inspect checks a service that the cluster is about to adopt, given the status from its driver. It changes nothing,
 // and returns nil if it finds no violation.
 func Inspect(ctx context.Context, s Service, st resources.Status) *Violation {
-	f := &finder{Service: s}
+	f := &finder{service: s}
 	if st.Pending {
 		return nil
 	}

@@ -10,10 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/backoff"
-
 	"golang.org/x/sys/unix"
 
+	"hacluster/internal/backoff"
 	"hacluster/internal/clock"
 	"hacluster/internal/proc"
 	"hacluster/internal/text"
@@ -33,7 +32,7 @@ const (
 
 // finder searches the processes of this node for those of one service.
 type finder struct {
-	Service
+	service Service
 	holders holderCache
 }
 
@@ -56,24 +55,14 @@ func (f *finder) findEscape(ctx context.Context, st resources.Status) (found *es
 	}
 	if main, err := proc.Identify(st.PID); err == nil && !isInside(main, b.Cgroup) {
 		// Cgroup version 1 shows an exiting process in the root cgroup.
-		if o, ok := describe(main, "main process"); ok && o.cgroup != "/" {
+		if o, ok := newOutsider(main, "main process"); ok && o.cgroup != "/" {
 			family, _ := proc.FindRelated(main, b.Mark) // An incomplete list is still useful.
-			return &escape{outsider: o, killable: append(family, main)}, false
+			return &escape{revealedBy: o, killable: append(family, main)}, false
 		}
 	}
 	fp := f.footprint(ctx, b, 0)
-	for _, session := range proc.SuSessions(b.Began) {
-		members, _ := session.Processes() // The next status query tries again.
-		if o, ok := fp.outsiderAmong(members); ok {
-			return &escape{outsider: o, killable: members}, false
-		}
-		// A service that is identified otherwise may call su for a helper. Such a session is only killed with it.
-		mayBeService := !fp.identifiable || !st.Running
-		if mayBeService && session.Opened.Sub(b.Began) < startWindow && descendsFromStart(session, members, b) {
-			if o, ok := describe(members[0], "started through "+session.Service); ok {
-				return &escape{outsider: o, killable: members}, false
-			}
-		}
+	if found := findSessionEscape(b, fp, st.Running); found != nil {
+		return found, false
 	}
 	if !fp.displaced && !st.Running {
 		return findOrphanedSession(b), false
@@ -83,11 +72,11 @@ func (f *finder) findEscape(ctx context.Context, st resources.Status) (found *es
 	}
 	first := fp.outsiders[0]
 	cameWithStart := st.Running && !first.StartTime().Before(b.Began.Add(-clockTick))
-	if !cameWithStart && !f.responds(ctx) {
+	if !cameWithStart && !f.service.portProbesPass(ctx) {
 		// Another program occupies the port, which is no escape. The probes fail, and the group can fail over.
 		return findSessionBetween(b.Began, b.Exited, b.Mark), false
 	}
-	found = &escape{outsider: first}
+	found = &escape{revealedBy: first}
 	for _, o := range fp.outsiders {
 		if o.HasMark(b.Mark) {
 			family, _ := proc.FindRelated(o.ID, b.Mark)
@@ -97,6 +86,24 @@ func (f *finder) findEscape(ctx context.Context, st resources.Status) (found *es
 		}
 	}
 	return found, false
+}
+
+// findSessionEscape returns a login session that is proven to contain the service, or nil.
+func findSessionEscape(b resources.Boundary, fp footprint, running bool) *escape {
+	for _, session := range proc.SuSessions(b.Began) {
+		members, _ := session.Processes() // The next status query tries again.
+		if o, ok := fp.outsiderAmong(members); ok {
+			return &escape{revealedBy: o, killable: members}
+		}
+		// A service that is identified otherwise may call su for a helper. Such a session is only killed with it.
+		mayBeService := !fp.identifiable || !running
+		if mayBeService && session.Opened.Sub(b.Began) < startWindow && descendsFromStart(session, members, b) {
+			if o, ok := newOutsider(members[0], "started through "+session.Service); ok {
+				return &escape{revealedBy: o, killable: members}
+			}
+		}
+	}
+	return nil
 }
 
 // findOrphanedSession checks a service that exited right after its start. A start script that calls "su -" looks like
@@ -118,14 +125,17 @@ func findSessionBetween(began, ended time.Time, mark string) (found *escape) {
 		members, _ := session.Processes()
 		// While su itself runs, its environment shows whether the start called it.
 		isForeignSu := func(p proc.ID) bool {
-			return mark != "" && p.PID == session.Leader && !p.HasMark(mark) && mayBeAlive(p)
+			if mark == "" || p.PID != session.Leader {
+				return false
+			}
+			return !p.HasMark(mark) && mayBeAlive(p)
 		}
 		if session.Opened.After(ended) || slices.ContainsFunc(members, isForeignSu) {
 			continue
 		}
 		for _, p := range members {
-			if o, ok := describe(p, "started through "+session.Service); ok {
-				found = cmp.Or(found, &escape{outsider: o, inSession: true})
+			if o, ok := newOutsider(p, "started through "+session.Service); ok {
+				found = cmp.Or(found, &escape{revealedBy: o, inSession: true})
 				found.unproven = append(found.unproven, p)
 			}
 		}
@@ -140,10 +150,10 @@ func (f *finder) findUnmanaged(ctx context.Context, b resources.Boundary, maxAge
 		return nil
 	}
 	// A script may activate an application in a server that listens on every node, so an open port proves nothing.
-	if f.Spec.Scripted() && !f.responds(ctx) {
+	if f.service.Spec.Scripted() && !f.service.portProbesPass(ctx) {
 		return nil
 	}
-	return unmanagedViolation(f.Spec, fp.outsiders[0].String())
+	return unmanagedViolation(f.service.Spec, fp.outsiders[0].String())
 }
 
 // killEscaped kills the known processes and the sessions of the run, and waits until they are gone.
@@ -226,22 +236,23 @@ func (fp footprint) outsiderAmong(members []proc.ID) (outsider, bool) {
 
 // footprint looks up the probed ports and the PID files. Those that belong to another resource do not count.
 func (f *finder) footprint(ctx context.Context, b resources.Boundary, maxAge time.Duration) footprint {
-	probes, files := f.portProbes(), f.pidFiles(b)
+	probes, files := f.service.portProbes(), f.pidFiles(b)
 	fp := footprint{identifiable: len(probes)+len(files) > 0}
 	inside := func(p proc.ID) bool { return isInside(p, b.Cgroup) }
 
 	allPorts := true
 	for _, probe := range probes {
 		port := probe.TargetPort()
-		holders := f.holders.listeningOn(probe.ForNode(f.Host).TargetHost(), port, maxAge)
+		holders := f.holders.listeningOn(probe.ForNode(f.service.Host).TargetHost(), port, maxAge)
 		switch {
 		case len(holders) == 0:
 			allPorts = false
 		case slices.ContainsFunc(holders, inside):
-			allPorts, fp.listensInside = false, true
-		case !slices.Contains(f.Neighbors().Ports, port) && !slices.ContainsFunc(holders, f.isNeighbor):
+			allPorts = false
+			fp.listensInside = true
+		case !slices.Contains(f.service.Neighbors().Ports, port) && !slices.ContainsFunc(holders, f.isNeighbor):
 			for _, p := range holders {
-				if o, ok := describe(p, fmt.Sprintf("listening on port %d", port)); ok {
+				if o, ok := newOutsider(p, fmt.Sprintf("listening on port %d", port)); ok {
 					fp.outsiders = append(fp.outsiders, o)
 				}
 			}
@@ -255,8 +266,8 @@ func (f *finder) footprint(ctx context.Context, b resources.Boundary, maxAge tim
 		switch {
 		case !ok || inside(p):
 			allFiles = false
-		case !slices.Contains(f.Neighbors().PIDFiles, file):
-			if o, ok := describe(p, "named in "+file); ok && !f.isNeighbor(p) {
+		case !slices.Contains(f.service.Neighbors().PIDFiles, file):
+			if o, ok := newOutsider(p, "named in "+file); ok && !f.isNeighbor(p) {
 				o.inPIDFile = true
 				fp.outsiders = append(fp.outsiders, o)
 			}
@@ -270,7 +281,7 @@ func (f *finder) footprint(ctx context.Context, b resources.Boundary, maxAge tim
 
 func (f *finder) pidFiles(b resources.Boundary) []string {
 	files := []string{b.PIDFile}
-	for _, p := range f.Probes {
+	for _, p := range f.service.Probes {
 		files = append(files, p.PIDFile)
 	}
 	return slices.DeleteFunc(files, func(file string) bool { return file == "" })
@@ -282,7 +293,7 @@ func (f *finder) isNeighbor(p proc.ID) bool {
 	if p.PID == 1 || p.PID == os.Getpid() {
 		return true
 	}
-	return slices.ContainsFunc(f.Neighbors().Units, func(unit string) bool {
+	return slices.ContainsFunc(f.service.Neighbors().Units, func(unit string) bool {
 		return isInside(p, resources.UnitName(unit))
 	})
 }
@@ -296,8 +307,8 @@ func isInside(p proc.ID, cgroup string) bool {
 	})
 }
 
-// describe returns false if the process has exited.
-func describe(p proc.ID, evidence string) (outsider, bool) {
+// newOutsider collects the name and cgroup of a process. It returns false if the process has exited.
+func newOutsider(p proc.ID, evidence string) (outsider, bool) {
 	cgroup := p.Cgroups()[0]
 	st, err := proc.ReadStat(p.PID)
 	o := outsider{ID: p, name: text.OneLine(st.Name), cgroup: cgroup, evidence: evidence}

@@ -13,7 +13,7 @@ import (
 const hasCgroups = false
 
 // finder only detects unmanaged instances on Windows, where a process cannot leave its job object.
-type finder struct{ Service }
+type finder struct{ service Service }
 
 func (*finder) findEscape(context.Context, resources.Status) (*escape, bool) { return nil, true }
 
@@ -23,21 +23,21 @@ func findSessionBetween(time.Time, time.Time, string) *escape { return nil }
 
 func mayHaveSession(resources.Boundary, bool) bool { return false }
 
-// responseLimit bounds the probes, because Windows retries a refused connection for seconds.
-const responseLimit = 250 * time.Millisecond
+// probeTimeout bounds the probes, because Windows retries a refused connection for seconds.
+const probeTimeout = 250 * time.Millisecond
 
 // findUnmanaged reports a stopped service whose probes pass.
 func (f *finder) findUnmanaged(ctx context.Context, _ resources.Boundary, _ time.Duration) *Violation {
-	ctx, cancel := context.WithTimeout(ctx, responseLimit)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	local := f.Service
+	local := f.service
 	local.VIPs = nil // The owner would answer a probe of a virtual IP.
-	if !local.responds(ctx) {
+	if !local.portProbesPass(ctx) {
 		return nil
 	}
 	for _, p := range local.portProbes() {
-		if !slices.Contains(f.Neighbors().Ports, p.TargetPort()) {
-			return unmanagedViolation(f.Spec, fmt.Sprintf("a process responds on port %d", p.TargetPort()))
+		if !slices.Contains(f.service.Neighbors().Ports, p.TargetPort()) {
+			return unmanagedViolation(f.service.Spec, fmt.Sprintf("a process responds on port %d", p.TargetPort()))
 		}
 	}
 	return nil

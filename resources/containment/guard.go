@@ -18,15 +18,15 @@ import (
 // the list, so an idle node reads it about every 10 seconds.
 const standbyInterval = 9 * time.Second
 
-// quietAfterStop is how long after a stop or a crash no search for unmanaged instances delays the next start.
-const quietAfterStop = 2 * time.Second
+// searchDelayAfterStop is how long after a stop or a crash no search for unmanaged instances delays the next start.
+const searchDelayAfterStop = 2 * time.Second
 
 // Guard wraps the driver of an exclusive service. Its Status reports processes outside the driver's reach, and its
 // Stop and Kill succeed only when those that a start left behind are gone.
 type Guard struct {
-	driver resources.Driver
-	finder finder
-	leased func() bool
+	driver     resources.Driver
+	finder     finder
+	holdsLease func() bool
 
 	mu    sync.Mutex
 	state state
@@ -47,8 +47,8 @@ type state struct {
 }
 
 // NewGuard returns the guard for a driver. leased reports whether this node holds the lease for the service's group.
-func NewGuard(driver resources.Driver, s Service, leased func() bool) *Guard {
-	return &Guard{driver: driver, finder: finder{Service: s}, leased: leased}
+func NewGuard(driver resources.Driver, s Service, holdsLease func() bool) *Guard {
+	return &Guard{driver: driver, finder: finder{service: s}, holdsLease: holdsLease}
 }
 
 // update changes the state and returns a copy of the result.
@@ -70,14 +70,16 @@ func (s *state) forgetRun() { *s = state{calls: s.calls, version: s.version, sto
 func (g *Guard) Start(ctx context.Context, epoch uint64) error {
 	g.update(func(s *state) {
 		s.beginCall()
-		s.active, s.verified, s.boundary = true, false, resources.Boundary{Began: clock.Now()}
-		if g.finder.Spec.Unit != "" && !g.finder.Spec.Scripted() {
+		s.active = true
+		s.verified = false
+		s.boundary = resources.Boundary{Began: clock.Now()}
+		if g.finder.service.Spec.Unit != "" && !g.finder.service.Spec.Scripted() {
 			s.launched, s.aborted = s.boundary.Began, time.Time{}
 		}
 	})
 	err := g.driver.Start(ctx, epoch)
 	g.update((*state).endCall)
-	if err == nil || ctx.Err() != nil || g.finder.Spec.Scripted() {
+	if err == nil || ctx.Err() != nil || g.finder.service.Spec.Scripted() {
 		return err
 	}
 	// systemd fails a start if the PID file names a process outside the unit, but does not report that as the cause.
@@ -106,10 +108,10 @@ func (g *Guard) Status(ctx context.Context) (resources.Status, error) {
 	}
 	if s.escape != nil {
 		return resources.Status{Failed: true, Leftovers: true, Escaped: true, Ineligible: st.Ineligible,
-			Detail: s.escape.violation(g.finder.Spec).Error()}, nil
+			Detail: s.escape.violation(g.finder.service.Spec).Error()}, nil
 	}
 	idle := !s.active && s.calls == 0 && isStopped(st)
-	if idle && time.Since(s.stopped) >= quietAfterStop {
+	if idle && time.Since(s.stopped) >= searchDelayAfterStop {
 		st.Unmanaged = g.describeUnmanaged(ctx, st)
 	}
 	return st, nil
@@ -130,12 +132,13 @@ func (s *state) observe(st resources.Status) {
 		s.boundary.Launcher = st.Boundary.Launcher
 	}
 	if st.Running {
-		s.launched, s.boundary.Exited = time.Time{}, st.Boundary.Exited
+		s.launched = time.Time{}
+		s.boundary.Exited = st.Boundary.Exited
 	}
 }
 
-// findLeftSession checks a run that has ended before it was seen running inside its boundary.
-func (s state) findLeftSession() *escape {
+// findLeftoverSession checks a run that has ended before it was seen running inside its boundary.
+func (s state) findLeftoverSession() *escape {
 	switch {
 	case s.verified:
 		return nil
@@ -146,7 +149,8 @@ func (s state) findLeftSession() *escape {
 }
 
 func (s state) needsVerification(st resources.Status) bool {
-	if !s.active || s.escape != nil || s.calls > 0 || st.Pending {
+	inTransition := s.calls > 0 || st.Pending
+	if !s.active || s.escape != nil || inTransition {
 		return false
 	}
 	return !s.verified || !st.Running
@@ -208,7 +212,7 @@ func (g *Guard) Thaw(ctx context.Context, leaseEnd time.Time) error {
 func (g *Guard) checkFreezable() error {
 	s := g.snapshot()
 	if s.escape != nil {
-		return s.escape.violation(g.finder.Spec)
+		return s.escape.violation(g.finder.service.Spec)
 	}
 	if mayHaveSession(s.boundary, s.verified) {
 		return errors.New("the service may have processes in a login session")
@@ -234,13 +238,16 @@ func (g *Guard) Kill(ctx context.Context) error {
 	if s.escape == nil || len(s.escape.unproven) == 0 {
 		return g.finishRun(ctx, g.driver.Kill(ctx))
 	}
-	ctx, cancel := g.finder.Spec.KillContext(ctx)
+	ctx, cancel := g.finder.service.Spec.KillContext(ctx)
 	defer cancel()
 	g.tryStop(ctx)
 	driverErr := g.driver.Kill(ctx)
 	for { // The process may still exit, or identify itself as the service by opening its port.
 		err := g.finishRun(ctx, driverErr)
-		if err == nil || driverErr != nil || !clock.Sleep(ctx, 100*time.Millisecond) {
+		if err == nil || driverErr != nil {
+			return err
+		}
+		if !clock.Sleep(ctx, 100*time.Millisecond) {
 			return err
 		}
 	}
@@ -250,7 +257,7 @@ func (g *Guard) Kill(ctx context.Context) error {
 // container. It gives up when the lease expires.
 func (g *Guard) tryStop(ctx context.Context) {
 	deadline, _ := ctx.Deadline()
-	if !g.leased() {
+	if !g.holdsLease() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
@@ -259,7 +266,10 @@ func (g *Guard) tryStop(ctx context.Context) {
 		defer cancel()
 		_ = g.driver.Stop(ctx, 0) // The kill that follows decides the result.
 	}()
-	for g.leased() && clock.Sleep(ctx, 20*time.Millisecond) {
+	for g.holdsLease() {
+		if !clock.Sleep(ctx, 20*time.Millisecond) {
+			return
+		}
 	}
 }
 
@@ -275,14 +285,14 @@ func (g *Guard) finishRun(ctx context.Context, driverErr error) error {
 	}
 	// The search is repeated, because a known process may have forked the service and exited.
 	if !slices.ContainsFunc(known.unproven, mayBeAlive) {
-		if left := s.findLeftSession(); left != nil {
+		if left := s.findLeftoverSession(); left != nil {
 			known = *left
 			g.update(func(s *state) { s.escape = left })
 		}
 	}
 	//safeguard:escaped-counts-as-stopped
 	if slices.ContainsFunc(known.unproven, mayBeAlive) {
-		return fmt.Errorf("%w: %w", proc.ErrStillRunning, known.violation(g.finder.Spec))
+		return fmt.Errorf("%w: %w", proc.ErrStillRunning, known.violation(g.finder.service.Spec))
 	}
 	g.update(func(s *state) {
 		s.escape = nil

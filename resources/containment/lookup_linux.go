@@ -8,8 +8,6 @@ import (
 	"net/netip"
 	"os"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -95,11 +93,12 @@ var sharedFileSystems = []uint32{unix.NFS_SUPER_MAGIC, unix.CIFS_SUPER_MAGIC, un
 func readPIDFile(ctx context.Context, path string) (proc.ID, bool) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), pidFileTimeout)
 	defer cancel()
-	p, err := fsutil.ReadGuarded(ctx, path, trustedPID)
+	p, err := fsutil.ReadGuarded(ctx, path, readTrustedPID)
 	return p, err == nil
 }
 
-func trustedPID(path string) (proc.ID, error) {
+// readTrustedPID reads a PID file. It rejects a file that could name a process unrelated to its writer.
+func readTrustedPID(path string) (proc.ID, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return proc.ID{}, err
@@ -126,9 +125,7 @@ func trustedPID(path string) (proc.ID, error) {
 		return proc.ID{}, errors.New("the PID was reused")
 	}
 	// An unprivileged service must not be able to have the processes of another user killed.
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	uids := strings.Fields(proc.StatusField(string(status), "Uid"))
-	if file.Uid != 0 && !slices.Contains(uids, strconv.Itoa(int(file.Uid))) {
+	if file.Uid != 0 && !slices.Contains(proc.UserIDs(pid), uint64(file.Uid)) {
 		return proc.ID{}, errors.New("the process belongs to another user")
 	}
 	return p, nil

@@ -1,5 +1,5 @@
-// Package driver starts, stops, kills and watches one resource: a systemd unit, a process, a set of scripts. The
-// operating system is always asked what is running; nothing is remembered.
+// Package driver creates the driver for each resource type, and implements those for processes, scripts, OCF
+// agents and shared units. A driver starts, stops, kills and watches one resource. See DESIGN.md.
 package driver
 
 import (
@@ -14,22 +14,22 @@ import (
 	"hacluster/resources"
 )
 
-// ErrStillRunning reports that the resource was killed, and the operating system still shows a part of it.
+// ErrStillRunning reports that part of a service is still running after a stop or a kill.
 var ErrStillRunning = proc.ErrStillRunning
 
-// What a Spec has that was not read from cluster.toml, as docs/configuration.md has it.
+// These defaults apply to a Spec that was not read from cluster.toml. They match docs/configuration.md.
 const (
-	defaultPending        = 3 * time.Minute
+	defaultPendingTimeout = 3 * time.Minute
 	defaultStopBudget     = time.Second
 	defaultStatusInterval = 5 * time.Second
 )
 
-// statusBound bounds one call of a status command.
-const statusBound = 10 * time.Second
+// statusTimeout limits one run of a status command.
+const statusTimeout = 10 * time.Second
 
-// New returns the driver for s. It does not ask the operating system: for a unit that does not exist, Start returns
-// the error. An error of New names what is missing in s, or wraps errors.ErrUnsupported where this platform has no
-// such driver. An address has no driver: package internal/agent/address manages it.
+// New returns the driver for s. It does not check that the service exists; Start reports that. The error
+// describes an invalid Spec, or wraps errors.ErrUnsupported if this platform has no driver for the type.
+// Virtual IPs have no driver, because package internal/agent/address manages them.
 func New(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -42,15 +42,15 @@ func New(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 }
 
 func newDriver(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
-	if err := errors.Join(validName(s.Name), s.CheckRequired()); err != nil {
+	if err := errors.Join(validateName(s.Name), s.CheckRequired()); err != nil {
 		return nil, err
 	}
 	if strings.ContainsAny(s.Group, "\x00\n") {
 		return nil, errors.New("group must be one line")
 	}
 	s.StopBudget = cmp.Or(s.StopBudget, defaultStopBudget)
-	if s.Kind != resources.KindOCF { // its agent advises
-		s.PendingTimeout = cmp.Or(s.PendingTimeout, defaultPending)
+	if s.Kind != resources.KindOCF { // An OCF agent recommends its own timeouts.
+		s.PendingTimeout = cmp.Or(s.PendingTimeout, defaultPendingTimeout)
 		s.StatusInterval = cmp.Or(s.StatusInterval, defaultStatusInterval)
 	}
 	open, ok := drivers[s.Kind]
@@ -60,10 +60,13 @@ func newDriver(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 	return open(s, log)
 }
 
-// validName refuses names that would leave StateDir when they become part of a file name.
-func validName(name string) error {
+// validateName rejects resource names that would escape StateDir when used in a file name.
+func validateName(name string) error {
 	if name == "" || name[0] == '.' || strings.ContainsAny(name, "/\\\x00\n") {
 		return errors.New("a name must not be empty, begin with a dot or contain a slash")
 	}
 	return nil
 }
+
+// errNoStateDir reports that the caller has not set Spec.StateDir.
+var errNoStateDir = errors.New("state directory is missing")

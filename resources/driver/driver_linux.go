@@ -8,7 +8,7 @@ import (
 	"hacluster/resources/tomcat"
 )
 
-// UnsupportedReason returns why this system cannot run resources of a type as a user; empty: it can.
+// UnsupportedReason returns why this node cannot run a resource of the given kind and user, or "" if it can.
 func UnsupportedReason(k resources.Kind, _ string) string {
 	if k == resources.KindWindowsService {
 		return `the type windows-service is for Windows: use type = "systemd"`
@@ -19,32 +19,34 @@ func UnsupportedReason(k resources.Kind, _ string) string {
 	return ""
 }
 
-// drivers creates the driver of each type.
+// drivers maps each resource type that this platform supports to the constructor of its driver.
 var drivers = map[resources.Kind]resources.NewDriver{
 	resources.KindSystemd: systemd.New,
 	resources.KindTomcat:  tomcat.Wrap(systemd.New),
-	resources.KindShared:  On(systemd.New),
-	resources.KindProcess: newProcess,
-	resources.KindScript:  newScript,
-	resources.KindOCF:     newOCF,
+	resources.KindShared:  wrapShared(systemd.New),
+	resources.KindProcess: newProcessDriver,
+	resources.KindScript:  newScriptDriver,
+	resources.KindOCF:     newOCFDriver,
 }
 
-// UnitState asks systemd for ActiveState, SubState and LoadState of a unit.
+// UnitState returns the ActiveState, SubState and LoadState properties of a unit.
 func UnitState(ctx context.Context, unit string) (active, sub, load string, err error) {
 	return systemd.UnitState(ctx, unit)
 }
 
-// IsUnitMissing reports whether systemd has no such unit. If so, it names those of the same type that it has.
-func IsUnitMissing(ctx context.Context, unit string) (absent bool, others []string, err error) {
+// IsUnitMissing reports whether a unit is not installed. If so, it also returns the installed units of the
+// same type.
+func IsUnitMissing(ctx context.Context, unit string) (missing bool, installed []string, err error) {
 	return systemd.IsUnitMissing(ctx, unit)
 }
 
-// UnitActivity reports that a unit is active or activating, or that it is stopping; neither if systemd does not respond.
-func UnitActivity(ctx context.Context, unit string) (runs, stops bool) {
+// UnitActivity reports whether a unit is running (including starting) or stopping. Both are false if systemd
+// does not respond.
+func UnitActivity(ctx context.Context, unit string) (running, stopping bool) {
 	return systemd.UnitActivity(ctx, unit)
 }
 
-// UnitDependencies lists the units that systemd starts along with one.
+// UnitDependencies lists the units that systemd starts together with unit.
 func UnitDependencies(ctx context.Context, unit string) []string {
 	return systemd.UnitDependencies(ctx, unit)
 }
@@ -54,9 +56,9 @@ func Delegation(ctx context.Context, unit string) (cause, remedy string) {
 	return systemd.Delegation(ctx, unit)
 }
 
-// UnmanageableReason says why a unit is no service that the cluster could watch and stop; empty: no reason is known.
+// UnmanageableReason returns why the cluster could not monitor or stop a unit, or "" if no reason is known.
 func UnmanageableReason(ctx context.Context, unit string) string {
 	return systemd.UnmanageableReason(ctx, unit)
 }
 
-func unitWords(ctx context.Context, unit string) string { return systemd.LastLines(ctx, unit) }
+func unitLogTail(ctx context.Context, unit string) string { return systemd.JournalTail(ctx, unit) }

@@ -9,7 +9,7 @@ import (
 	"hacluster/resources"
 )
 
-// dummy is a service that is a variable.
+// dummy is a driver whose service is only a variable.
 type dummy struct{ runs bool }
 
 func (d *dummy) Start(context.Context, uint64) error { d.runs = true; return nil }
@@ -19,8 +19,8 @@ func (d *dummy) Status(context.Context) (resources.Status, error) {
 	return resources.Status{Running: d.runs}, nil
 }
 
-// What CONTRIBUTING.md says of the driver of a new type is all that it takes.
-func TestANewDriverIsOneLine(t *testing.T) {
+// Registering a constructor in drivers is all that a new resource type needs in this package.
+func TestRegisterDriver(t *testing.T) {
 	types := resources.Types
 	t.Cleanup(func() { resources.Types = types; delete(drivers, "dummy") })
 	resources.Types = append(slices.Clone(types), resources.Type{Kind: "dummy", Required: []string{"unit"}})
@@ -43,5 +43,14 @@ func TestANewDriverIsOneLine(t *testing.T) {
 	spec.Unit = ""
 	if _, err := New(spec, nil); err == nil {
 		t.Error("a key that the type needs may be missing")
+	}
+}
+
+// A resource type without a driver must be rejected during validation instead of failing at run time.
+func TestTypesWithoutDriverAreUnsupported(t *testing.T) {
+	for _, k := range resources.Kinds() {
+		if _, ok := drivers[k]; !ok && k != resources.KindAddress && UnsupportedReason(k, "") == "" {
+			t.Errorf("the type %s has no driver here, and UnsupportedReason does not say so", k)
+		}
 	}
 }

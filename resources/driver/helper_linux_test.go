@@ -16,19 +16,19 @@ import (
 	"hacluster/resources/systemd"
 )
 
-// helperVar makes the test binary play a program under test instead of running tests.
+// helperVar makes the test binary act as a service instead of running tests. Its value selects the behavior.
 const helperVar = "HAD_TEST_HELPER"
 
 func TestMain(m *testing.M) {
 	if mode := os.Getenv(helperVar); mode != "" {
-		time.AfterFunc(2*time.Minute, func() { os.Exit(99) }) // a stray never stays
-		helper(mode)
+		time.AfterFunc(2*time.Minute, func() { os.Exit(99) }) // Never leave a stray process behind.
+		runHelper(mode)
 		return
 	}
 	os.Exit(drivertest.Run(m, systemd.Close))
 }
 
-func helper(mode string) {
+func runHelper(mode string) {
 	args := os.Args[1:]
 	switch mode {
 	case "wait":
@@ -37,27 +37,27 @@ func helper(mode string) {
 		fmt.Println("uid", os.Getuid())
 	case "chatter":
 		fmt.Println(strings.Repeat("x", 1000))
-	case "polite":
+	case "graceful":
 		ch := make(chan os.Signal, 1)
 		signal.Notify(ch, syscall.SIGTERM, syscall.SIGUSR1)
 		fmt.Println("ready")
 		fmt.Println("got", <-ch)
 		os.Exit(0)
-	case "deaf":
+	case "ignore-term":
 		signal.Ignore(syscall.SIGTERM)
 		fmt.Println("ready")
 	case "exit3":
 		os.Exit(3)
-	case "family", "orphans": // a child in a session of its own, which has one in its own again
+	case "family", "orphans": // The child and the grandchild each get their own session.
 		spawn("child")
 		if mode == "orphans" {
 			os.Exit(0)
 		}
 	case "child":
 		signal.Ignore(syscall.SIGTERM)
-		spawn("deaf")
-		os.Exit(0) // so that the grandchild belongs to nobody
-	case "status": // what an agent with less rights sees
+		spawn("ignore-term")
+		os.Exit(0) // This orphans the grandchild.
+	case "status": // Print the status that an agent with fewer privileges sees.
 		d, err := New(resources.Spec{Name: args[0], Group: "g", Kind: resources.KindProcess, Command: []string{os.Args[0]},
 			StateDir: args[1]}, nil)
 		if err != nil {
@@ -66,7 +66,7 @@ func helper(mode string) {
 		st, err := d.Status(context.Background())
 		fmt.Printf("%+v %v\n", st, err)
 		os.Exit(0)
-	case "agent", "agent-service": // starts a resource and ends, as an agent does that is upgraded
+	case "agent", "agent-service": // Start a resource. In mode "agent", then exit as during an upgrade.
 		d, err := New(resources.Spec{Name: args[0], Group: "g", Kind: resources.KindProcess, Command: []string{os.Args[0]},
 			StateDir: args[1],
 			Env:      map[string]string{helperVar: "wait"}}, nil)
@@ -81,12 +81,12 @@ func helper(mode string) {
 			os.Exit(0)
 		}
 	}
-	for { // not select{}: the runtime would call it a deadlock
+	for { // The runtime would report select{} as a deadlock.
 		time.Sleep(time.Hour)
 	}
 }
 
-// spawn starts this binary in another mode, detached, and prints its pid for the test.
+// spawn starts this binary in another mode and a new session, and prints its PID for the test.
 func spawn(mode string) {
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), helperVar+"="+mode)
@@ -98,7 +98,7 @@ func spawn(mode string) {
 	fmt.Println(mode, cmd.Process.Pid)
 }
 
-func self(t *testing.T) string {
+func testBinary(t *testing.T) string {
 	t.Helper()
 	exe, err := os.Executable()
 	if err != nil {
@@ -107,13 +107,24 @@ func self(t *testing.T) string {
 	return exe
 }
 
-// opened is a driver as what it is.
-func opened[D resources.Driver](t *testing.T) func(resources.Driver, error) D {
-	return func(d resources.Driver, err error) D {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return d.(D)
+// newTestProcess returns a driver that runs this test binary in a helper mode. The program is killed after
+// the test.
+func newTestProcess(t *testing.T, mode string, change func(*resources.Spec)) *processDriver {
+	t.Helper()
+	s := resources.Spec{Group: "g", Name: "app", Kind: resources.KindProcess, Command: []string{testBinary(t)},
+		StateDir: t.TempDir(),
+		Env:      map[string]string{helperVar: mode}, StopBudget: 30 * time.Second}
+	if change != nil {
+		change(&s)
 	}
+	d, err := New(s, drivertest.Log(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := d.Kill(context.Background()); err != nil {
+			t.Errorf("cleaning up: %v", err)
+		}
+	})
+	return d.(*processDriver)
 }

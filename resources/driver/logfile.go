@@ -1,18 +1,77 @@
 package driver
 
 import (
+	"context"
+	"maps"
+	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
+	"hacluster/internal/proc"
+	"hacluster/internal/secret"
 	"hacluster/resources"
 )
 
-const logCheck = 5 * time.Second // how often the size of a log is checked
+const logSizeCheckInterval = 5 * time.Second
 
-// LogFile returns the file to which a process, a script or an agent prints; empty for other kinds.
+// LogFile returns the file that receives the output of a process, a script or an OCF agent. It returns "" for
+// other kinds.
 func LogFile(s resources.Spec) string {
-	if s.StateDir == "" || s.Kind != resources.KindProcess && !s.Scripted() {
+	hasLog := s.Kind == resources.KindProcess || s.Scripted()
+	if s.StateDir == "" || !hasLog {
 		return ""
 	}
 	return filepath.Join(s.StateDir, s.Name+".log")
+}
+
+// LastErrorLine returns the log line that best explains a failure, with secrets masked. It returns "" unless
+// the program exited by itself and logged an error.
+func LastErrorLine(ctx context.Context, s resources.Spec, failure string) string {
+	if s.Unit != "" {
+		return proc.LastErrorLine(MaskSecrets(unitLogTail(ctx, resources.UnitName(s.Unit)), s))
+	}
+	if !strings.Contains(failure, proc.ExitStatus) || LogFile(s) == "" {
+		return ""
+	}
+	if s.Kind == resources.KindOCF { // The failure already contains the exit reason of the OCF agent.
+		return ""
+	}
+	f, err := os.Open(LogFile(s))
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+	return proc.LastErrorLine(MaskSecrets(proc.ReadTail(f, 8<<10), s))
+}
+
+// MaskSecrets masks secrets in the output of a resource, which may end up in the event log.
+func MaskSecrets(text string, s resources.Spec) string {
+	return secret.Redact(secret.RedactKnown(text, secretValues(s)))
+}
+
+// secretValues returns, by name, the values that must be masked in the output of a resource.
+func secretValues(s resources.Spec) map[string]string {
+	values := map[string]string{}
+	maps.Copy(values, s.ProbeSecrets)
+	if s.Kind != resources.KindOCF { // Only those parameters of an OCF agent that come from files are secret.
+		for name, value := range s.Env {
+			if mayBeSecret(name, value) {
+				values[name] = value
+			}
+		}
+	}
+	for name, file := range s.Agent.Secrets {
+		values[name], _ = secret.Read(file) // If the file is unreadable, no command runs either.
+	}
+	return values
+}
+
+// mayBeSecret reports whether the value of an environment variable should be masked.
+func mayBeSecret(name, value string) bool {
+	switch name {
+	case "HAD_NODE", "HAD_GROUP", "HAD_RESOURCE": // A value such as "tomcat" occurs in many harmless lines.
+		return false
+	}
+	return len(value) >= secret.MinRedactLength || secret.IsSensitiveName(name)
 }

@@ -22,265 +22,288 @@ import (
 	"hacluster/resources/systemd"
 )
 
-// agent runs a resource by an agent of the Open Cluster Framework, whose actions are the commands of a script. Systemd
-// runs each of them. What start leaves running belongs to a unit, so that the kernel knows all of it, whatever the
-// agent itself knows.
-type agent struct {
-	*script
+// ocfDriver runs a resource through an Open Cluster Framework agent. It treats the agent as a script whose
+// commands run as transient systemd units. The unit of the start action stays active, so its cgroup contains
+// all processes of the service, including those that the OCF agent has lost track of.
+type ocfDriver struct {
+	script  *scriptDriver
 	unit    *systemd.Driver
-	changed chan struct{} // something was started or ended here
+	changed chan struct{} // signals to watchExits that the start action has run
 
-	starting  atomic.Bool  // Start of this object is under way
-	killing   atomic.Bool  // Kill of this object is under way
-	remainder atomic.Int64 // when monitor last said that it is stopped while processes of it were left, in Unix ms
+	starting        atomic.Bool  // whether Start is in progress
+	killing         atomic.Bool  // whether Kill is in progress
+	onlyLeftoversAt atomic.Int64 // when monitor last reported "stopped" although processes remained, in Unix ms
 
-	meta   sync.Mutex
-	advice *ocf.Metadata // nil: not asked yet, or without an answer
+	metadataMu sync.Mutex
+	metadata   *ocf.Metadata // nil until it has been loaded successfully
 }
 
-// actions numbers the units of actions. It is not per driver: the supervisor makes a new one for each kill.
-var actions atomic.Int64
+// actionCounter makes the unit names of actions unique. It is global because the supervisor creates a new
+// driver for each kill.
+var actionCounter atomic.Int64
 
-func newOCF(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
+func newOCFDriver(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 	path := ocf.Path(s.Agent.Name)
 	s.Env = maps.Clone(s.Env)
 	if s.Env == nil {
 		s.Env = map[string]string{}
 	}
-	name := instance(s).String()
+	name := ocfInstanceName(s).String()
 	maps.Copy(s.Env, ocf.Environment(s.Agent, name))
 	s.Start, s.Stop, s.Status = []string{path, "start"}, []string{path, "stop"}, []string{path, "monitor"}
-	commands, err := newScript(s, log)
+	commands, err := newScriptDriver(s, log)
 	if err != nil {
 		return nil, err
 	}
-	d := &agent{script: commands.(*script), changed: make(chan struct{}, 1)}
-	d.unit = d.unitOf("had-" + name)
-	d.judge = func(code int, said string) (resources.Status, bool) {
-		return ocf.Status(code, said, d.mark.Set()), true
-	}
-	d.limit, d.run = d.advised, d.act
+	d := &ocfDriver{script: commands.(*scriptDriver), changed: make(chan struct{}, 1)}
+	d.unit = d.newUnitDriver("had-" + name)
+	d.script.backend = d
 	return d, nil
 }
 
-func (d *agent) unitOf(name string) *systemd.Driver {
-	return systemd.ForUnit(name+".service", d.spec, d.log)
+// interpretStatus implements scriptBackend. OCF gives every exit code a meaning.
+func (d *ocfDriver) interpretStatus(code int, output string) (st resources.Status, known bool) {
+	return ocf.Status(code, output, d.script.marker.IsSet()), true
 }
 
-// act runs an action other than start.
-func (d *agent) act(ctx context.Context, argv []string, epoch uint64) error {
-	o, err := d.outside(ctx, argv, epoch)
+func (d *ocfDriver) newUnitDriver(name string) *systemd.Driver {
+	return systemd.ForUnit(name+".service", d.script.spec, d.script.log)
+}
+
+// run runs an action other than start in its own transient unit. argv is the agent's path and the action.
+func (d *ocfDriver) run(ctx context.Context, argv []string, epoch uint64) error {
+	action, err := d.prepareAction(ctx, argv, epoch)
 	if err != nil {
 		return err
 	}
-	o.Unit = d.unitOf(fmt.Sprintf("%s-%s-%d-%d", strings.TrimSuffix(d.unit.Name(), ".service"), argv[1], os.Getpid(),
-		actions.Add(1)))
-	code, said, err := o.Run(ctx)
-	switch unrun := errors.Is(err, systemd.ErrNoSystemd); {
-	case unrun && ctx.Err() != nil: // that says nothing about the service
-		return fmt.Errorf("%s of %s was not run in time: %w", argv[1], d.spec.Agent.Name, systemd.ErrNoSystemd)
-	case unrun, errors.Is(err, systemd.ErrNoRoom): // a monitor works without it, and a stop may
-		return d.command(ctx, argv, epoch)
+	action.Unit = d.newUnitDriver(fmt.Sprintf("%s-%s-%d-%d", strings.TrimSuffix(d.unit.Name(), ".service"), argv[1], os.Getpid(),
+		actionCounter.Add(1)))
+	code, output, err := action.Run(ctx)
+	noSystemd := errors.Is(err, systemd.ErrNoSystemd)
+	switch {
+	case noSystemd && ctx.Err() != nil: // This must not look like a timeout of the action, which means a failure.
+		return fmt.Errorf("%s of %s was not run in time: %w", argv[1], d.script.spec.Agent.Name, systemd.ErrNoSystemd)
+	case noSystemd, errors.Is(err, systemd.ErrTempFiles): // Without a unit, monitor works and stop may work.
+		return d.script.run(ctx, argv, epoch)
 	}
-	return d.result(argv[1], code, said, err)
+	return d.actionError(argv[1], code, output, err)
 }
 
-// result is nil only for exit code 0.
-func (d *agent) result(action string, code int, said string, err error) error {
-	said = MaskSecrets(said, d.spec)
-	why := cmp.Or(ocf.ExitReason(said), text.OneLine(said))
+// actionError converts the outcome of an action to an error without secrets. It returns nil only for exit
+// code 0.
+func (d *ocfDriver) actionError(action string, code int, output string, err error) error {
+	output = MaskSecrets(output, d.script.spec)
+	why := cmp.Or(ocf.ExitReason(output), text.OneLine(output))
 	switch {
 	case err == nil && code == 0:
 		return nil
 	case err == nil:
-		return &exitError{code, strings.TrimSuffix(ocf.DescribeExitCode(code)+": "+why, ": "), said}
+		return &exitError{code: code, text: strings.TrimSuffix(ocf.DescribeExitCode(code)+": "+why, ": "), output: output}
 	case errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled):
 		return fmt.Errorf("%s of %s: not finished in time, killed (pending_timeout gives it longer): %s: %w", action,
-			d.spec.Agent.Name, why, err)
+			d.script.spec.Agent.Name, why, err)
 	}
 	return err
 }
 
-// outside prepares an action. Many agents keep to the time that they are told.
-func (d *agent) outside(ctx context.Context, argv []string, epoch uint64) (o systemd.Command, err error) {
-	cmd, err := command(ctx, d.spec, argv, epoch)
+// prepareAction builds the command for an action. It passes on the deadline of ctx, which many OCF agents
+// honor.
+func (d *ocfDriver) prepareAction(ctx context.Context, argv []string, epoch uint64) (action systemd.Command, err error) {
+	cmd, err := newCommand(ctx, d.script.spec, argv, epoch)
 	if err == nil {
 		_, err = os.Stat(cmd.Path)
 	}
 	if err != nil {
-		return o, err
+		return action, err
 	}
 	if end, limited := ctx.Deadline(); limited {
 		cmd.Env = append(cmd.Env, fmt.Sprintf("%s=%d", ocf.ParamVariable("CRM_meta_timeout"), time.Until(end).Milliseconds()))
 	}
-	// Without an interval an agent takes a monitor for the first look at an unknown service, and checks less carefully.
-	// With one it may wait seconds for a service that is gone, which the proof of a kill does not have.
-	if argv[1] == "monitor" && d.mark.Set() && !d.hasEnded() && !d.killing.Load() {
+	// Without an interval, an OCF agent treats monitor as an initial probe and checks less thoroughly. With
+	// an interval, it may wait seconds for a service that is gone, which is too slow to confirm a kill.
+	expectRunning := d.script.marker.IsSet() && !d.script.hasStopSucceeded() && !d.killing.Load()
+	if argv[1] == "monitor" && expectRunning {
 		cmd.Env = append(cmd.Env, ocf.ParamVariable("CRM_meta_interval")+"=10000")
 	}
-	return systemd.Command{Args: cmd.Args, Env: cmd.Env, Folder: filepath.Join(cmp.Or(d.spec.RunDir, d.spec.StateDir),
-		d.spec.Group)}, nil
+	dir := filepath.Join(cmp.Or(d.script.spec.RunDir, d.script.spec.StateDir), d.script.spec.Group)
+	return systemd.Command{Args: cmd.Args, Env: cmd.Env, TempDir: dir}, nil
 }
 
-// advised is how long an action may take: what the agent advises, else fallback. pending_timeout goes before that.
-func (d *agent) advised(ctx context.Context, action string, fallback time.Duration) time.Duration {
-	if end, limited := ctx.Deadline(); limited && time.Until(end) < fallback { // a lease ends: there is no time to ask
+// actionTimeout returns the timeout that the OCF agent's metadata recommends for an action, or else fallback.
+func (d *ocfDriver) actionTimeout(ctx context.Context, action string, fallback time.Duration) time.Duration {
+	if end, limited := ctx.Deadline(); limited && time.Until(end) < fallback { // There is no time to load metadata.
 		return fallback
 	}
-	d.meta.Lock()
-	defer d.meta.Unlock()
-	if d.advice == nil {
-		m, err := ocf.Load(context.Background(), d.spec.Agent.Name) // has a limit of its own
+	d.metadataMu.Lock()
+	defer d.metadataMu.Unlock()
+	if d.metadata == nil {
+		m, err := ocf.Load(context.Background(), d.script.spec.Agent.Name) // Load has its own timeout.
 		if err != nil {
 			return fallback
 		}
-		d.advice = &m
+		d.metadata = &m
 	}
-	if action == "start" { // agents advise the least, and one that is killed too early never starts
-		return max(d.advice.Timeout(action), fallback)
+	if action == "start" { // The recommendation is a minimum, and a service that is killed too early never starts.
+		return max(d.metadata.Timeout(action), fallback)
 	}
-	return cmp.Or(d.advice.Timeout(action), fallback)
+	return cmp.Or(d.metadata.Timeout(action), fallback)
 }
 
-// Start runs the action start. That ends well only when the service runs, and the node asks monitor afterwards.
-func (d *agent) Start(ctx context.Context, epoch uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(d.spec.PendingTimeout, d.limit(ctx, "start", defaultPending)))
+// Start runs the start action. It does not run monitor afterwards, because OCF lets start succeed only when
+// the service is running, and the caller queries the status anyway.
+func (d *ocfDriver) Start(ctx context.Context, epoch uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(d.script.spec.PendingTimeout, d.actionTimeout(ctx, "start", defaultPendingTimeout)))
 	defer cancel()
-	left, err := d.unit.Left(ctx)
+	remaining, err := d.unit.Leftovers(ctx)
 	if err != nil {
 		return fmt.Errorf("running start: %w", err)
 	}
-	if !left.None() {
-		if st, err := d.status(ctx, epoch); err == nil && st.Running {
+	if !remaining.None() {
+		if st, err := d.script.status(ctx, epoch); err == nil && st.Running {
 			return nil
 		}
-		if err := d.sweep(ctx); err != nil {
+		if err := d.killUnit(ctx); err != nil {
 			return fmt.Errorf("clearing what an earlier start left: %w", err)
 		}
 	}
 	d.starting.Store(true)
 	defer d.starting.Store(false)
-	if err := d.begin(ctx, epoch); err != nil {
+	if err := d.runStart(ctx, epoch); err != nil {
 		return fmt.Errorf("running start: %w", err)
 	}
-	d.setEnded(false)
+	d.script.setStopSucceeded(false)
 	return nil
 }
 
-// begin runs the action start, whose service goes on to print to the log.
-func (d *agent) begin(ctx context.Context, epoch uint64) error {
-	o, err := d.outside(ctx, d.spec.Start, epoch)
+// runStart runs the start action in the unit of the service. The output goes to the log file, which the
+// service inherits.
+func (d *ocfDriver) runStart(ctx context.Context, epoch uint64) error {
+	action, err := d.prepareAction(ctx, d.script.spec.Start, epoch)
 	if err != nil {
 		return err
 	}
-	log, err := proc.OpenLog(d.logFile(), d.log)
+	log, err := proc.OpenLog(d.script.logFile(), d.script.log)
 	if err != nil {
 		return err
 	}
 	log.Close()
-	said := &proc.TailBuffer{Limit: proc.TailLimit}
-	read, err := proc.FollowLog(log.Name(), said)
+	output := &proc.TailBuffer{Limit: proc.TailLimit}
+	stopFollowing, err := proc.FollowLog(log.Name(), output)
 	if err != nil {
 		return err
 	}
-	if os.Mkdir(ocf.StateDir, 0o755) == nil { // the agent names it if it misses it
-		_ = os.Chmod(ocf.StateDir, 0o755) // the umask would keep out services of other users
+	if err := os.Mkdir(ocf.StateDir, 0o755); err == nil { // An OCF agent that needs it reports its absence.
+		_ = os.Chmod(ocf.StateDir, 0o755) // The umask would lock out services that run as other users.
 	}
-	d.mayRun(true)
+	d.script.setMayBeRunning(true)
 	defer clock.Wake(d.changed)
-	o.Unit, o.Log, o.Stays = d.unit, log.Name(), true
-	code, _, err := o.Run(ctx)
-	read()
-	return d.result("start", code, said.Text(), err)
+	action.Unit = d.unit
+	action.Log = log.Name()
+	action.RemainAfterExit = true
+	code, _, err := action.Run(ctx)
+	stopFollowing()
+	return d.actionError("start", code, output.Text(), err)
 }
 
-// Stop runs the action stop. That ends well only when the service is stopped, and the node asks monitor afterwards.
-// What start had begun and stop has left is ended then.
-func (d *agent) Stop(ctx context.Context, epoch uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(d.spec.PendingTimeout, d.limit(ctx, "stop", defaultPending)))
+// Stop runs the stop action, which succeeds only when the service has stopped, and then kills any processes
+// that remain in the unit.
+func (d *ocfDriver) Stop(ctx context.Context, epoch uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(d.script.spec.PendingTimeout, d.actionTimeout(ctx, "stop", defaultPendingTimeout)))
 	defer cancel()
-	if err := d.run(ctx, d.spec.Stop, epoch); err != nil && !d.never(err) {
+	if err := d.run(ctx, d.script.spec.Stop, epoch); err != nil && !d.script.isNotInstalledAndStopped(err) {
 		return fmt.Errorf("running stop: %w", err)
 	}
-	d.setEnded(true)
-	return d.sweep(ctx)
+	d.script.setStopSucceeded(true)
+	return d.killUnit(ctx)
 }
 
-// sweep kills what start has left running. The long limits of the agent's actions are not meant for that.
-func (d *agent) sweep(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, d.spec.StopBudget)
+// killUnit kills all processes in the unit of the service. It is limited by the stop budget instead of the
+// much longer action timeouts.
+func (d *ocfDriver) killUnit(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, d.script.spec.StopBudget)
 	defer cancel()
 	return d.unit.Kill(ctx)
 }
 
-// remainderFresh is how long monitor is believed that there is nothing to stop.
-const remainderFresh = 5 * time.Second
+// leftoversMaxAge is how long Kill trusts a monitor result that there is nothing for the stop action to do.
+const leftoversMaxAge = 5 * time.Second
 
-// Kill runs the action stop, and kills all that start has left running. While there are such processes, stop has no
-// longer than the stop budget. A mount or a container has as long as ctx allows, and only the agent knows whether it
-// is gone.
-func (d *agent) Kill(ctx context.Context) error {
-	ctx, cancel := d.spec.KillContext(ctx)
+// Kill runs the stop action and kills all processes in the unit. While there are such processes, the stop
+// action gets only the stop budget. Otherwise it may use all of ctx, because only the OCF agent can remove a
+// mount or a container.
+func (d *ocfDriver) Kill(ctx context.Context) error {
+	ctx, cancel := d.script.spec.KillContext(ctx)
 	defer cancel()
 	d.killing.Store(true)
 	defer d.killing.Store(false)
-	end, _ := ctx.Deadline()
-	end = end.Add(-min(killReserve, time.Until(end)/2))
-	first := end
-	if time.Since(time.UnixMilli(d.remainder.Swap(0))) < remainderFresh { // nothing else is left
-		return d.sweep(ctx)
+	killDeadline, _ := ctx.Deadline()
+	stopDeadline := stopCommandDeadline(killDeadline)
+
+	onlyLeftoversAt := time.UnixMilli(d.onlyLeftoversAt.Swap(0))
+	if time.Since(onlyLeftoversAt) < leftoversMaxAge {
+		return d.killUnit(ctx)
 	}
-	unit, err := d.unit.State(ctx)
-	if unit.Starting() { // start would go on beside the stop
-		_ = d.sweep(ctx) // what that leaves is killed below
+	unit, stateErr := d.unit.State(ctx)
+	if unit.Starting() { // The start action must not continue alongside the stop action.
+		_ = d.killUnit(ctx) // The unit is killed again below.
 	}
-	left, findErr := unit.Processes()
-	err = errors.Join(err, findErr)
-	if budget := max(d.spec.StopBudget, defaultStopBudget); (err != nil || len(left) > 0) &&
-		time.Until(end) > budget {
-		first = time.Now().Add(budget)
+	procs, listErr := unit.Processes()
+	mayHaveProcesses := stateErr != nil || listErr != nil || len(procs) > 0
+	budget := max(d.script.spec.StopBudget, defaultStopBudget)
+	firstDeadline := stopDeadline
+	if mayHaveProcesses && time.Until(stopDeadline) > budget {
+		firstDeadline = time.Now().Add(budget)
 	}
-	stopErr := d.stopBy(ctx, first)
-	err = d.sweep(context.WithoutCancel(ctx))
-	if stopErr != nil && first.Before(end) && ctx.Err() == nil { // with its processes gone it may remove the rest
-		stopErr = d.stopBy(ctx, end)
+
+	stopErr := d.runStopUntil(ctx, firstDeadline)
+	killErr := d.killUnit(context.WithoutCancel(ctx))
+	timeRemains := firstDeadline.Before(stopDeadline) && ctx.Err() == nil
+	if stopErr != nil && timeRemains { // The stop action may succeed now that the processes are gone.
+		stopErr = d.runStopUntil(ctx, stopDeadline)
 	}
-	if err != nil {
-		return err
+	if killErr != nil {
+		return killErr
 	}
-	if stopErr == nil {
-		d.mayRun(false) // the next agent must not ask as for a service that should run
-		return nil
+	if stopErr != nil {
+		return d.confirmKill(ctx, stopDeadline, stopErr)
 	}
-	wait := proofLimit // the time may be used up: monitor must be asked all the same
-	if ctx.Err() == nil {
-		wait = max(wait, time.Until(end))
-	}
-	again, cancel := context.WithTimeout(context.WithoutCancel(ctx), wait)
-	defer cancel()
-	st, err := d.settled(again, true)
-	return d.killed(st, err, stopErr)
+	d.script.setMayBeRunning(false) // The next agent must not expect the service to be running.
+	return nil
 }
 
-func (d *agent) stopBy(ctx context.Context, end time.Time) error {
+// confirmKill lets monitor decide the result of a kill whose stop action has failed. It runs even if ctx has expired.
+func (d *ocfDriver) confirmKill(ctx context.Context, deadline time.Time, stopErr error) error {
+	timeout := killConfirmTimeout
+	if ctx.Err() == nil {
+		timeout = max(timeout, time.Until(deadline))
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
+	defer cancel()
+	st, err := d.script.waitUntilStopped(ctx)
+	return d.script.killResult(st, err, stopErr)
+}
+
+func (d *ocfDriver) runStopUntil(ctx context.Context, end time.Time) error {
 	ctx, cancel := context.WithDeadline(ctx, end)
 	defer cancel()
-	err := d.run(ctx, d.spec.Stop, 0)
+	err := d.run(ctx, d.script.spec.Stop, 0)
 	if err == nil {
-		d.setEnded(true)
+		d.script.setStopSucceeded(true)
 	}
 	return err
 }
 
-// Status runs the action monitor. One that does not end in time means a failure, as for Pacemaker.
-func (d *agent) Status(ctx context.Context) (resources.Status, error) {
-	starts := resources.Status{Pending: true, Detail: "its agent starts it"}
-	if d.starting.Load() { // a monitor would only take its time
-		return starts, nil
+// Status runs the monitor action and compares its result with the processes in the unit. A timeout of monitor
+// counts as a failure, as in Pacemaker.
+func (d *ocfDriver) Status(ctx context.Context) (resources.Status, error) {
+	starting := resources.Status{Pending: true, Detail: "its agent starts it"}
+	if d.starting.Load() { // Running monitor now would only slow down the start.
+		return starting, nil
 	}
 	st, err := d.script.Status(ctx)
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-		if left, err := d.unit.Left(ctx); err == nil && left.None() && d.hasEnded() { // stop says so, and the kernel
+		// A successful stop action and an empty cgroup are proof enough.
+		if remaining, err := d.unit.Leftovers(ctx); err == nil && remaining.None() && d.script.hasStopSucceeded() {
 			return resources.Status{Detail: "stopped, though the monitor of its agent does not end"}, nil
 		}
 		return resources.Status{Failed: true, Leftovers: true, Detail: "the monitor of its agent does not end"}, nil
@@ -289,57 +312,62 @@ func (d *agent) Status(ctx context.Context) (resources.Status, error) {
 		return st, err
 	}
 	unit, err := d.unit.State(ctx)
-	var left []proc.ID
+	var remaining []proc.ID
 	if err == nil {
-		left, err = unit.Processes()
+		remaining, err = unit.Processes()
 	}
 	switch {
-	case err != nil && !st.Running && d.mark.Set():
+	case err != nil && !st.Running && d.script.marker.IsSet():
 		return resources.Status{Detail: text.OneLine(err.Error())}, err
-	case err != nil || len(left) == 0:
+	case err != nil || len(remaining) == 0: // The result of monitor stands.
 	case st.Running:
-		st.PID, st.Since = oldest(left).PID, d.unit.Since(unit)
-	case unit.Starting(): // also for a former agent of had
-		return starts, nil
+		st.PID, st.Since = oldest(remaining).PID, d.unit.StartTime(unit)
+	case unit.Starting(): // A previous agent may have begun this start.
+		return starting, nil
 	default:
 		if !st.Leftovers {
-			d.remainder.Store(time.Now().UnixMilli())
+			d.onlyLeftoversAt.Store(time.Now().UnixMilli())
 		}
 		st.Failed, st.Leftovers = true, true
-		st.Detail += fmt.Sprintf("; %d processes of it are left, and will be killed", len(left))
+		st.Detail += fmt.Sprintf("; %d processes of it are left, and will be killed", len(remaining))
 	}
 	return st, nil
 }
 
-// Watch learns at once of the death of the oldest process that start has left: the one on which the others depend. It
-// runs monitor only at an interval that is set, because the node asks every ten seconds anyway.
-func (d *agent) Watch(ctx context.Context, wake func()) error {
+// Watch calls wake when the oldest process of the service exits, because the others usually depend on it. It
+// polls monitor only if an interval is configured, since the agent queries the status every 10 seconds
+// anyway.
+func (d *ocfDriver) Watch(ctx context.Context, wake func()) error {
 	ctx, cancel := context.WithCancel(ctx)
-	var deaths sync.WaitGroup
-	defer deaths.Wait()
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
 	defer cancel()
-	deaths.Go(func() { d.watchDeaths(ctx, wake) })
-	if d.spec.StatusInterval > 0 {
+	watcher.Go(func() { d.watchExits(ctx, wake) })
+	if d.script.spec.StatusInterval > 0 {
 		return d.script.Watch(ctx, wake)
 	}
-	for wake(); clock.Sleep(ctx, logCheck); {
-		proc.LimitLogSize(d.logFile(), d.log)
+	wake()
+	for clock.Sleep(ctx, logSizeCheckInterval) {
+		proc.LimitLogSize(d.script.logFile(), d.script.log)
 	}
 	return nil
 }
 
-func (d *agent) watchDeaths(ctx context.Context, wake func()) {
+// watchExits calls wake each time the oldest process in the unit exits, until ctx is done.
+func (d *ocfDriver) watchExits(ctx context.Context, wake func()) {
 	for ctx.Err() == nil {
-		left, err := d.unit.Left(ctx)
+		remaining, err := d.unit.Leftovers(ctx)
 		if err != nil {
-			clock.Sleep(ctx, logCheck)
+			clock.Sleep(ctx, logSizeCheckInterval)
 			continue
 		}
-		var end *proc.ExitWatcher
-		if len(left.Procs) > 0 {
-			if end, err = proc.WatchExit(oldest(left.Procs)); errors.Is(err, errors.ErrUnsupported) {
-				return // the interval has to be enough
-			} else if err != nil { // it has ended meanwhile
+		var exit *proc.ExitWatcher
+		if len(remaining.Procs) > 0 {
+			exit, err = proc.WatchExit(oldest(remaining.Procs))
+			if errors.Is(err, errors.ErrUnsupported) {
+				return // Without pidfds, the periodic status queries must suffice.
+			}
+			if err != nil { // The process has exited meanwhile.
 				clock.Sleep(ctx, 10*time.Millisecond)
 				continue
 			}
@@ -347,23 +375,27 @@ func (d *agent) watchDeaths(ctx context.Context, wake func()) {
 		select {
 		case <-ctx.Done():
 		case <-d.changed:
-		case <-end.Done():
+		case <-exit.Done():
 			wake()
 		}
-		end.Stop()
+		exit.Stop()
 	}
 }
 
-// ValidateOCFParams lets the agent of a resource validate its parameters on this node, and returns what it objects to; empty:
-// nothing.
+// ValidateOCFParams runs the validate-all action of a resource's OCF agent and returns its complaint. It
+// returns "" if the parameters are valid, the action is not implemented, or no OCF driver can be created for
+// s.
 func ValidateOCFParams(ctx context.Context, s resources.Spec, log *slog.Logger) string {
 	d, err := New(s, log)
-	a, is := d.(*agent)
-	if err != nil || !is {
+	a, isOCF := d.(*ocfDriver)
+	if err != nil || !isOCF {
 		return ""
 	}
-	err = a.run(ctx, []string{a.spec.Start[0], "validate-all"}, 0)
-	if exit := (*exitError)(nil); errors.As(err, &exit) && exit.code == ocf.ExitUnimplemented || err == nil {
+	err = a.run(ctx, []string{a.script.spec.Start[0], "validate-all"}, 0)
+	if err == nil {
+		return ""
+	}
+	if exit, ok := errors.AsType[*exitError](err); ok && exit.code == ocf.ExitUnimplemented {
 		return ""
 	}
 	return text.OneLine(err.Error())

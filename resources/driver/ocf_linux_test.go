@@ -1,3 +1,5 @@
+//go:build systemd
+
 package driver
 
 import (
@@ -18,9 +20,9 @@ import (
 	"hacluster/resources/systemd"
 )
 
-// ownAgent is an agent whose service is two processes with an environment of their own, as those of another user have.
-// Its truth is the pid file of the first. The parameter trick makes it misbehave.
-const ownAgent = `#!/bin/sh
+// testAgentScript is an OCF agent whose service consists of two processes with a cleared environment, as
+// after su. It tracks only the first process. The parameter trick selects a misbehavior.
+const testAgentScript = `#!/bin/sh
 pid=$OCF_RESKEY_dir/pid
 case $1 in
 meta-data) echo '<resource-agent name="own"><parameters><parameter name="dir" required="1"/></parameters><actions>
@@ -47,12 +49,12 @@ validate-all) exit 3 ;;
 esac
 `
 
-func newTestAgent(t *testing.T, trick string) (*agent, string) {
+func newTestAgent(t *testing.T, trick string) (*ocfDriver, string) {
 	t.Helper()
 	drivertest.NeedSystemd(t)
 	dir := t.TempDir()
 	path, token := filepath.Join(dir, "own"), filepath.Join(dir, "token")
-	if err := os.WriteFile(path, []byte(ownAgent), 0o755); err != nil {
+	if err := os.WriteFile(path, []byte(testAgentScript), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(token, []byte("s3 $cr`e\"t\n"), 0o600); err != nil {
@@ -66,25 +68,25 @@ func newTestAgent(t *testing.T, trick string) (*agent, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = d.(*agent).unit.Kill(context.Background()) })
-	return d.(*agent), dir
+	t.Cleanup(func() { _ = d.(*ocfDriver).unit.Kill(context.Background()) })
+	return d.(*ocfDriver), dir
 }
 
-// sleepers counts the processes of the service.
-func sleepers(t *testing.T) string {
+// countServiceProcesses returns the number of the service's processes in decimal.
+func countServiceProcesses(t *testing.T) string {
 	return drivertest.Shell(t, "pgrep -c -x -f 'sleep 100[01]' || true")
 }
 
-func TestSystemdRunsAnAgent(t *testing.T) {
+func TestSystemdOCFLifecycle(t *testing.T) {
 	d, dir := newTestAgent(t, "")
 	drivertest.WantStatus(t, d, false, false)
 	wakes := drivertest.Watch(t, d)
 	drivertest.MustStart(t, d)
 	st := drivertest.WantStatus(t, d, true, false)
-	if !drivertest.Alive(st.PID) || st.Since.IsZero() || sleepers(t) != "2" {
-		t.Fatalf("%+v, %s processes", st, sleepers(t))
+	if !drivertest.Alive(st.PID) || st.Since.IsZero() || countServiceProcesses(t) != "2" {
+		t.Fatalf("%+v, %s processes", st, countServiceProcesses(t))
 	}
-	if b, _ := os.ReadFile(filepath.Join(dir, "seen")); string(b) != "own g-"+d.spec.Name+" s3 $cr`e\"t\n" {
+	if b, _ := os.ReadFile(filepath.Join(dir, "seen")); string(b) != "own g-"+d.script.spec.Name+" s3 $cr`e\"t\n" {
 		t.Errorf("the agent has seen %q", b)
 	}
 	if b, _ := os.ReadFile(filepath.Join(dir, "interval")); string(b) != "10000\n" {
@@ -99,45 +101,45 @@ func TestSystemdRunsAnAgent(t *testing.T) {
 	if seen := <-wakes; seen.Sub(killed) > 5*time.Second {
 		t.Errorf("its death was seen after %v", seen.Sub(killed))
 	}
-	// S2: what is left would disturb the next start, here and on another node.
+	// S2: a leftover process would conflict with the next start on any node.
 	if st := drivertest.WantStatus(t, d, false, true); !st.Leftovers ||
 		!strings.Contains(st.Detail, "1 processes of it are left") {
 		t.Errorf("%+v", st)
 	}
-	if err := d.Kill(t.Context()); err != nil || sleepers(t) != "0" {
-		t.Fatalf("%v, %s processes", err, sleepers(t))
+	if err := d.Kill(t.Context()); err != nil || countServiceProcesses(t) != "0" {
+		t.Fatalf("%v, %s processes", err, countServiceProcesses(t))
 	}
 	drivertest.MustStart(t, d)
-	if err := d.Stop(t.Context(), 8); err != nil || sleepers(t) != "0" {
-		t.Fatalf("%v, %s processes", err, sleepers(t))
+	if err := d.Stop(t.Context(), 8); err != nil || countServiceProcesses(t) != "0" {
+		t.Fatalf("%v, %s processes", err, countServiceProcesses(t))
 	}
 	drivertest.WantStatus(t, d, false, false)
 }
 
-// S2: a stop that succeeds and ends nothing, and an agent that hangs, leave nothing running.
-func TestSystemdEndsWhatAnAgentDoesNot(t *testing.T) {
+// S2: nothing keeps running after an ineffective or hanging action.
+func TestSystemdOCFMisbehavingAgent(t *testing.T) {
 	d, _ := newTestAgent(t, "no-stop")
 	for name, end := range map[string]func() error{
 		"stop": func() error { return d.Stop(t.Context(), 8) }, "kill": func() error { return d.Kill(t.Context()) }} {
 		drivertest.MustStart(t, d)
-		if err := end(); err != nil || sleepers(t) != "0" {
-			t.Errorf("%s: %v, %s processes", name, err, sleepers(t))
+		if err := end(); err != nil || countServiceProcesses(t) != "0" {
+			t.Errorf("%s: %v, %s processes", name, err, countServiceProcesses(t))
 		}
 		drivertest.WantStatus(t, d, false, false)
 	}
 	d, dir := newTestAgent(t, "slow-stop")
 	drivertest.MustStart(t, d)
-	if err := d.Kill(t.Context()); err != nil || sleepers(t) != "0" {
-		t.Errorf("a stop that hangs: %v, %s processes", err, sleepers(t))
+	if err := d.Kill(t.Context()); err != nil || countServiceProcesses(t) != "0" {
+		t.Errorf("a stop that hangs: %v, %s processes", err, countServiceProcesses(t))
 	}
-	if b, _ := os.ReadFile(filepath.Join(dir, "interval")); string(b) != "\n" { // heartbeat:apache would wait 5 s
+	if b, _ := os.ReadFile(filepath.Join(dir, "interval")); string(b) != "\n" { // heartbeat:apache would wait 5 s.
 		t.Errorf("the monitor after a kill has the interval %q", b)
 	}
 	d, _ = newTestAgent(t, "slow-monitor")
 	if st := drivertest.WantStatus(t, d, false, true); !st.Leftovers || !strings.Contains(st.Detail, "does not end") {
 		t.Errorf("%+v", st)
 	}
-	// L1: else no node would ever serve it again
+	// L1: the kill must succeed, or no node could run the group again.
 	if err := d.Kill(t.Context()); err != nil {
 		t.Error(err)
 	}
@@ -149,29 +151,16 @@ func TestSystemdEndsWhatAnAgentDoesNot(t *testing.T) {
 	drivertest.WantStatus(t, d, false, false)
 	d, _ = newTestAgent(t, "no-start")
 	drivertest.WantError(t, d.Start(t.Context(), 1), nil, "exit status 6, not configured: no file for $token")
-	if why := ValidateOCFParams(t.Context(), d.spec, d.log); why != "" {
+	if why := ValidateOCFParams(t.Context(), d.script.spec, d.script.log); why != "" {
 		t.Errorf("an agent that validates nothing refuses: %s", why)
 	}
 }
 
-func TestAKillDoesNotWaitForAnAgentThatIsAskedForItsAdvice(t *testing.T) {
-	d, ctx := &agent{}, drivertest.Context(t, time.Second)
-	d.meta.Lock() // as while its action meta-data hangs
-	defer d.meta.Unlock()
-	answered := make(chan time.Duration, 1)
-	go func() { answered <- d.advised(ctx, "monitor", statusBound) }()
-	select {
-	case <-answered:
-	case <-time.After(10 * time.Second):
-		t.Error("it waits")
-	}
-}
-
-func TestSystemdThatDoesNotAnswerSaysNothingAboutAnAgent(t *testing.T) {
+func TestSystemdOutageIsNotOCFFailure(t *testing.T) {
 	d, _ := newTestAgent(t, "")
 	drivertest.MustStart(t, d)
 	drivertest.Shell(t, "pkill -STOP -x dbus-daemon")
-	// longer than the monitor may take
+	// Resume the bus after monitor has timed out.
 	goOn := exec.Command("sh", "-c", "sleep 3; pkill -CONT -x dbus-daemon")
 	if err := goOn.Start(); err != nil {
 		t.Fatal(err)
@@ -186,17 +175,17 @@ func TestSystemdThatDoesNotAnswerSaysNothingAboutAnAgent(t *testing.T) {
 	drivertest.WantStatus(t, d, true, false)
 }
 
-func TestSystemdIsNotNeededToStopAnAgentWhileItsFolderIsFull(t *testing.T) {
+func TestSystemdOCFStopsWithFullRunDir(t *testing.T) {
 	d, _ := newTestAgent(t, "")
 	drivertest.MustStart(t, d)
-	d.spec.RunDir = "/proc/full"
+	d.script.spec.RunDir = "/proc/full"
 	drivertest.WantStatus(t, d, true, false)
-	if err := d.Stop(t.Context(), 8); err != nil || sleepers(t) != "0" {
-		t.Errorf("%v, %s processes", err, sleepers(t))
+	if err := d.Stop(t.Context(), 8); err != nil || countServiceProcesses(t) != "0" {
+		t.Errorf("%v, %s processes", err, countServiceProcesses(t))
 	}
 }
 
-func TestSystemdRunsAnAgentAfterAReload(t *testing.T) {
+func TestSystemdOCFStartSurvivesReload(t *testing.T) {
 	d, _ := newTestAgent(t, "")
 	dir := "/run/systemd/system/" + d.unit.Name() + ".d"
 	t.Cleanup(func() { drivertest.Shell(t, "rm -r "+dir+" && systemctl daemon-reload") })
@@ -206,17 +195,17 @@ func TestSystemdRunsAnAgentAfterAReload(t *testing.T) {
 	drivertest.WantStatus(t, d, true, false)
 }
 
-func TestSystemdLeavesSIGPIPEToAnAgent(t *testing.T) {
+func TestSystemdOCFDoesNotIgnoreSIGPIPE(t *testing.T) {
 	d, _ := newTestAgent(t, "pipe")
 	drivertest.MustStart(t, d)
 }
 
-func TestSystemdAgentsHaveAFolderThatAllCanRead(t *testing.T) {
+func TestSystemdOCFStateDirIsWorldReadable(t *testing.T) {
 	d, _ := newTestAgent(t, "")
-	if aside := ocf.StateDir + "." + d.spec.Name; os.Rename(ocf.StateDir, aside) == nil {
+	if aside := ocf.StateDir + "." + d.script.spec.Name; os.Rename(ocf.StateDir, aside) == nil {
 		defer syscall.Rename(aside, ocf.StateDir)
 	}
-	defer syscall.Umask(syscall.Umask(0o027)) // as in had.service
+	defer syscall.Umask(syscall.Umask(0o027)) // This is the umask of had.service.
 	drivertest.MustStart(t, d)
 	if mode := drivertest.Shell(t, "stat -c %a "+ocf.StateDir); mode != "755" {
 		t.Errorf("its mode is %s", mode)

@@ -1,6 +1,3 @@
-// This file finds the program that a resource has started again, after a restart of the agent and after the loss
-// of its own files.
-
 package driver
 
 import (
@@ -12,40 +9,43 @@ import (
 	"log/slog"
 	"os"
 	"os/user"
+	"path"
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 
 	"hacluster/internal/fsutil"
 	"hacluster/internal/proc"
 )
 
-// File is the pid file of one resource. The exported fields are required, except User.
-type File struct {
-	Dir             string // holds it
+// pidFile stores the record by which a restarted agent finds the program of a resource. If the file is
+// deleted while the program runs, Read restores it. All exported fields except User are required.
+type pidFile struct {
+	Dir             string // directory of the file
 	Group, Resource string
-	Boot            string // id of this boot
+	Boot            string // ID of the current boot
 	Log             *slog.Logger
-	User            string // that the program has; empty: that of the agent
+	User            string // user of the program; empty for the agent's user
 
-	mu     sync.Mutex
-	last   *Record // as read last; nil: see recall
-	sought bool    // for a program without a record, since Anew
+	mu       sync.Mutex
+	last     *pidRecord // most recently read record, or nil
+	searched bool       // whether restore has run since the last successful Read or AllowSearch
 }
 
-func (f *File) path() string { return filepath.Join(f.Dir, f.Resource+".pid") }
+func (f *pidFile) path() string { return filepath.Join(f.Dir, f.Resource+".pid") }
 
 // Read returns the record of the last start. It is nil when there is none, or only one from an earlier boot.
-func (f *File) Read() (*Record, error) {
+func (f *pidFile) Read() (*pidRecord, error) {
 	b, err := fsutil.ReadFile(f.path())
-	if errors.Is(err, fs.ErrNotExist) || err == nil && len(b) == 0 { // empty: a power failure between rename and data
-		return f.recall()
+	if isMissingOrEmpty(b, err) {
+		return f.restore()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("reading the pid file: %w", err)
 	}
-	r, err := Parse(b)
+	r, err := parseRecord(b)
 	if err != nil {
 		return nil, fmt.Errorf("reading pid file %s (make sure that the program does not run, then remove the file): %w",
 			f.path(), err)
@@ -56,32 +56,42 @@ func (f *File) Read() (*Record, error) {
 	if r.Boot != f.Boot {
 		return nil, nil
 	}
-	f.note(&r, false)
+	f.swapCache(&r, false)
 	return &r, nil
 }
 
-func (f *File) note(last *Record, sought bool) (*Record, bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	before, was := f.last, f.sought
-	f.last, f.sought = last, sought
-	return before, was
+// isMissingOrEmpty checks the result of reading a PID file. A power failure can leave the file empty.
+func isMissingOrEmpty(content []byte, err error) bool {
+	if err != nil {
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	return len(content) == 0
 }
 
-// Anew has the next Read look for a program without a record.
-func (f *File) Anew() {
+// swapCache sets last and searched, and returns their previous values.
+func (f *pidFile) swapCache(last *pidRecord, searched bool) (*pidRecord, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.sought = false
+	oldLast, oldSearched := f.last, f.searched
+	f.last, f.searched = last, searched
+	return oldLast, oldSearched
 }
 
-// recall returns the record of what runs although the pid file is gone: somebody has emptied the directory. It writes
-// the file again.
-func (f *File) recall() (*Record, error) {
-	r, sought := f.note(nil, true)
+// AllowSearch makes the next Read search all processes if the file is missing. The search is too slow for
+// every Read.
+func (f *pidFile) AllowSearch() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.searched = false
+}
+
+// restore handles a missing PID file. If the program is still running, it rewrites the file from memory or
+// from the program's environment, and returns the record. Otherwise it returns nil.
+func (f *pidFile) restore() (*pidRecord, error) {
+	r, searched := f.swapCache(nil, true)
 	//safeguard:deleted-record
-	if r == nil && !sought {
-		r = f.seek()
+	if r == nil && !searched {
+		r = f.search()
 	}
 	if r == nil || r.PID == 0 {
 		return nil, nil
@@ -96,50 +106,56 @@ func (f *File) recall() (*Record, error) {
 	if err := f.Write(*r); err != nil {
 		return nil, err
 	}
-	f.note(r, false)
+	f.swapCache(r, false)
 	return r, nil
 }
 
-// believes reports whether a process may be a program of this resource. Every user of the machine can start one with
-// the same environment, and the cluster would take that for the service.
-func (f *File) believes(p proc.MarkedProcess) bool {
+// isTrusted reports whether a process may be the program of this resource. The environment alone proves
+// nothing, because any local user can start a process with the same variables.
+func (f *pidFile) isTrusted(p proc.MarkedProcess) bool {
+	if p.Cgroup != "" || p.User == strconv.Itoa(os.Getuid()) {
+		return true
+	}
+	if f.User != "" && p.User == f.User { // The user is configured by number.
+		return true
+	}
 	u, err := user.Lookup(f.User)
-	return p.Cgroup != "" || p.User == strconv.Itoa(os.Getuid()) || err == nil && p.User == u.Uid ||
-		f.User != "" && p.User == f.User // a number
+	return err == nil && p.User == u.Uid
 }
 
-// renamed reports whether a start is in the record of another resource, in any group. Its environment keeps the name
-// under which it was started.
-func (f *File) renamed(instance string) bool {
+// isRecordedElsewhere reports whether the PID file of a resource in any group has this instance. That happens
+// after a rename, because the program's environment keeps the old name.
+func (f *pidFile) isRecordedElsewhere(instance string) bool {
 	files, _ := filepath.Glob(filepath.Join(filepath.Dir(f.Dir), "*", "*.pid"))
 	return slices.ContainsFunc(files, func(file string) bool {
 		b, _ := fsutil.ReadFile(file)
-		r, err := Parse(b)
+		r, err := parseRecord(b)
 		return err == nil && r.Instance == instance
 	})
 }
 
-// seek finds a program of this resource by what its environment says.
-func (f *File) seek() *Record {
-	for _, p := range proc.FindMarked(f.Home()) {
-		if !f.believes(p) || f.renamed(p.Environ["HAD_INSTANCE"]) {
+// search rebuilds the record from the environment of a running program. It returns nil if it finds none.
+func (f *pidFile) search() *pidRecord {
+	for _, p := range proc.FindMarked(f.ProgramMark()) {
+		if !f.isTrusted(p) || f.isRecordedElsewhere(p.Environ["HAD_INSTANCE"]) {
 			continue
 		}
 		epoch, _ := strconv.ParseUint(p.Environ["HAD_EPOCH"], 10, 64)
-		r := Record{Group: f.Group, Resource: f.Resource, Instance: p.Environ["HAD_INSTANCE"], Boot: f.Boot, PID: p.PID,
+		r := pidRecord{Group: f.Group, Resource: f.Resource, Instance: p.Environ["HAD_INSTANCE"], Boot: f.Boot, PID: p.PID,
 			Start: p.Start, Cgroup: p.Cgroup, Epoch: epoch}
-		if again, err := Parse(r.Marshal()); err == nil {
-			return &again
+		if validated, err := parseRecord(r.Marshal()); err == nil {
+			return &validated
 		}
 	}
 	return nil
 }
 
-// Home is in the environment of every program of the resource. On one machine no other resource has the same.
-func (f *File) Home() string { return "HAD_PROGRAM=" + filepath.Join(f.Dir, f.Resource) }
+// ProgramMark returns the NAME=VALUE pair that all starts of this resource have in their environment. It is
+// unique on the machine.
+func (f *pidFile) ProgramMark() string { return "HAD_PROGRAM=" + filepath.Join(f.Dir, f.Resource) }
 
-// Write replaces the record in one step.
-func (f *File) Write(r Record) error {
+// Write replaces the record atomically.
+func (f *pidFile) Write(r pidRecord) error {
 	tmp := f.path() + ".new"
 	if err := os.WriteFile(tmp, r.Marshal(), 0o644); err != nil {
 		return fmt.Errorf("writing the pid file: %w", err)
@@ -150,18 +166,19 @@ func (f *File) Write(r Record) error {
 	return nil
 }
 
-// Remove removes the record of a start before there was a process.
-func (f *File) Remove() error { return errors.Join(remove(f.path()), remove(f.path()+".new")) }
+// Remove deletes the PID file unconditionally.
+func (f *pidFile) Remove() error {
+	return errors.Join(removeIfExists(f.path()), removeIfExists(f.path()+".new"))
+}
 
-// Drop removes the record of a start of which no process is left, and no other record. The supervisor and the agent
-// may kill at the same time, and the first of them may already have started the program again. Without its record the
-// new start would run unnoticed, and a kill would report that nothing runs. There is no lock, because the supervisor
-// must not wait for an agent that is frozen while it holds the lock.
-func (f *File) Drop(r Record) error {
-	if now, err := f.Read(); err == nil && (now == nil || now.Instance != r.Instance) {
+// RemoveIfSame deletes the PID file only if it still describes the same start as r. The supervisor and the
+// agent may kill concurrently, and the agent may already have restarted the program. Without its record, that
+// program would run unnoticed. There is no lock, because the supervisor must not wait for a hung agent.
+func (f *pidFile) RemoveIfSame(r pidRecord) error {
+	if current, err := f.Read(); err == nil && (current == nil || current.Instance != r.Instance) {
 		return nil
 	}
-	aside := f.path() + "." + NewInstance()[:12]
+	aside := f.path() + "." + newInstanceID()[:12]
 	if err := fsutil.Rename(f.path(), aside); err != nil {
 		if os.IsNotExist(err) {
 			return nil
@@ -172,25 +189,112 @@ func (f *File) Drop(r Record) error {
 	if err != nil {
 		return err
 	}
-	// A link replaces nothing: a newer record that exists by now stays.
-	if now, err := Parse(b); err == nil && now.Instance != r.Instance {
+	// If the file that was moved aside belongs to a newer start, put it back. Unlike a rename, a link cannot
+	// overwrite an even newer record.
+	if current, err := parseRecord(b); err == nil && current.Instance != r.Instance {
 		if err := os.Link(aside, f.path()); err != nil && !os.IsExist(err) {
 			return err
 		}
 	}
-	return remove(aside)
+	return removeIfExists(aside)
 }
 
-func remove(name string) error {
+func removeIfExists(name string) error {
 	if err := fsutil.Remove(name); err != nil && !os.IsNotExist(err) {
 		return err
 	}
 	return nil
 }
 
-// NewInstance returns a random mark for one start.
-func NewInstance() string {
+// newInstanceID returns a random identifier for one start.
+func newInstanceID() string {
 	b := make([]byte, 16)
-	_, _ = rand.Read(b) // never fails (crypto/rand)
+	_, _ = rand.Read(b) // crypto/rand never returns an error.
 	return hex.EncodeToString(b)
+}
+
+// pidRecord is the content of a PID file. It identifies the processes of one start unambiguously. It is first
+// written with PID 0 before the fork, so that the child can be found by Cgroup or Instance if the agent
+// crashes right after the fork.
+type pidRecord struct {
+	Group    string
+	Resource string
+	Instance string // random ID of the start
+	Boot     string // ID of the boot in which the record is valid
+	PID      int
+	Start    uint64 // start time of the process, as in proc.ID
+	Cgroup   string // directory of the program's cgroup, if it has one
+	Epoch    uint64
+}
+
+// Mark returns the NAME=VALUE pair that all processes of this start inherit in their environment.
+func (r pidRecord) Mark() string { return "HAD_INSTANCE=" + r.Instance }
+
+// Family returns the processes of this start.
+func (r pidRecord) Family() proc.Family {
+	return proc.Family{Main: proc.ID{PID: r.PID, Start: r.Start}, Cgroup: r.Cgroup, Mark: r.Mark()}
+}
+
+const recordHeader = "had-process 1"
+
+// Marshal writes one key=value per line.
+func (r pidRecord) Marshal() []byte {
+	return fmt.Appendf(nil, "%s\ngroup=%s\nresource=%s\ninstance=%s\nboot=%s\npid=%d\nstart=%d\ncgroup=%s\nepoch=%d\n",
+		recordHeader, r.Group, r.Resource, r.Instance, r.Boot, r.PID, r.Start, r.Cgroup, r.Epoch)
+}
+
+// parseRecord parses a PID file. It is strict, because a damaged record must not decide which processes are
+// killed.
+func parseRecord(b []byte) (pidRecord, error) {
+	lines := strings.Split(string(b), "\n")
+	if lines[0] != recordHeader || lines[len(lines)-1] != "" {
+		return pidRecord{}, errors.New("not a complete pid file of this program")
+	}
+	kv := map[string]string{}
+	for _, l := range lines[1 : len(lines)-1] {
+		k, v, ok := strings.Cut(l, "=")
+		if _, twice := kv[k]; !ok || twice {
+			return pidRecord{}, fmt.Errorf("unexpected line %q", l)
+		}
+		kv[k] = v
+	}
+	keys := []string{"group", "resource", "instance", "boot", "pid", "start", "cgroup", "epoch"}
+	for _, k := range keys {
+		if _, ok := kv[k]; !ok {
+			return pidRecord{}, fmt.Errorf("no %s in it", k)
+		}
+	}
+	if len(kv) != len(keys) {
+		return pidRecord{}, errors.New("unknown keys in it")
+	}
+	pid, err1 := strconv.Atoi(kv["pid"])
+	start, err2 := strconv.ParseUint(kv["start"], 10, 64)
+	epoch, err3 := strconv.ParseUint(kv["epoch"], 10, 64)
+	if err := errors.Join(err1, err2, err3); err != nil {
+		return pidRecord{}, err
+	}
+	r := pidRecord{Group: kv["group"], Resource: kv["resource"], Instance: kv["instance"], Boot: kv["boot"], PID: pid,
+		Start: start, Cgroup: kv["cgroup"], Epoch: epoch}
+	if err := r.validate(); err != nil {
+		return pidRecord{}, err
+	}
+	return r, nil
+}
+
+// validate rejects a record that could match processes which the driver did not start.
+func (r pidRecord) validate() error {
+	if r.PID < 0 || r.PID == 1 {
+		return fmt.Errorf("pid %d cannot be a resource", r.PID)
+	}
+	if len(r.Instance) < 16 {
+		return errors.New("instance is too short")
+	}
+	if r.Cgroup == "" {
+		return nil
+	}
+	canonical := path.IsAbs(r.Cgroup) && path.Clean(r.Cgroup) == r.Cgroup
+	if !canonical || !strings.HasPrefix(path.Base(r.Cgroup), proc.CgroupPrefix) {
+		return fmt.Errorf("cgroup %q is not one of this program", r.Cgroup)
+	}
+	return nil
 }

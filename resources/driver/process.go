@@ -1,11 +1,15 @@
 package driver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"os/exec"
+	"path"
 	"path/filepath"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -16,28 +20,28 @@ import (
 	"hacluster/resources"
 )
 
-// process runs one program in a session and, where possible, a cgroup of its own. All it needs to know of a running
-// program is in the pid file and in the kernel, so a later process object with the same StateDir can continue.
-type process struct {
-	spec resources.Spec
-	log  *slog.Logger
-	sig  syscall.Signal
-	pid  *File
+// processDriver runs one program in its own session and, where possible, its own cgroup. The state of the
+// program is kept in the PID file and the kernel, so a later driver with the same StateDir can take over.
+type processDriver struct {
+	spec       resources.Spec
+	log        *slog.Logger
+	stopSignal syscall.Signal
+	pidFile    *pidFile
 
-	turn chan struct{} // holds one token during a start or a kill: a kill must not miss a fork
+	opLock chan struct{} // serializes starts and kills, so that a kill cannot miss a fork
 
 	mu      sync.Mutex
-	changed chan struct{}      // closed and replaced at each start, stop and kill by this object
-	exits   map[proc.ID]string // how children of this object ended: for Detail only
-	child   proc.ID            // the newest that this object started
-	reaped  chan struct{}      // closed when its exit status has been read
+	changed chan struct{}      // closed and replaced at each start, stop and kill by this driver
+	exits   map[proc.ID]string // how the latest child exited, for Status.Detail
+	child   proc.ID            // latest process that this driver started
+	reaped  chan struct{}      // closed when child has been reaped
 }
 
-func newProcess(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
+func newProcessDriver(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 	if s.StateDir == "" {
 		return nil, errNoStateDir
 	}
-	sig, err := stopSignal(s.StopSignal)
+	sig, err := parseStopSignal(s.StopSignal)
 	if err != nil {
 		return nil, err
 	}
@@ -45,33 +49,42 @@ func newProcess(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 	if err != nil {
 		return nil, err
 	}
-	pid := &File{Dir: s.StateDir, Group: s.Group, Resource: s.Name, Boot: boot, Log: log, User: s.User}
-	return &process{spec: s, log: log, sig: sig, pid: pid, turn: make(chan struct{}, 1), changed: make(chan struct{}),
-		exits: map[proc.ID]string{}}, nil
+	pid := &pidFile{Dir: s.StateDir, Group: s.Group, Resource: s.Name, Boot: boot, Log: log, User: s.User}
+	return &processDriver{
+		spec:       s,
+		log:        log,
+		stopSignal: sig,
+		pidFile:    pid,
+		opLock:     make(chan struct{}, 1),
+		changed:    make(chan struct{}),
+		exits:      map[proc.ID]string{},
+	}, nil
 }
 
-func (d *process) file(ext string) string { return filepath.Join(d.spec.StateDir, d.spec.Name+ext) }
+func (d *processDriver) stateFile(ext string) string {
+	return filepath.Join(d.spec.StateDir, d.spec.Name+ext)
+}
 
-// Start returns when the program has been executed; package health finds out whether it serves. Processes of an
-// earlier start are killed first. A program that runs already is adopted.
-func (d *process) Start(ctx context.Context, epoch uint64) error {
-	if err := d.takeTurn(ctx); err != nil {
+// Start returns as soon as the program has been executed; the probes determine when it is ready. Start adopts
+// a program that is already running, and otherwise first kills the leftovers of an earlier start.
+func (d *processDriver) Start(ctx context.Context, epoch uint64) error {
+	if err := d.lockOps(ctx); err != nil {
 		return fmt.Errorf("starting %s: %w", d.spec.Command[0], err)
 	}
-	defer d.endTurn()
-	d.pid.Anew()
-	f, err := d.look()
+	defer d.unlockOps()
+	d.pidFile.AllowSearch()
+	obs, err := d.observe()
 	if err != nil {
 		return fmt.Errorf("starting %s: %w", d.spec.Command[0], err)
 	}
-	if f.alive {
-		if f.rec.PID == 0 {
-			return d.adopt(f)
+	if obs.alive {
+		if obs.record.PID == 0 {
+			return d.adopt(obs)
 		}
 		return nil
 	}
-	if f.rec != nil {
-		if err := d.kill(ctx); err != nil {
+	if obs.record != nil {
+		if err := d.killLocked(ctx); err != nil {
 			return fmt.Errorf("clearing what an earlier start left: %w", err)
 		}
 	}
@@ -81,205 +94,434 @@ func (d *process) Start(ctx context.Context, epoch uint64) error {
 	if err := d.launch(epoch); err != nil {
 		return fmt.Errorf("starting %s: %w", d.spec.Command[0], err)
 	}
-	d.notify()
+	d.notifyWatchers()
 	return nil
 }
 
-// adopt completes the record of a start during which the agent ended.
-func (d *process) adopt(f found) error {
-	r := *f.rec
-	r.PID, r.Start = f.main.PID, f.main.Start
+// adopt completes the record of a start during which the previous agent exited.
+func (d *processDriver) adopt(obs observation) error {
+	r := *obs.record
+	r.PID, r.Start = obs.main.PID, obs.main.Start
 	d.log.Info("adopting the process of an interrupted start", "pid", r.PID)
-	defer d.notify()
-	return d.pid.Write(r)
+	defer d.notifyWatchers()
+	return d.pidFile.Write(r)
 }
 
-// Stop sends the stop signal to the process group, then to all remaining processes. When ctx or pending_timeout
-// expires, it kills the rest. A ctx that is cancelled, not expired, ends the wait and kills nothing.
-func (d *process) Stop(ctx context.Context, _ uint64) error {
-	bctx, cancel := context.WithTimeout(ctx, d.spec.PendingTimeout)
+// Stop sends the stop signal to the process group, then to all remaining processes. When ctx or
+// pending_timeout expires, it kills the rest. If ctx is canceled instead, Stop returns without killing
+// anything.
+func (d *processDriver) Stop(ctx context.Context, _ uint64) error {
+	gracefulCtx, cancel := context.WithTimeout(ctx, d.spec.PendingTimeout)
 	defer cancel()
-	f, err := d.look()
+	obs, err := d.observe()
 	if err != nil {
 		return fmt.Errorf("stopping %s: %w", d.spec.Name, err)
 	}
-	if f.rec == nil {
+	if obs.record == nil {
 		return nil
 	}
-	if freeze, _ := freezeState(*f.rec); freeze.Active() { // it cannot handle the stop signal
+	if freeze, _ := freezeState(*obs.record); freeze.Active() { // A frozen program cannot handle the stop signal.
 		return d.Kill(ctx)
 	}
-	if f.alive && f.rec.Family().RequestStop(d.sig) == nil {
-		if w, err := proc.WatchExit(f.main); err == nil {
-			select {
-			case <-w.Done():
-			case <-bctx.Done():
-			}
-			w.Stop()
-		} else if !errors.Is(err, syscall.ESRCH) { // a kernel without pidfd
-			d.waitEmpty(bctx, *f.rec)
-		}
+	if obs.alive {
+		d.stopMain(gracefulCtx, obs)
 	}
-	// Processes outside the process group have not received the stop signal yet. They get it now, and the time limit of
-	// a kill.
-	if rest, err := f.rec.Family().Members(); err == nil && bctx.Err() == nil {
-		for _, p := range rest {
-			_ = p.Signal(d.sig) // a process that cannot be signalled is killed below
-		}
-		gctx, stop := context.WithTimeout(bctx, d.spec.StopBudget)
-		d.waitEmpty(gctx, *f.rec)
-		stop()
-	}
+	d.stopRemaining(gracefulCtx, *obs.record)
 	if err := ctx.Err(); errors.Is(err, context.Canceled) {
 		return fmt.Errorf("stopping %s: %w", d.spec.Name, err)
 	}
-	if ok, err := f.rec.Family().IsEmpty(); !ok {
+	if empty, err := obs.record.Family().IsEmpty(); !empty {
 		d.log.Warn("stop overran, killing", "err", err)
 	}
 	return d.Kill(context.WithoutCancel(ctx))
 }
 
-// Kill ends every process of the start with SIGKILL and returns nil only when none is left.
-func (d *process) Kill(ctx context.Context) error {
-	ctx, cancel := d.spec.KillContext(ctx)
-	defer cancel()
-	if err := d.takeTurn(ctx); err != nil {
-		return fmt.Errorf("killing %s: a start or another kill hangs: %w", d.spec.Name, err)
+// stopMain sends the stop signal to the process group, and waits until the main process exits or ctx is done.
+func (d *processDriver) stopMain(ctx context.Context, obs observation) {
+	if err := obs.record.Family().RequestStop(d.stopSignal); err != nil {
+		return
 	}
-	defer d.endTurn()
-	return d.kill(ctx)
+	exit, err := proc.WatchExit(obs.main)
+	if errors.Is(err, syscall.ESRCH) {
+		return
+	}
+	if err != nil { // Poll on kernels without pidfds.
+		d.waitEmpty(ctx, *obs.record)
+		return
+	}
+	defer exit.Stop()
+	select {
+	case <-exit.Done():
+	case <-ctx.Done():
+	}
 }
 
-// kill is Kill for a caller that holds the token.
-func (d *process) kill(ctx context.Context) error {
-	d.pid.Anew()
-	f, err := d.look()
-	if f.rec == nil && err != nil {
+// stopRemaining signals each remaining process, because those outside the process group have not received the stop
+// signal yet. It waits for them no longer than the stop budget.
+func (d *processDriver) stopRemaining(ctx context.Context, r pidRecord) {
+	remaining, err := r.Family().Members()
+	if err != nil || ctx.Err() != nil {
+		return
+	}
+	for _, p := range remaining {
+		_ = p.Signal(d.stopSignal) // Stop kills whatever remains.
+	}
+	ctx, cancel := context.WithTimeout(ctx, d.spec.StopBudget)
+	defer cancel()
+	d.waitEmpty(ctx, r)
+}
+
+// Kill sends SIGKILL to every process of the program and returns nil only when none is left.
+func (d *processDriver) Kill(ctx context.Context) error {
+	ctx, cancel := d.spec.KillContext(ctx)
+	defer cancel()
+	if err := d.lockOps(ctx); err != nil {
+		return fmt.Errorf("killing %s: a start or another kill hangs: %w", d.spec.Name, err)
+	}
+	defer d.unlockOps()
+	return d.killLocked(ctx)
+}
+
+// killLocked is Kill for a caller that holds opLock.
+func (d *processDriver) killLocked(ctx context.Context) error {
+	d.pidFile.AllowSearch()
+	obs, err := d.observe()
+	if obs.record == nil && err != nil {
 		return fmt.Errorf("killing %s: %w", d.spec.Name, err)
 	}
-	if f.rec == nil {
+	if obs.record == nil {
 		return nil
 	}
-	defer d.notify()
-	if err := d.killAll(ctx, *f.rec); err != nil {
+	defer d.notifyWatchers()
+	if err := d.killAll(ctx, *obs.record); err != nil {
 		return fmt.Errorf("killing %s: %w", d.spec.Name, err)
 	}
-	if err := f.rec.Family().Remove(); err != nil {
+	if err := obs.record.Family().Remove(); err != nil {
 		d.log.Warn("empty cgroup stays", "err", err)
 	}
-	if err := d.pid.Drop(*f.rec); err != nil {
+	if err := d.pidFile.RemoveIfSame(*obs.record); err != nil {
 		return fmt.Errorf("removing the pid file: %w", err)
 	}
 	return nil
 }
 
-func (d *process) takeTurn(ctx context.Context) error {
+func (d *processDriver) lockOps(ctx context.Context) error {
 	select {
-	case d.turn <- struct{}{}:
+	case d.opLock <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-func (d *process) endTurn() { <-d.turn }
+func (d *processDriver) unlockOps() { <-d.opLock }
 
 // killAll repeats the kill until no process is left: a process that is forked between the listing and the signal is
 // killed in the next round.
-func (d *process) killAll(ctx context.Context, r Record) error {
-	known := map[proc.ID]bool{}
+func (d *processDriver) killAll(ctx context.Context, r pidRecord) error {
+	targets := map[proc.ID]bool{}
 	if r.PID > 0 {
-		known[proc.ID{PID: r.PID, Start: r.Start}] = true
+		targets[proc.ID{PID: r.PID, Start: r.Start}] = true
 	}
 	delays := backoff.Policy{Initial: time.Millisecond, Max: 25 * time.Millisecond}
 	for wait := delays.Initial; ; wait = delays.Next(wait) {
 		r.Family().Kill()
-		members, _ := r.Family().Members() // kill the known processes even if the list is incomplete: gone reports that below
+		members, _ := r.Family().Members() // If the list is incomplete, IsEmpty reports the error below.
 		for _, m := range members {
-			known[m] = true
+			targets[m] = true
 		}
-		left := 0
-		for p := range known { // once seen, a process belongs to the start, even if it changes its session or parent
+		remaining := 0
+		for p := range targets { // A process stays a target even if it changes its session or parent.
 			alive, err := p.Alive()
 			if err != nil {
 				return err
 			}
 			if !alive {
 				d.reapChild(p)
-				delete(known, p)
+				delete(targets, p)
 				continue
 			}
-			left++
+			remaining++
 			if err := p.Signal(syscall.SIGKILL); err != nil {
 				return err
 			}
 		}
-		if left == 0 {
-			if ok, err := r.Family().IsEmpty(); ok || err != nil {
+		if remaining == 0 {
+			if empty, err := r.Family().IsEmpty(); empty || err != nil {
 				return err
 			}
 		}
 		if !clock.Sleep(ctx, wait) {
-			return fmt.Errorf("%d processes are left, or some that are about to end: %w: %w", left, ErrStillRunning, ctx.Err())
+			return fmt.Errorf("%d processes are left, or some that are about to end: %w: %w", remaining, ErrStillRunning, ctx.Err())
 		}
 	}
 }
 
-// waitEmpty waits until no process of the start is left or ctx ends.
-func (d *process) waitEmpty(ctx context.Context, r Record) {
+// waitEmpty waits until all processes of the record have exited, the check fails, or ctx is done.
+func (d *processDriver) waitEmpty(ctx context.Context, r pidRecord) {
 	delays := backoff.Policy{Initial: 2 * time.Millisecond, Max: 25 * time.Millisecond}
 	for wait := delays.Initial; ; wait = delays.Next(wait) {
-		if ok, err := r.Family().IsEmpty(); err != nil || ok || !clock.Sleep(ctx, wait) {
+		if empty, err := r.Family().IsEmpty(); err != nil || empty {
+			return
+		}
+		if !clock.Sleep(ctx, wait) {
 			return
 		}
 	}
 }
 
-// notify informs Watch that the pid file has changed.
-func (d *process) notify() {
+// notifyWatchers informs Watch that the pid file has changed.
+func (d *processDriver) notifyWatchers() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	close(d.changed)
 	d.changed = make(chan struct{})
 }
 
-// Watch calls wake at the death of the program, known by its pidfd, and at each start, stop and kill by this object.
-// It also limits the size of the log. An error means that the kernel does not support pidfds.
-func (d *process) Watch(ctx context.Context, wake func()) error {
-	size := time.NewTicker(logCheck)
-	defer size.Stop()
+// Watch calls wake when the program exits and at each start, stop and kill by this driver. It also limits the
+// size of the log. It returns an error only if the kernel does not support pidfds.
+func (d *processDriver) Watch(ctx context.Context, wake func()) error {
+	logTicker := time.NewTicker(logSizeCheckInterval)
+	defer logTicker.Stop()
 	for ctx.Err() == nil {
 		d.mu.Lock()
 		changed := d.changed
 		d.mu.Unlock()
-		f, err := d.look()
-		var end *proc.ExitWatcher
-		if err == nil && f.alive {
-			end, err = proc.WatchExit(f.main)
+		obs, err := d.observe()
+		var exit *proc.ExitWatcher
+		if err == nil && obs.alive {
+			exit, err = proc.WatchExit(obs.main)
 			if errors.Is(err, errors.ErrUnsupported) {
-				return fmt.Errorf("watching process %d: %w", f.main.PID, err)
+				return fmt.Errorf("watching process %d: %w", obs.main.PID, err)
 			}
 		}
 		if err != nil && !errors.Is(err, syscall.ESRCH) {
 			d.log.Warn("cannot watch", "err", err)
 		}
 		wake()
-		again := false
-		for !again {
+		outdated := false
+		for !outdated {
 			select {
 			case <-ctx.Done():
-				again = true
+				outdated = true
 			case <-changed:
-				again = true
-			case <-end.Done():
+				outdated = true
+			case <-exit.Done():
 				wake()
-				end.Stop()
-				end = nil
-			case <-size.C:
-				proc.LimitLogSize(d.file(".log"), d.log)
+				exit.Stop()
+				exit = nil
+			case <-logTicker.C:
+				proc.LimitLogSize(d.stateFile(".log"), d.log)
 			}
 		}
-		end.Stop()
+		exit.Stop()
 	}
 	return nil
+}
+
+// launch starts the program in a new cgroup. It writes the PID file before the fork and completes it
+// afterwards, so that the next agent finds the program even if this agent crashes in between.
+func (d *processDriver) launch(epoch uint64) error {
+	out, err := proc.OpenLog(d.stateFile(".log"), d.log)
+	if err != nil {
+		return err
+	}
+	defer out.Close()
+	r := pidRecord{Group: d.spec.Group, Resource: d.spec.Name, Instance: newInstanceID(),
+		Boot: d.pidFile.Boot, Epoch: epoch}
+	if r.Cgroup, err = proc.NewCgroup(d.spec.Name + "-" + r.Instance[:12]); err != nil {
+		d.log.Info("no cgroup of its own, using the process group", "reason", err)
+	}
+	if err := d.pidFile.Write(r); err != nil {
+		return errors.Join(err, d.cleanUpLaunch(r))
+	}
+	cmd, err := newCommand(context.Background(), d.spec, d.spec.Command, epoch)
+	if err != nil {
+		return errors.Join(err, d.cleanUpLaunch(r))
+	}
+	cmd.Env = append(cmd.Env, r.Mark(), d.pidFile.ProgramMark())
+	cmd.Stdout, cmd.Stderr = out, out
+	if err := startInFamily(cmd, &r); err != nil {
+		return errors.Join(err, d.cleanUpLaunch(r))
+	}
+	main, err := proc.Identify(cmd.Process.Pid)
+	if err != nil { // This is unexpected, because the child has not been reaped.
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait()
+		return errors.Join(err, d.abortLaunch(r))
+	}
+	r.PID, r.Start = main.PID, main.Start
+	reaped := make(chan struct{})
+	d.mu.Lock()
+	d.child, d.reaped = main, reaped
+	d.mu.Unlock()
+	go d.reap(cmd, main, reaped) // This goroutine lives as long as the child, which may outlive the driver.
+	if err := d.pidFile.Write(r); err != nil {
+		return errors.Join(err, d.abortLaunch(r))
+	}
+	d.log.Info("process started", "pid", r.PID, "epoch", epoch, "cgroup", r.Cgroup)
+	return nil
+}
+
+// reap waits for a child and saves a description of its exit for Status.
+func (d *processDriver) reap(cmd *exec.Cmd, main proc.ID, reaped chan struct{}) {
+	defer close(reaped)
+	_ = cmd.Wait()
+	how := ""
+	if cmd.ProcessState != nil {
+		how = describeExit(cmd.ProcessState)
+	}
+	d.mu.Lock()
+	clear(d.exits)
+	d.exits[main] = how
+	d.mu.Unlock()
+}
+
+// abortLaunch kills a program whose PID file could not be completed. The file is kept unless all processes
+// are confirmed gone, so that a later kill finds them (S2).
+func (d *processDriver) abortLaunch(r pidRecord) error {
+	ctx, cancel := context.WithTimeout(context.Background(), d.spec.StopBudget)
+	defer cancel()
+	if err := d.killAll(ctx, r); err != nil {
+		return err
+	}
+	return d.cleanUpLaunch(r)
+}
+
+// cleanUpLaunch removes the cgroup and the PID file of a launch that has no process.
+func (d *processDriver) cleanUpLaunch(r pidRecord) error {
+	return errors.Join(r.Family().Remove(), d.pidFile.Remove())
+}
+
+// observation is the recorded start of a program together with its processes that are still running.
+type observation struct {
+	record  *pidRecord // nil if the program was never started or was stopped completely
+	main    proc.ID    // has PID 0 if the start was interrupted before the fork
+	alive   bool       // whether main is running
+	members []proc.ID  // all processes of the start, main included
+}
+
+// observe reads the PID file and looks up its processes in the kernel. After an error, members may be
+// incomplete.
+func (d *processDriver) observe() (observation, error) {
+	r, err := d.pidFile.Read()
+	if err != nil || r == nil {
+		return observation{}, err
+	}
+	obs := observation{record: r, main: proc.ID{PID: r.PID, Start: r.Start}}
+	if r.PID > 0 {
+		if obs.alive, err = obs.main.Alive(); err != nil {
+			return observation{}, err
+		}
+		if !obs.alive {
+			d.reapChild(obs.main)
+		}
+	}
+	if obs.members, err = r.Family().Members(); err != nil {
+		return obs, err
+	}
+	if r.PID == 0 && len(obs.members) > 0 { // The previous agent exited between the fork and the second write.
+		obs.main, obs.alive = oldest(obs.members), true
+	}
+	return obs, nil
+}
+
+// oldest returns the process that was started first. members must not be empty.
+func oldest(members []proc.ID) proc.ID {
+	return slices.MinFunc(members, func(a, b proc.ID) int { return cmp.Or(cmp.Compare(a.Start, b.Start), a.PID-b.PID) })
+}
+
+// reapTimeout is far longer than the reap goroutine needs after its child has exited.
+const reapTimeout = 100 * time.Millisecond
+
+// reapChild makes sure that an exited process is reaped. For a child of this driver, it waits for the reap
+// goroutine. A child that was started before this process re-executed itself has no such goroutine and is
+// reaped here.
+func (d *processDriver) reapChild(p proc.ID) {
+	d.mu.Lock()
+	own, reaped := d.child == p, d.reaped
+	d.mu.Unlock()
+	if own {
+		select {
+		case <-reaped:
+		case <-time.After(reapTimeout):
+		}
+		return
+	}
+	p.Reap()
+}
+
+// Status reports the state of the process that the PID file identifies.
+func (d *processDriver) Status(context.Context) (resources.Status, error) {
+	st, err := d.status()
+	st.Ineligible = CheckPrograms(d.spec.Command[0])
+	if d.spec.Exclusive && (st.Running || st.Failed) {
+		st.Boundary = d.boundary()
+	}
+	return st, err
+}
+
+func (d *processDriver) status() (resources.Status, error) {
+	r, err := d.pidFile.Read()
+	if err != nil {
+		return resources.Status{Detail: err.Error()}, err
+	}
+	if r == nil {
+		return resources.Status{Detail: "not started"}, nil
+	}
+	main := proc.ID{PID: r.PID, Start: r.Start}
+	if r.PID > 0 {
+		alive, err := main.Alive()
+		if err != nil {
+			return resources.Status{Detail: err.Error()}, fmt.Errorf("asking for process %d: %w", r.PID, err)
+		}
+		if alive {
+			freeze, err := freezeState(*r)
+			return resources.Status{Running: true, PID: r.PID, Since: main.StartTime(), Freeze: freeze,
+				Detail: fmt.Sprintf("process %d runs", r.PID)}, err
+		}
+	}
+	obs, err := d.observe()
+	switch {
+	case obs.record == nil && err == nil:
+		return resources.Status{Detail: "not started"}, nil
+	case obs.main.PID == 0 && err != nil:
+		return resources.Status{Detail: err.Error()}, err
+	case obs.alive:
+		return resources.Status{Running: true, PID: obs.main.PID, Since: obs.main.StartTime(),
+			Detail: fmt.Sprintf("process %d runs", obs.main.PID)}, nil
+	}
+	empty, err := obs.record.Family().IsEmpty() // An error does not change the fact that the main process has exited.
+	return resources.Status{Failed: true, Leftovers: !empty, Detail: d.describeFailure(obs, err)}, nil
+}
+
+// describeFailure describes how the main process exited and what it left behind. listErr is the error, if
+// any, from listing the remaining processes.
+func (d *processDriver) describeFailure(obs observation, listErr error) string {
+	if obs.main.PID == 0 {
+		return "the start was interrupted"
+	}
+	detail := fmt.Sprintf("process %d has ended", obs.main.PID)
+	d.mu.Lock()
+	if how := d.exits[obs.main]; how != "" {
+		detail += ": " + how
+	}
+	d.mu.Unlock()
+	if listErr != nil {
+		detail += "; whether anything of it is left is not known: " + listErr.Error()
+	}
+	if n := len(obs.members); n > 0 {
+		detail += fmt.Sprintf(", %d of the processes it started are left and will be killed "+
+			"(a program must stay in the foreground, and a shell must start it with exec)", n)
+	}
+	return detail
+}
+
+// boundary describes the cgroup of the current start. It is zero if the start has no cgroup.
+func (d *processDriver) boundary() resources.Boundary {
+	r, _ := d.pidFile.Read() // Status has reported an error already.
+	if r == nil || r.Cgroup == "" || r.PID == 0 {
+		return resources.Boundary{}
+	}
+	return resources.Boundary{Cgroup: path.Base(r.Cgroup), Began: r.Family().Main.StartTime(), Mark: r.Mark(), Launcher: r.PID}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // Freeze implements resources.Freezer. It fails for a program that has no cgroup.
-func (d *process) Freeze(ctx context.Context, leaseEnd time.Time) error {
+func (d *processDriver) Freeze(ctx context.Context, leaseEnd time.Time) error {
 	f, err := d.freezer()
 	if err != nil {
 		return err
@@ -20,7 +20,7 @@ func (d *process) Freeze(ctx context.Context, leaseEnd time.Time) error {
 }
 
 // Thaw implements resources.Freezer.
-func (d *process) Thaw(ctx context.Context, leaseEnd time.Time) error {
+func (d *processDriver) Thaw(ctx context.Context, leaseEnd time.Time) error {
 	f, err := d.freezer()
 	if err != nil {
 		return err
@@ -29,21 +29,21 @@ func (d *process) Thaw(ctx context.Context, leaseEnd time.Time) error {
 }
 
 // freezer returns the freezer of a program that was started completely and is still in its cgroup.
-func (d *process) freezer() (proc.Freezer, error) {
-	f, err := d.look()
+func (d *processDriver) freezer() (proc.Freezer, error) {
+	obs, err := d.observe()
 	if err != nil {
 		return proc.Freezer{}, err
 	}
-	if !f.alive || f.rec.PID == 0 {
+	if !obs.alive || obs.record.PID == 0 {
 		return proc.Freezer{}, errors.New("the program is not running")
 	}
-	if !slices.Contains(f.members, f.main) {
+	if !slices.Contains(obs.members, obs.main) {
 		return proc.Freezer{}, errors.New("the program has left its cgroup")
 	}
-	return proc.FreezerOf(f.rec.Cgroup), nil
+	return proc.FreezerOf(obs.record.Cgroup), nil
 }
 
 // freezeState reads from the kernel whether the processes of a start are frozen.
-func freezeState(r Record) (resources.FreezeState, error) {
+func freezeState(r pidRecord) (resources.FreezeState, error) {
 	return resources.CgroupFreezeState(proc.FreezerOf(r.Cgroup))
 }

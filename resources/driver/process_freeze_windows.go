@@ -5,4 +5,4 @@ import (
 )
 
 // freezeState reports that nothing is frozen: on Windows a program is killed when its lease expires.
-func freezeState(Record) (resources.FreezeState, error) { return resources.FreezeState{}, nil }
+func freezeState(pidRecord) (resources.FreezeState, error) { return resources.FreezeState{}, nil }

@@ -1,9 +1,15 @@
+//go:build integration
+
+// These tests need root. Without a cgroup or CAP_SYS_PTRACE, the driver refuses to confirm a kill whenever an unrelated
+// process hides its environment, so the results would depend on what else runs on the machine.
+
 package driver
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,40 +21,21 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"hacluster/internal/clock"
 	"hacluster/internal/proc"
 	"hacluster/internal/testutil"
 	"hacluster/resources"
 	"hacluster/resources/drivertest"
 )
 
-// newTestProcess is a resource that is this test binary in one of its modes; nothing of it survives the test.
-func newTestProcess(t *testing.T, mode string, change func(*resources.Spec)) *process {
-	t.Helper()
-	s := resources.Spec{Group: "g", Name: "app", Kind: resources.KindProcess, Command: []string{self(t)},
-		StateDir: t.TempDir(),
-		Env:      map[string]string{helperVar: mode}, StopBudget: 5 * time.Second}
-	if change != nil {
-		change(&s)
-	}
-	d, err := New(s, drivertest.Log(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := d.Kill(context.Background()); err != nil {
-			t.Errorf("cleaning up: %v", err)
-		}
-	})
-	return d.(*process)
-}
-
-func (d *process) logText() string {
-	b, _ := os.ReadFile(d.file(".log"))
+func (d *processDriver) logText() string {
+	b, _ := os.ReadFile(d.stateFile(".log"))
 	return string(b)
 }
 
-// logged waits until the program has written a line that begins with word, and gives the rest of the line.
-func (d *process) logged(t *testing.T, word string) string {
+// waitForLogLine waits until the program has written a line that begins with word, and returns the rest of
+// that line.
+func (d *processDriver) waitForLogLine(t *testing.T, word string) string {
 	t.Helper()
 	rest := ""
 	testutil.Eventually(t, "log line "+word, func() bool {
@@ -63,11 +50,11 @@ func (d *process) logged(t *testing.T, word string) string {
 	return rest
 }
 
-func TestProcessStartsStopsAndIsAskedOfTheKernel(t *testing.T) {
-	d := newTestProcess(t, "polite", nil)
+func TestProcessLifecycle(t *testing.T) {
+	d := newTestProcess(t, "graceful", nil)
 	drivertest.WantStatus(t, d, false, false)
 	drivertest.MustStart(t, d)
-	d.logged(t, "ready")
+	d.waitForLogLine(t, "ready")
 	pid := drivertest.WantStatus(t, d, true, false).PID
 	st, err := proc.ReadStat(pid)
 	if err != nil || st.Session != pid {
@@ -80,12 +67,12 @@ func TestProcessStartsStopsAndIsAskedOfTheKernel(t *testing.T) {
 	if err := d.Stop(context.Background(), 8); err != nil {
 		t.Fatal(err)
 	}
-	d.logged(t, "got terminated")
+	d.waitForLogLine(t, "got terminated")
 	drivertest.WantStatus(t, d, false, false)
 	if drivertest.Alive(pid) {
 		t.Fatal("alive after Stop")
 	}
-	if left, _ := filepath.Glob(d.file(".pid*")); len(left) > 0 {
+	if left, _ := filepath.Glob(d.stateFile(".pid*")); len(left) > 0 {
 		t.Fatalf("left behind: %v", left)
 	}
 	if err := errors.Join(d.Stop(context.Background(), 8), d.Kill(context.Background())); err != nil {
@@ -94,28 +81,28 @@ func TestProcessStartsStopsAndIsAskedOfTheKernel(t *testing.T) {
 }
 
 func TestProcessStopSignalIsConfigurable(t *testing.T) {
-	d := newTestProcess(t, "polite", func(s *resources.Spec) { s.StopSignal = "usr1" })
+	d := newTestProcess(t, "graceful", func(s *resources.Spec) { s.StopSignal = "usr1" })
 	drivertest.MustStart(t, d)
-	d.logged(t, "ready")
+	d.waitForLogLine(t, "ready")
 	if err := d.Stop(context.Background(), 8); err != nil {
 		t.Fatal(err)
 	}
-	d.logged(t, "got user defined signal 1")
+	d.waitForLogLine(t, "got user defined signal 1")
 	_, err := New(resources.Spec{Name: "x", Kind: resources.KindProcess, Command: []string{"x"}, StateDir: "/x",
 		StopSignal: "SIGNOPE"}, nil)
 	drivertest.WantError(t, err, nil, `stop_signal "SIGNOPE" is not a signal`)
 }
 
-func TestProcessDeafToTheStopSignalIsKilledAtTheBound(t *testing.T) {
-	d := newTestProcess(t, "deaf", nil)
+func TestProcessIsKilledAfterStopTimeout(t *testing.T) {
+	d := newTestProcess(t, "ignore-term", nil)
 	drivertest.MustStart(t, d)
-	d.logged(t, "ready")
+	d.waitForLogLine(t, "ready")
 	pid := drivertest.WantStatus(t, d, true, false).PID
 	began := time.Now()
 	if err := d.Stop(drivertest.Context(t, 300*time.Millisecond), 8); err != nil {
 		t.Fatal(err)
 	}
-	if took := time.Since(began); took < 300*time.Millisecond || took > 5*time.Second {
+	if took := time.Since(began); took < 300*time.Millisecond || took > time.Minute {
 		t.Fatalf("Stop took %v, want the bound of 300 ms and the kill", took)
 	}
 	if drivertest.Alive(pid) {
@@ -123,25 +110,25 @@ func TestProcessDeafToTheStopSignalIsKilledAtTheBound(t *testing.T) {
 	}
 }
 
-func TestProcessStopThatIsCancelledKillsNothing(t *testing.T) {
-	d := newTestProcess(t, "deaf", nil)
+func TestProcessCanceledStopKillsNothing(t *testing.T) {
+	d := newTestProcess(t, "ignore-term", nil)
 	drivertest.MustStart(t, d)
-	d.logged(t, "ready")
+	d.waitForLogLine(t, "ready")
 	ctx, cancel := context.WithCancel(context.Background())
 	time.AfterFunc(100*time.Millisecond, cancel)
 	drivertest.WantError(t, d.Stop(ctx, 8), context.Canceled, "stopping app")
 	drivertest.WantStatus(t, d, true, false)
 }
 
-func TestProcessThatIsStoppedBySignalCanBeStoppedAndKilled(t *testing.T) {
-	for name, end := range map[string]func(*process) error{
-		"Kill": func(d *process) error { return d.Kill(context.Background()) },
-		"Stop": func(d *process) error { return d.Stop(context.Background(), 8) },
+func TestProcessStopAndKillAfterSIGSTOP(t *testing.T) {
+	for name, end := range map[string]func(*processDriver) error{
+		"Kill": func(d *processDriver) error { return d.Kill(context.Background()) },
+		"Stop": func(d *processDriver) error { return d.Stop(context.Background(), 8) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			d := newTestProcess(t, "polite", nil)
+			d := newTestProcess(t, "graceful", nil)
 			drivertest.MustStart(t, d)
-			d.logged(t, "ready")
+			d.waitForLogLine(t, "ready")
 			pid := drivertest.WantStatus(t, d, true, false).PID
 			if err := unix.Kill(pid, unix.SIGSTOP); err != nil {
 				t.Fatal(err)
@@ -157,10 +144,10 @@ func TestProcessThatIsStoppedBySignalCanBeStoppedAndKilled(t *testing.T) {
 	}
 }
 
-// withoutCgroup takes the record's cgroup away, as on a machine that gives none.
-func withoutCgroup(t *testing.T, d *process) {
+// withoutCgroup moves a running program out of its cgroup, to simulate a machine without writable cgroups.
+func withoutCgroup(t *testing.T, d *processDriver) {
 	t.Helper()
-	r, err := d.pid.Read()
+	r, err := d.pidFile.Read()
 	if err != nil || r == nil {
 		t.Fatalf("record: %v, %v", r, err)
 	}
@@ -176,28 +163,28 @@ func withoutCgroup(t *testing.T, d *process) {
 	procs, err := proc.CgroupProcesses(dir)
 	for _, p := range procs {
 		to := filepath.Join(filepath.Dir(dir), "cgroup.procs")
-		if e := os.WriteFile(to, []byte(strconv.Itoa(p.PID)), 0); !errors.Is(e, syscall.ESRCH) { // else it has ended
+		if e := os.WriteFile(to, []byte(strconv.Itoa(p.PID)), 0); !errors.Is(e, syscall.ESRCH) {
 			err = errors.Join(err, e)
 		}
 	}
 	r.Cgroup = ""
-	if err := errors.Join(err, d.pid.Write(*r)); err != nil {
+	if err := errors.Join(err, d.pidFile.Write(*r)); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func TestProcessGrandchildrenThatForkedAwayAreCaught(t *testing.T) {
+func TestProcessDetachedGrandchildrenAreKilled(t *testing.T) {
 	for _, mode := range []string{"family", "orphans"} {
 		for _, cg := range []bool{true, false} {
-			for name, end := range map[string]func(*process) error{
-				"Kill": func(d *process) error { return d.Kill(context.Background()) },
-				"Stop": func(d *process) error { return d.Stop(drivertest.Context(t, 500*time.Millisecond), 8) },
+			for name, end := range map[string]func(*processDriver) error{
+				"Kill": func(d *processDriver) error { return d.Kill(context.Background()) },
+				"Stop": func(d *processDriver) error { return d.Stop(drivertest.Context(t, 500*time.Millisecond), 8) },
 			} {
 				t.Run(fmt.Sprintf("%s, cgroup %v, %s", mode, cg, name), func(t *testing.T) {
-					d := newTestProcess(t, mode, func(s *resources.Spec) { s.StopBudget = 400 * time.Millisecond })
+					d := newTestProcess(t, mode, nil)
 					drivertest.MustStart(t, d)
-					grandchild := drivertest.Atoi(t, d.logged(t, "deaf "))
-					r, err := d.pid.Read()
+					grandchild := drivertest.Atoi(t, d.waitForLogLine(t, "ignore-term "))
+					r, err := d.pidFile.Read()
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -208,7 +195,7 @@ func TestProcessGrandchildrenThatForkedAwayAreCaught(t *testing.T) {
 						withoutCgroup(t, d)
 					}
 					testutil.Eventually(t, "the child to end", func() bool {
-						return !drivertest.Alive(drivertest.Atoi(t, d.logged(t, "child ")))
+						return !drivertest.Alive(drivertest.Atoi(t, d.waitForLogLine(t, "child ")))
 					})
 					if mode == "orphans" {
 						testutil.Eventually(t, "main to end", func() bool { return !drivertest.Alive(r.PID) })
@@ -235,10 +222,10 @@ func TestProcessGrandchildrenThatForkedAwayAreCaught(t *testing.T) {
 	}
 }
 
-func TestProcessStartClearsWhatAnEarlierStartLeft(t *testing.T) {
+func TestProcessStartKillsLeftovers(t *testing.T) {
 	d := newTestProcess(t, "orphans", nil)
 	drivertest.MustStart(t, d)
-	first := drivertest.Atoi(t, d.logged(t, "deaf "))
+	first := drivertest.Atoi(t, d.waitForLogLine(t, "ignore-term "))
 	testutil.Eventually(t, "main to end", func() bool { st, _ := d.Status(context.Background()); return st.Failed })
 	drivertest.MustStart(t, d)
 	if drivertest.Alive(first) {
@@ -246,11 +233,10 @@ func TestProcessStartClearsWhatAnEarlierStartLeft(t *testing.T) {
 	}
 }
 
-func TestProcessDeathWakesAtOnce(t *testing.T) {
+func TestProcessExitWakesImmediately(t *testing.T) {
 	for name, adopt := range map[string]bool{"own child": false, "adopted process": true} {
 		t.Run(name, func(t *testing.T) {
-			var took []time.Duration
-			for range 10 {
+			drivertest.WantMedianBelow(t, 20*time.Millisecond, func() time.Duration {
 				d := newTestProcess(t, "wait", nil)
 				if adopt {
 					startByAgent(t, d)
@@ -258,25 +244,9 @@ func TestProcessDeathWakesAtOnce(t *testing.T) {
 					drivertest.MustStart(t, d)
 				}
 				wakes := drivertest.Watch(t, d)
-				drivertest.DrainWakes(wakes)
-				pid := drivertest.WantStatus(t, d, true, false).PID
-				began := time.Now()
-				if err := unix.Kill(pid, unix.SIGKILL); err != nil {
-					t.Fatal(err)
-				}
-				select {
-				case at := <-wakes:
-					took = append(took, at.Sub(began))
-				case <-time.After(10 * time.Second):
-					t.Fatal("no wake after kill -9")
-				}
-				drivertest.WantStatus(t, d, false, true)
-			}
-			m := drivertest.Median(took)
-			t.Logf("kill -9 to wake: median %v of %v", m, took)
-			if m > 20*time.Millisecond {
-				t.Errorf("kill -9 to wake: median %v, want under 20 ms", m)
-			}
+				<-wakes // Watch wakes exactly once when it has opened the pidfd.
+				return drivertest.KillAndTimeWake(t, d, wakes)
+			})
 		})
 	}
 }
@@ -292,15 +262,14 @@ func TestProcessWatchFollowsTheNextStart(t *testing.T) {
 		if err := unix.Kill(drivertest.WantStatus(t, d, true, false).PID, unix.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		<-wakes
-		drivertest.WantStatus(t, d, false, true)
+		drivertest.WaitForFailure(t, d, wakes)
 	}
 }
 
-// startByAgent lets another process start the resource and end, so that the program is nobody's child.
-func startByAgent(t *testing.T, d *process) {
+// startByAgent starts the resource from a short-lived process, so that the program is not our child.
+func startByAgent(t *testing.T, d *processDriver) {
 	t.Helper()
-	cmd := exec.Command(self(t), d.spec.Name, d.spec.StateDir)
+	cmd := exec.Command(testBinary(t), d.spec.Name, d.spec.StateDir)
 	cmd.Env = append(os.Environ(), helperVar+"=agent")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("agent: %v: %s", err, out)
@@ -331,12 +300,13 @@ func TestProcessSurvivesTheAgentAndIsAdopted(t *testing.T) {
 	drivertest.WantStatus(t, d, false, false)
 }
 
-// S2: who empties the state directory must not get a second instance, on this node or on the next one.
-func TestProcessWhoseRecordWasDeletedIsFoundAgain(t *testing.T) {
+// S2: deleting the state directory must not lead to a second instance on any node.
+func TestProcessDeletedPIDFileIsRestored(t *testing.T) {
 	for _, cg := range []bool{true, false} {
 		t.Run(fmt.Sprintf("cgroup %v", cg), func(t *testing.T) {
 			d := newTestProcess(t, "wait", nil)
-			if drivertest.MustStart(t, d); !cg {
+			drivertest.MustStart(t, d)
+			if !cg {
 				withoutCgroup(t, d)
 			}
 			pid := drivertest.WantStatus(t, d, true, false).PID
@@ -349,7 +319,7 @@ func TestProcessWhoseRecordWasDeletedIsFoundAgain(t *testing.T) {
 					if err != nil {
 						t.Fatal(err)
 					}
-					d = again.(*process)
+					d = again.(*processDriver)
 				}
 				if got := drivertest.WantStatus(t, d, true, false).PID; got != pid {
 					t.Errorf("%s finds process %d, not %d", who, got, pid)
@@ -363,8 +333,8 @@ func TestProcessWhoseRecordWasDeletedIsFoundAgain(t *testing.T) {
 	}
 }
 
-// The environment of the renamed one still has the former name.
-func TestANewProcessDoesNotAdoptTheOneThatHadItsName(t *testing.T) {
+// The environment of the renamed program still contains the old name.
+func TestProcessIsNotAdoptedUnderOldName(t *testing.T) {
 	first := newTestProcess(t, "wait", nil)
 	drivertest.MustStart(t, first)
 	renamed := newTestProcess(t, "wait", func(s *resources.Spec) { s.Name, s.StateDir = "legacy", first.spec.StateDir })
@@ -375,20 +345,21 @@ func TestANewProcessDoesNotAdoptTheOneThatHadItsName(t *testing.T) {
 	drivertest.WantStatus(t, newTestProcess(t, "wait", func(s *resources.Spec) { *s = first.spec }), false, false)
 }
 
-// Whoever has an account on a standby could keep the service from starting there.
-func TestAProcessOfAnotherUserIsNotTakenForTheService(t *testing.T) {
+// Otherwise any user on a standby could keep the service from starting there.
+func TestProcessOfOtherUserIsNotAdopted(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root")
 	}
 	for user, want := range map[string]bool{"": false, "nobody": true} {
 		d := newTestProcess(t, "wait", func(s *resources.Spec) { s.User = user })
 		forged := exec.Command("sleep", "60")
-		forged.Env = []string{d.pid.Home(), "HAD_INSTANCE=" + strings.Repeat("0", 32)}
+		forged.Env = []string{d.pidFile.ProgramMark(), "HAD_INSTANCE=" + strings.Repeat("0", 32)}
 		forged.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
 		if err := forged.Start(); err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { forged.Process.Kill(); forged.Wait() })
+		testutil.Eventually(t, "the environment is visible", func() bool { return len(proc.FindMarked(d.pidFile.ProgramMark())) == 1 })
 		st, err := d.Status(t.Context())
 		if err != nil || st.Running != want {
 			t.Errorf("a resource of user %q: %+v, %v", user, st, err)
@@ -405,28 +376,28 @@ func TestProcessOfAnInterruptedStartIsAdopted(t *testing.T) {
 			if !cg {
 				withoutCgroup(t, d)
 			}
-			r, err := d.pid.Read()
+			r, err := d.pidFile.Read()
 			if err != nil {
 				t.Fatal(err)
 			}
-			r.PID, r.Start = 0, 0 // as it was before the fork
-			if err := d.pid.Write(*r); err != nil {
+			r.PID, r.Start = 0, 0 // This is the record from before the fork.
+			if err := d.pidFile.Write(*r); err != nil {
 				t.Fatal(err)
 			}
 			if got := drivertest.WantStatus(t, d, true, false).PID; got != pid {
 				t.Fatalf("got pid %d, want %d", got, pid)
 			}
 			drivertest.MustStart(t, d)
-			if r, err = d.pid.Read(); err != nil || r.PID != pid {
+			if r, err = d.pidFile.Read(); err != nil || r.PID != pid {
 				t.Fatalf("record: got %+v, %v, want pid %d", r, err, pid)
 			}
 		})
 	}
 }
 
-// A stranger that got the id of a process of ours must never be adopted, waited for or killed.
-func TestProcessStrangerWithAReusedPIDIsLeftAlone(t *testing.T) {
-	stranger := exec.Command(self(t))
+// An unrelated process that reuses the recorded PID must never be adopted, waited for or killed.
+func TestProcessReusedPIDIsIgnored(t *testing.T) {
+	stranger := exec.Command(testBinary(t))
 	stranger.Env = append(os.Environ(), helperVar+"=wait")
 	if err := stranger.Start(); err != nil {
 		t.Fatal(err)
@@ -437,16 +408,16 @@ func TestProcessStrangerWithAReusedPIDIsLeftAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	boot, _ := proc.BootID()
-	for name, change := range map[string]func(*Record){
-		"another start time": func(r *Record) { r.Start-- },
-		"another boot":       func(r *Record) { r.Boot = "00000000-0000-0000-0000-000000000000" },
+	for name, change := range map[string]func(*pidRecord){
+		"another start time": func(r *pidRecord) { r.Start-- },
+		"another boot":       func(r *pidRecord) { r.Boot = "00000000-0000-0000-0000-000000000000" },
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := newTestProcess(t, "wait", nil)
-			r := Record{Group: "g", Resource: "app", Instance: NewInstance(),
+			r := pidRecord{Group: "g", Resource: "app", Instance: newInstanceID(),
 				Boot: boot, PID: st.PID, Start: st.Start}
 			change(&r)
-			if err := d.pid.Write(r); err != nil {
+			if err := d.pidFile.Write(r); err != nil {
 				t.Fatal(err)
 			}
 			if s, err := d.Status(context.Background()); err != nil || s.Running || s.PID != 0 {
@@ -462,29 +433,11 @@ func TestProcessStrangerWithAReusedPIDIsLeftAlone(t *testing.T) {
 	}
 }
 
-func TestProcessDoubtfulPIDFileIsRefused(t *testing.T) {
-	d := newTestProcess(t, "wait", nil)
-	t.Cleanup(func() { os.Remove(d.file(".pid")) }) // before the kill of newTestProcess
-	for text, want := range map[string]string{
-		"1234\n": "make sure that the program does not run",
-		string(Record{Group: "other", Resource: "app",
-			Instance: NewInstance()}.Marshal()): `belongs to resource "app" of group "other"`,
-	} {
-		if err := os.WriteFile(d.file(".pid"), []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		_, err := d.Status(context.Background())
-		drivertest.WantError(t, err, nil, want)
-		drivertest.WantError(t, d.Start(context.Background(), 1), nil, want)
-		drivertest.WantError(t, d.Kill(context.Background()), nil, want)
-	}
-}
-
 func TestProcessEnvironmentIsMinimalAndCarriesTheEpoch(t *testing.T) {
 	t.Setenv("HAD_TEST_SECRET", "1")
 	d := newTestProcess(t, "env", func(s *resources.Spec) { s.Env["COLOUR"] = "blue" })
 	drivertest.MustStart(t, d)
-	d.logged(t, "uid")
+	d.waitForLogLine(t, "uid")
 	text := d.logText()
 	for _, want := range []string{"HAD_GROUP=g\n", "HAD_RESOURCE=app\n", "HAD_EPOCH=7\n", "COLOUR=blue\n",
 		"PATH=" + proc.SearchPath + "\n"} {
@@ -505,7 +458,7 @@ func TestProcessRunsAsItsUser(t *testing.T) {
 		s.User, s.Command, s.Env = "nobody", []string{"sh", "-c", "id; echo HOME $HOME; sleep 60"}, nil
 	})
 	drivertest.MustStart(t, d)
-	d.logged(t, "HOME")
+	d.waitForLogLine(t, "HOME")
 	if !strings.Contains(d.logText(), "uid=65534(nobody) gid=65534(nogroup) groups=65534(nogroup)") {
 		t.Fatalf("got %s", d.logText())
 	}
@@ -514,26 +467,14 @@ func TestProcessRunsAsItsUser(t *testing.T) {
 	drivertest.WantStatus(t, bad, false, false)
 }
 
-func TestProcessThatCannotBeExecutedSaysSoAndLeavesNothing(t *testing.T) {
-	for cmd, want := range map[string]string{
-		"no-such-program":      "is not in " + proc.SearchPath,
-		"/nonexistent/program": "no such file",
-		"/etc/passwd":          "permission denied",
-	} {
-		d := newTestProcess(t, "wait", func(s *resources.Spec) { s.Command = []string{cmd} })
-		drivertest.WantError(t, d.Start(context.Background(), 1), nil, want)
-		drivertest.WantStatus(t, d, false, false)
-	}
-}
-
-func TestProcessStatusSaysHowItEnded(t *testing.T) {
+func TestProcessStatusReportsExitCode(t *testing.T) {
 	d := newTestProcess(t, "exit3", nil)
 	drivertest.MustStart(t, d)
 	testutil.Eventually(t, "exit status 3", func() bool {
 		st, err := d.Status(context.Background())
 		return err == nil && st.Failed && strings.Contains(st.Detail, "exit status 3")
 	})
-	r, err := d.pid.Read()
+	r, err := d.pidFile.Read()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -542,14 +483,141 @@ func TestProcessStatusSaysHowItEnded(t *testing.T) {
 	}
 }
 
-func TestAProcessWithoutItsProgramIsUnfit(t *testing.T) {
-	d, err := New(resources.Spec{Group: "g", Name: "p", Kind: resources.KindProcess, StateDir: t.TempDir(),
-		Command: []string{"/nonexistent/program"}}, drivertest.Log(t))
+// When a lease expires, the agent and the supervisor kill concurrently, and the agent may restart the program
+// immediately. That start must keep its record, or it would run unnoticed (S2).
+func TestProcessConcurrentKillKeepsNextRecord(t *testing.T) {
+	s := resources.Spec{Group: "g", Name: "two", Kind: resources.KindProcess, Command: []string{"/bin/sleep", "1000"},
+		StateDir:       t.TempDir(),
+		PendingTimeout: time.Minute, StopBudget: time.Minute}
+	ctx := context.Background()
+	for range 50 {
+		agent, err1 := New(s, slog.New(slog.DiscardHandler))
+		supervisor, err2 := New(s, slog.New(slog.DiscardHandler))
+		if err := errors.Join(err1, err2, agent.Start(ctx, 1)); err != nil {
+			t.Fatal(err)
+		}
+		done := make(chan struct{})
+		go func() { defer close(done); _ = supervisor.Kill(ctx) }()
+		_, _ = agent.Kill(ctx), agent.Start(ctx, 2) // The supervisor may kill this start too.
+		<-done
+		if err := agent.Kill(ctx); err != nil {
+			t.Fatal(err)
+		}
+		if left := killMarked(t, agent.(*processDriver).pidFile.ProgramMark()); len(left) > 0 {
+			t.Fatalf("processes %v run after a proven kill", left)
+		}
+	}
+}
+
+// killMarked kills the processes that have a variable in their environment, and returns their PIDs.
+func killMarked(t *testing.T, variable string) (pids []int) {
+	all, err := proc.List()
 	if err != nil {
 		t.Fatal(err)
 	}
-	st, err := d.Status(t.Context())
-	if err != nil || st.Running || st.Ineligible != "program /nonexistent/program does not exist" {
-		t.Fatalf("%+v, %v", st, err)
+	for _, p := range all {
+		env, err := os.ReadFile("/proc/" + strconv.Itoa(p.PID) + "/environ")
+		if err == nil && !p.Dead() && strings.Contains("\x00"+string(env), "\x00"+variable+"\x00") {
+			pids = append(pids, p.PID)
+			_ = proc.ID{PID: p.PID, Start: p.Start}.Signal(9)
+		}
+	}
+	return pids
+}
+
+// Without a cgroup, a daemon is found by its environment, and reading that requires ptrace permission. An
+// agent without it must not report that nothing is left (S2).
+func TestProcessWithUnreadableEnvironmentIsLeftover(t *testing.T) {
+	setpriv, err := exec.LookPath("setpriv")
+	if os.Getuid() != 0 || err != nil {
+		t.Skip("needs root and setpriv")
+	}
+	d := newTestProcess(t, "", func(s *resources.Spec) {
+		s.User, s.Command = "nobody", []string{"/bin/sh", "-c", "sleep 1; setsid sleep 300 & sleep 2"}
+	})
+	drivertest.MustStart(t, d)
+	withoutCgroup(t, d)
+	testutil.Eventually(t, "main to end",
+		func() bool { st, err := d.Status(context.Background()); return err == nil && st.Failed })
+	if st := drivertest.WantStatus(t, d, false, true); !st.Leftovers || strings.Contains(st.Detail, "CAP_SYS_PTRACE") {
+		t.Fatalf("with the right to see it: %+v", st)
+	}
+	for bounds, want := range map[string]string{
+		"-sys_ptrace,-perfmon,-sys_admin": "give the agent CAP_SYS_PTRACE", // Newer kernels accept any of the three.
+		"-perfmon,-sys_admin":             "1 of the processes it started are left"} {
+		cmd := exec.Command(setpriv, "--bounding-set", bounds, testBinary(t), d.spec.Name, d.spec.StateDir)
+		cmd.Env = append(os.Environ(), helperVar+"=status")
+		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), want) ||
+			!strings.Contains(string(out), "Leftovers:true") {
+			t.Errorf("bounds %s: got %s, %v, want %q and Leftovers", bounds, out, err, want)
+		}
+	}
+}
+
+// S2: if an aborted launch cannot be confirmed as killed, its record must remain for the next kill.
+func TestProcessFailedAbortKeepsRecord(t *testing.T) {
+	d := newTestProcess(t, "wait", nil)
+	drivertest.MustStart(t, d)
+	pid := drivertest.WantStatus(t, d, true, false).PID
+	r, err := d.pidFile.Read()
+	if err != nil || r == nil {
+		t.Fatal(r, err)
+	}
+	// A fake cgroup stays populated, as if a process were blocked on disk I/O.
+	stuck := *r
+	stuck.Cgroup = t.TempDir()
+	if err := os.WriteFile(filepath.Join(stuck.Cgroup, "cgroup.events"), []byte("populated 1\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	d.spec.StopBudget = 20 * time.Millisecond
+	drivertest.WantError(t, d.abortLaunch(stuck), ErrStillRunning, "")
+	d.spec.StopBudget = 5 * time.Second
+	if r, err := d.pidFile.Read(); err != nil || r == nil || r.PID != pid {
+		t.Fatalf("the record is gone: %+v, %v", r, err)
+	}
+	if err := d.abortLaunch(*r); err != nil || drivertest.Alive(pid) {
+		t.Fatalf("got %v, alive %v", err, drivertest.Alive(pid))
+	}
+	if r, err := d.pidFile.Read(); err != nil || r != nil {
+		t.Fatalf("the record of what is gone stays: %+v, %v", r, err)
+	}
+}
+
+// While the lease is valid, the runner allows a large process more time to exit than the stop budget.
+func TestProcessKillUsesCallerDeadline(t *testing.T) {
+	d := newTestProcess(t, "wait", nil)
+	if err := errors.Join(d.Start(t.Context(), 1), d.lockOps(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	usual := d.spec.StopBudget
+	d.spec.StopBudget = 20 * time.Millisecond
+	defer func() { d.spec.StopBudget = usual }()
+	drivertest.WantError(t, d.Kill(t.Context()), context.DeadlineExceeded, "another kill hangs")
+	time.AfterFunc(10*d.spec.StopBudget, d.unlockOps)
+	if err := d.Kill(drivertest.Context(t, 10*time.Second)); err != nil {
+		t.Error(err)
+	}
+}
+
+// A new agent must learn the start time of an adopted program to within one clock tick.
+func TestProcessReportsStartTime(t *testing.T) {
+	d := newTestProcess(t, "graceful", nil)
+	if st := drivertest.WantStatus(t, d, false, false); !st.Since.IsZero() {
+		t.Errorf("not started: since %v", st.Since)
+	}
+	before := clock.Now()
+	drivertest.MustStart(t, d)
+	after := clock.Now()
+	first := drivertest.WantStatus(t, d, true, false)
+	if tick := time.Second / proc.UserHZ; first.Since.Before(before.Add(-tick)) || first.Since.After(after) {
+		t.Errorf("since %v before now, want between %v and %v", clock.Now().Sub(first.Since), after.Sub(before),
+			time.Duration(0))
+	}
+	next, err := newProcessDriver(d.spec, d.log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if st, err := next.Status(context.Background()); err != nil || !st.Since.Equal(first.Since) || st.PID != first.PID {
+		t.Errorf("asked by the next agent: %+v, %v, want %+v", st, err, first)
 	}
 }

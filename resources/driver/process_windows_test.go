@@ -18,30 +18,30 @@ import (
 	"hacluster/resources"
 )
 
-// modeVar makes the test binary play a program instead of running tests.
+// modeVar makes the test binary act as a service instead of running tests. Its value selects the behavior.
 const modeVar = "HAD_TEST_MODE"
 
 func TestMain(m *testing.M) {
 	switch mode := os.Getenv(modeVar); mode {
 	case "":
-		// A service has no console either, and only then it can send Ctrl+C to what it has started.
+		// Like a real service, the test needs to have no console in order to send Ctrl+C to its children.
 		windows.NewLazySystemDLL("kernel32.dll").NewProc("FreeConsole").Call()
 		os.Exit(m.Run())
-	case "polite":
+	case "graceful":
 		asked := make(chan os.Signal, 1)
 		signal.Notify(asked, os.Interrupt)
 		fmt.Println("ready")
 		fmt.Println("got", <-asked)
 		os.Exit(0)
-	case "orphans": // ends, and leaves a program behind
+	case "orphans": // Exit and leave a child behind.
 		cmd := exec.Command(os.Args[0])
 		cmd.Env = append(os.Environ(), modeVar+"=wait")
 		if err := cmd.Start(); err != nil {
 			panic(err)
 		}
 		os.Exit(0)
-	case "agent": // starts a resource and ends
-		if err := open(os.Args[1], "wait").Start(context.Background(), 1); err != nil {
+	case "agent": // Start a resource and exit.
+		if err := newHelperDriver(os.Args[1], "wait").Start(context.Background(), 1); err != nil {
 			panic(err)
 		}
 		os.Exit(0)
@@ -49,19 +49,19 @@ func TestMain(m *testing.M) {
 	time.Sleep(5 * time.Minute)
 }
 
-// open returns the driver of a resource that is this test binary in one of its modes.
-func open(dir, mode string) *process {
+// newHelperDriver returns a driver that runs this test binary in a helper mode.
+func newHelperDriver(dir, mode string) *processDriver {
 	d, err := New(resources.Spec{Group: "g", Name: "app", Kind: resources.KindProcess, Command: []string{os.Args[0]},
 		StateDir: dir, Env: map[string]string{modeVar: mode}, PendingTimeout: 10 * time.Second,
 		StopBudget: 10 * time.Second}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		panic(err)
 	}
-	return d.(*process)
+	return d.(*processDriver)
 }
 
-func played(t *testing.T, mode string) *process {
-	d := open(t.TempDir(), mode)
+func newTestProcess(t *testing.T, mode string) *processDriver {
+	d := newHelperDriver(t.TempDir(), mode)
 	t.Cleanup(func() {
 		if err := d.Kill(context.Background()); err != nil {
 			t.Error(err)
@@ -70,8 +70,8 @@ func played(t *testing.T, mode string) *process {
 	return d
 }
 
-// status waits for a state of the resource.
-func status(t *testing.T, d resources.Driver, what string, ok func(resources.Status) bool) resources.Status {
+// waitForStatus polls the driver until ok accepts its status.
+func waitForStatus(t *testing.T, d resources.Driver, what string, ok func(resources.Status) bool) resources.Status {
 	t.Helper()
 	for end := time.Now().Add(20 * time.Second); ; time.Sleep(20 * time.Millisecond) {
 		st, err := d.Status(t.Context())
@@ -84,17 +84,17 @@ func status(t *testing.T, d resources.Driver, what string, ok func(resources.Sta
 	}
 }
 
-func running(st resources.Status) bool { return st.Running }
-func ended(st resources.Status) bool   { return !st.Running && !st.Leftovers }
+func isRunning(st resources.Status) bool { return st.Running }
+func isStopped(st resources.Status) bool { return !st.Running && !st.Leftovers }
 
-func TestAProcessIsAskedToEnd(t *testing.T) {
-	d := played(t, "polite")
+func TestProcessStopSendsCtrlC(t *testing.T) {
+	d := newTestProcess(t, "graceful")
 	if err := d.Start(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
-	first := status(t, d, "running", running)
+	first := waitForStatus(t, d, "running", isRunning)
 	printed := func() string {
-		b, _ := os.ReadFile(d.file(".log"))
+		b, _ := os.ReadFile(d.stateFile(".log"))
 		return string(b)
 	}
 	for end := time.Now().Add(20 * time.Second); !strings.Contains(printed(), "ready"); time.Sleep(20 * time.Millisecond) {
@@ -105,26 +105,26 @@ func TestAProcessIsAskedToEnd(t *testing.T) {
 	if err := d.Start(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
-	if again := status(t, d, "running", running); again != first {
+	if again := waitForStatus(t, d, "running", isRunning); again != first {
 		t.Errorf("it was %+v, and then %+v", first, again)
 	}
 	if err := errors.Join(d.Stop(t.Context(), 1), d.Stop(t.Context(), 1)); err != nil {
 		t.Fatal(err)
 	}
-	status(t, d, "ended", ended)
+	waitForStatus(t, d, "ended", isStopped)
 	if text := printed(); !strings.Contains(text, "got interrupt") {
 		t.Errorf("it printed %q", text)
 	}
 }
 
-// S2: what a program has left behind is found when the program and the agent that started it have ended.
-func TestWhatAProcessLeavesBehindIsKilled(t *testing.T) {
-	d := played(t, "orphans")
+// S2: a new agent finds the leftovers of a program that has exited.
+func TestProcessLeftoversAreKilled(t *testing.T) {
+	d := newTestProcess(t, "orphans")
 	if err := d.Start(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
-	next := open(d.spec.StateDir, "orphans")
-	if st := status(t, next, "ended with something left", func(st resources.Status) bool {
+	next := newHelperDriver(d.spec.StateDir, "orphans")
+	if st := waitForStatus(t, next, "ended with something left", func(st resources.Status) bool {
 		return st.Failed && st.Leftovers
 	}); !strings.Contains(st.Detail, "of the processes it started are left") {
 		t.Errorf("the status is %+v", st)
@@ -132,22 +132,22 @@ func TestWhatAProcessLeavesBehindIsKilled(t *testing.T) {
 	if err := next.Kill(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	status(t, d, "ended", ended)
+	waitForStatus(t, d, "ended", isStopped)
 }
 
-func TestAProcessOutlivesTheAgent(t *testing.T) {
-	d := played(t, "wait")
+func TestProcessOutlivesAgent(t *testing.T) {
+	d := newTestProcess(t, "wait")
 	cmd := exec.Command(os.Args[0], d.spec.StateDir)
 	cmd.Env = append(os.Environ(), modeVar+"=agent")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	status(t, d, "running", running)
+	waitForStatus(t, d, "running", isRunning)
 	ctx, cancel := context.WithCancel(t.Context())
 	wakes, done := make(chan struct{}, 100), make(chan error, 1)
 	go func() { done <- d.Watch(ctx, func() { wakes <- struct{}{} }) }()
 	<-wakes
-	r, err := d.pid.Read()
+	r, err := d.pidFile.Read()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -157,14 +157,14 @@ func TestAProcessOutlivesTheAgent(t *testing.T) {
 	case <-time.After(10 * time.Second):
 		t.Error("its death was not noticed")
 	}
-	status(t, d, "ended", ended)
+	waitForStatus(t, d, "ended", isStopped)
 	cancel()
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
 }
 
-func TestAScriptRuns(t *testing.T) {
+func TestScriptLifecycle(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "up")
 	cmd := func(line string) []string { return []string{"cmd", "/c", line} }
 	d, err := New(resources.Spec{Group: "g", Name: "s", Kind: resources.KindScript, Exclusive: true, StateDir: t.TempDir(),
@@ -173,22 +173,22 @@ func TestAScriptRuns(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	status(t, d, "stopped", ended)
+	waitForStatus(t, d, "stopped", isStopped)
 	if err := d.Start(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
-	status(t, d, "running", running)
+	waitForStatus(t, d, "running", isRunning)
 	if b, err := os.ReadFile(file); strings.TrimSpace(string(b)) != "g" {
 		t.Errorf("the script has written %q, %v", b, err)
 	}
 	if err := d.Stop(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
-	status(t, d, "stopped", ended)
+	waitForStatus(t, d, "stopped", isStopped)
 }
 
-// A command that hangs ends at its limit, with what it has started.
-func TestAScriptThatHangsIsKilled(t *testing.T) {
+// A hanging command is killed with its children when it times out.
+func TestHangingScriptIsKilled(t *testing.T) {
 	hang := []string{"cmd", "/c", os.Args[0]}
 	d, err := New(resources.Spec{Group: "g", Name: "s", Kind: resources.KindScript, Exclusive: true, StateDir: t.TempDir(),
 		Start: hang, Stop: hang, Status: hang, Env: map[string]string{modeVar: "wait"}, StopBudget: time.Second},

@@ -1,64 +1,63 @@
-// This file knows whether this node can execute the programs of processes and scripts, and whether the service of
-// a script may run.
-//
-// Without its status command nobody knows whether a script's service runs. If the program does not exist, a service
-// that was not started here is stopped, and one that was may run.
-
 package driver
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
+	"os/exec"
 	"os/user"
 	"path/filepath"
+	"slices"
+	"strconv"
+
+	"hacluster/internal/secret"
+	"hacluster/resources"
+	"hacluster/resources/ocf"
 )
 
-// Mark is a file that shows that the service of a script may run: from before each start until the status command
-// reports the end. It is a file because the next agent and the supervisor must know it too. Empty: there is none, and
-// the service may always run.
-type Mark string
-
-// MarkOf is the mark of a resource below a directory that a reboot deletes.
-func MarkOf(dir, group, resource string) Mark {
-	if dir == "" {
-		return ""
-	}
-	return Mark(filepath.Join(dir, group, resource+".ran"))
-}
-
-// Set reports whether the service may run.
-func (m Mark) Set() bool {
-	if m == "" {
-		return true
-	}
-	_, err := os.Lstat(string(m))
-	return !errors.Is(err, fs.ErrNotExist)
-}
-
-// Note sets or removes the mark.
-func (m Mark) Note(runs bool) error {
-	if m == "" || runs == m.Set() {
-		return nil
-	}
-	var err error
-	if !runs {
-		err = os.Remove(string(m))
-	} else if err = os.MkdirAll(filepath.Dir(string(m)), 0o755); err == nil {
-		err = os.WriteFile(string(m), nil, 0o644)
-	}
-	if err != nil {
-		return fmt.Errorf("recording whether a service may run: %w", err)
-	}
-	return nil
-}
-
-// Unexecuted reports that a command has had no effect, because its program or its user does not exist here or may not
-// be used.
-func Unexecuted(err error) bool {
+// wasNotExecuted reports whether err means that a command never ran, because its program or user is missing
+// or access was denied.
+func wasNotExecuted(err error) bool {
 	var name user.UnknownUserError
 	var id user.UnknownUserIdError
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || errors.As(err, &name) ||
 		errors.As(err, &id)
+}
+
+// newCommand prepares a program to run as the configured user with a minimal environment. The program gets
+// its own session, so it survives the agent.
+func newCommand(ctx context.Context, s resources.Spec, argv []string, epoch uint64) (*exec.Cmd, error) {
+	path, err := lookPath(argv[0])
+	if err != nil {
+		return nil, err
+	}
+	cmd := exec.CommandContext(ctx, path, argv[1:]...)
+	cmd.Dir = s.Dir
+	if cmd.Dir == "" {
+		cmd.Dir = filepath.VolumeName(path) + string(filepath.Separator)
+	}
+	var env []string
+	if cmd.SysProcAttr, env, err = attributesForUser(s.User); err != nil {
+		return nil, err
+	}
+	cmd.Env = environment(s, epoch, env)
+	for name, file := range s.Agent.Secrets {
+		value, err := secret.Read(file)
+		if err != nil {
+			return nil, fmt.Errorf("reading the secret %s: %w", name, err)
+		}
+		cmd.Env = append(cmd.Env, ocf.ParamVariable(name)+"="+value)
+	}
+	return cmd, nil
+}
+
+// environment returns base followed by the configured variables and the HAD_ variables.
+func environment(s resources.Spec, epoch uint64, base []string) []string {
+	env := slices.Clone(base)
+	for k, v := range s.Env {
+		env = append(env, k+"="+v)
+	}
+	slices.Sort(env[len(base):])
+	return append(env, "HAD_GROUP="+s.Group, "HAD_RESOURCE="+s.Name, "HAD_EPOCH="+strconv.FormatUint(epoch, 10))
 }

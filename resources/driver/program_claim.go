@@ -9,31 +9,27 @@ import (
 	"hacluster/internal/proc"
 )
 
-// Claim is a file by which one process at a time tells others that it is busy with something. It ends with that
-// process. The empty Claim is never held, and everybody can take it.
-type Claim string
+// lockFile is the path of a file that names the process which holds a lock. The lock lapses when that process
+// exits. An empty path is never held and can always be locked.
+type lockFile string
 
-// StopOf is the claim to have the stop command of a resource go on, below a directory that a reboot deletes.
-func StopOf(dir, group, resource string) Claim {
-	if dir == "" {
-		return ""
-	}
-	return Claim(filepath.Join(dir, group, resource+".stopping"))
-}
-
-// Held reports whether a process that lives has the claim.
-func (c Claim) Held() bool {
+// IsHeld reports whether a live process holds the lock.
+func (c lockFile) IsHeld() bool {
 	var holder proc.ID
 	text, err := os.ReadFile(string(c))
-	if err != nil || json.Unmarshal(text, &holder) != nil {
+	if err != nil {
+		return false
+	}
+	if err := json.Unmarshal(text, &holder); err != nil {
 		return false
 	}
 	alive, _ := holder.Alive()
 	return alive
 }
 
-// Take returns false if the claim is held. Where the file cannot be written the work goes on without it.
-func (c Claim) Take() bool {
+// TryLock acquires the lock unless it is held. It also returns true if the file cannot be written, so that
+// the caller proceeds without the lock.
+func (c lockFile) TryLock() bool {
 	self, err := proc.Identify(os.Getpid())
 	if err != nil || c == "" {
 		return true
@@ -42,15 +38,18 @@ func (c Claim) Take() bool {
 	draft := string(c) + "." + rand.Text()
 	defer os.Remove(draft)
 	_ = os.MkdirAll(filepath.Dir(draft), 0o755)
-	if os.WriteFile(draft, text, 0o644) != nil || os.Link(draft, string(c)) == nil { // of two that link, one fails
+	if err := os.WriteFile(draft, text, 0o644); err != nil {
 		return true
 	}
-	if c.Held() {
+	if err := os.Link(draft, string(c)); err == nil { // Only one of several concurrent links can succeed.
+		return true
+	}
+	if c.IsHeld() {
 		return false
 	}
-	_ = os.Rename(draft, string(c)) // its holder has died
+	_ = os.Rename(draft, string(c)) // The previous holder has exited.
 	return true
 }
 
-// Release ends the claim.
-func (c Claim) Release() { _ = os.Remove(string(c)) }
+// Unlock releases the lock.
+func (c lockFile) Unlock() { _ = os.Remove(string(c)) }

@@ -3,7 +3,6 @@ package driver
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,30 +11,34 @@ import (
 	"hacluster/resources"
 )
 
-// Rename makes a running resource known under its new name: a process, which is found by its record, and a script, of
-// which a file says that it may run.
+// Rename moves the files that track a running process, script or OCF agent to the resource's new name. Other
+// kinds have no such files.
 func Rename(old, new resources.Spec) error {
 	switch old.Kind {
 	case resources.KindProcess:
+		return renamePIDFile(old, new)
 	case resources.KindScript, resources.KindOCF:
-		from, to := MarkOf(old.RunDir, old.Group, old.Name), MarkOf(new.RunDir, new.Group, new.Name)
-		err := errors.Join(to.Note(from.Set()), from.Note(false), home(old).exchange(home(new)))
+		from, to := runMarkerFor(old.RunDir, old.Group, old.Name), runMarkerFor(new.RunDir, new.Group, new.Name)
+		err := errors.Join(to.Update(from.IsSet()), from.Update(false), scriptMark(old).swap(scriptMark(new)))
 		if old.Kind == resources.KindOCF {
-			err = errors.Join(err, instance(old).exchange(instance(new)))
+			err = errors.Join(err, ocfInstanceName(old).swap(ocfInstanceName(new)))
 		}
 		return err
 	default:
 		return nil
 	}
+}
+
+func renamePIDFile(old, new resources.Spec) error {
 	from := filepath.Join(old.StateDir, old.Name+".pid")
 	b, err := fsutil.ReadFile(from)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && len(b) == 0 {
-		return nil // nothing was started
+	if isMissingOrEmpty(b, err) {
+		return nil // The program was not started.
 	}
 	if err != nil {
 		return fmt.Errorf("reading the pid file: %w", err)
 	}
-	r, err := Parse(b)
+	r, err := parseRecord(b)
 	if err != nil {
 		return fmt.Errorf("reading pid file %s: %w", from, err)
 	}
@@ -43,51 +46,57 @@ func Rename(old, new resources.Spec) error {
 	if err := os.MkdirAll(new.StateDir, 0o755); err != nil {
 		return fmt.Errorf("writing the pid file: %w", err)
 	}
-	if err := (&File{Dir: new.StateDir, Resource: new.Name}).Write(r); err != nil {
+	if err := (&pidFile{Dir: new.StateDir, Resource: new.Name}).Write(r); err != nil {
 		return err
 	}
 	return fsutil.Remove(from)
 }
 
-// identity is a name that the operating system knows a service by. So it stays with a resource that is renamed.
-type identity struct {
-	file  string // holds it after a rename; empty: there is no place for it
-	first string // until then
+// stableName is a name by which the operating system knows a running service, and which must therefore
+// survive a rename of the resource.
+type stableName struct {
+	file    string // stores the name after a rename; if empty, nothing is stored
+	initial string // applies until the first rename
 }
 
-// instance names an OCF resource to its agent, which may have files and containers of that name, and to systemd.
-func instance(s resources.Spec) identity {
-	return identity{filepath.Join(s.StateDir, s.Name+".instance"),
-		strings.ReplaceAll(s.Group, "-", "_") + "-" + s.Name} // db-prod/app is not db/prod-app
+// ocfInstanceName returns the name of an OCF resource in systemd and in its OCF agent, which may use it for
+// files and containers.
+func ocfInstanceName(s resources.Spec) stableName {
+	return stableName{
+		file: filepath.Join(s.StateDir, s.Name+".instance"),
+		// Replacing the hyphens keeps db-prod/app distinct from db/prod-app.
+		initial: strings.ReplaceAll(s.Group, "-", "_") + "-" + s.Name,
+	}
 }
 
-// home is in the environment of everything that the start command of a script starts, and of nothing else. Its file is
-// not on a disk: a kill reads it.
-func home(s resources.Spec) identity {
-	id := identity{first: (&File{Dir: s.StateDir, Resource: s.Name}).Home()}
+// scriptMark returns the variable that identifies the processes of a script. Its file is in RunDir, because a
+// kill reads it and must not wait for a disk.
+func scriptMark(s resources.Spec) stableName {
+	id := stableName{initial: (&pidFile{Dir: s.StateDir, Resource: s.Name}).ProgramMark()}
 	if s.RunDir != "" {
 		id.file = filepath.Join(s.RunDir, s.Group, s.Name+".home")
 	}
 	return id
 }
 
-// ScriptMark is the NAME=VALUE in the environment of all that the start command of a script has started.
-func ScriptMark(s resources.Spec) string { return home(s).String() }
+// ScriptMark returns the NAME=VALUE pair that the start command of a script passes on to all its processes.
+func ScriptMark(s resources.Spec) string { return scriptMark(s).String() }
 
-func (id identity) String() string {
+func (id stableName) String() string {
 	if b, err := os.ReadFile(id.file); err == nil && len(b) > 0 {
 		return string(b)
 	}
-	return id.first
+	return id.initial
 }
 
-// exchange gives each the name of the other: a new resource may get the former name of a renamed one.
-func (id identity) exchange(other identity) error {
+// swap exchanges two names. Copying would not be enough, because a new resource may reuse the old name of a
+// renamed resource.
+func (id stableName) swap(other stableName) error {
 	mine, theirs := id.String(), other.String()
 	return errors.Join(other.set(mine), id.set(theirs))
 }
 
-func (id identity) set(name string) error {
+func (id stableName) set(name string) error {
 	if id.file == "" {
 		return nil
 	}

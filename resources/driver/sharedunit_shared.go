@@ -1,6 +1,3 @@
-// This file is the driver of a unit that several groups use. One of them has the resource that starts and
-// stops it; for the others this driver only looks, so that their addresses are where the unit runs.
-
 package driver
 
 import (
@@ -14,61 +11,62 @@ import (
 	"hacluster/resources"
 )
 
-// unit never starts or stops anything.
-type unit struct {
+// sharedDriver observes a unit that a resource of another group manages, so that the virtual IPs of its own
+// group stay where the unit runs. It never starts or stops the unit.
+type sharedDriver struct {
 	name     string
-	real     resources.Driver // of the unit; only asked
-	released atomic.Bool      // the group was told to stop using it, and has not been told to start since
+	unit     resources.Driver // used only for Status and Watch
+	released atomic.Bool      // set by Stop and Kill, cleared by Start
 }
 
-// every is how often a start asks whether the unit runs.
-const every = 100 * time.Millisecond
+// sharedPollInterval is how often Start checks whether the unit is running.
+const sharedPollInterval = 100 * time.Millisecond
 
-// On returns the constructor of the driver over that of units.
-func On(open resources.NewDriver) resources.NewDriver {
+// wrapShared turns the constructor of a unit's driver into the constructor of a sharedDriver.
+func wrapShared(open resources.NewDriver) resources.NewDriver {
 	return func(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 		d, err := open(s, log)
 		if err != nil {
 			return nil, err
 		}
-		return &unit{name: s.Unit, real: d}, nil
+		return &sharedDriver{name: s.Unit, unit: d}, nil
 	}
 }
 
 // Start waits until the other resource has started the unit.
-func (u *unit) Start(ctx context.Context, _ uint64) error {
+func (u *sharedDriver) Start(ctx context.Context, _ uint64) error {
 	u.released.Store(false)
 	for {
-		if st, err := u.real.Status(ctx); err == nil && st.Running {
+		if st, err := u.unit.Status(ctx); err == nil && st.Running {
 			return nil
 		}
-		if !clock.Sleep(ctx, every) {
+		if !clock.Sleep(ctx, sharedPollInterval) {
 			return fmt.Errorf("waiting until the resource that runs %s has started it: %w", u.name, ctx.Err())
 		}
 	}
 }
 
-// Stop and Kill leave the unit to the others.
-func (u *unit) Stop(ctx context.Context, _ uint64) error { return u.Kill(ctx) }
+// Stop, like Kill, only records that this group no longer uses the unit.
+func (u *sharedDriver) Stop(ctx context.Context, _ uint64) error { return u.Kill(ctx) }
 
-func (u *unit) Kill(context.Context) error {
+func (u *sharedDriver) Kill(context.Context) error {
 	u.released.Store(true)
 	return nil
 }
 
-func (u *unit) Status(ctx context.Context) (resources.Status, error) {
+func (u *sharedDriver) Status(ctx context.Context) (resources.Status, error) {
 	if u.released.Load() {
 		return resources.Status{Detail: "not used by this group"}, nil
 	}
-	st, err := u.real.Status(ctx)
-	st.Leftovers, st.ManualStop, st.Restarting = false, false, false // for the resource that runs it
+	st, err := u.unit.Status(ctx)
+	st.Leftovers, st.ManualStop, st.Restarting = false, false, false // These concern the resource that manages the unit.
 	st.Freeze = resources.FreezeState{}
 	return st, err
 }
 
 // Watch implements resources.Watcher.
-func (u *unit) Watch(ctx context.Context, wake func()) error {
-	if w, ok := u.real.(resources.Watcher); ok {
+func (u *sharedDriver) Watch(ctx context.Context, wake func()) error {
+	if w, ok := u.unit.(resources.Watcher); ok {
 		return w.Watch(ctx, wake)
 	}
 	<-ctx.Done()

@@ -12,23 +12,23 @@ import (
 	"hacluster/resources"
 )
 
-// service is a unit that tells what was done to it.
-type service struct {
+// readOnlyUnit is a driver that fails the test if it is started, stopped or killed.
+type readOnlyUnit struct {
 	runs atomic.Bool
 	t    *testing.T
 }
 
-func (s *service) Start(context.Context, uint64) error { s.t.Error("it was started"); return nil }
-func (s *service) Stop(context.Context, uint64) error  { s.t.Error("it was stopped"); return nil }
-func (s *service) Kill(context.Context) error          { s.t.Error("it was killed"); return nil }
-func (s *service) Status(context.Context) (resources.Status, error) {
+func (s *readOnlyUnit) Start(context.Context, uint64) error { s.t.Error("it was started"); return nil }
+func (s *readOnlyUnit) Stop(context.Context, uint64) error  { s.t.Error("it was stopped"); return nil }
+func (s *readOnlyUnit) Kill(context.Context) error          { s.t.Error("it was killed"); return nil }
+func (s *readOnlyUnit) Status(context.Context) (resources.Status, error) {
 	return resources.Status{Running: s.runs.Load()}, nil
 }
 
-func TestASharedUnitIsNeverTouched(t *testing.T) {
+func TestSharedUnitIsOnlyObserved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		real := &service{t: t}
-		d, err := On(func(resources.Spec, *slog.Logger) (resources.Driver, error) { return real, nil })(
+		real := &readOnlyUnit{t: t}
+		d, err := wrapShared(func(resources.Spec, *slog.Logger) (resources.Driver, error) { return real, nil })(
 			resources.Spec{Unit: "apache2.service"}, nil)
 		if err != nil {
 			t.Fatal(err)

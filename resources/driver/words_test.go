@@ -7,8 +7,8 @@ import (
 	"hacluster/resources"
 )
 
-// The history is for everybody who may look at the cluster; the environment of a service is not.
-func TestTheLastWordsHaveNoSecrets(t *testing.T) {
+// Every user with read access sees the event log, so it must not reveal the environment of a service.
+func TestLastErrorLineMasksSecrets(t *testing.T) {
 	s := resources.Spec{Kind: resources.KindProcess, Group: "g", Name: "app", StateDir: t.TempDir(),
 		Env:          map[string]string{"PASSWORD": "s3cret", "HAD_RESOURCE": "tomcat"},
 		ProbeSecrets: map[string]string{"page.X-Api": "k3y-of-probe"}}
@@ -22,15 +22,6 @@ func TestTheLastWordsHaveNoSecrets(t *testing.T) {
 		}
 		if got := LastErrorLine(t.Context(), s, "ended unexpectedly: exit status 1"); got != want {
 			t.Errorf("got %q", got)
-		}
-	}
-}
-
-// TestNodesRefuseTypesWithoutADriver: a configuration that a node cannot run is refused, and does not fail there.
-func TestNodesRefuseTypesWithoutADriver(t *testing.T) {
-	for _, k := range resources.Kinds() {
-		if _, ok := drivers[k]; !ok && k != resources.KindAddress && UnsupportedReason(k, "") == "" {
-			t.Errorf("the type %s has no driver here, and Unsuited does not say so", k)
 		}
 	}
 }

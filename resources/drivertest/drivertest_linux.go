@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -94,7 +95,8 @@ func Context(t *testing.T, d time.Duration) context.Context {
 // WantError fails the test unless err contains text and wraps want. A nil want matches any error.
 func WantError(t *testing.T, err, want error, text string) {
 	t.Helper()
-	if err == nil || want != nil && !errors.Is(err, want) || !strings.Contains(err.Error(), text) {
+	wrapsWant := want == nil || errors.Is(err, want)
+	if err == nil || !wrapsWant || !strings.Contains(err.Error(), text) {
 		t.Fatalf("error: got %v, want one that is %v and says %q", err, want, text)
 	}
 }
@@ -171,4 +173,71 @@ func Run(m *testing.M, closeBus func()) int {
 		return 1
 	}
 	return code
+}
+
+// wakeTimeout only keeps a failing test from hanging.
+const wakeTimeout = 30 * time.Second
+
+func nextWake(t *testing.T, wakes <-chan time.Time) time.Time {
+	t.Helper()
+	select {
+	case at := <-wakes:
+		return at
+	case <-time.After(wakeTimeout):
+		t.Fatal("the driver did not call wake")
+		return time.Time{}
+	}
+}
+
+// WaitForFailure checks the status after each wake call, as the agent does, until the service is reported as failed.
+func WaitForFailure(t *testing.T, d resources.Driver, wakes <-chan time.Time) {
+	t.Helper()
+	for {
+		nextWake(t, wakes)
+		st, err := d.Status(context.Background())
+		if err != nil {
+			t.Fatalf("Status: %v", err)
+		}
+		if st.Failed && !st.Running {
+			return
+		}
+	}
+}
+
+// KillAndTimeWake kills the main process and returns the time from its exit to the next wake call. That call must
+// already show the failure, or the agent would go back to sleep. The exit is observed with a second pidfd, so the
+// result excludes the time that a loaded kernel needs to tear the process down.
+func KillAndTimeWake(t *testing.T, d resources.Driver, wakes <-chan time.Time) time.Duration {
+	t.Helper()
+	main, err := proc.Identify(WantStatus(t, d, true, false).PID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	exit, err := proc.WatchExit(main)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer exit.Stop()
+	if err := main.Signal(syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	<-exit.Done()
+	exited := time.Now()
+	woken := nextWake(t, wakes)
+	WantStatus(t, d, false, true)
+	return max(0, woken.Sub(exited))
+}
+
+// WantMedianBelow fails the test if the median of ten measurements exceeds limit.
+func WantMedianBelow(t *testing.T, limit time.Duration, measure func() time.Duration) {
+	t.Helper()
+	var samples []time.Duration
+	for range 10 {
+		samples = append(samples, measure())
+	}
+	median := Median(samples)
+	t.Logf("median %v of %v", median, samples)
+	if median > limit {
+		t.Errorf("median %v, want under %v", median, limit)
+	}
 }

@@ -1,6 +1,7 @@
 package ocf
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,28 +22,28 @@ import (
 )
 
 const (
-	root = "/usr/lib/ocf" // where packages install agents: below it, in resource.d/PROVIDER
+	root = "/usr/lib/ocf" // Packages install agents below it, in resource.d/PROVIDER.
 
-	// StateDir is where agents keep what they must remember of a running service.
+	// StateDir is where OCF agents keep the state of running services.
 	StateDir = "/run/resource-agents"
 
 	metadataTimeout = 30 * time.Second
 )
 
-// ErrNotInstalled: the agent is not installed here. Test with errors.Is.
+// ErrNotInstalled reports that an OCF agent is not installed on this machine.
 var ErrNotInstalled = errors.New("is not installed")
 
-// Path is the program of an agent: PROVIDER:TYPE, or its absolute path.
+// Path returns the executable of an agent. name is PROVIDER:TYPE or an absolute path.
 func Path(name string) string {
 	if filepath.IsAbs(name) {
 		return name
 	}
-	provider, kind := split(name)
+	provider, kind := splitName(name)
 	return filepath.Join(root, "resource.d", provider, kind)
 }
 
-// split returns provider and type. Those of a path are its last two names.
-func split(name string) (provider, kind string) {
+// splitName returns the provider and type of an agent. For a path, these are its last two elements.
+func splitName(name string) (provider, kind string) {
 	if filepath.IsAbs(name) {
 		return filepath.Base(filepath.Dir(name)), filepath.Base(name)
 	}
@@ -50,9 +51,9 @@ func split(name string) (provider, kind string) {
 	return provider, kind
 }
 
-// Names lists the agents of this machine: PROVIDER:TYPE.
+// Names lists the installed agents as PROVIDER:TYPE.
 func Names() (names []string) {
-	files, _ := filepath.Glob(filepath.Join(root, "resource.d", "*", "*")) // the pattern is valid
+	files, _ := filepath.Glob(filepath.Join(root, "resource.d", "*", "*")) // The pattern is valid.
 	for _, f := range files {
 		name := filepath.Base(filepath.Dir(f)) + ":" + filepath.Base(f)
 		if filepath.Base(f)[0] != '.' && IsInstalled(name) {
@@ -68,25 +69,27 @@ func IsInstalled(name string) bool {
 	return err == nil && st.Mode().IsRegular() && st.Mode()&0o111 != 0
 }
 
-// summary is the description of an agent in its own text. To ask all agents takes ten seconds.
-var summary = regexp.MustCompile(`<shortdesc[^>]*>([^<$]*)</shortdesc>\s*<parameters`)
+// summaryPattern finds the short description in the source code of an agent.
+var summaryPattern = regexp.MustCompile(`<shortdesc[^>]*>([^<$]*)</shortdesc>\s*<parameters`)
 
-// Summary says in a line what an agent is for; empty: it computes its description.
+// Summary returns the one-line description of an agent, or "" if it is not a literal in the agent's source.
+// It does not run the agent, because running all installed agents takes about 10 seconds.
 func Summary(name string) string {
 	f, err := os.Open(Path(name))
 	if err != nil {
 		return ""
 	}
 	defer f.Close()
-	text, _ := io.ReadAll(io.LimitReader(f, maxMetadata))
-	m := summary.FindSubmatch(text)
+	text, _ := io.ReadAll(io.LimitReader(f, maxMetadataSize))
+	m := summaryPattern.FindSubmatch(text)
 	if m == nil {
 		return ""
 	}
-	return fold(string(m[1]))
+	return collapseSpaces(string(m[1]))
 }
 
-// Load asks an agent of this machine for its metadata, which takes about 0.1 s.
+// Load runs the meta-data action of an agent, which takes about 0.1 seconds. The error wraps ErrNotInstalled
+// if the agent is missing.
 func Load(ctx context.Context, name string) (Metadata, error) {
 	if !IsInstalled(name) {
 		return Metadata{}, fmt.Errorf("agent %s %w", name, ErrNotInstalled)
@@ -94,42 +97,43 @@ func Load(ctx context.Context, name string) (Metadata, error) {
 	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, Path(name), "meta-data")
-	cmd.Dir, cmd.WaitDelay = "/", time.Second // on a busy machine the end of its answer is read late
+	cmd.Dir = "/"
+	cmd.WaitDelay = time.Second // A loaded machine needs time to read the remaining output.
 	cmd.Env = []string{"PATH=" + proc.SearchPath, "HOME=/", "OCF_ROOT=" + root}
-	said := &answer{enough: cancel}
-	cmd.Stdout = said
+	output := &metadataBuffer{onOverflow: cancel}
+	cmd.Stdout = output
 	err := proc.WithNormalPriority(cmd.Start)
 	if err == nil {
 		err = cmd.Wait()
 	}
-	// what it leaves running may keep its output open
-	if err != nil && !errors.Is(err, exec.ErrWaitDelay) && len(said.text) <= maxMetadata {
+	// ErrWaitDelay only means that a child of the agent kept the output open. Parse reports oversized output.
+	if err != nil && !errors.Is(err, exec.ErrWaitDelay) && len(output.text) <= maxMetadataSize {
 		return Metadata{}, fmt.Errorf("asking agent %s for its metadata: %w", name, err)
 	}
-	m, err := Parse(said.text)
+	m, err := Parse(output.text)
 	if err != nil {
 		return Metadata{}, fmt.Errorf("agent %s: %w", name, err)
 	}
 	return m, nil
 }
 
-// answer keeps a little more than maxMetadata of what an agent prints. Then it calls enough.
-type answer struct {
-	text   []byte
-	enough func()
+// metadataBuffer keeps up to one byte more than maxMetadataSize, and calls onOverflow when it is full.
+type metadataBuffer struct {
+	text       []byte
+	onOverflow func()
 }
 
-func (a *answer) Write(p []byte) (int, error) {
-	a.text = append(a.text, p[:min(len(p), maxMetadata+1-len(a.text))]...)
-	if len(a.text) > maxMetadata {
-		a.enough()
+func (a *metadataBuffer) Write(p []byte) (int, error) {
+	a.text = append(a.text, p[:min(len(p), maxMetadataSize+1-len(a.text))]...)
+	if len(a.text) > maxMetadataSize {
+		a.onOverflow()
 	}
 	return len(p), nil
 }
 
-// Environment is what an agent learns of its resource, without secrets.
+// Environment returns the variables that describe a resource to its agent. It does not include secrets.
 func Environment(a resources.Agent, instance string) map[string]string {
-	provider, kind := split(a.Name)
+	provider, kind := splitName(a.Name)
 	env := map[string]string{"OCF_ROOT": root, "OCF_RA_VERSION_MAJOR": "1", "OCF_RA_VERSION_MINOR": "0",
 		"OCF_RESOURCE_INSTANCE": instance, "OCF_RESOURCE_PROVIDER": provider, "OCF_RESOURCE_TYPE": kind,
 		"OCF_CHECK_LEVEL": strconv.Itoa(a.Level)}
@@ -139,53 +143,59 @@ func Environment(a resources.Agent, instance string) map[string]string {
 	return env
 }
 
-// ParamVariable is how an agent learns a parameter.
+// ParamVariable returns the name of the environment variable for an agent parameter.
 func ParamVariable(param string) string { return "OCF_RESKEY_" + param }
 
-// Check returns what is wrong with the agent of a resource and its parameters on this machine.
-func Check(ctx context.Context, a resources.Agent) (faults []resources.AgentProblem) {
-	found := func(key, param, hint, format string, args ...any) {
-		faults = append(faults, resources.AgentProblem{Key: key, Param: param, Reason: fmt.Sprintf(format, args...),
-			Hint: hint})
-	}
+// Check verifies that an agent is installed and supported, and checks its parameters against its metadata.
+func Check(ctx context.Context, a resources.Agent) []resources.AgentProblem {
 	m, err := Load(ctx, a.Name)
 	if err != nil {
-		hint := "install the package resource-agents"
-		if meant := text.DidYouMean(a.Name, Names()); meant != "" {
-			hint = meant
+		hint := fmt.Sprintf("run %s meta-data there, and fix what it says", Path(a.Name))
+		if errors.Is(err, ErrNotInstalled) {
+			hint = cmp.Or(text.DidYouMean(a.Name, Names()), "install the package resource-agents")
 		}
-		if !errors.Is(err, ErrNotInstalled) {
-			hint = fmt.Sprintf("run %s meta-data there, and fix what it says", Path(a.Name))
-		}
-		found("agent", "", hint, "%v", err)
-		return faults
+		return []resources.AgentProblem{{Key: "agent", Reason: err.Error(), Hint: hint}}
 	}
 	if why, instead := UnsupportedReason(a); why != "" {
-		found("agent", "", instead, "%s %s", a.Name, why)
-		return faults
+		return []resources.AgentProblem{{Key: "agent", Reason: a.Name + " " + why, Hint: instead}}
 	}
-	given := map[string]string{} // parameters, by the key that has them
-	for _, key := range []string{"params", "secrets"} {
-		of := map[string]map[string]string{"params": a.Params, "secrets": a.Secrets}[key]
-		for _, name := range slices.Sorted(maps.Keys(of)) {
-			given[name] = key
-			known, ok := m.Parameter(name)
-			if !ok {
-				hint := m.SuggestParameter(name)
-				if hint == "" {
-					hint = "it has " + strings.Join(m.ParameterNames(), ", ")
-				}
-				found(key, name, hint, "agent %s has no such parameter", a.Name)
-			} else if why := known.Check(of[name]); why != "" && key == "params" {
-				found(key, name, "`hactl agent show "+a.Name+"` describes it", "%s", why)
-			}
+	return slices.Concat(m.checkGiven(a.Name, "params", a.Params), m.checkGiven(a.Name, "secrets", a.Secrets),
+		m.checkRequired(a))
+}
+
+// checkGiven checks the parameters under one configuration key, which is "params" or "secrets".
+func (m Metadata) checkGiven(agent, key string, values map[string]string) (problems []resources.AgentProblem) {
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		problem := resources.AgentProblem{Key: key, Param: name}
+		param, known := m.Parameter(name)
+		switch {
+		case !known:
+			problem.Reason = fmt.Sprintf("agent %s has no such parameter", agent)
+			problem.Hint = cmp.Or(m.SuggestParameter(name), "it has "+strings.Join(m.ParameterNames(), ", "))
+		case key == "params": // The values of secrets are file names, so their type cannot be checked.
+			problem.Reason = param.Check(values[name])
+			problem.Hint = "`hactl agent show " + agent + "` describes it"
+		}
+		if problem.Reason != "" {
+			problems = append(problems, problem)
 		}
 	}
+	return problems
+}
+
+// checkRequired reports required parameters that have neither a value nor a default.
+func (m Metadata) checkRequired(a resources.Agent) (problems []resources.AgentProblem) {
 	for _, p := range m.Parameters {
-		if p.Required && p.Default == "" && given[p.Name] == "" {
-			found("params", "", fmt.Sprintf(`write params = { %s = "..." }`, p.Name), "agent %s needs %s (%s)", a.Name, p.Name,
-				strings.ToLower(p.Summary))
+		_, inParams := a.Params[p.Name]
+		_, inSecrets := a.Secrets[p.Name]
+		hasValue := inParams || inSecrets || p.Default != ""
+		if p.Required && !hasValue {
+			problems = append(problems, resources.AgentProblem{
+				Key:    "params",
+				Reason: fmt.Sprintf("agent %s needs %s (%s)", a.Name, p.Name, strings.ToLower(p.Summary)),
+				Hint:   fmt.Sprintf(`write params = { %s = "..." }`, p.Name),
+			})
 		}
 	}
-	return faults
+	return problems
 }

@@ -7,65 +7,61 @@ import (
 	"hacluster/resources"
 )
 
-// Exit codes of agents.
+// Exit codes of OCF agents.
 const (
-	success           = 0
+	exitSuccess       = 0
 	ExitUnimplemented = 3
-	notRunning        = 7
-	promoted          = 8
-	degraded          = 190 // it serves, and may fail soon
+	exitNotRunning    = 7
+	exitPromoted      = 8
+	exitDegraded      = 190 // running, but likely to fail soon
 )
 
-// failures says what the other codes mean.
-var failures = map[int]string{1: "error", 2: "wrong arguments", 3: "the action is not implemented", 4: "no permission",
+// failureNames describes the exit codes that report an error.
+var failureNames = map[int]string{1: "error", 2: "wrong arguments", 3: "the action is not implemented", 4: "no permission",
 	5: "not installed", 6: "not configured", 9: "failed as a promoted clone"}
 
-// DescribeExitCode puts the exit code of an agent into words.
+// DescribeExitCode formats an agent's exit code and its meaning for users.
 func DescribeExitCode(code int) string {
-	if what := failures[code]; what != "" {
+	if what := failureNames[code]; what != "" {
 		return fmt.Sprintf("exit status %d, %s", code, what)
 	}
 	return fmt.Sprintf("exit status %d", code)
 }
 
-// Status is what the exit code of a monitor says of a resource, and what its output adds. Started tells whether the
-// service may run here because of this cluster.
+// Status interprets the exit code and output of the monitor action. started reports whether the cluster may
+// have started the service on this node.
 func Status(code int, output string, started bool) resources.Status {
-	said := ExitReason(output)
-	if said != "" {
-		said = ": " + said
+	reason := ExitReason(output)
+	if reason != "" {
+		reason = ": " + reason
 	}
 	switch {
-	case code == success:
+	case code == exitSuccess:
 		return resources.Status{Running: true, Detail: "its agent reports that it runs"}
-	case code == degraded:
-		return resources.Status{Running: true, Detail: "its agent reports that it runs, but degraded" + said}
-	case code == notRunning:
+	case code == exitDegraded:
+		return resources.Status{Running: true, Detail: "its agent reports that it runs, but degraded" + reason}
+	case code == exitNotRunning:
 		return resources.Status{Detail: "stopped"}
-	case code == promoted:
+	case code == exitPromoted:
 		return resources.Status{Failed: true, Leftovers: true,
 			Detail: "it runs as a promoted clone of Pacemaker, which had does " +
 				"not support: configure it to run alone"}
-	case code > 1 && code < notRunning && !started: // the agent itself cannot work, so nothing of it runs
-		why := "its agent cannot run it here: " + DescribeExitCode(code) + said
+	case code > 1 && code < exitNotRunning && !started: // Codes 2 to 6 mean that the agent cannot work here.
+		why := "its agent cannot run it here: " + DescribeExitCode(code) + reason
 		return resources.Status{Detail: why, Ineligible: why}
 	}
-	return resources.Status{Failed: true, Leftovers: true, Detail: "its agent reports " + DescribeExitCode(code) + said}
+	return resources.Status{Failed: true, Leftovers: true, Detail: "its agent reports " + DescribeExitCode(code) + reason}
 }
 
-// reasonMark begins the line by which an agent explains its exit code (ocf_exit_reason in ocf-shellfuncs).
-const reasonMark = "ocf-exit-reason:"
+// exitReasonPrefix begins the line by which an agent explains its exit code (ocf_exit_reason in ocf-shellfuncs).
+const exitReasonPrefix = "ocf-exit-reason:"
 
-// ExitReason is the last explanation in an agent's output; empty: it gave none.
+// ExitReason returns the last exit reason in an agent's output, or "" if there is none.
 func ExitReason(output string) string {
-	_, rest, _ := strings.Cut(output, reasonMark)
-	for {
-		_, next, more := strings.Cut(rest, reasonMark)
-		if !more {
-			break
-		}
-		rest = next
+	i := strings.LastIndex(output, exitReasonPrefix)
+	if i < 0 {
+		return ""
 	}
-	line, _, _ := strings.Cut(rest, "\n")
+	line, _, _ := strings.Cut(output[i+len(exitReasonPrefix):], "\n")
 	return strings.TrimSpace(line)
 }

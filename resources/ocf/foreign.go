@@ -1,46 +1,61 @@
 package ocf
 
-import "hacluster/resources"
+import (
+	"slices"
 
-const (
-	tellsPacemaker = "only sets attributes of nodes, which Pacemaker reads: it does nothing for had"
-	asksPacemaker  = "reads attributes of nodes, which only Pacemaker keeps"
-	clone          = "only works as a clone of Pacemaker, whose instances agree by its attributes"
-
-	useProbe = `remove the resource; a probe = [{ type = "ping" }] watches a network`
-	useNone  = "remove the resource"
-	runAlone = "run the service alone; what replicates on its own needs no agent, only its unit"
+	"hacluster/resources"
 )
 
-// foreign are the agents of resource-agents 4.12 that cannot work without Pacemaker: why, and what to do instead.
-var foreign = map[string][2]string{
+const (
+	setsAttributes  = "only sets attributes of nodes, which Pacemaker reads: it does nothing for had"
+	readsAttributes = "reads attributes of nodes, which only Pacemaker keeps"
+	needsClone      = "only works as a clone of Pacemaker, whose instances agree by its attributes"
+
+	useProbe       = `remove the resource; a probe = [{ type = "ping" }] watches a network`
+	removeResource = "remove the resource"
+	runAlone       = "run the service alone; what replicates on its own needs no agent, only its unit"
+)
+
+// unsupportedAgents lists the agents of resource-agents 4.12 that cannot work without Pacemaker.
+var unsupportedAgents = map[string]struct{ why, instead string }{
 	"ClusterMon": {"watches Pacemaker", "remove the resource: `hactl status` and [[notify]] tell the state"},
-	"ethmonitor": {tellsPacemaker, useProbe},
-	"ovsmonitor": {tellsPacemaker, useProbe},
-	"pingd":      {tellsPacemaker, useProbe},
+	"ethmonitor": {setsAttributes, useProbe},
+	"ovsmonitor": {setsAttributes, useProbe},
+	"pingd":      {setsAttributes, useProbe},
 	"IPsrcaddr": {"must stop before its address goes, or the node loses its routes; a lease does not wait for that",
 		"remove the resource, and let the service bind the floating address for its calls"},
-	"SysInfo":      {tellsPacemaker, useNone},
-	"machine-info": {tellsPacemaker, useNone}, "lxd-info": {tellsPacemaker, useNone},
-	"openstack-info": {tellsPacemaker, useNone}, "storage-mon": {tellsPacemaker, useNone},
-	"NodeUtilization": {tellsPacemaker, useNone}, "azure-events": {tellsPacemaker, useNone},
-	"azure-events-az":         {tellsPacemaker, useNone},
-	"openstack-cinder-volume": {asksPacemaker, useNone}, "openstack-floating-ip": {asksPacemaker, useNone},
-	"openstack-virtual-ip": {asksPacemaker, useNone},
-	"conntrackd":           {clone, runAlone}, "galera": {clone, runAlone}, "mariadb": {clone, `use "heartbeat:mysql"`},
-	"mpathpersist": {clone, "use a [[fence]] device"}, "sg_persist": {clone, "use a [[fence]] device"},
-	"rabbitmq-cluster": {clone, runAlone}, "rabbitmq-server-ha": {clone, runAlone}, "redis": {clone, runAlone},
-	"Stateful": {clone, `use "heartbeat:Dummy"`},
+	"SysInfo":                 {setsAttributes, removeResource},
+	"machine-info":            {setsAttributes, removeResource},
+	"lxd-info":                {setsAttributes, removeResource},
+	"openstack-info":          {setsAttributes, removeResource},
+	"storage-mon":             {setsAttributes, removeResource},
+	"NodeUtilization":         {setsAttributes, removeResource},
+	"azure-events":            {setsAttributes, removeResource},
+	"azure-events-az":         {setsAttributes, removeResource},
+	"openstack-cinder-volume": {readsAttributes, removeResource},
+	"openstack-floating-ip":   {readsAttributes, removeResource},
+	"openstack-virtual-ip":    {readsAttributes, removeResource},
+	"conntrackd":              {needsClone, runAlone},
+	"galera":                  {needsClone, runAlone},
+	"mariadb":                 {needsClone, `use "heartbeat:mysql"`},
+	"mpathpersist":            {needsClone, "use a [[fence]] device"},
+	"sg_persist":              {needsClone, "use a [[fence]] device"},
+	"rabbitmq-cluster":        {needsClone, runAlone},
+	"rabbitmq-server-ha":      {needsClone, runAlone},
+	"redis":                   {needsClone, runAlone},
+	"Stateful":                {needsClone, `use "heartbeat:Dummy"`},
 }
 
-// UnsupportedReason says why an agent with these parameters cannot work without Pacemaker, and what to do; empty: it can.
+// UnsupportedReason returns why an agent with these parameters needs Pacemaker, and what to do instead. Both
+// are empty if had can run it.
 func UnsupportedReason(a resources.Agent) (why, instead string) {
-	provider, kind := split(a.Name)
+	provider, kind := splitName(a.Name)
 	if provider != "heartbeat" {
 		return "", ""
 	}
-	if mode := a.Params["rep_mode"]; kind == "pgsql" && mode != "" && mode != "none" && mode != "slave" {
+	replicates := !slices.Contains([]string{"", "none", "slave"}, a.Params["rep_mode"])
+	if kind == "pgsql" && replicates {
 		return "replicates only as a promotable clone of Pacemaker", `remove rep_mode, or write rep_mode = "none"`
 	}
-	return foreign[kind][0], foreign[kind][1]
+	return unsupportedAgents[kind].why, unsupportedAgents[kind].instead
 }

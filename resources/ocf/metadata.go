@@ -1,6 +1,6 @@
-// Package ocf knows the agents of the Open Cluster Framework: scripts that start, stop and watch one kind of service.
-// It finds those of this machine, reads what they say about themselves, and checks the parameters of a resource with
-// that. Fence agents describe themselves in the same way.
+// Package ocf supports Open Cluster Framework agents, which are scripts that start, stop and monitor one kind
+// of service. It lists the installed agents, parses their metadata, validates parameters and interprets exit
+// codes. Fence agents use the same metadata format.
 package ocf
 
 import (
@@ -23,7 +23,7 @@ import (
 type Metadata struct {
 	Name       string      `json:"name"`
 	Summary    string      `json:"summary"`
-	Text       string      `json:"text"` // in full
+	Text       string      `json:"text"` // long description
 	Parameters []Parameter `json:"parameters"`
 	Actions    []Action    `json:"actions"`
 }
@@ -38,22 +38,22 @@ type Parameter struct {
 	Required   bool     `json:"required,omitempty"`
 	Deprecated bool     `json:"deprecated,omitempty"`
 	Obsoletes  string   `json:"obsoletes,omitempty"` // the deprecated name of the same option
-	Options    []string `json:"options,omitempty"`   // of a select
+	Options    []string `json:"options,omitempty"`   // allowed values for type select
 }
 
 // Action is one action of an agent.
 type Action struct {
 	Name     string        `json:"name"`
-	OnTarget bool          `json:"-"`                    // fence agents: must run on the node it is about, as fence_scsi
-	Timeout  time.Duration `json:"timeout_ns,omitempty"` // that the agent advises; 0: none
-	Depth    string        `json:"depth,omitempty"`      // of a monitor
+	OnTarget bool          `json:"-"`                    // fence agents: must run on the target node, as for fence_scsi
+	Timeout  time.Duration `json:"timeout_ns,omitempty"` // recommended timeout, or 0
+	Depth    string        `json:"depth,omitempty"`      // check level of a monitor action
 }
 
-// maxMetadata bounds what is parsed, in bytes; the longest of resource-agents 4.12 has 13 KB.
-const maxMetadata = 200 << 10
+// maxMetadataSize is in bytes. The largest metadata in resource-agents 4.12 has 13 KB.
+const maxMetadataSize = 200 << 10
 
-// paramName is what can be written as key=value on one line.
-var paramName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
+// paramNamePattern matches names that are safe in a key=value line.
+var paramNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
 
 // xmlMetadata mirrors the document. Fence agents have the summary in an attribute.
 type xmlMetadata struct {
@@ -84,44 +84,43 @@ type xmlMetadata struct {
 	} `xml:"actions>action"`
 }
 
-// Parse parses what an agent prints about itself. Text before the document, such as a warning of the interpreter, is
-// skipped.
+// Parse parses the XML metadata of an agent. It skips text before the document, such as interpreter warnings.
 func Parse(text []byte) (Metadata, error) {
-	if len(text) > maxMetadata {
-		return Metadata{}, fmt.Errorf("metadata is longer than %d bytes", maxMetadata)
+	if len(text) > maxMetadataSize {
+		return Metadata{}, fmt.Errorf("metadata is longer than %d bytes", maxMetadataSize)
 	}
 	start := bytes.IndexByte(text, '<')
 	if start < 0 {
 		return Metadata{}, errors.New("metadata is no XML document")
 	}
-	var x xmlMetadata
+	var doc xmlMetadata
 	d := xml.NewDecoder(bytes.NewReader(text[start:]))
-	d.CharsetReader = func(_ string, r io.Reader) (io.Reader, error) { return r, nil } // names and types are ASCII anyway
-	if err := d.Decode(&x); err != nil {
+	d.CharsetReader = func(_ string, r io.Reader) (io.Reader, error) { return r, nil } // Names and types are ASCII.
+	if err := d.Decode(&doc); err != nil {
 		return Metadata{}, fmt.Errorf("parsing metadata: %w", err)
 	}
-	m := Metadata{Name: x.Name, Summary: fold(x.Title + x.Summary), Text: strings.TrimSpace(x.Text)}
-	for _, p := range x.Parameters {
-		if !paramName.MatchString(p.Name) {
+	m := Metadata{Name: doc.Name, Summary: collapseSpaces(doc.Title + doc.Summary), Text: strings.TrimSpace(doc.Text)}
+	for _, p := range doc.Parameters {
+		if !paramNamePattern.MatchString(p.Name) {
 			return Metadata{}, fmt.Errorf("metadata has a parameter %q, which cannot be a name", p.Name)
 		}
-		q := Parameter{Name: p.Name, Summary: fold(p.Summary), Type: p.Content.Type, Required: truth(p.Required),
-			Deprecated: truth(p.Deprecated), Obsoletes: p.Obsoletes}
+		param := Parameter{Name: p.Name, Summary: collapseSpaces(p.Summary), Type: p.Content.Type, Required: parseBool(p.Required),
+			Deprecated: parseBool(p.Deprecated), Obsoletes: p.Obsoletes}
 		if p.Content.Default != nil {
-			q.Default, q.HasDefault = *p.Content.Default, true
+			param.Default, param.HasDefault = *p.Content.Default, true
 		}
 		for _, o := range p.Content.Options {
-			q.Options = append(q.Options, o.Value)
+			param.Options = append(param.Options, o.Value)
 		}
-		if _, twice := m.Parameter(q.Name); !twice {
-			m.Parameters = append(m.Parameters, q)
+		if _, twice := m.Parameter(param.Name); !twice {
+			m.Parameters = append(m.Parameters, param)
 		}
 	}
-	for _, a := range x.Actions {
+	for _, a := range doc.Actions {
 		if a.Name == "" {
 			return Metadata{}, errors.New("metadata has an action without a name")
 		}
-		m.Actions = append(m.Actions, Action{Name: a.Name, OnTarget: truth(a.OnTarget), Timeout: duration(a.Timeout),
+		m.Actions = append(m.Actions, Action{Name: a.Name, OnTarget: parseBool(a.OnTarget), Timeout: parseTimeout(a.Timeout),
 			Depth: a.Depth})
 	}
 	if len(m.Actions) == 0 {
@@ -130,12 +129,12 @@ func Parse(text []byte) (Metadata, error) {
 	return m, nil
 }
 
-func fold(s string) string { return strings.Join(strings.Fields(s), " ") }
+func collapseSpaces(s string) string { return strings.Join(strings.Fields(s), " ") }
 
-func truth(s string) bool { return s == "1" || strings.EqualFold(s, "true") }
+func parseBool(s string) bool { return s == "1" || strings.EqualFold(s, "true") }
 
-// duration reads a time as agents write it: 20s, or seconds without a unit; 0: it is neither.
-func duration(s string) time.Duration {
+// parseTimeout parses a duration such as "20s" or a plain number of seconds. It returns 0 for invalid input.
+func parseTimeout(s string) time.Duration {
 	if _, err := strconv.Atoi(s); err == nil {
 		s += "s"
 	}
@@ -155,7 +154,7 @@ func (m Metadata) Parameter(name string) (Parameter, bool) {
 	return m.Parameters[i], true
 }
 
-// Timeout is the longest time that the agent advises for an action; 0: none.
+// Timeout returns the longest timeout that the agent recommends for an action, or 0 if there is none.
 func (m Metadata) Timeout(action string) (longest time.Duration) {
 	for _, a := range m.Actions {
 		if a.Name == action {
@@ -165,7 +164,7 @@ func (m Metadata) Timeout(action string) (longest time.Duration) {
 	return longest
 }
 
-// SuggestParameter advises what to write instead of an unknown parameter; empty: none has a similar name.
+// SuggestParameter returns a "did you mean" hint for an unknown parameter, or "" if no name is similar.
 func (m Metadata) SuggestParameter(name string) string {
 	return text.DidYouMean(name, m.ParameterNames())
 }
@@ -180,8 +179,8 @@ func (m Metadata) ParameterNames() (names []string) {
 	return names
 }
 
-// Check tests a value against the type, and returns what is wrong; empty: nothing. The value of a secret is not
-// repeated.
+// Check returns why a value is invalid for the parameter, or "" if it is valid. The message never contains
+// the value of a secret.
 func (p Parameter) Check(value string) string {
 	shown := strconv.Quote(value)
 	if secret.IsSensitiveName(p.Name) {
@@ -190,18 +189,21 @@ func (p Parameter) Check(value string) string {
 	if strings.ContainsAny(value, "\n\r\x00") {
 		return "has a line break or NUL, which would begin another option"
 	}
-	wanted := p.wants(value)
-	if wanted == "" || p.Default != "" && p.wants(p.Default) != "" { // the agent does not keep to its own type
+	wanted := p.expectedInstead(value)
+	// If the agent's own default violates the declared type, the declaration is wrong.
+	typeIsWrong := p.Default != "" && p.expectedInstead(p.Default) != ""
+	if wanted == "" || typeIsWrong {
 		return ""
 	}
 	return shown + " is not " + wanted
 }
 
-// wants says what a value should be; empty: it is that.
-func (p Parameter) wants(value string) string {
+// expectedInstead describes the values that the parameter's type allows. It returns "" if value is one of
+// them.
+func (p Parameter) expectedInstead(value string) string {
 	switch p.Type {
 	case "boolean":
-		if p.Name == "force_unmount" && value == "safe" { // heartbeat:Filesystem says so in its long description only
+		if p.Name == "force_unmount" && value == "safe" { // heartbeat:Filesystem allows this despite the type.
 			return ""
 		}
 		if !slices.Contains([]string{"1", "0", "yes", "no", "on", "off", "true", "false"}, strings.ToLower(value)) {

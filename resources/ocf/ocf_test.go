@@ -4,7 +4,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,7 +11,7 @@ import (
 	"hacluster/resources"
 )
 
-func TestMetadataThatIsRefused(t *testing.T) {
+func TestParseRejectsInvalidMetadata(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                          "no XML document",
 		"hello":                     "no XML document",
@@ -24,7 +23,7 @@ func TestMetadataThatIsRefused(t *testing.T) {
 			"name='off'/></actions></resource-agent>": `a parameter "a=b"`,
 		"<resource-agent><parameters><parameter name='a&#10;b'/></parameters><actions><action " +
 			"name='off'/></actions></resource-agent>": "cannot be a name",
-		"<resource-agent>" + strings.Repeat("x", maxMetadata) +
+		"<resource-agent>" + strings.Repeat("x", maxMetadataSize) +
 			"</resource-agent>": "longer than",
 		"<resource-agent><parameters><parameter name=''/></parameters><actions><action " +
 			"name='off'/></actions></resource-agent>": "cannot be a name",
@@ -38,7 +37,7 @@ func TestMetadataThatIsRefused(t *testing.T) {
 	}
 }
 
-func TestValuesThatWouldBeginAnotherOption(t *testing.T) {
+func TestCheckRejectsOptionInjection(t *testing.T) {
 	for _, value := range []string{"x\naction=on", "x\raction=on", "x\x00"} {
 		if why := (Parameter{Name: "password"}).Check(value); why == "" || strings.Contains(why, "action") {
 			t.Errorf("%q: %v", value, why)
@@ -46,17 +45,17 @@ func TestValuesThatWouldBeginAnotherOption(t *testing.T) {
 	}
 }
 
-func forLinux(t *testing.T) {
+func skipOnWindows(t *testing.T) {
 	t.Helper()
 	if runtime.GOOS == "windows" {
 		t.Skip("says: agents are for Linux")
 	}
 }
 
-// write makes an agent of its own, which prints metadata.
-func write(t *testing.T, parameters, more string) string {
+// writeAgent creates an agent that prints metadata with the given parameters, and returns its path.
+func writeAgent(t *testing.T, parameters, more string) string {
 	t.Helper()
-	forLinux(t)
+	skipOnWindows(t)
 	path := filepath.Join(t.TempDir(), "own")
 	text := "#!/bin/sh\ncase $1 in meta-data) cat <<'END'\n<resource-agent name=\"own\">" +
 		"<shortdesc lang=\"en\">My\n service</shortdesc>\n" +
@@ -70,15 +69,15 @@ func write(t *testing.T, parameters, more string) string {
 	return path
 }
 
-func TestParametersAreCheckedWithTheAgent(t *testing.T) {
-	path := write(t,
+func TestCheckParameters(t *testing.T) {
+	path := writeAgent(t,
 		`<parameter name="config" required="1"><shortdesc>Its file</shortdesc><content type="string"/></parameter>
 <parameter name="port"><content type="integer" default="80"/></parameter>
 <parameter name="damp"><content type="integer" default="1s"/></parameter>
 <parameter name="token"><content type="string"/></parameter>`, "")
 	for name, c := range map[string]struct {
 		agent resources.Agent
-		want  string // key, parameter, reason and hint of each; a star stands for anything
+		want  string // key, parameter, reason and hint of each problem
 	}{
 		"right": {resources.Agent{Name: path, Params: map[string]string{"config": "/x", "port": "81"}}, ""},
 		"a misspelt one, and so one is missing": {resources.Agent{Name: path, Params: map[string]string{"confg": "/x"}},
@@ -106,8 +105,8 @@ func TestParametersAreCheckedWithTheAgent(t *testing.T) {
 	}
 }
 
-func TestAnAgentDescribesItself(t *testing.T) {
-	path := write(t, "", "")
+func TestLoadMetadata(t *testing.T) {
+	path := writeAgent(t, "", "")
 	m, err := Load(t.Context(), path)
 	if err != nil || m.Summary != "My service" || Summary(path) != m.Summary || m.Timeout("start") != 90*time.Second ||
 		m.Timeout("monitor") != time.Minute || m.Timeout("stop") != 0 {
@@ -115,7 +114,7 @@ func TestAnAgentDescribesItself(t *testing.T) {
 	}
 }
 
-func TestExitCodesOfAMonitor(t *testing.T) {
+func TestMonitorExitCodes(t *testing.T) {
 	const why = "INFO: x\nocf-exit-reason:first\nocf-exit-reason: no file /x \nmore"
 	for code, c := range map[int]struct{ fresh, started resources.Status }{
 		0: {resources.Status{Running: true}, resources.Status{Running: true}},
@@ -133,7 +132,7 @@ func TestExitCodesOfAMonitor(t *testing.T) {
 			if got.Detail == "" || code == 1 && got.Detail != "its agent reports exit status 1, error: no file /x" {
 				t.Errorf("%d: %q", code, got.Detail)
 			}
-			if got.Detail = ""; got.Running != want.Running || got.Failed != want.Failed || got.Leftovers != want.Leftovers ||
+			if got.Running != want.Running || got.Failed != want.Failed || got.Leftovers != want.Leftovers ||
 				got.Ineligible != want.Ineligible {
 				t.Errorf("%d, started %v: got %+v, want %+v", code, started, got, want)
 			}
@@ -156,36 +155,6 @@ func TestAgentsThatNeedPacemaker(t *testing.T) {
 			t.Errorf("%v: %q, %q", c.agent, why, instead)
 		}
 	}
-}
-
-// Every agent that is installed here describes itself in a way that is understood, and its own defaults pass the
-// checks.
-func TestInstalledAgentsAreUnderstood(t *testing.T) {
-	names := Names()
-	if len(names) == 0 {
-		t.Skip("needs resource-agents")
-	}
-	if !slices.Contains(names, "heartbeat:Dummy") {
-		t.Errorf("got %q", names)
-	}
-	for _, name := range names {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			m, err := Load(t.Context(), name)
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, p := range m.Parameters {
-				if why := p.Check(p.Default); p.Default != "" && why != "" {
-					t.Errorf("%s: %s", p.Name, why)
-				}
-			}
-			if m.Timeout("start") == 0 || m.Timeout("stop") == 0 || m.Timeout("monitor") == 0 || m.Summary == "" {
-				t.Errorf("no timeout or summary: %+v", m.Actions)
-			}
-		})
-	}
-	t.Logf("%d agents", len(names))
 }
 
 func FuzzParse(f *testing.F) {
@@ -211,18 +180,18 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-func FuzzReason(f *testing.F) {
+func FuzzExitReason(f *testing.F) {
 	f.Add("x\nocf-exit-reason:no\nocf-exit-reason:yes\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		if got := ExitReason(text); strings.Contains(got, "\n") || strings.Contains(got, reasonMark) {
+		if got := ExitReason(text); strings.Contains(got, "\n") || strings.Contains(got, exitReasonPrefix) {
 			t.Fatalf("%q", got)
 		}
 	})
 }
 
-// An agent may start something that keeps its output open, or print for ever.
-func TestAnAgentIsNotWaitedForAfterItsEnd(t *testing.T) {
-	forLinux(t)
+// An agent may leave a child that keeps its output open, or print forever.
+func TestLoadHandlesMisbehavingAgent(t *testing.T) {
+	skipOnWindows(t)
 	const metadata = `<resource-agent name="x"><actions><action name="start"/></actions></resource-agent>`
 	for text, fault := range map[string]string{
 		"sleep 20 & echo '" + metadata + "'": "",
@@ -239,6 +208,14 @@ func TestAnAgentIsNotWaitedForAfterItsEnd(t *testing.T) {
 		if took := time.Since(begun); took > 10*time.Second || (err == nil) != (fault == "") ||
 			err != nil && !strings.Contains(err.Error(), fault) {
 			t.Errorf("%.30q: %v after %v", text, err, took)
+		}
+	}
+}
+
+func TestForceUnmountAcceptsSafe(t *testing.T) {
+	for name, fits := range map[string]bool{"force_unmount": true, "fast_stop": false} {
+		if wanted := (Parameter{Name: name, Type: "boolean"}).expectedInstead("safe"); (wanted == "") != fits {
+			t.Errorf("%s wants %q", name, wanted)
 		}
 	}
 }

@@ -8,14 +8,12 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"time"
 
-	"hacluster/internal/clock"
 	"hacluster/internal/proc"
 	"hacluster/resources"
 )
 
-// unitLaunch is how a service is started, and what identifies its latest start.
+// unitLaunch describes how a service is started and identifies its latest start.
 type unitLaunch struct {
 	Delegate   string // the command of ExecStart= that has another daemon run the service, such as "docker run"
 	Invocation string // $INVOCATION_ID (systemd.exec(5))
@@ -33,7 +31,8 @@ func parseLaunch(unit, service map[string]any) (l unitLaunch) {
 		if len(c) > pidField {
 			argv, _ := c[argvField].([]string)
 			pid, _ := c[pidField].(uint32)
-			l.Delegate, l.PID = cmp.Or(l.Delegate, delegatingCommand(argv)), cmp.Or(pid, l.PID)
+			l.Delegate = cmp.Or(l.Delegate, delegatingCommand(argv))
+			l.PID = cmp.Or(pid, l.PID)
 		}
 	}
 	return l
@@ -41,20 +40,17 @@ func parseLaunch(unit, service map[string]any) (l unitLaunch) {
 
 func (p unitProps) boundary() resources.Boundary {
 	b := resources.Boundary{Cgroup: path.Base(cmp.Or(p.Cgroup, p.ID)), PIDFile: p.Launch.PIDFile}
-	if p.Came != 0 && p.Launch.Invocation != "" {
-		b.Began, b.Mark, b.Launcher = bootTime(p.Came), "INVOCATION_ID="+p.Launch.Invocation, int(p.Launch.PID)
+	if p.InactiveExit != 0 && p.Launch.Invocation != "" {
+		b.Began = bootTime(p.InactiveExit)
+		b.Mark = "INVOCATION_ID=" + p.Launch.Invocation
+		b.Launcher = int(p.Launch.PID)
 	}
-	if p.Sub == "exited" {
-		var inside Remains
-		if err := inside.find(p); err == nil && len(inside.Procs) == 0 {
-			b.Exited = bootTime(p.Entered)
+	if p.SubState == "exited" {
+		if inside, err := p.inspectCgroup(); err == nil && len(inside.Procs) == 0 {
+			b.Exited = bootTime(p.ActiveEnter)
 		}
 	}
 	return b
-}
-
-func bootTime(monotonicMicros uint64) time.Time {
-	return clock.FromBoot(time.Duration(monotonicMicros)*time.Microsecond + clock.TotalSuspended())
 }
 
 // delegators are the programs that start a service outside the caller's cgroup, with the subcommands that do so.
@@ -139,19 +135,19 @@ func (d *Driver) refuseDelegation(p unitProps) error {
 
 // boundaryWarnings reports a running exclusive service that is probably outside its unit.
 func (d *Driver) boundaryWarnings(p unitProps) []string {
-	if !d.spec.Exclusive || p.Active != "active" {
+	if !d.spec.Exclusive || p.ActiveState != "active" {
 		return nil
 	}
 	if err := d.refuseDelegation(p); err != nil {
 		return []string{"The " + err.Error()}
 	}
-	if p.Sub != "exited" {
+	if p.SubState != "exited" {
 		return nil
 	}
 	// Another unit may have opened the session at the same time, so this is no reason to kill it.
-	for _, session := range proc.SuSessions(bootTime(p.Came)) {
+	for _, session := range proc.SuSessions(bootTime(p.InactiveExit)) {
 		members, _ := session.Processes()
-		if len(members) > 0 && !session.Opened.After(bootTime(p.Entered)) {
+		if len(members) > 0 && !session.Opened.After(bootTime(p.ActiveEnter)) {
 			return []string{fmt.Sprintf("Unit %s seems to have started its service in %s, where had cannot kill it, so the "+
 				"service could run on two nodes. Set User= in the unit instead of using su, runuser or sudo.",
 				d.unit, session.Scope)}

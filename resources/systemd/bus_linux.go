@@ -1,5 +1,3 @@
-// This file is the connection to systemd.
-
 package systemd
 
 import (
@@ -8,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -19,61 +16,62 @@ import (
 )
 
 const (
-	Name    = "org.freedesktop.systemd1"
-	Path    = dbus.ObjectPath("/org/freedesktop/systemd1")
-	Manager = "org.freedesktop.systemd1.Manager"
-	// privateSocket is systemd's own socket, for root, which works while the bus daemon does not.
-	privateSocket = "unix:path=/run/systemd/private"
-	dialBound     = 5 * time.Second
+	busName          = "org.freedesktop.systemd1"
+	managerPath      = dbus.ObjectPath("/org/freedesktop/systemd1")
+	managerInterface = "org.freedesktop.systemd1.Manager"
+	dialTimeout      = 5 * time.Second
 )
+
+// privateSocket lets root reach systemd directly while the bus daemon is down. Tests replace it.
+var privateSocket = "unix:path=/run/systemd/private"
 
 // ErrNoSystemd reports that systemd is missing or does not respond.
 var ErrNoSystemd = errors.New("systemd is not reachable on the system bus")
 
 var (
-	sharedMu sync.Mutex
-	shared   *sdbus.Conn // opened by the first call that needs it, replaced after a loss
+	sharedMu   sync.Mutex
+	sharedConn *sdbus.Conn // opened on first use and reopened after it is lost
 )
 
-// Connect returns the shared connection. The error wraps ErrNoSystemd.
+// Connect returns the connection to systemd that the whole process shares. The error wraps ErrNoSystemd.
 func Connect(ctx context.Context) (*sdbus.Conn, error) {
 	sharedMu.Lock()
 	defer sharedMu.Unlock()
-	if shared != nil && shared.Connected() {
-		return shared, nil
+	if sharedConn != nil && sharedConn.Connected() {
+		return sharedConn, nil
 	}
-	if shared != nil {
-		shared.Close()
-		shared = nil
+	if sharedConn != nil {
+		sharedConn.Close()
+		sharedConn = nil
 	}
 	conn, err := sdbus.NewConnection(func() (*dbus.Conn, error) {
 		c, _, err := dial(ctx)
 		return c, err
 	})
 	if err == nil {
-		shared = conn
+		sharedConn = conn
 	}
 	return conn, err
 }
 
-// Close closes the connections to systemd; the next call opens new ones.
+// Close closes the shared connections to systemd. Later calls open new connections.
 func Close() {
-	subscriptionTurn <- struct{}{}
-	if subscription != nil {
-		subscription.Close()
+	subscriptionLock <- struct{}{}
+	if sharedSubscription != nil {
+		sharedSubscription.Close()
 	}
-	<-subscriptionTurn
+	<-subscriptionLock
 	sharedMu.Lock()
 	defer sharedMu.Unlock()
-	if shared != nil {
-		shared.Close()
-		shared = nil
+	if sharedConn != nil {
+		sharedConn.Close()
+		sharedConn = nil
 	}
 }
 
-// dial opens one connection and checks that systemd responds on it. It tries the system bus and then, as root,
-// systemd's own socket. In the second case direct is true: there is no bus, and signals arrive without a
-// subscription. ctx bounds the opening only.
+// dial opens a connection and checks that systemd responds on it. It tries the system bus and then, as root,
+// systemd's private socket. direct reports the second case, in which signals arrive without a subscription.
+// ctx limits only the dialing.
 func dial(ctx context.Context, options ...dbus.ConnOption) (c *dbus.Conn, direct bool, err error) {
 	c, err = dialOne(ctx, func(o ...dbus.ConnOption) (*dbus.Conn, error) {
 		return dbus.SystemBusPrivate(append(o, options...)...)
@@ -91,67 +89,70 @@ func dial(ctx context.Context, options ...dbus.ConnOption) (c *dbus.Conn, direct
 	return nil, false, fmt.Errorf("%w: %w", ErrNoSystemd, err)
 }
 
-func dialOne(ctx context.Context, open func(...dbus.ConnOption) (*dbus.Conn, error), hello bool) (*dbus.Conn, error) {
-	// The connection must outlive ctx, so it gets a context of its own, which ctx can end only during this function.
-	life, end := context.WithCancel(context.Background())
-	ctx, cancel := context.WithTimeout(ctx, dialBound)
+// dialOne opens and authenticates a connection. viaBus reports whether the peer is the bus daemon.
+func dialOne(ctx context.Context, open func(...dbus.ConnOption) (*dbus.Conn, error), viaBus bool) (*dbus.Conn, error) {
+	// The connection must outlive ctx, so it gets its own context, which ctx can cancel only until this
+	// function returns.
+	connCtx, cancelConn := context.WithCancel(context.Background())
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	stop := context.AfterFunc(ctx, end)
-	c, err := open(dbus.WithContext(life))
+	detach := context.AfterFunc(ctx, cancelConn)
+	c, err := open(dbus.WithContext(connCtx))
 	if err != nil {
-		end()
+		cancelConn()
 		return nil, err
 	}
 	err = c.Auth([]dbus.Auth{dbus.AuthExternal(strconv.Itoa(os.Getuid()))})
-	if err == nil && hello {
+	if err == nil && viaBus {
 		err = c.Hello()
 	}
 	if err == nil {
-		err = Ping(ctx, c, hello)
+		err = ping(ctx, c, viaBus)
 	}
-	if !stop() && err == nil {
+	detached := detach()
+	if !detached && err == nil {
 		err = ctx.Err()
 	}
 	if err != nil {
-		end()
+		cancelConn()
 		c.Close()
 		return nil, err
 	}
 	return c, nil
 }
 
-// Ping checks that systemd responds. On its own socket, systemd does not handle a message that arrives in one read
-// with the end of the authentication until the next message arrives (seen with systemd 252). So the request is sent
-// again there.
-func Ping(ctx context.Context, c *dbus.Conn, bus bool) error {
-	systemd := c.Object(Name, Path)
+// ping checks that systemd responds. Unless viaBus is set, it resends the request every 50 ms. On its private
+// socket, systemd 252 delays a message that arrives together with the end of the authentication until the
+// next message arrives.
+func ping(ctx context.Context, c *dbus.Conn, viaBus bool) error {
+	systemd := c.Object(busName, managerPath)
 	for {
 		try, cancel := ctx, context.CancelFunc(func() {})
-		if !bus {
+		if !viaBus {
 			try, cancel = context.WithTimeout(ctx, 50*time.Millisecond)
 		}
 		err := systemd.CallWithContext(try, "org.freedesktop.DBus.Peer.Ping", 0).Err
 		cancel()
-		if bus || ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded) {
+		if viaBus || ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded) {
 			return err
 		}
 	}
 }
 
-// ErrorName returns the name of a D-Bus error, or "".
-func ErrorName(err error) string {
+// dbusErrorName returns the name of a D-Bus error, or "".
+func dbusErrorName(err error) string {
 	if e, ok := errors.AsType[dbus.Error](err); ok {
 		return e.Name
 	}
 	return ""
 }
 
-// Insist repeats a call that systemd dropped because it re-executes itself (systemctl daemon-reexec, an upgrade of
-// systemd).
-func Insist(ctx context.Context, call func() error) error {
+// retryOnNoReply repeats a call that systemd dropped while re-executing itself, which happens during an
+// upgrade or systemctl daemon-reexec.
+func retryOnNoReply(ctx context.Context, call func() error) error {
 	for {
 		err := call()
-		if ErrorName(err) != "org.freedesktop.DBus.Error.NoReply" {
+		if dbusErrorName(err) != "org.freedesktop.DBus.Error.NoReply" {
 			return err
 		}
 		if !clock.Sleep(ctx, 20*time.Millisecond) {
@@ -160,29 +161,11 @@ func Insist(ctx context.Context, call func() error) error {
 	}
 }
 
-// IsNoSuchUnit recognises systemd's answer for a unit that it has not loaded.
-func IsNoSuchUnit(err error) bool { return ErrorName(err) == Name+".NoSuchUnit" }
+// isNoSuchUnit reports whether err means that systemd has not loaded the unit.
+func isNoSuchUnit(err error) bool { return dbusErrorName(err) == busName+".NoSuchUnit" }
 
-// IsNothingToKill recognises systemd's answer to a kill when there is no process.
-func IsNothingToKill(err error) bool {
-	n := ErrorName(err)
-	return n == Name+".NoSuchProcess" || IsNoSuchUnit(err)
-}
-
-// EnvironmentPath is an element of EnvironmentFiles: whether the file may be missing.
-type EnvironmentPath struct {
-	Path     string
-	Optional bool
-}
-
-// EnvironmentFile is in the format of EnvironmentFile= (systemd.exec(5)). The property Environment would show secrets
-// to every user.
-func EnvironmentFile(env []string) []byte {
-	var b strings.Builder
-	escape := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "`", "\\`", "$", `\$`)
-	for _, e := range env {
-		name, value, _ := strings.Cut(e, "=")
-		b.WriteString(name + `="` + escape.Replace(value) + "\"\n")
-	}
-	return []byte(b.String())
+// isNothingToKill reports whether a kill request failed only because the unit has no process.
+func isNothingToKill(err error) bool {
+	n := dbusErrorName(err)
+	return n == busName+".NoSuchProcess" || isNoSuchUnit(err)
 }

@@ -8,48 +8,51 @@ import (
 	"github.com/godbus/dbus/v5"
 )
 
-// Subscription is the connection on which systemd sends the signals of its units. All watchers share it: the bus daemon
-// lets a user have 256 connections, and other programs of root need some.
-type Subscription struct {
+// subscription is the connection on which the signals of all units arrive. All watchers share it, because the
+// bus daemon allows only 256 connections per user and other programs also run as root.
+type subscription struct {
 	*dbus.Conn
-	handlers sync.Map // the functions of OnSignal, by their address
+	handlers sync.Map // the functions passed to OnSignal, keyed by their address
 }
 
 var (
-	subscriptionTurn = make(chan struct{}, 1) // holds a token while subscription is used
-	subscription     *Subscription            // opened by the first call that needs it, replaced after a loss
+	subscriptionLock   = make(chan struct{}, 1) // guards sharedSubscription; a channel, so that waiting can be canceled
+	sharedSubscription *subscription            // opened on first use and reopened after it is lost
 )
 
-// Listen returns the shared Subscription, and keeps a unit loaded until end is called.
-func Listen(ctx context.Context, unit string) (s *Subscription, end func(), err error) {
+// subscribeToUnit returns the shared subscription, and keeps the unit loaded until release is called.
+func subscribeToUnit(ctx context.Context, unit string) (s *subscription, release func(), err error) {
 	select {
-	case subscriptionTurn <- struct{}{}:
+	case subscriptionLock <- struct{}{}:
 	case <-ctx.Done():
 		return nil, nil, ctx.Err()
 	}
-	defer func() { <-subscriptionTurn }()
-	ctx, cancel := context.WithTimeout(ctx, 3*dialBound)
+	defer func() { <-subscriptionLock }()
+	ctx, cancel := context.WithTimeout(ctx, 3*dialTimeout)
 	defer cancel()
-	if s = subscription; s == nil || !s.Connected() {
-		if s, err = open(ctx); err != nil {
+	s = sharedSubscription
+	if s == nil || !s.Connected() {
+		if s, err = openSubscription(ctx); err != nil {
 			return nil, nil, err
 		}
-		subscription = s
+		sharedSubscription = s
 	}
-	// While a client references the unit, systemd does not forget how it ended. A unit that does not exist cannot be
-	// referenced, and neither can one on systemd's own socket. The bus refuses more than 128 such calls at once.
-	systemd := s.Object(Name, Path)
-	if err := systemd.CallWithContext(ctx, Manager+".RefUnit", 0, unit).Err; ErrorName(err) != "" {
+	// While a client references a unit, systemd keeps the result of its last run. RefUnit fails for a missing
+	// unit and on the private socket. It is called under the lock, because the bus refuses more than 128
+	// pending calls.
+	systemd := s.Object(busName, managerPath)
+	if err := systemd.CallWithContext(ctx, managerInterface+".RefUnit", 0, unit).Err; dbusErrorName(err) != "" {
 		return s, func() {}, nil
-	} // a call that was cancelled may have had its effect
-	return s, func() { systemd.Go(Manager+".UnrefUnit", dbus.FlagNoReplyExpected, nil, unit) }, nil
+	}
+	// Even a canceled call may have taken the reference.
+	return s, func() { systemd.Go(managerInterface+".UnrefUnit", dbus.FlagNoReplyExpected, nil, unit) }, nil
 }
 
-func open(ctx context.Context) (*Subscription, error) {
-	s := &Subscription{}
+func openSubscription(ctx context.Context) (*subscription, error) {
+	s := &subscription{}
 	c, direct, err := dial(ctx, dbus.WithIncomingInterceptor(s.dispatch))
-	if err == nil && !direct { // else signals arrive without a subscription
-		err = subscribe(ctx, c)
+	if err == nil && !direct { // The private socket delivers signals without a subscription.
+		err = requestSignals(ctx, c)
 	}
 	if err != nil {
 		return nil, err
@@ -58,43 +61,45 @@ func open(ctx context.Context) (*Subscription, error) {
 	return s, nil
 }
 
-// subscribe asks for the signals. After an error it closes the connection.
-func subscribe(ctx context.Context, c *dbus.Conn) error {
+// requestSignals subscribes to unit changes, reloads and restarts of systemd. After an error it closes the
+// connection.
+func requestSignals(ctx context.Context, c *dbus.Conn) error {
 	for _, match := range [][]dbus.MatchOption{
-		{dbus.WithMatchSender(Name), dbus.WithMatchPathNamespace(Path + "/unit"),
+		{dbus.WithMatchSender(busName), dbus.WithMatchPathNamespace(managerPath + "/unit"),
 			dbus.WithMatchInterface("org.freedesktop.DBus.Properties"), dbus.WithMatchMember("PropertiesChanged")},
-		{dbus.WithMatchSender(Name), dbus.WithMatchInterface(Manager), dbus.WithMatchMember("Reloading")},
-		{dbus.WithMatchSender("org.freedesktop.DBus"), dbus.WithMatchMember("NameOwnerChanged"), dbus.WithMatchArg(0, Name)},
+		{dbus.WithMatchSender(busName), dbus.WithMatchInterface(managerInterface), dbus.WithMatchMember("Reloading")},
+		{dbus.WithMatchSender("org.freedesktop.DBus"), dbus.WithMatchMember("NameOwnerChanged"), dbus.WithMatchArg(0, busName)},
 	} {
 		if err := c.AddMatchSignalContext(ctx, match...); err != nil {
 			c.Close()
 			return fmt.Errorf("asking for the signals of systemd: %w", err)
 		}
 	}
-	if err := c.Object(Name, Path).CallWithContext(ctx, Manager+".Subscribe", 0).Err; err != nil {
+	if err := c.Object(busName, managerPath).CallWithContext(ctx, managerInterface+".Subscribe", 0).Err; err != nil {
 		c.Close()
 		return fmt.Errorf("subscribing to systemd: %w", err)
 	}
 	return nil
 }
 
-// dispatch passes a signal to the handlers. It runs before any later message is delivered, also the answer to a call.
-func (s *Subscription) dispatch(m *dbus.Message) {
+// dispatch passes a signal to the handlers. It runs before any later message is delivered, including method
+// replies.
+func (s *subscription) dispatch(m *dbus.Message) {
 	if m.Type != dbus.TypeSignal {
 		return
 	}
 	path, _ := m.Headers[dbus.FieldPath].Value().(dbus.ObjectPath)
-	of, _ := m.Headers[dbus.FieldInterface].Value().(string)
+	iface, _ := m.Headers[dbus.FieldInterface].Value().(string)
 	member, _ := m.Headers[dbus.FieldMember].Value().(string)
-	sig := &dbus.Signal{Path: path, Name: of + "." + member, Body: m.Body}
+	sig := &dbus.Signal{Path: path, Name: iface + "." + member, Body: m.Body}
 	s.handlers.Range(func(_, handle any) bool {
 		handle.(func(*dbus.Signal))(sig)
 		return true
 	})
 }
 
-// OnSignal has a function called for each signal until the returned one is called. It must not wait.
-func (s *Subscription) OnSignal(handle func(*dbus.Signal)) (end func()) {
+// OnSignal calls handle for each signal until remove is called. handle must not block.
+func (s *subscription) OnSignal(handle func(*dbus.Signal)) (remove func()) {
 	s.handlers.Store(&handle, handle)
 	return func() { s.handlers.Delete(&handle) }
 }

@@ -1,3 +1,3 @@
-// Package systemd is the driver of units of systemd. It also runs commands as units of their own, for the driver of OCF
-// agents. On other systems than Linux it is empty. The design is in the DESIGN.md of package driver.
+// Package systemd implements the driver for systemd units. It also runs commands as transient units for the
+// OCF driver. It is empty on systems other than Linux. See resources/driver/DESIGN.md.
 package systemd

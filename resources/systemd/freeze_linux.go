@@ -11,8 +11,9 @@ import (
 	"hacluster/resources"
 )
 
-// Freeze implements resources.Freezer. It freezes through the kernel first, and only then asks systemd whether the
-// unit may stay frozen. If systemd does not answer, the freeze stands: a kill could not cancel a job either.
+// Freeze implements resources.Freezer. It freezes through the kernel first, and only then checks with systemd
+// whether the unit may stay frozen. If systemd does not respond, the freeze stands, because a kill could not
+// cancel a job either.
 func (d *Driver) Freeze(ctx context.Context, leaseEnd time.Time) error {
 	dirs, err := proc.ServiceCgroups(d.unit)
 	if err != nil {
@@ -29,7 +30,7 @@ func (d *Driver) Freeze(ctx context.Context, leaseEnd time.Time) error {
 		wait = time.Until(end) / 2
 	}
 	obstacle := make(chan error, 1)
-	go func() { // the request may block for longer than its context
+	go func() { // The request may block beyond its context.
 		if _, p, err := d.show(ctx); err == nil {
 			obstacle <- p.freezeObstacle()
 		}
@@ -44,15 +45,15 @@ func (d *Driver) Freeze(ctx context.Context, leaseEnd time.Time) error {
 
 // freezeObstacle returns why the unit must not stay frozen, or nil.
 func (p unitProps) freezeObstacle() error {
-	if !p.status().Running { // systemd would start further processes
-		return fmt.Errorf("unit %s is %s", p.ID, p.Active)
+	if !p.status().Running { // systemd could start further processes.
+		return fmt.Errorf("unit %s is %s", p.ID, p.ActiveState)
 	}
 	if p.WatchdogUSec != 0 && p.WatchdogUSec != math.MaxUint64 {
 		return fmt.Errorf("unit %s sets WatchdogSec", p.ID)
 	}
 	// systemd kills the main process wherever it is, but a freeze reaches only the cgroup.
-	var inside Remains
-	if err := inside.find(p); err != nil {
+	inside, err := p.inspectCgroup()
+	if err != nil {
 		return err
 	}
 	isMain := func(id proc.ID) bool { return id.PID == int(p.MainPID) }
@@ -71,13 +72,13 @@ func (d *Driver) Thaw(ctx context.Context, leaseEnd time.Time) error {
 	return resources.ThawCgroup(ctx, f, leaseEnd)
 }
 
-// freezer finds the cgroup of the unit without asking systemd.
+// freezer finds the cgroup of the unit without querying systemd.
 func (d *Driver) freezer() (proc.Freezer, error) {
 	dirs, err := proc.ServiceCgroups(d.unit)
 	return proc.FreezerOf(dirs...), err
 }
 
-// freezer uses the cgroup that systemd has named.
+// freezer returns the freezer for the cgroup that systemd reported.
 func (p unitProps) freezer() proc.Freezer {
 	return proc.FreezerOf(proc.ServiceDirs(p.Cgroup, p.Slice, p.ID)...)
 }

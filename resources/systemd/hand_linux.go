@@ -15,254 +15,272 @@ import (
 	"github.com/godbus/dbus/v5"
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/clock"
 	"hacluster/internal/proc"
 )
 
-// unitRuns follows the runs of one unit: when the present one began, and who ended the last one.
-type unitRuns struct {
+// runTracker tracks when the current run of a unit started and who stopped the previous run. A run lasts from
+// one activation of the unit until it stops.
+type runTracker struct {
 	unit string
-	dir  string // Spec.RunDir; empty: nothing is kept for the next agent
+	dir  string // Spec.RunDir; if empty, nothing is saved for the next agent
 	log  *slog.Logger
 
-	stops atomic.Int32 // of the cluster that are under way
+	clusterStops atomic.Int32 // number of stops by the cluster that are racing with another job
 
-	mu      sync.Mutex
-	begin   beginning  // of the current run, as last seen
-	ended   ending     // about the end of the last run; zero: nothing is known
-	exit    departure  // when and why it last began to stop
-	signals *dbus.Conn // of Watch, on which the unit's signals arrive; nil: there is none
+	mu           sync.Mutex
+	start        runStart     // start of the latest observed run
+	lastStop     stopRecord   // zero if it is unknown who stopped the latest run
+	deactivation deactivation // latest transition out of the active state
+	signals      *dbus.Conn   // connection on which Watch receives signals, or nil
 }
 
-// beginning is the time of a start by systemd's clock and by ours. It is converted once, because a suspend in between
-// would shift the result.
-type beginning struct {
+// runStart is a start time by systemd's monotonic clock and by the boot-time clock. It is converted only
+// once, because a later suspend would shift the result.
+type runStart struct {
 	micros uint64
 	at     time.Time
 }
 
-// since returns when the current run was started. systemd's clock does not count the time in suspend. The first look
-// at a new run deletes the records of earlier ones.
-func (r *unitRuns) since(p unitProps) time.Time {
-	if p.Begun == 0 {
+// startTime returns when the current run started, by the boot-time clock, or zero if that is unknown. When it
+// first sees a new run, it deletes the stop record of the previous run.
+func (r *runTracker) startTime(p unitProps) time.Time {
+	if p.RunStart == 0 {
 		return time.Time{}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.begin.micros != p.Begun && p.Begun >= r.ended.Begun {
-		r.begin = beginning{p.Begun, clock.FromBoot(time.Duration(p.Begun)*time.Microsecond + clock.TotalSuspended())}
-		r.forgetEnding(p)
+	if r.start.micros != p.RunStart && p.RunStart >= r.lastStop.RunStart {
+		r.start = runStart{micros: p.RunStart, at: bootTime(p.RunStart)}
+		r.clearStaleStop(p)
 	}
-	return r.begin.at
+	return r.start.at
 }
 
-// ending records who stopped a unit. It is valid for one run of the unit in one boot. It is also stored in
-// RunDir/UNIT.stop, under the name of the unit and not of its group or resource: the agent may have been restarted
-// since, the supervisor kills without informing the agent, and systemd forgets an inactive unit that no other unit
-// needs.
-type ending struct {
-	Boot  string `json:"boot"`  // proc.SystemBoot
-	Begun uint64 `json:"begun"` // unitProps.Begun of the run that ended
-	// true: an administrator, a package upgrade or another unit; false: the cluster, or the unit itself
-	Hand bool `json:"hand"`
+// stopRecord records who stopped one run of a unit. It is also saved in RunDir/UNIT.stop, because the agent
+// may restart, the supervisor kills without informing the agent, and systemd unloads inactive units. The file
+// is named after the unit, so it survives a rename of the resource.
+type stopRecord struct {
+	Boot     string `json:"boot"`  // from proc.SystemdBootID
+	RunStart uint64 `json:"begun"` // identifies the run; see unitProps.RunStart
+	// Manual is true if an administrator, a package upgrade or another unit stopped the unit. It is false if
+	// the cluster stopped it or the service exited by itself.
+	Manual bool `json:"hand"`
 }
 
-// departure is when a unit left its active state (unitProps.Left), and whether a job of systemd caused it.
-type departure struct {
-	at  uint64
-	job bool
+// deactivation records when a unit left the active state (unitProps.ActiveExit), and whether a job caused
+// that.
+type deactivation struct {
+	at    uint64
+	byJob bool
 }
 
-func (r *unitRuns) endingFile() string { return filepath.Join(r.dir, r.unit+".stop") }
+func (r *runTracker) stopFile() string { return filepath.Join(r.dir, r.unit+".stop") }
 
-// forgetEnding deletes the record of an earlier run when another run has begun. Otherwise, if systemd has forgotten
-// the times of the new run when it is asked, the record would be taken for that run. The caller holds mu.
-func (r *unitRuns) forgetEnding(p unitProps) {
-	if r.ended.Begun != p.Begun {
-		r.ended = ending{}
+// clearStaleStop deletes a stop record that does not belong to the run in p. After systemd has unloaded the
+// unit and lost its timestamps, that record would be attributed to the newer run. The caller must hold mu.
+func (r *runTracker) clearStaleStop(p unitProps) {
+	if r.lastStop.RunStart != p.RunStart {
+		r.lastStop = stopRecord{}
 	}
-	if e, kept := r.keptEnding(); !kept || e.Begun == p.Begun && p.Begun > 0 {
+	record, saved := r.loadStop()
+	sameRun := p.RunStart > 0 && record.RunStart == p.RunStart
+	if !saved || sameRun {
 		return
 	}
-	if err := os.Remove(r.endingFile()); err != nil {
+	if err := os.Remove(r.stopFile()); err != nil {
 		r.log.Warn("who stopped the unit before cannot be forgotten", "err", err)
 	}
 }
 
-// keptEnding reads the file. A damaged file counts as a record without content.
-func (r *unitRuns) keptEnding() (e ending, kept bool) {
+// loadStop reads the stop record from its file. A damaged file yields an empty record.
+func (r *runTracker) loadStop() (record stopRecord, saved bool) {
 	if r.dir == "" {
-		return e, false
+		return record, false
 	}
-	b, err := os.ReadFile(r.endingFile())
-	if err == nil && json.Unmarshal(b, &e) != nil {
-		e = ending{}
+	b, err := os.ReadFile(r.stopFile())
+	if err != nil {
+		return stopRecord{}, false
 	}
-	return e, err == nil
+	if err := json.Unmarshal(b, &record); err != nil {
+		return stopRecord{}, true
+	}
+	return record, true
 }
 
-// startAnew deletes the record of who stopped the unit: a start that fails from now on has failed, and was not stopped.
-func (r *unitRuns) startAnew(p unitProps) {
+// resetForStart deletes the stop record, so that a failure of the coming start is not mistaken for a manual
+// stop.
+func (r *runTracker) resetForStart(p unitProps) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.forgetEnding(unitProps{})
-	r.exit = departure{at: p.Left}
+	r.clearStaleStop(unitProps{})
+	r.deactivation = deactivation{at: p.ActiveExit}
 }
 
-// lastEnding returns what is known about the end of the run that p describes.
-func (r *unitRuns) lastEnding(p unitProps) (e ending, known bool) {
+// findStop returns the stop record for the run in p. If p has no timestamps, any record of this boot matches.
+func (r *runTracker) findStop(p unitProps) (record stopRecord, known bool) {
 	boot, err := proc.SystemdBootID()
 	if err != nil {
-		return ending{}, false
+		return stopRecord{}, false
 	}
 	r.mu.Lock()
-	e = r.ended
+	record = r.lastStop
 	r.mu.Unlock()
-	kept, _ := r.keptEnding()
-	for _, e := range []ending{e, kept} {
-		if e.Boot == boot && (e.Begun == p.Begun || p.Begun == 0) {
-			return e, true
+	saved, _ := r.loadStop()
+	for _, record := range []stopRecord{record, saved} {
+		if record.Boot == boot && (record.RunStart == p.RunStart || p.RunStart == 0) {
+			return record, true
 		}
 	}
-	return ending{}, false
+	return stopRecord{}, false
 }
 
-// noteEnding records who ends the present run. The first record counts.
-func (r *unitRuns) noteEnding(p unitProps, hand bool) {
-	if _, known := r.lastEnding(p); known || p.Begun == 0 {
+// recordStop records who stops the run in p, unless that is already known.
+func (r *runTracker) recordStop(p unitProps, manual bool) {
+	if _, known := r.findStop(p); known || p.RunStart == 0 {
 		return
 	}
 	boot, err := proc.SystemdBootID()
-	e := ending{boot, p.Begun, hand}
+	record := stopRecord{Boot: boot, RunStart: p.RunStart, Manual: manual}
 	r.mu.Lock()
-	if p.Begun >= r.ended.Begun { // else p is a late answer about an earlier run
-		r.ended = e
+	stale := p.RunStart < r.lastStop.RunStart // p is a late reply about an earlier run.
+	if !stale {
+		r.lastStop = record
 	}
-	late := r.ended != e
 	r.mu.Unlock()
-	if late || r.dir == "" {
+	if stale || r.dir == "" {
 		return
 	}
-	b, _ := json.Marshal(e)
+	b, _ := json.Marshal(record)
 	if err == nil {
 		err = os.MkdirAll(r.dir, 0o755)
 	}
 	if err == nil {
-		err = os.WriteFile(r.endingFile(), b, 0o644)
+		err = os.WriteFile(r.stopFile(), b, 0o644)
 	}
 	if err != nil {
 		r.log.Warn("who stops the unit cannot be noted for the next agent", "err", err)
 	}
 }
 
-// stopping records that the cluster ends the present run. If a start is under way, that is a run which p does not show.
-func (r *unitRuns) stopping(ctx context.Context, p unitProps) (done func()) {
-	r.noteEnding(p, false)
+// beginClusterStop records that the cluster is stopping the unit. The caller must call done after the stop. A
+// queued job may start a newer run than the one in p, which done then records as well.
+func (r *runTracker) beginClusterStop(ctx context.Context, p unitProps) (done func()) {
+	r.recordStop(p, false)
 	if p.Job == 0 {
 		return func() {}
 	}
-	r.stops.Add(1)
+	r.clusterStops.Add(1)
 	return func() {
-		defer r.stops.Add(-1)
-		if _, p, err := showUnit(ctx, r.unit); err == nil && p.settled() {
-			r.noteEnding(p, false)
+		defer r.clusterStops.Add(-1)
+		if _, p, err := showUnit(ctx, r.unit); err == nil && p.isStopped() {
+			r.recordStop(p, false)
 		}
 	}
 }
 
-// byHand reports that the unit is stopped or stopping because somebody other than the cluster asked systemd for it.
-func (r *unitRuns) byHand(ctx context.Context, p unitProps) bool {
-	if p.Active == "active" || p.Active == "reloading" || p.Active == "refreshing" {
+// isManualStop reports whether the unit is stopped or stopping at a request that did not come from the
+// cluster. It records the result, because the evidence in systemd is short-lived.
+func (r *runTracker) isManualStop(ctx context.Context, p unitProps) bool {
+	if p.ActiveState == "active" || p.ActiveState == "reloading" || p.ActiveState == "refreshing" {
 		return false
 	}
-	if e, known := r.lastEnding(p); known {
-		return e.Hand
+	if record, known := r.findStop(p); known {
+		return record.Manual
 	}
-	if !p.inOrder() {
+	if !p.looksLikeRequestedStop() {
 		return false
 	}
-	hand := r.stops.Load() == 0 && r.stoppedByJob(ctx, p) && !dragged(ctx, p)
-	r.noteEnding(p, hand)
-	return hand
+	manual := r.clusterStops.Load() == 0 && r.wasStoppedByJob(ctx, p) && !wasStoppedByBinding(ctx, p)
+	r.recordStop(p, manual)
+	return manual
 }
 
-// listen stores the connection on which the unit's signals arrive.
-func (r *unitRuns) listen(c *dbus.Conn) {
+// setSignalConn stores the connection on which the unit's signals arrive.
+func (r *runTracker) setSignalConn(c *dbus.Conn) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.signals = c
 }
 
-// noteSignal reads from the first signal about a departure whether the unit had a job at that time.
-func (r *unitRuns) noteSignal(body []any) {
+// handleSignal takes the body of a PropertiesChanged signal and records whether the unit had a job when it
+// left the active state.
+func (r *runTracker) handleSignal(body []any) {
 	if len(body) < 2 {
 		return
 	}
 	changed, _ := body[1].(map[string]dbus.Variant)
-	left, ok := changed["ActiveExitTimestampMonotonic"].Value().(uint64)
+	activeExit, ok := changed["ActiveExitTimestampMonotonic"].Value().(uint64)
 	job, _ := changed["Job"].Value().([]any)
 	if ok && len(job) > 0 {
-		r.depart(left, job[0] != uint32(0))
+		r.recordDeactivation(activeExit, job[0] != uint32(0))
 	}
 }
 
-// depart records a departure, and reports whether a job caused it. The first record is the most reliable: later
-// callers may see a job that starts the unit again.
-func (r *unitRuns) depart(at uint64, job bool) bool {
+// recordDeactivation records a deactivation and reports whether a job caused it. The first observation wins,
+// because a later one may see a job that starts the unit again.
+func (r *runTracker) recordDeactivation(at uint64, job bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.exit.at != at {
-		r.exit = departure{at, job}
+	if r.deactivation.at != at {
+		r.deactivation = deactivation{at, job}
 	}
-	return r.exit.job
+	return r.deactivation.byJob
 }
 
-// stoppedByJob reports that a job of systemd stopped the unit. This is not certain from the state alone, because a
-// program may also send STOPPING=1 itself.
-func (r *unitRuns) stoppedByJob(ctx context.Context, p unitProps) bool {
+// wasStoppedByJob reports whether a systemd job stopped the unit. The state alone does not show that, because
+// a program may also send STOPPING=1 by itself.
+func (r *runTracker) wasStoppedByJob(ctx context.Context, p unitProps) bool {
 	r.mu.Lock()
 	signals := r.signals
 	r.mu.Unlock()
-	if signals != nil { // the answer on that connection arrives after the signals about everything in p
+	if signals != nil { // The reply arrives after all signals about the state in p have been handled.
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		_ = Ping(ctx, signals, false) // without an answer, p has to be enough
+		_ = ping(ctx, signals, false) // Without a reply, p must suffice.
 	}
-	return r.depart(p.Left, p.Job != 0)
+	return r.recordDeactivation(p.ActiveExit, p.Job != 0)
 }
 
-// dragged reports that systemd stopped the unit because a unit to which it is bound had stopped (BindsTo=).
-func dragged(ctx context.Context, p unitProps) bool {
+// wasStoppedByBinding reports whether systemd stopped the unit because a unit in its BindsTo= had stopped
+// first.
+func wasStoppedByBinding(ctx context.Context, p unitProps) bool {
 	return slices.ContainsFunc(p.BindsTo, func(unit string) bool {
 		_, other, err := showUnit(ctx, unit)
-		return err == nil && other.Left >= p.Entered && other.Left <= p.Left
+		return err == nil && other.ActiveExit >= p.ActiveEnter && other.ActiveExit <= p.ActiveExit
 	})
 }
 
-// restarts reports that the current job starts the unit again: systemctl restart queues a job of type restart, which
-// becomes a start.
-func restarts(ctx context.Context, p unitProps) bool {
+// hasRestartJob reports whether the unit's current job will start it again. systemctl restart queues a job of
+// type restart, which later becomes a start job.
+func hasRestartJob(ctx context.Context, p unitProps) bool {
 	if p.Job == 0 {
 		return false
 	}
-	s, err := Connect(ctx)
+	conn, err := Connect(ctx)
 	if err != nil {
 		return false
 	}
-	jobs, _ := s.ListJobsContext(ctx)
+	jobs, _ := conn.ListJobsContext(ctx)
 	return slices.ContainsFunc(jobs, func(j sdbus.JobStatus) bool { return j.Id == p.Job && j.JobType != "stop" })
 }
 
-// inOrder reports that a job of systemd stopped an active unit: the unit began to stop before its main process ended.
-// When the process exits, crashes or is killed, the order is reversed.
-func (p unitProps) inOrder() bool {
-	if p.Left == 0 || p.Entered < p.Came || p.Left < p.Entered {
+// looksLikeRequestedStop reports whether an active unit began to stop before its main process exited, and
+// stopped cleanly. If the process exits, crashes or is killed, the order is reversed.
+func (p unitProps) looksLikeRequestedStop() bool {
+	becameActive := p.ActiveEnter >= p.InactiveExit
+	beganToStop := p.ActiveExit != 0 && p.ActiveExit >= p.ActiveEnter
+	if !becameActive || !beganToStop {
 		return false
 	}
-	sigterm := p.Result == "exit-code" && p.ExitStatus == 128+int32(unix.SIGTERM) // a JVM, without SuccessExitStatus=143
-	if p.Result != "success" && !sigterm {
+	// A JVM exits with 143 after SIGTERM, which is a failure unless the unit sets SuccessExitStatus=143.
+	exitedOnSIGTERM := p.Result == "exit-code" && p.ExitStatus == 128+int32(unix.SIGTERM)
+	if p.Result != "success" && !exitedOnSIGTERM {
 		return false
 	}
-	running := p.MainExit < p.MainStart // main has not ended yet
-	return p.RemainAfterExit || p.MainStart > 0 && (running || p.MainExit > p.Left)
+	if p.RemainAfterExit {
+		return true
+	}
+	mainRunning := p.MainExit < p.MainStart
+	mainExitedLater := p.MainExit > p.ActiveExit
+	return p.MainStart > 0 && (mainRunning || mainExitedLater)
 }

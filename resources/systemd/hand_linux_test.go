@@ -1,29 +1,27 @@
+//go:build systemd
+
 package systemd
 
 import (
 	"context"
-	"encoding/json"
-	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/proc"
 	"hacluster/internal/testutil"
 	"hacluster/resources"
 	"hacluster/resources/drivertest"
 )
 
-// Who took a unit down decides whether it is started again. The truth must outlive the agent that saw it, for systemd
-// forgets.
-func TestSystemdKnowsWhoStoppedTheUnit(t *testing.T) {
+// Who stopped a unit decides whether it is restarted. The next agent must reach the same result, although
+// systemd has dropped the evidence by then.
+func TestSystemdDetectsManualStop(t *testing.T) {
 	for name, c := range map[string]struct {
 		service string
 		end     func(t *testing.T, d *Driver, unit string)
-		hand    bool
+		manual  bool
 		failed  bool
 	}{
 		"systemctl stop": {"ExecStart=sleep 1000", func(t *testing.T, _ *Driver, unit string) {
@@ -82,47 +80,48 @@ func TestSystemdKnowsWhoStoppedTheUnit(t *testing.T) {
 			down := func(d resources.Driver) (st resources.Status) {
 				testutil.Eventually(t, "systemd to say that the unit is down", func() bool {
 					_, p, err := showUnit(context.Background(), unit)
-					if err == nil && p.settled() { // the driver sees a death before systemd does, and not how it ended
+					if err == nil && p.isStopped() { // Only then does the status show how the unit stopped.
 						st, err = d.Status(context.Background())
 					}
-					return err == nil && p.settled() && !st.Running && !st.Pending && !st.Leftovers
+					return err == nil && p.isStopped() && !st.Running && !st.Pending && !st.Leftovers
 				})
 				return st
 			}
-			if st := down(d); st.ManualStop != c.hand || st.Failed != c.failed {
-				t.Fatalf("got %+v, want by hand %v, failed %v", st, c.hand, c.failed)
+			if st := down(d); st.ManualStop != c.manual || st.Failed != c.failed {
+				t.Fatalf("got %+v, want manual stop %v, failed %v", st, c.manual, c.failed)
 			}
-			next, err := New(spec, drivertest.Log(t)) // the next agent
+			next, err := New(spec, drivertest.Log(t)) // This is the driver of the next agent.
 			if err != nil {
 				t.Fatal(err)
 			}
 			drivertest.Shell(t, "systemctl daemon-reexec")
-			if st := down(next); st.ManualStop != c.hand {
-				t.Fatalf("the next agent: got %+v, want by hand %v", st, c.hand)
+			if st := down(next); st.ManualStop != c.manual {
+				t.Fatalf("the next agent: got %+v, want manual stop %v", st, c.manual)
 			}
 			drivertest.Shell(t, "systemctl start "+unit)
 			if st, err := next.Status(context.Background()); err != nil || st.ManualStop {
-				t.Fatalf("started by hand: got %+v, %v", st, err)
+				t.Fatalf("started manually: got %+v, %v", st, err)
 			}
 		})
 	}
 }
 
-// A restart by hand is under way until the unit is active again; it is never a failure, and a start of the cluster's
-// waits for it.
-func TestSystemdRestartByHandIsNoFailure(t *testing.T) {
+// A manual restart is pending until the unit is active again. It never counts as a failure, and Start waits
+// for it.
+func TestSystemdManualRestartIsNotFailure(t *testing.T) {
 	trapped := filepath.Join(t.TempDir(), "trapped")
-	// KillMode: or systemd may kill the sleep of the trap, too, and the stop has ended before anybody looks.
+	// Without KillMode=mixed, systemd may also kill the sleep in the trap, and the stop would be too short to
+	// observe.
 	old, unit := newTestUnit(t, "KillMode=mixed\nExecStartPre=sleep 0.5\n"+
 		"ExecStart=sh -c 'trap \"sleep 0.5; exit 0\" TERM; touch "+trapped+"; sleep 1000 & wait'")
-	old = keepingIn(old, t.TempDir())
+	old = withRunDir(old, t.TempDir())
 	drivertest.MustStart(t, old)
 	for _, err := os.Stat(trapped); err != nil; _, err = os.Stat(trapped) {
 		time.Sleep(5 * time.Millisecond)
 	}
 	done := make(chan struct{})
 	go func() { defer close(done); drivertest.Shell(t, "systemctl restart "+unit) }()
-	byHand, asked := false, false
+	sawManualStop, asked := false, false
 	for ended := false; !ended; {
 		select {
 		case <-done:
@@ -133,97 +132,42 @@ func TestSystemdRestartByHandIsNoFailure(t *testing.T) {
 		if err != nil || st.Failed || !st.Running && !st.Pending {
 			t.Fatalf("during the restart: got %+v, %v", st, err)
 		}
-		if byHand = byHand || st.ManualStop; st.ManualStop && !st.Restarting {
+		sawManualStop = sawManualStop || st.ManualStop
+		if st.ManualStop && !st.Restarting {
 			t.Fatalf("the restart is taken for a stop: got %+v", st)
 		}
-		if st.Pending && byHand && !asked { // systemd may show the new state a moment before its times
+		if st.Pending && sawManualStop && !asked { // systemd may report the new state before its timestamps.
 			asked = true
 			drivertest.MustStart(t, old)
 		}
 	}
-	if !byHand || !asked {
-		t.Errorf("said to be by hand %v, asked to start meanwhile %v", byHand, asked)
+	if !sawManualStop || !asked {
+		t.Errorf("said to be by hand %v, asked to start meanwhile %v", sawManualStop, asked)
 	}
 	drivertest.WantStatus(t, old, true, false)
 }
 
-// What was noted of one run says nothing of a later one, also when systemd has forgotten that one's times: after a
-// start, and after a reboot of a container, whose boot id is that of its host.
-func TestSystemdForgetsWhoStoppedAnEarlierRun(t *testing.T) {
-	host, err := proc.BootID()
-	if err != nil {
-		t.Fatal(err)
-	}
-	boot, err := proc.SystemdBootID()
-	if err != nil {
-		t.Fatal(err)
-	}
-	forgotten := unitProps{Active: "inactive", Sub: "dead"}
-	for name, c := range map[string]struct {
-		boot string
-		next unitProps // seen to run since; zero: none
-		hand bool
-	}{
-		"down since":           {boot, unitProps{}, true},
-		"the same run goes on": {boot, unitProps{Active: "active", unitTimes: unitTimes{Begun: 7}}, true},
-		"started since":        {boot, unitProps{Active: "active", unitTimes: unitTimes{Begun: 8}}, false},
-		"the container booted": {host + "/0", unitProps{}, false},
-	} {
-		t.Run(name, func(t *testing.T) {
-			d := &unitRuns{dir: t.TempDir(), log: drivertest.Log(t)}
-			b, err := json.Marshal(ending{c.boot, 7, true})
-			if err == nil {
-				err = os.WriteFile(d.endingFile(), b, 0o644)
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-			d.since(c.next)
-			if got := d.byHand(t.Context(), forgotten); got != c.hand {
-				t.Errorf("stopped by hand: got %v, want %v", got, c.hand)
-			}
-		})
-	}
-}
-
-// A unit that the cluster stopped may belong to another group or resource afterwards. It was not stopped by hand for
-// that.
-func TestSystemdKnowsWhoStoppedAUnitUnderAnotherName(t *testing.T) {
-	dir := t.TempDir()
-	old := ForUnit("tomcat10.service", resources.Spec{RunDir: dir, Name: "tomcat"}, drivertest.Log(t)).runs
-	next := ForUnit("tomcat10.service", resources.Spec{RunDir: dir, Name: "app"}, drivertest.Log(t)).runs
-	inOrder := unitProps{Active: "inactive", Sub: "dead", Result: "success",
-		unitTimes: unitTimes{Begun: 7, Came: 6, Entered: 7, Left: 8, MainStart: 6, MainExit: 9}}
-	if !inOrder.inOrder() {
-		t.Fatal("the unit was not stopped in order")
-	}
-	old.noteEnding(inOrder, false)
-	if next.byHand(t.Context(), inOrder) {
-		t.Error("the cluster's own stop is taken for one by hand")
-	}
-}
-
-// S2 and L1: a stop by hand ends with the next start, also with one that fails before the main process runs.
-func TestSystemdStartThatFailsIsNoStopByHand(t *testing.T) {
+// S2 and L1: the next start clears a manual stop, even if it fails before the main process runs.
+func TestSystemdFailedStartClearsManualStop(t *testing.T) {
 	old, unit := newTestUnit(t, "ExecStartPre=test ! -e %D/bad\nExecStart=sleep 1000")
-	old = keepingIn(old, t.TempDir())
+	old = withRunDir(old, t.TempDir())
 	drivertest.Watch(t, old)
 	drivertest.MustStart(t, old)
 	drivertest.Shell(t, "systemctl stop "+unit)
 	if st := drivertest.WantStatus(t, old, false, false); !st.ManualStop {
-		t.Fatalf("got %+v, want it stopped by hand", st)
+		t.Fatalf("got %+v, want it stopped manually", st)
 	}
 	drivertest.Shell(t, "touch $(systemctl cat "+unit+" | sed -n 's/.*-e //p')")
-	drivertest.WantError(t, old.Start(context.Background(), 1), errJob, "")
+	drivertest.WantError(t, old.Start(context.Background(), 1), errJobFailed, "")
 	if st := drivertest.WantStatus(t, old, false, true); st.ManualStop {
 		t.Fatalf("got %+v, want a failure", st)
 	}
 }
 
-// The cluster's own stop is known as one also where nothing can be written.
-func TestSystemdKnowsTheClustersStopWithoutAFile(t *testing.T) {
+// A stop by the cluster is recognized even if the record cannot be saved.
+func TestSystemdClusterStopWithUnwritableRunDir(t *testing.T) {
 	d, _ := newTestUnit(t, "ExecStart=sleep 1000")
-	d = keepingIn(d, "/proc/none")
+	d = withRunDir(d, "/proc/none")
 	drivertest.Watch(t, d)
 	drivertest.MustStart(t, d)
 	if err := d.Stop(context.Background(), 1); err != nil {
@@ -234,7 +178,7 @@ func TestSystemdKnowsTheClustersStopWithoutAFile(t *testing.T) {
 	}
 }
 
-// While systemd executes itself anew it drops questions and the results of jobs. An orderly stop goes on.
+// systemd drops requests and job results while it re-executes itself. A graceful stop must still succeed.
 func TestSystemdStopSurvivesReexec(t *testing.T) {
 	d, _ := newTestUnit(t, "ExecStart=sh -c 'trap \"sleep 3; exit 0\" TERM; sleep 1000 & wait'")
 	drivertest.MustStart(t, d)
@@ -242,7 +186,7 @@ func TestSystemdStopSurvivesReexec(t *testing.T) {
 	go func() {
 		defer close(ended)
 		for {
-			exec.Command("systemctl", "daemon-reexec").Run() // it may lose its own connection by it
+			exec.Command("systemctl", "daemon-reexec").Run() // systemctl may fail because it loses its own connection.
 			select {
 			case <-end:
 				return
@@ -265,63 +209,26 @@ func TestSystemdStopSurvivesReexec(t *testing.T) {
 	drivertest.WantStatus(t, d, true, false)
 }
 
-// keepingIn is the same driver with another Spec.RunDir.
-func keepingIn(d *Driver, dir string) *Driver {
+// withRunDir returns a driver for the same unit with another Spec.RunDir.
+func withRunDir(d *Driver, dir string) *Driver {
 	d.spec.RunDir = dir
 	return ForUnit(d.unit, d.spec, d.log)
 }
 
-// The start ends between the cluster's look at the unit and its stop.
-func TestSystemdKnowsTheClustersStopOfAQueuedStart(t *testing.T) {
+// The start job completes after the cluster has queried the unit but before it stops the unit.
+func TestSystemdClusterStopOfQueuedStart(t *testing.T) {
 	for _, askedMeanwhile := range []bool{true, false} {
 		d, unit := newTestUnit(t, "ExecStart=sleep 1000")
 		drivertest.Watch(t, d)
-		done := d.runs.stopping(t.Context(), unitProps{Active: "inactive", Job: 1})
+		done := d.runs.beginClusterStop(t.Context(), unitProps{ActiveState: "inactive", Job: 1})
 		drivertest.MustStart(t, d)
-		if drivertest.Shell(t, "systemctl stop "+unit); askedMeanwhile {
+		drivertest.Shell(t, "systemctl stop "+unit)
+		if askedMeanwhile {
 			drivertest.WantStatus(t, d, false, false)
 		}
 		done()
 		if st := drivertest.WantStatus(t, d, false, false); st.ManualStop {
 			t.Errorf("asked meanwhile %t: %+v", askedMeanwhile, st)
 		}
-	}
-}
-
-// A status that was asked before a start may be read after the stop that follows it.
-func TestALateStatusOfAnEarlierRunHidesNoStop(t *testing.T) {
-	runs := unitRuns{unit: "a.service", dir: t.TempDir(), log: slog.New(slog.DiscardHandler)}
-	var earlier, present unitProps
-	earlier.Begun, present.Begun = 1, 2
-	runs.noteEnding(present, false)
-	runs.since(earlier)
-	runs.noteEnding(earlier, true)
-	if e, known := runs.lastEnding(present); !known || e.Hand {
-		t.Errorf("the stop by the cluster is known: %t, as %+v", known, e)
-	}
-}
-
-func TestUnitSaysWhenItWasStarted(t *testing.T) {
-	micros := func(d time.Duration) uint64 { return uint64(d.Microseconds()) }
-	unit := map[string]any{"ActiveState": "active", "ActiveEnterTimestampMonotonic": micros(90 * time.Second)}
-	service := map[string]any{"ExecMainStartTimestampMonotonic": micros(60 * time.Second)}
-	d := openOfSystemd(t, resources.Spec{Unit: "tomcat"})
-	since := func() time.Time { return d.runs.since(parseProps(unit, service)) }
-
-	first := since() // Type=notify: its start lasted 30 s, and counts as one by this agent would
-	if want := clock.FromBoot(90*time.Second + clock.TotalSuspended()); first.Sub(want).Abs() > 5*time.Millisecond {
-		t.Errorf("got %v off", first.Sub(want))
-	}
-	for range 100 {
-		if again := since(); !again.Equal(first) {
-			t.Fatalf("the same start is %v later when asked again", again.Sub(first))
-		}
-	}
-	service["ExecMainStartTimestampMonotonic"] = micros(120 * time.Second)
-	if next := since(); next.Sub(first) < 29*time.Second {
-		t.Errorf("another main process: %v later, want 30s", next.Sub(first))
-	}
-	if none := d.runs.since(parseProps(map[string]any{"ActiveState": "active"}, nil)); !none.IsZero() {
-		t.Errorf("a systemd that does not tell: %v", none)
 	}
 }

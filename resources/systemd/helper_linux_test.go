@@ -2,10 +2,14 @@ package systemd
 
 import (
 	"cmp"
+	"context"
+	"fmt"
 	"log/slog"
 	"os"
 	"testing"
 	"time"
+
+	sdbus "github.com/coreos/go-systemd/v22/dbus"
 
 	"hacluster/resources"
 	"hacluster/resources/drivertest"
@@ -13,23 +17,29 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(drivertest.Run(m, Close)) }
 
-// withLimits is New with the limits that package driver fills in.
-func withLimits(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
+// newWithDefaults is New with the default timeouts that package driver fills in.
+func newWithDefaults(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 	s.StopBudget, s.PendingTimeout = cmp.Or(s.StopBudget, time.Second), cmp.Or(s.PendingTimeout, 3*time.Minute)
 	return New(s, log)
 }
 
-func openOfSystemd(t *testing.T, s resources.Spec) *Driver {
+func newTestDriver(t *testing.T, s resources.Spec) *Driver {
 	t.Helper()
-	d, err := withLimits(s, drivertest.Log(t))
+	d, err := newWithDefaults(s, drivertest.Log(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return d.(*Driver)
 }
 
-func newTestUnit(t *testing.T, service string) (*Driver, string) {
-	t.Helper()
-	d, unit := drivertest.InstallUnit(t, withLimits, service)
-	return d.(*Driver), unit
+// makeSystemdUnresponsive makes busConnect hang for the rest of the test.
+func makeSystemdUnresponsive(t *testing.T) {
+	old := busConnect
+	busConnect = func(ctx context.Context) (*sdbus.Conn, error) {
+		<-ctx.Done()
+		return nil, fmt.Errorf("%w: %w", ErrNoSystemd, ctx.Err())
+	}
+	booted := bootedMarkerDir
+	bootedMarkerDir = t.TempDir()
+	t.Cleanup(func() { busConnect, bootedMarkerDir = old, booted })
 }

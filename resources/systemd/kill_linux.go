@@ -8,99 +8,104 @@ import (
 	"os"
 	"time"
 
-	"hacluster/internal/backoff"
-
 	sdbus "github.com/coreos/go-systemd/v22/dbus"
 	"golang.org/x/sys/unix"
 
+	"hacluster/internal/backoff"
 	"hacluster/internal/clock"
 	"hacluster/internal/proc"
 	"hacluster/resources"
 )
 
-// bootedBySystemd exists where systemd is the service manager (sd_booted(3)).
-var bootedBySystemd = "/run/systemd/system"
+// bootedMarkerDir exists where systemd is the service manager (sd_booted(3)).
+var bootedMarkerDir = "/run/systemd/system"
 
-// Booted reports that systemd is the service manager of this machine, whether it responds or not.
+// Booted reports whether systemd is the service manager of this machine, even if it does not respond.
 func Booted() bool {
-	_, err := os.Stat(bootedBySystemd)
+	_, err := os.Stat(bootedMarkerDir)
 	return err == nil
 }
 
-// busConnect is bus.Connect; a test replaces it by a systemd that does not respond.
+// busConnect is replaced by tests to simulate an unresponsive systemd.
 var busConnect = Connect
 
-// Kill ends every process of the unit. It uses systemd while that responds, because a queued stop job keeps systemd
-// from restarting the unit. If systemd does not respond for a quarter of the stop budget, Kill uses the kernel
-// directly, and checks that the unit's cgroup is empty. That proof is as good, with one exception: a systemd that is
-// alive but not responding may still run the unit's ExecStopPost= commands.
+// Kill kills every process of the unit. It prefers systemd, because a queued stop job keeps systemd from
+// restarting the unit. If systemd fails, or does not respond for a quarter of the stop budget, Kill empties
+// the unit's cgroup through the kernel. That is equally safe, except that systemd may still run the unit's
+// ExecStopPost= commands.
 func (d *Driver) Kill(ctx context.Context) error {
 	ctx, cancel := d.spec.KillContext(ctx)
 	defer cancel()
-	end, _ := ctx.Deadline()
-	budget := min(d.spec.StopBudget, time.Until(end))
-	answered, done := make(chan struct{}, 1), make(chan error, 1)
-	go func() { done <- d.killByBus(ctx, answered) }() // it may block longer than its context: nothing waits for it
-	silence := time.NewTimer(budget / 4)
-	defer silence.Stop()
-	var err error
-	for waiting := true; waiting; {
-		select {
-		case err = <-done:
-			if err == nil {
-				return nil
-			}
-			waiting = false
-		case <-answered:
-			silence.Reset(budget / 4)
-		case <-silence.C:
-			err, waiting = fmt.Errorf("killing unit %s: systemd does not answer", d.unit), false
-		}
+	deadline, _ := ctx.Deadline()
+	budget := min(d.spec.StopBudget, time.Until(deadline))
+	err := d.tryKillViaSystemd(ctx, budget/4)
+	if err == nil {
+		return nil
 	}
-	// where systemd never ran, an empty cgroup proves nothing
+	// On a machine without systemd, a missing cgroup proves nothing.
 	if ctx.Err() != nil || !Booted() {
 		return err
 	}
 	d.log.Warn("systemd does not kill the unit, killing what is in its cgroup", "err", err)
 	for _, name := range append(resources.UnitNames(cmp.Or(d.spec.Unit, d.unit)), d.unit) {
-		if direct := proc.KillService(ctx, name); direct != nil {
-			return errors.Join(err, direct)
+		if kernelErr := proc.KillService(ctx, name); kernelErr != nil {
+			return errors.Join(err, kernelErr)
 		}
 	}
 	return nil
 }
 
-// killByBus sends SIGKILL to all processes of the unit's cgroup until none is left. Processes that its ExecStop
-// commands start are killed in the next round. It reports each answer of systemd to answered.
-func (d *Driver) killByBus(ctx context.Context, answered chan<- struct{}) error {
-	s, err := busConnect(ctx)
+// tryKillViaSystemd runs killViaSystemd, but stops waiting for it when systemd has not replied for replyTimeout.
+func (d *Driver) tryKillViaSystemd(ctx context.Context, replyTimeout time.Duration) error {
+	replied := make(chan struct{}, 1)
+	done := make(chan error, 1)
+	go func() { done <- d.killViaSystemd(ctx, replied) }() // The call may block beyond its context.
+	timeout := time.NewTimer(replyTimeout)
+	defer timeout.Stop()
+	for {
+		select {
+		case err := <-done:
+			return err
+		case <-replied:
+			timeout.Reset(replyTimeout)
+		case <-timeout.C:
+			return fmt.Errorf("killing unit %s: systemd does not answer", d.unit)
+		}
+	}
+}
+
+// killViaSystemd queues a stop job and sends SIGKILL to the unit until no process is left. It takes several
+// rounds, because ExecStop= commands start new processes. Each reply of systemd is signaled on replied.
+func (d *Driver) killViaSystemd(ctx context.Context, replied chan<- struct{}) error {
+	conn, err := busConnect(ctx)
 	if err != nil {
 		return fmt.Errorf("killing unit %s: %w", d.unit, err)
 	}
-	clock.Wake(answered)
+	clock.Wake(replied)
 	_, p, err := d.show(ctx)
 	if err == nil {
-		clock.Wake(answered)
-		defer d.runs.stopping(ctx, p)()
+		clock.Wake(replied)
+		done := d.runs.beginClusterStop(ctx, p)
+		defer done()
 		d.killFrozen(p)
 	}
-	if _, err := s.StopUnitContext(ctx, d.unit, stopMode(ctx, s, p), nil); err != nil && !IsNoSuchUnit(err) {
+	if _, err := conn.StopUnitContext(ctx, d.unit, stopMode(ctx, conn, p), nil); err != nil && !isNoSuchUnit(err) {
 		d.log.Warn("stop job was refused, killing without it", "err", err)
 	}
 	delays := backoff.Policy{Initial: 2 * time.Millisecond, Max: 50 * time.Millisecond}
 	for wait := delays.Initial; ; wait = delays.Next(wait) {
-		killErr := s.KillUnitWithTarget(ctx, d.unit, sdbus.All, int32(unix.SIGKILL))
-		if IsNothingToKill(killErr) {
+		killErr := conn.KillUnitWithTarget(ctx, d.unit, sdbus.All, int32(unix.SIGKILL))
+		if isNothingToKill(killErr) {
 			killErr = nil
 		}
-		left, err := d.Left(ctx)
+		left, err := d.Leftovers(ctx)
 		if err == nil {
-			clock.Wake(answered)
+			clock.Wake(replied)
 		}
 		if err == nil && left.None() {
 			return nil
 		}
-		if left.state == "" { // systemd has finished with the unit and no longer kills the remaining processes
+		if left.state == "" { // systemd considers the unit stopped and no longer kills its processes.
 			for _, p := range left.Procs {
 				err = errors.Join(err, p.Signal(unix.SIGKILL))
 			}
@@ -108,8 +113,8 @@ func (d *Driver) killByBus(ctx context.Context, answered chan<- struct{}) error 
 		if !clock.Sleep(ctx, wait) {
 			return fmt.Errorf("killing unit %s: %w", d.unit, errors.Join(killErr, err, left.err(), ctx.Err()))
 		}
-		if again, err := busConnect(ctx); err == nil {
-			s = again
+		if current, err := busConnect(ctx); err == nil {
+			conn = current
 		}
 	}
 }

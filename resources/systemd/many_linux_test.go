@@ -1,3 +1,5 @@
+//go:build integration
+
 package systemd
 
 import (
@@ -17,22 +19,22 @@ import (
 	"hacluster/resources/drivertest"
 )
 
-// manager answers like systemd to who watches a unit.
-type manager struct{ watched atomic.Int64 }
+// fakeManager implements the methods of systemd that Watch calls.
+type fakeManager struct{ watched atomic.Int64 }
 
-func (*manager) Subscribe() *dbus.Error { return nil }
-func (m *manager) RefUnit(string) *dbus.Error {
+func (*fakeManager) Subscribe() *dbus.Error { return nil }
+func (m *fakeManager) RefUnit(string) *dbus.Error {
 	m.watched.Add(1)
 	return nil
 }
-func (m *manager) UnrefUnit(string) *dbus.Error {
+func (m *fakeManager) UnrefUnit(string) *dbus.Error {
 	m.watched.Add(-1)
 	return nil
 }
 
-// The bus lets each user have 256 connections. The agent is root, and other programs of root need some too: without
-// one nobody logs in properly, and no firewall or network manager starts again.
-func TestManyUnitsNeedFewConnections(t *testing.T) {
+// The bus allows 256 connections per user. If the agent used up those of root, logins would break, and
+// neither the firewall nor the network manager could restart.
+func TestWatchersShareConnection(t *testing.T) {
 	if _, err := exec.LookPath("dbus-daemon"); err != nil {
 		t.Skip("needs dbus-daemon")
 	}
@@ -59,17 +61,17 @@ func TestManyUnitsNeedFewConnections(t *testing.T) {
 		return err == nil
 	})
 	t.Cleanup(func() { c.Close() })
-	var m manager
-	if err := c.Export(&m, Path, Manager); err != nil {
+	var m fakeManager
+	if err := c.Export(&m, managerPath, managerInterface); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.RequestName(Name, 0); err != nil {
+	if _, err := c.RequestName(busName, 0); err != nil {
 		t.Fatal(err)
 	}
 	t.Run("", func(t *testing.T) {
 		const many = 300
 		for i := range many {
-			d, err := withLimits(resources.Spec{Group: "g", Name: "u", Kind: resources.KindSystemd, Unit: fmt.Sprint("u", i)},
+			d, err := newWithDefaults(resources.Spec{Group: "g", Name: "u", Kind: resources.KindSystemd, Unit: fmt.Sprint("u", i)},
 				slog.New(slog.DiscardHandler))
 			if err != nil {
 				t.Fatal(err)

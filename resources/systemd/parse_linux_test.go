@@ -13,31 +13,31 @@ func TestUnitStates(t *testing.T) {
 		in   unitProps
 		want resources.Status
 	}{
-		"running": {unitProps{Active: "active", Sub: "running", Result: "success", MainPID: 5},
+		"running": {unitProps{ActiveState: "active", SubState: "running", Result: "success", MainPID: 5},
 			resources.Status{Running: true, PID: 5, Detail: "active (running), result success"}},
-		"starting": {unitProps{Active: "activating", Sub: "start-pre"}, resources.Status{Pending: true}},
-		"waiting for restart": {unitProps{Active: "activating", Sub: "auto-restart", Result: "signal"},
+		"starting": {unitProps{ActiveState: "activating", SubState: "start-pre"}, resources.Status{Pending: true}},
+		"waiting for restart": {unitProps{ActiveState: "activating", SubState: "auto-restart", Result: "signal"},
 			resources.Status{Pending: true, Failed: true}},
-		"stopping": {unitProps{Active: "deactivating", Sub: "stop-sigterm", Result: "success"},
+		"stopping": {unitProps{ActiveState: "deactivating", SubState: "stop-sigterm", Result: "success"},
 			resources.Status{Pending: true}},
-		"ended, and a child lingers": {unitProps{Active: "deactivating", Sub: "stop-sigterm", Result: "success",
-			unitTimes: unitTimes{MainStart: 1, MainExit: 2}}, resources.Status{Pending: true, Failed: true}},
-		"stopped, and a child lingers": {unitProps{Active: "deactivating", Sub: "stop-sigterm", Result: "success", Job: 1,
-			unitTimes: unitTimes{MainStart: 1, MainExit: 2}}, resources.Status{Pending: true}},
-		"dying": {unitProps{Active: "deactivating", Sub: "stop-post", Result: "signal"},
+		"ended, and a child lingers": {unitProps{ActiveState: "deactivating", SubState: "stop-sigterm", Result: "success",
+			MainStart: 1, MainExit: 2}, resources.Status{Pending: true, Failed: true}},
+		"stopped, and a child lingers": {unitProps{ActiveState: "deactivating", SubState: "stop-sigterm", Result: "success", Job: 1,
+			MainStart: 1, MainExit: 2}, resources.Status{Pending: true}},
+		"dying": {unitProps{ActiveState: "deactivating", SubState: "stop-post", Result: "signal"},
 			resources.Status{Pending: true, Failed: true}},
-		"stopped": {unitProps{Active: "inactive", Sub: "dead", Result: "success"}, resources.Status{}},
-		"failed": {unitProps{Active: "failed", Sub: "failed", Result: "exit-code"},
+		"stopped": {unitProps{ActiveState: "inactive", SubState: "dead", Result: "success"}, resources.Status{}},
+		"failed": {unitProps{ActiveState: "failed", SubState: "failed", Result: "exit-code"},
 			resources.Status{Failed: true}},
-		"reloading": {unitProps{Active: "reloading", Sub: "reload"}, resources.Status{Running: true}},
-		"killed while it reloads": {unitProps{Active: "reloading", Sub: "reload", Result: "signal"},
+		"reloading": {unitProps{ActiveState: "reloading", SubState: "reload"}, resources.Status{Running: true}},
+		"killed while it reloads": {unitProps{ActiveState: "reloading", SubState: "reload", Result: "signal"},
 			resources.Status{Pending: true, Failed: true}},
-		"ended while it reloads": {unitProps{Active: "reloading", unitTimes: unitTimes{MainStart: 1, MainExit: 2}},
+		"ended while it reloads": {unitProps{ActiveState: "reloading", MainStart: 1, MainExit: 2},
 			resources.Status{Pending: true, Failed: true}},
-		"replaced by its reload": {unitProps{Active: "reloading", unitTimes: unitTimes{MainStart: 1, MainExit: 2},
-			unitSettings: unitSettings{Type: "forking"}}, resources.Status{Running: true}},
-		"not there":          {unitProps{Load: "not-found", Active: "inactive", Sub: "dead"}, resources.Status{}},
-		"a word of tomorrow": {unitProps{Active: "dreaming"}, resources.Status{Pending: true}},
+		"replaced by its reload": {unitProps{ActiveState: "reloading", MainStart: 1, MainExit: 2,
+			Type: "forking"}, resources.Status{Running: true}},
+		"not there":          {unitProps{LoadState: "not-found", ActiveState: "inactive", SubState: "dead"}, resources.Status{}},
+		"a word of tomorrow": {unitProps{ActiveState: "dreaming"}, resources.Status{Pending: true}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := c.in.status()
@@ -49,32 +49,32 @@ func TestUnitStates(t *testing.T) {
 	}
 }
 
-func TestUnitWarningsSayWhatToDo(t *testing.T) {
+func TestUnitWarnings(t *testing.T) {
 	for name, c := range map[string]struct {
 		in    unitProps
 		every bool
 		want  []string
 	}{
-		"nothing to say": {in: unitProps{Load: "loaded",
-			unitSettings: unitSettings{FileState: "disabled", Restart: "no"}}},
-		"enabled on every node": {in: unitProps{Load: "loaded",
-			unitSettings: unitSettings{FileState: "enabled", Restart: "no"}}, every: true},
-		"not found": {in: unitProps{Load: "not-found"},
+		"nothing to say": {in: unitProps{LoadState: "loaded",
+			FileState: "disabled", Restart: "no"}},
+		"enabled on every node": {in: unitProps{LoadState: "loaded",
+			FileState: "enabled", Restart: "no"}, every: true},
+		"not found": {in: unitProps{LoadState: "not-found"},
 			want: []string{"Unit a.service is not found on this node; install it, or take the node out of possible_owners."}},
-		"masked": {in: unitProps{Load: "masked"},
+		"masked": {in: unitProps{LoadState: "masked"},
 			want: []string{"Unit a.service is masked and cannot be started; run: systemctl unmask a.service"}},
-		"enabled, with restarts": {in: unitProps{Load: "loaded",
-			unitSettings: unitSettings{FileState: "enabled", Restart: "on-abort"}}, want: []string{
+		"enabled, with restarts": {in: unitProps{LoadState: "loaded",
+			FileState: "enabled", Restart: "on-abort"}, want: []string{
 			"Unit a.service is enabled and would start at boot here, outside of the cluster; run: systemctl disable a.service",
 			"Unit a.service has Restart=on-abort: systemd would restart it behind the cluster's back; write the two lines " +
 				"[Service] and Restart=no to /etc/systemd/system/a.service.d/zz-had.conf, then run: systemctl daemon-reload"}},
-		"restarts by a drop-in that counts more": {in: unitProps{Load: "loaded",
-			unitSettings: unitSettings{FileState: "disabled", Restart: "always",
-				DropIns: []string{"/run/a.service.d/zz-had.conf", "/etc/a.service.d/zz-restart.conf"}}}, want: []string{
+		"restarts by a drop-in that counts more": {in: unitProps{LoadState: "loaded",
+			FileState: "disabled", Restart: "always",
+			DropIns: []string{"/run/a.service.d/zz-had.conf", "/etc/a.service.d/zz-restart.conf"}}, want: []string{
 			"Unit a.service has Restart=always: systemd would restart it behind the cluster's back; " +
 				"take Restart= out of /etc/a.service.d/zz-restart.conf, then run: systemctl daemon-reload"}},
-		"activated by a socket": {in: unitProps{Load: "loaded",
-			unitSettings: unitSettings{TriggeredBy: []string{"a.socket"}}}, want: []string{
+		"activated by a socket": {in: unitProps{LoadState: "loaded",
+			TriggeredBy: []string{"a.socket"}}, want: []string{
 			"Unit a.service can be started by a.socket, outside of the cluster; run: systemctl disable --now a.socket"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -85,7 +85,7 @@ func TestUnitWarningsSayWhatToDo(t *testing.T) {
 	}
 }
 
-// FuzzUnitProps feeds the property maps with values of wrong types and unknown words.
+// FuzzUnitProps passes properties with wrong types and unknown states.
 func FuzzUnitProps(f *testing.F) {
 	f.Add("active", "running", uint32(5), "on-abort", uint8(0))
 	f.Add("x\ny", "", uint32(0), "", uint8(3))
@@ -99,21 +99,21 @@ func FuzzUnitProps(f *testing.F) {
 			service["MainPID"], unit["ActiveState"] = active, []string{active}
 		}
 		p := parseProps(unit, service)
-		if st := p.status(); st.Running && st.Pending || st.Running && p.settled() {
+		if st := p.status(); st.Running && st.Pending || st.Running && p.isStopped() {
 			t.Fatalf("got %+v", st)
 		}
 		_ = p.warnings("a.service", false)
 	})
 }
 
-func TestTheEndOfAUnitInWords(t *testing.T) {
+func TestFailureDetail(t *testing.T) {
 	for want, p := range map[string]unitProps{
-		"killed by SIGKILL": {Active: "failed", Sub: "failed", Result: "signal", ExitStatus: 9},
-		"exit status 3": {Active: "failed", Sub: "failed", Result: "exit-code",
+		"killed by SIGKILL": {ActiveState: "failed", SubState: "failed", Result: "signal", ExitStatus: 9},
+		"exit status 3": {ActiveState: "failed", SubState: "failed", Result: "exit-code",
 			ExitStatus: 3},
-		"failed (failed), result protocol": {Active: "failed", Sub: "failed", Result: "protocol"},
-		"failed (failed), result signal":   {Active: "failed", Sub: "failed", Result: "signal"},
-		"killed by the kernel, which had no memory left": {Active: "failed", Sub: "failed", Result: "oom-kill",
+		"failed (failed), result protocol": {ActiveState: "failed", SubState: "failed", Result: "protocol"},
+		"failed (failed), result signal":   {ActiveState: "failed", SubState: "failed", Result: "signal"},
+		"killed by the kernel, which had no memory left": {ActiveState: "failed", SubState: "failed", Result: "oom-kill",
 			ExitStatus: 9},
 	} {
 		if got := p.status().Detail; got != want {

@@ -4,66 +4,79 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	sdbus "github.com/coreos/go-systemd/v22/dbus"
+	"golang.org/x/sys/unix"
 
+	"hacluster/internal/clock"
+	"hacluster/internal/proc"
 	"hacluster/resources"
 )
 
-// unitProps are the properties this package reads (org.freedesktop.systemd1(5)).
+// unitProps holds the unit properties that this package uses (org.freedesktop.systemd1(5)).
 type unitProps struct {
-	ID                           string // its name; the other names are aliases
-	Load, LoadError, Active, Sub string
-	Job                          uint32 // 0: none is queued
-	// of a service:
-	Result, Cgroup string
-	MainPID        uint32
-	ExitStatus     int32
-	Launch         unitLaunch
+	ID          string // canonical name
+	LoadState   string
+	LoadError   string
+	ActiveState string
+	SubState    string
+	Job         uint32 // ID of the queued job, or 0
 
-	unitSettings
-	unitTimes
+	// Settings from the unit files.
+	FileState   string
+	DropIns     []string
+	TriggeredBy []string
+	Parts       []string // ConsistsOf: systemd stops these units too, but does not wait for them
+	Before      []string
+	After       []string
+	BindsTo     []string
+	Requires    []string
+	Wants       []string
+
+	// Properties that only services have.
+	Type            string
+	Restart         string
+	Slice           string
+	Program         string // executable of the first ExecStart=
+	RemainAfterExit bool
+	WatchdogUSec    uint64 // 0 or math.MaxUint64 if the watchdog is disabled
+	Result          string
+	Cgroup          string
+	MainPID         uint32
+	ExitStatus      int32
+	Launch          unitLaunch
+
+	// Timestamps in microseconds of CLOCK_MONOTONIC. They are 0 if the event has not occurred since the unit was loaded.
+	InactiveExit uint64 // the unit began to start
+	ActiveEnter  uint64 // the unit became active
+	ActiveExit   uint64 // the unit began to stop
+	MainStart    uint64
+	MainExit     uint64
+	RunStart     uint64 // the later of ActiveEnter and MainStart, which identifies the run
 }
 
-// unitSettings are those that the files of a unit determine.
-type unitSettings struct {
-	FileState              string
-	TriggeredBy, DropIns   []string
-	Parts                  []string // the units that systemd stops along with it, without waiting for them
-	Before, After, BindsTo []string
-	Requires, Wants        []string
-	// of a service:
-	Restart, Type, Slice string
-	Program              string // of its first ExecStart
-	RemainAfterExit      bool
-	WatchdogUSec         uint64 // 0 or the maximum: no watchdog
-}
-
-// unitTimes are in microseconds of CLOCK_MONOTONIC; 0: never, or not since systemd loaded the unit.
-type unitTimes struct {
-	Came, Entered, Left uint64 // when it last began to start, became active, and began to stop
-	MainStart, MainExit uint64
-	Begun               uint64 // when it became active or its main process was executed, the later
-}
-
-// parseProps reads GetAll answers. A value of an unexpected type counts as missing, because systemd may be newer.
+// parseProps converts the results of GetAll. A value of an unexpected type counts as missing, because systemd
+// may be newer.
 func parseProps(unit, service map[string]any) unitProps {
 	str := func(m map[string]any, k string) string { s, _ := m[k].(string); return s }
-	p := unitProps{ID: str(unit, "Id"), Load: str(unit, "LoadState"), Active: str(unit, "ActiveState"),
-		Sub: str(unit, "SubState"), Result: str(service, "Result"), Cgroup: str(service, "ControlGroup")}
+	p := unitProps{ID: str(unit, "Id"), LoadState: str(unit, "LoadState"), ActiveState: str(unit, "ActiveState"),
+		SubState: str(unit, "SubState"), Result: str(service, "Result"), Cgroup: str(service, "ControlGroup")}
 	p.Launch = parseLaunch(unit, service)
 	p.FileState = str(unit, "UnitFileState")
-	p.Restart, p.Type, p.Slice = str(service, "Restart"), str(service, "Type"), str(service, "Slice")
+	p.Restart = str(service, "Restart")
+	p.Type = str(service, "Type")
+	p.Slice = str(service, "Slice")
 	p.RemainAfterExit, _ = service["RemainAfterExit"].(bool)
 	p.WatchdogUSec, _ = service["WatchdogUSec"].(uint64)
 	p.MainPID, _ = service["MainPID"].(uint32)
-	p.Came, _ = unit["InactiveExitTimestampMonotonic"].(uint64)
-	p.Entered, _ = unit["ActiveEnterTimestampMonotonic"].(uint64)
-	p.Left, _ = unit["ActiveExitTimestampMonotonic"].(uint64)
+	p.InactiveExit, _ = unit["InactiveExitTimestampMonotonic"].(uint64)
+	p.ActiveEnter, _ = unit["ActiveEnterTimestampMonotonic"].(uint64)
+	p.ActiveExit, _ = unit["ActiveExitTimestampMonotonic"].(uint64)
 	p.MainStart, _ = service["ExecMainStartTimestampMonotonic"].(uint64)
 	p.MainExit, _ = service["ExecMainExitTimestampMonotonic"].(uint64)
 	p.ExitStatus, _ = service["ExecMainStatus"].(int32)
-	p.Begun = max(p.Entered, p.MainStart)
+	p.RunStart = max(p.ActiveEnter, p.MainStart)
 	p.TriggeredBy, _ = unit["TriggeredBy"].([]string)
 	p.Parts, _ = unit["ConsistsOf"].([]string)
 	if starts, _ := service["ExecStart"].([][]any); len(starts) > 0 && len(starts[0]) > 0 {
@@ -84,75 +97,108 @@ func parseProps(unit, service map[string]any) unitProps {
 	return p
 }
 
-// settled reports that systemd has no process of the unit running.
-func (p unitProps) settled() bool { return p.Active == "inactive" || p.Active == "failed" }
+// isStopped reports whether systemd considers the unit stopped. Its cgroup may still contain processes.
+func (p unitProps) isStopped() bool { return p.ActiveState == "inactive" || p.ActiveState == "failed" }
 
 // status maps the states of systemd. An unknown state counts as pending, neither running nor failed, so that no
 // decision depends on it.
 func (p unitProps) status() resources.Status {
-	s := resources.Status{PID: int(p.MainPID), Detail: p.Active + " (" + p.Sub + ")"}
-	bad := p.Result != "" && p.Result != "success"
-	switch how := p.how(); {
-	case bad && how != "" && p.Active != "active":
+	s := resources.Status{PID: int(p.MainPID), Detail: p.ActiveState + " (" + p.SubState + ")"}
+	failedResult := p.Result != "" && p.Result != "success"
+	switch how := p.describeResult(); {
+	case failedResult && how != "" && p.ActiveState != "active":
 		s.Detail = how
-	case bad:
+	case failedResult:
 		s.Detail += ", result " + p.Result
 	}
-	if p.Load != "" && p.Load != "loaded" {
-		s.Detail += ", unit is " + p.Load
+	if p.LoadState != "" && p.LoadState != "loaded" {
+		s.Detail += ", unit is " + p.LoadState
 	}
-	switch p.Active {
+	mainExited := p.MainExit > p.MainStart
+	switch p.ActiveState {
 	case "active", "refreshing":
 		s.Running = true
-	case "reloading": // it stays so until the command of the reload ends, also when the main process has died
-		replaced := p.Type == "forking" || p.RemainAfterExit // that command may start another one
-		died := p.MainPID == 0 && (bad || p.MainExit > p.MainStart && !replaced)
-		s.Running, s.Pending, s.Failed = !died, died, died
+	case "reloading": // This state lasts until ExecReload= finishes, even if the main process has died.
+		reloadMayReplaceMain := p.Type == "forking" || p.RemainAfterExit
+		exitedUnexpectedly := mainExited && !reloadMayReplaceMain
+		if p.MainPID == 0 && (failedResult || exitedUnexpectedly) {
+			s.Pending, s.Failed = true, true
+		} else {
+			s.Running = true
+		}
 	case "inactive":
 	case "failed", "maintenance":
 		s.Failed = true
 	case "activating":
-		s.Pending, s.Failed = true, strings.HasPrefix(p.Sub, "auto-restart")
-	case "deactivating": // after the end of the main process, systemd may wait for the others for ever
-		s.Pending, s.Failed = true, bad || p.MainExit > p.MainStart
+		s.Pending = true
+		s.Failed = strings.HasPrefix(p.SubState, "auto-restart")
+	case "deactivating": // After the main process has exited, systemd may wait forever for the others.
+		s.Pending = true
+		s.Failed = failedResult || mainExited
 	default:
 		s.Pending = true
 	}
-	if p.Job != 0 && !s.Running && p.Active != "reloading" { // a restart is under way, or waits for another unit
+	if p.Job != 0 && !s.Running && p.ActiveState != "reloading" { // The unit is restarting or waiting for another unit.
 		s.Pending, s.Failed = true, false
 	}
 	return s
 }
 
-// show asks for the unit's properties, and for a service also for its own. The request loads the unit, as systemctl
-// show does.
+// show returns the shared connection and the unit's properties. Like systemctl show, it loads the unit.
 func (d *Driver) show(ctx context.Context) (*sdbus.Conn, unitProps, error) {
 	return showUnit(ctx, d.unit)
 }
 
-// showUnit repeats a request that systemd drops when it re-executes itself.
-func showUnit(ctx context.Context, unit string) (s *sdbus.Conn, p unitProps, err error) {
-	err = Insist(ctx, func() error {
-		s, p, err = showOnce(ctx, unit)
+// showUnit is Driver.show for any unit. It retries while systemd re-executes itself.
+func showUnit(ctx context.Context, unit string) (conn *sdbus.Conn, p unitProps, err error) {
+	err = retryOnNoReply(ctx, func() error {
+		conn, p, err = showOnce(ctx, unit)
 		return err
 	})
-	return s, p, err
+	return conn, p, err
 }
 
 func showOnce(ctx context.Context, unit string) (*sdbus.Conn, unitProps, error) {
-	s, err := Connect(ctx)
+	conn, err := Connect(ctx)
 	if err != nil {
 		return nil, unitProps{}, err
 	}
-	u, err := s.GetUnitPropertiesContext(ctx, unit)
+	u, err := conn.GetUnitPropertiesContext(ctx, unit)
 	if err != nil {
 		return nil, unitProps{}, fmt.Errorf("asking for unit %s: %w", unit, err)
 	}
 	var service map[string]any
 	if strings.HasSuffix(unit, ".service") {
-		if service, err = s.GetUnitTypePropertiesContext(ctx, unit, "Service"); err != nil {
+		if service, err = conn.GetUnitTypePropertiesContext(ctx, unit, "Service"); err != nil {
 			return nil, unitProps{}, fmt.Errorf("asking for unit %s: %w", unit, err)
 		}
 	}
-	return s, parseProps(u, service), nil
+	return conn, parseProps(u, service), nil
+}
+
+// describeResult describes how the unit failed, or returns "" if systemd has no details.
+func (p unitProps) describeResult() string {
+	switch p.Result {
+	case "exit-code":
+		if p.ExitStatus == 0 { // ExitStatus covers only the main process.
+			return "bad " + proc.ExitStatus + " of a command such as ExecStartPre"
+		}
+		return fmt.Sprintf(proc.ExitStatus+" %d", p.ExitStatus)
+	case "signal", "core-dump":
+		name := unix.SignalName(unix.Signal(p.ExitStatus))
+		if name == "" {
+			return ""
+		}
+		return "killed by " + name
+	case "oom-kill":
+		return "killed by the kernel, which had no memory left"
+	case "watchdog":
+		return "killed by systemd, because it did not report to it (WatchdogSec)"
+	}
+	return ""
+}
+
+// bootTime converts a systemd timestamp, which excludes time in suspend, to the boot-time clock.
+func bootTime(monotonicMicros uint64) time.Time {
+	return clock.FromBoot(time.Duration(monotonicMicros)*time.Microsecond + clock.TotalSuspended())
 }

@@ -3,46 +3,50 @@ package systemd
 import (
 	"context"
 	"fmt"
+	"path"
 	"slices"
 	"time"
 
 	"hacluster/internal/proc"
+	"hacluster/resources"
 )
 
-// State is one answer of systemd about a unit, for a driver that judges the unit itself.
+// State is a snapshot of a unit, for a driver that derives the status itself.
 type State struct{ props unitProps }
 
-// State asks systemd about the unit. With an error it returns the zero State.
+// State queries systemd. After an error it returns the zero State.
 func (d *Driver) State(ctx context.Context) (State, error) {
 	_, p, err := d.show(ctx)
 	return State{p}, err
 }
 
-// Since returns when the run that s shows was started; zero: systemd does not say.
-func (d *Driver) Since(s State) time.Time { return d.runs.since(s.props) }
+// StartTime returns when the run in s started, by the boot-time clock, or zero if that is unknown.
+func (d *Driver) StartTime(s State) time.Time { return d.runs.startTime(s.props) }
 
-// Starting reports that the unit was activating.
-func (s State) Starting() bool { return s.props.Active == "activating" }
+// Starting reports whether the unit was activating.
+func (s State) Starting() bool { return s.props.ActiveState == "activating" }
 
-// Processes asks the kernel what is in the cgroup of the unit now.
+// Processes lists the processes that are currently in the unit's cgroup.
 func (s State) Processes() ([]proc.ID, error) {
-	var left Remains
-	err := left.find(s.props)
+	left, err := s.props.inspectCgroup()
 	return left.Procs, err
 }
 
-// Remains is what is left of a unit.
-type Remains struct {
-	state   string    // "" when systemd calls the unit inactive or failed
-	Procs   []proc.ID // in its cgroup
-	exiting bool      // the cgroup holds a process that is about to end
+// Leftovers describes what still runs of a unit.
+type Leftovers struct {
+	state     string    // systemd's state, or "" if the unit is inactive or failed
+	Procs     []proc.ID // live processes in the unit's cgroup
+	populated bool      // whether the cgroup is not empty, which includes exiting processes
 }
 
-// None reports that systemd and the kernel both show nothing of the unit.
-func (r Remains) None() bool { return r.state == "" && len(r.Procs) == 0 && !r.exiting }
+// None reports whether systemd and the kernel agree that nothing runs.
+func (r Leftovers) None() bool { return r.state == "" && len(r.Procs) == 0 && !r.populated }
 
-// err describes what remains, for a caller that expected nothing.
-func (r Remains) err() error {
+// onlyExiting reports whether all that remains are processes that are already exiting.
+func (r Leftovers) onlyExiting() bool { return r.state == "" && len(r.Procs) == 0 && r.populated }
+
+// err returns an error that wraps proc.ErrStillRunning and describes the leftovers, or nil if there are none.
+func (r Leftovers) err() error {
 	if r.None() {
 		return nil
 	}
@@ -57,37 +61,94 @@ func (r Remains) err() error {
 	return fmt.Errorf("%s: %w", what, proc.ErrStillRunning)
 }
 
-// Left asks systemd for the state and the kernel for processes, because systemd forgets the cgroup of a unit that has
-// ended even when processes are left in it (KillMode=process).
-func (d *Driver) Left(ctx context.Context) (Remains, error) {
+// Leftovers combines the state from systemd with the processes from the kernel. systemd alone is not enough,
+// because it forgets the cgroup of a stopped unit even if processes remain in it (KillMode=process).
+func (d *Driver) Leftovers(ctx context.Context) (Leftovers, error) {
 	_, p, err := d.show(ctx)
 	if err != nil {
-		return Remains{}, err
+		return Leftovers{}, err
 	}
-	var r Remains
-	if !p.settled() {
+	r, err := p.inspectCgroup()
+	if !p.isStopped() {
 		r.state = p.status().Detail
 	}
-	return r, r.find(p)
+	return r, err
 }
 
-// find looks for processes in the current or former cgroup of the unit.
-func (r *Remains) find(p unitProps) error {
+// inspectCgroup lists the processes in the current or previous cgroup of the unit. It leaves the state empty.
+func (p unitProps) inspectCgroup() (Leftovers, error) {
+	var r Leftovers
 	for _, dir := range proc.ServiceDirs(p.Cgroup, p.Slice, p.ID) {
 		procs, err := proc.CgroupProcesses(dir)
 		if err != nil {
-			return err
+			return r, err
 		}
 		empty, err := proc.CgroupEmpty(dir)
 		if err != nil {
-			return err
+			return r, err
 		}
-		for _, q := range procs { // each is in one directory per hierarchy
+		for _, q := range procs { // A process appears once in each hierarchy.
 			if !slices.Contains(r.Procs, q) {
 				r.Procs = append(r.Procs, q)
 			}
 		}
-		r.exiting = r.exiting || !empty
+		r.populated = r.populated || !empty
 	}
-	return nil
+	return r, nil
+}
+
+// UnitState returns the ActiveState, SubState and LoadState properties of a unit. The error wraps
+// ErrNoSystemd if systemd is unreachable.
+func UnitState(ctx context.Context, unit string) (active, sub, load string, err error) {
+	conn, err := Connect(ctx)
+	if err != nil {
+		return "", "", "", err
+	}
+	var state [3]string
+	for i, name := range [...]string{"ActiveState", "SubState", "LoadState"} {
+		err := retryOnNoReply(ctx, func() error {
+			p, err := conn.GetUnitPropertyContext(ctx, unit, name)
+			if err == nil {
+				state[i], _ = p.Value.Value().(string)
+			}
+			return err
+		})
+		if err != nil {
+			return "", "", "", fmt.Errorf("asking systemd for %s of %s: %w", name, unit, err)
+		}
+	}
+	return state[0], state[1], state[2], nil
+}
+
+// IsUnitMissing reports whether a unit is not installed. If so, it also returns the installed units of the
+// same type.
+func IsUnitMissing(ctx context.Context, unit string) (missing bool, installed []string, err error) {
+	unit = resources.UnitName(unit)
+	conn, p, err := showUnit(ctx, unit)
+	if err != nil || p.LoadState != "not-found" {
+		return false, nil, err
+	}
+	files, _ := conn.ListUnitFilesByPatternsContext(ctx, nil, []string{"*" + path.Ext(unit)})
+	for _, f := range files {
+		installed = append(installed, path.Base(f.Path))
+	}
+	return true, installed, nil
+}
+
+// UnitActivity reports whether a unit is running (including starting) or stopping. Both are false if systemd
+// does not respond.
+func UnitActivity(ctx context.Context, unit string) (running, stopping bool) {
+	_, p, err := showUnit(ctx, resources.UnitName(unit))
+	if err != nil {
+		return false, false
+	}
+	running = slices.Contains([]string{"active", "activating", "reloading", "refreshing"}, p.ActiveState)
+	return running, p.ActiveState == "deactivating"
+}
+
+// UnitDependencies lists the units that systemd starts together with unit. It is empty if systemd does not
+// respond.
+func UnitDependencies(ctx context.Context, unit string) []string {
+	_, p, _ := showUnit(ctx, resources.UnitName(unit))
+	return slices.Concat(p.Requires, p.Wants, p.BindsTo)
 }

@@ -8,28 +8,29 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/backoff"
-
 	sdbus "github.com/coreos/go-systemd/v22/dbus"
-	"github.com/godbus/dbus/v5"
 
+	"hacluster/internal/backoff"
 	"hacluster/internal/clock"
 	"hacluster/internal/text"
 	"hacluster/resources"
 )
 
-// errJob: the start or stop job of systemd ended with another result than done.
-var errJob = errors.New("systemd job did not succeed")
+// errJobFailed reports that a systemd job finished with a result other than "done".
+var errJobFailed = errors.New("systemd job did not succeed")
 
-// Driver runs a resource that is a unit. It trusts the state that systemd reports.
+// Driver implements resources.Driver for a systemd unit.
 type Driver struct {
 	unit string
 	spec resources.Spec
 	log  *slog.Logger
-	runs *unitRuns
+	runs *runTracker
+
+	replyTimeout time.Duration // unresponsiveTimeout, except in tests
 }
 
-// New returns the driver of s.Unit, without asking systemd. s must have a StopBudget and a PendingTimeout.
+// New returns the driver for s.Unit without contacting systemd. s must have a StopBudget and a
+// PendingTimeout.
 func New(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 	if strings.ContainsAny(s.Unit, "/\x00\n") {
 		return nil, errors.New("unit must be a name, not a path")
@@ -38,9 +39,15 @@ func New(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 	return ForUnit(u, s, log.With("unit", u)), nil
 }
 
-// ForUnit returns the driver of a unit by its full name, whatever s.Unit is.
+// ForUnit returns the driver for the unit with the given full name instead of s.Unit.
 func ForUnit(unit string, s resources.Spec, log *slog.Logger) *Driver {
-	return &Driver{unit: unit, spec: s, log: log, runs: &unitRuns{unit: unit, dir: s.RunDir, log: log}}
+	return &Driver{
+		unit:         unit,
+		spec:         s,
+		log:          log,
+		runs:         &runTracker{unit: unit, dir: s.RunDir, log: log},
+		replyTimeout: unresponsiveTimeout,
+	}
 }
 
 // Name returns the full name of the unit.
@@ -55,7 +62,7 @@ func (d *Driver) Status(ctx context.Context) (resources.Status, error) {
 	}
 	st := p.status()
 	if st.Running {
-		st.Since = d.runs.since(p)
+		st.Since = d.runs.startTime(p)
 	}
 	if d.spec.Exclusive {
 		st.Boundary = p.boundary()
@@ -63,7 +70,7 @@ func (d *Driver) Status(ctx context.Context) (resources.Status, error) {
 	if err := d.refuseDelegation(p); err != nil {
 		st.Ineligible = err.Error()
 	}
-	switch p.Load {
+	switch p.LoadState {
 	case "masked":
 		st.Ineligible = fmt.Sprintf("unit %s is masked; run: systemctl unmask %s", d.unit, d.unit)
 	case "not-found":
@@ -72,19 +79,22 @@ func (d *Driver) Status(ctx context.Context) (resources.Status, error) {
 	if st.Freeze, err = p.freezeState(); err != nil {
 		return resources.Status{Detail: text.OneLine(err.Error())}, err
 	}
-	if st.Freeze.Active() && !st.Running && restarts(ctx, p) {
+	if st.Freeze.Active() && !st.Running && hasRestartJob(ctx, p) {
 		// The kill will cancel this restart. The administrator did not ask for the unit to stay stopped.
-		d.runs.noteEnding(p, false)
+		d.runs.recordStop(p, false)
 	}
-	if !st.Running && d.runs.byHand(ctx, p) {
-		st.ManualStop, st.Failed, st.Restarting = true, false, restarts(ctx, p)
+	if !st.Running && d.runs.isManualStop(ctx, p) {
+		st.ManualStop = true
+		st.Failed = false
+		st.Restarting = hasRestartJob(ctx, p)
 	}
-	if !st.Running && !st.Pending { // KillMode=process, or a process that survives even SIGKILL
-		var left Remains
-		if err := left.find(p); err != nil {
+	if !st.Running && !st.Pending { // Processes remain under KillMode=process, or if they are stuck in the kernel.
+		left, err := p.inspectCgroup()
+		if err != nil {
 			return resources.Status{Detail: text.OneLine(err.Error())}, err
 		}
-		if st.Leftovers = len(left.Procs) > 0 || left.exiting; st.Leftovers {
+		if !left.None() {
+			st.Leftovers = true
 			st.Failed = true
 			st.Detail += fmt.Sprintf(", %d of its processes are left and will be killed", len(left.Procs))
 		}
@@ -92,139 +102,167 @@ func (d *Driver) Status(ctx context.Context) (resources.Status, error) {
 	return st, nil
 }
 
-// silentFor is how long a start or a stop waits for an answer of systemd. A reload on a busy machine takes seconds.
-const silentFor = 15 * time.Second
+// unresponsiveTimeout is how long a start or a stop waits for a reply from systemd. A reload on a loaded
+// machine takes seconds.
+const unresponsiveTimeout = 15 * time.Second
 
-// silent reports that systemd gives no answer about the unit in that time.
-func (d *Driver) silent(ctx context.Context) bool {
-	short, cancel := context.WithTimeout(ctx, silentFor)
+// isUnresponsive reports whether a query about the unit times out.
+func (d *Driver) isUnresponsive(ctx context.Context) bool {
+	queryCtx, cancel := context.WithTimeout(ctx, d.replyTimeout)
 	defer cancel()
-	_, err := busConnect(short)
+	_, err := busConnect(queryCtx)
 	if err == nil {
-		_, _, err = d.show(short)
+		_, _, err = d.show(queryCtx)
 	}
-	return err != nil && short.Err() != nil && ctx.Err() == nil
+	return err != nil && queryCtx.Err() != nil && ctx.Err() == nil
 }
 
-// attended runs a start or a stop for pending_timeout at most, and only while systemd answers: the group waits for it.
-func (d *Driver) attended(ctx context.Context, action func(context.Context) error) error {
+// runWhileResponsive runs a start or a stop for at most pending_timeout. It cancels the action early if
+// systemd stops responding, because the group cannot fail over until the action returns.
+func (d *Driver) runWhileResponsive(ctx context.Context, action func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, d.spec.PendingTimeout)
-	silent := make(chan bool, 1)
+	unresponsive := make(chan bool, 1)
 	go func() {
-		for clock.Sleep(ctx, jobLook) && !d.silent(ctx) {
+		for clock.Sleep(ctx, jobPollInterval) {
+			if d.isUnresponsive(ctx) {
+				break
+			}
 		}
-		silent <- ctx.Err() == nil
+		unresponsive <- ctx.Err() == nil
 		cancel()
 	}()
 	err := action(ctx)
-	if cancel(); <-silent && err != nil {
-		return fmt.Errorf("unit %s: systemd does not answer for %s", d.unit, silentFor)
+	cancel()
+	wasUnresponsive := <-unresponsive
+	if wasUnresponsive && err != nil {
+		return fmt.Errorf("unit %s: systemd does not answer for %s", d.unit, d.replyTimeout)
 	}
 	return err
 }
 
 // Start clears old failures, so that systemd's own start limit does not count the cluster's starts. It makes sure
 // that systemd will not restart the unit automatically, and waits for the start job.
-func (d *Driver) Start(ctx context.Context, _ uint64) error { return d.attended(ctx, d.start) }
+func (d *Driver) Start(ctx context.Context, _ uint64) error {
+	return d.runWhileResponsive(ctx, d.start)
+}
 
 func (d *Driver) start(ctx context.Context) error {
 	if err := manage(ctx, d.unit); err != nil {
-		// As when /run is full. Only a restart by systemd could make a service run twice.
+		// This happens when /run is full. It is safe to continue unless systemd could restart a service that
+		// must run on one node only.
 		if _, p, _ := d.show(ctx); p.Restart != "no" && !d.spec.EveryNode {
 			return err
 		}
 		d.log.Warn("starting the unit without the settings of the cluster", "err", err)
 	}
-	s, p, err := d.show(ctx)
-	for ; err == nil && p.Job != 0 && clock.Sleep(ctx, 50*time.Millisecond); s, p, err = d.show(ctx) {
-		// Somebody else's job, such as a restart, is under way: a start now would cancel it.
-	}
+	conn, p, err := d.waitUntilNoJob(ctx)
 	if err != nil {
 		return fmt.Errorf("starting unit %s: %w", d.unit, err)
 	}
 	if err := d.refuseDelegation(p); err != nil {
 		return err
 	}
-	_ = s.ResetFailedUnitContext(ctx, d.unit) // an error means: not loaded, so nothing failed
-	d.runs.startAnew(p)
-	err = d.job(ctx, "replace", s.StartUnitContext, func(p unitProps) bool { return p.Active == "active" })
+	_ = conn.ResetFailedUnitContext(ctx, d.unit) // This fails if the unit is not loaded, so there is nothing to reset.
+	d.runs.resetForStart(p)
+	err = d.runJob(ctx, "replace", conn.StartUnitContext, func(p unitProps) bool { return p.ActiveState == "active" })
 	if err != nil {
 		return fmt.Errorf("starting unit %s: %w", d.unit, err)
 	}
 	return nil
 }
 
+// waitUntilNoJob is like show, but first waits until the unit has no job or ctx is done. A start would cancel another
+// client's job, such as a manual restart.
+func (d *Driver) waitUntilNoJob(ctx context.Context) (*sdbus.Conn, unitProps, error) {
+	for {
+		conn, p, err := d.show(ctx)
+		if err != nil || p.Job == 0 {
+			return conn, p, err
+		}
+		if !clock.Sleep(ctx, 50*time.Millisecond) {
+			return conn, p, nil
+		}
+	}
+}
+
 // Stop waits for the stop job and makes sure that no process of the unit is left.
 func (d *Driver) Stop(ctx context.Context, _ uint64) error {
-	if err := d.attended(ctx, d.stop); err != nil {
+	if err := d.runWhileResponsive(ctx, d.stop); err != nil {
 		return fmt.Errorf("stopping unit %s: %w", d.unit, err)
 	}
 	return nil
 }
 
 func (d *Driver) stop(ctx context.Context) error {
-	s, p, err := d.show(ctx)
+	conn, p, err := d.show(ctx)
 	if err != nil {
 		return err
 	}
-	if freeze, _ := p.freezeState(); freeze.Active() { // it cannot handle the stop signal
+	if freeze, _ := p.freezeState(); freeze.Active() { // A frozen service cannot handle the stop signal.
 		return d.Kill(ctx)
 	}
-	if !p.settled() || p.Job != 0 {
-		defer d.runs.stopping(ctx, p)()
-		if err := d.job(ctx, stopMode(ctx, s, p), s.StopUnitContext, unitProps.settled); err != nil &&
-			!IsNoSuchUnit(err) {
+	if !p.isStopped() || p.Job != 0 {
+		done := d.runs.beginClusterStop(ctx, p)
+		defer done()
+		err := d.runJob(ctx, stopMode(ctx, conn, p), conn.StopUnitContext, unitProps.isStopped)
+		if err != nil && !isNoSuchUnit(err) {
 			return err
 		}
 	}
-	left, err := d.Left(ctx)
+	left, err := d.Leftovers(ctx)
 	if err != nil {
 		return err
 	}
-	ending := func() bool { return left.exiting && len(left.Procs) == 0 && left.state == "" }
 	delays := backoff.Policy{Initial: time.Millisecond, Max: backoff.Unlimited}
-	for wait := delays.Initial; ending() && clock.Sleep(ctx, wait); wait = delays.Next(wait) {
-		if left, err = d.Left(ctx); err != nil {
+	for wait := delays.Initial; left.onlyExiting(); wait = delays.Next(wait) {
+		if !clock.Sleep(ctx, wait) {
+			break
+		}
+		if left, err = d.Leftovers(ctx); err != nil {
 			return err
 		}
 	}
 	return left.err()
 }
 
-// stopMode returns the job mode for a stop. Managed units are stopped after the agent (see manage). An agent that is
-// itself being stopped, alone or with the machine, would wait for its own end if it stopped one of them in that
-// order.
-func stopMode(ctx context.Context, s *sdbus.Conn, p unitProps) string {
-	agent, err := s.GetUnitPropertyContext(ctx, agentUnit, "ActiveState")
+// stopMode returns the job mode for a stop. Managed units are ordered to stop after the agent (see manage).
+// If the agent is itself being stopped, or the unit already has a job, that order must be ignored, or the
+// agent could wait for its own exit.
+func stopMode(ctx context.Context, conn *sdbus.Conn, p unitProps) string {
+	agent, err := conn.GetUnitPropertyContext(ctx, agentUnit, "ActiveState")
 	if p.Job == 0 && err == nil && agent.Value.Value() != "deactivating" {
 		return "replace"
 	}
 	return "ignore-dependencies"
 }
 
+// jobCall queues a job. It has the signature of sdbus.Conn.StartUnitContext.
 type jobCall func(ctx context.Context, unit, mode string, result chan<- string) (int, error)
 
-// jobLook is how long the result of a job is awaited before systemd is asked. The result does not arrive when the
-// connection was lost meanwhile, or when systemd has re-executed itself.
-const jobLook = time.Second
+// jobPollInterval is how often the unit is queried while a job is running. The job's result never arrives if
+// the connection is lost or systemd re-executes itself.
+const jobPollInterval = time.Second
 
-// job queues a job and waits for its result. Without a result it checks goal once the unit has no job any more.
-func (d *Driver) job(ctx context.Context, mode string, call jobCall, goal func(unitProps) bool) error {
+// runJob queues a job and waits for its result. If the job disappears without a result, goal decides whether
+// it succeeded.
+func (d *Driver) runJob(ctx context.Context, mode string, call jobCall, goal func(unitProps) bool) error {
 	result := make(chan string, 1)
-	err := Insist(ctx, func() error {
+	err := retryOnNoReply(ctx, func() error {
 		_, err := call(ctx, d.unit, mode, result)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	for wait, idle := jobLook, false; ; {
+	wait := jobPollInterval
+	jobGone := false // whether the previous query already found no job
+	for {
 		select {
 		case r := <-result:
 			if r == "done" {
 				return nil
 			}
-			return d.jobFault(ctx, r)
+			return d.jobError(ctx, r)
 		case <-ctx.Done():
 			return fmt.Errorf("job is not finished: %w", ctx.Err())
 		case <-time.After(wait):
@@ -232,27 +270,22 @@ func (d *Driver) job(ctx context.Context, mode string, call jobCall, goal func(u
 		_, p, err := d.show(ctx)
 		switch {
 		case err != nil || p.Job != 0:
-			wait, idle = jobLook, false
+			wait, jobGone = jobPollInterval, false
 		case goal(p):
 			return nil
-		case idle:
-			return d.jobFault(ctx, "unknown")
-		default: // the result may still arrive
-			wait, idle = jobLook/10, true
+		case jobGone:
+			return d.jobError(ctx, "unknown")
+		default: // The result may still arrive.
+			wait, jobGone = jobPollInterval/10, true
 		}
 	}
 }
 
-// jobFault explains a job that failed.
-func (d *Driver) jobFault(ctx context.Context, result string) error {
+// jobError describes a failed job.
+func (d *Driver) jobError(ctx context.Context, result string) error {
 	state := ""
 	if _, p, err := d.show(ctx); err == nil {
 		state = ": " + p.status().Detail
 	}
-	return fmt.Errorf("%w: result %s%s (see: journalctl -u %s)", errJob, result, state, d.unit)
-}
-
-// unitObject is the D-Bus object that sends the unit's signals.
-func unitObject(unit string) dbus.ObjectPath {
-	return Path + "/unit/" + dbus.ObjectPath(sdbus.PathBusEscape(unit))
+	return fmt.Errorf("%w: result %s%s (see: journalctl -u %s)", errJobFailed, result, state, d.unit)
 }

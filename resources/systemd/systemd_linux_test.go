@@ -1,3 +1,5 @@
+//go:build systemd
+
 package systemd
 
 import (
@@ -19,26 +21,6 @@ import (
 	"hacluster/resources"
 	"hacluster/resources/drivertest"
 )
-
-func TestWithoutABusTheErrorIsClear(t *testing.T) {
-	if _, err := Connect(drivertest.Context(t, 5*time.Second)); err == nil {
-		t.Skip("needs a machine without systemd")
-	}
-	d, err := withLimits(resources.Spec{Name: "u", Kind: resources.KindSystemd, Unit: "x"}, drivertest.Log(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = d.Status(context.Background())
-	drivertest.WantError(t, err, ErrNoSystemd, "systemd is not reachable on the system bus: ")
-	for name, err := range map[string]error{
-		"Start": d.Start(context.Background(), 1), "Stop": d.Stop(context.Background(), 1),
-		"Kill":   d.Kill(context.Background()),
-		"manage": manage(context.Background(), "x"),
-	} {
-		t.Log(name, err)
-		drivertest.WantError(t, err, ErrNoSystemd, "")
-	}
-}
 
 func TestSystemdStartsAndStops(t *testing.T) {
 	d, _ := newTestUnit(t, "ExecStart=sleep 1000")
@@ -64,26 +46,26 @@ func TestSystemdStartsAndStops(t *testing.T) {
 	}
 }
 
-func TestSystemdJobThatFailsSaysWhy(t *testing.T) {
+func TestSystemdFailedJobReportsCause(t *testing.T) {
 	d, unit := newTestUnit(t, "Type=oneshot\nExecStart=/bin/false")
 	err := d.Start(context.Background(), 1)
-	drivertest.WantError(t, err, errJob, "result failed: exit status 1 (see: journalctl -u "+unit+")")
+	drivertest.WantError(t, err, errJobFailed, "result failed: exit status 1 (see: journalctl -u "+unit+")")
 	drivertest.WantStatus(t, d, false, true)
 
 	d, _ = newTestUnit(t, "ExecStartPre=/bin/false\nExecStart=sleep 1000")
-	drivertest.WantError(t, d.Start(context.Background(), 1), errJob, "bad exit status of a command such as ExecStartPre")
+	drivertest.WantError(t, d.Start(context.Background(), 1), errJobFailed, "bad exit status of a command such as ExecStartPre")
 }
 
-func TestSystemdOwnStartLimitDoesNotCountTheClustersStarts(t *testing.T) {
+func TestSystemdStartLimitIsReset(t *testing.T) {
 	d, _ := newTestUnit(t, "Type=oneshot\nExecStart=/bin/false")
-	for range 12 { // systemd's default limit is 5 in 10 s
+	for range 12 { // systemd's default limit is 5 starts in 10 seconds.
 		if err := d.Start(context.Background(), 1); !strings.Contains(err.Error(), "exit status 1") {
 			t.Fatal(err)
 		}
 	}
 }
 
-func TestSystemdStartIsBoundByTheContext(t *testing.T) {
+func TestSystemdStartHonorsDeadline(t *testing.T) {
 	d, _ := newTestUnit(t, "Type=oneshot\nExecStart=sleep 1000")
 	drivertest.WantError(t, d.Start(drivertest.Context(t, 3*time.Second), 1), context.DeadlineExceeded,
 		"job is not finished")
@@ -98,41 +80,23 @@ func TestSystemdStartIsBoundByTheContext(t *testing.T) {
 	}
 }
 
-func TestSystemdDeathWakesAtOnce(t *testing.T) {
+func TestSystemdExitWakesImmediately(t *testing.T) {
 	d, _ := newTestUnit(t, "ExecStart=sleep 1000")
 	wakes := drivertest.Watch(t, d)
-	var took, seen []time.Duration
-	for range 10 {
+	drivertest.WantMedianBelow(t, 20*time.Millisecond, func() time.Duration {
 		drivertest.MustStart(t, d)
 		drivertest.DrainWakes(wakes)
-		pid := drivertest.WantStatus(t, d, true, false).PID
-		began := time.Now()
-		if err := unix.Kill(pid, unix.SIGKILL); err != nil {
-			t.Fatal(err)
-		}
-		select {
-		case at := <-wakes:
-			took = append(took, at.Sub(began))
-		case <-time.After(10 * time.Second):
-			t.Fatal("no wake after kill -9")
-		}
-		// The first wake must already show the death, or the loop that it woke would go to sleep again.
-		drivertest.WantStatus(t, d, false, true)
-		seen = append(seen, time.Since(began))
-		testutil.Eventually(t, "systemd to notice", func() bool {
+		latency := drivertest.KillAndTimeWake(t, d, wakes)
+		testutil.Eventually(t, "systemd has stopped the unit", func() bool {
 			st, err := d.Status(context.Background())
 			return err == nil && !st.Pending && st.PID == 0
 		})
-	}
-	t.Logf("kill -9 to wake: median %v of %v", drivertest.Median(took), took)
-	t.Logf("kill -9 to a status that says failed: median %v of %v", drivertest.Median(seen), seen)
-	if m := drivertest.Median(took); m > 20*time.Millisecond {
-		t.Errorf("median %v, want under 20 ms", m)
-	}
+		return latency
+	})
 }
 
-// The signals alone must do too, for a unit whose main process cannot be watched.
-func TestSystemdSignalsWakeWithoutPidfd(t *testing.T) {
+// Signals also report the changes of a unit that has no main process.
+func TestSystemdWakesWithoutMainProcess(t *testing.T) {
 	d, _ := newTestUnit(t, "Type=oneshot\nRemainAfterExit=yes\nExecStart=true")
 	wakes := drivertest.Watch(t, d)
 	drivertest.DrainWakes(wakes)
@@ -149,7 +113,6 @@ func TestSystemdSignalsWakeWithoutPidfd(t *testing.T) {
 		at := <-wakes
 		took = append(took, at.Sub(began))
 		drivertest.WantStatus(t, d, false, false)
-		drivertest.DrainWakes(wakes)
 		drivertest.MustStart(t, d)
 		drivertest.DrainWakes(wakes)
 	}
@@ -166,7 +129,7 @@ func TestSystemdWatchSurvivesReexecAndBusRestart(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			drivertest.DrainWakes(wakes)
 			if out, err := exec.Command("sh", "-c", disturb).CombinedOutput(); err != nil {
-				t.Logf("%s: %v %s", disturb, err, out) // the caller may lose its own connection by it
+				t.Logf("%s: %v %s", disturb, err, out) // systemctl may fail because it loses its own connection.
 			}
 			testutil.Eventually(t, "systemd to be back", func() bool { _, err := d.Status(context.Background()); return err == nil })
 			select {
@@ -189,17 +152,16 @@ func TestSystemdWatchSurvivesReexecAndBusRestart(t *testing.T) {
 	}
 }
 
-// Root reaches systemd by its own socket while there is no bus at all.
+// Root can reach systemd through its private socket while the bus is down.
 func TestSystemdWithoutABusDaemon(t *testing.T) {
 	d, _ := newTestUnit(t, "ExecStart=sleep 1000")
 	drivertest.Shell(t, "systemctl stop dbus.socket dbus.service")
 	t.Cleanup(func() { drivertest.Shell(t, "systemctl start dbus.socket dbus.service") })
 	Close()
-	for range 5 { // several connections: how their first bytes are split is chance
+	for range 5 { // How the first bytes are split into reads differs between connections.
 		began := time.Now()
 		wakes := drivertest.Watch(t, d)
 		<-wakes
-		drivertest.DrainWakes(wakes)
 		drivertest.MustStart(t, d)
 		drivertest.DrainWakes(wakes)
 		if err := unix.Kill(drivertest.WantStatus(t, d, true, false).PID, unix.SIGKILL); err != nil {
@@ -219,7 +181,7 @@ func TestSystemdWithoutABusDaemon(t *testing.T) {
 
 func TestSystemdDoesNotRestartAManagedUnit(t *testing.T) {
 	d, unit := newTestUnit(t, "ExecStart=sleep 1000\nRestart=always\nRestartSec=50ms")
-	drivertest.Shell(t, "systemctl start "+unit) // by someone else, before the cluster knew it
+	drivertest.Shell(t, "systemctl start "+unit) // The unit is running before the cluster adopts it.
 	w := strings.Join(d.Warnings(context.Background()), "\n")
 	if !strings.Contains(w, "has Restart=always") || strings.Contains(w, "enabled") {
 		t.Fatalf("warnings: got %q", w)
@@ -230,7 +192,7 @@ func TestSystemdDoesNotRestartAManagedUnit(t *testing.T) {
 		t.Fatal(err)
 	}
 	first := time.Since(began)
-	stamp := func() string { return drivertest.Shell(t, "stat -c %y "+dropIn(unit)) }
+	stamp := func() string { return drivertest.Shell(t, "stat -c %y "+dropInPath(unit)) }
 	written := stamp()
 	began = time.Now()
 	if err := manage(context.Background(), unit); err != nil {
@@ -262,13 +224,13 @@ func TestSystemdDoesNotRestartAManagedUnit(t *testing.T) {
 	if got := drivertest.Shell(t, "systemctl show -p Restart "+unit); got != "Restart=always" {
 		t.Fatalf("after unmanage: got %s", got)
 	}
-	if _, err := os.Stat(filepath.Dir(dropIn(unit))); err == nil {
+	if _, err := os.Stat(filepath.Dir(dropInPath(unit))); err == nil {
 		t.Fatal("unmanage left its folder")
 	}
 }
 
-// A unit with a Restart= line written by systemctl edit can be started. One that is read after ours is named.
-func TestSystemdManageNamesTheDropInThatIsInTheWay(t *testing.T) {
+// Our drop-in overrides a Restart= line from systemctl edit. The error names a drop-in that sorts after ours.
+func TestSystemdManageReportsConflictingDropIn(t *testing.T) {
 	d, unit := newTestUnit(t, "ExecStart=sleep 1000")
 	dir := filepath.Join("/etc/systemd/system", unit+".d")
 	t.Cleanup(func() { os.RemoveAll(dir) })
@@ -283,7 +245,7 @@ func TestSystemdManageNamesTheDropInThatIsInTheWay(t *testing.T) {
 
 func TestSystemdKillLeavesNothing(t *testing.T) {
 	for name, service := range map[string]string{
-		"deaf":                         "ExecStart=sh -c 'trap \"\" TERM; while :; do sleep 1; done'",
+		"ignores SIGTERM":              "ExecStart=sh -c 'trap \"\" TERM; while :; do sleep 1; done'",
 		"restarted by systemd":         "ExecStart=sleep 1000\nRestart=always\nRestartSec=0\n[Unit]\nStartLimitIntervalSec=0",
 		"a stop command that hangs":    "ExecStart=sleep 1000\nExecStop=sleep 1000\nExecStopPost=sleep 1000",
 		"children in their own groups": "ExecStart=sh -c 'setsid sleep 1000 & setsid sleep 1000 & exec sleep 1000'",
@@ -309,7 +271,8 @@ func TestSystemdKillLeavesNothing(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := unix.Kill(int(p.MainPID), unix.SIGSTOP); err != nil { // frozen as well
+			// The kill must also work on a stopped process.
+			if err := unix.Kill(int(p.MainPID), unix.SIGSTOP); err != nil {
 				t.Fatal(err)
 			}
 			began := time.Now()
@@ -329,7 +292,7 @@ func TestSystemdKillLeavesNothing(t *testing.T) {
 	}
 }
 
-func TestSystemdStopReportsWhatAUnitLeavesBehind(t *testing.T) {
+func TestSystemdStopReportsLeftovers(t *testing.T) {
 	d, _ := newTestUnit(t, "KillMode=process\nExecStart=sh -c 'setsid sleep 1000 & echo $! > %D/pid; exec sleep 1000'")
 	drivertest.MustStart(t, d)
 	var file string
@@ -345,7 +308,7 @@ func TestSystemdStopReportsWhatAUnitLeavesBehind(t *testing.T) {
 	if st := drivertest.WantStatus(t, d, false, true); !st.Leftovers {
 		t.Fatalf("got %+v, want the child in it", st)
 	}
-	fresh, err := New(d.spec, drivertest.Log(t)) // the agent was restarted in between
+	fresh, err := New(d.spec, drivertest.Log(t)) // This simulates a restart of the agent.
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -357,14 +320,15 @@ func TestSystemdStopReportsWhatAUnitLeavesBehind(t *testing.T) {
 	}
 }
 
-// A service may start for minutes, or hang. The agent must come back meanwhile. It still stops first.
+// A service may take minutes to start, or hang. The agent must be able to restart meanwhile, and must still
+// stop first at shutdown.
 func TestSystemdRestartsTheAgentWhileAServiceStarts(t *testing.T) {
 	d, unit := newTestUnit(t, "Type=notify\nTimeoutStartSec=infinity\nExecStart=sleep 1000")
 	file := filepath.Join("/etc/systemd/system", agentUnit)
 	if drivertest.Shell(t, "systemctl show -p LoadState "+agentUnit) != "LoadState=not-found" {
 		t.Skip("needs a machine without had")
 	}
-	text := "[Unit]\nWants=had.slice\nAfter=had.slice\n[Service]\nExecStart=sleep 1000\n" // as in cmd/had
+	text := "[Unit]\nWants=had.slice\nAfter=had.slice\n[Service]\nExecStart=sleep 1000\n"
 	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -393,7 +357,7 @@ func TestSystemdWarnings(t *testing.T) {
 		"is enabled and would start at boot") {
 		t.Errorf("enabled: got %q", w)
 	}
-	none := openOfSystemd(t, resources.Spec{Group: "web", Name: "none", Kind: resources.KindSystemd,
+	none := newTestDriver(t, resources.Spec{Group: "web", Name: "none", Kind: resources.KindSystemd,
 		Unit: "had-no-such-unit"})
 	if w := strings.Join(none.Warnings(context.Background()), "\n"); !strings.Contains(w,
 		"had-no-such-unit.service is not found on this node") {
@@ -405,7 +369,7 @@ func TestSystemdWarnings(t *testing.T) {
 	}
 	drivertest.Shell(t, "systemctl mask --runtime had-masked.service")
 	t.Cleanup(func() { drivertest.Shell(t, "systemctl unmask --runtime had-masked.service") })
-	masked := openOfSystemd(t, resources.Spec{Group: "web", Name: "none", Kind: resources.KindSystemd,
+	masked := newTestDriver(t, resources.Spec{Group: "web", Name: "none", Kind: resources.KindSystemd,
 		Unit: "had-masked"})
 	if w := strings.Join(masked.Warnings(context.Background()),
 		"\n"); !strings.Contains(w, "is masked and cannot be started") {
@@ -414,7 +378,7 @@ func TestSystemdWarnings(t *testing.T) {
 	drivertest.WantError(t, masked.Start(context.Background(), 1), nil, "masked")
 	if st := drivertest.WantStatus(t, masked, false, false); !strings.Contains(st.Ineligible,
 		"systemctl unmask had-masked.service") {
-		t.Errorf("masked: got %+v, want it unfit", st)
+		t.Errorf("masked: got %+v, want it ineligible", st)
 	}
 	once, _ := newTestUnit(t, "Type=oneshot\nExecStart=true")
 	if w := strings.Join(once.Warnings(context.Background()), "\n"); !strings.Contains(w, "RemainAfterExit=yes") {
@@ -422,18 +386,18 @@ func TestSystemdWarnings(t *testing.T) {
 	}
 }
 
-func TestSystemdFindsAUnitThatOnlyStandsForOthers(t *testing.T) {
-	for service, hollow := range map[string]bool{"Type=oneshot\nRemainAfterExit=yes\nExecStart=/bin/true": true,
+func TestSystemdDetectsUmbrellaUnit(t *testing.T) {
+	for service, umbrella := range map[string]bool{"Type=oneshot\nRemainAfterExit=yes\nExecStart=/bin/true": true,
 		"ExecStart=sleep 1000": false} {
 		d, unit := newTestUnit(t, service)
 		server, part := newTestUnit(t, "ExecStart=sleep 1000\n[Unit]\nPartOf="+unit)
 		if err := server.Start(t.Context(), 1); err != nil {
 			t.Fatal(err)
 		}
-		if why := UnmanageableReason(t.Context(), unit); strings.Contains(why, "name "+part) != hollow {
+		if why := UnmanageableReason(t.Context(), unit); strings.Contains(why, "name "+part) != umbrella {
 			t.Errorf("%q: %q", service, why)
 		}
-		if w := strings.Join(d.Warnings(t.Context()), "\n"); strings.Contains(w, "only stands for") != hollow {
+		if w := strings.Join(d.Warnings(t.Context()), "\n"); strings.Contains(w, "only stands for") != umbrella {
 			t.Errorf("%q: warnings %q", service, w)
 		}
 	}
@@ -442,18 +406,8 @@ func TestSystemdFindsAUnitThatOnlyStandsForOthers(t *testing.T) {
 	}
 }
 
-func TestNoUnitIsOrderedInACircle(t *testing.T) {
-	for after, before := range map[string]bool{"network.target": true, agentUnit: false, "multi-user.target": false} {
-		var p unitProps
-		p.After = []string{after}
-		if text := dropInText(p); strings.Contains(text, "Before=") != before {
-			t.Errorf("after %s: %s", after, text)
-		}
-	}
-}
-
-// So systemd runs a script of /etc/init.d.
-func TestSystemdWarnsOfAUnitThatOutlivesItsProcesses(t *testing.T) {
+// systemd generates such units for scripts in /etc/init.d.
+func TestSystemdWarnsAboutRemainAfterExit(t *testing.T) {
 	for service, want := range map[string]bool{
 		"Type=forking\nGuessMainPID=no\nExecStart=sh -c 'sleep 1000 &'": true,
 		"Type=oneshot\nExecStart=sh -c 'sleep 1000 &'":                  true,
@@ -465,8 +419,15 @@ func TestSystemdWarnsOfAUnitThatOutlivesItsProcesses(t *testing.T) {
 		if strings.Contains(w, "give resource u a probe") != want {
 			t.Errorf("%q: got %q", service, w)
 		}
-		if d.spec.Probed = true; len(d.Warnings(t.Context())) > 0 {
+		d.spec.Probed = true
+		if len(d.Warnings(t.Context())) > 0 {
 			t.Errorf("%q, with a probe: got %q", service, d.Warnings(t.Context()))
 		}
 	}
+}
+
+func newTestUnit(t *testing.T, service string) (*Driver, string) {
+	t.Helper()
+	d, unit := drivertest.InstallUnit(t, newWithDefaults, service)
+	return d.(*Driver), unit
 }

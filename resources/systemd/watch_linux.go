@@ -6,19 +6,18 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/backoff"
-
+	sdbus "github.com/coreos/go-systemd/v22/dbus"
 	"github.com/godbus/dbus/v5"
 
+	"hacluster/internal/backoff"
 	"hacluster/internal/clock"
 	"hacluster/resources"
 )
 
-// Watch calls wake at each change of the unit's properties. When its subscription is lost
-// (bus restarted), or systemd has re-executed itself, it subscribes again and calls wake once for events that may have
-// been missed. It ends only with ctx.
+// Watch calls wake at each change of the unit's properties until ctx is done. After a restart of the bus or
+// of systemd, it subscribes again and calls wake, because events may have been missed.
 func (d *Driver) Watch(ctx context.Context, wake func()) error {
-	quiet := false
+	warned := false
 	delays := backoff.Policy{Initial: 50 * time.Millisecond, Max: 2 * time.Second}
 	for wait := delays.Initial; ; wait = delays.Next(wait) {
 		began := time.Now()
@@ -26,12 +25,13 @@ func (d *Driver) Watch(ctx context.Context, wake func()) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		if time.Since(began) > 5*time.Second { // the subscription worked for a while
-			wait, quiet = 50*time.Millisecond, false
+		if time.Since(began) > 5*time.Second { // The subscription worked for a while, so reset the backoff.
+			wait = delays.Initial
+			warned = false
 		}
-		if !quiet {
+		if !warned {
 			d.log.Warn("subscription to systemd was lost, trying again", "err", err)
-			quiet = true
+			warned = true
 		}
 		wake()
 		if !clock.Sleep(ctx, wait) {
@@ -43,26 +43,27 @@ func (d *Driver) Watch(ctx context.Context, wake func()) error {
 // watch handles one subscription until it is lost.
 func (d *Driver) watch(ctx context.Context, wake func()) error {
 	unit := unitObject(resources.UnitName(d.unit))
-	sub, end, err := Listen(ctx, d.unit)
+	sub, release, err := subscribeToUnit(ctx, d.unit)
 	if err != nil {
 		return err
 	}
-	defer end()
+	defer release()
 	signals := make(chan *dbus.Signal, 64)
-	defer sub.OnSignal(func(sig *dbus.Signal) {
+	removeHandler := sub.OnSignal(func(sig *dbus.Signal) {
 		if sig.Path == unit {
-			d.runs.noteSignal(sig.Body)
-		} else if strings.HasPrefix(string(sig.Path), string(Path)+"/unit/") {
+			d.runs.handleSignal(sig.Body)
+		} else if strings.HasPrefix(string(sig.Path), string(managerPath)+"/unit/") {
 			return
 		}
 		select {
 		case signals <- sig:
-		default: // what is waiting there wakes later than this
+		default: // The queued signals will cause a wake call anyway.
 		}
-	})()
-	d.runs.listen(sub.Conn)
-	defer d.runs.listen(nil)
-	wake() // for changes before the subscription
+	})
+	defer removeHandler()
+	d.runs.setSignalConn(sub.Conn)
+	defer d.runs.setSignalConn(nil)
+	wake() // The unit may have changed before the subscription.
 	for {
 		select {
 		case <-ctx.Done():
@@ -72,12 +73,12 @@ func (d *Driver) watch(ctx context.Context, wake func()) error {
 		case sig := <-signals:
 			switch sig.Name {
 			case "org.freedesktop.DBus.NameOwnerChanged":
-				if len(sig.Body) > 0 && sig.Body[0] == Name {
-					sub.Close() // it has lost the subscription
+				if len(sig.Body) > 0 && sig.Body[0] == busName {
+					sub.Close() // systemd has lost our subscription.
 					return errors.New("systemd has a new connection to the bus")
 				}
-			case Manager + ".Reloading":
-				if unitObject(resources.UnitName(d.unit)) != unit { // installed meanwhile
+			case managerInterface + ".Reloading":
+				if unitObject(resources.UnitName(d.unit)) != unit { // An alias was installed meanwhile.
 					return errors.New("the unit has another name")
 				}
 				wake()
@@ -88,4 +89,9 @@ func (d *Driver) watch(ctx context.Context, wake func()) error {
 			}
 		}
 	}
+}
+
+// unitObject returns the path of the D-Bus object that sends the unit's signals.
+func unitObject(unit string) dbus.ObjectPath {
+	return managerPath + "/unit/" + dbus.ObjectPath(sdbus.PathBusEscape(unit))
 }

@@ -5,25 +5,30 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"hacluster/internal/proc"
 )
 
-// baseOf returns the CATALINA_BASE of a process; empty: it has none or, before Java is executed, none yet.
-func baseOf(_ string, pid int) (base string, yet bool) {
-	for _, pid := range family(pid) {
-		line, _ := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "cmdline"))
-		words := strings.Split(string(line), "\x00")
-		if base = option(words); base != "" || strings.Contains(filepath.Base(words[0]), "java") {
+// findCatalinaBase returns the CATALINA_BASE from the command line of a process or its descendants, or "".
+// retry reports that Java has not been executed yet, so a later call may succeed.
+func findCatalinaBase(_ string, pid int) (base string, retry bool) {
+	for _, pid := range processTree(pid) {
+		args := proc.CommandLine(pid)
+		base = catalinaBaseOption(args)
+		isJava := len(args) > 0 && strings.Contains(filepath.Base(args[0]), "java")
+		if base != "" || isJava {
 			return base, false
 		}
 	}
 	return "", true
 }
 
-// family is a process and what its main thread has started: a script or a wrapper may start Java, and wait for it.
-func family(pid int) []int {
+// processTree returns a process and its first descendants, because a script or wrapper may run Java as a
+// child. It reads the children file of each main thread, which package procfs does not support.
+func processTree(pid int) []int {
 	all := []int{pid}
-	const most = 20
-	for i := 0; i < len(all) && len(all) < most; i++ {
+	const limit = 20
+	for i := 0; i < len(all) && len(all) < limit; i++ {
 		id := strconv.Itoa(all[i])
 		children, _ := os.ReadFile(filepath.Join("/proc", id, "task", id, "children"))
 		for child := range strings.FieldsSeq(string(children)) {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestAWrapperLeadsToItsTomcat(t *testing.T) {
+func TestFindCatalinaBaseBelowWrapper(t *testing.T) {
 	wrapper := exec.Command("sh", "-c", `sh -c "read end; :" java -Dcatalina.base=/srv/idm; :`)
 	end, err := wrapper.StdinPipe()
 	if err == nil {
@@ -18,7 +18,7 @@ func TestAWrapperLeadsToItsTomcat(t *testing.T) {
 	defer func() { end.Close(); _ = wrapper.Wait() }()
 	base := ""
 	for begun := time.Now(); base == "" && time.Since(begun) < 10*time.Second; time.Sleep(10 * time.Millisecond) {
-		base, _ = baseOf("", wrapper.Process.Pid)
+		base, _ = findCatalinaBase("", wrapper.Process.Pid)
 	}
 	if base != "/srv/idm" {
 		t.Errorf("got %q", base)

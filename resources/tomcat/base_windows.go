@@ -2,19 +2,19 @@ package tomcat
 
 import "golang.org/x/sys/windows/registry"
 
-// parameters is where the service of Tomcat has the options of its JVM, in the view of 32-bit programs.
-const parameters = `SOFTWARE\Apache Software Foundation\Procrun 2.0\`
+// procrunKey is the registry key, in the 32-bit view, under which Tomcat services keep their JVM options.
+const procrunKey = `SOFTWARE\Apache Software Foundation\Procrun 2.0\`
 
-// baseOf returns the CATALINA_BASE of a service; empty: it is not known.
-func baseOf(service string, _ int) (base string, yet bool) {
-	k, err := registry.OpenKey(registry.LOCAL_MACHINE, parameters+service+`\Parameters\Java`,
+// findCatalinaBase returns the CATALINA_BASE of a service, or "" if it is unknown. retry is always false.
+func findCatalinaBase(service string, _ int) (base string, retry bool) {
+	k, err := registry.OpenKey(registry.LOCAL_MACHINE, procrunKey+service+`\Parameters\Java`,
 		registry.QUERY_VALUE|registry.WOW64_32KEY)
 	if err != nil {
 		return "", false
 	}
 	defer k.Close()
 	options, _, _ := k.GetStringsValue("Options")
-	return option(options), false
+	return catalinaBaseOption(options), false
 }
 
-func family(pid int) []int { return []int{pid} }
+func processTree(pid int) []int { return []int{pid} }

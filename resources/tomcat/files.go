@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,123 +14,155 @@ import (
 	"hacluster/resources"
 )
 
-// logs are the log files of one run of a Tomcat, as far as they were read.
-type logs struct {
-	apps
-	unit string
-	pid  int
-	base string           // CATALINA_BASE; empty: not known
-	read map[string]int64 // bytes of each file
-	// moved is when there was last anything new, by the boot-time clock
-	moved time.Time
-	// up: this process was seen to finish its start. A later start in its log is that of another one.
-	up bool
-	// askAt is when the JVM may be asked again whether it is up, by the boot-time clock.
-	askAt time.Time
+// logReader incrementally reads the log files of one run of Tomcat. Its times are by the boot-time clock.
+type logReader struct {
+	parser  logParser
+	unit    string
+	pid     int
+	base    string           // CATALINA_BASE, or empty if it is unknown
+	offsets map[string]int64 // number of bytes consumed, by file
+	// lastActivity is when a new line was last read.
+	lastActivity time.Time
+	// startupConfirmed is set once this process has completed its startup. Any later startup in the log
+	// belongs to another Tomcat that shares the directory.
+	startupConfirmed bool
+	// nextJVMQuery is the earliest time at which the JVM may be queried again.
+	nextJVMQuery time.Time
 }
 
-// mostBytes bounds what is read of a file at once. What lies before is of no interest.
-const mostBytes = 256 << 10
+// maxReadSize is how many bytes are read from one file at a time. Older content is skipped.
+const maxReadSize = 256 << 10
 
-// look reads what is new. It reports whether there was anything, and whether it is known where the logs are.
-func (l *logs) look(st resources.Status) (moves, known bool) {
+// poll reads new lines from the logs of the process in st, and reports whether there were any. usable is
+// false if the location of the logs is unknown and will remain so.
+func (l *logReader) poll(st resources.Status) (newLines, usable bool) {
 	if st.PID != l.pid {
-		*l = logs{unit: l.unit, pid: st.PID, read: map[string]int64{}}
+		*l = logReader{unit: l.unit, pid: st.PID, offsets: map[string]int64{}}
 	}
 	if l.pid == 0 || st.Since.IsZero() {
 		return false, st.Pending
 	}
 	if l.base == "" {
-		yet := false
-		if l.base, yet = baseOf(l.unit, l.pid); l.base == "" {
-			return false, yet
+		var retry bool
+		l.base, retry = findCatalinaBase(l.unit, l.pid)
+		if l.base == "" {
+			return false, retry
 		}
 	}
-	began := l.whole && !l.started
+	wasStarting := l.parser.sawBeginning && !l.parser.startupComplete
 	files, _ := filepath.Glob(filepath.Join(l.base, "logs", "*.log"))
-	for _, server := range []bool{false, true} { // the causes first
-		for _, file := range files {
-			if strings.HasPrefix(filepath.Base(file), "catalina.") == server {
-				moves = l.follow(file, server, st) || moves
-			}
+	var appLogs, serverLogs []string
+	for _, file := range files {
+		if isServerLog(file) {
+			serverLogs = append(serverLogs, file)
+		} else {
+			appLogs = append(appLogs, file)
 		}
 	}
-	// Early on, the end of a start may be that of the former run.
-	l.up = l.up || l.started && (began || clock.Now().Sub(st.Since) > mute)
-	l.started = l.started || l.up
-	if moves {
-		l.moved = clock.Now()
+	// The application logs come first, because they contain the causes of the failures in the server logs.
+	for _, file := range slices.Concat(appLogs, serverLogs) {
+		grew := l.readNewLines(file, st)
+		newLines = newLines || grew
 	}
-	return moves, true
+	// Shortly after the start, a completed startup in the log may be that of the previous run.
+	belongsToThisRun := wasStarting || clock.Now().Sub(st.Since) > firstLogTimeout
+	if l.parser.startupComplete && belongsToThisRun {
+		l.startupConfirmed = true
+	}
+	l.parser.startupComplete = l.parser.startupComplete || l.startupConfirmed
+	if newLines {
+		l.lastActivity = clock.Now()
+	}
+	return newLines, true
 }
 
-// starts reports whether the web applications are being deployed, whoever has started the Tomcat. pending is how long
-// it may log nothing meanwhile.
-func (l *logs) starts(st resources.Status, pending time.Duration) bool {
+// isStarting reports whether web applications are still being deployed, even after a manual start.
+// pendingTimeout is how long the logs may be idle meanwhile.
+func (l *logReader) isStarting(st resources.Status, pendingTimeout time.Duration) bool {
 	now := clock.Now()
-	return l.whole && !l.started && now.Sub(l.moved) < pending && now.Sub(st.Since) < pending*resources.ProgressFactor
+	inProgress := l.parser.sawBeginning && !l.parser.startupComplete
+	timedOut := now.Sub(l.lastActivity) >= pendingTimeout || now.Sub(st.Since) >= pendingTimeout*resources.ProgressFactor
+	return inProgress && !timedOut
 }
 
-// confirm asks the JVM whether a start still goes on, when the log is silent or the start is long. The log breaks off
-// on a full disk. And the start in it may be that of another Tomcat, if the agent or this driver is new.
-func (l *logs) confirm(st resources.Status, isUp func() (bool, error)) {
+// confirmWithJVM checks with the JVM whether the startup has completed, if the log is idle or the startup
+// takes long. The log can mislead: it stops when the disk is full, and a new driver cannot tell which Tomcat
+// wrote it.
+func (l *logReader) confirmWithJVM(st resources.Status, isStartupComplete func() (bool, error)) {
 	now := clock.Now()
-	if now.Before(l.askAt) || now.Sub(l.moved) < quiet && now.Sub(st.Since) <= mute {
+	logIsPlausible := now.Sub(l.lastActivity) < logIdleDelay && now.Sub(st.Since) <= firstLogTimeout
+	if logIsPlausible || now.Before(l.nextJVMQuery) {
 		return
 	}
-	up, err := isUp()
-	l.up, l.started, l.askAt = up, up, now.Add(2*quiet)
-	if err != nil { // the log counts
-		l.askAt = now.Add(mute)
+	complete, err := isStartupComplete()
+	l.startupConfirmed = complete
+	l.parser.startupComplete = complete
+	l.nextJVMQuery = now.Add(2 * logIdleDelay)
+	if err != nil { // Rely on the log for a while.
+		l.nextJVMQuery = now.Add(firstLogTimeout)
 	}
 }
 
-// follow reads what was added to a file.
-func (l *logs) follow(file string, server bool, st resources.Status) (moves bool) {
+// readNewLines parses the lines that were appended to a file, and reports whether there were any.
+func (l *logReader) readNewLines(file string, st resources.Status) (newLines bool) {
 	info, err := os.Stat(file)
 	if err != nil {
 		return false
 	}
-	at, seen := l.read[file]
-	if age := clock.Now().Sub(st.Since); !seen && time.Since(info.ModTime()) > age { // of an earlier run
-		at = info.Size()
+	offset, seen := l.offsets[file]
+	fromEarlierRun := time.Since(info.ModTime()) > clock.Now().Sub(st.Since)
+	if !seen && fromEarlierRun {
+		offset = info.Size()
 	}
-	if info.Size() < at { // emptied
-		at = 0
+	if info.Size() < offset { // The file was truncated.
+		offset = 0
 	}
-	l.read[file] = at
-	if info.Size() == at {
+	l.offsets[file] = offset
+	if info.Size() == offset {
 		return false
 	}
-	f, err := fsutil.OpenRegular(file) // the Tomcat may have put anything there meanwhile
+	f, err := fsutil.OpenRegular(file) // Tomcat's user could have replaced it with a FIFO or a device.
 	if err != nil {
 		return false
 	}
 	defer f.Close()
-	if skipped := info.Size() - mostBytes; at < skipped {
-		at, l.whole = skipped, false
+	if skipped := info.Size() - maxReadSize; offset < skipped {
+		offset = skipped
+		l.parser.sawBeginning = false
 	}
-	text, _ := io.ReadAll(io.NewSectionReader(f, at, info.Size()-at))
-	end := strings.LastIndexByte(string(text), '\n') + 1 // the rest of the last line comes later
-	l.read[file] = at + int64(end)
+	text, _ := io.ReadAll(io.NewSectionReader(f, offset, info.Size()-offset))
+	end := strings.LastIndexByte(string(text), '\n') + 1 // An incomplete last line is read again later.
+	l.offsets[file] = offset + int64(end)
 	for line := range strings.Lines(string(text[:end])) {
 		line = strings.TrimRight(line, "\r\n")
-		if server {
-			l.apps.read(line)
+		if isServerLog(file) {
+			l.parser.parseServerLine(line)
 		} else if strings.HasPrefix(filepath.Base(file), "localhost.") {
-			l.readCauses(line)
+			l.parser.parseAppLine(line)
 		}
 	}
 	return end > 0
 }
 
-// doing says what a Tomcat that starts is doing.
-func (l *logs) doing() string {
-	switch n := len(l.deploying); {
+// activity describes the current step of the startup.
+func (l *logReader) activity() string {
+	switch n := len(l.parser.deploying); {
 	case n == 1:
-		return "deploying " + l.deploying[0]
+		return "deploying " + l.parser.deploying[0]
 	case n > 1:
-		return fmt.Sprintf("deploying %s and %d more", l.deploying[0], n-1)
+		return fmt.Sprintf("deploying %s and %d more", l.parser.deploying[0], n-1)
 	}
 	return "starting"
+}
+
+func isServerLog(file string) bool { return strings.HasPrefix(filepath.Base(file), "catalina.") }
+
+// catalinaBaseOption returns the value of -Dcatalina.base among the options of a JVM, or "".
+func catalinaBaseOption(options []string) string {
+	for _, o := range options {
+		if base, ok := strings.CutPrefix(o, "-Dcatalina.base="); ok {
+			return base
+		}
+	}
+	return ""
 }

@@ -9,116 +9,132 @@ import (
 	"hacluster/internal/text"
 )
 
-// apps is what the log of a Tomcat says of its web applications. The texts of the messages are translated, so only the
-// methods that write them count, and the paths in brackets.
-type apps struct {
-	started   bool     // every application has been deployed, or has failed
-	begun     bool     // the log has a line of this start
-	whole     bool     // it was read from the beginning of this start on
-	deploying []string // in this order
-	failed    []failure
+// logParser derives the state of the web applications from Tomcat's log lines. The messages are localized, so
+// it relies only on the logging method and on the paths in brackets.
+type logParser struct {
+	startupComplete bool     // whether every application has been deployed or has failed
+	sawStartup      bool     // whether any line of this startup was seen
+	sawBeginning    bool     // whether this startup was read from its first line without gaps
+	deploying       []string // applications whose deployment is in progress, oldest first
+	failed          []failure
 
-	reading *string // cause to which the lines of a stack trace belong; nil: none
-	suspect string  // an application that has failed if a stack trace follows
-	causes  []cause // of the logs of applications
+	traceTarget *string // receives the root cause of the following stack trace, unless nil
+	suspect     string  // application that counts as failed if a stack trace follows
+	causes      []cause // recent messages from the application logs
 }
 
-// failure is an application that was not deployed.
+// failure describes an application whose deployment failed.
 type failure struct{ app, why string }
 
-// cause is an error that an application has logged.
+// cause is an error that an application has logged, with its time of day.
 type cause struct{ time, why string }
 
-// head matches the first line of a message (org.apache.juli.OneLineFormatter): time, thread, method and text.
-var head = regexp.MustCompile(`^\S+ (\d\d:\d\d:\d\d\.\d+) .*?\[[^\]]*\] ([\w.$]+)\.(\w+) (.*)$`)
+// headerPattern matches the first line of a message (org.apache.juli.OneLineFormatter). It captures the time,
+// class, method and text.
+var headerPattern = regexp.MustCompile(`^\S+ (\d\d:\d\d:\d\d\.\d+) .*?\[[^\]]*\] ([\w.$]+)\.(\w+) (.*)$`)
 
-// quoted matches what a message is about.
-var quoted = regexp.MustCompile(`\[([^\]]*)\]`)
+// bracketPattern matches the arguments in the text of a message.
+var bracketPattern = regexp.MustCompile(`\[([^\]]*)\]`)
 
 const (
-	ofHost    = "org.apache.catalina.startup.HostConfig"
-	ofContext = "org.apache.catalina.core.StandardContext"
-	ofServer  = "org.apache.catalina.startup.Catalina"
-	ofVersion = "org.apache.catalina.startup.VersionLoggerListener"
+	hostConfigClass    = "org.apache.catalina.startup.HostConfig"
+	contextClass       = "org.apache.catalina.core.StandardContext"
+	catalinaClass      = "org.apache.catalina.startup.Catalina"
+	versionLoggerClass = "org.apache.catalina.startup.VersionLoggerListener"
 )
 
-// An application can write to the log, and what is read of it goes into each heartbeat.
-const maxName, maxApps = 80, 20
+// These limits protect the heartbeats, which carry the results. Any application can write to the log.
+const (
+	maxAppNameLength = 80
+	maxApps          = 20
+)
 
-// read takes a line of the log of the server.
-func (a *apps) read(line string) {
-	m := head.FindStringSubmatch(line)
+// parseServerLine processes one line of the catalina log.
+func (p *logParser) parseServerLine(line string) {
+	m := headerPattern.FindStringSubmatch(line)
 	if m == nil {
-		a.trace(line)
+		p.parseTraceLine(line)
 		return
 	}
-	a.reading, a.suspect = nil, ""
-	about := quoted.FindAllStringSubmatch(m[4], -1)
-	switch method := m[2] + "." + m[3]; {
-	case method == ofServer+".load", m[2] == ofVersion: // it begins anew; the former run may be in the same file
-		*a = apps{begun: true, whole: true, causes: a.causes}
-	case method == ofServer+".start" && strings.ContainsAny(m[4], "0123456789"): // how long it took; else it has failed
-		a.begun, a.started, a.deploying = true, true, nil
-	case m[2] == ofHost && strings.HasPrefix(m[3], "deploy") && len(about) > 0:
-		a.begun = true
-		a.deploy(nameOf(about[0][1]), len(about) > 1)
-	case m[2] == ofHost && m[3] == "undeploy" && len(about) > 0:
-		a.forget(nameAt(about[0][1]))
-	case m[2] == ofHost && m[3] == "reload" && len(about) > 0:
-		a.suspect = nameAt(about[0][1])
-		a.forget(a.suspect)
-	case method == ofContext+".startInternal" && len(about) > 0 && (about[0][1] == "" || about[0][1][0] == '/'):
-		if why := a.fail(nameAt(about[0][1])); *why == "" {
-			*why = a.causeAt(m[1])
+	p.traceTarget, p.suspect = nil, ""
+	timeOfDay, class, method, message := m[1], m[2], m[3], m[4]
+	args := bracketPattern.FindAllStringSubmatch(message, -1)
+	switch {
+	case class == catalinaClass && method == "load", class == versionLoggerClass:
+		// A new startup begins. The same file may also contain the previous run.
+		*p = logParser{sawStartup: true, sawBeginning: true, causes: p.causes}
+	case class == catalinaClass && method == "start":
+		// Only the message for a successful startup contains a number, its duration.
+		if strings.ContainsAny(message, "0123456789") {
+			p.sawStartup = true
+			p.startupComplete = true
+			p.deploying = nil
+		}
+	case len(args) == 0: // The message is not about an application.
+	case class == hostConfigClass && strings.HasPrefix(method, "deploy"):
+		p.sawStartup = true
+		finished := len(args) > 1 // The second argument is the duration.
+		p.recordDeployment(appNameFromFile(args[0][1]), finished)
+	case class == hostConfigClass && method == "undeploy":
+		p.clearFailure(appNameFromContext(args[0][1]))
+	case class == hostConfigClass && method == "reload":
+		p.suspect = appNameFromContext(args[0][1])
+		p.clearFailure(p.suspect)
+	case class == contextClass && method == "startInternal" && isContextPath(args[0][1]):
+		why := p.recordFailure(appNameFromContext(args[0][1]))
+		if *why == "" {
+			*why = p.causeAt(timeOfDay)
 		}
 	}
 }
 
-// deploy notes the beginning of a deployment, or its end. A method that names an application once more before the end
-// has an error to tell, or only a warning.
-func (a *apps) deploy(app string, ended bool) {
-	i := slices.Index(a.deploying, app)
+func isContextPath(s string) bool { return s == "" || s[0] == '/' }
+
+// recordDeployment records the beginning or the end of a deployment. A further message about the application
+// before the end is either an error or a warning; only a stack trace tells them apart.
+func (p *logParser) recordDeployment(app string, finished bool) {
+	i := slices.Index(p.deploying, app)
 	switch {
-	case ended && i >= 0:
-		a.deploying = slices.Delete(a.deploying, i, i+1)
-	case ended:
+	case finished && i >= 0:
+		p.deploying = slices.Delete(p.deploying, i, i+1)
+	case finished:
 	case i >= 0:
-		a.suspect = app
+		p.suspect = app
 	default:
-		a.forget(app)
-		a.deploying = append(a.deploying[max(0, len(a.deploying)-maxApps+1):], app)
+		p.clearFailure(app)
+		p.deploying = append(p.deploying[max(0, len(p.deploying)-maxApps+1):], app)
 	}
 }
 
-func (a *apps) forget(app string) {
-	a.failed = slices.DeleteFunc(a.failed, func(f failure) bool { return f.app == app })
+func (p *logParser) clearFailure(app string) {
+	p.failed = slices.DeleteFunc(p.failed, func(f failure) bool { return f.app == app })
 }
 
-// fail notes that an application was not deployed, and returns where the cause belongs.
-func (a *apps) fail(app string) (why *string) {
-	i := slices.IndexFunc(a.failed, func(f failure) bool { return f.app == app })
+// recordFailure records that the deployment of an application failed, and returns a pointer to its cause.
+func (p *logParser) recordFailure(app string) (why *string) {
+	i := slices.IndexFunc(p.failed, func(f failure) bool { return f.app == app })
 	if i < 0 {
-		a.failed = append(a.failed[max(0, len(a.failed)-maxApps+1):], failure{app: app})
-		i = len(a.failed) - 1
+		p.failed = append(p.failed[max(0, len(p.failed)-maxApps+1):], failure{app: app})
+		i = len(p.failed) - 1
 	}
-	return &a.failed[i].why
+	return &p.failed[i].why
 }
 
-// readCauses takes a line of the log of the applications of a host.
-func (a *apps) readCauses(line string) {
-	m := head.FindStringSubmatch(line)
+// parseAppLine processes one line of the localhost log, to which applications write.
+func (p *logParser) parseAppLine(line string) {
+	m := headerPattern.FindStringSubmatch(line)
 	if m == nil {
-		a.trace(line)
+		p.parseTraceLine(line)
 		return
 	}
-	const most = 20
-	a.causes = append(a.causes[max(0, len(a.causes)-most):], cause{time: m[1]})
-	a.reading, a.suspect = &a.causes[len(a.causes)-1].why, ""
+	const limit = 20
+	p.causes = append(p.causes[max(0, len(p.causes)-limit):], cause{time: m[1]})
+	p.traceTarget, p.suspect = &p.causes[len(p.causes)-1].why, ""
 }
 
-// causeAt is the newest error that was logged at a time of day, or before.
-func (a *apps) causeAt(time string) string {
-	for _, c := range slices.Backward(a.causes) {
+// causeAt returns the latest error that was logged at or before a time of day, or "".
+func (p *logParser) causeAt(time string) string {
+	for _, c := range slices.Backward(p.causes) {
 		if c.why != "" && c.time <= time {
 			return c.why
 		}
@@ -126,34 +142,40 @@ func (a *apps) causeAt(time string) string {
 	return ""
 }
 
-// trace takes a line below a message: the last cause in a stack trace is the first that happened.
-func (a *apps) trace(line string) {
+// parseTraceLine processes a continuation line. The last "Caused by" line of a stack trace is the root cause.
+func (p *logParser) parseTraceLine(line string) {
 	line = strings.TrimSpace(line)
 	root, caused := strings.CutPrefix(line, "Caused by: ")
-	if a.suspect != "" && exception.MatchString(root) {
-		a.reading, a.suspect = a.fail(a.suspect), ""
-	}
-	if a.reading == nil || !caused && *a.reading != "" || !exception.MatchString(root) {
+	if !exceptionPattern.MatchString(root) {
 		return
 	}
-	*a.reading = text.Abbreviate(secret.Redact(root), 160) // "No suitable driver found for jdbc:...&password=..."
+	if p.suspect != "" {
+		p.traceTarget = p.recordFailure(p.suspect)
+		p.suspect = ""
+	}
+	if p.traceTarget == nil {
+		return
+	}
+	if caused || *p.traceTarget == "" {
+		*p.traceTarget = text.Abbreviate(secret.Redact(root), 160) // A JDBC URL may contain a password.
+	}
 }
 
-// exception matches the line that names one.
-var exception = regexp.MustCompile(`^[\w.$]+\.[\w$]+(?:: .*)?$`)
+// exceptionPattern matches a line that names an exception.
+var exceptionPattern = regexp.MustCompile(`^[\w.$]+\.[\w$]+(?:: .*)?$`)
 
-// nameAt is the name of an application by its context path: that of its file.
-func nameAt(path string) string {
-	return nameOf(strings.ReplaceAll(strings.TrimPrefix(path, "/"), "/", "#"))
+// appNameFromContext returns the base file name of the application at a context path.
+func appNameFromContext(path string) string {
+	return appNameFromFile(strings.ReplaceAll(strings.TrimPrefix(path, "/"), "/", "#"))
 }
 
-// nameOf is the name of an application by its file or its folder.
-func nameOf(path string) string {
+// appNameFromFile returns the name of an application, given its WAR file, descriptor or directory.
+func appNameFromFile(path string) string {
 	path = strings.TrimRight(path, `/\`)
 	name := path[strings.LastIndexAny(path, `/\`)+1:]
 	name = strings.TrimSuffix(strings.TrimSuffix(name, ".war"), ".xml")
 	if name == "" {
 		return "ROOT"
 	}
-	return text.Abbreviate(name, maxName)
+	return text.Abbreviate(name, maxAppNameLength)
 }

@@ -17,7 +17,7 @@ import (
 )
 
 //go:embed testdata/catalina.log
-var serverLog string // a real one, shortened
+var serverLog string // shortened from a real log
 
 const deploysIdm = "22-Dez-2026 06:53:09.400 INFORMATION [main] " +
 	`org.apache.catalina.startup.HostConfig.deployDirectory Verzeichnis [C:\Tomcat\webapps\idm] wird installiert
@@ -26,58 +26,58 @@ const deploysIdm = "22-Dez-2026 06:53:09.400 INFORMATION [main] " +
 const startedLog = "22-Dec-2026 06:53:30.632 INFO [main] " +
 	"org.apache.catalina.startup.Catalina.start Server startup in [9] ms\n"
 
-func readAll(a *apps, text string) {
+func readAll(p *logParser, text string) {
 	for line := range strings.Lines(text) {
-		a.read(strings.TrimRight(line, "\n"))
+		p.parseServerLine(strings.TrimRight(line, "\n"))
 	}
 }
 
-func TestTheLogTellsHowTheApplicationsAreDeployed(t *testing.T) {
+func TestParserTracksDeployments(t *testing.T) {
 	broken := failure{"broken", "java.util.zip.ZipException: zip END header not found"}
-	a := apps{}
-	readAll(&a, serverLog)
-	if !a.begun || a.started || len(a.deploying) > 0 || !reflect.DeepEqual(a.failed, []failure{broken}) {
-		t.Errorf("after the first: %+v", a)
+	p := logParser{}
+	readAll(&p, serverLog)
+	if !p.sawStartup || p.startupComplete || len(p.deploying) > 0 || !reflect.DeepEqual(p.failed, []failure{broken}) {
+		t.Errorf("after the first: %+v", p)
 	}
-	readAll(&a, deploysIdm)
-	if !reflect.DeepEqual(a.deploying, []string{"idm"}) {
-		t.Errorf("in another language, on Windows: %+v", a)
+	readAll(&p, deploysIdm)
+	if !reflect.DeepEqual(p.deploying, []string{"idm"}) {
+		t.Errorf("in another language, on Windows: %+v", p)
 	}
 	for line := range strings.Lines("22-Dec-2026 06:53:10.100 SEVERE [main] " +
 		"org.apache.catalina.core.StandardContext.listenerStart Exception sending context initialized event to listener " +
 		"instance of class [com.example.Init]\n" +
 		"\tjava.lang.IllegalStateException: cannot start\n\t\tat com.example.Init.contextInitialized(Init.java:9)\n" +
 		"\tCaused by: java.sql.SQLException: no such host: db\n") {
-		a.readCauses(strings.TrimRight(line, "\n"))
+		p.parseAppLine(strings.TrimRight(line, "\n"))
 	}
-	readAll(&a,
+	readAll(&p,
 		"22-Dec-2026 06:53:10.200 SEVERE [main] org.apache.catalina.core.StandardContext.startInternal One or more "+
 			"listeners failed to start.\n22-Dec-2026 06:53:10.201 SEVERE [main] "+
 			"org.apache.catalina.core.StandardContext.startInternal Context [/idm] startup failed due to previous errors\n")
-	readAll(&a, startedLog)
-	if idm := (failure{"idm", "java.sql.SQLException: no such host: db"}); !a.started || len(a.deploying) > 0 ||
-		!reflect.DeepEqual(a.failed, []failure{broken, idm}) {
-		t.Errorf("in the end: %+v", a)
+	readAll(&p, startedLog)
+	if idm := (failure{"idm", "java.sql.SQLException: no such host: db"}); !p.startupComplete || len(p.deploying) > 0 ||
+		!reflect.DeepEqual(p.failed, []failure{broken, idm}) {
+		t.Errorf("in the end: %+v", p)
 	}
-	readAll(&a, strings.ReplaceAll(deploysIdm, "wird installiert", "again"))
-	readAll(&a, strings.ReplaceAll(deploysIdm, "wird installiert", "failed")+
+	readAll(&p, strings.ReplaceAll(deploysIdm, "wird installiert", "again"))
+	readAll(&p, strings.ReplaceAll(deploysIdm, "wird installiert", "failed")+
 		"\tjava.sql.SQLException: No suitable driver found for jdbc:db://db/idm?user=idm&password=geheim\n")
-	if said := a.failed[len(a.failed)-1].String(); !strings.Contains(said, "No suitable driver") ||
+	if said := p.failed[len(p.failed)-1].String(); !strings.Contains(said, "No suitable driver") ||
 		strings.Contains(said, "geheim") {
 		t.Errorf("the cause is %q", said)
 	}
-	readAll(&a, startedLog)
-	readAll(&a, deploysIdm) // while it runs
-	if !a.started || len(a.failed) != 1 {
-		t.Errorf("deployed again: %+v", a)
+	readAll(&p, startedLog)
+	readAll(&p, deploysIdm) // This is a redeployment in a running Tomcat.
+	if !p.startupComplete || len(p.failed) != 1 {
+		t.Errorf("deployed again: %+v", p)
 	}
-	readAll(&a, serverLog[:strings.Index(serverLog, "22-Dec-2026 06:53:04")])
-	if a.started || len(a.failed) > 0 {
-		t.Errorf("started again: %+v", a)
+	readAll(&p, serverLog[:strings.Index(serverLog, "22-Dec-2026 06:53:04")])
+	if p.startupComplete || len(p.failed) > 0 {
+		t.Errorf("started again: %+v", p)
 	}
 }
 
-func TestOnlyAnErrorThatStandsIsAFailure(t *testing.T) {
+func TestOnlyUnresolvedErrorsAreFailures(t *testing.T) {
 	const host, trace = "22-Dec-2026 06:53:09.400 X [main] org.apache.catalina.startup.HostConfig.", "\tjava.io.E: x\n"
 	const begins = host + "deployDescriptor Deploying deployment descriptor [/etc/tomcat10/a#b.xml]\n"
 	const fails = begins + host + "deployDescriptor Error deploying deployment descriptor [/etc/a#b.xml]\n" + trace
@@ -93,19 +93,20 @@ func TestOnlyAnErrorThatStandsIsAFailure(t *testing.T) {
 		"reloaded in vain": {fails + host + "reload Reloading context [/a/b]\n" +
 			host + "reload Error during context [/a/b] restart\n" + trace, 1},
 	} {
-		var a apps
-		if readAll(&a, c.log); len(a.failed) != c.failed {
-			t.Errorf("%s: %v", name, a.failed)
+		var p logParser
+		readAll(&p, c.log)
+		if len(p.failed) != c.failed {
+			t.Errorf("%s: %v", name, p.failed)
 		}
 	}
 }
 
-func TestALogDoesNotFillTheHeartbeats(t *testing.T) {
-	var a apps
+func TestFailureListIsBounded(t *testing.T) {
+	var p logParser
 	for i := range 1000 {
-		a.read(fmt.Sprintf("x 06:53:10.201 X [main] %s.startInternal [/%d%s]", ofContext, i, strings.Repeat("<", 1000)))
+		p.parseServerLine(fmt.Sprintf("x 06:53:10.201 X [main] %s.startInternal [/%d%s]", contextClass, i, strings.Repeat("<", 1000)))
 	}
-	if size := len(fmt.Sprint(a.failed)); size == 0 || size > 10_000 {
+	if size := len(fmt.Sprint(p.failed)); size == 0 || size > 10_000 {
 		t.Errorf("%d bytes", size)
 	}
 }
@@ -114,12 +115,12 @@ func FuzzLog(f *testing.F) {
 	f.Add(serverLog + deploysIdm + startedLog)
 	f.Add("a 06:53:04.608 I [m] org.apache.catalina.core.StandardContext.startInternal [/\xff\x00]\n\tx.Y: \x1b\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		a := apps{}
+		p := logParser{}
 		for line := range strings.Lines(text) {
-			a.read(line)
-			a.readCauses(line)
+			p.parseServerLine(line)
+			p.parseAppLine(line)
 		}
-		for _, x := range a.failed {
+		for _, x := range p.failed {
 			if s := x.String(); strings.ContainsAny(s, "\n\x00\x1b") || !utf8.ValidString(s) {
 				t.Errorf("%q", s)
 			}
@@ -127,23 +128,23 @@ func FuzzLog(f *testing.F) {
 	})
 }
 
-// One file has all runs of a day. An agent that begins while Tomcat starts reads it from its beginning.
-func TestAFormerRunSaysNothingAboutThisOne(t *testing.T) {
-	a := apps{}
-	readAll(&a, serverLog+startedLog+serverLog[:strings.Index(serverLog, "\n")+1])
-	if a.started || !a.whole || len(a.failed) > 0 {
-		t.Errorf("as soon as it logs: %+v", a)
+// One file contains all runs of a day, and an agent that starts during Tomcat's startup reads all of it.
+func TestParserIgnoresPreviousRun(t *testing.T) {
+	p := logParser{}
+	readAll(&p, serverLog+startedLog+serverLog[:strings.Index(serverLog, "\n")+1])
+	if p.startupComplete || !p.sawBeginning || len(p.failed) > 0 {
+		t.Errorf("as soon as it logs: %+v", p)
 	}
-	readAll(&a, strings.Replace(startedLog, "Server startup in [9] ms",
+	readAll(&p, strings.Replace(startedLog, "Server startup in [9] ms",
 		"The required Server component failed to start so Tomcat is unable to start.", 1))
-	if a.started {
+	if p.startupComplete {
 		t.Error("a start that failed counts as complete")
 	}
 }
 
-// A colleague runs catalina.sh beside the unit.
-func TestASecondTomcatInTheSameLogIsNoStart(t *testing.T) {
-	l := logs{pid: 1, base: t.TempDir(), read: map[string]int64{}}
+// An administrator runs catalina.sh while the unit is running.
+func TestSecondTomcatInSameLogIsIgnored(t *testing.T) {
+	l := logReader{pid: 1, base: t.TempDir(), offsets: map[string]int64{}}
 	st, text := resources.Status{PID: 1, Since: clock.Now().Add(-time.Second)}, ""
 	if err := os.Mkdir(filepath.Join(l.base, "logs"), 0o700); err != nil {
 		t.Fatal(err)
@@ -153,46 +154,48 @@ func TestASecondTomcatInTheSameLogIsNoStart(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(l.base, "logs", "catalina.1.log"), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if l.look(st); l.starts(st, time.Minute) != (i == 0) {
-			t.Errorf("part %d: %+v", i+1, l.apps)
+		l.poll(st)
+		if l.isStarting(st, time.Minute) != (i == 0) {
+			t.Errorf("part %d: %+v", i+1, l.parser)
 		}
 	}
 }
 
-// After a restart of the agent nobody remembers that the first one was up.
-func TestANewDriverAsksWhoseStartIsInTheLog(t *testing.T) {
+// A restarted agent does not know that the first Tomcat had completed its startup.
+func TestNewDriverConfirmsStartupWithJVM(t *testing.T) {
 	for _, up := range []bool{true, false} {
-		l := logs{pid: 1, base: t.TempDir(), read: map[string]int64{}}
-		st := resources.Status{PID: 1, Since: clock.Now().Add(-2 * mute)}
+		l := logReader{pid: 1, base: t.TempDir(), offsets: map[string]int64{}}
+		st := resources.Status{PID: 1, Since: clock.Now().Add(-2 * firstLogTimeout)}
 		if err := os.CopyFS(l.base, fstest.MapFS{"logs/catalina.1.log": {
 			Data: []byte(serverLog + startedLog + serverLog)}}); err != nil {
 			t.Fatal(err)
 		}
 		asked := 0
 		for range 2 {
-			l.look(st)
-			l.confirm(st, func() (bool, error) { asked++; return up, nil })
-			if l.starts(st, time.Minute) == up || asked != 1 {
-				t.Errorf("up: %v; asked %d times: %+v", up, asked, l.apps)
+			l.poll(st)
+			l.confirmWithJVM(st, func() (bool, error) { asked++; return up, nil })
+			if l.isStarting(st, time.Minute) == up || asked != 1 {
+				t.Errorf("up: %v; asked %d times: %+v", up, asked, l.parser)
 			}
 		}
 	}
 }
 
-// The disk of the logs was full after the first lines.
-func TestALogThatBreaksOffDoesNotProlongAStart(t *testing.T) {
-	l := logs{pid: 1, base: t.TempDir(), read: map[string]int64{}}
+// The disk filled up after the first lines.
+func TestTruncatedLogDoesNotProlongStartup(t *testing.T) {
+	l := logReader{pid: 1, base: t.TempDir(), offsets: map[string]int64{}}
 	st := resources.Status{PID: 1, Since: clock.Now().Add(-5 * time.Second)}
 	if err := os.CopyFS(l.base, fstest.MapFS{"logs/catalina.1.log": {Data: []byte(serverLog)}}); err != nil {
 		t.Fatal(err)
 	}
-	l.look(st)
-	l.confirm(st, func() (bool, error) { t.Error("it is asked while it logs"); return false, nil })
-	l.moved = l.moved.Add(-quiet)
+	l.poll(st)
+	l.confirmWithJVM(st, func() (bool, error) { t.Error("it is asked while it logs"); return false, nil })
+	l.lastActivity = l.lastActivity.Add(-logIdleDelay)
 	for _, up := range []bool{false, true} {
-		if l.confirm(st, func() (bool, error) { return up, nil }); l.starts(st, time.Minute) == up {
-			t.Errorf("up: %v: %+v", up, l.apps)
+		l.confirmWithJVM(st, func() (bool, error) { return up, nil })
+		if l.isStarting(st, time.Minute) == up {
+			t.Errorf("up: %v: %+v", up, l.parser)
 		}
-		l.askAt = l.askAt.Add(-2 * quiet)
+		l.nextJVMQuery = l.nextJVMQuery.Add(-2 * logIdleDelay)
 	}
 }

@@ -1,6 +1,6 @@
-// Package tomcat is the driver of a Tomcat that runs as a systemd unit or as a service of Windows. It adds to their
-// drivers what the log of Tomcat says: a start is complete when the web applications are deployed, and those that could
-// not be deployed are named with the cause.
+// Package tomcat implements the driver for a Tomcat that runs as a systemd unit or a Windows service. It
+// extends their drivers by reading Tomcat's logs: a start is complete only when the web applications are
+// deployed, and failed deployments are reported with their cause.
 package tomcat
 
 import (
@@ -19,7 +19,7 @@ import (
 	"hacluster/resources"
 )
 
-// Unit is the driver of the unit or service.
+// Unit is the driver of the underlying systemd unit or Windows service.
 type Unit interface {
 	resources.Driver
 	resources.Watcher
@@ -28,31 +28,34 @@ type Unit interface {
 }
 
 const (
-	lookEvery = 25 * time.Millisecond // at the log, while it starts: clients wait
-	askEvery  = 250 * time.Millisecond
-	quiet     = time.Second // without a line in the log, after which the JVM is asked
-	// mute is how long a JVM that does not answer may log nothing. Then it logs elsewhere, and only the probes tell when
-	// it is ready.
-	mute = time.Minute
-	// chatty is how often the JVM is asked although lines keep coming: they may be of an application that serves already.
-	chatty = 10 * time.Second
-	// mostDoubled bounds how often the time doubles for which a start may log nothing.
-	mostDoubled = 3
+	logPollInterval    = 25 * time.Millisecond // short, because clients are waiting for the startup
+	statusPollInterval = 250 * time.Millisecond
+	logIdleDelay       = time.Second // time without a log line after which the JVM is queried
+	// firstLogTimeout is how long to wait for the first log line if the JVM cannot be queried. After that,
+	// Tomcat is assumed to log elsewhere, and only the probes determine when it is ready.
+	firstLogTimeout = time.Minute
+	// jvmQueryInterval is how often the JVM is queried while lines keep arriving, since they may come from an
+	// application that is already running.
+	jvmQueryInterval = 10 * time.Second
+	// maxTimeoutDoublings limits how often the idle timeout of a start is doubled.
+	maxTimeoutDoublings = 3
 )
 
+// driver decorates the driver of a unit. Stop, Kill, Adopt and Disown are inherited unchanged.
 type driver struct {
 	Unit
-	name    string        // of the unit
-	pending time.Duration // pending_timeout
+	name           string // name of the unit
+	pendingTimeout time.Duration
 
-	mu       sync.Mutex
-	wake     func() // of Watch; nil: nobody watches
-	starting bool
-	silent   int // starts in a row that were ended because they logged nothing
-	logs     logs
+	mu             sync.Mutex
+	wake           func() // callback of Watch, or nil
+	starting       bool
+	timedOutStarts int // number of consecutive starts that timed out
+	logs           logReader
 }
 
-// Wrap makes the driver of a Tomcat from that of its unit, which must be a Unit.
+// Wrap turns the constructor of a unit's driver into the constructor of a Tomcat driver. The wrapped driver
+// must implement Unit.
 func Wrap(unit resources.NewDriver) resources.NewDriver {
 	return func(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 		u, err := unit(s, log)
@@ -60,21 +63,22 @@ func Wrap(unit resources.NewDriver) resources.NewDriver {
 			return nil, err
 		}
 		name := strings.TrimSuffix(s.Unit, ".service")
-		return &driver{Unit: u.(Unit), name: name, pending: s.PendingTimeout, logs: logs{unit: name}}, nil
+		return &driver{Unit: u.(Unit), name: name, pendingTimeout: s.PendingTimeout, logs: logReader{unit: name}}, nil
 	}
 }
 
-// Start waits until all web applications are deployed. pending_timeout begins again with each line in the logs, for
-// ProgressFactor times as long at most.
+// Start starts the unit and waits until all web applications are deployed. Each log line restarts
+// pending_timeout, up to a total of ProgressFactor times that timeout.
 func (d *driver) Start(ctx context.Context, epoch uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, d.pending*resources.ProgressFactor)
+	ctx, cancel := context.WithTimeout(ctx, d.pendingTimeout*resources.ProgressFactor)
 	defer cancel()
 	d.mu.Lock()
 	d.starting = true
-	if d.logs.begun && !d.logs.started { // the last start did not end, though it may have been one by hand
-		d.silent = max(d.silent, 1)
+	if d.logs.parser.sawStartup && !d.logs.parser.startupComplete { // The previous startup, possibly a manual one, did not complete.
+		d.timedOutStarts = max(d.timedOutStarts, 1)
 	}
-	patience := backoff.WithMaxDoublings(d.pending, mostDoubled).Delay(d.silent) // it may only be slow, and would be killed for ever
+	// A Tomcat that is merely slow would be killed at every attempt unless the timeout grows.
+	idleTimeout := backoff.WithMaxDoublings(d.pendingTimeout, maxTimeoutDoublings).Delay(d.timedOutStarts)
 	d.mu.Unlock()
 	defer func() {
 		d.mu.Lock()
@@ -84,95 +88,132 @@ func (d *driver) Start(ctx context.Context, epoch uint64) error {
 	if err := d.Unit.Start(ctx, epoch); err != nil {
 		return err
 	}
-	err := d.deployed(ctx, patience)
+	err := d.waitForStartup(ctx, idleTimeout)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch {
 	case err == nil:
-		d.silent = 0
+		d.timedOutStarts = 0
 	case errors.Is(err, context.DeadlineExceeded):
-		d.silent++
+		d.timedOutStarts++
 	}
 	return err
 }
 
-// deployed waits for the end of a start, which may log nothing for patience.
-func (d *driver) deployed(ctx context.Context, patience time.Duration) error {
-	begun := time.Now()
-	moved, spoken, asked := begun, begun, time.Time{}
-	st, answers := resources.Status{Pending: true}, false
+// waitForStartup waits until the log or the JVM shows that the startup is complete, or until it is clear that
+// neither can. It fails if Tomcat exits or logs nothing for idleTimeout.
+func (d *driver) waitForStartup(ctx context.Context, idleTimeout time.Duration) error {
+	var (
+		began           = time.Now()
+		lastLogLine     = began
+		lastJVMQuery    = began
+		lastStatusQuery time.Time
+		jvmResponds     bool
+		st              = resources.Status{Pending: true}
+	)
 	for {
 		now := time.Now()
-		if since := now.Sub(spoken); since >= chatty || since >= quiet && now.Sub(moved) >= quiet {
-			spoken = now
-			up, err := isUp(ctx, st.PID)
-			if up {
+		queryInterval := jvmQueryInterval
+		if now.Sub(lastLogLine) >= logIdleDelay {
+			queryInterval = logIdleDelay
+		}
+		if now.Sub(lastJVMQuery) >= queryInterval {
+			lastJVMQuery = now
+			complete, err := isStartupComplete(ctx, st.PID)
+			if complete {
 				return nil
 			}
-			answers = answers || err == nil
+			jvmResponds = jvmResponds || err == nil
 		}
-		if now.Sub(asked) >= askEvery {
-			if seen, err := d.Unit.Status(ctx); err == nil { // else systemd or its bus is being restarted, and Tomcat is not
-				st = seen
+		if now.Sub(lastStatusQuery) >= statusPollInterval {
+			lastStatusQuery = now
+			// An error means that systemd or its bus is restarting, which does not affect Tomcat.
+			if current, err := d.Unit.Status(ctx); err == nil {
+				st = current
 			}
-			asked = now
 		}
-		d.mu.Lock()
-		before := d.logs.doing()
-		moves, known := d.logs.look(st)
-		doing, started, begins := d.logs.doing(), d.logs.started, d.logs.begun
-		wake := d.wake
-		d.mu.Unlock()
-		if moves {
-			moved = now
+
+		p := d.pollLogs(st)
+		if p.newLines {
+			lastLogLine = now
 		}
-		if doing != before && wake != nil {
-			wake()
-		}
+		logsElsewhere := !p.sawStartup && now.Sub(began) >= firstLogTimeout
 		switch {
 		case !st.Running && !st.Pending:
-			return fmt.Errorf("it ended while it was %s: %s", doing, st.Detail)
-		case started, !known, !answers && !begins && now.Sub(begun) >= mute:
+			return fmt.Errorf("it ended while it was %s: %s", p.activity, st.Detail)
+		case p.complete:
 			return nil
-		case now.Sub(moved) >= patience:
-			return fmt.Errorf("%w: it is %s, and has logged nothing for %s", context.DeadlineExceeded, doing, patience)
+		case !p.logsUsable, logsElsewhere && !jvmResponds: // Only the probes can determine readiness.
+			return nil
+		case now.Sub(lastLogLine) >= idleTimeout:
+			return fmt.Errorf("%w: it is %s, and has logged nothing for %s", context.DeadlineExceeded, p.activity, idleTimeout)
 		}
-		if !clock.Sleep(ctx, lookEvery) {
-			return fmt.Errorf("it is still %s: %w", doing, ctx.Err())
+		if !clock.Sleep(ctx, logPollInterval) {
+			return fmt.Errorf("it is still %s: %w", p.activity, ctx.Err())
 		}
 	}
 }
 
-// ofWaiting is where the main thread is when nothing is left to start: it waits for the order to stop.
-const ofWaiting = "org.apache.catalina.core.StandardServer.await("
-
-// isUp asks the JVM of a process whether it has finished its start.
-func isUp(ctx context.Context, pid int) (bool, error) {
-	dump, err := java.FindJVM(family(pid)).Execute(ctx, "threaddump")
-	return strings.Contains(dump, ofWaiting), err
+// startupProgress is the state of a startup according to the logs.
+type startupProgress struct {
+	logsUsable bool // false if the log files cannot be located
+	newLines   bool
+	sawStartup bool
+	complete   bool
+	activity   string
 }
 
-// Status is that of the unit. While a start waits for the applications, nobody is served yet.
+// pollLogs reads new log lines, and wakes the watcher if the activity has changed.
+func (d *driver) pollLogs(st resources.Status) (p startupProgress) {
+	d.mu.Lock()
+	previous := d.logs.activity()
+	p.newLines, p.logsUsable = d.logs.poll(st)
+	p.sawStartup = d.logs.parser.sawStartup
+	p.complete = d.logs.parser.startupComplete
+	p.activity = d.logs.activity()
+	wake := d.wake
+	d.mu.Unlock()
+	if p.activity != previous && wake != nil {
+		wake()
+	}
+	return p
+}
+
+// awaitFrame appears in a thread dump once the startup is complete and the main thread waits for the shutdown
+// command.
+const awaitFrame = "org.apache.catalina.core.StandardServer.await("
+
+// isStartupComplete takes a thread dump to check whether the Tomcat in or below a process has completed its
+// startup.
+func isStartupComplete(ctx context.Context, pid int) (bool, error) {
+	dump, err := java.FindJVM(processTree(pid)).Execute(ctx, "threaddump")
+	return strings.Contains(dump, awaitFrame), err
+}
+
+// Status returns the status of the unit, but reports Pending until the web applications are deployed.
 func (d *driver) Status(ctx context.Context) (resources.Status, error) {
 	st, err := d.Unit.Status(ctx)
-	if err != nil || st.Freeze.Active() { // a frozen JVM logs nothing and cannot be queried
+	if err != nil || st.Freeze.Active() { // A frozen JVM logs nothing and cannot be queried.
 		return st, err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !st.Running {
-		d.logs.failed = nil // nobody would see that they were corrected
+		d.logs.parser.failed = nil // A stopped Tomcat would never log that they were fixed.
 		return st, nil
 	}
-	d.logs.look(st)
-	if !d.starting && d.logs.starts(st, d.pending) {
-		d.logs.confirm(st, func() (bool, error) { return isUp(ctx, st.PID) })
+	d.logs.poll(st)
+	if !d.starting && d.logs.isStarting(st, d.pendingTimeout) {
+		d.logs.confirmWithJVM(st, func() (bool, error) { return isStartupComplete(ctx, st.PID) })
 	}
-	if d.starting || d.logs.starts(st, d.pending) {
-		st.Running, st.Pending, st.Detail, st.Progress = false, true, d.logs.doing(), d.logs.moved
+	if d.starting || d.logs.isStarting(st, d.pendingTimeout) {
+		st.Running = false
+		st.Pending = true
+		st.Detail = d.logs.activity()
+		st.Progress = d.logs.lastActivity
 		return st, nil
 	}
-	for _, f := range d.logs.failed {
+	for _, f := range d.logs.parser.failed {
 		st.Detail += "; " + f.String()
 	}
 	return st, nil
@@ -194,7 +235,7 @@ func (d *driver) Thaw(ctx context.Context, leaseEnd time.Time) error {
 	return errors.ErrUnsupported
 }
 
-// Watch is that of the unit, and also reports how a start goes on.
+// Watch watches the unit, and also calls wake when a start moves on to another application.
 func (d *driver) Watch(ctx context.Context, wake func()) error {
 	d.mu.Lock()
 	d.wake = wake
@@ -202,18 +243,18 @@ func (d *driver) Watch(ctx context.Context, wake func()) error {
 	return d.Unit.Watch(ctx, wake)
 }
 
-// Warnings also names the applications that were not deployed.
+// Warnings returns the warnings of the unit and one for each failed deployment.
 func (d *driver) Warnings(ctx context.Context) []string {
 	all := d.Unit.Warnings(ctx)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, f := range d.logs.failed {
+	for _, f := range d.logs.parser.failed {
 		all = append(all, fmt.Sprintf("%s: %s; correct it, and deploy it again", d.name, f))
 	}
 	return all
 }
 
-// String is one fault for people.
+// String describes the failure for users.
 func (f failure) String() string {
 	return "web application " + f.app + " was not deployed: " + cmp.Or(f.why, "its log has the cause")
 }

@@ -1,3 +1,3 @@
-// Package winsvc is the driver of services of Windows. On other systems it is empty. The design is in the DESIGN.md of
-// package driver.
+// Package winsvc implements the driver for Windows services. It is empty on other systems. See
+// resources/driver/DESIGN.md.
 package winsvc

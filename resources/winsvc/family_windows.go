@@ -12,12 +12,14 @@ import (
 	"hacluster/internal/proc"
 )
 
-// family is a process and those that it has started. The handles keep Windows from using their ids again.
-type family map[uint32]windows.Handle
+// processTree holds handles to a process and its descendants, by PID. The handles keep Windows from reusing
+// the PIDs.
+type processTree map[uint32]windows.Handle
 
-// open returns the family of a process; it is empty when the process has ended.
-func open(pid uint32) (family, error) {
-	f := family{}
+// openProcessTree returns a tree that contains only the given process. The tree is empty if the process is
+// gone.
+func openProcessTree(pid uint32) (processTree, error) {
+	f := processTree{}
 	if pid == 0 {
 		return f, nil
 	}
@@ -27,10 +29,10 @@ func open(pid uint32) (family, error) {
 	return f, nil
 }
 
-func (f family) add(pid uint32) (windows.Handle, error) {
+func (f processTree) add(pid uint32) (windows.Handle, error) {
 	h, err := windows.OpenProcess(windows.PROCESS_TERMINATE|windows.PROCESS_QUERY_LIMITED_INFORMATION|windows.SYNCHRONIZE,
 		false, pid)
-	if errors.Is(err, windows.ERROR_INVALID_PARAMETER) { // it has ended
+	if errors.Is(err, windows.ERROR_INVALID_PARAMETER) { // The process is gone.
 		return 0, nil
 	}
 	if err != nil {
@@ -40,43 +42,43 @@ func (f family) add(pid uint32) (windows.Handle, error) {
 	return h, nil
 }
 
-func (f family) close() {
+func (f processTree) close() {
 	for _, h := range f {
 		windows.CloseHandle(h)
 	}
 }
 
-// kill ends all processes, and what they start meanwhile.
-func (f family) kill() error {
+// kill terminates the processes in the tree and all their descendants, including those that start meanwhile.
+func (f processTree) kill() error {
 	for next := f; len(next) > 0; {
 		for pid, h := range next {
-			if err := windows.TerminateProcess(h, 1); err != nil && !ended(h) {
+			if err := windows.TerminateProcess(h, 1); err != nil && !proc.HasExited(h) {
 				return fmt.Errorf("killing process %d: %w", pid, err)
 			}
 		}
 		var err error
-		if next, err = f.children(); err != nil {
+		if next, err = f.addChildren(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// children finds processes that members of the family have started, and adds them.
-func (f family) children() (family, error) {
+// addChildren adds the children of the processes in the tree, and returns the new entries.
+func (f processTree) addChildren() (processTree, error) {
 	list, err := windows.CreateToolhelp32Snapshot(windows.TH32CS_SNAPPROCESS, 0)
 	if err != nil {
 		return nil, fmt.Errorf("listing processes: %w", err)
 	}
 	defer windows.CloseHandle(list)
-	found := family{}
+	found := processTree{}
 	p := windows.ProcessEntry32{Size: uint32(unsafe.Sizeof(windows.ProcessEntry32{}))}
 	for err = windows.Process32First(list, &p); err == nil; err = windows.Process32Next(list, &p) {
 		parent, ours := f[p.ParentProcessID]
 		if _, known := f[p.ProcessID]; !ours || known {
 			continue
 		}
-		h, err := f.child(p.ProcessID, parent)
+		h, err := f.addChild(p.ProcessID, parent)
 		if err != nil {
 			return nil, err
 		}
@@ -90,9 +92,10 @@ func (f family) children() (family, error) {
 	return found, nil
 }
 
-// child adds a process that names this parent. An older one had another parent, whose id was used again: it may be one
-// of the system, which nobody can end. It returns 0 for that one, and for one that has ended.
-func (f family) child(pid uint32, parent windows.Handle) (windows.Handle, error) {
+// addChild adds a process whose parent PID matches parent. It returns 0 if the process is gone or is older
+// than parent. An older process had another parent whose PID was reused, and may be a protected system
+// process.
+func (f processTree) addChild(pid uint32, parent windows.Handle) (windows.Handle, error) {
 	h, err := windows.OpenProcess(windows.PROCESS_QUERY_LIMITED_INFORMATION, false, pid)
 	if errors.Is(err, windows.ERROR_INVALID_PARAMETER) {
 		return 0, nil
@@ -100,28 +103,23 @@ func (f family) child(pid uint32, parent windows.Handle) (windows.Handle, error)
 	if err != nil {
 		return 0, fmt.Errorf("opening process %d: %w", pid, err)
 	}
-	defer windows.CloseHandle(h) // not before add: the id must stay that of this process
+	defer windows.CloseHandle(h) // The handle prevents reuse of the PID until add has opened its own.
 	if older, err := startedBefore(h, parent); err != nil || older {
 		return 0, err
 	}
 	return f.add(pid)
 }
 
-// wait waits until all processes have ended.
-func (f family) wait(ctx context.Context) error {
+// wait waits until all processes in the tree have exited.
+func (f processTree) wait(ctx context.Context) error {
 	for pid, h := range f {
-		for !ended(h) {
-			if !clock.Sleep(ctx, stateWait/4) {
+		for !proc.HasExited(h) {
+			if !clock.Sleep(ctx, pollInterval/4) {
 				return fmt.Errorf("process %d: %w", pid, proc.ErrStillRunning)
 			}
 		}
 	}
 	return nil
-}
-
-func ended(h windows.Handle) bool {
-	event, err := windows.WaitForSingleObject(h, 0)
-	return err == nil && event == windows.WAIT_OBJECT_0
 }
 
 func startedBefore(a, b windows.Handle) (bool, error) {

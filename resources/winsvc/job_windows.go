@@ -18,37 +18,38 @@ import (
 	"hacluster/internal/proc"
 )
 
-// jobsKey has a value for each service: the boot, and the mark of the job object with its processes. A job tells what a
-// service has started when the service itself has ended, and whoever has set the clock. Its name is random, and used
-// once: any user who knew it could make the job first, with limits for the service.
+// jobsKey is the registry key that stores, for each service, the boot ID and the mark of its job object. A
+// job identifies the processes of a service even after the service has exited or the clock has been set. Its
+// name is random and used only once, because a user who knew it could create the job first and impose limits
+// on the service.
 const jobsKey = `SOFTWARE\had\jobs`
 
-// jobs are those of the services that this process has seen running, by name. Windows forgets the name of a job with
-// its last handle.
+// jobs holds the job objects of the services that this process has seen running, because Windows drops the
+// name of a job with its last handle.
 var jobs struct {
 	sync.Mutex
-	of map[string]job
+	byService map[string]job
 }
 
 type job struct {
 	main    proc.ID
 	release func()
-	known   map[proc.ID]bool // what has a handle of the job, or was refused
+	handled map[proc.ID]bool // processes that have a handle to the job or could not be added to it
 }
 
-// gather puts the process of a service, and what it has started, into a job object. It does nothing for those that are
-// there.
-func gather(name string, st windows.SERVICE_STATUS_PROCESS) error {
-	if !ownProcess(st) {
+// trackProcesses adds the process of a service and its descendants to the service's job object. It is
+// idempotent.
+func trackProcesses(name string, st windows.SERVICE_STATUS_PROCESS) error {
+	if !hasOwnProcess(st) {
 		return nil
 	}
 	jobs.Lock()
 	defer jobs.Unlock()
 	main, err := proc.Identify(int(st.ProcessId))
 	if err == nil {
-		err = gatherMain(name, main)
+		err = trackProcessesLocked(name, main)
 	}
-	if errors.Is(err, syscall.ESRCH) { // it has ended
+	if errors.Is(err, syscall.ESRCH) { // The process has exited.
 		return nil
 	}
 	if err != nil {
@@ -57,8 +58,10 @@ func gather(name string, st windows.SERVICE_STATUS_PROCESS) error {
 	return nil
 }
 
-func gatherMain(name string, main proc.ID) error {
-	f, known, err := processes(name)
+// trackProcessesLocked is trackProcesses for a caller that has locked jobs. It creates a new job object if the previous
+// one is empty.
+func trackProcessesLocked(name string, main proc.ID) error {
+	f, known, err := loadFamily(name)
 	if err != nil {
 		return err
 	}
@@ -68,79 +71,87 @@ func gatherMain(name string, main proc.ID) error {
 			return err
 		}
 	}
-	j := jobs.of[name]
+	j := jobs.byService[name]
 	if j.main != main || len(members) == 0 {
 		if len(members) == 0 {
 			f = proc.Family{Mark: "HAD_SERVICE=" + rand.Text()}
 		}
-		release, err := f.Hold()
-		if err != nil {
-			return err
-		}
-		if j.release != nil {
-			j.release()
-		}
-		if jobs.of == nil {
-			jobs.of = map[string]job{}
-		}
-		j = job{main: main, release: release, known: map[proc.ID]bool{}}
-		jobs.of[name] = j
-		if err := record(name, f); err != nil { // before there is somebody to be found
+		if j, err = holdJob(name, f, main); err != nil {
 			return err
 		}
 	}
-	maps.DeleteFunc(j.known, func(p proc.ID, _ bool) bool {
+	maps.DeleteFunc(j.handled, func(p proc.ID, _ bool) bool {
 		alive, err := p.Alive()
 		return err == nil && !alive
 	})
-	refused := join(f, j, members)
+	joinErr := joinProcessTree(f, j, members)
 	if members, err = f.Members(); err != nil {
 		return err
 	}
 	for _, p := range members {
-		if !j.known[p] {
+		if !j.handled[p] {
 			if err := f.ShareHandle(p); err != nil && !errors.Is(err, syscall.ESRCH) {
 				return err
 			}
-			j.known[p] = true
+			j.handled[p] = true
 		}
 	}
-	return refused
+	return joinErr
 }
 
-// join adds the main process, and then what it has started. Each look may find more: a process that was being started
-// when its parent was added is not in the job, and is listed only later. Windows refuses one that the service has put
-// into a job object of its own: that one is found only while the service runs.
-func join(f proc.Family, j job, members []proc.ID) (refused error) {
-	all, err := open(uint32(j.main.PID))
+// holdJob replaces the handle that this process holds for a service. It saves the job in the registry before any
+// process joins, so that no process can be in a job that the next agent does not know. The caller must lock jobs.
+func holdJob(name string, f proc.Family, main proc.ID) (job, error) {
+	release, err := f.Hold()
+	if err != nil {
+		return job{}, err
+	}
+	if previous, ok := jobs.byService[name]; ok {
+		previous.release()
+	}
+	if jobs.byService == nil {
+		jobs.byService = map[string]job{}
+	}
+	j := job{main: main, release: release, handled: map[proc.ID]bool{}}
+	jobs.byService[name] = j
+	return j, saveFamily(name, f)
+}
+
+// joinProcessTree adds the main process and its descendants to the job. A later call may find more, because a
+// child that was being created when its parent joined is neither in the job nor listed yet. Windows refuses a
+// process that the service has put into its own job object, so such a process can be found only while the
+// service runs.
+func joinProcessTree(f proc.Family, j job, members []proc.ID) (joinErr error) {
+	all, err := openProcessTree(uint32(j.main.PID))
 	if err != nil {
 		return err
 	}
 	defer all.close()
 	for next := all; len(next) > 0; {
-		for pid := range next { // order-free
+		for pid := range next {
 			p, err := proc.Identify(int(pid))
-			if err == nil && !j.known[p] && !slices.Contains(members, p) {
+			if err == nil && !j.handled[p] && !slices.Contains(members, p) {
 				if err = f.Join(p); err != nil {
-					j.known[p] = true // it is said once
+					j.handled[p] = true // Report the error only once.
 				}
 			}
 			if err != nil && !errors.Is(err, syscall.ESRCH) {
-				refused = errors.Join(refused, err)
+				joinErr = errors.Join(joinErr, err)
 			}
 		}
-		if len(all) == 1 && refused != nil { // into an empty job the others would bring that of their own
-			return refused
+		if len(all) == 1 && joinErr != nil { // Adding children to the empty job would nest it inside their own job.
+			return joinErr
 		}
-		if next, err = all.children(); err != nil {
-			return errors.Join(refused, err)
+		if next, err = all.addChildren(); err != nil {
+			return errors.Join(joinErr, err)
 		}
 	}
-	return refused
+	return joinErr
 }
 
-// processes are those of a service that were gathered; false: none ever were.
-func processes(name string) (f proc.Family, known bool, err error) {
+// loadFamily reads the job object of a service from the registry. known is false if the current boot has
+// none.
+func loadFamily(name string) (f proc.Family, known bool, err error) {
 	k, err := registry.OpenKey(registry.LOCAL_MACHINE, jobsKey, registry.QUERY_VALUE)
 	var text, boot string
 	if err == nil {
@@ -154,12 +165,12 @@ func processes(name string) (f proc.Family, known bool, err error) {
 		return f, false, fmt.Errorf("reading from the registry what belongs to the service %s: %w", name, err)
 	}
 	boot, f.Mark, _ = strings.Cut(text, " ")
-	now, err := proc.BootID()
-	return f, boot == now && f.Mark != "", err
+	currentBoot, err := proc.BootID()
+	return f, boot == currentBoot && f.Mark != "", err
 }
 
-// record notes the family of a service; one without a mark has no process.
-func record(name string, f proc.Family) error {
+// saveFamily writes the job object of a service to the registry. A zero Family means that no process is left.
+func saveFamily(name string, f proc.Family) error {
 	k, _, err := registry.CreateKey(registry.LOCAL_MACHINE, jobsKey, registry.SET_VALUE)
 	if err != nil {
 		return err
@@ -169,9 +180,9 @@ func record(name string, f proc.Family) error {
 	return errors.Join(err, k.SetStringValue(name, boot+" "+f.Mark))
 }
 
-// left reports whether something is left of a service that has ended.
-func left(name string) (bool, error) {
-	f, known, err := processes(name)
+// hasLeftovers reports whether the job object of a stopped service still contains processes.
+func hasLeftovers(name string) (bool, error) {
+	f, known, err := loadFamily(name)
 	if err != nil || !known {
 		return false, err
 	}
@@ -179,9 +190,9 @@ func left(name string) (bool, error) {
 	return !gone, err
 }
 
-// killLeft ends what is left of a service that has ended.
-func killLeft(ctx context.Context, name string) error {
-	f, known, err := processes(name)
+// killLeftovers terminates the job object of a service and waits until it is empty.
+func killLeftovers(ctx context.Context, name string) error {
+	f, known, err := loadFamily(name)
 	if err != nil || !known {
 		return err
 	}
@@ -190,9 +201,9 @@ func killLeft(ctx context.Context, name string) error {
 		if gone, err := f.IsEmpty(); err != nil {
 			return err
 		} else if gone {
-			return record(name, proc.Family{})
+			return saveFamily(name, proc.Family{})
 		}
-		if !clock.Sleep(ctx, stateWait/4) {
+		if !clock.Sleep(ctx, pollInterval/4) {
 			return fmt.Errorf("what the service has started: %w", proc.ErrStillRunning)
 		}
 	}

@@ -11,19 +11,19 @@ import (
 	"hacluster/resources"
 )
 
-// S2: what a service has started is found and killed although the service itself was killed, by another process of had
-// after the end of the agent that had started it. One child was started before its parent entered the job object, so it
-// is outside until had looks again. One service is deleted after its end.
-func TestWhatAServiceLeavesBehindIsKilled(t *testing.T) {
+// S2: the supervisor finds and kills the children of a crashed service after the agent has exited. In case
+// "outside", the child is not in the job object until Adopt adds it. In case "deleted", the service is
+// deleted after its crash.
+func TestServiceLeftoversAreKilled(t *testing.T) {
 	for _, child := range []string{"inside", "outside", "deleted"} {
-		t.Run(child, func(t *testing.T) { leavesBehind(t, child) })
+		t.Run(child, func(t *testing.T) { checkLeftoversAreKilled(t, child) })
 	}
 }
 
-func leavesBehind(t *testing.T, child string) {
+func checkLeftoversAreKilled(t *testing.T, child string) {
 	ctx := t.Context()
-	d, file := played(t, "had-test-leaves-"+child, child)
-	if err := errors.Join(d.Start(ctx, 1), d.Adopt(ctx)); err != nil { // as the agent does
+	d, file := installService(t, "had-test-leaves-"+child, child)
+	if err := errors.Join(d.Start(ctx, 1), d.Adopt(ctx)); err != nil { // The agent also calls both.
 		t.Fatal(err)
 	}
 	st := wantStatus(t, d, resources.Status{Running: true, Detail: "running"})
@@ -41,8 +41,8 @@ func leavesBehind(t *testing.T, child string) {
 			t.Fatal(err)
 		}
 	}
-	jobs.of[d.spec.Unit].release()
-	delete(jobs.of, d.spec.Unit)
+	jobs.byService[d.spec.Unit].release()
+	delete(jobs.byService, d.spec.Unit)
 	if st, err = d.Status(ctx); err != nil || !st.Leftovers {
 		t.Errorf("the status is %+v, %v", st, err)
 	}

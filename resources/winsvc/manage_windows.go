@@ -16,20 +16,21 @@ import (
 	"hacluster/internal/text"
 )
 
-// takenKey has a value for each service whose settings the cluster has taken over: what they were before.
-const takenKey = `SOFTWARE\had\services`
+// savedSettingsKey is the registry key that stores the original settings of each service that the cluster
+// manages.
+const savedSettingsKey = `SOFTWARE\had\services`
 
-// settings are what makes Windows start a service without the cluster.
+// settings are those service settings that can make Windows start a service outside the cluster's control.
 type settings struct {
 	StartType uint32
 	Actions   []mgr.RecoveryAction `json:",omitempty"`
-	Reset     uint32               `json:",omitempty"` // seconds after which failures are forgotten
+	Reset     uint32               `json:",omitempty"` // seconds after which the failure count is reset
 }
 
-// startTypeOf returns when Windows starts a service. mgr.Service.Config also asks for what only Windows knows, and wine
-// does not.
+// startTypeOf returns the start type of a service. mgr.Service.Config is not used, because it also queries
+// settings that Wine does not implement.
 func startTypeOf(s *mgr.Service) (uint32, error) {
-	b := make([]byte, 8192) // the most that this call returns
+	b := make([]byte, 8192) // This is the documented maximum size.
 	c := (*windows.QUERY_SERVICE_CONFIG)(unsafe.Pointer(&b[0]))
 	var n uint32
 	if err := windows.QueryServiceConfig(s.Handle, c, uint32(len(b)), &n); err != nil {
@@ -38,25 +39,26 @@ func startTypeOf(s *mgr.Service) (uint32, error) {
 	return c.StartType, nil
 }
 
-// recovery returns what Windows does when the service crashes.
-func recovery(s *mgr.Service) (actions []mgr.RecoveryAction, reset uint32, err error) {
+// recoveryActions returns the actions that Windows takes when the service crashes, and their reset period in
+// seconds.
+func recoveryActions(s *mgr.Service) (actions []mgr.RecoveryAction, reset uint32, err error) {
 	if actions, err = s.RecoveryActions(); err == nil {
 		reset, err = s.ResetPeriod()
 	}
-	if errors.Is(err, windows.ERROR_INVALID_LEVEL) { // wine has no recovery actions
+	if errors.Is(err, windows.ERROR_INVALID_LEVEL) { // Wine has no recovery actions.
 		return nil, 0, nil
 	}
 	return actions, reset, err
 }
 
-// take keeps Windows from starting the service without the cluster: at boot, unless it runs on every node, and after a
-// crash. It keeps the former settings for give. If there is nothing to change, it does nothing.
-func take(s *mgr.Service, everyNode bool) error {
+// disableAutoStart keeps Windows from starting the service after a crash and, unless it runs on every node,
+// at boot. It saves the original settings for restoreSettings.
+func disableAutoStart(s *mgr.Service, everyNode bool) error {
 	start, err := startTypeOf(s)
 	if err != nil {
 		return err
 	}
-	actions, reset, err := recovery(s)
+	actions, reset, err := recoveryActions(s)
 	if err != nil {
 		return fmt.Errorf("asking for the recovery actions of the service %s: %w", s.Name, err)
 	}
@@ -64,7 +66,7 @@ func take(s *mgr.Service, everyNode bool) error {
 	if !atBoot && len(actions) == 0 {
 		return nil
 	}
-	if err := remember(s.Name, settings{start, actions, reset}); err != nil {
+	if err := saveSettings(s.Name, settings{start, actions, reset}); err != nil {
 		return fmt.Errorf("keeping the settings of the service %s: %w", s.Name, err)
 	}
 	if atBoot {
@@ -79,22 +81,22 @@ func take(s *mgr.Service, everyNode bool) error {
 	return nil
 }
 
-// give restores the settings that take has changed.
-func give(s *mgr.Service) error {
-	was, ok, err := remembered(s.Name)
+// restoreSettings undoes disableAutoStart.
+func restoreSettings(s *mgr.Service) error {
+	saved, ok, err := loadSettings(s.Name)
 	if err != nil || !ok {
 		return err
 	}
 	if start, e := startTypeOf(s); e != nil || start == windows.SERVICE_DEMAND_START {
-		err = errors.Join(e, setStartType(s, was.StartType))
+		err = errors.Join(e, setStartType(s, saved.StartType))
 	}
-	if len(was.Actions) > 0 {
-		err = errors.Join(err, s.SetRecoveryActions(was.Actions, was.Reset))
+	if len(saved.Actions) > 0 {
+		err = errors.Join(err, s.SetRecoveryActions(saved.Actions, saved.Reset))
 	}
 	if err != nil {
 		return fmt.Errorf("giving the service %s back: %w", s.Name, err)
 	}
-	return forget(s.Name)
+	return deleteSavedSettings(s.Name)
 }
 
 func setStartType(s *mgr.Service, t uint32) error {
@@ -102,53 +104,54 @@ func setStartType(s *mgr.Service, t uint32) error {
 		nil, nil, nil, nil)
 }
 
-// remember adds to what is kept already: a setting that the cluster has changed is no setting of the administrator.
-func remember(name string, now settings) error {
-	was, known, err := remembered(name)
+// saveSettings merges the current settings into the saved ones, so that a value which the cluster has set
+// never replaces the administrator's value.
+func saveSettings(name string, current settings) error {
+	saved, known, err := loadSettings(name)
 	if err != nil {
 		return err
 	}
 	if known {
-		if now.StartType != windows.SERVICE_AUTO_START {
-			now.StartType = was.StartType
+		if current.StartType != windows.SERVICE_AUTO_START {
+			current.StartType = saved.StartType
 		}
-		if len(now.Actions) == 0 {
-			now.Actions, now.Reset = was.Actions, was.Reset
+		if len(current.Actions) == 0 {
+			current.Actions, current.Reset = saved.Actions, saved.Reset
 		}
 	}
-	k, _, err := registry.CreateKey(registry.LOCAL_MACHINE, takenKey, registry.SET_VALUE)
+	k, _, err := registry.CreateKey(registry.LOCAL_MACHINE, savedSettingsKey, registry.SET_VALUE)
 	if err != nil {
 		return err
 	}
 	defer k.Close()
-	b, err := json.Marshal(now)
+	b, err := json.Marshal(current)
 	if err != nil {
 		return err
 	}
 	return k.SetStringValue(name, string(b))
 }
 
-func remembered(name string) (was settings, ok bool, err error) {
-	k, err := registry.OpenKey(registry.LOCAL_MACHINE, takenKey, registry.QUERY_VALUE)
+func loadSettings(name string) (saved settings, ok bool, err error) {
+	k, err := registry.OpenKey(registry.LOCAL_MACHINE, savedSettingsKey, registry.QUERY_VALUE)
 	if errors.Is(err, registry.ErrNotExist) {
-		return was, false, nil
+		return saved, false, nil
 	}
 	if err != nil {
-		return was, false, err
+		return saved, false, err
 	}
 	defer k.Close()
 	text, _, err := k.GetStringValue(name)
 	if errors.Is(err, registry.ErrNotExist) {
-		return was, false, nil
+		return saved, false, nil
 	}
 	if err == nil {
-		err = json.Unmarshal([]byte(text), &was)
+		err = json.Unmarshal([]byte(text), &saved)
 	}
-	return was, err == nil, err
+	return saved, err == nil, err
 }
 
-func forget(name string) error {
-	k, err := registry.OpenKey(registry.LOCAL_MACHINE, takenKey, registry.SET_VALUE)
+func deleteSavedSettings(name string) error {
+	k, err := registry.OpenKey(registry.LOCAL_MACHINE, savedSettingsKey, registry.SET_VALUE)
 	if err != nil {
 		return err
 	}
@@ -158,7 +161,7 @@ func forget(name string) error {
 
 // UnmanageAll restores the settings of all services that were taken over on this machine, and returns their names.
 func UnmanageAll() (services []string, err error) {
-	k, err := registry.OpenKey(registry.LOCAL_MACHINE, takenKey, registry.QUERY_VALUE)
+	k, err := registry.OpenKey(registry.LOCAL_MACHINE, savedSettingsKey, registry.QUERY_VALUE)
 	if errors.Is(err, registry.ErrNotExist) {
 		return nil, nil
 	}
@@ -177,11 +180,12 @@ func UnmanageAll() (services []string, err error) {
 	return services, err
 }
 
-// disown gives a service back. One that was removed needs nothing.
+// disown restores the settings of a service. If the service has been deleted, it only discards the saved
+// settings.
 func disown(name string) error {
-	err := withService(name, give)
+	err := withService(name, restoreSettings)
 	if errors.Is(err, windows.ERROR_SERVICE_DOES_NOT_EXIST) {
-		return forget(name)
+		return deleteSavedSettings(name)
 	}
 	return err
 }
@@ -189,13 +193,13 @@ func disown(name string) error {
 // Adopt implements resources.Adopter.
 func (d *driver) Adopt(context.Context) error {
 	err := withService(d.spec.Unit, func(s *mgr.Service) error {
-		st, err := ask(s)
+		st, err := queryStatus(s)
 		if err == nil {
-			err = gather(s.Name, st)
+			err = trackProcesses(s.Name, st)
 		}
-		return errors.Join(take(s, d.spec.EveryNode), err)
+		return errors.Join(disableAutoStart(s, d.spec.EveryNode), err)
 	})
-	if errors.Is(err, windows.ERROR_SERVICE_DOES_NOT_EXIST) { // Warnings says so
+	if errors.Is(err, windows.ERROR_SERVICE_DOES_NOT_EXIST) { // Warnings reports the missing service.
 		return nil
 	}
 	return err
@@ -203,13 +207,14 @@ func (d *driver) Adopt(context.Context) error {
 
 // Disown implements resources.Adopter.
 func (d *driver) Disown(context.Context) error {
-	if _, ok, err := remembered(d.spec.Unit); err != nil || !ok {
+	if _, ok, err := loadSettings(d.spec.Unit); err != nil || !ok {
 		return err
 	}
 	return disown(d.spec.Unit)
 }
 
-// Warnings names the settings by which Windows would start the service without the cluster, or could not start it.
+// Warnings reports settings that make Windows start the service outside the cluster's control, or prevent its
+// start.
 func (d *driver) Warnings(ctx context.Context) (w []string) {
 	if st, err := d.Status(ctx); err == nil && st.Ineligible != "" {
 		return []string{strings.ToUpper(st.Ineligible[:1]) + st.Ineligible[1:]}

@@ -19,37 +19,38 @@ import (
 	"hacluster/resources"
 )
 
-// stateWait is the time between two looks at a service that is changing its state.
-const stateWait = 20 * time.Millisecond
+// pollInterval is how often a service is queried while it changes its state.
+const pollInterval = 20 * time.Millisecond
 
-// driver runs a resource that is a service of Windows.
+// driver implements resources.Driver for a Windows service.
 type driver struct {
 	spec resources.Spec
 	log  *slog.Logger
 }
 
-// New returns the driver for s. It does not ask Windows.
+// New returns the driver for s. It does not check that the service exists.
 func New(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 	return &driver{spec: s, log: log.With("service", s.Unit)}, nil
 }
 
-// handleWait is how long a call is tried again that ends with ERROR_INVALID_HANDLE. That happens while Windows clears
-// up after a process that has just died, which takes longer on a busy machine.
-const handleWait = time.Second
+// invalidHandleTimeout is how long a call is retried after ERROR_INVALID_HANDLE. That error occurs while
+// Windows cleans up after a process that has just exited.
+const invalidHandleTimeout = time.Second
 
-// withService opens a service for the time of one call.
+// withService opens a service and calls do. It repeats both after ERROR_INVALID_HANDLE.
 func withService(name string, do func(*mgr.Service) error) error {
-	end := time.Now().Add(handleWait)
-	for again := false; ; again = true { // at least once more: what came before a start may have taken long
-		err := once(name, do)
-		if !errors.Is(err, windows.ERROR_INVALID_HANDLE) || again && time.Now().After(end) {
+	deadline := time.Now().Add(invalidHandleTimeout)
+	for retried := false; ; retried = true { // Retry at least once, because the first attempt may have been slow.
+		err := withServiceOnce(name, do)
+		timedOut := retried && time.Now().After(deadline)
+		if !errors.Is(err, windows.ERROR_INVALID_HANDLE) || timedOut {
 			return err
 		}
-		time.Sleep(stateWait)
+		time.Sleep(pollInterval)
 	}
 }
 
-func once(name string, do func(*mgr.Service) error) error {
+func withServiceOnce(name string, do func(*mgr.Service) error) error {
 	m, err := mgr.Connect()
 	if err != nil {
 		return fmt.Errorf("connecting to the service control manager: %w", err)
@@ -63,33 +64,41 @@ func once(name string, do func(*mgr.Service) error) error {
 	return do(s)
 }
 
-// ask is mgr.Service.Query with the type of the service.
-func ask(s *mgr.Service) (st windows.SERVICE_STATUS_PROCESS, err error) {
+// queryStatus is like mgr.Service.Query, but also returns the service type.
+func queryStatus(s *mgr.Service) (st windows.SERVICE_STATUS_PROCESS, err error) {
 	var n uint32
 	err = windows.QueryServiceStatusEx(s.Handle, windows.SC_STATUS_PROCESS_INFO, (*byte)(unsafe.Pointer(&st)),
 		uint32(unsafe.Sizeof(st)), &n)
 	if err != nil {
 		return st, fmt.Errorf("asking for the state of the service %s: %w", s.Name, err)
 	}
-	if st.CurrentState == windows.SERVICE_STOP_PENDING && ownProcess(st) {
-		// wine goes on to say so when the process has ended, and would never let another node start the service
-		p, err := proc.Identify(int(st.ProcessId))
-		alive, err2 := p.Alive()
-		if errors.Is(err, syscall.ESRCH) || err == nil && err2 == nil && !alive {
+	if st.CurrentState == windows.SERVICE_STOP_PENDING && hasOwnProcess(st) {
+		// Wine keeps reporting this state after the process has exited, which would block a failover forever.
+		if isProcessGone(st.ProcessId) {
 			st.CurrentState, st.ProcessId = windows.SERVICE_STOPPED, 0
 		}
 	}
 	return st, nil
 }
 
-// reach waits until the service has a state, or is stopped.
-func reach(ctx context.Context, s *mgr.Service, want uint32) (windows.SERVICE_STATUS_PROCESS, error) {
+// isProcessGone reports whether a process is known to have exited.
+func isProcessGone(pid uint32) bool {
+	p, err := proc.Identify(int(pid))
+	if err != nil {
+		return errors.Is(err, syscall.ESRCH)
+	}
+	alive, err := p.Alive()
+	return err == nil && !alive
+}
+
+// waitForState waits until the service is in the wanted state or has stopped.
+func waitForState(ctx context.Context, s *mgr.Service, want uint32) (windows.SERVICE_STATUS_PROCESS, error) {
 	for {
-		st, err := ask(s)
+		st, err := queryStatus(s)
 		if err != nil || st.CurrentState == want || st.CurrentState == windows.SERVICE_STOPPED {
 			return st, err
 		}
-		if !clock.Sleep(ctx, stateWait) {
+		if !clock.Sleep(ctx, pollInterval) {
 			return st, fmt.Errorf("the service %s is still %s: %w", s.Name, stateNames[st.CurrentState], ctx.Err())
 		}
 	}
@@ -102,7 +111,7 @@ var stateNames = map[uint32]string{
 	windows.SERVICE_PAUSED: "paused",
 }
 
-// exitCode is that of a stopped service; 0 also for one that was never started.
+// exitCode returns the exit code of a stopped service, or 0 if it was never started.
 func exitCode(st windows.SERVICE_STATUS_PROCESS) uint32 {
 	switch windows.Errno(st.Win32ExitCode) {
 	case windows.ERROR_SERVICE_SPECIFIC_ERROR:
@@ -113,8 +122,8 @@ func exitCode(st windows.SERVICE_STATUS_PROCESS) uint32 {
 	return st.Win32ExitCode
 }
 
-// Start starts the service with its parameters, after those that it depends on, and waits until it reports that it
-// runs.
+// Start starts the service with its parameters and waits until it reports that it is running. Windows starts
+// its dependencies first.
 func (d *driver) Start(ctx context.Context, _ uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, d.spec.PendingTimeout)
 	defer cancel()
@@ -126,15 +135,15 @@ func (d *driver) Start(ctx context.Context, _ uint64) error {
 }
 
 func (d *driver) start(ctx context.Context, s *mgr.Service) error {
-	if err := take(s, d.spec.EveryNode); err != nil {
+	if err := disableAutoStart(s, d.spec.EveryNode); err != nil {
 		return err
 	}
-	st, err := ask(s)
+	st, err := queryStatus(s)
 	if err == nil && st.CurrentState == windows.SERVICE_STOP_PENDING {
-		st, err = reach(ctx, s, windows.SERVICE_STOPPED)
+		st, err = waitForState(ctx, s, windows.SERVICE_STOPPED)
 	}
 	if err == nil && st.CurrentState == windows.SERVICE_STOPPED {
-		err = killLeft(ctx, s.Name)
+		err = killLeftovers(ctx, s.Name)
 	}
 	if err != nil {
 		return err
@@ -142,11 +151,11 @@ func (d *driver) start(ctx context.Context, s *mgr.Service) error {
 	if err := s.Start(d.spec.Start...); err != nil && !errors.Is(err, windows.ERROR_SERVICE_ALREADY_RUNNING) {
 		return err
 	}
-	if st, err = ask(s); err == nil {
-		if err := gather(s.Name, st); err != nil { // early, before it has started much
+	if st, err = queryStatus(s); err == nil {
+		if err := trackProcesses(s.Name, st); err != nil { // Do this before the service has many children.
 			d.log.Warn("a crash of the service may leave something behind", "err", err)
 		}
-		st, err = reach(ctx, s, windows.SERVICE_RUNNING)
+		st, err = waitForState(ctx, s, windows.SERVICE_RUNNING)
 	}
 	if err == nil && st.CurrentState != windows.SERVICE_RUNNING {
 		err = fmt.Errorf("it has ended with exit code %d (see: Get-WinEvent -LogName System)", exitCode(st))
@@ -159,16 +168,16 @@ func (d *driver) Stop(ctx context.Context, _ uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, d.spec.PendingTimeout)
 	defer cancel()
 	err := withService(d.spec.Unit, func(s *mgr.Service) error {
-		dependents, err := s.ListDependentServices(svc.Active) // in the order in which they can be stopped
+		dependents, err := s.ListDependentServices(svc.Active) // Windows lists them in stop order.
 		if err != nil {
 			return fmt.Errorf("listing the services that depend on it: %w", err)
 		}
 		for _, name := range dependents {
-			if err := withService(name, func(s *mgr.Service) error { return halt(ctx, s) }); err != nil {
+			if err := withService(name, func(s *mgr.Service) error { return stopService(ctx, s) }); err != nil {
 				return err
 			}
 		}
-		return halt(ctx, s)
+		return stopService(ctx, s)
 	})
 	if err != nil {
 		return fmt.Errorf("stopping the service %s: %w", d.spec.Unit, err)
@@ -176,70 +185,71 @@ func (d *driver) Stop(ctx context.Context, _ uint64) error {
 	return nil
 }
 
-// halt stops one service, and waits for the end of its process: that may hold files and ports for longer than the
-// service says that it runs. What it has started and left behind is killed.
-func halt(ctx context.Context, s *mgr.Service) error {
-	st, err := ask(s)
+// stopService stops one service and kills its leftover processes. It also waits for the main process to exit,
+// which may hold files and ports after the service has reported its stop.
+func stopService(ctx context.Context, s *mgr.Service) error {
+	st, err := queryStatus(s)
 	if err != nil {
 		return err
 	}
-	var p family
-	if ownProcess(st) {
-		if p, err = open(st.ProcessId); err != nil {
+	var tree processTree
+	if hasOwnProcess(st) {
+		if tree, err = openProcessTree(st.ProcessId); err != nil {
 			return err
 		}
-		defer p.close()
+		defer tree.close()
 	}
 	for st.CurrentState != windows.SERVICE_STOPPED {
 		if st.CurrentState != windows.SERVICE_STOP_PENDING {
 			_, err := s.Control(svc.Stop)
-			// A service that is starting takes no orders yet.
+			// A starting service does not accept controls yet.
 			if err != nil && !errors.Is(err, windows.ERROR_SERVICE_CANNOT_ACCEPT_CTRL) &&
 				!errors.Is(err, windows.ERROR_SERVICE_NOT_ACTIVE) {
 				return err
 			}
 		}
-		if !clock.Sleep(ctx, stateWait) {
+		if !clock.Sleep(ctx, pollInterval) {
 			return fmt.Errorf("it is still %s: %w", stateNames[st.CurrentState], ctx.Err())
 		}
-		if st, err = ask(s); err != nil {
+		if st, err = queryStatus(s); err != nil {
 			return err
 		}
 	}
-	return errors.Join(p.wait(ctx), p.kill(), p.wait(ctx), killLeft(ctx, s.Name))
+	// Wait for the main process, then kill its descendants and wait for those.
+	return errors.Join(tree.wait(ctx), tree.kill(), tree.wait(ctx), killLeftovers(ctx, s.Name))
 }
 
-// ownProcess reports that the service runs in a process without other services.
-func ownProcess(st windows.SERVICE_STATUS_PROCESS) bool {
+// hasOwnProcess reports whether the service runs in a process that hosts no other services.
+func hasOwnProcess(st windows.SERVICE_STATUS_PROCESS) bool {
 	return st.ProcessId != 0 && st.ServiceType&windows.SERVICE_WIN32_OWN_PROCESS != 0
 }
 
-// Kill ends the process of the service with all that it has started. A service that shares its process with others is
-// stopped instead.
+// Kill terminates the process of the service and its descendants. A service that shares its process with
+// other services is stopped instead.
 func (d *driver) Kill(ctx context.Context) error {
 	ctx, cancel := d.spec.KillContext(ctx)
 	defer cancel()
 	err := withService(d.spec.Unit, func(s *mgr.Service) error {
-		st, err := ask(s)
+		st, err := queryStatus(s)
 		if err != nil {
 			return err
 		}
-		if st.ProcessId != 0 && !ownProcess(st) {
-			return halt(ctx, s)
+		if st.ProcessId != 0 && !hasOwnProcess(st) {
+			return stopService(ctx, s)
 		}
-		p, err := open(st.ProcessId)
+		tree, err := openProcessTree(st.ProcessId)
 		if err != nil {
 			return err
 		}
-		defer p.close()
-		if err := errors.Join(p.kill(), p.wait(ctx), killLeft(ctx, s.Name)); err != nil {
+		defer tree.close()
+		if err := errors.Join(tree.kill(), tree.wait(ctx), killLeftovers(ctx, s.Name)); err != nil {
 			return err
 		}
-		_, err = reach(ctx, s, windows.SERVICE_STOPPED)
+		_, err = waitForState(ctx, s, windows.SERVICE_STOPPED)
 		return err
 	})
 	if errors.Is(err, windows.ERROR_SERVICE_DOES_NOT_EXIST) {
-		err = killLeft(ctx, d.spec.Unit)
+		err = killLeftovers(ctx, d.spec.Unit)
 	}
 	if err != nil {
 		return fmt.Errorf("killing the service %s: %w", d.spec.Unit, err)
@@ -247,10 +257,10 @@ func (d *driver) Kill(ctx context.Context) error {
 	return nil
 }
 
-// Status reports what the service control manager knows. That a service runs does not prove that it responds.
+// Status returns the state from the service control manager. A running service is not necessarily responsive.
 func (d *driver) Status(context.Context) (out resources.Status, err error) {
 	err = withService(d.spec.Unit, func(s *mgr.Service) error {
-		st, err := ask(s)
+		st, err := queryStatus(s)
 		if err != nil {
 			return err
 		}
@@ -261,13 +271,14 @@ func (d *driver) Status(context.Context) (out resources.Status, err error) {
 		out = resources.Status{PID: int(st.ProcessId), Detail: stateNames[st.CurrentState]}
 		switch st.CurrentState {
 		case windows.SERVICE_RUNNING, windows.SERVICE_PAUSED:
-			out.Running, out.Since = true, since(st.ProcessId)
+			out.Running = true
+			out.Since = startTime(st.ProcessId)
 		case windows.SERVICE_STOPPED:
 			if code := exitCode(st); code != 0 {
 				out.Failed = true
 				out.Detail += fmt.Sprintf(", exit code %d", code)
 			}
-			if out.Leftovers, err = left(s.Name); err != nil {
+			if out.Leftovers, err = hasLeftovers(s.Name); err != nil {
 				return err
 			}
 			if out.Leftovers {
@@ -284,13 +295,13 @@ func (d *driver) Status(context.Context) (out resources.Status, err error) {
 	})
 	if errors.Is(err, windows.ERROR_SERVICE_DOES_NOT_EXIST) {
 		out = resources.Status{Detail: "not installed", Ineligible: fmt.Sprintf("the service %s is not installed", d.spec.Unit)}
-		out.Leftovers, err = left(d.spec.Unit)
+		out.Leftovers, err = hasLeftovers(d.spec.Unit)
 	}
 	return out, err
 }
 
-// since returns when the process was started; zero when that is not known.
-func since(pid uint32) time.Time {
+// startTime returns when a process was started, or zero if that is unknown.
+func startTime(pid uint32) time.Time {
 	id, err := proc.Identify(int(pid))
 	if err != nil {
 		return time.Time{}
@@ -298,8 +309,8 @@ func since(pid uint32) time.Time {
 	return id.StartTime()
 }
 
-// IsServiceMissing reports whether Windows has no such service. If so, it names those that it has.
-func IsServiceMissing(name string) (absent bool, others []string, err error) {
+// IsServiceMissing reports whether a service is not installed. If so, it also returns the installed services.
+func IsServiceMissing(name string) (missing bool, installed []string, err error) {
 	err = withService(name, func(*mgr.Service) error { return nil })
 	if !errors.Is(err, windows.ERROR_SERVICE_DOES_NOT_EXIST) {
 		return false, nil, err
@@ -309,17 +320,21 @@ func IsServiceMissing(name string) (absent bool, others []string, err error) {
 		return true, nil, nil
 	}
 	defer m.Disconnect()
-	others, _ = m.ListServices()
-	return true, others, nil
+	installed, _ = m.ListServices()
+	return true, installed, nil
 }
 
-// ServiceActivity reports that a service is running or starting, or that it is stopping; neither if Windows does not respond.
-func ServiceActivity(name string) (runs, stops bool) {
+// ServiceActivity reports whether a service is running (including starting) or stopping. Both are false if
+// the query fails.
+func ServiceActivity(name string) (running, stopping bool) {
 	var st windows.SERVICE_STATUS_PROCESS
 	err := withService(name, func(s *mgr.Service) (err error) {
-		st, err = ask(s)
+		st, err = queryStatus(s)
 		return err
 	})
-	stops = err == nil && st.CurrentState == windows.SERVICE_STOP_PENDING
-	return err == nil && st.CurrentState != windows.SERVICE_STOPPED && !stops, stops
+	if err != nil {
+		return false, false
+	}
+	stopping = st.CurrentState == windows.SERVICE_STOP_PENDING
+	return st.CurrentState != windows.SERVICE_STOPPED && !stopping, stopping
 }

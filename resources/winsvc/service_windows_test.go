@@ -17,13 +17,14 @@ import (
 	"golang.org/x/sys/windows/svc"
 	"golang.org/x/sys/windows/svc/mgr"
 
+	"hacluster/internal/proc"
 	"hacluster/resources"
 )
 
-// TestMain plays the service that the tests install, and a program that it starts.
+// TestMain also lets the test binary act as the installed service and as its child.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 2 && os.Args[1] == "service" {
-		if err := svc.Run("", player(os.Args[2])); err != nil {
+		if err := svc.Run("", testService(os.Args[2])); err != nil {
 			os.Exit(1)
 		}
 		os.Exit(0)
@@ -34,10 +35,10 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// player writes its parameters to a file, and starts a child that it leaves behind.
-type player string
+// testService writes its parameters to the named file, and starts a child that it leaves behind.
+type testService string
 
-func (file player) Execute(args []string, requests <-chan svc.ChangeRequest, status chan<- svc.Status) (bool, uint32) {
+func (file testService) Execute(args []string, requests <-chan svc.ChangeRequest, status chan<- svc.Status) (bool, uint32) {
 	status <- svc.Status{State: svc.StartPending}
 	if len(args) > 1 && args[1] == "fail" {
 		return true, 7
@@ -66,8 +67,8 @@ func (file player) Execute(args []string, requests <-chan svc.ChangeRequest, sta
 	return false, 0
 }
 
-// played installs a service that starts with Windows. Its file is written when it has started.
-func played(t *testing.T, name string, start ...string) (d *driver, file string) {
+// installService installs a testService with automatic start. The service writes file when it has started.
+func installService(t *testing.T, name string, start ...string) (d *driver, file string) {
 	t.Helper()
 	file = filepath.Join(t.TempDir(), "started")
 	m, err := mgr.Connect()
@@ -91,7 +92,7 @@ func played(t *testing.T, name string, start ...string) (d *driver, file string)
 			t.Error(err)
 		}
 		err := withService(name, (*mgr.Service).Delete)
-		if err != nil && !errors.Is(err, windows.ERROR_SERVICE_DOES_NOT_EXIST) { // the test may have deleted it
+		if err != nil && !errors.Is(err, windows.ERROR_SERVICE_DOES_NOT_EXIST) { // The test may have deleted it.
 			t.Error(err)
 		}
 	})
@@ -107,9 +108,9 @@ func wantStatus(t *testing.T, d *driver, want resources.Status) resources.Status
 	return st
 }
 
-func TestAServiceIsStartedStoppedAndKilled(t *testing.T) {
+func TestServiceLifecycle(t *testing.T) {
 	ctx := t.Context()
-	d, file := played(t, "had-test", "one", "two words")
+	d, file := installService(t, "had-test", "one", "two words")
 	wantStatus(t, d, resources.Status{Detail: "stopped"})
 	if err := d.Start(ctx, 1); err != nil {
 		t.Fatal(err)
@@ -128,7 +129,7 @@ func TestAServiceIsStartedStoppedAndKilled(t *testing.T) {
 	wantNoChild(t, file)
 	wantStatus(t, d, resources.Status{Detail: "stopped"})
 
-	for range 3 { // a start right after a death
+	for range 3 { // Each start immediately follows a kill.
 		if err := d.Start(ctx, 2); err != nil {
 			t.Fatal(err)
 		}
@@ -139,7 +140,7 @@ func TestAServiceIsStartedStoppedAndKilled(t *testing.T) {
 	}
 }
 
-// wantNoChild reports a program that the service had started and that outlives it.
+// wantNoChild fails the test if the child of the service is still running.
 func wantNoChild(t *testing.T, file string) {
 	t.Helper()
 	var child uint32
@@ -152,16 +153,14 @@ func wantNoChild(t *testing.T, file string) {
 		return
 	}
 	defer windows.CloseHandle(h)
-	if !ended(h) {
+	if !proc.HasExited(h) {
 		t.Errorf("process %d is left", child)
 	}
 }
 
-// Windows uses the ids of processes again. So a process of the system, which had may not end, can name as its parent
-// the id that a service has now.
-// S2 and L1: a service that says that it stops, and does not, is killed. Then another node may start it.
-func TestAServiceThatHangsInItsStopIsKilled(t *testing.T) {
-	d, _ := played(t, "had-test-hangs", "hangs")
+// S2 and L1: a service that hangs while stopping is killed, so that another node may start it.
+func TestServiceHangingInStopIsKilled(t *testing.T) {
+	d, _ := installService(t, "had-test-hangs", "hangs")
 	if err := d.Start(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
@@ -178,7 +177,8 @@ func TestAServiceThatHangsInItsStopIsKilled(t *testing.T) {
 	}
 }
 
-func TestAnOlderProcessIsNoChild(t *testing.T) {
+// Windows reuses PIDs, so the parent PID of a protected system process can equal the current PID of a service.
+func TestOlderProcessIsNotChild(t *testing.T) {
 	older, younger := exec.Command(os.Args[0], "child"), exec.Command(os.Args[0], "child")
 	for _, cmd := range []*exec.Cmd{older, younger} {
 		if err := cmd.Start(); err != nil {
@@ -187,7 +187,7 @@ func TestAnOlderProcessIsNoChild(t *testing.T) {
 		defer func() { _ = errors.Join(cmd.Process.Kill(), cmd.Wait()) }()
 		time.Sleep(50 * time.Millisecond)
 	}
-	f, err := open(uint32(younger.Process.Pid))
+	f, err := openProcessTree(uint32(younger.Process.Pid))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -196,12 +196,12 @@ func TestAnOlderProcessIsNoChild(t *testing.T) {
 	f[self] = f[uint32(younger.Process.Pid)]
 	delete(f, uint32(younger.Process.Pid))
 	protect(t, older.Process.Pid)
-	if found, err := f.children(); err != nil || found[uint32(older.Process.Pid)] != 0 {
+	if found, err := f.addChildren(); err != nil || found[uint32(older.Process.Pid)] != 0 {
 		t.Errorf("found %v, %v", found, err)
 	}
 }
 
-// protect allows everybody to ask for the state of a process, and nobody to end it.
+// protect lets every user query a process, and no user terminate it.
 func protect(t *testing.T, pid int) {
 	t.Helper()
 	h, err := windows.OpenProcess(windows.WRITE_DAC, false, uint32(pid))
@@ -227,15 +227,15 @@ func protect(t *testing.T, pid int) {
 	}
 }
 
-func TestAServiceThatEndsWhileItStartsHasFailed(t *testing.T) {
-	d, _ := played(t, "had-test-fails", "fail")
+func TestExitDuringStartIsFailure(t *testing.T) {
+	d, _ := installService(t, "had-test-fails", "fail")
 	if err := d.Start(t.Context(), 1); err == nil || !strings.Contains(err.Error(), "exit code 7") {
 		t.Errorf("the start said: %v", err)
 	}
 	wantStatus(t, d, resources.Status{Failed: true, Detail: "stopped, exit code 7"})
 }
 
-func TestTheEndOfAServiceIsNoticed(t *testing.T) {
+func TestWatchDetectsStopAndKill(t *testing.T) {
 	for name, end := range map[string]func(*driver) error{
 		"killed": func(d *driver) error { return d.Kill(context.Background()) },
 		"stopped": func(d *driver) error {
@@ -246,7 +246,7 @@ func TestTheEndOfAServiceIsNoticed(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d, _ := played(t, "had-test-"+name)
+			d, _ := installService(t, "had-test-"+name)
 			if err := d.Start(t.Context(), 1); err != nil {
 				t.Fatal(err)
 			}
@@ -266,7 +266,7 @@ func TestTheEndOfAServiceIsNoticed(t *testing.T) {
 					break
 				}
 			}
-			if took := time.Since(began); took >= lookAnyway {
+			if took := time.Since(began); took >= resyncInterval {
 				t.Errorf("it was noticed after %v", took)
 			} else {
 				t.Logf("noticed after %v", took)
@@ -279,8 +279,8 @@ func TestTheEndOfAServiceIsNoticed(t *testing.T) {
 	}
 }
 
-func TestTheStartTypeIsTakenOverAndGivenBack(t *testing.T) {
-	d, _ := played(t, "had-test-taken")
+func TestStartTypeIsChangedAndRestored(t *testing.T) {
+	d, _ := installService(t, "had-test-taken")
 	startType := func() (c uint32) {
 		err := withService(d.spec.Unit, func(s *mgr.Service) (err error) {
 			c, err = startTypeOf(s)
@@ -304,28 +304,27 @@ func TestTheStartTypeIsTakenOverAndGivenBack(t *testing.T) {
 	}
 }
 
-func TestAMissingServiceIsNamed(t *testing.T) {
+func TestMissingServiceIsReported(t *testing.T) {
 	d := &driver{spec: resources.Spec{Unit: "had-test-none"}}
 	if w := d.Warnings(t.Context()); len(w) != 1 || w[0] != "The service had-test-none is not installed" {
 		t.Errorf("the warnings are %q", w)
 	}
-	if absent, others, err := IsServiceMissing("had-test-none"); !absent || len(others) == 0 || err != nil {
-		t.Errorf("absent: %v, others %v, %v", absent, others, err)
+	if missing, installed, err := IsServiceMissing("had-test-none"); !missing || len(installed) == 0 || err != nil {
+		t.Errorf("absent: %v, others %v, %v", missing, installed, err)
 	}
 	if err := errors.Join(d.Adopt(t.Context()), d.Disown(t.Context()), d.Kill(t.Context())); err != nil {
 		t.Error(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
-	if err := d.Watch(ctx, func() {}); err != nil { // each error would be in the log, every 10 s
+	if err := d.Watch(ctx, func() {}); err != nil { // An error would be logged every 10 seconds.
 		t.Error(err)
 	}
 }
 
-// An upgrade of Tomcat removes its service and installs it again. Windows refuses that for as long as somebody has the
-// former one open.
-func TestAWatchedServiceCanBeInstalledAgain(t *testing.T) {
-	d, _ := played(t, "had-test-again")
+// A Tomcat upgrade deletes and reinstalls its service, which fails while a handle to the old service is open.
+func TestWatchedServiceCanBeReinstalled(t *testing.T) {
+	d, _ := installService(t, "had-test-again")
 	ctx, cancel := context.WithCancel(t.Context())
 	seen, ended := make(chan struct{}, 100), make(chan error, 1)
 	go func() { ended <- d.Watch(ctx, func() { seen <- struct{}{} }) }()
@@ -345,10 +344,10 @@ func TestAWatchedServiceCanBeInstalledAgain(t *testing.T) {
 			s.Close()
 			break
 		}
-		if !errors.Is(err, windows.ERROR_SERVICE_MARKED_FOR_DELETE) || time.Since(began) > 2*lookAnyway {
+		if !errors.Is(err, windows.ERROR_SERVICE_MARKED_FOR_DELETE) || time.Since(began) > 2*resyncInterval {
 			t.Fatal(err)
 		}
-		time.Sleep(stateWait)
+		time.Sleep(pollInterval)
 	}
 	t.Logf("after %v", time.Since(began))
 	cancel()

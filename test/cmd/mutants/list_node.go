@@ -136,7 +136,7 @@ var nodeMutants = []weakening{
 			tests("test/sim", "TestSeeds", "-sim.n=2000", "-sim.profile=busy"))},
 	{"script-presumed-stopped", "a script that was started counts as stopped when its program has vanished",
 		"return err != nil && program.Unexecuted(err)",
-		tests("resources/driver", "TestAScriptWithoutItsProgramIsStoppedAndUnfit")},
+		tests("resources/driver", "TestMissingScriptIsStoppedAndIneligible")},
 	{"unknown-is-offline", "what the system was never asked about counts as offline",
 		"Doing: m.doing, Running: runs(m.status), Detail: m.status.Detail,",
 		slices.Concat(tests("internal/agent/runner", "TestNoAnswerIsNoEvidence"),
