@@ -144,7 +144,7 @@ var placementMutants = []weakening{
 	{"frozen-is-hung", "hung_timeout keeps counting while a service is frozen",
 		"if false {", tests("internal/reconcile", "TestProbesAndTheirTimeoutsAreSuspendedWhileFrozen")},
 	{"thaw-after-lease", "an agent that was paused thaws a service after its lease has expired",
-		"if boottime.Now().IsZero() {", tests("internal/proc", "TestThawFailsAfterDeadline")},
+		"if clock.Now().IsZero() {", tests("internal/proc", "TestThawFailsAfterDeadline")},
 	{"freeze-during-thaw", "a freeze is confirmed while a paused agent is about to thaw the service",
 		"err = nil", tests("internal/proc", "TestFreezeFailsDuringThaw")},
 	{"grace-after-lost-quorum", "the leader replaces an owner whose switch port returns last",

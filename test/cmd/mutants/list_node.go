@@ -135,7 +135,7 @@ var nodeMutants = []weakening{
 			"TestAnAnswerFromBeforeAnActionIsNotTakenForTheStateAfterIt"),
 			tests("test/sim", "TestSeeds", "-sim.n=2000", "-sim.profile=busy"))},
 	{"script-presumed-stopped", "a script that was started counts as stopped when its program has vanished",
-		"return err != nil && program.Unexecuted(err)",
+		"return err != nil && wasNotExecuted(err)",
 		tests("resources/driver", "TestMissingScriptIsStoppedAndIneligible")},
 	{"unknown-is-offline", "what the system was never asked about counts as offline",
 		"Doing: m.doing, Running: runs(m.status), Detail: m.status.Detail,",
