@@ -31,10 +31,12 @@ func TestAdaptiveTimeout(t *testing.T) {
 		"never above the ceiling":            {fresh.withResult(Warn, at(0), at(900*ms)), 900 * ms, time.Second},
 		"half forgotten after the half-life": {fresh.withResult(Pass, at(0), at(80*ms)), 80*ms + peakHalfLife, 120 * ms},
 		"a pause that ended is learned as a whole": {
-			fresh.withResult(Timeout, at(0), at(100*ms)).withResult(Timeout, at(100*ms), at(200*ms)).withResult(Pass, at(200*ms), at(220*ms)),
+			fresh.withResult(Timeout, at(0), at(100*ms)).withResult(Timeout, at(100*ms), at(200*ms)).
+				withResult(Pass, at(200*ms), at(220*ms)),
 			220 * ms, 660 * ms},
 		"a silence that ended in a refusal was no pause": {
-			fresh.withResult(Timeout, at(0), at(100*ms)).withResult(Fail, at(100*ms), at(101*ms)).withResult(Pass, at(900*ms), at(901*ms)),
+			fresh.withResult(Timeout, at(0), at(100*ms)).withResult(Fail, at(100*ms), at(101*ms)).
+				withResult(Pass, at(900*ms), at(901*ms)),
 			901 * ms, 100 * ms},
 		"a start is no pause": {starting.withResult(Timeout, at(0), at(100*ms)).withResult(Pass, at(5000*ms), at(5090*ms)).
 			withResult(Pass, at(5100*ms), at(5101*ms)), 5101 * ms, 100 * ms},
@@ -43,7 +45,8 @@ func TestAdaptiveTimeout(t *testing.T) {
 				withResult(Pass, at(500*ms), at(590*ms)), 590 * ms, 240 * ms},
 		"silence alone teaches nothing": {silent, 200 * ms, 100 * ms},
 		"what could not be asked teaches nothing": {
-			fresh.withResult(Timeout, at(0), at(100*ms)).withResult(Skip, at(100*ms), at(400*ms)).withResult(Pass, at(400*ms), at(410*ms)),
+			fresh.withResult(Timeout, at(0), at(100*ms)).withResult(Skip, at(100*ms), at(400*ms)).
+				withResult(Pass, at(400*ms), at(410*ms)),
 			410 * ms, time.Second},
 		"a pause is never worth more than the ceiling": {
 			fresh.withResult(Timeout, at(0), at(100*ms)).withResult(Pass, at(time.Hour), at(time.Hour+ms)),

@@ -23,7 +23,7 @@ func TestAJP(t *testing.T) {
 		{"a CPONG byte by byte in time passes", respondSlowly(pong, time.Millisecond), 0, Pass, "CPONG"},
 		{"a peer that accepts and never answers times out", neverRespond, time.Second, Timeout, "in time"},
 		{"a peer that accepts and closes fails", closeAfterFirstByte, 0, Fail, ""},
-		{"so does one that reads the ping first", func(c net.Conn) { io.ReadFull(c, make([]byte, 5)) }, 0, Fail, "closed"},
+		{"a peer that closes after the CPING fails", func(c net.Conn) { io.ReadFull(c, make([]byte, 5)) }, 0, Fail, "closed"},
 		{"a peer that resets fails", resetAfterFirstByte, 0, Fail, ""},
 		{"garbage fails at once", respondWith("HTTP/1.1 400 Bad Request\r\n"), 0, Wrong, "wrong answer: got 48"},
 		{"half a frame of something else fails at once", respondWith("AB\x00\x02"), 0, Wrong, "wrong answer: got 41 42 00 02"},

@@ -63,7 +63,7 @@ func TestTCP(t *testing.T) {
 	t.Run("of all addresses of a name the most telling counts", func(t *testing.T) {
 		expect(t, runCheck(t, Spec{Kind: KindTCP, Host: "localhost", Port: closedPort(t)}), Fail, "refused")
 	})
-	t.Run("a name that does not resolve is no evidence", func(t *testing.T) {
+	t.Run("a name that does not resolve is skipped", func(t *testing.T) {
 		expect(t, runCheck(t, Spec{Kind: KindTCP, Host: "no-such-host.invalid", Port: 80, Timeout: time.Second}),
 			Skip, "resolving")
 	})

@@ -17,16 +17,16 @@ import (
 // that never responds is hung.
 func TestSlowServiceIsNotHung(t *testing.T) {
 	for name, c := range map[string]struct {
-		kind    Kind
-		takes   time.Duration
-		verdict Status
-		why     string
-		silent  bool
+		kind   Kind
+		takes  time.Duration
+		status Status
+		why    string
+		silent bool
 	}{
-		"slow": {kind: KindHTTP, takes: 5 * time.Second, verdict: Unhealthy,
+		"slow": {kind: KindHTTP, takes: 5 * time.Second, status: Unhealthy,
 			why: "answers other requests, the newest after 5s"},
-		"hangs": {kind: KindHTTP, takes: time.Hour, verdict: Hung, why: "page did not answer", silent: true},
-		"a slow web server in front": {kind: KindBalancer, takes: 5 * time.Second, verdict: Unhealthy,
+		"hangs": {kind: KindHTTP, takes: time.Hour, status: Hung, why: "page did not answer", silent: true},
+		"a slow web server in front": {kind: KindBalancer, takes: 5 * time.Second, status: Unhealthy,
 			why: "answers other requests, the newest after 5s"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -48,7 +48,7 @@ func TestSlowServiceIsNotHung(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 				defer cancel()
 				r.Run(ctx)
-				if v, why := tracker.Status(time.Now()); v != c.verdict || !strings.Contains(why, c.why) {
+				if v, why := tracker.Status(time.Now()); v != c.status || !strings.Contains(why, c.why) {
 					t.Errorf("it is %s: %s", v, why)
 				}
 				if end := tracker.HangDeadline(30 * time.Second); !end.After(time.Now()) != c.silent {

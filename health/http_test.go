@@ -70,11 +70,11 @@ func TestHTTPResponses(t *testing.T) {
 		{"a wrong header fails", "/ok", Spec{WantHeader: map[string]string{"X-Role": "^standby$"}}, Wrong, "header X-Role"},
 		{"what was sent is not shown", "/ok", Spec{Header: map[string]string{"X-Token": "abc"},
 			WantHeader: map[string]string{"X-Echo": "^$"}}, Wrong, `is "for $X-Token"`},
-		{"nor a secret of the query", "/ok?key=abc%2Bdef", Spec{WantHeader: map[string]string{"X-Query": "^$"}}, Wrong,
+		{"an echoed query secret is redacted", "/ok?key=abc%2Bdef", Spec{WantHeader: map[string]string{"X-Query": "^$"}}, Wrong,
 			`is "$key_decoded $key"`},
-		{"nor a cookie, but the host", "/ok", Spec{Header: map[string]string{"Cookie": "sid=sesame", "Host": "app.example"},
+		{"an echoed cookie is redacted", "/ok", Spec{Header: map[string]string{"Cookie": "sid=sesame", "Host": "app.example"},
 			WantHeader: map[string]string{"X-Session": "^$"}}, Wrong, `is "$cookie_sid at app.example"`},
-		{"nor one that the server has made", "/ok", Spec{WantHeader: map[string]string{"Location": "^$"}}, Wrong,
+		{"a session ID is redacted", "/ok", Spec{WantHeader: map[string]string{"Location": "^$"}}, Wrong,
 			`jsessionid=(hidden)"`},
 		{"a missing header fails", "/ok", Spec{WantHeader: map[string]string{"X-None": ""}}, Wrong, "header X-None"},
 		{"a slow answer warns", "/slow", Spec{MaxLatency: 20 * time.Millisecond}, Warn, "slow"},
@@ -91,6 +91,7 @@ func TestHTTPResponses(t *testing.T) {
 
 // A health page served by xinetd responds immediately, without reading the request.
 func TestHTTPAcceptsResponseBeforeRequest(t *testing.T) {
+	t.Parallel()
 	url := fmt.Sprintf("http://127.0.0.1:%d/", startPeer(t, func(c net.Conn) {
 		io.WriteString(c, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
 		io.Copy(io.Discard, c)
@@ -111,8 +112,8 @@ func TestHTTPHostilePeers(t *testing.T) {
 		{"a peer that accepts and closes fails", closeAfterFirstByte, 0, Fail},
 		{"a peer that resets fails", resetAfterFirstByte, 0, Fail},
 		{"a start that could yet become a status line is waited for", respondWith(string(cpong)), shortTimeout, Timeout},
-		{"a line of garbage is a sign of life", respondWith("hello\r\n\r\n"), 0, Wrong},
-		{"so is a broken chunk", respondWith("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nxy\r\n"), 0, Wrong},
+		{"a line of garbage is a wrong response", respondWith("hello\r\n\r\n"), 0, Wrong},
+		{"a broken chunk is a wrong response", respondWith("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nxy\r\n"), 0, Wrong},
 		{"a header byte by byte times out", respondSlowly("HTTP/1.1 200 OK\r\nX: ", 10*time.Millisecond), shortTimeout, Timeout},
 		{"an endless header is wrong", func(c net.Conn) {
 			c.Read(make([]byte, 4096))
@@ -127,12 +128,12 @@ func TestHTTPHostilePeers(t *testing.T) {
 			respondWith("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n"), shortTimeout, Timeout},
 		{"a status below 100 is no hint", respondWith("HTTP/1.1 099 x\r\nContent-Length: 0\r\n\r\n"), 0, Wrong},
 		{"a body that stalls times out", respondWith("HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nhalf"), shortTimeout, Timeout},
-		{"a body cut short is a sign of life", respondAndClose("HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nhalf"), 0, Wrong},
-		{"so is a page of Tomcat that throws after its first chunk",
+		{"a body cut short is a wrong response", respondAndClose("HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nhalf"), 0, Wrong},
+		{"a page that aborts after its first chunk is a wrong response",
 			respondAndClose("HTTP/1.1 200 \r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n"), 0, Wrong},
 		{"hints before the answer are passed over", respondWith("HTTP/1.1 103 Early Hints\r\n\r\n" +
 			"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"), 0, Pass},
-		{"half a header is a sign of life", respondAndClose("HTTP/1.1 200 OK\r\nX: y"), 0, Wrong},
+		{"half a header is a wrong response", respondAndClose("HTTP/1.1 200 OK\r\nX: y"), 0, Wrong},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -140,7 +141,7 @@ func TestHTTPHostilePeers(t *testing.T) {
 			expect(t, runCheck(t, Spec{Kind: KindHTTP, URL: url, Timeout: tt.timeout}), tt.want, "")
 		})
 	}
-	t.Run("a status page of httpd that breaks off is a sign of life", func(t *testing.T) {
+	t.Run("a status page of httpd that breaks off is a wrong response", func(t *testing.T) {
 		url := fmt.Sprintf("http://127.0.0.1:%d/", startPeer(t, respondAndClose("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n<")))
 		expect(t, runCheck(t, Spec{Kind: KindBalancer, URL: url}), Wrong, "EOF")
 	})
@@ -150,7 +151,7 @@ func TestHTTPHostilePeers(t *testing.T) {
 	t.Run("a port where nobody listens fails", func(t *testing.T) {
 		expect(t, runCheck(t, Spec{Kind: KindHTTP, URL: fmt.Sprintf("http://127.0.0.1:%d/", closedPort(t))}), Fail, "refused")
 	})
-	t.Run("a name that does not resolve is no evidence", func(t *testing.T) {
+	t.Run("a name that does not resolve is skipped", func(t *testing.T) {
 		expect(t, runCheck(t, Spec{Kind: KindHTTP, URL: "http://no-such-host.invalid/", Timeout: time.Second}),
 			Skip, "resolving")
 	})

@@ -9,6 +9,7 @@ import (
 
 // A hung disk under the probe's CA file must not make the service look unresponsive.
 func TestBlockedCAFileIsSkipped(t *testing.T) {
+	t.Parallel()
 	ca := filepath.Join(t.TempDir(), "ca.pem")
 	if err := syscall.Mkfifo(ca, 0o600); err != nil { // Opening a FIFO blocks, like a hung mount.
 		t.Fatal(err)

@@ -70,6 +70,7 @@ func serveTLS(t *testing.T, cert tls.Certificate, options ...func(*tls.Config)) 
 }
 
 func TestHTTPS(t *testing.T) {
+	t.Parallel()
 	caFile, cert := newTestCA(t, true)
 	otherCA, _ := newTestCA(t, true)
 	srv := serveTLS(t, cert)
@@ -97,13 +98,13 @@ func TestHTTPS(t *testing.T) {
 		{"the wrong name fails", Spec{CAFile: caFile, ServerName: "other.example"}, Wrong, "other.example"},
 		{"the name is that of the URL unless given", Spec{CAFile: caFile}, Wrong, "127.0.0.1"},
 		{"the system roots do not know it", Spec{ServerName: "app.example"}, Wrong, "certificate"},
-		{"a CA file that is missing is no evidence", Spec{CAFile: caFile + ".none"}, Skip, "reading ca_file"},
-		{"an empty CA file is no evidence", Spec{CAFile: empty}, Skip, "no certificate"},
-		{"a server without TLS lives",
+		{"a CA file that is missing is skipped", Spec{CAFile: caFile + ".none"}, Skip, "reading ca_file"},
+		{"an empty CA file is skipped", Spec{CAFile: empty}, Skip, "no certificate"},
+		{"a server without TLS is a wrong response",
 			Spec{CAFile: caFile, URL: strings.Replace(plain.URL, "http:", "https:", 1)}, Wrong, ""},
-		{"a server that wants a client's certificate lives",
+		{"a server that wants a client's certificate is a wrong response",
 			Spec{CAFile: caFile, ServerName: "app.example", URL: choosy.URL}, Wrong, "certificate required"},
-		{"so does one with another version of TLS", Spec{CAFile: caFile, URL: old.URL}, Wrong, "protocol version"},
+		{"an old TLS version is a wrong response", Spec{CAFile: caFile, URL: old.URL}, Wrong, "protocol version"},
 		{"a TLS peer that never answers times out", Spec{URL: fmt.Sprintf("https://127.0.0.1:%d", startPeer(t, neverRespond)),
 			Timeout: shortTimeout}, Timeout, ""},
 	}

@@ -69,10 +69,10 @@ func TestPing(t *testing.T) {
 		before           [][]string
 		want             Outcome
 	}{
-		{"an unprivileged socket hears IPv4", "0 2147483647", "127.0.0.1", nil, Pass},
-		{"an unprivileged socket hears IPv6", "0 2147483647", "::1", nil, Pass},
-		{"a raw socket hears IPv4", "1 0", "127.0.0.1", nil, Pass},
-		{"a raw socket hears IPv6", "1 0", "::1", nil, Pass},
+		{"an unprivileged socket pings IPv4", "0 2147483647", "127.0.0.1", nil, Pass},
+		{"an unprivileged socket pings IPv6", "0 2147483647", "::1", nil, Pass},
+		{"a raw socket pings IPv4", "1 0", "127.0.0.1", nil, Pass},
+		{"a raw socket pings IPv6", "1 0", "::1", nil, Pass},
 		{"without a route it fails", "1 0", "198.18.9.9", nil, Fail},
 		{"a silent host times out", "1 0", "198.18.9.9", [][]string{
 			{"ip", "addr", "add", "198.18.9.1/32", "dev", "lo"},

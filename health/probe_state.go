@@ -309,7 +309,8 @@ func (p probeState) describe() string {
 	case !p.hasResult():
 		return p.cfg.name + " has not answered yet"
 	case p.down && p.lastPassed():
-		return fmt.Sprintf("%s passed %d of the %d times that acquit after %d failures", p.cfg.name, p.successes, p.cfg.rise, p.failures)
+		return fmt.Sprintf("%s passed %d of the %d times that acquit after %d failures",
+			p.cfg.name, p.successes, p.cfg.rise, p.failures)
 	case p.unproven && p.down && !p.mayBeMisconfigured():
 		return fmt.Sprintf("%s did not answer, %d in a row (%d condemn); it answered before, but never as wanted%s", p.cfg.name,
 			p.consecutiveTimeouts, p.cfg.fall, detailSuffix(p.last.Detail))
@@ -320,9 +321,11 @@ func (p probeState) describe() string {
 		return fmt.Sprintf("%s did not answer in time, %d in a row (%d condemn); the service answers other requests, the "+
 			"newest after %v", p.cfg.name, p.unanswered, p.cfg.fall, p.lateResponse.Latency.Round(time.Millisecond))
 	case p.last.Outcome == Timeout && !p.isRespondingWrongly():
-		return fmt.Sprintf("%s did not answer, %d in a row (%d condemn)%s", p.cfg.name, p.unanswered, p.cfg.fall, detailSuffix(p.last.Detail))
+		return fmt.Sprintf("%s did not answer, %d in a row (%d condemn)%s",
+			p.cfg.name, p.unanswered, p.cfg.fall, detailSuffix(p.last.Detail))
 	case p.lastFailed():
-		return fmt.Sprintf("%s failed, %d in a row (%d condemn)%s", p.cfg.name, p.failures, p.cfg.fall, detailSuffix(p.last.Detail))
+		return fmt.Sprintf("%s failed, %d in a row (%d condemn)%s",
+			p.cfg.name, p.failures, p.cfg.fall, detailSuffix(p.last.Detail))
 	case p.last.Outcome == Warn:
 		return p.cfg.name + " warns" + detailSuffix(p.last.Detail)
 	}

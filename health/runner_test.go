@@ -144,14 +144,14 @@ func TestNextCheckTime(t *testing.T) {
 		want             time.Duration
 	}{
 		"in time":                        {0, 0, sec / 10, Pass, sec},
-		"kicked, before its point":       {sec, sec / 2, sec * 6 / 10, Timeout, sec},
+		"extra check, before its point":  {sec, sec / 2, sec * 6 / 10, Timeout, sec},
 		"begun late, in time":            {0, sec / 5, sec / 2, Timeout, sec},
 		"a hair too late":                {0, 0, sec + 1, Pass, 2 * sec},
 		"a hair too late, and no answer": {0, 0, sec + 1, Timeout, sec},
 		"refused is not silent":          {0, 0, sec + 1, Fail, 2 * sec},
 		"several left out":               {0, 0, 3*sec + sec/2, Timeout, 3 * sec},
 		"made up for, in time again":     {sec, sec + 1, sec + sec/2, Timeout, 2 * sec},
-		"kicked, beyond its point":       {sec, sec / 2, sec + sec/4, Timeout, sec},
+		"extra check, beyond its point":  {sec, sec / 2, sec + sec/4, Timeout, sec},
 	} {
 		if got := nextCheckTime(at(c.next), at(c.begun), at(c.now), sec, c.o); !got.Equal(at(c.want)) {
 			t.Errorf("%s: %s, want %s", name, got.Sub(t0), c.want)
@@ -378,7 +378,7 @@ func TestRunWithRealPeersLeaksNothing(t *testing.T) {
 // Tomcat opens its port before it deploys its applications, and then processes every request that has queued
 // up.
 func TestChecksAreThrottledDuringStartup(t *testing.T) {
-	for before, spared := range map[Outcome]bool{Fail: true, Pass: false} {
+	for before, throttled := range map[Outcome]bool{Fail: true, Pass: false} {
 		synctest.Test(t, func(t *testing.T) {
 			var asked atomic.Int32
 			var passed time.Time
@@ -403,7 +403,7 @@ func TestChecksAreThrottledDuringStartup(t *testing.T) {
 					cancel()
 				}
 			}, time.Now).Run(ctx)
-			if n, after := asked.Load(), passed.Sub(ready); (n < 30) != spared || after < 0 || after > spec.Interval {
+			if n, after := asked.Load(), passed.Sub(ready); (n < 30) != throttled || after < 0 || after > spec.Interval {
 				t.Errorf("after %s: %d questions, and a pass %s after it was ready", before, n, after)
 			}
 		})

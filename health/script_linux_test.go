@@ -39,18 +39,18 @@ func TestScript(t *testing.T) {
 		{"any other exit code fails", shell("echo odd >&2; exit 77"), 0, Fail, "exit code 77: odd"},
 		{"exit 1 of a Nagios plugin warns", shell("echo WARNING; exit 1"), 0, Warn, "WARNING"},
 		{"exit 2 of a Nagios plugin fails", shell("echo CRITICAL; exit 2"), 0, Fail, "CRITICAL"},
-		{"exit 3 of a Nagios plugin is no evidence", shell("echo UNKNOWN; exit 3"), 0, Skip, "UNKNOWN"},
-		{"a script that is missing is no evidence", []string{"/no/such/script"}, 0, Skip, "the check itself is broken"},
-		{"nor one that calls what is missing", shell("curll http://127.0.0.1/"), 0, Skip,
+		{"exit 3 of a Nagios plugin is skipped", shell("echo UNKNOWN; exit 3"), 0, Skip, "UNKNOWN"},
+		{"a script that is missing is skipped", []string{"/no/such/script"}, 0, Skip, "the check itself is broken"},
+		{"a missing command is skipped", shell("curll http://127.0.0.1/"), 0, Skip,
 			"the check itself is broken: exit code 127"},
-		{"a script that is killed is no evidence", shell("kill -9 $$"), 0, Skip, "did not end on its own"},
+		{"a script that is killed is skipped", shell("kill -9 $$"), 0, Skip, "did not end on its own"},
 		{"a script that sleeps times out", shell("echo begun; sleep 60"), shortTimeout, Timeout, "begun"},
 		{"a script that ignores TERM times out", shell("trap '' TERM; echo begun; while :; do sleep 1; done"),
 			shortTimeout, Timeout, "begun"},
 		{"endless output is bounded and times out", shell("exec yes"), shortTimeout, Timeout, "so far: y"},
 		{"much output does not block the script", shell("head -c 1000000 /dev/zero | tr '\\0' x; exit 0"), 0, Pass, "xxx"},
 		{"a child that holds the pipe is not waited for", shell("echo quick; sleep 60 & exit 0"), 0, Pass, "quick"},
-		{"nor one outside of the group", shell("echo quick; setsid sleep 30 & sleep 0.1; exit 0"), 0, Pass, "quick"},
+		{"a detached child is not waited for", shell("echo quick; setsid sleep 30 & sleep 0.1; exit 0"), 0, Pass, "quick"},
 		{"the agent's environment stays out", shell(`echo "[$HAD_SECRET]"`), 0, Pass, "[]"},
 	}
 	t.Setenv("HAD_SECRET", "secret")
@@ -70,6 +70,7 @@ func TestScript(t *testing.T) {
 }
 
 func TestScriptLeavesNoProcesses(t *testing.T) {
+	t.Parallel()
 	for name, text := range map[string]string{
 		"at its timeout":   "sleep 600 & echo $! $$; sleep 600",
 		"at a normal exit": "sleep 600 & echo $! $$; exit 0",

@@ -36,7 +36,8 @@ func replay(f Tracker, lines ...string) (Tracker, time.Time) {
 }
 
 func TestStatus(t *testing.T) {
-	tcp, web, ajp, proc := testSpec("tcp", KindTCP), testSpec("web", KindHTTP), testSpec("ajp", KindAJP), testSpec("proc", KindProcess)
+	tcp, web, ajp := testSpec("tcp", KindTCP), testSpec("web", KindHTTP), testSpec("ajp", KindAJP)
+	proc := testSpec("proc", KindProcess)
 	proc.Fall = 1
 	gateway := testSpec("gateway", KindPing)
 	tests := []struct {
@@ -47,36 +48,36 @@ func TestStatus(t *testing.T) {
 		want  Status
 		why   string // substring of the reason
 	}{
-		{"no probe knows nothing", nil, nil, 0, Unknown, "no probe"},
-		{"no result knows nothing", []Spec{web}, nil, 0, Unknown, "web has not answered yet"},
-		{"only skips know nothing", []Spec{web}, []string{"web skip skip skip skip"}, 0, Unknown,
+		{"unknown without probes", nil, nil, 0, Unknown, "no probe"},
+		{"unknown without results", []Spec{web}, nil, 0, Unknown, "web has not answered yet"},
+		{"unknown with only skips", []Spec{web}, []string{"web skip skip skip skip"}, 0, Unknown,
 			"could not be asked: seen skip"},
 		{"a pass is healthy", []Spec{web}, []string{"web pass"}, 0, Healthy, "1 probe passes"},
-		{"a probe that cannot be asked does not spoil the others", []Spec{gateway, web}, []string{"web pass", "gateway skip"},
+		{"a skipped probe does not affect the others", []Spec{gateway, web}, []string{"web pass", "gateway skip"},
 			0, Healthy, "gateway could not be asked"},
-		{"half the answers are not healthy yet", []Spec{ajp, web}, []string{"web pass"}, 0, Unknown, "ajp has not answered"},
+		{"unknown until every probe has a result", []Spec{ajp, web}, []string{"web pass"}, 0, Unknown, "ajp has not answered"},
 		{"a warning degrades", []Spec{web}, []string{"web pass warn"}, 0, Degraded, "web warns: seen warn"},
-		{"failures below fall degrade", []Spec{web}, []string{"web pass fail fail"}, 0, Failing,
+		{"fewer than fall failures are failing", []Spec{web}, []string{"web pass fail fail"}, 0, Failing,
 			"web failed, 2 in a row (3 condemn)"},
 		{"fall refusals are dead", []Spec{web}, []string{"web pass fail fail fail"}, 0, Dead, "3 in a row"},
 		{"fall timeouts are hung", []Spec{web}, []string{"web pass timeout timeout timeout"}, 0, Hung, "did not answer"},
 		{"a pass between starts the count again", []Spec{web}, []string{"web fail fail pass fail fail"}, 0, Failing, ""},
 		{"a warning between starts the count again", []Spec{web}, []string{"web fail fail warn fail fail"}, 0, Failing, ""},
-		{"a skip between neither counts nor forgives", []Spec{web}, []string{"web fail skip fail skip fail"}, 0, Dead, ""},
-		{"skips after one failure do not condemn", []Spec{web},
+		{"a skip does not reset the count", []Spec{web}, []string{"web fail skip fail skip fail"}, 0, Dead, ""},
+		{"skips do not count as failures", []Spec{web},
 			[]string{"web pass fail skip skip"}, 0, Failing, ""},
-		{"one pass does not acquit when rise is two", []Spec{web}, []string{"web timeout timeout timeout pass"}, 0, Unhealthy,
+		{"one pass is not enough when rise is two", []Spec{web}, []string{"web timeout timeout timeout pass"}, 0, Unhealthy,
 			"passed 1 of the 2"},
-		{"rise passes acquit", []Spec{web}, []string{"web timeout timeout timeout pass pass"}, 0, Healthy, ""},
+		{"healthy after rise passes", []Spec{web}, []string{"web timeout timeout timeout pass pass"}, 0, Healthy, ""},
 		{"rise counts from the last failure", []Spec{web}, []string{"web fail fail fail pass fail pass"}, 0, Unhealthy, ""},
 		{"a gone process is dead whatever else times out", []Spec{web, proc},
 			[]string{"proc pass fail", "web timeout timeout timeout"}, 0, Dead, "proc failed"},
-		{"what answers is not gone", []Spec{web, proc}, []string{"web pass", "proc pass fail fail"},
+		{"a missing process is not dead while the service responds", []Spec{web, proc}, []string{"web pass", "proc pass fail fail"},
 			0, Unhealthy, "proc failed"},
-		{"nor is what was not asked yet", []Spec{web, proc}, []string{"proc fail"}, 0, Unhealthy, "proc failed"},
-		{"whatever it speaks", []Spec{testSpec("jk", KindBalancer), proc}, []string{"jk pass", "proc pass fail"},
+		{"a missing process is not dead before the service is checked", []Spec{web, proc}, []string{"proc fail"}, 0, Unhealthy, "proc failed"},
+		{"a missing process is not dead while the balancer responds", []Spec{testSpec("jk", KindBalancer), proc}, []string{"jk pass", "proc pass fail"},
 			0, Unhealthy, "proc failed"},
-		{"until it answers no more", []Spec{web, proc},
+		{"a missing process is dead once the service refuses", []Spec{web, proc},
 			[]string{"web pass", "proc pass fail", "web fail"}, 0, Dead, "proc failed"},
 		{"a living process with a silent service is hung", []Spec{web, proc},
 			[]string{"web pass timeout timeout timeout", "proc pass"}, 0, Hung, "web did not answer"},
@@ -88,18 +89,18 @@ func TestStatus(t *testing.T) {
 		{"mixed failures that end in a refusal are dead", []Spec{web}, []string{"web timeout timeout fail"}, 0, Dead, ""},
 		{"a refusal beside an answer is hung, for something is still there", []Spec{web, tcp},
 			[]string{"web fail fail fail", "tcp pass"}, 0, Hung, ""},
-		{"wrong answers are unwell", []Spec{web}, []string{"web pass wrong wrong wrong"}, 0, Unhealthy, "3 in a row"},
-		{"a wrong answer after a silence is one", []Spec{web}, []string{"web timeout timeout wrong"}, 0, Unhealthy, ""},
+		{"wrong responses are unhealthy", []Spec{web}, []string{"web pass wrong wrong wrong"}, 0, Unhealthy, "3 in a row"},
+		{"a wrong response after timeouts is unhealthy", []Spec{web}, []string{"web timeout timeout wrong"}, 0, Unhealthy, ""},
 		{"a wrong answer beside silence is hung", []Spec{web, ajp},
 			[]string{"web wrong wrong wrong", "ajp timeout timeout timeout"}, 0, Hung, ""},
-		{"a gateway that is away makes nobody hang", []Spec{web, gateway}, []string{"web pass", "gateway fail fail fail"}, 0,
+		{"an unreachable gateway is unhealthy", []Spec{web, gateway}, []string{"web pass", "gateway fail fail fail"}, 0,
 			Unhealthy, "gateway failed"},
-		{"a script that fails may mean either", []Spec{testSpec("own", KindScript)}, []string{"own fail fail fail"}, 0, Hung, ""},
+		{"a failing script is hung", []Spec{testSpec("own", KindScript)}, []string{"own fail fail fail"}, 0, Hung, ""},
 
 		{"a start is starting before any result", []Spec{web}, []string{"start"}, 0, Starting, "30s left"},
 		{"failures during the start are starting", []Spec{web}, []string{"start", "web fail fail fail fail timeout"}, 0,
 			Starting, "web does not pass yet"},
-		{"the same failures after the grace condemn", []Spec{web}, []string{"start", "web fail fail fail fail"},
+		{"failures count after the grace period", []Spec{web}, []string{"start", "web fail fail fail fail"},
 			30 * time.Second, Dead, ""},
 		{"few failures after the grace degrade", []Spec{web}, []string{"start", "web fail fail"},
 			30 * time.Second, Failing, ""},
@@ -115,22 +116,22 @@ func TestStatus(t *testing.T) {
 		{"a start does not wait for a probe that cannot be asked", []Spec{web, gateway},
 			[]string{"start", "gateway skip", "web pass"}, 0, Healthy, ""},
 		{"a start in which nothing can be asked is starting", []Spec{web}, []string{"start", "web skip"}, 0, Starting, ""},
-		{"however often, as by a plugin that says unknown", []Spec{web}, []string{"start", "web skip skip skip skip"}, 0,
+		{"repeated skips during the start are starting", []Spec{web}, []string{"start", "web skip skip skip skip"}, 0,
 			Starting, ""},
-		{"and unknown after it", []Spec{web}, []string{"start", "web skip"}, 40 * time.Second, Unknown, ""},
+		{"skips after the grace period are unknown", []Spec{web}, []string{"start", "web skip"}, 40 * time.Second, Unknown, ""},
 
 		{"silent AJP beside answering HTTP is degraded", []Spec{ajp, web},
 			[]string{"ajp pass timeout timeout timeout", "web pass"}, 0, Failing, "ajp did not answer, 3 in a row"},
-		{"and hung after twice its fall", []Spec{ajp, web},
+		{"silent AJP is hung after twice its fall", []Spec{ajp, web},
 			[]string{"ajp pass timeout timeout timeout timeout timeout timeout", "web pass"}, 0, Hung, "6 in a row"},
 		{"silent AJP beside silent HTTP is hung at its fall", []Spec{ajp, web},
 			[]string{"web pass", "ajp timeout timeout timeout", "web timeout"}, 0, Hung, ""},
-		{"also while HTTP has only answered before", []Spec{ajp, web}, []string{"web pass", "ajp timeout timeout timeout"}, 0,
+		{"an old HTTP response does not excuse silent AJP", []Spec{ajp, web}, []string{"web pass", "ajp timeout timeout timeout"}, 0,
 			Hung, "3 in a row"},
 		{"silent AJP alone is hung at its fall", []Spec{ajp}, []string{"ajp timeout timeout timeout"}, 0, Hung, ""},
 		{"refused AJP beside answering HTTP is hung at its fall", []Spec{ajp, web},
 			[]string{"ajp fail fail fail", "web pass"}, 0, Hung, ""},
-		{"a hung AJP is not eased by one answer", []Spec{ajp, web},
+		{"one response does not clear a hung AJP", []Spec{ajp, web},
 			[]string{"web pass", "ajp timeout timeout timeout timeout timeout timeout pass timeout"}, 0, Hung, ""},
 	}
 	for _, tt := range tests {
@@ -353,10 +354,10 @@ func TestHangDeadline(t *testing.T) {
 		since time.Duration // start of the silence after t0; 0 means no deadline
 		limit time.Duration
 	}{
-		"timeouts that condemn": {[]string{"web pass timeout timeout timeout"}, 2 * time.Second, limit},
-		"fewer do not count":    {[]string{"web pass timeout timeout"}, 0, 0},
-		"any answer ends it":    {[]string{"web timeout timeout timeout wrong timeout"}, 5 * time.Second, limit},
-		"a wrong answer is one": {[]string{"web timeout timeout timeout wrong"}, 0, 0},
+		"fall timeouts":              {[]string{"web pass timeout timeout timeout"}, 2 * time.Second, limit},
+		"fewer than fall timeouts":   {[]string{"web pass timeout timeout"}, 0, 0},
+		"any answer ends it":         {[]string{"web timeout timeout timeout wrong timeout"}, 5 * time.Second, limit},
+		"the last response is wrong": {[]string{"web timeout timeout timeout wrong"}, 0, 0},
 		"the probe that is silent longest": {[]string{"ajp timeout timeout timeout", "web timeout timeout timeout"},
 			time.Second, limit},
 		"a page that hangs beside AJP":       {[]string{"web timeout timeout timeout", "ajp pass"}, 4 * time.Second, limit},
@@ -365,9 +366,9 @@ func TestHangDeadline(t *testing.T) {
 			8 * time.Second, limit},
 		"a start that did not help": {[]string{"start", "web timeout timeout timeout", "start",
 			"web timeout timeout timeout"}, 4 * time.Second, 2 * limit},
-		"a start that did": {[]string{"start", "web timeout timeout timeout", "start",
+		"a start that helped": {[]string{"start", "web timeout timeout timeout", "start",
 			"web pass timeout timeout timeout"}, 5 * time.Second, limit},
-		"an answer from before speaks for none": {[]string{"ajp pass", "web timeout timeout timeout"},
+		"an earlier response does not postpone it": {[]string{"ajp pass", "web timeout timeout timeout"},
 			2 * time.Second, limit},
 		"a gateway is not the service": {[]string{"gateway timeout timeout timeout"}, 0, 0},
 	} {
@@ -467,9 +468,9 @@ func TestStartWithRemoteProbe(t *testing.T) {
 // slow.
 func TestGraceGrowsOnlyAfterSlowStart(t *testing.T) {
 	for name, c := range map[string]struct {
-		story   string
-		untried bool
-		want    time.Duration
+		story    string
+		unproven bool
+		want     time.Duration
 	}{
 		"only its process is there": {"web fail fail fail", false, 2 * time.Minute},
 		"it answered at first":      {"web wrong fail fail fail", false, 2 * time.Minute},
@@ -477,7 +478,7 @@ func TestGraceGrowsOnlyAfterSlowStart(t *testing.T) {
 		"the probe may be wrong":    {"web fail fail fail", true, time.Minute},
 	} {
 		f := NewTracker([]Spec{testSpec("web", KindHTTP), testSpec("proc", KindProcess)}, time.Minute)
-		f, _ = replay(f.WithUnproven(func(string) bool { return c.untried }), "start", "proc pass", c.story)
+		f, _ = replay(f.WithUnproven(func(string) bool { return c.unproven }), "start", "proc pass", c.story)
 		again := t0.Add(time.Hour)
 		if got := f.WithStart(again).GraceDeadline().Sub(again); got != c.want {
 			t.Errorf("%s: the second start has %v", name, got)
@@ -486,16 +487,16 @@ func TestGraceGrowsOnlyAfterSlowStart(t *testing.T) {
 }
 
 func TestIsDownWithErrors(t *testing.T) {
-	for told, want := range map[string]bool{
+	for script, want := range map[string]bool{
 		"web pass wrong wrong wrong":       true,
 		"web pass wrong":                   false,
 		"web pass timeout timeout timeout": false,
 		"web timeout timeout timeout":      true, // The probe is unproven.
 	} {
 		f, _ := replay(NewTracker([]Spec{testSpec("web", KindHTTP)}, time.Minute).WithUnproven(func(string) bool { return true }),
-			"start", told)
+			"start", script)
 		if got := f.IsDownWithErrors(); got != want {
-			t.Errorf("%s: %v", told, got)
+			t.Errorf("%s: %v", script, got)
 		}
 	}
 }
@@ -548,10 +549,10 @@ func TestFingerprint(t *testing.T) {
 	// If an upgrade changed the fingerprint, the probe would count as unproven again.
 	secrets := Spec{Kind: KindHTTP, URL: "http://probe:s3cret@{address}/?token=s3cret"}
 	if got, want := secrets.Fingerprint(), "946659d81a8a8d74"; got != want {
-		t.Errorf("the mark is %s, former versions have %s: it depends on how secrets are shown", got, want)
+		t.Errorf("the fingerprint is %s, former versions have %s: it depends on how secrets are shown", got, want)
 	}
 	if got, want := a.Fingerprint(), "b0c613f60bb87c5f"; got != want {
-		t.Errorf("the mark is %s, former versions have %s: a key that is not set must not count", got, want)
+		t.Errorf("the fingerprint is %s, former versions have %s: a key that is not set must not count", got, want)
 	}
 }
 
@@ -577,12 +578,12 @@ func TestRepeatedSkipsDiscardFailures(t *testing.T) {
 	for _, before := range []string{"web fail fail fail", "web pass timeout timeout timeout", "web wrong wrong wrong"} {
 		f, now := replay(NewTracker([]Spec{testSpec("web", KindHTTP)}, 0), before+" skip skip")
 		if got, _ := f.Status(now); got == Unknown {
-			t.Errorf("%s: two skips have ended the verdict", before)
+			t.Errorf("%s: two skips have discarded the status", before)
 		}
 		f = f.Add(Result{Probe: "web", Outcome: Skip, Broken: true, At: now})
 		got, why := f.Status(now)
 		if got != Unknown || !f.HasNoWorkingProbe() || !f.HangDeadline(time.Second).IsZero() || !f.BlockedDeadline(time.Second).IsZero() {
-			t.Errorf("%s: %s (%s), blind: %v", before, got, why, f.HasNoWorkingProbe())
+			t.Errorf("%s: %s (%s), no working probe: %v", before, got, why, f.HasNoWorkingProbe())
 		}
 	}
 }
@@ -622,10 +623,10 @@ func TestFailureDelayAppliesToPausesButNotCrashes(t *testing.T) {
 		f := NewTracker([]Spec{{Name: "p", Kind: c.kind, Fall: 3, FailureDelay: 10500 * time.Millisecond}}, 0)
 		f = f.Add(r).Add(Result{Probe: "p", Outcome: Pass, At: r.At}) // an earlier failure must not count
 		r.At = r.At.Add(time.Minute)
-		for verdict := Failing; verdict == Failing && checks < 100; checks++ {
+		for status := Failing; status == Failing && checks < 100; checks++ {
 			r.At = r.At.Add(time.Second)
 			f = f.Add(r)
-			verdict, _ = f.Status(r.At)
+			status, _ = f.Status(r.At)
 		}
 		if checks != c.want {
 			t.Errorf("%s: unhealthy after %d checks, want %d", name, checks, c.want)

@@ -82,6 +82,7 @@ func tokenizeExpr(text string) []string {
 	return strings.Fields(text)
 }
 
+// exprParser is a recursive descent parser for depends_on. In its methods, depth is the number of open parentheses.
 type exprParser struct {
 	tokens []string
 	pos    int
@@ -95,11 +96,13 @@ func (p *exprParser) peek() string {
 }
 
 func (p *exprParser) parseOr(depth int) (cluster.Dependency, error) {
-	return p.parseChain("or", depth, p.parseAnd, func(all []cluster.Dependency) cluster.Dependency { return cluster.Dependency{Any: all} })
+	build := func(operands []cluster.Dependency) cluster.Dependency { return cluster.Dependency{Any: operands} }
+	return p.parseChain("or", depth, p.parseAnd, build)
 }
 
 func (p *exprParser) parseAnd(depth int) (cluster.Dependency, error) {
-	return p.parseChain("and", depth, p.parseTerm, func(all []cluster.Dependency) cluster.Dependency { return cluster.Dependency{All: all} })
+	build := func(operands []cluster.Dependency) cluster.Dependency { return cluster.Dependency{All: operands} }
+	return p.parseChain("and", depth, p.parseTerm, build)
 }
 
 // parseChain parses operands separated by word, using next for each. It returns a single operand unchanged
@@ -125,6 +128,7 @@ func (p *exprParser) parseChain(word string, depth int, next func(int) (cluster.
 	return build(all), nil
 }
 
+// parseTerm parses a resource name or an expression in parentheses.
 func (p *exprParser) parseTerm(depth int) (cluster.Dependency, error) {
 	switch t := p.peek(); t {
 	case "":

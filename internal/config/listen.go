@@ -55,7 +55,11 @@ func parseConsole(t *schema.Table, n Node) Console {
 	for _, at := range n.Metrics {
 		used = append(used, int(netip.MustParseAddrPort(at).Port()))
 	}
-	c := Console{Listen: parseListen(t, consolePort, used...), Cert: parseFilePath(t, "cert", ""), Key: parseFilePath(t, "key", "")}
+	c := Console{
+		Listen: parseListen(t, consolePort, used...),
+		Cert:   parseFilePath(t, "cert", ""),
+		Key:    parseFilePath(t, "key", ""),
+	}
 	if n.Role == cluster.RoleWitness && len(c.Listen) > 0 {
 		t.Errorf("listen", "open it on the members", "a witness has none of the keys that the console needs")
 	}

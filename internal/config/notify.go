@@ -105,7 +105,8 @@ func validateSecretFile(name, path string) (reason, hint string) {
 		return schema.FormatValue(name) + " cannot be used as {{.Secret.NAME}}", "use letters, digits and _"
 	}
 	if !schema.IsAbs(path) {
-		return schema.FormatValue(path) + " is not an absolute path", "write the whole path of a file whose first line is the secret"
+		return schema.FormatValue(path) + " is not an absolute path",
+			"write the whole path of a file whose first line is the secret"
 	}
 	return "", ""
 }

@@ -50,8 +50,8 @@ func (p *parsedGroup) checkAgentNames() {
 
 // deviceParamByAgent lists the OCF agents that manage shared storage, each with the parameter that names the
 // device. Two nodes that write to such a device at the same time destroy its data.
-var deviceParamByAgent = map[string]string{"Filesystem": "device", "LVM": "volgrpname", "LVM-activate": "vgname", "ZFS": "pool",
-	"Raid1": "raiddev", "mdraid": "md_dev"}
+var deviceParamByAgent = map[string]string{"Filesystem": "device", "LVM": "volgrpname", "LVM-activate": "vgname",
+	"ZFS": "pool", "Raid1": "raiddev", "mdraid": "md_dev"}
 
 // devicelessFilesystems are network and virtual file systems, which several nodes can mount safely.
 var devicelessFilesystems = []string{"nfs", "nfs4", "cifs", "smbfs", "smb3", "glusterfs", "ceph", "tmpfs", "overlay",
@@ -102,7 +102,8 @@ func checkConcurrentDeviceUse(groups []*parsedGroup) {
 
 // checkSharedDevicesAreFenced rejects shared storage on nodes that have neither a fence device nor a
 // watchdog. Unmounting can fail, and a frozen node flushes its buffers when it resumes.
-func checkSharedDevicesAreFenced(groups []*parsedGroup, policy fence.Policy, devices []*parsedFence, withoutWatchdog []string) {
+func checkSharedDevicesAreFenced(groups []*parsedGroup, policy fence.Policy, devices []*parsedFence,
+	withoutWatchdog []string) {
 	unprotected := slices.DeleteFunc(slices.Clone(withoutWatchdog), func(node string) bool {
 		return policy != fence.Never && slices.ContainsFunc(devices, func(p *parsedFence) bool {
 			_, ok := p.device.Nodes[node]

@@ -144,7 +144,8 @@ func checkStartOrder(groups []*parsedGroup) {
 
 // hasUnknownKey reports whether the group or one of its resources has an unknown key.
 func (p *parsedGroup) hasUnknownKey() bool {
-	return p.table.HasUnknownKey() || slices.ContainsFunc(p.resources, func(r *parsedResource) bool { return r.table.HasUnknownKey() })
+	return p.table.HasUnknownKey() ||
+		slices.ContainsFunc(p.resources, func(r *parsedResource) bool { return r.table.HasUnknownKey() })
 }
 
 // checkResourceNames rejects a group without resources, and duplicate resource names.

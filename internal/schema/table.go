@@ -440,7 +440,7 @@ func (t *Table) Tables(key string) []*Table {
 		for i, e := range v {
 			m, ok := e.(map[string]any)
 			if !ok {
-				t.ErrorfAt(t.doc.lines.line(elementPath(path, i)), key, "begin each with [["+dotted+"]]", "%s is not a table", FormatValue(e))
+				t.ErrorfAt(t.ElementLine(key, i), key, "begin each with [["+dotted+"]]", "%s is not a table", FormatValue(e))
 				m = nil
 			}
 			maps = append(maps, m) // A nil entry preserves the indices of the following tables.
