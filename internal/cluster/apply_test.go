@@ -22,8 +22,7 @@ var (
 	failedWeb = cluster.Proposal{Command: cluster.MarkFailed{Group: "web", Epoch: 1, RetryAt: clustertest.Wall.Add(time.Hour)}}
 )
 
-// TestApply has every command as a sentence: what it needs, and what becomes of it. want begins with "applied", "stale"
-// or "refused".
+// TestApply checks the preconditions and effects of the commands. want is a prefix of the formatted result.
 func TestApply(t *testing.T) {
 	policy := func(groups ...cluster.GroupPolicy) *cluster.Policy { return &cluster.Policy{Groups: groups} }
 	web := clustertest.Group("web", clustertest.Resource("ip"))

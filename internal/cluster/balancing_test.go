@@ -18,7 +18,7 @@ func TestRecordBalancerMembers(t *testing.T) {
 		s = next
 	}
 	do(true, []BalancerMember{a}, a)
-	do(true, []BalancerMember{a}, a) // of a leader that has not seen the first one
+	do(true, []BalancerMember{a}, a) // A new leader may repeat the command.
 	do(true, []BalancerMember{a, b}, b)
 	do(false, []BalancerMember{b}, a)
 	do(false, []BalancerMember{b}, a)

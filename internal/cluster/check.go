@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// Check tests the numbered invariants of State; the error joins every one that is broken. An agent that finds one
-// broken gives up its addresses and stops: a broken invariant is never just logged.
+// Check verifies the numbered invariants of State. The error joins all violations. An agent that finds one gives up its
+// VIPs and exits.
 func (s State) Check() error {
 	var errs []error
 	violated := func(n int, format string, args ...any) {
@@ -38,7 +38,7 @@ func (s State) Check() error {
 	if len(s.Events) > MaxEvents {
 		violated(5, "%d events", len(s.Events))
 	}
-	for i := range s.Events { // by index: an event is large
+	for i := range s.Events { // Indexing avoids copying each event.
 		if seq, want := s.Events[i].Seq, s.Seq-uint64(len(s.Events)-1-i); seq != want {
 			violated(5, "event at %d has seq %d, not %d", i, seq, want)
 			break

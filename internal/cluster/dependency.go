@@ -1,6 +1,3 @@
-// This file has the expressions by which a resource depends on others of its group, such as "db and (a or b)".
-// Package internal/config parses them. It is pure, as package placement is.
-
 package cluster
 
 import (
@@ -8,7 +5,8 @@ import (
 	"slices"
 )
 
-// Dependency is a depends_on expression: a leaf (Name) or All / Any of its children, exactly one of the three.
+// Dependency is a depends_on expression over the resources of a group, such as "db and (a or b)". Exactly one of the
+// fields is set. Package config parses the text.
 type Dependency struct {
 	Name string       `json:"name,omitempty"`
 	All  []Dependency `json:"all,omitempty"`
@@ -34,7 +32,7 @@ func (e *Dependency) Mentions(name string) bool {
 	return e != nil && (e.Name == name || slices.ContainsFunc(e.All, in) || slices.ContainsFunc(e.Any, in))
 }
 
-// Rename returns the expression with new names of resources.
+// Rename returns the expression with its resources renamed. names maps old names to new ones.
 func (e *Dependency) Rename(names map[string]string) *Dependency {
 	if e == nil || len(names) == 0 {
 		return e

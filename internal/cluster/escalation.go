@@ -9,18 +9,20 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// StepKind is one step of the escalation after a stop that did not succeed. A step that is not proven leads to the next
-// one.
+// StepKind classifies a Step. The first five kinds describe the escalation after a failed stop. The others
+// are observations that reach the history in the same way.
 type StepKind string
 
 const (
-	// the orderly stop overran or failed; every process is killed within the stop budget
+	// StepKill reports that a graceful stop failed or timed out, so all of the resource's processes are
+	// killed.
 	StepKill StepKind = "kill"
-	// the kill could not be proven; it is tried again, and nothing starts anywhere: an administrator is needed
+	// StepBlocked reports that the kill could not be verified. It is retried, and the group starts nowhere
+	// else until it succeeds or an administrator intervenes.
 	StepBlocked    StepKind = "blocked"
-	StepAddress    StepKind = "address"    // so its addresses are removed, although it may still run
-	StepSupervisor StepKind = "supervisor" // the lease ended, and the supervisor acted in place of the agent
-	StepCleared    StepKind = "cleared"    // a later attempt proved that nothing runs any more
+	StepAddress    StepKind = "address"    // The VIP is removed although a blocked service may still run.
+	StepSupervisor StepKind = "supervisor" // The lease expired, and the supervisor acted for the agent.
+	StepCleared    StepKind = "cleared"    // A later attempt verified that the resource has stopped.
 
 	// StepNotFrozen reports that a service was killed because freezing or thawing it failed.
 	StepNotFrozen StepKind = "not-frozen"
@@ -31,53 +33,56 @@ const (
 	// not respond, and serves again there.
 	StepRecovered StepKind = "serves"
 
-	// StepKilled reports that had killed a running service. Without a resource, the supervisor killed what was exclusive.
+	// StepKilled reports that the agent killed a running service. Without a resource, the supervisor killed
+	// all exclusive services.
 	StepKilled StepKind = "killed"
 
-	// StepDown is no step either: the owner's service has not served for a while, and still does not.
+	// StepDown reports that the owner's service has been unavailable for a while and still is.
 	StepDown StepKind = "down"
 
-	// StepProbeNeverPassed is no step either: a probe of the owner's service does not pass, and never did.
+	// StepProbeNeverPassed reports that a probe of the owner's service fails and has never passed.
 	StepProbeNeverPassed StepKind = "probe"
 
-	// StepProbeUnavailable is no step either: a probe could not be asked for a while.
+	// StepProbeUnavailable reports that a probe could not be run for a while.
 	StepProbeUnavailable StepKind = "blind"
 
-	// StepConflict is not a step either: another machine uses a floating address that is held here.
+	// StepConflict reports that another machine uses a VIP that this node holds.
 	StepConflict StepKind = "conflict"
 
-	// StepLastOutput is not a step either: what a service wrote before it ended unexpectedly.
+	// StepLastOutput carries the last log lines of a service that exited unexpectedly.
 	StepLastOutput StepKind = "words"
 
-	// StepHangDiagnostics is not a step either: what a service was doing while it did not answer.
+	// StepHangDiagnostics describes what a service was doing while it did not respond.
 	StepHangDiagnostics StepKind = "found"
 
-	// StepLink is not a step either: a cable of the node was disconnected. The node could not report it earlier.
+	// StepLink reports, after the fact, that one of the node's cables was disconnected.
 	StepLink StepKind = "cable"
 )
 
-// Meanwhile stands in the detail of a resource before what its service does while it does not answer. When all of that
-// is known, it has an event of its own (StepHangDiagnostics).
+// Meanwhile precedes preliminary diagnostics in the ResourceReport.Detail of a hung service. The complete
+// diagnostics follow as a StepHangDiagnostics.
 const Meanwhile = "; meanwhile "
 
-// HadToStart is the reason of an outage that is only the first start after a failover.
+// HadToStart is the Step.Why of an outage that consists only of the first start after a failover.
 const HadToStart = "it had to start first"
 
-// Step is a step that a node has taken. The node reports it until the event is in the history.
+// Step is something that a node has done or observed. The node keeps reporting it until it appears in the
+// history.
 type Step struct {
-	Group    string    `json:"group,omitempty"`    // empty: the node itself
-	Resource string    `json:"resource,omitempty"` // empty: all addresses of the node
+	Group    string    `json:"group,omitempty"`    // empty if the step concerns the whole node
+	Resource string    `json:"resource,omitempty"` // empty for all VIPs and exclusive services
 	Kind     StepKind  `json:"kind"`
 	Why      string    `json:"why"`
-	At       time.Time `json:"at"` // wall clock of the node, for people; distinguishes two equal steps
+	At       time.Time `json:"at"` // the node's wall-clock time; distinguishes otherwise equal steps
 
-	For  time.Duration `json:"for_ns,omitempty"` // StepRecovered, StepDown: length of the outage
-	File string        `json:"file,omitempty"`   // StepHangDiagnostics: where the rest is, on the node
+	For  time.Duration `json:"for_ns,omitempty"` // how long an outage, freeze or link loss lasted
+	File string        `json:"file,omitempty"`   // path of the full StepHangDiagnostics on the node
 }
 
 // MaxSteps bounds the steps that a node keeps for its report; the oldest are dropped first.
 const MaxSteps = 32
 
+// Reason returns the reason for the event that records this step of the given node.
 func (s Step) Reason(node string) Reason {
 	what := cmp.Or(s.Resource, "what is exclusive here and its addresses") + " on " + node
 	evidence := []string{s.Why, "at " + s.At.UTC().Format("2006-01-02T15:04:05.000Z07:00") + " by the clock of " + node}
@@ -88,7 +93,7 @@ func (s Step) Reason(node string) Reason {
 	case StepDown:
 		return Reason{Rule: RuleEscalation, Cause: CauseDown,
 			Text: fmt.Sprintf("%s has not served for %s: %s", what, timefmt.Duration(s.For), s.Why), Evidence: evidence[1:]}
-	case StepLastOutput: // without the time: a service that ends again and again for one reason is recorded once
+	case StepLastOutput: // The time is omitted, so that repeated exits with the same output are recorded once.
 		return Reason{Rule: RuleDiagnostics, Text: fmt.Sprintf("the last words of %s: %s", what, s.Why)}
 	case StepKilled:
 		service := cmp.Or(s.Resource, "any exclusive service that could not stay frozen")
@@ -134,7 +139,9 @@ func (s State) HasRecorded(node string, step Step) bool {
 
 func (s State) hasEvent(group, node string, r Reason) bool {
 	return slices.ContainsFunc(s.Events, func(e Event) bool {
-		return e.Reason.Rule == r.Rule && e.Group == group && e.Node == node && e.Reason.Text == r.Text &&
-			slices.Equal(e.Reason.Evidence, r.Evidence)
+		if e.Group != group || e.Node != node {
+			return false
+		}
+		return e.Reason.Rule == r.Rule && e.Reason.Text == r.Text && slices.Equal(e.Reason.Evidence, r.Evidence)
 	})
 }

@@ -6,15 +6,15 @@ import (
 	"hacluster/internal/lease"
 )
 
-// Lease is the state that the lease of a node depends on. ready means that this copy of the state has reached the end
-// of the log on the node's own disk since its process began.
+// Lease returns the part of the state that the lease protocol on a node uses. ready means that the node's agent has
+// replayed the log on its own disk.
 func (s State) Lease(node string, ready bool) lease.State {
 	out := lease.State{Applied: s.Index, Ready: ready, Voters: s.Voters, Takeovers: make(map[string]uint64, len(s.Nodes))}
 	// order-free: fills another map
 	for name, n := range s.Nodes {
 		out.Takeovers[name] = n.TakeoverIndex
 	}
-	// order-free: the greatest
+	// order-free: the loop computes a maximum.
 	for _, g := range s.Groups {
 		if g.Owner == node {
 			out.PendingTakeover = max(out.PendingTakeover, g.TakeoverIndex)
@@ -23,8 +23,8 @@ func (s State) Lease(node string, ready bool) lease.State {
 	return out
 }
 
-// SetVoters records the voters of the Raft group as of the entry with that index. An entry that changes only
-// non-voters makes no new set.
+// SetVoters records the voters of the Raft group and updates NodeState.Demoted. If only non-voters have changed, the
+// set keeps its index.
 func (s State) SetVoters(v lease.Voters) State {
 	if slices.Equal(s.Voters.Names, v.Names) {
 		return s
@@ -42,7 +42,7 @@ func (s State) SetVoters(v lease.Voters) State {
 
 // OwnsAnyGroup reports whether a node is the owner of any group.
 func (s State) OwnsAnyGroup(node string) bool {
-	// order-free: is there one
+	// order-free: any match gives the same result.
 	for _, g := range s.Groups {
 		if g.Owner == node {
 			return true

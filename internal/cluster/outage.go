@@ -1,22 +1,20 @@
 package cluster
 
-// The history tells that clients are not served while that goes on, and it tells the end. Whoever was woken must learn
-// of the end, also where the service came back on another node. The history itself is the memory of this.
-
-// VIPUnreachablePrefix begins the text of an event of RuleVIPUnreachable, before the name of the group.
+// VIPUnreachablePrefix starts the text of an event with RuleVIPUnreachable. The group's name follows.
 const VIPUnreachablePrefix = "clients may be kept out of group "
 
-// Impact is what an event says of how a group is.
+// Impact is what an event implies about the availability of its group.
 type Impact int
 
 const (
 	ImpactNone     Impact = iota
-	ImpactPossible        // clients may be served: only probes that never passed, or other nodes, speak against it
-	ImpactOutage          // clients are not served, and that goes on
-	ImpactResolved        // of either
+	ImpactPossible        // Only an unproven probe or another node suggests an outage.
+	ImpactOutage          // The group is unavailable.
+	ImpactResolved        // An actual or possible outage has ended.
 )
 
-// Impact reads an event. A change of owner is no end: the next owner may not serve yet.
+// Impact classifies the event. A change of owner resolves nothing, because the new owner may still be
+// starting.
 func (e *Event) Impact() Impact {
 	switch c := e.Reason.Cause; {
 	case e.Group == "":
@@ -31,13 +29,14 @@ func (e *Event) Impact() Impact {
 	return ImpactNone
 }
 
-// OpenIncident is a trouble of a group whose end is not in the history.
+// OpenIncident is an event that reports an actual or possible outage whose end is not in the history yet.
+// Recipients of the alert must also be notified of the end, even if the service recovers on another node.
 type OpenIncident struct {
-	Event      // the newest that tells it
-	Moved bool // the group has had another owner since
+	Event      // the latest event of the incident
+	Moved bool // whether the group has had a new owner since
 }
 
-// OpenIncidents are these troubles, by group. It reads the history once.
+// OpenIncidents scans the history and returns the open incidents by group.
 func (s State) OpenIncidents() map[string]OpenIncident {
 	var open map[string]OpenIncident
 	for i := range s.Events {
@@ -61,7 +60,7 @@ func (s State) OpenIncidents() map[string]OpenIncident {
 	return open
 }
 
-// IsUp reports whether all that a group needs is online on its owner and passes its probes.
+// IsUp reports whether all wanted and required resources are up according to the owner's report.
 func (g GroupPolicy) IsUp(gs GroupState, r GroupReport) bool {
 	for _, res := range g.Resources {
 		if !r.Resources[res.Name].IsUp() && g.IsWantedOnline(gs, res.Name) && !g.IsOptional(res) {
@@ -78,7 +77,8 @@ func (r ResourceReport) IsUp() bool {
 	return r.State == StateOnline && !ill
 }
 
-// IsHealthy is stricter than Well: the resource is online, and has no probes or passes them without a warning.
+// IsHealthy is stricter than IsUp: the resource is online, and has no probes or passes them without a
+// warning.
 func (r ResourceReport) IsHealthy() bool {
 	return r.State == StateOnline && (r.Health == "" || r.Health == HealthHealthy)
 }

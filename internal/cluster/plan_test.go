@@ -8,7 +8,7 @@ import (
 	"hacluster/internal/cluster/clustertest"
 )
 
-// A leader may have decided on a plan just before it was cancelled, replaced or carried out.
+// A leader may decide to carry out a plan just before it is canceled, replaced or carried out.
 func TestPlanIsCarriedOutOnce(t *testing.T) {
 	plan := func(to string) *cluster.Plan { return &cluster.Plan{At: clustertest.Wall, To: to} }
 	planned := clustertest.Apply(t, clustertest.State(t), cluster.Proposal{

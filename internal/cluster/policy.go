@@ -1,10 +1,10 @@
-// Package cluster is the state that the cluster replicates: nodes, groups and their owners, with the policy of each
-// group, the commands that change the state (State.Apply), and the reports of the nodes.
+// Package cluster defines the state that Raft replicates, the commands that change it (see State.Apply), the
+// placement policy, and the reports that nodes send with their heartbeats.
 //
-// Package leader below it decides by this state which node owns which group. Package reconcile decides what a node does
-// next. All three are pure: functions of values and an instant. None reads a clock, the environment or a random value,
-// starts a goroutine or takes a lock. Output is data. A test over the syntax tree keeps it so, because the simulator,
-// the tests, `hactl plan` and production must be able to run the very same decisions.
+// Package scheduler uses these to decide which node owns which group, and package reconcile uses them to
+// decide what a node does next. All three packages are pure: they read no clock, environment or random
+// source, start no goroutines and take no locks. A test in test/arch enforces this, because production, the
+// simulator and `hactl plan` must make exactly the same decisions.
 package cluster
 
 import (
@@ -13,80 +13,85 @@ import (
 	"time"
 )
 
-// RunOn says on which nodes a resource runs.
+// RunOn determines on which nodes a resource runs.
 type RunOn string
 
 const (
-	RunOnOwner     RunOn = "owner"      // only where the group is owned
+	RunOnOwner     RunOn = "owner"      // only on the group's owner
 	RunOnEveryNode RunOn = "every-node" // on every possible owner (hot standby)
 )
 
-// Standby says what nodes keep ready for a group that they do not own.
+// Standby determines what the other possible owners of a group keep running.
 type Standby string
 
 const (
-	StandbyCold Standby = "cold" // services are started on failover
-	StandbyHot  Standby = "hot"  // run_on = "every-node" resources run and are probed everywhere; failover moves the rest
+	StandbyCold Standby = "cold" // Services start on failover.
+	StandbyHot  Standby = "hot"  // Resources with RunOnEveryNode run everywhere, and only the others move.
 )
 
-// RestartAction is what happens when a resource has failed (WSFC RestartAction; ours adds failover-first).
+// RestartAction determines what happens when a resource fails. It follows the property of the same name in
+// Windows Server Failover Clustering (WSFC), and adds RestartFailoverFirst.
 type RestartAction string
 
 const (
-	RestartNone          RestartAction = "none"                  // stay failed
-	RestartOnly          RestartAction = "restart"               // restart here, never move the group
-	RestartThenFailover  RestartAction = "restart-then-failover" // WSFC default (2)
-	RestartFailoverFirst RestartAction = "failover-first"        // move to a ready hot standby at once, else restart
+	RestartNone          RestartAction = "none"                  // The resource stays failed.
+	RestartOnly          RestartAction = "restart"               // The resource restarts, and the group never moves.
+	RestartThenFailover  RestartAction = "restart-then-failover" // The group moves if restarts do not help.
+	RestartFailoverFirst RestartAction = "failover-first"        // The group moves immediately if a standby is ready.
 )
 
 // Policy is the part of the cluster configuration that decisions depend on.
 type Policy struct {
-	// silence after which a node is no longer chosen as a target
 	// PauseTolerance is how long a node may be paused without consequences (lease.Timing.PauseTolerance).
 	PauseTolerance time.Duration `json:"pause_tolerance,omitempty"`
-	SuspectAfter   time.Duration `json:"suspect_after"`
-	GroupWaitDelay time.Duration `json:"group_wait_delay"`        // cold start: wait for the preferred owner
-	StaticQuorum   bool          `json:"static_quorum,omitempty"` // dynamic_quorum is turned off
-	// the kernel lease in force is the gate: only a node that carries it may own
+	// SuspectAfter is how long a node may be unreachable before it is no longer chosen as a target.
+	SuspectAfter time.Duration `json:"suspect_after"`
+	// GroupWaitDelay is how long a group waits for its preferred owner after a cold start of the cluster.
+	GroupWaitDelay time.Duration `json:"group_wait_delay"`
+	// StaticQuorum means that dynamic_quorum is turned off.
+	StaticQuorum bool `json:"static_quorum,omitempty"`
+	// NeedsFilter means that the timing relies on the nftables filter, so a node may own groups only if its
+	// Enforcement.ExpiresInTime.
 	NeedsFilter bool          `json:"needs_gate,omitempty"`
 	Fencing     FencingPolicy `json:"fencing,omitzero"`
 	Groups      []GroupPolicy `json:"groups"`              // sorted by name
-	Receivers   []string      `json:"receivers,omitempty"` // of notifications
+	Receivers   []string      `json:"receivers,omitempty"` // names of the notification receivers
 }
 
-// GroupPolicy is one group (WSFC: role). Durations and defaults: docs/semantics, WSFC group common properties.
+// GroupPolicy is the policy of one group, which WSFC calls a role. docs/configuration.md describes the
+// settings.
 type GroupPolicy struct {
 	Name            string   `json:"name"`
-	PreferredOwners []string `json:"preferred_owners,omitempty"` // ordered
-	// empty: every member; the intersection over the resources
+	PreferredOwners []string `json:"preferred_owners,omitempty"` // most preferred first
+	// PossibleOwners lists the nodes that can run all of the group's resources. Empty means all members.
 	PossibleOwners      []string         `json:"possible_owners,omitempty"`
-	FailoverThreshold   int              `json:"failover_threshold"`      // -1: nodes - 1
-	FailoverPeriod      time.Duration    `json:"failover_period"`         // rolling window
-	AutoFailback        bool             `json:"auto_failback,omitempty"` // no effect without preferred owners
-	FailbackFrom        int              `json:"failback_from"`           // hour 0-23, -1: no window
-	FailbackTo          int              `json:"failback_to"`             // hour 0-23 (exclusive), -1: no window
-	RetryPeriod         time.Duration    `json:"retry_period"`            // retry_period_on_failure; 0: never
-	Priority            int              `json:"priority"`                // 0 no auto start, 1000, 2000, 3000
+	FailoverThreshold   int              `json:"failover_threshold"`      // -1 means the number of nodes minus 1
+	FailoverPeriod      time.Duration    `json:"failover_period"`         // a sliding window
+	AutoFailback        bool             `json:"auto_failback,omitempty"` // requires PreferredOwners
+	FailbackFrom        int              `json:"failback_from"`           // hour from 0 to 23, or -1 for any time
+	FailbackTo          int              `json:"failback_to"`             // like FailbackFrom; exclusive
+	RetryPeriod         time.Duration    `json:"retry_period"`            // retry_period_on_failure; 0 for never
+	Priority            int              `json:"priority"`                // 1000, 2000, 3000; 0 for manual start
 	AntiAffinity        []string         `json:"anti_affinity,omitempty"` // class names
 	EnforceAntiAffinity bool             `json:"enforce_anti_affinity,omitempty"`
-	StartAfter          []string         `json:"start_after,omitempty"` // groups that are to serve before
+	StartAfter          []string         `json:"start_after,omitempty"` // groups that must be available first
 	Standby             Standby          `json:"standby"`
 	Resources           []ResourcePolicy `json:"resources"` // in file order
 }
 
-// ResourcePolicy is what package reconcile needs to know of a resource; package resources starts and stops it.
+// ResourcePolicy is the part of a resource's configuration that decisions depend on.
 type ResourcePolicy struct {
 	Name             string        `json:"name"`
 	DependsOn        *Dependency   `json:"depends_on,omitempty"`
 	RunOn            RunOn         `json:"run_on"`
-	Exclusive        bool          `json:"exclusive,omitempty"` // guarantee S2
-	Address          bool          `json:"address,omitempty"`   // a floating address: needs a valid lease at all times
+	Exclusive        bool          `json:"exclusive,omitempty"` // must never run on two nodes (S2)
+	Address          bool          `json:"address,omitempty"`   // a VIP, which always requires a valid lease
 	RestartAction    RestartAction `json:"restart_action"`
 	RestartThreshold int           `json:"restart_threshold"`
 	RestartPeriod    time.Duration `json:"restart_period"`
 	RestartDelay     time.Duration `json:"restart_delay"`
-	PendingTimeout   time.Duration `json:"pending_timeout"` // bound on start and stop
-	StopBudget       time.Duration `json:"stop_budget"`     // bound on a kill
+	PendingTimeout   time.Duration `json:"pending_timeout"` // time limit for a start or a stop
+	StopBudget       time.Duration `json:"stop_budget"`     // time limit for a kill
 	// FreezeTimeout is how long an exclusive service may stay frozen after its lease has expired. With 0 it is killed.
 	FreezeTimeout time.Duration `json:"freeze_timeout,omitempty"`
 }
@@ -107,7 +112,7 @@ func (p Policy) hasResource(group, resource string) bool {
 	return ok
 }
 
-// PossibleOwners lists the members that may own a group with this policy, in order.
+// PossibleOwners returns the sorted names of the members that may own the group.
 func (s State) PossibleOwners(g GroupPolicy) []string {
 	var out []string
 	for _, name := range slices.Sorted(maps.Keys(s.Nodes)) {
@@ -118,7 +123,7 @@ func (s State) PossibleOwners(g GroupPolicy) []string {
 	return out
 }
 
-// groupNames are the groups that have a policy; for loops over all groups, in which Group would take quadratic time.
+// groupNames returns the set of configured groups. Calling Group in a loop instead would take quadratic time.
 func (p Policy) groupNames() map[string]bool {
 	names := make(map[string]bool, len(p.Groups))
 	for i := range p.Groups {
@@ -127,8 +132,8 @@ func (p Policy) groupNames() map[string]bool {
 	return names
 }
 
-// HasHotStandby reports whether a resource of the group runs on every possible owner, so that a node shows in advance whether
-// it could serve.
+// HasHotStandby reports whether any resource runs on every possible owner, so that a standby's readiness is
+// known before a move.
 func (g GroupPolicy) HasHotStandby() bool {
 	for i := range g.Resources {
 		if g.Resources[i].RunOn == RunOnEveryNode {
@@ -138,23 +143,23 @@ func (g GroupPolicy) HasHotStandby() bool {
 	return false
 }
 
-// OnlyAddressesMove reports that everything else of the group runs on every node.
+// OnlyAddressesMove reports whether all services that clients need already run on the standbys.
 func (g GroupPolicy) OnlyAddressesMove() bool { return g.HasHotStandby() && !g.NeedsColdStart() }
 
-// NeedsColdStart reports that clients wait in a move, because a service that they need has to be started on the next owner.
+// NeedsColdStart reports whether a move has to start a service that clients need on the next owner.
 func (g GroupPolicy) NeedsColdStart() bool {
 	return slices.ContainsFunc(g.Resources,
 		func(r ResourcePolicy) bool { return !r.Address && r.RunOn != RunOnEveryNode && !g.IsOptional(r) })
 }
 
-// RunsEverywhere reports that nothing of the group is for its owner only: every node serves independently, and no client
-// notices which one is the owner.
+// RunsEverywhere reports whether all of the group's resources run on every node. The choice of owner then has
+// no effect on clients.
 func (g GroupPolicy) RunsEverywhere() bool {
 	return len(g.Resources) > 0 &&
 		!slices.ContainsFunc(g.Resources, func(r ResourcePolicy) bool { return r.RunOn != RunOnEveryNode })
 }
 
-// RunsEverywhere is that of the named group.
+// RunsEverywhere is GroupPolicy.RunsEverywhere for the named group. It is false for an unknown group.
 func (p Policy) RunsEverywhere(group string) bool {
 	for i := range p.Groups {
 		if p.Groups[i].Name == group {
@@ -164,8 +169,9 @@ func (p Policy) RunsEverywhere(group string) bool {
 	return false
 }
 
-// IsOptional reports whether clients do not need a resource: its restart_action is none, and that of another service is not;
-// for an address, of another address. Package config refuses that they depend on it.
+// IsOptional reports whether the group is available without the resource. That is the case if its
+// restart_action is "none" while another resource of the same kind (VIP or service) has a different one.
+// Package config ensures that no required resource depends on an optional one.
 func (g GroupPolicy) IsOptional(res ResourcePolicy) bool {
 	return res.RestartAction == RestartNone && slices.ContainsFunc(g.Resources,
 		func(o ResourcePolicy) bool { return o.Address == res.Address && o.RestartAction != RestartNone })
@@ -181,21 +187,23 @@ func (g GroupPolicy) Resource(name string) (ResourcePolicy, bool) {
 	return ResourcePolicy{}, false
 }
 
-// IsWantedOnline reports whether the resource is to be online on the owner: no administrator took it or its dependencies
-// offline.
+// IsWantedOnline reports whether the resource should be online on the owner: no administrator has taken the
+// group, the resource or its dependencies offline.
 func (g GroupPolicy) IsWantedOnline(gs GroupState, name string) bool {
 	return !gs.Offline && g.isWantedOnline(gs, name, len(g.Resources))
 }
 
-// isWantedOnline is Wanted; depth ends a cycle, which config refuses.
+// isWantedOnline follows dependencies at most depth levels, so that it terminates even on a cycle.
 func (g GroupPolicy) isWantedOnline(gs GroupState, name string, depth int) bool {
 	res, ok := g.Resource(name)
-	return ok && depth > 0 && !gs.OfflineResources[name] &&
-		res.DependsOn.IsSatisfied(func(dep string) bool { return g.isWantedOnline(gs, dep, depth-1) })
+	if !ok || depth <= 0 || gs.OfflineResources[name] {
+		return false
+	}
+	return res.DependsOn.IsSatisfied(func(dep string) bool { return g.isWantedOnline(gs, dep, depth-1) })
 }
 
-// ExclusiveStoppedBy returns the instant from which no exclusive resource runs on a former owner whose lease expired at since:
-// that node kills them from then on.
+// ExclusiveStoppedBy returns the time by which a previous owner has killed the group's exclusive resources,
+// if its lease expired at since.
 func (g GroupPolicy) ExclusiveStoppedBy(since time.Time) time.Time {
 	budget := time.Duration(0)
 	for _, r := range g.Resources {
@@ -203,7 +211,7 @@ func (g GroupPolicy) ExclusiveStoppedBy(since time.Time) time.Time {
 			budget = max(budget, r.StopBudget)
 		}
 	}
-	return since.Add(budget + budget/100) // clock drift
+	return since.Add(budget + budget/100) // The extra 1% covers clock drift.
 }
 
 // IsPossibleOwner reports whether the configuration allows the node to own the group.
@@ -211,35 +219,36 @@ func (g GroupPolicy) IsPossibleOwner(node string) bool {
 	return len(g.PossibleOwners) == 0 || slices.Contains(g.PossibleOwners, node)
 }
 
-// FailsOverOn reports whether the trouble of a resource that runs on every node moves the group to a node where it is ready.
+// FailsOverOn reports whether this fault of a hot standby resource moves the group to a ready standby.
 func (rp ResourcePolicy) FailsOverOn(fault Fault) bool {
 	return rp.RestartAction == RestartFailoverFirst || fault != FaultFailing
 }
 
-// FenceWhen says when a node is fenced without an administrator's order.
+// FenceWhen determines when the cluster fences a node automatically.
 type FenceWhen string
 
 const (
-	FenceNever      FenceWhen = "never"       // only by an administrator's order; also the meaning of an empty value
-	FenceWhenUnsure FenceWhen = "when-unsure" // if the end of its lease does not prove that the owner has ended everything
-	// each owner that falls silent; after an orderly shutdown only when its lease has expired
+	FenceNever      FenceWhen = "never"       // only on request; also the meaning of an empty value
+	FenceWhenUnsure FenceWhen = "when-unsure" // if lease expiry does not prove that the owner has stopped
+	// FenceAlways fences every unreachable owner. After a graceful shutdown it first waits for the lease to
+	// expire.
 	FenceAlways FenceWhen = "always"
 )
 
-// FenceAction is what is done to a node.
+// FenceAction is what a fence device does to a node.
 type FenceAction string
 
 const (
 	FenceOff    FenceAction = "off"
 	FenceReboot FenceAction = "reboot"
-	FenceOn     FenceAction = "on" // gives power back; by an administrator's order only
+	FenceOn     FenceAction = "on" // restores power; only on request
 )
 
-// FencingPolicy is the part of the configuration that says whom to fence.
+// FencingPolicy is the part of the configuration that determines which nodes are fenced, and when.
 type FencingPolicy struct {
 	When   FenceWhen   `json:"when,omitempty"`
 	Action FenceAction `json:"action,omitempty"` // FenceOff or FenceReboot
-	Nodes  []string    `json:"nodes,omitempty"`  // that a device can fence, sorted
+	Nodes  []string    `json:"nodes,omitempty"`  // sorted names of the nodes that have a fence device
 }
 
 // Restart is a resource that applies new settings only after a restart.
@@ -247,8 +256,8 @@ type Restart struct {
 	Group, Resource string
 	RunOn           RunOn
 	Address         bool
-	Removed         bool // it is no longer configured: it stops
+	Removed         bool // The resource is no longer configured, so it only stops.
 }
 
-// AntiAffine is the reason why a node is no target (Rejected.Why) that hosts another group of the same class.
+// AntiAffine is the Rejected.Why of a node that owns another group of the same anti-affinity class.
 const AntiAffine = "hosts a group of the same anti-affinity class"

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// TestQuarantineAfterRepeatedLosses: the third within an hour does. What comes within seconds is one.
+// The third loss within an hour starts the quarantine. Losses within seconds of each other count as one.
 func TestQuarantineAfterRepeatedLosses(t *testing.T) {
 	start := time.Date(2026, 1, 1, 3, 0, 0, 0, time.UTC)
 	for title, c := range map[string]struct {

@@ -133,7 +133,7 @@ func TestRandomCommandsKeepInvariants(t *testing.T) {
 	})
 }
 
-// TestStateSurvivesJSON: a snapshot is the state's JSON.
+// A Raft snapshot is the JSON encoding of the state.
 func TestStateSurvivesJSON(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var s cluster.State

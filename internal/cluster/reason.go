@@ -4,62 +4,63 @@ import (
 	"time"
 )
 
-// Rule names the rule behind a decision; stable words for logs, events and scripts.
+// Rule names the rule behind a decision or an event. The values are stable, because scripts rely on them.
 type Rule string
 
 const (
-	RuleStart       Rule = "start"        // group without owner is placed
-	RuleMove        Rule = "move"         // administrator's move
-	RuleFailover    Rule = "failover"     // resource failure, restarts exhausted or hot standby ready
-	RuleNodeLost    Rule = "node-lost"    // its lease has expired
-	RuleDrain       Rule = "drain"        // node drained
-	RuleFailback    Rule = "failback"     // auto_failback
-	RuleOffline     Rule = "offline"      // administrator
-	RuleOnline      Rule = "online"       // administrator
-	RuleNotPossible Rule = "not-possible" // configuration no longer allows the owner
-	// another node is ready with new settings, which the owner applies after the move
+	RuleStart       Rule = "start"        // An unowned group is placed.
+	RuleMove        Rule = "move"         // An administrator moves a group.
+	RuleFailover    Rule = "failover"     // A resource has failed.
+	RuleNodeLost    Rule = "node-lost"    // The owner's lease has expired.
+	RuleDrain       Rule = "drain"        // The owner is being drained.
+	RuleFailback    Rule = "failback"     // A group returns to a preferred owner (auto_failback).
+	RuleOffline     Rule = "offline"      // An administrator takes a group or resource offline.
+	RuleOnline      Rule = "online"       // An administrator brings a group or resource online.
+	RuleNotPossible Rule = "not-possible" // The configuration no longer allows the owner.
+	// RuleRenew moves a group to a standby that already has new settings, so that the owner can restart.
 	RuleRenew          Rule = "renew"
-	RuleNodeLeaving    Rule = "node-leaving" // agent stops
-	RuleStay           Rule = "stay"         // nothing better, or threshold reached
-	RuleRetry          Rule = "retry"        // retry_period_on_failure
-	RuleConfig         Rule = "config"       // configuration applied
-	RuleNode           Rule = "node"         // node joined, paused, resumed, removed, promoted
-	RuleObserved       Rule = "observed"     // node lost or back; evidence only
-	RuleEscalation     Rule = "escalation"   // a stop did not succeed, and what followed (StepKind); evidence only
-	RuleConflict       Rule = "conflict"     // another machine uses a floating address that a group holds; evidence only
-	RuleVIPUnreachable Rule = "kept-out"     // a service that is well accepts no connections from other nodes; evidence only
-	RuleDiagnostics    Rule = "words"        // what a service wrote before it ended, or did while it hung; evidence only
-	RuleStandby        Rule = "standby"      // a hot standby has failed, or is ready again (CauseReady); evidence only
-	RuleNoQuorum       Rule = "no-majority"  // there was no majority for a while; evidence only
-	RuleQuorumForce    Rule = "quorum-force" // an administrator let one node continue without the majority
-	RuleDrained        Rule = "drained"      // result of the connections of a planned move; evidence only
-	RuleMaintenance    Rule = "maintenance"  // it began or ended; or what it kept the cluster from doing
-	RuleRolling        Rule = "rolling"      // a step of a rolling run
-	RuleBalancer       Rule = "balancer"     // a web server sends requests to a node, or does not; evidence only
-	RuleTest           Rule = "test"         // an administrator has a resource fail, to see what follows
-	RulePlan           Rule = "plan"         // a move was planned, cancelled or given up; or the group was pinned
-	RuleFence          Rule = "fence"        // a node is about to be fenced
-	RuleFenced         Rule = "fenced"       // a device confirmed that it was stopped; also of what that allows
-	RuleFenceFailed    Rule = "fence-failed" // no device confirmed it, and nothing has changed
+	RuleNodeLeaving    Rule = "node-leaving" // The owner is shutting down.
+	RuleStay           Rule = "stay"         // A failed group stays: no node is better, or a limit is reached.
+	RuleRetry          Rule = "retry"        // A failed group is tried again (retry_period_on_failure).
+	RuleConfig         Rule = "config"       // A configuration was applied.
+	RuleNode           Rule = "node"         // A node joined, or was paused, resumed, promoted or removed.
+	RuleObserved       Rule = "observed"     // Informational: for example, a node was lost or is back.
+	RuleEscalation     Rule = "escalation"   // Informational: a node has reported a Step.
+	RuleConflict       Rule = "conflict"     // Informational: another machine uses a group's VIP.
+	RuleVIPUnreachable Rule = "kept-out"     // Informational: other nodes cannot connect to a healthy service.
+	RuleDiagnostics    Rule = "words"        // Informational: details about a service that exited or hung.
+	RuleStandby        Rule = "standby"      // Informational: a hot standby has failed or is ready again.
+	RuleNoQuorum       Rule = "no-majority"  // Informational: the cluster had no quorum for a while.
+	RuleQuorumForce    Rule = "quorum-force" // An administrator forced one node to continue without quorum.
+	RuleDrained        Rule = "drained"      // Informational: the connections of a switchover have ended.
+	RuleMaintenance    Rule = "maintenance"  // Maintenance mode started, ended or suppressed an action.
+	RuleRolling        Rule = "rolling"      // A rolling run has advanced.
+	RuleBalancer       Rule = "balancer"     // Informational: a node left or rejoined a balancer's rotation.
+	RuleTest           Rule = "test"         // An administrator injects a failure.
+	RulePlan           Rule = "plan"         // A switchover was scheduled or canceled, or a group was pinned.
+	RuleFence          Rule = "fence"        // A node is about to be fenced.
+	RuleFenced         Rule = "fenced"       // A device confirmed the fencing, or a takeover relies on it.
+	RuleFenceFailed    Rule = "fence-failed" // No device confirmed the fencing.
 )
 
-// ReadBack is in the evidence that an owner has released a group, between its name and the epoch.
+// ReadBack is the text between the node name and the epoch in the evidence that an owner has released a
+// group.
 const ReadBack = " read back that it holds nothing of epoch "
 
-// Reason is one decision explained (guarantee E1).
+// Reason explains a decision (guarantee E1). The comments on its fields are published in docs/cli.md.
 type Reason struct {
-	Rule     Rule       `json:"rule"`               // by which it was decided; a stable word
-	Text     string     `json:"text"`               // one sentence
+	Rule     Rule       `json:"rule"`               // stable name of the rule that was applied
+	Text     string     `json:"text"`               // the explanation in one sentence
 	Evidence []string   `json:"evidence,omitempty"` // what was observed
-	Rejected []Rejected `json:"rejected,omitempty"` // alternatives and why not
-	Cause    Cause      `json:"cause,omitempty"`    // which case of the rule it is; a stable word
-	// the owner had not held a floating address lately: the next owner probes the network for it
+	Rejected []Rejected `json:"rejected,omitempty"` // nodes that were not chosen, and why
+	Cause    Cause      `json:"cause,omitempty"`    // stable name of the case within the rule
+	// the owner had not held a virtual IP recently, so the next owner first checks whether it is in use
 	VIPNotHeld bool `json:"unheld,omitempty"`
-	// the group runs on every node: a change of its owner is none for clients; for texts only
+	// the group runs on every node, so a change of owner does not affect clients
 	Everywhere bool `json:"everywhere,omitempty"`
 }
 
-// ReadyPhrase says what a node does for the group that is ready to take it.
+// ReadyPhrase returns the words that follow the name of a ready standby in a message.
 func (r Reason) ReadyPhrase() string {
 	if r.Everywhere {
 		return " serves it as well"
@@ -67,77 +68,75 @@ func (r Reason) ReadyPhrase() string {
 	return " can take it over"
 }
 
-// Cause tells the cases of a rule apart, where that decides what follows: why a resource failed, for one.
+// Cause distinguishes the cases of a Rule where they have different consequences. The values are stable.
 type Cause string
 
+// Causes of a failure or a change of owner.
 const (
-	CauseOther Cause = "" // or unknown: the result of another try is a guess
-	// of an event of RuleEscalation: a service had failed, or did not respond, and serves again on the same node
-	CauseOutage Cause = "outage"
-	// as reconcile.Resource.Unfit: its end is detected, so nothing has to be guessed
-	CauseIneligible Cause = "unfit"
-	CauseUnhealthy  Cause = "unwell" // it responds, but fails its probes: such moves are limited
-	CauseReady      Cause = "ready"  // of a standby or a node that is back
-	// of an event of RuleEscalation: a service does not serve, and has not for a while
-	CauseDown Cause = "down"
-	// the same: clients are served, but somebody should look at it; no event tells its end
-	CauseWarning Cause = "warning"
-	// the same: what has to stop does not, and an administrator is needed
-	CauseBlocked        Cause = "blocked"
-	CauseStandbyBlocked Cause = "left" // as CauseBlocked, on another node than the owner: the group may be served
-	// the same: what was blocked is proven stopped now
-	CauseCleared Cause = "cleared"
-	// the same: had itself has killed a service
-	CauseKilled Cause = "killed"
-	// the same: a probe does not pass, and never did, so it may be wrong itself
-	CauseProbe Cause = "probe"
-	// of an event of RuleObserved: what an earlier event told of a group has ended, though not where it began
-	CauseServed Cause = "served"
-	// of a node that does not respond: its agent had announced that it stops
-	CauseStopped Cause = "stopped"
-	// of a node that is lost: it comes and goes, and that was told
-	CauseFlapping Cause = "again"
-	// of an event of RuleObserved: a node of one of these two has not come back
-	CauseStillDown Cause = "away"
-	// of RuleMove: an administrator stopped or restarted a resource on the owner, without ordering a move
-	CauseManualStop Cause = "hand"
-	CauseTest       Cause = "test" // an administrator had it fail (Staged): nothing of it is counted
-	// of the events about a fence device
-	CauseInterrupted Cause = "interrupted"  // the leader was lost before the result was known
-	CauseCanceled    Cause = "called-off"   // its reason is gone, and the node was not fenced
-	CauseSwitchingOn Cause = "switching-on" // an administrator has ordered to give the node its power back
-	CauseSwitchedOn  Cause = "switched-on"  // the device has done that
-	CauseStaysOff    Cause = "stays-off"    // it has failed to, also in a reboot
-	// of a change of owner: the former one had failed or stopped, and no node was ready as planned
-	CauseStranded Cause = "stranded"
-	// of the removal of a node: it was a witness, and comes back as one only
-	CauseWitness Cause = "witness"
+	CauseOther      Cause = ""         // The cause is unknown, so another attempt may or may not succeed.
+	CauseIneligible Cause = "unfit"    // An external obstacle exists, and the node will detect its end.
+	CauseUnhealthy  Cause = "unwell"   // The service runs but fails its probes. Such moves are rate-limited.
+	CauseManualStop Cause = "hand"     // An administrator stopped or restarted a resource on the owner.
+	CauseTest       Cause = "test"     // The failure was injected, and is not counted.
+	CauseStranded   Cause = "stranded" // The previous owner had failed or stopped, and no standby was ready.
 )
 
-// Rejected is an alternative that was not taken.
+// Causes of events about a service.
+const (
+	CauseDown           Cause = "down"    // The service has been unavailable for a while.
+	CauseOutage         Cause = "outage"  // The service is available again on the same node.
+	CauseServed         Cause = "served"  // An incident has ended, but not on the node where it started.
+	CauseWarning        Cause = "warning" // The service is available but needs attention. No event follows.
+	CauseBlocked        Cause = "blocked" // The service cannot be stopped, and an administrator is needed.
+	CauseStandbyBlocked Cause = "left"    // Like CauseBlocked, but on a standby. The group may be available.
+	CauseCleared        Cause = "cleared" // A blocked service is now verified to have stopped.
+	CauseKilled         Cause = "killed"  // The agent or the supervisor killed the service.
+	CauseProbe          Cause = "probe"   // A probe has never passed, so it may be misconfigured.
+)
+
+// Causes of events about a node.
+const (
+	CauseReady     Cause = "ready"   // The node or its standby is back.
+	CauseStopped   Cause = "stopped" // The node is unreachable after its agent announced that it would stop.
+	CauseFlapping  Cause = "again"   // The node is lost repeatedly, which has already been reported.
+	CauseStillDown Cause = "away"    // A node that was lost with CauseStopped or CauseFlapping has not returned.
+	CauseWitness   Cause = "witness" // The removed node was a witness, and may only return as one.
+)
+
+// Causes of events about fencing.
+const (
+	CauseInterrupted Cause = "interrupted"  // The leader was lost before the result was known.
+	CauseCanceled    Cause = "called-off"   // The reason no longer applied, and the node was not fenced.
+	CauseSwitchingOn Cause = "switching-on" // An administrator has requested that power be restored.
+	CauseSwitchedOn  Cause = "switched-on"  // The device has restored power.
+	CauseStaysOff    Cause = "stays-off"    // The device failed to restore power, on request or in a reboot.
+)
+
+// Rejected is a node that was not chosen as the owner.
 type Rejected struct {
 	Node       string `json:"node"`
 	Why        string `json:"why"`
-	Ineligible bool   `json:"unfit,omitempty"` // it could not take the group; otherwise another was better
+	Ineligible bool   `json:"unfit,omitempty"` // false if the node was eligible but another was better
 }
 
-// Event is one record of the replicated history.
+// Event is one record of the replicated history. The comments on its fields are published in docs/cli.md.
 type Event struct {
-	Seq  uint64    `json:"seq"`  // its number, without gaps
-	Time time.Time `json:"time"` // wall clock of the proposing leader
-	// what was decided: assign, release, released, takeover, ...; note: nothing, for information only
+	Seq  uint64    `json:"seq"`  // sequence number, without gaps
+	Time time.Time `json:"time"` // wall-clock time of the proposing leader
+	// the command, such as assign, release, released or takeover; note is for information only
 	Kind   string        `json:"kind"`
-	Group  string        `json:"group,omitempty"` // that it is about
-	Node   string        `json:"node,omitempty"`  // that it is about
-	From   string        `json:"from,omitempty"`  // owner before
-	To     string        `json:"to,omitempty"`    // owner after
-	Epoch  uint64        `json:"epoch,omitempty"` // of the group
-	Reason Reason        `json:"reason"`          // why
+	Group  string        `json:"group,omitempty"` // the affected group
+	Node   string        `json:"node,omitempty"`  // the affected node
+	From   string        `json:"from,omitempty"`  // previous owner
+	To     string        `json:"to,omitempty"`    // next owner
+	Epoch  uint64        `json:"epoch,omitempty"` // the group's epoch
+	Reason Reason        `json:"reason"`          // why it happened
 	By     string        `json:"by,omitempty"`    // leader that proposed it
-	Took   MoveDurations `json:"took,omitzero"`   // phases of a change of owner; after no majority: the outage
-	// what it is about was in maintenance
+	Took   MoveDurations `json:"took,omitzero"`   // durations of a change of owner, or of a loss of quorum
+	// the affected node, group or resource was in maintenance mode
 	InMaintenance bool `json:"maintained,omitempty"`
 }
 
-// DelaysNotification reports whether the loss of a node with this cause is told only if it lasts.
+// DelaysNotification reports whether the loss of a node with this cause is notified only if the node stays
+// down.
 func (c Cause) DelaysNotification() bool { return c == CauseStopped || c == CauseFlapping }

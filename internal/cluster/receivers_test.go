@@ -36,7 +36,7 @@ func TestAdvanceReceiver(t *testing.T) {
 	configure("ops")
 	want("a new receiver is told nothing of the past", cluster.Receivers{"ops": before})
 	advance("ops", before+1, true)
-	advance("ops", before, false) // an older leader was slow
+	advance("ops", before, false) // A deposed leader's command arrives late.
 	advance("ops", before+9, false)
 	advance("web", before+1, false)
 	want("a receiver only goes forward", cluster.Receivers{"ops": before + 1})

@@ -8,8 +8,8 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// fill is a value of a type with something in every field, and one element in every list; other is something else
-// in the same places.
+// fill sets every field of v and gives every slice and map one element. If other is set, it uses different
+// values.
 func fill(t *testing.T, v reflect.Value, other bool) {
 	t.Helper()
 	n := 1
@@ -49,7 +49,7 @@ func fill(t *testing.T, v reflect.Value, other bool) {
 	}
 }
 
-// forEachMutation calls check with each place of v, at any depth, changed alone.
+// forEachMutation changes one part of v at a time, at every depth, and calls check after each change.
 func forEachMutation(t *testing.T, root, v reflect.Value, path string, check func(path string)) {
 	t.Helper()
 	switch {
@@ -80,7 +80,7 @@ func forEachMutation(t *testing.T, root, v reflect.Value, path string, check fun
 	v.Set(was)
 }
 
-// A report that differs anywhere is news. A new field that Same forgets is found here.
+// This test fails if a new field is missing from Report.Equal.
 func TestReportEqualComparesAllFields(t *testing.T) {
 	var a, b cluster.Report
 	fill(t, reflect.ValueOf(&a).Elem(), false)

@@ -6,30 +6,28 @@ import (
 	"hacluster/internal/backoff"
 )
 
-// The history tells when a hot standby fails, and when it is ready again: until then a failure of the owner is an
-// outage. The newest event about a standby is the memory of this: a standby without one counts as ready.
-
 const (
-	// standbySettleDelay is how long the two nodes of a move, and a node that is back, have before their standbys are judged.
-	// A service there may have failed, or ended with the machine, and the event of the move or the node says so already.
+	// standbySettleDelay is how long standby events are suppressed for both nodes of a move, and for a node
+	// that was lost or is back. The event about the move or the node already explains a service that is down
+	// there.
 	standbySettleDelay = 10 * time.Second
-	// These bound the events about a standby that fails again and again. After a failure and a return, the pause
-	// before the next event doubles with each event within standbyFlapPeriod.
+	// These constants rate-limit the events about a flapping standby. After one failure and recovery, the
+	// delay doubles with each event within standbyFlapPeriod.
 	initialStandbyEventDelay = time.Minute
 	MaxStandbyEventDelay     = 30 * time.Minute
 	standbyFlapPeriod        = 6 * time.Hour
 )
 
-// StandbyKey names a standby: a node, and a group that it does not own; no group: all of the node's standbys.
+// StandbyKey identifies the standby of a group on a node. An empty Group stands for all standbys on the node.
 type StandbyKey struct{ Group, Node string }
 
-// StandbyHistory is what the history says about a standby.
+// StandbyHistory is the last recorded condition of a standby. A standby without events counts as ready.
 type StandbyHistory struct {
 	Failed  bool
-	Blocked bool      // with Failed: a service that should be stopped may still run on the standby
-	Since   time.Time // of the failure
-	Next    time.Time // no event before
-	events  int       // within standbyFlapPeriod
+	Blocked bool      // A failed service may still be running on the standby.
+	Since   time.Time // when the standby failed
+	Next    time.Time // the earliest time for the next event
+	events  int       // number of events within standbyFlapPeriod
 }
 
 // Covers reports whether the history already says this about the standby. Being blocked is worse than any other
@@ -38,7 +36,7 @@ func (h StandbyHistory) Covers(failed, blocked bool) bool {
 	return h.Failed == failed && (h.Blocked || !blocked)
 }
 
-// StandbyHistories reads the history once.
+// StandbyHistories scans the history and returns what it records about each standby. now is wall-clock time.
 func (s State) StandbyHistories(now time.Time) map[StandbyKey]StandbyHistory {
 	histories := map[StandbyKey]StandbyHistory{}
 	for _, e := range s.Events {
@@ -59,7 +57,8 @@ func (s State) StandbyHistories(now time.Time) map[StandbyKey]StandbyHistory {
 			if age := now.Sub(e.Time); age < standbyFlapPeriod {
 				history.events++
 			}
-			if history.Next = e.Time; history.events > 1 {
+			history.Next = e.Time
+			if history.events > 1 {
 				history.Next = e.Time.Add(backoff.Policy{Initial: initialStandbyEventDelay, Max: MaxStandbyEventDelay}.Delay(history.events - 2))
 			}
 			histories[key] = history

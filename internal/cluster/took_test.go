@@ -9,8 +9,7 @@ import (
 	"hacluster/internal/cluster/clustertest"
 )
 
-// TestEventRecordsMoveDurations is E1: a change of owner says where its time went, and what becomes known later
-// completes it.
+// The event of a change of owner records its durations, and later proposals complete them (E1).
 func TestEventRecordsMoveDurations(t *testing.T) {
 	first := cluster.MoveDurations{Decided: 1, Committed: 2}
 	assign := assignN1
@@ -28,7 +27,7 @@ func TestEventRecordsMoveDurations(t *testing.T) {
 			{Seq: 9999, Took: whole}, {Seq: 0, Took: whole}},
 	}
 	before := s
-	s = clustertest.Apply(t, s, proven) // a command that has no event itself
+	s = clustertest.Apply(t, s, proven) // This command adds no event of its own.
 	if got := s.Events[len(s.Events)-1]; got.Seq != moved.Seq || got.Took != whole {
 		t.Errorf("completed to %+v", got)
 	}

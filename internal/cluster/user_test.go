@@ -34,7 +34,7 @@ func TestUsers(t *testing.T) {
 	if s.Users["anna"].Password != "hash" {
 		t.Errorf("%v", s.Users)
 	}
-	password.Name = "ben" // who was removed meanwhile
+	password.Name = "ben" // This user does not exist, as after a concurrent removal.
 	try(cluster.Proposal{Command: password}, `refused: there is no user "ben"`)
 	s.Tokens = map[string]cluster.Token{"hers": {Role: cluster.RoleMember}}
 	before := s

@@ -9,7 +9,7 @@ import "time"
 // voters still exchange heartbeats, so the election starts no grace period.
 type quorumGrace struct {
 	lastSeen  map[string]time.Time // latest heartbeat of each node
-	hadQuorum bool                 // at the latest update
+	hadQuorum bool                 // whether there was contact with a quorum at the latest update
 	until     time.Time            // end of the latest grace period
 }
 

@@ -6,48 +6,53 @@ import (
 	"time"
 )
 
-// Holder is the half of a node that requests a lease. Instants are the node's own boot-time clock. Not safe for
-// concurrent use.
+// Holder is the side of the protocol that requests a lease. All times are on the node's own boot-time clock.
+// A Holder is not safe for concurrent use.
 type Holder struct {
 	process        string
-	slack          time.Duration // how late the kernel may end a lease from heartbeats sent from now on
+	slack          time.Duration // how late the kernel may enforce the expiry; applies to future heartbeats
 	state          State
-	number         uint64
-	sent           []sentHeartbeat // the newest heartbeats; the last one has that number
-	promisedUntil  []time.Time     // until when the answers of each voter let this node act, in the order of state.Voters
-	quorumUntil    time.Time       // the same by a majority of them
-	previousUntil  time.Time       // the same by the previous set of voters
-	clearedByVoter []uint64        // what each voter has cleared
-	clearances     []clearance     // by a majority; indexes and instants grow
-	revokedIndex   uint64          // no answer counts until this Raft index is applied
+	number         uint64          // sequence number of the latest heartbeat
+	sent           []sentHeartbeat // the latest heartbeats, oldest first
+	promisedUntil  []time.Time     // how long each voter's answers are valid, in the order of state.Voters
+	quorumUntil    time.Time       // how long the answers of a majority are valid
+	previousUntil  time.Time       // expiry of the lease that the previous set of voters granted
+	clearedByVoter []uint64        // each voter's highest Answer.Cleared
+	clearances     []clearance     // what a majority has cleared, in ascending order
+	revokedIndex   uint64          // answers are ignored until this Raft index is applied
 }
 
 type sentHeartbeat struct {
 	at    time.Time
-	bound time.Duration // less the slack
+	bound time.Duration // the requested bound minus the slack
 }
 
+// clearance records since when all takeovers up to a Raft index have been cleared.
 type clearance struct {
 	index uint64
 	since time.Time
 }
 
 const (
-	maxSent = 1024 // heartbeats whose answers count; more than are sent within the longest lease
-	// maxClearances bounds how many are kept. A dropped one counts as the next, which is newer.
+	maxSent = 1024 // Answers to older heartbeats are ignored. Fewer are sent within the longest lease.
+	// maxClearances limits Holder.clearances. Dropping one is safe, because lookups then find a later time.
 	maxClearances = 4096
 )
 
-// NewHolder returns the Holder of a new process with that random name.
+// NewHolder returns the Holder for a new agent process. process is its random ID.
 func NewHolder(process string) *Holder { return &Holder{process: process} }
 
-// discardAnswers drops all answers, also those that are on their way.
+// discardAnswers invalidates all answers, including those that are still in transit.
 func (h *Holder) discardAnswers() {
 	voters := len(h.state.Voters.Names)
-	h.sent, h.promisedUntil, h.clearedByVoter, h.quorumUntil = nil, make([]time.Time, voters), make([]uint64, voters), time.Time{}
+	h.sent = nil
+	h.promisedUntil = make([]time.Time, voters)
+	h.clearedByVoter = make([]uint64, voters)
+	h.quorumUntil = time.Time{}
 }
 
-// Apply sets a newer copy of the state. If the voters change, the lease stays, and answers are counted from zero.
+// Apply sets a newer copy of the state. If the voters have changed, the current lease remains valid, but only
+// answers to new heartbeats can extend it.
 func (h *Holder) Apply(next State) {
 	changed := next.Voters.Index != h.state.Voters.Index || len(next.Voters.Names) != len(h.promisedUntil)
 	if changed {
@@ -70,10 +75,10 @@ func (h *Holder) Drop() {
 func (h *Holder) Revoke(r Refused) bool {
 	//safeguard:revoked-by-a-witness
 	if r.Witness {
-		return false // whoever steals the key of a witness must not be able to stop the owner
+		return false // A stolen witness key must not be enough to stop the owner.
 	}
 	if !h.state.Ready {
-		return false // the takeover may be an old one, in the part of the log that is still being replayed
+		return false // The takeover may be an old one, in the part of the log that is still being replayed.
 	}
 	//safeguard:refusal-ignored
 	if r.Refusal.TakeoverIndex <= max(h.state.Applied, h.revokedIndex) {
@@ -84,26 +89,31 @@ func (h *Holder) Revoke(r Refused) bool {
 	return true
 }
 
-// NextHeartbeat returns the next heartbeat. now must be read before the first byte leaves.
+// NextHeartbeat returns a heartbeat that requests a lease of length bound. The caller must read now before
+// sending it.
 func (h *Holder) NextHeartbeat(bound time.Duration, now time.Time) Heartbeat {
 	h.number++
 	if len(h.sent) == 2*maxSent {
 		h.sent = h.sent[:copy(h.sent, h.sent[maxSent:])]
 	}
-	h.sent = append(h.sent, sentHeartbeat{now, bound - h.slack})
+	h.sent = append(h.sent, sentHeartbeat{at: now, bound: bound - h.slack})
 	return Heartbeat{Process: h.process, Number: h.number, Bound: bound, Applied: h.state.Applied,
 		Voters: h.state.Voters.Index}
 }
 
-// HandleAnswer handles the answer of a voter received at now. It returns when the heartbeat was sent; false: the answer
-// does not count.
+// HandleAnswer processes a voter's answer that arrived at now. It returns when the heartbeat was sent, or
+// false if the answer is ignored.
 func (h *Holder) HandleAnswer(voter string, a Answer, now time.Time) (time.Time, bool) {
-	age, from := h.number-a.Number, slices.Index(h.state.Voters.Names, voter)
 	//safeguard:lease-any-process
-	if age >= uint64(min(maxSent, len(h.sent))) || from < 0 || a.Process != h.process {
+	if a.Process != h.process {
 		return time.Time{}, false
 	}
-	if h.state.Applied < h.revokedIndex { // a voter that lags behind must not restore a revoked lease
+	from := slices.Index(h.state.Voters.Names, voter)
+	age := h.number - a.Number // in heartbeats; wraps around for a number that was never sent
+	if from < 0 || age >= uint64(min(maxSent, len(h.sent))) {
+		return time.Time{}, false
+	}
+	if h.state.Applied < h.revokedIndex { // A voter that lags behind must not restore a revoked lease.
 		return time.Time{}, false
 	}
 	s := h.sent[uint64(len(h.sent))-1-age]
@@ -118,21 +128,24 @@ func (h *Holder) HandleAnswer(voter string, a Answer, now time.Time) (time.Time,
 	return s.at, true
 }
 
-// Until is when the lease ends; the zero time if there was none. It may lie in the past.
+// Until returns when the lease expires or expired. It is zero if there has been no lease or it was dropped.
 func (h *Holder) Until() time.Time { return later(h.previousUntil, h.quorumUntil) }
 
-// Cleared returns since when every node that lost a group by the entry of that index, or an earlier one, is known to
-// hold no lease for it. False: not known yet.
+// Cleared returns since when all takeovers up to the Raft index are known to be cleared, which means that the
+// previous owners' leases have expired. ok is false if that is not known yet. Index 0 is always cleared.
 func (h *Holder) Cleared(index uint64) (since time.Time, ok bool) {
+	if index == 0 {
+		return time.Time{}, true
+	}
 	i, _ := slices.BinarySearchFunc(h.clearances, index,
 		func(c clearance, index uint64) int { return cmp.Compare(c.index, index) })
-	if index == 0 || i == len(h.clearances) {
-		return time.Time{}, index == 0
+	if i == len(h.clearances) {
+		return time.Time{}, false
 	}
 	return h.clearances[i].since, true
 }
 
-// clearedIndex is the index up to which everything is cleared.
+// clearedIndex returns the Raft index up to which all takeovers are cleared.
 func (h *Holder) clearedIndex() uint64 {
 	if len(h.clearances) == 0 {
 		return 0
@@ -140,7 +153,7 @@ func (h *Holder) clearedIndex() uint64 {
 	return h.clearances[len(h.clearances)-1].index
 }
 
-// countPromises counts the voters whose promises to this node are in force at now.
+// countPromises returns how many voters have an unexpired promise to this node.
 func (h *Holder) countPromises(now time.Time) (n int) {
 	for _, end := range h.promisedUntil {
 		if end.After(now) {

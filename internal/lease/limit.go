@@ -2,27 +2,30 @@ package lease
 
 import "time"
 
-// promiseLimit bounds the promises of a voter while the timing changes. The next process of the node clears nothing for as
-// long as its disk says (rule 7), so no promise may be longer than that.
+// promiseLimit limits a voter's promises while the timing changes. After a restart, the voter waits for the
+// longest promise that is recorded on disk before it clears anything (DESIGN.md, rule 7). No promise may
+// exceed that value.
 type promiseLimit struct {
-	promised  time.Duration // the longest promise that is or may be made, or that may still be in force
-	retimedAt time.Time     // of the newest change of the timing
+	promised  time.Duration // the longest promise that may be made or may still be valid
+	retimedAt time.Time     // when the timing last changed
 }
 
-// raise notes the timing, and what the disk has taken.
+// raise allows the longer promises of a new timing, as far as they have been recorded on disk.
 func (l *promiseLimit) raise(e Retimed, v *Voter) {
 	l.promised = max(l.promised, e.Timing.Longest)
 	//safeguard:promised-beyond-the-disk
-	v.longest = max(v.longest, min(e.Recorded, l.promised)) // longer ones may have expired while the disk wrote
+	v.longest = max(v.longest, min(e.Recorded, l.promised)) // l.promised may have dropped during the write.
 }
 
-// lower ends promises that are longer than the timing allows, in two steps. Other nodes first get time to follow the
-// timing. Then the voter makes no such promise any more, and forgets them when the last has expired.
+// lower reduces the limit to longest in two steps, each of which lasts as long as the old limit. In the
+// first, the other nodes have time to adopt the new timing. In the second, the voter makes no more long
+// promises and the existing ones expire.
 func (l *promiseLimit) lower(longest time.Duration, v *Voter, now time.Time) {
 	if l.promised <= longest {
 		return
 	}
-	age, promise := now.Sub(l.retimedAt), l.promised+drift(l.promised)
+	age := now.Sub(l.retimedAt)
+	promise := l.promised + drift(l.promised)
 	//safeguard:long-promises-for-ever
 	if age >= promise {
 		v.longest = min(v.longest, longest)

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// newRetimingFixture is a voter n1 that began with the profile lan, and the two timings.
+// newRetimingFixture returns the machine of the voter n1, and a short and a long timing to switch between.
 func newRetimingFixture(t *testing.T) (m *Machine, short, long Timing) {
 	t.Helper()
 	short, _ = Derive(LAN, Filter, Overrides{})
@@ -22,7 +22,8 @@ func grantsPromise(m *Machine, bound time.Duration, now time.Time) bool {
 	return m.Step(Received{From: "n2", Heartbeat: h}, now).Answer != nil
 }
 
-// S1: its next process would clear a takeover while the promise lasts. That goes for its own vote, too.
+// After a restart, the voter would otherwise clear a takeover while its promise is still valid (S1). This
+// includes its promises to itself.
 func TestPromiseIsLimitedByRecordedTiming(t *testing.T) {
 	m, short, long := newRetimingFixture(t)
 	for _, recorded := range []time.Duration{0, long.Longest} {
@@ -40,8 +41,8 @@ func TestPromiseIsLimitedByRecordedTiming(t *testing.T) {
 	}
 }
 
-// S1: the timing has become shorter, and another node does not follow. The simulator found that promises were forgotten
-// too early when one timing came, went and came again.
+// The timing becomes shorter, and another node keeps the old one (S1). The simulator found that promises were
+// forgotten too early when the timing changed back and forth.
 func TestLongestPromiseIsKeptUntilExpiry(t *testing.T) {
 	m, short, long := newRetimingFixture(t)
 	for _, ms := range []int{0, 8000} {
@@ -50,7 +51,7 @@ func TestLongestPromiseIsKeptUntilExpiry(t *testing.T) {
 	}
 	var expires time.Time
 	for ms := 8000; ms < 35_000; ms += 100 {
-		m.Step(Retimed{Timing: short}, at(ms)) // the disk refuses it again
+		m.Step(Retimed{Timing: short}, at(ms)) // The write fails again.
 		if grantsPromise(m, long.Longest, at(ms)) {
 			expires = at(ms).Add(long.Longest + drift(long.Longest))
 		}
@@ -66,7 +67,7 @@ func TestLongestPromiseIsKeptUntilExpiry(t *testing.T) {
 	}
 }
 
-// S1: the long promises expire while the disk writes that there are some.
+// The long promises expire while their record is still being written to disk (S1).
 func TestLateRecordDoesNotRaiseLimit(t *testing.T) {
 	m, short, long := newRetimingFixture(t)
 	m.Step(Retimed{Timing: long, Recorded: long.Longest}, at(0))
@@ -89,7 +90,7 @@ func TestLeaseSurvivesChangeToSlowerTiming(t *testing.T) {
 	answer(m.Step(HeartbeatRequested{}, at(2000)).Heartbeat, at(2001))
 	answer(m.Step(HeartbeatRequested{}, at(2950)).Heartbeat, at(2951))
 	until := m.Until()
-	out := m.Step(Retimed{Timing: long, Recorded: long.Longest}, at(3000)) // this heartbeat is refused
+	out := m.Step(Retimed{Timing: long, Recorded: long.Longest}, at(3000)) // This heartbeat is refused.
 	var now time.Time
 	for out.Heartbeat = nil; out.Heartbeat == nil; out = m.Step(Tick{}, now) {
 		now = out.Wake

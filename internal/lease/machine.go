@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// Machine is one node's part in the protocol, in both roles: it requests a lease, and it is a voter that promises. It
-// does no I/O and never blocks: Step takes an event and returns what is to be done. Not safe for concurrent use.
-// Instants are the node's own boot-time clock.
+// Machine runs both sides of the protocol for one node: its Holder and its Voter. It does no I/O and never
+// blocks: Step takes an event and returns the effects for the caller to carry out. All times are on the
+// node's own boot-time clock. A Machine is not safe for concurrent use.
 type Machine struct {
 	name   string
 	timing Timing
@@ -16,57 +16,59 @@ type Machine struct {
 	limit  promiseLimit
 	needs  Needs
 
-	nextHeartbeat time.Time // next heartbeat
-	wake          time.Time // as requested last
+	nextHeartbeat time.Time
+	wake          time.Time // the latest Effects.Wake
 	expired       []string
-	// before that no other node is reported as expired: its heartbeats may wait in this machine's buffers
+	// deferExpiryUntil delays new expiries after this machine was paused, because heartbeats may still be
+	// waiting in its receive buffers.
 	deferExpiryUntil time.Time
 	delays           delayTracker
 	stall            stallDetector
 	grace            quorumGrace
 }
 
-// Needs is what a node's lease is for.
+// Needs describes the conditions on a node that affect which lease it requests.
 type Needs struct {
-	Exclusive        bool // a resource runs here that is killed when the lease ends
-	Exiting          bool // this process shuts down in order: the lease must last until the next process has its own
-	GroupUnavailable bool // this node owns a group that it does not serve
+	Exclusive        bool // A running resource would be frozen or killed if the lease expired.
+	Exiting          bool // The agent is exiting, and the lease must last until the next process has its own.
+	GroupUnavailable bool // A group that the node owns is unavailable.
 }
 
-// Event is what has happened: exactly one of the types below.
+// Event is an input to Machine.Step. The types below implement it.
 type Event interface{ event() }
 
 type (
 	// Tick reports that the time of Effects.Wake has come.
 	Tick struct{}
-	// Applied is a newer copy of the state.
+	// Applied delivers a newer copy of the state.
 	Applied struct{ State State }
-	// NeedsChanged sets what the lease is for from now on.
+	// NeedsChanged sets the node's Needs.
 	NeedsChanged struct{ Needs Needs }
-	// HeartbeatRequested requests a heartbeat at once: it carries news for the voters.
+	// HeartbeatRequested triggers an immediate heartbeat, for example to deliver a changed report.
 	HeartbeatRequested struct{}
-	// Received is a heartbeat of another node.
+	// Received delivers another node's heartbeat.
 	Received struct {
 		From      string
 		Heartbeat Heartbeat
 	}
-	// Answered is the answer of a voter.
+	// Answered delivers a voter's answer.
 	Answered struct {
 		From    string
 		Answer  Answer
-		Witness bool // the voter is one
+		Witness bool // whether the voter is a witness
 	}
-	// Refused is the refusal of a voter.
+	// Refused delivers a voter's refusal.
 	Refused struct {
 		Refusal Refusal
-		Witness bool // the voter is a witness
+		Witness bool // whether the voter is a witness
 	}
-	// Suspended reports that the machine was suspended: the layer that enforces the end of its lease may have been paused.
+	// Suspended reports that the machine was suspended. The kernel timers that enforce the lease may have
+	// stood still, so the lease is dropped.
 	Suspended struct{}
-	// Retimed reports which timing is in force.
+	// Retimed sets the current timing.
 	Retimed struct {
 		Timing Timing
-		// the longest lease that the next process would wait for, by the disk; 0: the disk has refused the news
+		// Recorded is the longest promise that is now stored on disk, or 0 if the write failed.
 		Recorded time.Duration
 	}
 )
@@ -81,44 +83,51 @@ func (Refused) event()            {}
 func (Suspended) event()          {}
 func (Retimed) event()            {}
 
-// Effects is what is to be done now.
+// Effects is what the caller of Machine.Step must do.
 type Effects struct {
-	Heartbeat      *Heartbeat // to be sent to every other voter; nil: none is due
-	Answer         *Answer    // to be sent to the sender of the heartbeat; nil: it is not answered
-	Refusal        *Refusal   // to be sent instead of Answer; nil: no reason is given
-	Revoked        bool       // a refusal has ended the lease, and any lease of the previous process
-	LeaseChanged   bool       // Until or what is Cleared has changed
-	ExpiredChanged bool       // Expired has changed
-	Wake           time.Time  // of the next Tick
+	Heartbeat      *Heartbeat // if set, must be sent to all other voters
+	Answer         *Answer    // if set, must be sent to the sender of the received heartbeat
+	Refusal        *Refusal   // if set, must be sent instead of an answer
+	Revoked        bool       // A refusal has ended the lease, including any lease of the previous process.
+	LeaseChanged   bool       // The result of Until or Cleared has changed.
+	ExpiredChanged bool       // The result of Expired has changed.
+	Wake           time.Time  // when the next Tick is due
 }
 
 const (
-	clearanceInterval = 10 * time.Millisecond // between two heartbeats of a node that waits for clearance
-	pauseThreshold    = 10 * time.Millisecond // a later tick means that this machine was paused
-	deferralInterval  = time.Second           // least time between two delays of an expiry for that
+	clearanceInterval = 10 * time.Millisecond // heartbeat interval while the node waits for clearance
+	pauseThreshold    = 10 * time.Millisecond // A tick that is later than this indicates a pause.
+	deferralInterval  = time.Second           // minimum time between two deferrals of expiry
 )
 
-// NewMachine returns the Machine of a new process of a node; process is random, started is when it began or earlier.
-// promised is the longest lease that previous processes may have promised.
+// NewMachine returns the Machine for a new agent process. process is its random ID, and started is its start
+// time. promised is the longest lease that previous processes may have promised.
 func NewMachine(name, process string, t Timing, promised time.Duration, started time.Time) *Machine {
 	promised = max(t.Longest, promised)
-	m := &Machine{name: name, timing: t, holder: NewHolder(process), voter: NewVoter(name, promised, started),
-		limit: promiseLimit{promised, started}}
-	m.holder.slack, m.delays.voters = t.slack(), map[string]contact{}
-	m.grace.lastSeen = map[string]time.Time{}
-	return m
+	holder := NewHolder(process)
+	holder.slack = t.slack()
+	return &Machine{
+		name:   name,
+		timing: t,
+		holder: holder,
+		voter:  NewVoter(name, promised, started),
+		limit:  promiseLimit{promised: promised, retimedAt: started},
+		delays: delayTracker{voters: map[string]contact{}},
+		grace:  quorumGrace{lastSeen: map[string]time.Time{}},
+	}
 }
 
-// Until is when everything must have ended that this node's lease covers; the zero time if it never had one. It
-// may lie in the past.
+// Until returns when this node's lease expires or expired. It is zero if there has been no lease or it was
+// dropped.
 func (m *Machine) Until() time.Time { return m.holder.Until() }
 
-// Cleared returns since when no former owner is known to hold a lease for a group taken by the entry of that index,
-// or an earlier one. False: not known yet.
+// Cleared returns since when the previous owners' leases are known to have expired for all takeovers up to
+// the Raft index. ok is false if that is not known yet.
 func (m *Machine) Cleared(index uint64) (since time.Time, ok bool) { return m.holder.Cleared(index) }
 
-// GroupLease is the end of this node's lease for a group with that owner, and since when its former owners hold none; see
-// Cleared. False: the node has had no lease for it.
+// GroupLease returns the expiry of this node's lease for a group, and when the group's latest takeover was
+// cleared. ok is false if this node is not the owner, the takeover is not cleared, or there has been no
+// lease.
 func (m *Machine) GroupLease(owner string, takeoverIndex uint64) (until, cleared time.Time, ok bool) {
 	cleared, ok = m.Cleared(takeoverIndex)
 	//safeguard:lease-for-what-was-taken
@@ -128,31 +137,41 @@ func (m *Machine) GroupLease(owner string, takeoverIndex uint64) (until, cleared
 	return m.Until(), cleared, !m.Until().IsZero()
 }
 
-// LongestPromise is the longest lease that this node may promise, or may have promised lately. It belongs on the disk, for the
-// next process.
+// LongestPromise returns the longest promise that this node may make or may still have to keep. The caller
+// must store it on disk for the next process.
 func (m *Machine) LongestPromise() time.Duration { return m.limit.promised }
 
-// Expired lists the other members to which this voter has no promise in force, sorted.
+// Expired returns the sorted names of the other nodes to which this voter has no valid promise.
 func (m *Machine) Expired() []string { return m.expired }
 
-// Step takes an event that happened at now.
-func (m *Machine) Step(e Event, now time.Time) (out Effects) {
-	until, cleared := m.Until(), m.holder.clearedIndex()
+// Step processes an event that happened at now.
+func (m *Machine) Step(e Event, now time.Time) Effects {
+	oldUntil, oldCleared := m.Until(), m.holder.clearedIndex()
 	m.limit.lower(m.timing.Longest, m.voter, now)
+	out := m.handle(e, now)
+	nextExpiry := m.updateExpired(now, &out)
+
+	m.nextHeartbeat = later(m.nextHeartbeat, m.stall.maybeYield(m.timing, now))
+	if !m.nextHeartbeat.After(now) {
+		out.Heartbeat = m.buildHeartbeat(now)
+	}
+
+	m.wake = m.nextHeartbeat
+	if !nextExpiry.IsZero() && nextExpiry.Before(m.wake) {
+		m.wake = nextExpiry
+	}
+	out.Wake = m.wake
+	out.LeaseChanged = !m.Until().Equal(oldUntil) || m.holder.clearedIndex() != oldCleared
+	return out
+}
+
+// handle updates the machine for one event and returns the effects that are specific to it.
+func (m *Machine) handle(e Event, now time.Time) (out Effects) {
 	switch e := e.(type) {
 	case Tick:
 		m.detectPause(now)
 	case Applied:
-		// The voters have refused what a new process sent while it replayed its log.
-		if e.State.PendingTakeover > m.holder.state.PendingTakeover || e.State.Ready && !m.holder.state.Ready {
-			m.nextHeartbeat = now
-		}
-		m.holder.Apply(e.State)
-		if m.stall.observeApplied(e.State.Applied, now) {
-			m.nextHeartbeat = now
-		}
-		m.voter.Apply(e.State, now)
-		m.updateGrace(m.name, now)
+		m.applyState(e.State, now)
 	case NeedsChanged:
 		if e.Needs != m.needs {
 			m.nextHeartbeat = now
@@ -163,53 +182,69 @@ func (m *Machine) Step(e Event, now time.Time) (out Effects) {
 		m.nextHeartbeat = now
 	case Received:
 		m.updateGrace(e.From, now)
-		if a, ok := m.voter.HandleHeartbeat(e.From, e.Heartbeat, now); ok {
-			out.Answer = &a
-		} else if r, ok := m.voter.Refusal(e.From, e.Heartbeat, now); ok {
-			out.Refusal = &r
+		if answer, ok := m.voter.HandleHeartbeat(e.From, e.Heartbeat, now); ok {
+			out.Answer = &answer
+		} else if refusal, ok := m.voter.Refusal(e.From, e.Heartbeat, now); ok {
+			out.Refusal = &refusal
 		}
 	case Refused:
 		out.Revoked = m.holder.Revoke(e)
 	case Answered:
-		if sent, ok := m.holder.HandleAnswer(e.From, e.Answer, now); ok {
-			m.delays.observeAnswer(e.From, sent, m.timing, now)
-			if !e.Witness { // a stolen one could name an index that never comes; whoever could take over answers, too
-				m.stall.observeAnswer(e.Answer, m.holder.state.Applied, now)
-			}
-		}
+		m.handleAnswer(e, now)
 	case Suspended:
 		m.holder.Drop()
-		m.nextHeartbeat, m.wake = now, time.Time{}
+		m.nextHeartbeat = now
+		m.wake = time.Time{} // The next tick must not count as late.
 	case Retimed:
-		if e.Timing != m.timing { // else the disk was tried again
-			m.timing, m.limit.retimedAt = e.Timing, now
-		}
-		m.limit.raise(e, m.voter)
-		// the present lease ends as before, on the layer that it was acquired with
-		m.holder.slack, m.nextHeartbeat = e.Timing.slack(), now
+		m.retime(e, now)
 	}
-	next := m.updateExpired(now, &out)
-	if silent := m.stall.maybeYield(m.timing, now); silent.After(m.nextHeartbeat) {
-		m.nextHeartbeat = silent
-	}
-	if !m.nextHeartbeat.After(now) {
-		out.Heartbeat = m.buildHeartbeat(now)
-	}
-	if m.wake = m.nextHeartbeat; !next.IsZero() && next.Before(m.wake) {
-		m.wake = next
-	}
-	out.Wake = m.wake
-	out.LeaseChanged = !m.Until().Equal(until) || m.holder.clearedIndex() != cleared
 	return out
 }
 
-// Drop ends the lease as Suspended does, but asks for no new one.
+func (m *Machine) applyState(next State, now time.Time) {
+	needsClearance := next.PendingTakeover > m.holder.state.PendingTakeover
+	// The voters have refused the heartbeats that this process sent while it replayed its log.
+	finishedReplay := next.Ready && !m.holder.state.Ready
+	stallEnded := m.stall.observeApplied(next.Applied, now)
+	if needsClearance || finishedReplay || stallEnded {
+		m.nextHeartbeat = now
+	}
+	m.holder.Apply(next)
+	m.voter.Apply(next, now)
+	m.updateGrace(m.name, now)
+}
+
+func (m *Machine) handleAnswer(e Answered, now time.Time) {
+	sent, ok := m.holder.HandleAnswer(e.From, e.Answer, now)
+	if !ok {
+		return
+	}
+	m.delays.observeAnswer(e.From, sent, m.timing, now)
+	// A stolen witness could report an index that never arrives. Ignoring witnesses loses nothing, because a member
+	// that could take over answers too.
+	if !e.Witness {
+		m.stall.observeAnswer(e.Answer, m.holder.state.Applied, now)
+	}
+}
+
+func (m *Machine) retime(e Retimed, now time.Time) {
+	if e.Timing != m.timing { // Otherwise only the write to disk was retried.
+		m.timing = e.Timing
+		m.limit.retimedAt = now
+	}
+	m.limit.raise(e, m.voter)
+	// The current lease keeps the slack of the layer with which it was acquired.
+	m.holder.slack = e.Timing.slack()
+	m.nextHeartbeat = now
+}
+
+// Drop ends the lease like a Suspended event, but does not request a new one.
 func (m *Machine) Drop() Effects {
 	m.holder.Drop()
 	return Effects{LeaseChanged: true}
 }
 
-// detectPause detects a pause of this machine.
+// detectPause measures how late a Tick is, and defers expiries if this machine was paused.
 func (m *Machine) detectPause(now time.Time) {
 	if m.wake.IsZero() {
 		return
@@ -222,21 +257,25 @@ func (m *Machine) detectPause(now time.Time) {
 	}
 }
 
-// updateExpired finds the promises that have expired. The other nodes are notified at once.
+// updateExpired updates the list of expired nodes and returns when to check again, or zero. A change triggers
+// a heartbeat, which carries the list to the other nodes.
 func (m *Machine) updateExpired(now time.Time, out *Effects) (next time.Time) {
 	if now.Before(m.deferExpiryUntil) {
 		return m.deferExpiryUntil
 	}
 	nodes, next := m.voter.Expired(now)
 	if !slices.Equal(nodes, m.expired) {
-		m.expired, m.nextHeartbeat, out.ExpiredChanged = nodes, now, true
+		m.expired = nodes
+		m.nextHeartbeat = now
+		out.ExpiredChanged = true
 	}
 	return next
 }
 
+// buildHeartbeat returns the next heartbeat, lets this node's own voter answer it, and schedules the one after it.
 func (m *Machine) buildHeartbeat(now time.Time) *Heartbeat {
 	bound := m.chooseBound(now)
-	if m.voter.longest < m.timing.Longest { // its disk has refused the timing: it would not get its own vote
+	if m.voter.longest < m.timing.Longest { // The timing is not on disk, so this node's own voter would refuse it.
 		bound = min(bound, m.voter.longest)
 	}
 	h := m.holder.NextHeartbeat(bound, now)
@@ -247,8 +286,8 @@ func (m *Machine) buildHeartbeat(now time.Time) *Heartbeat {
 	if _, ok := m.holder.Cleared(m.holder.state.PendingTakeover); !ok {
 		interval = min(interval, clearanceInterval)
 	}
-	// The first heartbeat of a slower timing is refused by voters that do not know it yet. The next must not come after
-	// the lease of the former timing.
+	// After a change to a slower timing, voters that have not applied it yet refuse the first heartbeat. The
+	// next one must be sent before the old, shorter lease expires.
 	//safeguard:slower-timing-expires
 	if !m.Until().IsZero() && now.Sub(m.limit.retimedAt) < m.timing.Heartbeat {
 		interval = min(interval, max(m.Until().Sub(now)/3, clearanceInterval))
@@ -257,7 +296,8 @@ func (m *Machine) buildHeartbeat(now time.Time) *Heartbeat {
 	return &h
 }
 
-// chooseBound is how long the next lease is to last. A short lease allows a fast takeover; a long one survives pauses.
+// chooseBound returns the length of the next lease. A short lease allows a fast takeover, and a long one
+// survives pauses.
 func (m *Machine) chooseBound(now time.Time) time.Duration {
 	voters := len(m.holder.state.Voters.Names)
 	switch {
@@ -265,27 +305,29 @@ func (m *Machine) chooseBound(now time.Time) time.Duration {
 		return m.timing.Longest
 	//safeguard:impatient
 	case m.needs.Exclusive, m.holder.countPromises(now) <= voters/2+1:
-		// A service that is killed because of a pause has to start again. With no voter to spare a short lease gains
-		// nothing: if this node is a voter, no takeover can be decided without it.
+		// An exclusive service that is killed because of a pause has to start again. And if only a bare
+		// quorum answers, a short lease gains nothing: if this node is a voter, no takeover can be committed
+		// without it.
 		return m.timing.Patient
 	}
 	return m.delays.bound(m.timing)
 }
 
-// delayTracker records how late heartbeats, answers and ticks were in the last minutes. Delays often repeat.
+// delayTracker records the worst delay of answers and ticks in the last minutes, because delays tend to
+// repeat.
 type delayTracker struct {
-	worst       [2]time.Duration // of this period, and of the previous one
-	periodStart time.Time        // when this period began
+	worst       [2]time.Duration // in the current and in the previous period
+	periodStart time.Time
 	voters      map[string]contact
 }
 
-// contact with a voter: when its newest answer came, and since when it answers.
+// contact records a voter's latest answer, and since when it has answered without interruption.
 type contact struct{ lastAnswer, since time.Time }
 
-const delayPeriod = 5 * time.Minute // at least, and for less than twice as long
+const delayPeriod = 5 * time.Minute // A delay is remembered for one to two periods.
 
-// observeAnswer notes how late an answer is. A voter that starts, or whose cable is plugged in again, first answers what has
-// waited for it. That was no delay.
+// observeAnswer records a heartbeat's round-trip time. It ignores heartbeats that were queued while the voter
+// was down or disconnected.
 func (l *delayTracker) observeAnswer(voter string, sent time.Time, t Timing, now time.Time) {
 	c := l.voters[voter]
 	if now.Sub(c.lastAnswer) > t.Patient {
@@ -306,12 +348,13 @@ func (l *delayTracker) observe(delay time.Duration, t Timing, now time.Time) {
 	case age >= delayPeriod:
 		l.worst, l.periodStart = [2]time.Duration{0, l.worst[0]}, now
 	}
-	if delay <= t.Patient { // otherwise this node was partitioned
+	if delay <= t.Patient { // A longer delay was a partition.
 		l.worst[0] = max(l.worst[0], delay)
 	}
 }
 
-// bound is a lease that would have survived twice the worst delay.
+// bound returns a lease length that would have survived twice the worst delay.
 func (l *delayTracker) bound(t Timing) time.Duration {
-	return max(t.Lease, min(t.Layer.earlyMargin()+t.Heartbeat+2*max(l.worst[0], l.worst[1]), t.Patient/2))
+	needed := t.Layer.earlyMargin() + t.Heartbeat + 2*max(l.worst[0], l.worst[1])
+	return max(t.Lease, min(needed, t.Patient/2))
 }

@@ -11,7 +11,7 @@ var origin = time.Unix(1_000_000, 0).UTC()
 
 func at(ms int) time.Time { return origin.Add(time.Duration(ms) * time.Millisecond) }
 
-// stateOf is a state in which n1, n2 and n3 vote, and each lost something at that index.
+// stateOf returns a state with the voters n1, n2 and n3. loss is the Raft index of the latest takeover.
 func stateOf(applied, loss uint64) State {
 	return State{Applied: applied, Ready: true, Voters: Voters{Index: 1, Names: []string{"n1", "n2", "n3"}},
 		Takeovers: map[string]uint64{"n1": loss, "n2": 1, "n3": 1}}
@@ -21,7 +21,7 @@ func heartbeatOf(process string, number, applied uint64) Heartbeat {
 	return Heartbeat{Process: process, Number: number, Bound: 300 * time.Millisecond, Applied: applied, Voters: 1}
 }
 
-// TestVoterAnswersOnlyValidHeartbeats has rule 2 and 7 as sentences.
+// This test covers rules 2 and 7 of DESIGN.md.
 func TestVoterAnswersOnlyValidHeartbeats(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(s *State, h *Heartbeat, from *string)
@@ -53,8 +53,8 @@ func TestVoterAnswersOnlyValidHeartbeats(t *testing.T) {
 func TestVoterClearsTakeoverAfterPromisesExpire(t *testing.T) {
 	v := NewVoter("n2", 2*time.Second, at(-10_000))
 	v.Apply(stateOf(5, 5), at(0))
-	v.HandleHeartbeat("n1", heartbeatOf("a", 1, 5), at(0)) // until 301.5
-	v.Apply(stateOf(9, 7), at(100))                        // n1 lost something at 7; entries 6 to 9 came as one
+	v.HandleHeartbeat("n1", heartbeatOf("a", 1, 5), at(0)) // The promise lasts until 301.5 ms.
+	v.Apply(stateOf(9, 7), at(100))                        // Entries 6 to 9 arrive together, with a takeover at 7.
 	cleared := func(ms int) uint64 {
 		a, ok := v.HandleHeartbeat("n3", heartbeatOf("c", uint64(ms), 9), at(ms))
 		if !ok {
@@ -65,7 +65,8 @@ func TestVoterClearsTakeoverAfterPromisesExpire(t *testing.T) {
 	if got := cleared(301); got != 5 {
 		t.Errorf("cleared up to %d while the promise lasts, want 5", got)
 	}
-	v.HandleHeartbeat("n1", heartbeatOf("a", 2, 9), at(200)) // it knows its loss: what it is promised now is no obstacle
+	// n1 has applied the takeover, so this promise does not block it.
+	v.HandleHeartbeat("n1", heartbeatOf("a", 2, 9), at(200))
 	if got := cleared(302); got != 9 {
 		t.Errorf("cleared up to %d when the promise has expired, want 9", got)
 	}
@@ -90,7 +91,7 @@ func TestLeaseStartsWhenHeartbeatIsSent(t *testing.T) {
 	if !h.Until().IsZero() {
 		t.Error("one of three voters makes a lease")
 	}
-	answer("n2", "b", b.Number, 2) // to another process
+	answer("n2", "b", b.Number, 2) // This answer is for another process.
 	answer("n2", "a", b.Number+1, 2)
 	answer("n9", "a", b.Number, 2)
 	if !h.Until().IsZero() {
@@ -117,7 +118,7 @@ func TestLeaseStartsWhenHeartbeatIsSent(t *testing.T) {
 	}
 	c := h.NextHeartbeat(300*time.Millisecond, at(400))
 	answer("n1", "a", c.Number, 401)
-	answer("n3", "a", c.Number, 401) // votes no more
+	answer("n3", "a", c.Number, 401) // n3 is no longer a voter.
 	if !h.Until().Equal(at(300)) {
 		t.Error("a former voter counts")
 	}
@@ -178,7 +179,7 @@ func TestSuspendDropsLease(t *testing.T) {
 	}
 }
 
-// TestChooseBound has "Choosing the bound" as sentences.
+// This test covers the section "Choosing the bound" of DESIGN.md.
 func TestChooseBound(t *testing.T) {
 	timing, err := Derive(LAN, Filter, adaptive)
 	if err != nil {
@@ -196,7 +197,7 @@ func TestChooseBound(t *testing.T) {
 			m.Step(Answered{From: "n2", Answer: Answer{Process: "a", Number: out.Heartbeat.Number}}, at(200))
 		}, timing.Patient / 2},
 	} {
-		m := NewMachine("n1", "a", timing, 4*timing.Longest, at(0)) // what was promised before is not asked for
+		m := NewMachine("n1", "a", timing, 4*timing.Longest, at(0)) // Inherited promises do not affect the bound.
 		m.Step(Applied{stateOf(5, 5)}, at(0))
 		m.Step(HeartbeatRequested{}, at(0))
 		for _, v := range []string{"n2", "n3"} {
@@ -216,7 +217,8 @@ func TestChooseBound(t *testing.T) {
 	}
 }
 
-// A voter that was cut off answers late what has waited for it. The next takeover does not wait for that.
+// A voter that was disconnected answers the queued heartbeats late. That must not slow down the next
+// takeover.
 func TestReturningVoterDoesNotLengthenLease(t *testing.T) {
 	timing, _ := Derive(LAN, Filter, adaptive)
 	m := NewMachine("n1", "a", timing, 0, at(0))
@@ -231,8 +233,7 @@ func TestReturningVoterDoesNotLengthenLease(t *testing.T) {
 	}
 }
 
-// TestExpiryIsDeferredAfterPause: at once when the promise has, but not by a machine that was paused and has not read its
-// buffers.
+// An expiry is reported immediately, unless the machine was paused and has not read its receive buffers yet.
 func TestExpiryIsDeferredAfterPause(t *testing.T) {
 	timing, _ := Derive(LAN, Filter, adaptive)
 	play := func(ring func(wake time.Time) time.Time) (when time.Duration) {
@@ -269,7 +270,7 @@ func TestExpiryIsDeferredAfterPause(t *testing.T) {
 	}
 }
 
-// A disk that hung for some seconds, while the service started, must not cost the lease long afterwards.
+// A disk that hung for a few seconds while the service started must not cost the lease afterwards.
 func TestHeartbeatsResumeAfterStall(t *testing.T) {
 	timing, _ := Derive(Standard, Filter, Overrides{})
 	m := NewMachine("n1", "a", timing, 0, at(-100_000))
@@ -287,12 +288,12 @@ func TestHeartbeatsResumeAfterStall(t *testing.T) {
 	}
 }
 
-// A node whose service is dead, and which the leader's decisions do not reach, must not hold its lease for ever (L1).
+// A node that applies no log entries and whose service is down must not keep its lease indefinitely (L1).
 func TestStalledNodeYieldsUnavailableGroup(t *testing.T) {
 	timing, _ := Derive(LAN, Filter, adaptive)
 	for name, c := range map[string]struct {
 		vain, behind bool
-		lies         bool // the witness
+		lies         bool // whether the witness reports a false index
 		gives        bool
 	}{
 		"all is well":                    {},

@@ -7,19 +7,19 @@ import (
 
 // Heartbeat is what a node sends to every voter. It requests a promise that no other node takes over from it for Bound.
 type Heartbeat struct {
-	Process string        `json:"process"`  // random, one per process
-	Number  uint64        `json:"number"`   // counts up within the process
-	Bound   time.Duration `json:"bound_ns"` // of the requested lease, from just before this was sent
+	Process string        `json:"process"`  // random ID of the sending process
+	Number  uint64        `json:"number"`   // sequence number within the process
+	Bound   time.Duration `json:"bound_ns"` // length of the requested lease, counted from just before sending
 	Applied uint64        `json:"applied"`  // Raft index up to which the sender has applied the log
-	Voters  uint64        `json:"voters"`   // Raft index of the set of voters that it uses
+	Voters  uint64        `json:"voters"`   // Voters.Index in the sender's state
 }
 
 // Answer is the promise of a voter. A voter that refuses sends no answer, or a Refusal.
 type Answer struct {
 	Process string `json:"process"` // as in the heartbeat
 	Number  uint64 `json:"number"`  // as in the heartbeat
-	// Cleared is the newest Raft index up to which the voter has applied everything, and has no promise in force to a
-	// node that lost a group by it.
+	// Cleared is the highest Raft index that the voter has applied and for which all promises that predate a
+	// takeover have expired.
 	Cleared uint64 `json:"cleared"`
 }
 
@@ -28,15 +28,15 @@ type Refusal struct {
 	TakeoverIndex uint64 `json:"lost"` // Raft index of the takeover
 }
 
-// State is the part that the protocol reads of a node's own copy of the replicated state. The copy never goes back
-// within a process.
+// State is the part of a node's copy of the replicated state that the protocol uses. Within a process, it
+// never goes back to an older index.
 type State struct {
-	Applied uint64 // Raft index of the newest entry applied
-	Ready   bool   // it has reached the end of the log on the node's own disk since the process began
+	Applied uint64 // Raft index of the latest applied entry
+	Ready   bool   // whether this process has replayed the log on the node's own disk
 	Voters  Voters
-	// every member, and the Raft index of the newest takeover from it
+	// Takeovers has an entry for every node: the Raft index of the latest takeover from it.
 	Takeovers       map[string]uint64
-	PendingTakeover uint64 // newest takeover that gave this node a group and is not settled; 0: none
+	PendingTakeover uint64 // Raft index of the latest unsettled takeover of a group that this node owns, or 0
 }
 
 // Voters is a set of voters and the Raft index of the entry that made it.
@@ -45,15 +45,16 @@ type Voters struct {
 	Names []string `json:"names"`
 }
 
-// drift is how far two clocks may drift apart within a duration: far more than real ones do.
+// drift returns how far two clocks may diverge within d. The assumed 0.5% is far more than real clocks drift.
 func drift(d time.Duration) time.Duration { return d / 200 }
 
-// quorumValue is the greatest value that a majority of the voters reaches; the zero value if there is none.
+// quorumValue returns the greatest value that a majority of the voters has reached, or the zero value without
+// voters.
 func quorumValue[T any](byVoter []T, compare func(a, b T) int) (reached T) {
 	if len(byVoter) == 0 {
 		return reached
 	}
-	all := append(make([]T, 0, 8), byVoter...) // so that few of them need no heap
+	all := append(make([]T, 0, 8), byVoter...) // The constant capacity avoids a heap allocation.
 	slices.SortFunc(all, func(a, b T) int { return compare(b, a) })
 	//safeguard:lease-half
 	return all[len(all)/2]

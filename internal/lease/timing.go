@@ -1,10 +1,12 @@
-// Package lease decides which node holds a lease. A node that owns a group sends heartbeats to the voters. A voter
-// that answers promises to confirm no successor for a while. The leader may give a group to another node at any time;
-// that node acts when a majority of the voters has applied the decision and its promises to earlier owners have
-// expired.
+// Package lease implements the protocol that keeps two nodes from acting for the same group.
 //
-// The package only computes with durations, and on instants of one machine's boot-time clock; instants of two machines
-// are never compared. Package node sends and waits. DESIGN.md has the rules and the proof, test/model checks them.
+// Each node sends heartbeats to the voters. A voter that answers promises not to clear a successor for a
+// while, and the answers of a majority form the node's lease. The leader may give a group to another node at
+// any time. That node acts once a majority of the voters has applied the decision and their promises to the
+// previous owner have expired.
+//
+// The package is pure, and never compares the clocks of two machines. Package heartbeat does the I/O.
+// DESIGN.md has the rules and the proof, and test/model checks them.
 package lease
 
 import (
@@ -24,7 +26,7 @@ const (
 	Standard Profile = "standard" // virtual machines; the default
 )
 
-// Profiles in the order they are documented.
+// Profiles lists all profiles in the order of the documentation.
 var Profiles = []Profile{Fast, LAN, Standard}
 
 // Layer is how the kernel enforces the end of a lease when the whole user space of a node is dead or frozen. The
@@ -32,30 +34,38 @@ var Profiles = []Profile{Fast, LAN, Standard}
 type Layer string
 
 const (
-	Address Layer = "address" // the address carries a lifetime; the kernel counts it in whole seconds
-	Filter  Layer = "gate"    // nf_tables drops what is for or from the address once a timeout has passed; milliseconds
+	Address Layer = "address" // The VIP has a lifetime, which the kernel counts in whole seconds.
+	Filter  Layer = "gate"    // nftables drops the VIP's traffic after a timeout in milliseconds.
 )
 
-// Layers in the order they are documented.
+// Layers lists all layers in the order of the documentation.
 var Layers = []Layer{Address, Filter}
 
-// Timing is a profile with everything derived. Zero values never occur in a Timing made by Derive.
+// Timing holds all timers that are derived from a profile. Create it with Derive.
 type Timing struct {
 	Profile Profile `json:"profile"`
-	Layer   Layer   `json:"kernel_lease"` // what enforces the end of a lease when nothing else does
+	Layer   Layer   `json:"kernel_lease"`
 
-	Heartbeat time.Duration `json:"heartbeat"` // between two heartbeats of a node to the voters
-	Lease     time.Duration `json:"lease"`     // how long a lease holds after a heartbeat that a majority has answered
-	// the same while this node runs an exclusive service, or no voter may fail
+	// Heartbeat is the interval between a node's heartbeats.
+	Heartbeat time.Duration `json:"heartbeat"`
+	// Lease is how long a lease lasts after a heartbeat that a majority has answered.
+	Lease time.Duration `json:"lease"`
+	// Patient replaces Lease while the node runs an exclusive service, or only a bare quorum answers.
 	Patient time.Duration `json:"patient_lease"`
-	Longest time.Duration `json:"longest_lease"` // the same while an agent shuts down in order; no voter promises more
-	Suspect time.Duration `json:"suspect"`       // a node silent for this is not chosen as a target
+	// Longest replaces Lease while the agent exits gracefully. No voter promises more.
+	Longest time.Duration `json:"longest_lease"`
+	// Suspect is how long a node may be unreachable before it is no longer chosen as a target.
+	Suspect time.Duration `json:"suspect"`
 
-	RaftHeartbeat time.Duration `json:"raft_heartbeat"`    // a follower without contact for 1-2x this stands for election
-	RaftElection  time.Duration `json:"raft_election"`     // a candidate without majority tries again after 1-2x this
-	RaftLease     time.Duration `json:"raft_leader_lease"` // a leader without a quorum for this steps down
+	// A follower starts an election after one to two times RaftHeartbeat without contact.
+	RaftHeartbeat time.Duration `json:"raft_heartbeat"`
+	// A candidate that has not won tries again after one to two times RaftElection.
+	RaftElection time.Duration `json:"raft_election"`
+	// A leader steps down after RaftLease without quorum.
+	RaftLease time.Duration `json:"raft_leader_lease"`
 
-	RemovalDelay time.Duration `json:"-"` // of one node only: see Lifetimes
+	// RemovalDelay is how late this node's kernel may remove an expired address. Only WithoutFilter sets it.
+	RemovalDelay time.Duration `json:"-"`
 }
 
 // Overrides replaces derived values; zero keeps the derived one.
@@ -63,22 +73,23 @@ type Overrides struct {
 	Heartbeat, Lease, Patient, Longest, Suspect, RaftHeartbeat, RaftElection, RaftLease time.Duration
 }
 
-// LinuxRemovalDelay is how late Linux may remove an address: it rounds the end up to a whole second when that is at most a quarter
-// of a second later (ADDRCONF_TIMER_FUZZ in include/net/addrconf.h).
+// LinuxRemovalDelay is how late Linux may remove an address. The kernel rounds the expiry up to a whole
+// second if that adds at most a quarter of a second (ADDRCONF_TIMER_FUZZ in include/net/addrconf.h).
 const LinuxRemovalDelay = 250 * time.Millisecond
 
-// LifetimeEndsWithLease reports whether the lifetime of an address expires before another node can take over. With the
-// gate this is a second protection, which still works after `nft flush ruleset`. It needs a long lease: the kernel
-// counts whole seconds, and the rounding must not shorten the tolerated pause.
+// LifetimeEndsWithLease reports whether the lifetime of a VIP expires before another node can take over. With
+// the filter this is a second protection, which still works after `nft flush ruleset`. It needs a long lease:
+// the kernel counts whole seconds, and the rounding must not shorten the tolerated pause.
 func (t Timing) LifetimeEndsWithLease() bool {
 	return t.Layer != Filter || t.Lease/5 >= time.Second+LifetimeMargin+LinuxRemovalDelay+t.Heartbeat
 }
 
-// LifetimeMargin is how long the lifetime of an address may outlast the usable part of a long lease behind the gate. If
-// the address disappeared first, the services that depend on it would be stopped instead of frozen.
+// LifetimeMargin is how long the lifetime of a VIP may outlast the usable part of a long lease when the
+// filter is in use. If the VIP disappeared first, the services that depend on it would be stopped instead of
+// frozen.
 const LifetimeMargin = 250 * time.Millisecond
 
-// slack is how late the kernel may end what it enforces. The gate is armed so that it never ends late.
+// slack returns how late the kernel may enforce an expiry. The filter itself is never late.
 func (t Timing) slack() time.Duration {
 	if !t.LifetimeEndsWithLease() {
 		return 0
@@ -90,13 +101,12 @@ func (t Timing) slack() time.Duration {
 	return max(LinuxRemovalDelay, t.RemovalDelay)
 }
 
-// AssumedRemovalDelay is how late a kernel may be that removes addresses at the end of their lifetime as documented, if nobody
-// has measured it.
+// AssumedRemovalDelay is the Timing.RemovalDelay for a kernel whose delay has not been measured.
 const AssumedRemovalDelay = time.Second
 
-// WithoutFilter returns the timing of a node that has no gate, and whose kernel removes an address at most late after the
-// end of its lifetime. Its leases are longer than those of the others, which stay as they are. The error says that the
-// voters would not promise so much.
+// WithoutFilter returns the timing for a node that lacks the filter, and whose kernel removes an expired
+// address up to removalDelay late. Only that node uses the longer leases. It returns an error if they would
+// exceed Longest.
 func (t Timing) WithoutFilter(removalDelay time.Duration) (Timing, error) {
 	t.Layer, t.RemovalDelay = Address, removalDelay
 	t.Lease = max(t.Lease, minAddressLease+t.slack())
@@ -107,8 +117,8 @@ func (t Timing) WithoutFilter(removalDelay time.Duration) (Timing, error) {
 	return t, nil
 }
 
-// earlyMargin is how long before its end a lease becomes useless: the gate may close, or cannot be renewed
-// (vip/DESIGN.md, "tickets").
+// earlyMargin returns how long before its expiry a lease becomes unusable, because the filter may close early
+// or cannot be renewed (vip/DESIGN.md, "tickets").
 func (l Layer) earlyMargin() time.Duration {
 	if l == Filter {
 		return 45 * time.Millisecond
@@ -116,52 +126,52 @@ func (l Layer) earlyMargin() time.Duration {
 	return 0
 }
 
-// Derive returns the timing of a profile, on the cluster's layer, with the overrides applied; the error
-// joins every relation that does not hold. An empty profile is Standard, an empty layer Address.
+// Derive returns the timing of a profile on a layer, with the overrides applied. The defaults are Standard and Address.
+// It returns an error if the profile or the layer is unknown, or the result fails Validate.
 func Derive(p Profile, l Layer, o Overrides) (Timing, error) {
 	p, l = cmp.Or(p, Standard), cmp.Or(l, Address)
 	if !slices.Contains(Layers, l) {
 		return Timing{}, fmt.Errorf("kernel lease %q is unknown: use address or gate", l)
 	}
-	// patient and longest are minimums: both grow with the lease.
-	ms := func(heartbeat, lease, patient, longest, raft time.Duration) Timing {
-		return Timing{Heartbeat: heartbeat * time.Millisecond, Lease: lease * time.Millisecond,
-			Patient: patient * time.Millisecond, Longest: longest * time.Millisecond, RaftHeartbeat: raft * time.Millisecond}
-	}
-	var t Timing
+	const (
+		ms         = time.Millisecond
+		minPatient = 1000 * ms
+		minLongest = 2500 * ms
+		minSuspect = 300 * ms
+	)
+	var base Timing
 	switch {
 	case p == Standard:
-		t = ms(500, 12_500, 1000, 2500, 500)
+		base = Timing{Heartbeat: 500 * ms, Lease: 12_500 * ms, Patient: minPatient, RaftHeartbeat: 500 * ms}
 	case p == LAN:
-		t = ms(100, 2500, 1000, 2500, 150)
-	case p != Fast:
-		return Timing{}, fmt.Errorf("timing profile %q is unknown: use fast, lan or standard", p)
-	case l == Address:
-		t = ms(100, 1600, 1600, 2500, 150)
+		base = Timing{Heartbeat: 100 * ms, Lease: 2500 * ms, Patient: minPatient, RaftHeartbeat: 150 * ms}
+	case p == Fast && l == Address:
+		base = Timing{Heartbeat: 100 * ms, Lease: 1600 * ms, Patient: 1600 * ms, RaftHeartbeat: 150 * ms}
+	case p == Fast:
+		base = Timing{Heartbeat: 20 * ms, Lease: 125 * ms, Patient: minPatient, RaftHeartbeat: 150 * ms}
 	default:
-		t = ms(20, 125, 1000, 2500, 150)
+		return Timing{}, fmt.Errorf("timing profile %q is unknown: use fast, lan or standard", p)
 	}
-	t.Profile, t.Layer = p, l
-	set := func(dst *time.Duration, override, derived time.Duration) { *dst = cmp.Or(override, derived) }
-	set(&t.Heartbeat, o.Heartbeat, t.Heartbeat)
-	set(&t.Lease, o.Lease, t.Lease)
-	set(&t.Patient, o.Patient, max(t.Patient, t.Lease))
-	set(&t.Longest, o.Longest, max(t.Longest, t.Patient))
-	set(&t.Suspect, o.Suspect, max(3*t.Heartbeat, 300*time.Millisecond))
-	set(&t.RaftHeartbeat, o.RaftHeartbeat, t.RaftHeartbeat)
-	set(&t.RaftElection, o.RaftElection, t.RaftHeartbeat)
-	set(&t.RaftLease, o.RaftLease, t.RaftHeartbeat)
+	t := Timing{Profile: p, Layer: l}
+	t.Heartbeat = cmp.Or(o.Heartbeat, base.Heartbeat)
+	t.Lease = cmp.Or(o.Lease, base.Lease)
+	t.Patient = cmp.Or(o.Patient, max(base.Patient, t.Lease))
+	t.Longest = cmp.Or(o.Longest, max(minLongest, t.Patient))
+	t.Suspect = cmp.Or(o.Suspect, max(minSuspect, 3*t.Heartbeat))
+	t.RaftHeartbeat = cmp.Or(o.RaftHeartbeat, base.RaftHeartbeat)
+	t.RaftElection = cmp.Or(o.RaftElection, t.RaftHeartbeat)
+	t.RaftLease = cmp.Or(o.RaftLease, t.RaftHeartbeat)
 	return t, t.Validate()
 }
 
-// minAddressLease is the shortest lease for an address with a lifetime, without the slack: a whole second, and the time until
-// the next heartbeat is answered.
+// minAddressLease is the shortest lease, without slack, that an address lifetime can enforce. It is one
+// second plus the time until the next heartbeat is answered.
 const minAddressLease = 1350 * time.Millisecond
 
-// minHeartbeat is the least time between two heartbeats.
+// minHeartbeat is the shortest allowed heartbeat interval.
 const minHeartbeat = 5 * time.Millisecond
 
-// Validate reports every relation between the values that does not hold.
+// Validate checks that the values are consistent. The error joins all violations.
 func (t Timing) Validate() error {
 	var errs []error
 	require := func(ok bool, format string, args ...any) {
@@ -221,9 +231,9 @@ func (t Timing) HasSameRaftTimers(o Timing) bool {
 	return t.RaftHeartbeat == o.RaftHeartbeat && t.RaftElection == o.RaftElection && t.RaftLease == o.RaftLease
 }
 
-// Election is how long a cluster may be without a leader after the loss of one, at most: detection and one round of
-// votes. hashicorp/raft does not restart a follower's timer (1-2x heartbeat) at each contact, but checks at its end
-// how old the last one is, so detection takes up to 3x heartbeat.
+// Election returns the longest time to detect the loss of the leader and hold one round of votes. Detection
+// takes up to three times RaftHeartbeat, because hashicorp/raft does not restart a follower's timer on each
+// contact, but checks the age of the last contact when the timer fires.
 func (t Timing) Election() time.Duration { return 3*t.RaftHeartbeat + t.RaftElection }
 
 // TakeoverWait is how long after the last heartbeat of an owner another node acts for its groups, excluding the
@@ -236,8 +246,8 @@ func (t Timing) TakeoverWait(stopBudget time.Duration) time.Duration {
 	return bound + drift(bound) + stopBudget
 }
 
-// MinHoldTime is the least time for which an address is served after the last heartbeat of its owner, if nothing removes
-// it sooner: the kernel's newest deadline.
+// MinHoldTime returns the minimum time for which the kernel keeps a VIP reachable after the owner's last
+// heartbeat.
 func (t Timing) MinHoldTime() time.Duration {
 	if !t.LifetimeEndsWithLease() {
 		return t.Lease - t.Layer.earlyMargin() - t.Heartbeat
@@ -245,11 +255,12 @@ func (t Timing) MinHoldTime() time.Duration {
 	return (t.Lease - t.slack() - 1).Truncate(time.Second)
 }
 
-// Usable is the part of a lease of that length that a node may use: the layer that enforces its end may be late.
+// Usable returns the part of a lease of length bound that a node may use, given that the kernel may enforce
+// the expiry late.
 func (t Timing) Usable(bound time.Duration) time.Duration { return bound - t.slack() }
 
-// KernelLifetime is the lifetime, in whole seconds, of an address that the kernel must remove before until, the end
-// of the lease: the remaining time rounded down. Zero: too little is left, do not arm.
+// KernelLifetime returns the lifetime for a VIP that the kernel must remove by until, rounded down to whole
+// seconds. Zero means that too little time remains, and the VIP must not be added or renewed.
 func KernelLifetime(now, until time.Time) time.Duration {
 	left := until.Sub(now)
 	if left < time.Second {

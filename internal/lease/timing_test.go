@@ -12,8 +12,7 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the golden files anew")
 
-// TestProfiles keeps the derived values of the three profiles on each layer: what an administrator was told must not
-// change unseen.
+// TestProfiles pins the derived values of each profile on each layer, because they are documented.
 func TestProfiles(t *testing.T) {
 	var out strings.Builder
 	for _, p := range Profiles {
@@ -117,7 +116,7 @@ func TestInconsistentTimingIsRefused(t *testing.T) {
 	}
 }
 
-// Every lease of a node without the gate must leave room for an address of a whole second.
+// On a node without the filter, every lease must allow an address lifetime of at least one second.
 func TestTimingWithoutFilter(t *testing.T) {
 	for _, p := range Profiles {
 		for _, l := range Layers {

@@ -6,43 +6,48 @@ import (
 	"time"
 )
 
-// Voter is the half of a node that promises. The zero value is not usable: see NewVoter. Instants are the node's own
-// boot-time clock. Not safe for concurrent use.
+// Voter is the side of the protocol that makes promises. Create it with NewVoter. All times are on the node's
+// own boot-time clock. A Voter is not safe for concurrent use.
 type Voter struct {
 	name     string
-	longest  time.Duration
+	longest  time.Duration // the longest promise that a heartbeat may request
 	state    State
-	peers    []peer // every member, by name
+	peers    []peer // all nodes including this one, sorted by name
 	blocking []blockingPromise
-	// inheritedUntil is when every promise of previous processes has expired; this process does not know them.
+	// inheritedUntil is when all promises of previous processes, which this process does not know, have
+	// expired.
 	inheritedUntil time.Time
 }
 
-// peer is a member, as this voter knows it.
+// peer is what a voter knows about one node.
 type peer struct {
 	name          string
-	takeoverIndex uint64    // Raft index of the newest takeover from it
-	promisedUntil time.Time // until when no successor of it is confirmed; zero: this process has not answered it
+	takeoverIndex uint64    // Raft index of the latest takeover from the node
+	promisedUntil time.Time // zero if this process has never answered the node
 }
 
-// blockingPromise is a promise that was in force when its node lost a group.
+// blockingPromise is a promise that was still valid when a group was taken from its node. The takeover is not
+// cleared until the promise expires.
 type blockingPromise struct {
-	index uint64 // the first one at which the loss may have been decided
+	index uint64 // the earliest Raft index that the takeover can have
 	until time.Time
 }
 
-// NewVoter returns the Voter of a new process. longest bounds every promise, those of former processes included.
+// NewVoter returns the Voter for a new agent process. longest limits all promises, including those of
+// previous processes.
 func NewVoter(name string, longest time.Duration, started time.Time) *Voter {
 	return &Voter{name: name, longest: longest, inheritedUntil: started.Add(longest + drift(longest))}
 }
 
-// Apply sets a newer copy of the state. A snapshot skips entries: a loss among them may be as old as the first.
+// Apply sets a newer copy of the state. If it skips entries, as a snapshot does, any takeover among them is
+// assumed to be the first skipped entry.
 func (v *Voter) Apply(next State, now time.Time) {
 	first := v.state.Applied + 1
 	for _, p := range v.peers {
-		lost, member := next.Takeovers[p.name]
+		takeoverIndex, isMember := next.Takeovers[p.name]
+		lostGroups := !isMember || takeoverIndex >= first
 		//safeguard:voter-breaks-promises
-		if (!member || lost >= first) && p.promisedUntil.After(now) {
+		if lostGroups && p.promisedUntil.After(now) {
 			//safeguard:voter-last-loss
 			v.blocking = append(v.blocking, blockingPromise{first, p.promisedUntil})
 		}
@@ -58,7 +63,7 @@ func (v *Voter) Apply(next State, now time.Time) {
 	v.state, v.peers = next, peers
 }
 
-// peer returns a member; nil: there is none of that name.
+// peer returns the named node, or nil.
 func (v *Voter) peer(name string) *peer {
 	for i := range v.peers {
 		if v.peers[i].name == name {
@@ -68,7 +73,8 @@ func (v *Voter) peer(name string) *peer {
 	return nil
 }
 
-// HandleHeartbeat handles a heartbeat received at now, which must be read after its arrival. False: it is not answered.
+// HandleHeartbeat makes the promise that a heartbeat requests, or returns false. The caller must read now
+// after the heartbeat has arrived.
 func (v *Voter) HandleHeartbeat(node string, h Heartbeat, now time.Time) (Answer, bool) {
 	p := v.peer(node)
 	switch {
@@ -78,7 +84,7 @@ func (v *Voter) HandleHeartbeat(node string, h Heartbeat, now time.Time) (Answer
 	//safeguard:voter-other-voters
 	//safeguard:voter-unaware
 	case h.Applied < p.takeoverIndex, h.Voters != v.state.Voters.Index:
-		return Answer{}, false // it does not know its loss yet, or uses another set of voters
+		return Answer{}, false // The sender has missed a takeover, or uses another set of voters.
 	//safeguard:voter-for-ever
 	case h.Bound <= 0, h.Bound > v.longest:
 		return Answer{}, false
@@ -88,9 +94,9 @@ func (v *Voter) HandleHeartbeat(node string, h Heartbeat, now time.Time) (Answer
 	return Answer{Process: h.Process, Number: h.Number, Cleared: v.clearedIndex(now)}, true
 }
 
-// Refusal returns the reason for not answering a heartbeat, if the sender must stop because of it. While a promise to
-// the sender is in force there is no such reason: this voter has confirmed no successor, and the sender may be about to
-// apply a takeover that concerns only one of its groups.
+// Refusal returns the reason for not answering a heartbeat, if the sender must stop because of it. There is
+// no such reason while a promise to the sender is valid: this voter has cleared no successor, and the sender
+// may be about to apply a takeover that concerns only one of its groups.
 func (v *Voter) Refusal(node string, h Heartbeat, now time.Time) (Refusal, bool) {
 	p := v.peer(node)
 	if p == nil || h.Applied >= p.takeoverIndex || p.promisedUntil.After(now) {
@@ -99,6 +105,7 @@ func (v *Voter) Refusal(node string, h Heartbeat, now time.Time) (Refusal, bool)
 	return Refusal{TakeoverIndex: p.takeoverIndex}, true
 }
 
+// clearedIndex returns the value for Answer.Cleared, and drops the blocking promises that have expired.
 func (v *Voter) clearedIndex(now time.Time) uint64 {
 	//safeguard:voter-forgetful
 	if now.Before(v.inheritedUntil) {
@@ -112,8 +119,8 @@ func (v *Voter) clearedIndex(now time.Time) uint64 {
 	return index
 }
 
-// Expired lists the other members to which no promise is in force, sorted, and returns when the next one follows;
-// zero: none does. A member that this process has never answered is listed only after the promises of previous
+// Expired returns the sorted names of the other nodes that have no valid promise, and the time of the next
+// expiry, or zero. A node that this process has never answered is listed only after the promises of previous
 // processes have expired.
 func (v *Voter) Expired(now time.Time) (nodes []string, next time.Time) {
 	if !v.state.Ready {

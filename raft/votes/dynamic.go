@@ -1,7 +1,6 @@
 package votes
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -29,7 +28,7 @@ const (
 type Node struct {
 	Slot
 	HeartbeatAge time.Duration // age of its latest heartbeat; without one, the time since the election
-	Responding   time.Duration // how long its heartbeats have arrived without a gap; 0: they do not arrive
+	Responding   time.Duration // how long its heartbeats have arrived without a gap, or 0
 	Exiting      bool          // its agent has announced that it exits, for a restart or a shutdown
 	Shutdown     Shutdown
 	Waited       time.Duration // time since it began Waiting
@@ -48,9 +47,9 @@ func (n Node) isReady() bool { return n.isStaying() && n.Steady && n.CaughtUp }
 type View struct {
 	Self      string // the leader
 	State     cluster.State
-	Nodes     []Node        // of the latest Raft configuration, committed or not
+	Nodes     []Node        // the latest Raft configuration, committed or not
 	MayChange bool          // the result of Spacing.Allows
-	Lease     time.Duration // a node that has been silent for less than this may only be paused
+	Lease     time.Duration // A node that has been unreachable for less than this may only be paused.
 }
 
 // Plan is what the leader does next. At most one of Promote, Demote and Transfer is set.
@@ -73,7 +72,7 @@ func Decide(v View) Plan {
 	case !isPair:
 		plan = v.staticPlan()
 	case !slices.Equal(v.voters(), v.State.Voters.Names):
-		return Plan{Dynamic: true, Wait: true} // the latest change is not committed yet
+		return Plan{Dynamic: true, Wait: true} // The latest change is not committed yet.
 	default:
 		plan = p.plan()
 	}
@@ -84,14 +83,16 @@ func Decide(v View) Plan {
 	}
 	//safeguard:votes-not-spaced
 	if !v.MayChange {
-		plan.Promote, plan.Demote, plan.Wait = "", "", true
+		plan.Promote, plan.Demote = "", ""
+		plan.Wait = true
 	}
 	return plan
 }
 
 // Pending returns the step that the leader will take if the nodes that respond now keep responding.
 func Pending(v View) Plan {
-	v.MayChange, v.Nodes = true, slices.Clone(v.Nodes)
+	v.MayChange = true
+	v.Nodes = slices.Clone(v.Nodes)
 	for i := range v.Nodes {
 		if n := &v.Nodes[i]; n.Responding > 0 {
 			n.Steady, n.CaughtUp, n.Responding = true, true, RestoreAfter
@@ -123,15 +124,15 @@ func (v View) voters() (names []string) {
 
 // pair is a cluster with dynamic quorum.
 type pair struct {
-	View
+	view        View
 	self, other Node // the members
-	witness     Node // the witness that votes, or else the best candidate; the zero value: there is none
+	witness     Node // the voting witness, or else the best candidate; zero if there is none
 }
 
 // pairOf returns false if dynamic quorum does not apply. That includes the short times during which a member is being
 // added to the Raft group, or one witness replaces another.
 func pairOf(v View) (pair, bool) {
-	p := pair{View: v}
+	p := pair{view: v}
 	for _, n := range v.Nodes {
 		switch {
 		case n.Name == v.Self:
@@ -153,7 +154,7 @@ func (p pair) plan() Plan {
 	switch {
 	case p.other.Voter && p.witness.Voter:
 		if !p.shutdownBreaksQuorum() {
-			return p.staticPlan()
+			return p.view.staticPlan()
 		}
 		plan = p.shrink()
 	case p.other.Voter:
@@ -174,7 +175,9 @@ func (p pair) plan() Plan {
 func (p pair) shutdownBreaksQuorum() bool {
 	waiting, missing := false, 0
 	for _, n := range []Node{p.self, p.other, p.witness} {
-		waiting = waiting || n.Shutdown == Waiting && n.isUp()
+		if n.Shutdown == Waiting && n.isUp() {
+			waiting = true
+		}
 		if n.Shutdown != Staying || n.Responding == 0 {
 			missing++
 		}
@@ -184,18 +187,20 @@ func (p pair) shutdownBreaksQuorum() bool {
 
 // fromTwoVoters adds the third voter if all three nodes stay. Otherwise it continues towards one voter.
 func (p pair) fromTwoVoters(third Node) Plan {
-	stopping := slices.ContainsFunc(p.Nodes, func(n Node) bool { return n.Voter && n.Shutdown != Staying })
+	stopping := slices.ContainsFunc(p.view.Nodes, func(n Node) bool { return n.Voter && n.Shutdown != Staying })
 	switch {
 	case stopping:
+		return p.shrink()
 	case p.isNodeJoining():
 		return Plan{}
 	case third.Name == "":
+		return p.shrink()
 	case third.isReady():
 		return Plan{Promote: third.Name}
 	case third.isStaying():
-		return Plan{} // it is catching up
-	case !p.State.Nodes[third.Name].Demoted && third.HeartbeatAge < AbsenceTimeout:
-		return Plan{} // it has joined, and its agent is about to start
+		return Plan{} // The third node is catching up.
+	case !p.view.State.Nodes[third.Name].Demoted && third.HeartbeatAge < AbsenceTimeout:
+		return Plan{} // The third node has joined, and its agent is about to start.
 	}
 	return p.shrink()
 }
@@ -204,17 +209,17 @@ func (p pair) fromTwoVoters(third Node) Plan {
 func (p pair) isNodeJoining() bool {
 	admitted := 0
 	// order-free: a count
-	for _, n := range p.State.Nodes {
-		if _, revoked := p.State.Revoked[n.ID]; !revoked {
+	for _, n := range p.view.State.Nodes {
+		if _, revoked := p.view.State.Revoked[n.ID]; !revoked {
 			admitted++
 		}
 	}
-	return admitted > len(p.Nodes)
+	return admitted > len(p.view.Nodes)
 }
 
 // isRestorable reports whether a node may get a vote. A node that has just joined does not wait for RestoreAfter.
 func (p pair) isRestorable(n Node) bool {
-	return n.isReady() && (n.Responding >= RestoreAfter || !p.State.Nodes[n.Name].Demoted)
+	return n.isReady() && (n.Responding >= RestoreAfter || !p.view.State.Nodes[n.Name].Demoted)
 }
 
 // shrink returns the next step towards one voter. The leader never demotes itself: if the entry did not reach the other
@@ -224,8 +229,10 @@ func (p pair) shrink() Plan {
 		return Plan{}
 	}
 	if !p.voteBelongsToOther() {
+		// The second voter that remains must be able to confirm the change.
+		demoteWitnessFirst := p.witness.Voter && p.other.isUp()
 		switch {
-		case p.other.Voter && !(p.witness.Voter && p.other.isUp()): // the voter that remains must be able to confirm
+		case p.other.Voter && !demoteWitnessFirst:
 			return Plan{Demote: p.other.Name}
 		case p.witness.Voter:
 			return Plan{Demote: p.witness.Name}
@@ -237,7 +244,7 @@ func (p pair) shrink() Plan {
 		return Plan{}
 	case !p.other.Voter:
 		return Plan{Promote: p.other.Name}
-	case p.witness.Voter && p.MayChange: // a new leader would have to wait for a lease before this step
+	case p.witness.Voter && p.view.MayChange: // A new leader would have to wait for a lease before this step.
 		return Plan{Demote: p.witness.Name}
 	}
 	return Plan{Transfer: p.other.Name}
@@ -245,7 +252,7 @@ func (p pair) shrink() Plan {
 
 // otherRemains reports whether the other member is not shutting down, and responds or may only be paused.
 func (p pair) otherRemains() bool {
-	return p.other.Shutdown == Staying && p.other.HeartbeatAge < p.Lease
+	return p.other.Shutdown == Staying && p.other.HeartbeatAge < p.view.Lease
 }
 
 func (p pair) anyMemberRemains() bool { return p.self.Shutdown == Staying || p.otherRemains() }
@@ -258,11 +265,11 @@ func (p pair) voteBelongsToOther() bool {
 	if p.self.Shutdown >= Waiting {
 		return true
 	}
-	if owner := MainOwner(p.State); owner != "" {
+	if owner := MainOwner(p.view.State); owner != "" {
 		return owner == p.other.Name
 	}
-	isDrained := func(n Node) bool { return p.State.Nodes[n.Name].Admin == cluster.AdminDrain }
-	return isDrained(p.self) && !isDrained(p.other) // a node is drained before it is removed
+	isDrained := func(n Node) bool { return p.view.State.Nodes[n.Name].Admin == cluster.AdminDrain }
+	return isDrained(p.self) && !isDrained(p.other) // A node is drained before it is removed.
 }
 
 // mayStop reports whether a waiting node can stop without taking the quorum from a member that remains.
@@ -274,7 +281,8 @@ func (p pair) mayStop(n Node) bool {
 	for _, o := range []Node{p.self, p.other, p.witness} {
 		// A heartbeat from before the request does not count: its sender may have lost power since.
 		//safeguard:shutdown-trusts-old-heartbeat
-		if o.Voter && o.isStaying() && (o.Name == p.Self || o.HeartbeatAge < n.Waited) {
+		seenSinceRequest := o.Name == p.view.Self || o.HeartbeatAge < n.Waited
+		if o.Voter && o.isStaying() && seenSinceRequest {
 			confirmed++
 		}
 	}
@@ -290,7 +298,7 @@ func MainOwner(st cluster.State) string {
 		if st.Groups[g.Name].Owner == "" {
 			continue
 		}
-		if main == nil || cmp.Or(cmp.Compare(main.Priority, g.Priority), cmp.Compare(g.Name, main.Name)) < 0 {
+		if main == nil || outranks(g, main) {
 			main = g
 		}
 	}
@@ -298,6 +306,13 @@ func MainOwner(st cluster.State) string {
 		return ""
 	}
 	return st.Groups[main.Name].Owner
+}
+
+func outranks(a, b *cluster.GroupPolicy) bool {
+	if a.Priority != b.Priority {
+		return a.Priority > b.Priority
+	}
+	return a.Name < b.Name
 }
 
 // ShutdownRequests records which agents have asked this leader for permission to stop. The zero value is empty.

@@ -38,12 +38,12 @@ func Partner(st cluster.State, self string) string {
 
 // Observation is the result of one attempt of an only voter to reach its Partner.
 type Observation struct {
-	History *History // the answer of the partner; nil: none
+	History *History // the partner's answer, or nil
 	// Activity means that a machine answers for a virtual IP, or that the partner responds without a usable answer.
 	Activity bool
 }
 
-// Decision is the decision of a Guard.
+// Decision is the result of Guard.Observe.
 type Decision int
 
 const (
@@ -56,7 +56,7 @@ const (
 // after an administrator has forced the quorum on the other member. The zero value has observed nothing.
 type Guard struct{ quietSince time.Time }
 
-// Observe judges one observation. own must be of a state that has reached the end of the node's log.
+// Observe evaluates one observation. own must come from a state that has reached the end of the node's log.
 func (g *Guard) Observe(own History, o Observation, now time.Time) Decision {
 	if o.History != nil {
 		g.quietSince = time.Time{}

@@ -9,13 +9,13 @@ import (
 // Spacing keeps two changes of the voters apart (internal/lease/DESIGN.md, rule 8). Each new leader starts with the zero value.
 type Spacing struct {
 	voters       uint64    // index of the latest set of voters
-	appliedSince time.Time // since when a majority is known to have applied that set; zero: not yet
+	appliedSince time.Time // since when a majority is known to have applied that set, or zero
 }
 
 // Allows reports whether the voters may change again, because every lease granted by the previous set has expired.
 // applied returns the log index that a node has reported, and longest is the longest lease.
 func (s *Spacing) Allows(st cluster.State, applied func(node string) uint64, longest time.Duration, now time.Time) bool {
-	idle := true // without an owner there is no lease to wait for
+	idle := true // Without an owner there is no lease to wait for.
 	// order-free: all groups are idle, or not
 	for _, gs := range st.Groups {
 		idle = idle && gs.Owner == "" && gs.TakeoverIndex == 0
@@ -34,5 +34,9 @@ func (s *Spacing) Allows(st cluster.State, applied func(node string) uint64, lon
 	} else if s.appliedSince.IsZero() {
 		s.appliedSince = now
 	}
-	return idle || !s.appliedSince.IsZero() && now.Sub(s.appliedSince) > longest*102/100
+	if idle {
+		return true
+	}
+	// The extra 2% covers clock drift.
+	return !s.appliedSince.IsZero() && now.Sub(s.appliedSince) > longest*102/100
 }

@@ -1,4 +1,5 @@
-// Package votes decides which nodes of the Raft group vote. It is pure: the leader carries its results out.
+// Package votes decides which nodes of the Raft group are voters. It is pure: package controller carries out
+// its decisions.
 package votes
 
 import (
@@ -8,11 +9,11 @@ import (
 )
 
 const (
-	// MaxVoters bounds how many nodes vote: each entry waits for a majority of them, each further voter is work for the
-	// leader, and no cluster loses four nodes at the same moment. The other nodes get the log, hold leases and own
-	// groups without a vote.
+	// MaxVoters limits the number of voters. Each one adds work for the leader, and seven already tolerate
+	// three simultaneous failures. Non-voters still receive the log, hold leases and own groups.
 	MaxVoters = 7
-	// AbsenceTimeout is how long a voter is silent before a node without a vote takes its place: longer than a restart.
+	// AbsenceTimeout is how long a voter may be unreachable before a non-voter replaces it. It is longer than
+	// a restart takes.
 	AbsenceTimeout = time.Minute
 )
 
@@ -20,25 +21,26 @@ const (
 type Slot struct {
 	Name           string
 	Voter          bool
-	Witness        bool          // owns nothing; it only votes
-	Steady         bool          // has responded for a while
+	Witness        bool
+	Steady         bool          // has responded without interruption for a while
 	CaughtUp       bool          // has nearly all of the log
-	UnreachableFor time.Duration // time since its newest answer
-	RolledBack     bool          // has forgotten what it had confirmed, and perhaps a vote
+	UnreachableFor time.Duration // time since its latest heartbeat, if it is not Steady
+	RolledBack     bool          // has lost log entries that it had acknowledged, and possibly a vote
 }
 
-// Next returns the next change of votes, as seen by the leader, at most one at a time: promote gets a vote,
-// demote loses it, both may be empty. wait means that the result may change with time alone.
+// Next returns the next change of voters for the leader self. At most one of promote and demote is set. wait
+// means that the result may change with time alone.
 //
-// A witness comes first, then names. Only one witness votes: witnesses do not lead, and cannot elect each other to hand
-// entries over. An odd number is preferred: a fourth voter makes the majority larger without tolerating more failures,
-// but as a node without a vote it can replace a voter that stays away. Two are still better than one: then no decision
-// is on one disk only. The number of voters is never above Max.
+// A witness is promoted first, and then members by name. Only one witness votes, because witnesses never lead
+// and so cannot pass entries on. An odd number of voters is preferred: a fourth voter raises the quorum
+// without tolerating more failures, while as a non-voter it can replace an absent one. Two voters are still
+// better than one, because each decision is then stored on two disks.
 func Next(self string, slots []Slot) (promote, demote string, wait bool) {
 	v := newTally(self, slots)
+	rolledBack := slices.IndexFunc(v.voters, func(s Slot) bool { return s.RolledBack && s.Steady })
 	//safeguard:older-votes-on
-	if i := slices.IndexFunc(v.voters, func(s Slot) bool { return s.RolledBack && s.Steady }); i >= 0 && v.allVotersRespond() {
-		return "", v.voters[i].Name, true // it gets its vote back when it has caught up
+	if rolledBack >= 0 && v.allVotersRespond() {
+		return "", v.voters[rolledBack].Name, true // The node is promoted again when it has caught up.
 	}
 	if v.needsVoter() {
 		return v.candidates[0], "", true
@@ -50,61 +52,77 @@ func Next(self string, slots []Slot) (promote, demote string, wait bool) {
 	return "", name, wait
 }
 
-// allVotersRespond reports that all voters answer.
 func (v tally) allVotersRespond() bool { return v.responding == len(v.voters) }
 
-// hasRedundantVoter reports that one voter less would tolerate as many failures.
+// hasRedundantVoter reports whether one voter fewer would tolerate as many failures.
 func (v tally) hasRedundantVoter() bool { return len(v.voters) > 2 && len(v.voters)%2 == 0 }
 
-// needsSwap reports that the first spare is to replace a voter that answers: the witness a member, or a member a second
-// witness. It gets its vote first, because two voters could not spare one meanwhile.
+// needsSwap reports whether the best candidate should replace a responding voter: a witness replaces a member, or a
+// member replaces a second witness. The promotion comes first, because two voters could not tolerate a failure.
 func (v tally) needsSwap() bool {
-	return v.allVotersRespond() && len(v.candidates) > 0 && (v.candidates[0] == v.spareWitness || v.witnesses > 1)
+	if !v.allVotersRespond() || len(v.candidates) == 0 {
+		return false
+	}
+	return v.candidates[0] == v.spareWitness || v.witnesses > 1
 }
 
-// needsVoter reports that the first spare gets a vote: as the second voter, towards an odd number, or in a swap.
+// needsVoter reports whether the best candidate should be promoted.
 func (v tally) needsVoter() bool {
 	n := len(v.voters)
-	return len(v.candidates) > 0 && n < MaxVoters && (n < 2 || n%2 == 0 || len(v.candidates) > 1 || v.needsSwap())
+	if len(v.candidates) == 0 || n >= MaxVoters {
+		return false
+	}
+	canReachOddNumber := n%2 == 0 || len(v.candidates) > 1
+	return n < 2 || canReachOddNumber || v.needsSwap()
 }
 
-// surplusVoter is a voter that answers and loses its vote, the last by name: a second witness, or else a member.
+// surplusVoter returns a responding voter that should be demoted, or "". It chooses a witness if several vote, and
+// otherwise a member, in both cases the last by name.
 func (v tally) surplusVoter(self string) string {
-	if !v.allVotersRespond() || !(v.needsSwap() || v.witnesses > 1 || v.hasRedundantVoter() && !v.candidateExpected) {
+	tooManyWitnesses := v.witnesses > 1
+	staysEven := v.hasRedundantVoter() && !v.candidateExpected
+	hasSurplus := tooManyWitnesses || staysEven || v.needsSwap()
+	if !hasSurplus || !v.allVotersRespond() {
 		return ""
 	}
 	for _, s := range v.voters {
-		if s.Witness == (v.witnesses > 1) && s.Name != self {
+		if s.Witness == tooManyWitnesses && s.Name != self {
 			return s.Name
 		}
 	}
 	return ""
 }
 
-// absentVoter is a voter that stays away and can be replaced or spared, the one that is silent longest. wait is as in
-// Next.
+// absentVoter returns the longest-absent voter that can be replaced or is redundant, or "". wait is as in Next.
 func (v tally) absentVoter(self string) (name string, wait bool) {
 	wait = v.candidateExpected
-	bySilence := func(a, b Slot) int { return cmp.Compare(b.UnreachableFor, a.UnreachableFor) }
-	for _, s := range slices.SortedStableFunc(slices.Values(v.voters), bySilence) {
-		replaced := len(v.candidates) > 0 || s.Witness && v.witnesses == 1 && v.spareWitness != ""
-		if s.Steady || s.Name == self || !replaced && !v.hasRedundantVoter() {
+	othersHaveQuorum := 2*v.responding >= len(v.voters)
+	longestFirst := func(a, b Slot) int { return cmp.Compare(b.UnreachableFor, a.UnreachableFor) }
+	for _, s := range slices.SortedStableFunc(slices.Values(v.voters), longestFirst) {
+		if s.Steady || s.Name == self {
 			continue
 		}
-		if wait = true; s.UnreachableFor >= AbsenceTimeout && 2*v.responding >= len(v.voters) { // the others have a majority
+		witnessCanReplace := s.Witness && v.witnesses == 1 && v.spareWitness != ""
+		replaceable := len(v.candidates) > 0 || witnessCanReplace
+		if !replaceable && !v.hasRedundantVoter() {
+			continue
+		}
+		if s.UnreachableFor >= AbsenceTimeout && othersHaveQuorum {
 			return s.Name, true
 		}
+		wait = true
 	}
 	return "", wait
 }
 
-// FinalVoters are the names of those that vote in the end, when all these nodes are well and the first one leads.
+// FinalVoters returns the nodes that eventually vote if all nodes are healthy and the first member leads.
 func FinalVoters(members, witnesses []string) (names []string) {
 	var all []Slot
 	for i, name := range slices.Concat(members, witnesses) {
 		all = append(all, Slot{Name: name, Voter: i == 0, Witness: i >= len(members), Steady: true, CaughtUp: true})
 	}
-	for names = []string{all[0].Name}; ; {
+	names = []string{all[0].Name}
+	for {
 		next, _, _ := Next(all[0].Name, all)
 		if next == "" {
 			return names
@@ -114,18 +132,18 @@ func FinalVoters(members, witnesses []string) (names []string) {
 	}
 }
 
-// tally is who has a vote, and who could get one.
+// tally summarizes the voters and the candidates for a vote.
 type tally struct {
-	voters            []Slot   // the last by name first
-	responding        int      // of the voters
-	witnesses         int      // of the voters
-	candidates        []string // who could get a vote now, in the order in which they would
-	spareWitness      string   // the first witness without a vote that is ready for one; empty: none
-	candidateExpected bool     // a node without a vote may be ready for one later
+	voters            []Slot   // in descending order of name
+	responding        int      // number of voters that respond
+	witnesses         int      // number of voters that are witnesses
+	candidates        []string // non-voters that could be promoted now, best first
+	spareWitness      string   // the first non-voting witness that is ready, or ""
+	candidateExpected bool     // whether a non-voter may become a candidate soon
 }
 
 func newTally(self string, slots []Slot) (v tally) {
-	var member, witness bool // one comes
+	var memberExpected, witnessExpected bool
 	for _, s := range slots {
 		switch {
 		case s.Voter:
@@ -137,7 +155,11 @@ func newTally(self string, slots []Slot) (v tally) {
 				v.witnesses++
 			}
 		case !s.Steady || !s.CaughtUp:
-			member, witness = member || !s.Witness && s.UnreachableFor < AbsenceTimeout, witness || s.Witness
+			if s.Witness {
+				witnessExpected = true
+			} else if s.UnreachableFor < AbsenceTimeout {
+				memberExpected = true
+			}
 		case !s.Witness:
 			v.candidates = append(v.candidates, s.Name)
 		case v.spareWitness == "" || s.Name < v.spareWitness:
@@ -150,6 +172,8 @@ func newTally(self string, slots []Slot) (v tally) {
 	if v.witnesses == 0 && v.spareWitness != "" {
 		v.candidates = append([]string{v.spareWitness}, v.candidates...)
 	}
-	v.candidateExpected = member && len(slots) <= MaxVoters || witness && v.witnesses == 0
+	memberWouldVote := memberExpected && len(slots) <= MaxVoters
+	witnessWouldVote := witnessExpected && v.witnesses == 0
+	v.candidateExpected = memberWouldVote || witnessWouldVote
 	return v
 }

@@ -85,8 +85,8 @@ func TestFinalVoters(t *testing.T) {
 	}
 }
 
-// Whatever the cluster is like, the votes come to rest, a majority of the voters answers at every step if it did
-// before, and at the end as many nodes as useful vote.
+// From any starting point, the changes must end, must never lose a responding majority, and must leave as
+// many voters as are useful.
 func TestVotersConverge(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var slots []Slot

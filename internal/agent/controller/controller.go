@@ -1,6 +1,6 @@
-// Package controller is the leader's loop. It gathers the reports of the nodes, calls leader.Leader, and executes
-// its decisions: it proposes commands, maintains the members of the Raft group and has nodes fenced. It sleeps while
-// another node leads.
+// Package controller runs the leader's loop. It gathers the nodes' reports, passes them to scheduler.Leader
+// and carries out the decisions: it proposes commands, maintains the membership of the Raft group and fences
+// nodes. The loop is idle while another node leads.
 package controller
 
 import (
@@ -20,11 +20,11 @@ import (
 )
 
 const (
-	idleInterval   = 2 * time.Second // between two rounds without an event; a safety net
+	idleInterval   = 2 * time.Second // the longest time between two rounds; a safety net
 	barrierTimeout = 10 * time.Second
 )
 
-// ErrNotLeader: this node does not lead, or does not know yet what was decided before.
+// ErrNotLeader means that this node is not the leader, or has not applied all entries of earlier terms yet.
 var ErrNotLeader = errors.New("this node does not lead")
 
 // Config holds the dependencies of a Controller. All fields are required.
@@ -68,7 +68,7 @@ type Network interface {
 type Raft interface {
 	Log
 	Election
-	Servers() ([]raft.Server, error) // by the newest configuration, committed or not
+	Servers() ([]raft.Server, error) // from the latest configuration, committed or not
 	AddVoter(ctx context.Context, node string) error
 	Demote(ctx context.Context, node string) error
 	Remove(ctx context.Context, node string) error
@@ -78,18 +78,19 @@ type Raft interface {
 type Log interface {
 	State() cluster.State
 	Propose(ctx context.Context, c cluster.Proposal) (cluster.Result, error)
-	Barrier(ctx context.Context) error // waits until the state has every decision of earlier terms
+	Barrier(ctx context.Context) error // waits until all earlier entries are applied
 }
 
-// Election reports who leads.
+// Election reports and transfers the leadership.
 type Election interface {
-	Leadership() <-chan struct{} // closed when that may have changed
+	Leadership() <-chan struct{} // closed when the leadership may have changed
 	IsLeader() bool
 	Term() uint64
-	TransferLeadership(ctx context.Context, to string) error // empty: to the voter with the most of the log
+	TransferLeadership(ctx context.Context, to string) error // "" selects the most up-to-date voter
 }
 
-// Controller runs leader.Leader on this node.
+// Controller runs scheduler.Leader on this node. Its methods are safe for concurrent use, except Run and
+// RunOnce.
 type Controller struct {
 	Moves   MoveTracker
 	Members Members
@@ -98,45 +99,51 @@ type Controller struct {
 	raft        Raft
 	unreachable unreachableNodes
 	wake        chan struct{}
-	greeter     greeter        // only Turn uses it
-	background  sync.WaitGroup // fencings and calls; begun while this node leads
+	lastContact map[string]time.Time // by node, see contactUnreachableNodes; used only by RunOnce
+	background  sync.WaitGroup       // fence operations and calls to other nodes
 
 	mu              sync.Mutex
 	leader          *scheduler.Leader
-	leaderCtx       context.Context // ends with this leadership, or when its knowledge is in doubt
+	leaderCtx       context.Context // canceled when the leadership ends or a proposal's outcome is unknown
 	cancelLeaderCtx context.CancelFunc
-	notes           []string
+	notes           []string // why the latest round did not act, for display
 }
 
-// New makes the controller of a node. It comes before Raft is open; see Open.
+// New returns a controller. It can be created before Raft is open, but Open must be called before Run.
 func New(cfg Config) *Controller {
-	c := &Controller{cfg: cfg, wake: make(chan struct{}, 1), leader: scheduler.New(cfg.Name), cancelLeaderCtx: func() {},
-		Moves: MoveTracker{clock: cfg.Clock, log: cfg.Log}}
+	c := &Controller{
+		Moves:           MoveTracker{clock: cfg.Clock, log: cfg.Log},
+		cfg:             cfg,
+		wake:            make(chan struct{}, 1),
+		leader:          scheduler.New(cfg.Name),
+		cancelLeaderCtx: func() {},
+	}
 	c.Members.c = c
 	return c
 }
 
-// Open comes before Loop.
+// Open connects the controller to Raft.
 func (c *Controller) Open(r Raft) { c.raft = r }
 
-// Kick wakes the leader's loop. It implements leases.Leader.
+// Kick triggers a round of the loop. It never blocks.
 func (c *Controller) Kick() {
 	clock.Wake(c.wake)
 }
 
-// Reported implements leases.Leader.
+// Reported records a node's changed report for the measurement of moves. It implements heartbeat.Leader.
 func (c *Controller) Reported(node string, old, now cluster.Report) {
 	c.Moves.observeReport(node, old, now)
 }
 
-// Run leads whenever Raft reports leadership. It asks each time: a notice may be lost, and a term may be regained.
+// Run runs the loop until ctx is canceled. Each round queries Raft for the leadership, because a notification
+// may be missed, and the node may have lost and regained the leadership in between.
 func (c *Controller) Run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	defer c.background.Wait()
-	defer c.step(scheduler.Leading{}) // last: a node that stops fences nothing
+	defer c.step(scheduler.Leading{}) // This cancels fence operations before they are awaited.
 	for {
-		changed := c.raft.Leadership() // before asking, so that nothing is missed
+		changed := c.raft.Leadership() // Subscribe before the round, so that no change is missed.
 		timer.Reset(c.RunOnce(ctx))
 		select {
 		case <-ctx.Done():
@@ -148,54 +155,61 @@ func (c *Controller) Run(ctx context.Context) {
 	}
 }
 
-// RunOnce runs one round, and returns how long to wait for the next one without an event.
+// RunOnce runs one round, and returns how long the next one may wait if no event triggers it.
 func (c *Controller) RunOnce(ctx context.Context) (wait time.Duration) {
+	leading := c.establishLeadership(ctx)
+	if !leading {
+		if c.raft.IsLeader() { // The barrier failed, and no event signals when it could succeed.
+			return c.cfg.Timing.Current().Heartbeat
+		}
+		return idleInterval
+	}
+	//safeguard:silent-uncalled
+	c.contactUnreachableNodes()
+	// While the boot guard blocks this node, the cluster may have continued elsewhere. It must not fence or place.
+	if c.cfg.Leases.IsStartBlocked() {
+		return idleInterval
+	}
 	wait = idleInterval
-	if c.establishLeadership(ctx) {
-		//safeguard:silent-uncalled
-		c.greeter.greet()
-		if c.cfg.Leases.IsStartBlocked() { // the cluster may have continued elsewhere, so this node must not fence or place anything
-			return wait
-		}
-		if next := c.decide(ctx); !next.IsZero() {
-			wait = max(0, min(idleInterval, next.Sub(c.cfg.Clock())))
-		}
-		if c.Members.maintain(ctx) {
-			wait = min(wait, promotionDelay)
-		}
-	} else if c.raft.IsLeader() { // the barrier did not succeed, and no event reports when it can
-		wait = c.cfg.Timing.Current().Heartbeat
+	if next := c.decide(ctx); !next.IsZero() {
+		wait = max(0, min(wait, next.Sub(c.cfg.Clock())))
+	}
+	if again := c.Members.maintain(ctx); again {
+		wait = min(wait, promotionDelay)
 	}
 	return wait
 }
 
-// step passes an event to leader.Leader.
+// step passes an event to the scheduler.
 func (c *Controller) step(e scheduler.Event) scheduler.Effects {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.stepLocked(e)
 }
 
-// stepLocked is step for a caller that holds mu. Work that a leadership has begun ends with it.
+// stepLocked is step for a caller that holds c.mu. If the event ends or starts a period of leadership, it
+// cancels or renews c.leaderCtx.
 func (c *Controller) stepLocked(e scheduler.Event) scheduler.Effects {
 	before := c.leader.Since()
 	out := c.leader.Step(e, c.cfg.Clock())
 	if since := c.leader.Since(); !since.Equal(before) {
-		if c.cancelLeaderCtx(); !since.IsZero() {
+		c.cancelLeaderCtx()
+		if !since.IsZero() {
 			c.leaderCtx, c.cancelLeaderCtx = context.WithCancel(c.cfg.Ctx)
 		}
 	}
 	return out
 }
 
-// leaderSince is since when this node leads and knows every earlier decision; zero: it does not.
+// leaderSince returns since when this node has been the leader with all earlier entries applied, or zero.
 func (c *Controller) leaderSince() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.leader.Since()
 }
 
-// establishLeadership ensures that the state has everything of earlier terms; false when not leading.
+// establishLeadership reports whether this node may make decisions. After an election or a proposal with an
+// unknown outcome, it first waits until all earlier entries are applied.
 func (c *Controller) establishLeadership(ctx context.Context) bool {
 	term := c.raft.Term()
 	if !c.raft.IsLeader() {
@@ -203,10 +217,11 @@ func (c *Controller) establishLeadership(ctx context.Context) bool {
 			c.cfg.Log.Info("no longer leading", "term", term)
 		}
 		c.step(scheduler.Leading{})
-		c.unreachable.set(nil) // the next leader reports that
+		c.unreachable.set(nil) // The next leader evaluates this again.
 		return false
 	}
-	if !c.step(scheduler.Leading{Term: term}).Barrier {
+	effects := c.step(scheduler.Leading{Term: term})
+	if !effects.Barrier {
 		return !c.leaderSince().IsZero()
 	}
 	bounded, cancel := context.WithTimeout(ctx, barrierTimeout)
@@ -219,7 +234,7 @@ func (c *Controller) establishLeadership(ctx context.Context) bool {
 		c.step(scheduler.Doubt{})
 		return false
 	}
-	c.greeter = greeter{c: c, last: map[string]time.Time{}}
+	c.lastContact = map[string]time.Time{}
 	c.Members.reset()
 	c.unreachable.set(nil)
 	c.Moves.reset()
@@ -228,7 +243,7 @@ func (c *Controller) establishLeadership(ctx context.Context) bool {
 	return !c.leaderSince().IsZero()
 }
 
-// gatherObservations is what this node knows besides the state.
+// gatherObservations collects the scheduler's inputs other than the replicated state.
 func (c *Controller) gatherObservations() scheduler.Known {
 	all := c.cfg.Leases.Reports.All()
 	k := scheduler.Known{Nodes: make(map[string]scheduler.Received, len(all)), Cleared: c.cfg.Leases.Cleared(),
@@ -240,47 +255,57 @@ func (c *Controller) gatherObservations() scheduler.Known {
 	return k
 }
 
-// View is what the leader knows now; false: this node does not lead.
+// View returns the leader's current view of the cluster, and whether this node is the leader.
 func (c *Controller) View() (scheduler.View, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.leader.View(c.raft.State(), c.gatherObservations(), c.cfg.Clock()), !c.leader.Since().IsZero()
 }
 
-// decide runs one decision and executes it. It returns when the next one is due.
+// decide runs the scheduler once and carries out its decisions. It returns when the next run is due, or zero.
 func (c *Controller) decide(ctx context.Context) time.Time {
-	c.mu.Lock()
-	st, k, now := c.raft.State(), c.gatherObservations(), c.cfg.Clock()
-	c.Moves.startDecision(now)
-	out := c.stepLocked(scheduler.Look{State: st, Known: k})
-	for _, cmd := range out.Commands {
-		if cmd.Kind() == cluster.CmdTakeover {
-			last := k.Nodes[st.Groups[cmd.Group()].Owner].At // also before the election: this voter heard it then, too
-			if last.IsZero() {
-				last = c.leader.Since()
-			}
-			c.Moves.SetTrigger(cmd.Group(), cmd.Reason.Rule, now.Sub(last), now)
-		}
-	}
-	if out.Record != nil {
-		c.startFencing(out.Record, nil)
-	}
-	out.Commands, c.notes = deferForBalancers(c.cfg.Balancers, st, k, out)
-	c.mu.Unlock()
+	out := c.runScheduler()
 	if out.Yield != "" {
 		c.cfg.Log.Warn("handing leadership over", "reason", out.Yield)
 		c.Members.transferLeadership(ctx, "")
 	}
-	if !c.proposeAll(ctx, out.Commands) {
+	if ok := c.proposeAll(ctx, out.Commands); !ok {
 		return c.cfg.Clock().Add(c.cfg.Timing.Current().Heartbeat)
 	}
 	if len(out.Commands) > 0 {
-		c.Kick() // check the result
+		c.Kick() // The new state may require further decisions.
 	}
 	return out.Wake
 }
 
-// logError logs an error unless the node ends.
+// runScheduler is the part of decide that holds c.mu. It starts any fence operation and returns the other effects.
+func (c *Controller) runScheduler() scheduler.Effects {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	st := c.raft.State()
+	observed := c.gatherObservations()
+	now := c.cfg.Clock()
+	c.Moves.startDecision(now)
+	out := c.stepLocked(scheduler.Look{State: st, Known: observed})
+	for _, p := range out.Commands {
+		if p.Kind() != cluster.CmdTakeover {
+			continue
+		}
+		// The outage started with the owner's last heartbeat, which may predate the election.
+		lastSeen := observed.Nodes[st.Groups[p.Group()].Owner].At
+		if lastSeen.IsZero() {
+			lastSeen = c.leader.Since()
+		}
+		c.Moves.SetTrigger(p.Group(), p.Reason.Rule, now.Sub(lastSeen), now)
+	}
+	if out.Record != nil {
+		c.startFencing(out.Record, nil)
+	}
+	out.Commands, c.notes = deferForBalancers(c.cfg.Balancers, st, observed, out)
+	return out
+}
+
+// logError logs err as a warning, unless it is nil or the agent is stopping.
 func (c *Controller) logError(msg string, err error) {
 	if err != nil && c.cfg.Ctx.Err() == nil {
 		c.cfg.Log.Warn(msg, "err", err)

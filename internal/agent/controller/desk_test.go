@@ -20,10 +20,10 @@ import (
 	"hacluster/raft"
 )
 
-// testTimeout bounds what a test waits for. It ends no test that goes well.
+// testTimeout limits waits in real time. A passing test never reaches it.
 const testTimeout = 20 * time.Second
 
-// testConfig is the configuration of a desk.
+// testConfig is the default configuration of a fixture.
 const testConfig = `name = "lab"
 timing = "lan"
 [[group]]
@@ -35,8 +35,8 @@ type = "process"
 command = ["/bin/true"]
 `
 
-// fixture is node a, which leads a cluster of three with one voter, without its loops and with a clock that is stopped:
-// every step is taken by the test. Its log commits at once what is proposed.
+// fixture is the controller of node a, the leader and only voter of three nodes. No loops run and the clock
+// is manual, so the test drives every step. Proposals are committed immediately.
 type fixture struct {
 	*Controller
 	t       *testing.T
@@ -47,19 +47,19 @@ type fixture struct {
 
 	mu     sync.Mutex
 	now    time.Time
-	number uint64 // of the newest heartbeat that another node has sent
+	number uint64 // sequence number of the latest simulated heartbeat
 }
 
-// fakeRaft is a log without disks and followers.
+// fakeRaft is an in-memory Raft without followers.
 type fakeRaft struct {
-	onApply    func(cluster.State) // told of each new state
+	onApply    func(cluster.State) // called with each new state
 	term       uint64
-	barrierErr error // the result of each one
+	barrierErr error
 
 	mu             sync.Mutex
 	st             cluster.State
-	losesProposals bool       // nobody knows what becomes of a proposal
-	applyMu        sync.Mutex // held: nothing is applied
+	losesProposals bool       // makes Propose fail with an unknown outcome
+	applyMu        sync.Mutex // held by a test to block proposals
 }
 
 func (m *fakeRaft) Propose(_ context.Context, c cluster.Proposal) (cluster.Result, error) {
@@ -160,7 +160,7 @@ func newFixture(t *testing.T, text string) *fixture {
 	if !d.establishLeadership(t.Context()) {
 		t.Fatal("it does not lead")
 	}
-	for _, name := range []string{"a", "b", "c"} { // only a is there; b and c are what the test says of them
+	for _, name := range []string{"a", "b", "c"} { // The test simulates b and c.
 		d.commit(cluster.Proposal{
 			Command: cluster.UpsertNode{Node: name, Info: &cluster.NodeState{ID: name, Role: cluster.RoleMember}},
 		})
@@ -170,7 +170,7 @@ func newFixture(t *testing.T, text string) *fixture {
 	for _, g := range policy.Groups {
 		d.commit(cluster.Proposal{Command: cluster.SetGroupAdmin{Group: g.Name}})
 	}
-	d.advance(2 * d.timing.Longest) // the promises of the previous processes have expired
+	d.advance(2 * d.timing.Longest) // Let the promises of previous processes expire.
 	return d
 }
 
@@ -186,7 +186,7 @@ func (d *fixture) setTime(now time.Time) {
 	d.now = now
 }
 
-// advance lets time pass. The node's own part in the lease protocol goes on meanwhile.
+// advance moves the clock forward and runs node a's lease protocol during that time.
 func (d *fixture) advance(t time.Duration) {
 	end := d.clock().Add(t)
 	for next := d.leases.Step(lease.Tick{}).Wake; !next.After(end); next = d.leases.Step(lease.Tick{}).Wake {
@@ -204,7 +204,7 @@ func (d *fixture) commit(c cluster.Proposal) {
 
 func (d *fixture) group() cluster.GroupState { return d.replica.State().Groups["web"] }
 
-// newHeartbeat is the heartbeat that a node sends now: it is well and holds nothing, unless change says otherwise.
+// newHeartbeat returns the heartbeat of a healthy node that holds nothing, with the changes applied.
 func (d *fixture) newHeartbeat(node string, change ...func(*heartbeat.Heartbeat)) heartbeat.Heartbeat {
 	st := d.replica.State()
 	d.number++
@@ -217,7 +217,7 @@ func (d *fixture) newHeartbeat(node string, change ...func(*heartbeat.Heartbeat)
 	return b
 }
 
-// deliver has the voter take a heartbeat, and returns its promise; nil: it promises nothing.
+// deliver passes a heartbeat to node a's voter and returns its promise, or nil.
 func (d *fixture) deliver(node string, b heartbeat.Heartbeat) *lease.Answer {
 	a, err := d.leases.HandleHeartbeat(d.t.Context(), node, b)
 	if err != nil {
@@ -226,12 +226,12 @@ func (d *fixture) deliver(node string, b heartbeat.Heartbeat) *lease.Answer {
 	return a.Promise
 }
 
-// sendHeartbeat has a node send a heartbeat.
+// sendHeartbeat delivers a new heartbeat from a node.
 func (d *fixture) sendHeartbeat(node string, change ...func(*heartbeat.Heartbeat)) *lease.Answer {
 	return d.deliver(node, d.newHeartbeat(node, change...))
 }
 
-// assignToB gives the group to b, which is promised a lease, and returns its epoch and how long the promise lasts.
+// assignToB makes b the owner with a lease. It returns the epoch and how long the promise to b lasts.
 func (d *fixture) assignToB() (epoch uint64, wait time.Duration) {
 	d.t.Helper()
 	d.sendHeartbeat("b")
@@ -244,16 +244,16 @@ func (d *fixture) assignToB() (epoch uint64, wait time.Duration) {
 	return gs.Epoch, promiseDuration(d.timing.Lease)
 }
 
-// decideOwner decides once and says who has the group then.
+// decideOwner runs one decision and returns the group's owner.
 func (d *fixture) decideOwner() string {
 	d.decide(d.t.Context())
 	return d.group().Owner
 }
 
-// promiseDuration is how long a voter keeps to a lease of that length.
+// promiseDuration returns how long a voter keeps its promise for a lease of that length.
 func promiseDuration(bound time.Duration) time.Duration { return bound + bound/200 }
 
-// Until the promises to a silent owner have expired nothing is taken, to the nanosecond.
+// The takeover happens exactly when the promise to the unreachable owner expires.
 func TestNoTakeoverBeforeLeaseExpiry(t *testing.T) {
 	d := newFixture(t, testConfig)
 	epoch, wait := d.assignToB()
@@ -268,7 +268,7 @@ func TestNoTakeoverBeforeLeaseExpiry(t *testing.T) {
 	}
 }
 
-// A proposal that failed may still be committed later. Until a barrier has shown what became of it nothing is decided.
+// A failed proposal may still be committed later, so nothing is decided until a barrier has completed.
 func TestNoDecisionWhileProposalOutcomeIsUnknown(t *testing.T) {
 	d := newFixture(t, testConfig)
 	_, wait := d.assignToB()
@@ -295,7 +295,6 @@ func TestNoDecisionWhileProposalOutcomeIsUnknown(t *testing.T) {
 	}
 }
 
-// What was decided on what one term knew is not carried out in another.
 func TestDecisionFromAnotherTermIsStale(t *testing.T) {
 	d := newFixture(t, testConfig)
 	epoch, wait := d.assignToB()
@@ -307,8 +306,8 @@ func TestDecisionFromAnotherTermIsStale(t *testing.T) {
 	}
 }
 
-// A node that is removed by force may be alive and only unheard: who gets what it owned waits for the end of its
-// lease (S1).
+// A node that is removed by force may only be unreachable, so the next owner waits for its lease to expire
+// (S1).
 func TestForcedRemovalWaitsForLeaseExpiry(t *testing.T) {
 	d := newFixture(t, testConfig)
 	d.leases.SetReport(cluster.Report{Enforcement: cluster.Enforcement{HasFilter: true}})
@@ -330,7 +329,8 @@ func TestForcedRemovalWaitsForLeaseExpiry(t *testing.T) {
 	}
 }
 
-// An owner that was silent for a moment may have said before what failed: the leader looks at it when it speaks again.
+// An owner may have reported a failure just before it became unreachable. The leader must evaluate that
+// report when the node returns, even if it has not changed.
 func TestReturningNodeWakesLeader(t *testing.T) {
 	d := newFixture(t, testConfig)
 	d.assignToB()
@@ -355,7 +355,7 @@ func TestReturningNodeWakesLeader(t *testing.T) {
 	}
 }
 
-// A node that cannot call the leader needs a connection from it to say so. Who sends heartbeats is left alone.
+// A node that cannot connect to the leader needs a connection from the leader to send its heartbeats.
 func TestLeaderConnectsToUnreachableNode(t *testing.T) {
 	d := newFixture(t, testConfig)
 	called := make(chan string, 10)
@@ -408,7 +408,7 @@ func TestTakeoversAreProposedConcurrently(t *testing.T) {
 	d.advance(promiseDuration(d.timing.Lease))
 	d.sendHeartbeat("c")
 
-	d.replica.applyMu.Lock() // every proposal waits here
+	d.replica.applyMu.Lock() // This blocks all proposals.
 	decided := make(chan struct{})
 	go func() {
 		defer close(decided)
@@ -434,7 +434,7 @@ func TestTakeoversAreProposedConcurrently(t *testing.T) {
 	}
 }
 
-// An owner that also led is followed by a new leader. The outage began with the silence, not with the election.
+// If the lost owner was also the leader, the outage starts with its last heartbeat and not with the election.
 func TestDetectionTimeSpansElection(t *testing.T) {
 	d := newFixture(t, testConfig)
 	_, wait := d.assignToB()

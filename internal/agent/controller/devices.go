@@ -12,25 +12,25 @@ import (
 )
 
 const (
-	loadTimeout    = time.Minute // for the metadata of all agents
-	reloadInterval = time.Minute // while their metadata has faults: a missing package may be installed any time
+	loadTimeout    = time.Minute // limits reading the metadata of all fence agents
+	reloadInterval = time.Minute // applies after errors, because a missing package may be installed later
 )
 
-// Devices are the fence devices of the configuration in force, as this node can use them. Every member loads them,
-// because any may come to lead. The exported fields are required.
+// Devices holds the configured fence devices. Every member loads them, because any member may become the
+// leader. All exported fields are required.
 type Devices struct {
-	Ctx      context.Context // of the node
+	Ctx      context.Context // canceled when the agent stops
 	Name     string
 	Log      *slog.Logger
-	Tasks    *sync.WaitGroup // starts a goroutine that the node waits for when it ends
-	OnChange func()          // called when Warnings may have changed; must not wait
+	Tasks    *sync.WaitGroup // tracks the goroutines that the agent waits for when it stops
+	OnChange func()          // called when Warnings may have changed; must not block
 
 	mu         sync.Mutex
 	configured []fence.Device
-	current    *deviceLoad // nil: no configuration yet
+	current    *deviceLoad // nil before the first configuration
 }
 
-// deviceLoad is one reading of the agents' metadata.
+// deviceLoad is one attempt to read the metadata of the fence agents.
 type deviceLoad struct {
 	cancel context.CancelFunc
 	done   chan struct{} // closed when fencer is set
@@ -38,8 +38,8 @@ type deviceLoad struct {
 	errors []string // guarded by Devices.mu
 }
 
-// Configure sets the devices of a configuration. Reading the metadata runs every agent once, so it does not wait for
-// that.
+// Configure sets the devices. If they have changed, it runs each fence agent in the background to read its
+// metadata.
 func (d *Devices) Configure(devices []fence.Device) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -53,10 +53,12 @@ func (d *Devices) Configure(devices []fence.Device) {
 	d.startLoad()
 }
 
-// startLoad starts to read the metadata. The caller holds mu.
+// startLoad reads the metadata in the background, and schedules a reload if there are errors. The caller
+// holds d.mu.
 func (d *Devices) startLoad() {
 	ctx, cancel := context.WithCancel(d.Ctx)
-	l, devices := &deviceLoad{cancel: cancel, done: make(chan struct{})}, d.configured
+	devices := d.configured
+	l := &deviceLoad{cancel: cancel, done: make(chan struct{})}
 	d.current = l
 	d.Tasks.Go(func() {
 		defer cancel()
@@ -83,7 +85,7 @@ func (d *Devices) startLoad() {
 	})
 }
 
-// reload rereads the metadata, unless a new configuration came.
+// reload reads the metadata again, unless the devices have changed since the previous attempt.
 func (d *Devices) reload(previous *deviceLoad) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -92,7 +94,8 @@ func (d *Devices) reload(previous *deviceLoad) {
 	}
 }
 
-// Fencer waits until the metadata is read. Errors: fence.ErrNoDevice, that of ctx.
+// Fencer waits until the metadata has been read. It returns fence.ErrNoDevice before the first Configure, and
+// ctx.Err() if ctx ends first.
 func (d *Devices) Fencer(ctx context.Context) (*fence.Fencer, error) {
 	d.mu.Lock()
 	l := d.current
@@ -108,14 +111,14 @@ func (d *Devices) Fencer(ctx context.Context) (*fence.Fencer, error) {
 	}
 }
 
-// Configured are the devices of the configuration in force; to be read only.
+// Configured returns the configured devices. The caller must not modify the result.
 func (d *Devices) Configured() []fence.Device {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.configured
 }
 
-// Warnings are the faults that keep this node from fencing.
+// Warnings describes the errors that would keep this node from fencing.
 func (d *Devices) Warnings() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()

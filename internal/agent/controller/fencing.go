@@ -16,16 +16,16 @@ import (
 )
 
 var (
-	// errFencingCanceled: a node was not fenced after all.
+	// errFencingCanceled means that the node sent a heartbeat before any device was used.
 	errFencingCanceled = errors.New("it spoke meanwhile and was left alone")
 	errDeposed         = errors.New("this node no longer leads")
 )
 
-// Fence executes an administrator's order, and sends its outcome to result; nil: the order is only checked. ctx says
-// who has given it. Errors: ErrNotLeader.
+// Fence starts the fence operation that an administrator requests, and later sends its report to result. If
+// result is nil, Fence only validates the request. ctx identifies the caller. The only error is ErrNotLeader.
 func (c *Controller) Fence(ctx context.Context, node string, action cluster.FenceAction,
 	result chan<- fence.Report) (scheduler.Order, *scheduler.Refusal, error) {
-	by := requesterEvidence(ctx) // it may read files
+	by := requesterEvidence(ctx) // This may read files, so it comes before the lock.
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.leader.Since().IsZero() {
@@ -40,31 +40,34 @@ func (c *Controller) Fence(ctx context.Context, node string, action cluster.Fenc
 	return o, refusal, nil
 }
 
-// startFencing starts an order. The caller has held mu since the order was given; result may be nil.
+// startFencing runs a fence operation in the background. The caller has held c.mu since the scheduler issued
+// the request. result may be nil.
 func (c *Controller) startFencing(o *scheduler.Run, result chan<- fence.Report) {
 	op := &fenceOperation{c: c, request: o, leaderCtx: c.leaderCtx, devices: c.cfg.Devices.Configured()}
 	c.background.Go(func() {
-		if r := op.run(); result != nil {
+		r := op.run()
+		if result != nil {
 			result <- r
 		}
 	})
 }
 
-// fenceOperation executes one order.
+// fenceOperation is one attempt to fence a node.
 type fenceOperation struct {
 	c          *Controller
 	request    *scheduler.Run
-	leaderCtx  context.Context // of the leadership
-	devices    []fence.Device  // as configured when it was ordered
-	detach     func() bool     // lets it go on after the end of this leadership
-	voidReason string          // why a confirmation proves nothing
-	cause      cluster.Cause   // of its failure
+	leaderCtx  context.Context // canceled when the leadership ends
+	devices    []fence.Device  // the configuration at the time of the request
+	detach     func() bool     // lets the operation continue after leaderCtx is canceled
+	voidReason string          // why the devices' confirmation proves nothing, if so
+	cause      cluster.Cause   // why the operation failed, if known
 }
 
 func (op *fenceOperation) lastHeartbeat() scheduler.Received {
 	return op.c.cfg.Leases.Reports.Get(op.request.Node).Received()
 }
 
+// run executes the operation, reports the outcome to the scheduler, and records it in the history.
 func (op *fenceOperation) run() fence.Report {
 	r, err := op.execute()
 	if err != nil {
@@ -77,6 +80,7 @@ func (op *fenceOperation) run() fence.Report {
 	op.c.step(scheduler.Ended{Run: op.request.Number, Why: why, Spared: op.cause == cluster.CauseCanceled})
 	switch {
 	case errors.Is(err, errDeposed) || op.leaderCtx.Err() != nil:
+		// This node can no longer record anything. The next leader records the interruption.
 	case !r.Confirmed:
 		op.recordFailure(r, "was not confirmed: "+r.Reason)
 	case r.Action == fence.On:
@@ -89,34 +93,38 @@ func (op *fenceOperation) run() fence.Report {
 	return r
 }
 
-// awaitSurvival reports whether the agent of before still sends heartbeats after a confirmation, as with a swapped cable.
+// awaitSurvival waits briefly after a confirmation, and reports whether the same agent process still sends
+// heartbeats. That happens if the device is connected to the wrong machine.
 func (op *fenceOperation) awaitSurvival(process string) bool {
-	wait, ended := op.c.raft.State().Policy.SuspectAfter, op.c.cfg.Clock()
+	wait := op.c.raft.State().Policy.SuspectAfter
+	confirmedAt := op.c.cfg.Clock()
 	if !clock.Sleep(op.leaderCtx, wait) {
 		return false
 	}
 	h := op.lastHeartbeat()
-	return h.Process == process && h.At.Sub(ended) > wait/2 // an earlier one may have been on its way
+	return h.Process == process && h.At.Sub(confirmedAt) > wait/2 // An earlier heartbeat may have been in transit.
 }
 
-// execute records in the log that the node is to be fenced, and fences it. Only a leader that a majority follows can commit
-// the entry, and the node is fenced only after that.
+// execute records the intent in the Raft log and then fences the node. Only a leader with quorum can commit
+// the entry, so an isolated leader never fences.
 func (op *fenceOperation) execute() (fence.Report, error) {
 	f, err := op.c.cfg.Devices.Fencer(op.leaderCtx)
 	if err != nil {
 		return fence.Report{}, err
 	}
-	if !op.recordEvent(op.request.Why) {
+	if committed := op.recordEvent(op.request.Why); !committed {
 		return fence.Report{}, errDeposed
 	}
-	switch {
-	case op.c.step(scheduler.Recorded{Run: op.request.Number, Received: op.lastHeartbeat()}).Fence == nil:
+	effects := op.c.step(scheduler.Recorded{Run: op.request.Number, Received: op.lastHeartbeat()})
+	if effects.Fence == nil {
 		op.cause = cluster.CauseCanceled
 		return fence.Report{}, errFencingCanceled
-	case op.request.Action == cluster.FenceOn:
+	}
+	if op.request.Action == cluster.FenceOn {
 		return f.PowerOn(op.leaderCtx, op.request.Node, op.request.Epoch), nil
 	}
-	// An unconfirmed run ends with the leadership. A confirmed run only has to switch the node on again.
+	// Until it is confirmed, the operation is canceled with the leadership. Afterwards it must continue, because a
+	// reboot still has to switch the node on.
 	ctx, cancel := context.WithCancel(op.c.cfg.Ctx)
 	defer cancel()
 	op.detach = context.AfterFunc(op.leaderCtx, cancel)
@@ -127,52 +135,78 @@ func (op *fenceOperation) execute() (fence.Report, error) {
 			if !op.awaitSurvival(process) {
 				return false
 			}
-			op.detach = context.AfterFunc(op.leaderCtx, cancel) // it is unconfirmed again
+			op.detach = context.AfterFunc(op.leaderCtx, cancel) // The operation is unconfirmed again.
 			return true
 		}}), nil
 }
 
-// checkStillWanted returns why the order no longer holds: the majority needs the node now, or the reason is gone. A node that has
-// already lost a part, such as its storage, is fenced to the end.
+// checkStillWanted is called before each attempt. It returns an error if the quorum now needs the node, or the request
+// is obsolete. begun means that the node has already lost a part, such as its storage. Only the quorum matters then.
 func (op *fenceOperation) checkStillWanted(begun bool) error {
 	c := op.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	st, now := c.raft.State(), c.cfg.Clock()
-	view, heard := c.leader.View(st, c.gatherObservations(), now), op.lastHeartbeat().At
+	view := c.leader.View(st, c.gatherObservations(), now)
 	why := scheduler.Needed(st, view, now, op.request.Node)
-	// A second silence gets no order of its own while this one runs.
-	silent := now.Sub(heard) > st.Policy.SuspectAfter && !view.Ending[op.request.Node]
-	waits := slices.ContainsFunc(st.Policy.Groups, func(g cluster.GroupPolicy) bool {
-		gs, r := st.Groups[g.Name], view.Nodes[op.request.Node].Report.Groups[g.Name]
-		// A new agent has not tried the stop yet.
-		unreleased := slices.Contains(op.request.Groups, g.Name) && r.Released < gs.Epoch
-		return gs.Owner == op.request.Node && gs.Phase == cluster.PhaseReleasing && !gs.Offline && (r.Blocked != "" || unreleased)
-	})
-	switch {
-	case begun:
-	case !reflect.DeepEqual(op.devices, c.cfg.Devices.Configured()): // the former plug may be that of another machine
-		why, op.cause = "the fence devices were changed meanwhile", cluster.CauseCanceled
-	case op.request.ByHand:
-	case !silent && op.request.Spoke(scheduler.Heartbeat{At: heard}):
-		why, op.cause = "it spoke meanwhile", cluster.CauseCanceled
-	case now.Sub(heard) <= st.Policy.SuspectAfter && !waits:
-		why, op.cause = "no group waits for a stop there any more", cluster.CauseCanceled
-	case st.Policy.Fencing.When == cluster.FenceNever:
-		why, op.cause = `fence_policy is "never" now`, cluster.CauseCanceled
+	if !begun {
+		if obsolete := op.obsoleteReason(st, view, now); obsolete != "" {
+			why = obsolete
+			op.cause = cluster.CauseCanceled
+		}
 	}
 	if why == "" {
 		return nil
 	}
-	op.detach() // a reboot has to switch on again, also when this leadership ends for lack of that vote
+	op.detach() // A reboot must switch the node on again, even if the leadership ends for lack of its vote.
 	return fmt.Errorf("called off: %s", why)
 }
 
-// handleConfirmation handles the confirmation of the devices that the node is stopped.
+// obsoleteReason returns why the request no longer applies, or "" if it still does.
+func (op *fenceOperation) obsoleteReason(st cluster.State, view scheduler.View, now time.Time) string {
+	if !reflect.DeepEqual(op.devices, op.c.cfg.Devices.Configured()) { // The old plug may be another machine's.
+		return "the fence devices were changed meanwhile"
+	}
+	if op.request.ByHand {
+		return ""
+	}
+	lastSeen := op.lastHeartbeat().At
+	responding := now.Sub(lastSeen) <= st.Policy.SuspectAfter
+	// If the node came back and was lost again, this operation continues: the second loss gets no request of its own.
+	lost := !responding && !view.Ending[op.request.Node]
+	switch {
+	case !lost && op.request.Spoke(scheduler.Heartbeat{At: lastSeen}):
+		return "it spoke meanwhile"
+	case responding && !op.isReleaseBlocked(st, view):
+		return "no group waits for a stop there any more"
+	case st.Policy.Fencing.When == cluster.FenceNever:
+		return `fence_policy is "never" now`
+	}
+	return ""
+}
+
+// isReleaseBlocked reports whether any group is still waiting for a blocked stop on the node.
+func (op *fenceOperation) isReleaseBlocked(st cluster.State, view scheduler.View) bool {
+	node := op.request.Node
+	return slices.ContainsFunc(st.Policy.Groups, func(g cluster.GroupPolicy) bool {
+		gs := st.Groups[g.Name]
+		if gs.Owner != node || gs.Phase != cluster.PhaseReleasing || gs.Offline {
+			return false
+		}
+		report := view.Nodes[node].Report.Groups[g.Name]
+		// A restarted agent does not report Blocked until it has tried the stop itself.
+		unreleased := slices.Contains(op.request.Groups, g.Name) && report.Released < gs.Epoch
+		return report.Blocked != "" || unreleased
+	})
+}
+
+// handleConfirmation passes the devices' confirmation to the scheduler, and records it if it proves that the
+// node has stopped.
 func (op *fenceOperation) handleConfirmation(r fence.Report) {
 	op.detach()
 	out := op.c.step(scheduler.Confirmed{Run: op.request.Number, Received: op.lastHeartbeat(), Why: r.Reason})
-	if op.voidReason = out.Void; !out.Proven {
+	op.voidReason = out.Void
+	if !out.Proven {
 		return
 	}
 	op.c.Kick()
@@ -180,7 +214,7 @@ func (op *fenceOperation) handleConfirmation(r fence.Report) {
 		Text: fmt.Sprintf("node %s is fenced (%s): %s", op.request.Node, r.Action, r.Reason)})
 }
 
-// recordProblems describes the faults of a fencing that was confirmed.
+// recordProblems records what went wrong in an operation that the devices confirmed.
 func (op *fenceOperation) recordProblems(r fence.Report) {
 	if op.voidReason != "" {
 		op.recordFailure(r, fmt.Sprintf("was confirmed (%s) and proves nothing: %s", r.Reason, op.voidReason))
@@ -191,7 +225,7 @@ func (op *fenceOperation) recordProblems(r fence.Report) {
 	}
 }
 
-// recordFailure records that the fencing has changed nothing. how ends the sentence.
+// recordFailure records that the operation had no effect. how completes the sentence "fencing of node N ...".
 func (op *fenceOperation) recordFailure(r fence.Report, how string) {
 	why := cluster.Reason{Rule: cluster.RuleFenceFailed, Cause: op.cause, Evidence: r.Lines(),
 		Text: "fencing of node " + op.request.Node + " " + how}
@@ -201,7 +235,7 @@ func (op *fenceOperation) recordFailure(r fence.Report, how string) {
 	op.recordEvent(why)
 }
 
-// recordEvent commits an event; false when it is not known to be committed.
+// recordEvent adds an event to the history, and reports whether it is known to be committed.
 func (op *fenceOperation) recordEvent(reason cluster.Reason) bool {
 	res, err := op.c.Propose(op.c.cfg.Ctx, cluster.Proposal{
 		Command: cluster.RecordEvent{Node: op.request.Node},
@@ -214,19 +248,19 @@ func (op *fenceOperation) recordEvent(reason cluster.Reason) bool {
 	return err == nil && res.Applied
 }
 
-// FenceFlags reports which nodes are being fenced, and which are known to be stopped by it.
+// FenceFlags returns a status flag for each node that is being fenced, is fenced, or could not be fenced.
 func (c *Controller) FenceFlags() map[string]string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	flags := map[string]string{}
-	for node, f := range c.leader.Fenced() { // order-free: fills another map
-		heard := c.cfg.Leases.Reports.Get(node).At
+	for node, f := range c.leader.Fenced() {
+		lastSeen := c.cfg.Leases.Reports.Get(node).At
 		switch {
 		case f.Running:
 			flags[node] = api.FlagBeingFenced
-		case !f.Off.IsZero() && !heard.After(f.Off):
+		case !f.Off.IsZero() && !lastSeen.After(f.Off):
 			flags[node] = api.FlagFenced
-		case f.Failed > 0 && !heard.After(f.Ended):
+		case f.Failed > 0 && !lastSeen.After(f.Ended):
 			flags[node] = "fencing-failed"
 		}
 	}

@@ -18,8 +18,8 @@ import (
 	"hacluster/internal/testutil"
 )
 
-// powerStripAgent is a fence agent that keeps its plugs as files. It waits while DIR/hold exists, and fails while
-// DIR/broken does.
+// powerStripAgent is a fence agent that stores the state of each plug in a file. It blocks while DIR/hold
+// exists, and fails while DIR/broken exists.
 const powerStripAgent = `#!/bin/sh
 while IFS= read -r line; do
 	case $line in
@@ -48,7 +48,7 @@ status) [ "$(cat "$dir/$plug" 2>/dev/null)" = off ] && { echo "Status: OFF"; exi
 esac
 `
 
-// fencingFixture is a desk with a fence device for b.
+// fencingFixture is a fixture with a fence device.
 type fencingFixture struct {
 	*fixture
 	dir string
@@ -88,7 +88,7 @@ func (s *fencingFixture) remove(name string) {
 	}
 }
 
-// blockAndFailDevice makes the device wait, fail, and try once more.
+// blockAndFailDevice makes the device block until "hold" is removed, then fail, and retry once.
 func (s *fencingFixture) blockAndFailDevice() {
 	s.devices().Configure([]fence.Device{{Name: "strip", Agent: s.path("fence_strip"), Retries: 1,
 		RetryDelay: time.Millisecond, Nodes: map[string]fence.Params{"b": {"plug": "b"}}, Timeout: testTimeout}})
@@ -96,11 +96,11 @@ func (s *fencingFixture) blockAndFailDevice() {
 	s.write("broken", "")
 }
 
-// triggerFencing lets b fall silent until the leader has it fenced, and returns b's epoch.
+// triggerFencing withholds b's heartbeats until the leader starts to fence it, and returns the group's epoch.
 func (s *fencingFixture) triggerFencing() uint64 {
 	s.t.Helper()
 	epoch, _ := s.assignToB()
-	s.advance(s.timing.Suspect / 2) // in steps, or the leader takes itself for deaf
+	s.advance(s.timing.Suspect / 2) // Without heartbeats from c in between, the leader would suspect itself.
 	s.sendHeartbeat("c")
 	s.advance(s.timing.Suspect/2 + 1)
 	s.sendHeartbeat("c")
@@ -117,7 +117,7 @@ func (s *fencingFixture) view(node string) scheduler.ViewOfFenced {
 	return s.leader.Fenced()[node]
 }
 
-// awaitFencing waits until no attempt is under way.
+// awaitFencing waits for all fence operations and returns the fencing status of b.
 func (s *fencingFixture) awaitFencing() scheduler.ViewOfFenced {
 	s.t.Helper()
 	s.background.Wait()
@@ -129,7 +129,7 @@ func (s *fencingFixture) awaitAgentCall() {
 	testutil.EventuallySucceeds(s.t, "the agent is at work", func() error { _, err := os.Stat(s.path("calls")); return err })
 }
 
-// recordedRules are those of the notes in the history.
+// recordedRules returns the rules of the informational events about b.
 func (s *fencingFixture) recordedRules() (out []cluster.Rule) {
 	for _, e := range s.replica.State().Events {
 		if e.Kind == string(cluster.CmdNote) && e.Node == "b" {
@@ -139,14 +139,14 @@ func (s *fencingFixture) recordedRules() (out []cluster.Rule) {
 	return out
 }
 
-// A confirmed fencing is a proof at once (S1, S2, E1).
+// A confirmation allows the takeover before the lease has expired (S1, S2, E1).
 func TestConfirmedFencingAllowsTakeover(t *testing.T) {
 	s := newFencingFixture(t, "always")
 	epoch := s.triggerFencing()
 	if f := s.awaitFencing(); f.Off.IsZero() || f.Failed != 0 {
 		t.Fatalf("not confirmed: %+v", f)
 	}
-	s.replica.term += 999 // the proposal is refused
+	s.replica.term += 999 // This makes the proposal stale.
 	s.decide(t.Context())
 	s.replica.term -= 999
 	testutil.EventuallySucceeds(t, "somebody owns the group under a new epoch", func() error {
@@ -161,7 +161,6 @@ func TestConfirmedFencingAllowsTakeover(t *testing.T) {
 	}
 }
 
-// And what it allows is explained by it.
 func TestTakeoverReasonNamesFencing(t *testing.T) {
 	s := newFencingFixture(t, "always")
 	s.triggerFencing()
@@ -176,7 +175,7 @@ func TestTakeoverReasonNamesFencing(t *testing.T) {
 	}
 }
 
-// A heartbeat after the fencing voids it, whoever sent it (S1, S2).
+// Any heartbeat from the node after the confirmation voids it (S1, S2).
 func TestHeartbeatVoidsFencing(t *testing.T) {
 	s := newFencingFixture(t, "always")
 	s.triggerFencing()
@@ -188,7 +187,8 @@ func TestHeartbeatVoidsFencing(t *testing.T) {
 	}
 }
 
-// The device says that b is off. If b goes on, it was another machine, and the administrator must learn that.
+// If b keeps running after the device has confirmed, another machine was switched off, and the administrator
+// must be notified.
 func TestManualFencingReportsSurvivingNode(t *testing.T) {
 	for _, survives := range []bool{false, true} {
 		s := newFencingFixture(t, "never")
@@ -198,7 +198,8 @@ func TestManualFencingReportsSurvivingNode(t *testing.T) {
 			t.Fatal(refusal, err)
 		}
 		testutil.EventuallySucceeds(t, "it has ended", func() error {
-			if s.advance(s.timing.Suspect); survives {
+			s.advance(s.timing.Suspect)
+			if survives {
 				s.sendHeartbeat("b")
 			}
 			if len(result) == 0 {
@@ -212,7 +213,8 @@ func TestManualFencingReportsSurvivingNode(t *testing.T) {
 	}
 }
 
-// A process that begins to speak while the node is fenced may have been started after it: nothing is proven (S1, S2).
+// A process that appears during the operation may have started after the power cycle, so nothing is proven
+// (S1, S2).
 func TestNewProcessVoidsFencing(t *testing.T) {
 	s := newFencingFixture(t, "always")
 	s.write("hold", "")
@@ -228,7 +230,7 @@ func TestNewProcessVoidsFencing(t *testing.T) {
 	}
 }
 
-// A node that speaks before it is touched is left alone.
+// A node that sends a heartbeat before any device is used is not fenced.
 func TestReturningNodeIsNotFenced(t *testing.T) {
 	s := newFencingFixture(t, "always")
 	current := s.devices().current
@@ -251,7 +253,7 @@ func TestReturningNodeIsNotFenced(t *testing.T) {
 	}
 }
 
-// What fails changes nothing and is recorded with what the device said (E1).
+// A failed operation is recorded with the device's output (E1).
 func TestFailedFencingKeepsOwner(t *testing.T) {
 	s := newFencingFixture(t, "always")
 	s.write("broken", "")
@@ -270,14 +272,14 @@ func TestFailedFencingKeepsOwner(t *testing.T) {
 	}
 }
 
-// A leader that begins anew ends what is under way, and what came of it proves nothing to the next (S1, S2).
+// A new period of leadership aborts running operations and does not trust their results (S1, S2).
 func TestNewLeadershipAbortsFencing(t *testing.T) {
 	s := newFencingFixture(t, "always")
 	s.write("hold", "")
 	s.triggerFencing()
 	s.awaitAgentCall()
 	begun := time.Now()
-	s.step(scheduler.Doubt{}) // as after a proposal whose fate is unknown
+	s.step(scheduler.Doubt{}) // This is what follows a proposal with an unknown outcome.
 	if !s.establishLeadership(t.Context()) {
 		t.Fatal("it does not lead again")
 	}
@@ -293,7 +295,7 @@ func TestNewLeadershipAbortsFencing(t *testing.T) {
 	}
 }
 
-// Nothing is touched by a leader that no majority follows: the first step is an entry in the log.
+// A leader without quorum cannot commit the initial event, and therefore never fences.
 func TestFencingRequiresCommittedEvent(t *testing.T) {
 	s := newFencingFixture(t, "always")
 	s.assignToB()
@@ -322,12 +324,12 @@ func TestMissingFenceAgentCausesWarning(t *testing.T) {
 	})
 }
 
-// A device may take minutes until its next try. The cluster of then is not that of the order (L1).
+// A retry may come minutes later, when the reason for the request no longer holds (L1).
 func TestFencingIsCanceledBeforeRetry(t *testing.T) {
 	for why, meanwhile := range map[string]func(*fencingFixture){
 		"it spoke meanwhile": func(s *fencingFixture) { s.advance(time.Millisecond); s.sendHeartbeat("b") },
 		"1 of 3 voters would be up": func(s *fencingFixture) {
-			s.advance(s.timing.Suspect + 1) // c falls silent
+			s.advance(s.timing.Suspect + 1) // c becomes unreachable.
 			s.replica.mu.Lock()
 			defer s.replica.mu.Unlock()
 			s.replica.st = s.replica.st.SetVoters(lease.Voters{Index: 2, Names: []string{"a", "b", "c"}})
@@ -354,7 +356,7 @@ func TestFencingIsCanceledBeforeRetry(t *testing.T) {
 	}
 }
 
-// Its second silence gets no order of its own, and its exclusive service may run on (S2).
+// The second loss causes no request of its own, and the node's exclusive service may still be running (S2).
 func TestFencingContinuesIfNodeIsLostAgain(t *testing.T) {
 	s := newFencingFixture(t, "always")
 	s.blockAndFailDevice()
@@ -371,7 +373,7 @@ func TestFencingContinuesIfNodeIsLostAgain(t *testing.T) {
 	}
 }
 
-// A device that confirms in vain must not keep the next level from its work, nor be asked every 5 s for ever (L1).
+// A device whose confirmation is false must not block the next level, and must be retried with backoff (L1).
 func TestSurvivingNodeEscalatesToNextLevel(t *testing.T) {
 	s := newFencingFixture(t, "never")
 	level := func(n int, plug string) fence.Device {
@@ -409,7 +411,8 @@ func TestSurvivingNodeEscalatesToNextLevel(t *testing.T) {
 	}
 }
 
-// The alarm tells a human to end what is left. The node may serve other groups (L1).
+// An administrator may have ended the remaining processes after the alert, and the node may run other groups
+// (L1).
 func TestFencingIsCanceledWhenStopCompletes(t *testing.T) {
 	const ended, unknown = "it has ended", "its agent is new"
 	for blocked, want := range map[string]string{ended: "off b\n", unknown: "off b\noff b\n",
@@ -455,7 +458,7 @@ func TestFencingIsCanceledByPolicyChange(t *testing.T) {
 	}
 }
 
-// Somebody has seen that the plug is wrong, and has corrected it.
+// An administrator may have corrected a wrong plug.
 func TestFencingIsCanceledByDeviceChange(t *testing.T) {
 	s := newFencingFixture(t, "always")
 	s.blockAndFailDevice()

@@ -7,50 +7,82 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-// Balancers are the web servers that send requests to the nodes. What they answer delays planned steps only.
+// Balancers reports on the load balancers in front of the nodes. Each method returns a reason to wait, or "". The
+// results delay only planned steps, never a failover.
 type Balancers interface {
-	Leaves(node string) string  // what clients still do on a node that is drained; empty: nothing
-	Returns(node string) string // why a node that was drained does not get requests again yet; empty: it does
-	Shuns(node string) string   // why a node that was started again gets no requests yet; empty: it does
+	// Leaves describes the sessions or requests that remain on a drained node.
+	Leaves(node string) string
+	// Returns explains why a resumed node is not back in rotation yet.
+	Returns(node string) string
+	// Shuns explains why a node whose service has restarted gets no requests yet.
+	Shuns(node string) string
 }
 
-// deferForBalancers keeps back the planned steps for which clients have to leave a node first, or to come back to another one, and
-// adds to the notes why. The next round decides them again.
-func deferForBalancers(b Balancers, st cluster.State, k scheduler.Known, out scheduler.Effects) (now []cluster.Proposal,
-	notes []string) {
+// deferForBalancers drops the proposals that must wait until clients have left a node or can use another one. The next
+// round decides them again. It returns the other proposals, and the scheduler's notes with the reasons added.
+func deferForBalancers(b Balancers, st cluster.State, observed scheduler.Known,
+	out scheduler.Effects) (ready []cluster.Proposal, notes []string) {
 	notes = slices.Clone(out.Notes)
-	return slices.DeleteFunc(out.Commands, func(cmd cluster.Proposal) bool {
-		why, about := "", cmd.Group()
-		switch {
-		case cmd.Kind() == cluster.CmdRelease && cmd.Reason.Rule == cluster.RuleDrain:
-			owner := st.Groups[cmd.Group()].Owner
-			//safeguard:balancer-delays-failover
-			if isFaultFree(k.Nodes[owner].Report.Groups[cmd.Group()]) {
-				why = b.Leaves(owner)
-			}
-			if now := st.Rolling.Current(); why != "" && now != nil && now.Node == owner { // the newest note counts
-				notes = append(notes, cluster.RollingNotePrefix+owner+": "+why)
-			}
-		case cmd.Kind() == cluster.CmdRelease && cmd.Reason.Rule == cluster.RuleRenew:
-			//safeguard:balancer-all-restart
-			why = b.Shuns(cmd.Node()) // the owner is about to restart
-		case cmd.Kind() == cluster.CmdTurn:
-			about = cluster.RollingNotePrefix + cmd.Node()
-			switch cmd.Command.(cluster.AdvanceRollingRun).Turn.Step {
-			case cluster.RollingFree:
-				why = b.Leaves(cmd.Node())
-			case cluster.RollingReady, cluster.RollingDone:
-				why = b.Returns(cmd.Node())
-			}
+	for _, p := range out.Commands {
+		var reasons []string
+		switch c := p.Command.(type) {
+		case cluster.Release:
+			reasons = releaseWaitNotes(b, st, observed, c, p.Reason.Rule)
+		case cluster.AdvanceRollingRun:
+			reasons = rollingWaitNotes(b, c.Turn)
 		}
-		if why != "" {
-			notes = append(notes, about+": "+why)
+		if len(reasons) == 0 {
+			ready = append(ready, p)
 		}
-		return why != ""
-	}), notes
+		notes = append(notes, reasons...)
+	}
+	return ready, notes
 }
 
-// isFaultFree reports whether nothing of a group is in trouble on its owner: a failover never waits for clients.
+// releaseWaitNotes explains why a release has to wait for the balancers. It returns nil if the release can proceed.
+func releaseWaitNotes(b Balancers, st cluster.State, observed scheduler.Known, release cluster.Release,
+	rule cluster.Rule) []string {
+	switch rule {
+	case cluster.RuleRenew: // The owner is about to restart, so the target must be in rotation.
+		return waitNote(release.Group, b.Shuns(release.To))
+	case cluster.RuleDrain:
+		owner := st.Groups[release.Group].Owner
+		//safeguard:balancer-delays-failover
+		if !isFaultFree(observed.Nodes[owner].Report.Groups[release.Group]) {
+			return nil // The move is in effect a failover.
+		}
+		why := b.Leaves(owner)
+		var notes []string
+		if turn := st.Rolling.Current(); turn != nil && turn.Node == owner {
+			notes = waitNote(cluster.RollingNotePrefix+owner, why) // This supersedes the scheduler's own note.
+		}
+		return append(notes, waitNote(release.Group, why)...)
+	}
+	return nil
+}
+
+// rollingWaitNotes explains why a rolling run cannot enter the step of next yet. It returns nil if it can.
+func rollingWaitNotes(b Balancers, next cluster.RollingTurn) []string {
+	subject := cluster.RollingNotePrefix + next.Node
+	switch next.Step {
+	case cluster.RollingFree:
+		return waitNote(subject, b.Leaves(next.Node))
+	case cluster.RollingReady, cluster.RollingDone:
+		return waitNote(subject, b.Returns(next.Node))
+	}
+	return nil
+}
+
+// waitNote returns one note, or nil if there is no reason to wait.
+func waitNote(subject, why string) []string {
+	if why == "" {
+		return nil
+	}
+	return []string{subject + ": " + why}
+}
+
+// isFaultFree reports whether a node has reported on a group and found nothing wrong.
 func isFaultFree(r cluster.GroupReport) bool {
-	return len(r.Resources) > 0 && r.Fault == cluster.FaultNone && r.FaultyHotResource == "" && r.Blocked == ""
+	hasFault := r.Fault != cluster.FaultNone || r.FaultyHotResource != "" || r.Blocked != ""
+	return len(r.Resources) > 0 && !hasFault
 }

@@ -9,7 +9,7 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-// busyBalancer are clients that use a node by way of a web server.
+// busyBalancer is a balancer that has requests in progress on the named node.
 type busyBalancer string
 
 func (v busyBalancer) Leaves(node string) string {

@@ -10,23 +10,25 @@ import (
 	"hacluster/raft"
 )
 
-// leaderCandidate is a voter as a candidate for leadership.
+// leaderCandidate is a voter that could be the leader.
 type leaderCandidate struct {
 	name      string
-	owns      bool
-	reachable bool // a majority can open connections to it
-	// It stores no decisions. While the library waits for such a node to catch up, the leader can decide nothing.
+	owns      bool // whether it owns a group, or should avoid leading for another reason
+	reachable bool // whether a quorum can connect to it
+	// stalled means that the node stores no entries. While hashicorp/raft waits for such a node to catch up
+	// for a transfer, the leader cannot commit anything.
 	stalled bool
 }
 
-// nextLeader is the node that should lead instead of this one; empty: this one goes on. A leader must be reachable, and
-// should own nothing, so that the crash of an owner does not also cost an election. A witness never leads.
+// nextLeader returns the node that should lead instead of self, or "". A leader must be reachable. It should
+// also own no group, so that the crash of an owner does not require an election as well.
 func nextLeader(self leaderCandidate, others []leaderCandidate) string {
 	best := self
 	for _, v := range others {
-		switch {
-		case !v.reachable, v.stalled:
-		case !best.reachable, best.owns && !v.owns:
+		if !v.reachable || v.stalled {
+			continue
+		}
+		if !best.reachable || best.owns && !v.owns {
 			best = v
 		}
 	}
@@ -36,13 +38,13 @@ func nextLeader(self leaderCandidate, others []leaderCandidate) string {
 	return best.name
 }
 
-// maybeTransferLeadership transfers leadership to a better candidate.
+// maybeTransferLeadership transfers the leadership if another voter is a better leader.
 func (m *Members) maybeTransferLeadership(ctx context.Context, st cluster.State, servers []raft.Server) {
 	c := m.c
 	c.mu.Lock()
-	may := c.leader.MayYield(c.cfg.Clock())
+	mayYield := c.leader.MayYield(c.cfg.Clock())
 	c.mu.Unlock()
-	if !may {
+	if !mayYield {
 		return
 	}
 	if !m.hasHeartbeatQuorum(servers, 5) {
@@ -50,62 +52,81 @@ func (m *Members) maybeTransferLeadership(ctx context.Context, st cluster.State,
 		m.transferLeadership(ctx, "")
 		return
 	}
-	owners := map[string]bool{}
 	for _, gs := range st.Groups {
-		owners[gs.Owner] = true
 		if gs.Phase == cluster.PhaseReleasing {
-			return // not in the middle of a move
+			return // A transfer would delay the move.
 		}
 	}
-	// A leader cannot remove itself, and one of two voters must be removed while it is up. So it must not lead then.
-	if names := st.Voters.Names; len(names) == 2 {
-		drained := func(name string) bool { return st.Nodes[name].Admin == cluster.AdminDrain }
-		if i := slices.IndexFunc(names, drained); i >= 0 {
-			owners = map[string]bool{names[i]: true}
-		}
-	}
-	unreached := c.cfg.Leases.Reports.Get(c.cfg.Name).Content().UnreachableNodes // from here
-	weigh := func(name string) leaderCandidate {
-		return leaderCandidate{name, owners[name], !c.Closed(name) && !slices.Contains(unreached, name),
-			c.cfg.Leases.Reports.Get(name).Received().Deaf(c.cfg.Clock())}
-	}
-	self := weigh(c.cfg.Name)
-	closed := !self.reachable
-	self.reachable = self.reachable && !c.unreachable.wasSelfReported()
-	var others []leaderCandidate
-	for _, s := range servers {
-		if s.Voter && s.Name != c.cfg.Name && !c.cfg.Directory.IsWitness(s.Name) && c.isUpFor(s.Name, promotionDelay) &&
-			m.isCaughtUp(s.Name, st) {
-			others = append(others, weigh(s.Name))
-		}
+
+	self, others := m.leaderCandidates(st, servers)
+	foundUnreachable := !self.reachable
+	if c.unreachable.wasSelfReported() {
+		self.reachable = false
 	}
 	best := nextLeader(self, others)
 	if best == "" {
 		return
 	}
-	bounded, cancel := context.WithTimeout(ctx, dialTimeout)
+	dialCtx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	if err := c.cfg.Network.CheckPort(bounded, best); err != nil { // reports are seconds old
+	if err := c.cfg.Network.CheckPort(dialCtx, best); err != nil { // The reports may be seconds old.
 		c.step(scheduler.Yielded{})
 		c.cfg.Log.Warn("leadership stays here: a connection to the next leader cannot be opened", "node", best, "err", err)
 		return
 	}
-	if closed { // not if that was only told lately: leadership would go to and fro for ever
+	// Only a fresh finding renews the mark. Otherwise the leadership could move back and forth indefinitely.
+	if foundUnreachable {
 		c.ReportedClosed()
 	}
 	c.cfg.Log.Info("handing leadership over", "node", best, "owns", self.owns, "reachable", self.reachable)
 	m.transferLeadership(ctx, best)
 }
 
-// transferLeadership transfers leadership to a node; empty: to the voter with the most of the log.
+// leaderCandidates describes this node and the other voters that could lead now. A witness never leads.
+func (m *Members) leaderCandidates(st cluster.State, servers []raft.Server) (self leaderCandidate, others []leaderCandidate) {
+	c := m.c
+	unreachableFromHere := c.cfg.Leases.Reports.Get(c.cfg.Name).Content().UnreachableNodes
+	describe := func(name string) leaderCandidate {
+		return leaderCandidate{
+			name:      name,
+			owns:      shouldAvoidLeading(st, name),
+			reachable: !c.Closed(name) && !slices.Contains(unreachableFromHere, name),
+			stalled:   c.cfg.Leases.Reports.Get(name).Received().Deaf(c.cfg.Clock()),
+		}
+	}
+	for _, s := range servers {
+		if !s.Voter || s.Name == c.cfg.Name || c.cfg.Directory.IsWitness(s.Name) {
+			continue
+		}
+		if c.isUpFor(s.Name, promotionDelay) && m.isCaughtUp(s.Name, st) {
+			others = append(others, describe(s.Name))
+		}
+	}
+	return describe(c.cfg.Name), others
+}
+
+// shouldAvoidLeading is normally true for owners. If one of only two voters is drained, it is true for that node
+// instead: the node may be about to be removed, which must happen while it is up, and a leader cannot remove itself.
+func shouldAvoidLeading(st cluster.State, node string) bool {
+	if len(st.Voters.Names) == 2 {
+		for _, voter := range st.Voters.Names {
+			if st.Nodes[voter].Admin == cluster.AdminDrain {
+				return node == voter
+			}
+		}
+	}
+	return st.OwnsAnyGroup(node)
+}
+
+// transferLeadership hands the leadership to a node, or to the most up-to-date voter if to is empty.
 func (m *Members) transferLeadership(ctx context.Context, to string) {
 	m.c.step(scheduler.Yielded{})
 	m.c.logError("handing leadership over", m.c.raft.TransferLeadership(ctx, to))
 }
 
-// hasHeartbeatQuorum reports whether a majority of the voters, this node included, has sent a heartbeat within so many
-// intervals. If only Raft's connections work and those of the leases do not, this node would go on leading while no
-// node could hold a lease.
+// hasHeartbeatQuorum reports whether a majority of the voters, including this node, has sent a heartbeat
+// within the given number of heartbeat intervals. Raft uses separate connections, so this node can remain the
+// leader although no node can hold a lease.
 func (m *Members) hasHeartbeatQuorum(servers []raft.Server, intervals int) bool {
 	maxAge := time.Duration(intervals) * max(m.c.cfg.Timing.Current().Heartbeat, 100*time.Millisecond)
 	voters, recent := 0, 0

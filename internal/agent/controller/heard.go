@@ -8,23 +8,45 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// Which nodes send heartbeats, and since when. A leader does not know how long a node was silent before its election.
+// contactInterval is the minimum time between two calls to the same node, and the timeout of a connection attempt.
+const contactInterval = time.Second
 
-// HeartbeatAge is how long this leader has received no heartbeat of a node, at most since its election; seen reports whether
-// it has received one since. ok is false while not leading.
-func (c *Controller) HeartbeatAge(node string) (silent time.Duration, seen, ok bool) {
-	last := c.leaderSince()
-	if last.IsZero() {
-		return 0, false, false
+// contactUnreachableNodes connects to the nodes that send no heartbeats. A node that cannot open a connection to the
+// leader can then send them over this one.
+func (c *Controller) contactUnreachableNodes() {
+	now := c.cfg.Clock()
+	for node := range c.raft.State().Nodes {
+		if node == c.cfg.Name || now.Sub(c.lastContact[node]) < contactInterval {
+			continue
+		}
+		age, _, leading := c.HeartbeatAge(node)
+		if !leading || age <= c.cfg.Timing.Current().Suspect {
+			continue
+		}
+		c.lastContact[node] = now
+		c.background.Go(func() {
+			ctx, cancel := context.WithTimeout(c.cfg.Ctx, contactInterval)
+			defer cancel()
+			c.cfg.Network.EnsureConnected(ctx, node)
+		})
 	}
-	if at := c.cfg.Leases.Reports.Get(node).At; at.After(last) {
-		last, seen = at, true
-	}
-	return c.cfg.Clock().Sub(last), seen, true
 }
 
-// NodeReports returns the time since each node's last heartbeat, its report, and the notes on the leader's newest decision.
-// False: this node does not lead.
+// HeartbeatAge returns the time since a node's latest heartbeat. If none has arrived during this leadership, seen is
+// false and the age is counted from the election. All results are zero unless this node is the leader.
+func (c *Controller) HeartbeatAge(node string) (age time.Duration, seen, leading bool) {
+	elected := c.leaderSince()
+	if elected.IsZero() {
+		return 0, false, false
+	}
+	if at := c.cfg.Leases.Reports.Get(node).At; at.After(elected) {
+		return c.cfg.Clock().Sub(at), true, true
+	}
+	return c.cfg.Clock().Sub(elected), false, true
+}
+
+// NodeReports returns the age of each node's latest heartbeat, its report, and the notes from the scheduler's
+// latest round. It returns nothing unless this node is the leader.
 func (c *Controller) NodeReports() (ages map[string]time.Duration, reports map[string]cluster.Report, notes []string,
 	leading bool) {
 	c.mu.Lock()
@@ -33,7 +55,7 @@ func (c *Controller) NodeReports() (ages map[string]time.Duration, reports map[s
 		return nil, nil, nil, false
 	}
 	ages, reports = map[string]time.Duration{}, map[string]cluster.Report{}
-	for node, r := range c.cfg.Leases.Reports.All() { // order-free: fills other maps
+	for node, r := range c.cfg.Leases.Reports.All() {
 		ages[node], reports[node] = c.cfg.Clock().Sub(r.At), r.Content()
 	}
 	return ages, reports, slices.Clone(c.notes), true
@@ -41,37 +63,44 @@ func (c *Controller) NodeReports() (ages map[string]time.Duration, reports map[s
 
 // AwaitHeartbeats waits, on a newly elected leader, until each member has sent a heartbeat or had the time to. Before
 // that the leader would report healthy nodes as down and refuse to move a group to them. On any other node it returns
-// at once.
+// immediately.
 func (c *Controller) AwaitHeartbeats(ctx context.Context) {
-	look := time.NewTicker(10 * time.Millisecond)
-	defer look.Stop()
-	heard := func() bool {
-		since, unheard := c.leaderSince(), 0
-		for name := range c.raft.State().Nodes { // order-free: a sum
-			if c.cfg.Leases.Reports.Get(name).At.IsZero() {
-				unheard++
-			}
-		}
-		return !since.IsZero() && (unheard == 0 || c.cfg.Clock().Sub(since) > c.cfg.Timing.Current().Suspect)
-	}
-	for c.raft.IsLeader() && !heard() {
+	poll := time.NewTicker(10 * time.Millisecond)
+	defer poll.Stop()
+	for c.raft.IsLeader() && !c.hasInitialHeartbeats() {
 		select {
 		case <-ctx.Done():
 			return
 		case <-c.cfg.Ctx.Done():
 			return
-		case <-look.C:
+		case <-poll.C:
 		}
 	}
 }
 
-// isUpFor reports whether a node has sent heartbeats without a gap for that long.
+// hasInitialHeartbeats reports whether this node leads, and every node has sent a heartbeat or has had time to.
+func (c *Controller) hasInitialHeartbeats() bool {
+	elected := c.leaderSince()
+	if elected.IsZero() {
+		return false
+	}
+	for name := range c.raft.State().Nodes {
+		if c.cfg.Leases.Reports.Get(name).At.IsZero() {
+			return c.cfg.Clock().Sub(elected) > c.cfg.Timing.Current().Suspect
+		}
+	}
+	return true
+}
+
+// isUpFor reports whether a node has sent heartbeats without a gap for longer than d. It is false on a
+// follower.
 func (c *Controller) isUpFor(node string, d time.Duration) bool {
 	r, now := c.cfg.Leases.Reports.Get(node), c.cfg.Clock()
 	return !c.leaderSince().IsZero() && now.Sub(r.At) < c.cfg.Timing.Current().Suspect && now.Sub(r.Since) > d
 }
 
-// HasBeenPortChecked reports whether a node has sent heartbeats for so long that every other one has tried its port since.
+// HasBeenPortChecked reports whether a node has been up long enough for all other nodes to have checked its
+// port.
 func (c *Controller) HasBeenPortChecked(node string) bool {
 	return c.isUpFor(node, 3*portRecheckInterval)
 }

@@ -12,103 +12,106 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// LeaderSeenFile shows by its age when this node last knew a leader, and by its text in which boot. It survives a power
-// failure. It is not synced, so it may be some seconds too old: the newest one of all nodes counts.
+// LeaderSeenFile is the name of a file whose modification time records when this node last knew a leader. Its
+// content is the boot ID at that time. The file is not synced, so after a power failure it may be a few
+// seconds too old. The leader therefore uses the latest time that any node reports.
 const (
 	LeaderSeenFile     = "leader-seen"
 	leaderSeenInterval = 2 * time.Second
 )
 
-// startupGracePeriod is how long a new agent may need to find or elect a leader, before that is reported as a fault.
+// startupGracePeriod is how long a new agent may take to find a leader before that is reported as a problem.
 const startupGracePeriod = 10 * time.Second
 
-// gapReportPeriod is how long the end of a time without a leader is reported. A node that knew a leader meanwhile proves that
-// there was a majority. When that node is lost or removed later, the others must not tell their old story again.
+// gapReportPeriod is how long a period without a leader is reported after it has ended. Any node that knew a
+// leader during that period proves that there was quorum. If that node is lost or removed later, the old
+// reports of the others must not be mistaken for a loss of quorum.
 const gapReportPeriod = 15 * time.Second
 
-// LeaderMonitor measures how long a node knows no leader. The exported fields are required.
+// LeaderMonitor measures the periods in which this node knows no leader. All exported fields are required.
 type LeaderMonitor struct {
-	File      string    // in the data directory, named LeaderSeenFile
-	StartedAt time.Time // this process, by Clock
+	File      string    // path of the LeaderSeenFile
+	StartedAt time.Time // start of this process, on Clock
 	Clock     clock.Clock
 	Log       *slog.Logger
 	Raft      interface {
 		Leadership() <-chan struct{} // closed when Leader may have changed
-		Leader() string              // empty: none is known
-		Stuck() bool                 // it leads, and no majority stores its entries
-		DiskHangs() bool             // then Leader is that of the moment in which it began
+		Leader() string              // "" if no leader is known
+		Stuck() bool                 // whether this node leads but cannot commit
+		DiskHangs() bool             // if true, the result of Leader is stale
 	}
-	Timing   TimingSource // a shorter time is not reported
-	OnChange func()       // called when Newest has changed; must not wait
+	Timing   TimingSource // periods shorter than the patient lease are not reported
+	OnChange func()       // called when RecentGap has a new result; must not block
 
 	latest    atomic.Pointer[endedGap]
-	hadLeader atomic.Bool               // this process has known a leader
-	lostAt    atomic.Pointer[time.Time] // when it last knew one, by Clock; nil: it knows one
+	hadLeader atomic.Bool               // whether this process has ever known a leader
+	lostAt    atomic.Pointer[time.Time] // when the leader was lost, on Clock; nil while one is known
 }
 
-// endedGap is a time without a leader, and its end by Leaderless.Clock: the wall clock is often set after a boot.
+// endedGap is a finished period without a leader. at is its end on LeaderMonitor.Clock, because the wall
+// clock is often stepped after a boot.
 type endedGap struct {
-	cluster.Leaderless
-	at time.Time
+	period cluster.Leaderless
+	at     time.Time
 }
 
-// IsStarting reports whether this process has known no leader yet, and is still within the time for that.
+// IsStarting reports whether this process has not found a leader yet and is still within its grace period.
 func (l *LeaderMonitor) IsStarting() bool {
 	return !l.hadLeader.Load() && l.Clock().Sub(l.StartedAt) < startupGracePeriod
 }
 
-// recall is when the previous process last knew a leader, and what happened since.
-func (l *LeaderMonitor) recall() (last time.Time, off bool, why string) {
-	now := l.Clock()
-	st, err := os.Stat(l.File)
-	text, err2 := os.ReadFile(l.File)
-	if err != nil || err2 != nil {
-		return now, false, "it knew no leader"
-	}
-	why = "its agent did not run, or knew no leader,"
-	if strings.TrimSpace(string(text)) != clock.BootID() {
-		off, why = true, "its machine was off, or knew no leader,"
-	}
-	return now.Add(-max(0, time.Since(st.ModTime()))), off, why
+// openGap is a period without a leader that has not ended yet.
+type openGap struct {
+	since    time.Time // on LeaderMonitor.Clock
+	rebooted bool
+	why      string
 }
 
-// Run measures until ctx ends.
+// initialGap returns the period since the previous process last knew a leader.
+func (l *LeaderMonitor) initialGap() *openGap {
+	now := l.Clock()
+	info, statErr := os.Stat(l.File)
+	bootID, readErr := os.ReadFile(l.File)
+	if statErr != nil || readErr != nil {
+		return &openGap{since: now, why: "it knew no leader"}
+	}
+	since := now.Add(-max(0, time.Since(info.ModTime())))
+	if strings.TrimSpace(string(bootID)) != clock.BootID() {
+		return &openGap{since: since, rebooted: true, why: "its machine was off, or knew no leader,"}
+	}
+	return &openGap{since: since, why: "its agent did not run, or knew no leader,"}
+}
+
+// Run monitors the leadership until ctx is canceled.
 func (l *LeaderMonitor) Run(ctx context.Context) {
-	last, off, why := l.recall()
-	touch := time.NewTicker(leaderSeenInterval)
-	defer touch.Stop()
-	began := last
-	l.lostAt.Store(&began)
-	looked, woke := l.Clock(), time.Time{}
-	for led := false; ; {
+	gap := l.initialGap() // nil while a leader is known
+	l.lostAt.Store(&gap.since)
+	ticker := time.NewTicker(leaderSeenInterval)
+	defer ticker.Stop()
+	lastCheck := l.Clock()
+	var distrustUntil time.Time
+	for {
 		changed := l.Raft.Leadership()
 		now := l.Clock()
-		if now.Sub(looked) > 2*leaderSeenInterval {
-			woke = now
+		if now.Sub(lastCheck) > 2*leaderSeenInterval {
+			// This process was frozen, and Raft needs a moment to notice that its leader is gone.
+			distrustUntil = now.Add(leaderSeenInterval / 2)
 		}
-		// After a freeze Raft needs a moment to notice that its leader is gone.
-		stalled := l.Raft.Stuck() || l.Raft.DiskHangs() || !woke.IsZero() && now.Sub(woke) < leaderSeenInterval/2
-		switch known := l.Raft.Leader() != "" && !stalled; {
-		case known && !led:
-			if away := now.Sub(last); away >= l.Timing.Current().Patient {
-				until := time.Now().UTC().Round(0)
-				l.latest.Store(&endedGap{cluster.Leaderless{Since: until.Add(-away), Until: until, Rebooted: off, Why: why}, now})
-				l.OnChange()
+		stalled := l.Raft.Stuck() || l.Raft.DiskHangs() || now.Before(distrustUntil)
+		hasLeader := l.Raft.Leader() != "" && !stalled
+		switch {
+		case hasLeader && gap != nil:
+			l.endGap(gap, now)
+			gap = nil
+		case !hasLeader && gap == nil:
+			gap = &openGap{since: now, why: "it knew no leader"}
+			if stalled {
+				gap = &openGap{since: lastCheck, why: "it was frozen, or a disk hung, or it knew no leader,"}
 			}
-			led = true
-			l.hadLeader.Store(true)
-			l.lostAt.Store(nil)
-			l.logError("noting the boot", os.WriteFile(l.File, []byte(clock.BootID()+"\n"), 0o640))
-		case !known && led:
-			lost := now
-			if why = "it knew no leader"; stalled {
-				lost, why = looked, "it was frozen, or a disk hung, or it knew no leader,"
-			}
-			led, last, off = false, lost, false
-			l.lostAt.Store(&lost)
+			l.lostAt.Store(&gap.since)
 		}
-		looked = now
-		if led {
+		lastCheck = now
+		if hasLeader {
 			wall := time.Now()
 			l.logError("noting that there is a leader", os.Chtimes(l.File, wall, wall))
 		}
@@ -116,12 +119,25 @@ func (l *LeaderMonitor) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-changed:
-		case <-touch.C:
+		case <-ticker.C:
 		}
 	}
 }
 
-// LeaderlessFor is how long this node has known no leader; 0: it knows one.
+// endGap records that a leader is known again, and publishes the gap if it was long enough for leases to expire.
+func (l *LeaderMonitor) endGap(gap *openGap, now time.Time) {
+	if length := now.Sub(gap.since); length >= l.Timing.Current().Patient {
+		until := time.Now().UTC().Round(0)
+		period := cluster.Leaderless{Since: until.Add(-length), Until: until, Rebooted: gap.rebooted, Why: gap.why}
+		l.latest.Store(&endedGap{period: period, at: now})
+		l.OnChange()
+	}
+	l.hadLeader.Store(true)
+	l.lostAt.Store(nil)
+	l.logError("noting the boot", os.WriteFile(l.File, []byte(clock.BootID()+"\n"), 0o640))
+}
+
+// LeaderlessFor returns how long this node has known no leader, or 0 if it knows one.
 func (l *LeaderMonitor) LeaderlessFor() time.Duration {
 	if lost := l.lostAt.Load(); lost != nil {
 		return l.Clock().Sub(*lost)
@@ -135,10 +151,10 @@ func (l *LeaderMonitor) logError(msg string, err error) {
 	}
 }
 
-// RecentGap is the long time without a leader that has just ended; the zero value: there is none.
+// RecentGap returns the long period without a leader that has just ended, or the zero value.
 func (l *LeaderMonitor) RecentGap() cluster.Leaderless {
 	if g := l.latest.Load(); g != nil && l.Clock().Sub(g.at) < gapReportPeriod {
-		return g.Leaderless
+		return g.period
 	}
 	return cluster.Leaderless{}
 }

@@ -14,7 +14,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// fakeElection is a Raft that knows a leader from some moment on.
+// fakeElection is a Raft whose leadership the test controls.
 type fakeElection struct {
 	hasLeader atomic.Bool
 	hangs     atomic.Bool
@@ -39,8 +39,8 @@ func (e *fakeElection) Leader() string {
 	return ""
 }
 
-// After a power cut an agent may be started twice before there is a leader: the second one, too, knows since when there
-// was none, and that the machine was off.
+// After a power failure, the agent may start twice before there is a leader. The second process must still
+// know when the leader was lost, and that the machine rebooted.
 func TestLeaderGapSurvivesRestart(t *testing.T) {
 	file := filepath.Join(t.TempDir(), LeaderSeenFile)
 	if err := os.WriteFile(file, []byte("another boot\n"), 0o600); err != nil {
@@ -51,10 +51,10 @@ func TestLeaderGapSurvivesRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, led := range []bool{false, true} {
-		news, raft := make(chan struct{}, 1), &fakeElection{queried: make(chan struct{}, 1), changed: make(chan struct{})}
+		changed, raft := make(chan struct{}, 1), &fakeElection{queried: make(chan struct{}, 1), changed: make(chan struct{})}
 		raft.hasLeader.Store(led)
 		l := &LeaderMonitor{File: file, StartedAt: clock.Now(), Clock: clock.Now, Log: slog.New(slog.DiscardHandler),
-			Raft: raft, Timing: fixedTiming{Patient: time.Second}, OnChange: func() { news <- struct{}{} }}
+			Raft: raft, Timing: fixedTiming{Patient: time.Second}, OnChange: func() { changed <- struct{}{} }}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() {
@@ -63,7 +63,7 @@ func TestLeaderGapSurvivesRestart(t *testing.T) {
 		}()
 		<-raft.queried
 		if led {
-			<-news
+			<-changed
 		}
 		cancel()
 		<-done
@@ -73,7 +73,8 @@ func TestLeaderGapSurvivesRestart(t *testing.T) {
 	}
 }
 
-// Two of three nodes knew no leader for a moment, and the third did. Its loss must not turn that into an outage.
+// Two of three nodes briefly knew no leader while the third did. Losing the third later must not turn that
+// into an outage.
 func TestOldLeaderGapIsNotReported(t *testing.T) {
 	for ago, want := range map[time.Duration]bool{time.Second: true, time.Minute: false} {
 		l := LeaderMonitor{Clock: clock.Now}
@@ -84,7 +85,8 @@ func TestOldLeaderGapIsNotReported(t *testing.T) {
 	}
 }
 
-// Its Raft names the former leader all the time. If it believed that, it would deny an outage that the others report.
+// During a stall, Raft keeps naming the previous leader. Trusting that would contradict the outage that the
+// other nodes report.
 func TestStallCountsAsLeaderGap(t *testing.T) {
 	for _, frozen := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -98,7 +100,8 @@ func TestStallCountsAsLeaderGap(t *testing.T) {
 			if got := l.RecentGap(); !got.Since.IsZero() {
 				t.Errorf("before: %+v", got)
 			}
-			if raft.hangs.Store(!frozen); frozen {
+			raft.hangs.Store(!frozen)
+			if frozen {
 				skipped.Store(int64(30 * time.Second))
 			} else {
 				time.Sleep(30 * time.Second)

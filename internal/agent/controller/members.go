@@ -16,12 +16,13 @@ import (
 )
 
 const (
-	promotionDelay  = 500 * time.Millisecond
-	maxPromotionLag = 64          // entries a node may lack and still be promoted
-	dialTimeout     = time.Second // for a connection to the next leader
+	promotionDelay  = 500 * time.Millisecond // how long a node must respond before it may vote or lead
+	maxPromotionLag = 64                     // how many log entries a node may lack and still be promoted
+	dialTimeout     = time.Second            // limits a call to another node
 )
 
-// Members maintains the Raft group: new members become voters, and leadership goes to a node that owns nothing.
+// Members maintains the Raft group. It promotes and demotes voters, and moves the leadership to a node that
+// owns no group.
 type Members struct {
 	c *Controller
 
@@ -29,18 +30,20 @@ type Members struct {
 	spacing  votes.Spacing
 	requests votes.ShutdownRequests
 
-	lastTransfer     time.Time            // latest transfer of the leadership for dynamic quorum; only maintain uses it
-	lastAddressQuery map[string]time.Time // node -> when it was asked for its addresses; only maintain uses it
+	lastTransfer     time.Time            // latest leadership transfer for dynamic quorum; used only by maintain
+	lastAddressQuery map[string]time.Time // by node; used only by maintain
 }
 
-// reset resets the state for a new leadership.
+// reset clears the state at the start of a leadership.
 func (m *Members) reset() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.spacing, m.requests, m.lastAddressQuery = votes.Spacing{}, votes.ShutdownRequests{}, map[string]time.Time{}
+	m.spacing = votes.Spacing{}
+	m.requests = votes.ShutdownRequests{}
+	m.lastAddressQuery = map[string]time.Time{}
 }
 
-// maintain runs one round; true while it waits for something without an event.
+// maintain runs one round. It returns true if it should run again soon, even without an event.
 func (m *Members) maintain(ctx context.Context) (again bool) {
 	st := m.c.raft.State()
 	servers, err := m.c.raft.Servers()
@@ -49,8 +52,10 @@ func (m *Members) maintain(ctx context.Context) (again bool) {
 		return true
 	}
 	mayChange := m.canChangeVoters(st)
-	if mayChange && m.removeStaleServer(ctx, st, servers) {
-		return true
+	if mayChange {
+		if found := m.removeStaleServer(ctx, st, servers); found {
+			return true
+		}
 	}
 	plan := m.changeVote(ctx, st, servers, mayChange)
 	m.updateUnreachable(st, servers)
@@ -61,7 +66,8 @@ func (m *Members) maintain(ctx context.Context) (again bool) {
 	return plan.Wait || !m.hasHeartbeatQuorum(servers, 2)
 }
 
-// Remove takes a node's vote as soon as the voters may change, and then removes it from the Raft group.
+// Remove removes a node from the Raft group. If the node is a voter, Remove first waits until the voters may
+// change.
 func (m *Members) Remove(ctx context.Context, node string) error {
 	for !m.CanRemoveNow(node) {
 		if !clock.Sleep(ctx, promotionDelay/10) {
@@ -71,17 +77,18 @@ func (m *Members) Remove(ctx context.Context, node string) error {
 	return m.c.raft.Remove(ctx, node)
 }
 
-// CanRemoveNow reports that Remove would not wait. It does for the longest lease after an election or a change of voters.
+// CanRemoveNow reports whether Remove would not have to wait. The removal of a voter waits for the longest
+// lease after an election or a change of voters.
 func (m *Members) CanRemoveNow(node string) bool {
 	servers, err := m.c.raft.Servers()
 	isVoter := err == nil && slices.ContainsFunc(servers, func(s raft.Server) bool { return s.Name == node && s.Voter })
 	return !isVoter || m.canChangeVoters(m.c.raft.State())
 }
 
-// CheckNoFencing refuses the removal or the rejoin of a node while a device may switch another one off: the majority may need
-// its vote then. nil: it can be spared.
+// CheckNoFencing refuses the removal or rejoin of a node while another node is being fenced, because the
+// quorum may then need its vote.
 func (m *Members) CheckNoFencing(node string) *api.Error {
-	for other, flag := range m.c.FenceFlags() { // order-free: one node is fenced at a time
+	for other, flag := range m.c.FenceFlags() { // At most one node is being fenced.
 		if other != node && flag == api.FlagBeingFenced {
 			return api.Errorf(api.CodeRefused, "let had run on "+node+" if it can, and try again when that fencing has ended",
 				"node %s is being fenced, and may go off at any moment", other)
@@ -90,7 +97,8 @@ func (m *Members) CheckNoFencing(node string) *api.Error {
 	return nil
 }
 
-// removeStaleServer removes one former member from the Raft group.
+// removeStaleServer removes one Raft server that is no longer a node of the cluster, and reports whether it
+// found one.
 func (m *Members) removeStaleServer(ctx context.Context, st cluster.State, servers []raft.Server) bool {
 	for _, s := range servers {
 		if _, member := st.Nodes[s.Name]; !member && s.Name != m.c.cfg.Name {
@@ -106,14 +114,18 @@ func (m *Members) isCaughtUp(node string, st cluster.State) bool {
 	return m.c.cfg.Leases.Reports.Get(node).Applied+maxPromotionLag >= st.Index
 }
 
-// checkAddresses asks a node for its addresses after a change that gossip reports. Whoever has the key of gossip can say
-// there what he likes of others.
+// checkAddresses queries each node for which gossip reports new addresses. Gossip itself is not trusted, because any
+// holder of its key can announce addresses for other nodes.
 func (m *Members) checkAddresses(st cluster.State) {
 	now := m.c.cfg.Clock()
 	for _, g := range m.c.cfg.Directory.GossipMembers() {
 		old, ok := st.Nodes[g.Name]
-		if _, revoked := st.Revoked[old.ID]; !ok || revoked || !g.Alive || len(g.Addresses) == 0 ||
-			slices.Equal(old.Addresses, g.Addresses) || now.Sub(m.lastAddressQuery[g.Name]) < contactInterval {
+		_, revoked := st.Revoked[old.ID]
+		if !ok || revoked || !g.Alive {
+			continue
+		}
+		changed := len(g.Addresses) > 0 && !slices.Equal(old.Addresses, g.Addresses)
+		if !changed || now.Sub(m.lastAddressQuery[g.Name]) < contactInterval {
 			continue
 		}
 		m.lastAddressQuery[g.Name] = now
@@ -121,7 +133,8 @@ func (m *Members) checkAddresses(st cluster.State) {
 	}
 }
 
-// updateAddresses notes the addresses that a node says it has. One that does not answer is asked again.
+// updateAddresses queries a node for its addresses and commits them. A failed query is not an error, because
+// checkAddresses repeats it.
 func (m *Members) updateAddresses(node, version string) error {
 	ctx, cancel := context.WithTimeout(m.c.cfg.Ctx, dialTimeout)
 	defer cancel()
@@ -130,7 +143,9 @@ func (m *Members) updateAddresses(node, version string) error {
 	if err != nil || !member || slices.Equal(next.Addresses, addresses) {
 		return nil
 	}
-	next.Addresses, next.Gossip, next.Version = addresses, gossipAddresses(addresses, next.Gossip), version
+	next.Addresses = addresses
+	next.Gossip = gossipAddresses(addresses, next.Gossip)
+	next.Version = version
 	_, err = m.c.Propose(ctx,
 		cluster.Proposal{
 			Command: cluster.UpsertNode{Node: node, Info: &next},
@@ -142,8 +157,8 @@ func (m *Members) updateAddresses(node, version string) error {
 	return err
 }
 
-// gossipAddresses returns where a node gossips that has moved to other addresses. Without that, gossip would find nobody after
-// all nodes have moved. The port stays the former one.
+// gossipAddresses combines a node's new hosts with its previous gossip port. Without this update, gossip
+// would find no peer after all nodes have changed their addresses.
 func gossipAddresses(addresses, previous []string) (out []string) {
 	if len(previous) == 0 {
 		return nil
@@ -156,10 +171,12 @@ func gossipAddresses(addresses, previous []string) (out []string) {
 	return out
 }
 
-// canChangeVoters reports whether the voters may change again (internal/lease/DESIGN.md, "Voters"): every lease by the previous set
-// has expired. While no group has an owner there is none.
+// canChangeVoters reports whether every lease that the previous set of voters granted has expired
+// (internal/lease/DESIGN.md, rule 8).
 func (m *Members) canChangeVoters(st cluster.State) bool {
-	leads, now, longest := !m.c.leaderSince().IsZero(), m.c.cfg.Clock(), m.c.cfg.Leases.LongestPromise()
+	leads := !m.c.leaderSince().IsZero()
+	now := m.c.cfg.Clock()
+	longest := m.c.cfg.Leases.LongestPromise()
 	applied := func(node string) uint64 { return m.c.cfg.Leases.Reports.Get(node).Applied }
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -169,16 +186,16 @@ func (m *Members) canChangeVoters(st cluster.State) bool {
 	return m.spacing.Allows(st, applied, longest, now)
 }
 
-// updateUnreachable evaluates the closed ports in the reports.
+// updateUnreachable uses the nodes' reports to find the running nodes to which a quorum cannot connect.
 func (m *Members) updateUnreachable(st cluster.State, servers []raft.Server) {
 	reports := map[string]cluster.Report{}
-	for node, r := range m.c.cfg.Leases.Reports.All() { // order-free: fills another map
+	for node, r := range m.c.cfg.Leases.Reports.All() {
 		if len(r.Content().UnreachableNodes) > 0 {
 			reports[node] = r.Content()
 		}
 	}
 	nodes := map[string]bool{}
-	for node := range st.Nodes { // order-free: fills another map
+	for node := range st.Nodes {
 		if len(reports) > 0 && m.c.HasBeenPortChecked(node) && !isReachableByQuorum(node, servers, reports) {
 			nodes[node] = true
 		}

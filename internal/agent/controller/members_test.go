@@ -8,8 +8,8 @@ import (
 	"hacluster/internal/gossip"
 )
 
-// Everybody who has the key of gossip can say there what he likes of any node, also a witness that was stolen. Pages of
-// the console and commands for a node go to the address in the state.
+// Any holder of the gossip key, such as a stolen witness, can announce false addresses for other nodes.
+// Console pages and commands for a node are sent to the address in the state.
 func TestGossipedAddressesAreNotTrusted(t *testing.T) {
 	d := newFixture(t, `name = "idm"`)
 	d.peers.gossip = []gossip.Member{{Name: "b", Alive: true, Addresses: []string{"evil.example.org:7400"}}}

@@ -8,7 +8,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// trackerFixture is a leader's measuring by a clock of the test.
+// trackerFixture is a MoveTracker with a manual clock.
 type trackerFixture struct {
 	MoveTracker
 	now time.Time
@@ -39,7 +39,7 @@ func (w *trackerFixture) propose(kind cluster.CommandKind, rule cluster.Rule, ep
 	return c, failed
 }
 
-// commit has an entry applied.
+// commit simulates that an entry is applied.
 func (w *trackerFixture) commit(kind cluster.CommandKind, from, to string, epoch uint64) cluster.Event {
 	w.seq++
 	e := cluster.Event{Seq: w.seq, Kind: string(kind), Group: "web", From: from, To: to, Epoch: epoch, By: "w1"}
@@ -55,7 +55,7 @@ func (w *trackerFixture) report(node string, r cluster.GroupReport) {
 
 const ms = time.Millisecond
 
-// TestSwitchoverPhases is E1: each millisecond from the request to the word of the new owner is in one phase.
+// Each millisecond from the request to the new owner's report belongs to exactly one phase (E1).
 func TestSwitchoverPhases(t *testing.T) {
 	w := newTrackerFixture()
 	begun := w.now
@@ -64,7 +64,7 @@ func TestSwitchoverPhases(t *testing.T) {
 	w.propose(cluster.CmdRelease, cluster.RuleMove, 4)
 	w.advance(4)
 	w.commit(cluster.CmdRelease, "n1", "n2", 4)
-	w.advance(5) // of which n1 knows of 3
+	w.advance(5) // n1 measures 3 of these 5 ms.
 	w.report("n1", cluster.GroupReport{Released: 4, Phases: cluster.NodeDurations{Epoch: 4,
 		MoveDurations: cluster.MoveDurations{Released: 3 * ms}}})
 	w.advance(2)
@@ -74,12 +74,12 @@ func TestSwitchoverPhases(t *testing.T) {
 	}
 	w.advance(4)
 	e := w.commit(cluster.CmdReleased, "n1", "n2", 5)
-	// of a former time
+	// A report about an earlier epoch is ignored.
 	w.report("n2", cluster.GroupReport{Phases: cluster.NodeDurations{Epoch: 3, MoveDurations: cluster.MoveDurations{Acquired: time.Hour}}})
 	if m := w.Status(e, cluster.NodeDurations{}); m.Done || m.Total != 16*ms {
 		t.Errorf("on the way: %+v", m)
 	}
-	w.advance(9) // of which n2 knows of 7
+	w.advance(9) // n2 measures 7 of these 9 ms.
 	w.report("n2", cluster.GroupReport{Phases: cluster.NodeDurations{Epoch: 5,
 		MoveDurations: cluster.MoveDurations{Acquired: 4 * ms, Announced: 2 * ms, Online: ms}}})
 	want := cluster.MoveDurations{Decided: ms, Committed: 4 * ms, Released: 3 * ms, Handover: 6 * ms, Acquired: 4 * ms,
@@ -89,7 +89,7 @@ func TestSwitchoverPhases(t *testing.T) {
 		t.Errorf("of %s: %+v", w.now.Sub(begun), m)
 	}
 
-	// It rides on the next command, once, whatever becomes of the first attempt.
+	// The durations travel with the next proposal exactly once, even if the first attempt fails.
 	c, failed := w.propose(cluster.CmdNote, "", 0)
 	failed()
 	if again, _ := w.propose(cluster.CmdNote, "", 0); len(c.DurationUpdates) != 1 ||
@@ -101,7 +101,7 @@ func TestSwitchoverPhases(t *testing.T) {
 	}
 }
 
-// A service died in a maintenance, and the leader that fails it over was elected afterwards.
+// A service failed in maintenance mode, and the leader that moves it was elected afterwards.
 func TestEarlierDowntimeCountsTowardsMove(t *testing.T) {
 	for unserved, want := range map[time.Duration]time.Duration{5500 * ms: 5500 * ms, 30 * ms: 12 * ms} {
 		w := newTrackerFixture()
@@ -125,7 +125,7 @@ func TestTakeoverPhases(t *testing.T) {
 	w.propose(cluster.CmdTakeover, cluster.RuleNodeLost, 4)
 	w.advance(3)
 	e := w.commit(cluster.CmdTakeover, "n1", "n2", 5)
-	w.advance(2) // less than n2 says: its clock runs faster
+	w.advance(2) // n2 reports more, because its clock runs faster.
 	w.report("n2", cluster.GroupReport{Phases: cluster.NodeDurations{Epoch: 5, MoveDurations: cluster.MoveDurations{Acquired: 3 * ms}}})
 	m := w.Status(e, cluster.NodeDurations{})
 	if m.Total != 307*ms || len(m.Phases) != 4 || m.Phases[0].Node != "w1" || !m.Done {
@@ -133,7 +133,7 @@ func TestTakeoverPhases(t *testing.T) {
 	}
 }
 
-// TestStaleTriggerIsIgnored: a failure that was fixed on the spot does not lengthen a later drain.
+// A failure that a local restart has fixed does not count towards a later drain.
 func TestStaleTriggerIsIgnored(t *testing.T) {
 	w := newTrackerFixture()
 	w.report("n1", cluster.GroupReport{Fault: cluster.FaultFailing,
@@ -153,7 +153,7 @@ func TestStaleTriggerIsIgnored(t *testing.T) {
 	}
 }
 
-// TestNewLeaderCombinesEventAndReport: it says that parts are missing.
+// The result is marked as partial, because the previous leader's measurements are missing.
 func TestNewLeaderCombinesEventAndReport(t *testing.T) {
 	w := newTrackerFixture()
 	e := cluster.Event{Seq: 9, Kind: string(cluster.CmdReleased), Group: "web", From: "n1", To: "n2", Epoch: 5,
@@ -167,8 +167,7 @@ func TestNewLeaderCombinesEventAndReport(t *testing.T) {
 	}
 }
 
-// TestAddLeaderDurations: w1 gives the group to itself and hands leadership on,
-// so that only its word as the new owner is left.
+// w1 makes itself the owner and transfers the leadership, so the next leader has only w1's report.
 func TestAddLeaderDurations(t *testing.T) {
 	w := newTrackerFixture()
 	w.startDecision(w.now)
@@ -208,7 +207,7 @@ func TestAddLeaderDurations(t *testing.T) {
 	if m := next.Status(e, lent("w1", mine)); m.Part || !m.Done || m.Total != 19*ms {
 		t.Errorf("%+v", m)
 	}
-	// A takeover, whose one commit is lent.
+	// The same applies to a takeover, which has only one commit.
 	w.propose(cluster.CmdTakeover, cluster.RuleNodeLost, 5)
 	w.advance(2)
 	e = w.commit(cluster.CmdTakeover, "n2", "w1", 6)
@@ -218,7 +217,7 @@ func TestAddLeaderDurations(t *testing.T) {
 	}
 }
 
-// E1: a group has gone to a node whose disk hangs, and is taken back.
+// A group moves to a node whose disk hangs, and is then taken over from it (E1).
 func TestOutageContinuesIfNewOwnerNeverStarts(t *testing.T) {
 	for later, want := range map[int]time.Duration{4000: 4300 * ms, 60_000: 0} {
 		w := newTrackerFixture()

@@ -11,13 +11,13 @@ import (
 	"hacluster/raft"
 )
 
-// NoLeader is the answer to a command that only the leader can execute.
+// NoLeader returns the API error for a request that requires a leader when there is none.
 func NoLeader() error {
 	return api.UntriedErrorf(api.NoQuorumAdvice,
 		"the cluster has no leader: fewer than a majority of its voters can reach each other")
 }
 
-// requesterEvidence is the evidence of who has given an order; none if that is not known.
+// requesterEvidence returns the line of evidence that names the API caller, or nil if the caller is unknown.
 func requesterEvidence(ctx context.Context) []string {
 	if who := api.CallerName(ctx); who != "" {
 		return []string{"ordered by " + who}
@@ -25,7 +25,8 @@ func requesterEvidence(ctx context.Context) []string {
 	return nil
 }
 
-// Commit proposes an administrator's command, and turns every outcome into an answer.
+// Commit proposes an administrator's command and waits for the result. Any failure is returned as an API
+// error.
 func (c *Controller) Commit(ctx context.Context, cmd cluster.Proposal) error {
 	cmd.Reason.Evidence = slices.Concat(cmd.Reason.Evidence, requesterEvidence(ctx))
 	cmd.At, cmd.By = time.Now(), c.cfg.Name
@@ -45,7 +46,8 @@ func (c *Controller) Commit(ctx context.Context, cmd cluster.Proposal) error {
 	return resultError(res)
 }
 
-// Carry commits the command of a write. A dry run asks the same state machine, and is refused where the write would be.
+// Submit commits the command for an API request. For a dry run, it applies the command to a copy of the state
+// instead, which gives the same refusals.
 func (c *Controller) Submit(ctx context.Context, w api.Request, cmd cluster.Proposal) error {
 	if !w.Info().DryRun {
 		return c.Commit(ctx, cmd)
@@ -55,7 +57,7 @@ func (c *Controller) Submit(ctx context.Context, w api.Request, cmd cluster.Prop
 	return resultError(res)
 }
 
-// resultError turns a refusal of the state machine into an answer.
+// resultError converts a stale or refused result to an API error.
 func resultError(res cluster.Result) error {
 	switch {
 	case res.Stale:

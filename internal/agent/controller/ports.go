@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	portCheckInterval    = 30 * time.Second // between two checks of the others' ports
-	portRecheckInterval  = 3 * time.Second  // the same while one is closed
-	minPortCheckInterval = time.Second      // never sooner
-	portCheckAttempts    = 3                // that must all fail
+	portCheckInterval    = 30 * time.Second
+	portRecheckInterval  = 3 * time.Second // replaces portCheckInterval while a node is unreachable
+	minPortCheckInterval = time.Second     // limits the rate of Kick
+	portCheckAttempts    = 3               // A node is unreachable if all attempts fail.
 )
 
-// PortChecker checks whether this node can open connections to the others. Connections live for weeks, so a firewall that
-// drops new ones shows only when one breaks, which is the worst moment.
+// PortChecker checks whether this node can open new connections to the others. Connections last for weeks, so
+// a firewall that drops new ones would otherwise go unnoticed until a failure requires one.
 type PortChecker struct {
 	directory Directory
 	network   Network
@@ -30,20 +30,21 @@ type PortChecker struct {
 	wake      chan struct{}
 
 	mu          sync.Mutex
-	unreachable []string // nodes whose port this node does not reach, sorted
+	unreachable []string // sorted node names
 }
 
-// NewPortChecker tries the ports of others by dial. It calls news, which must not wait, when Unreached has changed.
+// NewPortChecker returns a checker that calls onChange when the result of Unreachable changes. onChange must
+// not block.
 func NewPortChecker(directory Directory, network Network, onChange func()) *PortChecker {
 	return &PortChecker{directory: directory, network: network, onChange: onChange, wake: make(chan struct{}, 1)}
 }
 
-// Kick makes the next check soon.
+// Kick triggers a check.
 func (p *PortChecker) Kick() {
 	clock.Wake(p.wake)
 }
 
-// Run checks until ctx ends.
+// Run checks the ports periodically until ctx is canceled.
 func (p *PortChecker) Run(ctx context.Context) {
 	timer := time.NewTimer(minPortCheckInterval)
 	defer timer.Stop()
@@ -77,7 +78,7 @@ func (p *PortChecker) Run(ctx context.Context) {
 	}
 }
 
-// canConnect reports whether a node accepts a new connection.
+// canConnect reports whether a node accepts a new connection. A canceled check counts as a success.
 func (p *PortChecker) canConnect(ctx context.Context, node string) bool {
 	for range portCheckAttempts {
 		if p.network.CheckPort(ctx, node) == nil || ctx.Err() != nil {
@@ -87,7 +88,7 @@ func (p *PortChecker) canConnect(ctx context.Context, node string) bool {
 	return false
 }
 
-// Unreachable are the nodes whose port this node does not reach, sorted.
+// Unreachable returns the sorted names of the nodes to which this node cannot connect.
 func (p *PortChecker) Unreachable() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -109,15 +110,16 @@ func isReachableByQuorum(node string, servers []raft.Server, reports map[string]
 	return connecting > voters/2
 }
 
-// MissingAddressPrefix begins that of a node whose address the machine does not have any more. Nobody can call it there.
+// MissingAddressPrefix starts the warning of a node whose cluster address is no longer on any of its
+// interfaces.
 const MissingAddressPrefix = "no interface has "
 
-// PortWarnings names the nodes that are up but accept no connection, and the nodes that report it. Two that do not
-// reach each other are named once.
+// PortWarnings returns a warning for each node that is up but does not accept connections from some other
+// nodes. Two nodes that cannot reach each other share one warning.
 func PortWarnings(st cluster.State, reports map[string]cluster.Report, up func(node string) bool) (out []string) {
 	for _, node := range slices.Sorted(maps.Keys(st.Nodes)) {
 		if slices.ContainsFunc(reports[node].Warnings, func(w string) bool { return strings.HasPrefix(w, MissingAddressPrefix) }) {
-			continue // no firewall is to blame
+			continue // The cause is not a firewall.
 		}
 		var from []string
 		for _, other := range slices.Sorted(maps.Keys(reports)) {
@@ -139,35 +141,36 @@ func PortWarnings(st cluster.State, reports map[string]cluster.Report, up func(n
 	return out
 }
 
-// unreachableNodes holds the nodes that a majority of the voters cannot call.
+// unreachableNodes holds the nodes to which a quorum cannot connect.
 type unreachableNodes struct {
 	mu             sync.Mutex
-	nodes          map[string]bool // by this leader's evaluation
-	selfReportedAt time.Time       // when a leader last reported that for this node
+	nodes          map[string]bool // as evaluated while this node is the leader
+	selfReportedAt time.Time       // when a leader last found this node unreachable
 }
 
-// set replaces the nodes.
 func (c *unreachableNodes) set(nodes map[string]bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.nodes = nodes
 }
 
-// wasSelfReported reports whether a leader recently named this node: if it is elected by chance, it need not find out again.
+// wasSelfReported reports whether a leader recently found this node unreachable. If this node is then
+// elected, it can transfer the leadership without finding that out again.
 func (c *unreachableNodes) wasSelfReported() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return time.Since(c.selfReportedAt) < portCheckInterval
 }
 
-// ReportedClosed implements leases.Leader.
+// ReportedClosed records that a leader found that a quorum cannot connect to this node. It implements
+// heartbeat.Leader.
 func (c *Controller) ReportedClosed() {
 	c.unreachable.mu.Lock()
 	defer c.unreachable.mu.Unlock()
 	c.unreachable.selfReportedAt = time.Now()
 }
 
-// Closed implements leases.Leader.
+// Closed reports whether a quorum cannot connect to the node. It implements heartbeat.Leader.
 func (c *Controller) Closed(node string) bool {
 	c.unreachable.mu.Lock()
 	defer c.unreachable.mu.Unlock()

@@ -50,7 +50,7 @@ func TestIsReachableByQuorum(t *testing.T) {
 	}
 }
 
-// A firewall is not to blame for an address that DHCP has taken away.
+// An address that was lost, for example through DHCP, must not be blamed on a firewall.
 func TestMissingAddressSuppressesPortWarning(t *testing.T) {
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"a": {}, "b": {}}}
 	up := func(string) bool { return true }
@@ -59,7 +59,8 @@ func TestMissingAddressSuppressesPortWarning(t *testing.T) {
 		t.Errorf("a closed port: %q", got)
 	}
 	reports["a"] = cluster.Report{UnreachableNodes: []string{"b"}}
-	if got := PortWarnings(st, reports, up); len(got) != 1 || !strings.HasPrefix(got[0], "a: ") { // as `validate` wants it
+	// `hactl validate` needs the prefix.
+	if got := PortWarnings(st, reports, up); len(got) != 1 || !strings.HasPrefix(got[0], "a: ") {
 		t.Errorf("a broken link: %q", got)
 	}
 	reports["a"] = cluster.Report{Warnings: []string{MissingAddressPrefix + "10.0.0.11, at which"}}

@@ -14,21 +14,22 @@ import (
 // ProposeTimeout bounds the wait for a proposal.
 const ProposeTimeout = 5 * time.Second
 
-// maxConcurrentProposals bounds the proposals in flight; as many as Raft sends in one message.
+// maxConcurrentProposals is the number of entries that Raft sends in one message.
 const maxConcurrentProposals = 64
 
-// Propose commits one command and logs its decision. Errors: as Raft.
+// Propose commits one proposal and logs the result. After any error other than raft.ErrNotLeader, the
+// proposal may still be committed, so the controller decides nothing until a barrier has completed.
 func (c *Controller) Propose(ctx context.Context, cmd cluster.Proposal) (cluster.Result, error) {
-	// The caller may go away; the outcome of the proposal must be known all the same.
+	// The outcome must become known even if the caller stops waiting.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), ProposeTimeout)
 	defer cancel()
-	failed := c.Moves.annotate(&cmd, c.raft.State())
+	requeueDurations := c.Moves.annotate(&cmd, c.raft.State())
 	res, err := c.raft.Propose(ctx, cmd)
 	if err != nil || !res.Applied {
-		failed()
+		requeueDurations()
 	}
 	switch {
-	case err != nil: // it may still be committed: a barrier shows the outcome
+	case err != nil:
 		//safeguard:decide-after-lost-proposal 2 lines
 		c.step(scheduler.Doubt{})
 		c.Kick()
@@ -42,10 +43,10 @@ func (c *Controller) Propose(ctx context.Context, cmd cluster.Proposal) (cluster
 	return res, err
 }
 
-// proposeAll commits the commands of one decision. Raft writes all waiting entries with one disk write, here and
-// on every follower, so all groups of a dead node cost two or three writes and not one each. The commands are about
-// different groups or nodes, so their order does not matter; it is mostly kept. False: the outcome of one is unknown,
-// and no further one was started.
+// proposeAll commits the proposals of one round concurrently. Raft batches waiting entries, so moving all
+// groups of a dead node costs two or three disk writes instead of one per group. The proposals concern
+// different groups or nodes, so their order does not matter. After an error, proposeAll starts no further
+// proposals and returns false.
 func (c *Controller) proposeAll(ctx context.Context, commands []cluster.Proposal) bool {
 	var next atomic.Int64
 	var failed atomic.Bool
@@ -56,7 +57,8 @@ func (c *Controller) proposeAll(ctx context.Context, commands []cluster.Proposal
 				return
 			}
 			if _, err := c.Propose(ctx, commands[i]); err != nil {
-				if !failed.Swap(true) { // the others in flight end the same way
+				alreadyFailed := failed.Swap(true)
+				if !alreadyFailed { // The other proposals in flight fail in the same way.
 					c.cfg.Log.Warn("proposing", "command", commands[i].Kind(), "group", commands[i].Group(), "of", len(commands),
 						"err", err)
 				}

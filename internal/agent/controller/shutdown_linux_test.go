@@ -11,12 +11,13 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-// sendFromProcess has a process of b send a heartbeat that tells whether it ends in order.
+// sendFromProcess sends a heartbeat from one of b's processes. If ending is set, it announces a graceful
+// exit.
 func (s *fencingFixture) sendFromProcess(process string, ending bool) {
 	s.deliver("b", s.processHeartbeat(process, ending))
 }
 
-// processHeartbeat is what it sends.
+// processHeartbeat builds the heartbeat for sendFromProcess.
 func (s *fencingFixture) processHeartbeat(name string, ending bool) heartbeat.Heartbeat {
 	return s.newHeartbeat("b", func(b *heartbeat.Heartbeat) {
 		if b.Process, b.Ending = name, ending; ending {
@@ -25,10 +26,10 @@ func (s *fencingFixture) processHeartbeat(name string, ending bool) heartbeat.He
 	})
 }
 
-// advanceWithoutB lets b be silent for that long; everybody else speaks.
+// advanceWithoutB runs the leader for the given time, during which c sends heartbeats and b does not.
 func (s *fencingFixture) advanceWithoutB(long time.Duration) {
 	s.t.Helper()
-	step := s.timing.Suspect / 2 // or the leader takes itself for deaf
+	step := s.timing.Suspect / 2 // With longer gaps, the leader would suspect itself.
 	for ; long > 0; long -= step {
 		s.advance(min(step, long))
 		s.sendHeartbeat("c")
@@ -36,7 +37,7 @@ func (s *fencingFixture) advanceWithoutB(long time.Duration) {
 	}
 }
 
-// assertNotFenced says that nobody was fenced, nor thought of.
+// assertNotFenced checks that no fence operation was run or recorded.
 func (s *fencingFixture) assertNotFenced() {
 	s.t.Helper()
 	s.background.Wait()
@@ -45,7 +46,7 @@ func (s *fencingFixture) assertNotFenced() {
 	}
 }
 
-// assertFenced says that b was.
+// assertFenced checks that b was fenced.
 func (s *fencingFixture) assertFenced() {
 	s.t.Helper()
 	if f := s.awaitFencing(); f.Off.IsZero() {
@@ -53,7 +54,7 @@ func (s *fencingFixture) assertFenced() {
 	}
 }
 
-// An agent that ends in order is no dead one: it has the time of its lease to come back, and no more.
+// An agent that exits gracefully has until its lease expires to return.
 func TestShutdownNoticeDefersFencing(t *testing.T) {
 	s := newFencingFixture(t, "always")
 	epoch, _ := s.assignToB()
@@ -72,7 +73,7 @@ func TestShutdownNoticeDefersFencing(t *testing.T) {
 	}
 }
 
-// Past the end of its lease nothing is known of it: where nobody can take the group, the policy says what is done.
+// After the lease has expired, the fencing policy applies if no other node can take the group.
 func TestShutdownNoticeExpiresWithLease(t *testing.T) {
 	s := newFencingFixture(t, "always")
 	s.assignToB()
@@ -85,7 +86,7 @@ func TestShutdownNoticeExpiresWithLease(t *testing.T) {
 	s.assertFenced()
 }
 
-// Every voter hears the shutdown notice: whoever leads next knows it.
+// All voters receive the shutdown notice, so the next leader knows it too.
 func TestShutdownNoticeSurvivesElection(t *testing.T) {
 	s := newFencingFixture(t, "always")
 	s.assignToB()
@@ -98,8 +99,8 @@ func TestShutdownNoticeSurvivesElection(t *testing.T) {
 	s.assertNotFenced()
 }
 
-// The shutdown notice of a process is its own: whoever comes after it is fenced as usual, also when the shutdown
-// notice arrives late.
+// A shutdown notice applies only to the process that sent it, even if it arrives after the next process has
+// started.
 func TestNewProcessClearsShutdownNotice(t *testing.T) {
 	s := newFencingFixture(t, "always")
 	s.assignToB()
@@ -114,7 +115,7 @@ func TestNewProcessClearsShutdownNotice(t *testing.T) {
 	s.assertFenced()
 }
 
-// A shutdown notice helps where the lease is a proof, nowhere else.
+// A shutdown notice prevents fencing only if lease expiry proves that the node has stopped everything.
 func TestBlockedStopOverridesShutdownNotice(t *testing.T) {
 	for _, policy := range []string{"always", "when-unsure"} {
 		t.Run(policy, func(t *testing.T) {

@@ -62,39 +62,55 @@ func (m *Members) changeVote(ctx context.Context, st cluster.State, servers []ra
 	return plan
 }
 
-// votesView describes the nodes of the Raft group as this leader knows them.
+// votesView collects the input for votes.Decide.
 func (m *Members) votesView(st cluster.State, servers []raft.Server) votes.View {
-	c, now := m.c, m.c.cfg.Clock()
-	v := votes.View{Self: c.cfg.Name, State: st, Lease: c.cfg.Timing.Current().Patient}
-	for _, s := range servers {
-		node, member := st.Nodes[s.Name]
-		if !member && s.Name != c.cfg.Name {
-			continue // about to be removed
+	now := m.c.cfg.Clock()
+	view := votes.View{Self: m.c.cfg.Name, State: st, Lease: m.c.cfg.Timing.Current().Patient}
+	for _, server := range servers {
+		if _, isNode := st.Nodes[server.Name]; !isNode && server.Name != view.Self {
+			continue // The server is about to be removed.
 		}
-		r := c.cfg.Leases.Reports.Get(s.Name)
-		silent, _, _ := c.HeartbeatAge(s.Name)
-		n := votes.Node{HeartbeatAge: silent, Exiting: r.Ending,
-			Slot: votes.Slot{Name: s.Name, Voter: s.Voter, Witness: node.Role == cluster.RoleWitness,
-				Steady: c.isUpFor(s.Name, promotionDelay), CaughtUp: m.isCaughtUp(s.Name, st), RolledBack: s.Older}}
-		if !n.Steady {
-			n.UnreachableFor = silent
-		}
-		if !r.At.IsZero() {
-			n.HeartbeatAge = now.Sub(r.At)
-		}
-		if age := time.Since(node.Joined); age >= 0 { // earlier silence was that of a previous identity
-			n.HeartbeatAge = min(n.HeartbeatAge, age)
-		}
-		if now.Sub(r.At) < c.cfg.Timing.Current().Suspect {
-			n.Responding = max(1, now.Sub(r.Since))
-		}
-		if st.UsesDynamicQuorum() { // a second voter that cannot store or apply entries would stop the cluster
-			n.CaughtUp = n.CaughtUp && r.Applied >= st.Voters.Index && !r.Content().DiskFailing && !r.Received().Deaf(now)
-		}
-		m.mu.Lock()
-		n.Shutdown, n.Waited = m.requests.Progress(s.Name, r.Process, r.Content().Leaving, now)
-		m.mu.Unlock()
-		v.Nodes = append(v.Nodes, n)
+		view.Nodes = append(view.Nodes, m.describeServer(st, server, now))
 	}
-	return v
+	return view
+}
+
+// describeServer combines what Raft, the state and the heartbeats say about one server.
+func (m *Members) describeServer(st cluster.State, server raft.Server, now time.Time) votes.Node {
+	c := m.c
+	node := st.Nodes[server.Name]
+	latest := c.cfg.Leases.Reports.Get(server.Name)
+	ageInThisTerm, _, _ := c.HeartbeatAge(server.Name)
+	n := votes.Node{
+		Slot: votes.Slot{
+			Name:       server.Name,
+			Voter:      server.Voter,
+			Witness:    node.Role == cluster.RoleWitness,
+			Steady:     c.isUpFor(server.Name, promotionDelay),
+			CaughtUp:   m.isCaughtUp(server.Name, st),
+			RolledBack: server.Older,
+		},
+		HeartbeatAge: ageInThisTerm,
+		Exiting:      latest.Ending,
+	}
+	if !n.Steady {
+		n.UnreachableFor = ageInThisTerm
+	}
+	if !latest.At.IsZero() {
+		n.HeartbeatAge = now.Sub(latest.At)
+	}
+	if sinceJoin := time.Since(node.Joined); sinceJoin >= 0 { // Older heartbeats came from a previous identity.
+		n.HeartbeatAge = min(n.HeartbeatAge, sinceJoin)
+	}
+	if now.Sub(latest.At) < c.cfg.Timing.Current().Suspect {
+		n.Responding = max(time.Nanosecond, now.Sub(latest.Since))
+	}
+	if st.UsesDynamicQuorum() { // A second voter that cannot store or apply entries would stop the cluster.
+		storesEntries := !latest.Content().DiskFailing && !latest.Received().Deaf(now)
+		n.CaughtUp = n.CaughtUp && storesEntries && latest.Applied >= st.Voters.Index
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	n.Shutdown, n.Waited = m.requests.Progress(server.Name, latest.Process, latest.Content().Leaving, now)
+	return n
 }

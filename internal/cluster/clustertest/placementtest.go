@@ -1,4 +1,4 @@
-// Package clustertest has what the tests of placement and of the packages below it share.
+// Package clustertest provides fixtures and checks for tests that use the replicated state.
 package clustertest
 
 import (
@@ -12,7 +12,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// State has members n1 and n2, the witness w, and the group web: unowned at epoch 0.
+// State returns a cluster with the members n1 and n2, the witness w, and the unowned group web at epoch 0.
 func State(t *testing.T) cluster.State {
 	t.Helper()
 	var s cluster.State
@@ -29,7 +29,7 @@ func State(t *testing.T) cluster.State {
 	return s
 }
 
-// Apply applies a command that must be applied, and checks everything that must hold of the result.
+// Apply applies a proposal at the next index. It fails the test if the proposal is rejected or breaks an invariant.
 func Apply(t *testing.T, s cluster.State, c cluster.Proposal) cluster.State {
 	t.Helper()
 	if c.At.IsZero() {
@@ -49,7 +49,7 @@ func Apply(t *testing.T, s cluster.State, c cluster.Proposal) cluster.State {
 	return next
 }
 
-// ThreeNodes has two members and a witness, and the group web with that owner; empty: none.
+// ThreeNodes returns a cluster of n1, the paused member n2 and the witness w1. If owner is set, it owns the group web.
 func ThreeNodes(owner string) cluster.State {
 	s := cluster.State{Cluster: "prod", ID: "c1",
 		Nodes: map[string]cluster.NodeState{"n1": {ID: "id1", Role: cluster.RoleMember, Admin: cluster.AdminUp},
@@ -63,7 +63,7 @@ func ThreeNodes(owner string) cluster.State {
 	return s
 }
 
-// FormatResult is a result in words.
+// FormatResult returns "applied", "stale: WHY" or "refused: WHY".
 func FormatResult(r cluster.Result) string {
 	switch {
 	case r.Applied:
@@ -74,27 +74,27 @@ func FormatResult(r cluster.Result) string {
 	return "refused: " + r.Why
 }
 
-// The clocks of a test: Wall is the wall clock when the boot clock says Boot.
+// Boot and Wall are the same instant on the boot-time clock and on the wall clock.
 var (
 	Boot = time.Unix(1_000_000, 0).UTC()
 	Wall = time.Date(2026, 5, 4, 12, 0, 0, 0, time.UTC)
 )
 
-// Resource runs on the owner only, with the usual limits.
+// Resource returns the policy of an owner-only resource with typical limits.
 func Resource(name string) cluster.ResourcePolicy {
 	return cluster.ResourcePolicy{Name: name, RunOn: cluster.RunOnOwner, RestartAction: cluster.RestartThenFailover,
 		RestartThreshold: 1, RestartPeriod: 15 * time.Minute,
 		RestartDelay: 500 * time.Millisecond, PendingTimeout: 3 * time.Minute, StopBudget: time.Second}
 }
 
-// Group is a cold standby with the usual limits.
+// Group returns the policy of a cold standby group with typical limits.
 func Group(name string, resources ...cluster.ResourcePolicy) cluster.GroupPolicy {
 	return cluster.GroupPolicy{Name: name, FailoverThreshold: -1, FailoverPeriod: 6 * time.Hour, FailbackFrom: -1,
 		FailbackTo:  -1,
 		RetryPeriod: time.Hour, Priority: 2000, Standby: cluster.StandbyCold, Resources: resources}
 }
 
-// CheckStep tests what must hold between a state and its successor (invariant 1).
+// CheckStep verifies invariant 1 of cluster.State between a state and its successor.
 func CheckStep(before, after cluster.State) error {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(before.Groups)) {
