@@ -139,7 +139,8 @@ func (a *Announcer) listen(ctx context.Context, link Link, localMACs map[string]
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("listening on %s: %w", link.Name, err), unix.Close(fd))
 	}
-	l := &listener{file: os.NewFile(uintptr(fd), "packet socket"), link: link, localMACs: localMACs, wanted: map[netip.Addr]bool{}}
+	l := &listener{file: os.NewFile(uintptr(fd), "packet socket"), link: link, localMACs: localMACs,
+		wanted: map[netip.Addr]bool{}}
 	for _, ip := range ips {
 		l.wanted[ip] = true
 	}

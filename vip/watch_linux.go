@@ -5,10 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
+	"syscall"
 	"time"
 
-	"github.com/mdlayher/netlink"
 	rtnl "github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
@@ -68,63 +67,46 @@ type addrKey struct {
 
 // runSubscription subscribes, resynchronizes, and handles events until an error occurs.
 func (w *watcher) runSubscription(ctx context.Context, bufferSize int) error {
-	f, err := subscribe(w.m.ns, bufferSize)
+	sock, err := subscribe(w.m.ns, bufferSize)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errSubscribe, err)
 	}
-	stop := context.AfterFunc(ctx, func() { f.Close() }) // interrupts Read
-	defer func() {
-		if stop() {
-			f.Close()
-		}
-	}()
+	defer sock.Close()
+	stop := context.AfterFunc(ctx, sock.Close) // interrupts Receive
+	defer stop()
+
 	if err := w.loadKnown(); err != nil {
 		return err
 	}
 	w.changed(true)
-	buf := make([]byte, maxEventSize)
-	for err == nil {
-		var n int
-		if n, err = f.Read(buf); err == nil {
-			err = nl.EachMessage(buf[:n], w.handleEvent)
+	for {
+		events, sender, err := sock.Receive()
+		if err != nil {
+			return fmt.Errorf("reading address and link events: %w", err)
+		}
+		if sender.Pid != rtnl.PidKernel {
+			continue
+		}
+		for _, event := range events {
+			w.handleEvent(event)
 		}
 	}
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	return fmt.Errorf("reading address and link events: %w", err)
 }
 
-// maxEventSize is the maximum size of an event datagram, in bytes.
-const maxEventSize = 64 << 10
-
-// subscribe opens a socket that receives address and link events.
-//
-// It returns a file, so that the caller can reuse one buffer. The library's Receive and AddrSubscribe
-// allocate 64 KiB for each event, and every renewal of every VIP causes an event. AddrSubscribe also hides
-// the ENOBUFS error that signals lost events.
-func subscribe(ns nl.Namespace, bufferSize int) (f *os.File, err error) {
-	err = ns.Do(func() error {
-		sock, err := rtnl.Subscribe(unix.NETLINK_ROUTE, unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR)
-		if err != nil {
-			return err
-		}
-		defer sock.Close()
-		if err := sock.SetReceiveBufferSize(bufferSize, true); err != nil {
-			_ = sock.SetReceiveBufferSize(bufferSize, false) // without CAP_NET_ADMIN, rmem_max applies
-		}
-		fd, err := unix.FcntlInt(uintptr(sock.GetFd()), unix.F_DUPFD_CLOEXEC, 0)
-		if err != nil {
-			return err
-		}
-		// Connecting to the kernel rejects messages from other processes (netlink(7)).
-		if err := unix.Connect(fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
-			return errors.Join(err, unix.Close(fd))
-		}
-		f = os.NewFile(uintptr(fd), "address and link events") // non-blocking, like the original descriptor
-		return nil
+// subscribe opens a socket that receives both address and link events, in order. The library's AddrSubscribe and
+// LinkSubscribe are not used, because they do not wrap the ENOBUFS error that signals lost events.
+func subscribe(ns nl.Namespace, bufferSize int) (sock *rtnl.NetlinkSocket, err error) {
+	err = ns.Do(func() (err error) {
+		sock, err = rtnl.Subscribe(unix.NETLINK_ROUTE, unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR)
+		return err
 	})
-	return f, err
+	if err != nil {
+		return nil, err
+	}
+	if err := sock.SetReceiveBufferSize(bufferSize, true); err != nil {
+		_ = sock.SetReceiveBufferSize(bufferSize, false) // without CAP_NET_ADMIN, rmem_max applies
+	}
+	return sock, nil
 }
 
 // loadKnown records the current addresses. It must run after subscribing, so that no change is missed.
@@ -141,7 +123,7 @@ func (w *watcher) loadKnown() error {
 }
 
 // handleEvent calls changed unless the event is only a renewal.
-func (w *watcher) handleEvent(event netlink.Message) error {
+func (w *watcher) handleEvent(event syscall.NetlinkMessage) {
 	switch event.Header.Type {
 	case unix.RTM_NEWADDR:
 		a, ok := parseAddr(event.Data)
@@ -158,5 +140,4 @@ func (w *watcher) handleEvent(event netlink.Message) error {
 	case unix.RTM_NEWLINK, unix.RTM_DELLINK:
 		w.changed(true)
 	}
-	return nil
 }

@@ -39,7 +39,7 @@ type drainFixture struct {
 const (
 	servicePort = 8
 	bigAnswer   = 4 << 20
-	drainTime   = 20 * time.Second
+	drainTime   = time.Minute
 )
 
 func newDrainFixture(t *testing.T) *drainFixture {
@@ -118,7 +118,7 @@ func (d *drainFixture) startService(node int) {
 }
 
 // dial opens a connection from the client.
-func (d *drainFixture) dial(a netip.Addr) (net.Conn, error) { return d.dialTimeout(a, 5*time.Second) }
+func (d *drainFixture) dial(a netip.Addr) (net.Conn, error) { return d.dialTimeout(a, 20*time.Second) }
 
 func (d *drainFixture) dialTimeout(a netip.Addr, bound time.Duration) (net.Conn, error) {
 	var c net.Conn
@@ -314,7 +314,7 @@ func TestDrainKeepsOldConnectionsAndMovesNewOnes(t *testing.T) {
 }
 
 func TestSwitchoverUnderLoadLosesNoRequests(t *testing.T) {
-	t.Parallel()
+	// Not parallel, because the test is CPU-intensive.
 	d := newDrainFixture(t)
 	stop := make(chan struct{})
 	loads := []*requests{d.startRequests("name", 5*time.Millisecond, stop), d.startRequests("slow", 50*time.Millisecond, stop),
@@ -536,7 +536,7 @@ func TestConcurrentTakeDown(t *testing.T) {
 // A busy server has more connections than fit into one netlink message, and a VIP may move back while they
 // are open.
 func TestDrainWithManyConnections(t *testing.T) {
-	t.Parallel()
+	// Not parallel, because the test is CPU-intensive.
 	d := newDrainFixture(t)
 	d.switchOver()
 	const many = 10000

@@ -81,7 +81,8 @@ const keyRegister = 8
 // loadConnKey loads the packet's addresses and ports, in the layout of Conn.Key.
 func (dt drainTable) loadConnKey() []expr.Any {
 	return []expr.Any{
-		&expr.Payload{DestRegister: keyRegister, Base: expr.PayloadBaseNetworkHeader, Offset: dt.sourceOffset, Len: 2 * dt.addrLen},
+		&expr.Payload{DestRegister: keyRegister, Base: expr.PayloadBaseNetworkHeader,
+			Offset: dt.sourceOffset, Len: 2 * dt.addrLen},
 		&expr.Payload{DestRegister: keyRegister + 2*dt.addrLen/4, Base: expr.PayloadBaseTransportHeader, Offset: 0, Len: 4},
 	}
 }

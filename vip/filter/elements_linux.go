@@ -21,7 +21,8 @@ type transaction interface {
 
 // changeElements commits the changes that add queues for the addresses, in as many transactions as needed.
 // operation is the prefix for errors.
-func (f *Filter) changeElements(operation string, addrs []netip.Addr, add func(transaction, familySets, []nftables.SetElement) error) error {
+func (f *Filter) changeElements(operation string, addrs []netip.Addr,
+	add func(transaction, familySets, []nftables.SetElement) error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for chunk := range slices.Chunk(addrs, maxBatchAddrs) {

@@ -346,7 +346,8 @@ func queueTimeouts(c *batch, family familySets, sides []int, e []nftables.SetEle
 	var errs []error
 	if family.proof != nil {
 		if mayOpen {
-			errs = append(errs, c.SetAddElements(family.proof, e), c.SetAddElements(family.pass, e), c.SetDeleteElements(family.pass, e))
+			errs = append(errs, c.SetAddElements(family.proof, e))
+			errs = append(errs, c.SetAddElements(family.pass, e), c.SetDeleteElements(family.pass, e))
 		}
 		errs = append(errs, c.SetDeleteElements(family.proof, e), c.SetAddElements(family.proof, e))
 	}

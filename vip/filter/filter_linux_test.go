@@ -87,12 +87,13 @@ func TestFilterClosesJustBeforeDeadline(t *testing.T) {
 		s.Stop()
 		slices.Sort(early)
 		t.Logf("%s: open for %v, last echo before the end: median %v, %v to %v", a, d, early[10], early[0], early[19])
-		// Allow for the transit time of an echo that has already passed the filter.
+		// Allow for the resolution of the kernel's clock.
 		if early[0] < -5*time.Millisecond {
 			t.Errorf("%s: an echo came %v after the end of the lease", a, -early[0])
 		}
-		if early[10] > 2*ticketTimeout {
-			t.Errorf("%s: the filter closes %v too early", a, early[10])
+		// A busy machine leaves gaps in the stream that look like early closing, so use the lower quartile.
+		if early[5] > 2*ticketTimeout {
+			t.Errorf("%s: the filter closes %v too early", a, early[5])
 		}
 	}
 }
@@ -100,7 +101,7 @@ func TestFilterClosesJustBeforeDeadline(t *testing.T) {
 func TestRenewalDropsNoPackets(t *testing.T) {
 	t.Parallel()
 	w := newGuardedFixture(t)
-	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(400*time.Millisecond)))
+	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Second)))
 	var streams []*viptest.Stream
 	for _, a := range w.Addrs() {
 		// fills the neighbor cache
@@ -132,7 +133,7 @@ func TestRenewalDropsNoPackets(t *testing.T) {
 	defer tick.Stop()
 	for time.Now().Before(end) {
 		<-tick.C
-		viptest.Must(t, w.m1.RenewUntil(w.Addrs(), viptest.FromNow(400*time.Millisecond)))
+		viptest.Must(t, w.m1.RenewUntil(w.Addrs(), viptest.FromNow(time.Second)))
 	}
 	viptest.Must(t, w.m1.RenewUntil(w.Addrs(), viptest.FromNow(5*time.Second)))
 	clients.Wait()
@@ -166,7 +167,8 @@ func TestRenewalNeverReopensFilter(t *testing.T) {
 		strings.Contains(err.Error(), b.String()) {
 		t.Errorf("renewing one that closed and one that is open = %v, want ErrClosed for %s only", err, a)
 	}
-	if w.isOpen(w.m1, a) || !w.isOpen(w.m1, b) || w.CanConnect(w.Client, a, viptest.NoReplyTimeout) || !w.CanConnect(w.Client, b, time.Second) {
+	if w.isOpen(w.m1, a) || !w.isOpen(w.m1, b) || w.CanConnect(w.Client, a, viptest.NoReplyTimeout) ||
+		!w.CanConnect(w.Client, b, time.Second) {
 		t.Errorf("after it: %s must be closed and %s open", a, b)
 	}
 	for _, e := range mustEntries(t, w.m1) {

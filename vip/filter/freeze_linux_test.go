@@ -22,7 +22,10 @@ import (
 	"hacluster/vip/viptest"
 )
 
-const holderVariable = "HAD_TEST_GATE_HOLDER"
+const (
+	holderVariable = "HAD_TEST_FILTER_HOLDER"
+	holderLease    = 1500 * time.Millisecond
+)
 
 // TestHolderProcess is the helper process of TestFilterClosesWhileHolderIsFrozen. It renews until its filter
 // has closed.
@@ -39,13 +42,13 @@ func TestHolderProcess(t *testing.T) {
 	viptest.Must(t, err)
 	m := New(here)
 	addrs := []netip.Addr{netip.MustParseAddr("198.18.0.100"), netip.MustParseAddr("fd00:18::100")}
-	until := clock.Now().Add(300 * time.Millisecond)
+	until := clock.Now().Add(holderLease)
 	viptest.Must(t, m.OpenUntil(addrs, until))
 	fmt.Println("open")
-	// The deadline is computed before sleeping, so most freezes hit the worst case: between reading the clock
-	// and renewing.
-	for {
-		until = clock.Now().Add(300 * time.Millisecond)
+	// Each renewal uses the deadline from the previous iteration. Wherever the process is frozen, it therefore
+	// resumes with a stale deadline, which is the worst case.
+	for next := until; ; until = next {
+		next = clock.Now().Add(holderLease)
 		time.Sleep(20 * time.Millisecond)
 		if err := m.RenewUntil(addrs, until); err != nil {
 			fmt.Println("refused", err)
@@ -61,7 +64,7 @@ func TestFilterClosesWhileHolderIsFrozen(t *testing.T) {
 	w := newGuardedFixture(t)
 	self, err := os.Executable()
 	viptest.Must(t, err)
-	for _, freeze := range []time.Duration{200 * time.Millisecond, 700 * time.Millisecond} {
+	for _, freeze := range []time.Duration{200 * time.Millisecond, holderLease + 400*time.Millisecond} {
 		holder := exec.Command(self, "-test.run=^TestHolderProcess$", "-test.v")
 		holder.Env = append(os.Environ(), holderVariable+"="+w.N1)
 		pipe, err := holder.StdoutPipe()
@@ -93,16 +96,16 @@ func TestFilterClosesWhileHolderIsFrozen(t *testing.T) {
 		testutil.EventuallyWithin(t, time.Second, "echoes", func() bool { return s.Got.Load() > 20 })
 		viptest.Must(t, holder.Process.Signal(unix.SIGSTOP))
 		stopped := clock.Now()
-		testutil.EventuallyWithin(t, 2*time.Second, "the stop ends", func() bool { return clock.Now().After(stopped.Add(freeze)) })
-		if freeze > 300*time.Millisecond {
+		time.Sleep(freeze)
+		if freeze > holderLease {
 			for _, a := range w.Addrs() {
 				if w.isOpen(w.m1, a) || w.CanConnect(w.Client, a, viptest.NoReplyTimeout) {
 					t.Errorf("%s is open %v after its holder was frozen", a, freeze)
 				}
 			}
 			last := time.Duration(s.Last.Load() - stopped.UnixNano())
-			t.Logf("the last echo came %v after the stop; the holder had armed 300ms", last)
-			if last > 305*time.Millisecond {
+			t.Logf("the last echo came %v after the stop; the lease was %v", last, holderLease)
+			if last > holderLease+5*time.Millisecond {
 				t.Errorf("an echo came %v after the stop", last)
 			}
 			viptest.Must(t, holder.Process.Signal(unix.SIGCONT))
@@ -113,9 +116,7 @@ func TestFilterClosesWhileHolderIsFrozen(t *testing.T) {
 			}
 		} else {
 			viptest.Must(t, holder.Process.Signal(unix.SIGCONT))
-			thawed := clock.Now()
-			testutil.EventuallyWithin(t, 2*time.Second, "the holder renews for a while",
-				func() bool { return clock.Now().After(thawed.Add(500 * time.Millisecond)) })
+			time.Sleep(holderLease + 200*time.Millisecond) // only a renewal after the freeze keeps the filter open
 			if !w.isOpen(w.m1, w.Addrs()[0]) {
 				t.Error("a short stop cost the holder its filter")
 			}

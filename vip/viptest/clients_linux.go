@@ -3,6 +3,7 @@ package viptest
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -44,26 +45,9 @@ func (nw *Network) Serve(ns string) {
 		return err
 	})
 	nw.T.Cleanup(func() { tcp.Close() })
-	go func() {
-		for {
-			c, err := tcp.Accept()
-			if err != nil {
-				return
-			}
-			go func() {
-				defer c.Close()
-				b := make([]byte, 64)
-				for {
-					n, err := c.Read(b)
-					if err != nil {
-						return
-					}
-					c.Write(b[:n])
-				}
-			}()
-		}
-	}()
-	// One UDP socket for each address: a wildcard socket would answer IPv4 from the node's own address.
+	go echoTCP(tcp)
+
+	// Each VIP gets its own UDP socket, because a wildcard socket would reply from the node's own address.
 	for _, a := range nw.Addrs() {
 		var udp net.PacketConn
 		nw.In(ns, func() (err error) {
@@ -72,23 +56,41 @@ func (nw *Network) Serve(ns string) {
 			return err
 		})
 		nw.T.Cleanup(func() { udp.Close() })
+		go nw.echoUDP(udp)
+	}
+}
+
+func echoTCP(l net.Listener) {
+	for {
+		c, err := l.Accept()
+		if err != nil {
+			return
+		}
 		go func() {
+			defer c.Close()
 			b := make([]byte, 64)
 			for {
-				n, from, err := udp.ReadFrom(b)
+				n, err := c.Read(b)
 				if err != nil {
-					if opErr, ok := err.(*net.OpError); ok && opErr.Err == net.ErrClosed {
-						return
-					}
-					if udp.SetReadDeadline(time.Time{}) != nil {
-						return
-					}
-					continue
+					return
 				}
-				nw.Received.Add(1)
-				udp.WriteTo(b[:n], from)
+				c.Write(b[:n])
 			}
 		}()
+	}
+}
+
+func (nw *Network) echoUDP(c net.PacketConn) {
+	b := make([]byte, 64)
+	for {
+		n, from, err := c.ReadFrom(b)
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
+		if err == nil {
+			nw.Received.Add(1)
+			c.WriteTo(b[:n], from)
+		}
 	}
 }
 
@@ -135,7 +137,7 @@ type Stream struct {
 	conn net.Conn
 	Sent atomic.Int64
 	Got  atomic.Int64
-	Last atomic.Int64 // boot time of the last echo
+	Last atomic.Int64 // when the last echoed datagram was sent, in nanoseconds of boot time
 	stop chan struct{}
 	done sync.WaitGroup
 }
@@ -157,7 +159,9 @@ func (nw *Network) Stream(a netip.Addr, interval time.Duration) *Stream {
 				return
 			case <-tick.C:
 			}
-			if _, err := s.conn.Write([]byte("?")); err == nil {
+			// Unlike the time of reading the echo, the send time does not look late when the machine is busy.
+			sentAt := binary.BigEndian.AppendUint64(nil, uint64(clock.Now().UnixNano()))
+			if _, err := s.conn.Write(sentAt); err == nil {
 				s.Sent.Add(1)
 			}
 		}
@@ -166,12 +170,12 @@ func (nw *Network) Stream(a netip.Addr, interval time.Duration) *Stream {
 		b := make([]byte, 16)
 		for {
 			if _, err := s.conn.Read(b); err != nil {
-				if s.conn.SetReadDeadline(time.Time{}) != nil {
+				if errors.Is(err, net.ErrClosed) {
 					return
 				}
 				continue // an ICMP error
 			}
-			s.Last.Store(clock.Now().UnixNano())
+			s.Last.Store(int64(binary.BigEndian.Uint64(b)))
 			s.Got.Add(1)
 		}
 	}()

@@ -164,7 +164,7 @@ func (s *Socket) ReadQueuedAcks(visit func(seq uint32, result error) error) erro
 		if err != nil {
 			return err
 		}
-		err = EachMessage(datagram, func(m netlink.Message) error {
+		err = eachMessage(datagram, func(m netlink.Message) error {
 			if m.Header.Type != netlink.Error {
 				return nil
 			}
@@ -182,7 +182,7 @@ func (s *Socket) readNext(visit func(netlink.Message) error) error {
 	if err != nil {
 		return fmt.Errorf("reading the kernel's answer: %w", err)
 	}
-	return EachMessage(datagram, visit)
+	return eachMessage(datagram, visit)
 }
 
 // receive reads one datagram, which is valid until the next read.
@@ -195,9 +195,9 @@ func (s *Socket) receive(flags int) ([]byte, error) {
 	}
 }
 
-// EachMessage calls visit for each message of a datagram, and stops at the first error. The library splits
+// eachMessage calls visit for each message of a datagram, and stops at the first error. The library splits
 // datagrams only inside netlink.Conn.
-func EachMessage(b []byte, visit func(netlink.Message) error) error {
+func eachMessage(b []byte, visit func(netlink.Message) error) error {
 	for len(b) >= unix.SizeofNlMsghdr {
 		header := netlink.Header{
 			Length:   binary.NativeEndian.Uint32(b),

@@ -43,7 +43,7 @@ func TestEachMessage(t *testing.T) {
 		"what is left is no message": {b: append(slices.Clone(two), 1, 2, 3), want: 2},
 	} {
 		var got []netlink.Header
-		err := EachMessage(x.b, func(m netlink.Message) error {
+		err := eachMessage(x.b, func(m netlink.Message) error {
 			got = append(got, m.Header)
 			if m.Header == (netlink.Header{Length: 19, Type: 1, Flags: 2, Sequence: 3}) && string(m.Data) != "odd" {
 				t.Errorf("%s: data %q", name, m.Data)
@@ -86,7 +86,7 @@ func FuzzEachMessage(f *testing.F) {
 	f.Add([]byte{16, 0, 0, 0})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		visited := 0
-		err := EachMessage(b, func(m netlink.Message) error {
+		err := eachMessage(b, func(m netlink.Message) error {
 			visited += unix.SizeofNlMsghdr + len(m.Data)
 			_ = ackError(m)
 			return nil
