@@ -302,7 +302,8 @@ func (dt drainTable) queueLocalConns(c *nftables.Conn, tracked []nftables.SetEle
 
 // changeInChunks applies change to a few elements at a time, because a netlink attribute is limited to 64
 // KiB.
-func changeInChunks(change func(*nftables.Set, []nftables.SetElement) error, s *nftables.Set, e []nftables.SetElement) error {
+func changeInChunks(change func(*nftables.Set, []nftables.SetElement) error,
+	s *nftables.Set, e []nftables.SetElement) error {
 	for part := range slices.Chunk(e, 500) {
 		if err := change(s, part); err != nil {
 			return err
