@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"os"
-	"strconv"
+	"strings"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
 	"hacluster/internal/proc"
@@ -45,29 +45,24 @@ func checkPIDFile(path, name string) Observation {
 
 // checkProcessName searches /proc for processes with the given name and reports the healthiest one.
 func checkProcessName(ctx context.Context, name string) Observation {
-	dir, err := os.Open("/proc")
-	if err != nil {
-		return observef(Skip, "listing processes: %v", err)
-	}
-	defer dir.Close()
-	names, err := dir.Readdirnames(-1)
+	procs, err := procfs.AllProcs()
 	if err != nil {
 		return observef(Skip, "listing processes: %v", err)
 	}
 	found := observef(Fail, "no process %q", name)
-	for _, n := range names {
-		pid, err := strconv.Atoi(n)
-		if err != nil {
+	for _, p := range procs {
+		if ctx.Err() != nil {
+			return observef(Skip, "listing %d processes took too long", len(procs))
+		}
+		// Reading only the name is much cheaper than parsing the stat file of every process.
+		if comm, err := p.Comm(); err != nil || !strings.Contains(name, comm) {
 			continue
 		}
-		if ctx.Err() != nil {
-			return observef(Skip, "listing %d processes took too long", len(names))
-		}
-		st, err := proc.ReadStat(pid)
+		st, err := proc.ReadStat(p.PID)
 		if err != nil || !matchesProcessName(st.Name, name) {
 			continue // An error means that the process has just exited.
 		}
-		obs := classifyProcessState(pid, st)
+		obs := classifyProcessState(p.PID, st)
 		if obs.Outcome == Pass {
 			return obs
 		}

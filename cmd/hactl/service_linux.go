@@ -8,8 +8,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
+
+	"github.com/prometheus/procfs"
 
 	"hacluster/internal/config"
 	"hacluster/internal/text"
@@ -48,25 +49,17 @@ func serviceExists(ctx context.Context, service string) bool {
 // findSupervisor returns the PID of a `had run` process that uses the given had.toml, or 0. Between two
 // starts of its agent, that process has neither a socket nor a file lock by which it could be detected.
 func findSupervisor(file string) (pid int) {
-	entries, err := os.ReadDir("/proc")
+	procs, err := procfs.AllProcs()
 	if err != nil {
 		return 0
 	}
-	for _, e := range entries {
-		id, err := strconv.Atoi(e.Name())
-		if err != nil {
-			continue
-		}
-		line, err := os.ReadFile(filepath.Join("/proc", e.Name(), "cmdline"))
-		if err != nil {
-			continue
-		}
-		args := strings.Split(strings.TrimRight(string(line), "\x00"), "\x00")
+	for _, p := range procs {
+		args, _ := p.CmdLine() // The process may have exited.
 		if len(args) < 2 || filepath.Base(args[0]) != "had" || args[1] != "run" {
 			continue
 		}
 		if path := configPathFromArgs(args); path == file || path == filepath.Clean(file) {
-			return id
+			return p.PID
 		}
 	}
 	return 0

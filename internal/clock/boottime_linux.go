@@ -1,12 +1,13 @@
 package clock
 
 import (
-	"bytes"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 	"unsafe"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -39,16 +40,13 @@ func BootID() string {
 // StartID returns an ID that changes each time this machine or container starts. A container shares the boot
 // ID of its host, so the ID includes the start time of process 1.
 func StartID() string {
-	stat, err := os.ReadFile("/proc/1/stat")
+	first, err := procfs.NewProc(1)
 	if err != nil {
 		return BootID()
 	}
-	// Field 2 is the command in parentheses, which may contain spaces. The start time is field 22.
-	const startTimeIndex = 22 - 3
-	afterCommand := stat[bytes.LastIndexByte(stat, ')')+1:]
-	fields := strings.Fields(string(afterCommand))
-	if len(fields) <= startTimeIndex {
+	stat, err := first.Stat()
+	if err != nil {
 		return BootID()
 	}
-	return BootID() + "/" + fields[startTimeIndex]
+	return BootID() + "/" + strconv.FormatUint(stat.Starttime, 10)
 }

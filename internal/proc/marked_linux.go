@@ -15,9 +15,19 @@ import (
 // FindMarked lists the processes in our network namespace whose initial environment contains the NAME=VALUE pair mark,
 // oldest first. It omits processes whose environment it cannot read.
 func FindMarked(mark string) (found []MarkedProcess) {
-	all, _ := List()
-	for _, s := range all {
-		env, _ := readEnviron(s.PID)
+	all, _ := procfs.AllProcs()
+	for _, candidate := range all {
+		// This search delays starts and kills, so only one file is read for a process that does not match.
+		env, _ := candidate.Environ()
+		if !slices.Contains(env, mark) {
+			continue
+		}
+		s, err := statOf(candidate)
+		if err != nil || s.Dead() {
+			continue
+		}
+		// Check the mark again, because the PID may have been reused before the start time was read.
+		env, _ = candidate.Environ()
 		if !slices.Contains(env, mark) || !SharesNetwork(s.PID) {
 			continue
 		}
